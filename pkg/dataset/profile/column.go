@@ -24,15 +24,11 @@ const (
 
 // column holds the statistics of a column.
 type column struct {
-	config *Config
-	at     int
-	name   string
-	target bool
+	*collector // summarize must not use it
+	name       string
+	target     bool
 
-	missingWords *wordSet
-	batch        []textfile.Decimal // packed numbers, and for other fields their places in texts
-	texts        []entry
-	parsed       int64 // numbers, also those of the batch
+	batch batch
 
 	present, missing int64
 	empty            int64 // of the missing fields
@@ -43,11 +39,9 @@ type column struct {
 	indexed          [filterWords]uint64   // a bit for each of them: most other values need no lookup
 	distinct         stats.Distinct
 
-	numbers    stats.Accumulator
-	notNumbers strays
-	code       bool // isCode holds for a number
-	dates      dates
-	notDates   strays
+	numbers  stats.Accumulator
+	dates    dates
+	notDates strays
 }
 
 // value is a distinct value of a column.
@@ -95,68 +89,19 @@ func (s *strays) few(valid int64) bool {
 	return valid > 0 && (20*s.count <= all || len(s.examples) <= maxStrays && 3*s.count <= all)
 }
 
-// entry is a field of a batch.
-type entry struct {
-	field  string // "" if it is packed
-	packed textfile.Decimal
-	number float64
-	kind   entryKind
-}
-
-// entry returns field i of the batch.
-func (c *column) entry(i int) entry {
-	if d := c.batch[i]; isPacked(d) {
-		return entry{packed: d, number: d.Value(), kind: numberEntry}
-	}
-	return c.texts[c.batch[i]]
-}
-
-func (e *entry) text() string {
-	if e.packed != 0 {
-		return e.packed.String()
-	}
-	return e.field
-}
-
-// triesNumbers reports whether the column may still be one of numbers.
-func (c *column) triesNumbers() bool { return c.notNumbers.count <= c.parsed+patience }
-
-type entryKind uint8
-
-const (
-	missingEntry entryKind = iota
-	markerEntry            // missing among numbers or dates
-	numberEntry
-	codeEntry // a number for which isCode holds
-	otherEntry
-)
-
-// classify tells what a field is. Config.Parse needs the current row, so this cannot wait for summarize.
-func (c *column) classify(field string) entry {
-	e := entry{field: field, kind: otherEntry}
-	switch {
-	case c.missingWords.has(field):
-		e.kind = missingEntry
-	case (field == "" || field[0]-'0' > 9) && len(field) < 8 && c.config.MissingNumber(field):
-		e.kind = markerEntry
-	case c.triesNumbers():
-		if v, ok := c.config.Parse(c.at, field); ok {
-			if e.kind, e.number = numberEntry, v; isCode(field) {
-				e.kind, c.code = codeEntry, true
-			}
-			c.parsed++
-		} else {
-			c.notNumbers.add(field)
-		}
-	}
-	return e
-}
-
 // summarize adds the batch, which begins at a row, to the statistics. It writes only to its own column.
 func (c *column) summarize(row int64) {
 	runtime.KeepAlive(c.distinct.Load())
-	for i := range c.batch {
-		e := c.entry(i)
+	for i, d := range c.batch.fields {
+		if isPacked(d) && !c.triesDates() { // the usual case, without the cost of an entry
+			v := d.Value()
+			c.numbers.AddNumber(v, row+int64(i))
+			if print := numberPrint(v); c.count(print) {
+				c.values = append(c.values, value{print, 1, d})
+			}
+			continue
+		}
+		e := c.batch.entry(i)
 		switch e.kind {
 		case missingEntry:
 			if c.missing++; e.field == "" {
@@ -168,15 +113,19 @@ func (c *column) summarize(row int64) {
 		case numberEntry, codeEntry:
 			c.numbers.AddNumber(e.number, row+int64(i))
 		}
-		if e.kind != markerEntry && c.notDates.count <= c.dates.count+patience {
+		if e.kind != markerEntry && c.triesDates() {
 			if field := e.text(); !c.dates.add(field) {
 				c.notDates.add(field)
 			}
 		}
-		c.present++
-		c.count(&e)
+		if print := e.cell().print; c.count(print) {
+			c.values = append(c.values, value{print, 1, c.keep(&e)})
+		}
 	}
 }
+
+// triesDates reports whether the column may still be one of dates.
+func (c *column) triesDates() bool { return c.notDates.count <= c.dates.count+patience }
 
 // isCode reports whether a number is digits with a leading zero, more digits than a float64 holds,
 // or an international phone number.
@@ -192,13 +141,13 @@ func isCode(field string) bool {
 	return true
 }
 
-// count counts a value.
-func (c *column) count(e *entry) {
-	print := e.cell().print
+// count counts a value by its fingerprint. If it reports true, the caller must append the value to c.values.
+func (c *column) count(print uint64) (add bool) {
+	c.present++
 	filter, bit := &c.indexed[print/64%filterWords], uint64(1)<<(print%64)
 	if *filter&bit == 0 && len(c.values) == maxValues {
 		c.distinct.Add(print)
-		return
+		return false
 	}
 	slot := print >> 16 % uint64(len(c.index))
 	for ; c.index[slot] != 0; slot = (slot + 1) % uint64(len(c.index)) {
@@ -206,22 +155,31 @@ func (c *column) count(e *entry) {
 			if v.count++; v.count == 2 { // further repeats do not change the sketch
 				c.distinct.Add(print)
 			}
-			return
+			return false
 		}
 	}
-	if c.distinct.Add(print); len(c.values) < maxValues {
-		c.index[slot], *filter = uint16(len(c.values)+1), *filter|bit
-		v := value{print, 1, e.packed}
-		if e.packed == 0 {
-			kept := strings.Clone(strings.ToValidUTF8(e.field[:min(len(e.field), maxValueBytes)], ""))
-			v.text, c.words = textfile.Decimal(len(c.words)), append(c.words, word{kept, e.kind == markerEntry})
-		}
-		if len(c.values) == maxValues/16 {
-			c.values = slices.Grow(c.values, maxValues-len(c.values))
-		}
-		c.values = append(c.values, v)
+	if c.distinct.Add(print); len(c.values) == maxValues {
+		return false
 	}
+	c.index[slot], *filter = uint16(len(c.values)+1), *filter|bit
+	if len(c.values) == maxValues/16 {
+		c.values = slices.Grow(c.values, maxValues-len(c.values))
+	}
+	return true
 }
+
+// keep returns the value.text of an entry.
+func (c *column) keep(e *entry) textfile.Decimal {
+	if e.packed != 0 {
+		return e.packed
+	}
+	kept := strings.Clone(strings.ToValidUTF8(e.field[:min(len(e.field), maxValueBytes)], ""))
+	c.words = append(c.words, word{kept, e.kind == markerEntry})
+	return textfile.Decimal(len(c.words) - 1)
+}
+
+// numberPrint returns the fingerprint of a number, however it is written: 1.0 is 1.
+func numberPrint(v float64) uint64 { return stats.FingerprintWord(math.Float64bits(v + 0)) }
 
 // cell returns the fingerprint and the number of the entry.
 func (e *entry) cell() cell {
@@ -229,7 +187,7 @@ func (e *entry) cell() cell {
 	case missingEntry:
 		return cell{number: math.NaN()}
 	case numberEntry:
-		return cell{stats.FingerprintWord(math.Float64bits(e.number + 0)), e.number} // 1.0 is 1
+		return cell{numberPrint(e.number), e.number}
 	case codeEntry:
 		return cell{stats.Fingerprint(e.field), e.number}
 	}

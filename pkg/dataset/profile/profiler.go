@@ -37,9 +37,12 @@ type Config struct {
 const batchBytes = 4 << 20
 
 // Profiler collects the statistics of a table. It takes rows in batches, and summarizes the columns
-// of a batch in parallel. Each column sees its fields in order, so results do not depend on the cores.
+// of a batch in parallel while it takes the next. Each column sees its fields in order, so results do
+// not depend on the cores.
 type Profiler struct {
 	config                    Config
+	collectors                []collector // apart from the columns, which other cores write
+	finish                    func()      // summarizing the previous batch
 	columns                   []column
 	rows                      int64 // before the batch
 	batchRows                 int
@@ -50,25 +53,27 @@ type Profiler struct {
 // New returns a Profiler without rows.
 func New(c Config) *Profiler {
 	p, missing := &Profiler{config: c, columns: make([]column, len(c.Names)), batchRows: parallel.BatchRows(len(c.Names))}, newWordSet(c.MissingWords)
+	p.collectors, p.finish = make([]collector, len(c.Names)), func() {}
 	for at, name := range c.Names {
-		p.columns[at] = column{config: &p.config, at: at, name: name, target: slices.Contains(c.Targets, name),
-			batch: make([]textfile.Decimal, 0, p.batchRows), missingWords: missing, dates: dates{serials: c.Types[name] == Date}}
+		p.collectors[at] = collector{config: &p.config, at: at, missingWords: missing, next: batch{fields: make([]textfile.Decimal, 0, p.batchRows)}}
+		p.columns[at] = column{collector: &p.collectors[at], name: name, target: slices.Contains(c.Targets, name), dates: dates{serials: c.Types[name] == Date}}
 	}
 	return p
 }
 
 // Add adds a row; field returns the field of a column without space around it.
 func (p *Profiler) Add(field func(column int) string) {
-	for at := range p.columns {
-		c := &p.columns[at]
+	for at := range p.collectors {
+		c := &p.collectors[at]
+		b := &c.next
 		if p.config.Packed != nil && c.triesNumbers() {
 			if d := p.config.Packed(at); d != 0 {
-				c.batch, c.parsed = append(c.batch, d), c.parsed+1
+				b.fields, c.parsed = append(b.fields, d), c.parsed+1
 				continue
 			}
 		}
 		f := field(at)
-		c.batch, c.texts = append(c.batch, textfile.Decimal(len(c.texts))), append(c.texts, c.classify(f))
+		b.fields, b.texts = append(b.fields, textfile.Decimal(len(b.texts))), append(b.texts, c.classify(f))
 		p.pendingBytes += len(f)
 	}
 	if p.pendingRows++; p.pendingRows >= p.batchRows || p.pendingBytes >= batchBytes {
@@ -76,25 +81,38 @@ func (p *Profiler) Add(field func(column int) string) {
 	}
 }
 
-// flush summarizes the batch.
+// flush starts to summarize the batch.
 func (p *Profiler) flush() {
-	parallel.For(len(p.columns), func(at int) { p.columns[at].summarize(p.rows) })
-	for i := 0; i < p.pendingRows && len(p.config.Targets) > 0; i++ {
-		p.sample.add(p.rows+int64(i), len(p.columns), func(at int) cell {
-			e := p.columns[at].entry(i)
+	p.finish()
+	for at := range p.columns {
+		c := &p.columns[at]
+		c.batch, c.next = c.next, batch{slices.Grow(c.batch.fields[:0], p.pendingRows), c.batch.texts[:0]}
+	}
+	first, rows := p.rows, p.pendingRows
+	p.finish = parallel.Start(1+len(p.columns), func(i int) {
+		if i > 0 {
+			p.columns[i-1].summarize(first)
+		} else if len(p.config.Targets) > 0 {
+			p.sampleBatch(first, rows)
+		}
+	})
+	p.rows, p.pendingRows, p.pendingBytes = first+int64(rows), 0, 0
+}
+
+// sampleBatch offers the rows of the batch to the sample.
+func (p *Profiler) sampleBatch(first int64, rows int) {
+	for i := range rows {
+		p.sample.add(first+int64(i), len(p.columns), func(at int) cell {
+			e := p.columns[at].batch.entry(i)
 			return e.cell()
 		})
 	}
-	for at := range p.columns {
-		c := &p.columns[at]
-		c.batch, c.texts = c.batch[:0], c.texts[:0]
-	}
-	p.rows, p.pendingRows, p.pendingBytes = p.rows+int64(p.pendingRows), 0, 0
 }
 
 // Table returns the rows, the columns and the warnings; how the file is written is left to the caller.
 func (p *Profiler) Table() *Table {
 	p.flush()
+	p.finish()
 	t := &Table{Rows: p.rows, Warnings: []Warning{}}
 	for at := range p.columns {
 		t.Columns = append(t.Columns, p.columns[at].describe())

@@ -30,7 +30,11 @@ func (q *Quantiles) add(level int, values []float64) {
 		if q.levels[level], values = all, values[n:]; len(all) < levelSize {
 			return
 		}
-		sortLevel(all)
+		if level == 0 {
+			sortLevel(all)
+		} else {
+			mergeHalves((*[levelSize]float64)(all)) // each is a compacted level
+		}
 		for i := range levelSize / 2 {
 			all[i] = all[2*i+int(q.odd>>level&1)]
 		}

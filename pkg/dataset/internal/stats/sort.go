@@ -56,6 +56,29 @@ func sortLevel(values []float64) {
 	}
 }
 
+// mergeHalves is sortLevel for values whose halves are sorted. It merges from both ends at once, without
+// a branch that depends on the values.
+func mergeHalves(values *[levelSize]float64) {
+	if hasNegativeZero(values[:]) {
+		slices.Sort(values[:])
+		return
+	}
+	const half = levelSize / 2
+	from := *values
+	lowA, lowB, highA, highB := 0, half, half-1, levelSize-1
+	for i := range half {
+		var lowIsB, highIsA int
+		if from[lowB] < from[lowA] {
+			lowIsB = 1
+		}
+		if from[highB] < from[highA] {
+			highIsA = 1
+		}
+		values[i], values[levelSize-1-i] = from[lowA+(lowB-lowA)&-lowIsB], from[highB+(highA-highB)&-highIsA]
+		lowA, lowB, highA, highB = lowA+1-lowIsB, lowB+lowIsB, highA-highIsA, highB-1+highIsA
+	}
+}
+
 // ordered returns an integer that ascends with v.
 func ordered(v float64) uint64 {
 	b := math.Float64bits(v)

@@ -30,3 +30,27 @@ func TestSortLevelEqualsSort(t *testing.T) {
 		}
 	}
 }
+
+func TestMergeHalvesEqualsSort(t *testing.T) {
+	random := rand.New(rand.NewPCG(1, 2))
+	for name, value := range map[string]func(i int) float64{
+		"normal":     func(int) float64 { return random.NormFloat64() },
+		"ties":       func(int) float64 { return float64(random.IntN(3)) },
+		"zeros":      func(int) float64 { return math.Copysign(0, random.NormFloat64()) },
+		"ascending":  func(i int) float64 { return float64(i) },
+		"descending": func(i int) float64 { return float64(-i) },
+	} {
+		var got [levelSize]float64
+		for i := range got {
+			got[i] = value(i)
+		}
+		slices.Sort(got[:levelSize/2])
+		slices.Sort(got[levelSize/2:])
+		want := got
+		slices.Sort(want[:])
+		mergeHalves(&got)
+		if !slices.EqualFunc(got[:], want[:], func(a, b float64) bool { return math.Float64bits(a) == math.Float64bits(b) }) {
+			t.Errorf("%s: the results differ", name)
+		}
+	}
+}

@@ -63,12 +63,14 @@ func (s csvSource) learn(ctx context.Context, m *shard.Manifest, draws *partitio
 	rows.IncludeHeldOut = draws != nil || len(classes) > 0
 	required := slices.DeleteFunc(slices.Clone(learners), func(l *learner) bool { return !o.skipsRow(l.name) })
 	batch := int64(parallel.BatchRows(len(learners)))
+	finish := func() {}
 	for kept := int64(0); ; {
 		err := rows.Next()
 		if err == io.EOF {
 			if s.Seen != nil {
 				core.NotesOf(s.Seen).Expected = kept
 			}
+			finish()
 			return concludeFit(o, rows, learners, m)
 		}
 		if err != nil {
@@ -84,7 +86,8 @@ func (s csvSource) learn(ctx context.Context, m *shard.Manifest, draws *partitio
 		if !rows.Kept {
 			seeing = classes
 		} else if kept++; kept%batch == 0 {
-			fitPending(learners)
+			finish()
+			finish = fitPending(learners)
 		}
 		for _, l := range seeing {
 			if err := l.see(rows); err != nil && !o.echo && rows.NoRecord() == "" {

@@ -24,6 +24,7 @@ type learner struct {
 	values, missing int64
 	numbers         *encoder.NumberFitter // the Fitter of a column of numbers
 	pending         []float64             // its values until fitPending
+	fitting         []float64             // those that fitPending has taken
 }
 
 // newLearners returns a learner for each column that is read: in the order of the named inputs, or
@@ -129,7 +130,7 @@ func (l *learner) see(rows *tabular.Rows) (err error) {
 
 // fitColumns returns the fitted columns. What they share goes to fit.
 func fitColumns(learners []*learner, rows *tabular.Rows, fit *shard.Fit) ([]shard.Column, []error) {
-	fitPending(learners)
+	fitPending(learners)()
 	columns, errs := make([]shard.Column, len(learners)), make([]error, len(learners))
 	parallel.For(len(learners), func(i int) {
 		if l := learners[i]; l.numbers != nil {

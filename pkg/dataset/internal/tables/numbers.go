@@ -13,12 +13,15 @@ import (
 // is left to all cores: fitting it, and encoding it by its quantile. Each column sees its numbers in
 // the order of the rows, so results do not depend on the cores.
 
-// fitPending passes the numbers that the learners have collected to their fitters.
-func fitPending(learners []*learner) {
-	parallel.For(len(learners), func(i int) {
-		if l := learners[i]; len(l.pending) > 0 {
-			l.numbers.AddAll(l.pending)
-			l.pending = l.pending[:0]
+// fitPending starts to pass the numbers that the learners have collected to their fitters. The learners
+// can collect more meanwhile. Call finish before the next call, and before using the fitters.
+func fitPending(learners []*learner) (finish func()) {
+	for _, l := range learners {
+		l.fitting, l.pending = l.pending, l.fitting[:0]
+	}
+	return parallel.Start(len(learners), func(i int) {
+		if l := learners[i]; len(l.fitting) > 0 {
+			l.numbers.AddAll(l.fitting)
 		}
 	})
 }

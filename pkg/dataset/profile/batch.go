@@ -1,0 +1,77 @@
+package profile
+
+import "github.com/lockstep-ml/lockstep/internal/format/textfile"
+
+// collector classifies the fields of a column as rows arrive, while its previous batch is summarized.
+type collector struct {
+	config       *Config
+	at           int
+	missingWords *wordSet
+	next         batch
+	parsed       int64 // numbers, also those of the batch
+	notNumbers   strays
+	code         bool // isCode holds for a number
+}
+
+// batch holds the fields of a column in some rows.
+type batch struct {
+	fields []textfile.Decimal // packed numbers, and for other fields their places in texts
+	texts  []entry
+}
+
+// entry is a field of a batch.
+type entry struct {
+	field  string // "" if it is packed
+	packed textfile.Decimal
+	number float64
+	kind   entryKind
+}
+
+// entry returns field i of the batch.
+func (b *batch) entry(i int) entry {
+	if d := b.fields[i]; isPacked(d) {
+		return entry{packed: d, number: d.Value(), kind: numberEntry}
+	}
+	return b.texts[b.fields[i]]
+}
+
+func (e *entry) text() string {
+	if e.packed != 0 {
+		return e.packed.String()
+	}
+	return e.field
+}
+
+// triesNumbers reports whether the column may still be one of numbers.
+func (c *collector) triesNumbers() bool { return c.notNumbers.count <= c.parsed+patience }
+
+type entryKind uint8
+
+const (
+	missingEntry entryKind = iota
+	markerEntry            // missing among numbers or dates
+	numberEntry
+	codeEntry // a number for which isCode holds
+	otherEntry
+)
+
+// classify tells what a field is. Config.Parse needs the current row, so this cannot wait for summarize.
+func (c *collector) classify(field string) entry {
+	e := entry{field: field, kind: otherEntry}
+	switch {
+	case c.missingWords.has(field):
+		e.kind = missingEntry
+	case (field == "" || field[0]-'0' > 9) && len(field) < 8 && c.config.MissingNumber(field):
+		e.kind = markerEntry
+	case c.triesNumbers():
+		if v, ok := c.config.Parse(c.at, field); ok {
+			if e.kind, e.number = numberEntry, v; isCode(field) {
+				e.kind, c.code = codeEntry, true
+			}
+			c.parsed++
+		} else {
+			c.notNumbers.add(field)
+		}
+	}
+	return e
+}
