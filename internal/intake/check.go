@@ -11,12 +11,14 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/manifests"
 	"github.com/lockstep-ml/lockstep/internal/offload"
 	"github.com/lockstep-ml/lockstep/internal/storage/hub"
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
+	"github.com/lockstep-ml/lockstep/pkg/shard"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -102,19 +104,21 @@ func submission(ctx context.Context, reader job.Reader, r *pb.SubmitRequest) (*c
 	}
 	spec = j.Spec // resolved
 	_, epochs := j.Length()
+	var test, validation *shard.Manifest
+	if j.Test != nil {
+		test = j.Test.Manifest
+	}
+	if j.Validation != nil {
+		validation = j.Validation.Manifest
+	}
+	texts := manifests.Encode(j.Train.Manifest, test, validation)
 	op := &cluster.Submit{
-		Name: spec.Name, Priority: spec.Priority, DataRoot: root, TrainManifest: j.Train.Manifest.Encode(),
+		Name: spec.Name, Priority: spec.Priority, DataRoot: root, TrainManifest: texts[0], TestManifest: texts[1], ValidationManifest: texts[2],
 		Lanes: spec.Lanes, MinWorkers: spec.Workers.Min, MaxWorkers: spec.Workers.Max, Epochs: epochs, VerifyAll: spec.Workers.Verify == 1,
 		StepsPerEpoch: int64(j.StepsPerEpoch()), Records: j.Train.Manifest.Records, Parameters: int64(j.Plan.Parameters()),
 		Memory: j.MinMemory((spec.Lanes + spec.Workers.Max - 1) / spec.Workers.Max), MemoryAdvice: j.MemoryAdvice(),
 		Cost: j.Cost(), Verifies: spec.Workers.Verify > 0,
 		Settings: r.Overrides, Notes: j.Notes(), Naive: j.Naive(), About: j.About().Encode(), Token: strings.ToLower(rand.Text()[:5]),
-	}
-	if j.Test != nil {
-		op.TestManifest = j.Test.Manifest.Encode()
-	}
-	if j.Validation != nil {
-		op.ValidationManifest = j.Validation.Manifest.Encode()
 	}
 	if j.Start != nil {
 		spec.PinWeights(j.Start.SHA256)

@@ -3,6 +3,7 @@ package cluster
 import (
 	"bytes"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"time"
@@ -11,7 +12,7 @@ import (
 // entryVersion is the version of log entries that this program writes. Version
 // 1 is the JSON object
 //
-//	{"v":1, "kind":"start", "at":"2026-01-02T15:04:05.000Z", "node":"c1", "op":{…}}
+//	{"v":1,"kind":"start","at":"2026-01-02T15:04:05.000Z","node":"c1","op":{…}}
 //
 // in which kind names the operation and op is its struct. Entries are decoded
 // strictly: an unknown field means that a newer program wrote the log, and
@@ -48,29 +49,41 @@ func newOp(kind string) Op {
 	return nil
 }
 
-type entry struct {
-	Version int             `json:"v"`
-	Kind    string          `json:"kind"`
-	At      time.Time       `json:"at"`
-	Node    string          `json:"node"`
-	Op      json.RawMessage `json:"op"`
+// header is an entry without its operation. The two are converted separately: as a json.RawMessage,
+// the megabytes of a job's manifests would be scanned twice as often.
+type header struct {
+	Version int       `json:"v"`
+	Kind    string    `json:"kind"`
+	At      time.Time `json:"at"`
+	Node    string    `json:"node"`
 }
+
+// opKey ends the header of an entry. No string contains it, because quotes are escaped.
+const opKey = `,"op":`
 
 // Encode returns the command as a log entry.
 func (c Command) Encode() ([]byte, error) {
-	op, err := json.Marshal(c.Op)
+	data, err := json.Marshal(struct {
+		header
+		Op Op `json:"op"`
+	}{header{entryVersion, c.Op.kind(), c.At.UTC().Round(0), c.Node}, c.Op})
 	if err != nil {
 		return nil, fmt.Errorf("encode %s: %w", c.Op.kind(), err)
 	}
-	return json.Marshal(entry{entryVersion, c.Op.kind(), c.At.UTC().Round(0), c.Node, op})
+	return data, nil
 }
 
 // Decode reads a log entry. An error means that the log is damaged or was written
 // by a newer program. The replica must stop, because skipping the entry would
 // make it differ from the others.
 func Decode(data []byte) (Command, error) {
-	var e entry
-	if err := strict(data, &e); err != nil {
+	head, rest, found := bytes.Cut(data, []byte(opKey))
+	body, closed := bytes.CutSuffix(rest, []byte("}"))
+	if !found || !closed {
+		return Command{}, errors.New("decode log entry: it does not end with an operation")
+	}
+	var e header
+	if err := strict(append(bytes.Clone(head), '}'), &e); err != nil {
 		return Command{}, fmt.Errorf("decode log entry: %w", err)
 	}
 	if e.Version != entryVersion {
@@ -80,7 +93,7 @@ func Decode(data []byte) (Command, error) {
 	if op == nil {
 		return Command{}, fmt.Errorf("decode log entry: unknown kind %q", e.Kind)
 	}
-	if err := strict(e.Op, op); err != nil {
+	if err := strict(body, op); err != nil {
 		return Command{}, fmt.Errorf("decode log entry: %s: %w", e.Kind, err)
 	}
 	return Command{At: e.At, Node: e.Node, Op: op}, nil

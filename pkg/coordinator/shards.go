@@ -1,6 +1,7 @@
 package coordinator
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
@@ -70,13 +71,23 @@ func (c *Coordinator) storeShards(ctx context.Context, op *cluster.Submit) (rele
 // shardNames returns the checksums of the shards in a job's manifests.
 func shardNames(op *cluster.Submit) (names []string) {
 	for _, text := range [][]byte{op.TrainManifest, op.TestManifest, op.ValidationManifest} {
-		var manifest struct{ Shards []struct{ SHA256 string } }
-		_ = json.Unmarshal(text, &manifest) // a split that the job lacks has no text
-		for _, s := range manifest.Shards {
+		for _, s := range listedShards(text) {
 			names = append(names, s.SHA256)
 		}
 	}
 	return names
+}
+
+// listedShards returns the shards of a manifest, or none if text is empty. It stops before the fit, which may take megabytes.
+func listedShards(text []byte) (shards []struct{ SHA256 string }) {
+	d := json.NewDecoder(bytes.NewReader(text))
+	for _, err := d.Token(); err == nil && d.More(); err = d.Decode(new(json.RawMessage)) {
+		if key, _ := d.Token(); key == "shards" {
+			_ = d.Decode(&shards) // checking the job has made the text
+			break
+		}
+	}
+	return shards
 }
 
 // dropUnnamedShards deletes the shards of the jobs that were deleted since its last call. Those that an

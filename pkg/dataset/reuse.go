@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"crypto/sha256"
 	"encoding/json"
 	"errors"
 	"runtime"
@@ -144,7 +145,7 @@ func (p *preparation) reuseOrRun(ctx context.Context) (Manifests, *Summary, erro
 
 func (p *preparation) adaptedKey(key string) string {
 	text, _ := json.Marshal(p.adapted) // a fit that JSON cannot hold makes no valid manifest
-	return datacache.Key("prepared", key, string(text))
+	return datacache.Key("prepared", key, sha256.Sum256(text))
 }
 
 // find returns the prepared dataset if the cache has it and all its shards, and otherwise nil.

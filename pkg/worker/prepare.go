@@ -9,6 +9,7 @@ import (
 	"fmt"
 
 	"github.com/lockstep-ml/lockstep/internal/base/machine"
+	"github.com/lockstep-ml/lockstep/internal/manifests"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
@@ -96,19 +97,11 @@ func (w *worker) fit(a *pb.Assignment, from *files) (*prepare.Job, error) {
 	if err != nil {
 		return nil, local("job file: %w", err)
 	}
-	var data dataset.Manifests
-	for _, m := range []struct {
-		text []byte
-		to   **shard.Manifest
-	}{{a.TrainManifest, &data.Train}, {a.TestManifest, &data.Test}, {a.ValidationManifest, &data.Validation}} {
-		if len(m.text) == 0 {
-			continue
-		}
-		if *m.to, err = shard.Decode(m.text); err != nil {
-			return nil, local("data: %w", err)
-		}
+	all, err := manifests.Decode(a.TrainManifest, a.TestManifest, a.ValidationManifest)
+	if err != nil {
+		return nil, local("data: %w", err)
 	}
-	j, err := prepare.FitOutline(spec, from.root, data)
+	j, err := prepare.FitOutline(spec, from.root, dataset.Manifests{Train: all[0], Test: all[1], Validation: all[2]})
 	if err != nil {
 		return nil, local("job file: %w", err)
 	}
