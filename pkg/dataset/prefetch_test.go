@@ -77,3 +77,39 @@ func TestProfileDoesNotDependOnCores(t *testing.T) {
 		t.Errorf("got %swant %s", got, want)
 	}
 }
+
+// Rows of other splits are skipped without a look at their fields if they begin with a number, and
+// quantile columns are encoded a batch behind the rows.
+func TestSplitsOfManyBatches(t *testing.T) {
+	const header, rows = "id,x,z,y", 80_000
+	table := func(id string) string {
+		return rowsOf(header, rows, func(i int) string {
+			row := fmt.Sprintf("%s%d,%d,%d,%d", id, i, i, noise(0, i), i%7)
+			if i%9001 == 9000 {
+				row += "\n,,,\n" + header
+			}
+			return row
+		}) + "Total,1,1,1\n"
+	}
+	section := tableSection(map[string]any{"normalise": "quantile", "columns": map[string]any{"id": "ignore"},
+		"test": map[string]any{"fraction": 0.1}, "validation": map[string]any{"fraction": 0.05}})
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(0))
+	var results [][]any
+	for id, cores := range map[string]int{"": 5, "no. ": 1} {
+		runtime.GOMAXPROCS(cores)
+		all, seen, err := Inspect(t.Context(), decodeSpec(t, section), writeTree(t, map[string]string{"t.csv": table(id)}))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if n := all.Train.Records + all.Test.Records + all.Validation.Records; n != rows {
+			t.Errorf("%d records, want %d", n, rows)
+		}
+		if x, fit := seen.Train.Columns[1], all.Train.Fit.Columns[0]; x.Name != "x" || *x.Low != fit.Low || *x.High != fit.High {
+			t.Errorf("the summary has %+v, the fit %v to %v", x, fit.Low, fit.High)
+		}
+		results = append(results, []any{all, seen.Train.Columns, seen.Test.Columns})
+	}
+	if diff := cmp.Diff(results[0], results[1]); diff != "" {
+		t.Error(diff)
+	}
+}

@@ -68,6 +68,14 @@ func (t *Accumulator) AddNumber(v float64, row int64) {
 	}
 }
 
+// SetNumbers sets all that AddNumber changes to what another accumulator has.
+func (t *Accumulator) SetNumbers(from *Accumulator) {
+	t.Present, t.Mean, t.M2 = from.Present, from.Mean, from.M2
+	t.Min, t.SecondMin, t.MinCount = from.Min, from.SecondMin, from.MinCount
+	t.Max, t.SecondMax, t.MaxCount = from.Max, from.SecondMax, from.MaxCount
+	t.offset, t.Uneven, t.Fraction = from.offset, from.Uneven, from.Fraction
+}
+
 // AddTags takes a list, by the numbers of its tags among those of the column.
 func (t *Accumulator) AddTags(tags []int32) {
 	t.Present++

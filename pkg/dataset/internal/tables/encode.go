@@ -82,7 +82,7 @@ func (c *RowEncoder) drain() error {
 	if err := c.queue.Flush(); err != nil || c.quantiles == nil {
 		return err
 	}
-	return c.quantiles.flush()
+	return c.quantiles.drain()
 }
 
 // next reads the next row and encodes it.

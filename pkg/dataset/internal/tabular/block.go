@@ -111,6 +111,21 @@ func (b *block) next(row *readRow) {
 	}
 }
 
+// skipNumbers passes over the next row if there is one, and it has width fields, of which the first and
+// field at are Decimals. It returns the row's line.
+func (b *block) skipNumbers(width, at int) (line int, ok bool) {
+	end := b.from + width
+	if len(b.rows) == 0 || binary.LittleEndian.Uint64(b.rows[8:]) != uint64(end) || end > len(b.cells)/cellSize {
+		return 0, false
+	}
+	if row := (cells{data: b.cells[b.from*cellSize : end*cellSize]}); row.decimal(0) == 0 || row.decimal(at) == 0 {
+		return 0, false
+	}
+	line = int(binary.LittleEndian.Uint64(b.rows))
+	b.rows, b.from = b.rows[rowSize:], end
+	return line, true
+}
+
 // text returns the text of a cell that is not a Decimal.
 func (b *block) text(cell uint64) (text string, ok bool) {
 	var size uint64

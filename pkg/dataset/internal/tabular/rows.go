@@ -117,6 +117,7 @@ func (r *Rows) Separator() string {
 // within it is one in time.
 func (r *Rows) Next() error {
 	for {
+		r.skipOtherSplits()
 		if err := r.read(); err == io.EOF {
 			if err := r.endFile(); err != nil {
 				return err
@@ -143,6 +144,24 @@ func (r *Rows) Next() error {
 		if r.Kept = r.inSplit(); r.Kept || r.IncludeHeldOut && r.Part.Has(r.Number) {
 			return nil
 		}
+	}
+}
+
+// skipOtherSplits passes over cached rows of other splits without unpacking them, as long as Next would
+// only count them: a complete row that begins with a number is not empty or a total, and a number
+// in place of the header's word shows that it is not the header.
+func (r *Rows) skipOtherSplits() {
+	c := r.cursor
+	if r.Part.Roles == nil || r.IncludeHeldOut || r.groups != nil || c == nil || c.cached == nil ||
+		r.gap && r.Options.Series || r.records*int64(len(r.fileNames)) <= maxRemembered || len(r.ahead)+len(r.texts)+len(r.earlier) > 0 {
+		return
+	}
+	for !r.Part.Keep(r.Number + 1) {
+		line, ok := c.block.skipNumbers(len(r.fileNames), r.headerWord)
+		if !ok {
+			return
+		}
+		r.Number, r.records, r.Line, c.done = r.Number+1, r.records+1, line, c.done+1
 	}
 }
 
