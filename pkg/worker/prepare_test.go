@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
 	"go.uber.org/zap"
@@ -97,7 +98,8 @@ func TestPrepareWithoutFiles(t *testing.T) {
 func TestPrepareTidiesTheCache(t *testing.T) {
 	w := newWorker(t)
 	old := filepath.Join(w.disk.cache(), "old-0.table")
-	if err := errors.Join(os.WriteFile(old, nil, 0o644), os.Truncate(old, datacache.Limit+1)); err != nil {
+	used := time.Now().Add(-2 * time.Hour)
+	if err := errors.Join(os.WriteFile(old, nil, 0o644), os.Truncate(old, datacache.Limit+1), os.Chtimes(old, used, used)); err != nil {
 		t.Skip(err) // this file system has no sparse files
 	}
 	ready, err := w.prepare(t.Context(), realAssignment(t))
