@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
-	"sync"
 
 	"go.uber.org/zap"
 
@@ -15,7 +14,7 @@ import (
 
 // lastPlaces is the last result of withPlaces, for which every coordinator asks.
 type lastPlaces struct {
-	mu            sync.Mutex // guards the fields below, and is held while they are made
+	turn          chan struct{} // is full while the fields below are read or made
 	job           string
 	before, after []byte
 }
@@ -30,8 +29,12 @@ func (l *leader) withPlaces(ctx context.Context, j *cluster.Job, examination []b
 	ctx, cancel := context.WithTimeout(ctx, loadTimeout)
 	defer cancel()
 	last := &l.places
-	last.mu.Lock()
-	defer last.mu.Unlock()
+	select {
+	case last.turn <- struct{}{}:
+		defer func() { <-last.turn }()
+	case <-ctx.Done():
+		return examination
+	}
 	if last.job != j.Key || !bytes.Equal(last.before, examination) {
 		located, err := l.c.locate(ctx, j, examination)
 		if err != nil {

@@ -101,7 +101,7 @@ func newLeader(ctx context.Context, c *Coordinator) *leader {
 	l := &leader{
 		c: c, log: c.log, since: time.Now(),
 		done: make(chan struct{}), kick: make(chan struct{}, 1), counted: time.Now(),
-		sessions: map[string]*session{}, live: map[string]*live{},
+		sessions: map[string]*session{}, live: map[string]*live{}, places: lastPlaces{turn: make(chan struct{}, 1)},
 	}
 	if deleted := c.fsm.deleted(); len(deleted) > 0 {
 		l.cleaned = deleted[len(deleted)-1]
