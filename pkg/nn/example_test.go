@@ -38,7 +38,7 @@ func Example() {
 		Metrics:   []nn.Node{{Kind: "accuracy"}},
 		Seed:      1, Lanes: 1, Exact: true,
 	}
-	in := nn.Input{Shape: []int{2}, Target: nn.Target{Kind: nn.TargetClass, Classes: 2}}
+	in := nn.Input{Features: []nn.Feature{{Name: "point", Value: nn.Value{Shape: []int{2}}}}, Targets: []nn.Target{{Kind: nn.TargetClass, Classes: 2}}}
 	plan, err := nn.NewPlan(spec, in)
 	if err != nil {
 		log.Fatal(err)
@@ -54,16 +54,17 @@ func Example() {
 	}
 	trainer.Init()
 
-	batch := &nn.Batch{Lanes: []int{0}, Rows: []int{0, 81}}
+	var points, classes nn.Column
 	for i := range 81 {
 		x, y := float32(i%9-4)/4, float32(i/9-4)/4
-		batch.X = append(batch.X, x, y)
+		points.F32 = append(points.F32, x, y)
 		class := int32(0)
 		if x*x+y*y < 0.6 {
 			class = 1
 		}
-		batch.Classes = append(batch.Classes, class)
+		classes.I32 = append(classes.I32, class)
 	}
+	batch := &nn.Batch{Lanes: []int{0}, Rows: []int{0, 81}, Inputs: []nn.Column{points}, Targets: []nn.Column{classes}}
 	var last nn.Outcome
 	for batch.Step < 300 {
 		if err := trainer.Gradient(batch, nil); err != nil {

@@ -1,5 +1,7 @@
 package nn
 
+//lint:file-ignore SA1019 these tests also cover the deprecated fields of records
+
 import "testing"
 
 // Mixup mixes numeric targets in place, so their batches have Shares but no Others.

@@ -119,6 +119,7 @@ const distributionTolerance = 0.05
 // WithTarget repeats an unnamed target in Target, where older recipes read it.
 func WithTarget(in record.Input) record.Input {
 	if len(in.Targets) == 1 && in.Targets[0].Name == "" {
+		//lint:ignore SA1019 released recipes read it
 		in.Target = in.Targets[0]
 	}
 	return in
