@@ -73,7 +73,7 @@ func (o operation) growth(value, args float64, all []jinja.Value) float64 {
 	case "indent":
 		return float64(occurrences(o.value, jinja.NewString("\n"), value) * (width + itemCost))
 	case "tojson":
-		return float64((value/itemCost + 1) * (args + float64(width*maxNesting)))
+		return float64((float64(value/itemCost) + 1) * (args + float64(width*maxNesting)))
 	case "join", "select", "reject", "selectattr", "rejectattr", "map":
 		return float64(length(o.value) * args)
 	case "sort", "dictsort", "max", "min":
