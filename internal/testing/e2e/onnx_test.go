@@ -1,7 +1,5 @@
 package e2e
 
-//lint:file-ignore SA1019 these tests also cover the deprecated fields of records
-
 import (
 	"bytes"
 	"os"
@@ -76,8 +74,9 @@ func exportExample(t *testing.T, runtime *onnxtest.Runtime, name, file string) [
 	var y []float32
 	if plan.Drawn() {
 		// The model reads normal random numbers; these are as good as any.
-		b.X = b.X[:b.Len()*plan.Latent()]
-		y, err = exec.Decode(b.X, b.Len())
+		z := &b.Inputs[0]
+		z.F32 = z.F32[:b.Len()*plan.Latent()]
+		y, err = exec.Decode(z.F32, b.Len())
 	} else {
 		y, err = exec.Predict(b, b.Len())
 	}
@@ -103,11 +102,7 @@ func exportExample(t *testing.T, runtime *onnxtest.Runtime, name, file string) [
 // paddedInputs returns a batch as an exported graph reads it. Only texts may have a variable length.
 func paddedInputs(plan *nn.Plan, b *nn.Batch) (inputs []onnxtest.Input) {
 	values, _ := plan.Graph()
-	columns := b.Inputs
-	if len(columns) == 0 {
-		columns = []nn.Column{{F32: b.X, I32: b.Tokens}}
-	}
-	for i, c := range columns {
+	for i, c := range b.Inputs {
 		x := onnxtest.Input{Dims: append([]int{b.Len()}, values[i].Shape...)}
 		mask, steps := x, x.Dims[len(x.Dims)-1]
 		switch {

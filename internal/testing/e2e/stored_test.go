@@ -2,9 +2,11 @@ package e2e
 
 import (
 	"archive/zip"
+	"crypto/sha256"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io/fs"
 	"io"
 	"math"
 	"os"
@@ -186,16 +188,31 @@ func (s stored) jobs(c *cluster) {
 	}
 	s.compare(t, "want/succeeded-1.json", lockstep(t, "jobs", "succeeded-1", "--json", at))
 	model := filepath.Join(t.TempDir(), "model.safetensors")
+	want := readFile(t, s.path("want/succeeded-1.safetensors"))
 	c.until("the adoption of the model", func() bool {
 		j, err := c.client.Job(c.context(), "succeeded-1")
-		return err == nil && len(j.GetWarnings()) == 0
+		// A new leader has no warning yet for a file that it has not missed.
+		return err == nil && len(j.GetWarnings()) == 0 && hasFileOf(filepath.Join(c.dir, "c1"), want)
 	})
 	c.kill("w1")
 	lockstep(t, "download", "succeeded-1", "--out", model, at)
 	c.startWorker("w1")
-	if readFile(t, model) != readFile(t, s.path("want/succeeded-1.safetensors")) {
+	if readFile(t, model) != want {
 		t.Error("the downloaded model differs from the one that the release delivered")
 	}
+}
+
+// hasFileOf reports whether a blob store below dir has a file with this content.
+func hasFileOf(dir, content string) (found bool) {
+	name := fmt.Sprintf("%x", sha256.Sum256([]byte(content)))
+	_ = filepath.WalkDir(dir, func(path string, _ fs.DirEntry, _ error) error { // files come and go meanwhile
+		if filepath.Base(path) == name { // its pin has that name too
+			text, _ := os.ReadFile(path)
+			found = found || string(text) == content
+		}
+		return nil
+	})
+	return found
 }
 
 func (s stored) datasetsAndLimits(c *cluster) {
