@@ -77,6 +77,24 @@ func HFFeatures(ctx context.Context, spec Spec, root string) (map[string]string,
 	return types, core.Public(err)
 }
 
+// Uninformative returns those of some category or id columns of a table whose values tell nothing about
+// its targets, which are numbers or classes, beyond what the other inputs add up to. It holds the training
+// rows in memory, and reads no held-out targets.
+func Uninformative(ctx context.Context, spec Spec, root string, columns []string) ([]string, error) {
+	o, ok := spec.Options.(*CSV)
+	if !ok {
+		return nil, &Error{Path: "data.format", Msg: fmt.Sprintf("is %s; expected csv", spec.Format)}
+	}
+	if err := spec.Local(); err != nil {
+		return nil, err
+	}
+	train, _, _ := spec.splits()
+	ctx, end := parsecache.With(ctx)
+	defer end()
+	columns, err := tables.Uninformative(ctx, o, spec.env(root), train, columns)
+	return columns, core.Public(err)
+}
+
 // ProfileSeries reads the times of the training file of a spec of format series, with the rows that
 // a split would hold out. The window and the horizon do not matter.
 func ProfileSeries(ctx context.Context, spec Spec, root string) (p *SeriesProfile, err error) {

@@ -35,6 +35,11 @@ func (a *auto) completeTable(ctx context.Context) error {
 		return err
 	}
 	a.chooseTypes(targets)
+	return a.ignoreNoise(ctx, func() error { return a.setTable(targets) })
+}
+
+// setTable sets the splits, the columns, the model and the training for the types of the table.
+func (a *auto) setTable(targets []profile.Column) error {
 	inputs := a.inputs()
 	if len(inputs) == 0 {
 		return nn.Error{Path: "data.columns", Msg: "no column is left to learn from: all are targets, constant or identifiers; give one a type" + a.imageRemedy}

@@ -1,0 +1,92 @@
+package stats
+
+import (
+	"math"
+	"slices"
+)
+
+// Factor divides rows into groups: the values of a category, or the bins of a number.
+type Factor struct {
+	Of     []int32 // the group of each row
+	Groups int
+}
+
+// Ranks returns for each number how many are smaller. NaN comes first.
+func Ranks(numbers []float64) []float64 {
+	sorted, ranks := slices.Sorted(slices.Values(numbers)), make([]float64, len(numbers))
+	for i, v := range numbers {
+		rank, _ := slices.BinarySearch(sorted, v)
+		ranks[i] = float64(rank)
+	}
+	return ranks
+}
+
+// Bins groups numbers by their quantiles, with at least about 30 rows in each of up to 64 groups. NaN has its own.
+func Bins(numbers []float64) Factor {
+	bins := min(max(len(numbers)/30, 4), 64)
+	f := Factor{Of: make([]int32, len(numbers)), Groups: bins + 1}
+	for i, rank := range Ranks(numbers) {
+		if !math.IsNaN(numbers[i]) {
+			f.Of[i] = int32(1 + int(rank)*bins/len(numbers))
+		}
+	}
+	return f
+}
+
+// moments holds the number of some values, and the sums of their first, second and fourth powers.
+type moments struct{ n, s1, s2, s4 float64 }
+
+// moments returns those of each group, and the mean square of all values.
+func (f Factor) moments(values []float64) (groups []moments, variance float64) {
+	groups = make([]moments, f.Groups)
+	for i, v := range values {
+		g, square := &groups[f.Of[i]], float64(v*v)
+		g.n, g.s1, g.s2, g.s4 = g.n+1, g.s1+v, g.s2+square, g.s4+float64(square*square)
+		variance += square
+	}
+	return groups, variance / float64(len(values))
+}
+
+// Residuals returns what an additive model of the factors leaves of y. The model is found by backfitting,
+// and takes a factor only if it explains twice as much as chance would.
+func Residuals(y []float64, factors []Factor) []float64 {
+	r, mean := slices.Clone(y), 0.0
+	for _, v := range y {
+		mean += v
+	}
+	for i := range r {
+		r[i] -= mean / float64(len(y))
+	}
+	for range 4 {
+		for _, f := range factors {
+			groups, variance := f.moments(r)
+			explained, chance := 0.0, 0.0
+			for _, g := range groups {
+				if g.n > 0 {
+					explained, chance = explained+g.s1*g.s1/g.n, chance+variance
+				}
+			}
+			for i := 0; explained > 2*chance && i < len(r); i++ {
+				r[i] -= groups[f.Of[i]].s1 / groups[f.Of[i]].n
+			}
+		}
+	}
+	return r
+}
+
+// Explains reports whether residuals of one group are more alike than chance would make them. It tests
+// the sum of their pairwise products, at 2.5 standard errors, and each group's mean, at 4.5.
+func (f Factor) Explains(residuals []float64) bool {
+	groups, variance := f.moments(residuals)
+	var products, spread float64
+	for _, g := range groups {
+		square := float64(g.s1 * g.s1)
+		if square > 20*max(g.s2, g.n*variance) {
+			return true
+		}
+		w := 1 / (g.n + 10) // so that a few large groups do not drown out the others
+		products += float64(w * (square - g.s2))
+		spread += float64(2 * w * w * (float64(g.s2*g.s2) - g.s4))
+	}
+	return products > 2.5*math.Sqrt(spread)
+}
