@@ -53,7 +53,7 @@ func autoFormat(root *node) {
 	switch {
 	case namesTags(data):
 		format = formatTagged
-	case slices.ContainsFunc([]string{"time", "by", "horizon", "window"}, func(key string) bool { return data.field(key) != nil }):
+	case slices.ContainsFunc([]string{"time", "by", "horizon", "window", "period", "combine", "gaps"}, func(key string) bool { return data.field(key) != nil }):
 		format = "series"
 	case data.field("target") == nil && !namesTable(data):
 		format = "images"

@@ -36,10 +36,10 @@ type forecaster struct {
 
 // completeSeries fills in a job of format series.
 func (a *auto) completeSeries(ctx context.Context) (err error) {
-	if _, err := a.profile(ctx); err != nil {
+	f := &forecaster{auto: a}
+	if err := f.profileCombined(ctx); err != nil {
 		return err
 	}
-	f := &forecaster{auto: a}
 	f.setColumns()
 	if _, err := a.apply(); err != nil {
 		return err
@@ -82,6 +82,42 @@ func (f *forecaster) options() *dataset.Series { return f.Data.Options.(*dataset
 
 // median returns the rows of the median series.
 func (f *forecaster) median() int { return f.series.Lengths[len(f.series.Lengths)/2] }
+
+// profileCombined profiles the table. With a period, what is summed, averaged or counted is a number,
+// even if its rows all have the same value, or hold the names of orders.
+func (f *forecaster) profileCombined(ctx context.Context) error {
+	o := f.options()
+	if o.Period == "" {
+		_, err := f.profile(ctx)
+		return err
+	}
+	types := object{}
+	for _, name := range slices.Concat(texts(f.Value("data.target")), slices.Collect(maps.Keys(o.Combine))) {
+		if o.Combine[name] != "last" {
+			types[name] = profile.Number
+		}
+	}
+	for name, kind := range o.Columns {
+		types[name] = kind
+	}
+	f.replace("data.columns", types)
+	if _, err := f.apply(); err != nil {
+		return err
+	}
+	if _, err := f.profile(ctx); err != nil {
+		return err
+	}
+	for i, c := range f.table.Columns {
+		switch {
+		case o.Combine[c.Name] == "count":
+			f.table.Columns[i].Invalid, f.table.Columns[i].Missing, f.table.Columns[i].Reason = 0, c.Missing-c.Invalid, "counted"
+			f.table.Warnings = slices.DeleteFunc(f.table.Warnings, func(w profile.Warning) bool { return w.Column == c.Name })
+		case c.Invalid > 0 && c.Numbers == nil && types[c.Name] != nil:
+			return nn.Error{Path: "data.combine", Msg: fmt.Sprintf("%q has no numbers to combine, but values such as %q; count them with --combine %[1]s=count, or take the last", c.Name, c.InvalidExample)}
+		}
+	}
+	return nil
+}
 
 // setColumns keeps the numbers and the small categories as inputs, and forecasts a target of digits as a number.
 func (f *forecaster) setColumns() {

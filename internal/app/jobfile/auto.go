@@ -28,6 +28,7 @@ import (
 type Auto struct {
 	Target, Test, Time, By    string
 	Known, Group, SplitTime   string
+	Period, Combine, Gaps     string
 	Quantiles                 []float64
 	Horizon                   int
 	TextEncoder, ImageEncoder string
@@ -108,6 +109,9 @@ func (a *Auto) job(path string) []byte {
 	columns("  by", a.By)
 	columns("  known", a.Known)
 	field("  horizon", a.Horizon, a.Horizon != 0)
+	field("  period", a.Period, a.Period != "")
+	field("  combine", a.combine(), a.Combine != "")
+	field("  gaps", a.Gaps, a.Gaps != "")
 	encoders := map[string]string{}
 	for key, model := range map[string]string{"text_encoder": a.TextEncoder, "image_encoder": a.ImageEncoder} {
 		if model != "" {
@@ -117,6 +121,21 @@ func (a *Auto) job(path string) []byte {
 	field("model", map[string]any{"auto": encoders}, true)
 	field("loss", map[string]any{"quantile": map[string]any{"quantiles": slices.Sorted(slices.Values(a.Quantiles))}}, len(a.Quantiles) > 0)
 	return []byte(b.String())
+}
+
+// combine returns data.combine for a list such as "mean" or "max,price=last". A word alone is for the targets.
+func (a *Auto) combine() map[string]string {
+	byColumn := map[string]string{}
+	for item := range strings.SplitSeq(a.Combine, ",") {
+		if i := strings.LastIndex(item, "="); i >= 0 {
+			byColumn[item[:i]] = item[i+1:]
+			continue
+		}
+		for target := range strings.SplitSeq(a.Target, ",") {
+			byColumn[target] = cmp.Or(byColumn[target], item)
+		}
+	}
+	return byColumn
 }
 
 // SplitBy returns the fields of a split by the columns that are not "".

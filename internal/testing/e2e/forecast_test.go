@@ -39,6 +39,7 @@ data:
 	c := newMixedCluster(t, withoutFiles(t))
 	for name, text := range map[string]string{
 		"auto": "model: auto\nearly_stop: {patience: 1000}\n",
+		"periods": "  period: day\n  combine: {visits: max}\nmodel: auto\nearly_stop: {patience: 1000}\n",
 		"gru": `  window: 7
   missing: last
   calendar: weekday

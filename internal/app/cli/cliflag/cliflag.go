@@ -50,6 +50,9 @@ func AutoJob(f *jobfile.File, flags *pflag.FlagSet) {
 	flags.StringVar(&a.By, "by", "", "forecast: the columns that identify each of several series")
 	flags.StringVar(&a.Known, "known", "", "forecast: the columns that are known in advance")
 	flags.IntVar(&a.Horizon, "horizon", 0, "forecast: the number of steps ahead")
+	flags.StringVar(&a.Period, "period", "", "forecast: sum the rows of each hour, day, week, month, quarter, year or step")
+	flags.StringVar(&a.Combine, "combine", "", "forecast: instead of the sum, a period's count, mean, min, max or last; by column as price=last,visits=sum")
+	flags.StringVar(&a.Gaps, "gaps", "", "forecast: a period without rows is zero (the default) or missing")
 	flags.StringVar(&a.TextEncoder, "text-encoder", "", "pretrained model for text columns, hf://owner/name or a folder (default: none)")
 	flags.StringVar(&a.ImageEncoder, "image-encoder", "", "pretrained model for images, hf://owner/name or a folder (default: none)")
 }

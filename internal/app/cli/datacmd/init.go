@@ -105,6 +105,7 @@ func jobComments(table *profile.Table) map[string]string {
 		"data.validation":        "measured after every epoch, for early stopping",
 		"data.columns":           "number, category, date, list, id, text, image or ignore",
 		"data.inputs":            "what the model reads; to leave a column out, remove it here",
+		"data.period":            "targets are summed and other numbers averaged, unless combine says otherwise",
 		"data.coerce":            "other values in these columns count as missing",
 		"data.missing":           "fills in inputs; rows without a target are skipped",
 		"data.missing_indicator": "and flags what was filled in",

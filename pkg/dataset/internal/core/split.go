@@ -8,6 +8,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/partition"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/source"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/store"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tabular"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/timeseries"
 )
 
@@ -32,6 +33,8 @@ type Split struct {
 	// files, oldest first, into which windows may reach back.
 	Tails   [2]timeseries.Tail
 	Earlier []Split
+	// Derived, unless it is nil, has the rows that are read in place of those of the file.
+	Derived *tabular.Derived
 }
 
 // Folder returns the folder of images that the split names.

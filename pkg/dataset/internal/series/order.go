@@ -9,6 +9,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/format/textfile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/partition"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/source"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tables"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tabular"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/timeseries"
@@ -32,9 +33,17 @@ func (o *Series) order(ctx context.Context, e *core.Env, s core.Split, wanted []
 			return nil, err
 		}
 		t.Sort(o.timeOptions(fit), fitted)
+		if s.Path == source.NewRecords && o.Period == "" {
+			if problem := t.OtherFrequency(); problem != "" {
+				return nil, rows.Source.Errorf("%s", problem)
+			}
+		}
 		if err := t.Check(rows); err != nil {
 			return nil, err
 		}
+	}
+	if s.Seen != nil && s.Fitted && len(o.Time) > 0 && o.Period == "" {
+		t.Advised = t.Advice()
 	}
 	if len(t.Points) == 0 {
 		return t, nil
@@ -59,7 +68,8 @@ func (o *Series) context(fit *shard.Fit) int {
 }
 
 func (o *Series) timeOptions(fit *shard.Fit) timeseries.Options {
-	options := timeseries.Options{Time: o.Time, By: o.By, Dates: o.Dates, Irregular: o.Irregular, Legacy: o.legacy || fit != nil && fit.Forecast == nil}
+	options := timeseries.Options{Time: o.Time, By: o.By, Dates: o.Dates, Irregular: o.Irregular, Period: timeseries.Period(o.Period),
+		Legacy: o.legacy || fit != nil && fit.Forecast == nil}
 	if o.ForecastsFuture() {
 		options.Targets = tables.TargetNames(&o.CSV)
 	}
@@ -93,7 +103,10 @@ func (o *Series) warnings(ctx context.Context, e *core.Env, s core.Split, rows *
 		}
 		return w
 	}
-	var out []core.Warning
+	out := periodWarnings(s)
+	if t.Advised != "" {
+		out = append(out, warn(nil, "%s", t.Advised))
+	}
 	if t.Back != nil {
 		out = append(out, warn(t.Back, "is earlier than the row before it; the rows were sorted"))
 	}

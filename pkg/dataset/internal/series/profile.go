@@ -84,6 +84,10 @@ func (t *SeriesTargets) NaiveBeatsMean(lag, window int) bool {
 
 // Profile reads the times of a split.
 func Profile(ctx context.Context, o *Series, e *core.Env, s core.Split) (*SeriesProfile, error) {
+	s, _, err := o.resampled(ctx, e, s, nil)
+	if err != nil {
+		return nil, err
+	}
 	order, err := o.order(ctx, e, s, tables.NamedColumns(Table(o, false)), nil)
 	if err != nil {
 		return nil, err
@@ -91,7 +95,7 @@ func Profile(ctx context.Context, o *Series, e *core.Env, s core.Split) (*Series
 	if len(order.Points) == 0 {
 		return nil, &core.Error{Path: s.Path, File: s.Files.Path, Msg: "has a header but no records"}
 	}
-	p := &SeriesProfile{Irregular: o.Irregular || order.Uneven()}
+	p := &SeriesProfile{Irregular: o.Irregular || o.Period == "" && order.Uneven()}
 	for run := range order.Runs() {
 		p.Lengths = append(p.Lengths, len(run))
 	}
@@ -104,6 +108,10 @@ func Profile(ctx context.Context, o *Series, e *core.Env, s core.Split) (*Series
 
 // ProfileTargets reads the numeric targets of the training split.
 func ProfileTargets(ctx context.Context, o *Series, e *core.Env, train core.Split) (*SeriesTargets, error) {
+	train, _, err := o.resampled(ctx, e, train, nil)
+	if err != nil {
+		return nil, err
+	}
 	order, err := o.order(ctx, e, train, tables.NamedColumns(Table(o, false)), nil)
 	if err != nil {
 		return nil, err

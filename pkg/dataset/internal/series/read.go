@@ -11,6 +11,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/format/textfile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/partition"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/source"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/store"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tables"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tabular"
@@ -21,6 +22,10 @@ import (
 func (o *Series) each(ctx context.Context, e *core.Env, s core.Split, m *shard.Manifest, f func(*core.Record) error) error {
 	withFit := *o
 	withFit.CSV, o = tables.WithFit(o.CSV, m), &withFit
+	s, _, err := o.resampled(ctx, e, s, m)
+	if err != nil {
+		return err
+	}
 	order, err := o.order(ctx, e, s, o.wanted(s, m), &m.Fit)
 	if err != nil {
 		return err
@@ -40,6 +45,9 @@ func (o *Series) each(ctx context.Context, e *core.Env, s core.Split, m *shard.M
 	w, err := o.newWindows(own.encoder, m, order.Clock(), f)
 	if err != nil {
 		return err
+	}
+	if s.Path == source.NewRecords {
+		w.pending = periodWarnings(s)
 	}
 	for run := range order.Runs() {
 		w.begin(order.Series[run[0].Series], order.Keys[run[0].Series])
@@ -82,6 +90,9 @@ func (o *Series) readEarlier(ctx context.Context, e *core.Env, s core.Split, m *
 	for _, from := range slices.Backward(s.Earlier) {
 		from.Part, from.Keep = partition.Part{Skip: from.Files.Skip, Take: from.Files.Take}, s.Keep
 		from.Fitted = from.Files.Path == s.Earlier[0].Files.Path
+		if from, _, err = o.resampled(ctx, e, from, m); err != nil {
+			return all, err
+		}
 		order, err := o.order(ctx, e, from, o.wanted(from, m), &m.Fit)
 		if err != nil {
 			return all, err

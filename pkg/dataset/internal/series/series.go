@@ -43,6 +43,15 @@ type Series struct {
 	Scaling string
 	// Season is the number of rows that the seasonal naive forecast looks back; 0 infers it.
 	Season int
+	// Period, unless it is "", makes one row of those that a series has in each hour, day, week, month,
+	// quarter, year, or step of times that are whole numbers.
+	Period string
+	// Combine says how, by column: sum, count, mean, min, max or last. By default targets are summed,
+	// other numbers are averaged, and a category is the last one.
+	Combine map[string]string
+	// Gaps says what a period without rows means: "zero" for its sums and counts, or "missing".
+	// "" is zero, with a warning.
+	Gaps string
 
 	// legacy makes the windows of a fit without a shard.Forecast: see Spec.As.
 	legacy bool
@@ -77,7 +86,7 @@ func Format() core.Format {
 		Entry: nn.Entry{
 			Name:    "series",
 			Summary: "time series in a table: sliding windows of rows predict columns of later rows; splits take the last rows of each series",
-			Fields: append(fields,
+			Fields: append(append(fields, periodFields()...),
 				rows(nn.Field{Name: "window", Type: nn.TypeInteger, Required: true, Summary: "rows per window"}),
 				rows(nn.Field{Name: "horizon", Type: nn.TypeIntegers, Default: 1,
 					Summary: "forecast horizon, in rows after the window: 24 is that row alone, [1, 24] all rows from the first to the last"}),
@@ -115,6 +124,8 @@ func decodeSeries(a nn.Args, bad core.Reporter) core.Options {
 	default:
 		bad("horizon", "is %v; expected one step, such as 24, or the first and the last of a range, such as [1, 24]", h)
 	}
+	o.Period, o.Combine, o.Gaps = a.Text("period"), a.Map("combine"), a.Text("gaps")
+	o.checkPeriod(bad)
 	o.checkRoles(bad)
 	o.checkForecast(bad)
 	for _, set := range []string{"test", "validation"} {

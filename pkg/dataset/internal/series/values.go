@@ -50,6 +50,9 @@ func (w *windows) addValues(record any) error {
 	if err != nil {
 		return err
 	}
+	if err := w.checkSpacing(w.orderOf(rows[:history])); err != nil {
+		return err
+	}
 	key, _ := w.fields(rows[history-1], o.By)
 	w.begin(strings.Join(key, " "), key)
 	w.pending = nil
@@ -118,4 +121,24 @@ func (w *windows) timesOf(rows []map[string]any) ([]timeseries.Instant, error) {
 		all[i] = w.clock.After(last, i+1-len(rows))
 	}
 	return all, nil
+}
+
+// orderOf returns the times of rows as they stand. It has no points unless all rows have a time.
+func (w *windows) orderOf(rows []map[string]any) *timeseries.Order {
+	t := &timeseries.Order{Fit: w.layout.m.Fit.Time, Times: textfile.Times{NoCompactClock: w.layout.m.Fit.Forecast == nil}}
+	for _, row := range rows {
+		fields, _ := w.fields(row, w.opts.Time)
+		v, err := t.Times.Read(strings.Join(fields, " "))
+		if err != nil {
+			return &timeseries.Order{}
+		}
+		t.Points = append(t.Points, timeseries.Point{Parsed: v})
+	}
+	if t.Fit == nil || t.Times.Settle(w.opts.Dates, t.Fit.Order) != nil {
+		return &timeseries.Order{}
+	}
+	for i, p := range t.Points {
+		t.Points[i].At = t.Times.Value(p.Parsed)
+	}
+	return t
 }

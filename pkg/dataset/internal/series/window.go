@@ -29,6 +29,7 @@ type seriesRow struct {
 	kept            []string
 	real            bool // the file has the row
 	context, future bool // as in timeseries.Point
+	padding         bool // it comes before a history that is too short
 	spoilt          bool // no window may contain the row; for new records, bad says why
 }
 
@@ -205,7 +206,9 @@ func (w *windows) emitLabelled(origin int) error {
 
 // emit gives f the record of an origin, with the error of a row that spoils it.
 func (w *windows) emit(origin int, spoiler *seriesRow) error {
-	w.made++
+	if w.made++; w.encoder.Unlabelled() && spoiler == nil {
+		w.warnFilled(origin)
+	}
 	r := w.layout.record(w, origin)
 	r.Warnings, w.pending = w.pending, nil
 	if spoiler != nil {
@@ -244,7 +247,7 @@ func (w *windows) pad(n int) {
 	padding := make([]*seriesRow, n)
 	for i := range padding {
 		padding[i] = w.absent(w.clock.After(w.rows[0].at, i-n))
-		padding[i].number = w.rows[0].number
+		padding[i].number, padding[i].padding = w.rows[0].number, true
 		w.complete(padding[i], nil)
 	}
 	w.rows = append(padding, w.rows...)

@@ -22,6 +22,9 @@ type csvSource struct {
 
 // rows opens the split and reads its header. The wanted columns must be there.
 func (s csvSource) rows(ctx context.Context, doing string, wanted []shard.Column) (*tabular.Rows, error) {
+	if s.Derived != nil {
+		return s.Derived.Open(ctx, doing, s.Part), nil
+	}
 	file := tabular.File{Field: s.Path, Name: s.Files.Path, Doing: doing, Part: s.Part, Training: s.Fitted, Skips: s.Files.Skip > 0}
 	return tabular.Open(ctx, s.env.Dir, file, ReadOptions(s.opts), wanted)
 }

@@ -109,7 +109,7 @@ func (r *Rows) Close() error {
 	if r.cursor != nil {
 		r.cursor.close()
 	}
-	if r.Source == nil {
+	if r.Source == nil || r.Source.OS == nil {
 		return nil
 	}
 	return r.Source.Close()

@@ -21,6 +21,7 @@ type Options struct {
 	Time, By  []string
 	Dates     string
 	Irregular bool
+	Period    Period // of the rows, or "" if their times tell
 	// Targets names the columns by which rows of the future are recognized; nil if there are none.
 	Targets []string
 	// Legacy reads times as older fits did: see shard.Fit.Forecast.
@@ -59,6 +60,8 @@ type Order struct {
 	Same   []Point     // the first two rows of one time, in the order of the file, or nil
 	Gaps   int         // how many neighbours are more than a step apart
 	Gap    *Point      // after the first of them
+	// Advised is for the result of Advice, which splitting the rows would change.
+	Advised string
 }
 
 // Read reads all rows and puts those of a series together.

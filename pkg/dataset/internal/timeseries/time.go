@@ -45,7 +45,7 @@ func (t *Order) Sort(o Options, fitted *shard.Time) {
 	if t.Fit = fitted; fitted == nil {
 		t.Fit = &shard.Time{Order: t.Times.Order()}
 		if !o.Irregular {
-			t.measure()
+			t.measure(o.Period)
 		}
 	}
 	daylight := !o.Legacy && t.Times.Dates() && 0 < t.Fit.Step && t.Fit.Step < 1.01*hour
@@ -70,19 +70,21 @@ const (
 	day  = 24 * hour
 )
 
-// measure finds the usual time between neighbours. Months differ in length, and clocks are
-// not exact, so it is the mean of all that are near the median.
-func (t *Order) measure() {
-	var all []float64
-	t.between(func(a, b *Point) {
-		if b.At > a.At {
-			all = append(all, b.At-a.At)
-		}
-	})
-	if len(all) == 0 {
-		return
+// measure finds the time between neighbours, unless a period gives it.
+func (t *Order) measure(period Period) {
+	if t.Fit.Step = period.Length(); period == "" {
+		t.Fit.Step = usual(t.intervals())
 	}
-	slices.Sort(all)
+	t.Fit.Workdays = t.Times.Dates() && t.Fit.Step == day &&
+		!slices.ContainsFunc(t.Points, func(p Point) bool { return weekday(p.At) > 4 })
+}
+
+// usual returns the usual one of sorted intervals, or 0. Months differ in length, and clocks are
+// not exact, so it is the mean of all that are near the median.
+func usual(all []float64) float64 {
+	if len(all) == 0 {
+		return 0
+	}
 	median := all[len(all)/2]
 	sum, n := 0.0, 0
 	for _, d := range all {
@@ -91,9 +93,7 @@ func (t *Order) measure() {
 			n++
 		}
 	}
-	t.Fit.Step = sum / float64(n)
-	t.Fit.Workdays = t.Times.Dates() && t.Fit.Step == day &&
-		!slices.ContainsFunc(t.Points, func(p Point) bool { return weekday(p.At) > 4 })
+	return sum / float64(n)
 }
 
 // weekday returns 0 for a Monday.
@@ -146,7 +146,7 @@ func (t *Order) Check(rows *tabular.Rows) error {
 		if t.Same[0].File != t.Same[1].File {
 			first += " of " + t.Files[t.Same[0].File]
 		}
-		return errorAt(&t.Same[1], "has the same time as %s; remove one, or name the columns that tell series apart in by", first)
+		return errorAt(&t.Same[1], "has the same time as %s; remove one, or name the columns that tell series apart in by%s", first, t.sumRemedy())
 	case t.Gaps > 0 && rows.Options.Missing == "error" && !rows.Options.Unlabeled:
 		return errorAt(t.Gap, "%s missing before %s, and there are %s in all; set missing: drop, last, mean or zero, or regular: false if rows are not evenly spaced",
 			wording.Are(int(t.Gap.Steps-1), "point in time", "points in time"), t.Times.Write(t.Gap.At), wording.Plural(t.Gaps, "gap"))

@@ -1,0 +1,47 @@
+package cli
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+)
+
+// salesExport returns rows "day,shop,promotion,sales" for the sales of 12 shops in 240 days: on 40 % of
+// the days, 5 units on average.
+func salesExport() (rows string) {
+	random := rand.New(rand.NewPCG(1, 1))
+	for shop := range 12 {
+		for d := range 240 {
+			if random.Float64() < 0.4 {
+				rows += fmt.Sprintf("%s,shop%d,0,%d\n", time.Date(2024, 1, 1+d, 0, 0, 0, 0, time.UTC).Format(time.DateOnly), shop, 3+random.IntN(5))
+			}
+		}
+	}
+	return rows
+}
+
+func TestPeriodFlags(t *testing.T) {
+	dir := t.TempDir()
+	write(t, filepath.Join(dir, "days.csv"), shopHeader+salesExport())
+	write(t, filepath.Join(dir, "twice.csv"), shopHeader+salesExport()+salesExport())
+	for line, want := range map[string]string{
+		"validate days.csv --target sales":                                    "% of the days have no row",
+		"validate days.csv --target sales --period day":                       "have no row and count as 0",
+		"validate twice.csv --target sales":                                   "train with period: day (--period day)",
+		"init twice.csv --target sales --period day --gaps missing":           "gaps: missing",
+		"init twice.csv --target sales --period week --combine max":           "sales: max",
+		"init twice.csv --target promotion --period day --combine sales=sum":  "sales: sum",
+		"init twice.csv --target sales --combine mean":                        "needs a period",
+		"init twice.csv --target shop --by= --period day":                     "count them with --combine shop=count",
+		"validate twice.csv --target shop --by= --period day --combine count": "is valid",
+	} {
+		words := strings.Fields(line)
+		out, err := typed(t, append([]string{words[0], filepath.Join(dir, words[1]), "--time", "day", "--by", "shop", "--horizon", "2"}, words[2:]...)...)
+		if got := fmt.Sprint(out, err); !strings.Contains(got, want) {
+			t.Errorf("%s: %s\nwant %s", line, got, want)
+		}
+	}
+}

@@ -1,0 +1,197 @@
+package series
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/partition"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tables"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tabular"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/timeseries"
+	"github.com/lockstep-ml/lockstep/pkg/nn"
+	"github.com/lockstep-ml/lockstep/pkg/shard"
+)
+
+// The values of Series.Gaps.
+const (
+	gapsZero    = "zero"
+	gapsMissing = "missing"
+)
+
+func periodFields() []nn.Field {
+	return []nn.Field{
+		{Name: "period", Type: nn.TypeText, Values: timeseries.Periods(),
+			Summary: "makes one row of those that a series has in each period, such as the sales of a day; step is for times that are whole numbers"},
+		{Name: "combine", Type: nn.TypeMap, Values: []string{timeseries.Sum, timeseries.Count, timeseries.Mean, timeseries.Min, timeseries.Max, timeseries.Last},
+			Summary: "how the values of each column in a `period` are combined; by default targets are summed, other numbers averaged, and a category is the last one"},
+		{Name: "gaps", Type: nn.TypeText, Values: []string{gapsZero, gapsMissing},
+			Summary: "what a `period` without rows means: its sums and counts are 0, up to the end of the file, or they are missing. By default zero, with a warning"},
+	}
+}
+
+// checkPeriod checks period, combine and gaps.
+func (o *Series) checkPeriod(bad core.Reporter) {
+	const needsPeriod = "needs a period, such as period: day (--period day)"
+	switch {
+	case o.Period == "" && len(o.Combine) > 0:
+		bad("combine", needsPeriod)
+	case o.Period == "" && o.Gaps != "":
+		bad("gaps", needsPeriod)
+	case o.Period == "":
+	case len(o.Time) == 0:
+		bad("period", "needs the column of time; name it in time (--time)")
+	case o.Irregular:
+		bad("period", "makes the rows evenly spaced; remove regular: false")
+	case o.Gaps == gapsZero && !o.sumsTarget():
+		bad("gaps", "is zero, but no target is a sum or a count; remove gaps")
+	}
+	table := Table(o, false)
+	for _, name := range o.Time {
+		if o.Period != "" && tables.ColumnType(table, name) != core.ColIgnore {
+			bad("columns."+name, "is the time, which with a period is not an input; remove its type, and use calendar")
+		}
+	}
+	for _, name := range core.SortedKeys(o.Combine) {
+		switch how := o.Combine[name]; {
+		case slices.Contains(o.Time, name) || slices.Contains(o.By, name):
+			bad("combine."+name, "is in time or by, so it is not combined; remove it")
+		case how != timeseries.Last && tables.ColumnType(table, name) == core.ColCategory:
+			bad("combine."+name, "is %s, but the column is a category; use last, or set columns.%s: number", how, name)
+		}
+	}
+}
+
+// combining returns how the values of a column in a period are combined, or "" if it is not an input.
+func (o *Series) combining(name string) string {
+	switch kind := tables.ColumnType(&o.CSV, name); {
+	case kind == core.ColIgnore || slices.Contains(o.Time, name) || slices.Contains(o.By, name):
+		return ""
+	case kind != core.ColNumber:
+		return timeseries.Last
+	case tables.IsTarget(&o.CSV, name):
+		return cmp.Or(o.Combine[name], timeseries.Sum)
+	}
+	return cmp.Or(o.Combine[name], timeseries.Mean)
+}
+
+// sumsTarget reports whether a target is 0 in a period without rows.
+func (o *Series) sumsTarget() bool {
+	return slices.ContainsFunc(tables.TargetNames(&o.CSV), func(name string) bool {
+		return o.combining(name) == timeseries.Sum || o.combining(name) == timeseries.Count
+	})
+}
+
+// resampled returns the split with one row per series and period in place of its file, if the job has
+// a period, and the order of day and month in the file. m is nil until the training set is fitted.
+func (o *Series) resampled(ctx context.Context, e *core.Env, s core.Split, m *shard.Manifest) (_ core.Split, dates string, err error) {
+	if o.Period == "" {
+		return s, "", nil
+	}
+	table, fitted := Table(o, s.Unlabelled), (*shard.Time)(nil)
+	wanted := tables.NamedColumns(table)
+	if m != nil {
+		wanted, fitted = o.wanted(s, m), m.Fit.Time
+	}
+	r := timeseries.Resampling{Options: o.timeOptions(nil), Zeros: o.Gaps != gapsMissing && o.sumsTarget(), Unconfirmed: o.Gaps == "" && s.Fitted,
+		CommonStart: len(s.Earlier) > 0, KeepIncomplete: len(o.Known) > 0}
+	r.Targets = tables.TargetNames(&o.CSV)
+	r.Combine = func(name string) string {
+		if how := o.combining(name); how != "" || !slices.Contains(s.Keep, name) || slices.Contains(o.Time, name) {
+			return how
+		}
+		return timeseries.Last
+	}
+	raw, order := s, &timeseries.Order{}
+	raw.Part = partition.Part{Skip: s.Part.Skip, Take: s.Part.Take}
+	pass := func(doing string, f func(*tabular.Rows) error) error {
+		rows, err := tables.OpenRows(ctx, table, e, raw, doing, wanted)
+		if err != nil {
+			return err
+		}
+		if err := f(rows); err != nil {
+			_ = rows.Close() // opened for reading only
+			return err
+		}
+		return rows.Close()
+	}
+	err = pass("ordering", func(rows *tabular.Rows) error {
+		if m == nil {
+			if _, err := rows.FindFor("data.combine", core.SortedKeys(o.Combine)); err != nil {
+				return err
+			}
+		}
+		if err := order.Read(r.Options, rows); err != nil {
+			return err
+		}
+		return order.Settle(r.Options, rows.Source, fitted)
+	})
+	if err == nil {
+		err = pass("combining", func(rows *tabular.Rows) (err error) {
+			s.Derived, err = order.Resample(r, rows)
+			return err
+		})
+	}
+	s.Part.Skip, s.Part.Take = 0, 0
+	return s, order.Times.Order(), err
+}
+
+// keepNotations gives the fit of a resampled split the notations of its file, by which later files are read.
+func keepNotations(fit *shard.Fit, s core.Split, dates string) {
+	if s.Derived == nil {
+		return
+	}
+	fit.Time.Order = dates
+	for _, columns := range [][]shard.Column{fit.Columns, fit.Target} {
+		for i, c := range columns {
+			if written := &s.Derived.From.Columns[slices.Index(s.Derived.From.Names, c.Name)]; c.Type == core.ColNumber {
+				columns[i].Decimal, columns[i].Unit = written.Decimal(), written.Unit
+			}
+		}
+	}
+}
+
+// periodWarnings returns what was assumed in resampling a split.
+func periodWarnings(s core.Split) (all []core.Warning) {
+	for i := 0; s.Derived != nil && i < len(s.Derived.Notes); i++ {
+		all = append(all, core.Warning{Field: "data.period", File: s.Derived.Notes[i].File, Message: s.Derived.Notes[i].Message})
+	}
+	return all
+}
+
+// warnFilled warns of a new window in which more than a quarter of the rows lack a target.
+func (w *windows) warnFilled(origin int) {
+	filled := 0
+	for _, row := range w.rows[origin+1-w.opts.Window : origin+1] {
+		if !row.padding && slices.ContainsFunc(w.layout.targets, func(i int) bool { return slices.Contains(row.lost, i) }) {
+			filled++
+		}
+	}
+	if 4*filled <= w.opts.Window {
+		return
+	}
+	subject := "the window"
+	if w.name != "" {
+		subject = fmt.Sprintf("the window of series %q", w.name)
+	}
+	at := w.errorf(w.rows[origin], "")
+	w.pending = append(w.pending, core.Warning{Field: "data.window", File: at.File, Line: at.Line, Message: fmt.Sprintf(
+		"%d of the %d rows in %s are missing and were filled in, so the forecast is unreliable; give a complete history", filled, w.opts.Window, subject)})
+}
+
+// checkSpacing refuses rows of Go values, which count as consecutive, if their times say otherwise.
+func (w *windows) checkSpacing(order *timeseries.Order) error {
+	period := timeseries.Period(w.opts.Period)
+	for i := 1; i < len(order.Points) && period != ""; i++ {
+		if period.Index(order.Points[i].Instant().Local()) != period.Index(order.Points[i-1].Instant().Local())+1 {
+			return fmt.Errorf("row %d is not the %s after the row before it; give one row per %[2]s, or pass the rows as a table, which is combined as in training", i+1, period)
+		}
+	}
+	if problem := order.OtherFrequency(); problem != "" {
+		return errors.New(problem)
+	}
+	return nil
+}
