@@ -517,6 +517,15 @@ type Prompter = language.Prompter
 //		Scaling string
 //		// Season is the number of rows that the seasonal naive forecast looks back; 0 infers it.
 //		Season int
+//		// Period, unless it is "", makes one row of those that a series has in each hour, day, week, month,
+//		// quarter, year, or step of times that are whole numbers.
+//		Period string
+//		// Combine says how, by column: sum, count, mean, min, max or last. By default targets are summed,
+//		// other numbers are averaged, and a category is the last one.
+//		Combine map[string]string
+//		// Gaps says what a period without rows means: "zero" for its sums and counts, or "missing".
+//		// "" is zero, with a warning.
+//		Gaps string
 //		// contains filtered or unexported fields
 //	}
 //
