@@ -11,4 +11,4 @@ protoc -I . \
   --go-grpc_out=. --go-grpc_opt=paths=source_relative \
   lockstep/v1/*.proto onnx/*.proto
 protoc -I . --python_out=../python/src --pyi_out=../python/src \
-  lockstep/v1/files.proto lockstep/v1/jobs.proto lockstep/v1/types.proto
+  lockstep/v1/files.proto lockstep/v1/jobs.proto lockstep/v1/searches.proto lockstep/v1/types.proto

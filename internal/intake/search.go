@@ -1,7 +1,9 @@
 package intake
 
 import (
+	"bytes"
 	"context"
+	"errors"
 
 	"github.com/lockstep-ml/lockstep/internal/search"
 	"github.com/lockstep-ml/lockstep/internal/tracking/tune"
@@ -48,6 +50,24 @@ func readSearch(_ context.Context, reader job.Reader, r Request) (s Search, err 
 	study := j.Study(s.Plan, 0)
 	s.Objective, s.Epochs, s.EarlyStop = j.Objective(s.Plan), study.Epochs, study.EarlyStop
 	return s, err
+}
+
+// Unsearched returns a warning if r.Job, which is about to be trained once, has a search section.
+func (in *Intake) Unsearched(ctx context.Context, r Request) []string {
+	if !bytes.Contains(r.Job.JobYaml, []byte("search")) {
+		return nil
+	}
+	notes, _ := unsearchedStep().call(ctx, in, in.quick, r) // the job itself has been checked
+	return notes
+}
+
+func unsearchedStep() step[[]string] {
+	return step[[]string]{"unsearched", func(_ context.Context, _ job.Reader, r Request) ([]string, error) {
+		if _, err := tune.Parse(r.Job.JobYaml, 0, ""); errors.Is(err, tune.ErrNoSearch) {
+			return nil, nil
+		}
+		return []string{"warning: search: the job is trained once, without its search; `lockstep tune` runs the search, and in Python Client.tune"}, nil
+	}}
 }
 
 // IsBaseline reports whether r.Settings leave the job as it is.

@@ -13,6 +13,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
 	"github.com/lockstep-ml/lockstep/internal/base/progress"
+	"github.com/lockstep-ml/lockstep/internal/intake"
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
@@ -63,12 +64,12 @@ func (s *jobs) Submit(ctx context.Context, r *pb.SubmitRequest) (*pb.SubmitRespo
 	if err != nil {
 		return nil, err
 	}
-	var idle []string
+	advice := s.c.intake.Unsearched(ctx, intake.Request{Job: r})
 	if l := s.c.leading.Load(); l != nil {
-		idle = l.idleWarning(op)
+		advice = append(advice, l.idleWarning(op)...)
 	}
 	if r.ValidateOnly {
-		return &pb.SubmitResponse{Notes: slices.Concat(op.Notes, idle)}, nil
+		return &pb.SubmitResponse{Notes: slices.Concat(op.Notes, advice)}, nil
 	}
 	ctx, forget := s.c.submissions.track(ctx, r.RequestId)
 	defer forget()
@@ -80,7 +81,7 @@ func (s *jobs) Submit(ctx context.Context, r *pb.SubmitRequest) (*pb.SubmitRespo
 		return nil, err
 	}
 	defer release()
-	notes := slices.Concat(op.Notes, idle)
+	notes := slices.Concat(op.Notes, advice)
 	op.RequestID, op.Settings = r.RequestId, pathscope.RedactAll(op.Settings)
 	if op.Owner = userOf(ctx).name; op.Owner != "" {
 		op.Notes = append(slices.Clip(op.Notes), "submitted by "+op.Owner)

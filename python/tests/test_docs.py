@@ -5,7 +5,9 @@ import os
 import re
 import subprocess
 from pathlib import Path
+from typing import Any
 
+import pytest
 from cluster import TIMEOUT, Cluster, program
 from houses import houses
 
@@ -30,17 +32,19 @@ def same_files(*names: str) -> bool:
     return len({hashlib.sha256(Path(name).read_bytes()).digest() for name in names}) == 1
 
 
-def test_python_examples(plain_cluster: Cluster) -> None:
+def test_python_examples(plain_cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("LOCKSTEP_COORDINATORS", plain_cluster.addresses["c1"])
     first, *others = blocks("python.md", "python", plain_cluster)
     assert len(first.splitlines()) <= 10
     houses(300).to_csv("train.csv", index=False)
-    names: dict[str, object] = {}
+    names: dict[str, Any] = {}
     exec(first, names)  # noqa: S102
+    assert names["prices"]["value"].corr(names["houses"]["price"]) > 0.9
+    for block in others:
+        exec(block, names)  # noqa: S102
     (command,) = [block for block in blocks("python.md", "sh", plain_cluster) if "lockstep train" in block]
     shell(command)
     assert same_files("houses.safetensors", "local.safetensors")
-    for block in others:
-        exec(block, names)  # noqa: S102
 
 
 def test_grpcurl_walk_through(plain_cluster: Cluster) -> None:

@@ -1,9 +1,9 @@
 """The Python client for lockstep clusters.
 
-    with lockstep.Client("127.0.0.1:7400") as cluster:
+    with lockstep.Client() as cluster:
         job = cluster.submit({"name": "houses", "data": {"train": frame, "target": "price"}, "model": "auto"})
         job.wait()
-        job.download("houses.safetensors")
+        prices = job.predict(new_houses)
 
 docs/python.md in the repository is the manual.
 """
@@ -22,6 +22,9 @@ from lockstep._errors import (
     Unreachable,
 )
 from lockstep._job import Job
+from lockstep._nodes import Node
+from lockstep._predict import predict
+from lockstep._search import Search, SearchStatus
 from lockstep._status import Event, State, Status, Update
 
 __all__ = [
@@ -34,11 +37,15 @@ __all__ = [
     "Job",
     "JobCancelled",
     "JobFailed",
+    "Node",
     "NotFound",
     "PermissionDenied",
     "ResourceExhausted",
+    "Search",
+    "SearchStatus",
     "State",
     "Status",
     "Unreachable",
     "Update",
+    "predict",
 ]

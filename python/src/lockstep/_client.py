@@ -1,24 +1,19 @@
-"""The client of a cluster: submitting and listing jobs."""
+"""The client of a cluster: its jobs, searches and machines."""
 
-import os
-import tempfile
-import uuid
 import warnings
 from collections.abc import Mapping, Sequence
-from pathlib import Path
 from typing import Any
 
 from lockstep._connection import Connection, Deadline, StrPath, credentials
-from lockstep._errors import DataMissing, Error, InvalidJob, UploadInterrupted
-from lockstep._files import Source, collect
+from lockstep._files import Source
 from lockstep._job import Job
+from lockstep._nodes import Node, nodes_of
+from lockstep._search import Search, SearchStatus, search_status_of
+from lockstep._settings import resolve
 from lockstep._spec import Encoder
 from lockstep._status import Status, status_of
-from lockstep._upload import Upload
-from lockstep.v1 import jobs_pb2
-
-# How often files are sent again, because the coordinator that had them was lost.
-_RESENDS = 3
+from lockstep._submission import Submission
+from lockstep.v1 import jobs_pb2, searches_pb2
 
 
 class Client:
@@ -26,9 +21,9 @@ class Client:
 
     Args:
         coordinators: host:port of one or more coordinators, as a list or with commas. With several, calls survive the
-            loss of any one. The default is $LOCKSTEP_COORDINATORS, or else 127.0.0.1:7400.
+            loss of any one. The default is $LOCKSTEP_COORDINATORS, the cluster that this user has joined, or 127.0.0.1:7400.
         tls_ca, tls_cert, tls_key: the files for mutual TLS, from `lockstep certs`. The defaults are $LOCKSTEP_TLS_CA,
-            $LOCKSTEP_TLS_CERT and $LOCKSTEP_TLS_KEY; without them the connection is not encrypted.
+            $LOCKSTEP_TLS_CERT and $LOCKSTEP_TLS_KEY, or the files from `lockstep join`; without any, nothing is encrypted.
         timeout: seconds after which a call that has no timeout parameter raises DeadlineExceeded.
         patience: seconds for which a call is retried while no coordinator answers, before it raises Unreachable.
     """
@@ -43,16 +38,8 @@ class Client:
         timeout: float = 60,
         patience: float = 15,
     ) -> None:
-        if coordinators is None:
-            coordinators = os.getenv("LOCKSTEP_COORDINATORS") or "127.0.0.1:7400"
-        if isinstance(coordinators, str):
-            coordinators = [address.strip() for address in coordinators.split(",")]
-        tls = credentials(
-            tls_ca or os.getenv("LOCKSTEP_TLS_CA"),
-            tls_cert or os.getenv("LOCKSTEP_TLS_CERT"),
-            tls_key or os.getenv("LOCKSTEP_TLS_KEY"),
-        )
-        self._connection = Connection(coordinators, tls, timeout, patience)
+        addresses, files = resolve(coordinators, (tls_ca, tls_cert, tls_key))
+        self._connection = Connection(addresses, credentials(*files), timeout, patience)
 
     def __repr__(self) -> str:
         return f"Client({','.join(self._connection.addresses)!r})"
@@ -108,58 +95,77 @@ class Client:
             timeout: seconds for uploading and checking, after which DeadlineExceeded is raised.
             progress: shows a progress bar during a long upload; by default in a terminal or a notebook.
         """
-        deadline, encoder = Deadline(timeout), Encoder()
-        if isinstance(job, Mapping):
-            request, folder = jobs_pb2.SubmitRequest(job_yaml=encoder.job(job), file_name="job"), Path()
-        else:
-            request, folder = jobs_pb2.SubmitRequest(job_yaml=Path(job).read_bytes(), file_name=str(job)), Path(job).parent
-        request.overrides.extend(encoder.overrides(overrides or {}))
-        request.request_id = request_id or str(uuid.uuid4())
-        if upload:
-            request.upload.root = os.path.abspath(data_root or folder)
-            answer = self._submit_with_files(request, encoder.frames, files or {}, deadline, progress)
-        elif encoder.frames or files:
-            raise ValueError("DataFrames and files must be uploaded; leave out upload=False")
-        else:
-            request.data_root = os.fspath(data_root or os.path.abspath(folder))
-            answer = self._submit(request, deadline)
+        submission = Submission(job, overrides, files, data_root, upload, request_id, Deadline(timeout), progress)
+        answer = self._submit(submission, validate_only=False)
         for note in answer.notes:
             if note.startswith("warning: "):
                 warnings.warn(note.removeprefix("warning: "), stacklevel=2)
         return Job(self._connection, answer.job_id, answer.notes)
 
-    def _submit(self, request: jobs_pb2.SubmitRequest, deadline: Deadline) -> jobs_pb2.SubmitResponse:
-        return self._connection.call("Jobs/Submit", request, jobs_pb2.SubmitResponse, deadline)
-
-    def _submit_with_files(
+    def validate(
         self,
-        request: jobs_pb2.SubmitRequest,
-        frames: Mapping[str, Source],
-        files: Mapping[str, Source],
-        deadline: Deadline,
-        progress: bool | None,
-    ) -> jobs_pb2.SubmitResponse:
-        given = {**frames, **files}
-        request.validate_only = bool(given)  # a named dataset needs no upload, and must not stand in for the given files
-        try:
-            answer = self._submit(request, deadline)  # the cluster checks the job file, and says which files it names
-            if not given:
-                return answer
-            paths: tuple[str, ...] = ()
-        except DataMissing as missing:
-            if not (paths := missing.paths):
-                raise Error("the cluster runs an older release, which takes no uploads from this client; upgrade it") from None
-        request.validate_only = False
-        if unread := [name for name in (frames if paths else given) if name not in paths]:
-            raise InvalidJob(f"the job would not read the given {', '.join(unread)}; remove data.name to upload data")
-        with tempfile.TemporaryDirectory(prefix="lockstep-") as scratch:
-            upload = Upload(*collect(paths, given, Path(request.upload.root), Path(scratch)), deadline)
-            request.upload.files.extend(upload.entries)
-            resends = _RESENDS if upload.entries else 0
-            while True:
-                try:
-                    upload.send(self._connection, deadline, progress)
-                    return self._submit(request, deadline)
-                except (DataMissing, UploadInterrupted):
-                    if (resends := resends - 1) < 0:
-                        raise
+        job: StrPath | Mapping[str, Any],
+        *,
+        overrides: Mapping[str, Any] | None = None,
+        files: Mapping[str, Source] | None = None,
+        data_root: StrPath | None = None,
+        upload: bool = True,
+        timeout: float | None = None,
+        progress: bool | None = None,
+    ) -> list[str]:
+        """Check a job and its data as submit does, and queue nothing. Return the notes and warnings, or raise InvalidJob."""
+        submission = Submission(job, overrides, files, data_root, upload, None, Deadline(timeout), progress)
+        return list(self._submit(submission, validate_only=True).notes)
+
+    def _submit(self, submission: Submission, *, validate_only: bool) -> jobs_pb2.SubmitResponse:
+        def call(request: jobs_pb2.SubmitRequest) -> jobs_pb2.SubmitResponse:
+            return self._connection.call("Jobs/Submit", request, jobs_pb2.SubmitResponse, submission.deadline)
+
+        return submission.send(self._connection, call, validate_only=validate_only)
+
+    def tune(
+        self,
+        job: StrPath | Mapping[str, Any],
+        *,
+        search: Mapping[str, Any] | None = None,
+        parallel: int = 0,
+        overrides: Mapping[str, Any] | None = None,
+        files: Mapping[str, Source] | None = None,
+        data_root: StrPath | None = None,
+        upload: bool = True,
+        request_id: str | None = None,
+        timeout: float | None = None,
+        progress: bool | None = None,
+    ) -> Search:
+        """Start a hyperparameter search. The parameters are those of submit, and:
+
+        Args:
+            search: the search section, instead of the job's: {"trials": 8, "fields": {"epochs": [10, 20]}}.
+            parallel: the maximum number of trials at a time; by default 4 for Bayesian search, and else one per worker.
+        """
+        submission = Submission(job, overrides, files, data_root, upload, request_id, Deadline(timeout), progress)
+        section = b"" if search is None else Encoder().job({"search": search})
+
+        def call(request: jobs_pb2.SubmitRequest) -> searches_pb2.SubmitSearchResponse:
+            whole = searches_pb2.SubmitSearchRequest(job=request, search_yaml=section, parallel=parallel)
+            return self._connection.call("Searches/Submit", whole, searches_pb2.SubmitSearchResponse, submission.deadline)
+
+        answer = submission.send(self._connection, call)
+        for warning in answer.warnings:
+            warnings.warn(warning, stacklevel=2)
+        return Search(self._connection, answer.search_id)
+
+    def search(self, search_id: str) -> Search:
+        """Return the handle of a search, or raise NotFound."""
+        search = Search(self._connection, search_id)
+        search.status()
+        return search
+
+    def searches(self) -> list[SearchStatus]:
+        """Return all searches, oldest first, without their trials."""
+        answer = self._connection.call("Searches/List", searches_pb2.ListSearchesRequest(), searches_pb2.ListSearchesResponse)
+        return [search_status_of(search) for search in answer.searches]
+
+    def nodes(self) -> list[Node]:
+        """Return the coordinators and the workers, ready for pandas.DataFrame."""
+        return nodes_of(self._connection.call("Jobs/Nodes", jobs_pb2.NodesRequest(), jobs_pb2.NodesResponse))

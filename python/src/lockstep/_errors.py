@@ -17,7 +17,7 @@ class InvalidJob(Error, ValueError):
 
 
 class NotFound(Error, LookupError):
-    """The cluster has no such job."""
+    """The cluster has no such job or search."""
 
 
 class FailedPrecondition(Error):

@@ -23,8 +23,12 @@ def _is(value: object, module: str, name: str) -> bool:
     return module in sys.modules and isinstance(value, getattr(sys.modules[module], name))
 
 
+def is_pandas(value: object) -> bool:
+    return _is(value, "pandas", "DataFrame")
+
+
 def is_frame(value: object) -> bool:
-    return _is(value, "pandas", "DataFrame") or _is(value, "polars", "DataFrame") or _is(value, "polars", "LazyFrame")
+    return is_pandas(value) or _is(value, "polars", "DataFrame") or _is(value, "polars", "LazyFrame")
 
 
 def write_csv(frame: Any, path: Path) -> list[str]:
@@ -32,7 +36,7 @@ def write_csv(frame: Any, path: Path) -> list[str]:
 
     Each float gets the shortest text that reads back to the same bits. Durations become seconds, and lists and sets JSON.
     """
-    if _is(frame, "pandas", "DataFrame"):
+    if is_pandas(frame):
         return _write_pandas(frame, path)
     return _write_polars(frame.lazy().collect(), path)
 

@@ -1,14 +1,17 @@
-"""A job on the cluster: watching, controlling and downloading it."""
+"""A job on the cluster: watching, controlling and using it."""
 
 import hashlib
+import tempfile
 import uuid
-from collections.abc import Generator, Iterator, Sequence
+from collections.abc import Generator, Iterator, Mapping, Sequence
 from contextlib import closing
 from datetime import timezone
 from pathlib import Path
+from typing import Any
 
 from lockstep._connection import Connection, Deadline, Endpoint, StrPath
 from lockstep._errors import Error, JobCancelled, JobFailed
+from lockstep._predict import F, predict
 from lockstep._progress import bar, bytes_bar
 from lockstep._status import Event, Status, Update, status_of, step_row
 from lockstep.v1 import jobs_pb2
@@ -56,6 +59,15 @@ class Job:
         """Queue a cancelled or failed job again. It continues from its last checkpoint."""
         request = jobs_pb2.ResumeRequest(job_id=self.id)
         return status_of(self._connection.call("Jobs/Resume", request, jobs_pb2.ResumeResponse).job)
+
+    def delete(self) -> None:
+        """Forget a job that has ended, with its checkpoints and its model."""
+        self._connection.call("History/Delete", jobs_pb2.DeleteRequest(job_id=self.id), jobs_pb2.DeleteResponse)
+
+    def predict(self, records: F, *, overrides: Mapping[str, Any] | None = None, **flags: Any) -> F:
+        """Download the model of a succeeded job, and apply it to a DataFrame as lockstep.predict does."""
+        with tempfile.TemporaryDirectory(prefix="lockstep-") as scratch:
+            return predict(self.download(Path(scratch, "model.safetensors")), records, overrides=overrides, **flags)
 
     def watch(self, *, timeout: float | None = None) -> Generator[Update, None, None]:
         """Yield an update at once and after each change, until the job has ended.

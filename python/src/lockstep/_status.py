@@ -9,7 +9,7 @@ from lockstep.v1 import jobs_pb2, types_pb2
 
 State = Literal["queued", "running", "waiting", "succeeded", "failed", "cancelled"]
 
-_STATES: dict[object, State] = {
+STATES: dict[object, State] = {
     types_pb2.JOB_STATE_QUEUED: "queued",
     types_pb2.JOB_STATE_RUNNING: "running",
     types_pb2.JOB_STATE_WAITING: "waiting",
@@ -76,7 +76,7 @@ def status_of(job: jobs_pb2.Job) -> Status:
     return Status(
         id=job.id,
         name=job.name,
-        state=_STATES[job.state],
+        state=STATES[job.state],
         reason=job.reason,
         error=job.error,
         epoch=job.history[-1].epoch + 1 if job.history else 0,

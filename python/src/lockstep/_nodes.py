@@ -1,0 +1,32 @@
+"""The machines of a cluster, as plain data."""
+
+from dataclasses import dataclass
+from typing import Literal
+
+from lockstep.v1 import jobs_pb2
+
+
+@dataclass(frozen=True)
+class Node:
+    """A coordinator or a worker."""
+
+    id: str
+    role: Literal["leader", "follower", "worker"]
+    address: str
+    alive: bool
+    version: str
+    job: str = ""
+    """The id of the job that a worker trains; empty if it is free."""
+    threads: int = 0
+    memory_bytes: int = 0
+    """What a worker may use; 0 if it is unknown."""
+    trouble: str = ""
+    """Why the node does no work although it is alive; empty if it does."""
+
+
+def nodes_of(answer: jobs_pb2.NodesResponse) -> list[Node]:
+    nodes = [Node(c.id, "leader" if c.leader else "follower", c.address, c.alive, c.version, trouble=c.trouble) for c in answer.coordinators]
+    for w in answer.workers:
+        trouble = "it has computed wrongly, and gets no jobs until it restarts" if w.faulty else ""
+        nodes.append(Node(w.id, "worker", w.address, w.alive, w.version, w.job_id, w.threads, w.memory_limit_bytes, trouble))
+    return nodes

@@ -1,0 +1,85 @@
+"""Brings a job and its files to the cluster."""
+
+import os
+import tempfile
+import uuid
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any, TypeVar
+
+from lockstep._connection import Connection, Deadline, StrPath
+from lockstep._errors import DataMissing, Error, InvalidJob, UploadInterrupted
+from lockstep._files import Source, collect
+from lockstep._spec import Encoder
+from lockstep._upload import Upload
+from lockstep.v1 import jobs_pb2
+
+A = TypeVar("A")
+
+# How often files are sent again, because the coordinator that had them was lost.
+_RESENDS = 3
+
+
+@dataclass(frozen=True)
+class Submission:
+    """The parameters of Client.submit."""
+
+    job: StrPath | Mapping[str, Any]
+    overrides: Mapping[str, Any] | None
+    files: Mapping[str, Source] | None
+    data_root: StrPath | None
+    upload: bool
+    request_id: str | None
+    deadline: Deadline
+    progress: bool | None
+
+    def send(self, connection: Connection, call: Callable[[jobs_pb2.SubmitRequest], A], *, validate_only: bool = False) -> A:
+        """Upload the files, and return what call answers to the request of the job."""
+        encoder = Encoder()
+        if isinstance(self.job, Mapping):
+            request, folder = jobs_pb2.SubmitRequest(job_yaml=encoder.job(self.job), file_name="job"), Path()
+        else:
+            file = Path(self.job)
+            request, folder = jobs_pb2.SubmitRequest(job_yaml=file.read_bytes(), file_name=str(self.job)), file.parent
+        request.overrides.extend(encoder.overrides(self.overrides or {}))
+        request.request_id, request.validate_only = self.request_id or str(uuid.uuid4()), validate_only
+        if self.upload:
+            request.upload.root = os.path.abspath(self.data_root or folder)
+            return self._with_files(connection, call, request, encoder.frames)
+        if encoder.frames or self.files:
+            raise ValueError("DataFrames and files must be uploaded; leave out upload=False")
+        request.data_root = os.fspath(self.data_root or os.path.abspath(folder))
+        return call(request)
+
+    def _with_files(
+        self,
+        connection: Connection,
+        call: Callable[[jobs_pb2.SubmitRequest], A],
+        request: jobs_pb2.SubmitRequest,
+        frames: Mapping[str, Source],
+    ) -> A:
+        given, validate_only = {**frames, **(self.files or {})}, request.validate_only
+        request.validate_only |= bool(given)  # a named dataset needs no upload, and must not stand in for the given files
+        try:
+            answer = call(request)  # the cluster checks the job file, and says which files it names
+            if not given:
+                return answer
+            paths: tuple[str, ...] = ()
+        except DataMissing as missing:
+            if not (paths := missing.paths):
+                raise Error("the cluster runs an older release, which takes no uploads from this client; upgrade it") from None
+        request.validate_only = validate_only
+        if unread := [name for name in (frames if paths else given) if name not in paths]:
+            raise InvalidJob(f"the job would not read the given {', '.join(unread)}; remove data.name to upload data")
+        with tempfile.TemporaryDirectory(prefix="lockstep-") as scratch:
+            upload = Upload(*collect(paths, given, Path(request.upload.root), Path(scratch)), self.deadline)
+            request.upload.files.extend(upload.entries)
+            resends = _RESENDS if upload.entries else 0
+            while True:
+                try:
+                    upload.send(connection, self.deadline, self.progress)
+                    return call(request)
+                except (DataMissing, UploadInterrupted):
+                    if (resends := resends - 1) < 0:
+                        raise
