@@ -64,6 +64,9 @@ func (s *setup) scale(ctx context.Context, n network, length time.Duration, net 
 	if err != nil {
 		return rates, err
 	}
+	if t.Steps < t.warmUp()+2 {
+		return rates, fmt.Errorf("%s would have %d steps: after the warm-up only the last one is left, which two workers compute twice to verify it; raise -length", n.name, t.Steps)
+	}
 	if err := s.validate(ctx, &t); err != nil { // the namespaces cannot download
 		return rates, err
 	}
