@@ -22,15 +22,7 @@ func searched(t *testing.T) runs.Store {
 		if n != 9 {
 			run.Trial = &runs.Trial{Search: "s", Number: n, Baseline: n == 0, Split: "validation", Metric: "loss", Maximize: true, Done: true, Result: jobjson.Number(loss), Best: n == 2}
 		}
-		r, err := s.Begin(run)
-		if err != nil {
-			t.Fatal(err)
-		}
-		job := &pb.Job{State: pb.JobState_JOB_STATE_SUCCEEDED, SpecYaml: fmt.Append(nil, "lr: ", n), SubmittedAt: timestamppb.Now(), EndedAt: timestamppb.Now(),
-			History: []*pb.EpochResult{{ValidationLoss: &loss, GlobalStep: 1}}}
-		if err := errors.Join(r.Update(job, []*pb.StepPoint{{GlobalStep: 1, Loss: 7}}), r.Close(nil, "")); err != nil {
-			t.Fatal(err)
-		}
+		finished(t, s, run, loss, nil)
 	}
 	return s
 }
@@ -59,4 +51,39 @@ func TestBrowserLinksToAComparison(t *testing.T) {
 	b.wait(`location.hash === '#/?view=compare&run=r1&run=r9&training=1'`)
 	b.run(`window.old = true; history.replaceState(null, '', location.hash + '&run=deleted'); setTimeout(() => location.reload())`)
 	b.wait(`!window.old && ` + compared + chart("loss", "r9 training 7") + "&&" + chart("loss", "r1 validation 0.25"))
+}
+
+// finished adds a run with one epoch to the store.
+func finished(t *testing.T, s runs.Store, run runs.Run, loss float64, metrics map[string]float64) {
+	t.Helper()
+	r, err := s.Begin(run)
+	if err != nil {
+		t.Fatal(err)
+	}
+	job := &pb.Job{State: pb.JobState_JOB_STATE_SUCCEEDED, SpecYaml: []byte("name: " + run.ID), SubmittedAt: timestamppb.Now(), EndedAt: timestamppb.Now(),
+		History: []*pb.EpochResult{{ValidationLoss: &loss, ValidationMetrics: metrics, GlobalStep: 1}}}
+	if err := errors.Join(r.Update(job, []*pb.StepPoint{{GlobalStep: 1, Loss: 7}}), r.Close(nil, "")); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// The axis of the loss fits the healthy runs, whose losses are 0.125 to 0.375.
+func TestBrowserLeavesADivergedRunOffTheScale(t *testing.T) {
+	s := searched(t)
+	finished(t, s, runs.Run{ID: "wild"}, 1e9, nil)
+	b := open(t, Config{Runs: s})
+	b.wait(`document.getElementById('draw wild')?.checked`)
+	b.run(`document.getElementById('draw r0').click(); document.getElementById('draw r2').click()`)
+	b.wait(`document.querySelector('.legend').textContent === 'wild (off the scale)r0r2'`)
+	b.wait(`document.querySelector('canvas[aria-label^="loss:"]').getAttribute('aria-description') === 'axis from 0.1167 to 0.3833'`)
+}
+
+// Trials show what their search ranks by, although the newest run has another metric.
+func TestBrowserShowsTheMetricOfEachSearch(t *testing.T) {
+	s := runs.Store{Dir: t.TempDir()}
+	trial := &runs.Trial{Search: "s", Number: 1, Split: "validation", Metric: "rmse", Done: true, Result: 4}
+	finished(t, s, runs.Run{ID: "houses", Trial: trial}, 1, map[string]float64{"mae": 3, "rmse": 4})
+	finished(t, s, runs.Run{ID: "digits"}, 1, map[string]float64{"accuracy": 0.5})
+	b := open(t, Config{Runs: s})
+	b.wait(`[...document.querySelectorAll('.runs td.number')].map((e) => e.textContent).join('|') === 'validation accuracy 0.5|validation rmse 4'`)
 }

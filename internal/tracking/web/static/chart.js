@@ -4,6 +4,7 @@ import { h, number, short } from './dom.js';
 import { extent, logTicks, nearest, smooth, ticks } from './scale.js';
 
 const room = { left: 46, right: 10, top: 8, bottom: 20 };
+const far = 1e5; // pixels; a canvas drops lines to points that are much further
 
 // Group is what charts share: options, the part of the x axis that is shown, and the cursor.
 export class Group {
@@ -22,8 +23,8 @@ export class Group {
 }
 
 export class Chart {
-  // curves is a list of { label, color, x, y, marks, exact }: marks are measured rarely and get
-  // dots, exact curves are never smoothed.
+  // curves is a list of { label, color, x, y, marks, exact, outlier }: marks are measured rarely and get
+  // dots, exact curves are never smoothed, and the y axis does not stretch to fit an outlier.
   curves = [];
 
   unit = 'step'; // of the x axis
@@ -97,7 +98,8 @@ export class Chart {
   scales(width, height, drawn) {
     const g = this.group;
     const x = g.range ?? extent(this.curves.map((c) => c.x)) ?? [0, 1];
-    const inside = drawn.map((c) => c.line.filter((_, i) => c.x[i] >= x[0] && c.x[i] <= x[1]));
+    const fitted = drawn.some((c) => !c.outlier) ? drawn.filter((c) => !c.outlier) : drawn;
+    const inside = fitted.map((c) => c.line.filter((_, i) => c.x[i] >= x[0] && c.x[i] <= x[1]));
     const log = g.log && extent(inside, true) !== null;
     let y = extent(inside, log) ?? [0, 1];
     if (y[0] === y[1]) y = log ? [y[0] / 2, y[1] * 2] : [y[0] - (Math.abs(y[0]) || 1) / 10, y[1] + (Math.abs(y[1]) || 1) / 10];
@@ -150,6 +152,7 @@ export class Chart {
     this.point(pen, to, drawn, height, style);
     const last = drawn.map((c) => `${c.label} ${number(c.y.at(-1))}`).slice(0, 6).join(', ');
     this.canvas.setAttribute('aria-label', `${this.title}: ${last || 'no values yet'}`);
+    this.canvas.setAttribute('aria-description', `axis from ${number(this.ends.y[0])} to ${number(this.ends.y[1])}`);
   }
 
   axes(pen, to, width, height, style) {
@@ -182,7 +185,7 @@ export class Chart {
     const spots = [];
     values.forEach((v, i) => {
       if (v === null || !Number.isFinite(v) || (to.log && v <= 0)) { down = false; return; }
-      const [x, y] = [to.x(c.x[i]), to.y(v)];
+      const [x, y] = [to.x(c.x[i]), Math.max(-far, Math.min(far, to.y(v)))];
       if (down) pen.lineTo(x, y);
       else pen.moveTo(x, y);
       down = true;

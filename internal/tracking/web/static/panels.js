@@ -1,6 +1,7 @@
 // Panels: one chart for each thing that was measured, with the controls that they share.
 import { h, took, words } from './dom.js';
 import { Chart, Group } from './chart.js';
+import { extent } from './scale.js';
 
 const remembered = JSON.parse(localStorage.getItem('charts') ?? '{}');
 
@@ -60,6 +61,14 @@ function measured(run, over, second) {
 // heldOut returns the one of a run's curves in a chart that compares best with those of other runs.
 const heldOut = (curves) => ['validation', 'test', 'training'].flatMap((kind) => curves.filter((c) => c.kind === kind)).slice(0, 1);
 
+// diverged says for each run, given its measured curves, whether its loss was ever more than three times the
+// highest loss of a typical run. That is usually the first one, which runs of the same job share.
+function diverged(runs) {
+  const peaks = runs.map((curves) => Math.max(...(extent((curves.get('loss') ?? []).map((c) => c.y)) ?? [0]).map(Math.abs)));
+  const known = peaks.filter(Boolean).sort((a, b) => a - b);
+  return peaks.map((peak) => peak > 3 * known[(known.length - 1) >> 1]);
+}
+
 // distinct leaves out the words with which all labels begin, if they are long.
 function distinct(labels) {
   if (labels.every((l) => l.length <= 16)) return labels;
@@ -115,15 +124,18 @@ export class Panels {
     const labels = distinct(shown.map((s) => s.label));
     const drawn = new Set(); // kinds of curves
     const [time, second] = unit(shown);
-    for (const [i, { run, color }] of shown.entries()) {
+    const runs = shown.map(({ run }) => measured(run, this.over, second));
+    const outliers = diverged(runs);
+    for (const [i, { color }] of shown.entries()) {
       const label = labels[i];
-      for (const [name, curves] of measured(run, this.over, second)) {
+      for (const [name, curves] of runs[i]) {
+        const outlier = outliers[i] && !['learning_rate', 'records_per_second'].includes(name);
         for (const c of curves) drawn.add(c.kind);
-        const named = (every ? curves : heldOut(curves)).map((c) => ({ ...c, color: resolve(shown.length > 1 ? color : kinds[c.kind], this.element), label: shown.length > 1 ? `${label} ${c.kind}` : c.kind }));
+        const named = (every ? curves : heldOut(curves)).map((c) => ({ ...c, outlier, color: resolve(shown.length > 1 ? color : kinds[c.kind], this.element), label: shown.length > 1 ? `${label} ${c.kind}` : c.kind }));
         all.set(name, [...(all.get(name) ?? []), ...named]);
       }
     }
-    const colors = shown.length > 1 ? shown.map((s, i) => [labels[i], s.color]) : Object.entries(kinds).filter(([kind]) => drawn.has(kind));
+    const colors = shown.length > 1 ? shown.map((s, i) => [outliers[i] ? `${labels[i]} (off the scale)` : labels[i], s.color]) : Object.entries(kinds).filter(([kind]) => drawn.has(kind));
     this.legend.replaceChildren(...colors.map(([text, color]) => h('span', { className: 'dot', color }, text)));
     this.axis.lastChild.textContent = this.over === 'time' ? `time, ${time}s` : 'time';
     this.legend.classList.toggle('many', colors.length > 4);

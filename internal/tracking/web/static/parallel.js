@@ -3,7 +3,7 @@
 import { begun, h, number } from './dom.js';
 import { Importance } from './importance.js';
 import { measures, metricText } from './results.js';
-import { extent, logTicks, ticks } from './scale.js';
+import { bulk, extent, logTicks, ticks } from './scale.js';
 import { objective, trials } from './trials.js';
 
 const room = { left: 60, right: 60, top: 34, bottom: 16 };
@@ -18,8 +18,9 @@ function offer(select, options, wanted) {
 }
 
 // axis describes one axis: at returns where a run passes, 0 (bottom) to 1, and labels what to
-// write there. It is null if all runs have the same value.
-export function axis(title, rows, value) {
+// write there. It is null if all runs have the same value. ends chooses the ends of an axis of numbers; runs beyond
+// them pass at the end.
+export function axis(title, rows, value, ends = (numbers) => extent([numbers])) {
   const all = rows.map(value).filter((v) => v !== undefined && v !== null && v !== '');
   const distinct = [...new Set(all)];
   if (distinct.length < 2) return null;
@@ -29,11 +30,11 @@ export function axis(title, rows, value) {
     const place = (v) => distinct.indexOf(v) / (distinct.length - 1);
     return { title, texts: distinct.length, at: (r) => (distinct.includes(value(r)) ? place(value(r)) : null), labels: distinct.slice(0, 30).map((v) => [place(v), v]) };
   }
-  const [low, high] = extent([numbers]);
+  const [low, high] = ends(numbers);
   const log = low > 0 && high / low > 50;
   const turn = log ? Math.log : (v) => v;
-  const place = (v) => (turn(v) - turn(low)) / (turn(high) - turn(low));
-  const marks = numbers.length <= 6 ? numbers : log ? logTicks(low, high) : ticks(low, high, 6);
+  const place = (v) => (turn(Math.max(low, Math.min(high, v))) - turn(low)) / (turn(high) - turn(low));
+  const marks = numbers.length <= 6 ? numbers.filter((v) => v >= low && v <= high) : log ? logTicks(low, high) : ticks(low, high, 6);
   return { title, at: (r) => { const v = value(r); return v === undefined || v === null || v === '' ? null : place(Number(v)); }, labels: marks.map((v) => [place(v), number(v)]) };
 }
 
@@ -86,7 +87,7 @@ export class Parallel {
     const result = this.result = results.find((m) => m.name === name) ?? { title: 'result', value: () => undefined };
     const settings = [...new Set(runs.flatMap((r) => Object.keys(r.settings ?? {})))].sort();
     const rows = runs.filter((r) => Number.isFinite(result.value(r))); // settings of others would only stretch the axes
-    const last = axis(result.title, rows, result.value);
+    const last = axis(result.title, rows, result.value, bulk);
     this.axes = settings.map((s) => axis(s, rows, (r) => r.settings?.[s])).filter(Boolean);
     this.enough = this.axes.length > 0 && last !== null;
     if (last) this.axes.push(last);

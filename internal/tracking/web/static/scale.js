@@ -36,6 +36,14 @@ export function extent(lists, positive = false) {
   return low <= high ? [low, high] : null;
 }
 
+// bulk returns the extent of numbers without those that lie more than ten interquartile ranges outside the middle half.
+export function bulk(numbers) {
+  const sorted = numbers.toSorted((a, b) => a - b);
+  const quarter = (sorted.length - 1) >> 2;
+  const [low, high] = [sorted[quarter], sorted.at(-1 - quarter)];
+  return extent([sorted.filter((v) => v >= low - 10 * (high - low) && v <= high + 10 * (high - low))]);
+}
+
 // smooth returns the moving average of values that TensorBoard draws: each old value counts
 // weight times as much as the next, and the first ones are corrected for the missing past.
 export function smooth(values, weight) {

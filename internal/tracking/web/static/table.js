@@ -27,6 +27,17 @@ export function columns(all) {
   ];
 }
 
+// ownResult returns one column for the result of each run: for a trial what its search ranks by, and otherwise the
+// first of these columns that it has. If those differ between the runs, each cell names its own.
+function ownResult(rows, results) {
+  const own = (r) => (r.trial ? results.find((c) => c.split === r.trial.split && c.metric === r.trial.metric) : results.find((c) => c.value(r) !== undefined));
+  const all = new Set(rows.map(own).filter(Boolean));
+  const [first] = all;
+  if (all.size < 2) return first;
+  const named = (c, r) => (c?.value(r) === undefined ? '–' : [h('small', { className: 'dim' }, c.title), ' ', c.text(r)]);
+  return { ...first, title: 'Result', hint: `Sort by ${first.title}`, text: (r) => named(own(r), r) };
+}
+
 // short leaves out the sections of a field's path, which the title of the column then has.
 const short = (path) => path.split('.').slice(-2).join('.');
 
@@ -137,13 +148,12 @@ export class Table {
   }
 
   // shown leaves out what a narrow table has no room for. Its one result is the column that it is sorted by,
-  // or else the first that the first run has.
+  // or else each run's own.
   shown() {
     if (this.view.clientWidth > 620) return this.columns;
     const results = this.columns.filter((c) => c.split);
-    const first = this.rows.find((r) => r.results) ?? {};
-    const result = results.find((c) => c.name === this.sort.name) ?? results.find((c) => c.value(first) !== undefined);
-    return this.columns.filter((c) => c === result || c.name === 'id' || c.name === 'state');
+    const result = results.find((c) => c.name === this.sort.name) ?? ownResult(this.rows, results);
+    return [...this.columns.filter((c) => c.name === 'id' || c.name === 'state'), ...(result ? [result] : [])];
   }
 
   // draw is called often; the rows are made once, just before the browser shows the next frame.
