@@ -2,7 +2,7 @@
 .DEFAULT_GOAL := help
 SHELL := /bin/sh
 
-VERSION ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo dev)
+VERSION ?= $(shell deploy/version.sh)
 LDFLAGS := -s -w -X github.com/lockstep-ml/lockstep/internal/base/buildinfo.version=$(VERSION)
 # docker compose v2 if installed, otherwise docker-compose
 COMPOSE ?= $(shell docker compose version >/dev/null 2>&1 && echo docker compose || echo docker-compose)

@@ -8,7 +8,7 @@ WORKDIR /src
 COPY go.mod go.sum ./
 RUN go mod download
 COPY . .
-ARG VERSION=dev
+ARG VERSION
 RUN CGO_ENABLED=0 go build -trimpath -ldflags "-s -w -X github.com/lockstep-ml/lockstep/internal/base/buildinfo.version=${VERSION}" -o /lockstep ./cmd/lockstep
 
 FROM scratch

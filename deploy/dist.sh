@@ -7,7 +7,7 @@
 # Needs GNU tar, zip and dpkg-deb.
 set -euo pipefail
 cd "$(dirname "$0")/.."
-version=${VERSION:-$(git describe --tags --always --dirty)}
+version=${VERSION:-$(deploy/version.sh)}
 version=${version#v}
 export SOURCE_DATE_EPOCH=${SOURCE_DATE_EPOCH:-$(git log -1 --format=%ct)} CGO_ENABLED=0 GOFLAGS=-buildvcs=false TZ=UTC LC_ALL=C
 umask 022
@@ -40,8 +40,9 @@ archive() {
 package() {
 	local from=$work/$1 root=$work/deb-$2 number=$version
 	case $number in
+	[0-9]*.*+*) number=${number%%+*}~$(date -d "@$SOURCE_DATE_EPOCH" +%Y%m%d%H%M)+${number#*+} ;; # sorts before the release
 	[0-9]*.*) number=${number//-/+} ;;
-	*) number=0~$(date -d "@$SOURCE_DATE_EPOCH" +%Y%m%d%H%M)+${number//-/+} ;; # before the first tag
+	*) number=0~${number//-/+} ;;
 	esac
 	install -D -m 755 "$from/lockstep" "$root/usr/bin/lockstep"
 	install -D -m 644 -t "$root/usr/lib/systemd/system" deploy/debian/*.service

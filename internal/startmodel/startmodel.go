@@ -4,8 +4,8 @@
 // Files say more, the newer they are:
 //
 //	other programs   nothing
-//	c049d14          how the data were encoded
-//	d163333, import  also the job, without its training
+//	release 0.1      how the data were encoded
+//	0.2, import      also the job, without its training
 //	later            also the provenance: the whole job, and digests of its splits
 //
 // Only the header of the file is read.
@@ -119,7 +119,7 @@ func (m *Model) Keeps(s *job.Start) (input, output bool) {
 }
 
 // Imported reports whether the file may be of `lockstep import`, which was trained elsewhere. Only the
-// placeholders in its job tell it from a model of d163333.
+// placeholders in its job tell it from a model of release 0.2.
 func (m *Model) Imported() bool {
 	j := m.Job
 	return m.Training == nil && j != nil && j.GlobalBatch == 32 && j.Lanes == 1 && !j.Has("metrics") && !j.Has("seed")

@@ -235,7 +235,7 @@ func TestDamagedEpochStatisticsAreRefused(t *testing.T) {
 	}
 }
 
-// In release d163333, the state of a job with int8 gradients has four exponents for r2.
+// In release 0.2, the state of a job with int8 gradients has four exponents for r2.
 func TestReleasedExponentsOfR2(t *testing.T) {
 	spec, in := metricCases(t)["columns"].job(22) // mae, r2, rmse
 	spec.GradientBits = 8

@@ -14,7 +14,7 @@ func frozenTrainer(t *testing.T) *Trainer {
 	return newTrainer(t, mustPlan(t, spec, classInput(3, 4)), 4, 2)
 }
 
-// Releases up to 0ec33f1 name the frozen parameters by one SHA-256 of their float32.
+// Releases up to 0.3 name the frozen parameters by one SHA-256 of their float32.
 func TestReleasedHashOfFrozenParameters(t *testing.T) {
 	a, h := frozenTrainer(t), sha256.New()
 	for _, p := range a.ParamTensors() {

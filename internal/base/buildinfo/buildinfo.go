@@ -3,7 +3,13 @@
 // their versions.
 package buildinfo
 
-import "runtime/debug"
+import (
+	"runtime/debug"
+	"strings"
+)
+
+// Number is the release that this source is, or will be. deploy/version.sh reads it.
+const Number = "0.4"
 
 // Edition is the numerics version: from the same job and data, builds of the
 // same edition train the same model, bit for bit. It covers everything else that a model
@@ -22,20 +28,29 @@ const Edition = 6
 // version is set by the linker (see the Makefile).
 var version string
 
-// Version returns the version that the linker set, or otherwise the commit or module
-// version that the Go tool recorded.
+// Version returns the version that the linker set. Otherwise it is Number, followed by the commit
+// if the Go tool recorded one, as in 0.4+1a2b3c4d5e6f.
 func Version() string {
 	if version != "" {
 		return version
 	}
 	info, ok := debug.ReadBuildInfo()
 	if !ok {
-		return "unknown"
+		return Number
 	}
+	return versionOf(info)
+}
+
+func versionOf(info *debug.BuildInfo) string {
+	const digits = 12 // of a commit
 	for _, s := range info.Settings {
-		if s.Key == "vcs.revision" && len(s.Value) >= 12 {
-			return "dev-" + s.Value[:12]
+		if s.Key == "vcs.revision" && len(s.Value) >= digits {
+			return Number + "+" + s.Value[:digits]
 		}
 	}
-	return info.Main.Version
+	// Without a clone, only a pseudo-version names a commit: v0.0.0-20260102150405-1a2b3c4d5e6f.
+	if parts := strings.Split(info.Main.Version, "-"); len(parts) > 2 {
+		return Number + "+" + parts[len(parts)-1]
+	}
+	return Number
 }

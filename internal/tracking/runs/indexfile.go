@@ -26,7 +26,7 @@ import (
 // bbolt locks the file while it is open, so it is open for one transaction at a time. A process
 // that does not get the lock soon reads the runs' own files, and saves its rows later.
 const (
-	// indexPrefix begins the names of this file and of the index of release d163333.
+	// indexPrefix begins the names of this file and of the index of release 0.2.
 	indexPrefix      = ".index"
 	indexFile        = indexPrefix + ".db"
 	indexLockTimeout = 250 * time.Millisecond

@@ -168,7 +168,7 @@ func TestChangedData(t *testing.T) {
 	}
 }
 
-// A study of release d163333 has only the epochs of its trials. It resumes, and its winner is
+// A study of release 0.2 has only the epochs of its trials. It resumes, and its winner is
 // trained again.
 func TestReleasedStudy(t *testing.T) {
 	for earlyStop, want := range map[bool][]string{false: {"", "a=2"}, true: {"", "a=1", "a=2"}} {
