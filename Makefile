@@ -184,6 +184,10 @@ bench-int8-accuracy: ## compare LoRA on SmolLM2 in int8 and float32, with three 
 bench-long-jobs: ## simulate LoRA on 1 and 32 workers at 1 Gbit/s, with and without replacements
 	GOGC=400 go test -count=1 -timeout 0 -run LongJobGoals ./internal/testing/sim -report $(CURDIR)/bench/results/long-jobs.md
 
+.PHONY: bench-nat
+bench-nat: ## simulate LoRA on 8 workers behind NAT at 100 Mbit/s, and check it with real processes; needs root
+	GOGC=400 go test -count=1 -timeout 0 -run NATGoal ./internal/testing/sim -report $(CURDIR)/bench/results/nat.md
+
 bench-gloo: ## compare the ring with Gloo of PyTorch, if it is installed; as root, across network namespaces
 	@bench/gloo.sh
 

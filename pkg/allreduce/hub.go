@@ -100,8 +100,11 @@ func (h *Hub) Segments() uint64 { return h.segments.Load() }
 // was held before. Errors about a neighbour are NeighbourError. The caller closes
 // the Conn.
 func (h *Hub) Join(ctx context.Context, m Membership, creds credentials.TransportCredentials) (*Conn, error) {
-	return h.join(ctx, m, func(address string) (dialer, error) {
-		return &wireDialer{address: address, creds: creds, dialer: h.opts.Dialer, patience: time.Duration(h.patience.Load()),
+	return h.join(ctx, m, func(to Member) (dialer, error) {
+		if to.Dialer == nil {
+			to.Dialer = h.opts.Dialer
+		}
+		return &wireDialer{address: to.Address, creds: creds, dialer: to.Dialer, patience: time.Duration(h.patience.Load()),
 			noMemory: h.opts.NoSharedMemory || 2*DefaultWindow*len(m.Members) > shm.QueueLen}, nil
 	})
 }
@@ -111,12 +114,12 @@ func (h *Hub) Join(ctx context.Context, m Membership, creds credentials.Transpor
 //
 // Deprecated: use Join.
 func (h *Hub) Connect(ctx context.Context, m Membership, dialOpts []grpc.DialOption) (*Conn, error) {
-	return h.join(ctx, m, func(address string) (dialer, error) {
-		return newGRPCDialer(address, dialOpts)
+	return h.join(ctx, m, func(to Member) (dialer, error) {
+		return newGRPCDialer(to.Address, dialOpts)
 	})
 }
 
-func (h *Hub) join(ctx context.Context, m Membership, dial func(address string) (dialer, error)) (*Conn, error) {
+func (h *Hub) join(ctx context.Context, m Membership, dial func(Member) (dialer, error)) (*Conn, error) {
 	if err := m.Validate(); err != nil {
 		return nil, fmt.Errorf("allreduce: membership: %w", err)
 	}
@@ -135,7 +138,7 @@ func (h *Hub) join(ctx context.Context, m Membership, dial func(address string) 
 	}
 	ctx, cancel := context.WithTimeout(ctx, h.opts.BeginTimeout)
 	defer cancel()
-	d, err := dial(m.right().Address)
+	d, err := dial(m.right())
 	if err == nil {
 		err = c.dialRight(ctx, h.opts.ConnectTimeout, d)
 	}

@@ -13,6 +13,11 @@ import (
 type Member struct {
 	ID      string // names the worker in errors
 	Address string // host:port of its gRPC server
+	// Network names the private network in which Address is valid, if any. Members of different networks
+	// are on different machines, whatever their addresses.
+	Network string
+	// Dialer, if not nil, connects to this member in place of HubOptions.Dialer.
+	Dialer Dialer
 }
 
 // Membership is one generation of a job as one of its ranks sees it.
@@ -47,10 +52,10 @@ func (m Membership) right() Member { return m.Members[mod(m.Rank+1, len(m.Member
 // onOneMachine reports whether all members have one host. All ranks see the same
 // addresses, so they agree.
 func (m Membership) onOneMachine() bool {
-	hosts := map[string]bool{}
+	hosts := map[[2]string]bool{}
 	for _, w := range m.Members {
 		host, _, err := net.SplitHostPort(w.Address)
-		hosts[host] = true
+		hosts[[2]string{w.Network, host}] = true
 		if err != nil {
 			return false
 		}

@@ -224,7 +224,7 @@ func (p *planner) accused(j *Job) []string {
 	accusers := map[string]int{}
 	for _, b := range j.Blames {
 		m, w := j.Member(b.Suspect), p.alive[b.Suspect]
-		if m != nil && b.Suspect != b.Worker && w.Connected && w.Incarnation == m.Incarnation {
+		if m != nil && b.Suspect != b.Worker && w.Connected && w.Incarnation == m.Incarnation && !j.relayMayHaveFailed(b) {
 			accusers[b.Suspect]++
 		}
 	}
@@ -244,6 +244,13 @@ func (p *planner) accused(j *Job) []string {
 		return []string{worst}
 	}
 	return nil
+}
+
+// relayMayHaveFailed reports whether a blame may be due to the loss of a coordinator that relayed between the two
+// workers. That does not explain repeated failures.
+func (j *Job) relayMayHaveFailed(b Blame) bool {
+	accuser, suspect := j.Member(b.Worker), j.Member(b.Suspect)
+	return accuser != nil && accuser.Origin != "" && suspect.Origin != "" && j.Attempts < soleAccuserAttempts
 }
 
 // giveUp fails a hopeless job.

@@ -112,7 +112,7 @@ func (p *planner) start(j *Job, chosen []Worker, suspend []string, reason string
 		w := chosen[i]
 		p.reserve(w, j)
 		p.placed[w.ID] = true
-		op.Members = append(op.Members, Member{Worker: w.ID, Incarnation: w.Incarnation, Address: w.Address, Lanes: lanes})
+		op.Members = append(op.Members, Member{Worker: w.ID, Incarnation: w.Incarnation, Address: w.Address, Origin: w.Origin, Lanes: lanes})
 	}
 	p.started[j.ID], p.decisions = op, append(p.decisions, Decision{j.ID, op.Reason, op})
 	return op

@@ -11,6 +11,9 @@ import (
 // Worker is a worker that the leader considers alive.
 type Worker struct {
 	ID, Address, Incarnation string
+	// Origin is empty if the worker is reachable at its Address. Otherwise it is the IP address from which the worker
+	// connects, which tells equal private addresses apart.
+	Origin string
 	// Connected is false if its stream broke a moment ago: it may still reconnect.
 	Connected bool
 	// Held maps the key of each job to the most advanced state of it that the worker has.

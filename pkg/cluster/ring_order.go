@@ -19,7 +19,7 @@ const (
 	maxOrderedRing = 32
 )
 
-// ringOrder returns the workers in the order of their ranks: by machine, then by id, unless
+// ringOrder returns the workers in the order of their ranks: by machine, then by id, with unreachable workers apart, unless
 // another order has clearly faster links. No worker's state or result depends on it.
 func ringOrder(workers []Worker) []Worker {
 	first := map[string]string{} // host -> its first worker
@@ -31,7 +31,7 @@ func ringOrder(workers []Worker) []Worker {
 	plain := slices.SortedFunc(slices.Values(workers), func(a, b Worker) int {
 		return cmp.Or(cmp.Compare(first[host(a)], first[host(b)]), cmp.Compare(a.ID, b.ID))
 	})
-	if len(plain) > maxOrderedRing {
+	if plain = separateUnreachable(plain); len(plain) > maxOrderedRing {
 		return plain
 	}
 	l := linksOf(plain)
@@ -49,12 +49,30 @@ func ringOrder(workers []Worker) []Worker {
 	return out
 }
 
-// host returns the machine of a worker, as its address names it.
-func host(w Worker) string {
-	if i := strings.LastIndexByte(w.Address, ':'); i >= 0 {
-		return w.Address[:i]
+// separateUnreachable spreads the unreachable workers evenly between the others, so that as few links as possible
+// need a relay. Both kinds keep their order.
+func separateUnreachable(workers []Worker) []Worker {
+	open, closed := split(workers, func(w Worker) bool { return w.Origin == "" })
+	if len(open) == 0 || len(closed) < 2 {
+		return workers
 	}
-	return w.Address
+	out := make([]Worker, 0, len(workers))
+	for i, w := range open {
+		out = append(append(out, w), closed[i*len(closed)/len(open):(i+1)*len(closed)/len(open)]...)
+	}
+	return out
+}
+
+// host returns the machine of a worker, as its address and its origin name it.
+func host(w Worker) string {
+	name := w.Address
+	if i := strings.LastIndexByte(name, ':'); i >= 0 {
+		name = name[:i]
+	}
+	if w.Origin != "" {
+		return name + " behind " + w.Origin
+	}
+	return name
 }
 
 // links holds how long a probe takes between every two of some workers, in multiples of quickest.

@@ -66,6 +66,8 @@ type Member struct {
 	Incarnation string `json:"incarnation"`
 	// Address is the host:port of its peer service.
 	Address string `json:"address"`
+	// Origin is that of Worker when the generation began.
+	Origin string `json:"origin,omitempty"`
 	// Lanes lists the lanes it owns, ascending.
 	Lanes []int `json:"lanes"`
 }

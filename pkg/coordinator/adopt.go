@@ -78,7 +78,7 @@ func (l *leader) fromWorkers(ctx context.Context, j *cluster.Job, use func(blobs
 	for i, m := range slices.Concat(holders, l.sampleWorkers(1)) {
 		err, inS3 := errors.New("not alive"), i >= len(holders)
 		if address := l.addressOf(m.Worker); address != "" {
-			err = l.c.readModel(ctx, address, j, inS3, use)
+			err = l.c.readModel(ctx, m.Worker, address, j, inS3, use)
 		}
 		switch {
 		case err == nil:
@@ -92,8 +92,8 @@ func (l *leader) fromWorkers(ctx context.Context, j *cluster.Job, use func(blobs
 	return cmp.Or(errors.Join(errs...), blobstore.ErrAbsent)
 }
 
-func (c *Coordinator) readModel(ctx context.Context, address string, j *cluster.Job, inS3 bool, use func(blobstore.File, io.Reader) error) error {
-	conn, err := c.conns.get(address)
+func (c *Coordinator) readModel(ctx context.Context, worker, address string, j *cluster.Job, inS3 bool, use func(blobstore.File, io.Reader) error) error {
+	conn, err := c.connTo(worker, address)
 	if err != nil {
 		return err
 	}

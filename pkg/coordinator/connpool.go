@@ -1,6 +1,7 @@
 package coordinator
 
 import (
+	"slices"
 	"sync"
 	"time"
 
@@ -8,6 +9,7 @@ import (
 	"google.golang.org/grpc/backoff"
 	"google.golang.org/grpc/keepalive"
 
+	"github.com/lockstep-ml/lockstep/internal/transport/tunnel"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/raftnode"
 )
 
@@ -16,7 +18,18 @@ type connPool struct {
 	options []grpc.DialOption
 
 	mu    sync.Mutex                  // guards conns
-	conns map[string]*grpc.ClientConn // nil after close
+	conns map[target]*grpc.ClientConn // nil after close
+}
+
+// target is an address, with the id of its worker if it is called through a tunnel.
+type target struct{ address, worker string }
+
+// connectParams makes gRPC soon call a machine again. A connection may take the time timeout.
+func connectParams(timeout time.Duration) grpc.DialOption {
+	return grpc.WithConnectParams(grpc.ConnectParams{
+		MinConnectTimeout: timeout,
+		Backoff:           backoff.Config{BaseDelay: 50 * time.Millisecond, Multiplier: 1.6, Jitter: 0.2, MaxDelay: 500 * time.Millisecond},
+	})
 }
 
 func newConnPool(options []grpc.DialOption) *connPool {
@@ -24,28 +37,36 @@ func newConnPool(options []grpc.DialOption) *connPool {
 		options: append([]grpc.DialOption{
 			grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(maxMessage)),
 			grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: 2 * keepaliveEvery, Timeout: keepaliveTimeout}),
-			grpc.WithConnectParams(grpc.ConnectParams{
-				MinConnectTimeout: time.Second,
-				Backoff:           backoff.Config{BaseDelay: 50 * time.Millisecond, Multiplier: 1.6, Jitter: 0.2, MaxDelay: 500 * time.Millisecond},
-			}),
+			connectParams(time.Second),
 		}, options...),
-		conns: map[string]*grpc.ClientConn{},
+		conns: map[target]*grpc.ClientConn{},
 	}
 }
 
 // get returns the connection to an address. The first call creates it.
 func (p *connPool) get(address string) (*grpc.ClientConn, error) {
+	return p.cached(target{address: address}, func() (*grpc.ClientConn, error) { return grpc.NewClient(address, p.options...) })
+}
+
+// getTunnel is get for an unreachable worker.
+func (p *connPool) getTunnel(worker, address string, dial tunnel.DialFunc) (*grpc.ClientConn, error) {
+	return p.cached(target{address, worker}, func() (*grpc.ClientConn, error) {
+		return tunnel.NewClient(address, dial, append(slices.Clip(p.options), connectParams(tunnel.AnswerTimeout)))
+	})
+}
+
+func (p *connPool) cached(to target, create func() (*grpc.ClientConn, error)) (*grpc.ClientConn, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if conn := p.conns[address]; conn != nil {
+	if conn := p.conns[to]; conn != nil {
 		return conn, nil
 	}
 	if p.conns == nil {
 		return nil, raftnode.ErrStopping
 	}
-	conn, err := grpc.NewClient(address, p.options...)
+	conn, err := create()
 	if err == nil {
-		p.conns[address] = conn
+		p.conns[to] = conn
 	}
 	return conn, err
 }

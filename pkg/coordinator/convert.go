@@ -74,7 +74,7 @@ func toMembers(in []cluster.Member) []*pb.Member {
 		for i, lane := range m.Lanes {
 			lanes[i] = int32(lane)
 		}
-		out = append(out, &pb.Member{WorkerId: m.Worker, Address: m.Address, Lanes: lanes})
+		out = append(out, &pb.Member{WorkerId: m.Worker, Address: m.Address, Origin: m.Origin, Lanes: lanes})
 	}
 	return out
 }

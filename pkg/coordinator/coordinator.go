@@ -58,6 +58,9 @@ type Coordinator struct {
 	leading atomic.Pointer[leader] // nil while this node does not lead
 	leaders atomic.Int64           // see observe
 
+	toWorkers *connPool // see connTo
+	tunnels   *tunnels
+
 	submissions submissions
 	intake      *intake.Intake
 
@@ -111,6 +114,7 @@ func open(conf Config) (*Coordinator, error) {
 		return nil, err
 	}
 	c.conns = newConnPool(options)
+	c.toWorkers, c.tunnels = newConnPool(options), &tunnels{c: c}
 	if err := os.MkdirAll(conf.DataDir, 0o700); err != nil {
 		return nil, fmt.Errorf("data directory: %w", err)
 	}
@@ -189,6 +193,7 @@ func (c *Coordinator) openServer() {
 	pb.RegisterFilesServer(c.server, &blobstore.Server{Store: c.data.store, Accepts: true, Sender: c.data.sender})
 	pb.RegisterStorageServer(c.server, &storage{c: c})
 	pb.RegisterSendersServer(c.server, &senders{c: c})
+	pb.RegisterTunnelsServer(c.server, c.tunnels)
 	reflection.Register(c.server)
 	c.webUI = newWebUI(c)
 }
@@ -244,10 +249,12 @@ func (c *Coordinator) shutdown(resign context.CancelFunc, followed <-chan struct
 	resign()
 	c.stop()
 	_ = c.webUI.Close() // of the listener, which the mux closes too
+	c.toWorkers.close() // and so its tunnels
 	drained := time.AfterFunc(drainTimeout, c.server.Stop)
 	c.server.GracefulStop()
 	drained.Stop()
 	c.receivers.Wait()
+	c.tunnels.Wait()
 	select {
 	case <-followed:
 	case <-time.After(drainTimeout + c.conf.ElectionTimeout):

@@ -53,7 +53,7 @@ func (l *leader) examine(ctx context.Context, j *cluster.Job) ([]byte, error) {
 			errs = append(errs, fmt.Errorf("worker %s is not alive", m.Worker))
 			continue
 		}
-		conn, err := l.c.conns.get(address)
+		conn, err := l.c.connTo(m.Worker, address)
 		if err == nil {
 			var answer *pb.ExamineResponse
 			answer, err = pb.NewInspectionClient(conn).Examine(ctx, &pb.ExamineRequest{Job: toAssignment(j), BudgetMs: budget.Milliseconds(),

@@ -148,9 +148,9 @@ func (p *encoders) acquire(setupNumber int, setup []byte) (best *encoder, _ *enc
 	}
 	if best.call == nil || best.call.setupNumber != setupNumber {
 		best.hangUp()
-		call, address := newEncodeCall(p.ctx, setupNumber, setup), best.hello.Address
+		call, hello := newEncodeCall(p.ctx, setupNumber, setup), best.hello
 		p.work.Go(func() {
-			conn, err := p.c.conns.get(address)
+			conn, err := p.c.connTo(hello.WorkerId, hello.Address)
 			if err == nil {
 				err = call.exchange(conn)
 			}

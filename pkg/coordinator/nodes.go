@@ -113,9 +113,13 @@ func (l *leader) workers() []*pb.Worker {
 	defer l.mu.Unlock()
 	var out []*pb.Worker
 	for id, s := range l.sessions {
+		if s.connected && !s.usableLocked() {
+			continue // for a moment, while its address is checked
+		}
 		w := &pb.Worker{
 			Id: id, Address: s.hello.Address, Alive: s.alive(now, l.c.conf), JobId: busy[id].job, Lanes: busy[id].lanes, Faulty: state.Quarantined(id, s.hello.Incarnation),
 			Isa: s.hello.Isa, Threads: s.hello.Threads, Version: s.hello.Version, LastSeen: toTime(s.seen), MemoryLimitBytes: s.hello.MemoryBytes, CertificateEnds: s.certificateEnds,
+			Unreachable: s.reach.verdict.GetProblem(),
 		}
 		if w.Alive {
 			w.Load = s.load

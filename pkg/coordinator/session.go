@@ -3,6 +3,7 @@ package coordinator
 import (
 	"context"
 	"errors"
+	"sync/atomic"
 	"time"
 
 	"go.uber.org/zap"
@@ -51,6 +52,8 @@ type session struct {
 	load           *pb.Load // the last one reported
 	// certificateEnds is when the worker's certificate ends; nil if it has none.
 	certificateEnds *timestamppb.Timestamp
+	reach           reachability
+	tunnels         atomic.Int32 // that it has requested, and that have not ended
 	// These maps have the keys of jobs.
 	held   map[string]cluster.Cursor
 	saved  map[string]cluster.Cursor // the part of held that is on the worker's disk
@@ -68,9 +71,6 @@ func (l *leader) enter(ctx context.Context, hello *pb.Hello) (*session, error) {
 	if hello.Edition != buildinfo.Edition {
 		return nil, status.Errorf(codes.FailedPrecondition, "worker %s (version %s) has edition %d, but coordinator %s (version %s) has edition %d: "+
 			"install the same build on all machines of the cluster", hello.WorkerId, hello.Version, hello.Edition, l.c.conf.ID, buildinfo.Version(), buildinfo.Edition)
-	}
-	if err := checkAdvertised(ctx, hello); err != nil {
-		return nil, err
 	}
 	s := &session{
 		hello: hello, out: make(chan *pb.ConnectResponse, queueLength),
@@ -98,6 +98,7 @@ func (l *leader) enter(ctx context.Context, hello *pb.Hello) (*session, error) {
 		}
 		old.leaveLocked(time.Now(), errSuperseded)
 	}
+	s.reach = newReachability(ctx, hello, l.sessions[hello.WorkerId])
 	l.sessions[hello.WorkerId], l.arrived = s, time.Now()
 	l.mu.Unlock()
 	l.log.Info("worker connected", zap.String("worker", hello.WorkerId), zap.String("address", hello.Address),

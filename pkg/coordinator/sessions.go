@@ -58,6 +58,7 @@ func (s *sessions) Connect(stream pb.Sessions_ConnectServer) error {
 		return err
 	}
 	entered <- session
+	s.c.receivers.Go(func() { l.watchReachability(session) })
 	err = s.send(l, session, &revocationStream{Sessions_ConnectServer: stream, fsm: s.c.fsm}, broke)
 	l.leave(session, err)
 	return err

@@ -31,7 +31,7 @@ func (s *jobs) Trace(ctx context.Context, r *pb.TraceRequest) (*pb.TraceResponse
 	if address == "" {
 		return nil, status.Errorf(codes.FailedPrecondition, "worker %s is not alive", r.WorkerId)
 	}
-	conn, err := l.c.conns.get(address)
+	conn, err := l.c.connTo(r.WorkerId, address)
 	if err != nil {
 		return nil, status.Errorf(codes.FailedPrecondition, "worker %s: %v", r.WorkerId, err)
 	}

@@ -194,7 +194,9 @@ func (d *data) sources(workers []cluster.Member) (all []blobstore.Source) {
 		add(address)
 	}
 	for _, w := range workers {
-		add(w.Address)
+		if conn, err := d.c.connTo(w.Worker, w.Address); err == nil {
+			all = append(all, blobstore.Source{Address: w.Address, Conn: conn})
+		}
 	}
 	return all
 }

@@ -55,22 +55,25 @@ func (l *leader) view(now time.Time) cluster.View {
 // workerLocked describes the worker, without its measurements of a job.
 func (s *session) workerLocked() cluster.Worker {
 	return cluster.Worker{
-		ID: s.hello.WorkerId, Address: s.hello.Address, Incarnation: s.hello.Incarnation,
-		Connected: s.connected, Held: maps.Clone(s.held), Joined: maps.Clone(s.joined), Ready: s.ready, ReadyAt: s.readyAt,
+		ID: s.hello.WorkerId, Address: s.hello.Address, Origin: s.reach.origin(), Incarnation: s.hello.Incarnation,
+		Connected: s.usableLocked(), Held: maps.Clone(s.held), Joined: maps.Clone(s.joined), Ready: s.ready, ReadyAt: s.readyAt,
 		Memory: s.hello.MemoryBytes, Threads: int(s.hello.Threads), Speed: s.hello.Speed,
 	}
 }
+
+// usableLocked reports whether the worker is connected, and its address was checked.
+func (s *session) usableLocked() bool { return s.connected && s.reach.verdict != nil }
 
 // completeLocked reports whether every worker that a job has reserved is connected.
 func (l *leader) completeLocked(jobs []*cluster.Job) bool {
 	for _, j := range jobs {
 		for _, m := range j.Members {
-			if s := l.sessions[m.Worker]; j.Phase.Holds() && (s == nil || !s.connected) {
+			if s := l.sessions[m.Worker]; j.Phase.Holds() && (s == nil || !s.usableLocked()) {
 				return false
 			}
 		}
 		for _, i := range j.Invited {
-			if s := l.sessions[i.Worker]; s == nil || !s.connected {
+			if s := l.sessions[i.Worker]; s == nil || !s.usableLocked() {
 				return false
 			}
 		}

@@ -127,7 +127,7 @@ func (g *generation) copyFrom(ctx context.Context, source int, at position, thro
 	who := g.members[source]
 	var state *checkpoint.State
 	g.reporter.work.pause()
-	err := g.fetch(ctx, who.Address, g.wanted(at), g.replica.held, through, func(from io.Reader) (err error) {
+	err := g.fetch(ctx, who, g.wanted(at), g.replica.held, through, func(from io.Reader) (err error) {
 		state, err = g.replica.decoder(g.task)(from)
 		return err
 	})

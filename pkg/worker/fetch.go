@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"go.uber.org/zap"
-	"google.golang.org/grpc"
 
 	"github.com/lockstep-ml/lockstep/internal/base/progress"
 	"github.com/lockstep-ml/lockstep/pkg/checkpoint"
@@ -20,8 +19,8 @@ import (
 )
 
 // fetch implements world.
-func (p *peers) fetch(ctx context.Context, address string, want *pb.FetchStateRequest, whole bool, through func(io.Reader) io.Reader, use func(io.Reader) error) error {
-	return p.receive(ctx, address, want, func(from io.Reader) error {
+func (p *peers) fetch(ctx context.Context, source *pb.Member, want *pb.FetchStateRequest, whole bool, through func(io.Reader) io.Reader, use func(io.Reader) error) error {
+	return p.receive(ctx, source, want, func(from io.Reader) error {
 		if whole {
 			return p.disk.spool(through(from), use)
 		}
@@ -73,8 +72,8 @@ func (w *spoolWriter) Write(p []byte) (n int, _ error) {
 }
 
 // receive calls use with the state of another worker while it arrives.
-func (p *peers) receive(ctx context.Context, address string, want *pb.FetchStateRequest, use func(io.Reader) error) error {
-	conn, err := grpc.NewClient(address, p.dial...)
+func (p *peers) receive(ctx context.Context, source *pb.Member, want *pb.FetchStateRequest, use func(io.Reader) error) error {
+	conn, err := p.endpoint.NewClient(source)
 	if err != nil {
 		return err
 	}

@@ -23,7 +23,7 @@ type world interface {
 	// fetch calls use with the encoded state of another worker. If whole is set, it does so only after all
 	// of it has arrived and was verified, unless the disk has no room for it. The bytes pass through
 	// the reader that through returns, as they arrive.
-	fetch(ctx context.Context, address string, want *pb.FetchStateRequest, whole bool, through func(io.Reader) io.Reader, use func(io.Reader) error) error
+	fetch(ctx context.Context, source *pb.Member, want *pb.FetchStateRequest, whole bool, through func(io.Reader) io.Reader, use func(io.Reader) error) error
 	// publish offers an encoded state of size bytes to workers that fetch it, until withdraw is called.
 	publish(want *pb.FetchStateRequest, size int64, encode func(io.Writer) error) (withdraw func())
 }

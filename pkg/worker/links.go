@@ -17,14 +17,14 @@ func (linksServer) Probe(context.Context, *pb.ProbeRequest) (*pb.ProbeResponse, 
 }
 
 // probe connects with another worker and returns once a small transfer has arrived there.
-type probe func(ctx context.Context, address string) error
+type probe func(ctx context.Context, to *pb.Member) error
 
 // probeBytes tells links of 100 Mbit/s from faster ones.
 const probeBytes = 256 << 10
 
 // probe is a probe with real connections.
-func (p *peers) probe(ctx context.Context, address string) error {
-	conn, err := grpc.NewClient(address, p.dial...)
+func (p *peers) probe(ctx context.Context, to *pb.Member) error {
+	conn, err := p.endpoint.NewClient(to)
 	if err != nil {
 		return err
 	}

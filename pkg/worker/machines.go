@@ -25,65 +25,86 @@ const (
 type machines struct {
 	w *worker
 
-	mu    sync.Mutex // guards what follows
-	peers []string   // in random order, which spreads the load
-	conns map[string]*grpc.ClientConn
+	mu    sync.Mutex   // guards what follows
+	peers []*pb.Member // in random order, which spreads the load; unreachable ones last
+	conns map[machineKey]*grpc.ClientConn
 }
+
+// machineKey names a member, or without an id a coordinator.
+type machineKey struct{ id, address string }
 
 // machinesOf returns the machines of an assignment. They must be closed.
 func (w *worker) machinesOf(a *pb.Assignment) *machines {
-	m := &machines{w: w, conns: map[string]*grpc.ClientConn{}}
+	m := &machines{w: w, conns: map[machineKey]*grpc.ClientConn{}}
 	m.setMembers(a.Members)
 	return m
 }
 
 // setMembers replaces the peers, and hangs up on those who have left.
 func (m *machines) setMembers(members []*pb.Member) {
-	var peers []string
+	var reachable, unreachable []*pb.Member
+	present := map[machineKey]bool{}
 	for _, i := range rand.Perm(len(members)) {
-		if members[i].WorkerId != m.w.config.ID {
-			peers = append(peers, members[i].Address)
+		p := members[i]
+		switch present[machineKey{p.WorkerId, p.Address}] = true; {
+		case p.WorkerId == m.w.config.ID:
+		case p.Origin == "":
+			reachable = append(reachable, p)
+		default:
+			unreachable = append(unreachable, p)
 		}
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	for _, address := range m.peers {
-		if conn := m.conns[address]; conn != nil && !slices.Contains(peers, address) {
+	for key, conn := range m.conns {
+		if key.id != "" && !present[key] {
 			conn.Close()
-			delete(m.conns, address)
+			delete(m.conns, key)
 		}
 	}
-	m.peers = peers
+	m.peers = append(reachable, unreachable...)
 }
 
-// sources returns the machines in the order in which to ask them.
+// sources returns the machines in the order in which to ask them. Unreachable members come after the
+// coordinators, which might have to relay for them.
 func (m *machines) sources() (all []blobstore.Source) {
-	coordinators := m.w.coordinators()
+	var coordinators []*pb.Member
+	for _, address := range m.w.coordinators() {
+		coordinators = append(coordinators, &pb.Member{Address: address})
+	}
 	rand.Shuffle(len(coordinators), func(i, j int) { coordinators[i], coordinators[j] = coordinators[j], coordinators[i] })
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	n := min(firstPeers, len(m.peers))
-	for _, address := range slices.Concat(m.peers[:n], coordinators, m.peers[n:]) {
-		if m.conns[address] == nil {
-			conn, err := grpc.NewClient(address, m.options()...)
+	n := 0
+	for n < min(firstPeers, len(m.peers)) && m.peers[n].Origin == "" {
+		n++
+	}
+	for _, p := range slices.Concat(m.peers[:n], coordinators, m.peers[n:]) {
+		key := machineKey{p.WorkerId, p.Address}
+		if m.conns[key] == nil {
+			conn, err := m.newClient(p)
 			if err != nil {
 				continue // an address that cannot be parsed has no files
 			}
-			m.conns[address] = conn
+			m.conns[key] = conn
 		}
-		all = append(all, blobstore.Source{Address: address, Conn: m.conns[address]})
+		all = append(all, blobstore.Source{Address: p.Address, Conn: m.conns[key]})
 	}
 	return all
 }
 
-// options makes a call to a machine that is frozen or powered off fail soon, so that the next one is asked.
-func (m *machines) options() []grpc.DialOption {
+// newClient returns a client whose calls fail soon if the machine is frozen or powered off, so that the next one is asked.
+func (m *machines) newClient(to *pb.Member) (*grpc.ClientConn, error) {
 	redial := backoff.DefaultConfig
 	redial.MaxDelay = maxRedial
-	return append([]grpc.DialOption{
+	options := []grpc.DialOption{
 		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: 10 * time.Second, Timeout: max(welcomeTimeout, time.Duration(m.w.ttl.Load()))}),
 		grpc.WithConnectParams(grpc.ConnectParams{MinConnectTimeout: welcomeTimeout, Backoff: redial}),
-	}, m.w.dial...)
+	}
+	if to.WorkerId == "" {
+		return grpc.NewClient(to.Address, append(options, m.w.dial...)...)
+	}
+	return m.w.endpoint.NewClient(to, options...)
 }
 
 func (m *machines) close() {

@@ -62,7 +62,7 @@ func remoteMembers(members []*pb.Member, rank int) (out []*pb.Member) {
 		return h
 	}
 	for d := 1; d < len(members) && len(out) < probed; d++ {
-		if m := members[(rank+d)%len(members)]; host(m) != host(members[rank]) {
+		if m := members[(rank+d)%len(members)]; host(m) != host(members[rank]) || m.Origin != members[rank].Origin {
 			out = append(out, m)
 		}
 	}
@@ -103,7 +103,7 @@ func (n *network) try(ctx context.Context, m *pb.Member) {
 	limited, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	began := time.Now()
-	err := n.probe(limited, m.Address)
+	err := n.probe(limited, m)
 	if ctx.Err() != nil || err != nil && !errors.Is(limited.Err(), context.DeadlineExceeded) {
 		return
 	}

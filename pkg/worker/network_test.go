@@ -24,8 +24,8 @@ func TestNetworkIsMeasured(t *testing.T) {
 			task: &task{job: "j"}, times: timeline.New(), outbox: session.NewOutbox(), assignment: &pb.Assignment{Generation: 3}, rank: 1,
 			members: []*pb.Member{{WorkerId: "near", Address: "a:1"}, {WorkerId: "w1", Address: "a:2"}, {WorkerId: "lossy", Address: "b:1"}, {WorkerId: "dead", Address: "c:1"}, {WorkerId: "old", Address: "d:1"}},
 		}
-		g.probe = func(ctx context.Context, address string) error {
-			switch probes++; address {
+		g.probe = func(ctx context.Context, to *pb.Member) error {
+			switch probes++; to.Address {
 			case "b:1": // most packets are late, some are not
 				time.Sleep(time.Duration(1+probes%4*100) * time.Millisecond)
 				return nil
@@ -68,7 +68,7 @@ func TestNetworkCoversWholeSteps(t *testing.T) {
 			task: &task{job: "j"}, times: timeline.New(), outbox: session.NewOutbox(), assignment: &pb.Assignment{Generation: 3},
 			members: []*pb.Member{{WorkerId: "w1", Address: "a:1"}},
 		}
-		g.probe = func(context.Context, string) error { return nil }
+		g.probe = func(context.Context, *pb.Member) error { return nil }
 		g.outbox.Begin()
 		stop := g.watchNetwork(t.Context())
 		for step := range 3 {
@@ -95,7 +95,7 @@ func TestProbesSpareSlowLinks(t *testing.T) {
 			task: &task{job: "j"}, times: timeline.New(), outbox: session.NewOutbox(), assignment: &pb.Assignment{Generation: 3},
 			members: []*pb.Member{{WorkerId: "w1", Address: "a:1"}, {WorkerId: "w2", Address: "b:1"}},
 		}
-		g.probe = func(context.Context, string) error {
+		g.probe = func(context.Context, *pb.Member) error {
 			time.Sleep(each)
 			probes.Add(1)
 			return nil

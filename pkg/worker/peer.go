@@ -16,6 +16,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/lockstep-ml/lockstep/internal/base/timeline"
+	"github.com/lockstep-ml/lockstep/internal/transport/tunnel"
 	"github.com/lockstep-ml/lockstep/pkg/allreduce"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -130,18 +131,18 @@ func sendFile(f io.Reader, total int64, stream pb.Peer_FetchModelServer) error {
 // peers implements world with real processes.
 type peers struct {
 	*exports
-	hub     *allreduce.Hub
-	creds   credentials.TransportCredentials
-	dial    []grpc.DialOption    // includes creds
-	disk    *disk                // for states in transit
-	timeout func() time.Duration // how long to wait for the next chunk of a state
+	hub      *allreduce.Hub
+	creds    credentials.TransportCredentials
+	endpoint *tunnel.Endpoint
+	disk     *disk                // for states in transit
+	timeout  func() time.Duration // how long to wait for the next chunk of a state
 }
 
 // connect implements world.
 func (p *peers) connect(ctx context.Context, a *pb.Assignment, rank int) (ring, func(), error) {
 	m := allreduce.Membership{Job: a.JobId, Generation: a.Generation, Rank: rank}
 	for _, w := range a.Members {
-		m.Members = append(m.Members, allreduce.Member{ID: w.WorkerId, Address: w.Address})
+		m.Members = append(m.Members, allreduce.Member{ID: w.WorkerId, Address: w.Address, Network: w.Origin, Dialer: p.endpoint.Dialer(w)})
 	}
 	conn, err := p.hub.Join(ctx, m, p.creds)
 	if err != nil {

@@ -260,14 +260,14 @@ func (w *simProcess) connect(ctx context.Context, a *pb.Assignment, rank int) (r
 }
 
 // fetch loses the end of the state if its source or this process dies in the middle.
-func (w *simProcess) fetch(ctx context.Context, address string, want *pb.FetchStateRequest, whole bool, through func(io.Reader) io.Reader, use func(io.Reader) error) error {
+func (w *simProcess) fetch(ctx context.Context, from *pb.Member, want *pb.FetchStateRequest, whole bool, through func(io.Reader) io.Reader, use func(io.Reader) error) error {
 	if err := w.point("before fetch"); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
 	var data []byte
-	source := w.net.workers[address].now.Load()
+	source := w.net.workers[from.Address].now.Load()
 	err := source.exports.serve(ctx, exportOf(want), func(c *pb.StateChunk) error {
 		data = append(data, c.Data...)
 		return nil

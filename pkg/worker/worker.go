@@ -24,6 +24,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 	"github.com/lockstep-ml/lockstep/internal/transport/session"
+	"github.com/lockstep-ml/lockstep/internal/transport/tunnel"
 	"github.com/lockstep-ml/lockstep/pkg/allreduce"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
@@ -54,11 +55,14 @@ type worker struct {
 	copies      *replicator
 	leader      atomic.Pointer[string] // the address of the last session
 	ttl         atomic.Int64           // the time for which that leader lets a worker be silent
-	dial        []grpc.DialOption
+	dial        []grpc.DialOption      // to the coordinators
+	endpoint    *tunnel.Endpoint       // to other workers
 	reporter    *reporter
 	times       *timeline.Recorder
 	connected   atomic.Bool // there is a session with a coordinator
 	outbox      *session.Outbox
+
+	reachability atomic.Pointer[pb.Reachability] // nil until a leader has checked it
 }
 
 // Run runs a worker until ctx ends or one of its parts fails, and returns the reason. It owns
@@ -125,17 +129,14 @@ func (w *worker) serve(ctx context.Context, listener net.Listener, audit *audit)
 	if err != nil {
 		return err
 	}
-	hub := allreduce.NewHub(allreduce.HubOptions{ConnectTimeout: c.ConnectTimeout, BeginTimeout: forever, Dialer: c.Secure.Dialer})
-	others := &peers{exports: newExports(), hub: hub, creds: clientCreds, dial: dial, disk: w.disk, timeout: w.patience}
+	w.dial = dial
+	w.endpoint = w.newEndpoint(dial)
+	hub := allreduce.NewHub(allreduce.HubOptions{ConnectTimeout: c.ConnectTimeout, BeginTimeout: forever})
+	others := &peers{exports: newExports(), hub: hub, creds: clientCreds, endpoint: w.endpoint, disk: w.disk, timeout: w.patience}
 	w.reporter.work.counters = []func() uint64{w.engine.Progress(), hub.Segments}
 	watch := &watchdog{reporter: w.reporter, timeout: w.patience, outbox: w.outbox, log: c.Log}
 	server := newServer(hub, serverCreds)
-	w.dial = others.dial
-	pb.RegisterFilesServer(server, &filesServer{blobstore.Server{Store: w.sent}, blobstore.Server{Store: w.shards}})
-	(&peerServer{hub: hub, exports: others.exports, timeout: c.StepTimeout, model: w.modelFile, examiner: newExaminer(w), times: w.times}).register(server)
-	pb.RegisterEncodingServer(server, w.newEncodingServer())
-	healthpb.RegisterHealthServer(server, healthServer{health.NewServer(), &w.connected})
-	reflection.Register(server)
+	w.register(server, others)
 
 	orders, finish := make(chan session.Order), make(chan struct{})
 	s := w.newSession(hub, watch, orders, finish)
@@ -149,6 +150,7 @@ func (w *worker) serve(ctx context.Context, listener net.Listener, audit *audit)
 	}
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return server.Serve(listener) })
+	g.Go(func() error { return server.Serve(w.endpoint.Listener()) })
 	g.Go(func() error { return s.Run(talking) })
 	g.Go(func() error { return serveMetrics(ctx) })
 	watching, stopWatching := context.WithCancel(talking)
@@ -156,8 +158,10 @@ func (w *worker) serve(ctx context.Context, listener net.Listener, audit *audit)
 	g.Go(func() error {
 		// Stop the server only after the agent has left its ring in an orderly way.
 		defer stopWatching()
-		defer hub.Stop()
-		defer server.Stop()
+		defer w.endpoint.Stop(func() {
+			server.Stop()
+			hub.Stop()
+		})
 		defer w.finish(finish, hangUp)
 		return w.replicating(func() error { return a.run(ctx) })
 	})
@@ -166,6 +170,16 @@ func (w *worker) serve(ctx context.Context, listener net.Listener, audit *audit)
 		c.Ready(w.address)
 	}
 	return g.Wait()
+}
+
+// register adds the services of a worker to its server.
+func (w *worker) register(server *grpc.Server, others *peers) {
+	pb.RegisterFilesServer(server, &filesServer{blobstore.Server{Store: w.sent}, blobstore.Server{Store: w.shards}})
+	(&peerServer{hub: others.hub, exports: others.exports, timeout: w.config.StepTimeout, model: w.modelFile, examiner: newExaminer(w), times: w.times}).register(server)
+	pb.RegisterEncodingServer(server, w.newEncodingServer())
+	pb.RegisterTunnelsServer(server, w.endpoint)
+	healthpb.RegisterHealthServer(server, healthServer{health.NewServer(), &w.connected})
+	reflection.Register(server)
 }
 
 // newSession returns the session with the coordinators. It ends after the last reports once finish is closed.
@@ -178,6 +192,7 @@ func (w *worker) newSession(hub *allreduce.Hub, watch *watchdog, orders chan<- s
 			w.ttl.Store(int64(ttl))
 			hub.SetPatience(ttl)
 		},
+		Checked: w.checked, CallBack: w.endpoint.CallBack,
 		Hello: w.hello, Heartbeat: w.heartbeat(), Progress: w.reporter.take, Outbox: w.outbox, Orders: orders, Connected: &w.connected, Finish: finish, Revoke: w.revoke, Log: c.Log,
 	}
 }
@@ -205,7 +220,7 @@ func (w *worker) hello() *pb.Hello {
 	return &pb.Hello{
 		WorkerId: w.config.ID, Address: w.address, Incarnation: w.incarnation,
 		Isa: w.config.ISA, Threads: int32(w.config.Threads), Version: buildinfo.Version(), Edition: buildinfo.Edition, Held: held, MemoryBytes: w.memory.limit,
-		Speed: w.speed,
+		Speed: w.speed, Tunnels: true, Reachability: w.reachability.Load(),
 	}
 }
 

@@ -35,6 +35,8 @@ type site struct {
 	rate    float64       // bytes per second of every machine's link; 0 means no limit
 	latency time.Duration // one way; 0 means 1 ms
 	ttl     time.Duration // --worker-ttl; 0 means the default
+	window  int           // of TCP, in bytes; 0 means that of simnet
+	nat     []string      // the workers that accept no connections
 	// equip, if not nil, changes each worker's machine before its first start.
 	equip func(*machine)
 }
@@ -58,6 +60,7 @@ type cluster struct {
 // machine has a disk, and runs one process after another.
 type machine struct {
 	id, address string
+	advertise   string // of a worker, if not its address
 	worker      bool
 	disk        string // the folder with everything that the process writes
 	lives       int    // the number of processes so far
@@ -88,6 +91,7 @@ type process struct {
 // does not run.
 func newCluster(t *testing.T, log *zap.Logger, dir string, s site) *cluster {
 	c := &cluster{site: s, t: t, dir: dir, net: simnet.New(cmp.Or(s.latency, time.Millisecond)), log: log, machines: map[string]*machine{}, peers: map[string]string{}}
+	c.net.Window = cmp.Or(s.window, c.net.Window)
 	for i := range s.coordinators + 1 {
 		if c.spare = c.add(fmt.Sprint("c", i+1), fmt.Sprint("10.0.1.", i+1)); i < s.coordinators {
 			c.peers[c.spare.id] = c.spare.address
@@ -109,6 +113,7 @@ func (c *cluster) add(id, host string) *machine {
 	if c.rate > 0 {
 		c.net.Rate(host, c.rate)
 	}
+	c.net.Firewall(host, slices.Contains(c.nat, id))
 	c.machines[id] = m
 	return m
 }
@@ -164,7 +169,7 @@ func (c *cluster) coordinator(m *machine, p *process) func(context.Context) erro
 
 func (c *cluster) workerOn(m *machine, p *process) func(context.Context) error {
 	conf := worker.Config{
-		ID: m.id, Listen: m.address, Listener: p.port.Listen(m.address), DataDir: filepath.Join(m.disk, "data"), Threads: 1,
+		ID: m.id, Listen: m.address, Advertise: m.advertise, Listener: p.port.Listen(m.address), DataDir: filepath.Join(m.disk, "data"), Threads: 1,
 		Audit: filepath.Join(m.disk, "audit"), Secure: secure.Config{Insecure: true, Dialer: p.port}, Log: c.log.Named(m.id), Kinds: kinds(m, p),
 		Faults: machines.Faults{Full: m.full.Load, Disk: m.writeTime, Memory: func() int64 { return m.memory }, Speed: m.speed},
 	}

@@ -17,7 +17,8 @@
 // steps it may cause to be computed again.
 //
 // Most schedules have three coordinators, three to five workers, two short jobs and overlapping faults of all
-// machines. Every twentieth has a long job instead: 3 to 64 workers of unequal speed, steps and transfers of up
+// machines; in a third of them, most workers are behind NAT.
+// Every twentieth has a long job instead: 3 to 64 workers of unequal speed, steps and transfers of up
 // to minutes, and often a memory limit or a burst of joins. Its faults hit workers, in rounds. After each round
 // the job must take a step in time, and have repeated at most one step per victim, and none for joins.
 //

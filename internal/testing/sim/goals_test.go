@@ -18,7 +18,7 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-var report = flag.String("report", "", "runs TestLongJobGoals, which writes its results to this file")
+var report = flag.String("report", "", "runs TestLongJobGoals or TestNATGoal, which write their results to this file")
 
 // The real job: LoRA of rank 16 on all dense layers of Llama-3.2-1B, on machines with 16 cores.
 const (
@@ -42,6 +42,7 @@ type outcome struct {
 	took, busy         time.Duration // busy is the mean time for which a worker computed
 	job                *pb.Job
 	repeated, replaced int
+	relayed            float64 // bytes
 }
 
 // TestLongJobGoals simulates LoRA on chats of unequal lengths on one worker and on 32, without faults and with
@@ -50,13 +51,13 @@ func TestLongJobGoals(t *testing.T) {
 	if *report == "" {
 		t.Skip("takes minutes; run make bench-long-jobs")
 	}
-	request, resolved := chatJob(t)
+	request, resolved := chatJob(t, bytesScale, 1)
 	runs := []outcome{{name: "1 worker"}, {name: "32 workers"}, {name: "32 workers, one replaced every 10 minutes"}}
 	t.Run("runs", func(t *testing.T) {
 		for i, workers := range []int{1, goalWorkers, goalWorkers} {
 			t.Run(runs[i].name, func(t *testing.T) {
 				t.Parallel()
-				runs[i].measure(t, request, workers, i == 2)
+				runs[i].measure(t, request, site{workers: workers, rate: linkRate / bytesScale, latency: linkLatency}, i == 2)
 			})
 		}
 	})
@@ -71,12 +72,12 @@ func TestLongJobGoals(t *testing.T) {
 }
 
 // measure runs the job from its submission to its success.
-func (o *outcome) measure(t *testing.T, request *pb.SubmitRequest, workers int, replace bool) {
-	hurry := int64(1)
+func (o *outcome) measure(t *testing.T, request *pb.SubmitRequest, s site, replace bool) {
+	workers, hurry := s.workers, int64(1)
 	if workers == 1 { // a day of heartbeats would take minutes, so it computes faster, and only that time counts
 		hurry = 256
 	}
-	s := site{workers: workers, rate: linkRate / bytesScale, latency: linkLatency, equip: func(m *machine) { m.speed = machineSpeed * float64(hurry) }}
+	s.equip = func(m *machine) { m.speed = machineSpeed * float64(hurry) }
 	observe(t, s, request, 5*time.Second, func(r *trial) {
 		for next := r.began.Add(replaceEvery / 2); replace && !r.watch(time.Until(next), r.over); next = next.Add(replaceEvery) {
 			members := r.members()
@@ -89,6 +90,7 @@ func (o *outcome) measure(t *testing.T, request *pb.SubmitRequest, workers int, 
 		}
 		r.succeeds(5 * time.Hour)
 		o.job, o.repeated, o.took = r.job, r.repeated(), r.job.GetEndedAt().AsTime().Sub(r.began)
+		o.relayed = r.relayed("c1")
 		for _, m := range r.machines {
 			o.busy += time.Duration(hurry * m.busy.Load() / int64(workers))
 		}
@@ -100,8 +102,8 @@ func (o *outcome) measure(t *testing.T, request *pb.SubmitRequest, workers int, 
 }
 
 // chatJob returns a job that leaves the settings of training to the defaults, and that job resolved. A tiny Llama
-// makes it a job of instruction tuning, and the layers behind it take the time and the bytes of the real one.
-func chatJob(t *testing.T) (*pb.SubmitRequest, *prepare.Job) {
+// makes it a job of instruction tuning, and the layers behind it take the time and the bytes of the real one, each divided by its scale.
+func chatJob(t *testing.T, bytesScale, timeScale float64) (*pb.SubmitRequest, *prepare.Job) {
 	dir := folder(t)
 	for _, from := range []string{"pkg/pretrained/testdata/llama3", "pkg/dataset/testdata/letters"} {
 		if err := os.CopyFS(filepath.Join(dir, "llama"), os.DirFS("../../../"+from)); err != nil {
@@ -112,7 +114,7 @@ func chatJob(t *testing.T) (*pb.SubmitRequest, *prepare.Job) {
 	tokens := writeChats(t, dir)
 	text := fmt.Sprintf("name: chats\ndata: {format: language, train: chats.jsonl, length: %d, template: none}\n"+
 		"model: [pretrained: {model: llama, mode: lora}, ballast: {gradient: %d}, work: %g, dense: 40]\n",
-		maxTokens/tokenScale, int(math.Round(adapterBytes/bytesScale)), tokenScale*tokenOperations/cost.TypicalSpeed)
+		maxTokens/tokenScale, int(math.Round(adapterBytes/bytesScale)), tokenScale*tokenOperations/cost.TypicalSpeed/timeScale)
 	spec, err := job.Reader{Kinds: kinds(nil, nil)}.Decode("job.yaml", []byte(text), nil)
 	if err == nil {
 		spec, err = prepare.Pin(t.Context(), spec, dir, prepare.Downloads{})

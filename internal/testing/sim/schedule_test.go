@@ -11,7 +11,8 @@ import (
 // schedule is a list of faults, in the order of their beginning.
 type schedule struct {
 	seed     uint64
-	workers  int // 3 to 5
+	workers  int      // 3 to 5
+	nat      []string // the workers that accept no connections
 	local    bool
 	replaced string         // the coordinator that is lost with its disk, if any
 	jobs     [jobs][]string // settings of each job, which do not change its result
@@ -47,7 +48,11 @@ const (
 // take workers from each other.
 func (s *schedule) repeats() (steps int) {
 	for _, f := range s.faults {
-		if steps += f.kind.repeats; s.local && f.kind.repeats > 0 {
+		repeats := f.kind.repeats
+		if f.who == s.replaced && len(s.nat) > 1 { // it may relay
+			repeats = max(repeats, oneStep)
+		}
+		if steps += repeats; s.local && repeats > 0 {
 			steps++ // what is in progress is a round of two steps
 		}
 	}
@@ -63,7 +68,7 @@ const (
 // String returns one line per fault.
 func (s *schedule) String() string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "3 coordinators, %d workers, jobs with %v, local steps: %t", s.workers, s.jobs, s.local)
+	fmt.Fprintf(&b, "3 coordinators, %d workers, behind NAT: %v, jobs with %v, local steps: %t", s.workers, s.nat, s.jobs, s.local)
 	for _, f := range s.faults {
 		fmt.Fprintf(&b, "\n%7.3fs  %s %s", f.at.Seconds(), f.kind.name, f.who)
 		if f.kind.pair {
@@ -107,6 +112,9 @@ func newSchedule(seed uint64) *schedule {
 		for i := range s.jobs {
 			s.jobs[i] = append(s.jobs[i], "workers.verify=1")
 		}
+	}
+	if r.IntN(3) == 0 {
+		s.nat = slices.DeleteFunc(slices.Clone(machines[3:]), func(string) bool { return r.IntN(3) == 0 })
 	}
 	slices.SortStableFunc(s.faults, func(a, b fault) int { return int(a.at - b.at) })
 	return s

@@ -91,7 +91,7 @@ func run(t *testing.T, s *schedule) (sha string) {
 		if *only > 0 && s.seed > 0 {
 			log = zaptest.NewLogger(t)
 		}
-		c := newCluster(t, log, dir, site{coordinators: 3, workers: s.workers})
+		c := newCluster(t, log, dir, site{coordinators: 3, workers: s.workers, nat: s.nat})
 		user := c.client
 		submitted := make(chan string, jobs)
 		go func() {

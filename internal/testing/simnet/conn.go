@@ -9,9 +9,6 @@ import (
 	"time"
 )
 
-// window is the number of bytes that may be on their way, or wait for the receiver.
-const window = 256 << 10
-
 // conn is one end of a connection. It holds what the other end has sent.
 type conn struct {
 	net         *Network
@@ -112,7 +109,7 @@ func (c *conn) takeLocked(b []byte) int {
 	if p.data = p.data[n:]; len(p.data) == 0 {
 		c.packets = c.packets[1:]
 	}
-	if c.size >= window && c.size-n < window {
+	if c.size >= c.net.Window && c.size-n < c.net.Window {
 		c.peer.changed.Broadcast()
 	}
 	c.size -= n
@@ -134,7 +131,7 @@ func (c *conn) Write(b []byte) (n int, err error) {
 			return n, syscall.ECONNRESET
 		case c.sentAt.After(time.Now()):
 			c.waitLocked(c.writeBy, c.sentAt)
-		case c.peer.size >= window:
+		case c.peer.size >= c.net.Window:
 			c.waitLocked(c.writeBy)
 		default:
 			size, left := c.peer.from.transmit(len(b) - n)

@@ -17,6 +17,9 @@ import (
 //
 // Machines are known by the host part of their addresses.
 type Network struct {
+	// Window is the number of bytes of a connection that may be on their way, or wait for the receiver. Set it before use.
+	Window int
+
 	latency time.Duration // one way
 
 	mu        sync.Mutex // guards what follows, and all conns
@@ -43,7 +46,7 @@ const resendFirst = 200 * time.Millisecond
 
 // New returns a network with the given one-way latency.
 func New(latency time.Duration) *Network {
-	return &Network{latency: latency, links: map[[2]string]*link{}, listeners: map[string]*listener{}, adapters: map[string]*adapter{}}
+	return &Network{Window: 256 << 10, latency: latency, links: map[[2]string]*link{}, listeners: map[string]*listener{}, adapters: map[string]*adapter{}}
 }
 
 func (n *Network) linkLocked(from, to string) *link {
@@ -85,6 +88,13 @@ func (n *Network) Heal(from, to string) {
 		}
 		c.changed.Broadcast()
 	}
+}
+
+// Firewall makes a machine drop the connections that others open to it, as NAT does, or stops that.
+func (n *Network) Firewall(host string, on bool) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.adapterLocked(host).firewall = on
 }
 
 // Slow changes the latency between two machines, in both directions.
@@ -175,12 +185,12 @@ func (p *Port) DialContext(ctx context.Context, _, to string) (net.Conn, error) 
 	}
 }
 
-// trip returns the time there and back, and whether both directions work.
+// trip returns the time there and back, and whether a can connect to b.
 func (n *Network) trip(a, b string) (time.Duration, bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	there, back := n.linkLocked(a, b), n.linkLocked(b, a)
-	return 2*n.latency + there.more + back.more, there.cuts == 0 && back.cuts == 0
+	return 2*n.latency + there.more + back.more, there.cuts == 0 && back.cuts == 0 && (a == b || !n.adapterLocked(b).firewall)
 }
 
 func (p *Port) connect(to, host string) (net.Conn, error) {

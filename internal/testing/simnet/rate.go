@@ -14,7 +14,10 @@ const (
 )
 
 // adapter is the full-duplex network interface of a machine.
-type adapter struct{ up, down queue }
+type adapter struct {
+	up, down queue
+	firewall bool
+}
 
 // queue is one direction of an adapter.
 type queue struct {

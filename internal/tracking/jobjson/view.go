@@ -152,6 +152,8 @@ type Worker struct {
 	Lanes           []int32    `json:"lanes,omitempty"`
 	MemoryLimit     int64      `json:"memory_limit_bytes,omitempty"`
 	Load            *Load      `json:"load,omitempty"`
+	// Unreachable says why the worker cannot be reached at its address, so that it trains over outbound connections.
+	Unreachable string `json:"unreachable,omitempty"`
 }
 
 // Load says what a worker does. Times and rates are means over its last steps.
@@ -288,7 +290,7 @@ func NodesOf(r *pb.NodesResponse) Nodes {
 	for _, w := range r.GetWorkers() {
 		v.Workers = append(v.Workers, Worker{
 			w.GetId(), w.GetAddress(), w.GetAlive(), w.GetFaulty(), w.GetJobId(), w.GetIsa(), w.GetThreads(), w.GetVersion(), TimeOf(w.GetLastSeen()), TimeOf(w.GetCertificateEnds()),
-			w.GetLanes(), w.GetMemoryLimitBytes(), loadOf(w.GetLoad()),
+			w.GetLanes(), w.GetMemoryLimitBytes(), loadOf(w.GetLoad()), w.GetUnreachable(),
 		})
 	}
 	return v

@@ -86,7 +86,10 @@ type Session struct {
 	Finish <-chan struct{}
 	// Revoke, if not nil, is called with the revocations of certificates whenever the leader sends them.
 	Revoke func([]*pb.Revocation)
-	Log    *zap.Logger
+	// Checked and CallBack, if not nil, are called with these messages of the leader. They must not block.
+	Checked  func(*pb.Reachability)
+	CallBack func(*pb.Callback)
+	Log      *zap.Logger
 }
 
 // withoutDigits returns an error's text without its digits: a port or the time may differ each time.
@@ -225,6 +228,12 @@ func (s *Session) receive(ctx context.Context, stream pb.Sessions_ConnectClient,
 		listen(false)
 		if err != nil {
 			return cmp.Or(context.Cause(ctx), err)
+		}
+		if r := m.GetReachability(); r != nil && s.Checked != nil {
+			s.Checked(r)
+		}
+		if c := m.GetCallback(); c != nil && s.CallBack != nil {
+			s.CallBack(c)
 		}
 		o := Order{Assignment: m.GetAssignment(), Release: m.GetRelease()}
 		if o.Assignment == nil && o.Release == nil {

@@ -1702,7 +1702,9 @@ type Worker struct {
 	// When its certificate ends; not set if it has none.
 	CertificateEnds *timestamppb.Timestamp `protobuf:"bytes,12,opt,name=certificate_ends,json=certificateEnds,proto3" json:"certificate_ends,omitempty"`
 	// True if it has computed wrongly. It gets no jobs until it restarts.
-	Faulty        bool `protobuf:"varint,13,opt,name=faulty,proto3" json:"faulty,omitempty"`
+	Faulty bool `protobuf:"varint,13,opt,name=faulty,proto3" json:"faulty,omitempty"`
+	// Why it cannot be reached at its address; empty if it can. It then trains over outbound connections.
+	Unreachable   string `protobuf:"bytes,14,opt,name=unreachable,proto3" json:"unreachable,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1826,6 +1828,13 @@ func (x *Worker) GetFaulty() bool {
 		return x.Faulty
 	}
 	return false
+}
+
+func (x *Worker) GetUnreachable() string {
+	if x != nil {
+		return x.Unreachable
+	}
+	return ""
 }
 
 var File_lockstep_v1_jobs_proto protoreflect.FileDescriptor
@@ -1960,7 +1969,7 @@ const file_lockstep_v1_jobs_proto_rawDesc = "" +
 	"\x05alive\x18\x04 \x01(\bR\x05alive\x12E\n" +
 	"\x10certificate_ends\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\x0fcertificateEnds\x12\x18\n" +
 	"\atrouble\x18\x06 \x01(\tR\atrouble\x12\x18\n" +
-	"\aversion\x18\a \x01(\tR\aversion\"\xa8\x03\n" +
+	"\aversion\x18\a \x01(\tR\aversion\"\xca\x03\n" +
 	"\x06Worker\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\tR\aaddress\x12\x14\n" +
@@ -1975,7 +1984,8 @@ const file_lockstep_v1_jobs_proto_rawDesc = "" +
 	" \x01(\v2\x11.lockstep.v1.LoadR\x04load\x12,\n" +
 	"\x12memory_limit_bytes\x18\v \x01(\x03R\x10memoryLimitBytes\x12E\n" +
 	"\x10certificate_ends\x18\f \x01(\v2\x1a.google.protobuf.TimestampR\x0fcertificateEnds\x12\x16\n" +
-	"\x06faulty\x18\r \x01(\bR\x06faulty2\xd2\x04\n" +
+	"\x06faulty\x18\r \x01(\bR\x06faulty\x12 \n" +
+	"\vunreachable\x18\x0e \x01(\tR\vunreachable2\xd2\x04\n" +
 	"\x04Jobs\x12A\n" +
 	"\x06Submit\x12\x1a.lockstep.v1.SubmitRequest\x1a\x1b.lockstep.v1.SubmitResponse\x12;\n" +
 	"\x04List\x12\x18.lockstep.v1.ListRequest\x1a\x19.lockstep.v1.ListResponse\x128\n" +

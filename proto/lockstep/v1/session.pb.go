@@ -441,7 +441,11 @@ type Hello struct {
 	// The memory that the worker may use; 0 if unknown.
 	MemoryBytes int64 `protobuf:"varint,9,opt,name=memory_bytes,json=memoryBytes,proto3" json:"memory_bytes,omitempty"`
 	// Floating-point operations per second of each thread, in a large matrix product; 0 if unknown.
-	Speed         float64 `protobuf:"fixed64,10,opt,name=speed,proto3" json:"speed,omitempty"`
+	Speed float64 `protobuf:"fixed64,10,opt,name=speed,proto3" json:"speed,omitempty"`
+	// True if it serves Tunnels and obeys Callback. Otherwise it counts as reachable without a check.
+	Tunnels bool `protobuf:"varint,11,opt,name=tunnels,proto3" json:"tunnels,omitempty"`
+	// The last result that this process was sent, if any. It holds until the leader has checked again.
+	Reachability  *Reachability `protobuf:"bytes,12,opt,name=reachability,proto3" json:"reachability,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -544,6 +548,20 @@ func (x *Hello) GetSpeed() float64 {
 		return x.Speed
 	}
 	return 0
+}
+
+func (x *Hello) GetTunnels() bool {
+	if x != nil {
+		return x.Tunnels
+	}
+	return false
+}
+
+func (x *Hello) GetReachability() *Reachability {
+	if x != nil {
+		return x.Reachability
+	}
+	return nil
 }
 
 // Held is a state from which a worker can continue a job.
@@ -1287,6 +1305,8 @@ type ConnectResponse struct {
 	//	*ConnectResponse_Welcome
 	//	*ConnectResponse_Assignment
 	//	*ConnectResponse_Release
+	//	*ConnectResponse_Reachability
+	//	*ConnectResponse_Callback
 	Message isConnectResponse_Message `protobuf_oneof:"message"`
 	// All revocations, if they have changed since the last message of this session.
 	Revocations   []*Revocation `protobuf:"bytes,4,rep,name=revocations,proto3" json:"revocations,omitempty"`
@@ -1358,6 +1378,24 @@ func (x *ConnectResponse) GetRelease() *Release {
 	return nil
 }
 
+func (x *ConnectResponse) GetReachability() *Reachability {
+	if x != nil {
+		if x, ok := x.Message.(*ConnectResponse_Reachability); ok {
+			return x.Reachability
+		}
+	}
+	return nil
+}
+
+func (x *ConnectResponse) GetCallback() *Callback {
+	if x != nil {
+		if x, ok := x.Message.(*ConnectResponse_Callback); ok {
+			return x.Callback
+		}
+	}
+	return nil
+}
+
 func (x *ConnectResponse) GetRevocations() []*Revocation {
 	if x != nil {
 		return x.Revocations
@@ -1381,11 +1419,23 @@ type ConnectResponse_Release struct {
 	Release *Release `protobuf:"bytes,3,opt,name=release,proto3,oneof"`
 }
 
+type ConnectResponse_Reachability struct {
+	Reachability *Reachability `protobuf:"bytes,5,opt,name=reachability,proto3,oneof"`
+}
+
+type ConnectResponse_Callback struct {
+	Callback *Callback `protobuf:"bytes,6,opt,name=callback,proto3,oneof"`
+}
+
 func (*ConnectResponse_Welcome) isConnectResponse_Message() {}
 
 func (*ConnectResponse_Assignment) isConnectResponse_Message() {}
 
 func (*ConnectResponse_Release) isConnectResponse_Message() {}
+
+func (*ConnectResponse_Reachability) isConnectResponse_Message() {}
+
+func (*ConnectResponse_Callback) isConnectResponse_Message() {}
 
 // Welcome accepts the session.
 type Welcome struct {
@@ -1690,7 +1740,7 @@ var File_lockstep_v1_session_proto protoreflect.FileDescriptor
 
 const file_lockstep_v1_session_proto_rawDesc = "" +
 	"\n" +
-	"\x19lockstep/v1/session.proto\x12\vlockstep.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1elockstep/v1/certificates.proto\x1a\x17lockstep/v1/links.proto\x1a\x17lockstep/v1/types.proto\"F\n" +
+	"\x19lockstep/v1/session.proto\x12\vlockstep.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1elockstep/v1/certificates.proto\x1a\x17lockstep/v1/links.proto\x1a\x19lockstep/v1/tunnels.proto\x1a\x17lockstep/v1/types.proto\"F\n" +
 	"\tNotLeader\x12%\n" +
 	"\x0eleader_address\x18\x01 \x01(\tR\rleaderAddress\x12\x12\n" +
 	"\x04none\x18\x02 \x01(\bR\x04none\"\xbe\x05\n" +
@@ -1714,7 +1764,7 @@ const file_lockstep_v1_session_proto_rawDesc = "" +
 	"\amessage\"\t\n" +
 	"\aLeaving\"\x1e\n" +
 	"\x05Ready\x12\x15\n" +
-	"\x06job_id\x18\x01 \x01(\tR\x05jobId\"\xa0\x02\n" +
+	"\x06job_id\x18\x01 \x01(\tR\x05jobId\"\xf9\x02\n" +
 	"\x05Hello\x12\x1b\n" +
 	"\tworker_id\x18\x01 \x01(\tR\bworkerId\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\tR\aaddress\x12 \n" +
@@ -1726,7 +1776,9 @@ const file_lockstep_v1_session_proto_rawDesc = "" +
 	"\aedition\x18\b \x01(\rR\aedition\x12!\n" +
 	"\fmemory_bytes\x18\t \x01(\x03R\vmemoryBytes\x12\x14\n" +
 	"\x05speed\x18\n" +
-	" \x01(\x01R\x05speed\"j\n" +
+	" \x01(\x01R\x05speed\x12\x18\n" +
+	"\atunnels\x18\v \x01(\bR\atunnels\x12=\n" +
+	"\freachability\x18\f \x01(\v2\x19.lockstep.v1.ReachabilityR\freachability\"j\n" +
 	"\x04Held\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12+\n" +
 	"\x06cursor\x18\x02 \x01(\v2\x13.lockstep.v1.CursorR\x06cursor\x12\x1e\n" +
@@ -1792,13 +1844,15 @@ const file_lockstep_v1_session_proto_rawDesc = "" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12,\n" +
 	"\x12suspect_worker_ids\x18\x02 \x03(\tR\x10suspectWorkerIds\x12\x1a\n" +
 	"\boutvoted\x18\x03 \x01(\bR\boutvoted\x12\x14\n" +
-	"\x05error\x18\x04 \x01(\tR\x05error\"\xf6\x01\n" +
+	"\x05error\x18\x04 \x01(\tR\x05error\"\xec\x02\n" +
 	"\x0fConnectResponse\x120\n" +
 	"\awelcome\x18\x01 \x01(\v2\x14.lockstep.v1.WelcomeH\x00R\awelcome\x129\n" +
 	"\n" +
 	"assignment\x18\x02 \x01(\v2\x17.lockstep.v1.AssignmentH\x00R\n" +
 	"assignment\x120\n" +
-	"\arelease\x18\x03 \x01(\v2\x14.lockstep.v1.ReleaseH\x00R\arelease\x129\n" +
+	"\arelease\x18\x03 \x01(\v2\x14.lockstep.v1.ReleaseH\x00R\arelease\x12?\n" +
+	"\freachability\x18\x05 \x01(\v2\x19.lockstep.v1.ReachabilityH\x00R\freachability\x123\n" +
+	"\bcallback\x18\x06 \x01(\v2\x15.lockstep.v1.CallbackH\x00R\bcallback\x129\n" +
 	"\vrevocations\x18\x04 \x03(\v2\x17.lockstep.v1.RevocationR\vrevocationsB\t\n" +
 	"\amessage\"w\n" +
 	"\aWelcome\x12%\n" +
@@ -1870,14 +1924,16 @@ var file_lockstep_v1_session_proto_goTypes = []any{
 	(*Assignment)(nil),            // 17: lockstep.v1.Assignment
 	(*Release)(nil),               // 18: lockstep.v1.Release
 	(*Network)(nil),               // 19: lockstep.v1.Network
-	(*Cursor)(nil),                // 20: lockstep.v1.Cursor
-	(*Load)(nil),                  // 21: lockstep.v1.Load
-	(*timestamppb.Timestamp)(nil), // 22: google.protobuf.Timestamp
-	(*StepPoint)(nil),             // 23: lockstep.v1.StepPoint
-	(*EpochResult)(nil),           // 24: lockstep.v1.EpochResult
-	(*Revocation)(nil),            // 25: lockstep.v1.Revocation
-	(*Member)(nil),                // 26: lockstep.v1.Member
-	(*Checkpoint)(nil),            // 27: lockstep.v1.Checkpoint
+	(*Reachability)(nil),          // 20: lockstep.v1.Reachability
+	(*Cursor)(nil),                // 21: lockstep.v1.Cursor
+	(*Load)(nil),                  // 22: lockstep.v1.Load
+	(*timestamppb.Timestamp)(nil), // 23: google.protobuf.Timestamp
+	(*StepPoint)(nil),             // 24: lockstep.v1.StepPoint
+	(*EpochResult)(nil),           // 25: lockstep.v1.EpochResult
+	(*Callback)(nil),              // 26: lockstep.v1.Callback
+	(*Revocation)(nil),            // 27: lockstep.v1.Revocation
+	(*Member)(nil),                // 28: lockstep.v1.Member
+	(*Checkpoint)(nil),            // 29: lockstep.v1.Checkpoint
 }
 var file_lockstep_v1_session_proto_depIdxs = []int32{
 	4,  // 0: lockstep.v1.ConnectRequest.hello:type_name -> lockstep.v1.Hello
@@ -1894,29 +1950,32 @@ var file_lockstep_v1_session_proto_depIdxs = []int32{
 	14, // 11: lockstep.v1.ConnectRequest.mismatch:type_name -> lockstep.v1.Mismatch
 	3,  // 12: lockstep.v1.ConnectRequest.ready:type_name -> lockstep.v1.Ready
 	5,  // 13: lockstep.v1.Hello.held:type_name -> lockstep.v1.Held
-	20, // 14: lockstep.v1.Held.cursor:type_name -> lockstep.v1.Cursor
-	21, // 15: lockstep.v1.Heartbeat.load:type_name -> lockstep.v1.Load
-	22, // 16: lockstep.v1.Heartbeat.certificate_ends:type_name -> google.protobuf.Timestamp
-	20, // 17: lockstep.v1.Progress.cursor:type_name -> lockstep.v1.Cursor
-	23, // 18: lockstep.v1.Progress.points:type_name -> lockstep.v1.StepPoint
-	24, // 19: lockstep.v1.Progress.history:type_name -> lockstep.v1.EpochResult
-	20, // 20: lockstep.v1.CheckpointSaved.cursor:type_name -> lockstep.v1.Cursor
-	20, // 21: lockstep.v1.RingBroken.held:type_name -> lockstep.v1.Cursor
-	24, // 22: lockstep.v1.JobDone.history:type_name -> lockstep.v1.EpochResult
-	24, // 23: lockstep.v1.JobFailed.history:type_name -> lockstep.v1.EpochResult
-	16, // 24: lockstep.v1.ConnectResponse.welcome:type_name -> lockstep.v1.Welcome
-	17, // 25: lockstep.v1.ConnectResponse.assignment:type_name -> lockstep.v1.Assignment
-	18, // 26: lockstep.v1.ConnectResponse.release:type_name -> lockstep.v1.Release
-	25, // 27: lockstep.v1.ConnectResponse.revocations:type_name -> lockstep.v1.Revocation
-	26, // 28: lockstep.v1.Assignment.members:type_name -> lockstep.v1.Member
-	27, // 29: lockstep.v1.Assignment.checkpoint:type_name -> lockstep.v1.Checkpoint
-	1,  // 30: lockstep.v1.Sessions.Connect:input_type -> lockstep.v1.ConnectRequest
-	15, // 31: lockstep.v1.Sessions.Connect:output_type -> lockstep.v1.ConnectResponse
-	31, // [31:32] is the sub-list for method output_type
-	30, // [30:31] is the sub-list for method input_type
-	30, // [30:30] is the sub-list for extension type_name
-	30, // [30:30] is the sub-list for extension extendee
-	0,  // [0:30] is the sub-list for field type_name
+	20, // 14: lockstep.v1.Hello.reachability:type_name -> lockstep.v1.Reachability
+	21, // 15: lockstep.v1.Held.cursor:type_name -> lockstep.v1.Cursor
+	22, // 16: lockstep.v1.Heartbeat.load:type_name -> lockstep.v1.Load
+	23, // 17: lockstep.v1.Heartbeat.certificate_ends:type_name -> google.protobuf.Timestamp
+	21, // 18: lockstep.v1.Progress.cursor:type_name -> lockstep.v1.Cursor
+	24, // 19: lockstep.v1.Progress.points:type_name -> lockstep.v1.StepPoint
+	25, // 20: lockstep.v1.Progress.history:type_name -> lockstep.v1.EpochResult
+	21, // 21: lockstep.v1.CheckpointSaved.cursor:type_name -> lockstep.v1.Cursor
+	21, // 22: lockstep.v1.RingBroken.held:type_name -> lockstep.v1.Cursor
+	25, // 23: lockstep.v1.JobDone.history:type_name -> lockstep.v1.EpochResult
+	25, // 24: lockstep.v1.JobFailed.history:type_name -> lockstep.v1.EpochResult
+	16, // 25: lockstep.v1.ConnectResponse.welcome:type_name -> lockstep.v1.Welcome
+	17, // 26: lockstep.v1.ConnectResponse.assignment:type_name -> lockstep.v1.Assignment
+	18, // 27: lockstep.v1.ConnectResponse.release:type_name -> lockstep.v1.Release
+	20, // 28: lockstep.v1.ConnectResponse.reachability:type_name -> lockstep.v1.Reachability
+	26, // 29: lockstep.v1.ConnectResponse.callback:type_name -> lockstep.v1.Callback
+	27, // 30: lockstep.v1.ConnectResponse.revocations:type_name -> lockstep.v1.Revocation
+	28, // 31: lockstep.v1.Assignment.members:type_name -> lockstep.v1.Member
+	29, // 32: lockstep.v1.Assignment.checkpoint:type_name -> lockstep.v1.Checkpoint
+	1,  // 33: lockstep.v1.Sessions.Connect:input_type -> lockstep.v1.ConnectRequest
+	15, // 34: lockstep.v1.Sessions.Connect:output_type -> lockstep.v1.ConnectResponse
+	34, // [34:35] is the sub-list for method output_type
+	33, // [33:34] is the sub-list for method input_type
+	33, // [33:33] is the sub-list for extension type_name
+	33, // [33:33] is the sub-list for extension extendee
+	0,  // [0:33] is the sub-list for field type_name
 }
 
 func init() { file_lockstep_v1_session_proto_init() }
@@ -1926,6 +1985,7 @@ func file_lockstep_v1_session_proto_init() {
 	}
 	file_lockstep_v1_certificates_proto_init()
 	file_lockstep_v1_links_proto_init()
+	file_lockstep_v1_tunnels_proto_init()
 	file_lockstep_v1_types_proto_init()
 	file_lockstep_v1_session_proto_msgTypes[1].OneofWrappers = []any{
 		(*ConnectRequest_Hello)(nil),
@@ -1946,6 +2006,8 @@ func file_lockstep_v1_session_proto_init() {
 		(*ConnectResponse_Welcome)(nil),
 		(*ConnectResponse_Assignment)(nil),
 		(*ConnectResponse_Release)(nil),
+		(*ConnectResponse_Reachability)(nil),
+		(*ConnectResponse_Callback)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{

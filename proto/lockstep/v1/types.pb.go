@@ -150,7 +150,9 @@ type Member struct {
 	// host:port of its peer service.
 	Address string `protobuf:"bytes,2,opt,name=address,proto3" json:"address,omitempty"`
 	// The lanes that it owns, ascending. Members are listed in rank order.
-	Lanes         []int32 `protobuf:"varint,3,rep,packed,name=lanes,proto3" json:"lanes,omitempty"`
+	Lanes []int32 `protobuf:"varint,3,rep,packed,name=lanes,proto3" json:"lanes,omitempty"`
+	// If it is unreachable at its address, the IP address from which it connects to the leader; otherwise empty.
+	Origin        string `protobuf:"bytes,4,opt,name=origin,proto3" json:"origin,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -204,6 +206,13 @@ func (x *Member) GetLanes() []int32 {
 		return x.Lanes
 	}
 	return nil
+}
+
+func (x *Member) GetOrigin() string {
+	if x != nil {
+		return x.Origin
+	}
+	return ""
 }
 
 // StepPoint holds the measurements of one step.
@@ -876,11 +885,12 @@ const file_lockstep_v1_types_proto_rawDesc = "" +
 	"\x17lockstep/v1/types.proto\x12\vlockstep.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"2\n" +
 	"\x06Cursor\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\x05R\x05epoch\x12\x12\n" +
-	"\x04step\x18\x02 \x01(\x03R\x04step\"U\n" +
+	"\x04step\x18\x02 \x01(\x03R\x04step\"m\n" +
 	"\x06Member\x12\x1b\n" +
 	"\tworker_id\x18\x01 \x01(\tR\bworkerId\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\tR\aaddress\x12\x14\n" +
-	"\x05lanes\x18\x03 \x03(\x05R\x05lanes\"\xe0\x02\n" +
+	"\x05lanes\x18\x03 \x03(\x05R\x05lanes\x12\x16\n" +
+	"\x06origin\x18\x04 \x01(\tR\x06origin\"\xe0\x02\n" +
 	"\tStepPoint\x12\x1f\n" +
 	"\vglobal_step\x18\x01 \x01(\x03R\n" +
 	"globalStep\x12+\n" +

@@ -223,6 +223,8 @@ func listNodes(out io.Writer, nodes *pb.NodesResponse) error {
 		state := alive(w.GetAlive())
 		if w.GetFaulty() {
 			state = "faulty"
+		} else if w.GetAlive() && w.GetUnreachable() != "" {
+			state += ", unreachable"
 		}
 		rows = append(rows, []string{
 			w.GetId(), w.GetAddress(), state, "worker", display.Dash(w.GetJobId()), display.Dash(w.GetIsa()), strconv.Itoa(int(w.GetThreads())), display.Dash(w.GetVersion()),
@@ -234,6 +236,13 @@ func listNodes(out io.Writer, nodes *pb.NodesResponse) error {
 	for _, c := range nodes.GetCoordinators() {
 		if c.GetTrouble() != "" {
 			if _, err := fmt.Fprintf(out, "%s takes no part in decisions: %s\n", c.GetId(), c.GetTrouble()); err != nil {
+				return err
+			}
+		}
+	}
+	for _, w := range nodes.GetWorkers() {
+		if w.GetAlive() && w.GetUnreachable() != "" {
+			if _, err := fmt.Fprintf(out, "%s is unreachable, and trains over outbound connections: %s\n", w.GetId(), w.GetUnreachable()); err != nil {
 				return err
 			}
 		}

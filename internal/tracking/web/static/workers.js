@@ -85,7 +85,10 @@ function groupRow(toggle, { title, members }) {
 }
 
 const workerRow = (w, next) => h('tr', {}, cells([w.id, health(w), h('span', { title: w.lanes?.join(' ') }, w.lanes?.length || '–'), rate(w.load?.records_per_second), step(w.load?.step_seconds),
-  next && w.load?.ring_bytes_per_second ? `${rough(w.load.ring_bytes_per_second / 1e6)} MB/s → ${next}` : '–', memory([w]), w.threads, w.isa, w.address, w.version, ago(w.last_seen)]));
+  next && w.load?.ring_bytes_per_second ? `${rough(w.load.ring_bytes_per_second / 1e6)} MB/s → ${next}` : '–', memory([w]), w.threads, w.isa, address(w), w.version, ago(w.last_seen)]));
+
+// address says also if a worker accepts no connections there.
+const address = (w) => (w.unreachable ? h('span', { title: `It trains over outbound connections: ${w.unreachable}` }, `${w.address} (unreachable)`) : w.address);
 
 // memory says what some workers use, and what they may use if all have a limit.
 function memory(workers) {

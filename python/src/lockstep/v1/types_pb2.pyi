@@ -119,14 +119,16 @@ class Load(_message.Message):
     def __init__(self, records_per_second: _Optional[float] = ..., memory_bytes: _Optional[int] = ..., step_seconds: _Optional[_Mapping[str, float]] = ..., ring_bytes_per_second: _Optional[float] = ...) -> None: ...
 
 class Member(_message.Message):
-    __slots__ = ["address", "lanes", "worker_id"]
+    __slots__ = ["address", "lanes", "origin", "worker_id"]
     ADDRESS_FIELD_NUMBER: _ClassVar[int]
     LANES_FIELD_NUMBER: _ClassVar[int]
+    ORIGIN_FIELD_NUMBER: _ClassVar[int]
     WORKER_ID_FIELD_NUMBER: _ClassVar[int]
     address: str
     lanes: _containers.RepeatedScalarFieldContainer[int]
+    origin: str
     worker_id: str
-    def __init__(self, worker_id: _Optional[str] = ..., address: _Optional[str] = ..., lanes: _Optional[_Iterable[int]] = ...) -> None: ...
+    def __init__(self, worker_id: _Optional[str] = ..., address: _Optional[str] = ..., lanes: _Optional[_Iterable[int]] = ..., origin: _Optional[str] = ...) -> None: ...
 
 class Span(_message.Message):
     __slots__ = ["begin_nanos", "nanos", "phase", "step"]

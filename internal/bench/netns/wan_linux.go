@@ -1,0 +1,160 @@
+package netns
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"runtime"
+	"strconv"
+	"sync"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+const (
+	wanInterface = "wan0"
+	// wanMTU is larger than that of the internet, so that forwarding takes little CPU time.
+	wanMTU = 9000
+	// maxQueue is the longest time for which a link queues a packet. It drops further ones.
+	maxQueue = 100 * time.Millisecond
+)
+
+// WAN connects the hosts of a network a second time, at the addresses of [WANAddress]. This process forwards the
+// IP packets between TUN devices, so TCP sees the delay and the losses, and no kernel module for that is needed.
+type WAN struct {
+	rate    float64
+	latency time.Duration
+	hosts   []*wanHost
+	readers sync.WaitGroup
+	writers sync.WaitGroup
+
+	mu sync.Mutex // guards the times of all hosts
+}
+
+type wanHost struct {
+	device   *os.File
+	firewall bool
+	arriving chan packet
+	up, down time.Time // when the queue of each direction is empty
+}
+
+type packet struct {
+	data []byte
+	due  time.Time
+}
+
+// WANAddress returns the address of Hosts[i] in a WAN.
+func WANAddress(i int) string { return fmt.Sprint("10.78.0.", i+1) }
+
+// NewWAN gives each host a link of rate bytes per second in each direction. A packet takes latency from host to host.
+// Hosts for which firewall is true accept no TCP connections. The caller must close the WAN.
+func NewWAN(hosts []Host, rate float64, latency time.Duration, firewall func(i int) bool) (*WAN, error) {
+	w := &WAN{rate: rate, latency: latency}
+	for i, h := range hosts {
+		device, err := h.newTUN(WANAddress(i))
+		if err != nil {
+			return nil, errors.Join(err, w.Close())
+		}
+		w.hosts = append(w.hosts, &wanHost{device: device, firewall: firewall(i), arriving: make(chan packet, 4096)})
+	}
+	for _, h := range w.hosts {
+		w.readers.Go(func() { w.forward(h) })
+		w.writers.Go(func() {
+			for p := range h.arriving {
+				time.Sleep(time.Until(p.due))
+				_, _ = h.device.Write(p.data) // a network may lose packets
+			}
+		})
+	}
+	return w, nil
+}
+
+// forward queues the packets that a host sends, until its device is closed.
+func (w *WAN) forward(from *wanHost) {
+	for buffer := make([]byte, wanMTU); ; {
+		n, err := from.device.Read(buffer)
+		if err != nil {
+			return
+		}
+		const version, protocol, lastOfDestination, flags, syn = 0, 9, 19, 33, 2 // of IPv4 without options, and TCP
+		if n <= flags || buffer[version] != 0x45 || buffer[protocol] != unix.IPPROTO_TCP {
+			continue
+		}
+		if i := int(buffer[lastOfDestination]) - 1; i >= 0 && i < len(w.hosts) && (buffer[flags]&0x3f != syn || !w.hosts[i].firewall) {
+			w.queue(from, w.hosts[i], append([]byte(nil), buffer[:n]...))
+		}
+	}
+}
+
+// queue passes a packet through the links of both hosts, unless one of them is congested.
+func (w *WAN) queue(from, to *wanHost, data []byte) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	now, takes := time.Now(), time.Duration(float64(len(data))/w.rate*float64(time.Second))
+	up, down := max(from.up.Sub(now), 0)+takes, max(to.down.Sub(now), 0)+takes
+	if max(up, down) > maxQueue {
+		return
+	}
+	from.up, to.down = now.Add(up), now.Add(down)
+	select {
+	case to.arriving <- packet{data, now.Add(max(up, down) + w.latency)}:
+	default:
+	}
+}
+
+// Close removes the devices.
+func (w *WAN) Close() (err error) {
+	for _, h := range w.hosts {
+		err = errors.Join(err, h.device.Close())
+	}
+	w.readers.Wait()
+	for _, h := range w.hosts {
+		close(h.arriving)
+	}
+	w.writers.Wait()
+	return err
+}
+
+// newTUN creates the host's device of a WAN.
+func (h Host) newTUN(address string) (device *os.File, err error) {
+	err = h.Do(func() error {
+		fd, err := unix.Open("/dev/net/tun", unix.O_RDWR|unix.O_CLOEXEC|unix.O_NONBLOCK, 0)
+		if err != nil {
+			return err
+		}
+		request, _ := unix.NewIfreq(wanInterface) // the name is short enough
+		request.SetUint16(unix.IFF_TUN | unix.IFF_NO_PI)
+		err = unix.IoctlIfreq(fd, unix.TUNSETIFF, request)
+		device = os.NewFile(uintptr(fd), wanInterface)
+		return err
+	})
+	if err == nil {
+		err = errors.Join(ip("-n", h.Namespace, "addr", "add", address+"/24", "dev", wanInterface),
+			ip("-n", h.Namespace, "link", "set", wanInterface, "mtu", strconv.Itoa(wanMTU), "up"))
+	}
+	if err != nil {
+		_ = device.Close() // it may be nil
+		return nil, fmt.Errorf("TUN device in %s: %w", h.Namespace, err)
+	}
+	return device, nil
+}
+
+// Do calls f on a thread in the host's namespace. Sockets that f opens stay there.
+func (h Host) Do(f func() error) error {
+	namespace, err := os.Open("/run/netns/" + h.Namespace)
+	if err != nil {
+		return err
+	}
+	defer namespace.Close()
+	result := make(chan error)
+	go func() {
+		runtime.LockOSThread() // for good, so that the thread ends with the goroutine
+		if err := unix.Setns(int(namespace.Fd()), unix.CLONE_NEWNET); err != nil {
+			result <- err
+			return
+		}
+		result <- f()
+	}()
+	return <-result
+}

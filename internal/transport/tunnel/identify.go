@@ -1,0 +1,70 @@
+package tunnel
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/lockstep-ml/lockstep/internal/transport/secure"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+// identifyTimeout bounds the handshakes and the answer after TCP has connected.
+const identifyTimeout = 4 * time.Second
+
+// NewClient returns a gRPC client whose connections come from d.
+func NewClient(address string, d secure.Dialer, options []grpc.DialOption) (*grpc.ClientConn, error) {
+	return grpc.NewClient(address, append(slices.Clip(options), grpc.WithNoProxy(),
+		grpc.WithContextDialer(func(ctx context.Context, to string) (net.Conn, error) { return d.DialContext(ctx, "tcp", to) }))...)
+}
+
+// DialFunc is a secure.Dialer that needs no address.
+type DialFunc func(context.Context) (net.Conn, error)
+
+// DialContext calls f.
+func (f DialFunc) DialContext(ctx context.Context, _, _ string) (net.Conn, error) { return f(ctx) }
+
+// Identify returns an error unless the worker who answers at an address. A firewall drops connections
+// silently, so it waits only for patience until TCP has connected. The options hold the credentials.
+func Identify(ctx context.Context, d secure.Dialer, options []grpc.DialOption, address string, who *pb.IdentifyRequest, patience time.Duration) error {
+	connecting, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	began := time.Now()
+	raw, err := d.DialContext(connecting, "tcp", address)
+	if err != nil && time.Since(began) >= patience {
+		return fmt.Errorf("no connection within %s", patience)
+	} else if err != nil {
+		return err
+	}
+	defer raw.Close()
+	conn, err := NewClient(address, DialFunc(func(context.Context) (net.Conn, error) { return raw, nil }), options)
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	ctx, cancel = context.WithTimeout(ctx, identifyTimeout)
+	defer cancel()
+	switch _, err := pb.NewTunnelsClient(conn).Identify(ctx, who); status.Code(err) {
+	case codes.OK:
+		return nil
+	case codes.Unimplemented:
+		return errors.New("another program answers there")
+	default:
+		return errors.New(status.Convert(err).Message())
+	}
+}
+
+// Identify implements the service.
+func (e *Endpoint) Identify(_ context.Context, r *pb.IdentifyRequest) (*pb.IdentifyResponse, error) {
+	if r.WorkerId != e.conf.ID || r.Incarnation != "" && r.Incarnation != e.conf.Incarnation {
+		return nil, status.Errorf(codes.NotFound, "another worker, %s, answers there", e.conf.ID)
+	}
+	return &pb.IdentifyResponse{}, nil
+}

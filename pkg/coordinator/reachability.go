@@ -1,0 +1,114 @@
+package coordinator
+
+import (
+	"context"
+	"net"
+	"time"
+
+	"go.uber.org/zap"
+	"google.golang.org/grpc/peer"
+
+	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
+	"github.com/lockstep-ml/lockstep/internal/transport/secure"
+	"github.com/lockstep-ml/lockstep/internal/transport/tunnel"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+const (
+	// reachPatience is how long TCP may take to connect to a worker that counts as reachable.
+	reachPatience = time.Second
+	// An unreachable worker is checked again after a pause that doubles.
+	minRecheck, maxRecheck = 2 * time.Second, 5 * time.Minute
+)
+
+// reachability is what a session knows about its worker's address. The leader's lock guards verdict.
+type reachability struct {
+	// verdict is nil until the first check has ended. Until then the worker gets no job.
+	verdict *pb.Reachability
+	source  string        // the IP address from which the worker has connected
+	doubt   chan struct{} // asks for another check; has room for one
+}
+
+// newReachability starts with the verdict of an earlier session, so that a worker that reconnects
+// is not delayed. old may be nil.
+func newReachability(ctx context.Context, hello *pb.Hello, old *session) reachability {
+	r := reachability{verdict: hello.Reachability, source: "unknown", doubt: make(chan struct{}, 1)}
+	if p, ok := peer.FromContext(ctx); ok && p.Addr != nil {
+		if host, _, err := net.SplitHostPort(p.Addr.String()); err == nil {
+			r.source = host
+		}
+	}
+	switch {
+	case !hello.Tunnels:
+		r.verdict = &pb.Reachability{}
+	case r.verdict == nil && old != nil && old.hello.Address == hello.Address:
+		r.verdict = old.reach.verdict
+	}
+	return r
+}
+
+// origin returns cluster.Worker.Origin.
+func (r *reachability) origin() string {
+	if r.verdict.GetProblem() == "" {
+		return ""
+	}
+	return r.source
+}
+
+// recheck asks for another check soon.
+func (r *reachability) recheck() {
+	select {
+	case r.doubt <- struct{}{}:
+	default:
+	}
+}
+
+// watchReachability checks a worker's address until its session ends: at once, when others fail to reach it, and
+// from time to time while it is unreachable.
+func (l *leader) watchReachability(s *session) {
+	for pause := minRecheck; s.hello.Tunnels; pause = min(2*pause, maxRecheck) {
+		problem := l.c.addressProblem(s.ctx, s.hello)
+		if s.ctx.Err() != nil {
+			return
+		}
+		l.setVerdict(s, problem)
+		var again <-chan time.Time
+		doubt := s.reach.doubt
+		if problem != "" {
+			again, doubt = time.After(pause), nil
+		} else if pause = minRecheck / 2; ctxtime.Sleep(s.ctx, minRecheck) != nil {
+			return
+		}
+		select {
+		case <-again:
+		case <-doubt:
+		case <-s.ctx.Done():
+			return
+		}
+	}
+}
+
+// addressProblem returns why other machines cannot connect to a worker, or "".
+func (c *Coordinator) addressProblem(ctx context.Context, hello *pb.Hello) string {
+	if secure.Loopback(hello.Address) && !secure.Loopback(c.conf.Advertise) {
+		return "other machines cannot call a loopback address"
+	}
+	who := &pb.IdentifyRequest{WorkerId: hello.WorkerId, Incarnation: hello.Incarnation}
+	if err := tunnel.Identify(ctx, secure.Direct(c.conf.Security), c.toWorkers.options, hello.Address, who, reachPatience); err != nil {
+		return truncate(err.Error())
+	}
+	return ""
+}
+
+// setVerdict records the result of a check, and tells the worker.
+func (l *leader) setVerdict(s *session, problem string) {
+	l.mu.Lock()
+	was := s.reach.verdict.GetProblem()
+	s.reach.verdict = &pb.Reachability{Problem: problem}
+	s.sendLocked(&pb.ConnectResponse{Message: &pb.ConnectResponse_Reachability{Reachability: s.reach.verdict}})
+	l.mu.Unlock()
+	if was == "" && problem != "" {
+		l.log.Info("worker is unreachable", zap.String("worker", s.hello.WorkerId), zap.String("address", s.hello.Address), zap.String("problem", problem))
+	}
+	l.wake()
+}

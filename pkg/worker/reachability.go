@@ -1,0 +1,32 @@
+package worker
+
+import (
+	"go.uber.org/zap"
+	"google.golang.org/grpc"
+
+	"github.com/lockstep-ml/lockstep/internal/transport/secure"
+	"github.com/lockstep-ml/lockstep/internal/transport/tunnel"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+// newEndpoint returns what makes all connections to other workers, and accepts tunnels from them.
+func (w *worker) newEndpoint(toWorkers []grpc.DialOption) *tunnel.Endpoint {
+	return tunnel.NewEndpoint(tunnel.Config{
+		ID: w.config.ID, Incarnation: w.incarnation, Direct: secure.Direct(w.config.Secure), ToWorkers: toWorkers, ToLeader: w.dial,
+		Leader: func() string { return w.coordinators()[0] }, Unreachable: func() bool { return w.reachability.Load().GetProblem() != "" },
+		Log: w.config.Log,
+	})
+}
+
+// checked records whether the leader reaches this worker, and logs changes.
+func (w *worker) checked(r *pb.Reachability) {
+	address := zap.String("address", w.address)
+	switch was := w.reachability.Swap(r); {
+	case was != nil && (was.Problem == "") == (r.Problem == ""):
+	case r.Problem == "":
+		w.config.Log.Info("this worker is reachable", address)
+	default:
+		w.config.Log.Warn("this worker is unreachable, so it trains over outbound connections; for direct ones, open its port or correct --advertise",
+			address, zap.String("problem", r.Problem))
+	}
+}
