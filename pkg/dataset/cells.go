@@ -7,6 +7,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"github.com/lockstep-ml/lockstep/internal/format/textfile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/series"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tables"
@@ -84,7 +85,7 @@ func (s *Stream) appendCells(cells []Cell, table *CSV, row []string) []Cell {
 			})
 		default:
 			missing := tables.MeansMissing(table, c.Type, row[i])
-			cell := Cell{Text: row[i], Missing: missing && (row[i] != "" || c.Type != core.ColList) || tables.IsInvalid(table, c.Name, row[i]), Column: c.Name}
+			cell := Cell{Text: row[i], Missing: missing && (row[i] != "" || c.Type != core.ColList) || tables.IsInvalid(table, c.Name, row[i]) && !textfile.InUnit(row[i], c.Unit), Column: c.Name}
 			if c.Token {
 				cell.First, cell.End = first, first+1
 			} else if c.Type == core.ColImage && strings.HasPrefix(cell.Text, tables.DataURL) {

@@ -142,10 +142,16 @@ func TestDateFeatures(t *testing.T) {
 			t.Errorf("%v is encoded as %v, error %v", v, got.X, r.Err)
 		}
 	}
-	for field, want := range map[string]string{"04/13/2024": "another order", "soon": "is not a date", "12": "is not a date"} {
+	for field, want := range map[string]string{"soon": "is not a date", "12": "is not a date"} {
 		if _, r := encodedValue(t, spec, m, object{"x": field}); r.Err == nil || !strings.Contains(r.Err.Msg, want) {
 			t.Errorf("%q: error %v, want %q", field, r.Err, want)
 		}
+	}
+	if got, _ := readColumn(t, spec, m, "x", "04/13/2024", "13/04/2024"); !strings.Contains(got[0], "another order") {
+		t.Errorf("dates of both orders: %q", got)
+	}
+	if _, warnings := readColumn(t, spec, m, "x", "04/13/2024"); !strings.Contains(warnings, "show the order mdy") {
+		t.Errorf("a date of the other order has the warnings %s", warnings)
 	}
 	root := writeFiles(t, map[string][]byte{"t.csv": []byte("x,y\n01/02/2024,1\n03/04/2024,1\n")})
 	if _, err := BuildAll(t.Context(), decodeSpec(t, tableSection(dates)), root); err == nil || !strings.Contains(err.Error(), "set dates: dmy") {

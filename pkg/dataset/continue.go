@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/lockstep-ml/lockstep/internal/format/textfile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/images"
@@ -72,15 +73,15 @@ func (s Spec) joinVocabulary(old, now []string) []string {
 func joinCategories(old, now []string) []string {
 	before, written := encoder.NewCategories(old), make(map[string]bool, len(now))
 	for _, w := range now {
-		written[encoder.Canonical(w)] = true
+		written[encoder.Canonical(encoder.Visible(w))] = true
 	}
 	return slices.Concat(old, slices.DeleteFunc(slices.Clone(now), func(w string) bool {
 		i, known := before.Find(w)
 		if !known {
 			return false
 		}
-		match := encoder.Canonical(old[i])
-		return match == encoder.Canonical(w) || !written[match] // data with both spellings tell them apart
+		match := encoder.Canonical(encoder.Visible(old[i]))
+		return match == encoder.Canonical(encoder.Visible(w)) || !written[match] // data with both spellings tell them apart
 	}))
 }
 
@@ -112,6 +113,7 @@ func (s Spec) continueColumns(fit *shard.Fit, old []shard.Column) error {
 		at := slices.Index(now, before[i])
 		columns[i] = fit.Columns[at]
 		columns[i].Shift, columns[i].Scale = c.Shift, c.Scale
+		continueUnit(&columns[i], c)
 		if c.Low != 0 || c.High != 0 {
 			columns[i].Low, columns[i].High = min(columns[i].Low, c.Low), max(columns[i].High, c.High)
 		}
@@ -128,6 +130,13 @@ func (s Spec) continueColumns(fit *shard.Fit, old []shard.Column) error {
 	return nil
 }
 
+// continueUnit keeps the unit of a column of quantities, so that times are converted to it and other units are refused.
+func continueUnit(c *shard.Column, old shard.Column) {
+	if textfile.IsMeasure(c.Unit) && textfile.IsMeasure(old.Unit) {
+		c.Unit = old.Unit
+	}
+}
+
 // continueTarget gives the classes the order that they had, or numbers their scale.
 func (s Spec) continueTarget(m, old *shard.Manifest) error {
 	m.Input.Targets = slices.Clone(m.Input.Targets)
@@ -136,6 +145,7 @@ func (s Spec) continueTarget(m, old *shard.Manifest) error {
 		for _, then := range old.Fit.Target {
 			if c := &m.Fit.Target[i]; c.Type == then.Type && (single || c.Name == then.Name) {
 				c.Shift, c.Scale, c.Categories = then.Shift, then.Scale, joinCategories(then.Categories, c.Categories)
+				continueUnit(c, then)
 			}
 		}
 		target, n := &m.Input.Target, len(m.Fit.Target[i].Categories)

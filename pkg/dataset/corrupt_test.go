@@ -84,7 +84,7 @@ func corrupt() map[string]struct {
 		"csv two decimal signs":    {table(head + "\"3,5\",n,1,1\n8.5,n,1,2\n"), csvSection},
 		"csv two units":            {table(head + "$5,n,1,1\n5 €,n,1,2\n"), csvSection},
 		"csv some percentages":     {table(head + "5%,n,1,1\n0.05,n,1,2\n"), csvSection},
-		"csv unit":                 {table(head + "5 m²,n,1,1\n"), csvSection},
+		"csv unit":                 {table(head + "5 m²,n,1,1\n6,n,1,1\n"), csvSection},
 		"csv date":                 {table(head + "2024-01-31,n,1,1\n"), csvSection},
 		"csv Cyrillic":             {table(head + "1,\xe4\xee\xec,1,1\n"), csvSection},
 		"csv stray byte":           {table(head + "1,Köln,1,1\n1,K\xf6ln,1,1\n"), csvSection},

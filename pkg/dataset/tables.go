@@ -40,6 +40,7 @@ func (s Spec) WithOutputs(outputs []Output) (Spec, error) {
 // detected. Columns that the spec gives a type keep it; targets are optional. Errors are *Error or Errors.
 func Profile(ctx context.Context, spec Spec, root string) (*profile.Table, error) {
 	var o CSV
+	_, ordered := spec.Options.(*Series)
 	switch options := spec.Options.(type) {
 	case *CSV:
 		o = *options
@@ -57,7 +58,7 @@ func Profile(ctx context.Context, spec Spec, root string) (*profile.Table, error
 	var t *profile.Table
 	known, err := remember(ctx, spec, root, "profile", func() (_ *profile.Table, err error) {
 		var namesFiles bool
-		if t, namesFiles, err = tables.Profile(ctx, o, spec.env(root), train); namesFiles {
+		if t, namesFiles, err = tables.Profile(ctx, o, ordered, spec.env(root), train); namesFiles {
 			return nil, err // the result depends on whether they exist
 		}
 		return t, err

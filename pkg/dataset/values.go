@@ -41,7 +41,10 @@ func NewValues(spec Spec, fitted *shard.Manifest) (*Values, error) {
 // Stream returns the records as a Stream, which must not be used beside another one of v.
 func (v *Values) Stream(records ...any) *Stream {
 	return newStream(v.m, func(ctx context.Context, keep []string, f func(*Record) error) error {
-		encode := v.begin(ctx)
+		encode := v.begin(ctx, func(yield func(any) bool) {
+			for i := 0; i < len(records) && yield(decoded(records[i])); i++ {
+			}
+		})
 		for i, record := range records {
 			if err := ctx.Err(); err != nil {
 				return err

@@ -110,6 +110,14 @@ func (a *auto) adoptStart(ctx context.Context, spec *job.Spec) (*job.Spec, error
 	for _, key := range []string{"header", "separator", "decimal", "dates", "coerce"} { // the new file may be written otherwise
 		h.settings = append(h.settings, completed.Copy("data."+key))
 	}
+	oldTypes, _ := old.Job.Value("data.columns").(object)
+	ownTypes, _ := spec.Value("data.columns").(object)
+	types := overlay(oldTypes, ownTypes)
+	if coerce := texts(completed.Value("data.coerce")); len(coerce) > 0 { // what are numbers now may be the model's categories
+		h.replace("data.coerce", slices.DeleteFunc(coerce, func(name string) bool {
+			return !slices.Contains([]any{nil, "number", "date", "ignore"}, types[name])
+		}))
+	}
 	return h.adopt(completed)
 }
 

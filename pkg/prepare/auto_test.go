@@ -138,3 +138,32 @@ func TestAutomaticJobsThatAreRefused(t *testing.T) {
 		}
 	}
 }
+
+func TestAutomaticJobsReadTimesAndIgnoreRowNumbers(t *testing.T) {
+	table := "rownames,start,duration,weight,churn\n"
+	for i := range 200 {
+		table += fmt.Sprintf("%d,%02d:%02d,%d:%02d:%02d,%d kg,%d.5\n", 1+i+i/4, 8+i*5%14, i*7%60, i%2, i*11%60, i*13%60, i*i%97, i)
+	}
+	root := t.TempDir()
+	hubtest.Write(t, root, "t.csv", table)
+	for set, want := range map[string]string{
+		"epochs=1":                     "[start h:mm duration h:mm weight kg]",
+		"data.columns.duration=number": "[start h:mm duration h:mm weight kg]",
+		"data.columns.rownames=number": "[rownames  start h:mm duration h:mm weight kg]",
+		"data.inputs={x: [rownames]}":  "[rownames ]",
+	} {
+		j, err := autoJob(t, root, set)
+		if err != nil {
+			t.Fatalf("%s: %v", set, err)
+		}
+		var got []string
+		for _, c := range j.Train.Manifest.Fit.Columns {
+			if got = append(got, c.Name, c.Unit); c.Type != "number" || c.Indicator {
+				t.Errorf("%s: %s is a %s, with missing values: %v", set, c.Name, c.Type, c.Indicator)
+			}
+		}
+		if fmt.Sprint(got) != want {
+			t.Errorf("%s: the inputs are %v, want %s", set, got, want)
+		}
+	}
+}

@@ -38,9 +38,11 @@ const (
 // Numbers reads the numbers of one column, whatever their notation, and durations as seconds. The zero
 // value expects decimal points until a number shows the contrary.
 type Numbers struct {
-	Comma bool   // a comma is before the decimals, and a point may be between thousands
-	Fixed bool   // Comma is certain
-	Unit  string // what stands beside the numbers: %, € or the like
+	Comma bool // a comma is before the decimals, and a point may be between thousands
+	Fixed bool // Comma is certain
+	// Unit stands beside the numbers. Read finds %, € and the like. Quantities, such as 407 kg and 18:53,
+	// are numbers only if the caller has set their unit: see Units.
+	Unit string
 	// Assumed is a number that could have another meaning, of which nothing tells but
 	// custom: see Settle.
 	Assumed string
@@ -59,7 +61,7 @@ func (n *Numbers) Read(field string) (float64, error) {
 
 // read reads a number of any notation.
 func (n *Numbers) read(field string) (float64, error) {
-	m, err := meaningsOf(field)
+	m, err := meaningsIn(n.Unit, field)
 	other := m.form&sawComma != 0 && !n.Comma || m.form&sawPoint != 0 && n.Comma
 	bare := m.unit == "" && m.form&sawBare != 0
 	switch {
@@ -104,6 +106,25 @@ func (n *Numbers) See(field string) {
 	n.seen |= f
 }
 
+// SeeQuantity is See for the number of a quantity. It reports whether the field is one.
+func (n *Numbers) SeeQuantity(field string) bool {
+	q, ok := quantityOf(field)
+	if ok {
+		n.See(q.number)
+	}
+	return ok && q.number != ""
+}
+
+// meaningsIn is meaningsOf for a column with a unit.
+func meaningsIn(unit, field string) (meanings, error) {
+	if IsMeasure(unit) {
+		if q, ok := quantityOf(field); ok {
+			return q.in(unit)
+		}
+	}
+	return meaningsOf(field)
+}
+
 // meanings are what a field means with a decimal point and with a decimal comma.
 type meanings struct {
 	point, comma float64
@@ -140,6 +161,12 @@ func meaningsOf(field string) (m meanings, err error) {
 		m.form |= sawBare
 	}
 	return m, nil
+}
+
+// Meanings returns what a field of the column is with a decimal point and with a decimal comma.
+func (n *Numbers) Meanings(field string) (point, comma float64) {
+	m, _ := meaningsIn(n.Unit, field) // no number is 0
+	return m.point, m.comma
 }
 
 // Meanings returns what a number is with a decimal point and with a decimal comma.

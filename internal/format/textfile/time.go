@@ -193,3 +193,23 @@ func compact(v float64, digits int) (seconds float64, ok bool) {
 	}
 	return s.seconds(s.month, s.day)
 }
+
+// DateOrder finds the order of day and month in a column that may also hold other fields.
+type DateOrder struct{ times Times }
+
+// See takes a field, and reports whether further ones matter. They do not once a date shows the expected order.
+func (d *DateOrder) See(field, expected string) bool {
+	t := &d.times
+	if _, _, number := plain(field); !number {
+		_, _ = t.Read(field) // what is no date shows no order
+	}
+	return !(t.ofDay && (t.ofMonth || expected == DayFirst) || t.ofMonth && expected == MonthFirst)
+}
+
+// Settle returns the order that the dates show. If they show none or both, it returns expected, which may be "".
+func (d *DateOrder) Settle(expected string) string {
+	if t := &d.times; !(t.ofDay && t.ofMonth) && t.Settle(expected, "") == nil && t.order != "" {
+		return t.order
+	}
+	return expected
+}

@@ -10,7 +10,8 @@ type collector struct {
 	next         batch
 	parsed       int64 // numbers, also those of the batch
 	notNumbers   strays
-	code         bool // isCode holds for a number
+	code         bool  // isCode holds for a number
+	quantities   int64 // of the numbers, those with a unit such as kg
 }
 
 // batch holds the fields of a column in some rows.
@@ -51,7 +52,7 @@ const (
 	missingEntry entryKind = iota
 	markerEntry            // missing among numbers or dates
 	numberEntry
-	codeEntry // a number for which isCode holds
+	codeEntry // a number that is told from others by its text: a quantity, or one for which isCode holds
 	otherEntry
 )
 
@@ -67,6 +68,8 @@ func (c *collector) classify(field string) entry {
 		if v, ok := c.config.Parse(c.at, field); ok {
 			if e.kind, e.number = numberEntry, v; isCode(field) {
 				e.kind, c.code = codeEntry, true
+			} else if textfile.IsQuantity(field) && (c.quantities > 0 || c.units().Unit() != "") {
+				e.kind, c.quantities = codeEntry, c.quantities+1
 			}
 			c.parsed++
 		} else {

@@ -40,6 +40,7 @@ type column struct {
 	distinct         stats.Distinct
 
 	numbers  stats.Accumulator
+	order    order
 	dates    dates
 	notDates strays
 }
@@ -96,6 +97,7 @@ func (c *column) summarize(row int64) {
 		if isPacked(d) && !c.triesDates() { // the usual case, without the cost of an entry
 			v := d.Value()
 			c.numbers.AddNumber(v, row+int64(i))
+			c.order.add(v)
 			if print := numberPrint(v); c.count(print) {
 				c.values = append(c.values, value{print, 1, d})
 			}
@@ -112,6 +114,7 @@ func (c *column) summarize(row int64) {
 			c.markers++
 		case numberEntry, codeEntry:
 			c.numbers.AddNumber(e.number, row+int64(i))
+			c.order.add(e.number)
 		}
 		if e.kind != markerEntry && c.triesDates() {
 			if field := e.text(); !c.dates.add(field) {
@@ -189,9 +192,9 @@ func (e *entry) cell() cell {
 	case numberEntry:
 		return cell{numberPrint(e.number), e.number}
 	case codeEntry:
-		return cell{stats.Fingerprint(e.field), e.number}
+		return cell{stats.Fingerprint(encoder.Visible(e.field)), e.number}
 	}
-	return cell{stats.Fingerprint(e.field), math.NaN()}
+	return cell{stats.Fingerprint(encoder.Visible(e.field)), math.NaN()}
 }
 
 // wordSet is a few words, with a filter on their first byte.

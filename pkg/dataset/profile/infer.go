@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/format/imagefile"
+	"github.com/lockstep-ml/lockstep/internal/format/textfile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
 )
@@ -39,7 +40,7 @@ func (c *column) describe() Column {
 	}
 	typed := out.Type == Number || out.Type == Date
 	for _, w := range c.words {
-		if w.marker && c.target && out.Type == Category && c.numbers.Present > 0 && c.notNumbers.count == 0 {
+		if w.marker && c.target && out.Type == Category && c.numbers.Present > 0 && c.notNumbers.count+c.quantities == 0 {
 			out.Markers = append(out.Markers, w.text)
 		}
 		if typed && w.marker {
@@ -51,6 +52,7 @@ func (c *column) describe() Column {
 	case Number:
 		if c.invalid(&out, c.notNumbers, n.Present); n.Present > 0 {
 			out.Numbers = &Numbers{n.Min, n.Max, n.Mean, math.Sqrt(n.M2 / float64(n.Present)), !n.Fraction}
+			out.Unit = c.units().Unit()
 		}
 	case Date:
 		c.invalid(&out, c.notDates, c.dates.count)
@@ -124,7 +126,9 @@ func (c *column) infer(distinct int64) (kind, reason string) {
 		return Image, "paths of image files"
 	case c.isDate():
 		return Date, "dates"
-	case c.notNumbers.few(c.numbers.Present) && (c.notNumbers.count == 0 && !c.hasWholeDays() || distinct > fewValues):
+	case c.isQuantities(distinct) && (!c.target || distinct > MaxOneHot || c.isUnique(distinct)):
+		return Number, "numbers in " + textfile.UnitName(c.units().Unit())
+	case c.quantities == 0 && c.notNumbers.few(c.numbers.Present) && (c.notNumbers.count == 0 && !c.hasWholeDays() || distinct > fewValues):
 		return c.inferNumbers(distinct)
 	case c.isList(distinct):
 		return List, "lists of tags"
@@ -178,10 +182,12 @@ func (c *column) inferNumbers(distinct int64) (kind, reason string) {
 	case c.target && integers && className.MatchString(c.name) && !unique, c.target && gapless && anyTarget.MatchString(c.name) && distinct <= fewValues && n.Min == 0:
 		return Category, fmt.Sprintf("%d class numbers", distinct)
 	case c.target && !c.code:
-	case gapless && distinct == c.present && (!n.Uneven && c.present >= minRows || c.present >= 10*minRows || named):
+	case gapless && distinct == c.present && !ageName.MatchString(c.name) && (!n.Uneven && c.present >= minRows || c.present >= 10*minRows || named):
 		return Ignore, "identifier: row numbers"
 	case unique && (c.code || integers && named):
 		return Ignore, "identifier: unique codes"
+	case c.countsRows():
+		return Ignore, increasing
 	case c.code:
 		return Category, "codes with leading zeros"
 	case integers && idName.MatchString(c.name):

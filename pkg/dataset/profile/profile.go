@@ -11,7 +11,8 @@
 //	image     names of image files that exist
 //	date      dates, also as 20240131
 //	number    numbers, with at most 5 % other values, or a third if these are a few markers; but row
-//	          numbers are ignored, and those with leading zeros or the name of an id are codes, as below
+//	          numbers are ignored, and those with leading zeros or the name of an id are codes, as below;
+//	          times of day, durations and numbers with one unit, if there are more than 10 different ones
 //	list      JSON lists, or tags that recur between "|", ";" or ","
 //	text      several words, in many different values
 //	ignore    nearly all values differ
@@ -83,6 +84,8 @@ type Column struct {
 	Numbers *Numbers `json:"numbers,omitempty"`
 	First   string   `json:"first,omitempty"`
 	Last    string   `json:"last,omitempty"`
+	// Unit is that of numbers such as 407 kg. Times such as 18:53 are in seconds, and have the unit "h:mm" or "m:ss".
+	Unit string `json:"unit,omitempty"`
 	// Words is the mean number of words of a text.
 	Words float64 `json:"words,omitempty"`
 	// Leak says how the column gives a target away, or is "". Its Type does not depend on it.

@@ -29,6 +29,10 @@ type Config struct {
 	// Packed, unless it is nil, returns a field of the row that is parsed already, or 0. Such a field is a
 	// number, and is not asked for as a text.
 	Packed func(column int) textfile.Decimal
+	// Units, unless it is nil, returns the units of a column in which Parse has seen a quantity.
+	Units func(column int) *textfile.Units
+	// KeepSorted keeps integers that follow the order of the rows, as they may well do in a series.
+	KeepSorted bool
 	// Exists reports whether a path names a file.
 	Exists func(path string) bool
 }
@@ -117,16 +121,21 @@ func (p *Profiler) Table() *Table {
 	for at := range p.columns {
 		t.Columns = append(t.Columns, p.columns[at].describe())
 	}
+	p.keepAnInput(t)
 	p.settleDates(t)
 	for at, c := range t.Columns {
 		if p.columns[at].target {
 			t.warnTarget(c)
 			p.sample.findLeaks(t, at, p.config.Targets)
 		}
-		if c.Invalid > 0 {
-			t.warn(c.Name, "%s not a %s, such as %q; "+CoerceRemedy,
-				wording.Are(int(c.Invalid), "value", "values"), c.Type, c.InvalidExample)
+		if kind := c.Type; c.Invalid > 0 {
+			if c.Unit != "" {
+				kind += " in " + textfile.UnitName(c.Unit)
+			}
+			t.warn(c.Name, "%s not a %s, such as %q; "+CoerceRemedy, wording.Are(int(c.Invalid), "value", "values"), kind, c.InvalidExample)
 		}
+		p.columns[at].warnUnits(t, c)
+		p.columns[at].warnOrder(t, c)
 	}
 	return t
 }

@@ -2,6 +2,7 @@ package core
 
 import (
 	"context"
+	"iter"
 	"maps"
 	"slices"
 
@@ -37,7 +38,8 @@ type Reader struct {
 }
 
 // ValueEncoder begins a stream, on which earlier ones have no effect, and returns its EncodeValue.
-type ValueEncoder func(context.Context) EncodeValue
+// records are all of the stream, for what only a whole column tells.
+type ValueEncoder func(ctx context.Context, records iter.Seq[any]) EncodeValue
 
 // EncodeValue encodes a Go value as a record with columns and warnings.
 type EncodeValue func(record any) (Record, error)

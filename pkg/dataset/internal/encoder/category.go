@@ -116,6 +116,7 @@ const maxCounted = 1 << 17
 type CategoryFitter struct {
 	Max, Limit int
 	counts     map[string]*int64
+	plain      map[string]*int64 // by their plain spelling, the counts of words that have another
 	pruned     bool
 }
 
@@ -126,9 +127,15 @@ func (f *CategoryFitter) Add(v Value) error {
 		return nil
 	}
 	if f.counts == nil {
-		f.counts = map[string]*int64{}
+		f.counts, f.plain = map[string]*int64{}, map[string]*int64{}
 	}
-	if f.counts[strings.Clone(v.Text)] = new(int64(1)); f.Limit == 0 && len(f.counts) > f.Max {
+	word := strings.Clone(v.Text)
+	plain := Visible(word)
+	n := cmp.Or(f.counts[plain], f.plain[plain], new(int64)) // words that look alike are counted together
+	if *n++; plain != word {
+		f.plain[plain] = n
+	}
+	if f.counts[word] = n; f.Limit == 0 && len(f.counts) > f.Max {
 		return ErrTooMany
 	}
 	if f.Limit > 0 && len(f.counts) > maxCounted {
@@ -144,12 +151,29 @@ func (f *CategoryFitter) prune(n int) {
 	})
 	for _, w := range words[min(n, len(words)):] {
 		delete(f.counts, w)
+		delete(f.plain, Visible(w))
 	}
 	f.pruned = true
 }
 
+// dropSpellings keeps one of the words that look alike: the plain one, or else the first.
+func (f *CategoryFitter) dropSpellings() {
+	kept := map[string]bool{}
+	for _, w := range slices.Sorted(maps.Keys(f.counts)) {
+		if plain := Visible(w); plain != w {
+			if kept[plain] || f.counts[plain] != nil {
+				delete(f.counts, w)
+			}
+			kept[plain] = true
+		}
+	}
+}
+
 // Fit implements Fitter.
 func (f *CategoryFitter) Fit(c *shard.Column, _ *shard.Fit) {
+	if len(f.plain) > 0 {
+		f.dropSpellings()
+	}
 	if f.Limit > 0 && len(f.counts) > f.Limit {
 		f.prune(f.Limit - 1)
 	}
@@ -179,7 +203,7 @@ func Sorted(words map[string]bool) []string {
 	out := slices.Sorted(maps.Keys(words))
 	kept := make(map[string]bool, len(out))
 	out = slices.DeleteFunc(out, func(w string) bool {
-		plain := Canonical(w)
+		plain := Canonical(Visible(w))
 		again := kept[plain] || w != plain && words[plain]
 		kept[plain] = kept[plain] || !again
 		return again
@@ -206,7 +230,7 @@ func Sorted(words map[string]bool) []string {
 // spellings returns what another file may write for a word: the plain word, and that without
 // the point that some files put behind each label.
 func spellings(word string) [2]string {
-	plain := Canonical(word)
+	plain := Canonical(Visible(word))
 	if strings.EqualFold(plain, "true") || strings.EqualFold(plain, "false") { // programs differ in the case
 		return [2]string{plain, strings.ToLower(plain)}
 	}

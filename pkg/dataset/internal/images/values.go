@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"image"
+	"iter"
 
 	"github.com/lockstep-ml/lockstep/internal/base/shapes"
 	"github.com/lockstep-ml/lockstep/internal/format/imagefile"
@@ -50,7 +51,7 @@ func Values(m *shard.Manifest, rules imagefile.Rules, draw func(out []byte, img 
 		}
 		return core.Record{}, fmt.Errorf("is a %T; expected an image.Image, or a []byte of its %d pixels", record, len(out))
 	}
-	return func(ctx context.Context) core.EncodeValue {
+	return func(ctx context.Context, _ iter.Seq[any]) core.EncodeValue {
 		return func(record any) (core.Record, error) { return encode(ctx, record) }
 	}
 }

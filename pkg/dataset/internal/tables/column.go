@@ -19,12 +19,13 @@ import (
 type csvColumn struct {
 	shard.Column
 	encoder.Encoder
-	At      int    // field of a row
-	Numbers int    // numbers that encode it
-	plane   int    // the stored column that has them
-	slot    []byte // their place in it; nil if their number is variable
-	mask    int    // the field that masks a named target, or -1
-	queued  int    // its place in the quantileQueue, or -1
+	At      int              // field of a row
+	Numbers int              // numbers that encode it
+	plane   int              // the stored column that has them
+	slot    []byte           // their place in it; nil if their number is variable
+	mask    int              // the field that masks a named target, or -1
+	queued  int              // its place in the quantileQueue, or -1
+	similar *encoder.Similar // its categories, or nil until a word is not among them
 	stats.Accumulator
 
 	item    int // which text of a list of negatives it reads, from 1; 0 for other columns

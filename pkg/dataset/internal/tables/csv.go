@@ -286,7 +286,7 @@ func ReadOptions(o *CSV) *tabular.Options {
 		Ignored: func(name string) bool { return ColumnType(o, name) == core.ColIgnore },
 		Missing: o.Missing, MissingWords: o.MissingWords, Numeric: o.isNumeric, Targets: TargetNames(o), ClassTarget: ClassTarget(o),
 		UsualMissing: o.usualMissing, Unlabeled: o.unlabelled, Series: o.echo, Timed: o.timed, Sniff: o.sniff, HFFeatures: o.HFFeatures, Unnest: o.unnest()}
-	if len(o.Coerce) > 0 {
+	if len(o.Coerce) > 0 || o.Missing != "error" {
 		r.Invalid = func(name, field string) bool { return IsInvalid(o, name, field) }
 	}
 	if m := o.fitted; m != nil {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/binary"
 	"io"
+	"iter"
 	"math"
 
 	"github.com/lockstep-ml/lockstep/internal/base/suggest"
@@ -38,6 +39,8 @@ type RowEncoder struct {
 	training    bool           // the rows are those of the training set
 	noted       int            // the notes of rows that newNotes has returned
 	RowWarnings []core.Warning // of the current row
+	dateOrders  map[int]string // of the columns that have had an ambiguous date
+	records     iter.Seq[any]  // of a stream of values, or nil
 	durations   []string       // the columns that WarnOfDurations has seen
 
 	Seen           *core.Part // what is read is described there at the end, or nil
@@ -148,8 +151,8 @@ func (c *RowEncoder) EncodeInput(col *csvColumn) error {
 		if err := checkMissing(c.Opts, c.Rows, col.Name, field); err != nil {
 			return err
 		}
-		if len(c.Opts.Coerce) > 0 && field != "" && IsInvalid(c.Opts, col.Name, field) {
-			c.warnRow(col, "%q is not a %s, so it counts as missing", wording.Clip(field), col.Type)
+		if field != "" && IsInvalid(c.Opts, col.Name, field) {
+			c.warnRow(col, "%q is not a %s, so it counts as missing", wording.Clip(field), typeName(col.Type, col.Unit))
 		}
 	} else if col.Type == core.ColText {
 		col.Present++
@@ -216,7 +219,7 @@ func (c *RowEncoder) encodeText(col *csvColumn, text string) {
 
 // encodeCategory encodes a category or an id.
 func (c *RowEncoder) encodeCategory(col *csvColumn, field string, missing bool) error {
-	r := c.encode(col, encoder.Value{Text: field, Missing: missing})
+	r := c.encodeWord(col, encoder.Value{Text: field, Missing: missing})
 	col.Current = -1
 	switch {
 	case !r.Invalid:
@@ -244,9 +247,9 @@ func (c *RowEncoder) encodeList(col *csvColumn, field string) error {
 
 // encodeDate encodes a date that is not missing.
 func (c *RowEncoder) encodeDate(col *csvColumn, field string) error {
-	seconds, err := encoder.ParseDate(field, cmp.Or(col.Order, c.Opts.Dates))
+	seconds, err := c.parseDate(col, field)
 	if err != nil {
-		return c.Rows.Source.LineErrorf(c.Rows.Line, "column %q: %q %v; write it as 2024-01-31", col.Name, wording.Clip(field), err)
+		return err
 	}
 	col.AddNumber(seconds, c.Rows.Number)
 	c.encode(col, encoder.Value{Number: seconds})
@@ -309,7 +312,7 @@ func (c *RowEncoder) encodeTarget(col *csvColumn) error {
 		c.compare(col, -1)
 		return c.encodeList(col, field)
 	}
-	r := c.encode(col, encoder.Value{Text: field})
+	r := c.encodeWord(col, encoder.Value{Text: field})
 	if r.Invalid {
 		return c.Rows.Source.LineErrorf(c.Rows.Line, "target %q: class %q is not in the training set%s; correct it, or add records of it there",
 			col.Name, wording.Clip(field), suggest.DidYouMean(field, col.Categories))

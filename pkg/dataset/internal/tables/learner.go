@@ -154,6 +154,9 @@ func (l *learner) complete(c shard.Column, rows *tabular.Rows, fit *shard.Fit) (
 	c.Name, c.Type, c.Token = l.name, l.kind, o.isToken(l.name)
 	c.Indicator = o.MissingIndicator && l.missing > 0 && isDense(l.kind) && !c.Token
 	dates, _ := l.Fitter.(*encoder.DateFitter)
+	if dates != nil && dates.Settle() != nil { // rows that are held out may tell
+		dates.Order = rows.DateOrder(l.at, "")
+	}
 	switch {
 	case l.values == 0 && l.masked:
 		return c, rows.Source.Errorf("target %q is missing or masked in every training row; fill it in, or remove its output", l.name)

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/format/textfile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
@@ -32,9 +33,13 @@ func targetWeight(rows *tabular.Rows, at int, kind string, mask int) (float64, e
 	return rows.MaskWeight(mask)
 }
 
-// IsInvalid reports whether a field of a coerced column is not of its type.
+// IsInvalid reports whether a field counts as missing because it is not of the type of its column: any
+// such field of a coerced column, and the error of a spreadsheet's formula if the job accepts missing
+// values. A quantity is invalid, unless the caller knows that it is in the unit of the column.
 func IsInvalid(o *CSV, name, field string) bool {
 	switch {
+	case strings.HasPrefix(field, "#") && o.Missing != "error" && cellError.MatchString(field):
+		return ColumnType(o, name) == core.ColNumber || ColumnType(o, name) == core.ColDate
 	case !slices.Contains(o.Coerce, name):
 		return false
 	case ColumnType(o, name) == core.ColDate:

@@ -21,12 +21,12 @@ import (
 
 // Profile infers the types of the columns, the header and the separator. It also reports whether it
 // looked for files that the table names.
-func Profile(ctx context.Context, given CSV, e *core.Env, from core.Split) (_ *profile.Table, namesFiles bool, err error) {
+func Profile(ctx context.Context, given CSV, series bool, e *core.Env, from core.Split) (_ *profile.Table, namesFiles bool, err error) {
 	given = Sniffing(given)
-	return csvSource{WithDefaults(&given), e, from}.profile(ctx)
+	return csvSource{WithDefaults(&given), e, from}.profile(ctx, series)
 }
 
-func (s csvSource) profile(ctx context.Context) (_ *profile.Table, namesFiles bool, err error) {
+func (s csvSource) profile(ctx context.Context, series bool) (_ *profile.Table, namesFiles bool, err error) {
 	o := s.opts
 	s.Part = partition.Part{Skip: s.Part.Skip, Take: s.Part.Take}
 	rows, err := s.namedRows(ctx, "profiling")
@@ -38,7 +38,8 @@ func (s csvSource) profile(ctx context.Context) (_ *profile.Table, namesFiles bo
 	types := featureTypes(rows)
 	maps.Copy(types, o.Columns)
 	p := profile.New(profile.Config{Names: rows.Names, Targets: TargetNames(o), Types: types, Dates: o.Dates, Parse: numbers.parse, Packed: rows.TakeDecimal,
-		MissingWords:  o.MissingWords,
+		MissingWords: o.MissingWords, KeepSorted: series || len(o.Inputs) > 0,
+		Units:         func(at int) *textfile.Units { return &rows.Columns[at].Units },
 		MissingNumber: func(field string) bool { return o.usualMissing && tabular.MissingNumber(field) },
 		Exists: func(path string) bool {
 			namesFiles = true
@@ -82,7 +83,7 @@ func (n *numberSniffer) parse(at int, field string) (float64, bool) {
 	if v, ok := n.rows.Plain(at); ok {
 		return v, true
 	}
-	v, err := n.rows.Columns[at].Read(field)
+	v, err := n.rows.Read(at, field)
 	if errors.Is(err, textfile.ErrDoubt) {
 		if n.ambiguous[at] == "" {
 			if v, err := n.rows.Parse(at, field); err == nil { // other rows tell
@@ -93,7 +94,7 @@ func (n *numberSniffer) parse(at int, field string) (float64, bool) {
 			}
 			n.ambiguous[at] = strings.Clone(field)
 		}
-		point, comma := textfile.Meanings(field)
+		point, comma := n.rows.Columns[at].Meanings(field)
 		if n.decimal() == "," {
 			return comma, true
 		}
@@ -116,7 +117,7 @@ func (n *numberSniffer) warn(t *profile.Table) {
 // diagnose replaces the error of a field of the training table by one that lists the problems of
 // all columns, with the options that solve them. It returns first if there is no other problem.
 func (s csvSource) diagnose(ctx context.Context, first error) error {
-	t, _, err := s.profile(ctx)
+	t, _, err := s.profile(ctx, false)
 	if err != nil {
 		return first
 	}
@@ -164,7 +165,7 @@ func (d *diagnosis) add(c profile.Column) {
 		d.problem("%q has no type, but %q is not a number", c.Name, wording.Clip(c.Examples[word].Value))
 	case c.Invalid > 0 && !slices.Contains(o.Coerce, c.Name):
 		d.coerce = append(d.coerce, name)
-		d.problem("%q: %s not a %s, such as %q", c.Name, wording.Are(int(c.Invalid), "value", "values"), c.Type, c.InvalidExample)
+		d.problem("%q: %s not a %s, such as %q", c.Name, wording.Are(int(c.Invalid), "value", "values"), typeName(c.Type, c.Unit), c.InvalidExample)
 	}
 	if c.Missing > 0 && c.Type != core.ColIgnore && o.Missing == "error" && o.output(c.Name).Target == "" && (c.Type != core.ColText || len(o.Inputs) == 0) {
 		if d.missing = true; c.Missing > c.Invalid {

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"image"
 	"image/png"
+	"iter"
 	"maps"
 	"slices"
 	"strconv"
@@ -39,8 +40,8 @@ func (o *CSV) values(m *shard.Manifest) (core.ValueEncoder, error) {
 // Restarting returns a ValueEncoder that makes c forget the units and notations of earlier streams.
 func (c *RowEncoder) Restarting(encode core.EncodeValue) core.ValueEncoder {
 	initial := slices.Clone(c.Rows.Columns)
-	return func(ctx context.Context) core.EncodeValue {
-		c.ctx = ctx
+	return func(ctx context.Context, records iter.Seq[any]) core.EncodeValue {
+		c.ctx, c.records, c.dateOrders = ctx, records, nil
 		copy(c.Rows.Columns, initial)
 		return encode
 	}
@@ -67,7 +68,7 @@ func (c *RowEncoder) SetFields(record any) error {
 	if !ok {
 		return fmt.Errorf("is a %T; expected a map[string]any with the columns %s", record, strings.Join(c.Rows.Names, ", "))
 	}
-	c.fields = c.fields[:0]
+	c.fields, row = c.fields[:0], c.Rows.Renamed(row, c.Rows.Names)
 	for _, name := range c.Rows.Names {
 		v, given := row[name]
 		if !given {

@@ -51,6 +51,9 @@ func (c *RowEncoder) warnings(p *core.Part, columns []csvColumn) []core.Warning 
 		if !core.NotesOf(p).Trained {
 			continue // the rest is about what a network learns
 		}
+		if written.Bare != "" {
+			w.warn("columns."+col.Name, "column %q: %s", col.Name, withoutUnit(written))
+		}
 		w.warnWords(col)
 		w.warnValues(col)
 		w.warnClassNumbers(col)
@@ -90,7 +93,7 @@ func (w *warner) warnConstant() {
 }
 
 // cellError matches the text that a spreadsheet shows for a formula that fails.
-var cellError = regexp.MustCompile(`^#[A-Z0-9/]+[!?]$`)
+var cellError = regexp.MustCompile(`^#[¡¿]?[\p{Lu}0-9/]+[!?]$`)
 
 // warnWords warns of words of a column that can hardly be meant.
 func (w *warner) warnWords(col *csvColumn) {
@@ -207,10 +210,18 @@ func (c *RowEncoder) checkNumber(col *csvColumn, v float64) {
 	if assumed := c.Rows.Columns[col.At].Assumed; assumed != "" && c.Rows.Source.Field == source.NewRecords && assumed == c.Rows.Field(col.At) {
 		c.warnRow(col, "%q was read with decimals; set data.decimal if its sign separates thousands", assumed)
 	}
+	if written := &c.Rows.Columns[col.At]; written.Bare != "" && written.Bare == c.Rows.Field(col.At) {
+		c.warnRow(col, "%s", withoutUnit(written))
+	}
 	margin := float64(rangeMargin * (col.High - col.Low))
 	if (col.Low != 0 || col.High != 0) && (v < col.Low-margin || v > col.High+margin) {
 		c.warnRow(col, "%s is outside the training range, %s to %s; check its unit and number format", plainNumber(v), plainNumber(col.Low), plainNumber(col.High))
 	}
+}
+
+// withoutUnit is the warning of a bare number in a column of quantities.
+func withoutUnit(c *tabular.Column) string {
+	return fmt.Sprintf("%s has no unit, and is read in %s; write it like the training set if that is wrong", c.Bare, textfile.UnitName(c.Unit))
 }
 
 // plainNumber formats a number without an exponent, unless it is extreme.

@@ -36,7 +36,7 @@ func (r *Rows) Missing(at int, field string) bool {
 	if c.Feature != "" && r.typed { // a class may be named NA
 		return field == ""
 	}
-	if field == "" && r.typed || slices.Contains(r.Options.MissingWords, field) || r.Options.Invalid != nil && r.Options.Invalid(r.Names[at], field) {
+	if field == "" && r.typed || slices.Contains(r.Options.MissingWords, field) || r.Options.Invalid != nil && r.Options.Invalid(r.Names[at], field) && !(c.isNumber && r.inUnit(at, field)) {
 		return true
 	}
 	return c.isNumber && r.Options.UsualMissing && field != "" && (field[0] < '0' || field[0] > '9') && MissingNumber(field)
@@ -104,7 +104,7 @@ func (r *Rows) inFile(at int) int {
 func (r *Rows) Find(names []string) ([]int, error) {
 	at := make([]int, len(names))
 	for i, name := range names {
-		if at[i] = slices.Index(r.Names, name); at[i] < 0 {
+		if at[i] = findColumn(r.Names, name); at[i] < 0 {
 			return nil, r.Source.Errorf("has no column %q to keep%s; its columns are %s", name, suggest.DidYouMean(name, r.Names), strings.Join(r.Names, ", "))
 		}
 	}

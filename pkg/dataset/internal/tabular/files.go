@@ -25,6 +25,7 @@ type files struct {
 	next    int
 	name    string // of the table
 	options *Options
+	given   []shard.Column // the wanted columns, as Open got them
 	wanted  []shard.Column
 	dir     source.Dir
 	field   string          // of the job
@@ -46,7 +47,7 @@ func Open(ctx context.Context, e source.Dir, s File, o *Options, wanted []shard.
 			r.markers = append(r.markers, d)
 		}
 	}
-	r.files = files{list: list, name: s.Name, options: o, wanted: wanted, dir: e, field: s.Field, ctx: ctx, doing: s.Doing}
+	r.files = files{list: list, name: s.Name, options: o, given: wanted, wanted: wanted, dir: e, field: s.Field, ctx: ctx, doing: s.Doing}
 	if s.Training {
 		r.noteMixedFiles()
 		r.noteMissingShards()
@@ -168,6 +169,7 @@ func (r *Rows) openNext() error {
 	if f.next > 1 {
 		return r.match(names, columns)
 	}
+	r.expectUnits(f.given)
 	r.target = slices.Index(r.Names, r.Options.ClassTarget)
 	if r.fitted { // the other files have a header if the first has one
 		f.options = r.Options

@@ -54,11 +54,9 @@ func (r *Rows) begin(wanted []shard.Column) error {
 		return err
 	}
 	r.Columns = make([]Column, len(r.Names))
-	index := indexNames(r.Names)
-	for _, want := range wanted {
-		if at := index.find(want.Name); at >= 0 {
-			r.Names[at] = want.Name
-			r.Columns[at].expect(want, r.fitted)
+	for i, at := range r.rename(wanted) {
+		if at >= 0 {
+			r.Columns[at].expect(wanted[i], r.fitted)
 		}
 	}
 	for at, name := range r.Names {

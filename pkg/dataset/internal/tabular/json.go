@@ -59,5 +59,6 @@ func InMemory(o *Options, columns []shard.Column) *Rows {
 		r.Names = append(r.Names, c.Name)
 		r.Columns = append(r.Columns, r.typedColumn(c.Name))
 	}
+	r.expectUnits(columns)
 	return r
 }

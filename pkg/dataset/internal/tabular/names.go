@@ -1,51 +1,93 @@
 package tabular
 
 import (
+	"maps"
 	"slices"
 	"strings"
-	"unicode"
 
-	"golang.org/x/text/unicode/norm"
-
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
 // nameIndex finds columns among the names of a file in constant time.
 type nameIndex struct {
 	names  []string
-	folded map[string][]int // the places of the names that fold alike
+	exact  map[string]int
+	byCase *encoder.Similar // both are nil until a name is missed
+	loose  *encoder.Similar
 }
 
-func indexNames(names []string) nameIndex {
-	x := nameIndex{names, make(map[string][]int, len(names))}
-	for at, name := range names {
-		key := fold(strings.TrimSpace(name))
-		x.folded[key] = append(x.folded[key], at)
+func indexNames(names []string) *nameIndex {
+	x := &nameIndex{exact: make(map[string]int, len(names)), names: make([]string, len(names))}
+	for at, name := range slices.Backward(names) {
+		x.names[at] = strings.TrimSpace(name)
+		x.exact[x.names[at]] = at
 	}
 	return x
 }
 
-// find returns the place of a name, or -1. Only one name may differ from it by the case of letters,
-// and by how accents are stored.
-func (x nameIndex) find(want string) int {
-	alike := x.folded[fold(want)]
-	for _, at := range alike[:min(len(alike), 2)] {
-		if len(alike) == 1 || strings.TrimSpace(x.names[at]) == want {
-			return at
-		}
+// find returns the place of a name, or -1. Without the exact name, it takes the only one that differs by
+// the case of letters and by how accents are stored, or else the only one that also differs by spaces and underscores.
+func (x *nameIndex) find(want string) int {
+	if at, found := x.exact[want]; found {
+		return at
 	}
-	return -1
+	if x.byCase == nil {
+		x.byCase = encoder.NewSimilar(x.names, encoder.FoldCase)
+		x.loose = encoder.NewSimilar(x.names, func(name string) string { return encoder.Fold(strings.ReplaceAll(name, "_", "")) })
+	}
+	if at := x.byCase.Find(want); at >= 0 {
+		return at
+	}
+	return x.loose.Find(want)
 }
 
-// fold returns one of the spellings that are equal to name under case folding and normalization.
-func fold(name string) string {
-	return strings.Map(func(r rune) rune {
-		least := r
-		for other := unicode.SimpleFold(r); other != r; other = unicode.SimpleFold(other) {
-			least = min(least, other)
+// match returns the places of the wanted names, or -1. A column is never taken for two of them, nor a target for another.
+func (x *nameIndex) match(wanted []string, isTarget func(string) bool) []int {
+	places, owners := make([]int, len(wanted)), map[int]string{}
+	shared := map[int]bool{}
+	for i, name := range wanted {
+		places[i] = x.find(name)
+		if owner, taken := owners[places[i]]; taken && owner != name {
+			shared[places[i]] = true
 		}
-		return least
-	}, norm.NFC.String(name))
+		owners[places[i]] = name
+	}
+	for i, at := range places {
+		if at >= 0 && x.names[at] != wanted[i] && (shared[at] || isTarget(x.names[at])) {
+			places[i] = -1
+		}
+	}
+	return places
+}
+
+// rename spells the wanted columns as the job does, and returns their places, or -1.
+func (r *Rows) rename(wanted []shard.Column) []int {
+	names := make([]string, len(wanted))
+	for i, c := range wanted {
+		names[i] = c.Name
+	}
+	places := indexNames(r.Names).match(names, r.Options.isTarget)
+	for i, at := range places {
+		if at >= 0 {
+			r.Names[at] = names[i]
+		}
+	}
+	return places
+}
+
+// Renamed returns a row of values that has the wanted names in place of keys that are spelled otherwise.
+func (r *Rows) Renamed(row map[string]any, wanted []string) map[string]any {
+	if !slices.ContainsFunc(wanted, func(name string) bool { _, found := row[name]; return !found }) {
+		return row
+	}
+	keys, renamed := slices.Sorted(maps.Keys(row)), maps.Clone(row)
+	for i, at := range indexNames(keys).match(wanted, r.Options.isTarget) {
+		if at >= 0 {
+			renamed[wanted[i]] = row[keys[at]]
+		}
+	}
+	return renamed
 }
 
 // findColumn is nameIndex.find for one name.

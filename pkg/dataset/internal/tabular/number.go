@@ -31,14 +31,22 @@ type Column struct {
 	decimal  string // the job's, for those
 	// Remarks reports that the column holds remarks, and the job does not name it.
 	Remarks bool
+	// Units are those of the column, if it has a quantity and is not fitted yet.
+	Units     textfile.Units
+	unitKnown bool
+	// Bare is the last number without a unit in a column of quantities, or "".
+	Bare string
 }
 
-// Read returns the number that a field holds.
-func (c *Column) Read(field string) (float64, error) {
+// read returns the number that a field holds.
+func (c *Column) read(field string) (float64, error) {
 	if !c.typed || strings.IndexByte(field, ',') < 0 {
 		return c.Numbers.Read(field)
 	}
 	text := textfile.Numbers{Comma: c.decimal == ",", Fixed: c.decimal != ""}
+	if textfile.IsMeasure(c.Unit) {
+		text.Unit = c.Unit
+	}
 	return text.Read(field)
 }
 
@@ -46,6 +54,9 @@ func (c *Column) Read(field string) (float64, error) {
 func (c *Column) follow(next Column) {
 	if next.Remarks = c.Remarks; c.Any() && (!next.typed || c.Unit == "%") {
 		next.Expect(c.Unit)
+	}
+	if next.Units, next.Bare = c.Units, c.Bare; c.unitKnown {
+		next.setUnit(c.Unit)
 	}
 	if c.Certain() {
 		next.expected = c.Decimal()
@@ -71,7 +82,8 @@ func (c *Column) expect(trained shard.Column, same bool) {
 // survey looks at the numbers of rows, to tell what those mean that could have two
 // meanings. If that is not the whole table, only columns where it is certain are settled.
 func (r *Rows) survey(next func() *readRow, whole bool) error {
-	seen := make([]textfile.Numbers, len(r.Columns))
+	// The numbers of quantities count only for their own column, and only if they are most of it.
+	seen, quantities, lead := make([]textfile.Numbers, len(r.Columns)), make([]textfile.Numbers, len(r.Columns)), make([]int, len(r.Columns))
 	var arranged []string
 	for first := r.Options.Header; ; first = false {
 		row := next()
@@ -87,15 +99,25 @@ func (r *Rows) survey(next func() *readRow, whole bool) error {
 			case first || !r.Columns[i].isNumber:
 			case d != 0:
 				seen[i].SeeDecimal(d)
+				lead[i]--
 			default:
-				seen[i].See(strings.TrimSpace(fields[i]))
+				field := strings.TrimSpace(fields[i])
+				if seen[i].See(field); quantities[i].SeeQuantity(field) {
+					lead[i]++
+				} else if field != "" && field[0]-'0' <= 9 {
+					lead[i]--
+				}
 			}
 		}
 	}
 	for i := range r.Columns {
 		c := &r.Columns[i]
 		c.some = c.some || seen[i].Any()
-		if n := seen[i]; !c.Fixed && (whole || n.Certain()) {
+		n := seen[i]
+		if lead[i] > 0 {
+			n = quantities[i]
+		}
+		if !c.Fixed && (whole || n.Certain()) {
 			r.settle(&n, seen, c.expected)
 			c.Comma, c.Fixed, c.Assumed = n.Comma, n.Fixed, n.Assumed
 		}
@@ -127,9 +149,9 @@ func (r *Rows) otherDialect() bool {
 
 // ambiguous returns the error for a number with two meanings. Among new records it is that of
 // one line, so that the others can be read.
-func (r *Rows) ambiguous(name, field string) *source.Error {
-	point, comma := textfile.Meanings(field)
-	e := r.Source.Errorf(`column %q: %q may be %v or %v; `, name, field, point, comma)
+func (r *Rows) ambiguous(at int, field string) *source.Error {
+	point, comma := r.Columns[at].Meanings(field)
+	e := r.Source.Errorf(`column %q: %q may be %v or %v; `, r.Names[at], field, point, comma)
 	switch {
 	case r.Source.Field != source.NewRecords:
 		return e.Append(`set decimal: "." for %v, decimal: "," for %v`, point, comma)
@@ -187,23 +209,26 @@ func (r *Rows) TakeDecimal(at int) textfile.Decimal {
 // Parse reads a number of the row.
 func (r *Rows) Parse(at int, field string) (float64, error) {
 	c := &r.Columns[at]
-	v, err := c.Read(field)
+	v, err := r.Read(at, field)
 	if errors.Is(err, textfile.ErrDoubt) && !r.whole {
 		if err := r.surveyAll(); err != nil {
 			return 0, err
 		}
-		v, err = c.Read(field)
+		v, err = r.Read(at, field)
 	}
 	name := r.Names[at]
 	switch {
 	case err == nil && math.Abs(v) <= math.MaxFloat32:
+		if v != 0 && textfile.IsMeasure(c.Unit) && !textfile.IsQuantity(field) {
+			c.Bare = strings.Clone(field)
+		}
 		return v, nil
 	case strings.EqualFold(field, cell.True):
 		return 1, nil
 	case strings.EqualFold(field, cell.False):
 		return 0, nil
 	case errors.Is(err, textfile.ErrDoubt):
-		return 0, r.ambiguous(name, field)
+		return 0, r.ambiguous(at, field)
 	case r.Options.isTarget(name):
 		return 0, r.Source.LineErrorf(r.Line, "target %q: %q %s", name, wording.Clip(field), r.explain(at, field, err))
 	}
@@ -226,6 +251,8 @@ func (r *Rows) explain(at int, field string, err error) string {
 		return "is too large; correct it, or add it to missing_words"
 	case err == nil:
 		return "is not a finite number; correct it, or add it to missing_words"
+	case errors.Is(err, textfile.ErrUnit) && textfile.IsMeasure(r.Columns[at].Unit):
+		return "is not in " + textfile.UnitName(r.Columns[at].Unit) + ", the unit of the column; convert it"
 	case !errors.Is(err, textfile.ErrNotNumber):
 		return err.Error() + "; write all in one way"
 	case r.sheet != nil && strings.HasPrefix(field, "="):

@@ -214,12 +214,8 @@ func (r *Rows) setHeader(header bool) {
 
 // makeTypedColumns is for formats whose numbers have one notation.
 func (r *Rows) makeTypedColumns(wanted []shard.Column) {
-	index, byName := indexNames(r.Names), firstByName(wanted)
-	for _, want := range wanted {
-		if at := index.find(want.Name); at >= 0 {
-			r.Names[at] = want.Name
-		}
-	}
+	r.rename(wanted)
+	byName := firstByName(wanted)
 	for at, name := range r.Names {
 		c := r.typedColumn(name)
 		if want := byName[name]; want != nil && !r.fitted && want.Unit == "%" { // a sheet stores 15 % as 0.15

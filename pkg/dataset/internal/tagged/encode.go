@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"iter"
 	"slices"
 	"strconv"
 	"strings"
@@ -121,7 +122,7 @@ func (o *Tagged) each(ctx context.Context, e *core.Env, s core.Split, m *shard.M
 
 func (o *Tagged) values(m *shard.Manifest) (core.ValueEncoder, error) {
 	c := newEncoder(m)
-	return func(context.Context) core.EncodeValue {
+	return func(context.Context, iter.Seq[any]) core.EncodeValue {
 		return func(value any) (core.Record, error) {
 			in, err := o.sentenceOf(value)
 			if err != nil {

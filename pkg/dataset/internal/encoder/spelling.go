@@ -1,0 +1,69 @@
+package encoder
+
+import (
+	"strings"
+	"unicode"
+	"unicode/utf8"
+
+	"golang.org/x/text/unicode/norm"
+	"golang.org/x/text/width"
+)
+
+// Visible returns one spelling for all that look alike: with ordinary spaces, without characters of no
+// width, with accents stored with their letters, and with letters of the usual width. Splits
+// depend on Canonical, which therefore cannot take its place.
+func Visible(word string) string {
+	if strings.IndexFunc(word, func(r rune) bool { return r >= utf8.RuneSelf }) < 0 {
+		return word
+	}
+	return norm.NFC.String(width.Fold.String(strings.Map(func(r rune) rune {
+		switch {
+		case unicode.Is(unicode.Zs, r):
+			return ' '
+		case strings.ContainsRune("\u00ad\u200b\u200e\u200f\u2060\ufeff", r):
+			return -1
+		}
+		return r
+	}, word)))
+}
+
+// FoldCase returns one of the spellings that are equal to a word under case folding and normalization.
+func FoldCase(word string) string {
+	return strings.Map(func(r rune) rune {
+		least := r
+		for other := unicode.SimpleFold(r); other != r; other = unicode.SimpleFold(other) {
+			least = min(least, other)
+		}
+		return least
+	}, norm.NFC.String(word))
+}
+
+// Fold is FoldCase without spaces.
+func Fold(word string) string { return FoldCase(strings.Join(strings.Fields(Visible(word)), "")) }
+
+// Similar finds words by a folded spelling.
+type Similar struct {
+	fold   func(string) string
+	places map[string]int // -1 if several words fold alike
+}
+
+// NewSimilar indexes words by what fold makes of them.
+func NewSimilar(words []string, fold func(string) string) *Similar {
+	s := &Similar{fold, make(map[string]int, len(words))}
+	for at, word := range words {
+		key := fold(word)
+		if _, again := s.places[key]; again || key == "" {
+			at = -1
+		}
+		s.places[key] = at
+	}
+	return s
+}
+
+// Find returns the place of the only word that folds like this one, or -1.
+func (s *Similar) Find(word string) int {
+	if at, found := s.places[s.fold(word)]; found {
+		return at
+	}
+	return -1
+}

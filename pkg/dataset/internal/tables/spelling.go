@@ -1,0 +1,96 @@
+package tables
+
+import (
+	"cmp"
+	"errors"
+
+	"github.com/lockstep-ml/lockstep/internal/format/textfile"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/source"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
+)
+
+// This file reads the categories and dates of records that are not written like the training set.
+
+// encodeWord encodes a category, an id or a class. Outside the training set, an unknown word is the
+// only known one that differs from it just by case and spaces.
+func (c *RowEncoder) encodeWord(col *csvColumn, v encoder.Value) encoder.Result {
+	r := c.encode(col, v)
+	if c.training || v.Missing || !r.Invalid && int(r.Index) < len(col.Categories) {
+		return r
+	}
+	if col.similar == nil {
+		col.similar = encoder.NewSimilar(col.Categories, encoder.Fold)
+	}
+	at := col.similar.Find(v.Text)
+	if at < 0 {
+		return r
+	}
+	c.warnRow(col, "%q is read as %q", wording.Clip(v.Text), wording.Clip(col.Categories[at]))
+	return c.encode(col, encoder.Value{Text: col.Categories[at]})
+}
+
+// parseDate returns a date in seconds since 1970. The dates of its column tell the order of day and
+// month, or else the training set, or else the job.
+func (c *RowEncoder) parseDate(col *csvColumn, field string) (float64, error) {
+	expected := cmp.Or(col.Order, c.Opts.Dates)
+	order, known := c.dateOrders[col.At]
+	seconds, err := encoder.ParseDate(field, cmp.Or(order, expected))
+	if !known && (errors.Is(err, encoder.ErrDateOrder) || expected != "" && !c.Rows.IsTrainingFile() && dependsOnOrder(field)) {
+		seconds, err = encoder.ParseDate(field, c.settleDates(col, expected))
+	}
+	if err == nil {
+		return seconds, nil
+	}
+	remedy := "write it as 2024-01-31"
+	if errors.Is(err, encoder.ErrDateOrder) && c.Rows.Source.Field != source.NewRecords && c.records == nil {
+		remedy = "set dates: dmy or dates: mdy"
+	} else if errors.Is(err, encoder.ErrDateOrder) {
+		remedy += ", or give --set data.dates=dmy or --set data.dates=mdy"
+	}
+	return 0, c.Rows.Source.LineErrorf(c.Rows.Line, "column %q: %q %v; %s", col.Name, wording.Clip(field), err, remedy)
+}
+
+// dependsOnOrder reports whether a field is a date like 01/02/2024 or 31/01/2024.
+func dependsOnOrder(field string) bool {
+	var t textfile.Times
+	_, err := t.Read(field)
+	return err == nil && (t.Settle("", "") != nil || t.Order() != "")
+}
+
+// settleDates finds the order of day and month in a column, and remembers it.
+func (c *RowEncoder) settleDates(col *csvColumn, expected string) (order string) {
+	if c.records == nil {
+		order = c.Rows.DateOrder(col.At, expected)
+	} else {
+		order = c.dateOrderOfValues(col.Name, expected)
+	}
+	if expected != "" && order != expected {
+		c.warnRow(col, "its dates show the order %s, and are read so; those of the training set have %s", order, expected)
+	}
+	if c.dateOrders == nil {
+		c.dateOrders = map[int]string{}
+	}
+	c.dateOrders[col.At] = order
+	return order
+}
+
+// dateOrderOfValues is Rows.DateOrder for a stream of values.
+func (c *RowEncoder) dateOrderOfValues(name, expected string) string {
+	var order textfile.DateOrder
+	for record := range c.records {
+		row, _ := record.(map[string]any)
+		if field, _ := c.Rows.Renamed(row, c.Rows.Names)[name].(string); !order.See(field, expected) {
+			break
+		}
+	}
+	return order.Settle(expected)
+}
+
+// typeName names the type of a column for a message, with its unit.
+func typeName(kind, unit string) string {
+	if textfile.IsMeasure(unit) {
+		return kind + " in " + textfile.UnitName(unit)
+	}
+	return kind
+}

@@ -1,0 +1,95 @@
+package tabular
+
+import (
+	"io"
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/internal/format/textfile"
+	"github.com/lockstep-ml/lockstep/pkg/shard"
+)
+
+// This file answers what only a whole column tells: its unit, and the order of its dates. It reads
+// the table again, and only when a field raises the question, so the answer is the same for every split.
+
+// scan calls see for each row of the table until it returns false. Errors are left to the pass that asks.
+func (r *Rows) scan(see func(row *Rows) bool) {
+	f := &r.files
+	if f.list == nil { // in memory
+		return
+	}
+	rows, err := Open(f.ctx, f.dir, File{Field: f.field, Name: f.name, Doing: f.doing, Training: r.fitted, Skips: r.skips}, f.options, f.given)
+	if err != nil {
+		return
+	}
+	defer rows.Close()
+	for len(rows.Names) == len(r.Names) {
+		if err := rows.Next(); err == io.EOF || err != nil && RowError(err) == nil || err == nil && !see(rows) {
+			return
+		}
+	}
+}
+
+// expectUnits gives the columns the units that they have in the training set.
+func (r *Rows) expectUnits(wanted []shard.Column) {
+	byName := firstByName(wanted)
+	for at, name := range r.Names {
+		if trained := byName[name]; trained != nil && trained.Type != "" {
+			r.Columns[at].setUnit(trained.Unit)
+		}
+	}
+}
+
+func (c *Column) setUnit(unit string) {
+	if c.unitKnown = true; textfile.IsMeasure(unit) {
+		c.Unit = unit
+	}
+}
+
+// findUnit finds the unit of a column at its first quantity, and those of other columns on the way.
+func (r *Rows) findUnit(at int, field string) {
+	if r.Columns[at].unitKnown || !textfile.IsQuantity(field) {
+		return
+	}
+	units, ended := make([]textfile.Units, len(r.Columns)), true
+	r.scan(func(row *Rows) bool {
+		for i := range units {
+			if r.Columns[i].unitKnown || units[i].Done() || i != at && !r.Columns[i].isNumber {
+				continue
+			}
+			if field := row.Field(i); !MissingNumber(field) && !slices.Contains(r.Options.MissingWords, field) {
+				units[i].See(field)
+			}
+		}
+		ended = !units[at].Done()
+		return ended
+	})
+	for i := range units {
+		if c := &r.Columns[i]; !c.unitKnown && (i == at || c.isNumber) && (ended || units[i].Done()) {
+			c.Units = units[i]
+			c.setUnit(units[i].Unit())
+		}
+	}
+}
+
+// Read returns the number that a field of a column holds.
+func (r *Rows) Read(at int, field string) (float64, error) {
+	r.findUnit(at, field)
+	return r.Columns[at].read(field)
+}
+
+// inUnit reports whether a field is a quantity in the unit of its column.
+func (r *Rows) inUnit(at int, field string) bool {
+	r.findUnit(at, field)
+	return textfile.InUnit(field, r.Columns[at].Unit)
+}
+
+// IsTrainingFile reports whether the rows, also if they are held out, are those of the training file.
+func (r *Rows) IsTrainingFile() bool { return r.fitted }
+
+// DateOrder returns the order of day and month that the dates of a column show. If they show
+// none or both, it returns expected, which may be "".
+func (r *Rows) DateOrder(at int, expected string) string {
+	var order textfile.DateOrder
+	r.scan(func(row *Rows) bool { return order.See(row.Field(at), expected) })
+	return order.Settle(expected)
+}

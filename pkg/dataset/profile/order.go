@@ -1,0 +1,78 @@
+package profile
+
+import (
+	"math"
+	"regexp"
+	"slices"
+)
+
+const (
+	// increasing is the reason to ignore a column for which countsRows holds.
+	increasing = "identifier: row numbers with gaps"
+	// minCounted is the number of rows below which a column may well be a measurement in steps of 1.
+	minCounted = 50
+)
+
+// measureName matches the names of integers by which tables are sorted, and that are no row numbers.
+var measureName = regexp.MustCompile(`(?i)(^|[^a-z])(age|alter|year|yr|jahr|année|año|month|week|day|date|hour|minute|second|time|timestamp)s?($|[^a-z])`)
+
+// ageName matches the name of a column in which 0, 1, 2, … are no row numbers.
+var ageName = regexp.MustCompile(`(?i)^(age|alter)([ _(].*)?$`)
+
+// order notes whether the numbers of a column rise or fall with every row.
+type order struct {
+	seen          bool
+	last          float64
+	up, down, tie bool
+	hasSuccessor  bool // a number differs by 1 from the one before it
+}
+
+func (o *order) add(v float64) {
+	if o.seen && !o.broken() {
+		step := v - o.last
+		o.up, o.down, o.tie = o.up || step > 0, o.down || step < 0, step == 0
+		o.hasSuccessor = o.hasSuccessor || math.Abs(step) == 1
+	}
+	o.seen, o.last = true, v
+}
+
+func (o *order) broken() bool { return o.tie || o.up && o.down }
+
+// followsRows reports whether an input has integers that rise or fall with every row, and are not
+// years, ages or times.
+func (c *column) followsRows() bool {
+	n := &c.numbers
+	years := n.Min >= 1500 && n.Max <= 2100
+	return !c.target && !c.config.KeepSorted && !c.order.broken() && !n.Fraction && n.Present >= minCounted/2 && 10*n.Present >= 9*(c.present+c.missing) &&
+		c.quantities == 0 && !years && !measureName.MatchString(c.name)
+}
+
+// countsRows reports whether the integers follow the rows too closely to be sorted measurements: n
+// random integers in a range have about n²/(2 range) ties, and these have none.
+func (c *column) countsRows() bool {
+	n := float64(c.numbers.Present)
+	return c.followsRows() && n >= minCounted && c.order.hasSuccessor && n*n >= 10*(c.numbers.Max-c.numbers.Min)
+}
+
+// keepAnInput makes numbers of the columns that count the rows, if the table has no other input.
+func (p *Profiler) keepAnInput(t *Table) {
+	if slices.ContainsFunc(t.Columns, func(c Column) bool { return c.Type != Ignore && !slices.Contains(p.config.Targets, c.Name) }) {
+		return
+	}
+	for at := range p.columns {
+		if c := &p.columns[at]; t.Columns[at].Reason == increasing {
+			c.order.hasSuccessor = false
+			t.Columns[at] = c.describe()
+		}
+	}
+}
+
+// warnOrder says what became of a column that follows the rows, unless the job gives its type.
+func (c *column) warnOrder(t *Table, out Column) {
+	switch {
+	case out.Reason == increasing:
+		t.warn(c.name, "is ignored, as its integers follow the order of the rows; set columns.%s: number if they are a measurement", c.name)
+	case out.Type == Number && c.config.Types[c.name] == "" && out.Leak == "" && c.followsRows():
+		t.warn(c.name, "its integers follow the order of the rows; set columns.%s: ignore if they only number them", c.name)
+	}
+}

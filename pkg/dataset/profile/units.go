@@ -1,0 +1,49 @@
+package profile
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/lockstep-ml/lockstep/internal/format/textfile"
+)
+
+// maxMixed is the number of units beyond which they are rather parts of codes or addresses.
+const maxMixed = 4
+
+func (c *collector) units() *textfile.Units {
+	if c.config.Units == nil {
+		return new(textfile.Units)
+	}
+	return c.config.Units(c.at)
+}
+
+// isCodeLetter reports whether a unit is rather a part of a code, such as the seat 12B.
+func isCodeLetter(unit string) bool {
+	return len(unit) == 1 && 'A' <= unit[0] && unit[0] <= 'Z' && !strings.Contains("KLMVW", unit)
+}
+
+// isQuantities reports whether the column has times or numbers with a unit, and too many for categories.
+// At most 5 % of its numbers lack the unit: among 1.5k and 2k, 800 is not in thousands.
+func (c *column) isQuantities(distinct int64) bool {
+	return 20*c.quantities >= 19*c.numbers.Present && c.notNumbers.few(c.quantities) && distinct-int64(len(c.notNumbers.examples)) > fewValues &&
+		(c.numbers.Fraction || !isCodeLetter(c.units().Unit()))
+}
+
+// warnUnits warns of quantities that are not read as numbers, and of times that may be misread.
+func (c *column) warnUnits(t *Table, out Column) {
+	names := c.units().Names()
+	switch inferred := c.config.Types[c.name] == "" && out.Type != Number && out.Type != Date; {
+	case c.target && out.Unit == textfile.HoursMinutes && c.fraction(func(v string) bool { return len(v) <= len("18:53") }) > 0:
+		t.warn(c.name, "times such as 3:45 are read as hours and minutes; write 0:03:45 for minutes and seconds")
+	case !inferred || out.Distinct <= fewValues:
+	case c.target && c.isQuantities(out.Distinct):
+		t.warn(c.name, "its %d values count as classes; set columns.%s: number to predict a number in %s", out.Distinct, c.name, textfile.UnitName(c.units().Unit()))
+	case len(names) > 1 && len(names) <= maxMixed && !slices.ContainsFunc(names, isCodeLetter):
+		for i, name := range names {
+			if names[i] = textfile.UnitName(name); name == "" {
+				names[i] = "none"
+			}
+		}
+		t.warn(c.name, "is not read as numbers, as it mixes units (%s); write all in one unit", strings.Join(names, ", "))
+	}
+}
