@@ -6,6 +6,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/idx"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/images"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/interactions"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/language"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/series"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tables"
@@ -251,6 +252,8 @@ type Piece = core.Piece
 //		Forecast *Forecast
 //		// Sentence has the words and the windows of a record of format tagged; nil for other records.
 //		Sentence *Sentence
+//		// User is the id of the user, in format interactions.
+//		User string
 //		// contains filtered or unexported fields
 //	}
 //
@@ -426,6 +429,29 @@ type Images = images.Images
 //		Mean, Std []float64
 //	}
 type Pixels = images.Pixels
+
+// Interactions is a table for recommendations: each row says that a user has an item.
+//
+//	type Interactions struct {
+//		// User and Item name the columns of ids.
+//		User, Item string
+//		// Time names the column that orders a user's items; "" takes the order of the file. Dates is the
+//		// order of day and month in dates that could have two meanings: "dmy" or "mdy".
+//		Time, Dates string
+//		// Rating names a column of numbers, or is "". Items with less than MinRating are owned, but not
+//		// liked; nil takes the middle between the lowest and the highest rating.
+//		Rating    string
+//		MinRating *float64
+//		// Length is the number of a user's last items that the network reads. Stride is the number of
+//		// items from one training record to the next.
+//		Length, Stride int
+//		// Encoding and Sheet are as in CSV.
+//		Encoding, Sheet string
+//	}
+//
+//	// Reader implements Options. It is for package dataset; programs do not call it.
+//	func (o *Interactions) Reader() core.Reader
+type Interactions = interactions.Interactions
 
 // Language is data for a pretrained language model: a text file, or documents and conversations in JSON
 // or Parquet. A record is a sequence of tokens of variable length. Its targets are the tokens one

@@ -16,7 +16,7 @@ import (
 // of the training data, always the mean of their numbers, or for a series its last value or
 // that of a season earlier, whichever is better. A model that does no better has learned nothing.
 type Baseline struct {
-	// Metric is accuracy, micro_f1 for labels, or rmse in the units of the data.
+	// Metric is accuracy, micro_f1 for labels, ndcg_at_10 for recommendations, or rmse in the units of the data.
 	Metric string  `json:"metric"`
 	Value  float64 `json:"value"`
 	// Answer is the constant prediction, or LastValue. Data is the split that Value is of.
@@ -32,7 +32,7 @@ const LastValue = "the last value"
 // String says in a line what a model has to beat.
 func (b *Baseline) String() string {
 	answer := b.Answer
-	if b.Metric != "rmse" && answer != LastValue {
+	if b.Metric != "rmse" && answer != LastValue && answer != PopularItems {
 		answer = fmt.Sprintf("%q", answer)
 	}
 	if b.Target != "" {
@@ -56,6 +56,10 @@ func baselineOf(s *Summary) *Baseline {
 		if rmse, ok := naive[shard.SeasonalPrefix+"rmse"]; ok && rmse < b.Value {
 			b.Answer, b.Value = fmt.Sprintf("the value %d rows earlier", s.Forecast.Season), rmse
 		}
+		return b
+	}
+	if ndcg, ok := core.NotesOf(last).Naive["ndcg_at_10"]; ok {
+		b.Metric, b.Answer, b.Value = "ndcg_at_10", PopularItems, ndcg
 		return b
 	}
 	if len(s.Train.Classes) > 0 {

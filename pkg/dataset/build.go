@@ -113,7 +113,7 @@ func (p *preparation) run(ctx context.Context) (all Manifests, seen *Summary, er
 	}
 	of := func(from core.Split, name shard.Split) (*shard.Manifest, *Part, error) {
 		m := fitted
-		m.Split = name
+		m.Split, m.Fit = name, withoutHistories(m.Fit)
 		from.Seen = &Part{File: core.MainFile(from.Files)}
 		if from.Holdout != nil {
 			core.NotesOf(from.Seen).Expected = from.Holdout.Size(name)

@@ -22,6 +22,9 @@ import (
 // targets is false how targets are. Where the old coding does not fit the data, the error
 // says why.
 func (s Spec) Continue(m, old *shard.Manifest, inputs, targets bool) error {
+	if m.Fit.Interactions != nil {
+		return continueInteractions(m, old, inputs || targets)
+	}
 	m.Fit.Target, m.Planes = slices.Clone(m.Fit.Target), slices.Clone(m.Planes)
 	running := m.Input.Target.Kind == shard.Class && len(m.Input.Target.Shape) > 0 && m.Fit.Forecast == nil // each token is a target, too
 	if len(old.Fit.Vocabulary) > 0 && len(m.Fit.Vocabulary) > 0 && (inputs || running && targets) {

@@ -14,7 +14,7 @@
 //
 // A reader turns files into named values; an encoder for each type of feature turns the values
 // into numbers. Each kind of data connects them in a package of its own in internal: tables, series,
-// images, idx, text and language. Their options, such as CSV, have aliases here; `go doc` shows the
+// images, idx, text, language and interactions. Their options, such as CSV, have aliases here; `go doc` shows the
 // fields under the aliased name, as in `go doc ./pkg/dataset/internal/tables CSV`. The kinds share:
 //
 //	core        errors, splits, records, and the interface of a kind

@@ -173,7 +173,7 @@ func (s *Spec) FilesOf(ctx context.Context, root, field, name string) ([]string,
 
 func (s *Spec) filesOf(ctx context.Context, e *core.Env, from core.Split, name string) ([]string, error) {
 	switch o := s.Options.(type) {
-	case *Series, *Tagged:
+	case *Series, *Tagged, *Interactions:
 		return tableFiles(ctx, e, from)
 	case *Language:
 		if HasExamples(name) {

@@ -8,6 +8,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/idx"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/images"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/interactions"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/language"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/series"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tables"
@@ -48,7 +49,7 @@ const classFormat = "format"
 // formats returns the table of formats, by name. A new format is a package in internal
 // and an entry here.
 func formats() []core.Format {
-	return []core.Format{tables.Format(), idx.Format(), images.Format(), language.Format(), series.Format(), tables.TableFormat(), tagged.Format(), text.Format()}
+	return []core.Format{tables.Format(), idx.Format(), images.Format(), interactions.Format(), language.Format(), series.Format(), tables.TableFormat(), tagged.Format(), text.Format()}
 }
 
 // Catalogue lists the formats and the augmentations that a job file can name, in

@@ -37,7 +37,7 @@ func isAuto(root *node) bool {
 // hasDefaultModel reports whether a data section is, or may become, a table, a series or a folder of images.
 func hasDefaultModel(data *node) bool {
 	format := data.field("format")
-	return data.field("train") != nil && (format == nil || slices.Contains([]any{"csv", "table", "series", "images", formatTagged}, format.value))
+	return data.field("train") != nil && (format == nil || slices.Contains([]any{"csv", "table", "series", "images", "interactions", formatTagged}, format.value))
 }
 
 // hasDefaults reports whether package prepare fills in the settings of training.
@@ -51,6 +51,8 @@ func autoFormat(root *node) {
 	}
 	format := "table"
 	switch {
+	case data.field("user") != nil || data.field("item") != nil:
+		format = "interactions"
 	case namesTags(data):
 		format = formatTagged
 	case slices.ContainsFunc([]string{"time", "by", "horizon", "window", "period", "combine", "gaps"}, func(key string) bool { return data.field(key) != nil }):
@@ -69,7 +71,7 @@ func splitAuto(root *node, fields map[string]any) (*Auto, nn.Errors) {
 	args, wrong := nn.Check("model", model, autoFields(), nil)
 	data, _ := fields["data"].(map[string]any)
 	if data != nil && data["train"] != nil && !hasDefaultModel(root.field("data")) {
-		wrong = append(wrong, nn.Error{Path: "model", Msg: "auto needs data of format table, series or images; list the layers"})
+		wrong = append(wrong, nn.Error{Path: "model", Msg: "auto needs data of format table, series, images or interactions; list the layers"})
 	}
 	switch data["format"] {
 	case "images":

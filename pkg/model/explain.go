@@ -98,6 +98,9 @@ func (m *Model) explainer(output, class string) (*explainer, error) {
 	if m.parts.Plan.Drawn() || m.parts.Plan.OwnTarget() || m.Embeds() {
 		return nil, fmt.Errorf("%s has no prediction to explain", m.parts.Name)
 	}
+	if m.Recommends() {
+		return nil, fmt.Errorf("%s is a recommender, whose lists cannot be explained; `lockstep predict` gives them with their scores", m.parts.Name)
+	}
 	k, err := m.findOutput(output)
 	if err != nil {
 		return nil, err

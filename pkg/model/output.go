@@ -26,6 +26,8 @@ type Output struct {
 	Quantiles []float64
 	// Tags names the classes if it predicts one for each word; Size is then 0.
 	Tags []string
+	// Recommends means that it ranks items for a user; Size is then 0.
+	Recommends bool
 }
 
 // head decodes the numbers of one output.
@@ -51,6 +53,9 @@ func newHeads(plan *nn.Plan, data *shard.Manifest) []head {
 		}
 		if t.Along == dataset.TaggedInput {
 			h.Tags, h.Size = t.Names, 0
+		}
+		if data.Fit.Interactions != nil && h.loss == "multinomial" {
+			h.Recommends, h.Size = true, 0
 		}
 		if !plan.OwnTarget() { // an autoencoder gives numbers as the network reads them
 			h.decoder, h.scaled = dataset.NewTargetDecoder(data, t.Name), t.Scaled
@@ -93,7 +98,7 @@ func classNames(d dataset.TargetDecoder, n int) []string {
 func (m *Model) Outputs() []Output {
 	all := make([]Output, len(m.heads))
 	for i, h := range m.heads {
-		all[i] = Output{Name: h.Name, Columns: slices.Clone(h.Columns), Classes: slices.Clone(h.Classes), Size: h.Size, Labels: slices.Clone(h.Labels), Quantiles: slices.Clone(h.Quantiles), Tags: slices.Clone(h.Tags)}
+		all[i] = Output{Name: h.Name, Columns: slices.Clone(h.Columns), Classes: slices.Clone(h.Classes), Size: h.Size, Labels: slices.Clone(h.Labels), Quantiles: slices.Clone(h.Quantiles), Tags: slices.Clone(h.Tags), Recommends: h.Recommends}
 	}
 	return all
 }

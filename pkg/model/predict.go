@@ -142,7 +142,7 @@ func (m *Model) each(ctx context.Context, s *dataset.Stream, most int, f func(Pr
 		return nil
 	}
 	err := s.Each(ctx, func(r *dataset.Record) error {
-		a := answer{Prediction: Prediction{Record: r.Number, Line: r.Line, File: r.File, Kept: r.Kept, Warnings: r.Warnings, Forecast: r.Forecast}, row: rows, sentence: r.Sentence}
+		a := answer{Prediction: Prediction{Record: r.Number, Line: r.Line, File: r.File, Kept: r.Kept, Warnings: r.Warnings, Forecast: r.Forecast, User: r.User}, row: rows, sentence: r.Sentence}
 		if r.Err != nil {
 			a.err = &RecordError{r.Err}
 		} else {
@@ -177,7 +177,9 @@ func (m *Model) fill(answers []answer, b *nn.Batch, rows int) error {
 			y := e.Output(k).F32
 			width := len(y) / rows
 			for i := range answers {
-				if a := &answers[i]; a.err == nil {
+				if a := &answers[i]; a.err == nil && m.heads[k].Recommends {
+					m.recommend(&a.Prediction, y[a.row*width:][:width], b, a.row)
+				} else if a.err == nil {
 					a.add(m.decode(&m.heads[k], y[a.row*width:][:width], b, a.row))
 				}
 			}

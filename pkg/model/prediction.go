@@ -45,6 +45,12 @@ type Prediction struct {
 	// are of another kind, such as parts of speech.
 	Words, Entities []Span
 
+	// Items are the best items that User does not have, the best first, if the model Recommends: MaxItems, or
+	// all that are left. Popular says that they are the most popular ones, as the user has no liked item.
+	Items   []Class
+	User    string
+	Popular bool
+
 	// TargetClass or TargetValues is what should come out, if the records say it.
 	TargetClass  string
 	TargetValues []float64

@@ -129,6 +129,7 @@ func networks() map[string]checkedNetwork {
 		"elu alpha":        {regression(layers(l("dense", "units", 8), l("elu", "alpha", 0.3), l("dense", "units", 3))), value(5)},
 		"dropout":          {classSpec(2, layers(l("dense", "units", 9), l("leaky_relu"), l("dropout", "rate", 0.4), l("dense", "units", 5))), classInput(5, 4)},
 	}
+	all["multinomial"] = withLoss(makeNode("multinomial"), 6, Input{Shape: []int{4}, Target: Target{Kind: TargetClass, Classes: 6, Shape: []int{4}}})
 	all["divergence"] = withLoss(makeNode("kl_divergence"), 3, value(4))
 	all["clip"] = network{regression(layers(l("dense", "units", 8), l("clip", "min", -0.25, "max", 0.5), l("dense", "units", 3))), value(5)}
 	for _, act := range []string{"log_softmax", "relu", "sigmoid", "tanh", "leaky_relu", "elu", "gelu", "silu", "softplus"} {

@@ -110,9 +110,10 @@ type (
 		y       int
 		class   bool
 	}
-	divergence struct{}
-	pinball    struct{ levels []float64 }
-	ctc        struct {
+	multinomial struct{ length int }
+	divergence  struct{}
+	pinball     struct{ levels []float64 }
+	ctc         struct {
 		steps, classes, length int
 		blank                  int32
 	}
@@ -130,7 +131,7 @@ func settings(of any) any {
 	}
 	for _, s := range []any{activation{}, composition{}, softmax{}, add{}, dense{}, conv{}, conv1d{}, convTranspose{}, pool{}, sequencePool{}, dropout{},
 		gaussianNoise{}, sample{}, batchNorm{}, layerNorm{}, rmsNorm{}, l2Norm{}, groupNorm{}, sdpa{}, relativeBias{}, lora{}, embedding{}, tokenTypes{}, piecewise{},
-		ensembleHead{}, attention{}, recurrent{}, positions{}, crossEntropy{}, composedLoss{}, divergence{}, pinball{}, ctc{}} {
+		ensembleHead{}, attention{}, recurrent{}, positions{}, crossEntropy{}, composedLoss{}, divergence{}, pinball{}, ctc{}, multinomial{}} {
 		if to := reflect.New(reflect.TypeOf(s)).Elem(); strings.EqualFold(to.Type().Name(), from.Type().Name()) {
 			copyFields(to, from)
 			return to.Interface()

@@ -5,6 +5,7 @@ package nn
 import (
 	"math"
 
+	"github.com/lockstep-ml/lockstep/internal/base/ranking"
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/graph"
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/layer"
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/objective"
@@ -158,6 +159,11 @@ func (t *twin) sum(x, y []float64) float64 {
 			for i, v := range row {
 				d, q := y[(r*cols+i)/len(l.levels)]-v, l.levels[i%len(l.levels)]
 				total += w * max(q*d, (q-1)*d)
+			}
+		case multinomial:
+			classes := ranking.Relevant(t.b.Classes[r*l.length:][:l.length])
+			for _, c := range classes {
+				total += w * (logSumExp(row) - row[c]) / float64(len(classes))
 			}
 		case ctc:
 			total += w * ctc64(l, row, t.b.Classes[r*l.length:][:l.length])

@@ -35,6 +35,8 @@ func Complete(ctx context.Context, spec *job.Spec, root string) (*job.Spec, *pro
 	switch spec.Data.Options.(type) {
 	case *dataset.Tagged:
 		err = a.completeTagged()
+	case *dataset.Interactions:
+		err = a.completeRecommender(ctx)
 	case *dataset.Images:
 		err = a.completeImages(ctx)
 	case *dataset.Series:

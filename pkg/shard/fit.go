@@ -47,6 +47,19 @@ type Fit struct {
 	// Forecast says how the windows of a series are made. Fits of older versions lack it: their
 	// test windows stay within the test rows, and a change of daylight saving time is a gap.
 	Forecast *Forecast `json:"forecast,omitempty"`
+	// Interactions is nil unless the data is for recommendations. Classes then names the items.
+	Interactions *Interactions `json:"interactions,omitempty"`
+}
+
+// Interactions holds what a recommender knows of its users and items.
+type Interactions struct {
+	// MinRating is the lowest rating of an item that its user likes.
+	MinRating float64 `json:"min_rating,omitempty"`
+	// Likes has, for each item, the number of users who like it.
+	Likes []int64 `json:"likes"`
+	// Histories has the items of all users, held-out ones included, as package dataset encodes them.
+	// Manifests of held-out sets lack it.
+	Histories []byte `json:"histories,omitempty"`
 }
 
 // Forecast holds what was learned about the series of a table.

@@ -29,6 +29,7 @@ type Auto struct {
 	Target, Test, Time, By    string
 	Known, Group, SplitTime   string
 	Period, Combine, Gaps     string
+	User, Item, Rating        string
 	Quantiles                 []float64
 	Horizon                   int
 	TextEncoder, ImageEncoder string
@@ -46,7 +47,7 @@ func (f *File) IsData() bool {
 		return false
 	}
 	if _, err := os.Stat(f.Path); err != nil { // a pattern, a URL, or below --data-root
-		return f.Auto.Target != ""
+		return f.Auto.Target+f.Auto.User != ""
 	}
 	return f.isImages() || IsTable(f.Path)
 }
@@ -72,10 +73,26 @@ func (f *File) Text() ([]byte, error) {
 	namesModel := func(set string) bool {
 		return strings.HasPrefix(set, "model=") && strings.HasSuffix(set, outfile.ModelSuffix)
 	}
-	if f.Auto.Target == "" && !f.isImages() && !dataset.IsCoNLL(f.Path) && !slices.ContainsFunc(f.Overrides, namesModel) {
+	if err := f.Auto.checkRecommender(); err != nil {
+		return nil, err
+	}
+	if f.Auto.Target+f.Auto.User == "" && !f.isImages() && !dataset.IsCoNLL(f.Path) && !slices.ContainsFunc(f.Overrides, namesModel) {
 		return nil, usererr.Hint(fmt.Errorf("%s is not a job file, so --target must name the column to predict", f.Path), "`lockstep data "+f.Path+"` lists the columns")
 	}
 	return f.Auto.job(f.Path), nil
+}
+
+// checkRecommender refuses flags that do not go with those for recommendations.
+func (a *Auto) checkRecommender() error {
+	switch {
+	case a.User+a.Item+a.Rating == "":
+	case a.User == "" || a.Item == "":
+		return usererr.Usage(errors.New("recommendations need both --user and --item; name the two columns"))
+	case a.Target+a.By+a.Known+a.Period+a.Combine+a.Gaps+a.Group+a.SplitTime != "" || a.Horizon != 0 || len(a.Quantiles) > 0:
+		return usererr.Usage(errors.New("--user and --item train a recommender, which holds out the last items of each user; " +
+			"leave out --target, --quantiles, --split-group, --split-time and the flags of forecasts but --time"))
+	}
+	return nil
 }
 
 // job returns the automatic job for the data at path.
@@ -105,6 +122,9 @@ func (a *Auto) job(path string) []byte {
 		field("  validation", split, len(split) > 1)
 	}
 	columns("  target", a.Target)
+	field("  user", a.User, a.User != "")
+	field("  item", a.Item, a.Item != "")
+	field("  rating", a.Rating, a.Rating != "")
 	columns("  time", a.Time)
 	columns("  by", a.By)
 	columns("  known", a.Known)

@@ -102,6 +102,10 @@ func (s *signature) outputTensors() (all []outputTensor) {
 			all = append(all, spansTensor())
 			continue
 		}
+		if o.Recommends {
+			all = append(all, itemsTensors()...)
+			continue
+		}
 		if o.Classes == nil {
 			add("values", typeFloat, []int{-1, o.Size}, func(data []any, p model.OutputPrediction) []any {
 				for _, v := range p.Values {
@@ -132,6 +136,23 @@ func spansTensor() outputTensor {
 		}
 		return append(data, string(text))
 	}}
+}
+
+// itemsTensors are the outputs of a recommender: the ten best items of each record and their scores, padded
+// with "" and 0.
+func itemsTensors() []outputTensor {
+	const n = 10
+	of := func(name, datatype string, element func(model.Class) any) outputTensor {
+		return outputTensor{tensor{Name: name, Datatype: datatype, Shape: []int{-1, n}}, func(data []any, p *model.Prediction) []any {
+			var best [n]model.Class
+			copy(best[:], p.Items)
+			for _, item := range best {
+				data = append(data, element(item))
+			}
+			return data
+		}}
+	}
+	return []outputTensor{of("items", typeBytes, func(c model.Class) any { return c.Name }), of("scores", typeFloat, func(c model.Class) any { return c.Probability })}
 }
 
 // infer answers an inference request.

@@ -14,6 +14,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/format/imagefile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
+	"github.com/lockstep-ml/lockstep/pkg/model"
 )
 
 // predictResponse is the answer of /predict.
@@ -30,6 +31,9 @@ func (s *Server) predict(c *call) error {
 	keep, top, err := predictOptions(c.request.URL)
 	if err != nil {
 		return err
+	}
+	if c.model.Recommends() && top > model.MaxItems {
+		return badField("top", "is more than a recommender gives; expected 1 to %d", model.MaxItems)
 	}
 	r, err := c.model.apply(c.request.Context(), func() (input, error) {
 		input, err := c.model.parse(c.request.Header.Get("Content-Type"), c.body)

@@ -18,7 +18,9 @@ const (
 	onLabels    = "data: {format: csv, train: t.csv, target: y}\nmodel: [dense]\nloss: binary_cross_entropy\n"
 	onWords     = "data: {format: csv, train: t.csv, target: y, columns: {y: category, x: text}, length: 9}\nmodel: [{embedding: 8}, {rnn: {units: 4, output: last}}, {dense: 4}]\nloss: cross_entropy\n"
 	onPairs     = "data: {format: csv, train: t.csv, columns: {a: text, b: text}, inputs: {anchor: a, positive: b}, length: 9}\nmodel: [{embedding: 8}, sequence_pool]\nloss: contrastive\nmetrics: [retrieval_accuracy]\n"
-	onText      = "data: {format: text, train: t.txt, length: 6}\nmodel: [{embedding: 4}, {dense: 12}]\nloss: cross_entropy\n"
+	onItems     = "data: {format: interactions, train: t.csv, user: u, item: i}\nmodel: [{embedding: {dim: 4, from: items}}, {sequence_pool: {name: a}}, {embedding: {dim: 4, from: recent}}, " +
+		"{sequence_pool: {name: b}}, {add: {from: [a, b]}}, dense]\nloss: {multinomial: {exclude: owned}}\n"
+	onText = "data: {format: text, train: t.txt, length: 6}\nmodel: [{embedding: 4}, {dense: 12}]\nloss: cross_entropy\n"
 )
 
 // smallJobs returns jobs that together use every kind of the catalogue with its fields.
@@ -48,7 +50,7 @@ func smallJobs() [][2]string {
 		{onImages, "loss={cross_entropy: {label_smoothing: 0.1}}"}, {onTwo, "loss={cross_entropy: {class_weights: [1, 3], ignore: 1}}"}, {onImages, "loss={hinge: 0.5}"},
 		{onValues, "loss=binary_cross_entropy"}, {onValues, "loss=mae"}, {onValues, "loss={huber: 0.5}"}, {onVector, "loss=kl_divergence"}, {onText, "loss=ctc"},
 		{onValues, "model=[{piecewise_linear: {dim: 2, bins: 4, limit: 2}}, {ensemble: 3}, {dense: 4}, ensemble_head]"},
-		{onQuantiles, "metrics=[coverage, rmse, r2]"}, {onLabels, "metrics=[micro_f1]"},
+		{onQuantiles, "metrics=[coverage, rmse, r2]"}, {onLabels, "metrics=[micro_f1]"}, {onItems, "metrics=[recall_at_10, ndcg_at_10]"},
 		{onImages, "metrics=[accuracy, {top_k: 3}, precision, {recall: 1}, f1, perplexity]"}, {onTwo, "metrics=[roc_auc]"}, {onValues, "metrics=[mae, rmse, r2]"},
 		{onImages, "augment=[{crop: 2}, {resize_crop: 0.5}, flip, {rotation: 10}, {colour: {brightness: 0.2, contrast: 0.2}}, erase, {noise: 0.1}, mixup]"},
 		{onImages, "early_stop={metric: accuracy}"}, {onImages, "recipe=supervised"}, {onImages, "groups=[{match: .*bias, decay_factor: 0}, {match: '1.*', lr_factor: 0.1}]"},

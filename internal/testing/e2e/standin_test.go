@@ -59,6 +59,12 @@ func newStandIn(t *testing.T, spec *job.Spec) string {
 		case *dataset.Series:
 			s.series = *o
 			s.table(f.Path, &o.CSV, standInRecords+o.Window+o.Horizon)
+		case *dataset.Interactions:
+			table := o.User + "," + o.Item + "\n"
+			for range standInRecords {
+				table += fmt.Sprintf("u%d,i%d\n", s.random.IntN(12), s.random.IntN(30))
+			}
+			s.write(f.Path, []byte(table))
 		case *dataset.Text:
 			s.text(f.Path, (standInRecords/2)*o.Length)
 		case *dataset.Images:

@@ -436,6 +436,15 @@ def ctc_case():
     return Sequence(nn.Embedding(7, 5), nn.GRU(5, 6, batch_first=True), nn.Linear(6, 4)), ctc(3), sgd()
 
 
+@case("multinomial", [dense(6)], (5,), classes(6, 4), ["multinomial", {}], SGD)
+def multinomial_case():
+    def loss(x, y):
+        """A list ends where its first class is repeated."""
+        real = (y == y[:, :1]).cumsum(1) == 1
+        return -((F.log_softmax(x, 1).gather(1, y) * real).sum(1) / real.sum(1)).mean()
+    return nn.Sequential(nn.Linear(5, 6)), loss, sgd()
+
+
 def causal(n):
     return torch.full((n, n), float("-inf")).triu(1)
 

@@ -46,13 +46,16 @@ func AutoJob(f *jobfile.File, flags *pflag.FlagSet) {
 	flags.StringVar(&a.SplitTime, "split-time", "", "hold out the latest rows by this column of dates or numbers")
 	flags.Float64SliceVar(&a.Quantiles, "quantiles", nil, "predict these quantiles of the target, such as 0.1,0.5,0.9")
 	flags.Lookup("quantiles").DefValue = ""
-	flags.StringVar(&a.Time, "time", "", "forecast: the column of time, or several with commas")
+	flags.StringVar(&a.Time, "time", "", "forecast: the column of time, or several with commas; also orders the rows for --user")
 	flags.StringVar(&a.By, "by", "", "forecast: the columns that identify each of several series")
 	flags.StringVar(&a.Known, "known", "", "forecast: the columns that are known in advance")
 	flags.IntVar(&a.Horizon, "horizon", 0, "forecast: the number of steps ahead")
 	flags.StringVar(&a.Period, "period", "", "forecast: sum the rows of each hour, day, week, month, quarter, year or step")
 	flags.StringVar(&a.Combine, "combine", "", "forecast: instead of the sum, a period's count, mean, min, max or last; by column as price=last,visits=sum")
 	flags.StringVar(&a.Gaps, "gaps", "", "forecast: a period without rows is zero (the default) or missing")
+	flags.StringVar(&a.User, "user", "", "recommend: the column that identifies the user")
+	flags.StringVar(&a.Item, "item", "", "recommend: the column that identifies the item")
+	flags.StringVar(&a.Rating, "rating", "", "recommend: the column of ratings, of which low ones do not count as liked")
 	flags.StringVar(&a.TextEncoder, "text-encoder", "", "pretrained model for text columns, hf://owner/name or a folder (default: none)")
 	flags.StringVar(&a.ImageEncoder, "image-encoder", "", "pretrained model for images, hf://owner/name or a folder (default: none)")
 }

@@ -147,7 +147,11 @@ func showJob(out io.Writer, j *pb.Job) error {
 		rows = append(rows, []string{"repeated steps", display.Thousands(n)})
 	}
 	if len(j.GetNaive()) > 0 {
-		rows = append(rows, []string{"naive forecast", strings.Join(display.MetricTexts("", j.GetNaive()), ", ")})
+		label := "naive forecast"
+		if _, recommends := j.GetNaive()["ndcg_at_10"]; recommends {
+			label = "most popular items"
+		}
+		rows = append(rows, []string{label, strings.Join(display.MetricTexts("", j.GetNaive()), ", ")})
 	}
 	if j.GetWeightsSha256() != "" {
 		rows = append(rows, []string{"weights", "sha256:" + j.GetWeightsSha256()})

@@ -136,6 +136,9 @@ const minDone = 0.05
 // NaiveTexts formats the metrics of the naive forecast that were also measured for the model. If
 // there is none, it returns the forecast's rmse or accuracy. The seasonal naive forecast follows, if there is one.
 func NaiveTexts(naive, measured map[string]float64) []string {
+	if _, recommends := naive["ndcg_at_10"]; recommends {
+		return display.MetricTexts("most popular items ", naive)
+	}
 	beside := map[string]float64{}
 	for name, v := range naive {
 		if _, ok := measured[name]; ok {

@@ -66,6 +66,10 @@ CoNLL, or a text file with one text per line. It prints the entities, and in JSO
 the words, each with text, tag, probability, and start and end in characters. CSV has a
 row for each entity, or for each word if the tags mark no entities.
 
+A recommender reads a table with the column of its users. For each it prints the 10 best items
+that the user does not have, or --top N; a new user gets the most popular ones. JSON has user,
+popular, and items with item and score. CSV has a row for each item, with its rank.
+
 For an autoencoder, --out FILE.png draws the records in rows, and below each row what the
 model made of them.`
 
@@ -169,7 +173,9 @@ func (p *predicting) run(ctx context.Context, out, warn io.Writer, m *opened) er
 		return usererr.Usage(usererr.Hint(fmt.Errorf("%s %w", m.Name(), model.ErrReadsNothing), "`lockstep sample` generates records with it"))
 	case p.columns > 0:
 		return reconstruct(ctx, warn, m, p.out, p.columns, p.rows)
-	case p.top != "" && !slices.ContainsFunc(m.Outputs(), func(o model.Output) bool { return o.Classes != nil }):
+	case m.Recommends() && checkItems(p.top) != nil:
+		return checkItems(p.top)
+	case p.top != "" && !m.Recommends() && !slices.ContainsFunc(m.Outputs(), func(o model.Output) bool { return o.Classes != nil }):
 		return usererr.Usage(fmt.Errorf("--top prints classes, but %s does not predict one per record", m.Name()))
 	case p.out == "" && p.format == formatParquet && display.IsTerminal(out):
 		return usererr.Usage(errors.New("--format parquet is binary; add --out FILE"))
@@ -212,6 +218,10 @@ func (p *predicting) predictionWriter(out io.Writer, m *opened) *predictionWrite
 	switch m.Job().Data.Format {
 	case "csv", "series", "tagged":
 		w.table.place = "line"
+	case "interactions":
+		if m.use.records != "" {
+			w.table.place = "line"
+		}
 	case "images":
 		w.table.place = "file"
 	}

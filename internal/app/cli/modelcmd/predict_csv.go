@@ -4,6 +4,7 @@ import (
 	"encoding/csv"
 	"fmt"
 	"io"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -71,6 +72,8 @@ func (t *predictionTable) outputNames(o model.Output) (names []string) {
 		}
 	}
 	switch {
+	case o.Recommends:
+		return []string{"user", "rank", "item", "score", "popular"}
 	case o.Tags != nil:
 		return []string{"text", "tag", "start", "end", "probability"}
 	case o.Classes != nil && t.top >= len(o.Classes):
@@ -149,6 +152,9 @@ func (t *predictionTable) columns() (columns []parquetfile.Column) {
 			if o.Tags != nil && name != "probability" {
 				kind = map[string]parquetfile.Type{"text": parquetfile.Text, "tag": parquetfile.Text, "start": parquetfile.Integer, "end": parquetfile.Integer}[name]
 			}
+			if o.Recommends && name != "score" {
+				kind = map[string]parquetfile.Type{"user": parquetfile.Text, "rank": parquetfile.Integer, "item": parquetfile.Text, "popular": parquetfile.Text}[name]
+			}
 			if o.Name != "" {
 				name = o.Name + "_" + name
 			}
@@ -202,7 +208,7 @@ func (t *predictionTable) write(out io.Writer, a predictionView) error {
 	if t.files {
 		row = append([]string{a.File}, row...)
 	}
-	row = append(append(row, a.fields...), a.span.cells()...)
+	row = slices.Concat(row, a.fields, a.span.cells(), a.itemsView.cells())
 	for i, p := range a.all {
 		row = append(row, t.cells(t.outputs[i], p)...)
 	}

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/app/display"
@@ -33,6 +34,7 @@ type predictionView struct {
 	forecastView
 	predicted
 	taggingView
+	itemsView
 	Outputs map[string]predicted `json:"outputs,omitempty"` // if the job lists outputs
 	Error   string               `json:"error,omitempty"`
 
@@ -74,6 +76,8 @@ func newPredictionView(p model.Prediction, err error, keep []string, top int) pr
 		a.Error = err.Error()
 	case p.Words != nil:
 		a.taggingView = newTaggingView(p)
+	case p.Items != nil:
+		a.itemsView = newItemsView(p, top)
 	case p.Outputs == nil:
 		only, _ := p.Output("")
 		a.predicted = newPredicted(only, top)
@@ -137,7 +141,7 @@ func (a predictionView) text() string {
 	if a.Error != "" {
 		words = append(words, "error: "+a.Error)
 	}
-	words = append(words, a.taggingView.text()...)
+	words = slices.Concat(words, a.taggingView.text(), a.itemsView.text())
 	for _, p := range a.all {
 		words = append(words, p.words()...)
 	}

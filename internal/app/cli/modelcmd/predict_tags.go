@@ -61,13 +61,15 @@ func (s *spanView) cells() []string {
 	return []string{s.Text, s.Tag, strconv.Itoa(s.Start), strconv.Itoa(s.End), strconv.FormatFloat(float64(s.Probability), 'g', -1, 64)}
 }
 
-// writeAll writes a row for each span of a prediction, or one if it has none.
+// writeAll writes a row for each span or item of a prediction, or one if it has none.
 func (t *predictionTable) writeAll(out io.Writer, a predictionView) error {
-	if len(a.spans) == 0 {
+	if len(a.spans)+len(a.Items) == 0 {
 		return t.write(out, a)
 	}
-	for i := range a.spans {
-		a.span = &a.spans[i]
+	for i := range len(a.spans) + len(a.Items) {
+		if a.rank = i + 1; a.Items == nil {
+			a.span = &a.spans[i]
+		}
 		if err := t.write(out, a); err != nil {
 			return err
 		}

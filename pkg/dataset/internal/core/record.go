@@ -25,6 +25,8 @@ type Record struct {
 	Forecast *Forecast
 	// Sentence has the words and the windows of a record of format tagged; nil for other records.
 	Sentence *Sentence
+	// User is the id of the user, in format interactions.
+	User string
 
 	data recordData
 }

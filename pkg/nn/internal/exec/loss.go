@@ -39,6 +39,9 @@ func (n *Network) Score(head int, y Targets, to int, layerLoss []float32) {
 	if l, ok := h.Objective.(objective.Pinball); ok {
 		l.Medians(m, n.Loss.Scratch)
 	}
+	if _, ok := h.Objective.(objective.Multinomial); ok {
+		m.Logits = n.Loss.Scratch
+	}
 	// Rows are added one by one, so that the result does not depend on how a lane is cut into batches.
 	terms, each := e.Plan.Terms(h), h.Objective.Rows()
 	for i, lane := range p.Batch.Lanes {

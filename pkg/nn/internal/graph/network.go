@@ -8,6 +8,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/shapes"
 	"github.com/lockstep-ml/lockstep/internal/base/suggest"
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/layer"
+	"github.com/lockstep-ml/lockstep/pkg/nn/internal/objective"
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/optim"
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/record"
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/schema"
@@ -300,7 +301,8 @@ func (p *Plan) checkUsed(net *Network, errs *schema.Errors) {
 		}
 	}
 	for v := net.InputValue; p.Values[v].Node < 0; v++ {
-		if !read[v] && p.Values[v].named != record.InputName {
+		ofLoss := slices.ContainsFunc(p.Heads, func(h Head) bool { return h.Loss.Fields[objective.ExcludeField] == p.Values[v].named })
+		if !read[v] && !ofLoss && p.Values[v].named != record.InputName {
 			errs.Addf("model", "no layer reads the input %s; name it in the from of a layer, or remove it from the data", p.Values[v].named)
 		}
 	}

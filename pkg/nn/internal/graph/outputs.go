@@ -209,7 +209,7 @@ func (p *Plan) fitMetrics(errs *schema.Errors) {
 			}
 			before := len(*errs)
 			site := p.lossSite(h, schema.CheckArgs(kind.Entry, n, errs), n.Path, errs)
-			if site.Target.Kind == record.TargetClass && h.Objective.Rows() != site.Target.Size() {
+			if site.Target.Kind == record.TargetClass && h.Objective.Rows() != site.Target.Size() && !objective.MeasuresTopList(n.Kind) {
 				errs.Addf(n.Path, "%s compares classes position by position, but %s does not assign classes to positions; remove the metric", n.Kind, h.Loss.Kind)
 			}
 			if len(*errs) == before {

@@ -3,11 +3,11 @@ package objective
 // Losses lists the losses.
 func Losses() []lossKind {
 	return []lossKind{crossEntropyKind(), BinaryKind(), hingeKind(), divergenceKind(), mseKind(), maeLossKind(), huberKind(), quantileKind(), ctcKind(), ContrastiveKind(),
-		customLossKind()}
+		multinomialKind(), customLossKind()}
 }
 
 // Metrics lists the metrics.
 func Metrics() []metricKind {
 	return append([]metricKind{accuracyKind(), topKKind(), precisionKind(), recallKind(), f1Kind(), microF1Kind(), rocAUCKind(), perplexityKind(),
-		maeKind(), rmseKind(), r2Kind(), coverageKind(), retrievalKind()}, entityKinds()...)
+		maeKind(), rmseKind(), r2Kind(), coverageKind(), retrievalKind()}, append(topListKinds(), entityKinds()...)...)
 }

@@ -1,0 +1,64 @@
+// Package ranking finds the items with the highest scores, and measures such a list against the
+// items that it should hold. Training, the popularity baseline and prediction share it.
+package ranking
+
+import (
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/internal/base/detmath"
+)
+
+// Cutoff is the length of the lists that metrics measure.
+const Cutoff = 10
+
+// Top fills dst with the indexes of the highest scores, the highest first, and returns the part that
+// it filled. Of equal scores the lower index comes first.
+func Top(dst []int32, scores []float32) []int32 {
+	n := 0
+	for i, s := range scores {
+		if n == len(dst) && !(s > scores[dst[n-1]]) {
+			continue
+		}
+		n = min(n+1, len(dst))
+		at := n - 1
+		for ; at > 0 && s > scores[dst[at-1]]; at-- {
+			dst[at] = dst[at-1]
+		}
+		dst[at] = int32(i)
+	}
+	return dst[:n]
+}
+
+// Relevant returns a list without its padding, which repeats the first item.
+func Relevant(padded []int32) []int32 {
+	if n := slices.Index(padded[1:], padded[0]); n >= 0 {
+		return padded[:n+1]
+	}
+	return padded
+}
+
+// Recall returns the fraction of the relevant items that top has.
+func Recall(top, relevant []int32) float64 {
+	hits := 0
+	for _, item := range top {
+		if slices.Contains(relevant, item) {
+			hits++
+		}
+	}
+	return float64(hits) / float64(len(relevant))
+}
+
+// NDCG returns the normalized discounted cumulative gain of top, with a gain of 1 for each relevant item.
+func NDCG(top, relevant []int32) float64 {
+	var gain, ideal float64
+	for i, item := range top {
+		discount := 1 / detmath.Log(float64(i+2)) // the base of the logarithm cancels
+		if slices.Contains(relevant, item) {
+			gain += discount
+		}
+		if i < len(relevant) {
+			ideal += discount
+		}
+	}
+	return gain / ideal
+}

@@ -1,0 +1,223 @@
+package interactions
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"math"
+	"slices"
+	"strings"
+
+	"github.com/lockstep-ml/lockstep/internal/format/textfile"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/partition"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tabular"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
+	"github.com/lockstep-ml/lockstep/pkg/shard"
+)
+
+// The places of the columns in roles and Interactions.columns.
+const (
+	userColumn = iota
+	itemColumn
+	timeColumn
+	ratingColumn
+)
+
+// roles returns the fields of a job that name columns.
+func roles() [4]string { return [4]string{"user", "item", "time", "rating"} }
+
+func (o *Interactions) columns() [4]string { return [4]string{o.User, o.Item, o.Time, o.Rating} }
+
+// open opens the rows of a split's file, and finds the first n of its columns. One without a name is at -1.
+func (o *Interactions) open(ctx context.Context, e *core.Env, s core.Split, n int) (*tabular.Rows, []int, error) {
+	options := &tabular.Options{Header: true, Quotes: true, Sniff: true, Separator: ',', Encoding: o.Encoding, Sheet: o.Sheet, Unlabeled: s.Unlabelled,
+		MissingWords: tabular.DefaultMissing(), UsualMissing: true, Numeric: func(name string) bool { return name == o.Rating && !s.Unlabelled }}
+	columns := o.columns()
+	var wanted []shard.Column
+	for _, name := range columns[:n] {
+		if name != "" {
+			wanted = append(wanted, shard.Column{Name: name})
+		}
+	}
+	file := tabular.File{Field: s.Path, Name: s.Files.Path, Doing: "reading", Training: s.Fitted, Skips: s.Files.Skip > 0, Part: partition.Part{Skip: s.Files.Skip, Take: s.Files.Take}}
+	rows, err := tabular.Open(ctx, e.Dir, file, options, wanted)
+	if err != nil {
+		return nil, nil, err
+	}
+	at := slices.Repeat([]int{-1}, n)
+	for i, name := range columns[:n] {
+		if name == "" {
+			continue
+		}
+		found, err := rows.FindFor("data."+roles()[i], []string{name})
+		if err != nil {
+			rows.Close() // read only: nothing can be lost
+			return nil, nil, err
+		}
+		at[i] = found[0]
+	}
+	return rows, at, nil
+}
+
+// ids numbers the values of a column in the order in which they appear. 12.0 is 12.
+type ids struct {
+	names   []string
+	numbers map[string]int32
+}
+
+func (d *ids) add(field string) int32 {
+	name := encoder.Canonical(field)
+	n, known := d.numbers[name]
+	if !known {
+		if d.numbers == nil {
+			d.numbers = map[string]int32{}
+		}
+		n, name = int32(len(d.names)), strings.Clone(name)
+		d.numbers[name], d.names = n, append(d.names, name)
+	}
+	return n
+}
+
+// row is a row of the table.
+type row struct {
+	user, item int32
+	rating     float64 // NaN without one
+	time       textfile.Time
+}
+
+// reader collects the rows of a table.
+type reader struct {
+	*tabular.Rows
+	at           []int // by role
+	users, items ids
+	times        textfile.Times
+	all          []row
+	low, high    float64 // of the ratings
+	missing      [ratingColumn]core.Skipped
+}
+
+// read returns the histories in the file of a split. A nil minRating is taken from its ratings.
+func (o *Interactions) read(ctx context.Context, e *core.Env, s core.Split, minRating *float64) (*log, error) {
+	rows, at, err := o.open(ctx, e, s, len(roles()))
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	r := &reader{Rows: rows, at: at, low: math.Inf(1), high: math.Inf(-1)}
+	for err == nil {
+		if err = rows.Next(); err == nil {
+			err = r.add()
+		}
+	}
+	switch {
+	case err != io.EOF:
+		return nil, err
+	case len(r.all) == 0:
+		return nil, rows.Source.Errorf("has no row with both %q and %q; check the columns, skip and take", o.User, o.Item)
+	case r.times.Settle(o.Dates, "") != nil:
+		return nil, &core.Error{Path: "data.dates", File: s.Files.Path, Msg: fmt.Sprintf(
+			"dates such as 01/02/2024 may begin with the day or the month; set data.dates to %s or %s", textfile.DayFirst, textfile.MonthFirst)}
+	}
+	l := &log{users: r.users.names, items: r.items.names}
+	if minRating != nil {
+		l.minRating = *minRating
+	} else if r.low <= r.high {
+		l.minRating = (r.low + r.high) / 2
+	}
+	l.collect(r.byUser())
+	l.sortItems()
+	l.seen = r.describe(l, s.Files.Path)
+	return l, nil
+}
+
+// add adds the current row, unless it lacks its user, its item or its time.
+func (r *reader) add() (err error) {
+	for role, at := range r.at[:ratingColumn] {
+		if at < 0 {
+			continue
+		}
+		if r.Missing(at, r.Field(at)) {
+			r.missing[role] = core.Skipped{Count: r.missing[role].Count + 1, Line: cmp.Or(r.missing[role].Line, r.Line)}
+			return nil
+		}
+		if err := r.CheckText(r.Names[at], r.Field(at)); err != nil {
+			return err
+		}
+	}
+	w := row{user: r.users.add(r.Field(r.at[userColumn])), item: r.items.add(r.Field(r.at[itemColumn])), rating: math.NaN()}
+	if at := r.at[timeColumn]; at >= 0 {
+		if w.time, err = r.times.Read(r.Field(at)); err != nil {
+			return r.Source.LineErrorf(r.Line, "column %q: %q %v; correct it, for example to 2024-01-31 or 2024-01-31 13:45, or remove the row", r.Names[at], wording.Clip(r.Field(at)), err)
+		}
+	}
+	if at := r.at[ratingColumn]; at >= 0 && !r.Missing(at, r.Field(at)) {
+		if w.rating, err = r.Parse(at, r.Field(at)); err != nil {
+			return r.Source.LineErrorf(r.Line, "rating %q: %q is not a number; correct it, or leave it empty", r.Names[at], wording.Clip(r.Field(at)))
+		}
+		r.low, r.high = min(r.low, w.rating), max(r.high, w.rating)
+	}
+	r.all = append(r.all, w)
+	return nil
+}
+
+// byUser yields the rows of each user in the order of time, and within one time in that of the file.
+func (r *reader) byUser() func(yield func([]row) bool) {
+	next := make([]int32, len(r.all)) // the following row of the same user, or 0
+	first := make([]int32, len(r.users.names))
+	for i, w := range slices.Backward(r.all) {
+		next[i], first[w.user] = first[w.user], int32(i)
+	}
+	return func(yield func([]row) bool) {
+		var rows []row
+		for _, i := range first {
+			for rows = append(rows[:0], r.all[i]); next[i] != 0; i = next[i] {
+				rows = append(rows, r.all[next[i]])
+			}
+			slices.SortStableFunc(rows, func(a, b row) int { return cmp.Compare(r.times.Value(a.time), r.times.Value(b.time)) })
+			if !yield(rows) {
+				return
+			}
+		}
+	}
+}
+
+// describe says what was read.
+func (r *reader) describe(l *log, file string) core.Part {
+	p := core.Part{File: file, Encoding: r.Encoding(), Separator: r.Separator(), Columns: []core.PartColumn{
+		{Name: r.Names[r.at[userColumn]], Type: core.ColID, Different: len(l.users)},
+		{Name: r.Names[r.at[itemColumn]], Type: core.ColID, Different: len(l.items), Words: core.MostFrequent(l.items, l.likes)},
+	}}
+	skip := func(s core.Skipped, format string, args ...any) {
+		if s.Reason = fmt.Sprintf(format, args...); s.Count > 0 {
+			p.Skipped = append(p.Skipped, s)
+		}
+	}
+	warn := func(field, format string, args ...any) {
+		core.NotesOf(&p).Warnings = append(core.NotesOf(&p).Warnings, core.Warning{Field: field, File: file, Message: fmt.Sprintf(format, args...)})
+	}
+	for role, s := range r.missing {
+		if s.Count > 0 {
+			skip(s, "without a value of %q", r.Names[r.at[role]])
+			warn("data."+roles()[role], "%s without a value of %q: left out; the first is in line %d", wording.Plural(int(s.Count), "row"), r.Names[r.at[role]], s.Line)
+		}
+	}
+	var all, liked int64
+	for _, h := range l.histories {
+		all, liked = all+int64(len(h)), liked+int64(h.liked())
+	}
+	skip(core.Skipped{Count: int64(len(r.all)) - all}, "repeating an item of their user")
+	skip(core.Skipped{Count: all - liked}, "with a rating below %v, which only count as owned", l.minRating)
+	if 2*liked < all {
+		warn("data.min_rating", "is %v, so only %d of %d ratings count as liked; lower it, or leave out the rating if it is an amount", l.minRating, liked, all)
+	}
+	if l.sortedByItem() {
+		warn("data.time", "each user's items are in the order of their ids, so the model learns that order, and the result will look too good; name the column of time, or shuffle the rows")
+	}
+	for _, n := range r.Notes {
+		core.NotesOf(&p).Warnings = append(core.NotesOf(&p).Warnings, core.Warning{Field: r.Source.Field, File: n.File, Line: n.Line, Message: n.Message})
+	}
+	return p
+}

@@ -1,0 +1,256 @@
+package interactions
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/internal/base/progress"
+	"github.com/lockstep-ml/lockstep/internal/base/ranking"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/text"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
+	"github.com/lockstep-ml/lockstep/pkg/shard"
+)
+
+// maxTrainedOwned bounds the input owned of a training record, so that the records of a history do
+// not grow with the square of its length.
+const maxTrainedOwned = 200
+
+// cut is a history with a place in it.
+type cut struct {
+	user       string
+	past, next history
+}
+
+// recordEncoder encodes cuts. The columns of a record hold until the next one.
+type recordEncoder struct {
+	m      *shard.Manifest
+	planes [OwnedInput + 2][]byte
+	items  []int32
+}
+
+// likedItems appends the liked items of h, until there are n.
+func likedItems(dst []int32, h history, n int) []int32 {
+	for _, e := range h {
+		if e.liked() && len(dst) < n {
+			dst = append(dst, e.item())
+		} else if len(dst) == n {
+			break
+		}
+	}
+	return dst
+}
+
+func (c *recordEncoder) encode(at cut) core.Record {
+	set := func(plane int) {
+		c.planes[plane] = c.planes[plane][:0]
+		for _, item := range c.items {
+			c.planes[plane] = text.AppendToken(c.planes[plane], c.m.Planes[plane].Type.Size(), item)
+		}
+	}
+	for _, input := range []int{ItemsInput, RecentInput} {
+		n := c.m.Planes[input].Count
+		c.items = likedItems(c.items[:0], at.past[len(at.past.before(n)):], n)
+		set(input)
+	}
+	owned := at.past
+	if c.m.Split == shard.Train {
+		owned = owned[max(len(owned)-maxTrainedOwned, 0):]
+	}
+	c.items = c.items[:0]
+	for _, e := range owned {
+		c.items = append(c.items, e.item())
+	}
+	if set(OwnedInput); len(at.next) > 0 {
+		for c.items = likedItems(c.items[:0], at.next, ranking.Cutoff); len(c.items) < ranking.Cutoff; {
+			c.items = append(c.items, c.items[0])
+		}
+		set(OwnedInput + 1)
+	}
+	r := core.NewRecord(c.planes[:len(c.m.Planes)]...)
+	r.User = at.user
+	return r
+}
+
+// holdOut returns what remains of a user's history if a fraction of the liked items is held out: at most
+// ranking.Cutoff, and never the first. The count is rounded up for some users and down for the others, so
+// that the fraction also holds for short histories.
+func holdOut(h history, user int, fraction float64) history {
+	n := h.liked()
+	dither := (float64(user%10) + 0.5) / 10
+	return h.before(min(int(float64(fraction*float64(n))+dither), ranking.Cutoff, n-1))
+}
+
+// source yields the cuts of a split.
+type source struct {
+	cuts  func(yield func(cut) bool)
+	likes []int64 // by item, among what is known before the split; nil for the training set
+}
+
+// split returns the cuts that a split has of the training file.
+func (o *Interactions) split(l *log, s core.Split) source {
+	which, _ := s.Tail()
+	whole, past := make([]history, len(l.histories)), make([]history, len(l.histories))
+	for user, h := range l.histories {
+		if whole[user], past[user] = h, holdOut(h, user, s.Tails[0].Fraction); which != 0 {
+			whole[user], past[user] = past[user], holdOut(past[user], user/10, s.Tails[1].Fraction)
+		}
+	}
+	if which < 0 {
+		return source{cuts: o.trainingCuts(l.users, past)}
+	}
+	return source{likes: countLikes(past, len(l.items)), cuts: func(yield func(cut) bool) {
+		for user, h := range whole {
+			if n := len(past[user]); n < len(h) && !yield(cut{l.users[user], h[:n], h[n:]}) {
+				return
+			}
+		}
+	}}
+}
+
+// trainingCuts cuts each history at every stride-th liked item from its end, and a short one at least once.
+func (o *Interactions) trainingCuts(users []string, histories []history) func(yield func(cut) bool) {
+	return func(yield func(cut) bool) {
+		for user, h := range histories {
+			n := h.liked()
+			step := max(min(o.Stride, n/2), 1)
+			for past := h; n > step; n -= step {
+				if past = past.before(step); !yield(cut{users[user], past, h[len(past):]}) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// later returns the cuts for a file that continues the training file. It leaves out what the model cannot predict.
+func (o *Interactions) later(ctx context.Context, e *core.Env, s core.Split, m *shard.Manifest, l *log) (source, error) {
+	known, items := index(m.Fit.Interactions.Histories), len(m.Fit.Classes)
+	if known == nil && len(s.Earlier) > 0 { // only the manifest of the training set has them
+		training := s.Earlier[0]
+		training.Fitted = true
+		t, err := o.read(ctx, e, training, &l.minRating)
+		if err != nil {
+			return source{}, err
+		}
+		t.renumber(m.Fit.Classes)
+		known = t.index()
+	}
+	var cuts []cut
+	var ofNewUsers int64
+	ofNewItems, owner := l.renumber(m.Fit.Classes), make([]int, items)
+	for user, h := range l.histories {
+		past, err := known.find(l.users[user], items)
+		if err != nil {
+			return source{}, err
+		}
+		for _, e := range past {
+			owner[e.item()] = user + 1
+		}
+		if h = slices.DeleteFunc(h, func(e event) bool { return owner[e.item()] == user+1 }); past.liked() == 0 {
+			ofNewUsers += int64(len(h))
+		} else if h.liked() > 0 {
+			cuts = append(cuts, cut{l.users[user], past, h})
+		}
+	}
+	if len(cuts) == 0 {
+		return source{}, &core.Error{Path: s.Path, File: s.Files.Path, Msg: "has no user of the training data with one of its items that is new to them; give rows that came after the training data"}
+	}
+	if ofNewItems+ofNewUsers > 0 {
+		notes := core.NotesOf(&l.seen)
+		notes.Warnings = append(notes.Warnings, core.Warning{Field: s.Path, File: s.Files.Path, Message: fmt.Sprintf(
+			"the metrics leave out %s with an item and %d with a user that the training data lack", wording.Plural(int(ofNewItems), "row"), ofNewUsers)})
+	}
+	return source{slices.Values(cuts), m.Fit.Interactions.Likes}, nil
+}
+
+// source returns the cuts of any split, whose file l holds.
+func (o *Interactions) source(ctx context.Context, e *core.Env, s core.Split, m *shard.Manifest, l *log) (source, error) {
+	if s.Path != "data.train" {
+		return o.later(ctx, e, s, m, l)
+	}
+	l.renumber(m.Fit.Classes)
+	return o.split(l, s), nil
+}
+
+func (o *Interactions) load(ctx context.Context, e *core.Env, s core.Split, m *shard.Manifest) (*core.Table, error) {
+	if s.Unlabelled {
+		return core.TableOf(ctx, o, e, s, m, nil)
+	}
+	l, err := o.read(ctx, e, s, &m.Fit.Interactions.MinRating)
+	if err != nil {
+		return nil, err
+	}
+	return o.table(ctx, e, s, m, l)
+}
+
+// table returns the records of a split, whose file l holds.
+func (o *Interactions) table(ctx context.Context, e *core.Env, s core.Split, m *shard.Manifest, l *log) (*core.Table, error) {
+	from, err := o.source(ctx, e, s, m, l)
+	if err != nil {
+		return nil, err
+	}
+	c, none := &recordEncoder{m: m}, true
+	stored, err := e.Fill(s.Files.Path, m, func(put func(planes ...[]byte) error) error {
+		for at := range from.cuts {
+			progress.Advance(ctx)
+			r := c.encode(at)
+			if err := cmp.Or(ctx.Err(), put(core.DataOf(&r).Planes...)); err != nil {
+				return err
+			}
+			none = false
+		}
+		if none && m.Split == shard.Train {
+			return &core.Error{Path: "data.user", File: s.Files.Path, Msg: fmt.Sprintf(
+				"no value of %q has two liked items to train on, so there is nothing to learn; check that the column names users, not rows or orders", o.User)}
+		}
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	notes := core.NotesOf(&l.seen)
+	if p := s.Seen; p != nil && (s.Path != "data.train" || m.Split == shard.Train) {
+		p.Encoding, p.Separator, p.Columns, p.Skipped, core.NotesOf(p).Warnings = l.seen.Encoding, l.seen.Separator, l.seen.Columns, l.seen.Skipped, notes.Warnings
+	}
+	t := &core.Table{Table: stored, Naive: from.popularMetrics()}
+	if s.Path != "data.train" {
+		t.Warnings = notes.Warnings
+	}
+	return t, nil
+}
+
+// popularMetrics returns the metrics of recommending the most liked items that a user lacks, or nil.
+func (s source) popularMetrics() map[string]float64 {
+	order := make([]int32, len(s.likes))
+	for i := range order {
+		order[i] = int32(i)
+	}
+	if len(order) == 0 {
+		return nil
+	}
+	slices.SortStableFunc(order, func(a, b int32) int { return cmp.Compare(s.likes[b], s.likes[a]) })
+	var users int
+	var recall, ndcg float64
+	var top, relevant []int32
+	owner := make([]int, len(order))
+	for at := range s.cuts {
+		users++
+		for _, e := range at.past {
+			owner[e.item()] = users
+		}
+		top, relevant = top[:0], likedItems(relevant[:0], at.next, ranking.Cutoff)
+		for i := 0; i < len(order) && len(top) < ranking.Cutoff; i++ {
+			if owner[order[i]] != users {
+				top = append(top, order[i])
+			}
+		}
+		recall, ndcg = recall+ranking.Recall(top, relevant), ndcg+ranking.NDCG(top, relevant)
+	}
+	if users == 0 {
+		return nil
+	}
+	return map[string]float64{"recall_at_10": recall / float64(users), "ndcg_at_10": ndcg / float64(users)}
+}

@@ -1,0 +1,138 @@
+package objective
+
+import (
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/internal/base/ranking"
+	"github.com/lockstep-ml/lockstep/internal/base/shapes"
+	"github.com/lockstep-ml/lockstep/pkg/nn/internal/layer"
+	"github.com/lockstep-ml/lockstep/pkg/nn/internal/metric"
+	"github.com/lockstep-ml/lockstep/pkg/nn/internal/record"
+	"github.com/lockstep-ml/lockstep/pkg/nn/internal/schema"
+)
+
+// Multinomial computes the mean of -log(softmax(x)[class]) over a list of classes. The softmax
+// leaves out the classes that an input of the record names, which must not be in the list.
+//
+//	x, dx  (B, Classes)      classes  (B, Length), padded with repeats of the first
+//
+// Afterwards LossPass.Scratch holds x with a very low value for each excluded class, for the metrics.
+type Multinomial struct {
+	classes, length int
+	exclude         int // the feature, or -1
+}
+
+// ExcludeField is the field of a loss that names an input which no layer needs to read.
+const ExcludeField = "exclude"
+
+// excluded is a logit whose probability is 0.
+const excluded = -1e30
+
+func multinomialKind() lossKind {
+	return lossKind{
+		Entry: schema.Entry{Name: "multinomial", Class: schema.ClassLoss,
+			Summary: "for recommendations: the mean cross-entropy between one softmax of the output and each of several classes, the next items",
+			Fields: []schema.Field{
+				{Name: ExcludeField, Type: schema.TypeText, Summary: "an input whose tokens are classes that the softmax and the metrics leave out: `owned`"},
+			}},
+		Fit: fitMultinomial,
+	}
+}
+
+func fitMultinomial(s *LossSite) Loss {
+	if s.Target.Kind != record.TargetClass || len(s.Target.Shape) != 1 {
+		s.Fail("multinomial needs a list of classes as target, as format interactions has; for one class use cross_entropy")
+		return nil
+	}
+	name := s.Text(ExcludeField)
+	l := Multinomial{classes: s.Target.Classes, length: s.Target.Shape[0], exclude: slices.IndexFunc(s.at.Features, func(f record.Feature) bool {
+		return f.Name == name && f.Variable && len(f.Shape) == 1 && f.Tokens == s.Target.Classes
+	})}
+	if name != "" && l.exclude < 0 {
+		s.Fail("exclude is %q, but no such input is a list of classes; format interactions has owned", name)
+	}
+	if !slices.Equal(s.Out, []int{l.classes}) {
+		s.FailModel("the network's output is %s, but multinomial with %d classes needs (%[2]d)", shapes.String(s.Out), l.classes)
+	}
+	return l
+}
+
+// Rows implements Loss.
+func (Multinomial) Rows() int { return 1 }
+
+// Count implements Loss.
+func (Multinomial) Count() int { return 1 }
+
+// Compute implements Loss. It moves the target of the first class's cross-entropy to the others in
+// equal parts, as CrossEntropy.mix does.
+func (l Multinomial) Compute(p *LossPass) {
+	copy(p.Scratch, p.X)
+	for r := range p.Loss {
+		x, classes := p.Scratch[r*l.classes:][:l.classes], ranking.Relevant(p.Classes[r*l.length:][:l.length])
+		if l.exclude >= 0 {
+			in := &layer.ViewOf(p.Pass).Batch.Inputs[l.exclude]
+			for _, c := range in.I32[in.Offsets[r]:in.Offsets[r+1]] {
+				x[c] = excluded
+			}
+		}
+		var dx []float32
+		if p.DX != nil {
+			dx = p.DX[r*l.classes:][:l.classes]
+		}
+		p.Engine().SoftmaxCrossEntropy(dx, p.Loss[r:r+1], x, classes, 1, l.classes)
+		part := 1 / float32(len(classes))
+		for _, c := range classes[1:] {
+			if p.Loss[r] += float32(part * (x[classes[0]] - x[c])); dx != nil {
+				dx[classes[0]] += part
+				dx[c] -= part
+			}
+		}
+	}
+}
+
+// TopList is the weighted mean of a measure of the classes with the largest logits, against a list of classes.
+type TopList struct {
+	length int
+	ndcg   bool // otherwise it measures recall
+}
+
+func topListKinds() []metricKind {
+	kind := func(name, summary string, ndcg bool) metricKind {
+		return metricKind{higher: true, Entry: metricEntry(name, summary), Fit: func(s *LossSite, loss Loss) metric.Metric {
+			l, ok := loss.(Multinomial)
+			if !ok {
+				s.Fail("%s needs the loss multinomial; for one class use top_k", name)
+			}
+			return TopList{l.length, ndcg}
+		}}
+	}
+	return []metricKind{
+		kind("recall_at_10", "for recommendations, the fraction of a user's next items that are among the ten best", false),
+		kind("ndcg_at_10", "for recommendations, the normalized discounted cumulative gain of the ten best items; 1 if the user's next items come first", true),
+	}
+}
+
+// MeasuresTopList reports whether a kind of metric is a TopList.
+func MeasuresTopList(kind string) bool {
+	return slices.ContainsFunc(topListKinds(), func(k metricKind) bool { return k.Name == kind })
+}
+
+// Size implements metric.Metric: the weight of all rows, and their weighted sum.
+func (TopList) Size() int { return 2 }
+
+// Add implements metric.Metric.
+func (m TopList) Add(stats []float64, b *metric.Batch, from, to int) {
+	var room [ranking.Cutoff]int32
+	for r := from; r < to; r++ {
+		top, relevant := ranking.Top(room[:], b.Logits[r*b.Cols:][:b.Cols]), ranking.Relevant(b.Classes[r*m.length:][:m.length])
+		value, w := ranking.Recall(top, relevant), float64(b.Weight[r])
+		if m.ndcg {
+			value = ranking.NDCG(top, relevant)
+		}
+		stats[0] += w
+		stats[1] += float64(w * value)
+	}
+}
+
+// Value implements metric.Metric.
+func (TopList) Value(stats []float64) float64 { return stats[1] / stats[0] }
