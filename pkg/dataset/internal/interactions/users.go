@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"iter"
 	"maps"
 	"slices"
 	"strconv"
@@ -92,7 +93,7 @@ func (o *Interactions) user(c *recordEncoder, field string) (core.Record, error)
 
 func (o *Interactions) values(m *shard.Manifest) (core.ValueEncoder, error) {
 	c := &recordEncoder{m: m}
-	return func(context.Context) core.EncodeValue {
+	return func(context.Context, iter.Seq[any]) core.EncodeValue {
 		return func(value any) (core.Record, error) {
 			field, err := o.idOf(value)
 			if err != nil {
