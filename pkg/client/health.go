@@ -11,7 +11,7 @@ import (
 
 // Health returns nil if the coordinator or worker at address serves requests.
 func Health(ctx context.Context, address string, security Security) error {
-	options, err := secure.DialOptions(security)
+	options, err := secure.DialOptions(security.ToWorkers())
 	if err != nil {
 		return err
 	}

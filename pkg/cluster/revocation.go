@@ -36,6 +36,9 @@ func (o *Revoke) apply(s *State, c Command) (string, error) {
 		all = slices.Delete(all, i, i+1)
 	}
 	s.revoked = slices.Insert(all, i, r)
+	if o.KeepSerial == "" { // a worker may join under the name again
+		s.joined = slices.DeleteFunc(slices.Clone(s.joined), func(w JoinedWorker) bool { return w.Name == o.Name })
+	}
 	return "", nil
 }
 

@@ -197,6 +197,8 @@ type State struct {
 	faulty  map[string]string   // worker -> the incarnation that computed wrongly; never changed, only replaced
 	passed  time.Duration       // see Pass
 	revoked []Revocation        // sorted by name; never changed, only replaced
+	tokens  []Token             // oldest first; never changed, only replaced
+	joined  []JoinedWorker      // likewise
 
 	searches map[string]*Search // by id
 }

@@ -74,15 +74,19 @@ func toRevocations(all []cluster.Revocation) (out []*pb.Revocation) {
 	return out
 }
 
+// revocations returns the revocations that this node has applied.
+func (c *Coordinator) revocations() (all []secure.Revocation) {
+	for _, r := range c.fsm.revocations() {
+		all = append(all, secure.Revocation(r))
+	}
+	return all
+}
+
 // enforceRevocations keeps this node's list up to date until ctx ends.
 func (c *Coordinator) enforceRevocations(ctx context.Context) error {
 	for c.revoked != nil && ctx.Err() == nil {
 		changed := c.fsm.changed.next()
-		var all []secure.Revocation
-		for _, r := range c.fsm.revocations() {
-			all = append(all, secure.Revocation(r))
-		}
-		if err := c.revoked.Add(all); err != nil {
+		if err := c.revoked.Add(c.revocations()); err != nil {
 			c.log.Warn("could not save the revoked certificates", zap.Error(err))
 		}
 		select {

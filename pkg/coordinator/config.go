@@ -63,6 +63,12 @@ type Config struct {
 	Kinds nn.Kinds
 	// Security configures mutual TLS.
 	Security secure.Config
+	// Authority is a directory with ca.pem and ca-key.pem. With it the coordinator admits workers and
+	// users that have a token, and renews their certificates. If Security names no files, it also issues
+	// its own. All coordinators of a group need the same.
+	Authority string
+	// Token, if not empty, is a token that admits workers for as long as it is set here and not revoked.
+	Token string
 	// PageToken is the path of a file with the token that lets browsers without a certificate use
 	// the web UI; it is made if there is none. Empty means that only certificates count.
 	PageToken string
@@ -205,7 +211,7 @@ func (c Config) Validate() error {
 	if _, err := pathscope.Within(c.DataRoots); err != nil {
 		bad("--data-roots %w", err)
 	}
-	return errors.Join(append(errs, c.validateChildren(), c.Security.Validate())...)
+	return errors.Join(append(errs, c.validateChildren(), c.validateToken(), c.Security.Validate())...)
 }
 
 func (c Config) validateChildren() (err error) {

@@ -50,6 +50,7 @@ type Coordinator struct {
 	mux     *mux.Mux
 	raft    *raftnode.Node
 	server  *grpc.Server
+	joiners *grpc.Server // for connections without a certificate
 	webUI   *http.Server
 	access  *web.Access  // to the web UI; nil if everybody may use it
 	scrape  http.Handler // answers Prometheus
@@ -99,7 +100,10 @@ func open(conf Config) (*Coordinator, error) {
 	if err := conf.Validate(); err != nil {
 		return nil, err
 	}
-	conf = conf.withDefaults()
+	conf, err := conf.withDefaults().withAuthority()
+	if err != nil {
+		return nil, err
+	}
 	revoked, err := secure.OpenRevocations(&conf.Security, conf.DataDir)
 	if err != nil {
 		return nil, err
@@ -114,6 +118,9 @@ func open(conf Config) (*Coordinator, error) {
 		return nil, err
 	}
 	c.conns = newConnPool(options)
+	if options, err = secure.DialOptions(conf.Security.ToWorkers()); err != nil {
+		return nil, err
+	}
 	c.toWorkers, c.tunnels = newConnPool(options), &tunnels{c: c}
 	if err := os.MkdirAll(conf.DataDir, 0o700); err != nil {
 		return nil, fmt.Errorf("data directory: %w", err)
@@ -159,7 +166,7 @@ func (c *Coordinator) startRaft() error {
 			return err
 		}
 	}
-	c.mux = mux.New(listener, serverTLS, c.revoked, c.raft.Admit, c.log)
+	c.mux = mux.New(listener, secure.ForJoiners(serverTLS, c.conf.Security.CA), c.revoked, c.raft.Admit, c.log)
 	if err = c.raft.Start(raftnode.Network{Listener: c.mux.Raft(), TLS: clientTLS, Dialer: c.conf.Security.Dialer, Revoked: c.revoked}); err != nil {
 		c.mux.Close()
 	}
@@ -194,6 +201,11 @@ func (c *Coordinator) openServer() {
 	pb.RegisterStorageServer(c.server, &storage{c: c})
 	pb.RegisterSendersServer(c.server, &senders{c: c})
 	pb.RegisterTunnelsServer(c.server, c.tunnels)
+	admission := &admission{c: c, naming: make(chan struct{}, 1)}
+	c.joiners = c.newJoinServer(admission)
+	pb.RegisterAdmissionServer(c.server, admission) // for calls that followers forward
+	pb.RegisterRenewalServer(c.server, &renewal{c: c})
+	pb.RegisterTokensServer(c.server, &tokens{c: c})
 	reflection.Register(c.server)
 	c.webUI = newWebUI(c)
 }
@@ -205,12 +217,14 @@ func (c *Coordinator) run(ctx context.Context) error {
 	leading, resign := context.WithCancel(context.Background())
 	g.Go(c.mux.Serve)
 	g.Go(func() error { return c.enforceRevocations(ctx) })
-	g.Go(func() error {
-		if err := c.server.Serve(c.mux.GRPC()); !errors.Is(err, grpc.ErrServerStopped) { // it was stopped before it started to serve
-			return err
-		}
-		return nil
-	})
+	for server, l := range map[*grpc.Server]net.Listener{c.server: c.mux.GRPC(), c.joiners: c.mux.Joiners()} {
+		g.Go(func() error {
+			if err := server.Serve(l); !errors.Is(err, grpc.ErrServerStopped) { // it was stopped before it started to serve
+				return err
+			}
+			return nil
+		})
+	}
 	g.Go(func() error {
 		if err := c.webUI.Serve(c.mux.HTTP()); !errors.Is(err, http.ErrServerClosed) && !errors.Is(err, net.ErrClosed) {
 			return err
@@ -223,7 +237,7 @@ func (c *Coordinator) run(ctx context.Context) error {
 		c.follow(leading)
 		return nil
 	})
-	for _, loop := range []func(context.Context){c.raft.AdaptElectionTimeout, c.records.run, c.data.run, c.outputs.run} {
+	for _, loop := range []func(context.Context){c.raft.AdaptElectionTimeout, c.records.run, c.data.run, c.outputs.run, c.reissue} {
 		g.Go(func() error {
 			loop(ctx)
 			return nil
@@ -250,6 +264,7 @@ func (c *Coordinator) shutdown(resign context.CancelFunc, followed <-chan struct
 	c.stop()
 	_ = c.webUI.Close() // of the listener, which the mux closes too
 	c.toWorkers.close() // and so its tunnels
+	c.joiners.Stop()
 	drained := time.AfterFunc(drainTimeout, c.server.Stop)
 	c.server.GracefulStop()
 	drained.Stop()

@@ -38,7 +38,7 @@ func (c caller) visible(owner string, examination []byte) []byte {
 // sender returns the caller as the Files service needs to know them.
 func (d *data) sender(ctx context.Context) blobstore.Sender {
 	who := userOf(ctx)
-	if who.Role >= secure.Admin { // as everybody in plain mode
+	if who.Role >= secure.Admin || who.Role == secure.Worker { // in plain mode, everybody
 		return blobstore.Sender{}
 	}
 	state := d.c.fsm.clone()

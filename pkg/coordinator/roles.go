@@ -2,6 +2,7 @@ package coordinator
 
 import (
 	"context"
+	"crypto/x509"
 	"net"
 	"net/http"
 	"strings"
@@ -10,6 +11,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
@@ -28,7 +30,7 @@ func requiredRole(method string) secure.Role {
 	case pb.Jobs_List_FullMethodName, pb.Jobs_Get_FullMethodName, pb.Jobs_Watch_FullMethodName, pb.Jobs_Logs_FullMethodName,
 		pb.Jobs_Nodes_FullMethodName, pb.Jobs_Download_FullMethodName, pb.History_Describe_FullMethodName, pb.History_Trace_FullMethodName,
 		pb.Searches_List_FullMethodName, pb.Searches_Get_FullMethodName, pb.Searches_Watch_FullMethodName,
-		pb.DataSets_List_FullMethodName, pb.Group_Limit_FullMethodName: // which itself refuses changes
+		pb.DataSets_List_FullMethodName, pb.Renewal_Renew_FullMethodName, pb.Group_Limit_FullMethodName: // which itself refuses changes
 		return secure.View
 	case pb.Files_Missing_FullMethodName, pb.Files_Send_FullMethodName, pb.DataSets_Add_FullMethodName, pb.DataSets_Remove_FullMethodName,
 		pb.Submissions_Progress_FullMethodName:
@@ -43,10 +45,20 @@ func requiredRole(method string) secure.Role {
 		return secure.View
 	case service == pb.Jobs_ServiceDesc.ServiceName, service == pb.History_ServiceDesc.ServiceName, service == pb.Searches_ServiceDesc.ServiceName:
 		return secure.Submit
-	case service == pb.Group_ServiceDesc.ServiceName, service == pb.Certificates_ServiceDesc.ServiceName:
+	case service == pb.Group_ServiceDesc.ServiceName, service == pb.Certificates_ServiceDesc.ServiceName, service == pb.Tokens_ServiceDesc.ServiceName:
 		return secure.Admin
 	}
 	return secure.Machine
+}
+
+// forWorkers reports whether workers that have joined with a token may make a call.
+func forWorkers(method string) bool {
+	switch service, _, _ := strings.Cut(strings.TrimPrefix(method, "/"), "/"); service {
+	case pb.Sessions_ServiceDesc.ServiceName, pb.Files_ServiceDesc.ServiceName, pb.Tunnels_ServiceDesc.ServiceName, pb.Renewal_ServiceDesc.ServiceName,
+		grpc_health_v1.Health_ServiceDesc.ServiceName:
+		return true
+	}
+	return method == pb.Storage_Commit_FullMethodName || method == pb.Storage_MakeRoom_FullMethodName
 }
 
 // A machine that calls for a user names the user and their role under these keys.
@@ -64,6 +76,12 @@ type caller struct {
 // AuthType implements credentials.AuthInfo.
 func (caller) AuthType() string { return "role" }
 
+// certified is the caller of a connection, with the certificate that it has shown.
+type certified struct {
+	caller
+	cert *x509.Certificate // nil in plain mode
+}
+
 // callers tells gRPC the roles of connections that the mux has secured.
 type callers struct {
 	credentials.TransportCredentials
@@ -72,19 +90,24 @@ type callers struct {
 func newCallers() callers { return callers{insecure.NewCredentials()} }
 
 func (callers) ServerHandshake(conn net.Conn) (net.Conn, credentials.AuthInfo, error) {
-	return conn, caller{roleOf(conn), secure.NameOf(mux.Unwrap(conn))}, nil
+	return conn, certified{caller{roleOf(conn), secure.NameOf(mux.Unwrap(conn))}, secure.CertificateOf(mux.Unwrap(conn))}, nil
 }
 
 func (c callers) Clone() credentials.TransportCredentials { return c }
 
 func roleOf(conn net.Conn) secure.Role { return secure.RoleOf(mux.Unwrap(conn)) }
 
-func callerOf(ctx context.Context) caller {
-	p, _ := peer.FromContext(ctx)
-	if p == nil {
-		return caller{}
+func callerOf(ctx context.Context) caller { return certifiedOf(ctx).caller }
+
+func certifiedOf(ctx context.Context) (who certified) {
+	if p, _ := peer.FromContext(ctx); p != nil {
+		switch info := p.AuthInfo.(type) {
+		case certified:
+			who = info
+		case caller:
+			who.caller = info
+		}
 	}
-	who, _ := p.AuthInfo.(caller)
 	return who
 }
 
@@ -97,8 +120,8 @@ func userOf(ctx context.Context) caller {
 		return who
 	}
 	who.name = md.Get(userKey)[0]
-	if role, err := secure.RoleNamed(strings.Join(md.Get(roleKey), " ")); err == nil {
-		who.Role = role
+	if role := md.Get(roleKey); len(role) > 0 {
+		who.Role = secure.ParseRole(role[0])
 	}
 	return who
 }
@@ -128,7 +151,7 @@ func (s *jobs) checkOwner(ctx context.Context, id string) error {
 // allow returns an error if the caller may not call the method.
 func allow(ctx context.Context, method string) error {
 	who := callerOf(ctx)
-	if need := requiredRole(method); who.Role < need {
+	if need := requiredRole(method); who.Role < need && !(who.Role == secure.Worker && forWorkers(method)) {
 		return status.Errorf(codes.PermissionDenied, "your certificate has the role %s, but this needs the role %s: ask an administrator for another certificate", who.Role, need)
 	}
 	return nil
@@ -151,10 +174,14 @@ func allowStream(srv any, stream grpc.ServerStream, info *grpc.StreamServerInfo,
 // callerKey is the key under which the context of a request to the web UI has its caller.
 type callerKey struct{}
 
-// readOnly refuses what viewers ask for on the web UI, except to see something.
+// readOnly refuses what viewers ask for on the web UI, except to see something, and all that workers ask for.
 func readOnly(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		who, known := r.Context().Value(callerKey{}).(caller)
+		if known && who.Role == secure.Worker {
+			http.Error(w, "your certificate is that of a worker: ask an administrator for a token for a user", http.StatusForbidden)
+			return
+		}
 		if known && who.Role < secure.Submit && r.Method != http.MethodGet && r.Method != http.MethodHead {
 			http.Error(w, "your certificate has the role view: ask an administrator for one with the role submit", http.StatusForbidden)
 			return

@@ -121,11 +121,7 @@ func (l *leader) runStudy(ctx context.Context, h *cluster.Search) (err error) {
 
 // asOwner returns a context in which jobs are checked as if the owner of a search submitted them.
 func asOwner(ctx context.Context, h *cluster.Search) context.Context {
-	role, _ := secure.RoleNamed(h.Role) // an unknown role allows least
-	if h.Role == secure.Machine.String() {
-		role = secure.Machine
-	}
-	return peer.NewContext(ctx, &peer.Peer{AuthInfo: caller{role, h.Owner}})
+	return peer.NewContext(ctx, &peer.Peer{AuthInfo: caller{secure.ParseRole(h.Role), h.Owner}})
 }
 
 // record implements tune.Study.Record.

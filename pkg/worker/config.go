@@ -24,6 +24,9 @@ type Config struct {
 	// Coordinators lists the host:port of some or all coordinators. Any of them can
 	// name the leader.
 	Coordinators []string
+	// Learn, if not nil, is called with the addresses of all coordinators whenever the leader names them, which
+	// it does for workers that have joined with a token. Its result replaces Coordinators.
+	Learn func(members []string) (coordinators []string)
 	// Listen is the host:port to listen on for other workers. Port 0 picks a free one.
 	Listen string
 	// Advertise is the host:port at which others reach this worker. By default it is the

@@ -33,11 +33,20 @@ const commitTimeout = time.Minute
 
 // coordinators returns the addresses of the coordinators, the leader's first.
 func (w *worker) coordinators() []string {
-	all := slices.Clone(w.config.Coordinators)
+	all := slices.Clone(*cmp.Or(w.learned.Load(), &w.config.Coordinators))
 	if leader := w.leader.Load(); leader != nil {
 		all = slices.Insert(slices.DeleteFunc(all, func(a string) bool { return a == *leader }), 0, *leader)
 	}
 	return all
+}
+
+// learn takes note of the coordinators that the leader has named, and returns those to call from now on.
+func (w *worker) learn(members []string) []string {
+	if w.config.Learn != nil {
+		members = w.config.Learn(members)
+	}
+	w.learned.Store(&members)
+	return members
 }
 
 // connectTimeout makes a call to a machine that is frozen or powered off fail soon, so that the next

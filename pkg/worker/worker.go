@@ -62,6 +62,7 @@ type worker struct {
 	connected   atomic.Bool // there is a session with a coordinator
 	outbox      *session.Outbox
 
+	learned      atomic.Pointer[[]string]        // the coordinators, once a leader has named them
 	reachability atomic.Pointer[pb.Reachability] // nil until a leader has checked it
 }
 
@@ -117,7 +118,7 @@ func (w *worker) serve(ctx context.Context, listener net.Listener, audit *audit)
 	if err != nil {
 		return err
 	}
-	clientCreds, err := secure.ClientCredentials(c.Secure)
+	clientCreds, err := secure.ClientCredentials(c.Secure.ToWorkers())
 	if err != nil {
 		return err
 	}
@@ -130,7 +131,7 @@ func (w *worker) serve(ctx context.Context, listener net.Listener, audit *audit)
 		return err
 	}
 	w.dial = dial
-	w.endpoint = w.newEndpoint(dial)
+	w.endpoint = w.newEndpoint(c.Secure.DialWith(clientCreds))
 	hub := allreduce.NewHub(allreduce.HubOptions{ConnectTimeout: c.ConnectTimeout, BeginTimeout: forever})
 	others := &peers{exports: newExports(), hub: hub, creds: clientCreds, endpoint: w.endpoint, disk: w.disk, timeout: w.patience}
 	w.reporter.work.counters = []func() uint64{w.engine.Progress(), hub.Segments}
@@ -186,7 +187,7 @@ func (w *worker) register(server *grpc.Server, others *peers) {
 func (w *worker) newSession(hub *allreduce.Hub, watch *watchdog, orders chan<- session.Order, finish <-chan struct{}) *session.Session {
 	c := w.config
 	return &session.Session{
-		Coordinators: c.Coordinators, Dial: w.dial, Timeout: min(c.ConnectTimeout, welcomeTimeout), Hung: watch.hung.Load,
+		Coordinators: c.Coordinators, Dial: w.dial, Timeout: min(c.ConnectTimeout, welcomeTimeout), Hung: watch.hung.Load, Learn: w.learn,
 		Opened: func(address string, ttl time.Duration) {
 			w.leader.Store(&address)
 			w.ttl.Store(int64(ttl))

@@ -17,6 +17,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/daemon"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
 	"github.com/lockstep-ml/lockstep/internal/base/machine"
+	"github.com/lockstep-ml/lockstep/internal/transport/join"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
@@ -86,7 +87,7 @@ func report(err error, interrupted bool) int {
 		fmt.Fprintln(os.Stderr, text)
 		return exitInterrupted
 	}
-	fmt.Fprintln(os.Stderr, "lockstep:", err)
+	fmt.Fprintln(os.Stderr, "lockstep:", join.Redact(err.Error()))
 	if usererr.IsUsage(err) {
 		return exitUsage
 	}

@@ -15,6 +15,7 @@ import (
 	"google.golang.org/grpc/codes"
 
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
+	"github.com/lockstep-ml/lockstep/internal/transport/join"
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 	"github.com/lockstep-ml/lockstep/pkg/client"
 )
@@ -38,7 +39,10 @@ type Session struct {
 	Security     secure.Config
 	Patience     time.Duration // how long to look for a coordinator; 0 selects the defaults
 	Log          io.Writer     // for warnings; nil means standard error
+	Joined       *Joined       // nil ignores the cluster that the user has joined
 	warned       bool          // that the user's certificate ends
+
+	identity *join.Identity // set by Resolve if Security is the user's in that cluster
 }
 
 // Ask runs do, which makes a single request, with a client and a deadline.
@@ -68,16 +72,26 @@ func (s *Session) Talk(ctx context.Context, do func(ctx context.Context, c *clie
 // With runs do with a client. Calls fail if no coordinator answers for the time patience; 0 selects
 // the default of client.Config.
 func (s *Session) With(ctx context.Context, patience time.Duration, do func(ctx context.Context, c *client.Client) error) error {
-	c, err := client.New(client.Config{Coordinators: s.Coordinators, Security: s.Security, Patience: patience})
+	to, err := s.Resolve()
+	if err != nil {
+		return err
+	}
+	c, err := client.New(client.Config{Coordinators: to.Coordinators, Security: to.Security, Patience: patience})
 	if err != nil {
 		return usererr.Usage(err)
 	}
 	defer c.Close()
-	if soon := secure.ExpiryWarning(s.Security.Ends(), time.Now()); soon != "" && !s.warned {
+	if soon := secure.ExpiryWarning(to.Security.Ends(), time.Now()); soon != "" && !s.warned {
 		s.warned = true
-		fmt.Fprintf(cmp.Or[io.Writer](s.Log, os.Stderr), "lockstep: warning: your certificate %s %s: ask for a new one\n", s.Security.Cert, soon)
+		fmt.Fprintf(cmp.Or[io.Writer](s.Log, os.Stderr), "lockstep: warning: your certificate %s %s: ask for a new one\n", to.Security.Cert, soon)
 	}
-	return explain(do(ctx, c))
+	finish := to.renew(ctx)
+	err = do(ctx, c)
+	unreachable := errors.Is(err, client.ErrUnreachable)
+	if finish(unreachable); unreachable && to.identity != nil {
+		return usererr.Hint(err, joinedHint(err.Error()))
+	}
+	return explain(err)
 }
 
 // explain adds a hint for the user to an error of the cluster.
@@ -122,11 +136,22 @@ func reachHint(text string) string {
 	case strings.Contains(text, "tls: bad certificate"):
 		return "the cluster refuses your certificate, which may have been revoked: ask an administrator for a new one"
 	case strings.Contains(text, "error reading server preface"):
-		return "does the cluster use TLS? give --tls-ca, --tls-cert and --tls-key; `lockstep certs` creates the files"
+		return "does the cluster use TLS? run `lockstep join` with a user's token, or give --tls-ca, --tls-cert and --tls-key; `lockstep certs` creates the files"
 	case strings.Contains(text, "does not look like a TLS handshake"):
 		return "the cluster does not use TLS: leave out --tls-ca, --tls-cert and --tls-key"
 	case strings.Contains(text, "authentication handshake failed"):
 		return "do --tls-ca and the certificates belong to this cluster, and are they valid for these addresses? `lockstep certs` creates them"
 	}
 	return "is a cluster running there? `lockstep up` starts one on this machine, --coordinators names another"
+}
+
+// joinedHint is reachHint for the cluster that the user has joined.
+func joinedHint(text string) string {
+	switch {
+	case strings.Contains(text, "no leader for "):
+		return reachHint(text)
+	case strings.Contains(text, "tls: bad certificate"):
+		return "the cluster refuses your certificate, which may have been revoked: ask an administrator for a token, and run `lockstep join` with it"
+	}
+	return "this is the cluster that you have joined (`lockstep whoami`): --coordinators names another, and `lockstep leave` forgets it"
 }

@@ -5,6 +5,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/spf13/pflag"
 )
 
 const (
@@ -43,3 +45,6 @@ func (a *age) Set(text string) error {
 
 // Type names the value in the help.
 func (*age) Type() string { return "time" }
+
+// Age returns the flag that sets d to a number of days, such as 30d, or to a duration.
+func Age(d *time.Duration) pflag.Value { return (*age)(d) }

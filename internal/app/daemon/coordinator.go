@@ -69,12 +69,26 @@ one. Start every coordinator of a group with the same --peers.`,
 	f.StringVar(&conf.PageToken, "page-token", "", "file with the token that lets browsers without a certificate use the web UI; created if missing")
 	f.StringSliceVar(&conf.HTTPHosts, "http-hosts", nil, "further host names by which browsers and Prometheus may reach this coordinator: NAME,NAME,…")
 	f.IntVar(&conf.KeepRuns, "keep-runs", cluster.MaxEnded, "number of jobs whose metrics are kept for the web UI")
-	f.Var((*age)(&conf.KeepFor), "keep-for", "how long jobs that have ended are kept, with their checkpoints and models, such as 30d or 12h, counted from when this was first set (default: the last 1000 jobs)")
+	f.Var(Age(&conf.KeepFor), "keep-for", "how long jobs that have ended are kept, with their checkpoints and models, such as 30d or 12h, counted from when this was first set (default: the last 1000 jobs)")
 	f.DurationVar(&conf.WorkerTTL, "worker-ttl", 3*time.Second, "time without a heartbeat after which a worker counts as lost")
 	f.DurationVar(&conf.StallTimeout, "stall-timeout", 2*time.Minute, "how long the work of all workers of a job may stand still before they reconnect")
-	conf.Security.AddFlags(f)
+	addAuthorityFlags(f, &conf, &c)
 	c.addFlags(f)
 	return cmd
+}
+
+func addAuthorityFlags(f *pflag.FlagSet, conf *coordinator.Config, c *common) {
+	conf.Security.AddFlags(f)
+	f.StringVar(&conf.Authority, "authority", "", "directory with ca.pem and ca-key.pem, to admit workers and users with tokens; without --tls-cert the coordinator issues its own certificate")
+	f.StringVar(&conf.Token, "token", "", "token from 'lockstep token create --authority' that admits workers while it is set, or a file that has it")
+	c.before = func(context.Context, *zap.Logger) error {
+		if conf.Token == "" {
+			return nil
+		}
+		token, err := readToken(conf.Token)
+		conf.Token = token.Text()
+		return err
+	}
 }
 
 func addPrepareFlags(f *pflag.FlagSet, conf *coordinator.Config, gib *float64) {

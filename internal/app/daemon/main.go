@@ -12,6 +12,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/config"
 	"github.com/lockstep-ml/lockstep/internal/app/wrap"
 	"github.com/lockstep-ml/lockstep/internal/base/machine"
+	"github.com/lockstep-ml/lockstep/internal/transport/join"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
@@ -25,7 +26,7 @@ func Main(cmd *cobra.Command) int {
 	ctx, stop := signal.NotifyContext(Begin(nn.Kinds{}), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	if err := cmd.ExecuteContext(ctx); err != nil {
-		fmt.Fprintf(os.Stderr, "%s: %s\n", cmd.Name(), strings.TrimPrefix(err.Error(), cmd.Name()+": "))
+		fmt.Fprintf(os.Stderr, "%s: %s\n", cmd.Name(), strings.TrimPrefix(join.Redact(err.Error()), cmd.Name()+": "))
 		return 1
 	}
 	return 0

@@ -36,6 +36,8 @@ type common struct {
 	logLevel  string
 	logFormat string
 	untilEOF  bool
+	// before, if not nil, runs before the node and may change its certificate.
+	before func(context.Context, *zap.Logger) error
 }
 
 func (c *common) addFlags(f *pflag.FlagSet) {
@@ -80,6 +82,11 @@ func (c *common) run(cmd *cobra.Command, security *secure.Config, node func(cont
 		ctx, cancel = localcluster.UntilEOF(ctx, os.Stdin)
 		defer cancel()
 	}
+	if c.before != nil {
+		if err := c.before(ctx, log); err != nil {
+			return unlessStopped(ctx, err)
+		}
+	}
 	running, stop := context.WithCancel(ctx)
 	var background sync.WaitGroup
 	background.Go(func() { machine.LimitHeap(running, 100) })
@@ -88,8 +95,13 @@ func (c *common) run(cmd *cobra.Command, security *secure.Config, node func(cont
 	})
 	defer background.Wait()
 	defer stop()
-	if err := node(ctx, log); ctx.Err() == nil || !errors.Is(err, context.Canceled) {
-		return err
+	return unlessStopped(ctx, node(ctx, log))
+}
+
+// unlessStopped returns err, or nil if it only says that the node has stopped as requested.
+func unlessStopped(ctx context.Context, err error) error {
+	if ctx.Err() != nil && errors.Is(err, context.Canceled) {
+		return nil
 	}
-	return nil // stopped as requested
+	return err
 }

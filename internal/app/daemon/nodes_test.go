@@ -26,6 +26,12 @@ type nodes struct {
 
 func newNodes(t *testing.T) *nodes {
 	t.Helper()
+	return newNodesWith(t, coordinator.Config{}, client.Security{})
+}
+
+// newNodesWith is newNodes with further settings of the coordinator, and the certificate of the client.
+func newNodesWith(t *testing.T, conf coordinator.Config, security client.Security) *nodes {
+	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -34,10 +40,9 @@ func newNodes(t *testing.T) *nodes {
 	if err := os.WriteFile(filepath.Join(c.dir, "t.csv"), []byte("x,y\n"+strings.Repeat("1,2\n2,4\n3,6\n", 800)), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	c.run(func(ctx context.Context) error {
-		return coordinator.Run(ctx, coordinator.Config{ID: "c1", Listener: l, HTTPHosts: []string{"alias.test"}, DataDir: filepath.Join(c.dir, "c1")})
-	})
-	if c.Client, err = client.New(client.Config{Coordinators: []string{c.address}}); err != nil {
+	conf.ID, conf.Listener, conf.HTTPHosts, conf.DataDir = "c1", l, []string{"alias.test"}, filepath.Join(c.dir, "c1")
+	c.run(func(ctx context.Context) error { return coordinator.Run(ctx, conf) })
+	if c.Client, err = client.New(client.Config{Coordinators: []string{c.address}, Security: security}); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { c.Close() })

@@ -3,18 +3,21 @@ package daemon
 import (
 	"context"
 	"os"
+	"sync"
+	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 	"go.uber.org/zap"
 
+	"github.com/lockstep-ml/lockstep/internal/transport/join"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/worker"
 )
 
 // Worker returns the command that runs a worker.
 func Worker(kinds nn.Kinds) *cobra.Command {
-	var c common
-	conf := worker.Config{Kinds: kinds}
+	w := &workerNode{conf: worker.Config{Kinds: kinds}}
 	cmd := &cobra.Command{
 		Use:   "worker",
 		Short: "Train the jobs that the coordinators assign to this machine",
@@ -23,23 +26,54 @@ func Worker(kinds nn.Kinds) *cobra.Command {
 A worker may join and leave at any time. It fetches the shards of a job's data
 that its lanes read from the cluster. --data-dir is only a cache: the
 coordinators store checkpoints and models. On SIGTERM the worker drains: it
-finishes its step, if that takes at most 15 s, and hands its state to them.`,
+finishes its step, if that takes at most 15 s, and hands its state to them.
+
+With --token it gets its certificate from the cluster, keeps it in --data-dir
+and renews it. It then finds its own address, unless --listen names one.`,
 		Example: "  worker --data-dir /var/lib/lockstep\n" +
+			"  worker --data-dir /var/lib/lockstep --coordinators 10.0.0.1:7400 --token /etc/lockstep/token\n" +
 			"  worker --id w1 --listen 10.0.1.1:7500 --coordinators 10.0.0.1:7400,10.0.0.2:7400,10.0.0.3:7400 \\\n" +
 			"    --data-dir /var/lib/lockstep --tls-ca ca.pem --tls-cert w1.pem --tls-key w1-key.pem",
 		Args: cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			return c.run(cmd, &conf.Secure, func(ctx context.Context, log *zap.Logger) (err error) {
-				conf.Log = log.With(zap.String("worker", conf.ID))
-				if conf.Children.Program, err = childProgram(ctx); err != nil {
-					return err
-				}
-				return worker.Run(ctx, conf)
-			})
-		},
+		RunE: func(cmd *cobra.Command, _ []string) error { return w.run(cmd) },
 	}
+	w.addFlags(cmd.Flags())
+	w.conf.Secure.AddFlags(cmd.Flags())
+	return cmd
+}
+
+// workerNode holds the settings of the commands that run a worker.
+type workerNode struct {
+	common
+	conf  worker.Config
+	token string // or the path of its file
+	// patience is how long to look for a coordinator that takes the token; 0 means for ever.
+	patience time.Duration
+	interval time.Duration  // replaces renewEvery in tests
+	identity *join.Identity // nil unless the worker has joined with a token
+}
+
+// run runs the worker, after it has joined its cluster if need be.
+func (w *workerNode) run(cmd *cobra.Command) error {
+	w.before = func(ctx context.Context, log *zap.Logger) error { return w.enter(ctx, cmd.Flags(), log) }
+	return w.common.run(cmd, &w.conf.Secure, func(ctx context.Context, log *zap.Logger) (err error) {
+		w.conf.Log = log.With(zap.String("worker", w.conf.ID))
+		if w.conf.Children.Program, err = childProgram(ctx); err != nil {
+			return err
+		}
+		ctx, stop := context.WithCancel(ctx)
+		var renewing sync.WaitGroup
+		defer renewing.Wait()
+		defer stop()
+		renewing.Go(func() { w.keepRenewed(ctx) })
+		return worker.Run(ctx, w.conf)
+	})
+}
+
+func (w *workerNode) addFlags(f *pflag.FlagSet) {
+	conf := &w.conf
 	host, _ := os.Hostname() // if it is empty, --id is required
-	f := cmd.Flags()
+	f.StringVar(&w.token, "token", "", "token with which to join the cluster, or a file that has it; needed only the first time")
 	f.StringVar(&conf.ID, "id", host, "name of this worker in the cluster; keep it across restarts")
 	f.StringSliceVar(&conf.Coordinators, "coordinators", []string{"127.0.0.1:7400"}, "addresses of the coordinators, host:port,…")
 	f.StringVar(&conf.Listen, "listen", "127.0.0.1:7500", "address to listen on, host:port, for other workers; port 0 picks a free one")
@@ -60,7 +94,5 @@ finishes its step, if that takes at most 15 s, and hands its state to them.`,
 	f.StringVar(&conf.CheckpointDir, "save-to", "", "directory for checkpoints, instead of --data-dir")
 	f.StringVar(&conf.ContinueFrom, "continue-from", "", "checkpoint file from which its job continues")
 	f.Lookup("save-to").Hidden, f.Lookup("continue-from").Hidden = true, true // for lockstep train
-	conf.Secure.AddFlags(f)
-	c.addFlags(f)
-	return cmd
+	w.common.addFlags(f)
 }

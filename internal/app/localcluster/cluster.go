@@ -125,14 +125,8 @@ type Cluster struct {
 // stops them again. If a process stopped unexpectedly, the error includes the last
 // lines of its log.
 func Start(ctx context.Context, config Config) (*Cluster, error) {
-	if err := config.Validate(); err != nil {
-		return nil, err
-	}
-	if config.StopGrace == 0 {
-		config.StopGrace = stopGrace
-	}
-	c := &Cluster{config: config, exits: make(chan error, 2*workerPort)}
-	if err := c.makeDir(); err != nil {
+	c, err := New(config)
+	if err != nil {
 		return nil, err
 	}
 	if err := c.start(ctx); err != nil {

@@ -28,7 +28,8 @@ type Config struct {
 	// Dialer, if not nil, connects to other machines in place of TCP.
 	Dialer Dialer
 
-	revoked *RevocationList // see OpenRevocations
+	revoked   *RevocationList // see OpenRevocations
+	toWorkers bool            // see ToWorkers
 }
 
 // Dialer connects to other machines, as *net.Dialer does.
@@ -146,17 +147,26 @@ func ClientCredentials(c Config) (credentials.TransportCredentials, error) {
 	if err != nil || !c.Enabled() {
 		return insecure.NewCredentials(), err
 	}
-	return revocable{reloadingCredentials{credentials.NewTLS(conf()), conf}, c.revoked}, nil
+	return revocable{reloadingCredentials{credentials.NewTLS(conf()), conf, c}, c.revoked}, nil
 }
 
 // reloadingCredentials is TLS for gRPC clients that asks for its configuration before each connection.
 type reloadingCredentials struct {
 	credentials.TransportCredentials
 	conf func() *tls.Config
+	of   Config
 }
 
 func (r reloadingCredentials) ClientHandshake(ctx context.Context, authority string, conn net.Conn) (net.Conn, credentials.AuthInfo, error) {
-	return credentials.NewTLS(r.conf()).ClientHandshake(ctx, authority, conn)
+	conf := r.conf()
+	if r.of.toWorkers {
+		host, _, err := net.SplitHostPort(authority)
+		if err != nil {
+			host = authority
+		}
+		r.of.acceptWorkers(conf, host)
+	}
+	return credentials.NewTLS(conf).ClientHandshake(ctx, authority, conn)
 }
 
 func (r reloadingCredentials) Clone() credentials.TransportCredentials { return r }
@@ -174,6 +184,11 @@ func ServerOption(c Config, listen string) (grpc.ServerOption, error) {
 // calls the old address of a restarted container for up to half a minute.
 func DialOptions(c Config) ([]grpc.DialOption, error) {
 	creds, err := ClientCredentials(c)
+	return c.DialWith(creds), err
+}
+
+// DialWith returns the options of DialOptions with other credentials.
+func (c Config) DialWith(creds credentials.TransportCredentials) []grpc.DialOption {
 	options := []grpc.DialOption{
 		grpc.WithTransportCredentials(creds),
 		grpc.WithDisableServiceConfig(),
@@ -187,7 +202,7 @@ func DialOptions(c Config) ([]grpc.DialOption, error) {
 	case !c.Proxy:
 		options = append(options, grpc.WithNoProxy(), grpc.WithContextDialer(dial))
 	}
-	return options, err
+	return options
 }
 
 // byDialer replaces gRPC's own way to look up names: it leaves them to the dialer.

@@ -103,6 +103,9 @@ func (c Config) problem(now time.Time) string {
 			"copy --tls-cert and --tls-key together, readable for this process: %v", err)
 	}
 	if warning := ExpiryWarning(ends, now); warning != "" {
+		if cert, err := ReadCertificate(c.Cert); err == nil && Renews(cert) {
+			return "the certificate " + warning + ", and no coordinator has renewed it: start them with --authority"
+		}
 		return "the certificate " + warning + ": create a new one with `lockstep certs` and replace the files; no restart is needed"
 	}
 	return ""

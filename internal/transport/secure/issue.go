@@ -4,11 +4,9 @@ import (
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
-	"crypto/tls"
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"encoding/pem"
-	"errors"
 	"fmt"
 	"io/fs"
 	"math/big"
@@ -87,14 +85,19 @@ func Issue(dir, name string, hosts []string, now time.Time) error {
 		Subject:     pkix.Name{CommonName: name},
 		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
 	}
-	for _, h := range append([]string{name, "localhost", "127.0.0.1", "::1"}, hosts...) {
+	addHosts(template, append([]string{name}, hosts...))
+	return issue(dir, name, template, now)
+}
+
+// addHosts makes a certificate valid for these host names and IP addresses, and for loopback.
+func addHosts(template *x509.Certificate, hosts []string) {
+	for _, h := range append([]string{"localhost", "127.0.0.1", "::1"}, hosts...) {
 		if ip := net.ParseIP(h); ip != nil {
 			template.IPAddresses = append(template.IPAddresses, ip)
 		} else {
 			template.DNSNames = append(template.DNSNames, h)
 		}
 	}
-	return issue(dir, name, template, now)
 }
 
 // issue completes the template of a certificate, and signs it.
@@ -102,16 +105,13 @@ func issue(dir, name string, template *x509.Certificate, now time.Time) error {
 	if name == "" || name == "ca" || strings.ContainsAny(name, `/\ `) {
 		return fmt.Errorf("certificate name %q: expected a plain word other than ca", name)
 	}
-	ca, err := tls.LoadX509KeyPair(filepath.Join(dir, caCert), filepath.Join(dir, caKey))
-	if errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("no authority in %s: run `lockstep certs` there, or copy %s and %s: %w", dir, caCert, caKey, err)
-	}
+	ca, err := OpenAuthority(dir)
 	if err != nil {
-		return fmt.Errorf("authority in %s: %w", dir, err)
+		return err
 	}
-	template.NotBefore, template.NotAfter = now.Add(-backdate), earlier(now.Add(leafLifetime), ca.Leaf.NotAfter)
+	template.NotBefore, template.NotAfter = now.Add(-backdate), earlier(now.Add(leafLifetime), ca.cert.NotAfter)
 	template.KeyUsage = x509.KeyUsageDigitalSignature
-	return sign(dir, name+".pem", name+"-key.pem", template, &ca)
+	return sign(dir, name+".pem", name+"-key.pem", template, ca)
 }
 
 func earlier(a, b time.Time) time.Time {
@@ -123,7 +123,7 @@ func earlier(a, b time.Time) time.Time {
 
 // sign creates a private key and a certificate for it. The certificate is signed by
 // ca, or by the new key itself if ca is nil.
-func sign(dir, certFile, keyFile string, template *x509.Certificate, ca *tls.Certificate) error {
+func sign(dir, certFile, keyFile string, template *x509.Certificate, ca *Authority) error {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		return fmt.Errorf("private key: %w", err)
@@ -134,7 +134,7 @@ func sign(dir, certFile, keyFile string, template *x509.Certificate, ca *tls.Cer
 	}
 	parent, signer := template, any(key)
 	if ca != nil {
-		parent, signer = ca.Leaf, ca.PrivateKey
+		parent, signer = ca.cert, ca.key
 	}
 	cert, err := x509.CreateCertificate(rand.Reader, template, parent, &key.PublicKey, signer)
 	if err != nil {

@@ -21,6 +21,10 @@ const (
 	Machine             // act as a coordinator or worker
 )
 
+// Worker is the role of a worker that has joined with a token. It stands below all others, because it
+// includes none of them: what workers may do is listed by name.
+const Worker Role = -1
+
 // Roles returns the names of the roles that users can have.
 func Roles() []string { return []string{"view", "submit", "admin"} }
 
@@ -36,20 +40,35 @@ func RoleNamed(name string) (Role, error) {
 	return View, fmt.Errorf("role %q: expected one of %s", name, strings.Join(Roles(), ", "))
 }
 
+// ParseRole is the inverse of String. A role that this build does not know is taken as View.
+func ParseRole(name string) Role {
+	for r := Worker; r <= Machine; r++ {
+		if r.String() == name {
+			return r
+		}
+	}
+	return View
+}
+
 // String returns the name of the role.
 func (r Role) String() string {
-	if r == Machine {
+	switch r {
+	case Machine:
 		return "machine"
+	case Worker:
+		return "worker"
 	}
 	return Roles()[r]
 }
 
-// roleOf returns the role of a certificate's owner. One that this build does not know allows least.
-func roleOf(c *x509.Certificate) Role {
+// CertifiedRole returns the role of a certificate's owner. One that this build does not know allows least.
+func CertifiedRole(c *x509.Certificate) Role {
 	for _, unit := range c.Subject.OrganizationalUnit {
 		if name, ok := strings.CutPrefix(unit, rolePrefix); ok {
-			role, _ := RoleNamed(name)
-			return role
+			if role := ParseRole(name); role != Machine {
+				return role
+			}
+			return View
 		}
 	}
 	return Machine
@@ -61,7 +80,7 @@ func RoleIn(path string) (Role, error) {
 	if err != nil {
 		return View, err
 	}
-	return roleOf(cert), nil
+	return CertifiedRole(cert), nil
 }
 
 // RoleOf returns the role of the other side of a server's connection. In plain mode everybody
@@ -72,24 +91,32 @@ func RoleOf(conn net.Conn) Role {
 		return Machine
 	}
 	if shown := secured.ConnectionState().PeerCertificates; len(shown) > 0 {
-		return roleOf(shown[0])
+		return CertifiedRole(shown[0])
 	}
 	return View
 }
 
 // NameOf returns the name in the certificate of the other side of a server's connection, or "".
 func NameOf(conn net.Conn) string {
-	if secured, ok := conn.(*tls.Conn); ok {
-		if shown := secured.ConnectionState().PeerCertificates; len(shown) > 0 {
-			return shown[0].Subject.CommonName
-		}
+	if c := CertificateOf(conn); c != nil {
+		return c.Subject.CommonName
 	}
 	return ""
 }
 
+// CertificateOf returns the certificate of the other side of a server's connection, or nil.
+func CertificateOf(conn net.Conn) *x509.Certificate {
+	if secured, ok := conn.(*tls.Conn); ok {
+		if shown := secured.ConnectionState().PeerCertificates; len(shown) > 0 {
+			return shown[0]
+		}
+	}
+	return nil
+}
+
 // machinesOnly refuses the certificates of users.
 func machinesOnly(s tls.ConnectionState) error {
-	if len(s.PeerCertificates) > 0 && roleOf(s.PeerCertificates[0]) != Machine {
+	if len(s.PeerCertificates) > 0 && !slices.Contains([]Role{Machine, Worker}, CertifiedRole(s.PeerCertificates[0])) {
 		return errors.New("this certificate is for users, who call the coordinators")
 	}
 	return nil

@@ -86,6 +86,8 @@ type Session struct {
 	Finish <-chan struct{}
 	// Revoke, if not nil, is called with the revocations of certificates whenever the leader sends them.
 	Revoke func([]*pb.Revocation)
+	// Learn, if not nil, is called whenever the leader names the coordinators. Its result replaces Coordinators.
+	Learn func(members []string) []string
 	// Checked and CallBack, if not nil, are called with these messages of the leader. They must not block.
 	Checked  func(*pb.Reachability)
 	CallBack func(*pb.Callback)
@@ -248,11 +250,14 @@ func (s *Session) receive(ctx context.Context, stream pb.Sessions_ConnectClient,
 	}
 }
 
-// recv returns the next message, after it has passed on the revocations that any message may carry.
+// recv returns the next message, after it has passed on the revocations and coordinators that any message may carry.
 func (s *Session) recv(stream pb.Sessions_ConnectClient) (*pb.ConnectResponse, error) {
 	m, err := stream.Recv()
 	if len(m.GetRevocations()) > 0 && s.Revoke != nil {
 		s.Revoke(m.Revocations)
+	}
+	if len(m.GetCoordinators()) > 0 && s.Learn != nil {
+		s.Coordinators = s.Learn(m.Coordinators) // Run does not read them during an attempt
 	}
 	return m, err
 }

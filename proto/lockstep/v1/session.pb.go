@@ -1309,7 +1309,9 @@ type ConnectResponse struct {
 	//	*ConnectResponse_Callback
 	Message isConnectResponse_Message `protobuf_oneof:"message"`
 	// All revocations, if they have changed since the last message of this session.
-	Revocations   []*Revocation `protobuf:"bytes,4,rep,name=revocations,proto3" json:"revocations,omitempty"`
+	Revocations []*Revocation `protobuf:"bytes,4,rep,name=revocations,proto3" json:"revocations,omitempty"`
+	// host:port of all coordinators, if they have changed; only for workers that joined with a token.
+	Coordinators  []string `protobuf:"bytes,9,rep,name=coordinators,proto3" json:"coordinators,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1399,6 +1401,13 @@ func (x *ConnectResponse) GetCallback() *Callback {
 func (x *ConnectResponse) GetRevocations() []*Revocation {
 	if x != nil {
 		return x.Revocations
+	}
+	return nil
+}
+
+func (x *ConnectResponse) GetCoordinators() []string {
+	if x != nil {
+		return x.Coordinators
 	}
 	return nil
 }
@@ -1844,7 +1853,7 @@ const file_lockstep_v1_session_proto_rawDesc = "" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12,\n" +
 	"\x12suspect_worker_ids\x18\x02 \x03(\tR\x10suspectWorkerIds\x12\x1a\n" +
 	"\boutvoted\x18\x03 \x01(\bR\boutvoted\x12\x14\n" +
-	"\x05error\x18\x04 \x01(\tR\x05error\"\xec\x02\n" +
+	"\x05error\x18\x04 \x01(\tR\x05error\"\x90\x03\n" +
 	"\x0fConnectResponse\x120\n" +
 	"\awelcome\x18\x01 \x01(\v2\x14.lockstep.v1.WelcomeH\x00R\awelcome\x129\n" +
 	"\n" +
@@ -1853,7 +1862,8 @@ const file_lockstep_v1_session_proto_rawDesc = "" +
 	"\arelease\x18\x03 \x01(\v2\x14.lockstep.v1.ReleaseH\x00R\arelease\x12?\n" +
 	"\freachability\x18\x05 \x01(\v2\x19.lockstep.v1.ReachabilityH\x00R\freachability\x123\n" +
 	"\bcallback\x18\x06 \x01(\v2\x15.lockstep.v1.CallbackH\x00R\bcallback\x129\n" +
-	"\vrevocations\x18\x04 \x03(\v2\x17.lockstep.v1.RevocationR\vrevocationsB\t\n" +
+	"\vrevocations\x18\x04 \x03(\v2\x17.lockstep.v1.RevocationR\vrevocations\x12\"\n" +
+	"\fcoordinators\x18\t \x03(\tR\fcoordinatorsB\t\n" +
 	"\amessage\"w\n" +
 	"\aWelcome\x12%\n" +
 	"\x0ecoordinator_id\x18\x01 \x01(\tR\rcoordinatorId\x12!\n" +

@@ -63,7 +63,8 @@ func AutoJob(f *jobfile.File, flags *pflag.FlagSet) {
 // Session adds the flags that say how to reach a running cluster.
 func Session(s *connect.Session, f *pflag.FlagSet) {
 	f.StringSliceVarP(&s.Coordinators, "coordinators", "c", []string{fmt.Sprintf("127.0.0.1:%d", connect.BasePort)},
-		"addresses of coordinators, host:port; one is enough")
+		"addresses of coordinators, host:port; one is enough. \"joined\" is the cluster of lockstep join, which replaces the default")
+	s.Joined = &connect.Joined{Addressed: func() bool { return f.Changed("coordinators") }}
 	f.StringVar(&s.Security.CA, "tls-ca", "", "certificate of the cluster's authority (ca.pem from lockstep certs)")
 	f.StringVar(&s.Security.Cert, "tls-cert", "", "your certificate")
 	f.StringVar(&s.Security.Key, "tls-key", "", "private key of your certificate")

@@ -28,7 +28,7 @@ included.
 
 Copy ca.pem and its own two files to each machine, and start its processes with
 --tls-ca, --tls-cert and --tls-key. Keep ca-key.pem secret: whoever has it can join
-the cluster.
+the cluster. ` + "`lockstep up --listen` and `lockstep join`" + ` need none of these steps.
 
 Users need a certificate too: create one with the name "me". With --role it is for a
 user who may only do this, each including what stands before it:

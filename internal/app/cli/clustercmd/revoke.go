@@ -34,8 +34,12 @@ already, name it with --keep-cert; that also undoes a revocation of that certifi
 		Args:    cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			var request *pb.RevokeRequest
+			own, err := s.Resolve()
+			if err != nil {
+				return err
+			}
 			if len(args) > 0 || keep != "" {
-				if request, err = revokeRequest(strings.Join(args, ""), keep, s.Security.Cert); err != nil {
+				if request, err = revokeRequest(strings.Join(args, ""), keep, own.Security.Cert); err != nil {
 					return usererr.Usage(err)
 				}
 			}

@@ -44,7 +44,7 @@ needs no internet.
 Every coordinator serves the web UI of its cluster on its own address.
 --coordinators proxies it here with your certificate, which the browser then
 does not need.`,
-		Example: "  lockstep ui\n  lockstep ui -c 10.0.0.1:7400 --tls-ca ca.pem --tls-cert me.pem --tls-key me-key.pem",
+		Example: "  lockstep ui\n  lockstep ui -c joined\n  lockstep ui -c 10.0.0.1:7400 --tls-ca ca.pem --tls-cert me.pem --tls-key me-key.pem",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			handler, err := k.handler(cluster)
@@ -63,13 +63,17 @@ does not need.`,
 	cliflag.Runs(&k.folder, cmd.Flags())
 	cliflag.Session(&cluster, cmd.Flags())
 	f := cmd.Flags().Lookup("coordinators")
-	cluster.Coordinators, f.DefValue, f.Usage = nil, "", "show the cluster whose coordinators have these addresses, host:port"
+	cluster.Coordinators, f.DefValue, f.Usage = nil, "", "show the cluster whose coordinators have these addresses, host:port; \"joined\" is the cluster of lockstep join"
 	return cmd
 }
 
 // handler returns the web UI of the recorded runs or, if coordinators are given, of a cluster.
 func (k *keptRuns) handler(cluster connect.Session) (http.Handler, error) {
 	if len(cluster.Coordinators) > 0 {
+		cluster, err := cluster.Resolve()
+		if err != nil {
+			return nil, err
+		}
 		conf, err := secure.ClientTLS(cluster.Security)
 		if err != nil {
 			return nil, usererr.Usage(err)

@@ -1,8 +1,8 @@
 // Package mux shares a coordinator's port between gRPC, Raft and HTTP/1.1.
 //
 // After the TLS handshake, if there is one, the first bytes of a connection tell its protocol: gRPC
-// starts with the HTTP/2 preface, Raft with RaftMagic, and everything else is HTTP/1.1. Only
-// HTTP/1.1 is open to clients without a certificate, and Raft only to machines.
+// starts with the HTTP/2 preface, Raft with RaftMagic, and everything else is HTTP/1.1. Raft is
+// open only to machines. Clients without a certificate get HTTP/1.1, or a gRPC listener of their own.
 package mux
 
 import (
@@ -44,6 +44,7 @@ type Mux struct {
 	admit            Admitter
 	revoked          *secure.RevocationList
 	grpc, raft, http *queue
+	joiners          *queue
 
 	mu      sync.Mutex // guards what follows
 	closed  bool
@@ -56,13 +57,16 @@ type Mux struct {
 func New(l net.Listener, conf *tls.Config, revoked *secure.RevocationList, admit Admitter, log *zap.Logger) *Mux {
 	return &Mux{
 		listener: l, tls: forBrowsers(secure.ForUsers(conf)), revoked: revoked, admit: admit, log: log,
-		grpc: newQueue(l.Addr()), raft: newQueue(l.Addr()), http: newQueue(l.Addr()),
+		grpc: newQueue(l.Addr()), raft: newQueue(l.Addr()), http: newQueue(l.Addr()), joiners: newQueue(l.Addr()),
 		pending: map[net.Conn]struct{}{},
 	}
 }
 
 // GRPC returns the listener for gRPC connections.
 func (m *Mux) GRPC() net.Listener { return m.grpc }
+
+// Joiners returns the listener for gRPC connections without a certificate; see secure.ForJoiners.
+func (m *Mux) Joiners() net.Listener { return m.joiners }
 
 // Raft returns the listener for admitted Raft connections.
 func (m *Mux) Raft() net.Listener { return m.raft }
@@ -134,6 +138,8 @@ func (m *Mux) dispatch(raw net.Conn) {
 	switch {
 	case err != nil:
 		raw.Close()
+	case joins(conn):
+		m.joiners.put(&peeked{Conn: conn, first: first})
 	case first[0] == RaftMagic:
 		m.raft.put(conn)
 	case string(first) == grpcMagic:
@@ -165,7 +171,7 @@ func (m *Mux) peek(conn net.Conn) (net.Conn, []byte, error) {
 	if first[0] != RaftMagic {
 		_, err = io.ReadFull(conn, first[1:])
 	}
-	if err == nil && !Certified(conn) && (first[0] == RaftMagic || string(first) == grpcMagic) {
+	if err == nil && !Certified(conn) && (first[0] == RaftMagic || string(first) == grpcMagic && !joins(conn)) {
 		err = errNoCertificate
 	}
 	if err == nil && first[0] == RaftMagic && secure.RoleOf(conn) != secure.Machine {
@@ -210,6 +216,11 @@ func Certified(conn net.Conn) bool {
 	return !ok || len(secured.ConnectionState().VerifiedChains) > 0
 }
 
+// joins reports whether the other side has no certificate and is not a browser.
+func joins(conn net.Conn) bool {
+	return !Certified(conn) && conn.(*tls.Conn).ConnectionState().NegotiatedProtocol != "http/1.1"
+}
+
 // warn logs a refusal, but at most one per warnInterval.
 func (m *Mux) warn(message string, fields ...zap.Field) {
 	m.mu.Lock()
@@ -232,6 +243,7 @@ func (m *Mux) Close() {
 	m.grpc.Close()
 	m.raft.Close()
 	m.http.Close()
+	m.joiners.Close()
 }
 
 // Unwrap returns the TLS or TCP connection below one that a listener of a Mux has accepted.

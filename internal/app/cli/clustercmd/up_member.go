@@ -1,0 +1,141 @@
+package clustercmd
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"google.golang.org/grpc/codes"
+
+	"github.com/lockstep-ml/lockstep/internal/app/connect"
+	"github.com/lockstep-ml/lockstep/internal/app/usererr"
+	"github.com/lockstep-ml/lockstep/internal/storage/atomicfile"
+	"github.com/lockstep-ml/lockstep/internal/transport/secure"
+	"github.com/lockstep-ml/lockstep/pkg/client"
+)
+
+// member is what `up --listen` remembers of its coordinator, so that it starts again with --listen alone.
+type member struct {
+	ID        string `json:"id"`
+	Authority string `json:"authority"` // its directory
+	// Peers has the group at the time when this coordinator joined it, and itself. The first one has none.
+	Peers map[string]string `json:"peers,omitempty"`
+	// Waiting means that the group has not added it yet.
+	Waiting bool `json:"waiting,omitempty"`
+}
+
+// args returns the arguments of the coordinator.
+func (m member) args() []string {
+	args := []string{"--authority", m.Authority}
+	for _, id := range slices.Sorted(maps.Keys(m.Peers)) {
+		args = append(args, "--peers", id+"="+m.Peers[id])
+	}
+	if len(m.Peers) > 0 {
+		args = append(args, "--join")
+	}
+	return args
+}
+
+func (u *sharedUp) memberFile() string { return filepath.Join(u.config.Dir, "member.json") }
+
+func (u *sharedUp) save(m member) error {
+	text, err := json.Marshal(m)
+	if err != nil {
+		return err
+	}
+	return atomicfile.Write(u.memberFile(), atomicfile.Bytes(text))
+}
+
+// member returns the coordinator of the directory. A new one founds a cluster, or is to join that of --join.
+func (u *sharedUp) member(ctx context.Context) (m member, err error) {
+	text, err := os.ReadFile(u.memberFile())
+	if err == nil {
+		err = json.Unmarshal(text, &m)
+	}
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return m, fmt.Errorf("%s: %w", u.memberFile(), err)
+	}
+	if m.Authority, err = filepath.Abs(cmp.Or(u.authority, m.Authority, filepath.Join(u.config.Dir, "authority"))); err != nil {
+		return m, err
+	}
+	switch {
+	case m.ID == "" && u.join == "":
+		m.ID = "c1"
+		if err = secure.GenerateCA(m.Authority, time.Now()); errors.Is(err, fs.ErrExist) {
+			err = nil
+		}
+	case m.ID == "":
+		err = u.findGroup(ctx, &m)
+	case u.join != "" && len(m.Peers) == 0:
+		err = usererr.Usage(fmt.Errorf("%s has the first coordinator of a cluster: leave out --join, or give another --dir", u.config.Dir))
+	case len(m.Peers) > 0 && m.Peers[m.ID] != u.advertise:
+		err = usererr.Usage(fmt.Errorf("the other coordinators know %s at %s: listen there, or run `lockstep cluster remove %[1]s` and join with another --dir", m.ID, m.Peers[m.ID]))
+	}
+	if err != nil {
+		return m, err
+	}
+	return m, u.save(m)
+}
+
+// findGroup asks the cluster of --join for its coordinators, and gives m the next name.
+func (u *sharedUp) findGroup(ctx context.Context, m *member) error {
+	admin, err := u.admin(filepath.Join(u.config.Dir, "admin"), m.Authority, strings.Split(u.join, ",")...)
+	if errors.Is(err, fs.ErrNotExist) {
+		return usererr.Usage(fmt.Errorf("a coordinator needs the key of the cluster's authority: copy the directory authority of the first machine, "+
+			"by default ~/.lockstep/cluster/authority, to %s, or name the copy with --authority", m.Authority))
+	} else if err != nil {
+		return err
+	}
+	return admin.Ask(ctx, func(ctx context.Context, c *client.Client) error {
+		nodes, err := c.Nodes(ctx)
+		last := 0
+		count := func(id string) {
+			var n int
+			_, _ = fmt.Sscanf(id, "c%d", &n) // other names count as 0
+			last = max(last, n)
+		}
+		m.Peers, m.Waiting = map[string]string{}, true
+		for _, n := range nodes.GetCoordinators() {
+			if n.Address == u.advertise {
+				return fmt.Errorf("%s is the address of coordinator %s, whose data are not in %s: run `lockstep cluster remove %[2]s` first", n.Address, n.Id, u.config.Dir)
+			}
+			m.Peers[n.Id] = n.Address
+			count(n.Id)
+		}
+		for _, w := range nodes.GetWorkers() {
+			count(w.Id)
+		}
+		m.ID = fmt.Sprintf("c%d", last+1)
+		m.Peers[m.ID] = u.advertise
+		return err
+	})
+}
+
+// enterGroup has the group add a coordinator that waits for that.
+func (u *sharedUp) enterGroup(ctx context.Context, m member, admin connect.Session) error {
+	if !m.Waiting {
+		return nil
+	}
+	admin.Coordinators = slices.DeleteFunc(slices.Sorted(maps.Values(m.Peers)), func(a string) bool { return a == u.advertise })
+	err := admin.Talk(ctx, func(ctx context.Context, c *client.Client) error { return c.AddCoordinator(ctx, m.ID, u.advertise) })
+	if refusal, ok := errors.AsType[*client.Error](err); ok && refusal.Code == codes.FailedPrecondition {
+		// Another may have taken the name. The coordinator has got nothing from the group, and starts afresh.
+		return errors.Join(usererr.Hint(err, "the coordinators must reach "+u.advertise+"; if they can, run this command again"), os.Remove(u.memberFile()))
+	} else if err != nil {
+		return err
+	}
+	if len(m.Peers)%2 == 0 {
+		fmt.Fprintf(u.info, "lockstep: warning: %d coordinators survive no more failures than %d: add one more\n", len(m.Peers), len(m.Peers)-1)
+	}
+	m.Waiting = false
+	return u.save(m)
+}

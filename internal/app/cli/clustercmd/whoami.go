@@ -1,0 +1,120 @@
+package clustercmd
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/lockstep-ml/lockstep/internal/app/cli/cliflag"
+	"github.com/lockstep-ml/lockstep/internal/app/daemon"
+	"github.com/lockstep-ml/lockstep/internal/app/display"
+	"github.com/lockstep-ml/lockstep/internal/transport/join"
+	"github.com/lockstep-ml/lockstep/internal/transport/secure"
+)
+
+// identityDir returns the directory of the identity of the user or the worker in the home directory,
+// and the directory above a worker's, which has its data.
+func identityDir(worker bool) (dir, dataDir string, err error) {
+	if dir, err = join.Home(join.Kind(worker)); worker {
+		return join.NodeDir(dir), dir, err
+	}
+	return dir, "", err
+}
+
+// NewWhoami returns the command whoami.
+func NewWhoami() *cobra.Command {
+	var asJSON bool
+	cmd := &cobra.Command{
+		Use:   "whoami",
+		Short: "Show the cluster that you have joined, as a user and as a worker",
+		Args:  cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			type view struct {
+				join.Record
+				Expires time.Time `json:"certificate_expires"`
+				Dir     string    `json:"dir"`
+			}
+			views, rows := []view{}, [][]string{{"NAME", "ROLE", "COORDINATORS", "CERTIFICATE UNTIL", "FILES"}}
+			for _, worker := range []bool{false, true} {
+				dir, _, err := identityDir(worker)
+				if err != nil {
+					return err
+				}
+				id, err := join.Load(dir)
+				if err != nil {
+					return err
+				}
+				if id == nil {
+					continue
+				}
+				if err := id.Check(time.Now()); err != nil {
+					fmt.Fprintln(cmd.ErrOrStderr(), "lockstep: warning:", err)
+				}
+				v := view{id.Record(), id.Security(secure.Config{}).Ends(), dir}
+				views, rows = append(views, v), append(rows, []string{v.Name, v.Role, strings.Join(v.Coordinators, ","), v.Expires.Format(time.DateOnly), dir})
+			}
+			switch {
+			case asJSON:
+				return display.JSONLine(cmd.OutOrStdout(), views)
+			case len(views) == 0:
+				_, err := fmt.Fprintln(cmd.OutOrStdout(), "you have not joined a cluster; `lockstep join --help` says how")
+				return err
+			}
+			return display.Table(cmd.OutOrStdout(), rows)
+		},
+	}
+	cliflag.JSON(cmd, &asJSON)
+	return cmd
+}
+
+// NewLeave returns the command leave.
+func NewLeave() *cobra.Command {
+	return &cobra.Command{
+		Use:   "leave [user|worker]",
+		Short: "Forget the cluster that you have joined",
+		Long: `Delete the key and the certificate that ` + "`lockstep join`" + ` has stored, by default
+both the user's and the worker's. Joining again needs a token.
+
+The cluster is not told: an administrator frees the name of a worker, and
+invalidates copies of a key, with 'lockstep cluster revoke'.`,
+		ValidArgs: []string{join.Kind(false), join.Kind(true)},
+		Args:      cobra.MatchAll(cobra.MaximumNArgs(1), cobra.OnlyValidArgs),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			for _, worker := range []bool{true, false} { // the worker first, which may refuse
+				if len(args) == 0 || args[0] == join.Kind(worker) {
+					if err := leave(cmd, worker); err != nil {
+						return err
+					}
+				}
+			}
+			return nil
+		},
+	}
+}
+
+func leave(cmd *cobra.Command, worker bool) error {
+	dir, dataDir, err := identityDir(worker)
+	if err != nil {
+		return err
+	}
+	if id, err := join.Load(dir); id == nil && err == nil {
+		_, err := fmt.Fprintf(cmd.OutOrStdout(), "%s: had not joined a cluster\n", join.Kind(worker))
+		return err
+	}
+	rest := ""
+	if worker {
+		lock, err := daemon.LockWorker(dataDir)
+		if err != nil {
+			return err
+		}
+		defer lock.Close()
+		rest = "; its caches in " + dataDir + " may be deleted"
+	}
+	if err := join.Forget(dir); err != nil {
+		return err
+	}
+	_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s: left the cluster%s\n", join.Kind(worker), rest)
+	return err
+}

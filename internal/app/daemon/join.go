@@ -1,0 +1,137 @@
+package daemon
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/lockstep-ml/lockstep/internal/app/usererr"
+	"github.com/lockstep-ml/lockstep/internal/transport/join"
+	"github.com/lockstep-ml/lockstep/pkg/nn"
+	"github.com/lockstep-ml/lockstep/pkg/worker"
+)
+
+// joinPatience is how long the command join looks for a coordinator. That is enough for an election.
+const joinPatience = 3 * time.Second
+
+// Join returns the command with which a machine or a user joins a cluster.
+func Join(kinds nn.Kinds) *cobra.Command {
+	w := &workerNode{conf: worker.Config{Kinds: kinds}, patience: joinPatience}
+	var as string
+	cmd := &cobra.Command{
+		Use:   "join [HOST:PORT]",
+		Short: "Join a cluster with a token, as a worker or as a user",
+		Long: `Join the cluster of the coordinator at HOST:PORT. ` + "`lockstep up --listen`" + ` and
+` + "`lockstep token create`" + ` print the whole line.
+
+With a worker's token, this machine trains for the cluster until Ctrl-C. It
+remembers the cluster, so later ` + "`lockstep join`" + ` alone starts the worker again.
+
+With a user's token, the command stores your certificate and ends. From then on
+submit, jobs and the other commands use that cluster. ` + "`lockstep whoami`" + ` shows
+it, and ` + "`lockstep leave`" + ` forgets it.
+
+The files are in ~/.lockstep, or in LOCKSTEP_HOME. Certificates renew themselves.`,
+		Example: "  lockstep join 10.0.0.1:7400 --token lks_worker_…\n  lockstep join 10.0.0.1:7400 --token token.txt\n  lockstep join",
+		Args:    cobra.MaximumNArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if len(args) > 0 {
+				w.conf.Coordinators, cmd.Flags().Lookup("coordinators").Changed = strings.Split(args[0], ","), true
+			}
+			asWorker, err := w.chooseKind(as, cmd.Flags().Changed("coordinators"))
+			switch {
+			case err != nil:
+				return usererr.Usage(err)
+			case asWorker:
+				err = w.run(cmd)
+			default:
+				err = w.joinAsUser(cmd)
+			}
+			if errors.Is(err, join.ErrUnreachable) {
+				return usererr.Hint(err, "does `lockstep up --listen` run there, and does its firewall let this machine in?")
+			}
+			return err
+		},
+	}
+	f := cmd.Flags()
+	f.StringVar(&as, "as", "", "worker or user; a token of the other kind is refused (default: what the token is for)")
+	w.addFlags(f)
+	w.conf.Secure.AddProxyFlag(f)
+	f.Lookup("coordinators").Hidden = true // for the environment and files
+	f.Lookup("listen").DefValue = ""
+	f.Lookup("listen").Usage = "address to listen on, host:port, for other workers (default: this machine's, port 7500 if it is free)"
+	f.Lookup("id").Usage = "name of this worker; it gets a number if another has it"
+	f.Lookup("data-dir").Usage = "directory for the worker's certificate and caches (default: ~/.lockstep/worker)"
+	return cmd
+}
+
+// chooseKind reports whether to join as a worker, and then sets its data directory.
+func (w *workerNode) chooseKind(as string, addressed bool) (asWorker bool, err error) {
+	if as != "" && as != join.Kind(true) && as != join.Kind(false) {
+		return false, fmt.Errorf("--as %q: expected worker or user", as)
+	}
+	if err := join.CheckAddresses(w.conf.Coordinators); err != nil {
+		return false, err
+	}
+	if w.conf.DataDir == "" {
+		if w.conf.DataDir, err = join.Home("worker"); err != nil {
+			return false, err
+		}
+	}
+	known, err := join.Load(join.NodeDir(w.conf.DataDir))
+	if w.token == "" {
+		if as == join.Kind(false) || known == nil && err == nil && as == "" && addressed {
+			return false, nil
+		}
+		if known == nil && err == nil {
+			err = errors.New("this machine has not joined a cluster as a worker: give HOST:PORT and --token, which `lockstep token create` prints")
+		}
+		return true, err
+	}
+	token, err := readToken(w.token)
+	switch {
+	case err != nil:
+		return false, err
+	case as != "" && as != join.Kind(token.Worker):
+		return false, otherKind(token)
+	case !addressed && (known == nil || !token.Worker):
+		return false, errors.New("give the address of a coordinator: lockstep join HOST:PORT --token …")
+	}
+	w.token = token.Text() // a pipe can be read only once
+	return token.Worker, nil
+}
+
+// joinAsUser stores the user's identity. Without a new token it refreshes the one that they have.
+func (w *workerNode) joinAsUser(cmd *cobra.Command) error {
+	dir, err := join.Home("user")
+	if err != nil {
+		return err
+	}
+	var given []string
+	if cmd.Flags().Changed("coordinators") {
+		given = w.conf.Coordinators
+	}
+	token, noToken := join.ParseToken(w.token) // chooseKind has read it
+	id, err := join.Load(dir)
+	switch {
+	case id != nil && (noToken != nil || token.ID == id.Record().TokenID):
+		if err = id.Check(time.Now()); err == nil {
+			err = greet(cmd.Context(), id, w.conf.Secure, given)
+		}
+	case err == nil:
+		err = usererr.Usage(errors.New("--token is missing: an administrator gets one from `lockstep token create`"))
+	}
+	if err != nil && noToken == nil {
+		id, err = join.Join(cmd.Context(), join.Request{Dir: dir, Coordinators: given, Token: token, Way: w.conf.Secure, Retry: retrying(w.patience, nil)})
+	}
+	if err != nil {
+		return err
+	}
+	r := id.Record()
+	_, err = fmt.Fprintf(cmd.OutOrStdout(), "joined the cluster at %s as %s, with the role %s\n`lockstep submit`, `jobs` and the other commands now use it\n",
+		strings.Join(r.Coordinators, ","), r.Name, r.Role)
+	return err
+}

@@ -1,0 +1,144 @@
+package e2e
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+)
+
+// homes is a cluster whose machines and users each have their own LOCKSTEP_HOME.
+type homes struct{ *cluster }
+
+func newHomes(t *testing.T, coordinators int) homes {
+	h := homes{&cluster{t: t, dir: t.TempDir(), addresses: freeAddresses(t, coordinators), procs: map[string]*exec.Cmd{}}}
+	t.Cleanup(func() {
+		for id := range h.procs {
+			h.interrupt(id)
+		}
+		h.stop()
+	})
+	return h
+}
+
+func (h homes) home(who string) string { return "LOCKSTEP_HOME=" + filepath.Join(h.dir, who) }
+
+// serve starts a command that keeps running, and returns its output once that has the text.
+func (h homes) serve(who, text string, args ...string) (out string) {
+	h.t.Helper()
+	log := filepath.Join(h.dir, who+".log")
+	before, _ := os.ReadFile(log) // there is none at first
+	h.start(who, program("lockstep"), []string{h.home(who)}, args...)
+	h.until(who+" says "+text, func() bool {
+		if out = readFile(h.t, log)[len(before):]; strings.Contains(out, "\nlockstep: ") && !strings.Contains(out, "lockstep: warning") {
+			h.t.Fatal(out)
+		}
+		return strings.Contains(out, text)
+	})
+	return out
+}
+
+// interrupt presses Ctrl-C.
+func (h homes) interrupt(who string) {
+	cmd := h.procs[who]
+	delete(h.procs, who)
+	_ = cmd.Process.Signal(os.Interrupt) // Wait says if it had ended
+	if err := cmd.Wait(); err != nil {
+		h.t.Errorf("%s: %v", who, err)
+	}
+}
+
+// run runs a command, which must fail with the given text or, if that is empty, succeed. It returns the standard output.
+func (h homes) run(who, failure string, args ...string) string {
+	h.t.Helper()
+	var stderr strings.Builder
+	cmd := exec.CommandContext(h.context(), program("lockstep"), args...)
+	cmd.Env, cmd.Stderr = append(os.Environ(), h.home(who)), &stderr
+	out, err := cmd.Output()
+	if (err != nil) != (failure != "") || !strings.Contains(stderr.String(), failure) || tokenText.MatchString(stderr.String()) {
+		h.t.Fatalf("%s ran %v: %v, want the failure %q\n%s", who, args, err, failure, &stderr)
+	}
+	return strings.TrimSpace(string(out))
+}
+
+var tokenText = regexp.MustCompile(`lks_\w{20,}`)
+
+// From `up` to three coordinators, and on without the first.
+func TestJoin(t *testing.T) {
+	needsE2E(t)
+	h := newHomes(t, 3)
+	at := h.addresses
+	line := regexp.MustCompile(`lockstep (join .*)`).FindStringSubmatch(h.serve("first", "Ctrl-C", "up", "--listen", at[0], "--threads", "1"))[1]
+	workers := tokenText.FindString(line)
+	h.serve("worker", "session opened", append(strings.Fields(line), "--id", "gpu", "--threads", "1")...)
+	anna := h.run("first", "", "token", "create", "--user", "anna")
+	h.run("anna", "is for a worker, not for a user", "join", at[0], "--token", workers, "--as", "user")
+	h.run("anna", "is for a worker, not for a user", "join", at[0], "--token", strings.Replace(workers, "worker", "user", 1))
+	h.run("anna", "accepts at most 1 arg", "join", at[0], anna)
+	h.run("anna", "expected host:port", "join", anna)
+	h.run("anna", "", "join", at[0], "--token", anna)
+	h.run("anna", "needs the role admin", "token", "create")
+	h.run("worker", "a worker is running", "leave")
+
+	authority := filepath.Join(h.dir, "first", "cluster", "authority")
+	h.run("second", "copy the directory authority", "up", "--listen", at[1], "--join", at[0])
+	for i, who := range []string{"second", "third"} {
+		h.serve(who, "Ctrl-C", "up", "--listen", at[i+1], "--join", at[0], "--authority", authority, "--workers", "0")
+	}
+	h.until("the user and the worker know all coordinators", func() bool {
+		h.run("anna", "", "jobs")
+		return strings.Contains(h.run("anna", "", "whoami"), at[2]) && strings.Contains(h.run("worker", "", "whoami"), at[2])
+	})
+	h.interrupt("first")
+	h.serve("late", "session opened", "join", at[2], "--token", workers, "--id", "gpu", "--threads", "1")
+	h.run("third", "", "token", "revoke", workers)
+	h.run("too-late", "was revoked", "join", at[1], "--token", workers)
+	h.kill("worker")
+	h.serve("worker", "session opened", "join", "--threads", "1")
+
+	model := filepath.Join(h.dir, "model.safetensors")
+	h.run("anna", "", "submit", jobFile, "--set", "steps=20", "--set", "workers.min=2", "--out", model)
+	if got, want := fmt.Sprintf("%x", sha256.Sum256([]byte(readFile(t, model)))), train(t, nil, "--set", "steps=20").WeightsSHA256; got != want {
+		t.Errorf("the cluster gives %s, train gives %s", got, want)
+	}
+
+	// All coordinators return, one after the other, with --listen alone.
+	h.interrupt("second")
+	h.interrupt("third")
+	h.start("first", program("lockstep"), []string{h.home("first")}, "up", "--listen", at[0], "--workers", "0")
+	h.serve("third", "Ctrl-C", "up", "--listen", at[2], "--workers", "0")
+	h.until("the workers are back", func() bool {
+		return len(regexp.MustCompile(`(?m)^gpu(-2)? .* alive`).FindAllString(h.run("anna", "", "nodes"), -1)) == 2
+	})
+	h.run("anna", "", "leave")
+	h.run("anna", "does the cluster use TLS?", "jobs", "-c", at[0])
+
+	logs, _ := filepath.Glob(filepath.Join(h.dir, "*", "cluster", "logs", "*")) // the pattern is well formed
+	for _, log := range append(logs, filepath.Join(h.dir, "worker.log"), filepath.Join(h.dir, "late.log")) {
+		if tokenText.MatchString(readFile(t, log)) || len(logs) != 4 {
+			t.Errorf("%s, one of %d logs, has a token", log, len(logs))
+		}
+	}
+}
+
+// An operator makes the authority and a token first, and gives them to the daemons, which start in any order.
+func TestTokenAheadOfTime(t *testing.T) {
+	needsE2E(t)
+	h := newHomes(t, 1)
+	authority, file, config := filepath.Join(h.dir, "certs"), filepath.Join(h.dir, "token"), filepath.Join(h.dir, "worker.yaml")
+	token := h.run("operator", "", "token", "create", "--authority", authority)
+	noError(t, os.WriteFile(file, []byte(token+"\n"), 0o600))
+	noError(t, os.WriteFile(config, []byte("token: "+token+"\n"), 0o600))
+	for i, how := range []string{"LOCKSTEP_TOKEN=" + token, "LOCKSTEP_TOKEN=" + file, "LOCKSTEP_CONFIG=" + config} {
+		id := fmt.Sprint("pod", i)
+		h.start(id, program("worker"), []string{how}, "--id", "pod", "--coordinators", h.addresses[0], "--threads", "1", "--data-dir", filepath.Join(h.dir, id))
+	}
+	h.start("c1", program("coordinator"), nil, "--listen", h.addresses[0], "--data-dir", filepath.Join(h.dir, "c1"), "--authority", authority, "--token", file)
+	h.run("operator", "", "certs", "--dir", authority, "--role", "admin", "ada")
+	h.run("operator", "", "cluster", "ready", "--workers", "3", "-c", h.addresses[0],
+		"--tls-ca", filepath.Join(authority, "ca.pem"), "--tls-cert", filepath.Join(authority, "ada.pem"), "--tls-key", filepath.Join(authority, "ada-key.pem"))
+}

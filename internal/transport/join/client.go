@@ -1,0 +1,218 @@
+package join
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"net"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/credentials"
+	"google.golang.org/grpc/status"
+
+	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
+	"github.com/lockstep-ml/lockstep/internal/transport/secure"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+const (
+	// callTimeout bounds one call, in which a coordinator may wait five seconds for a leader.
+	callTimeout = 10 * time.Second
+	// stagger is the time after which the next coordinator is called, too.
+	stagger = 250 * time.Millisecond
+)
+
+// ErrUnreachable means that no coordinator could answer: try again later.
+var ErrUnreachable = errors.New("no coordinator answers")
+
+// ErrRefused means that the cluster no longer accepts the certificate: join again, with a new key.
+var ErrRefused = errors.New("the cluster refuses the certificate")
+
+// Request describes how to join a cluster.
+type Request struct {
+	// Dir receives the identity, in place of one that it has.
+	Dir string
+	// Coordinators lists host:port of one or more coordinators.
+	Coordinators []string
+	Token        Token
+	// Name is the name that a worker would like. It gets a number if another has it.
+	Name string
+	// KeepKey keeps the key in Dir, and with it the name of a worker.
+	KeepKey bool
+	// Way says how to connect; its files are not used.
+	Way secure.Config
+	// Retry is asked whether to try again after ErrUnreachable; nil means no.
+	Retry func(error) bool
+}
+
+// Join exchanges a token for an identity. If the cluster refuses, r.Dir keeps what it has.
+func Join(ctx context.Context, r Request) (*Identity, error) {
+	key, err := keyFor(r.Dir, !r.KeepKey)
+	if err != nil {
+		return nil, err
+	}
+	public, err := x509.MarshalPKIXPublicKey(key.Public())
+	if err != nil {
+		return nil, err
+	}
+	request := &pb.JoinRequest{TokenId: r.Token.ID, Secret: r.Token.secret, Worker: r.Token.Worker, Name: r.Name, PublicKey: public}
+	for {
+		got, err := callAny(ctx, r.Coordinators, func(ctx context.Context, address string) (*pb.Credentials, error) {
+			return r.call(ctx, address, request)
+		})
+		if errors.Is(err, ErrUnreachable) && r.Retry != nil && r.Retry(err) {
+			if err := ctxtime.Sleep(ctx, time.Second); err != nil {
+				return nil, err
+			}
+			continue
+		}
+		if err != nil {
+			return nil, err
+		}
+		certs := secure.Certificates(got.Certificate)
+		if len(certs) == 0 || !key.PublicKey.Equal(certs[0].PublicKey) {
+			return nil, errors.New("the coordinator sent no certificate for this key: install the same build on all machines")
+		}
+		record := Record{Name: certs[0].Subject.CommonName, Role: secure.CertifiedRole(certs[0]).String(), TokenID: r.Token.ID}
+		return create(r.Dir, record.with(got.Coordinators, r.Coordinators), key, got.Certificate, got.Authorities)
+	}
+}
+
+// call sends the request to one coordinator, but only after the handshake has verified it.
+func (r Request) call(ctx context.Context, address string, request *pb.JoinRequest) (*pb.Credentials, error) {
+	host, _, _ := net.SplitHostPort(address) // callAny has checked it
+	conf := secure.JoinTLS(r.Token.Authority, host)
+	verify := conf.VerifyConnection
+	var distrust atomic.Pointer[error] // gRPC keeps only the text
+	conf.VerifyConnection = func(s tls.ConnectionState) error {
+		err := verify(s)
+		if err != nil {
+			distrust.Store(&err)
+		}
+		return err
+	}
+	conn, err := grpc.NewClient(address, r.Way.DialWith(credentials.NewTLS(conf))...)
+	if err != nil {
+		return nil, err
+	}
+	defer conn.Close()
+	got, err := pb.NewAdmissionClient(conn).Join(ctx, request)
+	switch cause := distrust.Load(); {
+	case err == nil:
+		return got, nil
+	case cause != nil && errors.As(*cause, new(x509.HostnameError)):
+		return nil, fmt.Errorf("%w: call the coordinator by one of its names, or add this one to its --http-hosts", *cause)
+	case cause != nil:
+		return nil, *cause
+	case strings.Contains(err.Error(), "does not look like a TLS handshake"):
+		return nil, errors.New("it does not use TLS, so nobody can join it with a token: start the cluster with `lockstep up --listen`")
+	}
+	return nil, err
+}
+
+// Renew asks the cluster for its coordinators, and for a new certificate if that is due. If addresses
+// are given, it calls only those, and remembers them.
+func (id *Identity) Renew(ctx context.Context, way secure.Config, given ...string) (renewed bool, err error) {
+	options, err := secure.DialOptions(id.Security(way))
+	if err != nil {
+		return false, err
+	}
+	r := id.Record()
+	addresses := given
+	if len(given) == 0 {
+		addresses = r.Coordinators
+	}
+	got, err := callAny(ctx, addresses, func(ctx context.Context, address string) (*pb.Credentials, error) {
+		conn, err := grpc.NewClient(address, options...)
+		if err != nil {
+			return nil, err
+		}
+		defer conn.Close()
+		got, err := pb.NewRenewalClient(conn).Renew(ctx, &pb.RenewRequest{})
+		switch s := status.Convert(err); {
+		case s.Code() == codes.Unauthenticated || strings.Contains(s.Message(), "tls: bad certificate"):
+			return nil, fmt.Errorf("%w of %s, which was revoked: %s", ErrRefused, r.Name, r.again(address))
+		case strings.Contains(s.Message(), "signed by unknown authority"):
+			return nil, fmt.Errorf("%w of %s, which is from another cluster: %s", ErrRefused, r.Name, r.again(address))
+		}
+		return got, err
+	})
+	if err != nil {
+		return false, err
+	}
+	if renewed = len(got.Certificate) > 0; renewed {
+		if err := id.saveCertificate(got.Certificate, got.Authorities); err != nil {
+			return false, err
+		}
+	}
+	_, err = id.learn(got.Coordinators, given)
+	return renewed, err
+}
+
+// callAny returns the first answer of the coordinators. The calls overlap, because one to a machine that is
+// powered off takes long to fail. Without an answer it returns the first refusal, or else ErrUnreachable.
+func callAny(ctx context.Context, addresses []string, call func(context.Context, string) (*pb.Credentials, error)) (*pb.Credentials, error) {
+	if err := CheckAddresses(addresses); err != nil {
+		return nil, err
+	}
+	type result struct {
+		address string
+		got     *pb.Credentials
+		err     error
+	}
+	results := make(chan result, len(addresses))
+	var calls sync.WaitGroup
+	defer calls.Wait()
+	calling, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	for i, address := range addresses {
+		calls.Go(func() {
+			r := result{address: address}
+			if r.err = ctxtime.Sleep(calling, time.Duration(i)*stagger); r.err == nil {
+				r.got, r.err = call(calling, address)
+			}
+			results <- r
+		})
+	}
+	var refusal error
+	var silent []string
+	for range addresses {
+		r := <-results
+		switch s, answered := status.FromError(r.err); {
+		case r.err == nil:
+			return r.got, nil
+		case ctx.Err() != nil:
+			return nil, ctx.Err()
+		case s.Code() == codes.Unavailable || calling.Err() != nil:
+			silent = append(silent, r.address+": "+s.Message())
+		case answered: // the others would say the same
+			return nil, errors.New(s.Message())
+		case refusal == nil:
+			refusal = fmt.Errorf("coordinator at %s: %w", r.address, r.err)
+		}
+	}
+	if refusal != nil {
+		return nil, refusal
+	}
+	return nil, fmt.Errorf("%w: %s", ErrUnreachable, strings.Join(silent, "; "))
+}
+
+// CheckAddresses returns an error unless there are addresses, each host:port.
+func CheckAddresses(addresses []string) error {
+	if len(addresses) == 0 {
+		return errors.New("give the address of a coordinator, such as 10.0.0.1:7400")
+	}
+	for _, a := range addresses {
+		if _, _, err := net.SplitHostPort(a); err != nil {
+			return fmt.Errorf("coordinator address %q: expected host:port, such as 10.0.0.1:7400", Redact(a))
+		}
+	}
+	return nil
+}

@@ -1,0 +1,229 @@
+package join
+
+import (
+	"crypto/ecdsa"
+	"crypto/elliptic"
+	"crypto/rand"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/json"
+	"encoding/pem"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/lockstep-ml/lockstep/internal/storage/atomicfile"
+	"github.com/lockstep-ml/lockstep/internal/transport/secure"
+)
+
+// recordFile is written last and removed first: a directory without it has no identity.
+const recordFile = "cluster.json"
+
+// Identity is what a worker or user remembers of its cluster. It is safe for concurrent use.
+type Identity struct {
+	dir string
+
+	mu     sync.Mutex // guards record and its file
+	record Record
+}
+
+// Record is the content of cluster.json. The Python client reads it too.
+type Record struct {
+	// Coordinators has the Aliases, and the addresses of the coordinators as last heard.
+	Coordinators []string `json:"coordinators"`
+	// Aliases are addresses that the owner gave and the cluster does not know, such as a forwarded port.
+	Aliases []string `json:"aliases,omitempty"`
+	Name    string   `json:"name"`
+	Role    string   `json:"role"`
+	// TokenID is empty if the owner has the key of the authority, and needed no token.
+	TokenID string `json:"token_id,omitempty"`
+}
+
+// Home returns the path of name in the directory $LOCKSTEP_HOME, by default ~/.lockstep.
+func Home(name string) (string, error) {
+	if dir := os.Getenv("LOCKSTEP_HOME"); dir != "" {
+		return filepath.Abs(filepath.Join(dir, name))
+	}
+	home, err := os.UserHomeDir()
+	if err != nil {
+		return "", fmt.Errorf("%w: set LOCKSTEP_HOME to a directory for the cluster's files", err)
+	}
+	return filepath.Join(home, ".lockstep", name), nil
+}
+
+// NodeDir returns the directory of the identity of a node with this data directory.
+func NodeDir(dataDir string) string { return filepath.Join(dataDir, "identity") }
+
+// Load reads the identity in dir. It returns nil if there is none.
+func Load(dir string) (*Identity, error) {
+	id, path := &Identity{dir: dir}, filepath.Join(dir, recordFile)
+	text, err := os.ReadFile(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	if err == nil {
+		err = json.Unmarshal(text, &id.record)
+	}
+	if err == nil && len(id.record.Coordinators) == 0 {
+		err = errors.New("it names no coordinators")
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w; delete it, and join the cluster again", path, err)
+	}
+	return id, nil
+}
+
+// Forget removes the identity in dir.
+func Forget(dir string) error {
+	files := Files(dir, secure.Config{})
+	for _, path := range []string{filepath.Join(dir, recordFile), files.Key, files.Cert, files.CA} {
+		if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+	}
+	return nil
+}
+
+// Files returns base with the files of the identity in dir.
+func Files(dir string, base secure.Config) secure.Config {
+	files := secure.Files(dir, "cert")
+	base.CA, base.Cert, base.Key = files.CA, files.Cert, files.Key
+	return base
+}
+
+// Security returns base with the files of the identity.
+func (id *Identity) Security(base secure.Config) secure.Config { return Files(id.dir, base) }
+
+// Record returns what the identity knows now. The caller must not change its slices.
+func (id *Identity) Record() Record {
+	id.mu.Lock()
+	defer id.mu.Unlock()
+	return id.record
+}
+
+// Check returns an error if the certificate cannot be used, so that its owner must join again.
+func (id *Identity) Check(now time.Time) error {
+	r := id.Record()
+	switch ends := id.Security(secure.Config{}).Ends(); {
+	case ends.Equal(secure.Unusable):
+		return fmt.Errorf("the certificate of %s in %s is damaged or cannot be read: %s", r.Name, id.dir, r.again(r.Coordinators[0]))
+	case ends.Before(now):
+		return fmt.Errorf("the certificate of %s expired on %s, because it was not in use for long enough to renew itself: %s", r.Name, ends.Format(time.DateOnly), r.again(r.Coordinators[0]))
+	}
+	return nil
+}
+
+// again says how to get a new certificate.
+func (r Record) again(address string) string {
+	if r.TokenID == "" {
+		return "restart `lockstep up` to get a new one"
+	}
+	return fmt.Sprintf("get a new token from an administrator (`lockstep token create`), and run `lockstep join %s --token …`", address)
+}
+
+// Learn remembers the addresses of the coordinators, and returns them with the aliases. After an error
+// they are in use, but not saved.
+func (id *Identity) Learn(members []string) ([]string, error) { return id.learn(members, nil) }
+
+// learn is Learn for members that were named by a coordinator that was called at one of the addresses given.
+func (id *Identity) learn(members, given []string) ([]string, error) {
+	id.mu.Lock()
+	defer id.mu.Unlock()
+	r := id.record.with(members, given)
+	if len(members) == 0 || slices.Equal(r.Coordinators, id.record.Coordinators) {
+		return id.record.Coordinators, nil
+	}
+	id.record = r
+	return r.Coordinators, id.saveRecord(r)
+}
+
+func (r Record) with(members, given []string) Record {
+	aliases := slices.Concat(r.Aliases, given)
+	slices.Sort(aliases)
+	r.Aliases = slices.DeleteFunc(slices.Compact(aliases), func(a string) bool { return slices.Contains(members, a) })
+	r.Coordinators = slices.Concat(r.Aliases, members)
+	return r
+}
+
+func (id *Identity) saveRecord(r Record) error {
+	text, err := json.MarshalIndent(r, "", "  ")
+	if err != nil {
+		return err
+	}
+	return write(filepath.Join(id.dir, recordFile), append(text, '\n'))
+}
+
+// write replaces a file that only its owner may read. Several processes may do so at once.
+func write(path string, content []byte) error {
+	tmp, err := os.CreateTemp(filepath.Dir(path), "*"+atomicfile.TempSuffix)
+	if err != nil {
+		return err
+	}
+	return atomicfile.WriteVia(tmp, path, atomicfile.Bytes(content))
+}
+
+// keyFor returns the private key in dir, or a new one if there is none or fresh is set.
+func keyFor(dir string, fresh bool) (*ecdsa.PrivateKey, error) {
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return nil, err
+	}
+	files := Files(dir, secure.Config{})
+	pair, _ := tls.LoadX509KeyPair(files.Cert, files.Key) // damaged files have no key
+	if key, ok := pair.PrivateKey.(*ecdsa.PrivateKey); ok && !fresh {
+		return key, nil
+	}
+	return ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+}
+
+// create writes a whole identity.
+func create(dir string, r Record, key *ecdsa.PrivateKey, cert, authorities []byte) (*Identity, error) {
+	der, err := x509.MarshalPKCS8PrivateKey(key)
+	if err != nil {
+		return nil, err
+	}
+	id := &Identity{dir: dir, record: r}
+	if err := write(id.Security(secure.Config{}).Key, pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der})); err != nil {
+		return nil, err
+	}
+	if err := id.saveCertificate(cert, authorities); err != nil {
+		return nil, err
+	}
+	return id, id.saveRecord(r)
+}
+
+// saveCertificate replaces the certificate. The key stays, so running processes never see files that do not fit.
+func (id *Identity) saveCertificate(cert, authorities []byte) error {
+	files := id.Security(secure.Config{})
+	if err := write(files.CA, authorities); err != nil {
+		return err
+	}
+	return write(files.Cert, cert)
+}
+
+// Issue creates or renews an identity in dir without a token, with the authority in authorityDir.
+// It sets the key of the subject.
+func Issue(dir, authorityDir string, s secure.Subject, coordinators []string, now time.Time) (*Identity, error) {
+	authority, err := secure.OpenAuthority(authorityDir)
+	if err != nil {
+		return nil, err
+	}
+	authorities, err := os.ReadFile(secure.Files(authorityDir, "").CA)
+	if err != nil {
+		return nil, err
+	}
+	key, err := keyFor(dir, false)
+	if err != nil {
+		return nil, err
+	}
+	s.Key = key.Public()
+	cert, err := authority.Sign(s, now, now)
+	if err != nil {
+		return nil, err
+	}
+	return create(dir, Record{Coordinators: coordinators, Name: s.Name, Role: s.Role.String()}, key, secure.EncodeCertificate(cert), authorities)
+}

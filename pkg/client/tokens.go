@@ -1,0 +1,36 @@
+package client
+
+import (
+	"context"
+
+	"google.golang.org/grpc"
+
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+// CreateToken makes the cluster accept a token with which workers or a user join. It needs the role admin.
+func (c *Client) CreateToken(ctx context.Context, r *pb.CreateTokenRequest) (created *pb.CreateTokenResponse, err error) {
+	err = c.retryConn(ctx, func(ctx context.Context, conn *grpc.ClientConn) (bool, error) {
+		created, err = pb.NewTokensClient(conn).Create(ctx, r)
+		return false, err
+	})
+	return created, err
+}
+
+// Tokens lists the tokens, oldest first. It needs the role admin.
+func (c *Client) Tokens(ctx context.Context) (all []*pb.Token, err error) {
+	err = c.retryConn(ctx, func(ctx context.Context, conn *grpc.ClientConn) (bool, error) {
+		response, err := pb.NewTokensClient(conn).List(ctx, &pb.ListTokensRequest{})
+		all = response.GetTokens()
+		return false, err
+	})
+	return all, err
+}
+
+// RevokeToken makes the cluster refuse a token; the certificates that it gave stay valid. It needs the role admin.
+func (c *Client) RevokeToken(ctx context.Context, id string) error {
+	return c.retryConn(ctx, func(ctx context.Context, conn *grpc.ClientConn) (bool, error) {
+		_, err := pb.NewTokensClient(conn).Revoke(ctx, &pb.RevokeTokenRequest{Id: id})
+		return false, err
+	})
+}

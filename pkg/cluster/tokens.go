@@ -1,0 +1,94 @@
+package cluster
+
+import (
+	"fmt"
+	"slices"
+	"time"
+)
+
+const (
+	// maxTokens bounds the tokens that the state keeps.
+	maxTokens = 10_000
+	// keepExpired is how long a token is kept after it has expired, to tell its owner so.
+	keepExpired = 30 * 24 * time.Hour
+	// maxJoined is the number of workers whose names stay reserved while they are away; the oldest go first.
+	maxJoined = 10_000
+)
+
+// Token lets workers or one user join the cluster. The state has only the hash of its secret.
+type Token struct {
+	ID        string    `json:"id"`
+	Hash      string    `json:"hash"`
+	Role      string    `json:"role"`
+	User      string    `json:"user,omitempty"` // empty for workers
+	CreatedBy string    `json:"created_by,omitempty"`
+	Expires   time.Time `json:"expires,omitzero"` // zero for a token in the settings of the coordinators
+	Revoked   bool      `json:"revoked,omitempty"`
+	Uses      int64     `json:"uses,omitempty"`
+}
+
+// JoinedWorker reserves the name of a worker that has joined with a token.
+type JoinedWorker struct {
+	Name string `json:"name"`
+	Key  string `json:"key"` // the hash of its public key
+}
+
+// PutToken adds a token unless its ID is known, and revokes it if Token.Revoked is set.
+type PutToken struct {
+	Token Token `json:"token"`
+}
+
+func (*PutToken) kind() string { return "put_token" }
+
+func (o *PutToken) apply(s *State, c Command) (string, error) {
+	all := slices.DeleteFunc(slices.Clone(s.tokens), func(t Token) bool { return !t.Expires.IsZero() && c.At.Sub(t.Expires) > keepExpired })
+	switch i := indexOfToken(all, o.Token.ID); {
+	case o.Token.ID == "" || o.Token.Hash == "":
+		return "", fmt.Errorf("%w: a token needs an id and a hash", ErrInvalid)
+	case i >= 0 && all[i].Hash != o.Token.Hash:
+		return "", fmt.Errorf("%w: another token has the id %s", ErrInvalid, o.Token.ID)
+	case i >= 0:
+		all[i].Revoked = all[i].Revoked || o.Token.Revoked
+	case len(all) >= maxTokens && !o.Token.Revoked:
+		return "", fmt.Errorf("%w: the cluster has %d tokens; use one for many workers", ErrLimit, len(all))
+	default:
+		all = append(all, o.Token)
+	}
+	s.tokens = all
+	return "", nil
+}
+
+// UseToken records that a token gives a certificate. For a worker it reserves the name, or returns
+// ErrStale if another key has it.
+type UseToken struct {
+	ID     string       `json:"id"`
+	Worker JoinedWorker `json:"worker,omitzero"`
+}
+
+func (*UseToken) kind() string { return "use_token" }
+
+func (o *UseToken) apply(s *State, _ Command) (string, error) {
+	i := indexOfToken(s.tokens, o.ID)
+	if i < 0 || s.tokens[i].Revoked {
+		return "", fmt.Errorf("%w: token %s was revoked", ErrInvalid, o.ID)
+	}
+	if o.Worker.Name != "" && !slices.Contains(s.joined, o.Worker) {
+		if slices.ContainsFunc(s.joined, func(w JoinedWorker) bool { return w.Name == o.Worker.Name }) {
+			return "", fmt.Errorf("%w: the name %s is taken", ErrStale, o.Worker.Name)
+		}
+		s.joined = append(slices.Clone(s.joined[max(0, len(s.joined)+1-maxJoined):]), o.Worker)
+	}
+	s.tokens = slices.Clone(s.tokens)
+	s.tokens[i].Uses++
+	return "", nil
+}
+
+func indexOfToken(all []Token, id string) int {
+	return slices.IndexFunc(all, func(t Token) bool { return t.ID == id })
+}
+
+// Tokens returns the tokens, oldest first. The caller must not change them.
+func (s *State) Tokens() []Token { return s.tokens }
+
+// JoinedWorkers returns the reserved names of workers, oldest first. The caller must not change them.
+func (s *State) JoinedWorkers() []JoinedWorker { return s.joined }

@@ -1,0 +1,50 @@
+package cluster
+
+import (
+	"bytes"
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+)
+
+func TestTokensAndNames(t *testing.T) {
+	s, now := NewState(), time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
+	old, given := Token{ID: "old", Hash: "1", Expires: now}, Token{ID: "given", Hash: "2"}
+	for i, c := range []struct {
+		op   Op
+		want error
+	}{
+		{&PutToken{old}, nil},
+		{&PutToken{given}, nil},
+		{&PutToken{Token{ID: "given", Hash: "3"}}, ErrInvalid},
+		{&UseToken{"given", JoinedWorker{"gpu", "a"}}, nil},
+		{&UseToken{"given", JoinedWorker{"gpu", "a"}}, nil},
+		{&UseToken{"given", JoinedWorker{"gpu", "b"}}, ErrStale},
+		{&Revoke{Name: "gpu"}, nil},
+		{&UseToken{"given", JoinedWorker{"gpu", "b"}}, nil},
+		{&PutToken{Token{ID: "given", Hash: "2", Revoked: true}}, nil},
+		{&PutToken{given}, nil}, // it stays revoked
+		{&UseToken{ID: "given"}, ErrInvalid},
+	} {
+		entry, err := Command{At: now.AddDate(0, 0, 7*i), Op: c.op}.Encode()
+		command, err2 := Decode(entry)
+		if err := errors.Join(err, err2); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := s.Apply(command); !errors.Is(err, c.want) {
+			t.Errorf("command %d: %v, want %v", i, err, c.want)
+		}
+	}
+	text, err := s.Clone().Snapshot()
+	if err == nil {
+		s, err = Restore(bytes.NewReader(text))
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	if diff := cmp.Diff([]Token{{ID: "given", Hash: "2", Revoked: true, Uses: 3}}, s.Tokens()) + cmp.Diff([]JoinedWorker{{"gpu", "b"}}, s.JoinedWorkers()); diff != "" {
+		t.Errorf("-want +got:\n%s", diff)
+	}
+}

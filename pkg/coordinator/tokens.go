@@ -1,0 +1,131 @@
+package coordinator
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"slices"
+	"strings"
+	"time"
+
+	"go.uber.org/zap"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/lockstep-ml/lockstep/internal/transport/join"
+	"github.com/lockstep-ml/lockstep/internal/transport/secure"
+	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+// maxTokenLifetime is as long as an authority lives.
+const maxTokenLifetime = 10 * 365 * 24 * time.Hour
+
+// tokens implements the Tokens service. Its handlers run only on the leader.
+type tokens struct {
+	pb.UnimplementedTokensServer
+	c *Coordinator
+}
+
+// Create commits the hash of a token.
+func (s *tokens) Create(ctx context.Context, r *pb.CreateTokenRequest) (*pb.CreateTokenResponse, error) {
+	authority, err := s.c.authority()
+	if err != nil {
+		return nil, err
+	}
+	if err := s.check(r); err != nil {
+		return nil, err
+	}
+	t := cluster.Token{
+		ID: r.Id, Hash: r.SecretSha256, Role: r.Role, User: r.User, CreatedBy: userOf(ctx).name,
+		Expires: s.c.conf.Faults.Now().Add(time.Duration(r.ValidSeconds) * time.Second).UTC().Round(0),
+	}
+	if _, err := s.c.propose(&cluster.PutToken{Token: t}); err != nil {
+		return nil, s.c.toStatus(err)
+	}
+	s.c.log.Info("token created", zap.String("token_id", t.ID), zap.String("role", t.Role), zap.String("user", t.User), zap.String("by", t.CreatedBy))
+	return &pb.CreateTokenResponse{Token: toToken(t), Authority: authority.Fingerprint(), Coordinators: s.c.addresses()}, nil
+}
+
+func (s *tokens) check(r *pb.CreateTokenRequest) error {
+	hash, err := hex.DecodeString(r.SecretSha256)
+	_, noRole := secure.RoleNamed(r.Role)
+	switch worker := r.Role == secure.Worker.String(); {
+	case !join.ValidID(r.Id) || err != nil || len(hash) != sha256.Size:
+		return status.Error(codes.InvalidArgument, "a token needs an id of 8 characters in lower-case base32, and the SHA-256 of its secret in hex")
+	case r.ValidSeconds < 1 || r.ValidSeconds > int64(maxTokenLifetime/time.Second):
+		return status.Error(codes.InvalidArgument, "a token must be valid for between a second and ten years")
+	case worker && r.User != "":
+		return status.Errorf(codes.InvalidArgument, "the role worker is not for users: give one of %s", strings.Join(secure.Roles(), ", "))
+	case worker:
+		return nil
+	case noRole != nil:
+		return status.Error(codes.InvalidArgument, noRole.Error())
+	case !join.ValidName(r.User):
+		return status.Errorf(codes.InvalidArgument, "a token of the role %s needs the name of its user: up to %d letters, digits and . _ @ -", r.Role, join.MaxName)
+	}
+	owner := s.c.machineNames()[strings.ToLower(r.User)]
+	if strings.EqualFold(r.User, tokenUser) {
+		owner = "the web UI"
+	}
+	if owner != "" {
+		return status.Errorf(codes.FailedPrecondition, "%s is the name of %s: choose another name for the user", r.User, owner)
+	}
+	return nil
+}
+
+// List lists the tokens, without their hashes.
+func (s *tokens) List(context.Context, *pb.ListTokensRequest) (*pb.ListTokensResponse, error) {
+	out := &pb.ListTokensResponse{}
+	for _, t := range s.c.tokens() {
+		out.Tokens = append(out.Tokens, toToken(t))
+	}
+	return out, nil
+}
+
+// Revoke commits that a token is revoked.
+func (s *tokens) Revoke(ctx context.Context, r *pb.RevokeTokenRequest) (*pb.RevokeTokenResponse, error) {
+	t, ok := s.c.token(r.Id)
+	if !ok {
+		return nil, status.Error(codes.NotFound, "no token has this id: `lockstep token list` lists them")
+	}
+	t.Revoked = true
+	if _, err := s.c.propose(&cluster.PutToken{Token: t}); err != nil {
+		return nil, s.c.toStatus(err)
+	}
+	s.c.log.Info("token revoked", zap.String("token_id", t.ID), zap.String("by", userOf(ctx).name))
+	return &pb.RevokeTokenResponse{}, nil
+}
+
+// tokens returns the tokens that count. Config.Token does so for as long as it is set. It enters the
+// state only when it is used or revoked.
+func (c *Coordinator) tokens() []cluster.Token {
+	given, err := join.ParseToken(c.conf.Token)
+	all := slices.DeleteFunc(slices.Clone(c.fsm.tokens()), func(t cluster.Token) bool {
+		return t.Expires.IsZero() && t.ID != given.ID && !t.Revoked
+	})
+	if err == nil && !slices.ContainsFunc(all, func(t cluster.Token) bool { return t.ID == given.ID }) {
+		all = append(all, cluster.Token{ID: given.ID, Hash: given.Hash(), Role: secure.Worker.String()})
+	}
+	return all
+}
+
+func (c *Coordinator) token(id string) (cluster.Token, bool) {
+	for _, t := range c.tokens() {
+		if t.ID == id {
+			return t, true
+		}
+	}
+	return cluster.Token{}, false
+}
+
+func toToken(t cluster.Token) *pb.Token {
+	return &pb.Token{Id: t.ID, Role: t.Role, User: t.User, CreatedBy: t.CreatedBy, Expires: toTime(t.Expires), Revoked: t.Revoked, Uses: t.Uses}
+}
+
+// tokens returns the tokens in the state, which the caller may read without a lock.
+func (f *fsm) tokens() []cluster.Token {
+	f.mu.RLock()
+	defer f.mu.RUnlock()
+	return f.state.Tokens()
+}
