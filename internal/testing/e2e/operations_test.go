@@ -14,17 +14,17 @@ import (
 // prompt matches the machine on which a command of the documentation is typed.
 var prompt = regexp.MustCompile(`^([a-z0-9.]+)\$ +(.*)$`)
 
-// typedIn returns the commands of a section of docs/operations.md as lines of a script: "on
+// typedIn returns the commands of a section of a page in docs as lines of a script: "on
 // MACHINE COMMAND", where laptop is this shell.
-func typedIn(t *testing.T, heading string) string {
+func typedIn(t *testing.T, page, heading string) string {
 	t.Helper()
-	text, err := os.ReadFile(filepath.Join("..", "..", "..", "docs", "operations.md"))
+	text, err := os.ReadFile(filepath.Join("..", "..", "..", "docs", page))
 	if err != nil {
 		t.Fatal(err)
 	}
 	_, section, found := strings.Cut(string(text), "\n## "+heading+"\n")
 	if !found {
-		t.Fatalf("docs/operations.md has no section %q", heading)
+		t.Fatalf("docs/%s has no section %q", page, heading)
 	}
 	section, _, _ = strings.Cut(section, "\n## ")
 	var script strings.Builder
@@ -62,8 +62,8 @@ func TestOperationsAsDocumented(t *testing.T) {
 		t.Fatal(err)
 	}
 	script := strings.NewReplacer(
-		"@replace@", typedIn(t, "Replacing a coordinator"), "@backup@", typedIn(t, "Backup"), "@certificates@", typedIn(t, "Certificates"),
-		"@upgrade@", typedIn(t, "Upgrades"),
+		"@replace@", typedIn(t, "operations.md", "Replacing a coordinator"), "@backup@", typedIn(t, "operations.md", "Backup"),
+		"@certificates@", typedIn(t, "access.md", "Certificates by hand"), "@upgrade@", typedIn(t, "operations.md", "Upgrades"),
 	).Replace(operations)
 	file := filepath.Join(dir, "operations.sh")
 	if err := os.WriteFile(file, []byte(script), 0o600); err != nil {
