@@ -118,7 +118,7 @@ func submission(ctx context.Context, reader job.Reader, r *pb.SubmitRequest) (*c
 		StepsPerEpoch: int64(j.StepsPerEpoch()), Records: j.Train.Manifest.Records, Parameters: int64(j.Plan.Parameters()),
 		Memory: j.MinMemory((spec.Lanes + spec.Workers.Max - 1) / spec.Workers.Max), MemoryAdvice: j.MemoryAdvice(),
 		Cost: j.Cost(), Verifies: spec.Workers.Verify > 0,
-		Settings: r.Overrides, Notes: j.Notes(), Naive: j.Naive(), About: j.About().Encode(), Token: strings.ToLower(rand.Text()[:5]),
+		Settings: r.Overrides, Notes: j.Notes(), Naive: j.Naive(), Baseline: j.BaselineMetrics(), About: j.About().Encode(), Token: strings.ToLower(rand.Text()[:5]),
 	}
 	if j.Start != nil {
 		spec.PinWeights(j.Start.SHA256)

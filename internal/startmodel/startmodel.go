@@ -131,7 +131,7 @@ func (m *Model) Imported() bool {
 func (m *Model) Isolates(split shard.Split, records, train *shard.Manifest) bool {
 	same := func(old shard.Split, now *shard.Manifest) bool {
 		s, ok := m.Splits[old]
-		return ok && s.SHA256 == Digest(now) && (s.Isolated || m.Training.Start.Weights == "")
+		return ok && !m.Training.Data.Refit && s.SHA256 == Digest(now) && (s.Isolated || m.Training.Start.Weights == "")
 	}
 	return same(shard.Train, train) || split != shard.Train && (same(shard.Test, records) || same(shard.Validation, records))
 }

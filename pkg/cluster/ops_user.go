@@ -34,6 +34,8 @@ type Submit struct {
 	ValidationManifest []byte `json:"validation_manifest,omitempty"`
 	// Shards is the id of the list of the manifests' shards in the blob store; empty if they are not there.
 	Shards string `json:"shards,omitempty"`
+	// Baseline holds the metrics of a trivial prediction for other data than time series.
+	Baseline map[string]float64 `json:"baseline,omitempty"`
 	// Naive holds the metrics of the naive forecast if the data is a time series.
 	Naive map[string]float64 `json:"naive,omitempty"`
 
@@ -108,7 +110,7 @@ func (o *Submit) queue(s *State, c Command) (string, error) {
 	j := &Job{
 		ID: fmt.Sprintf("%s-%d", o.Name, s.last), Name: o.Name, Number: s.last,
 		Priority: o.Priority, RequestID: o.RequestID, Owner: o.Owner, Search: o.Search,
-		Spec: o.Spec, Settings: o.Settings, Data: o.Data, DataRoot: o.DataRoot, TrainManifest: o.TrainManifest, TestManifest: o.TestManifest, ValidationManifest: o.ValidationManifest, Naive: o.Naive, About: o.About,
+		Spec: o.Spec, Settings: o.Settings, Data: o.Data, DataRoot: o.DataRoot, TrainManifest: o.TrainManifest, TestManifest: o.TestManifest, ValidationManifest: o.ValidationManifest, Naive: o.Naive, Baseline: o.Baseline, About: o.About,
 		Lanes: o.Lanes, MinWorkers: o.MinWorkers, MaxWorkers: o.MaxWorkers,
 		Epochs: o.Epochs, StepsPerEpoch: o.StepsPerEpoch, Records: o.Records, Parameters: o.Parameters,
 		Shards: o.Shards, Cost: o.Cost, Verifies: o.Verifies, MemoryAdvice: o.MemoryAdvice,

@@ -134,6 +134,8 @@ type EpochResult struct {
 	GlobalStep int64 `json:"global_step"`
 	// RepeatedSteps counts the steps since the job began that were computed again because a gradient overflowed.
 	RepeatedSteps int64 `json:"repeated_steps,omitempty"`
+	// RefitSteps is the length of the refit that follows the last epoch, or 0.
+	RefitSteps int64 `json:"refit_steps,omitempty"`
 	// Kept is set if the job restores its best parameters, and those after this
 	// epoch were the best so far.
 	Kept bool `json:"kept,omitempty"`

@@ -22,7 +22,7 @@ func fromHistory(in []*pb.EpochResult) []cluster.EpochResult {
 		e := cluster.EpochResult{
 			Epoch: r.GetEpoch(), TrainLoss: cluster.Number(r.GetTrainLoss()), TrainMetrics: convert[cluster.Number](r.GetTrainMetrics()),
 			TestMetrics: convert[cluster.Number](r.GetTestMetrics()), Seconds: cluster.Number(r.GetSeconds()), GlobalStep: r.GetGlobalStep(), Kept: r.GetKept(), Seen: r.GetSeen(),
-			RepeatedSteps: r.GetRepeatedSteps(),
+			RepeatedSteps: r.GetRepeatedSteps(), RefitSteps: r.GetRefitSteps(),
 		}
 		if r != nil && r.TestLoss != nil {
 			loss := cluster.Number(*r.TestLoss)
@@ -47,7 +47,7 @@ func toHistory(in []cluster.EpochResult) []*pb.EpochResult {
 			Epoch: r.Epoch, TrainLoss: float64(r.TrainLoss), TrainMetrics: convert[float64](r.TrainMetrics),
 			TestLoss: (*float64)(r.TestLoss), TestMetrics: convert[float64](r.TestMetrics),
 			ValidationLoss: (*float64)(r.ValidationLoss), ValidationMetrics: convert[float64](r.ValidationMetrics),
-			Seconds: float64(r.Seconds), GlobalStep: r.GlobalStep, Kept: r.Kept, Seen: r.Seen, RepeatedSteps: r.RepeatedSteps,
+			Seconds: float64(r.Seconds), GlobalStep: r.GlobalStep, Kept: r.Kept, Seen: r.Seen, RepeatedSteps: r.RepeatedSteps, RefitSteps: r.RefitSteps,
 		})
 		if r.Start != nil {
 			out[len(out)-1].Start = toHistory([]cluster.EpochResult{*r.Start})[0]
@@ -134,7 +134,7 @@ func toJob(j *cluster.Job, p *live) *pb.Job {
 		Id: j.ID, Name: j.Name, State: toState(j.Phase), Reason: j.Reason, Priority: int32(j.Priority), Owner: j.Owner,
 		SubmittedAt: toTime(j.SubmittedAt), StartedAt: toTime(j.StartedAt), EndedAt: toTime(j.EndedAt),
 		SpecYaml: j.Spec, Settings: j.Settings, Cursor: toCursor(j.Reached), Epochs: int32(j.Epochs), StepsPerEpoch: j.StepsPerEpoch,
-		Records: j.Records, Parameters: j.Parameters, Naive: j.Naive, Generation: j.Generation, Members: toMembers(j.Members),
+		Records: j.Records, Parameters: j.Parameters, Naive: j.Naive, Baseline: j.Baseline, Generation: j.Generation, Members: toMembers(j.Members),
 		History: toHistory(j.History), WeightsSha256: j.WeightsSHA, Error: j.Error, Warnings: warnings(j), Rollbacks: j.Provenance.Rollbacks,
 		Lanes: int32(j.Lanes), WorkersMin: int32(j.MinWorkers), WorkersMax: int32(j.MaxWorkers),
 	}

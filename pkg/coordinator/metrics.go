@@ -47,7 +47,7 @@ func (c *Coordinator) metrics() []metrics.Family {
 		{Name: "lockstep_workers", Help: "Workers by state: training, free, faulty, or lost within the last hour. Only the leader knows.", Labels: []string{"state"}, Read: c.workerStates},
 		ofJob("lockstep_job_steps", "Steps that a running job has done.", func(j *cluster.Job, p *live) float64 { return float64(p.steps.Last().GetGlobalStep()) }),
 		ofJob("lockstep_job_progress_ratio", "Fraction of its epochs that a running job has done.", func(j *cluster.Job, p *live) float64 {
-			return (float64(p.cursor.Epoch) + float64(p.cursor.Step)/float64(max(j.StepsPerEpoch, 1))) / float64(max(j.Epochs, 1))
+			return (float64(p.cursor.Epoch) + min(float64(p.cursor.Step)/float64(max(j.StepsPerEpoch, 1)), 1)) / float64(max(j.Epochs, 1))
 		}),
 		ofJob("lockstep_job_records_per_second", "Throughput of a running job.", func(j *cluster.Job, p *live) float64 { return p.rate }),
 		ofJob("lockstep_job_loss", "Training loss of a running job in its last step.", func(j *cluster.Job, p *live) float64 { return p.steps.Last().GetLoss() }),

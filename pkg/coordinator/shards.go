@@ -78,16 +78,18 @@ func shardNames(op *cluster.Submit) (names []string) {
 	return names
 }
 
-// listedShards returns the shards of a manifest, or none if text is empty. It stops before the fit, which may take megabytes.
+// listedShards returns the shards of a manifest and of its refit, or none if text is empty. It stops before the fit, which may take megabytes.
 func listedShards(text []byte) (shards []struct{ SHA256 string }) {
-	d := json.NewDecoder(bytes.NewReader(text))
-	for _, err := d.Token(); err == nil && d.More(); err = d.Decode(new(json.RawMessage)) {
-		if key, _ := d.Token(); key == "shards" {
-			_ = d.Decode(&shards) // checking the job has made the text
+	var refit struct{ Shards []struct{ SHA256 string } }
+	d, into := json.NewDecoder(bytes.NewReader(text)), map[json.Token]any{"shards": &shards, "refit": &refit}
+	for _, err := d.Token(); err == nil && d.More(); {
+		key, _ := d.Token() // checking the job has made the text
+		if key == "fit" {
 			break
 		}
+		err = d.Decode(cmp.Or(into[key], any(new(json.RawMessage))))
 	}
-	return shards
+	return append(shards, refit.Shards...)
 }
 
 // dropUnnamedShards deletes the shards of the jobs that were deleted since its last call. Those that an

@@ -130,6 +130,13 @@ func (p *preparation) run(ctx context.Context) (all Manifests, seen *Summary, er
 			return all, nil, err
 		}
 	}
+	if spec.Refit {
+		m, _, err := of(train.All(), shard.All)
+		if err != nil {
+			return all, nil, err
+		}
+		all.Train.Refit = &shard.Part{Records: m.Records, Shards: m.Shards, Planes: m.Planes}
+	}
 	conclude(seen, spec, all.Train)
 	return all, seen, nil
 }
@@ -156,6 +163,9 @@ func (p *preparation) complete(ctx context.Context, from core.Split, t *core.Tab
 		if t, err = p.spec.Options.Reader().Load(ctx, p.env(), from, m); err != nil {
 			return err
 		}
+	}
+	if p.spec.Refit && (m.Split == shard.Test || m.Split == shard.Validation) {
+		m.Series = t.Series
 	}
 	watch(from.Seen, t, m)
 	if err = seal(ctx, from, t, m); err == nil {

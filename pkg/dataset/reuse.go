@@ -171,7 +171,7 @@ func (p *preparation) find(ctx context.Context, key string) (*prepared, error) {
 	}
 	found = found.withColumns(p.adapted.Fit.Columns)
 	all := []*shard.Manifest{found.Manifests.Train, found.Manifests.Test, found.Manifests.Validation}
-	if dir.Verify(ctx, store.Names(all...)) != nil {
+	if dir.Verify(ctx, store.Names(append(all, found.Manifests.Train.All())...)) != nil {
 		return nil, ctx.Err()
 	}
 	p.attachTokenizers(all...)

@@ -30,6 +30,8 @@ type Spec struct {
 	// Validation records, if there are any, are evaluated after every epoch, and decide on
 	// early stopping and the learning rate. The test set is then measured once, at the end.
 	Validation Files
+	// Refit means that the job ends by training on all records of Train. It is false if none are held out.
+	Refit bool
 	// Splitter is the version of the rules by which records are held out at random; 0 is the newest.
 	Splitter int
 	// Options are the settings of the format: *IDX, *CSV, …
@@ -111,6 +113,7 @@ func NewSpec(n nn.Node) (Spec, error) {
 	if a.Has("splitter") && a.Int("splitter") == core.FirstSplitter {
 		spec.Splitter = core.FirstSplitter
 	}
+	spec.Refit = a.Has("refit") && a.Bool("refit") && (core.HeldOut(spec.Test) || core.HeldOut(spec.Validation))
 	if a.Has("name") {
 		checkName(spec, bad)
 	}

@@ -31,7 +31,7 @@ func (s *Spec) validation() (v core.Split, ok bool) {
 // splits returns the training and the test split of a spec; ok is false without a
 // test split.
 func (s *Spec) splits() (train, test core.Split, ok bool) {
-	train = core.Split{Path: "data.train", Files: s.Train, Part: partition.Part{Skip: s.Train.Skip, Take: s.Train.Take}, Fitted: true}
+	train = core.Split{Path: "data.train", Files: s.Train, Part: partition.Part{Skip: s.Train.Skip, Take: s.Train.Take}, Fitted: true, Refit: s.Refit}
 	train.Part.Group = cmp.Or(s.Test.Group, s.Validation.Group)
 	train.Part.Validation = partition.Validation{Fraction: s.Validation.Fraction, Seed: s.Validation.Seed}
 	if s.splitter() == core.ExactSplitter {
@@ -63,6 +63,8 @@ func (s Spec) splitOf(m *shard.Manifest) (core.Split, error) {
 			return v, errors.New("dataset: the manifest is of a validation set, but the job names none")
 		}
 		return v, nil
+	case m.Split == shard.All:
+		return train.All(), nil
 	case m.Split != shard.Test:
 		return train, nil
 	case !hasTest:

@@ -144,7 +144,11 @@ func compareColumns(s *Summary, name string, p *Part) {
 		if train.Low == nil || c.Mean == nil || c.Role == "target" && s.Forecast != nil && s.Forecast.Scaling == core.ScalingWindow {
 			continue
 		}
-		if span := *train.High - *train.Low; *c.Mean > *train.High+span || *c.Mean < *train.Low-span {
+		span := *train.High - *train.Low
+		if span == 0 && c.Role != "target" && s.Forecast != nil { // it has the warning of a constant column
+			continue
+		}
+		if *c.Mean > *train.High+span || *c.Mean < *train.Low-span {
 			addWarning(s, name, p.File, "column %q goes from %v to %v, but from %v to %v in the training set; is it in another unit?",
 				c.Name, *c.Low, *c.High, *train.Low, *train.High)
 		}

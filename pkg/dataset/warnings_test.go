@@ -28,9 +28,9 @@ func TestWarnings(t *testing.T) {
 	}{
 		{"ordinary", "x,town,y", func(i int) string { return fmt.Sprintf("%d,%c,%d", square(i), 'a'+i%3, square(i+5)) }, nil, ""},
 		{"constant number", "x,town,y", func(i int) string { return fmt.Sprintf("7,%c,%d", 'a'+i%3, square(i)) }, nil,
-			"data.columns.x: t.csv: has the same value in all rows"},
+			"data.columns.x: t.csv: has the same value in all training rows"},
 		{"constant word", "x,town,y", func(i int) string { return fmt.Sprintf("%d,a,%d", square(i), square(i+5)) }, nil,
-			"data.columns.town: t.csv: has the same value in all rows"},
+			"data.columns.town: t.csv: has the same value in all training rows"},
 		{"index", "x,town,y", func(i int) string { return fmt.Sprintf("%d,%c,%d", i+100, 'a'+i%3, square(i)) }, nil,
 			"data.columns.x: t.csv: counts the rows"},
 		{"id", "shop_id,town,y", func(i int) string { return fmt.Sprintf("%d,%c,%d", 9000+square(i), 'a'+i%3, square(i+5)) }, nil,

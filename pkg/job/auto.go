@@ -17,6 +17,8 @@ type Auto struct {
 	// ClassNames sets data.hf_features for a Hugging Face dataset, as the one-line command does. It is
 	// not a field of job files, which set data.hf_features themselves.
 	ClassNames bool
+	// Refit sets data.refit for a forecast, as the one-line command does. Job files set that field themselves.
+	Refit bool
 }
 
 func autoFields() []nn.Field {

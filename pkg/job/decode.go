@@ -135,6 +135,7 @@ func (d *decoder) spec() *Spec {
 		Lanes:         d.Int("lanes"),
 		ShuffleInLane: d.Text("shuffle") == "lane",
 		Exact:         d.Text("arithmetic") != "fast",
+		Calibrate:     d.Bool("calibrate"),
 		Workers: Workers{Min: workers.Int("min"), Max: workers.Int("max"), Records: workers.Int("records"),
 			Features: workers.Int("features"), Verify: workers.Float("verify")},
 		Checkpoint: Checkpoint{Every: checkpoint.Int("every"), Keep: checkpoint.Int("keep")},

@@ -49,6 +49,8 @@ func Schema() []nn.Field {
 			Summary: "for slow networks (DiLoCo): every lane trains by itself for some steps, before the lanes are combined; by default they are combined in every step"},
 		{Name: "early_stop", Type: nn.TypeMapping, Fields: nn.EarlyStopFields(),
 			Summary: "early stopping: ends the job when its evaluations stop improving"},
+		{Name: "calibrate", Type: nn.TypeBoolean, Default: false,
+			Summary: "conformal calibration of the `quantile` loss: widens or narrows the intervals until they cover the held-out records as their levels say"},
 		{Name: "metrics", Type: nn.TypeMetrics, Summary: "metrics to report beside the loss"},
 		{Name: "workers", Type: nn.TypeMapping, Fields: workersFields(), Default: map[string]any{},
 			Summary: "the number of workers, and their use of memory"},

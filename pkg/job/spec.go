@@ -40,6 +40,8 @@ type Spec struct {
 	ShuffleInLane bool
 	// Exact is true for "arithmetic: exact".
 	Exact bool
+	// Calibrate asks for the calibration of quantiles on the held-out records.
+	Calibrate bool
 	// Workers bounds the number of workers, 1 <= Min <= Max <= Lanes.
 	Workers Workers
 	// Checkpoint configures when the training state is saved.

@@ -47,6 +47,9 @@ func (r *reporter) update(j *pb.Job, points []*pb.StepPoint) {
 		for ; len(points) > 0 && points[0].GetGlobalStep() <= last; points = points[1:] {
 			p := points[0]
 			epoch := int((p.GetGlobalStep()-1)/max(j.GetStepsPerEpoch(), 1)) + 1
+			if runner.RefitSteps(j) > 0 { // the refit belongs to the last epoch
+				epoch = min(epoch, runs.Epochs(j.GetHistory()))
+			}
 			r.report(Progress{id, epoch, p.GetGlobalStep(), steps, "", p.GetLoss(), maps.Clone(p.GetMetrics())})
 		}
 	}

@@ -37,6 +37,9 @@ type Options struct {
 	// Precision is Float32, Int8, or "" for that of training. With Int8, a model that was trained in int8
 	// computes as it did; any other has all dense, attention and conv2d layers quantized whose shape suits it.
 	Precision string
+	// Threshold makes a classifier of two classes predict one of them from some probability on, instead of the likelier one.
+	// It is AutoThreshold, a probability such as "0.2" for the class of HeldOut.Threshold, or both, as in "bad=0.2".
+	Threshold string
 }
 
 // Model is a trained network that is ready for use. Several goroutines may use it at once: they
@@ -66,7 +69,7 @@ type Parts struct {
 	Weights []nn.Tensor
 	// SHA256 (hex) is that of the file that the weights are from.
 	SHA256 string
-	// Provenance says how the weights were trained, for files that the model writes; it may be nil.
+	// Provenance says how the weights were trained, and has their calibration; it may be nil.
 	Provenance *Provenance
 	// ShareWeights makes the model use the data of Weights instead of a copy. They must not
 	// change afterwards.
@@ -158,6 +161,11 @@ func assemble(p Parts, o Options) (*Model, error) {
 		spec := *p.Job
 		spec.Data, p.Job = spec.Data.TrainedBy(p.Provenance.Edition), &spec
 	}
+	heads := newHeads(p.Plan, p.Data)
+	if heads[0].threshold, err = p.thresholdOf(o.Threshold, heads); err != nil {
+		return nil, err
+	}
+	heads[0].intervals = p.heldOut().Intervals
 	pool, err := newPool(tensor.Config{ISA: o.ISA, Threads: o.Threads})
 	if err != nil {
 		return nil, err
@@ -173,7 +181,7 @@ func assemble(p Parts, o Options) (*Model, error) {
 		return nil, err
 	}
 	p.Weights = nil // the store has them
-	return &Model{parts: p, heads: newHeads(p.Plan, p.Data), pool: pool, rows: rows, options: o}, nil
+	return &Model{parts: p, heads: heads, pool: pool, rows: rows, options: o}, nil
 }
 
 // parameters returns the store of the weights.

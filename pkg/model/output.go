@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/base/shapes"
+	"github.com/lockstep-ml/lockstep/internal/heldout"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
@@ -37,6 +38,9 @@ type head struct {
 	ending, loss string // the kinds of its layer and its loss
 	target       int    // index in Batch.Targets
 	scaled       int    // as shard.Target.Scaled
+
+	intervals *heldout.Intervals // nil if its quantiles are not calibrated
+	threshold *threshold         // nil predicts the likeliest class
 }
 
 func newHeads(plan *nn.Plan, data *shard.Manifest) []head {
@@ -134,6 +138,7 @@ func (m *Model) decode(h *head, y []float32, b *nn.Batch, row int) OutputPredict
 		return p
 	}
 	best, probabilities := h.probabilities(y)
+	best = h.threshold.choose(best, probabilities)
 	p.Classes = make([]Class, len(probabilities))
 	for i, v := range probabilities {
 		p.Classes[i] = Class{h.decoder.Class(i), v}
@@ -173,6 +178,7 @@ func (h *head) predictions(y []float32, b *nn.Batch, row int) []float64 {
 	for group := range slices.Chunk(values, n) {
 		slices.Sort(group)
 	}
+	h.calibrate(values, b, row)
 	return values
 }
 

@@ -26,7 +26,7 @@ type Prediction struct {
 	// (steps, target columns). It is nil for other records.
 	Forecast *dataset.Forecast
 
-	// Class is the likeliest class, and Probability what the model gives it.
+	// Class is the likeliest class, or that of Options.Threshold, and Probability what the model gives it.
 	Class       string
 	Probability float64
 	// Classes are all classes, in the order of Model.Classes.

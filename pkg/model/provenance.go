@@ -35,6 +35,8 @@ type Provenance struct {
 	// UnfinishedAt is the number of steps after which the weights were taken from an interrupted
 	// training, or 0 if the job has ended.
 	UnfinishedAt int64 `json:"unfinished_at,omitempty"`
+	// HeldOut is what the job has learned from its held-out records; nil if nothing.
+	HeldOut *HeldOut `json:"held_out,omitempty"`
 }
 
 // DataDigest identifies the records of a split, as they are encoded for the network.

@@ -1,6 +1,7 @@
 package nn
 
 import (
+	"cmp"
 	"errors"
 	"slices"
 
@@ -26,6 +27,7 @@ type Trainer struct {
 	monitor  *training.Monitor
 	frozen   frozenHash
 	replicas *Replicas // nil without local steps
+	length   int       // see SetLength
 
 	calibration *calibration // nil unless the moving average has running statistics
 }
@@ -91,6 +93,15 @@ func (t *Trainer) allocate(mem *tensor.Arena, maxRows, maxLanes int) (err error)
 
 // Plan returns the plan that the trainer was made for.
 func (t *Trainer) Plan() *Plan { return t.plan }
+
+// SetLength makes the learning rate schedule end after a number of steps; 0 means those of the plan.
+// The length is not part of the State.
+func (t *Trainer) SetLength(steps int) { t.length = steps }
+
+// rateFactor returns the factor of the learning rate for an update, counted from 0.
+func (t *Trainer) rateFactor(update int) float64 {
+	return t.plan.g.Sched.Factor(update, cmp.Or(t.length, t.plan.g.Spec.Total()))
+}
 
 // Gradient computes the gradient of the sum of the loss over the records of b, lane by
 // lane. It calls ready(i) when bucket i is final, in order, on this goroutine; ready may
@@ -211,7 +222,7 @@ func (t *Trainer) commit() (Outcome, error) {
 		t.grad.Quantizer.Unpack()
 	}
 	s.Combine(s.Words, p.g.Layout.Words)
-	factor := p.g.Sched.Factor(int(t.opt.Updates[0]), p.g.Spec.Total()) * t.monitor.Slowdown()
+	factor := t.rateFactor(int(t.opt.Updates[0])) * t.monitor.Slowdown()
 	norm, err := t.opt.Step(t.grad, s, factor)
 	if err != nil {
 		return Outcome{}, err

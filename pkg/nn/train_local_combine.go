@@ -134,7 +134,7 @@ func (r *Replicas) Commit() (Outcome, error) {
 	t.stats.Combine(r.stats, r.words())
 	t.epoch.Add(&t.stats.Accumulator)
 	loss, metrics := t.stats.Results()
-	lr := p.g.Nets[0].Training.LR * p.g.Sched.Factor(int(done)-1, p.g.Spec.Total()) * t.monitor.Slowdown()
+	lr := p.g.Nets[0].Training.LR * t.rateFactor(int(done)-1) * t.monitor.Slowdown()
 	outcome := Outcome{Loss: loss, Metrics: metrics, LR: lr, Records: int(t.stats.Total[0])}
 	for lane := range p.g.Spec.Lanes {
 		outcome.LocalRepeats = max(outcome.LocalRepeats, int(*r.repeats(lane)))

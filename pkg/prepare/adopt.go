@@ -106,7 +106,7 @@ func (a *auto) adoptStart(ctx context.Context, spec *job.Spec) (*job.Spec, error
 		!slices.Equal(texts(spec.Value("data.target")), texts(old.Job.Value("data.target"))) {
 		return completed, nil
 	}
-	h.copy(completed, "checkpoint")
+	h.copy(completed, "checkpoint", "calibrate", "data.refit")
 	for _, key := range []string{"header", "separator", "decimal", "dates", "coerce"} { // the new file may be written otherwise
 		h.settings = append(h.settings, completed.Copy("data."+key))
 	}
@@ -240,7 +240,7 @@ func (h *heir) adoptTraining(from *job.Spec) {
 		h.adoptBatch(from)
 	}
 	if from != nil {
-		h.copy(from, "augment")
+		h.copy(from, "augment", "calibrate")
 		if h.sets("data.validation") || h.sets("data.test") && !from.Has("data.validation") {
 			h.copy(from, "early_stop")
 		}

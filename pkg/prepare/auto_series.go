@@ -41,6 +41,7 @@ func (a *auto) completeSeries(ctx context.Context) (err error) {
 		return err
 	}
 	f.setColumns()
+	f.setRefit()
 	if _, err := a.apply(); err != nil {
 		return err
 	}
@@ -288,6 +289,7 @@ func (f *forecaster) setModel(fit *shard.Manifest) {
 	}
 	if len(levels) > 1 {
 		metrics = append(metrics, "coverage")
+		f.set("calibrate", true)
 	}
 	f.set("metrics", metrics)
 	f.replace("model", newForecastNet(f.options(), fit, f.targets).build(levels))

@@ -13,9 +13,9 @@ func (j *Job) Cost() cost.Job {
 	net := j.Plan.Cost(meanLengths(j.Train.Manifest))
 	steps, epochs := j.Length()
 	records := float64(j.Train.Manifest.Records) / float64(j.StepsPerEpoch()) // per step
-	cached := float64(records * net.Cached * j.uncached(len(j.Spec.Augment) == 0, float64(steps)/float64(j.StepsPerEpoch())))
+	cached := float64(records * net.Cached * j.uncached(len(j.Spec.Augment) == 0 && j.Refit == nil, float64(steps)/float64(j.StepsPerEpoch())))
 	c := cost.Job{
-		Lanes: j.Spec.Lanes, Steps: steps, LocalSteps: min(j.Plan.LocalSteps(), j.StepsPerEpoch()),
+		Lanes: j.Spec.Lanes, Steps: steps + j.RefitSteps(steps), LocalSteps: min(j.Plan.LocalSteps(), j.StepsPerEpoch()),
 		Forward: float64(records*net.Forward) + cached, Cached: cached,
 		Backward: float64(records*net.Backward) + float64(float64(j.Spec.Lanes)*net.PerLane),
 		Update:   net.Update, Kernels: net.Kernels, Bytes: net.Bytes, Exchanges: net.Exchanges, StateBytes: net.StateBytes,

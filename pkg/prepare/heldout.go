@@ -63,6 +63,8 @@ func (j *Job) leaks(old *startmodel.Model) (all []dataset.Warning) {
 		switch {
 		case old.Splits == nil:
 			cause, remedy = "it does not record its data", "keep its data and their splits unchanged, or "+remedy
+		case old.Training.Data.Refit:
+			cause = "it was refitted on all of its data"
 		case old.Splits[shard.Train].SHA256 == startmodel.Digest(j.Train.Manifest):
 			cause = "it continued another model, whose data may have differed"
 		}

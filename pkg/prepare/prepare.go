@@ -32,7 +32,10 @@ import (
 	"context"
 	"errors"
 	"iter"
+	"maps"
+	"math"
 	"slices"
+	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/base/progress"
 	"github.com/lockstep-ml/lockstep/internal/startmodel"
@@ -55,6 +58,8 @@ type Job struct {
 	// Test and Validation are the records that the model is evaluated on, in their order;
 	// nil if the job has none.
 	Test, Validation *Split
+	// Refit are the records of data.refit, shuffled anew in each pass; nil if the job has none.
+	Refit *Split
 	// Plan is the network, with the weights that it starts from.
 	Plan *nn.Plan
 	// Inference is the same network for new records. Plan has room for the job's own texts only.
@@ -167,6 +172,21 @@ func (j *Job) Baselines() []*dataset.Baseline {
 	return j.Data.Baselines
 }
 
+// BaselineMetrics returns the results of Baselines on held-out records, by the names of the job's metrics.
+func (j *Job) BaselineMetrics() map[string]float64 {
+	all := map[string]float64{}
+	for _, b := range j.Baselines() {
+		for _, o := range j.Plan.Outputs() {
+			name := strings.TrimPrefix(o.Name+"/"+b.Metric, "/")
+			if (b.Target == "" || b.Target == o.Target.Name) && (j.Test != nil || j.Validation != nil) && slices.Contains(j.Plan.MetricNames(), name) {
+				all[name] = b.Value
+			}
+		}
+	}
+	maps.DeleteFunc(all, func(_ string, v float64) bool { return math.IsNaN(v) || math.IsInf(v, 0) }) // JSON cannot hold them
+	return all
+}
+
 // Naive returns metrics of the naive forecast of a series on the test records, or else on the
 // validation or training records. It is nil for other data.
 func (j *Job) Naive() map[string]float64 {
@@ -225,6 +245,9 @@ func fit(spec *job.Spec, root string, data dataset.Manifests) (*Job, error) {
 		dealer.KeepLanes()
 	}
 	j.Train = &Split{data.Train, dealer}
+	if err := j.addRefit(); err != nil {
+		return nil, err
+	}
 	for _, s := range []struct {
 		m  *shard.Manifest
 		to **Split
@@ -276,7 +299,7 @@ func (j *Job) shortened(data dataset.Manifests) *nn.Plan {
 	return plan
 }
 
-// Splits yields the splits that the job has.
+// Splits yields the splits that the job has. Refit is not one of them.
 func (j *Job) Splits() iter.Seq2[shard.Split, *Split] {
 	return func(yield func(shard.Split, *Split) bool) {
 		_ = yield(shard.Train, j.Train) &&

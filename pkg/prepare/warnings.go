@@ -30,7 +30,7 @@ func (j *Job) Warnings() []dataset.Warning {
 	if j.folders != nil {
 		warnings = append(warnings, j.folders.warnings...)
 	}
-	warnings = append(warnings, j.taskWarnings()...)
+	warnings = append(append(warnings, j.taskWarnings()...), j.calibrationWarnings()...)
 	if msg := j.Start.Warning(); msg != "" {
 		warnings = append(warnings, dataset.Warning{Field: "start.weights", Message: msg})
 	}

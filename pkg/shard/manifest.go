@@ -22,6 +22,8 @@ type Manifest struct {
 	// Records is the number of records. Shards covers them without gaps or overlaps.
 	Records int64   `json:"records"`
 	Shards  []Shard `json:"shards"`
+	// Refit, in the manifest of the training split, describes the split All of a job with data.refit.
+	Refit *Part `json:"refit,omitempty"`
 	// Window is the number of records that are shuffled together.
 	Window int64 `json:"window"`
 	// Planes says how records are stored, in the order that the checksums use.
@@ -38,6 +40,31 @@ type Manifest struct {
 	// known value of the target. They are in the units of the file. Those of the seasonal naive
 	// forecast begin with SeasonalPrefix.
 	Naive map[string]float64 `json:"naive,omitempty"`
+	// Series lists the series in the order of their records, for a held-out split of a job with data.refit.
+	Series []Series `json:"series,omitempty"`
+}
+
+// Part holds the fields of a manifest in which one split differs from another.
+type Part struct {
+	Shards  []Shard `json:"shards"`
+	Records int64   `json:"records"`
+	Planes  []Plane `json:"planes"`
+}
+
+// Series is a run of records from one time series.
+type Series struct {
+	Name    string `json:"name"`
+	Records int64  `json:"records"`
+}
+
+// All returns the manifest of the split All, or nil if m has no Refit.
+func (m *Manifest) All() *Manifest {
+	if m == nil || m.Refit == nil {
+		return nil
+	}
+	all := *m
+	all.Split, all.Records, all.Shards, all.Planes, all.Refit, all.Naive = All, m.Refit.Records, m.Refit.Shards, m.Refit.Planes, nil, nil
+	return &all
 }
 
 // SeasonalPrefix begins the names of the seasonal naive forecast's metrics in Manifest.Naive.
@@ -51,6 +78,8 @@ const (
 	Train      Split = "train"
 	Test       Split = "test"
 	Validation Split = "validation"
+	// All has every record of the training files, whether it is held out or not.
+	All Split = "all"
 )
 
 // Shard is a run of records.

@@ -171,8 +171,8 @@ func (b *balancer) Close() {
 
 // openTraining returns the batches of this rank from the replica's position on.
 func (g *generation) openTraining(ctx context.Context) (batches, error) {
-	if g.task.movable == nil || len(g.members) == 1 {
-		return g.task.train(ctx, g.lanes(), g.replica.at)
+	if g.balancer = nil; g.task.movable == nil || len(g.members) == 1 || g.replica.refitSteps() > 0 {
+		return g.openBatches(ctx, g.lanes())
 	}
 	g.balancer = &balancer{g: g, exchanged: g.effort()}
 	return g.balancer, nil
@@ -182,7 +182,7 @@ func (g *generation) openTraining(ctx context.Context) (batches, error) {
 func (g *generation) stepBatch(offset int) (*nn.Batch, error) {
 	at := g.replica.at
 	if g.balancer == nil || g.balancer.divider == nil {
-		return g.task.batch(g.lanesAt(offset), at)
+		return g.batchAt(g.lanesAt(offset), at)
 	}
 	tokens, err := g.task.movable.tokens(at)
 	if err != nil {

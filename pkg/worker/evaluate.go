@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/base/timeline"
-	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
 // evaluateStart evaluates the start weights if the ranks have just taken them. The result is part of
@@ -36,6 +36,11 @@ func (g *generation) shareOverRing(ctx context.Context) {
 // after the evaluation, so an interrupted endEpoch can be repeated with the same result.
 func (g *generation) endEpoch(ctx context.Context) error {
 	r := g.replica
+	if r.refitSteps() > 0 {
+		r.endRefit(g.task.span)
+		g.reporter.epoch(r.at, r.history)
+		return nil
+	}
 	result := epochResult{Epoch: r.at.Epoch, GlobalStep: g.task.span.globalStep(r.at), Repeats: r.repeats}
 	result.TrainLoss, result.TrainMetrics = r.trainResult()
 	if g.task.epochEnd != nil {
@@ -50,6 +55,7 @@ func (g *generation) endEpoch(ctx context.Context) error {
 		result.seconds = time.Since(g.epochBegan).Seconds()
 	}
 	r.endEpoch(result, g.task.span)
+	g.reporter.extend(g.span())
 	g.reporter.epoch(r.at, r.history)
 	due := g.savesEveryEpoch() || !g.savesByTime() && result.GlobalStep%g.task.checkpointEvery == 0
 	if !due || g.task.span.over(r.at) {
@@ -58,42 +64,30 @@ func (g *generation) endEpoch(ctx context.Context) error {
 	return g.checkpoint(ctx)
 }
 
-// results returns the history of epochs for the coordinator at the end of the job. If the
-// job has validation data, results first evaluates the finished model on the test data.
-func (g *generation) results(ctx context.Context) ([]*pb.EpochResult, error) {
-	history := historyMessage(g.task.metrics, shorten(g.replica.history))
-	if len(history) == 0 {
-		return history, nil
-	}
-	last := history[len(history)-1]
-	if start := g.replica.initial; start != nil { // a long history lacks the first epoch
-		last.Start = start.message(g.task.metrics)
-	}
-	if g.task.jobEnd == nil {
-		return history, nil
-	}
-	epoch := last // the one whose parameters became the model
-	for _, e := range append([]*pb.EpochResult{last.Start}, history...) {
-		if e.GetKept() {
-			epoch = e
-		}
-	}
-	g.shareOverRing(ctx)
-	return history, g.replica.learner.OnModel(func() error {
-		loss, metrics, err := g.evaluate(ctx, g.task.jobEnd)
-		epoch.TestLoss, epoch.TestMetrics = &loss, named(g.task.metrics, metrics)
-		return err
-	})
-}
-
 // evaluate measures the model on a dataset. Each rank evaluates its own lanes.
 func (g *generation) evaluate(ctx context.Context, on *measured) (loss float64, metrics []float64, err error) {
+	l := g.replica.learner
+	err = g.sumOverLanes(ctx, func(lanes []int) ([]int32, bool, error) {
+		l.ResetEval()
+		err := g.eachBatch(ctx, on, lanes, l.Evaluate)
+		return l.EvalStats(), l.EvalFinite(), err
+	})
+	if err != nil {
+		return 0, nil, err
+	}
+	return l.EvalResult()
+}
+
+// sumOverLanes calls compute for the lanes of this rank, and replaces its words by their sum over the ranks.
+// If verification is due, compute is first called for the lanes of another rank.
+func (g *generation) sumOverLanes(ctx context.Context, compute func(lanes []int) (words []int32, finite bool, err error)) error {
 	defer g.times.Enter(g.times.Enter(timeline.Evaluation))
 	var stats []int32
-	measure := func(offset int) (err error) {
-		stats, err = g.measure(ctx, on, g.lanesAt(offset))
+	measure := func(offset int) error {
+		words, finite, err := compute(g.lanesAt(offset))
+		stats = words
 		g.verifier.tap.contribute(stats)
-		g.verifier.tap.canonicalize(g.replica.learner.EvalFinite())
+		g.verifier.tap.canonicalize(finite)
 		return err
 	}
 	own := func() error {
@@ -106,33 +100,26 @@ func (g *generation) evaluate(ctx context.Context, on *measured) (loss float64, 
 		return nil
 	}
 	if g.verifier.evaluations.due(g.task.verify) {
-		err = g.verified(ctx, "the evaluation", own, measure)
-	} else {
-		err = own()
+		return g.verified(ctx, "the evaluation", own, measure)
 	}
-	if err != nil {
-		return 0, nil, err
-	}
-	return g.replica.learner.EvalResult()
+	return own()
 }
 
-// measure evaluates some lanes, and returns their statistics.
-func (g *generation) measure(ctx context.Context, on *measured, lanes []int) ([]int32, error) {
-	l := g.replica.learner
+// eachBatch calls f with the batches of some lanes of a dataset.
+func (g *generation) eachBatch(ctx context.Context, on *measured, lanes []int, f func(*nn.Batch) error) error {
 	source, err := on.open(ctx, lanes)
 	if err != nil {
-		return nil, local("%s data: %w", on, err)
+		return local("%s data: %w", on, err)
 	}
 	defer source.Close()
-	l.ResetEval()
 	for range on.steps {
 		batch, err := source.Next(ctx)
 		if err != nil {
-			return nil, local("%s data: %w", on, err)
+			return local("%s data: %w", on, err)
 		}
-		if err := l.Evaluate(batch); err != nil {
-			return nil, fmt.Errorf("evaluation after epoch %d: %w", g.replica.at.Epoch, err)
+		if err := f(batch); err != nil {
+			return fmt.Errorf("evaluation after epoch %d: %w", g.replica.at.Epoch, err)
 		}
 	}
-	return l.EvalStats(), nil
+	return nil
 }

@@ -82,9 +82,11 @@ func (w *worker) examineFile(ctx context.Context, a *pb.Assignment, j *prepare.J
 	}
 	defer m.Close()
 	data, name := j.Train, "training"
-	if j.Test != nil {
+	switch {
+	case j.Refit != nil: // the model has learned the held-out records
+	case j.Test != nil:
 		data, name = j.Test, "test"
-	} else if j.Validation != nil {
+	case j.Validation != nil:
 		data, name = j.Validation, "validation"
 	}
 	records, done, err := w.stream(a, j, data.Manifest)

@@ -29,11 +29,11 @@ func (g *generation) finish(ctx, softStop context.Context) error {
 	if err := g.checkpoint(ctx); err != nil {
 		return err
 	}
-	history, err := g.results(ctx)
+	c, err := g.conclude(ctx)
 	if err != nil {
 		return err
 	}
-	model, err := g.saveModel()
+	model, err := g.saveModel(c)
 	if err != nil {
 		return err
 	}
@@ -51,7 +51,7 @@ func (g *generation) finish(ctx, softStop context.Context) error {
 	if g.speaks {
 		g.outbox.Fact(g.task.job, factDone, &pb.ConnectRequest{Message: &pb.ConnectRequest_JobDone{JobDone: &pb.JobDone{
 			JobId: g.task.job, Generation: g.assignment.Generation, WeightsSha256: model.sha256,
-			History: history, Stopped: g.replica.stopped,
+			History: g.results(c), Stopped: g.replica.stopped,
 		}}})
 	}
 	g.log.Info("job done", zap.String("weights_sha256", model.sha256))
@@ -60,9 +60,9 @@ func (g *generation) finish(ctx, softStop context.Context) error {
 }
 
 // saveModel writes the model to this worker's disk.
-func (g *generation) saveModel() (finished, error) {
+func (g *generation) saveModel(c *conclusion) (finished, error) {
 	defer g.reporter.work.allow(blobstore.ReadTime(2 * g.task.modelBytes))() // writing and hashing show no progress
-	return g.task.saveModel(g.replica.learner)
+	return g.task.saveModel(g.replica.learner, c.HeldOut)
 }
 
 // deliver stores the model. It tries until the generation ends, with a warning on the job, because

@@ -104,7 +104,9 @@ func (g *generation) work(hardStop, softStop context.Context) error {
 	if err := g.evaluateStart(hardStop); err != nil {
 		return err
 	}
-	g.replica.forgetStart()
+	if g.task.refit == nil { // it starts from them again
+		g.replica.forgetStart()
+	}
 	if err := g.train(hardStop, softStop); err != nil {
 		return err
 	}

@@ -107,6 +107,24 @@ func TestStoppedEarly(t *testing.T) {
 	}
 }
 
+// A refit changes the weights but no result, whether the job stops early or not, and whenever a worker is killed.
+func TestRefit(t *testing.T) {
+	for _, c := range []struct{ stopAfter, localSteps int }{{0, 0}, {1, 0}, {0, 2}} {
+		plain := func(s *simulation) { s.net.stopAfter, s.net.localSteps = c.stopAfter, c.localSteps }
+		refit := func(s *simulation) { plain(s); s.net.refits = true }
+		without, _ := simulate(t, 1, plain)
+		want, _ := simulate(t, 1, refit)
+		if want.Weights == without.Weights {
+			t.Fatalf("%+v: the refit left the weights as they were", c)
+		}
+		last := without.History[len(without.History)-1]
+		without.Weights, last.RefitSteps = want.Weights, max(last.GlobalStep, int64(simDealer(simRecords+2*simTest).StepsPerEpoch()))
+		check(t, without, want)
+		killAtEveryPoint(t, 2, 1, refit, want)
+		killAtEveryPoint(t, 1, 0, func(s *simulation) { refit(s); s.revive = true }, want)
+	}
+}
+
 func killAtEveryPoint(t *testing.T, workers, victim int, setup func(*simulation), want result) {
 	t.Helper()
 	places, curves := map[string]int{}, map[string]int64{}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/base/panics"
 	"github.com/lockstep-ml/lockstep/internal/format/safetensors"
+	"github.com/lockstep-ml/lockstep/internal/heldout"
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 	"github.com/lockstep-ml/lockstep/internal/storage/remote"
 	"github.com/lockstep-ml/lockstep/pkg/checkpoint"
@@ -21,13 +22,20 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// metadataOf returns what the model of a job will say beside its weights.
-func metadataOf(j *prepare.Job) (map[string]string, error) {
+// modelSaver returns task.saveModel for a job.
+func (w *worker) modelSaver(id string, j *prepare.Job) (func(learner, *heldout.Result) (finished, error), error) {
 	p, err := model.ProvenanceOf(j)
-	if err != nil {
-		return nil, err
+	if err == nil { // an error must not wait for the end of the training
+		_, err = p.Metadata(j.Spec, j.Train.Manifest)
 	}
-	return p.Metadata(j.Spec, j.Train.Manifest)
+	return func(l learner, learned *heldout.Result) (finished, error) {
+		p.HeldOut = learned
+		metadata, err := p.Metadata(j.Spec, j.Train.Manifest)
+		if err != nil {
+			return finished{}, err
+		}
+		return w.saveModel(id, metadata, l)
+	}, err
 }
 
 // saveModel returns the model of a learner, which must not change while that is in use. The model

@@ -52,7 +52,7 @@ func (g *generation) between(ctx, softStop context.Context) error {
 	p := g.poller
 	epochEnded := p.epochEnded
 	p.epochEnded = false
-	evaluates := g.task.epochEnd != nil && g.replica.at.Step == g.task.span.stepsIn(g.replica.at.Epoch)
+	evaluates := g.task.epochEnd != nil && g.replica.at.Step == g.span().stepsIn(g.replica.at.Epoch)
 	due := p.steps >= p.distance || evaluates || epochEnded && (p.distance == 1 || g.savesByTime() && !g.savesEveryEpoch())
 	if !due {
 		return context.Cause(softStop) // others may begin one more step, which is short

@@ -56,15 +56,25 @@ type span struct {
 	Epochs        int
 	StepsPerEpoch int
 	Steps         int // in the whole job; the last epoch may have fewer than StepsPerEpoch
+	// RefitPass is the number of steps in one pass over the records of the refit; 0 if the job has none.
+	RefitPass int
+	// Refits means that the current epoch is the last, and has all remaining steps: see refit.go.
+	Refits bool
 }
 
 // stepsIn returns the number of steps of an epoch.
 func (s span) stepsIn(epoch int) int {
+	if s.Refits {
+		return s.Steps - epoch*s.StepsPerEpoch
+	}
 	return max(min(s.StepsPerEpoch, s.Steps-epoch*s.StepsPerEpoch), 0)
 }
 
 // globalStep returns the number of steps from the start of the job to p.
 func (s span) globalStep(p position) int {
+	if s.over(p) {
+		return s.Steps
+	}
 	return min(p.Epoch*s.StepsPerEpoch+p.Step, s.Steps)
 }
 

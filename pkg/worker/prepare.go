@@ -9,6 +9,7 @@ import (
 	"fmt"
 
 	"github.com/lockstep-ml/lockstep/internal/base/machine"
+	"github.com/lockstep-ml/lockstep/internal/heldout"
 	"github.com/lockstep-ml/lockstep/internal/manifests"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/job"
@@ -53,7 +54,7 @@ func (w *worker) prepareFrom(ctx context.Context, a *pb.Assignment, from *files)
 	if err != nil {
 		return nil, err
 	}
-	metadata, err := metadataOf(j)
+	saveModel, err := w.modelSaver(a.JobId, j)
 	if err != nil {
 		return nil, err
 	}
@@ -71,7 +72,10 @@ func (w *worker) prepareFrom(ctx context.Context, a *pb.Assignment, from *files)
 	}
 	data.train.set.EndAt(t.span.Steps)
 	t.modelBytes, t.close = 4*int64(j.Plan.Parameters()), data.close
-	if err := data.train.set.Augment(j.Spec.Augment, j.Spec.Seed); err != nil {
+	if err = data.train.set.Augment(j.Spec.Augment, j.Spec.Seed); err == nil && data.refit != nil {
+		err = data.refit.set.Augment(j.Spec.Augment, j.Spec.Seed)
+	}
+	if err != nil {
 		return nil, errors.Join(local("job file: %w", j.Spec.Explain(err)), t.close())
 	}
 	t.newLearner = func(lanes []int, old learner) (learner, error) { return w.newTrainer(a.JobId, j, len(lanes), old) }
@@ -86,7 +90,7 @@ func (w *worker) prepareFrom(ctx context.Context, a *pb.Assignment, from *files)
 		t.epochEnd.validation = true
 	}
 	t.evaluatesStart, t.judgesStart = j.Start != nil && t.epochEnd != nil, j.FairStart
-	t.saveModel = func(l learner) (finished, error) { return w.saveModel(a.JobId, metadata, l) }
+	t.study, t.refit, t.span.RefitPass, t.saveModel = heldout.NewStudy(j), data.refit.refitData(), j.RefitSteps(0), saveModel
 	return t, nil
 }
 
@@ -152,7 +156,7 @@ func (w *worker) newTrainer(id string, j *prepare.Job, lanes int, old learner) (
 // change from epoch to epoch.
 func keepFeatures(l *nn.Trainer, j *prepare.Job, bytes int64) {
 	var records [2]int64
-	if len(j.Spec.Augment) == 0 {
+	if len(j.Spec.Augment) == 0 && j.Refit == nil { // a refit numbers the records differently
 		records[0] = j.Train.Manifest.Records
 	}
 	if s := cmp.Or(j.Validation, j.Test); s != nil {
@@ -161,10 +165,10 @@ func keepFeatures(l *nn.Trainer, j *prepare.Job, bytes int64) {
 	l.KeepFeatures(bytes, records[0], records[1])
 }
 
-// splits holds the open data of a job; test and validation are nil if the job has none.
+// splits holds the open data of a job; all but train are nil if the job has none.
 type splits struct {
-	train, test, validation *split
-	shards                  *jobShards // nil if the job has none
+	train, test, validation, refit *split
+	shards                         *jobShards // nil if the job has none
 }
 
 // openData opens all data of a job. Shards are fetched only when they are read.
@@ -181,7 +185,7 @@ func (w *worker) openData(ctx context.Context, a *pb.Assignment, j *prepare.Job)
 	for _, s := range []struct {
 		from *prepare.Split
 		to   **split
-	}{{j.Train, &all.train}, {j.Test, &all.test}, {j.Validation, &all.validation}} {
+	}{{j.Train, &all.train}, {j.Test, &all.test}, {j.Validation, &all.validation}, {j.Refit, &all.refit}} {
 		if s.from == nil {
 			continue
 		}
@@ -198,7 +202,7 @@ func (s *splits) close() error {
 	if s.shards != nil {
 		defer s.shards.close()
 	}
-	return errors.Join(s.train.close(), s.test.close(), s.validation.close())
+	return errors.Join(s.train.close(), s.test.close(), s.validation.close(), s.refit.close())
 }
 
 // feed makes the split the training data of a task.

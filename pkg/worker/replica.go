@@ -13,7 +13,7 @@ import (
 
 // replica is the training state of one job in this worker's memory. It is the same, bit for
 // bit, on every rank at the same position. It changes only in start, startEvaluated, commit, overflow,
-// endEpoch and restore, each of which leaves it intact. In between it may be read. A checkpoint is
+// endEpoch, startRefit, endRefit and restore, each of which leaves it intact. In between it may be read. A checkpoint is
 // decoded into its memory; meanwhile, and if that fails, it is not held.
 type replica struct {
 	lanes   []int // the lanes that the learner computes
@@ -32,6 +32,8 @@ type replica struct {
 	initial *epochResult // the evaluation of the start weights, or nil
 	history []epochResult
 	stopped string // why the job stopped before its last epoch
+	// conclusion is that of the first training, once a refit has begun; otherwise nil.
+	conclusion *conclusion
 }
 
 // legacySums is what the checkpoints of earlier releases have in place of the statistics of an
@@ -82,6 +84,8 @@ type epochResult struct {
 	Seen bool `json:"seen,omitempty"`
 	// Start is the evaluation of the start weights, in the result of the first epoch.
 	Start *epochResult `json:"start,omitempty"`
+	// RefitSteps is the length of the refit that follows the epoch, or 0.
+	RefitSteps int `json:"refit_steps,omitempty"`
 	// seconds is the wall time of the epoch on this worker. It is not part of the replicated
 	// state, and 0 if this worker did not run the whole epoch.
 	seconds float64
@@ -91,7 +95,7 @@ type epochResult struct {
 func (r epochResult) message(names []string) *pb.EpochResult {
 	m := &pb.EpochResult{
 		Epoch: int32(r.Epoch), GlobalStep: int64(r.GlobalStep), RepeatedSteps: int64(r.Repeats), Seconds: r.seconds,
-		TrainLoss: float64(r.TrainLoss), TrainMetrics: named(names, r.TrainMetrics), Kept: r.Kept, Seen: r.Seen,
+		TrainLoss: float64(r.TrainLoss), TrainMetrics: named(names, r.TrainMetrics), Kept: r.Kept, Seen: r.Seen, RefitSteps: int64(r.RefitSteps),
 	}
 	loss, metrics := float64(r.TestLoss), named(names, r.TestMetrics)
 	switch {
@@ -160,7 +164,7 @@ func (f *exactFloat) UnmarshalText(text []byte) error {
 func (r *replica) start() {
 	r.learner.Init()
 	r.held, r.at, r.legacy, r.history, r.stopped = true, position{Edition: buildinfo.Edition}, nil, nil, ""
-	r.initial, r.repeats = nil, 0
+	r.initial, r.repeats, r.conclusion = nil, 0, nil
 }
 
 // startEvaluated records the evaluation of the initial state, which completes that state.
@@ -197,7 +201,7 @@ func (r *replica) overflow(probe bool) {
 }
 
 // endEpoch moves the replica from the end of an epoch to the next epoch, or to the end of
-// the job if the result of the evaluation stops it.
+// the job if the result of the evaluation stops it. If the job has a refit, that is due instead of its end.
 func (r *replica) endEpoch(result epochResult, s span) {
 	next := r.at.Epoch + 1
 	if result.Tested {
@@ -206,6 +210,11 @@ func (r *replica) endEpoch(result epochResult, s span) {
 			next = s.Epochs
 		}
 	}
+	to := position{Epoch: next, Edition: r.at.lineage()}
+	if s.over(to) && s.RefitPass > 0 {
+		result.RefitSteps = max(result.GlobalStep, s.RefitPass)
+		to.Epoch, to.Step, to.Attempt = r.at.Epoch, r.at.Step, r.at.Attempt+1
+	}
 	if result.Epoch == 0 {
 		result.Start = r.initial
 	}
@@ -213,8 +222,20 @@ func (r *replica) endEpoch(result epochResult, s span) {
 		r.history = shorten(r.history)
 	}
 	r.learner.ResetEpoch()
-	r.legacy = nil
-	r.at = position{Epoch: next, Edition: r.at.lineage()}
+	r.legacy, r.at = nil, to
+}
+
+// startRefit keeps the conclusion of the first training, and gives the learner its initial state.
+func (r *replica) startRefit(c *conclusion) {
+	r.learner.Init()
+	r.conclusion, r.at.Edition = c, r.at.lineage()
+	r.at.Attempt++
+}
+
+// endRefit moves the replica from the last step of the refit to the end of the job.
+func (r *replica) endRefit(s span) {
+	r.learner.ResetEpoch()
+	r.at = position{Epoch: s.Epochs, Edition: r.at.lineage()}
 }
 
 // record is the serialized form of everything in a replica except cursor and tensors.
@@ -226,11 +247,14 @@ type record struct {
 	Start   *epochResult  `json:"start,omitempty"`
 	History []epochResult `json:"history"`
 	Stopped string        `json:"stopped,omitempty"`
+
+	Conclusion *conclusion `json:"conclusion,omitempty"`
 }
 
 // describe returns the record of r as JSON. Equal replicas give equal text.
 func (r *replica) describe() (string, error) {
-	text, err := json.Marshal(record{Attempt: r.at.Attempt, Edition: r.at.Edition, Repeats: r.repeats, Sums: r.legacy, Start: r.initial, History: r.history, Stopped: r.stopped})
+	text, err := json.Marshal(record{Attempt: r.at.Attempt, Edition: r.at.Edition, Repeats: r.repeats, Sums: r.legacy, Start: r.initial, History: r.history, Stopped: r.stopped,
+		Conclusion: r.conclusion})
 	if err != nil {
 		return "", fmt.Errorf("training state: %w", err)
 	}

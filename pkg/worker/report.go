@@ -86,7 +86,7 @@ func (p *reporter) begin(t *task, generation uint64, r *replica, active bool) {
 		p.points = make([]point, 0, reporterPoints)
 		p.metrics = make([]float64, 0, reporterPoints*len(t.metrics))
 	}
-	p.job, p.generation, p.span, p.names = t.job, generation, t.span, t.metrics
+	p.job, p.generation, p.span, p.names = t.job, generation, r.span(t.span), t.metrics
 	p.at, p.history = r.at, r.history
 	p.rate, p.last, p.changed, p.told, p.timed, p.passes = 0, time.Now(), true, 0, 0, 0
 }
@@ -219,6 +219,13 @@ func (p *reporter) epoch(at position, history []epochResult) {
 	defer p.mu.Unlock()
 	p.at, p.measuredTo, p.history, p.changed = at, at, history, true
 	p.last = time.Now()
+}
+
+// extend records that the job has become longer, by its refit.
+func (p *reporter) extend(s span) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.span = s
 }
 
 // take returns the progress since the last call, or nil if there is none. A new session sets

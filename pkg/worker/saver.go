@@ -58,7 +58,7 @@ func (s *saver) start(ctx context.Context, t *task, r *replica) error {
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
-	if last := s.newest.Load(); last != nil && *last == r.at {
+	if last := s.newest.Load(); last != nil && *last == r.at || r.beforeRefit(t.span) {
 		s.idle <- struct{}{}
 		return nil
 	}

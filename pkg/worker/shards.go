@@ -118,7 +118,10 @@ func (w *worker) rebuildShards(ctx context.Context, a *pb.Assignment) (err error
 	if err != nil {
 		return err
 	}
-	for _, s := range j.Splits() {
+	for _, s := range []*prepare.Split{j.Train, j.Validation, j.Test, j.Refit} {
+		if s == nil {
+			continue
+		}
 		set, err := dataset.Open(ctx, j.Spec.Data, j.Root, s.Manifest, w.disk.cache())
 		if err != nil {
 			return absent(a.DataRoot, err)

@@ -15,6 +15,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/lockstep-ml/lockstep/internal/base/timeline"
+	"github.com/lockstep-ml/lockstep/internal/heldout"
 	"github.com/lockstep-ml/lockstep/internal/transport/session"
 	"github.com/lockstep-ml/lockstep/pkg/checkpoint"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
@@ -47,6 +48,7 @@ type simNet struct {
 	workers map[string]*simWorker // by address
 
 	localSteps int  // of the job
+	refits     bool // the job ends with a refit
 	stopAfter  int  // the number of epochs after which the job stops early; 0 means never
 	continued  bool // the job has start weights
 }
@@ -308,7 +310,7 @@ func (w *simProcess) prepare(_ context.Context, a *pb.Assignment) (*task, error)
 		},
 		localSteps: w.net.localSteps, evaluatesStart: w.net.continued, judgesStart: true,
 		replicas: func(l learner) replicas { return newToyReplicas(l.(*toy)) },
-		saveModel: func(l learner) (finished, error) {
+		saveModel: func(l learner, _ *heldout.Result) (finished, error) {
 			return finished{l.(*toy).weights(), func(context.Context) error { return w.point("store model") }}, w.point("save model")
 		},
 		close: func() error { return nil },
@@ -324,27 +326,42 @@ func (w *simProcess) prepare(_ context.Context, a *pb.Assignment) (*task, error)
 		return &toyBatches{dealer: test, lanes: lanes, hook: w.hook}, nil
 	}}
 	t.epochEnd, t.jobEnd = &measured{true, tested.open, tested.steps}, &tested
+	if w.net.refits { // the records do not matter, only that there are others
+		all := simDealer(simRecords + 2*simTest)
+		t.span.RefitPass = all.StepsPerEpoch()
+		t.refit = &refitData{steps: all.StepsPerEpoch(), setLength: func(learner, int) {}, open: func(_ context.Context, lanes []int, pass, step int) batches {
+			return &toyBatches{dealer: all, lanes: lanes, at: position{Epoch: pass, Step: step}, hook: func(point string) {
+				time.Sleep(time.Millisecond)
+				w.hook(point)
+			}}
+		}}
+	}
 	return t, w.point("prepare")
 }
 
+func simManifest(n int64) *shard.Manifest {
+	m := &shard.Manifest{Version: shard.Version, Records: n, Window: 5, Shards: shard.Cut(n, 1<<12),
+		Planes: []shard.Plane{{Role: shard.RoleX, Type: shard.U8, Count: 1}}}
+	for i := range m.Shards {
+		m.Shards[i].SHA256 = strings.Repeat("0", 64)
+	}
+	return m
+}
+
+func simDealer(records int64) *shard.Dealer {
+	d, err := shard.NewDealer(simManifest(records), 7, simLanes, simBatch)
+	if err != nil {
+		panic(err)
+	}
+	return d
+}
+
 func simDealers() (train, test *shard.Dealer) {
-	manifest := func(n int64) *shard.Manifest {
-		m := &shard.Manifest{Version: shard.Version, Records: n, Window: 5, Shards: shard.Cut(n, 1<<12),
-			Planes: []shard.Plane{{Role: shard.RoleX, Type: shard.U8, Count: 1}}}
-		for i := range m.Shards {
-			m.Shards[i].SHA256 = strings.Repeat("0", 64)
-		}
-		return m
-	}
-	train, err := shard.NewDealer(manifest(simRecords), 7, simLanes, simBatch)
+	test, err := shard.Sequential(simManifest(simTest), simLanes, simBatch)
 	if err != nil {
 		panic(err)
 	}
-	test, err = shard.Sequential(manifest(simTest), simLanes, simBatch)
-	if err != nil {
-		panic(err)
-	}
-	return train, test
+	return simDealer(simRecords), test
 }
 
 func (w *simProcess) newest(_ *task, decode checkpoint.Decoder) (*checkpoint.State, error) {

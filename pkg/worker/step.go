@@ -8,9 +8,21 @@ import (
 // train trains from the agreed position to the end of the job, or to the next step boundary
 // after softStop has ended.
 func (g *generation) train(ctx, softStop context.Context) error {
-	if g.task.span.over(g.replica.at) {
-		return nil
+	for !g.task.span.over(g.replica.at) {
+		if g.replica.refitDue() {
+			if err := g.startRefit(ctx); err != nil {
+				return err
+			}
+		}
+		if err := g.trainPhase(ctx, softStop); err != nil {
+			return err
+		}
 	}
+	return nil
+}
+
+// trainPhase trains the rest of the epochs, or of the refit.
+func (g *generation) trainPhase(ctx, softStop context.Context) error {
 	s, err := g.newStepper(ctx)
 	if err != nil {
 		return err
@@ -19,14 +31,14 @@ func (g *generation) train(ctx, softStop context.Context) error {
 	return g.advance(ctx, softStop, s.step)
 }
 
-// advance takes steps and ends epochs until the job is over or softStop has ended.
+// advance takes steps and ends epochs until the job is over, its refit is due, or softStop has ended.
 func (g *generation) advance(ctx, softStop context.Context, step func() error) (err error) {
 	g.epochBegan, g.poller = time.Time{}, newPoller(len(g.members))
-	for !g.task.span.over(g.replica.at) {
+	for !g.task.span.over(g.replica.at) && !g.replica.refitDue() {
 		if err := g.between(ctx, softStop); err != nil {
 			return err
 		}
-		if g.replica.at.Step < g.task.span.stepsIn(g.replica.at.Epoch) {
+		if g.replica.at.Step < g.span().stepsIn(g.replica.at.Epoch) {
 			err = step()
 			g.poller.steps++
 		} else {
@@ -43,10 +55,10 @@ func (g *generation) advance(ctx, softStop context.Context, step func() error) (
 // afterStep compares the replicas and saves a checkpoint if that became due in the last
 // steps. The comparison comes first, so that no corrupt state is saved.
 func (g *generation) afterStep(ctx context.Context, steps int) error {
-	done := g.task.span.globalStep(g.replica.at)
+	done := g.span().globalStep(g.replica.at)
 	due := func(every int) bool { return every > 0 && done/every > (done-steps)/every }
 	save := due(g.task.checkpointEvery)
-	if save && g.replica.at.Step == g.task.span.stepsIn(g.replica.at.Epoch) {
+	if save && g.replica.at.Step == g.span().stepsIn(g.replica.at.Epoch) {
 		save = done%g.task.checkpointEvery != 0 // otherwise endEpoch saves
 	}
 	switch {

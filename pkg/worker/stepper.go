@@ -37,6 +37,9 @@ func (g *generation) newStepper(ctx context.Context) (*stepper, error) {
 	if s.rounds {
 		s.loop.Learner, afterBackward = g.task.replicas(g.replica.learner), timeline.Update // of one lane
 	}
+	if g.task.refit != nil {
+		g.task.refit.setLength(g.replica.learner, g.replica.refitSteps())
+	}
 	if err := s.open(); err != nil {
 		s.close()
 		return nil, local("training data: %w", err)
@@ -67,7 +70,7 @@ func (s *stepper) open() error {
 		return add(s.openTraining(s.ctx))
 	}
 	for _, lane := range s.loop.Lanes {
-		if err := add(s.task.train(s.ctx, []int{lane}, s.replica.at)); err != nil {
+		if err := add(s.openBatches(s.ctx, []int{lane})); err != nil {
 			return err
 		}
 	}
@@ -94,7 +97,7 @@ func (s *stepper) step() (err error) {
 			return err
 		}
 	}
-	steps := trainloop.Steps(r.at.Step, s.task.span.stepsIn(r.at.Epoch), s.task.localSteps)
+	steps := s.stepsOfUpdate()
 	outcome, err := s.update(steps)
 	if err != nil {
 		return err
@@ -133,7 +136,7 @@ func (s *stepper) next(source batches, at position) (*nn.Batch, error) {
 	if s.ctx.Err() != nil {
 		return nil, context.Cause(s.ctx)
 	}
-	s.times.Step(int64(s.task.span.globalStep(at)) + 1)
+	s.times.Step(int64(s.span().globalStep(at)) + 1)
 	s.times.Enter(timeline.Data)
 	if s.balancer != nil {
 		if err := s.balancer.before(s.ctx); err != nil {
@@ -223,7 +226,7 @@ func (s *stepper) loopAt(offset int) *trainloop.Loop {
 		case s.ctx.Err() != nil:
 			return nil, context.Cause(s.ctx)
 		default:
-			batch, err = s.task.batch(lanes, s.ahead(step))
+			batch, err = s.batchAt(lanes, s.ahead(step))
 		}
 		if err != nil {
 			return nil, local("training data: %w", err)

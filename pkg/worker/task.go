@@ -3,6 +3,7 @@ package worker
 import (
 	"context"
 
+	"github.com/lockstep-ml/lockstep/internal/heldout"
 	"github.com/lockstep-ml/lockstep/internal/trainloop"
 	"github.com/lockstep-ml/lockstep/internal/transport/overlap"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
@@ -45,6 +46,8 @@ type learner interface {
 	Evaluate(b *nn.Batch) error
 	EvalStats() []int32
 	EvalResult() (loss float64, metrics []float64, err error)
+	// Predict returns the model's first output for the records of one lane.
+	Predict(b *nn.Batch, rows int) ([]float32, error)
 	// Evaluated records the result in State, and returns whether to keep the parameters and
 	// whether to stop.
 	Evaluated(loss float64, metrics []float64) nn.Verdict
@@ -136,8 +139,12 @@ type task struct {
 	// evaluated only once, on the finished model, because a result on data that helped to
 	// choose the model would be too good.
 	jobEnd *measured
-	// saveModel returns the model, and keeps a copy on the disk.
-	saveModel func(l learner) (finished, error)
+	// study says what the job learns from its held-out records; nil if nothing.
+	study *heldout.Study
+	// refit is nil unless the job ends with one.
+	refit *refitData
+	// saveModel returns the model with the result of the study, and keeps a copy on the disk.
+	saveModel func(l learner, learned *heldout.Result) (finished, error)
 	// close closes the data.
 	close func() error
 }

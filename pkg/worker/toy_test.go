@@ -208,6 +208,8 @@ func (t *toy) Evaluated(loss float64, metrics []float64) (v nn.Verdict) {
 	return v
 }
 
+func (t *toy) Predict(*nn.Batch, int) ([]float32, error) { return nil, nil }
+
 func (t *toy) OnModel(do func() error) error { return do() }
 
 func (t *toy) Checkpoint() []nn.Tensor {

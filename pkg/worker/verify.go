@@ -42,7 +42,7 @@ func (s *sampler) due(fraction float64) bool {
 // a faulty newcomer does harm, and so are the last ones of the job.
 func (g *generation) verifies(steps int) bool {
 	v := &g.verifier
-	first, last := !v.started, g.task.span.globalStep(g.replica.at)+steps >= g.task.span.Steps
+	first, last := !v.started, g.span().globalStep(g.replica.at)+steps >= g.span().Steps
 	v.started = true
 	return v.steps.due(g.task.verify) || g.task.verify > 0 && len(g.members) > 1 && (first || last)
 }

@@ -102,7 +102,7 @@ func TestVerificationFindsTheFaultyRank(t *testing.T) {
 
 func TestVerificationSamples(t *testing.T) {
 	for fraction, want := range map[float64]int{0: 0, 0.01: 12, 0.5: 526, 1: 1050} {
-		g := &generation{members: make([]*pb.Member, 2), replica: &replica{}, task: &task{verify: fraction, span: span{1, 1050, 1050}}}
+		g := &generation{members: make([]*pb.Member, 2), replica: &replica{}, task: &task{verify: fraction, span: span{Epochs: 1, StepsPerEpoch: 1050, Steps: 1050}}}
 		got := 0
 		for g.replica.at.Step = range 1050 {
 			if g.verifies(1) {

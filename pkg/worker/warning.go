@@ -52,7 +52,7 @@ const underflowStep = 256
 // checkUnderflow warns if much of the gradient underflows. The worker with lane 0 checks two steps
 // of a job, at the cost of computing a few of their records once more.
 func (g *generation) checkUnderflow(b *nn.Batch, at position) error {
-	step := g.task.span.globalStep(at)
+	step := g.span().globalStep(at)
 	if step != 0 && step != underflowStep || g.task.underflow == nil || !slices.Contains(b.Lanes, 0) {
 		return nil
 	}

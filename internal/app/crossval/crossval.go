@@ -65,7 +65,7 @@ func (v *CrossValidation) Plan(ctx context.Context, spec *job.Spec, root string)
 	for number := 1; number <= v.Count; number++ {
 		f := &Fold{Number: number, Test: maps.Clone(split)}
 		f.Test["fold"] = number
-		if f.Spec, err = v.File.Reader.Decode(v.File.Path, spec.Canonical(), []string{f.setting()}); err != nil {
+		if f.Spec, err = v.File.Reader.Decode(v.File.Path, spec.Canonical(), f.settings(spec)); err != nil {
 			return nil, usererr.Usage(err)
 		}
 		if folds = append(folds, f); !local {
@@ -138,7 +138,7 @@ func (v *CrossValidation) train(ctx context.Context, c *runner.Conn, f *Fold, ro
 	if v.File.IsData() {
 		path = ""
 	}
-	k := v.Runs.Keep(f.Spec.Name, path, append(slices.Clone(v.File.Overrides), f.setting()), v.On.Log)
+	k := v.Runs.Keep(f.Spec.Name, path, append(slices.Clone(v.File.Overrides), f.settings(f.Spec)...), v.On.Log)
 	k.Describe(ctx, c.Client, id)
 	j, err := c.Await(ctx, id, k.Update, v.Observe)
 	k.End(context.WithoutCancel(ctx), c.Client, j, "")

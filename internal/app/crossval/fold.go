@@ -25,10 +25,13 @@ type Fold struct {
 	Spec *job.Spec `json:"-"`
 }
 
-// setting returns the --set that turns the job into that of the fold.
-func (f *Fold) setting() string {
+// settings returns the --set that turn a job into that of the fold.
+func (f *Fold) settings(spec *job.Spec) []string {
 	text, _ := json.Marshal(f.Test) // of texts, integers and booleans; YAML reads JSON
-	return "data.test=" + string(text)
+	if spec.Has("data.refit") {     // the model of a fold must not see its test records
+		return []string{"data.test=" + string(text), "data.refit=false"}
+	}
+	return []string{"data.test=" + string(text)}
 }
 
 // File returns the path of one of the fold's files in a folder.

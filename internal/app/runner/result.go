@@ -9,6 +9,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/tracking/runs"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/job"
+	"github.com/lockstep-ml/lockstep/pkg/model"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -30,6 +31,12 @@ type Result struct {
 	ValidationLoss    *jobjson.Number `json:"validation_loss,omitempty"`
 	ValidationMetrics jobjson.Metrics `json:"validation_metrics,omitempty"`
 	WeightsSHA256     string          `json:"weights_sha256"`
+	// RefitSteps are those of Steps in which the model was trained anew on all records. All results are from before them.
+	RefitSteps int64 `json:"refit_steps,omitempty"`
+	// HeldOut has the calibration and the threshold of the model.
+	HeldOut *model.HeldOut `json:"held_out,omitempty"`
+	// Warnings say that the model misses its baseline or its coverage.
+	Warnings []string `json:"warnings,omitempty"`
 	// Start is the evaluation of the start weights, if the job has any.
 	Start *jobjson.Epoch `json:"start,omitempty"`
 	// Naive holds the metrics of the naive forecast for a series, on the same records as Metrics.
@@ -58,9 +65,14 @@ func NewResult(j *pb.Job, workers int, wall time.Duration) Result {
 	}
 	last := j.GetHistory()[len(j.GetHistory())-1]
 	r.Steps = last.GetGlobalStep()
-	if c := j.GetCursor(); c.GetEpoch() == last.GetEpoch()+1 {
+	switch c := j.GetCursor(); {
+	case last.GetRefitSteps() > 0:
+		r.RefitSteps = min(max(FinishedSteps(j)-r.Steps, 0), last.GetRefitSteps())
+		r.Steps += r.RefitSteps
+	case c.GetEpoch() == last.GetEpoch()+1:
 		r.Steps += c.GetStep()
 	}
+	r.Warnings = Shortfalls(j, nil)
 	if start := runs.Start(j.GetHistory()); start != nil {
 		r.Start = new(jobjson.EpochOf(start))
 	}
@@ -102,17 +114,36 @@ func Outcome(j *pb.Job) error {
 
 // FinishedSteps returns the number of steps before the job's cursor.
 func FinishedSteps(j *pb.Job) int64 {
+	if n := RefitSteps(j); n > 0 && j.GetCursor().GetEpoch() >= j.GetEpochs() {
+		return lastEpoch(j).GetGlobalStep() + n
+	}
 	return int64(j.GetCursor().GetEpoch())*j.GetStepsPerEpoch() + j.GetCursor().GetStep()
 }
 
-// TotalSteps returns the number of steps of the job, or 0 if it is not known yet. It reads the
+func lastEpoch(j *pb.Job) *pb.EpochResult {
+	if n := len(j.GetHistory()); n > 0 {
+		return j.GetHistory()[n-1]
+	}
+	return nil
+}
+
+// RefitSteps returns the length of a job's refit once its epochs have ended; otherwise 0.
+func RefitSteps(j *pb.Job) int64 { return lastEpoch(j).GetRefitSteps() }
+
+// TotalSteps returns the number of steps of the job with its refit, or 0 if it is not known yet. It reads the
 // job file, which may limit the steps.
 func TotalSteps(r job.Reader, j *pb.Job) int64 {
+	if n := RefitSteps(j); n > 0 {
+		return lastEpoch(j).GetGlobalStep() + n
+	}
 	total := int64(j.GetEpochs()) * j.GetStepsPerEpoch()
 	spec, err := r.Decode(j.GetName(), j.GetSpecYaml(), nil)
 	if err != nil || j.GetStepsPerEpoch() == 0 {
 		return total // another version wrote the job file; the epochs give a good estimate
 	}
 	steps, _ := spec.Length(int(j.GetStepsPerEpoch()))
+	if spec.Data.Refit {
+		steps *= 2
+	}
 	return int64(steps)
 }

@@ -1,6 +1,7 @@
 package runner
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -58,6 +59,38 @@ func MeasureSeries(ctx context.Context, m *model.Model, stream func() (*dataset.
 		r.Errors = append(r.Errors, view)
 	}
 	return r, nil
+}
+
+// BeforeRefit replaces the errors of a refitted model, which has learned these records, by those that
+// training measured before the refit. r may be nil.
+func (r *SeriesReport) BeforeRefit(m *model.Model) {
+	if r == nil || !m.HeldOut().Refitted {
+		return
+	}
+	columns := m.Outputs()[0].Columns
+	for i := range r.Errors {
+		e, stored := &r.Errors[i], m.HeldOut().Series[r.Errors[i].Series]
+		if len(stored) != len(columns) {
+			r.Errors = r.Errors[:0]
+			return
+		}
+		was := stored[slices.Index(columns, e.Column)]
+		if e.RMSE, e.MAE = jobjson.Number(was.RMSE), jobjson.Number(was.MAE); e.Coverage != nil {
+			*e.Coverage = jobjson.Number(was.Coverage)
+		}
+	}
+	slices.SortStableFunc(r.Errors, func(a, b seriesError) int { return cmp.Compare(b.RMSE/b.NaiveRMSE, a.RMSE/a.NaiveRMSE) })
+}
+
+// Coverage returns the coverage over all series, or NaN without intervals. r may be nil.
+func (r *SeriesReport) Coverage() float64 {
+	var covered, values float64
+	for _, e := range cmp.Or(r, &SeriesReport{}).Errors {
+		if e.Coverage != nil {
+			covered, values = covered+float64(float64(*e.Coverage)*float64(e.Values)), values+float64(e.Values)
+		}
+	}
+	return covered / values
 }
 
 // Print prints the worst errors as a table. r may be nil.

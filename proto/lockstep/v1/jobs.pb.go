@@ -1318,6 +1318,9 @@ type Job struct {
 	UnusedWorkers string `protobuf:"bytes,32,opt,name=unused_workers,json=unusedWorkers,proto3" json:"unused_workers,omitempty"`
 	// The repeated_steps of the last finished epoch, which count from the start of the job.
 	RepeatedSteps int64 `protobuf:"varint,33,opt,name=repeated_steps,json=repeatedSteps,proto3" json:"repeated_steps,omitempty"`
+	// Metrics of a trivial prediction, such as the most frequent class, on the test or else the
+	// validation records. A time series has naive instead.
+	Baseline      map[string]float64 `protobuf:"bytes,34,rep,name=baseline,proto3" json:"baseline,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"fixed64,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1581,6 +1584,13 @@ func (x *Job) GetRepeatedSteps() int64 {
 		return x.RepeatedSteps
 	}
 	return 0
+}
+
+func (x *Job) GetBaseline() map[string]float64 {
+	if x != nil {
+		return x.Baseline
+	}
+	return nil
 }
 
 // Coordinator is one member of the Raft group.
@@ -1915,7 +1925,8 @@ const file_lockstep_v1_jobs_proto_rawDesc = "" +
 	"\x10DescribeResponse\x12\x14\n" +
 	"\x05about\x18\x01 \x01(\fR\x05about\x12 \n" +
 	"\vexamination\x18\x02 \x01(\fR\vexamination\x12\x18\n" +
-	"\aproblem\x18\x03 \x01(\tR\aproblem\"\xe6\t\n" +
+	"\aproblem\x18\x03 \x01(\tR\aproblem\"\xdf\n" +
+	"\n" +
 	"\x03Job\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12+\n" +
@@ -1957,9 +1968,13 @@ const file_lockstep_v1_jobs_proto_rawDesc = "" +
 	"\rstep_fraction\x18\x1e \x01(\x01R\fstepFraction\x12\x18\n" +
 	"\ainvited\x18\x1f \x03(\tR\ainvited\x12%\n" +
 	"\x0eunused_workers\x18  \x01(\tR\runusedWorkers\x12%\n" +
-	"\x0erepeated_steps\x18! \x01(\x03R\rrepeatedSteps\x1a8\n" +
+	"\x0erepeated_steps\x18! \x01(\x03R\rrepeatedSteps\x12:\n" +
+	"\bbaseline\x18\" \x03(\v2\x1e.lockstep.v1.Job.BaselineEntryR\bbaseline\x1a8\n" +
 	"\n" +
 	"NaiveEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\x01R\x05value:\x028\x01\x1a;\n" +
+	"\rBaselineEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x01R\x05value:\x028\x01\"\xe0\x01\n" +
 	"\vCoordinator\x12\x0e\n" +
@@ -2015,7 +2030,7 @@ func file_lockstep_v1_jobs_proto_rawDescGZIP() []byte {
 	return file_lockstep_v1_jobs_proto_rawDescData
 }
 
-var file_lockstep_v1_jobs_proto_msgTypes = make([]protoimpl.MessageInfo, 29)
+var file_lockstep_v1_jobs_proto_msgTypes = make([]protoimpl.MessageInfo, 30)
 var file_lockstep_v1_jobs_proto_goTypes = []any{
 	(*SubmissionProgressRequest)(nil),  // 0: lockstep.v1.SubmissionProgressRequest
 	(*SubmissionProgressResponse)(nil), // 1: lockstep.v1.SubmissionProgressResponse
@@ -2046,75 +2061,77 @@ var file_lockstep_v1_jobs_proto_goTypes = []any{
 	(*Worker)(nil),                     // 26: lockstep.v1.Worker
 	nil,                                // 27: lockstep.v1.SubmitRequest.FileDigestsEntry
 	nil,                                // 28: lockstep.v1.Job.NaiveEntry
-	(*Upload)(nil),                     // 29: lockstep.v1.Upload
-	(*StepPoint)(nil),                  // 30: lockstep.v1.StepPoint
-	(*Event)(nil),                      // 31: lockstep.v1.Event
-	(JobState)(0),                      // 32: lockstep.v1.JobState
-	(*timestamppb.Timestamp)(nil),      // 33: google.protobuf.Timestamp
-	(*Cursor)(nil),                     // 34: lockstep.v1.Cursor
-	(*Member)(nil),                     // 35: lockstep.v1.Member
-	(*EpochResult)(nil),                // 36: lockstep.v1.EpochResult
-	(*Checkpoint)(nil),                 // 37: lockstep.v1.Checkpoint
-	(*Load)(nil),                       // 38: lockstep.v1.Load
-	(*TraceRequest)(nil),               // 39: lockstep.v1.TraceRequest
-	(*TraceResponse)(nil),              // 40: lockstep.v1.TraceResponse
+	nil,                                // 29: lockstep.v1.Job.BaselineEntry
+	(*Upload)(nil),                     // 30: lockstep.v1.Upload
+	(*StepPoint)(nil),                  // 31: lockstep.v1.StepPoint
+	(*Event)(nil),                      // 32: lockstep.v1.Event
+	(JobState)(0),                      // 33: lockstep.v1.JobState
+	(*timestamppb.Timestamp)(nil),      // 34: google.protobuf.Timestamp
+	(*Cursor)(nil),                     // 35: lockstep.v1.Cursor
+	(*Member)(nil),                     // 36: lockstep.v1.Member
+	(*EpochResult)(nil),                // 37: lockstep.v1.EpochResult
+	(*Checkpoint)(nil),                 // 38: lockstep.v1.Checkpoint
+	(*Load)(nil),                       // 39: lockstep.v1.Load
+	(*TraceRequest)(nil),               // 40: lockstep.v1.TraceRequest
+	(*TraceResponse)(nil),              // 41: lockstep.v1.TraceResponse
 }
 var file_lockstep_v1_jobs_proto_depIdxs = []int32{
 	27, // 0: lockstep.v1.SubmitRequest.file_digests:type_name -> lockstep.v1.SubmitRequest.FileDigestsEntry
-	29, // 1: lockstep.v1.SubmitRequest.upload:type_name -> lockstep.v1.Upload
+	30, // 1: lockstep.v1.SubmitRequest.upload:type_name -> lockstep.v1.Upload
 	24, // 2: lockstep.v1.ListResponse.jobs:type_name -> lockstep.v1.Job
 	24, // 3: lockstep.v1.GetResponse.job:type_name -> lockstep.v1.Job
 	24, // 4: lockstep.v1.CancelResponse.job:type_name -> lockstep.v1.Job
 	24, // 5: lockstep.v1.ResumeResponse.job:type_name -> lockstep.v1.Job
 	24, // 6: lockstep.v1.WatchResponse.job:type_name -> lockstep.v1.Job
-	30, // 7: lockstep.v1.WatchResponse.points:type_name -> lockstep.v1.StepPoint
-	31, // 8: lockstep.v1.LogsResponse.events:type_name -> lockstep.v1.Event
+	31, // 7: lockstep.v1.WatchResponse.points:type_name -> lockstep.v1.StepPoint
+	32, // 8: lockstep.v1.LogsResponse.events:type_name -> lockstep.v1.Event
 	25, // 9: lockstep.v1.NodesResponse.coordinators:type_name -> lockstep.v1.Coordinator
 	26, // 10: lockstep.v1.NodesResponse.workers:type_name -> lockstep.v1.Worker
-	32, // 11: lockstep.v1.Job.state:type_name -> lockstep.v1.JobState
-	33, // 12: lockstep.v1.Job.submitted_at:type_name -> google.protobuf.Timestamp
-	33, // 13: lockstep.v1.Job.started_at:type_name -> google.protobuf.Timestamp
-	33, // 14: lockstep.v1.Job.ended_at:type_name -> google.protobuf.Timestamp
-	34, // 15: lockstep.v1.Job.cursor:type_name -> lockstep.v1.Cursor
-	35, // 16: lockstep.v1.Job.members:type_name -> lockstep.v1.Member
-	36, // 17: lockstep.v1.Job.history:type_name -> lockstep.v1.EpochResult
-	37, // 18: lockstep.v1.Job.checkpoints:type_name -> lockstep.v1.Checkpoint
+	33, // 11: lockstep.v1.Job.state:type_name -> lockstep.v1.JobState
+	34, // 12: lockstep.v1.Job.submitted_at:type_name -> google.protobuf.Timestamp
+	34, // 13: lockstep.v1.Job.started_at:type_name -> google.protobuf.Timestamp
+	34, // 14: lockstep.v1.Job.ended_at:type_name -> google.protobuf.Timestamp
+	35, // 15: lockstep.v1.Job.cursor:type_name -> lockstep.v1.Cursor
+	36, // 16: lockstep.v1.Job.members:type_name -> lockstep.v1.Member
+	37, // 17: lockstep.v1.Job.history:type_name -> lockstep.v1.EpochResult
+	38, // 18: lockstep.v1.Job.checkpoints:type_name -> lockstep.v1.Checkpoint
 	28, // 19: lockstep.v1.Job.naive:type_name -> lockstep.v1.Job.NaiveEntry
-	33, // 20: lockstep.v1.Coordinator.certificate_ends:type_name -> google.protobuf.Timestamp
-	33, // 21: lockstep.v1.Worker.last_seen:type_name -> google.protobuf.Timestamp
-	38, // 22: lockstep.v1.Worker.load:type_name -> lockstep.v1.Load
-	33, // 23: lockstep.v1.Worker.certificate_ends:type_name -> google.protobuf.Timestamp
-	2,  // 24: lockstep.v1.Jobs.Submit:input_type -> lockstep.v1.SubmitRequest
-	4,  // 25: lockstep.v1.Jobs.List:input_type -> lockstep.v1.ListRequest
-	6,  // 26: lockstep.v1.Jobs.Get:input_type -> lockstep.v1.GetRequest
-	8,  // 27: lockstep.v1.Jobs.Cancel:input_type -> lockstep.v1.CancelRequest
-	10, // 28: lockstep.v1.Jobs.Resume:input_type -> lockstep.v1.ResumeRequest
-	14, // 29: lockstep.v1.Jobs.Watch:input_type -> lockstep.v1.WatchRequest
-	16, // 30: lockstep.v1.Jobs.Logs:input_type -> lockstep.v1.LogsRequest
-	18, // 31: lockstep.v1.Jobs.Nodes:input_type -> lockstep.v1.NodesRequest
-	20, // 32: lockstep.v1.Jobs.Download:input_type -> lockstep.v1.DownloadRequest
-	22, // 33: lockstep.v1.History.Describe:input_type -> lockstep.v1.DescribeRequest
-	39, // 34: lockstep.v1.History.Trace:input_type -> lockstep.v1.TraceRequest
-	12, // 35: lockstep.v1.History.Delete:input_type -> lockstep.v1.DeleteRequest
-	0,  // 36: lockstep.v1.Submissions.Progress:input_type -> lockstep.v1.SubmissionProgressRequest
-	3,  // 37: lockstep.v1.Jobs.Submit:output_type -> lockstep.v1.SubmitResponse
-	5,  // 38: lockstep.v1.Jobs.List:output_type -> lockstep.v1.ListResponse
-	7,  // 39: lockstep.v1.Jobs.Get:output_type -> lockstep.v1.GetResponse
-	9,  // 40: lockstep.v1.Jobs.Cancel:output_type -> lockstep.v1.CancelResponse
-	11, // 41: lockstep.v1.Jobs.Resume:output_type -> lockstep.v1.ResumeResponse
-	15, // 42: lockstep.v1.Jobs.Watch:output_type -> lockstep.v1.WatchResponse
-	17, // 43: lockstep.v1.Jobs.Logs:output_type -> lockstep.v1.LogsResponse
-	19, // 44: lockstep.v1.Jobs.Nodes:output_type -> lockstep.v1.NodesResponse
-	21, // 45: lockstep.v1.Jobs.Download:output_type -> lockstep.v1.DownloadResponse
-	23, // 46: lockstep.v1.History.Describe:output_type -> lockstep.v1.DescribeResponse
-	40, // 47: lockstep.v1.History.Trace:output_type -> lockstep.v1.TraceResponse
-	13, // 48: lockstep.v1.History.Delete:output_type -> lockstep.v1.DeleteResponse
-	1,  // 49: lockstep.v1.Submissions.Progress:output_type -> lockstep.v1.SubmissionProgressResponse
-	37, // [37:50] is the sub-list for method output_type
-	24, // [24:37] is the sub-list for method input_type
-	24, // [24:24] is the sub-list for extension type_name
-	24, // [24:24] is the sub-list for extension extendee
-	0,  // [0:24] is the sub-list for field type_name
+	29, // 20: lockstep.v1.Job.baseline:type_name -> lockstep.v1.Job.BaselineEntry
+	34, // 21: lockstep.v1.Coordinator.certificate_ends:type_name -> google.protobuf.Timestamp
+	34, // 22: lockstep.v1.Worker.last_seen:type_name -> google.protobuf.Timestamp
+	39, // 23: lockstep.v1.Worker.load:type_name -> lockstep.v1.Load
+	34, // 24: lockstep.v1.Worker.certificate_ends:type_name -> google.protobuf.Timestamp
+	2,  // 25: lockstep.v1.Jobs.Submit:input_type -> lockstep.v1.SubmitRequest
+	4,  // 26: lockstep.v1.Jobs.List:input_type -> lockstep.v1.ListRequest
+	6,  // 27: lockstep.v1.Jobs.Get:input_type -> lockstep.v1.GetRequest
+	8,  // 28: lockstep.v1.Jobs.Cancel:input_type -> lockstep.v1.CancelRequest
+	10, // 29: lockstep.v1.Jobs.Resume:input_type -> lockstep.v1.ResumeRequest
+	14, // 30: lockstep.v1.Jobs.Watch:input_type -> lockstep.v1.WatchRequest
+	16, // 31: lockstep.v1.Jobs.Logs:input_type -> lockstep.v1.LogsRequest
+	18, // 32: lockstep.v1.Jobs.Nodes:input_type -> lockstep.v1.NodesRequest
+	20, // 33: lockstep.v1.Jobs.Download:input_type -> lockstep.v1.DownloadRequest
+	22, // 34: lockstep.v1.History.Describe:input_type -> lockstep.v1.DescribeRequest
+	40, // 35: lockstep.v1.History.Trace:input_type -> lockstep.v1.TraceRequest
+	12, // 36: lockstep.v1.History.Delete:input_type -> lockstep.v1.DeleteRequest
+	0,  // 37: lockstep.v1.Submissions.Progress:input_type -> lockstep.v1.SubmissionProgressRequest
+	3,  // 38: lockstep.v1.Jobs.Submit:output_type -> lockstep.v1.SubmitResponse
+	5,  // 39: lockstep.v1.Jobs.List:output_type -> lockstep.v1.ListResponse
+	7,  // 40: lockstep.v1.Jobs.Get:output_type -> lockstep.v1.GetResponse
+	9,  // 41: lockstep.v1.Jobs.Cancel:output_type -> lockstep.v1.CancelResponse
+	11, // 42: lockstep.v1.Jobs.Resume:output_type -> lockstep.v1.ResumeResponse
+	15, // 43: lockstep.v1.Jobs.Watch:output_type -> lockstep.v1.WatchResponse
+	17, // 44: lockstep.v1.Jobs.Logs:output_type -> lockstep.v1.LogsResponse
+	19, // 45: lockstep.v1.Jobs.Nodes:output_type -> lockstep.v1.NodesResponse
+	21, // 46: lockstep.v1.Jobs.Download:output_type -> lockstep.v1.DownloadResponse
+	23, // 47: lockstep.v1.History.Describe:output_type -> lockstep.v1.DescribeResponse
+	41, // 48: lockstep.v1.History.Trace:output_type -> lockstep.v1.TraceResponse
+	13, // 49: lockstep.v1.History.Delete:output_type -> lockstep.v1.DeleteResponse
+	1,  // 50: lockstep.v1.Submissions.Progress:output_type -> lockstep.v1.SubmissionProgressResponse
+	38, // [38:51] is the sub-list for method output_type
+	25, // [25:38] is the sub-list for method input_type
+	25, // [25:25] is the sub-list for extension type_name
+	25, // [25:25] is the sub-list for extension extendee
+	0,  // [0:25] is the sub-list for field type_name
 }
 
 func init() { file_lockstep_v1_jobs_proto_init() }
@@ -2130,7 +2147,7 @@ func file_lockstep_v1_jobs_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_lockstep_v1_jobs_proto_rawDesc), len(file_lockstep_v1_jobs_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   29,
+			NumMessages:   30,
 			NumExtensions: 0,
 			NumServices:   3,
 		},

@@ -348,6 +348,10 @@ type EpochResult struct {
 	// range of its integers. With local steps, each round counts the lane that repeated most.
 	// Steps that are lost to failures do not count.
 	RepeatedSteps int64 `protobuf:"varint,13,opt,name=repeated_steps,json=repeatedSteps,proto3" json:"repeated_steps,omitempty"`
+	// Set in the last epoch of a job with data.refit: the number of steps in which the model is then
+	// trained anew, on all records. The cursor stays in this epoch, and its step counts on. The
+	// results of all epochs, those on the test records too, are of the first training.
+	RefitSteps    int64 `protobuf:"varint,14,opt,name=refit_steps,json=refitSteps,proto3" json:"refit_steps,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -469,6 +473,13 @@ func (x *EpochResult) GetSeen() bool {
 func (x *EpochResult) GetRepeatedSteps() int64 {
 	if x != nil {
 		return x.RepeatedSteps
+	}
+	return 0
+}
+
+func (x *EpochResult) GetRefitSteps() int64 {
+	if x != nil {
+		return x.RefitSteps
 	}
 	return 0
 }
@@ -902,7 +913,7 @@ const file_lockstep_v1_types_proto_rawDesc = "" +
 	"\rgradient_norm\x18\a \x01(\x01R\fgradientNorm\x1a:\n" +
 	"\fMetricsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x01R\x05value:\x028\x01\"\xb4\x06\n" +
+	"\x05value\x18\x02 \x01(\x01R\x05value:\x028\x01\"\xd5\x06\n" +
 	"\vEpochResult\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\x05R\x05epoch\x12\x1d\n" +
 	"\n" +
@@ -919,7 +930,9 @@ const file_lockstep_v1_types_proto_rawDesc = "" +
 	" \x03(\v2/.lockstep.v1.EpochResult.ValidationMetricsEntryR\x11validationMetrics\x12.\n" +
 	"\x05start\x18\v \x01(\v2\x18.lockstep.v1.EpochResultR\x05start\x12\x12\n" +
 	"\x04seen\x18\f \x01(\bR\x04seen\x12%\n" +
-	"\x0erepeated_steps\x18\r \x01(\x03R\rrepeatedSteps\x1a?\n" +
+	"\x0erepeated_steps\x18\r \x01(\x03R\rrepeatedSteps\x12\x1f\n" +
+	"\vrefit_steps\x18\x0e \x01(\x03R\n" +
+	"refitSteps\x1a?\n" +
 	"\x11TrainMetricsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x01R\x05value:\x028\x01\x1a>\n" +

@@ -169,7 +169,7 @@ With --json, each line is an object: {"job": …} after each change of the job,
 				if err != nil {
 					return err
 				}
-				return jobview.Conclude(j, cmd.OutOrStdout())
+				return jobview.Conclude(j, cmd.OutOrStdout(), nil)
 			})
 		},
 	}

@@ -108,6 +108,7 @@ type checkedView struct {
 	Int8          int      `json:"int8,omitempty"` // number of frozen parameters that are quantized
 	Features      int      `json:"features"`       // numbers per record that workers cache of the output of frozen layers
 	StepsPerEpoch int      `json:"steps_per_epoch"`
+	RefitSteps    int      `json:"refit_steps,omitempty"` // after Steps
 	Steps         int      `json:"steps"`
 	Epochs        int      `json:"epochs"`
 	GlobalBatch   int      `json:"global_batch"`
@@ -197,7 +198,7 @@ func viewChecked(c *jobfile.Checked) checkedView {
 	return checkedView{
 		Name: c.Spec.Name, Records: c.Train.Records, TestRecords: count(c.Test), Validation: count(c.Valid), Input: c.Train.Input.Shape, Classes: c.Train.Fit.Classes, Layers: c.Plan.Table(), Parameters: c.Plan.Parameters(),
 		Inputs: c.Train.Input.Features, Outputs: outputViews(c), Resolved: resolved, Table: c.Table, Duration: c.Duration,
-		Trained: c.Plan.Trained(), Int8: c.Plan.Int8Weights(), Features: c.Plan.Features(), Start: c.Start, Warnings: c.Warnings, StepsPerEpoch: c.Steps, Steps: steps, Epochs: epochs, GlobalBatch: c.Spec.GlobalBatch, Lanes: c.Spec.Lanes,
+		Trained: c.Plan.Trained(), Int8: c.Plan.Int8Weights(), Features: c.Plan.Features(), Start: c.Start, Warnings: c.Warnings, StepsPerEpoch: c.Steps, Steps: steps, RefitSteps: c.Job.RefitSteps(steps), Epochs: epochs, GlobalBatch: c.Spec.GlobalBatch, Lanes: c.Spec.Lanes,
 	}
 }
 
@@ -242,6 +243,9 @@ func printChecked(c *jobfile.Checked, out io.Writer, allLayers bool) error {
 	}
 	if err := printDuration(out, c.Duration); err != nil {
 		return err
+	}
+	if v.RefitSteps > 0 {
+		fmt.Fprintf(out, "\na refit on all %s records follows the training, with up to %s\n", display.Thousands(c.Job.Refit.Manifest.Records), display.Plural(v.RefitSteps, "step"))
 	}
 	validation := ""
 	if v.Validation > 0 {

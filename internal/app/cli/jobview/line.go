@@ -90,6 +90,9 @@ func (p *progress) status(j *pb.Job, now time.Time, width int) string {
 	total, step, share := runner.TotalSteps(p.reader, j), p.position(j), 0.0
 	epoch := cmp.Or(p.point.GetCursor(), j.GetCursor()).GetEpoch()
 	parts := weighing(2, fmt.Sprintf("epoch %d/%d", min(epoch+1, j.GetEpochs()), j.GetEpochs()))
+	if runner.RefitSteps(j) > 0 {
+		parts = weighing(2, "refit")
+	}
 	if total > 0 {
 		share = min(step/float64(total), 1)
 		parts = append(parts, always(fmt.Sprintf("%3.0f%%", 100*share))...)
@@ -174,6 +177,9 @@ func EpochsDone(j *pb.Job) string {
 // ProgressText returns the cursor of a job, and how a running one advances.
 func ProgressText(j *pb.Job) string {
 	text := fmt.Sprintf("epoch %d of %d, step %d of %d", j.GetCursor().GetEpoch(), j.GetEpochs(), j.GetCursor().GetStep(), j.GetStepsPerEpoch())
+	if n := runner.RefitSteps(j); n > 0 && j.GetCursor().GetEpoch() < j.GetEpochs() {
+		text = fmt.Sprintf("refit, step %d of %d", max(runner.FinishedSteps(j)-runner.TotalSteps(job.Reader{}, j)+n, 0), n)
+	}
 	if running(j) && j.GetStepFraction() > 0 {
 		text += " and " + display.Percent(j.GetStepFraction()) + " of the next"
 	}

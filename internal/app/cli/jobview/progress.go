@@ -63,7 +63,9 @@ func (p *progress) Update(j *pb.Job, points []*pb.StepPoint) {
 			p.line(EpochLine(start, j.GetEpochs(), max(p.width()-1, 0)))
 		}
 		p.line(EpochLine(e, j.GetEpochs(), max(p.width()-1, 0)))
-		p.epochs = int(e.GetEpoch()) + 1
+		if p.epochs = int(e.GetEpoch()) + 1; e.GetRefitSteps() > 0 {
+			p.line("refit: training anew on all rows, for " + display.Plural(int(e.GetRefitSteps()), "step"))
+		}
 	}
 	p.changes(j)
 	p.long = p.long || j.GetStepFraction() > 0
@@ -171,7 +173,7 @@ func (p *progress) Close() {
 // They take many times as long as later ones.
 func uncachedSteps(r job.Reader, j *pb.Job) int64 {
 	spec, err := r.Decode(j.GetName(), j.GetSpecYaml(), nil)
-	if err != nil || spec.Workers.Features == 0 || len(spec.Augment) > 0 ||
+	if err != nil || spec.Workers.Features == 0 || len(spec.Augment) > 0 || spec.Data.Refit ||
 		!slices.ContainsFunc(spec.Pretrained, func(p job.Pretrained) bool { return p.Mode == pretrained.Frozen }) {
 		return 0
 	}

@@ -92,7 +92,7 @@ func TestSummaryNamesEachSplit(t *testing.T) {
 		j.History[0].TestLoss = c.test
 		var out bytes.Buffer
 		want := "validation loss 0.2500\nvalidation roc_auc undefined\n" + c.more + "weights sha256:abc\n"
-		if err := Conclude(j, &out); err != nil || out.String() != want {
+		if err := Conclude(j, &out, nil); err != nil || out.String() != want {
 			t.Errorf("%q, %v; want %q", &out, err, want)
 		}
 		if got := runner.NewResult(j, 1, time.Second).Split; got != c.split {

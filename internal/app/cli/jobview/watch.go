@@ -17,6 +17,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/client"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/job"
+	"github.com/lockstep-ml/lockstep/pkg/model"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -48,7 +49,8 @@ func WatchJSON(ctx context.Context, c *client.Client, id string, out io.Writer) 
 }
 
 // Conclude prints the validation and test results of a job's model, or returns an error if the job did not succeed.
-func Conclude(j *pb.Job, out io.Writer, baselines ...*dataset.Baseline) error {
+// learned is from the model file, or nil if that is not at hand.
+func Conclude(j *pb.Job, out io.Writer, learned *model.HeldOut, baselines ...*dataset.Baseline) error {
 	if err := runner.Outcome(j); err != nil {
 		return err
 	}
@@ -70,6 +72,10 @@ func Conclude(j *pb.Job, out io.Writer, baselines ...*dataset.Baseline) error {
 	}
 	for _, b := range baselines {
 		lines = append(lines, b.String())
+	}
+	lines = append(lines, runner.HeldOutLines(j, learned)...)
+	for _, text := range runner.Shortfalls(j, learned) {
+		lines = append(lines, "warning: "+text)
 	}
 	return display.Lines(out, append(lines, "weights sha256:"+j.GetWeightsSha256()))
 }

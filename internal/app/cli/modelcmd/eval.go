@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -30,8 +31,9 @@ beside those of the seasonal naive forecast.
 for IDX files add --labels FILE. The model file holds all that is needed to encode them.
 
 Without --records, the model is evaluated on the test data of the job file. The metrics
-are the same, bit for bit, that training reported for the model. Without MODEL, the
-weights are those that the job starts from.
+are the same, bit for bit, that training reported for the model, unless data.refit has
+trained it on those records since. Without MODEL, the weights are those that the job
+starts from.
 
 Text embeddings and rerankers also get nDCG, MRR and recall: on the records, or with
 --corpus on a folder in the format of BEIR. There, MODEL may be a published one.
@@ -140,6 +142,9 @@ func (o *opened) printEvaluation(out io.Writer, e *model.Evaluation, series *run
 	fmt.Fprintf(out, "loss %s\n", display.Number(e.Loss))
 	for _, text := range display.MetricTexts("", e.Metrics) {
 		fmt.Fprintln(out, text)
+	}
+	if coverage := series.Coverage(); o.HeldOut().Intervals != nil && !math.IsNaN(coverage) {
+		fmt.Fprintln(out, "calibrated coverage", display.Number(coverage))
 	}
 	for _, text := range jobview.NaiveTexts(e.Naive, e.Metrics) {
 		fmt.Fprintln(out, text)

@@ -39,6 +39,7 @@ type modelUse struct {
 	threads       int
 	precision     string // as in model.Options
 	prompt        string // as in model.Options
+	threshold     string // as in model.Options
 	choosesPrompt bool   // the command has the flag for it
 
 	published prepare.Use // the columns, if path is a pretrained model
@@ -83,7 +84,12 @@ func (u *modelUse) addCompute(cmd *cobra.Command) {
 }
 
 func (u *modelUse) options() model.Options {
-	return model.Options{Threads: u.threads, ISA: os.Getenv("LOCKSTEP_ISA"), Precision: u.precision, Prompt: u.prompt}
+	return model.Options{Threads: u.threads, ISA: os.Getenv("LOCKSTEP_ISA"), Precision: u.precision, Prompt: u.prompt, Threshold: u.threshold}
+}
+
+// addThreshold adds the flag for the decision threshold of two classes.
+func (u *modelUse) addThreshold(cmd *cobra.Command) {
+	cmd.Flags().StringVar(&u.threshold, "threshold", "", "of two classes, predict the rarer from this probability on: auto (chosen in training), 0.2 or CLASS=0.2")
 }
 
 // checkRecords reports what is wrong with --records.
@@ -170,7 +176,23 @@ func (u *modelUse) open(ctx context.Context) (*opened, error) {
 		return nil, usererr.Usage(err)
 	}
 	u.notePrompts(o.Model)
+	o.warnIfLearned()
 	return o, nil
+}
+
+// warnIfLearned warns if the job's records are no longer held out from the model.
+func (o *opened) warnIfLearned() {
+	if o.checked == nil || o.use.records != "" || o.use.split != "test" && o.use.split != "validation" {
+		return
+	}
+	files := map[string]dataset.Files{"test": o.checked.Spec.Data.Test, "validation": o.checked.Spec.Data.Validation}[o.use.split]
+	switch learned := o.HeldOut(); {
+	case learned.Refitted && files.Path == "":
+		fmt.Fprintf(o.use.stderr(), "lockstep: warning: the model was refitted on the %s records (data.refit), so it looks too good on them; "+
+			"`train` printed the errors from before that, and --records takes new rows\n", o.use.split)
+	case learned.Intervals != nil:
+		fmt.Fprintf(o.use.stderr(), "lockstep: warning: the intervals were calibrated on the %s records, so their coverage there is no check\n", o.use.split)
+	}
 }
 
 // spec returns the job from the command line or, if there is none, from the model file.

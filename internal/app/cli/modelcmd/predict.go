@@ -115,6 +115,7 @@ func NewPredict(r job.Reader) *cobra.Command {
 	u.addFlags(cmd)
 	u.addColumns(cmd, false)
 	u.addPrompt(cmd)
+	u.addThreshold(cmd)
 	flags := cmd.Flags()
 	flags.StringVar(&u.records, "records", "", "file of new records to apply the model to; - reads standard input")
 	flags.Int64Var(&p.limit, "limit", 0, "stop after this many records; 0 for all")

@@ -97,6 +97,7 @@ func NewServe(r job.Reader) *cobra.Command {
 	s.use.addCompute(cmd)
 	s.use.addColumns(cmd, false)
 	s.use.addPrompt(cmd)
+	s.use.addThreshold(cmd)
 	cliflag.Session(&s.cluster, f)
 	return cmd
 }

@@ -4,6 +4,7 @@ package traincmd
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -26,6 +27,8 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/runner"
 	"github.com/lockstep-ml/lockstep/internal/app/training"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
+	"github.com/lockstep-ml/lockstep/internal/format/safetensors"
+	"github.com/lockstep-ml/lockstep/internal/startmodel"
 	"github.com/lockstep-ml/lockstep/pkg/client"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/job"
@@ -137,12 +140,15 @@ func (t *trainCommand) execute(ctx context.Context, stdout, stderr io.Writer) er
 		}
 		return err
 	}
+	if r.HeldOut = t.heldOut(); r.HeldOut != nil {
+		r.Warnings = runner.Shortfalls(r.Last, r.HeldOut)
+	}
 	r.Series = t.measureSeries(ctx, spec.Data, request.GetDataRoot())
 	r.Retrieval = t.measureRetrieval(ctx, spec, request.GetDataRoot())
 	if t.asJSON {
 		return display.JSONLine(stdout, r)
 	}
-	if err := errors.Join(r.Series.Print(stdout), r.Retrieval.Print(stdout), jobview.Conclude(r.Last, stdout, r.Baselines...)); err != nil {
+	if err := errors.Join(r.Series.Print(stdout), r.Retrieval.Print(stdout), jobview.Conclude(r.Last, stdout, r.HeldOut, r.Baselines...)); err != nil {
 		return err
 	}
 	fmt.Fprintln(stdout, "model", t.Out)
@@ -178,6 +184,22 @@ func (t *trainCommand) printUnfinished(ctx context.Context, spec *job.Spec, root
 	return err
 }
 
+// heldOut returns what the trained model has learned from its held-out records, or nil.
+func (t *trainCommand) heldOut() *model.HeldOut {
+	f, err := os.Open(t.Out)
+	if err != nil { // it may be a pipe
+		return nil
+	}
+	defer f.Close() // read only: nothing can be lost
+	var p model.Provenance
+	_, metadata, err := safetensors.ReadHead(f)
+	if err != nil || json.Unmarshal([]byte(metadata[startmodel.MetaProvenance]), &p) != nil || p.HeldOut == nil {
+		return nil
+	}
+	p.HeldOut.Series = nil // Result.Series has them
+	return p.HeldOut
+}
+
 // measureSeries measures the trained model of series on the test or else the validation records, if
 // the job has any. The model is safe by now, so a failure is only a warning.
 func (t *trainCommand) measureSeries(ctx context.Context, data dataset.Spec, root string) (r *runner.SeriesReport) {
@@ -188,6 +210,7 @@ func (t *trainCommand) measureSeries(ctx context.Context, data dataset.Spec, roo
 	if err == nil {
 		defer m.Close()
 		r, err = runner.MeasureSeries(ctx, m, func() (*dataset.Stream, error) { return dataset.StreamHeldOut(data, root, m.Data()) })
+		r.BeforeRefit(m)
 	}
 	if err != nil {
 		fmt.Fprintln(t.On.Log, "lockstep: warning: there are no errors by series:", err)

@@ -56,7 +56,7 @@ func MainFile(f Files) string {
 }
 
 // FilesFields returns the fields name, train, test and validation of a format whose splits have
-// files of the given keys.
+// files of the given keys. Tables and series also get refit.
 func FilesFields(keys ...string) []nn.Field {
 	aside := []string{"skip", "take", "fraction", "seed"}
 	held := slices.Clone(aside)
@@ -71,8 +71,9 @@ func FilesFields(keys ...string) []nn.Field {
 	if slices.Contains(keys, "last") {
 		aside, held = append(aside, "last", "from"), append(held, "last", "from")
 	}
+	table := slices.Contains(keys, "last") || slices.Contains(keys, "group")
 	keys = slices.DeleteFunc(slices.Clone(keys), func(key string) bool { return slices.Contains(aside, key) })
-	return []nn.Field{
+	fields := []nn.Field{
 		{Name: "name", Type: nn.TypeText,
 			Summary: "the cluster's named dataset that has the files (`lockstep data add`): clothes, or clothes@2 for its second version"},
 		{Name: "train", Type: nn.TypeMapping, Required: true, Fields: splitFields(append(slices.Clone(keys), "skip", "take")...),
@@ -83,6 +84,11 @@ func FilesFields(keys ...string) []nn.Field {
 			Summary: "files, or a fraction of the remaining training records, to evaluate after every epoch. Early stopping and the learning rate then depend " +
 				"on them, and the test set is measured once, at the end"},
 	}
+	if !table {
+		return fields
+	}
+	return append(fields, nn.Field{Name: "refit", Type: nn.TypeBoolean, Default: false,
+		Summary: "after the evaluation, trains the model again on all rows of `train`, the held-out ones included, for as many steps. The results stay those of the first training"})
 }
 
 // splitFields returns what a job can say about the files of a split, for the

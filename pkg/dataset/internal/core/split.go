@@ -26,6 +26,8 @@ type Split struct {
 	Keep []string
 	// Fitted says that the fit is of the same file.
 	Fitted bool
+	// Refit says that the job also trains on All.
+	Refit bool
 	// Seen gets a description of what is read, or is nil.
 	Seen   *Part
 	Images int64 // the number of its images, for progress reports; 0 if unknown
@@ -35,6 +37,12 @@ type Split struct {
 	Earlier []Split
 	// Derived, unless it is nil, has the rows that are read in place of those of the file.
 	Derived *tabular.Derived
+}
+
+// All returns the split with nothing held out of its files.
+func (s Split) All() Split {
+	s.Tails, s.Refit = [2]timeseries.Tail{}, false
+	return s.Whole()
 }
 
 // Folder returns the folder of images that the split names.

@@ -19,6 +19,7 @@ type Table struct {
 	Names       []string           // of the files of new records that have one each, or nil
 	FirstNumber int64              // the number of the first record in its file
 	Naive       map[string]float64 // as shard.Manifest.Naive
+	Series      []shard.Series     // as shard.Manifest.Series
 	Warnings    []Warning          // of the records, bounded by a WarningLog
 }
 
@@ -26,6 +27,7 @@ type Table struct {
 // returns an error, or nil to leave the record out. Without it, the first one is an error.
 func TableOf(ctx context.Context, o Options, e *Env, s Split, m *shard.Manifest, bad func(*Record) error) (*Table, error) {
 	var names []string
+	var series []shard.Series
 	var log WarningLog
 	naive := naiveErrors{m: m}
 	t, err := e.Fill(s.Files.Path, m, func(put func(planes ...[]byte) error) error {
@@ -42,6 +44,10 @@ func TableOf(ctx context.Context, o Options, e *Env, s Split, m *shard.Manifest,
 			log.Add(r.Warnings...)
 			if r.Forecast != nil && !s.Unlabelled {
 				naive.add(r.Forecast)
+				if n := len(series); n == 0 || series[n-1].Name != r.Forecast.Series {
+					series = append(series, shard.Series{Name: r.Forecast.Series})
+				}
+				series[len(series)-1].Records++
 			}
 			return put(DataOf(r).Planes...)
 		})
@@ -49,7 +55,7 @@ func TableOf(ctx context.Context, o Options, e *Env, s Split, m *shard.Manifest,
 	if err != nil {
 		return nil, err
 	}
-	return &Table{Table: t, Names: names, Naive: naive.metrics(), Warnings: log.Warnings()}, nil
+	return &Table{Table: t, Names: names, Naive: naive.metrics(), Series: series, Warnings: log.Warnings()}, nil
 }
 
 // EachOf calls f with the records of a table that load makes.

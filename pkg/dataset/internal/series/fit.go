@@ -33,8 +33,12 @@ func (o *Series) fit(ctx context.Context, e *core.Env, s core.Split, m *shard.Ma
 	if len(o.Calendar) > 0 && !order.Times.Dates() {
 		return nil, &core.Error{Path: "data.calendar", Msg: "needs dates, but the times are numbers; remove calendar"}
 	}
+	given := s
 	s.Part = partition.Part{Rows: order.Rows(everyPoint)}
 	if _, err := table.Reader().Fit(ctx, e, s, m); err != nil {
+		return nil, err
+	}
+	if err := o.fitInputsToAll(ctx, e, given, m); err != nil {
 		return nil, err
 	}
 	if o.ForecastsFuture() { // the targets come first, so that a model finds them

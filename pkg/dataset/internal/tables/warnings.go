@@ -84,11 +84,16 @@ func (c *RowEncoder) newNotes() (notes []core.Warning) {
 // of pixels.
 func (w *warner) warnConstant() {
 	if n := len(w.constant); n > 3 {
-		w.warn("columns", "%d columns have the same value in all rows, which tells nothing: %s, …; set them to ignore", n, strings.Join(w.constant[:3], ", "))
+		w.warn("columns", "%d columns have the same value in all training rows, which tells nothing: %s, …; set them to ignore", n, strings.Join(w.constant[:3], ", "))
 		return
 	}
 	for _, name := range w.constant {
-		w.warn("columns."+name, "has the same value in all rows, which tells nothing; set columns.%s: ignore", name)
+		if w.Opts.echo {
+			w.warn("columns."+name, "has the same value in all training rows; if it changes in the held-out rows, only a refit (data.refit) learns its effect, "+
+				"and the errors do not show it; otherwise set columns.%s: ignore", name)
+			continue
+		}
+		w.warn("columns."+name, "has the same value in all training rows, which tells nothing; set columns.%s: ignore", name)
 	}
 }
 

@@ -39,7 +39,7 @@ class Cursor(_message.Message):
     def __init__(self, epoch: _Optional[int] = ..., step: _Optional[int] = ...) -> None: ...
 
 class EpochResult(_message.Message):
-    __slots__ = ["epoch", "global_step", "kept", "repeated_steps", "seconds", "seen", "start", "test_loss", "test_metrics", "train_loss", "train_metrics", "validation_loss", "validation_metrics"]
+    __slots__ = ["epoch", "global_step", "kept", "refit_steps", "repeated_steps", "seconds", "seen", "start", "test_loss", "test_metrics", "train_loss", "train_metrics", "validation_loss", "validation_metrics"]
     class TestMetricsEntry(_message.Message):
         __slots__ = ["key", "value"]
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -64,6 +64,7 @@ class EpochResult(_message.Message):
     EPOCH_FIELD_NUMBER: _ClassVar[int]
     GLOBAL_STEP_FIELD_NUMBER: _ClassVar[int]
     KEPT_FIELD_NUMBER: _ClassVar[int]
+    REFIT_STEPS_FIELD_NUMBER: _ClassVar[int]
     REPEATED_STEPS_FIELD_NUMBER: _ClassVar[int]
     SECONDS_FIELD_NUMBER: _ClassVar[int]
     SEEN_FIELD_NUMBER: _ClassVar[int]
@@ -77,6 +78,7 @@ class EpochResult(_message.Message):
     epoch: int
     global_step: int
     kept: bool
+    refit_steps: int
     repeated_steps: int
     seconds: float
     seen: bool
@@ -87,7 +89,7 @@ class EpochResult(_message.Message):
     train_metrics: _containers.ScalarMap[str, float]
     validation_loss: float
     validation_metrics: _containers.ScalarMap[str, float]
-    def __init__(self, epoch: _Optional[int] = ..., train_loss: _Optional[float] = ..., train_metrics: _Optional[_Mapping[str, float]] = ..., test_loss: _Optional[float] = ..., test_metrics: _Optional[_Mapping[str, float]] = ..., seconds: _Optional[float] = ..., global_step: _Optional[int] = ..., kept: bool = ..., validation_loss: _Optional[float] = ..., validation_metrics: _Optional[_Mapping[str, float]] = ..., start: _Optional[_Union[EpochResult, _Mapping]] = ..., seen: bool = ..., repeated_steps: _Optional[int] = ...) -> None: ...
+    def __init__(self, epoch: _Optional[int] = ..., train_loss: _Optional[float] = ..., train_metrics: _Optional[_Mapping[str, float]] = ..., test_loss: _Optional[float] = ..., test_metrics: _Optional[_Mapping[str, float]] = ..., seconds: _Optional[float] = ..., global_step: _Optional[int] = ..., kept: bool = ..., validation_loss: _Optional[float] = ..., validation_metrics: _Optional[_Mapping[str, float]] = ..., start: _Optional[_Union[EpochResult, _Mapping]] = ..., seen: bool = ..., repeated_steps: _Optional[int] = ..., refit_steps: _Optional[int] = ...) -> None: ...
 
 class Event(_message.Message):
     __slots__ = ["at", "message", "node"]

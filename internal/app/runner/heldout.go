@@ -1,0 +1,142 @@
+package runner
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/lockstep-ml/lockstep/internal/app/display"
+	"github.com/lockstep-ml/lockstep/internal/heldout"
+	"github.com/lockstep-ml/lockstep/internal/tracking/runs"
+	"github.com/lockstep-ml/lockstep/pkg/dataset"
+	"github.com/lockstep-ml/lockstep/pkg/job"
+	"github.com/lockstep-ml/lockstep/pkg/shard"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+const (
+	// coverageSlack is how much less than their level intervals may cover without a warning.
+	coverageSlack = 0.1
+	// usefulAUC is the ROC AUC from which a lower threshold is worth trying.
+	usefulAUC = 0.6
+)
+
+// specOf returns the job file of a job, or an empty one if it takes another program to read it.
+func specOf(j *pb.Job) *job.Spec {
+	spec, err := job.Reader{}.Decode(j.GetName(), j.GetSpecYaml(), nil)
+	if err != nil {
+		return &job.Spec{}
+	}
+	return spec
+}
+
+// HeldOutLines says what a job that has succeeded did with its held-out records. learned is from its model, and may be nil.
+func HeldOutLines(j *pb.Job, learned *heldout.Result) (lines []string) {
+	spec := specOf(j)
+	switch {
+	case learned != nil && learned.Intervals != nil:
+		lines = intervalLines(learned.Intervals)
+	case learned != nil && learned.Threshold != nil:
+		lines = thresholdLines(learned.Threshold)
+	case learned == nil && spec.Calibrate:
+		lines = []string{"coverage is that of the network's quantiles; predict applies their calibration"}
+	}
+	_, series := spec.Data.Options.(*dataset.Series)
+	ownRows := func(f dataset.Files) bool { return !f.IsZero() && f.Path == "" }
+	if RefitSteps(j) > 0 {
+		lines = append(lines, "refit: the model has learned from all rows of data.train; the results above are from before it saw the held-out ones")
+	} else if series && (ownRows(spec.Data.Test) || ownRows(spec.Data.Validation)) {
+		lines = append(lines, "the model has not learned from the newest rows, which are held out; with data.refit: true it does")
+	}
+	return lines
+}
+
+func intervalLines(c *heldout.Intervals) []string {
+	factors := fmt.Sprint(slices.Min(c.Factors))
+	if most := slices.Max(c.Factors); most != slices.Min(c.Factors) {
+		factors += fmt.Sprint(" to ", most)
+	}
+	check := "no other rows are left to check that; data.test and data.validation together would"
+	if c.Checked != nil {
+		check = fmt.Sprintf("calibrated on the validation rows alone, they cover %s of the test rows", percent(*c.Checked))
+	}
+	return []string{fmt.Sprintf("calibration: the %s intervals covered %s of the held-out rows, so the model makes them %s times as wide",
+		percent(c.Level), percent(c.Uncalibrated), factors), "calibration: " + check}
+}
+
+func percent(fraction float64) string { return fmt.Sprintf("%.0f %%", 100*fraction) }
+
+func thresholdLines(t *heldout.Threshold) []string {
+	split, f := "validation", t.Validation
+	if t.Test != nil {
+		split, f = "test", *t.Test
+	}
+	return []string{
+		fmt.Sprintf("threshold %v for %q has the best F1 on the validation data; predict --threshold auto uses it", t.Probability, t.Class),
+		fmt.Sprintf("at that threshold: %s precision %s (%d of %d), recall %s (%d of %d)",
+			split, display.Number(f.Precision()), f.Correct, f.Predicted, display.Number(f.Recall()), f.Correct, f.Actual),
+	}
+}
+
+// Shortfalls returns a warning for each baseline that the model of a job does not beat on held-out records,
+// and one if its intervals cover too little. learned is from the model, and may be nil.
+func Shortfalls(j *pb.Job, learned *heldout.Result) (warnings []string) {
+	e := runs.OfModel(j.GetHistory())
+	split, measured := "test", e.GetTestMetrics()
+	if measured == nil && specOf(j).Data.Test.IsZero() {
+		split, measured = "validation", e.GetValidationMetrics()
+	}
+	rival, baselines := "its baseline", j.GetBaseline()
+	if len(j.GetNaive()) > 0 {
+		rival, baselines = bestNaive(j.GetNaive(), measured)
+	}
+	for _, name := range slices.Sorted(maps.Keys(baselines)) {
+		own, ok := measured[name]
+		if lower := strings.HasSuffix(name, "rmse") || strings.HasSuffix(name, "mae"); !ok || lower && own < baselines[name] || !lower && own > baselines[name] {
+			continue
+		}
+		advice := "more rows or other inputs may help"
+		if name == "accuracy" && measured["roc_auc"] >= usefulAUC {
+			advice = "it does rank the records (roc_auc), so predict with --threshold"
+		}
+		warnings = append(warnings, fmt.Sprintf("the model does not beat %s: %s %s %s against %s; %s",
+			rival, split, name, display.Number(own), display.Number(baselines[name]), advice))
+	}
+	return append(warnings, coverageWarnings(j, split, measured, learned)...)
+}
+
+// bestNaive returns the better naive forecast by the first metric that the model has too, and that metric.
+func bestNaive(naive, measured map[string]float64) (string, map[string]float64) {
+	for _, name := range []string{"rmse", "mae", "accuracy"} {
+		last, ok := naive[name]
+		if _, both := measured[name]; !ok || !both {
+			continue
+		}
+		if seasonal, ok := naive[shard.SeasonalPrefix+name]; ok && seasonal < last {
+			return "the seasonal naive forecast", map[string]float64{name: seasonal}
+		}
+		return "the naive forecast", map[string]float64{name: last}
+	}
+	return "", nil
+}
+
+func coverageWarnings(j *pb.Job, split string, measured map[string]float64, learned *heldout.Result) []string {
+	if learned != nil && learned.Intervals != nil {
+		if c := learned.Intervals; c.Checked != nil && *c.Checked < c.Level-coverageSlack {
+			return []string{fmt.Sprintf("even calibrated, the %s intervals covered only %s of the test rows: the errors have grown. "+
+				"The model's calibration includes those rows, but errors may grow further", percent(c.Level), percent(*c.Checked))}
+		}
+		return nil
+	}
+	coverage, ok := measured["coverage"]
+	if !ok {
+		return nil
+	}
+	spec := specOf(j)
+	levels := spec.Net.Quantiles()
+	if len(levels) < 2 || spec.Calibrate || coverage >= levels[len(levels)-1]-levels[0]-coverageSlack {
+		return nil
+	}
+	return []string{fmt.Sprintf("the %s intervals cover only %s of the %s rows; calibrate: true widens them", percent(levels[len(levels)-1]-levels[0]), percent(coverage), split)}
+}

@@ -1,0 +1,54 @@
+package runner
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/lockstep-ml/lockstep/internal/heldout"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+const forecastJob = `name: f
+data: {format: series, train: t.csv, test: {last: 8}, target: y, window: 4}
+model: [flatten, dense]
+loss: {quantile: [0.1, 0.5, 0.9]}
+optimizer: adam
+epochs: 1
+global_batch: 8
+`
+
+func TestShortfalls(t *testing.T) {
+	type metrics = map[string]float64
+	naive := metrics{"rmse": 90, "seasonal_rmse": 62.1}
+	for _, c := range []struct {
+		test, naive, baseline metrics
+		intervals             *heldout.Intervals
+		want                  string
+	}{
+		{test: metrics{"rmse": 60, "coverage": 0.75}, naive: naive},
+		{test: metrics{"rmse": 64}, naive: naive, want: "does not beat the seasonal naive forecast: test rmse 64"},
+		{test: metrics{"mae": 5}, naive: metrics{"rmse": 9, "mae": 4}, want: "does not beat the naive forecast: test mae"},
+		{test: metrics{"rmse": 60, "coverage": 0.54}, naive: naive, want: "80 % intervals cover only 54 % of the test rows; calibrate"},
+		{test: metrics{"coverage": 0.54}, intervals: &heldout.Intervals{Level: 0.8, Checked: new(0.78)}},
+		{test: metrics{"coverage": 0.54}, intervals: &heldout.Intervals{Level: 0.8, Checked: new(0.6)}, want: "covered only 60 % of the test rows"},
+		{test: metrics{"price/rmse": 3}, baseline: metrics{"price/rmse": 4}},
+		{test: metrics{"price/rmse": 4}, baseline: metrics{"price/rmse": 4}, want: "does not beat its baseline: test price/rmse"},
+		{test: metrics{"accuracy": 0.96}, baseline: metrics{"accuracy": 0.95}},
+		{test: metrics{"accuracy": 0.95, "roc_auc": 0.8}, baseline: metrics{"accuracy": 0.95}, want: "predict with --threshold"},
+	} {
+		j := &pb.Job{SpecYaml: []byte(forecastJob), Naive: c.naive, Baseline: c.baseline, History: []*pb.EpochResult{{TestLoss: new(1.0), TestMetrics: c.test}}}
+		got := Shortfalls(j, &heldout.Result{Intervals: c.intervals})
+		if len(got) != min(len(c.want), 1) || !strings.Contains(strings.Join(got, ""), c.want) {
+			t.Errorf("%+v: %q", c, got)
+		}
+	}
+}
+
+func TestOutputNamesRefit(t *testing.T) {
+	for steps, want := range map[int64]string{0: "with data.refit: true it does", 9: "has learned from all rows"} {
+		j := &pb.Job{SpecYaml: []byte(forecastJob), History: []*pb.EpochResult{{RefitSteps: steps}}}
+		if got := HeldOutLines(j, nil); len(got) != 1 || !strings.Contains(got[0], want) {
+			t.Errorf("with a refit of %d steps: %q", steps, got)
+		}
+	}
+}

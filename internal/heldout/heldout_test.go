@@ -1,0 +1,110 @@
+package heldout
+
+import (
+	"encoding/json"
+	"math"
+	"math/rand/v2"
+	"os"
+	"slices"
+	"testing"
+
+	"github.com/lockstep-ml/lockstep/pkg/nn"
+	"github.com/lockstep-ml/lockstep/pkg/shard"
+)
+
+func TestThresholdIsThatOfScikitLearn(t *testing.T) {
+	var golden struct {
+		Logits            []float32
+		Classes           []int32
+		Precision, Recall float64
+	}
+	text, err := os.ReadFile("testdata/threshold.json")
+	if err == nil {
+		err = json.Unmarshal(text, &golden)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, rare := range []int32{1, 0} {
+		s := &Study{threshold: true}
+		tally := s.newTally(&shard.Manifest{Records: int64(len(golden.Logits))})
+		for i, logit := range golden.Logits {
+			b := &nn.Batch{Rows: []int{0, 1}, Records: []int64{int64(i)}, Targets: []nn.Column{{I32: []int32{golden.Classes[i] ^ rare ^ 1}}}}
+			tally.Add(b, []float32{logit * float32(2*rare-1)})
+		}
+		got := s.chooseThreshold([]*Tally{tally})
+		if f := got.Validation; got.Class != []string{"0", "1"}[rare] || f.Precision() != golden.Precision || f.Recall() != golden.Recall {
+			t.Errorf("%+v, want precision %v and recall %v", got, golden.Precision, golden.Recall)
+		}
+	}
+}
+
+var levels = []float64{0.1, 0.5, 0.9}
+
+// calibrated returns the calibration of a network that predicts q for each of four steps, in series of
+// very different sizes, and the fractions of new values below and above its intervals, by step.
+func calibrated(records int, q []float32, draw func(r *rand.Rand, step int) float64) (c *Intervals, below, above [4]float64) {
+	s := &Study{intervals: true, size: 4, columns: 1, scaled: 1, output: nn.ModelOutput{Quantiles: levels}}
+	random, tally := rand.New(rand.NewPCG(1, 1)), s.newTally(&shard.Manifest{Records: int64(records)})
+	for i := range records {
+		b := &nn.Batch{Rows: []int{0, 1}, Records: []int64{int64(i)}, Targets: make([]nn.Column, 1), Scaling: []float32{float32(1 + i%2*9999), 0}}
+		for step := range 4 {
+			b.Targets[0].F32 = append(b.Targets[0].F32, float32(draw(random, step)))
+		}
+		tally.Add(b, slices.Repeat(q, 4))
+	}
+	c = s.calibrate([]*Tally{tally})
+	const n = 10_000
+	for step := range 4 {
+		bounds := []float64{float64(q[0]), float64(q[1]), float64(q[2])}
+		c.Apply(bounds, levels, step, Scale{Unit: 1})
+		for range n {
+			if y := draw(random, step); y < bounds[0] {
+				below[step] += 1.0 / n
+			} else if y > bounds[2] {
+				above[step] += 1.0 / n
+			}
+		}
+	}
+	return c, below, above
+}
+
+func TestEachStepGetsItsCoverage(t *testing.T) {
+	c, below, above := calibrated(4000, []float32{-1, 0, 1}, func(r *rand.Rand, step int) float64 { return r.NormFloat64() * []float64{1, 2, 3, 3}[step] })
+	for step := range 4 {
+		if math.Abs(below[step]+above[step]-0.2) > 0.03 || c.Zeros || c.Uncalibrated > 0.5 {
+			t.Errorf("step %d: %.3f below and %.3f above the interval of %+v", step+1, below[step], above[step], c)
+		}
+	}
+}
+
+// No value falls below an interval that begins at 0. Its upper end must still be the quantile 0.9.
+func TestIntermittentDemand(t *testing.T) {
+	c, below, above := calibrated(4000, []float32{0.01, 0.02, 0.5}, func(r *rand.Rand, _ int) float64 {
+		if r.Float64() < 0.7 {
+			return 0
+		}
+		return r.ExpFloat64()
+	})
+	for step := range 4 {
+		if below[step] > 0 || math.Abs(above[step]-0.1) > 0.02 {
+			t.Errorf("step %d: %.3f below and %.3f above the interval of %+v", step+1, below[step], above[step], c)
+		}
+	}
+}
+
+func TestFactorsAreBounded(t *testing.T) {
+	for _, c := range []struct {
+		q     []float32
+		value float64
+		want  float64
+	}{{[]float32{1, 2, 3}, 2, minFactor}, {[]float32{2, 2, 2}, 5, 8}, {[]float32{1, float32(math.NaN()), 3}, 5, -1}} {
+		got, _, _ := calibrated(1, c.q, func(*rand.Rand, int) float64 { return c.value })
+		if _, err := json.Marshal(got); err != nil || c.want > 0 && got.Factors[0] != c.want {
+			t.Errorf("%+v: %+v, %v", c, got, err)
+		}
+	}
+	if got, _, _ := calibrated(3, []float32{1, 2, 3}, func(*rand.Rand, int) float64 { return math.NaN() }); got != nil {
+		t.Errorf("without any value: %+v", got)
+	}
+}

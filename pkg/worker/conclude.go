@@ -1,0 +1,93 @@
+package worker
+
+import (
+	"context"
+
+	"github.com/lockstep-ml/lockstep/internal/heldout"
+	"github.com/lockstep-ml/lockstep/pkg/nn"
+	"github.com/lockstep-ml/lockstep/pkg/shard"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+// conclusion holds what the held-out records say of the model after the last epoch. It follows from the
+// state, so only a refit, which discards that model, must keep it in the replica.
+type conclusion struct {
+	// TestLoss and TestMetrics are the results on task.jobEnd, if there is one.
+	TestLoss    exactFloat   `json:"test_loss"`
+	TestMetrics []exactFloat `json:"test_metrics,omitempty"`
+	// HeldOut goes into the model file; it may be nil.
+	HeldOut *heldout.Result `json:"held_out,omitempty"`
+}
+
+// conclude returns the conclusion of the job. It does not change the replica.
+func (g *generation) conclude(ctx context.Context) (*conclusion, error) {
+	if c := g.replica.conclusion; c != nil {
+		return c, nil
+	}
+	c := &conclusion{}
+	g.shareOverRing(ctx)
+	return c, g.replica.learner.OnModel(func() (err error) {
+		if g.task.jobEnd != nil {
+			loss, metrics, err := g.evaluate(ctx, g.task.jobEnd)
+			if err != nil {
+				return err
+			}
+			c.TestLoss, c.TestMetrics = exactFloat(loss), exactFloats(metrics)
+		}
+		if g.task.study != nil {
+			c.HeldOut, err = g.task.study.Run(func(t *heldout.Tally) error { return g.tally(ctx, t) })
+		}
+		return err
+	})
+}
+
+// tally adds the predictions for all records of a held-out split to t. Each rank predicts its own lanes.
+func (g *generation) tally(ctx context.Context, t *heldout.Tally) error {
+	on := g.task.epochEnd
+	if t.Split() == shard.Test && g.task.jobEnd != nil {
+		on = g.task.jobEnd
+	}
+	return g.sumOverLanes(ctx, func(lanes []int) ([]int32, bool, error) {
+		clear(t.Words)
+		for i := range lanes { // a learner may have room for only one at a time
+			err := g.eachBatch(ctx, on, lanes[i:i+1], func(b *nn.Batch) error {
+				if g.reporter.work.advance(); b.Len() == 0 {
+					return nil
+				}
+				y, err := g.replica.learner.Predict(b, b.Len())
+				if err == nil {
+					t.Add(b, y)
+				}
+				return err
+			})
+			if err != nil {
+				return nil, false, err
+			}
+		}
+		return t.Words, true, nil
+	})
+}
+
+// results returns the history of epochs for the coordinator at the end of the job. The test result of a job
+// with validation data goes to the epoch whose parameters it is of.
+func (g *generation) results(c *conclusion) []*pb.EpochResult {
+	history := historyMessage(g.task.metrics, shorten(g.replica.history))
+	if len(history) == 0 {
+		return history
+	}
+	last := history[len(history)-1]
+	if start := g.replica.initial; start != nil { // a long history lacks the first epoch
+		last.Start = start.message(g.task.metrics)
+	}
+	if g.task.jobEnd == nil {
+		return history
+	}
+	epoch := last
+	for _, e := range append([]*pb.EpochResult{last.Start}, history...) {
+		if e.GetKept() {
+			epoch = e
+		}
+	}
+	epoch.TestLoss, epoch.TestMetrics = new(float64(c.TestLoss)), named(g.task.metrics, c.TestMetrics)
+	return history
+}
