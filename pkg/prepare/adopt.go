@@ -118,6 +118,9 @@ func (a *auto) adoptStart(ctx context.Context, spec *job.Spec) (*job.Spec, error
 			return !slices.Contains([]any{nil, "number", "date", "ignore"}, types[name])
 		}))
 	}
+	if spec.Has("data.horizon") { // it stands for all steps up to the given one
+		h.settings = append(h.settings, completed.Copy("data.horizon"))
+	}
 	return h.adopt(completed)
 }
 

@@ -13,7 +13,7 @@ import (
 // rows each, on average. Tables of more than maxScreenedCells fields are not held in memory to test that.
 const (
 	minRareValues    = 20
-	maxRareRows      = 50
+	maxRareRows      = 100
 	maxScreenedCells = 8 << 20
 )
 

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -21,6 +22,25 @@ func salesExport() (rows string) {
 		}
 	}
 	return rows
+}
+
+// Days without sales count as 0, so the forecast has dates and sums to about 14 units a week. A new job
+// with the same flags continues from the model.
+func TestDaysWithoutSales(t *testing.T) {
+	job, path := forecaster(t, "target: sales, columns: {promotion: ignore}, period: day, horizon: 7", "loss: mse\nepochs: 8\n", salesExport())
+	rows, week := predictedTable(t, path, "--records", filepath.Join(filepath.Dir(job), "t.csv"))[1:], 0.0
+	for i, row := range rows {
+		units, _ := strconv.ParseFloat(row[3], 64)
+		if week += units / 12; row[1] != time.Date(2024, 1, 241+i%7, 0, 0, 0, 0, time.UTC).Format(time.DateOnly) {
+			t.Errorf("row %d is %v", i, row)
+		}
+	}
+	if len(rows) != 12*7 || week < 12 || week > 16 {
+		t.Errorf("%d rows, with %.1f units a week", len(rows), week)
+	}
+	if _, err := typed(t, "validate", job, "--set", "start.weights="+path); err != nil {
+		t.Error(err)
+	}
 }
 
 func TestPeriodFlags(t *testing.T) {

@@ -109,7 +109,7 @@ func (t *Order) sumRemedy() string {
 // zeros; or returns "".
 func (t *Order) Advice() string {
 	p := t.likelyPeriod()
-	if p == "" || t.Fit.Step > 0 && (t.Gaps == 0 || t.Fit.Step < 0.9*p.Length()) {
+	if p == "" || t.Fit.Step > 0 && (t.Gaps < 3 || t.Fit.Step < 0.9*p.Length()) {
 		return ""
 	}
 	var absent, shared, gaps int64
