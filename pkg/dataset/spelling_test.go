@@ -172,3 +172,16 @@ func TestProfileWarnsOfUnitsAndOrder(t *testing.T) {
 		t.Errorf("the classes are %v", y.Examples)
 	}
 }
+
+func TestNamesThatRecurAreNumbered(t *testing.T) {
+	table := profileOf(t, rowsOf("Report\nx,x,x.1,x,y", 30, func(i int) string {
+		return fmt.Sprintf("%d,%d,%d,%d,%d", noise(1, i), noise(2, i), noise(3, i), noise(4, i), noise(5, i))
+	}), "y")
+	var names []string
+	for _, c := range table.Columns {
+		names = append(names, c.Name)
+	}
+	if fmt.Sprint(names) != "[x x.2 x.1 x.3 y]" || len(table.Warnings) != 1 {
+		t.Errorf("the columns are %q, with the warnings %v", names, table.Warnings)
+	}
+}

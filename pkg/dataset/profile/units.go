@@ -19,7 +19,7 @@ func (c *collector) units() *textfile.Units {
 
 // isCodeLetter reports whether a unit is rather a part of a code, such as the seat 12B.
 func isCodeLetter(unit string) bool {
-	return len(unit) == 1 && 'A' <= unit[0] && unit[0] <= 'Z' && !strings.Contains("KLMVW", unit)
+	return len(unit) == 1 && !strings.Contains("KLMVWdghklmstwxy", unit)
 }
 
 // isQuantities reports whether the column has times or numbers with a unit, and too many for categories.
@@ -35,7 +35,7 @@ func (c *column) warnUnits(t *Table, out Column) {
 	switch inferred := c.config.Types[c.name] == "" && out.Type != Number && out.Type != Date; {
 	case c.target && out.Unit == textfile.HoursMinutes && c.fraction(func(v string) bool { return len(v) <= len("18:53") }) > 0:
 		t.warn(c.name, "times such as 3:45 are read as hours and minutes; write 0:03:45 for minutes and seconds")
-	case !inferred || out.Distinct <= fewValues:
+	case !inferred || c.name == "" || out.Distinct <= fewValues:
 	case c.target && c.isQuantities(out.Distinct):
 		t.warn(c.name, "its %d values count as classes; set columns.%s: number to predict a number in %s", out.Distinct, c.name, textfile.UnitName(c.units().Unit()))
 	case len(names) > 1 && len(names) <= maxMixed && !slices.ContainsFunc(names, isCodeLetter):

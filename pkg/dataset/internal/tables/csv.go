@@ -284,6 +284,7 @@ func WithDefaults(o *CSV) *CSV {
 func ReadOptions(o *CSV) *tabular.Options {
 	r := &tabular.Options{Header: o.Header, Quotes: o.Quotes, Names: o.Names, Separator: o.Separator, Encoding: o.Encoding, Decimal: o.Decimal, Sheet: o.Sheet,
 		Ignored: func(name string) bool { return ColumnType(o, name) == core.ColIgnore },
+		Listed:  func(name string) bool { return o.Columns[name] != "" },
 		Missing: o.Missing, MissingWords: o.MissingWords, Numeric: o.isNumeric, Targets: TargetNames(o), ClassTarget: ClassTarget(o),
 		UsualMissing: o.usualMissing, Unlabeled: o.unlabelled, Series: o.echo, Timed: o.timed, Sniff: o.sniff, HFFeatures: o.HFFeatures, Unnest: o.unnest()}
 	if len(o.Coerce) > 0 || o.Missing != "error" {

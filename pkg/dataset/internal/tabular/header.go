@@ -125,13 +125,20 @@ func (r *Rows) header() error {
 	return r.checkUnique(r.Line)
 }
 
+// checkUnique numbers the names that recur, if the columns are being inferred or the job lists them so.
 func (r *Rows) checkUnique(line int) error {
-	seen := map[string]bool{"": false}
-	for _, name := range r.Names {
-		if seen[name] {
-			return r.Source.LineErrorf(line, "column %q is there twice; rename one", name)
+	o := r.Options
+	for at, name := range numbered(r.Names) {
+		if name == r.Names[at] {
+			continue
 		}
-		seen[name] = name != ""
+		if !o.Sniff && (o.Listed == nil || !o.Listed(name)) {
+			return r.Source.LineErrorf(line, "column %q is there twice; rename one, or give the later one a type as %q", r.Names[at], name)
+		}
+		if o.Sniff {
+			r.note("twice", line, "column %q is there twice; later ones are numbered, as in %q", r.Names[at], name)
+		}
+		r.Names[at] = name
 	}
 	return nil
 }

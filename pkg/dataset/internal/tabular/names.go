@@ -3,6 +3,7 @@ package tabular
 import (
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
@@ -94,8 +95,28 @@ func (r *Rows) Renamed(row map[string]any, wanted []string) map[string]any {
 func findColumn(names []string, want string) int { return indexNames(names).find(want) }
 
 func hasAll(names []string, wanted []shard.Column) bool {
-	x := indexNames(names)
+	x := indexNames(numbered(names))
 	return !slices.ContainsFunc(wanted, func(c shard.Column) bool { return x.find(c.Name) < 0 })
+}
+
+// numbered returns the names with a number behind those that recur, as pandas does: date, date.1, date.2.
+func numbered(names []string) []string {
+	out, uses := make([]string, len(names)), make(map[string]int, len(names))
+	for at, name := range names {
+		out[at] = strings.TrimSpace(name)
+		uses[out[at]] = 0
+	}
+	for at, name := range out {
+		n := uses[name]
+		for taken := n > 0 && name != ""; taken; {
+			out[at] = name + "." + strconv.Itoa(n)
+			if _, taken = uses[out[at]]; taken {
+				n++
+			}
+		}
+		uses[name] = n + 1
+	}
+	return out
 }
 
 // firstByName returns the first column of each name.

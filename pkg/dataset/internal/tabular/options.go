@@ -32,6 +32,8 @@ type Options struct {
 	Numeric func(column string) bool
 	// Ignored, unless it is nil, reports whether a column is not read.
 	Ignored func(column string) bool
+	// Listed, unless it is nil, reports whether the job gives a column a type.
+	Listed func(column string) bool
 	// Invalid, unless it is nil, reports whether a field counts as missing as it does not fit its column.
 	Invalid func(column, field string) bool
 	// Targets names the target columns, and ClassTarget the one that stratifies splits.
