@@ -17,6 +17,7 @@ import (
 	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/base/shapes"
+	"github.com/lockstep-ml/lockstep/internal/heldout/anomaly"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
@@ -33,6 +34,8 @@ type Result struct {
 	Threshold *Threshold `json:"threshold,omitempty"`
 	// Series has the errors before a refit, on the test or else the validation records, by series and target column.
 	Series map[string][]Errors `json:"series,omitempty"`
+	// Anomalies scales the scores of a model that finds anomalies. It is measured on training rows.
+	Anomalies *anomaly.Scales `json:"anomalies,omitempty"`
 }
 
 // Study says what a job learns from its held-out records.
@@ -41,6 +44,8 @@ type Study struct {
 	output  nn.ModelOutput
 	target  int // index in Batch.Targets
 	decoder dataset.TargetDecoder
+	// detector is nil unless the job finds anomalies.
+	detector *anomaly.Detector
 
 	intervals, threshold, bySeries bool
 
@@ -50,7 +55,7 @@ type Study struct {
 // NewStudy returns the study of a job, or nil if it learns nothing.
 func NewStudy(j *prepare.Job) *Study {
 	m, outputs := j.Train.Manifest, j.Plan.Outputs()
-	s := &Study{job: j, output: outputs[0]}
+	s := &Study{job: j, output: outputs[0], detector: anomaly.New(j.Spec, j.Plan, m)}
 	targets := dataset.InputOf(m).AllTargets()
 	s.target = slices.IndexFunc(targets, func(t nn.Target) bool { return t.Name == s.output.Target.Name })
 	if s.target >= 0 && len(outputs) == 1 && !j.Plan.OwnTarget() && !j.Plan.Drawn() && !j.Spec.Contrastive() {
@@ -61,7 +66,7 @@ func NewStudy(j *prepare.Job) *Study {
 		s.threshold = table && j.Validation != nil && t.Kind == nn.TargetClass && t.Classes == 2 && len(t.Shape) == 0 && width <= 2
 		s.bySeries = j.Refit != nil && m.Fit.Forecast != nil && t.Kind == nn.TargetValue && width%s.size == 0
 	}
-	if !s.Predicts() && j.Refit == nil {
+	if !s.Predicts() && j.Refit == nil && s.detector == nil {
 		return nil
 	}
 	return s
@@ -73,6 +78,10 @@ func (s *Study) Predicts() bool { return s.intervals || s.threshold || s.bySerie
 // Run returns the result. It calls sum for each held-out split, which must leave in the tally the sum
 // of all records of that split.
 func (s *Study) Run(sum func(*Tally) error) (*Result, error) {
+	if s.detector != nil {
+		scales, err := s.measureScales(sum)
+		return &Result{Anomalies: scales}, err
+	}
 	r := &Result{Refitted: s.job.Refit != nil}
 	var tallies []*Tally // the validation set comes first
 	for _, split := range []*prepare.Split{s.job.Validation, s.job.Test} {

@@ -599,7 +599,7 @@ type SeriesTargets = series.SeriesTargets
 //
 //	type CSV struct {
 //		// Target is the column to predict. A column of type category gives classes, a
-//		// number gives values. It is empty for contrastive training.
+//		// number gives values. It is empty for contrastive training and autoencoders.
 //		Target string
 //		// Targets lists the columns to predict if there are several; Target is then the first. Without
 //		// Outputs they must be numbers, and form one vector.
@@ -651,7 +651,7 @@ type SeriesTargets = series.SeriesTargets
 //		// Normalise brings numbers to mean 0 and deviation 1 (standard), to the range
 //		// from 0 to 1 (minmax), or leaves them (none). NormaliseTarget does so with a
 //		// target of numbers. Inputs can also be scaled by median and interquartile range, and clipped
-//		// smoothly (robust), or mapped to their rank (quantile).
+//		// smoothly (robust), or mapped to their rank (quantile), which may keep outliers apart (quantile_tails).
 //		Normalise, NormaliseTarget string
 //		// Positive is the class that counts as yes, of a target with two classes; "" is the
 //		// last in alphabetical order.

@@ -115,7 +115,7 @@ func (s Spec) continueColumns(fit *shard.Fit, old []shard.Column) error {
 	for i, c := range old {
 		at := slices.Index(now, before[i])
 		columns[i] = fit.Columns[at]
-		columns[i].Shift, columns[i].Scale = c.Shift, c.Scale
+		columns[i].Shift, columns[i].Scale, columns[i].Tails = c.Shift, c.Scale, c.Tails
 		continueUnit(&columns[i], c)
 		if c.Low != 0 || c.High != 0 {
 			columns[i].Low, columns[i].High = min(columns[i].Low, c.Low), max(columns[i].High, c.High)

@@ -71,11 +71,9 @@ func (d TargetDecoder) Class(i int) string { return d.classes.Decode(i) }
 func (d TargetDecoder) Values(y []float32) []float64 {
 	out := make([]float64, len(y))
 	for i, v := range y {
-		var scale encoder.Number
-		if n := len(d.numbers); n > 0 {
-			scale = encoder.NewNumber(d.numbers[i%n])
+		if out[i] = float64(v); len(d.numbers) > 0 {
+			out[i] = encoder.Decode(&d.numbers[i%len(d.numbers)], v)
 		}
-		out[i] = scale.Decode(v)
 	}
 	return out
 }

@@ -242,10 +242,10 @@ func (d *decoder) check(s *Spec) {
 	}
 }
 
-// Contrastive reports whether the job trains embeddings: on a table without a target.
+// Contrastive reports whether the job trains embeddings: on a table without a target, and not as an autoencoder.
 func (s *Spec) Contrastive() bool {
 	table, ok := s.Data.Options.(*dataset.CSV)
-	return ok && table.Target == ""
+	return ok && table.Target == "" && !s.FindsAnomalies()
 }
 
 // checkTarget checks that the data has a target, unless the loss is contrastive, and tells it the roles of its inputs.
@@ -257,6 +257,8 @@ func (d *decoder) checkTarget(s *Spec) {
 		table.Roles[1], _ = s.Net.Loss.Fields["positive"].(string)
 	}
 	switch {
+	case s.FindsAnomalies() && s.Data.Refit:
+		d.fail("data.refit", "is not for anomalies; remove it, and remove data.test and data.validation to train on all rows")
 	case s.Data.Options == nil, takesStartModel(d.root):
 	case contrastive && s.Auto != nil:
 		d.fail("loss", "contrastive has no default model; list the layers in model, or name a pretrained one")

@@ -17,6 +17,8 @@ type Job struct {
 	// File is a job file, a folder with one subfolder of images per class, or a table. For a table,
 	// Target names the column to predict. The job for images or a table is chosen from the data.
 	File, Target string
+	// Anomalies trains a model that finds unusual rows of a table, without a Target.
+	Anomalies bool
 	// Text is the content of a job file, such as job.Spec.Canonical returns. If it is set, File is not read.
 	Text string
 	// Model and Loss, if they are set, replace those fields of the job. Model needs a job file or Text.
@@ -31,7 +33,7 @@ type Job struct {
 
 // file returns the job as the commands hold it.
 func (j Job) file(on runner.Target) jobfile.File {
-	f := jobfile.File{Reader: on.Reader, Log: on.Log, Path: j.File, DataRoot: j.DataRoot, Auto: &jobfile.Auto{Target: j.Target}}
+	f := jobfile.File{Reader: on.Reader, Log: on.Log, Path: j.File, DataRoot: j.DataRoot, Auto: &jobfile.Auto{Target: j.Target, Anomalies: j.Anomalies}}
 	if j.Text != "" || j.File == "" {
 		f.Path, f.Content = cmp.Or(j.File, "Job.Text"), []byte(j.Text)
 	}

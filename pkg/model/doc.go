@@ -23,6 +23,7 @@
 //	GAN                      Sample
 //	variational autoencoder  Sample, Reconstruct
 //	autoencoder              Reconstruct
+//	autoencoder of a table   Predict, PredictFile: anomaly scores
 //	language model           Continue, Complete, Chat, Generate
 //
 // OpenPretrained opens a model of the Hugging Face Hub as it was published. WriteSafetensors, WriteONNX and

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/lockstep-ml/lockstep/internal/heldout/anomaly"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
@@ -45,14 +46,15 @@ type Options struct {
 // Model is a trained network that is ready for use. Several goroutines may use it at once: they
 // compute in parallel, on one copy of the weights.
 type Model struct {
-	parts   Parts
-	heads   []head
-	pool    *pool
-	rows    int       // how many records are predicted at once, at most
-	values  sync.Pool // of *dataset.Values
-	pairs   *Model    // has all towers, if this model is one of them or has another prompt
-	options Options
-	file    *File // that Open has read; nil for a model of New
+	parts    Parts
+	heads    []head
+	detector *anomaly.Detector // nil unless it FindsAnomalies
+	pool     *pool
+	rows     int       // how many records are predicted at once, at most
+	values   sync.Pool // of *dataset.Values
+	pairs    *Model    // has all towers, if this model is one of them or has another prompt
+	options  Options
+	file     *File // that Open has read; nil for a model of New
 }
 
 // Parts are what a Model is made of, for programs that do not get them from one file.
@@ -166,6 +168,12 @@ func assemble(p Parts, o Options) (*Model, error) {
 		return nil, err
 	}
 	heads[0].intervals = p.heldOut().Intervals
+	detector := anomaly.New(p.Job, p.Plan, p.Data)
+	if scales := p.heldOut().Anomalies; detector != nil && scales != nil {
+		if err := detector.SetScales(*scales); err != nil {
+			return nil, fmt.Errorf("%s is damaged: %w", p.Name, err)
+		}
+	}
 	pool, err := newPool(tensor.Config{ISA: o.ISA, Threads: o.Threads})
 	if err != nil {
 		return nil, err
@@ -181,7 +189,7 @@ func assemble(p Parts, o Options) (*Model, error) {
 		return nil, err
 	}
 	p.Weights = nil // the store has them
-	return &Model{parts: p, heads: heads, pool: pool, rows: rows, options: o}, nil
+	return &Model{parts: p, heads: heads, detector: detector, pool: pool, rows: rows, options: o}, nil
 }
 
 // parameters returns the store of the weights.

@@ -127,6 +127,9 @@ func (m *Model) each(ctx context.Context, s *dataset.Stream, most int, f func(Pr
 	var waiting []answer
 	flush := func() error {
 		fill := func() error { return m.fill(waiting, batch, rows) }
+		if m.FindsAnomalies() {
+			fill = func() error { return m.score(waiting, batch, rows) }
+		}
 		if m.TagsWords() {
 			fill = func() error { return m.tag(ctx, waiting, most) }
 		}

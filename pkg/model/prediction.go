@@ -51,6 +51,9 @@ type Prediction struct {
 	User    string
 	Popular bool
 
+	// Anomaly is the score of a row, if the model FindsAnomalies; otherwise nil.
+	Anomaly *Anomaly
+
 	// TargetClass or TargetValues is what should come out, if the records say it.
 	TargetClass  string
 	TargetValues []float64

@@ -22,6 +22,9 @@ const (
 
 // completeTable fills in a job of format csv.
 func (a *auto) completeTable(ctx context.Context) error {
+	if a.FindsAnomalies() {
+		return a.completeAnomalies(ctx)
+	}
 	if err := a.setFeatures(ctx); err != nil {
 		return err
 	}

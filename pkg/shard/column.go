@@ -14,6 +14,8 @@ type Column struct {
 	// Quantiles are those of the training set at equal steps from 0 to 1. If there are any, a number
 	// is encoded by its interpolated rank among them, from -√3 to √3.
 	Quantiles []float64 `json:"quantiles,omitempty"`
+	// Tails makes the feature a quarter of that rank plus 1.5 asinh((v - Shift) / Scale / 2), less its value at Shift.
+	Tails bool `json:"tails,omitempty"`
 	// Fill replaces a missing number, in the units of the file. If it is nil, a missing
 	// number is an error.
 	Fill *float64 `json:"fill,omitempty"`

@@ -46,6 +46,8 @@ func (g *generation) tally(ctx context.Context, t *heldout.Tally) error {
 	on := g.task.epochEnd
 	if t.Split() == shard.Test && g.task.jobEnd != nil {
 		on = g.task.jobEnd
+	} else if t.Split() == shard.Train {
+		on = g.task.sample
 	}
 	return g.sumOverLanes(ctx, func(lanes []int) ([]int32, bool, error) {
 		clear(t.Words)
@@ -54,11 +56,7 @@ func (g *generation) tally(ctx context.Context, t *heldout.Tally) error {
 				if g.reporter.work.advance(); b.Len() == 0 {
 					return nil
 				}
-				y, err := g.replica.learner.Predict(b, b.Len())
-				if err == nil {
-					t.Add(b, y)
-				}
-				return err
+				return t.Predict(b, g.replica.learner.Predict)
 			})
 			if err != nil {
 				return nil, false, err

@@ -91,6 +91,8 @@ func (w *worker) prepareFrom(ctx context.Context, a *pb.Assignment, from *files)
 	}
 	t.evaluatesStart, t.judgesStart = j.Start != nil && t.epochEnd != nil, j.FairStart
 	t.study, t.refit, t.span.RefitPass, t.saveModel = heldout.NewStudy(j), data.refit.refitData(), j.RefitSteps(0), saveModel
+	t.sample = data.train.measured()
+	t.sample.training, t.sample.steps = true, t.study.SampledSteps()
 	return t, nil
 }
 

@@ -81,12 +81,15 @@ type batches interface {
 
 // measured is a dataset on which the model is evaluated.
 type measured struct {
-	validation bool // validation data, otherwise test data
-	open       func(ctx context.Context, lanes []int) (batches, error)
-	steps      int
+	validation, training bool // the kind of data; neither for test data
+	open                 func(ctx context.Context, lanes []int) (batches, error)
+	steps                int
 }
 
 func (m *measured) String() string {
+	if m.training {
+		return "training"
+	}
 	if m.validation {
 		return "validation"
 	}
@@ -139,6 +142,8 @@ type task struct {
 	// evaluated only once, on the finished model, because a result on data that helped to
 	// choose the model would be too good.
 	jobEnd *measured
+	// sample is the part of the training data that the study measures; it may have no steps.
+	sample *measured
 	// study says what the job learns from its held-out records; nil if nothing.
 	study *heldout.Study
 	// refit is nil unless the job ends with one.

@@ -108,6 +108,7 @@ func TestServeAnswersAsPredict(t *testing.T) {
 	}{
 		"classes":     {table("data: {format: csv, train: t.csv, target: kind, " + columns + "}\nmodel: [{dense: 3}]\nloss: cross_entropy"), "all", tables},
 		"multi-label": {table("data: {format: csv, train: t.csv, target: tags, " + columns + "}\nmodel: [{dense: 2}]\nloss: binary_cross_entropy"), "", tables},
+		"anomalies":   {table(anomalyJob), "", tables},
 		"series": {table("data: {format: series, train: t.csv, target: y, time: day, window: 4, columns: {kind: category, tags: ignore}}\n" +
 			"model: [flatten, {dense: 1}]\nloss: mse"), "", tables},
 		"quantiles": {table("data: {format: csv, train: t.csv, target: y, " + columns + "}\nmodel: [dense]\nloss: {quantile: [0.1, 0.9]}"), "", tables},

@@ -33,6 +33,7 @@ type Auto struct {
 	Quantiles                 []float64
 	Horizon                   int
 	TextEncoder, ImageEncoder string
+	Anomalies                 bool
 }
 
 var (
@@ -47,7 +48,7 @@ func (f *File) IsData() bool {
 		return false
 	}
 	if _, err := os.Stat(f.Path); err != nil { // a pattern, a URL, or below --data-root
-		return f.Auto.Target+f.Auto.User != ""
+		return f.Auto.Target+f.Auto.User != "" || f.Auto.Anomalies
 	}
 	return f.isImages() || IsTable(f.Path)
 }
@@ -70,6 +71,9 @@ func (f *File) Text() ([]byte, error) {
 		}
 		return text, nil
 	}
+	if f.Auto.Anomalies {
+		return f.anomalyJob()
+	}
 	namesModel := func(set string) bool {
 		return strings.HasPrefix(set, "model=") && strings.HasSuffix(set, outfile.ModelSuffix)
 	}
@@ -77,7 +81,7 @@ func (f *File) Text() ([]byte, error) {
 		return nil, err
 	}
 	if f.Auto.Target+f.Auto.User == "" && !f.isImages() && !dataset.IsCoNLL(f.Path) && !slices.ContainsFunc(f.Overrides, namesModel) {
-		return nil, usererr.Hint(fmt.Errorf("%s is not a job file, so --target must name the column to predict", f.Path), "`lockstep data "+f.Path+"` lists the columns")
+		return nil, usererr.Hint(fmt.Errorf("%s is not a job file, so --target must name the column to predict", f.Path), "`lockstep data "+f.Path+"` lists the columns; --anomalies finds unusual rows without a target")
 	}
 	return f.Auto.job(f.Path), nil
 }
@@ -112,6 +116,7 @@ func (a *Auto) job(path string) []byte {
 	}
 	field("name", nameOfData(path), true)
 	b.WriteString("data:\n")
+	field("  format", "table", a.Anomalies)
 	field("  train", path, true)
 	field("  test", a.Test, a.Test != "")
 	if split := SplitBy(a.Group, a.SplitTime); a.Test == "" {
@@ -139,6 +144,7 @@ func (a *Auto) job(path string) []byte {
 		}
 	}
 	field("model", map[string]any{"auto": encoders}, true)
+	field("recipe", "denoising_autoencoder", a.Anomalies)
 	field("loss", map[string]any{"quantile": map[string]any{"quantiles": slices.Sorted(slices.Values(a.Quantiles))}}, len(a.Quantiles) > 0)
 	return []byte(b.String())
 }

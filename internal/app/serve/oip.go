@@ -88,6 +88,9 @@ type outputTensor struct {
 
 // outputTensors lists the tensors of all outputs. Those of a named output begin with its name.
 func (s *signature) outputTensors() (all []outputTensor) {
+	if s.anomalies {
+		return anomalyTensors()
+	}
 	for _, o := range s.outputs {
 		add := func(name, datatype string, shape []int, elements func([]any, model.OutputPrediction) []any) {
 			if o.Name != "" {

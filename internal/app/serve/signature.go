@@ -24,6 +24,8 @@ type signature struct {
 	kind    string
 	columns []column
 	outputs []model.Output
+
+	anomalies bool // the model scores rows
 }
 
 // column is one input of a model.
@@ -35,15 +37,15 @@ type column struct {
 }
 
 func signatureOf(m *model.Model) signature {
-	s := signature{kind: kindTable}
+	s := signature{kind: kindTable, anomalies: m.FindsAnomalies()}
 	var keys []string
 	switch o := m.Job().Data.Options.(type) {
 	case *dataset.Language, *dataset.Text:
 		return signature{kind: kindLanguage}
 	case *dataset.Images, *dataset.IDX:
-		return signature{kindImage, []column{{Name: "image", Type: "image"}}, m.Outputs()}
+		return signature{kind: kindImage, columns: []column{{Name: "image", Type: "image"}}, outputs: m.Outputs()}
 	case *dataset.Tagged:
-		return signature{kindTable, []column{{Name: "text", Type: "text"}}, m.Outputs()}
+		return signature{kind: kindTable, columns: []column{{Name: "text", Type: "text"}}, outputs: m.Outputs()}
 	case *dataset.Series:
 		s.kind, keys = kindSeries, slices.Concat(o.Time, o.By)
 	}

@@ -32,6 +32,7 @@ func TestOneHashOfAutomaticJobs(t *testing.T) {
 		"items":     "data: {train: t.csv, user: paid, item: shop, time: day}",
 		"several":   "data: {train: t.csv, target: [churn, paid, labels]}",
 		"quantiles": "data: {train: t.csv, target: paid}\nloss: {quantile: [0.1, 0.5, 0.9]}",
+		"anomalies": "data: {train: t.csv, validation: {fraction: 0.1}}\nrecipe: denoising_autoencoder",
 	} {
 		file := filepath.Join(dir, name+".yaml")
 		noError(t, os.WriteFile(file, []byte("name: auto\nglobal_batch: 16\nearly_stop: {patience: 1000}\n"+text), 0o600))

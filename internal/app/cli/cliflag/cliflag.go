@@ -41,6 +41,7 @@ func AutoJob(f *jobfile.File, flags *pflag.FlagSet) {
 	a := &jobfile.Auto{}
 	f.Auto = a
 	flags.StringVar(&a.Target, "target", "", "the column of a table to predict, or several with commas")
+	flags.BoolVar(&a.Anomalies, "anomalies", false, "train a model that finds unusual rows of a table, without a target")
 	flags.StringVar(&a.Test, "test", "", "the test data (default: a fifth of FILE)")
 	flags.StringVar(&a.Group, "split-group", "", "keep the rows with the same value in this column in one split")
 	flags.StringVar(&a.SplitTime, "split-time", "", "hold out the latest rows by this column of dates or numbers")

@@ -62,7 +62,12 @@ func initJob(cmd *cobra.Command, f *jobfile.File, out string) error {
 	if spec, err = movedTo(spec, root, filepath.Dir(out)); err != nil {
 		return err
 	}
-	text := spec.Commented(jobComments(f.Table))
+	comments := jobComments(f.Table)
+	if spec.FindsAnomalies() {
+		comments["recipe"] = "Without a target, the model scores how unusual each row is."
+		comments["data.missing"], comments["model"] = "fills in missing values", "`lockstep layers` explains each layer. The last takes its size from the row."
+	}
+	text := spec.Commented(comments)
 	if out == "" {
 		_, err := cmd.OutOrStdout().Write(text)
 		return err

@@ -70,8 +70,12 @@ A recommender reads a table with the column of its users. For each it prints the
 that the user does not have, or --top N; a new user gets the most popular ones. JSON has user,
 popular, and items with item and score. CSV has a row for each item, with its rank.
 
-For an autoencoder, --out FILE.png draws the records in rows, and below each row what the
-model made of them.`
+A model of --anomalies prints a score for each row, and up to three columns that make it
+unusual, each with its fraction of the score and the expected value; in JSON, score and
+columns. --top N prints only the N most unusual rows, the most unusual first.
+
+For an autoencoder of images, --out FILE.png draws the records in rows, and below each row
+what the model made of them.`
 
 // predicting holds the flags of predict.
 type predicting struct {
@@ -119,7 +123,7 @@ func NewPredict(r job.Reader) *cobra.Command {
 	flags := cmd.Flags()
 	flags.StringVar(&u.records, "records", "", "file of new records to apply the model to; - reads standard input")
 	flags.Int64Var(&p.limit, "limit", 0, "stop after this many records; 0 for all")
-	flags.StringVar(&p.top, "top", "", "print this many of the likeliest classes with their probabilities, or all")
+	flags.StringVar(&p.top, "top", "", "print this many of the likeliest classes with their probabilities, or of the most unusual rows; or all")
 	flags.StringSliceVar(&p.keep, "keep", nil, "columns of the records to print beside the predictions: --keep id,name")
 	flags.StringVar(&p.format, "format", "", "text, csv, json, jsonl or parquet (default: text, or the ending of --out)")
 	flags.BoolVar(&p.verbatim, "verbatim", false, "in CSV, do not put ' before text that a spreadsheet would evaluate as a formula")
@@ -176,7 +180,7 @@ func (p *predicting) run(ctx context.Context, out, warn io.Writer, m *opened) er
 		return reconstruct(ctx, warn, m, p.out, p.columns, p.rows)
 	case m.Recommends() && checkItems(p.top) != nil:
 		return checkItems(p.top)
-	case p.top != "" && !m.Recommends() && !slices.ContainsFunc(m.Outputs(), func(o model.Output) bool { return o.Classes != nil }):
+	case p.top != "" && !m.Recommends() && !m.FindsAnomalies() && !slices.ContainsFunc(m.Outputs(), func(o model.Output) bool { return o.Classes != nil }):
 		return usererr.Usage(fmt.Errorf("--top prints classes, but %s does not predict one per record", m.Name()))
 	case p.out == "" && p.format == formatParquet && display.IsTerminal(out):
 		return usererr.Usage(errors.New("--format parquet is binary; add --out FILE"))
@@ -200,6 +204,9 @@ func (p *predicting) print(ctx context.Context, out, warn io.Writer, m *opened) 
 		return c.report(warn, err)
 	}
 	w := p.predictionWriter(out, m)
+	if m.FindsAnomalies() && p.top != "" {
+		return p.printMostUnusual(ctx, w, warn, m)
+	}
 	c, err := p.each(ctx, m, func(prediction model.Prediction, err error) error {
 		for _, row := range w.table.forecast.rows(prediction, newPredictionView(prediction, err, p.keep, w.table.top)) {
 			if err := w.write(row); err != nil {
@@ -228,6 +235,9 @@ func (p *predicting) predictionWriter(out io.Writer, m *opened) *predictionWrite
 	}
 	if w.table.outputs, w.table.top = m.Outputs(), math.MaxInt; p.top != "all" {
 		w.table.top, _ = strconv.Atoi(p.top) // check has validated it
+	}
+	if m.FindsAnomalies() {
+		w.table.outputs, w.table.scores = nil, anomalyColumns()
 	}
 	return w
 }

@@ -25,6 +25,8 @@ type predictionTable struct {
 	verbatim bool           // cells that look like formulas are not escaped
 	forecast *forecastTable // nil unless rows name their series and time
 
+	scores []parquetfile.Column // instead of outputs, for a model that finds anomalies
+
 	typed bool // the table is Parquet
 	files bool // lines belong to several files
 
@@ -59,6 +61,9 @@ func (t *predictionTable) recordNames() []string {
 			}
 			names = append(names, name)
 		}
+	}
+	for _, c := range t.scores {
+		names = append(names, c.Name)
 	}
 	return append(names, "error")
 }
@@ -161,6 +166,9 @@ func (t *predictionTable) columns() (columns []parquetfile.Column) {
 			types[name] = kind
 		}
 	}
+	for _, c := range t.scores {
+		types[c.Name] = c.Type
+	}
 	if t.forecast != nil {
 		for _, name := range t.forecast.valueNames() {
 			types[name] = parquetfile.Float
@@ -208,7 +216,7 @@ func (t *predictionTable) write(out io.Writer, a predictionView) error {
 	if t.files {
 		row = append([]string{a.File}, row...)
 	}
-	row = slices.Concat(row, a.fields, a.span.cells(), a.itemsView.cells())
+	row = slices.Concat(row, a.fields, a.span.cells(), a.itemsView.cells(), a.anomalyView.cells())
 	for i, p := range a.all {
 		row = append(row, t.cells(t.outputs[i], p)...)
 	}

@@ -35,6 +35,7 @@ type predictionView struct {
 	predicted
 	taggingView
 	itemsView
+	anomalyView
 	Outputs map[string]predicted `json:"outputs,omitempty"` // if the job lists outputs
 	Error   string               `json:"error,omitempty"`
 
@@ -74,6 +75,8 @@ func newPredictionView(p model.Prediction, err error, keep []string, top int) pr
 	switch {
 	case err != nil:
 		a.Error = err.Error()
+	case p.Anomaly != nil:
+		a.anomalyView = newAnomalyView(p.Anomaly)
 	case p.Words != nil:
 		a.taggingView = newTaggingView(p)
 	case p.Items != nil:
@@ -141,7 +144,7 @@ func (a predictionView) text() string {
 	if a.Error != "" {
 		words = append(words, "error: "+a.Error)
 	}
-	words = slices.Concat(words, a.taggingView.text(), a.itemsView.text())
+	words = slices.Concat(words, a.taggingView.text(), a.itemsView.text(), a.anomalyView.text())
 	for _, p := range a.all {
 		words = append(words, p.words()...)
 	}

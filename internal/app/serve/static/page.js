@@ -77,6 +77,7 @@ function output(p) {
   if (p.entities?.length === 0) return h('p', { className: 'value' }, 'no entity');
   if (p.words) return bars((p.entities ?? p.words).map((s) => ({ class: `${s.text}: ${s.tag}`, probability: s.probability })));
   if (p.items) return bars(p.items.map((i) => ({ class: i.item, probability: i.score })));
+  if (p.columns) return h('div', {}, h('p', { className: 'value' }, `score ${number(p.score)}`), bars(p.columns.map((c) => ({ class: c.name, probability: c.fraction }))));
   if (p.classes) return bars(p.classes);
   if (p.labels) return p.labels.length ? bars(p.labels) : h('p', { className: 'value' }, 'no label');
   const values = p.values ?? [];

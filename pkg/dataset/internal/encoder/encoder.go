@@ -2,7 +2,7 @@
 // is one encoder for each type of feature:
 //
 //	type      fitted by       encoder   a value becomes
-//	number    NumberFitter    Number    one scaled float32; Quantile maps it by its rank instead
+//	number    NumberFitter    Number    one scaled float32; Quantile and Tails use its rank instead
 //	category  CategoryFitter  OneHot    a float32 for each category
 //	id        CategoryFitter  Index     one int32; classes are encoded the same way
 //	list      ListFitter      MultiHot  a float32 for each tag
@@ -57,6 +57,8 @@ func New(c shard.Column) Encoder {
 		e = MultiHot{oneHot, c.Separator}
 	case c.Type == "date":
 		e = NewDate(c)
+	case c.Tails:
+		e = NewTails(c)
 	case len(c.Quantiles) > 0:
 		e = NewQuantile(c.Quantiles)
 	}

@@ -119,7 +119,7 @@ func (q Quantile) Encode(dst []byte, v Value) ([]byte, Result) {
 
 // NumberFitter finds the range and the scaling of a numeric column.
 type NumberFitter struct {
-	// Normalize is standard, minmax, robust, quantile or none. Impute is mean, median or zero;
+	// Normalize is standard, minmax, robust, quantile, quantile_tails or none. Impute is mean, median or zero;
 	// otherwise no value may be missing.
 	Normalize, Impute string
 
@@ -149,7 +149,7 @@ func (f *NumberFitter) AddAll(values []float64) {
 		m2 += float64(d * (v - mean))
 	}
 	f.n, f.mean, f.m2, f.low, f.high = n, mean, m2, low, high
-	if f.Normalize == "robust" || f.Normalize == "quantile" || f.Impute == "median" {
+	if f.Normalize == "robust" || f.Normalize == "quantile" || f.Normalize == QuantileTails || f.Impute == "median" {
 		f.quantiles.Add(values...)
 	}
 }
@@ -169,9 +169,12 @@ func (f *NumberFitter) Fit(c *shard.Column, _ *shard.Fit) {
 		if c.Shift, c.Scale, c.Clip = median, quartile(3)-quartile(1), robustClip; c.Scale == 0 {
 			c.Scale = (f.high - f.low) / 2
 		}
-	case "quantile":
+	case "quantile", QuantileTails:
 		c.Quantiles = cuts
 		c.Quantiles[0], c.Quantiles[quantileSteps] = f.low, f.high // a sketch may lose the extremes
+		if c.Tails = f.Normalize == QuantileTails; c.Tails {
+			c.Shift, c.Scale = median, trimmedDeviation(cuts)
+		}
 	}
 	if c.Scale <= 1e-12*math.Abs(c.Shift) || c.Scale == 0 { // constant
 		c.Scale = 1

@@ -6,6 +6,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/format/textfile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/images"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tabular"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
@@ -15,7 +16,7 @@ import (
 // CSV is a table in any of the file formats of tables: one record a row, one column a feature.
 type CSV struct {
 	// Target is the column to predict. A column of type category gives classes, a
-	// number gives values. It is empty for contrastive training.
+	// number gives values. It is empty for contrastive training and autoencoders.
 	Target string
 	// Targets lists the columns to predict if there are several; Target is then the first. Without
 	// Outputs they must be numbers, and form one vector.
@@ -67,7 +68,7 @@ type CSV struct {
 	// Normalise brings numbers to mean 0 and deviation 1 (standard), to the range
 	// from 0 to 1 (minmax), or leaves them (none). NormaliseTarget does so with a
 	// target of numbers. Inputs can also be scaled by median and interquartile range, and clipped
-	// smoothly (robust), or mapped to their rank (quantile).
+	// smoothly (robust), or mapped to their rank (quantile), which may keep outliers apart (quantile_tails).
 	Normalise, NormaliseTarget string
 	// Positive is the class that counts as yes, of a target with two classes; "" is the
 	// last in alphabetical order.
@@ -112,13 +113,13 @@ func Format() core.Format {
 	extendTableFields(fields)
 	target := slices.IndexFunc(fields, func(f nn.Field) bool { return f.Name == "target" })
 	fields[target].Type, fields[target].Required = nn.TypeTexts, false
-	fields[target].Summary += ". Several are the targets of `outputs` or, with `loss`, one vector of numbers. Required unless the loss is `contrastive`"
+	fields[target].Summary += ". Several are the targets of `outputs` or, with `loss`, one vector of numbers. Required unless the loss is `contrastive` or the recipe an autoencoder"
 	fields = append(fields,
 		nn.Field{Name: "inputs", Type: nn.TypeTextsMap,
 			Summary: "named inputs, which layers read with `from`. Each is one text column (of variable length), a pair of them for a pretrained model, one image column, id columns, or columns of the other types. Other columns are ignored"},
 		nn.Field{Name: "weight", Type: nn.TypeText, Summary: "a column with the weight of each record in the loss"},
 		nn.Field{Name: "missing_indicator", Type: nn.TypeBoolean, Default: false,
-			Summary: "adds a feature that flags missing values to each column that has some in the training set; a missing category becomes its own"},
+			Summary: "adds a feature that flags missing values to each column that has some in the training set; a missing category becomes its own. In an autoencoder without a target, every column gets one"},
 		nn.Field{Name: "coerce", Type: nn.TypeTexts, Summary: "columns of numbers or dates in which any other value counts as missing"},
 		nn.Field{Name: "max_categories", Type: nn.TypeInteger, Min: core.Bound(2), Max: core.Bound(maxCategories),
 			Summary: "the maximum number of features of a category or list input; beyond it, rare and unseen values share the last"},
@@ -158,8 +159,9 @@ func extendTableFields(fields []nn.Field) {
 			f.Values = []string{"error", "drop", "mean", "median", "zero"}
 			f.Summary = "how to handle missing values: fail, drop the row, or impute the training mean, its median or 0 and skip only rows without a target"
 		case "normalise":
-			f.Values = []string{"standard", "minmax", "robust", "quantile", "none"}
-			f.Summary += "; robust: by median and interquartile range, clipped smoothly to ±3; quantile: to their rank, uniform with variance 1"
+			f.Values = []string{"standard", "minmax", "robust", "quantile", encoder.QuantileTails, "none"}
+			f.Summary += "; robust: by median and interquartile range, clipped smoothly to ±3; quantile: to their rank, uniform with variance 1; " +
+				"quantile_tails: to a mix of that and their logarithmic distance from the median, which keeps outliers apart"
 		case "unknown":
 			f.Summary += ". In rows that are held out of the training file it is never an error"
 		case "normalise_target":

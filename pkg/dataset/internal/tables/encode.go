@@ -230,7 +230,7 @@ func (c *RowEncoder) encodeCategory(col *csvColumn, field string, missing bool) 
 			col.Name, col.Type, wording.Clip(field), suggest.DidYouMean(field, col.Categories))
 	default:
 		col.Unknown++
-		c.warnRow(col, "%s %q is not in the training set, so the model ignores it", col.Type, wording.Clip(field))
+		c.warnRow(col, "%s %q is not in the training set, so %s", col.Type, wording.Clip(field), c.Opts.ofUnknown())
 	}
 	return nil
 }

@@ -152,7 +152,7 @@ func fitColumns(learners []*learner, rows *tabular.Rows, fit *shard.Fit) ([]shar
 func (l *learner) complete(c shard.Column, rows *tabular.Rows, fit *shard.Fit) (_ shard.Column, err error) {
 	o := l.opts
 	c.Name, c.Type, c.Token = l.name, l.kind, o.isToken(l.name)
-	c.Indicator = o.MissingIndicator && l.missing > 0 && isDense(l.kind) && !c.Token
+	c.Indicator = o.MissingIndicator && (l.missing > 0 || o.isScored()) && isDense(l.kind) && !c.Token
 	dates, _ := l.Fitter.(*encoder.DateFitter)
 	if dates != nil && dates.Settle() != nil { // rows that are held out may tell
 		dates.Order = rows.DateOrder(l.at, "")

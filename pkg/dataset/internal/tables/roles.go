@@ -53,6 +53,9 @@ func IsTarget(o *CSV, name string) bool {
 	return name != "" && name == o.Target || slices.Contains(o.Targets, name)
 }
 
+// isScored reports whether the rows are their own target. Unusual values are then what the model reports.
+func (o *CSV) isScored() bool { return o.Target == "" && len(o.Inputs) == 0 }
+
 func (o *CSV) isMask(name string) bool { return slices.Contains(o.masks(), name) }
 
 // masks returns the columns that mask targets.
@@ -137,4 +140,12 @@ func NamedColumns(o *CSV) []shard.Column {
 		columns[i] = shard.Column{Name: name, Decimal: textfile.NoDecimals}
 	}
 	return columns
+}
+
+// ofUnknown says what the model makes of an unknown category.
+func (o *CSV) ofUnknown() string {
+	if o.isScored() {
+		return "it counts as unusual"
+	}
+	return "the model ignores it"
 }

@@ -219,7 +219,7 @@ func (c *RowEncoder) checkNumber(col *csvColumn, v float64) {
 		c.warnRow(col, "%s", withoutUnit(written))
 	}
 	margin := float64(rangeMargin * (col.High - col.Low))
-	if (col.Low != 0 || col.High != 0) && (v < col.Low-margin || v > col.High+margin) {
+	if !c.Opts.isScored() && (col.Low != 0 || col.High != 0) && (v < col.Low-margin || v > col.High+margin) {
 		c.warnRow(col, "%s is outside the training range, %s to %s; check its unit and number format", plainNumber(v), plainNumber(col.Low), plainNumber(col.High))
 	}
 }

@@ -1,0 +1,24 @@
+package jobfile
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/internal/app/usererr"
+)
+
+// anomalyJob returns the automatic job of --anomalies.
+func (f *File) anomalyJob() ([]byte, error) {
+	a := f.Auto
+	switch allowed := (Auto{Anomalies: true, Test: a.Test, Group: a.Group, SplitTime: a.SplitTime}); {
+	case f.isImages():
+		return nil, usererr.Usage(fmt.Errorf("--anomalies needs a table, but %s is a folder or an archive", f.Path))
+	case a.Target != "":
+		return nil, usererr.Usage(usererr.Hint(errors.New("--anomalies trains without a target"),
+			"remove --target; --set data.columns."+a.Target+"=ignore leaves that column out"))
+	case !slices.Equal(a.job(""), allowed.job("")):
+		return nil, usererr.Usage(errors.New("--anomalies scores single rows; remove the flags for forecasts, quantiles, recommendations and encoders"))
+	}
+	return a.job(f.Path), nil
+}

@@ -1,0 +1,76 @@
+package encoder
+
+import (
+	"cmp"
+	"math"
+
+	"github.com/lockstep-ml/lockstep/internal/base/detmath"
+	"github.com/lockstep-ml/lockstep/pkg/shard"
+)
+
+// QuantileTails is the normalization of Tails.
+const QuantileTails = "quantile_tails"
+
+// Tails encodes a number as a weighted mean, 1 to 3, of its rank and of its distance from the median, which grows
+// logarithmically beyond two deviations. The rank resolves skewed columns, and the distance tells an outlier from
+// the largest usual value. The median becomes 0.
+type Tails struct {
+	quantile            Quantile
+	median, rank, scale float64
+}
+
+// NewTails returns the encoder of a column with Tails.
+func NewTails(c shard.Column) Tails {
+	q := NewQuantile(c.Quantiles)
+	return Tails{q, c.Shift, q.Rank(c.Shift), c.Scale}
+}
+
+// Encode implements Encoder.
+func (t Tails) Encode(dst []byte, v Value) ([]byte, Result) {
+	return appendFloat(dst, float32(t.feature(v.Number))), Result{}
+}
+
+func (t Tails) feature(v float64) float64 {
+	z := min(math.Abs(v-t.median)/t.scale/2, 1e100) // its square is finite
+	asinh := math.Copysign(detmath.Log(z+math.Sqrt(1+float64(z*z))), v-t.median)
+	return float64((t.quantile.Rank(v)-t.rank)*(math.Sqrt(3)/2)) + float64(1.5*asinh)
+}
+
+// trimmedDeviation returns the root mean square distance of quantiles from their median. It leaves out
+// two at each end, unless all others are equal.
+func trimmedDeviation(quantiles []float64) float64 {
+	deviation := func(values []float64) float64 {
+		sum := 0.0
+		for _, v := range values {
+			d := v - values[len(values)/2]
+			sum += float64(d * d)
+		}
+		return math.Sqrt(sum / float64(len(values)))
+	}
+	return cmp.Or(deviation(quantiles[2:len(quantiles)-2]), deviation(quantiles))
+}
+
+// Decode returns the number of a column that is encoded as x. Where the encoding is not linear, the
+// result lies within the training range.
+func Decode(c *shard.Column, x float32) float64 {
+	if c.Clip == 0 && len(c.Quantiles) == 0 {
+		return NewNumber(*c).Decode(x)
+	}
+	encode := NewNumber(*c).scale
+	switch {
+	case c.Tails:
+		encode = NewTails(*c).feature
+	case len(c.Quantiles) > 0:
+		q := NewQuantile(c.Quantiles)
+		encode = func(v float64) float64 { return float64(feature(q.Rank(v))) }
+	}
+	low, high := c.Low, c.High
+	for range 64 {
+		if middle := (low + high) / 2; encode(middle) < float64(x) {
+			low = middle
+		} else {
+			high = middle
+		}
+	}
+	return high
+}

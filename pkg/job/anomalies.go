@@ -1,0 +1,13 @@
+package job
+
+import (
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/pkg/dataset"
+)
+
+// FindsAnomalies reports whether the job trains an autoencoder on a table without a target.
+func (s *Spec) FindsAnomalies() bool {
+	table, ok := s.Data.Options.(*dataset.CSV)
+	return ok && table.Target == "" && slices.Contains([]string{"autoencoder", "denoising_autoencoder", "variational_autoencoder"}, s.Net.Recipe.Kind)
+}
