@@ -317,3 +317,35 @@ func TestJoinAndRenewAfterLosingTheLeader(t *testing.T) {
 		}
 	})
 }
+
+// The steps of docs/access.md take those who have joined to a new authority.
+func TestRotateAuthority(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g, next := newJoinable(t, 1), t.TempDir()
+		way, id := g.through(secure.Config{}), g.enter("c1", g.given, "w")
+		g.adapt = append(g.adapt, func(c *Config) { c.Security, c.Token = secure.Config{}, "" })
+		if err := secure.GenerateCA(next, time.Now()); err != nil {
+			t.Fatal(err)
+		}
+		read := func(dir, name string) []byte {
+			text, _ := os.ReadFile(filepath.Join(dir, name)) // otherwise the coordinator does not start
+			return text
+		}
+		for i, step := range []struct {
+			file string
+			text []byte
+		}{{"ca.pem", append(read(g.dir, "ca.pem"), read(next, "ca.pem")...)}, {"ca-key.pem", read(next, "ca-key.pem")}, {"ca.pem", read(next, "ca.pem")}} {
+			if err := os.WriteFile(filepath.Join(g.dir, step.file), step.text, 0o600); err != nil {
+				t.Fatal(err)
+			}
+			g.stop("c1")
+			g.start("c1", nil)
+			if renewed, err := id.Renew(g.ctx(), way); err != nil || renewed != (i == 1) {
+				t.Fatalf("step %d: %t, %v", i+1, renewed, err)
+			}
+		}
+		if id.Security(way).Trusts(g.given.Authority) {
+			t.Error("the worker still trusts the old authority")
+		}
+	})
+}

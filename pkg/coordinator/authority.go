@@ -109,7 +109,7 @@ func (c *Coordinator) addresses() (all []string) {
 	return all
 }
 
-// credentials returns the answer that carries a certificate, which is in PEM.
+// credentials returns the answer to a worker or user, with their new certificate in PEM if there is one.
 func (c *Coordinator) credentials(cert []byte) (*pb.Credentials, error) {
 	authorities, err := os.ReadFile(c.conf.Security.CA)
 	return &pb.Credentials{Certificate: cert, Authorities: authorities, Coordinators: c.addresses()}, c.toStatus(err)
@@ -135,7 +135,7 @@ func (s *renewal) Renew(ctx context.Context, _ *pb.RenewRequest) (*pb.Credential
 		return nil, status.Error(codes.Unavailable, status.Convert(err).Message()) // another coordinator may have it
 	}
 	if !authority.Due(old, now) {
-		return &pb.Credentials{Coordinators: c.addresses()}, nil
+		return c.credentials(nil)
 	}
 	cert, err := authority.Renew(old, c.revocations(), now)
 	if errors.Is(err, secure.ErrRevoked) {

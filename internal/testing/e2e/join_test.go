@@ -83,6 +83,7 @@ func TestJoin(t *testing.T) {
 	h.run("anna", "", "join", at[0], "--token", anna)
 	h.run("anna", "needs the role admin", "token", "create")
 	h.run("worker", "a worker is running", "leave")
+	h.run("first", "already runs in", "up", "--listen", at[1])
 
 	authority := filepath.Join(h.dir, "first", "cluster", "authority")
 	h.run("second", "copy the directory authority", "up", "--listen", at[1], "--join", at[0])

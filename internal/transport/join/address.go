@@ -27,13 +27,18 @@ func OwnAddress(ctx context.Context, coordinators []string) net.IP {
 	if found != nil {
 		return found
 	}
-	all, _ := net.InterfaceAddrs() // without any there is loopback
-	for _, a := range all {
+	return Addresses()[0]
+}
+
+// Addresses returns the IP addresses of this machine in its networks, followed by loopback.
+func Addresses() (all []net.IP) {
+	networks, _ := net.InterfaceAddrs() // without any there is loopback
+	for _, a := range networks {
 		if network, ok := a.(*net.IPNet); ok && network.IP.IsGlobalUnicast() {
-			return network.IP
+			all = append(all, network.IP)
 		}
 	}
-	return net.IPv4(127, 0, 0, 1)
+	return append(all, net.IPv4(127, 0, 0, 1))
 }
 
 // Unspecified reports whether the host of a listener stands for all addresses of the machine.

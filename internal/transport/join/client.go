@@ -108,7 +108,7 @@ func (r Request) call(ctx context.Context, address string, request *pb.JoinReque
 	case err == nil:
 		return got, nil
 	case cause != nil && errors.As(*cause, new(x509.HostnameError)):
-		return nil, fmt.Errorf("%w: call the coordinator by one of its names, or add this one to its --http-hosts", *cause)
+		return nil, fmt.Errorf("%w: call the coordinator by one of its names, or give it this one with --advertise or --http-hosts", *cause)
 	case cause != nil:
 		return nil, *cause
 	case strings.Contains(err.Error(), "does not look like a TLS handshake"):
@@ -117,8 +117,8 @@ func (r Request) call(ctx context.Context, address string, request *pb.JoinReque
 	return nil, err
 }
 
-// Renew asks the cluster for its coordinators, and for a new certificate if that is due. If addresses
-// are given, it calls only those, and remembers them.
+// Renew asks the cluster for its coordinators and authorities, and for a new certificate if that is due. If
+// addresses are given, it calls only those, and remembers them.
 func (id *Identity) Renew(ctx context.Context, way secure.Config, given ...string) (renewed bool, err error) {
 	options, err := secure.DialOptions(id.Security(way))
 	if err != nil {
@@ -147,13 +147,11 @@ func (id *Identity) Renew(ctx context.Context, way secure.Config, given ...strin
 	if err != nil {
 		return false, err
 	}
-	if renewed = len(got.Certificate) > 0; renewed {
-		if err := id.saveCertificate(got.Certificate, got.Authorities); err != nil {
-			return false, err
-		}
+	if err := id.saveCertificate(got.Certificate, got.Authorities); err != nil {
+		return false, err
 	}
 	_, err = id.learn(got.Coordinators, given)
-	return renewed, err
+	return len(got.Certificate) > 0, err
 }
 
 // callAny returns the first answer of the coordinators. The calls overlap, because one to a machine that is

@@ -1,6 +1,7 @@
 package join
 
 import (
+	"bytes"
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
@@ -196,11 +197,17 @@ func create(dir string, r Record, key *ecdsa.PrivateKey, cert, authorities []byt
 	return id, id.saveRecord(r)
 }
 
-// saveCertificate replaces the certificate. The key stays, so running processes never see files that do not fit.
+// saveCertificate replaces the authorities and the certificate, unless they are empty or unchanged. The key stays,
+// so running processes never see files that do not fit.
 func (id *Identity) saveCertificate(cert, authorities []byte) error {
 	files := id.Security(secure.Config{})
-	if err := write(files.CA, authorities); err != nil {
-		return err
+	if old, _ := os.ReadFile(files.CA); len(authorities) > 0 && !bytes.Equal(old, authorities) {
+		if err := write(files.CA, authorities); err != nil {
+			return err
+		}
+	}
+	if len(cert) == 0 {
+		return nil
 	}
 	return write(files.Cert, cert)
 }

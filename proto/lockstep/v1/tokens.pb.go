@@ -151,8 +151,9 @@ func (*RenewRequest) Descriptor() ([]byte, []int) {
 // Credentials has what a worker or user needs to reach the cluster.
 type Credentials struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// In PEM; both are empty if Renew had nothing to renew.
+	// In PEM; empty if Renew had nothing to renew.
 	Certificate []byte `protobuf:"bytes,1,opt,name=certificate,proto3" json:"certificate,omitempty"`
+	// The certificates of the authorities to trust, in PEM.
 	Authorities []byte `protobuf:"bytes,2,opt,name=authorities,proto3" json:"authorities,omitempty"`
 	// host:port of all coordinators.
 	Coordinators  []string `protobuf:"bytes,3,rep,name=coordinators,proto3" json:"coordinators,omitempty"`

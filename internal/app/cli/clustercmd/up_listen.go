@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -20,6 +21,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/localcluster"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
 	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
+	"github.com/lockstep-ml/lockstep/internal/storage/filelock"
 	"github.com/lockstep-ml/lockstep/internal/transport/join"
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 	"github.com/lockstep-ml/lockstep/pkg/client"
@@ -48,6 +50,13 @@ func (u *sharedUp) run(cmd *cobra.Command) (err error) {
 	if err := u.complete(cmd); err != nil {
 		return usererr.Usage(err)
 	}
+	lock, err := filelock.TryLock(filepath.Join(u.config.Dir, "lock"))
+	if errors.Is(err, filelock.ErrLocked) {
+		return usererr.Usage(fmt.Errorf("lockstep up already runs in %s: stop it, or give another --dir", u.config.Dir))
+	} else if err != nil {
+		return err
+	}
+	defer lock.Close()
 	m, err := u.member(cmd.Context())
 	if err != nil {
 		return err
@@ -61,18 +70,30 @@ func (u *sharedUp) run(cmd *cobra.Command) (err error) {
 		return usererr.Usage(err)
 	}
 	defer func() { err = cmp.Or(cluster.Stop(), err) }()
-	host, _, _ := net.SplitHostPort(u.listen)
-	args := m.args()
-	if !join.Unspecified(host) {
-		args = append(args, "--http-hosts", host)
-	}
-	if err := cluster.StartCoordinator(m.ID, u.listen, u.advertise, args...); err != nil {
+	if err := cluster.StartCoordinator(m.ID, u.listen, u.advertise, append(m.args(), "--http-hosts", strings.Join(u.hosts(), ","))...); err != nil {
 		return err
 	}
-	ctx, cancel := context.WithCancelCause(cmd.Context())
+	return u.supervise(cmd.Context(), cluster, func(ctx context.Context) error { return u.start(ctx, cmd.OutOrStdout(), cluster, m, admin) })
+}
+
+// hosts returns the addresses at which the coordinator listens, for its certificate.
+func (u *sharedUp) hosts() (all []string) {
+	if host, _, _ := net.SplitHostPort(u.listen); !join.Unspecified(host) {
+		return []string{host}
+	}
+	for _, ip := range join.Addresses() {
+		all = append(all, ip.String())
+	}
+	return all
+}
+
+// supervise runs start, and then waits until ctx ends or the coordinator stops. While start runs, any process
+// that stops is an error.
+func (u *sharedUp) supervise(ctx context.Context, cluster *localcluster.Cluster, start func(context.Context) error) error {
+	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	ready := make(chan error, 1)
-	go func() { ready <- u.start(ctx, cmd.OutOrStdout(), cluster, m, admin) }()
+	go func() { ready <- start(ctx) }()
 	for starting := true; ; {
 		select {
 		case err := <-ready:
