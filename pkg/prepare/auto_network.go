@@ -90,7 +90,11 @@ func (n *tableNet) addInput(input string, columns []string) string {
 		n.layers = append(n.layers, convNet(input, name)...)
 	case kind == typeID:
 		n.features += 8 * len(columns)
-		n.add("embedding", object{"dim": 8, "deviation": 0.01, "from": input})
+		fields := object{"dim": 8, "deviation": 0.01, "from": input}
+		if n.records < smallTable { // each id has few rows, which would be memorized before the other columns are learned
+			fields["lr_factor"] = 0.1
+		}
+		n.add("embedding", fields)
 		n.add("flatten", object{"name": name})
 	case !slices.ContainsFunc(columns, n.isDiscrete):
 		dim := min(max(256/len(columns), 2), 8)

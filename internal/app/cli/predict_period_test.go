@@ -56,7 +56,7 @@ func TestPeriodFlags(t *testing.T) {
 		"init twice.csv --target promotion --period day --combine sales=sum":  "sales: sum",
 		"init twice.csv --target sales --combine mean":                        "needs a period",
 		"init twice.csv --target shop --by= --period day":                     "count them with --combine shop=count",
-		"validate twice.csv --target shop --by= --period day --combine count": "is valid",
+		"validate twice.csv --target shop --by= --period day --combine count": "35 test records",
 	} {
 		words := strings.Fields(line)
 		out, err := typed(t, append([]string{words[0], filepath.Join(dir, words[1]), "--time", "day", "--by", "shop", "--horizon", "2"}, words[2:]...)...)
