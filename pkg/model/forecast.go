@@ -26,6 +26,23 @@ type ForecastValue struct {
 	Quantiles []float64
 	// Actual is the value in the file and Naive the seasonal naive forecast; NaN if they are not known.
 	Actual, Naive float64
+	// Mean is the expected value, or NaN unless the model predicts it beside the quantiles. Unlike
+	// medians, means can be added up over steps and series.
+	Mean float64
+}
+
+// clip raises what is predicted for the targets of a window to their floors. f may be nil.
+func (o *OutputPrediction) clip(f *dataset.Forecast) {
+	levels := max(len(o.Quantiles), 1)
+	if f == nil || len(o.Values) != levels*len(f.Actual) {
+		return
+	}
+	for i, v := range o.Values {
+		o.Values[i] = max(v, f.Floor(i/levels))
+	}
+	for i, v := range o.Means {
+		o.Means[i] = max(v, f.Floor(i))
+	}
 }
 
 // Steps returns the prediction of a series row by row, or nil for other predictions.
@@ -49,8 +66,11 @@ func (p *Prediction) Steps() []ForecastStep {
 	}
 	values := make([]ForecastValue, len(f.Actual))
 	for i := range values {
-		if values[i] = (ForecastValue{Value: p.Values[i*levels+middle], Actual: f.Actual[i], Naive: f.Naive[i]}); p.Quantiles != nil {
+		if values[i] = (ForecastValue{Value: p.Values[i*levels+middle], Actual: f.Actual[i], Naive: f.Naive[i], Mean: math.NaN()}); p.Quantiles != nil {
 			values[i].Quantiles = p.Values[i*levels:][:levels]
+		}
+		if p.Means != nil {
+			values[i].Mean = p.Means[i]
 		}
 	}
 	for i, columns := 0, len(values)/f.Steps; i < f.Steps; i++ {

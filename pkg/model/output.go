@@ -25,6 +25,8 @@ type Output struct {
 	Labels []string
 	// Quantiles are the levels that it predicts for every number of the target, or nil. Size counts them all.
 	Quantiles []float64
+	// Means reports that it also predicts the mean of every number of the target. Size does not count them.
+	Means bool
 	// Tags names the classes if it predicts one for each word; Size is then 0.
 	Tags []string
 	// Recommends means that it ranks items for a user; Size is then 0.
@@ -51,6 +53,9 @@ func newHeads(plan *nn.Plan, data *shard.Manifest) []head {
 	targets := dataset.InputOf(data).AllTargets()
 	for _, o := range plan.Outputs() {
 		h := head{Output: Output{Name: o.Name, Size: shapes.Size(o.Shape), Quantiles: o.Quantiles}, ending: o.Kind, loss: o.BaseLoss}
+		if h.Means = o.Mean; h.Means {
+			h.Size -= h.Size / (len(h.Quantiles) + 1)
+		}
 		var t nn.Target
 		if i := slices.IndexFunc(targets, func(t nn.Target) bool { return t.Name == o.Target.Name }); i >= 0 {
 			h.target, t = i, targets[i]
@@ -102,7 +107,7 @@ func classNames(d dataset.TargetDecoder, n int) []string {
 func (m *Model) Outputs() []Output {
 	all := make([]Output, len(m.heads))
 	for i, h := range m.heads {
-		all[i] = Output{Name: h.Name, Columns: slices.Clone(h.Columns), Classes: slices.Clone(h.Classes), Size: h.Size, Labels: slices.Clone(h.Labels), Quantiles: slices.Clone(h.Quantiles), Tags: slices.Clone(h.Tags), Recommends: h.Recommends}
+		all[i] = Output{Name: h.Name, Columns: slices.Clone(h.Columns), Classes: slices.Clone(h.Classes), Size: h.Size, Labels: slices.Clone(h.Labels), Quantiles: slices.Clone(h.Quantiles), Means: h.Means, Tags: slices.Clone(h.Tags), Recommends: h.Recommends}
 	}
 	return all
 }
@@ -130,7 +135,12 @@ func (m *Model) decode(h *head, y []float32, b *nn.Batch, row int) OutputPredict
 		target = nn.Column{}
 	}
 	if h.Classes == nil {
-		p.Values, p.Quantiles = h.predictions(m.activate(h, y), b, row), h.Quantiles
+		if y = m.activate(h, y); h.Means {
+			var means []float32
+			y, means = splitMeans(y, len(h.Quantiles))
+			p.Means = h.values(means, b, row)
+		}
+		p.Values, p.Quantiles = h.predictions(y, b, row), h.Quantiles
 		p.Labels = h.labels(p.Values)
 		if n := len(y) / max(len(h.Quantiles), 1); !m.parts.Plan.OwnTarget() && len(target.F32) >= (row+1)*n {
 			p.TargetValues = h.values(target.F32[row*n:][:n], b, row)
@@ -148,6 +158,14 @@ func (m *Model) decode(h *head, y []float32, b *nn.Batch, row int) OutputPredict
 		p.TargetClass = h.decoder.Class(int(target.I32[row]))
 	}
 	return p
+}
+
+// splitMeans separates the quantiles of each number from the mean that follows them.
+func splitMeans(y []float32, levels int) (quantiles, means []float32) {
+	for group := range slices.Chunk(y, levels+1) {
+		quantiles, means = append(quantiles, group[:levels]...), append(means, group[levels])
+	}
+	return quantiles, means
 }
 
 // values returns the numbers of a target of a row of b in the units of the data.

@@ -183,7 +183,11 @@ func (m *Model) fill(answers []answer, b *nn.Batch, rows int) error {
 				if a := &answers[i]; a.err == nil && m.heads[k].Recommends {
 					m.recommend(&a.Prediction, y[a.row*width:][:width], b, a.row)
 				} else if a.err == nil {
-					a.add(m.decode(&m.heads[k], y[a.row*width:][:width], b, a.row))
+					o := m.decode(&m.heads[k], y[a.row*width:][:width], b, a.row)
+					if m.ForecastsNumbers() && !m.parts.Plan.OwnTarget() {
+						o.clip(a.Forecast)
+					}
+					a.add(o)
 				}
 			}
 		}

@@ -40,6 +40,8 @@ type Prediction struct {
 	// Quantiles are the levels of a model of quantiles, or nil. Values has them in a row, ascending, for
 	// every number of the target. The slice belongs to the model.
 	Quantiles []float64
+	// Means has the mean of every number of the target if the model predicts it beside the quantiles, or is nil.
+	Means []float64
 
 	// Words has the tag of each word, if the model TagsWords. Entities are what these tags mark; nil if they
 	// are of another kind, such as parts of speech.
@@ -76,6 +78,7 @@ type OutputPrediction struct {
 	// TargetClass and TargetValues are also empty if the target is missing or masked.
 	TargetClass  string
 	TargetValues []float64
+	Means        []float64
 }
 
 // Output returns the prediction of the output with a name; "" names the first or only one.
@@ -88,13 +91,13 @@ func (p *Prediction) Output(name string) (o OutputPrediction, ok bool) {
 	if name != "" {
 		return o, false
 	}
-	return OutputPrediction{"", p.Class, p.Probability, p.Classes, p.Values, p.Labels, p.Quantiles, p.TargetClass, p.TargetValues}, true
+	return OutputPrediction{"", p.Class, p.Probability, p.Classes, p.Values, p.Labels, p.Quantiles, p.TargetClass, p.TargetValues, p.Means}, true
 }
 
 // add sets the prediction of the next output.
 func (p *Prediction) add(o OutputPrediction) {
 	if len(p.Outputs) == 0 {
-		p.Class, p.Probability, p.Classes, p.Values = o.Class, o.Probability, o.Classes, o.Values
+		p.Class, p.Probability, p.Classes, p.Values, p.Means = o.Class, o.Probability, o.Classes, o.Values, o.Means
 		p.Labels, p.Quantiles, p.TargetClass, p.TargetValues = o.Labels, o.Quantiles, o.TargetClass, o.TargetValues
 	}
 	if o.Name != "" {

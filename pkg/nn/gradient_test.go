@@ -44,6 +44,7 @@ func networks() map[string]checkedNetwork {
 		"mixed binary":  withLoss(makeNode("binary_cross_entropy", "positive_weight", 3.0), 1, mixed(classInput(2, 4))),
 		"mae":           withLoss(makeNode("mae"), 3, value(4)),
 		"huber":         withLoss(makeNode("huber", "delta", 0.3), 3, value(4)),
+		"quantile_mean": withLoss(makeNode("quantile", "quantiles", []any{0.1, 0.7}, "mean", true), 6, value(4)),
 		"quantile":      withLoss(makeNode("quantile", "quantiles", []any{0.1, 0.7}), 6, value(4)),
 		"ensemble": {classSpec(2, layers(l("dense", "units", 4), l("piecewise_linear", "dim", 2, "bins", 3, "limit", 0.5), l("ensemble", "members", 3),
 			l("dense", "units", 6), l("tanh"), l("ensemble_head"), l("softmax"))), classInput(5, 4)},

@@ -143,6 +143,8 @@ type ModelOutput struct {
 	Target Target
 	// Quantiles are the levels of the quantile loss, or nil. The output has them in a row for every number of the target.
 	Quantiles []float64
+	// Mean reports that the mean of each number follows its quantiles.
+	Mean bool
 }
 
 // Outputs describes the outputs of the model, at least one, in the order of the job.
@@ -151,7 +153,7 @@ func (p *Plan) Outputs() []ModelOutput {
 	for i, h := range p.g.Heads {
 		v := &p.g.Values[p.g.OutputValue(i)]
 		all[i] = ModelOutput{Name: h.From, Layer: h.Layer, Value: v.Value, Kind: p.g.Nodes[v.Node].Kind, Loss: objective.LossName(h.Loss), BaseLoss: BaseLoss(h.Loss),
-			InLoss: h.Logits != h.Value, Quantiles: objective.Quantiles(h.Loss)}
+			InLoss: h.Logits != h.Value, Quantiles: objective.Quantiles(h.Loss), Mean: objective.PredictsMean(h.Loss)}
 		if len(p.g.Nets) == 1 {
 			all[i].Target = h.Truth
 		}

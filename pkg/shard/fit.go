@@ -73,6 +73,8 @@ type Forecast struct {
 	// Deviations then holds, by series, the usual standard deviation of each target within a window.
 	WindowScaling bool                 `json:"window_scaling,omitempty"`
 	Deviations    map[string][]float64 `json:"deviations,omitempty"`
+	// NonNegative names the targets without a negative value in the training rows.
+	NonNegative []string `json:"non_negative,omitempty"`
 }
 
 // RowColumns returns the columns of one row of the input: Columns, and those ahead in a series.

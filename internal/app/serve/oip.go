@@ -116,6 +116,14 @@ func (s *signature) outputTensors() (all []outputTensor) {
 				}
 				return data
 			})
+			if o.Means {
+				add("means", typeFloat, []int{-1, o.Size / len(o.Quantiles)}, func(data []any, p model.OutputPrediction) []any {
+					for _, v := range p.Means {
+						data = append(data, v)
+					}
+					return data
+				})
+			}
 			continue
 		}
 		add("class", typeBytes, []int{-1}, func(data []any, p model.OutputPrediction) []any { return append(data, p.Class) })

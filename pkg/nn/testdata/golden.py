@@ -611,7 +611,13 @@ def pinball(x, y):
     return torch.maximum(LEVELS * d, (LEVELS - 1) * d).mean()
 
 
+def pinball_and_mean(x, y):
+    x = x.unflatten(1, (-1, 4))
+    return (3 * pinball(x[:, :, :3].flatten(1), y) + 0.1 * F.mse_loss(x[:, :, 3], y)) / 4
+
+
 loss("quantile", ["quantile", {"quantiles": [0.1, 0.5, 0.9]}], pinball, values(2), 6)
+loss("quantile_mean", ["quantile", {"quantiles": [0.1, 0.5, 0.9], "mean": True}], pinball_and_mean, values(2), 8)
 loss("binary", ["binary_cross_entropy", {"positive_weight": 2.5}],
      lambda x, y: F.binary_cross_entropy_with_logits(x[:, 0], y.float(), pos_weight=torch.tensor(2.5)), classes(2), 1)
 loss("binary_values", ["binary_cross_entropy", {}], F.binary_cross_entropy_with_logits, values(3), 3)

@@ -68,9 +68,29 @@ func (t *predictionTable) recordNames() []string {
 	return append(names, "error")
 }
 
-// outputNames returns the columns of one output. The likeliest class is followed by the next ones
+// outputNames returns the columns of one output.
+func (t *predictionTable) outputNames(o model.Output) []string {
+	names := t.valueNames(o)
+	if !o.Means {
+		return names
+	}
+	n := o.Size / len(o.Quantiles)
+	for i := range n {
+		switch n {
+		case 1:
+			names = append(names, "mean")
+		case len(o.Columns):
+			names = append(names, "mean_"+o.Columns[i])
+		default:
+			names = append(names, fmt.Sprint("mean_", i+1))
+		}
+	}
+	return names
+}
+
+// valueNames is outputNames without the means. The likeliest class is followed by the next ones
 // or, if the user asked for all, by one probability per class in the order of the classes.
-func (t *predictionTable) outputNames(o model.Output) (names []string) {
+func (t *predictionTable) valueNames(o model.Output) (names []string) {
 	each := func(prefix string, suffixes []string) {
 		for _, s := range suffixes {
 			names = append(names, prefix+s)
@@ -277,5 +297,9 @@ func (t *predictionTable) cells(o model.Output, a predicted) []string {
 			}
 		}
 	}
-	return append(row, make([]string, max(len(t.outputNames(o))-len(row), 0))...)
+	row = append(row, make([]string, max(len(t.outputNames(o))-len(a.Means)-len(row), 0))...)
+	for _, v := range a.Means {
+		row = append(row, exact(v))
+	}
+	return row
 }

@@ -16,7 +16,7 @@ import (
 // forecastTable lays out the predictions of a series. If the model forecasts the future of a history,
 // each step is a row of its own:
 //
-//	series…, time, step, kept…, (column, its quantiles, its actual value)…, error
+//	series…, time, step, kept…, (column, its quantiles, its mean, its actual value)…, error
 //
 // Otherwise each window is a row as for other models, which ends with its series, time and step.
 type forecastTable struct {
@@ -24,6 +24,7 @@ type forecastTable struct {
 	future   bool
 	columns  []string // the numeric targets, if future
 	levels   []float64
+	means    bool // the model predicts them
 	actual   bool // the targets are known
 }
 
@@ -38,7 +39,7 @@ func newForecastTable(m *model.Model, actual bool) *forecastTable {
 		t.time = []string{"time"}
 	}
 	if first := m.Outputs()[0]; t.future && m.ForecastsNumbers() {
-		t.columns, t.levels = first.Columns, first.Quantiles
+		t.columns, t.levels, t.means = first.Columns, first.Quantiles, first.Means
 	}
 	return t
 }
@@ -59,6 +60,7 @@ type forecastView struct {
 type forecastValue struct {
 	Value     jobjson.Number            `json:"value"`
 	Quantiles map[string]jobjson.Number `json:"quantiles,omitempty"` // by level
+	Mean      *jobjson.Number           `json:"mean,omitempty"`
 	Actual    *jobjson.Number           `json:"actual,omitempty"`
 }
 
@@ -92,6 +94,9 @@ func (t *forecastTable) value(v model.ForecastValue) forecastValue {
 	for i, level := range t.levels {
 		view.Quantiles[fmt.Sprint(level)] = jobjson.Number(v.Quantiles[i])
 	}
+	if t.means {
+		view.Mean = new(jobjson.Number(v.Mean))
+	}
 	if actual := jobjson.Number(v.Actual); !math.IsNaN(v.Actual) {
 		view.Actual = &actual
 	}
@@ -104,6 +109,9 @@ func (t *forecastTable) valueNames() (names []string) {
 		names = append(names, column)
 		for _, level := range t.levels {
 			names = append(names, fmt.Sprintf("%s_q%v", column, level))
+		}
+		if t.means {
+			names = append(names, column+"_mean")
 		}
 		if t.actual {
 			names = append(names, column+"_actual")
@@ -150,6 +158,9 @@ func (v forecastView) arranged(usual []string, places, kept int) []string {
 		for _, level := range t.levels {
 			values = append(values, exact(value.Quantiles[fmt.Sprint(level)]))
 		}
+		if t.means {
+			values = append(values, exact(*value.Mean))
+		}
 		if t.actual && value.Actual == nil {
 			values = append(values, "")
 		} else if t.actual {
@@ -190,6 +201,9 @@ func (v forecastView) located(usual []string) []string {
 		text := column + " " + display.Number(float64(value.Value))
 		if quantile := func(i int) string { return display.Number(float64(value.Quantiles[fmt.Sprint(t.levels[i])])) }; len(t.levels) > 1 {
 			text += fmt.Sprintf(" (%s to %s)", quantile(0), quantile(len(t.levels)-1))
+		}
+		if value.Mean != nil {
+			text += " mean " + display.Number(float64(*value.Mean))
 		}
 		if value.Actual != nil {
 			text += " is " + display.Number(float64(*value.Actual))

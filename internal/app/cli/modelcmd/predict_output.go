@@ -51,6 +51,7 @@ type predicted struct {
 	Values      []jobjson.Number `json:"values,omitempty"`
 	Labels      []likely         `json:"labels,omitzero"`     // of a multi-label target, those that are likely
 	Quantiles   []float64        `json:"quantiles,omitempty"` // the levels that Values has for every number of the target
+	Means       []jobjson.Number `json:"means,omitempty"`
 	Target      any              `json:"target,omitempty"`
 
 	name string
@@ -96,7 +97,7 @@ func newPredictionView(p model.Prediction, err error, keep []string, top int) pr
 }
 
 func newPredicted(p model.OutputPrediction, top int) predicted {
-	a := predicted{name: p.Name, Quantiles: p.Quantiles}
+	a := predicted{name: p.Name, Quantiles: p.Quantiles, Means: numbers64(p.Means)}
 	switch {
 	case p.Classes != nil:
 		probability := jobjson.Number(p.Probability)
@@ -175,6 +176,9 @@ func (a predicted) words() (words []string) {
 		if words = append(words, display.Number(float64(v))); a.Quantiles != nil {
 			words[len(words)-1] = fmt.Sprintf("q%v %s", a.Quantiles[i%len(a.Quantiles)], words[len(words)-1])
 		}
+	}
+	for _, v := range a.Means {
+		words = append(words, "mean "+display.Number(float64(v)))
 	}
 	switch target := a.Target.(type) {
 	case string:

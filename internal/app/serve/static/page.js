@@ -70,7 +70,7 @@ const table = (rows) => h('div', { className: 'tall' }, h('table', { className: 
 
 // forecast shows a row for each step of each series.
 const forecast = (steps) => table(steps.map((p) => [...Object.values(p.series ?? {}), p.time ?? `step ${p.step}`,
-  ...Object.entries(p.forecast ?? {}).map(([column, f]) => `${column} ${number(f.value)}`)]));
+  ...Object.entries(p.forecast ?? {}).map(([column, f]) => `${column} ${number(f.value)}${f.mean === undefined ? '' : `, mean ${number(f.mean)}`}`)]));
 
 // output shows what one output predicts.
 function output(p) {

@@ -24,6 +24,7 @@ type Forecast struct {
 // forecastDetails is the part of a Forecast that programs do not see.
 type forecastDetails struct {
 	Last   []float64 // the naive forecast of each column
+	Floors []float64 // of each column; nil if none has one
 	Window int       // rows
 	Clock  timeseries.Clock
 	Times  []timeseries.Instant
@@ -35,6 +36,15 @@ func DetailsOf(f *Forecast) *forecastDetails { return &f.details }
 // Time returns the time that row i of the forecast is for, from 0 to Steps-1: an ISO 8601 date, or a
 // number. It is "" if the rows have no times, or if that of an irregular series is not known.
 func (f *Forecast) Time(i int) string { return f.details.Clock.Format(f.details.Times[i]) }
+
+// Floor returns the lowest forecast for number i of Actual: 0 if its column was never negative, in the
+// training rows or in the window, and otherwise -Inf.
+func (f *Forecast) Floor(i int) float64 {
+	if floors := f.details.Floors; floors != nil {
+		return floors[i%len(floors)]
+	}
+	return math.Inf(-1)
+}
 
 // naiveErrors measures the naive forecasts of series: that a target stays as it was last, and that it
 // is as a season earlier. A model that is not better has learned nothing of use.

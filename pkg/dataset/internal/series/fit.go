@@ -114,9 +114,14 @@ func (o *Series) season(order *timeseries.Order, all histories) int {
 	return timeseries.Season(slices.Concat(all.byTarget...), order.Clock().Cycles())
 }
 
-// fitForecast finds the season and the scaling of numeric targets.
+// fitForecast finds the season, the sign and the scaling of numeric targets.
 func (o *Series) fitForecast(f *shard.Forecast, order *timeseries.Order, all histories) {
 	f.Season = o.season(order, all)
+	for c, name := range tables.TargetNames(&o.CSV) {
+		if !slices.ContainsFunc(all.byTarget[c], timeseries.History.HasNegative) {
+			f.NonNegative = append(f.NonNegative, name)
+		}
+	}
 	auto := cmp.Or(o.Scaling, core.ScalingAuto) == core.ScalingAuto && Table(o, false).NormaliseTarget == "standard"
 	if f.WindowScaling = o.Scaling == core.ScalingWindow || auto && slices.ContainsFunc(all.byTarget, timeseries.Unsteady); !f.WindowScaling {
 		return

@@ -76,6 +76,7 @@ func (l *recordLayout) ahead(row *seriesRow) (out []byte) {
 func (l *recordLayout) record(w *windows, origin int) *core.Record {
 	first, last := origin+1-w.opts.Window, w.rows[origin]
 	r := &core.Record{Number: w.rows[first].number, File: last.file, Line: last.line, Kept: last.kept, Forecast: w.describe(origin)}
+	core.DetailsOf(r.Forecast).Floors = l.floors(w.rows[first : origin+1])
 	l.x, l.scaling = l.x[:0], l.scaling[:0]
 	for i := first; i <= origin; i++ {
 		if l.x = append(l.x, w.rows[i].x...); len(l.fit.Ahead) > 0 {
@@ -97,6 +98,20 @@ func (l *recordLayout) record(w *windows, origin int) *core.Record {
 		core.DataOf(r).Planes = append(core.DataOf(r).Planes, l.scaling)
 	}
 	return r
+}
+
+// floors returns the lowest forecast of each target after a window, or nil if none is bounded.
+func (l *recordLayout) floors(window []*seriesRow) []float64 {
+	if l.fit.NonNegative == nil {
+		return nil
+	}
+	floors := make([]float64, len(l.targets))
+	for c, at := range l.targets {
+		if !slices.Contains(l.fit.NonNegative, l.m.Fit.Columns[at].Name) || slices.ContainsFunc(window, func(row *seriesRow) bool { return row.y[c] < 0 }) {
+			floors[c] = math.Inf(-1)
+		}
+	}
+	return floors
 }
 
 func appendFloat32(dst []byte, v float64) []byte {

@@ -28,6 +28,11 @@ func (h History) Moments() (mean, variance float64, n int) {
 	return mean, variance / float64(n), n
 }
 
+// HasNegative reports whether a value is below 0.
+func (h History) HasNegative() bool {
+	return slices.ContainsFunc(h, func(v float64) bool { return v < 0 })
+}
+
 // minBlock is the smallest number of rows whose deviation means something.
 const minBlock = 8
 

@@ -235,7 +235,7 @@ func (p *Plan) outputSize(i int) (n int, byRow bool) {
 		case t.Kind == record.TargetClass && objective.BaseLoss(h.Loss) != objective.BinaryKind().Name:
 			return t.Classes, true
 		default:
-			return t.Size() * max(len(objective.Quantiles(h.Loss)), 1), false
+			return t.Size() * objective.OutputsPerNumber(h.Loss), false
 		}
 	}
 	return 0, false

@@ -12,44 +12,78 @@ import (
 )
 
 // Pinball is the loss of quantile regression: max(q*(y-x), (q-1)*(y-x)) for every level q.
-// A target that is NaN is missing, and adds nothing.
+// A target that is NaN is missing, and adds nothing. With the field mean, one more output
+// follows the levels, and its term is meanWeight*(y-x)^2.
 //
-//	x, dx  (B, size, levels)      y  (B, size)
+//	x, dx  (B, size, width)      y  (B, size)
 type Pinball struct {
 	composedLoss
-	size   int
-	levels []float64
+	size, width int
+	levels      []float64
 }
 
 const quantileLoss = "quantile"
+
+// meanWeight keeps the squared errors of outliers from dominating the loss.
+const meanWeight = 0.1
 
 func quantileKind() lossKind {
 	return lossKind{
 		Entry: schema.Entry{Name: quantileLoss, Class: schema.ClassLoss,
 			Summary: "pinball loss: the network predicts each of the quantiles, in a row, for every number of the target. Metrics read the one nearest to the median",
-			Fields:  []schema.Field{schema.Field{Name: "quantiles", Type: schema.TypeNumbers, Summary: "the levels, ascending, such as [0.1, 0.5, 0.9]"}.Over(0).Under(1).Needed().Nameless()}},
+			Fields: []schema.Field{
+				schema.Field{Name: "quantiles", Type: schema.TypeNumbers, Summary: "the levels, ascending, such as [0.1, 0.5, 0.9]"}.Over(0).Under(1).Needed().Nameless(),
+				{Name: "mean", Type: schema.TypeBoolean, Summary: "also predicts the mean, in one more output after the quantiles of each number; its loss is a tenth of the squared error"},
+			}},
 		Fit: fitPinball,
 	}
 }
 
 func fitPinball(s *LossSite) Loss {
 	l := Pinball{size: s.Target.Size(), levels: s.Floats("quantiles")}
+	outputs := "quantiles"
+	if l.width = len(l.levels); s.Bool("mean") {
+		l.width, outputs = l.width+1, "quantiles and the mean"
+	}
 	switch {
 	case len(l.levels) == 0 || !slices.IsSorted(l.levels) || len(slices.Compact(slices.Clone(l.levels))) < len(l.levels):
 		s.Fail("quantiles are %v; expected different levels in ascending order, such as [0.1, 0.5, 0.9]", l.levels)
 	case s.Target.Kind != record.TargetValue:
 		s.Fail("quantile needs numbers as target, but the dataset has %s", targetName(s.Target))
-	case shapes.Size(s.Out) != l.size*len(l.levels):
-		s.FailModel("the network's output is %s, but %d quantiles of the target need %d numbers", shapes.String(s.Out), len(l.levels), l.size*len(l.levels))
+	case shapes.Size(s.Out) != l.size*l.width:
+		s.FailModel("the network's output is %s, but %d %s of the target need %d numbers", shapes.String(s.Out), len(l.levels), outputs, l.size*l.width)
 	default:
 		s.Target.Incomplete = true
-		l.composedLoss = s.compose([]int{l.size, len(l.levels)}, []int{l.size, 1}, func(x, y autodiff.Value) autodiff.Value {
-			d, zero, q := x.Sub(y), x.Const(0), x.Const(l.levels...)
-			return d.Greater(zero).Mul(x.Const(1).Sub(q)).Sub(zero.Greater(d).Mul(q)).Mul(d)
-		})
+		l.composedLoss = s.compose([]int{l.size, l.width}, []int{l.size, 1}, l.terms)
 		return l
 	}
 	return nil
+}
+
+func (l Pinball) terms(x, y autodiff.Value) autodiff.Value {
+	pinball := func(d autodiff.Value) autodiff.Value {
+		zero, q := x.Const(0), x.Const(l.levels...)
+		return d.Greater(zero).Mul(x.Const(1).Sub(q)).Sub(zero.Greater(d).Mul(q)).Mul(d)
+	}
+	d, n := x.Sub(y), len(l.levels)
+	if l.width == n {
+		return pinball(d)
+	}
+	mean := d.Slice(1, n, n+1)
+	return pinball(d.Slice(1, 0, n)).Pad(1, 0, 1).Add(mean.Mul(mean).Times(meanWeight).Pad(1, n, 0))
+}
+
+// PredictsMean reports whether a loss is the quantile loss with an output for the mean.
+func PredictsMean(loss schema.Node) bool {
+	return loss.Kind == quantileLoss && loss.Fields["mean"] == true
+}
+
+// OutputsPerNumber returns how many outputs a loss reads for each number of the target.
+func OutputsPerNumber(loss schema.Node) int {
+	if PredictsMean(loss) {
+		return len(Quantiles(loss)) + 1
+	}
+	return max(len(Quantiles(loss)), 1)
 }
 
 // Quantiles returns the levels of a quantile loss, or nil for another.
@@ -64,7 +98,7 @@ func Quantiles(loss schema.Node) []float64 {
 // Medians makes the metrics of a batch read one number for each target: of the sorted outputs, as
 // in predictions, that whose level is nearest to one half. scratch is as large as the outputs.
 func (l Pinball) Medians(b *metric.Batch, scratch []float32) {
-	middle, n := 0, len(l.levels)
+	middle, n := 0, l.width
 	for i, level := range l.levels {
 		if math.Abs(level-0.5) < math.Abs(l.levels[middle]-0.5) {
 			middle = i
@@ -72,14 +106,14 @@ func (l Pinball) Medians(b *metric.Batch, scratch []float32) {
 	}
 	copy(scratch, b.Logits)
 	for i := range len(b.Logits) / n {
-		slices.Sort(scratch[i*n:][:n])
+		slices.Sort(scratch[i*n:][:len(l.levels)])
 		scratch[i] = scratch[i*n+middle]
 	}
 	b.Output, b.Cols = scratch[:len(b.Logits)/n], l.size
 }
 
 // coverage is the fraction of the targets between the lowest and the highest quantile.
-type coverage struct{ levels int }
+type coverage struct{ levels, width int }
 
 func coverageKind() metricKind {
 	return metricKind{
@@ -90,7 +124,7 @@ func coverageKind() metricKind {
 			if !ok {
 				s.Fail("coverage needs the quantile loss; use that, or remove the metric")
 			}
-			return coverage{len(l.levels)}
+			return coverage{len(l.levels), l.width}
 		},
 	}
 }
@@ -99,7 +133,7 @@ func (coverage) Size() int { return 2 }
 
 func (c coverage) Add(stats []float64, b *metric.Batch, from, to int) {
 	for i := from * b.Cols; i < to*b.Cols; i++ {
-		w, y, x := float64(b.Weight[i/b.Cols]), b.Y[i], b.Logits[i*c.levels:][:c.levels]
+		w, y, x := float64(b.Weight[i/b.Cols]), b.Y[i], b.Logits[i*c.width:][:c.levels]
 		if !math.IsNaN(float64(y)) {
 			stats[0] += w
 		}
