@@ -137,5 +137,8 @@ func columnEffects(columns []shard.Column, cells []dataset.Cell, x []float32, si
 		}
 		out[i], x, sizes = e, x[n:], sizes[n:]
 	}
+	if len(sizes) > 0 { // the rows of data.smoothing
+		out = append(out, Effect{Name: "exponential smoothing", Size: sums(sizes, 1)[0]})
+	}
 	return out
 }

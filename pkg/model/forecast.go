@@ -31,17 +31,19 @@ type ForecastValue struct {
 	Mean float64
 }
 
-// clip raises what is predicted for the targets of a window to their floors. f may be nil.
+// clip sets to 0 what is predicted below the floor of its target; a small mean stays. f may be nil.
 func (o *OutputPrediction) clip(f *dataset.Forecast) {
 	levels := max(len(o.Quantiles), 1)
 	if f == nil || len(o.Values) != levels*len(f.Actual) {
 		return
 	}
 	for i, v := range o.Values {
-		o.Values[i] = max(v, f.Floor(i/levels))
+		if floor := f.Floor(i / levels); v < floor && (v < 0 || o.Quantiles != nil) {
+			o.Values[i] = 0
+		}
 	}
 	for i, v := range o.Means {
-		o.Means[i] = max(v, f.Floor(i))
+		o.Means[i] = max(v, min(f.Floor(i), 0))
 	}
 }
 

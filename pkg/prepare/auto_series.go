@@ -22,6 +22,7 @@ const (
 	minWindow      = 24       // rows, unless the series are too short
 	maxWindow      = 512      // rows, unless the horizon is longer
 	maxSeason      = 200      // rows of a season that a window must cover
+	maxSmoothed    = 200      // steps; the rows of smoothing for more would be several times the window
 	maxInputs      = 64 << 20 // numbers in all training windows, beyond which they get a stride
 	day            = 86400.0  // seconds
 )
@@ -73,13 +74,21 @@ func (a *auto) completeSeries(ctx context.Context) (err error) {
 		return err
 	}
 	records := f.setStride(fit, heldOut)
-	f.setModel(fit)
+	f.setModel(fit, records)
 	size := sizing{batch: min(max(records/400, 4), 32) * 8, maxBatch: 2048, enoughSteps: 4000, lane: 64}
-	a.setTraining(autoTraining{optimizer: object{"lr": 0.003, "weight_decay": 0.1}, sizing: size, steps: 2000, minEpochs: 4, maxEpochs: 200}, records)
+	a.setTraining(autoTraining{optimizer: object{"lr": 0.003, "weight_decay": 0.1}, sizing: size, steps: 2000, minEpochs: 4, maxEpochs: f.maxEpochs(fit)}, records)
 	return nil
 }
 
 func (f *forecaster) options() *dataset.Series { return f.Data.Options.(*dataset.Series) }
+
+// maxEpochs returns the most epochs to train for. If smoothing has read all inputs, little is left to learn.
+func (f *forecaster) maxEpochs(fit *shard.Manifest) int {
+	if f.options().Smoothing && len(fit.Fit.Columns) == len(fit.Fit.Target) {
+		return 25
+	}
+	return 200
+}
 
 // median returns the rows of the median series.
 func (f *forecaster) median() int { return f.series.Lengths[len(f.series.Lengths)/2] }
@@ -208,7 +217,7 @@ func (f *forecaster) holdOut(steps int) (rows int) {
 func (f *forecaster) setWindow(first, last, rows int) {
 	o, s, season := f.options(), f.series, f.targets.Season
 	if !f.classes {
-		f.setAll("data", object{"scaling": "window", "season": season})
+		f.setAll("data", object{"scaling": "window", "season": season, "smoothing": last-first < maxSmoothed})
 	}
 	window := max(4*last, minWindow)
 	for _, cycle := range append(slices.Clone(s.Cycles), 2*season) {
@@ -266,7 +275,7 @@ func gcd(a, b int) int {
 }
 
 // setModel sets the layers, the loss and the metrics.
-func (f *forecaster) setModel(fit *shard.Manifest) {
+func (f *forecaster) setModel(fit *shard.Manifest, records int) {
 	if f.classes {
 		f.replace("model", list{"flatten", object{"dense": forecastHidden}, "relu", object{"dropout": 0.3}, "dense"})
 		f.set("loss", "cross_entropy")
@@ -285,12 +294,12 @@ func (f *forecaster) setModel(fit *shard.Manifest) {
 		for _, level := range levels {
 			quantiles = append(quantiles, level)
 		}
-		f.replace("loss", object{"quantile": object{"quantiles": quantiles}})
+		f.replace("loss", object{"quantile": object{"quantiles": quantiles, "mean": true}})
 	}
 	if len(levels) > 1 {
 		metrics = append(metrics, "coverage")
 		f.set("calibrate", true)
 	}
 	f.set("metrics", metrics)
-	f.replace("model", newForecastNet(f.options(), fit, f.targets).build(levels))
+	f.replace("model", newForecastNet(f.options(), fit, f.targets, records).build(levels))
 }

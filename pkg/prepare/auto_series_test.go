@@ -73,7 +73,7 @@ func TestShortSeriesDoNotOutvoteTheNaiveForecast(t *testing.T) {
 	for shop, days := range []int{100, 3, 2} {
 		table += daily(days, func(day int) string { return fmt.Sprint("shop", shop, ",", noise(day)+float64(day%7)) })
 	}
-	if text := string(forecastOf(t, table, "data.by=shop").Spec.Canonical()); !strings.Contains(text, "naive") {
+	if text := string(forecastOf(t, table, "data.by=shop", "data.smoothing=false").Spec.Canonical()); !strings.Contains(text, "naive") {
 		t.Errorf("the job has no path of the naive forecast:\n%s", text)
 	}
 }

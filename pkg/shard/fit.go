@@ -73,6 +73,8 @@ type Forecast struct {
 	// Deviations then holds, by series, the usual standard deviation of each target within a window.
 	WindowScaling bool                 `json:"window_scaling,omitempty"`
 	Deviations    map[string][]float64 `json:"deviations,omitempty"`
+	// SmoothedSeason is the season of the forecasts that data.smoothing appends; 0 without them.
+	SmoothedSeason int `json:"smoothed_season,omitempty"`
 	// NonNegative names the targets without a negative value in the training rows.
 	NonNegative []string `json:"non_negative,omitempty"`
 }
@@ -117,8 +119,8 @@ func (f Fit) coded() Fit {
 	}
 	f.Columns, f.Target, f.Time, f.Separator = plain(f.Columns), plain(f.Target), nil, ""
 	f.Padded, f.Splitter = false, 0
-	if c := f.Forecast; c != nil && (c.WindowScaling || len(c.Ahead) > 0) {
-		f.Forecast = &Forecast{Ahead: plain(c.Ahead), WindowScaling: c.WindowScaling, Deviations: c.Deviations}
+	if c := f.Forecast; c != nil && (c.WindowScaling || len(c.Ahead) > 0 || c.SmoothedSeason > 0) {
+		f.Forecast = &Forecast{Ahead: plain(c.Ahead), WindowScaling: c.WindowScaling, Deviations: c.Deviations, SmoothedSeason: c.SmoothedSeason}
 	} else {
 		f.Forecast = nil
 	}

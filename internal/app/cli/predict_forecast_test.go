@@ -143,7 +143,7 @@ func TestDefaultForecaster(t *testing.T) {
 			t.Errorf("%v: expected ordered quantiles around %v", rows[1+i], want)
 		}
 	}
-	want := []string{"kiosk 2024-01-01 1", "kiosk 2024-01-02 2", "market 2024-01-01 1", "market 2024-01-02 2", "shop,day,step,sales,sales_q0.1,sales_q0.5,sales_q0.9,error"}
+	want := []string{"kiosk 2024-01-01 1", "kiosk 2024-01-02 2", "market 2024-01-01 1", "market 2024-01-02 2", "shop,day,step,sales,sales_q0.1,sales_q0.5,sales_q0.9,sales_mean,error"}
 	if diff := cmp.Diff(want, append(got, strings.Join(rows[0], ","))); diff != "" || len(rows) != 5 {
 		t.Errorf("%d rows: %s", len(rows), diff)
 	}
@@ -155,6 +155,46 @@ func TestDefaultForecaster(t *testing.T) {
 		if out, err := typed(t, append([]string{c[0], path, "--records", history}, c[2:]...)...); err != nil || !strings.Contains(out, c[1]) {
 			t.Errorf("%v: %v\n%s", c, err, out)
 		}
+	}
+}
+
+// Spare parts sell in a fifth of the days, 2.5 at a time: the median is 0 and the mean 0.5.
+func TestForecastOfIntermittentDemand(t *testing.T) {
+	random, table := rand.New(rand.NewPCG(1, 1)), ""
+	for part := range 40 {
+		for d := range 60 {
+			demand := 0
+			if random.IntN(5) == 0 {
+				demand = 1 + random.IntN(4)
+			}
+			table += fmt.Sprintf("%s,part%d,0,%d\n", time.Date(2023, 1, 2+d, 0, 0, 0, 0, time.UTC).Format(time.DateOnly), part, demand)
+		}
+	}
+	job, path := forecaster(t, "target: sales, horizon: 3, columns: {promotion: ignore}", "epochs: 20\n", table)
+	history := filepath.Join(filepath.Dir(job), "t.csv")
+	means := func() (lowest, median, mean float64) {
+		rows := predictedTable(t, path, "--records", history)[1:]
+		for _, row := range rows {
+			var v []float64
+			for _, cell := range row[3:8] {
+				number, _ := strconv.ParseFloat(cell, 64)
+				v = append(v, number)
+			}
+			lowest, median, mean = min(lowest, slices.Min(v)), median+v[0]/float64(len(rows)), mean+v[4]/float64(len(rows))
+		}
+		return lowest, median, mean
+	}
+	if lowest, median, mean := means(); lowest < 0 || median > 0.05 || math.Abs(mean-0.5) > 0.1 {
+		t.Errorf("the lowest forecast is %v, the median %v and the mean %v; want 0, 0 and 0.5", lowest, median, mean)
+	}
+	for format, want := range map[string]string{"text": ") mean 0.", "jsonl": `},"mean":0.`} {
+		if out, err := typed(t, "predict", path, "--records", history, "--format", format); err != nil || !strings.Contains(out, want) {
+			t.Errorf("%s: %v\n%s", format, err, out)
+		}
+	}
+	write(t, history, shopHeader+shopDays("returns", 60, -10, 0, 0))
+	if _, median, mean := means(); median > -5 || mean > -5 {
+		t.Errorf("after a negative history, the median is %v and the mean %v; want about -11", median, mean)
 	}
 }
 

@@ -112,8 +112,9 @@ func TestServeAnswersAsPredict(t *testing.T) {
 		"series": {table("data: {format: series, train: t.csv, target: y, time: day, window: 4, columns: {kind: category, tags: ignore}}\n" +
 			"model: [flatten, {dense: 1}]\nloss: mse"), "", tables},
 		"quantiles": {table("data: {format: csv, train: t.csv, target: y, " + columns + "}\nmodel: [dense]\nloss: {quantile: [0.1, 0.9]}"), "", tables},
+		"means":     {table("data: {format: csv, train: t.csv, target: y, " + columns + "}\nmodel: [dense]\nloss: {quantile: {quantiles: [0.1, 0.9], mean: true}}"), "", tables},
 		"forecast": {table("data: {format: series, train: t.csv, target: y, time: day, window: 4, horizon: [1, 3], scaling: window, columns: {kind: category, tags: ignore}}\n" +
-			"model: [flatten, dense]\nloss: {quantile: [0.1, 0.5, 0.9]}"), "", tables},
+			"model: [flatten, dense]\nloss: {quantile: {quantiles: [0.1, 0.5, 0.9], mean: true}}"), "", tables},
 		"missing values": {"../../../pkg/model/testdata/flats.safetensors", "", []string{`[{"area": "50", "city": " Bern", "age": null}]`, "area;city;age\n50,5;Chur;\n"}},
 		"text":           {hubtest.Folder(t, "bert"), "2", []string{`[{"text": "w5 w6"}, {"text": "w7"}]`, "text\nw8 w9 w10\n"}},
 		"image":          {"../../../pkg/pretrained/testdata/timm-resnet", "2", []string{string(contentOf(t, servedPhoto))}},

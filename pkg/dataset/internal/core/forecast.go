@@ -37,8 +37,9 @@ func DetailsOf(f *Forecast) *forecastDetails { return &f.details }
 // number. It is "" if the rows have no times, or if that of an irregular series is not known.
 func (f *Forecast) Time(i int) string { return f.details.Clock.Format(f.details.Times[i]) }
 
-// Floor returns the lowest forecast for number i of Actual: 0 if its column was never negative, in the
-// training rows or in the window, and otherwise -Inf.
+// Floor returns the number below which a quantile of number i of Actual means 0. It is -Inf if the column
+// is negative in the training rows or in the window. It is above 0 if the window has zeros, because a
+// network only comes near them.
 func (f *Forecast) Floor(i int) float64 {
 	if floors := f.details.Floors; floors != nil {
 		return floors[i%len(floors)]

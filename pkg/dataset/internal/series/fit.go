@@ -116,7 +116,9 @@ func (o *Series) season(order *timeseries.Order, all histories) int {
 
 // fitForecast finds the season, the sign and the scaling of numeric targets.
 func (o *Series) fitForecast(f *shard.Forecast, order *timeseries.Order, all histories) {
-	f.Season = o.season(order, all)
+	if f.Season = o.season(order, all); o.Smoothing {
+		f.SmoothedSeason = o.smoothedSeason(f.Season, order.Clock())
+	}
 	for c, name := range tables.TargetNames(&o.CSV) {
 		if !slices.ContainsFunc(all.byTarget[c], timeseries.History.HasNegative) {
 			f.NonNegative = append(f.NonNegative, name)
@@ -173,7 +175,7 @@ func LayOut(o *Series, m *shard.Manifest) (err error) {
 	if len(o.Calendar) > 0 {
 		f.Ahead = append(f.Ahead, calendarColumn(o.Calendar))
 	}
-	m.Input.Shape = []int{o.Window, tables.RowWidth(m.Fit.RowColumns(), 0)}
+	m.Input.Shape = []int{o.inputRows(), tables.RowWidth(m.Fit.RowColumns(), 0)}
 	if columns := len(m.Fit.Target); columns > 0 {
 		shape := slices.DeleteFunc([]int{o.steps(), columns}, func(n int) bool { return n == 1 })
 		if m.Input.Target = (shard.Target{Kind: shard.Value}); len(shape) > 0 {
@@ -215,7 +217,7 @@ func calendarColumn(cycles []string) shard.Column {
 
 func (o *Series) planes(m *shard.Manifest, labelled bool) ([]shard.Plane, error) {
 	features, t := tables.RowWidth(m.Fit.RowColumns(), 0), m.Input.Target
-	planes := []shard.Plane{{Role: shard.RoleX, Type: shard.F32, Count: o.Window * features}}
+	planes := []shard.Plane{{Role: shard.RoleX, Type: shard.F32, Count: o.inputRows() * features}}
 	if labelled {
 		planes = append(planes, tables.TargetPlanes(&o.CSV, m)...)
 	}
@@ -225,7 +227,7 @@ func (o *Series) planes(m *shard.Manifest, labelled bool) ([]shard.Plane, error)
 	if columns := len(tables.TargetNames(&o.CSV)); shapes.Size(t.Shape) != o.steps()*columns || t.Scaled != 0 && t.Scaled != columns {
 		return nil, errors.New("the model was trained on other targets than data.target and data.horizon make; use the job that it was trained by")
 	}
-	return planes, core.SameInput(m, []int{o.Window, features}, 0)
+	return planes, core.SameInput(m, []int{o.inputRows(), features}, 0)
 }
 
 func (o *Series) load(ctx context.Context, e *core.Env, s core.Split, m *shard.Manifest) (*core.Table, error) {

@@ -64,7 +64,7 @@ func (o *Series) context(fit *shard.Fit) int {
 	if fit == nil || fit.Forecast == nil {
 		return 0
 	}
-	return max(o.Window, fit.Forecast.Season) + o.lastStep()
+	return o.lookBack(fit.Forecast) + o.lastStep()
 }
 
 func (o *Series) timeOptions(fit *shard.Fit) timeseries.Options {

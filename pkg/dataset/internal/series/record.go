@@ -76,7 +76,6 @@ func (l *recordLayout) ahead(row *seriesRow) (out []byte) {
 func (l *recordLayout) record(w *windows, origin int) *core.Record {
 	first, last := origin+1-w.opts.Window, w.rows[origin]
 	r := &core.Record{Number: w.rows[first].number, File: last.file, Line: last.line, Kept: last.kept, Forecast: w.describe(origin)}
-	core.DetailsOf(r.Forecast).Floors = l.floors(w.rows[first : origin+1])
 	l.x, l.scaling = l.x[:0], l.scaling[:0]
 	for i := first; i <= origin; i++ {
 		if l.x = append(l.x, w.rows[i].x...); len(l.fit.Ahead) > 0 {
@@ -91,6 +90,10 @@ func (l *recordLayout) record(w *windows, origin int) *core.Record {
 		scales[c] = l.scale(w, c, w.rows[first:origin+1])
 		l.scaling = appendFloat32(appendFloat32(l.scaling, scales[c].Scale), scales[c].Shift)
 	}
+	core.DetailsOf(r.Forecast).Floors = l.floors(w.rows[first:origin+1], scales)
+	if w.opts.Smoothing {
+		l.appendSmoothed(w, origin, scales)
+	}
 	if core.DataOf(r).Planes = [][]byte{l.x}; !w.encoder.Unlabelled() {
 		core.DataOf(r).Planes = append(core.DataOf(r).Planes, l.encodeTargets(r.Forecast.Actual, scales))
 	}
@@ -100,15 +103,24 @@ func (l *recordLayout) record(w *windows, origin int) *core.Record {
 	return r
 }
 
-// floors returns the lowest forecast of each target after a window, or nil if none is bounded.
-func (l *recordLayout) floors(window []*seriesRow) []float64 {
+// floors returns Forecast.Floor of each target after a window, or nil if none has one.
+func (l *recordLayout) floors(window []*seriesRow, scales []encoder.Number) []float64 {
 	if l.fit.NonNegative == nil {
 		return nil
 	}
 	floors := make([]float64, len(l.targets))
 	for c, at := range l.targets {
-		if !slices.Contains(l.fit.NonNegative, l.m.Fit.Columns[at].Name) || slices.ContainsFunc(window, func(row *seriesRow) bool { return row.y[c] < 0 }) {
+		zeros, negative, smallest := false, false, 0.0 // of the positive values
+		for _, row := range window {
+			y := row.y[c]
+			if zeros, negative = zeros || y == 0, negative || y < 0; y > 0 && (smallest == 0 || y < smallest) {
+				smallest = y
+			}
+		}
+		if negative || !slices.Contains(l.fit.NonNegative, l.m.Fit.Columns[at].Name) {
 			floors[c] = math.Inf(-1)
+		} else if zeros {
+			floors[c] = cmp.Or(smallest, scales[c].Scale) / 20
 		}
 	}
 	return floors

@@ -52,6 +52,9 @@ type Series struct {
 	// Gaps says what a period without rows means: "zero" for its sums and counts, or "missing".
 	// "" is zero, with a warning.
 	Gaps string
+	// Smoothing appends statistical forecasts of the targets to each window: five blocks with a row per step,
+	// which docs/forecasting.md lists.
+	Smoothing bool
 
 	// legacy makes the windows of a fit without a shard.Forecast: see Spec.As.
 	legacy bool
@@ -105,6 +108,8 @@ func Format() core.Format {
 				nn.Field{Name: "scaling", Type: nn.TypeText, Default: core.ScalingAuto, Values: []string{core.ScalingAuto, core.ScalingGlobal, core.ScalingWindow},
 					Summary: "scales numeric targets by `normalise_target`, or by the mean and deviation of each window; auto does the latter if the series have a strong trend or very different sizes"},
 				rows(nn.Field{Name: "season", Type: nn.TypeInteger, Summary: "the rows that the seasonal naive forecast looks back; by default inferred from the frequency and the data"}),
+				nn.Field{Name: "smoothing", Type: nn.TypeBoolean,
+					Summary: "appends to each window five rows per step, with the forecast of exponential smoothing for each target; `model: auto` starts from it"},
 				rows(nn.Field{Name: "stride", Type: nn.TypeInteger, Default: 1, Summary: "rows from one window to the next, in training and evaluation"}),
 			),
 		},
@@ -115,7 +120,7 @@ func Format() core.Format {
 func decodeSeries(a nn.Args, bad core.Reporter) core.Options {
 	o := &Series{CSV: *tables.Decode(a, bad), Window: a.Int("window"), Stride: a.Int("stride"),
 		Time: a.Texts("time"), Dates: a.Text("dates"), Irregular: !a.Bool("regular"), By: a.Texts("by"),
-		Known: a.Texts("known"), Calendar: a.Texts("calendar"), Scaling: a.Text("scaling"), Season: a.Int("season")}
+		Known: a.Texts("known"), Calendar: a.Texts("calendar"), Scaling: a.Text("scaling"), Season: a.Int("season"), Smoothing: a.Bool("smoothing")}
 	switch h := a.Ints("horizon"); {
 	case len(h) == 1:
 		o.Horizon = h[0]
@@ -170,6 +175,8 @@ func (o *Series) checkForecast(bad core.Reporter) {
 		bad("horizon", "is a range, but the target %q is a category; give one step", class)
 	case o.Scaling == core.ScalingWindow:
 		bad("scaling", "is window, but the target %q is a category; remove scaling", class)
+	case o.Smoothing:
+		bad("smoothing", "needs numbers, but the target %q is a category; remove smoothing", class)
 	}
 	if len(o.Calendar) > 0 && (len(o.Time) == 0 || o.Irregular) {
 		bad("calendar", "needs evenly spaced times; name their column in time, or remove calendar")
@@ -177,10 +184,10 @@ func (o *Series) checkForecast(bad core.Reporter) {
 }
 
 // ForecastsFuture reports whether new records are histories, each of which gives one forecast of its
-// future. That is so with a range of steps, several targets, or inputs known in advance. Otherwise
+// future. That is so with a range of steps, several targets, inputs known in advance, or smoothing. Otherwise
 // every window of new rows is a record.
 func (o *Series) ForecastsFuture() bool {
-	return o.FirstStep > 0 || len(o.Targets) > 1 || len(o.Known)+len(o.Calendar) > 0
+	return o.FirstStep > 0 || len(o.Targets) > 1 || len(o.Known)+len(o.Calendar) > 0 || o.Smoothing
 }
 
 func (o *Series) lastStep() int { return max(o.Horizon, 1) }

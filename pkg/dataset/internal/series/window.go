@@ -63,7 +63,7 @@ func (o *Series) newWindows(c *tables.RowEncoder, m *shard.Manifest, clock times
 	if err != nil {
 		return nil, err
 	}
-	return &windows{opts: o, encoder: c, layout: layout, clock: clock, f: f, capacity: max(o.Window, layout.fit.Season) + o.lastStep()}, nil
+	return &windows{opts: o, encoder: c, layout: layout, clock: clock, f: f, capacity: o.lookBack(&layout.fit) + o.lastStep()}, nil
 }
 
 // begin starts a series.

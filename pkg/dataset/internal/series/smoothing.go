@@ -1,0 +1,69 @@
+package series
+
+import (
+	"math"
+
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/timeseries"
+	"github.com/lockstep-ml/lockstep/pkg/shard"
+)
+
+// smoothedBlocks is the number of rows that smoothing appends for each step: the fields of timeseries.Smoothed.
+const smoothedBlocks = 5
+
+// maxSmoothedSeason is the longest season that smoothing estimates. Few histories repeat a longer one
+// often enough; the calendar describes it.
+const maxSmoothedSeason = 200
+
+// inputRows returns the number of rows of a record's input.
+func (o *Series) inputRows() int {
+	if o.Smoothing {
+		return o.Window + smoothedBlocks*o.steps()
+	}
+	return o.Window
+}
+
+// lookBack returns the number of rows up to its origin that a record and its naive forecast read.
+func (o *Series) lookBack(f *shard.Forecast) int {
+	if o.Smoothing {
+		return max(o.Window, f.Season, timeseries.SmoothedRows(f.SmoothedSeason))
+	}
+	return max(o.Window, f.Season)
+}
+
+// smoothedSeason returns the season of smoothing. If the series have none in common, it is the shortest
+// cycle of the calendar, which some may still follow.
+func (o *Series) smoothedSeason(season int, clock timeseries.Clock) int {
+	if 1 < season && season <= maxSmoothedSeason {
+		return season
+	}
+	if cycles := clock.Cycles(); clock.Dates && clock.Step > 0 && !o.Irregular && len(cycles) > 0 && cycles[0] <= maxSmoothedSeason {
+		return cycles[0]
+	}
+	return 1
+}
+
+// appendSmoothed appends the rows of smoothing to the window that ends at an origin. They hold 0 but in
+// the features of the targets, which have the given scales.
+func (l *recordLayout) appendSmoothed(w *windows, origin int, scales []encoder.Number) {
+	o, window := w.opts, len(l.x)
+	width, season := window/o.Window, min(max(l.fit.SmoothedSeason, 1), maxSmoothedSeason)
+	l.x = append(l.x, make([]byte, width*smoothedBlocks*o.steps())...)
+	for c, scale := range scales {
+		l.history = l.history[:0]
+		for _, row := range w.rows[max(origin+1-timeseries.SmoothedRows(season), 0) : origin+1] {
+			if y := row.y[c]; math.IsNaN(y) && w.encoder.Opts.Missing == "zero" {
+				l.history = append(l.history, 0)
+			} else {
+				l.history = append(l.history, y)
+			}
+		}
+		steps := l.history.Smooth(season, o.lastStep())
+		for i, s := range steps[max(len(steps)-o.steps(), 0):] {
+			for block, v := range [smoothedBlocks]float64{s.Mean - scale.Shift, s.Drift, s.Trend, s.ToMedian, s.Deviation} {
+				row := l.x[window+width*(block*o.steps()+i):]
+				appendFloat32(l.inputs[l.targets[c]].of(row)[:0], v/scale.Scale)
+			}
+		}
+	}
+}
