@@ -117,6 +117,11 @@ type Files = core.Files
 //		// contains filtered or unexported fields
 //	}
 //
+//	// Floor returns the number below which a quantile of number i of Actual means 0. It is -Inf if the column
+//	// is negative in the training rows or in the window. It is above 0 if the window has zeros, because a
+//	// network only comes near them.
+//	func (f *Forecast) Floor(i int) float64
+//
 //	// Time returns the time that row i of the forecast is for, from 0 to Steps-1: an ISO 8601 date, or a
 //	// number. It is "" if the rows have no times, or if that of an irregular series is not known.
 //	func (f *Forecast) Time(i int) string
@@ -552,11 +557,14 @@ type Prompter = language.Prompter
 //		// Gaps says what a period without rows means: "zero" for its sums and counts, or "missing".
 //		// "" is zero, with a warning.
 //		Gaps string
+//		// Smoothing appends statistical forecasts of the targets to each window: five blocks with a row per step,
+//		// which docs/forecasting.md lists.
+//		Smoothing bool
 //		// contains filtered or unexported fields
 //	}
 //
 //	// ForecastsFuture reports whether new records are histories, each of which gives one forecast of its
-//	// future. That is so with a range of steps, several targets, or inputs known in advance. Otherwise
+//	// future. That is so with a range of steps, several targets, inputs known in advance, or smoothing. Otherwise
 //	// every window of new rows is a record.
 //	func (o *Series) ForecastsFuture() bool
 //
