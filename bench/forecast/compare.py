@@ -1,168 +1,129 @@
-"""Compares the default forecaster with the seasonal naive forecast, and on ETTh1 with DLinear in PyTorch.
+"""Compares the default forecaster with AutoETS, Theta and the seasonal naive forecast, on futures that none has seen.
 
-    python bench/forecast/compare.py DATA [--lockstep PROGRAM] [--out FILE]
+    python bench/forecast/compare.py DATA [--lockstep PROGRAM] [--out FILE] [--sets NAME,…]
 
-DATA has the folders time-series, weather, beijing-pm25, bike-sharing and etth1. Needs numpy and torch.
+sets.py lists the files of DATA, and requirements.txt the packages. The tables and the forecasts of the peers
+are kept in DATA/prepared.
 """
 
 import argparse
-import copy
-import csv
-import json
-import math
 import subprocess
 import tempfile
+import warnings
+from importlib.metadata import version
 from pathlib import Path
-from typing import Any
 
 import numpy as np
+import pandas as pd
+from sets import SETS, SeriesSet
 
-ETT = "etth1/ETTh1.csv"
-ETT_COLUMNS = "HUFL,HULL,MUFL,MULL,LUFL,LULL,OT"
-MONTH = 30 * 24  # rows; the usual split has 12, 4 and 4 of them
-HORIZON = 96
-
-# The file, and the flags of `lockstep train`. All else is a default.
-SERIES = [
-    ("time-series/airline-passengers.csv", "--target Passengers --time Month"),
-    ("time-series/daily-min-temperatures.csv", "--target Temp --time Date"),
-    ("time-series/monthly-sunspots.csv", "--target Sunspots --time Month"),
-    ("weather/seattle-weather.csv", "--target temp_max,temp_min,precipitation,wind --time date"),
-    ("weather/weather.csv", "--target temp_max,temp_min,precipitation,wind --time date --by location"),
-    ("weather/seattle-weather-hourly-normals.csv", "--target temperature,pressure,wind --time date"),
-    ("beijing-pm25/pollution.csv", "--target pm2.5 --time year,month,day,hour"),
-    ("bike-sharing/day.csv", "--target cnt --time dteday"),
-    ("bike-sharing/hour.csv", "--target cnt --time dteday,hr"),
-]
+PEERS = ["AutoETS", "Theta", "SeasonalNaive"]
+MATCH = 1.01  # a ratio of MASE up to this counts as a match
 
 
-def train(program: str, file: Path, flags: list[str]) -> dict[str, Any]:
-    """Returns what `lockstep train --json` prints."""
+def prepare(s: SeriesSet, data: Path) -> Path:
+    """Writes history.csv, and future.csv with the forecasts of the peers. It returns their folder."""
+    folder = data / "prepared" / s.name.replace(" ", "-")
+    if (folder / "future.csv").exists():
+        return folder
+    from statsforecast import models
+
+    histories, futures = [], []
+    for i, y in enumerate(s.series(data)):
+        times = pd.date_range(end="2020-01-01", periods=len(y), freq=s.frequency, unit="s")
+        table = pd.DataFrame({"series": f"s{i}", "time": times, "value": y})
+        past, future = y[: -s.horizon], table[-s.horizon :].copy()
+        future["step"] = range(1, s.horizon + 1)
+        future["scale"] = np.abs(past[s.season :] - past[: -s.season]).mean()
+        for peer in PEERS:
+            with warnings.catch_warnings(action="ignore"):
+                forecast = getattr(models, peer)(season_length=s.season).forecast(past, s.horizon, level=[80])
+            future[peer], future[peer + "_low"], future[peer + "_high"] = (np.asarray(forecast[key]) for key in ("mean", "lo-80", "hi-80"))
+        histories.append(table[: -s.horizon])
+        futures.append(future)
+    folder.mkdir(parents=True, exist_ok=True)
+    pd.concat(histories).to_csv(folder / "history.csv", index=False)
+    pd.concat(futures).to_csv(folder / "future.csv", index=False)
+    return folder
+
+
+def forecast(program: str, s: SeriesSet, history: Path) -> pd.DataFrame:
+    """Returns what `lockstep predict` writes after the one-line command."""
+    train = ["train", str(history), "--target", "value", "--time", "time", "--by", "series", "--horizon", str(s.horizon), "--workers", "1"]
+    predict = ["predict", "history.safetensors", "--records", str(history), "--out", "forecast.csv"]
     with tempfile.TemporaryDirectory() as folder:
-        command = [program, "train", str(file), "--workers", "1", "--json", *flags]
-        done = subprocess.run(command, cwd=folder, capture_output=True, text=True, check=False)
-    if done.returncode != 0:
-        raise SystemExit(f"{' '.join(command)}\n{done.stderr}")
-    return json.loads(done.stdout.splitlines()[-1])
+        for command in train, predict:
+            done = subprocess.run([program, *command], cwd=folder, capture_output=True, text=True, check=False)
+            if done.returncode != 0:
+                raise SystemExit(f"{s.name}: lockstep {' '.join(command)}\n{done.stderr}")
+        names = {"value": "lockstep", "value_q0.1": "lockstep_low", "value_q0.9": "lockstep_high", "value_mean": "lockstep_mean"}
+        return pd.read_csv(Path(folder) / "forecast.csv").rename(columns=names)[["series", "step", *names.values()]]
 
 
-def series_rows(name: str, result: dict[str, Any]) -> list[str]:
-    """Returns a row of the table for each series and column."""
-    rows = []
-    for e in sorted(result["series"]["errors"], key=lambda e: (e["series"], e["column"])):
-        naive = e["seasonal_naive_rmse"]
-        rows.append(
-            f"| {Path(name).stem} | {(e['series'] + ' ' + e['column']).strip()} | {result['series']['season']} "
-            f"| {e['rmse']:.4g} | {naive:.4g} | {e['rmse'] / naive:.2f} | {100 * e['coverage']:.0f} % |"
-        )
-    return rows
+def measure(program: str, s: SeriesSet, data: Path) -> dict[str, float]:
+    folder = prepare(s, data)
+    future = pd.read_csv(folder / "future.csv")
+    t = future.merge(forecast(program, s, folder / "history.csv"), on=["series", "step"], validate="1:1")
+    assert len(t) == len(future) and not t["lockstep"].isna().any(), f"{s.name}: forecasts are missing"
+    result = {name: ((t[name] - t["value"]).abs() / t["scale"]).mean() for name in ["lockstep", "lockstep_mean", *PEERS]}
+    for name in "lockstep", "AutoETS":
+        result[name + " coverage"] = 100 * t["value"].between(t[name + "_low"], t[name + "_high"]).mean()
+    result["ratio"] = result["lockstep"] / min(result["AutoETS"], result["Theta"])
+    result["total"] = (t["lockstep_mean"] / t["scale"]).sum() / (t["value"] / t["scale"]).sum()
+    result["series"] = t["series"].nunique()
+    return result
 
 
-def dlinear(values: np.ndarray, seed: int) -> tuple[float, float]:
-    """Returns the test MSE and MAE of DLinear (Zeng et al., 2023) on standardized values (rows, columns)."""
-    import torch
-
-    torch.manual_seed(seed)
-    torch.set_num_threads(1)
-    window, kernel = 336, 25
-    data = torch.tensor(values, dtype=torch.float32)
-    # All windows whose targets lie in a split, as (windows, columns, window + horizon).
-    training, validation, test = (
-        data[max(begin * MONTH - window, 0) : end * MONTH].unfold(0, window + HORIZON, 1)
-        for begin, end in [(0, 12), (12, 16), (16, 20)]
-    )
-    layers = torch.nn.ModuleList(torch.nn.Linear(window, HORIZON) for _ in range(2))
-
-    def errors(batch: Any) -> Any:
-        x = batch[..., :window]
-        sums = torch.nn.functional.pad(x, (kernel // 2 + 1, kernel // 2), mode="replicate").cumsum(-1)
-        trend = (sums[..., kernel:] - sums[..., :-kernel]) / kernel
-        return layers[0](trend) + layers[1](x - trend) - batch[..., window:]
-
-    optimizer = torch.optim.Adam(layers.parameters(), lr=0.005)
-    best, best_state, waited = math.inf, layers.state_dict(), 0
-    for epoch in range(10):
-        optimizer.param_groups[0]["lr"] = 0.005 / 2 ** max(epoch - 1, 0)
-        for rows in torch.randperm(len(training)).split(32):
-            optimizer.zero_grad()
-            errors(training[rows]).square().mean().backward()
-            optimizer.step()
-        with torch.no_grad():
-            loss = errors(validation).square().mean().item()
-        if loss < best:
-            best, best_state, waited = loss, copy.deepcopy(layers.state_dict()), 0
-        elif (waited := waited + 1) == 3:
-            break
-    layers.load_state_dict(best_state)
-    with torch.no_grad():
-        e = errors(test)
-    return e.square().mean().item(), e.abs().mean().item()
+def row(s: SeriesSet, r: dict[str, float]) -> str:
+    errors = " | ".join(f"{r[name]:.3f}" for name in ["lockstep", *PEERS, "ratio", "lockstep_mean"])
+    return f"| {s.name} | {r['series']:.0f} | {s.season} | {s.horizon} | {errors} | {r['total']:.2f} | {r['lockstep coverage']:.0f} % | {r['AutoETS coverage']:.0f} % |"
 
 
-def compare_on_ett(program: str, file: Path, seeds: int) -> tuple[list[str], list[str]]:
-    """Returns the rows of ETTh1 for the table of series, and those of the comparison with DLinear."""
-    names = ETT_COLUMNS.split(",")
-    with file.open() as f:
-        values = np.array([[float(row[name]) for name in names] for row in csv.DictReader(f)])
-    mean, deviation = values[: 12 * MONTH].mean(0), values[: 12 * MONTH].std(0)
-    flags = ["--target", ETT_COLUMNS, "--time", "date", "--horizon", str(HORIZON)]
-    for split, value in {"train": {"path": str(file), "take": 20 * MONTH}, "test": {"last": 4 * MONTH}, "validation": {"last": 4 * MONTH}}.items():
-        flags += ["--set", f"data.{split}={json.dumps(value)}"]
-    results = [train(program, file, [*flags, "--set", f"seed={seed}"]) for seed in range(seeds)]
-
-    def standardized(result: dict[str, Any], prefix: str) -> tuple[float, float]:
-        errors = {e["column"]: e for e in result["series"]["errors"]}
-        assert all(e["values"] == (4 * MONTH - HORIZON + 1) * HORIZON for e in errors.values())
-        rmse, mae = (np.array([errors[name][prefix + metric] for name in names]) / deviation for metric in ("rmse", "mae"))
-        return float(np.mean(rmse**2)), float(np.mean(mae))
-
-    models = {
-        "lockstep, `model: auto`": [standardized(result, "") for result in results],
-        "DLinear, PyTorch": [dlinear((values - mean) / deviation, seed) for seed in range(seeds)],
-        "seasonal naive": [standardized(results[0], "seasonal_naive_")],
-    }
-    rows = [
-        f"| {name} | " + " | ".join(", ".join(f"{run[i]:.3f}" for run in runs) for i in range(2)) + " |" for name, runs in models.items()
+def section(title: str, results: dict[SeriesSet, dict[str, float]]) -> list[str]:
+    if not results:
+        return []
+    t = pd.DataFrame(results.values())
+    return [
+        "",
+        f"## {title}",
+        "",
+        f"Lockstep beats the better of AutoETS and Theta on {(t['ratio'] < 1).sum()} of {len(t)} sets, and is within 1 % of it or better on "
+        f"{(t['ratio'] <= MATCH).sum()}. The geometric mean of",
+        f"the ratios is {np.exp(np.log(t['ratio']).mean()):.3f}. Its intervals cover {t['lockstep coverage'].mean():.0f} % on average, "
+        f"and those of AutoETS {t['AutoETS coverage'].mean():.0f} %.",
+        "",
+        "| set | series | season | horizon | lockstep | AutoETS | Theta | seasonal naive | ratio | mean | total | coverage | of AutoETS |",
+        "|---|" + "---:|" * 12,
+        *(row(s, r) for s, r in results.items()),
     ]
-    return series_rows(ETT, results[0]), rows
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("data", type=Path)
     parser.add_argument("--lockstep", default="lockstep")
-    parser.add_argument("--seeds", type=int, default=2, help="of the comparison on ETTh1")
+    parser.add_argument("--sets", help="their names, with commas between them; by default all")
     parser.add_argument("--out", type=Path, default=Path(__file__).parent.parent / "results" / "forecast.md")
     args = parser.parse_args()
-    data = args.data.resolve()
     program = str(Path(args.lockstep).resolve()) if "/" in args.lockstep else args.lockstep
-    rows = [row for name, flags in SERIES for row in series_rows(name, train(program, data / name, flags.split()))]
-    ett_rows, comparison = compare_on_ett(program, data / ETT, args.seeds)
+    results = {}
+    for s in SETS:
+        if not args.sets or s.name in args.sets.split(","):
+            results[s] = measure(program, s, args.data.resolve())
+            print(row(s, results[s]), flush=True)
     lines = [
         "# The default forecaster",
         "",
-        "`python bench/forecast/compare.py DATA`. Lockstep's results do not depend on the hardware.",
+        f"`python bench/forecast/compare.py DATA`, with statsforecast {version('statsforecast')}. Lockstep's results do not depend on the hardware.",
         "",
-        "## Against the seasonal naive forecast",
+        "The last `horizon` values of each series are cut off. Lockstep gets the rest with `lockstep train FILE --target … --time … --by …",
+        "--horizon …` and `lockstep predict`; the peers get it with the season. Errors are the mean absolute scaled error (MASE) on the values",
+        "that were cut off. [sets.py](../forecast/sets.py) names the sources, and takes evenly spaced series of each. All series of a set end on the same date.",
         "",
-        "Each file is trained with `lockstep train FILE --target … --time …` and the default horizon; ETTh1 as below. Errors are over all",
-        "windows and steps of the test set, in the units of the data. A season of 1 repeats the last value. The interval is from",
-        "quantile 0.1 to 0.9, so its coverage should be 80 %.",
-        "",
-        "| file | series and column | season | RMSE | seasonal naive | ratio | coverage |",
-        "|---|---|---:|---:|---:|---:|---:|",
-        *rows,
-        *ett_rows,
-        "",
-        "## Against DLinear on ETTh1",
-        "",
-        "Seven columns, 96 steps ahead, with 12, 4 and 4 months for training, validation and test. Errors are of columns that are",
-        "standardized by the training months, one value per seed. DLinear reads 336 rows, and trains for up to 10 epochs with Adam",
-        "at a rate of 0.005 that is halved after each from the second on.",
-        "",
-        "| model | MSE | MAE |",
-        "|---|---:|---:|",
-        *comparison,
+        "`lockstep` is the MASE of the median, and `ratio` divides it by that of the better of AutoETS and Theta. `mean` is the MASE of lockstep's",
+        "mean, and `total` the sum of the means divided by that of the values, both scaled as for MASE. Intervals should cover 80 %.",
+        *section("Sets that had no part in choosing the defaults", {s: r for s, r in results.items() if not s.tuning}),
+        *section("Sets on which the defaults were chosen", {s: r for s, r in results.items() if s.tuning}),
     ]
     args.out.write_text("\n".join(lines) + "\n")
 
