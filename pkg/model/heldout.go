@@ -67,8 +67,8 @@ func (p Parts) thresholdOf(text string, heads []head) (*threshold, error) {
 	if t := (&threshold{slices.Index(classes, class), probability}); err == nil && t.class >= 0 && probability >= 0 && probability <= 1 {
 		return t, nil
 	}
-	return nil, fmt.Errorf("threshold %q: expected %s, a probability from 0 to 1, or one after a class, such as %s=0.2; the classes are %q and %q",
-		text, AutoThreshold, classes[1], classes[0], classes[1])
+	return nil, fmt.Errorf("threshold %q: expected %s, a probability from 0 to 1, or CLASS=PROBABILITY; the classes are %q and %q",
+		text, AutoThreshold, classes[0], classes[1])
 }
 
 // calibrate calibrates the sorted quantiles of a row of b.

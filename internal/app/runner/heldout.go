@@ -108,6 +108,9 @@ func Shortfalls(j *pb.Job, learned *heldout.Result) (warnings []string) {
 
 // bestNaive returns the better naive forecast by the first metric that the model has too, and that metric.
 func bestNaive(naive, measured map[string]float64) (string, map[string]float64) {
+	if ndcg, recommends := naive["ndcg_at_10"]; recommends {
+		return "the most popular items", map[string]float64{"ndcg_at_10": ndcg}
+	}
 	for _, name := range []string{"rmse", "mae", "accuracy"} {
 		last, ok := naive[name]
 		if _, both := measured[name]; !ok || !both {

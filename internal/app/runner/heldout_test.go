@@ -31,6 +31,7 @@ func TestShortfalls(t *testing.T) {
 		{test: metrics{"rmse": 60, "coverage": 0.54}, naive: naive, want: "80 % intervals cover only 54 % of the test rows; calibrate"},
 		{test: metrics{"coverage": 0.54}, intervals: &heldout.Intervals{Level: 0.8, Checked: new(0.78)}},
 		{test: metrics{"coverage": 0.54}, intervals: &heldout.Intervals{Level: 0.8, Checked: new(0.6)}, want: "covered only 60 % of the test rows"},
+		{test: metrics{"ndcg_at_10": 0.1}, naive: metrics{"ndcg_at_10": 0.2}, want: "does not beat the most popular items"},
 		{test: metrics{"price/rmse": 3}, baseline: metrics{"price/rmse": 4}},
 		{test: metrics{"price/rmse": 4}, baseline: metrics{"price/rmse": 4}, want: "does not beat its baseline: test price/rmse"},
 		{test: metrics{"accuracy": 0.96}, baseline: metrics{"accuracy": 0.95}},

@@ -75,8 +75,9 @@ type Epoch struct {
 
 	Seconds    Number `json:"seconds"`
 	GlobalStep int64  `json:"global_step"`
-	Kept       bool   `json:"kept,omitempty"` // the best so far, of a job that restores the best
-	Seen       bool   `json:"seen,omitempty"` // a start that may have been trained on the evaluated records
+	Kept       bool   `json:"kept,omitempty"`        // the best so far, of a job that restores the best
+	RefitSteps int64  `json:"refit_steps,omitempty"` // that follow the last epoch, on all records
+	Seen       bool   `json:"seen,omitempty"`        // a start that may have been trained on the evaluated records
 	// Start is the evaluation of the job's start weights, with epoch -1. The first and the last epoch have it.
 	Start *Epoch `json:"start,omitempty"`
 }
@@ -242,7 +243,7 @@ func JobOf(j *pb.Job) Job {
 func EpochOf(e *pb.EpochResult) Epoch {
 	v := Epoch{
 		Epoch: e.GetEpoch(), TrainLoss: Number(e.GetTrainLoss()), TrainMetrics: MetricsOf(e.GetTrainMetrics()),
-		Seconds: Number(e.GetSeconds()), GlobalStep: e.GetGlobalStep(), Kept: e.GetKept(), Seen: e.GetSeen(),
+		Seconds: Number(e.GetSeconds()), GlobalStep: e.GetGlobalStep(), Kept: e.GetKept(), Seen: e.GetSeen(), RefitSteps: e.GetRefitSteps(),
 	}
 	if e.TestLoss != nil {
 		loss := Number(e.GetTestLoss())

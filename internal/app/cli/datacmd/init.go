@@ -115,6 +115,8 @@ func jobComments(table *profile.Table) map[string]string {
 		"data.missing":           "fills in inputs; rows without a target are skipped",
 		"data.missing_indicator": "and flags what was filled in",
 		"data.unknown":           "an unseen category does not stop a prediction",
+		"data.refit":             "after the test, train anew on all rows",
+		"calibrate":              "fit the width of the intervals to the held-out rows",
 		"data.normalise":         "the scaling of numbers",
 		"model":                  "`lockstep layers` explains each layer. The last takes its size from the target.",
 		"optimizer":              "Training. The model is bit-identical on 1 to `lanes` workers.",
