@@ -151,6 +151,7 @@ func TestProfileWarnsOfUnitsAndOrder(t *testing.T) {
 	for want, field := range map[string]func(int) string{
 		"mixes units (kg, lb)":            func(i int) string { return fmt.Sprint(some(i), []string{" kg", " lb", " kg"}[i%3]) },
 		"mixes units (k, none)":           func(i int) string { return fmt.Sprint(some(i), []string{"k", "", "k"}[i%3]) },
+		"may be of either century":        func(i int) string { return fmt.Sprintf("03/14/%02d", (58+i*57/200)%100) },
 		"is ignored, as its integers":     formatted("%d", func(i int) int { return 1 + i + i/4 }),
 		"ignore if they only number them": formatted("%d", func(i int) int { return 10 * i }),
 	} {
@@ -183,5 +184,14 @@ func TestNamesThatRecurAreNumbered(t *testing.T) {
 	}
 	if fmt.Sprint(names) != "[x x.2 x.1 x.3 y]" || len(table.Warnings) != 1 {
 		t.Errorf("the columns are %q, with the warnings %v", names, table.Warnings)
+	}
+}
+
+func TestRecordWithoutInputsGetsAWarning(t *testing.T) {
+	spec, m, _ := encodedTable(t, "a,b,c,y\n1,2,3,4\n5,6,7,8\n", object{"missing": "median"})
+	for want, c := range []any{3, nil} {
+		if _, r := encodedValue(t, spec, m, object{"a": nil, "b": "", "c": c}); len(r.Warnings) != want {
+			t.Errorf("c is %v: warnings %v, error %v", c, r.Warnings, r.Err)
+		}
 	}
 }

@@ -80,10 +80,18 @@ func (a *auto) profile(ctx context.Context) (targets []profile.Column, err error
 		c := a.table.Column(name)
 		if targets = append(targets, *c); c.Task == "" {
 			err = errors.Join(err, nn.Error{Path: "data.target",
-				Msg: fmt.Sprintf("%q cannot be predicted (%s); expected a column of numbers, classes or lists of labels", name, c.Reason)})
+				Msg: fmt.Sprintf("%q cannot be predicted (%s); expected a column of numbers, classes or lists of labels%s", name, c.Reason, asClasses(c))})
 		}
 	}
 	return targets, err
+}
+
+// asClasses returns the remedy for a target whose values may be classes after all, or "".
+func asClasses(c *profile.Column) string {
+	if c.Distinct < 2 {
+		return ""
+	}
+	return fmt.Sprintf("; if its values are classes, set data.columns.%s: category", c.Name)
 }
 
 // texts returns the value of a field that holds one text or a list of them.

@@ -45,7 +45,7 @@ func (a *auto) completeTable(ctx context.Context) error {
 func (a *auto) setTable(targets []profile.Column) error {
 	inputs := a.inputs()
 	if len(inputs) == 0 {
-		return nn.Error{Path: "data.columns", Msg: "no column is left to learn from: all are targets, constant or identifiers; give one a type" + a.imageRemedy}
+		return nn.Error{Path: "data.columns", Msg: "no column is left to learn from: all are targets, constant or identifiers; give one a type, as in data.columns.NAME: category" + a.imageRemedy}
 	}
 	if err := a.checkEncoders(); err != nil {
 		return err

@@ -125,7 +125,7 @@ func TestAutomaticJobsThatAreRefused(t *testing.T) {
 	root := customers(t)
 	for set, want := range map[string]string{
 		"data.target=chrun":        `did you mean "churn"`,
-		"data.target=note":         `"note" cannot be predicted`,
+		"data.target=note":         `if its values are classes, set data.columns.note: category`,
 		"data.target=null":         `"target" is missing`,
 		"model.auto.text_encodr=x": `did you mean "text_encoder"`,
 		"data.columns.note=ignore model.auto.text_encoder=x": "no text column",

@@ -1,6 +1,7 @@
 package profile
 
 import (
+	"errors"
 	"math"
 	"runtime"
 	"slices"
@@ -222,6 +223,7 @@ type dates struct {
 	times     textfile.Times
 	serials   bool // the job says that these are dates, so serial numbers are, too
 	count     int64
+	century   bool       // years of two digits lie too far apart to tell theirs
 	compact   bool       // they are numbers such as 20240131
 	low, high [2]float64 // with the day first, and with the month first
 }
@@ -234,6 +236,7 @@ func (d *dates) add(field string) bool {
 	times := d.times
 	v, err := times.Read(field)
 	if err != nil || !times.Dates() {
+		d.century = d.century || errors.Is(err, textfile.ErrCentury)
 		return false
 	}
 	d.times, d.compact = times, strings.Trim(field, "0123456789") == ""

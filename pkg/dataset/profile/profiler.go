@@ -134,6 +134,9 @@ func (p *Profiler) Table() *Table {
 			}
 			t.warn(c.Name, "%s not a %s, such as %q; "+CoerceRemedy, wording.Are(int(c.Invalid), "value", "values"), kind, c.InvalidExample)
 		}
+		if p.columns[at].dates.century && c.Type != Date && p.columns[at].dates.count >= minRows && p.config.Types[c.Name] == "" {
+			t.warn(c.Name, "is not read as dates, as its years of two digits may be of either century; write them with four")
+		}
 		p.columns[at].warnUnits(t, c)
 		p.columns[at].warnOrder(t, c)
 	}

@@ -119,6 +119,7 @@ func (c *RowEncoder) EncodeRow() (keep bool, err error) {
 		}
 	}
 	if c.Opts.unlabelled {
+		c.warnOfEmptyRow()
 		return true, nil
 	}
 	if c.weight != nil {

@@ -209,6 +209,19 @@ func (c *RowEncoder) warnRow(col *csvColumn, format string, args ...any) {
 	c.RowWarnings = append(c.RowWarnings, w)
 }
 
+// warnOfEmptyRow warns of a new record that lacks all of several inputs, such as a row of units or a remark.
+func (c *RowEncoder) warnOfEmptyRow() {
+	for i := range c.Inputs {
+		if !isMissing(c.Rows, c.Inputs[i].At, c.Inputs[i].Type) {
+			return
+		}
+	}
+	if len(c.Inputs) > 2 {
+		c.RowWarnings = append(c.RowWarnings, core.Warning{Field: "data.columns", File: c.Rows.Source.Name, Line: c.Rows.Line,
+			Message: "all inputs are missing, so the prediction says nothing about this record"})
+	}
+}
+
 // checkNumber warns of a number that is far outside the training range, or whose notation was
 // assumed. Models that do not store the range have 0 for both of its ends.
 func (c *RowEncoder) checkNumber(col *csvColumn, v float64) {
