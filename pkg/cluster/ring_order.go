@@ -46,7 +46,20 @@ func ringOrder(workers []Worker) []Worker {
 	for rank, i := range order {
 		out[rank] = plain[i]
 	}
+	if relayed(out) > relayed(plain) { // a probe does not show that all relays share the leader's link
+		return plain
+	}
 	return out
+}
+
+// relayed returns the number of links in a ring between workers that are behind different NATs.
+func relayed(ring []Worker) (n int) {
+	for i, a := range ring {
+		if b := ring[(i+1)%len(ring)]; a.Origin != "" && b.Origin != "" && a.Origin != b.Origin {
+			n++
+		}
+	}
+	return n
 }
 
 // separateUnreachable spreads the unreachable workers evenly between the others, so that as few links as possible

@@ -2,11 +2,15 @@ package cluster
 
 import (
 	"fmt"
+	"math/rand/v2"
 	"testing"
+	"time"
 )
 
-// Every arrangement of up to eight workers has as few links between unreachable ones as is possible.
+// Every arrangement of up to eight workers has as few links between unreachable ones as is possible, whatever
+// their probes say.
 func TestUnreachableWorkersAreApart(t *testing.T) {
+	r := rand.New(rand.NewPCG(1, 2))
 	for n := 2; n <= 8; n++ {
 		for mask := range 1 << n {
 			workers, unreachable := make([]Worker, n), 0
@@ -16,14 +20,15 @@ func TestUnreachableWorkersAreApart(t *testing.T) {
 					unreachable++
 				}
 			}
-			ring, relayed, seen := ringOrder(workers), 0, map[string]bool{}
-			for i, w := range ring {
-				if seen[w.ID] = true; w.Origin != "" && ring[(i+1)%len(ring)].Origin != "" {
-					relayed++
+			for i := range workers {
+				workers[i].Network.Probes = map[string]time.Duration{}
+				for _, to := range workers[:i] {
+					workers[i].Network.Probes[to.ID] = time.Duration(1+r.IntN(50)) * minProbeTime
 				}
 			}
-			if want := max(0, 2*unreachable-n); relayed != want || len(ring) != n || len(seen) != n {
-				t.Fatalf("%d relayed links, want %d: %v", relayed, want, ring)
+			ring := ringOrder(workers)
+			if want := max(0, 2*unreachable-n); relayed(ring) != want || names(ring) != names(workers) {
+				t.Fatalf("%d relayed links, want %d: %v", relayed(ring), want, ring)
 			}
 		}
 	}

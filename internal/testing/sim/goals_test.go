@@ -42,7 +42,6 @@ type outcome struct {
 	took, busy         time.Duration // busy is the mean time for which a worker computed
 	job                *pb.Job
 	repeated, replaced int
-	relayed            float64 // bytes
 }
 
 // TestLongJobGoals simulates LoRA on chats of unequal lengths on one worker and on 32, without faults and with
@@ -51,7 +50,7 @@ func TestLongJobGoals(t *testing.T) {
 	if *report == "" {
 		t.Skip("takes minutes; run make bench-long-jobs")
 	}
-	request, resolved := chatJob(t, bytesScale, 1)
+	request, resolved := chatJob(t, chatCount, bytesScale, 1)
 	runs := []outcome{{name: "1 worker"}, {name: "32 workers"}, {name: "32 workers, one replaced every 10 minutes"}}
 	t.Run("runs", func(t *testing.T) {
 		for i, workers := range []int{1, goalWorkers, goalWorkers} {
@@ -90,7 +89,6 @@ func (o *outcome) measure(t *testing.T, request *pb.SubmitRequest, s site, repla
 		}
 		r.succeeds(5 * time.Hour)
 		o.job, o.repeated, o.took = r.job, r.repeated(), r.job.GetEndedAt().AsTime().Sub(r.began)
-		o.relayed = r.relayed("c1")
 		for _, m := range r.machines {
 			o.busy += time.Duration(hurry * m.busy.Load() / int64(workers))
 		}
@@ -103,7 +101,7 @@ func (o *outcome) measure(t *testing.T, request *pb.SubmitRequest, s site, repla
 
 // chatJob returns a job that leaves the settings of training to the defaults, and that job resolved. A tiny Llama
 // makes it a job of instruction tuning, and the layers behind it take the time and the bytes of the real one, each divided by its scale.
-func chatJob(t *testing.T, bytesScale, timeScale float64) (*pb.SubmitRequest, *prepare.Job) {
+func chatJob(t *testing.T, chats int, bytesScale, timeScale float64) (*pb.SubmitRequest, *prepare.Job) {
 	dir := folder(t)
 	for _, from := range []string{"pkg/pretrained/testdata/llama3", "pkg/dataset/testdata/letters"} {
 		if err := os.CopyFS(filepath.Join(dir, "llama"), os.DirFS("../../../"+from)); err != nil {
@@ -111,7 +109,7 @@ func chatJob(t *testing.T, bytesScale, timeScale float64) (*pb.SubmitRequest, *p
 		}
 	}
 	hubtest.Edit(t, dir, "llama/config.json", map[string]any{"max_position_embeddings": maxTokens})
-	tokens := writeChats(t, dir)
+	tokens := writeChats(t, dir, chats)
 	text := fmt.Sprintf("name: chats\ndata: {format: language, train: chats.jsonl, length: %d, template: none}\n"+
 		"model: [pretrained: {model: llama, mode: lora}, ballast: {gradient: %d}, work: %g, dense: 40]\n",
 		maxTokens/tokenScale, int(math.Round(adapterBytes/bytesScale)), tokenScale*tokenOperations/cost.TypicalSpeed/timeScale)
@@ -126,18 +124,18 @@ func chatJob(t *testing.T, bytesScale, timeScale float64) (*pb.SubmitRequest, *p
 	if err != nil {
 		t.Fatal(err)
 	}
-	if m := resolved.Train.Manifest; m.Records != chatCount || m.Planes[0].Total != tokens {
-		t.Fatalf("%d records of %d tokens, want %d of %d", m.Records, m.Planes[0].Total, chatCount, tokens)
+	if m := resolved.Train.Manifest; m.Records != int64(chats) || m.Planes[0].Total != tokens {
+		t.Fatalf("%d records of %d tokens, want %d of %d", m.Records, m.Planes[0].Total, chats, tokens)
 	}
 	return &pb.SubmitRequest{JobYaml: spec.Canonical(), FileName: "job.yaml", DataRoot: dir}, resolved
 }
 
 // writeChats writes chats with one token per letter, and returns the sum of their lengths.
-func writeChats(t *testing.T, dir string) (tokens int64) {
+func writeChats(t *testing.T, dir string, count int) (tokens int64) {
 	const around = 2 // the first token and the prompt; the last token is only a target
 	r := rand.New(rand.NewPCG(1, 3))
 	var chats strings.Builder
-	for i := range chatCount {
+	for i := range count {
 		length := min(medianTokens*math.Exp(sigma*r.NormFloat64()), maxTokens)
 		letters := max(int(math.Round(length/tokenScale))-around, 1)
 		tokens += int64(letters + around)

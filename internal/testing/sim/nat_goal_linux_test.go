@@ -4,6 +4,7 @@ import (
 	"context"
 	"flag"
 	"fmt"
+	"math"
 	"net"
 	"os"
 	"path/filepath"
@@ -31,28 +32,27 @@ var node = flag.Int("node", -1, "makes TestNode the coordinator (0) or a worker 
 const (
 	wanRate, wanLatency = 100e6 / 8, 25 * time.Millisecond
 	wanWorkers          = 8
-	wanSteps            = 60
-	wanBytesScale       = 4       // so that the gradient stays too long for halving
-	tcpWindow           = 4 << 20 // the default limit of Linux
-	// The check with real processes divides the computing time and the gradient by checkScale.
-	checkScale, checkSteps = 8, 16
+	wanBytesScale       = 16 // the gradient stays too long for halving
+	// The real gradient has 43 buckets, the scaled one 3. To try all groupings (see package overlap) takes 616 all-reduces instead of 48.
+	hiddenAllReduces = 616 - 48
+	tcpWindow        = 4 << 20 // the default limit of Linux
+	// The check with real processes divides the computing time by checkTimeScale.
+	checkTimeScale, checkSteps = 32, 5
 )
 
 // layout is one row of the report.
 type layout struct {
 	outcome
-	nat     []string
-	latency time.Duration
+	nat []string
 }
 
 func layouts() []layout {
 	all := []string{"w1", "w2", "w3", "w4", "w5", "w6", "w7", "w8"}
 	half := []string{"w2", "w4", "w6", "w8"}
 	return []layout{
-		{outcome{name: "every second"}, half, wanLatency},
-		{outcome{name: "all"}, all, wanLatency},
-		{outcome{name: "none"}, nil, wanLatency},
-		{outcome{name: "every second, at twice the latency"}, half, 2 * wanLatency},
+		{outcome{name: "every second"}, half},
+		{outcome{name: "all"}, all},
+		{outcome{name: "none"}, nil},
 	}
 }
 
@@ -63,26 +63,17 @@ func TestNATGoal(t *testing.T) {
 		t.Skip("takes minutes; run make bench-nat")
 	}
 	var b strings.Builder
-	fmt.Fprintf(&b, natConditions, wanSteps, wanBytesScale)
+	fmt.Fprintf(&b, natConditions, wanBytesScale)
 	t.Run("simulation", func(t *testing.T) { simulateGoal(t, &b) })
-	fmt.Fprintf(&b, checkConditions, checkScale, checkSteps)
+	fmt.Fprintf(&b, checkConditions, checkSteps, checkTimeScale)
 	t.Run("check", func(t *testing.T) { checkGoal(t, &b) })
 	if err := os.WriteFile(*report, []byte(b.String()), 0o644); err != nil {
 		t.Fatal(err)
 	}
 }
 
-// simulate runs a job on one worker, which it returns, and in each layout.
-func simulate(t *testing.T, request *pb.SubmitRequest, rate float64, rows []layout) (one outcome) {
-	one.name = "1 worker"
-	one.measure(t, proto.CloneOf(request), site{workers: 1}, false)
-	request.Overrides = append(request.Overrides, fmt.Sprint("workers.min=", wanWorkers))
-	for i := range rows {
-		l := &rows[i]
-		l.measure(t, proto.CloneOf(request), site{workers: wanWorkers, rate: rate, latency: l.latency, window: tcpWindow, nat: l.nat}, false)
-		sameHash(t, l.job, one.job)
-	}
-	return one
+func wanSite(rate float64, nat []string) site {
+	return site{workers: wanWorkers, rate: rate, latency: wanLatency, window: tcpWindow, nat: nat}
 }
 
 func sameHash(t *testing.T, got, want *pb.Job) {
@@ -92,47 +83,53 @@ func sameHash(t *testing.T, got, want *pb.Job) {
 }
 
 // efficiency returns the speedup over one worker, per worker, in percent.
-func efficiency(one outcome, took time.Duration) float64 {
-	return 100 * one.took.Seconds() / wanWorkers / took.Seconds()
+func efficiency(alone, took time.Duration) float64 {
+	return 100 * alone.Seconds() / wanWorkers / took.Seconds()
 }
 
 func simulateGoal(t *testing.T, b *strings.Builder) {
-	request, _ := chatJob(t, wanBytesScale, 1)
-	request.Overrides = []string{fmt.Sprint("steps=", wanSteps)}
-	rows := layouts()
-	one := simulate(t, request, wanRate/wanBytesScale, rows)
-	b.WriteString("\n| workers behind NAT | duration | efficiency | relayed per step | generations |\n|---|---:|---:|---:|---:|\n")
-	for _, l := range rows {
-		fmt.Fprintf(b, "| %s | %.1f min | %.1f %% | %.0f MB | %d |\n", l.name, l.took.Minutes(), efficiency(one, l.took),
-			l.relayed*wanBytesScale/wanSteps/1e6, l.job.GetGeneration())
-	}
-	got, step := efficiency(one, rows[0].took), rows[0].took.Seconds()/wanSteps
-	fmt.Fprintf(b, "\n- With every second worker behind NAT the efficiency is **%.1f %%**. The goal of 80 %% is %s.\n", got, map[bool]string{true: "met", false: "**not met**"}[got >= 80])
-	computing, bytes := rows[0].busy.Seconds()/wanSteps, 2*(wanWorkers-1)*adapterBytes/wanWorkers/wanRate
-	fmt.Fprintf(b, "- A step then takes %.1f s. The mean worker computes for %.1f s, and the bytes of the all-reduce need %.1f s at this rate. The other\n"+
-		"  %.1f s are latency, the wait for the worker with the most tokens, checkpoints, and the start and end of the job.\n", step, computing, bytes, step-computing-bytes)
-	b.WriteString("- If all workers are behind different NATs, the coordinator's link carries the traffic of all eight.\n- All runs gave the hash of one worker.\n")
+	request, resolved := chatJob(t, chatCount, wanBytesScale, 1)
+	steps, _ := resolved.Length()
+	one, l := outcome{name: "1 worker"}, layouts()[0]
+	one.measure(t, proto.CloneOf(request), site{workers: 1}, false)
+	request.Overrides = []string{fmt.Sprint("workers.min=", wanWorkers)}
+	l.measure(t, request, wanSite(wanRate/wanBytesScale, l.nat), false)
+	sameHash(t, l.job, one.job)
+	hops := 2 * (wanWorkers - 1)
+	tuning := hiddenAllReduces * time.Duration(hops) * wanLatency
+	got := efficiency(one.took, l.took+tuning)
+	fmt.Fprintf(b, "\nWith every second worker behind NAT, all %d steps take %.1f min instead of %.1f min on one worker: an efficiency of %.1f %%.\n"+
+		"Scaling hides an estimated %.1f min in which the ranks try how many buckets to all-reduce at once. With those it is **%.1f %%**. The goal of 80 %% is %s.\n",
+		steps, l.took.Minutes(), one.took.Minutes(), efficiency(one.took, l.took), tuning.Minutes(), got, map[bool]string{true: "met", false: "**not met**"}[got >= 80])
+	step, computing, bytes := l.took.Seconds()/float64(steps), one.took.Seconds()/wanWorkers/float64(steps), float64(hops)*adapterBytes/wanWorkers/wanRate
+	fmt.Fprintf(b, "\nA step takes %.1f s: %.1f s of computing and %.1f s for the bytes of the all-reduce. The other %.1f s are latency, the wait for the worker with\n"+
+		"the most tokens, uploads of checkpoints, and the start and end of the job. Faster machines or smaller batches lower the efficiency.\n", step, computing, bytes, step-computing-bytes)
+	fmt.Fprintf(b, "Both runs gave the same hash.\n\nIf all eight were behind different NATs, the coordinator's link would carry the bytes of all, for %.0f s per step: the efficiency would be below %.0f %%.\n",
+		wanWorkers*bytes, math.Ceil(100*computing/(computing+wanWorkers*bytes)))
 }
 
+// checkGoal compares the simulation with real processes. On slow links these need little CPU time.
 func checkGoal(t *testing.T, b *strings.Builder) {
-	request, _ := chatJob(t, checkScale, checkScale)
-	request.Overrides = []string{fmt.Sprint("steps=", checkSteps)}
-	rows := layouts()[:3]
-	one := simulate(t, request, wanRate, rows)
-	b.WriteString("\n| workers behind NAT | simulated | real | difference | simulated efficiency | real efficiency | load average |\n|---|---:|---:|---:|---:|---:|---:|\n")
-	for _, l := range rows {
-		t.Run(l.name, func(t *testing.T) {
-			job, took := runProcesses(t, proto.CloneOf(request), l)
-			sameHash(t, job, one.job)
+	all := layouts()
+	for _, c := range []struct {
+		layout
+		rate, bytesScale float64
+	}{{all[0], wanRate, 16}, {all[0], wanRate / 8, 32}, {all[1], wanRate / 8, 32}, {all[2], wanRate / 8, 32}} {
+		t.Run(fmt.Sprintf("%s at %g", c.name, 8*c.rate/1e6), func(t *testing.T) {
+			request, _ := chatJob(t, 128*checkSteps, c.bytesScale, checkTimeScale)
+			request.Overrides = []string{"global_batch=128", "lanes=128", "epochs=1", fmt.Sprint("workers.min=", wanWorkers)}
+			job, took := runProcesses(t, proto.CloneOf(request), c.rate, c.nat)
 			load, _ := os.ReadFile("/proc/loadavg") // Linux has it
-			fmt.Fprintf(b, "| %s | %.1f s | %.1f s | %+.1f %% | %.1f %% | %.1f %% | %s on %d cores |\n", l.name, l.took.Seconds(), took.Seconds(),
-				100*(took.Seconds()/l.took.Seconds()-1), efficiency(one, l.took), efficiency(one, took), strings.Fields(string(load))[0], runtime.NumCPU())
+			c.measure(t, request, wanSite(c.rate, c.nat), false)
+			sameHash(t, job, c.job)
+			fmt.Fprintf(b, "| %s | %g Mbit/s | %.1f MB | %.1f s | %.1f s | %+.0f %% | %s on %d cores |\n", c.name, 8*c.rate/1e6, adapterBytes/c.bytesScale/1e6,
+				c.took.Seconds(), took.Seconds(), 100*(took.Seconds()/c.took.Seconds()-1), strings.Fields(string(load))[0], runtime.NumCPU())
 		})
 	}
 }
 
 // runProcesses runs a job on real processes in network namespaces, and returns the time from its submission to its end.
-func runProcesses(t *testing.T, request *pb.SubmitRequest, l layout) (*pb.Job, time.Duration) {
+func runProcesses(t *testing.T, request *pb.SubmitRequest, rate float64, nat []string) (*pb.Job, time.Duration) {
 	must := func(err error) {
 		t.Helper()
 		if err != nil {
@@ -142,7 +139,7 @@ func runProcesses(t *testing.T, request *pb.SubmitRequest, l layout) (*pb.Job, t
 	network, err := netns.New(1 + wanWorkers)
 	must(err)
 	defer network.Close()
-	wan, err := netns.NewWAN(network.Hosts, wanRate, l.latency, func(i int) bool { return slices.Contains(l.nat, fmt.Sprint("w", i)) })
+	wan, err := netns.NewWAN(network.Hosts, rate, wanLatency, func(i int) bool { return slices.Contains(nat, fmt.Sprint("w", i)) })
 	must(err)
 	defer wan.Close()
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Minute)
@@ -170,7 +167,7 @@ func runProcesses(t *testing.T, request *pb.SubmitRequest, l layout) (*pb.Job, t
 	for began := time.Now(); ; time.Sleep(time.Second) { // the simulation prepares a job in no time
 		job, err := user.Job(ctx, answer.JobId)
 		if must(err); job.EndedAt != nil {
-			t.Logf("generation %d: %s", job.Generation, job.Error)
+			t.Logf("%s in %d generations %s", job.EndedAt.AsTime().Sub(began), job.Generation, job.Error)
 			return job, job.EndedAt.AsTime().Sub(began)
 		}
 	}
@@ -205,7 +202,6 @@ times the duration from submission to the stored model.
 **These are results of a simulation, not measurements.** The job, the data and the machines are those of [long-jobs.md](long-jobs.md): Llama-3.2-1B with
 LoRA of rank 16, a batch of 128 chats, a gradient of 45 MB in 32 bits, and 16 cores per machine.
 
-- **Job:** its first %d steps, with the start, the checkpoints and the upload of the model.
 - **Network:** every machine, the coordinator too, has 100 Mbit/s in each direction. A round trip takes 50 ms. Each NAT has one worker behind it.
   No packet is lost, and TCP has no slow start. There is no TLS.
 - All of the all-reduce follows the backward pass; with the real network most would overlap with it.
@@ -216,9 +212,12 @@ LoRA of rank 16, a batch of 128 chats, a gradient of 45 MB in 32 bits, and 16 co
 const checkConditions = `
 ## Check with real processes
 
-The same job, with computing time and gradient divided by %d, for %d steps. The links keep their 100 Mbit/s and 50 ms, so latency weighs more.
+The same job with the chats of %d steps, a smaller gradient and %d times less computing, so that the network decides the duration. A round trip takes 50 ms.
 A coordinator and eight workers run in network namespaces, in real time, over the kernel's TCP. A router in user space delays the packets
 (MTU 9000), drops those that would queue for more than 100 ms, and drops connections to the workers behind NAT; it rewrites no address. The model
 still pauses instead of computing, so this checks the network side of the simulation, not the assumed speed of the machines.
-The load average is that of the whole machine, at the end of each run.
+The load average is that of the whole machine, at the end of each run. Both sides gave the same hash.
+
+| workers behind NAT | links | gradient | simulated | real | difference | load average |
+|---|---:|---:|---:|---:|---:|---:|
 `

@@ -113,7 +113,7 @@ func TestShards(t *testing.T) {
 		play    func(*scenario) (job string)
 	}{
 		{"quarters", 4, quarters}, {"lost leader", 0, shardsOutliveTheLeader},
-		{"full disk", 1, shardsInMemory}, {"collected", 0, collectedShards}, {"no room", 1, noRoomForShards},
+		{"unreachable holder", 0, shardsFromBehindNAT}, {"full disk", 1, shardsInMemory}, {"collected", 0, collectedShards}, {"no room", 1, noRoomForShards},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			dir := folder(t)
@@ -171,6 +171,27 @@ func shardsOutliveTheLeader(s *scenario) string {
 	time.Sleep(3 * time.Second)
 	s.restartAll()
 	time.Sleep(10 * time.Second)
+	return id
+}
+
+// A newcomer gets shards that only a worker behind NAT has, through the relay.
+func shardsFromBehindNAT(s *scenario) string {
+	s.nat = []string{"w1", "w2"}
+	s.addWorkers(1)
+	s.succeeds(s.submit(shardedJob...))
+	id := s.submit(append(shardedJob, "workers.min=2")...)
+	time.Sleep(3 * time.Second)
+	for c := range s.peers {
+		for _, name := range s.shards() {
+			s.check(os.RemoveAll(filepath.Join(s.machines[c].disk, "data", "sent", "files", name)))
+		}
+	}
+	s.addWorkers(1)
+	if s.succeeds(id); s.stored("w2") == 0 {
+		s.t.Error("w2 has fetched no shards")
+	}
+	s.parsedNothing()
+	s.check(s.client.Delete(s.t.Context(), "sim-1"))
 	return id
 }
 
