@@ -95,6 +95,9 @@ type explainer struct {
 }
 
 func (m *Model) explainer(output, class string) (*explainer, error) {
+	if m.FindsAnomalies() {
+		return nil, fmt.Errorf("%s scores rows; predict names the columns that make each unusual", m.parts.Name)
+	}
 	if m.parts.Plan.Drawn() || m.parts.Plan.OwnTarget() || m.Embeds() {
 		return nil, fmt.Errorf("%s has no prediction to explain", m.parts.Name)
 	}

@@ -25,8 +25,9 @@ const (
 	maxPasses = 16
 	// minDeviation bounds the deviation of a residual from below, in the units of the features.
 	minDeviation = 0.05
-	// ownWeight is the weight of the term for a value by itself.
-	ownWeight = 2
+	// ownWeight is the weight of the term for a number by itself. For a discrete value it is the other term
+	// that has contextWeight, as the outputs of the model understate how rare a combination is.
+	ownWeight, contextWeight = 2, 2
 	// smoothing is the weight of a value's frequency in its probability, beside the model's output.
 	smoothing = 0.01
 	// Causes are at most maxCauses columns; all but the first have at least minFraction of the error.
@@ -182,5 +183,5 @@ func surprise(frequency, maxFrequency float64, output, maxOutput float32) float6
 		return float64((1-smoothing)*float64(min(max(output, 0), 1))) + float64(smoothing*frequency)
 	}
 	given := detmath.Log(probability(maxOutput, maxFrequency) / probability(output, frequency))
-	return 2 * max(given+float64(ownWeight*detmath.Log(maxFrequency/frequency)), 0)
+	return 2 * max(float64(contextWeight*given)+detmath.Log(maxFrequency/frequency), 0)
 }

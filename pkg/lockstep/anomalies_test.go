@@ -1,0 +1,85 @@
+package lockstep_test
+
+import (
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"path/filepath"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/lockstep-ml/lockstep/pkg/lockstep"
+	"github.com/lockstep-ml/lockstep/pkg/model"
+)
+
+// writePayments writes 600 payments on working days, of which PAY7, PAY107, … are 40 times too large.
+func writePayments(t *testing.T) (file string, rows []any) {
+	r, text := rand.New(rand.NewPCG(1, 2)), "id,day,dept,site,units,amount,note\n"
+	for i := range 600 {
+		kind, units := r.IntN(3), 1+r.IntN(20)
+		amount := float64(units) * []float64{10, 90, 30}[kind] * (0.9 + 0.2*r.Float64())
+		if i%100 == 7 {
+			amount *= 40
+		}
+		row := map[string]any{"day": time.Date(2024, 1, 1+7*r.IntN(52)+r.IntN(5), 0, 0, 0, 0, time.UTC).Format(time.DateOnly),
+			"dept": []string{"ops", "it", "hr"}[kind], "site": []string{"Oslo", "Rome", "Bern"}[kind], "units": units, "amount": amount}
+		text += fmt.Sprintf("PAY%d,%s,%s,%s,%d,%.2f,paid as agreed in letter %d\n", i, row["day"], row["dept"], row["site"], units, amount, i)
+		rows = append(rows, row)
+	}
+	file = filepath.Join(t.TempDir(), "payments.csv")
+	write(t, file, text)
+	return file, rows
+}
+
+func TestAnomalies(t *testing.T) {
+	file, rows := writePayments(t)
+	_, trained := train(t, lockstep.Job{File: file, Anomalies: true}, lockstep.Options{})
+	m, err := model.Open(trained, model.Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer m.Close()
+	score := func(rows ...any) []model.Prediction {
+		t.Helper()
+		all, err := m.Predict(rows...)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return all
+	}
+	lowest, usual, above := 1e9, 0.0, 0
+	for i, p := range score(rows...) {
+		if p.Anomaly.Score > 1 {
+			above++
+		}
+		if i%100 != 7 {
+			usual = max(usual, p.Anomaly.Score)
+		} else if lowest = min(lowest, p.Anomaly.Score); p.Anomaly.Columns[0].Name != "amount" {
+			t.Errorf("PAY%d has %+v", i, p.Anomaly)
+		}
+	}
+	if lowest <= usual || above < 28 || above > 32 {
+		t.Errorf("anomalies score from %v, other rows up to %v; %d rows score above 1", lowest, usual, above)
+	}
+	plain := map[string]any{"day": "2024-06-12", "dept": "hr", "site": "Bern", "units": 10, "amount": 300}
+	if a := score(plain)[0].Anomaly; a.Score > 0.9 {
+		t.Errorf("a usual row has %+v", a)
+	}
+	for _, c := range []struct {
+		column string
+		value  any
+	}{{"amount", 1e9}, {"amount", -3000}, {"amount", nil}, {"units", 5000}, {"site", "Rome"}, {"site", "Lima"}, {"dept", nil}, {"day", "2042-06-12"}, {"day", "2024-06-16"}} {
+		row := maps.Clone(plain)
+		row[c.column] = c.value
+		a := score(row)[0].Anomaly
+		at := slices.IndexFunc(a.Columns, func(u model.UnusualColumn) bool { return u.Name == c.column })
+		if a.Score <= 1 || at < 0 || at > 0 && c.value != "Rome" { // which contradicts dept, so either may come first
+			t.Errorf("%s = %v has %+v", c.column, c.value, a)
+			continue
+		}
+		if got, ok := a.Columns[at].Expected.(float64); c.column == "amount" && (!ok || got < 240 || got > 360) || c.column == "site" && a.Columns[at].Expected != "Bern" {
+			t.Errorf("instead of %s = %v the model expects %v", c.column, c.value, a.Columns[at].Expected)
+		}
+	}
+}
