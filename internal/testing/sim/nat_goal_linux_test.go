@@ -216,7 +216,8 @@ The same job with the chats of %d steps, a smaller gradient and %d times less co
 A coordinator and eight workers run in network namespaces, in real time, over the kernel's TCP. A router in user space delays the packets
 (MTU 9000), drops those that would queue for more than 100 ms, and drops connections to the workers behind NAT; it rewrites no address. The model
 still pauses instead of computing, so this checks the network side of the simulation, not the assumed speed of the machines.
-The load average is that of the whole machine, at the end of each run. Both sides gave the same hash.
+The load average is that of the whole machine, at the end of each run; on a busy one, only a run with ` + "`nice -n -20`" + ` gets its CPU time
+at once. Both sides gave the same hash.
 
 | workers behind NAT | links | gradient | simulated | real | difference | load average |
 |---|---:|---:|---:|---:|---:|---:|
