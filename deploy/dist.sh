@@ -47,12 +47,12 @@ package() {
 	install -D -m 755 "$from/lockstep" "$root/usr/bin/lockstep"
 	install -D -m 644 -t "$root/usr/lib/systemd/system" deploy/debian/*.service
 	install -D -m 644 deploy/debian/sysusers.conf "$root/usr/lib/sysusers.d/lockstep.conf"
-	install -D -m 644 -t "$root/etc/lockstep" deploy/debian/*.yaml
+	install -D -m 644 -t "$root/usr/share/lockstep" deploy/debian/*.yaml
+	mkdir -p "$root/etc/lockstep"
 	mkdir -p "$root/usr/share/doc/lockstep"
 	cp -r "$from/README.md" "$from/CHANGELOG.md" "$from/docs" "$root/usr/share/doc/lockstep"
 	cat "$from/LICENSE" "$from/LICENSES-OF-MODULES" >"$root/usr/share/doc/lockstep/copyright"
 	install -D -m 755 -t "$root/DEBIAN" deploy/debian/postinst deploy/debian/prerm deploy/debian/postrm
-	(cd "$root" && find etc -type f | sort | sed 's|^|/|') >"$root/DEBIAN/conffiles"
 	cat >"$root/DEBIAN/control" <<-END
 		Package: lockstep
 		Version: $number

@@ -2,13 +2,14 @@
 # lists may stand here, without its dashes. After a change: systemctl restart lockstep-coordinator
 data-dir: /var/lib/lockstep/coordinator
 
-# As it is, only this machine reaches the coordinator. For a cluster of several machines, create
-# certificates with `lockstep certs`, copy this machine's to /etc/lockstep, readable for the group
-# lockstep, and set:
+# As it is, only this machine reaches the coordinator. For a cluster of several machines, create an
+# authority and a token as /usr/share/doc/lockstep/docs/operations.md shows, and set:
+#
+# listen: 10.0.0.1:7400
+# authority: /etc/lockstep/authority
+# token: /etc/lockstep/token
+
+# For three coordinators, copy the authority and the token to each, and also set:
 #
 # id: c1
-# listen: 10.0.0.1:7400
 # peers: {c1: "10.0.0.1:7400", c2: "10.0.0.2:7400", c3: "10.0.0.3:7400"}
-# tls-ca: /etc/lockstep/ca.pem
-# tls-cert: /etc/lockstep/c1.pem
-# tls-key: /etc/lockstep/c1-key.pem

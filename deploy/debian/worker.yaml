@@ -2,13 +2,8 @@
 # stand here, without its dashes. After a change: systemctl restart lockstep-worker
 data-dir: /var/lib/lockstep/worker
 
-# As it is, the worker looks for a coordinator on this machine. For a cluster of several machines,
-# create certificates with `lockstep certs`, copy this machine's to /etc/lockstep, readable for the
-# group lockstep, and set:
+# As it is, the worker looks for a coordinator on this machine, without TLS. To join a cluster, put
+# a token for workers into a file that the user lockstep can read, and set:
 #
-# id: w1
-# listen: 10.0.1.1:7500
-# coordinators: ["10.0.0.1:7400", "10.0.0.2:7400", "10.0.0.3:7400"]
-# tls-ca: /etc/lockstep/ca.pem
-# tls-cert: /etc/lockstep/w1.pem
-# tls-key: /etc/lockstep/w1-key.pem
+# coordinators: ["10.0.0.1:7400"]
+# token: /etc/lockstep/token

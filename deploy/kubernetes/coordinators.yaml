@@ -51,10 +51,23 @@ spec:
             - {name: LOCKSTEP_SENT_DATA, value: "40"} # GiB of uploads, shards, checkpoints and models; change it with the volume's size
             - {name: LOCKSTEP_DATA_CACHE, value: /tmp/prepared} # on the node's disk, since it needs no durability
             - {name: LOCKSTEP_HTTP_HOSTS, value: "$(POD).lockstep.$(NAMESPACE).svc,$(POD).lockstep.$(NAMESPACE).svc.cluster.local"}
-            - {name: LOCKSTEP_INSECURE, value: "true"} # network.yaml says who may connect
+            - {name: LOCKSTEP_AUTHORITY, value: /etc/lockstep/authority}
+            - {name: LOCKSTEP_TOKEN, value: /etc/lockstep/workers/token}
+            # The coordinator issues these files. Probes and `kubectl exec … /lockstep` use them too.
+            - {name: LOCKSTEP_TLS_CA, value: /var/lib/lockstep/identity/ca.pem}
+            - {name: LOCKSTEP_TLS_CERT, value: /var/lib/lockstep/identity/cert.pem}
+            - {name: LOCKSTEP_TLS_KEY, value: /var/lib/lockstep/identity/cert-key.pem}
           ports: [{name: grpc, containerPort: 7400}]
-          readinessProbe: {grpc: {port: 7400}, periodSeconds: 2}
-          livenessProbe: {grpc: {port: 7400}, initialDelaySeconds: 30, failureThreshold: 6}
+          # The gRPC probes of Kubernetes cannot show a certificate.
+          readinessProbe:
+            exec: {command: [/lockstep, health, "127.0.0.1:7400"]}
+            periodSeconds: 3
+            timeoutSeconds: 10
+          livenessProbe:
+            exec: {command: [/lockstep, health, "127.0.0.1:7400"]}
+            initialDelaySeconds: 30
+            timeoutSeconds: 10
+            failureThreshold: 6
           resources:
             requests: {cpu: 250m, memory: 512Mi}
             limits: {memory: 2Gi}
@@ -62,7 +75,12 @@ spec:
           volumeMounts:
             - {name: data, mountPath: /var/lib/lockstep}
             - {name: tmp, mountPath: /tmp}
-      volumes: [{name: tmp, emptyDir: {}}]
+            - {name: authority, mountPath: /etc/lockstep/authority}
+            - {name: token, mountPath: /etc/lockstep/workers}
+      volumes:
+        - {name: tmp, emptyDir: {}}
+        - {name: authority, secret: {secretName: lockstep-authority, defaultMode: 288}} # 0440
+        - {name: token, secret: {secretName: lockstep-token, defaultMode: 288}}
   volumeClaimTemplates:
     - metadata: {name: data}
       spec:

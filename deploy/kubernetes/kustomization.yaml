@@ -1,7 +1,5 @@
-# Three coordinators and two to ten workers. To install them in a namespace of their own:
-#
-#	kubectl create namespace lockstep
-#	kubectl apply -n lockstep -k .
+# Three coordinators and two to ten workers, with mutual TLS. They need the Secrets lockstep-authority
+# and lockstep-token: see "On Kubernetes" in docs/operations.md.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources: [coordinators.yaml, workers.yaml, network.yaml]

@@ -1,5 +1,5 @@
-# Without certificates, whoever reaches the cluster may use it. So only its own pods, and those
-# labelled lockstep-client, may connect. This needs a network plugin that enforces policies.
+# Every connection needs a certificate. Besides, only the cluster's own pods, and those labelled
+# lockstep-client, may connect, if the network plugin enforces policies.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:

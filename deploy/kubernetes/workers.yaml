@@ -1,5 +1,5 @@
-# Workers join the running jobs by themselves. Their disks are disposable: the coordinators keep
-# checkpoints and models.
+# Workers get their certificates with the token, and join the running jobs by themselves. Their disks are
+# disposable: the coordinators keep checkpoints and models.
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -32,10 +32,33 @@ spec:
             - {name: LOCKSTEP_DATA_DIR, value: /var/lib/lockstep}
             - {name: LOCKSTEP_SENT_DATA, value: "20"} # GiB of weights and tokenizers
             - {name: LOCKSTEP_SHARD_CACHE, value: "40"} # GiB; the rest of the volume is for checkpoints
-            - {name: LOCKSTEP_INSECURE, value: "true"} # network.yaml says who may connect
+            - {name: LOCKSTEP_TOKEN, value: /etc/lockstep/workers/token}
           ports: [{name: grpc, containerPort: 7500}]
-          readinessProbe: {grpc: {port: 7500, service: session}, periodSeconds: 2} # an update pauses while there is no leader
-          livenessProbe: {grpc: {port: 7500}, initialDelaySeconds: 30, failureThreshold: 6}
+          # The gRPC probes of Kubernetes cannot show a certificate.
+          readinessProbe:
+            exec:
+              command:
+                - /lockstep
+                - health
+                - 127.0.0.1:7500
+                - --service=session # an update pauses while there is no leader
+                - --tls-ca=/var/lib/lockstep/identity/ca.pem
+                - --tls-cert=/var/lib/lockstep/identity/cert.pem
+                - --tls-key=/var/lib/lockstep/identity/cert-key.pem
+            periodSeconds: 3
+            timeoutSeconds: 10
+          livenessProbe:
+            exec:
+              command:
+                - /lockstep
+                - health
+                - 127.0.0.1:7500
+                - --tls-ca=/var/lib/lockstep/identity/ca.pem
+                - --tls-cert=/var/lib/lockstep/identity/cert.pem
+                - --tls-key=/var/lib/lockstep/identity/cert-key.pem
+            initialDelaySeconds: 60 # it serves only once it has joined
+            timeoutSeconds: 10
+            failureThreshold: 6
           resources: # a worker has a thread for each CPU of its limit
             requests: {cpu: "4", memory: 4Gi}
             limits: {cpu: "4", memory: 4Gi}
@@ -43,9 +66,11 @@ spec:
           volumeMounts:
             - {name: data, mountPath: /var/lib/lockstep}
             - {name: tmp, mountPath: /tmp}
+            - {name: token, mountPath: /etc/lockstep/workers}
       volumes:
         - {name: data, emptyDir: {sizeLimit: 100Gi}}
         - {name: tmp, emptyDir: {}}
+        - {name: token, secret: {secretName: lockstep-token, defaultMode: 288}} # 0440
 ---
 # Workers are busy while they train, and idle otherwise.
 apiVersion: autoscaling/v2

@@ -21,8 +21,9 @@ type pods struct {
 		Template struct {
 			Spec struct {
 				Containers []struct {
-					Args []string
-					Env  []struct{ Name, Value string }
+					Args           []string
+					Env            []struct{ Name, Value string }
+					ReadinessProbe struct{ Exec struct{ Command []string } } `yaml:"readinessProbe"`
 				}
 			}
 		}
@@ -49,17 +50,26 @@ func manifest(t *testing.T, file, kind string) pods {
 	return pods{}
 }
 
-// start returns the shell command that runs one of the pods at its address.
+// start returns the shell commands that run one of the pods at its address.
 func (p pods) start(name, ip string) string {
-	c := p.Spec.Template.Spec.Containers[0]
+	return fmt.Sprintf("ip address add %s dev lo\n%s >%s.log 2>&1 &\n", ip, p.exec(name, ip, p.Spec.Template.Spec.Containers[0].Args), name)
+}
+
+// probe returns the shell command of a pod's readiness probe. Here pods share loopback, so it calls the pod's address.
+func (p pods) probe(name, ip string) string {
+	return strings.Replace(p.exec(name, ip, p.Spec.Template.Spec.Containers[0].ReadinessProbe.Exec.Command[1:]), "127.0.0.1", "["+ip+"]", 1)
+}
+
+// exec returns the shell command that runs lockstep with the variables and files of a pod.
+func (p pods) exec(name, ip string, args []string) string {
 	words := []string{"env", "-i"}
-	for _, v := range c.Env {
+	for _, v := range p.Spec.Template.Spec.Containers[0].Env {
 		if v.Value != "" { // others come from the pod
 			words = append(words, v.Name+"="+v.Value)
 		}
 	}
-	fill := strings.NewReplacer("$(POD_IP)", ip, "$(POD)", name, "$(NAMESPACE)", "default", "=:", "=["+ip+"]:", "/var/lib/lockstep", "$PWD/"+name)
-	return fmt.Sprintf("ip address add %s dev lo\n%s >%s.log 2>&1 &\n", ip, fill.Replace(strings.Join(append(append(words, "$(command -v lockstep)"), c.Args...), " ")), name)
+	fill := strings.NewReplacer("$(POD_IP)", ip, "$(POD)", name, "$(NAMESPACE)", "default", "=:", "=["+ip+"]:", "/var/lib/lockstep", "$PWD/"+name, "/etc/lockstep", "$PWD")
+	return fill.Replace(strings.Join(append(append(words, "$(command -v lockstep)"), args...), " "))
 }
 
 // The commands and variables of the Kubernetes manifests make a cluster, where each pod has an address
@@ -101,14 +111,26 @@ func runPods(t *testing.T, prefix string) {
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
-	script := "set -eu\nip link set lo up\nmount --bind hosts /etc/hosts\n" + starts.String() + `
-at="-c lockstep-0.lockstep:7400,lockstep-1.lockstep:7400"
-lockstep cluster ready --workers 2 $at || { tail -n 3 *.log; exit 1; }
-lockstep submit ` + job + ` --set epochs=1 --set workers.min=2 --watch $at
+	probe := workers.probe("worker-0", prefix+"11")
+	script := `set -eu
+trap 'tail -n 3 *.log' ERR
+ip link set lo up
+mount --bind hosts /etc/hosts
+mkdir workers
+lockstep token create --authority authority >workers/token
+` + starts.String() + `
+until [ -e lockstep-0/identity/cluster.json ]; do sleep 0.1; done
+` + coordinators.exec("lockstep-0", prefix+"1", []string{"cluster ready --workers 2 -c lockstep-0.lockstep:7400"}) + `
+` + coordinators.exec("lockstep-0", prefix+"1", []string{"token create --user anna -c lockstep-0.lockstep:7400 >anna"}) + `
+lockstep join lockstep-1.lockstep:7400 --token anna
+lockstep submit ` + job + ` --set epochs=1 --set workers.min=2 --watch
+until ` + probe + `; do sleep 0.1; done
+kill -KILL %1 %2 %3 # the coordinators: a worker without a leader is alive, but not ready
+until ` + probe + ` 2>&1 | grep NOT_SERVING; do sleep 0.1; done
 `
 	cmd := exec.CommandContext(ctx, "unshare", append(namespaces, "bash", "-c", script)...)
 	cmd.Dir, cmd.WaitDelay = dir, 5*time.Second
-	cmd.Env = append(os.Environ(), "PATH="+bin+":"+os.Getenv("PATH"))
+	cmd.Env = append(os.Environ(), "PATH="+bin+":"+os.Getenv("PATH"), "LOCKSTEP_HOME="+dir)
 	out, err := cmd.CombinedOutput()
 	if err != nil || !strings.Contains(string(out), "weights sha256:") {
 		t.Errorf("%v\n%s", err, out)

@@ -6,15 +6,17 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"google.golang.org/grpc/status"
 
 	"github.com/lockstep-ml/lockstep/internal/app/cli/cliflag"
 	"github.com/lockstep-ml/lockstep/internal/app/connect"
-	"github.com/lockstep-ml/lockstep/pkg/client"
+	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 )
 
 // NewHealth returns the command that checks a node. Container engines call it.
 func NewHealth() *cobra.Command {
 	var s connect.Session
+	var service string
 	cmd := &cobra.Command{
 		Use:    "health ADDRESS",
 		Short:  "Check whether a coordinator or worker serves requests",
@@ -23,13 +25,14 @@ func NewHealth() *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx, cancel := context.WithTimeout(cmd.Context(), 2*time.Second)
 			defer cancel()
-			if err := client.Health(ctx, args[0], s.Security); err != nil {
-				return fmt.Errorf("%s: %w", args[0], err)
+			if err := secure.CheckHealth(ctx, args[0], service, s.Security); err != nil {
+				return fmt.Errorf("%s: %s", args[0], status.Convert(err).Message())
 			}
 			_, err := fmt.Fprintln(cmd.OutOrStdout(), "serving")
 			return err
 		},
 	}
+	cmd.Flags().StringVar(&service, "service", "", "name of the gRPC health check; a worker passes session only while it is connected to the leader")
 	cliflag.Session(&s, cmd.Flags())
 	return cmd
 }

@@ -1,0 +1,32 @@
+package secure
+
+import (
+	"context"
+	"fmt"
+	"net"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/health/grpc_health_v1"
+)
+
+// CheckHealth returns nil if the coordinator or worker at address passes the gRPC health check
+// with this name. The check without a name passes while the node serves requests.
+func CheckHealth(ctx context.Context, address, service string, c Config) error {
+	if _, _, err := net.SplitHostPort(address); err != nil {
+		return fmt.Errorf("give host:port: %w", err)
+	}
+	options, err := DialOptions(c.ToWorkers())
+	if err != nil {
+		return err
+	}
+	conn, err := grpc.NewClient(address, options...)
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	answer, err := grpc_health_v1.NewHealthClient(conn).Check(ctx, &grpc_health_v1.HealthCheckRequest{Service: service})
+	if err == nil && answer.Status != grpc_health_v1.HealthCheckResponse_SERVING {
+		err = fmt.Errorf("its health status is %s", answer.Status)
+	}
+	return err
+}
