@@ -22,11 +22,13 @@ class Node:
     """What a worker may use; 0 if it is unknown."""
     trouble: str = ""
     """Why the node does no work although it is alive; empty if it does."""
+    unreachable: str = ""
+    """Why the leader cannot call a worker, which then trains over outbound connections; empty if it can."""
 
 
 def nodes_of(answer: jobs_pb2.NodesResponse) -> list[Node]:
     nodes = [Node(c.id, "leader" if c.leader else "follower", c.address, c.alive, c.version, trouble=c.trouble) for c in answer.coordinators]
     for w in answer.workers:
         trouble = "it has computed wrongly, and gets no jobs until it restarts" if w.faulty else ""
-        nodes.append(Node(w.id, "worker", w.address, w.alive, w.version, w.job_id, w.threads, w.memory_limit_bytes, trouble))
+        nodes.append(Node(w.id, "worker", w.address, w.alive, w.version, w.job_id, w.threads, w.memory_limit_bytes, trouble, w.unreachable))
     return nodes

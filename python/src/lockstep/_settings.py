@@ -20,7 +20,12 @@ def resolve(coordinators: str | Sequence[str] | None, files: Files) -> tuple[Seq
     ca, cert, key = files
     files = ca or os.getenv("LOCKSTEP_TLS_CA"), cert or os.getenv("LOCKSTEP_TLS_CERT"), key or os.getenv("LOCKSTEP_TLS_KEY")
     folder = Path(os.getenv("LOCKSTEP_HOME") or os.path.expanduser("~/.lockstep"), "user")
-    joined = [] if any(files) else _coordinators_in(folder / "cluster.json")
+    try:
+        joined = [] if any(files) else _coordinators_in(folder / "cluster.json")
+    except Error:
+        if coordinators is None:
+            raise
+        joined = []
     if joined and (coordinators is None or set(coordinators) & set(joined)):
         return coordinators or joined, (folder / "ca.pem", folder / "cert.pem", folder / "cert-key.pem")
     return ["127.0.0.1:7400"] if coordinators is None else coordinators, files
@@ -28,7 +33,9 @@ def resolve(coordinators: str | Sequence[str] | None, files: Files) -> tuple[Seq
 
 def _coordinators_in(file: Path) -> list[str]:
     try:
-        return list(json.loads(file.read_bytes())["coordinators"])
+        if addresses := list(json.loads(file.read_bytes())["coordinators"]):
+            return addresses
+        raise ValueError("it names no coordinators")
     except FileNotFoundError:
         return []
     except (OSError, ValueError, KeyError, TypeError) as error:
