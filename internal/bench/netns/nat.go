@@ -1,0 +1,38 @@
+package netns
+
+import (
+	"context"
+	"fmt"
+	"strings"
+)
+
+// masquerade lets connections out through Interface, and only their answers back in.
+const masquerade = `table ip nat {
+	chain out { type nat hook postrouting priority srcnat; oifname "` + Interface + `" masquerade; }
+	chain through { type filter hook forward priority filter; iifname "` + Interface + `" ct state != established drop; }
+}`
+
+// BehindNAT makes a host the router of a private network, and returns the only machine in it. All such
+// machines have the address 192.168.1.2, as they may in homes and offices. It needs nft (Debian: nftables).
+func (n *Network) BehindNAT(ctx context.Context, router Host) (Host, error) {
+	const gateway, inside = "192.168.1.1", "lan0"
+	h := Host{Namespace: router.Namespace + "-private", Address: "192.168.1.2"}
+	if err := n.add(h, Interface, "type", "veth", "peer", "name", inside, "netns", router.Namespace); err != nil {
+		return h, err
+	}
+	for _, args := range [][]string{
+		{"-n", router.Namespace, "addr", "add", gateway + "/24", "dev", inside},
+		{"-n", router.Namespace, "link", "set", inside, "up"},
+		{"-n", h.Namespace, "route", "add", "default", "via", gateway},
+	} {
+		if err := ip(args...); err != nil {
+			return h, err
+		}
+	}
+	cmd := router.Command(ctx, "sh", "-c", "echo 1 >/proc/sys/net/ipv4/ip_forward && nft -f -")
+	cmd.Stdin = strings.NewReader(masquerade)
+	if out, err := cmd.CombinedOutput(); err != nil {
+		return h, fmt.Errorf("NAT in %s: %w: %s", router.Namespace, err, strings.TrimSpace(string(out)))
+	}
+	return h, nil
+}
