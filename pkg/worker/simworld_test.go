@@ -325,7 +325,7 @@ func (w *simProcess) prepare(_ context.Context, a *pb.Assignment) (*task, error)
 	tested := measured{steps: test.StepsPerEpoch(), open: func(_ context.Context, lanes []int) (batches, error) {
 		return &toyBatches{dealer: test, lanes: lanes, hook: w.hook}, nil
 	}}
-	t.epochEnd, t.jobEnd = &measured{true, tested.open, tested.steps}, &tested
+	t.epochEnd, t.jobEnd = &measured{validation: true, open: tested.open, steps: tested.steps}, &tested
 	if w.net.refits { // the records do not matter, only that there are others
 		all := simDealer(simRecords + 2*simTest)
 		t.span.RefitPass = all.StepsPerEpoch()
