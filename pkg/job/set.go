@@ -19,6 +19,9 @@ func override(root *node, set string, ps *problems) {
 	at := place{line: 1, column: 1, set: set}
 	path, text, ok := strings.Cut(set, "=")
 	segs, valid := splitPath(strings.TrimSpace(path))
+	if column, typed := strings.CutPrefix(strings.TrimSpace(path), "data.columns."); typed && column != "" { // a name may have points and brackets
+		segs, valid = []seg{{key: "data", index: -1}, {key: "columns", index: -1}, {key: column, index: -1}}, true
+	}
 	switch {
 	case !ok:
 		ps.add(at, `expected path=value, as in "optimizer.adam.lr=0.01"`)

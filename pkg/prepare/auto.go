@@ -80,15 +80,15 @@ func (a *auto) profile(ctx context.Context) (targets []profile.Column, err error
 		c := a.table.Column(name)
 		if targets = append(targets, *c); c.Task == "" {
 			err = errors.Join(err, nn.Error{Path: "data.target",
-				Msg: fmt.Sprintf("%q cannot be predicted (%s); expected a column of numbers, classes or lists of labels%s", name, c.Reason, asClasses(c))})
+				Msg: fmt.Sprintf("%q cannot be predicted (%s); expected a column of numbers, classes or lists of labels%s", name, c.Reason, asClasses(c, a.table.Rows))})
 		}
 	}
 	return targets, err
 }
 
 // asClasses returns the remedy for a target whose values may be classes after all, or "".
-func asClasses(c *profile.Column) string {
-	if c.Distinct < 2 {
+func asClasses(c *profile.Column, rows int64) string {
+	if c.Distinct < 2 || 2*c.Distinct > rows-c.Missing {
 		return ""
 	}
 	return fmt.Sprintf("; if its values are classes, set data.columns.%s: category", c.Name)

@@ -125,7 +125,7 @@ func TestAutomaticJobsThatAreRefused(t *testing.T) {
 	root := customers(t)
 	for set, want := range map[string]string{
 		"data.target=chrun":        `did you mean "churn"`,
-		"data.target=note":         `if its values are classes, set data.columns.note: category`,
+		"data.target=note":         `"note" cannot be predicted`,
 		"data.target=null":         `"target" is missing`,
 		"model.auto.text_encodr=x": `did you mean "text_encoder"`,
 		"data.columns.note=ignore model.auto.text_encoder=x": "no text column",
@@ -164,6 +164,28 @@ func TestAutomaticJobsReadTimesAndIgnoreRowNumbers(t *testing.T) {
 		}
 		if fmt.Sprint(got) != want {
 			t.Errorf("%s: the inputs are %v, want %s", set, got, want)
+		}
+	}
+}
+
+// Each remedy is tried.
+func TestRemediesForNamesAndTargets(t *testing.T) {
+	table := "Sepal.Length [cm],x,\"per 100,000\",churn\n"
+	for i := range 60 {
+		table += fmt.Sprintf("%d,%d,%d,2024-01-%02d\n", i*i%17, i*i%13, i*i%29, 1+i%3)
+	}
+	root := t.TempDir()
+	hubtest.Write(t, root, "t.csv", table)
+	for given, remedy := range map[string][2]string{
+		"data.target=churn":              {"set data.columns.churn: category", "data.columns.churn=category"},
+		`data.target=["per 100", "000"]`: {`--set 'data.target="per 100,000"'`, `data.target="per 100,000"`},
+	} {
+		if _, err := autoJob(t, root, given); err == nil || !strings.Contains(err.Error(), remedy[0]) {
+			t.Errorf("%s: %v, want %s", given, err, remedy[0])
+		}
+		j, err := autoJob(t, root, given, remedy[1], "data.columns.Sepal.Length [cm]=ignore")
+		if err != nil || j.Table.Columns[0].Type != "ignore" {
+			t.Errorf("%s: %v", remedy[1], err)
 		}
 	}
 }

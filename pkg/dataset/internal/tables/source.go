@@ -3,6 +3,8 @@ package tables
 import (
 	"context"
 	"fmt"
+	"slices"
+	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/base/suggest"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
@@ -64,6 +66,9 @@ func (s csvSource) checkNames(rows *tabular.Rows) error {
 	}
 	for _, name := range TargetNames(o) {
 		unknown("data.target", name)
+	}
+	if whole := strings.Join(o.Targets, ","); len(errs) > 0 && whole != "" && slices.Contains(rows.Names, whole) {
+		return &core.Error{Path: "data.target", Msg: fmt.Sprintf("is read as a list of columns; for the column %q, add --set 'data.target=%[1]q'", whole)}
 	}
 	for _, name := range inputColumns(o) {
 		unknown("data.inputs."+InputOfColumn(o, name), name)
