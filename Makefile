@@ -114,7 +114,7 @@ bench: ## measure matrix products, the ring and training, one JSON object per li
 bench-peers: ## compare with OpenBLAS and oneDNN, if they are installed
 	@if [ -x bench/peers.sh ]; then bench/peers.sh; else echo 'no comparison in this tree: bench/peers.sh is missing'; fi
 
-bench-forecast: ## compare the default forecaster with baselines; bench/forecast/compare.py lists the folders of DATA
+bench-forecast: ## compare the default forecaster with AutoETS and Theta; bench/forecast/sets.py lists the files of DATA
 	go build -o dist/lockstep ./cmd/lockstep
 	python3 bench/forecast/compare.py "$(DATA)" --lockstep dist/lockstep
 

@@ -83,14 +83,13 @@ def section(title: str, results: dict[SeriesSet, dict[str, float]]) -> list[str]
     if not results:
         return []
     t = pd.DataFrame(results.values())
+    wins, matches, ratio = (t["ratio"] < 1).sum(), (t["ratio"] <= MATCH).sum(), np.exp(np.log(t["ratio"]).mean())
     return [
         "",
         f"## {title}",
         "",
-        f"Lockstep beats the better of AutoETS and Theta on {(t['ratio'] < 1).sum()} of {len(t)} sets, and is within 1 % of it or better on "
-        f"{(t['ratio'] <= MATCH).sum()}. The geometric mean of",
-        f"the ratios is {np.exp(np.log(t['ratio']).mean()):.3f}. Its intervals cover {t['lockstep coverage'].mean():.0f} % on average, "
-        f"and those of AutoETS {t['AutoETS coverage'].mean():.0f} %.",
+        f"Lockstep beats the better of AutoETS and Theta on {wins} of {len(t)} sets, and is within 1 % of it or better on {matches}. The geometric mean of",
+        f"the ratios is {ratio:.3f}. Its intervals cover {t['lockstep coverage'].mean():.0f} % on average, and those of AutoETS {t['AutoETS coverage'].mean():.0f} %.",
         "",
         "| set | series | season | horizon | lockstep | AutoETS | Theta | seasonal naive | ratio | mean | total | coverage | of AutoETS |",
         "|---|" + "---:|" * 12,
@@ -122,6 +121,7 @@ def main() -> None:
         "",
         "`lockstep` is the MASE of the median, and `ratio` divides it by that of the better of AutoETS and Theta. `mean` is the MASE of lockstep's",
         "mean, and `total` the sum of the means divided by that of the values, both scaled as for MASE. Intervals should cover 80 %.",
+        "On car parts, that scaling lets a few parts that had hardly sold before dominate `total`.",
         *section("Sets that had no part in choosing the defaults", {s: r for s, r in results.items() if not s.tuning}),
         *section("Sets on which the defaults were chosen", {s: r for s, r in results.items() if s.tuning}),
     ]

@@ -192,6 +192,9 @@ func TestForecastOfIntermittentDemand(t *testing.T) {
 			t.Errorf("%s: %v\n%s", format, err, out)
 		}
 	}
+	if _, err := typed(t, "export", path, "--onnx", filepath.Join(t.TempDir(), "m.onnx")); err != nil {
+		t.Error(err)
+	}
 	write(t, history, shopHeader+shopDays("returns", 60, -10, 0, 0))
 	if _, median, mean := means(); median > -5 || mean > -5 {
 		t.Errorf("after a negative history, the median is %v and the mean %v; want about -11", median, mean)
