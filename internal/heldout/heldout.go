@@ -181,8 +181,12 @@ func (t *Tally) addNumbers(words []int32, b *nn.Batch, row int, out []float32) {
 		if covered {
 			t.counts[countCovered]++
 		}
-		if s.bySeries {
-			addError(words[i%s.columns*errorWords:], q[nearestToMedian(levels)]-y, covered)
+		if c := i % s.columns; s.bySeries {
+			point := q[nearestToMedian(levels)]
+			if fit := &t.data.Fit; point < 0 && slices.Contains(fit.Forecast.NonNegative, fit.Target[c].Name) {
+				point = 0 // as in a prediction
+			}
+			addError(words[c*errorWords:], point-y, covered)
 		}
 	}
 }
