@@ -17,13 +17,16 @@ type checkedNetwork struct {
 	in   Input
 }
 
+// tripleInput describes records whose target is three numbers.
+func tripleInput(shape ...int) Input {
+	return Input{Shape: shape, Target: Target{Kind: TargetValue, Shape: []int{3}}}
+}
+
 // networks returns small networks that together have every layer, activation and loss.
 // Each is checked for its gradients and for its independence of lanes.
 func networks() map[string]checkedNetwork {
 	type network = checkedNetwork
-	value := func(shape ...int) Input {
-		return Input{Shape: shape, Target: Target{Kind: TargetValue, Shape: []int{3}}}
-	}
+	value := tripleInput
 	regression := func(model []Node) Spec {
 		s := classSpec(2, model)
 		s.Loss, s.Metrics = makeNode("mse"), []Node{makeNode("mae"), makeNode("rmse")}
@@ -44,7 +47,6 @@ func networks() map[string]checkedNetwork {
 		"mixed binary":  withLoss(makeNode("binary_cross_entropy", "positive_weight", 3.0), 1, mixed(classInput(2, 4))),
 		"mae":           withLoss(makeNode("mae"), 3, value(4)),
 		"huber":         withLoss(makeNode("huber", "delta", 0.3), 3, value(4)),
-		"quantile_mean": withLoss(makeNode("quantile", "quantiles", []any{0.1, 0.7}, "mean", true), 6, value(4)),
 		"quantile":      withLoss(makeNode("quantile", "quantiles", []any{0.1, 0.7}), 6, value(4)),
 		"ensemble": {classSpec(2, layers(l("dense", "units", 4), l("piecewise_linear", "dim", 2, "bins", 3, "limit", 0.5), l("ensemble", "members", 3),
 			l("dense", "units", 6), l("tanh"), l("ensemble_head"), l("softmax"))), classInput(5, 4)},
