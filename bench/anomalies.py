@@ -4,7 +4,7 @@ Run: python bench/anomalies.py DATA [TABLE ...] [--seeds 3] [--lockstep PROGRAM]
 
 DATA is a folder with files such as 2_annthyroid.npz, from adbench/datasets/Classical of
 https://github.com/Minqi824/ADBench (Han et al., 2022). Both methods train on all rows of a table, with
-its anomalies and without labels, and score those rows. Needs pandas and scikit-learn. Writes results/anomalies.md.
+its anomalies and without labels, and score those rows. Needs pandas and scikit-learn. Prints a table for results/anomalies.md.
 """
 
 import argparse
@@ -59,20 +59,15 @@ def main() -> None:
     parser.add_argument("tables", nargs="*", metavar="TABLE", help="by default " + ", ".join(HELD_OUT))
     parser.add_argument("--seeds", type=int, default=3)
     parser.add_argument("--lockstep", default="lockstep", help="the program")
-    parser.add_argument("--out", type=Path, default=Path(__file__).parent / "results/anomalies.md")
     args = parser.parse_args()
     if args.seeds < 1:
         parser.error("expected at least one seed")
     program = os.path.abspath(args.lockstep) if os.sep in args.lockstep else args.lockstep
-    lines = ["# Anomaly detection against IsolationForest", "",
-             f"`python bench/anomalies.py {' '.join(['DATA', *args.tables])} --seeds {args.seeds}`, with scikit-learn {sklearn.__version__}, on tables of ADBench.",
-             "Both methods train on all rows without labels, and score them. ROC AUC is the mean over the seeds, with its standard deviation.", "",
-             "| table | rows | columns | anomalies | lockstep | IsolationForest | difference |",
-             "| --- | ---: | ---: | ---: | ---: | ---: | ---: |"]
+    print(f"scikit-learn {sklearn.__version__}, seeds: {args.seeds}\n")
+    print("| table | rows | columns | anomalies | lockstep | IsolationForest | difference |")
+    print("| --- | ---: | ---: | ---: | ---: | ---: | ---: |")
     for name in args.tables or HELD_OUT:
-        lines.append(compare(name, args.data, args.seeds, program))
-        print(lines[-1], flush=True)
-    args.out.write_text("\n".join(lines) + "\n")
+        print(compare(name, args.data, args.seeds, program), flush=True)
 
 
 if __name__ == "__main__":
