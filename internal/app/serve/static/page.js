@@ -72,12 +72,16 @@ const table = (rows) => h('div', { className: 'tall' }, h('table', { className: 
 const forecast = (steps) => table(steps.map((p) => [...Object.values(p.series ?? {}), p.time ?? `step ${p.step}`,
   ...Object.entries(p.forecast ?? {}).map(([column, f]) => `${column} ${number(f.value)}${f.mean === undefined ? '' : `, mean ${number(f.mean)}`}`)]));
 
+// unusual returns the bar of a column that makes a row unusual.
+const unusual = ({ name, fraction, expected }) => ({ probability: fraction,
+  class: expected === undefined ? name : `${name}, expected ${typeof expected === 'number' ? number(expected) : expected}` });
+
 // output shows what one output predicts.
 function output(p) {
   if (p.entities?.length === 0) return h('p', { className: 'value' }, 'no entity');
   if (p.words) return bars((p.entities ?? p.words).map((s) => ({ class: `${s.text}: ${s.tag}`, probability: s.probability })));
   if (p.items) return bars(p.items.map((i) => ({ class: i.item, probability: i.score })));
-  if (p.columns) return h('div', {}, h('p', { className: 'value' }, `score ${number(p.score)}`), bars(p.columns.map((c) => ({ class: c.name, probability: c.fraction }))));
+  if (p.columns) return h('div', {}, h('p', { className: 'value' }, `score ${number(p.score)}`), bars(p.columns.map(unusual)));
   if (p.classes) return bars(p.classes);
   if (p.labels) return p.labels.length ? bars(p.labels) : h('p', { className: 'value' }, 'no label');
   const values = p.values ?? [];
