@@ -2,6 +2,8 @@ package cli
 
 import (
 	"encoding/csv"
+	"encoding/json"
+	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
@@ -52,6 +54,37 @@ func TestPredictListsTheMostUnusualRows(t *testing.T) {
 	if data, err := os.ReadFile(filepath.Join(dir, "scores.parquet")); err != nil || !strings.Contains(string(data), "expected_3") {
 		t.Errorf("the Parquet file lacks a column: %v", err)
 	}
+	if _, err := typed(t, "explain", model, "--records", records); err == nil || !strings.Contains(err.Error(), "predict names the columns") {
+		t.Errorf("explain: %v", err)
+	}
+}
+
+func TestServeGivesScoresAsTensors(t *testing.T) {
+	url := served(t, tableModel(t, anomalyJob), "--name", "m")
+	rows := postRecords(t, url+"/predict", []byte("day,x,y,kind,tags\n2024-02-01,1e12,4,a,q\n2024-02-01,3,1e4,a,q\n")).Predictions
+	response, err := http.Post(url+"/v2/models/m/infer", "application/json", strings.NewReader(`{"inputs": [
+		{"name": "day", "datatype": "BYTES", "shape": [2], "data": ["2024-02-01", "2024-02-01"]},
+		{"name": "x", "datatype": "FP64", "shape": [2], "data": [1e12, 3]},
+		{"name": "y", "datatype": "FP64", "shape": [2], "data": [4, 1e4]},
+		{"name": "kind", "datatype": "BYTES", "shape": [2], "data": ["a", "a"]},
+		{"name": "tags", "datatype": "BYTES", "shape": [2], "data": ["q", "q"]}]}`))
+	if err != nil || len(rows) != 2 {
+		t.Fatal(rows, err)
+	}
+	defer response.Body.Close()
+	type tensor struct {
+		Name  string
+		Shape []int
+		Data  []any
+	}
+	var got struct{ Outputs []tensor }
+	if err := json.NewDecoder(response.Body).Decode(&got); err != nil {
+		t.Fatal(err)
+	}
+	want := []tensor{{"score", []int{2}, []any{rows[0]["score"], rows[1]["score"]}}, {"column", []int{2}, []any{"x", "y"}}}
+	if diff := cmp.Diff(want, got.Outputs); diff != "" {
+		t.Error(response.Status, diff)
+	}
 }
 
 func TestInitWritesTheJobOfAnomalies(t *testing.T) {
@@ -66,12 +99,16 @@ func TestInitWritesTheJobOfAnomalies(t *testing.T) {
 	if got, err := typed(t, "validate", "--resolved", "job.yaml"); err != nil || got != want {
 		t.Errorf("%v\nthe file has\n%s\nthe line\n%s", err, got, want)
 	}
+	if _, err := typed(t, "tune", "My Houses.csv", "--lr"); err == nil || !strings.HasPrefix(err.Error(), "tune needs a job file") {
+		t.Errorf("tune of a table: %.200v", err)
+	}
 	for want, args := range map[string][]string{
 		"--anomalies trains without a target": {"My Houses.csv", "--target", "price"},
 		"--anomalies scores single rows":      {"My Houses.csv", "--horizon", "3"},
 		"--anomalies needs a table":           {"jobs"},
+		"data.refit: is not for anomalies":    {"My Houses.csv", "--set", "data.refit=true", "--set", "data.test={fraction: 0.2}"},
 	} {
-		if _, err := typed(t, append([]string{"validate", "--anomalies"}, args...)...); err == nil || !strings.HasPrefix(err.Error(), want) {
+		if _, err := typed(t, append([]string{"validate", "--anomalies"}, args...)...); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%v: error %v, want %q", args, err, want)
 		}
 	}

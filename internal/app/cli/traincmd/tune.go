@@ -116,6 +116,9 @@ func (t *tuneCommand) execute(cmd *cobra.Command) error {
 	case t.File.Path == "":
 		r, err := t.AttachTo(cmd.Context(), t.attach)
 		return t.print(stdout, r, err)
+	case jobfile.IsTable(t.File.Path):
+		return usererr.Usage(usererr.Hint(fmt.Errorf("tune needs a job file, but %s is data", t.File.Path),
+			"`lockstep init` writes the job file; it takes the same data and flags as train"))
 	case t.On.Remote:
 		for _, name := range localFlags(flags) {
 			fmt.Fprintf(stderr, "lockstep: warning: --%s has no effect on a cluster; without --coordinators it searches on this machine\n", name)
