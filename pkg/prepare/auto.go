@@ -9,6 +9,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/lockstep-ml/lockstep/internal/format/textfile"
 	"github.com/lockstep-ml/lockstep/internal/storage/parsecache"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/profile"
@@ -76,6 +77,9 @@ func (a *auto) profile(ctx context.Context) (targets []profile.Column, err error
 	if a.table, err = dataset.Profile(ctx, a.Data, a.root); err != nil {
 		return nil, err
 	}
+	if names := a.measuredClasses(); len(names) > 0 {
+		return a.profileAsClasses(ctx, names)
+	}
 	for _, name := range texts(a.Value("data.target")) {
 		c := a.table.Column(name)
 		if targets = append(targets, *c); c.Task == "" {
@@ -86,8 +90,45 @@ func (a *auto) profile(ctx context.Context) (targets []profile.Column, err error
 	return targets, err
 }
 
+// measuredClasses returns the targets of a job file that have recurring values such as "407 kg". Releases up to 0.3
+// took those for classes, on which the split depends, so only the one-line command predicts a number unasked.
+func (a *auto) measuredClasses() []string {
+	if oneLine := a.Auto.ClassNames; oneLine || isNumericLoss(a.Net.Loss) {
+		return nil
+	}
+	return slices.DeleteFunc(texts(a.Value("data.target")), func(name string) bool {
+		c := a.table.Column(name)
+		return c.Reason != "numbers in "+textfile.UnitName(c.Unit) || 10*c.Distinct >= 9*(a.table.Rows-c.Missing)
+	})
+}
+
+// profileAsClasses is profile with the type category for some targets.
+func (a *auto) profileAsClasses(ctx context.Context, names []string) ([]profile.Column, error) {
+	given, _ := a.Value("data.columns").(object)
+	types := object{}
+	for _, name := range names {
+		types[name] = profile.Category
+	}
+	a.replace("data.columns", overlay(given, types))
+	if _, err := a.apply(); err != nil {
+		return nil, err
+	}
+	targets, err := a.profile(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for _, name := range names {
+		a.table.Warnings = append(a.table.Warnings, profile.Warning{Column: name,
+			Message: fmt.Sprintf("its %d values count as classes; set columns.%s: number to predict a number", a.table.Column(name).Distinct, name)})
+	}
+	return targets, nil
+}
+
 // asClasses returns the remedy for a target whose values may be classes after all, or "".
 func asClasses(c *profile.Column, rows int64) string {
+	if c.Distinct == 1 && c.Missing > 0 {
+		return "; if an empty cell means no, set data.missing_words: [] (--set 'data.missing_words=[]'), which makes it a class"
+	}
 	if c.Distinct < 2 || 2*c.Distinct > rows-c.Missing {
 		return ""
 	}

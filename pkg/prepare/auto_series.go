@@ -111,11 +111,9 @@ func (f *forecaster) profileCombined(ctx context.Context) error {
 		types[name] = kind
 	}
 	f.replace("data.columns", types)
-	options := f.Auto // those of the one-line command are not fields of the job
 	if _, err := f.apply(); err != nil {
 		return err
 	}
-	f.Auto = options
 	if _, err := f.profile(ctx); err != nil {
 		return err
 	}

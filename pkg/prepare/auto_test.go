@@ -6,6 +6,7 @@ import (
 	"math"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"testing/fstest"
@@ -187,5 +188,53 @@ func TestRemediesForNamesAndTargets(t *testing.T) {
 		if err != nil || j.Table.Columns[0].Type != "ignore" {
 			t.Errorf("%s: %v", remedy[1], err)
 		}
+	}
+}
+
+// A job file keeps the classes, and so the split, that it had before units were read.
+func TestTargetWithAUnit(t *testing.T) {
+	table := "x,churn\n"
+	for i := range 400 {
+		table += fmt.Sprintf("%d,%d kg\n", i*i%17, 100+i*7%120)
+	}
+	root := t.TempDir()
+	hubtest.Write(t, root, "t.csv", table)
+	for set, classes := range map[string]int{"epochs=1": 120, "data.columns.churn=number": 0, "loss=mae": 0} {
+		j, err := autoJob(t, root, set)
+		if err != nil {
+			t.Fatalf("%s: %v", set, err)
+		}
+		warned := strings.Contains(strings.Join(j.Notes(), "\n"), "set columns.churn: number")
+		if got := len(j.Train.Manifest.Fit.Classes); got != classes || warned != (classes > 0) || j.Spec.Has("data.test.stratify") != (classes > 0) {
+			t.Errorf("%s: %d classes, want %d; notes %q", set, got, classes, j.Notes())
+		}
+	}
+	spec, err := job.Decode("job.yaml", []byte("name: auto\ndata: {train: t.csv, target: churn}\n"), nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	spec.Auto.ClassNames = true
+	if _, table, err := Complete(t.Context(), spec, root); err != nil || table.Column("churn").Type != "number" {
+		t.Errorf("the one-line command reads %+v, %v", table, err)
+	}
+}
+
+func TestTargetOfOneOrBlank(t *testing.T) {
+	table := "x,churn\n"
+	for i := range 90 {
+		table += fmt.Sprintf("%s,%s\n", strings.TrimPrefix(fmt.Sprint(i*i%37), "0"), []string{"1", "", ""}[i%3])
+	}
+	root := t.TempDir()
+	hubtest.Write(t, root, "t.csv", table)
+	const remedy = "data.missing_words=[]"
+	if _, err := autoJob(t, root); err == nil || !strings.Contains(err.Error(), remedy) {
+		t.Errorf("error %v, want %s", err, remedy)
+	}
+	j, err := autoJob(t, root, remedy)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if fit := j.Train.Manifest.Fit; !slices.Equal(fit.Classes, []string{"", "1"}) || fit.Columns[0].Type != "number" {
+		t.Errorf("classes %q, inputs %+v", fit.Classes, fit.Columns)
 	}
 }

@@ -75,10 +75,14 @@ func (d *draft) replace(path string, value any) {
 // apply applies the settings to the job, and returns it.
 func (d *draft) apply() (*job.Spec, error) {
 	spec, err := d.With(d.settings...)
-	if err == nil {
-		d.Spec, d.settings = spec, nil
+	if err != nil {
+		return nil, err
 	}
-	return spec, err
+	if spec.Auto != nil && d.Auto != nil { // the options of the one-line command are not fields of the job
+		spec.Auto = d.Auto
+	}
+	d.Spec, d.settings = spec, nil
+	return spec, nil
 }
 
 // withDefaults returns a pinned job with the settings of training that it leaves open. trainedHead
