@@ -35,6 +35,9 @@ func (s *jobs) Download(r *pb.DownloadRequest, stream pb.Jobs_DownloadServer) er
 	if err != nil {
 		return s.c.toStatus(err)
 	}
+	if err := userOf(stream.Context()).checkModel(j); err != nil {
+		return err
+	}
 	if j.Phase != cluster.Succeeded {
 		return status.Errorf(codes.FailedPrecondition, "job %s is %s: its model will be available once it has succeeded", j.ID, j.Phase)
 	}

@@ -8,9 +8,14 @@ import (
 	"slices"
 	"time"
 
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
 	"github.com/lockstep-ml/lockstep/internal/intake"
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
+	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	"github.com/lockstep-ml/lockstep/pkg/shard"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -20,9 +25,23 @@ import (
 // publicFindings lists the parts of a model.Examination that show no record.
 var publicFindings = []string{"data", "output", "records", "of", "classes", "confusion"}
 
+func (c caller) seesRecordsOf(owner string) bool {
+	return c.Role >= secure.Admin || owner != "" && c.name == owner
+}
+
+// checkModel returns an error if the model of a job holds records that the caller may not see. That of a
+// recommender has the items of every user.
+func (c caller) checkModel(j *cluster.Job) error {
+	var m shard.Manifest
+	if c.seesRecordsOf(j.Owner) || json.Unmarshal(j.TrainManifest, &m) != nil || m.Fit.Interactions == nil {
+		return nil
+	}
+	return status.Errorf(codes.PermissionDenied, "the model of %s is a recommender, which holds the items of every user in its data; ask its owner or an administrator for the file", j.ID)
+}
+
 // visible returns what the caller may see of the examination of an owner's model.
 func (c caller) visible(owner string, examination []byte) []byte {
-	if c.Role >= secure.Admin || owner != "" && c.name == owner {
+	if c.seesRecordsOf(owner) {
 		return examination
 	}
 	var parts map[string]json.RawMessage
