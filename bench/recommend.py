@@ -17,6 +17,7 @@ import subprocess
 import tempfile
 from collections import Counter
 from collections.abc import Callable
+from concurrent.futures import ProcessPoolExecutor
 from dataclasses import dataclass
 from pathlib import Path
 from statistics import mean
@@ -31,7 +32,7 @@ SETS: dict[str, Callable[[Path], pd.DataFrame]] = {
     "ml-100k": lambda data: pd.read_csv(data / "ml-100k/u.data", sep="\t", names=COLUMNS),
 }
 TUNED = "ml-latest-small"  # the defaults were chosen on it
-GRID = list(itertools.product((16, 32, 64), (1.0, 10.0, 50.0), (1.0, 4.0)))  # factors, regularization, alpha
+GRID = list(itertools.product((32, 64, 128), (10.0, 30.0), (1.0, 2.0)))  # factors, regularization, alpha
 
 Lists = dict[int, list[int]]  # items by user
 
@@ -99,7 +100,7 @@ def children_seconds() -> float:
 
 
 def lockstep(program: str, rows: pd.DataFrame) -> tuple[Lists, list[float], float]:
-    """Returns the lists for the test users, the metrics that train prints, and its CPU seconds."""
+    """Returns the lists for the test users, the metrics that train prints, and its CPU seconds. A refit would see the test items."""
     with tempfile.TemporaryDirectory() as folder:
         def run(*args: str) -> list[str]:
             done = subprocess.run([program, *args], cwd=folder, env={**os.environ, "LOCKSTEP_RUNS": "none"}, capture_output=True, text=True, check=False)
@@ -108,7 +109,7 @@ def lockstep(program: str, rows: pd.DataFrame) -> tuple[Lists, list[float], floa
             return done.stdout.splitlines()
 
         rows.to_csv(Path(folder, "t.csv"), index=False)
-        run("init", "t.csv", "--user", "user", "--item", "item", "--time", "time", "--rating", "rating", "--out", "job.yaml")
+        run("init", "t.csv", "--user", "user", "--item", "item", "--time", "time", "--rating", "rating", "--set", "data.refit=false", "--out", "job.yaml")
         before = children_seconds()
         result = json.loads(run("train", "job.yaml", "--workers", "1", "--threads", "1", "--out", "m.safetensors", "--json")[-1])
         seconds = children_seconds() - before
@@ -144,13 +145,16 @@ def main() -> None:
              "last liked items, among all items that the user does not have. lockstep has its defaults, which were chosen on the set marked as tuned.",
              f"ALS has the best of {len(GRID)} settings on the test items themselves. It does not use the order of a user's items, so each set is also",
              "measured with shuffled times.", "",
-             "| set | tuned | times | lockstep | ALS | most popular | factors, regularization, alpha of ALS | CPU seconds of lockstep |",
+             "| set | tuned | times | lockstep | ALS | most popular | factors, regularization, alpha of ALS | CPU seconds of lockstep, without refit |",
              "| --- | --- | --- | ---: | ---: | ---: | --- | ---: |"]
-    for name in args.sets or SETS:
-        rows = SETS[name](args.data)
-        shuffled = rows.assign(time=pd.Series(range(len(rows))).sample(frac=1, random_state=0).to_numpy())
-        for order, table in (("real", rows), ("shuffled", shuffled)):
-            lines.append(compare(name, order, table, program))
+    with ProcessPoolExecutor(4) as pool:
+        results = []
+        for name in args.sets or SETS:
+            rows = SETS[name](args.data)
+            shuffled = rows.assign(time=pd.Series(range(len(rows))).sample(frac=1, random_state=0).to_numpy())
+            results += [pool.submit(compare, name, order, table, program) for order, table in (("real", rows), ("shuffled", shuffled))]
+        for result in results:
+            lines.append(result.result())
             print(lines[-1], flush=True)
     args.out.write_text("\n".join(lines) + "\n")
 

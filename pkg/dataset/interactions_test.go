@@ -56,7 +56,7 @@ func cutsOf(t *testing.T, s *Stream, err error, m *shard.Manifest) (cuts []strin
 func TestInteractionsAreCutInTime(t *testing.T) {
 	root := writeFiles(t, map[string][]byte{"t.csv": []byte(ratings), "users.csv": []byte("who\n7.0\n9\n10\n"),
 		"later.csv": []byte("who,what,day,stars\n9,d,1,5\n9,a,2,5\n9,z,3,5\n9,b,4,3\n9,c,5,2\n10,a,6,5\n")})
-	spec, train, test := build(t, with(ratingsSection, map[string]any{"test": map[string]any{"fraction": 0.25}}), root)
+	spec, train, test := build(t, with(ratingsSection, map[string]any{"test": map[string]any{"fraction": 0.25}, "refit": true}), root)
 	check := func(got []string, want ...string) {
 		t.Helper()
 		if diff := cmp.Diff(want, got); diff != "" {
@@ -65,6 +65,9 @@ func TestInteractionsAreCutInTime(t *testing.T) {
 	}
 	s, err := StreamSplit(spec, root, train)
 	check(cutsOf(t, s, err, train), "7: ac | abc > d", "7: a | ab > cd", "8: c | c > a")
+	if train.Refit.Records != 4 {
+		t.Errorf("the refit has %d records, want one more", train.Refit.Records)
+	}
 	s, err = StreamSplit(spec, root, test)
 	check(cutsOf(t, s, err, train), "7: cd | abcd > e")
 	if test.Fit.Interactions.Histories != nil || test.Naive["ndcg_at_10"] != 1 {

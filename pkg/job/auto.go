@@ -17,7 +17,7 @@ type Auto struct {
 	// ClassNames sets data.hf_features for a Hugging Face dataset, as the one-line command does. It is
 	// not a field of job files, which set data.hf_features themselves.
 	ClassNames bool
-	// Refit sets data.refit for a forecast, as the one-line command does. Job files set that field themselves.
+	// Refit sets data.refit for a forecast or a recommender, as the one-line command does. Job files set that field themselves.
 	Refit bool
 }
 

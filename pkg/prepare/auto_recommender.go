@@ -9,7 +9,7 @@ import (
 
 // These shape the default recommender; docs/recommendations.md states the rules.
 const (
-	itemDim = 64
+	itemDim = 128
 	// likesPerStride is the number of liked items for each 1 of the stride.
 	likesPerStride = 15_000
 	maxItemStride  = 10
@@ -40,17 +40,20 @@ func (a *auto) completeRecommender(ctx context.Context) error {
 		stride = a.Data.Options.(*dataset.Interactions).Stride
 	}
 	a.replace("model", list{
-		object{"embedding": object{"dim": itemDim, "deviation": 0.1, "from": "items", "name": "vectors"}},
+		object{"embedding": object{"dim": itemDim, "deviation": 0.02, "from": "items", "name": "vectors"}},
 		object{"sequence_pool": object{"name": "taste"}},
 		object{"embedding": object{"dim": itemDim, "tie": "vectors", "from": "recent"}},
-		object{"sequence_pool": object{"name": "lately"}},
+		"sequence_pool",
+		object{"scale": object{"initial": 0.3, "name": "lately"}},
 		object{"add": object{"from": list{"taste", "lately"}}},
-		object{"dropout": 0.3},
-		object{"dense": object{"name": "scores"}},
+		"layer_norm",
+		object{"dropout": 0.5},
+		object{"dense": object{"tie": "vectors", "name": "scores"}},
 	})
+	a.setRefit()
 	a.set("loss", object{"multinomial": object{"exclude": "owned"}})
 	a.set("metrics", list{"recall_at_10", "ndcg_at_10"})
 	size := sizing{batch: 256, maxBatch: 2048, enoughSteps: 4000, lane: 64}
-	a.setTraining(autoTraining{optimizer: object{"lr": 0.01, "weight_decay": 0.1}, sizing: size, steps: 600, minEpochs: 4, maxEpochs: 50}, max(likes*7/10/stride, 1))
+	a.setTraining(autoTraining{optimizer: object{"lr": 0.007, "weight_decay": 1}, sizing: size, steps: 600, minEpochs: 4, maxEpochs: 30}, max(likes*4/5/stride, 1))
 	return nil
 }

@@ -47,8 +47,8 @@ func (j *Job) calibrationWarnings() []dataset.Warning {
 }
 
 // setRefit makes the one-line command deliver a model that has learned from the newest rows.
-func (f *forecaster) setRefit() {
-	if f.Auto.Refit && canRefit(f.Net) {
-		f.set("data.refit", true)
+func (a *auto) setRefit() {
+	if a.Auto.Refit && canRefit(a.Net) {
+		a.set("data.refit", true)
 	}
 }

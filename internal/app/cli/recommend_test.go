@@ -30,7 +30,7 @@ func inFolderWithRecommender(t *testing.T) (bought [][]int) {
 	}
 	write(t, "purchases.csv", table)
 	write(t, "users.csv", "customer,region\nC0,north\nnobody,south\n")
-	_, err := typed(t, "init", "purchases.csv", "--user", "customer", "--item", "item", "--out", "job.yaml")
+	_, err := typed(t, "init", "purchases.csv", "--user", "customer", "--item", "item", "--set", "data.refit=false", "--out", "job.yaml")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -134,6 +134,7 @@ func TestRecommendations(t *testing.T) {
 		"data job.yaml":                                                                   "always predicting the most popular items has ndcg_at_10",
 		"explain m.safetensors --records users.csv":                                       "is a recommender",
 		"export m.safetensors --onnx m.onnx":                                              "is a recommender",
+		"init purchases.csv --user customer --item item":                                  "refit: true",
 		"validate purchases.csv --user customer":                                          "need both --user and --item",
 		"validate purchases.csv --user customer --item item --target item":                "leave out --target",
 		"validate more.csv --user customer --item item --set start.weights=m.safetensors": "train it anew",

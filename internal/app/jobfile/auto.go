@@ -81,7 +81,7 @@ func (f *File) Text() ([]byte, error) {
 		return nil, err
 	}
 	if f.Auto.Target+f.Auto.User == "" && !f.isImages() && !dataset.IsCoNLL(f.Path) && !slices.ContainsFunc(f.Overrides, namesModel) {
-		return nil, usererr.Hint(fmt.Errorf("%s is not a job file, so --target must name the column to predict", f.Path), "`lockstep data "+f.Path+"` lists the columns; --anomalies finds unusual rows without a target")
+		return nil, usererr.Hint(fmt.Errorf("%s is not a job file, so --target must name the column to predict", f.Path), "`lockstep data "+f.Path+"` lists the columns; without a target, --anomalies finds unusual rows, and --user with --item recommends")
 	}
 	return f.Auto.job(f.Path), nil
 }

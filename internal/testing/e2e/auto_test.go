@@ -29,7 +29,7 @@ func TestOneHashOfAutomaticJobs(t *testing.T) {
 	for name, text := range map[string]string{
 		"class":     "data: {train: t.csv, target: churn}",
 		"labels":    "data: {train: t.csv, target: labels}",
-		"items":     "data: {train: t.csv, user: paid, item: shop, time: day}",
+		"items":     "data: {train: t.csv, user: paid, item: shop, time: day, refit: true}",
 		"several":   "data: {train: t.csv, target: [churn, paid, labels]}",
 		"quantiles": "data: {train: t.csv, target: paid}\nloss: {quantile: [0.1, 0.5, 0.9]}",
 		"anomalies": "data: {train: t.csv, validation: {fraction: 0.1}}\nrecipe: denoising_autoencoder",

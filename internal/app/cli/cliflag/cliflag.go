@@ -32,9 +32,10 @@ func JobFile(f *jobfile.File, flags *pflag.FlagSet) {
 // AutoHelp explains the one-line form in the help of the commands that have it.
 const AutoHelp = `
 
-FILE may also be a table with --target, or a folder with one subfolder of images
-per class. Column types, splits, the model and its training are then chosen from
-the data; ` + "`lockstep init`" + ` writes that job as a file.`
+FILE may also be a table with --target, --anomalies, or --user and --item, or a
+folder with one subfolder of images per class. Column types, splits, the model and
+its training are then chosen from the data;
+` + "`lockstep init`" + ` writes that job as a file.`
 
 // AutoJob lets FILE be a table or a folder of images.
 func AutoJob(f *jobfile.File, flags *pflag.FlagSet) {

@@ -56,7 +56,7 @@ func MainFile(f Files) string {
 }
 
 // FilesFields returns the fields name, train, test and validation of a format whose splits have
-// files of the given keys. Tables and series also get refit.
+// files of the given keys. Formats of tables also get refit.
 func FilesFields(keys ...string) []nn.Field {
 	aside := []string{"skip", "take", "fraction", "seed"}
 	held := slices.Clone(aside)

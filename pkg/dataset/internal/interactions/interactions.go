@@ -73,9 +73,9 @@ func (o *Interactions) Reader() core.Reader {
 
 // Format describes format interactions.
 func Format() core.Format {
-	fields := core.FilesFields("path")
+	fields := core.FilesFields("path", "group") // those of a table, but nothing is drawn at random
 	for i := range fields {
-		fields[i].Fields = slices.DeleteFunc(fields[i].Fields, func(f nn.Field) bool { return f.Name == "seed" })
+		fields[i].Fields = slices.DeleteFunc(fields[i].Fields, func(f nn.Field) bool { return f.Name == "seed" || f.Name == "group" })
 	}
 	return core.Format{
 		Entry: nn.Entry{
@@ -90,7 +90,7 @@ func Format() core.Format {
 				nn.Field{Name: "rating", Type: nn.TypeText, Summary: "a column of numbers that say how much the user likes the item"},
 				nn.Field{Name: "min_rating", Type: nn.TypeNumber,
 					Summary: "an item with a lower rating is owned, but not liked; by default the middle between the lowest and the highest rating"},
-				nn.Field{Name: "length", Type: nn.TypeInteger, Default: 50, Min: core.Bound(1), Max: core.Bound(1 << 12),
+				nn.Field{Name: "length", Type: nn.TypeInteger, Default: 200, Min: core.Bound(1), Max: core.Bound(1 << 12),
 					Summary: fmt.Sprintf("the number of a user's last liked items in the input `items`; `recent` has the last %d", recentItems)},
 				nn.Field{Name: "stride", Type: nn.TypeInteger, Default: 1, Min: core.Bound(1), Max: core.Bound(ranking.Cutoff), Summary: "items from one training record of a user to the next"},
 				core.EncodingField(),

@@ -56,7 +56,7 @@ func (c *recordEncoder) encode(at cut) core.Record {
 		set(input)
 	}
 	owned := at.past
-	if c.m.Split == shard.Train {
+	if c.m.Split == shard.Train || c.m.Split == shard.All {
 		owned = owned[max(len(owned)-maxTrainedOwned, 0):]
 	}
 	c.items = c.items[:0]
