@@ -12,7 +12,7 @@ RACE := ./pkg/lockstep ./internal/transport/rawgrpc ./internal/storage/blobstore
 	./internal/transport/session ./internal/base/timeline ./pkg/allreduce/... ./pkg/cluster ./pkg/coordinator/... ./pkg/worker ./pkg/client ./pkg/dataset \
 	./internal/storage/hub ./pkg/model ./internal/app/serve
 
-.PHONY: help build dist test test-hub test-billion race e2e e2e-short soak simulate chaos browser generate record lint verify bench bench-bytes bench-gloo bench-forecast bench-tune bench-peers bench-slow bench-arm64 test-arm64 test-avx512 image up down clean
+.PHONY: help build dist test test-hub test-billion race e2e e2e-short soak simulate chaos browser generate record lint verify bench bench-bytes bench-gloo bench-forecast bench-recommend bench-tune bench-peers bench-slow bench-arm64 test-arm64 test-avx512 image up down clean
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  make %-12s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -117,6 +117,10 @@ bench-peers: ## compare with OpenBLAS and oneDNN, if they are installed
 bench-forecast: ## compare the default forecaster with AutoETS and Theta; bench/forecast/sets.py lists the files of DATA
 	go build -o dist/lockstep ./cmd/lockstep
 	python3 bench/forecast/compare.py "$(DATA)" --lockstep dist/lockstep
+
+bench-recommend: ## compare the default recommender with ALS; bench/recommend.py lists the files of DATA
+	go build -o dist/lockstep ./cmd/lockstep
+	python3 bench/recommend.py "$(DATA)" --lockstep dist/lockstep
 
 bench-tune: ## compare the methods of hyperparameter search; DATA has the folders wine-quality and california-housing
 	go build -o dist/lockstep ./cmd/lockstep

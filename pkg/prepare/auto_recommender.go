@@ -21,6 +21,7 @@ func (a *auto) completeRecommender(ctx context.Context) error {
 		return nn.Error{Path: "model", Msg: "a recommender reads only the ids of users and items; leave out the encoder"}
 	}
 	a.set("data.test", object{"fraction": testFraction})
+	a.setRefit()
 	if _, err := a.apply(); err != nil {
 		return err
 	}
@@ -50,7 +51,6 @@ func (a *auto) completeRecommender(ctx context.Context) error {
 		object{"dropout": 0.5},
 		object{"dense": object{"tie": "vectors", "name": "scores"}},
 	})
-	a.setRefit()
 	a.set("loss", object{"multinomial": object{"exclude": "owned"}})
 	a.set("metrics", list{"recall_at_10", "ndcg_at_10"})
 	size := sizing{batch: 256, maxBatch: 2048, enoughSteps: 4000, lane: 64}
