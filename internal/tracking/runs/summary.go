@@ -20,6 +20,7 @@ type Summary struct {
 	Epochs        int32             `json:"epochs"`
 	Step          int64             `json:"step"`
 	StepsPerEpoch int64             `json:"steps_per_epoch"`
+	RefitSteps    int64             `json:"refit_steps,omitempty"`   // during a refit, whose steps count on in the last epoch
 	StepFraction  float64           `json:"step_fraction,omitempty"` // of the current step, if that is long
 	SubmittedAt   *time.Time        `json:"submitted_at,omitempty"`
 	StartedAt     *time.Time        `json:"started_at,omitempty"`
@@ -74,6 +75,9 @@ func (r *Run) Summary() Summary {
 		SubmittedAt: j.SubmittedAt, StartedAt: j.StartedAt, EndedAt: j.EndedAt, UpdatedAt: r.UpdatedAt, Trial: r.Trial, Results: ResultsOf(r.Result)}
 	if j.EndedAt == nil {
 		s.StepFraction = float64(j.StepFraction)
+		if n := len(j.History); n > 0 {
+			s.RefitSteps = j.History[n-1].RefitSteps
+		}
 	}
 	for _, m := range j.Members {
 		s.Workers = append(s.Workers, m.Worker)

@@ -101,7 +101,7 @@ class Job:
                     loss = f", loss {update.steps[-1]['loss']:.4g}"
                 doing = f"epoch {min(status.epoch + 1, status.epochs)}/{status.epochs}{loss}"
                 shown.set_postfix_str(doing if status.state == "running" else status.reason, refresh=False)
-                shown.total = status.step if status.state == "succeeded" else status.epochs * status.steps_per_epoch
+                shown.total = status.step if status.state == "succeeded" else status.steps
                 shown.n = round(status.step + status.step_fraction, 2) if status.step_fraction else status.step
                 shown.update(0)
                 if status.state in ("queued", "waiting"):  # no update may follow for a long time

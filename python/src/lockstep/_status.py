@@ -50,6 +50,8 @@ class Status:
     """How much of the current step is computed, from 0 to 1; 0 unless steps take seconds."""
     repeated_steps: int = 0
     """The steps of the finished epochs that were computed again because a gradient overflowed."""
+    steps: int = 0
+    """The most steps that the job will have. Those of a refit count once it has begun."""
 
 
 @dataclass(frozen=True)
@@ -91,12 +93,18 @@ def status_of(job: jobs_pb2.Job) -> Status:
         spec=job.spec_yaml.decode(),
         step_fraction=job.step_fraction,
         repeated_steps=job.repeated_steps,
+        steps=_known_steps(job) if job.history and job.history[-1].refit_steps else job.epochs * job.steps_per_epoch,
     )
+
+
+def _known_steps(job: jobs_pb2.Job) -> int:
+    """Return the steps of the finished epochs, and of the refit that follows them."""
+    return job.history[-1].global_step + job.history[-1].refit_steps
 
 
 def _finished_steps(job: jobs_pb2.Job) -> int:
     if job.state == types_pb2.JOB_STATE_SUCCEEDED and job.history:  # it may have ended early
-        return job.history[-1].global_step
+        return _known_steps(job)
     return job.cursor.epoch * job.steps_per_epoch + job.cursor.step
 
 

@@ -74,7 +74,7 @@ export const ended = (run) => Boolean(run.ended_at);
 
 // progress returns the part of its steps that a run has done, 0 to 1.
 export function progress(run) {
-  const all = run.epochs * run.steps_per_epoch;
+  const all = run.refit_steps ? (run.epoch + 1) * run.steps_per_epoch + run.refit_steps : run.epochs * run.steps_per_epoch;
   return all > 0 ? Math.min(1, (run.epoch * run.steps_per_epoch + run.step + (run.step_fraction ?? 0)) / all) : 0;
 }
 
