@@ -36,12 +36,17 @@ type JoinedWorker struct {
 // PutToken adds a token unless its ID is known, and revokes it if Token.Revoked is set.
 type PutToken struct {
 	Token Token `json:"token"`
+	// Keep is the ID of the token in the coordinator's settings. If the state forgot that it has expired or
+	// was revoked, it would count as a new one that never expires.
+	Keep string `json:"keep,omitempty"`
 }
 
 func (*PutToken) kind() string { return "put_token" }
 
 func (o *PutToken) apply(s *State, c Command) (string, error) {
-	all := slices.DeleteFunc(slices.Clone(s.tokens), func(t Token) bool { return !t.Expires.IsZero() && c.At.Sub(t.Expires) > keepExpired })
+	all := slices.DeleteFunc(slices.Clone(s.tokens), func(t Token) bool {
+		return t.ID != o.Keep && !t.Expires.IsZero() && c.At.Sub(t.Expires) > keepExpired
+	})
 	switch i := indexOfToken(all, o.Token.ID); {
 	case o.Token.ID == "" || o.Token.Hash == "":
 		return "", fmt.Errorf("%w: a token needs an id and a hash", ErrInvalid)

@@ -16,16 +16,16 @@ func TestTokensAndNames(t *testing.T) {
 		op   Op
 		want error
 	}{
-		{&PutToken{old}, nil},
-		{&PutToken{given}, nil},
-		{&PutToken{Token{ID: "given", Hash: "3"}}, ErrInvalid},
+		{&PutToken{Token: old}, nil},
+		{&PutToken{Token: given}, nil},
+		{&PutToken{Token: Token{ID: "given", Hash: "3"}}, ErrInvalid},
 		{&UseToken{"given", JoinedWorker{"gpu", "a"}}, nil},
 		{&UseToken{"given", JoinedWorker{"gpu", "a"}}, nil},
 		{&UseToken{"given", JoinedWorker{"gpu", "b"}}, ErrStale},
 		{&Revoke{Name: "gpu"}, nil},
 		{&UseToken{"given", JoinedWorker{"gpu", "b"}}, nil},
-		{&PutToken{Token{ID: "given", Hash: "2", Revoked: true}}, nil},
-		{&PutToken{given}, nil}, // it stays revoked
+		{&PutToken{Token: Token{ID: "given", Hash: "2", Revoked: true}}, nil},
+		{&PutToken{Token: given}, nil}, // it stays revoked
 		{&UseToken{ID: "given"}, ErrInvalid},
 	} {
 		entry, err := Command{At: now.AddDate(0, 0, 7*i), Op: c.op}.Encode()

@@ -136,7 +136,7 @@ func usable(t cluster.Token, worker bool, now time.Time) error {
 // use commits that a token gives a certificate, and returns the name for it.
 func (a *admission) use(ctx context.Context, t cluster.Token, r *pb.JoinRequest) (name string, err error) {
 	if t.Expires.IsZero() && t.Uses == 0 { // Config.Token
-		if _, err := a.c.propose(&cluster.PutToken{Token: t}); err != nil {
+		if err := a.c.putToken(t); err != nil {
 			return "", err
 		}
 	}
@@ -215,9 +215,9 @@ func userNames(state *cluster.State) []string {
 }
 
 // checkName refuses a worker that has joined and calls itself by another name than its certificate does.
-func checkName(ctx context.Context, hello *pb.Hello) error {
-	if who := callerOf(ctx); who.Role == secure.Worker && who.name != hello.WorkerId {
-		return status.Errorf(codes.FailedPrecondition, "the certificate of worker %s was issued to %s: set --id to that", hello.WorkerId, who.name)
+func checkName(ctx context.Context, id string) error {
+	if who := callerOf(ctx); who.Role == secure.Worker && who.name != id {
+		return status.Errorf(codes.FailedPrecondition, "the certificate of worker %s was issued to %s: set --id to that", id, who.name)
 	}
 	return nil
 }

@@ -146,6 +146,25 @@ func TestWrongTokensAreRefused(t *testing.T) {
 	})
 }
 
+// An operator may give the coordinators a token that the running cluster has created.
+func TestRevokedTokenInTheSettingsStaysRevoked(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := newJoinable(t, 1)
+		token := g.token("worker", "")
+		g.adapt = append(g.adapt, func(c *Config) { c.Token = token.Text() })
+		g.stop("c1")
+		g.start("c1", nil)
+		if _, err := pb.NewTokensClient(g.admin()).Revoke(g.ctx(), &pb.RevokeTokenRequest{Id: token.ID}); err != nil {
+			t.Fatal(err)
+		}
+		g.ahead.Store(int64(40 * 24 * time.Hour))
+		g.token("worker", "") // makes the state forget old tokens
+		if _, err := g.try("c1", token, "w"); err == nil || !strings.Contains(err.Error(), "was revoked") {
+			t.Errorf("40 days later: %v", err)
+		}
+	})
+}
+
 // Whoever guesses is slowed down, and others are not, even at the same address.
 func TestWrongTokensAreRateLimited(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -72,7 +72,7 @@ func (l *leader) enter(ctx context.Context, hello *pb.Hello) (*session, error) {
 		return nil, status.Errorf(codes.FailedPrecondition, "worker %s (version %s) has edition %d, but coordinator %s (version %s) has edition %d: "+
 			"install the same build on all machines of the cluster", hello.WorkerId, hello.Version, hello.Edition, l.c.conf.ID, buildinfo.Version(), buildinfo.Edition)
 	}
-	if err := checkName(ctx, hello); err != nil {
+	if err := checkName(ctx, hello.WorkerId); err != nil {
 		return nil, err
 	}
 	s := &session{

@@ -40,7 +40,7 @@ func (s *tokens) Create(ctx context.Context, r *pb.CreateTokenRequest) (*pb.Crea
 		ID: r.Id, Hash: r.SecretSha256, Role: r.Role, User: r.User, CreatedBy: userOf(ctx).name,
 		Expires: s.c.conf.Faults.Now().Add(time.Duration(r.ValidSeconds) * time.Second).UTC().Round(0),
 	}
-	if _, err := s.c.propose(&cluster.PutToken{Token: t}); err != nil {
+	if err := s.c.putToken(t); err != nil {
 		return nil, s.c.toStatus(err)
 	}
 	s.c.log.Info("token created", zap.String("token_id", t.ID), zap.String("role", t.Role), zap.String("user", t.User), zap.String("by", t.CreatedBy))
@@ -90,11 +90,18 @@ func (s *tokens) Revoke(ctx context.Context, r *pb.RevokeTokenRequest) (*pb.Revo
 		return nil, status.Error(codes.NotFound, "no token has this id: `lockstep token list` lists them")
 	}
 	t.Revoked = true
-	if _, err := s.c.propose(&cluster.PutToken{Token: t}); err != nil {
+	if err := s.c.putToken(t); err != nil {
 		return nil, s.c.toStatus(err)
 	}
 	s.c.log.Info("token revoked", zap.String("token_id", t.ID), zap.String("by", userOf(ctx).name))
 	return &pb.RevokeTokenResponse{}, nil
+}
+
+// putToken commits a token or its revocation.
+func (c *Coordinator) putToken(t cluster.Token) error {
+	given, _ := join.ParseToken(c.conf.Token) // there may be none
+	_, err := c.propose(&cluster.PutToken{Token: t, Keep: given.ID})
+	return err
 }
 
 // tokens returns the tokens that count. Config.Token does so for as long as it is set. It enters the

@@ -33,6 +33,9 @@ func (t *tunnels) Open(stream pb.Tunnels_OpenServer) error {
 	if l == nil {
 		return t.c.notLeader(codes.Unavailable, "coordinator "+t.c.conf.ID+" does not lead")
 	}
+	if err := checkName(stream.Context(), r.Caller); err != nil {
+		return err
+	}
 	l.mu.Lock()
 	caller := l.sessions[r.Caller]
 	if caller == nil || !caller.connected || caller.hello.Incarnation != r.Incarnation {

@@ -1,6 +1,7 @@
 package coordinator
 
 import (
+	"strings"
 	"testing"
 	"testing/synctest"
 
@@ -8,6 +9,7 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
+	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 	"github.com/lockstep-ml/lockstep/internal/transport/tunnel"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -36,6 +38,20 @@ func TestRelayServesOnlyAdmittedUnreachableWorkers(t *testing.T) {
 			if status.Code(err) != want {
 				t.Errorf("%+v: got %v, want %s", r, err, want)
 			}
+		}
+	})
+}
+
+func TestJoinedWorkersOpenTunnelsUnderTheirOwnName(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := newJoinable(t, 1)
+		client := pb.NewTunnelsClient(g.dialWith(g.enter("c1", g.given, "w").Security(secure.Config{}), "c1"))
+		stream, err := client.Open(metadata.NewOutgoingContext(t.Context(), tunnel.Request{Ticket: "a", Callee: "w2", Caller: "other"}.Metadata()))
+		if err == nil {
+			_, err = stream.Recv()
+		}
+		if err == nil || !strings.Contains(err.Error(), "was issued to w") {
+			t.Errorf("under another name: %v", err)
 		}
 	})
 }
