@@ -43,6 +43,8 @@ type Config struct {
 	// allows all files of this machine, but none to the role submit. DataDir and keys are never
 	// allowed, and uploads always.
 	DataRoots []string
+	// Private lists further files that jobs may never read, such as one that has a token.
+	Private []string
 	// SentData is the largest number of bytes in the blob store, for uploads, checkpoints and
 	// models. 0 means 100 GiB; a negative number does too, but refuses uploads.
 	SentData int64

@@ -58,7 +58,11 @@ func (c *Coordinator) filesFor(role secure.Role) intake.Files {
 	if c.conf.Security.Enabled() && role < secure.Admin && len(c.conf.DataRoots) == 0 {
 		return intake.Files{}
 	}
-	return intake.Files{Local: true, Roots: c.conf.DataRoots, Private: []string{c.conf.DataDir, c.conf.ImageCache, c.conf.Security.Key, c.conf.PageToken}}
+	private := append([]string{c.conf.DataDir, c.conf.ImageCache, c.conf.Security.Key, c.conf.PageToken}, c.conf.Private...)
+	if c.conf.Authority != "" { // the key may be a link to a file of any name
+		private = append(private, secure.Files(c.conf.Authority, "ca").Key)
+	}
+	return intake.Files{Local: true, Roots: c.conf.DataRoots, Private: private}
 }
 
 // receiveSent checks a job on files that were sent.

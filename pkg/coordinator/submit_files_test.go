@@ -19,7 +19,12 @@ import (
 func TestErrorsQuoteOnlyReadableFiles(t *testing.T) {
 	dir := t.TempDir()
 	conf := Config{DataDir: filepath.Join(dir, "c1"), PageToken: filepath.Join(dir, "token"), Security: secure.Config{CA: "ca", Cert: "cert", Key: filepath.Join(dir, "key")}}
-	for _, file := range []string{"t.csv", "c1/note", "token", "key"} {
+	conf.Authority, conf.Private = dir, []string{filepath.Join(dir, "for-workers")}
+	key := filepath.Join(dir, "ca-key.pem")
+	if err := errors.Join(os.WriteFile(key, nil, 0o600), os.Link(key, filepath.Join(dir, "signing"))); err != nil {
+		t.Fatal(err)
+	}
+	for _, file := range []string{"t.csv", "c1/note", "token", "key", "for-workers", "signing"} {
 		if err := errors.Join(os.MkdirAll(conf.DataDir, 0o700), os.WriteFile(filepath.Join(dir, file), []byte("first,confidential\n1,2\n"), 0o600)); err != nil {
 			t.Fatal(err)
 		}

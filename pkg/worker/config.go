@@ -48,6 +48,8 @@ type Config struct {
 	// DataRoots lists the directories, with absolute paths, whose files jobs may name; empty
 	// allows all files of this machine except DataDir and keys. Data that users send with jobs are always allowed.
 	DataRoots []string
+	// Private lists further files that jobs may never read, such as one that has a token.
+	Private []string
 	// SentData is the largest number of bytes to keep of data that users send; 0 means 100
 	// GiB, and a negative number accepts none.
 	SentData int64

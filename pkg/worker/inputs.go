@@ -40,7 +40,7 @@ func (w *worker) filesOf(ctx context.Context, a *pb.Assignment) (*files, error) 
 // allFiles returns all files of an assignment. It looks for an upload for the duration timeout.
 func (w *worker) allFiles(ctx context.Context, a *pb.Assignment, timeout time.Duration) (*files, error) {
 	if !blobstore.IsID(a.DataRoot) {
-		scope, err := pathscope.ForNode(w.config.DataRoots, w.config.DataDir, w.config.ImageCache, w.config.Secure.Key)
+		scope, err := pathscope.ForNode(w.config.DataRoots, append([]string{w.config.DataDir, w.config.ImageCache, w.config.Secure.Key}, w.config.Private...)...)
 		return &files{a.DataRoot, scope, func() error { return nil }}, err
 	}
 	return w.uploaded(a, func(from []blobstore.Source) (string, error) {

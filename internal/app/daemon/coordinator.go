@@ -85,6 +85,7 @@ func addAuthorityFlags(f *pflag.FlagSet, conf *coordinator.Config, c *common) {
 		if conf.Token == "" {
 			return nil
 		}
+		conf.Private = tokenFiles(f)
 		token, err := readToken(conf.Token)
 		conf.Token = token.Text()
 		return err

@@ -44,6 +44,19 @@ func readToken(value string) (join.Token, error) {
 	return token, err
 }
 
+// tokenFiles returns the files that may have the token of a node. A job that read one could let its owner join as a worker.
+func tokenFiles(flags *pflag.FlagSet) []string {
+	token, _ := flags.GetString("token")
+	file, _ := flags.GetString("config") // a command of another program may lack the flag
+	if _, err := os.Stat(token); err == nil {
+		file = token
+	}
+	if token == "" || file == "" {
+		return nil
+	}
+	return []string{file}
+}
+
 // otherKind returns the error for a token that is used as one of the other kind.
 func otherKind(t join.Token) error {
 	command := "lockstep token create"
@@ -134,7 +147,7 @@ func (w *workerNode) identify(ctx context.Context, given []string, log *zap.Logg
 		return err
 	}
 	log.Info("joined the cluster", zap.String("name", w.identity.Record().Name), zap.Strings("coordinators", w.identity.Record().Coordinators))
-	return nil
+	return secure.ForgetRevocations(w.conf.DataDir)
 }
 
 // LockWorker keeps workers out of a data directory until the result is closed.

@@ -2,9 +2,11 @@ package daemon
 
 import (
 	"context"
+	"crypto/x509"
 	"errors"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -145,5 +147,43 @@ func TestWorkerReturns(t *testing.T) {
 	enter("which was revoked: get a new token")
 	if enter("", "--token", c.token.Text()) == key {
 		t.Error("the key of a revoked certificate was kept")
+	}
+}
+
+func TestFilesWithTheTokenArePrivate(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "token")
+	if err := os.WriteFile(file, nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for token, want := range map[string][]string{"": nil, file: {file}, join.NewToken(true).Text(): {"worker.yaml"}} {
+		flags := new(cobra.Command).Flags()
+		flags.String("token", token, "")
+		flags.String("config", "worker.yaml", "")
+		if got := tokenFiles(flags); !slices.Equal(got, want) {
+			t.Errorf("--token %q: %q, want %q", token, got, want)
+		}
+	}
+}
+
+// The names that the former cluster has revoked are those of other machines in the new one.
+func TestWorkerMovesWithoutItsRevocations(t *testing.T) {
+	old, c := newJoinable(t), newJoinable(t)
+	enter := func(to *joinable) *secure.RevocationList {
+		w, cmd := c.command("w", "--token", to.token.Text(), "--coordinators", to.address)
+		if err := w.enter(t.Context(), cmd.Flags(), zap.NewNop()); err != nil {
+			t.Fatal(err)
+		}
+		list, err := secure.OpenRevocations(&w.conf.Secure, w.conf.DataDir)
+		if err := errors.Join(err, w.conf.Listener.Close()); err != nil {
+			t.Fatal(err)
+		}
+		return list
+	}
+	ada, err := secure.ReadCertificate(secure.Files(c.authority, "ada").Cert)
+	if err := errors.Join(err, enter(old).Add([]secure.Revocation{{Name: "ada", At: time.Now()}})); err != nil {
+		t.Fatal(err)
+	}
+	if chains := [][]*x509.Certificate{{ada}}; enter(old).Check(chains) == nil || enter(c).Check(chains) != nil {
+		t.Error("a revocation must count after a restart, and not after a move")
 	}
 }

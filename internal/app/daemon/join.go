@@ -41,6 +41,7 @@ The files are in ~/.lockstep, or in LOCKSTEP_HOME. Certificates renew themselves
 			if len(args) > 0 {
 				w.conf.Coordinators, cmd.Flags().Lookup("coordinators").Changed = strings.Split(args[0], ","), true
 			}
+			w.conf.Private = tokenFiles(cmd.Flags()) // before chooseKind reads the token
 			asWorker, err := w.chooseKind(as, cmd.Flags().Changed("coordinators"))
 			switch {
 			case err != nil:

@@ -35,7 +35,10 @@ and renews it. It then finds its own address, unless --listen names one.`,
 			"  worker --id w1 --listen 10.0.1.1:7500 --coordinators 10.0.0.1:7400,10.0.0.2:7400,10.0.0.3:7400 \\\n" +
 			"    --data-dir /var/lib/lockstep --tls-ca ca.pem --tls-cert w1.pem --tls-key w1-key.pem",
 		Args: cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error { return w.run(cmd) },
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			w.conf.Private = tokenFiles(cmd.Flags())
+			return w.run(cmd)
+		},
 	}
 	w.addFlags(cmd.Flags())
 	w.conf.Secure.AddFlags(cmd.Flags())

@@ -54,13 +54,23 @@ type peerConn struct {
 	cert *x509.Certificate
 }
 
+const revokedFile = "revoked.json"
+
+// ForgetRevocations removes the list from the data directory of a node that has joined a cluster, which sends its own.
+func ForgetRevocations(dataDir string) error {
+	if err := os.Remove(filepath.Join(dataDir, revokedFile)); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return nil
+}
+
 // OpenRevocations reads the list in a node's data directory, and makes all TLS configurations and
 // gRPC credentials that are later made from c enforce it. In plain mode the list is nil.
 func OpenRevocations(c *Config, dataDir string) (*RevocationList, error) {
 	if !c.Enabled() {
 		return nil, nil
 	}
-	l := &RevocationList{path: filepath.Join(dataDir, "revoked.json"), conns: map[*peerConn]struct{}{}}
+	l := &RevocationList{path: filepath.Join(dataDir, revokedFile), conns: map[*peerConn]struct{}{}}
 	text, err := os.ReadFile(l.path)
 	if err == nil {
 		err = json.Unmarshal(text, &l.byName)
