@@ -88,3 +88,19 @@ def test_a_damaged_record_stops_only_those_who_need_it(tmp_path: Path) -> None:
         with pytest.raises(lockstep.Error, match=r"cluster\.json.*join again"):
             resolve(None, NONE)
         assert resolve("127.0.0.1:1", NONE) == (["127.0.0.1:1"], NONE)
+
+
+def test_joined_names_the_cluster_as_it_does_for_commands(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("LOCKSTEP_COORDINATORS", "joined")
+    with pytest.raises(lockstep.Error, match="you have not joined"):
+        resolve(None, NONE)
+    folder = tmp_path / "home" / ".lockstep" / "user"
+    folder.mkdir(parents=True)
+    (folder / "cluster.json").write_text('{"coordinators": ["a:1"]}')
+    assert resolve(None, NONE) == (["a:1"], (folder / "ca.pem", folder / "cert.pem", folder / "cert-key.pem"))
+    assert resolve("joined", ("ca", "cert", "key")) == (["a:1"], ("ca", "cert", "key"))
+
+
+def test_an_unusable_home_means_not_joined(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("HOME", os.devnull)
+    assert resolve(None, NONE) == (["127.0.0.1:7400"], NONE)

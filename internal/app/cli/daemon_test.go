@@ -19,5 +19,8 @@ func TestMain(m *testing.M) {
 	if err := os.Setenv("LOCKSTEP_CHECKPOINT_DIR", training.NoCheckpoints); err != nil {
 		panic(err)
 	}
+	if err := os.Setenv("LOCKSTEP_HOME", os.DevNull); err != nil { // and away from the cluster that they have joined
+		panic(err)
+	}
 	os.Exit(m.Run())
 }

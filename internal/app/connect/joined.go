@@ -3,6 +3,7 @@ package connect
 import (
 	"context"
 	"errors"
+	"os"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -36,6 +37,9 @@ func (s Session) Resolve() (Session, error) {
 	addressed := s.Joined.Addressed() && !named
 	var id *join.Identity
 	dir, err := join.Home("user")
+	if err == nil {
+		_, err = os.Stat(dir) // services and containers often have a home directory that they may not enter
+	}
 	if err == nil {
 		if id, err = join.Load(dir); err != nil && !addressed {
 			return s, usererr.Usage(err)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net"
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -55,6 +56,13 @@ func TestFlagsWinOverTheJoinedCluster(t *testing.T) {
 	joinAt(t, 400, "a:1")
 	if _, err := session("", "").Resolve(); err == nil || !strings.Contains(err.Error(), "the certificate of anna expired on") {
 		t.Errorf("after 400 days: %v", err)
+	}
+}
+
+func TestUnusableHomeMeansNotJoined(t *testing.T) {
+	t.Setenv("LOCKSTEP_HOME", os.DevNull)
+	if got, err := session("", "").Resolve(); err != nil || got.Coordinators[0] != "default:1" {
+		t.Errorf("%v, %v", got.Coordinators, err)
 	}
 }
 

@@ -20,14 +20,19 @@ def resolve(coordinators: str | Sequence[str] | None, files: Files) -> tuple[Seq
     ca, cert, key = files
     files = ca or os.getenv("LOCKSTEP_TLS_CA"), cert or os.getenv("LOCKSTEP_TLS_CERT"), key or os.getenv("LOCKSTEP_TLS_KEY")
     folder = Path(os.getenv("LOCKSTEP_HOME") or os.path.expanduser("~/.lockstep"), "user")
+    named = coordinators is not None and list(coordinators) == ["joined"]
+    if named:
+        coordinators = None
     try:
-        joined = [] if any(files) else _coordinators_in(folder / "cluster.json")
+        joined = [] if (any(files) and not named) or not os.path.isdir(folder) else _coordinators_in(folder / "cluster.json")
     except Error:
         if coordinators is None:
             raise
         joined = []
+    if named and not joined:
+        raise Error("you have not joined a cluster: run `lockstep join` with a user's token, or give addresses")
     if joined and (coordinators is None or set(coordinators) & set(joined)):
-        return coordinators or joined, (folder / "ca.pem", folder / "cert.pem", folder / "cert-key.pem")
+        return coordinators or joined, files if any(files) else (folder / "ca.pem", folder / "cert.pem", folder / "cert-key.pem")
     return ["127.0.0.1:7400"] if coordinators is None else coordinators, files
 
 
