@@ -69,10 +69,9 @@ coordinators, copy its directory authority to two more machines, and run up with
 	cmd.Flags().IntVar(&local.Port, "port", connect.BasePort, "port of the first coordinator; 0 picks free ports")
 	cmd.Flags().StringVar(&local.Dir, "dir", "", "directory for data and logs, which is kept (default: a temporary one; with --listen, ~/.lockstep/cluster)")
 	cmd.Flags().StringVar(&shared.listen, "listen", "", "address at which other machines join, host:port; only on the command line. It makes 1 the default of --workers")
-	cmd.Flags().StringVar(&shared.advertise, "advertise", "", "address at which others reach this machine (default: --listen)")
+	cmd.Flags().StringVar(&shared.advertise, "advertise", "", "address at which others reach this machine (default: --listen); only on the command line")
 	cmd.Flags().StringVar(&shared.authority, "authority", "", "directory with ca.pem and ca-key.pem (default: authority in --dir, created if missing)")
-	cmd.Flags().StringVar(&shared.join, "join", "", "become a further coordinator of the cluster at this address; needs a copy of its --authority")
-	config.Rename(cmd.Flags().Lookup("join"), "join-address") // for coordinators it is true or false
+	cmd.Flags().StringVar(&shared.join, "join", "", "become a further coordinator of the cluster at this address; needs a copy of its --authority; only on the command line")
 	return cmd
 }
 

@@ -122,6 +122,11 @@ func (u *sharedUp) complete(cmd *cobra.Command) (err error) {
 	if flags := cmd.Flags(); config.OnCommandLine(flags, "port") || config.OnCommandLine(flags, "coordinators") && u.config.Coordinators != 1 {
 		return errors.New("--listen runs one coordinator, on its own port: leave out --port and --coordinators, and start others on their machines with --join")
 	}
+	for name, value := range map[string]*string{"advertise": &u.advertise, "join": &u.join} {
+		if !config.OnCommandLine(cmd.Flags(), name) { // like --listen, it is then meant for the daemons
+			*value = ""
+		}
+	}
 	host, port, err := net.SplitHostPort(u.listen)
 	if n, _ := strconv.ParseUint(port, 10, 16); err != nil || n == 0 {
 		return fmt.Errorf("--listen %q: give this machine's address and a port, such as 10.0.0.1:7400, or :7400 for all addresses", u.listen)

@@ -1,0 +1,31 @@
+package clustercmd
+
+import (
+	"net"
+	"testing"
+
+	"github.com/spf13/cobra"
+
+	"github.com/lockstep-ml/lockstep/internal/app/config"
+	"github.com/lockstep-ml/lockstep/internal/app/localcluster"
+)
+
+func TestUpIgnoresTheAddressesOfDaemons(t *testing.T) {
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil || l.Close() != nil {
+		t.Fatal(err)
+	}
+	u := sharedUp{listen: l.Addr().String(), config: localcluster.Config{Dir: t.TempDir()}}
+	cmd := &cobra.Command{RunE: func(cmd *cobra.Command, _ []string) error { return u.complete(cmd) }}
+	for name, value := range map[string]*string{"join": &u.join, "advertise": &u.advertise, "port": new(string), "coordinators": new(string)} {
+		cmd.Flags().StringVar(value, name, "", "")
+	}
+	config.Bind(cmd, func(name string) (string, bool) {
+		value, ok := map[string]string{"LOCKSTEP_JOIN": "true", "LOCKSTEP_ADVERTISE": "127.0.0.1:7500"}[name]
+		return value, ok
+	})
+	cmd.SetArgs([]string{})
+	if err := cmd.Execute(); err != nil || u.join != "" || u.advertise != u.listen {
+		t.Errorf("joins %q as %q: %v", u.join, u.advertise, err)
+	}
+}
