@@ -22,7 +22,7 @@ type row struct{ name, kind, fallback, summary string }
 func pages() map[string][]block {
 	return map[string][]block{
 		"fields.md":    {{"fields", table(rows("", job.Schema()))}},
-		"data.md":      {{"files", table(rows("", splitFields()))}, {"formats", entries("format")}},
+		"data.md":      {{"files", table(rows("", splitFields()))}, {"formats", entries("format")}, {"mappings", table(mappingRows())}},
 		"augment.md":   {{"augmentations", entries("augmentation")}},
 		"model.md":     {{"every layer", table(rows("", nn.LayerFields()))}, {"blocks", entries("block")}},
 		"layers.md":    {{"layers", entries("layer")}, {"activations", entries("activation")}},
@@ -66,6 +66,26 @@ func shapes(e nn.Entry) string {
 	return " · `" + e.Shapes + "`"
 }
 
+// isSplit reports whether a field of a format names the files of a split.
+func isSplit(f nn.Field) bool {
+	return f.Name == "train" || f.Name == "validation" || f.Name == "test"
+}
+
+// mappingRows lists the parts of the formats' other fields, each field once.
+func mappingRows() []row {
+	var all []row
+	seen := map[string]bool{}
+	for _, format := range dataset.Catalogue() {
+		for _, f := range format.Fields {
+			if !isSplit(f) && !seen[f.Name] && len(f.Fields) > 0 {
+				seen[f.Name] = true
+				all = append(all, rows(f.Name+".", f.Fields)...)
+			}
+		}
+	}
+	return all
+}
+
 // splitFields returns what formats can say about the files of a split, which has a
 // table of its own.
 func splitFields() []nn.Field {
@@ -73,7 +93,7 @@ func splitFields() []nn.Field {
 	for _, format := range dataset.Catalogue() {
 		for _, split := range format.Fields {
 			for _, f := range split.Fields {
-				if split.Name != "image" && !slices.ContainsFunc(all, func(o nn.Field) bool { return o.Name == f.Name }) {
+				if isSplit(split) && !slices.ContainsFunc(all, func(o nn.Field) bool { return o.Name == f.Name }) {
 					all = append(all, f)
 				}
 			}
@@ -107,9 +127,9 @@ func withoutParts(fields []nn.Field) []nn.Field {
 			for j, part := range f.Fields {
 				names[j] = part.Name
 			}
-			kind := "files"
-			if f.Name == "image" {
-				kind = "mapping"
+			kind := "mapping"
+			if isSplit(f) {
+				kind = "files"
 			}
 			fields[i].Type, fields[i].Fields = kind+" {"+strings.Join(names, ", ")+"}", nil
 		}
