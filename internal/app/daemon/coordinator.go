@@ -10,6 +10,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/lockstep-ml/lockstep/internal/base/child"
+	"github.com/lockstep-ml/lockstep/internal/transport/join"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
@@ -82,6 +83,10 @@ func addAuthorityFlags(f *pflag.FlagSet, conf *coordinator.Config, c *common) {
 	f.StringVar(&conf.Authority, "authority", "", "directory with ca.pem and ca-key.pem, to admit workers and users with tokens; without --tls-cert the coordinator issues its own certificate")
 	f.StringVar(&conf.Token, "token", "", "token from 'lockstep token create --authority' that admits workers while it is set, or a file that has it")
 	c.before = func(context.Context, *zap.Logger) error {
+		// Files that the coordinator issues itself may be named too, and are missing at its first start.
+		if s := &conf.Security; conf.Authority != "" && s.Cert == join.Files(join.NodeDir(conf.DataDir), *s).Cert {
+			s.CA, s.Cert, s.Key = "", "", ""
+		}
 		if conf.Token == "" {
 			return nil
 		}

@@ -124,6 +124,7 @@ until [ -e lockstep-0/identity/cluster.json ]; do sleep 0.1; done
 ` + coordinators.exec("lockstep-0", prefix+"1", []string{"token create --user anna -c lockstep-0.lockstep:7400 >anna"}) + `
 lockstep join lockstep-1.lockstep:7400 --token anna
 lockstep submit ` + job + ` --set epochs=1 --set workers.min=2 --watch
+if grep 'files cannot be used' lockstep-?.log; then exit 1; fi
 until ` + probe + `; do sleep 0.1; done
 kill -KILL %1 %2 %3 # the coordinators: a worker without a leader is alive, but not ready
 until ` + probe + ` 2>&1 | grep NOT_SERVING; do sleep 0.1; done
