@@ -61,6 +61,10 @@ simulate: ## run clusters through the faults of SEEDS=2000 schedules, under fake
 chaos: ## cause random faults in a cluster for CHAOS=10m, chosen by SEED=1 (root; Debian: iproute2, nftables)
 	go test -count=1 -timeout 0 -v -run '^TestChaos$$' ./internal/testing/e2e -chaos $(or $(CHAOS),10m) -seed $(or $(SEED),1)
 
+.PHONY: test-readme
+test-readme: ## run the cluster transcript of README.md in network namespaces, behind NAT (root; Debian: iproute2, nftables)
+	go test -count=1 -run '^TestREADME$$' ./internal/testing/e2e -readme
+
 .PHONY: fuzz
 fuzz: ## run each fuzz target for FUZZTIME=10s; FUZZ=REGEXP selects by package or name, FUZZFLAGS go to go test
 	.ci/fuzz $(FUZZFLAGS)

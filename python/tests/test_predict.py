@@ -69,3 +69,10 @@ def test_a_forecast_has_times() -> None:
     run("train", "sales.csv", "--target=sales", "--time=day", "--horizon=3", "--set=epochs=2", "--workers=1")
     got = lockstep.predict("sales.safetensors", sales)
     assert list(got["day"]) == list(pd.date_range("2024-05-20", periods=3))
+
+
+def test_recommendations_say_whether_the_user_is_new() -> None:
+    pd.DataFrame([(f"u{u}", f"i{(u + k) % 30}") for u in range(60) for k in range(6)], columns=["user", "item"]).to_csv("bought.csv", index=False)
+    run("train", "bought.csv", "--user=user", "--item=item", "--set=epochs=1", "--workers=1")
+    got = lockstep.predict("bought.safetensors", pd.DataFrame({"user": ["u1", "nobody"]}), top=1)
+    assert list(got["popular"]) == [False, True]

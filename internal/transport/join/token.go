@@ -54,8 +54,8 @@ func ParseToken(text string) (Token, error) {
 
 // ReadToken returns the token that value is, or the one in the file that it names.
 func ReadToken(value string) (Token, error) {
-	if strings.HasPrefix(strings.TrimSpace(value), tokenPrefix) {
-		return ParseToken(value)
+	if bare := strings.Trim(strings.TrimSpace(value), `"'“”‘’`); strings.HasPrefix(bare, tokenPrefix) {
+		return ParseToken(bare)
 	}
 	var text []byte
 	f, err := os.Open(value)

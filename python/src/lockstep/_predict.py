@@ -100,7 +100,7 @@ def _frame(output: str, records: Any, rows: Mapping[int, int]) -> Any:
 def _typed(cells: list[str]) -> list[Any]:
     """Return the values of a column. Unlike with read_csv, classes such as 007 and NA stay texts."""
     given = {cell for cell in cells if cell}
-    if given <= {"True", "False"}:
-        return [cell == "True" if cell else None for cell in cells]
+    if given <= {"True", "False"} or given <= {"true", "false"}:
+        return [cell.lower() == "true" if cell else None for cell in cells]
     kind = int if all(map(_INTEGER.fullmatch, given)) else float if all(map(_FLOAT.fullmatch, given)) else str
     return [kind(cell) if cell else None for cell in cells]

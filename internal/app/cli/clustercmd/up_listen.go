@@ -193,7 +193,8 @@ func (u *sharedUp) start(ctx context.Context, out io.Writer, cluster *localclust
 		}
 		listProcesses(out, cluster)
 		fmt.Fprintf(out, "\nready. To add a machine, run there until %s:\n  lockstep join %s --token %s\n", token.until(), u.advertise, token.Token)
-		fmt.Fprintf(out, "%s\n  lockstep token create --user NAME     # lets another user join\nCtrl-C stops this machine's processes\n", u.remember(m, nodes, admin.Security))
+		fmt.Fprintf(out, "%s\n  lockstep token create --user NAME     # lets another user join\n"+
+			"  lockstep ui -c joined                 # serves the web UI\nCtrl-C stops this machine's processes\n", u.remember(m, nodes, admin.Security))
 		return nil
 	})
 }
