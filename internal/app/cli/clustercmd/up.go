@@ -72,6 +72,7 @@ coordinators, copy its directory authority to two more machines, and run up with
 	cmd.Flags().StringVar(&shared.advertise, "advertise", "", "address at which others reach this machine (default: --listen); only on the command line")
 	cmd.Flags().StringVar(&shared.authority, "authority", "", "directory with ca.pem and ca-key.pem (default: authority in --dir, created if missing)")
 	cmd.Flags().StringVar(&shared.join, "join", "", "become a further coordinator of the cluster at this address; needs a copy of its --authority; only on the command line")
+	config.Rename(cmd.Flags().Lookup("join"), "join-address") // for coordinators it is true or false
 	return cmd
 }
 
