@@ -15,7 +15,6 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
-	"github.com/lockstep-ml/lockstep/pkg/shard"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -32,8 +31,7 @@ func (c caller) seesRecordsOf(owner string) bool {
 // checkModel returns an error if the model of a job holds records that the caller may not see. That of a
 // recommender has the items of every user.
 func (c caller) checkModel(j *cluster.Job) error {
-	var m shard.Manifest
-	if c.seesRecordsOf(j.Owner) || json.Unmarshal(j.TrainManifest, &m) != nil || m.Fit.Interactions == nil {
+	if c.seesRecordsOf(j.Owner) || !j.IsRecommender() {
 		return nil
 	}
 	return status.Errorf(codes.PermissionDenied, "the model of %s is a recommender, which holds the items of every user in its data; ask its owner or an administrator for the file", j.ID)

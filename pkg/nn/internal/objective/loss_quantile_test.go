@@ -9,9 +9,9 @@ import (
 
 func TestMetricsOfQuantiles(t *testing.T) {
 	b := &metric.Batch{Logits: []float32{1, 2, 3, 9, 4, 5, 0, 1, 2}, Y: []float32{2.5, 3, 2}, Weight: []float32{1, 2, 1}} // the second row crosses
-	Pinball{size: 1, levels: []float64{0.1, 0.5, 0.9}}.Medians(b, make([]float32, 9))
+	Pinball{size: 1, width: 3, levels: []float64{0.1, 0.5, 0.9}}.Medians(b, make([]float32, 9))
 	stats := make([]float64, 2)
-	coverage{3}.Add(stats, b, 0, 3)
+	coverage{levels: 3, width: 3}.Add(stats, b, 0, 3)
 	if got := (coverage{}).Value(stats); got != 0.5 || !slices.Equal(b.Output, []float32{2, 5, 1}) {
 		t.Errorf("coverage %v and medians %v, want 0.5 and 2, 5, 1", got, b.Output)
 	}
