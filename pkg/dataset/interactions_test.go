@@ -86,6 +86,15 @@ func TestInteractionsAreCutInTime(t *testing.T) {
 	}
 }
 
+// Workers size their buffers by Longest, and a refit has longer histories than any split.
+func TestLongestInputIncludesTheRefit(t *testing.T) {
+	section := with(ratingsSection, map[string]any{"test": map[string]any{"fraction": 0.5}, "refit": true})
+	_, train, test := build(t, section, writeFiles(t, map[string][]byte{"t.csv": []byte(ratings)}))
+	if n := (Manifests{Train: train, Test: test}).Longest("owned"); n != 4 {
+		t.Errorf("the longest input has %d items, want 4", n)
+	}
+}
+
 func TestWhatIsSaidOfInteractions(t *testing.T) {
 	sorted := "who,what,day,stars\n"
 	for i := range 200 {

@@ -2,6 +2,7 @@ package dataset
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/base/shapes"
 	"github.com/lockstep-ml/lockstep/internal/format/safetensors"
@@ -109,7 +110,11 @@ func (all Manifests) Longest(input string) (n int) {
 		if m == nil {
 			continue
 		}
-		for _, p := range m.Planes {
+		planes := m.Planes
+		if m.Refit != nil {
+			planes = slices.Concat(planes, m.Refit.Planes)
+		}
+		for _, p := range planes {
 			if p.Name == input && p.Role == shard.RoleTokens {
 				n = max(n, p.Longest/positionSize(m, p))
 			}

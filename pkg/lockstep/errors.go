@@ -9,6 +9,7 @@ func withoutFlags(message string) string {
 		"--target, --test and the other flags for tables are", "Job.Target is",
 		"use --set, as in --set ", "use Job.Set, as in ",
 		"each model with --set", "each model with Job.Set",
+		"--anomalies finds unusual rows, and --user with --item recommends", "Job.Anomalies finds unusual rows",
 		"--target ", "Job.Target ",
 		"--workers ", "Options.Workers ",
 		"--folds ", "folds ",
