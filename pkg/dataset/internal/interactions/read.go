@@ -101,7 +101,7 @@ type reader struct {
 
 // read returns the histories in the file of a split. A nil minRating is taken from its ratings.
 func (o *Interactions) read(ctx context.Context, e *core.Env, s core.Split, minRating *float64) (*log, error) {
-	rows, at, err := o.open(ctx, e, s, len(roles()))
+	rows, at, err := o.open(ctx, e, s, ratingColumn+1)
 	if err != nil {
 		return nil, err
 	}
