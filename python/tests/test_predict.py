@@ -1,12 +1,15 @@
 """Predictions for DataFrames."""
 
 import json
+from datetime import date, datetime
 from pathlib import Path
+from zoneinfo import ZoneInfo
 
 import pandas as pd
 import polars as pl
 import pytest
 from cluster import run
+from polars.testing import assert_frame_equal
 
 import lockstep
 
@@ -41,6 +44,15 @@ def test_polars_gets_polars(model: Path) -> None:
     got = lockstep.predict(model, pl.DataFrame(parts(9).to_dict("list")))
     assert got["row"].to_list() == list(range(9))
     assert got["class"].to_list() == list(parts(9)["code"])
+    assert got["error"].dtype == pl.String
+
+
+def test_kept_columns_keep_their_types(model: Path) -> None:
+    kept = {"id": ["1", "2", "3"], "score": [1, 2, 3], "weight": [1.0, 2.0, 3.0], "at": [datetime(2024, month, 1, tzinfo=ZoneInfo("Europe/Paris")) for month in (1, 4, 7)]}
+    records = parts(3).assign(**kept)
+    pd.testing.assert_frame_equal(lockstep.predict(model, records, keep=list(kept))[list(kept)], records[list(kept)])
+    polars = pl.DataFrame({**parts(3).to_dict("list"), **kept})
+    assert_frame_equal(lockstep.predict(model, polars, keep=",".join(kept)).select(*kept), polars.select(*kept))
 
 
 def test_a_bad_record_keeps_its_place(model: Path) -> None:
@@ -67,8 +79,14 @@ def test_a_forecast_has_times() -> None:
     sales = pd.DataFrame({"day": pd.date_range("2024-01-01", periods=140), "sales": [10.0 + i % 7 for i in range(140)]})
     sales.to_csv("sales.csv", index=False)
     run("train", "sales.csv", "--target=sales", "--time=day", "--horizon=3", "--set=epochs=2", "--workers=1")
-    got = lockstep.predict("sales.safetensors", sales)
-    assert list(got["day"]) == list(pd.date_range("2024-05-20", periods=3))
+    for history in (sales, sales.set_index("day"), pd.read_csv("sales.csv")):
+        assert list(lockstep.predict("sales.safetensors", history)["day"]) == list(pd.date_range("2024-05-20", periods=3))
+    dates = pl.read_csv("sales.csv", try_parse_dates=True)
+    days = pl.date_range(date(2024, 5, 20), date(2024, 5, 22), eager=True)
+    for dtype in (pl.Date(), pl.String(), pl.Datetime("ms"), pl.Datetime("us", "UTC")):
+        got = lockstep.predict("sales.safetensors", dates.cast({"day": dtype}))
+        assert got["day"].equals(days if dtype == pl.String else days.cast(dtype), check_dtypes=True)
+        assert got["error"].dtype == pl.String
 
 
 def test_recommendations_say_whether_the_user_is_new() -> None:
@@ -76,3 +94,15 @@ def test_recommendations_say_whether_the_user_is_new() -> None:
     run("train", "bought.csv", "--user=user", "--item=item", "--set=epochs=1", "--workers=1")
     got = lockstep.predict("bought.safetensors", pd.DataFrame({"user": ["u1", "nobody"]}), top=1)
     assert list(got["popular"]) == [False, True]
+    types = lockstep.predict("bought.safetensors", pl.DataFrame({"user": ["u1"]})).schema.to_python()
+    assert types == {"row": int, "user": str, "rank": int, "item": str, "score": float, "popular": bool, "error": str}
+
+
+def test_anomalies_have_types_in_empty_columns() -> None:
+    sizes = pl.DataFrame({"a": [i % 9 + 0.5 for i in range(300)], "b": [i % 9 + i / 300 for i in range(300)]})
+    sizes.write_csv("sizes.csv")
+    run("train", "sizes.csv", "--anomalies", "--set=epochs=1", "--workers=1")
+    got = lockstep.predict("sizes.safetensors", sizes)
+    assert got["column_3"].is_null().all()
+    ranks = {name + rank: kind for rank in ("", "_2", "_3") for name, kind in (("column", str), ("fraction", float), ("expected", str))}
+    assert got.schema.to_python() == {"row": int, "score": float, **ranks, "error": str}

@@ -1,12 +1,8 @@
 """Applies a model to a DataFrame, by means of `lockstep predict`."""
 
-import csv
-import io
 import os
-import re
 import shutil
 import subprocess
-import sys
 import tempfile
 import warnings
 from collections.abc import Iterator, Mapping, Sequence
@@ -16,13 +12,12 @@ from typing import Any, TypeVar
 from lockstep._connection import StrPath
 from lockstep._errors import Error, InvalidJob
 from lockstep._frames import DataFrame, is_frame, is_pandas, write_csv
+from lockstep._predictions import frame_of
 from lockstep._spec import Encoder
 
 F = TypeVar("F", bound=DataFrame)
 
 _USAGE = 2  # the exit code of the program for bad input
-_INTEGER = re.compile(r"0|-?[1-9]\d{0,17}")
-_FLOAT = re.compile(r"-?((0|[1-9]\d{0,17})(\.\d+)?(e[-+]?\d+)?)|NaN|[-+]Inf")
 
 
 def predict(model: StrPath, records: F, *, overrides: Mapping[str, Any] | None = None, **flags: Any) -> F:
@@ -37,13 +32,16 @@ def predict(model: StrPath, records: F, *, overrides: Mapping[str, Any] | None =
     """
     if not is_frame(records):
         raise TypeError(f"records: expected a DataFrame of pandas or polars, got {type(records).__name__}")
+    given: Any = records
+    given = given if is_pandas(given) else given.lazy().collect()
     with tempfile.TemporaryDirectory(prefix="lockstep-") as scratch:
         file = Path(scratch, "records.csv")
-        write_csv(records, file)
+        write_csv(given, file)
         settings = [f"--set={setting}" for setting in Encoder().overrides(overrides or {})]
         output = _run(["predict", f"--records={file}", "--format=csv", "--verbatim", *settings, *_flags(flags), "--", model], scratch)
         rows = _rows_by_line(file)
-    return _frame(output, records, rows)  # type: ignore[no-any-return]
+    keep = flags.get("keep") or []
+    return frame_of(output, given, rows, keep.split(",") if isinstance(keep, str) else keep)  # type: ignore[no-any-return]
 
 
 def _flags(flags: Mapping[str, Any]) -> Iterator[str]:
@@ -81,26 +79,3 @@ def _rows_by_line(file: Path) -> dict[int, int]:
                 starts.append(number)
             quoted ^= line.count(b'"') % 2 == 1
     return {line: row for row, line in enumerate(starts[1:])}
-
-
-def _frame(output: str, records: Any, rows: Mapping[int, int]) -> Any:
-    names, *table = csv.reader(io.StringIO(output, newline=""))
-    columns = {name: _typed([row[i] for row in table]) for i, name in enumerate(names) if (i, name) != (0, "line")}
-    places = [rows[int(row[0])] for row in table] if names[0] == "line" else None  # a forecast is of no record
-    if not is_pandas(records):
-        return sys.modules["polars"].DataFrame(columns if places is None else {"row": places, **columns})
-    pandas = sys.modules["pandas"]
-    frame = pandas.DataFrame(columns, index=None if places is None else records.index[places])
-    for name, dtype in records.dtypes.items():
-        if dtype.kind == "M" and name in frame:
-            frame[name] = pandas.to_datetime(frame[name])
-    return frame
-
-
-def _typed(cells: list[str]) -> list[Any]:
-    """Return the values of a column. Unlike with read_csv, classes such as 007 and NA stay texts."""
-    given = {cell for cell in cells if cell}
-    if given <= {"True", "False"} or given <= {"true", "false"}:
-        return [cell.lower() == "true" if cell else None for cell in cells]
-    kind = int if all(map(_INTEGER.fullmatch, given)) else float if all(map(_FLOAT.fullmatch, given)) else str
-    return [kind(cell) if cell else None for cell in cells]
