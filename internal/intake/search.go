@@ -3,7 +3,6 @@ package intake
 import (
 	"bytes"
 	"context"
-	"errors"
 
 	"github.com/lockstep-ml/lockstep/internal/search"
 	"github.com/lockstep-ml/lockstep/internal/tracking/tune"
@@ -63,10 +62,10 @@ func (in *Intake) Unsearched(ctx context.Context, r Request) []string {
 
 func unsearchedStep() step[[]string] {
 	return step[[]string]{"unsearched", func(_ context.Context, _ job.Reader, r Request) ([]string, error) {
-		if _, err := tune.Parse(r.Job.JobYaml, 0, ""); errors.Is(err, tune.ErrNoSearch) {
+		if !tune.HasSearch(r.Job.JobYaml) {
 			return nil, nil
 		}
-		return []string{"warning: search: the job is trained once, without its search; `lockstep tune` runs the search, and in Python Client.tune"}, nil
+		return []string{tune.Unsearched}, nil
 	}}
 }
 

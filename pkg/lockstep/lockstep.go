@@ -70,7 +70,7 @@ func Submit(ctx context.Context, j Job, o Options) (id string, err error) {
 	}
 	return call(ctx, o, func(on runner.Target, _ runner.Observer) (string, error) {
 		file := j.file(on)
-		spec, request, err := on.Read(ctx, &file)
+		spec, request, err := on.ReadToTrain(ctx, &file)
 		if err != nil {
 			return "", j.locate(&file, err)
 		}

@@ -55,3 +55,26 @@ func TestMistakesInOneLine(t *testing.T) {
 		}
 	}
 }
+
+// The coordinator warns of a search, unless the command has completed the job, which then has none.
+func TestIgnoredSearchGetsOneWarning(t *testing.T) {
+	inFolderWithHouses(t)
+	address := "-c=" + startCoordinator(t)
+	const search = "search: {fields: {epochs: [1, 2]}}"
+	for _, c := range []struct {
+		rest string
+		want int
+	}{
+		{"model: auto, " + search, 1},
+		{"model: [dense: 1], loss: mse, optimizer: sgd, epochs: 1, global_batch: 8, " + search, 1},
+		{"model: auto", 0},
+	} {
+		text := "{name: search, data: {format: table, train: My Houses.csv, target: price, columns: {town: category}}, " + c.rest + "}"
+		if err := os.WriteFile("job.yaml", []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if out, err := typed(t, "submit", "job.yaml", address); err != nil || strings.Count(out, "trained once") != c.want {
+			t.Errorf("%s: %v\n%s", c.rest, err, out)
+		}
+	}
+}

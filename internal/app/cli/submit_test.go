@@ -2,7 +2,6 @@ package cli
 
 import (
 	"context"
-	"errors"
 	"net"
 	"os"
 	"path/filepath"
@@ -17,8 +16,8 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// localCoordinator runs a coordinator until the test ends. onDial is called before the client connects.
-func localCoordinator(t *testing.T, onDial dialHook) *client.Client {
+// startCoordinator runs a coordinator until the test ends, and returns its address.
+func startCoordinator(t *testing.T) string {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -26,12 +25,23 @@ func localCoordinator(t *testing.T, onDial dialHook) *client.Client {
 	}
 	conf, ended := coordinator.Config{ID: "c1", Listener: l, DataDir: t.TempDir()}, make(chan error, 1)
 	go func() { ended <- coordinator.Run(t.Context(), conf) }()
-	c, err := client.New(client.Config{Coordinators: []string{l.Addr().String()}, Security: client.Security{Dialer: onDial}})
+	t.Cleanup(func() {
+		if err := <-ended; err != nil {
+			t.Error(err)
+		}
+	})
+	return l.Addr().String()
+}
+
+// localCoordinator returns a client of a new coordinator. onDial is called before it connects.
+func localCoordinator(t *testing.T, onDial dialHook) *client.Client {
+	t.Helper()
+	c, err := client.New(client.Config{Coordinators: []string{startCoordinator(t)}, Security: client.Security{Dialer: onDial}})
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
-		if err := errors.Join(c.Close(), <-ended); err != nil {
+		if err := c.Close(); err != nil {
 			t.Error(err)
 		}
 	})

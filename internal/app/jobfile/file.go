@@ -16,6 +16,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/format/yamltext"
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
 	"github.com/lockstep-ml/lockstep/internal/storage/remote"
+	"github.com/lockstep-ml/lockstep/internal/tracking/tune"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/profile"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
@@ -40,6 +41,8 @@ type File struct {
 	Auto      *Auto
 	Completed bool
 	Table     *profile.Table
+	// SearchDropped says that the file has a search section, and the request of Read has not.
+	SearchDropped bool
 }
 
 // Decode checks the job file without its data.
@@ -101,6 +104,7 @@ func (f *File) Read(ctx context.Context) (*job.Spec, *pb.SubmitRequest, error) {
 	request := f.Redacted(text)
 	if got, err := f.Reader.Decode(f.Path, request.JobYaml, request.Overrides); err != nil || !bytes.Equal(got.Canonical(), spec.Canonical()) {
 		// The job was completed or pinned, or redaction changed more than the URLs of files. The canonical form has only their copies.
+		f.SearchDropped = tune.HasSearch(request.JobYaml)
 		request.JobYaml, request.Overrides = spec.Canonical(), nil
 	}
 	request.DataRoot = root

@@ -14,6 +14,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/jobfile"
 	"github.com/lockstep-ml/lockstep/internal/app/localcluster"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
+	"github.com/lockstep-ml/lockstep/internal/tracking/tune"
 	"github.com/lockstep-ml/lockstep/pkg/client"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
@@ -50,6 +51,15 @@ func (t *Target) Read(ctx context.Context, f *jobfile.File) (*job.Spec, *pb.Subm
 	spec, request, err := f.Read(ctx)
 	if f.Fetched && t.Send == "auto" { // the copies are here, and nowhere else
 		t.Send = "always"
+	}
+	return spec, request, err
+}
+
+// ReadToTrain is Read for a job that is trained once. It warns of a search that the coordinator will not see.
+func (t *Target) ReadToTrain(ctx context.Context, f *jobfile.File) (*job.Spec, *pb.SubmitRequest, error) {
+	spec, request, err := t.Read(ctx, f)
+	if f.SearchDropped {
+		fmt.Fprintln(t.Log, "lockstep:", tune.Unsearched)
 	}
 	return spec, request, err
 }

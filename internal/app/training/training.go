@@ -51,7 +51,7 @@ type Result struct {
 // Read loads the job, and returns it with the request that submits it.
 func (t *Training) Read(ctx context.Context) (*job.Spec, *pb.SubmitRequest, error) {
 	t.began, t.File.Reader.Decoding.Threads = time.Now(), t.On.Local.DecoderThreads()
-	return t.On.Read(ctx, &t.File)
+	return t.On.ReadToTrain(ctx, &t.File)
 }
 
 // Run trains the job that Read has returned, and writes its model. If the job fails, or is interrupted and

@@ -1,6 +1,7 @@
 package tune
 
 import (
+	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
@@ -209,6 +210,18 @@ type sectionFields struct {
 
 // ErrNoSearch means that a file has no search section: tell the user how to write one.
 var ErrNoSearch = errors.New("no search section")
+
+// Unsearched is the warning for a job that HasSearch, and is trained once.
+const Unsearched = "warning: search: the job is trained once, without its search; `lockstep tune` runs the search, and in Python Client.tune"
+
+// HasSearch reports whether a valid job file has a search section, with or without mistakes.
+func HasSearch(text []byte) bool {
+	if !bytes.Contains(text, []byte("search")) {
+		return false
+	}
+	_, err := Parse(text, 0, "")
+	return !errors.Is(err, ErrNoSearch)
+}
 
 // Parse reads the search section of a job file, or of a file of its own. trials and method
 // replace those of the section unless they are 0 and "".

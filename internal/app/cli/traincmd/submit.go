@@ -42,7 +42,7 @@ follows the job and writes its model to a file.` + cliflag.AutoHelp,
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			f.Path, on.Log = args[0], cmd.ErrOrStderr()
-			spec, request, err := on.Read(cmd.Context(), &f)
+			spec, request, err := on.ReadToTrain(cmd.Context(), &f)
 			if err == nil {
 				err = datacmd.PrintTypes(&f, cmd.ErrOrStderr())
 			}
