@@ -192,15 +192,29 @@ func (m *Mux) peek(conn net.Conn) (net.Conn, []byte, error) {
 // handshake secures a connection, which then stays open only while its certificate is not revoked.
 func (m *Mux) handshake(conn *tls.Conn) error {
 	err := conn.Handshake()
-	if err == nil {
+	switch plain, _ := errors.AsType[tls.RecordHeaderError](err); {
+	case err == nil:
 		m.revoked.Watch(conn)
-	} else if errors.Is(err, secure.ErrRevoked) {
+		return nil
+	case errors.Is(err, secure.ErrRevoked):
 		m.warn("refused a certificate", zap.Stringer("from", conn.RemoteAddr()), zap.Error(err))
-		// Closing with unread data would reset the connection before the caller has read the alert.
-		_, _ = io.Copy(io.Discard, conn.NetConn()) // until the caller hangs up, or handshakeTimeout
+	case plain.Conn != nil && string(plain.RecordHeader[:]) == "GET /":
+		fmt.Fprintf(plain.Conn, "HTTP/1.1 400 Bad Request\r\nContent-Type: text/plain\r\nContent-Length: %d\r\nConnection: close\r\n\r\n%s", len(needsTLS), needsTLS)
+	default:
+		return err
 	}
+	// Closing with unread data would reset the connection before the caller has read the answer.
+	_, _ = io.Copy(io.Discard, conn.NetConn()) // until the caller hangs up, or handshakeTimeout
 	return err
 }
+
+// needsTLS is the answer to a browser that asks for http://.
+const needsTLS = `This lockstep cluster uses TLS. To open its web UI, run this where you have joined it as a user:
+
+  lockstep ui -c joined
+
+If the coordinator has --page-token, use https:// and that token instead.
+`
 
 // Connections of gRPC begin with "PRI * HTTP/2.0".
 const grpcMagic = "PR"

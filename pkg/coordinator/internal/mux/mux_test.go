@@ -1,8 +1,12 @@
 package mux
 
 import (
+	"crypto/tls"
 	"errors"
+	"io"
 	"net"
+	"net/http"
+	"strings"
 	"testing"
 
 	"go.uber.org/zap"
@@ -46,5 +50,23 @@ func TestAcceptContinuesAfterErrors(t *testing.T) {
 	m.Close()
 	if err := <-served; err != nil {
 		t.Error(err)
+	}
+}
+
+func TestPlainHTTPIsToldOfTLS(t *testing.T) {
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	m := New(l, &tls.Config{}, nil, nil, zap.NewNop())
+	go func() { _ = m.Serve() }() // until Close
+	defer m.Close()
+	answer, err := http.Get("http://" + l.Addr().String() + "/" + strings.Repeat("x", 4000)) // more than the handshake reads
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer answer.Body.Close()
+	if text, err := io.ReadAll(answer.Body); err != nil || answer.StatusCode != http.StatusBadRequest || !strings.Contains(string(text), "lockstep ui -c joined") {
+		t.Errorf("%s, %v: %s", answer.Status, err, text)
 	}
 }
