@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
+	"path/filepath"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -15,6 +17,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/localcluster"
 	"github.com/lockstep-ml/lockstep/internal/app/runner"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
+	"github.com/lockstep-ml/lockstep/internal/storage/filelock"
 	"github.com/lockstep-ml/lockstep/pkg/client"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 )
@@ -42,7 +45,6 @@ coordinators, copy its directory authority to two more machines, and run up with
 			"  lockstep up --listen 10.0.0.2:7400 --join 10.0.0.1:7400 --authority authority",
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			out := cmd.OutOrStdout()
 			var err error
 			switch given := func(name string) bool { return config.OnCommandLine(cmd.Flags(), name) }; {
 			case given("listen"): // in the environment and in files it is meant for the daemons
@@ -52,14 +54,10 @@ coordinators, copy its directory authority to two more machines, and run up with
 			case given("join") || given("advertise") || given("authority"):
 				err = usererr.Usage(errors.New("--join, --advertise and --authority need --listen"))
 			default:
-				err = runner.WithOpenCluster(cmd.Context(), *local, cmd.ErrOrStderr(), func(ctx context.Context, _ *client.Client, c *localcluster.Cluster) error {
-					describe(out, c)
-					<-ctx.Done()
-					return ctx.Err()
-				})
+				err = plainUp(cmd, *local)
 			}
 			if errors.Is(err, context.Canceled) { // Ctrl-C is the normal end
-				fmt.Fprintln(out, "stopped")
+				fmt.Fprintln(cmd.OutOrStdout(), "stopped")
 				return nil
 			}
 			return err
@@ -74,6 +72,42 @@ coordinators, copy its directory authority to two more machines, and run up with
 	cmd.Flags().StringVar(&shared.join, "join", "", "become a further coordinator of the cluster at this address; needs a copy of its --authority; only on the command line")
 	config.Rename(cmd.Flags().Lookup("join"), "join-address") // for coordinators it is true or false
 	return cmd
+}
+
+// plainUp runs a cluster without TLS, on loopback.
+func plainUp(cmd *cobra.Command, local localcluster.Config) error {
+	if local.Dir != "" {
+		lock, err := lockDir(local.Dir)
+		if err != nil {
+			return err
+		}
+		defer lock.Close()
+		if exists(local.Dir, memberName) { // without TLS, every user of the machine would be its administrator
+			return usererr.Usage(fmt.Errorf("%s has a cluster with TLS: start it with --listen HOST:PORT, as before, or give another --dir", local.Dir))
+		}
+	}
+	return runner.WithOpenCluster(cmd.Context(), local, cmd.ErrOrStderr(), func(ctx context.Context, _ *client.Client, c *localcluster.Cluster) error {
+		describe(cmd.OutOrStdout(), c)
+		<-ctx.Done()
+		return ctx.Err()
+	})
+}
+
+// lockDir creates the directory of a cluster, and keeps others out of it until the result is closed.
+func lockDir(dir string) (io.Closer, error) {
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return nil, usererr.Usage(fmt.Errorf("--dir: %w", err))
+	}
+	lock, err := filelock.TryLock(filepath.Join(dir, "lock"))
+	if errors.Is(err, filelock.ErrLocked) {
+		return nil, usererr.Usage(fmt.Errorf("lockstep up already runs in %s: stop it, or give another --dir", dir))
+	}
+	return lock, err
+}
+
+func exists(dir, name string) bool {
+	_, err := os.Stat(filepath.Join(dir, name))
+	return err == nil
 }
 
 func listProcesses(out io.Writer, c *localcluster.Cluster) {

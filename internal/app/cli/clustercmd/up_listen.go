@@ -21,7 +21,6 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/localcluster"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
 	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
-	"github.com/lockstep-ml/lockstep/internal/storage/filelock"
 	"github.com/lockstep-ml/lockstep/internal/transport/join"
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 	"github.com/lockstep-ml/lockstep/pkg/client"
@@ -50,10 +49,8 @@ func (u *sharedUp) run(cmd *cobra.Command) (err error) {
 	if err := u.complete(cmd); err != nil {
 		return usererr.Usage(err)
 	}
-	lock, err := filelock.TryLock(filepath.Join(u.config.Dir, "lock"))
-	if errors.Is(err, filelock.ErrLocked) {
-		return usererr.Usage(fmt.Errorf("lockstep up already runs in %s: stop it, or give another --dir", u.config.Dir))
-	} else if err != nil {
+	lock, err := lockDir(u.config.Dir)
+	if err != nil {
 		return err
 	}
 	defer lock.Close()
@@ -153,7 +150,7 @@ func (u *sharedUp) complete(cmd *cobra.Command) (err error) {
 	if u.config.Program, err = os.Executable(); err != nil {
 		return fmt.Errorf("find this program: %w", err)
 	}
-	return os.MkdirAll(u.config.Dir, 0o700)
+	return nil
 }
 
 // admin issues the identity of the user admin, and returns a session with it.

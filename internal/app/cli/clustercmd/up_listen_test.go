@@ -2,6 +2,9 @@ package clustercmd
 
 import (
 	"net"
+	"os"
+	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/spf13/cobra"
@@ -27,5 +30,19 @@ func TestUpIgnoresTheAddressesOfDaemons(t *testing.T) {
 	cmd.SetArgs([]string{})
 	if err := cmd.Execute(); err != nil || u.join != "" || u.advertise != u.listen {
 		t.Errorf("joins %q as %q: %v", u.join, u.advertise, err)
+	}
+}
+
+// A refusal leaves the directory fit for up without --listen.
+func TestListenRefusesOtherGroups(t *testing.T) {
+	dir := t.TempDir()
+	for _, c := range []struct{ coordinator, join, want string }{{"c1", "h:1", "a cluster of its own"}, {"c3", "", "several coordinators"}} {
+		if err := os.Mkdir(filepath.Join(dir, c.coordinator), 0o700); err != nil {
+			t.Fatal(err)
+		}
+		u := sharedUp{join: c.join, config: localcluster.Config{Dir: dir}}
+		if _, err := u.member(t.Context()); err == nil || !strings.Contains(err.Error(), c.want) || exists(dir, memberName) {
+			t.Errorf("%+v: %v", c, err)
+		}
 	}
 }

@@ -23,6 +23,9 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/client"
 )
 
+// memberName is the file of a member. Only directories of `up --listen` have it.
+const memberName = "member.json"
+
 // member is what `up --listen` remembers of its coordinator, so that it starts again with --listen alone.
 type member struct {
 	ID        string `json:"id"`
@@ -45,7 +48,7 @@ func (m member) args() []string {
 	return args
 }
 
-func (u *sharedUp) memberFile() string { return filepath.Join(u.config.Dir, "member.json") }
+func (u *sharedUp) memberFile() string { return filepath.Join(u.config.Dir, memberName) }
 
 func (u *sharedUp) save(m member) error {
 	text, err := json.Marshal(m)
@@ -68,7 +71,11 @@ func (u *sharedUp) member(ctx context.Context) (m member, err error) {
 		return m, err
 	}
 	switch {
-	case m.ID == "" && u.join == "":
+	case m.ID == "" && u.join == "" && exists(u.config.Dir, "c3"):
+		err = usererr.Usage(fmt.Errorf("%s has several coordinators, and --listen runs one: leave out --listen, or give another --dir", u.config.Dir))
+	case m.ID == "" && u.join != "" && exists(u.config.Dir, "c1"):
+		err = usererr.Usage(fmt.Errorf("%s has a cluster of its own: leave out --join, or give another --dir", u.config.Dir))
+	case m.ID == "" && u.join == "": // it keeps the jobs of an up without --listen
 		m.ID = "c1"
 		if err = secure.GenerateCA(m.Authority, time.Now()); errors.Is(err, fs.ErrExist) {
 			err = nil
