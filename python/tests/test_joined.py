@@ -101,6 +101,19 @@ def test_joined_names_the_cluster_as_it_does_for_commands(tmp_path: Path, monkey
     assert resolve("joined", ("ca", "cert", "key")) == (["a:1"], ("ca", "cert", "key"))
 
 
+def test_those_who_have_joined_get_their_remedy(tmp_path: Path) -> None:
+    (gone,) = free_addresses(1)
+    home = tmp_path / "home" / ".lockstep"
+    (home / "worker" / "identity").mkdir(parents=True)
+    (home / "worker" / "identity" / "cluster.json").write_text(f'{{"coordinators": ["{gone}"]}}')
+    with lockstep.Client(gone, patience=0) as client, pytest.raises(lockstep.Unreachable, match=f"user's token.*lockstep join {gone} --token"):
+        client.jobs()
+    run("certs", f"--dir={home / 'user'}", "--role=view", "cert")
+    (home / "worker" / "identity" / "cluster.json").rename(home / "user" / "cluster.json")
+    with lockstep.Client(patience=0) as client, pytest.raises(lockstep.Unreachable, match="lockstep join NEW:PORT"):
+        client.jobs()
+
+
 def test_an_unusable_home_means_not_joined(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("HOME", os.devnull)
     assert resolve(None, NONE) == (["127.0.0.1:7400"], NONE)

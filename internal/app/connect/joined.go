@@ -1,6 +1,7 @@
 package connect
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"os"
@@ -47,12 +48,12 @@ func (s Session) Resolve() (Session, error) {
 	}
 	switch {
 	case id == nil && named:
-		return s, usererr.Usage(errors.New("you have not joined a cluster: run `lockstep join` with a user's token, or give addresses"))
+		return s, usererr.Usage(errors.New(cmp.Or(s.workerHint(), "you have not joined a cluster: run `lockstep join` with a user's token, or give addresses")))
 	case id == nil:
 		return s, nil
 	case !addressed:
 		s.Coordinators = id.Record().Coordinators
-	case !slices.ContainsFunc(s.Coordinators, func(a string) bool { return slices.Contains(id.Record().Coordinators, a) }):
+	case !s.names(id):
 		return s, nil
 	}
 	if s.Security.Enabled() {
@@ -60,6 +61,26 @@ func (s Session) Resolve() (Session, error) {
 	}
 	s.Security, s.identity = id.Security(s.Security), id
 	return s, id.Check(time.Now())
+}
+
+// names reports whether one of the session's addresses belongs to the cluster of id.
+func (s Session) names(id *join.Identity) bool {
+	return slices.ContainsFunc(s.Coordinators, func(a string) bool { return a == JoinedCluster || slices.Contains(id.Record().Coordinators, a) })
+}
+
+// workerHint says how to become a user of the cluster that this machine has joined as a worker. It
+// returns "" if there is none, or the user means another.
+func (s Session) workerHint() string {
+	dir, err := join.Home("worker")
+	if err != nil || s.Joined == nil || s.Security.Enabled() {
+		return ""
+	}
+	id, _ := join.Load(join.NodeDir(dir)) // the worker reports a damaged one
+	if id == nil || s.Joined.Addressed() && !s.names(id) {
+		return ""
+	}
+	return "this machine has joined only as a worker, and commands need a user's token: get one from an administrator " +
+		"(`lockstep token create --user NAME`), and run `lockstep join " + id.Record().Coordinators[0] + " --token …`"
 }
 
 // renew renews the certificate and learns the coordinators while the command works, once in a process.

@@ -88,3 +88,39 @@ func TestCommandsRenewTheCertificate(t *testing.T) {
 		}
 	}
 }
+
+func TestHintsWhenNoCoordinatorAnswers(t *testing.T) {
+	const joined, other = "127.0.0.1:1", "127.0.0.1:2"
+	check := func(addresses, want string) {
+		t.Helper()
+		s := session(addresses, "")
+		if s.Security.Dialer = refusing(0); addresses == "" {
+			s.Coordinators = []string{other}
+		}
+		err := s.With(t.Context(), time.Millisecond, func(ctx context.Context, c *client.Client) error {
+			_, err := c.Jobs(ctx)
+			return err
+		})
+		if err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("-c %q: %v, want %q", addresses, err, want)
+		}
+	}
+	joinAt(t, 0, joined)
+	check("", "`lockstep join NEW:PORT --as user`")
+
+	home := os.Getenv("LOCKSTEP_HOME")
+	worker := filepath.Join(home, "worker")
+	if err := errors.Join(os.Mkdir(worker, 0o700), os.Rename(filepath.Join(home, "user"), join.NodeDir(worker))); err != nil {
+		t.Fatal(err)
+	}
+	for _, addresses := range []string{"", joined, JoinedCluster} {
+		check(addresses, "(`lockstep token create --user NAME`), and run `lockstep join "+joined+" --token")
+	}
+	check(other, "`lockstep up` starts one")
+}
+
+type refusing int
+
+func (refusing) DialContext(context.Context, string, string) (net.Conn, error) {
+	return nil, errors.New("connection refused")
+}

@@ -91,6 +91,11 @@ func (s *Session) With(ctx context.Context, patience time.Duration, do func(ctx 
 	if finish(unreachable); unreachable && to.identity != nil {
 		return usererr.Hint(err, joinedHint(err.Error()))
 	}
+	if unreachable {
+		if hint := to.workerHint(); hint != "" {
+			return usererr.Hint(err, hint)
+		}
+	}
 	return explain(err)
 }
 
@@ -153,5 +158,6 @@ func joinedHint(text string) string {
 	case strings.Contains(text, "tls: bad certificate"):
 		return "the cluster refuses your certificate, which may have been revoked: ask an administrator for a token, and run `lockstep join` with it"
 	}
-	return "this is the cluster that you have joined (`lockstep whoami`): --coordinators names another, and `lockstep leave` forgets it"
+	return "this is the cluster that you have joined (`lockstep whoami`). If it has a new address, run `lockstep join NEW:PORT --as user`, which needs no token;\n" +
+		"  --coordinators names another cluster, and `lockstep leave` forgets this one"
 }

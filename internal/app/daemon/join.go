@@ -34,9 +34,11 @@ With a user's token, the command stores your certificate and ends. From then on
 submit, jobs and the other commands use that cluster. ` + "`lockstep whoami`" + ` shows
 it, and ` + "`lockstep leave`" + ` forgets it.
 
+If the cluster gets a new address, give that once, without a token.
+
 The files are in ~/.lockstep, or in LOCKSTEP_HOME. Certificates renew themselves.`,
 		Example: "  lockstep join 10.0.0.1:7400 --token lks_worker_…\n  lockstep join 10.0.0.1:7400 --token token.txt\n  lockstep join",
-		Args:    cobra.MaximumNArgs(1),
+		Args:    joinArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) > 0 {
 				w.conf.Coordinators, cmd.Flags().Lookup("coordinators").Changed = strings.Split(args[0], ","), true
@@ -52,7 +54,7 @@ The files are in ~/.lockstep, or in LOCKSTEP_HOME. Certificates renew themselves
 				err = w.joinAsUser(cmd)
 			}
 			if errors.Is(err, join.ErrUnreachable) {
-				return usererr.Hint(err, "does `lockstep up --listen` run there, and does its firewall let this machine in?")
+				return usererr.Hint(err, "is that the address of `lockstep up --listen`, usually with port 7400? Does it run, and does its firewall let this machine in?")
 			}
 			return err
 		},
@@ -67,6 +69,14 @@ The files are in ~/.lockstep, or in LOCKSTEP_HOME. Certificates renew themselves
 	f.Lookup("id").Usage = "name of this worker; it gets a number if another has it"
 	f.Lookup("data-dir").Usage = "directory for the worker's certificate and caches (default: ~/.lockstep/worker)"
 	return cmd
+}
+
+// joinArgs accepts at most an address. Its error quotes no argument, which may be a token.
+func joinArgs(_ *cobra.Command, args []string) error {
+	if len(args) > 1 || len(args) == 1 && join.Redact(args[0]) != args[0] {
+		return errors.New("the only argument is the address, and a token needs its flag: lockstep join HOST:PORT --token TOKEN")
+	}
+	return nil
 }
 
 // chooseKind reports whether to join as a worker, and then sets its data directory.

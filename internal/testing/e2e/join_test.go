@@ -78,8 +78,7 @@ func TestJoin(t *testing.T) {
 	anna := h.run("first", "", "token", "create", "--user", "anna")
 	h.run("anna", "is for a worker, not for a user", "join", at[0], "--token", workers, "--as", "user")
 	h.run("anna", "is for a worker, not for a user", "join", at[0], "--token", strings.Replace(workers, "worker", "user", 1))
-	h.run("anna", "accepts at most 1 arg", "join", at[0], anna)
-	h.run("anna", "expected host:port", "join", anna)
+	h.run("anna", "--token TOKEN", "join", at[0], anna)
 	h.run("anna", "", "join", at[0], "--token", anna)
 	h.run("anna", "needs the role admin", "token", "create")
 	h.run("worker", "a worker is running", "leave")
@@ -123,6 +122,40 @@ func TestJoin(t *testing.T) {
 		if tokenText.MatchString(readFile(t, log)) || len(logs) != 4 {
 			t.Errorf("%s, one of %d logs, has a token", log, len(logs))
 		}
+	}
+}
+
+// A cluster without TLS gets it, and then a new address. Its jobs stay, and nobody needs a new token.
+func TestClusterMoves(t *testing.T) {
+	needsE2E(t)
+	h := newHomes(t, 2)
+	at, dir := h.addresses, filepath.Join(h.dir, "kept")
+	plain := regexp.MustCompile(`http://(\S+)`).FindStringSubmatch(h.serve("first", "Ctrl-C", "up", "--dir", dir, "--port", "0", "--workers", "0"))[1]
+	id := h.run("anna", "", "submit", jobFile, "--set", "workers.min=2", "-c", plain)
+	h.run("first", "already runs in", "up", "--dir", dir, "--listen", at[0])
+	h.interrupt("first")
+
+	workers := tokenText.FindString(h.serve("first", "Ctrl-C", "up", "--dir", dir, "--listen", at[0], "--workers", "0"))
+	h.serve("worker", "session opened", "join", at[0], "--token", workers, "--threads", "1")
+	h.run("anna", "", "join", at[0], "--token", h.run("first", "", "token", "create", "--user", "anna"))
+	h.interrupt("first")
+	h.run("first", "has a cluster with TLS", "up", "--dir", dir, "--port", "0")
+
+	h.serve("first", "Ctrl-C", "up", "--dir", dir, "--listen", at[1], "--workers", "0")
+	h.run("anna", "lockstep join NEW:PORT --as user", "jobs")
+	h.until("the worker names the remedy", func() bool {
+		return strings.Contains(readFile(t, filepath.Join(h.dir, "worker.log")), "lockstep join NEW:PORT")
+	})
+	h.interrupt("worker")
+	h.serve("worker", "session opened", "join", at[1], "--threads", "1")
+	h.run("anna", "", "join", at[1], "--as", "user")
+	for _, who := range []string{"worker", "anna"} {
+		if out := h.run(who, "", "whoami"); !strings.Contains(out, at[1]) || strings.Contains(out, at[0]) {
+			t.Errorf("%s remembers\n%s", who, out)
+		}
+	}
+	if out := h.run("anna", "", "jobs"); !strings.Contains(out, id) {
+		t.Errorf("job %s is gone:\n%s", id, out)
 	}
 }
 

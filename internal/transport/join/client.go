@@ -193,7 +193,7 @@ func callAny(ctx context.Context, addresses []string, call func(context.Context,
 		case answered: // the others would say the same
 			return nil, errors.New(s.Message())
 		case refusal == nil:
-			refusal = fmt.Errorf("coordinator at %s: %w", r.address, r.err)
+			refusal = fmt.Errorf("%s: %w", r.address, r.err)
 		}
 	}
 	if refusal != nil {

@@ -67,6 +67,8 @@ func TestServerIsVerifiedFirst(t *testing.T) {
 		{"another cluster", theirs, theirs, secure.Machine, "the token is for another cluster"},
 		{"another cluster that shows our authority", theirs, ours, secure.Machine, "unknown authority"},
 		{"worker", ours, ours, secure.Worker, "is not a coordinator"},
+		{"port of a worker", ours, "", secure.Worker, "probably a worker"},
+		{"port of a worker with a certificate by hand", ours, "", secure.Machine, "probably a worker"},
 		{"user", ours, ours, secure.Admin, "incompatible key usage"},
 	} {
 		l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -77,7 +79,10 @@ func TestServerIsVerifiedFirst(t *testing.T) {
 		if conf, err = secure.ServerTLS(issue(t, c.issuer, c.role, time.Now()).Security(secure.Config{}), ""); err != nil {
 			t.Fatal(err)
 		}
-		server, ear := grpc.NewServer(grpc.Creds(credentials.NewTLS(secure.ForJoiners(conf, secure.Files(c.shown, "").CA)))), &listener{}
+		if c.shown != "" {
+			conf = secure.ForJoiners(conf, secure.Files(c.shown, "").CA)
+		}
+		server, ear := grpc.NewServer(grpc.Creds(credentials.NewTLS(conf))), &listener{}
 		pb.RegisterAdmissionServer(server, ear)
 		go func() { _ = server.Serve(l) }() // until Stop
 		token := NewToken(true)

@@ -70,7 +70,7 @@ func TestReadToken(t *testing.T) {
 	if err := os.WriteFile(path, []byte(token.Text()+"\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	for _, value := range []string{token.Text(), path} {
+	for _, value := range []string{token.Text(), path, `"` + token.Text() + `"`, " '" + token.Text() + "'\n", "“" + token.Text() + "”", "‘" + token.Text() + "’"} {
 		if got, err := ReadToken(value); err != nil || got != token {
 			t.Errorf("%v, %v", got, err)
 		}

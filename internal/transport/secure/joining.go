@@ -15,6 +15,10 @@ const joinProtocol = "lockstep-join"
 // ErrOtherCluster means that a server does not belong to the authority that a token names: send it nothing.
 var ErrOtherCluster = errors.New("the token is for another cluster than the one that answers there: check the address, or ask that cluster for a token")
 
+// errNoJoining means that a server shows no authority, so it is not one of ForJoiners.
+var errNoJoining = errors.New("this is not a coordinator that takes tokens, but probably a worker: " +
+	"give the address that `lockstep up --listen` or `lockstep token create` prints, usually with port 7400")
+
 // ForJoiners returns the configuration of ServerTLS for a server that also admits clients of JoinTLS.
 // They show no certificate, and get those of the authorities in the file ca.
 func ForJoiners(conf *tls.Config, ca string) *tls.Config {
@@ -45,6 +49,9 @@ func JoinTLS(fingerprint, host string) *tls.Config {
 		MinVersion: tls.VersionTLS13, NextProtos: []string{"h2", joinProtocol},
 		InsecureSkipVerify: true, // VerifyConnection verifies
 		VerifyConnection: func(s tls.ConnectionState) error {
+			if len(s.PeerCertificates) == 1 {
+				return errNoJoining
+			}
 			i := slices.IndexFunc(s.PeerCertificates, func(c *x509.Certificate) bool { return Fingerprint(c) == fingerprint })
 			if i < 1 {
 				return ErrOtherCluster

@@ -91,7 +91,9 @@ type Session struct {
 	// Checked and CallBack, if not nil, are called with these messages of the leader. They must not block.
 	Checked  func(*pb.Reachability)
 	CallBack func(*pb.Callback)
-	Log      *zap.Logger
+	// Remedy is appended to the message that there is no session.
+	Remedy string
+	Log    *zap.Logger
 }
 
 // withoutDigits returns an error's text without its digits: a port or the time may differ each time.
@@ -137,7 +139,7 @@ func (s *Session) Run(ctx context.Context) error {
 			}
 		case leader == "" && logged[address] != withoutDigits(err):
 			logged[address] = withoutDigits(err)
-			s.Log.Warn("no session; will keep trying", zap.String("coordinator", address), zap.Error(err))
+			s.Log.Warn("no session; will keep trying"+s.Remedy, zap.String("coordinator", address), zap.Error(err))
 		}
 		if leader != "" && leader != address && !hinted {
 			hint = leader

@@ -9,7 +9,7 @@ from lockstep._files import Source
 from lockstep._job import Job
 from lockstep._nodes import Node, nodes_of
 from lockstep._search import Search, SearchStatus, search_status_of
-from lockstep._settings import resolve
+from lockstep._settings import remedy, resolve
 from lockstep._spec import Encoder
 from lockstep._status import Status, status_of
 from lockstep._submission import Submission
@@ -39,7 +39,7 @@ class Client:
         patience: float = 15,
     ) -> None:
         addresses, files = resolve(coordinators, (tls_ca, tls_cert, tls_key))
-        self._connection = Connection(addresses, credentials(*files), timeout, patience)
+        self._connection = Connection(addresses, credentials(*files), timeout, patience, remedy(addresses, files))
 
     def __repr__(self) -> str:
         return f"Client({','.join(self._connection.addresses)!r})"

@@ -97,12 +97,12 @@ def credentials(ca: StrPath | None, cert: StrPath | None, key: StrPath | None) -
 class Connection:
     """Runs calls at the coordinator that answered last, and at the next ones if that fails."""
 
-    def __init__(self, addresses: Sequence[str], tls: grpc.ChannelCredentials | None, timeout: float, patience: float) -> None:
+    def __init__(self, addresses: Sequence[str], tls: grpc.ChannelCredentials | None, timeout: float, patience: float, remedy: str) -> None:
         if not addresses or not all(a.rpartition(":")[2].isdigit() and ":" in a and "/" not in a for a in addresses):
             raise ValueError(f"expected the addresses of coordinators as host:port, got {addresses!r}")
         self.addresses = tuple(addresses)
         self.timeout = timeout
-        self._tls, self._patience = tls, patience
+        self._tls, self._patience, self._remedy = tls, patience, remedy
         self._channels = [grpc.secure_channel(a, tls, _OPTIONS) if tls else grpc.insecure_channel(a, _OPTIONS) for a in addresses]
         self._current = 0
 
@@ -148,6 +148,8 @@ class Connection:
     def _explain(self, failures: dict[str, str]) -> str:
         if any("quorum" in text for text in failures.values()):
             remedy = "start the coordinators that are down"
+        elif self._remedy:
+            remedy = self._remedy
         elif all("refused" in text for text in failures.values()):
             remedy = "is a cluster running there? `lockstep up` starts one on this machine"
         elif self._tls:

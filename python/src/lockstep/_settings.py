@@ -3,12 +3,15 @@
 import json
 import os
 from collections.abc import Sequence
+from contextlib import suppress
 from pathlib import Path
 
 from lockstep._connection import StrPath
 from lockstep._errors import Error
 
 Files = tuple[StrPath | None, StrPath | None, StrPath | None]  # the CA certificate, the certificate and its key
+
+_DEFAULT = "127.0.0.1:7400"
 
 
 def resolve(coordinators: str | Sequence[str] | None, files: Files) -> tuple[Sequence[str], Files]:
@@ -19,7 +22,7 @@ def resolve(coordinators: str | Sequence[str] | None, files: Files) -> tuple[Seq
         coordinators = [address.strip() for address in coordinators.split(",")]
     ca, cert, key = files
     files = ca or os.getenv("LOCKSTEP_TLS_CA"), cert or os.getenv("LOCKSTEP_TLS_CERT"), key or os.getenv("LOCKSTEP_TLS_KEY")
-    folder = Path(os.getenv("LOCKSTEP_HOME") or os.path.expanduser("~/.lockstep"), "user")
+    folder = _home() / "user"
     named = coordinators is not None and list(coordinators) == ["joined"]
     if named:
         coordinators = None
@@ -33,7 +36,25 @@ def resolve(coordinators: str | Sequence[str] | None, files: Files) -> tuple[Seq
         raise Error("you have not joined a cluster: run `lockstep join` with a user's token, or give addresses")
     if joined and (coordinators is None or set(coordinators) & set(joined)):
         return coordinators or joined, files if any(files) else (folder / "ca.pem", folder / "cert.pem", folder / "cert-key.pem")
-    return ["127.0.0.1:7400"] if coordinators is None else coordinators, files
+    return [_DEFAULT] if coordinators is None else coordinators, files
+
+
+def remedy(addresses: Sequence[str], files: Files) -> str:
+    """Return what to do if no coordinator answers, as far as `lockstep join` on this machine tells, or ""."""
+    if files[1] == _home() / "user" / "cert.pem":
+        return "you have joined this cluster; if it has a new address, run `lockstep join NEW:PORT --as user`, which needs no token"
+    with suppress(Error):
+        worker = [] if any(files) else _coordinators_in(_home() / "worker" / "identity" / "cluster.json")
+        if worker and set(addresses) & {_DEFAULT, *worker}:
+            return (
+                "this machine has joined only as a worker, and the client needs a user's token: get one from an administrator "
+                f"(`lockstep token create --user NAME`), and run `lockstep join {worker[0]} --token …`"
+            )
+    return ""
+
+
+def _home() -> Path:
+    return Path(os.getenv("LOCKSTEP_HOME") or os.path.expanduser("~/.lockstep"))
 
 
 def _coordinators_in(file: Path) -> list[str]:
