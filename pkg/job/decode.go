@@ -215,7 +215,7 @@ func (d *decoder) groups() []nn.Group {
 // here and causes no further problem.
 func (d *decoder) check(s *Spec) {
 	if d.Has("name") && d.Args["name"] != nil && !validName(s.Name) {
-		d.fail("name", "%q is not a valid name; expected 1 to 63 characters of a-z, 0-9, '-', '_' and '.', starting with a letter or digit", s.Name)
+		d.fail("name", "%.70q is not a valid name; expected 1 to 63 characters of a-z, 0-9, '-', '_' and '.', starting with a letter or digit", s.Name)
 	}
 	if !d.Has("loss") && !d.Has("outputs") && !hasDefaults(d.root) {
 		d.problems.add(wholeFile(), `"loss" is missing: the function that training minimizes; expected a loss such as cross_entropy or mse, or outputs`)

@@ -224,7 +224,7 @@ func (p *yamlParser) mapping(at place, values []*ast.MappingValueNode) *node {
 	for _, v := range values {
 		key, keyAt := v.Key.GetToken().Value, p.at(first(v.Key))
 		if !wordKey(v.Key) {
-			p.refuse(keyAt, "%q cannot be a key; the keys of a job file are plain words", key)
+			p.refuse(keyAt, "%.70q cannot be a key; the keys of a job file are plain words", key)
 			continue
 		}
 		if before, ok := seen[key]; ok {

@@ -250,7 +250,7 @@ func (d *decoder) pretrained(n nn.Node, earlier []Pretrained) Pretrained {
 	case p.Tie != "" && !slices.ContainsFunc(earlier, func(e Pretrained) bool { return e.Name == p.Tie && e.Model == p.Model }):
 		d.fail(n.Path+".tie", "%q is not the name of an earlier entry with the model %s", p.Tie, p.Model)
 	case p.SHA256 != "" && !sha256Form.MatchString(p.SHA256):
-		d.fail(n.Path+".sha256", "expected 64 digits of 0-9 and a-f, got %q", p.SHA256)
+		d.fail(n.Path+".sha256", "expected 64 digits of 0-9 and a-f, got %.70q", p.SHA256)
 	case a.Has("config") && p.Output != "" && p.Mode != "":
 		var err error
 		if p.Config, err = pretrained.ParseConfig([]byte(a.Text("config"))); err == nil {

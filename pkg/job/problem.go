@@ -28,7 +28,21 @@ func (p Problem) String() string {
 		return head
 	}
 	number := fmt.Sprintf("%4d", p.Line)
-	return fmt.Sprintf("%s\n%s | %s\n%*s | %s^", head, number, p.Source, len(number), "", indent(p.Source, p.Column))
+	source, column := excerpt(p.Source, p.Column)
+	return fmt.Sprintf("%s\n%s | %s\n%*s | %s^", head, number, source, len(number), "", indent(source, column))
+}
+
+// excerpt returns the part of a long line around a column, and the column within that part.
+func excerpt(line string, column int) (string, int) {
+	const radius = 120
+	r := []rune(line)
+	if end := max(column, 0) + radius; end < len(r) {
+		r = append(r[:end], '…')
+	}
+	if start := min(column, len(r)) - radius; start > 1 {
+		return "…" + string(r[start:]), column - start + 1
+	}
+	return string(r), column
 }
 
 // indent returns the blanks that align a caret with the column; tabs stay tabs.

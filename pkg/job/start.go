@@ -88,7 +88,7 @@ func (d *decoder) start() Start {
 	s := Start{Weights: a.Text("weights"), Vocabulary: a.Text("vocabulary"), SHA256: a.Text("sha256"), Standalone: a.Bool("standalone"),
 		Skip: d.patterns("start.skip", a.Texts("skip"))}
 	if s.SHA256 != "" && !sha256Form.MatchString(s.SHA256) {
-		d.fail("start.sha256", "expected 64 digits of 0-9 and a-f, got %q", s.SHA256)
+		d.fail("start.sha256", "expected 64 digits of 0-9 and a-f, got %.70q", s.SHA256)
 	}
 	for i, r := range a.Mappings("rename") {
 		s.Rename = append(s.Rename, Rename{From: d.pattern(fmt.Sprintf("start.rename[%d].from", i), r.Text("from")), To: r.Text("to")})

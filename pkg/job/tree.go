@@ -64,6 +64,9 @@ func (n *node) remove(key string) {
 	n.entries = slices.DeleteFunc(n.entries, func(e entry) bool { return e.key == key })
 }
 
+// maxQuoted is the number of characters of a text that a message quotes.
+const maxQuoted = 60
+
 // describe names a value for "expected …, got …".
 func (n *node) describe() string {
 	switch n.kind {
@@ -76,6 +79,9 @@ func (n *node) describe() string {
 	case nil:
 		return "nothing"
 	case string:
+		if r := []rune(v); len(r) > maxQuoted {
+			v = string(r[:maxQuoted]) + "…"
+		}
 		return strconv.Quote(v)
 	default:
 		return formatScalar(v)
