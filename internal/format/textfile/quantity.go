@@ -173,7 +173,7 @@ var (
 )
 
 // longDuration returns the seconds of a duration as pandas or ISO 8601 write it, or of one with
-// several parts, the largest first: 1h 20m, 1h20, 2 hours and 5 minutes.
+// several parts, the largest first: 1h 20m, 1h20, 2 hours and 5 minutes. After years, m is a month.
 func longDuration(field string) (seconds float64, ok bool) {
 	if seconds, ok := duration(field); ok {
 		return seconds, true
@@ -197,6 +197,8 @@ func longDuration(field string) (seconds float64, ok bool) {
 		size := secondsOf(m[2])
 		if before == 3600 && len(field) == 2 && m[2] == "" && field < "60" {
 			size = 60
+		} else if before == secondsOf("y") && m[2] == "m" {
+			size = secondsOf("mo")
 		}
 		if size == 0 || parts > 0 && size >= before {
 			return 0, false

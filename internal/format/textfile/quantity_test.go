@@ -36,6 +36,7 @@ func TestQuantities(t *testing.T) {
 		"1:23.456|1:24":                                  "m:ss: 83.456 84",
 		"1h 20m|45m|2h|1h20|2 hours and 5 minutes":       "s: 4800 2700 7200 4800 7500",
 		"PT5M|PT1H0.5S|P1DT2H|P|PT":                      "s: 300 3600.5 93600 ? ?",
+		"1y 6m|1y 6mo|1y 1d 6m":                          "s: 4.73364e+07 4.73364e+07 3.164436e+07",
 		"90 min|5 minutes|1 Min.":                        "min: 90 5 1",
 		"3 days|2 weeks|1.5 h":                           "s: 259200 1.2096e+06 5400",
 		"3 days|0 days 00:51:02":                         ": 259200 3062",
