@@ -86,6 +86,17 @@ func TestInteractionsAreCutInTime(t *testing.T) {
 	}
 }
 
+func TestPopularItemsDoNotKnowTheTestSet(t *testing.T) {
+	table := "who,what,day,stars\n"
+	for user := range 20 { // before the test, z has as few likes as the disliked items
+		table += fmt.Sprintf("%d,a,1,5\n%[1]d,b,1,5\n%[1]d,disliked%[1]d,2,1\n%[1]d,z,3,5\n", user)
+	}
+	_, _, test := build(t, with(ratingsSection, map[string]any{"test": map[string]any{"fraction": 0.34}}), writeFiles(t, map[string][]byte{"t.csv": []byte(table)}))
+	if test.Records != 20 || test.Naive["recall_at_10"] != 0 {
+		t.Errorf("popular items have %v for %d users, want 0 for 20", test.Naive, test.Records)
+	}
+}
+
 // Workers size their buffers by Longest, and a refit has longer histories than any split.
 func TestLongestInputIncludesTheRefit(t *testing.T) {
 	section := with(ratingsSection, map[string]any{"test": map[string]any{"fraction": 0.5}, "refit": true})

@@ -18,7 +18,7 @@ import (
 // not grow with the square of its length.
 const maxTrainedOwned = 200
 
-// cut is a history with a place in it.
+// cut is a history split into the input of a record and its target.
 type cut struct {
 	user       string
 	past, next history
@@ -89,7 +89,7 @@ type source struct {
 	likes []int64 // by item, among what is known before the split; nil for the training set
 }
 
-// split returns the cuts that a split has of the training file.
+// split returns the cuts of the training file that belong to a split.
 func (o *Interactions) split(l *log, s core.Split) source {
 	which, _ := s.Tail()
 	whole, past := make([]history, len(l.histories)), make([]history, len(l.histories))
@@ -215,7 +215,7 @@ func (o *Interactions) table(ctx context.Context, e *core.Env, s core.Split, m *
 	if p := s.Seen; p != nil && (s.Path != "data.train" || m.Split == shard.Train) {
 		p.Encoding, p.Separator, p.Columns, p.Skipped, core.NotesOf(p).Warnings = l.seen.Encoding, l.seen.Separator, l.seen.Columns, l.seen.Skipped, notes.Warnings
 	}
-	t := &core.Table{Table: stored, Naive: from.popularMetrics()}
+	t := &core.Table{Table: stored, Naive: from.popularMetrics(m.Fit.Classes)}
 	if s.Path != "data.train" {
 		t.Warnings = notes.Warnings
 	}
@@ -223,7 +223,8 @@ func (o *Interactions) table(ctx context.Context, e *core.Env, s core.Split, m *
 }
 
 // popularMetrics returns the metrics of recommending the most liked items that a user lacks, or nil.
-func (s source) popularMetrics() map[string]float64 {
+// Ties go by the ids of the items, because their numbers depend on the held-out likes.
+func (s source) popularMetrics(ids []string) map[string]float64 {
 	order := make([]int32, len(s.likes))
 	for i := range order {
 		order[i] = int32(i)
@@ -231,7 +232,7 @@ func (s source) popularMetrics() map[string]float64 {
 	if len(order) == 0 {
 		return nil
 	}
-	slices.SortStableFunc(order, func(a, b int32) int { return cmp.Compare(s.likes[b], s.likes[a]) })
+	slices.SortFunc(order, func(a, b int32) int { return cmp.Or(cmp.Compare(s.likes[b], s.likes[a]), cmp.Compare(ids[a], ids[b])) })
 	var users int
 	var recall, ndcg float64
 	var top, relevant []int32
