@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/storage/hub"
+	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/pretrained"
 )
 
@@ -71,6 +72,18 @@ func loraFields() []string { return []string{"rank", "alpha", "target_modules", 
 // asksForLoRA reports whether the entry at a path has one of them.
 func (d *draft) asksForLoRA(path string) bool {
 	return slices.ContainsFunc(loraFields(), func(field string) bool { return d.Has(path + "." + field) })
+}
+
+// loraWarnings warns of the options of LoRA in entries of another mode.
+func (j *Job) loraWarnings() (warnings []dataset.Warning) {
+	for _, p := range j.Spec.Pretrained {
+		given := slices.DeleteFunc(loraFields(), func(field string) bool { return !j.Spec.Has(p.Path + "." + field) })
+		if p.Mode != pretrained.LoRA && len(given) > 0 {
+			warnings = append(warnings, dataset.Warning{Field: p.Path + ".mode",
+				Message: fmt.Sprintf("is %s, which ignores the options of LoRA; set it to lora, or remove %s", p.Mode, strings.Join(given, ", "))})
+		}
+	}
+	return warnings
 }
 
 // setLoRA writes the options of LoRA into the job.

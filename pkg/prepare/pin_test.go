@@ -37,6 +37,19 @@ func prepareFineTuning(t *testing.T, root, text string, overrides ...string) (*p
 	return prepare.New(t.Context(), spec, root)
 }
 
+func TestIgnoredOptionsOfLoRAAreNamed(t *testing.T) {
+	root := textsAndModel(t)
+	for mode, warned := range map[string]bool{"full": true, "frozen": true, "lora": false} {
+		j, err := prepareFineTuning(t, root, fineTuning, "model.mode="+mode, "model.rank=4", "model.lora_dropout=0.1")
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := fmt.Sprint(j.Warnings()); strings.Contains(got, "set it to lora, or remove rank, lora_dropout") != warned {
+			t.Errorf("mode %s has the warnings %s", mode, got)
+		}
+	}
+}
+
 func TestDefaultsYieldToTheJob(t *testing.T) {
 	root := textsAndModel(t)
 	for _, c := range []struct{ set, want []string }{

@@ -2,6 +2,7 @@ package prepare
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
@@ -30,7 +31,7 @@ func (j *Job) Warnings() []dataset.Warning {
 	if j.folders != nil {
 		warnings = append(warnings, j.folders.warnings...)
 	}
-	warnings = append(append(warnings, j.taskWarnings()...), j.calibrationWarnings()...)
+	warnings = append(warnings, slices.Concat(j.taskWarnings(), j.calibrationWarnings(), j.loraWarnings())...)
 	if msg := j.Start.Warning(); msg != "" {
 		warnings = append(warnings, dataset.Warning{Field: "start.weights", Message: msg})
 	}
