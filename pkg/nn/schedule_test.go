@@ -29,6 +29,16 @@ func TestSchedules(t *testing.T) {
 	}
 }
 
+func TestMaxWarmup(t *testing.T) {
+	for steps, want := range map[int]float64{1000: 0.02, 100: 0.05, 4: 1} {
+		spec := classSpec(1, layers(l("dense", "units", 2)))
+		spec.Schedule, spec.Steps = makeNode("constant", "warmup", 50, "max_warmup", 0.2), steps
+		if got := mustPlan(t, spec, classInput(2, 3)).g.Sched.Factor(0, steps); got != want {
+			t.Errorf("%d steps: the first has the factor %v, want %v", steps, got, want)
+		}
+	}
+}
+
 // A schedule ends with the last update, even if that is in the middle of an epoch.
 func TestScheduleKnowsTheLastStep(t *testing.T) {
 	in := classInput(3, 4)

@@ -190,6 +190,9 @@ func (a *auto) setSplits(records int, classes bool) int {
 	return max(records, 1)
 }
 
+// maxWarmup shortens the warm-up if somebody lowers the epochs of a completed job.
+const maxWarmup = 0.2
+
 // autoTraining holds the defaults of an automatic job's training.
 type autoTraining struct {
 	// optimizer has the fields of AdamW.
@@ -220,7 +223,7 @@ func (a *auto) setTraining(t autoTraining, records int) {
 		maps.Copy(t.optimizer, a.Net.Optimizer.Fields)
 		a.replace("optimizer", object{kind: t.optimizer})
 	}
-	a.set("schedule", object{"cosine": object{"warmup": steps / 20}})
+	a.set("schedule", object{"cosine": object{"warmup": steps / 20, "max_warmup": maxWarmup}})
 	if a.sets("data.validation") {
 		a.set("early_stop", object{"patience": max(epochs/3, 3)})
 	}

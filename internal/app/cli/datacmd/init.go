@@ -119,6 +119,7 @@ func jobComments(table *profile.Table) map[string]string {
 		"calibrate":              "fit the width of the intervals to the held-out rows",
 		"data.normalise":         "the scaling of numbers",
 		"model":                  "`lockstep layers` explains each layer. The last takes its size from the target.",
+		"schedule":               "warmup is in steps, and at most the fraction max_warmup of the job",
 		"optimizer":              "Training. The model is bit-identical on 1 to `lanes` workers.",
 	}
 	if table == nil {

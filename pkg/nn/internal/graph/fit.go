@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/base/detmath"
 	"github.com/lockstep-ml/lockstep/internal/base/suggest"
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/objective"
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/schema"
@@ -17,6 +18,7 @@ func (p *Plan) fitTraining(errs *schema.Errors) {
 	for i := range p.Nets {
 		p.Nets[i].fitOptimizer(errs)
 	}
+	p.warnOfAverage()
 	p.fitSchedule(errs)
 	p.fitEarlyStop(errs)
 	p.fitLocalSteps(errs)
@@ -40,6 +42,15 @@ func (n *Network) fitOptimizer(errs *schema.Errors) {
 	}
 }
 
+// warnOfAverage warns if the job ends before the moving average has forgotten the initial parameters.
+func (p *Plan) warnOfAverage() {
+	net, steps := &p.Nets[0], p.Spec.Total()
+	if left := detmath.Power(net.Training.EMA, steps); steps > 0 && left > 0.1 {
+		p.Warnings.Addf(net.Optimizer.Path+".ema", "is %v, so after %d steps the initial parameters still make up %.0f %% of the model; lower it, or train longer",
+			net.Training.EMA, steps, 100*left)
+	}
+}
+
 func (p *Plan) fitSchedule(errs *schema.Errors) {
 	n := p.Spec.Schedule
 	if n.Kind == "" {
@@ -59,7 +70,11 @@ func (p *Plan) fitSchedule(errs *schema.Errors) {
 		p.Plateau, p.Slow = s, p.fitWatch(a, n.Path, errs)
 	}
 	p.Sched = sched
-	if w := a.Int("warmup"); w > 0 {
+	w := a.Int("warmup")
+	if fraction := a.Float("max_warmup"); fraction < 1 {
+		w = min(w, int(fraction*float64(p.Spec.Total())))
+	}
+	if w > 0 {
 		p.Sched = warmup{n: w, then: p.Sched}
 	}
 }

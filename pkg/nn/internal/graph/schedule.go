@@ -18,7 +18,8 @@ type scheduleKind struct {
 
 // scheduleEntry returns an entry with the warm-up that all schedules have.
 func scheduleEntry(name, summary string, fields ...schema.Field) schema.Entry {
-	fields = append(fields, schema.Integer("warmup", 0, "number of updates over which the rate first rises linearly from 0").AtLeast(0))
+	fields = append(fields, schema.Integer("warmup", 0, "number of updates over which the rate first rises linearly from 0").AtLeast(0),
+		schema.Number("max_warmup", 1, "if below 1, the largest fraction of all updates that the warm-up takes").Over(0).AtMost(1))
 	return schema.Entry{Name: name, Class: schema.ClassSchedule, Summary: summary, Fields: fields}
 }
 
