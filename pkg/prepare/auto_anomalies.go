@@ -20,7 +20,13 @@ func (a *auto) completeAnomalies(ctx context.Context) error {
 	}
 	columns := a.chooseScored()
 	if columns == 0 {
-		return nn.Error{Path: "data.columns", Msg: "no column is left to score: all are constant, identifiers, texts or images; give one the type number, category, date or list"}
+		msg := "no column is left to score: all are constant, identifiers, texts or images; give one the type number, category, date or list"
+		for _, w := range a.table.Warnings {
+			if w.Column == "" { // of the whole file, which may be misread
+				msg += "\n" + w.Message
+			}
+		}
+		return nn.Error{Path: "data.columns", Msg: msg}
 	}
 	options := a.table.Options()
 	a.replace("data.columns", options["columns"])

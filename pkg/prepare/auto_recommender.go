@@ -10,7 +10,7 @@ import (
 // These shape the default recommender; docs/recommendations.md states the rules.
 const (
 	itemDim = 128
-	// likesPerStride is the number of liked items for each 1 of the stride.
+	// The stride grows by 1 for every likesPerStride liked items.
 	likesPerStride = 15_000
 	maxItemStride  = 10
 )

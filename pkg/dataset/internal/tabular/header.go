@@ -53,6 +53,9 @@ func (r *Rows) begin(wanted []shard.Column) error {
 	if err := r.header(); err != nil {
 		return err
 	}
+	if err := r.checkAligned(head, f, wanted); err != nil {
+		return err
+	}
 	r.Columns = make([]Column, len(r.Names))
 	for i, at := range r.rename(wanted) {
 		if at >= 0 {
