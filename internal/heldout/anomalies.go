@@ -21,7 +21,7 @@ func (s *Study) SampledSteps() int {
 }
 
 // measureScales measures the scales of anomaly scores. Each record of the sample has a word that says it is
-// there, its features, and what the model expects of them.
+// there, its features, and their reconstruction.
 func (s *Study) measureScales(sum func(*Tally) error) (*anomaly.Scales, error) {
 	width := s.detector.Width()
 	t := &Tally{study: s, data: s.job.Train.Manifest, perRecord: 1 + 2*width}

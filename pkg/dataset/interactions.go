@@ -9,7 +9,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// The places in a batch of the inputs of format interactions that say what a user likes and has.
+// The indexes in Batch.Inputs of the liked and the owned items of a user, in format interactions.
 const (
 	ItemsInput = interactions.ItemsInput
 	OwnedInput = interactions.OwnedInput
@@ -43,7 +43,7 @@ func withoutHistories(fit shard.Fit) shard.Fit {
 	return fit
 }
 
-// continueInteractions refuses start weights whose items are numbered in another way.
+// continueInteractions refuses start weights whose items are numbered differently.
 func continueInteractions(m, old *shard.Manifest, reused bool) error {
 	if !reused || slices.Equal(m.Fit.Classes, old.Fit.Classes) {
 		return nil

@@ -78,8 +78,8 @@ func HFFeatures(ctx context.Context, spec Spec, root string) (map[string]string,
 	return types, core.Public(err)
 }
 
-// Uninformative returns those of some category or id columns of a table whose values tell nothing about
-// its targets, which are numbers or classes, beyond what the other inputs add up to. It holds the training
+// Uninformative returns the given category or id columns of a table that explain nothing of its
+// targets, which are numbers or classes, beyond an additive model of the other inputs. It holds the training
 // rows in memory, and reads no held-out targets.
 func Uninformative(ctx context.Context, spec Spec, root string, columns []string) ([]string, error) {
 	o, ok := spec.Options.(*CSV)

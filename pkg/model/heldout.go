@@ -28,7 +28,7 @@ func (p Parts) heldOut() HeldOut {
 	return *p.Provenance.HeldOut
 }
 
-// threshold predicts one of two classes if its probability is at least some number.
+// threshold predicts one of two classes if its probability reaches a cutoff.
 type threshold struct {
 	class       int
 	probability float64

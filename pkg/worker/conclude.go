@@ -9,7 +9,7 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// conclusion holds what the held-out records say of the model after the last epoch. It follows from the
+// conclusion holds the results of the model on the held-out records after the last epoch. It follows from the
 // state, so only a refit, which discards that model, must keep it in the replica.
 type conclusion struct {
 	// TestLoss and TestMetrics are the results on task.jobEnd, if there is one.

@@ -1,5 +1,5 @@
-// Package ranking finds the items with the highest scores, and measures such a list against the
-// items that it should hold. Training, the popularity baseline and prediction share it.
+// Package ranking finds the items with the highest scores, and computes recall and nDCG
+// of such a list. Training, the popularity baseline and prediction share it.
 package ranking
 
 import (

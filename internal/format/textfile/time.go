@@ -201,7 +201,7 @@ type DateOrder struct{ times Times }
 func (d *DateOrder) See(field, expected string) bool {
 	t := &d.times
 	if _, _, number := plain(field); !number {
-		_, _ = t.Read(field) // what is no date shows no order
+		_, _ = t.Read(field) // a field that is not a date shows no order
 	}
 	return !(t.ofDay && (t.ofMonth || expected == DayFirst) || t.ofMonth && expected == MonthFirst)
 }

@@ -20,7 +20,7 @@ type Units struct {
 	pandas       int // durations that Numbers reads without a unit
 	counts       []unitCount
 	pairs        bool // some times are like 18:53
-	minutes      bool // some of those are no time of day
+	minutes      bool // some of those are not times of day
 }
 
 type unitCount struct {

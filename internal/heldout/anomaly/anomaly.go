@@ -62,7 +62,7 @@ func New(spec *job.Spec, plan *nn.Plan, data *shard.Manifest) *Detector {
 // Width returns the number of features of a row.
 func (d *Detector) Width() int { return d.width }
 
-// Reconstruct returns what the model expects of the rows x (rows, Width). predict is that of nn.Executor.
+// Reconstruct returns the reconstruction of the rows x (rows, Width). predict is that of nn.Executor.
 func (d *Detector) Reconstruct(x []float32, predict func(*nn.Batch, int) ([]float32, error)) ([]float32, error) {
 	forward := func(x []float32) ([]float32, error) {
 		y, err := predict(&nn.Batch{Inputs: []nn.Column{{F32: x}}}, len(x)/d.width)
@@ -102,7 +102,7 @@ type Cause struct {
 	Expected any
 }
 
-// Score returns the score of the row x, of which the model expects y, and its columns with the largest errors.
+// Score returns the score of the row x, whose reconstruction is y, and its columns with the largest errors.
 func (d *Detector) Score(x, y []float32) (score float64, causes []Cause) {
 	type judged struct {
 		*column

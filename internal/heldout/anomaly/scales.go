@@ -6,12 +6,12 @@ import (
 	"slices"
 )
 
-// Scales says what is usual among the rows that a model was measured on.
+// Scales holds the statistics of training rows that normalize anomaly scores.
 type Scales struct {
 	Rows int `json:"rows"`
 	// Features has the deviation of the residual of each number, and the frequency of each other feature.
 	Features []float64 `json:"features"`
-	// Error is that of a row with the score 1.
+	// Error is the reconstruction error of a row with the score 1.
 	Error float64 `json:"error"`
 }
 
@@ -32,7 +32,7 @@ func (d *Detector) SetScales(s Scales) error {
 	return nil
 }
 
-// Measure returns the scales of at least one row. x and what the model expects of it, y, are (rows, Width).
+// Measure returns the scales of at least one row. x and its reconstruction y are (rows, Width).
 func (d Detector) Measure(x, y []float32) Scales {
 	rows := len(x) / d.width
 	d.scales = Scales{Rows: rows, Features: make([]float64, d.width)}

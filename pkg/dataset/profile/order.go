@@ -13,10 +13,10 @@ const (
 	minCounted = 50
 )
 
-// measureName matches the names of integers by which tables are sorted, and that are no row numbers.
+// measureName matches the names of integers by which tables are sorted, and that are not row numbers.
 var measureName = regexp.MustCompile(`(?i)(^|[^a-z])(age|alter|year|yr|jahr|année|año|month|week|day|date|hour|minute|second|time|timestamp)s?($|[^a-z])`)
 
-// ageName matches the name of a column in which 0, 1, 2, … are no row numbers.
+// ageName matches the name of a column in which 0, 1, 2, … are not row numbers.
 var ageName = regexp.MustCompile(`(?i)^(age|alter)([ _(].*)?$`)
 
 // order notes whether the numbers of a column rise or fall with every row.

@@ -205,7 +205,7 @@ func (p *predicting) print(ctx context.Context, out, warn io.Writer, m *opened) 
 	}
 	w := p.predictionWriter(out, m)
 	if m.FindsAnomalies() && p.top != "" {
-		return p.printMostUnusual(ctx, w, warn, m)
+		return p.printTopAnomalies(ctx, w, warn, m)
 	}
 	c, err := p.each(ctx, m, func(prediction model.Prediction, err error) error {
 		for _, row := range w.table.forecast.rows(prediction, newPredictionView(prediction, err, p.keep, w.table.top)) {

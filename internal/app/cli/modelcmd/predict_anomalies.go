@@ -83,20 +83,20 @@ func (v anomalyView) cells() (cells []string) {
 	return cells
 }
 
-// mostUnusual keeps the n rows with the highest scores, in memory for 2n.
-type mostUnusual struct {
+// topAnomalies keeps the n rows with the highest scores, in memory for 2n.
+type topAnomalies struct {
 	n    int
 	rows []predictionView
 }
 
-func (m *mostUnusual) add(row predictionView) {
+func (m *topAnomalies) add(row predictionView) {
 	if m.rows = append(m.rows, row); len(m.rows)/2 >= m.n {
 		m.rows = m.sorted()
 	}
 }
 
 // sorted returns the rows, the most unusual first. Those with an error come last.
-func (m *mostUnusual) sorted() []predictionView {
+func (m *topAnomalies) sorted() []predictionView {
 	score := func(row predictionView) float64 {
 		if row.Score == nil {
 			return math.Inf(-1)
@@ -107,9 +107,9 @@ func (m *mostUnusual) sorted() []predictionView {
 	return m.rows[:min(len(m.rows), m.n)]
 }
 
-// printMostUnusual writes the rows of --top.
-func (p *predicting) printMostUnusual(ctx context.Context, w *predictionWriter, warn io.Writer, m *opened) error {
-	top := mostUnusual{n: w.table.top}
+// printTopAnomalies writes the rows of --top.
+func (p *predicting) printTopAnomalies(ctx context.Context, w *predictionWriter, warn io.Writer, m *opened) error {
+	top := topAnomalies{n: w.table.top}
 	c, err := p.each(ctx, m, func(prediction model.Prediction, err error) error {
 		top.add(newPredictionView(prediction, err, p.keep, 0))
 		return nil

@@ -38,7 +38,7 @@ type Reader struct {
 }
 
 // ValueEncoder begins a stream, on which earlier ones have no effect, and returns its EncodeValue.
-// records are all of the stream, for what only a whole column tells.
+// records are all of the stream, for properties of whole columns, such as the order of dates.
 type ValueEncoder func(ctx context.Context, records iter.Seq[any]) EncodeValue
 
 // EncodeValue encodes a Go value as a record with columns and warnings.

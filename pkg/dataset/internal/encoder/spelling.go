@@ -9,8 +9,8 @@ import (
 	"golang.org/x/text/width"
 )
 
-// Visible returns one spelling for all that look alike: with ordinary spaces, without characters of no
-// width, with accents stored with their letters, and with letters of the usual width. Splits
+// Visible returns one spelling for all that look alike: with ordinary spaces, without zero-width
+// characters, in Unicode NFC, and with full-width and half-width forms folded. Splits
 // depend on Canonical, which therefore cannot take its place.
 func Visible(word string) string {
 	if strings.IndexFunc(word, func(r rune) bool { return r >= utf8.RuneSelf }) < 0 {
@@ -47,7 +47,7 @@ type Similar struct {
 	places map[string]int // -1 if several words fold alike
 }
 
-// NewSimilar indexes words by what fold makes of them.
+// NewSimilar indexes words by their folded spelling.
 func NewSimilar(words []string, fold func(string) string) *Similar {
 	s := &Similar{fold, make(map[string]int, len(words))}
 	for at, word := range words {

@@ -77,7 +77,7 @@ func (l *log) collect(users iter.Seq[[]row]) {
 	}
 }
 
-// countLikes returns the number of histories that like each of some items.
+// countLikes returns the number of histories that like each item.
 func countLikes(histories []history, items int) []int64 {
 	likes := make([]int64, items)
 	for _, h := range histories {
@@ -176,7 +176,7 @@ func (l *log) index() index {
 
 var errDamaged = errors.New("the histories in the model file are damaged; copy or train it again")
 
-// find returns the history of a user, or nil. It checks that no item exceeds a number.
+// find returns the history of a user, or nil. It checks that all item numbers are below items.
 func (x index) find(user string, items int) (h history, err error) {
 	word := func(i int) uint64 { return uint64(binary.LittleEndian.Uint32(x[4*i:])) }
 	if len(x) < 8 || 4*(word(0)+2) > uint64(len(x)) {

@@ -48,7 +48,7 @@ type Interactions struct {
 	Encoding, Sheet string
 }
 
-// Name is that of the format.
+// Name is the name of the format.
 const Name = "interactions"
 
 // The inputs of a record, in order.

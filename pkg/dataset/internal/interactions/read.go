@@ -18,7 +18,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// The places of the columns in roles and Interactions.columns.
+// The indexes of the columns in roles and Interactions.columns.
 const (
 	userColumn = iota
 	itemColumn

@@ -33,10 +33,10 @@ func Bins(numbers []float64) Factor {
 	return f
 }
 
-// moments holds the number of some values, and the sums of their first, second and fourth powers.
+// moments holds the count of a group's values, and the sums of their first, second and fourth powers.
 type moments struct{ n, s1, s2, s4 float64 }
 
-// moments returns those of each group, and the mean square of all values.
+// moments returns the moments of each group, and the mean square of all values.
 func (f Factor) moments(values []float64) (groups []moments, variance float64) {
 	groups = make([]moments, f.Groups)
 	for i, v := range values {

@@ -142,7 +142,7 @@ func NamedColumns(o *CSV) []shard.Column {
 	return columns
 }
 
-// ofUnknown says what the model makes of an unknown category.
+// ofUnknown says how the model treats an unknown category.
 func (o *CSV) ofUnknown() string {
 	if o.isScored() {
 		return "it counts as unusual"

@@ -25,8 +25,8 @@ type heldColumn struct {
 	index      map[string]int32
 }
 
-// Uninformative returns those of some category or id columns whose values tell nothing about any target
-// beyond what the other numbers, dates and categories add up to. It holds the training rows in memory.
+// Uninformative returns the given category or id columns that explain nothing of any target beyond an
+// additive model of the other numbers, dates and categories. It holds the training rows in memory.
 // The targets must be numbers or classes.
 func Uninformative(ctx context.Context, o *CSV, e *core.Env, train core.Split, columns []string) ([]string, error) {
 	o = WithDefaults(o)

@@ -28,7 +28,7 @@ func indexNames(names []string) *nameIndex {
 }
 
 // find returns the place of a name, or -1. Without the exact name, it takes the only one that differs by
-// the case of letters and by how accents are stored, or else the only one that also differs by spaces and underscores.
+// case and Unicode normalization, or else the only one that also differs by spaces and underscores.
 func (x *nameIndex) find(want string) int {
 	if at, found := x.exact[want]; found {
 		return at

@@ -8,8 +8,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// This file answers what only a whole column tells: its unit, and the order of its dates. It reads
-// the table again, and only when a field raises the question, so the answer is the same for every split.
+// This file finds the unit of a column and the order of its dates. It reads the table again, so that
+// all splits get the same result, but only when a field depends on it.
 
 // scan calls see for each row of the table until it returns false. Errors are left to the pass that asks.
 func (r *Rows) scan(see func(row *Rows) bool) {

@@ -90,7 +90,7 @@ func (l Multinomial) Compute(p *LossPass) {
 	}
 }
 
-// TopList is the weighted mean of a measure of the classes with the largest logits, against a list of classes.
+// TopList is the weighted mean of recall or nDCG at 10: it compares the largest logits with a list of classes.
 type TopList struct {
 	length int
 	ndcg   bool // otherwise it measures recall
