@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -107,7 +108,7 @@ func reasonOf(j *pb.Job) string {
 		reason = j.GetError()
 	}
 	first, _, _ := strings.Cut(reason, "\n")
-	if first == jobjson.State(j.GetState()) {
+	if first == jobjson.State(j.GetState()) || regexp.MustCompile(`^ready: \d+ free, \d+ needed$`).MatchString(first) {
 		return "-"
 	}
 	return display.Dash(first)

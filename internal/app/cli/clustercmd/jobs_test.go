@@ -88,3 +88,12 @@ func TestLimitValues(t *testing.T) {
 		}
 	}
 }
+
+func TestAnOrdinaryStartIsNoReason(t *testing.T) {
+	const unusual = "ready: 2 free, 2 needed, without w3 for 30s"
+	for reason, want := range map[string]string{"ready: 2 free, 2 needed": "-", unusual: unusual} {
+		if got := reasonOf(&pb.Job{State: pb.JobState_JOB_STATE_RUNNING, Reason: reason}); got != want {
+			t.Errorf("%q: %q", reason, got)
+		}
+	}
+}
