@@ -6,6 +6,7 @@ import (
 	"errors"
 	"os"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -80,7 +81,7 @@ func (s Session) workerHint() string {
 		return ""
 	}
 	return "this machine has joined only as a worker, and commands need a user's token: get one from an administrator " +
-		"(`lockstep token create --user NAME`), and run `lockstep join " + id.Record().Coordinators[0] + " --token …`"
+		"(`lockstep token create --user NAME`), and run `lockstep join " + strings.Join(id.Record().Coordinators, ",") + " --token …`"
 }
 
 // renew renews the certificate and learns the coordinators while the command works, once in a process.

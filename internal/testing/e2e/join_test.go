@@ -94,7 +94,12 @@ func TestJoin(t *testing.T) {
 		return strings.Contains(h.run("anna", "", "whoami"), at[2]) && strings.Contains(h.run("worker", "", "whoami"), at[2])
 	})
 	h.interrupt("first")
-	h.serve("late", "session opened", "join", at[2], "--token", workers, "--id", "gpu", "--threads", "1")
+	create := exec.CommandContext(h.context(), program("lockstep"), "token", "create")
+	create.Env = append(os.Environ(), h.home("third"))
+	if out, err := create.CombinedOutput(); err != nil || !strings.Contains(string(out), "lockstep join "+strings.Join(at, ",")+" --token") {
+		t.Errorf("the line for newcomers lacks a coordinator that is up: %v\n%s", err, out)
+	}
+	h.serve("late", "session opened", "join", at[0]+","+at[2], "--token", workers, "--id", "gpu", "--threads", "1")
 	h.run("third", "", "token", "revoke", workers)
 	h.run("too-late", "was revoked", "join", at[1], "--token", workers)
 	h.kill("worker")

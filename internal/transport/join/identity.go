@@ -15,6 +15,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -112,19 +113,19 @@ func (id *Identity) Check(now time.Time) error {
 	r := id.Record()
 	switch ends := id.Security(secure.Config{}).Ends(); {
 	case ends.Equal(secure.Unusable):
-		return fmt.Errorf("the certificate of %s in %s is damaged or cannot be read: %s", r.Name, id.dir, r.again(r.Coordinators[0]))
+		return fmt.Errorf("the certificate of %s in %s is damaged or cannot be read: %s", r.Name, id.dir, r.again(r.Coordinators...))
 	case ends.Before(now):
-		return fmt.Errorf("the certificate of %s expired on %s, because it was not in use for long enough to renew itself: %s", r.Name, ends.Format(time.DateOnly), r.again(r.Coordinators[0]))
+		return fmt.Errorf("the certificate of %s expired on %s, because it was not in use for long enough to renew itself: %s", r.Name, ends.Format(time.DateOnly), r.again(r.Coordinators...))
 	}
 	return nil
 }
 
 // again says how to get a new certificate.
-func (r Record) again(address string) string {
+func (r Record) again(addresses ...string) string {
 	if r.TokenID == "" {
 		return "restart `lockstep up` to get a new one"
 	}
-	return fmt.Sprintf("get a new token from an administrator (`lockstep token create`), and run `lockstep join %s --token …`", address)
+	return fmt.Sprintf("get a new token from an administrator (`lockstep token create`), and run `lockstep join %s --token …`", strings.Join(addresses, ","))
 }
 
 // Learn remembers the addresses of the coordinators, and returns them with the aliases. After an error

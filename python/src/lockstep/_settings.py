@@ -48,7 +48,7 @@ def remedy(addresses: Sequence[str], files: Files) -> str:
         if worker and set(addresses) & {_DEFAULT, *worker}:
             return (
                 "this machine has joined only as a worker, and the client needs a user's token: get one from an administrator "
-                f"(`lockstep token create --user NAME`), and run `lockstep join {worker[0]} --token …`"
+                f"(`lockstep token create --user NAME`), and run `lockstep join {','.join(worker)} --token …`"
             )
     return ""
 

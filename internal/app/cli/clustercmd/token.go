@@ -7,6 +7,7 @@ import (
 	"io"
 	"io/fs"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -78,7 +79,7 @@ type tokenRequest struct {
 	validFor   time.Duration
 }
 
-// create has the cluster accept a new token, and returns it with the address of a coordinator.
+// create has the cluster accept a new token, and returns it with the addresses of all coordinators, since some may be down.
 func (r tokenRequest) create(ctx context.Context, c *client.Client) (v tokenView, address string, err error) {
 	token := join.NewToken(r.user == "")
 	if token.Worker {
@@ -91,7 +92,7 @@ func (r tokenRequest) create(ctx context.Context, c *client.Client) (v tokenView
 	token.Authority = created.Authority
 	v = viewOfToken(created.Token, time.Now())
 	v.Token = token.Text()
-	return v, created.Coordinators[0], nil
+	return v, strings.Join(created.Coordinators, ","), nil
 }
 
 func newTokenCreate() *cobra.Command {

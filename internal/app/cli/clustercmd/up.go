@@ -18,6 +18,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/runner"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
 	"github.com/lockstep-ml/lockstep/internal/storage/filelock"
+	"github.com/lockstep-ml/lockstep/internal/transport/join"
 	"github.com/lockstep-ml/lockstep/pkg/client"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 )
@@ -112,7 +113,11 @@ func exists(dir, name string) bool {
 
 func listProcesses(out io.Writer, c *localcluster.Cluster) {
 	for _, p := range c.Processes() {
-		fmt.Fprintf(out, "%-3s  %s  pid %d  log %s\n", p.Name, p.Address, p.Pid(), p.Log)
+		name := p.Name
+		if id, _ := join.Load(join.NodeDir(filepath.Join(c.Dir(), name))); id != nil { // as the cluster knows it
+			name = id.Record().Name
+		}
+		fmt.Fprintf(out, "%-3s  %s  pid %d  log %s\n", name, p.Address, p.Pid(), p.Log)
 	}
 }
 
