@@ -38,16 +38,14 @@ func TestREADME(t *testing.T) {
 		t.Skip("run make test-readme")
 	}
 	w := newWorld(t)
-	var submit typed
+	var relayed float64 // before the kill
 	for _, c := range transcript(t, "A cluster in two commands", w.hosts["first"].Address) {
 		switch args := w.withTokens(c.args); args[0] + " " + args[1] {
 		case "lockstep up":
 			w.shows(c, w.background(c.machine, "Ctrl-C", args))
-		case "lockstep submit":
-			w.background(c.machine, "", args)
-			submit = c
 		case "pkill -KILL":
-			w.killWhileTraining(c.machine, submit)
+			w.killWhileTraining(c.machine)
+			relayed = w.relayed()
 		case "lockstep join":
 			if c.machine == "other" {
 				w.joinWorkers(args)
@@ -58,10 +56,11 @@ func TestREADME(t *testing.T) {
 			w.shows(c, w.foreground(c.machine, args...))
 		}
 	}
-	model := func(name string) string { return readFile(t, filepath.Join(w.dir, "laptop", name)) }
-	if !w.killed || model("cluster.safetensors") != model("alone.safetensors") {
-		t.Errorf("want the model of train through a kill; a worker was killed: %t", w.killed)
+	hashes := regexp.MustCompile(`weights sha256:\w{64}`).FindAllString(w.printed, -1)
+	if len(hashes) != 2 || hashes[0] != hashes[1] {
+		t.Errorf("want the same hash from the cluster and from train, got %q", hashes)
 	}
+	w.checkRecovery("other", w.relayed()-relayed)
 }
 
 // typed is a command of a transcript, with the lines of its output that are shown.
@@ -92,7 +91,6 @@ type world struct {
 	homes
 	hosts   map[string]netns.Host
 	printed string // by the commands so far
-	killed  bool
 }
 
 func newWorld(t *testing.T) *world {
@@ -185,39 +183,40 @@ func (w *world) joinWorkers(args []string) {
 	w.background("office", "this worker is unreachable", args)
 }
 
-// killWhileTraining kills a worker once the ring of all four has made a step, and waits for the end of submit.
-// Of the three that are left, two neighbours are behind NAT, so the coordinator must relay.
-func (w *world) killWhileTraining(machine string, submit typed) {
-	var job struct {
-		State                   string
-		Epoch, Step, Parameters int
-		Members                 []any
-	}
-	w.until("the job starts", func() bool { return strings.Contains(w.output(submit.machine), "running") })
+// digitsJob is what the test reads of the submitted job.
+type digitsJob struct {
+	State                   string
+	Epoch, Step, Parameters int
+	Members                 []any
+}
+
+func (w *world) job() (job digitsJob) {
+	noError(w.t, json.Unmarshal([]byte(w.foreground("laptop", "lockstep", "jobs", "digits-1", "--json")), &job))
+	return job
+}
+
+// killWhileTraining kills a worker once the ring of all four has made a step.
+func (w *world) killWhileTraining(machine string) {
 	w.until("four workers train", func() bool {
-		noError(w.t, json.Unmarshal([]byte(w.foreground(submit.machine, "lockstep", "jobs", "digits-1", "--json")), &job))
-		if job.State != "running" && job.State != "waiting" {
+		job := w.job()
+		if job.State == "succeeded" || job.State == "failed" {
 			w.t.Fatalf("the job has %s before the kill", job.State)
 		}
 		return len(job.Members) == 4 && job.Epoch+job.Step > 0
 	})
 	w.kill(machine)
-	w.killed = true
-	before := w.relayed()
-	w.until("the job ends", func() bool { return strings.Contains(w.output(submit.machine), "weights sha256") })
-	noError(w.t, w.procs[submit.machine].Wait())
-	delete(w.procs, submit.machine)
-	w.shows(submit, w.output(submit.machine))
+}
 
-	log := w.foreground(submit.machine, "lockstep", "logs", "digits-1")
-	if !regexp.MustCompile(`(?s)generation \d+:[^\n]*\b` + machine + ` is (disconnected|lost).*checkpoint at epoch 11 `).MatchString(log) {
-		w.t.Errorf("the job did not lose %s before its last epochs:\n%s", machine, log)
+// checkRecovery checks that the job lost a worker and went on through the relay: of the three workers that
+// are left, two neighbours are behind NAT.
+func (w *world) checkRecovery(killed string, relayedBytes float64) {
+	log := w.foreground("laptop", "lockstep", "logs", "digits-1")
+	if !regexp.MustCompile(`(?s)generation \d+:[^\n]*\b` + killed + ` is (disconnected|lost).*checkpoint at epoch 11 `).MatchString(log) {
+		w.t.Errorf("the job did not lose %s before its last epochs:\n%s", killed, log)
 	}
-	relayed := w.relayed() - before
-	if tenSteps := float64(10 * 4 * job.Parameters); relayed < tenSteps {
-		w.t.Errorf("the coordinator relayed %.0f bytes after the kill, less than the gradients of ten steps:\n%s", relayed, log)
+	if tenSteps := float64(10 * 4 * w.job().Parameters); relayedBytes < tenSteps {
+		w.t.Errorf("the coordinator relayed %.0f bytes after the kill, less than the gradients of ten steps:\n%s", relayedBytes, log)
 	}
-	w.t.Logf("killed in epoch %d at step %d; then the coordinator relayed %.0f MB\n%s", job.Epoch, job.Step, relayed/1e6, log)
 }
 
 // relayed returns the bytes that the coordinator has relayed. It asks from the user's machine, with their certificate.
