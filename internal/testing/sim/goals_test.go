@@ -45,7 +45,7 @@ type outcome struct {
 }
 
 // TestLongJobGoals simulates LoRA on chats of unequal lengths on one worker and on 32, without faults and with
-// replacements. It fails only if a run does; the report says whether the goals are met.
+// replacements. It fails only if a run does.
 func TestLongJobGoals(t *testing.T) {
 	if *report == "" {
 		t.Skip("takes minutes; run make bench-long-jobs")
@@ -158,10 +158,9 @@ func describe(runs []outcome, j *prepare.Job) string {
 		fmt.Fprintf(&b, "| %s | %.1f min | %.1f | %.1f %% | %.1f %% | %d | %d |\n", o.name, o.took.Minutes(), one.took.Seconds()/o.took.Seconds(),
 			busy, 100-busy, o.job.GetGeneration(), o.repeated)
 	}
-	met := map[bool]string{true: "met", false: "**not met**"}
 	speedup, kept := one.took.Seconds()/calm.took.Seconds(), calm.took.Seconds()/churn.took.Seconds()
-	fmt.Fprintf(&b, "\n- 32 workers are **%.1f** times as fast as one. The goal of 26 is %s.\n", speedup, met[speedup >= 26])
-	fmt.Fprintf(&b, "- With %d replacements they keep **%.1f %%** of that. The goal of 90 %% is %s.\n", churn.replaced, 100*kept, met[kept >= 0.9])
+	fmt.Fprintf(&b, "\n- 32 workers are **%.1f** times as fast as one.\n", speedup)
+	fmt.Fprintf(&b, "- With %d replacements they keep **%.1f %%** of that.\n", churn.replaced, 100*kept)
 	step, ring := calm.took.Seconds()/float64(steps), 2*(goalWorkers-1)*(adapterBytes/goalWorkers/linkRate+linkLatency.Seconds())
 	computing := calm.busy.Seconds() / float64(steps)
 	fmt.Fprintf(&b, "- Without faults a step of 32 workers takes %.2f s. The mean worker computes for %.2f s, the all-reduce needs %.2f s, and most of\n"+

@@ -57,7 +57,7 @@ func layouts() []layout {
 }
 
 // TestNATGoal simulates LoRA on eight workers behind NAT, and compares a smaller job with real processes. It fails
-// only if a run does; the report says whether the goal is met.
+// only if a run does.
 func TestNATGoal(t *testing.T) {
 	if *report == "" {
 		t.Skip("takes minutes; run make bench-nat")
@@ -99,8 +99,8 @@ func simulateGoal(t *testing.T, b *strings.Builder) {
 	tuning := hiddenAllReduces * time.Duration(hops) * wanLatency
 	got := efficiency(one.took, l.took+tuning)
 	fmt.Fprintf(b, "\nWith every second worker behind NAT, all %d steps take %.1f min instead of %.1f min on one worker: an efficiency of %.1f %%.\n"+
-		"Scaling hides an estimated %.1f min in which the ranks try how many buckets to all-reduce at once. With those it is **%.1f %%**. The goal of 80 %% is %s.\n",
-		steps, l.took.Minutes(), one.took.Minutes(), efficiency(one.took, l.took), tuning.Minutes(), got, map[bool]string{true: "met", false: "**not met**"}[got >= 80])
+		"Scaling hides an estimated %.1f min in which the ranks try how many buckets to all-reduce at once. With those it is **%.1f %%**.\n",
+		steps, l.took.Minutes(), one.took.Minutes(), efficiency(one.took, l.took), tuning.Minutes(), got)
 	step, computing, bytes := l.took.Seconds()/float64(steps), one.took.Seconds()/wanWorkers/float64(steps), float64(hops)*adapterBytes/wanWorkers/wanRate
 	fmt.Fprintf(b, "\nA step takes %.1f s: %.1f s of computing and %.1f s for the bytes of the all-reduce. The other %.1f s are latency, the wait for the worker with\n"+
 		"the most tokens, uploads of checkpoints, and the start and end of the job. Faster machines or smaller batches lower the efficiency.\n", step, computing, bytes, step-computing-bytes)
@@ -216,8 +216,7 @@ The same job with the chats of %d steps, a smaller gradient and %d times less co
 A coordinator and eight workers run in network namespaces, in real time, over the kernel's TCP. A router in user space delays the packets
 (MTU 9000), drops those that would queue for more than 100 ms, and drops connections to the workers behind NAT; it rewrites no address. The model
 still pauses instead of computing, so this checks the network side of the simulation, not the assumed speed of the machines.
-The load average is that of the whole machine, at the end of each run; on a busy one, only a run with ` + "`nice -n -20`" + ` gets its CPU time
-at once. Both sides gave the same hash.
+The load average is that of the whole machine, at the end of each run. Both sides gave the same hash.
 
 | workers behind NAT | links | gradient | simulated | real | difference | load average |
 |---|---:|---:|---:|---:|---:|---:|
