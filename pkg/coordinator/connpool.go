@@ -73,9 +73,8 @@ func (p *connPool) cached(to target, create func() (*grpc.ClientConn, error)) (*
 
 func (p *connPool) close() {
 	p.mu.Lock()
-	defer p.mu.Unlock()
-	for _, conn := range p.conns {
-		conn.Close()
-	}
+	conns := p.conns
 	p.conns = nil
+	p.mu.Unlock()
+	tunnel.CloseClients(conns)
 }

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/keepalive"
 
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
+	"github.com/lockstep-ml/lockstep/internal/transport/tunnel"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -55,14 +56,23 @@ func (m *machines) setMembers(members []*pb.Member) {
 		}
 	}
 	m.mu.Lock()
-	defer m.mu.Unlock()
+	m.peers = append(reachable, unreachable...)
+	m.mu.Unlock()
+	m.hangUp(func(key machineKey) bool { return key.id != "" && !present[key] })
+}
+
+// hangUp closes the connections to some machines.
+func (m *machines) hangUp(on func(machineKey) bool) {
+	closing := map[machineKey]*grpc.ClientConn{}
+	m.mu.Lock()
 	for key, conn := range m.conns {
-		if key.id != "" && !present[key] {
-			conn.Close()
+		if on(key) {
+			closing[key] = conn
 			delete(m.conns, key)
 		}
 	}
-	m.peers = append(reachable, unreachable...)
+	m.mu.Unlock()
+	tunnel.CloseClients(closing)
 }
 
 // sources returns the machines in the order in which to ask them. Unreachable members come after the
@@ -107,10 +117,4 @@ func (m *machines) newClient(to *pb.Member) (*grpc.ClientConn, error) {
 	return m.w.endpoint.NewClient(to, options...)
 }
 
-func (m *machines) close() {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	for _, conn := range m.conns {
-		conn.Close()
-	}
-}
+func (m *machines) close() { m.hangUp(func(machineKey) bool { return true }) }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"slices"
+	"sync"
 	"time"
 
 	"google.golang.org/grpc"
@@ -23,6 +24,16 @@ const identifyTimeout = 4 * time.Second
 func NewClient(address string, d secure.Dialer, options []grpc.DialOption) (*grpc.ClientConn, error) {
 	return grpc.NewClient(address, append(slices.Clip(options), grpc.WithNoProxy(),
 		grpc.WithContextDialer(func(ctx context.Context, to string) (net.Conn, error) { return d.DialContext(ctx, "tcp", to) }))...)
+}
+
+// CloseClients closes gRPC clients concurrently. One whose connection is congested takes seconds, so the
+// caller must hold no lock.
+func CloseClients[K comparable](clients map[K]*grpc.ClientConn) {
+	var closing sync.WaitGroup
+	for _, c := range clients {
+		closing.Go(func() { c.Close() })
+	}
+	closing.Wait()
 }
 
 // DialFunc is a secure.Dialer that needs no address.
