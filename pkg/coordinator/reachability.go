@@ -2,6 +2,7 @@ package coordinator
 
 import (
 	"context"
+	"fmt"
 	"net"
 	"time"
 
@@ -26,6 +27,7 @@ type reachability struct {
 	// verdict is nil until the first check has ended. Until then the worker gets no job.
 	verdict *pb.Reachability
 	source  string        // the IP address from which the worker has connected
+	via     string        // the leader's address to which it has connected
 	doubt   chan struct{} // asks for another check; has room for one
 }
 
@@ -37,6 +39,7 @@ func newReachability(ctx context.Context, hello *pb.Hello, old *session) reachab
 		if host, _, err := net.SplitHostPort(p.Addr.String()); err == nil {
 			r.source = host
 		}
+		r.via = fmt.Sprint(p.LocalAddr)
 	}
 	switch {
 	case !hello.Tunnels:

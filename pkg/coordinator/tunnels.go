@@ -54,7 +54,7 @@ func (t *tunnels) Open(stream pb.Tunnels_OpenServer) error {
 	}
 	defer conn.Close()
 	if !l.mayRelay(caller, callee) {
-		return status.Errorf(codes.FailedPrecondition, "the leader reaches both %s and %s, so it does not relay between them", r.Caller, r.Callee)
+		return status.Errorf(codes.FailedPrecondition, "the leader reaches both %s and %s on one network, so it does not relay between them", r.Caller, r.Callee)
 	}
 	t.relays.Add(1)
 	defer t.relays.Add(-1)
@@ -63,11 +63,11 @@ func (t *tunnels) Open(stream pb.Tunnels_OpenServer) error {
 }
 
 // mayRelay reports whether to relay between two workers of which neither reaches the other. If the leader reaches
-// both, the network between them has a fault, which the scheduler handles; or a verdict is outdated.
+// both on the same network, that has a fault, which the scheduler handles; or a verdict is outdated.
 func (l *leader) mayRelay(a, b *session) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if a.reach.origin() != "" || b.reach.origin() != "" {
+	if a.reach.origin() != "" || b.reach.origin() != "" || a.reach.via != b.reach.via {
 		return true
 	}
 	a.reach.recheck()
