@@ -167,7 +167,8 @@ func (c *Coordinator) startRaft() error {
 		}
 	}
 	c.mux = mux.New(listener, secure.ForJoiners(serverTLS, c.conf.Security.CA), c.revoked, c.raft.Admit, c.log)
-	if err = c.raft.Start(raftnode.Network{Listener: c.mux.Raft(), TLS: clientTLS, Dialer: c.conf.Security.Dialer, Revoked: c.revoked}); err != nil {
+	network := raftnode.Network{Listener: c.mux.Raft(), TLS: clientTLS, Dialer: c.conf.Security.Dialer, Revoked: c.revoked, MembersAt: c.membersAt}
+	if err = c.raft.Start(network); err != nil {
 		c.mux.Close()
 	}
 	return err

@@ -39,7 +39,7 @@ type admin struct {
 func (a *admin) State(_ context.Context, r *pb.StateRequest) (*pb.StateResponse, error) {
 	out := &pb.StateResponse{
 		Id: a.c.conf.ID, Version: buildinfo.Version(), Edition: buildinfo.Edition,
-		Applied: a.c.raft.AppliedIndex(), CertificateEnds: toTime(a.c.conf.Security.Ends()),
+		Applied: a.c.raft.AppliedIndex(), CertificateEnds: toTime(a.c.conf.Security.Ends()), Addresses: a.c.raft.Members(),
 	}
 	if err := a.c.raft.WriteError(); err != nil {
 		out.Failure = err.Error()
@@ -102,7 +102,7 @@ func (a *admin) Add(ctx context.Context, r *pb.AddRequest) (*pb.AddResponse, err
 
 // checkJoiner checks that the process at the address is the one to add.
 func (a *admin) checkJoiner(ctx context.Context, r *pb.AddRequest, known raftnode.Peers) error {
-	state, err := a.stateOf(ctx, r.Address)
+	state, err := a.c.stateOf(ctx, r.Address)
 	switch {
 	case err != nil:
 		return status.Errorf(codes.FailedPrecondition, "no coordinator answers at %s: start %s there with --join: %s", r.Address, r.Id, status.Convert(err).Message())
@@ -116,14 +116,22 @@ func (a *admin) checkJoiner(ctx context.Context, r *pb.AddRequest, known raftnod
 	return nil
 }
 
-func (a *admin) stateOf(ctx context.Context, address string) (*pb.StateResponse, error) {
+func (c *Coordinator) stateOf(ctx context.Context, address string) (*pb.StateResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
 	defer cancel()
-	conn, err := a.c.conns.get(address)
+	conn, err := c.conns.get(address)
 	if err != nil {
 		return nil, err
 	}
 	return pb.NewGroupClient(conn).State(ctx, &pb.StateRequest{}, grpc.WaitForReady(true)) // it may be starting
+}
+
+// membersAt is raftnode.Network.MembersAt.
+func (c *Coordinator) membersAt(ctx context.Context, id, address string) raftnode.Peers {
+	if state, err := c.stateOf(ctx, address); err == nil && state.Id == id && len(state.Members) > 0 {
+		return state.Addresses
+	}
+	return nil
 }
 
 // caughtUp waits until the coordinator at the address has applied what this one has now.
@@ -132,7 +140,7 @@ func (a *admin) caughtUp(ctx context.Context, address string) error {
 	defer cancel()
 	target := a.c.raft.AppliedIndex()
 	for {
-		state, err := a.stateOf(ctx, address)
+		state, err := a.c.stateOf(ctx, address)
 		if err == nil && state.Applied >= target {
 			return nil
 		}

@@ -117,6 +117,57 @@ func testMembersChange(t *testing.T) {
 	}
 }
 
+// The snapshot that a newcomer gets is older than the leader's membership.
+func TestJoinWithAnOldSnapshot(t *testing.T) { synctest.Test(t, testJoinWithAnOldSnapshot) }
+
+func testJoinWithAnOldSnapshot(t *testing.T) {
+	g := newGroup(t, 1)
+	first := g.nodes[g.leader()].c.raft
+	group, jobs := g.admin("c1")
+	_, err := jobs.Submit(t.Context(), &pb.SubmitRequest{JobYaml: []byte("kept")})
+	conf := first.ReloadableConfig()
+	conf.TrailingLogs = 0
+	if err := errors.Join(err, first.ReloadConfig(conf), first.Snapshot().Error()); err != nil {
+		t.Fatal(err)
+	}
+	for _, id := range []string{"c2", "c3"} {
+		g.joining(id)
+		if _, err := group.Add(t.Context(), &pb.AddRequest{Id: id, Address: g.peers[id]}); err != nil {
+			t.Fatal(err)
+		}
+		g.eventually("c2 as the leader", func() bool {
+			_ = first.LeadershipTransfer().Error() // it fails once c2 leads
+			return g.leader() == "c2"
+		})
+	}
+}
+
+// A member is down while another one joins and becomes the leader.
+func TestMemberReturnsToAnUnknownLeader(t *testing.T) {
+	synctest.Test(t, testMemberReturnsToAnUnknownLeader)
+}
+
+func testMemberReturnsToAnUnknownLeader(t *testing.T) {
+	g := newGroup(t, 3)
+	absent, bootstrapPeers := g.follower(), g.peers
+	g.stop(absent)
+	g.joining("c4")
+	group, jobs := g.admin(g.leader())
+	if _, err := group.Add(t.Context(), &pb.AddRequest{Id: "c4", Address: g.peers["c4"]}); err != nil {
+		t.Fatal(err)
+	}
+	g.eventually("c4 as the leader", func() bool {
+		_ = g.nodes[g.leader()].c.raft.LeadershipTransferToServer("c4", raft.ServerAddress(g.peers["c4"])).Error() // it fails once c4 leads
+		return g.leader() == "c4"
+	})
+	if _, err := jobs.Submit(t.Context(), &pb.SubmitRequest{JobYaml: []byte("new")}); err != nil {
+		t.Fatal(err)
+	}
+	g.peers = bootstrapPeers
+	g.start(absent, nil)
+	g.eventually("the job at "+absent, func() bool { return len(g.nodes[absent].c.fsm.jobs()) == 1 })
+}
+
 // A removal that would leave no quorum is refused.
 func TestRemoveKeepsMajority(t *testing.T) { synctest.Test(t, testRemoveKeepsMajority) }
 

@@ -629,7 +629,9 @@ type StateResponse struct {
 	Sha256  string `protobuf:"bytes,6,opt,name=sha256,proto3" json:"sha256,omitempty"`
 	Version string `protobuf:"bytes,7,opt,name=version,proto3" json:"version,omitempty"`
 	// Why it cannot write its log; empty if it can.
-	Failure       string `protobuf:"bytes,8,opt,name=failure,proto3" json:"failure,omitempty"`
+	Failure string `protobuf:"bytes,8,opt,name=failure,proto3" json:"failure,omitempty"`
+	// The addresses of the members, by id.
+	Addresses     map[string]string `protobuf:"bytes,9,rep,name=addresses,proto3" json:"addresses,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -720,6 +722,13 @@ func (x *StateResponse) GetFailure() string {
 	return ""
 }
 
+func (x *StateResponse) GetAddresses() map[string]string {
+	if x != nil {
+		return x.Addresses
+	}
+	return nil
+}
+
 var File_lockstep_v1_group_proto protoreflect.FileDescriptor
 
 const file_lockstep_v1_group_proto_rawDesc = "" +
@@ -762,7 +771,7 @@ const file_lockstep_v1_group_proto_rawDesc = "" +
 	"\b_workersB\a\n" +
 	"\x05_jobs\"&\n" +
 	"\fStateRequest\x12\x16\n" +
-	"\x06digest\x18\x01 \x01(\bR\x06digest\"\x80\x02\n" +
+	"\x06digest\x18\x01 \x01(\bR\x06digest\"\x87\x03\n" +
 	"\rStateResponse\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aedition\x18\x02 \x01(\rR\aedition\x12\x18\n" +
@@ -771,7 +780,11 @@ const file_lockstep_v1_group_proto_rawDesc = "" +
 	"\x10certificate_ends\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\x0fcertificateEnds\x12\x16\n" +
 	"\x06sha256\x18\x06 \x01(\tR\x06sha256\x12\x18\n" +
 	"\aversion\x18\a \x01(\tR\aversion\x12\x18\n" +
-	"\afailure\x18\b \x01(\tR\afailure2\x91\x03\n" +
+	"\afailure\x18\b \x01(\tR\afailure\x12G\n" +
+	"\taddresses\x18\t \x03(\v2).lockstep.v1.StateResponse.AddressesEntryR\taddresses\x1a<\n" +
+	"\x0eAddressesEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x012\x91\x03\n" +
 	"\x05Group\x128\n" +
 	"\x03Add\x12\x17.lockstep.v1.AddRequest\x1a\x18.lockstep.v1.AddResponse\x12A\n" +
 	"\x06Remove\x12\x1a.lockstep.v1.RemoveRequest\x1a\x1b.lockstep.v1.RemoveResponse\x12C\n" +
@@ -792,7 +805,7 @@ func file_lockstep_v1_group_proto_rawDescGZIP() []byte {
 	return file_lockstep_v1_group_proto_rawDescData
 }
 
-var file_lockstep_v1_group_proto_msgTypes = make([]protoimpl.MessageInfo, 13)
+var file_lockstep_v1_group_proto_msgTypes = make([]protoimpl.MessageInfo, 14)
 var file_lockstep_v1_group_proto_goTypes = []any{
 	(*AddRequest)(nil),            // 0: lockstep.v1.AddRequest
 	(*AddResponse)(nil),           // 1: lockstep.v1.AddResponse
@@ -807,28 +820,30 @@ var file_lockstep_v1_group_proto_goTypes = []any{
 	(*UserLimit)(nil),             // 10: lockstep.v1.UserLimit
 	(*StateRequest)(nil),          // 11: lockstep.v1.StateRequest
 	(*StateResponse)(nil),         // 12: lockstep.v1.StateResponse
-	(*timestamppb.Timestamp)(nil), // 13: google.protobuf.Timestamp
+	nil,                           // 13: lockstep.v1.StateResponse.AddressesEntry
+	(*timestamppb.Timestamp)(nil), // 14: google.protobuf.Timestamp
 }
 var file_lockstep_v1_group_proto_depIdxs = []int32{
 	10, // 0: lockstep.v1.LimitResponse.users:type_name -> lockstep.v1.UserLimit
-	13, // 1: lockstep.v1.StateResponse.certificate_ends:type_name -> google.protobuf.Timestamp
-	0,  // 2: lockstep.v1.Group.Add:input_type -> lockstep.v1.AddRequest
-	2,  // 3: lockstep.v1.Group.Remove:input_type -> lockstep.v1.RemoveRequest
-	4,  // 4: lockstep.v1.Group.Backup:input_type -> lockstep.v1.BackupRequest
-	6,  // 5: lockstep.v1.Group.Restore:input_type -> lockstep.v1.RestoreRequest
-	8,  // 6: lockstep.v1.Group.Limit:input_type -> lockstep.v1.LimitRequest
-	11, // 7: lockstep.v1.Group.State:input_type -> lockstep.v1.StateRequest
-	1,  // 8: lockstep.v1.Group.Add:output_type -> lockstep.v1.AddResponse
-	3,  // 9: lockstep.v1.Group.Remove:output_type -> lockstep.v1.RemoveResponse
-	5,  // 10: lockstep.v1.Group.Backup:output_type -> lockstep.v1.BackupResponse
-	7,  // 11: lockstep.v1.Group.Restore:output_type -> lockstep.v1.RestoreResponse
-	9,  // 12: lockstep.v1.Group.Limit:output_type -> lockstep.v1.LimitResponse
-	12, // 13: lockstep.v1.Group.State:output_type -> lockstep.v1.StateResponse
-	8,  // [8:14] is the sub-list for method output_type
-	2,  // [2:8] is the sub-list for method input_type
-	2,  // [2:2] is the sub-list for extension type_name
-	2,  // [2:2] is the sub-list for extension extendee
-	0,  // [0:2] is the sub-list for field type_name
+	14, // 1: lockstep.v1.StateResponse.certificate_ends:type_name -> google.protobuf.Timestamp
+	13, // 2: lockstep.v1.StateResponse.addresses:type_name -> lockstep.v1.StateResponse.AddressesEntry
+	0,  // 3: lockstep.v1.Group.Add:input_type -> lockstep.v1.AddRequest
+	2,  // 4: lockstep.v1.Group.Remove:input_type -> lockstep.v1.RemoveRequest
+	4,  // 5: lockstep.v1.Group.Backup:input_type -> lockstep.v1.BackupRequest
+	6,  // 6: lockstep.v1.Group.Restore:input_type -> lockstep.v1.RestoreRequest
+	8,  // 7: lockstep.v1.Group.Limit:input_type -> lockstep.v1.LimitRequest
+	11, // 8: lockstep.v1.Group.State:input_type -> lockstep.v1.StateRequest
+	1,  // 9: lockstep.v1.Group.Add:output_type -> lockstep.v1.AddResponse
+	3,  // 10: lockstep.v1.Group.Remove:output_type -> lockstep.v1.RemoveResponse
+	5,  // 11: lockstep.v1.Group.Backup:output_type -> lockstep.v1.BackupResponse
+	7,  // 12: lockstep.v1.Group.Restore:output_type -> lockstep.v1.RestoreResponse
+	9,  // 13: lockstep.v1.Group.Limit:output_type -> lockstep.v1.LimitResponse
+	12, // 14: lockstep.v1.Group.State:output_type -> lockstep.v1.StateResponse
+	9,  // [9:15] is the sub-list for method output_type
+	3,  // [3:9] is the sub-list for method input_type
+	3,  // [3:3] is the sub-list for extension type_name
+	3,  // [3:3] is the sub-list for extension extendee
+	0,  // [0:3] is the sub-list for field type_name
 }
 
 func init() { file_lockstep_v1_group_proto_init() }
@@ -844,7 +859,7 @@ func file_lockstep_v1_group_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_lockstep_v1_group_proto_rawDesc), len(file_lockstep_v1_group_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   13,
+			NumMessages:   14,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -8,6 +8,8 @@ import (
 	"io"
 	"net"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -83,7 +85,7 @@ func (n *Node) Admit(conn net.Conn) (peer string, err error) {
 	if _, err := io.ReadFull(conn, name); err != nil {
 		return "", err
 	}
-	answer, refusal := byte(raftMagic), n.Members().check(string(name))
+	answer, refusal := byte(raftMagic), n.check(string(name))
 	switch refusal {
 	case errStranger:
 		answer = raftStranger
@@ -92,6 +94,40 @@ func (n *Node) Admit(conn net.Conn) (peer string, err error) {
 	}
 	_, err = conn.Write([]byte{answer})
 	return string(name), errors.Join(refusal, err)
+}
+
+// check returns the reason to refuse a caller, or nil. The leader may be newer than the members that this node knows:
+// a newcomer may have an old snapshot, and a member may have been down while others were added.
+func (n *Node) check(name string) error {
+	known := n.Members()
+	err := known.check(name)
+	if err == errStranger && n.conf.Join && known[n.conf.ID] == "" {
+		err = n.conf.Peers.check(name)
+	}
+	if err == errStranger && n.vouched(known, name) {
+		return nil
+	}
+	return err
+}
+
+// vouched reports whether another member counts the caller among the members.
+func (n *Node) vouched(members Peers, name string) bool {
+	ctx, cancel := context.WithTimeout(context.Background(), RPCTimeout/2) // the caller waits for RPCTimeout
+	defer cancel()
+	var asking sync.WaitGroup
+	var yes atomic.Bool
+	for id, address := range members {
+		if id != n.conf.ID {
+			asking.Go(func() {
+				if n.membersAt(ctx, id, address).check(name) == nil {
+					yes.Store(true)
+					cancel()
+				}
+			})
+		}
+	}
+	asking.Wait()
+	return yes.Load()
 }
 
 // streamLayer connects Raft with the other nodes. It implements raft.StreamLayer.

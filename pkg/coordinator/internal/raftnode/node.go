@@ -51,6 +51,8 @@ type Network struct {
 	TLS      func() *tls.Config // for the next outgoing connection; a nil result means no TLS
 	Dialer   secure.Dialer      // nil means TCP
 	Revoked  *secure.RevocationList
+	// MembersAt asks another node for the members that it knows. It returns nil if that node does not answer.
+	MembersAt func(ctx context.Context, id, address string) Peers
 }
 
 // Node is one member of a Raft group.
@@ -62,6 +64,7 @@ type Node struct {
 	store     *logStore
 	snapshots *snapshotStore
 	members   membership
+	membersAt func(ctx context.Context, id, address string) Peers
 	streams   *streamLayer
 	transport transport
 }
@@ -86,6 +89,7 @@ func Open(conf Config) (n *Node, err error) {
 
 // Start starts Raft. If it succeeds, the caller must call Shutdown before Close.
 func (n *Node) Start(network Network) (err error) {
+	n.membersAt = network.MembersAt
 	n.streams = &streamLayer{Listener: network.Listener, id: n.conf.ID, advertise: n.conf.Advertise, tls: network.TLS, revoked: network.Revoked, dialer: network.Dialer}
 	n.transport = transport{raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 		Stream:  n.streams,
