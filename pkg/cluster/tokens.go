@@ -92,6 +92,24 @@ func indexOfToken(all []Token, id string) int {
 	return slices.IndexFunc(all, func(t Token) bool { return t.ID == id })
 }
 
+// KeepTokens adds to s, the state of a backup, the tokens and the names of workers in the state that
+// it replaces. A token that either has revoked stays revoked.
+func (s *State) KeepTokens(replaced *State) {
+	s.tokens, s.joined = slices.Clone(s.tokens), slices.Clone(s.joined)
+	for _, t := range replaced.tokens {
+		if i := indexOfToken(s.tokens, t.ID); i < 0 {
+			s.tokens = append(s.tokens, t)
+		} else if t.Revoked {
+			s.tokens[i].Revoked = true
+		}
+	}
+	for _, w := range replaced.joined {
+		if !slices.ContainsFunc(s.joined, func(known JoinedWorker) bool { return known.Name == w.Name }) {
+			s.joined = append(s.joined, w)
+		}
+	}
+}
+
 // Tokens returns the tokens, oldest first. The caller must not change them.
 func (s *State) Tokens() []Token { return s.tokens }
 

@@ -48,3 +48,12 @@ func TestTokensAndNames(t *testing.T) {
 		t.Errorf("-want +got:\n%s", diff)
 	}
 }
+
+func TestKeepTokens(t *testing.T) {
+	s := &State{tokens: []Token{{ID: "a", Revoked: true}, {ID: "b"}}, joined: []JoinedWorker{{"gpu", "1"}}}
+	s.KeepTokens(&State{tokens: []Token{{ID: "a"}, {ID: "b", Revoked: true}, {ID: "c"}}, joined: []JoinedWorker{{"gpu", "2"}, {"cpu", "3"}}})
+	tokens, joined := []Token{{ID: "a", Revoked: true}, {ID: "b", Revoked: true}, {ID: "c"}}, []JoinedWorker{{"gpu", "1"}, {"cpu", "3"}}
+	if diff := cmp.Diff(tokens, s.tokens) + cmp.Diff(joined, s.joined); diff != "" {
+		t.Error(diff)
+	}
+}

@@ -69,7 +69,7 @@ func (a *admin) Restore(stream grpc.ClientStreamingServer[pb.RestoreRequest, pb.
 			return status.Errorf(codes.InvalidArgument, "the backup is larger than %d bytes", int64(maxBackupBytes))
 		}
 	}
-	text, state, err := unpack(packed)
+	state, err := unpack(packed)
 	if err != nil {
 		return status.Errorf(codes.InvalidArgument, "the backup cannot be read: %v", err)
 	}
@@ -79,6 +79,11 @@ func (a *admin) Restore(stream grpc.ClientStreamingServer[pb.RestoreRequest, pb.
 	if n := len(a.c.fsm.clone().DataSets()); n > 0 {
 		return status.Errorf(codes.FailedPrecondition, "this cluster has %d named datasets, which the backup would replace: restore it into a new cluster", n)
 	}
+	state.KeepTokens(a.c.fsm.clone()) // `lockstep up` has printed one already
+	text, err := state.Snapshot()
+	if err != nil {
+		return a.c.toStatus(err)
+	}
 	meta := &raft.SnapshotMeta{Version: raft.SnapshotVersionMax, Size: int64(len(text))}
 	if err := a.c.raft.Restore(meta, bytes.NewReader(text), joinTimeout); err != nil {
 		return status.Errorf(codes.Internal, "restore: %v", err)
@@ -87,18 +92,17 @@ func (a *admin) Restore(stream grpc.ClientStreamingServer[pb.RestoreRequest, pb.
 	return stream.SendAndClose(&pb.RestoreResponse{Jobs: int64(len(state.Jobs()))})
 }
 
-func unpack(packed []byte) ([]byte, *cluster.State, error) {
+func unpack(packed []byte) (*cluster.State, error) {
 	r, err := gzip.NewReader(bytes.NewReader(packed))
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	text, err := io.ReadAll(io.LimitReader(r, maxBackupBytes+1))
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	if len(text) > maxBackupBytes {
-		return nil, nil, fmt.Errorf("it is larger than %d bytes", int64(maxBackupBytes))
+		return nil, fmt.Errorf("it is larger than %d bytes", int64(maxBackupBytes))
 	}
-	state, err := cluster.Restore(bytes.NewReader(text))
-	return text, state, err
+	return cluster.Restore(bytes.NewReader(text))
 }
