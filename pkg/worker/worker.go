@@ -185,10 +185,7 @@ func (w *worker) register(server *grpc.Server, others *peers) {
 
 // newSession returns the session with the coordinators. It ends after the last reports once finish is closed.
 func (w *worker) newSession(hub *allreduce.Hub, watch *watchdog, orders chan<- session.Order, finish <-chan struct{}) *session.Session {
-	c, remedy := w.config, ""
-	if c.Learn != nil { // the worker has joined, and remembers the addresses
-		remedy = ". If the cluster has a new address, restart with `lockstep join NEW:PORT` or --coordinators; that needs no token"
-	}
+	c := w.config
 	return &session.Session{
 		Coordinators: c.Coordinators, Dial: w.dial, Timeout: min(c.ConnectTimeout, welcomeTimeout), Hung: watch.hung.Load, Learn: w.learn,
 		Opened: func(address string, ttl time.Duration) {
@@ -196,7 +193,7 @@ func (w *worker) newSession(hub *allreduce.Hub, watch *watchdog, orders chan<- s
 			w.ttl.Store(int64(ttl))
 			hub.SetPatience(ttl)
 		},
-		Checked: w.checked, CallBack: w.endpoint.CallBack, Remedy: remedy,
+		Checked: w.checked, CallBack: w.endpoint.CallBack, Joined: c.Learn != nil,
 		Hello: w.hello, Heartbeat: w.heartbeat(), Progress: w.reporter.take, Outbox: w.outbox, Orders: orders, Connected: &w.connected, Finish: finish, Revoke: w.revoke, Log: c.Log,
 	}
 }

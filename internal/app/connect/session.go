@@ -140,6 +140,8 @@ func reachHint(text string) string {
 		return "start the coordinators that are down; the log of each says what keeps it from the others"
 	case strings.Contains(text, "tls: bad certificate"):
 		return "the cluster refuses your certificate, which may have been revoked: ask an administrator for a new one"
+	case strings.Contains(text, secure.NotYetValid):
+		return secure.CheckClocks + "; if they are right, the coordinator needs a new certificate"
 	case strings.Contains(text, "error reading server preface"):
 		return "does the cluster use TLS? run `lockstep join` with a user's token, or give --tls-ca, --tls-cert and --tls-key; `lockstep certs` creates the files"
 	case strings.Contains(text, "does not look like a TLS handshake"):
@@ -153,7 +155,7 @@ func reachHint(text string) string {
 // joinedHint is reachHint for the cluster that the user has joined.
 func joinedHint(text string) string {
 	switch {
-	case strings.Contains(text, "no leader for "):
+	case strings.Contains(text, "no leader for "), strings.Contains(text, secure.NotYetValid):
 		return reachHint(text)
 	case strings.Contains(text, "tls: bad certificate"):
 		return "the cluster refuses your certificate, which may have been revoked: ask an administrator for a token, and run `lockstep join` with it"

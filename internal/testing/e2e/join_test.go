@@ -65,6 +65,18 @@ func (h homes) run(who, failure string, args ...string) string {
 	return strings.TrimSpace(string(out))
 }
 
+// says runs a command that must succeed, and returns both of its outputs.
+func (h homes) says(who string, args ...string) string {
+	h.t.Helper()
+	cmd := exec.CommandContext(h.context(), program("lockstep"), args...)
+	cmd.Env = append(os.Environ(), h.home(who))
+	out, err := cmd.CombinedOutput()
+	if err != nil {
+		h.t.Fatalf("%s ran %v: %v\n%s", who, args, err, out)
+	}
+	return string(out)
+}
+
 var tokenText = regexp.MustCompile(`lks_\w{20,}`)
 
 // From `up` to three coordinators, and on without the first.
@@ -94,10 +106,11 @@ func TestJoin(t *testing.T) {
 		return strings.Contains(h.run("anna", "", "whoami"), at[2]) && strings.Contains(h.run("worker", "", "whoami"), at[2])
 	})
 	h.interrupt("first")
-	create := exec.CommandContext(h.context(), program("lockstep"), "token", "create")
-	create.Env = append(os.Environ(), h.home("third"))
-	if out, err := create.CombinedOutput(); err != nil || !strings.Contains(string(out), "lockstep join "+strings.Join(at, ",")+" --token") {
-		t.Errorf("the line for newcomers lacks a coordinator that is up: %v\n%s", err, out)
+	if out := h.says("third", "token", "create"); !strings.Contains(out, "lockstep join "+strings.Join(at, ",")+" --token") {
+		t.Errorf("the line for newcomers lacks a coordinator that is up:\n%s", out)
+	}
+	if out := h.says("third", "cluster", "limit", "anna", "--max-jobs", "5"); strings.Contains(out, "warning") {
+		t.Error(out)
 	}
 	h.serve("late", "session opened", "join", at[0]+","+at[2], "--token", workers, "--id", "gpu", "--threads", "1")
 	h.run("third", "", "token", "revoke", workers)
@@ -141,7 +154,7 @@ func TestClusterMoves(t *testing.T) {
 	h.interrupt("first")
 
 	workers := tokenText.FindString(h.serve("first", "Ctrl-C", "up", "--dir", dir, "--listen", at[0], "--workers", "0"))
-	h.serve("worker", "session opened", "join", at[0], "--token", workers, "--threads", "1")
+	h.serve("worker", "session opened", "join", at[0], "--token", workers, "--id", "gpu", "--threads", "1")
 	h.run("anna", "", "join", at[0], "--token", h.run("first", "", "token", "create", "--user", "anna"))
 	h.interrupt("first")
 	h.run("first", "has a cluster with TLS", "up", "--dir", dir, "--port", "0")
@@ -162,6 +175,20 @@ func TestClusterMoves(t *testing.T) {
 	if out := h.run("anna", "", "jobs"); !strings.Contains(out, id) {
 		t.Errorf("job %s is gone:\n%s", id, out)
 	}
+
+	// A restored cluster takes the tokens of the backup, and its own.
+	backup := filepath.Join(h.dir, "backup")
+	h.run("first", "", "cluster", "backup", backup)
+	fresh := tokenText.FindString(h.serve("second", "Ctrl-C", "up", "--listen", at[0], "--authority", filepath.Join(dir, "authority"), "--workers", "0"))
+	h.run("second", "", "cluster", "restore", backup)
+	for i, token := range []string{workers, fresh} {
+		h.serve(fmt.Sprint("new", i), "joined the cluster", "join", at[0], "--token", token, "--threads", "1")
+	}
+
+	h.run("first", "", "cluster", "revoke", "gpu")
+	h.until("the worker says that it was revoked", func() bool {
+		return strings.Contains(readFile(t, filepath.Join(h.dir, "worker.log")), "may have been revoked")
+	})
 }
 
 // An operator makes the authority and a token first, and gives them to the daemons, which start in any order.

@@ -109,6 +109,8 @@ func (r Request) call(ctx context.Context, address string, request *pb.JoinReque
 		return got, nil
 	case cause != nil && errors.As(*cause, new(x509.HostnameError)):
 		return nil, fmt.Errorf("%w: call the coordinator by one of its names, or give it this one with --advertise or --http-hosts", *cause)
+	case cause != nil && strings.Contains((*cause).Error(), secure.NotYetValid):
+		return nil, fmt.Errorf("%w: %s", *cause, secure.CheckClocks)
 	case cause != nil:
 		return nil, *cause
 	case strings.Contains(err.Error(), "does not look like a TLS handshake"):

@@ -69,14 +69,19 @@ func TestServerIsVerifiedFirst(t *testing.T) {
 		{"worker", ours, ours, secure.Worker, "is not a coordinator"},
 		{"port of a worker", ours, "", secure.Worker, "probably a worker"},
 		{"port of a worker with a certificate by hand", ours, "", secure.Machine, "probably a worker"},
+		{"clock ahead", ours, ours, secure.Machine, "check the clocks"},
 		{"user", ours, ours, secure.Admin, "incompatible key usage"},
 	} {
 		l, err := net.Listen("tcp", "127.0.0.1:0")
 		if err != nil {
 			t.Fatal(err)
 		}
+		now := time.Now()
+		if c.name == "clock ahead" {
+			now = now.Add(3 * time.Hour)
+		}
 		var conf *tls.Config
-		if conf, err = secure.ServerTLS(issue(t, c.issuer, c.role, time.Now()).Security(secure.Config{}), ""); err != nil {
+		if conf, err = secure.ServerTLS(issue(t, c.issuer, c.role, now).Security(secure.Config{}), ""); err != nil {
 			t.Fatal(err)
 		}
 		if c.shown != "" {

@@ -110,3 +110,10 @@ func (c Config) problem(now time.Time) string {
 	}
 	return ""
 }
+
+// NotYetValid is part of the error for a certificate that is not valid at this machine's time, and
+// CheckClocks is the remedy.
+const (
+	NotYetValid = "certificate has expired or is not yet valid"
+	CheckClocks = "check the clocks of this machine and of the coordinator"
+)

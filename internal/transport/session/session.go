@@ -21,6 +21,7 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 
 	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
+	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 )
 
 const (
@@ -91,8 +92,8 @@ type Session struct {
 	// Checked and CallBack, if not nil, are called with these messages of the leader. They must not block.
 	Checked  func(*pb.Reachability)
 	CallBack func(*pb.Callback)
-	// Remedy is appended to the message that there is no session.
-	Remedy string
+	// Joined says that the worker has joined with a token, which changes the remedies in the log.
+	Joined bool
 	Log    *zap.Logger
 }
 
@@ -139,7 +140,7 @@ func (s *Session) Run(ctx context.Context) error {
 			}
 		case leader == "" && logged[address] != withoutDigits(err):
 			logged[address] = withoutDigits(err)
-			s.Log.Warn("no session; will keep trying"+s.Remedy, zap.String("coordinator", address), zap.Error(err))
+			s.Log.Warn("no session; will keep trying"+s.remedy(err), zap.String("coordinator", address), zap.Error(err))
 		}
 		if leader != "" && leader != address && !hinted {
 			hint = leader
@@ -150,6 +151,19 @@ func (s *Session) Run(ctx context.Context) error {
 		}
 		pause = min(2*pause, backoffMax)
 	}
+}
+
+// remedy returns a sentence that says what to do if err lasts, or "". gRPC keeps only the text of errors of TLS.
+func (s *Session) remedy(err error) string {
+	switch text := err.Error(); {
+	case strings.Contains(text, secure.NotYetValid):
+		return ". A certificate is not valid at this time: " + secure.CheckClocks
+	case !s.Joined:
+		return ""
+	case strings.Contains(text, "tls: bad certificate"):
+		return ". The certificate may have been revoked: get a new token from an administrator, and restart with --token"
+	}
+	return ". If the cluster has a new address, restart with `lockstep join NEW:PORT` or --coordinators; that needs no token"
 }
 
 // attempt runs one session with the coordinator at address until it ends. It reports whether

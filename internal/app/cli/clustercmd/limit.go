@@ -77,7 +77,7 @@ func (l *limits) run(cmd *cobra.Command) error {
 		if err != nil {
 			return err
 		}
-		if changes && !l.change.Remove && !l.Security.Enabled() {
+		if own, _ := l.Resolve(); changes && !l.change.Remove && !own.Security.Enabled() { // Ask has resolved it too
 			fmt.Fprintln(cmd.ErrOrStderr(), "lockstep: warning: limits do nothing here: this cluster has no certificates, so its jobs have no owners; `lockstep certs` creates some")
 		}
 		only := ""
