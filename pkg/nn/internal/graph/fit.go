@@ -17,8 +17,8 @@ func (p *Plan) Judged() *Network { return &p.Nets[len(p.Nets)-1] }
 func (p *Plan) fitTraining(errs *schema.Errors) {
 	for i := range p.Nets {
 		p.Nets[i].fitOptimizer(errs)
+		p.warnOfAverage(&p.Nets[i])
 	}
-	p.warnOfAverage()
 	p.fitSchedule(errs)
 	p.fitEarlyStop(errs)
 	p.fitLocalSteps(errs)
@@ -43,8 +43,8 @@ func (n *Network) fitOptimizer(errs *schema.Errors) {
 }
 
 // warnOfAverage warns if the job ends before the moving average has forgotten the initial parameters.
-func (p *Plan) warnOfAverage() {
-	net, steps := &p.Nets[0], p.Spec.Total()
+func (p *Plan) warnOfAverage(net *Network) {
+	steps := p.Spec.Total()
 	if left := detmath.Power(net.Training.EMA, steps); steps > 0 && left > 0.1 {
 		p.Warnings.Addf(net.Optimizer.Path+".ema", "is %v, so after %d steps the initial parameters still make up %.0f %% of the model; lower it, or train longer",
 			net.Training.EMA, steps, 100*left)
