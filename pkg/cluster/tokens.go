@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -92,9 +93,12 @@ func indexOfToken(all []Token, id string) int {
 	return slices.IndexFunc(all, func(t Token) bool { return t.ID == id })
 }
 
-// KeepTokens adds to s, the state of a backup, the tokens and the names of workers in the state that
-// it replaces. A token that either has revoked stays revoked.
-func (s *State) KeepTokens(replaced *State) {
+// KeepAccess adds to s, the state of a backup, the revocations, tokens and names of workers in the state that
+// it replaces. What either has revoked stays revoked.
+func (s *State) KeepAccess(replaced *State) {
+	all := slices.Concat(s.revoked, replaced.revoked)
+	slices.SortStableFunc(all, func(a, b Revocation) int { return cmp.Or(cmp.Compare(a.Name, b.Name), b.At.Compare(a.At)) })
+	s.revoked = slices.CompactFunc(all, func(a, b Revocation) bool { return a.Name == b.Name }) // the latest of each name
 	s.tokens, s.joined = slices.Clone(s.tokens), slices.Clone(s.joined)
 	for _, t := range replaced.tokens {
 		if i := indexOfToken(s.tokens, t.ID); i < 0 {

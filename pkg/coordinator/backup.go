@@ -79,7 +79,7 @@ func (a *admin) Restore(stream grpc.ClientStreamingServer[pb.RestoreRequest, pb.
 	if n := len(a.c.fsm.clone().DataSets()); n > 0 {
 		return status.Errorf(codes.FailedPrecondition, "this cluster has %d named datasets, which the backup would replace: restore it into a new cluster", n)
 	}
-	state.KeepTokens(a.c.fsm.clone()) // `lockstep up` has printed one already
+	state.KeepAccess(a.c.fsm.clone())
 	text, err := state.Snapshot()
 	if err != nil {
 		return a.c.toStatus(err)
