@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/http"
 	"os"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -166,11 +167,29 @@ func (c *Coordinator) startRaft() error {
 			return err
 		}
 	}
+	if err := c.connectToSelf(listener.Addr().String()); err != nil {
+		return errors.Join(err, listener.Close())
+	}
 	c.mux = mux.New(listener, secure.ForJoiners(serverTLS, c.conf.Security.CA), c.revoked, c.raft.Admit, c.log)
 	network := raftnode.Network{Listener: c.mux.Raft(), TLS: clientTLS, Dialer: c.conf.Security.Dialer, Revoked: c.revoked, MembersAt: c.membersAt}
 	if err = c.raft.Start(network); err != nil {
 		c.mux.Close()
 	}
+	return err
+}
+
+// connectToSelf makes calls to the advertised address go straight to the listener. A router that forwards a port
+// often does so only for callers outside.
+func (c *Coordinator) connectToSelf(listener string) error {
+	if listener == c.conf.Advertise || c.conf.Security.Dialer != nil {
+		return nil
+	}
+	dial := func(ctx context.Context, _ string) (net.Conn, error) {
+		return new(net.Dialer).DialContext(ctx, "tcp", listener)
+	}
+	_, err := c.conns.cached(target{address: c.conf.Advertise}, func() (*grpc.ClientConn, error) {
+		return grpc.NewClient("passthrough:///"+c.conf.Advertise, append(slices.Clip(c.conns.options), grpc.WithContextDialer(dial))...)
+	})
 	return err
 }
 

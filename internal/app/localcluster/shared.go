@@ -22,8 +22,9 @@ func New(config Config) (*Cluster, error) {
 
 // StartCoordinator starts the only coordinator of a cluster from New, with further arguments. Its id
 // must begin with c. Jobs cannot name files of this machine, which other machines lack, so they are uploaded.
-func (c *Cluster) StartCoordinator(id, listen, advertise string, more ...string) error {
-	c.addresses = []string{advertise}
+// The workers of this machine call it at the address local.
+func (c *Cluster) StartCoordinator(id, listen, advertise, local string, more ...string) error {
+	c.addresses = []string{local}
 	args := []string{"coordinator", "--id", id, "--listen", listen, "--advertise", advertise,
 		"--data-dir", filepath.Join(c.config.Dir, id), "--data-roots", filepath.Join(c.config.Dir, "data")}
 	if err := os.MkdirAll(filepath.Join(c.config.Dir, "data"), 0o755); err != nil {

@@ -208,3 +208,20 @@ func TestTokenAheadOfTime(t *testing.T) {
 	h.run("operator", "", "cluster", "ready", "--workers", "3", "-c", h.addresses[0],
 		"--tls-ca", filepath.Join(authority, "ca.pem"), "--tls-cert", filepath.Join(authority, "ada.pem"), "--tls-key", filepath.Join(authority, "ada-key.pem"))
 }
+
+// The first machine cannot reach its own advertised address, as behind many routers that forward a port.
+func TestUpBehindAPortForward(t *testing.T) {
+	needsE2E(t)
+	h := newHomes(t, 2)
+	if out := h.serve("first", "Ctrl-C", "up", "--listen", h.addresses[0], "--advertise", h.addresses[1], "--threads", "1"); !strings.Contains(out, "join "+h.addresses[1]) {
+		t.Error(out)
+	}
+	h.run("first", "", "submit", jobFile, "--set", "steps=20", "--out", filepath.Join(h.dir, "model.safetensors"))
+	if out := h.run("first", "", "nodes"); strings.Contains(out, "lost") || strings.Count(out, "alive") != 2 {
+		t.Error(out)
+	}
+	h.until("the coordinator has called itself to record the run", func() bool {
+		runs, _ := filepath.Glob(filepath.Join(h.dir, "first", "cluster", "c1", "runs", "*", "run.json")) // the pattern is well formed
+		return len(runs) == 1 && strings.Contains(readFile(t, runs[0]), `"succeeded"`)
+	})
+}

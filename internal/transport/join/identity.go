@@ -214,8 +214,8 @@ func (id *Identity) saveCertificate(cert, authorities []byte) error {
 }
 
 // Issue creates or renews an identity in dir without a token, with the authority in authorityDir.
-// It sets the key of the subject.
-func Issue(dir, authorityDir string, s secure.Subject, coordinators []string, now time.Time) (*Identity, error) {
+// It sets the key of the subject. For aliases see Record.
+func Issue(dir, authorityDir string, s secure.Subject, coordinators []string, now time.Time, aliases ...string) (*Identity, error) {
 	authority, err := secure.OpenAuthority(authorityDir)
 	if err != nil {
 		return nil, err
@@ -233,5 +233,5 @@ func Issue(dir, authorityDir string, s secure.Subject, coordinators []string, no
 	if err != nil {
 		return nil, err
 	}
-	return create(dir, Record{Coordinators: coordinators, Name: s.Name, Role: s.Role.String()}, key, secure.EncodeCertificate(cert), authorities)
+	return create(dir, Record{Name: s.Name, Role: s.Role.String()}.with(coordinators, aliases), key, secure.EncodeCertificate(cert), authorities)
 }

@@ -39,6 +39,8 @@ const workerPort = 100
 //	c1/, w1/, …  the data directories of the processes, whose logs are in logs/
 type sharedUp struct {
 	listen, advertise, authority, join string
+	// local is the coordinator's address for this machine, which may not reach a forwarded port.
+	local string
 
 	config localcluster.Config
 	info   io.Writer
@@ -58,7 +60,7 @@ func (u *sharedUp) run(cmd *cobra.Command) (err error) {
 	if err != nil {
 		return err
 	}
-	admin, err := u.admin(filepath.Join(u.config.Dir, "admin"), m.Authority, u.advertise)
+	admin, err := u.admin(filepath.Join(u.config.Dir, "admin"), m.Authority, []string{u.advertise}, u.local)
 	if err != nil {
 		return err
 	}
@@ -67,7 +69,7 @@ func (u *sharedUp) run(cmd *cobra.Command) (err error) {
 		return usererr.Usage(err)
 	}
 	defer func() { err = cmp.Or(cluster.Stop(), err) }()
-	if err := cluster.StartCoordinator(m.ID, u.listen, u.advertise, append(m.args(), "--http-hosts", strings.Join(u.hosts(), ","))...); err != nil {
+	if err := cluster.StartCoordinator(m.ID, u.listen, u.advertise, u.local, append(m.args(), "--http-hosts", strings.Join(u.hosts(), ","))...); err != nil {
 		return err
 	}
 	return u.supervise(cmd.Context(), cluster, func(ctx context.Context) error { return u.start(ctx, cmd.OutOrStdout(), cluster, m, admin) })
@@ -132,10 +134,14 @@ func (u *sharedUp) complete(cmd *cobra.Command) (err error) {
 	if err != nil {
 		return fmt.Errorf("--listen: %w; give an address of this machine, and a port that is free", err)
 	}
+	if own := l.Addr().String(); secure.Loopback(own) && !secure.Loopback(u.listen) { // as /etc/hosts of Debian has it
+		return errors.Join(fmt.Errorf("--listen %s: on this machine that is %s, which no other can reach; give --listen :%s --advertise %[1]s", u.listen, own, port), l.Close())
+	}
 	if join.Unspecified(host) {
 		host = join.OwnAddress(cmd.Context(), []string{u.join}).String()
 	}
-	u.advertise, u.config.Coordinators, u.info = cmp.Or(u.advertise, net.JoinHostPort(host, port)), 1, cmd.ErrOrStderr()
+	u.local = net.JoinHostPort(host, port)
+	u.advertise, u.config.Coordinators, u.info = cmp.Or(u.advertise, u.local), 1, cmd.ErrOrStderr()
 	if !cmd.Flags().Changed("workers") {
 		u.config.Workers = 1
 	}
@@ -154,12 +160,12 @@ func (u *sharedUp) complete(cmd *cobra.Command) (err error) {
 }
 
 // admin issues the identity of the user admin, and returns a session with it.
-func (u *sharedUp) admin(dir, authority string, coordinators ...string) (*connect.Session, error) {
-	id, err := join.Issue(dir, authority, secure.Subject{Name: secure.Admin.String(), Role: secure.Admin}, coordinators, time.Now())
+func (u *sharedUp) admin(dir, authority string, coordinators []string, aliases ...string) (*connect.Session, error) {
+	id, err := join.Issue(dir, authority, secure.Subject{Name: secure.Admin.String(), Role: secure.Admin}, coordinators, time.Now(), aliases...)
 	if err != nil {
 		return nil, err
 	}
-	return &connect.Session{Coordinators: coordinators, Security: id.Security(secure.Config{}), Log: u.info}, nil
+	return &connect.Session{Coordinators: id.Record().Coordinators, Security: id.Security(secure.Config{}), Log: u.info}, nil
 }
 
 // start waits for the group, starts the workers, and says how others join.
@@ -254,10 +260,10 @@ func (u *sharedUp) remember(m member, nodes *pb.NodesResponse, admin secure.Conf
 		for _, c := range nodes.Coordinators {
 			all = append(all, c.Address)
 		}
-		_, err = u.admin(dir, m.Authority, all...)
+		_, err = u.admin(dir, m.Authority, all, u.local)
 	}
 	if err != nil {
-		return fmt.Sprintf("Commands do not use this cluster by default (%v). Give them:\n  -c %s --tls-ca %s --tls-cert %s --tls-key %s", err, u.advertise, admin.CA, admin.Cert, admin.Key)
+		return fmt.Sprintf("Commands do not use this cluster by default (%v). Give them:\n  -c %s --tls-ca %s --tls-cert %s --tls-key %s", err, u.local, admin.CA, admin.Cert, admin.Key)
 	}
 	return "Commands on this machine use the cluster as admin; in another terminal:\n  lockstep example digits               # writes examples/digits\n  lockstep submit examples/digits/job.yaml --watch"
 }

@@ -46,3 +46,18 @@ func TestListenRefusesOtherGroups(t *testing.T) {
 		}
 	}
 }
+
+// The name stands for a host name that /etc/hosts maps to loopback.
+func TestListenRefusesANameOfLoopback(t *testing.T) {
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil || l.Close() != nil {
+		t.Fatal(err)
+	}
+	u, cmd := sharedUp{listen: strings.Replace(l.Addr().String(), "127.0.0.1", "Localhost", 1)}, &cobra.Command{}
+	for _, name := range []string{"join", "advertise", "port", "coordinators"} {
+		cmd.Flags().String(name, "", "")
+	}
+	if err := u.complete(cmd); err == nil || !strings.Contains(err.Error(), "--advertise "+u.listen) {
+		t.Error(err)
+	}
+}

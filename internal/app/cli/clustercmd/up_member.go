@@ -95,7 +95,7 @@ func (u *sharedUp) member(ctx context.Context) (m member, err error) {
 
 // findGroup asks the cluster of --join for its coordinators, and gives m the next name.
 func (u *sharedUp) findGroup(ctx context.Context, m *member) error {
-	admin, err := u.admin(filepath.Join(u.config.Dir, "admin"), m.Authority, strings.Split(u.join, ",")...)
+	admin, err := u.admin(filepath.Join(u.config.Dir, "admin"), m.Authority, strings.Split(u.join, ","))
 	if errors.Is(err, fs.ErrNotExist) {
 		return usererr.Usage(fmt.Errorf("a coordinator needs the key of the cluster's authority: copy the directory authority of any coordinator "+
 			"(its --authority, by default ~/.lockstep/cluster/authority) to %s, or name the copy with --authority", m.Authority))
