@@ -143,7 +143,7 @@ func reachHint(text string) string {
 	case strings.Contains(text, secure.NotYetValid):
 		return secure.CheckClocks + "; if they are right, the coordinator needs a new certificate"
 	case strings.Contains(text, "error reading server preface"):
-		return "does the cluster use TLS? run `lockstep join` with a user's token, or give --tls-ca, --tls-cert and --tls-key; `lockstep certs` creates the files"
+		return "does the cluster use TLS? run `lockstep join HOST:PORT --as user`, the first time with a user's --token, or give --tls-ca, --tls-cert and --tls-key; `lockstep certs` creates the files"
 	case strings.Contains(text, "does not look like a TLS handshake"):
 		return "the cluster does not use TLS: leave out --tls-ca, --tls-cert and --tls-key"
 	case strings.Contains(text, "authentication handshake failed"):

@@ -93,7 +93,7 @@ func (w *workerNode) enter(ctx context.Context, flags *pflag.FlagSet, log *zap.L
 	}
 	r := w.identity.Record()
 	if flags.Changed("id") && !strings.HasPrefix(r.Name, conf.ID) {
-		log.Warn("--id has no effect, because the worker has joined under another name", zap.String("name", r.Name))
+		log.Warn("--id has no effect, because the worker has joined under another name; to rename it, delete the folder identity in --data-dir, and join with a token", zap.String("name", r.Name))
 	}
 	conf.ID, conf.Secure, conf.Coordinators = r.Name, w.identity.Security(conf.Secure), slices.Concat(unknown(r, given), r.Coordinators)
 	conf.Learn = func(members []string) []string {

@@ -108,7 +108,7 @@ func (r Request) call(ctx context.Context, address string, request *pb.JoinReque
 	case err == nil:
 		return got, nil
 	case cause != nil && errors.As(*cause, new(x509.HostnameError)):
-		return nil, fmt.Errorf("%w: call the coordinator by one of its names, or give it this one with --advertise or --http-hosts", *cause)
+		return nil, fmt.Errorf("%w: call the coordinator by one of its names, or give it this one with --advertise (the command coordinator also has --http-hosts)", *cause)
 	case cause != nil && strings.Contains((*cause).Error(), secure.NotYetValid):
 		return nil, fmt.Errorf("%w: %s", *cause, secure.CheckClocks)
 	case cause != nil:

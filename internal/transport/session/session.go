@@ -160,6 +160,9 @@ func (s *Session) remedy(err error) string {
 		return ". A certificate is not valid at this time: " + secure.CheckClocks
 	case !s.Joined:
 		return ""
+	case status.Code(err) == codes.AlreadyExists:
+		return ". If this machine is a copy of that one, it needs a certificate of its own: delete the folder identity in its --data-dir " +
+			"(`lockstep leave worker`), and join with a token"
 	case strings.Contains(text, "tls: bad certificate"):
 		return ". The certificate may have been revoked: get a new token from an administrator, and restart with --token"
 	}

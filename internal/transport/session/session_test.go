@@ -254,3 +254,15 @@ func TestSessionFinishes(t *testing.T) {
 		t.Errorf("the coordinator received %d reports of 100", n)
 	}
 }
+
+func TestRemedies(t *testing.T) {
+	for want, err := range map[string]error{
+		"lockstep join NEW:PORT": status.Error(codes.Unavailable, "connection refused"),
+		"lockstep leave worker":  status.Error(codes.AlreadyExists, "worker id is in use"),
+		"revoked":                status.Error(codes.Unavailable, "remote error: tls: bad certificate"),
+	} {
+		if got := (&Session{Joined: true}).remedy(err); !strings.Contains(got, want) || new(Session).remedy(err) != "" {
+			t.Errorf("%v: %q, want %q only for a worker that has joined", err, got, want)
+		}
+	}
+}
