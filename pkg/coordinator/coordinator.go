@@ -174,6 +174,7 @@ func (c *Coordinator) startRaft() error {
 	network := raftnode.Network{Listener: c.mux.Raft(), TLS: clientTLS, Dialer: c.conf.Security.Dialer, Revoked: c.revoked, MembersAt: c.membersAt}
 	if err = c.raft.Start(network); err != nil {
 		c.mux.Close()
+		c.conns.close()
 	}
 	return err
 }
