@@ -68,11 +68,17 @@ func FuzzLanguage(f *testing.F) {
 func FuzzSeries(f *testing.F) {
 	f.Add([]byte("a,b\n1,x\n2,y\n3,x\n"), uint8(1), uint8(1), false, "")
 	f.Add([]byte("a,b,t\n1,x,2024-01-02\n2,y,1/2/2024\n3,x,4 Jan 2024\n"), uint8(0), uint8(1), false, "last")
+	f.Add([]byte("a,b,t\n1,x,2024-01-02\n2,x,2024-01-02\n,y,2024-01-03\n3,x,2024-01-09\n,x,2024-01-11\n"), uint8(0), uint8(0), false, "day")
+	f.Add([]byte("a,b,t\n1,x,2024-01-02 09:00\n2,x,2024-02-02 10:00\n3,x,2024-05-09 08:00\n4,x,2024-06-01 08:00\n"), uint8(0), uint8(0), false, "month")
+	f.Add([]byte("a,b,t\n,y,-99999999999\n1,x,1\n2,x,1\n3,x,4\n4,x,7\n"), uint8(0), uint8(0), false, "step")
 	f.Fuzz(func(t *testing.T, data []byte, window, horizon uint8, ids bool, missing string) {
 		section := map[string]any{"format": "series", "train": "t", "target": "a", "window": int(window) + 1, "horizon": int(horizon) + 1,
 			"columns": map[string]any{"b": "category"}, "missing": "zero", "unknown": "zero", "test": map[string]any{"fraction": 0.3}}
 		if missing == "last" || missing == "drop" {
 			section["time"], section["by"], section["missing"] = "t", "b", missing
+		}
+		if missing == "day" || missing == "month" || missing == "step" {
+			section["time"], section["by"], section["period"] = "t", "b", missing
 		}
 		if ids {
 			section = map[string]any{"format": "csv", "train": "t", "target": "a", "columns": map[string]any{"b": "id"}, "unknown": "zero",

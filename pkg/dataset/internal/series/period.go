@@ -97,7 +97,7 @@ func (o *Series) resampled(ctx context.Context, e *core.Env, s core.Split, m *sh
 		wanted, fitted = o.wanted(s, m), m.Fit.Time
 	}
 	r := timeseries.Resampling{Options: o.timeOptions(nil), Zeros: o.Gaps != gapsMissing && o.sumsTarget(), Unconfirmed: o.Gaps == "" && s.Fitted,
-		CommonStart: len(s.Earlier) > 0, KeepIncomplete: len(o.Known) > 0}
+		CommonStart: len(s.Earlier) > 0, Known: len(o.Known) > 0}
 	r.Targets = tables.TargetNames(&o.CSV)
 	r.Combine = func(name string) string {
 		if how := o.combining(name); how != "" || !slices.Contains(s.Keep, name) || slices.Contains(o.Time, name) {

@@ -127,7 +127,7 @@ func spacing(all []extent) int64 {
 			divisor, d = d, divisor%d
 		}
 	}
-	if divisor >= 3 || least >= 3 && 8*most <= 9*least {
+	if divisor >= 3 || least >= 3 && 8*most <= 9*least || least == 4 && most == 5 { // the last are months among weeks
 		return least
 	}
 	return 0

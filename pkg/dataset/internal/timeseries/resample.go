@@ -33,8 +33,8 @@ type Resampling struct {
 	Zeros, Unconfirmed bool
 	// CommonStart begins all series with the first period of the table, instead of with their first row.
 	CommonStart bool
-	// KeepIncomplete keeps an incomplete last period as a row of the future.
-	KeepIncomplete bool
+	// Known means that rows of the future supply inputs. An incomplete last period is then kept as such a row.
+	Known bool
 }
 
 // bucket holds the rows of a series in one period.
@@ -237,7 +237,7 @@ func (r *resampler) trim() {
 		b := &r.buckets[i]
 		switch {
 		case b.index < r.first || b.future || b.index <= r.last:
-		case r.KeepIncomplete:
+		case r.Known:
 			for c, at := range r.columns {
 				if slices.Contains(r.Targets, r.table.From.Names[at]) {
 					b.values[c] = combined{}
@@ -261,7 +261,8 @@ func (r *resampler) zerosAround(i int) (first, end int64) {
 	} else if r.CommonStart && !b.future {
 		first = r.first
 	}
-	if (i+1 == len(r.buckets) || r.buckets[i+1].series != b.series) && !b.future {
+	ends := b.future && (r.Known || b.index < r.first) // without known inputs, a row that lacks its target is not a plan
+	if (i+1 == len(r.buckets) || r.buckets[i+1].series != b.series) && !ends {
 		end = max(end, r.last+1)
 	}
 	return min(first, b.index), end
