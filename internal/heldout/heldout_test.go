@@ -87,7 +87,7 @@ func TestIntermittentDemand(t *testing.T) {
 		return r.ExpFloat64()
 	})
 	for step := range 4 {
-		if below[step] > 0 || math.Abs(above[step]-0.1) > 0.02 {
+		if below[step] > 0 || math.Abs(above[step]-0.1) > 0.02 || math.Abs(c.Calibrated-0.9) > 0.01 {
 			t.Errorf("step %d: %.3f below and %.3f above the interval of %+v", step+1, below[step], above[step], c)
 		}
 	}

@@ -19,6 +19,8 @@ type Intervals struct {
 	Zeros bool `json:"zeros,omitempty"`
 	// Uncalibrated is the fraction of all held-out values that the network's own quantiles cover.
 	Uncalibrated float64 `json:"uncalibrated_coverage"`
+	// Calibrated is the fraction of them that the factors are chosen to cover. It exceeds Level if there are few, or with Zeros.
+	Calibrated float64 `json:"calibrated_coverage"`
 	// Checked is the fraction of the test values that a calibration on the validation values alone covers. It is
 	// nil unless the job has both sets.
 	Checked *float64 `json:"checked_coverage,omitempty"`
@@ -118,6 +120,7 @@ func (s *Study) calibrate(tallies []*Tally) *Intervals {
 	rows := records + float64(s.size/s.columns-1) // overlapping windows repeat their values
 	wanted := min((1-below-above)*(rows+1)/rows, 1)
 	overall := quantile(pooled, wanted)
+	c.Calibrated = wanted
 	for group := range slices.Chunk(scores, scoreBins) {
 		factor := overall
 		if total(group) > 0 {

@@ -61,8 +61,16 @@ func intervalLines(c *heldout.Intervals) []string {
 	if c.Checked != nil {
 		check = fmt.Sprintf("calibrated on the validation rows alone, they cover %s of the test rows", percent(*c.Checked))
 	}
-	return []string{fmt.Sprintf("calibration: the %s intervals covered %s of the held-out rows, so the model makes them %s times as wide",
-		percent(c.Level), percent(c.Uncalibrated), factors), "calibration: " + check}
+	aim := ""
+	if c.Uncalibrated > c.Level-0.01 && percent(c.Calibrated) != percent(c.Level) { // or it would seem that they need no widening
+		reason := "those rows are few"
+		if c.Zeros {
+			reason = "no value falls below a lower end of 0"
+		}
+		aim = fmt.Sprintf(" and should cover %s, as %s", percent(c.Calibrated), reason)
+	}
+	return []string{fmt.Sprintf("calibration: the %s intervals covered %s of the held-out rows%s; the model makes them %s times as wide",
+		percent(c.Level), percent(c.Uncalibrated), aim, factors), "calibration: " + check}
 }
 
 func percent(fraction float64) string { return fmt.Sprintf("%.0f %%", 100*fraction) }

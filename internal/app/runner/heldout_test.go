@@ -45,6 +45,20 @@ func TestShortfalls(t *testing.T) {
 	}
 }
 
+// Intervals that cover more than their level may still be widened, and the output says why.
+func TestOutputExplainsCalibration(t *testing.T) {
+	for want, c := range map[string]heldout.Intervals{
+		"84 % of the held-out rows; the model makes them 0.9 times":   {Calibrated: 0.801, Factors: []float64{0.9}},
+		"should cover 90 %, as no value falls below a lower end of 0": {Calibrated: 0.9, Factors: []float64{1.3}, Zeros: true},
+		"should cover 88 %, as those rows are few":                    {Calibrated: 0.88, Factors: []float64{1.1}},
+	} {
+		c.Level, c.Uncalibrated = 0.8, 0.84
+		if got := intervalLines(&c)[0]; !strings.Contains(got, want) {
+			t.Errorf("%s\nwant %s", got, want)
+		}
+	}
+}
+
 func TestOutputNamesRefit(t *testing.T) {
 	for steps, want := range map[int64]string{0: "with data.refit: true it does", 9: "has learned from all rows"} {
 		j := &pb.Job{SpecYaml: []byte(forecastJob), History: []*pb.EpochResult{{RefitSteps: steps}}}
