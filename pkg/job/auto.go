@@ -14,11 +14,9 @@ type Auto struct {
 	// TextEncoder and ImageEncoder name the pretrained models that read texts and images. If they
 	// are empty, small networks are trained from scratch.
 	TextEncoder, ImageEncoder string
-	// ClassNames sets data.hf_features for a Hugging Face dataset, as the one-line command does. It is
-	// not a field of job files, which set data.hf_features themselves.
-	ClassNames bool
-	// Refit sets data.refit for a forecast or a recommender, as the one-line command does. Job files set that field themselves.
-	Refit bool
+	// OneLine means that the job comes from the one-line command or init, and not from a job file. It then also gets
+	// the defaults that would change the meaning of a job file, such as data.refit and data.smoothing.
+	OneLine bool
 }
 
 func autoFields() []nn.Field {

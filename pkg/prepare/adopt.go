@@ -121,6 +121,9 @@ func (a *auto) adoptStart(ctx context.Context, spec *job.Spec) (*job.Spec, error
 	if spec.Has("data.horizon") { // it stands for all steps up to the given one
 		h.settings = append(h.settings, completed.Copy("data.horizon"))
 	}
+	if levels := completed.Net.Quantiles(); len(levels) > 0 && slices.Equal(levels, old.Job.Net.Quantiles()) && spec.Net.Loss.Fields["mean"] == nil {
+		h.settings = append(h.settings, old.Job.Copy("loss")) // with the median and the mean, if the layers predict those
+	}
 	return h.adopt(completed)
 }
 

@@ -93,7 +93,7 @@ func (a *auto) profile(ctx context.Context) (targets []profile.Column, err error
 // measuredClasses returns the targets of a job file that have recurring values such as "407 kg". Releases up to 0.3
 // took those for classes, on which the split depends, so only the one-line command predicts a number unasked.
 func (a *auto) measuredClasses() []string {
-	if oneLine := a.Auto.ClassNames; oneLine || isNumericLoss(a.Net.Loss) {
+	if a.Auto.OneLine || isNumericLoss(a.Net.Loss) {
 		return nil
 	}
 	return slices.DeleteFunc(texts(a.Value("data.target")), func(name string) bool {

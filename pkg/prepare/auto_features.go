@@ -21,7 +21,7 @@ func (a *auto) setFeatures(ctx context.Context) (err error) {
 	}
 	features, _ := dataset.HFFeatures(ctx, a.Data, a.root) // profiling reports what matters of an error
 	images := slices.Contains(slices.Collect(maps.Values(features)), profile.Image)
-	wanted := a.Auto.ClassNames && (images || a.Start.Weights == "" && len(features) > 0)
+	wanted := a.Auto.OneLine && (images || a.Start.Weights == "" && len(features) > 0)
 	if wanted && !a.Has("data.hf_features") && !a.readsAsStored(table, features) {
 		a.set("data.hf_features", true)
 		_, err = a.apply()

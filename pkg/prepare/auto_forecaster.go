@@ -34,7 +34,7 @@ type forecastNet struct {
 	targets, columns, wide int // features of a row: of the targets, up to those ahead, and in all
 	blocks                 int // rows of smoothing for each step, or 0
 	known                  bool
-	pathRate               float64 // the factor of the learning rate of the linear path and the calendar
+	pathRate               float64 // the factor of the learning rate of the paths linear and ahead
 
 	layers list
 }
@@ -45,7 +45,7 @@ func newForecastNet(o *dataset.Series, fit *shard.Manifest, series *dataset.Seri
 	for _, c := range fit.Fit.Columns {
 		n.columns += c.Width()
 	}
-	if n.blocks = (fit.Input.Shape[0] - n.window) / n.steps(); n.blocks > 0 && !n.known { // smoothing is blind to known inputs
+	if n.blocks = (fit.Input.Shape[0] - n.window) / n.steps(); n.blocks > 0 {
 		n.pathRate = min(float64(records*n.targets)/float64(n.steps()*ampleHorizons), 1)
 	}
 	return n
@@ -60,9 +60,9 @@ func (n *forecastNet) add(kind string, fields object) {
 // rate returns a factor of a learning rate as a job file should have it.
 func rate(factor float64) float64 { return max(math.Round(1000*factor), 1) / 1000 }
 
-// build returns the layers. For every step and target they predict some quantiles and the mean, or
+// build returns the layers. For every step and target they predict some quantiles and, if asked, the mean; or
 // without levels one number.
-func (n *forecastNet) build(levels []float64) list {
+func (n *forecastNet) build(levels []float64, mean bool) list {
 	n.add("slice", object{"end": n.window, "name": "window"})
 	n.add("slice", object{"axis": 1, "end": n.targets})
 	n.add("transpose", object{"name": "history"})
@@ -79,14 +79,14 @@ func (n *forecastNet) build(levels []float64) list {
 	}
 	n.layers = append(n.layers, "transpose")
 	n.add("reshape", object{"shape": list{n.steps() * n.targets, 1}, "name": "paths"})
-	n.addOutputs(levels)
+	n.addOutputs(levels, mean)
 	return n.layers
 }
 
 // addOutputs adds the outputs (steps * targets, quantiles | mean). They start as those of a normal
 // distribution around the forecast. Each then learns a correction of its own from the parts of the
 // forecast, so that the median of intermittent demand can be 0 while its mean is not.
-func (n *forecastNet) addOutputs(levels []float64) {
+func (n *forecastNet) addOutputs(levels []float64, mean bool) {
 	forecast, parts := "paths", []string{"paths", "width"}
 	if n.blocks > 0 {
 		forecast, parts = "forecast", []string{"paths", "smoothing"}
@@ -108,18 +108,21 @@ func (n *forecastNet) addOutputs(levels []float64) {
 		n.add("scale", object{"initial": 0, "bias": true, "lr_factor": widthRate})
 		n.add("softplus", object{"name": "width"})
 	}
+	var normal list
 	if len(levels) > 0 {
-		var normal list
 		for _, level := range levels {
 			normal = append(normal, normalQuantile(level))
 		}
-		n.add("values", object{"of": append(normal, 0), "name": "normal"})
+		if mean {
+			normal = append(normal, 0)
+		}
+		n.add("values", object{"of": normal, "name": "normal"})
 		n.add("multiply", object{"from": []string{"width", "normal"}, "name": "offsets"})
 		n.add("add", object{"from": []string{forecast, "offsets"}, "broadcast": true, "name": "distribution"})
 		forecast = "distribution"
 	}
 	n.add("concat", object{"from": parts, "axis": 1})
-	n.add("dense", object{"units": len(levels) + 1, "init": "zeros", "name": "correction"})
+	n.add("dense", object{"units": max(len(normal), 1), "init": "zeros", "name": "correction"})
 	n.add("add", object{"from": []string{forecast, "correction"}})
 }
 
@@ -166,12 +169,11 @@ func (n *forecastNet) addAhead() []string {
 		n.add("slice", object{"axis": 1, "start": n.columns})
 	}
 	n.layers = append(n.layers, object{"dense": forecastHidden}, "relu")
+	n.add("dense", object{"units": n.targets, "init": "zeros", "lr_factor": rate(n.pathRate)})
 	if n.known {
-		n.add("dense", object{"units": n.targets, "init": "zeros"})
 		n.add("transpose", object{"name": "effect"})
 		n.add("slice", object{"axis": 1, "start": n.window - n.steps(), "name": "ahead"})
-	} else { // smoothing knows the season already
-		n.add("dense", object{"units": n.targets, "init": "zeros", "lr_factor": rate(n.pathRate)})
+	} else {
 		n.add("transpose", object{"name": "ahead"})
 	}
 	return []string{"ahead"}

@@ -217,7 +217,10 @@ func (f *forecaster) holdOut(steps int) (rows int) {
 func (f *forecaster) setWindow(first, last, rows int) {
 	o, s, season := f.options(), f.series, f.targets.Season
 	if !f.classes {
-		f.setAll("data", object{"scaling": "window", "season": season, "smoothing": last-first < maxSmoothed})
+		f.setAll("data", object{"scaling": "window", "season": season})
+		if f.Auto.OneLine && last-first < maxSmoothed { // the ONNX export of a job file must go on reading the window alone
+			f.set("data.smoothing", true)
+		}
 	}
 	window := max(4*last, minWindow)
 	for _, cycle := range append(slices.Clone(s.Cycles), 2*season) {
@@ -289,17 +292,18 @@ func (f *forecaster) setModel(fit *shard.Manifest, records int) {
 	if len(levels) > 1 && !slices.Contains(levels, 0.5) { // an interval needs a point forecast
 		levels = slices.Sorted(slices.Values(append(levels, 0.5)))
 	}
+	mean := f.Net.Loss.Fields["mean"] != false
 	if len(levels) > 0 {
 		var quantiles list
 		for _, level := range levels {
 			quantiles = append(quantiles, level)
 		}
-		f.replace("loss", object{"quantile": object{"quantiles": quantiles, "mean": true}})
+		f.replace("loss", object{"quantile": object{"quantiles": quantiles, "mean": mean}})
 	}
 	if len(levels) > 1 {
 		metrics = append(metrics, "coverage")
 		f.set("calibrate", true)
 	}
 	f.set("metrics", metrics)
-	f.replace("model", newForecastNet(f.options(), fit, f.targets, records).build(levels))
+	f.replace("model", newForecastNet(f.options(), fit, f.targets, records).build(levels, mean))
 }

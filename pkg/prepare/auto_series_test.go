@@ -5,6 +5,7 @@ import (
 	"math"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -42,7 +43,7 @@ func TestHeldOutTargetsDoNotChooseTheForecaster(t *testing.T) {
 				return fmt.Sprint(noise(day))
 			}
 			return fmt.Sprint(noise(day) + weekly*float64(day%7))
-		}))
+		}), "data.smoothing=true")
 	}
 	a, b := resolve(0), resolve(100)
 	if got, want := string(b.Spec.Canonical()), string(a.Spec.Canonical()); got != want {
@@ -73,8 +74,27 @@ func TestShortSeriesDoNotOutvoteTheNaiveForecast(t *testing.T) {
 	for shop, days := range []int{100, 3, 2} {
 		table += daily(days, func(day int) string { return fmt.Sprint("shop", shop, ",", noise(day)+float64(day%7)) })
 	}
-	if text := string(forecastOf(t, table, "data.by=shop", "data.smoothing=false").Spec.Canonical()); !strings.Contains(text, "naive") {
+	if text := string(forecastOf(t, table, "data.by=shop").Spec.Canonical()); !strings.Contains(text, "naive") {
 		t.Errorf("the job has no path of the naive forecast:\n%s", text)
+	}
+}
+
+// A job file gets smoothing only if it asks, and the mean unless it declines.
+func TestForecasterOfAJobFile(t *testing.T) {
+	table := "day,sales\n" + daily(100, func(day int) string { return fmt.Sprint(noise(day)) })
+	for _, c := range []struct {
+		set           string
+		rows, outputs int // of the input beyond the window, and for each step
+	}{
+		{"model=auto", 0, 4},
+		{"data.smoothing=true", 5 * 7, 4},
+		{"loss={quantile: {quantiles: [0.1, 0.5, 0.9], mean: false}}", 0, 3},
+		{"loss={quantile: {quantiles: [0.5], mean: false}}", 0, 1},
+	} {
+		j := forecastOf(t, table, "data.window=14", c.set)
+		if in, out := j.Train.Manifest.Input.Shape, j.Plan.Outputs()[0].Value.Shape; in[0] != 14+c.rows || !slices.Equal(out, []int{7, c.outputs}) {
+			t.Errorf("%+v: the input is %v, the output %v", c, in, out)
+		}
 	}
 }
 

@@ -213,7 +213,7 @@ func TestTargetWithAUnit(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	spec.Auto.ClassNames = true
+	spec.Auto.OneLine = true
 	if _, table, err := Complete(t.Context(), spec, root); err != nil || table.Column("churn").Type != "number" {
 		t.Errorf("the one-line command reads %+v, %v", table, err)
 	}

@@ -48,7 +48,7 @@ func (j *Job) calibrationWarnings() []dataset.Warning {
 
 // setRefit makes the one-line command deliver a model that has learned from the newest rows.
 func (a *auto) setRefit() {
-	if a.Auto.Refit && canRefit(a.Net) {
+	if a.Auto.OneLine && canRefit(a.Net) {
 		a.set("data.refit", true)
 	}
 }

@@ -123,7 +123,7 @@ func TestOneStepOfUnsteadySeries(t *testing.T) {
 // The default forecaster takes a column that the rows of the future have as known in advance.
 func TestDefaultForecaster(t *testing.T) {
 	future := "2024-01-01,kiosk,1,\n2024-01-02,kiosk,0,\n2024-01-01,market,0,\n2024-01-02,market,1,\n"
-	job, path := forecaster(t, "target: sales, horizon: 2", "epochs: 60\n", shopDays("kiosk", 364, 10, 0, 0.3)+shopDays("market", 364, 1e5, 0, 0.3)+future)
+	job, path := forecaster(t, "target: sales, horizon: 2, smoothing: true", "epochs: 60\n", shopDays("kiosk", 364, 10, 0, 0.3)+shopDays("market", 364, 1e5, 0, 0.3)+future)
 	e := evaluateSeries(t, job, path, 2)
 	for _, s := range e.Series.Errors {
 		if noise := map[string]float64{"kiosk": 0.2, "market": 2000}[s.Series]; s.RMSE > 2*noise || math.Abs(s.Coverage-0.8) > 0.12 {
@@ -170,7 +170,10 @@ func TestForecastOfIntermittentDemand(t *testing.T) {
 			table += fmt.Sprintf("%s,part%d,0,%d\n", time.Date(2023, 1, 2+d, 0, 0, 0, 0, time.UTC).Format(time.DateOnly), part, demand)
 		}
 	}
-	job, path := forecaster(t, "target: sales, horizon: 3, columns: {promotion: ignore}", "epochs: 20\n", table)
+	job, path := forecaster(t, "target: sales, horizon: 3, smoothing: true, columns: {promotion: ignore}", "loss: {quantile: [0.1, 0.9]}\nepochs: 20\n", table)
+	if _, err := typed(t, "validate", job, "--set", "start.weights="+path); err != nil {
+		t.Errorf("continuing with a loss that names neither the median nor the mean: %v", err)
+	}
 	history := filepath.Join(filepath.Dir(job), "t.csv")
 	means := func() (lowest, median, mean float64) {
 		rows := predictedTable(t, path, "--records", history)[1:]

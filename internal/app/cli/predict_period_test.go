@@ -27,7 +27,7 @@ func salesExport() (rows string) {
 // Days without sales count as 0, so the forecast has dates and sums to about 14 units a week. A new job
 // with the same flags continues from the model.
 func TestDaysWithoutSales(t *testing.T) {
-	job, path := forecaster(t, "target: sales, columns: {promotion: ignore}, period: day, horizon: 7", "loss: mse\nepochs: 8\n", salesExport())
+	job, path := forecaster(t, "target: sales, columns: {promotion: ignore}, period: day, horizon: 7, smoothing: true", "loss: mse\nepochs: 8\n", salesExport())
 	rows, week := predictedTable(t, path, "--records", filepath.Join(filepath.Dir(job), "t.csv"))[1:], 0.0
 	for i, row := range rows {
 		units, _ := strconv.ParseFloat(row[3], 64)

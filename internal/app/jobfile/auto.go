@@ -198,7 +198,7 @@ func (f *File) complete(ctx context.Context, spec *job.Spec, root string) (_ *jo
 	if _, err := spec.Data.FilesBelow(ctx, root); f.Permit != nil && (spec.Data.Name != "" || errors.Is(err, fs.ErrNotExist)) {
 		return spec, nil
 	}
-	spec.Auto.ClassNames, spec.Auto.Refit = f.IsData(), f.IsData()
+	spec.Auto.OneLine = f.IsData()
 	if spec, f.Table, err = prepare.Complete(ctx, spec, root); err != nil {
 		return nil, usererr.Usage(err)
 	}

@@ -9,7 +9,7 @@ import (
 )
 
 // TestOneHashOfForecasts covers several series, steps and target columns, missing targets, known and
-// calendar inputs, scaling by window, calibrated quantiles, a refit, and validation windows that reach back.
+// calendar inputs, scaling by window, calibrated quantiles, smoothing, a refit, and validation windows that reach back.
 func TestOneHashOfForecasts(t *testing.T) {
 	needsE2E(t)
 	t.Parallel()
@@ -40,7 +40,7 @@ data:
 	for name, text := range map[string]string{
 		"auto":    "model: auto\nearly_stop: {patience: 1000}\n",
 		"periods": "  period: day\n  combine: {visits: max}\nmodel: auto\nearly_stop: {patience: 1000}\n",
-		"refit":   "  refit: true\nmodel: auto\nearly_stop: {patience: 1000}\n",
+		"refit":   "  refit: true\n  smoothing: true\nmodel: auto\nearly_stop: {patience: 1000}\n",
 		"gru": `  window: 7
   missing: last
   calendar: weekday
