@@ -37,13 +37,14 @@ func predictFile(t *testing.T, m *model.Model, file string) (all []model.Predict
 	return all
 }
 
-// Promotions add 60, and began only in the held-out rows. The line that names the table sets data.refit.
-func TestRefitLearnsTheNewestRows(t *testing.T) {
-	t.Parallel()
+// checkPromotions trains on 400 days of 100, with a noise of 2. Promotions add 60, and began only in the held-out rows.
+// The line that names the table sets data.refit and data.smoothing.
+func checkPromotions(t *testing.T, began int, tolerance float64, set ...string) (*lockstep.Result, *model.Model) {
+	t.Helper()
 	random, rows := rand.New(rand.NewPCG(1, 1)), "day,promo,sales\n"
 	for i := range 407 {
 		promo, sales := 0, ""
-		if i >= 300 && i < 400 && random.Float64() < 0.3 || i == 401 || i == 404 {
+		if i >= began && i < 400 && random.Float64() < 0.3 || i == 401 || i == 404 {
 			promo = 1
 		}
 		if i < 400 {
@@ -54,23 +55,37 @@ func TestRefitLearnsTheNewestRows(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "sales.csv")
 	write(t, path, rows)
 	var log strings.Builder
-	r, file := train(t, lockstep.Job{File: path, Target: "sales", Set: []string{"data.time=day", "data.horizon=7", "data.known=promo"}}, lockstep.Options{Workers: 1, Log: &log})
+	r, file := train(t, lockstep.Job{File: path, Target: "sales", Set: append(set, "data.time=day", "data.horizon=7", "data.known=promo")}, lockstep.Options{Workers: 1, Log: &log})
 	m := open(t, file, model.Options{})
 	for i, step := range predictFile(t, m, path)[0].Steps() {
-		if got, want := step.Columns[0].Value, []float64{100, 160, 100, 100, 160, 100, 100}[i]; math.Abs(got-want) > 25 {
-			t.Errorf("step %d is %.1f, want about %v", i+1, got, want)
+		if got, want := step.Columns[0].Value, []float64{100, 160, 100, 100, 160, 100, 100}[i]; math.Abs(got-want) > tolerance {
+			t.Errorf("with promotions from day %d, step %d is %.1f, want about %v", began, i+1, got, want)
 		}
 	}
+	if text := log.String(); !strings.Contains(text, "same value in all training rows") || len(set) == 0 && strings.Contains(text, "another unit") {
+		t.Errorf("warnings:\n%s", text)
+	}
+	return r, m
+}
+
+func TestForecastLearnsRecentPromotions(t *testing.T) {
+	t.Parallel()
+	checkPromotions(t, 300, 4)
+	checkPromotions(t, 370, 4)
+}
+
+// Without smoothing, only the refit can learn the promotions.
+func TestRefitLearnsTheNewestRows(t *testing.T) {
+	t.Parallel()
+	r, m := checkPromotions(t, 300, 8, "data.smoothing=false", "data.scaling=global")
 	if before := m.HeldOut().Series[""]; r.Metrics["rmse"] < 20 || len(before) != 1 || math.Abs(float64(before[0].RMSE)/r.Metrics["rmse"]-1) > 1e-3 {
 		t.Errorf("rmse %v, by series %+v: want both from before the model knew promotions", r.Metrics["rmse"], before)
 	}
-	if text := log.String(); !strings.Contains(text, "same value in all training rows") || strings.Contains(text, "another unit") {
-		t.Errorf("warnings:\n%s", text)
-	}
 }
 
-// Short series whose errors grow: the network's intervals cover too little of the future.
-func TestCalibratedIntervalsCoverTheFuture(t *testing.T) {
+// Short seasonal series begin to grow in their held-out rows. The network's intervals cover too little, and the calibrated
+// ones enough of the future. The check of those fails by enough for a warning, and the model is refitted.
+func TestShortSeasonalSeries(t *testing.T) {
 	t.Parallel()
 	random, history, future := rand.New(rand.NewPCG(1, 1)), "shop,quarter,sales\n", map[string]float64{}
 	for shop := range 60 {
@@ -96,7 +111,7 @@ func TestCalibratedIntervalsCoverTheFuture(t *testing.T) {
 			}
 		}
 	}
-	if c := m.HeldOut().Intervals; covered < 0.72 || covered > 0.9 || c.Checked == nil || c.Uncalibrated > 0.72 {
+	if c := m.HeldOut().Intervals; covered < 0.72 || covered > 0.9 || c.Checked == nil || *c.Checked >= 0.7 || c.Uncalibrated > 0.72 || !m.HeldOut().Refitted {
 		t.Errorf("the intervals cover %.2f of the future, with %+v; uncalibrated, %.2f of the test rows", covered, c, r.Metrics["coverage"])
 	}
 }

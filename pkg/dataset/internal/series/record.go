@@ -85,14 +85,14 @@ func (l *recordLayout) record(w *windows, origin int) *core.Record {
 			core.DataOf(r).Window = append(core.DataOf(r).Window, w.rows[i].kept)
 		}
 	}
-	scales := make([]encoder.Number, len(l.targets))
+	scales, effects := make([]encoder.Number, len(l.targets)), l.knownEffects(w, origin)
 	for c := range scales {
-		scales[c] = l.scale(w, c, w.rows[first:origin+1])
+		scales[c] = l.scale(w, c, w.rows[first:origin+1], effects[c])
 		l.scaling = appendFloat32(appendFloat32(l.scaling, scales[c].Scale), scales[c].Shift)
 	}
 	core.DetailsOf(r.Forecast).Floors = l.floors(w.rows[first:origin+1], scales)
 	if w.opts.Smoothing {
-		l.appendSmoothed(w, origin, scales)
+		l.appendSmoothed(w, origin, scales, effects)
 	}
 	if core.DataOf(r).Planes = [][]byte{l.x}; !w.encoder.Unlabelled() {
 		core.DataOf(r).Planes = append(core.DataOf(r).Planes, l.encodeTargets(r.Forecast.Actual, scales))
@@ -148,7 +148,8 @@ func (l *recordLayout) encodeTargets(actual []float64, scales []encoder.Number) 
 }
 
 // scale returns the scaling of target c in a window. With window scaling it also applies it to the input.
-func (l *recordLayout) scale(w *windows, c int, window []*seriesRow) encoder.Number {
+// effect is from knownEffects.
+func (l *recordLayout) scale(w *windows, c int, window []*seriesRow, effect timeseries.History) encoder.Number {
 	col := l.m.Fit.Columns[l.targets[c]]
 	switch {
 	case len(l.m.Fit.Target) == 0:
@@ -168,7 +169,10 @@ func (l *recordLayout) scale(w *windows, c int, window []*seriesRow) encoder.Num
 		}
 		l.history = append(l.history, y)
 	}
-	s := l.windowScale(w.name, c)
+	if effect != nil {
+		effect = effect[len(effect)-w.opts.lastStep()-len(window):]
+	}
+	s := l.windowScale(w.name, c, effect)
 	width := len(l.x) / len(window)
 	for i, y := range l.history {
 		if math.IsNaN(y) {
@@ -180,12 +184,16 @@ func (l *recordLayout) scale(w *windows, c int, window []*seriesRow) encoder.Num
 }
 
 // windowScale returns the mean of the window's history, and a deviation halfway between its own and
-// the usual one of its series, so that a calm window does not blow up what follows it.
-func (l *recordLayout) windowScale(series string, c int) encoder.Number {
+// the usual one of its series, so that a calm window does not blow up what follows it. Its own is without the effect
+// of known columns, if there is one: else the size of a promotion would depend on how many the window has.
+func (l *recordLayout) windowScale(series string, c int, effect timeseries.History) encoder.Number {
 	col := l.m.Fit.Columns[l.targets[c]]
 	mean, variance, n := l.history.Moments()
 	if n == 0 && col.Fill != nil {
 		mean = *col.Fill
+	}
+	if effect != nil {
+		_, variance, _ = l.history.Without(effect).Moments()
 	}
 	if usual := l.fit.Deviations[series]; c < len(usual) {
 		variance = (variance + float64(usual[c]*usual[c])) / 2

@@ -1,6 +1,7 @@
 package series
 
 import (
+	"encoding/binary"
 	"math"
 
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
@@ -43,22 +44,61 @@ func (o *Series) smoothedSeason(season int, clock timeseries.Clock) int {
 	return 1
 }
 
+// knownFeatures returns each feature of the known columns, with its values in some rows.
+func (l *recordLayout) knownFeatures(rows []*seriesRow) (all []timeseries.History) {
+	for _, i := range l.known {
+		for at := l.inputs[i].begin; at < l.inputs[i].end; at += 4 {
+			values := make(timeseries.History, len(rows))
+			for t, row := range rows {
+				values[t] = float64(math.Float32frombits(binary.LittleEndian.Uint32(row.x[at:])))
+			}
+			all = append(all, values)
+		}
+	}
+	return all
+}
+
+// knownEffects returns for each target what the known columns add to the rows that smoothing reads and
+// forecasts. They are nil without smoothing or known columns.
+func (l *recordLayout) knownEffects(w *windows, origin int) []timeseries.History {
+	effects := make([]timeseries.History, len(l.targets))
+	if !w.opts.Smoothing || len(l.known) == 0 {
+		return effects
+	}
+	first := max(origin+1-w.opts.lookBack(&l.fit), 0)
+	known := l.knownFeatures(w.rows[first:])
+	for c := range effects {
+		effects[c] = l.targetHistory(w, w.rows[first:origin+1], c).Effect(known, l.smoothedSeason())
+	}
+	return effects
+}
+
+func (l *recordLayout) smoothedSeason() int {
+	return min(max(l.fit.SmoothedSeason, 1), maxSmoothedSeason)
+}
+
+// targetHistory returns target c of some rows. It holds until the next call.
+func (l *recordLayout) targetHistory(w *windows, rows []*seriesRow, c int) timeseries.History {
+	l.history = l.history[:0]
+	for _, row := range rows {
+		if y := row.y[c]; math.IsNaN(y) && w.encoder.Opts.Missing == "zero" {
+			l.history = append(l.history, 0)
+		} else {
+			l.history = append(l.history, y)
+		}
+	}
+	return l.history
+}
+
 // appendSmoothed appends the rows of smoothing to the window that ends at an origin. They hold 0 but in
-// the features of the targets, which have the given scales.
-func (l *recordLayout) appendSmoothed(w *windows, origin int, scales []encoder.Number) {
+// the features of the targets, which have the given scales and effects of known columns.
+func (l *recordLayout) appendSmoothed(w *windows, origin int, scales []encoder.Number, effects []timeseries.History) {
 	o, window := w.opts, len(l.x)
-	width, season := window/o.Window, min(max(l.fit.SmoothedSeason, 1), maxSmoothedSeason)
+	width, season := window/o.Window, l.smoothedSeason()
 	l.x = append(l.x, make([]byte, width*smoothedBlocks*o.steps())...)
 	for c, scale := range scales {
-		l.history = l.history[:0]
-		for _, row := range w.rows[max(origin+1-timeseries.SmoothedRows(season), 0) : origin+1] {
-			if y := row.y[c]; math.IsNaN(y) && w.encoder.Opts.Missing == "zero" {
-				l.history = append(l.history, 0)
-			} else {
-				l.history = append(l.history, y)
-			}
-		}
-		steps := l.history.Smooth(season, o.lastStep())
+		history := l.targetHistory(w, w.rows[max(origin+1-timeseries.SmoothedRows(season), 0):origin+1], c)
+		steps := history.SmoothWith(effects[c], season, o.lastStep())
 		for i, s := range steps[max(len(steps)-o.steps(), 0):] {
 			for block, v := range [smoothedBlocks]float64{s.Mean - scale.Shift, s.Drift, s.Trend, s.ToMedian, s.Deviation} {
 				row := l.x[window+width*(block*o.steps()+i):]

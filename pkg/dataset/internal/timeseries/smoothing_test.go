@@ -61,6 +61,28 @@ func TestSmoothOfIntermittentDemand(t *testing.T) {
 	}
 }
 
+// A promotion adds 60 to a growing series with a season. Its complement, noise, a trend and a constant add nothing more.
+func TestSmoothWithKnownInputs(t *testing.T) {
+	random := rand.New(rand.NewPCG(3, 3))
+	promotion := historyOf(107, func(int) float64 { return float64(random.IntN(4) / 3) })
+	promotion[101] = 1
+	inputs := []History{historyOf(107, func(int) float64 { return random.NormFloat64() }), promotion,
+		historyOf(107, func(t int) float64 { return 1 - promotion[t] }), historyOf(107, func(t int) float64 { return float64(t) }), make(History, 107)}
+	level := func(t int) float64 { return 100 + float64(t)/10 + float64(10*(t%7/6)) + 60*promotion[t] }
+	h := historyOf(100, func(t int) float64 { return level(t) + random.NormFloat64() })
+	h[50] = math.NaN()
+	for i, s := range h.SmoothWith(h.Effect(inputs, 7), 7, 7) {
+		if want := level(100 + i); !(math.Abs(s.Mean-want) < 2 && s.Deviation < 2) {
+			t.Errorf("step %d: %+v, want a mean of %v and a deviation of 1", i+1, s, want)
+		}
+	}
+	for n := range 7 + minChanges {
+		if effect := h[:n].Effect(inputs, 7); effect.dot(effect) != 0 {
+			t.Errorf("%d rows show the effect %v", n, effect)
+		}
+	}
+}
+
 func TestSmoothIsFinite(t *testing.T) {
 	random := rand.New(rand.NewPCG(2, 2))
 	for range 2000 {
