@@ -9,7 +9,7 @@ import (
 // about maxScaleFeatures features in all.
 const maxScaleRows, maxScaleFeatures = 20_000, 1 << 21
 
-// SampledSteps returns the number of batches that a Tally of the training set takes: the first of the first
+// SampledSteps returns the number of batches that an Accumulator of the training set takes: the first of the first
 // epoch, which are a random sample.
 func (s *Study) SampledSteps() int {
 	if s == nil || s.detector == nil {
@@ -22,9 +22,9 @@ func (s *Study) SampledSteps() int {
 
 // measureScales measures the scales of anomaly scores. Each record of the sample has a word that says it is
 // there, its features, and their reconstruction.
-func (s *Study) measureScales(sum func(*Tally) error) (*anomaly.Scales, error) {
+func (s *Study) measureScales(sum func(*Accumulator) error) (*anomaly.Scales, error) {
 	width := s.detector.Width()
-	t := &Tally{study: s, data: s.job.Train.Manifest, perRecord: 1 + 2*width}
+	t := &Accumulator{study: s, data: s.job.Train.Manifest, perRecord: 1 + 2*width}
 	t.Words = make([]int32, s.SampledSteps()*s.job.Spec.Lanes*s.job.Train.Dealer.MaxLaneCount()*t.perRecord)
 	if err := sum(t); err != nil {
 		return nil, err
@@ -38,8 +38,8 @@ func (s *Study) measureScales(sum func(*Tally) error) (*anomaly.Scales, error) {
 	return new(s.detector.Measure(x, y)), nil
 }
 
-// addRows adds a batch of one lane to the tally of measureScales.
-func (t *Tally) addRows(b *nn.Batch, predict func(*nn.Batch, int) ([]float32, error)) error {
+// addRows adds a batch of one lane to the accumulator of measureScales.
+func (t *Accumulator) addRows(b *nn.Batch, predict func(*nn.Batch, int) ([]float32, error)) error {
 	j, d := t.study.job, t.study.detector
 	x := b.Input(0).F32[:b.Len()*d.Width()]
 	y, err := d.Reconstruct(x, predict)
@@ -52,7 +52,7 @@ func (t *Tally) addRows(b *nn.Batch, predict func(*nn.Batch, int) ([]float32, er
 }
 
 // Predict adds the records of a batch of one lane. predict is that of nn.Executor.
-func (t *Tally) Predict(b *nn.Batch, predict func(*nn.Batch, int) ([]float32, error)) error {
+func (t *Accumulator) Predict(b *nn.Batch, predict func(*nn.Batch, int) ([]float32, error)) error {
 	if t.study.detector != nil {
 		return t.addRows(b, predict)
 	}

@@ -2,13 +2,13 @@
 // calibration of its intervals, the threshold of two classes, and the errors by series of a model that a
 // refit then replaces. The model file stores the Result.
 //
-// Each rank adds the predictions of its lanes to a Tally, a vector of integers, and one all-reduce sums
+// Each rank adds the predictions of its lanes to an Accumulator, a vector of integers, and one all-reduce sums
 // those. A word is either a count, or belongs to one record and so to one rank. The sum is therefore exact,
 // and all ranks derive the same Result from it, however many they are.
 //
 // # Cost
 //
-// One more forward pass over the held-out records. A Tally has 400 counts for each group of steps, three
+// One more forward pass over the held-out records. An Accumulator has 400 counts for each group of steps, three
 // words per record for a threshold, and four per record and column for errors by series.
 package heldout
 
@@ -75,42 +75,42 @@ func NewStudy(j *prepare.Job) *Study {
 // Predicts reports whether the study needs the model's predictions.
 func (s *Study) Predicts() bool { return s.intervals || s.threshold || s.bySeries }
 
-// Run returns the result. It calls sum for each held-out split, which must leave in the tally the sum
+// Run returns the result. It calls sum for each held-out split, which must leave in the accumulator the sum
 // of all records of that split.
-func (s *Study) Run(sum func(*Tally) error) (*Result, error) {
+func (s *Study) Run(sum func(*Accumulator) error) (*Result, error) {
 	if s.detector != nil {
 		scales, err := s.measureScales(sum)
 		return &Result{Anomalies: scales}, err
 	}
 	r := &Result{Refitted: s.job.Refit != nil}
-	var tallies []*Tally // the validation set comes first
+	var splits []*Accumulator // the validation set comes first
 	for _, split := range []*prepare.Split{s.job.Validation, s.job.Test} {
 		if split == nil || !s.Predicts() {
 			continue
 		}
-		t := s.newTally(split.Manifest)
-		if s.intervals && len(tallies) > 0 {
-			t.calibration = s.calibrate(tallies)
+		t := s.newAccumulator(split.Manifest)
+		if s.intervals && len(splits) > 0 {
+			t.calibration = s.calibrate(splits)
 		}
 		if err := sum(t); err != nil {
 			return nil, err
 		}
-		tallies = append(tallies, t)
+		splits = append(splits, t)
 	}
 	if s.intervals {
-		r.Intervals = s.calibrate(tallies)
+		r.Intervals = s.calibrate(splits)
 	}
 	if s.threshold {
-		r.Threshold = s.chooseThreshold(tallies)
+		r.Threshold = s.chooseThreshold(splits)
 	}
 	if s.bySeries {
-		r.Series = tallies[len(tallies)-1].seriesErrors()
+		r.Series = splits[len(splits)-1].seriesErrors()
 	}
 	return r, nil
 }
 
-// Tally collects the predictions for the records of a split.
-type Tally struct {
+// Accumulator collects the predictions for the records of a split.
+type Accumulator struct {
 	// Words is the vector to sum over the ranks.
 	Words []int32
 
@@ -123,8 +123,8 @@ type Tally struct {
 	perRecord               int
 }
 
-func (s *Study) newTally(m *shard.Manifest) *Tally {
-	t, scores := &Tally{study: s, data: m}, 0
+func (s *Study) newAccumulator(m *shard.Manifest) *Accumulator {
+	t, scores := &Accumulator{study: s, data: m}, 0
 	if s.intervals {
 		scores = (groupOf(s.size/s.columns-1) + 1) * scoreBins
 	}
@@ -138,11 +138,11 @@ func (s *Study) newTally(m *shard.Manifest) *Tally {
 	return t
 }
 
-// Split returns the name of the tally's split.
-func (t *Tally) Split() shard.Split { return t.data.Split }
+// Split returns the name of the accumulator's split.
+func (t *Accumulator) Split() shard.Split { return t.data.Split }
 
 // Add adds the records of a batch, for which the network has computed y, of shape (records, outputs).
-func (t *Tally) Add(b *nn.Batch, y []float32) {
+func (t *Accumulator) Add(b *nn.Batch, y []float32) {
 	target, width := b.Target(t.study.target), len(y)/max(b.Len(), 1)
 	for row, record := range b.Records {
 		out, words := y[row*width:][:width], t.records[int(record)*t.perRecord:][:t.perRecord]
@@ -157,7 +157,7 @@ func (t *Tally) Add(b *nn.Batch, y []float32) {
 }
 
 // addNumbers adds the prediction of a record's numbers. words are those of the record.
-func (t *Tally) addNumbers(words []int32, b *nn.Batch, row int, out []float32) {
+func (t *Accumulator) addNumbers(words []int32, b *nn.Batch, row int, out []float32) {
 	s := t.study
 	scales, levels := Scales(s.decoder, s.columns, s.scaled, b, row), s.output.Quantiles
 	q := make([]float64, max(len(levels), 1))

@@ -26,9 +26,9 @@ type Intervals struct {
 	Checked *float64 `json:"checked_coverage,omitempty"`
 }
 
-// The counts of a Tally, over the values of the targets. They have the range of a uint32.
+// The counts of an Accumulator, over the values of the targets. They have the range of a uint32.
 const (
-	countCovered  = iota // by the interval, after Tally.calibration
+	countCovered  = iota // by the interval, after Accumulator.calibration
 	countZero            // the value is 0
 	countNegative        // it is below 0
 	countFloored         // the lowest quantile is nearZero or negative
@@ -73,7 +73,7 @@ func (c *Intervals) Apply(q, levels []float64, step int, scale Scale) {
 }
 
 // addScore counts the score of a value under the network's quantiles.
-func (t *Tally) addScore(q []float64, y float64, step int, scale Scale) {
+func (t *Accumulator) addScore(q []float64, y float64, step int, scale Scale) {
 	middle, floored := center(q, t.study.output.Quantiles), q[0] <= nearZero*scale.Unit
 	var score float64
 	switch {
@@ -96,10 +96,10 @@ func (t *Tally) addScore(q []float64, y float64, step int, scale Scale) {
 }
 
 // calibrate returns the calibration on the values of some splits, or nil if they have none.
-func (s *Study) calibrate(tallies []*Tally) *Intervals {
-	counts, scores, pooled := make([]float64, countWords), make([]float64, len(tallies[0].scores)), make([]float64, scoreBins)
+func (s *Study) calibrate(splits []*Accumulator) *Intervals {
+	counts, scores, pooled := make([]float64, countWords), make([]float64, len(splits[0].scores)), make([]float64, scoreBins)
 	var records, lastValues float64
-	for _, t := range tallies {
+	for _, t := range splits {
 		records, lastValues = records+float64(t.data.Records), accumulate(scores, t.scores)
 		accumulate(pooled, t.scores)
 		accumulate(counts, t.counts)
@@ -111,7 +111,7 @@ func (s *Study) calibrate(tallies []*Tally) *Intervals {
 	below, above := levels[0], 1-levels[len(levels)-1]
 	c := &Intervals{Level: round(1-below-above, 1e6), Zeros: counts[countZero] > 0 && counts[countNegative] == 0,
 		Uncalibrated: total(pooled[:binsPerUnit+1]) / values}
-	if last := tallies[len(tallies)-1]; last.calibration != nil && lastValues > 0 {
+	if last := splits[len(splits)-1]; last.calibration != nil && lastValues > 0 {
 		c.Checked = new(float64(uint32(last.counts[countCovered])) / lastValues)
 	}
 	if c.Zeros { // no value falls below 0, and the upper side must not miss more to make up for that

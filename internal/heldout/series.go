@@ -29,7 +29,7 @@ func addError(words []int32, d float64, covered bool) {
 }
 
 // seriesErrors adds up the errors of the records of each series.
-func (t *Tally) seriesErrors() map[string][]Errors {
+func (t *Accumulator) seriesErrors() map[string][]Errors {
 	all, words := map[string][]Errors{}, t.records
 	for _, series := range t.data.Series {
 		own := words[:int(series.Records)*t.perRecord]

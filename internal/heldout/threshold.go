@@ -51,8 +51,8 @@ type scored struct {
 	actual      bool
 }
 
-// scoredFor returns the records of the tally for class 0 or 1, the likeliest first.
-func (t *Tally) scoredFor(class int) (all []scored) {
+// scoredFor returns the records of the accumulator for class 0 or 1, the likeliest first.
+func (t *Accumulator) scoredFor(class int) (all []scored) {
 	for words := range slices.Chunk(t.records, classWords) {
 		first, p := floatOf(words[1]), float64(floatOf(words[2]))
 		if ending := t.study.output.Kind; ending != "softmax" && (ending != "sigmoid" || first != 0) {
@@ -69,18 +69,18 @@ func (t *Tally) scoredFor(class int) (all []scored) {
 	return all
 }
 
-// chooseThreshold returns the threshold for the first tally, or nil unless that has both classes.
-func (s *Study) chooseThreshold(tallies []*Tally) *Threshold {
-	class, records := 1, tallies[0].scoredFor(1)
+// chooseThreshold returns the threshold for the first accumulator, or nil unless that has both classes.
+func (s *Study) chooseThreshold(splits []*Accumulator) *Threshold {
+	class, records := 1, splits[0].scoredFor(1)
 	if 2*flag(records, 0).Actual > len(records) {
-		class, records = 0, tallies[0].scoredFor(0)
+		class, records = 0, splits[0].scoredFor(0)
 	}
 	if flag(records, 0).Actual == 0 {
 		return nil
 	}
 	t := &Threshold{Class: s.decoder.Class(class), Probability: bestF1(records)}
-	if t.Validation = flag(records, t.Probability); len(tallies) > 1 {
-		t.Test = new(flag(tallies[1].scoredFor(class), t.Probability))
+	if t.Validation = flag(records, t.Probability); len(splits) > 1 {
+		t.Test = new(flag(splits[1].scoredFor(class), t.Probability))
 	}
 	return t
 }

@@ -35,14 +35,14 @@ func (g *generation) conclude(ctx context.Context) (*conclusion, error) {
 			c.TestLoss, c.TestMetrics = exactFloat(loss), exactFloats(metrics)
 		}
 		if g.task.study != nil {
-			c.HeldOut, err = g.task.study.Run(func(t *heldout.Tally) error { return g.tally(ctx, t) })
+			c.HeldOut, err = g.task.study.Run(func(t *heldout.Accumulator) error { return g.accumulate(ctx, t) })
 		}
 		return err
 	})
 }
 
-// tally adds the predictions for all records of a held-out split to t. Each rank predicts its own lanes.
-func (g *generation) tally(ctx context.Context, t *heldout.Tally) error {
+// accumulate adds the predictions for all records of a held-out split to t. Each rank predicts its own lanes.
+func (g *generation) accumulate(ctx context.Context, t *heldout.Accumulator) error {
 	on := g.task.epochEnd
 	if t.Split() == shard.Test && g.task.jobEnd != nil {
 		on = g.task.jobEnd
