@@ -143,12 +143,19 @@ func TestShards(t *testing.T) {
 }
 
 // In one epoch each of four workers fetches a quarter of the shards, and the two that it shares with its neighbours.
+// They are counted while the model is saved, because afterwards one worker reads all to examine it.
 func quarters(s *scenario) string {
+	workers := []string{"w1", "w2", "w3", "w4"}
+	for _, w := range workers {
+		s.machines[w].write.Store(int64(500 * time.Millisecond))
+	}
 	id := s.submit(append(shardedJob, "workers.min=4", "workers.verify=0")...)
-	s.succeeds(id)
+	if j := s.until(id, "the last step", func(j *pb.Job) bool { return steps(j) == 8 }); j.GetState() != pb.JobState_JOB_STATE_RUNNING {
+		s.t.Errorf("the job is %s already", j.GetState())
+	}
 	s.parsedNothing()
 	all := len(s.shards())
-	for _, w := range []string{"w1", "w2", "w3", "w4"} {
+	for _, w := range workers {
 		if n := s.stored(w); all < 40 || n < all/4 || n > all/4+2 {
 			s.t.Errorf("%s has fetched %d of %d shards", w, n, all)
 		}
