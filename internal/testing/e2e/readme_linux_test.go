@@ -183,7 +183,7 @@ func (w *world) joinWorkers(args []string) {
 	w.background("office", "this worker is unreachable", args)
 }
 
-// digitsJob is what the test reads of the submitted job.
+// digitsJob holds the fields of `lockstep jobs --json` that the test checks.
 type digitsJob struct {
 	State                   string
 	Epoch, Step, Parameters int
