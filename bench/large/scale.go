@@ -41,7 +41,8 @@ func compareScaling(flags *flag.FlagSet) func(context.Context, io.Writer) error 
 		fmt.Fprintf(w, `
 Each worker has one core and its own network namespace, so all traffic is TCP. The global batch is the same for one worker and for two.
 DistributedDataParallel (DDP) runs eager and compiled, and the faster counts. It uses Gloo,
-and computes batch normalization per rank, where lockstep synchronizes it. Records per second after a warm-up; medians of %d alternating runs.
+and computes batch normalization per rank, where lockstep synchronizes it. Records per second after a warm-up.
+The programs alternate, and the table shows medians. Runs of each: %d.
 
 | network | one worker | two workers | **two / one** | DDP, two ranks | **two workers / DDP** |
 |---|---:|---:|---:|---:|---:|
