@@ -101,6 +101,9 @@ func simulateGoal(t *testing.T, b *strings.Builder) {
 	fmt.Fprintf(b, "\nWith every second worker behind NAT, all %d steps take %.1f min instead of %.1f min on one worker: an efficiency of %.1f %%.\n"+
 		"Scaling hides an estimated %.1f min in which the ranks try how many buckets to all-reduce at once. With those it is **%.1f %%**.\n",
 		steps, l.took.Minutes(), one.took.Minutes(), efficiency(one.took, l.took), tuning.Minutes(), got)
+	overhead := l.took + tuning - one.took/wanWorkers
+	fmt.Fprintf(b, "If all but the computing took a quarter longer, it would be %.0f %%; the check below shows how much longer real processes take.\n",
+		efficiency(one.took, l.took+tuning+overhead/4))
 	step, computing, bytes := l.took.Seconds()/float64(steps), one.took.Seconds()/wanWorkers/float64(steps), float64(hops)*adapterBytes/wanWorkers/wanRate
 	fmt.Fprintf(b, "\nA step takes %.1f s: %.1f s of computing and %.1f s for the bytes of the all-reduce. The other %.1f s are latency, the wait for the worker with\n"+
 		"the most tokens, uploads of checkpoints, and the start and end of the job. Faster machines or smaller batches lower the efficiency.\n", step, computing, bytes, step-computing-bytes)
