@@ -86,7 +86,8 @@ func write(w io.Writer, from io.Reader) error {
 	}
 	fmt.Fprint(w, "\n\nCPU use and memory are measured while all jobs run. Every worker sends two heartbeats per second, every job two reports, and\n"+
 		"every member of a job a checkpoint after 30 s. The workers share the cores with the coordinators: the largest sizes wait for this\n"+
-		"machine. `make bench-cluster` measures this.\n")
+		"machine. Once its cores are saturated, which 2,000 workers can do to two cores, each new leader loses its quorum under the\n"+
+		"reconnecting workers. `make bench-cluster` measures the table.\n")
 	return estimate(w, all)
 }
 
