@@ -16,11 +16,10 @@ func BenchmarkSum(b *testing.B) {
 	server, client := mutualTLS(b)
 	for _, n := range []int{64, 1 << 18, 1 << 24} {
 		b.Run(fmt.Sprintf("mem/bytes=%d", 4*n), func(b *testing.B) {
-			var links []allreduce.Link
-			for _, l := range linktest.Ring(2) {
-				links = append(links, l)
-			}
-			benchmarkSum(b, links, n)
+			links := linktest.Ring(2)
+			benchmarkSum(b, n, func(rank int) (*allreduce.Ring, error) {
+				return allreduce.New(rank, len(links), links[rank], allreduce.Options{Generation: 1})
+			})
 		})
 		for _, k := range []struct {
 			name           string
@@ -31,22 +30,23 @@ func BenchmarkSum(b *testing.B) {
 				peers := newPeers(b, 2, allreduce.HubOptions{NoSharedMemory: k.network}, k.server)
 				conns := connect(b, peers, 1, k.client)
 				defer closeConns(b, conns)
-				var links []allreduce.Link
-				for _, c := range conns {
-					links = append(links, c)
+				var opts allreduce.Options // on one machine, Conn.Ring chooses segments that fit into shared memory
+				if k.network {
+					opts = allreduce.Options{SegmentBytes: allreduce.DefaultSegmentBytes, Window: allreduce.DefaultWindow}
 				}
-				benchmarkSum(b, links, n)
+				benchmarkSum(b, n, func(rank int) (*allreduce.Ring, error) { return conns[rank].Ring(opts) })
 			})
 		}
 	}
 }
 
-func benchmarkSum(b *testing.B, links []allreduce.Link, n int) {
+// benchmarkSum sums n numbers over two ranks.
+func benchmarkSum(b *testing.B, n int, ring func(rank int) (*allreduce.Ring, error)) {
 	b.SetBytes(int64(4 * n))
 	b.ReportAllocs()
 	var g errgroup.Group
-	for rank, l := range links {
-		r, err := allreduce.New(rank, len(links), l, allreduce.Options{Generation: 1})
+	for rank := range 2 {
+		r, err := ring(rank)
 		if err != nil {
 			b.Fatal(err)
 		}
