@@ -39,7 +39,7 @@ func compareScaling(flags *flag.FlagSet) func(context.Context, io.Writer) error 
 		}
 		defer func() { err = errors.Join(err, net.Close()) }()
 		fmt.Fprintf(w, `
-Each worker has one core and its own network namespace, so all traffic is TCP. The global batch is the same for one worker and for two.
+Each worker has one core and its own network namespace, so all traffic is TCP, without TLS. The global batch is the same for one worker and for two.
 DistributedDataParallel (DDP) runs eager and compiled, and the faster counts. It uses Gloo,
 and computes batch normalization per rank, where lockstep synchronizes it. Records per second after a warm-up.
 The programs alternate, and the table shows medians. Runs of each: %d.
