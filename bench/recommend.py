@@ -72,10 +72,9 @@ def measure(s: Split, lists: Lists) -> tuple[float, float]:
 
 
 def popular(s: Split, rows: pd.DataFrame) -> Lists:
-    """Ties are broken as lockstep does: by the likes in all rows, then by the id as text."""
+    """Ties are broken as lockstep does: by the id as text."""
     before = Counter(itertools.chain(*s.liked.values()))
-    ever = before + Counter(itertools.chain(*s.test.values()))
-    order = sorted(set(rows["item"]), key=lambda item: (-before[item], -ever[item], str(item)))
+    order = sorted(set(rows["item"]), key=lambda item: (-before[item], str(item)))
     return {user: list(itertools.islice(itertools.filterfalse(set(s.owned[user]).__contains__, order), 10)) for user in s.test}
 
 
