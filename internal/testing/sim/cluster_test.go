@@ -37,6 +37,7 @@ type site struct {
 	ttl     time.Duration // --worker-ttl; 0 means the default
 	window  int           // of TCP, in bytes; 0 means that of simnet
 	nat     []string      // the workers that accept no connections
+	cache   string        // a cache of prepared datasets that all machines read; "" means that workers fetch their shards
 	// equip, if not nil, changes each worker's machine before its first start.
 	equip func(*machine)
 }
@@ -158,6 +159,7 @@ func (c *cluster) coordinator(m *machine, p *process) func(context.Context) erro
 	conf := coordinator.Config{
 		ID: m.id, Listener: p.port.Listen(m.address), Peers: peers, Join: m == c.spare, DataDir: filepath.Join(m.disk, "data"),
 		Security: secure.Config{Insecure: true, Dialer: p.port}, SentData: m.store, Log: c.log, Kinds: kinds(m, p), WorkerTTL: c.ttl,
+		ImageCache: c.cache, SharedCache: c.cache != "",
 		Faults: machines.Faults{
 			Full:  m.full.Load,
 			Clock: func() time.Duration { return time.Duration(m.ahead.Load()) },
@@ -169,7 +171,7 @@ func (c *cluster) coordinator(m *machine, p *process) func(context.Context) erro
 
 func (c *cluster) workerOn(m *machine, p *process) func(context.Context) error {
 	conf := worker.Config{
-		ID: m.id, Listen: m.address, Advertise: m.advertise, Listener: p.port.Listen(m.address), DataDir: filepath.Join(m.disk, "data"), Threads: 1,
+		ID: m.id, Listen: m.address, Advertise: m.advertise, Listener: p.port.Listen(m.address), DataDir: filepath.Join(m.disk, "data"), Threads: 1, ImageCache: c.cache,
 		Audit: filepath.Join(m.disk, "audit"), Secure: secure.Config{Insecure: true, Dialer: p.port}, Log: c.log.Named(m.id), Kinds: kinds(m, p),
 		Faults: machines.Faults{Full: m.full.Load, Disk: m.writeTime, Memory: func() int64 { return m.memory }, Speed: m.speed},
 	}

@@ -56,7 +56,8 @@ func TestLongJobGoals(t *testing.T) {
 		for i, workers := range []int{1, goalWorkers, goalWorkers} {
 			t.Run(runs[i].name, func(t *testing.T) {
 				t.Parallel()
-				runs[i].measure(t, request, site{workers: workers, rate: linkRate / bytesScale, latency: linkLatency}, i == 2)
+				// Shards shrink by tokenScale only, so on the scaled links they would take 16 times as long as real ones.
+				runs[i].measure(t, request, site{workers: workers, rate: linkRate / bytesScale, latency: linkLatency, cache: folder(t)}, i == 2)
 			})
 		}
 	})

@@ -208,7 +208,7 @@ LoRA of rank 16, a batch of 128 chats, a gradient of 45 MB in 32 bits, and 16 co
 - **Network:** every machine, the coordinator too, has 100 Mbit/s in each direction. A round trip takes 50 ms. Each NAT has one worker behind it.
   No packet is lost, and TCP has no slow start. There is no TLS.
 - All of the all-reduce follows the backward pass; with the real network most would overlap with it.
-- All machines have the data and the frozen weights at the start. Sending 2.5 GB of weights takes 200 s per copy at this rate.
+- The workers fetch the shards, but have the frozen weights at the start. Sending 2.5 GB of weights takes 200 s per copy at this rate.
 - **Scale:** the gradient, the state and the link rate are divided by %d.
 `
 
