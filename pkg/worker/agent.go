@@ -44,6 +44,9 @@ type agent struct {
 	newest  func(t *task, decode checkpoint.Decoder) (*checkpoint.State, error) // nil if there is none
 	save    func(t *task, s *checkpoint.State, written func()) (checkpoint.Entry, error)
 	remove  func(job string) // deletes the files of a job
+	// use protects the files of a job from eviction, and released is told of every release.
+	use      func(job string) (done func())
+	released func(*pb.Release)
 	// stores replicates checkpoints to the coordinators and copies to S3; restore fetches one.
 	stores, copies *replicator
 	restore        func(ctx context.Context, job string, k *pb.Checkpoint, decode checkpoint.Decoder) (*checkpoint.State, error)
@@ -68,6 +71,7 @@ type assigned struct {
 	cancel     context.CancelCauseFunc // ends the generation at once
 	leave      context.CancelCauseFunc // ends it after its step
 	ended      chan struct{}
+	unpin      func() // lets its files be evicted
 
 	preparing  *preparation // nil before it starts and after it ends
 	reload     bool         // the last generation failed on this worker's disk or data
@@ -94,7 +98,7 @@ func (a *agent) assign(ctx context.Context, want *pb.Assignment) {
 		a.release()
 	}
 	if a.job == nil {
-		a.job = &assigned{id: want.JobId}
+		a.job = &assigned{id: want.JobId, unpin: a.use(want.JobId)}
 		a.throttle(want.JobId)
 	} else {
 		a.job.stop()
@@ -286,6 +290,7 @@ func (a *agent) release() {
 	a.reporter.attend("", 0)
 	a.outbox.Forget(j.id, factBroken, factFailed, factDone, factThroughput, factNetwork, factReady)
 	a.drop(j)
+	j.unpin()
 	a.throttle("")
 }
 

@@ -50,11 +50,15 @@ type Config struct {
 	DataRoots []string
 	// Private lists further files that jobs may never read, such as one that has a token.
 	Private []string
+	// CacheSize is the number of bytes that all caches may take together: checkpoints, models, shards, uploads and
+	// prepared datasets, those in ImageCache too. Only what is in use or has no other copy may exceed it. 0 means 100 GiB,
+	// or half of the disk space if that is less, but at least SentData plus ShardCache.
+	CacheSize int64
 	// SentData is the largest number of bytes to keep of data that users send; 0 means 100
 	// GiB, and a negative number accepts none.
 	SentData int64
 	// ShardCache is the largest number of bytes to keep of the shards of datasets. It must hold the
-	// shuffle windows of this worker's lanes. 0 means 100 GiB, or half of the disk space if that is less.
+	// shuffle windows of this worker's lanes. 0 means 100 GiB, or half of the disk space or CacheSize if that is less.
 	ShardCache int64
 	// ImageCache is a directory for prepared datasets, which the nodes of one machine can share; empty
 	// means none. Jobs may not name its files.
@@ -146,6 +150,9 @@ func (c Config) Validate() error {
 	}
 	if c.DataDir == "" {
 		errs = append(errs, errors.New("--data-dir is missing: give a directory for this worker's checkpoints and models"))
+	}
+	if c.CacheSize < 0 {
+		errs = append(errs, errors.New("--cache-size: must be more than 0"))
 	}
 	if c.ShardCache < 0 {
 		errs = append(errs, errors.New("--shard-cache: must be more than 0"))

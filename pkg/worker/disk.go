@@ -16,14 +16,15 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/base/machine"
 	"github.com/lockstep-ml/lockstep/internal/storage/atomicfile"
+	"github.com/lockstep-ml/lockstep/internal/storage/cachebudget"
 	"github.com/lockstep-ml/lockstep/pkg/checkpoint"
-	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// disk is the worker's data directory. It is a cache: what must last is on the coordinators.
+// disk is the worker's data directory. It is a cache: what must last is on the coordinators. jobfiles.go says
+// how long checkpoints and models stay.
 //
 //	checkpoints/JOB/…        see pkg/checkpoint
-//	models/JOB.safetensors   models of jobs that this worker finished
+//	models/JOB.safetensors   models of jobs that this worker finished; see also copySuffix
 //	shards/                  the shards that this worker has fetched, see internal/storage/shardcache
 //	cache/                   datasets that it had to prepare itself, see internal/storage/datacache
 //	sent/                    data that users sent with jobs, see internal/storage/blobstore
@@ -37,10 +38,15 @@ type disk struct {
 	log    *zap.Logger
 	lock   io.Closer
 	faults machine.Faults
+	budget *cachebudget.Budget
+	// sending reports whether a file of a job waits for an upload, and forget drops the reports about a job.
+	// They are called with mu held.
+	sending func(job string) bool
+	forget  func(job string)
 
-	mu     sync.Mutex                   // guards what follows
-	states map[string]checkpoint.Cursor // each job's newest checkpoint
-	saves  saves
+	mu    sync.Mutex // guards what follows
+	jobs  map[string]*jobFiles
+	saves saves
 }
 
 // saves counts checkpoints.
@@ -52,7 +58,9 @@ type saves struct {
 // openDisk creates the directory if necessary, locks it for this process, and looks for
 // checkpoints in it. The caller must close the disk.
 func openDisk(c Config) (_ *disk, err error) {
-	d := &disk{root: c.DataDir, saveTo: c.CheckpointDir, seed: c.ContinueFrom, log: c.Log, states: map[string]checkpoint.Cursor{}}
+	d := &disk{root: c.DataDir, saveTo: c.CheckpointDir, seed: c.ContinueFrom, log: c.Log, faults: c.Faults, jobs: map[string]*jobFiles{},
+		sending: func(string) bool { return false }, forget: func(string) {}}
+	d.budget = &cachebudget.Budget{Dir: d.root, Limit: c.CacheSize, MinLimit: c.ShardCache + max(c.SentData, 0), Files: d.jobsCached, Faults: c.Faults}
 	for _, dir := range []string{d.checkpoints(), filepath.Join(d.root, "models"), d.cache()} {
 		if err := os.MkdirAll(dir, 0o755); err != nil {
 			return nil, fmt.Errorf("--data-dir: %w", err)
@@ -66,22 +74,45 @@ func openDisk(c Config) (_ *disk, err error) {
 			err = errors.Join(err, d.close())
 		}
 	}()
-	_ = os.Remove(d.incoming()) // a crash may have left it
-	jobs, err := checkpoint.Jobs(d.checkpoints())
-	if err != nil {
+	d.removeLeftovers()
+	if err := d.findJobs(); err != nil {
 		return nil, fmt.Errorf("--data-dir: %w", err)
 	}
-	for _, job := range jobs {
-		_, entry, skipped, err := checkpoint.LatestWith(d.checkpoints(), job, checkpoint.Verify)
-		d.warn(job, skipped)
-		if err != nil {
-			return nil, fmt.Errorf("--data-dir: %w", err)
-		}
-		if entry.Path != "" {
-			d.states[job] = entry.Cursor
+	return d, nil
+}
+
+// removeLeftovers deletes the unfinished files of a process that was killed.
+func (d *disk) removeLeftovers() {
+	for _, pattern := range []string{"incoming", "copied", "models/examined", "models/*" + atomicfile.TempSuffix, "checkpoints/*/*" + atomicfile.TempSuffix} {
+		names, _ := fs.Glob(os.DirFS(d.root), pattern) // the pattern is valid
+		for _, name := range names {
+			_ = os.RemoveAll(filepath.Join(d.root, name)) // it only takes space
 		}
 	}
-	return d, nil
+}
+
+// findJobs looks for models and for the newest intact checkpoints.
+func (d *disk) findJobs() error {
+	found := func(job, path string) *jobFiles {
+		j := d.jobLocked(job)
+		if info, err := os.Stat(path); err == nil && info.ModTime().Before(j.used) {
+			j.used = info.ModTime()
+		}
+		return j
+	}
+	models, _ := fs.Glob(os.DirFS(d.root), "models/*.safetensors*") // the pattern is valid
+	for _, name := range models {
+		found(strings.TrimSuffix(strings.TrimSuffix(filepath.Base(name), copySuffix), ".safetensors"), filepath.Join(d.root, name))
+	}
+	jobs, err := checkpoint.Jobs(d.checkpoints())
+	for _, job := range jobs {
+		_, entry, skipped, err := checkpoint.LatestWith(d.checkpoints(), job, checkpoint.Verify)
+		if d.warn(job, skipped); err != nil {
+			return err
+		}
+		found(job, filepath.Join(d.checkpoints(), job)).newest = entry
+	}
+	return err
 }
 
 // close unlocks the directory.
@@ -91,6 +122,7 @@ func (d *disk) checkpoints() string { return cmp.Or(d.saveTo, filepath.Join(d.ro
 func (d *disk) cache() string       { return filepath.Join(d.root, "cache") }
 func (d *disk) shards() string      { return filepath.Join(d.root, "shards") }
 func (d *disk) sent() string        { return filepath.Join(d.root, "sent") }
+func (d *disk) copied() string      { return filepath.Join(d.root, "copied") }
 func (d *disk) incoming() string    { return filepath.Join(d.root, "incoming") }
 
 // modelPath returns the path for the model of a job, whether it exists or not.
@@ -103,8 +135,12 @@ func (d *disk) modelPath(job string) (string, error) {
 
 // keepModel writes this worker's copy of a model, and reports whether it could. The copy is not synced:
 // the durable one is on the coordinators, and every reader verifies this one.
-func (d *disk) keepModel(job, path string, write func(io.Writer) error) bool {
+func (d *disk) keepModel(job, path string, size int64, write func(io.Writer) error) bool {
+	d.budget.MakeRoom(size)
 	err := cmp.Or(d.faults.NoSpace(), os.MkdirAll(filepath.Dir(path), 0o755))
+	if err == nil {
+		err = os.WriteFile(path+copySuffix, nil, 0o644)
+	}
 	if err == nil {
 		err = atomicfile.WriteUnsynced(path, write)
 	}
@@ -133,6 +169,9 @@ func (d *disk) warn(job string, skipped []checkpoint.Skipped) {
 // save writes a checkpoint, and removes old ones that the job need not keep. It calls written as checkpoint.SaveLive does.
 func (d *disk) save(t *task, s *checkpoint.State, written func()) (checkpoint.Entry, error) {
 	began := time.Now()
+	if d.saveTo == "" {
+		d.budget.MakeRoom(bytesOf(s.Tensors))
+	}
 	entry, err := checkpoint.Entry{}, d.faults.NoSpace()
 	if err == nil {
 		entry, err = checkpoint.SaveLive(d.checkpoints(), t.job, d.slowed(s), written)
@@ -171,7 +210,8 @@ func (d *disk) saved(job string, entry checkpoint.Entry, err error, took time.Du
 	}
 	d.saves.saved++
 	d.saves.bytes += entry.Bytes
-	d.states[job] = entry.Cursor
+	j := d.jobLocked(job)
+	j.newest, j.durable = entry, false
 }
 
 // savesSoFar returns what this process has saved.
@@ -180,9 +220,6 @@ func (d *disk) savesSoFar() saves {
 	defer d.mu.Unlock()
 	return d.saves
 }
-
-// cached returns the number of bytes of prepared datasets.
-func (d *disk) cached() int64 { return bytesBelow(d.cache()) + bytesBelow(d.shards()) }
 
 func bytesBelow(dir string) (bytes int64) {
 	_ = filepath.WalkDir(dir, func(_ string, e fs.DirEntry, err error) error {
@@ -194,29 +231,4 @@ func bytesBelow(dir string) (bytes int64) {
 		return nil // what cannot be read does not count
 	})
 	return bytes
-}
-
-// remove deletes the checkpoints and the model of a job.
-func (d *disk) remove(job string) {
-	d.mu.Lock()
-	delete(d.states, job)
-	d.mu.Unlock()
-	model, err := d.modelPath(job) // refuses names that lead elsewhere
-	if err == nil {
-		err = errors.Join(os.RemoveAll(model), os.RemoveAll(filepath.Join(d.checkpoints(), job)))
-	}
-	if err != nil {
-		d.log.Warn("could not delete the files of a deleted job", zap.String("job", job), zap.Error(err))
-	}
-}
-
-// held lists the jobs that have a checkpoint here, with its cursor.
-func (d *disk) held() []*pb.Held {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	var held []*pb.Held
-	for job, c := range d.states {
-		held = append(held, &pb.Held{JobId: job, Cursor: &pb.Cursor{Epoch: int32(c.Epoch), Step: int64(c.Step)}})
-	}
-	return held
 }

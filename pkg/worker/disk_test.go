@@ -129,7 +129,7 @@ func TestHelloListsBothStates(t *testing.T) {
 	}
 	defer engine.Close()
 	w := &worker{engine: engine, reporter: &reporter{job: "j", at: position{Step: 3}, generation: 1},
-		disk: &disk{states: map[string]checkpoint.Cursor{"j": {Step: 2}}}}
+		disk: &disk{jobs: map[string]*jobFiles{"j": {newest: checkpoint.Entry{Path: "p", Cursor: checkpoint.Cursor{Step: 2}}}}}}
 	held := w.hello().Held
 	if len(held) != 2 || held[0].Cursor.Step != 2 || held[0].Generation != 0 || held[1].Cursor.Step != 3 || held[1].Generation != 1 {
 		t.Errorf("holds %v", held)
@@ -144,6 +144,9 @@ func TestRemoveForgetsReports(t *testing.T) {
 	}
 	defer d.close()
 	w := &worker{disk: d, outbox: session.NewOutbox()}
+	if err := w.openStores(); err != nil {
+		t.Fatal(err)
+	}
 	for _, job := range []string{"deleted", "kept"} {
 		w.outbox.Fact(job, factSaved, savedMessage(job, checkpoint.Entry{}, false))
 	}

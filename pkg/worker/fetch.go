@@ -22,10 +22,18 @@ import (
 func (p *peers) fetch(ctx context.Context, source *pb.Member, want *pb.FetchStateRequest, whole bool, through func(io.Reader) io.Reader, use func(io.Reader) error) error {
 	return p.receive(ctx, source, want, func(from io.Reader) error {
 		if whole {
+			p.disk.budget.MakeRoom(p.disk.stateBytes(want.GetJobId()))
 			return p.disk.spool(through(from), use)
 		}
 		return use(through(from))
 	})
+}
+
+// stateBytes returns the size of the newest checkpoint of a job, or 0 if there is none.
+func (d *disk) stateBytes(job string) int64 {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.jobLocked(job).newest.Bytes
 }
 
 // spool writes a checkpoint to a file, verifies it, and then calls use with that file. If the disk fails, use

@@ -59,7 +59,14 @@ func (w *worker) metrics() []metrics.Family {
 		}},
 		one("lockstep_worker_checkpoint_seconds_total", "Time spent on writing checkpoints, while training continued.", func() float64 { return w.disk.savesSoFar().took.Seconds() }),
 		one("lockstep_worker_checkpoint_bytes_total", "Bytes of checkpoints written.", func() float64 { return float64(w.disk.savesSoFar().bytes) }),
-		one("lockstep_worker_cache_bytes", "Disk space taken by datasets in a form that is fast to read.", metrics.Seldom(w.disk.cached)),
+		one("lockstep_worker_cache_bytes", "Disk space taken by all caches: checkpoints, models, shards, uploads and prepared datasets.", metrics.Seldom(func() int64 {
+			used, _ := w.disk.budget.Usage()
+			return used
+		})),
+		one("lockstep_worker_cache_limit_bytes", "Disk space that the caches may take.", metrics.Seldom(func() int64 {
+			_, limit := w.disk.budget.Usage()
+			return limit
+		})),
 		one("lockstep_sent_data_bytes", "Disk space taken by data that users sent with jobs.", metrics.Seldom(w.sent.Used)),
 	}
 }

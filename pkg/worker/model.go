@@ -54,7 +54,7 @@ func (w *worker) saveModel(id string, metadata map[string]string, l learner) (fi
 		defer panics.Catch(&err)
 		f, err = blobstore.Describe(write)
 	})
-	kept := w.disk.keepModel(id, path, write)
+	kept := w.disk.keepModel(id, path, bytesOf(tensors), write)
 	hashing.Wait()
 	var entry checkpoint.Entry
 	if kept {
@@ -80,7 +80,7 @@ func (w *worker) modelFile(ctx context.Context, r *pb.FetchModelRequest) (path s
 	if w.bucket == nil {
 		return "", release, status.Error(codes.NotFound, "this worker has no --copy-checkpoints")
 	}
-	dir := filepath.Join(w.disk.root, "copied", newIncarnation())
+	dir := filepath.Join(w.disk.copied(), newIncarnation())
 	if path, err = w.bucket.to.Newest(ctx, modelSeries(r.GetJobId()), dir); errors.Is(err, remote.ErrAbsent) {
 		err = status.Error(codes.NotFound, err.Error())
 	}
@@ -100,6 +100,7 @@ func (w *worker) readModel(ctx context.Context, r *pb.ExamineRequest) (*model.Fi
 	file.Close()                                         // read only: nothing can be lost
 	path = filepath.Join(filepath.Dir(path), "examined") // one examination runs at a time
 	defer os.Remove(path)
+	w.disk.budget.MakeRoom(r.GetModelBytes())
 	err = w.load(ctx, blobstore.File{SHA256: r.GetModelSha256(), Size: r.GetModelBytes()}, func(from io.Reader) error {
 		to, err := os.Create(path)
 		if err != nil {

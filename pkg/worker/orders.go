@@ -78,5 +78,7 @@ func (a *agent) obey(ctx context.Context, o session.Order) {
 	}
 	if o.Release.GetDeleted() {
 		a.remove(o.Release.JobId)
+	} else if o.Release != nil {
+		a.released(o.Release)
 	}
 }

@@ -57,9 +57,9 @@ type replicator struct {
 
 	mu             sync.Mutex        // guards what follows
 	left           map[string]upload // by job
-	busy           bool
-	failed         bool   // the last upload did
-	throttled      string // the job whose next upload waits until rested
+	busy           string            // the job whose upload is under way, or ""
+	failed         bool              // the last upload did
+	throttled      string            // the job whose next upload waits until rested
 	throttledUntil time.Time
 	advanced       time.Time // when an upload last did
 }
@@ -89,6 +89,24 @@ func (r *replicator) add(job string, u upload) { r.change(func() { r.left[job] =
 // cancel takes the upload of a job out of the queue.
 func (r *replicator) cancel(job string) { r.change(func() { delete(r.left, job) }) }
 
+// pending reports whether an upload of a job is queued or under way.
+func (r *replicator) pending(job string) bool {
+	if r == nil {
+		return false
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	_, queued := r.left[job]
+	return queued || r.busy == job
+}
+
+// forget drops the warning of a job whose files are gone.
+func (r *replicator) forget(job string) {
+	if r != nil {
+		r.warning.forget(job)
+	}
+}
+
 // throttle spaces the uploads of the job that trains now; "" if none does. Those of others need not wait.
 func (r *replicator) throttle(job string) {
 	r.change(func() { r.throttled, r.throttledUntil = job, time.Time{} })
@@ -96,7 +114,7 @@ func (r *replicator) throttle(job string) {
 
 // idle reports whether an upload would begin at once.
 func (r *replicator) idle() (idle bool) {
-	r.change(func() { idle = !r.busy && !time.Now().Before(r.throttledUntil) })
+	r.change(func() { idle = r.busy == "" && !time.Now().Before(r.throttledUntil) })
 	return idle
 }
 
@@ -118,7 +136,7 @@ func (r *replicator) next() (job string, u upload, wait time.Duration) {
 		return "", upload{}, wait
 	}
 	delete(r.left, job)
-	r.busy = true
+	r.busy = job
 	return job, u, 0
 }
 
@@ -128,7 +146,7 @@ func (r *replicator) finished(job string, u upload, took time.Duration, failed b
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	rest := min(max(throttleFactor*took, minUploadGap), maxUploadGap)
-	if r.busy, r.failed = false, failed; failed {
+	if r.busy, r.failed = "", failed; failed {
 		rest = min(rest, time.Minute) // most of the time was probably spent waiting
 	}
 	if job == r.throttled {
@@ -188,14 +206,14 @@ func (r *replicator) drain() {
 	})
 	for began := time.Now(); ; time.Sleep(20 * time.Millisecond) {
 		r.mu.Lock()
-		over := !r.busy && (len(r.left) == 0 || r.failed && time.Since(began) > drainRetries) || time.Since(r.advanced) >= drainTimeout
+		over := r.busy == "" && (len(r.left) == 0 || r.failed && time.Since(began) > drainRetries) || time.Since(r.advanced) >= drainTimeout
 		r.mu.Unlock()
 		if over {
 			break
 		}
 	}
 	r.change(func() {
-		if r.busy || len(r.left) > 0 {
+		if r.busy != "" || len(r.left) > 0 {
 			r.log.Error("stopping before everything was handed over; keep --data-dir and start this worker again, or steps will be repeated", zap.String("to", r.destination))
 		}
 	})

@@ -135,7 +135,8 @@ func (w *worker) restore(ctx context.Context, job string, k *pb.Checkpoint, deco
 		})
 		return state, err
 	}
-	dir := filepath.Join(w.disk.root, "copied", job)
+	dir := filepath.Join(w.disk.copied(), job)
+	w.disk.budget.MakeRoom(k.GetBytes())
 	path, err := w.bucket.fetch(ctx, job, dir)
 	if err != nil {
 		return nil, err
@@ -148,7 +149,6 @@ func (w *worker) restore(ctx context.Context, job string, k *pb.Checkpoint, deco
 func (w *worker) remove(job string) {
 	w.stores.cancel(job)
 	w.disk.remove(job)
-	w.outbox.Forget(job)
 	if _, err := w.disk.modelPath(job); err == nil { // no name that leads elsewhere
 		w.copies.add(job, upload{})
 	}

@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"sync/atomic"
@@ -28,6 +29,7 @@ func (w *worker) openShardCache() (err error) {
 		if free, total := (machine.Faults{}).DiskSpace(w.disk.root); total > 0 {
 			limit = min(limit, max((free+bytesBelow(w.disk.shards()))/2, minShardCache))
 		}
+		limit = min(limit, cmp.Or(w.config.CacheSize, limit))
 	}
 	if w.shards, err = blobstore.NewStore(w.disk.shards(), limit, nil); err != nil {
 		return err
@@ -118,6 +120,7 @@ func (w *worker) rebuildShards(ctx context.Context, a *pb.Assignment) (err error
 	if err != nil {
 		return err
 	}
+	w.disk.budget.MakeRoom(shardBytes(j))
 	for _, s := range []*prepare.Split{j.Train, j.Validation, j.Test, j.Refit} {
 		if s == nil {
 			continue

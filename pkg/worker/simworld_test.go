@@ -216,6 +216,7 @@ func (w *simWorker) newProcess() (*simProcess, context.Context) {
 // agent returns what the process runs, unless a test changes it.
 func (w *simProcess) agent() *agent {
 	return &agent{
+		use: func(string) func() { return func() {} }, released: func(*pb.Release) {},
 		world: w, id: w.id, orders: w.orders, prepare: w.prepare, newest: w.newest, save: w.save,
 		outbox: w.outbox, reporter: w.reporter, times: timeline.New(), log: zap.NewNop(),
 	}

@@ -154,7 +154,7 @@ func (w *worker) openStores() (err error) {
 	if w.sent, err = blobstore.NewStore(w.disk.sent(), c.SentData, nil); err != nil {
 		return err
 	}
-	w.disk.faults, w.sent.Faults = c.Faults, c.Faults
+	w.sent.Faults = c.Faults
 	w.sent.OnDamage = func(f blobstore.File) {
 		c.Log.Error("dropped a damaged file, which will be fetched again; check the disk", zap.String("sha256", f.SHA256))
 	}
@@ -163,5 +163,9 @@ func (w *worker) openStores() (err error) {
 		w.bucket = &bucket{remote.Folder(c.CopyCheckpoints), c.CopyCheckpoints, w.outbox, c.Log}
 		w.copies = newReplicator(w.bucket.send, c.CopyCheckpoints, w.outbox, c.Log)
 	}
-	return w.openShardCache()
+	if err := w.openShardCache(); err != nil {
+		return err
+	}
+	w.shareBudget()
+	return nil
 }

@@ -39,6 +39,13 @@ func (w *warning) withdraw(job string) {
 	}
 }
 
+func (w *warning) forget(job string) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	delete(w.raised, job)
+	w.outbox.Forget(job, w.topic)
+}
+
 func (w *warning) tell(job, text string) {
 	m := note(job, text)
 	m.GetNote().Topic = w.topic

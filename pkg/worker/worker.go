@@ -61,6 +61,7 @@ type worker struct {
 	times       *timeline.Recorder
 	connected   atomic.Bool // there is a session with a coordinator
 	outbox      *session.Outbox
+	trim        chan struct{} // wakes evicting; has room for one
 
 	learned      atomic.Pointer[[]string]        // the coordinators, once a leader has named them
 	reachability atomic.Pointer[pb.Reachability] // nil until a leader has checked it
@@ -74,7 +75,8 @@ func Run(ctx context.Context, c Config) (err error) {
 	if err := c.Validate(); err != nil {
 		return err
 	}
-	w := &worker{config: c, reporter: &reporter{}, times: timeline.New(), outbox: session.NewOutbox(), incarnation: newIncarnation(), memory: budget{limit: c.Faults.MemoryLimit()}}
+	w := &worker{config: c, reporter: &reporter{}, times: timeline.New(), outbox: session.NewOutbox(), trim: make(chan struct{}, 1),
+		incarnation: newIncarnation(), memory: budget{limit: c.Faults.MemoryLimit()}}
 	if w.disk, err = openDisk(c); err != nil {
 		return err
 	}
@@ -145,8 +147,8 @@ func (w *worker) serve(ctx context.Context, listener net.Listener, audit *audit)
 	talking, hangUp := context.WithCancel(context.WithoutCancel(ctx))
 	defer hangUp()
 	a := &agent{
-		stopTimeout: c.StopTimeout,
-		world:       others, probe: others.probe, id: c.ID, orders: orders, prepare: w.prepare, newest: w.disk.newest, save: w.disk.save, remove: w.remove,
+		stopTimeout: c.StopTimeout, use: w.disk.train, released: w.released,
+		world: others, probe: others.probe, id: c.ID, orders: orders, prepare: w.prepare, newest: w.disk.newest, save: w.disk.save, remove: w.remove,
 		stores: w.stores, copies: w.copies, restore: w.restore, memory: &w.memory, outbox: w.outbox, reporter: w.reporter, times: w.times, audit: audit, log: c.Log,
 	}
 	g, ctx := errgroup.WithContext(ctx)
@@ -154,6 +156,7 @@ func (w *worker) serve(ctx context.Context, listener net.Listener, audit *audit)
 	g.Go(func() error { return server.Serve(w.endpoint.Listener()) })
 	g.Go(func() error { return s.Run(talking) })
 	g.Go(func() error { return serveMetrics(ctx) })
+	g.Go(func() error { return w.evicting(ctx) })
 	watching, stopWatching := context.WithCancel(talking)
 	g.Go(func() error { return watch.run(watching) })
 	g.Go(func() error {

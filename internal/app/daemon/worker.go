@@ -85,6 +85,7 @@ func (w *workerNode) addFlags(f *pflag.FlagSet) {
 	f.StringVar(&conf.Metrics, "metrics-listen", "", "address at which to serve metrics for Prometheus, host:port (default: none)")
 	f.StringVar(&conf.DataDir, "data-dir", "", "cache directory for shards, uploads, checkpoints and models; each worker needs its own")
 	f.StringSliceVar(&conf.DataRoots, "data-roots", nil, "directories whose files jobs may name, with absolute paths: DIR,DIR,… (default: all but --data-dir and keys)")
+	f.Var(gibibytes{&conf.CacheSize}, "cache-size", "size limit of all caches together, in GiB: checkpoints, models, shards, uploads and --data-cache; the default shrinks to half of the disk space")
 	f.Var(gibibytes{&conf.SentData}, "sent-data", "size limit of the cache of uploads, in GiB; 0 accepts none")
 	f.Var(gibibytes{&conf.ShardCache}, "shard-cache", "size limit of the cache of dataset shards, in GiB; the default shrinks to half of the disk space")
 	addDataCacheFlag(f, &conf.ImageCache)

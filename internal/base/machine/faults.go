@@ -13,6 +13,8 @@ type Faults struct {
 	Disk func() time.Duration
 	// Full reports whether the disk has no room for uploads, checkpoints and models.
 	Full func() bool
+	// Space returns the free and the total bytes of the disk, in place of the real ones.
+	Space func() (free, total int64)
 	// Memory returns the bytes that a worker may use, or 0 for those of the real machine.
 	Memory func() int64
 	// Speed is the operations per second that a worker reports instead of measuring them, unless it is 0.
@@ -52,7 +54,11 @@ func (f Faults) NoSpace() error {
 
 // DiskSpace returns the free and the total bytes of the file system of dir, or zeros if unknown.
 func (f Faults) DiskSpace(dir string) (free, total int64) {
-	free, total = diskSpace(dir)
+	if f.Space != nil {
+		free, total = f.Space()
+	} else {
+		free, total = diskSpace(dir)
+	}
 	if f.NoSpace() != nil {
 		free = 0
 	}

@@ -34,12 +34,26 @@ func (s *Store) expect(ctx context.Context, files []File) ([]File, error) {
 	if len(missing) == 0 {
 		return nil, nil
 	}
+	if s.BeforeGrowth != nil {
+		defer s.Hold(files...)()
+		s.BeforeGrowth(s.lacking(missing))
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if err := s.makeRoomLocked(files); err != nil {
 		return nil, err
 	}
 	return missing, s.reserveLocked(missing)
+}
+
+// lacking returns the bytes of some missing files that have yet to arrive, or 0 if they exceed the limit.
+func (s *Store) lacking(missing []File) (n int64) {
+	for _, f := range missing {
+		if n += f.Size - min(s.arrived(f), f.Size); f.Size > s.limit || n > s.limit {
+			return 0
+		}
+	}
+	return n
 }
 
 func (s *Store) makeRoomLocked(files []File) error {

@@ -51,13 +51,15 @@ const DefaultLimit = 100 << 30
 //
 // Its methods may be called from any goroutine. Only one process may use the directory.
 type Store struct {
-	// OnDamage, if not nil, is called after a damaged file was dropped. Set it and the next two
+	// OnDamage, if not nil, is called after a damaged file was dropped. Set it and the next three
 	// fields before the first use.
 	OnDamage func(File)
 	// Reclaim, if not nil, deletes other files of the disk when eviction cannot make room there. It must
 	// not call the store.
 	Reclaim func()
-	Faults  machine.Faults
+	// BeforeGrowth, if not nil, is called before files of some size arrive. It may call the store.
+	BeforeGrowth func(size int64)
+	Faults       machine.Faults
 
 	noUploads bool
 	dir       string
@@ -238,6 +240,7 @@ func (s *Store) finish(ctx context.Context, f File, running *checker) error {
 		return errors.Join(ErrDiffers, os.Truncate(part, 0))
 	}
 	if err == nil {
+		_ = os.Chtimes(part, time.Time{}, time.Now()) // a file server's clock may differ from that of later uses
 		s.mu.Lock()
 		err = atomicfile.Rename(part, s.path("files", f.SHA256))
 		s.mu.Unlock()

@@ -53,7 +53,11 @@ func (c mixedCluster) in(t *testing.T) mixedCluster {
 // startMixed starts worker i, counted from 0.
 func (c mixedCluster) startMixed(i int) {
 	isas := tensor.ISAs()
-	c.startWorker(fmt.Sprintf("w%d", i+1), "LOCKSTEP_ISA="+isas[i%len(isas)])
+	env := []string{"LOCKSTEP_ISA=" + isas[i%len(isas)]}
+	if i == 1 { // for checkCheckpointSize, w2 keeps the checkpoints of jobs that have succeeded
+		env = append(env, "LOCKSTEP_SAVE_TO="+filepath.Join(c.dir, "w2", "checkpoints"))
+	}
+	c.startWorker(fmt.Sprintf("w%d", i+1), env...)
 }
 
 // oneHash trains a job on one worker, on two, and on three of which one is killed and replaced. It

@@ -71,6 +71,7 @@ type machine struct {
 	speed  float64       // operations per second; see workLayer
 	memory int64         // bytes; 0 means those of the real machine
 	store  int64         // the limit of the blob store; 0 is the default
+	budget int64         // --cache-size of a worker, in bytes; 0 is the default
 	busy   atomic.Int64  // nanoseconds of computing
 	hung   atomic.Bool   // computing stands still, while the rest of the process runs
 	nan    atomic.Uint32 // if not 0, the bits of a result
@@ -171,7 +172,7 @@ func (c *cluster) coordinator(m *machine, p *process) func(context.Context) erro
 
 func (c *cluster) workerOn(m *machine, p *process) func(context.Context) error {
 	conf := worker.Config{
-		ID: m.id, Listen: m.address, Advertise: m.advertise, Listener: p.port.Listen(m.address), DataDir: filepath.Join(m.disk, "data"), Threads: 1, ImageCache: c.cache,
+		ID: m.id, Listen: m.address, Advertise: m.advertise, Listener: p.port.Listen(m.address), DataDir: filepath.Join(m.disk, "data"), Threads: 1, ImageCache: c.cache, CacheSize: m.budget,
 		Audit: filepath.Join(m.disk, "audit"), Secure: secure.Config{Insecure: true, Dialer: p.port}, Log: c.log.Named(m.id), Kinds: kinds(m, p),
 		Faults: machines.Faults{Full: m.full.Load, Disk: m.writeTime, Memory: func() int64 { return m.memory }, Speed: m.speed},
 	}
