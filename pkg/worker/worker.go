@@ -146,11 +146,7 @@ func (w *worker) serve(ctx context.Context, listener net.Listener, audit *audit)
 	// The session outlives ctx until the agent has left its ring and the last copies are reported.
 	talking, hangUp := context.WithCancel(context.WithoutCancel(ctx))
 	defer hangUp()
-	a := &agent{
-		stopTimeout: c.StopTimeout, use: w.disk.train, released: w.released,
-		world: others, probe: others.probe, id: c.ID, orders: orders, prepare: w.prepare, newest: w.disk.newest, save: w.disk.save, remove: w.remove,
-		stores: w.stores, copies: w.copies, restore: w.restore, memory: &w.memory, outbox: w.outbox, reporter: w.reporter, times: w.times, audit: audit, log: c.Log,
-	}
+	a := w.newAgent(others, orders, audit)
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return server.Serve(listener) })
 	g.Go(func() error { return server.Serve(w.endpoint.Listener()) })
@@ -174,6 +170,16 @@ func (w *worker) serve(ctx context.Context, listener net.Listener, audit *audit)
 		c.Ready(w.address)
 	}
 	return g.Wait()
+}
+
+// newAgent returns the agent, which carries out orders.
+func (w *worker) newAgent(others *peers, orders <-chan session.Order, audit *audit) *agent {
+	c := w.config
+	return &agent{
+		stopTimeout: c.StopTimeout, use: w.disk.train, released: w.released,
+		world: others, probe: others.probe, id: c.ID, orders: orders, prepare: w.prepare, newest: w.disk.newest, save: w.disk.save, remove: w.remove,
+		stores: w.stores, copies: w.copies, restore: w.restore, memory: &w.memory, outbox: w.outbox, reporter: w.reporter, times: w.times, audit: audit, log: c.Log,
+	}
 }
 
 // register adds the services of a worker to its server.
