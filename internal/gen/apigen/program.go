@@ -84,10 +84,48 @@ func (w *writer) use(o types.Object) {
 	case *types.Var:
 		fmt.Fprintln(&w.body, w.assign(types.NewPointer(o.Type()), "&"+name))
 	case *types.Func:
-		fmt.Fprintln(&w.body, w.assign(o.Type(), name))
+		w.function(o.Signature(), name)
 	case *types.TypeName:
 		fmt.Fprintf(&w.body, "\nfunc _(x *%s) {\n%s\n}\n\n", name, strings.Join(w.members(o.Type(), name), "\n"))
 	}
+}
+
+// function declares a use of a function. A generic one is used once with each type that its constraints list.
+func (w *writer) function(f *types.Signature, name string) {
+	if f.TypeParams().Len() == 0 {
+		fmt.Fprintln(&w.body, w.assign(f, name))
+	}
+	var choices [][]types.Type
+	uses := 0
+	for p := range f.TypeParams().TypeParams() {
+		choices = append(choices, allowed(p.Constraint()))
+		uses = max(uses, len(choices[len(choices)-1]))
+	}
+	for n := range uses {
+		var args []types.Type
+		var names []string
+		for _, c := range choices {
+			args = append(args, c[n%len(c)])
+			names = append(names, w.spell(c[n%len(c)].String()))
+		}
+		instance, _ := types.Instantiate(nil, f, args, false) // it fails only if it validates
+		fmt.Fprintln(&w.body, w.assign(instance, name+"["+strings.Join(names, ", ")+"]"))
+	}
+}
+
+// allowed returns the types that a constraint lists, or int if it lists none.
+func allowed(constraint types.Type) (all []types.Type) {
+	for embedded := range constraint.Underlying().(*types.Interface).EmbeddedTypes() {
+		if union, ok := embedded.(*types.Union); ok {
+			for term := range union.Terms() {
+				all = append(all, term.Type())
+			}
+		}
+	}
+	if all == nil {
+		return []types.Type{types.Typ[types.Int]}
+	}
+	return all
 }
 
 // assign returns a declaration that needs a value of that type. Programs can use a value whose type they

@@ -18,6 +18,7 @@ type inner struct { Deep bool }
 func (Box) Get() Size { return 0 }
 type Getter interface { Get() Size }
 func New(n Size, more ...string) *Box { return nil }
+func Set[T bool | float64, U any](T, U) {}
 `
 
 type module map[string]*types.Package
@@ -59,6 +60,8 @@ func TestProgramCompilesUntilTheAPIBreaks(t *testing.T) {
 		{"interface {", "interface { Put();", true},
 		{"...string", "[]string", true},
 		{"func New", "func Make", true},
+		{"bool | float64", "bool | float64 | string", false},
+		{"bool | float64", "bool", true},
 	} {
 		changed := strings.Replace(strings.Replace(released, c.old, c.new, 1), "\n", "\nimport \"m/moved\"\nvar _ moved.Size\n", 1)
 		changed = strings.Replace(changed, "return 0", "panic(0)", 1)
