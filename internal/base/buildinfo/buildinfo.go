@@ -9,7 +9,7 @@ import (
 )
 
 // Number is the release that this source is, or will be. deploy/version.sh reads it.
-const Number = "0.4"
+const Number = "0.5"
 
 // Edition is the numerics version: from the same job and data, builds of the
 // same edition train the same model, bit for bit. It covers everything else that a model
@@ -24,6 +24,10 @@ const Number = "0.4"
 // Coordinators admit only workers and coordinators of their own edition. If a ring mixed
 // editions, its replicas would differ, and a healthy machine would be blamed for it.
 const Edition = 6
+
+// LogVersion is the version of the entries in the Raft log. Raise it, at most once per release, when operations or
+// their effects change. A coordinator reads the entries of earlier versions, but forms a group only with its own.
+const LogVersion = 2
 
 // version is set by the linker (see the Makefile).
 var version string

@@ -42,7 +42,8 @@ func TestReleasedDataOpens(t *testing.T) {
 				t.Run(name, func(t *testing.T) {
 					c := s.cluster(t, source)
 					s.jobs(c)
-					s.datasetsAndLimits(c)
+					// From 0.4 on workers hold no uploads, so a dataset must be added again after a restore.
+					s.datasetsAndLimits(c, source != "c1" && commit != "d163333" && commit != "0ec33f1")
 				})
 			}
 			if commit == "d163333" {
@@ -215,10 +216,13 @@ func hasFileOf(dir, content string) (found bool) {
 	return found
 }
 
-func (s stored) datasetsAndLimits(c *cluster) {
+func (s stored) datasetsAndLimits(c *cluster, addAgain bool) {
 	t, at := c.t, "--coordinators="+c.addresses[0]
 	s.compare(t, "want/limits.json", lockstep(t, "cluster", "limit", "--json", at))
 	s.compare(t, "want/datasets.json", lockstep(t, "data", "list", "--json", at))
+	if addAgain {
+		lockstep(t, "data", "add", "flats", s.path("data/table.csv"), at)
+	}
 	c.finish(c.submit(s.path("data/table.yaml"), "data.name=flats"))
 }
 
