@@ -155,11 +155,15 @@ func LockWorker(dataDir string) (io.Closer, error) {
 	if err := os.MkdirAll(dataDir, 0o700); err != nil {
 		return nil, fmt.Errorf("--data-dir: %w", err)
 	}
-	lock, err := filelock.TryLock(filepath.Join(dataDir, "lock"))
+	path := filepath.Join(dataDir, "lock")
+	lock, err := filelock.TryLock(path)
 	if errors.Is(err, filelock.ErrLocked) {
-		return nil, fmt.Errorf("a worker is running in %s: stop it first; each worker needs its own --data-dir", dataDir)
+		return nil, fmt.Errorf("a worker is running in %s (%s): stop it first, or give another --data-dir; each worker needs its own", dataDir, filelock.Holder(path, "its machine is not known"))
+	} else if err != nil {
+		return nil, fmt.Errorf("--data-dir %s: %w", dataDir, err)
 	}
-	return lock, err
+	filelock.SetHolder(path, "a starting worker")
+	return lock, nil
 }
 
 // greet checks that the cluster accepts an identity, at the addresses given if they are new. It returns

@@ -28,7 +28,7 @@ func (s Store) lock(id string) (io.Closer, error) {
 		case errors.As(err, new(*fs.PathError)):
 			return nil, fmt.Errorf("keep runs: %w", err)
 		case !errors.Is(err, filelock.ErrLocked):
-			return io.NopCloser(nil), nil // the file system has no locks
+			return io.NopCloser(nil), nil // a run is worth recording without its lock
 		}
 	}
 	return nil, fmt.Errorf("keep runs: another process records %s", id)
@@ -40,8 +40,7 @@ func (s Store) recording(id string) bool {
 	if _, err := os.Stat(path); err != nil {
 		return true
 	}
-	lock, err := filelock.TryLock(path)
-	return err != nil || lock.Close() != nil
+	return filelock.Held(path)
 }
 
 // settled returns the run, or a copy that says that it was interrupted if its file says that it
