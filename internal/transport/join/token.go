@@ -10,6 +10,9 @@ import (
 	"os"
 	"regexp"
 	"strings"
+	"unicode"
+
+	"golang.org/x/text/unicode/norm"
 )
 
 // The text of a token is lks_KIND_ID_AUTHORITY_SECRET, whose last three parts are lower-case base32.
@@ -112,6 +115,20 @@ const MaxName = 63
 // ValidName reports whether a worker or user that joins may have this name.
 func ValidName(name string) bool {
 	return name != "" && name == CleanName(name) && !strings.HasPrefix(name, tokenPrefix)
+}
+
+// WorkerName returns a valid name that resembles wish, which may be any host name: büro-pc becomes buro-pc.
+func WorkerName(wish string) string {
+	name := CleanName(strings.Map(func(r rune) rune {
+		if unicode.Is(unicode.Mn, r) { // an accent
+			return -1
+		}
+		return r
+	}, norm.NFD.String(wish)))
+	if !ValidName(name) {
+		return "worker"
+	}
+	return name
 }
 
 // CleanName returns name without the characters that names may not have.

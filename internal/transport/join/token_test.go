@@ -81,3 +81,14 @@ func TestReadToken(t *testing.T) {
 		}
 	}
 }
+
+func TestWorkerNameOfAnyHost(t *testing.T) {
+	for host, want := range map[string]string{
+		"gpu_1.lan": "gpu_1.lan", "büro-pc": "buro-pc", "Anna's PC": "Anna-s-PC", "b\xfcro": "b-ro", "(none)": "none-",
+		strings.Repeat("x", 300): strings.Repeat("x", MaxName), "工作站": "worker", "": "worker", "lks_1": "worker",
+	} {
+		if got := WorkerName(host); got != want || !ValidName(got) {
+			t.Errorf("WorkerName(%q) = %q, want %q", host, got, want)
+		}
+	}
+}

@@ -89,13 +89,14 @@ func Issue(dir, name string, hosts []string, now time.Time) error {
 	return issue(dir, name, template, now)
 }
 
-// addHosts makes a certificate valid for these host names and IP addresses, and for loopback.
+// addHosts makes a certificate valid for these host names and IP addresses, and for loopback. It leaves
+// out the names that no certificate can hold.
 func addHosts(template *x509.Certificate, hosts []string) {
 	for _, h := range append([]string{"localhost", "127.0.0.1", "::1"}, hosts...) {
 		if ip := net.ParseIP(h); ip != nil {
 			template.IPAddresses = append(template.IPAddresses, ip)
-		} else {
-			template.DNSNames = append(template.DNSNames, h)
+		} else if name := asciiHost(h); name != "" {
+			template.DNSNames = append(template.DNSNames, name)
 		}
 	}
 }
