@@ -8,13 +8,31 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// Revoke revokes the certificates that have been issued to a user or machine so far, and closes
-// their connections. It needs the role admin.
+// Revoke revokes the certificates that have been issued to a user or machine so far, and the tokens
+// that it has had, and closes its connections. It needs the role admin.
 func (c *Client) Revoke(ctx context.Context, r *pb.RevokeRequest) error {
-	return c.retryConn(ctx, func(ctx context.Context, conn *grpc.ClientConn) (bool, error) {
-		_, err := pb.NewCertificatesClient(conn).Revoke(ctx, r)
+	_, err := c.RevokeAccess(ctx, r)
+	return err
+}
+
+// RevokeAccess is Revoke, and also returns the IDs of the tokens.
+func (c *Client) RevokeAccess(ctx context.Context, r *pb.RevokeRequest) (tokenIDs []string, err error) {
+	err = c.retryConn(ctx, func(ctx context.Context, conn *grpc.ClientConn) (bool, error) {
+		response, err := pb.NewCertificatesClient(conn).Revoke(ctx, r)
+		tokenIDs = response.GetTokenIds()
 		return false, err
 	})
+	return tokenIDs, err
+}
+
+// Identities lists the users and workers that have joined, in the order of their names. It needs the role admin.
+func (c *Client) Identities(ctx context.Context) (all []*pb.Identity, err error) {
+	err = c.retryConn(ctx, func(ctx context.Context, conn *grpc.ClientConn) (bool, error) {
+		response, err := pb.NewCertificatesClient(conn).ListIdentities(ctx, &pb.ListIdentitiesRequest{})
+		all = response.GetIdentities()
+		return false, err
+	})
+	return all, err
 }
 
 // Revocations lists the revocations in the order of their names. It needs the role admin.

@@ -40,7 +40,7 @@ func newOp(kind string) Op {
 		&Revoke{}, &Submit{}, &Start{}, &Hold{}, &Progress{}, &Saved{}, &Broken{},
 		&Done{}, &Fail{}, &Cancel{}, &Resume{}, &Note{}, &Delete{}, &AddData{}, &RemoveData{}, &Restrict{}, &Verdict{}, &Pass{},
 		&Stored{}, &Lost{}, &Rewind{}, &Reclaim{}, &Mismatch{}, &StartSearch{}, &RecordTrial{}, &EndSearch{},
-		&Invite{}, &Calibrate{}, &PutToken{}, &UseToken{},
+		&Invite{}, &Calibrate{}, &PutToken{}, &UseToken{}, &PutIdentity{},
 	} {
 		if op.kind() == kind {
 			return op

@@ -44,3 +44,24 @@ func (o *Revoke) apply(s *State, c Command) (string, error) {
 
 // Revocations returns the revocations in the order of their names. The caller must not change them.
 func (s *State) Revocations() []Revocation { return s.revoked }
+
+// RevokedAt returns when all certificates of a user or machine were revoked. It returns the zero time if they were not,
+// or if the name has joined again since. The state does not know of later certificates from `lockstep certs`.
+func (s *State) RevokedAt(name string) time.Time {
+	r := s.revocation(name)
+	if r.At.IsZero() || slices.ContainsFunc(s.identities, func(id Identity) bool { return id.Name == name && !r.covers(id) }) {
+		return time.Time{}
+	}
+	return r.At
+}
+
+// revocation returns the revocation of all certificates of a name, or the zero value.
+func (s *State) revocation(name string) Revocation {
+	i, found := slices.BinarySearchFunc(s.revoked, name, func(r Revocation, name string) int { return cmp.Compare(r.Name, name) })
+	if !found || s.revoked[i].KeepSerial != "" {
+		return Revocation{}
+	}
+	return s.revoked[i]
+}
+
+func (r Revocation) covers(id Identity) bool { return r.Name == id.Name && !id.Joined.After(r.At) }

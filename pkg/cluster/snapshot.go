@@ -34,11 +34,13 @@ type snapshot struct {
 	// Tokens has the hashes of the tokens, and Joined the workers that have joined with one.
 	Tokens []Token        `json:"tokens,omitempty"`
 	Joined []JoinedWorker `json:"joined,omitempty"`
+	// Identities has the users and workers that have joined.
+	Identities []Identity `json:"identities,omitempty"`
 }
 
 // Snapshot returns the state as bytes: equal states give equal bytes.
 func (s *State) Snapshot() ([]byte, error) {
-	b, err := json.Marshal(snapshot{snapshotVersion, s.last, s.mark, s.Jobs(), s.deleted, s.limits, s.allData(), s.faulty, s.passed, s.revoked, s.Searches(), s.tokens, s.joined})
+	b, err := json.Marshal(snapshot{snapshotVersion, s.last, s.mark, s.Jobs(), s.deleted, s.limits, s.allData(), s.faulty, s.passed, s.revoked, s.Searches(), s.tokens, s.joined, s.identities})
 	if err != nil {
 		return nil, fmt.Errorf("snapshot: %w", err)
 	}
@@ -50,7 +52,7 @@ func (s *State) Snapshot() ([]byte, error) {
 func (s *State) Clone() *State {
 	c := &State{jobs: make(map[string]*Job, len(s.jobs)), last: s.last, mark: s.mark, deleted: s.deleted, limits: s.limits, data: maps.Clone(s.data), passed: s.passed}
 	c.faulty, c.revoked, c.searches, c.reserved = s.faulty, s.revoked, maps.Clone(s.searches), maps.Clone(s.reserved)
-	c.tokens, c.joined = s.tokens, s.joined
+	c.tokens, c.joined, c.identities = s.tokens, s.joined, s.identities
 	for id, j := range s.jobs {
 		c.jobs[id] = j
 	}
@@ -79,6 +81,7 @@ func Restore(r io.Reader) (*State, error) {
 	s := NewState()
 	s.last, s.mark, s.deleted, s.limits, s.passed = snap.Last, snap.Mark, snap.Deleted, snap.Limits, snap.Passed
 	s.faulty, s.revoked, s.tokens, s.joined = snap.Faulty, snap.Revoked, snap.Tokens, snap.Joined
+	s.identities = snap.Identities
 	for _, j := range snap.Jobs {
 		j.Key = cmp.Or(j.Key, j.ID)
 		s.put(j)

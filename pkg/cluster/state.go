@@ -203,6 +203,8 @@ type State struct {
 	joined  []JoinedWorker      // likewise
 
 	searches map[string]*Search // by id
+
+	identities []Identity // the one changed longest ago first; never changed, only replaced
 }
 
 // NewState returns the state before the first command.

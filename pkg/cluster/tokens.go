@@ -12,7 +12,7 @@ const (
 	maxTokens = 10_000
 	// keepExpired is how long a token is kept after it has expired, to tell its owner so.
 	keepExpired = 30 * 24 * time.Hour
-	// maxJoined is the number of workers whose names stay reserved while they are away; the oldest go first.
+	// maxJoined is the number of workers whose names stay reserved while they are away; those not seen for longest go first.
 	maxJoined = 10_000
 )
 
@@ -79,7 +79,7 @@ func (o *UseToken) apply(s *State, _ Command) (string, error) {
 		return "", fmt.Errorf("%w: token %s was revoked", ErrInvalid, o.ID)
 	}
 	if o.Worker.Name != "" && !slices.Contains(s.joined, o.Worker) {
-		if slices.ContainsFunc(s.joined, func(w JoinedWorker) bool { return w.Name == o.Worker.Name }) {
+		if s.reserves(o.Worker.Name) {
 			return "", fmt.Errorf("%w: the name %s is taken", ErrStale, o.Worker.Name)
 		}
 		s.joined = append(slices.Clone(s.joined[max(0, len(s.joined)+1-maxJoined):]), o.Worker)
@@ -93,10 +93,16 @@ func indexOfToken(all []Token, id string) int {
 	return slices.IndexFunc(all, func(t Token) bool { return t.ID == id })
 }
 
-// KeepAccess adds to s, the state of a backup, the revocations, tokens and names of workers in the state that
-// it replaces. What either has revoked stays revoked.
-func (s *State) KeepAccess(replaced *State) {
+// KeepAccess adds to s, the state of a backup, the revocations, tokens and identities in the state that it
+// replaces. What either has revoked stays revoked. It also revokes the workers that the replaced state has let
+// join with a token that the backup has revoked, and returns their names.
+func (s *State) KeepAccess(replaced *State) (returned []string) {
 	all := slices.Concat(s.revoked, replaced.revoked)
+	for _, id := range replaced.identities {
+		if s.tokenRevoked(id.Token) && !replaced.tokenRevoked(id.Token) && replaced.reserves(id.Name) {
+			all, returned = append(all, Revocation{Name: id.Name, At: id.Joined}), append(returned, id.Name)
+		}
+	}
 	slices.SortStableFunc(all, func(a, b Revocation) int { return cmp.Or(cmp.Compare(a.Name, b.Name), b.At.Compare(a.At)) })
 	s.revoked = slices.CompactFunc(all, func(a, b Revocation) bool { return a.Name == b.Name }) // the latest of each name
 	s.tokens, s.joined = slices.Clone(s.tokens), slices.Clone(s.joined)
@@ -108,14 +114,49 @@ func (s *State) KeepAccess(replaced *State) {
 		}
 	}
 	for _, w := range replaced.joined {
-		if !slices.ContainsFunc(s.joined, func(known JoinedWorker) bool { return known.Name == w.Name }) {
+		if !s.reserves(w.Name) {
 			s.joined = append(s.joined, w)
 		}
+	}
+	s.joined = slices.DeleteFunc(s.joined, func(w JoinedWorker) bool { return slices.Contains(returned, w.Name) })
+	s.identities = slices.Clone(s.identities)
+	for _, id := range replaced.identities {
+		if i := indexOfIdentity(s.identities, id); i < 0 {
+			s.identities = append(s.identities, id)
+		} else {
+			s.identities[i] = s.identities[i].merge(id)
+		}
+	}
+	return returned
+}
+
+func (s *State) tokenRevoked(id string) bool {
+	i := indexOfToken(s.tokens, id)
+	return i >= 0 && s.tokens[i].Revoked
+}
+
+// reserves reports whether a worker has joined under this name, and was not revoked since.
+func (s *State) reserves(name string) bool {
+	return slices.ContainsFunc(s.joined, func(w JoinedWorker) bool { return w.Name == name })
+}
+
+// HeldBy returns a test for the tokens that a user or worker has had: those that were created for or by the user,
+// and those that the worker has shown. If the token of a worker is not on record, any that workers have used counts.
+func (s *State) HeldBy(name string) func(Token) bool {
+	var shown []string
+	unrecorded := s.reserves(name)
+	for _, id := range s.identities {
+		if id.Name == name && id.Role == workerRole {
+			shown, unrecorded = append([]string{id.Token}, id.Spare...), id.Token == "" && unrecorded
+		}
+	}
+	return func(t Token) bool {
+		return t.User == name || t.CreatedBy == name || t.Role == workerRole && (slices.Contains(shown, t.ID) || unrecorded && t.Uses > 0)
 	}
 }
 
 // Tokens returns the tokens, oldest first. The caller must not change them.
 func (s *State) Tokens() []Token { return s.tokens }
 
-// JoinedWorkers returns the reserved names of workers, oldest first. The caller must not change them.
+// JoinedWorkers returns the reserved names of workers. The caller must not change them.
 func (s *State) JoinedWorkers() []JoinedWorker { return s.joined }

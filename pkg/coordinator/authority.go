@@ -121,8 +121,8 @@ type renewal struct {
 	c *Coordinator
 }
 
-// Renew names the coordinators, and renews the caller's certificate if that is due.
-func (s *renewal) Renew(ctx context.Context, _ *pb.RenewRequest) (*pb.Credentials, error) {
+// Renew names the coordinators, and renews the caller's certificate if that is due. It keeps the caller's identity up to date.
+func (s *renewal) Renew(ctx context.Context, r *pb.RenewRequest) (*pb.Credentials, error) {
 	c, old, now := s.c, certifiedOf(ctx).cert, s.c.conf.Faults.Now()
 	if old == nil || !secure.Renews(old) || callerOf(ctx).Role == secure.Machine {
 		return nil, status.Error(codes.FailedPrecondition, "only certificates from `lockstep join` renew themselves: create a new one with `lockstep certs`")
@@ -135,6 +135,7 @@ func (s *renewal) Renew(ctx context.Context, _ *pb.RenewRequest) (*pb.Credential
 		return nil, status.Error(codes.Unavailable, status.Convert(err).Message()) // another coordinator may have it
 	}
 	if !authority.Due(old, now) {
+		c.reportIdentity(ctx, old, r)
 		return c.credentials(nil)
 	}
 	cert, err := authority.Renew(old, c.revocations(), now)
@@ -143,6 +144,7 @@ func (s *renewal) Renew(ctx context.Context, _ *pb.RenewRequest) (*pb.Credential
 	} else if err != nil {
 		return nil, c.toStatus(err)
 	}
+	c.reportIdentity(ctx, cert, r)
 	c.log.Info("certificate renewed", zap.String("name", old.Subject.CommonName), zap.Time("until", cert.NotAfter))
 	return c.credentials(secure.EncodeCertificate(cert))
 }

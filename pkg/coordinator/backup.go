@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/hashicorp/raft"
+	"go.uber.org/zap"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -79,7 +80,7 @@ func (a *admin) Restore(stream grpc.ClientStreamingServer[pb.RestoreRequest, pb.
 	if n := len(a.c.fsm.clone().DataSets()); n > 0 {
 		return status.Errorf(codes.FailedPrecondition, "this cluster has %d named datasets, which the backup would replace: restore it into a new cluster", n)
 	}
-	state.KeepAccess(a.c.fsm.clone())
+	returned := state.KeepAccess(a.c.fsm.clone())
 	text, err := state.Snapshot()
 	if err != nil {
 		return a.c.toStatus(err)
@@ -87,6 +88,9 @@ func (a *admin) Restore(stream grpc.ClientStreamingServer[pb.RestoreRequest, pb.
 	meta := &raft.SnapshotMeta{Version: raft.SnapshotVersionMax, Size: int64(len(text))}
 	if err := a.c.raft.Restore(meta, bytes.NewReader(text), joinTimeout); err != nil {
 		return status.Errorf(codes.Internal, "restore: %v", err)
+	}
+	if len(returned) > 0 {
+		a.c.log.Warn("revoked the workers that had joined before the restore, with a token that the backup has revoked; they need a new token", zap.Strings("workers", returned))
 	}
 	a.jobs.wake()
 	return stream.SendAndClose(&pb.RestoreResponse{Jobs: int64(len(state.Jobs()))})

@@ -26,7 +26,8 @@ type certificates struct {
 	c *Coordinator
 }
 
-// Revoke commits a revocation, unless it would cut off a coordinator.
+// Revoke commits a revocation, unless it would cut off a coordinator. The tokens go first, so that the owner of
+// the name cannot join in between.
 func (s *certificates) Revoke(ctx context.Context, r *pb.RevokeRequest) (*pb.RevokeResponse, error) {
 	if !s.c.conf.Security.Enabled() {
 		return nil, status.Error(codes.FailedPrecondition, "this cluster does not use TLS, so it has no certificates to revoke")
@@ -40,13 +41,21 @@ func (s *certificates) Revoke(ctx context.Context, r *pb.RevokeRequest) (*pb.Rev
 				"or run `lockstep cluster remove %s` first", id, r.Name, id)
 		}
 	}
-	if _, err := s.c.propose(&cluster.Revoke{Name: r.Name, KeepSerial: r.KeepSerial}); err != nil {
+	held := s.c.fsm.clone().HeldBy(r.Name)
+	tokens, err := s.c.revokeTokens(held)
+	if err == nil {
+		_, err = s.c.propose(&cluster.Revoke{Name: r.Name, KeepSerial: r.KeepSerial})
+	}
+	if err == nil {
+		tokens, err = s.c.revokeTokens(held) // an administrator could create more until now
+	}
+	if err != nil {
 		return nil, s.c.toStatus(err)
 	}
-	s.c.log.Info("certificates revoked", zap.String("name", r.Name), zap.String("kept", r.KeepSerial), zap.String("by", userOf(ctx).name))
+	s.c.log.Info("certificates revoked", zap.String("name", r.Name), zap.String("kept", r.KeepSerial), zap.Strings("token_ids", tokens), zap.String("by", userOf(ctx).name))
 	// Certificates record whole seconds, and one that is issued after this call must be valid.
 	_ = ctxtime.Sleep(ctx, time.Second)
-	return &pb.RevokeResponse{}, nil
+	return &pb.RevokeResponse{TokenIds: tokens}, nil
 }
 
 // cutsOff reports whether r covers the certificate that a coordinator shows on a new connection.

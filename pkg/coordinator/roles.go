@@ -37,7 +37,7 @@ func requiredRole(method string) secure.Role {
 		return secure.Submit
 	case pb.Storage_Commit_FullMethodName: // restores the models of a backup
 		return secure.Admin
-	case pb.Group_State_FullMethodName:
+	case pb.Group_State_FullMethodName, pb.Certificates_RecordIdentity_FullMethodName:
 		return secure.Machine
 	}
 	switch service, _, _ := strings.Cut(strings.TrimPrefix(method, "/"), "/"); {

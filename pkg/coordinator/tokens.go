@@ -97,6 +97,24 @@ func (s *tokens) Revoke(ctx context.Context, r *pb.RevokeTokenRequest) (*pb.Revo
 	return &pb.RevokeTokenResponse{}, nil
 }
 
+// revokeTokens revokes the tokens for which held is true, and returns the IDs of those that have not expired.
+// It includes former values of Config.Token, because an operator may set one again.
+func (c *Coordinator) revokeTokens(held func(cluster.Token) bool) (ids []string, err error) {
+	for _, t := range slices.Concat(c.tokens(), c.fsm.tokens()) {
+		expired := !t.Expires.IsZero() && c.conf.Faults.Now().After(t.Expires)
+		if expired || !held(t) || slices.Contains(ids, t.ID) {
+			continue
+		}
+		if ids = append(ids, t.ID); !t.Revoked {
+			t.Revoked = true
+			if err := c.putToken(t); err != nil {
+				return nil, err
+			}
+		}
+	}
+	return ids, nil
+}
+
 // putToken commits a token or its revocation.
 func (c *Coordinator) putToken(t cluster.Token) error {
 	given, _ := join.ParseToken(c.conf.Token) // there may be none

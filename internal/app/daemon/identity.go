@@ -69,6 +69,9 @@ func otherKind(t join.Token) error {
 // enter completes the settings of a worker that has a token, or has joined before.
 func (w *workerNode) enter(ctx context.Context, flags *pflag.FlagSet, log *zap.Logger) (err error) {
 	conf := &w.conf
+	if conf.ID = strings.ToValidUTF8(conf.ID, "-"); conf.ID == "" && !flags.Changed("id") { // a host name may be any bytes, or none
+		conf.ID = "worker"
+	}
 	switch own := conf.Secure.Enabled() || conf.Secure.Insecure; {
 	case own && w.token != "":
 		return usererr.Usage(errors.New("--token cannot be combined with --tls-… or --insecure: the worker gets its certificate from the cluster"))
@@ -92,7 +95,7 @@ func (w *workerNode) enter(ctx context.Context, flags *pflag.FlagSet, log *zap.L
 		return err
 	}
 	r := w.identity.Record()
-	if flags.Changed("id") && !strings.HasPrefix(r.Name, conf.ID) {
+	if flags.Changed("id") && !strings.HasPrefix(r.Name, join.WorkerName(conf.ID)) {
 		log.Warn("--id has no effect, because the worker has joined under another name; to rename it, delete the folder identity in --data-dir, and join with a token", zap.String("name", r.Name))
 	}
 	conf.ID, conf.Secure, conf.Coordinators = r.Name, w.identity.Security(conf.Secure), slices.Concat(unknown(r, given), r.Coordinators)
@@ -119,7 +122,7 @@ func (w *workerNode) identify(ctx context.Context, given []string, log *zap.Logg
 		return err
 	}
 	defer lock.Close()
-	r := join.Request{Dir: join.NodeDir(w.conf.DataDir), Coordinators: given, Name: cmp.Or(join.CleanName(w.conf.ID), "worker"), Way: w.conf.Secure}
+	r := join.Request{Dir: join.NodeDir(w.conf.DataDir), Coordinators: given, Name: join.WorkerName(w.conf.ID), Way: w.conf.Secure}
 	noToken := errors.New("no token")
 	if w.token != "" {
 		if r.Token, noToken = readToken(w.token); noToken == nil && !r.Token.Worker {
@@ -127,6 +130,7 @@ func (w *workerNode) identify(ctx context.Context, given []string, log *zap.Logg
 		}
 	}
 	if id := w.identity; id != nil && (noToken != nil || r.Token.ID == id.Record().TokenID || id.Security(r.Way).Trusts(r.Token.Authority)) {
+		id.SetSpareToken(r.Token.ID)
 		err := id.Check(time.Now())
 		if r.KeepKey = err != nil; err == nil { // the key keeps the name, unless it was revoked
 			err = greet(ctx, id, r.Way, given)
@@ -227,6 +231,9 @@ func (w *workerNode) listen(ctx context.Context, given bool) (err error) {
 // keepRenewed renews the certificate of a worker that has joined, until ctx ends. Open connections go on.
 func (w *workerNode) keepRenewed(ctx context.Context) {
 	for w.identity != nil && ctxtime.Sleep(ctx, cmp.Or(w.interval, renewEvery)) == nil {
+		if token, err := join.ReadToken(w.token); err == nil { // its file may have changed
+			w.identity.SetSpareToken(token.ID)
+		}
 		renewed, err := w.identity.Renew(ctx, w.conf.Secure)
 		if expired := w.identity.Check(time.Now()); expired != nil {
 			err = expired

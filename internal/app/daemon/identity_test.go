@@ -141,12 +141,41 @@ func TestWorkerReturns(t *testing.T) {
 		t.Error("the key of an expired certificate was replaced")
 	}
 
+	spare := c.newToken() // replaces the first in the worker's settings
+	c.until("the cluster knows that the worker has it", func() bool {
+		enter("", "--token", spare)
+		all, _ := c.Identities(t.Context())
+		return len(all) == 1 && slices.ContainsFunc(all[0].SpareTokenIds, func(id string) bool { return strings.Contains(spare, id) })
+	})
 	if err := c.Revoke(t.Context(), &pb.RevokeRequest{Name: "gpu"}); err != nil {
 		t.Fatal(err)
 	}
 	enter("which was revoked: get a new token")
-	if enter("", "--token", c.token.Text()) == key {
+	for _, token := range []string{c.token.Text(), spare} {
+		enter("was revoked: ask an administrator for a new one", "--token", token)
+	}
+	if enter("", "--token", c.newToken()) == key {
 		t.Error("the key of a revoked certificate was kept")
+	}
+}
+
+func (c *joinable) newToken() string {
+	token := join.NewToken(true)
+	token.Authority = c.token.Authority
+	if _, err := c.CreateToken(c.t.Context(), &pb.CreateTokenRequest{Id: token.ID, SecretSha256: token.Hash(), Role: "worker", ValidSeconds: 3600}); err != nil {
+		c.t.Fatal(err)
+	}
+	return token.Text()
+}
+
+func TestWorkerOnAHostWithAnyName(t *testing.T) {
+	for host, want := range map[string]string{"": "worker", "b\xfcro": "b-ro", "büro pc": "büro pc"} {
+		w, cmd := &workerNode{}, &cobra.Command{}
+		w.addFlags(cmd.Flags())
+		w.conf.ID = host // the default of --id
+		if err := w.enter(t.Context(), cmd.Flags(), zap.NewNop()); err != nil || w.conf.ID != want {
+			t.Errorf("on %q the worker is %q: %v", host, w.conf.ID, err)
+		}
 	}
 }
 

@@ -126,7 +126,9 @@ func (id *Identity) Renew(ctx context.Context, way secure.Config, given ...strin
 	if err != nil {
 		return false, err
 	}
-	r := id.Record()
+	id.mu.Lock()
+	r, request := id.record, &pb.RenewRequest{TokenId: id.record.TokenID, SpareTokenId: id.spare}
+	id.mu.Unlock()
 	addresses := given
 	if len(given) == 0 {
 		addresses = r.Coordinators
@@ -137,7 +139,7 @@ func (id *Identity) Renew(ctx context.Context, way secure.Config, given ...strin
 			return nil, err
 		}
 		defer conn.Close()
-		got, err := pb.NewRenewalClient(conn).Renew(ctx, &pb.RenewRequest{})
+		got, err := pb.NewRenewalClient(conn).Renew(ctx, request)
 		switch s := status.Convert(err); {
 		case s.Code() == codes.Unauthenticated || strings.Contains(s.Message(), "tls: bad certificate"):
 			return nil, fmt.Errorf("%w of %s, which was revoked: %s", ErrRefused, r.Name, r.again(address))

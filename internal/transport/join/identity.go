@@ -30,8 +30,9 @@ const recordFile = "cluster.json"
 type Identity struct {
 	dir string
 
-	mu     sync.Mutex // guards record and its file
+	mu     sync.Mutex // guards what follows, and the file of record
 	record Record
+	spare  string // see SetSpareToken
 }
 
 // Record is the content of cluster.json. The Python client reads it too.
@@ -106,6 +107,14 @@ func (id *Identity) Record() Record {
 	id.mu.Lock()
 	defer id.mu.Unlock()
 	return id.record
+}
+
+// SetSpareToken sets the ID of a token with which the owner could join again. Renew reports it to the
+// cluster, so that revoking the owner revokes that token too.
+func (id *Identity) SetSpareToken(tokenID string) {
+	id.mu.Lock()
+	defer id.mu.Unlock()
+	id.spare = tokenID
 }
 
 // Check returns an error if the certificate cannot be used, so that its owner must join again.

@@ -135,7 +135,7 @@ func (a *Authority) Due(c *x509.Certificate, now time.Time) bool {
 // Renew returns the successor of the certificate of a worker or user, or ErrRevoked. The successor counts
 // as issued when its predecessor was. So a revocation covers both, even one that is not yet among revoked.
 func (a *Authority) Renew(c *x509.Certificate, revoked []Revocation, now time.Time) (*x509.Certificate, error) {
-	issued := issuedAt(c)
+	issued := IssuedAt(c)
 	for _, r := range revoked {
 		if r.Covers(c) {
 			return nil, ErrRevoked
@@ -147,8 +147,8 @@ func (a *Authority) Renew(c *x509.Certificate, revoked []Revocation, now time.Ti
 	return a.Sign(Subject{Name: c.Subject.CommonName, Role: CertifiedRole(c), Key: c.PublicKey}, issued, now)
 }
 
-// issuedAt returns the time at which a certificate counts as issued.
-func issuedAt(c *x509.Certificate) time.Time { return c.NotBefore.Add(backdateOf(c.Issuer)) }
+// IssuedAt returns the time at which a certificate counts as issued. A renewal does not change it.
+func IssuedAt(c *x509.Certificate) time.Time { return c.NotBefore.Add(backdateOf(c.Issuer)) }
 
 // backdateOf returns how long before their issue the certificates of an authority begin.
 func backdateOf(authority pkix.Name) time.Duration {

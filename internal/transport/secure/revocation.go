@@ -35,7 +35,7 @@ func Serial(c *x509.Certificate) string { return c.SerialNumber.Text(16) }
 
 // Covers reports whether r revokes the certificate.
 func (r Revocation) Covers(c *x509.Certificate) bool {
-	return c.Subject.CommonName == r.Name && !issuedAt(c).After(r.At) && Serial(c) != r.KeepSerial
+	return c.Subject.CommonName == r.Name && !IssuedAt(c).After(r.At) && Serial(c) != r.KeepSerial
 }
 
 // RevocationList is a node's copy of the cluster's revocations. It is kept in a file, so that it

@@ -4,7 +4,7 @@
 // 	protoc        v3.21.12
 // source: lockstep/v1/certificates.proto
 
-// Revocation of the certificates of users and machines.
+// The users and workers that have joined, and the revocation of certificates.
 
 package lockstepv1
 
@@ -142,7 +142,9 @@ func (x *RevokeRequest) GetKeepSerial() string {
 }
 
 type RevokeResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The tokens that the owner of the name has had. They are revoked now.
+	TokenIds      []string `protobuf:"bytes,1,rep,name=token_ids,json=tokenIds,proto3" json:"token_ids,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -175,6 +177,13 @@ func (x *RevokeResponse) ProtoReflect() protoreflect.Message {
 // Deprecated: Use RevokeResponse.ProtoReflect.Descriptor instead.
 func (*RevokeResponse) Descriptor() ([]byte, []int) {
 	return file_lockstep_v1_certificates_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *RevokeResponse) GetTokenIds() []string {
+	if x != nil {
+		return x.TokenIds
+	}
+	return nil
 }
 
 type ListRevocationsRequest struct {
@@ -257,6 +266,265 @@ func (x *ListRevocationsResponse) GetRevocations() []*Revocation {
 	return nil
 }
 
+// Identity is a user or worker that has joined. A user with certificates of two roles has two.
+type Identity struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// worker, view, submit or admin.
+	Role string `protobuf:"bytes,2,opt,name=role,proto3" json:"role,omitempty"`
+	// Like expires, it is not set for a worker that has joined under release 0.4 and has not been back.
+	Joined *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=joined,proto3" json:"joined,omitempty"`
+	// The token with which it has joined; empty if it needed none, or that is not known.
+	TokenId string `protobuf:"bytes,4,opt,name=token_id,json=tokenId,proto3" json:"token_id,omitempty"`
+	// Further tokens that a worker has had.
+	SpareTokenIds []string `protobuf:"bytes,5,rep,name=spare_token_ids,json=spareTokenIds,proto3" json:"spare_token_ids,omitempty"`
+	// The end of its newest certificate.
+	Expires *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=expires,proto3" json:"expires,omitempty"`
+	// When it was revoked, if it was.
+	Revoked       *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=revoked,proto3" json:"revoked,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Identity) Reset() {
+	*x = Identity{}
+	mi := &file_lockstep_v1_certificates_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Identity) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Identity) ProtoMessage() {}
+
+func (x *Identity) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_certificates_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Identity.ProtoReflect.Descriptor instead.
+func (*Identity) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_certificates_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *Identity) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *Identity) GetRole() string {
+	if x != nil {
+		return x.Role
+	}
+	return ""
+}
+
+func (x *Identity) GetJoined() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Joined
+	}
+	return nil
+}
+
+func (x *Identity) GetTokenId() string {
+	if x != nil {
+		return x.TokenId
+	}
+	return ""
+}
+
+func (x *Identity) GetSpareTokenIds() []string {
+	if x != nil {
+		return x.SpareTokenIds
+	}
+	return nil
+}
+
+func (x *Identity) GetExpires() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Expires
+	}
+	return nil
+}
+
+func (x *Identity) GetRevoked() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Revoked
+	}
+	return nil
+}
+
+type ListIdentitiesRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListIdentitiesRequest) Reset() {
+	*x = ListIdentitiesRequest{}
+	mi := &file_lockstep_v1_certificates_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListIdentitiesRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListIdentitiesRequest) ProtoMessage() {}
+
+func (x *ListIdentitiesRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_certificates_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListIdentitiesRequest.ProtoReflect.Descriptor instead.
+func (*ListIdentitiesRequest) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_certificates_proto_rawDescGZIP(), []int{6}
+}
+
+type ListIdentitiesResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Identities    []*Identity            `protobuf:"bytes,1,rep,name=identities,proto3" json:"identities,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListIdentitiesResponse) Reset() {
+	*x = ListIdentitiesResponse{}
+	mi := &file_lockstep_v1_certificates_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListIdentitiesResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListIdentitiesResponse) ProtoMessage() {}
+
+func (x *ListIdentitiesResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_certificates_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListIdentitiesResponse.ProtoReflect.Descriptor instead.
+func (*ListIdentitiesResponse) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_certificates_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *ListIdentitiesResponse) GetIdentities() []*Identity {
+	if x != nil {
+		return x.Identities
+	}
+	return nil
+}
+
+type RecordIdentityRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Identity      *Identity              `protobuf:"bytes,1,opt,name=identity,proto3" json:"identity,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RecordIdentityRequest) Reset() {
+	*x = RecordIdentityRequest{}
+	mi := &file_lockstep_v1_certificates_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RecordIdentityRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RecordIdentityRequest) ProtoMessage() {}
+
+func (x *RecordIdentityRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_certificates_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RecordIdentityRequest.ProtoReflect.Descriptor instead.
+func (*RecordIdentityRequest) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_certificates_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *RecordIdentityRequest) GetIdentity() *Identity {
+	if x != nil {
+		return x.Identity
+	}
+	return nil
+}
+
+type RecordIdentityResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RecordIdentityResponse) Reset() {
+	*x = RecordIdentityResponse{}
+	mi := &file_lockstep_v1_certificates_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RecordIdentityResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RecordIdentityResponse) ProtoMessage() {}
+
+func (x *RecordIdentityResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_certificates_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RecordIdentityResponse.ProtoReflect.Descriptor instead.
+func (*RecordIdentityResponse) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_certificates_proto_rawDescGZIP(), []int{9}
+}
+
 var File_lockstep_v1_certificates_proto protoreflect.FileDescriptor
 
 const file_lockstep_v1_certificates_proto_rawDesc = "" +
@@ -271,14 +539,33 @@ const file_lockstep_v1_certificates_proto_rawDesc = "" +
 	"\rRevokeRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1f\n" +
 	"\vkeep_serial\x18\x02 \x01(\tR\n" +
-	"keepSerial\"\x10\n" +
-	"\x0eRevokeResponse\"\x18\n" +
+	"keepSerial\"-\n" +
+	"\x0eRevokeResponse\x12\x1b\n" +
+	"\ttoken_ids\x18\x01 \x03(\tR\btokenIds\"\x18\n" +
 	"\x16ListRevocationsRequest\"T\n" +
 	"\x17ListRevocationsResponse\x129\n" +
-	"\vrevocations\x18\x01 \x03(\v2\x17.lockstep.v1.RevocationR\vrevocations2\xaf\x01\n" +
+	"\vrevocations\x18\x01 \x03(\v2\x17.lockstep.v1.RevocationR\vrevocations\"\x95\x02\n" +
+	"\bIdentity\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
+	"\x04role\x18\x02 \x01(\tR\x04role\x122\n" +
+	"\x06joined\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x06joined\x12\x19\n" +
+	"\btoken_id\x18\x04 \x01(\tR\atokenId\x12&\n" +
+	"\x0fspare_token_ids\x18\x05 \x03(\tR\rspareTokenIds\x124\n" +
+	"\aexpires\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\aexpires\x124\n" +
+	"\arevoked\x18\a \x01(\v2\x1a.google.protobuf.TimestampR\arevoked\"\x17\n" +
+	"\x15ListIdentitiesRequest\"O\n" +
+	"\x16ListIdentitiesResponse\x125\n" +
+	"\n" +
+	"identities\x18\x01 \x03(\v2\x15.lockstep.v1.IdentityR\n" +
+	"identities\"J\n" +
+	"\x15RecordIdentityRequest\x121\n" +
+	"\bidentity\x18\x01 \x01(\v2\x15.lockstep.v1.IdentityR\bidentity\"\x18\n" +
+	"\x16RecordIdentityResponse2\xe5\x02\n" +
 	"\fCertificates\x12A\n" +
 	"\x06Revoke\x12\x1a.lockstep.v1.RevokeRequest\x1a\x1b.lockstep.v1.RevokeResponse\x12\\\n" +
-	"\x0fListRevocations\x12#.lockstep.v1.ListRevocationsRequest\x1a$.lockstep.v1.ListRevocationsResponseB>Z<github.com/lockstep-ml/lockstep/proto/lockstep/v1;lockstepv1b\x06proto3"
+	"\x0fListRevocations\x12#.lockstep.v1.ListRevocationsRequest\x1a$.lockstep.v1.ListRevocationsResponse\x12Y\n" +
+	"\x0eListIdentities\x12\".lockstep.v1.ListIdentitiesRequest\x1a#.lockstep.v1.ListIdentitiesResponse\x12Y\n" +
+	"\x0eRecordIdentity\x12\".lockstep.v1.RecordIdentityRequest\x1a#.lockstep.v1.RecordIdentityResponseB>Z<github.com/lockstep-ml/lockstep/proto/lockstep/v1;lockstepv1b\x06proto3"
 
 var (
 	file_lockstep_v1_certificates_proto_rawDescOnce sync.Once
@@ -292,27 +579,41 @@ func file_lockstep_v1_certificates_proto_rawDescGZIP() []byte {
 	return file_lockstep_v1_certificates_proto_rawDescData
 }
 
-var file_lockstep_v1_certificates_proto_msgTypes = make([]protoimpl.MessageInfo, 5)
+var file_lockstep_v1_certificates_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
 var file_lockstep_v1_certificates_proto_goTypes = []any{
 	(*Revocation)(nil),              // 0: lockstep.v1.Revocation
 	(*RevokeRequest)(nil),           // 1: lockstep.v1.RevokeRequest
 	(*RevokeResponse)(nil),          // 2: lockstep.v1.RevokeResponse
 	(*ListRevocationsRequest)(nil),  // 3: lockstep.v1.ListRevocationsRequest
 	(*ListRevocationsResponse)(nil), // 4: lockstep.v1.ListRevocationsResponse
-	(*timestamppb.Timestamp)(nil),   // 5: google.protobuf.Timestamp
+	(*Identity)(nil),                // 5: lockstep.v1.Identity
+	(*ListIdentitiesRequest)(nil),   // 6: lockstep.v1.ListIdentitiesRequest
+	(*ListIdentitiesResponse)(nil),  // 7: lockstep.v1.ListIdentitiesResponse
+	(*RecordIdentityRequest)(nil),   // 8: lockstep.v1.RecordIdentityRequest
+	(*RecordIdentityResponse)(nil),  // 9: lockstep.v1.RecordIdentityResponse
+	(*timestamppb.Timestamp)(nil),   // 10: google.protobuf.Timestamp
 }
 var file_lockstep_v1_certificates_proto_depIdxs = []int32{
-	5, // 0: lockstep.v1.Revocation.at:type_name -> google.protobuf.Timestamp
-	0, // 1: lockstep.v1.ListRevocationsResponse.revocations:type_name -> lockstep.v1.Revocation
-	1, // 2: lockstep.v1.Certificates.Revoke:input_type -> lockstep.v1.RevokeRequest
-	3, // 3: lockstep.v1.Certificates.ListRevocations:input_type -> lockstep.v1.ListRevocationsRequest
-	2, // 4: lockstep.v1.Certificates.Revoke:output_type -> lockstep.v1.RevokeResponse
-	4, // 5: lockstep.v1.Certificates.ListRevocations:output_type -> lockstep.v1.ListRevocationsResponse
-	4, // [4:6] is the sub-list for method output_type
-	2, // [2:4] is the sub-list for method input_type
-	2, // [2:2] is the sub-list for extension type_name
-	2, // [2:2] is the sub-list for extension extendee
-	0, // [0:2] is the sub-list for field type_name
+	10, // 0: lockstep.v1.Revocation.at:type_name -> google.protobuf.Timestamp
+	0,  // 1: lockstep.v1.ListRevocationsResponse.revocations:type_name -> lockstep.v1.Revocation
+	10, // 2: lockstep.v1.Identity.joined:type_name -> google.protobuf.Timestamp
+	10, // 3: lockstep.v1.Identity.expires:type_name -> google.protobuf.Timestamp
+	10, // 4: lockstep.v1.Identity.revoked:type_name -> google.protobuf.Timestamp
+	5,  // 5: lockstep.v1.ListIdentitiesResponse.identities:type_name -> lockstep.v1.Identity
+	5,  // 6: lockstep.v1.RecordIdentityRequest.identity:type_name -> lockstep.v1.Identity
+	1,  // 7: lockstep.v1.Certificates.Revoke:input_type -> lockstep.v1.RevokeRequest
+	3,  // 8: lockstep.v1.Certificates.ListRevocations:input_type -> lockstep.v1.ListRevocationsRequest
+	6,  // 9: lockstep.v1.Certificates.ListIdentities:input_type -> lockstep.v1.ListIdentitiesRequest
+	8,  // 10: lockstep.v1.Certificates.RecordIdentity:input_type -> lockstep.v1.RecordIdentityRequest
+	2,  // 11: lockstep.v1.Certificates.Revoke:output_type -> lockstep.v1.RevokeResponse
+	4,  // 12: lockstep.v1.Certificates.ListRevocations:output_type -> lockstep.v1.ListRevocationsResponse
+	7,  // 13: lockstep.v1.Certificates.ListIdentities:output_type -> lockstep.v1.ListIdentitiesResponse
+	9,  // 14: lockstep.v1.Certificates.RecordIdentity:output_type -> lockstep.v1.RecordIdentityResponse
+	11, // [11:15] is the sub-list for method output_type
+	7,  // [7:11] is the sub-list for method input_type
+	7,  // [7:7] is the sub-list for extension type_name
+	7,  // [7:7] is the sub-list for extension extendee
+	0,  // [0:7] is the sub-list for field type_name
 }
 
 func init() { file_lockstep_v1_certificates_proto_init() }
@@ -326,7 +627,7 @@ func file_lockstep_v1_certificates_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_lockstep_v1_certificates_proto_rawDesc), len(file_lockstep_v1_certificates_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   5,
+			NumMessages:   10,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -4,7 +4,7 @@
 // - protoc             v3.21.12
 // source: lockstep/v1/certificates.proto
 
-// Revocation of the certificates of users and machines.
+// The users and workers that have joined, and the revocation of certificates.
 
 package lockstepv1
 
@@ -23,6 +23,8 @@ const _ = grpc.SupportPackageIsVersion9
 const (
 	Certificates_Revoke_FullMethodName          = "/lockstep.v1.Certificates/Revoke"
 	Certificates_ListRevocations_FullMethodName = "/lockstep.v1.Certificates/ListRevocations"
+	Certificates_ListIdentities_FullMethodName  = "/lockstep.v1.Certificates/ListIdentities"
+	Certificates_RecordIdentity_FullMethodName  = "/lockstep.v1.Certificates/RecordIdentity"
 )
 
 // CertificatesClient is the client API for Certificates service.
@@ -31,10 +33,14 @@ const (
 //
 // Certificates is served by every coordinator, to administrators.
 type CertificatesClient interface {
-	// Revoke revokes all certificates that have been issued to a name so far.
+	// Revoke revokes all certificates that have been issued to a name so far, and the tokens that its owner has had.
 	Revoke(ctx context.Context, in *RevokeRequest, opts ...grpc.CallOption) (*RevokeResponse, error)
 	// ListRevocations lists the revocations in the order of their names.
 	ListRevocations(ctx context.Context, in *ListRevocationsRequest, opts ...grpc.CallOption) (*ListRevocationsResponse, error)
+	// ListIdentities lists the users and workers that have joined, in the order of their names.
+	ListIdentities(ctx context.Context, in *ListIdentitiesRequest, opts ...grpc.CallOption) (*ListIdentitiesResponse, error)
+	// RecordIdentity tells the leader of a certificate that a follower has seen. It is only for coordinators.
+	RecordIdentity(ctx context.Context, in *RecordIdentityRequest, opts ...grpc.CallOption) (*RecordIdentityResponse, error)
 }
 
 type certificatesClient struct {
@@ -65,16 +71,40 @@ func (c *certificatesClient) ListRevocations(ctx context.Context, in *ListRevoca
 	return out, nil
 }
 
+func (c *certificatesClient) ListIdentities(ctx context.Context, in *ListIdentitiesRequest, opts ...grpc.CallOption) (*ListIdentitiesResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ListIdentitiesResponse)
+	err := c.cc.Invoke(ctx, Certificates_ListIdentities_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *certificatesClient) RecordIdentity(ctx context.Context, in *RecordIdentityRequest, opts ...grpc.CallOption) (*RecordIdentityResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(RecordIdentityResponse)
+	err := c.cc.Invoke(ctx, Certificates_RecordIdentity_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // CertificatesServer is the server API for Certificates service.
 // All implementations must embed UnimplementedCertificatesServer
 // for forward compatibility.
 //
 // Certificates is served by every coordinator, to administrators.
 type CertificatesServer interface {
-	// Revoke revokes all certificates that have been issued to a name so far.
+	// Revoke revokes all certificates that have been issued to a name so far, and the tokens that its owner has had.
 	Revoke(context.Context, *RevokeRequest) (*RevokeResponse, error)
 	// ListRevocations lists the revocations in the order of their names.
 	ListRevocations(context.Context, *ListRevocationsRequest) (*ListRevocationsResponse, error)
+	// ListIdentities lists the users and workers that have joined, in the order of their names.
+	ListIdentities(context.Context, *ListIdentitiesRequest) (*ListIdentitiesResponse, error)
+	// RecordIdentity tells the leader of a certificate that a follower has seen. It is only for coordinators.
+	RecordIdentity(context.Context, *RecordIdentityRequest) (*RecordIdentityResponse, error)
 	mustEmbedUnimplementedCertificatesServer()
 }
 
@@ -90,6 +120,12 @@ func (UnimplementedCertificatesServer) Revoke(context.Context, *RevokeRequest) (
 }
 func (UnimplementedCertificatesServer) ListRevocations(context.Context, *ListRevocationsRequest) (*ListRevocationsResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ListRevocations not implemented")
+}
+func (UnimplementedCertificatesServer) ListIdentities(context.Context, *ListIdentitiesRequest) (*ListIdentitiesResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ListIdentities not implemented")
+}
+func (UnimplementedCertificatesServer) RecordIdentity(context.Context, *RecordIdentityRequest) (*RecordIdentityResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method RecordIdentity not implemented")
 }
 func (UnimplementedCertificatesServer) mustEmbedUnimplementedCertificatesServer() {}
 func (UnimplementedCertificatesServer) testEmbeddedByValue()                      {}
@@ -148,6 +184,42 @@ func _Certificates_ListRevocations_Handler(srv interface{}, ctx context.Context,
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Certificates_ListIdentities_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ListIdentitiesRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(CertificatesServer).ListIdentities(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Certificates_ListIdentities_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(CertificatesServer).ListIdentities(ctx, req.(*ListIdentitiesRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Certificates_RecordIdentity_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(RecordIdentityRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(CertificatesServer).RecordIdentity(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Certificates_RecordIdentity_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(CertificatesServer).RecordIdentity(ctx, req.(*RecordIdentityRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // Certificates_ServiceDesc is the grpc.ServiceDesc for Certificates service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -162,6 +234,14 @@ var Certificates_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "ListRevocations",
 			Handler:    _Certificates_ListRevocations_Handler,
+		},
+		{
+			MethodName: "ListIdentities",
+			Handler:    _Certificates_ListIdentities_Handler,
+		},
+		{
+			MethodName: "RecordIdentity",
+			Handler:    _Certificates_RecordIdentity_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

@@ -112,8 +112,13 @@ func (x *JoinRequest) GetFrom() string {
 	return ""
 }
 
+// RenewRequest names the tokens that the caller has, so that revoking the caller revokes them too.
 type RenewRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The token with which the caller has joined. It counts only if the cluster has no record of that.
+	TokenId string `protobuf:"bytes,1,opt,name=token_id,json=tokenId,proto3" json:"token_id,omitempty"`
+	// The token in a worker's present settings.
+	SpareTokenId  string `protobuf:"bytes,2,opt,name=spare_token_id,json=spareTokenId,proto3" json:"spare_token_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -146,6 +151,20 @@ func (x *RenewRequest) ProtoReflect() protoreflect.Message {
 // Deprecated: Use RenewRequest.ProtoReflect.Descriptor instead.
 func (*RenewRequest) Descriptor() ([]byte, []int) {
 	return file_lockstep_v1_tokens_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *RenewRequest) GetTokenId() string {
+	if x != nil {
+		return x.TokenId
+	}
+	return ""
+}
+
+func (x *RenewRequest) GetSpareTokenId() string {
+	if x != nil {
+		return x.SpareTokenId
+	}
+	return ""
 }
 
 // Credentials has what a worker or user needs to reach the cluster.
@@ -621,8 +640,10 @@ const file_lockstep_v1_tokens_proto_rawDesc = "" +
 	"\x04name\x18\x04 \x01(\tR\x04name\x12\x1d\n" +
 	"\n" +
 	"public_key\x18\x05 \x01(\fR\tpublicKey\x12\x12\n" +
-	"\x04from\x18\x06 \x01(\tR\x04from\"\x0e\n" +
-	"\fRenewRequest\"u\n" +
+	"\x04from\x18\x06 \x01(\tR\x04from\"O\n" +
+	"\fRenewRequest\x12\x19\n" +
+	"\btoken_id\x18\x01 \x01(\tR\atokenId\x12$\n" +
+	"\x0espare_token_id\x18\x02 \x01(\tR\fspareTokenId\"u\n" +
 	"\vCredentials\x12 \n" +
 	"\vcertificate\x18\x01 \x01(\fR\vcertificate\x12 \n" +
 	"\vauthorities\x18\x02 \x01(\fR\vauthorities\x12\"\n" +

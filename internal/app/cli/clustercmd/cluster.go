@@ -33,7 +33,7 @@ const manageTimeout = 2 * time.Minute
 func NewCluster() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "cluster",
-		Short: "Change the coordinators of a running cluster, back it up, limit users, revoke certificates",
+		Short: "Change the coordinators of a running cluster, back it up, list, limit and revoke users",
 		RunE:  func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 		Args:  cobra.NoArgs,
 	}
@@ -49,6 +49,7 @@ long as a quorum of the others is alive and has all uploads, checkpoints and mod
 				}
 				return removeCoordinator(ctx, c, out, args)
 			}),
+		newMembers(),
 		newRevoke(),
 		newLimit(),
 		newReady(),

@@ -24,9 +24,13 @@ func newRevoke() *cobra.Command {
 	var asJSON bool
 	cmd := &cobra.Command{
 		Use:   "revoke [NAME]",
-		Short: "Revoke the certificates of a user or machine; without NAME, list the revocations",
+		Short: "Revoke the certificates and tokens of a user or machine; without NAME, list the revocations",
 		Long: `Revoke all certificates that have been issued to NAME so far. Coordinators and
 workers refuse them and close their open connections. The jobs of NAME go on.
+
+The tokens that NAME has had are revoked too, so that it cannot join again: those
+that were created for or by a user, and those that a worker has shown. Other workers
+that have joined with such a token stay, but new ones need a new token.
 
 Certificates that are issued afterwards are valid. If the replacement exists
 already, name it with --keep-cert; that also undoes a revocation of that certificate.`,
@@ -44,16 +48,7 @@ already, name it with --keep-cert; that also undoes a revocation of that certifi
 				}
 			}
 			return s.Ask(cmd.Context(), func(ctx context.Context, c *client.Client) error {
-				if request != nil {
-					if err := c.Revoke(ctx, request); err != nil {
-						return err
-					}
-				}
-				all, err := c.Revocations(ctx)
-				if err != nil {
-					return err
-				}
-				return printRevocations(cmd.OutOrStdout(), all, asJSON)
+				return revoke(ctx, cmd, c, request, asJSON)
 			})
 		},
 	}
@@ -61,6 +56,36 @@ already, name it with --keep-cert; that also undoes a revocation of that certifi
 	cmd.Flags().StringVar(&keep, "keep-cert", "", "certificate file of NAME that stays valid")
 	cliflag.JSON(cmd, &asJSON)
 	return cmd
+}
+
+// revoke sends the request unless it is nil, lists the revocations, and says what the request has revoked.
+func revoke(ctx context.Context, cmd *cobra.Command, c *client.Client, request *pb.RevokeRequest, asJSON bool) (err error) {
+	done := revoked{name: request.GetName(), now: time.Now()}
+	if request != nil {
+		if done.tokenIDs, err = c.RevokeAccess(ctx, request); err != nil {
+			return err
+		}
+	}
+	all, err := c.Revocations(ctx)
+	if err == nil {
+		err = printRevocations(cmd.OutOrStdout(), all, done, asJSON)
+	}
+	if err != nil || request == nil {
+		return err
+	}
+	if done.tokens, err = c.Tokens(ctx); err == nil {
+		done.members, err = c.Identities(ctx)
+	}
+	if err != nil { // the leader may be of an earlier release
+		fmt.Fprintf(cmd.ErrOrStderr(), "lockstep: warning: the certificates of %s are revoked; check its tokens with `lockstep token list`: %v\n", done.name, err)
+		return nil
+	}
+	out := cmd.OutOrStdout()
+	if asJSON {
+		out = cmd.ErrOrStderr()
+	}
+	_, err = fmt.Fprintf(out, "\n%s\n", strings.Join(done.describe(), "\n"))
+	return err
 }
 
 // revokeRequest checks the arguments. keep and own are certificate files, and may be empty.
@@ -85,10 +110,20 @@ func revokeRequest(name, keep, own string) (*pb.RevokeRequest, error) {
 	return r, nil
 }
 
-func printRevocations(out io.Writer, all []*pb.Revocation, asJSON bool) error {
-	list, rows := []secure.Revocation{}, [][]string{{"NAME", "REVOKED IF ISSUED UP TO", "EXCEPT SERIAL NUMBER"}}
+// revocationView is a revocation in JSON. Only the one that the command has just made has its tokens.
+type revocationView struct {
+	secure.Revocation
+	Tokens []string `json:"tokens,omitempty"`
+}
+
+func printRevocations(out io.Writer, all []*pb.Revocation, done revoked, asJSON bool) error {
+	list, rows := []revocationView{}, [][]string{{"NAME", "REVOKED IF ISSUED UP TO", "EXCEPT SERIAL NUMBER"}}
 	for _, r := range all {
-		list = append(list, secure.Revocation{Name: r.Name, At: r.At.AsTime(), KeepSerial: r.KeepSerial})
+		v := revocationView{Revocation: secure.Revocation{Name: r.Name, At: r.At.AsTime(), KeepSerial: r.KeepSerial}}
+		if r.Name == done.name {
+			v.Tokens = done.tokenIDs
+		}
+		list = append(list, v)
 		rows = append(rows, []string{r.Name, r.At.AsTime().Format(time.RFC3339), display.Dash(r.KeepSerial)})
 	}
 	if asJSON {

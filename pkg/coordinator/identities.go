@@ -1,0 +1,117 @@
+package coordinator
+
+import (
+	"context"
+	"crypto/x509"
+	"time"
+
+	"go.uber.org/zap"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/status"
+
+	"github.com/lockstep-ml/lockstep/internal/transport/join"
+	"github.com/lockstep-ml/lockstep/internal/transport/secure"
+	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+// The state records a user or worker when it joins. Each call of Renew compares the record with the caller's
+// certificate, and corrects it. Workers call every hour and users with every command, so a record that is missing
+// or was not committed repairs itself.
+
+// identityTimeout bounds the time that a renewal waits for the leader, which it does not need.
+const identityTimeout = time.Second
+
+// identityOf returns the owner of a certificate, who has joined with this token.
+func identityOf(cert *x509.Certificate, tokenID string) cluster.Identity {
+	return cluster.Identity{
+		Name: cert.Subject.CommonName, Role: secure.CertifiedRole(cert).String(), Token: tokenID,
+		Joined: secure.IssuedAt(cert).UTC(), Expires: cert.NotAfter.UTC(),
+	}
+}
+
+// reportIdentity tells the leader about the caller of Renew, unless the state has all of that.
+func (c *Coordinator) reportIdentity(ctx context.Context, cert *x509.Certificate, r *pb.RenewRequest) {
+	id := identityOf(cert, "")
+	if join.ValidID(r.TokenId) {
+		id.Token = r.TokenId
+	}
+	if join.ValidID(r.SpareTokenId) {
+		id.Spare = []string{r.SpareTokenId}
+	}
+	if c.fsm.knows(id) || c.leaderAddress() == "" {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, identityTimeout)
+	defer cancel()
+	conn, err := c.conns.get(c.leaderAddress())
+	if err == nil {
+		_, err = pb.NewCertificatesClient(conn).RecordIdentity(ctx, &pb.RecordIdentityRequest{Identity: toIdentity(cluster.Standing{Identity: id})})
+	}
+	if err != nil {
+		c.log.Debug("could not record an identity; the next renewal tries again", zap.String("name", id.Name), zap.Error(err))
+	}
+}
+
+// RecordIdentity commits what a coordinator has seen of a user or worker.
+func (s *certificates) RecordIdentity(ctx context.Context, r *pb.RecordIdentityRequest) (*pb.RecordIdentityResponse, error) {
+	m := r.GetIdentity()
+	id := cluster.Identity{
+		Name: m.GetName(), Role: m.GetRole(), Token: m.GetTokenId(), Spare: m.GetSpareTokenIds(),
+		Joined: m.GetJoined().AsTime(), Expires: m.GetExpires().AsTime(),
+	}
+	return &pb.RecordIdentityResponse{}, s.c.toStatus(s.c.putIdentity(ctx, id))
+}
+
+// putIdentity commits an identity, unless it is known or a rolling upgrade is under way.
+func (c *Coordinator) putIdentity(ctx context.Context, id cluster.Identity) error {
+	if c.fsm.knows(id) || !c.fsm.clone().HasIdentities() && c.hasOldPeer(ctx) {
+		return nil
+	}
+	_, err := c.propose(&cluster.PutIdentity{Identity: id})
+	return err
+}
+
+// hasOldPeer reports whether a coordinator of release 0.4 is running in the group. It would stop at a log entry
+// with a PutIdentity.
+func (c *Coordinator) hasOldPeer(ctx context.Context) bool {
+	for id, address := range c.raft.Members() {
+		if id == c.conf.ID {
+			continue
+		}
+		conn, err := c.conns.get(address)
+		if err == nil {
+			ctx, cancel := context.WithTimeout(metadata.AppendToOutgoingContext(context.WithoutCancel(ctx), forwardedKey, "1"), identityTimeout)
+			_, err = pb.NewCertificatesClient(conn).ListIdentities(ctx, &pb.ListIdentitiesRequest{})
+			cancel()
+		}
+		if status.Code(err) == codes.Unimplemented {
+			return true
+		}
+	}
+	return false
+}
+
+// ListIdentities lists the users and workers that have joined.
+func (s *certificates) ListIdentities(context.Context, *pb.ListIdentitiesRequest) (*pb.ListIdentitiesResponse, error) {
+	out := &pb.ListIdentitiesResponse{}
+	for _, id := range s.c.fsm.clone().Identities() {
+		out.Identities = append(out.Identities, toIdentity(id))
+	}
+	return out, nil
+}
+
+func toIdentity(id cluster.Standing) *pb.Identity {
+	return &pb.Identity{
+		Name: id.Name, Role: id.Role, TokenId: id.Token, SpareTokenIds: id.Spare,
+		Joined: toTime(id.Joined), Expires: toTime(id.Expires), Revoked: toTime(id.Revoked),
+	}
+}
+
+// knows reports whether the state has all that id says.
+func (f *fsm) knows(id cluster.Identity) bool {
+	f.mu.RLock()
+	defer f.mu.RUnlock()
+	return f.state.Knows(id)
+}
