@@ -31,8 +31,8 @@ func (l *leader) adoptModels() {
 	var arrived time.Time
 	for ctxtime.Sleep(l.ctx, copyEvery) == nil {
 		l.mu.Lock()
-		if l.arrived != arrived { // the new worker may have some
-			arrived, retries = l.arrived, map[string]backoffState{}
+		if l.arrivals.last[0] != arrived { // the new worker may have some
+			arrived, retries = l.arrivals.last[0], map[string]backoffState{}
 		}
 		l.mu.Unlock()
 		for _, j := range l.c.fsm.jobs() {

@@ -90,7 +90,8 @@ type Config struct {
 	// elect another. Failover takes this time and that of the election. It is longer if the
 	// disk of DataDir is slow. Default 400ms.
 	ElectionTimeout time.Duration
-	// HeartbeatInterval is the time between the heartbeats of a worker. Default 500ms.
+	// HeartbeatInterval is the time between the heartbeats of a worker. With many workers it grows, up to
+	// a third of WorkerTTL. Default 500ms.
 	HeartbeatInterval time.Duration
 	// WorkerTTL is how long a worker may be silent before it counts as lost. It must
 	// be at least three heartbeats, so that one late packet loses no worker. Default 3s.

@@ -62,6 +62,7 @@ type Coordinator struct {
 
 	toWorkers *connPool // see connTo
 	tunnels   *tunnels
+	throttles throttles
 
 	submissions submissions
 	intake      *intake.Intake
@@ -109,7 +110,7 @@ func open(conf Config) (*Coordinator, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &Coordinator{conf: conf, revoked: revoked, log: conf.Log.Named(conf.ID), fsm: newFSM()}
+	c := &Coordinator{conf: conf, revoked: revoked, log: conf.Log.Named(conf.ID), fsm: newFSM(), throttles: newThrottles()}
 	c.prepare, c.intake = c.receive, intake.New(conf.Kinds, conf.Children, conf.SubmitTimeout, c.log)
 	c.stopping, c.stop = context.WithCancel(context.Background())
 	c.ended, c.end = context.WithCancel(context.Background())
@@ -357,10 +358,4 @@ func (c *Coordinator) proposeAsync(op cluster.Op) (answer func() (job string, er
 }
 
 // leaderAddress returns the address of the leader, or "" if this node knows of none.
-func (c *Coordinator) leaderAddress() string {
-	address, id := c.raft.LeaderWithID()
-	if a, ok := c.raft.Members()[string(id)]; ok {
-		return a
-	}
-	return string(address)
-}
+func (c *Coordinator) leaderAddress() string { return c.raft.LeaderAddress() }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -38,10 +39,11 @@ type leader struct {
 	// blocked maps the id of a search to the reason why its next trial cannot be submitted.
 	blocked sync.Map
 	places  lastPlaces
+	paced   atomic.Pointer[pacing]
 
 	mu       sync.Mutex // guards what follows
-	settled  bool       // see cluster.View
-	arrived  time.Time  // when a worker last opened a session
+	settling settling
+	arrivals arrivals
 	sessions map[string]*session
 	live     map[string]*live
 	cleaned  string // the key of the last deleted job that cleanLocked has seen
@@ -103,9 +105,11 @@ func newLeader(ctx context.Context, c *Coordinator) *leader {
 		done: make(chan struct{}), kick: make(chan struct{}, 1), counted: time.Now(),
 		sessions: map[string]*session{}, live: map[string]*live{}, places: lastPlaces{turn: make(chan struct{}, 1)},
 	}
+	l.settling = settling{began: l.since, progress: l.since}
 	if deleted := c.fsm.deleted(); len(deleted) > 0 {
 		l.cleaned = deleted[len(deleted)-1]
 	}
+	l.pace()
 	l.ctx, l.end = context.WithCancel(ctx)
 	go func() {
 		defer close(l.done)
@@ -142,6 +146,7 @@ func (l *leader) loop() {
 		if err := l.reconcile(); err != nil && l.ctx.Err() == nil {
 			l.log.Warn("could not commit a decision", zap.Error(err))
 		}
+		_ = ctxtime.Sleep(l.ctx, l.paced.Load().rest) // the select notices the end
 	}
 }
 
@@ -149,6 +154,7 @@ func (l *leader) loop() {
 // workers and commits their progress.
 func (l *leader) reconcile() error {
 	l.expire(time.Now())
+	l.pace()
 	for range planRounds {
 		decisions := l.c.fsm.plan(l.view(time.Now()))
 		ops := make([]cluster.Op, len(decisions))
@@ -241,7 +247,7 @@ func (l *leader) due(j *cluster.Job, now time.Time) cluster.Op {
 		return p.takeLocked(j, now)
 	}
 	limit := max(l.c.conf.StallTimeout, l.c.conf.WorkerTTL) << min(max(j.Attempts-1, 0), 10)
-	if now.Sub(p.reported) >= limit && len(j.Blames) == 0 {
+	if now.Sub(p.reported) >= limit && len(j.Blames) == 0 && l.settling.settled {
 		p.reported = now
 		return &cluster.Broken{Job: j.ID, Generation: j.Generation, Blame: cluster.Blame{
 			Error: fmt.Sprintf("no progress reported for %s", limit),

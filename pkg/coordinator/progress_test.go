@@ -68,7 +68,8 @@ func TestLeaderWaitsWhileWorkersArrive(t *testing.T) {
 		{ttl - 1, 0, false}, {ttl, 0, true}, {ttl, ttl - time.Millisecond, false}, {2 * ttl, 2*ttl - time.Millisecond, false},
 		{2 * ttl, 2*ttl - conf.ReconnectGrace, true}, {maxSettleFactor * ttl, maxSettleFactor * ttl, true},
 	} {
-		l := &leader{c: &Coordinator{fsm: f, conf: conf}, since: began, arrived: began.Add(c.arrived)}
+		l := idleLeader(f, began)
+		l.arrivals.add(began.Add(c.arrived))
 		if got := l.view(began.Add(c.after)).Settled; got != c.settled {
 			t.Errorf("%s after the election, %s after an arrival: settled %v", c.after, c.after-c.arrived, got)
 		}

@@ -70,8 +70,12 @@ func (r *reachability) recheck() {
 // from time to time while it is unreachable.
 func (l *leader) watchReachability(s *session) {
 	for pause := minRecheck; s.hello.Tunnels; pause = min(2*pause, maxRecheck) {
+		release, err := l.awaitCheck(s)
+		if err != nil {
+			return
+		}
 		problem := l.c.addressProblem(s.ctx, s.hello)
-		if s.ctx.Err() != nil {
+		if release(); s.ctx.Err() != nil {
 			return
 		}
 		l.setVerdict(s, problem)
@@ -89,6 +93,23 @@ func (l *leader) watchReachability(s *session) {
 			return
 		}
 	}
+}
+
+// awaitCheck waits until it is a worker's turn to be checked. One that has a verdict can work meanwhile, so
+// it lets the workers go first that wait for their admission.
+func (l *leader) awaitCheck(s *session) (release func(), err error) {
+	l.mu.Lock()
+	known := s.reach.verdict != nil
+	l.mu.Unlock()
+	if !known {
+		return l.c.throttles.checks.Acquire(s.ctx)
+	}
+	for l.congested() {
+		if err := ctxtime.Sleep(s.ctx, minRecheck); err != nil {
+			return nil, err
+		}
+	}
+	return l.c.throttles.rechecks.Acquire(s.ctx)
 }
 
 // addressProblem returns why other machines cannot connect to a worker, or "".

@@ -37,9 +37,11 @@ type session struct {
 	ctx          context.Context // ends with the session
 	cancel       context.CancelCauseFunc
 	connected    bool
-	leaving      bool      // the worker stops, and only reports what it finishes; set by the goroutine that receives
-	seen         time.Time // when its last message arrived
-	busy         bool      // that message is being committed, so later ones wait unread
+	leaving      bool // the worker stops, and only reports what it finishes; set by the goroutine that receives
+	opened       time.Time
+	heartbeat    time.Duration // the interval that the worker was told
+	seen         time.Time     // when its last message arrived
+	busy         bool          // that message is being committed, so later ones wait unread
 	left         time.Time
 	throughput   cluster.Pace // the last one reported
 	throughputAt time.Time
@@ -77,7 +79,7 @@ func (l *leader) enter(ctx context.Context, hello *pb.Hello) (*session, error) {
 	}
 	s := &session{
 		hello: hello, out: make(chan *pb.ConnectResponse, queueLength),
-		connected: true, seen: time.Now(),
+		connected: true, opened: time.Now(), heartbeat: l.paced.Load().heartbeat, seen: time.Now(),
 		held: map[string]cluster.Cursor{}, saved: map[string]cluster.Cursor{}, joined: map[string]uint64{}, assigned: map[string]uint64{},
 		finishing: map[string]bool{},
 	}
@@ -90,11 +92,11 @@ func (l *leader) enter(ctx context.Context, hello *pb.Hello) (*session, error) {
 		}
 	}
 	s.out <- &pb.ConnectResponse{Message: &pb.ConnectResponse_Welcome{Welcome: &pb.Welcome{
-		CoordinatorId: l.c.conf.ID, HeartbeatMs: l.c.conf.HeartbeatInterval.Milliseconds(), WorkerTtlMs: l.c.conf.WorkerTTL.Milliseconds(),
+		CoordinatorId: l.c.conf.ID, HeartbeatMs: s.heartbeat.Milliseconds(), WorkerTtlMs: l.c.conf.WorkerTTL.Milliseconds(),
 	}}}
 	l.mu.Lock()
 	if old := l.sessions[hello.WorkerId]; old != nil && old.connected {
-		if old.hello.Incarnation != hello.Incarnation && time.Since(old.seen) < 3*l.c.conf.HeartbeatInterval {
+		if old.hello.Incarnation != hello.Incarnation && time.Since(old.seen) < 3*old.heartbeat {
 			l.mu.Unlock()
 			return nil, status.Errorf(codes.AlreadyExists, "worker id %q is in use by the worker at %s: give each worker its own --id",
 				hello.WorkerId, old.hello.Address)
@@ -102,7 +104,8 @@ func (l *leader) enter(ctx context.Context, hello *pb.Hello) (*session, error) {
 		old.leaveLocked(time.Now(), errSuperseded)
 	}
 	s.reach = newReachability(ctx, hello, l.sessions[hello.WorkerId])
-	l.sessions[hello.WorkerId], l.arrived = s, time.Now()
+	l.sessions[hello.WorkerId] = s
+	l.arrivals.add(time.Now())
 	l.mu.Unlock()
 	l.log.Info("worker connected", zap.String("worker", hello.WorkerId), zap.String("address", hello.Address),
 		zap.String("isa", hello.Isa), zap.Int32("threads", hello.Threads), zap.Int("held", len(hello.Held)))

@@ -36,6 +36,11 @@ func (s *sessions) Connect(stream pb.Sessions_ConnectServer) error {
 	if l == nil {
 		return s.c.notLeader(codes.FailedPrecondition, "coordinator "+s.c.conf.ID+" does not lead")
 	}
+	admitted, err := s.c.throttles.sessions.TryAcquire(stream.Context(), admitPatience)
+	if err != nil {
+		return status.Errorf(codes.ResourceExhausted, "coordinator %s cannot admit this worker yet: %v", s.c.conf.ID, err)
+	}
+	defer admitted()
 	// A former leader would release workers from jobs that it does not know yet.
 	if err := s.c.raft.VerifyLeader().Error(); err != nil {
 		return s.c.notLeader(codes.FailedPrecondition, err.Error())
@@ -58,6 +63,7 @@ func (s *sessions) Connect(stream pb.Sessions_ConnectServer) error {
 		return err
 	}
 	entered <- session
+	admitted()
 	s.c.receivers.Go(func() { l.watchReachability(session) })
 	err = s.send(l, session, &revocationStream{Sessions_ConnectServer: &membersStream{Sessions_ConnectServer: stream, c: s.c}, fsm: s.c.fsm}, broke)
 	l.leave(session, err)
@@ -85,7 +91,7 @@ func awaitHello(l *leader, hellos <-chan *pb.Hello, broke <-chan error) (*pb.Hel
 // send sends orders until the session ends. It also sends an empty message with every
 // heartbeat, so that the worker soon notices if this node hangs.
 func (s *sessions) send(l *leader, session *session, stream pb.Sessions_ConnectServer, broke <-chan error) error {
-	beat := time.NewTicker(l.c.conf.HeartbeatInterval)
+	beat := time.NewTimer(session.heartbeat)
 	defer beat.Stop()
 	for {
 		select {
@@ -94,6 +100,7 @@ func (s *sessions) send(l *leader, session *session, stream pb.Sessions_ConnectS
 				return err
 			}
 		case <-beat.C:
+			beat.Reset(l.paced.Load().heartbeat)
 			if err := stream.Send(&pb.ConnectResponse{}); err != nil {
 				return err
 			}

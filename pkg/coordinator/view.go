@@ -9,9 +9,6 @@ import (
 )
 
 const (
-	// maxSettleFactor limits how long a new leader waits for its workers while further ones arrive, as a
-	// multiple of WorkerTTL. Thousands of them take that long.
-	maxSettleFactor = 5
 	// A reported throughput or network counts for throughputTTL or for throughputSteps, whichever is longer.
 	// That is also how long a worker stays out of a job that it left because it was slow.
 	throughputTTL   = 5 * time.Minute
@@ -46,9 +43,7 @@ func (l *leader) view(now time.Time) cluster.View {
 		}
 		v.Workers = append(v.Workers, w)
 	}
-	ttl, alone := l.c.conf.WorkerTTL, now.Sub(l.arrived) >= l.c.conf.ReconnectGrace
-	l.settled = l.settled || now.Sub(l.since) >= ttl && (alone || now.Sub(l.since) >= maxSettleFactor*ttl) || l.completeLocked(jobs)
-	v.Settled = l.settled
+	v.Settled = l.settledLocked(now, jobs)
 	return v
 }
 
@@ -63,20 +58,3 @@ func (s *session) workerLocked() cluster.Worker {
 
 // usableLocked reports whether the worker is connected, and its address was checked.
 func (s *session) usableLocked() bool { return s.connected && s.reach.verdict != nil }
-
-// completeLocked reports whether every worker that a job has reserved is connected.
-func (l *leader) completeLocked(jobs []*cluster.Job) bool {
-	for _, j := range jobs {
-		for _, m := range j.Members {
-			if s := l.sessions[m.Worker]; j.Phase.Holds() && (s == nil || !s.usableLocked()) {
-				return false
-			}
-		}
-		for _, i := range j.Invited {
-			if s := l.sessions[i.Worker]; s == nil || !s.usableLocked() {
-				return false
-			}
-		}
-	}
-	return true
-}

@@ -23,10 +23,10 @@ const (
 	maxMessagePoints = 2000
 )
 
-// awaitChange waits for the next change, and for at least watchEvery. It returns an error if the
+// awaitChange waits for the next change, and for at least pacing.watch. It returns an error if the
 // stream must end.
 func (l *leader) awaitChange(ctx context.Context, changed <-chan struct{}) error {
-	if err := ctxtime.Sleep(ctx, watchEvery); err != nil {
+	if err := ctxtime.Sleep(ctx, l.paced.Load().watch); err != nil {
 		return status.FromContextError(err).Err()
 	}
 	select {

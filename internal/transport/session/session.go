@@ -7,7 +7,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -25,9 +24,6 @@ import (
 )
 
 const (
-	backoffMin = 50 * time.Millisecond
-	backoffMax = time.Second
-
 	// progressInterval is the time between progress reports.
 	progressInterval = 500 * time.Millisecond
 
@@ -61,8 +57,8 @@ type Order struct {
 //
 // If a refusal names the leader, the session tries that address at once, but not twice in a
 // row. Otherwise it tries the next configured address, after a pause that doubles up to a
-// second. If a connected coordinator sends nothing, not even heartbeats, the session leaves
-// it shortly before the time for which a worker may be silent.
+// second. It stays with a coordinator that is busy, and pauses longer. If a connected coordinator
+// sends nothing, not even heartbeats, the session leaves it shortly before the time for which a worker may be silent.
 type Session struct {
 	// Coordinators lists their addresses.
 	Coordinators []string
@@ -111,28 +107,26 @@ func withoutDigits(err error) string {
 func (s *Session) Run(ctx context.Context) error {
 	var hint string
 	logged := map[string]string{} // address -> the last logged reason why there is no session
-	pause := backoffMin
+	pause, open := backoff{first: backoffMin, limit: backoffMax}, conns{}
+	defer open.close()
 	for i := 0; ; i++ {
 		address, hinted := s.Coordinators[i%len(s.Coordinators)], hint != ""
 		if hinted {
 			address, hint = hint, ""
 		}
-		welcomed, err := s.attempt(ctx, address)
-		if ctx.Err() != nil {
+		welcomed, err := s.queue(ctx, address, open)
+		switch {
+		case ctx.Err() != nil:
 			return ctx.Err()
-		}
-		select {
-		case <-s.Finish:
+		case s.finished():
 			return nil
-		default:
-		}
-		if !welcomed && final(err) {
+		case !welcomed && final(err):
 			return fmt.Errorf("coordinator at %s: %s", address, status.Convert(err).Message())
 		}
-		leader := leaderOf(err)
+		leader := notLeader(err).GetLeaderAddress()
 		switch {
 		case welcomed:
-			pause = backoffMin
+			pause.last = 0
 			clear(logged)
 			s.Log.Warn("session ended", zap.String("coordinator", address), zap.Error(err))
 			if hinted && s.Coordinators[(i+1)%len(s.Coordinators)] == address {
@@ -146,10 +140,37 @@ func (s *Session) Run(ctx context.Context) error {
 			hint = leader
 			continue
 		}
-		if err := ctxtime.Sleep(ctx, pause/2+rand.N(pause/2)); err != nil {
+		if err := ctxtime.Sleep(ctx, pause.next()); err != nil {
 			return err
 		}
-		pause = min(2*pause, backoffMax)
+	}
+}
+
+func (s *Session) finished() bool {
+	select {
+	case <-s.Finish:
+		return true
+	default:
+		return false
+	}
+}
+
+// queue is attempt, but stays with a coordinator that is busy: any other would only cost a further handshake.
+func (s *Session) queue(ctx context.Context, address string, open conns) (welcomed bool, err error) {
+	pause := backoff{first: backoffMax, limit: MaxBusyBackoff}
+	for n := 1; ; n++ {
+		if s.hung() {
+			return false, errors.New("this worker's work hangs")
+		}
+		conn, err := open.take(address, s.Dial)
+		if err != nil {
+			return false, fmt.Errorf("coordinator address %q: %w", address, err)
+		}
+		welcomed, err = s.attempt(ctx, conn, address, open.close)
+		open.put(address, conn, err)
+		if welcomed || !busy(err) || n == maxBusyAttempts || s.finished() || ctxtime.Sleep(ctx, pause.next()) != nil {
+			return welcomed, err
+		}
 	}
 }
 
@@ -169,22 +190,9 @@ func (s *Session) remedy(err error) string {
 	return ". If the cluster has a new address, restart with `lockstep join NEW:PORT` or --coordinators; that needs no token"
 }
 
-// attempt runs one session with the coordinator at address until it ends. It reports whether
-// the coordinator welcomed this worker. A second goroutine receives; attempt waits for it.
-func (s *Session) attempt(ctx context.Context, address string) (welcomed bool, err error) {
-	if s.hung() {
-		return false, errors.New("this worker's work hangs")
-	}
-	conn, err := grpc.NewClient(address, append([]grpc.DialOption{
-		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(maxMessage)),
-		// With windows of fixed size, gRPC sends no ping after each message of the coordinator.
-		grpc.WithStaticStreamWindowSize(window),
-		grpc.WithStaticConnWindowSize(window),
-	}, s.Dial...)...)
-	if err != nil {
-		return false, fmt.Errorf("coordinator address %q: %w", address, err)
-	}
-	defer conn.Close()
+// attempt runs one session with the coordinator at address until it ends. It reports whether the
+// coordinator welcomed this worker, and calls found when it does. A second goroutine receives; attempt waits for it.
+func (s *Session) attempt(ctx context.Context, conn *grpc.ClientConn, address string, found func()) (welcomed bool, err error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	late := time.AfterFunc(s.Timeout, func() { cancel(fmt.Errorf("no welcome within %s", s.Timeout)) })
@@ -207,6 +215,7 @@ func (s *Session) attempt(ctx context.Context, address string) (welcomed bool, e
 	late.Stop()
 	s.opened(welcome, address)
 	defer s.Connected.Store(false)
+	found()
 
 	heartbeat := time.Duration(welcome.HeartbeatMs) * time.Millisecond
 	silence := max(time.Duration(welcome.WorkerTtlMs)*time.Millisecond-reconnectTime, 2*heartbeat, minIdleTimeout)
@@ -337,20 +346,4 @@ func (s *Session) drain(stream pb.Sessions_ConnectClient, all bool) bool {
 		}
 	}
 	return true
-}
-
-// leaderOf returns the leader's address if err names it, or "".
-func leaderOf(err error) string {
-	for _, d := range status.Convert(err).Details() {
-		if n, ok := d.(*pb.NotLeader); ok {
-			return n.LeaderAddress
-		}
-	}
-	return ""
-}
-
-// final reports whether err refuses this worker for good.
-func final(err error) bool {
-	s := status.Convert(err)
-	return s.Code() == codes.FailedPrecondition && len(s.Details()) == 0 // not NotLeader
 }

@@ -3,6 +3,8 @@
 // After the TLS handshake, if there is one, the first bytes of a connection tell its protocol: gRPC
 // starts with the HTTP/2 preface, Raft with RaftMagic, and everything else is HTTP/1.1. Raft is
 // open only to machines. Clients without a certificate get HTTP/1.1, or a gRPC listener of their own.
+//
+// Only a few handshakes run at once. Workers queue for them apart from users, and Raft does not queue.
 package mux
 
 import (
@@ -18,6 +20,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/throttle"
 )
 
 // RaftMagic is the first byte of a Raft connection.
@@ -45,6 +48,7 @@ type Mux struct {
 	revoked          *secure.RevocationList
 	grpc, raft, http *queue
 	joiners          *queue
+	workers, others  *throttle.Throttle // of handshakes
 
 	mu      sync.Mutex // guards what follows
 	closed  bool
@@ -58,7 +62,7 @@ func New(l net.Listener, conf *tls.Config, revoked *secure.RevocationList, admit
 	return &Mux{
 		listener: l, tls: forBrowsers(secure.ForUsers(conf)), revoked: revoked, admit: admit, log: log,
 		grpc: newQueue(l.Addr()), raft: newQueue(l.Addr()), http: newQueue(l.Addr()), joiners: newQueue(l.Addr()),
-		pending: map[net.Conn]struct{}{},
+		workers: throttle.New(maxHandshakes), others: throttle.New(maxHandshakes), pending: map[net.Conn]struct{}{},
 	}
 }
 
@@ -157,8 +161,8 @@ func (m *Mux) peek(conn net.Conn) (net.Conn, []byte, error) {
 		return nil, nil, err
 	}
 	if m.tls != nil {
-		secured := tls.Server(conn, m.tls)
-		if err := m.handshake(secured); err != nil {
+		secured, err := m.handshake(conn)
+		if err != nil {
 			return nil, nil, err
 		}
 		conn = secured
@@ -190,22 +194,25 @@ func (m *Mux) peek(conn net.Conn) (net.Conn, []byte, error) {
 }
 
 // handshake secures a connection, which then stays open only while its certificate is not revoked.
-func (m *Mux) handshake(conn *tls.Conn) error {
+func (m *Mux) handshake(raw net.Conn) (*tls.Conn, error) {
+	conf, done := m.throttled()
+	conn := tls.Server(raw, conf)
 	err := conn.Handshake()
+	done()
 	switch plain, _ := errors.AsType[tls.RecordHeaderError](err); {
 	case err == nil:
 		m.revoked.Watch(conn)
-		return nil
+		return conn, nil
 	case errors.Is(err, secure.ErrRevoked):
 		m.warn("refused a certificate", zap.Stringer("from", conn.RemoteAddr()), zap.Error(err))
 	case plain.Conn != nil && string(plain.RecordHeader[:]) == "GET /":
 		fmt.Fprintf(plain.Conn, "HTTP/1.1 400 Bad Request\r\nContent-Type: text/plain\r\nContent-Length: %d\r\nConnection: close\r\n\r\n%s", len(needsTLS), needsTLS)
 	default:
-		return err
+		return nil, err
 	}
 	// Closing with unread data would reset the connection before the caller has read the answer.
 	_, _ = io.Copy(io.Discard, conn.NetConn()) // until the caller hangs up, or handshakeTimeout
-	return err
+	return nil, err
 }
 
 // needsTLS is the answer to a browser that asks for http://.

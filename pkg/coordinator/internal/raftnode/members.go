@@ -51,6 +51,15 @@ func (m *membership) ServerAddr(id raft.ServerID) (raft.ServerAddress, error) {
 // Members returns the members of the group with their addresses. Do not modify the result.
 func (n *Node) Members() Peers { return n.members.all() }
 
+// LeaderAddress returns the address of the leader, or "" if this node knows of none.
+func (n *Node) LeaderAddress() string {
+	address, id := n.LeaderWithID()
+	if a, err := n.members.ServerAddr(id); err == nil {
+		return string(a)
+	}
+	return string(address)
+}
+
 // NotMember explains why this node belongs to no group, or returns "" if it does.
 func (n *Node) NotMember() string {
 	self, address := n.conf.ID, n.conf.Advertise

@@ -127,8 +127,8 @@ func (n *Node) raftConfig() *raft.Config {
 	conf.LocalID = raft.ServerID(n.conf.ID)
 	conf.HeartbeatTimeout = n.conf.ElectionTimeout
 	conf.ElectionTimeout = n.conf.ElectionTimeout
-	conf.LeaderLeaseTimeout = n.conf.ElectionTimeout * 3 / 4
-	conf.CommitTimeout = 100 * time.Millisecond // how late an idle follower learns what is committed
+	conf.LeaderLeaseTimeout = n.conf.ElectionTimeout - time.Millisecond // the most that Raft allows, also after campaignIfAlone
+	conf.CommitTimeout = 100 * time.Millisecond                         // how late an idle follower learns what is committed
 	conf.SnapshotInterval = 30 * time.Second
 	conf.SnapshotThreshold = 2048
 	conf.TrailingLogs = 1024

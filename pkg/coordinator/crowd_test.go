@@ -1,0 +1,203 @@
+package coordinator
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
+	"github.com/lockstep-ml/lockstep/internal/testing/simnet"
+	"github.com/lockstep-ml/lockstep/internal/transport/secure"
+	wire "github.com/lockstep-ml/lockstep/internal/transport/session"
+	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/mux"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+// crowd is three coordinators with TLS, and workers that run the real session on the machine "lab".
+type crowd struct {
+	*group
+	network   *simnet.Network
+	lab       *simnet.Port
+	connected []atomic.Bool
+	dials     atomic.Int32 // connections that workers have opened to coordinators
+}
+
+func (c *crowd) DialContext(ctx context.Context, network, to string) (net.Conn, error) {
+	conn, err := c.lab.DialContext(ctx, network, to)
+	if err == nil {
+		c.dials.Add(1)
+	}
+	return conn, err
+}
+
+// newCrowd returns once all workers are members of running jobs.
+func newCrowd(t *testing.T, workers int) *crowd {
+	dir := t.TempDir()
+	if err := errors.Join(secure.GenerateCA(dir, time.Now()), secure.Issue(dir, "machine", nil, time.Now())); err != nil {
+		t.Fatal(err)
+	}
+	c := &crowd{network: simnet.New(100 * time.Microsecond), connected: make([]atomic.Bool, workers)}
+	c.lab = c.network.Port("lab")
+	c.group = startGroup(t, c.network.Port("127.0.0.1"), 3, func(conf *Config) {
+		conf.Security, conf.ElectionTimeout, conf.HeartbeatInterval, conf.WorkerTTL, conf.ReconnectGrace = secure.Files(dir, "machine"), 0, 0, 0, 0
+	})
+	c.machine = secure.Files(dir, "machine")
+	c.startWorkers()
+	c.eventually("sessions", c.allConnected)
+	for range workers / 4 {
+		if _, err := c.nodes[c.leader()].c.propose(&cluster.Submit{Name: "a", Lanes: 4, MinWorkers: 4, MaxWorkers: 4, Epochs: 2, StepsPerEpoch: 10}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	c.eventually("running jobs", func() bool { return c.undisturbed() == workers/4 })
+	return c
+}
+
+func (c *crowd) startWorkers() {
+	security := c.machine
+	security.Dialer = c
+	dial, err := secure.WorkerDialOptions(security)
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	var running sync.WaitGroup
+	c.t.Cleanup(running.Wait)
+	orders := make(chan wire.Order, 10*len(c.connected))
+	for i := range c.connected {
+		hello := &pb.Hello{WorkerId: fmt.Sprint("w", i), Address: "lab:1", Incarnation: "1", Edition: buildinfo.Edition}
+		s := &wire.Session{
+			Coordinators: []string{c.peers["c1"], c.peers["c2"], c.peers["c3"]}, Dial: dial, Timeout: 3 * time.Second,
+			Hello: func() *pb.Hello { return hello }, Heartbeat: func() *pb.Heartbeat { return nil }, Progress: func(bool) *pb.Progress { return nil },
+			Outbox: wire.NewOutbox(), Orders: orders, Connected: &c.connected[i], Log: zap.NewNop(),
+		}
+		running.Go(func() { _ = s.Run(c.t.Context()) })
+	}
+}
+
+func (c *crowd) allConnected() bool {
+	for i := range c.connected {
+		if !c.connected[i].Load() {
+			return false
+		}
+	}
+	return true
+}
+
+// undisturbed returns the number of jobs that run in their first generation.
+func (c *crowd) undisturbed() (n int) {
+	for _, j := range c.nodes[c.leader()].c.fsm.jobs() {
+		if j.Phase == cluster.Running && j.Generation == 1 {
+			n++
+		}
+	}
+	return n
+}
+
+// Latency stands in for CPU time here: each handshake holds its slot for a round trip, so that the workers
+// queue for longer than WorkerTTL, and some are refused.
+func TestCrowdQueuesForANewLeader(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const workers, roundTrip = 240, 240 * time.Millisecond
+		c := newCrowd(t, workers)
+		c.network.Slow("lab", "127.0.0.1", roundTrip/2)
+		c.crash(c.leader())
+		node := c.nodes[c.leader()].c
+		term := node.raft.CurrentTerm()
+		c.eventually("sessions", c.allConnected)
+		if took := time.Since(node.leading.Load().since); took < node.conf.WorkerTTL {
+			t.Errorf("all workers were admitted within %s: nothing bounds them", took)
+		}
+		time.Sleep(2 * time.Second)
+		if n := c.undisturbed(); n != workers/4 || node.raft.CurrentTerm() != term {
+			t.Errorf("%d of %d jobs kept their generation; the term went from %d to %d", n, workers/4, term, node.raft.CurrentTerm())
+		}
+	})
+}
+
+// A leader that has been there all along also waits for workers whose connections broke all at once.
+func TestCrowdQueuesAfterAnOutage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const workers = 160
+		c := newCrowd(t, workers)
+		l := c.nodes[c.leader()].c.leading.Load()
+		c.eventually("calm", func() bool { return !l.congested() })
+		time.Sleep(planEvery)
+		c.network.Slow("lab", "127.0.0.1", 20*time.Millisecond)
+		l.mu.Lock()
+		for _, s := range l.sessions {
+			s.leaveLocked(time.Now(), errors.New("a router restarts"))
+		}
+		l.mu.Unlock()
+		time.Sleep(l.c.conf.ReconnectGrace + planEvery)
+		if c.allConnected() {
+			t.Fatal("the workers did not have to queue")
+		}
+		c.eventually("sessions", c.allConnected)
+		time.Sleep(2 * time.Second)
+		if n := c.undisturbed(); n != workers/4 {
+			t.Errorf("%d of %d jobs kept their generation", n, workers/4)
+		}
+	})
+}
+
+// A few workers find the new leader within one backoff, with at most one handshake for each coordinator.
+func TestFewWorkersDoNotQueue(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const workers = 8
+		c := newCrowd(t, workers)
+		old := c.leader()
+		c.dials.Store(0)
+		c.crash(old)
+		l := c.nodes[c.leader()].c.leading.Load()
+		c.eventually("settled leader", func() bool { return l.view(time.Now()).Settled })
+		if took := time.Since(l.since); took > 2*time.Second || !c.allConnected() || c.dials.Load() > 2*workers {
+			t.Errorf("settled %s after the election, with %d connections", took, c.dials.Load())
+		}
+	})
+}
+
+// A leader waits for as long as members return, but not for ever.
+func TestSettlingFollowsProgress(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := idleLeader(newFSM(), time.Now())
+		job := &cluster.Job{Phase: cluster.Running, Members: []cluster.Member{{Worker: "w1"}, {Worker: "w2"}, {Worker: "w3"}, {Worker: "dead"}}}
+		limit := maxSettleFactor * l.c.conf.WorkerTTL
+		arrives := func(worker string, after time.Duration) (settled bool) {
+			time.Sleep(after)
+			l.sessions[worker] = &session{connected: true, opened: time.Now(), reach: reachability{verdict: &pb.Reachability{}}}
+			l.arrivals.add(time.Now())
+			return l.settledLocked(time.Now(), []*cluster.Job{job})
+		}
+		if arrives("w1", limit-1) || arrives("w2", limit-1) || arrives("w3", limit-1) || arrives("w3", limit-1) {
+			t.Error("settled while members return")
+		}
+		if !arrives("w3", 1) {
+			t.Error("a member that reconnects again and again keeps the leader waiting")
+		}
+	})
+}
+
+// idleLeader returns a leader without Raft and without a loop.
+func idleLeader(f *fsm, since time.Time) *leader {
+	c := &Coordinator{fsm: f, conf: Config{}.withDefaults(), throttles: newThrottles(), mux: mux.New(simnet.New(0).Port("c1").Listen("c1:1"), nil, nil, nil, nil)}
+	return &leader{c: c, since: since, settling: settling{began: since, progress: since}, sessions: map[string]*session{}}
+}
+
+func TestPacingFollowsTheSize(t *testing.T) {
+	conf := Config{}.withDefaults()
+	if p := pacingFor(10, 5, conf); p.heartbeat != conf.HeartbeatInterval || p.watch != watchEvery || p.rest > planEvery/10 {
+		t.Errorf("a small cluster is slowed down: %+v", p)
+	}
+	if p := pacingFor(100_000, 10_000, conf); 3*p.heartbeat != conf.WorkerTTL || p.watch != maxWatchEvery || p.rest > time.Second {
+		t.Errorf("a large cluster has %+v", p)
+	}
+}

@@ -1,0 +1,47 @@
+package coordinator
+
+import (
+	"time"
+
+	"github.com/lockstep-ml/lockstep/pkg/cluster"
+)
+
+const (
+	restPerWorker      = 200 * time.Microsecond // many times what a worker adds to a turn of the loop
+	maxRest            = time.Second
+	heartbeatPerWorker = time.Millisecond // 1,000 heartbeats per second in each direction
+	watchPerJob        = 15 * time.Millisecond
+	maxWatchEvery      = 5 * time.Second
+)
+
+// pacing holds the intervals of a leader's periodic work. They grow with the cluster, so that this work leaves CPU time for
+// Raft and for admissions.
+type pacing struct {
+	// rest is the pause between two turns of the loop. A turn looks at every worker, and every worker that connects asks
+	// for one, so without a pause the cost of a failover would grow with the square of their number.
+	rest      time.Duration
+	heartbeat time.Duration
+	// watch is the time between two messages of a stream about a job. Every coordinator watches and records every job.
+	watch time.Duration
+}
+
+func pacingFor(workers, runningJobs int, conf Config) pacing {
+	return pacing{
+		rest:      min(time.Duration(workers)*restPerWorker, maxRest),
+		heartbeat: max(min(time.Duration(workers)*heartbeatPerWorker, conf.WorkerTTL/3), conf.HeartbeatInterval),
+		watch:     max(min(time.Duration(runningJobs)*watchPerJob, maxWatchEvery), watchEvery),
+	}
+}
+
+// pace adapts l.paced to the size of the cluster. A new leader knows that from the jobs, before their workers have arrived.
+func (l *leader) pace() {
+	var members, running int
+	for _, j := range l.c.fsm.jobs() {
+		if j.Phase == cluster.Running {
+			members, running = members+len(j.Members), running+1
+		}
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.paced.Store(new(pacingFor(max(members, len(l.sessions)), running, l.c.conf)))
+}

@@ -1,0 +1,71 @@
+package coordinator
+
+import (
+	"time"
+
+	"github.com/lockstep-ml/lockstep/pkg/cluster"
+)
+
+// maxSettleFactor limits how long a leader waits while no missing member of a job returns, as a multiple of WorkerTTL.
+const maxSettleFactor = 5
+
+// settling decides whether a leader may take absent workers for lost; see cluster.View.Settled.
+//
+//	         all members are back, or nobody arrives or queues any more, or no member returns for long
+//	waiting -----------------------------------------------------------------------------------------> settled
+//	   ^                                                                                                  |
+//	   +------------------------------- admissions become congested --------------------------------------+
+//
+// A new leader starts waiting. There is no limit on the wait while members return, because thousands take minutes.
+// The leader's lock guards it.
+type settling struct {
+	settled   bool
+	congested bool      // at the last update
+	began     time.Time // when the wait began
+	returned  int       // the members that have opened a session since then
+	progress  time.Time // when that number last rose
+}
+
+// settledLocked updates l.settling, and reports whether absent workers are lost.
+func (l *leader) settledLocked(now time.Time, jobs []*cluster.Job) bool {
+	s, congested := &l.settling, l.congestedLocked(now)
+	if congested && !s.congested && s.settled {
+		*s = settling{began: now, progress: now}
+	}
+	if s.congested = congested; s.settled {
+		return true
+	}
+	missing, returned := l.countMembersLocked(jobs, s.began)
+	if missing == 0 || returned > s.returned {
+		s.returned, s.progress = returned, now
+	}
+	ttl := l.c.conf.WorkerTTL
+	quiet := now.Sub(l.since) >= ttl && now.Sub(l.arrivals.last[0]) >= l.c.conf.ReconnectGrace
+	s.settled = !congested && (missing == 0 || quiet) || now.Sub(s.progress) >= maxSettleFactor*ttl
+	return s.settled || missing == 0
+}
+
+// countMembersLocked counts the workers that jobs have reserved: those that are missing, and those whose
+// session has opened since the given time.
+func (l *leader) countMembersLocked(jobs []*cluster.Job, since time.Time) (missing, returned int) {
+	count := func(worker string) {
+		s := l.sessions[worker]
+		if s == nil || !s.usableLocked() {
+			missing++
+		}
+		if s != nil && !s.opened.Before(since) {
+			returned++
+		}
+	}
+	for _, j := range jobs {
+		for _, m := range j.Members {
+			if j.Phase.Holds() {
+				count(m.Worker)
+			}
+		}
+		for _, i := range j.Invited {
+			count(i.Worker)
+		}
+	}
+	return missing, returned
+}

@@ -1,0 +1,50 @@
+package coordinator
+
+import (
+	"time"
+
+	wire "github.com/lockstep-ml/lockstep/internal/transport/session"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/throttle"
+)
+
+// admitPatience is how long a worker may queue for a session. Together with its wait for the TLS handshake, that is
+// less than the time after which it gives up, so no work is done for a worker that has left.
+const admitPatience = time.Second
+
+// throttles bound the steps by which a leader admits a worker after the TLS handshake, which the mux bounds.
+type throttles struct {
+	sessions *throttle.Throttle // from the call to the Welcome
+	checks   *throttle.Throttle // of addresses for which there is no verdict: the worker gets no job before
+	rechecks *throttle.Throttle // of other addresses
+}
+
+func newThrottles() throttles {
+	return throttles{sessions: throttle.New(16), checks: throttle.New(16), rechecks: throttle.New(4)}
+}
+
+// arrivals has the times at which the last sessions opened, the newest first. It has room for as many as
+// a coordinator admits at once.
+type arrivals struct {
+	last    [16]time.Time
+	crowded time.Time // when they last were all within a second
+}
+
+func (a *arrivals) add(now time.Time) {
+	copy(a.last[1:], a.last[:])
+	if a.last[0] = now; now.Sub(a.last[len(a.last)-1]) < time.Second {
+		a.crowded = now
+	}
+}
+
+// congestedLocked reports whether workers may queue for their admission, or back off because they were refused. They
+// also queue at followers, which they ask for the leader. Of that the leader sees only a crowd that arrives.
+func (l *leader) congestedLocked(now time.Time) bool {
+	c, after := l.c, now.Add(-wire.MaxBusyBackoff-time.Second) // the second is for connecting
+	return l.arrivals.crowded.After(after) || c.mux.Congested(after) || c.throttles.sessions.Congested(after) || c.throttles.checks.Congested(after)
+}
+
+func (l *leader) congested() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.congestedLocked(time.Now())
+}
