@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/bench"
@@ -30,7 +31,7 @@ type row struct {
 
 func rows() []row {
 	return []row{
-		{"all workers connected, s", "%.1f", func(r bench.ClusterResult) float64 { return r.Connected }},
+		{"all workers connected and checked, s", "%.1f", func(r bench.ClusterResult) float64 { return r.Connected }},
 		{"all jobs submitted and started, s", "%.1f", func(r bench.ClusterResult) float64 { return r.Started }},
 		{"leader: cores", "%.2f", func(r bench.ClusterResult) float64 { return r.Leader.Processor }},
 		{"follower: cores", "%.2f", func(r bench.ClusterResult) float64 { return r.Follower.Processor }},
@@ -41,6 +42,11 @@ func rows() []row {
 		{"leader killed: others answer after, s", "%.1f", func(r bench.ClusterResult) float64 { return r.ToAnswer.Median }},
 		{"all workers are connected again, s", "%.1f", func(r bench.ClusterResult) float64 { return r.ToSessions.Median }},
 		{"all jobs have reported progress, s", "%.1f", func(r bench.ClusterResult) float64 { return r.ToProgress.Median }},
+		{"all addresses are checked again, s", "%.1f", func(r bench.ClusterResult) float64 { return r.ToChecked.Median }},
+		{"new leader's CPU time until then, ms per worker", "%.1f", func(r bench.ClusterResult) float64 { return r.AdmissionCPU.Median * 1e3 }},
+		{"leaders killed", "%.0f", func(r bench.ClusterResult) float64 { return float64(len(r.Elections)) }},
+		{"elections after a kill, at most", "%.0f", func(r bench.ClusterResult) float64 { return float64(slices.Max(r.Elections)) }},
+		{"elections at other times", "%.0f", func(r bench.ClusterResult) float64 { return float64(r.OtherElections) }},
 		{"jobs whose ring was replaced", "%.0f", func(r bench.ClusterResult) float64 { return float64(r.Interrupted) }},
 	}
 }
@@ -56,7 +62,7 @@ func write(w io.Writer, from io.Reader) error {
 		if err != nil {
 			return err
 		}
-		if r.ToSessions.Max == 0 {
+		if len(r.Elections) == 0 {
 			return fmt.Errorf("the record of %d workers is without the death of a leader: measure with --kills 1 or more", r.Workers)
 		}
 		all = append(all, r)
@@ -65,7 +71,8 @@ func write(w io.Writer, from io.Reader) error {
 		return errors.New("expected records of at least two sizes, the smallest first")
 	}
 	last := all[len(all)-1]
-	fmt.Fprintf(w, "# Coordinators with many workers\n\n%d cores, %s, %s. %d coordinators on one machine, together with the workers, which are simulated.\n\n| workers |",
+	fmt.Fprintf(w, "# Coordinators with many workers\n\n%d cores, %s, %s. %d coordinators on one machine, together with the workers, which are simulated.\n"+
+		"All connections use mutual TLS.\n\n| workers |",
 		last.CPUs, last.Go, time.Now().UTC().Format(time.DateOnly), last.Coordinators)
 	for _, r := range all {
 		fmt.Fprintf(w, " %d |", r.Workers)
@@ -84,12 +91,19 @@ func write(w io.Writer, from io.Reader) error {
 			fmt.Fprintf(w, " "+row.format+" |", row.value(r))
 		}
 	}
-	fmt.Fprint(w, "\n\nCPU use and memory are measured while all jobs run. Every worker sends two heartbeats per second, every job two reports, and\n"+
-		"every member of a job a checkpoint after 30 s. The workers share the cores with the coordinators: the largest sizes wait for this\n"+
-		"machine. Once its cores are saturated, which 2,000 workers can do to two cores, each new leader loses its quorum under the\n"+
-		"reconnecting workers. `make bench-cluster` measures the table.\n")
+	fmt.Fprint(w, method)
 	return estimate(w, all)
 }
+
+// method follows the table.
+const method = `
+
+` + "`make bench-cluster`" + ` measures the table. Each worker has its own certificate and port, and the leader checks its address with a
+second TLS connection, as for a real worker. CPU use and memory are measured while all jobs run: workers send heartbeats, every job
+two reports per second, and every member of a job a checkpoint after 30 s. Times after a kill are medians. An election is a term of Raft,
+so a split vote counts as two. A new leader checks the addresses again only after the workers have stopped arriving; jobs do not wait for that.
+The workers share the cores with the coordinators, so the largest sizes wait for this machine.
+`
 
 // aim is the number of workers that estimate is about.
 const aim = 10_000
@@ -105,16 +119,17 @@ func estimate(w io.Writer, all []bench.ClusterResult) error {
 		}
 		return aim * most
 	}
-	rate := float64(b.Workers) / (b.ToSessions.Median - b.ToAnswer.Median)
+	rate := float64(b.Workers) / b.ToSessions.Median // they queue during the election, too
 	_, err := fmt.Fprintf(w, `
 ## What limits 10,000 workers
 
 On paper, the leader would need %.1f cores and a follower %.1f, at the highest cost per worker in the table, and the leader %.1f GB of
-memory, by the line through the two largest sizes. Nearly all of it is the cost of messages, which grows with the number of workers; planning
-takes 30 ms for 10,000 workers and 1000 jobs (`+"`go test ./pkg/cluster -bench Plan`"+`), ten times per second.
+memory, by the line through the two largest sizes. Nearly all of it is the cost of messages. From 500 workers on the leader asks for fewer
+heartbeats, but for at least three within `+"`--worker-ttl`"+`, so raising that lowers the cost. Planning takes 30 ms for 10,000 workers and 1000 jobs
+(`+"`go test ./pkg/cluster -bench Plan`"+`).
 
-The first limit is the death of the leader. The new one waits until no more workers arrive, but at most five times `+"`--worker-ttl`"+`, 15 s;
-then jobs whose workers are missing get new rings. Here %.0f workers connect per second, so 10,000 need %.0f s. Training itself goes on meanwhile.
+The first limit is the death of the leader. The new one admits a few workers at a time, and decides nothing while members of jobs still return.
+Here %.0f workers connect per second, so 10,000 need %.0f s. Training itself goes on meanwhile, and jobs keep their rings.
 `, busiest(func(r bench.ClusterResult) bench.Usage { return r.Leader }), busiest(func(r bench.ClusterResult) bench.Usage { return r.Follower }),
 		memory/1e9, rate, aim/rate)
 	return err

@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/lockstep-ml/lockstep/internal/app/localcluster"
+	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 	"github.com/lockstep-ml/lockstep/pkg/client"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -35,7 +36,7 @@ type ClusterResult struct {
 	Workers      int    `json:"workers"`
 	Jobs         int    `json:"jobs"`
 	Coordinators int    `json:"coordinators"`
-	// Connected is the time until all workers have a session.
+	// Connected is the time until all workers have a session, and the leader has reached their addresses.
 	Connected float64 `json:"connected"`
 	// Started is the time from the first submission until all jobs run on all workers.
 	Started float64 `json:"started"`
@@ -45,10 +46,17 @@ type ClusterResult struct {
 	// List is the time that `lockstep jobs` takes.
 	List Times `json:"list"`
 	// The times from the death of the leader until the coordinators answer, all workers have
-	// sessions, and progress of every job has arrived.
+	// sessions, progress of every job has arrived, and the new leader has reached the addresses of all workers.
 	ToAnswer   Times `json:"to_answer"`
 	ToSessions Times `json:"to_sessions"`
 	ToProgress Times `json:"to_progress"`
+	ToChecked  Times `json:"to_checked"`
+	// AdmissionCPU is the CPU time of the new leader until then, per worker.
+	AdmissionCPU Times `json:"admission_cpu"`
+	// Elections has the number of elections (terms of Raft) that followed each death until then. OtherElections
+	// is the number of those at any other time since the workers started.
+	Elections      []int `json:"elections"`
+	OtherElections int   `json:"other_elections"`
 	// Interrupted is the number of jobs whose ring the new leaders replaced.
 	Interrupted int    `json:"interrupted"`
 	CPUs        int    `json:"cpus"`
@@ -70,42 +78,81 @@ func (o ClusterOptions) Validate() error {
 	return errors.Join(errs...)
 }
 
-// Cluster runs coordinators on this machine with many workers that only pretend to train, and
+// Cluster runs coordinators on this machine with many workers that only pretend to train, with mutual TLS, and
 // measures what the coordinators need and how long the workers are without a leader after its
 // death.
 func Cluster(ctx context.Context, o ClusterOptions, emit func(any)) error {
 	if err := o.Validate(); err != nil {
 		return err
 	}
-	return onCluster(ctx, o.Cluster, func(cluster *localcluster.Cluster, c *client.Client) error {
-		ctx, cancel := context.WithCancel(ctx)
-		began := time.Now()
-		t := &crowd{options: o, cluster: cluster, client: c, fleet: startFleet(ctx, cluster.Coordinators(), o.Workers)}
-		defer t.fleet.workers.Wait()
-		defer cancel()
-		r := ClusterResult{Bench: "cluster", Workers: o.Workers, Jobs: o.Jobs, Coordinators: o.Cluster.Coordinators, CPUs: runtime.NumCPU(), Go: runtime.Version()}
-		if err := t.sessions(ctx); err != nil {
-			return err
+	dir, err := os.MkdirTemp("", "lockstep-certs-")
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(dir)
+	certs, err := newCertificates(dir)
+	if err != nil {
+		return err
+	}
+	o.Cluster.Env = slices.Concat(o.Cluster.Env, certs.env())
+	o.Cluster.Ready = func(ctx context.Context, coordinators []string, _ int) error {
+		return hasLeader(ctx, coordinators, certs.machine)
+	}
+	return onCluster(ctx, o.Cluster, certs.machine, func(cluster *localcluster.Cluster, c *client.Client) error {
+		r, err := (&crowd{options: o, cluster: cluster, client: c, certs: certs}).measure(ctx)
+		if err == nil {
+			emit(r)
 		}
-		r.Connected = time.Since(began).Seconds()
-		for _, measure := range []func(context.Context, *ClusterResult) error{t.start, t.steady, t.list, t.failover} {
-			if err := measure(ctx, &r); err != nil {
-				return err
-			}
-		}
-		emit(r)
-		return nil
+		return err
 	})
 }
 
+// hasLeader returns nil if the coordinators have a leader.
+func hasLeader(ctx context.Context, coordinators []string, security secure.Config) error {
+	c, err := client.New(client.Config{Coordinators: coordinators, Security: security})
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	_, err = c.Jobs(ctx)
+	return err
+}
+
+// measure starts the workers, and takes all measurements.
+func (t *crowd) measure(ctx context.Context) (r ClusterResult, err error) {
+	o := t.options
+	r = ClusterResult{Bench: "cluster", Workers: o.Workers, Jobs: o.Jobs, Coordinators: o.Cluster.Coordinators, CPUs: runtime.NumCPU(), Go: runtime.Version()}
+	if t.firstTerm, err = t.term(ctx); err != nil {
+		return r, err
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	if t.fleet, err = startFleet(ctx, t.cluster.Coordinators(), o.Workers, t.certs.worker); err != nil {
+		return r, err
+	}
+	defer t.fleet.workers.Wait()
+	defer cancel()
+	began := time.Now()
+	if err := t.checked(ctx); err != nil {
+		return r, err
+	}
+	r.Connected = time.Since(began).Seconds()
+	for _, measure := range []func(context.Context, *ClusterResult) error{t.start, t.steady, t.list, t.failover, t.terms} {
+		if err := measure(ctx, &r); err != nil {
+			return r, err
+		}
+	}
+	return r, nil
+}
+
 // onCluster starts a cluster of processes for the time of do.
-func onCluster(ctx context.Context, conf localcluster.Config, do func(*localcluster.Cluster, *client.Client) error) (err error) {
+func onCluster(ctx context.Context, conf localcluster.Config, security secure.Config, do func(*localcluster.Cluster, *client.Client) error) (err error) {
 	cluster, err := localcluster.Start(ctx, conf)
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, cluster.Stop()) }()
-	c, err := client.New(client.Config{Coordinators: cluster.Coordinators()})
+	c, err := client.New(client.Config{Coordinators: cluster.Coordinators(), Security: security})
 	if err != nil {
 		return err
 	}
@@ -115,10 +162,12 @@ func onCluster(ctx context.Context, conf localcluster.Config, do func(*localclus
 
 // crowd is a cluster with many workers and jobs.
 type crowd struct {
-	options ClusterOptions
-	cluster *localcluster.Cluster
-	client  *client.Client
-	fleet   *fleet
+	options   ClusterOptions
+	cluster   *localcluster.Cluster
+	client    *client.Client
+	certs     *certificates
+	fleet     *fleet
+	firstTerm int // of Raft, before any worker
 }
 
 // until calls ready until it returns nil.
@@ -126,12 +175,13 @@ func until(ctx context.Context, ready func() error) error {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	for {
+		began := time.Now()
 		err := ready()
 		if err == nil {
 			return nil
 		}
 		select {
-		case <-time.After(20 * time.Millisecond):
+		case <-time.After(max(20*time.Millisecond, time.Since(began))): // a costly question must not saturate the leader
 		case <-ctx.Done():
 			return fmt.Errorf("%w: %w", ctx.Err(), err)
 		}
@@ -143,6 +193,16 @@ func (t *crowd) sessions(ctx context.Context) error {
 	return until(ctx, func() error {
 		if n := t.fleet.absent(); n > 0 {
 			return fmt.Errorf("%d of %d workers have no session", n, t.options.Workers)
+		}
+		return nil
+	})
+}
+
+// checked waits until the leader has reached the address of every worker.
+func (t *crowd) checked(ctx context.Context) error {
+	return until(ctx, func() error {
+		if n := t.fleet.unchecked(); n > 0 {
+			return fmt.Errorf("the leader has not reached %d of %d workers", n, t.options.Workers)
 		}
 		return nil
 	})
@@ -205,6 +265,7 @@ func (t *crowd) list(ctx context.Context, r *ClusterResult) error {
 	for range 5 {
 		began := time.Now()
 		cmd := exec.CommandContext(ctx, t.options.Cluster.Program, "jobs", "--coordinators", t.cluster.Coordinators()[0])
+		cmd.Env = append(os.Environ(), t.certs.env()...)
 		if out, err := cmd.CombinedOutput(); err != nil {
 			return fmt.Errorf("lockstep jobs: %w\n%s", err, out)
 		}
@@ -212,64 +273,6 @@ func (t *crowd) list(ctx context.Context, r *ClusterResult) error {
 	}
 	r.List = summary(seconds)
 	return nil
-}
-
-// failover kills leaders.
-func (t *crowd) failover(ctx context.Context, r *ClusterResult) error {
-	var answer, sessions, progress []float64
-	for range t.options.Kills {
-		leader, err := t.leader(ctx)
-		if err != nil {
-			return err
-		}
-		before, err := t.client.Jobs(ctx)
-		if err != nil {
-			return err
-		}
-		killed := time.Now()
-		if err := t.cluster.Process(leader).Kill(); err != nil {
-			return fmt.Errorf("kill %s: %w", leader, err)
-		}
-		if _, err := t.client.Job(ctx, before[0].GetId()); err != nil {
-			return err
-		}
-		answer = append(answer, time.Since(killed).Seconds())
-		if err := t.sessions(ctx); err != nil {
-			return err
-		}
-		sessions = append(sessions, time.Since(killed).Seconds())
-		after, err := t.progress(ctx)
-		if err != nil {
-			return err
-		}
-		progress = append(progress, time.Since(killed).Seconds())
-		for i := range after {
-			if i < len(before) && after[i].GetGeneration() != before[i].GetGeneration() {
-				r.Interrupted++
-			}
-		}
-		if err := t.cluster.Restart(leader); err != nil {
-			return err
-		}
-	}
-	if t.options.Kills > 0 {
-		r.ToAnswer, r.ToSessions, r.ToProgress = summary(answer), summary(sessions), summary(progress)
-	}
-	return nil
-}
-
-// progress waits until the leader has heard from every job.
-func (t *crowd) progress(ctx context.Context) (jobs []*pb.Job, err error) {
-	err = until(ctx, func() (err error) {
-		if jobs, err = t.client.Jobs(ctx); err != nil {
-			return err
-		}
-		if i := slices.IndexFunc(jobs, func(j *pb.Job) bool { return j.GetRecordsPerSecond() == 0 }); i >= 0 {
-			return fmt.Errorf("job %s reports no progress", jobs[i].GetId())
-		}
-		return nil
-	})
-	return jobs, err
 }
 
 // leader waits until all coordinators are alive, and returns the leading one.

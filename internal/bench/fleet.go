@@ -3,16 +3,18 @@ package bench
 import (
 	"context"
 	"fmt"
+	"net"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"go.uber.org/zap"
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/credentials/insecure"
 
 	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
+	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 	"github.com/lockstep-ml/lockstep/internal/transport/session"
+	"github.com/lockstep-ml/lockstep/internal/transport/tunnel"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -24,11 +26,11 @@ const (
 	throughputSeconds = 5                      // seconds between two reports of a worker's throughput, as in pkg/worker
 )
 
-// fleet is many workers in one process. They keep sessions with the code of real workers, and
-// report what real workers would, but compute nothing.
+// fleet is many workers in one process. They keep sessions with the code of real workers, each with its own
+// certificate and port, and report what real workers would, but compute nothing.
 type fleet struct {
 	coordinators []string
-	connected    []atomic.Bool // for each worker
+	all          []*fakeWorker
 	workers      sync.WaitGroup
 
 	mu   sync.Mutex // guards jobs
@@ -53,19 +55,39 @@ func cursorAt(steps int64) *pb.Cursor {
 	return &pb.Cursor{Epoch: int32(steps / fleetEpoch), Step: steps % fleetEpoch}
 }
 
-// startFleet starts n workers, which end with ctx.
-func startFleet(ctx context.Context, coordinators []string, n int) *fleet {
-	f := &fleet{coordinators: coordinators, connected: make([]atomic.Bool, n), jobs: map[string]*fakeProgress{}}
+// startFleet starts n workers, which end with ctx. issue returns the certificate of each.
+func startFleet(ctx context.Context, coordinators []string, n int, issue func(name string) (secure.Config, error)) (*fleet, error) {
+	f := &fleet{coordinators: coordinators, jobs: map[string]*fakeProgress{}}
 	for i := range n {
-		f.workers.Go(func() { f.work(ctx, i) })
+		w := &fakeWorker{id: fmt.Sprintf("w%05d", i+1), outbox: session.NewOutbox()}
+		if err := w.listen(issue); err != nil {
+			for _, w := range f.all {
+				w.listener.Close()
+			}
+			return nil, fmt.Errorf("worker %d of %d: %w", i+1, n, err)
+		}
+		f.all = append(f.all, w)
 	}
-	return f
+	for i, w := range f.all {
+		f.workers.Go(func() { _ = w.server.Serve(w.listener) }) // until work stops it
+		f.workers.Go(func() { f.work(ctx, w, i) })
+	}
+	return f, nil
 }
 
 // absent returns the number of workers that have no session.
-func (f *fleet) absent() (n int) {
-	for i := range f.connected {
-		if !f.connected[i].Load() {
+func (f *fleet) absent() int {
+	return f.count(func(w *fakeWorker) bool { return !w.connected.Load() })
+}
+
+// unchecked returns the number of workers whose address the leader has not reached in their present session.
+func (f *fleet) unchecked() int {
+	return f.count(func(w *fakeWorker) bool { return !w.connected.Load() || !w.reached.Load() })
+}
+
+func (f *fleet) count(match func(*fakeWorker) bool) (n int) {
+	for _, w := range f.all {
+		if match(w) {
 			n++
 		}
 	}
@@ -89,8 +111,14 @@ func (f *fleet) join(job string, generation uint64, now time.Time) fakeProgress 
 
 // fakeWorker is one worker of a fleet.
 type fakeWorker struct {
-	id     string
-	outbox *session.Outbox
+	id       string
+	outbox   *session.Outbox
+	dial     []grpc.DialOption
+	server   *grpc.Server
+	listener net.Listener
+
+	connected, reached atomic.Bool
+	verdict            atomic.Pointer[pb.Reachability]
 
 	mu   sync.Mutex // guards what follows
 	job  *pb.Assignment
@@ -99,12 +127,37 @@ type fakeWorker struct {
 	kept int64 // epochs whose checkpoint was reported
 }
 
-func (f *fleet) work(ctx context.Context, i int) {
-	w := &fakeWorker{id: fmt.Sprintf("w%05d", i+1), outbox: session.NewOutbox()}
+// listen opens the port at which the worker answers the leader's check of its address.
+func (w *fakeWorker) listen(issue func(name string) (secure.Config, error)) error {
+	security, err := issue(w.id)
+	if err != nil {
+		return err
+	}
+	creds, err := secure.ServerOption(security, loopback+":0")
+	if err != nil {
+		return err
+	}
+	if w.dial, err = secure.WorkerDialOptions(security); err != nil {
+		return err
+	}
+	w.server = grpc.NewServer(creds)
+	pb.RegisterTunnelsServer(w.server, tunnel.NewEndpoint(tunnel.Config{ID: w.id, Incarnation: w.id}))
+	w.listener, err = net.Listen("tcp", loopback+":0")
+	return err
+}
+
+// work runs worker number i until ctx ends.
+func (f *fleet) work(ctx context.Context, w *fakeWorker, i int) {
+	defer w.server.Stop()
 	orders := make(chan session.Order)
 	s := &session.Session{
-		Coordinators: f.coordinators, Dial: []grpc.DialOption{grpc.WithTransportCredentials(insecure.NewCredentials())}, Timeout: 3 * time.Second,
-		Hello: w.hello, Heartbeat: w.heartbeat, Progress: w.progress, Outbox: w.outbox, Orders: orders, Connected: &f.connected[i], Log: zap.NewNop(),
+		Coordinators: f.coordinators, Dial: w.dial, Timeout: 3 * time.Second,
+		Hello: w.hello, Heartbeat: w.heartbeat, Progress: w.progress, Outbox: w.outbox, Orders: orders, Connected: &w.connected, Log: zap.NewNop(),
+		Opened: func(string, time.Duration) { w.reached.Store(false) },
+		Checked: func(r *pb.Reachability) {
+			w.verdict.Store(r)
+			w.reached.Store(r.Problem == "")
+		},
 	}
 	var talk sync.WaitGroup
 	talk.Go(func() { _ = s.Run(ctx) }) // it ends with ctx
@@ -127,7 +180,8 @@ func (f *fleet) work(ctx context.Context, i int) {
 func (w *fakeWorker) hello() *pb.Hello {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	h := &pb.Hello{WorkerId: w.id, Address: "127.0.0.1:1", Incarnation: w.id, Isa: "none", Threads: 1, Version: buildinfo.Version(), Edition: buildinfo.Edition, MemoryBytes: 1 << 34}
+	h := &pb.Hello{WorkerId: w.id, Address: w.listener.Addr().String(), Incarnation: w.id, Isa: "none", Threads: 1, Version: buildinfo.Version(), Edition: buildinfo.Edition, MemoryBytes: 1 << 34}
+	h.Tunnels, h.Reachability = true, w.verdict.Load()
 	if w.job != nil {
 		h.Held = []*pb.Held{{JobId: w.job.JobId, Cursor: cursorAt(w.plan.steps(time.Now())), Generation: w.job.Generation}}
 	}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/app/localcluster"
+	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 	"github.com/lockstep-ml/lockstep/internal/transport/session/sessiontest"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -46,7 +47,10 @@ func TestFleetReports(t *testing.T) {
 			}
 		}
 	})
-	f := startFleet(t.Context(), []string{c.Address}, 2)
+	f, err := startFleet(t.Context(), []string{c.Address}, 2, func(string) (secure.Config, error) { return secure.Config{}, nil })
+	if err != nil {
+		t.Fatal(err)
+	}
 	t.Cleanup(f.workers.Wait)
 	for next := int64(1); next < 5; {
 		p := sessiontest.Within(t, "progress", heard)

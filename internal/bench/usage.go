@@ -10,6 +10,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 )
 
 // Usage holds the resources that a coordinator uses.
@@ -28,7 +30,7 @@ func (t *crowd) steady(ctx context.Context, r *ClusterResult) error {
 	if err != nil {
 		return err
 	}
-	before, err := t.usage(ctx)
+	before, err := t.sample(ctx, "")
 	if err != nil {
 		return err
 	}
@@ -38,7 +40,7 @@ func (t *crowd) steady(ctx context.Context, r *ClusterResult) error {
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-	after, err := t.usage(ctx)
+	after, err := t.sample(ctx, "")
 	if err != nil {
 		return err
 	}
@@ -58,13 +60,42 @@ func (t *crowd) steady(ctx context.Context, r *ClusterResult) error {
 	return nil
 }
 
-// usage returns what each coordinator has used since it started.
-func (t *crowd) usage(ctx context.Context) (map[string]Usage, error) {
-	out := map[string]Usage{}
+// terms counts the elections that no death of a leader explains.
+func (t *crowd) terms(ctx context.Context, r *ClusterResult) error {
+	term, err := t.term(ctx)
+	r.OtherElections = term - t.firstTerm
+	for _, n := range r.Elections {
+		r.OtherElections -= n
+	}
+	return err
+}
+
+// term returns the term of the leader, once all coordinators are alive.
+func (t *crowd) term(ctx context.Context) (int, error) {
+	leader, err := t.leader(ctx)
+	if err != nil {
+		return 0, err
+	}
+	all, err := t.sample(ctx, "")
+	return int(all[leader].term), err
+}
+
+// coordinatorSample is what a coordinator has used since it started, and its term of Raft.
+type coordinatorSample struct {
+	Usage
+	term float64
+}
+
+// sample asks all coordinators but the dead one, which may be "".
+func (t *crowd) sample(ctx context.Context, dead string) (map[string]coordinatorSample, error) {
+	out := map[string]coordinatorSample{}
 	for _, p := range t.cluster.Processes() {
-		var u Usage
-		if err := scrape(ctx, p.Address, map[string]*float64{
-			"process_cpu_seconds_total": &u.Processor, "process_resident_memory_bytes": &u.Memory, "lockstep_raft_applied_index": &u.Entries,
+		if p.Name == dead {
+			continue
+		}
+		var u coordinatorSample
+		if err := t.scrape(ctx, p.Address, map[string]*float64{
+			"process_cpu_seconds_total": &u.Processor, "process_resident_memory_bytes": &u.Memory, "lockstep_raft_applied_index": &u.Entries, "lockstep_raft_term": &u.term,
 		}); err != nil {
 			return nil, fmt.Errorf("metrics of %s: %w", p.Name, err)
 		}
@@ -86,14 +117,18 @@ func (t *crowd) usage(ctx context.Context) (map[string]Usage, error) {
 }
 
 // scrape reads some metrics of a coordinator.
-func scrape(ctx context.Context, address string, into map[string]*float64) error {
-	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
-	defer cancel()
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+address+"/metrics", nil)
+func (t *crowd) scrape(ctx context.Context, address string, into map[string]*float64) error {
+	tls, err := secure.ClientTLS(t.certs.machine)
 	if err != nil {
 		return err
 	}
-	answer, err := (&http.Client{Transport: &http.Transport{}}).Do(request) // without a proxy
+	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
+	defer cancel()
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "https://"+address+"/metrics", nil)
+	if err != nil {
+		return err
+	}
+	answer, err := (&http.Client{Transport: &http.Transport{TLSClientConfig: tls(), DisableKeepAlives: true}}).Do(request) // without a proxy
 	if err != nil {
 		return err
 	}

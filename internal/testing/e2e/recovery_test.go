@@ -43,7 +43,8 @@ func TestClusterIsMeasured(t *testing.T) {
 	if err := json.Unmarshal(out, &r); err != nil {
 		t.Fatalf("%q: %v", out, err)
 	}
-	if r.Leader.Processor <= 0 || r.Leader.Entries <= 0 || r.Follower.Memory <= 0 || r.List.Median <= 0 || r.ToProgress.Median < r.ToAnswer.Median {
+	if r.Leader.Processor <= 0 || r.Leader.Entries <= 0 || r.Follower.Memory <= 0 || r.List.Median <= 0 || r.ToProgress.Median < r.ToAnswer.Median ||
+		r.ToChecked.Median < r.ToSessions.Median || r.AdmissionCPU.Median <= 0 || len(r.Elections) != 1 || r.Elections[0] < 1 {
 		t.Errorf("%+v", r)
 	}
 }

@@ -9,7 +9,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/lockstep-ml/lockstep/internal/app/config"
-	"github.com/lockstep-ml/lockstep/internal/app/runner"
 	"github.com/lockstep-ml/lockstep/internal/bench"
 )
 
@@ -19,7 +18,6 @@ func newBenchCluster() *cobra.Command {
 		if o.Cluster.Program, err = os.Executable(); err != nil {
 			return fmt.Errorf("find this program: %w", err)
 		}
-		o.Cluster.Ready = runner.Ready
 		return bench.Cluster(ctx, o, emit)
 	})
 	f := cmd.Flags()

@@ -1,0 +1,104 @@
+package bench
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+// death is what follows the death of one leader. Times are in seconds since then.
+type death struct {
+	answer, sessions, progress, checked float64
+	cpu                                 float64 // of the new leader, until all workers are checked
+	elections, interrupted              int
+}
+
+// failover kills leaders.
+func (t *crowd) failover(ctx context.Context, r *ClusterResult) error {
+	var answer, sessions, progress, checked, cpu []float64
+	for range t.options.Kills {
+		d, err := t.kill(ctx)
+		if err != nil {
+			return err
+		}
+		answer, sessions, progress, checked = append(answer, d.answer), append(sessions, d.sessions), append(progress, d.progress), append(checked, d.checked)
+		cpu = append(cpu, d.cpu/float64(t.options.Workers))
+		r.Elections, r.Interrupted = append(r.Elections, d.elections), r.Interrupted+d.interrupted
+	}
+	if t.options.Kills > 0 {
+		r.ToAnswer, r.ToSessions, r.ToProgress, r.ToChecked, r.AdmissionCPU = summary(answer), summary(sessions), summary(progress), summary(checked), summary(cpu)
+	}
+	return nil
+}
+
+// kill kills the leader, waits until the cluster has recovered, and starts it again.
+func (t *crowd) kill(ctx context.Context) (d death, err error) {
+	leader, err := t.leader(ctx)
+	if err != nil {
+		return d, err
+	}
+	jobs, err := t.client.Jobs(ctx)
+	if err != nil {
+		return d, err
+	}
+	before, err := t.sample(ctx, "")
+	if err != nil {
+		return d, err
+	}
+	if err := t.recover(ctx, leader, jobs[0].GetId(), &d); err != nil {
+		return d, err
+	}
+	after, err := t.sample(ctx, leader)
+	if err != nil {
+		return d, err
+	}
+	for name, a := range after {
+		d.elections, d.cpu = max(d.elections, int(a.term-before[leader].term)), max(d.cpu, a.Processor-before[name].Processor)
+	}
+	now, err := t.client.Jobs(ctx)
+	if err != nil {
+		return d, err
+	}
+	for i := range min(len(jobs), len(now)) {
+		if now[i].GetGeneration() != jobs[i].GetGeneration() {
+			d.interrupted++
+		}
+	}
+	return d, t.cluster.Restart(leader)
+}
+
+// recover kills a coordinator, and notes in d how long each stage of the recovery takes.
+func (t *crowd) recover(ctx context.Context, leader, job string, d *death) error {
+	killed := time.Now()
+	if err := t.cluster.Process(leader).Kill(); err != nil {
+		return fmt.Errorf("kill %s: %w", leader, err)
+	}
+	answer := func(ctx context.Context) error {
+		_, err := t.client.Job(ctx, job)
+		return err
+	}
+	for _, stage := range []struct {
+		await func(context.Context) error
+		took  *float64
+	}{{answer, &d.answer}, {t.sessions, &d.sessions}, {t.progress, &d.progress}, {t.checked, &d.checked}} {
+		if err := stage.await(ctx); err != nil {
+			return err
+		}
+		*stage.took = time.Since(killed).Seconds()
+	}
+	return nil
+}
+
+// progress waits until the leader has heard from every job.
+func (t *crowd) progress(ctx context.Context) error {
+	return until(ctx, func() error {
+		jobs, err := t.client.Jobs(ctx)
+		if i := slices.IndexFunc(jobs, func(j *pb.Job) bool { return j.GetRecordsPerSecond() == 0 }); i >= 0 {
+			return fmt.Errorf("job %s reports no progress", jobs[i].GetId())
+		}
+		return err
+	})
+}
