@@ -6,7 +6,7 @@
 // A copy has the time and size of its source. As long as these are the same, nothing is copied
 // again. What has arrived of a file before a transfer broke is kept, and the next one continues
 // there. Transient failures are retried. The credentials in a URL appear neither in errors nor in
-// the path of its copy.
+// the path of its copy. Before a copy is made, old ones are evicted as package cachebudget does by default.
 package remote
 
 import (
@@ -37,6 +37,8 @@ const (
 	maxDownloads = 8
 	// lockPoll is the pause after another process was found at work.
 	lockPoll = 200 * time.Millisecond
+	// partSuffix ends the name of a copy that is not complete.
+	partSuffix = ".part"
 )
 
 // Copies is a folder with copies of remote files.
@@ -47,6 +49,7 @@ type Copies struct {
 	Update func(done, all int64)
 
 	done, all atomic.Int64
+	limit     int64 // replaces the default budget in tests
 }
 
 // DefaultDir returns the folder for the copies of this user.
@@ -109,24 +112,9 @@ func (c *Copies) Get(ctx context.Context, address string) (_ string, err error) 
 	if err != nil {
 		return "", errorAt(address, err)
 	}
-	work, ctx := errgroup.WithContext(ctx)
-	work.SetLimit(maxDownloads)
-	there := map[string]bool{}
-	for _, o := range files {
-		file, err := c.Place(o.address)
-		if err != nil {
-			return "", errors.Join(err, work.Wait())
-		}
-		there[file] = true
-		if have, err := os.Stat(file); err == nil && have.Size() == o.size && have.ModTime().Equal(o.changed) && !o.changed.IsZero() {
-			continue
-		}
-		c.all.Add(max(o.size, 0))
-		work.Go(func() error {
-			return errorAt(o.address, persist(ctx, func() error { return c.copy(ctx, s, o, file) }))
-		})
-	}
-	if err := work.Wait(); err != nil {
+	c.markUsed(place)
+	there, err := c.update(ctx, s, files)
+	if c.markUsed(place); err != nil {
 		return "", err
 	}
 	return place, filepath.WalkDir(place, func(file string, entry fs.DirEntry, err error) error {
@@ -137,12 +125,42 @@ func (c *Copies) Get(ctx context.Context, address string) (_ string, err error) 
 	})
 }
 
+// update copies those of some files that have changed, and returns the paths of all copies.
+func (c *Copies) update(ctx context.Context, s server, files []object) (there map[string]bool, err error) {
+	there = map[string]bool{}
+	var copies []func(context.Context) error
+	var size int64
+	for _, o := range files {
+		file, err := c.Place(o.address)
+		if err != nil {
+			return nil, err
+		}
+		there[file] = true
+		if have, err := os.Stat(file); err == nil && have.Size() == o.size && have.ModTime().Equal(o.changed) && !o.changed.IsZero() {
+			continue
+		}
+		size += max(o.size, 0)
+		copies = append(copies, func(ctx context.Context) error {
+			return errorAt(o.address, persist(ctx, func() error { return c.copy(ctx, s, o, file) }))
+		})
+	}
+	if c.all.Add(size); len(copies) > 0 {
+		c.makeRoom(size)
+	}
+	work, ctx := errgroup.WithContext(ctx)
+	work.SetLimit(maxDownloads)
+	for _, run := range copies {
+		work.Go(func() error { return run(ctx) })
+	}
+	return there, work.Wait()
+}
+
 // copy brings one file. Until it is complete, it has another name.
 func (c *Copies) copy(ctx context.Context, s server, o object, file string) (err error) {
 	if err := os.MkdirAll(filepath.Dir(file), 0o755); err != nil {
 		return err
 	}
-	part := file + ".part"
+	part := file + partSuffix
 	var have int64
 	// A part belongs to the source that has its time.
 	if info, err := os.Stat(part); err == nil && info.ModTime().Equal(o.changed) && info.Size() < o.size {
