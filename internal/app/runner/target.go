@@ -89,6 +89,12 @@ func (t *Target) CountWorkers(ctx context.Context, spec *job.Spec, root string, 
 	if t.Local.Workers < 1 {
 		return usererr.Usage(fmt.Errorf("--workers %d: a job needs at least one", t.Local.Workers))
 	}
+	if err := checkWorkers(spec, t.Local.Workers); err != nil {
+		return err
+	}
+	if t.Local.Workers < spec.Workers.Min {
+		fmt.Fprintf(t.Log, "lockstep: workers.min is %d; training on %s, which gives the same model\n", spec.Workers.Min, display.Plural(t.Local.Workers, "worker"))
+	}
 	if active := min(spec.Lanes, spec.Workers.Max); t.Local.Workers > active && t.Local.Threads == 0 { // idle workers need no cores
 		t.Local.Threads = max(runtime.GOMAXPROCS(0)/active, 1)
 	}
@@ -120,6 +126,10 @@ type Conn struct {
 // Queue submits a job. It first uploads the files that a running cluster needs.
 func (c *Conn) Queue(ctx context.Context, spec *job.Spec, request *pb.SubmitRequest) (*pb.SubmitResponse, error) {
 	if c.Local != nil {
+		request, err := fitRequest(ctx, spec, request, c.on.Local.Workers)
+		if err != nil {
+			return nil, err
+		}
 		return submitJob(ctx, c.Client, request, c.on.Log)
 	}
 	return c.on.Send.Submit(ctx, c.Client, spec, request, c.on.Log)

@@ -5,30 +5,23 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"strings"
 	"sync"
-	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/app/connect"
 	"github.com/lockstep-ml/lockstep/internal/app/localcluster"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
 	"github.com/lockstep-ml/lockstep/pkg/client"
-	scheduler "github.com/lockstep-ml/lockstep/pkg/cluster"
-	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// memoryCheckEvery is the time between two looks for a job that the workers cannot hold.
-const memoryCheckEvery = 500 * time.Millisecond
-
 // withCluster starts a cluster for the jobs of one operation, calls do with it, and stops it. No workers will be
-// added, so a job that waits for their memory ends the operation.
+// added, so a job that waits in vain for workers or their memory ends the operation.
 func withCluster(ctx context.Context, config localcluster.Config, warn io.Writer, do func(context.Context, *client.Client, *localcluster.Cluster) error) error {
 	return WithOpenCluster(ctx, config, warn, func(ctx context.Context, c *client.Client, cluster *localcluster.Cluster) error {
 		ctx, cancel := context.WithCancel(ctx)
 		var lack error
 		var checking sync.WaitGroup
 		checking.Go(func() {
-			lack = awaitLackOfMemory(ctx, c.Jobs)
+			lack = (&waits{workers: processes{cluster}, jobs: c.Jobs, warn: warn, restarts: !config.InProcess}).await(ctx)
 			cancel()
 		})
 		err := do(ctx, c, cluster)
@@ -38,25 +31,6 @@ func withCluster(ctx context.Context, config localcluster.Config, warn io.Writer
 		}
 		return err
 	})
-}
-
-// awaitLackOfMemory returns an error as soon as a job waits for memory, or nil when ctx ends.
-func awaitLackOfMemory(ctx context.Context, list func(context.Context) ([]*pb.Job, error)) error {
-	tick := time.NewTicker(memoryCheckEvery)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-tick.C:
-		}
-		jobs, _ := list(ctx) // the command's own calls report such errors
-		for _, j := range jobs {
-			if why, ok := strings.CutPrefix(j.GetReason(), scheduler.LacksMemory); ok {
-				return fmt.Errorf("too little memory: %s", why)
-			}
-		}
-	}
 }
 
 // WithOpenCluster starts a cluster, calls do with it, and stops it.

@@ -86,12 +86,12 @@ func workersPay(j *prepare.Job, workers int, memory int64) bool {
 }
 
 // divideCores returns the number of workers with the shortest step, among those that the job
-// allows and that pay.
+// can use and that pay. workers.min does not count, because it does not change the model.
 func divideCores(spec *job.Spec, cores, threads int, pays func(workers int) bool) int {
 	speed := func(workers int) float64 {
 		return math.Pow(float64(cmp.Or(threads, cores/workers)), threadScaling) / float64(maxLanes(spec, workers))
 	}
-	best := spec.Workers.Min
+	best := 1
 	for n := best + 1; n <= min(spec.Workers.Max, cores/max(threads, 1), maxLocalWorkers) && pays(n); n++ {
 		if speed(n) > speed(best) {
 			best = n

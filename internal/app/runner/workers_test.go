@@ -10,17 +10,17 @@ import (
 
 func TestDivideCores(t *testing.T) {
 	for name, c := range map[string]struct{ cores, threads, lanes, min, max, paying, want int }{
-		"one core":                  {1, 0, 8, 1, 8, 8, 1},
-		"a worker per core":         {4, 0, 8, 1, 8, 8, 4},
-		"a worker per lane":         {64, 0, 8, 1, 8, 8, 8},
-		"no core stays idle":        {6, 0, 8, 1, 8, 8, 2},
-		"workers beat threads":      {10, 0, 8, 1, 8, 8, 8},
-		"equally many lanes":        {2, 0, 3, 1, 3, 8, 1},
-		"a small network":           {8, 0, 8, 1, 8, 2, 2},
-		"the job's most":            {8, 0, 8, 1, 1, 8, 1},
-		"the job's least":           {2, 0, 8, 3, 8, 1, 3},
-		"threads are given":         {8, 4, 8, 1, 8, 8, 2},
-		"no worker without benefit": {6, 1, 8, 1, 8, 8, 4},
+		"one core":                   {1, 0, 8, 1, 8, 8, 1},
+		"a worker per core":          {4, 0, 8, 1, 8, 8, 4},
+		"a worker per lane":          {64, 0, 8, 1, 8, 8, 8},
+		"no core stays idle":         {6, 0, 8, 1, 8, 8, 2},
+		"workers beat threads":       {10, 0, 8, 1, 8, 8, 8},
+		"equally many lanes":         {2, 0, 3, 1, 3, 8, 1},
+		"a small network":            {8, 0, 8, 1, 8, 2, 2},
+		"the job's most":             {8, 0, 8, 1, 1, 8, 1},
+		"workers.min does not count": {2, 0, 8, 3, 8, 1, 1},
+		"threads are given":          {8, 4, 8, 1, 8, 8, 2},
+		"no worker without benefit":  {6, 1, 8, 1, 8, 8, 4},
 	} {
 		spec := &job.Spec{Lanes: c.lanes, Workers: job.Workers{Min: c.min, Max: c.max}}
 		if got := divideCores(spec, c.cores, c.threads, func(n int) bool { return n <= c.paying }); got != c.want {

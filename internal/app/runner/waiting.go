@@ -1,0 +1,136 @@
+package runner
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/lockstep-ml/lockstep/internal/app/display"
+	"github.com/lockstep-ml/lockstep/internal/app/localcluster"
+	"github.com/lockstep-ml/lockstep/internal/app/usererr"
+	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
+	scheduler "github.com/lockstep-ml/lockstep/pkg/cluster"
+	"github.com/lockstep-ml/lockstep/pkg/job"
+	"github.com/lockstep-ml/lockstep/pkg/prepare"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+// Nobody can add a worker to a temporary cluster, so its jobs must never wait for one.
+
+const (
+	// waitCheckEvery is the time between two looks for a job that waits in vain.
+	waitCheckEvery = 500 * time.Millisecond
+	// restartTime is how long a restarted worker may take to connect.
+	restartTime = 30 * time.Second
+)
+
+// fitRequest returns a request whose job asks for no more than the workers of a temporary cluster, and has the same model.
+func fitRequest(ctx context.Context, spec *job.Spec, r *pb.SubmitRequest, workers int) (*pb.SubmitRequest, error) {
+	if spec.Workers.Min <= workers {
+		return r, nil
+	}
+	fitted := proto.CloneOf(r)
+	if !spec.Has("lanes") && (len(spec.Pretrained) > 0 || spec.Auto != nil) { // the default for lanes must see the job's own workers.min
+		j, err := prepare.Resolve(ctx, spec, r.GetDataRoot())
+		if err != nil {
+			return nil, usererr.Usage(err)
+		}
+		fitted.JobYaml, fitted.Overrides = j.Spec.Canonical(), nil
+	}
+	fitted.Overrides = append(fitted.Overrides, fmt.Sprint("workers.min=", workers))
+	return fitted, nil
+}
+
+// checkWorkers refuses a job whose model would change with fewer workers than it asks for.
+func checkWorkers(spec *job.Spec, workers int) error {
+	if spec.Exact || spec.Workers.Min <= workers {
+		return nil
+	}
+	return usererr.Usage(usererr.Hint(
+		fmt.Errorf("--workers %d is less than the job's workers.min, and with arithmetic: fast the model depends on the number of workers", workers),
+		fmt.Sprintf("use --workers %d, or --set workers.min=%d", spec.Workers.Min, workers)))
+}
+
+// localWorkers is the part of a temporary cluster that a watcher of waits needs.
+type localWorkers interface {
+	// states reports for each worker whether it runs.
+	states() map[string]bool
+	Restart(name string) error
+}
+
+type processes struct{ *localcluster.Cluster }
+
+func (c processes) states() map[string]bool {
+	running := map[string]bool{}
+	for _, p := range c.Processes() {
+		if !strings.HasPrefix(p.Name, "w") {
+			continue
+		}
+		select {
+		case <-p.Done():
+			running[p.Name] = false
+		default:
+			running[p.Name] = true
+		}
+	}
+	return running
+}
+
+// waits watches the jobs of a temporary cluster. If one waits after workers have died, it restarts each of them once.
+type waits struct {
+	workers localWorkers
+	jobs    func(context.Context) ([]*pb.Job, error)
+	warn    io.Writer
+	// restarts is false for workers that cannot be restarted.
+	restarts bool
+
+	restarted   []string
+	restartedAt time.Time
+}
+
+// await returns an error as soon as a job waits for workers that cannot come, or nil when ctx ends.
+func (w *waits) await(ctx context.Context) error {
+	for ctxtime.Sleep(ctx, waitCheckEvery) == nil {
+		jobs, _ := w.jobs(ctx) // the command's own calls report such errors
+		for _, j := range jobs {
+			if j.GetState() != pb.JobState_JOB_STATE_QUEUED && j.GetState() != pb.JobState_JOB_STATE_WAITING {
+				continue
+			}
+			if err := w.check(j); err != nil && ctx.Err() == nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// check returns an error if a job that waits can never run.
+func (w *waits) check(j *pb.Job) error {
+	alive, states := 0, w.workers.states()
+	for _, name := range slices.Sorted(maps.Keys(states)) {
+		if !states[name] && w.restarts && !slices.Contains(w.restarted, name) {
+			w.restarted, w.restartedAt = append(w.restarted, name), time.Now()
+			if states[name] = w.workers.Restart(name) == nil; states[name] {
+				fmt.Fprintf(w.warn, "lockstep: restarting %s, because the job waits for workers\n", name)
+			}
+		}
+		if states[name] {
+			alive++
+		}
+	}
+	why, lacksMemory := strings.CutPrefix(j.GetReason(), scheduler.LacksMemory)
+	switch need := int(j.GetWorkersMin()); {
+	case alive < need:
+		return usererr.Hint(fmt.Errorf("the job needs %s (workers.min), and only %d of %d run", display.Plural(need, "worker"), alive, len(states)),
+			fmt.Sprintf("workers that are killed usually lack memory; use fewer, with --set workers.min=%d", max(alive, 1)))
+	case lacksMemory && time.Since(w.restartedAt) > restartTime:
+		return fmt.Errorf("too little memory: %s", why)
+	}
+	return nil
+}
