@@ -45,6 +45,9 @@ type Config struct {
 	// ContinueFrom, if not empty, is a checkpoint file from another cluster. The job that it belongs to
 	// continues from it, unless this worker has a checkpoint of its own. Other jobs ignore it.
 	ContinueFrom string
+	// ContinueJobs lists files with resolved jobs whose checkpoints any job with the same data continues. The caller
+	// vouches that the finished steps are the same.
+	ContinueJobs []string
 	// DataRoots lists the directories, with absolute paths, whose files jobs may name; empty
 	// allows all files of this machine except DataDir and keys. Data that users send with jobs are always allowed.
 	DataRoots []string

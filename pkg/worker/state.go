@@ -85,7 +85,7 @@ func (r progressReader) Read(p []byte) (int, error) {
 
 // recordOf returns the record of a state of the task.
 func recordOf(t *task, s *checkpoint.State) (rec record, err error) {
-	if s.Job != t.digest {
+	if s.Job != t.digest && !slices.Contains(t.earlier, s.Job) {
 		return rec, errors.New("the state belongs to another job, or to this job with other data")
 	}
 	if err := json.Unmarshal([]byte(s.Meta[metaReplica]), &rec); err != nil {

@@ -101,7 +101,9 @@ func (m *measured) String() string {
 type task struct {
 	job    string
 	digest string // a hash of job file and data; states with another digest are refused
-	span   span
+	// earlier has the digests of other jobs whose states are accepted; see Config.ContinueJobs.
+	earlier []string
+	span    span
 	// modelBytes is the size of all parameters as float32, the frozen ones included.
 	modelBytes int64
 

@@ -177,7 +177,7 @@ func (w *worker) newAgent(others *peers, orders <-chan session.Order, audit *aud
 	c := w.config
 	return &agent{
 		stopTimeout: c.StopTimeout, use: w.disk.train, released: w.released,
-		world: others, probe: others.probe, id: c.ID, orders: orders, prepare: w.prepare, newest: w.disk.newest, save: w.disk.save, remove: w.remove,
+		world: others, probe: others.probe, id: c.ID, orders: orders, prepare: w.prepareContinuing, newest: w.disk.newest, save: w.disk.save, remove: w.remove,
 		stores: w.stores, copies: w.copies, restore: w.restore, memory: &w.memory, outbox: w.outbox, reporter: w.reporter, times: w.times, audit: audit, log: c.Log,
 	}
 }

@@ -97,6 +97,7 @@ func (w *workerNode) addFlags(f *pflag.FlagSet) {
 	f.DurationVar(&conf.StopTimeout, "stop-timeout", 0, "how long a worker that is stopped may take to finish its step (default 15s)")
 	f.StringVar(&conf.CheckpointDir, "save-to", "", "directory for checkpoints, instead of --data-dir")
 	f.StringVar(&conf.ContinueFrom, "continue-from", "", "checkpoint file from which its job continues")
-	f.Lookup("save-to").Hidden, f.Lookup("continue-from").Hidden = true, true // for lockstep train
+	f.StringArrayVar(&conf.ContinueJobs, "continue-job", nil, "file with an earlier form of the job, to which --continue-from may belong")
+	f.Lookup("save-to").Hidden, f.Lookup("continue-from").Hidden, f.Lookup("continue-job").Hidden = true, true, true // for lockstep train
 	w.common.addFlags(f)
 }

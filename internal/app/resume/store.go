@@ -5,13 +5,15 @@
 //
 //	NAME-123456/
 //	  training.json           the job, digests of its files, and the edition
+//	  job.yaml                the job as a file, once a changed one has not continued it
 //	  checkpoint.safetensors  the state to continue from
 //	  workers/w1/KEY/…        the checkpoints that the workers save meanwhile
 //	  lock                    locked by the owner
 //
 // When the workers have ended, their newest intact checkpoint replaces checkpoint.safetensors, and the
 // others are deleted. If the owner was killed, the next owner does that. A training is found by what
-// its model depends on, and not by its command line, so the number of workers may change.
+// its model depends on, and not by its command line, so the number of workers may change. A changed job takes
+// a training over if it leaves the finished steps as they are (Store.Continue).
 package resume
 
 import (
@@ -45,7 +47,7 @@ var ErrRunning = errors.New("another process is training the same job")
 
 // Job identifies a training.
 type Job struct {
-	// Source is the absolute path of the job file or table. It only finds trainings to mention.
+	// Source is the absolute path of the job file or table. It finds trainings whose job has changed.
 	Source  string            `json:"source"`
 	Spec    string            `json:"spec"`  // the canonical job file
 	Files   map[string]string `json:"files"` // see prepare.Digests
@@ -122,14 +124,13 @@ func (s Store) Find(ctx context.Context, job Job) (_ *Training, running error) {
 		case err != nil:
 			return nil, err
 		}
-		if err := errors.Join(t.awaitWorkers(ctx), ctx.Err()); err != nil {
-			return nil, errors.Join(err, t.lock.Close())
-		}
-		if err := t.collect(); err != nil {
+		if err := t.recover(ctx); err != nil {
 			return nil, errors.Join(err, t.lock.Close())
 		}
 		if t.Checkpoint() != "" {
-			t.Job.Source = job.Source
+			if job.Source != t.path(jobFile) {
+				t.Job.Source = job.Source
+			}
 			_ = os.Remove(t.path(mentionedFile)) // it may be absent
 			return t, nil
 		}
@@ -157,19 +158,6 @@ func (s Store) Create(name string, job Job) (_ *Training, err error) {
 		return nil, errors.Join(err, t.Remove())
 	}
 	return t, nil
-}
-
-// MentionChanged says, once, why the last interrupted training of the same source is not continued.
-func (s Store) MentionChanged(job Job) {
-	for _, t := range s.list() {
-		if t.Job.Source != job.Source || t.Job.same(job) || t.has(mentionedFile) || t.claim() != nil {
-			continue
-		}
-		s.Say(fmt.Sprintf("starting from the beginning, and not from the interrupted training of %s: %s\n  its checkpoint stays in %s, for the job as it was",
-			filepath.Base(job.Source), job.changes(t.Job), t.dir))
-		_, _ = os.WriteFile(t.path(mentionedFile), nil, 0o600), t.lock.Close() // at worst it is mentioned again
-		return
-	}
 }
 
 // Tidy bounds the disk space of abandoned trainings.

@@ -76,9 +76,9 @@ func TestAnotherEditionDoesNotContinue(t *testing.T) {
 	s, said := newStore(t)
 	killed(t, s, Job{Source: "job.yaml", Edition: 5})
 	now := Job{Source: "job.yaml", Edition: 6}
-	s.MentionChanged(Job{Source: "other.yaml"})
-	s.MentionChanged(now)
-	s.MentionChanged(now)
+	for _, job := range []Job{{Source: "other.yaml"}, now, now} {
+		s.MentionChanged(&Successor{Job: job}, nil)
+	}
 	if got := stepOf(t, s, now); got != 0 || strings.Count(said.String(), "starting") != 1 || !strings.Contains(said.String(), "edition 5 began it") {
 		t.Errorf("step %d; said %q", got, said)
 	}

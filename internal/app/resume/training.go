@@ -23,6 +23,7 @@ import (
 // The content of a training's folder.
 const (
 	recordFile     = "training.json"
+	jobFile        = "job.yaml"
 	checkpointFile = "checkpoint.safetensors"
 	workersDir     = "workers"
 	lockFile       = "lock"
@@ -36,6 +37,8 @@ const recordVersion = 1
 type Record struct {
 	Version int `json:"lockstep_training"`
 	Job     Job `json:"job"`
+	// Resolved has the resolved jobs to one of which the checkpoint belongs. The last is that of Job.
+	Resolved []string `json:"resolved,omitempty"`
 	// Run is the id of the run that records the training; empty if there is none.
 	Run string `json:"run,omitempty"`
 	// Cluster is the temporary directory of the last cluster.
@@ -51,6 +54,8 @@ type Training struct {
 	say  func(string)
 	lock io.Closer
 	at   checkpoint.Cursor // of checkpointFile; zero if there is none
+	// takenOver means that the finished steps of all of Resolved are known to be those of Job.
+	takenOver bool
 
 	used  time.Time // when the last file was written
 	bytes int64
@@ -133,7 +138,7 @@ func (t *Training) read() error {
 func (t *Training) measure() {
 	t.bytes = 0
 	_ = filepath.WalkDir(t.dir, func(path string, _ fs.DirEntry, _ error) error { // skips what it cannot read
-		if info, err := os.Lstat(path); err == nil && info.Mode().IsRegular() && info.Name() != mentionedFile && info.Name() != lockFile {
+		if info, err := os.Lstat(path); err == nil && info.Mode().IsRegular() && !slices.Contains([]string{mentionedFile, lockFile, jobFile}, info.Name()) {
 			if t.bytes += info.Size(); info.ModTime().After(t.used) {
 				t.used = info.ModTime()
 			}
@@ -164,6 +169,14 @@ func (t *Training) compact() bool {
 	}
 	defer t.measure()
 	return t.Close() == nil && t.Checkpoint() != ""
+}
+
+// recover finds the checkpoint of a training that was just claimed.
+func (t *Training) recover(ctx context.Context) error {
+	if err := errors.Join(t.awaitWorkers(ctx), ctx.Err()); err != nil {
+		return err
+	}
+	return t.collect()
 }
 
 // awaitWorkers waits for workers whose owner was killed: they finish their step, and save.

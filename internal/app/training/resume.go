@@ -6,10 +6,13 @@ import (
 	"fmt"
 	"io"
 	"path/filepath"
+	"slices"
+	"strings"
 	"sync"
 	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/app/connect"
+	"github.com/lockstep-ml/lockstep/internal/app/jobfile"
 	"github.com/lockstep-ml/lockstep/internal/app/localcluster"
 	"github.com/lockstep-ml/lockstep/internal/app/resume"
 	"github.com/lockstep-ml/lockstep/internal/app/runner"
@@ -31,12 +34,13 @@ type Resumption struct {
 	Draining func(context.Context) (context.Context, context.CancelFunc)
 
 	kept    *resume.Training // nil if the training cannot be continued
+	earlier []string         // see resume.Training.EarlierJobs
 	trouble error            // why it cannot, unless the user wants that
 	from    int64            // the step from which this command continues
 }
 
-// identify returns the store of interrupted trainings, and what a job is known by there.
-func (r *Resumption) identify(ctx context.Context, source string, spec *job.Spec, root string, warn io.Writer) (s resume.Store, id resume.Job, err error) {
+// identify returns the store of interrupted trainings, and the job as it is known there.
+func (r *Resumption) identify(ctx context.Context, file *jobfile.File, spec *job.Spec, root string, warn io.Writer) (s resume.Store, n *resume.Successor, err error) {
 	s.Say = func(text string) { fmt.Fprintln(warn, "lockstep:", text) }
 	if r.Dir == "" {
 		s.Dir, err = resume.DefaultDir()
@@ -44,24 +48,24 @@ func (r *Resumption) identify(ctx context.Context, source string, spec *job.Spec
 		s.Dir, err = filepath.Abs(r.Dir)
 	}
 	if err != nil {
-		return s, id, err
+		return s, nil, err
 	}
-	id = resume.Job{Spec: string(spec.Canonical()), Edition: buildinfo.Edition}
-	if id.Source, err = filepath.Abs(source); err != nil {
-		return s, id, err
+	n = &resume.Successor{Job: resume.Job{Spec: string(spec.Canonical()), Edition: buildinfo.Edition}, Spec: spec, Root: root, Reader: file.Reader}
+	if n.Job.Source, err = filepath.Abs(file.Path); err != nil {
+		return s, nil, err
 	}
-	id.Files, err = prepare.Digests(ctx, spec, root)
-	return s, id, err
+	n.Job.Files, err = prepare.Digests(ctx, spec, root)
+	return s, n, err
 }
 
 // open finds the interrupted training of a job, or begins one. If no checkpoints can be kept, began warns.
-func (r *Resumption) open(ctx context.Context, source string, spec *job.Spec, root string, warn io.Writer) error {
+func (r *Resumption) open(ctx context.Context, file *jobfile.File, spec *job.Spec, root string, warn io.Writer) error {
 	if r.Dir == NoCheckpoints {
 		return nil
 	}
-	store, id, err := r.identify(ctx, source, spec, root, warn)
+	store, next, err := r.identify(ctx, file, spec, root, warn)
 	if err == nil {
-		if err := r.find(ctx, store, id); err != nil {
+		if err := r.find(ctx, store, next); err != nil {
 			return usererr.Hint(fmt.Errorf("continue the interrupted training: %w", err), "with --checkpoint-dir DIR, training starts from the beginning and saves elsewhere")
 		}
 		store.Tidy(time.Now())
@@ -72,33 +76,60 @@ func (r *Resumption) open(ctx context.Context, source string, spec *job.Spec, ro
 		return nil
 	}
 	if err == nil {
-		r.kept, err = store.Create(spec.Name, id)
+		r.kept, err = store.Create(spec.Name, next.Job)
 	}
 	r.trouble = err // if the data are the cause, the coordinator explains it better
 	return ctx.Err()
 }
 
-// find sets kept if there is a training to continue. With --fresh, it removes all of them instead.
-func (r *Resumption) find(ctx context.Context, store resume.Store, id resume.Job) (err error) {
-	for r.kept, err = store.Find(ctx, id); r.kept != nil && r.Fresh; r.kept, err = store.Find(ctx, id) {
-		if err := r.kept.Remove(); err != nil {
-			return err
+// find sets kept if there is a training to continue. With --fresh, it removes all those of the same job instead.
+func (r *Resumption) find(ctx context.Context, store resume.Store, next *resume.Successor) (err error) {
+	if r.Fresh {
+		for r.kept, err = store.Find(ctx, next.Job); r.kept != nil; r.kept, err = store.Find(ctx, next.Job) {
+			if err := r.kept.Remove(); err != nil {
+				return err
+			}
 		}
+	} else if r.kept, err = store.Continue(ctx, next); r.kept != nil {
+		if r.earlier, err = r.kept.EarlierJobs(); err != nil {
+			return errors.Join(err, r.kept.Release())
+		}
+	} else if err == nil {
+		store.MentionChanged(next, func(jobFile string) string { return r.ways(jobFile, next) })
 	}
 	if errors.Is(err, resume.ErrRunning) {
 		store.Say(err.Error() + "; this one starts from the beginning, with checkpoints of its own")
 		return nil
 	}
-	if err == nil && r.kept == nil && !r.Fresh {
-		store.MentionChanged(id)
-	}
 	return err
+}
+
+// ways returns the commands that keep the work of a training, whose job is in a file, although next does not continue it.
+func (r *Resumption) ways(jobFile string, next *resume.Successor) string {
+	command := "lockstep train " + shellWord(jobFile) + " --data-root " + shellWord(next.Root)
+	if r.Dir != "" {
+		command += " --checkpoint-dir " + shellWord(r.Dir)
+	}
+	weights, _ := filepath.Abs(next.Spec.Name + "-unfinished.safetensors") // identify has found the working directory
+	return fmt.Sprintf("finish it as it was with `%s`,\n  or add `--unfinished --out %s` to that, and start the changed job from its weights with `--set %s`",
+		command, shellWord(filepath.Base(weights)), shellWord("start.weights="+weights))
+}
+
+// shellWord quotes an argument if a shell would split or expand it.
+func shellWord(s string) string {
+	if !strings.ContainsAny(s, " \t\"'`$&;|<>()*?[]#!") {
+		return s
+	}
+	return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
 }
 
 // configure returns a cluster whose workers continue the training, and save into its folder.
 func (r *Resumption) configure(c localcluster.Config) localcluster.Config {
 	if r.kept != nil {
 		c.Checkpoints, c.ContinueFrom = r.kept.Workers(), r.kept.Checkpoint()
+	}
+	for _, file := range r.earlier {
+		c.WorkerArgs = append(slices.Clip(c.WorkerArgs), "--continue-job", file)
 	}
 	return c
 }
@@ -125,6 +156,7 @@ func (r *Resumption) began(ctx context.Context, c *runner.Conn, reader job.Reade
 	}
 	r.kept.Cluster, r.kept.Run = c.Local.Dir(), run
 	r.kept.StepsPerEpoch, r.kept.Steps = j.GetStepsPerEpoch(), runner.TotalSteps(reader, j)
+	r.kept.Runs(string(j.GetSpecYaml()))
 	if err := r.kept.Save(); err != nil {
 		fmt.Fprintln(warn, "lockstep: warning:", err)
 	}

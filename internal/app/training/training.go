@@ -69,14 +69,14 @@ func (t *Training) Run(ctx context.Context, spec *job.Spec, request *pb.SubmitRe
 	if resolved != nil && t.File.Completed {
 		baselines = resolved.Baselines()
 	}
-	if !t.On.Local.InProcess {
-		debug.FreeOSMemory() // this process allocates little from now on, so the garbage of reading the data would stay
-	}
 	if err := outfile.CheckModel(ctx, t.Out); err != nil {
 		return nil, err
 	}
-	if err := t.Resume.open(ctx, t.File.Path, spec, root, t.On.Log); err != nil {
+	if err := t.Resume.open(ctx, &t.File, spec, root, t.On.Log); err != nil {
 		return nil, err
+	}
+	if !t.On.Local.InProcess {
+		debug.FreeOSMemory() // this process allocates little from now on, so the garbage of reading the data would stay
 	}
 	t.On.Local = t.Resume.configure(t.On.Local)
 	j, err := t.train(ctx, spec, request)

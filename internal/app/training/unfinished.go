@@ -36,11 +36,11 @@ func (t *Training) WriteUnfinished(ctx context.Context, spec *job.Spec, root str
 	if err := outfile.CheckModel(ctx, out); err != nil {
 		return nil, err
 	}
-	store, id, err := t.Resume.identify(ctx, t.File.Path, spec, root, t.On.Log)
+	store, next, err := t.Resume.identify(ctx, &t.File, spec, root, t.On.Log)
 	if err != nil {
 		return nil, err
 	}
-	kept, err := store.Find(ctx, id)
+	kept, err := store.Continue(ctx, next)
 	switch {
 	case errors.Is(err, resume.ErrRunning):
 		return nil, usererr.Hint(err, "stop it with Ctrl-C first; it can continue afterwards")

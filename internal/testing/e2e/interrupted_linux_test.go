@@ -275,3 +275,27 @@ func TestTrainingWithoutAFolderForCheckpoints(t *testing.T) {
 		t.Error("demo or verify has kept checkpoints")
 	}
 }
+
+// Changes that leave the finished steps alone continue. After another change,
+// the command of the message does.
+func TestChangedTrainingContinues(t *testing.T) {
+	d := newDesk(t)
+	longer := []string{"--set", fmt.Sprint("epochs=", deskEpochs+2), "--set", "priority=1", "--set", "workers.min=3"}
+	d.train("--set", longer[1], "--runs", "none", "--out", "want").ends(0)
+	d.train().interrupted()
+	out := d.train("--set", "schedule=cosine", "--runs", "none").interrupted("!continuing", "step 2 another learning rate", "start.weights=")
+	command := regexp.MustCompile("`lockstep (train [^`]*)`").FindStringSubmatch(out)[1]
+	d.start(append(strings.Fields(command), "--workers", "1")...).interrupted("continuing", "!warning")
+	d.train(longer...).interrupted(`changed \(epochs, priority, workers.min\), which leaves`, fmt.Sprint(`continuing.* of `, deskSteps+300), "!warning")
+	d.train(append(longer, "--workers", "2", "--out", "got")...).ends(0, "continuing", "workers.min is 3; training on 2 workers", "!warning")
+	d.same("got", "want")
+}
+
+// A job that needs a worker which has died gets it back once. Then the command ends, and keeps the checkpoint.
+func TestTrainingDoesNotWaitForDeadWorkers(t *testing.T) {
+	d := newDesk(t)
+	d.train("--set", "workers.min=2", "--set", "arithmetic=fast").ends(2, "use --workers 2, or --set workers.min=1")
+	c := d.train("--workers", "2", "--set", "workers.min=2", "--set", "epochs=100000").saving().children("w2", syscall.SIGKILL)
+	(&cluster{t: t}).until("the restart", func() bool { return strings.Contains(readFile(t, c.log), "restarting w2") })
+	c.children("w2", syscall.SIGKILL).ends(1, "only 1 of 2 run", "is saved")
+}

@@ -56,8 +56,10 @@ submit the job, follow it, download the model, and stop everything. The
 measurements and a copy of the model are kept; see ` + "`lockstep runs`" + `.
 
 After Ctrl-C, a kill or a reboot, the same command continues from the newest
-checkpoint, and gives the same model as an uninterrupted training. If the job or
-its data have changed, it starts from the beginning and says so.
+checkpoint, and gives the same model as an uninterrupted training. So does a
+changed job that leaves the finished steps as they are, such as one with more
+epochs at a constant learning rate. After other changes of the job or its data,
+it starts from the beginning, and says how to keep the earlier work.
 
 With --json, progress goes to stderr, and the last line on stdout is one object:
 job, state, epochs, steps, repeated_steps, loss, metrics, records_per_second,

@@ -1,0 +1,25 @@
+package worker
+
+import (
+	"context"
+	"os"
+
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+// prepareContinuing is prepare for a task that also accepts the states of Config.ContinueJobs, if they have its data.
+func (w *worker) prepareContinuing(ctx context.Context, a *pb.Assignment) (*task, error) {
+	var earlier []string
+	for _, file := range w.config.ContinueJobs {
+		spec, err := os.ReadFile(file)
+		if err != nil {
+			return nil, local("the job to continue: %w", err)
+		}
+		earlier = append(earlier, digestOf(&pb.Assignment{SpecYaml: spec, TrainManifest: a.TrainManifest, TestManifest: a.TestManifest, ValidationManifest: a.ValidationManifest}))
+	}
+	t, err := w.prepare(ctx, a)
+	if err == nil {
+		t.earlier = earlier
+	}
+	return t, err
+}
