@@ -97,21 +97,19 @@ func isSet(f *pflag.Flag) bool {
 	return f.Changed
 }
 
-// explicit is the annotation of flags that the command line has set.
-const explicit = "lockstep-explicit"
-
-// OnCommandLine reports whether the command line has set a flag, not the environment or a file.
-func OnCommandLine(flags *pflag.FlagSet, name string) bool {
-	return len(flags.Lookup(name).Annotations[explicit]) > 0
+// AliasOf returns the name of the flag for which f is an old name, or "".
+func AliasOf(f *pflag.Flag) string {
+	if a, ok := f.Value.(alias); ok {
+		return a.of.Name
+	}
+	return ""
 }
 
 // apply sets the flags of cmd that the command line did not set. It reports all
 // problems at once.
 func apply(root, cmd *cobra.Command, lookup func(string) (string, bool)) error {
 	var errs []error
-	cmd.Flags().Visit(func(f *pflag.Flag) {
-		errs = append(errs, cmd.Flags().SetAnnotation(f.Name, explicit, []string{"true"}))
-	})
+	cmd.Flags().Visit(func(f *pflag.Flag) { note(f, Origin{Source: CommandLine, Name: "--" + f.Name}) })
 	cmd.Flags().VisitAll(func(f *pflag.Flag) {
 		if isSet(f) || f.Name == "help" {
 			return
@@ -121,8 +119,9 @@ func apply(root, cmd *cobra.Command, lookup func(string) (string, bool)) error {
 			if err := set(cmd.Flags(), f, []string{value}); err != nil {
 				errs = append(errs, fmt.Errorf("environment variable %s=%q: %w", Env(name), value, err))
 			}
+			note(f, Origin{Source: Environment, Name: Env(name)})
 		} else if value, ok := lookup(Env(f.Name)); ok {
-			setIfFits(cmd.Flags(), f, []string{value})
+			setIfFits(cmd.Flags(), f, []string{value}, Origin{Source: Environment, Name: Env(f.Name)})
 		}
 	})
 	path, err := cmd.Flags().GetString(flagName)
@@ -134,6 +133,11 @@ func apply(root, cmd *cobra.Command, lookup func(string) (string, bool)) error {
 		return errors.Join(append(errs, fmt.Errorf("--config: %w", err))...)
 	}
 	return errors.Join(append(errs, fromFile(root, cmd, path, source))...)
+}
+
+// ApplyFile sets the flags of cmd that are still unset from a further file.
+func ApplyFile(cmd *cobra.Command, path string, source []byte) error {
+	return fromFile(cmd.Root(), cmd, path, source)
 }
 
 // fromFile sets the flags that neither the command line nor the environment set.
@@ -153,29 +157,33 @@ func fromFile(root, cmd *cobra.Command, path string, source []byte) error {
 			errs = append(errs, fmt.Errorf("%s: unknown key %q%s", s.at, s.key, suggest.DidYouMean(s.key, known)))
 		case f == nil && old != nil && !old.Changed:
 			if !slices.ContainsFunc(settings, func(o setting) bool { return o.key == Setting(old) }) {
-				setIfFits(cmd.Flags(), old, s.values)
+				setIfFits(cmd.Flags(), old, s.values, s.origin())
 			}
 		case f == nil || isSet(f):
 		default:
 			if err := set(cmd.Flags(), f, s.values); err != nil {
 				errs = append(errs, fmt.Errorf("%s: %s: %w", s.at, s.key, err))
 			}
+			note(f, s.origin())
 		}
 	}
 	return errors.Join(errs...)
 }
 
 // setIfFits gives a flag a value that may be meant for a flag of another command.
-func setIfFits(flags *pflag.FlagSet, f *pflag.Flag, values []string) {
+func setIfFits(flags *pflag.FlagSet, f *pflag.Flag, values []string, o Origin) {
 	if set(flags, f, values) != nil {
 		_ = f.Value.Set(f.DefValue) // some flags keep a part of a wrong value
+		return
 	}
+	o.Borrowed = true
+	note(f, o)
 }
 
 // set gives a flag its value; a flag that is not a list takes exactly one.
 func set(flags *pflag.FlagSet, f *pflag.Flag, values []string) error {
 	list, isList := f.Value.(pflag.SliceValue)
-	isMap := f.Value.Type() == "stringToString"
+	isMap := f.Value.Type() == mapType
 	switch {
 	case isList && len(values) != 1:
 		if err := list.Replace(values); err != nil {

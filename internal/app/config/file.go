@@ -16,7 +16,10 @@ type setting struct {
 	key    string
 	values []string // one for a plain value
 	at     string   // file:line:column of the key
+	line   int
 }
+
+func (s setting) origin() Origin { return Origin{Source: File, Name: s.at + ": " + s.key} }
 
 // parse reads a flat YAML mapping: plain values, lists of them, or one level of
 // name: value pairs, which become "name=value". An empty file has no settings.
@@ -31,6 +34,9 @@ func parse(path string, source []byte) ([]setting, error) {
 	if len(file.Docs) == 0 || file.Docs[0].Body == nil {
 		return nil, nil
 	}
+	if _, onlyComments := file.Docs[0].Body.(*ast.CommentGroupNode); onlyComments {
+		return nil, nil
+	}
 	pairs, ok := mapping(file.Docs[0].Body)
 	if !ok {
 		return nil, fmt.Errorf("%s: expected lines of the form `flag: value`", position(path, file.Docs[0].Body))
@@ -38,7 +44,7 @@ func parse(path string, source []byte) ([]setting, error) {
 	var settings []setting
 	var errs []error
 	for _, p := range pairs {
-		s := setting{key: text(p.Key), at: position(path, p.Key)}
+		s := setting{key: text(p.Key), at: position(path, p.Key), line: p.Key.GetToken().Position.Line}
 		if s.values, err = values(p.Value); err != nil {
 			errs = append(errs, fmt.Errorf("%s: %s: %w", s.at, s.key, err))
 			continue
