@@ -1,0 +1,5 @@
+//go:build !linux && !darwin && !windows
+
+package address
+
+func defaultRoutes() []route { return nil }
