@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/lockstep-ml/lockstep/internal/app/home"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
 	"github.com/lockstep-ml/lockstep/internal/transport/join"
 )
@@ -72,11 +73,11 @@ func (s Session) names(id *join.Identity) bool {
 // workerHint says how to become a user of the cluster that this machine has joined as a worker. It
 // returns "" if there is none, or the user means another.
 func (s Session) workerHint() string {
-	dir, err := join.Home("worker")
+	h, err := home.Open()
 	if err != nil || s.Joined == nil || s.Security.Enabled() {
 		return ""
 	}
-	id, _ := join.Load(join.NodeDir(dir)) // the worker reports a damaged one
+	id, _ := join.Load(join.NodeDir(h.Joined())) // the worker reports a damaged one
 	if id == nil || s.Joined.Addressed() && !s.names(id) {
 		return ""
 	}
