@@ -1,0 +1,194 @@
+package service
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/lockstep-ml/lockstep/internal/app/home"
+	"github.com/lockstep-ml/lockstep/internal/app/usererr"
+	"github.com/lockstep-ml/lockstep/internal/storage/atomicfile"
+	"github.com/lockstep-ml/lockstep/internal/storage/filelock"
+)
+
+// chooseDir sets the flag of the data directory to an absolute path.
+func (s *Service) chooseDir(ctx context.Context) (err error) {
+	folder, flag := s.kind.folder()
+	dir, usual := s.dir(), s.path("var/lib/lockstep/"+folder)
+	switch {
+	case s.system && (dir == "" || dir == usual):
+		dir, err = usual, s.adopt(ctx, usual)
+	case s.system && !isEmpty(dir) && !hasData(dir) && s.loaded[flag] == nil:
+		err = usererr.Usage(fmt.Errorf("--%s %s has other files, and would belong to the user %s: give an empty directory", flag, dir, account))
+	case dir == "" && s.kind == Worker && s.value("token") == "":
+		dir = s.home.Joined()
+	case !s.system: // the claim also reserves the name of the service
+		if note := s.home.Foreign(folder); note != "" && dir == "" && s.kind == Up {
+			fmt.Fprintln(s.out, note)
+		}
+		var own string
+		if own, err = s.home.Claim(folder); dir == "" {
+			dir = own
+		}
+	}
+	if err == nil {
+		dir, err = filepath.Abs(dir)
+	}
+	if err != nil {
+		return err
+	}
+	if err := os.MkdirAll(filepath.Dir(dir), 0o755); err != nil {
+		return err
+	}
+	return errors.Join(os.MkdirAll(dir, 0o700), s.flags.Set(flag, dir))
+}
+
+func isEmpty(dir string) bool {
+	entries, _ := os.ReadDir(dir) // it may not exist
+	return len(entries) == 0
+}
+
+// hasData reports whether a directory is that of a cluster or of a worker that has joined.
+func hasData(dir string) bool {
+	return slices.ContainsFunc([]string{"member.json", "c1", "identity/cluster.json"}, func(name string) bool { return exists(filepath.Join(dir, name)) })
+}
+
+func exists(path string) bool {
+	_, err := os.Lstat(path)
+	return err == nil
+}
+
+// adopt moves to dir what root, or the user of sudo, has run without a service. Their folder becomes a link, so
+// that their commands find the data, and start no second cluster.
+func (s *Service) adopt(ctx context.Context, dir string) error {
+	if s.kind == Up && !hasData(dir) && s.is(ctx, "enabled", "lockstep-coordinator") {
+		return usererr.Usage(fmt.Errorf("this machine has a cluster already, the service lockstep-coordinator, whose settings are in %s; "+
+			"for a new cluster, first run `systemctl disable --now lockstep-coordinator`, which keeps its data", s.path("etc/lockstep/coordinator.yaml")))
+	}
+	if err := mkdirPublic(filepath.Dir(dir)); err != nil {
+		return err
+	}
+	homes := []home.Home{s.home}
+	if _, h, ok := s.sudoUser(ctx); ok {
+		homes = append(homes, h)
+	}
+	folder, _ := s.kind.folder()
+	for _, h := range homes {
+		old := h.Find(folder)
+		if s.kind == Worker {
+			old = h.Joined()
+		}
+		switch info, err := os.Lstat(old); {
+		case err != nil || !info.IsDir() || !hasData(old):
+		case hasData(dir):
+			fmt.Fprintf(s.out, "the service uses %s; %s stays as it is\n", dir, old)
+		default:
+			if err := s.move(ctx, old, dir); err != nil {
+				return err
+			}
+		}
+	}
+	if link := s.home.Find(folder); !exists(link) && os.MkdirAll(s.home.Dir, 0o700) == nil {
+		_ = os.Symlink(dir, link) // the service does not need it
+	}
+	return nil
+}
+
+// move moves a data directory, also to another file system, and leaves a link.
+func (s *Service) move(ctx context.Context, from, to string) error {
+	lock, err := filelock.TryLock(filepath.Join(from, "lock"))
+	if errors.Is(err, filelock.ErrLocked) {
+		return usererr.Usage(fmt.Errorf("lockstep runs in %s: stop it, so that the service can take over its data", from))
+	} else if err != nil {
+		return err
+	}
+	if err := lock.Close(); err != nil {
+		return err
+	}
+	if exists(to) { // with caches at most, or what an attempt has left
+		if err := atomicfile.Rename(to, to+".old"); err != nil {
+			return err
+		}
+		_ = os.Remove(to + ".old") // if it is empty
+	}
+	fmt.Fprintf(s.out, "moving %s to %s\n", from, to)
+	if atomicfile.Rename(from, to) != nil {
+		partial := to + atomicfile.TempSuffix // an interrupted copy must not count as data
+		if _, err := s.run(ctx, "cp", "-aT", from, partial); err != nil {
+			return errors.Join(err, os.RemoveAll(partial))
+		}
+		if _, err := s.run(ctx, "sync", "-f", partial); err != nil {
+			return err
+		}
+		if err := atomicfile.Rename(partial, to); err != nil {
+			return err
+		}
+		if err := os.RemoveAll(from); err != nil {
+			return err
+		}
+	}
+	return os.Symlink(to, from)
+}
+
+// mkdirPublic creates a directory that the service's user can enter, whatever root's umask is.
+func mkdirPublic(dir string) error {
+	if exists(dir) {
+		return nil
+	}
+	return errors.Join(mkdirPublic(filepath.Dir(dir)), os.Mkdir(dir, 0o755), os.Chmod(dir, 0o755))
+}
+
+// own gives a directory to the user of root's services.
+func (s *Service) own(ctx context.Context, dir string) error {
+	if !s.system {
+		return nil
+	}
+	_, err := s.run(ctx, "chown", "-hR", account+":", dir+"/")
+	return err
+}
+
+// Reaches reports whether a path is in a place that is meant for the service. For root's services those are their
+// data and settings.
+func (s *Service) Reaches(path string) bool {
+	return !s.system || below(path, s.dir()) || below(path, filepath.Dir(s.settings)) && exists(path)
+}
+
+func below(path, dir string) bool { return strings.HasPrefix(path, dir+string(filepath.Separator)) }
+
+// sudoUser returns the name and the home of the user who has become root with sudo.
+func (s *Service) sudoUser(ctx context.Context) (name string, h home.Home, ok bool) {
+	if name = os.Getenv("SUDO_USER"); !s.system || name == "" || name == "root" {
+		return "", h, false
+	}
+	entry, _ := s.run(ctx, "getent", "passwd", name) // unlike os/user it knows LDAP
+	fields := strings.Split(entry, ":")
+	if len(fields) < 7 {
+		return "", h, false
+	}
+	h = s.home
+	h.Dir = filepath.Join(fields[5], ".lockstep")
+	return name, h, true
+}
+
+// ForSudoUser has issue write an identity into the home of the user who has become root with sudo, if there is one.
+func (s *Service) ForSudoUser(ctx context.Context, issue func(dir string) error) {
+	name, h, ok := s.sudoUser(ctx)
+	if !ok {
+		return
+	}
+	dir := filepath.Join(h.Dir, "user")
+	err := issue(dir)
+	if err == nil {
+		_, err = s.run(ctx, "chown", "-h", name+":", h.Dir)
+	}
+	if err == nil {
+		_, err = s.run(ctx, "chown", "-hR", name+":", dir)
+	}
+	if err != nil { // as in a home on NFS, where root may not write
+		fmt.Fprintf(s.out, "the commands of %s are not set up for this cluster (%v); `sudo lockstep token create --user %[1]s --role admin` lets them join\n", name, err)
+	}
+}

@@ -1,0 +1,118 @@
+package service
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/spf13/pflag"
+
+	"github.com/lockstep-ml/lockstep/internal/app/config"
+	"github.com/lockstep-ml/lockstep/internal/storage/atomicfile"
+	"github.com/lockstep-ml/lockstep/internal/transport/join"
+)
+
+// given returns the value of a flag that does not come from the service's settings, or "".
+func (s *Service) given(name string) string {
+	if s.loaded[name] != nil {
+		return ""
+	}
+	return s.value(name)
+}
+
+// placeFiles makes the paths in the flags absolute, and puts their files where the service can use them.
+func (s *Service) placeFiles(ctx context.Context) error {
+	err := errors.Join(s.placeFile("page-token"), s.placeFile("audit"), s.placeToken())
+	if s.given("data-cache") == "" || err != nil {
+		return err
+	}
+	cache, err := filepath.Abs(s.given("data-cache"))
+	if err == nil && isEmpty(cache) { // other users may share one that is in use
+		if err = mkdirPublic(cache); err == nil {
+			err = s.own(ctx, cache)
+		}
+	}
+	return errors.Join(err, s.flags.Set("data-cache", cache))
+}
+
+// placeFile places a file that the service reads or creates.
+func (s *Service) placeFile(flag string) error {
+	if s.given(flag) == "" {
+		return nil
+	}
+	path, err := filepath.Abs(s.given(flag))
+	if err != nil || s.Reaches(path) {
+		return errors.Join(err, s.flags.Set(flag, path))
+	}
+	own := filepath.Join(s.dir(), flag)
+	fmt.Fprintf(s.out, "the user %s may not write %s, so --%s is %s\n", account, path, flag, own)
+	text, err := os.ReadFile(path)
+	if err == nil {
+		err = writePrivate(own, text)
+	} else if errors.Is(err, fs.ErrNotExist) {
+		err = nil
+	}
+	return errors.Join(err, s.flags.Set(flag, own))
+}
+
+// placeToken keeps the coordinator's token out of the settings, which everybody may read.
+func (s *Service) placeToken() error {
+	if s.kind != Up || s.given("token") == "" {
+		return nil
+	}
+	token, err := join.ReadToken(s.given("token"))
+	if err != nil {
+		return fmt.Errorf("--token: %w", err)
+	}
+	path := filepath.Join(s.dir(), "token")
+	return errors.Join(writePrivate(path, []byte(token.Text()+"\n")), s.flags.Set("token", path))
+}
+
+// writeSettings adds the flags that are set to the settings.
+func (s *Service) writeSettings() error {
+	settings := map[string][]string{}
+	s.flags.VisitAll(func(f *pflag.Flag) {
+		switch {
+		case !f.Changed || config.AliasOf(f) != "" || slices.Contains([]string{flagName, "config", "as", "unattended", "until-eof"}, f.Name):
+		case s.kind == Worker && f.Name == "token": // the worker has used it; an older one might lead to another cluster
+			if s.loaded[f.Name] == nil {
+				settings[f.Name] = nil
+			}
+		case s.loaded[f.Name] == nil || !slices.Equal(s.loaded[f.Name], config.Values(f)):
+			settings[config.Setting(f)] = config.FileValues(f)
+		}
+	})
+	text, err := os.ReadFile(s.settings)
+	if errors.Is(err, fs.ErrNotExist) {
+		text = fmt.Appendf(nil, "# Settings of the service %s. The flags that `lockstep %s --help` lists may stand here, without their dashes.\n", s.name, s.kind)
+	} else if err != nil {
+		return err
+	}
+	if text, err = config.Update(s.settings, text, settings); err != nil {
+		return err
+	}
+	return write(s.settings, text)
+}
+
+// write replaces a file, and keeps its owner and mode. Everybody may read a new one.
+func write(path string, text []byte) error {
+	if exists(path) {
+		return os.WriteFile(path, text, 0o644)
+	}
+	if err := mkdirPublic(filepath.Dir(path)); err != nil {
+		return err
+	}
+	return errors.Join(atomicfile.Write(path, atomicfile.Bytes(text)), os.Chmod(path, 0o644))
+}
+
+func writePrivate(path string, text []byte) error {
+	tmp, err := os.CreateTemp(filepath.Dir(path), "*"+atomicfile.TempSuffix)
+	if err != nil {
+		return err
+	}
+	return atomicfile.WriteVia(tmp, path, atomicfile.Bytes(text))
+}

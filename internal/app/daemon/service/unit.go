@@ -1,0 +1,128 @@
+package service
+
+import (
+	"bytes"
+	_ "embed"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"text/template"
+	"time"
+
+	"github.com/lockstep-ml/lockstep/internal/app/home"
+	"github.com/lockstep-ml/lockstep/internal/storage/atomicfile"
+)
+
+//go:embed unit.tmpl
+var unitTemplate string
+
+// handOver is how long a worker may take to stop, besides its --stop-timeout.
+const handOver = 2 * time.Minute
+
+// unit has the fields of unit.tmpl.
+type unit struct {
+	System, Up        bool
+	Program, Settings string
+	// Writable lists the directories of root's service outside its usual ones.
+	Writable []string
+	// Host is the only machine on which a user's service starts, and Home its LOCKSTEP_HOME.
+	Host, Home  string
+	StopSeconds int
+}
+
+func (u unit) text() ([]byte, error) {
+	var text bytes.Buffer
+	t, err := template.New("").Funcs(template.FuncMap{"word": word}).Parse(unitTemplate)
+	if err == nil {
+		err = t.Execute(&text, u)
+	}
+	return text.Bytes(), err
+}
+
+// word quotes text for a unit file.
+func word(text string) string {
+	text = strings.ReplaceAll(text, "%", "%%")
+	if strings.ContainsAny(text, " \t\n\"'\\;") {
+		return strconv.Quote(text)
+	}
+	return text
+}
+
+// writeUnit writes the unit, unless the Debian package has the same.
+func (s *Service) writeUnit() error {
+	program, err := s.placeProgram()
+	if err != nil {
+		return err
+	}
+	step, _ := time.ParseDuration(s.value("stop-timeout")) // it may not be set
+	u := unit{System: s.system, Up: s.kind == Up, Program: program, Settings: strings.ReplaceAll(s.settings, "$", "$$"),
+		Host: hostCondition(s.home), Home: s.home.Dir, StopSeconds: int((handOver + step).Seconds())}
+	if u.Up {
+		u.StopSeconds += 30 // the coordinator stops after the workers
+	}
+	folder, _ := s.kind.folder()
+	for _, dir := range []string{s.dir(), s.value("data-cache")} {
+		if dir != "" && dir != s.path("var/lib/lockstep/"+folder) {
+			u.Writable = append(u.Writable, dir)
+		}
+	}
+	text, err := u.text()
+	if err != nil {
+		return err
+	}
+	if packaged, _ := os.ReadFile(s.path("usr/lib/systemd/system/" + s.name + ".service")); bytes.Equal(text, packaged) && !exists(s.unit) {
+		return nil
+	}
+	return write(s.unit, text)
+}
+
+// hostCondition returns the pattern by which systemd knows this machine among those that share a home.
+func hostCondition(h home.Home) string {
+	if name, _ := os.Hostname(); home.Anonymous(name) {
+		id, _ := os.ReadFile("/etc/machine-id") // systemd has written it
+		return strings.TrimSpace(string(id))
+	} else if h.Machine == "container" {
+		return "*"
+	}
+	return regexp.MustCompile(`[^\w.-]+`).ReplaceAllString(h.Machine, "*")
+}
+
+// placeProgram returns the path of this program for the service. That is a copy if the service's user may not
+// run the program where it is, or a reboot may remove it.
+func (s *Service) placeProgram() (string, error) {
+	program, err := os.Executable()
+	if err != nil {
+		return "", fmt.Errorf("find this program: %w", err)
+	}
+	dir := s.path("usr/local/lib/lockstep")
+	if !s.system {
+		dir = filepath.Join(s.home.Dir, "bin")
+	}
+	within := func(dir string) bool { return below(program, dir) }
+	info, err := os.Stat(program)
+	if err != nil || within(dir) || !s.system && !slices.ContainsFunc([]string{os.TempDir(), "/tmp"}, within) ||
+		s.system && slices.ContainsFunc([]string{"/usr", "/opt", "/nix"}, within) && info.Mode()&0o005 == 0o005 {
+		return program, err
+	}
+	own := filepath.Join(dir, filepath.Base(program))
+	fmt.Fprintf(s.out, "the service runs a copy of this program, %s; to upgrade it, repeat this command\n", own)
+	source, err := os.Open(program)
+	if err != nil {
+		return "", err
+	}
+	defer source.Close()
+	if err := mkdirPublic(dir); err != nil {
+		return "", err
+	}
+	err = atomicfile.Write(own, func(w io.Writer) error {
+		_, err := io.Copy(w, source)
+		return err
+	})
+	return own, errors.Join(err, os.Chmod(own, 0o755))
+}
