@@ -85,7 +85,7 @@ func (p Program) root() *cobra.Command {
 	root.SetCompletionCommandGroupID(groupMachine)
 	root.SetHelpCommandGroupID(groupMachine)
 	// A cluster on this machine runs this binary again, with these commands.
-	root.AddCommand(hide(daemon.Coordinator(p.Kinds)), hide(daemon.Worker(p.Kinds)), clustercmd.NewHealth())
+	root.AddCommand(node(daemon.Coordinator(p.Kinds)), node(daemon.Worker(p.Kinds)), clustercmd.NewHealth())
 	config.Bind(root, os.LookupEnv)
 	wrap.Help(root)
 	bound := root.PersistentPreRunE
@@ -98,9 +98,10 @@ func (p Program) root() *cobra.Command {
 	return root
 }
 
-func hide(cmd *cobra.Command) *cobra.Command {
+// node makes the command of a daemon a hidden subcommand.
+func node(cmd *cobra.Command) *cobra.Command {
 	cmd.Hidden = true
-	return cmd
+	return daemon.CompleteAddresses(cmd)
 }
 
 // checkArgs makes a wrong number of arguments a usage error, for cmd and its subcommands.

@@ -3,11 +3,16 @@ package daemon
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
+	"github.com/lockstep-ml/lockstep/internal/app/config"
+	"github.com/lockstep-ml/lockstep/internal/app/daemon/service"
+	"github.com/lockstep-ml/lockstep/internal/app/home"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
 	"github.com/lockstep-ml/lockstep/internal/transport/join"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
@@ -29,6 +34,8 @@ func Join(kinds nn.Kinds) *cobra.Command {
 
 With a worker's token, this machine trains for the cluster until Ctrl-C. It
 remembers the cluster, so later ` + "`lockstep join`" + ` alone starts the worker again.
+With --service, systemd runs the worker, also after a crash or a reboot. The
+flags of a worker apply.
 
 With a user's token, the command stores your certificate and ends. From then on
 submit, jobs and the other commands use that cluster. ` + "`lockstep whoami`" + ` shows
@@ -37,22 +44,13 @@ it, and ` + "`lockstep leave`" + ` forgets it.
 If the cluster gets a new address, give that once, without a token.
 
 The files are in ~/.lockstep, or in LOCKSTEP_HOME. Certificates renew themselves.`,
-		Example: "  lockstep join 10.0.0.1:7400 --token lks_worker_…\n  lockstep join 10.0.0.1:7400 --token token.txt\n  lockstep join",
+		Example: "  lockstep join 10.0.0.1:7400 --token lks_worker_…\n  lockstep join 10.0.0.1:7400 --token token.txt --service\n  lockstep join",
 		Args:    joinArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) > 0 {
 				w.conf.Coordinators, cmd.Flags().Lookup("coordinators").Changed = strings.Split(args[0], ","), true
 			}
-			w.conf.Private = tokenFiles(cmd.Flags()) // before chooseKind reads the token
-			asWorker, err := w.chooseKind(as, cmd.Flags().Changed("coordinators"))
-			switch {
-			case err != nil:
-				return usererr.Usage(err)
-			case asWorker:
-				err = w.run(cmd)
-			default:
-				err = w.joinAsUser(cmd)
-			}
+			err := w.join(cmd, as)
 			if errors.Is(err, join.ErrUnreachable) {
 				return usererr.Hint(err, "is that the address of `lockstep up --listen`, usually with port 7400? Does it run, and does its firewall let this machine in?")
 			}
@@ -61,14 +59,50 @@ The files are in ~/.lockstep, or in LOCKSTEP_HOME. Certificates renew themselves
 	}
 	f := cmd.Flags()
 	f.StringVar(&as, "as", "", "worker or user; a token of the other kind is refused (default: what the token is for)")
+	service.AddFlag(f)
 	w.addFlags(f)
 	w.conf.Secure.AddProxyFlag(f)
+	Worker(kinds).Flags().VisitAll(func(other *pflag.Flag) {
+		if slices.Contains(securityFlags(), other.Name) {
+			other.Hidden = true
+			f.AddFlag(other)
+		}
+	})
 	f.Lookup("coordinators").Hidden = true // for the environment and files
 	f.Lookup("listen").DefValue = ""
 	f.Lookup("listen").Usage = "address to listen on, host:port, for other workers (default: this machine's, port 7500 if it is free)"
 	f.Lookup("id").Usage = "name of this worker; it gets a number if another has it"
-	f.Lookup("data-dir").Usage = "directory for the worker's certificate and caches (default: ~/.lockstep/worker)"
-	return cmd
+	f.Lookup("data-dir").Usage = "directory for the worker's certificate and caches (default: this machine's in ~/.lockstep)"
+	return CompleteAddresses(cmd)
+}
+
+// securityFlags lists the flags of the command worker that join refuses.
+func securityFlags() []string { return []string{"tls-ca", "tls-cert", "tls-key", "insecure"} }
+
+// join runs the command join.
+func (w *workerNode) join(cmd *cobra.Command, as string) error {
+	for _, name := range securityFlags() {
+		if err := config.Refuse(cmd.Flag(name), "join gets its certificate from the cluster; `lockstep worker` takes others", false, cmd.ErrOrStderr()); err != nil {
+			return usererr.Usage(err)
+		}
+	}
+	if service.Wanted(cmd) {
+		return w.install(cmd, as)
+	}
+	w.conf.Private = tokenFiles(cmd.Flags()) // before chooseKind reads the token
+	asWorker, err := w.chooseKind(cmd, as)
+	if err != nil {
+		return usererr.Usage(err)
+	}
+	if asWorker {
+		return w.run(cmd)
+	}
+	cmd.Flags().VisitAll(func(f *pflag.Flag) {
+		if config.OriginOf(f).Source == config.CommandLine && !slices.Contains([]string{"as", "token", "coordinators", "proxy", "config", "service"}, f.Name) {
+			fmt.Fprintf(cmd.ErrOrStderr(), "lockstep: warning: --%s does not apply: it is for a worker, and you join as a user\n", f.Name)
+		}
+	})
+	return w.joinAsUser(cmd)
 }
 
 // joinArgs accepts at most an address. Its error quotes no argument, which may be a token.
@@ -80,18 +114,38 @@ func joinArgs(_ *cobra.Command, args []string) error {
 }
 
 // chooseKind reports whether to join as a worker, and then sets its data directory.
-func (w *workerNode) chooseKind(as string, addressed bool) (asWorker bool, err error) {
+func (w *workerNode) chooseKind(cmd *cobra.Command, as string) (asWorker bool, err error) {
 	if as != "" && as != join.Kind(true) && as != join.Kind(false) {
 		return false, fmt.Errorf("--as %q: expected worker or user", as)
 	}
 	if err := join.CheckAddresses(w.conf.Coordinators); err != nil {
 		return false, err
 	}
-	if w.conf.DataDir == "" {
-		if w.conf.DataDir, err = join.Home("worker"); err != nil {
-			return false, err
-		}
+	if w.conf.DataDir != "" {
+		return w.isWorker(as, cmd.Flags().Changed("coordinators"))
 	}
+	h, err := home.Open()
+	if err != nil {
+		return false, err
+	}
+	if cmd.Flags().Changed("id") {
+		h.WorkerName = w.conf.ID
+	}
+	if w.conf.DataDir = h.Find(home.Worker); w.token == "" {
+		w.conf.DataDir = h.Joined()
+	}
+	asWorker, err = w.isWorker(as, cmd.Flags().Changed("coordinators"))
+	switch note := h.Foreign(home.Worker); {
+	case err != nil && w.token == "" && note != "":
+		err = usererr.Hint(err, note)
+	case err == nil && asWorker && w.conf.DataDir == h.Find(home.Worker):
+		w.conf.DataDir, err = h.Claim(home.Worker)
+	}
+	return asWorker, err
+}
+
+// isWorker reports whether the token is a worker's or, without one, whether the data directory has joined.
+func (w *workerNode) isWorker(as string, addressed bool) (bool, error) {
 	known, err := join.Load(join.NodeDir(w.conf.DataDir))
 	if w.token == "" {
 		if as == join.Kind(false) || known == nil && err == nil && as == "" && addressed {

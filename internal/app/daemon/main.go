@@ -21,7 +21,7 @@ import (
 func Main(cmd *cobra.Command) int {
 	machine.LimitThreads()
 	cmd.SilenceErrors, cmd.SilenceUsage = true, true
-	config.Bind(cmd, os.LookupEnv)
+	config.Bind(CompleteAddresses(cmd), os.LookupEnv)
 	wrap.Help(cmd)
 	ctx, stop := signal.NotifyContext(Begin(nn.Kinds{}), os.Interrupt, syscall.SIGTERM)
 	defer stop()

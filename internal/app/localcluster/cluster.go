@@ -8,8 +8,7 @@
 // A process stops when its input ends (flag --until-eof). So the same mechanism stops
 // it when this program says so and when this program dies, for whatever reason and on
 // every operating system. A process that does not stop within a grace period is killed.
-// One that stops unexpectedly is reported but not restarted, because a cluster must
-// survive the loss.
+// One that stops unexpectedly is reported. Only Supervise restarts it.
 //
 // The processes do not belong to the terminal's foreground group. Ctrl-C reaches only
 // this program, which then stops them.
@@ -80,6 +79,9 @@ type Config struct {
 	Env []string
 	// WorkerArgs lists further arguments for every worker.
 	WorkerArgs []string
+	// Settings, if not nil, returns the user's arguments for the process with this name. They come last, and
+	// so replace the others.
+	Settings func(process string) []string
 	// Audit makes every worker record its steps in the file that Cluster.Audit names.
 	Audit bool
 	// StopGrace is how long a process may take to stop before it is killed; 0 means

@@ -2,6 +2,7 @@ package localcluster
 
 import (
 	"bytes"
+	"context"
 	"fmt"
 	"io"
 	"os"
@@ -9,6 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 )
 
@@ -22,17 +24,21 @@ type Process struct {
 	Log string
 
 	cmd    *exec.Cmd
+	began  time.Time
+	offset int64 // where its output begins in the log
 	args   []string
 	env    []string
 	stdin  io.Closer     // closing it stops the process
 	cancel func()        // instead of cmd and stdin, for a node in this process
 	done   chan struct{} // closed when it has ended
+	exit   error         // how it has ended; set before done is closed
 }
 
 // launch starts a process and a goroutine that waits for it.
 func (c *Cluster) launch(name, address string, args, env []string) error {
-	p := &Process{Name: name, Address: address, Log: filepath.Join(c.config.Dir, "logs", name+".log"), args: args, env: env, done: make(chan struct{})}
-	p.cmd = exec.Command(c.config.Program, append(args, "--until-eof", "--log-format", "text")...)
+	p := &Process{Name: name, Address: address, Log: filepath.Join(c.config.Dir, "logs", name+".log"), args: args, env: env, began: time.Now(), done: make(chan struct{})}
+	args = slices.Concat(args, []string{"--until-eof", "--log-format", "text"}, c.config.settings(name))
+	p.cmd = exec.Command(c.config.Program, args...)
 	p.cmd.Env = slices.Concat(inherited(os.Environ()), c.config.Env, env)
 	p.cmd.SysProcAttr = ownGroup()
 	log, err := os.OpenFile(p.Log, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
@@ -41,6 +47,7 @@ func (c *Cluster) launch(name, address string, args, env []string) error {
 	}
 	defer log.Close() // the process has its own file descriptor
 	p.cmd.Stdout, p.cmd.Stderr = log, log
+	p.offset, _ = log.Seek(0, io.SeekEnd) // at worst an error quotes older lines
 	if p.stdin, err = p.cmd.StdinPipe(); err != nil {
 		return fmt.Errorf("%s: %w", name, err)
 	}
@@ -62,6 +69,13 @@ func (c *Cluster) launch(name, address string, args, env []string) error {
 	return nil
 }
 
+func (c Config) settings(process string) []string {
+	if c.Settings == nil {
+		return nil
+	}
+	return c.Settings(process)
+}
+
 // Restart starts a process that has ended again, with its data.
 func (c *Cluster) Restart(name string) error {
 	p := c.Process(name)
@@ -81,13 +95,20 @@ func inherited(env []string) []string {
 	})
 }
 
-// await waits until p ends.
+// await waits until p ends, and meanwhile rotates its log.
 func (c *Cluster) await(p *Process) {
-	c.ended(p, p.exitError(p.cmd.Wait()))
+	ctx, stop := context.WithCancel(context.Background())
+	var rotating sync.WaitGroup
+	rotating.Go(func() { keepRotated(ctx, p.Log, maxLog) })
+	err := p.cmd.Wait()
+	stop()
+	rotating.Wait()
+	c.ended(p, p.exitError(err))
 }
 
 // ended marks p as done, and reports exit if the cluster is not stopping.
 func (c *Cluster) ended(p *Process, exit error) {
+	p.exit = exit
 	close(p.done)
 	c.mu.Lock()
 	stopping := c.stopping
@@ -109,7 +130,7 @@ func (p *Process) exitError(err error) error {
 	case code < 0:
 		return fmt.Errorf("%s stopped unexpectedly: %w", p.Name, err)
 	}
-	return fmt.Errorf("%s stopped unexpectedly: %w%s", p.Name, err, tail(p.Log))
+	return fmt.Errorf("%s stopped unexpectedly: %w%s", p.Name, err, tail(p.Log, p.offset))
 }
 
 // Pid returns the process id.
@@ -151,20 +172,19 @@ func (p *Process) stop(grace time.Duration) error {
 	}
 }
 
-// tail returns the last lines of a log, indented, for the end of an error message.
-func tail(path string) string {
+// tail returns the last lines of a log after an offset, indented, for the end of an error message.
+func tail(path string, offset int64) string {
 	const lines, most = 5, 4096
 	f, err := os.Open(path)
 	if err != nil {
 		return ""
 	}
 	defer f.Close()
-	if info, err := f.Stat(); err == nil && info.Size() > most {
-		if _, err := f.Seek(-most, io.SeekEnd); err != nil {
-			return ""
-		}
+	size, _ := f.Seek(0, io.SeekEnd) // reading fails too
+	if offset > size {               // it was rotated
+		offset = 0
 	}
-	text, err := io.ReadAll(io.LimitReader(f, most))
+	text, err := io.ReadAll(io.NewSectionReader(f, max(offset, size-most), most))
 	text = bytes.TrimSpace(text)
 	if err != nil || len(text) == 0 {
 		return ""

@@ -1,36 +1,33 @@
 package clustercmd
 
 import (
-	"context"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
 	"os"
 	"path/filepath"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/lockstep-ml/lockstep/internal/app/cli/cliflag"
 	"github.com/lockstep-ml/lockstep/internal/app/config"
 	"github.com/lockstep-ml/lockstep/internal/app/connect"
+	"github.com/lockstep-ml/lockstep/internal/app/daemon/service"
 	"github.com/lockstep-ml/lockstep/internal/app/localcluster"
 	"github.com/lockstep-ml/lockstep/internal/app/runner"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
 	"github.com/lockstep-ml/lockstep/internal/storage/filelock"
-	"github.com/lockstep-ml/lockstep/internal/transport/join"
-	"github.com/lockstep-ml/lockstep/pkg/client"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 )
 
-// NewUp returns the command up.
-func NewUp(r job.Reader) *cobra.Command {
-	shared := sharedUp{config: localcluster.Config{DataCache: r.Decoding.Cache}}
-	local := &shared.config
-	cmd := &cobra.Command{
-		Use:   "up",
-		Short: "Run a cluster on this machine until Ctrl-C; with --listen, others can join",
-		Long: `Run coordinators and workers as processes on this machine until Ctrl-C.
+// handOver is how long a worker of up may take to stop, besides its --stop-timeout.
+const handOver = 2 * time.Minute
+
+const upHelp = `Run coordinators and workers as processes on this machine until Ctrl-C. A
+process that dies is restarted.
 
 They listen on loopback: coordinators on the ports from --port, workers on those
 from --port + 100. Submit jobs from another terminal; the commands find this
@@ -39,59 +36,108 @@ directory still has the jobs.
 
 With --listen, other machines and users can join: it runs a coordinator and a
 worker with mutual TLS, and prints the line for the others. The cluster is kept
-in ~/.lockstep/cluster, and your commands use it from then on. For three
-coordinators, copy its directory authority to two more machines, and run up with
---join there.`,
-		Example: "  lockstep up --coordinators 3 --workers 4\n  lockstep up --dir ~/lockstep\n  lockstep up --listen 10.0.0.1:7400\n" +
+in ~/.lockstep/cluster, and your commands use it from then on. With --service,
+systemd runs it, also after a reboot. For three coordinators, copy its directory
+authority to two more machines, and run up with --join there.
+
+The settings of coordinators and workers apply. Further workers add 1, 2, … to
+the port in an address.`
+
+// NewUp returns the command up.
+func NewUp(r job.Reader) *cobra.Command {
+	u := &sharedUp{config: localcluster.Config{DataCache: r.Decoding.Cache}}
+	cmd := &cobra.Command{
+		Use:   "up",
+		Short: "Run a cluster on this machine until Ctrl-C; with --listen, others can join",
+		Long:  upHelp,
+		Example: "  lockstep up --coordinators 3 --workers 4\n  lockstep up --listen 10.0.0.1:7400\n  lockstep up --listen 0.0.0.0 --keep-for 365d --service\n" +
 			"  lockstep up --listen 10.0.0.2:7400 --join 10.0.0.1:7400 --authority authority",
 		Args: cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			var err error
-			switch given := func(name string) bool { return config.OnCommandLine(cmd.Flags(), name) }; {
-			case given("listen"): // in the environment and in files it is meant for the daemons
-				if err = shared.run(cmd); cmd.Context().Err() != nil {
-					err = context.Canceled
-				}
-			case given("join") || given("advertise") || given("authority"):
-				err = usererr.Usage(errors.New("--join, --advertise and --authority need --listen"))
+		RunE: func(cmd *cobra.Command, _ []string) (err error) {
+			switch u.info = cmd.ErrOrStderr(); {
+			case service.Wanted(cmd):
+				return u.install(cmd)
+			case u.listens():
+				err = u.run(cmd)
 			default:
-				err = plainUp(cmd, *local)
+				err = u.runPlain(cmd)
 			}
-			if errors.Is(err, context.Canceled) { // Ctrl-C is the normal end
+			if cmd.Context().Err() != nil { // Ctrl-C is the normal end
 				fmt.Fprintln(cmd.OutOrStdout(), "stopped")
 				return nil
 			}
 			return err
 		},
 	}
-	cliflag.LocalCluster(cmd.Flags(), local, 1, 2)
-	cmd.Flags().IntVar(&local.Port, "port", connect.BasePort, "port of the first coordinator; 0 picks free ports")
-	cmd.Flags().StringVar(&local.Dir, "dir", "", "directory for data and logs, which is kept (default: a temporary one; with --listen, ~/.lockstep/cluster)")
-	cmd.Flags().StringVar(&shared.listen, "listen", "", "address at which other machines join, host:port; only on the command line. It makes 1 the default of --workers")
-	cmd.Flags().StringVar(&shared.advertise, "advertise", "", "address at which others reach this machine (default: --listen); only on the command line")
-	cmd.Flags().StringVar(&shared.authority, "authority", "", "directory with ca.pem and ca-key.pem (default: authority in --dir, created if missing)")
-	cmd.Flags().StringVar(&shared.join, "join", "", "become a further coordinator of the cluster at this address; needs a copy of its --authority; only on the command line")
-	config.Rename(cmd.Flags().Lookup("join"), "join-address") // for coordinators it is true or false
+	u.addFlags(cmd)
 	return cmd
 }
 
-// plainUp runs a cluster without TLS, on loopback.
-func plainUp(cmd *cobra.Command, local localcluster.Config) error {
-	if local.Dir != "" {
-		lock, err := lockDir(local.Dir)
+func (u *sharedUp) addFlags(cmd *cobra.Command) {
+	f := cmd.Flags()
+	cliflag.LocalCluster(f, &u.config, 1, 2)
+	f.IntVar(&u.config.Port, "port", connect.BasePort, "port of the first coordinator; 0 picks free ports")
+	f.StringVar(&u.config.Dir, "dir", "", "directory for data and logs, which is kept (default: a temporary one; with --listen, ~/.lockstep/cluster)")
+	f.StringVar(&u.listen, "listen", "", "address at which other machines join, host[:port], or 0.0.0.0 for all; in files up-listen. It makes 1 the default of --workers")
+	f.StringVar(&u.advertise, "advertise", "", "address at which others reach this machine; in files up-advertise (default: --listen, or that of the default route)")
+	f.StringVar(&u.authority, "authority", "", "directory with ca.pem and ca-key.pem (default: authority in --dir, created if missing)")
+	f.StringVar(&u.join, "join", "", "become a further coordinator of the cluster at this address; needs a copy of its --authority; in files join-address")
+	f.String("token", "", "token from 'lockstep token create --authority' that admits workers while it is set, or a file that has it")
+	f.String("id", "", "name with which the workers of this machine join (default: the host name)")
+	f.String("worker-listen", "", "address of the first worker, host:port (default: --listen, with its port + 100)")
+	f.String("worker-advertise", "", "address at which others reach the first worker (default: --worker-listen)")
+	f.BoolVar(&u.unattended, "unattended", false, "for service managers: print no token, and fail instead of guessing an address while there is no default route")
+	service.AddFlag(f)
+	// The plain names are those of the daemons.
+	config.Rename(f.Lookup("listen"), "up-listen")
+	config.Rename(f.Lookup("advertise"), "up-advertise")
+	config.Rename(f.Lookup("join"), "join-address")
+	u.settings = addSettings(cmd)
+}
+
+// listens reports whether others may join.
+func (u *sharedUp) listens() bool {
+	f := u.settings.flags.Lookup("listen")
+	return f.Changed && !config.OriginOf(f).Borrowed
+}
+
+// configure completes the configuration of the processes.
+func (u *sharedUp) configure(listens bool) (err error) {
+	if u.settings.flags.Changed("data-cache") {
+		u.config.DataCache = u.settings.value("data-cache")
+	}
+	if step, _ := time.ParseDuration(u.settings.value("stop-timeout")); listens || step > 0 { // the flag has checked it
+		u.config.StopGrace = handOver + step
+	}
+	u.config.Settings, u.config.Ready = u.settings.args, runner.Ready
+	if u.config.Program, err = os.Executable(); err != nil {
+		return fmt.Errorf("find this program: %w", err)
+	}
+	return u.config.Validate()
+}
+
+// runPlain runs a cluster without TLS, on loopback.
+func (u *sharedUp) runPlain(cmd *cobra.Command) (err error) {
+	if err := errors.Join(u.settings.check(false, u.info), u.configure(false)); err != nil {
+		return usererr.Usage(err)
+	}
+	if dir := u.config.Dir; dir != "" {
+		lock, err := lockDir(dir)
 		if err != nil {
 			return err
 		}
 		defer lock.Close()
-		if exists(local.Dir, memberName) { // without TLS, every user of the machine would be its administrator
-			return usererr.Usage(fmt.Errorf("%s has a cluster with TLS: start it with --listen HOST:PORT, as before, or give another --dir", local.Dir))
+		if exists(dir, memberName) { // without TLS, every user of the machine would be its administrator
+			return usererr.Usage(fmt.Errorf("%s has a cluster with TLS: start it with --listen HOST:PORT, as before, or give another --dir", dir))
 		}
 	}
-	return runner.WithOpenCluster(cmd.Context(), local, cmd.ErrOrStderr(), func(ctx context.Context, _ *client.Client, c *localcluster.Cluster) error {
-		describe(cmd.OutOrStdout(), c)
-		<-ctx.Done()
-		return ctx.Err()
-	})
+	cluster, err := localcluster.Start(cmd.Context(), u.config)
+	if err != nil {
+		return err
+	}
+	defer func() { err = cmp.Or(cluster.Stop(), err) }()
+	describe(cmd.OutOrStdout(), cluster)
+	return cluster.Supervise(cmd.Context(), u.info)
 }
 
 // lockDir creates the directory of a cluster, and keeps others out of it until the result is closed.
@@ -103,7 +149,10 @@ func lockDir(dir string) (io.Closer, error) {
 	if errors.Is(err, filelock.ErrLocked) {
 		return nil, usererr.Usage(fmt.Errorf("lockstep up already runs in %s: stop it, or give another --dir", dir))
 	}
-	return lock, err
+	if err != nil {
+		return nil, fmt.Errorf("lock %s: %w; --dir names another directory", dir, err)
+	}
+	return lock, nil
 }
 
 func exists(dir, name string) bool {
@@ -113,11 +162,7 @@ func exists(dir, name string) bool {
 
 func listProcesses(out io.Writer, c *localcluster.Cluster) {
 	for _, p := range c.Processes() {
-		name := p.Name
-		if id, _ := join.Load(join.NodeDir(filepath.Join(c.Dir(), name))); id != nil { // as the cluster knows it
-			name = id.Record().Name
-		}
-		fmt.Fprintf(out, "%-3s  %s  pid %d  log %s\n", name, p.Address, p.Pid(), p.Log)
+		fmt.Fprintf(out, "%-3s  %s  pid %d  log %s\n", c.NodeName(p.Name), p.Address, p.Pid(), p.Log)
 	}
 }
 

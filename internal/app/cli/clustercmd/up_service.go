@@ -1,0 +1,133 @@
+package clustercmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+
+	"github.com/spf13/cobra"
+
+	"github.com/lockstep-ml/lockstep/internal/app/address"
+	"github.com/lockstep-ml/lockstep/internal/app/daemon/service"
+	"github.com/lockstep-ml/lockstep/internal/app/usererr"
+	"github.com/lockstep-ml/lockstep/internal/transport/join"
+	"github.com/lockstep-ml/lockstep/internal/transport/secure"
+	"github.com/lockstep-ml/lockstep/pkg/client"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+// install is `up --service`. It does here what may fail for a mistake of the user, and leaves the rest to the service.
+func (u *sharedUp) install(cmd *cobra.Command) error {
+	s, err := service.Open(cmd, service.Up)
+	if err != nil {
+		return err
+	}
+	if !u.listens() {
+		return usererr.Usage(errors.New("--service needs --listen: 0.0.0.0 for a cluster that others join, or 127.0.0.1 for this machine alone"))
+	}
+	var m member
+	return s.Install(cmd.Context(), func() (err error) {
+		m, err = u.prepare(cmd, s)
+		return err
+	}, func(ctx context.Context) error { return u.greet(ctx, cmd.OutOrStdout(), s, m) })
+}
+
+// prepare founds the cluster, or finds its group, and sets the flags that the service must not choose anew.
+func (u *sharedUp) prepare(cmd *cobra.Command, s *service.Service) (m member, err error) {
+	if err := u.complete(cmd); err != nil {
+		return m, usererr.Usage(err)
+	}
+	lock, err := lockDir(u.config.Dir)
+	if err != nil {
+		return m, err
+	}
+	defer lock.Close()
+	if m, err = u.member(cmd.Context()); err != nil {
+		return m, err
+	}
+	if _, err := u.standingToken(m); err != nil {
+		return m, usererr.Usage(err)
+	}
+	if !s.Reaches(m.Authority) {
+		own := filepath.Join(u.config.Dir, "authority")
+		if err := copyAuthority(m.Authority, own); err != nil {
+			return m, err
+		}
+		m.Authority = own
+	}
+	if _, noRoute := address.Own(); u.chosen && (noRoute != "" || u.join != "") {
+		err = cmd.Flags().Set("advertise", u.advertise)
+	}
+	return m, errors.Join(err, u.save(m), cmd.Flags().Set("authority", m.Authority))
+}
+
+// copyAuthority copies an authority to a directory, unless that has it.
+func copyAuthority(from, to string) error {
+	source, err := secure.OpenAuthority(from)
+	if err != nil {
+		return err
+	}
+	if known, err := secure.OpenAuthority(to); err == nil && known.Fingerprint() == source.Fingerprint() {
+		return nil
+	}
+	if err := os.Mkdir(to, 0o700); err != nil {
+		return fmt.Errorf("copy %s for the service: %w", from, err)
+	}
+	for _, name := range []string{"ca.pem", "ca-key.pem"} {
+		text, err := os.ReadFile(filepath.Join(from, name))
+		if err == nil {
+			err = os.WriteFile(filepath.Join(to, name), text, 0o600)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// greet waits until the service is ready, makes the user its admin, and prints the line for other machines.
+func (u *sharedUp) greet(ctx context.Context, out io.Writer, s *service.Service, m member) error {
+	dir, err := os.MkdirTemp("", "lockstep-admin-") // the service has the one in its directory
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(dir)
+	admin, err := u.admin(dir, m.Authority, []string{u.advertise}, u.local)
+	if err != nil {
+		return err
+	}
+	return admin.Talk(ctx, func(ctx context.Context, c *client.Client) error {
+		var nodes *pb.NodesResponse
+		err := u.await(ctx, func() (err error) {
+			if nodes, err = c.Nodes(ctx); err == nil && !u.workersJoined() {
+				err = errStarting
+			}
+			return err
+		})
+		if err = errors.Join(err, s.Settle(ctx)); err != nil {
+			return err
+		}
+		token, err := u.token(ctx, c, m)
+		if err != nil {
+			return err
+		}
+		remembered := u.remember(m, nodes)
+		s.ForSudoUser(ctx, func(dir string) error { return u.rememberIn(dir, m, nodes) })
+		u.joinLine(out, token)
+		fmt.Fprint(out, u.usage(remembered))
+		return nil
+	})
+}
+
+// workersJoined reports whether all workers of this machine have a certificate.
+func (u *sharedUp) workersJoined() bool {
+	for i := range u.config.Workers {
+		if id, _ := join.Load(join.NodeDir(filepath.Join(u.config.Dir, fmt.Sprintf("w%d", i+1)))); id == nil { // it may be joining
+			return false
+		}
+	}
+	return true
+}

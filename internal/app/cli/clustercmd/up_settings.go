@@ -1,0 +1,161 @@
+package clustercmd
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"net"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/lockstep-ml/lockstep/internal/app/config"
+	"github.com/lockstep-ml/lockstep/internal/app/daemon"
+	"github.com/lockstep-ml/lockstep/pkg/nn"
+)
+
+// upSettings gives up the flags of the commands coordinator and worker, and passes their values on. A flag that
+// is added to a daemon needs no change here, unless up must set it itself.
+type upSettings struct {
+	flags *pflag.FlagSet // all of up
+	// coordinator and worker have the flags that up passes on, with the daemon's own help.
+	coordinator, worker *pflag.FlagSet
+}
+
+// inapplicable returns the flags of the daemons that up does not pass on, with the reasons.
+func inapplicable(listens bool) map[string]string {
+	const (
+		ownTLS    = "up issues its certificates itself; with --listen it takes an --authority"
+		forTrain  = "it is for lockstep train"
+		needsOpen = "it needs --listen"
+	)
+	why := map[string]string{
+		"data-dir": "the data directories are below --dir", "peers": "further coordinators run up with --listen and --join",
+		"forget-others": "run `lockstep coordinator --forget-others` with the coordinator's directory as --data-dir",
+		"until-eof":     "up stops with Ctrl-C or SIGTERM", "save-to": forTrain, "continue-from": forTrain,
+		"tls-ca": ownTLS, "tls-cert": ownTLS, "tls-key": ownTLS,
+	}
+	if listens {
+		why["insecure"] = "with --listen all connections use TLS"
+		return why
+	}
+	for _, name := range []string{"advertise", "authority", "join", "token", "id", "worker-listen", "worker-advertise", "unattended"} {
+		why[name] = needsOpen
+	}
+	return why
+}
+
+// addSettings adds the flags of the daemons to those that cmd has.
+func addSettings(cmd *cobra.Command) upSettings {
+	s := upSettings{cmd.Flags(), pflag.NewFlagSet("", pflag.ContinueOnError), pflag.NewFlagSet("", pflag.ContinueOnError)}
+	var own []string
+	s.flags.VisitAll(func(f *pflag.Flag) { own = append(own, f.Name) })
+	never, always := inapplicable(true), inapplicable(false)
+	aliases := map[string]string{}
+	add := func(to *pflag.FlagSet, f *pflag.Flag) {
+		if name := config.AliasOf(f); name != "" {
+			aliases[f.Name] = name
+			return
+		}
+		if slices.Contains(own, f.Name) {
+			return
+		}
+		f.Hidden = f.Hidden || never[f.Name] != "" && always[f.Name] != ""
+		if to.AddFlag(f); s.flags.Lookup(f.Name) == nil {
+			s.flags.AddFlag(f)
+		}
+	}
+	daemon.Coordinator(nn.Kinds{}).Flags().VisitAll(func(f *pflag.Flag) { add(s.coordinator, f) })
+	daemon.Worker(nn.Kinds{}).Flags().VisitAll(func(f *pflag.Flag) { add(s.worker, f) })
+	for old, name := range aliases {
+		config.Alias(s.flags, old, name)
+	}
+	s.coordinator.Lookup("data-roots").Usage = "directories whose files jobs may name, with absolute paths: DIR,DIR,… (default: with --listen none, so data are uploaded; else all)"
+	cmd.SetUsageFunc(s.usage)
+	return s
+}
+
+// check names the settings that cannot apply.
+func (s upSettings) check(listens bool, warn io.Writer) error {
+	var errs []error
+	for _, name := range []string{"listen", "advertise", "join"} {
+		if f := s.flags.Lookup(name); config.OriginOf(f).Borrowed {
+			errs = append(errs, config.Refuse(f, "it is for the daemons; up reads "+config.Setting(f)+" or "+config.Env(config.Setting(f)), false, warn))
+		}
+	}
+	why := inapplicable(listens)
+	for _, name := range slices.Sorted(maps.Keys(why)) {
+		forUsers := strings.HasPrefix(name, "tls-") // in a file that other commands read too
+		errs = append(errs, config.Refuse(s.flags.Lookup(name), why[name], listens && !forUsers, warn))
+	}
+	return errors.Join(errs...)
+}
+
+// value returns the value of a flag as text.
+func (s upSettings) value(name string) string { return s.flags.Lookup(name).Value.String() }
+
+// args returns the arguments for a process, such as c1 or w2.
+func (s upSettings) args(process string) (args []string) {
+	number, isWorker := strings.CutPrefix(process, "w")
+	takes := s.coordinator
+	if isWorker {
+		takes = s.worker
+	}
+	takes.VisitAll(func(f *pflag.Flag) {
+		if given := s.flags.Lookup(f.Name); given.Changed {
+			args = append(args, config.Args(given)...)
+		}
+	})
+	if !isWorker {
+		return args
+	}
+	n, _ := strconv.Atoi(number)
+	for _, name := range []string{"metrics-listen", "worker-listen", "worker-advertise"} {
+		if address := s.value(name); address != "" {
+			args = append(args, "--"+strings.TrimPrefix(name, "worker-")+"="+nthPort(address, n-1))
+		}
+	}
+	if id := s.value("id"); id != "" {
+		args = append(args, "--id="+id)
+	}
+	return args
+}
+
+// nthPort adds n to the port of an address. It leaves port 0 alone, and a malformed address, which the worker refuses.
+func nthPort(address string, n int) string {
+	host, port, _ := net.SplitHostPort(address)
+	if first, _ := strconv.Atoi(port); first > 0 {
+		return net.JoinHostPort(host, strconv.Itoa(first+n))
+	}
+	return address
+}
+
+// usage prints the flags in groups.
+func (s upSettings) usage(cmd *cobra.Command) error {
+	groups := make([]pflag.FlagSet, 4)
+	own, coordinator, worker, both := &groups[0], &groups[1], &groups[2], &groups[3]
+	cmd.LocalFlags().VisitAll(func(f *pflag.Flag) {
+		c, w := s.coordinator.Lookup(f.Name), s.worker.Lookup(f.Name)
+		switch {
+		case c == nil && w == nil:
+			own.AddFlag(f)
+			return
+		case c != nil && w != nil && c.Usage == w.Usage:
+			both.AddFlag(f)
+			return
+		}
+		if c != nil {
+			coordinator.AddFlag(c)
+		}
+		if w != nil {
+			worker.AddFlag(w)
+		}
+	})
+	_, err := fmt.Fprintf(cmd.OutOrStderr(), "Usage:\n  %s\n\nExamples:\n%s\n\nFlags:\n%s\nSettings of the coordinator:\n%s\nSettings of the workers:\n%s\nSettings of both:\n%s\nGlobal Flags:\n%s",
+		cmd.UseLine(), cmd.Example, own.FlagUsages(), coordinator.FlagUsages(), worker.FlagUsages(), both.FlagUsages(), cmd.InheritedFlags().FlagUsages())
+	return err
+}

@@ -1,0 +1,34 @@
+package daemon
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/spf13/cobra"
+	"go.uber.org/zap"
+
+	"github.com/lockstep-ml/lockstep/internal/app/daemon/service"
+	"github.com/lockstep-ml/lockstep/internal/app/usererr"
+	"github.com/lockstep-ml/lockstep/internal/transport/join"
+)
+
+// install is `join --service`. The worker joins here, so that its service needs no token.
+func (w *workerNode) install(cmd *cobra.Command, as string) error {
+	if as != "" && as != join.Kind(true) {
+		return usererr.Usage(errors.New("--service runs a worker: leave out --as"))
+	}
+	s, err := service.Open(cmd, service.Worker)
+	if err != nil {
+		return err
+	}
+	return s.Install(cmd.Context(), func() error {
+		if _, err := w.chooseKind(cmd, join.Kind(true)); err != nil {
+			return usererr.Usage(err)
+		}
+		if err := w.enter(cmd.Context(), cmd.Flags(), zap.NewNop()); err != nil {
+			return err
+		}
+		fmt.Fprintf(cmd.OutOrStdout(), "joined the cluster as the worker %s\n", w.conf.ID)
+		return errors.Join(w.conf.Listener.Close(), w.conf.Validate())
+	}, s.Settle)
+}
