@@ -11,6 +11,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+	"unicode"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
@@ -206,7 +207,7 @@ func callAny(ctx context.Context, addresses []string, call func(context.Context,
 	return nil, fmt.Errorf("%w: %s", ErrUnreachable, strings.Join(silent, "; "))
 }
 
-// CheckAddresses returns an error unless there are addresses, each host:port.
+// CheckAddresses returns an error unless there are addresses, each host:port in ASCII.
 func CheckAddresses(addresses []string) error {
 	if len(addresses) == 0 {
 		return errors.New("give the address of a coordinator, such as 10.0.0.1:7400")
@@ -214,6 +215,9 @@ func CheckAddresses(addresses []string) error {
 	for _, a := range addresses {
 		if _, _, err := net.SplitHostPort(a); err != nil {
 			return fmt.Errorf("coordinator address %q: expected host:port, such as 10.0.0.1:7400", Redact(a))
+		}
+		if strings.ContainsFunc(a, func(r rune) bool { return r > unicode.MaxASCII }) {
+			return fmt.Errorf("coordinator address %q: DNS and TLS allow only ASCII names: give the machine's IP address", Redact(a))
 		}
 	}
 	return nil

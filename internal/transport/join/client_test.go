@@ -125,3 +125,9 @@ func TestIdentity(t *testing.T) {
 		t.Errorf("after Forget: %v, %v", files, err)
 	}
 }
+
+func TestAddressThatIsNotASCII(t *testing.T) {
+	if err := CheckAddresses([]string{"my_pc:7400", "büro-pc:7400"}); err == nil || !strings.Contains(err.Error(), `"büro-pc:7400": DNS and TLS allow only ASCII`) {
+		t.Error(err)
+	}
+}
