@@ -82,7 +82,7 @@ func New(conf Config) (*Client, error) {
 	if len(conf.Coordinators) == 0 {
 		return nil, errors.New("no coordinators: give at least one address, host:port")
 	}
-	options, err := secure.DialOptions(conf.Security)
+	options, err := secure.DialOptions(secure.ForTransfers(conf.Security))
 	if err != nil {
 		return nil, err
 	}

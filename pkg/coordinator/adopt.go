@@ -15,6 +15,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
+	"github.com/lockstep-ml/lockstep/internal/base/slowlink"
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
@@ -22,7 +23,7 @@ import (
 
 // Models that the coordinators lack come from the disks of workers, or through a worker from S3.
 
-// fetchTimeout bounds the wait for each chunk of a model from a worker.
+// fetchTimeout bounds the wait for each chunk of a model from a worker, besides its time on a slow link.
 const fetchTimeout = 10 * time.Second
 
 // adoptModels makes the models of succeeded jobs durable that are not, until the leadership ends.
@@ -99,7 +100,7 @@ func (c *Coordinator) readModel(ctx context.Context, worker, address string, j *
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	late := time.AfterFunc(fetchTimeout+4*blobstore.ReadTime(j.Model.Size), cancel) // the worker first copies it from S3
+	late := time.AfterFunc(fetchTimeout+slowlink.Time(slowlink.MaxChunk)+4*blobstore.ReadTime(j.Model.Size), cancel) // the worker first copies it from S3
 	defer late.Stop()
 	from, err := pb.NewPeerClient(conn).FetchModel(ctx, &pb.FetchModelRequest{JobId: j.Key, Copy: inS3})
 	if err != nil {
@@ -110,7 +111,7 @@ func (c *Coordinator) readModel(ctx context.Context, worker, address string, j *
 		return err
 	}
 	rest := blobstore.Receive(func() ([]byte, error) {
-		late.Reset(fetchTimeout)
+		late.Reset(fetchTimeout + slowlink.Time(slowlink.MaxChunk))
 		defer late.Stop()
 		chunk, err := from.Recv()
 		return chunk.GetData(), err

@@ -21,6 +21,7 @@ import (
 	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/reflection"
 
+	"github.com/lockstep-ml/lockstep/internal/base/slowlink"
 	"github.com/lockstep-ml/lockstep/internal/intake"
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 	"github.com/lockstep-ml/lockstep/internal/tracking/metrics"
@@ -37,7 +38,7 @@ const (
 	barrierTimeout   = 5 * time.Second // for a new leader to apply the committed log
 	drainTimeout     = time.Second     // for calls to end at shutdown
 	maxMessage       = 64 << 20        // bytes of one gRPC message
-	window           = 4 << 20         // bytes that a caller may send before this node has read them
+	window           = slowlink.Window // bytes that a caller may send before this node has read them
 	keepaliveEvery   = 5 * time.Second
 	keepaliveTimeout = 3 * time.Second
 )
@@ -202,7 +203,8 @@ func (c *Coordinator) openServer() {
 		grpc.StaticStreamWindowSize(window),
 		grpc.StaticConnWindowSize(4*window),
 		grpc.WaitForHandlers(true),
-		grpc.KeepaliveParams(keepalive.ServerParameters{Time: keepaliveEvery, Timeout: max(keepaliveTimeout, c.conf.WorkerTTL)}),
+		// A ping may wait behind a whole download. It only frees what a dead caller has left: sessions have their heartbeats.
+		grpc.KeepaliveParams(keepalive.ServerParameters{Time: keepaliveEvery, Timeout: max(slowlink.Time(window), c.conf.WorkerTTL)}),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: time.Second, PermitWithoutStream: true}),
 		grpc.Creds(newCallers()),
 		grpc.ChainUnaryInterceptor(allowUnary, c.forwardUnary),

@@ -18,7 +18,7 @@ import (
 )
 
 const (
-	downloadPart = 1 << 20 // bytes in a message
+	downloadPart = 64 << 10 // bytes in a message; clients give up if one takes 30 s
 	// downloadKeepalive is the time between the empty messages that keep a download alive while the model is
 	// verified or repaired.
 	downloadKeepalive = 5 * time.Second

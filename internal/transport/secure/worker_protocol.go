@@ -14,7 +14,7 @@ const workerProtocol = "lockstep-worker"
 
 // WorkerDialOptions is DialOptions for a worker that calls coordinators.
 func WorkerDialOptions(c Config) ([]grpc.DialOption, error) {
-	if !c.Enabled() {
+	if c = ForTransfers(c); !c.Enabled() {
 		return DialOptions(c)
 	}
 	next, err := ClientTLS(c)

@@ -147,7 +147,7 @@ func (m *Mux) dispatch(raw net.Conn) {
 	case first[0] == RaftMagic:
 		m.raft.put(conn)
 	case string(first) == grpcMagic:
-		m.grpc.put(&peeked{Conn: conn, first: first})
+		m.grpc.put(&ackingConn{Conn: &peeked{Conn: conn, first: first}})
 	default:
 		m.http.put(&peeked{Conn: conn, first: first})
 	}
@@ -269,6 +269,9 @@ func (m *Mux) Close() {
 
 // Unwrap returns the TLS or TCP connection below one that a listener of a Mux has accepted.
 func Unwrap(conn net.Conn) net.Conn {
+	if a, ok := conn.(*ackingConn); ok {
+		conn = a.Conn
+	}
 	if p, ok := conn.(*peeked); ok {
 		return p.Conn
 	}
