@@ -99,7 +99,8 @@ func write(w io.Writer, from io.Reader) error {
 const method = `
 
 ` + "`make bench-cluster`" + ` measures the table. Each worker has its own certificate and port, and the leader checks its address with a
-second TLS connection, as for a real worker. CPU use and memory are measured while all jobs run: workers send heartbeats, every job
+second TLS connection, as for a real worker. At first they start 64 at a time; after a kill they behave as real ones.
+CPU use and memory are measured while all jobs run: workers send heartbeats, every job
 two reports per second, and every member of a job a checkpoint after 30 s. Times after a kill are medians. An election is a term of Raft,
 so a split vote counts as two. A new leader checks the addresses again only after the workers have stopped arriving; jobs do not wait for that.
 The workers share the cores with the coordinators, so the largest sizes wait for this machine.

@@ -26,6 +26,10 @@ const (
 	throughputSeconds = 5                      // seconds between two reports of a worker's throughput, as in pkg/worker
 )
 
+// maxStarting is the number of workers that start at once. They share one process, in which the first messages
+// of thousands of handshakes would take longer than a worker waits for the answer.
+const maxStarting = 64
+
 // fleet is many workers in one process. They keep sessions with the code of real workers, each with its own
 // certificate and port, and report what real workers would, but compute nothing.
 type fleet struct {
@@ -68,10 +72,15 @@ func startFleet(ctx context.Context, coordinators []string, n int, issue func(na
 		}
 		f.all = append(f.all, w)
 	}
-	for i, w := range f.all {
-		f.workers.Go(func() { _ = w.server.Serve(w.listener) }) // until work stops it
-		f.workers.Go(func() { f.work(ctx, w, i) })
-	}
+	f.workers.Go(func() {
+		for i, w := range f.all {
+			for i >= maxStarting && f.all[i-maxStarting].verdict.Load() == nil && ctx.Err() == nil {
+				time.Sleep(time.Millisecond)
+			}
+			f.workers.Go(func() { _ = w.server.Serve(w.listener) }) // until work stops it
+			f.workers.Go(func() { f.work(ctx, w, i) })
+		}
+	})
 	return f, nil
 }
 
