@@ -13,10 +13,11 @@
 
 x-node: &node
   image: lockstep:local
-  build:
-    context: .
-    dockerfile: ${LOCKSTEP_DOCKERFILE:-deploy/Dockerfile}
-  restart: unless-stopped
+  depends_on: [c1] # which builds the image for all
+  restart: unless-stopped # also after a reboot, if Docker starts with the machine
+  logging:
+    driver: json-file
+    options: {max-size: 10m, max-file: "5"}
   networks: [cluster]
 
 x-health: &health
@@ -53,6 +54,10 @@ x-worker: &worker
 services:
   c1:
     <<: *coordinator
+    build:
+      context: .
+      dockerfile: ${LOCKSTEP_DOCKERFILE:-deploy/Dockerfile}
+    depends_on: []
     command: [coordinator, --id=c1, "--advertise=c1:7400"]
     ports: ["127.0.0.1:7400:7400"]
     volumes: ["c1:/var/lib/lockstep", "images:/var/cache/lockstep", "${LOCKSTEP_DATA:-./examples}:/data:ro"]

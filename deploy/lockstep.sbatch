@@ -46,9 +46,10 @@ coordinator=("$lockstep" coordinator --id coordinator --data-dir "$state/coordin
 "${coordinator[@]}" &
 coordinator_pid=$!
 
-# A worker's directory is only a cache, so it lies on the node's own disk.
+# A worker's directory is only a cache, so it lies on the node's own disk. A site that binds tasks would give
+# the worker a single core.
 # shellcheck disable=SC2016
-srun --job-name=workers --ntasks="${#nodes[@]}" --ntasks-per-node=1 --whole --no-kill --kill-on-bad-exit=0 --wait=0 bash -c '
+srun --job-name=workers --ntasks="${#nodes[@]}" --ntasks-per-node=1 --whole --cpu-bind=none --no-kill --kill-on-bad-exit=0 --wait=0 bash -c '
 	lockstep=$1 state=$2 port=$(($3 + 1 + SLURM_NODEID)) node=$SLURMD_NODENAME
 	cache=$(mktemp -d)
 	trap "rm -rf \"\$cache\"" EXIT

@@ -69,8 +69,8 @@ spec:
             timeoutSeconds: 10
             failureThreshold: 6
           resources:
-            requests: {cpu: 250m, memory: 512Mi}
-            limits: {memory: 2Gi}
+            requests: {cpu: 250m, memory: 512Mi, ephemeral-storage: "40Gi"} # the data cache keeps 32 GiB
+            limits: {memory: 2Gi, ephemeral-storage: "81Gi"} # the volume tmp, and the log
           securityContext: {allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: {drop: [ALL]}}
           volumeMounts:
             - {name: data, mountPath: /var/lib/lockstep}
@@ -78,7 +78,7 @@ spec:
             - {name: authority, mountPath: /etc/lockstep/authority}
             - {name: token, mountPath: /etc/lockstep/workers}
       volumes:
-        - {name: tmp, emptyDir: {}}
+        - {name: tmp, emptyDir: {sizeLimit: "80Gi"}} # the data cache, and a dataset of LOCKSTEP_SENT_DATA that is being prepared
         - {name: authority, secret: {secretName: lockstep-authority, defaultMode: 288}} # 0440
         - {name: token, secret: {secretName: lockstep-token, defaultMode: 288}}
   volumeClaimTemplates:

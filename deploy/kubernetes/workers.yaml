@@ -30,8 +30,10 @@ spec:
             - {name: LOCKSTEP_LISTEN, value: ":7500"}
             - {name: LOCKSTEP_COORDINATORS, value: "lockstep-0.lockstep:7400,lockstep-1.lockstep:7400,lockstep-2.lockstep:7400"}
             - {name: LOCKSTEP_DATA_DIR, value: /var/lib/lockstep}
-            - {name: LOCKSTEP_SENT_DATA, value: "20"} # GiB of weights and tokenizers
-            - {name: LOCKSTEP_SHARD_CACHE, value: "40"} # GiB; the rest of the volume is for checkpoints
+            # GiB. A running job may need more than the caches, so change them together with the volume and the request.
+            - {name: LOCKSTEP_CACHE_SIZE, value: "32"} # of all caches together
+            - {name: LOCKSTEP_SENT_DATA, value: "10"} # of that for weights and tokenizers
+            - {name: LOCKSTEP_SHARD_CACHE, value: "20"} # and for shards
             - {name: LOCKSTEP_TOKEN, value: /etc/lockstep/workers/token}
           ports: [{name: grpc, containerPort: 7500}]
           # The gRPC probes of Kubernetes cannot show a certificate.
@@ -60,16 +62,16 @@ spec:
             timeoutSeconds: 10
             failureThreshold: 6
           resources: # a worker has a thread for each CPU of its limit
-            requests: {cpu: "4", memory: 4Gi}
-            limits: {cpu: "4", memory: 4Gi}
+            requests: {cpu: "4", memory: 4Gi, ephemeral-storage: "45Gi"} # both volumes, and the log
+            limits: {cpu: "4", memory: 4Gi, ephemeral-storage: "45Gi"}
           securityContext: {allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: {drop: [ALL]}}
           volumeMounts:
             - {name: data, mountPath: /var/lib/lockstep}
             - {name: tmp, mountPath: /tmp}
             - {name: token, mountPath: /etc/lockstep/workers}
       volumes:
-        - {name: data, emptyDir: {sizeLimit: 100Gi}}
-        - {name: tmp, emptyDir: {}}
+        - {name: data, emptyDir: {sizeLimit: 40Gi}}
+        - {name: tmp, emptyDir: {sizeLimit: 4Gi}}
         - {name: token, secret: {secretName: lockstep-token, defaultMode: 288}} # 0440
 ---
 # Workers are busy while they train, and idle otherwise.

@@ -24,6 +24,13 @@ type pods struct {
 					Args           []string
 					Env            []struct{ Name, Value string }
 					ReadinessProbe struct{ Exec struct{ Command []string } } `yaml:"readinessProbe"`
+					Resources      struct{ Requests, Limits map[string]string }
+				}
+				Volumes []struct {
+					Name     string
+					EmptyDir *struct {
+						SizeLimit string `yaml:"sizeLimit"`
+					} `yaml:"emptyDir"`
 				}
 			}
 		}
