@@ -37,12 +37,16 @@ func (m *Model) ChatWith(messages []Message, o ChatOptions, c Choice) (*Continua
 	if p == nil || !p.HasTemplate() {
 		return nil, fmt.Errorf("%s %w", m.parts.Name, ErrNoChat)
 	}
+	// The cost of a template is quadratic in the messages, and each takes two tokens or more.
+	if limit := max(1024, m.contextLength()/2); len(messages) > limit {
+		return nil, fmt.Errorf("the conversation has %d messages, but %s reads at most %d; shorten it", len(messages), m.parts.Name, limit)
+	}
 	if system := m.parts.Data.Fit.System; system != "" && len(messages) > 0 && messages[0].Role != "system" {
 		messages = slices.Concat([]Message{{Role: "system", Content: system}}, messages)
 	}
 	texts := []string{string(o.Tools), string(o.TemplateArguments)}
 	for _, message := range messages {
-		texts = append(texts, message.Content, string(message.ToolCalls))
+		texts = append(texts, message.Content, message.Name, string(message.ToolCalls))
 	}
 	if err := m.checkRoughly(p.Tokenizer(), texts...); err != nil {
 		return nil, err

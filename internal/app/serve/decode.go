@@ -92,32 +92,39 @@ func jsonKind(t reflect.Type) string {
 	return "a " + t.Kind().String()
 }
 
-// decodeRequest parses a request into a struct, whose fields are those that are applied. It refuses any
-// other field, at any depth, unless that is null or harmless.
-func decodeRequest(text []byte, request any) error {
+// maxIgnored bounds the fields that a response names as ignored.
+const maxIgnored = 16
+
+// decodeRequest parses a request into a struct, whose fields are those that are applied. Another field, at any
+// depth, is refused if the answer would be wrong without it, and otherwise ignored with a warning, unless it is null or harmless.
+func (c *fieldCheck) decodeRequest(text []byte, request any) error {
 	if err := decodeJSON(text, request); err != nil {
 		return err
 	}
-	return checkFields("", withoutBOM(text), reflect.TypeOf(request).Elem())
+	return c.check("", withoutBOM(text), reflect.TypeOf(request).Elem())
 }
 
-// harmless lists fields that need not be applied, with the JSON values for which that holds; nil means any.
-type harmless map[string][]string
+// unapplied lists known fields that are not applied. With nil, a field never affects the answer. Otherwise it
+// has the JSON values that do not, and any other value is refused.
+type unapplied map[string][]string
 
-// tolerant is a part of a request that has harmless fields.
-type tolerant interface{ harmless() harmless }
+// tolerant is a part of a request that knows such fields.
+type tolerant interface{ unapplied() unapplied }
 
-func (h harmless) allows(name string, value []byte) bool {
-	neutral, listed := h[name]
-	var got, want any
-	return string(value) == "null" || listed && neutral == nil || json.Unmarshal(value, &got) == nil && slices.ContainsFunc(neutral, func(text string) bool {
-		want = nil
+// isAmong reports whether a JSON value equals one of some others.
+func isAmong(value []byte, others []string) bool {
+	var got any
+	return json.Unmarshal(value, &got) == nil && slices.ContainsFunc(others, func(text string) bool {
+		var want any
 		return json.Unmarshal([]byte(text), &want) == nil && reflect.DeepEqual(got, want)
 	})
 }
 
-// checkFields checks the names within a JSON value that was decoded into a type.
-func checkFields(path string, text []byte, t reflect.Type) error {
+// fieldCheck collects the warnings about the fields of a request.
+type fieldCheck struct{ warnings []string }
+
+// check checks the names within a JSON value that was decoded into a type.
+func (c *fieldCheck) check(path string, text []byte, t reflect.Type) error {
 	var elements []json.RawMessage
 	var members map[string]json.RawMessage
 	switch {
@@ -127,30 +134,43 @@ func checkFields(path string, text []byte, t reflect.Type) error {
 		_ = json.Unmarshal(text, &members)
 	}
 	for i, element := range elements {
-		if err := checkFields(fmt.Sprintf("%s[%d]", path, i), element, t.Elem()); err != nil {
+		if err := c.check(fmt.Sprintf("%s[%d]", path, i), element, t.Elem()); err != nil {
 			return err
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(members)) {
-		if err := checkMember(strings.TrimPrefix(fmt.Sprintf("%s.%.100s", path, name), "."), name, members[name], t); err != nil {
+		if err := c.checkMember(strings.TrimPrefix(fmt.Sprintf("%s.%.100s", path, name), "."), name, members[name], t); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func checkMember(path, name string, value []byte, of reflect.Type) error {
+func (c *fieldCheck) checkMember(path, name string, value []byte, of reflect.Type) error {
 	for _, field := range reflect.VisibleFields(of) {
 		if tag := field.Tag.Get("json"); tag != "" && strings.EqualFold(tag, name) {
-			return checkFields(path, value, field.Type)
+			return c.check(path, value, field.Type)
 		}
 	}
-	var others harmless
+	var others unapplied
 	if part, ok := reflect.Zero(of).Interface().(tolerant); ok {
-		others = part.harmless()
+		others = part.unapplied()
 	}
-	if !others.allows(name, value) {
+	switch neutral, known := others[name]; {
+	case string(value) == "null", known && neutral == nil, isAmong(value, neutral):
+	case known:
 		return badField(path, "is not supported; leave it out")
+	case string(value) != `""`:
+		c.ignore(path)
 	}
 	return nil
+}
+
+// ignore warns of a field.
+func (c *fieldCheck) ignore(path string) {
+	if len(c.warnings) < maxIgnored {
+		c.warnings = append(c.warnings, path+": is not supported, and was ignored")
+	} else if len(c.warnings) == maxIgnored {
+		c.warnings = append(c.warnings, "more fields were ignored")
+	}
 }

@@ -26,6 +26,7 @@ type generation struct {
 	*call
 	chat    bool
 	options generateRequest
+	fields  fieldCheck
 	id      string
 	created int64
 	seed    uint64
@@ -69,7 +70,7 @@ func (g *generation) start() error {
 	if err := checkValues("body", g.body, anyDepth, maxValues); err != nil {
 		return err
 	}
-	if err := decodeRequest(g.body, request); err != nil {
+	if err := g.fields.decodeRequest(g.body, request); err != nil {
 		return err
 	}
 	g.options = *o
@@ -103,7 +104,7 @@ func (g *generation) startCompletion(r *completionRequest, choice model.Choice) 
 }
 
 func (g *generation) startChat(r *chatRequest, choice model.Choice) error {
-	messages, badMessages := r.conversation()
+	messages, badMessages := r.conversation(g.fields.ignore)
 	options, badOptions := r.options()
 	if err := cmp.Or(badMessages, badOptions); err != nil {
 		return err
@@ -191,8 +192,12 @@ func (g *generation) response(choices ...any) map[string]any {
 	} else if g.chat {
 		object = "chat.completion"
 	}
-	return map[string]any{"id": g.id, "object": object, "created": g.created, "model": g.model.conf.Name,
+	response := map[string]any{"id": g.id, "object": object, "created": g.created, "model": g.model.conf.Name,
 		"system_fingerprint": g.model.SHA256(), "seed": int64(g.seed), "choices": append([]any{}, choices...)}
+	if g.fields.warnings != nil && g.status == 0 { // a stream has them in its first chunk
+		response["warnings"] = g.fields.warnings
+	}
+	return response
 }
 
 // choice returns the text, or a piece of it, as an element of choices. reason is nil before the end.

@@ -15,7 +15,6 @@ import (
 // The limits on a request to generate.
 const (
 	maxTokens     = 1 << 15
-	maxMessages   = 1024 // the cost of a chat template is quadratic in them
 	maxStops      = 16
 	maxStopLength = 256 // bytes
 )
@@ -35,17 +34,17 @@ type generateRequest struct {
 	StreamOptions       streamOptions `json:"stream_options"`
 }
 
-func (generateRequest) harmless() harmless {
-	return harmless{
+func (generateRequest) unapplied() unapplied {
+	return unapplied{
 		"user": nil, "safety_identifier": nil, "metadata": nil, "store": nil, "service_tier": nil,
 		"prompt_cache_key": nil, "prompt_cache_retention": nil, "parallel_tool_calls": nil,
 		"n": {"0", "1"}, "best_of": {"1"}, "echo": {"false"}, "suffix": {`""`}, "modalities": {`["text"]`},
 		"tools": {"[]"}, "functions": {"[]"}, "tool_choice": {`"none"`, `"auto"`}, "function_call": {`"none"`, `"auto"`},
-		"logprobs": {"false"}, "top_logprobs": {"0"}, "logit_bias": {"{}"}, "response_format": {"{}", `{"type": "text"}`},
+		"logprobs": {"false"}, "logit_bias": {"{}"}, "response_format": {"{}", `{"type": "text"}`},
 		"presence_penalty": {"0"}, "frequency_penalty": {"0"}, "min_p": {"0"},
-		"reasoning_effort": {`"none"`}, "verbosity": {`"medium"`},
+		"guided_json": {"{}"}, "guided_regex": {`""`}, "guided_choice": {"[]"}, "guided_grammar": {`""`}, "grammar": {`""`}, "structured_outputs": {"{}"},
 		// These are the defaults of vLLM, which its clients send.
-		"min_tokens": {"0"}, "ignore_eos": {"false"}, "stop_token_ids": {"[]"}, "use_beam_search": {"false"}, "length_penalty": {"1"},
+		"min_tokens": {"0"}, "ignore_eos": {"false"}, "stop_token_ids": {"[]"}, "use_beam_search": {"false"},
 		"add_generation_prompt": {"true"}, "continue_final_message": {"false"}, "chat_template_kwargs": {"{}"},
 	}
 }
@@ -54,7 +53,7 @@ type streamOptions struct {
 	IncludeUsage bool `json:"include_usage"`
 }
 
-func (streamOptions) harmless() harmless { return harmless{"include_obfuscation": nil} }
+func (streamOptions) unapplied() unapplied { return unapplied{"include_obfuscation": nil} }
 
 type completionRequest struct {
 	generateRequest
@@ -78,9 +77,9 @@ type message struct {
 	Name       string         `json:"name"`
 }
 
-// harmless has the fields of an answer that a client sends back whole.
-func (message) harmless() harmless {
-	return harmless{"annotations": nil, "cache_control": nil, "refusal": {`""`}, "reasoning_content": {`""`}}
+// unapplied has the fields of an answer that a client sends back whole.
+func (message) unapplied() unapplied {
+	return unapplied{"annotations": nil, "cache_control": nil}
 }
 
 // choice returns the sampling settings, with OpenAI's defaults. Without a seed it draws one.
@@ -128,13 +127,10 @@ func (r *generateRequest) stops() (stops []string, err error) {
 	return stops, nil
 }
 
-// conversation returns the messages as plain text.
-func (r *chatRequest) conversation() (messages []model.Message, err error) {
+// conversation returns the messages as plain text, and calls ignore with the fields that it leaves out.
+func (r *chatRequest) conversation(ignore func(path string)) (messages []model.Message, err error) {
 	if len(r.Messages) == 0 {
 		return nil, badField("messages", "is missing or empty")
-	}
-	if len(r.Messages) > maxMessages {
-		return nil, badField("messages", "has %d elements; expected at most %d", len(r.Messages), maxMessages)
 	}
 	for i, m := range r.Messages {
 		if m.Role == "developer" {
@@ -143,29 +139,27 @@ func (r *chatRequest) conversation() (messages []model.Message, err error) {
 		if !slices.Contains([]string{"system", "user", "assistant", "tool"}, m.Role) {
 			return nil, badField(fmt.Sprintf("messages[%d].role", i), "is %q; expected system, user, assistant or tool", m.Role)
 		}
-		if field := m.misplaced(); field != "" {
-			return nil, badField(fmt.Sprintf("messages[%d].%s", i, field), "is not supported for the role %s; leave it out", m.Role)
-		}
-		text, ok := textOf(m.Content)
+		ignoreField := func(field string) { ignore(fmt.Sprintf("messages[%d].%s", i, field)) }
+		m.dropMisplaced(ignoreField)
+		text, ok := textOf(m.Content, ignoreField)
 		if !ok && (m.Content != nil || m.ToolCalls == "") {
-			return nil, badField(fmt.Sprintf("messages[%d].content", i), "expected a string, or an array of parts that have only a type and a text")
+			return nil, badField(fmt.Sprintf("messages[%d].content", i), "expected a string, or an array of parts of type text")
 		}
 		messages = append(messages, model.Message{Role: m.Role, Content: text, ToolCalls: m.ToolCalls, ToolCallID: m.ToolCallID, Name: m.Name})
 	}
 	return messages, nil
 }
 
-// misplaced names a field that the role of the message does not have, or is "".
-func (m message) misplaced() string {
-	switch {
-	case m.ToolCalls != "" && m.Role != "assistant":
-		return "tool_calls"
-	case m.ToolCallID != "" && m.Role != "tool":
-		return "tool_call_id"
-	case m.Name != "" && m.Role != "tool":
-		return "name"
+// dropMisplaced removes the fields that the role of the message does not have.
+func (m *message) dropMisplaced(ignore func(field string)) {
+	if m.ToolCalls != "" && m.Role != "assistant" {
+		m.ToolCalls = ""
+		ignore("tool_calls")
 	}
-	return ""
+	if m.ToolCallID != "" && m.Role != "tool" {
+		m.ToolCallID = ""
+		ignore("tool_call_id")
+	}
 }
 
 // options returns what the template gets besides the messages.
@@ -190,7 +184,7 @@ func (r *chatRequest) options() (model.ChatOptions, error) {
 }
 
 // textOf returns the content of a message, whose parts become lines.
-func textOf(content any) (string, bool) {
+func textOf(content any, ignore func(field string)) (string, bool) {
 	parts, ok := content.([]any)
 	if !ok {
 		text, ok := content.(string)
@@ -200,11 +194,13 @@ func textOf(content any) (string, bool) {
 	for i, part := range parts {
 		fields, _ := part.(map[string]any)
 		text, ok := fields["text"].(string)
-		maps.DeleteFunc(fields, func(name string, value any) bool {
-			return value == nil || name == "text" || name == "type" || name == "cache_control"
-		})
-		if !ok || len(fields) > 0 {
+		if !ok || fields["image_url"] != nil || fields["input_audio"] != nil || fields["file"] != nil {
 			return "", false
+		}
+		for _, name := range slices.Sorted(maps.Keys(fields)) {
+			if fields[name] != nil && name != "text" && name != "type" && name != "cache_control" {
+				ignore(fmt.Sprintf("content[%d].%.100s", i, name))
+			}
 		}
 		if i > 0 {
 			all = append(all, '\n')

@@ -24,27 +24,31 @@ type inferRequest struct {
 	Outputs    []requestedOutput `json:"outputs"`
 }
 
-// harmless has the field that KServe's client adds. The path has selected the model.
-func (inferRequest) harmless() harmless { return harmless{"model_name": nil} }
+// unapplied has the field that KServe's client adds. The path has selected the model.
+func (inferRequest) unapplied() unapplied { return unapplied{"model_name": nil} }
 
 type requestParameters struct {
 	Binary bool `json:"binary_data_output"`
 }
 
-// contentTypes are the hints of MLServer's client that describe plain numbers and texts.
-var contentTypes = []string{`"np"`, `"pd"`, `"str"`}
+// contentTypes are the hints of MLServer's client that describe plain numbers, texts and dates.
+var contentTypes = []string{`"np"`, `"pd"`, `"str"`, `"datetime"`}
 
-func (requestParameters) harmless() harmless {
-	return harmless{"content_type": contentTypes, "priority": {"0"}, "sequence_id": {"0"}}
+func (requestParameters) unapplied() unapplied {
+	return unapplied{"content_type": contentTypes}
 }
 
 type requestedOutput struct {
-	Name       string `json:"name"`
-	Parameters struct {
-		Binary         *bool `json:"binary_data"`
-		Classification int   `json:"classification"`
-	} `json:"parameters"`
+	Name       string           `json:"name"`
+	Parameters outputParameters `json:"parameters"`
 }
+
+type outputParameters struct {
+	Binary         *bool `json:"binary_data"`
+	Classification int   `json:"classification"`
+}
+
+func (outputParameters) unapplied() unapplied { return unapplied{"shared_memory_region": {`""`}} }
 
 type inferResponse struct {
 	Name       string `json:"model_name"`
@@ -177,13 +181,14 @@ func infer(c *call) error {
 		text, raw = text[:n], text[n:]
 	}
 	var request inferRequest
+	var fields fieldCheck
 	var outputs []outputTensor
 	r, err := c.model.apply(c.request.Context(), func() (in input, err error) {
 		const dataDepth = 3 // deeper values are counted for each tensor
 		if err = checkValues("body", text, dataDepth, maxValues+8*len(c.model.columns)); err != nil {
 			return in, err
 		}
-		if err = decodeRequest(text, &request); err != nil {
+		if err = fields.decodeRequest(text, &request); err != nil {
 			return in, err
 		}
 		if outputs, err = request.choose(c.model.outputTensors()); err == nil {
@@ -198,7 +203,7 @@ func infer(c *call) error {
 	if err != nil {
 		return err
 	}
-	return request.respond(c, outputs, r)
+	return request.respond(c, outputs, r.predictions, append(fields.warnings, r.warnings("inputs")...))
 }
 
 // choose returns the outputs that a request asks for; by default all.
@@ -225,10 +230,9 @@ func (r *inferRequest) choose(all []outputTensor) (chosen []outputTensor, err er
 	return chosen, nil
 }
 
-func (r *inferRequest) respond(c *call, outputs []outputTensor, result *result) error {
+func (r *inferRequest) respond(c *call, outputs []outputTensor, predictions []model.Prediction, warnings []string) error {
 	response := inferResponse{Name: c.model.conf.Name, Version: c.model.SHA256(), ID: r.ID}
-	response.Parameters.Warnings = strings.Join(result.warnings("inputs"), "\n")
-	predictions := result.predictions
+	response.Parameters.Warnings = strings.Join(warnings, "\n")
 	var raw []byte
 	anyBinary := false
 	for i, o := range outputs {

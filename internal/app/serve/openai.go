@@ -2,6 +2,7 @@ package serve
 
 import (
 	"encoding/binary"
+	"maps"
 	"math"
 	"net/http"
 	"slices"
@@ -49,7 +50,7 @@ type embeddingRequest struct {
 	InputType  string `json:"input_type"` // the name of a prompt
 }
 
-func (embeddingRequest) harmless() harmless { return harmless{"user": nil} }
+func (embeddingRequest) unapplied() unapplied { return unapplied{"user": nil} }
 
 // texts checks the request and returns its input.
 func (r *embeddingRequest) texts(in *instance) ([]any, error) {
@@ -69,8 +70,12 @@ func (r *embeddingRequest) texts(in *instance) ([]any, error) {
 }
 
 // data returns the encoding of texts behind the prompt of the request.
-func (r *embeddingRequest) data(in *instance) (*shard.Manifest, error) {
+func (r *embeddingRequest) data(in *instance, fields *fieldCheck) (*shard.Manifest, error) {
 	data, err := in.DataWithPrompt(r.InputType)
+	if err != nil && !hasPrompts(in.Prompts()) { // all types are read alike
+		fields.ignore("input_type")
+		return in.Data(), nil
+	}
 	if err != nil {
 		return nil, badField("input_type", "%v", err)
 	}
@@ -80,21 +85,26 @@ func (r *embeddingRequest) data(in *instance) (*shard.Manifest, error) {
 	return data, nil
 }
 
+func hasPrompts(prompts map[string]string) bool {
+	return slices.ContainsFunc(slices.Collect(maps.Values(prompts)), func(p string) bool { return p != "" })
+}
+
 // embeddings answers /v1/embeddings.
 func embeddings(c *call) error {
 	if !c.model.embeds() {
 		return badField("model", "%s is not a model of text embeddings", c.model.conf.Name)
 	}
 	var request embeddingRequest
+	var fields fieldCheck
 	r, err := c.model.apply(c.request.Context(), func() (in input, err error) {
 		if countValues(c.body, anyDepth) > c.model.conf.Records+maxValues {
 			return in, c.model.tooMany()
 		}
-		if err = decodeRequest(c.body, &request); err == nil {
+		if err = fields.decodeRequest(c.body, &request); err == nil {
 			in.values, err = request.texts(c.model)
 		}
 		if err == nil && request.InputType != "" {
-			in.data, err = request.data(c.model)
+			in.data, err = request.data(c.model, &fields)
 		}
 		return in, err
 	})
@@ -118,7 +128,7 @@ func embeddings(c *call) error {
 	}
 	response := map[string]any{"object": "list", "model": c.model.conf.Name, "weights_sha256": c.model.SHA256(),
 		"data": data, "usage": map[string]int{"prompt_tokens": r.tokens, "total_tokens": r.tokens}}
-	if warnings := r.warnings("input"); warnings != nil {
+	if warnings := append(fields.warnings, r.warnings("input")...); warnings != nil {
 		response["warnings"] = warnings
 	}
 	return c.reply(http.StatusOK, response)

@@ -37,7 +37,9 @@ type inputParameters struct {
 	Size *int `json:"binary_data_size"`
 }
 
-func (inputParameters) harmless() harmless { return harmless{"content_type": contentTypes} }
+func (inputParameters) unapplied() unapplied {
+	return unapplied{"content_type": contentTypes, "shared_memory_region": {`""`}}
+}
 
 // tensorParameters belong to the binary tensor extension, which appends the data to the JSON.
 type tensorParameters struct {
