@@ -88,7 +88,7 @@ func Parse(spec *job.Spec, metadata map[string]string) *Model {
 		if m.Job, m.Err = reader.Decode(spec.Start.Weights, []byte(text), nil); m.Err == nil {
 			m.Plan, m.Err = m.Job.CheckInput(dataset.InputOf(data), 1)
 		}
-		if m.Err != nil {
+		if m.Job = KeepRules(m.Job, metadata); m.Err != nil {
 			m.Job = nil
 		}
 	}

@@ -15,12 +15,16 @@ import (
 // Open makes the records of a manifest that Build returned readable at random.
 // It is given the same spec; root and the files may be copies. If Decoding.Cache or cacheDir has
 // the manifest's shards, no data file is read. Otherwise they are stored in the first of the two
-// that is not "", for later runs. The Set must be closed.
+// that is not "", for later runs. A table that differs from the manifest is an error at once, other data when
+// they are read. The Set must be closed.
 func Open(ctx context.Context, spec Spec, root string, m *shard.Manifest, cacheDir string) (*Set, error) {
 	if err := checkManifest(spec, m); err != nil {
 		return nil, err
 	}
 	for _, dir := range []string{spec.Decoding.Cache, cacheDir} {
+		if !spec.wasRead(datacache.Dir(dir), m) {
+			continue
+		}
 		if set := openCached(ctx, datacache.Dir(dir), m); set != nil {
 			return set, nil
 		}
@@ -30,7 +34,13 @@ func Open(ctx context.Context, spec Spec, root string, m *shard.Manifest, cacheD
 	if err != nil {
 		return nil, core.Public(err)
 	}
+	if spec.Rules() != 0 { // other rules may be needed, and Save does not compare shards that the cache has
+		if err := checkedSet(m, t).shards.OpenAll(ctx); err != nil {
+			return nil, errors.Join(core.Public(err), t.Close())
+		}
+	}
 	if dir := spec.Decoding.dir(); t.Save(ctx, dir, m, nil) == nil {
+		spec.noteRead(dir, m)
 		if set := openCached(ctx, dir, m); set != nil {
 			_ = t.Close() // it is not needed any more
 			return set, nil

@@ -208,5 +208,6 @@ func (p *preparation) store(ctx context.Context, t *core.Table, m *shard.Manifes
 	if t.Save(ctx, p.spec.Decoding.dir(), m, p.stored) == nil {
 		p.stored = slices.Concat(p.stored, store.Names(m))
 		p.images.Stored(m)
+		p.spec.noteRead(p.spec.Decoding.dir(), m)
 	}
 }

@@ -49,7 +49,8 @@ func checkedSet(m *shard.Manifest, t *core.Table) *Set {
 		sum, _, err := t.Checksum(s, nil)
 		if err == nil && sum != s.SHA256 {
 			err = &Error{File: t.Columns[0].Name, Msg: fmt.Sprintf(
-				"shard %d (records %d to %d) differs from what was submitted: sha256 %.12s…, the manifest says %.12s…; restore the file or submit the job again",
+				"shard %d (records %d to %d) differs from what was submitted: sha256 %.12s…, the manifest says %.12s…; "+
+					"restore the file or submit the job again, also if lockstep was upgraded since and now reads the file correctly",
 				n, s.First, s.First+s.Records-1, sum, s.SHA256)}
 		}
 		return t.Table, err

@@ -40,7 +40,9 @@ func TestOlderModelsWarnOfDurations(t *testing.T) {
 		m, err := New(Parts{Job: j.Spec, Data: j.Train.Manifest, Provenance: &Provenance{Edition: c.edition}}, Options{Threads: 1})
 		noError(t, err)
 		defer m.Close()
-		count := func(w []dataset.Warning) int { return strings.Count(fmt.Sprint(w), "durations are read as seconds") }
+		count := func(w []dataset.Warning) int {
+			return strings.Count(fmt.Sprint(w), "durations are read in the unit of the file")
+		}
 		predicted := 0
 		for p, err := range m.PredictFile(t.Context(), c.file) {
 			noError(t, err)

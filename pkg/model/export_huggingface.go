@@ -52,7 +52,7 @@ func (m *Model) WriteHuggingFace(dir string, o HuggingFaceOptions) error {
 // CheckHuggingFace tells before training whether WriteHuggingFace can write a model, of whose parts it reads Job,
 // Data and Plan. The note is "" unless the usual pipeline of transformers would not give the model's outputs.
 func CheckHuggingFace(p Parts, o HuggingFaceOptions) (note string, err error) {
-	return huggingface.Check(huggingface.Model{Job: p.Job, Fit: p.Data.Fit, Head: newHeads(p.Plan, p.Data)[0].meaning(p.Data), Adapter: o.Adapter})
+	return huggingface.Check(huggingface.Model{Job: p.Job, Fit: p.Data.Fit, Head: newHeads(p)[0].meaning(p.Data), Adapter: o.Adapter})
 }
 
 // meaning describes the output, as far as it is that of a classification or regression head.
@@ -65,17 +65,21 @@ func (h *head) meaning(data *shard.Manifest) huggingface.Head {
 		return huggingface.Head{Problem: huggingface.MultiLabel, Labels: h.Classes[1:]}
 	case h.Classes != nil:
 		return huggingface.Head{Problem: huggingface.SingleLabel, Labels: h.Classes}
-	case h.Labels != nil:
+	case h.Labels != nil && h.givesProbabilities():
 		return huggingface.Head{Problem: huggingface.MultiLabel, Labels: h.Labels}
 	case h.loss == "binary_cross_entropy":
 		return huggingface.Head{Problem: huggingface.MultiLabel, Labels: h.Columns}
 	case h.loss == "kl_divergence":
 		return huggingface.Head{Problem: huggingface.SingleLabel, Labels: h.Columns}
 	}
-	n := len(h.Columns)
+	names := h.Columns
+	if h.Labels != nil {
+		names = h.Labels
+	}
+	n := len(names)
 	shift, scale := h.decoder.Values(make([]float32, n)), h.decoder.Values(slices.Repeat([]float32{1}, n))
 	for i := range scale {
 		scale[i] -= shift[i]
 	}
-	return huggingface.Head{Problem: huggingface.Regression, Labels: h.Columns, Scale: scale, Shift: shift}
+	return huggingface.Head{Problem: huggingface.Regression, Labels: names, Scale: scale, Shift: shift}
 }

@@ -82,8 +82,13 @@ func (f *File) Job(r job.Reader, overrides []string) (*job.Spec, error) {
 	if text == "" {
 		return nil, fmt.Errorf("%s: %w", f.Path, ErrNoJob)
 	}
-	return r.Decode(f.Path, []byte(text), overrides)
+	spec, err := r.Decode(f.Path, []byte(text), overrides)
+	return f.KeepRules(spec), err
 }
+
+// KeepRules returns a job with the rules by which the training data of the model were read, unless the job
+// names its own in data.rules. The result of Job has them.
+func (f *File) KeepRules(spec *job.Spec) *job.Spec { return startmodel.KeepRules(spec, f.metadata) }
 
 // Data returns how the training data were encoded: a manifest with Input and Fit alone. The
 // error is ErrNoCoding if the file does not say it.
@@ -124,6 +129,11 @@ func (f *File) Padded() bool {
 // without the job file and the training data. It depends on nothing but what the weights
 // depend on, so that equal trainings give equal files.
 func Metadata(spec *job.Spec, data *shard.Manifest) (map[string]string, error) {
+	return metadataOf(spec, data, 0)
+}
+
+// metadataOf is Metadata for a file whose provenance has an edition, or 0.
+func metadataOf(spec *job.Spec, data *shard.Manifest, edition int) (map[string]string, error) {
 	input, err := json.Marshal(data.Input)
 	if err != nil {
 		return nil, fmt.Errorf("model metadata: %w", err)
@@ -132,7 +142,7 @@ func Metadata(spec *job.Spec, data *shard.Manifest) (map[string]string, error) {
 	if err != nil {
 		return nil, fmt.Errorf("model metadata: %w", err)
 	}
-	text, err := describe(spec)
+	text, err := describe(spec, edition)
 	if err != nil {
 		return nil, fmt.Errorf("model metadata: %w", err)
 	}
@@ -145,7 +155,7 @@ var described = []string{"seed", "data", "model", "recipe", "loss", "metrics", "
 
 // describe returns a job file with the described fields of a job. Others that a job file
 // must have get a value that decides nothing.
-func describe(spec *job.Spec) ([]byte, error) {
+func describe(spec *job.Spec, edition int) ([]byte, error) {
 	set := []string{"name=model", "epochs=1", "optimizer=sgd"}
 	for _, f := range job.Schema() {
 		if f.Name == "groups" && spec.Net.Int8 { // they say which weights are frozen, and so quantized
@@ -162,6 +172,9 @@ func describe(spec *job.Spec) ([]byte, error) {
 	}
 	reader := job.Reader{Kinds: spec.Net.Custom}
 	out, err := reader.Decode("model", spec.Canonical(), append(set, withoutFiles(spec.Data.Format)...))
+	if err == nil {
+		out, err = out.With(job.Setting{Path: "data.rules", Value: startmodel.StateRules(spec, edition)})
+	}
 	if err != nil {
 		return nil, err
 	}

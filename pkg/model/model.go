@@ -117,7 +117,7 @@ func (f *File) model(o Options) (_ *Model, err error) {
 		return nil, err
 	}
 	provenance, _ := f.Provenance() // a model works without
-	return New(Parts{Name: NameOf(f.Path), Job: spec, Data: data, Weights: f.Weights, SHA256: f.SHA256, Provenance: provenance, ShareWeights: true}, o)
+	return New(Parts{Name: NameOf(f.Path), Job: f.KeepRules(spec), Data: data, Weights: f.Weights, SHA256: f.SHA256, Provenance: provenance, ShareWeights: true}, o)
 }
 
 // NameOf returns the name of a file without folder and ending.
@@ -159,11 +159,11 @@ func assemble(p Parts, o Options) (*Model, error) {
 	if p.Plan = plan; err != nil {
 		return nil, err
 	}
-	if p.Provenance != nil && p.Job != nil { // releases without provenance read no typed tables
+	if p.Provenance != nil && p.Job != nil {
 		spec := *p.Job
 		spec.Data, p.Job = spec.Data.TrainedBy(p.Provenance.Edition), &spec
 	}
-	heads := newHeads(p.Plan, p.Data)
+	heads := newHeads(p)
 	if heads[0].threshold, err = p.thresholdOf(o.Threshold, heads); err != nil {
 		return nil, err
 	}

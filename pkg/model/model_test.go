@@ -147,7 +147,7 @@ func TestDescribeAllExamples(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			d, err := describe(spec)
+			d, err := describe(spec, 6)
 			if err != nil {
 				t.Fatalf("%s: %v", file, err)
 			}

@@ -1,9 +1,11 @@
 package model
 
 import (
+	"cmp"
 	"math"
 	"slices"
 
+	"github.com/lockstep-ml/lockstep/internal/base/rules"
 	"github.com/lockstep-ml/lockstep/internal/base/shapes"
 	"github.com/lockstep-ml/lockstep/internal/heldout"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
@@ -40,19 +42,26 @@ type head struct {
 	ending, loss string // the kinds of its layer and its loss
 	target       int    // index in Batch.Targets
 	scaled       int    // as shard.Target.Scaled
+	rules        rules.Version
 
 	intervals *heldout.Intervals // nil if its quantiles are not calibrated
 	threshold *threshold         // nil predicts the likeliest class
 }
 
-func newHeads(plan *nn.Plan, data *shard.Manifest) []head {
-	if data == nil { // Parts with a plan need none
-		data = &shard.Manifest{}
+// rules returns the version of the rules by which the model reads records and names predictions.
+func (p Parts) rules() rules.Version {
+	if p.Job == nil {
+		return rules.Newest
 	}
+	return rules.Version(p.Job.Data.Rules())
+}
+
+func newHeads(p Parts) []head {
+	plan, data := p.Plan, cmp.Or(p.Data, &shard.Manifest{}) // Parts with a plan need no data
 	var heads []head
 	targets := dataset.InputOf(data).AllTargets()
 	for _, o := range plan.Outputs() {
-		h := head{Output: Output{Name: o.Name, Size: shapes.Size(o.Shape), Quantiles: o.Quantiles}, ending: o.Kind, loss: o.BaseLoss}
+		h := head{Output: Output{Name: o.Name, Size: shapes.Size(o.Shape), Quantiles: o.Quantiles}, ending: o.Kind, loss: o.BaseLoss, rules: p.rules()}
 		if h.Means = o.Mean; h.Means {
 			h.Size -= h.Size / (len(h.Quantiles) + 1)
 		}
@@ -88,11 +97,15 @@ func (h *head) addColumn(c shard.Column) {
 	switch {
 	case c.Type != "list":
 		h.Columns = append(h.Columns, c.Name)
-	case h.loss == "binary_cross_entropy" || h.ending == "sigmoid" || h.ending == "softmax":
+	case h.givesProbabilities() || !h.rules.LabelsByLoss():
 		h.Columns, h.Labels = append(h.Columns, c.Name), c.Categories
 	default:
 		h.Columns = append(h.Columns, c.Categories...)
 	}
+}
+
+func (h *head) givesProbabilities() bool {
+	return h.loss == "binary_cross_entropy" || h.ending == "sigmoid" || h.ending == "softmax"
 }
 
 func classNames(d dataset.TargetDecoder, n int) []string {

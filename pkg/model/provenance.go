@@ -78,9 +78,12 @@ func ProvenanceOf(j *prepare.Job) (*Provenance, error) {
 
 // Metadata is the function Metadata with the provenance added, unless p is nil.
 func (p *Provenance) Metadata(spec *job.Spec, data *shard.Manifest) (map[string]string, error) {
-	metadata, err := Metadata(spec, data)
-	if err != nil || p == nil {
-		return metadata, err
+	if p == nil {
+		return Metadata(spec, data)
+	}
+	metadata, err := metadataOf(spec, data, p.Edition)
+	if err != nil {
+		return nil, err
 	}
 	text, err := json.Marshal(p)
 	metadata[metaProvenance] = string(text)
@@ -89,7 +92,8 @@ func (p *Provenance) Metadata(spec *job.Spec, data *shard.Manifest) (map[string]
 
 // anonymous returns the settings that remove from a job what its weights do not depend on.
 func anonymous(spec *job.Spec) []job.Setting {
-	set := []job.Setting{{Path: "name", Value: "model"}, {Path: "priority"}, {Path: "workers"}, {Path: "checkpoint"}, {Path: "data.name"}}
+	set := []job.Setting{{Path: "name", Value: "model"}, {Path: "priority"}, {Path: "workers"}, {Path: "checkpoint"}, {Path: "data.name"},
+		{Path: "data.rules", Value: startmodel.StateRules(spec, buildinfo.Edition)}}
 	for field := range Paths(spec) {
 		set = append(set, job.Setting{Path: field, Value: Unnamed})
 	}

@@ -54,13 +54,13 @@ func (w *worker) prepareFrom(ctx context.Context, a *pb.Assignment, from *files)
 	if err != nil {
 		return nil, err
 	}
-	saveModel, err := w.modelSaver(a.JobId, j)
-	if err != nil {
-		return nil, err
-	}
-	data, err := w.openData(ctx, a, j)
+	j, data, err := w.openData(ctx, a, j)
 	if err != nil {
 		return nil, absent(a.DataRoot, err)
+	}
+	saveModel, err := w.modelSaver(a.JobId, j)
+	if err != nil {
+		return nil, errors.Join(err, data.close())
 	}
 	t := &task{job: a.JobId, digest: digestOf(a), digestEvery: digestInterval(j.Plan), checkpointKeep: j.Spec.Checkpoint.Keep, metrics: j.Plan.MetricNames()}
 	t.checkpointEvery = j.Spec.Checkpoint.Every
@@ -173,17 +173,44 @@ type splits struct {
 	shards                         *jobShards // nil if the job has none
 }
 
-// openData opens all data of a job. Shards are fetched only when they are read.
-func (w *worker) openData(ctx context.Context, a *pb.Assignment, j *prepare.Job) (*splits, error) {
-	var all splits
-	open := func(m *shard.Manifest) (*dataset.Set, error) { return dataset.OpenShards(m, all.shards) }
-	if a.Shards != "" {
-		all.shards = w.shardsOf(a, &w.reporter.work)
-	} else {
-		open = func(m *shard.Manifest) (*dataset.Set, error) {
+// openData opens all data of a job, and returns the job as it reads them. Shards are fetched only when they are read.
+func (w *worker) openData(ctx context.Context, a *pb.Assignment, j *prepare.Job) (*prepare.Job, *splits, error) {
+	if a.Shards == "" {
+		return w.openFiles(ctx, j)
+	}
+	shards := w.shardsOf(a, &w.reporter.work)
+	all, err := openSplits(j, shards, func(m *shard.Manifest) (*dataset.Set, error) { return dataset.OpenShards(m, shards) })
+	return j, all, err
+}
+
+// openFiles reads the data files of a job without shards. A job does not say which release queued it, but its
+// checksums do: if the present rules give other records, it gets the older rules that give the right ones.
+func (w *worker) openFiles(ctx context.Context, j *prepare.Job) (*prepare.Job, *splits, error) {
+	read := func(j *prepare.Job) (*splits, error) {
+		return openSplits(j, nil, func(m *shard.Manifest) (*dataset.Set, error) {
 			return dataset.Open(ctx, j.Spec.Data, j.Root, m, w.disk.cache())
+		})
+	}
+	all, err := read(j)
+	if err == nil || ctx.Err() != nil || j.Spec.Has("data.rules") {
+		return j, all, err
+	}
+	for rules := j.Spec.Data.Rules() - 1; rules > 0; rules-- {
+		spec, invalid := j.Spec.With(job.Setting{Path: "data.rules", Value: rules})
+		if invalid != nil {
+			break
+		}
+		older := *j
+		older.Spec = spec
+		if all, err := read(&older); err == nil {
+			return &older, all, nil
 		}
 	}
+	return j, nil, err
+}
+
+func openSplits(j *prepare.Job, shards *jobShards, open func(*shard.Manifest) (*dataset.Set, error)) (*splits, error) {
+	all := splits{shards: shards}
 	for _, s := range []struct {
 		from *prepare.Split
 		to   **split

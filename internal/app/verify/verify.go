@@ -62,6 +62,9 @@ func (v *Verification) Run(ctx context.Context, file *model.File, p *model.Prove
 	if err != nil {
 		return nil, usererr.Usage(err)
 	}
+	if spec, err = stateRules(file.KeepRules(spec)); err != nil {
+		return nil, err
+	}
 	if !v.DataOnly && p.Edition != buildinfo.Edition {
 		return nil, usererr.Usage(fmt.Errorf("edition %d trained the model, and this program is of edition %d: use a release of edition %[1]d, or --data-only", p.Edition, buildinfo.Edition))
 	}
@@ -100,6 +103,14 @@ func (v *Verification) Run(ctx context.Context, file *model.File, p *model.Prove
 	}
 	result.Verified = result.Trained && len(result.Differences) == 0
 	return result, nil
+}
+
+// stateRules keeps a job from inheriting rules that it did not have in training.
+func stateRules(spec *job.Spec) (*job.Spec, error) {
+	if spec.Start.Weights == "" || spec.Data.Rules() == 0 {
+		return spec, nil
+	}
+	return spec.With(job.Setting{Path: "data.rules", Value: spec.Data.Rules()})
 }
 
 // retrain trains the job, and returns how file differs from its model.

@@ -21,6 +21,7 @@ type dtype struct {
 	size  int  // bytes
 	order binary.ByteOrder
 	unit  string // of a time
+	kept  bool   // a duration stays in its unit
 }
 
 // typeCode matches a type such as <f8, |S12 or <M8[ns].
@@ -89,7 +90,7 @@ func (t dtype) append(dst, b []byte) []byte {
 		return dst
 	case t.kind == 'M':
 		return cell.AppendTime(dst, timeOf(signed, t.unit))
-	case t.kind == 'm' && t.unit != "":
+	case t.kind == 'm' && t.unit != "" && !t.kept:
 		return cell.AppendSeconds(dst, signed, units[t.unit])
 	}
 	return strconv.AppendInt(dst, signed, 10)

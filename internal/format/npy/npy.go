@@ -242,6 +242,13 @@ func (r *Reader) fill() error {
 	return nil
 }
 
+// KeepUnits makes durations the integers that the file stores, instead of seconds.
+func (r *Reader) KeepUnits() {
+	for i := range r.columns {
+		r.columns[i].kept = true
+	}
+}
+
 // Durations returns the columns with durations that are stored in another unit than seconds.
 func (r *Reader) Durations() (columns []int) {
 	for i, c := range r.columns {

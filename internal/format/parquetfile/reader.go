@@ -166,6 +166,15 @@ func (r *Reader) IsFloat(column int) bool {
 	return n.Leaf() && !n.Repeated() && (n.Type().Kind() == parquet.Float || n.Type().Kind() == parquet.Double)
 }
 
+// KeepUnits makes durations the integers that the file stores, instead of seconds.
+func (r *Reader) KeepUnits() {
+	for _, l := range r.leaves {
+		if l.scaled {
+			l.append = appendPhysical
+		}
+	}
+}
+
 // Durations returns the columns with durations that are stored in another unit than seconds.
 func (r *Reader) Durations() (columns []int) {
 	for i, n := range r.columns {

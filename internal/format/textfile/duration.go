@@ -10,6 +10,12 @@ import (
 // People write "1 day".
 var pandasDuration = regexp.MustCompile(`^(-?\d{1,9}) days?(?: \+?(\d\d):([0-5]\d):([0-5]\d)(?:\.(\d{1,9}))?)?$`)
 
+// IsDuration reports whether Numbers reads a field as a duration, in seconds.
+func IsDuration(field string) bool {
+	_, ok := duration(field)
+	return ok
+}
+
 // duration returns the seconds of a duration, rounded as their decimal notation is.
 func duration(field string) (seconds float64, ok bool) {
 	if !strings.Contains(field, " day") {

@@ -273,6 +273,9 @@ func (r *Rows) readCell(column int) (string, error) {
 	if number == duration && column >= 0 {
 		r.sawDuration(column)
 	}
+	if number == duration && !r.book.rules.DurationsInSeconds() {
+		number = plainNumber
+	}
 	return r.number(value, number), nil
 }
 

@@ -15,6 +15,8 @@ import (
 	"path"
 	"regexp"
 	"strings"
+
+	"github.com/lockstep-ml/lockstep/internal/base/rules"
 )
 
 // Magic begins every zip archive, and so every workbook.
@@ -48,15 +50,16 @@ type Workbook struct {
 	styles   []numberKind
 	date1904 bool
 	stale    bool // the writer did not calculate formulas
+	rules    rules.Version
 }
 
 // Open reads the list of sheets, the styles and the shared strings.
-func Open(file io.ReaderAt, size int64) (*Workbook, error) {
+func Open(file io.ReaderAt, size int64, v rules.Version) (*Workbook, error) {
 	archive, err := zip.NewReader(file, size)
 	if err != nil && !errors.Is(err, zip.ErrInsecurePath) { // nothing is unpacked to disk
 		return nil, fmt.Errorf("is an incomplete or corrupt Excel workbook or zip archive; copy it again (%w)", err)
 	}
-	w := &Workbook{parts: map[string]*zip.File{}}
+	w := &Workbook{parts: map[string]*zip.File{}, rules: v}
 	for _, f := range archive.File {
 		w.parts[partName("", strings.ReplaceAll(f.Name, `\`, "/"))] = f
 	}
@@ -198,7 +201,9 @@ func (w *Workbook) readStyles(part string) error {
 	err := w.decode(part, &styles)
 	custom := map[int]numberKind{}
 	for _, f := range styles.Formats {
-		custom[f.ID] = kindOfCode(f.Code)
+		if custom[f.ID] = kindOfCode(f.Code); !w.rules.DatesMayHaveZeros() && custom[f.ID] != duration && hasDigitPlaces(f.Code) {
+			custom[f.ID] = plainNumber
+		}
 	}
 	for _, c := range styles.Cells {
 		kind, ok := custom[c.ID]
@@ -230,6 +235,12 @@ var (
 	// unquotedUnit matches a number with a unit that a program did not quote, such as 0.00 USD.
 	unquotedUnit = regexp.MustCompile(`^[^:]*0[^:]*$`)
 )
+
+// hasDigitPlaces reports whether any section of a number format has a place for a digit, other than in fractions of a second.
+func hasDigitPlaces(code string) bool {
+	bare := decoration.ReplaceAllString(strings.ToLower(code), "")
+	return strings.ContainsAny(bare, "#?") || strings.Contains(bare, "0") && !strings.Contains(bare, "s.0")
+}
 
 // kindOfCode classifies a number format by its first section, that of positive numbers. A date or a time
 // may have zeros, as hh:00 and ss.000 do.

@@ -26,7 +26,7 @@ func read(sheet string) (all [][]string, err error) {
 		_, _ = io.WriteString(w, text)
 	}
 	_ = z.Close()
-	book, err := Open(bytes.NewReader(b.Bytes()), int64(b.Len()))
+	book, err := Open(bytes.NewReader(b.Bytes()), int64(b.Len()), 0)
 	if err != nil {
 		return nil, err
 	}

@@ -149,11 +149,8 @@ func (u *modelUse) open(ctx context.Context) (*opened, error) {
 		}
 	}
 	if parts.Data == nil || u.split != "" && u.records == "" {
-		if o.checked, err = u.prepare(ctx, &parts); err != nil {
+		if o.checked, err = u.prepare(ctx, o.file, &parts); err != nil {
 			return nil, err
-		}
-		if parts.Provenance != nil {
-			o.checked.Spec.Data = o.checked.Spec.Data.TrainedBy(parts.Provenance.Edition)
 		}
 		if o.file != nil && !o.file.CodedAs(parts.Data) {
 			return nil, u.otherData(errors.New("its classes, columns or statistics differ"))
@@ -202,6 +199,9 @@ func (u *modelUse) spec(f *model.File) (*job.Spec, error) {
 		if err == nil && f != nil && !spec.Pinned() && (u.split == "" || u.records != "") { // the file has it resolved
 			return f.Job(u.job.Reader, nil)
 		}
+		if f != nil {
+			spec = f.KeepRules(spec)
+		}
 		return spec, err
 	}
 	missing := usererr.Usage(errors.New("--job is missing: the job file that the model was trained with"))
@@ -221,13 +221,16 @@ func (u *modelUse) spec(f *model.File) (*job.Spec, error) {
 }
 
 // prepare reads the data of the job, and adds it and the network to the parts of the model.
-func (u *modelUse) prepare(ctx context.Context, p *model.Parts) (*jobfile.Checked, error) {
+func (u *modelUse) prepare(ctx context.Context, f *model.File, p *model.Parts) (*jobfile.Checked, error) {
 	if u.job.Path == "" {
 		return nil, usererr.Usage(fmt.Errorf("--job is missing: %s does not say how its data was encoded, so the training data is needed", u.path))
 	}
-	spec, request, err := u.job.Read(ctx)
+	spec, request, err := asTrained(u.job, p.Provenance).Read(ctx)
 	if err != nil {
 		return nil, err
+	}
+	if f != nil {
+		spec = f.KeepRules(spec)
 	}
 	if p.Data != nil { // with the image decoder, tokenizer and splitter that the model was trained with
 		spec.Data = spec.Data.As(p.Data.Fit)

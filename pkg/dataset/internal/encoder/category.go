@@ -115,6 +115,7 @@ const maxCounted = 1 << 17
 // it, the Limit-1 most frequent words are kept, and the others share a feature.
 type CategoryFitter struct {
 	Max, Limit int
+	Exact      bool // invisible characters tell words apart
 	counts     map[string]*int64
 	plain      map[string]*int64 // by their plain spelling, the counts of words that have another
 	pruned     bool
@@ -130,7 +131,7 @@ func (f *CategoryFitter) Add(v Value) error {
 		f.counts, f.plain = map[string]*int64{}, map[string]*int64{}
 	}
 	word := strings.Clone(v.Text)
-	plain := Visible(word)
+	plain := f.visible(word)
 	n := cmp.Or(f.counts[plain], f.plain[plain], new(int64)) // words that look alike are counted together
 	if *n++; plain != word {
 		f.plain[plain] = n
@@ -154,6 +155,13 @@ func (f *CategoryFitter) prune(n int) {
 		delete(f.plain, Visible(w))
 	}
 	f.pruned = true
+}
+
+func (f *CategoryFitter) visible(word string) string {
+	if f.Exact {
+		return word
+	}
+	return Visible(word)
 }
 
 // dropSpellings keeps one of the words that look alike: the plain one, or else the first.
@@ -181,7 +189,7 @@ func (f *CategoryFitter) Fit(c *shard.Column, _ *shard.Fit) {
 	for w := range f.counts {
 		words[w] = true
 	}
-	c.Categories, c.Other = Sorted(words), f.pruned
+	c.Categories, c.Other = sorted(words, f.visible), f.pruned
 }
 
 // Canonical returns what a word is compared by: 1.0 means 1, as in a column of numbers, an accent
@@ -199,11 +207,13 @@ func Canonical(word string) string {
 
 // Sorted returns words as numbers ascend if all are numbers, else by letter. Of
 // words that differ only in how they are written one stays.
-func Sorted(words map[string]bool) []string {
+func Sorted(words map[string]bool) []string { return sorted(words, Visible) }
+
+func sorted(words map[string]bool, visible func(string) string) []string {
 	out := slices.Sorted(maps.Keys(words))
 	kept := make(map[string]bool, len(out))
 	out = slices.DeleteFunc(out, func(w string) bool {
-		plain := Canonical(Visible(w))
+		plain := Canonical(visible(w))
 		again := kept[plain] || w != plain && words[plain]
 		kept[plain] = kept[plain] || !again
 		return again

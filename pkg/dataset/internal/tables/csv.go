@@ -1,9 +1,11 @@
 package tables
 
 import (
+	"cmp"
 	"slices"
 	"unicode/utf8"
 
+	"github.com/lockstep-ml/lockstep/internal/base/rules"
 	"github.com/lockstep-ml/lockstep/internal/format/textfile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
@@ -90,12 +92,13 @@ type CSV struct {
 	// Negatives names columns of texts that do not match the first text of a pair. A row then becomes
 	// several pairs, whose Target is 0 for these, and 1 for the texts of the pair's second column.
 	Negatives []string
+	// Rules is the version of the rules by which the table is read; 0 is the newest.
+	Rules int
 
 	echo         bool // the target is an input too: see Series
 	timed        bool // rows have times, so an empty one is not a gap
 	unlabelled   bool // of the split
 	sniff        bool // the header and the separator are unknown
-	oldDurations bool // the model read durations in their stored unit
 	usualMissing bool // in columns of numbers more words mean missing than MissingWords
 
 	inputOf map[string]string // the named input of each column, or nil before WithDefaults
@@ -194,6 +197,8 @@ func Fields(types ...string) []nn.Field {
 			Summary: "scales numeric columns to mean 0 and standard deviation 1, or to the range 0 to 1, as fitted on the training set"},
 		{Name: "positive", Type: nn.TypeText, Summary: "the positive class for binary_cross_entropy and roc_auc; by default the last in alphabetical order"},
 		{Name: "normalise_target", Type: nn.TypeText, Default: "standard", Values: normal, Summary: "the same for a numeric target"},
+		{Name: "rules", Type: nn.TypeInteger, Min: core.Bound(float64(rules.First)), Max: core.Bound(float64(rules.Newest)),
+			Summary: "version of the rules for reading; by default the newest, or that of the model that is used or continued. 1 reads as release 0.3 did"},
 	}
 }
 
@@ -227,6 +232,7 @@ func Decode(a nn.Args, bad core.Reporter) *CSV {
 		Prompts:          decodePrompts(a),
 		MaxNegatives:     a.Int("max_negatives"),
 		Negatives:        a.Texts("negatives"),
+		Rules:            a.Int("rules"),
 	}
 	if targets := a.Texts("target"); len(targets) > 0 {
 		if o.Target = targets[0]; len(targets) > 1 {
@@ -235,12 +241,7 @@ func Decode(a nn.Args, bad core.Reporter) *CSV {
 	} else if targets != nil {
 		bad("target", "is empty; name the column to predict")
 	}
-	sep := a.Text("separator")
-	r, n := utf8.DecodeRuneInString(sep)
-	if n == 0 || n != len(sep) || r == utf8.RuneError || r == '"' || r == '\n' || r == '\r' {
-		bad("separator", `%q is not one character other than a quote or line end; expected "," or ";" or "\t"`, sep)
-	}
-	o.Separator = r
+	o.Separator = decodeSeparator(a.Text("separator"), bad)
 	core.CheckEncoding(o.Encoding, bad)
 	if o.Header && len(o.Names) > 0 {
 		bad("names", "the header names the columns; set header: false if there is none")
@@ -257,6 +258,14 @@ func Decode(a nn.Args, bad core.Reporter) *CSV {
 	o.checkTokenizers(bad)
 	o.checkRetrieval(bad)
 	return o
+}
+
+func decodeSeparator(sep string, bad core.Reporter) rune {
+	r, n := utf8.DecodeRuneInString(sep)
+	if n == 0 || n != len(sep) || r == utf8.RuneError || r == '"' || r == '\n' || r == '\r' {
+		bad("separator", `%q is not one character other than a quote or line end; expected "," or ";" or "\t"`, sep)
+	}
+	return r
 }
 
 // WithDefaults returns o with what a program left empty set as a job file would.
@@ -288,7 +297,7 @@ func ReadOptions(o *CSV) *tabular.Options {
 		Ignored: func(name string) bool { return ColumnType(o, name) == core.ColIgnore },
 		Listed:  func(name string) bool { return o.Columns[name] != "" },
 		Missing: o.Missing, MissingWords: o.MissingWords, Numeric: o.isNumeric, Targets: TargetNames(o), ClassTarget: ClassTarget(o),
-		UsualMissing: o.usualMissing, Unlabeled: o.unlabelled, Series: o.echo, Timed: o.timed, Sniff: o.sniff, HFFeatures: o.HFFeatures, Unnest: o.unnest()}
+		UsualMissing: o.usualMissing, Unlabeled: o.unlabelled, Series: o.echo, Timed: o.timed, Sniff: o.sniff, HFFeatures: o.HFFeatures, Rules: o.rules(), Unnest: o.unnest()}
 	if len(o.Coerce) > 0 || o.Missing != "error" {
 		r.Invalid = func(name, field string) bool { return IsInvalid(o, name, field) }
 	}
@@ -305,11 +314,7 @@ func ForSeries(o *CSV, timed, unlabelled bool) *CSV {
 	return t
 }
 
-// WithOldDurations returns o for a model that read durations in their stored unit, or as seconds.
-func WithOldDurations(o CSV, old bool) CSV {
-	o.oldDurations = old
-	return o
-}
+func (o *CSV) rules() rules.Version { return cmp.Or(rules.Version(o.Rules), rules.Newest) }
 
 // WithFit returns o for records that are encoded as a manifest says.
 func WithFit(o CSV, m *shard.Manifest) CSV {

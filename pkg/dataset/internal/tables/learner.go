@@ -34,6 +34,7 @@ type learner struct {
 func newLearners(o *CSV, rows *tabular.Rows) []*learner {
 	var all []*learner
 	text := core.TokenFitter(o.Text) // all texts share a vocabulary
+	exact := !o.rules().LooseCategories()
 	for at, name := range rows.Names {
 		l := &learner{opts: o, at: at, name: name, kind: ColumnType(o, name), masked: o.output(name).Target != "", mask: maskField(o, rows, name)}
 		switch {
@@ -44,15 +45,15 @@ func newLearners(o *CSV, rows *tabular.Rows) []*learner {
 		case l.kind == core.ColText:
 			l.Fitter = text
 		case l.kind == core.ColID:
-			l.Fitter = &encoder.CategoryFitter{Max: maxIDs}
+			l.Fitter = &encoder.CategoryFitter{Max: maxIDs, Exact: exact}
 		case l.kind == core.ColCategory && IsTarget(o, name):
-			l.Fitter = &encoder.CategoryFitter{Max: maxClasses}
+			l.Fitter = &encoder.CategoryFitter{Max: maxClasses, Exact: exact}
 		case l.kind == core.ColCategory:
-			l.Fitter = &encoder.CategoryFitter{Max: maxCategories, Limit: o.MaxCategories}
+			l.Fitter = &encoder.CategoryFitter{Max: maxCategories, Limit: o.MaxCategories, Exact: exact}
 		case l.kind == core.ColList && IsTarget(o, name):
-			l.Fitter = encoder.NewListFitter(encoder.CategoryFitter{Max: maxCategories})
+			l.Fitter = encoder.NewListFitter(encoder.CategoryFitter{Max: maxCategories, Exact: exact})
 		case l.kind == core.ColList:
-			l.Fitter = encoder.NewListFitter(encoder.CategoryFitter{Max: maxCategories, Limit: o.MaxCategories})
+			l.Fitter = encoder.NewListFitter(encoder.CategoryFitter{Max: maxCategories, Limit: o.MaxCategories, Exact: exact})
 		case l.kind == core.ColDate:
 			l.Fitter = &encoder.DateFitter{Order: o.Dates}
 		default:

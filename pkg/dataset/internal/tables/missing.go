@@ -45,6 +45,8 @@ func IsInvalid(o *CSV, name, field string) bool {
 	case ColumnType(o, name) == core.ColDate:
 		_, err := encoder.ParseDate(field, "")
 		return errors.Is(err, encoder.ErrNotDate)
+	case !o.rules().DurationsInSeconds() && textfile.IsDuration(field):
+		return true
 	}
 	v, err := new(textfile.Numbers).Read(field)
 	return errors.Is(err, textfile.ErrNotNumber) || errors.Is(err, textfile.ErrRange) || v-v != 0

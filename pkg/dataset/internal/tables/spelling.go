@@ -19,6 +19,9 @@ func (c *RowEncoder) encodeWord(col *csvColumn, v encoder.Value) encoder.Result 
 	if c.training || v.Missing || !r.Invalid && int(r.Index) < len(col.Categories) {
 		return r
 	}
+	if refused := r.Invalid && (c.Opts.Unknown == "error" || IsTarget(c.Opts, col.Name)); !refused && !c.Opts.rules().LooseCategories() {
+		return r
+	}
 	if col.similar == nil {
 		col.similar = encoder.NewSimilar(col.Categories, encoder.Fold)
 	}

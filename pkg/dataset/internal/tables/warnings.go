@@ -249,9 +249,9 @@ func plainNumber(v float64) string { return fmt.Sprintf("%.12g", v) }
 // fraction of that range: new data exceed the extremes of any sample a little.
 const rangeMargin = 0.25
 
-// WarnOfDurations adds a warning to the current row, once for each column of durations that an older model reads.
+// WarnOfDurations adds a warning to the current row, once for each column of durations that are not converted to seconds.
 func (c *RowEncoder) WarnOfDurations() {
-	if !c.Opts.oldDurations {
+	if c.Opts.rules().DurationsInSeconds() {
 		return
 	}
 	for _, name := range c.Rows.Durations() {
@@ -261,8 +261,8 @@ func (c *RowEncoder) WarnOfDurations() {
 		c.durations = append(c.durations, name)
 		columns := slices.Concat(c.Inputs, c.targets)
 		if i := slices.IndexFunc(columns, func(col csvColumn) bool { return col.Name == name }); i >= 0 {
-			c.warnRow(&columns[i], "its durations are read as seconds, but the release that trained the model read them in the unit of the file, "+
-				"such as nanoseconds or days; train the model again, or give plain numbers in the unit of its training data")
+			c.warnRow(&columns[i], "its durations are read in the unit of the file, such as nanoseconds or days, as release 0.3 did; "+
+				"that must be the unit of the training data. A model that is trained anew converts them to seconds")
 		}
 	}
 }

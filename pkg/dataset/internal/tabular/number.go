@@ -257,6 +257,8 @@ func (r *Rows) explain(at int, field string, err error) string {
 		return err.Error() + "; write all in one way"
 	case r.sheet != nil && strings.HasPrefix(field, "="):
 		return "is a formula without a stored result; open the workbook in a spreadsheet program and save it"
+	case textfile.IsDuration(field):
+		return "is a duration, which data.rules: 1 and the models of release 0.3 do not convert; write a number in the unit of the training data"
 	case r.NoRecord() != "":
 		return "is not a number; remove the line if it " + r.NoRecord()
 	case r.Options.Unlabeled:

@@ -12,6 +12,7 @@ package tabular
 import (
 	"slices"
 
+	"github.com/lockstep-ml/lockstep/internal/base/rules"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/partition"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
@@ -27,6 +28,7 @@ type Options struct {
 	Missing           string
 	MissingWords      []string
 	HFFeatures        bool
+	Rules             rules.Version
 
 	// Numeric reports whether a column holds numbers.
 	Numeric func(column string) bool

@@ -128,7 +128,7 @@ func (s *sheetRows) guessHeader() int {
 }
 
 func (r *Rows) beginWorkbook(file io.ReaderAt, size int64, wanted []shard.Column) error {
-	book, err := xlsx.Open(file, size)
+	book, err := xlsx.Open(file, size, r.Options.Rules)
 	if err != nil {
 		return r.fileError(err)
 	}

@@ -73,6 +73,9 @@ func (r *Rows) findUnit(at int, field string) {
 
 // Read returns the number that a field of a column holds.
 func (r *Rows) Read(at int, field string) (float64, error) {
+	if !r.Options.Rules.DurationsInSeconds() && textfile.IsDuration(field) {
+		return 0, textfile.ErrNotNumber
+	}
 	r.findUnit(at, field)
 	return r.Columns[at].read(field)
 }

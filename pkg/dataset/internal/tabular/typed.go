@@ -75,11 +75,11 @@ func (r *Rows) beginTyped(wanted []shard.Column) (bool, error) {
 		err = begin(file, size, wanted)
 	}
 	if err == nil && r.sheet != nil {
-		r.useCache("sheet", r.sheet.name, r.Above, r.sheet.grouped)
+		r.useCache("sheet", r.Options.Rules, r.sheet.name, r.Above, r.sheet.grouped)
 	} else if err == nil && slices.ContainsFunc(r.Columns, func(c Column) bool { return c.Feature != "" }) {
-		r.useCache("typed", "features")
+		r.useCache("typed", r.Options.Rules, "features")
 	} else if err == nil {
-		r.useCache("typed")
+		r.useCache("typed", r.Options.Rules)
 	}
 	if errors.Is(err, xlsx.ErrNotWorkbook) { // it is refused as a text
 		r.typed = false
@@ -98,8 +98,7 @@ func (r *Rows) beginParquet(file io.ReaderAt, size int64, wanted []shard.Column)
 			return r.fileError(fmt.Errorf("%w; write it again, or set hf_features: false", err))
 		}
 	}
-	columns := rows.Durations()
-	r.durations = func() []int { return columns }
+	r.setDurations(rows)
 	periods, stored := rows.Periods(), slices.Clone(rows.Names())
 	r.Reader, r.Names = &typedRows{fieldReader: rows, r: r, isFloat: rows.IsFloat}, rows.Names()
 	if err := r.nameTyped(wanted); err != nil {
@@ -161,8 +160,7 @@ func (r *Rows) beginArray(file io.ReaderAt, size int64, wanted []shard.Column) e
 	if err != nil {
 		return r.fileError(err)
 	}
-	columns := rows.Durations()
-	r.durations = func() []int { return columns }
+	r.setDurations(rows)
 	if r.Reader, r.Names = (&typedRows{fieldReader: rows, r: r, isFloat: rows.IsFloat}), rows.Names(); r.Names != nil {
 		return r.nameTyped(wanted)
 	}
@@ -178,6 +176,20 @@ func (r *Rows) beginArray(file io.ReaderAt, size int64, wanted []shard.Column) e
 	}
 	r.makeTypedColumns(wanted)
 	return nil
+}
+
+// durationReader is a reader whose schema tells which columns are durations.
+type durationReader interface {
+	Durations() []int
+	KeepUnits()
+}
+
+func (r *Rows) setDurations(rows durationReader) {
+	if !r.Options.Rules.DurationsInSeconds() {
+		rows.KeepUnits()
+	}
+	columns := rows.Durations()
+	r.durations = func() []int { return columns }
 }
 
 // Durations names the columns of the current file whose durations are stored in another unit than seconds.

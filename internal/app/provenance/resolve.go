@@ -1,0 +1,95 @@
+package provenance
+
+import (
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/lockstep-ml/lockstep/pkg/job"
+	"github.com/lockstep-ml/lockstep/pkg/model"
+)
+
+// Resolve returns the recorded job with the files, the choice of records and the metrics of the job file that it
+// came from. It reports false if the two do not go together: given has another target, or lacks a file.
+func Resolve(r job.Reader, p *model.Provenance, given *job.Spec) (*job.Spec, bool) {
+	spec, err := r.Decode("the model's job", []byte(p.Job), nil)
+	if err != nil || given.Has("data.target") && !slices.Equal(targets(given), targets(spec)) {
+		return nil, false
+	}
+	if spec, err = spec.With(settingsOf(given, spec)...); err != nil {
+		return nil, false
+	}
+	var paths []job.Setting
+	for _, field := range unnamed(spec) {
+		path := pathFor(field, given, spec)
+		if path == "" {
+			return nil, false
+		}
+		paths = append(paths, job.Setting{Path: field, Value: path})
+	}
+	spec, err = spec.With(paths...)
+	return spec, err == nil
+}
+
+// targets returns the target columns in alphabetical order.
+func targets(spec *job.Spec) (names []string) {
+	list, ok := spec.Value("data.target").([]any)
+	if !ok {
+		list = []any{spec.Value("data.target")}
+	}
+	for _, v := range list {
+		name, _ := v.(string)
+		names = append(names, name)
+	}
+	slices.Sort(names)
+	return names
+}
+
+// settingsOf returns the fields of given that replace those of the recorded job.
+func settingsOf(given, recorded *job.Spec) (settings []job.Setting) {
+	for _, field := range []string{"name", "metrics", "global_batch", "lanes"} {
+		if given.Has(field) {
+			settings = append(settings, given.Copy(field))
+		}
+	}
+	rewritten := []string{"format", "target", "inputs", "columns", "coerce", "horizon", "negatives", "tokenizers", "hf_features"} // by resolving
+	for _, key := range given.Keys("data") {
+		path := "data." + key
+		then, _ := recorded.Value(path).(map[string]any)
+		now, _ := given.Value(path).(map[string]any)
+		switch {
+		case slices.Contains(rewritten, key):
+		case then != nil && now != nil && (then["path"] == nil) == (now["path"] == nil): // resolving may have added entries
+			maps.Copy(then, now)
+			settings = append(settings, job.Setting{Path: path, Value: then})
+		default:
+			settings = append(settings, given.Copy(path))
+		}
+	}
+	return settings
+}
+
+// pathFor returns the file or folder that given has for a field of the recorded job, or "".
+func pathFor(field string, given, recorded *job.Spec) string {
+	paths := maps.Collect(model.Paths(given))
+	if paths[field] != "" || !strings.HasSuffix(field, ".model") {
+		return paths[field]
+	}
+	var textModels []string
+	for _, p := range recorded.Pretrained {
+		switch readsText := p.Network != nil && p.Network.Vocabulary > 0; {
+		case readsText:
+			textModels = append(textModels, paths[p.Path+".model"], paths[p.Path+".base"])
+		case given.Auto != nil && field == p.Path+".model":
+			return given.Auto.ImageEncoder
+		}
+	}
+	if given.Auto != nil {
+		return given.Auto.TextEncoder
+	}
+	textModels = slices.Compact(slices.DeleteFunc(textModels, func(path string) bool { return path == "" }))
+	if len(textModels) != 1 { // the field is that of a tokenizer, which any of them may have
+		return ""
+	}
+	return textModels[0]
+}

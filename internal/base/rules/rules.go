@@ -1,0 +1,59 @@
+// Package rules numbers the rules by which tables are read and predictions are named. A stored model is
+// read by the rules of the release that wrote it, because its weights were fitted to that reading.
+//
+//	version  releases
+//	1        up to 0.3
+//	2        from 0.4 on
+//
+// A job has the newest version unless data.rules names another. The job in a model file names its version,
+// unless the edition in its provenance implies it: all releases of an edition write the same file.
+//
+// # Changing a reader
+//
+// If the old reader gave a usable result, add a version, and a method that says what it changes. The reader
+// asks that method and keeps both ways. A reader that failed, or gave values that were not in the file, is
+// simply corrected. TestStoredModelsPredictAsTheirRelease in internal/testing/e2e notices a change that lacks a version.
+package rules
+
+// Version is a set of rules. The zero value means Newest.
+type Version int
+
+const (
+	// First is the oldest version.
+	First Version = 1
+	// Newest is the version of new jobs.
+	Newest Version = 2
+	// Unstated is the version of a model file or a queued job that names none, unless it is known to be older.
+	Unstated Version = 2
+)
+
+// Stored returns the version of a model file. stated is data.rules of its job, and edition that of its
+// provenance; each is 0 if the file lacks it.
+func Stored(stated Version, edition int) Version {
+	const lastOfFirst = 5
+	switch {
+	case stated != 0:
+		return stated
+	case 0 < edition && edition <= lastOfFirst:
+		return First
+	}
+	return Unstated
+}
+
+func (v Version) since(first Version) bool { return v == 0 || v >= first }
+
+// DurationsInSeconds reports whether durations are converted to seconds. Otherwise they are the numbers that
+// the file stores, such as nanoseconds in Parquet and days in Excel, and text such as "3 days" is not a number.
+func (v Version) DurationsInSeconds() bool { return v.since(2) }
+
+// DatesMayHaveZeros reports whether an Excel format such as hh:00 shows a date or a time. Otherwise its cells are numbers.
+func (v Version) DatesMayHaveZeros() bool { return v.since(2) }
+
+// LooseCategories reports whether a word that differs from a category only by case or spaces is that category,
+// and whether categories that differ by invisible characters are one. Otherwise such a word is unknown, and
+// is matched only where an unknown word would be an error.
+func (v Version) LooseCategories() bool { return v.since(2) }
+
+// LabelsByLoss reports whether the loss and the last layer decide whether a target of type list is
+// predicted as labels with probabilities. Otherwise it always is.
+func (v Version) LabelsByLoss() bool { return v.since(2) }

@@ -1,0 +1,61 @@
+package dataset
+
+import (
+	"cmp"
+
+	"github.com/lockstep-ml/lockstep/internal/base/rules"
+	"github.com/lockstep-ml/lockstep/internal/storage/datacache"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/store"
+	"github.com/lockstep-ml/lockstep/pkg/shard"
+)
+
+// table returns the options of a table or a series, or nil for other data.
+func (s Spec) table() *CSV {
+	switch o := s.Options.(type) {
+	case *CSV:
+		return o
+	case *Series:
+		return &o.CSV
+	}
+	return nil
+}
+
+// Rules returns the version of the rules by which the data are read, data.rules. It is 0 if the format has no versions.
+func (s Spec) Rules() int {
+	if o := s.table(); o != nil {
+		return cmp.Or(o.Rules, int(rules.Newest))
+	}
+	return 0
+}
+
+// TrainedBy returns s, the data of a model file's job, with the rules by which they were read in training.
+// edition is that of the model's provenance, or 0 if it has none.
+func (s Spec) TrainedBy(edition int) Spec {
+	switch o := s.Options.(type) {
+	case *CSV:
+		s.Options = new(*o)
+	case *Series:
+		s.Options = new(*o)
+	}
+	if o := s.table(); o != nil {
+		o.Rules = int(rules.Stored(rules.Version(o.Rules), edition))
+	}
+	return s
+}
+
+// readKey names the note in a cache that the spec's rules give the records of m. The shards alone do not tell:
+// durations in two units are the same after normalization, but a model knows only the unit of its fit.
+func (s Spec) readKey(m *shard.Manifest) string {
+	return datacache.Key("read", s.Rules(), store.Names(m), m.Fit.Columns, m.Fit.Target)
+}
+
+func (s Spec) noteRead(dir datacache.Dir, m *shard.Manifest) {
+	if s.Rules() != 0 {
+		_ = dir.Put(s.readKey(m), true) // a failure only causes a cache miss
+	}
+}
+
+// wasRead reports whether cached shards may stand for the data files.
+func (s Spec) wasRead(dir datacache.Dir, m *shard.Manifest) bool {
+	return s.Rules() == 0 || dir != "" && dir.Get(s.readKey(m), new(bool))
+}
