@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Writes COMMIT.zip beside this script: the stored data of a release, written by its own binary.
-# stored_test.go opens them with the present build. Needs git, jq and zip.
+# stored_test.go opens them with the present build. It also runs models/record.sh. Needs git, curl, jq and zip.
 #
 #	make.sh COMMIT PATH-OF-lockstep
 #
@@ -17,6 +17,8 @@ set -euo pipefail
 commit=$1 lockstep=$(realpath "$2") here=$(realpath "$(dirname "$0")")
 port=${PORT:-7400}
 at=(-c "127.0.0.1:$port")
+
+"$here/models/record.sh" "$commit" "$lockstep"
 
 # Jobs record the absolute path of their data, so the tests put data/ in the same place.
 work=/tmp/lockstep-released-$commit
