@@ -1,6 +1,5 @@
 """The client of a cluster: its jobs, searches and machines."""
 
-import warnings
 from collections.abc import Mapping, Sequence
 from typing import Any
 
@@ -13,6 +12,7 @@ from lockstep._settings import remedy, resolve
 from lockstep._spec import Encoder
 from lockstep._status import Status, status_of
 from lockstep._submission import Submission
+from lockstep._warnings import warn
 from lockstep.v1 import jobs_pb2, searches_pb2
 
 
@@ -99,7 +99,7 @@ class Client:
         answer = self._submit(submission, validate_only=False)
         for note in answer.notes:
             if note.startswith("warning: "):
-                warnings.warn(note.removeprefix("warning: "), stacklevel=2)
+                warn(note.removeprefix("warning: "))
         return Job(self._connection, answer.job_id, answer.notes)
 
     def validate(
@@ -152,7 +152,7 @@ class Client:
 
         answer = submission.send(self._connection, call)
         for warning in answer.warnings:
-            warnings.warn(warning, stacklevel=2)
+            warn(warning)
         return Search(self._connection, answer.search_id)
 
     def search(self, search_id: str) -> Search:

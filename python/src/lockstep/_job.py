@@ -14,6 +14,7 @@ from lockstep._errors import Error, JobCancelled, JobFailed
 from lockstep._predict import F, predict
 from lockstep._progress import bar, bytes_bar
 from lockstep._status import Event, Status, Update, status_of, step_row
+from lockstep._warnings import warn
 from lockstep.v1 import jobs_pb2
 
 
@@ -91,12 +92,17 @@ class Job:
     def wait(self, *, timeout: float | None = None, progress: bool | None = None) -> Status:
         """Wait until the job has succeeded, or raise JobFailed. After a timeout or Ctrl-C the job keeps running.
 
-        progress shows a progress bar; by default in a terminal or a notebook.
+        progress shows a progress bar; by default in a terminal or a notebook. Each of Status.warnings becomes a Python warning, once.
         """
+        warned: set[str] = set()
         with bar(progress, self.id, unit="step", miniters=0) as shown, closing(self.watch(timeout=timeout)) as updates:
             loss = ""
             for update in updates:
                 status = update.status
+                for warning in status.warnings:
+                    if warning not in warned:
+                        warned.add(warning)
+                        warn(f"{self.id}: {warning}")
                 if update.steps:
                     loss = f", loss {update.steps[-1]['loss']:.4g}"
                 doing = f"epoch {min(status.epoch + 1, status.epochs)}/{status.epochs}{loss}"

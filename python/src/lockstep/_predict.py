@@ -1,10 +1,10 @@
 """Applies a model to a DataFrame, by means of `lockstep predict`."""
 
 import os
+import re
 import shutil
 import subprocess
 import tempfile
-import warnings
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any, TypeVar
@@ -12,12 +12,15 @@ from typing import Any, TypeVar
 from lockstep._connection import StrPath
 from lockstep._errors import Error, InvalidJob
 from lockstep._frames import DataFrame, is_frame, is_pandas, write_csv
+from lockstep._model import stored_durations
 from lockstep._predictions import frame_of
 from lockstep._spec import Encoder
+from lockstep._warnings import warn
 
 F = TypeVar("F", bound=DataFrame)
 
 _USAGE = 2  # the exit code of the program for bad input
+_MESSAGE = re.compile(r"^lockstep: (?:warning|note): (.*(?:\n[ \t].*)*)", re.MULTILINE)  # with its indented lines
 
 
 def predict(model: StrPath, records: F, *, overrides: Mapping[str, Any] | None = None, **flags: Any) -> F:
@@ -36,7 +39,7 @@ def predict(model: StrPath, records: F, *, overrides: Mapping[str, Any] | None =
     given = given if is_pandas(given) else given.lazy().collect()
     with tempfile.TemporaryDirectory(prefix="lockstep-") as scratch:
         file = Path(scratch, "records.csv")
-        write_csv(given, file)
+        write_csv(stored_durations(given, model, overrides or {}), file)
         settings = [f"--set={setting}" for setting in Encoder().overrides(overrides or {})]
         output = _run(["predict", f"--records={file}", "--format=csv", "--verbatim", *settings, *_flags(flags), "--", model], scratch)
         rows = _rows_by_line(file)
@@ -64,9 +67,8 @@ def _run(args: Sequence[StrPath], scratch: str) -> str:
     said = done.stderr.decode(errors="replace").replace(scratch + os.sep, "")
     if done.returncode != 0:
         raise (InvalidJob if done.returncode == _USAGE else Error)(said.strip() or f"{program} ended with code {done.returncode}")
-    for line in said.splitlines():
-        if line.startswith("lockstep: warning: "):
-            warnings.warn(line.removeprefix("lockstep: warning: "), stacklevel=3)
+    for message in _MESSAGE.findall(said):
+        warn(message)
     return done.stdout.decode()
 
 
