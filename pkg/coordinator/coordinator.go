@@ -241,6 +241,7 @@ func (c *Coordinator) run(ctx context.Context) error {
 	leading, resign := context.WithCancel(context.Background())
 	g.Go(c.mux.Serve)
 	g.Go(func() error { return c.enforceRevocations(ctx) })
+	g.Go(func() error { return c.raft.WatchLock(ctx) })
 	for server, l := range map[*grpc.Server]net.Listener{c.server: c.mux.GRPC(), c.joiners: c.mux.Joiners()} {
 		g.Go(func() error {
 			if err := server.Serve(l); !errors.Is(err, grpc.ErrServerStopped) { // it was stopped before it started to serve

@@ -1,23 +1,119 @@
 package raftnode
 
 import (
-	"encoding/binary"
+	"context"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
-	"runtime/debug"
+	"time"
 
-	"github.com/hashicorp/raft"
-	"go.etcd.io/bbolt"
+	bbolterrors "go.etcd.io/bbolt/errors"
 
 	"github.com/lockstep-ml/lockstep/internal/storage/atomicfile"
+	"github.com/lockstep-ml/lockstep/internal/storage/filelock"
 )
+
+// The format of raft.db is chosen when it is created, and decides how coordinators exclude each other:
+//
+//	the file system   format    excluded by
+//	has locks         bbolt     a lock of raft.lock, and bbolt's own
+//	has none          journal   a lease of raft.lock, also on a machine that has locks
+//
+// A lease cannot see a lock. So a machine without locks refuses a bbolt file, which another may have open.
+const (
+	logFile  = "raft.db"
+	lockFile = "raft.lock"
+)
+
+// openTimeout bounds the wait for another process to release the file.
+const openTimeout = 2 * time.Second
+
+// database is the file of a log store. Values are valid only during the call of use.
+type database interface {
+	// read passes a value to use, or nil if there is none.
+	read(bucket, key []byte, use func(value []byte) error) error
+	// scan passes all log entries to use, in order.
+	scan(use func(index uint64, entry []byte) error) error
+	// bounds returns the lowest and the highest index of the log, or zeros.
+	bounds() (first, last uint64, err error)
+	// put writes all pairs or none.
+	put(bucket []byte, pairs ...pair) error
+	// deleteRange removes the log entries from low to high, both included.
+	deleteRange(low, high uint64) error
+	io.Closer
+}
+
+type pair struct{ key, value []byte }
+
+// openLogStore locks dir and opens the file in it. If there is none, it creates one and calls fill, if that is not
+// nil, to write what every log begins with. If noSync is set, writes are not synced.
+func openLogStore(dir string, noSync bool, fill func(*logStore) error) (*logStore, error) {
+	lock, err := lockDir(dir)
+	if err != nil {
+		return nil, err
+	}
+	s, err := openLocked(dir, lock, noSync, fill)
+	if err != nil {
+		return nil, errors.Join(err, lock.Close())
+	}
+	return s, nil
+}
+
+// lockDir keeps other coordinators out of dir until the result is closed.
+func lockDir(dir string) (lock io.Closer, err error) {
+	path := filepath.Join(dir, lockFile)
+	for began := time.Now(); ; time.Sleep(writeBackoff) {
+		if isJournal(filepath.Join(dir, logFile)) {
+			lock, err = filelock.TryLease(path)
+		} else {
+			lock, err = filelock.TryLock(path)
+		}
+		switch {
+		case err == nil:
+			filelock.SetHolder(path, "a coordinator")
+			return lock, nil
+		case !errors.Is(err, filelock.ErrLocked):
+			return nil, fmt.Errorf("--data-dir %s: %w", dir, err)
+		case time.Since(began) >= openTimeout:
+			return nil, inUse(dir, filelock.Holder(path, "its machine is not known"))
+		}
+	}
+}
+
+func inUse(dir, holder string) error {
+	return fmt.Errorf("another coordinator is using %s (%s): stop it, or give this one its own --data-dir", dir, holder)
+}
+
+// openLocked is openLogStore for a directory whose lock the caller holds.
+func openLocked(dir string, lock io.Closer, noSync bool, fill func(*logStore) error) (*logStore, error) {
+	path, open := filepath.Join(dir, logFile), openBolt
+	lease, _ := lock.(*filelock.Lease)
+	if lease != nil {
+		if _, err := os.Stat(path); err == nil && !isJournal(path) {
+			return nil, fmt.Errorf("%s needs file locks, because it was created with them, and its file system has none on this machine: "+
+				"enable them, or move %s to a local disk and name it with --data-dir (--dir of `lockstep up`)", path, dir)
+		}
+		open = openJournal
+	}
+	var db database
+	err := create(path, noSync, open, fill)
+	if err == nil {
+		db, err = open(path, noSync)
+	}
+	if errors.Is(err, bbolterrors.ErrTimeout) {
+		return nil, inUse(dir, "it is of an earlier release")
+	} else if err != nil {
+		return nil, fmt.Errorf("open %s: %w", path, err)
+	}
+	return &logStore{db: db, lock: lock, lease: lease, quit: make(chan struct{})}, nil
+}
 
 // create makes the file of a new store. It fills the file under another name first, so that a full
 // disk or a crash in between leaves nothing that looks like a damaged store.
-func create(path string, noSync bool, fill func(*logStore) error) error {
+func create(path string, noSync bool, open func(string, bool) (database, error), fill func(*logStore) error) error {
 	if _, err := os.Stat(path); !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
@@ -26,14 +122,14 @@ func create(path string, noSync bool, fill func(*logStore) error) error {
 		return err
 	}
 	err := func() error {
-		s, err := openFile(tmp, noSync)
+		db, err := open(tmp, noSync)
 		if err != nil {
 			return err
 		}
 		if fill != nil {
-			err = fill(s)
+			err = fill(&logStore{db: db})
 		}
-		return errors.Join(err, s.close())
+		return errors.Join(err, db.Close())
 	}()
 	if err != nil {
 		_ = os.Remove(tmp) // the next start removes it, too
@@ -45,56 +141,18 @@ func create(path string, noSync bool, fill func(*logStore) error) error {
 	return atomicfile.SyncDir(filepath.Dir(path))
 }
 
-// openFile opens the file of a store, or creates it.
-func openFile(path string, noSync bool) (*logStore, error) {
-	db, err := bbolt.Open(path, 0o600, &bbolt.Options{
-		Timeout: openTimeout, FreelistType: bbolt.FreelistMapType, NoFreelistSync: true, NoSync: noSync,
-	})
-	if err != nil {
-		return nil, err
+// WatchLock returns an error if another coordinator takes over the data directory, and nil when ctx ends.
+// That can happen only without file locks, after this one has stood still for half a minute.
+func (n *Node) WatchLock(ctx context.Context) error {
+	if n.store.lease == nil {
+		return nil
 	}
-	err = db.Update(func(tx *bbolt.Tx) error {
-		_, err1 := tx.CreateBucketIfNotExists(logBucket())
-		_, err2 := tx.CreateBucketIfNotExists(varBucket())
-		return errors.Join(err1, err2)
-	})
-	if err != nil {
-		return nil, errors.Join(err, db.Close())
+	select {
+	case <-n.store.lease.Lost():
+		return fmt.Errorf("--data-dir %s: %w; start this coordinator again if no other runs there", n.conf.DataDir, filelock.ErrLost)
+	case <-ctx.Done():
+		return nil
 	}
-	return &logStore{db: db, quit: make(chan struct{})}, nil
-}
-
-// checkFile reads the whole file of a store and returns an error if it is damaged. bbolt panics
-// when it reads a truncated or overwritten file. Later that would happen on one of its own
-// goroutines, where nobody can turn the panic into an error.
-func checkFile(path string) (err error) {
-	db, err := bbolt.Open(path, 0o600, &bbolt.Options{ReadOnly: true, Timeout: openTimeout})
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, db.Close()) }()
-	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true)) // reading beyond the end of a mapped file faults
-	defer func() {
-		if p := recover(); p != nil {
-			err = damaged(p)
-		}
-	}()
-	return db.View(func(tx *bbolt.Tx) error {
-		return tx.ForEach(func(name []byte, b *bbolt.Bucket) error {
-			return b.ForEach(func(k, v []byte) error {
-				if string(name) != string(logBucket()) {
-					return nil
-				}
-				if len(k) != 8 {
-					return damaged(fmt.Sprintf("a key of %d bytes", len(k)))
-				}
-				if err := decodeLog(binary.BigEndian.Uint64(k), v, new(raft.Log)); err != nil {
-					return damaged(err)
-				}
-				return nil
-			})
-		})
-	})
 }
 
 func damaged(what any) error {

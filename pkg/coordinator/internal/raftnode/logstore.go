@@ -4,25 +4,26 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"io"
 	"math"
-	"path/filepath"
 	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
-	"go.etcd.io/bbolt"
-	bbolterrors "go.etcd.io/bbolt/errors"
 
 	"github.com/lockstep-ml/lockstep/internal/base/machine"
+	"github.com/lockstep-ml/lockstep/internal/storage/filelock"
 )
 
-// logStore keeps the Raft log and Raft's own variables in one bbolt file. Each write is
+// logStore keeps the Raft log and Raft's own variables in one file. Each write is
 // synced to disk before it returns. It implements raft.LogStore and raft.StableStore.
 //
 //	bucket "log"   index (8 bytes, big-endian) -> entry, see encodeLog
 //	bucket "vars"  name -> value
 type logStore struct {
-	db          *bbolt.DB
+	db          database
+	lock        io.Closer             // of the directory
+	lease       *filelock.Lease       // the lock, if it is a lease
 	quit        chan struct{}         // closed when Raft is about to stop
 	failed      atomic.Pointer[error] // the last write's error; nil if it succeeded
 	waits       atomic.Bool           // see SetUint64
@@ -34,47 +35,28 @@ type logStore struct {
 // writeBackoff is the pause before a failed write is retried.
 const writeBackoff = 100 * time.Millisecond
 
-// openTimeout bounds the wait for another process to release the file.
-const openTimeout = 2 * time.Second
-
 const logVersion = 1
 
 func logBucket() []byte { return []byte("log") }
 func varBucket() []byte { return []byte("vars") }
 
-// openLogStore opens the file in dir. If there is none, it creates one and calls fill, if that is not
-// nil, to write what every log begins with. If noSync is set, writes are not synced.
-func openLogStore(dir string, noSync bool, fill func(*logStore) error) (*logStore, error) {
-	path := filepath.Join(dir, "raft.db")
-	err := create(path, noSync, fill)
-	if err == nil {
-		err = checkFile(path)
-	}
-	var s *logStore
-	if err == nil {
-		s, err = openFile(path, noSync)
-	}
-	if errors.Is(err, bbolterrors.ErrTimeout) {
-		return nil, fmt.Errorf("open %s: another coordinator is using this directory: %w", path, err)
-	}
-	if err != nil {
-		return nil, fmt.Errorf("open %s: %w", path, err)
-	}
-	return s, nil
-}
-
 // ErrStopping is returned by writes after the node has begun to stop.
 var ErrStopping = errors.New("the coordinator is stopping")
 
-// update runs a write transaction, and remembers whether it failed.
-func (s *logStore) update(f func(*bbolt.Tx) error) error {
+// update runs a write, and remembers whether it failed.
+func (s *logStore) update(write func() error) (err error) {
 	select {
 	case <-s.quit:
 		return ErrStopping
 	default:
 	}
 	began := time.Now()
-	err := s.db.Update(f)
+	if s.lease != nil {
+		err = s.lease.Refresh()
+	}
+	if err == nil {
+		err = write()
+	}
 	s.faults.Write()
 	s.latency.add(time.Since(began))
 	if err != nil {
@@ -96,32 +78,23 @@ func (s *logStore) failure() error {
 // stop makes all writes return at once, so that Raft can stop.
 func (s *logStore) stop() { close(s.quit) }
 
-func (s *logStore) close() error { return s.db.Close() }
+func (s *logStore) close() error { return errors.Join(s.db.Close(), s.lock.Close()) }
 
 // FirstIndex returns the index of the oldest entry, 0 if there is none.
 func (s *logStore) FirstIndex() (uint64, error) {
-	return s.edge(func(c *bbolt.Cursor) ([]byte, []byte) { return c.First() })
+	first, _, err := s.db.bounds()
+	return first, err
 }
 
 // LastIndex returns the index of the newest entry, 0 if there is none.
 func (s *logStore) LastIndex() (uint64, error) {
-	return s.edge(func(c *bbolt.Cursor) ([]byte, []byte) { return c.Last() })
-}
-
-func (s *logStore) edge(move func(*bbolt.Cursor) (key, value []byte)) (index uint64, err error) {
-	err = s.db.View(func(tx *bbolt.Tx) error {
-		if key, _ := move(tx.Bucket(logBucket()).Cursor()); key != nil {
-			index = binary.BigEndian.Uint64(key)
-		}
-		return nil
-	})
-	return index, err
+	_, last, err := s.db.bounds()
+	return last, err
 }
 
 // GetLog reads one entry, or returns raft.ErrLogNotFound.
 func (s *logStore) GetLog(index uint64, out *raft.Log) error {
-	return s.db.View(func(tx *bbolt.Tx) error {
-		value := tx.Bucket(logBucket()).Get(key(index))
+	return s.db.read(logBucket(), key(index), func(value []byte) error {
 		if value == nil {
 			return raft.ErrLogNotFound
 		}
@@ -132,19 +105,17 @@ func (s *logStore) GetLog(index uint64, out *raft.Log) error {
 // checkCommands returns an error if the log has a command that this program cannot decode.
 // Later, when Raft applies it, the only reaction left would be a panic.
 func (s *logStore) checkCommands(check func([]byte) error) error {
-	return s.db.View(func(tx *bbolt.Tx) error {
-		return tx.Bucket(logBucket()).ForEach(func(k, v []byte) error {
-			var l raft.Log
-			err := decodeLog(binary.BigEndian.Uint64(k), v, &l)
-			if err == nil && l.Type == raft.LogCommand {
-				err = check(l.Data)
-			}
-			if err != nil {
-				return fmt.Errorf("log entry %d was written by a newer version of this program or is damaged: start that version, or restore the directory from a backup: %w",
-					l.Index, err)
-			}
-			return nil
-		})
+	return s.db.scan(func(index uint64, entry []byte) error {
+		var l raft.Log
+		err := decodeLog(index, entry, &l)
+		if err == nil && l.Type == raft.LogCommand {
+			err = check(l.Data)
+		}
+		if err != nil {
+			return fmt.Errorf("log entry %d was written by a newer version of this program or is damaged: start that version, or restore the directory from a backup: %w",
+				index, err)
+		}
+		return nil
 	})
 }
 
@@ -153,26 +124,20 @@ func (s *logStore) StoreLog(l *raft.Log) error { return s.StoreLogs([]*raft.Log{
 
 // StoreLogs writes all entries or none.
 func (s *logStore) StoreLogs(logs []*raft.Log) error {
-	return s.update(func(tx *bbolt.Tx) error {
-		bucket := tx.Bucket(logBucket())
-		for _, l := range logs {
-			if err := bucket.Put(key(l.Index), encodeLog(l)); err != nil {
-				return err
-			}
-		}
-		return nil
-	})
+	pairs := make([]pair, len(logs))
+	for i, l := range logs {
+		pairs[i] = pair{key(l.Index), encodeLog(l)}
+	}
+	return s.update(func() error { return s.db.put(logBucket(), pairs...) })
 }
 
 // checkContiguous returns an error if an entry after base is missing.
 func (s *logStore) checkContiguous(base uint64) error {
-	return s.db.View(func(tx *bbolt.Tx) error {
-		c := tx.Bucket(logBucket()).Cursor()
-		for k, _ := c.Seek(key(base + 1)); k != nil; k, _ = c.Next() {
-			if base++; binary.BigEndian.Uint64(k) != base {
-				return fmt.Errorf("log entry %d is missing", base)
-			}
+	return s.db.scan(func(index uint64, _ []byte) error {
+		if index > base+1 {
+			return fmt.Errorf("log entry %d is missing", base+1)
 		}
+		base = max(base, index)
 		return nil
 	})
 }
@@ -181,35 +146,28 @@ func (s *logStore) checkContiguous(base uint64) error {
 // if they contradict those of the leader, and the oldest ones to save space; of these the store
 // keeps what the snapshots may need.
 func (s *logStore) DeleteRange(low, high uint64) error {
-	return s.update(func(tx *bbolt.Tx) error {
-		bucket := tx.Bucket(logBucket())
-		first, _ := bucket.Cursor().First()
-		last, _ := bucket.Cursor().Last()
-		if first == nil {
-			return nil
-		}
-		low, high := max(low, binary.BigEndian.Uint64(first)), min(high, binary.BigEndian.Uint64(last))
-		if s.compactable != nil && high < binary.BigEndian.Uint64(last) {
+	return s.update(func() error {
+		first, last, err := s.db.bounds()
+		low, high := max(low, first), min(high, last)
+		if s.compactable != nil && high < last {
 			high = min(high, s.compactable())
 		}
-		for i := low; i <= high; i++ {
-			if err := bucket.Delete(key(i)); err != nil {
-				return err
-			}
+		if err != nil || low > high {
+			return err
 		}
-		return nil
+		return s.db.deleteRange(low, high)
 	})
 }
 
 // Set writes a variable.
 func (s *logStore) Set(name, value []byte) error {
-	return s.update(func(tx *bbolt.Tx) error { return tx.Bucket(varBucket()).Put(name, value) })
+	return s.update(func() error { return s.db.put(varBucket(), pair{name, value}) })
 }
 
 // Get reads a variable. The value is empty if the variable was never set.
 func (s *logStore) Get(name []byte) (value []byte, err error) {
-	err = s.db.View(func(tx *bbolt.Tx) error {
-		value = append(value, tx.Bucket(varBucket()).Get(name)...)
+	err = s.db.read(varBucket(), name, func(stored []byte) error {
+		value = append(value, stored...)
 		return nil
 	})
 	return value, err

@@ -7,13 +7,18 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
 )
 
 func TestStore(t *testing.T) {
-	dir := t.TempDir()
+	t.Run("bbolt", func(t *testing.T) { synctest.Test(t, func(t *testing.T) { testStore(t, t.TempDir()) }) })
+	t.Run("journal", func(t *testing.T) { synctest.Test(t, func(t *testing.T) { testStore(t, journalDir(t)) }) })
+}
+
+func testStore(t *testing.T, dir string) {
 	s, err := openLogStore(dir, false, nil)
 	if err != nil {
 		t.Fatal(err)

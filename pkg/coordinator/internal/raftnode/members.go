@@ -1,7 +1,6 @@
 package raftnode
 
 import (
-	"encoding/binary"
 	"fmt"
 	"maps"
 	"slices"
@@ -9,7 +8,6 @@ import (
 	"sync/atomic"
 
 	"github.com/hashicorp/raft"
-	"go.etcd.io/bbolt"
 )
 
 // membership tracks the coordinators of the group. Config.Peers bootstraps the group; afterwards the
@@ -111,11 +109,9 @@ func (s *logStore) changedGroup(snapshots raft.SnapshotStore) (changed bool, err
 	for _, m := range list {
 		changed = changed || m.ConfigurationIndex > 1
 	}
-	err = s.db.View(func(tx *bbolt.Tx) error {
-		return tx.Bucket(logBucket()).ForEach(func(k, v []byte) error {
-			changed = changed || binary.BigEndian.Uint64(k) > 1 && raft.LogType(v[1]) == raft.LogConfiguration
-			return nil
-		})
+	err = s.db.scan(func(index uint64, entry []byte) error {
+		changed = changed || index > 1 && raft.LogType(entry[1]) == raft.LogConfiguration
+		return nil
 	})
 	return changed, err
 }

@@ -1,7 +1,7 @@
 // Package raftnode runs hashicorp/raft for a coordinator: its storage, transport and membership. It
 // knows nothing of jobs; the caller gives it the state machine.
 //
-//	logstore.go, logfile.go   the log and Raft's variables, in one bbolt file
+//	logstore.go, logfile.go   the log and Raft's variables, in one file: boltfile.go, or journal.go without file locks
 //	snapshots.go              two snapshots, so that one may be damaged
 //	handshake.go              admits only members of this group and edition
 //	transport.go              bounds messages, so that a slow follower catches up

@@ -18,7 +18,7 @@ const recoveredKey = "forgotten"
 // ForgetOthers makes a stopped node the only member of its group, and replays its log into conf.FSM.
 // It returns the time of the last log entry, or zero if that is unknown.
 func ForgetOthers(conf Config) (lastEntry time.Time, err error) {
-	file, err := os.Stat(filepath.Join(conf.DataDir, "raft.db"))
+	file, err := os.Stat(filepath.Join(conf.DataDir, logFile))
 	if err != nil {
 		return lastEntry, fmt.Errorf("--data-dir %s has no data of a coordinator: %w", conf.DataDir, err)
 	}

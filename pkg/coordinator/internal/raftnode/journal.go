@@ -1,0 +1,279 @@
+package raftnode
+
+import (
+	"bufio"
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"io"
+	"io/fs"
+	"maps"
+	"math"
+	"os"
+	"slices"
+	"sync"
+
+	"github.com/lockstep-ml/lockstep/internal/storage/atomicfile"
+)
+
+// A journal is the database of a log store where bbolt cannot open a file, because the file system has no
+// locks. It keeps all values in memory, which Raft's snapshots bound to some thousand entries. Its file is
+// journalMagic followed by records, with big-endian numbers:
+//
+//	record  length of the body (8 bytes), CRC-32 of that length (4), CRC-32 of the body (4), body
+//	body    for each value: its bucket, its key and itself, each after its length (4)
+//
+// put appends one record and syncs it, so a crash can tear only the last record, which is then dropped.
+// deleteRange and openJournal replace the whole file.
+type journal struct {
+	path   string
+	noSync bool
+
+	writing sync.Mutex // guards what follows; it is taken before mu
+	file    *os.File   // nil if the file must be replaced before the next append
+	size    int64      // of the complete records in file
+	closed  bool
+
+	mu      sync.RWMutex // guards what follows; changes need both locks
+	entries map[uint64][]byte
+	vars    map[string][]byte
+	first   uint64 // the lowest index in entries; 0 if there is none
+	last    uint64
+}
+
+const (
+	journalMagic = "lockstep raft journal 1\n"
+	recordHeader = 16
+)
+
+// isJournal reports whether the file at path is a journal.
+func isJournal(path string) bool {
+	f, err := os.Open(path)
+	if err != nil {
+		return false
+	}
+	defer f.Close()
+	magic := make([]byte, len(journalMagic))
+	_, err = io.ReadFull(f, magic)
+	return err == nil && string(magic) == journalMagic
+}
+
+// openJournal opens or creates a journal. It replaces the file, so that a former holder of the lock which
+// still has the file open cannot reach the new one.
+func openJournal(path string, noSync bool) (database, error) {
+	j := newJournal(path, noSync)
+	text, err := os.ReadFile(path)
+	if err == nil {
+		err = j.load(text)
+	}
+	if err == nil || errors.Is(err, fs.ErrNotExist) {
+		err = j.replace(j.entries)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return j, nil
+}
+
+func newJournal(path string, noSync bool) *journal {
+	return &journal{path: path, noSync: noSync, entries: map[uint64][]byte{}, vars: map[string][]byte{}}
+}
+
+// load reads the content of a file.
+func (j *journal) load(text []byte) error {
+	rest, ok := bytes.CutPrefix(text, []byte(journalMagic))
+	if !ok {
+		return damaged("it is not a journal")
+	}
+	for body := recordAt(rest); body != nil; body = recordAt(rest) {
+		rest = rest[recordHeader+len(body):]
+		for len(body) > 0 {
+			var fields [3][]byte
+			for i := range fields {
+				if len(body) < 4 || uint64(binary.BigEndian.Uint32(body)) > uint64(len(body)-4) {
+					return damaged("a value is cut off")
+				}
+				end := 4 + int(binary.BigEndian.Uint32(body))
+				fields[i], body = body[4:end], body[end:]
+			}
+			if err := j.setLocked(fields[0], pair{fields[1], bytes.Clone(fields[2])}); err != nil {
+				return damaged(err)
+			}
+		}
+	}
+	for i := range rest {
+		if recordAt(rest[i:]) != nil {
+			return damaged(fmt.Sprintf("the record at byte %d fails its checksum, and is not the last", len(text)-len(rest)))
+		}
+	}
+	return nil
+}
+
+// recordAt returns the body of the record at the start of text, or nil if no intact one is there.
+func recordAt(text []byte) []byte {
+	if len(text) < recordHeader {
+		return nil
+	}
+	n := binary.BigEndian.Uint64(text)
+	if n > uint64(len(text)-recordHeader) || crc32.ChecksumIEEE(text[:8]) != binary.BigEndian.Uint32(text[8:]) {
+		return nil
+	}
+	if body := text[recordHeader:][:n]; crc32.ChecksumIEEE(body) == binary.BigEndian.Uint32(text[12:]) {
+		return body
+	}
+	return nil
+}
+
+func encodeRecord(bucket []byte, pairs ...pair) []byte {
+	b := make([]byte, recordHeader)
+	for _, p := range pairs {
+		for _, field := range [][]byte{bucket, p.key, p.value} {
+			b = append(binary.BigEndian.AppendUint32(b, uint32(len(field))), field...)
+		}
+	}
+	return seal(b)
+}
+
+// seal fills in the header of a record.
+func seal(b []byte) []byte {
+	binary.BigEndian.PutUint64(b, uint64(len(b)-recordHeader))
+	binary.BigEndian.PutUint32(b[8:], crc32.ChecksumIEEE(b[:8]))
+	binary.BigEndian.PutUint32(b[12:], crc32.ChecksumIEEE(b[recordHeader:]))
+	return b
+}
+
+// setLocked puts a value into memory.
+func (j *journal) setLocked(bucket []byte, p pair) error {
+	switch {
+	case bytes.Equal(bucket, varBucket()):
+		j.vars[string(p.key)] = p.value
+	case bytes.Equal(bucket, logBucket()) && len(p.key) == 8:
+		index := binary.BigEndian.Uint64(p.key)
+		if len(j.entries) == 0 {
+			j.first = math.MaxUint64
+		}
+		j.entries[index], j.first, j.last = p.value, min(j.first, index), max(j.last, index)
+	default:
+		return fmt.Errorf("a key of %d bytes in the bucket %.20q", len(p.key), bucket)
+	}
+	return nil
+}
+
+// replace writes a new file with the variables and these entries. It needs j.writing.
+func (j *journal) replace(entries map[uint64][]byte) error {
+	if j.closed {
+		return fs.ErrClosed
+	}
+	if j.file != nil {
+		_ = j.file.Close() // its records are synced
+		j.file = nil
+	}
+	tmp, err := os.OpenFile(j.path+atomicfile.TempSuffix, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
+	if err != nil {
+		return err
+	}
+	var size int64
+	err = atomicfile.WriteVia(tmp, j.path, func(to io.Writer) error {
+		w := bufio.NewWriter(to)
+		write := func(b []byte) {
+			n, _ := w.Write(b) // Flush returns the error
+			size += int64(n)
+		}
+		write([]byte(journalMagic))
+		for _, name := range slices.Sorted(maps.Keys(j.vars)) {
+			write(encodeRecord(varBucket(), pair{[]byte(name), j.vars[name]}))
+		}
+		for _, index := range slices.Sorted(maps.Keys(entries)) {
+			write(encodeRecord(logBucket(), pair{key(index), entries[index]}))
+		}
+		write(encodeRecord(nil)) // so that damage to the record before is not taken for a torn write
+		return w.Flush()
+	})
+	if err == nil {
+		j.size = size
+		j.file, err = os.OpenFile(j.path, os.O_WRONLY, 0)
+	}
+	return err
+}
+
+func (j *journal) put(bucket []byte, pairs ...pair) error {
+	j.writing.Lock()
+	defer j.writing.Unlock()
+	if j.file == nil {
+		if err := j.replace(j.entries); err != nil {
+			return err
+		}
+	}
+	record := encodeRecord(bucket, pairs...)
+	_, err := j.file.WriteAt(record, j.size)
+	if err == nil && !j.noSync {
+		err = j.file.Sync()
+	}
+	if err != nil {
+		_ = j.file.Truncate(j.size) // the next record overwrites what is left
+		return err
+	}
+	j.size += int64(len(record))
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	for _, p := range pairs {
+		err = errors.Join(err, j.setLocked(bucket, pair{p.key, bytes.Clone(p.value)}))
+	}
+	return err
+}
+
+func (j *journal) deleteRange(low, high uint64) error {
+	j.writing.Lock()
+	defer j.writing.Unlock()
+	kept := maps.Clone(j.entries)
+	maps.DeleteFunc(kept, func(index uint64, _ []byte) bool { return low <= index && index <= high })
+	if err := j.replace(kept); err != nil {
+		return err
+	}
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	j.entries, j.first, j.last = kept, 0, 0
+	if all := slices.Collect(maps.Keys(kept)); len(all) > 0 {
+		j.first, j.last = slices.Min(all), slices.Max(all)
+	}
+	return nil
+}
+
+func (j *journal) read(bucket, key []byte, use func(value []byte) error) error {
+	j.mu.RLock()
+	defer j.mu.RUnlock()
+	if bytes.Equal(bucket, varBucket()) {
+		return use(j.vars[string(key)])
+	}
+	return use(j.entries[binary.BigEndian.Uint64(key)])
+}
+
+func (j *journal) scan(use func(index uint64, entry []byte) error) error {
+	j.mu.RLock()
+	defer j.mu.RUnlock()
+	for _, index := range slices.Sorted(maps.Keys(j.entries)) {
+		if err := use(index, j.entries[index]); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (j *journal) bounds() (first, last uint64, err error) {
+	j.mu.RLock()
+	defer j.mu.RUnlock()
+	return j.first, j.last, nil
+}
+
+// Close closes the file.
+func (j *journal) Close() (err error) {
+	j.writing.Lock()
+	defer j.writing.Unlock()
+	if j.file != nil {
+		err = j.file.Close()
+	}
+	j.file, j.closed = nil, true
+	return err
+}
