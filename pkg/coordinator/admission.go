@@ -88,6 +88,9 @@ func (a *admission) Join(ctx context.Context, r *pb.JoinRequest) (*pb.Credential
 		return nil, c.toStatus(err)
 	}
 	cert, err := authority.Sign(secure.Subject{Name: name, Role: secure.ParseRole(t.Role), Key: key}, issued, issued)
+	if err == nil {
+		err = c.putIdentity(ctx, identityOf(cert, t.ID))
+	}
 	if err != nil {
 		return nil, c.toStatus(err)
 	}

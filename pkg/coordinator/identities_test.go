@@ -49,11 +49,10 @@ func TestRevokedDoNotReturn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newJoinable(t, 3)
 		spare, other, annas, unused := g.token("worker", ""), g.token("worker", ""), g.token("submit", "anna"), g.token("view", "anna")
-		laptop, gpu, anna := g.enter("c1", g.given, "laptop"), g.enter("c2", g.given, "gpu"), g.enter("c3", annas, "")
+		laptop, gpu := g.enter("c1", g.given, "laptop"), g.enter("c2", g.given, "gpu")
+		g.enter("c3", annas, "")
 		laptop.SetSpareToken(spare.ID)
-		for _, id := range []*join.Identity{laptop, gpu, anna} {
-			g.renew(id)
-		}
+		g.renew(laptop)
 		for range 2 { // a client repeats a call whose answer was lost
 			if diff := cmp.Diff([]string{spare.ID, g.given.ID}, g.revoke("laptop")) + cmp.Diff([]string{annas.ID, unused.ID}, g.revoke("anna")); diff != "" {
 				t.Errorf("revoked tokens, -want +got:\n%s", diff)
@@ -68,7 +67,7 @@ func TestRevokedDoNotReturn(t *testing.T) {
 				t.Errorf("%v: %v", token, err)
 			}
 		}
-		g.renew(g.enter(g.leader(), other, "new"))
+		g.enter(g.leader(), other, "new")
 		g.ahead.Store(int64(40 * 24 * time.Hour))
 		if !g.renew(gpu) {
 			t.Error("a worker that has joined with the revoked token does not renew")
