@@ -72,7 +72,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The blob store of {{ $labels.instance }} is almost full
-          description: No job can succeed once a quorum lacks room for its model. Delete old jobs, free disk space, or raise --sent-data.
+          description: New jobs are refused once there is no room for their models. Delete old jobs, free disk space, or raise --sent-data.
       - alert: LockstepModelsMissing
         expr: max(lockstep_jobs_without_model) > 0
         for: 15m

@@ -20,6 +20,8 @@ import (
 // Head is what a coordinator must know of a job to fetch its files.
 type Head struct {
 	MinWorkers int
+	// Labels is workers.labels.
+	Labels string
 	// Dataset is data.name.
 	Dataset string
 	// Weights are the files and pretrained models that the job starts from, by field.
@@ -49,7 +51,7 @@ func read(_ context.Context, reader job.Reader, r Request) (Head, error) {
 	if err != nil {
 		return Head{}, err
 	}
-	h := Head{MinWorkers: spec.Workers.Min, Dataset: spec.Data.Name}
+	h := Head{MinWorkers: spec.Workers.Min, Labels: spec.Workers.Labels, Dataset: spec.Data.Name}
 	if r.Job.Upload != nil {
 		if h.Text, h.Overrides, err = withUpload(reader, spec, r.Job); err != nil {
 			return Head{}, err

@@ -126,17 +126,27 @@ func (c *Client) Close() error {
 
 // Jobs returns all jobs, oldest first.
 func (c *Client) Jobs(ctx context.Context) (all []*pb.Job, err error) {
+	all, _, err = c.list(ctx, false)
+	return all, err
+}
+
+// RecentJobs returns the jobs that are not archived, oldest first, and the number of the others.
+func (c *Client) RecentJobs(ctx context.Context) (recent []*pb.Job, archived int64, err error) {
+	return c.list(ctx, true)
+}
+
+func (c *Client) list(ctx context.Context, recent bool) (all []*pb.Job, archived int64, err error) {
 	err = c.call(ctx, func(ctx context.Context, jobs pb.JobsClient) error {
 		all = nil
 		for after := uint64(0); ; {
-			answer, err := jobs.List(ctx, &pb.ListRequest{Paged: true, After: after})
-			all = append(all, answer.GetJobs()...)
+			answer, err := jobs.List(ctx, &pb.ListRequest{Paged: true, After: after, Recent: recent})
+			all, archived = append(all, answer.GetJobs()...), answer.GetArchived()
 			if after = answer.GetNext(); err != nil || after == 0 {
 				return err
 			}
 		}
 	})
-	return all, err
+	return all, archived, err
 }
 
 // Job returns one job, or an Error with the code NotFound.

@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"errors"
+	"strings"
 
 	"google.golang.org/grpc"
 
@@ -19,6 +20,15 @@ const maxResends = 3
 // their paths within the dataset, with slashes, to those on this machine. If the newest version
 // has the same files, nothing changes, and the answer says so. progress may be nil.
 func (c *Client) AddData(ctx context.Context, name string, files map[string]string, progress Progress) (*pb.AddDataResponse, error) {
+	return c.addData(ctx, name, nil, files, progress)
+}
+
+// AddLabelledData is AddData, and also sets the labels that workers must have to train on any version of the dataset.
+func (c *Client) AddLabelledData(ctx context.Context, name string, labels []string, files map[string]string, progress Progress) (*pb.AddDataResponse, error) {
+	return c.addData(ctx, name, new(strings.Join(labels, ",")), files, progress)
+}
+
+func (c *Client) addData(ctx context.Context, name string, labels *string, files map[string]string, progress Progress) (*pb.AddDataResponse, error) {
 	p, err := blobstore.PackNamed(ctx, name, files, progress.of("reading"))
 	if err != nil {
 		return nil, err
@@ -29,7 +39,7 @@ func (c *Client) AddData(ctx context.Context, name string, files map[string]stri
 		}
 		var answer *pb.AddDataResponse
 		err := c.datasets(ctx, func(ctx context.Context, d pb.DataSetsClient) (err error) {
-			answer, err = d.Add(ctx, &pb.AddDataRequest{Name: name, DataRoot: p.ID})
+			answer, err = d.Add(ctx, &pb.AddDataRequest{Name: name, DataRoot: p.ID, Labels: labels})
 			return err
 		})
 		var refusal *Error

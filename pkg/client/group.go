@@ -77,6 +77,23 @@ func (c *Client) Limit(ctx context.Context, change *pb.LimitRequest) (users []*p
 	return users, err
 }
 
+// Drain takes workers out of service: their jobs move elsewhere. Nodes says when they have.
+func (c *Client) Drain(ctx context.Context, workers ...string) error {
+	return c.drain(ctx, &pb.DrainRequest{WorkerIds: workers})
+}
+
+// Undrain returns workers to service.
+func (c *Client) Undrain(ctx context.Context, workers ...string) error {
+	return c.drain(ctx, &pb.DrainRequest{WorkerIds: workers, Undo: true})
+}
+
+func (c *Client) drain(ctx context.Context, r *pb.DrainRequest) error {
+	return c.retryConn(ctx, func(ctx context.Context, conn *grpc.ClientConn) (bool, error) {
+		_, err := pb.NewMaintenanceClient(conn).Drain(ctx, r)
+		return false, err
+	})
+}
+
 // manage is call for the Group service.
 func (c *Client) manage(ctx context.Context, do func(context.Context, pb.GroupClient) error) error {
 	return c.retryConn(ctx, func(ctx context.Context, conn *grpc.ClientConn) (bool, error) {

@@ -7,17 +7,18 @@ import (
 	"fmt"
 	"io"
 	"time"
+
+	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
 )
 
-// entryVersion is the version of log entries that this program writes. Version
-// 1 is the JSON object
+// entryVersion is the version of log entries that this program writes. An entry is the JSON object
 //
-//	{"v":1,"kind":"start","at":"2026-01-02T15:04:05.000Z","node":"c1","op":{…}}
+//	{"v":2,"kind":"start","at":"2026-01-02T15:04:05.000Z","node":"c1","op":{…}}
 //
 // in which kind names the operation and op is its struct. Entries are decoded
 // strictly: an unknown field means that a newer program wrote the log, and
-// skipping it would let replicas diverge.
-const entryVersion = 1
+// skipping it would let replicas diverge. Version 1 has the same form, but its Submit also drops old jobs.
+const entryVersion = buildinfo.LogVersion
 
 // Command is one entry of the replicated log.
 type Command struct {
@@ -26,6 +27,8 @@ type Command struct {
 	// Node is the coordinator that proposed it.
 	Node string
 	Op   Op
+
+	version1 bool // it was decoded from an entry of that version
 }
 
 // Op is one change of the state; the operations of this package implement it.
@@ -40,7 +43,7 @@ func newOp(kind string) Op {
 		&Revoke{}, &Submit{}, &Start{}, &Hold{}, &Progress{}, &Saved{}, &Broken{},
 		&Done{}, &Fail{}, &Cancel{}, &Resume{}, &Note{}, &Delete{}, &AddData{}, &RemoveData{}, &Restrict{}, &Verdict{}, &Pass{},
 		&Stored{}, &Lost{}, &Rewind{}, &Reclaim{}, &Mismatch{}, &StartSearch{}, &RecordTrial{}, &EndSearch{},
-		&Invite{}, &Calibrate{}, &PutToken{}, &UseToken{}, &PutIdentity{},
+		&Invite{}, &Calibrate{}, &Archive{}, &Preempt{}, &Vacate{}, &Drain{}, &PutToken{}, &UseToken{}, &PutIdentity{},
 	} {
 		if op.kind() == kind {
 			return op
@@ -86,7 +89,7 @@ func Decode(data []byte) (Command, error) {
 	if err := strict(append(bytes.Clone(head), '}'), &e); err != nil {
 		return Command{}, fmt.Errorf("decode log entry: %w", err)
 	}
-	if e.Version != entryVersion {
+	if e.Version < 1 || e.Version > entryVersion {
 		return Command{}, fmt.Errorf("decode log entry: version %d, this program knows %d", e.Version, entryVersion)
 	}
 	op := newOp(e.Kind)
@@ -96,7 +99,7 @@ func Decode(data []byte) (Command, error) {
 	if err := strict(body, op); err != nil {
 		return Command{}, fmt.Errorf("decode log entry: %s: %w", e.Kind, err)
 	}
-	return Command{At: e.At, Node: e.Node, Op: op}, nil
+	return Command{At: e.At, Node: e.Node, Op: op, version1: e.Version == 1}, nil
 }
 
 // strict decodes exactly one JSON value without unknown fields.

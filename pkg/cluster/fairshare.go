@@ -6,143 +6,137 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"github.com/lockstep-ml/lockstep/internal/base/labels"
 )
 
 // preemptAfter is the minimum age of a generation before the job gives workers to others.
 const preemptAfter = 5 * time.Second
 
-// byPriority divides jobs that are sorted by priority into runs of the same.
-func byPriority(jobs []*Job) (runs [][]*Job) {
-	for len(jobs) > 0 {
-		n := slices.IndexFunc(jobs, func(j *Job) bool { return j.Priority != jobs[0].Priority })
-		if n < 0 {
-			n = len(jobs)
-		}
-		runs, jobs = append(runs, jobs[:n]), jobs[n:]
-	}
-	return runs
-}
-
-// takeTurns reorders the queued jobs of each priority, so that the user who has the fewest workers comes first,
-// counting those that their earlier jobs need. Among equals it is the user who was served longest ago.
-// Other jobs keep their places.
-func (p *planner) takeTurns(queue, all []*Job) {
-	served, has, turn := map[string]time.Time{}, map[string]int{}, map[*Job]int{}
-	for _, j := range all {
-		if last := cmp.Or(j.EndedAt, j.GenerationAt); j.Generation > 0 && last.After(served[j.Owner]) {
-			served[j.Owner] = last
-		}
-	}
-	queued := func(j *Job) bool { return j.Phase == Queued && !p.active[j.ID] }
-	for _, jobs := range byPriority(queue) {
-		var order []*Job
-		for _, j := range jobs {
-			if queued(j) {
-				order, turn[j] = append(order, j), p.busy[j.Owner]+has[j.Owner]
-				if n := p.need(j); n <= len(p.alive) {
-					has[j.Owner] += n
-				}
-			}
-		}
-		slices.SortFunc(order, func(a, b *Job) int {
-			return cmp.Or(cmp.Compare(turn[a], turn[b]), served[a.Owner].Compare(served[b.Owner]), cmp.Compare(a.Number, b.Number))
-		})
-		for i, j := range jobs {
-			if queued(j) {
-				jobs[i], order = order[0], order[1:]
-			}
-		}
-	}
-}
-
 // division is the working state of shares.
 type division struct {
-	left    int
-	jobs    map[string]int // job -> its share
-	users   map[string]int // user -> the sum of the shares of their jobs
-	rations func(user string) int
+	left     int
+	jobs     map[string]int // job -> its share
+	users    map[string]int // user -> the sum of the shares of their jobs
+	labelled map[string]int // labels -> the sum of the shares of the jobs that require them
 }
 
 func (d *division) give(j *Job, n int) {
 	d.left -= n
 	d.jobs[j.ID] += n
 	d.users[j.Owner] += n
+	d.labelled[j.Labels] += n
 }
 
-// shares returns how many workers each job should have. Jobs that run, or have invited workers, keep what they
-// need. The others go to the jobs of the highest priority that they are enough for, in equal parts for each user
+// available returns how many more workers j can get in a division.
+func (p *planner) available(j *Job, d *division) int {
+	return min(d.left, p.quota(j.Owner)-d.users[j.Owner], p.suitable(j)-d.labelled[j.Labels])
+}
+
+// shares returns how many workers each job should have, whichever jobs run now. Overdue jobs get what they
+// need. The other workers go to the jobs of the highest priority that they are enough for, in equal parts for each user
 // and then for each of the user's jobs, and what those cannot use to the jobs of the next priority.
 func (p *planner) shares(queue []*Job) map[string]int {
-	d := &division{jobs: map[string]int{}, users: map[string]int{}}
-	d.rations = func(user string) int { return p.quota(user) - d.users[user] }
-	for _, w := range p.ranked {
-		if w.Connected {
-			d.left++
-		}
-	}
-	for _, j := range queue {
-		if p.active[j.ID] && p.need(j) != never {
+	d := &division{left: p.suitable(&Job{}), jobs: map[string]int{}, users: map[string]int{}, labelled: map[string]int{}}
+	jobs := slices.DeleteFunc(slices.Clone(queue), func(j *Job) bool { return !p.standings[j].feasible || j.Turn.Saving })
+	for _, j := range jobs {
+		if p.standings[j].overdue && p.need(j) <= p.available(j, d) {
 			d.give(j, p.need(j))
 		}
 	}
-	for _, jobs := range byPriority(queue) {
-		for _, j := range jobs {
-			if !p.active[j.ID] && d.left > 0 && p.need(j) <= min(d.left, d.rations(j.Owner)) {
-				d.give(j, p.need(j))
-			}
+	slices.SortStableFunc(jobs, p.byPriority)
+	for len(jobs) > 0 && d.left > 0 {
+		n := 1
+		for n < len(jobs) && p.byPriority(jobs[0], jobs[n]) == 0 {
+			n++
 		}
-		if d.left > 0 {
-			p.divide(jobs, d)
-		}
+		p.divide(jobs[:n], d)
+		jobs = jobs[n:]
 	}
 	return d.jobs
 }
 
-// divide gives the workers that are left to jobs of one priority, one by one: to the user with the smallest sum,
-// and their job with the smallest share. Among equals, those with more workers now come first, to keep them.
+// divide gives the workers that are left to jobs of one priority, one by one to the user with the smallest sum: for
+// their next job, and once those have what they need for the one with the smallest share.
 func (p *planner) divide(jobs []*Job, d *division) {
-	users, byName := &claims{}, map[string]*claim{}
-	for i, j := range jobs {
-		if d.jobs[j.ID] == 0 {
+	users := p.claimsOf(jobs, d)
+	for d.left > 0 && users.Len() > 0 {
+		u := users[0]
+		switch {
+		case len(u.pending) > 0:
+			j := u.pending[0]
+			if n := p.need(j); n <= p.available(j, d) && users.allow(u, n, d.left) {
+				d.give(j, n)
+				heap.Push(&u.jobs, p.claimOf(j, d))
+			}
+			if u.pending = u.pending[1:]; len(u.pending) > 0 {
+				u.place = p.standings[u.pending[0]].place
+			}
+		case u.jobs.Len() == 0:
+			heap.Pop(&users)
 			continue
+		case u.jobs[0].share >= u.jobs[0].most || p.available(u.jobs[0].job, d) <= 0:
+			heap.Pop(&u.jobs)
+		default:
+			d.give(u.jobs[0].job, 1)
+			u.jobs[0].share++
+			heap.Fix(&u.jobs, 0)
 		}
+		u.share = d.users[u.job.Owner]
+		heap.Fix(&users, 0)
+	}
+}
+
+// claimsOf returns the claims of the owners of some jobs.
+func (p *planner) claimsOf(jobs []*Job, d *division) (users claims) {
+	byName := map[string]*claim{}
+	for _, j := range jobs {
 		u := byName[j.Owner]
 		if u == nil {
-			u = &claim{share: d.users[j.Owner], has: p.busy[j.Owner], place: i}
-			byName[j.Owner] = u
-			heap.Push(users, u)
+			u = &claim{job: j, share: d.users[j.Owner], has: p.busy[j.Owner], place: p.standings[j].place, most: d.users[j.Owner]}
+			byName[j.Owner], users = u, append(users, u)
 		}
-		heap.Push(&u.jobs, &claim{share: d.jobs[j.ID], has: len(p.owned[j.ID]), place: i, most: p.most(j)})
-	}
-	for d.left > 0 && users.Len() > 0 {
-		u := (*users)[0]
-		if u.jobs.Len() == 0 || d.rations(jobs[u.place].Owner) <= 0 {
-			heap.Pop(users)
-		} else if c := u.jobs[0]; c.share >= c.most {
-			heap.Pop(&u.jobs)
+		if u.most = min(u.most+j.maxMembers(), p.quota(j.Owner)); d.jobs[j.ID] > 0 {
+			heap.Push(&u.jobs, p.claimOf(j, d))
 		} else {
-			d.give(jobs[c.place], 1)
-			u.share, c.share = u.share+1, c.share+1
-			heap.Fix(&u.jobs, 0)
-			heap.Fix(users, 0)
+			u.pending = append(u.pending, j)
 		}
 	}
+	heap.Init(&users)
+	return users
+}
+
+func (p *planner) claimOf(j *Job, d *division) *claim {
+	return &claim{job: j, share: d.jobs[j.ID], has: len(p.owned[j.ID]), place: p.standings[j].place, most: p.most(j)}
 }
 
 // claim is that of a user or of a job to more workers.
 type claim struct {
-	share, has, place int
-	most              int    // of a job
-	jobs              claims // of a user
+	job                     *Job // for a user, any of theirs
+	share, has, place, most int
+	jobs                    claims // those of a user that have a share
+	pending                 []*Job // the others, in their order
 }
 
-// claims is a heap with the strongest claim on top.
+// allow reports whether a user may get n more workers at once: for their first job, or if that leaves the others
+// nearly as many.
+func (c claims) allow(u *claim, n, left int) bool {
+	for i := 0; i < len(c) && n > 1 && u.share > 0; i++ {
+		if other := c[i]; other != u {
+			left -= max(min(other.most, u.share+n-1)-other.share, 0)
+		}
+	}
+	return left >= n
+}
+
+// claims is a heap with the strongest claim on top. Among equals that have a share, those with more workers now
+// come first, to keep them.
 type claims []*claim
 
 func (c claims) Len() int      { return len(c) }
 func (c claims) Swap(i, k int) { c[i], c[k] = c[k], c[i] }
 func (c claims) Less(i, k int) bool {
-	return cmp.Or(c[i].share-c[k].share, c[k].has-c[i].has, c[i].place-c[k].place) < 0
+	return cmp.Or(c[i].share-c[k].share, min(c[i].share, 1)*(c[k].has-c[i].has), c[i].place-c[k].place) < 0
 }
 func (c *claims) Push(x any) { *c = append(*c, x.(*claim)) }
 func (c *claims) Pop() any {
@@ -160,15 +154,20 @@ func (p *planner) preemptible(j *Job, free int) (out []Worker) {
 	}
 	room := p.allowed(j) - free // beyond that, only its owner's other jobs can lend workers
 	p.donors = slices.DeleteFunc(p.donors, func(from *Job) bool { return len(p.owned[from.ID]) <= p.share[from.ID] })
-	for _, from := range slices.Backward(p.donors) {
-		most := min(missing, len(p.owned[from.ID])-p.share[from.ID])
+	donors := p.donors
+	if j.Labels != "" {
+		donors = p.intact
+	}
+	for _, from := range slices.Backward(donors) {
+		most := min(missing, p.surplus(from, j))
 		if from.Owner != j.Owner {
 			most = min(most, room)
 		}
-		if from == j || most <= 0 {
+		if from == j || most <= 0 || p.saving[from.ID] {
 			continue
 		}
-		given := p.spare(from, j, most)
+		_, giving := p.giving[from.ID]
+		given := p.spare(from, j, most, giving || p.rested(from, preemptAfter))
 		out, missing = append(out, given...), missing-len(given)
 		if from.Owner != j.Owner {
 			room -= len(given)
@@ -177,11 +176,18 @@ func (p *planner) preemptible(j *Job, free int) (out []Worker) {
 	return out
 }
 
-// spare returns up to n workers that a running job can give to another: those that it has only invited, then
+// surplus returns how many workers a running job should give to another: those beyond its share. A job that requires
+// labels may get more from one that does not, which can replace them by others.
+func (p *planner) surplus(from, to *Job) int {
+	if !labels.Contains(from.Labels, to.Labels) && p.byPriority(to, from) <= 0 {
+		return len(p.owned[from.ID])
+	}
+	return len(p.owned[from.ID]) - p.share[from.ID]
+}
+
+// spare returns up to n workers that a running job can give to another: those that it has only invited, then if it is rested
 // members that hold the other's state, then the slowest. It keeps those that it needs for its memory or its state.
-func (p *planner) spare(from, to *Job, n int) (given []Worker) {
-	_, giving := p.giving[from.ID]
-	rested := giving || p.rested(from, preemptAfter)
+func (p *planner) spare(from, to *Job, n int, rested bool) (given []Worker) {
 	if !rested && len(from.Invited) == 0 {
 		return nil
 	}
@@ -222,7 +228,7 @@ func (p *planner) take(j *Job, chosen []Worker) {
 		members, _ := p.membersAndGuests(from)
 		given, kept := split(members, func(w Worker) bool { return taken[w.ID] })
 		why := "for its share"
-		if j.Priority > from.Priority {
+		if p.byPriority(j, from) < 0 {
 			why = "which has a higher priority"
 		}
 		p.shrink(from, kept, fmt.Sprintf("%s went to %s, %s", names(given), j.ID, why))

@@ -1,9 +1,6 @@
 package cluster
 
-import (
-	"slices"
-	"time"
-)
+import "slices"
 
 // Which workers have a state from which a job may continue. Ranks differ by one step, so a state
 // counts as the most advanced one if it is at most a step behind.
@@ -63,22 +60,13 @@ func (p *planner) advanced(j *Job, some, all []Worker) bool {
 	return slices.ContainsFunc(some, func(w Worker) bool { return w.Held[j.Key].Compare(best) >= 0 })
 }
 
-// lendable returns the workers of a waiting job that a job before it in the queue may take: all but one that
-// holds a state which would be lost. If two waiting jobs each hold what the other needs, even that one goes in
-// the end: when the job has waited for longer than it takes to compute the state again.
-func (p *planner) lendable(from, to *Job) []Worker {
+// lendable returns the workers of a waiting job that another job may take: all but one that
+// holds a state which would be lost. For that one the job must be suspended.
+func (p *planner) lendable(from *Job) []Worker {
 	workers := p.workersOf(from)
-	steps := from.stepsBetween(from.floorCursor(), p.required(from))
 	i := slices.IndexFunc(workers, func(w Worker) bool { return p.holds(from, w) && !barred(from, w) })
-	if steps <= 0 || i < 0 {
-		return workers
-	}
-	atRisk := float64(steps) * from.Timing.Step().Seconds()
-	if to.Phase == Waiting && p.since(from.HeldAt).Seconds() >= max(atRisk, deadlockAfter.Seconds()) {
+	if i < 0 || from.stepsBetween(from.floorCursor(), p.required(from)) <= 0 {
 		return workers
 	}
 	return slices.Delete(workers, i, i+1)
 }
-
-// deadlockAfter is the least time for which a waiting job keeps the only holder of its state from another.
-const deadlockAfter = time.Minute

@@ -104,9 +104,6 @@ func (o *PutIdentity) apply(s *State, c Command) (string, error) {
 	return "", nil
 }
 
-// HasIdentities reports whether a PutIdentity was ever applied.
-func (s *State) HasIdentities() bool { return len(s.identities) > 0 }
-
 // Standing is an identity with the time at which it was revoked, or the zero time.
 type Standing struct {
 	Identity

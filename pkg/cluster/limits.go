@@ -19,13 +19,15 @@ type Limit struct {
 	Workers *int `json:"workers,omitempty"`
 	// Jobs is the number of their jobs that have not ended.
 	Jobs *int `json:"jobs,omitempty"`
+	// Priority is the highest that their jobs may have. Jobs that were submitted with a higher one are served at this one.
+	Priority *int `json:"priority,omitempty"`
 }
 
 // Lifted as a field of Restrict.Limit lifts that limit.
 const Lifted = -1
 
 // Restrict changes the limits of a user, or of all who have none of their own if User is empty.
-// Fields of Limit that are nil stay as they are. Running jobs keep the workers that they have.
+// Fields of Limit that are nil stay as they are.
 type Restrict struct {
 	User  string `json:"user,omitempty"`
 	Limit Limit  `json:"limit,omitzero"`
@@ -36,7 +38,7 @@ type Restrict struct {
 func (*Restrict) kind() string { return "restrict" }
 
 func (o *Restrict) apply(s *State, _ Command) (string, error) {
-	for _, n := range []*int{o.Limit.Workers, o.Limit.Jobs} {
+	for _, n := range []*int{o.Limit.Workers, o.Limit.Jobs, o.Limit.Priority} {
 		if n != nil && (*n < Lifted || *n > math.MaxInt32) {
 			return "", fmt.Errorf("%w: a limit of %d", ErrInvalid, *n)
 		}
@@ -46,7 +48,7 @@ func (o *Restrict) apply(s *State, _ Command) (string, error) {
 		limits = map[string]Limit{}
 	}
 	limit := o.Limit.or(limits[o.User])
-	for _, field := range []**int{&limit.Workers, &limit.Jobs} {
+	for _, field := range []**int{&limit.Workers, &limit.Jobs, &limit.Priority} {
 		if *field != nil && **field == Lifted {
 			*field = nil
 		}
@@ -66,6 +68,9 @@ func (l Limit) or(other Limit) Limit {
 	}
 	if l.Jobs == nil {
 		l.Jobs = other.Jobs
+	}
+	if l.Priority == nil {
+		l.Priority = other.Priority
 	}
 	return l
 }
@@ -128,6 +133,9 @@ func (s *State) Admits(user, requestID string, workers int) error {
 
 // admits returns ErrLimit if a user may not have one more job, which needs this many workers.
 func (s *State) admits(user string, workers int) error {
+	if len(s.jobs)+len(s.archive) >= MaxJobs {
+		return fmt.Errorf("%w: the cluster keeps %d jobs, and deletes no model unasked: `lockstep delete` some, or ask the operator to set --keep-for", ErrLimit, MaxJobs)
+	}
 	limit := s.limitOf(user)
 	if n := limit.Workers; n != nil && workers > *n {
 		return fmt.Errorf("%w: the job needs %s, and %s may have %d at once: %s", ErrLimit, count(workers, "worker"), user, *n, instead(*n, "lower workers.min"))
@@ -146,6 +154,14 @@ func (s *State) admits(user string, workers int) error {
 	}
 	return fmt.Errorf("%w: %s has %s queued, waiting or running, and may have %d: %s",
 		ErrLimit, user, count(jobs, "job"), *limit.Jobs, instead(*limit.Jobs, "cancel one or wait for its end"))
+}
+
+// AllowsPriority returns ErrLimit if a user may not submit a job with this priority.
+func (s *State) AllowsPriority(user string, priority int) error {
+	if limit := s.maxPriority(user); priority > limit {
+		return fmt.Errorf("%w: the job has priority %d, and %s may use at most %d: lower it, or ask an administrator (lockstep cluster limit --max-priority)", ErrLimit, priority, user, limit)
+	}
+	return nil
 }
 
 // instead says what the owner of a refused job can do. Below a limit of 0 no job fits.

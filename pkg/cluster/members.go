@@ -18,6 +18,9 @@ const soleAccuserAttempts = 3
 // impossible, it returns nil and what the job waits for.
 func (p *planner) choose(j *Job, from []Worker) (chosen []Worker, reason string) {
 	need := p.need(j)
+	if why := p.unsuitable(j); why != "" {
+		return nil, why
+	}
 	if need == never {
 		return nil, p.lacksMemory(j)
 	}
@@ -90,23 +93,24 @@ func (p *planner) remedy(j *Job) string {
 	if missing := j.MinWorkers - len(p.alive); missing > 0 {
 		return fmt.Sprintf("; start %d more, or ask for fewer", missing)
 	}
-	if len(p.intact)+len(p.started) > 0 {
-		return "; the others work on other jobs"
+	if len(p.intact)+len(p.started)+len(p.saving) > 0 {
+		return "; " + othersWork
 	}
 	return ""
 }
 
 // candidates lists the workers available to j, most preferred first: its members, those that it has invited,
-// free ones, and those that jobs behind it in the queue only wait with.
+// free ones, and those that other jobs only wait with, if they are behind it in the queue or have waited long.
 func (p *planner) candidates(j *Job) []Worker {
 	members, guests := p.membersAndGuests(j)
 	running, restarted := split(members, func(w Worker) bool { return serves(j, w) })
 	unusable := func(w Worker) bool { return !p.usable(j, w) }
 	out := append(slices.DeleteFunc(slices.Concat(running, guests, restarted), unusable), p.free(j)...)
 	first := len(out)
-	for _, b := range p.behind {
-		if !p.active[b.ID] && (len(out) < j.maxMembers() || len(p.holding(j)) > 0 && slices.ContainsFunc(b.Members, func(m Member) bool { return p.holding(j)[m.Worker] })) {
-			out = append(out, slices.DeleteFunc(p.lendable(b, j), unusable)...)
+	for _, b := range p.waiting {
+		lends := b != j && !p.active[b.ID] && !p.saving[b.ID] && (p.standings[b].place > p.standings[j].place || p.ripe(b))
+		if lends && (len(out) < j.maxMembers() || len(p.holding(j)) > 0 && slices.ContainsFunc(b.Members, func(m Member) bool { return p.holding(j)[m.Worker] })) {
+			out = append(out, slices.DeleteFunc(p.lendable(b), unusable)...)
 		}
 	}
 	slices.SortFunc(out[first:], p.byRank)
@@ -142,7 +146,10 @@ func (p *planner) free(j *Job) (out []Worker) {
 
 // usable reports whether the worker may be a member of the job's next generation.
 func (p *planner) usable(j *Job, w Worker) bool {
-	return w.Connected && !barred(j, w) && (p.lenient || !p.suspended(j, w))
+	if other := p.claimed[w.ID]; other != nil && other != j && p.owner[w.ID] != j {
+		return false
+	}
+	return w.Connected && p.welcome(j, w) && !barred(j, w) && (p.lenient || !p.suspended(j, w))
 }
 
 // barred reports whether this process of a worker can never train j: it had an error, or has too little memory.

@@ -89,15 +89,18 @@ func (p *planner) need(j *Job) int {
 	}
 	n := len(p.fit(j, nil, p.workersOf(j), 0))
 	var r room
-	for i := 0; n == 0 && i < min(len(p.largest), j.maxMembers()); i++ {
-		if r = r.with(capacity(j, p.ranked[p.largest[i]])); r.holds(j) {
-			n = i + 1
+	for i := 0; n == 0 && i < len(p.largest) && r.workers < j.maxMembers(); i++ {
+		if w := p.ranked[p.largest[i]]; p.welcome(j, w) {
+			if r = r.with(capacity(j, w)); r.holds(j) {
+				n = r.workers
+			}
 		}
 	}
-	if n == 0 && len(p.alive) < j.MinWorkers {
-		n = j.MinWorkers
-	} else if n == 0 { // perhaps with those that have fewer threads
-		n = cmp.Or(len(p.fit(j, nil, p.ranked, 0)), never)
+	if n == 0 { // perhaps with those that have fewer threads
+		welcome, _ := split(p.ranked, func(w Worker) bool { return p.welcome(j, w) })
+		if n = cmp.Or(len(p.fit(j, nil, welcome, 0)), never); len(welcome) < j.MinWorkers {
+			n = j.MinWorkers
+		}
 	}
 	p.needs[j.ID] = n
 	return n
@@ -117,7 +120,7 @@ func (p *planner) measureMemory() {
 
 // lacksMemory says why the present workers cannot hold j, and what to do.
 func (p *planner) lacksMemory(j *Job) string {
-	w := p.ranked[p.largest[0]]
+	w := p.ranked[p.largest[slices.IndexFunc(p.largest, func(rank int) bool { return p.welcome(j, p.ranked[rank]) })]]
 	workers, has := j.maxMembers(), gigabytes(float64(w.Memory))
 	if lanes := capacity(j, w); lanes > 0 && lanes*workers >= j.Lanes {
 		if w.Memory == 0 {

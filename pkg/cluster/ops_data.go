@@ -9,6 +9,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/lockstep-ml/lockstep/internal/base/labels"
 )
 
 // The register of named datasets. It says which files a name stands for; package blobstore keeps
@@ -33,6 +35,8 @@ type DataSet struct {
 	// Last is the highest number that a version ever had. Numbers are not used again, so that a
 	// job file that names one never gets other data.
 	Last int `json:"last"`
+	// Labels lists those that workers must have to train on any version, separated by commas.
+	Labels string `json:"labels,omitempty"`
 	// Versions is empty if the dataset was removed, which happened at RemovedAt.
 	Versions  []DataVersion `json:"versions,omitempty"` // by number, ascending
 	RemovedAt time.Time     `json:"removed_at,omitzero"`
@@ -94,7 +98,7 @@ func (s *State) DataRemoved(ref string) bool {
 // DataUsers returns the ids of the jobs, then of the searches, that have not ended and use a version,
 // oldest first.
 func (s *State) DataUsers(ref string) (ids []string) {
-	for _, j := range s.Jobs() {
+	for _, j := range s.Recent() {
 		if j.Data == ref && !j.Phase.Ended() {
 			ids = append(ids, j.ID)
 		}
@@ -108,7 +112,7 @@ func (s *State) DataUsers(ref string) (ids []string) {
 }
 
 // AddData registers files as the newest version of a dataset. If they are the newest already,
-// nothing changes. Apply returns the version's DataRef.
+// only the labels change. Apply returns the version's DataRef.
 type AddData struct {
 	Name  string `json:"name"`
 	Root  string `json:"root"`
@@ -117,6 +121,8 @@ type AddData struct {
 	By    string `json:"by,omitempty"`
 	// Own refuses to add a version to a name that another user added first, with ErrOwner.
 	Own bool `json:"own,omitempty"`
+	// Labels, if not nil, replaces those of the dataset. Jobs that use it gain the new ones, and lose none.
+	Labels *string `json:"labels,omitempty"`
 }
 
 func (*AddData) kind() string { return "add_data" }
@@ -126,6 +132,10 @@ func (o *AddData) apply(s *State, c Command) (string, error) {
 		return "", fmt.Errorf("%w: dataset %q with root %q", ErrInvalid, o.Name, o.Root)
 	}
 	if v, err := s.DataVersion(o.Name, 0); err == nil && v.Root == o.Root {
+		if err := o.owns(s); o.Labels != nil && err != nil {
+			return "", err
+		}
+		o.relabel(s)
 		return DataRef(o.Name, v.Number), nil
 	}
 	if err := o.Allowed(s); err != nil {
@@ -139,7 +149,33 @@ func (o *AddData) apply(s *State, c Command) (string, error) {
 	d.RemovedAt = time.Time{}
 	d.Versions = append(slices.Clip(d.Versions), DataVersion{Number: d.Last, Root: o.Root, Files: o.Files, Bytes: o.Bytes, AddedAt: c.At, By: o.By})
 	s.data[o.Name] = &d
+	o.relabel(s)
 	return DataRef(o.Name, d.Last), nil
+}
+
+// relabel gives the dataset and its jobs the labels of o.
+func (o *AddData) relabel(s *State) {
+	if o.Labels == nil {
+		return
+	}
+	d := *s.data[o.Name]
+	d.Labels, s.data[o.Name] = *o.Labels, &d
+	for _, old := range s.Recent() {
+		if strings.HasPrefix(old.Data, o.Name+"@") && !labels.Contains(old.Labels, d.Labels) {
+			j := *old
+			j.Labels = labels.Union(j.Labels, d.Labels)
+			s.put(&j)
+		}
+	}
+}
+
+// DataLabels returns the labels that the dataset with this name or DataRef requires.
+func (s *State) DataLabels(ref string) string {
+	name, _, _ := strings.Cut(ref, "@")
+	if d := s.data[name]; d != nil {
+		return d.Labels
+	}
+	return ""
 }
 
 // Allowed returns why another version may not be added, whatever its files are.
@@ -151,6 +187,11 @@ func (o *AddData) Allowed(s *State) error {
 	if all >= MaxDataVersions {
 		return fmt.Errorf("%w: the cluster has %d versions of datasets; remove some first", ErrPhase, all)
 	}
+	return o.owns(s)
+}
+
+// owns returns ErrOwner if the dataset is another user's.
+func (o *AddData) owns(s *State) error {
 	d := s.data[o.Name]
 	if !o.Own || d == nil || len(d.Versions) == 0 {
 		return nil
@@ -187,7 +228,7 @@ func (o *RemoveData) apply(s *State, c Command) (string, error) {
 		}
 	}
 	if d.Versions = kept; len(kept) == 0 {
-		d.RemovedAt = c.At
+		d.RemovedAt, d.Labels = c.At, ""
 	}
 	s.data[o.Name] = &d
 	s.forgetData()

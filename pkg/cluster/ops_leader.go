@@ -34,6 +34,8 @@ type Start struct {
 	Orderly bool `json:"orderly,omitempty"`
 	// Try begins a trial without a worker, which stays out at most until SuspendUntil.
 	Try *Trial `json:"try,omitempty"`
+	// Turn begins a turn, with its Due and Overdue.
+	Turn *Turn `json:"turn,omitempty"`
 }
 
 func (*Start) kind() string { return "start" }
@@ -99,6 +101,9 @@ func (j *Job) begin(c Command, o *Start) {
 	j.dropWarnings(o.Members)
 	if j.HeldAt = (time.Time{}); o.Restore {
 		j.Reached = j.floorCursor()
+	}
+	if j.Turn.Saving = false; o.Turn != nil {
+		j.Turn = Turn{Due: o.Turn.Due, Overdue: o.Turn.Overdue, Began: c.At, Ended: j.Turn.Ended}
 	}
 	j.Phase, j.Reason = Running, o.Reason
 	j.Generation, j.GenerationAt = o.Generation, c.At

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/base/cost"
+	"github.com/lockstep-ml/lockstep/internal/base/labels"
 )
 
 // The operations that users ask for.
@@ -38,6 +39,9 @@ type Submit struct {
 	Baseline map[string]float64 `json:"baseline,omitempty"`
 	// Naive holds the metrics of the naive forecast if the data is a time series.
 	Naive map[string]float64 `json:"naive,omitempty"`
+
+	// Labels lists those that its workers must have, separated by commas.
+	Labels string `json:"labels,omitempty"`
 
 	Lanes         int   `json:"lanes"`
 	MinWorkers    int   `json:"min_workers"`
@@ -105,15 +109,19 @@ func (o *Submit) queue(s *State, c Command) (string, error) {
 	if err := s.admits(o.Owner, o.MinWorkers); err != nil {
 		return "", err
 	}
-	s.last++
-	s.retire()
+	if err := s.AllowsPriority(o.Owner, o.Priority); err != nil && o.Search == "" { // trials of a search go on at the limit
+		return "", err
+	}
+	if s.last++; c.version1 {
+		s.retireAsVersion1()
+	}
 	j := &Job{
 		ID: fmt.Sprintf("%s-%d", o.Name, s.last), Name: o.Name, Number: s.last,
 		Priority: o.Priority, RequestID: o.RequestID, Owner: o.Owner, Search: o.Search,
 		Spec: o.Spec, Settings: o.Settings, Data: o.Data, DataRoot: o.DataRoot, TrainManifest: o.TrainManifest, TestManifest: o.TestManifest, ValidationManifest: o.ValidationManifest, Naive: o.Naive, Baseline: o.Baseline, About: o.About,
 		Lanes: o.Lanes, MinWorkers: o.MinWorkers, MaxWorkers: o.MaxWorkers,
 		Epochs: o.Epochs, StepsPerEpoch: o.StepsPerEpoch, Records: o.Records, Parameters: o.Parameters,
-		Shards: o.Shards, Cost: o.Cost, Verifies: o.Verifies, MemoryAdvice: o.MemoryAdvice,
+		Shards: o.Shards, Cost: o.Cost, Verifies: o.Verifies, MemoryAdvice: o.MemoryAdvice, Labels: labels.Union(o.Labels, s.DataLabels(o.Data)),
 		Phase: Queued, Reason: "queued", SubmittedAt: c.At, Provenance: Provenance{VerifyAll: o.VerifyAll},
 	}
 	j.Key = j.ID
@@ -138,24 +146,6 @@ func (o *Submit) repeat(j *Job) (string, error) {
 	}
 	return "", fmt.Errorf("%w: request id %.100q already queued %s, whose job file, data or owner differ: use a new request id, or an empty one",
 		ErrInvalid, o.RequestID, j.ID)
-}
-
-// retire drops the oldest ended job if there are more than MaxEnded.
-func (s *State) retire() {
-	var oldest *Job
-	ended := 0
-	for _, j := range s.jobs {
-		if !j.Phase.Ended() || s.searching(j) || s.winner(j) {
-			continue
-		}
-		ended++
-		if oldest == nil || j.Number < oldest.Number {
-			oldest = j
-		}
-	}
-	if ended > MaxEnded {
-		s.forget(oldest)
-	}
 }
 
 // Cancel ends a job, or a search with its jobs. Cancelling it again is not an error, but one that
@@ -266,16 +256,18 @@ func (j *Job) forget(c Command, o *Resume) {
 // error, because the leader may fail before it has answered.
 type Delete struct {
 	Job string `json:"job"`
+	// KeepBest deletes a search with only those of its jobs that have lost it.
+	KeepBest bool `json:"keep_best,omitempty"`
 }
 
 func (*Delete) kind() string { return "delete" }
 
 func (o *Delete) apply(s *State, _ Command) (string, error) {
 	if h := s.searches[o.Job]; h != nil {
-		return s.deleteSearch(h)
+		return s.deleteSearch(h, o.KeepBest)
 	}
 	j, err := s.Job(o.Job)
-	if err != nil && slices.ContainsFunc(s.deleted, func(key string) bool { return key == o.Job || idOf(key) == o.Job }) {
+	if err != nil && s.wasDeleted(o.Job) {
 		return o.Job, nil
 	}
 	if err != nil {

@@ -36,6 +36,9 @@ func (o *Progress) apply(s *State, c Command) (string, error) {
 		if err := j.current(o.Generation); err != nil {
 			return err
 		}
+		if t := &j.Turn; !t.Began.IsZero() && t.Trains.IsZero() && o.Cursor.Compare(j.Cursor) > 0 {
+			t.Trains = c.At
+		}
 		j.clock(c.At, o.Cursor)
 		j.advance(o.Cursor)
 		j.extend(o.History)
@@ -138,7 +141,7 @@ func (o *Saved) apply(s *State, c Command) (string, error) {
 		if !slices.Contains(k.Workers, o.Worker) {
 			k.Workers = append(slices.Clone(k.Workers), o.Worker)
 		}
-		if !k.Complete && k.heldByAll(j.Members) {
+		if !k.Complete && (k.heldByAll(j.Members) || j.Turn.Saving) { // members may stop a step apart
 			k.Complete = true
 			j.append(Event{At: c.At, Node: c.Node, Routine: true,
 				Message: fmt.Sprintf("checkpoint at %s registered, sha256 %.12s, %d bytes", k.Cursor, k.SHA256, k.Bytes)})
@@ -207,7 +210,7 @@ func (o *Broken) apply(s *State, c Command) (string, error) {
 		if err := j.current(o.Generation); err != nil {
 			return err
 		}
-		if len(j.Blames) >= maxBlames || slices.ContainsFunc(j.Blames, func(b Blame) bool {
+		if j.Turn.Saving || len(j.Blames) >= maxBlames || slices.ContainsFunc(j.Blames, func(b Blame) bool {
 			return b.Worker == o.Blame.Worker && b.Suspect == o.Blame.Suspect
 		}) {
 			return nil

@@ -39,14 +39,20 @@ func (p *planner) place(j *Job) {
 		p.giveUp(j)
 		return
 	}
-	switch chosen, reason = p.prioritize(j, chosen, reason); {
+	switch {
 	case chosen != nil:
 		p.launch(j, chosen, out, fault, reason)
-	case len(offer) >= p.need(j) && p.rewinds(j):
+	case j.Phase.Holds() && p.unwelcome(j) != "":
+		p.suspend(j, "because "+p.unwelcome(j))
+	case (len(offer) >= p.need(j) || p.share[j.ID] > 0) && p.rewinds(j):
 		p.decisions = append(p.decisions, Decision{j.ID, "continues " + j.remaining(), &Rewind{Job: j.ID, Generation: j.Generation}})
 	default:
 		p.keep(j, nil)
+		if j.Turn.Began.IsZero() && !j.Turn.Ended.IsZero() {
+			reason = "suspended, " + reason
+		}
 		p.hold(j, fault, reason)
+		p.makeRoom(j)
 	}
 }
 
@@ -91,7 +97,7 @@ func (p *planner) start(j *Job, chosen []Worker, suspend []string, reason string
 	for _, w := range chosen {
 		last = max(last, w.Joined[j.Key])
 	}
-	op := &Start{Job: j.ID, Generation: last + 1, Edition: p.edition, Reason: reason, Suspend: suspend, Restore: p.restores(j, chosen), Orderly: p.sound[j.ID]}
+	op := &Start{Job: j.ID, Generation: last + 1, Edition: p.edition, Reason: reason, Suspend: suspend, Restore: p.restores(j, chosen), Orderly: p.sound[j.ID], Turn: p.newTurn(j)}
 	if op.Restore {
 		op.Reason += "; fetches the copy of the checkpoint at " + j.Floor().Cursor.String()
 	}

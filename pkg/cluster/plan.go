@@ -27,6 +27,11 @@ type Worker struct {
 	// Ready is the key of the job whose invitation it has answered, at ReadyAt.
 	Ready   string
 	ReadyAt time.Time
+	// Vacated is the key of the suspended job that it has saved and left, in VacatedGeneration.
+	Vacated           string
+	VacatedGeneration uint64
+	// Labels lists its labels, separated by commas.
+	Labels string
 	// Memory is the bytes that it may use, and Speed the operations per second of each of its Threads.
 	// Each is 0 if unknown.
 	Memory  int64
@@ -46,9 +51,10 @@ type View struct {
 	Workers []Worker
 	// Draining lists the workers that stop, and may still hand over a state.
 	Draining []string
-	// KeepFor is how long jobs are kept after they have ended; 0 means until there are more than
-	// MaxEnded.
+	// KeepFor is how long jobs are kept after they have ended; 0 keeps those that have succeeded for ever.
 	KeepFor time.Duration
+	// TimeSlice is the length of a turn; 0 means DefaultTimeSlice.
+	TimeSlice time.Duration
 }
 
 // Decision is an operation that the leader should propose, and why.
@@ -72,26 +78,24 @@ func (d Decision) String() string {
 	return b.String() + ": " + d.Reason
 }
 
-// Plan decides what to do now. Jobs are served by priority, then users take turns, then age counts:
+// Plan decides what to do now. Jobs are served by priority, then users take turns, then age counts (see order):
 //
-//  1. A running job keeps its members while all are alive and its ring is intact. Otherwise its
+//  1. A running job keeps its members while all are alive and welcome, and its ring is intact. Otherwise its
 //     next generation consists of the remaining members, and of free workers if it needs them.
 //  2. A queued or waiting job starts when enough workers are free for workers.min and its memory.
 //     It prefers its old members, then workers that hold its state, then the fastest others, and
-//     last those that a waiting job further down the queue has reserved. A job that cannot
-//     start blocks only jobs of lower priority, and only while it waits for running jobs
-//     to free workers (see prioritize).
-//  3. Users with jobs of the same priority share the workers equally, and jobs of higher priority get
-//     all but the minimum of others: running jobs give workers up for them (see shares).
-//     Workers that are still free are invited to running jobs that they make faster (see useful),
-//     and join when they are ready.
+//     last those that a waiting job further down the queue, or one that has waited long, has reserved.
+//  3. Users with jobs of the same priority share the workers equally, and jobs of higher priority get all that they
+//     can use (see shares). Running jobs give workers up for them, or are suspended (see makeRoom).
+//     Workers that are still free go to jobs without a share, or are invited to running jobs that they
+//     make faster (see useful), and join when they are ready.
 //  4. The lanes of a running job move from slow workers to fast ones. Workers leave the job
 //     if the others are faster without them, because they compute slowly or links are slow.
 //  5. The members of a job are in the order in which slow links carry least.
 //
 // An intact generation changes only after it has made progress (see rested).
 //
-// Jobs and searches that ended longer ago than View.KeepFor are deleted, by the time that leaders counted (see Pass).
+// Jobs and searches that have ended are archived or deleted (see retain), by the time that leaders counted (see Pass).
 //
 // A job with a complete checkpoint starts only with a worker whose state is at
 // least as advanced, or from a durable copy. If neither turns up, it goes back to an older one (see Rewind).
@@ -102,58 +106,76 @@ func Plan(s *State, v View) []Decision {
 		return nil
 	}
 	p := newPlanner(s, v)
-	var queue, open []*Job
-	for _, j := range p.jobs {
-		if !j.Phase.Ended() {
-			queue = append(queue, j)
-		} else if s.searches[j.Search] == nil {
-			p.expire(j.ID, j.EndedAfter, v.KeepFor)
-		}
-	}
-	p.cleanSearches(v.KeepFor)
-	p.takeTurns(queue, p.jobs)
+	p.retain(v.KeepFor)
+	queue := p.order()
 	p.share = p.shares(queue)
+	var entitled, others []*Job
 	for _, j := range queue {
+		if j.Phase.Holds() && len(p.owned[j.ID]) > 0 {
+			p.occupants = append(p.occupants, j)
+		}
 		switch {
+		case j.Turn.Saving:
+			p.saving[j.ID] = true
+			p.vacate(j)
 		case j.Phase == Running && p.reclaims(j): // before another job gets the worker
 			return []Decision{{j.ID, "a worker has returned with a newer checkpoint", &Reclaim{Job: j.ID}}}
 		case j.Phase == Running && p.fault(j) == "":
 			p.intact, p.sound[j.ID] = append(p.intact, j), true
-		case j.Phase == Waiting && len(p.owned[j.ID]) > 0:
-			p.behind = append(p.behind, j)
-			fallthrough
+		case p.share[j.ID] > 0 || p.active[j.ID]:
+			entitled = append(entitled, j)
 		default:
-			open = append(open, j)
+			others = append(others, j)
 		}
 	}
+	p.waiting = slices.DeleteFunc(slices.Clone(p.occupants), func(j *Job) bool { return j.Phase != Waiting || j.Turn.Saving })
 	p.donors = slices.Clone(p.intact)
-	for _, j := range open {
-		if len(p.behind) > 0 && p.behind[0] == j {
-			p.behind = p.behind[1:]
-		}
-		p.place(j)
+	for _, j := range p.intact {
+		p.evict(j)
 	}
+	p.enforceQuotas(queue)
+	p.placeAll(entitled)
+	p.growAll(true)
+	p.placeAll(others)
+	p.growAll(false)
 	p.improve()
 	for _, j := range queue {
-		p.invite(j)
+		if !p.saving[j.ID] {
+			p.invite(j)
+		}
 	}
 	return p.decisions
 }
 
-// improve decides on voluntary changes of the jobs whose generations are intact.
-func (p *planner) improve() {
-	poorest := slices.Clone(p.intact)
-	slices.SortStableFunc(poorest, func(a, b *Job) int {
-		return cmp.Or(cmp.Compare(b.Priority, a.Priority), cmp.Compare(p.busy[a.Owner], p.busy[b.Owner]))
-	})
-	for _, fair := range []bool{true, false} {
-		for _, j := range poorest {
-			if p.started[j.ID] == nil {
-				p.grow(j, fair)
-			}
+// placeAll decides on jobs that have no intact generation.
+func (p *planner) placeAll(jobs []*Job) {
+	for _, j := range jobs {
+		if !p.saving[j.ID] {
+			p.place(j)
 		}
 	}
+}
+
+// growAll offers workers to the running jobs, first to those of the users who have the fewest; see grow.
+func (p *planner) growAll(fair bool) {
+	poorest := slices.Clone(p.intact)
+	slices.SortStableFunc(poorest, func(a, b *Job) int { return cmp.Or(p.byPriority(a, b), cmp.Compare(p.busy[a.Owner], p.busy[b.Owner])) })
+	for _, j := range poorest {
+		if p.started[j.ID] != nil || p.saving[j.ID] {
+			continue
+		}
+		if p.grow(j, fair); fair {
+			p.makeRoomToGrow(j)
+		}
+	}
+}
+
+// improve decides on voluntary changes of the jobs whose generations are intact.
+func (p *planner) improve() {
 	for _, j := range p.intact {
+		if p.saving[j.ID] {
+			continue
+		}
 		if p.join(j); p.started[j.ID] == nil && !p.avoid(j) {
 			p.balance(j)
 			p.resize(j)
@@ -161,20 +183,13 @@ func (p *planner) improve() {
 	}
 }
 
-// expire deletes a job or a search that has ended if it is old enough.
-func (p *planner) expire(id string, endedAfter, keep time.Duration) {
-	if keep <= 0 || p.state.passed-endedAfter < keep {
-		return
-	}
-	p.decisions = append(p.decisions, Decision{id, fmt.Sprintf("it ended more than %s ago", keep), &Delete{Job: id}})
-}
-
 // planner is the working state of one call of Plan.
 type planner struct {
 	pool
 	state       *State
-	jobs        []*Job // all, by priority and age
+	jobs        []*Job // those that are not archived, oldest first
 	now         time.Time
+	slice       time.Duration // see View.TimeSlice
 	edition     uint32
 	draining    []string // see View
 	faulty      []string // quarantined workers, which do not count as alive
@@ -184,13 +199,18 @@ type planner struct {
 	smallest, ample Worker            // can hold no more, and no fewer, lanes than any worker
 	needs           map[string]int    // caches need
 	requires        map[string]Cursor // caches required
+	welcomed        map[string]int    // caches suitable, by labels
 
-	share  map[string]int  // job -> the workers that it should have
-	intact []*Job          // running jobs without a fault, in the order of the queue
-	sound  map[string]bool // the same as a set
-	donors []*Job          // those of them that may have more than their share
-	behind []*Job          // waiting jobs with workers, further down the queue than the one that is being placed
-	urgent *Job            // jobs of lower priority must not start before it; see prioritize
+	standings map[*Job]*standing // of the jobs that have not ended
+	share     map[string]int     // job -> the workers that it should have
+	intact    []*Job             // running jobs without a fault, in the order of the queue
+	sound     map[string]bool    // the same as a set
+	donors    []*Job             // those of them that may have more than their share
+
+	occupants []*Job          // running and waiting jobs with workers, in the order of the queue
+	waiting   []*Job          // those of them that wait
+	saving    map[string]bool // those that are being suspended
+	claimed   map[string]*Job // worker -> the job that waits for it; see makeRoom
 
 	started   map[string]*Start        // job -> its new generation
 	placed    map[string]bool          // the members of those generations
@@ -202,8 +222,9 @@ type planner struct {
 
 func newPlanner(s *State, v View) *planner {
 	p := &planner{
-		state: s, jobs: s.queue(), now: v.Now, edition: v.Edition, draining: v.Draining,
+		state: s, jobs: s.Recent(), now: v.Now, slice: cmp.Or(v.TimeSlice, DefaultTimeSlice), edition: v.Edition, draining: v.Draining,
 		needs: map[string]int{}, requires: map[string]Cursor{}, sound: map[string]bool{},
+		welcomed: map[string]int{}, standings: map[*Job]*standing{}, saving: map[string]bool{}, claimed: map[string]*Job{},
 		started: map[string]*Start{}, placed: map[string]bool{}, giving: map[string]int{}, leaving: map[string]time.Duration{},
 	}
 	workers := make([]Worker, 0, len(v.Workers))

@@ -136,6 +136,14 @@ func (p *pool) activate(j *Job) {
 	}
 }
 
+// deactivate undoes activate.
+func (p *pool) deactivate(j *Job) {
+	if p.active[j.ID] {
+		p.active[j.ID] = false
+		p.busy[j.Owner] -= len(p.owned[j.ID])
+	}
+}
+
 // reserve gives a worker to a job, or frees it if j is nil.
 func (p *pool) reserve(w Worker, j *Job) {
 	old, rank := p.owner[w.ID], p.rank[w.ID]

@@ -34,11 +34,11 @@ func (d *commandGenerator) history() []EpochResult {
 }
 
 func (d *commandGenerator) view() View {
-	v := View{Now: d.now, Settled: d.IntN(10) > 0}
+	v := View{Now: d.now, Settled: d.IntN(10) > 0, TimeSlice: time.Duration(d.IntN(3)) * time.Second}
 	for i := range 6 {
 		if d.IntN(4) > 0 {
 			v.Workers = append(v.Workers, Worker{ID: fmt.Sprintf("w%d", i), Address: fmt.Sprint("a", d.IntN(3)), Incarnation: fmt.Sprint(d.IntN(5) / 4),
-				Memory: d.Int64N(10), Speed: float64(d.IntN(3)) * 1e9, Ready: fmt.Sprint("j-", d.IntN(3)), ReadyAt: d.now.Add(-time.Minute),
+				Labels: []string{"", "x"}[d.IntN(2)], Memory: d.Int64N(10), Speed: float64(d.IntN(3)) * 1e9, Ready: fmt.Sprint("j-", d.IntN(3)), ReadyAt: d.now.Add(-time.Minute),
 				Connected: d.IntN(5) > 0, Held: map[string]Cursor{"j-1": d.cursor(), "j-2": d.cursor()}, Network: d.network()})
 		}
 	}
@@ -63,11 +63,11 @@ func (d *commandGenerator) op(s *State) Op {
 			generation += d.Uint64N(3) - 1
 		}
 	}
-	switch d.IntN(21) {
+	switch d.IntN(24) {
 	case 0:
 		if len(jobs) < 4 {
 			o := &Submit{RequestID: fmt.Sprint(d.IntN(6)), Name: "j", Priority: d.IntN(3), Lanes: d.IntN(9), MinWorkers: d.IntN(3), MaxWorkers: d.IntN(5), Epochs: 2, StepsPerEpoch: 20,
-				Data: []string{"", "d0@1", "d1@2"}[d.IntN(3)], Owner: []string{"", "anna", "anna", "ben"}[d.IntN(4)], Verifies: d.IntN(2) == 0}
+				Data: []string{"", "d0@1", "d1@2"}[d.IntN(3)], Owner: []string{"", "anna", "anna", "ben"}[d.IntN(4)], Verifies: d.IntN(2) == 0, Labels: []string{"", "", "x"}[d.IntN(3)]}
 			o.Cost = cost.Job{Lanes: o.Lanes, Forward: float64(d.IntN(3)) * 1e9, Bytes: 1e8, Memory: cost.NewMemory(o.Lanes, func(lanes int) float64 { return float64(lanes + 1) }, 0)}
 			return o
 		}
@@ -88,6 +88,15 @@ func (d *commandGenerator) op(s *State) Op {
 		return &Cancel{Job: id}
 	case 12:
 		return &Resume{Job: id, Present: []string{d.worker()}}
+	case 20:
+		return &Drain{Workers: []string{d.worker()}, Return: d.IntN(3) > 0}
+	case 21:
+		return &Archive{Job: id}
+	case 22:
+		if d.IntN(2) == 0 {
+			return &Vacate{Job: id, Generation: generation}
+		}
+		return &Preempt{Job: id, Generation: generation, Orderly: d.IntN(2) == 0}
 	case 19:
 		return &Invite{Job: id, Workers: []Invitation{{Worker: d.worker(), Incarnation: "0"}, {Worker: d.worker(), Incarnation: "0", At: d.now, Busy: time.Minute}}}
 	case 18:
@@ -101,7 +110,7 @@ func (d *commandGenerator) op(s *State) Op {
 	case 15:
 		return &RemoveData{Name: fmt.Sprint("d", d.IntN(2)), Version: d.IntN(4)}
 	case 16:
-		return &Restrict{User: []string{"", "anna"}[d.IntN(2)], Remove: d.IntN(5) == 0, Limit: Limit{Workers: new(d.IntN(6) - 1), Jobs: new(d.IntN(4))}}
+		return &Restrict{User: []string{"", "anna"}[d.IntN(2)], Remove: d.IntN(5) == 0, Limit: Limit{Workers: new(d.IntN(6) - 1), Jobs: new(d.IntN(4)), Priority: new(d.IntN(4) - 1)}}
 	}
 	return &Hold{Job: id, Generation: generation, Reason: "because"}
 }
@@ -192,7 +201,7 @@ func checkStep(t *testing.T, before, after *State, refusal error) {
 			if j.Generation < old.Generation {
 				t.Fatalf("%s: generation %d after %d", j.ID, j.Generation, old.Generation)
 			}
-			if j.Cursor.Compare(old.Cursor) < 0 || len(j.History) < len(old.History) {
+			if j.Cursor.Compare(old.Cursor) < 0 || Epochs(j.History) < Epochs(old.History) {
 				t.Fatalf("%s went back: %v %v", j.ID, old.Cursor, j.Cursor)
 			}
 		}
@@ -280,4 +289,29 @@ func checkMemory(t *testing.T, seed uint64, j *Job, v View) {
 			}
 		}
 	}
+}
+
+// settle plans and applies the decisions, as log entries, until there are none.
+func settle(tb testing.TB, s *State, v View) (decisions int) {
+	for range 10 {
+		round := Plan(s, v)
+		if decisions += len(round); len(round) == 0 {
+			return decisions
+		}
+		for _, d := range round {
+			entry, err := Command{At: v.Now, Node: "c1", Op: d.Op}.Encode()
+			if err != nil {
+				tb.Fatal(err)
+			}
+			c, err := Decode(entry)
+			if err == nil {
+				_, err = s.Apply(c)
+			}
+			if err != nil {
+				tb.Fatal(d, ": ", err)
+			}
+		}
+	}
+	tb.Fatal("Plan does not come to rest")
+	return 0
 }

@@ -9,5 +9,5 @@ import (
 // IsRecommender reports whether the job's model holds the items of every user in its data.
 func (j *Job) IsRecommender() bool {
 	var m shard.Manifest
-	return json.Unmarshal(j.TrainManifest, &m) == nil && m.Fit.Interactions != nil
+	return j.Recommender || json.Unmarshal(j.TrainManifest, &m) == nil && m.Fit.Interactions != nil
 }

@@ -106,31 +106,6 @@ func (c crowdScenario) prepare(tb testing.TB) (*State, View) {
 	return s, v
 }
 
-// settle plans and applies the decisions, as log entries, until there are none.
-func settle(tb testing.TB, s *State, v View) (decisions int) {
-	for range 10 {
-		round := Plan(s, v)
-		if decisions += len(round); len(round) == 0 {
-			return decisions
-		}
-		for _, d := range round {
-			entry, err := Command{At: v.Now, Node: "c1", Op: d.Op}.Encode()
-			if err != nil {
-				tb.Fatal(err)
-			}
-			c, err := Decode(entry)
-			if err == nil {
-				_, err = s.Apply(c)
-			}
-			if err != nil {
-				tb.Fatal(d, ": ", err)
-			}
-		}
-	}
-	tb.Fatal("Plan does not come to rest")
-	return 0
-}
-
 // BenchmarkSchedule measures all rounds of planning and applying that 1,000 new jobs take on 1,000 workers.
 func BenchmarkSchedule(b *testing.B) {
 	for _, c := range crowdScenarios {

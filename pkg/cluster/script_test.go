@@ -18,18 +18,19 @@ import (
 // that change the state or the view, then "----" and the decisions of Plan. Each
 // block plans, applies the decisions and plans again until nothing is left to decide.
 //
-//	submit NAME [min=1] [max=8] [lanes=8] [priority=0] [owner=USER] [verify=1] [COST]
+//	submit NAME [min=1] [max=8] [lanes=8] [priority=0] [owner=USER] [verify=1] [labels=A,B] [COST]
 //	                 COST is work=GFLOP per step, bytes=MB per all-reduce, lane=MB of memory per lane
-//	limit [USER] [workers=N] [jobs=N] [remove]
-//	up W[@INCARNATION] [at=HOST] [memory=MB] [threads=N] [speed=GFLOPS] [JOB=EPOCH/STEP[@GENERATION] …]
+//	limit [USER] [workers=N] [jobs=N] [priority=N] [remove]
+//	up W[@INCARNATION] [at=HOST] [memory=MB] [threads=N] [speed=GFLOPS] [labels=A,B] [JOB=EPOCH/STEP[@GENERATION] …]
 //	                 worker is alive and holds these states
-//	slow W…          they answer invitations only at "ready W…"; others do so at once
+//	slow W…          they answer invitations and suspensions only at "ready W…"; others do so at once
 //	manual JOB       it makes only the progress that the script names; others make their first step at "wait"
 //	holds W JOB EPOCH/STEP   the worker has this state
 //	down W…          worker is lost            away W…  its stream broke a moment ago
 //	pace W JOB N     worker computes N records per second in the job's current generation
 //	network JOB STEPS WAITING [W-W=MS …]   all members measured STEPS per second, a share of
 //	                 WAITING, and the time of a probe between two workers in ms (others: 1)
+//	waits W WAITING  one member measured another share
 //	wait DURATION    time passes               unsettled | settled
 //	clock DURATION   the leader's clock jumps
 //	keep DURATION    ended jobs are kept so long
@@ -39,7 +40,8 @@ import (
 //	mismatch JOB W…  one worker was outvoted, or several are suspects
 //	draining [W…]    these workers stop        upgrade   the edition rises
 //	show JOB         prints the job's phase and reason after planning
-//	unused JOB       prints why workers stay free
+//	unused JOB       prints why workers stay free      why  prints why jobs are slow
+//	drain W…         undrain W…
 type script struct {
 	t        *testing.T
 	state    *State
@@ -98,7 +100,7 @@ func (s *script) run(text string) string {
 		case line == "":
 			expected = false
 			fmt.Fprintln(&s.out)
-		case expected, strings.HasPrefix(line, "# refused"):
+		case expected, strings.HasPrefix(line, "# refused"), strings.HasPrefix(line, "# slow:"):
 		default:
 			fmt.Fprintln(&s.out, line)
 			if !strings.HasPrefix(line, "#") {
@@ -131,7 +133,7 @@ func (s *script) plan() {
 		if err != nil {
 			s.t.Fatal(err)
 		}
-		fmt.Fprintf(&s.out, "%s is %s at generation %d: %s\n", id, j.Phase, j.Generation, j.Reason)
+		fmt.Fprintf(&s.out, "%s is %s at generation %d: %s\n", id, j.Phase, j.Generation, j.WithOccupants(func() string { return Occupants(s.state.Recent()) }))
 	}
 	for _, id := range s.unused {
 		fmt.Fprintf(&s.out, "%s: %s\n", id, Unused(s.state, s.view(), id))
@@ -172,19 +174,18 @@ func (s *script) do(f []string) {
 	case "submit":
 		n := func(key string, def int) int { return option(f[2:], key, def) }
 		op = &Submit{Name: f[1], Cost: scriptCost(f), Verifies: n("verify", 0) == 1, MemoryAdvice: "use a smaller model", Priority: n("priority", 0), Lanes: n("lanes", 8), MinWorkers: n("min", 1),
-			MaxWorkers: n("max", 8), Epochs: 3, StepsPerEpoch: 100, VerifyAll: n("verify", 0) == 1, Owner: word(f, "owner")}
+			MaxWorkers: n("max", 8), Epochs: 3, StepsPerEpoch: 100, VerifyAll: n("verify", 0) == 1, Owner: word(f, "owner"), Labels: word(f, "labels")}
 	case "limit":
-		o := &Restrict{Remove: slices.Contains(f, "remove")}
-		if !strings.Contains(arg(1), "=") {
-			o.User = arg(1)
-		}
-		if word(f, "workers") != "" {
-			o.Limit.Workers = new(option(f, "workers", 0))
-		}
-		if word(f, "jobs") != "" {
-			o.Limit.Jobs = new(option(f, "jobs", 0))
-		}
-		op = o
+		op = restriction(f)
+	case "drain", "undrain":
+		op = &Drain{Workers: f[1:], Return: f[0] == "undrain"}
+	case "waits":
+		w := s.workers[f[1]]
+		fraction, _ := strconv.ParseFloat(f[2], 64)
+		w.Network.Waiting = time.Duration(fraction * float64(w.Network.Time))
+		s.workers[f[1]] = w
+	case "why":
+		fmt.Fprintln(&s.out, "# slow:", Slow(s.state, s.view()))
 	case "up":
 		s.up(f)
 	case "down":
@@ -276,6 +277,23 @@ func (s *script) do(f []string) {
 			fmt.Fprintln(&s.out, "# refused:", err)
 		}
 	}
+}
+
+func restriction(f []string) *Restrict {
+	o := &Restrict{Remove: slices.Contains(f, "remove")}
+	if !strings.Contains(f[1], "=") {
+		o.User = f[1]
+	}
+	if word(f, "workers") != "" {
+		o.Limit.Workers = new(option(f, "workers", 0))
+	}
+	if word(f, "jobs") != "" {
+		o.Limit.Jobs = new(option(f, "jobs", 0))
+	}
+	if word(f, "priority") != "" {
+		o.Limit.Priority = new(option(f, "priority", 0))
+	}
+	return o
 }
 
 func (s *script) generation(id string) uint64 {

@@ -1,6 +1,8 @@
 package cluster
 
 import (
+	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -15,9 +17,10 @@ func (s *script) up(f []string) {
 	id, incarnation, _ := strings.Cut(f[1], "@")
 	w := Worker{ID: id, Address: id + ":1", Incarnation: incarnation + "i", Connected: true, Held: map[string]Cursor{}, Joined: map[string]uint64{}}
 	w.Memory, w.Threads, w.Speed = int64(option(f, "memory", 0))*1e6, option(f, "threads", 0), float64(option(f, "speed", 0))*1e9
+	w.Labels = word(f, "labels")
 	for _, h := range f[2:] {
 		job, at, _ := strings.Cut(h, "=")
-		if job == "memory" || job == "threads" || job == "speed" {
+		if job == "memory" || job == "threads" || job == "speed" || job == "labels" {
 			continue
 		}
 		if job == "at" {
@@ -31,10 +34,18 @@ func (s *script) up(f []string) {
 	s.workers[id] = w
 }
 
-// answer lets some workers answer their invitations. Those that have none forget their answer.
+// answer lets some workers answer their invitations, or save a suspended job. Those that have none forget their answer.
 func (s *script) answer(prepared func(worker string) bool) {
-	for id, w := range s.workers {
+	for _, id := range slices.Sorted(maps.Keys(s.workers)) {
+		w := s.workers[id]
 		j := s.state.jobs[s.state.reserved[id]]
+		if j != nil && j.Turn.Saving && serves(j, w) && prepared(id) {
+			if at, ok := w.Held[j.Key]; !ok || at.Compare(j.Reached) < 0 {
+				w.Held[j.Key] = j.Reached
+			}
+			w.Vacated, w.VacatedGeneration = j.Key, j.Generation
+			s.do([]string{"saved", j.ID, id, fmt.Sprintf("%d/%d", w.Held[j.Key].Epoch, w.Held[j.Key].Step)})
+		}
 		if j == nil || invitation(j, w) == nil {
 			w.Ready = ""
 		} else if w.Ready != j.Key && prepared(id) {

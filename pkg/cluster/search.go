@@ -18,13 +18,13 @@ import (
 //	                   +-------Cancel----> cancelled
 //
 // Each trial is recorded when it is chosen (RecordTrial), gets one job (Submit), and is recorded
-// again when it is done. No job of a search can be deleted while the search runs, and that of its
-// best trial is dropped automatically only after the search.
+// again when it is done. No job of a search can be deleted while the search runs. That of its
+// best trial is kept like any job that has succeeded.
 
 const (
 	// MaxTrials is the number of trials that a search may have, besides its baseline.
 	MaxTrials = 1000
-	// MaxEndedSearches is the number of ended searches that are kept; the oldest are dropped first.
+	// MaxEndedSearches is the number of ended searches that are kept; the earliest to end are dropped first.
 	MaxEndedSearches = 100
 )
 
@@ -95,12 +95,6 @@ func (s *State) searching(j *Job) bool {
 	return h != nil && !h.Phase.Ended()
 }
 
-// winner reports whether j trained the best model of a search that is still listed.
-func (s *State) winner(j *Job) bool {
-	h := s.searches[j.Search]
-	return h != nil && h.Best == j.ID
-}
-
 // StartSearch starts a search that has passed its checks. If one with the same request id exists,
 // Apply returns the id of that, or ErrInvalid if its owner or request differ.
 type StartSearch struct {
@@ -150,8 +144,8 @@ func (o *StartSearch) apply(s *State, c Command) (string, error) {
 	if n := s.limitOf(o.Owner).Jobs; n != nil && running >= *n {
 		return "", fmt.Errorf("%w: %s may have %s at once, and each running search needs one: %s", ErrLimit, o.Owner, count(*n, "job"), instead(*n, "cancel a search or wait for its end"))
 	}
-	for _, h := range ended[:max(len(ended)-MaxEndedSearches, 0)] {
-		delete(s.searches, h.ID)
+	for i := 0; c.version1 && i < len(ended)-MaxEndedSearches; i++ { // later versions decide that in Plan
+		delete(s.searches, ended[i].ID)
 	}
 	s.last++
 	id := fmt.Sprintf("%s-search-%d", o.Name, s.last)
@@ -241,29 +235,17 @@ func (s *State) endSearch(c Command, id string, p Phase, failure string) (string
 	})
 }
 
-// deleteSearch forgets a search that has ended, with those of its jobs that were not resumed.
-func (s *State) deleteSearch(h *Search) (string, error) {
+// deleteSearch forgets a search that has ended, with those of its jobs that have ended, or only with those that have lost it.
+func (s *State) deleteSearch(h *Search, keepBest bool) (string, error) {
 	if !h.Phase.Ended() {
 		return "", fmt.Errorf("%w: %s is %s; cancel it first", ErrPhase, h.ID, h.Phase)
 	}
 	for _, t := range h.Trials {
-		if j := s.jobs[t.Job]; j != nil && j.Phase.Ended() {
+		if j := s.jobs[t.Job]; j != nil && j.Phase.Ended() && (!keepBest || s.losing(j)) {
 			s.forget(j)
 		}
 	}
 	delete(s.searches, h.ID)
 	s.discard(h.ID) // so that the Delete may be repeated
 	return h.ID, nil
-}
-
-// cleanSearches deletes the searches that ended long enough ago. Their trials go with them.
-func (p *planner) cleanSearches(keep time.Duration) {
-	if keep <= 0 {
-		return
-	}
-	for _, h := range p.state.Searches() {
-		if h.Phase.Ended() {
-			p.expire(h.ID, h.EndedAfter, keep)
-		}
-	}
 }

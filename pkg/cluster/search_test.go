@@ -116,24 +116,6 @@ func TestSearchOwnsItsJobs(t *testing.T) {
 	s.do(&Delete{Job: id}, nil)
 }
 
-// Later jobs displace the trials of a search, but not its winner.
-func TestWinnerIsKept(t *testing.T) {
-	s := searchState{NewState(), t}
-	id := s.do(aSearch(""), nil)
-	s.do(&RecordTrial{Search: id}, nil)
-	s.do(&RecordTrial{Search: id, Trial: 1}, nil)
-	winner, loser := s.do(trialJob(id, 0), nil), s.do(trialJob(id, 1), nil)
-	s.do(&RecordTrial{Search: id, Done: true, Best: winner}, nil)
-	s.do(&RecordTrial{Search: id, Trial: 1, Done: true}, nil)
-	s.do(&EndSearch{Search: id}, nil)
-	for range MaxEnded + 2 {
-		s.do(&Cancel{Job: s.do(trialJob("", 0), nil)}, nil)
-	}
-	if s.jobs[winner] == nil || s.jobs[loser] != nil {
-		t.Errorf("the oldest job is %s, want %s without %s", s.Jobs()[0].ID, winner, loser)
-	}
-}
-
 // A search compares failed trials by their epochs, also those that no Progress has reported.
 func TestFailKeepsEpochs(t *testing.T) {
 	s := searchState{NewState(), t}

@@ -152,7 +152,7 @@ func (p *planner) useful(j *Job, workers []Worker, least int) int {
 // most returns how many workers j can profit from, if it gets the fastest of all besides its own.
 func (p *planner) most(j *Job) int {
 	if p.machines <= 1 || j.Cost.Forward == 0 || len(j.Members) == j.maxMembers() && j.Phase == Running {
-		return j.maxMembers()
+		return min(j.maxMembers(), p.suitable(j))
 	}
 	members, guests := p.membersAndGuests(j)
 	workers := append(slices.Clip(members), guests...)
@@ -160,7 +160,7 @@ func (p *planner) most(j *Job) int {
 		if len(workers) >= j.maxMembers() {
 			break
 		}
-		if p.owner[w.ID] != j {
+		if p.owner[w.ID] != j && p.welcome(j, w) {
 			workers = append(workers, w)
 		}
 	}

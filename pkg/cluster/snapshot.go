@@ -31,6 +31,8 @@ type snapshot struct {
 	Revoked []Revocation `json:"revoked,omitempty"`
 	// Searches has the hyperparameter searches, oldest first.
 	Searches []*Search `json:"searches,omitempty"`
+	// Drained has the workers that are out of service.
+	Drained map[string]bool `json:"drained,omitempty"`
 	// Tokens has the hashes of the tokens, and Joined the workers that have joined with one.
 	Tokens []Token        `json:"tokens,omitempty"`
 	Joined []JoinedWorker `json:"joined,omitempty"`
@@ -40,7 +42,7 @@ type snapshot struct {
 
 // Snapshot returns the state as bytes: equal states give equal bytes.
 func (s *State) Snapshot() ([]byte, error) {
-	b, err := json.Marshal(snapshot{snapshotVersion, s.last, s.mark, s.Jobs(), s.deleted, s.limits, s.allData(), s.faulty, s.passed, s.revoked, s.Searches(), s.tokens, s.joined, s.identities})
+	b, err := json.Marshal(snapshot{snapshotVersion, s.last, s.mark, s.Jobs(), s.deleted, s.limits, s.allData(), s.faulty, s.passed, s.revoked, s.Searches(), s.drained, s.tokens, s.joined, s.identities})
 	if err != nil {
 		return nil, fmt.Errorf("snapshot: %w", err)
 	}
@@ -48,11 +50,12 @@ func (s *State) Snapshot() ([]byte, error) {
 }
 
 // Clone returns a copy that commands applied to s later do not change. It costs
-// one pointer per job, dataset, search and reserved worker.
+// one pointer per recent job, dataset, search and reserved worker.
 func (s *State) Clone() *State {
 	c := &State{jobs: make(map[string]*Job, len(s.jobs)), last: s.last, mark: s.mark, deleted: s.deleted, limits: s.limits, data: maps.Clone(s.data), passed: s.passed}
 	c.faulty, c.revoked, c.searches, c.reserved = s.faulty, s.revoked, maps.Clone(s.searches), maps.Clone(s.reserved)
 	c.tokens, c.joined, c.identities = s.tokens, s.joined, s.identities
+	c.archive, c.drained = s.Archived(), s.drained
 	for id, j := range s.jobs {
 		c.jobs[id] = j
 	}
@@ -81,7 +84,7 @@ func Restore(r io.Reader) (*State, error) {
 	s := NewState()
 	s.last, s.mark, s.deleted, s.limits, s.passed = snap.Last, snap.Mark, snap.Deleted, snap.Limits, snap.Passed
 	s.faulty, s.revoked, s.tokens, s.joined = snap.Faulty, snap.Revoked, snap.Tokens, snap.Joined
-	s.identities = snap.Identities
+	s.identities, s.drained = snap.Identities, snap.Drained
 	for _, j := range snap.Jobs {
 		j.Key = cmp.Or(j.Key, j.ID)
 		s.put(j)

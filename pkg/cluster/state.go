@@ -1,10 +1,8 @@
 package cluster
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -16,8 +14,10 @@ import (
 const (
 	MaxEvents      = 200
 	MaxCheckpoints = 5
-	// MaxEnded is the number of ended jobs that are kept; the oldest are dropped first.
+	// MaxEnded is the number of succeeded jobs that are not archived, and the number of other ended jobs that are kept.
 	MaxEnded = 1000
+	// MaxJobs is the number of all jobs, the archived ones included, above which new ones are refused.
+	MaxJobs = 100_000
 	// maxDeleted is the number of deleted jobs whose keys are remembered.
 	maxDeleted = 10_000
 	maxBlames  = 64
@@ -80,6 +80,9 @@ type Job struct {
 	// About describes the network and the data for users, as JSON; empty for jobs of earlier releases.
 	About []byte `json:"about,omitempty"`
 
+	// Labels lists those that its workers must have, separated by commas. It gains those that its dataset gains.
+	Labels string `json:"labels,omitempty"`
+
 	Lanes         int   `json:"lanes"`
 	MinWorkers    int   `json:"min_workers"`
 	MaxWorkers    int   `json:"max_workers"`
@@ -110,6 +113,8 @@ type Job struct {
 	Invited []Invitation `json:"invited,omitempty"`
 	// Orderly means that the generation before the last one was intact; see Start.
 	Orderly bool `json:"orderly,omitempty"`
+	// Turn records when the job was last started and suspended.
+	Turn Turn `json:"turn,omitzero"`
 	// Timing and Calibration hold what was measured of the job's speed.
 	Timing      Timing      `json:"timing,omitzero"`
 	Calibration Calibration `json:"calibration,omitzero"`
@@ -160,6 +165,10 @@ type Job struct {
 	EndedAt     time.Time `json:"ended_at,omitzero"`
 	// EndedAfter is the time that leaders had counted when it ended (see Pass).
 	EndedAfter time.Duration `json:"ended_after,omitempty"`
+	// Archived means that only its model, job file and final results are left (see Archive). Recommender then
+	// stands for the manifest.
+	Archived    bool `json:"archived,omitempty"`
+	Recommender bool `json:"recommender,omitempty"`
 }
 
 // Member returns the member with this worker id, or nil.
@@ -187,7 +196,9 @@ func (j *Job) maxMembers() int { return min(j.MaxWorkers, j.Lanes) }
 // State is the replicated state. No other goroutine may use it while one calls
 // Apply.
 type State struct {
-	jobs map[string]*Job
+	jobs    map[string]*Job // those that are not archived
+	archive []*Job          // the others, by Number
+	drained map[string]bool // see Drain; never changed, only replaced
 	// reserved maps workers to the id of the job that has reserved them; put derives it from the jobs.
 	reserved map[string]string
 	last     uint64 // Number of the last job submitted
@@ -214,22 +225,30 @@ func NewState() *State {
 
 // Job returns the job with this id, or ErrNotFound.
 func (s *State) Job(id string) (*Job, error) {
-	if j, ok := s.jobs[id]; ok {
+	if j := s.find(id); j != nil {
 		return j, nil
 	}
 	if s.searches[id] != nil {
 		return nil, fmt.Errorf("job %q: %w: it is a search, which `lockstep searches %s` shows and `lockstep tune --attach %[3]s` follows", id, ErrNotFound, id)
 	}
+	if s.wasDeleted(id) {
+		return nil, fmt.Errorf("job %q: %w: it was deleted; the log of the coordinators says when and why", id, ErrNotFound)
+	}
 	return nil, fmt.Errorf("job %q: %w", id, ErrNotFound)
+}
+
+// wasDeleted reports whether a job or a search with this id was deleted lately.
+func (s *State) wasDeleted(id string) bool {
+	return slices.ContainsFunc(s.deleted, func(key string) bool { return key == id || idOf(key) == id })
 }
 
 // ByKey returns the job with this key, or ErrNotFound.
 func (s *State) ByKey(key string) (*Job, error) {
 	id := key
-	if s.jobs[key] == nil {
+	if s.find(key) == nil {
 		id = idOf(key)
 	}
-	if j, ok := s.jobs[id]; ok && j.Key == key {
+	if j := s.find(id); j != nil && j.Key == key {
 		return j, nil
 	}
 	return nil, fmt.Errorf("job %q: %w", key, ErrNotFound)
@@ -248,7 +267,9 @@ func (s *State) Deleted() []string { return s.deleted }
 
 // forget drops an ended job.
 func (s *State) forget(j *Job) {
-	delete(s.jobs, j.ID)
+	if delete(s.jobs, j.ID); j.Archived {
+		s.rearchive(j)
+	}
 	s.discard(j.Key)
 }
 
@@ -256,19 +277,6 @@ func (s *State) forget(j *Job) {
 func (s *State) discard(key string) {
 	s.deleted = append(slices.Clip(s.deleted), key)
 	s.deleted = s.deleted[max(len(s.deleted)-maxDeleted, 0):]
-}
-
-// Jobs returns all jobs, oldest first.
-func (s *State) Jobs() []*Job {
-	return slices.SortedFunc(maps.Values(s.jobs), func(a, b *Job) int { return cmp.Compare(a.Number, b.Number) })
-}
-
-// queue returns the jobs in the order in which they are served: by priority,
-// the highest first, then by age.
-func (s *State) queue() []*Job {
-	return slices.SortedFunc(maps.Values(s.jobs), func(a, b *Job) int {
-		return cmp.Or(cmp.Compare(b.Priority, a.Priority), cmp.Compare(a.Number, b.Number))
-	})
 }
 
 // Apply executes c and returns the id of its job or search, or the name of its dataset. If it refuses c, it
@@ -322,7 +330,7 @@ func (j *Job) append(e Event) {
 // end moves the job to p, one of the phases that have Ended.
 func (j *Job) end(c Command, p Phase, reason string) {
 	j.Phase, j.Reason, j.EndedAt = p, reason, c.At
-	j.HeldAt, j.Invited = time.Time{}, nil
+	j.HeldAt, j.Invited, j.Turn = time.Time{}, nil, Turn{}
 	j.dropWarnings(nil)
 	j.Blames, j.BrokenAt, j.Suspended, j.Suspensions, j.Trial = nil, time.Time{}, nil, nil, Trial{}
 }

@@ -83,7 +83,7 @@ type Checkpoint struct {
 	Since uint64 `json:"since,omitempty"`
 	// Workers lists those that have the file on disk, in the order of their reports.
 	Workers []string `json:"workers"`
-	// Complete is set once every member of the generation has the file. From then
+	// Complete is set once every member of the generation has the file, or one that saves a suspended job. From then
 	// on no generation may start from an earlier state. (A job continues from an
 	// incomplete checkpoint if a worker that has it is free, but waits for none.)
 	Complete bool `json:"complete,omitempty"`

@@ -43,6 +43,8 @@ func (p *planner) unused(j *Job) string {
 		return "communication would take the time that more workers save: " + p.compare(j, own, all)
 	case len(fast) > 0 || slices.ContainsFunc(p.owned[""], small):
 		return "too little memory for this job"
+	case len(free) == 0 && !slices.ContainsFunc(p.owned[""], func(rank int) bool { return p.welcome(j, p.ranked[rank]) }):
+		return "drained, or without the labels that the job requires"
 	case len(free) > 0:
 		return "the job is faster without such slow workers"
 	}

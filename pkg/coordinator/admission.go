@@ -89,7 +89,7 @@ func (a *admission) Join(ctx context.Context, r *pb.JoinRequest) (*pb.Credential
 	}
 	cert, err := authority.Sign(secure.Subject{Name: name, Role: secure.ParseRole(t.Role), Key: key}, issued, issued)
 	if err == nil {
-		err = c.putIdentity(ctx, identityOf(cert, t.ID))
+		err = c.putIdentity(identityOf(cert, t.ID))
 	}
 	if err != nil {
 		return nil, c.toStatus(err)

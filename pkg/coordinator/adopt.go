@@ -76,7 +76,7 @@ func (l *leader) fromWorkers(ctx context.Context, j *cluster.Job, use func(blobs
 	}
 	var errs []error
 	holders := l.holders(j)
-	for i, m := range slices.Concat(holders, l.sampleWorkers(1)) {
+	for i, m := range slices.Concat(holders, l.sampleWorkers(1, j.Labels)) {
 		err, inS3 := errors.New("not alive"), i >= len(holders)
 		if address := l.addressOf(m.Worker); address != "" {
 			err = l.c.readModel(ctx, m.Worker, address, j, inS3, use)

@@ -74,7 +74,7 @@ func (a *admin) Restore(stream grpc.ClientStreamingServer[pb.RestoreRequest, pb.
 	if err != nil {
 		return status.Errorf(codes.InvalidArgument, "the backup cannot be read: %v", err)
 	}
-	if n := len(a.c.fsm.jobs()) + len(a.c.fsm.searches()); n > 0 {
+	if n := len(a.c.fsm.allJobs()) + len(a.c.fsm.searches()); n > 0 {
 		return status.Errorf(codes.FailedPrecondition, "this cluster has %d jobs, which the backup would replace: restore it into a new cluster", n)
 	}
 	if n := len(a.c.fsm.clone().DataSets()); n > 0 {

@@ -78,11 +78,14 @@ type Config struct {
 	// addresses, localhost, the machine's name and the name in Advertise.
 	HTTPHosts []string
 	// KeepRuns is the number of jobs whose measurements are kept for the web UI; the oldest go
-	// first. It is at least 1000, the number of ended jobs that a cluster knows. Default 1000.
+	// first. It is at least 1000, the number of succeeded jobs that are not archived. Default 1000.
 	KeepRuns int
 	// KeepFor is how long jobs are kept after they have ended, with their checkpoints and models;
-	// 0 means until there are more than 1000. It should be the same on all nodes.
+	// 0 keeps those that have succeeded until they are deleted. It should be the same on all nodes.
 	KeepFor time.Duration
+	// TimeSlice is how long a job trains before it is suspended for that of another user who has no workers.
+	// It should be the same on all nodes. Default 15m.
+	TimeSlice time.Duration
 	// Log receives structured logs; nil means none.
 	Log *zap.Logger
 
@@ -207,6 +210,9 @@ func (c Config) Validate() error {
 	}
 	if c.Threads < 0 {
 		bad("--threads %d: must be 0 (all cores) or more", c.Threads)
+	}
+	if c.TimeSlice < 0 {
+		bad("--time-slice %s: must not be negative", c.TimeSlice)
 	}
 	if c.KeepFor < 0 {
 		bad("--keep-for %s: must not be negative", c.KeepFor)

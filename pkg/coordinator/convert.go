@@ -6,6 +6,7 @@ import (
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/lockstep-ml/lockstep/internal/base/labels"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -136,7 +137,7 @@ func toJob(j *cluster.Job, p *live) *pb.Job {
 		SpecYaml: j.Spec, Settings: j.Settings, Cursor: toCursor(j.Reached), Epochs: int32(j.Epochs), StepsPerEpoch: j.StepsPerEpoch,
 		Records: j.Records, Parameters: j.Parameters, Naive: j.Naive, Baseline: j.Baseline, Generation: j.Generation, Members: toMembers(j.Members),
 		History: toHistory(j.History), WeightsSha256: j.WeightsSHA, Error: j.Error, Warnings: warnings(j), Rollbacks: j.Provenance.Rollbacks,
-		Lanes: int32(j.Lanes), WorkersMin: int32(j.MinWorkers), WorkersMax: int32(j.MaxWorkers),
+		Lanes: int32(j.Lanes), WorkersMin: int32(j.MinWorkers), WorkersMax: int32(j.MaxWorkers), Labels: labels.List(j.Labels), Archived: j.Archived,
 	}
 	if n := len(j.History); n > 0 {
 		out.RepeatedSteps = j.History[n-1].RepeatedSteps

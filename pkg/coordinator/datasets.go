@@ -8,6 +8,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/lockstep-ml/lockstep/internal/base/labels"
 	"github.com/lockstep-ml/lockstep/internal/base/suggest"
 	"github.com/lockstep-ml/lockstep/internal/intake"
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
@@ -41,10 +42,16 @@ func (s *datasets) Add(ctx context.Context, r *pb.AddDataRequest) (*pb.AddDataRe
 		if err != nil {
 			return nil, s.refusal(err)
 		}
-		r = &pb.AddDataRequest{Name: r.Name, DataRoot: root} // forwardUnary may repeat the original
+		r = &pb.AddDataRequest{Name: r.Name, DataRoot: root, Labels: r.Labels} // forwardUnary may repeat the original
 	}
 	who := userOf(ctx)
 	op := &cluster.AddData{Name: name, Root: r.DataRoot, By: who.name, Own: who.Role <= secure.Submit}
+	if r.Labels != nil {
+		required, err := labels.Parse(*r.Labels)
+		if op.Labels = &required; err != nil {
+			return nil, status.Error(codes.InvalidArgument, err.Error())
+		}
+	}
 	if r.DataRoot == blobstore.Unsent {
 		if err := op.Allowed(s.c.fsm.clone()); err != nil {
 			return nil, s.c.toStatus(err)
@@ -68,6 +75,7 @@ func (s *datasets) Add(ctx context.Context, r *pb.AddDataRequest) (*pb.AddDataRe
 	if err != nil {
 		return nil, s.c.toStatus(err)
 	}
+	s.jobs.wake()
 	for _, v := range s.versions() {
 		if cluster.DataRef(v.Name, int(v.Version)) == ref {
 			return &pb.AddDataResponse{Version: v, Added: added}, nil
@@ -95,7 +103,7 @@ func (s *datasets) List(context.Context, *pb.ListDataRequest) (*pb.ListDataRespo
 func (s *datasets) versions() (all []*pb.DataVersion) {
 	state := s.c.fsm.clone()
 	users := map[string][]string{}
-	for _, j := range state.Jobs() {
+	for _, j := range state.Recent() {
 		if !j.Phase.Ended() {
 			users[j.Data] = append(users[j.Data], j.ID)
 		}
@@ -103,7 +111,7 @@ func (s *datasets) versions() (all []*pb.DataVersion) {
 	for _, d := range state.DataSets() {
 		for _, v := range d.Versions {
 			all = append(all, &pb.DataVersion{Name: d.Name, Version: int32(v.Number), Files: v.Files, Bytes: v.Bytes,
-				AddedAt: toTime(v.AddedAt), AddedBy: v.By, Jobs: users[cluster.DataRef(d.Name, v.Number)]})
+				AddedAt: toTime(v.AddedAt), AddedBy: v.By, Labels: labels.List(d.Labels), Jobs: users[cluster.DataRef(d.Name, v.Number)]})
 		}
 	}
 	return all

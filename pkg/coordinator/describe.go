@@ -1,6 +1,7 @@
 package coordinator
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -34,6 +35,10 @@ func (s *jobs) Describe(ctx context.Context, r *pb.DescribeRequest) (*pb.Describ
 	if j.Phase != cluster.Succeeded {
 		return d, nil
 	}
+	if j.Archived {
+		d.Problem = "the job is archived: only its model, job file and final results are kept"
+		return d, nil
+	}
 	if d.Examination, err = l.examine(ctx, j); err != nil {
 		d.Problem = err.Error()
 	}
@@ -47,7 +52,7 @@ func (l *leader) examine(ctx context.Context, j *cluster.Job) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, budget+loadTimeout)
 	defer cancel()
 	var errs []error
-	for _, m := range slices.Concat(j.Members, l.sampleWorkers(1)) {
+	for _, m := range slices.Concat(l.serving(j.Members, j.Labels), l.sampleWorkers(1, j.Labels)) {
 		address := l.addressOf(m.Worker)
 		if address == "" {
 			errs = append(errs, fmt.Errorf("worker %s is not alive", m.Worker))
@@ -64,5 +69,5 @@ func (l *leader) examine(ctx context.Context, j *cluster.Job) ([]byte, error) {
 		}
 		errs = append(errs, fmt.Errorf("worker %s: %s", m.Worker, status.Convert(err).Message()))
 	}
-	return nil, errors.Join(errs...)
+	return nil, cmp.Or(errors.Join(errs...), errors.New("no worker that may have its data is alive"))
 }

@@ -53,12 +53,12 @@ type encoder struct {
 	failed  time.Time
 }
 
-// newEncoders returns a pool, which must be closed.
-func (c *Coordinator) newEncoders(ctx context.Context) *encoders {
+// newEncoders returns a pool of the workers that have some labels. It must be closed.
+func (c *Coordinator) newEncoders(ctx context.Context, required string) *encoders {
 	p := &encoders{ctx: ctx, c: c, workers: map[string]*encoder{}, done: map[string]int{}}
 	p.free = func() []*pb.Hello {
 		if l := c.leading.Load(); l != nil && !c.conf.SharedCache { // otherwise they have the leader's cores
-			return l.freeWorkers()
+			return l.freeWorkers(required)
 		}
 		return nil
 	}

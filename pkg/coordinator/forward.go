@@ -72,7 +72,7 @@ func (c *Coordinator) leaderless() string {
 func forwards(method string) bool {
 	return method == pb.Storage_Commit_FullMethodName || method == pb.Storage_MakeRoom_FullMethodName ||
 		strings.HasPrefix(method, "/"+pb.Jobs_ServiceDesc.ServiceName+"/") ||
-		method == pb.Submissions_Progress_FullMethodName || method == pb.Admission_Join_FullMethodName ||
+		method == pb.Submissions_Progress_FullMethodName || method == pb.Admission_Join_FullMethodName || method == pb.Maintenance_Drain_FullMethodName ||
 		strings.HasPrefix(method, "/"+pb.Tokens_ServiceDesc.ServiceName+"/") ||
 		strings.HasPrefix(method, "/"+pb.History_ServiceDesc.ServiceName+"/") ||
 		strings.HasPrefix(method, "/"+pb.Searches_ServiceDesc.ServiceName+"/") ||

@@ -75,8 +75,22 @@ func (f *fsm) byKey(key string) (*cluster.Job, error) {
 	return f.state.ByKey(key)
 }
 
-// jobs returns all jobs, oldest first.
+// jobs returns the jobs that are not archived, oldest first.
 func (f *fsm) jobs() []*cluster.Job {
+	f.mu.RLock()
+	defer f.mu.RUnlock()
+	return f.state.Recent()
+}
+
+// archived returns the other jobs, oldest first.
+func (f *fsm) archived() []*cluster.Job {
+	f.mu.RLock()
+	defer f.mu.RUnlock()
+	return f.state.Archived()
+}
+
+// allJobs returns both, oldest first.
+func (f *fsm) allJobs() []*cluster.Job {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
 	return f.state.Jobs()

@@ -6,9 +6,6 @@ import (
 	"time"
 
 	"go.uber.org/zap"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/metadata"
-	"google.golang.org/grpc/status"
 
 	"github.com/lockstep-ml/lockstep/internal/transport/join"
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
@@ -61,36 +58,16 @@ func (s *certificates) RecordIdentity(ctx context.Context, r *pb.RecordIdentityR
 		Name: m.GetName(), Role: m.GetRole(), Token: m.GetTokenId(), Spare: m.GetSpareTokenIds(),
 		Joined: m.GetJoined().AsTime(), Expires: m.GetExpires().AsTime(),
 	}
-	return &pb.RecordIdentityResponse{}, s.c.toStatus(s.c.putIdentity(ctx, id))
+	return &pb.RecordIdentityResponse{}, s.c.toStatus(s.c.putIdentity(id))
 }
 
-// putIdentity commits an identity, unless it is known or a rolling upgrade is under way.
-func (c *Coordinator) putIdentity(ctx context.Context, id cluster.Identity) error {
-	if c.fsm.knows(id) || !c.fsm.clone().HasIdentities() && c.hasOldPeer(ctx) {
+// putIdentity commits an identity, unless it is known.
+func (c *Coordinator) putIdentity(id cluster.Identity) error {
+	if c.fsm.knows(id) {
 		return nil
 	}
 	_, err := c.propose(&cluster.PutIdentity{Identity: id})
 	return err
-}
-
-// hasOldPeer reports whether a coordinator of release 0.4 is running in the group. It would stop at a log entry
-// with a PutIdentity.
-func (c *Coordinator) hasOldPeer(ctx context.Context) bool {
-	for id, address := range c.raft.Members() {
-		if id == c.conf.ID {
-			continue
-		}
-		conn, err := c.conns.get(address)
-		if err == nil {
-			ctx, cancel := context.WithTimeout(metadata.AppendToOutgoingContext(context.WithoutCancel(ctx), forwardedKey, "1"), identityTimeout)
-			_, err = pb.NewCertificatesClient(conn).ListIdentities(ctx, &pb.ListIdentitiesRequest{})
-			cancel()
-		}
-		if status.Code(err) == codes.Unimplemented {
-			return true
-		}
-	}
-	return false
 }
 
 // ListIdentities lists the users and workers that have joined.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"sync"
 	"time"
 
 	"go.uber.org/zap"
@@ -50,9 +51,34 @@ func (l *leader) job(id string) (*pb.Job, *cluster.Job, error) {
 	if err != nil {
 		return nil, nil, l.c.toStatus(err)
 	}
+	return l.toJob(j, l.occupants()), j, nil
+}
+
+// occupants returns a function that says who holds the workers, and finds that out once.
+func (l *leader) occupants() func() string {
+	return sync.OnceValue(func() string { return cluster.Occupants(l.c.fsm.jobs()) })
+}
+
+func (l *leader) toJob(j *cluster.Job, occupants func() string) *pb.Job {
+	reason := j.WithOccupants(occupants)
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return toJob(j, l.live[id]), j, nil
+	job := toJob(j, l.live[j.ID])
+	job.Reason = reason
+	return job
+}
+
+// warnSlow adds a warning to those of the jobs that are far slower than their estimate.
+func (l *leader) warnSlow(jobs ...*pb.Job) {
+	if !slices.ContainsFunc(jobs, func(j *pb.Job) bool { return j.State == pb.JobState_JOB_STATE_RUNNING }) {
+		return
+	}
+	slow := cluster.Slow(l.c.fsm.clone(), l.view(time.Now()))
+	for _, j := range jobs {
+		if why := slow[j.Id]; why != "" {
+			j.Warnings = append(j.Warnings, why)
+		}
+	}
 }
 
 // Submit checks the job and its data, and queues it.
@@ -71,6 +97,10 @@ func (s *jobs) Submit(ctx context.Context, r *pb.SubmitRequest) (*pb.SubmitRespo
 	if r.ValidateOnly {
 		return &pb.SubmitResponse{Notes: slices.Concat(op.Notes, advice)}, nil
 	}
+	op.RequestID, op.Settings = r.RequestId, pathscope.RedactAll(op.Settings)
+	if err := s.c.ensureRoom(op); err != nil {
+		return nil, s.c.toStatus(err)
+	}
 	ctx, forget := s.c.submissions.track(ctx, r.RequestId)
 	defer forget()
 	if err := s.c.replicateUpload(ctx, op.DataRoot); err != nil {
@@ -82,7 +112,6 @@ func (s *jobs) Submit(ctx context.Context, r *pb.SubmitRequest) (*pb.SubmitRespo
 	}
 	defer release()
 	notes := slices.Concat(op.Notes, advice)
-	op.RequestID, op.Settings = r.RequestId, pathscope.RedactAll(op.Settings)
 	if op.Owner = userOf(ctx).name; op.Owner != "" {
 		op.Notes = append(slices.Clip(op.Notes), "submitted by "+op.Owner)
 	}
@@ -139,24 +168,22 @@ func (s *jobs) List(_ context.Context, r *pb.ListRequest) (*pb.ListResponse, err
 	if err != nil {
 		return nil, err
 	}
-	out := &pb.ListResponse{}
-	all := s.c.fsm.jobs()
+	out, all, occupants := &pb.ListResponse{Archived: int64(len(s.c.fsm.archived()))}, s.c.fsm.allJobs(), l.occupants()
 	var last uint64
-	l.mu.Lock()
-	defer l.mu.Unlock()
 	size := 0
 	for _, j := range all {
-		if j.Number <= r.After {
+		if j.Number <= r.After || j.Archived && r.Recent {
 			continue
 		}
 		if r.Paged && size >= s.page {
 			out.Next = last
 			break
 		}
-		job := toJob(j, l.live[j.ID])
+		job := l.toJob(j, occupants)
 		out.Jobs, last = append(out.Jobs, job), j.Number
 		size += proto.Size(job)
 	}
+	l.warnSlow(out.Jobs...)
 	return out, nil
 }
 
@@ -165,6 +192,7 @@ func (s *jobs) Get(_ context.Context, r *pb.GetRequest) (*pb.GetResponse, error)
 	job, err := s.get(r.JobId)
 	if l := s.c.leading.Load(); l != nil && job.GetState() == pb.JobState_JOB_STATE_RUNNING {
 		job.UnusedWorkers = cluster.Unused(s.c.fsm.clone(), l.view(time.Now()), r.JobId)
+		l.warnSlow(job)
 	}
 	return &pb.GetResponse{Job: job}, err
 }
@@ -231,6 +259,7 @@ func (s *jobs) Delete(ctx context.Context, r *pb.DeleteRequest) (*pb.DeleteRespo
 	if _, err := s.c.propose(&cluster.Delete{Job: r.JobId}); err != nil {
 		return nil, s.c.toStatus(err)
 	}
+	s.c.log.Info("job deleted", zap.String("job", r.JobId), zap.String("by", userOf(ctx).name))
 	s.wake()
 	return &pb.DeleteResponse{}, nil
 }

@@ -16,11 +16,11 @@ func (a *admin) Limit(ctx context.Context, r *pb.LimitRequest) (*pb.LimitRespons
 	if _, err := a.jobs.leader(); err != nil {
 		return nil, err
 	}
-	if r.Workers != nil || r.Jobs != nil || r.Remove {
+	if r.Workers != nil || r.Jobs != nil || r.Priority != nil || r.Remove {
 		if who := userOf(ctx); who.Role < secure.Admin {
 			return nil, status.Errorf(codes.PermissionDenied, "your certificate has the role %s, and only administrators may change limits: ask one", who.Role)
 		}
-		op := &cluster.Restrict{User: r.User, Limit: cluster.Limit{Workers: toInt[int](r.Workers), Jobs: toInt[int](r.Jobs)}, Remove: r.Remove}
+		op := &cluster.Restrict{User: r.User, Limit: cluster.Limit{Workers: toInt[int](r.Workers), Jobs: toInt[int](r.Jobs), Priority: toInt[int](r.Priority)}, Remove: r.Remove}
 		if _, err := a.c.propose(op); err != nil {
 			return nil, a.c.toStatus(err)
 		}
@@ -34,7 +34,8 @@ func (c *Coordinator) users() []*pb.UserLimit {
 	var all []*pb.UserLimit
 	for _, u := range c.fsm.users() {
 		all = append(all, &pb.UserLimit{
-			User: u.User, Workers: toInt[int32](u.Limit.Workers), Jobs: toInt[int32](u.Limit.Jobs), WorkersNow: int32(u.Workers), JobsNow: int32(u.Jobs),
+			User: u.User, Workers: toInt[int32](u.Limit.Workers), Jobs: toInt[int32](u.Limit.Jobs), Priority: toInt[int32](u.Limit.Priority),
+			WorkersNow: int32(u.Workers), JobsNow: int32(u.Jobs),
 		})
 	}
 	return all

@@ -40,6 +40,7 @@ func (a *admin) State(_ context.Context, r *pb.StateRequest) (*pb.StateResponse,
 	out := &pb.StateResponse{
 		Id: a.c.conf.ID, Version: buildinfo.Version(), Edition: buildinfo.Edition,
 		Applied: a.c.raft.AppliedIndex(), CertificateEnds: toTime(a.c.conf.Security.Ends()), Addresses: a.c.raft.Members(),
+		LogVersion: buildinfo.LogVersion, Disk: a.c.disk(), StoreAvailableBytes: int64(a.c.data.room()),
 	}
 	if err := a.c.raft.WriteError(); err != nil {
 		out.Failure = err.Error()
@@ -106,6 +107,8 @@ func (a *admin) checkJoiner(ctx context.Context, r *pb.AddRequest, known raftnod
 	switch {
 	case err != nil:
 		return status.Errorf(codes.FailedPrecondition, "no coordinator answers at %s: start %s there with --join: %s", r.Address, r.Id, status.Convert(err).Message())
+	case state.LogVersion != buildinfo.LogVersion:
+		return status.Errorf(codes.FailedPrecondition, "%s runs release %s, which cannot form a group with %s: install the same build on all coordinators", r.Id, state.Version, buildinfo.Version())
 	case state.Id != r.Id:
 		return status.Errorf(codes.FailedPrecondition, "the coordinator at %s is called %s, not %s", r.Address, state.Id, r.Id)
 	case state.Edition != buildinfo.Edition:

@@ -44,7 +44,7 @@ func (c *Coordinator) metrics() []metrics.Family {
 		one("lockstep_raft_applied_index", "Last log entry that this coordinator has applied.", func() float64 { return float64(c.raft.AppliedIndex()) }),
 		one("lockstep_raft_log_failed", "1 if the last write to the log failed, as on a full disk.", func() float64 { return metrics.Flag(c.raft.WriteError() != nil) }),
 		{Name: "lockstep_jobs", Help: "Jobs by state.", Labels: []string{"state"}, Read: c.jobStates},
-		{Name: "lockstep_workers", Help: "Workers by state: training, free, faulty, or lost within the last hour. Only the leader knows.", Labels: []string{"state"}, Read: c.workerStates},
+		{Name: "lockstep_workers", Help: "Workers by state: training, free, drained, faulty, or lost within the last hour. Only the leader knows.", Labels: []string{"state"}, Read: c.workerStates},
 		ofJob("lockstep_job_steps", "Steps that a running job has done.", func(j *cluster.Job, p *live) float64 { return float64(p.steps.Last().GetGlobalStep()) }),
 		ofJob("lockstep_job_progress_ratio", "Fraction of its epochs that a running job has done.", func(j *cluster.Job, p *live) float64 {
 			return (float64(p.cursor.Epoch) + min(float64(p.cursor.Step)/float64(max(j.StepsPerEpoch, 1)), 1)) / float64(max(j.Epochs, 1))
@@ -55,7 +55,9 @@ func (c *Coordinator) metrics() []metrics.Family {
 		one("lockstep_relay_connections", "Connections between unreachable workers that this coordinator relays.", func() float64 { return float64(c.tunnels.relays.Load()) }),
 		one("lockstep_relay_bytes_total", "Bytes that this coordinator has relayed.", func() float64 { return float64(c.tunnels.relayed.Load()) }),
 		one("lockstep_sent_data_bytes", "Disk space taken by the blob store: uploads, checkpoints and models.", metrics.Seldom(c.data.store.Used)),
-		one("lockstep_blob_store_available_bytes", "Bytes that still fit into the blob store and onto its disk, after eviction.", metrics.Seldom(c.data.store.Room)),
+		one("lockstep_blob_store_available_bytes", "Bytes that still fit into the blob store and onto its disk, after eviction.", c.data.room),
+		one("lockstep_disk_free_bytes", "Free space on the disk of the data directory.", func() float64 { return float64(c.disk().FreeBytes) }),
+		one("lockstep_disk_size_bytes", "Size of the disk of the data directory.", func() float64 { return float64(c.disk().TotalBytes) }),
 		one("lockstep_jobs_without_model", "Succeeded jobs whose model the coordinators do not have.", c.jobsWithoutModel),
 	}
 }
@@ -69,7 +71,7 @@ func (c *Coordinator) raftStates(add func(float64, ...string)) {
 
 func (c *Coordinator) jobStates(add func(float64, ...string)) {
 	count := map[cluster.Phase]int{}
-	for _, j := range c.fsm.jobs() {
+	for _, j := range c.fsm.allJobs() {
 		count[j.Phase]++
 	}
 	for _, p := range []cluster.Phase{cluster.Queued, cluster.Running, cluster.Waiting, cluster.Succeeded, cluster.Failed, cluster.Cancelled} {
@@ -78,7 +80,7 @@ func (c *Coordinator) jobStates(add func(float64, ...string)) {
 }
 
 func (c *Coordinator) jobsWithoutModel() (n float64) {
-	for _, j := range c.fsm.jobs() {
+	for _, j := range c.fsm.allJobs() {
 		n += metrics.Flag(j.LacksModel())
 	}
 	return n
@@ -89,9 +91,11 @@ func (c *Coordinator) workerStates(add func(float64, ...string)) {
 	if l == nil {
 		return
 	}
-	var training, free, lost, faulty int
+	var training, free, lost, faulty, drained int
 	for _, w := range l.workers() {
 		switch {
+		case w.Drained && !w.Draining:
+			drained++
 		case !w.Alive:
 			lost++
 		case w.Faulty:
@@ -104,6 +108,7 @@ func (c *Coordinator) workerStates(add func(float64, ...string)) {
 	}
 	add(float64(training), "training")
 	add(float64(free), "free")
+	add(float64(drained), "drained")
 	add(float64(lost), "lost")
 	add(float64(faulty), "faulty")
 }

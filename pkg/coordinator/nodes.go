@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
 	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
+	"github.com/lockstep-ml/lockstep/internal/base/labels"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -41,6 +43,7 @@ func (c *Coordinator) coordinators(ctx context.Context) []*pb.Coordinator {
 		out = append(out, node)
 		if node.Alive {
 			node.Version, node.CertificateEnds = buildinfo.Version(), toTime(c.conf.Security.Ends())
+			node.Disk, node.StoreAvailableBytes = c.disk(), int64(c.data.room())
 		} else {
 			wg.Go(func() { c.ask(ctx, node) })
 		}
@@ -72,6 +75,8 @@ func (c *Coordinator) ask(ctx context.Context, node *pb.Coordinator) {
 			return
 		case err == nil && state.Edition != buildinfo.Edition:
 			node.Trouble = fmt.Sprintf("it has edition %d, the leader has %d", state.Edition, buildinfo.Edition)
+		case err == nil && state.LogVersion != buildinfo.LogVersion:
+			node.Trouble = fmt.Sprintf("it runs release %s, which cannot form a group with %s: upgrade all coordinators", state.Version, buildinfo.Version())
 		case err == nil && state.Failure != "":
 			node.Trouble = "it cannot write its log: " + state.Failure
 		case err == nil && len(state.Members) > 0 && !slices.Contains(state.Members, c.conf.ID):
@@ -83,6 +88,7 @@ func (c *Coordinator) ask(ctx context.Context, node *pb.Coordinator) {
 		}
 		if err == nil {
 			node.Alive, node.Version, node.CertificateEnds = true, state.Version, state.CertificateEnds
+			node.Disk, node.StoreAvailableBytes = state.Disk, state.StoreAvailableBytes
 		}
 		if err != nil || node.Trouble == "" || ctxtime.Sleep(ctx, pollEvery) != nil {
 			return
@@ -90,56 +96,81 @@ func (c *Coordinator) ask(ctx context.Context, node *pb.Coordinator) {
 	}
 }
 
-// workers lists the workers that have a session or had one recently.
+// workers lists the workers that have a session, had one recently, or are drained.
 func (l *leader) workers() []*pb.Worker {
-	now := time.Now()
-	type work struct {
-		job   string
-		lanes []int32
-	}
-	busy := map[string]work{}
-	state := l.c.fsm.clone()
-	for _, j := range state.Jobs() {
-		for _, m := range toMembers(j.Members) {
-			if j.Phase.Holds() {
-				busy[m.WorkerId] = work{j.ID, m.Lanes}
-			}
-		}
-		for _, i := range j.Invited {
-			busy[i.Worker] = work{job: j.ID}
-		}
+	state, now := l.c.fsm.clone(), time.Now()
+	all := map[string]*pb.Worker{}
+	for _, id := range state.Drained() {
+		all[id] = &pb.Worker{Id: id, Drained: true}
 	}
 	l.mu.Lock()
-	defer l.mu.Unlock()
-	var out []*pb.Worker
 	for id, s := range l.sessions {
 		if s.connected && !s.usableLocked() {
 			continue // for a moment, while its address is checked
 		}
 		w := &pb.Worker{
-			Id: id, Address: s.hello.Address, Alive: s.alive(now, l.c.conf), JobId: busy[id].job, Lanes: busy[id].lanes, Faulty: state.Quarantined(id, s.hello.Incarnation),
+			Id: id, Address: s.hello.Address, Alive: s.alive(now, l.c.conf), Faulty: state.Quarantined(id, s.hello.Incarnation), Drained: all[id] != nil,
 			Isa: s.hello.Isa, Threads: s.hello.Threads, Version: s.hello.Version, LastSeen: toTime(s.seen), MemoryLimitBytes: s.hello.MemoryBytes, CertificateEnds: s.certificateEnds,
-			Unreachable: s.reach.verdict.GetProblem(),
+			Unreachable: s.reach.verdict.GetProblem(), Labels: labels.List(s.hello.Labels),
 		}
-		if w.Alive {
+		if all[id] = w; w.Alive {
 			w.Load = s.load
+		} else {
+			w.Revoked = !state.RevokedAt(id).IsZero()
 		}
-		out = append(out, w)
 	}
-	slices.SortFunc(out, func(a, b *pb.Worker) int { return cmp.Compare(a.Id, b.Id) })
-	return out
+	l.mu.Unlock()
+	for _, j := range state.Recent() {
+		addWork(all, j)
+	}
+	return slices.SortedFunc(maps.Values(all), func(a, b *pb.Worker) int { return cmp.Compare(a.Id, b.Id) })
 }
 
-// sampleWorkers returns up to n of the workers that are alive, others each time.
-func (l *leader) sampleWorkers(n int) (all []cluster.Member) {
+// addWork records what a job needs of the listed workers.
+func addWork(all map[string]*pb.Worker, j *cluster.Job) {
+	needs := func(id, job string, lanes []int32) {
+		if w := all[id]; w != nil {
+			if w.Draining = w.Drained && w.Alive; job != "" {
+				w.JobId, w.Lanes = job, lanes
+			}
+		}
+	}
+	if k := j.Handover(); k != nil {
+		for _, id := range k.Workers {
+			needs(id, "", nil)
+		}
+	}
+	if j.Phase.Holds() {
+		for _, m := range toMembers(j.Members) {
+			needs(m.WorkerId, j.ID, m.Lanes)
+		}
+	}
+	for _, i := range j.Invited {
+		needs(i.Worker, j.ID, nil)
+	}
+}
+
+// sampleWorkers returns up to n of the workers that are alive and may get data that require some labels, others each time.
+func (l *leader) sampleWorkers(n int, required string) (all []cluster.Member) {
+	state := l.c.fsm.clone()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for id, s := range l.sessions {
-		if len(all) < n && s.alive(time.Now(), l.c.conf) {
+		if len(all) < n && s.alive(time.Now(), l.c.conf) && state.Serves(id, s.hello.Labels, required) {
 			all = append(all, cluster.Member{Worker: id, Address: s.hello.Address})
 		}
 	}
 	return all
+}
+
+// serving returns the workers without those that are known to lack some labels.
+func (l *leader) serving(workers []cluster.Member, required string) []cluster.Member {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return slices.DeleteFunc(slices.Clone(workers), func(m cluster.Member) bool {
+		s := l.sessions[m.Worker]
+		return s != nil && !labels.Contains(s.hello.Labels, required)
+	})
 }
 
 // awaitAny waits until one of the workers is alive, while they may still look for this new leader.

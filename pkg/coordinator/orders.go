@@ -23,7 +23,7 @@ func (l *leader) sendOrders() {
 	for _, j := range jobs {
 		byKey[j.Key] = j
 		for _, m := range j.Members {
-			if j.Phase == cluster.Running {
+			if j.Phase == cluster.Running || j.Turn.Saving {
 				places[m.Worker] = place{j, m.Incarnation, false}
 			}
 		}
@@ -42,9 +42,16 @@ func (l *leader) sendOrders() {
 		if want.incarnation != s.hello.Incarnation {
 			want = place{} // it restarted, so the scheduler must decide first
 		}
+		if want.job != nil && want.job.Turn.Saving {
+			s.suspendLocked(want.job)
+			continue
+		}
 		s.interruptLocked(want, byKey)
 		s.orderLocked(want, byKey)
-		s.deleteLocked(byKey, deleted)
+		l.deleteLocked(s, byKey, deleted)
+	}
+	for _, j := range jobs {
+		l.handOverLocked(j)
 	}
 }
 
@@ -76,18 +83,32 @@ func (l *leader) cleanLocked(deleted []string) {
 	}
 }
 
-// deleteLocked makes the worker delete its files of deleted jobs.
-func (s *session) deleteLocked(jobs map[string]*cluster.Job, deleted []string) {
+// deleteLocked makes a worker delete its files of deleted jobs. Those of archived jobs are only forgotten: the
+// worker evicts them.
+func (l *leader) deleteLocked(s *session, jobs map[string]*cluster.Job, deleted []string) {
 	for key := range s.held {
-		if jobs[key] != nil || !slices.Contains(deleted, key) || len(s.out) > queueLength/2 {
+		if jobs[key] != nil {
 			continue
 		}
-		delete(s.held, key)
-		delete(s.saved, key)
+		if j, err := l.c.fsm.byKey(key); err == nil && j.Archived && !j.LacksModel() {
+			s.forgetLocked(key)
+			continue
+		}
+		if !slices.Contains(deleted, key) || len(s.out) > queueLength/2 {
+			continue
+		}
+		s.forgetLocked(key)
 		s.sendLocked(&pb.ConnectResponse{Message: &pb.ConnectResponse_Release{Release: &pb.Release{
 			JobId: key, Generation: math.MaxUint64, Reason: "the job was deleted", Deleted: true,
 		}}})
 	}
+}
+
+func (s *session) forgetLocked(key string) {
+	delete(s.held, key)
+	delete(s.saved, key)
+	delete(s.joined, key)
+	delete(s.handOvers, key)
 }
 
 // interruptLocked releases the worker again, and at once, from jobs whose last step it may still compute, if
@@ -160,13 +181,10 @@ func (l *leader) prepared(s *session, key string) {
 func (s *session) releaseLocked(key string, j *cluster.Job) {
 	release := &pb.Release{JobId: key, Generation: math.MaxUint64, Reason: "no such job"}
 	if j != nil {
-		delete(s.held, key)
+		s.dropMemoryLocked(key)
 		release.Generation, release.Reason = j.Generation, "the job is "+string(j.Phase)
 		if j.Phase == cluster.Running {
 			release.Reason, release.Orderly = "the job continues without this worker", j.Orderly
-		}
-		if at, ok := s.saved[key]; ok {
-			s.held[key] = at
 		}
 	}
 	if release.Orderly && s.invited != key {

@@ -20,6 +20,8 @@ const (
 	leaseTime = time.Hour
 	// maxLeases is the number of such files per job, so that failing commits cannot fill the store.
 	maxLeases = 4
+	// copyArchivedEvery is copyEvery for the models of archived jobs, which may be many.
+	copyArchivedEvery = time.Minute
 	// scrubEvery is the time between two verifications of the whole store; scrubFirst precedes the first.
 	scrubEvery, scrubFirst = 24 * time.Hour, 10 * time.Minute
 )
@@ -28,9 +30,8 @@ const (
 // the replicated state names, and deletes the others. A file is pinned from before its commit
 // until no job and no lease refers to it.
 type outputs struct {
-	c       *Coordinator
-	store   *blobstore.Store
-	retries map[cluster.Blob]backoffState // only run uses it
+	c     *Coordinator
+	store *blobstore.Store
 
 	mu     sync.Mutex // guards leases, and orders pins and deletions
 	leases map[lease]time.Time
@@ -85,13 +86,16 @@ func (o *outputs) pin(job string, f blobstore.File) error {
 func (o *outputs) run(ctx context.Context) {
 	var loops sync.WaitGroup
 	defer loops.Wait()
-	loops.Go(func() {
-		for ctxtime.Sleep(ctx, copyEvery) == nil {
-			if o.c.current() {
-				o.repair(ctx)
+	for every, jobs := range map[time.Duration]func() []*cluster.Job{copyEvery: o.c.fsm.jobs, copyArchivedEvery: o.c.fsm.archived} {
+		loops.Go(func() {
+			var retries map[cluster.Blob]backoffState
+			for ctxtime.Sleep(ctx, every) == nil {
+				if o.c.current() {
+					retries = o.repair(ctx, jobs(), retries)
+				}
 			}
-		}
-	})
+		})
+	}
 	loops.Go(func() {
 		for ctxtime.Sleep(ctx, copyEvery) == nil {
 			if o.c.current() {
@@ -112,15 +116,15 @@ func (c *Coordinator) current() bool {
 	return c.leaderAddress() != "" && committed > 0 && c.raft.AppliedIndex() >= committed && c.raft.WriteError() == nil
 }
 
-// repair fetches the files that this node lacks.
-func (o *outputs) repair(ctx context.Context) {
+// repair fetches the files of some jobs that this node lacks. It takes and returns the backoffs of those that fail.
+func (o *outputs) repair(ctx context.Context, jobs []*cluster.Job, before map[cluster.Blob]backoffState) map[cluster.Blob]backoffState {
 	retries, pinned := map[cluster.Blob]backoffState{}, map[string]bool{}
 	for _, hash := range o.store.Pinned() {
 		pinned[hash] = true
 	}
-	for _, j := range slices.Backward(o.c.fsm.jobs()) {
+	for _, j := range slices.Backward(jobs) {
 		for _, b := range j.Blobs() {
-			last := o.retries[b]
+			last := before[b]
 			switch {
 			case pinned[b.SHA256] && o.store.HasFile(blobstore.File(b)):
 			case !last.due():
@@ -134,7 +138,7 @@ func (o *outputs) repair(ctx context.Context) {
 			}
 		}
 	}
-	o.retries = retries
+	return retries
 }
 
 // copy fetches a file that a job refers to. The leader records it if no coordinator has one.
@@ -155,7 +159,7 @@ func (o *outputs) collect() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	needed := map[string]bool{}
-	for _, j := range o.c.fsm.jobs() {
+	for _, j := range o.c.fsm.allJobs() {
 		for _, b := range j.Blobs() {
 			needed[b.SHA256] = true
 			delete(o.leases, lease{j.ID, b.SHA256})

@@ -60,7 +60,7 @@ func (d *data) sender(ctx context.Context) blobstore.Sender {
 	}
 	state := d.c.fsm.clone()
 	var lists []string
-	for _, j := range state.Jobs() {
+	for _, j := range state.Recent() {
 		if j.Owner == who.name && blobstore.IsID(j.DataRoot) {
 			lists = append(lists, j.DataRoot)
 		}

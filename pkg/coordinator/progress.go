@@ -119,7 +119,7 @@ func (l *leader) report(worker string, j *cluster.Job, m *pb.Progress) {
 	// Ranks differ by at most one step, so every member has at least the state of the
 	// step before this one.
 	for _, member := range j.Members {
-		if s := l.sessions[member.Worker]; s != nil && s.hello.Incarnation == member.Incarnation {
+		if s := l.sessions[member.Worker]; s != nil && s.hello.Incarnation == member.Incarnation && !j.Turn.Saving {
 			s.holdsLocked(j.Key, cursor.Back(j.StepsPerEpoch))
 		}
 	}

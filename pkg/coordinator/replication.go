@@ -47,14 +47,14 @@ func (s *storage) Commit(ctx context.Context, r *pb.CommitRequest) (*pb.CommitRe
 	return &pb.CommitResponse{}, s.c.toStatus(err)
 }
 
-// MakeRoom gives up checkpoints of a job if that is enough for a newer file.
+// MakeRoom deletes losing trials, and gives up checkpoints of a job if that is enough for a newer file.
 func (s *storage) MakeRoom(_ context.Context, r *pb.CommitRequest) (*pb.CommitResponse, error) {
 	j, err := s.c.fsm.byKey(r.JobId)
 	if err != nil {
 		return nil, s.c.toStatus(err)
 	}
 	s.c.outputs.collect()
-	short := r.GetFile().GetSize() - s.c.data.store.Room()
+	short := s.c.freeRoom(r.GetFile().GetSize())
 	var evicted []cluster.Blob
 	for _, b := range j.Expendable(r.Cursor == nil) {
 		if short > 0 {
@@ -168,7 +168,7 @@ func (c *Coordinator) evacuate(ctx context.Context, leaving string) error {
 	for _, n := range c.data.needs() {
 		all = append(all, &pb.ReplicateRequest{DataRoot: n.root})
 	}
-	for _, j := range c.fsm.jobs() {
+	for _, j := range c.fsm.allJobs() {
 		for _, b := range j.Blobs() {
 			all = append(all, &pb.ReplicateRequest{JobId: j.ID, File: blobstore.File(b).Part()})
 		}

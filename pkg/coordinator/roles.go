@@ -45,7 +45,8 @@ func requiredRole(method string) secure.Role {
 		return secure.View
 	case service == pb.Jobs_ServiceDesc.ServiceName, service == pb.History_ServiceDesc.ServiceName, service == pb.Searches_ServiceDesc.ServiceName:
 		return secure.Submit
-	case service == pb.Group_ServiceDesc.ServiceName, service == pb.Certificates_ServiceDesc.ServiceName, service == pb.Tokens_ServiceDesc.ServiceName:
+	case service == pb.Group_ServiceDesc.ServiceName, service == pb.Certificates_ServiceDesc.ServiceName, service == pb.Tokens_ServiceDesc.ServiceName,
+		service == pb.Maintenance_ServiceDesc.ServiceName:
 		return secure.Admin
 	}
 	return secure.Machine

@@ -79,8 +79,8 @@ func (r *records) follow(ctx context.Context, id string) {
 		err = errors.Join(r.copy(ctx, run), r.describe(ctx, run), run.Close(r.events(id), ""))
 	}
 	if err == nil {
-		// A run that the cluster still has a job for would be recorded again.
-		err = r.store.Prune(r.c.conf.KeepRuns, func(id string) bool { _, err := r.c.fsm.job(id); return err == nil })
+		// The run of a job that is not archived would be recorded again.
+		err = r.store.Prune(r.c.conf.KeepRuns, func(id string) bool { j, err := r.c.fsm.job(id); return err == nil && !j.Archived })
 	}
 	if err != nil && ctx.Err() == nil {
 		r.c.log.Warn("could not keep the measurements of a job", zap.String("job", id), zap.Error(err))

@@ -269,6 +269,9 @@ func (d *searchDriver) submit(ctx context.Context, t tune.Trial) (string, error)
 
 // queue stores the shards of a trial's job, and proposes it.
 func (d *searchDriver) queue(ctx context.Context, op *cluster.Submit) (job string, err error) {
+	if err := d.l.c.ensureRoom(op); err != nil {
+		return "", err
+	}
 	stored := *op // a later attempt must not repeat a warning
 	release, err := d.l.c.storeShards(ctx, &stored)
 	if err != nil {

@@ -46,6 +46,9 @@ func (s *searches) Submit(ctx context.Context, r *pb.SubmitSearchRequest) (*pb.S
 	if err != nil {
 		return nil, err
 	}
+	if err := s.c.fsm.clone().AllowsPriority(userOf(ctx).name, baseline.Priority); err != nil {
+		return nil, s.c.toStatus(err)
+	}
 	op, warnings, err := s.c.startSearch(ctx, r, baseline)
 	if err != nil {
 		return nil, refusal(err)
@@ -53,6 +56,9 @@ func (s *searches) Submit(ctx context.Context, r *pb.SubmitSearchRequest) (*pb.S
 	answer := &pb.SubmitSearchResponse{Warnings: warnings}
 	if r.Job.ValidateOnly {
 		return answer, nil
+	}
+	if err := s.c.ensureRoom(baseline); err != nil {
+		return nil, s.c.toStatus(err)
 	}
 	for _, root := range op.Uploads {
 		if err := s.c.replicateUpload(ctx, root); err != nil {

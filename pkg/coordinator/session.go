@@ -65,6 +65,10 @@ type session struct {
 	assigned map[string]uint64
 	// finishing has the jobs whose release allowed the worker to finish its step.
 	finishing map[string]bool
+	handOvers map[string]handOver
+	// saving is the last order to save a suspended job, and vacated the last that the worker has answered.
+	saving  saveOrder
+	vacated generationOf
 }
 
 // enter opens a session for a worker, in place of any older one. It refuses workers of
@@ -81,7 +85,7 @@ func (l *leader) enter(ctx context.Context, hello *pb.Hello) (*session, error) {
 		hello: hello, out: make(chan *pb.ConnectResponse, queueLength),
 		connected: true, opened: time.Now(), heartbeat: l.paced.Load().heartbeat, seen: time.Now(),
 		held: map[string]cluster.Cursor{}, saved: map[string]cluster.Cursor{}, joined: map[string]uint64{}, assigned: map[string]uint64{},
-		finishing: map[string]bool{},
+		finishing: map[string]bool{}, handOvers: map[string]handOver{},
 	}
 	s.ctx, s.cancel = context.WithCancelCause(ctx)
 	for _, h := range hello.Held {

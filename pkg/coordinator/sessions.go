@@ -161,22 +161,9 @@ func (l *leader) handle(s *session, m *pb.ConnectRequest) error {
 	if l.ctx.Err() != nil {
 		return l.c.notLeader(codes.FailedPrecondition, "the leader changed")
 	}
-	if beat := m.GetHeartbeat(); beat != nil {
-		l.mu.Lock()
-		defer l.mu.Unlock()
-		s.load = beat.Load
-		return nil
-	}
-	if m.GetLeaving() != nil {
-		l.leaving(s)
-		return nil
-	}
-	if r := m.GetReady(); r != nil {
-		l.prepared(s, r.JobId)
-		return nil
-	}
 	key := jobKey(m)
 	if key == "" {
+		l.handleStatus(s, m)
 		return nil
 	}
 	worker := s.hello.WorkerId
@@ -213,6 +200,25 @@ func (l *leader) handle(s *session, m *pb.ConnectRequest) error {
 	}
 	l.wake()
 	return nil
+}
+
+// handleStatus processes a message that changes only the session.
+func (l *leader) handleStatus(s *session, m *pb.ConnectRequest) {
+	switch {
+	case m.GetHeartbeat() != nil:
+		l.mu.Lock()
+		s.load = m.GetHeartbeat().Load
+		l.mu.Unlock()
+	case m.GetLeaving() != nil:
+		l.leaving(s)
+	case m.GetReady() != nil:
+		l.prepared(s, m.GetReady().JobId)
+	case m.GetVacated() != nil:
+		l.mu.Lock()
+		s.vacatedLocked(generationOf{m.GetVacated().JobId, m.GetVacated().Generation})
+		l.mu.Unlock()
+		l.wake()
+	}
 }
 
 // proposeReport proposes a worker's report, after the progress that came before it.

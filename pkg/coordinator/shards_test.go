@@ -86,7 +86,7 @@ func TestQuarantinedWorkerEncodesNothing(t *testing.T) {
 		if _, err := leader.propose(&cluster.Mismatch{Job: id, Key: j.Key, Suspects: []string{"faulty"}, Outvoted: true}); err != nil {
 			t.Fatal(err)
 		}
-		pool := leader.newEncoders(g.ctx())
+		pool := leader.newEncoders(g.ctx(), "")
 		defer pool.close()
 		if n := pool.Size(); n != 0 {
 			t.Errorf("the pool takes %d tasks", n)

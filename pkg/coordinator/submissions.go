@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/lockstep-ml/lockstep/internal/base/labels"
 	"github.com/lockstep-ml/lockstep/internal/base/progress"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
@@ -42,7 +43,7 @@ func (l *leader) idleWarning(op *cluster.Submit) []string {
 	if op.MaxWorkers < op.Lanes { // the user chose that limit
 		return nil
 	}
-	free := len(l.freeWorkers())
+	free := len(l.freeWorkers(labels.Union(op.Labels, l.c.fsm.clone().DataLabels(op.Data))))
 	if free <= op.Lanes {
 		return nil
 	}
@@ -50,10 +51,10 @@ func (l *leader) idleWarning(op *cluster.Submit) []string {
 		"and a global_batch of at least that, which changes the result", op.Lanes, free, free)}
 }
 
-// freeWorkers returns the workers that are alive, have no job and are not quarantined.
-func (l *leader) freeWorkers() (free []*pb.Hello) {
+// freeWorkers returns the workers that are alive, have no job, are not quarantined, and may get data that require some labels.
+func (l *leader) freeWorkers(required string) (free []*pb.Hello) {
 	busy, state := map[string]bool{}, l.c.fsm.clone()
-	for _, j := range state.Jobs() {
+	for _, j := range state.Recent() {
 		for _, m := range j.Members {
 			busy[m.Worker] = busy[m.Worker] || j.Phase.Holds()
 		}
@@ -64,7 +65,7 @@ func (l *leader) freeWorkers() (free []*pb.Hello) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for id, s := range l.sessions {
-		if s.alive(time.Now(), l.c.conf) && !busy[id] && !state.Quarantined(id, s.hello.Incarnation) {
+		if s.alive(time.Now(), l.c.conf) && !busy[id] && !state.Quarantined(id, s.hello.Incarnation) && state.Serves(id, s.hello.Labels, required) {
 			free = append(free, s.hello)
 		}
 	}

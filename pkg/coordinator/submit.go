@@ -6,6 +6,7 @@ import (
 	"math"
 	"time"
 
+	"github.com/lockstep-ml/lockstep/internal/base/labels"
 	"github.com/lockstep-ml/lockstep/internal/intake"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
@@ -28,7 +29,7 @@ func (l *leader) fits(op *cluster.Submit) error {
 	defer l.mu.Unlock()
 	var largest *pb.Hello
 	for _, s := range l.sessions {
-		if !s.alive(time.Now(), l.c.conf) {
+		if !s.alive(time.Now(), l.c.conf) || !labels.Contains(s.hello.Labels, op.Labels) {
 			continue
 		}
 		threads := float64(float64(max(s.hello.Threads-1, 0)) * op.Cost.Memory.PerThread)

@@ -8,6 +8,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/lockstep-ml/lockstep/internal/base/labels"
 	"github.com/lockstep-ml/lockstep/internal/intake"
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 	"github.com/lockstep-ml/lockstep/internal/storage/hub"
@@ -35,7 +36,7 @@ func (c *Coordinator) receiveNamed(ctx context.Context, r *pb.SubmitRequest, hea
 			return nil, err
 		}
 	}
-	op, err := c.receiveSent(ctx, pinned)
+	op, err := c.receiveSent(ctx, pinned, labels.Union(head.Labels, c.fsm.clone().DataLabels(set.Ref)))
 	if err != nil {
 		return nil, err
 	}

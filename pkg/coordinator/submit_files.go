@@ -37,14 +37,15 @@ func (c *Coordinator) receiveRead(ctx context.Context, r *pb.SubmitRequest, head
 	case head.Dataset != "":
 		return c.receiveNamed(ctx, r, head)
 	case blobstore.IsID(r.DataRoot):
-		return c.receiveSent(ctx, r)
+		return c.receiveSent(ctx, r, head.Labels)
 	}
-	return c.check(ctx, r, c.filesFor(userOf(ctx).Role))
+	return c.check(ctx, r, c.filesFor(userOf(ctx).Role), head.Labels)
 }
 
-// check checks a job on these files, and returns the command that queues it.
-func (c *Coordinator) check(ctx context.Context, r *pb.SubmitRequest, files intake.Files) (*cluster.Submit, error) {
-	workers := c.newEncoders(ctx)
+// check checks a job on these files, and returns the command that queues it. Only workers with the
+// required labels help.
+func (c *Coordinator) check(ctx context.Context, r *pb.SubmitRequest, files intake.Files, required string) (*cluster.Submit, error) {
+	workers := c.newEncoders(ctx, required)
 	checked, err := c.intake.Check(intake.WithWorkers(ctx, workers), intake.Request{Job: r, Files: files, Cache: c.conf.preparedDir(), Threads: c.conf.Threads})
 	if notes := workers.close(); err == nil {
 		checked.Submit.Notes = append(checked.Submit.Notes, notes...)
@@ -66,7 +67,7 @@ func (c *Coordinator) filesFor(role secure.Role) intake.Files {
 }
 
 // receiveSent checks a job on files that were sent.
-func (c *Coordinator) receiveSent(ctx context.Context, r *pb.SubmitRequest) (*cluster.Submit, error) {
+func (c *Coordinator) receiveSent(ctx context.Context, r *pb.SubmitRequest, required string) (*cluster.Submit, error) {
 	if err := c.data.fetchOwn(ctx, r.DataRoot); err != nil {
 		return nil, err
 	}
@@ -74,7 +75,7 @@ func (c *Coordinator) receiveSent(ctx context.Context, r *pb.SubmitRequest) (*cl
 	if err != nil {
 		return nil, err
 	}
-	op, err := c.check(ctx, &pb.SubmitRequest{JobYaml: r.JobYaml, FileName: r.FileName, Overrides: r.Overrides, DataRoot: tree.Root}, intake.Files{Tree: tree.Dir()})
+	op, err := c.check(ctx, &pb.SubmitRequest{JobYaml: r.JobYaml, FileName: r.FileName, Overrides: r.Overrides, DataRoot: tree.Root}, intake.Files{Tree: tree.Dir()}, required)
 	if err == nil {
 		op.DataRoot = r.DataRoot
 	} else if !errors.Is(err, child.ErrStart) {

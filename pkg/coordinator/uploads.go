@@ -12,6 +12,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
+	"github.com/lockstep-ml/lockstep/internal/tracking/metrics"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 )
 
@@ -33,6 +34,7 @@ const (
 type data struct {
 	c     *Coordinator
 	store *blobstore.Store
+	room  func() float64 // what store.Room said at most a minute ago
 	// every is copyEvery, and timeout is copyTimeout. Tests wait less.
 	every, timeout time.Duration
 	damaged        atomic.Bool // the store has dropped a file since run last looked
@@ -73,7 +75,7 @@ func newData(c *Coordinator) (d *data, err error) {
 	if err != nil {
 		return nil, err
 	}
-	d.store.Faults, d.store.Reclaim = c.conf.Faults, c.clearPrepared
+	d.store.Faults, d.store.Reclaim, d.room = c.conf.Faults, c.clearPrepared, metrics.Seldom(d.store.Room)
 	d.store.OnDamage = func(f blobstore.File) {
 		c.log.Error("dropped a damaged file, which will be copied again; check the disk", zap.String("sha256", f.SHA256))
 		d.damaged.Store(true)
@@ -84,7 +86,7 @@ func newData(c *Coordinator) (d *data, err error) {
 // needs lists the data of jobs and searches that have not ended, and then the named datasets.
 func (d *data) needs() (all []need) {
 	state := d.c.fsm.clone()
-	for _, j := range state.Jobs() {
+	for _, j := range state.Recent() {
 		if blobstore.IsID(j.DataRoot) && !j.Phase.Ended() {
 			all = append(all, need{root: j.DataRoot, ref: j.Data, job: j.ID, workers: j.Members})
 		}
@@ -158,7 +160,7 @@ func (d *data) copy(ctx context.Context, last attempt) attempt {
 	if n.job == "" { // a dataset that is lost must not delay the data of jobs
 		wait = 0
 		if l := d.c.leading.Load(); l != nil { // after a restore, only workers may have it
-			n.workers = l.sampleWorkers(maxWorkerSources)
+			n.workers = l.sampleWorkers(maxWorkerSources, "")
 		}
 	}
 	if n.shards {

@@ -26,7 +26,7 @@ func (l *leader) view(now time.Time) cluster.View {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	v := cluster.View{Now: l.c.conf.Faults.Now(), Edition: buildinfo.Edition, KeepFor: l.c.conf.KeepFor, Workers: make([]cluster.Worker, 0, len(l.sessions))}
+	v := cluster.View{Now: l.c.conf.Faults.Now(), Edition: buildinfo.Edition, KeepFor: l.c.conf.KeepFor, TimeSlice: l.c.conf.TimeSlice, Workers: make([]cluster.Worker, 0, len(l.sessions))}
 	for id, s := range l.sessions {
 		if s.leaving && s.connected {
 			v.Draining = append(v.Draining, id)
@@ -52,7 +52,8 @@ func (s *session) workerLocked() cluster.Worker {
 	return cluster.Worker{
 		ID: s.hello.WorkerId, Address: s.hello.Address, Origin: s.reach.origin(), Incarnation: s.hello.Incarnation,
 		Connected: s.usableLocked(), Held: maps.Clone(s.held), Joined: maps.Clone(s.joined), Ready: s.ready, ReadyAt: s.readyAt,
-		Memory: s.hello.MemoryBytes, Threads: int(s.hello.Threads), Speed: s.hello.Speed,
+		Memory: s.hello.MemoryBytes, Threads: int(s.hello.Threads), Speed: s.hello.Speed, Labels: s.hello.Labels,
+		Vacated: s.vacated.key, VacatedGeneration: s.vacated.number,
 	}
 }
 

@@ -125,8 +125,8 @@ func (a webBackend) Submit(ctx context.Context, r *pb.SubmitRequest) (*pb.Submit
 // dataRoot implements web.Config.DataRoot.
 func (a webBackend) dataRoot(job string) (string, error) {
 	j, err := a.c.fsm.job(job)
-	if err != nil {
-		return "", fmt.Errorf("the cluster no longer knows job %s and where its data are: "+
+	if err != nil || j.Archived {
+		return "", fmt.Errorf("the cluster no longer knows where the data of job %s are: "+
 			"use a folder instead, or run `lockstep submit` on a machine that has the files", job)
 	}
 	return j.DataRoot, nil

@@ -7,6 +7,7 @@ import (
 	"math"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/base/labels"
 	"github.com/lockstep-ml/lockstep/internal/format/yamltext"
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
@@ -119,6 +120,14 @@ func (d *decoder) fail(path, format string, args ...any) {
 	d.problems.add(d.root.locate(path), "%s: %s", path, fmt.Sprintf(format, args...))
 }
 
+func (d *decoder) labels(workers nn.Args) string {
+	set, err := labels.Parse(workers.Texts("labels")...)
+	if err != nil {
+		d.fail("workers.labels", "%v", err)
+	}
+	return set
+}
+
 func (d *decoder) spec() *Spec {
 	workers, checkpoint := d.Mapping("workers"), d.Mapping("checkpoint")
 	s := &Spec{
@@ -137,7 +146,7 @@ func (d *decoder) spec() *Spec {
 		Exact:         d.Text("arithmetic") != "fast",
 		Calibrate:     d.Bool("calibrate"),
 		Workers: Workers{Min: workers.Int("min"), Max: workers.Int("max"), Records: workers.Int("records"),
-			Features: workers.Int("features"), Verify: workers.Float("verify")},
+			Features: workers.Int("features"), Verify: workers.Float("verify"), Labels: d.labels(workers)},
 		Checkpoint: Checkpoint{Every: checkpoint.Int("every"), Keep: checkpoint.Int("keep")},
 	}
 	s.Net = nn.Spec{

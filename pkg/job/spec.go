@@ -64,6 +64,8 @@ type Workers struct {
 	// Verify is the fraction of the steps, from 0 to 1, whose lanes a second worker recomputes.
 	// It does not change the result.
 	Verify float64
+	// Labels lists those that a worker must have, in ascending order and separated by commas.
+	Labels string
 }
 
 // Rows returns the number of records that a worker computes at once if it has lanes of

@@ -47,6 +47,7 @@ type agent struct {
 	// use protects the files of a job from eviction, and released is told of every release.
 	use      func(job string) (done func())
 	released func(*pb.Release)
+	upload   func(*pb.Release) // obeys hand_over
 	// stores replicates checkpoints to the coordinators and copies to S3; restore fetches one.
 	stores, copies *replicator
 	restore        func(ctx context.Context, job string, k *pb.Checkpoint, decode checkpoint.Decoder) (*checkpoint.State, error)
@@ -136,7 +137,7 @@ func (a *agent) leave() {
 		j.stop()
 	}
 	a.announce()
-	if j.saver == nil || j.replica == nil || !j.replica.held || j.delivered || j.mismatch != nil {
+	if !j.unsaved() {
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), a.stopTimeout+blobstore.ReadTime(j.replica.bytes))

@@ -9,6 +9,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/lockstep-ml/lockstep/internal/base/child"
+	"github.com/lockstep-ml/lockstep/internal/base/labels"
 	"github.com/lockstep-ml/lockstep/internal/base/machine"
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
 	"github.com/lockstep-ml/lockstep/internal/storage/remote"
@@ -21,6 +22,8 @@ type Config struct {
 	// ID names the worker in the cluster. It must be unique, and stay the same
 	// when the worker restarts.
 	ID string
+	// Labels describe the machine, such as "private". It gets the jobs that require no other labels.
+	Labels []string
 	// Coordinators lists the host:port of some or all coordinators. Any of them can
 	// name the leader.
 	Coordinators []string
@@ -129,6 +132,9 @@ func (c Config) Validate() error {
 	var errs []error
 	if c.ID == "" {
 		errs = append(errs, errors.New("--id is missing: give the worker a unique name, for example w1"))
+	}
+	if _, err := labels.Parse(c.Labels...); err != nil {
+		errs = append(errs, fmt.Errorf("--labels: %w", err))
 	}
 	if len(c.Coordinators) == 0 {
 		errs = append(errs, errors.New("--coordinators is missing: give host:port of one or more coordinators"))

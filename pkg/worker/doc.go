@@ -4,7 +4,7 @@
 // # Terms
 //
 //	session     the stream to the leading coordinator, which sends orders on it
-//	order       an Assignment (join this generation, or prepare to) or a Release
+//	order       an Assignment (join this generation, or prepare to) or a Release, which may first save a suspended job
 //	generation  one fixed set of ring members with their lanes
 //	task        a job prepared on this worker: its network, data and length
 //	replica     a job's training state in memory, the same on every rank

@@ -67,6 +67,8 @@ func (w *worker) metrics() []metrics.Family {
 			_, limit := w.disk.budget.Usage()
 			return limit
 		})),
+		one("lockstep_disk_free_bytes", "Free space on the disk of the data directory.", func() float64 { return float64(w.diskSpace().FreeBytes) }),
+		one("lockstep_disk_size_bytes", "Size of the disk of the data directory.", func() float64 { return float64(w.diskSpace().TotalBytes) }),
 		one("lockstep_sent_data_bytes", "Disk space taken by data that users sent with jobs.", metrics.Seldom(w.sent.Used)),
 	}
 }

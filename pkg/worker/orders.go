@@ -61,7 +61,7 @@ func (j *assigned) endedBy(o session.Order) bool {
 	if o.Assignment != nil {
 		return o.Assignment.JobId == j.id && o.Assignment.Generation > j.generation
 	}
-	return o.Release.GetJobId() == j.id && o.Release.Generation >= j.generation
+	return o.Release.GetJobId() == j.id && o.Release.Generation >= j.generation && !o.Release.HandOver
 }
 
 // obey carries out one order. The watchdog watches that too: a worker that is stuck in an order would
@@ -72,9 +72,18 @@ func (a *agent) obey(ctx context.Context, o session.Order) {
 	switch {
 	case o.Assignment != nil:
 		a.assign(ctx, o.Assignment)
+	case o.Release.GetHandOver():
+		a.upload(o.Release)
+		return
 	case a.job != nil && a.job.endedBy(o):
+		if o.Release.Save {
+			a.suspend(ctx, a.job)
+		}
 		a.log.Info("released", zap.String("job", a.job.id), zap.String("reason", o.Release.Reason))
 		a.release()
+	}
+	if o.Release.GetSave() {
+		a.vacated(o.Release)
 	}
 	if o.Release.GetDeleted() {
 		a.remove(o.Release.JobId)

@@ -195,4 +195,5 @@ const (
 	factNetwork  = "network"
 	factReady    = "ready"
 	factLeaving  = "leaving" // of no job
+	factVacated  = "vacated" // of no job, so that there is only one
 )

@@ -20,6 +20,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
 	"github.com/lockstep-ml/lockstep/internal/base/cost"
+	"github.com/lockstep-ml/lockstep/internal/base/labels"
 	"github.com/lockstep-ml/lockstep/internal/base/timeline"
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
@@ -176,7 +177,7 @@ func (w *worker) serve(ctx context.Context, listener net.Listener, audit *audit)
 func (w *worker) newAgent(others *peers, orders <-chan session.Order, audit *audit) *agent {
 	c := w.config
 	return &agent{
-		stopTimeout: c.StopTimeout, use: w.disk.train, released: w.released,
+		stopTimeout: c.StopTimeout, use: w.disk.train, released: w.released, upload: w.handOver,
 		world: others, probe: others.probe, id: c.ID, orders: orders, prepare: w.prepareContinuing, newest: w.disk.newest, save: w.disk.save, remove: w.remove,
 		stores: w.stores, copies: w.copies, restore: w.restore, memory: &w.memory, outbox: w.outbox, reporter: w.reporter, times: w.times, audit: audit, log: c.Log,
 	}
@@ -223,6 +224,7 @@ func (w *worker) finish(session chan<- struct{}, hangUp func()) {
 // hello returns the message that introduces this worker and lists the states that it has: first those
 // on its disk, then the one in memory, which counts as long as the worker has the job.
 func (w *worker) hello() *pb.Hello {
+	own, _ := labels.Parse(w.config.Labels...) // Validate has checked them
 	held := w.disk.held()
 	if job, at, generation := w.reporter.held(); job != "" {
 		held = append(held, &pb.Held{JobId: job, Cursor: at.cursor(), Generation: generation})
@@ -230,7 +232,7 @@ func (w *worker) hello() *pb.Hello {
 	return &pb.Hello{
 		WorkerId: w.config.ID, Address: w.address, Incarnation: w.incarnation,
 		Isa: w.config.ISA, Threads: int32(w.config.Threads), Version: buildinfo.Version(), Edition: buildinfo.Edition, Held: held, MemoryBytes: w.memory.limit,
-		Speed: w.speed, Tunnels: true, Reachability: w.reachability.Load(),
+		Speed: w.speed, Tunnels: true, Reachability: w.reachability.Load(), Labels: own, Saves: true,
 	}
 }
 
@@ -239,11 +241,17 @@ func (w *worker) heartbeat() func() *pb.Heartbeat {
 	load := &load{times: w.times}
 	return func() *pb.Heartbeat {
 		beat := &pb.Heartbeat{Load: load.take()}
+		beat.Load.Disk = w.diskSpace()
 		if ends := w.config.Secure.Ends(); !ends.IsZero() {
 			beat.CertificateEnds = timestamppb.New(ends)
 		}
 		return beat
 	}
+}
+
+func (w *worker) diskSpace() *pb.Disk {
+	free, total := w.config.Faults.DiskSpace(w.disk.root)
+	return &pb.Disk{FreeBytes: free, TotalBytes: total}
 }
 
 // newIncarnation returns a random id that distinguishes this process from earlier ones of

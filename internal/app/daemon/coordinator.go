@@ -69,13 +69,18 @@ one. Start every coordinator of a group with the same --peers.`,
 	addPrepareFlags(f, &conf, &prepareGiB)
 	f.StringVar(&conf.PageToken, "page-token", "", "file with the token that lets browsers without a certificate use the web UI; created if missing")
 	f.StringSliceVar(&conf.HTTPHosts, "http-hosts", nil, "further host names by which browsers and Prometheus may reach this coordinator: NAME,NAME,…")
-	f.IntVar(&conf.KeepRuns, "keep-runs", cluster.MaxEnded, "number of jobs whose metrics are kept for the web UI")
-	f.Var(Age(&conf.KeepFor), "keep-for", "how long jobs that have ended are kept, with their checkpoints and models, such as 30d or 12h, counted from when this was first set (default: the last 1000 jobs)")
-	f.DurationVar(&conf.WorkerTTL, "worker-ttl", 3*time.Second, "time without a heartbeat after which a worker counts as lost")
-	f.DurationVar(&conf.StallTimeout, "stall-timeout", 2*time.Minute, "how long the work of all workers of a job may stand still before they reconnect")
+	addSchedulingFlags(f, &conf)
 	addAuthorityFlags(f, &conf, &c)
 	c.addFlags(f)
 	return cmd
+}
+
+func addSchedulingFlags(f *pflag.FlagSet, conf *coordinator.Config) {
+	f.IntVar(&conf.KeepRuns, "keep-runs", cluster.MaxEnded, "number of jobs whose metrics are kept for the web UI")
+	f.Var(Age(&conf.KeepFor), "keep-for", "how long jobs that have ended are kept, with their checkpoints and models, such as 30d or 12h, counted from when this was first set (default: models stay until they are deleted)")
+	f.DurationVar(&conf.TimeSlice, "time-slice", cluster.DefaultTimeSlice, "how long a job trains before it is suspended for a user who has no workers")
+	f.DurationVar(&conf.WorkerTTL, "worker-ttl", 3*time.Second, "time without a heartbeat after which a worker counts as lost")
+	f.DurationVar(&conf.StallTimeout, "stall-timeout", 2*time.Minute, "how long the work of all workers of a job may stand still before they reconnect")
 }
 
 func addAuthorityFlags(f *pflag.FlagSet, conf *coordinator.Config, c *common) {

@@ -32,16 +32,19 @@ const (
 
 // fitRequest returns a request whose job asks for no more than the workers of a temporary cluster, and has the same model.
 func fitRequest(ctx context.Context, spec *job.Spec, r *pb.SubmitRequest, workers int) (*pb.SubmitRequest, error) {
-	if spec.Workers.Min <= workers {
-		return r, nil
-	}
 	fitted := proto.CloneOf(r)
+	if spec.Workers.Labels != "" { // its workers are this machine, which has the data
+		fitted.Overrides = append(fitted.Overrides, "workers.labels=null")
+	}
+	if spec.Workers.Min <= workers {
+		return fitted, nil
+	}
 	if !spec.Has("lanes") && (len(spec.Pretrained) > 0 || spec.Auto != nil) { // the default for lanes must see the job's own workers.min
 		j, err := prepare.Resolve(ctx, spec, r.GetDataRoot())
 		if err != nil {
 			return nil, usererr.Usage(err)
 		}
-		fitted.JobYaml, fitted.Overrides = j.Spec.Canonical(), nil
+		fitted.JobYaml, fitted.Overrides = j.Spec.Canonical(), []string{"workers.labels=null"}
 	}
 	fitted.Overrides = append(fitted.Overrides, fmt.Sprint("workers.min=", workers))
 	return fitted, nil

@@ -63,6 +63,7 @@ type machine struct {
 	id, address string
 	advertise   string // of a worker, if not its address
 	worker      bool
+	labels      []string
 	disk        string // the folder with everything that the process writes
 	lives       int    // the number of processes so far
 	out         bool   // it belongs to no cluster: not yet, or no longer
@@ -172,7 +173,7 @@ func (c *cluster) coordinator(m *machine, p *process) func(context.Context) erro
 
 func (c *cluster) workerOn(m *machine, p *process) func(context.Context) error {
 	conf := worker.Config{
-		ID: m.id, Listen: m.address, Advertise: m.advertise, Listener: p.port.Listen(m.address), DataDir: filepath.Join(m.disk, "data"), Threads: 1, ImageCache: c.cache, CacheSize: m.budget,
+		ID: m.id, Labels: m.labels, Listen: m.address, Advertise: m.advertise, Listener: p.port.Listen(m.address), DataDir: filepath.Join(m.disk, "data"), Threads: 1, ImageCache: c.cache, CacheSize: m.budget,
 		Audit: filepath.Join(m.disk, "audit"), Secure: secure.Config{Insecure: true, Dialer: p.port}, Log: c.log.Named(m.id), Kinds: kinds(m, p),
 		Faults: machines.Faults{Full: m.full.Load, Disk: m.writeTime, Memory: func() int64 { return m.memory }, Speed: m.speed},
 	}

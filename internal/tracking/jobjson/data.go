@@ -14,14 +14,15 @@ type DataVersion struct {
 	Bytes   int64     `json:"bytes"`
 	Added   time.Time `json:"added_at"`
 	By      string    `json:"added_by,omitempty"`
-	Jobs    []string  `json:"jobs"` // that have not ended
+	Jobs    []string  `json:"jobs"`             // that have not ended
+	Labels  []string  `json:"labels,omitempty"` // that workers must have
 }
 
 // DataOf returns the view of datasets.
 func DataOf(all []*pb.DataVersion) []DataVersion {
 	out := []DataVersion{}
 	for _, v := range all {
-		out = append(out, DataVersion{v.GetName(), v.GetVersion(), v.GetFiles(), v.GetBytes(), v.GetAddedAt().AsTime(), v.GetAddedBy(), append([]string{}, v.GetJobs()...)})
+		out = append(out, DataVersion{v.GetName(), v.GetVersion(), v.GetFiles(), v.GetBytes(), v.GetAddedAt().AsTime(), v.GetAddedBy(), append([]string{}, v.GetJobs()...), v.GetLabels()})
 	}
 	return out
 }

@@ -53,6 +53,10 @@ type Job struct {
 	Settings []string `json:"settings,omitempty"`
 	// Naive has the metrics of the naive forecast of a series.
 	Naive Metrics `json:"naive,omitempty"`
+	// Labels lists those that its workers must have.
+	Labels []string `json:"labels,omitempty"`
+	// Archived means that History has only the epochs that describe the model.
+	Archived bool `json:"archived,omitempty"`
 }
 
 // Member holds a worker that trains a job, with its lanes.
@@ -118,55 +122,6 @@ type Point struct {
 	GradientNorm Number `json:"gradient_norm,omitempty"`
 }
 
-// Nodes holds the machines of a cluster.
-type Nodes struct {
-	Coordinators []Coordinator `json:"coordinators"`
-	Workers      []Worker      `json:"workers"`
-}
-
-// Coordinator holds one coordinator.
-type Coordinator struct {
-	ID      string `json:"id"`
-	Address string `json:"address"`
-	Leader  bool   `json:"leader"`
-	Alive   bool   `json:"alive"`
-	// CertificateEnds is when the certificate ends, if there is one.
-	CertificateEnds *time.Time `json:"certificate_ends,omitempty"`
-	// Trouble says why it takes no part in the group although it answers, or "".
-	Trouble string `json:"trouble,omitempty"`
-	Version string `json:"version,omitempty"`
-}
-
-// Worker holds one worker.
-type Worker struct {
-	ID       string     `json:"id"`
-	Address  string     `json:"address"`
-	Alive    bool       `json:"alive"`
-	Faulty   bool       `json:"faulty,omitempty"`
-	Job      string     `json:"job,omitempty"`
-	ISA      string     `json:"isa"`
-	Threads  int32      `json:"threads"`
-	Version  string     `json:"version"`
-	LastSeen *time.Time `json:"last_seen,omitempty"`
-	// CertificateEnds is when the certificate ends, if there is one.
-	CertificateEnds *time.Time `json:"certificate_ends,omitempty"`
-	Lanes           []int32    `json:"lanes,omitempty"`
-	MemoryLimit     int64      `json:"memory_limit_bytes,omitempty"`
-	Load            *Load      `json:"load,omitempty"`
-	// Unreachable says why the worker cannot be reached at its address, so that it trains over outbound connections.
-	Unreachable string `json:"unreachable,omitempty"`
-}
-
-// Load says what a worker does. Times and rates are means over its last steps.
-type Load struct {
-	RecordsPerSecond float64 `json:"records_per_second"`
-	MemoryBytes      int64   `json:"memory_bytes"`
-	// StepSeconds is the time of a step by phase: data, forward, backward, waiting, …
-	StepSeconds map[string]float64 `json:"step_seconds,omitempty"`
-	// RingBytesPerSecond is what it sends to the next worker of the ring.
-	RingBytesPerSecond float64 `json:"ring_bytes_per_second"`
-}
-
 // Event holds a line of a job's log.
 type Event struct {
 	At      *time.Time `json:"at"`
@@ -225,6 +180,7 @@ func JobOf(j *pb.Job) Job {
 		StepsPerEpoch: j.GetStepsPerEpoch(), Records: j.GetRecords(), Parameters: j.GetParameters(),
 		RecordsPerSecond: Number(j.GetRecordsPerSecond()), Lanes: j.GetLanes(), WorkersMin: j.GetWorkersMin(),
 		WorkersMax: j.GetWorkersMax(), Generation: j.GetGeneration(), WeightsSHA256: j.GetWeightsSha256(), Owner: j.GetOwner(), Settings: j.GetSettings(), Naive: MetricsOf(j.GetNaive()),
+		Labels: j.GetLabels(), Archived: j.GetArchived(),
 		RepeatedSteps: j.GetRepeatedSteps(), StepFraction: Number(j.GetStepFraction()), Members: []Member{}, History: []Epoch{}, Checkpoints: []Checkpoint{},
 	}
 	for _, m := range AtWork(j) {
@@ -280,28 +236,6 @@ func (p Point) Proto() *pb.StepPoint {
 	}
 	return &pb.StepPoint{GlobalStep: p.GlobalStep, Cursor: &pb.Cursor{Epoch: p.Epoch, Step: p.Step}, Loss: float64(p.Loss),
 		Metrics: metrics, RecordsPerSecond: float64(p.RecordsPerSecond), LearningRate: float64(p.LearningRate), GradientNorm: float64(p.GradientNorm)}
-}
-
-// NodesOf returns the view of the nodes.
-func NodesOf(r *pb.NodesResponse) Nodes {
-	v := Nodes{Coordinators: []Coordinator{}, Workers: []Worker{}}
-	for _, c := range r.GetCoordinators() {
-		v.Coordinators = append(v.Coordinators, Coordinator{c.GetId(), c.GetAddress(), c.GetLeader(), c.GetAlive(), TimeOf(c.GetCertificateEnds()), c.GetTrouble(), c.GetVersion()})
-	}
-	for _, w := range r.GetWorkers() {
-		v.Workers = append(v.Workers, Worker{
-			w.GetId(), w.GetAddress(), w.GetAlive(), w.GetFaulty(), w.GetJobId(), w.GetIsa(), w.GetThreads(), w.GetVersion(), TimeOf(w.GetLastSeen()), TimeOf(w.GetCertificateEnds()),
-			w.GetLanes(), w.GetMemoryLimitBytes(), loadOf(w.GetLoad()), w.GetUnreachable(),
-		})
-	}
-	return v
-}
-
-func loadOf(l *pb.Load) *Load {
-	if l == nil {
-		return nil
-	}
-	return &Load{l.GetRecordsPerSecond(), l.GetMemoryBytes(), l.GetStepSeconds(), l.GetRingBytesPerSecond()}
 }
 
 // State returns a state as people write it: "running".

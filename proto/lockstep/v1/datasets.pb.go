@@ -31,7 +31,9 @@ type AddDataRequest struct {
 	// The id of a list of files that pkg/client has sent. Other clients set upload instead.
 	DataRoot string `protobuf:"bytes,2,opt,name=data_root,json=dataRoot,proto3" json:"data_root,omitempty"`
 	// The files, by their paths within the dataset.
-	Upload        *Upload `protobuf:"bytes,3,opt,name=upload,proto3" json:"upload,omitempty"`
+	Upload *Upload `protobuf:"bytes,3,opt,name=upload,proto3" json:"upload,omitempty"`
+	// If set, the labels that workers must have to train on any version, separated by commas.
+	Labels        *string `protobuf:"bytes,4,opt,name=labels,proto3,oneof" json:"labels,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -85,6 +87,13 @@ func (x *AddDataRequest) GetUpload() *Upload {
 		return x.Upload
 	}
 	return nil
+}
+
+func (x *AddDataRequest) GetLabels() string {
+	if x != nil && x.Labels != nil {
+		return *x.Labels
+	}
+	return ""
 }
 
 type AddDataResponse struct {
@@ -322,7 +331,9 @@ type DataVersion struct {
 	// The user who added it; empty if unknown.
 	AddedBy string `protobuf:"bytes,6,opt,name=added_by,json=addedBy,proto3" json:"added_by,omitempty"`
 	// The ids of the jobs that use it and have not ended, oldest first.
-	Jobs          []string `protobuf:"bytes,7,rep,name=jobs,proto3" json:"jobs,omitempty"`
+	Jobs []string `protobuf:"bytes,7,rep,name=jobs,proto3" json:"jobs,omitempty"`
+	// The labels that workers must have to train on it.
+	Labels        []string `protobuf:"bytes,8,rep,name=labels,proto3" json:"labels,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -406,15 +417,24 @@ func (x *DataVersion) GetJobs() []string {
 	return nil
 }
 
+func (x *DataVersion) GetLabels() []string {
+	if x != nil {
+		return x.Labels
+	}
+	return nil
+}
+
 var File_lockstep_v1_datasets_proto protoreflect.FileDescriptor
 
 const file_lockstep_v1_datasets_proto_rawDesc = "" +
 	"\n" +
-	"\x1alockstep/v1/datasets.proto\x12\vlockstep.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17lockstep/v1/files.proto\"n\n" +
+	"\x1alockstep/v1/datasets.proto\x12\vlockstep.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17lockstep/v1/files.proto\"\x96\x01\n" +
 	"\x0eAddDataRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1b\n" +
 	"\tdata_root\x18\x02 \x01(\tR\bdataRoot\x12+\n" +
-	"\x06upload\x18\x03 \x01(\v2\x13.lockstep.v1.UploadR\x06upload\"[\n" +
+	"\x06upload\x18\x03 \x01(\v2\x13.lockstep.v1.UploadR\x06upload\x12\x1b\n" +
+	"\x06labels\x18\x04 \x01(\tH\x00R\x06labels\x88\x01\x01B\t\n" +
+	"\a_labels\"[\n" +
 	"\x0fAddDataResponse\x122\n" +
 	"\aversion\x18\x01 \x01(\v2\x18.lockstep.v1.DataVersionR\aversion\x12\x14\n" +
 	"\x05added\x18\x02 \x01(\bR\x05added\"\x11\n" +
@@ -424,7 +444,7 @@ const file_lockstep_v1_datasets_proto_rawDesc = "" +
 	"\x11RemoveDataRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x05R\aversion\"\x14\n" +
-	"\x12RemoveDataResponse\"\xcd\x01\n" +
+	"\x12RemoveDataResponse\"\xe5\x01\n" +
 	"\vDataVersion\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x05R\aversion\x12\x14\n" +
@@ -432,7 +452,8 @@ const file_lockstep_v1_datasets_proto_rawDesc = "" +
 	"\x05bytes\x18\x04 \x01(\x03R\x05bytes\x125\n" +
 	"\badded_at\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\aaddedAt\x12\x19\n" +
 	"\badded_by\x18\x06 \x01(\tR\aaddedBy\x12\x12\n" +
-	"\x04jobs\x18\a \x03(\tR\x04jobs2\xdc\x01\n" +
+	"\x04jobs\x18\a \x03(\tR\x04jobs\x12\x16\n" +
+	"\x06labels\x18\b \x03(\tR\x06labels2\xdc\x01\n" +
 	"\bDataSets\x12@\n" +
 	"\x03Add\x12\x1b.lockstep.v1.AddDataRequest\x1a\x1c.lockstep.v1.AddDataResponse\x12C\n" +
 	"\x04List\x12\x1c.lockstep.v1.ListDataRequest\x1a\x1d.lockstep.v1.ListDataResponse\x12I\n" +
@@ -486,6 +507,7 @@ func file_lockstep_v1_datasets_proto_init() {
 		return
 	}
 	file_lockstep_v1_files_proto_init()
+	file_lockstep_v1_datasets_proto_msgTypes[0].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

@@ -24,6 +24,95 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+type DrainRequest struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	WorkerIds []string               `protobuf:"bytes,1,rep,name=worker_ids,json=workerIds,proto3" json:"worker_ids,omitempty"`
+	// Return the workers to service instead.
+	Undo          bool `protobuf:"varint,2,opt,name=undo,proto3" json:"undo,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DrainRequest) Reset() {
+	*x = DrainRequest{}
+	mi := &file_lockstep_v1_group_proto_msgTypes[0]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DrainRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DrainRequest) ProtoMessage() {}
+
+func (x *DrainRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_group_proto_msgTypes[0]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DrainRequest.ProtoReflect.Descriptor instead.
+func (*DrainRequest) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_group_proto_rawDescGZIP(), []int{0}
+}
+
+func (x *DrainRequest) GetWorkerIds() []string {
+	if x != nil {
+		return x.WorkerIds
+	}
+	return nil
+}
+
+func (x *DrainRequest) GetUndo() bool {
+	if x != nil {
+		return x.Undo
+	}
+	return false
+}
+
+type DrainResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DrainResponse) Reset() {
+	*x = DrainResponse{}
+	mi := &file_lockstep_v1_group_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DrainResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DrainResponse) ProtoMessage() {}
+
+func (x *DrainResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_group_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DrainResponse.ProtoReflect.Descriptor instead.
+func (*DrainResponse) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_group_proto_rawDescGZIP(), []int{1}
+}
+
 type AddRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Id    string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -35,7 +124,7 @@ type AddRequest struct {
 
 func (x *AddRequest) Reset() {
 	*x = AddRequest{}
-	mi := &file_lockstep_v1_group_proto_msgTypes[0]
+	mi := &file_lockstep_v1_group_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -47,7 +136,7 @@ func (x *AddRequest) String() string {
 func (*AddRequest) ProtoMessage() {}
 
 func (x *AddRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_group_proto_msgTypes[0]
+	mi := &file_lockstep_v1_group_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -60,7 +149,7 @@ func (x *AddRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddRequest.ProtoReflect.Descriptor instead.
 func (*AddRequest) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_group_proto_rawDescGZIP(), []int{0}
+	return file_lockstep_v1_group_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *AddRequest) GetId() string {
@@ -85,7 +174,7 @@ type AddResponse struct {
 
 func (x *AddResponse) Reset() {
 	*x = AddResponse{}
-	mi := &file_lockstep_v1_group_proto_msgTypes[1]
+	mi := &file_lockstep_v1_group_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -97,7 +186,7 @@ func (x *AddResponse) String() string {
 func (*AddResponse) ProtoMessage() {}
 
 func (x *AddResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_group_proto_msgTypes[1]
+	mi := &file_lockstep_v1_group_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -110,7 +199,7 @@ func (x *AddResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddResponse.ProtoReflect.Descriptor instead.
 func (*AddResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_group_proto_rawDescGZIP(), []int{1}
+	return file_lockstep_v1_group_proto_rawDescGZIP(), []int{3}
 }
 
 type RemoveRequest struct {
@@ -122,7 +211,7 @@ type RemoveRequest struct {
 
 func (x *RemoveRequest) Reset() {
 	*x = RemoveRequest{}
-	mi := &file_lockstep_v1_group_proto_msgTypes[2]
+	mi := &file_lockstep_v1_group_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -134,7 +223,7 @@ func (x *RemoveRequest) String() string {
 func (*RemoveRequest) ProtoMessage() {}
 
 func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_group_proto_msgTypes[2]
+	mi := &file_lockstep_v1_group_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -147,7 +236,7 @@ func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveRequest.ProtoReflect.Descriptor instead.
 func (*RemoveRequest) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_group_proto_rawDescGZIP(), []int{2}
+	return file_lockstep_v1_group_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *RemoveRequest) GetId() string {
@@ -165,7 +254,7 @@ type RemoveResponse struct {
 
 func (x *RemoveResponse) Reset() {
 	*x = RemoveResponse{}
-	mi := &file_lockstep_v1_group_proto_msgTypes[3]
+	mi := &file_lockstep_v1_group_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -177,7 +266,7 @@ func (x *RemoveResponse) String() string {
 func (*RemoveResponse) ProtoMessage() {}
 
 func (x *RemoveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_group_proto_msgTypes[3]
+	mi := &file_lockstep_v1_group_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -190,7 +279,7 @@ func (x *RemoveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveResponse.ProtoReflect.Descriptor instead.
 func (*RemoveResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_group_proto_rawDescGZIP(), []int{3}
+	return file_lockstep_v1_group_proto_rawDescGZIP(), []int{5}
 }
 
 type BackupRequest struct {
@@ -201,7 +290,7 @@ type BackupRequest struct {
 
 func (x *BackupRequest) Reset() {
 	*x = BackupRequest{}
-	mi := &file_lockstep_v1_group_proto_msgTypes[4]
+	mi := &file_lockstep_v1_group_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -213,7 +302,7 @@ func (x *BackupRequest) String() string {
 func (*BackupRequest) ProtoMessage() {}
 
 func (x *BackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_group_proto_msgTypes[4]
+	mi := &file_lockstep_v1_group_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -226,7 +315,7 @@ func (x *BackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupRequest.ProtoReflect.Descriptor instead.
 func (*BackupRequest) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_group_proto_rawDescGZIP(), []int{4}
+	return file_lockstep_v1_group_proto_rawDescGZIP(), []int{6}
 }
 
 type BackupResponse struct {
@@ -241,7 +330,7 @@ type BackupResponse struct {
 
 func (x *BackupResponse) Reset() {
 	*x = BackupResponse{}
-	mi := &file_lockstep_v1_group_proto_msgTypes[5]
+	mi := &file_lockstep_v1_group_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -253,7 +342,7 @@ func (x *BackupResponse) String() string {
 func (*BackupResponse) ProtoMessage() {}
 
 func (x *BackupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_group_proto_msgTypes[5]
+	mi := &file_lockstep_v1_group_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -266,7 +355,7 @@ func (x *BackupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupResponse.ProtoReflect.Descriptor instead.
 func (*BackupResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_group_proto_rawDescGZIP(), []int{5}
+	return file_lockstep_v1_group_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *BackupResponse) GetState() []byte {
@@ -293,7 +382,7 @@ type RestoreRequest struct {
 
 func (x *RestoreRequest) Reset() {
 	*x = RestoreRequest{}
-	mi := &file_lockstep_v1_group_proto_msgTypes[6]
+	mi := &file_lockstep_v1_group_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -305,7 +394,7 @@ func (x *RestoreRequest) String() string {
 func (*RestoreRequest) ProtoMessage() {}
 
 func (x *RestoreRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_group_proto_msgTypes[6]
+	mi := &file_lockstep_v1_group_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -318,7 +407,7 @@ func (x *RestoreRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreRequest.ProtoReflect.Descriptor instead.
 func (*RestoreRequest) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_group_proto_rawDescGZIP(), []int{6}
+	return file_lockstep_v1_group_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *RestoreRequest) GetState() []byte {
@@ -337,7 +426,7 @@ type RestoreResponse struct {
 
 func (x *RestoreResponse) Reset() {
 	*x = RestoreResponse{}
-	mi := &file_lockstep_v1_group_proto_msgTypes[7]
+	mi := &file_lockstep_v1_group_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -349,7 +438,7 @@ func (x *RestoreResponse) String() string {
 func (*RestoreResponse) ProtoMessage() {}
 
 func (x *RestoreResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_group_proto_msgTypes[7]
+	mi := &file_lockstep_v1_group_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -362,7 +451,7 @@ func (x *RestoreResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreResponse.ProtoReflect.Descriptor instead.
 func (*RestoreResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_group_proto_rawDescGZIP(), []int{7}
+	return file_lockstep_v1_group_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *RestoreResponse) GetJobs() int64 {
@@ -383,14 +472,16 @@ type LimitRequest struct {
 	// -1 lifts it.
 	Jobs *int32 `protobuf:"varint,3,opt,name=jobs,proto3,oneof" json:"jobs,omitempty"`
 	// Forget the limits of the user instead.
-	Remove        bool `protobuf:"varint,4,opt,name=remove,proto3" json:"remove,omitempty"`
+	Remove bool `protobuf:"varint,4,opt,name=remove,proto3" json:"remove,omitempty"`
+	// The highest priority of the user's jobs. Not set leaves the limit as it is, and -1 lifts it.
+	Priority      *int32 `protobuf:"varint,5,opt,name=priority,proto3,oneof" json:"priority,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *LimitRequest) Reset() {
 	*x = LimitRequest{}
-	mi := &file_lockstep_v1_group_proto_msgTypes[8]
+	mi := &file_lockstep_v1_group_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -402,7 +493,7 @@ func (x *LimitRequest) String() string {
 func (*LimitRequest) ProtoMessage() {}
 
 func (x *LimitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_group_proto_msgTypes[8]
+	mi := &file_lockstep_v1_group_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -415,7 +506,7 @@ func (x *LimitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitRequest.ProtoReflect.Descriptor instead.
 func (*LimitRequest) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_group_proto_rawDescGZIP(), []int{8}
+	return file_lockstep_v1_group_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *LimitRequest) GetUser() string {
@@ -446,6 +537,13 @@ func (x *LimitRequest) GetRemove() bool {
 	return false
 }
 
+func (x *LimitRequest) GetPriority() int32 {
+	if x != nil && x.Priority != nil {
+		return *x.Priority
+	}
+	return 0
+}
+
 type LimitResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Users with limits or with jobs that wait or run, by name. The first may have no name: it
@@ -457,7 +555,7 @@ type LimitResponse struct {
 
 func (x *LimitResponse) Reset() {
 	*x = LimitResponse{}
-	mi := &file_lockstep_v1_group_proto_msgTypes[9]
+	mi := &file_lockstep_v1_group_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -469,7 +567,7 @@ func (x *LimitResponse) String() string {
 func (*LimitResponse) ProtoMessage() {}
 
 func (x *LimitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_group_proto_msgTypes[9]
+	mi := &file_lockstep_v1_group_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -482,7 +580,7 @@ func (x *LimitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitResponse.ProtoReflect.Descriptor instead.
 func (*LimitResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_group_proto_rawDescGZIP(), []int{9}
+	return file_lockstep_v1_group_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *LimitResponse) GetUsers() []*UserLimit {
@@ -501,13 +599,14 @@ type UserLimit struct {
 	Jobs          *int32 `protobuf:"varint,3,opt,name=jobs,proto3,oneof" json:"jobs,omitempty"`
 	WorkersNow    int32  `protobuf:"varint,4,opt,name=workers_now,json=workersNow,proto3" json:"workers_now,omitempty"`
 	JobsNow       int32  `protobuf:"varint,5,opt,name=jobs_now,json=jobsNow,proto3" json:"jobs_now,omitempty"`
+	Priority      *int32 `protobuf:"varint,6,opt,name=priority,proto3,oneof" json:"priority,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *UserLimit) Reset() {
 	*x = UserLimit{}
-	mi := &file_lockstep_v1_group_proto_msgTypes[10]
+	mi := &file_lockstep_v1_group_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -519,7 +618,7 @@ func (x *UserLimit) String() string {
 func (*UserLimit) ProtoMessage() {}
 
 func (x *UserLimit) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_group_proto_msgTypes[10]
+	mi := &file_lockstep_v1_group_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -532,7 +631,7 @@ func (x *UserLimit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UserLimit.ProtoReflect.Descriptor instead.
 func (*UserLimit) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_group_proto_rawDescGZIP(), []int{10}
+	return file_lockstep_v1_group_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *UserLimit) GetUser() string {
@@ -570,6 +669,13 @@ func (x *UserLimit) GetJobsNow() int32 {
 	return 0
 }
 
+func (x *UserLimit) GetPriority() int32 {
+	if x != nil && x.Priority != nil {
+		return *x.Priority
+	}
+	return 0
+}
+
 type StateRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Return sha256. It costs the time of a backup.
@@ -580,7 +686,7 @@ type StateRequest struct {
 
 func (x *StateRequest) Reset() {
 	*x = StateRequest{}
-	mi := &file_lockstep_v1_group_proto_msgTypes[11]
+	mi := &file_lockstep_v1_group_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -592,7 +698,7 @@ func (x *StateRequest) String() string {
 func (*StateRequest) ProtoMessage() {}
 
 func (x *StateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_group_proto_msgTypes[11]
+	mi := &file_lockstep_v1_group_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -605,7 +711,7 @@ func (x *StateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StateRequest.ProtoReflect.Descriptor instead.
 func (*StateRequest) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_group_proto_rawDescGZIP(), []int{11}
+	return file_lockstep_v1_group_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *StateRequest) GetDigest() bool {
@@ -631,14 +737,19 @@ type StateResponse struct {
 	// Why it cannot write its log; empty if it can.
 	Failure string `protobuf:"bytes,8,opt,name=failure,proto3" json:"failure,omitempty"`
 	// The addresses of the members, by id.
-	Addresses     map[string]string `protobuf:"bytes,9,rep,name=addresses,proto3" json:"addresses,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	Addresses map[string]string `protobuf:"bytes,9,rep,name=addresses,proto3" json:"addresses,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	Disk      *Disk             `protobuf:"bytes,10,opt,name=disk,proto3" json:"disk,omitempty"`
+	// The bytes that still fit into its blob store, after eviction.
+	StoreAvailableBytes int64 `protobuf:"varint,11,opt,name=store_available_bytes,json=storeAvailableBytes,proto3" json:"store_available_bytes,omitempty"`
+	// The version of the log entries that it writes; 0 stands for 1. All coordinators of a group need the same.
+	LogVersion    uint32 `protobuf:"varint,12,opt,name=log_version,json=logVersion,proto3" json:"log_version,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *StateResponse) Reset() {
 	*x = StateResponse{}
-	mi := &file_lockstep_v1_group_proto_msgTypes[12]
+	mi := &file_lockstep_v1_group_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -650,7 +761,7 @@ func (x *StateResponse) String() string {
 func (*StateResponse) ProtoMessage() {}
 
 func (x *StateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_group_proto_msgTypes[12]
+	mi := &file_lockstep_v1_group_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -663,7 +774,7 @@ func (x *StateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StateResponse.ProtoReflect.Descriptor instead.
 func (*StateResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_group_proto_rawDescGZIP(), []int{12}
+	return file_lockstep_v1_group_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *StateResponse) GetId() string {
@@ -729,11 +840,37 @@ func (x *StateResponse) GetAddresses() map[string]string {
 	return nil
 }
 
+func (x *StateResponse) GetDisk() *Disk {
+	if x != nil {
+		return x.Disk
+	}
+	return nil
+}
+
+func (x *StateResponse) GetStoreAvailableBytes() int64 {
+	if x != nil {
+		return x.StoreAvailableBytes
+	}
+	return 0
+}
+
+func (x *StateResponse) GetLogVersion() uint32 {
+	if x != nil {
+		return x.LogVersion
+	}
+	return 0
+}
+
 var File_lockstep_v1_group_proto protoreflect.FileDescriptor
 
 const file_lockstep_v1_group_proto_rawDesc = "" +
 	"\n" +
-	"\x17lockstep/v1/group.proto\x12\vlockstep.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"6\n" +
+	"\x17lockstep/v1/group.proto\x12\vlockstep.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17lockstep/v1/types.proto\"A\n" +
+	"\fDrainRequest\x12\x1d\n" +
+	"\n" +
+	"worker_ids\x18\x01 \x03(\tR\tworkerIds\x12\x12\n" +
+	"\x04undo\x18\x02 \x01(\bR\x04undo\"\x0f\n" +
+	"\rDrainResponse\"6\n" +
 	"\n" +
 	"AddRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
@@ -749,29 +886,33 @@ const file_lockstep_v1_group_proto_rawDesc = "" +
 	"\x0eRestoreRequest\x12\x14\n" +
 	"\x05state\x18\x01 \x01(\fR\x05state\"%\n" +
 	"\x0fRestoreResponse\x12\x12\n" +
-	"\x04jobs\x18\x01 \x01(\x03R\x04jobs\"\x87\x01\n" +
+	"\x04jobs\x18\x01 \x01(\x03R\x04jobs\"\xb5\x01\n" +
 	"\fLimitRequest\x12\x12\n" +
 	"\x04user\x18\x01 \x01(\tR\x04user\x12\x1d\n" +
 	"\aworkers\x18\x02 \x01(\x05H\x00R\aworkers\x88\x01\x01\x12\x17\n" +
 	"\x04jobs\x18\x03 \x01(\x05H\x01R\x04jobs\x88\x01\x01\x12\x16\n" +
-	"\x06remove\x18\x04 \x01(\bR\x06removeB\n" +
+	"\x06remove\x18\x04 \x01(\bR\x06remove\x12\x1f\n" +
+	"\bpriority\x18\x05 \x01(\x05H\x02R\bpriority\x88\x01\x01B\n" +
 	"\n" +
 	"\b_workersB\a\n" +
-	"\x05_jobs\"=\n" +
+	"\x05_jobsB\v\n" +
+	"\t_priority\"=\n" +
 	"\rLimitResponse\x12,\n" +
-	"\x05users\x18\x01 \x03(\v2\x16.lockstep.v1.UserLimitR\x05users\"\xa8\x01\n" +
+	"\x05users\x18\x01 \x03(\v2\x16.lockstep.v1.UserLimitR\x05users\"\xd6\x01\n" +
 	"\tUserLimit\x12\x12\n" +
 	"\x04user\x18\x01 \x01(\tR\x04user\x12\x1d\n" +
 	"\aworkers\x18\x02 \x01(\x05H\x00R\aworkers\x88\x01\x01\x12\x17\n" +
 	"\x04jobs\x18\x03 \x01(\x05H\x01R\x04jobs\x88\x01\x01\x12\x1f\n" +
 	"\vworkers_now\x18\x04 \x01(\x05R\n" +
 	"workersNow\x12\x19\n" +
-	"\bjobs_now\x18\x05 \x01(\x05R\ajobsNowB\n" +
+	"\bjobs_now\x18\x05 \x01(\x05R\ajobsNow\x12\x1f\n" +
+	"\bpriority\x18\x06 \x01(\x05H\x02R\bpriority\x88\x01\x01B\n" +
 	"\n" +
 	"\b_workersB\a\n" +
-	"\x05_jobs\"&\n" +
+	"\x05_jobsB\v\n" +
+	"\t_priority\"&\n" +
 	"\fStateRequest\x12\x16\n" +
-	"\x06digest\x18\x01 \x01(\bR\x06digest\"\x87\x03\n" +
+	"\x06digest\x18\x01 \x01(\bR\x06digest\"\x83\x04\n" +
 	"\rStateResponse\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aedition\x18\x02 \x01(\rR\aedition\x12\x18\n" +
@@ -781,7 +922,12 @@ const file_lockstep_v1_group_proto_rawDesc = "" +
 	"\x06sha256\x18\x06 \x01(\tR\x06sha256\x12\x18\n" +
 	"\aversion\x18\a \x01(\tR\aversion\x12\x18\n" +
 	"\afailure\x18\b \x01(\tR\afailure\x12G\n" +
-	"\taddresses\x18\t \x03(\v2).lockstep.v1.StateResponse.AddressesEntryR\taddresses\x1a<\n" +
+	"\taddresses\x18\t \x03(\v2).lockstep.v1.StateResponse.AddressesEntryR\taddresses\x12%\n" +
+	"\x04disk\x18\n" +
+	" \x01(\v2\x11.lockstep.v1.DiskR\x04disk\x122\n" +
+	"\x15store_available_bytes\x18\v \x01(\x03R\x13storeAvailableBytes\x12\x1f\n" +
+	"\vlog_version\x18\f \x01(\rR\n" +
+	"logVersion\x1a<\n" +
 	"\x0eAddressesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x012\x91\x03\n" +
@@ -791,7 +937,9 @@ const file_lockstep_v1_group_proto_rawDesc = "" +
 	"\x06Backup\x12\x1a.lockstep.v1.BackupRequest\x1a\x1b.lockstep.v1.BackupResponse0\x01\x12F\n" +
 	"\aRestore\x12\x1b.lockstep.v1.RestoreRequest\x1a\x1c.lockstep.v1.RestoreResponse(\x01\x12>\n" +
 	"\x05Limit\x12\x19.lockstep.v1.LimitRequest\x1a\x1a.lockstep.v1.LimitResponse\x12>\n" +
-	"\x05State\x12\x19.lockstep.v1.StateRequest\x1a\x1a.lockstep.v1.StateResponseB>Z<github.com/lockstep-ml/lockstep/proto/lockstep/v1;lockstepv1b\x06proto3"
+	"\x05State\x12\x19.lockstep.v1.StateRequest\x1a\x1a.lockstep.v1.StateResponse2M\n" +
+	"\vMaintenance\x12>\n" +
+	"\x05Drain\x12\x19.lockstep.v1.DrainRequest\x1a\x1a.lockstep.v1.DrainResponseB>Z<github.com/lockstep-ml/lockstep/proto/lockstep/v1;lockstepv1b\x06proto3"
 
 var (
 	file_lockstep_v1_group_proto_rawDescOnce sync.Once
@@ -805,45 +953,51 @@ func file_lockstep_v1_group_proto_rawDescGZIP() []byte {
 	return file_lockstep_v1_group_proto_rawDescData
 }
 
-var file_lockstep_v1_group_proto_msgTypes = make([]protoimpl.MessageInfo, 14)
+var file_lockstep_v1_group_proto_msgTypes = make([]protoimpl.MessageInfo, 16)
 var file_lockstep_v1_group_proto_goTypes = []any{
-	(*AddRequest)(nil),            // 0: lockstep.v1.AddRequest
-	(*AddResponse)(nil),           // 1: lockstep.v1.AddResponse
-	(*RemoveRequest)(nil),         // 2: lockstep.v1.RemoveRequest
-	(*RemoveResponse)(nil),        // 3: lockstep.v1.RemoveResponse
-	(*BackupRequest)(nil),         // 4: lockstep.v1.BackupRequest
-	(*BackupResponse)(nil),        // 5: lockstep.v1.BackupResponse
-	(*RestoreRequest)(nil),        // 6: lockstep.v1.RestoreRequest
-	(*RestoreResponse)(nil),       // 7: lockstep.v1.RestoreResponse
-	(*LimitRequest)(nil),          // 8: lockstep.v1.LimitRequest
-	(*LimitResponse)(nil),         // 9: lockstep.v1.LimitResponse
-	(*UserLimit)(nil),             // 10: lockstep.v1.UserLimit
-	(*StateRequest)(nil),          // 11: lockstep.v1.StateRequest
-	(*StateResponse)(nil),         // 12: lockstep.v1.StateResponse
-	nil,                           // 13: lockstep.v1.StateResponse.AddressesEntry
-	(*timestamppb.Timestamp)(nil), // 14: google.protobuf.Timestamp
+	(*DrainRequest)(nil),          // 0: lockstep.v1.DrainRequest
+	(*DrainResponse)(nil),         // 1: lockstep.v1.DrainResponse
+	(*AddRequest)(nil),            // 2: lockstep.v1.AddRequest
+	(*AddResponse)(nil),           // 3: lockstep.v1.AddResponse
+	(*RemoveRequest)(nil),         // 4: lockstep.v1.RemoveRequest
+	(*RemoveResponse)(nil),        // 5: lockstep.v1.RemoveResponse
+	(*BackupRequest)(nil),         // 6: lockstep.v1.BackupRequest
+	(*BackupResponse)(nil),        // 7: lockstep.v1.BackupResponse
+	(*RestoreRequest)(nil),        // 8: lockstep.v1.RestoreRequest
+	(*RestoreResponse)(nil),       // 9: lockstep.v1.RestoreResponse
+	(*LimitRequest)(nil),          // 10: lockstep.v1.LimitRequest
+	(*LimitResponse)(nil),         // 11: lockstep.v1.LimitResponse
+	(*UserLimit)(nil),             // 12: lockstep.v1.UserLimit
+	(*StateRequest)(nil),          // 13: lockstep.v1.StateRequest
+	(*StateResponse)(nil),         // 14: lockstep.v1.StateResponse
+	nil,                           // 15: lockstep.v1.StateResponse.AddressesEntry
+	(*timestamppb.Timestamp)(nil), // 16: google.protobuf.Timestamp
+	(*Disk)(nil),                  // 17: lockstep.v1.Disk
 }
 var file_lockstep_v1_group_proto_depIdxs = []int32{
-	10, // 0: lockstep.v1.LimitResponse.users:type_name -> lockstep.v1.UserLimit
-	14, // 1: lockstep.v1.StateResponse.certificate_ends:type_name -> google.protobuf.Timestamp
-	13, // 2: lockstep.v1.StateResponse.addresses:type_name -> lockstep.v1.StateResponse.AddressesEntry
-	0,  // 3: lockstep.v1.Group.Add:input_type -> lockstep.v1.AddRequest
-	2,  // 4: lockstep.v1.Group.Remove:input_type -> lockstep.v1.RemoveRequest
-	4,  // 5: lockstep.v1.Group.Backup:input_type -> lockstep.v1.BackupRequest
-	6,  // 6: lockstep.v1.Group.Restore:input_type -> lockstep.v1.RestoreRequest
-	8,  // 7: lockstep.v1.Group.Limit:input_type -> lockstep.v1.LimitRequest
-	11, // 8: lockstep.v1.Group.State:input_type -> lockstep.v1.StateRequest
-	1,  // 9: lockstep.v1.Group.Add:output_type -> lockstep.v1.AddResponse
-	3,  // 10: lockstep.v1.Group.Remove:output_type -> lockstep.v1.RemoveResponse
-	5,  // 11: lockstep.v1.Group.Backup:output_type -> lockstep.v1.BackupResponse
-	7,  // 12: lockstep.v1.Group.Restore:output_type -> lockstep.v1.RestoreResponse
-	9,  // 13: lockstep.v1.Group.Limit:output_type -> lockstep.v1.LimitResponse
-	12, // 14: lockstep.v1.Group.State:output_type -> lockstep.v1.StateResponse
-	9,  // [9:15] is the sub-list for method output_type
-	3,  // [3:9] is the sub-list for method input_type
-	3,  // [3:3] is the sub-list for extension type_name
-	3,  // [3:3] is the sub-list for extension extendee
-	0,  // [0:3] is the sub-list for field type_name
+	12, // 0: lockstep.v1.LimitResponse.users:type_name -> lockstep.v1.UserLimit
+	16, // 1: lockstep.v1.StateResponse.certificate_ends:type_name -> google.protobuf.Timestamp
+	15, // 2: lockstep.v1.StateResponse.addresses:type_name -> lockstep.v1.StateResponse.AddressesEntry
+	17, // 3: lockstep.v1.StateResponse.disk:type_name -> lockstep.v1.Disk
+	2,  // 4: lockstep.v1.Group.Add:input_type -> lockstep.v1.AddRequest
+	4,  // 5: lockstep.v1.Group.Remove:input_type -> lockstep.v1.RemoveRequest
+	6,  // 6: lockstep.v1.Group.Backup:input_type -> lockstep.v1.BackupRequest
+	8,  // 7: lockstep.v1.Group.Restore:input_type -> lockstep.v1.RestoreRequest
+	10, // 8: lockstep.v1.Group.Limit:input_type -> lockstep.v1.LimitRequest
+	13, // 9: lockstep.v1.Group.State:input_type -> lockstep.v1.StateRequest
+	0,  // 10: lockstep.v1.Maintenance.Drain:input_type -> lockstep.v1.DrainRequest
+	3,  // 11: lockstep.v1.Group.Add:output_type -> lockstep.v1.AddResponse
+	5,  // 12: lockstep.v1.Group.Remove:output_type -> lockstep.v1.RemoveResponse
+	7,  // 13: lockstep.v1.Group.Backup:output_type -> lockstep.v1.BackupResponse
+	9,  // 14: lockstep.v1.Group.Restore:output_type -> lockstep.v1.RestoreResponse
+	11, // 15: lockstep.v1.Group.Limit:output_type -> lockstep.v1.LimitResponse
+	14, // 16: lockstep.v1.Group.State:output_type -> lockstep.v1.StateResponse
+	1,  // 17: lockstep.v1.Maintenance.Drain:output_type -> lockstep.v1.DrainResponse
+	11, // [11:18] is the sub-list for method output_type
+	4,  // [4:11] is the sub-list for method input_type
+	4,  // [4:4] is the sub-list for extension type_name
+	4,  // [4:4] is the sub-list for extension extendee
+	0,  // [0:4] is the sub-list for field type_name
 }
 
 func init() { file_lockstep_v1_group_proto_init() }
@@ -851,17 +1005,18 @@ func file_lockstep_v1_group_proto_init() {
 	if File_lockstep_v1_group_proto != nil {
 		return
 	}
-	file_lockstep_v1_group_proto_msgTypes[8].OneofWrappers = []any{}
+	file_lockstep_v1_types_proto_init()
 	file_lockstep_v1_group_proto_msgTypes[10].OneofWrappers = []any{}
+	file_lockstep_v1_group_proto_msgTypes[12].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_lockstep_v1_group_proto_rawDesc), len(file_lockstep_v1_group_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   14,
+			NumMessages:   16,
 			NumExtensions: 0,
-			NumServices:   1,
+			NumServices:   2,
 		},
 		GoTypes:           file_lockstep_v1_group_proto_goTypes,
 		DependencyIndexes: file_lockstep_v1_group_proto_depIdxs,

@@ -308,7 +308,9 @@ type ListRequest struct {
 	// jobs of clusters with long histories do not fit into one.
 	Paged bool `protobuf:"varint,1,opt,name=paged,proto3" json:"paged,omitempty"`
 	// The value of next in the last answer; 0 starts with the oldest job.
-	After         uint64 `protobuf:"varint,2,opt,name=after,proto3" json:"after,omitempty"`
+	After uint64 `protobuf:"varint,2,opt,name=after,proto3" json:"after,omitempty"`
+	// If true, archived jobs are left out.
+	Recent        bool `protobuf:"varint,3,opt,name=recent,proto3" json:"recent,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -357,11 +359,20 @@ func (x *ListRequest) GetAfter() uint64 {
 	return 0
 }
 
+func (x *ListRequest) GetRecent() bool {
+	if x != nil {
+		return x.Recent
+	}
+	return false
+}
+
 type ListResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Jobs  []*Job                 `protobuf:"bytes,1,rep,name=jobs,proto3" json:"jobs,omitempty"`
 	// Not 0 if there are more jobs.
-	Next          uint64 `protobuf:"varint,2,opt,name=next,proto3" json:"next,omitempty"`
+	Next uint64 `protobuf:"varint,2,opt,name=next,proto3" json:"next,omitempty"`
+	// The number of archived jobs in the cluster.
+	Archived      int64 `protobuf:"varint,3,opt,name=archived,proto3" json:"archived,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -406,6 +417,13 @@ func (x *ListResponse) GetJobs() []*Job {
 func (x *ListResponse) GetNext() uint64 {
 	if x != nil {
 		return x.Next
+	}
+	return 0
+}
+
+func (x *ListResponse) GetArchived() int64 {
+	if x != nil {
+		return x.Archived
 	}
 	return 0
 }
@@ -1320,7 +1338,11 @@ type Job struct {
 	RepeatedSteps int64 `protobuf:"varint,33,opt,name=repeated_steps,json=repeatedSteps,proto3" json:"repeated_steps,omitempty"`
 	// Metrics of a trivial prediction, such as the most frequent class, on the test or else the
 	// validation records. A time series has naive instead.
-	Baseline      map[string]float64 `protobuf:"bytes,34,rep,name=baseline,proto3" json:"baseline,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"fixed64,2,opt,name=value"`
+	Baseline map[string]float64 `protobuf:"bytes,34,rep,name=baseline,proto3" json:"baseline,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"fixed64,2,opt,name=value"`
+	// The labels that its workers must have: its own, and those of its named dataset.
+	Labels []string `protobuf:"bytes,35,rep,name=labels,proto3" json:"labels,omitempty"`
+	// True if it succeeded long ago, so that history has only the epochs that describe its model.
+	Archived      bool `protobuf:"varint,36,opt,name=archived,proto3" json:"archived,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1593,6 +1615,20 @@ func (x *Job) GetBaseline() map[string]float64 {
 	return nil
 }
 
+func (x *Job) GetLabels() []string {
+	if x != nil {
+		return x.Labels
+	}
+	return nil
+}
+
+func (x *Job) GetArchived() bool {
+	if x != nil {
+		return x.Archived
+	}
+	return false
+}
+
 // Coordinator is one member of the Raft group.
 type Coordinator struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
@@ -1606,9 +1642,12 @@ type Coordinator struct {
 	// Why it takes no part in the decisions of the group although it answers; empty if it does.
 	Trouble string `protobuf:"bytes,6,opt,name=trouble,proto3" json:"trouble,omitempty"`
 	// The version of its program; empty if it did not answer.
-	Version       string `protobuf:"bytes,7,opt,name=version,proto3" json:"version,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Version string `protobuf:"bytes,7,opt,name=version,proto3" json:"version,omitempty"`
+	Disk    *Disk  `protobuf:"bytes,8,opt,name=disk,proto3" json:"disk,omitempty"`
+	// The bytes that still fit into its blob store, after eviction.
+	StoreAvailableBytes int64 `protobuf:"varint,9,opt,name=store_available_bytes,json=storeAvailableBytes,proto3" json:"store_available_bytes,omitempty"`
+	unknownFields       protoimpl.UnknownFields
+	sizeCache           protoimpl.SizeCache
 }
 
 func (x *Coordinator) Reset() {
@@ -1690,6 +1729,20 @@ func (x *Coordinator) GetVersion() string {
 	return ""
 }
 
+func (x *Coordinator) GetDisk() *Disk {
+	if x != nil {
+		return x.Disk
+	}
+	return nil
+}
+
+func (x *Coordinator) GetStoreAvailableBytes() int64 {
+	if x != nil {
+		return x.StoreAvailableBytes
+	}
+	return 0
+}
+
 // Worker is a worker that is connected, or was recently.
 type Worker struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
@@ -1714,7 +1767,14 @@ type Worker struct {
 	// True if it has computed wrongly. It gets no jobs until it restarts.
 	Faulty bool `protobuf:"varint,13,opt,name=faulty,proto3" json:"faulty,omitempty"`
 	// Why it cannot be reached at its address; empty if it can. It then trains over outbound connections.
-	Unreachable   string `protobuf:"bytes,14,opt,name=unreachable,proto3" json:"unreachable,omitempty"`
+	Unreachable string   `protobuf:"bytes,14,opt,name=unreachable,proto3" json:"unreachable,omitempty"`
+	Labels      []string `protobuf:"bytes,15,rep,name=labels,proto3" json:"labels,omitempty"`
+	// True if an administrator has taken it out of service. It is listed even if it was lost long ago.
+	Drained bool `protobuf:"varint,16,opt,name=drained,proto3" json:"drained,omitempty"`
+	// True if it is drained, and still has a job or the only copy of a checkpoint.
+	Draining bool `protobuf:"varint,17,opt,name=draining,proto3" json:"draining,omitempty"`
+	// True if its certificate was revoked.
+	Revoked       bool `protobuf:"varint,18,opt,name=revoked,proto3" json:"revoked,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1847,6 +1907,34 @@ func (x *Worker) GetUnreachable() string {
 	return ""
 }
 
+func (x *Worker) GetLabels() []string {
+	if x != nil {
+		return x.Labels
+	}
+	return nil
+}
+
+func (x *Worker) GetDrained() bool {
+	if x != nil {
+		return x.Drained
+	}
+	return false
+}
+
+func (x *Worker) GetDraining() bool {
+	if x != nil {
+		return x.Draining
+	}
+	return false
+}
+
+func (x *Worker) GetRevoked() bool {
+	if x != nil {
+		return x.Revoked
+	}
+	return false
+}
+
 var File_lockstep_v1_jobs_proto protoreflect.FileDescriptor
 
 const file_lockstep_v1_jobs_proto_rawDesc = "" +
@@ -1874,13 +1962,15 @@ const file_lockstep_v1_jobs_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"=\n" +
 	"\x0eSubmitResponse\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x14\n" +
-	"\x05notes\x18\x02 \x03(\tR\x05notes\"9\n" +
+	"\x05notes\x18\x02 \x03(\tR\x05notes\"Q\n" +
 	"\vListRequest\x12\x14\n" +
 	"\x05paged\x18\x01 \x01(\bR\x05paged\x12\x14\n" +
-	"\x05after\x18\x02 \x01(\x04R\x05after\"H\n" +
+	"\x05after\x18\x02 \x01(\x04R\x05after\x12\x16\n" +
+	"\x06recent\x18\x03 \x01(\bR\x06recent\"d\n" +
 	"\fListResponse\x12$\n" +
 	"\x04jobs\x18\x01 \x03(\v2\x10.lockstep.v1.JobR\x04jobs\x12\x12\n" +
-	"\x04next\x18\x02 \x01(\x04R\x04next\"#\n" +
+	"\x04next\x18\x02 \x01(\x04R\x04next\x12\x1a\n" +
+	"\barchived\x18\x03 \x01(\x03R\barchived\"#\n" +
 	"\n" +
 	"GetRequest\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\"1\n" +
@@ -1925,8 +2015,7 @@ const file_lockstep_v1_jobs_proto_rawDesc = "" +
 	"\x10DescribeResponse\x12\x14\n" +
 	"\x05about\x18\x01 \x01(\fR\x05about\x12 \n" +
 	"\vexamination\x18\x02 \x01(\fR\vexamination\x12\x18\n" +
-	"\aproblem\x18\x03 \x01(\tR\aproblem\"\xdf\n" +
-	"\n" +
+	"\aproblem\x18\x03 \x01(\tR\aproblem\"\x93\v\n" +
 	"\x03Job\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12+\n" +
@@ -1969,14 +2058,16 @@ const file_lockstep_v1_jobs_proto_rawDesc = "" +
 	"\ainvited\x18\x1f \x03(\tR\ainvited\x12%\n" +
 	"\x0eunused_workers\x18  \x01(\tR\runusedWorkers\x12%\n" +
 	"\x0erepeated_steps\x18! \x01(\x03R\rrepeatedSteps\x12:\n" +
-	"\bbaseline\x18\" \x03(\v2\x1e.lockstep.v1.Job.BaselineEntryR\bbaseline\x1a8\n" +
+	"\bbaseline\x18\" \x03(\v2\x1e.lockstep.v1.Job.BaselineEntryR\bbaseline\x12\x16\n" +
+	"\x06labels\x18# \x03(\tR\x06labels\x12\x1a\n" +
+	"\barchived\x18$ \x01(\bR\barchived\x1a8\n" +
 	"\n" +
 	"NaiveEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x01R\x05value:\x028\x01\x1a;\n" +
 	"\rBaselineEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x01R\x05value:\x028\x01\"\xe0\x01\n" +
+	"\x05value\x18\x02 \x01(\x01R\x05value:\x028\x01\"\xbb\x02\n" +
 	"\vCoordinator\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\tR\aaddress\x12\x16\n" +
@@ -1984,7 +2075,9 @@ const file_lockstep_v1_jobs_proto_rawDesc = "" +
 	"\x05alive\x18\x04 \x01(\bR\x05alive\x12E\n" +
 	"\x10certificate_ends\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\x0fcertificateEnds\x12\x18\n" +
 	"\atrouble\x18\x06 \x01(\tR\atrouble\x12\x18\n" +
-	"\aversion\x18\a \x01(\tR\aversion\"\xca\x03\n" +
+	"\aversion\x18\a \x01(\tR\aversion\x12%\n" +
+	"\x04disk\x18\b \x01(\v2\x11.lockstep.v1.DiskR\x04disk\x122\n" +
+	"\x15store_available_bytes\x18\t \x01(\x03R\x13storeAvailableBytes\"\xb2\x04\n" +
 	"\x06Worker\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\tR\aaddress\x12\x14\n" +
@@ -2000,7 +2093,11 @@ const file_lockstep_v1_jobs_proto_rawDesc = "" +
 	"\x12memory_limit_bytes\x18\v \x01(\x03R\x10memoryLimitBytes\x12E\n" +
 	"\x10certificate_ends\x18\f \x01(\v2\x1a.google.protobuf.TimestampR\x0fcertificateEnds\x12\x16\n" +
 	"\x06faulty\x18\r \x01(\bR\x06faulty\x12 \n" +
-	"\vunreachable\x18\x0e \x01(\tR\vunreachable2\xd2\x04\n" +
+	"\vunreachable\x18\x0e \x01(\tR\vunreachable\x12\x16\n" +
+	"\x06labels\x18\x0f \x03(\tR\x06labels\x12\x18\n" +
+	"\adrained\x18\x10 \x01(\bR\adrained\x12\x1a\n" +
+	"\bdraining\x18\x11 \x01(\bR\bdraining\x12\x18\n" +
+	"\arevoked\x18\x12 \x01(\bR\arevoked2\xd2\x04\n" +
 	"\x04Jobs\x12A\n" +
 	"\x06Submit\x12\x1a.lockstep.v1.SubmitRequest\x1a\x1b.lockstep.v1.SubmitResponse\x12;\n" +
 	"\x04List\x12\x18.lockstep.v1.ListRequest\x1a\x19.lockstep.v1.ListResponse\x128\n" +
@@ -2071,9 +2168,10 @@ var file_lockstep_v1_jobs_proto_goTypes = []any{
 	(*Member)(nil),                     // 36: lockstep.v1.Member
 	(*EpochResult)(nil),                // 37: lockstep.v1.EpochResult
 	(*Checkpoint)(nil),                 // 38: lockstep.v1.Checkpoint
-	(*Load)(nil),                       // 39: lockstep.v1.Load
-	(*TraceRequest)(nil),               // 40: lockstep.v1.TraceRequest
-	(*TraceResponse)(nil),              // 41: lockstep.v1.TraceResponse
+	(*Disk)(nil),                       // 39: lockstep.v1.Disk
+	(*Load)(nil),                       // 40: lockstep.v1.Load
+	(*TraceRequest)(nil),               // 41: lockstep.v1.TraceRequest
+	(*TraceResponse)(nil),              // 42: lockstep.v1.TraceResponse
 }
 var file_lockstep_v1_jobs_proto_depIdxs = []int32{
 	27, // 0: lockstep.v1.SubmitRequest.file_digests:type_name -> lockstep.v1.SubmitRequest.FileDigestsEntry
@@ -2098,40 +2196,41 @@ var file_lockstep_v1_jobs_proto_depIdxs = []int32{
 	28, // 19: lockstep.v1.Job.naive:type_name -> lockstep.v1.Job.NaiveEntry
 	29, // 20: lockstep.v1.Job.baseline:type_name -> lockstep.v1.Job.BaselineEntry
 	34, // 21: lockstep.v1.Coordinator.certificate_ends:type_name -> google.protobuf.Timestamp
-	34, // 22: lockstep.v1.Worker.last_seen:type_name -> google.protobuf.Timestamp
-	39, // 23: lockstep.v1.Worker.load:type_name -> lockstep.v1.Load
-	34, // 24: lockstep.v1.Worker.certificate_ends:type_name -> google.protobuf.Timestamp
-	2,  // 25: lockstep.v1.Jobs.Submit:input_type -> lockstep.v1.SubmitRequest
-	4,  // 26: lockstep.v1.Jobs.List:input_type -> lockstep.v1.ListRequest
-	6,  // 27: lockstep.v1.Jobs.Get:input_type -> lockstep.v1.GetRequest
-	8,  // 28: lockstep.v1.Jobs.Cancel:input_type -> lockstep.v1.CancelRequest
-	10, // 29: lockstep.v1.Jobs.Resume:input_type -> lockstep.v1.ResumeRequest
-	14, // 30: lockstep.v1.Jobs.Watch:input_type -> lockstep.v1.WatchRequest
-	16, // 31: lockstep.v1.Jobs.Logs:input_type -> lockstep.v1.LogsRequest
-	18, // 32: lockstep.v1.Jobs.Nodes:input_type -> lockstep.v1.NodesRequest
-	20, // 33: lockstep.v1.Jobs.Download:input_type -> lockstep.v1.DownloadRequest
-	22, // 34: lockstep.v1.History.Describe:input_type -> lockstep.v1.DescribeRequest
-	40, // 35: lockstep.v1.History.Trace:input_type -> lockstep.v1.TraceRequest
-	12, // 36: lockstep.v1.History.Delete:input_type -> lockstep.v1.DeleteRequest
-	0,  // 37: lockstep.v1.Submissions.Progress:input_type -> lockstep.v1.SubmissionProgressRequest
-	3,  // 38: lockstep.v1.Jobs.Submit:output_type -> lockstep.v1.SubmitResponse
-	5,  // 39: lockstep.v1.Jobs.List:output_type -> lockstep.v1.ListResponse
-	7,  // 40: lockstep.v1.Jobs.Get:output_type -> lockstep.v1.GetResponse
-	9,  // 41: lockstep.v1.Jobs.Cancel:output_type -> lockstep.v1.CancelResponse
-	11, // 42: lockstep.v1.Jobs.Resume:output_type -> lockstep.v1.ResumeResponse
-	15, // 43: lockstep.v1.Jobs.Watch:output_type -> lockstep.v1.WatchResponse
-	17, // 44: lockstep.v1.Jobs.Logs:output_type -> lockstep.v1.LogsResponse
-	19, // 45: lockstep.v1.Jobs.Nodes:output_type -> lockstep.v1.NodesResponse
-	21, // 46: lockstep.v1.Jobs.Download:output_type -> lockstep.v1.DownloadResponse
-	23, // 47: lockstep.v1.History.Describe:output_type -> lockstep.v1.DescribeResponse
-	41, // 48: lockstep.v1.History.Trace:output_type -> lockstep.v1.TraceResponse
-	13, // 49: lockstep.v1.History.Delete:output_type -> lockstep.v1.DeleteResponse
-	1,  // 50: lockstep.v1.Submissions.Progress:output_type -> lockstep.v1.SubmissionProgressResponse
-	38, // [38:51] is the sub-list for method output_type
-	25, // [25:38] is the sub-list for method input_type
-	25, // [25:25] is the sub-list for extension type_name
-	25, // [25:25] is the sub-list for extension extendee
-	0,  // [0:25] is the sub-list for field type_name
+	39, // 22: lockstep.v1.Coordinator.disk:type_name -> lockstep.v1.Disk
+	34, // 23: lockstep.v1.Worker.last_seen:type_name -> google.protobuf.Timestamp
+	40, // 24: lockstep.v1.Worker.load:type_name -> lockstep.v1.Load
+	34, // 25: lockstep.v1.Worker.certificate_ends:type_name -> google.protobuf.Timestamp
+	2,  // 26: lockstep.v1.Jobs.Submit:input_type -> lockstep.v1.SubmitRequest
+	4,  // 27: lockstep.v1.Jobs.List:input_type -> lockstep.v1.ListRequest
+	6,  // 28: lockstep.v1.Jobs.Get:input_type -> lockstep.v1.GetRequest
+	8,  // 29: lockstep.v1.Jobs.Cancel:input_type -> lockstep.v1.CancelRequest
+	10, // 30: lockstep.v1.Jobs.Resume:input_type -> lockstep.v1.ResumeRequest
+	14, // 31: lockstep.v1.Jobs.Watch:input_type -> lockstep.v1.WatchRequest
+	16, // 32: lockstep.v1.Jobs.Logs:input_type -> lockstep.v1.LogsRequest
+	18, // 33: lockstep.v1.Jobs.Nodes:input_type -> lockstep.v1.NodesRequest
+	20, // 34: lockstep.v1.Jobs.Download:input_type -> lockstep.v1.DownloadRequest
+	22, // 35: lockstep.v1.History.Describe:input_type -> lockstep.v1.DescribeRequest
+	41, // 36: lockstep.v1.History.Trace:input_type -> lockstep.v1.TraceRequest
+	12, // 37: lockstep.v1.History.Delete:input_type -> lockstep.v1.DeleteRequest
+	0,  // 38: lockstep.v1.Submissions.Progress:input_type -> lockstep.v1.SubmissionProgressRequest
+	3,  // 39: lockstep.v1.Jobs.Submit:output_type -> lockstep.v1.SubmitResponse
+	5,  // 40: lockstep.v1.Jobs.List:output_type -> lockstep.v1.ListResponse
+	7,  // 41: lockstep.v1.Jobs.Get:output_type -> lockstep.v1.GetResponse
+	9,  // 42: lockstep.v1.Jobs.Cancel:output_type -> lockstep.v1.CancelResponse
+	11, // 43: lockstep.v1.Jobs.Resume:output_type -> lockstep.v1.ResumeResponse
+	15, // 44: lockstep.v1.Jobs.Watch:output_type -> lockstep.v1.WatchResponse
+	17, // 45: lockstep.v1.Jobs.Logs:output_type -> lockstep.v1.LogsResponse
+	19, // 46: lockstep.v1.Jobs.Nodes:output_type -> lockstep.v1.NodesResponse
+	21, // 47: lockstep.v1.Jobs.Download:output_type -> lockstep.v1.DownloadResponse
+	23, // 48: lockstep.v1.History.Describe:output_type -> lockstep.v1.DescribeResponse
+	42, // 49: lockstep.v1.History.Trace:output_type -> lockstep.v1.TraceResponse
+	13, // 50: lockstep.v1.History.Delete:output_type -> lockstep.v1.DeleteResponse
+	1,  // 51: lockstep.v1.Submissions.Progress:output_type -> lockstep.v1.SubmissionProgressResponse
+	39, // [39:52] is the sub-list for method output_type
+	26, // [26:39] is the sub-list for method input_type
+	26, // [26:26] is the sub-list for extension type_name
+	26, // [26:26] is the sub-list for extension extendee
+	0,  // [0:26] is the sub-list for field type_name
 }
 
 func init() { file_lockstep_v1_jobs_proto_init() }

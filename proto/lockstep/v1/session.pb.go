@@ -97,6 +97,7 @@ type ConnectRequest struct {
 	//	*ConnectRequest_Leaving
 	//	*ConnectRequest_Mismatch
 	//	*ConnectRequest_Ready
+	//	*ConnectRequest_Vacated
 	Message       isConnectRequest_Message `protobuf_oneof:"message"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -256,6 +257,15 @@ func (x *ConnectRequest) GetReady() *Ready {
 	return nil
 }
 
+func (x *ConnectRequest) GetVacated() *Vacated {
+	if x != nil {
+		if x, ok := x.Message.(*ConnectRequest_Vacated); ok {
+			return x.Vacated
+		}
+	}
+	return nil
+}
+
 type isConnectRequest_Message interface {
 	isConnectRequest_Message()
 }
@@ -312,6 +322,10 @@ type ConnectRequest_Ready struct {
 	Ready *Ready `protobuf:"bytes,13,opt,name=ready,proto3,oneof"`
 }
 
+type ConnectRequest_Vacated struct {
+	Vacated *Vacated `protobuf:"bytes,14,opt,name=vacated,proto3,oneof"`
+}
+
 func (*ConnectRequest_Hello) isConnectRequest_Message() {}
 
 func (*ConnectRequest_Heartbeat) isConnectRequest_Message() {}
@@ -337,6 +351,8 @@ func (*ConnectRequest_Leaving) isConnectRequest_Message() {}
 func (*ConnectRequest_Mismatch) isConnectRequest_Message() {}
 
 func (*ConnectRequest_Ready) isConnectRequest_Message() {}
+
+func (*ConnectRequest_Vacated) isConnectRequest_Message() {}
 
 // Leaving says that the worker stops. It gets no more orders, and its jobs go on without it. The session
 // stays open for its last reports.
@@ -422,6 +438,59 @@ func (x *Ready) GetJobId() string {
 	return ""
 }
 
+// Vacated answers a Release with save: the worker has left the job, and has reported what it saved.
+type Vacated struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	JobId         string                 `protobuf:"bytes,1,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
+	Generation    uint64                 `protobuf:"varint,2,opt,name=generation,proto3" json:"generation,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Vacated) Reset() {
+	*x = Vacated{}
+	mi := &file_lockstep_v1_session_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Vacated) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Vacated) ProtoMessage() {}
+
+func (x *Vacated) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_session_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Vacated.ProtoReflect.Descriptor instead.
+func (*Vacated) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *Vacated) GetJobId() string {
+	if x != nil {
+		return x.JobId
+	}
+	return ""
+}
+
+func (x *Vacated) GetGeneration() uint64 {
+	if x != nil {
+		return x.Generation
+	}
+	return 0
+}
+
 // Hello introduces a worker.
 type Hello struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
@@ -445,14 +514,18 @@ type Hello struct {
 	// True if it serves Tunnels and obeys Callback. Otherwise it counts as reachable without a check.
 	Tunnels bool `protobuf:"varint,11,opt,name=tunnels,proto3" json:"tunnels,omitempty"`
 	// The last result that this process was sent, if any. It holds until the leader has checked again.
-	Reachability  *Reachability `protobuf:"bytes,12,opt,name=reachability,proto3" json:"reachability,omitempty"`
+	Reachability *Reachability `protobuf:"bytes,12,opt,name=reachability,proto3" json:"reachability,omitempty"`
+	// Its labels in ascending order, separated by commas.
+	Labels string `protobuf:"bytes,13,opt,name=labels,proto3" json:"labels,omitempty"`
+	// True if it obeys save and hand_over in a Release.
+	Saves         bool `protobuf:"varint,14,opt,name=saves,proto3" json:"saves,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Hello) Reset() {
 	*x = Hello{}
-	mi := &file_lockstep_v1_session_proto_msgTypes[4]
+	mi := &file_lockstep_v1_session_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -464,7 +537,7 @@ func (x *Hello) String() string {
 func (*Hello) ProtoMessage() {}
 
 func (x *Hello) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_session_proto_msgTypes[4]
+	mi := &file_lockstep_v1_session_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -477,7 +550,7 @@ func (x *Hello) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hello.ProtoReflect.Descriptor instead.
 func (*Hello) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{4}
+	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Hello) GetWorkerId() string {
@@ -564,6 +637,20 @@ func (x *Hello) GetReachability() *Reachability {
 	return nil
 }
 
+func (x *Hello) GetLabels() string {
+	if x != nil {
+		return x.Labels
+	}
+	return ""
+}
+
+func (x *Hello) GetSaves() bool {
+	if x != nil {
+		return x.Saves
+	}
+	return false
+}
+
 // Held is a state from which a worker can continue a job.
 type Held struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
@@ -577,7 +664,7 @@ type Held struct {
 
 func (x *Held) Reset() {
 	*x = Held{}
-	mi := &file_lockstep_v1_session_proto_msgTypes[5]
+	mi := &file_lockstep_v1_session_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -589,7 +676,7 @@ func (x *Held) String() string {
 func (*Held) ProtoMessage() {}
 
 func (x *Held) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_session_proto_msgTypes[5]
+	mi := &file_lockstep_v1_session_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -602,7 +689,7 @@ func (x *Held) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Held.ProtoReflect.Descriptor instead.
 func (*Held) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{5}
+	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Held) GetJobId() string {
@@ -638,7 +725,7 @@ type Heartbeat struct {
 
 func (x *Heartbeat) Reset() {
 	*x = Heartbeat{}
-	mi := &file_lockstep_v1_session_proto_msgTypes[6]
+	mi := &file_lockstep_v1_session_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -650,7 +737,7 @@ func (x *Heartbeat) String() string {
 func (*Heartbeat) ProtoMessage() {}
 
 func (x *Heartbeat) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_session_proto_msgTypes[6]
+	mi := &file_lockstep_v1_session_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -663,7 +750,7 @@ func (x *Heartbeat) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Heartbeat.ProtoReflect.Descriptor instead.
 func (*Heartbeat) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{6}
+	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Heartbeat) GetLoad() *Load {
@@ -704,7 +791,7 @@ type Progress struct {
 
 func (x *Progress) Reset() {
 	*x = Progress{}
-	mi := &file_lockstep_v1_session_proto_msgTypes[7]
+	mi := &file_lockstep_v1_session_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -716,7 +803,7 @@ func (x *Progress) String() string {
 func (*Progress) ProtoMessage() {}
 
 func (x *Progress) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_session_proto_msgTypes[7]
+	mi := &file_lockstep_v1_session_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -729,7 +816,7 @@ func (x *Progress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Progress.ProtoReflect.Descriptor instead.
 func (*Progress) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{7}
+	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Progress) GetJobId() string {
@@ -796,7 +883,7 @@ type CheckpointSaved struct {
 
 func (x *CheckpointSaved) Reset() {
 	*x = CheckpointSaved{}
-	mi := &file_lockstep_v1_session_proto_msgTypes[8]
+	mi := &file_lockstep_v1_session_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -808,7 +895,7 @@ func (x *CheckpointSaved) String() string {
 func (*CheckpointSaved) ProtoMessage() {}
 
 func (x *CheckpointSaved) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_session_proto_msgTypes[8]
+	mi := &file_lockstep_v1_session_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -821,7 +908,7 @@ func (x *CheckpointSaved) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointSaved.ProtoReflect.Descriptor instead.
 func (*CheckpointSaved) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{8}
+	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *CheckpointSaved) GetJobId() string {
@@ -876,7 +963,7 @@ type RingBroken struct {
 
 func (x *RingBroken) Reset() {
 	*x = RingBroken{}
-	mi := &file_lockstep_v1_session_proto_msgTypes[9]
+	mi := &file_lockstep_v1_session_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -888,7 +975,7 @@ func (x *RingBroken) String() string {
 func (*RingBroken) ProtoMessage() {}
 
 func (x *RingBroken) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_session_proto_msgTypes[9]
+	mi := &file_lockstep_v1_session_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -901,7 +988,7 @@ func (x *RingBroken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RingBroken.ProtoReflect.Descriptor instead.
 func (*RingBroken) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{9}
+	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *RingBroken) GetJobId() string {
@@ -955,7 +1042,7 @@ type JobDone struct {
 
 func (x *JobDone) Reset() {
 	*x = JobDone{}
-	mi := &file_lockstep_v1_session_proto_msgTypes[10]
+	mi := &file_lockstep_v1_session_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -967,7 +1054,7 @@ func (x *JobDone) String() string {
 func (*JobDone) ProtoMessage() {}
 
 func (x *JobDone) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_session_proto_msgTypes[10]
+	mi := &file_lockstep_v1_session_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -980,7 +1067,7 @@ func (x *JobDone) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobDone.ProtoReflect.Descriptor instead.
 func (*JobDone) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{10}
+	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *JobDone) GetJobId() string {
@@ -1036,7 +1123,7 @@ type JobFailed struct {
 
 func (x *JobFailed) Reset() {
 	*x = JobFailed{}
-	mi := &file_lockstep_v1_session_proto_msgTypes[11]
+	mi := &file_lockstep_v1_session_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1048,7 +1135,7 @@ func (x *JobFailed) String() string {
 func (*JobFailed) ProtoMessage() {}
 
 func (x *JobFailed) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_session_proto_msgTypes[11]
+	mi := &file_lockstep_v1_session_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1061,7 +1148,7 @@ func (x *JobFailed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobFailed.ProtoReflect.Descriptor instead.
 func (*JobFailed) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{11}
+	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *JobFailed) GetJobId() string {
@@ -1113,7 +1200,7 @@ type Pace struct {
 
 func (x *Pace) Reset() {
 	*x = Pace{}
-	mi := &file_lockstep_v1_session_proto_msgTypes[12]
+	mi := &file_lockstep_v1_session_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1125,7 +1212,7 @@ func (x *Pace) String() string {
 func (*Pace) ProtoMessage() {}
 
 func (x *Pace) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_session_proto_msgTypes[12]
+	mi := &file_lockstep_v1_session_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1138,7 +1225,7 @@ func (x *Pace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Pace.ProtoReflect.Descriptor instead.
 func (*Pace) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{12}
+	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Pace) GetJobId() string {
@@ -1176,7 +1263,7 @@ type Note struct {
 
 func (x *Note) Reset() {
 	*x = Note{}
-	mi := &file_lockstep_v1_session_proto_msgTypes[13]
+	mi := &file_lockstep_v1_session_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1188,7 +1275,7 @@ func (x *Note) String() string {
 func (*Note) ProtoMessage() {}
 
 func (x *Note) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_session_proto_msgTypes[13]
+	mi := &file_lockstep_v1_session_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1201,7 +1288,7 @@ func (x *Note) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Note.ProtoReflect.Descriptor instead.
 func (*Note) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{13}
+	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Note) GetJobId() string {
@@ -1240,7 +1327,7 @@ type Mismatch struct {
 
 func (x *Mismatch) Reset() {
 	*x = Mismatch{}
-	mi := &file_lockstep_v1_session_proto_msgTypes[14]
+	mi := &file_lockstep_v1_session_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1252,7 +1339,7 @@ func (x *Mismatch) String() string {
 func (*Mismatch) ProtoMessage() {}
 
 func (x *Mismatch) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_session_proto_msgTypes[14]
+	mi := &file_lockstep_v1_session_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1265,7 +1352,7 @@ func (x *Mismatch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Mismatch.ProtoReflect.Descriptor instead.
 func (*Mismatch) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{14}
+	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Mismatch) GetJobId() string {
@@ -1318,7 +1405,7 @@ type ConnectResponse struct {
 
 func (x *ConnectResponse) Reset() {
 	*x = ConnectResponse{}
-	mi := &file_lockstep_v1_session_proto_msgTypes[15]
+	mi := &file_lockstep_v1_session_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1330,7 +1417,7 @@ func (x *ConnectResponse) String() string {
 func (*ConnectResponse) ProtoMessage() {}
 
 func (x *ConnectResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_session_proto_msgTypes[15]
+	mi := &file_lockstep_v1_session_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1343,7 +1430,7 @@ func (x *ConnectResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectResponse.ProtoReflect.Descriptor instead.
 func (*ConnectResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{15}
+	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *ConnectResponse) GetMessage() isConnectResponse_Message {
@@ -1461,7 +1548,7 @@ type Welcome struct {
 
 func (x *Welcome) Reset() {
 	*x = Welcome{}
-	mi := &file_lockstep_v1_session_proto_msgTypes[16]
+	mi := &file_lockstep_v1_session_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1473,7 +1560,7 @@ func (x *Welcome) String() string {
 func (*Welcome) ProtoMessage() {}
 
 func (x *Welcome) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_session_proto_msgTypes[16]
+	mi := &file_lockstep_v1_session_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1486,7 +1573,7 @@ func (x *Welcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Welcome.ProtoReflect.Descriptor instead.
 func (*Welcome) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{16}
+	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Welcome) GetCoordinatorId() string {
@@ -1546,7 +1633,7 @@ type Assignment struct {
 
 func (x *Assignment) Reset() {
 	*x = Assignment{}
-	mi := &file_lockstep_v1_session_proto_msgTypes[17]
+	mi := &file_lockstep_v1_session_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1558,7 +1645,7 @@ func (x *Assignment) String() string {
 func (*Assignment) ProtoMessage() {}
 
 func (x *Assignment) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_session_proto_msgTypes[17]
+	mi := &file_lockstep_v1_session_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1571,7 +1658,7 @@ func (x *Assignment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Assignment.ProtoReflect.Descriptor instead.
 func (*Assignment) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{17}
+	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Assignment) GetJobId() string {
@@ -1674,15 +1761,20 @@ type Release struct {
 	Reason     string                 `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
 	// The job was deleted: delete its checkpoints and its model.
 	Deleted bool `protobuf:"varint,4,opt,name=deleted,proto3" json:"deleted,omitempty"`
-	// The job continues with an orderly Assignment: first finish the step that is being computed.
-	Orderly       bool `protobuf:"varint,5,opt,name=orderly,proto3" json:"orderly,omitempty"`
+	// The generation is intact: first finish the step that is being computed.
+	Orderly bool `protobuf:"varint,5,opt,name=orderly,proto3" json:"orderly,omitempty"`
+	// The job is suspended: first save its state, and then answer with Vacated.
+	Save bool `protobuf:"varint,6,opt,name=save,proto3" json:"save,omitempty"`
+	// This is not a release: the job waits, and the worker is to upload its newest checkpoint. If it has none, it
+	// answers with RingBroken.
+	HandOver      bool `protobuf:"varint,7,opt,name=hand_over,json=handOver,proto3" json:"hand_over,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Release) Reset() {
 	*x = Release{}
-	mi := &file_lockstep_v1_session_proto_msgTypes[18]
+	mi := &file_lockstep_v1_session_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1694,7 +1786,7 @@ func (x *Release) String() string {
 func (*Release) ProtoMessage() {}
 
 func (x *Release) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_session_proto_msgTypes[18]
+	mi := &file_lockstep_v1_session_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1707,7 +1799,7 @@ func (x *Release) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Release.ProtoReflect.Descriptor instead.
 func (*Release) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{18}
+	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Release) GetJobId() string {
@@ -1745,6 +1837,20 @@ func (x *Release) GetOrderly() bool {
 	return false
 }
 
+func (x *Release) GetSave() bool {
+	if x != nil {
+		return x.Save
+	}
+	return false
+}
+
+func (x *Release) GetHandOver() bool {
+	if x != nil {
+		return x.HandOver
+	}
+	return false
+}
+
 var File_lockstep_v1_session_proto protoreflect.FileDescriptor
 
 const file_lockstep_v1_session_proto_rawDesc = "" +
@@ -1752,7 +1858,7 @@ const file_lockstep_v1_session_proto_rawDesc = "" +
 	"\x19lockstep/v1/session.proto\x12\vlockstep.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1elockstep/v1/certificates.proto\x1a\x17lockstep/v1/links.proto\x1a\x19lockstep/v1/tunnels.proto\x1a\x17lockstep/v1/types.proto\"F\n" +
 	"\tNotLeader\x12%\n" +
 	"\x0eleader_address\x18\x01 \x01(\tR\rleaderAddress\x12\x12\n" +
-	"\x04none\x18\x02 \x01(\bR\x04none\"\xbe\x05\n" +
+	"\x04none\x18\x02 \x01(\bR\x04none\"\xf0\x05\n" +
 	"\x0eConnectRequest\x12*\n" +
 	"\x05hello\x18\x01 \x01(\v2\x12.lockstep.v1.HelloH\x00R\x05hello\x126\n" +
 	"\theartbeat\x18\x02 \x01(\v2\x16.lockstep.v1.HeartbeatH\x00R\theartbeat\x123\n" +
@@ -1769,11 +1875,17 @@ const file_lockstep_v1_session_proto_rawDesc = "" +
 	" \x01(\v2\x14.lockstep.v1.NetworkH\x00R\anetwork\x120\n" +
 	"\aleaving\x18\v \x01(\v2\x14.lockstep.v1.LeavingH\x00R\aleaving\x123\n" +
 	"\bmismatch\x18\f \x01(\v2\x15.lockstep.v1.MismatchH\x00R\bmismatch\x12*\n" +
-	"\x05ready\x18\r \x01(\v2\x12.lockstep.v1.ReadyH\x00R\x05readyB\t\n" +
+	"\x05ready\x18\r \x01(\v2\x12.lockstep.v1.ReadyH\x00R\x05ready\x120\n" +
+	"\avacated\x18\x0e \x01(\v2\x14.lockstep.v1.VacatedH\x00R\avacatedB\t\n" +
 	"\amessage\"\t\n" +
 	"\aLeaving\"\x1e\n" +
 	"\x05Ready\x12\x15\n" +
-	"\x06job_id\x18\x01 \x01(\tR\x05jobId\"\xf9\x02\n" +
+	"\x06job_id\x18\x01 \x01(\tR\x05jobId\"@\n" +
+	"\aVacated\x12\x15\n" +
+	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x1e\n" +
+	"\n" +
+	"generation\x18\x02 \x01(\x04R\n" +
+	"generation\"\xa7\x03\n" +
 	"\x05Hello\x12\x1b\n" +
 	"\tworker_id\x18\x01 \x01(\tR\bworkerId\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\tR\aaddress\x12 \n" +
@@ -1787,7 +1899,9 @@ const file_lockstep_v1_session_proto_rawDesc = "" +
 	"\x05speed\x18\n" +
 	" \x01(\x01R\x05speed\x12\x18\n" +
 	"\atunnels\x18\v \x01(\bR\atunnels\x12=\n" +
-	"\freachability\x18\f \x01(\v2\x19.lockstep.v1.ReachabilityR\freachability\"j\n" +
+	"\freachability\x18\f \x01(\v2\x19.lockstep.v1.ReachabilityR\freachability\x12\x16\n" +
+	"\x06labels\x18\r \x01(\tR\x06labels\x12\x14\n" +
+	"\x05saves\x18\x0e \x01(\bR\x05saves\"j\n" +
 	"\x04Held\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12+\n" +
 	"\x06cursor\x18\x02 \x01(\v2\x13.lockstep.v1.CursorR\x06cursor\x12\x1e\n" +
@@ -1888,7 +2002,7 @@ const file_lockstep_v1_session_proto_rawDesc = "" +
 	" \x01(\bR\arestore\x12\x18\n" +
 	"\ainvited\x18\v \x01(\bR\ainvited\x12\x18\n" +
 	"\aorderly\x18\f \x01(\bR\aorderly\x12\x16\n" +
-	"\x06shards\x18\r \x01(\tR\x06shards\"\x8c\x01\n" +
+	"\x06shards\x18\r \x01(\tR\x06shards\"\xbd\x01\n" +
 	"\aRelease\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x1e\n" +
 	"\n" +
@@ -1896,7 +2010,9 @@ const file_lockstep_v1_session_proto_rawDesc = "" +
 	"generation\x12\x16\n" +
 	"\x06reason\x18\x03 \x01(\tR\x06reason\x12\x18\n" +
 	"\adeleted\x18\x04 \x01(\bR\adeleted\x12\x18\n" +
-	"\aorderly\x18\x05 \x01(\bR\aorderly2T\n" +
+	"\aorderly\x18\x05 \x01(\bR\aorderly\x12\x12\n" +
+	"\x04save\x18\x06 \x01(\bR\x04save\x12\x1b\n" +
+	"\thand_over\x18\a \x01(\bR\bhandOver2T\n" +
 	"\bSessions\x12H\n" +
 	"\aConnect\x12\x1b.lockstep.v1.ConnectRequest\x1a\x1c.lockstep.v1.ConnectResponse(\x010\x01B>Z<github.com/lockstep-ml/lockstep/proto/lockstep/v1;lockstepv1b\x06proto3"
 
@@ -1912,80 +2028,82 @@ func file_lockstep_v1_session_proto_rawDescGZIP() []byte {
 	return file_lockstep_v1_session_proto_rawDescData
 }
 
-var file_lockstep_v1_session_proto_msgTypes = make([]protoimpl.MessageInfo, 19)
+var file_lockstep_v1_session_proto_msgTypes = make([]protoimpl.MessageInfo, 20)
 var file_lockstep_v1_session_proto_goTypes = []any{
 	(*NotLeader)(nil),             // 0: lockstep.v1.NotLeader
 	(*ConnectRequest)(nil),        // 1: lockstep.v1.ConnectRequest
 	(*Leaving)(nil),               // 2: lockstep.v1.Leaving
 	(*Ready)(nil),                 // 3: lockstep.v1.Ready
-	(*Hello)(nil),                 // 4: lockstep.v1.Hello
-	(*Held)(nil),                  // 5: lockstep.v1.Held
-	(*Heartbeat)(nil),             // 6: lockstep.v1.Heartbeat
-	(*Progress)(nil),              // 7: lockstep.v1.Progress
-	(*CheckpointSaved)(nil),       // 8: lockstep.v1.CheckpointSaved
-	(*RingBroken)(nil),            // 9: lockstep.v1.RingBroken
-	(*JobDone)(nil),               // 10: lockstep.v1.JobDone
-	(*JobFailed)(nil),             // 11: lockstep.v1.JobFailed
-	(*Pace)(nil),                  // 12: lockstep.v1.Pace
-	(*Note)(nil),                  // 13: lockstep.v1.Note
-	(*Mismatch)(nil),              // 14: lockstep.v1.Mismatch
-	(*ConnectResponse)(nil),       // 15: lockstep.v1.ConnectResponse
-	(*Welcome)(nil),               // 16: lockstep.v1.Welcome
-	(*Assignment)(nil),            // 17: lockstep.v1.Assignment
-	(*Release)(nil),               // 18: lockstep.v1.Release
-	(*Network)(nil),               // 19: lockstep.v1.Network
-	(*Reachability)(nil),          // 20: lockstep.v1.Reachability
-	(*Cursor)(nil),                // 21: lockstep.v1.Cursor
-	(*Load)(nil),                  // 22: lockstep.v1.Load
-	(*timestamppb.Timestamp)(nil), // 23: google.protobuf.Timestamp
-	(*StepPoint)(nil),             // 24: lockstep.v1.StepPoint
-	(*EpochResult)(nil),           // 25: lockstep.v1.EpochResult
-	(*Callback)(nil),              // 26: lockstep.v1.Callback
-	(*Revocation)(nil),            // 27: lockstep.v1.Revocation
-	(*Member)(nil),                // 28: lockstep.v1.Member
-	(*Checkpoint)(nil),            // 29: lockstep.v1.Checkpoint
+	(*Vacated)(nil),               // 4: lockstep.v1.Vacated
+	(*Hello)(nil),                 // 5: lockstep.v1.Hello
+	(*Held)(nil),                  // 6: lockstep.v1.Held
+	(*Heartbeat)(nil),             // 7: lockstep.v1.Heartbeat
+	(*Progress)(nil),              // 8: lockstep.v1.Progress
+	(*CheckpointSaved)(nil),       // 9: lockstep.v1.CheckpointSaved
+	(*RingBroken)(nil),            // 10: lockstep.v1.RingBroken
+	(*JobDone)(nil),               // 11: lockstep.v1.JobDone
+	(*JobFailed)(nil),             // 12: lockstep.v1.JobFailed
+	(*Pace)(nil),                  // 13: lockstep.v1.Pace
+	(*Note)(nil),                  // 14: lockstep.v1.Note
+	(*Mismatch)(nil),              // 15: lockstep.v1.Mismatch
+	(*ConnectResponse)(nil),       // 16: lockstep.v1.ConnectResponse
+	(*Welcome)(nil),               // 17: lockstep.v1.Welcome
+	(*Assignment)(nil),            // 18: lockstep.v1.Assignment
+	(*Release)(nil),               // 19: lockstep.v1.Release
+	(*Network)(nil),               // 20: lockstep.v1.Network
+	(*Reachability)(nil),          // 21: lockstep.v1.Reachability
+	(*Cursor)(nil),                // 22: lockstep.v1.Cursor
+	(*Load)(nil),                  // 23: lockstep.v1.Load
+	(*timestamppb.Timestamp)(nil), // 24: google.protobuf.Timestamp
+	(*StepPoint)(nil),             // 25: lockstep.v1.StepPoint
+	(*EpochResult)(nil),           // 26: lockstep.v1.EpochResult
+	(*Callback)(nil),              // 27: lockstep.v1.Callback
+	(*Revocation)(nil),            // 28: lockstep.v1.Revocation
+	(*Member)(nil),                // 29: lockstep.v1.Member
+	(*Checkpoint)(nil),            // 30: lockstep.v1.Checkpoint
 }
 var file_lockstep_v1_session_proto_depIdxs = []int32{
-	4,  // 0: lockstep.v1.ConnectRequest.hello:type_name -> lockstep.v1.Hello
-	6,  // 1: lockstep.v1.ConnectRequest.heartbeat:type_name -> lockstep.v1.Heartbeat
-	7,  // 2: lockstep.v1.ConnectRequest.progress:type_name -> lockstep.v1.Progress
-	8,  // 3: lockstep.v1.ConnectRequest.checkpoint_saved:type_name -> lockstep.v1.CheckpointSaved
-	9,  // 4: lockstep.v1.ConnectRequest.ring_broken:type_name -> lockstep.v1.RingBroken
-	10, // 5: lockstep.v1.ConnectRequest.job_done:type_name -> lockstep.v1.JobDone
-	11, // 6: lockstep.v1.ConnectRequest.job_failed:type_name -> lockstep.v1.JobFailed
-	13, // 7: lockstep.v1.ConnectRequest.note:type_name -> lockstep.v1.Note
-	12, // 8: lockstep.v1.ConnectRequest.pace:type_name -> lockstep.v1.Pace
-	19, // 9: lockstep.v1.ConnectRequest.network:type_name -> lockstep.v1.Network
+	5,  // 0: lockstep.v1.ConnectRequest.hello:type_name -> lockstep.v1.Hello
+	7,  // 1: lockstep.v1.ConnectRequest.heartbeat:type_name -> lockstep.v1.Heartbeat
+	8,  // 2: lockstep.v1.ConnectRequest.progress:type_name -> lockstep.v1.Progress
+	9,  // 3: lockstep.v1.ConnectRequest.checkpoint_saved:type_name -> lockstep.v1.CheckpointSaved
+	10, // 4: lockstep.v1.ConnectRequest.ring_broken:type_name -> lockstep.v1.RingBroken
+	11, // 5: lockstep.v1.ConnectRequest.job_done:type_name -> lockstep.v1.JobDone
+	12, // 6: lockstep.v1.ConnectRequest.job_failed:type_name -> lockstep.v1.JobFailed
+	14, // 7: lockstep.v1.ConnectRequest.note:type_name -> lockstep.v1.Note
+	13, // 8: lockstep.v1.ConnectRequest.pace:type_name -> lockstep.v1.Pace
+	20, // 9: lockstep.v1.ConnectRequest.network:type_name -> lockstep.v1.Network
 	2,  // 10: lockstep.v1.ConnectRequest.leaving:type_name -> lockstep.v1.Leaving
-	14, // 11: lockstep.v1.ConnectRequest.mismatch:type_name -> lockstep.v1.Mismatch
+	15, // 11: lockstep.v1.ConnectRequest.mismatch:type_name -> lockstep.v1.Mismatch
 	3,  // 12: lockstep.v1.ConnectRequest.ready:type_name -> lockstep.v1.Ready
-	5,  // 13: lockstep.v1.Hello.held:type_name -> lockstep.v1.Held
-	20, // 14: lockstep.v1.Hello.reachability:type_name -> lockstep.v1.Reachability
-	21, // 15: lockstep.v1.Held.cursor:type_name -> lockstep.v1.Cursor
-	22, // 16: lockstep.v1.Heartbeat.load:type_name -> lockstep.v1.Load
-	23, // 17: lockstep.v1.Heartbeat.certificate_ends:type_name -> google.protobuf.Timestamp
-	21, // 18: lockstep.v1.Progress.cursor:type_name -> lockstep.v1.Cursor
-	24, // 19: lockstep.v1.Progress.points:type_name -> lockstep.v1.StepPoint
-	25, // 20: lockstep.v1.Progress.history:type_name -> lockstep.v1.EpochResult
-	21, // 21: lockstep.v1.CheckpointSaved.cursor:type_name -> lockstep.v1.Cursor
-	21, // 22: lockstep.v1.RingBroken.held:type_name -> lockstep.v1.Cursor
-	25, // 23: lockstep.v1.JobDone.history:type_name -> lockstep.v1.EpochResult
-	25, // 24: lockstep.v1.JobFailed.history:type_name -> lockstep.v1.EpochResult
-	16, // 25: lockstep.v1.ConnectResponse.welcome:type_name -> lockstep.v1.Welcome
-	17, // 26: lockstep.v1.ConnectResponse.assignment:type_name -> lockstep.v1.Assignment
-	18, // 27: lockstep.v1.ConnectResponse.release:type_name -> lockstep.v1.Release
-	20, // 28: lockstep.v1.ConnectResponse.reachability:type_name -> lockstep.v1.Reachability
-	26, // 29: lockstep.v1.ConnectResponse.callback:type_name -> lockstep.v1.Callback
-	27, // 30: lockstep.v1.ConnectResponse.revocations:type_name -> lockstep.v1.Revocation
-	28, // 31: lockstep.v1.Assignment.members:type_name -> lockstep.v1.Member
-	29, // 32: lockstep.v1.Assignment.checkpoint:type_name -> lockstep.v1.Checkpoint
-	1,  // 33: lockstep.v1.Sessions.Connect:input_type -> lockstep.v1.ConnectRequest
-	15, // 34: lockstep.v1.Sessions.Connect:output_type -> lockstep.v1.ConnectResponse
-	34, // [34:35] is the sub-list for method output_type
-	33, // [33:34] is the sub-list for method input_type
-	33, // [33:33] is the sub-list for extension type_name
-	33, // [33:33] is the sub-list for extension extendee
-	0,  // [0:33] is the sub-list for field type_name
+	4,  // 13: lockstep.v1.ConnectRequest.vacated:type_name -> lockstep.v1.Vacated
+	6,  // 14: lockstep.v1.Hello.held:type_name -> lockstep.v1.Held
+	21, // 15: lockstep.v1.Hello.reachability:type_name -> lockstep.v1.Reachability
+	22, // 16: lockstep.v1.Held.cursor:type_name -> lockstep.v1.Cursor
+	23, // 17: lockstep.v1.Heartbeat.load:type_name -> lockstep.v1.Load
+	24, // 18: lockstep.v1.Heartbeat.certificate_ends:type_name -> google.protobuf.Timestamp
+	22, // 19: lockstep.v1.Progress.cursor:type_name -> lockstep.v1.Cursor
+	25, // 20: lockstep.v1.Progress.points:type_name -> lockstep.v1.StepPoint
+	26, // 21: lockstep.v1.Progress.history:type_name -> lockstep.v1.EpochResult
+	22, // 22: lockstep.v1.CheckpointSaved.cursor:type_name -> lockstep.v1.Cursor
+	22, // 23: lockstep.v1.RingBroken.held:type_name -> lockstep.v1.Cursor
+	26, // 24: lockstep.v1.JobDone.history:type_name -> lockstep.v1.EpochResult
+	26, // 25: lockstep.v1.JobFailed.history:type_name -> lockstep.v1.EpochResult
+	17, // 26: lockstep.v1.ConnectResponse.welcome:type_name -> lockstep.v1.Welcome
+	18, // 27: lockstep.v1.ConnectResponse.assignment:type_name -> lockstep.v1.Assignment
+	19, // 28: lockstep.v1.ConnectResponse.release:type_name -> lockstep.v1.Release
+	21, // 29: lockstep.v1.ConnectResponse.reachability:type_name -> lockstep.v1.Reachability
+	27, // 30: lockstep.v1.ConnectResponse.callback:type_name -> lockstep.v1.Callback
+	28, // 31: lockstep.v1.ConnectResponse.revocations:type_name -> lockstep.v1.Revocation
+	29, // 32: lockstep.v1.Assignment.members:type_name -> lockstep.v1.Member
+	30, // 33: lockstep.v1.Assignment.checkpoint:type_name -> lockstep.v1.Checkpoint
+	1,  // 34: lockstep.v1.Sessions.Connect:input_type -> lockstep.v1.ConnectRequest
+	16, // 35: lockstep.v1.Sessions.Connect:output_type -> lockstep.v1.ConnectResponse
+	35, // [35:36] is the sub-list for method output_type
+	34, // [34:35] is the sub-list for method input_type
+	34, // [34:34] is the sub-list for extension type_name
+	34, // [34:34] is the sub-list for extension extendee
+	0,  // [0:34] is the sub-list for field type_name
 }
 
 func init() { file_lockstep_v1_session_proto_init() }
@@ -2011,8 +2129,9 @@ func file_lockstep_v1_session_proto_init() {
 		(*ConnectRequest_Leaving)(nil),
 		(*ConnectRequest_Mismatch)(nil),
 		(*ConnectRequest_Ready)(nil),
+		(*ConnectRequest_Vacated)(nil),
 	}
-	file_lockstep_v1_session_proto_msgTypes[15].OneofWrappers = []any{
+	file_lockstep_v1_session_proto_msgTypes[16].OneofWrappers = []any{
 		(*ConnectResponse_Welcome)(nil),
 		(*ConnectResponse_Assignment)(nil),
 		(*ConnectResponse_Release)(nil),
@@ -2025,7 +2144,7 @@ func file_lockstep_v1_session_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_lockstep_v1_session_proto_rawDesc), len(file_lockstep_v1_session_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   19,
+			NumMessages:   20,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

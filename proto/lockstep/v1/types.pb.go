@@ -587,6 +587,7 @@ type Load struct {
 	StepSeconds map[string]float64 `protobuf:"bytes,3,rep,name=step_seconds,json=stepSeconds,proto3" json:"step_seconds,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"fixed64,2,opt,name=value"`
 	// What the worker sends to its right neighbour while gradients go round the ring.
 	RingBytesPerSecond float64 `protobuf:"fixed64,4,opt,name=ring_bytes_per_second,json=ringBytesPerSecond,proto3" json:"ring_bytes_per_second,omitempty"`
+	Disk               *Disk   `protobuf:"bytes,5,opt,name=disk,proto3" json:"disk,omitempty"`
 	unknownFields      protoimpl.UnknownFields
 	sizeCache          protoimpl.SizeCache
 }
@@ -649,6 +650,66 @@ func (x *Load) GetRingBytesPerSecond() float64 {
 	return 0
 }
 
+func (x *Load) GetDisk() *Disk {
+	if x != nil {
+		return x.Disk
+	}
+	return nil
+}
+
+// Disk describes the file system of a node's data directory. Both numbers are 0 if they are unknown.
+type Disk struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	FreeBytes     int64                  `protobuf:"varint,1,opt,name=free_bytes,json=freeBytes,proto3" json:"free_bytes,omitempty"`
+	TotalBytes    int64                  `protobuf:"varint,2,opt,name=total_bytes,json=totalBytes,proto3" json:"total_bytes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Disk) Reset() {
+	*x = Disk{}
+	mi := &file_lockstep_v1_types_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Disk) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Disk) ProtoMessage() {}
+
+func (x *Disk) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_types_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Disk.ProtoReflect.Descriptor instead.
+func (*Disk) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_types_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *Disk) GetFreeBytes() int64 {
+	if x != nil {
+		return x.FreeBytes
+	}
+	return 0
+}
+
+func (x *Disk) GetTotalBytes() int64 {
+	if x != nil {
+		return x.TotalBytes
+	}
+	return 0
+}
+
 type TraceRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	JobId string                 `protobuf:"bytes,1,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
@@ -660,7 +721,7 @@ type TraceRequest struct {
 
 func (x *TraceRequest) Reset() {
 	*x = TraceRequest{}
-	mi := &file_lockstep_v1_types_proto_msgTypes[6]
+	mi := &file_lockstep_v1_types_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -672,7 +733,7 @@ func (x *TraceRequest) String() string {
 func (*TraceRequest) ProtoMessage() {}
 
 func (x *TraceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_types_proto_msgTypes[6]
+	mi := &file_lockstep_v1_types_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -685,7 +746,7 @@ func (x *TraceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TraceRequest.ProtoReflect.Descriptor instead.
 func (*TraceRequest) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_types_proto_rawDescGZIP(), []int{6}
+	return file_lockstep_v1_types_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *TraceRequest) GetJobId() string {
@@ -714,7 +775,7 @@ type TraceResponse struct {
 
 func (x *TraceResponse) Reset() {
 	*x = TraceResponse{}
-	mi := &file_lockstep_v1_types_proto_msgTypes[7]
+	mi := &file_lockstep_v1_types_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -726,7 +787,7 @@ func (x *TraceResponse) String() string {
 func (*TraceResponse) ProtoMessage() {}
 
 func (x *TraceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_types_proto_msgTypes[7]
+	mi := &file_lockstep_v1_types_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -739,7 +800,7 @@ func (x *TraceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TraceResponse.ProtoReflect.Descriptor instead.
 func (*TraceResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_types_proto_rawDescGZIP(), []int{7}
+	return file_lockstep_v1_types_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *TraceResponse) GetClockStart() *timestamppb.Timestamp {
@@ -771,7 +832,7 @@ type Span struct {
 
 func (x *Span) Reset() {
 	*x = Span{}
-	mi := &file_lockstep_v1_types_proto_msgTypes[8]
+	mi := &file_lockstep_v1_types_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -783,7 +844,7 @@ func (x *Span) String() string {
 func (*Span) ProtoMessage() {}
 
 func (x *Span) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_types_proto_msgTypes[8]
+	mi := &file_lockstep_v1_types_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -796,7 +857,7 @@ func (x *Span) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Span.ProtoReflect.Descriptor instead.
 func (*Span) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_types_proto_rawDescGZIP(), []int{8}
+	return file_lockstep_v1_types_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Span) GetPhase() string {
@@ -840,7 +901,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_lockstep_v1_types_proto_msgTypes[9]
+	mi := &file_lockstep_v1_types_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -852,7 +913,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_types_proto_msgTypes[9]
+	mi := &file_lockstep_v1_types_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -865,7 +926,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_types_proto_rawDescGZIP(), []int{9}
+	return file_lockstep_v1_types_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Event) GetAt() *timestamppb.Timestamp {
@@ -953,15 +1014,21 @@ const file_lockstep_v1_types_proto_rawDesc = "" +
 	"\n" +
 	"worker_ids\x18\x04 \x03(\tR\tworkerIds\x12\x16\n" +
 	"\x06copied\x18\x05 \x01(\bR\x06copied\x12\x16\n" +
-	"\x06stored\x18\x06 \x01(\bR\x06stored\"\x91\x02\n" +
+	"\x06stored\x18\x06 \x01(\bR\x06stored\"\xb8\x02\n" +
 	"\x04Load\x12,\n" +
 	"\x12records_per_second\x18\x01 \x01(\x01R\x10recordsPerSecond\x12!\n" +
 	"\fmemory_bytes\x18\x02 \x01(\x03R\vmemoryBytes\x12E\n" +
 	"\fstep_seconds\x18\x03 \x03(\v2\".lockstep.v1.Load.StepSecondsEntryR\vstepSeconds\x121\n" +
-	"\x15ring_bytes_per_second\x18\x04 \x01(\x01R\x12ringBytesPerSecond\x1a>\n" +
+	"\x15ring_bytes_per_second\x18\x04 \x01(\x01R\x12ringBytesPerSecond\x12%\n" +
+	"\x04disk\x18\x05 \x01(\v2\x11.lockstep.v1.DiskR\x04disk\x1a>\n" +
 	"\x10StepSecondsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x01R\x05value:\x028\x01\"B\n" +
+	"\x05value\x18\x02 \x01(\x01R\x05value:\x028\x01\"F\n" +
+	"\x04Disk\x12\x1d\n" +
+	"\n" +
+	"free_bytes\x18\x01 \x01(\x03R\tfreeBytes\x12\x1f\n" +
+	"\vtotal_bytes\x18\x02 \x01(\x03R\n" +
+	"totalBytes\"B\n" +
 	"\fTraceRequest\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x1b\n" +
 	"\tworker_id\x18\x02 \x01(\tR\bworkerId\"u\n" +
@@ -1001,7 +1068,7 @@ func file_lockstep_v1_types_proto_rawDescGZIP() []byte {
 }
 
 var file_lockstep_v1_types_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_lockstep_v1_types_proto_msgTypes = make([]protoimpl.MessageInfo, 15)
+var file_lockstep_v1_types_proto_msgTypes = make([]protoimpl.MessageInfo, 16)
 var file_lockstep_v1_types_proto_goTypes = []any{
 	(JobState)(0),                 // 0: lockstep.v1.JobState
 	(*Cursor)(nil),                // 1: lockstep.v1.Cursor
@@ -1010,34 +1077,36 @@ var file_lockstep_v1_types_proto_goTypes = []any{
 	(*EpochResult)(nil),           // 4: lockstep.v1.EpochResult
 	(*Checkpoint)(nil),            // 5: lockstep.v1.Checkpoint
 	(*Load)(nil),                  // 6: lockstep.v1.Load
-	(*TraceRequest)(nil),          // 7: lockstep.v1.TraceRequest
-	(*TraceResponse)(nil),         // 8: lockstep.v1.TraceResponse
-	(*Span)(nil),                  // 9: lockstep.v1.Span
-	(*Event)(nil),                 // 10: lockstep.v1.Event
-	nil,                           // 11: lockstep.v1.StepPoint.MetricsEntry
-	nil,                           // 12: lockstep.v1.EpochResult.TrainMetricsEntry
-	nil,                           // 13: lockstep.v1.EpochResult.TestMetricsEntry
-	nil,                           // 14: lockstep.v1.EpochResult.ValidationMetricsEntry
-	nil,                           // 15: lockstep.v1.Load.StepSecondsEntry
-	(*timestamppb.Timestamp)(nil), // 16: google.protobuf.Timestamp
+	(*Disk)(nil),                  // 7: lockstep.v1.Disk
+	(*TraceRequest)(nil),          // 8: lockstep.v1.TraceRequest
+	(*TraceResponse)(nil),         // 9: lockstep.v1.TraceResponse
+	(*Span)(nil),                  // 10: lockstep.v1.Span
+	(*Event)(nil),                 // 11: lockstep.v1.Event
+	nil,                           // 12: lockstep.v1.StepPoint.MetricsEntry
+	nil,                           // 13: lockstep.v1.EpochResult.TrainMetricsEntry
+	nil,                           // 14: lockstep.v1.EpochResult.TestMetricsEntry
+	nil,                           // 15: lockstep.v1.EpochResult.ValidationMetricsEntry
+	nil,                           // 16: lockstep.v1.Load.StepSecondsEntry
+	(*timestamppb.Timestamp)(nil), // 17: google.protobuf.Timestamp
 }
 var file_lockstep_v1_types_proto_depIdxs = []int32{
 	1,  // 0: lockstep.v1.StepPoint.cursor:type_name -> lockstep.v1.Cursor
-	11, // 1: lockstep.v1.StepPoint.metrics:type_name -> lockstep.v1.StepPoint.MetricsEntry
-	12, // 2: lockstep.v1.EpochResult.train_metrics:type_name -> lockstep.v1.EpochResult.TrainMetricsEntry
-	13, // 3: lockstep.v1.EpochResult.test_metrics:type_name -> lockstep.v1.EpochResult.TestMetricsEntry
-	14, // 4: lockstep.v1.EpochResult.validation_metrics:type_name -> lockstep.v1.EpochResult.ValidationMetricsEntry
+	12, // 1: lockstep.v1.StepPoint.metrics:type_name -> lockstep.v1.StepPoint.MetricsEntry
+	13, // 2: lockstep.v1.EpochResult.train_metrics:type_name -> lockstep.v1.EpochResult.TrainMetricsEntry
+	14, // 3: lockstep.v1.EpochResult.test_metrics:type_name -> lockstep.v1.EpochResult.TestMetricsEntry
+	15, // 4: lockstep.v1.EpochResult.validation_metrics:type_name -> lockstep.v1.EpochResult.ValidationMetricsEntry
 	4,  // 5: lockstep.v1.EpochResult.start:type_name -> lockstep.v1.EpochResult
 	1,  // 6: lockstep.v1.Checkpoint.cursor:type_name -> lockstep.v1.Cursor
-	15, // 7: lockstep.v1.Load.step_seconds:type_name -> lockstep.v1.Load.StepSecondsEntry
-	16, // 8: lockstep.v1.TraceResponse.clock_start:type_name -> google.protobuf.Timestamp
-	9,  // 9: lockstep.v1.TraceResponse.spans:type_name -> lockstep.v1.Span
-	16, // 10: lockstep.v1.Event.at:type_name -> google.protobuf.Timestamp
-	11, // [11:11] is the sub-list for method output_type
-	11, // [11:11] is the sub-list for method input_type
-	11, // [11:11] is the sub-list for extension type_name
-	11, // [11:11] is the sub-list for extension extendee
-	0,  // [0:11] is the sub-list for field type_name
+	16, // 7: lockstep.v1.Load.step_seconds:type_name -> lockstep.v1.Load.StepSecondsEntry
+	7,  // 8: lockstep.v1.Load.disk:type_name -> lockstep.v1.Disk
+	17, // 9: lockstep.v1.TraceResponse.clock_start:type_name -> google.protobuf.Timestamp
+	10, // 10: lockstep.v1.TraceResponse.spans:type_name -> lockstep.v1.Span
+	17, // 11: lockstep.v1.Event.at:type_name -> google.protobuf.Timestamp
+	12, // [12:12] is the sub-list for method output_type
+	12, // [12:12] is the sub-list for method input_type
+	12, // [12:12] is the sub-list for extension type_name
+	12, // [12:12] is the sub-list for extension extendee
+	0,  // [0:12] is the sub-list for field type_name
 }
 
 func init() { file_lockstep_v1_types_proto_init() }
@@ -1052,7 +1121,7 @@ func file_lockstep_v1_types_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_lockstep_v1_types_proto_rawDesc), len(file_lockstep_v1_types_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   15,
+			NumMessages:   16,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

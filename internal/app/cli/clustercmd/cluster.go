@@ -52,6 +52,8 @@ long as a quorum of the others is alive and has all uploads, checkpoints and mod
 		newMembers(),
 		newRevoke(),
 		newLimit(),
+		newDrain(),
+		newUndrain(),
 		newReady(),
 		newBackup(),
 		newRestore(),

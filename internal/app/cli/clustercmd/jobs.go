@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
-	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/lockstep-ml/lockstep/internal/app/cli/cliflag"
 	"github.com/lockstep-ml/lockstep/internal/app/cli/jobview"
@@ -22,7 +21,6 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/display"
 	"github.com/lockstep-ml/lockstep/internal/tracking/jobjson"
 	"github.com/lockstep-ml/lockstep/internal/tracking/runs"
-	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 	"github.com/lockstep-ml/lockstep/pkg/client"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -30,10 +28,10 @@ import (
 // NewJobs returns the command jobs.
 func NewJobs() *cobra.Command {
 	var s connect.Session
-	var asJSON bool
+	var asJSON, all bool
 	cmd := &cobra.Command{
 		Use:   "jobs [JOB]",
-		Short: "List all jobs, or show one",
+		Short: "List the jobs, or show one",
 		Args:  cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return s.Ask(cmd.Context(), func(ctx context.Context, c *client.Client) error {
@@ -48,17 +46,35 @@ func NewJobs() *cobra.Command {
 					}
 					return showJob(out, j)
 				}
-				jobs, err := c.Jobs(ctx)
-				if err != nil {
-					return err
+				if all || asJSON {
+					jobs, err := c.Jobs(ctx)
+					if err != nil {
+						return err
+					}
+					return listJobs(out, jobs, asJSON)
 				}
-				return listJobs(out, jobs, asJSON)
+				return listRecent(ctx, c, out, cmd.ErrOrStderr())
 			})
 		},
 	}
 	cliflag.Session(&s, cmd.Flags())
 	cliflag.JSON(cmd, &asJSON)
+	cmd.Flags().BoolVar(&all, "all", false, "also list the archived jobs, which succeeded before the last 1000; --json always does")
 	return cmd
+}
+
+func listRecent(ctx context.Context, c *client.Client, out, info io.Writer) error {
+	jobs, archived, err := c.RecentJobs(ctx)
+	if err != nil {
+		return err
+	}
+	if len(jobs) > 0 || archived == 0 {
+		err = listJobs(out, jobs, false)
+	}
+	if archived > 0 {
+		fmt.Fprintf(info, "--all also lists %s\n", display.Plural(int(archived), "archived job"))
+	}
+	return err
 }
 
 func listJobs(out io.Writer, jobs []*pb.Job, asJSON bool) error {
@@ -126,6 +142,9 @@ func showJob(out io.Writer, j *pb.Job) error {
 		{"workers", fmt.Sprintf("%d to %d, %s", j.GetWorkersMin(), j.GetWorkersMax(), display.Plural(int(j.GetLanes()), "lane"))},
 		{"generation", strconv.FormatUint(j.GetGeneration(), 10)},
 	}
+	if len(j.GetLabels()) > 0 {
+		rows = append(rows, []string{"labels", strings.Join(j.GetLabels(), ",")})
+	}
 	for _, m := range jobjson.AtWork(j) {
 		rows = append(rows, []string{"member", fmt.Sprintf("%s at %s, lanes %v", m.GetWorkerId(), m.GetAddress(), m.GetLanes())})
 	}
@@ -183,107 +202,4 @@ func holders(c *pb.Checkpoint) string {
 		on += " and in S3"
 	}
 	return on
-}
-
-// NewNodes returns the command nodes.
-func NewNodes() *cobra.Command {
-	var s connect.Session
-	var asJSON bool
-	cmd := &cobra.Command{
-		Use:   "nodes",
-		Short: "List the coordinators and workers of a cluster",
-		Args:  cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			return s.Ask(cmd.Context(), func(ctx context.Context, c *client.Client) error {
-				nodes, err := c.Nodes(ctx)
-				if err != nil {
-					return err
-				}
-				if asJSON {
-					return display.JSONLine(cmd.OutOrStdout(), jobjson.NodesOf(nodes))
-				}
-				return listNodes(cmd.OutOrStdout(), nodes)
-			})
-		},
-	}
-	cliflag.Session(&s, cmd.Flags())
-	cliflag.JSON(cmd, &asJSON)
-	return cmd
-}
-
-func listNodes(out io.Writer, nodes *pb.NodesResponse) error {
-	rows := [][]string{{"NODE", "ADDRESS", "STATE", "ROLE", "JOB", "KERNELS", "THREADS", "VERSION"}}
-	for _, c := range nodes.GetCoordinators() {
-		role := "coordinator"
-		if c.GetLeader() {
-			role = "coordinator (leader)"
-		}
-		state := alive(c.GetAlive())
-		if c.GetTrouble() != "" {
-			state = "behind"
-		}
-		rows = append(rows, []string{c.GetId(), c.GetAddress(), state, role, "-", "-", "-", display.Dash(c.GetVersion())})
-	}
-	for _, w := range nodes.GetWorkers() {
-		state := alive(w.GetAlive())
-		if w.GetFaulty() {
-			state = "faulty"
-		} else if w.GetAlive() && w.GetUnreachable() != "" {
-			state += ", unreachable"
-		}
-		rows = append(rows, []string{
-			w.GetId(), w.GetAddress(), state, "worker", display.Dash(w.GetJobId()), display.Dash(w.GetIsa()), strconv.Itoa(int(w.GetThreads())), display.Dash(w.GetVersion()),
-		})
-	}
-	if err := display.Table(out, rows); err != nil {
-		return err
-	}
-	for _, c := range nodes.GetCoordinators() {
-		if c.GetTrouble() != "" {
-			if _, err := fmt.Fprintf(out, "%s takes no part in decisions: %s\n", c.GetId(), c.GetTrouble()); err != nil {
-				return err
-			}
-		}
-	}
-	for _, w := range nodes.GetWorkers() {
-		if w.GetAlive() && w.GetUnreachable() != "" {
-			if _, err := fmt.Fprintf(out, "%s is unreachable, and trains over outbound connections: %s\n", w.GetId(), w.GetUnreachable()); err != nil {
-				return err
-			}
-		}
-	}
-	return renew(out, nodes)
-}
-
-// renew names the machines whose certificates end soon.
-func renew(out io.Writer, nodes *pb.NodesResponse) error {
-	type certified interface {
-		GetId() string
-		GetCertificateEnds() *timestamppb.Timestamp
-	}
-	var all []certified
-	for _, c := range nodes.GetCoordinators() {
-		all = append(all, c)
-	}
-	for _, w := range nodes.GetWorkers() {
-		all = append(all, w)
-	}
-	for _, n := range all {
-		if n.GetCertificateEnds() == nil {
-			continue
-		}
-		if soon := secure.ExpiryWarning(n.GetCertificateEnds().AsTime(), time.Now()); soon != "" {
-			if _, err := fmt.Fprintf(out, "the certificate of %s %s: create a new one with `lockstep certs` and replace the files there\n", n.GetId(), soon); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
-}
-
-func alive(yes bool) string {
-	if yes {
-		return "alive"
-	}
-	return "lost"
 }

@@ -46,11 +46,11 @@ func TestCoordinatorBehind(t *testing.T) {
 }
 
 func TestListLimits(t *testing.T) {
-	users := []*pb.UserLimit{{Workers: new(int32(8))}, {User: "anna", Jobs: new(int32(9)), JobsNow: 2, WorkersNow: 5}, {User: "ben", JobsNow: 1, WorkersNow: 1}}
+	users := []*pb.UserLimit{{Workers: new(int32(8)), Priority: new(int32(0))}, {User: "anna", Priority: new(int32(5)), Jobs: new(int32(9)), JobsNow: 2, WorkersNow: 5}, {User: "ben", JobsNow: 1, WorkersNow: 1}}
 	for only, want := range map[string]string{
-		"":     "USER          WORKERS  JOBS\n(all others)  up to 8  -\nanna          5 of 8   2 of 9\nben           1 of 8   1\n",
-		"anna": "USER  WORKERS  JOBS\nanna  5 of 8   2 of 9\n",
-		"carl": "USER  WORKERS  JOBS\ncarl  0 of 8   0\n",
+		"":     "USER          WORKERS  JOBS    PRIORITY\n(all others)  up to 8  -       up to 0\nanna          5 of 8   2 of 9  up to 5\nben           1 of 8   1       up to 0\n",
+		"anna": "USER  WORKERS  JOBS    PRIORITY\nanna  5 of 8   2 of 9  up to 5\n",
+		"carl": "USER  WORKERS  JOBS  PRIORITY\ncarl  0 of 8   0     up to 0\n",
 	} {
 		var out strings.Builder
 		if err := listLimits(&out, users, only); err != nil || out.String() != want {

@@ -1,6 +1,7 @@
 package clustercmd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -32,22 +33,22 @@ func newLimit() *cobra.Command {
 	var l limits
 	cmd := &cobra.Command{
 		Use:   "limit [USER]",
-		Short: "Set a user's quota of workers and jobs, or list all quotas",
+		Short: "Set a user's quota of workers and jobs and highest priority, or list all quotas",
 		Long: `List each user's usage and quota of workers and jobs, or change the limits, which
 only administrators may do. Without USER, a change is for everybody who has no limits
 of their own. USER is the name in the certificate; a cluster without certificates has
 no users, and limits do nothing there.
 
-A job above --max-workers waits; running jobs keep the workers that they have. A job
-above --max-jobs is refused.`,
-		Example: "  lockstep cluster limit --max-workers 8\n  lockstep cluster limit anna --max-workers 16 --max-jobs 20\n  lockstep cluster limit anna --max-jobs none\n  lockstep cluster limit anna --remove\n  lockstep cluster limit",
+Above --max-workers jobs shrink, are suspended or wait. A job above --max-jobs or
+--max-priority is refused; one that exists already is served at that priority.`,
+		Example: "  lockstep cluster limit --max-workers 8 --max-priority 0\n  lockstep cluster limit anna --max-workers 16 --max-jobs 20\n  lockstep cluster limit anna --max-jobs none\n  lockstep cluster limit anna --remove\n  lockstep cluster limit",
 		Args:    cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 1 {
 				l.change.User = args[0]
 			}
-			if l.change.Remove && (l.change.Workers != nil || l.change.Jobs != nil) {
-				return usererr.Usage(errors.New("--remove forgets both limits: leave out --max-workers and --max-jobs"))
+			if l.change.Remove && l.sets() {
+				return usererr.Usage(errors.New("--remove forgets all limits: leave out --max-workers, --max-jobs and --max-priority"))
 			}
 			return l.run(cmd)
 		},
@@ -56,13 +57,18 @@ above --max-jobs is refused.`,
 	f := cmd.Flags()
 	f.Var(most{&l.change.Workers}, "max-workers", "maximum number of workers that train the user's jobs at once; none lifts this limit")
 	f.Var(most{&l.change.Jobs}, "max-jobs", "maximum number of jobs of the user that wait or run; none lifts this limit")
+	f.Var(most{&l.change.Priority}, "max-priority", "highest priority of the user's jobs; none lifts this limit")
 	f.BoolVar(&l.change.Remove, "remove", false, "forget the limits of the user")
 	cliflag.JSON(cmd, &l.asJSON)
 	return cmd
 }
 
+func (l *limits) sets() bool {
+	return l.change.Workers != nil || l.change.Jobs != nil || l.change.Priority != nil
+}
+
 func (l *limits) run(cmd *cobra.Command) error {
-	changes := l.change.Remove || l.change.Workers != nil || l.change.Jobs != nil
+	changes := l.change.Remove || l.sets()
 	return l.Ask(cmd.Context(), func(ctx context.Context, c *client.Client) error {
 		if l.change.Remove {
 			users, err := c.Limit(ctx, &pb.LimitRequest{})
@@ -95,7 +101,7 @@ func (l *limits) run(cmd *cobra.Command) error {
 func limited(users []*pb.UserLimit, name string) error {
 	var names []string
 	for _, u := range users {
-		if u.Workers == nil && u.Jobs == nil {
+		if u.Workers == nil && u.Jobs == nil && u.Priority == nil {
 			continue
 		}
 		if u.GetUser() == name {
@@ -137,17 +143,17 @@ func listLimits(out io.Writer, users []*pb.UserLimit, only string) error {
 		_, err := fmt.Fprintln(out, "no limits, and no users with jobs")
 		return err
 	}
-	rows := [][]string{{"USER", "WORKERS", "JOBS"}}
+	rows := [][]string{{"USER", "WORKERS", "JOBS", "PRIORITY"}}
 	others := &pb.UserLimit{}
 	for _, u := range users {
 		switch {
 		case u.GetUser() == "":
 			others = u
 			if only == "" {
-				rows = append(rows, []string{"(all others)", upTo(u.Workers), upTo(u.Jobs)})
+				rows = append(rows, []string{"(all others)", upTo(u.Workers), upTo(u.Jobs), upTo(u.Priority)})
 			}
 		case only == "" || u.GetUser() == only:
-			rows = append(rows, []string{u.GetUser(), of(u.GetWorkersNow(), u.Workers, others.Workers), of(u.GetJobsNow(), u.Jobs, others.Jobs)})
+			rows = append(rows, []string{u.GetUser(), of(u.GetWorkersNow(), u.Workers, others.Workers), of(u.GetJobsNow(), u.Jobs, others.Jobs), upTo(cmp.Or(u.Priority, others.Priority))})
 		}
 	}
 	return display.Table(out, rows)

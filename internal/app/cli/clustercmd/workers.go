@@ -48,7 +48,7 @@ A worker that waits less than the others is a straggler.`,
 				if asJSON {
 					return display.JSONLine(cmd.OutOrStdout(), workers)
 				}
-				jobs, err := c.Jobs(ctx)
+				jobs, _, err := c.RecentJobs(ctx)
 				if err != nil {
 					return err
 				}

@@ -19,6 +19,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/connect"
 	"github.com/lockstep-ml/lockstep/internal/app/display"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
+	"github.com/lockstep-ml/lockstep/internal/base/labels"
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
 	"github.com/lockstep-ml/lockstep/internal/storage/remote"
@@ -31,6 +32,7 @@ import (
 
 func newDataAdd() *cobra.Command {
 	var s connect.Session
+	var required []string
 	cmd := &cobra.Command{
 		Use:   "add NAME PATH…",
 		Short: "Give data a name on a running cluster, for all jobs",
@@ -48,8 +50,8 @@ them again makes the next version. A job uses the newest, unless its file names 
 		Args:    cobra.MinimumNArgs(2),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			name, err := pathscope.ParseName(args[0])
-			if err != nil {
-				return usererr.Usage(err)
+			if _, wrong := labels.Parse(required...); err != nil || wrong != nil {
+				return usererr.Usage(errors.Join(err, wrong))
 			}
 			return s.Follow(cmd.Context(), func(ctx context.Context, c *client.Client) error {
 				if err := c.MayAddData(ctx, name); err != nil {
@@ -59,23 +61,35 @@ them again makes the next version. A job uses the newest, unless its file names 
 				if err != nil {
 					return err
 				}
-				return addData(ctx, c, name, files, cmd.OutOrStdout(), cmd.ErrOrStderr())
+				return addData(ctx, c, name, required, files, cmd.OutOrStdout(), cmd.ErrOrStderr())
 			})
 		},
 	}
 	cliflag.Session(&s, cmd.Flags())
+	cmd.Flags().StringSliceVar(&required, "require", nil, `labels that workers must have to get any version: LABEL,LABEL,…; "" requires none (default: as before)`)
 	return cmd
 }
 
-func addData(ctx context.Context, c *client.Client, name string, files map[string]string, out, info io.Writer) error {
+// addData adds files to a dataset. With nil labels it keeps those that it has.
+func addData(ctx context.Context, c *client.Client, name string, required []string, files map[string]string, out, info io.Writer) (err error) {
 	t := display.NewTransfer(info, "")
-	answer, err := c.AddData(ctx, name, files, t.Of(len(files)))
+	var answer *pb.AddDataResponse
+	if required == nil {
+		answer, err = c.AddData(ctx, name, files, t.Of(len(files)))
+	} else {
+		answer, err = c.AddLabelledData(ctx, name, required, files, t.Of(len(files)))
+	}
 	t.End()
 	if err != nil {
 		return fmt.Errorf("add %s: %w", name, err)
 	}
 	v := answer.GetVersion()
-	if !answer.GetAdded() {
+	switch {
+	case len(v.GetLabels()) > 0:
+		fmt.Fprintf(info, "only workers with --labels %s get the data of %s\n", strings.Join(v.GetLabels(), ","), name)
+	case required != nil:
+		fmt.Fprintf(info, "any worker may get the data of %s from now on\n", name)
+	case !answer.GetAdded():
 		fmt.Fprintf(info, "%s has the same files already; nothing changed\n", dataRef(v))
 	}
 	_, err = fmt.Fprintln(out, dataRef(v))
@@ -200,9 +214,10 @@ func listData(out io.Writer, all []*pb.DataVersion, asJSON bool) error {
 		_, err := fmt.Fprintln(out, "no named datasets yet; `lockstep data add NAME PATH` adds one")
 		return err
 	}
-	rows := [][]string{{"DATA", "FILES", "SIZE", "AGE", "ADDED BY", "JOBS"}}
+	rows := [][]string{{"DATA", "FILES", "SIZE", "AGE", "ADDED BY", "JOBS", "REQUIRES"}}
 	for _, v := range all {
-		rows = append(rows, []string{dataRef(v), display.Thousands(v.GetFiles()), blobstore.Bytes(v.GetBytes()), display.Ago(v.GetAddedAt(), time.Now()), display.Dash(v.GetAddedBy()), display.Dash(strings.Join(v.GetJobs(), " "))})
+		rows = append(rows, []string{dataRef(v), display.Thousands(v.GetFiles()), blobstore.Bytes(v.GetBytes()), display.Ago(v.GetAddedAt(), time.Now()), display.Dash(v.GetAddedBy()),
+			display.Dash(strings.Join(v.GetJobs(), " ")), display.Dash(strings.Join(v.GetLabels(), ","))})
 	}
 	return display.Table(out, rows)
 }

@@ -17,7 +17,7 @@ const time = (seconds) => (seconds < 1 ? `${rough(1000 * seconds)} ms` : duratio
 
 // health shows the state of a worker or a coordinator.
 export const health = (n) => h('span', { className: `state ${usable(n) && !n.trouble ? 'succeeded' : 'failed'}`, title: n.trouble || '' },
-  n.faulty ? 'faulty' : n.trouble ? 'behind' : n.alive ? 'alive' : 'lost');
+  n.revoked ? 'revoked' : n.faulty ? 'faulty' : n.draining ? 'draining' : n.drained ? 'drained' : n.trouble ? 'behind' : n.alive ? 'alive' : 'lost');
 
 // totals sums up the workers, and the jobs that have not ended.
 export function totals(workers, jobs) {
@@ -25,7 +25,7 @@ export function totals(workers, jobs) {
   const busy = alive.filter((w) => w.job);
   const running = jobs.filter((j) => j.state === 'running').length;
   const all = {
-    Workers: count(alive.length), Training: count(busy.length), Free: count(alive.length - busy.length), 'Lost or faulty': count(workers.length - alive.length),
+    Workers: count(alive.length), Training: count(busy.length), Free: count(alive.filter((w) => !w.job && !w.drained).length), 'Lost or faulty': count(workers.length - alive.length),
     'Threads in use': `${count(sum(busy, (w) => w.threads))} of ${count(sum(alive, (w) => w.threads))}`, Memory: memory(alive),
     'Jobs running': count(running), 'Jobs waiting': count(jobs.length - running),
   };
@@ -63,7 +63,8 @@ function groups(workers) {
   const jobs = [...new Set(sorted.filter(usable).map((w) => w.job).filter(Boolean))].sort(byName);
   return [
     ...jobs.map((job) => ({ key: `job ${job}`, title: h('a', { href: `#/run/${encodeURIComponent(job)}` }, job), members: sorted.filter((w) => usable(w) && w.job === job) })),
-    { key: 'free', title: 'free', members: sorted.filter((w) => usable(w) && !w.job) },
+    { key: 'free', title: 'free', members: sorted.filter((w) => usable(w) && !w.job && !w.drained) },
+    { key: 'drained', title: 'drained', members: sorted.filter((w) => usable(w) && !w.job && w.drained) },
     { key: 'lost', title: h('span', { className: 'state failed' }, 'lost or faulty'), members: sorted.filter((w) => !usable(w)) },
   ].filter((group) => group.members.length);
 }

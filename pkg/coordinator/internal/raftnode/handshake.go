@@ -20,9 +20,9 @@ import (
 )
 
 // How nodes open Raft connections to each other. The caller sends raftMagic, the length
-// of its name in one byte, and its name: id=address as in --peers, and its edition. The
+// of its name in one byte, and its name: id=address as in --peers, its edition and the version of its log. The
 // answer is raftMagic to accept it, raftStranger if the caller is not among the peers, or
-// raftEdition if its edition differs.
+// raftEdition if edition or version differ.
 const (
 	raftMagic    = mux.RaftMagic
 	raftStranger = 'X'
@@ -36,8 +36,8 @@ const MaxName = 255
 var (
 	errStranger = errors.New("not among --peers, which must be the same on all coordinators of a group, or removed from it")
 	// A leader admits only workers of its own edition, so a leader of another edition
-	// would send all workers away.
-	errEdition = fmt.Errorf("not of edition %d: install the same build on all machines of the cluster", buildinfo.Edition)
+	// would send all workers away. A follower would stop at an entry of a later version.
+	errEdition = fmt.Errorf("not of edition %d with log version %d: install the same build on all machines of the cluster", buildinfo.Edition, buildinfo.LogVersion)
 )
 
 // Peers maps the ids of the group's nodes to their configured addresses. Raft asks it
@@ -70,7 +70,7 @@ func (p Peers) check(name string) error {
 
 // PeerName returns the name that a node of this edition sends in the handshake.
 func PeerName(id, address string) string {
-	return fmt.Sprintf("%s=%s edition %d", id, address, buildinfo.Edition)
+	return fmt.Sprintf("%s=%s edition %d log %d", id, address, buildinfo.Edition, buildinfo.LogVersion)
 }
 
 // Admit completes the handshake of an incoming connection, as a mux.Admitter. It refuses callers that
@@ -199,7 +199,7 @@ func (s *streamLayer) handshake(conn net.Conn) error {
 	case raftMagic:
 		return nil
 	case raftEdition:
-		return fmt.Errorf("it refuses %s: its own edition differs: install the same build on all machines of the cluster", name)
+		return fmt.Errorf("it refuses %s: its own edition or log version differs: install the same build on all machines of the cluster", name)
 	}
 	return fmt.Errorf("it refuses %s: %w", name, errStranger)
 }

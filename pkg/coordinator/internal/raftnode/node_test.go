@@ -77,9 +77,10 @@ func TestRaftOfAnotherEdition(t *testing.T) {
 	n := startNode(t)
 	for name, want := range map[string]byte{
 		"c1=" + n.conf.Advertise: raftEdition, // from a build without editions
-		fmt.Sprintf("c1=%s edition %d", n.conf.Advertise, buildinfo.Edition+1): raftEdition,
-		fmt.Sprintf("c1=%s edition %d", n.conf.Advertise, buildinfo.Edition):   raftMagic,
-		fmt.Sprintf("c1=%s0 edition %d", n.conf.Advertise, buildinfo.Edition):  raftStranger,
+		fmt.Sprintf("c1=%s edition %d", n.conf.Advertise, buildinfo.Edition):                                raftEdition, // with a log of version 1
+		fmt.Sprintf("c1=%s edition %d log %d", n.conf.Advertise, buildinfo.Edition+1, buildinfo.LogVersion): raftEdition,
+		PeerName("c1", n.conf.Advertise):     raftMagic,
+		PeerName("c1", n.conf.Advertise+"0"): raftStranger,
 	} {
 		conn, err := net.Dial("tcp", n.conf.Advertise)
 		if err != nil {
@@ -100,7 +101,7 @@ func TestRaftOfAnotherEdition(t *testing.T) {
 		theirs.Read(make([]byte, 1+1+len(PeerName("c1", "a:1"))))
 		theirs.Write([]byte{raftEdition})
 	}()
-	if err := (&streamLayer{id: "c1", advertise: "a:1"}).handshake(ours); err == nil || !strings.Contains(err.Error(), "its own edition differs") {
+	if err := (&streamLayer{id: "c1", advertise: "a:1"}).handshake(ours); err == nil || !strings.Contains(err.Error(), "its own edition or log version differs") {
 		t.Errorf("the caller reports %v", err)
 	}
 }

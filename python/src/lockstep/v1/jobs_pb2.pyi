@@ -21,22 +21,26 @@ class CancelResponse(_message.Message):
     def __init__(self, job: _Optional[_Union[Job, _Mapping]] = ...) -> None: ...
 
 class Coordinator(_message.Message):
-    __slots__ = ["address", "alive", "certificate_ends", "id", "leader", "trouble", "version"]
+    __slots__ = ["address", "alive", "certificate_ends", "disk", "id", "leader", "store_available_bytes", "trouble", "version"]
     ADDRESS_FIELD_NUMBER: _ClassVar[int]
     ALIVE_FIELD_NUMBER: _ClassVar[int]
     CERTIFICATE_ENDS_FIELD_NUMBER: _ClassVar[int]
+    DISK_FIELD_NUMBER: _ClassVar[int]
     ID_FIELD_NUMBER: _ClassVar[int]
     LEADER_FIELD_NUMBER: _ClassVar[int]
+    STORE_AVAILABLE_BYTES_FIELD_NUMBER: _ClassVar[int]
     TROUBLE_FIELD_NUMBER: _ClassVar[int]
     VERSION_FIELD_NUMBER: _ClassVar[int]
     address: str
     alive: bool
     certificate_ends: _timestamp_pb2.Timestamp
+    disk: _types_pb2.Disk
     id: str
     leader: bool
+    store_available_bytes: int
     trouble: str
     version: str
-    def __init__(self, id: _Optional[str] = ..., address: _Optional[str] = ..., leader: bool = ..., alive: bool = ..., certificate_ends: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., trouble: _Optional[str] = ..., version: _Optional[str] = ...) -> None: ...
+    def __init__(self, id: _Optional[str] = ..., address: _Optional[str] = ..., leader: bool = ..., alive: bool = ..., certificate_ends: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., trouble: _Optional[str] = ..., version: _Optional[str] = ..., disk: _Optional[_Union[_types_pb2.Disk, _Mapping]] = ..., store_available_bytes: _Optional[int] = ...) -> None: ...
 
 class DeleteRequest(_message.Message):
     __slots__ = ["job_id"]
@@ -91,7 +95,7 @@ class GetResponse(_message.Message):
     def __init__(self, job: _Optional[_Union[Job, _Mapping]] = ...) -> None: ...
 
 class Job(_message.Message):
-    __slots__ = ["baseline", "checkpoints", "cursor", "ended_at", "epochs", "error", "generation", "history", "id", "invited", "lanes", "members", "naive", "name", "owner", "parameters", "priority", "reason", "records", "records_per_second", "repeated_steps", "rollbacks", "settings", "spec_yaml", "started_at", "state", "step_fraction", "steps_per_epoch", "submitted_at", "unused_workers", "warnings", "weights_sha256", "workers_max", "workers_min"]
+    __slots__ = ["archived", "baseline", "checkpoints", "cursor", "ended_at", "epochs", "error", "generation", "history", "id", "invited", "labels", "lanes", "members", "naive", "name", "owner", "parameters", "priority", "reason", "records", "records_per_second", "repeated_steps", "rollbacks", "settings", "spec_yaml", "started_at", "state", "step_fraction", "steps_per_epoch", "submitted_at", "unused_workers", "warnings", "weights_sha256", "workers_max", "workers_min"]
     class BaselineEntry(_message.Message):
         __slots__ = ["key", "value"]
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -106,6 +110,7 @@ class Job(_message.Message):
         key: str
         value: float
         def __init__(self, key: _Optional[str] = ..., value: _Optional[float] = ...) -> None: ...
+    ARCHIVED_FIELD_NUMBER: _ClassVar[int]
     BASELINE_FIELD_NUMBER: _ClassVar[int]
     CHECKPOINTS_FIELD_NUMBER: _ClassVar[int]
     CURSOR_FIELD_NUMBER: _ClassVar[int]
@@ -116,6 +121,7 @@ class Job(_message.Message):
     HISTORY_FIELD_NUMBER: _ClassVar[int]
     ID_FIELD_NUMBER: _ClassVar[int]
     INVITED_FIELD_NUMBER: _ClassVar[int]
+    LABELS_FIELD_NUMBER: _ClassVar[int]
     LANES_FIELD_NUMBER: _ClassVar[int]
     MEMBERS_FIELD_NUMBER: _ClassVar[int]
     NAIVE_FIELD_NUMBER: _ClassVar[int]
@@ -140,6 +146,7 @@ class Job(_message.Message):
     WEIGHTS_SHA256_FIELD_NUMBER: _ClassVar[int]
     WORKERS_MAX_FIELD_NUMBER: _ClassVar[int]
     WORKERS_MIN_FIELD_NUMBER: _ClassVar[int]
+    archived: bool
     baseline: _containers.ScalarMap[str, float]
     checkpoints: _containers.RepeatedCompositeFieldContainer[_types_pb2.Checkpoint]
     cursor: _types_pb2.Cursor
@@ -150,6 +157,7 @@ class Job(_message.Message):
     history: _containers.RepeatedCompositeFieldContainer[_types_pb2.EpochResult]
     id: str
     invited: _containers.RepeatedScalarFieldContainer[str]
+    labels: _containers.RepeatedScalarFieldContainer[str]
     lanes: int
     members: _containers.RepeatedCompositeFieldContainer[_types_pb2.Member]
     naive: _containers.ScalarMap[str, float]
@@ -174,23 +182,27 @@ class Job(_message.Message):
     weights_sha256: str
     workers_max: int
     workers_min: int
-    def __init__(self, id: _Optional[str] = ..., name: _Optional[str] = ..., state: _Optional[_Union[_types_pb2.JobState, str]] = ..., reason: _Optional[str] = ..., priority: _Optional[int] = ..., submitted_at: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., started_at: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., ended_at: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., spec_yaml: _Optional[bytes] = ..., cursor: _Optional[_Union[_types_pb2.Cursor, _Mapping]] = ..., epochs: _Optional[int] = ..., steps_per_epoch: _Optional[int] = ..., records: _Optional[int] = ..., parameters: _Optional[int] = ..., generation: _Optional[int] = ..., members: _Optional[_Iterable[_Union[_types_pb2.Member, _Mapping]]] = ..., history: _Optional[_Iterable[_Union[_types_pb2.EpochResult, _Mapping]]] = ..., checkpoints: _Optional[_Iterable[_Union[_types_pb2.Checkpoint, _Mapping]]] = ..., weights_sha256: _Optional[str] = ..., error: _Optional[str] = ..., records_per_second: _Optional[float] = ..., lanes: _Optional[int] = ..., workers_min: _Optional[int] = ..., workers_max: _Optional[int] = ..., naive: _Optional[_Mapping[str, float]] = ..., settings: _Optional[_Iterable[str]] = ..., owner: _Optional[str] = ..., warnings: _Optional[_Iterable[str]] = ..., rollbacks: _Optional[_Iterable[int]] = ..., step_fraction: _Optional[float] = ..., invited: _Optional[_Iterable[str]] = ..., unused_workers: _Optional[str] = ..., repeated_steps: _Optional[int] = ..., baseline: _Optional[_Mapping[str, float]] = ...) -> None: ...
+    def __init__(self, id: _Optional[str] = ..., name: _Optional[str] = ..., state: _Optional[_Union[_types_pb2.JobState, str]] = ..., reason: _Optional[str] = ..., priority: _Optional[int] = ..., submitted_at: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., started_at: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., ended_at: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., spec_yaml: _Optional[bytes] = ..., cursor: _Optional[_Union[_types_pb2.Cursor, _Mapping]] = ..., epochs: _Optional[int] = ..., steps_per_epoch: _Optional[int] = ..., records: _Optional[int] = ..., parameters: _Optional[int] = ..., generation: _Optional[int] = ..., members: _Optional[_Iterable[_Union[_types_pb2.Member, _Mapping]]] = ..., history: _Optional[_Iterable[_Union[_types_pb2.EpochResult, _Mapping]]] = ..., checkpoints: _Optional[_Iterable[_Union[_types_pb2.Checkpoint, _Mapping]]] = ..., weights_sha256: _Optional[str] = ..., error: _Optional[str] = ..., records_per_second: _Optional[float] = ..., lanes: _Optional[int] = ..., workers_min: _Optional[int] = ..., workers_max: _Optional[int] = ..., naive: _Optional[_Mapping[str, float]] = ..., settings: _Optional[_Iterable[str]] = ..., owner: _Optional[str] = ..., warnings: _Optional[_Iterable[str]] = ..., rollbacks: _Optional[_Iterable[int]] = ..., step_fraction: _Optional[float] = ..., invited: _Optional[_Iterable[str]] = ..., unused_workers: _Optional[str] = ..., repeated_steps: _Optional[int] = ..., baseline: _Optional[_Mapping[str, float]] = ..., labels: _Optional[_Iterable[str]] = ..., archived: bool = ...) -> None: ...
 
 class ListRequest(_message.Message):
-    __slots__ = ["after", "paged"]
+    __slots__ = ["after", "paged", "recent"]
     AFTER_FIELD_NUMBER: _ClassVar[int]
     PAGED_FIELD_NUMBER: _ClassVar[int]
+    RECENT_FIELD_NUMBER: _ClassVar[int]
     after: int
     paged: bool
-    def __init__(self, paged: bool = ..., after: _Optional[int] = ...) -> None: ...
+    recent: bool
+    def __init__(self, paged: bool = ..., after: _Optional[int] = ..., recent: bool = ...) -> None: ...
 
 class ListResponse(_message.Message):
-    __slots__ = ["jobs", "next"]
+    __slots__ = ["archived", "jobs", "next"]
+    ARCHIVED_FIELD_NUMBER: _ClassVar[int]
     JOBS_FIELD_NUMBER: _ClassVar[int]
     NEXT_FIELD_NUMBER: _ClassVar[int]
+    archived: int
     jobs: _containers.RepeatedCompositeFieldContainer[Job]
     next: int
-    def __init__(self, jobs: _Optional[_Iterable[_Union[Job, _Mapping]]] = ..., next: _Optional[int] = ...) -> None: ...
+    def __init__(self, jobs: _Optional[_Iterable[_Union[Job, _Mapping]]] = ..., next: _Optional[int] = ..., archived: _Optional[int] = ...) -> None: ...
 
 class LogsRequest(_message.Message):
     __slots__ = ["follow", "job_id"]
@@ -300,33 +312,41 @@ class WatchResponse(_message.Message):
     def __init__(self, job: _Optional[_Union[Job, _Mapping]] = ..., points: _Optional[_Iterable[_Union[_types_pb2.StepPoint, _Mapping]]] = ...) -> None: ...
 
 class Worker(_message.Message):
-    __slots__ = ["address", "alive", "certificate_ends", "faulty", "id", "isa", "job_id", "lanes", "last_seen", "load", "memory_limit_bytes", "threads", "unreachable", "version"]
+    __slots__ = ["address", "alive", "certificate_ends", "drained", "draining", "faulty", "id", "isa", "job_id", "labels", "lanes", "last_seen", "load", "memory_limit_bytes", "revoked", "threads", "unreachable", "version"]
     ADDRESS_FIELD_NUMBER: _ClassVar[int]
     ALIVE_FIELD_NUMBER: _ClassVar[int]
     CERTIFICATE_ENDS_FIELD_NUMBER: _ClassVar[int]
+    DRAINED_FIELD_NUMBER: _ClassVar[int]
+    DRAINING_FIELD_NUMBER: _ClassVar[int]
     FAULTY_FIELD_NUMBER: _ClassVar[int]
     ID_FIELD_NUMBER: _ClassVar[int]
     ISA_FIELD_NUMBER: _ClassVar[int]
     JOB_ID_FIELD_NUMBER: _ClassVar[int]
+    LABELS_FIELD_NUMBER: _ClassVar[int]
     LANES_FIELD_NUMBER: _ClassVar[int]
     LAST_SEEN_FIELD_NUMBER: _ClassVar[int]
     LOAD_FIELD_NUMBER: _ClassVar[int]
     MEMORY_LIMIT_BYTES_FIELD_NUMBER: _ClassVar[int]
+    REVOKED_FIELD_NUMBER: _ClassVar[int]
     THREADS_FIELD_NUMBER: _ClassVar[int]
     UNREACHABLE_FIELD_NUMBER: _ClassVar[int]
     VERSION_FIELD_NUMBER: _ClassVar[int]
     address: str
     alive: bool
     certificate_ends: _timestamp_pb2.Timestamp
+    drained: bool
+    draining: bool
     faulty: bool
     id: str
     isa: str
     job_id: str
+    labels: _containers.RepeatedScalarFieldContainer[str]
     lanes: _containers.RepeatedScalarFieldContainer[int]
     last_seen: _timestamp_pb2.Timestamp
     load: _types_pb2.Load
     memory_limit_bytes: int
+    revoked: bool
     threads: int
     unreachable: str
     version: str
-    def __init__(self, id: _Optional[str] = ..., address: _Optional[str] = ..., alive: bool = ..., job_id: _Optional[str] = ..., isa: _Optional[str] = ..., threads: _Optional[int] = ..., version: _Optional[str] = ..., last_seen: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., lanes: _Optional[_Iterable[int]] = ..., load: _Optional[_Union[_types_pb2.Load, _Mapping]] = ..., memory_limit_bytes: _Optional[int] = ..., certificate_ends: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., faulty: bool = ..., unreachable: _Optional[str] = ...) -> None: ...
+    def __init__(self, id: _Optional[str] = ..., address: _Optional[str] = ..., alive: bool = ..., job_id: _Optional[str] = ..., isa: _Optional[str] = ..., threads: _Optional[int] = ..., version: _Optional[str] = ..., last_seen: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., lanes: _Optional[_Iterable[int]] = ..., load: _Optional[_Union[_types_pb2.Load, _Mapping]] = ..., memory_limit_bytes: _Optional[int] = ..., certificate_ends: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., faulty: bool = ..., unreachable: _Optional[str] = ..., labels: _Optional[_Iterable[str]] = ..., drained: bool = ..., draining: bool = ..., revoked: bool = ...) -> None: ...

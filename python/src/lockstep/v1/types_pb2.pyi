@@ -38,6 +38,14 @@ class Cursor(_message.Message):
     step: int
     def __init__(self, epoch: _Optional[int] = ..., step: _Optional[int] = ...) -> None: ...
 
+class Disk(_message.Message):
+    __slots__ = ["free_bytes", "total_bytes"]
+    FREE_BYTES_FIELD_NUMBER: _ClassVar[int]
+    TOTAL_BYTES_FIELD_NUMBER: _ClassVar[int]
+    free_bytes: int
+    total_bytes: int
+    def __init__(self, free_bytes: _Optional[int] = ..., total_bytes: _Optional[int] = ...) -> None: ...
+
 class EpochResult(_message.Message):
     __slots__ = ["epoch", "global_step", "kept", "refit_steps", "repeated_steps", "seconds", "seen", "start", "test_loss", "test_metrics", "train_loss", "train_metrics", "validation_loss", "validation_metrics"]
     class TestMetricsEntry(_message.Message):
@@ -102,7 +110,7 @@ class Event(_message.Message):
     def __init__(self, at: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., node: _Optional[str] = ..., message: _Optional[str] = ...) -> None: ...
 
 class Load(_message.Message):
-    __slots__ = ["memory_bytes", "records_per_second", "ring_bytes_per_second", "step_seconds"]
+    __slots__ = ["disk", "memory_bytes", "records_per_second", "ring_bytes_per_second", "step_seconds"]
     class StepSecondsEntry(_message.Message):
         __slots__ = ["key", "value"]
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -110,15 +118,17 @@ class Load(_message.Message):
         key: str
         value: float
         def __init__(self, key: _Optional[str] = ..., value: _Optional[float] = ...) -> None: ...
+    DISK_FIELD_NUMBER: _ClassVar[int]
     MEMORY_BYTES_FIELD_NUMBER: _ClassVar[int]
     RECORDS_PER_SECOND_FIELD_NUMBER: _ClassVar[int]
     RING_BYTES_PER_SECOND_FIELD_NUMBER: _ClassVar[int]
     STEP_SECONDS_FIELD_NUMBER: _ClassVar[int]
+    disk: Disk
     memory_bytes: int
     records_per_second: float
     ring_bytes_per_second: float
     step_seconds: _containers.ScalarMap[str, float]
-    def __init__(self, records_per_second: _Optional[float] = ..., memory_bytes: _Optional[int] = ..., step_seconds: _Optional[_Mapping[str, float]] = ..., ring_bytes_per_second: _Optional[float] = ...) -> None: ...
+    def __init__(self, records_per_second: _Optional[float] = ..., memory_bytes: _Optional[int] = ..., step_seconds: _Optional[_Mapping[str, float]] = ..., ring_bytes_per_second: _Optional[float] = ..., disk: _Optional[_Union[Disk, _Mapping]] = ...) -> None: ...
 
 class Member(_message.Message):
     __slots__ = ["address", "lanes", "origin", "worker_id"]

@@ -1,0 +1,98 @@
+package clustercmd
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/lockstep-ml/lockstep/internal/app/cli/cliflag"
+	"github.com/lockstep-ml/lockstep/internal/app/connect"
+	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
+	"github.com/lockstep-ml/lockstep/pkg/client"
+)
+
+func newDrain() *cobra.Command {
+	var s connect.Session
+	var detach bool
+	cmd := &cobra.Command{
+		Use:   "drain WORKER…",
+		Short: "Take workers out of service, and wait until they can be switched off",
+		Long: `Move the jobs of workers elsewhere, and give them no others until "lockstep cluster
+undrain" returns them, also if they restart. A job that cannot go on without them is
+suspended, and continues when others are free. No step is lost.
+
+The command ends when the workers have no job, and the coordinators have the
+checkpoints that only they had. Ctrl-C ends only the waiting.`,
+		Example: "  lockstep cluster drain w1 w2\n  lockstep cluster undrain w1 w2",
+		Args:    cobra.MinimumNArgs(1),
+		RunE: func(cmd *cobra.Command, ids []string) error {
+			return s.Follow(cmd.Context(), func(ctx context.Context, c *client.Client) error {
+				if err := c.Drain(ctx, ids...); err != nil || detach {
+					return err
+				}
+				if err := awaitDrained(ctx, c, ids, cmd.ErrOrStderr()); err != nil {
+					return err
+				}
+				_, err := fmt.Fprintf(cmd.OutOrStdout(), "drained: %s\n", strings.Join(ids, ", "))
+				return err
+			})
+		},
+	}
+	cliflag.Session(&s, cmd.Flags())
+	cmd.Flags().BoolVar(&detach, "detach", false, "do not wait; 'lockstep nodes' shows when they are drained")
+	return cmd
+}
+
+func awaitDrained(ctx context.Context, c *client.Client, ids []string, info io.Writer) error {
+	for told := time.Now(); ; {
+		nodes, err := c.Nodes(ctx)
+		if err != nil {
+			return err
+		}
+		var busy []string
+		for _, w := range nodes.GetWorkers() {
+			switch {
+			case !w.GetDraining() || !slices.Contains(ids, w.GetId()):
+			case w.GetJobId() != "":
+				busy = append(busy, w.GetId()+" leaves "+w.GetJobId())
+			default:
+				busy = append(busy, w.GetId()+" uploads a checkpoint; `lockstep jobs` says if that fails")
+			}
+		}
+		if len(busy) == 0 {
+			return nil
+		}
+		if time.Since(told) >= tellAgain {
+			told = time.Now()
+			fmt.Fprintln(info, "waiting:", strings.Join(busy, ", "))
+		}
+		if err := ctxtime.Sleep(ctx, 200*time.Millisecond); err != nil {
+			return err
+		}
+	}
+}
+
+func newUndrain() *cobra.Command {
+	var s connect.Session
+	cmd := &cobra.Command{
+		Use:   "undrain WORKER…",
+		Short: "Return drained workers to service",
+		Args:  cobra.MinimumNArgs(1),
+		RunE: func(cmd *cobra.Command, ids []string) error {
+			return s.Ask(cmd.Context(), func(ctx context.Context, c *client.Client) error {
+				if err := c.Undrain(ctx, ids...); err != nil {
+					return err
+				}
+				_, err := fmt.Fprintf(cmd.OutOrStdout(), "in service: %s\n", strings.Join(ids, ", "))
+				return err
+			})
+		},
+	}
+	cliflag.Session(&s, cmd.Flags())
+	return cmd
+}

@@ -1,0 +1,52 @@
+package cluster
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+)
+
+// othersWork ends the reason of a job that waits for the workers of other jobs.
+const othersWork = "the others work on other jobs"
+
+// maxNamed is the number of users, and of jobs of each, that Occupants names.
+const maxNamed = 3
+
+// Occupants says who holds the workers, given the recent jobs. It changes too often to be part of the stored reasons
+// of all waiting jobs: see WithOccupants.
+func Occupants(jobs []*Job) string {
+	workers, ids := map[string]int{}, map[string][]string{}
+	for _, j := range jobs {
+		n := 0
+		if j.reservations(func(string) { n++ }); n > 0 {
+			workers[j.Owner], ids[j.Owner] = workers[j.Owner]+n, append(ids[j.Owner], j.ID)
+		}
+	}
+	var parts []string
+	for _, user := range slices.SortedFunc(maps.Keys(workers), func(a, b string) int { return cmp.Or(workers[b]-workers[a], cmp.Compare(a, b)) }) {
+		if user == "" {
+			parts = append(parts, fmt.Sprintf("%d on %s", workers[user], firstOf(ids[user], ", ")))
+		} else {
+			parts = append(parts, fmt.Sprintf("%s has %d (%s)", user, workers[user], firstOf(ids[user], ", ")))
+		}
+	}
+	return firstOf(parts, "; ")
+}
+
+func firstOf(all []string, separator string) string {
+	if len(all) > maxNamed {
+		return fmt.Sprintf("%s and %d more", strings.Join(all[:maxNamed], separator), len(all)-maxNamed)
+	}
+	return strings.Join(all, separator)
+}
+
+// WithOccupants returns the reason of a job. If it waits for the workers of other jobs, that includes the result of occupants.
+func (j *Job) WithOccupants(occupants func() string) string {
+	before, after, waits := strings.Cut(j.Reason, othersWork)
+	if !waits || j.Phase.Ended() || occupants() == "" {
+		return j.Reason
+	}
+	return before + othersWork + ": " + occupants() + after
+}

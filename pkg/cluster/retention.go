@@ -1,0 +1,140 @@
+package cluster
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+)
+
+// What happens to jobs that have ended.
+//
+//	succeeded                         archived after MaxEnded later ones; deleted only by a user, or by View.KeepFor
+//	failed, cancelled, losing trial   the last MaxEnded are kept; those of the user with the most go first
+
+// retain decides which jobs and searches are archived or deleted.
+func (p *planner) retain(keep time.Duration) {
+	var models, expendable []*Job
+	for _, j := range p.jobs {
+		listed := p.state.searches[j.Search] != nil // then it expires with its search
+		switch {
+		case !j.Phase.Ended() || p.state.searching(j) || !listed && p.expire(&Delete{Job: j.ID}, j.EndedAfter, keep):
+		case j.Phase != Succeeded || p.state.losing(j):
+			expendable = append(expendable, j)
+		case !listed:
+			models = append(models, j)
+		}
+	}
+	if excess := len(models) - MaxEnded; excess > 0 {
+		slices.SortFunc(models, byEnd)
+		for _, j := range models[:excess] {
+			p.decisions = append(p.decisions, Decision{j.ID, fmt.Sprintf("%d jobs have succeeded since; its model stays", MaxEnded), &Archive{Job: j.ID}})
+		}
+	}
+	p.thin(expendable)
+	for i := 0; keep > 0 && i < len(p.state.archive); i++ {
+		if j := p.state.archive[i]; p.expired(j.EndedAfter, keep) {
+			p.expire(&Delete{Job: j.ID}, j.EndedAfter, keep)
+		}
+	}
+	p.retainSearches(keep)
+}
+
+func byEnd(a, b *Job) int { return cmp.Or(a.EndedAt.Compare(b.EndedAt), byNumber(a, b)) }
+
+// thin deletes the expendable jobs beyond MaxEnded: of the user who has the most, losing trials first, in the order
+// in which they ended.
+func (p *planner) thin(jobs []*Job) {
+	if len(jobs) <= MaxEnded {
+		return
+	}
+	slices.SortFunc(jobs, func(a, b *Job) int { return cmp.Or(falseFirst(!p.state.losing(a), !p.state.losing(b)), byEnd(a, b)) })
+	later, seen := map[*Job]int{}, map[string]int{} // job -> the jobs of its owner that go after it
+	for _, j := range slices.Backward(jobs) {
+		later[j] = seen[j.Owner]
+		seen[j.Owner]++
+	}
+	slices.SortStableFunc(jobs, func(a, b *Job) int { return cmp.Compare(later[b], later[a]) })
+	for _, j := range jobs[:len(jobs)-MaxEnded] {
+		p.decisions = append(p.decisions, Decision{j.ID, fmt.Sprintf("only %d failed and cancelled jobs and losing trials are kept", MaxEnded), &Delete{Job: j.ID}})
+	}
+}
+
+// falseFirst compares two booleans.
+func falseFirst(a, b bool) int {
+	switch {
+	case a == b:
+		return 0
+	case a:
+		return 1
+	}
+	return -1
+}
+
+// retainSearches deletes the searches that ended long enough ago, or before MaxEndedSearches others.
+func (p *planner) retainSearches(keep time.Duration) {
+	var ended []*Search
+	for _, h := range p.state.Searches() {
+		if h.Phase.Ended() && !p.expire(&Delete{Job: h.ID, KeepBest: true}, h.EndedAfter, keep) {
+			ended = append(ended, h)
+		}
+	}
+	slices.SortStableFunc(ended, func(a, b *Search) int { return a.EndedAt.Compare(b.EndedAt) })
+	for _, h := range ended[:max(len(ended)-MaxEndedSearches, 0)] {
+		p.decisions = append(p.decisions, Decision{h.ID, fmt.Sprintf("only %d searches that have ended are kept; its best job stays", MaxEndedSearches), &Delete{Job: h.ID, KeepBest: true}})
+	}
+}
+
+func (p *planner) expired(endedAfter, keep time.Duration) bool {
+	return keep > 0 && p.state.passed-endedAfter >= keep
+}
+
+// expire deletes a job or a search that has ended if it is old enough, and reports whether it is.
+func (p *planner) expire(op *Delete, endedAfter, keep time.Duration) bool {
+	if !p.expired(endedAfter, keep) {
+		return false
+	}
+	p.decisions = append(p.decisions, Decision{op.Job, fmt.Sprintf("it ended more than %s ago (--keep-for)", keep), op})
+	return true
+}
+
+// losing reports whether j is a trial that has lost its search, and that nobody has resumed since.
+func (s *State) losing(j *Job) bool {
+	h := s.searches[j.Search]
+	return h != nil && h.Phase.Ended() && h.Best != j.ID && j.Phase.Ended() && !j.EndedAt.After(h.EndedAt)
+}
+
+// LosingTrials returns the jobs that have lost a search and have files on the coordinators, in the order in
+// which they ended. They are deleted when the space is needed.
+func (s *State) LosingTrials() []*Job {
+	trials := slices.DeleteFunc(s.Recent(), func(j *Job) bool { return !s.losing(j) || j.StoredBytes() == 0 })
+	slices.SortFunc(trials, byEnd)
+	return trials
+}
+
+// StoredBytes returns the size of the job's Blobs.
+func (j *Job) StoredBytes() (bytes int64) {
+	for _, b := range slices.Compact(j.Blobs()) {
+		bytes += b.Size
+	}
+	return bytes
+}
+
+// retireAsVersion1 does what a Submit in a log of version 1 did: above MaxEnded it drops the ended job with the
+// lowest number. Its files are gone, so reading that log again must not bring it back.
+func (s *State) retireAsVersion1() {
+	var oldest *Job
+	ended := 0
+	for _, j := range s.jobs {
+		if h := s.searches[j.Search]; !j.Phase.Ended() || h != nil && (!h.Phase.Ended() || h.Best == j.ID) {
+			continue
+		}
+		ended++
+		if oldest == nil || j.Number < oldest.Number {
+			oldest = j
+		}
+	}
+	if ended > MaxEnded {
+		s.forget(oldest)
+	}
+}

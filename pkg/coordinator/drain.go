@@ -1,0 +1,49 @@
+package coordinator
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+
+	"go.uber.org/zap"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/lockstep-ml/lockstep/internal/base/suggest"
+	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+// maintenance implements the Maintenance service. Its handlers run only on the leader.
+type maintenance struct {
+	pb.UnimplementedMaintenanceServer
+	jobs *jobs
+}
+
+// Drain takes workers out of service, or returns them.
+func (m *maintenance) Drain(ctx context.Context, r *pb.DrainRequest) (*pb.DrainResponse, error) {
+	l, err := m.jobs.leader()
+	if err != nil {
+		return nil, err
+	}
+	state := l.c.fsm.clone()
+	known := state.Drained()
+	for _, w := range state.JoinedWorkers() {
+		known = append(known, w.Name)
+	}
+	l.mu.Lock()
+	known = slices.AppendSeq(known, maps.Keys(l.sessions))
+	l.mu.Unlock()
+	for _, id := range r.WorkerIds {
+		if !slices.Contains(known, id) {
+			return nil, status.Errorf(codes.NotFound, "the cluster has no worker %.100q%s", id, cmp.Or(suggest.DidYouMean(id, known), "; `lockstep nodes` lists them"))
+		}
+	}
+	if _, err := l.c.propose(&cluster.Drain{Workers: r.WorkerIds, Return: r.Undo}); err != nil {
+		return nil, l.c.toStatus(err)
+	}
+	l.log.Info("workers drained or returned", zap.Strings("workers", r.WorkerIds), zap.Bool("returned", r.Undo), zap.String("by", userOf(ctx).name))
+	l.wake()
+	return &pb.DrainResponse{}, nil
+}

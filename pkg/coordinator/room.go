@@ -1,0 +1,127 @@
+package coordinator
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"go.uber.org/zap"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/lockstep-ml/lockstep/internal/base/cost"
+	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
+	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+// When the blob store is full, the trials that have lost their searches are deleted. If that is not enough, new work is
+// refused, and the error names what users could delete.
+
+// maxSuggested is the number of jobs and datasets that such an error names.
+const maxSuggested = 5
+
+// modelBytes returns the least size of a job's model: 4 bytes for each parameter, or 2 if it is frozen.
+func modelBytes(parameters int64, c cost.Job) int64 {
+	return 2*parameters + min(2*parameters, int64(c.StateBytes/2))
+}
+
+// ensureRoom returns blobstore.ErrFull unless the store has room for the model of a job, besides those of the jobs
+// that have not ended.
+func (c *Coordinator) ensureRoom(op *cluster.Submit) error {
+	own, promised := modelBytes(op.Parameters, op.Cost), int64(0)
+	for _, j := range c.fsm.jobs() {
+		if op.RequestID != "" && j.RequestID == op.RequestID {
+			return nil
+		}
+		if !j.Phase.Ended() { // its model may take the place of its checkpoints
+			promised += max(modelBytes(j.Parameters, j.Cost)-j.StoredBytes(), 0)
+		}
+	}
+	short := c.freeRoom(own + promised)
+	if short <= 0 {
+		return nil
+	}
+	return fmt.Errorf("%w: the model takes %s, and coordinator %s has %s left, of which jobs that have not ended need %s. %s",
+		blobstore.ErrFull, blobstore.Bytes(own), c.conf.ID, blobstore.Bytes(max(own+promised-short, 0)), blobstore.Bytes(promised), c.whatToDelete())
+}
+
+// freeRoom deletes losing trials until a number of bytes fit into the store, and returns how many still do not.
+func (c *Coordinator) freeRoom(need int64) (short int64) {
+	if short = need - c.data.store.Room(); short <= 0 || c.leading.Load() == nil {
+		return short
+	}
+	for _, j := range c.fsm.clone().LosingTrials() {
+		if short <= 0 {
+			break
+		}
+		if _, err := c.propose(&cluster.Delete{Job: j.ID}); err == nil {
+			c.log.Info("job deleted", zap.String("job", j.ID), zap.String("reason", "it has lost its search, and the blob store is full"))
+			short -= j.StoredBytes()
+		}
+	}
+	c.outputs.collect()
+	return need - c.data.store.Room()
+}
+
+// whatToDelete names the jobs and datasets that take the most space.
+func (c *Coordinator) whatToDelete() string {
+	type item struct {
+		name, about string
+		bytes       int64
+	}
+	var jobs, datasets []item
+	state := c.fsm.clone()
+	for _, j := range state.Jobs() {
+		if j.Phase.Ended() && j.StoredBytes() > 0 {
+			jobs = append(jobs, item{j.ID, strings.TrimSuffix(string(j.Phase)+", "+j.Owner, ", "), j.StoredBytes()})
+		}
+	}
+	for _, d := range state.DataSets() {
+		for _, v := range d.Versions {
+			datasets = append(datasets, item{cluster.DataRef(d.Name, v.Number), cmp.Or(v.By, "dataset"), v.Bytes})
+		}
+	}
+	advice := "No model is deleted unasked: "
+	for i, items := range [][]item{jobs, datasets} {
+		slices.SortStableFunc(items, func(a, b item) int { return cmp.Compare(b.bytes, a.bytes) })
+		var names []string
+		for _, it := range items[:min(len(items), maxSuggested)] {
+			names = append(names, fmt.Sprintf("%s (%s, %s)", it.name, blobstore.Bytes(it.bytes), it.about))
+		}
+		if len(names) > 0 {
+			advice += fmt.Sprintf("`lockstep %s` frees %s; ", []string{"delete", "data remove"}[i], strings.Join(names, ", "))
+		}
+	}
+	return advice + "the operator can raise --sent-data, free disk space, or set --keep-for"
+}
+
+// files is the Files service of a coordinator.
+type files struct {
+	blobstore.Server
+	c *Coordinator
+}
+
+// Missing makes room for an upload, or says how users can.
+func (f *files) Missing(ctx context.Context, r *pb.MissingRequest) (*pb.MissingResponse, error) {
+	answer, err := f.Server.Missing(ctx, r)
+	if status.Code(err) != codes.ResourceExhausted || f.c.conf.SentData < 0 {
+		return answer, err
+	}
+	var need int64
+	for _, file := range f.Store.Missing(blobstore.FilesOf(r.Files)) {
+		need += file.Size
+	}
+	if f.c.freeRoom(need) <= 0 {
+		return f.Server.Missing(ctx, r)
+	}
+	return nil, status.Errorf(codes.ResourceExhausted, "%s. %s", status.Convert(err).Message(), f.c.whatToDelete())
+}
+
+// disk describes the disk of this node.
+func (c *Coordinator) disk() *pb.Disk {
+	free, total := c.conf.Faults.DiskSpace(c.conf.DataDir)
+	return &pb.Disk{FreeBytes: free, TotalBytes: total}
+}
