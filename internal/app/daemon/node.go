@@ -58,7 +58,7 @@ func (c *common) logger() (*zap.Logger, error) {
 	var encoder zapcore.Encoder
 	switch text := term.IsTerminal(int(os.Stderr.Fd())); {
 	case c.logFormat == "text" || c.logFormat == "auto" && text:
-		conf.EncodeTime = zapcore.TimeEncoderOfLayout("15:04:05.000")
+		conf.EncodeTime = zapcore.TimeEncoderOfLayout("2006-01-02 15:04:05.000")
 		encoder = zapcore.NewConsoleEncoder(conf)
 	case c.logFormat == "json" || c.logFormat == "auto":
 		encoder = zapcore.NewJSONEncoder(conf)

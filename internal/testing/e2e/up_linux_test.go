@@ -89,6 +89,8 @@ kill $second
 wait $second
 on lab2 join >again.log 2>&1 &
 await 'session opened.*"lab2"' again.log
+(on lab3 whoami) | grep '^lab3 '
+(on lab2 whoami) | grep '^lab2 '
 (on lab2 up --listen :7410 --workers 0 >other.log 2>&1) &
 await 'join 10.0.0.5:7410' other.log
 

@@ -10,6 +10,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/cli/cliflag"
 	"github.com/lockstep-ml/lockstep/internal/app/daemon"
 	"github.com/lockstep-ml/lockstep/internal/app/display"
+	"github.com/lockstep-ml/lockstep/internal/app/home"
 	"github.com/lockstep-ml/lockstep/internal/transport/join"
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 )
@@ -17,10 +18,12 @@ import (
 // identityDir returns the directory of the identity of the user or the worker in the home directory,
 // and the directory above a worker's, which has its data.
 func identityDir(worker bool) (dir, dataDir string, err error) {
-	if dir, err = join.Home(join.Kind(worker)); worker {
-		return join.NodeDir(dir), dir, err
+	if !worker {
+		dir, err = join.Home("user")
+		return dir, "", err
 	}
-	return dir, "", err
+	h, err := home.Open()
+	return join.NodeDir(h.Joined()), h.Joined(), err
 }
 
 // NewWhoami returns the command whoami.
