@@ -145,13 +145,15 @@ func lockDir(dir string) (io.Closer, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, usererr.Usage(fmt.Errorf("--dir: %w", err))
 	}
-	lock, err := filelock.TryLock(filepath.Join(dir, "lock"))
+	path := filepath.Join(dir, "lock")
+	lock, err := filelock.TryLock(path)
 	if errors.Is(err, filelock.ErrLocked) {
-		return nil, usererr.Usage(fmt.Errorf("lockstep up already runs in %s: stop it, or give another --dir", dir))
+		return nil, usererr.Usage(fmt.Errorf("lockstep up already runs in %s (%s): stop it, or give another --dir", dir, filelock.Holder(path, "its machine is not known")))
 	}
 	if err != nil {
 		return nil, fmt.Errorf("lock %s: %w; --dir names another directory", dir, err)
 	}
+	filelock.SetHolder(path, "lockstep up")
 	return lock, nil
 }
 
