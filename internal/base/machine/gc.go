@@ -3,6 +3,7 @@ package machine
 import (
 	"context"
 	"os"
+	"runtime"
 	"runtime/debug"
 	"runtime/metrics"
 	"time"
@@ -13,6 +14,9 @@ const (
 	// minGCPercent of a large heap. Such a heap is mostly tensors, which the collector need not scan.
 	garbageBytes = 24 << 20
 	minGCPercent = 5
+	// garbagePerGoroutine is allowed besides. Each collection scans every stack and what it points to, and a
+	// coordinator has several goroutines for each worker.
+	garbagePerGoroutine = 32 << 10
 	// outsideHeap is the part of the memory limit that is left for the program's code and the
 	// shared-memory regions of the ring.
 	outsideHeap = 48 << 20
@@ -29,7 +33,7 @@ func LimitHeap(ctx context.Context, maxPercent int) {
 	if os.Getenv("GOGC") != "" {
 		return
 	}
-	percent := gcPercent(0, maxPercent)
+	percent := gcPercent(0, 0, maxPercent)
 	defer debug.SetGCPercent(debug.SetGCPercent(percent))
 	live := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
 	for tick := time.Tick(heapInterval); ; {
@@ -39,7 +43,7 @@ func LimitHeap(ctx context.Context, maxPercent int) {
 		case <-tick:
 		}
 		metrics.Read(live)
-		if want := gcPercent(live[0].Value.Uint64(), maxPercent); want != percent {
+		if want := gcPercent(live[0].Value.Uint64(), runtime.NumGoroutine(), maxPercent); want != percent {
 			percent = want
 			debug.SetGCPercent(percent)
 		}
@@ -47,6 +51,7 @@ func LimitHeap(ctx context.Context, maxPercent int) {
 }
 
 // gcPercent returns the value of GOGC for a live heap of the given number of bytes.
-func gcPercent(live uint64, maxPercent int) int {
-	return max(int(min(100*garbageBytes/max(live, 1), uint64(maxPercent))), minGCPercent)
+func gcPercent(live uint64, goroutines, maxPercent int) int {
+	garbage := garbageBytes + uint64(goroutines)*garbagePerGoroutine
+	return max(int(min(100*garbage/max(live, 1), uint64(maxPercent))), minGCPercent)
 }
