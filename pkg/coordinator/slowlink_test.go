@@ -12,8 +12,13 @@ import (
 	"testing/synctest"
 	"time"
 
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/keepalive"
+
+	"github.com/lockstep-ml/lockstep/internal/base/progress"
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 	"github.com/lockstep-ml/lockstep/internal/testing/simnet"
+	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 	"github.com/lockstep-ml/lockstep/pkg/client"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -84,7 +89,7 @@ func (m *modem) model(size int) (c *client.Client, job string, content blobstore
 
 func TestTransfersOnASlowLink(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		const size = 600 << 10
+		const size = 6 << 20 // more than the window
 		m := newModem(t)
 		c, job, content := m.model(size)
 		for _, transfer := range []struct {
@@ -116,6 +121,33 @@ func TestDeadLinkEndsASlowUpload(t *testing.T) {
 		err := c.RestoreModel(t.Context(), job, content)
 		if after := time.Since(began) - cutAfter; !errors.Is(err, client.ErrUnreachable) || after < 0 || after > 30*time.Second {
 			t.Errorf("%s after the cut: %v", after, err)
+		}
+	})
+}
+
+// Workers get shards and checkpoints with Fetch, and leave the cluster if their work shows no progress for a minute.
+func TestWorkAdvancesOnASlowLink(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newModem(t)
+		_, _, content := m.model(6 << 20)
+		f, err := content.Describe()
+		options, dialErr := secure.DialOptions(secure.Config{Dialer: m})
+		conn, connErr := grpc.NewClient("modem:1", append(options, grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: 10 * time.Second, Timeout: 3 * time.Second}))...)
+		if err := errors.Join(err, dialErr, connErr); err != nil {
+			t.Fatal(err)
+		}
+		defer conn.Close()
+		ctx, cancel := progress.WithStallTimeout(t.Context(), time.Minute)
+		defer cancel()
+		if _, err := blobstore.Output(f, content).Send(ctx, conn, func(int64, int64) {}); err != nil {
+			t.Fatalf("send: %v", err)
+		}
+		err = blobstore.Source{Conn: conn}.Read(ctx, f, func(r io.Reader) error {
+			_, err := io.Copy(io.Discard, r) // it checks the hash
+			return err
+		})
+		if err != nil || m.dials.Load() != 1 {
+			t.Errorf("fetch: %v, with %d connections", err, m.dials.Load())
 		}
 	})
 }

@@ -9,12 +9,16 @@ import (
 	"maps"
 	"os"
 	"slices"
+	"sync"
 	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
+	"github.com/lockstep-ml/lockstep/internal/base/progress"
+	"github.com/lockstep-ml/lockstep/internal/base/slowlink"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -99,10 +103,9 @@ func (p *Upload) Send(ctx context.Context, to grpc.ClientConnInterface, progress
 		files[i] = f.Part()
 		all += f.Size
 	}
-	timeout := idleTimeout
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	quiet := time.AfterFunc(timeout+ReadTime(all), func() { // the coordinator verifies what it has
+	quiet := time.AfterFunc(idleTimeout+ReadTime(all), func() { // the coordinator verifies what it has
 		cancel(status.Error(codes.Unavailable, "the coordinator has stopped taking data"))
 	})
 	defer quiet.Stop()
@@ -114,37 +117,62 @@ func (p *Upload) Send(ctx context.Context, to grpc.ClientConnInterface, progress
 	for _, m := range missing.GetFiles() {
 		done -= m.GetSize() - m.GetHave()
 	}
+	err = p.sendAll(ctx, to, missing.GetFiles(), quiet, func(bytes int) {
+		worked, done = true, done+int64(bytes)
+		progress(done, all)
+	})
+	return worked, cause(ctx, err)
+}
+
+// sendAll sends the rest of some files. After each chunk it resets quiet, and calls sent.
+func (p *Upload) sendAll(ctx context.Context, to grpc.ClientConnInterface, missing []*pb.FilePart, quiet *time.Timer, sent func(bytes int)) error {
 	stream, err := pb.NewFilesClient(to).Send(ctx)
 	if err != nil {
-		return false, cause(ctx, err)
+		return err
 	}
-	for _, m := range missing.GetFiles() {
-		err := p.sendOne(m, func(c *pb.FileChunk) error {
+	defer advancing(ctx)()
+	timeout, link := idleTimeout, slowlink.NewMeter()
+	for _, m := range missing {
+		err := p.sendOne(m, link, func(c *pb.FileChunk) error {
 			if err := stream.Send(c); err != nil {
 				return err
 			}
 			if c.GetOffset()+int64(len(c.GetData())) == c.GetSize() { // the coordinator takes nothing while it checks the file
 				timeout = max(timeout, idleTimeout+ReadTime(c.GetSize()))
 			}
-			quiet.Reset(timeout)
-			worked = true
-			done += int64(len(c.GetData()))
-			progress(done, all)
+			quiet.Reset(timeout + link.Backlog())
+			sent(len(c.GetData()))
 			return nil
 		})
 		if errors.Is(err, io.EOF) { // the coordinator's own error comes from CloseAndRecv
 			break
 		}
 		if err != nil {
-			return worked, err
+			return err
 		}
 	}
 	_, err = stream.CloseAndRecv()
-	return worked, cause(ctx, err)
+	return err
+}
+
+// advancing reports progress to ctx until stop is called. A sender cannot see its buffers drain, which takes minutes
+// on a slow link. The transfer's own deadline and the keepalive of its connection supervise it meanwhile.
+func advancing(ctx context.Context) (stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	var reporting sync.WaitGroup
+	reporting.Go(func() {
+		for ctxtime.Sleep(ctx, time.Second) == nil {
+			progress.Advance(ctx)
+		}
+	})
+	return func() {
+		cancel()
+		reporting.Wait()
+	}
 }
 
 // sendOne sends the rest of a file.
-func (p *Upload) sendOne(m *pb.FilePart, send func(*pb.FileChunk) error) error {
+func (p *Upload) sendOne(m *pb.FilePart, link *slowlink.Meter, send func(*pb.FileChunk) error) error {
 	f := FileOf(m)
 	path, ok := p.paths[f.SHA256]
 	if !ok {
@@ -153,7 +181,7 @@ func (p *Upload) sendOne(m *pb.FilePart, send func(*pb.FileChunk) error) error {
 			return err
 		}
 		defer r.Close()
-		return sendFile(r, f, m, send)
+		return sendFile(r, f, m, link, send)
 	}
 	file, err := os.Open(path)
 	if err != nil {
@@ -161,7 +189,7 @@ func (p *Upload) sendOne(m *pb.FilePart, send func(*pb.FileChunk) error) error {
 	}
 	defer file.Close()
 	var sent error
-	err = sendFile(file, f, m, func(c *pb.FileChunk) error {
+	err = sendFile(file, f, m, link, func(c *pb.FileChunk) error {
 		sent = send(c)
 		return sent
 	})

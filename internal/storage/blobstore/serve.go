@@ -14,12 +14,13 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/lockstep-ml/lockstep/internal/base/slowlink"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
 const (
-	// chunkBytes is the size of the parts in which files are sent.
-	chunkBytes = 1 << 20
+	// chunkBytes is the largest size of the parts in which files are sent.
+	chunkBytes = slowlink.MaxChunk
 	// idleTimeout is how long either side of a transfer may send nothing.
 	idleTimeout = time.Minute
 	// minDiskSpeed is the least speed, in bytes per second, at which receivers check files.
@@ -101,18 +102,19 @@ func (s *Server) Send(stream pb.Files_SendServer) error {
 	if !s.Accepts {
 		return status.Error(codes.Unimplemented, "this is a worker; send files to a coordinator")
 	}
-	quiet, ended := time.NewTimer(idleTimeout), make(chan error, 1)
+	timeout := idleTimeout + slowlink.Time(chunkBytes) // not all clients adapt their chunks to the link
+	quiet, ended := time.NewTimer(timeout), make(chan error, 1)
 	defer quiet.Stop()
 	go func() { // ends with the stream, at the latest when Send returns
 		ended <- s.Store.receive(stream.Context(), s.sender(stream.Context()).Name, func() (*pb.FileChunk, error) {
-			quiet.Reset(idleTimeout)
+			quiet.Reset(timeout)
 			defer quiet.Stop() // the check of a large file takes longer
 			return stream.Recv()
 		})
 	}()
 	select {
 	case <-quiet.C:
-		return status.Errorf(codes.DeadlineExceeded, "received nothing for %s", idleTimeout)
+		return status.Errorf(codes.DeadlineExceeded, "received nothing for %s", timeout)
 	case <-stream.Context().Done():
 		return status.FromContextError(stream.Context().Err()).Err()
 	case err := <-ended:
@@ -172,10 +174,11 @@ func (s *Store) writeFor(ctx context.Context, user string, f File, c *pb.FileChu
 
 // Fetch sends the requested files that are here. It leaves a damaged one incomplete.
 func (s *Server) Fetch(r *pb.FetchRequest, stream pb.Files_FetchServer) error {
+	link := slowlink.NewMeter()
 	for _, p := range r.GetFiles() {
 		file, err := s.Store.Read(FileOf(p))
 		if err == nil {
-			err = errors.Join(sendFile(file, FileOf(p), p, stream.Send), file.Close())
+			err = errors.Join(sendFile(file, FileOf(p), p, link, stream.Send), file.Close())
 		}
 		if err != nil && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, ErrDiffers) {
 			return toStatus(err)
@@ -194,13 +197,13 @@ func skip(r io.Reader, n int64) (err error) {
 	return err
 }
 
-// sendFile sends a file from byte p.Have on.
-func sendFile(file io.Reader, f File, p *pb.FilePart, send func(*pb.FileChunk) error) error {
+// sendFile sends a file from byte p.Have on, in chunks that suit the link.
+func sendFile(file io.Reader, f File, p *pb.FilePart, link *slowlink.Meter, send func(*pb.FileChunk) error) error {
 	if err := skip(file, max(p.GetHave(), 0)); err != nil {
 		return err
 	}
 	for offset := max(p.GetHave(), 0); ; {
-		data := make([]byte, min(chunkBytes, max(f.Size-offset, 0))) // gRPC may use it after Send
+		data := make([]byte, min(link.Chunk(), max(f.Size-offset, 0))) // gRPC may use it after Send
 		if _, err := io.ReadFull(file, data); err != nil {
 			if err == io.EOF {
 				err = io.ErrUnexpectedEOF
@@ -210,6 +213,7 @@ func sendFile(file io.Reader, f File, p *pb.FilePart, send func(*pb.FileChunk) e
 		if err := send(&pb.FileChunk{Sha256: p.GetSha256(), Size: f.Size, Offset: offset, Data: data}); err != nil {
 			return err
 		}
+		link.Add(len(data))
 		if offset += int64(len(data)); offset >= f.Size {
 			return nil
 		}

@@ -9,6 +9,7 @@ import (
 	"os"
 	"sync"
 
+	"github.com/lockstep-ml/lockstep/internal/base/slowlink"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -110,6 +111,6 @@ func (s *Store) Put(ctx context.Context, f File, r io.Reader) error {
 	_ = os.Truncate(s.path("parts", f.SHA256), 0) // what a damaged copy has left; write notices if it is gone
 	release()
 	defer s.sums.received(f)
-	err := sendFile(r, f, f.Part(), func(c *pb.FileChunk) error { return s.write(ctx, f, c.GetOffset(), c.GetData()) })
+	err := sendFile(r, f, f.Part(), slowlink.NewMeter(), func(c *pb.FileChunk) error { return s.write(ctx, f, c.GetOffset(), c.GetData()) })
 	return errors.Join(err, s.syncNames())
 }
