@@ -125,7 +125,7 @@ func (w *worker) serve(ctx context.Context, listener net.Listener, audit *audit)
 	if err != nil {
 		return err
 	}
-	dial, err := secure.DialOptions(c.Secure)
+	dial, err := secure.WorkerDialOptions(c.Secure)
 	if err != nil {
 		return err
 	}
