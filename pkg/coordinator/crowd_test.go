@@ -131,7 +131,7 @@ func TestCrowdQueuesAfterAnOutage(t *testing.T) {
 		l := c.nodes[c.leader()].c.leading.Load()
 		c.eventually("calm", func() bool { return !l.congested() })
 		time.Sleep(planEvery)
-		c.network.Slow("lab", "127.0.0.1", 20*time.Millisecond)
+		c.network.Slow("lab", "127.0.0.1", 30*time.Millisecond)
 		l.mu.Lock()
 		for _, s := range l.sessions {
 			s.leaveLocked(time.Now(), errors.New("a router restarts"))
@@ -189,12 +189,14 @@ func TestSettlingFollowsProgress(t *testing.T) {
 // idleLeader returns a leader without Raft and without a loop.
 func idleLeader(f *fsm, since time.Time) *leader {
 	c := &Coordinator{fsm: f, conf: Config{}.withDefaults(), throttles: newThrottles(), mux: mux.New(simnet.New(0).Port("c1").Listen("c1:1"), nil, nil, nil, nil)}
-	return &leader{c: c, since: since, settling: settling{began: since, progress: since}, sessions: map[string]*session{}}
+	l := &leader{c: c, since: since, settling: settling{began: since, progress: since}, sessions: map[string]*session{}}
+	l.pace()
+	return l
 }
 
 func TestPacingFollowsTheSize(t *testing.T) {
 	conf := Config{}.withDefaults()
-	if p := pacingFor(10, 5, conf); p.heartbeat != conf.HeartbeatInterval || p.watch != watchEvery || p.rest > planEvery/10 {
+	if p := pacingFor(10, 5, conf); p.heartbeat != conf.HeartbeatInterval || p.watch != watchEvery || p.spread != 0 || p.rest > planEvery/10 {
 		t.Errorf("a small cluster is slowed down: %+v", p)
 	}
 	if p := pacingFor(100_000, 10_000, conf); 3*p.heartbeat != conf.WorkerTTL || p.watch != maxWatchEvery || p.rest > time.Second {

@@ -9,7 +9,9 @@ import (
 const (
 	restPerWorker      = 200 * time.Microsecond // many times what a worker adds to a turn of the loop
 	maxRest            = time.Second
-	heartbeatPerWorker = time.Millisecond // 1,000 heartbeats per second in each direction
+	heartbeatPerWorker = time.Millisecond     // 1,000 heartbeats per second in each direction
+	spreadPerWorker    = 5 * time.Millisecond // 200 admissions per second
+	unspread           = 100                  // workers that may all arrive at once
 	watchPerJob        = 15 * time.Millisecond
 	maxWatchEvery      = 5 * time.Second
 )
@@ -21,6 +23,8 @@ type pacing struct {
 	// for one, so without a pause the cost of a failover would grow with the square of their number.
 	rest      time.Duration
 	heartbeat time.Duration
+	// spread is the time over which the workers arrive at the next leader.
+	spread time.Duration
 	// watch is the time between two messages of a stream about a job. Every coordinator watches and records every job.
 	watch time.Duration
 }
@@ -29,6 +33,7 @@ func pacingFor(workers, runningJobs int, conf Config) pacing {
 	return pacing{
 		rest:      min(time.Duration(workers)*restPerWorker, maxRest),
 		heartbeat: max(min(time.Duration(workers)*heartbeatPerWorker, conf.WorkerTTL/3), conf.HeartbeatInterval),
+		spread:    time.Duration(max(workers-unspread, 0)) * spreadPerWorker,
 		watch:     max(min(time.Duration(runningJobs)*watchPerJob, maxWatchEvery), watchEvery),
 	}
 }

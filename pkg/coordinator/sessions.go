@@ -88,7 +88,7 @@ func awaitHello(l *leader, hellos <-chan *pb.Hello, broke <-chan error) (*pb.Hel
 	}
 }
 
-// send sends orders until the session ends. It also sends an empty message with every
+// send sends orders until the session ends. It also sends a message without an order with every
 // heartbeat, so that the worker soon notices if this node hangs.
 func (s *sessions) send(l *leader, session *session, stream pb.Sessions_ConnectServer, broke <-chan error) error {
 	beat := time.NewTimer(session.heartbeat)
@@ -100,8 +100,9 @@ func (s *sessions) send(l *leader, session *session, stream pb.Sessions_ConnectS
 				return err
 			}
 		case <-beat.C:
-			beat.Reset(l.paced.Load().heartbeat)
-			if err := stream.Send(&pb.ConnectResponse{}); err != nil {
+			paced := l.paced.Load()
+			beat.Reset(paced.heartbeat)
+			if err := stream.Send(&pb.ConnectResponse{ReconnectSpreadMs: paced.spread.Milliseconds()}); err != nil {
 				return err
 			}
 		case err := <-broke:

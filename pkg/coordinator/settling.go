@@ -40,7 +40,7 @@ func (l *leader) settledLocked(now time.Time, jobs []*cluster.Job) bool {
 		s.returned, s.progress = returned, now
 	}
 	ttl := l.c.conf.WorkerTTL
-	quiet := now.Sub(l.since) >= ttl && now.Sub(l.arrivals.last[0]) >= l.c.conf.ReconnectGrace
+	quiet := now.Sub(l.since) >= ttl+l.paced.Load().spread && now.Sub(l.arrivals.last[0]) >= l.c.conf.ReconnectGrace
 	s.settled = !congested && (missing == 0 || quiet) || now.Sub(s.progress) >= maxSettleFactor*ttl
 	return s.settled || missing == 0
 }

@@ -7,20 +7,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"sync/atomic"
 	"time"
-	"unicode"
 
 	"go.uber.org/zap"
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
-
-	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
-	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 )
 
 const (
@@ -31,6 +24,8 @@ const (
 	// the worker finds a new leader before that one counts it as lost; but not before minIdleTimeout.
 	reconnectTime  = time.Second
 	minIdleTimeout = 2 * time.Second
+	// retryTimeout bounds the attempt at the same leader, whose machine may be gone. A busy one refuses sooner.
+	retryTimeout = 2 * time.Second
 
 	// maxMessage is the maximum size of an assignment, which has the job file and manifests.
 	maxMessage = 64 << 20
@@ -91,111 +86,16 @@ type Session struct {
 	// Joined says that the worker has joined with a token, which changes the remedies in the log.
 	Joined bool
 	Log    *zap.Logger
-}
 
-// withoutDigits returns an error's text without its digits: a port or the time may differ each time.
-func withoutDigits(err error) string {
-	return strings.Map(func(r rune) rune {
-		if unicode.IsDigit(r) {
-			return -1
-		}
-		return r
-	}, err.Error())
-}
-
-// Run keeps a session until ctx ends or a coordinator refuses this worker for good.
-func (s *Session) Run(ctx context.Context) error {
-	var hint string
-	logged := map[string]string{} // address -> the last logged reason why there is no session
-	pause, open := backoff{first: backoffMin, limit: backoffMax}, conns{}
-	defer open.close()
-	for i := 0; ; i++ {
-		address, hinted := s.Coordinators[i%len(s.Coordinators)], hint != ""
-		if hinted {
-			address, hint = hint, ""
-		}
-		welcomed, err := s.queue(ctx, address, open)
-		switch {
-		case ctx.Err() != nil:
-			return ctx.Err()
-		case s.finished():
-			return nil
-		case !welcomed && final(err):
-			return fmt.Errorf("coordinator at %s: %s", address, status.Convert(err).Message())
-		}
-		leader := notLeader(err).GetLeaderAddress()
-		switch {
-		case welcomed:
-			pause.last = 0
-			clear(logged)
-			s.Log.Warn("session ended", zap.String("coordinator", address), zap.Error(err))
-			if hinted && s.Coordinators[(i+1)%len(s.Coordinators)] == address {
-				i++ // if its machine is gone, a new leader may not wait for as long as another attempt takes
-			}
-		case leader == "" && logged[address] != withoutDigits(err):
-			logged[address] = withoutDigits(err)
-			s.Log.Warn("no session; will keep trying"+s.remedy(err), zap.String("coordinator", address), zap.Error(err))
-		}
-		if leader != "" && leader != address && !hinted {
-			hint = leader
-			continue
-		}
-		if err := ctxtime.Sleep(ctx, pause.next()); err != nil {
-			return err
-		}
-	}
-}
-
-func (s *Session) finished() bool {
-	select {
-	case <-s.Finish:
-		return true
-	default:
-		return false
-	}
-}
-
-// queue is attempt, but stays with a coordinator that is busy: any other would only cost a further handshake.
-func (s *Session) queue(ctx context.Context, address string, open conns) (welcomed bool, err error) {
-	pause := backoff{first: backoffMax, limit: MaxBusyBackoff}
-	for n := 1; ; n++ {
-		if s.hung() {
-			return false, errors.New("this worker's work hangs")
-		}
-		conn, err := open.take(address, s.Dial)
-		if err != nil {
-			return false, fmt.Errorf("coordinator address %q: %w", address, err)
-		}
-		welcomed, err = s.attempt(ctx, conn, address, open.close)
-		open.put(address, conn, err)
-		if welcomed || !busy(err) || n == maxBusyAttempts || s.finished() || ctxtime.Sleep(ctx, pause.next()) != nil {
-			return welcomed, err
-		}
-	}
-}
-
-// remedy returns a sentence that says what to do if err lasts, or "". gRPC keeps only the text of errors of TLS.
-func (s *Session) remedy(err error) string {
-	switch text := err.Error(); {
-	case strings.Contains(text, secure.NotYetValid):
-		return ". A certificate is not valid at this time: " + secure.CheckClocks
-	case !s.Joined:
-		return ""
-	case status.Code(err) == codes.AlreadyExists:
-		return ". If this machine is a copy of that one, it needs a certificate of its own: delete the folder identity in its --data-dir " +
-			"(`lockstep leave worker`), and join with a token"
-	case strings.Contains(text, "tls: bad certificate"):
-		return ". The certificate may have been revoked: get a new token from an administrator, and restart with --token"
-	}
-	return ". If the cluster has a new address, restart with `lockstep join NEW:PORT` or --coordinators; that needs no token"
+	spread time.Duration // as the leader last said; see pb.ConnectResponse
 }
 
 // attempt runs one session with the coordinator at address until it ends. It reports whether the
 // coordinator welcomed this worker, and calls found when it does. A second goroutine receives; attempt waits for it.
-func (s *Session) attempt(ctx context.Context, conn *grpc.ClientConn, address string, found func()) (welcomed bool, err error) {
+func (s *Session) attempt(ctx context.Context, conn *grpc.ClientConn, address string, timeout time.Duration, found func()) (welcomed bool, err error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	late := time.AfterFunc(s.Timeout, func() { cancel(fmt.Errorf("no welcome within %s", s.Timeout)) })
+	late := time.AfterFunc(timeout, func() { cancel(fmt.Errorf("no welcome within %s", timeout)) })
 	defer late.Stop()
 
 	stream, err := pb.NewSessionsClient(conn).Connect(ctx)
@@ -286,6 +186,9 @@ func (s *Session) recv(stream pb.Sessions_ConnectClient) (*pb.ConnectResponse, e
 	}
 	if len(m.GetCoordinators()) > 0 && s.Learn != nil {
 		s.Coordinators = s.Learn(m.Coordinators) // Run does not read them during an attempt
+	}
+	if err == nil && m.Message == nil && len(m.Coordinators)+len(m.Revocations) == 0 { // a heartbeat
+		s.spread = time.Duration(m.ReconnectSpreadMs) * time.Millisecond
 	}
 	return m, err
 }

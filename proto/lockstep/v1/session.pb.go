@@ -1398,9 +1398,12 @@ type ConnectResponse struct {
 	// All revocations, if they have changed since the last message of this session.
 	Revocations []*Revocation `protobuf:"bytes,4,rep,name=revocations,proto3" json:"revocations,omitempty"`
 	// host:port of all coordinators, if they have changed; only for workers that joined with a token.
-	Coordinators  []string `protobuf:"bytes,9,rep,name=coordinators,proto3" json:"coordinators,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Coordinators []string `protobuf:"bytes,9,rep,name=coordinators,proto3" json:"coordinators,omitempty"`
+	// Only in heartbeats: if this leader is lost, wait for a random part of this time before looking for the
+	// next one, in milliseconds. It grows with the number of workers.
+	ReconnectSpreadMs int64 `protobuf:"varint,10,opt,name=reconnect_spread_ms,json=reconnectSpreadMs,proto3" json:"reconnect_spread_ms,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *ConnectResponse) Reset() {
@@ -1497,6 +1500,13 @@ func (x *ConnectResponse) GetCoordinators() []string {
 		return x.Coordinators
 	}
 	return nil
+}
+
+func (x *ConnectResponse) GetReconnectSpreadMs() int64 {
+	if x != nil {
+		return x.ReconnectSpreadMs
+	}
+	return 0
 }
 
 type isConnectResponse_Message interface {
@@ -1967,7 +1977,7 @@ const file_lockstep_v1_session_proto_rawDesc = "" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12,\n" +
 	"\x12suspect_worker_ids\x18\x02 \x03(\tR\x10suspectWorkerIds\x12\x1a\n" +
 	"\boutvoted\x18\x03 \x01(\bR\boutvoted\x12\x14\n" +
-	"\x05error\x18\x04 \x01(\tR\x05error\"\x90\x03\n" +
+	"\x05error\x18\x04 \x01(\tR\x05error\"\xc0\x03\n" +
 	"\x0fConnectResponse\x120\n" +
 	"\awelcome\x18\x01 \x01(\v2\x14.lockstep.v1.WelcomeH\x00R\awelcome\x129\n" +
 	"\n" +
@@ -1977,7 +1987,9 @@ const file_lockstep_v1_session_proto_rawDesc = "" +
 	"\freachability\x18\x05 \x01(\v2\x19.lockstep.v1.ReachabilityH\x00R\freachability\x123\n" +
 	"\bcallback\x18\x06 \x01(\v2\x15.lockstep.v1.CallbackH\x00R\bcallback\x129\n" +
 	"\vrevocations\x18\x04 \x03(\v2\x17.lockstep.v1.RevocationR\vrevocations\x12\"\n" +
-	"\fcoordinators\x18\t \x03(\tR\fcoordinatorsB\t\n" +
+	"\fcoordinators\x18\t \x03(\tR\fcoordinators\x12.\n" +
+	"\x13reconnect_spread_ms\x18\n" +
+	" \x01(\x03R\x11reconnectSpreadMsB\t\n" +
 	"\amessage\"w\n" +
 	"\aWelcome\x12%\n" +
 	"\x0ecoordinator_id\x18\x01 \x01(\tR\rcoordinatorId\x12!\n" +
