@@ -27,8 +27,10 @@ _OPTIONS = (
     ("grpc.max_metadata_size", 4 << 20),  # an error lists all problems of a job
     ("grpc.absolute_max_metadata_size", 4 << 20),
     ("grpc.keepalive_time_ms", 10_000),  # detects a coordinator that hangs
-    ("grpc.keepalive_timeout_ms", 5_000),
     ("grpc.http2.ping_timeout_ms", 5_000),
+    ("grpc.keepalive_timeout_ms", 600_000),  # also TCP_USER_TIMEOUT, which would end an upload behind a full buffer
+    ("grpc.http2.bdp_probe", 0),  # on a slow link, the answers to these pings wait behind a download
+    ("grpc.http2.lookahead_bytes", 4 << 20),  # the window, which then is fixed
     ("grpc.http2.max_pings_without_data", 0),
     ("grpc.initial_reconnect_backoff_ms", 100),
     ("grpc.max_reconnect_backoff_ms", 500),
