@@ -54,11 +54,11 @@ func OnCommandLine(flags *pflag.FlagSet, name string) bool {
 	return OriginOf(flags.Lookup(name)).Source == CommandLine
 }
 
-// Refuse returns an error that names a flag if the command line has set it, or a file with strict. Other values
-// may be meant for other commands: Refuse drops them, with a warning.
-func Refuse(f *pflag.Flag, why string, strict bool, warn io.Writer) error {
+// Refuse returns an error that names a flag if the command line has set it. A variable or a key of a file
+// may be meant for other commands: Refuse drops its value, with a warning.
+func Refuse(f *pflag.Flag, why string, warn io.Writer) error {
 	o := OriginOf(f)
-	if o.Source == CommandLine || o.Source == File && strict {
+	if o.Source == CommandLine {
 		return fmt.Errorf("%s does not apply: %s", o.Name, why)
 	}
 	if o.Source != "" {

@@ -82,7 +82,7 @@ func securityFlags() []string { return []string{"tls-ca", "tls-cert", "tls-key",
 // join runs the command join.
 func (w *workerNode) join(cmd *cobra.Command, as string) error {
 	for _, name := range securityFlags() {
-		if err := config.Refuse(cmd.Flag(name), "join gets its certificate from the cluster; `lockstep worker` takes others", false, cmd.ErrOrStderr()); err != nil {
+		if err := config.Refuse(cmd.Flag(name), "join gets its certificate from the cluster; `lockstep worker` takes others", cmd.ErrOrStderr()); err != nil {
 			return usererr.Usage(err)
 		}
 	}

@@ -102,9 +102,9 @@ func unlessExit(ctx context.Context, cluster *localcluster.Cluster, start func(c
 func (u *sharedUp) complete(cmd *cobra.Command) error {
 	const single = "--listen runs one coordinator, on its own port; start others on their machines with --join"
 	flags := cmd.Flags()
-	err := errors.Join(u.settings.check(true, u.info), config.Refuse(flags.Lookup("port"), single, false, u.info))
+	err := errors.Join(u.settings.check(true, u.info), config.Refuse(flags.Lookup("port"), single, u.info))
 	if u.config.Coordinators != 1 {
-		err = errors.Join(err, config.Refuse(flags.Lookup("coordinators"), single, false, u.info))
+		err = errors.Join(err, config.Refuse(flags.Lookup("coordinators"), single, u.info))
 	}
 	if err != nil {
 		return err

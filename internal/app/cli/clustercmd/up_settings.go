@@ -36,7 +36,7 @@ func inapplicable(listens bool) map[string]string {
 	why := map[string]string{
 		"data-dir": "the data directories are below --dir", "peers": "further coordinators run up with --listen and --join",
 		"forget-others": "run `lockstep coordinator --forget-others` with the coordinator's directory as --data-dir",
-		"until-eof":     "up stops with Ctrl-C or SIGTERM", "save-to": forTrain, "continue-from": forTrain,
+		"until-eof":     "up stops with Ctrl-C or SIGTERM", "save-to": forTrain, "continue-from": forTrain, "continue-job": forTrain,
 		"tls-ca": ownTLS, "tls-cert": ownTLS, "tls-key": ownTLS,
 	}
 	if listens {
@@ -84,13 +84,12 @@ func (s upSettings) check(listens bool, warn io.Writer) error {
 	var errs []error
 	for _, name := range []string{"listen", "advertise", "join"} {
 		if f := s.flags.Lookup(name); config.OriginOf(f).Borrowed {
-			errs = append(errs, config.Refuse(f, "it is for the daemons; up reads "+config.Setting(f)+" or "+config.Env(config.Setting(f)), false, warn))
+			errs = append(errs, config.Refuse(f, "it is for the daemons; up reads "+config.Setting(f)+" or "+config.Env(config.Setting(f)), warn))
 		}
 	}
 	why := inapplicable(listens)
 	for _, name := range slices.Sorted(maps.Keys(why)) {
-		forUsers := strings.HasPrefix(name, "tls-") // in a file that other commands read too
-		errs = append(errs, config.Refuse(s.flags.Lookup(name), why[name], listens && !forUsers, warn))
+		errs = append(errs, config.Refuse(s.flags.Lookup(name), why[name], warn))
 	}
 	return errors.Join(errs...)
 }

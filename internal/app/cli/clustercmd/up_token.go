@@ -106,7 +106,7 @@ func (u *sharedUp) standingToken(m member) ([]string, error) {
 		err = fmt.Errorf("%v is not for the workers of this cluster; `lockstep token create --authority %s` prints one", token, m.Authority)
 	}
 	if err != nil {
-		return nil, config.Refuse(f, err.Error(), true, u.info) // in the environment it may be meant for join
+		return nil, config.Refuse(f, err.Error(), u.info) // a variable or key may be meant for join
 	}
 	if _, err := os.Stat(f.Value.String()); err == nil { // the coordinator hides the file from jobs
 		return []string{config.Env("token") + "=" + f.Value.String()}, nil

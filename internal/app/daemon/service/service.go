@@ -63,7 +63,7 @@ func AddFlag(flags *pflag.FlagSet) {
 func Wanted(cmd *cobra.Command) bool {
 	f := cmd.Flag(flagName)
 	if o := config.OriginOf(f); o.Source != config.CommandLine && !o.Borrowed {
-		_ = config.Refuse(f, "give --service on the command line", false, cmd.ErrOrStderr()) // only a warning
+		_ = config.Refuse(f, "give --service on the command line", cmd.ErrOrStderr()) // only a warning
 	}
 	return config.OnCommandLine(cmd.Flags(), flagName) && f.Value.String() == "true"
 }
