@@ -48,6 +48,15 @@ func WriteVia(tmp *os.File, path string, write func(io.Writer) error) error {
 	return commit(tmp, path, write, true)
 }
 
+// WritePrivate durably replaces a file that only its owner may read. Several processes may do so at once.
+func WritePrivate(path string, content []byte) error {
+	tmp, err := os.CreateTemp(filepath.Dir(path), "*"+TempSuffix)
+	if err != nil {
+		return err
+	}
+	return commit(tmp, path, Bytes(content), true)
+}
+
 // Bytes returns a write function that writes data.
 func Bytes(data []byte) func(io.Writer) error {
 	return func(w io.Writer) error {

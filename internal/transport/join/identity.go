@@ -166,16 +166,7 @@ func (id *Identity) saveRecord(r Record) error {
 	if err != nil {
 		return err
 	}
-	return write(filepath.Join(id.dir, recordFile), append(text, '\n'))
-}
-
-// write replaces a file that only its owner may read. Several processes may do so at once.
-func write(path string, content []byte) error {
-	tmp, err := os.CreateTemp(filepath.Dir(path), "*"+atomicfile.TempSuffix)
-	if err != nil {
-		return err
-	}
-	return atomicfile.WriteVia(tmp, path, atomicfile.Bytes(content))
+	return atomicfile.WritePrivate(filepath.Join(id.dir, recordFile), append(text, '\n'))
 }
 
 // keyFor returns the private key in dir, or a new one if there is none or fresh is set.
@@ -198,7 +189,7 @@ func create(dir string, r Record, key *ecdsa.PrivateKey, cert, authorities []byt
 		return nil, err
 	}
 	id := &Identity{dir: dir, record: r}
-	if err := write(id.Security(secure.Config{}).Key, pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der})); err != nil {
+	if err := atomicfile.WritePrivate(id.Security(secure.Config{}).Key, pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der})); err != nil {
 		return nil, err
 	}
 	if err := id.saveCertificate(cert, authorities); err != nil {
@@ -212,14 +203,14 @@ func create(dir string, r Record, key *ecdsa.PrivateKey, cert, authorities []byt
 func (id *Identity) saveCertificate(cert, authorities []byte) error {
 	files := id.Security(secure.Config{})
 	if old, _ := os.ReadFile(files.CA); len(authorities) > 0 && !bytes.Equal(old, authorities) {
-		if err := write(files.CA, authorities); err != nil {
+		if err := atomicfile.WritePrivate(files.CA, authorities); err != nil {
 			return err
 		}
 	}
 	if len(cert) == 0 {
 		return nil
 	}
-	return write(files.Cert, cert)
+	return atomicfile.WritePrivate(files.Cert, cert)
 }
 
 // Issue creates or renews an identity in dir without a token, with the authority in authorityDir.

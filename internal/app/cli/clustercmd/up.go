@@ -23,9 +23,6 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/job"
 )
 
-// handOver is how long a worker of up may take to stop, besides its --stop-timeout.
-const handOver = 2 * time.Minute
-
 const upHelp = `Run coordinators and workers as processes on this machine until Ctrl-C. A
 process that dies is restarted.
 
@@ -107,7 +104,7 @@ func (u *sharedUp) configure(listens bool) (err error) {
 		u.config.DataCache = u.settings.value("data-cache")
 	}
 	if step, _ := time.ParseDuration(u.settings.value("stop-timeout")); listens || step > 0 { // the flag has checked it
-		u.config.StopGrace = handOver + step
+		u.config.StopGrace = service.HandOver + step
 	}
 	u.config.Settings, u.config.Ready = u.settings.args, runner.Ready
 	if u.config.Program, err = os.Executable(); err != nil {

@@ -49,10 +49,7 @@ func (u *sharedUp) keptToken(ctx context.Context, c *client.Client, m member) (t
 	if err != nil {
 		return v, err
 	}
-	// The file is private, and a full disk only costs another token.
-	if tmp, err := os.CreateTemp(filepath.Dir(u.tokenFile(m)), "*"+atomicfile.TempSuffix); err == nil {
-		_ = atomicfile.WriteVia(tmp, u.tokenFile(m), atomicfile.Bytes([]byte(v.Token+"\n")))
-	}
+	_ = atomicfile.WritePrivate(u.tokenFile(m), []byte(v.Token+"\n")) // a full disk only costs another token
 	return v, nil
 }
 

@@ -116,7 +116,7 @@ func TestSystemdAcceptsTheInstalledUnits(t *testing.T) {
 
 func TestRootsWorkerIsThatOfThePackage(t *testing.T) {
 	debian := filepath.Join("..", "..", "..", "..", "deploy", "debian")
-	got, err := unit{System: true, Program: "/usr/bin/lockstep", Settings: "/etc/lockstep/worker.yaml", StopSeconds: int(handOver.Seconds())}.text()
+	got, err := unit{System: true, Program: "/usr/bin/lockstep", Settings: "/etc/lockstep/worker.yaml", StopSeconds: int(HandOver.Seconds())}.text()
 	if err != nil || string(got) != read(t, filepath.Join(debian, "lockstep-worker.service")) {
 		t.Errorf("%v\n%s", err, got)
 	}

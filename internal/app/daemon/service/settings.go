@@ -52,7 +52,7 @@ func (s *Service) placeFile(flag string) error {
 	fmt.Fprintf(s.out, "the user %s may not write %s, so --%s is %s\n", account, path, flag, own)
 	text, err := os.ReadFile(path)
 	if err == nil {
-		err = writePrivate(own, text)
+		err = atomicfile.WritePrivate(own, text)
 	} else if errors.Is(err, fs.ErrNotExist) {
 		err = nil
 	}
@@ -69,7 +69,7 @@ func (s *Service) placeToken() error {
 		return fmt.Errorf("--token: %w", err)
 	}
 	path := filepath.Join(s.dir(), "token")
-	return errors.Join(writePrivate(path, []byte(token.Text()+"\n")), s.flags.Set("token", path))
+	return errors.Join(atomicfile.WritePrivate(path, []byte(token.Text()+"\n")), s.flags.Set("token", path))
 }
 
 // writeSettings adds the flags that are set to the settings.
@@ -107,12 +107,4 @@ func write(path string, text []byte) error {
 		return err
 	}
 	return errors.Join(atomicfile.Write(path, atomicfile.Bytes(text)), os.Chmod(path, 0o644))
-}
-
-func writePrivate(path string, text []byte) error {
-	tmp, err := os.CreateTemp(filepath.Dir(path), "*"+atomicfile.TempSuffix)
-	if err != nil {
-		return err
-	}
-	return atomicfile.WriteVia(tmp, path, atomicfile.Bytes(text))
 }

@@ -22,8 +22,8 @@ import (
 //go:embed unit.tmpl
 var unitTemplate string
 
-// handOver is how long a worker may take to stop, besides its --stop-timeout.
-const handOver = 2 * time.Minute
+// HandOver is how long a worker may take to stop, besides its --stop-timeout.
+const HandOver = 2 * time.Minute
 
 // unit has the fields of unit.tmpl.
 type unit struct {
@@ -62,7 +62,7 @@ func (s *Service) writeUnit() error {
 	}
 	step, _ := time.ParseDuration(s.value("stop-timeout")) // it may not be set
 	u := unit{System: s.system, Up: s.kind == Up, Program: program, Settings: strings.ReplaceAll(s.settings, "$", "$$"),
-		Host: hostCondition(s.home), Home: s.home.Dir, StopSeconds: int((handOver + step).Seconds())}
+		Host: hostCondition(s.home), Home: s.home.Dir, StopSeconds: int((HandOver + step).Seconds())}
 	if u.Up {
 		u.StopSeconds += 30 // the coordinator stops after the workers
 	}
