@@ -94,6 +94,14 @@ await 'session opened.*"lab2"' again.log
 (on lab2 up --listen :7410 --workers 0 >other.log 2>&1) &
 await 'join 10.0.0.5:7410' other.log
 
+on lab4 up --listen :7430 --advertise 172.17.0.1 --workers 0 >old.log 2>&1 &
+await Ctrl-C old.log
+kill $!
+wait $!
+on lab4 up --listen :7430 --workers 0 >new.log 2>&1 &
+await Ctrl-C new.log
+grep 'join 172.17.0.1:7430' new.log # its workers may reach no other address
+
 coordinator --listen 0.0.0.0:7420 --insecure --data-dir c >c.log 2>&1 &
 worker --listen :7421 --insecure --data-dir w --coordinators 10.0.0.5:7420 >w.log 2>&1 &
 lockstep cluster ready --workers 1 -c 127.0.0.1:7420

@@ -67,7 +67,7 @@ func (u *sharedUp) member(ctx context.Context) (m member, err error) {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return m, fmt.Errorf("%s: %w", u.memberFile(), err)
 	}
-	u.keepAddress(m.Peers[m.ID])
+	u.keepAddress(m)
 	if m.Authority, err = filepath.Abs(cmp.Or(u.authority, m.Authority, filepath.Join(u.config.Dir, "authority"))); err != nil {
 		return m, err
 	}
