@@ -22,6 +22,7 @@ import (
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/app/address"
+	"github.com/lockstep-ml/lockstep/internal/storage/atomicfile"
 	"github.com/lockstep-ml/lockstep/internal/transport/join"
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 )
@@ -30,6 +31,7 @@ import (
 const (
 	Worker  = "worker"
 	Cluster = "cluster"
+	User    = "user"
 )
 
 // ownerFile is the file with the name of a folder's machine.
@@ -142,6 +144,17 @@ func (h Home) Foreign(kind string) string {
 	}
 	return fmt.Sprintf("%s belongs to another machine, so this one uses %s. If it is this machine's, under a former name, write %q into %s and remove the new folder",
 		first, dir, h.Machine, filepath.Join(first, ownerFile))
+}
+
+// MarkUser records that the user's identity comes from a cluster on this machine.
+func (h Home) MarkUser() error {
+	return atomicfile.WritePrivate(filepath.Join(h.Dir, User, ownerFile), []byte(h.Machine+"\n"))
+}
+
+// ForeignUser reports whether another machine was the last to call MarkUser.
+func (h Home) ForeignUser() bool {
+	owner, named := h.owner(User)
+	return named && owner != h.Machine
 }
 
 // owner returns the machine that the first folder of a kind names.

@@ -92,7 +92,10 @@ await 'session opened.*"lab2"' again.log
 (on lab3 whoami) | grep '^lab3 '
 (on lab2 whoami) | grep '^lab2 '
 (on lab2 up --listen :7410 --workers 0 >other.log 2>&1) &
-await 'join 10.0.0.5:7410' other.log
+await Ctrl-C other.log
+grep 'join 10.0.0.5:7410' other.log
+grep 'Commands do not use this cluster' other.log
+(on lab2 whoami) | grep '^admin .*10.0.0.5:7400'
 
 on lab4 up --listen :7430 --advertise 172.17.0.1 --workers 0 >old.log 2>&1 &
 await Ctrl-C old.log

@@ -202,29 +202,36 @@ func workersAlive(cluster *localcluster.Cluster, nodes *pb.NodesResponse) error 
 
 // remember makes the user of this machine the admin.
 func (u *sharedUp) remember(m member, nodes *pb.NodesResponse) error {
-	dir, err := join.Home("user")
+	h, err := home.Open()
 	if err != nil {
 		return err
 	}
-	return u.rememberIn(dir, m, nodes)
+	return u.rememberIn(h, m, nodes)
 }
 
-// rememberIn makes the user with the identity in dir the admin, unless they have joined a cluster with a token,
-// which they might not get again.
-func (u *sharedUp) rememberIn(dir string, m member, nodes *pb.NodesResponse) error {
+// rememberIn makes the user of a home the admin. It leaves an identity from a token, which they might not get again,
+// and that of a cluster on another machine which shares the home.
+func (u *sharedUp) rememberIn(h home.Home, m member, nodes *pb.NodesResponse) error {
+	authority, err := secure.OpenAuthority(m.Authority)
+	if err != nil {
+		return err
+	}
+	dir := filepath.Join(h.Dir, home.User)
 	known, err := join.Load(dir)
 	if err != nil {
 		return err
 	}
-	if known != nil && known.Record().TokenID != "" {
+	if known != nil && (known.Record().TokenID != "" || h.ForeignUser() && !known.Security(secure.Config{}).Trusts(authority.Fingerprint())) {
 		return fmt.Errorf("you have joined %s as %s; `lockstep leave user` forgets that", known.Record().Coordinators[0], known.Record().Name)
 	}
 	var all []string
 	for _, c := range nodes.Coordinators {
 		all = append(all, c.Address)
 	}
-	_, err = u.admin(dir, m.Authority, all, u.local)
-	return err
+	if _, err = u.admin(dir, m.Authority, all, u.local); err != nil {
+		return err
+	}
+	return h.MarkUser()
 }
 
 // usage says how to use the cluster, given the result of remember.

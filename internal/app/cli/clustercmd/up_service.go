@@ -12,6 +12,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/app/address"
 	"github.com/lockstep-ml/lockstep/internal/app/daemon/service"
+	"github.com/lockstep-ml/lockstep/internal/app/home"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
 	"github.com/lockstep-ml/lockstep/internal/transport/join"
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
@@ -115,7 +116,7 @@ func (u *sharedUp) greet(ctx context.Context, out io.Writer, s *service.Service,
 			return err
 		}
 		remembered := u.remember(m, nodes)
-		s.ForSudoUser(ctx, func(dir string) error { return u.rememberIn(dir, m, nodes) })
+		s.ForSudoUser(ctx, func(h home.Home) error { return u.rememberIn(h, m, nodes) })
 		u.joinLine(out, token)
 		fmt.Fprint(out, u.usage(remembered))
 		return nil

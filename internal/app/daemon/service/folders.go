@@ -175,18 +175,17 @@ func (s *Service) sudoUser(ctx context.Context) (name string, h home.Home, ok bo
 }
 
 // ForSudoUser has issue write an identity into the home of the user who has become root with sudo, if there is one.
-func (s *Service) ForSudoUser(ctx context.Context, issue func(dir string) error) {
+func (s *Service) ForSudoUser(ctx context.Context, issue func(home.Home) error) {
 	name, h, ok := s.sudoUser(ctx)
 	if !ok {
 		return
 	}
-	dir := filepath.Join(h.Dir, "user")
-	err := issue(dir)
+	err := issue(h)
 	if err == nil {
 		_, err = s.run(ctx, "chown", "-h", name+":", h.Dir)
 	}
 	if err == nil {
-		_, err = s.run(ctx, "chown", "-hR", name+":", dir)
+		_, err = s.run(ctx, "chown", "-hR", name+":", filepath.Join(h.Dir, home.User))
 	}
 	if err != nil { // as in a home on NFS, where root may not write
 		fmt.Fprintf(s.out, "the commands of %s are not set up for this cluster (%v); `sudo lockstep token create --user %[1]s --role admin` lets them join\n", name, err)
