@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
@@ -76,16 +78,21 @@ func (s *Service) adopt(ctx context.Context, dir string) error {
 	if _, h, ok := s.sudoUser(ctx); ok {
 		homes = append(homes, h)
 	}
-	folder, _ := s.kind.folder()
+	folder, flag := s.kind.folder()
 	for _, h := range homes {
 		old := h.Find(folder)
-		if s.kind == Worker {
+		if s.kind == Worker && s.value("token") == "" { // with a token, that folder may be another machine's
 			old = h.Joined()
 		}
-		switch info, err := os.Lstat(old); {
-		case err != nil || !info.IsDir() || !hasData(old):
+		target, _ := os.Readlink(old) // usually it is not a link
+		switch _, err := os.Lstat(old); {
+		case errors.Is(err, fs.ErrPermission) && !hasData(dir): // as in a home on NFS
+			fmt.Fprintf(s.out, "root may not read %s, so the service takes over nothing from there\n", h.Dir)
+		case target == dir || !hasData(old):
 		case hasData(dir):
 			fmt.Fprintf(s.out, "the service uses %s; %s stays as it is\n", dir, old)
+		case target != "":
+			return usererr.Usage(fmt.Errorf("%s is a link to %s: name that directory with --%s, or remove the link to start afresh", old, target, flag))
 		default:
 			if err := s.move(ctx, old, dir); err != nil {
 				return err
@@ -100,13 +107,11 @@ func (s *Service) adopt(ctx context.Context, dir string) error {
 
 // move moves a data directory, also to another file system, and leaves a link.
 func (s *Service) move(ctx context.Context, from, to string) error {
-	lock, err := filelock.TryLock(filepath.Join(from, "lock"))
-	if errors.Is(err, filelock.ErrLocked) {
-		return usererr.Usage(fmt.Errorf("lockstep runs in %s: stop it, so that the service can take over its data", from))
-	} else if err != nil {
+	lock, err := lockData(from)
+	if err != nil {
 		return err
 	}
-	if err := lock.Close(); err != nil {
+	if err := lock.Close(); err != nil { // a lease would move with the directory
 		return err
 	}
 	if exists(to) { // with caches at most, or what an attempt has left
@@ -116,22 +121,49 @@ func (s *Service) move(ctx context.Context, from, to string) error {
 		_ = os.Remove(to + ".old") // if it is empty
 	}
 	fmt.Fprintf(s.out, "moving %s to %s\n", from, to)
-	if atomicfile.Rename(from, to) != nil {
-		partial := to + atomicfile.TempSuffix // an interrupted copy must not count as data
-		if _, err := s.run(ctx, "cp", "-aT", from, partial); err != nil {
+	if atomicfile.Rename(from, to) == nil {
+		return os.Symlink(to, from)
+	}
+	if lock, err = lockData(from); err != nil {
+		return err
+	}
+	original := from + ".moved" // it is deleted only after the link stands, because member.json has paths below from
+	if err = s.copyDir(ctx, from, to); err == nil {
+		err = atomicfile.Rename(from, original)
+	}
+	if err == nil {
+		err = os.Symlink(to, from)
+	}
+	if err := errors.Join(err, lock.Close()); err != nil {
+		return err
+	}
+	return os.RemoveAll(original)
+}
+
+// lockData keeps lockstep out of a data directory until the result is closed.
+func lockData(dir string) (io.Closer, error) {
+	lock, err := filelock.TryLock(filepath.Join(dir, "lock"))
+	if errors.Is(err, filelock.ErrLocked) {
+		return nil, usererr.Usage(fmt.Errorf("lockstep runs in %s: stop it, so that the service can take over its data", dir))
+	}
+	return lock, err
+}
+
+// copyDir copies a directory. The copy gets its name once it is complete and synced.
+func (s *Service) copyDir(ctx context.Context, from, to string) error {
+	partial := to + atomicfile.TempSuffix
+	if err := os.RemoveAll(partial); err != nil { // it may have files that were deleted since
+		return err
+	}
+	for _, args := range [][]string{{"cp", "-aT", from, partial}, {"sync", "-f", partial}} {
+		if _, err := s.run(ctx, args...); err != nil {
 			return errors.Join(err, os.RemoveAll(partial))
 		}
-		if _, err := s.run(ctx, "sync", "-f", partial); err != nil {
-			return err
-		}
-		if err := atomicfile.Rename(partial, to); err != nil {
-			return err
-		}
-		if err := os.RemoveAll(from); err != nil {
-			return err
-		}
 	}
-	return os.Symlink(to, from)
+	if err := atomicfile.Rename(partial, to); err != nil {
+		return err
+	}
+	return atomicfile.SyncDir(filepath.Dir(to))
 }
 
 // mkdirPublic creates a directory that the service's user can enter, whatever root's umask is.

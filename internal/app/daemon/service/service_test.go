@@ -17,6 +17,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/app/config"
 	"github.com/lockstep-ml/lockstep/internal/app/home"
+	"github.com/lockstep-ml/lockstep/internal/storage/filelock"
 )
 
 // fakeHost is a machine in a directory. It records commands instead of running them.
@@ -195,5 +196,65 @@ func TestOtherSystemsAreToldHow(t *testing.T) {
 	section, _, _ = strings.Cut(section, `"`)
 	if !strings.Contains(read(t, filepath.Join("..", "..", "..", "..", "docs", "operations.md")), "# "+section+"\n") {
 		t.Errorf("docs/operations.md has no section %q", section)
+	}
+}
+
+func TestClusterMovesToAnotherFileSystem(t *testing.T) {
+	h := newHost(t, true)
+	other, err := os.MkdirTemp("/dev/shm", "")
+	if err != nil {
+		t.Skip(err)
+	}
+	t.Cleanup(func() { _ = os.RemoveAll(other) })
+	h.home.Dir = other
+	old, usual := filepath.Join(other, "cluster"), h.path("var/lib/lockstep/cluster")
+	put(t, filepath.Join(old, "c1", "raft.db"), "jobs")
+	if os.Link(filepath.Join(old, "c1", "raft.db"), h.path("probe")) == nil {
+		t.Skip("needs two file systems")
+	}
+	fake, full := h.run, true
+	h.run = func(ctx context.Context, args ...string) (string, error) {
+		switch {
+		case args[0] == "cp" && !filelock.Held(filepath.Join(old, "lock")):
+			t.Error("a cluster could start while it is copied")
+		case args[0] == "sync" && full:
+			return "", errors.New("no space left")
+		case args[0] == "cp":
+			return run(ctx, args...)
+		}
+		return fake(ctx, args...)
+	}
+	if _, err := h.install(Up); err == nil || exists(usual) || exists(usual+".partial") || read(t, filepath.Join(old, "c1", "raft.db")) != "jobs" {
+		t.Fatalf("on a full disk: %v", err)
+	}
+	full = false
+	put(t, filepath.Join(usual+".partial", "c1", "stale"), "from an interrupted copy")
+	h.mustInstall(Up)
+	left, _ := os.ReadDir(other)
+	if target, _ := os.Readlink(old); target != usual || len(left) != 1 || read(t, filepath.Join(usual, "c1", "raft.db")) != "jobs" || exists(filepath.Join(usual, "c1", "stale")) {
+		t.Errorf("the home has %v, with a link to %q", left, target)
+	}
+}
+
+func TestLinkedClusterIsNotReplacedByANewOne(t *testing.T) {
+	h := newHost(t, true)
+	disk := h.path("disk/cluster")
+	put(t, filepath.Join(disk, "c1", "raft.db"), "jobs")
+	if err := errors.Join(os.MkdirAll(h.home.Dir, 0o700), os.Symlink(disk, filepath.Join(h.home.Dir, "cluster"))); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := h.install(Up); err == nil || !strings.Contains(err.Error(), "is a link to "+disk) {
+		t.Error(err)
+	}
+	h.mustInstall(Up, "--dir", disk)
+}
+
+// Release 0.4 did not record the machine of a folder.
+func TestWorkerOfAnotherMachineIsNotTakenOver(t *testing.T) {
+	h := newHost(t, true)
+	record := filepath.Join(h.home.Dir, "worker", "identity", "cluster.json")
+	put(t, record, `{"coordinators": ["h:1"], "name": "lab2", "role": "worker"}`)
+	if s := h.mustInstall(Worker, "--token", "t"); hasData(s.dir()) || !exists(record) {
+		t.Error("lab1 has the identity of lab2")
 	}
 }
