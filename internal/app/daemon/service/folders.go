@@ -43,10 +43,30 @@ func (s *Service) chooseDir(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	if err := os.MkdirAll(filepath.Dir(dir), 0o755); err != nil {
+	if err := mkdirPublic(filepath.Dir(dir)); err != nil {
 		return err
 	}
 	return errors.Join(os.MkdirAll(dir, 0o700), s.flags.Set(flag, dir))
+}
+
+// inspectDir notes the owner of the data of root's service. That user may have replaced a file that root is about
+// to write with a link to any other.
+func (s *Service) inspectDir(ctx context.Context) (err error) {
+	if !s.system {
+		return nil
+	}
+	entries, err := os.ReadDir(s.dir())
+	if err != nil {
+		return err
+	}
+	for _, e := range entries {
+		written := slices.Contains([]string{"lock", "admin", "identity"}, e.Name()) || strings.HasSuffix(e.Name(), atomicfile.TempSuffix)
+		if written && e.Type() == fs.ModeSymlink {
+			return fmt.Errorf("%s is a link, through which root does not write: remove it", filepath.Join(s.dir(), e.Name()))
+		}
+	}
+	s.formerOwner, err = s.run(ctx, "stat", "--dereference", "--format=%u:%g", s.dir())
+	return err
 }
 
 func isEmpty(dir string) bool {

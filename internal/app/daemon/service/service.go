@@ -83,6 +83,7 @@ type Service struct {
 	kind           Kind
 	name           string // without .service
 	unit, settings string // paths
+	formerOwner    string // of the data of root's service, as UID:GID
 
 	flags  *pflag.FlagSet
 	loaded map[string][]string // the values of the flags that the settings have set
@@ -164,14 +165,15 @@ func (s *Service) dir() string {
 }
 
 // Install stops the service, sets the flag of its data directory and calls prepare, which may set further flags. It
-// then saves the flags, starts the service and calls ready. If the service fails first, it gets its former settings.
+// then saves the flags, starts the service and calls ready. If the service fails first, it gets its former settings,
+// and its data their former owner.
 func (s *Service) Install(ctx context.Context, prepare func() error, ready func(context.Context) error) (err error) {
 	if err := s.enroll(ctx); err != nil {
 		return err
 	}
-	restore := s.snapshot(ctx)
+	restore, started := s.snapshot(context.WithoutCancel(ctx)), false
 	defer func() {
-		if err != nil && ctx.Err() == nil {
+		if err != nil && (!started || ctx.Err() == nil) { // then Ctrl-C only ends the wait
 			err = errors.Join(err, restore())
 		}
 	}()
@@ -179,12 +181,16 @@ func (s *Service) Install(ctx context.Context, prepare func() error, ready func(
 	if err := s.chooseDir(ctx); err != nil {
 		return err
 	}
+	if err := s.inspectDir(ctx); err != nil {
+		return err
+	}
 	if err := errors.Join(prepare(), s.placeFiles(ctx)); err != nil {
-		return errors.Join(err, s.own(ctx, s.dir()))
+		return err
 	}
 	if err := errors.Join(s.own(ctx, s.dir()), s.writeSettings(), s.writeUnit()); err != nil {
 		return err
 	}
+	started = true
 	if err := s.start(ctx, ready); err != nil {
 		return err
 	}

@@ -26,6 +26,8 @@ type fakeHost struct {
 	t       *testing.T
 	ran     []string
 	answers map[string]string // by a part of the command
+	// interrupted means that Ctrl-C is pressed before the service starts.
+	interrupted bool
 }
 
 func newHost(t *testing.T, system bool) *fakeHost {
@@ -34,7 +36,10 @@ func newHost(t *testing.T, system bool) *fakeHost {
 	t.Setenv("XDG_CONFIG_HOME", filepath.Join(user, ".config"))
 	t.Setenv("SUDO_USER", "")
 	h := &fakeHost{t: t, answers: map[string]string{"SubState": "SubState=running\nNRestarts=0"}}
-	h.host = host{root: root, system: system, home: home.Home{Dir: filepath.Join(user, ".lockstep"), Machine: "lab1"}, run: func(_ context.Context, args ...string) (string, error) {
+	h.host = host{root: root, system: system, home: home.Home{Dir: filepath.Join(user, ".lockstep"), Machine: "lab1"}, run: func(ctx context.Context, args ...string) (string, error) {
+		if err := ctx.Err(); err != nil {
+			return "", err
+		}
 		line := strings.Join(args, " ")
 		h.ran = append(h.ran, line)
 		for part, answer := range h.answers {
@@ -52,7 +57,14 @@ func (h *fakeHost) install(kind Kind, args ...string) (s *Service, err error) {
 		if s, err = open(cmd, kind, h.host); err != nil {
 			return err
 		}
-		return s.Install(cmd.Context(), func() error { return nil }, func(context.Context) error { return nil })
+		ctx, cancel := context.WithCancel(cmd.Context())
+		defer cancel()
+		return s.Install(ctx, func() error {
+			if h.interrupted {
+				cancel()
+			}
+			return ctx.Err()
+		}, func(context.Context) error { return nil })
 	}}
 	for _, name := range []string{"dir", "data-dir", "data-cache", "page-token", "audit", "token", "keep-for", "threads", "stop-timeout"} {
 		cmd.Flags().String(name, "", "")
@@ -256,5 +268,37 @@ func TestWorkerOfAnotherMachineIsNotTakenOver(t *testing.T) {
 	put(t, record, `{"coordinators": ["h:1"], "name": "lab2", "role": "worker"}`)
 	if s := h.mustInstall(Worker, "--token", "t"); hasData(s.dir()) || !exists(record) {
 		t.Error("lab1 has the identity of lab2")
+	}
+}
+
+func TestDataGoBackToTheirOwnerIfTheServiceFails(t *testing.T) {
+	h := newHost(t, true)
+	dir := h.path("home/anna/cluster")
+	put(t, filepath.Join(dir, "c1", "raft.db"), "jobs")
+	h.answers = map[string]string{"stat --": "1000:100", "SubState": "SubState=auto-restart"}
+	_, err := h.install(Up, "--dir", dir)
+	if given, returned := slices.Index(h.ran, "chown -hR lockstep: "+dir+"/"), slices.Index(h.ran, "chown -hR 1000:100 "+dir+"/"); err == nil || given < 0 || returned < given {
+		t.Errorf("%v, ran %q", err, h.ran)
+	}
+}
+
+func TestInterruptedChangeLeavesTheServiceRunning(t *testing.T) {
+	h := newHost(t, true)
+	h.mustInstall(Up)
+	h.answers["is-active"], h.interrupted = "active", true
+	if _, err := h.install(Up, "--threads", "2"); err == nil || h.ran[len(h.ran)-1] != "systemctl start lockstep-up" {
+		t.Errorf("%v, ran %q", err, h.ran)
+	}
+}
+
+func TestRootWritesThroughNoLinkInTheData(t *testing.T) {
+	for _, name := range []string{"lock", "member.json.partial", "identity"} {
+		h := newHost(t, true)
+		if err := os.Symlink(h.path("other"), filepath.Join(h.mustInstall(Up).dir(), name)); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := h.install(Up); err == nil || !strings.Contains(err.Error(), name+" is a link") {
+			t.Error(name, err)
+		}
 	}
 }

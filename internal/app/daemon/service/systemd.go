@@ -94,6 +94,9 @@ func (s *Service) snapshot(ctx context.Context) (restore func() error) {
 		if !enabled {
 			_, _ = s.systemctl(ctx, "disable", s.name)
 		}
+		if s.formerOwner != "" {
+			_, err = s.run(ctx, "chown", "-hR", s.formerOwner, s.dir()+"/")
+		}
 		for path, text := range files {
 			if text == nil {
 				_ = os.Remove(path) // it may not have been written
