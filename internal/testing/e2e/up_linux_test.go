@@ -48,7 +48,14 @@ func TestUpKeepsRunning(t *testing.T) {
 	if out = up("Ctrl-C"); !strings.Contains(out, "worker gpu was revoked") {
 		t.Error(out)
 	}
-	h.serve("worker", "session opened", "join", h.addresses[0], "--token", tokenText.FindString(out), "--threads", "1")
+	token = tokenText.FindString(out)
+	h.serve("worker", "session opened", "join", h.addresses[0], "--token", token, "--id", "laptop", "--threads", "1")
+	h.interrupt("worker")
+	h.run("first", "", "cluster", "revoke", "laptop")
+	h.interrupt("first")
+	if again := tokenText.FindString(up("Ctrl-C")); again == token || strings.Count(h.run("first", "", "token", "list"), "valid") != 1 {
+		t.Error("up has not replaced the token of a revoked worker")
+	}
 }
 
 // Three machines have one home. The first listens on all addresses, of which the first is not that of its route.
