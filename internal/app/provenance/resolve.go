@@ -2,6 +2,7 @@ package provenance
 
 import (
 	"maps"
+	"reflect"
 	"slices"
 	"strings"
 
@@ -9,11 +10,11 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/model"
 )
 
-// Resolve returns the recorded job with the files, the choice of records and the metrics of the job file that it
-// came from. It reports false if the two do not go together: given has another target, or lacks a file.
+// Resolve returns the recorded job with the files of the job file that it came from, and with what that says about
+// evaluating. It reports false if given is another job: it reads other columns, continues the model, or lacks a file.
 func Resolve(r job.Reader, p *model.Provenance, given *job.Spec) (*job.Spec, bool) {
 	spec, err := r.Decode("the model's job", []byte(p.Job), nil)
-	if err != nil || given.Has("data.target") && !slices.Equal(targets(given), targets(spec)) {
+	if err != nil || isOtherJob(given, spec) {
 		return nil, false
 	}
 	if spec, err = spec.With(settingsOf(given, spec)...); err != nil {
@@ -31,6 +32,34 @@ func Resolve(r job.Reader, p *model.Provenance, given *job.Spec) (*job.Spec, boo
 	return spec, err == nil
 }
 
+// isOtherJob reports whether given cannot have been resolved to the recorded job.
+func isOtherJob(given, recorded *job.Spec) bool {
+	horizon := recorded.Value("data.horizon")
+	if steps, ok := horizon.([]any); ok && len(steps) > 0 && reflect.DeepEqual(given.Value("data.horizon"), steps[len(steps)-1]) {
+		horizon = steps[len(steps)-1] // it stands for all steps up to that one
+	}
+	return given.Has("data.target") && !slices.Equal(targets(given), targets(recorded)) ||
+		given.Start.Weights != "" && recorded.Start.Weights == "" ||
+		recorded.Has("data.columns") && !includes(recorded.Value("data.columns"), given.Value("data.columns")) ||
+		!includes(horizon, given.Value("data.horizon"))
+}
+
+// includes reports whether a resolved value is a stated one, to which resolving may have added fields.
+func includes(resolved, stated any) bool {
+	fields, ok := resolved.(map[string]any)
+	if !ok {
+		return stated == nil || reflect.DeepEqual(resolved, stated)
+	}
+	switch stated := stated.(type) {
+	case string: // a kind without fields
+		_, ok = fields[stated]
+		return ok
+	case map[string]any:
+		return !slices.ContainsFunc(slices.Collect(maps.Keys(stated)), func(key string) bool { return !includes(fields[key], stated[key]) })
+	}
+	return stated == nil
+}
+
 // targets returns the target columns in alphabetical order.
 func targets(spec *job.Spec) (names []string) {
 	list, ok := spec.Value("data.target").([]any)
@@ -46,12 +75,28 @@ func targets(spec *job.Spec) (names []string) {
 }
 
 // settingsOf returns the fields of given that replace those of the recorded job.
-func settingsOf(given, recorded *job.Spec) (settings []job.Setting) {
-	for _, field := range []string{"name", "metrics", "global_batch", "lanes"} {
-		if given.Has(field) {
+func settingsOf(given, recorded *job.Spec) []job.Setting {
+	settings := dataSettings(given, recorded)
+	for _, field := range []string{"name", "metrics", "global_batch", "lanes", "loss", "outputs", "precision"} {
+		if !includes(recorded.Value(field), given.Value(field)) {
 			settings = append(settings, given.Copy(field))
 		}
 	}
+	for _, p := range given.Pretrained {
+		for _, key := range given.Keys(p.Path) {
+			if recorded.Has(p.Path) && key != "model" && key != "base" { // pathFor has those
+				settings = append(settings, given.Copy(p.Path+"."+key))
+			}
+		}
+	}
+	if recorded.Start.Weights != "" { // any file will do that encodes the records as the model does
+		settings = append(settings, given.Copy("start.sha256"))
+	}
+	return settings
+}
+
+// dataSettings is settingsOf for the section data.
+func dataSettings(given, recorded *job.Spec) (settings []job.Setting) {
 	rewritten := []string{"format", "target", "inputs", "columns", "coerce", "horizon", "negatives", "tokenizers", "hf_features"} // by resolving
 	for _, key := range given.Keys("data") {
 		path := "data." + key

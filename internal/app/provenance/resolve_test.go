@@ -36,3 +36,43 @@ global_batch: 8
 		}
 	}
 }
+
+func TestResolveIgnoresNothingThatTheJobFileStates(t *testing.T) {
+	const (
+		training = "optimizer: sgd\nepochs: 1\nglobal_batch: 8\n"
+		forecast = training + `name: model
+data: {format: series, train: unnamed, target: y, horizon: [1, 3], window: 4, columns: {y: number, x: number}}
+model: [flatten, dense]
+loss: {quantile: {mean: true, quantiles: [0.1, 0.9]}}
+`
+		tuned = training + `name: model
+data: {format: csv, train: unnamed, target: y}
+model: [{pretrained: {model: "hf://a/b", pooling: mean, mode: full}}]
+loss: mse
+`
+		auto = "{name: a, model: auto, data: {format: series, train: a.csv, target: y, horizon: 3}}"
+	)
+	continued := forecast + "start: {weights: unnamed, sha256: " + strings.Repeat("a", 64) + "}\n"
+	for _, c := range []struct{ recorded, given, set, want string }{
+		{forecast, auto, "data.columns.x=number", "horizon: [1, 3]"},
+		{forecast, auto, "data.horizon=[1, 3]", "horizon: [1, 3]"},
+		{forecast, auto, "loss={quantile: {quantiles: [0.1, 0.9]}}", "mean: true"},
+		{forecast, auto, "loss=mae", "loss: mae"},
+		{forecast, auto, "data.horizon=5", ""},
+		{forecast, auto, "data.columns.x=ignore", ""},
+		{forecast, auto, "start.weights=model.safetensors", ""},
+		{continued, auto, "start.weights=model.safetensors", "start: {weights: model.safetensors}"},
+		{tuned, `{name: a, model: [pretrained: {model: "hf://a/b"}], data: {format: csv, train: a.csv, target: y}}`, "model[0].pretrained.pooling=max", "pooling: max, mode: full"},
+	} {
+		given, err := job.Decode("job.yaml", []byte(c.given), []string{c.set})
+		if err != nil {
+			t.Fatal(err)
+		}
+		spec, ok := Resolve(job.Reader{}, &model.Provenance{Job: c.recorded}, given)
+		if ok != (c.want != "") {
+			t.Errorf("%s: resolved is %v", c.set, ok)
+		} else if ok && !strings.Contains(string(spec.Canonical()), c.want) {
+			t.Errorf("%s: got\n%s", c.set, spec.Canonical())
+		}
+	}
+}
