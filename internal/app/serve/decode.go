@@ -105,7 +105,7 @@ func (c *fieldCheck) decodeRequest(text []byte, request any) error {
 }
 
 // unapplied lists known fields that are not applied. With nil, a field never affects the answer. Otherwise it
-// has the JSON values that do not, and any other value is refused.
+// has the JSON values that do not, and any other value is refused, unless the field is a hint.
 type unapplied map[string][]string
 
 // tolerant is a part of a request that knows such fields.
@@ -158,7 +158,7 @@ func (c *fieldCheck) checkMember(path, name string, value []byte, of reflect.Typ
 	}
 	switch neutral, known := others[name]; {
 	case string(value) == "null", known && neutral == nil, isAmong(value, neutral):
-	case known:
+	case known && !isHint(name):
 		return badField(path, "is not supported; leave it out")
 	case string(value) != `""`:
 		c.ignore(path)

@@ -45,8 +45,13 @@ func (generateRequest) unapplied() unapplied {
 		"guided_json": {"{}"}, "guided_regex": {`""`}, "guided_choice": {"[]"}, "guided_grammar": {`""`}, "grammar": {`""`}, "structured_outputs": {"{}"},
 		// These are the defaults of vLLM, which its clients send.
 		"min_tokens": {"0"}, "ignore_eos": {"false"}, "stop_token_ids": {"[]"}, "use_beam_search": {"false"},
-		"add_generation_prompt": {"true"}, "continue_final_message": {"false"}, "chat_template_kwargs": {"{}"},
+		"length_penalty": {"1"}, "add_generation_prompt": {"true"}, "continue_final_message": {"false"}, "chat_template_kwargs": {"{}"},
 	}
+}
+
+// isHint reports whether a field only tunes the decoding of other servers. The answer is usable without it.
+func isHint(name string) bool {
+	return slices.Contains([]string{"min_p", "min_tokens", "ignore_eos", "stop_token_ids", "use_beam_search", "length_penalty"}, name)
 }
 
 type streamOptions struct {
