@@ -85,7 +85,7 @@ func (s *Session) stay(ctx context.Context, address string, open conns) (welcome
 	welcomed, err = s.queue(ctx, address, open, s.Timeout)
 	for back := welcomed; back && s.spread > 0 && ctx.Err() == nil && !s.finished(); {
 		if back = false; notLeader(err) == nil && ctxtime.Sleep(ctx, rand.N(backoffMin)) == nil {
-			back, err = s.queue(ctx, address, open, min(s.Timeout, retryTimeout))
+			back, err = s.queue(ctx, address, open, min(s.Timeout, reconnectTime)) // its machine may be gone
 		}
 		if !back {
 			select {

@@ -24,8 +24,6 @@ const (
 	// the worker finds a new leader before that one counts it as lost; but not before minIdleTimeout.
 	reconnectTime  = time.Second
 	minIdleTimeout = 2 * time.Second
-	// retryTimeout bounds the attempt at the same leader, whose machine may be gone. A busy one refuses sooner.
-	retryTimeout = 2 * time.Second
 
 	// maxMessage is the maximum size of an assignment, which has the job file and manifests.
 	maxMessage = 64 << 20
