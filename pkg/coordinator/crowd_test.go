@@ -29,18 +29,55 @@ type crowd struct {
 	lab       *simnet.Port
 	connected []atomic.Bool
 	dials     atomic.Int32 // connections that workers have opened to coordinators
+	dark      sync.Map     // the addresses of coordinators whose machine is off: workers hear nothing from them
 }
 
 func (c *crowd) DialContext(ctx context.Context, network, to string) (net.Conn, error) {
-	conn, err := c.lab.DialContext(ctx, network, to)
-	if err == nil {
-		c.dials.Add(1)
+	dark := func() bool { _, off := c.dark.Load(to); return off }
+	if dark() {
+		<-ctx.Done()
+		return nil, ctx.Err()
 	}
-	return conn, err
+	conn, err := c.lab.DialContext(ctx, network, to)
+	if err != nil {
+		return nil, err
+	}
+	c.dials.Add(1)
+	closed := make(chan struct{})
+	return &fadingConn{Conn: conn, dark: dark, closed: closed, close: sync.OnceFunc(func() { close(closed) })}, nil
 }
 
-// newCrowd returns once all workers are members of running jobs.
-func newCrowd(t *testing.T, workers int) *crowd {
+// fadingConn reports nothing, not even its end, once its peer is dark.
+type fadingConn struct {
+	net.Conn
+	dark   func() bool
+	closed <-chan struct{}
+	close  func()
+}
+
+func (c *fadingConn) Read(b []byte) (int, error) {
+	n, err := c.Conn.Read(b)
+	if c.dark() {
+		<-c.closed
+		return 0, net.ErrClosed
+	}
+	return n, err
+}
+
+func (c *fadingConn) Write(b []byte) (int, error) {
+	if c.dark() {
+		return len(b), nil
+	}
+	return c.Conn.Write(b)
+}
+
+func (c *fadingConn) Close() error {
+	c.close()
+	return c.Conn.Close()
+}
+
+// newCrowd returns once the jobs run, each on four workers.
+func newCrowd(t *testing.T, workers, jobs int) *crowd {
 	dir := t.TempDir()
 	if err := errors.Join(secure.GenerateCA(dir, time.Now()), secure.Issue(dir, "machine", nil, time.Now())); err != nil {
 		t.Fatal(err)
@@ -53,12 +90,12 @@ func newCrowd(t *testing.T, workers int) *crowd {
 	c.machine = secure.Files(dir, "machine")
 	c.startWorkers()
 	c.eventually("sessions", c.allConnected)
-	for range workers / 4 {
+	for range jobs {
 		if _, err := c.nodes[c.leader()].c.propose(&cluster.Submit{Name: "a", Lanes: 4, MinWorkers: 4, MaxWorkers: 4, Epochs: 2, StepsPerEpoch: 10}); err != nil {
 			t.Fatal(err)
 		}
 	}
-	c.eventually("running jobs", func() bool { return c.undisturbed() == workers/4 })
+	c.eventually("running jobs", func() bool { return c.undisturbed() == jobs })
 	return c
 }
 
@@ -107,7 +144,7 @@ func (c *crowd) undisturbed() (n int) {
 func TestCrowdQueuesForANewLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const workers, roundTrip = 240, 240 * time.Millisecond
-		c := newCrowd(t, workers)
+		c := newCrowd(t, workers, workers/4)
 		c.network.Slow("lab", "127.0.0.1", roundTrip/2)
 		c.crash(c.leader())
 		node := c.nodes[c.leader()].c
@@ -127,9 +164,9 @@ func TestCrowdQueuesForANewLeader(t *testing.T) {
 func TestCrowdQueuesAfterAnOutage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const workers = 160
-		c := newCrowd(t, workers)
+		c := newCrowd(t, workers, workers/4)
 		l := c.nodes[c.leader()].c.leading.Load()
-		c.eventually("calm", func() bool { return !l.congested() })
+		c.eventually("calm", func() bool { return !l.admitting() })
 		time.Sleep(planEvery)
 		c.network.Slow("lab", "127.0.0.1", 30*time.Millisecond)
 		l.mu.Lock()
@@ -149,11 +186,35 @@ func TestCrowdQueuesAfterAnOutage(t *testing.T) {
 	})
 }
 
+// Workers try the old leader again before they spread out. The new one knows nothing of those that are idle, and
+// waits only for WorkerTTL until the first ones arrive.
+func TestCrowdSurvivesALeaderWithoutPower(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const workers, jobs = unspread + 20, 2
+		c := newCrowd(t, workers, jobs)
+		time.Sleep(time.Second) // for a heartbeat with the spread
+		old := c.leader()
+		c.dark.Store(c.peers[old], true)
+		began := time.Now()
+		c.crash(old)
+		l := c.nodes[c.leader()].c.leading.Load()
+		c.eventually("a session", func() bool { return len(l.view(time.Now()).Workers) > 0 })
+		limit := max(l.c.conf.WorkerTTL+l.c.conf.ElectionTimeout, l.since.Sub(began)+1500*time.Millisecond) // split votes take longer
+		if took := time.Since(began); took > limit {
+			t.Errorf("the first worker returned after %s, but a new leader may settle after %s", took, limit)
+		}
+		time.Sleep(3 * time.Second)
+		if n := c.undisturbed(); n != jobs || !c.allConnected() {
+			t.Errorf("%d of %d jobs kept their generation", n, jobs)
+		}
+	})
+}
+
 // A few workers find the new leader within one backoff, with at most one handshake for each coordinator.
 func TestFewWorkersDoNotQueue(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const workers = 8
-		c := newCrowd(t, workers)
+		c := newCrowd(t, workers, workers/4)
 		old := c.leader()
 		c.dials.Store(0)
 		c.crash(old)
@@ -182,6 +243,45 @@ func TestSettlingFollowsProgress(t *testing.T) {
 		}
 		if !arrives("w3", 1) {
 			t.Error("a member that reconnects again and again keeps the leader waiting")
+		}
+	})
+}
+
+// arrive opens the sessions of some workers at once.
+func (l *leader) arrive(workers int) {
+	for i := range workers {
+		l.sessions[fmt.Sprint("w", i)] = &session{connected: true, opened: time.Now(), reach: reachability{verdict: &pb.Reachability{}}}
+		l.arrivals.add(time.Now())
+	}
+	l.pace()
+}
+
+// No coordinator refuses workers of a cluster this small, so one that died with the leader is lost after WorkerTTL.
+func TestSmallClusterSettlesAfterWorkerTTL(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := idleLeader(newFSM(), time.Now())
+		l.arrive(unspread)
+		time.Sleep(l.c.conf.WorkerTTL)
+		if !l.settledLocked(time.Now(), []*cluster.Job{{Phase: cluster.Running, Members: []cluster.Member{{Worker: "w1"}, {Worker: "dead"}}}}) {
+			t.Error("the leader still waits")
+		}
+	})
+}
+
+// A leader that waits reports no stalled job, and checks no address again.
+func TestEndlessCongestionEndsTheWait(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := idleLeader(newFSM(), time.Now())
+		l.arrive(2 * unspread)
+		jobs := []*cluster.Job{{Phase: cluster.Running, Members: []cluster.Member{{Worker: "w1"}}}}
+		for limit := maxSettleFactor * l.c.conf.WorkerTTL; time.Since(l.since) <= limit; time.Sleep(50 * time.Millisecond) {
+			l.arrivals.add(time.Now()) // a worker that loses every session at once
+			if l.settledLocked(time.Now(), jobs); l.admitting() != (time.Since(l.since) < limit) {
+				t.Fatalf("after %s: %+v", time.Since(l.since), l.settling)
+			}
+		}
+		if !l.settling.settled {
+			t.Error("the leader still waits")
 		}
 	})
 }

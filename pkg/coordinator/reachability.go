@@ -104,7 +104,7 @@ func (l *leader) awaitCheck(s *session) (release func(), err error) {
 	if !known {
 		return l.c.throttles.checks.Acquire(s.ctx)
 	}
-	for l.congested() {
+	for l.admitting() {
 		if err := ctxtime.Sleep(s.ctx, minRecheck); err != nil {
 			return nil, err
 		}

@@ -36,7 +36,7 @@ func (l *leader) settledLocked(now time.Time, jobs []*cluster.Job) bool {
 		return true
 	}
 	missing, returned := l.countMembersLocked(jobs, s.began)
-	if missing == 0 || returned > s.returned {
+	if returned > s.returned {
 		s.returned, s.progress = returned, now
 	}
 	ttl := l.c.conf.WorkerTTL

@@ -37,14 +37,17 @@ func (a *arrivals) add(now time.Time) {
 }
 
 // congestedLocked reports whether workers may queue for their admission, or back off because they were refused. They
-// also queue at followers, which they ask for the leader. Of that the leader sees only a crowd that arrives.
+// also queue at followers, which they ask for the leader. Of that the leader sees only a crowd that arrives. A cluster
+// that needs no spread is too small to be refused there.
 func (l *leader) congestedLocked(now time.Time) bool {
 	c, after := l.c, now.Add(-wire.MaxBusyBackoff-time.Second) // the second is for connecting
-	return l.arrivals.crowded.After(after) || c.mux.Congested(after) || c.throttles.sessions.Congested(after) || c.throttles.checks.Congested(after)
+	crowd := l.paced.Load().spread > 0 && l.arrivals.crowded.After(after)
+	return crowd || c.mux.Congested(after) || c.throttles.sessions.Congested(after) || c.throttles.checks.Congested(after)
 }
 
-func (l *leader) congested() bool {
+// admitting reports whether the leader waits for workers that queue. Unlike congestion, that cannot last for ever.
+func (l *leader) admitting() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.congestedLocked(time.Now())
+	return !l.settling.settled && l.congestedLocked(time.Now())
 }
