@@ -137,9 +137,7 @@ func (p *Upload) sendAll(ctx context.Context, to grpc.ClientConnInterface, missi
 			if err := stream.Send(c); err != nil {
 				return err
 			}
-			if c.GetOffset()+int64(len(c.GetData())) == c.GetSize() { // the coordinator takes nothing while it checks the file
-				timeout = max(timeout, idleTimeout+ReadTime(c.GetSize()))
-			}
+			timeout = max(timeout, storeTime(c)) // the coordinator takes nothing meanwhile
 			quiet.Reset(timeout + link.Backlog())
 			sent(len(c.GetData()))
 			return nil

@@ -103,18 +103,26 @@ func (s *Server) Send(stream pb.Files_SendServer) error {
 		return status.Error(codes.Unimplemented, "this is a worker; send files to a coordinator")
 	}
 	timeout := idleTimeout + slowlink.Time(chunkBytes) // not all clients adapt their chunks to the link
-	quiet, ended := time.NewTimer(timeout), make(chan error, 1)
+	// The sender cannot tell a disk that hangs from a slow link, so it would wait much longer than stuck.
+	quiet, stuck, ended := time.NewTimer(timeout), time.NewTimer(idleTimeout), make(chan error, 1)
 	defer quiet.Stop()
+	defer stuck.Stop()
 	go func() { // ends with the stream, at the latest when Send returns
 		ended <- s.Store.receive(stream.Context(), s.sender(stream.Context()).Name, func() (*pb.FileChunk, error) {
+			stuck.Stop()
 			quiet.Reset(timeout)
-			defer quiet.Stop() // the check of a large file takes longer
-			return stream.Recv()
+			c, err := stream.Recv()
+			if quiet.Stop(); err == nil {
+				stuck.Reset(storeTime(c))
+			}
+			return c, err
 		})
 	}()
 	select {
 	case <-quiet.C:
 		return status.Errorf(codes.DeadlineExceeded, "received nothing for %s", timeout)
+	case <-stuck.C:
+		return status.Error(codes.Unavailable, "the coordinator has stopped taking data: check its disk")
 	case <-stream.Context().Done():
 		return status.FromContextError(stream.Context().Err()).Err()
 	case err := <-ended:
@@ -123,6 +131,17 @@ func (s *Server) Send(stream pb.Files_SendServer) error {
 		}
 		return stream.SendAndClose(&pb.SendResponse{})
 	}
+}
+
+// isLast reports whether a chunk completes its file.
+func isLast(c *pb.FileChunk) bool { return c.GetOffset()+int64(len(c.GetData())) == c.GetSize() }
+
+// storeTime returns how long a receiver may take to store a chunk. With the last one it checks the file.
+func storeTime(c *pb.FileChunk) time.Duration {
+	if isLast(c) {
+		return idleTimeout + ReadTime(c.GetSize())
+	}
+	return idleTimeout
 }
 
 // receive stores chunks until there are no more. If the disk is full, it deletes the files that came
@@ -143,12 +162,12 @@ func (s *Store) receive(ctx context.Context, user string, next func() (*pb.FileC
 			defer s.sums.received(f)
 		}
 		write := func() error { return s.writeFor(ctx, user, f, c) }
-		if int64(len(c.GetData())) == f.Size {
+		if isLast(c) && f.Size <= chunkBytes {
 			small.Go(write)
 		} else {
 			err = write()
 		}
-		if c.GetOffset()+int64(len(c.GetData())) == f.Size && isHash(f.SHA256) {
+		if isLast(c) && isHash(f.SHA256) {
 			whole = append(whole, f)
 		}
 	}

@@ -2,13 +2,17 @@ package blobstore
 
 import (
 	"context"
+	"crypto/sha256"
 	"encoding/hex"
+	"fmt"
 	"io"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -93,6 +97,49 @@ func TestLargeFilesAreChecked(t *testing.T) {
 		}
 		if _, err := p.Send(t.Context(), busy{pause: 10 * idleTimeout}, func(int64, int64) {}); err == nil {
 			t.Error("waits for ever for the check of a small file")
+		}
+	})
+}
+
+// sendInHalves sends files in two chunks each to a store whose disk takes a pause for each file.
+func sendInHalves(t *testing.T, pause time.Duration, contents ...string) (took time.Duration, err error) {
+	s, sent := newStore(t, 0), &chunks{}
+	s.hash = func(ctx context.Context, path string, read func(int)) (string, int64, error) {
+		time.Sleep(pause)
+		return hashFile(ctx, path, read)
+	}
+	for _, content := range contents {
+		sum, size := sha256.Sum256([]byte(content)), int64(len(content))
+		if _, err := s.expect(t.Context(), []File{{SHA256: hex.EncodeToString(sum[:]), Size: size}}); err != nil {
+			t.Fatal(err)
+		}
+		sent.left = append(sent.left, &pb.FileChunk{Sha256: sum[:], Size: size, Data: []byte(content[:size/2])},
+			&pb.FileChunk{Sha256: sum[:], Size: size, Offset: size / 2, Data: []byte(content[size/2:])})
+	}
+	began := time.Now()
+	err = (&Server{Store: s, Accepts: true}).Send(sent)
+	took = time.Since(began)
+	time.Sleep(3 * pause) // until the disk has finished
+	return took, err
+}
+
+// The first chunks of a transfer are small on any link.
+func TestSmallFilesInChunksShareTheWaitsOfTheDisk(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		if took, err := sendInHalves(t, time.Second, "1234", "5678", "9012"); err != nil || took != time.Second {
+			t.Errorf("%v after %s", err, took)
+		}
+	})
+}
+
+func TestHangingDiskEndsAnUpload(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var contents []string
+		for i := range maxSyncs + 1 {
+			contents = append(contents, fmt.Sprint("file ", i))
+		}
+		if took, err := sendInHalves(t, time.Hour, contents...); status.Code(err) != codes.Unavailable || took != idleTimeout {
+			t.Errorf("%v after %s", err, took)
 		}
 	})
 }
