@@ -13,7 +13,7 @@
 
 x-node: &node
   image: lockstep:local
-  depends_on: [c1] # which builds the image for all
+  depends_on: [c1] # which builds the image for all; `up --no-deps w1` leaves it stopped
   restart: unless-stopped # also after a reboot, if Docker starts with the machine
   logging:
     driver: json-file

@@ -30,10 +30,10 @@ spec:
             - {name: LOCKSTEP_LISTEN, value: ":7500"}
             - {name: LOCKSTEP_COORDINATORS, value: "lockstep-0.lockstep:7400,lockstep-1.lockstep:7400,lockstep-2.lockstep:7400"}
             - {name: LOCKSTEP_DATA_DIR, value: /var/lib/lockstep}
-            # GiB. A running job may need more than the caches, so change them together with the volume and the request.
+            # GiB. Change them together with the request. The volume is larger, for the checkpoints and the model of a running job.
             - {name: LOCKSTEP_CACHE_SIZE, value: "32"} # of all caches together
-            - {name: LOCKSTEP_SENT_DATA, value: "10"} # of that for weights and tokenizers
-            - {name: LOCKSTEP_SHARD_CACHE, value: "20"} # and for shards
+            - {name: LOCKSTEP_SENT_DATA, value: "20"} # of that for weights and tokenizers; a larger pretrained model is refused
+            - {name: LOCKSTEP_SHARD_CACHE, value: "12"} # and for shards
             - {name: LOCKSTEP_TOKEN, value: /etc/lockstep/workers/token}
           ports: [{name: grpc, containerPort: 7500}]
           # The gRPC probes of Kubernetes cannot show a certificate.
@@ -62,15 +62,15 @@ spec:
             timeoutSeconds: 10
             failureThreshold: 6
           resources: # a worker has a thread for each CPU of its limit
-            requests: {cpu: "4", memory: 4Gi, ephemeral-storage: "45Gi"} # both volumes, and the log
-            limits: {cpu: "4", memory: 4Gi, ephemeral-storage: "45Gi"}
+            requests: {cpu: "4", memory: 4Gi, ephemeral-storage: "45Gi"} # the caches, and room for a running job
+            limits: {cpu: "4", memory: 4Gi, ephemeral-storage: "105Gi"} # both volumes, and the log
           securityContext: {allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: {drop: [ALL]}}
           volumeMounts:
             - {name: data, mountPath: /var/lib/lockstep}
             - {name: tmp, mountPath: /tmp}
             - {name: token, mountPath: /etc/lockstep/workers}
       volumes:
-        - {name: data, emptyDir: {sizeLimit: 40Gi}}
+        - {name: data, emptyDir: {sizeLimit: 100Gi}}
         - {name: tmp, emptyDir: {sizeLimit: 4Gi}}
         - {name: token, secret: {secretName: lockstep-token, defaultMode: 288}} # 0440
 ---

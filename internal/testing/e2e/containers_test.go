@@ -54,7 +54,11 @@ func TestPodsRequestTheirDisk(t *testing.T) {
 	coordinators, workers := manifest(t, "coordinators.yaml", "StatefulSet"), manifest(t, "workers.yaml", "Deployment")
 	coordinators.checkDisk(t, "tmp", dataCache, dataCache+coordinators.gibibytes(t, "LOCKSTEP_SENT_DATA"))
 	caches := workers.gibibytes(t, "LOCKSTEP_CACHE_SIZE")
-	workers.checkDisk(t, "data", caches, caches*5/4)
+	const model = 15                                     // GiB
+	workers.checkDisk(t, "data", caches, caches+3*model) // two checkpoints and the result, beside full caches
+	if weights := workers.gibibytes(t, "LOCKSTEP_SENT_DATA"); weights <= model {
+		t.Errorf("%d GiB for pretrained weights", weights)
+	}
 	if parts := workers.gibibytes(t, "LOCKSTEP_SENT_DATA") + workers.gibibytes(t, "LOCKSTEP_SHARD_CACHE"); parts > caches {
 		t.Errorf("uploads and shards may take %d GiB of %d", parts, caches)
 	}
