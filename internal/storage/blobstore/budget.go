@@ -7,17 +7,17 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/storage/cachebudget"
 )
 
-// Cached lists the files for a budget that the store shares with other caches. Those that are not in use, but
+// Cached lists the files without a pin for a budget that the store shares with other caches. Those that are not in use, but
 // were used at or after since, have the class recent.
 func (s *Store) Cached(since time.Time, recent cachebudget.Class) []cachebudget.File {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	all, _ := s.allocatedLocked() // without the files that cannot be read
-	keep := s.keep()
+	parts, _ := s.partsLocked() // without the files that cannot be read
+	all, keep := append(s.unpinnedLocked(), parts...), s.keep()
 	files := make([]cachebudget.File, len(all))
 	for i, k := range all {
 		files[i] = cachebudget.File{Size: k.size, Used: k.used, Evict: func() bool { return s.evictUnused(k) }}
-		if keep[k.name] || k.pending > 0 {
+		if keep[k.name] || s.pins[k.name] || k.pending > 0 {
 			files[i].Class = cachebudget.Pinned
 		} else if !k.used.Before(since) {
 			files[i].Class = recent
@@ -34,5 +34,5 @@ func (s *Store) evictUnused(k storedFile) bool {
 	if err != nil || !info.ModTime().Equal(k.used) || s.held[k.name] > 0 || s.reserved[k.name] > 0 {
 		return false
 	}
-	return os.Remove(s.path(k.sub, k.name)) == nil
+	return s.deleteLocked(k.sub, k.name) == nil
 }

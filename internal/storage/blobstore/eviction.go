@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"maps"
 	"os"
 	"slices"
 	"time"
@@ -81,14 +80,14 @@ const maxReserve = 256 << 20
 // evictLocked removes the least recently used files until need more bytes fit into the limit and
 // onto the disk. If that is impossible, it removes none.
 func (s *Store) evictLocked(need int64, keep map[string]bool) error {
-	all, err := s.allocatedLocked()
+	parts, err := s.partsLocked()
 	if err != nil {
 		return err
 	}
 	var short int64
-	used, spare, pending := usage(all, keep)
+	used, spare, pending := s.usageLocked(parts, keep)
 	if used-spare+need > s.limit {
-		return s.full(used-spare+need, len(keep))
+		return s.full(used-spare+need, len(keep)+len(s.pins))
 	}
 	if free, total := s.Faults.DiskSpace(s.dir); total > 0 {
 		reserve := min(total/20, maxReserve)
@@ -101,11 +100,14 @@ func (s *Store) evictLocked(need int64, keep map[string]bool) error {
 				ErrFull, Bytes(need), Bytes(free), Bytes(pending+reserve))
 		}
 	}
-	short = max(short, used+need-s.limit)
+	if short = max(short, used+need-s.limit); short <= 0 {
+		return nil
+	}
+	all := append(s.unpinnedLocked(), parts...)
 	slices.SortFunc(all, func(a, b storedFile) int { return a.used.Compare(b.used) })
 	for _, k := range all {
-		if short > 0 && !keep[k.name] {
-			if err := os.Remove(s.path(k.sub, k.name)); err != nil {
+		if short > 0 && !keep[k.name] && !s.pins[k.name] {
+			if err := s.deleteLocked(k.sub, k.name); err != nil {
 				return err
 			}
 			short -= k.size + k.pending
@@ -114,28 +116,49 @@ func (s *Store) evictLocked(need int64, keep map[string]bool) error {
 	return nil
 }
 
-// allocatedLocked is all with the reservations of the parts. It forgets those of parts that are gone.
-func (s *Store) allocatedLocked() ([]storedFile, error) {
-	all, err := s.all()
+// partsLocked lists the parts with their reservations. It forgets those of parts that are gone.
+func (s *Store) partsLocked() ([]storedFile, error) {
+	parts, err := s.stored("parts")
 	if err != nil {
 		return nil, err
 	}
 	reserved := map[string]int64{}
-	for i, k := range all {
-		if size := s.reserved[k.name]; k.sub == "parts" && size > k.size {
-			reserved[k.name], all[i].pending = size, size-k.size
+	for i, k := range parts {
+		if size := s.reserved[k.name]; size > k.size {
+			reserved[k.name], parts[i].pending = size, size-k.size
 		}
 	}
 	s.reserved = reserved
-	return all, nil
+	return parts, nil
 }
 
-// usage returns the bytes of all files and of those that may be evicted, with their reservations,
+// unpinnedLocked lists the whole files without a pin.
+func (s *Store) unpinnedLocked() (files []storedFile) {
+	for hash := range s.sizes {
+		if s.pins[hash] {
+			continue
+		}
+		if info, err := os.Stat(s.path("files", hash)); err == nil {
+			files = append(files, storedFile{sub: "files", name: hash, size: info.Size(), used: info.ModTime()})
+		} else if errors.Is(err, fs.ErrNotExist) {
+			s.set(hash, 0)
+		}
+	}
+	return files
+}
+
+// usageLocked returns the bytes of all files and of those that may be evicted, with the reservations of the parts,
 // and the reserved bytes that are not on the disk yet.
-func usage(all []storedFile, keep map[string]bool) (used, spare, pending int64) {
-	for _, k := range all {
+func (s *Store) usageLocked(parts []storedFile, keep map[string]bool) (used, spare, pending int64) {
+	used, spare = s.bytes, s.bytes-s.pinnedBytes
+	for hash := range keep {
+		if !s.pins[hash] {
+			spare -= s.sizes[hash]
+		}
+	}
+	for _, k := range parts {
 		used, pending = used+k.size+k.pending, pending+k.pending
-		if !keep[k.name] {
+		if !keep[k.name] && !s.pins[k.name] {
 			spare += k.size + k.pending
 		}
 	}
@@ -146,8 +169,8 @@ func usage(all []storedFile, keep map[string]bool) (used, spare, pending int64) 
 func (s *Store) Room() int64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	all, _ := s.allocatedLocked() // without the files that cannot be read
-	used, spare, pending := usage(all, s.keep())
+	parts, _ := s.partsLocked() // without the files that cannot be read
+	used, spare, pending := s.usageLocked(parts, s.keep())
 	if free, total := s.Faults.DiskSpace(s.dir); total > 0 {
 		return spare + min(s.limit-used, free-pending-min(total/20, maxReserve))
 	}
@@ -181,7 +204,7 @@ func (s *Store) release(files []File) {
 	}
 }
 
-// keep returns the hashes of the files that are in use.
+// keep returns the hashes of the files that are in use, besides the pinned ones.
 func (s *Store) keep() map[string]bool {
 	ids := make([]string, 0, len(s.open))
 	for id := range s.open {
@@ -190,7 +213,7 @@ func (s *Store) keep() map[string]bool {
 	if s.inUse != nil {
 		ids = append(ids, s.inUse()...)
 	}
-	keep := maps.Clone(s.pins)
+	keep := map[string]bool{}
 	for hash := range s.held {
 		keep[hash] = true
 	}
@@ -207,34 +230,32 @@ func (s *Store) keep() map[string]bool {
 	return keep
 }
 
-// all lists what the store has.
-func (s *Store) all() (all []storedFile, err error) {
-	for _, sub := range []string{"files", "parts"} {
-		entries, err := os.ReadDir(s.path(sub, ""))
+// stored lists "files" or "parts".
+func (s *Store) stored(sub string) (all []storedFile, err error) {
+	entries, err := os.ReadDir(s.path(sub, ""))
+	if err != nil {
+		return nil, err
+	}
+	for _, e := range entries {
+		info, err := e.Info()
+		if errors.Is(err, fs.ErrNotExist) {
+			continue // finished meanwhile
+		}
 		if err != nil {
 			return nil, err
 		}
-		for _, e := range entries {
-			info, err := e.Info()
-			if errors.Is(err, fs.ErrNotExist) {
-				continue // finished meanwhile
-			}
-			if err != nil {
-				return nil, err
-			}
-			all = append(all, storedFile{sub: sub, name: e.Name(), size: info.Size(), used: info.ModTime()})
-		}
+		all = append(all, storedFile{sub: sub, name: e.Name(), size: info.Size(), used: info.ModTime()})
 	}
 	return all, nil
 }
 
 // Used returns the number of bytes that the store takes on the disk.
-func (s *Store) Used() (bytes int64) {
-	all, _ := s.all() // without the files that cannot be read
-	for _, k := range all {
-		bytes += k.size
-	}
-	return bytes
+func (s *Store) Used() int64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	parts, _ := s.stored("parts") // without the files that cannot be read
+	used, _, _ := s.usageLocked(parts, nil)
+	return used
 }
 
 func (s *Store) full(need int64, inUse int) error {

@@ -108,11 +108,8 @@ func (s *Store) remove(files []File) (err error) {
 	defer s.mu.Unlock()
 	keep := s.keep()
 	for _, f := range files {
-		if keep[f.SHA256] {
-			continue
-		}
-		if e := os.Remove(s.path("files", f.SHA256)); !errors.Is(e, os.ErrNotExist) {
-			err = errors.Join(err, e)
+		if !keep[f.SHA256] && !s.pins[f.SHA256] {
+			err = errors.Join(err, s.deleteLocked("files", f.SHA256))
 		}
 	}
 	return err

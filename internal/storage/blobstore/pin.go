@@ -18,13 +18,16 @@ func (s *Store) Pin(f File) error {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if s.HasFile(f) { // an operator may have copied it here
+		s.set(f.SHA256, f.Size)
+	}
 	if s.pins[f.SHA256] {
 		return nil
 	}
 	if err := errors.Join(os.WriteFile(s.path("pins", f.SHA256), nil, 0o600), atomicfile.SyncDir(s.path("pins", ""))); err != nil {
 		return fmt.Errorf("%w: %w", ErrFull, err)
 	}
-	s.pins[f.SHA256] = true
+	s.pin(f.SHA256)
 	return nil
 }
 
@@ -35,10 +38,17 @@ func (s *Store) Pinned() []string {
 	return slices.Collect(maps.Keys(s.pins))
 }
 
+// Keeps reports whether a file is pinned and has arrived. It does not look at the disk; HasFile does.
+func (s *Store) Keeps(f File) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.pins[f.SHA256] && s.sizes[f.SHA256] == f.Size
+}
+
 // Unpin deletes a pinned file, unless an upload in use has the same content.
 func (s *Store) Unpin(hash string) error {
 	s.mu.Lock()
-	delete(s.pins, hash)
+	s.unpin(hash)
 	s.mu.Unlock()
 	return errors.Join(s.remove([]File{{SHA256: hash}}), os.Remove(s.path("pins", hash)))
 }
@@ -46,7 +56,7 @@ func (s *Store) Unpin(hash string) error {
 func (s *Store) readPins() error {
 	entries, err := os.ReadDir(s.path("pins", ""))
 	for _, e := range entries {
-		s.pins[e.Name()] = true
+		s.pin(e.Name())
 	}
 	return err
 }

@@ -83,7 +83,11 @@ func (s *Store) link(ctx context.Context, f File, path string) error {
 		return err
 	}
 	if err = errors.Join(file.Sync(), file.Close()); err == nil {
-		err = os.Link(path, s.path("files", f.SHA256))
+		s.mu.Lock()
+		if err = os.Link(path, s.path("files", f.SHA256)); err == nil {
+			s.set(f.SHA256, f.Size)
+		}
+		s.mu.Unlock()
 	}
 	if err == nil {
 		err = s.verify(ctx, f)

@@ -69,8 +69,8 @@ type Store struct {
 	proofs    proofs
 	sums      checksums
 
-	mu       sync.Mutex         // guards what follows, and which files are whole
-	pins     map[string]bool    // by hash
+	mu sync.Mutex // guards what follows, and which files are whole
+	ledger
 	reserved map[string]int64   // hash of a part -> the size of its file, so that concurrent transfers fit together
 	held     map[string]int     // hash -> the number of calls of Hold
 	open     map[string]int     // id -> the number of trees
@@ -88,12 +88,13 @@ type writer struct {
 // ids of lists whose files must be kept; it may be nil.
 func NewStore(dir string, limit int64, inUse func() []string) (*Store, error) {
 	s := &Store{dir: dir, limit: cmp.Or(max(limit, 0), DefaultLimit), noUploads: limit < 0, inUse: inUse, hash: hashFile,
-		pins: map[string]bool{}, reserved: map[string]int64{}, held: map[string]int{}, open: map[string]int{}, writers: map[string]*writer{}}
+		ledger: ledger{pins: map[string]bool{}}, reserved: map[string]int64{}, held: map[string]int{}, open: map[string]int{}, writers: map[string]*writer{}}
 	err := os.RemoveAll(s.path("trees", "")) // of a process that was killed
 	for _, sub := range []string{"files", "parts", "pins", "senders", "trees"} {
 		err = errors.Join(err, os.MkdirAll(s.path(sub, ""), 0o700))
 	}
-	if err = errors.Join(err, s.readPins(), atomicfile.SyncDir(dir)); err != nil {
+	_, uncounted := s.recount()
+	if err = errors.Join(err, uncounted, s.readPins(), atomicfile.SyncDir(dir)); err != nil {
 		return nil, fmt.Errorf("blob store: %w", err)
 	}
 	return s, nil
@@ -242,7 +243,9 @@ func (s *Store) finish(ctx context.Context, f File, running *checker) error {
 	if err == nil {
 		_ = os.Chtimes(part, time.Time{}, time.Now()) // a file server's clock may differ from that of later uses
 		s.mu.Lock()
-		err = atomicfile.Rename(part, s.path("files", f.SHA256))
+		if err = atomicfile.Rename(part, s.path("files", f.SHA256)); err == nil {
+			s.set(f.SHA256, f.Size)
+		}
 		s.mu.Unlock()
 	}
 	if errors.Is(err, fs.ErrNotExist) { // removed to make room for others

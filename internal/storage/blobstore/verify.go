@@ -79,7 +79,7 @@ func (s *Store) discard(f File, damaged fs.FileInfo) {
 	s.mu.Lock()
 	path := s.path("files", f.SHA256)
 	now, err := os.Stat(path)
-	removed := err == nil && os.SameFile(now, damaged) && os.Remove(path) == nil
+	removed := err == nil && os.SameFile(now, damaged) && s.deleteLocked("files", f.SHA256) == nil
 	s.mu.Unlock()
 	if removed && s.OnDamage != nil {
 		s.OnDamage(f)
@@ -114,7 +114,7 @@ func (s *Store) verify(ctx context.Context, files ...File) error {
 // Scrub verifies the SHA-256 of every file, to find damage while other machines still have good copies. It
 // reads for about 2 % of the time.
 func (s *Store) Scrub(ctx context.Context) error {
-	all, err := s.all()
+	all, err := s.recount()
 	err = cmp.Or(err, s.forgetSenders())
 	for _, k := range all {
 		began := time.Now()
