@@ -20,8 +20,11 @@ const (
 	leaseTime = time.Hour
 	// maxLeases is the number of such files per job, so that failing commits cannot fill the store.
 	maxLeases = 4
-	// copyArchivedEvery is copyEvery for the models of archived jobs, which may be many.
-	copyArchivedEvery = time.Minute
+	// inspectEvery is the time between two looks at the files of all jobs on the disk. In between, only those of
+	// recent jobs are repaired, and only if the store knows that it lacks them.
+	inspectEvery = time.Minute
+	// collectPerJob stretches the pause between two collections, which look at every job, to many times their cost.
+	collectPerJob = 250 * time.Microsecond
 	// scrubEvery is the time between two verifications of the whole store; scrubFirst precedes the first.
 	scrubEvery, scrubFirst = 24 * time.Hour, 10 * time.Minute
 )
@@ -86,18 +89,12 @@ func (o *outputs) pin(job string, f blobstore.File) error {
 func (o *outputs) run(ctx context.Context) {
 	var loops sync.WaitGroup
 	defer loops.Wait()
-	for every, jobs := range map[time.Duration]func() []*cluster.Job{copyEvery: o.c.fsm.jobs, copyArchivedEvery: o.c.fsm.archived} {
-		loops.Go(func() {
-			var retries map[cluster.Blob]backoffState
-			for ctxtime.Sleep(ctx, every) == nil {
-				if o.c.current() {
-					retries = o.repair(ctx, jobs(), retries)
-				}
-			}
-		})
-	}
+	loops.Go(func() { o.keepRepaired(ctx, copyEvery, o.c.fsm.jobs, o.store.Keeps) })
 	loops.Go(func() {
-		for ctxtime.Sleep(ctx, copyEvery) == nil {
+		o.keepRepaired(ctx, inspectEvery, o.c.fsm.allJobs, func(f blobstore.File) bool { return o.store.Keeps(f) && o.store.HasFile(f) })
+	})
+	loops.Go(func() {
+		for ctxtime.Sleep(ctx, max(copyEvery, time.Duration(len(o.c.fsm.archived()))*collectPerJob)) == nil {
 			if o.c.current() {
 				o.collect()
 			}
@@ -116,17 +113,24 @@ func (c *Coordinator) current() bool {
 	return c.leaderAddress() != "" && committed > 0 && c.raft.AppliedIndex() >= committed && c.raft.WriteError() == nil
 }
 
-// repair fetches the files of some jobs that this node lacks. It takes and returns the backoffs of those that fail.
-func (o *outputs) repair(ctx context.Context, jobs []*cluster.Job, before map[cluster.Blob]backoffState) map[cluster.Blob]backoffState {
-	retries, pinned := map[cluster.Blob]backoffState{}, map[string]bool{}
-	for _, hash := range o.store.Pinned() {
-		pinned[hash] = true
+// keepRepaired calls repair regularly until ctx ends.
+func (o *outputs) keepRepaired(ctx context.Context, every time.Duration, jobs func() []*cluster.Job, has func(blobstore.File) bool) {
+	var retries map[cluster.Blob]backoffState
+	for ctxtime.Sleep(ctx, every) == nil {
+		if o.c.current() {
+			retries = o.repair(ctx, jobs(), has, retries)
+		}
 	}
+}
+
+// repair fetches the files of some jobs that this node lacks. It takes and returns the backoffs of those that fail.
+func (o *outputs) repair(ctx context.Context, jobs []*cluster.Job, has func(blobstore.File) bool, before map[cluster.Blob]backoffState) map[cluster.Blob]backoffState {
+	retries := map[cluster.Blob]backoffState{}
 	for _, j := range slices.Backward(jobs) {
 		for _, b := range j.Blobs() {
 			last := before[b]
 			switch {
-			case pinned[b.SHA256] && o.store.HasFile(blobstore.File(b)):
+			case has(blobstore.File(b)):
 			case !last.due():
 				retries[b] = last
 			default:

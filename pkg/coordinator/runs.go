@@ -19,6 +19,9 @@ import (
 // recordEvery is the time between two searches for new jobs to record.
 const recordEvery = time.Second
 
+// pruneAfter is the number of runs that are recorded between two deletions of old ones, which look at every run.
+const pruneAfter = 100
+
 // runsDir is the folder in the data directory for the measurements of jobs.
 const runsDir = "runs"
 
@@ -30,6 +33,8 @@ type records struct {
 	index *runs.Index // lists them on the web UI
 
 	trials map[string]*trialLabels // by search; only run uses it
+	// complete has the jobs that had ended when their runs were found complete; only run uses it.
+	complete map[*cluster.Job]bool
 
 	mu   sync.Mutex      // guards busy
 	busy map[string]bool // jobs that are being recorded
@@ -46,25 +51,44 @@ func newRecords(c *Coordinator) *records {
 func (r *records) run(ctx context.Context) {
 	defer r.following.Wait()
 	r.following.Go(func() { _, _ = r.index.List() }) // so that the web UI opens quickly the first time
-	for ctxtime.Sleep(ctx, recordEvery) == nil {
-		for _, j := range r.c.fsm.jobs() {
-			if r.begin(j) {
-				r.following.Go(func() { r.follow(ctx, j.ID) })
-			}
+	for unpruned := pruneAfter; ctxtime.Sleep(ctx, recordEvery) == nil; {
+		if unpruned += r.beginAll(ctx); unpruned > pruneAfter {
+			unpruned = 0
+			r.prune()
 		}
 		r.labelTrials()
 	}
 }
 
-// begin reports whether the caller must start to record a job, and marks it as being recorded.
-func (r *records) begin(j *cluster.Job) bool {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.busy[j.ID] || j.Phase.Ended() && r.store.Has(j.ID) {
-		return false
+// beginAll starts to record the jobs that need it, and returns their number.
+func (r *records) beginAll(ctx context.Context) (begun int) {
+	jobs := r.c.fsm.jobs()
+	complete := make(map[*cluster.Job]bool, len(jobs))
+	for _, j := range jobs {
+		switch {
+		case r.recording(j.ID):
+		case r.complete[j] || j.Phase.Ended() && r.store.Has(j.ID):
+			complete[j] = true
+		default:
+			r.mu.Lock()
+			r.busy[j.ID] = true
+			r.mu.Unlock()
+			r.following.Go(func() { r.follow(ctx, j.ID) })
+			begun++
+		}
 	}
-	r.busy[j.ID] = true
-	return true
+	r.complete = complete
+	return begun
+}
+
+// prune deletes the runs beyond KeepRuns, except those of jobs that are not archived, which would be recorded again.
+func (r *records) prune() {
+	if err := r.index.Prune(r.c.conf.KeepRuns, func(id string) bool {
+		j, err := r.c.fsm.job(id)
+		return err == nil && !j.Archived
+	}); err != nil {
+		r.c.log.Warn("could not delete the measurements of old jobs", zap.Error(err))
+	}
 }
 
 // follow records a job until it has ended.
@@ -77,10 +101,6 @@ func (r *records) follow(ctx context.Context, id string) {
 	run, err := r.store.Continue(id)
 	if err == nil {
 		err = errors.Join(r.copy(ctx, run), r.describe(ctx, run), run.Close(r.events(id), ""))
-	}
-	if err == nil {
-		// The run of a job that is not archived would be recorded again.
-		err = r.store.Prune(r.c.conf.KeepRuns, func(id string) bool { j, err := r.c.fsm.job(id); return err == nil && !j.Archived })
 	}
 	if err != nil && ctx.Err() == nil {
 		r.c.log.Warn("could not keep the measurements of a job", zap.String("job", id), zap.Error(err))

@@ -100,6 +100,18 @@ func (x *Index) List() (Listing, error) {
 	return x.listing(all, len(all)), nil
 }
 
+// Prune deletes the oldest runs that have ended, until at most the given number is left. It keeps
+// those in use.
+func (x *Index) Prune(limit int, used func(id string) bool) error {
+	all, err := x.List()
+	for i := len(all.Rows) - 1; i >= limit; i-- {
+		if r := all.Rows[i]; r.Ended && !used(r.ID) {
+			err = errors.Join(err, x.store.Delete(r.ID))
+		}
+	}
+	return err
+}
+
 // forget leaves out the runs that are known but have no file any more.
 func (x *Index) forget(files []file) {
 	if len(x.known) <= len(files) {

@@ -144,7 +144,7 @@ func TestIndexForgets(t *testing.T) {
 	s := Store{t.TempDir()}
 	many(t, s, maxUnsaved+10)
 	states(t, s)
-	if err := s.Prune(3, func(string) bool { return false }); err != nil {
+	if err := NewIndex(s).Prune(3, func(string) bool { return false }); err != nil {
 		t.Fatal(err)
 	}
 	if got, rows := states(t, s), len(NewIndex(s).known); got["succeeded"] != 3 || rows != 3 {

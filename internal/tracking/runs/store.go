@@ -153,22 +153,6 @@ func (s Store) Has(id string) bool {
 	return err == nil && r.Ended() && r.Job.State != interrupted
 }
 
-// Prune deletes the oldest runs that have ended, until at most the given number is left. It keeps
-// those in use.
-func (s Store) Prune(limit int, used func(id string) bool) error {
-	entries, err := os.ReadDir(s.Dir)
-	if err != nil || len(entries) <= limit {
-		return err
-	}
-	all, err := NewIndex(s).List()
-	for i := len(all.Rows) - 1; i >= limit; i-- {
-		if r := all.Rows[i]; r.Ended && !used(r.ID) {
-			err = errors.Join(err, s.Delete(r.ID))
-		}
-	}
-	return err
-}
-
 // Delete removes a run.
 func (s Store) Delete(id string) error {
 	if _, err := s.read(id); err != nil {
