@@ -57,7 +57,7 @@ type Study struct {
 	data           map[string]string // what Digests returned at the start
 	storedParallel int               // the Parallel of the study in File; 0 if there is none
 
-	mu      sync.Mutex // guards what follows
+	mu      mutex      // guards what follows
 	changed *sync.Cond // of mu: a trial changed
 	report  Report
 	cancel  map[int]context.CancelCauseFunc // of running trials

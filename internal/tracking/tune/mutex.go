@@ -1,0 +1,19 @@
+package tune
+
+import "sync"
+
+// mutex is a lock that may be held while waiting for the network, as a study does when it commits a trial. Unlike
+// with sync.Mutex, the fake time of testing/synctest passes while a goroutine waits for it.
+type mutex struct {
+	once sync.Once
+	held chan struct{}
+}
+
+// Lock implements sync.Locker.
+func (m *mutex) Lock() {
+	m.once.Do(func() { m.held = make(chan struct{}, 1) })
+	m.held <- struct{}{}
+}
+
+// Unlock implements sync.Locker.
+func (m *mutex) Unlock() { <-m.held }
