@@ -3,7 +3,6 @@ package cluster
 import (
 	"cmp"
 	"fmt"
-	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -58,7 +57,23 @@ func finalResults(history []EpochResult) []EpochResult {
 }
 
 // Recent returns the jobs that are not archived, oldest first. They include all that have not succeeded.
-func (s *State) Recent() []*Job { return slices.SortedFunc(maps.Values(s.jobs), byNumber) }
+func (s *State) Recent() []*Job { return slices.Clone(s.recent) }
+
+func (s *State) putRecent(j *Job) {
+	s.jobs[j.ID] = j
+	if i, found := slices.BinarySearchFunc(s.recent, j, byNumber); found {
+		s.recent[i] = j
+	} else {
+		s.recent = slices.Insert(s.recent, i, j)
+	}
+}
+
+func (s *State) dropRecent(j *Job) {
+	delete(s.jobs, j.ID)
+	if i, found := slices.BinarySearchFunc(s.recent, j, byNumber); found {
+		s.recent = slices.Delete(s.recent, i, i+1)
+	}
+}
 
 // Archived returns the archived jobs, oldest first. The caller must not change the slice.
 func (s *State) Archived() []*Job { return slices.Clip(s.archive) }

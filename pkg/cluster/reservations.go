@@ -22,12 +22,12 @@ func (j *Job) reservations(f func(worker string)) {
 // put adds a job, or replaces the one with its id.
 func (s *State) put(j *Job) {
 	if j.Archived {
-		delete(s.jobs, j.ID)
+		s.dropRecent(j)
 		s.rearchive(j, j)
 		return
 	}
 	old := s.jobs[j.ID]
-	s.jobs[j.ID] = j
+	s.putRecent(j)
 	if old != nil && old.Phase == j.Phase && same(old.Members, j.Members) && same(old.Invited, j.Invited) {
 		return
 	}

@@ -16,10 +16,12 @@ import (
 func (p *planner) retain(keep time.Duration) {
 	var models, expendable []*Job
 	for _, j := range p.jobs {
-		listed := p.state.searches[j.Search] != nil // then it expires with its search
+		listed := j.Search != "" && p.state.searches[j.Search] != nil // then it expires with its search
 		switch {
-		case !j.Phase.Ended() || p.state.searching(j) || !listed && p.expire(&Delete{Job: j.ID}, j.EndedAfter, keep):
-		case j.Phase != Succeeded || p.state.losing(j):
+		case !j.Phase.Ended() || listed && p.state.searching(j):
+		case !listed && p.expired(j.EndedAfter, keep):
+			p.expire(&Delete{Job: j.ID}, j.EndedAfter, keep)
+		case j.Phase != Succeeded || listed && p.state.losing(j):
 			expendable = append(expendable, j)
 		case !listed:
 			models = append(models, j)

@@ -52,13 +52,10 @@ func (s *State) Snapshot() ([]byte, error) {
 // Clone returns a copy that commands applied to s later do not change. It costs
 // one pointer per recent job, dataset, search and reserved worker.
 func (s *State) Clone() *State {
-	c := &State{jobs: make(map[string]*Job, len(s.jobs)), last: s.last, mark: s.mark, deleted: s.deleted, limits: s.limits, data: maps.Clone(s.data), passed: s.passed}
+	c := &State{jobs: maps.Clone(s.jobs), recent: s.Recent(), last: s.last, mark: s.mark, deleted: s.deleted, limits: s.limits, data: maps.Clone(s.data), passed: s.passed}
 	c.faulty, c.revoked, c.searches, c.reserved = s.faulty, s.revoked, maps.Clone(s.searches), maps.Clone(s.reserved)
 	c.tokens, c.joined, c.identities = s.tokens, s.joined, s.identities
 	c.archive, c.drained = s.Archived(), s.drained
-	for id, j := range s.jobs {
-		c.jobs[id] = j
-	}
 	return c
 }
 

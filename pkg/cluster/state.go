@@ -197,6 +197,7 @@ func (j *Job) maxMembers() int { return min(j.MaxWorkers, j.Lanes) }
 // Apply.
 type State struct {
 	jobs    map[string]*Job // those that are not archived
+	recent  []*Job          // the same, by Number
 	archive []*Job          // the others, by Number
 	drained map[string]bool // see Drain; never changed, only replaced
 	// reserved maps workers to the id of the job that has reserved them; put derives it from the jobs.
@@ -267,7 +268,7 @@ func (s *State) Deleted() []string { return s.deleted }
 
 // forget drops an ended job.
 func (s *State) forget(j *Job) {
-	if delete(s.jobs, j.ID); j.Archived {
+	if s.dropRecent(j); j.Archived {
 		s.rearchive(j)
 	}
 	s.discard(j.Key)

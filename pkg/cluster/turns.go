@@ -112,7 +112,16 @@ func (p *planner) waitingTimes() (open []*Job) {
 		priority int
 	}
 	served, waits := map[queue]time.Time{}, map[queue]bool{}
+	oldest := p.now
 	for _, j := range p.jobs {
+		if !j.Phase.Ended() && j.SubmittedAt.Before(oldest) {
+			oldest = j.SubmittedAt
+		}
+	}
+	for _, j := range p.jobs {
+		if j.Phase.Ended() && j.EndedAt.Before(oldest) { // most jobs; none that waits has waited for it
+			continue
+		}
 		q := queue{j.Owner, min(j.Priority, p.state.maxPriority(j.Owner))}
 		last := latest(j.Turn.Ended, j.Turn.Began)
 		switch {
