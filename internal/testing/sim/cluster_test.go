@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"maps"
 	"os"
 	"path/filepath"
@@ -21,6 +22,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/cost"
 	machines "github.com/lockstep-ml/lockstep/internal/base/machine"
 	"github.com/lockstep-ml/lockstep/internal/testing/simnet"
+	"github.com/lockstep-ml/lockstep/internal/transport/join"
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 	"github.com/lockstep-ml/lockstep/pkg/client"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator"
@@ -38,6 +40,10 @@ type site struct {
 	window  int           // of TCP, in bytes; 0 means that of simnet
 	nat     []string      // the workers that accept no connections
 	cache   string        // a cache of prepared datasets that all machines read; "" means that workers fetch their shards
+	slice   time.Duration // --time-slice; 0 means the default
+	store   int64         // the first limit of the coordinators' blob stores; 0 is the default
+	// authority, if not empty, is the folder of the authority. The cluster then uses TLS, and workers need an identity.
+	authority string
 	// equip, if not nil, changes each worker's machine before its first start.
 	equip func(*machine)
 }
@@ -73,6 +79,7 @@ type machine struct {
 	memory int64         // bytes; 0 means those of the real machine
 	store  int64         // the limit of the blob store; 0 is the default
 	budget int64         // --cache-size of a worker, in bytes; 0 is the default
+	size   int64         // the bytes of a worker's disk; 0 means those of the real one
 	busy   atomic.Int64  // nanoseconds of computing
 	hung   atomic.Bool   // computing stands still, while the rest of the process runs
 	nan    atomic.Uint32 // if not 0, the bits of a result
@@ -99,6 +106,7 @@ func newCluster(t *testing.T, log *zap.Logger, dir string, s site) *cluster {
 		if c.spare = c.add(fmt.Sprint("c", i+1), fmt.Sprint("10.0.1.", i+1)); i < s.coordinators {
 			c.peers[c.spare.id] = c.spare.address
 		}
+		c.spare.store = s.store
 	}
 	c.spare.out = true
 	c.restartAll()
@@ -160,8 +168,8 @@ func (c *cluster) coordinator(m *machine, p *process) func(context.Context) erro
 	peers[m.id] = m.address
 	conf := coordinator.Config{
 		ID: m.id, Listener: p.port.Listen(m.address), Peers: peers, Join: m == c.spare, DataDir: filepath.Join(m.disk, "data"),
-		Security: secure.Config{Insecure: true, Dialer: p.port}, SentData: m.store, Log: c.log, Kinds: kinds(m, p), WorkerTTL: c.ttl,
-		ImageCache: c.cache, SharedCache: c.cache != "",
+		Security: secure.Config{Insecure: c.authority == "", Dialer: p.port}, SentData: m.store, Log: c.log, Kinds: kinds(m, p), WorkerTTL: c.ttl,
+		ImageCache: c.cache, SharedCache: c.cache != "", Authority: c.authority, TimeSlice: c.slice,
 		Faults: machines.Faults{
 			Full:  m.full.Load,
 			Clock: func() time.Duration { return time.Duration(m.ahead.Load()) },
@@ -176,6 +184,12 @@ func (c *cluster) workerOn(m *machine, p *process) func(context.Context) error {
 		ID: m.id, Labels: m.labels, Listen: m.address, Advertise: m.advertise, Listener: p.port.Listen(m.address), DataDir: filepath.Join(m.disk, "data"), Threads: 1, ImageCache: c.cache, CacheSize: m.budget,
 		Audit: filepath.Join(m.disk, "audit"), Secure: secure.Config{Insecure: true, Dialer: p.port}, Log: c.log.Named(m.id), Kinds: kinds(m, p),
 		Faults: machines.Faults{Full: m.full.Load, Disk: m.writeTime, Memory: func() int64 { return m.memory }, Speed: m.speed},
+	}
+	if c.authority != "" {
+		conf.Secure, conf.Audit = join.Files(join.NodeDir(conf.DataDir), secure.Config{Dialer: p.port}), ""
+	}
+	if m.size > 0 {
+		conf.Faults.Space = func() (free, total int64) { return max(m.size-bytesBelow(conf.DataDir), 0), m.size }
 	}
 	for _, other := range c.machines {
 		if !other.worker && !other.out {
@@ -265,4 +279,15 @@ func state(address string, options []grpc.DialOption) string {
 		return err.Error()
 	}
 	return fmt.Sprintf("sha256 %s after entry %d", s.Sha256, s.Applied)
+}
+
+// bytesBelow returns the size of all files below a folder, which may change meanwhile.
+func bytesBelow(dir string) (bytes int64) {
+	_ = filepath.Walk(dir, func(_ string, info fs.FileInfo, err error) error {
+		if err == nil && info.Mode().IsRegular() {
+			bytes += info.Size()
+		}
+		return nil
+	})
+	return bytes
 }

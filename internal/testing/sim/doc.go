@@ -26,6 +26,13 @@
 // the election timeouts of Raft. Repeat a seed, with -count 100, if it does not fail at once.
 // make simulate gives each process a single core, which is faster; go test uses all for one.
 //
+// # A year
+//
+// TestYear runs three coordinators and four workers with TLS for 372 days: bursts of jobs and searches of four users, with
+// crashes, renewals, small disks and a store that fills up. In between the cluster is switched off. No model may be lost,
+// no job may wait long, and only the archive may grow. Jobs are archived from about -jobs 1500 on. A job costs a tenth of a
+// second of CPU time, so TestYear in pkg/cluster has the year of 20,000 jobs, with the scheduler and the state alone.
+//
 // # What is simulated
 //
 // The network (simnet) stands in for TCP: bytes arrive in order and late, and while a link is cut they are
