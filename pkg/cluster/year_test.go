@@ -71,9 +71,10 @@ func (y *year) reboot() {
 	if err != nil {
 		y.t.Fatal(err)
 	}
-	const maxRecent = 2*MaxEnded + MaxEndedSearches
+	// Besides those that are retained, some jobs have just ended, or belong to a search that has not.
+	const maxRecent = 2*MaxEnded + MaxEndedSearches + 100
 	recent, archived := len(y.jobs)-len(y.open), len(y.archive)
-	if limit := 8000*(maxRecent+len(y.open)) + 2000*archived; recent > maxRecent+10 || len(text) > limit || len(y.deleted) > maxDeleted {
+	if limit := 8000*(maxRecent+len(y.open)) + 2000*archived; recent > maxRecent || len(text) > limit || len(y.deleted) > maxDeleted {
 		y.t.Errorf("the snapshot has %d bytes, want at most %d; %d recent jobs have ended", len(text), limit, recent)
 	}
 	y.t.Logf("the snapshot has %d bytes, for %d recent and %d archived jobs", len(text), len(y.jobs), archived)

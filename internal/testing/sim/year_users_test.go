@@ -46,6 +46,7 @@ func (l *lab) work(burst int, long []string) {
 	defer all.Wait()
 	for _, id := range long {
 		all.Go(func() { l.followLong(id) })
+		l.await([]string{id}, "its workers", func(j *pb.Job) bool { return j.State == pb.JobState_JOB_STATE_RUNNING })
 	}
 	for _, u := range slices.Repeat(l.users, terminals) {
 		all.Go(func() {
@@ -58,12 +59,29 @@ func (l *lab) work(burst int, long []string) {
 			}
 		})
 	}
+	if len(long) > 0 { // they have all workers, so the short jobs cannot start otherwise
+		l.await(long, "a suspension", suspended)
+	}
 	time.Sleep(200*time.Millisecond + time.Duration(burst)*37*time.Millisecond)
 	l.crash(burst)
 	for l.busy(burst) {
 		l.checkWorkers(workerBudget * 3 / 2) // files in use may exceed it
 		time.Sleep(time.Second)
 	}
+}
+
+func suspended(j *pb.Job) bool { return strings.HasPrefix(j.GetReason(), "suspended") }
+
+// await returns as soon as one of some jobs meets a condition.
+func (l *lab) await(ids []string, what string, holds func(*pb.Job) bool) {
+	for began := time.Now(); time.Since(began) < patience; time.Sleep(100 * time.Millisecond) {
+		for _, id := range ids {
+			if job, err := l.admin.Job(l.t.Context(), id); err == nil && holds(job) {
+				return
+			}
+		}
+	}
+	l.t.Errorf("%v waited in vain for %s", ids, what)
 }
 
 // next returns the number of the next job, or 0 if the burst has had its jobs.
@@ -207,7 +225,7 @@ func (l *lab) follow(ctx context.Context, u *user, id string, want pb.JobState) 
 		if job.GetState() == pb.JobState_JOB_STATE_RUNNING {
 			since = time.Now()
 		}
-		if strings.HasPrefix(r.Job.Reason, "suspended") && !strings.HasPrefix(job.GetReason(), "suspended") {
+		if suspended(r.Job) && !suspended(job) {
 			l.count("suspensions", 1)
 		}
 		job, longest = r.Job, max(longest, time.Since(since))
