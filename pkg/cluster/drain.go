@@ -93,6 +93,13 @@ func labelsText(set string) string {
 	return "the label " + set
 }
 
+func waitingForWorkers(j *Job) string {
+	if j.Labels == "" {
+		return "waiting for workers"
+	}
+	return "waiting for workers with " + labelsText(j.Labels)
+}
+
 // unsuitable says why too few of the workers that are alive may train j, or returns "" if enough may.
 func (p *planner) unsuitable(j *Job) string {
 	if j.Labels == "" && len(p.state.drained) == 0 || p.suitable(j) >= j.MinWorkers {
@@ -102,10 +109,10 @@ func (p *planner) unsuitable(j *Job) string {
 	drained, _ := split(labelled, func(w Worker) bool { return p.state.drained[w.ID] })
 	switch {
 	case len(labelled) < j.MinWorkers && j.Labels != "":
-		return fmt.Sprintf("waiting for workers with %s: %d needed, %d alive; start workers with --labels %s", labelsText(j.Labels), j.MinWorkers, len(labelled), j.Labels)
+		return fmt.Sprintf("%s: %d needed, %d alive; start workers with --labels %s", waitingForWorkers(j), j.MinWorkers, len(labelled), j.Labels)
 	case len(drained) > 0:
-		return fmt.Sprintf("waiting for workers: %d needed, %d in service; drained: %s; an administrator can return them (lockstep cluster undrain)",
-			j.MinWorkers, len(labelled)-len(drained), names(drained))
+		return fmt.Sprintf("%s: %d needed, %d in service; drained: %s; an administrator can return them (lockstep cluster undrain)",
+			waitingForWorkers(j), j.MinWorkers, len(labelled)-len(drained), names(drained))
 	}
 	return ""
 }

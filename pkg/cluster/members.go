@@ -56,7 +56,11 @@ func (p *planner) tooFew(j *Job, free int) string {
 	if free >= p.need(j) || p.need(j) > j.MinWorkers {
 		needed += " for the job's memory"
 	}
-	return fmt.Sprintf("waiting for workers: %s, %d free, %d alive", needed, free, len(p.alive)) + p.remedy(j) + p.excluded(j) + p.quarantineNote()
+	alive := len(p.alive)
+	if j.Labels != "" {
+		alive = p.suitable(j)
+	}
+	return fmt.Sprintf("%s: %s, %d free, %d alive", waitingForWorkers(j), needed, free, alive) + p.remedy(j) + p.excluded(j) + p.quarantineNote()
 }
 
 // missing says what j waits for if none of the workers that it may get has its state.

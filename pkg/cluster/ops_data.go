@@ -121,7 +121,7 @@ type AddData struct {
 	By    string `json:"by,omitempty"`
 	// Own refuses to add a version to a name that another user added first, with ErrOwner.
 	Own bool `json:"own,omitempty"`
-	// Labels, if not nil, replaces those of the dataset. Jobs that use it gain the new ones, and lose none.
+	// Labels, if not nil, replaces those of the dataset, also in the jobs that use it.
 	Labels *string `json:"labels,omitempty"`
 }
 
@@ -161,9 +161,9 @@ func (o *AddData) relabel(s *State) {
 	d := *s.data[o.Name]
 	d.Labels, s.data[o.Name] = *o.Labels, &d
 	for _, old := range s.Recent() {
-		if strings.HasPrefix(old.Data, o.Name+"@") && !labels.Contains(old.Labels, d.Labels) {
+		if strings.HasPrefix(old.Data, o.Name+"@") {
 			j := *old
-			j.Labels = labels.Union(j.Labels, d.Labels)
+			j.Labels = labels.Union(j.OwnLabels, d.Labels)
 			s.put(&j)
 		}
 	}

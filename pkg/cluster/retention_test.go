@@ -140,7 +140,7 @@ func TestFullStateRefusesJobs(t *testing.T) {
 	}
 }
 
-// Jobs gain the labels of their dataset, also later, and only its owner may change those.
+// Jobs have the labels of their dataset, also later, and only its owner may change those.
 func TestDatasetLabels(t *testing.T) {
 	h := newHistory(t)
 	ref := h.do(&AddData{Name: "d", Root: "1", By: "anna", Own: true, Labels: new("private")})
@@ -152,7 +152,7 @@ func TestDatasetLabels(t *testing.T) {
 		t.Errorf("the next version requires %q", h.DataLabels(next))
 	}
 	h.do(&AddData{Name: "d", Root: "2", By: "anna", Own: true, Labels: new("site=bern")})
-	if got := h.jobs[id].Labels; got != "big,private,site=bern" {
+	if got := h.jobs[id].Labels; got != "big,site=bern" {
 		t.Errorf("the job requires %q", got)
 	}
 }

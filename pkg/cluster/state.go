@@ -80,8 +80,9 @@ type Job struct {
 	// About describes the network and the data for users, as JSON; empty for jobs of earlier releases.
 	About []byte `json:"about,omitempty"`
 
-	// Labels lists those that its workers must have, separated by commas. It gains those that its dataset gains.
-	Labels string `json:"labels,omitempty"`
+	// Labels lists those that its workers must have, separated by commas: OwnLabels and those of its dataset.
+	Labels    string `json:"labels,omitempty"`
+	OwnLabels string `json:"own_labels,omitempty"`
 
 	Lanes         int   `json:"lanes"`
 	MinWorkers    int   `json:"min_workers"`

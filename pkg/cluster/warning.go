@@ -20,7 +20,9 @@ type Warning struct {
 // warn replaces or withdraws the warning with the worker and the topic of a note.
 func (j *Job) warn(c Command, o *Note) {
 	w := Warning{o.Worker, o.Topic, strings.ToValidUTF8(o.Message[:min(len(o.Message), maxMessage)], ""), o.Lasting}
-	if slices.Contains(j.Warnings, w) || j.Phase.Ended() || j.Member(w.Worker) == nil && w.Message != "" {
+	k := j.Handover()
+	involved := j.Member(w.Worker) != nil || k != nil && slices.Contains(k.Workers, w.Worker)
+	if slices.Contains(j.Warnings, w) || j.Phase.Ended() || !involved && w.Message != "" {
 		return // repeated in a new session
 	}
 	others := slices.DeleteFunc(slices.Clone(j.Warnings), func(v Warning) bool { return v.Worker == w.Worker && v.Topic == w.Topic })

@@ -8,7 +8,6 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/lockstep-ml/lockstep/internal/base/labels"
 	"github.com/lockstep-ml/lockstep/internal/intake"
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 	"github.com/lockstep-ml/lockstep/internal/storage/hub"
@@ -36,7 +35,7 @@ func (c *Coordinator) receiveNamed(ctx context.Context, r *pb.SubmitRequest, hea
 			return nil, err
 		}
 	}
-	op, err := c.receiveSent(ctx, pinned, labels.Union(head.Labels, c.fsm.clone().DataLabels(set.Ref)))
+	op, err := c.receiveSent(ctx, pinned, head.Labels, set.Ref)
 	if err != nil {
 		return nil, err
 	}

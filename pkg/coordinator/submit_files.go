@@ -8,6 +8,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/lockstep-ml/lockstep/internal/base/child"
+	"github.com/lockstep-ml/lockstep/internal/base/labels"
 	"github.com/lockstep-ml/lockstep/internal/intake"
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
@@ -37,7 +38,7 @@ func (c *Coordinator) receiveRead(ctx context.Context, r *pb.SubmitRequest, head
 	case head.Dataset != "":
 		return c.receiveNamed(ctx, r, head)
 	case blobstore.IsID(r.DataRoot):
-		return c.receiveSent(ctx, r, head.Labels)
+		return c.receiveSent(ctx, r, head.Labels, "")
 	}
 	return c.check(ctx, r, c.filesFor(userOf(ctx).Role), head.Labels)
 }
@@ -66,18 +67,24 @@ func (c *Coordinator) filesFor(role secure.Role) intake.Files {
 	return intake.Files{Local: true, Roots: c.conf.DataRoots, Private: private}
 }
 
-// receiveSent checks a job on files that were sent.
-func (c *Coordinator) receiveSent(ctx context.Context, r *pb.SubmitRequest, required string) (*cluster.Submit, error) {
+// receiveSent checks a job on files that were sent. It requires some labels, and may use the named dataset with a DataRef.
+func (c *Coordinator) receiveSent(ctx context.Context, r *pb.SubmitRequest, required, dataset string) (*cluster.Submit, error) {
 	if err := c.data.fetchOwn(ctx, r.DataRoot); err != nil {
 		return nil, err
 	}
+	copied, notes, err := c.copiedLabels(r.DataRoot, dataset)
+	if err != nil {
+		return nil, err
+	}
+	required = labels.Union(required, copied)
 	tree, err := c.data.store.Open(r.DataRoot)
 	if err != nil {
 		return nil, err
 	}
-	op, err := c.check(ctx, &pb.SubmitRequest{JobYaml: r.JobYaml, FileName: r.FileName, Overrides: r.Overrides, DataRoot: tree.Root}, intake.Files{Tree: tree.Dir()}, required)
+	op, err := c.check(ctx, &pb.SubmitRequest{JobYaml: r.JobYaml, FileName: r.FileName, Overrides: r.Overrides, DataRoot: tree.Root}, intake.Files{Tree: tree.Dir()},
+		labels.Union(required, c.fsm.clone().DataLabels(dataset)))
 	if err == nil {
-		op.DataRoot = r.DataRoot
+		op.DataRoot, op.Labels, op.Notes = r.DataRoot, required, append(op.Notes, notes...)
 	} else if !errors.Is(err, child.ErrStart) {
 		err = errors.New(tree.Local(err.Error()))
 	}

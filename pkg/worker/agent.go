@@ -101,6 +101,7 @@ func (a *agent) assign(ctx context.Context, want *pb.Assignment) {
 	if a.job == nil {
 		a.job = &assigned{id: want.JobId, unpin: a.use(want.JobId)}
 		a.throttle(want.JobId)
+		a.stores.forget(want.JobId) // the job has dropped the warning of a failed hand-over
 	} else {
 		a.job.stop()
 	}

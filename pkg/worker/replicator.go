@@ -100,7 +100,7 @@ func (r *replicator) pending(job string) bool {
 	return queued || r.busy == job
 }
 
-// forget drops the warning of a job whose files are gone.
+// forget drops the warning of a job without withdrawing it.
 func (r *replicator) forget(job string) {
 	if r != nil {
 		r.warning.forget(job)
@@ -191,7 +191,7 @@ func (r *replicator) report(job string, u upload, err error) {
 		log.Warn("could not delete the copies of a deleted job; the keys for --copy-checkpoints must allow it")
 	default:
 		log.Warn("could not copy a file")
-		r.warning.raise(job, fmt.Sprintf("could not copy the job's state to %s; training goes on, and the upload is retried: %v", r.destination, err))
+		r.warning.raise(job, fmt.Sprintf("could not copy the job's state to %s; the upload is retried: %v", r.destination, err))
 	}
 }
 

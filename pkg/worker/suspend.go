@@ -17,6 +17,7 @@ import (
 // suspend ends the generation and saves the state. If the disk fails, rank 0 sends it to the coordinators instead.
 func (a *agent) suspend(ctx context.Context, j *assigned) {
 	j.stop()
+	a.stores.forget(j.id) // the job drops its warnings, so the next failure must raise one again
 	if !j.unsaved() {
 		return
 	}

@@ -10,6 +10,8 @@ import (
 	"iter"
 	"os"
 	"path/filepath"
+	"strconv"
+	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/app/display"
 	"github.com/lockstep-ml/lockstep/internal/app/jobfile"
@@ -29,6 +31,7 @@ type Verification struct {
 	On       runner.Target
 	Sources  provenance.Sources
 	DataOnly bool            // only check the data and the base model
+	Labels   []string        // that the workers of a cluster must have
 	Observe  runner.Observer // may be nil
 }
 
@@ -129,8 +132,13 @@ func (v *Verification) retrain(ctx context.Context, j *prepare.Job, file *model.
 		if err := v.On.CountWorkers(ctx, spec, j.Root, j); err != nil {
 			return nil, err
 		}
+	} else if len(v.Labels) > 0 {
+		request.Overrides = []string{"workers.labels=" + strconv.Quote(strings.Join(v.Labels, ","))}
 	}
 	err = v.On.With(ctx, func(ctx context.Context, c *runner.Conn) error {
+		if err := v.checkLabels(ctx, c); err != nil {
+			return err
+		}
 		answer, err := c.Queue(ctx, spec, request)
 		if err != nil {
 			return err
@@ -150,6 +158,21 @@ func (v *Verification) retrain(ctx context.Context, j *prepare.Job, file *model.
 	}
 	defer again.Close() // read only: nothing can be lost
 	return file.Differences(again), nil
+}
+
+// checkLabels makes the user of a cluster whose workers have labels say which ones may get the data. A model does not
+// record what its job required.
+func (v *Verification) checkLabels(ctx context.Context, c *runner.Conn) error {
+	if !v.On.Remote || v.Labels != nil {
+		return nil
+	}
+	nodes, err := c.Nodes(ctx)
+	for _, w := range nodes.GetWorkers() {
+		if len(w.GetLabels()) > 0 {
+			return usererr.Usage(fmt.Errorf(`workers of this cluster have labels, and a model does not record which its data require: add --require %s, or --require "" for any worker`, w.GetLabels()[0]))
+		}
+	}
+	return err
 }
 
 // maxDifferences is the number of differences that an error lists.

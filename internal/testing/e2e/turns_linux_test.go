@@ -19,13 +19,16 @@ func TestSuspendedJob(t *testing.T) {
 	h := newHomes(t, 1)
 	h.serve("admin", "Ctrl-C", "up", "--listen", h.addresses[0], "--workers", "0")
 	const worker = "w1"
-	h.serve(worker, "session opened", "worker", "--id", worker, "--threads", "1", "--coordinators", h.addresses[0], "--data-dir", filepath.Join(h.dir, worker),
+	h.serve(worker, "session opened", "worker", "--id", worker, "--threads", "1", "--labels", "private", "--coordinators", h.addresses[0], "--data-dir", filepath.Join(h.dir, worker),
 		"--token", h.run("admin", "", "token", "create"))
 	for _, user := range []string{"anna", "ben"} {
 		h.run(user, "", "join", h.addresses[0], "--token", h.run("admin", "", "token", "create", "--user", user))
 	}
 	h.run("admin", "", "cluster", "limit", "--max-priority", "0")
 	h.run("ben", "may use at most 0", "submit", jobFile, "--set", "priority=1")
+	if out := h.says("admin", "cluster", "limit", "bne", "--max-jobs", "1"); !strings.Contains(out, `no user "bne"`) {
+		t.Errorf("a misspelt user:\n%s", out)
+	}
 	h.run("ben", "needs the role admin", "cluster", "drain", "w1")
 	h.run("admin", "", "cluster", "limit", "ben", "--max-priority", "1")
 	const length = "steps=1200"
@@ -51,6 +54,7 @@ func TestSuspendedJob(t *testing.T) {
 	if got, want := fmt.Sprintf("%x", sha256.Sum256([]byte(readFile(t, model)))), train(t, nil, "--set", length).WeightsSHA256; got != want {
 		t.Errorf("the cluster gives %s, train gives %s", got, want)
 	}
+	h.run("anna", "add --require private", "verify", model, "-c", "joined", "--data-root", "../../../examples/digits/data")
 	if log := h.run("anna", "", "logs", long); strings.Count(log, "its workers are free") != 3 {
 		t.Errorf("not suspended three times:\n%s", log)
 	}

@@ -23,7 +23,8 @@ func TestTurns(t *testing.T) {
 		play    func(*scenario)
 	}{
 		"three suspensions": {1, threeSuspensions}, "ring": {3, suspendedRing}, "lost member": {3, memberLostWhileSaving}, "lost leader": {2, leaderLostWhileSaving},
-		"drain": {2, drainedWorker}, "drain with a full disk": {2, drainedFullWorker}, "labels": {2, labelledWorker}, "full store": {1, fullStore},
+		"drain": {2, drainedWorker}, "drain with a full disk": {2, drainedFullWorker}, "drain into a full store": {2, drainedIntoFullStore},
+		"labels": {2, labelledWorker}, "full store": {1, fullStore},
 	} {
 		t.Run(name, func(t *testing.T) {
 			dir := folder(t)
@@ -147,6 +148,20 @@ func drainedFullWorker(s *scenario) {
 	s.drainAndLose(id)
 }
 
+// The job says why its checkpoint does not arrive, and continues elsewhere once it has.
+func drainedIntoFullStore(s *scenario) {
+	id := s.submit("workers.max=1")
+	s.fill(true, "c1", "c2", "c3")
+	s.warns(id, "no room")
+	s.check(s.client.Drain(s.t.Context(), "w1"))
+	s.until(id, "suspension", func(j *pb.Job) bool { return strings.HasPrefix(j.GetReason(), "suspended, waiting for w1") })
+	s.warns(id, "no room")
+	s.fill(false, "c1", "c2", "c3")
+	if j := s.delivers(id); len(j.GetWarnings()) > 0 || s.committed("w1")+s.committed("w2") != 15 {
+		s.t.Errorf("warnings %q; w1 has done %d steps, and w2 %d", j.GetWarnings(), s.committed("w1"), s.committed("w2"))
+	}
+}
+
 // A worker without the label of a dataset gets none of it, not even to examine the model when the other is gone.
 func labelledWorker(s *scenario) {
 	_, err := s.client.AddLabelledData(s.t.Context(), "patients", []string{"private"}, map[string]string{"train.csv": filepath.Join(s.dir, "train.csv")}, nil)
@@ -162,6 +177,8 @@ func labelledWorker(s *scenario) {
 	if d, err := s.client.Describe(s.t.Context(), id); err != nil || d.Problem == "" {
 		s.t.Errorf("examined: %v, %v", d, err)
 	}
+	copied := s.submit() // uploads the same file
+	s.until(copied, "the reason", func(j *pb.Job) bool { return strings.Contains(j.GetReason(), "--labels private") })
 	if bytes := s.cachedBytes("w1"); bytes > 100 {
 		s.t.Errorf("w1 has %d bytes", bytes)
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/connect"
 	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
 	"github.com/lockstep-ml/lockstep/pkg/client"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
 func newDrain() *cobra.Command {
@@ -48,33 +49,47 @@ checkpoints that only they had. Ctrl-C ends only the waiting.`,
 	return cmd
 }
 
+// awaitDrained waits until the workers are empty, unless one of them has failed to upload a checkpoint.
 func awaitDrained(ctx context.Context, c *client.Client, ids []string, info io.Writer) error {
 	for told := time.Now(); ; {
 		nodes, err := c.Nodes(ctx)
 		if err != nil {
 			return err
 		}
-		var busy []string
-		for _, w := range nodes.GetWorkers() {
-			switch {
-			case !w.GetDraining() || !slices.Contains(ids, w.GetId()):
-			case w.GetJobId() != "":
-				busy = append(busy, w.GetId()+" leaves "+w.GetJobId())
-			default:
-				busy = append(busy, w.GetId()+" uploads a checkpoint; `lockstep jobs` says if that fails")
-			}
-		}
+		busy := slices.DeleteFunc(nodes.GetWorkers(), func(w *pb.Worker) bool { return !w.GetDraining() || !slices.Contains(ids, w.GetId()) })
 		if len(busy) == 0 {
 			return nil
 		}
 		if time.Since(told) >= tellAgain {
 			told = time.Now()
-			fmt.Fprintln(info, "waiting:", strings.Join(busy, ", "))
+			if err := tellDraining(ctx, c, busy, info); err != nil {
+				return err
+			}
 		}
 		if err := ctxtime.Sleep(ctx, 200*time.Millisecond); err != nil {
 			return err
 		}
 	}
+}
+
+// tellDraining says what some workers still do, or returns the cause of a failed upload.
+func tellDraining(ctx context.Context, c *client.Client, busy []*pb.Worker, info io.Writer) error {
+	jobs, _, err := c.RecentJobs(ctx)
+	for _, w := range busy {
+		if w.GetJobId() != "" {
+			fmt.Fprintf(info, "waiting: %s leaves %s\n", w.GetId(), w.GetJobId())
+			continue
+		}
+		for _, j := range jobs {
+			for _, warning := range j.GetWarnings() {
+				if j.GetState() != pb.JobState_JOB_STATE_RUNNING && j.GetEndedAt() == nil && strings.HasPrefix(warning, "worker "+w.GetId()+": ") {
+					return fmt.Errorf("%s: %s\n%s gets no jobs, but switching it off would repeat steps of %[1]s; remove the cause, and run this command again", j.GetId(), warning, w.GetId())
+				}
+			}
+		}
+		fmt.Fprintf(info, "waiting: %s uploads a checkpoint\n", w.GetId())
+	}
+	return err
 }
 
 func newUndrain() *cobra.Command {

@@ -164,7 +164,7 @@ func showJob(out io.Writer, j *pb.Job) error {
 		rows = append(rows, []string{"warning", w})
 	}
 	if n := j.GetRepeatedSteps(); n > 0 {
-		rows = append(rows, []string{"repeated steps", display.Thousands(n)})
+		rows = append(rows, []string{"repeated steps", display.Thousands(n) + ", after a gradient overflowed"})
 	}
 	if len(j.GetNaive()) > 0 {
 		label := "naive forecast"

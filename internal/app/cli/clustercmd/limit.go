@@ -86,6 +86,9 @@ func (l *limits) run(cmd *cobra.Command) error {
 		if own, _ := l.Resolve(); changes && !l.change.Remove && !own.Security.Enabled() { // Ask has resolved it too
 			fmt.Fprintln(cmd.ErrOrStderr(), "lockstep: warning: limits do nothing here: this cluster has no certificates, so its jobs have no owners; `lockstep certs` creates some")
 		}
+		if changes && !l.change.Remove && l.change.User != "" {
+			warnUnknown(ctx, c, l.change.User, cmd.ErrOrStderr())
+		}
 		only := ""
 		if !changes {
 			only = l.change.User
@@ -95,6 +98,18 @@ func (l *limits) run(cmd *cobra.Command) error {
 		}
 		return listLimits(cmd.OutOrStdout(), users, only)
 	})
+}
+
+// warnUnknown warns if users have joined the cluster, and none has this name.
+func warnUnknown(ctx context.Context, c *client.Client, user string, info io.Writer) {
+	members, _ := c.Identities(ctx) // it is only a hint
+	var names []string
+	for _, m := range members {
+		names = append(names, m.GetName())
+	}
+	if len(names) > 0 && !slices.Contains(names, user) {
+		fmt.Fprintf(info, "lockstep: warning: no user %q has joined yet%s\n", user, suggest.DidYouMean(user, names))
+	}
 }
 
 // limited returns an error if a user has no limits that could be removed.

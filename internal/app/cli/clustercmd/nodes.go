@@ -14,6 +14,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/cli/cliflag"
 	"github.com/lockstep-ml/lockstep/internal/app/connect"
 	"github.com/lockstep-ml/lockstep/internal/app/display"
+	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 	"github.com/lockstep-ml/lockstep/internal/tracking/jobjson"
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 	"github.com/lockstep-ml/lockstep/pkg/client"
@@ -59,7 +60,7 @@ func listNodes(out io.Writer, nodes *pb.NodesResponse) error {
 		}
 		free := freeSpace(c.GetDisk())
 		if c.GetDisk() != nil {
-			free += " (store: " + roughSize(float64(max(c.GetStoreAvailableBytes(), 0))) + ")"
+			free += " (store: " + blobstore.Bytes(max(c.GetStoreAvailableBytes(), 0)) + ")"
 		}
 		rows = append(rows, []string{c.GetId(), c.GetAddress(), state, role, "-", "-", "-", display.Dash(c.GetVersion()), free, "-"})
 	}
@@ -143,5 +144,5 @@ func freeSpace(d *pb.Disk) string {
 	if d.GetTotalBytes() == 0 {
 		return "-"
 	}
-	return roughSize(float64(d.GetFreeBytes()))
+	return blobstore.Bytes(d.GetFreeBytes())
 }

@@ -56,6 +56,7 @@ printed: verified, trained, weights_sha256, edition, files, differences.`,
 	f := cmd.Flags()
 	f.StringVar(&v.Sources.Root, "data-root", ".", "directory with the data")
 	f.StringArrayVar(&v.Sources.Files, "set", nil, "name a file instead of searching for it: --set data.train=train.csv")
+	f.StringSliceVar(&v.Labels, "require", nil, `on a cluster, the labels that workers must have to get the data; "" requires none`)
 	f.StringVar(&v.Sources.Base, "base", "", "the local weights or model folder that the job started from")
 	f.BoolVar(&v.DataOnly, "data-only", false, "check the data and the base model, but do not train")
 	f.BoolVar(&show, "show", false, "only print what the model records")
