@@ -179,7 +179,7 @@ func (p *planner) preemptible(j *Job, free int) (out []Worker) {
 // surplus returns how many workers a running job should give to another: those beyond its share. A job that requires
 // labels may get more from one that does not, which can replace them by others.
 func (p *planner) surplus(from, to *Job) int {
-	if !labels.Contains(from.Labels, to.Labels) && p.byPriority(to, from) <= 0 {
+	if from.Labels != to.Labels && labels.Contains(to.Labels, from.Labels) && p.byPriority(to, from) <= 0 {
 		return len(p.owned[from.ID])
 	}
 	return len(p.owned[from.ID]) - p.share[from.ID]

@@ -194,6 +194,8 @@ func (p *planner) allowed(j *Job) int {
 	n := p.quota(j.Owner) - p.busy[j.Owner]
 	if p.active[j.ID] {
 		n += len(p.owned[j.ID])
+	} else if p.share[j.ID] == 0 { // enforceQuotas would suspend it again
+		n -= p.promised[j.Owner]
 	}
 	return max(n, 0)
 }
@@ -206,6 +208,17 @@ func (p *planner) permitted(j *Job, from []Worker) []Worker {
 	}
 	if i := slices.IndexFunc(from, func(w Worker) bool { return p.holds(j, w) }); i >= n && n > 0 {
 		from[n-1], from[i] = from[i], from[n-1]
+	}
+	if n == 0 || roomOf(j, from[:n]).holds(j) {
+		return from[:n]
+	}
+	var holder []Worker
+	if i := slices.IndexFunc(from, func(w Worker) bool { return p.holds(j, w) }); i >= 0 && !p.stateless(j) {
+		holder = []Worker{from[i]}
+	}
+	others, _ := split(from, func(w Worker) bool { return !contains(holder, w) })
+	if larger := p.fit(j, holder, others, n); larger != nil && len(larger) <= n {
+		return larger
 	}
 	return from[:n]
 }

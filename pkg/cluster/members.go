@@ -39,7 +39,10 @@ func (p *planner) choose(j *Job, from []Worker) (chosen []Worker, reason string)
 	} else if !p.stateless(j) {
 		return nil, p.missing(j)
 	}
-	if chosen = p.fit(j, holder, from, n); chosen == nil {
+	if chosen = p.fit(j, holder, from, n); chosen == nil && p.stateless(j) { // the holder may be too small
+		chosen = p.fit(j, nil, from, n)
+	}
+	if chosen == nil {
 		return nil, p.tooFew(j, len(holder)+len(from))
 	}
 	members, _ := split(chosen, func(w Worker) bool { return serves(j, w) })

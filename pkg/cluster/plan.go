@@ -135,6 +135,11 @@ func Plan(s *State, v View) []Decision {
 	}
 	p.enforceQuotas(queue)
 	p.placeAll(entitled)
+	for _, j := range entitled {
+		if !p.active[j.ID] && p.share[j.ID] > 0 {
+			p.promised[j.Owner] += p.need(j)
+		}
+	}
 	p.growAll(true)
 	p.placeAll(others)
 	p.growAll(false)
@@ -203,6 +208,7 @@ type planner struct {
 
 	standings map[*Job]*standing // of the jobs that have not ended
 	share     map[string]int     // job -> the workers that it should have
+	promised  map[string]int     // user -> the workers that their jobs with a share wait for
 	intact    []*Job             // running jobs without a fault, in the order of the queue
 	sound     map[string]bool    // the same as a set
 	donors    []*Job             // those of them that may have more than their share
@@ -223,7 +229,7 @@ type planner struct {
 func newPlanner(s *State, v View) *planner {
 	p := &planner{
 		state: s, jobs: s.Recent(), now: v.Now, slice: cmp.Or(v.TimeSlice, DefaultTimeSlice), edition: v.Edition, draining: v.Draining,
-		needs: map[string]int{}, requires: map[string]Cursor{}, sound: map[string]bool{},
+		needs: map[string]int{}, requires: map[string]Cursor{}, sound: map[string]bool{}, promised: map[string]int{},
 		welcomed: map[string]int{}, standings: map[*Job]*standing{}, saving: map[string]bool{}, claimed: map[string]*Job{},
 		started: map[string]*Start{}, placed: map[string]bool{}, giving: map[string]int{}, leaving: map[string]time.Duration{},
 	}

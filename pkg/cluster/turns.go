@@ -68,7 +68,7 @@ func (p *planner) inTurn(j *Job) bool {
 	case t.Trains.IsZero(): // starting may take any time, unless it fails
 		return p.since(t.Began) < p.slice || j.Phase == Running && j.Attempts <= soleAccuserAttempts
 	}
-	return p.since(t.Trains) < max(p.slice, startupFactor*min(t.Trains.Sub(t.Began), MaxPass))
+	return p.since(t.Trains) < max(p.slice, min(startupFactor*min(t.Trains.Sub(t.Began), MaxPass), overdueSlices*p.slice))
 }
 
 // order returns the jobs that have not ended in the order in which they are served, and sets their standings.
@@ -130,10 +130,10 @@ func (p *planner) waitingTimes() (open []*Job) {
 		case j.Phase.Ended() && j.Generation > 0:
 			last = j.EndedAt
 		}
-		if served[q] = latest(served[q], last); j.Phase.Ended() {
+		if served[q] = latest(served[q], p.past(last)); j.Phase.Ended() {
 			continue
 		}
-		s := &standing{priority: q.priority, feasible: p.feasible(j), due: latest(served[q], j.SubmittedAt)}
+		s := &standing{priority: q.priority, feasible: p.feasible(j), due: latest(served[q], p.past(j.SubmittedAt))}
 		switch {
 		case p.inTurn(j):
 			s.due, s.overdue = j.Turn.Due, j.Turn.Overdue
@@ -150,6 +150,17 @@ func (p *planner) waitingTimes() (open []*Job) {
 	return open
 }
 
+// past returns t, or corrects it if another clock has put it into the future: to now if it is near, else to never.
+func (p *planner) past(t time.Time) time.Time {
+	switch ahead := t.Sub(p.now); {
+	case ahead <= 0:
+		return t
+	case ahead < overdueSlices*p.slice:
+		return p.now
+	}
+	return time.Time{}
+}
+
 func latest(a, b time.Time) time.Time {
 	if a.After(b) {
 		return a
@@ -162,7 +173,21 @@ func (p *planner) feasible(j *Job) bool {
 	if p.need(j) > min(p.suitable(j), p.quota(j.Owner)) {
 		return false
 	}
-	return p.active[j.ID] || p.stateless(j) || len(p.holding(j)) > 0 || p.rewinds(j)
+	may := func(w Worker) bool { return p.welcome(j, w) && !barred(j, w) }
+	if len(j.Excluded) > 0 {
+		if workers, _ := split(p.ranked, may); p.fit(j, nil, workers, 0) == nil {
+			return false
+		}
+	}
+	if p.active[j.ID] || p.stateless(j) {
+		return true
+	}
+	for id := range p.holding(j) {
+		if w := p.alive[id]; p.holds(j, w) && may(w) {
+			return true
+		}
+	}
+	return p.rewinds(j)
 }
 
 // newTurn returns the turn that begins if j starts now, or nil if its present one goes on.
