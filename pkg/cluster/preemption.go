@@ -72,7 +72,8 @@ func (p *planner) victims(j *Job) (all []*Job) {
 	for _, other := range slices.Backward(p.occupants) {
 		s := p.standings[other]
 		yields := s.place > own.place && (own.overdue || s.priority < own.priority || !p.inTurn(other))
-		if other != j && !p.saving[other.ID] && (p.share[other.ID] == 0 || yields) && len(p.usableOf(other, j)) > 0 {
+		displaced := p.share[other.ID] == 0 && (s.place > own.place || !p.inTurn(other)) // else it may get its share back by waiting
+		if other != j && !p.saving[other.ID] && (displaced || yields) && len(p.usableOf(other, j)) > 0 {
 			all = append(all, other)
 		}
 	}
