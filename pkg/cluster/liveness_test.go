@@ -15,9 +15,9 @@ var labs = flag.Int("labs", 12, "the number of random clusters in TestEveryJobGe
 
 const (
 	labStep  = time.Minute // the time of one step of any job
-	labHours = 16
-	// labPatience is how long the first job of a queue may wait: until it is overdue, and for the turns of some others.
-	labPatience = (overdueSlices + 16) * DefaultTimeSlice
+	labHours = 28 // longer than a job of a user with three queues may wait
+	// otherTurns is how many turns of others an overdue job may wait for.
+	otherTurns = 16
 )
 
 // lab is a random cluster whose workers train, save and upload by themselves. It writes the lines of a scenario.
@@ -194,9 +194,15 @@ func (l *lab) checkDecision(d Decision) {
 	}
 }
 
-// checkWaits fails if the first job of a queue that could run has not for too long.
+// checkWaits fails if the first job of a queue that could run has not for too long. The queues of a user take their overdue
+// turns one after the other.
 func (l *lab) checkWaits() {
-	p, first := newPlanner(l.state, l.view()), map[string]bool{}
+	p, first, queues := newPlanner(l.state, l.view()), map[string]bool{}, map[string][]int{}
+	for _, j := range p.jobs {
+		if !slices.Contains(queues[j.Owner], j.Priority) {
+			queues[j.Owner] = append(queues[j.Owner], j.Priority)
+		}
+	}
 	for _, j := range p.jobs {
 		queue := fmt.Sprint(j.Owner, j.Priority)
 		usable, _ := split(p.ranked, func(w Worker) bool { return p.welcome(j, w) && !barred(j, w) })
@@ -207,7 +213,7 @@ func (l *lab) checkWaits() {
 		if first[queue] = true; l.served[j.ID].IsZero() {
 			l.served[j.ID] = l.now
 		}
-		if l.now.Sub(l.served[j.ID]) > labPatience {
+		if l.now.Sub(l.served[j.ID]) > time.Duration(len(queues[j.Owner])*overdueSlices+otherTurns)*DefaultTimeSlice {
 			l.fail("%s starves: %s", j.ID, j.Reason)
 		}
 	}

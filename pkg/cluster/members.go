@@ -100,7 +100,7 @@ func (p *planner) remedy(j *Job) string {
 	if missing := j.MinWorkers - len(p.alive); missing > 0 {
 		return fmt.Sprintf("; start %d more, or ask for fewer", missing)
 	}
-	if len(p.intact)+len(p.started)+len(p.saving) > 0 {
+	if len(p.started) > 0 || slices.ContainsFunc(p.occupants, func(other *Job) bool { return other != j && (p.sound[other.ID] || len(p.owned[other.ID]) > 0) }) {
 		return "; " + othersWork
 	}
 	return ""

@@ -102,8 +102,8 @@ func (j *Job) begin(c Command, o *Start) {
 	if j.HeldAt = (time.Time{}); o.Restore {
 		j.Reached = j.floorCursor()
 	}
-	if j.Turn.Saving = false; o.Turn != nil {
-		j.Turn = Turn{Due: o.Turn.Due, Overdue: o.Turn.Overdue, Began: c.At, Ended: j.Turn.Ended}
+	if j.Turn.Saving, j.Turn.Stalled = false, (time.Time{}); o.Turn != nil {
+		j.Turn.begin(c.At, *o.Turn)
 	}
 	j.Phase, j.Reason = Running, o.Reason
 	j.Generation, j.GenerationAt = o.Generation, c.At
@@ -195,6 +195,9 @@ func (o *Hold) apply(s *State, c Command) (string, error) {
 		}
 		if o.Generation != j.Generation {
 			return fmt.Errorf("%w: hold of generation %d, the job is at %d", ErrStale, o.Generation, j.Generation)
+		}
+		if j.Phase == Running && !c.version1 {
+			j.Turn.Stalled = c.At
 		}
 		if j.Phase == Running {
 			j.Phase = Waiting

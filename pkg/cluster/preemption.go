@@ -72,7 +72,7 @@ func (p *planner) victims(j *Job) (all []*Job) {
 	for _, other := range slices.Backward(p.occupants) {
 		s := p.standings[other]
 		yields := s.place > own.place && (own.overdue || s.priority < own.priority || !p.inTurn(other))
-		displaced := p.share[other.ID] == 0 && (s.place > own.place || !p.inTurn(other)) // else it may get its share back by waiting
+		displaced := p.share[other.ID] == 0 && (s.place > own.place || !p.inTurn(other) || !s.feasible) // else it may get its share back by waiting
 		if other != j && !p.saving[other.ID] && (displaced || yields) && len(p.usableOf(other, j)) > 0 {
 			all = append(all, other)
 		}
@@ -90,13 +90,15 @@ func (p *planner) victims(j *Job) (all []*Job) {
 func (p *planner) inFavourOf(j, victim *Job) string {
 	a, b := p.standings[j], p.standings[victim]
 	switch {
+	case !b.feasible:
+		return fmt.Sprintf("for %s, because it cannot run now", j.ID)
 	case a.overdue:
 		return fmt.Sprintf("for %s, which has waited too long", j.ID)
 	case a.priority > b.priority:
 		return fmt.Sprintf("for %s, which has a higher priority", j.ID)
-	case j.Owner == victim.Owner:
+	case j.Owner == victim.Owner && j.Number < victim.Number:
 		return fmt.Sprintf("for %s, which was submitted earlier", j.ID)
-	case a.ahead == b.ahead && !p.active[j.ID]:
+	case j.Owner == victim.Owner || a.ahead == b.ahead && !p.active[j.ID]:
 		return fmt.Sprintf("for %s, whose turn it is", j.ID)
 	}
 	return fmt.Sprintf("for %s, because %s has more than an equal share of the workers", j.ID, cmp.Or(victim.Owner, "its owner"))

@@ -293,7 +293,7 @@ func checkMemory(t *testing.T, seed uint64, j *Job, v View) {
 
 // settle plans and applies the decisions, as log entries, until there are none.
 func settle(tb testing.TB, s *State, v View) (decisions int) {
-	for range 10 {
+	for range 30 { // expiry takes a round for every maxExpiries jobs
 		round := Plan(s, v)
 		if decisions += len(round); len(round) == 0 {
 			return decisions

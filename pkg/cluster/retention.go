@@ -12,6 +12,9 @@ import (
 //	succeeded                         archived after MaxEnded later ones; deleted only by a user, or by View.KeepFor
 //	failed, cancelled, losing trial   the last MaxEnded are kept; those of the user with the most go first
 
+// maxExpiries bounds the deletions in one Plan. When --keep-for is first set, all old jobs expire at once.
+const maxExpiries = 100
+
 // retain decides which jobs and searches are archived or deleted.
 func (p *planner) retain(keep time.Duration) {
 	var models, expendable []*Job
@@ -96,7 +99,9 @@ func (p *planner) expire(op *Delete, endedAfter, keep time.Duration) bool {
 	if !p.expired(endedAfter, keep) {
 		return false
 	}
-	p.decisions = append(p.decisions, Decision{op.Job, fmt.Sprintf("it ended more than %s ago (--keep-for)", keep), op})
+	if len(p.decisions) < maxExpiries {
+		p.decisions = append(p.decisions, Decision{op.Job, fmt.Sprintf("it ended more than %s ago (--keep-for)", keep), op})
+	}
 	return true
 }
 

@@ -41,7 +41,7 @@ func (p *planner) slow(j *Job) string {
 		return ""
 	}
 	text := fmt.Sprintf("a step takes %.3g s instead of the estimated %.3g s, because ", step, expected.Seconds())
-	if wait := float64(waiting * step); len(members) > 1 && wait-expected.Wait > step-wait-expected.Compute-expected.Update {
+	if wait := float64(waiting * step); together(members) < len(members) && wait-expected.Wait > step-wait-expected.Compute-expected.Update {
 		return text + slowLinks(j, members, wait)
 	}
 	return text + slowMachine(members)

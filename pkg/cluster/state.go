@@ -332,7 +332,7 @@ func (j *Job) append(e Event) {
 // end moves the job to p, one of the phases that have Ended.
 func (j *Job) end(c Command, p Phase, reason string) {
 	j.Phase, j.Reason, j.EndedAt = p, reason, c.At
-	j.HeldAt, j.Invited, j.Turn = time.Time{}, nil, Turn{}
+	j.HeldAt, j.Invited, j.Turn = time.Time{}, nil, Turn{Favoured: j.Turn.Favoured}
 	j.dropWarnings(nil)
 	j.Blames, j.BrokenAt, j.Suspended, j.Suspensions, j.Trial = nil, time.Time{}, nil, nil, Trial{}
 }

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -37,7 +38,7 @@ func (o *Preempt) apply(s *State, c Command) (string, error) {
 		if j.Orderly = o.Orderly; j.Turn.Saving {
 			return nil
 		}
-		j.Phase, j.Reason, j.HeldAt, j.Turn = Waiting, o.Reason, c.At, Turn{Ended: c.At, Saving: true}
+		j.Phase, j.Reason, j.HeldAt, j.Turn = Waiting, o.Reason, c.At, Turn{Ended: c.At, Favoured: j.Turn.Favoured, Saving: true}
 		j.Invited, j.Blames, j.BrokenAt = nil, nil, time.Time{}
 		j.log(c.At, c.Node, "%s", o.Reason)
 		return nil
@@ -79,7 +80,7 @@ func (p *planner) ripe(j *Job) bool {
 	case p.started[j.ID] != nil || p.saving[j.ID]:
 		return false
 	case j.Phase == Waiting:
-		return p.since(j.HeldAt) >= maxIdle
+		return p.since(cmp.Or(j.Turn.Stalled, j.HeldAt)) >= maxIdle
 	}
 	return p.sound[j.ID] && p.rested(j, preemptAfter) || j.Attempts > soleAccuserAttempts
 }

@@ -17,7 +17,8 @@ import (
 //	then    those that run although their turn is over, the longest running last
 //	last    those that were suspended less than a time slice ago
 //
-// A queue that has waited for overdueSlices gets one turn before all others, whatever its priority.
+// A queue that has waited for overdueSlices gets one turn before all others, whatever its priority. A user gets one such
+// turn in that time, however many queues they have.
 
 const (
 	// DefaultTimeSlice is the length of a turn if View.TimeSlice is 0.
@@ -37,6 +38,10 @@ type Turn struct {
 	Trains time.Time `json:"trains,omitzero"`
 	// Ended is when the job was last suspended.
 	Ended time.Time `json:"ended,omitzero"`
+	// Favoured is when its last overdue turn began, also after the job has ended.
+	Favoured time.Time `json:"favoured,omitzero"`
+	// Stalled is when it stopped running in its present turn, for lack of workers.
+	Stalled time.Time `json:"stalled,omitzero"`
 	// Saving means that the members of the suspended job have not yet saved its state.
 	Saving bool `json:"saving,omitempty"`
 }
@@ -74,6 +79,7 @@ func (p *planner) inTurn(j *Job) bool {
 // order returns the jobs that have not ended in the order in which they are served, and sets their standings.
 func (p *planner) order() []*Job {
 	open := p.waitingTimes()
+	p.rationOverdue(open)
 	slices.SortStableFunc(open, p.byPriority)
 	needed := map[string]int{}
 	for _, j := range open {
@@ -148,6 +154,29 @@ func (p *planner) waitingTimes() (open []*Job) {
 		p.standings[j], open = s, append(open, j)
 	}
 	return open
+}
+
+// rationOverdue leaves each user the overdue job that has waited longest, unless they have had such a turn lately.
+func (p *planner) rationOverdue(open []*Job) {
+	favoured := map[string]bool{}
+	for _, j := range p.jobs {
+		if at := p.past(j.Turn.Favoured); !at.IsZero() && p.since(at)/overdueSlices < p.slice {
+			favoured[j.Owner] = true
+		}
+	}
+	waiting := slices.DeleteFunc(slices.Clone(open), func(j *Job) bool { return !p.standings[j].overdue || p.inTurn(j) })
+	slices.SortStableFunc(waiting, func(a, b *Job) int { return p.standings[a].due.Compare(p.standings[b].due) })
+	for _, j := range waiting {
+		p.standings[j].overdue, favoured[j.Owner] = !favoured[j.Owner], true
+	}
+}
+
+// begin starts a turn with the Due and Overdue of next.
+func (t *Turn) begin(at time.Time, next Turn) {
+	*t = Turn{Due: next.Due, Overdue: next.Overdue, Began: at, Ended: t.Ended, Favoured: t.Favoured}
+	if next.Overdue {
+		t.Favoured = at
+	}
 }
 
 // past returns t, or corrects it if another clock has put it into the future: to now if it is near, else to never.

@@ -61,13 +61,13 @@ func (l *leader) cleanLocked(deleted []string) {
 	if len(deleted) == 0 || deleted[len(deleted)-1] == l.cleaned {
 		return
 	}
-	var sampleWorkers *session
+	var cleaner *session
 	for _, s := range l.sessions {
 		if s.connected && !s.leaving {
-			sampleWorkers = s
+			cleaner = s
 		}
 	}
-	if sampleWorkers == nil {
+	if cleaner == nil {
 		return
 	}
 	for _, key := range deleted[slices.Index(deleted, l.cleaned)+1:] {
@@ -78,7 +78,7 @@ func (l *leader) cleanLocked(deleted []string) {
 			has = has || held && s.connected && !s.leaving
 		}
 		if !has {
-			sampleWorkers.held[key] = cluster.Cursor{}
+			cleaner.held[key] = cluster.Cursor{}
 		}
 	}
 }

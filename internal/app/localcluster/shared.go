@@ -49,7 +49,7 @@ func (c *Cluster) StartWorker(name, listen, token string) error {
 	}
 	host, _ := os.Hostname()
 	// Other users of the machine can read arguments, but not the environment.
-	return c.startWorker(name, listen, []string{"LOCKSTEP_TOKEN=" + token}, "--id", cmp.Or(join.CleanName(host), name))
+	return c.startWorker(name, listen, []string{"LOCKSTEP_TOKEN=" + token}, "--id", join.WorkerName(cmp.Or(host, name)))
 }
 
 // joinedName returns the name under which the cluster knows the node with this data directory, or else fallback.
