@@ -48,5 +48,11 @@ func (l *leader) pace() {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.paced.Store(new(pacingFor(max(members, len(l.sessions)), running, l.c.conf)))
+	connected := 0
+	for _, s := range l.sessions {
+		if s.connected { // lost ones stay listed for an hour
+			connected++
+		}
+	}
+	l.paced.Store(new(pacingFor(max(members, connected), running, l.c.conf)))
 }
