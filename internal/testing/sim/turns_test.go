@@ -31,6 +31,7 @@ func TestTurns(t *testing.T) {
 			writeData(t, dir)
 			synctest.Test(t, func(t *testing.T) {
 				s := &scenario{newCluster(t, zap.NewNop(), dir, site{coordinators: 3, workers: c.workers}), calm}
+				time.Sleep(3 * time.Second) // until all workers are there, so that a job of one gets w1
 				c.play(s)
 				s.check(s.client.Close())
 				s.restartAll()
@@ -198,6 +199,7 @@ func fullStore(s *scenario) {
 		m.store = model.Size() + 10
 	}
 	s.restartAll()
+	time.Sleep(3 * time.Second) // until all coordinators have read their logs
 	request := &pb.SubmitRequest{JobYaml: []byte(jobFile), DataRoot: s.dir}
 	_, refused := s.client.Submit(s.t.Context(), request)
 	_, unsent := s.client.SendData(s.t.Context(), s.dir, []string{filepath.Join(s.dir, "train.csv")}, nil)
