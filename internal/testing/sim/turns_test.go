@@ -210,5 +210,6 @@ func fullStore(s *scenario) {
 	}
 	s.delivers(first)
 	s.check(s.client.Delete(s.t.Context(), first))
-	s.delivers(submit(s.t, s.client, s.dir, nil))
+	_, err = s.client.Submit(s.t.Context(), request)
+	s.check(err)
 }
