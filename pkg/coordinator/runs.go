@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"go.uber.org/zap"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
 	"github.com/lockstep-ml/lockstep/internal/tracking/runs"
@@ -133,7 +135,7 @@ func (r *records) copy(ctx context.Context, run *runs.Recorder) error {
 				}
 			}
 		}
-		if errors.Is(err, io.EOF) || ctx.Err() != nil {
+		if errors.Is(err, io.EOF) || ctx.Err() != nil || status.Code(err) == codes.NotFound { // the last if it was deleted
 			return nil
 		}
 		if err := ctxtime.Sleep(ctx, recordEvery); err != nil { // the leader changed

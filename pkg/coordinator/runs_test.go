@@ -6,6 +6,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/lockstep-ml/lockstep/pkg/cluster"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -45,4 +46,20 @@ func testMeasurementsSurvive(t *testing.T) {
 	if len(steps) != 5 || steps[0] != 11 || steps[4] != 15 {
 		t.Errorf("the new leader knows the steps %v, want 11 to 15", steps)
 	}
+}
+
+// A job may be deleted before its recorders have seen its end.
+func TestRecordingEndsWithItsJob(t *testing.T) { synctest.Test(t, testRecordingEndsWithItsJob) }
+
+func testRecordingEndsWithItsJob(t *testing.T) {
+	g := newGroup(t, 1)
+	id, c := g.submit(g.leader(), "a"), g.nodes[g.leader()].c
+	g.eventually("a recorder", func() bool { return c.records.recording(id) })
+	cancelled, deleted := c.proposeAsync(&cluster.Cancel{Job: id}), c.proposeAsync(&cluster.Delete{Job: id})
+	for _, answer := range []func() (string, error){cancelled, deleted} {
+		if _, err := answer(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	g.eventually("the end of the recorder", func() bool { return !c.records.recording(id) })
 }

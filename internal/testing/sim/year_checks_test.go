@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
+	"runtime/pprof"
 	"slices"
 	"time"
 
@@ -25,6 +26,9 @@ const (
 	// preparedTable is in the cache of prepared datasets, whose limits are far beyond this test.
 	preparedTable = 5 << 10
 )
+
+// maxGoroutines is enough for all processes and the connections between them.
+const maxGoroutines = 550
 
 // usage is what an idle cluster takes.
 type usage struct {
@@ -45,6 +49,10 @@ func (l *lab) measure() (u usage) {
 	var memory runtime.MemStats
 	runtime.ReadMemStats(&memory)
 	u.heap, u.goroutines = int64(memory.HeapAlloc), runtime.NumGoroutine()
+	if u.goroutines > maxGoroutines {
+		l.t.Errorf("%d goroutines, want at most %d", u.goroutines, maxGoroutines)
+		l.must(pprof.Lookup("goroutine").WriteTo(l.t.Output(), 1))
+	}
 	l.measureState(&u)
 	l.checkWorkers(workerBudget)
 	for id := range l.peers {
@@ -121,7 +129,6 @@ func (l *lab) checkBounds(first, u usage) {
 		"bytes in the blob store": {u.store, l.store},
 		"bytes of other files":    {u.other, 1<<20 + u.recent*recentDisk + u.archived*archivedDisk + int64(l.numbered/10)*preparedTable},
 		"bytes of heap":           {u.heap, first.heap + 16<<20 + u.recent*recentHeap + u.archived*archivedHeap},
-		"goroutines":              {int64(u.goroutines), int64(first.goroutines) + 200},
 	} {
 		if n.got > n.limit {
 			l.t.Errorf("%d %s, want at most %d", n.got, what, n.limit)
