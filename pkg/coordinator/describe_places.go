@@ -55,7 +55,7 @@ func (c *Coordinator) locate(ctx context.Context, j *cluster.Job, examination []
 		}
 	}
 	if blobstore.IsID(j.DataRoot) {
-		if err := c.data.store.Fetch(ctx, j.DataRoot, c.data.sources(nil), c.data.timeout); err != nil {
+		if err := c.data.store.Fetch(ctx, j.DataRoot, c.data.sources(nil), 0); err != nil { // evicted files do not turn up
 			return nil, err
 		}
 		tree, err := c.data.store.Open(j.DataRoot)
