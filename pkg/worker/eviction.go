@@ -19,7 +19,7 @@ import (
 )
 
 // All caches of a worker share one budget. A cache makes room before it grows, and the worker trims
-// them after every job and every trimEvery, because other programs fill the disk too.
+// them after every job and examination, and every trimEvery, because other programs fill the disk too.
 
 const (
 	trimEvery = 10 * time.Minute
@@ -67,6 +67,10 @@ func (w *worker) sharedCached(since time.Time) []cachebudget.File {
 // released is called with every release, after the agent has carried it out.
 func (w *worker) released(r *pb.Release) {
 	w.disk.released(r)
+	w.trimSoon()
+}
+
+func (w *worker) trimSoon() {
 	select {
 	case w.trim <- struct{}{}:
 	default:

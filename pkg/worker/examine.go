@@ -51,6 +51,7 @@ func (e *examiner) of(ctx context.Context, r *pb.ExamineRequest) ([]byte, error)
 func (w *worker) examine(ctx context.Context, r *pb.ExamineRequest) (text []byte, err error) {
 	defer panics.Catch(&err)
 	a := r.GetJob()
+	defer w.trimSoon()
 	defer w.disk.use(a.GetJobId())()
 	from, err := w.filesOf(ctx, a)
 	if err != nil {

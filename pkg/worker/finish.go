@@ -70,6 +70,7 @@ func (g *generation) saveModel(c *conclusion) (finished, error) {
 func (g *generation) deliver(ctx, softStop context.Context, model finished) error {
 	defer g.reporter.work.allow(forever)() // an upload has its own deadlines
 	problem := newWarning("storing the model", g.outbox)
+	first, told := time.Now(), time.Now()
 	for pause := retryMin; ; pause = min(2*pause, storeRetryMax) {
 		began := time.Now()
 		err := model.store(ctx)
@@ -79,7 +80,12 @@ func (g *generation) deliver(ctx, softStop context.Context, model finished) erro
 		}
 		if softStop.Err() == nil {
 			g.log.Warn("could not store the model", zap.Error(err), zap.Duration("after", time.Since(began)))
-			problem.raise(g.task.job, fmt.Sprintf("training has ended, but the model cannot be stored yet; the workers keep it and try again: %v", err))
+			text := fmt.Sprintf("training has ended, but the model cannot be stored yet; the workers keep it and try again: %v", err)
+			// The cause may change, and so may what users should delete. The pauses double, to spare the job's log.
+			if problem.raise(g.task.job, text); time.Since(told) > min(told.Sub(first)+time.Second, time.Hour) {
+				told = time.Now()
+				problem.tell(g.task.job, text)
+			}
 		}
 		if ctxtime.Sleep(softStop, pause) != nil {
 			return context.Cause(softStop)
