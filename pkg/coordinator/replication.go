@@ -143,7 +143,9 @@ func (c *Coordinator) replicate(ctx context.Context, group raftnode.Peers, r *pb
 	if copies == 0 && absent > len(group)/2 {
 		code = codes.DataLoss
 	}
-	slices.Sort(problems)
+	if slices.Sort(problems); code == codes.ResourceExhausted { // this node may have had just enough room
+		problems[len(problems)-1] += ". " + c.whatToDelete()
+	}
 	return status.Errorf(code, "%d of %d coordinators have stored the files, which is not a quorum: %s", copies, len(group), strings.Join(problems, "; "))
 }
 

@@ -44,6 +44,9 @@ type usage struct {
 // measure waits until the cluster is idle. The workers must then be within their budgets.
 func (l *lab) measure() (u usage) {
 	time.Sleep(3 * time.Second)
+	for began := time.Now(); runtime.NumGoroutine() > maxGoroutines && time.Since(began) < time.Minute; {
+		time.Sleep(time.Second) // coordinators still have the last models examined
+	}
 	runtime.GC()
 	runtime.GC() // empties the pools
 	var memory runtime.MemStats
