@@ -109,7 +109,7 @@ func (p *planner) unsuitable(j *Job) string {
 	drained, _ := split(labelled, func(w Worker) bool { return p.state.drained[w.ID] })
 	switch {
 	case len(labelled) < j.MinWorkers && j.Labels != "":
-		return fmt.Sprintf("%s: %d needed, %d alive; start workers with --labels %s", waitingForWorkers(j), j.MinWorkers, len(labelled), j.Labels)
+		return fmt.Sprintf("%s: %d needed, %d alive; start workers with --label %s", waitingForWorkers(j), j.MinWorkers, len(labelled), j.Labels)
 	case len(drained) > 0:
 		return fmt.Sprintf("%s: %d needed, %d in service; drained: %s; an administrator can return them (lockstep cluster undrain)",
 			waitingForWorkers(j), j.MinWorkers, len(labelled)-len(drained), names(drained))

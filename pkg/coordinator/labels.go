@@ -28,7 +28,7 @@ func (c *Coordinator) copiedLabels(upload, dataset string) (required string, not
 			return slices.ContainsFunc(files, func(f blobstore.File) bool { return sent[f] })
 		}) {
 			required = labels.Union(required, d.Labels)
-			notes = append(notes, fmt.Sprintf("the job has a file of the dataset %s, so only workers with --labels %s get it", d.Name, d.Labels))
+			notes = append(notes, fmt.Sprintf("the job has a file of the dataset %s, so only workers with --label %s get it", d.Name, d.Labels))
 		}
 	}
 	return required, notes, nil

@@ -134,7 +134,7 @@ func (c Config) Validate() error {
 		errs = append(errs, errors.New("--id is missing: give the worker a unique name, for example w1"))
 	}
 	if _, err := labels.Parse(c.Labels...); err != nil {
-		errs = append(errs, fmt.Errorf("--labels: %w", err))
+		errs = append(errs, fmt.Errorf("--label: %w", err))
 	}
 	if len(c.Coordinators) == 0 {
 		errs = append(errs, errors.New("--coordinators is missing: give host:port of one or more coordinators"))

@@ -78,7 +78,7 @@ func (w *workerNode) addFlags(f *pflag.FlagSet) {
 	host, _ := os.Hostname() // if it is empty, --id is required
 	f.StringVar(&w.token, "token", "", "token with which to join the cluster, or a file that has it; needed only the first time")
 	f.StringVar(&conf.ID, "id", host, "name of this worker in the cluster; keep it across restarts")
-	f.StringSliceVar(&conf.Labels, "labels", nil, "labels of this machine, which jobs and named datasets can require: LABEL,LABEL,…")
+	f.StringSliceVar(&conf.Labels, "label", nil, "labels of this machine, which jobs and named datasets can require: LABEL,LABEL,…")
 	f.StringSliceVar(&conf.Coordinators, "coordinators", []string{"127.0.0.1:7400"}, "addresses of the coordinators, host:port,…")
 	f.StringVar(&conf.Listen, "listen", "127.0.0.1:7500", "address to listen on, host:port, for other workers; port 0 picks a free one")
 	f.StringVar(&conf.Advertise, "advertise", "", "address at which others reach this worker (default: --listen)")

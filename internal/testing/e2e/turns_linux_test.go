@@ -19,7 +19,7 @@ func TestSuspendedJob(t *testing.T) {
 	h := newHomes(t, 1)
 	h.serve("admin", "Ctrl-C", "up", "--listen", h.addresses[0], "--workers", "0")
 	const worker = "w1"
-	h.serve(worker, "session opened", "worker", "--id", worker, "--threads", "1", "--labels", "private", "--coordinators", h.addresses[0], "--data-dir", filepath.Join(h.dir, worker),
+	h.serve(worker, "session opened", "worker", "--id", worker, "--threads", "1", "--label", "private", "--coordinators", h.addresses[0], "--data-dir", filepath.Join(h.dir, worker),
 		"--token", h.run("admin", "", "token", "create"))
 	for _, user := range []string{"anna", "ben"} {
 		h.run(user, "", "join", h.addresses[0], "--token", h.run("admin", "", "token", "create", "--user", user))

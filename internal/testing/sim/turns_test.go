@@ -168,7 +168,7 @@ func labelledWorker(s *scenario) {
 	_, err := s.client.AddLabelledData(s.t.Context(), "patients", []string{"private"}, map[string]string{"train.csv": filepath.Join(s.dir, "train.csv")}, nil)
 	s.check(err)
 	id := submit(s.t, s.client, "", []string{"data.name=patients"})
-	s.until(id, "the reason", func(j *pb.Job) bool { return strings.Contains(j.GetReason(), "--labels private") })
+	s.until(id, "the reason", func(j *pb.Job) bool { return strings.Contains(j.GetReason(), "--label private") })
 	s.terminate(fault{who: "w2"})
 	s.machines["w2"].labels = []string{"private"}
 	s.restartAll()
@@ -179,7 +179,7 @@ func labelledWorker(s *scenario) {
 		s.t.Errorf("examined: %v, %v", d, err)
 	}
 	copied := s.submit() // uploads the same file
-	s.until(copied, "the reason", func(j *pb.Job) bool { return strings.Contains(j.GetReason(), "--labels private") })
+	s.until(copied, "the reason", func(j *pb.Job) bool { return strings.Contains(j.GetReason(), "--label private") })
 	if bytes := s.cachedBytes("w1"); bytes > 100 {
 		s.t.Errorf("w1 has %d bytes", bytes)
 	}

@@ -86,7 +86,7 @@ func addData(ctx context.Context, c *client.Client, name string, required []stri
 	v := answer.GetVersion()
 	switch {
 	case len(v.GetLabels()) > 0:
-		fmt.Fprintf(info, "only workers with --labels %s get the data of %s\n", strings.Join(v.GetLabels(), ","), name)
+		fmt.Fprintf(info, "only workers with --label %s get the data of %s\n", strings.Join(v.GetLabels(), ","), name)
 	case required != nil:
 		fmt.Fprintf(info, "any worker may get the data of %s from now on\n", name)
 	case !answer.GetAdded():
