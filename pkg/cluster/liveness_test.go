@@ -15,7 +15,7 @@ var labs = flag.Int("labs", 12, "the number of random clusters in TestEveryJobGe
 
 const (
 	labStep  = time.Minute // the time of one step of any job
-	labHours = 28 // longer than a job of a user with three queues may wait
+	labHours = 28          // longer than a job of a user with three queues may wait
 	// otherTurns is how many turns of others an overdue job may wait for.
 	otherTurns = 16
 )

@@ -32,4 +32,4 @@ tests:
           - exp_labels: {severity: warning, instance: c1}
             exp_annotations:
               summary: The blob store of c1 is almost full
-              description: No job can succeed once a quorum lacks room for its model. Delete old jobs, free disk space, or raise --sent-data.
+              description: New jobs are refused once there is no room for their models. Delete old jobs, free disk space, or raise --sent-data.
