@@ -57,6 +57,11 @@ simulate: ## run clusters through the faults of SEEDS=2000 schedules, under fake
 	n=$$(getconf _NPROCESSORS_ONLN) && seq "$$n" | GOMAXPROCS=1 GOGC=800 GOMEMLIMIT=1GiB xargs -P "$$n" -I{} \
 		dist/sim.test -test.run Simulated -test.timeout 0 -seeds $(or $(SEEDS),2000) -part {} -parts "$$n"
 	GOMAXPROCS=1 GOGC=400 dist/sim.test -test.run Heavy -heavy
+	go test -count=1 -run Year ./pkg/cluster -jobs 20000
+
+.PHONY: year
+year: ## simulate a year of JOBS=1500 jobs on real coordinators and workers, under fake time
+	GOMAXPROCS=1 GOGC=400 go test -count=1 -v -timeout 0 -run Year ./internal/testing/sim -jobs $(or $(JOBS),1500)
 
 chaos: ## cause random faults in a cluster for CHAOS=10m, chosen by SEED=1 (root; Debian: iproute2, nftables)
 	go test -count=1 -timeout 0 -v -run '^TestChaos$$' ./internal/testing/e2e -chaos $(or $(CHAOS),10m) -seed $(or $(SEED),1)
@@ -94,7 +99,7 @@ generate: ## write all generated files: Go code of the .proto files, kernels, do
 	sh proto/generate.sh
 	go generate ./...
 
-record: build ## record what later releases must keep: Go API, messages, commands, fields, stored data (Debian: jq)
+record: build ## record what later releases must keep: Go API, messages, commands, fields, stored data (Debian: jq, curl)
 	internal/testing/e2e/testdata/released/make.sh $$(git rev-parse --short=7 HEAD) bin/lockstep
 	.ci/api --record $$(git rev-parse --short=7 HEAD)
 	LOCKSTEP_E2E=1 go test ./proto/lockstep/v1 ./pkg/job ./internal/app/cli ./internal/testing/e2e -run Released -record $$(git rev-parse --short=7 HEAD)
