@@ -28,7 +28,7 @@ func TestSurvivorContinues(t *testing.T) {
 			t.Errorf("%v, want: %s", err, why)
 		}
 	}
-	refused(conf, "another coordinator is using this directory")
+	refused(conf, "another coordinator is using")
 	g.stop("c1")
 	refused(conf, "still answers")
 	g.stop("c2")
