@@ -126,7 +126,7 @@ func estimate(w io.Writer, all []bench.ClusterResult) error {
 
 On paper, the leader would need %.1f cores and a follower %.1f, at the highest cost per worker in the table, and the leader %.1f GB of
 memory, by the line through the two largest sizes. Nearly all of it is the cost of messages. From 500 workers on the leader asks for fewer
-heartbeats, but for at least three within `+"`--worker-ttl`"+`, so raising that lowers the cost. Planning takes 30 ms for 10,000 workers and 1000 jobs
+heartbeats, but for at least three within `+"`--worker-ttl`"+`, so raising that lowers the cost. Planning takes 40 ms for 10,000 workers and 1000 jobs
 (`+"`go test ./pkg/cluster -bench Plan`"+`).
 
 The first limit is the death of the leader. The new one admits a few workers at a time, and decides nothing while members of jobs still return.
