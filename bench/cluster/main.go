@@ -103,7 +103,8 @@ second TLS connection, as for a real worker. At first they start 64 at a time; a
 CPU use and memory are measured while all jobs run: workers send heartbeats, every job
 two reports per second, and every member of a job a checkpoint after 30 s. Times after a kill are medians. An election is a term of Raft,
 so a split vote counts as two. A new leader checks the addresses again only after the workers have stopped arriving; jobs do not wait for that.
-The workers share the cores with the coordinators, so the largest sizes wait for this machine.
+The workers share the cores with the coordinators, so the largest sizes wait for this machine. While its cores are saturated, which
+2,000 workers can do to two, a leader may miss its lease and cause another election; their number varies from run to run.
 `
 
 // aim is the number of workers that estimate is about.
