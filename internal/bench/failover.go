@@ -9,7 +9,7 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// death is what follows the death of one leader. Times are in seconds since then.
+// death records the recovery from the death of one leader. Times are in seconds since then.
 type death struct {
 	answer, sessions, progress, checked float64
 	cpu                                 float64 // of the new leader, until all workers are checked

@@ -80,7 +80,7 @@ func (t *crowd) term(ctx context.Context) (int, error) {
 	return int(all[leader].term), err
 }
 
-// coordinatorSample is what a coordinator has used since it started, and its term of Raft.
+// coordinatorSample holds a coordinator's resource use since it started, and its Raft term.
 type coordinatorSample struct {
 	Usage
 	term float64

@@ -15,7 +15,7 @@ import (
 // While the job is saving, its members finish their step and write a checkpoint. Then they are free, and one of
 // them uploads the checkpoint in the background (see Job.Handover).
 
-// maxIdle is how long a waiting job keeps its state in the memory of workers that another job needs.
+// maxIdle limits the time for which a waiting job keeps its state in the memory of workers that another job needs.
 const maxIdle = time.Minute
 
 // Preempt suspends a job that has members: they save its state. If they do so already, it changes only Orderly.

@@ -7,7 +7,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/throttle"
 )
 
-// admitPatience is how long a worker may queue for a session. Together with its wait for the TLS handshake, that is
+// admitPatience limits the time that a worker queues for a session. Together with its wait for the TLS handshake, that is
 // less than the time after which it gives up, so no work is done for a worker that has left.
 const admitPatience = time.Second
 

@@ -35,7 +35,7 @@ const maxJobs = 64
 // on this copy once the job has succeeded. Releases up to 0.2 kept models only on workers.
 const copySuffix = ".copy"
 
-// jobFiles is what the worker knows about its files of one job. disk.mu guards it.
+// jobFiles tracks the worker's files of one job. disk.mu guards it.
 type jobFiles struct {
 	newest checkpoint.Entry // intact; without a path if there is none
 	used   time.Time        // when its first user began, or else when the last one ended
@@ -113,7 +113,7 @@ func (d *disk) inUseSince() time.Time {
 	return since
 }
 
-// mtimeResolution is how much earlier than the clock the time of a file may be.
+// mtimeResolution bounds the lag of a file's modification time behind the clock.
 const mtimeResolution = time.Second
 
 // model returns the path and size of the model of a job, or "", and whether it may be the only copy.

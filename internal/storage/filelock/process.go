@@ -11,7 +11,7 @@ type process struct {
 	Started string `json:"started,omitempty"`
 }
 
-// liveness is what this machine can prove about a process.
+// liveness is the state of a process, as far as this machine can prove it.
 type liveness int
 
 const (

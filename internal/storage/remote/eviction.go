@@ -16,7 +16,7 @@ import (
 // themselves have the times of their sources.
 const usedDir = "used"
 
-// useTime is how long a command may still read a copy after Get.
+// useTime is the period after Get in which a command may still read a copy.
 const useTime = 24 * time.Hour
 
 func (c *Copies) usedFile(path string) string {

@@ -30,7 +30,7 @@ const (
 // maxGoroutines is enough for all processes and the connections between them.
 const maxGoroutines = 550
 
-// usage is what an idle cluster takes.
+// usage holds the resources of an idle cluster.
 type usage struct {
 	recent, archived int64 // jobs
 	state, archive   int64 // bytes of a snapshot, and of the archived jobs in it

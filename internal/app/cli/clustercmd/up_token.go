@@ -17,7 +17,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/client"
 )
 
-// minValidity is how long a token must still be valid for up to print it again.
+// minValidity is the remaining lifetime that a token needs for up to print it again.
 const minValidity = time.Hour
 
 // tokenFile returns the file with the last token of up. Jobs cannot read a data directory.

@@ -30,7 +30,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
 )
 
-// Kind is what a service runs.
+// Kind names the command that a service runs.
 type Kind string
 
 // The kinds are named after their commands.

@@ -22,7 +22,7 @@ import (
 //go:embed unit.tmpl
 var unitTemplate string
 
-// HandOver is how long a worker may take to stop, besides its --stop-timeout.
+// HandOver is the time that a worker may take to stop, besides its --stop-timeout.
 const HandOver = 2 * time.Minute
 
 // unit has the fields of unit.tmpl.
