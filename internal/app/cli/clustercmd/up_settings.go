@@ -75,6 +75,7 @@ func addSettings(cmd *cobra.Command) upSettings {
 		config.Alias(s.flags, old, name)
 	}
 	s.coordinator.Lookup("data-roots").Usage = "directories whose files jobs may name, with absolute paths: DIR,DIR,… (default: with --listen none, so data are uploaded; else all)"
+	s.worker.Lookup("cache-size").Usage = "size limit of the caches of all workers together, in GiB; without it each worker has its own default"
 	cmd.SetUsageFunc(s.usage)
 	return s
 }
@@ -105,7 +106,11 @@ func (s upSettings) args(process string) (args []string) {
 		takes = s.worker
 	}
 	takes.VisitAll(func(f *pflag.Flag) {
-		if given := s.flags.Lookup(f.Name); given.Changed {
+		switch given := s.flags.Lookup(f.Name); {
+		case !given.Changed:
+		case f.Name == "cache-size":
+			args = append(args, "--cache-size="+s.workerShare(f.Name))
+		default:
 			args = append(args, config.Args(given)...)
 		}
 	})
@@ -122,6 +127,13 @@ func (s upSettings) args(process string) (args []string) {
 		args = append(args, "--id="+id)
 	}
 	return args
+}
+
+// workerShare divides the value of a flag, which is a budget of the whole machine, among the workers.
+func (s upSettings) workerShare(name string) string {
+	total, _ := strconv.ParseFloat(s.value(name), 64) // the flags have checked both
+	workers, _ := strconv.Atoi(s.value("workers"))
+	return strconv.FormatFloat(total/float64(max(workers, 1)), 'g', -1, 64)
 }
 
 // nthPort adds n to the port of an address. It leaves port 0 alone, and a malformed address, which the worker refuses.

@@ -31,7 +31,7 @@ func checkedUp(t *testing.T, args, file string, env map[string]string) (*sharedU
 }
 
 func TestSettingsReachTheirProcesses(t *testing.T) {
-	u, warnings, err := checkedUp(t, "--worker-ttl 30s --metrics-listen :9100 --id gpu --image-cache /cache", "up-listen: 0.0.0.0\ndata-roots: [/a, '/b,c']\nworker-ttl: 9s",
+	u, warnings, err := checkedUp(t, "--worker-ttl 30s --metrics-listen :9100 --id gpu --image-cache /cache --workers 4 --cache-size 10", "up-listen: 0.0.0.0\ndata-roots: [/a, '/b,c']\nworker-ttl: 9s",
 		map[string]string{"LOCKSTEP_KEEP_FOR": "365d", "LOCKSTEP_STEP_TIMEOUT": "5m"})
 	if err != nil || warnings != "" || !u.listens() {
 		t.Fatal(err, warnings)
@@ -42,7 +42,7 @@ func TestSettingsReachTheirProcesses(t *testing.T) {
 		want   map[string]string
 	}{
 		"c1": {daemon.Coordinator(nn.Kinds{}), map[string]string{"worker-ttl": "30s", "keep-for": "365d", "id": "c1"}},
-		"w3": {daemon.Worker(nn.Kinds{}), map[string]string{"step-timeout": "5m0s", "metrics-listen": ":9102", "id": "gpu"}},
+		"w3": {daemon.Worker(nn.Kinds{}), map[string]string{"step-timeout": "5m0s", "metrics-listen": ":9102", "id": "gpu", "cache-size": "2.5"}},
 	} {
 		if err := c.daemon.ParseFlags(u.settings.args(process)); err != nil {
 			t.Fatal(err)
