@@ -158,6 +158,7 @@ func (c *chaos) submit(overrides ...string) (id string) {
 		args = append(args, "--set", o)
 	}
 	c.until("a job is accepted", func() bool {
+		c.mend(time.Now()) // a leader refuses jobs while its disk is full
 		out, err := c.lockstep(args...)
 		lines := strings.Fields(string(out))
 		if err == nil && len(lines) > 0 {
