@@ -86,6 +86,10 @@ func (w *writer) use(o types.Object) {
 	case *types.Func:
 		w.function(o.Signature(), name)
 	case *types.TypeName:
+		if i, ok := o.Type().Underlying().(*types.Interface); ok && !i.IsMethodSet() { // only a constraint
+			fmt.Fprintf(&w.body, "\nfunc _[T %s]() {}\n\n", name)
+			return
+		}
 		fmt.Fprintf(&w.body, "\nfunc _(x *%s) {\n%s\n}\n\n", name, strings.Join(w.members(o.Type(), name), "\n"))
 	}
 }

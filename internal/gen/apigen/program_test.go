@@ -18,6 +18,7 @@ type inner struct { Deep bool }
 func (Box) Get() Size { return 0 }
 type Getter interface { Get() Size }
 func New(n Size, more ...string) *Box { return nil }
+type Number interface { int | uint }
 func Set[T bool | float64, U any](T, U) {}
 `
 
@@ -60,6 +61,7 @@ func TestProgramCompilesUntilTheAPIBreaks(t *testing.T) {
 		{"interface {", "interface { Put();", true},
 		{"...string", "[]string", true},
 		{"func New", "func Make", true},
+		{"type Number", "type Numeric", true},
 		{"bool | float64", "bool | float64 | string", false},
 		{"bool | float64", "bool", true},
 	} {
