@@ -28,7 +28,7 @@ func (c *Client) RevokeAccess(ctx context.Context, r *pb.RevokeRequest) (tokenID
 // Identities lists the users and workers that have joined, in the order of their names. It needs the role admin.
 func (c *Client) Identities(ctx context.Context) (all []*pb.Identity, err error) {
 	err = c.retryConn(ctx, func(ctx context.Context, conn *grpc.ClientConn) (bool, error) {
-		response, err := pb.NewCertificatesClient(conn).ListIdentities(ctx, &pb.ListIdentitiesRequest{})
+		response, err := pb.NewIdentitiesClient(conn).ListIdentities(ctx, &pb.ListIdentitiesRequest{})
 		all = response.GetIdentities()
 		return false, err
 	})

@@ -97,10 +97,11 @@ func TestRestoreRevokesWorkersThatReturnedMeanwhile(t *testing.T) {
 	applyOn(t, fresh, 2, &PutToken{Token: token}, joinedOn(0, "gpu", "worker", "a"), &UseToken{"a", JoinedWorker{"thief", "2"}}, joinedOn(2, "thief", "worker", "a"))
 	token.Revoked = true
 	applyOn(t, backup, 1, &PutToken{Token: token})
-	if returned := backup.Clone().KeepAccess(backup); len(returned) > 0 {
+	if returned := backup.ReturnedWorkers(backup); len(returned) > 0 {
 		t.Errorf("a restore into the same cluster revokes %q", returned)
 	}
-	if returned := backup.KeepAccess(fresh); !slices.Equal(returned, []string{"thief"}) || backup.RevokedAt("thief").IsZero() || !backup.RevokedAt("gpu").IsZero() {
+	returned := backup.ReturnedWorkers(fresh)
+	if backup.KeepAccess(fresh); !slices.Equal(returned, []string{"thief"}) || backup.RevokedAt("thief").IsZero() || !backup.RevokedAt("gpu").IsZero() {
 		t.Errorf("revoked %q: %+v", returned, backup.Identities())
 	}
 }

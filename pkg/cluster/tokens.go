@@ -93,14 +93,28 @@ func indexOfToken(all []Token, id string) int {
 	return slices.IndexFunc(all, func(t Token) bool { return t.ID == id })
 }
 
-// KeepAccess adds to s, the state of a backup, the revocations, tokens and identities in the state that it
-// replaces. What either has revoked stays revoked. It also revokes the workers that the replaced state has let
-// join with a token that the backup has revoked, and returns their names.
-func (s *State) KeepAccess(replaced *State) (returned []string) {
-	all := slices.Concat(s.revoked, replaced.revoked)
+// ReturnedWorkers names the workers that the replaced state has let join with a token that s, the state of a
+// backup, has revoked.
+func (s *State) ReturnedWorkers(replaced *State) (names []string) {
 	for _, id := range replaced.identities {
-		if s.tokenRevoked(id.Token) && !replaced.tokenRevoked(id.Token) && replaced.reserves(id.Name) {
-			all, returned = append(all, Revocation{Name: id.Name, At: id.Joined}), append(returned, id.Name)
+		if s.hasReturned(id, replaced) {
+			names = append(names, id.Name)
+		}
+	}
+	return names
+}
+
+func (s *State) hasReturned(id Identity, replaced *State) bool {
+	return s.tokenRevoked(id.Token) && !replaced.tokenRevoked(id.Token) && replaced.reserves(id.Name)
+}
+
+// KeepAccess adds to s, the state of a backup, the revocations, tokens and identities in the state that it
+// replaces. What either has revoked stays revoked. It also revokes the ReturnedWorkers.
+func (s *State) KeepAccess(replaced *State) {
+	all, returned := slices.Concat(s.revoked, replaced.revoked), s.ReturnedWorkers(replaced)
+	for _, id := range replaced.identities {
+		if s.hasReturned(id, replaced) {
+			all = append(all, Revocation{Name: id.Name, At: id.Joined})
 		}
 	}
 	slices.SortStableFunc(all, func(a, b Revocation) int { return cmp.Or(cmp.Compare(a.Name, b.Name), b.At.Compare(a.At)) })
@@ -127,7 +141,6 @@ func (s *State) KeepAccess(replaced *State) (returned []string) {
 			s.identities[i] = s.identities[i].merge(id)
 		}
 	}
-	return returned
 }
 
 func (s *State) tokenRevoked(id string) bool {

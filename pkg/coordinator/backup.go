@@ -80,7 +80,9 @@ func (a *admin) Restore(stream grpc.ClientStreamingServer[pb.RestoreRequest, pb.
 	if n := len(a.c.fsm.clone().DataSets()); n > 0 {
 		return status.Errorf(codes.FailedPrecondition, "this cluster has %d named datasets, which the backup would replace: restore it into a new cluster", n)
 	}
-	returned := state.KeepAccess(a.c.fsm.clone())
+	replaced := a.c.fsm.clone()
+	returned := state.ReturnedWorkers(replaced)
+	state.KeepAccess(replaced)
 	text, err := state.Snapshot()
 	if err != nil {
 		return a.c.toStatus(err)

@@ -217,6 +217,7 @@ func (c *Coordinator) openServer() {
 	pb.RegisterHistoryServer(c.server, jobs)
 	pb.RegisterSubmissionsServer(c.server, &c.submissions)
 	pb.RegisterCertificatesServer(c.server, &certificates{c: c})
+	pb.RegisterIdentitiesServer(c.server, &identities{c: c})
 	pb.RegisterGroupServer(c.server, &admin{c: c, jobs: jobs})
 	pb.RegisterDataSetsServer(c.server, &datasets{c: c, jobs: jobs})
 	pb.RegisterSearchesServer(c.server, &searches{c: c, jobs: jobs})

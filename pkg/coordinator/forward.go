@@ -78,6 +78,7 @@ func forwards(method string) bool {
 		strings.HasPrefix(method, "/"+pb.Searches_ServiceDesc.ServiceName+"/") ||
 		strings.HasPrefix(method, "/"+pb.DataSets_ServiceDesc.ServiceName+"/") ||
 		strings.HasPrefix(method, "/"+pb.Certificates_ServiceDesc.ServiceName+"/") ||
+		strings.HasPrefix(method, "/"+pb.Identities_ServiceDesc.ServiceName+"/") ||
 		strings.HasPrefix(method, "/"+pb.Group_ServiceDesc.ServiceName+"/") && method != pb.Group_State_FullMethodName
 }
 

@@ -20,6 +20,12 @@ import (
 // identityTimeout bounds the time that a renewal waits for the leader, which it does not need.
 const identityTimeout = time.Second
 
+// identities serves the list of the users and workers that have joined.
+type identities struct {
+	pb.UnimplementedIdentitiesServer
+	c *Coordinator
+}
+
 // identityOf returns the owner of a certificate, who has joined with this token.
 func identityOf(cert *x509.Certificate, tokenID string) cluster.Identity {
 	return cluster.Identity{
@@ -44,7 +50,7 @@ func (c *Coordinator) reportIdentity(ctx context.Context, cert *x509.Certificate
 	defer cancel()
 	conn, err := c.conns.get(c.leaderAddress())
 	if err == nil {
-		_, err = pb.NewCertificatesClient(conn).RecordIdentity(ctx, &pb.RecordIdentityRequest{Identity: toIdentity(cluster.Standing{Identity: id})})
+		_, err = pb.NewIdentitiesClient(conn).RecordIdentity(ctx, &pb.RecordIdentityRequest{Identity: toIdentity(cluster.Standing{Identity: id})})
 	}
 	if err != nil {
 		c.log.Debug("could not record an identity; the next renewal tries again", zap.String("name", id.Name), zap.Error(err))
@@ -52,7 +58,7 @@ func (c *Coordinator) reportIdentity(ctx context.Context, cert *x509.Certificate
 }
 
 // RecordIdentity commits what a coordinator has seen of a user or worker.
-func (s *certificates) RecordIdentity(ctx context.Context, r *pb.RecordIdentityRequest) (*pb.RecordIdentityResponse, error) {
+func (s *identities) RecordIdentity(ctx context.Context, r *pb.RecordIdentityRequest) (*pb.RecordIdentityResponse, error) {
 	m := r.GetIdentity()
 	id := cluster.Identity{
 		Name: m.GetName(), Role: m.GetRole(), Token: m.GetTokenId(), Spare: m.GetSpareTokenIds(),
@@ -71,7 +77,7 @@ func (c *Coordinator) putIdentity(id cluster.Identity) error {
 }
 
 // ListIdentities lists the users and workers that have joined.
-func (s *certificates) ListIdentities(context.Context, *pb.ListIdentitiesRequest) (*pb.ListIdentitiesResponse, error) {
+func (s *identities) ListIdentities(context.Context, *pb.ListIdentitiesRequest) (*pb.ListIdentitiesResponse, error) {
 	out := &pb.ListIdentitiesResponse{}
 	for _, id := range s.c.fsm.clone().Identities() {
 		out.Identities = append(out.Identities, toIdentity(id))

@@ -35,7 +35,7 @@ func (g joinable) renew(id *join.Identity) bool {
 
 func (g joinable) wantIdentities(want ...string) {
 	g.t.Helper()
-	answer, err := pb.NewCertificatesClient(g.admin()).ListIdentities(g.ctx(), &pb.ListIdentitiesRequest{})
+	answer, err := pb.NewIdentitiesClient(g.admin()).ListIdentities(g.ctx(), &pb.ListIdentitiesRequest{})
 	var got []string
 	for _, id := range answer.GetIdentities() {
 		got = append(got, fmt.Sprint(id.Name, " ", id.Role, " ", id.TokenId, " ", id.Expires.AsTime().Format("2006-01"), " revoked=", id.Revoked != nil))

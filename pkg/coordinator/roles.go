@@ -37,7 +37,7 @@ func requiredRole(method string) secure.Role {
 		return secure.Submit
 	case pb.Storage_Commit_FullMethodName: // restores the models of a backup
 		return secure.Admin
-	case pb.Group_State_FullMethodName, pb.Certificates_RecordIdentity_FullMethodName:
+	case pb.Group_State_FullMethodName, pb.Identities_RecordIdentity_FullMethodName:
 		return secure.Machine
 	}
 	switch service, _, _ := strings.Cut(strings.TrimPrefix(method, "/"), "/"); {
@@ -46,7 +46,7 @@ func requiredRole(method string) secure.Role {
 	case service == pb.Jobs_ServiceDesc.ServiceName, service == pb.History_ServiceDesc.ServiceName, service == pb.Searches_ServiceDesc.ServiceName:
 		return secure.Submit
 	case service == pb.Group_ServiceDesc.ServiceName, service == pb.Certificates_ServiceDesc.ServiceName, service == pb.Tokens_ServiceDesc.ServiceName,
-		service == pb.Maintenance_ServiceDesc.ServiceName:
+		service == pb.Maintenance_ServiceDesc.ServiceName, service == pb.Identities_ServiceDesc.ServiceName:
 		return secure.Admin
 	}
 	return secure.Machine

@@ -560,10 +560,12 @@ const file_lockstep_v1_certificates_proto_rawDesc = "" +
 	"identities\"J\n" +
 	"\x15RecordIdentityRequest\x121\n" +
 	"\bidentity\x18\x01 \x01(\v2\x15.lockstep.v1.IdentityR\bidentity\"\x18\n" +
-	"\x16RecordIdentityResponse2\xe5\x02\n" +
+	"\x16RecordIdentityResponse2\xaf\x01\n" +
 	"\fCertificates\x12A\n" +
 	"\x06Revoke\x12\x1a.lockstep.v1.RevokeRequest\x1a\x1b.lockstep.v1.RevokeResponse\x12\\\n" +
-	"\x0fListRevocations\x12#.lockstep.v1.ListRevocationsRequest\x1a$.lockstep.v1.ListRevocationsResponse\x12Y\n" +
+	"\x0fListRevocations\x12#.lockstep.v1.ListRevocationsRequest\x1a$.lockstep.v1.ListRevocationsResponse2\xc2\x01\n" +
+	"\n" +
+	"Identities\x12Y\n" +
 	"\x0eListIdentities\x12\".lockstep.v1.ListIdentitiesRequest\x1a#.lockstep.v1.ListIdentitiesResponse\x12Y\n" +
 	"\x0eRecordIdentity\x12\".lockstep.v1.RecordIdentityRequest\x1a#.lockstep.v1.RecordIdentityResponseB>Z<github.com/lockstep-ml/lockstep/proto/lockstep/v1;lockstepv1b\x06proto3"
 
@@ -603,12 +605,12 @@ var file_lockstep_v1_certificates_proto_depIdxs = []int32{
 	5,  // 6: lockstep.v1.RecordIdentityRequest.identity:type_name -> lockstep.v1.Identity
 	1,  // 7: lockstep.v1.Certificates.Revoke:input_type -> lockstep.v1.RevokeRequest
 	3,  // 8: lockstep.v1.Certificates.ListRevocations:input_type -> lockstep.v1.ListRevocationsRequest
-	6,  // 9: lockstep.v1.Certificates.ListIdentities:input_type -> lockstep.v1.ListIdentitiesRequest
-	8,  // 10: lockstep.v1.Certificates.RecordIdentity:input_type -> lockstep.v1.RecordIdentityRequest
+	6,  // 9: lockstep.v1.Identities.ListIdentities:input_type -> lockstep.v1.ListIdentitiesRequest
+	8,  // 10: lockstep.v1.Identities.RecordIdentity:input_type -> lockstep.v1.RecordIdentityRequest
 	2,  // 11: lockstep.v1.Certificates.Revoke:output_type -> lockstep.v1.RevokeResponse
 	4,  // 12: lockstep.v1.Certificates.ListRevocations:output_type -> lockstep.v1.ListRevocationsResponse
-	7,  // 13: lockstep.v1.Certificates.ListIdentities:output_type -> lockstep.v1.ListIdentitiesResponse
-	9,  // 14: lockstep.v1.Certificates.RecordIdentity:output_type -> lockstep.v1.RecordIdentityResponse
+	7,  // 13: lockstep.v1.Identities.ListIdentities:output_type -> lockstep.v1.ListIdentitiesResponse
+	9,  // 14: lockstep.v1.Identities.RecordIdentity:output_type -> lockstep.v1.RecordIdentityResponse
 	11, // [11:15] is the sub-list for method output_type
 	7,  // [7:11] is the sub-list for method input_type
 	7,  // [7:7] is the sub-list for extension type_name
@@ -629,7 +631,7 @@ func file_lockstep_v1_certificates_proto_init() {
 			NumEnums:      0,
 			NumMessages:   10,
 			NumExtensions: 0,
-			NumServices:   1,
+			NumServices:   2,
 		},
 		GoTypes:           file_lockstep_v1_certificates_proto_goTypes,
 		DependencyIndexes: file_lockstep_v1_certificates_proto_depIdxs,

@@ -23,8 +23,6 @@ const _ = grpc.SupportPackageIsVersion9
 const (
 	Certificates_Revoke_FullMethodName          = "/lockstep.v1.Certificates/Revoke"
 	Certificates_ListRevocations_FullMethodName = "/lockstep.v1.Certificates/ListRevocations"
-	Certificates_ListIdentities_FullMethodName  = "/lockstep.v1.Certificates/ListIdentities"
-	Certificates_RecordIdentity_FullMethodName  = "/lockstep.v1.Certificates/RecordIdentity"
 )
 
 // CertificatesClient is the client API for Certificates service.
@@ -37,10 +35,6 @@ type CertificatesClient interface {
 	Revoke(ctx context.Context, in *RevokeRequest, opts ...grpc.CallOption) (*RevokeResponse, error)
 	// ListRevocations lists the revocations in the order of their names.
 	ListRevocations(ctx context.Context, in *ListRevocationsRequest, opts ...grpc.CallOption) (*ListRevocationsResponse, error)
-	// ListIdentities lists the users and workers that have joined, in the order of their names.
-	ListIdentities(ctx context.Context, in *ListIdentitiesRequest, opts ...grpc.CallOption) (*ListIdentitiesResponse, error)
-	// RecordIdentity tells the leader of a certificate that a follower has seen. It is only for coordinators.
-	RecordIdentity(ctx context.Context, in *RecordIdentityRequest, opts ...grpc.CallOption) (*RecordIdentityResponse, error)
 }
 
 type certificatesClient struct {
@@ -71,26 +65,6 @@ func (c *certificatesClient) ListRevocations(ctx context.Context, in *ListRevoca
 	return out, nil
 }
 
-func (c *certificatesClient) ListIdentities(ctx context.Context, in *ListIdentitiesRequest, opts ...grpc.CallOption) (*ListIdentitiesResponse, error) {
-	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(ListIdentitiesResponse)
-	err := c.cc.Invoke(ctx, Certificates_ListIdentities_FullMethodName, in, out, cOpts...)
-	if err != nil {
-		return nil, err
-	}
-	return out, nil
-}
-
-func (c *certificatesClient) RecordIdentity(ctx context.Context, in *RecordIdentityRequest, opts ...grpc.CallOption) (*RecordIdentityResponse, error) {
-	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(RecordIdentityResponse)
-	err := c.cc.Invoke(ctx, Certificates_RecordIdentity_FullMethodName, in, out, cOpts...)
-	if err != nil {
-		return nil, err
-	}
-	return out, nil
-}
-
 // CertificatesServer is the server API for Certificates service.
 // All implementations must embed UnimplementedCertificatesServer
 // for forward compatibility.
@@ -101,10 +75,6 @@ type CertificatesServer interface {
 	Revoke(context.Context, *RevokeRequest) (*RevokeResponse, error)
 	// ListRevocations lists the revocations in the order of their names.
 	ListRevocations(context.Context, *ListRevocationsRequest) (*ListRevocationsResponse, error)
-	// ListIdentities lists the users and workers that have joined, in the order of their names.
-	ListIdentities(context.Context, *ListIdentitiesRequest) (*ListIdentitiesResponse, error)
-	// RecordIdentity tells the leader of a certificate that a follower has seen. It is only for coordinators.
-	RecordIdentity(context.Context, *RecordIdentityRequest) (*RecordIdentityResponse, error)
 	mustEmbedUnimplementedCertificatesServer()
 }
 
@@ -120,12 +90,6 @@ func (UnimplementedCertificatesServer) Revoke(context.Context, *RevokeRequest) (
 }
 func (UnimplementedCertificatesServer) ListRevocations(context.Context, *ListRevocationsRequest) (*ListRevocationsResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ListRevocations not implemented")
-}
-func (UnimplementedCertificatesServer) ListIdentities(context.Context, *ListIdentitiesRequest) (*ListIdentitiesResponse, error) {
-	return nil, status.Error(codes.Unimplemented, "method ListIdentities not implemented")
-}
-func (UnimplementedCertificatesServer) RecordIdentity(context.Context, *RecordIdentityRequest) (*RecordIdentityResponse, error) {
-	return nil, status.Error(codes.Unimplemented, "method RecordIdentity not implemented")
 }
 func (UnimplementedCertificatesServer) mustEmbedUnimplementedCertificatesServer() {}
 func (UnimplementedCertificatesServer) testEmbeddedByValue()                      {}
@@ -184,42 +148,6 @@ func _Certificates_ListRevocations_Handler(srv interface{}, ctx context.Context,
 	return interceptor(ctx, in, info, handler)
 }
 
-func _Certificates_ListIdentities_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(ListIdentitiesRequest)
-	if err := dec(in); err != nil {
-		return nil, err
-	}
-	if interceptor == nil {
-		return srv.(CertificatesServer).ListIdentities(ctx, in)
-	}
-	info := &grpc.UnaryServerInfo{
-		Server:     srv,
-		FullMethod: Certificates_ListIdentities_FullMethodName,
-	}
-	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(CertificatesServer).ListIdentities(ctx, req.(*ListIdentitiesRequest))
-	}
-	return interceptor(ctx, in, info, handler)
-}
-
-func _Certificates_RecordIdentity_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(RecordIdentityRequest)
-	if err := dec(in); err != nil {
-		return nil, err
-	}
-	if interceptor == nil {
-		return srv.(CertificatesServer).RecordIdentity(ctx, in)
-	}
-	info := &grpc.UnaryServerInfo{
-		Server:     srv,
-		FullMethod: Certificates_RecordIdentity_FullMethodName,
-	}
-	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(CertificatesServer).RecordIdentity(ctx, req.(*RecordIdentityRequest))
-	}
-	return interceptor(ctx, in, info, handler)
-}
-
 // Certificates_ServiceDesc is the grpc.ServiceDesc for Certificates service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -235,13 +163,153 @@ var Certificates_ServiceDesc = grpc.ServiceDesc{
 			MethodName: "ListRevocations",
 			Handler:    _Certificates_ListRevocations_Handler,
 		},
+	},
+	Streams:  []grpc.StreamDesc{},
+	Metadata: "lockstep/v1/certificates.proto",
+}
+
+const (
+	Identities_ListIdentities_FullMethodName = "/lockstep.v1.Identities/ListIdentities"
+	Identities_RecordIdentity_FullMethodName = "/lockstep.v1.Identities/RecordIdentity"
+)
+
+// IdentitiesClient is the client API for Identities service.
+//
+// For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
+//
+// Identities is served by every coordinator, to administrators.
+type IdentitiesClient interface {
+	// ListIdentities lists the users and workers that have joined, in the order of their names.
+	ListIdentities(ctx context.Context, in *ListIdentitiesRequest, opts ...grpc.CallOption) (*ListIdentitiesResponse, error)
+	// RecordIdentity tells the leader of a certificate that a follower has seen. It is only for coordinators.
+	RecordIdentity(ctx context.Context, in *RecordIdentityRequest, opts ...grpc.CallOption) (*RecordIdentityResponse, error)
+}
+
+type identitiesClient struct {
+	cc grpc.ClientConnInterface
+}
+
+func NewIdentitiesClient(cc grpc.ClientConnInterface) IdentitiesClient {
+	return &identitiesClient{cc}
+}
+
+func (c *identitiesClient) ListIdentities(ctx context.Context, in *ListIdentitiesRequest, opts ...grpc.CallOption) (*ListIdentitiesResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ListIdentitiesResponse)
+	err := c.cc.Invoke(ctx, Identities_ListIdentities_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *identitiesClient) RecordIdentity(ctx context.Context, in *RecordIdentityRequest, opts ...grpc.CallOption) (*RecordIdentityResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(RecordIdentityResponse)
+	err := c.cc.Invoke(ctx, Identities_RecordIdentity_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+// IdentitiesServer is the server API for Identities service.
+// All implementations must embed UnimplementedIdentitiesServer
+// for forward compatibility.
+//
+// Identities is served by every coordinator, to administrators.
+type IdentitiesServer interface {
+	// ListIdentities lists the users and workers that have joined, in the order of their names.
+	ListIdentities(context.Context, *ListIdentitiesRequest) (*ListIdentitiesResponse, error)
+	// RecordIdentity tells the leader of a certificate that a follower has seen. It is only for coordinators.
+	RecordIdentity(context.Context, *RecordIdentityRequest) (*RecordIdentityResponse, error)
+	mustEmbedUnimplementedIdentitiesServer()
+}
+
+// UnimplementedIdentitiesServer must be embedded to have
+// forward compatible implementations.
+//
+// NOTE: this should be embedded by value instead of pointer to avoid a nil
+// pointer dereference when methods are called.
+type UnimplementedIdentitiesServer struct{}
+
+func (UnimplementedIdentitiesServer) ListIdentities(context.Context, *ListIdentitiesRequest) (*ListIdentitiesResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ListIdentities not implemented")
+}
+func (UnimplementedIdentitiesServer) RecordIdentity(context.Context, *RecordIdentityRequest) (*RecordIdentityResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method RecordIdentity not implemented")
+}
+func (UnimplementedIdentitiesServer) mustEmbedUnimplementedIdentitiesServer() {}
+func (UnimplementedIdentitiesServer) testEmbeddedByValue()                    {}
+
+// UnsafeIdentitiesServer may be embedded to opt out of forward compatibility for this service.
+// Use of this interface is not recommended, as added methods to IdentitiesServer will
+// result in compilation errors.
+type UnsafeIdentitiesServer interface {
+	mustEmbedUnimplementedIdentitiesServer()
+}
+
+func RegisterIdentitiesServer(s grpc.ServiceRegistrar, srv IdentitiesServer) {
+	// If the following call panics, it indicates UnimplementedIdentitiesServer was
+	// embedded by pointer and is nil.  This will cause panics if an
+	// unimplemented method is ever invoked, so we test this at initialization
+	// time to prevent it from happening at runtime later due to I/O.
+	if t, ok := srv.(interface{ testEmbeddedByValue() }); ok {
+		t.testEmbeddedByValue()
+	}
+	s.RegisterService(&Identities_ServiceDesc, srv)
+}
+
+func _Identities_ListIdentities_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ListIdentitiesRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(IdentitiesServer).ListIdentities(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Identities_ListIdentities_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(IdentitiesServer).ListIdentities(ctx, req.(*ListIdentitiesRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Identities_RecordIdentity_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(RecordIdentityRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(IdentitiesServer).RecordIdentity(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Identities_RecordIdentity_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(IdentitiesServer).RecordIdentity(ctx, req.(*RecordIdentityRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+// Identities_ServiceDesc is the grpc.ServiceDesc for Identities service.
+// It's only intended for direct use with grpc.RegisterService,
+// and not to be introspected or modified (even as a copy)
+var Identities_ServiceDesc = grpc.ServiceDesc{
+	ServiceName: "lockstep.v1.Identities",
+	HandlerType: (*IdentitiesServer)(nil),
+	Methods: []grpc.MethodDesc{
 		{
 			MethodName: "ListIdentities",
-			Handler:    _Certificates_ListIdentities_Handler,
+			Handler:    _Identities_ListIdentities_Handler,
 		},
 		{
 			MethodName: "RecordIdentity",
-			Handler:    _Certificates_RecordIdentity_Handler,
+			Handler:    _Identities_RecordIdentity_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},
