@@ -9,6 +9,7 @@ import (
 	"os"
 	"runtime"
 	"runtime/debug"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -137,13 +138,18 @@ func run(t *testing.T, s *schedule) (sha string) {
 	return sha
 }
 
-// submit submits the job, and returns its id.
+// submit submits the job, and returns its id. Like a user, it tries again while the leader's disk is full.
 func submit(t *testing.T, user *client.Client, dir string, settings []string) string {
-	r, err := user.Submit(context.Background(), &pb.SubmitRequest{JobYaml: []byte(jobFile), FileName: "job.yaml", DataRoot: dir, Overrides: settings})
-	if err != nil {
-		t.Errorf("submit: %v", err)
+	for end := time.Now().Add(recovery); ; time.Sleep(time.Second) {
+		r, err := user.Submit(context.Background(), &pb.SubmitRequest{JobYaml: []byte(jobFile), FileName: "job.yaml", DataRoot: dir, Overrides: settings})
+		if err == nil {
+			return r.JobId
+		}
+		if !strings.Contains(err.Error(), "no room for the data") || time.Now().After(end) {
+			t.Errorf("submit: %v", err)
+			return ""
+		}
 	}
-	return r.GetJobId()
 }
 
 // finish waits until the job has succeeded, and returns the hash of its weights. Like a user, it
