@@ -131,14 +131,15 @@ func (w *workerNode) chooseKind(cmd *cobra.Command, as string) (asWorker bool, e
 	if cmd.Flags().Changed("id") {
 		h.WorkerName = w.conf.ID
 	}
-	if w.conf.DataDir = h.Find(home.Worker); w.token == "" {
+	found := h.Find(home.Worker) // another machine may claim it meanwhile
+	if w.conf.DataDir = found; w.token == "" {
 		w.conf.DataDir = h.Joined()
 	}
 	asWorker, err = w.isWorker(as, cmd.Flags().Changed("coordinators"))
 	switch note := h.Foreign(home.Worker); {
 	case err != nil && w.token == "" && note != "":
 		err = usererr.Hint(err, note)
-	case err == nil && asWorker && w.conf.DataDir == h.Find(home.Worker):
+	case err == nil && asWorker && w.conf.DataDir == found:
 		w.conf.DataDir, err = h.Claim(home.Worker)
 	}
 	return asWorker, err
