@@ -99,10 +99,33 @@ func TestResultsMerge(t *testing.T) {
 	}
 	var tables strings.Builder
 	all.report(&tables)
-	if want := "| *geometric mean of 2: group main* | | | **2.00** | | | | **1.50** | | | **0.25** |"; !strings.Contains(tables.String(), want) {
+	if want := "| *geometric mean of 2: group main* | | | | **2.00** | | | **1.50** | | | **0.25** |"; !strings.Contains(tables.String(), want) {
 		t.Errorf("no line %s in\n%s", want, &tables)
 	}
 	if _, err := readResults(path, "another"); err == nil {
 		t.Error("results of two machines were merged")
+	}
+}
+
+func TestTablesNameTheFastestSettings(t *testing.T) {
+	for _, c := range []struct {
+		trial          trial
+		float32, mixed string
+	}{
+		{trial{"default": 2, "oneDNN": 3, bfloat16: 4}, "| float32, default BLAS | 1.0 | 1.0 |", "| float32, default BLAS | 2.00 | **3.00** (one pair) |"},
+		{trial{"default": 3, "oneDNN": 2, bfloat16: 1}, "| float32, oneDNN | 1.0 | 1.0 |", "| bfloat16 autocast | 4.00 | **1.50** (one pair) |"},
+	} {
+		rates := map[string]float64{"": 3, "precision=mixed": 6, "--setting=default": 2, "--setting=oneDNN": 2.5, "--setting=bfloat16": 4}
+		r := result{Trial: c.trial, Runs: map[string][]run{}}
+		for _, s := range (comparison{}).sides(network{}, c.trial) {
+			r.Runs[s.name] = []run{{Seconds: 1, Rate: rates[strings.Join(s.args, " ")], Memory: 1e6}}
+		}
+		var tables strings.Builder
+		results{"minilm": r}.report(&tables)
+		for _, want := range []string{"| MiniLM, full " + c.float32, "| MiniLM, full | 6.00 | **2.00** (one pair) | 1.00 " + c.mixed} {
+			if !strings.Contains(tables.String(), want) {
+				t.Errorf("no %s in\n%s", want, &tables)
+			}
+		}
 	}
 }

@@ -46,7 +46,6 @@ func networks() []network {
 		{name: "efficientnet", title: "EfficientNet-B0", group: secondGroup, data: photos, batch: 16, step: 1000 * ms},
 		{name: "densenet121", title: "DenseNet-121", group: secondGroup, data: photos, batch: 16, step: 2800 * ms},
 		{name: "gpt256", title: "GPT 4 x 768, 256 tokens", group: secondGroup, data: characterSource(256), batch: 8, step: 3400 * ms},
-		// Do not tune for these two: they show whether the speed carries over.
 		{name: "vit-tiny", title: "ViT-Ti/16", group: secondGroup, data: photos, batch: 16, step: 1400 * ms},
 		{name: "regnet", title: "RegNetX-400MF", group: secondGroup, data: photos, batch: 16, step: 600 * ms},
 

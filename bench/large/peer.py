@@ -12,6 +12,7 @@ import time
 from pathlib import Path
 from typing import Any
 
+import peer_settings
 import safetensors.torch
 import torch
 from peer_data import RANK, WORLD
@@ -56,7 +57,7 @@ def train(task: Task, args: argparse.Namespace) -> dict[str, Any]:
     trained = [p for p in model.parameters() if p.requires_grad]
     optimizer = optimizer_of(task)
     schedule = torch.optim.lr_scheduler.LambdaLR(optimizer, lambda step: cosine(step, args.steps)) if task.pretrained else None
-    autocast = torch.autocast("cpu", torch.bfloat16, enabled=args.bfloat16)
+    autocast = peer_settings.use(args.setting)
     if WORLD > 1:
         torch.distributed.init_process_group("gloo")
         model = nn.parallel.DistributedDataParallel(model, gradient_as_bucket_view=True)
@@ -101,11 +102,15 @@ def main() -> None:
         parser.add_argument(name, type=int, required=True)
     parser.add_argument("--out", type=Path, help="the model file")
     parser.add_argument("--compile", action="store_true")
-    parser.add_argument("--bfloat16", action="store_true", help="compute with autocast")
+    parser.add_argument("--setting", default=peer_settings.DEFAULT, help="one of those that --trial prints")
+    parser.add_argument("--trial", action="store_true", help="only print the seconds of a pass in each setting")
     args = parser.parse_args()
     torch.set_num_threads(args.threads)
     torch.manual_seed(1)
     task = TASKS[args.network](args.data)
+    if args.trial:
+        print(json.dumps(peer_settings.trial(task, args.batch)))
+        return
     if args.compile:
         for module in task.blocks or [task.model]:
             module.compile()

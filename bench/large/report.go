@@ -5,7 +5,6 @@ package main
 import (
 	"fmt"
 	"io"
-	"maps"
 	"math"
 	"slices"
 	"strings"
@@ -31,7 +30,7 @@ func (all results) report(w io.Writer) {
 	}
 	if len(rows) > 0 {
 		reportSpeed(w, rows)
-		reportSettings(w, rows)
+		reportMixed(w, rows)
 		reportWork(w, rows)
 		reportConditions(w, rows)
 	}
@@ -60,29 +59,55 @@ func (r result) ratios(a, b string, of func(run) float64) []float64 {
 	return bench.Ratios(r.values(a, of), r.values(b, of))
 }
 
-// headline returns the ratios of a side to PyTorch: the speed of the whole job and of a step, and the memory.
-func (r result) headline(side string) [3]float64 {
-	return [3]float64{bench.Median(r.ratios(theirs, side, seconds)), bench.Median(r.ratios(side, theirs, stepRate)), bench.Median(r.ratios(side, theirs, megabytes))}
+// headline returns the ratios of lockstep to PyTorch in float32: the speed of the whole job and of a step, and the memory.
+func (r result) headline() [3]float64 {
+	return [3]float64{bench.Median(r.ratios(theirs, ours, seconds)), bench.Median(r.ratios(ours, theirs, stepRate)), bench.Median(r.ratios(ours, theirs, megabytes))}
+}
+
+// withRange formats the median of the ratios of the pairs, and their range.
+func withRange(ratios []float64) string {
+	if len(ratios) == 1 {
+		return fmt.Sprintf("**%.2f** (one pair)", ratios[0])
+	}
+	return fmt.Sprintf("**%.2f** (%.2f to %.2f)", bench.Median(ratios), slices.Min(ratios), slices.Max(ratios))
+}
+
+// settingOf returns the setting of a side that is PyTorch.
+func (r result) settingOf(side string) string {
+	if side != theirs {
+		return side
+	}
+	inFloat32, _ := r.Trial.fastest()
+	return inFloat32.String()
+}
+
+// fastestPeer returns the side of PyTorch with the highest step rate.
+func (r result) fastestPeer() string {
+	best := theirs
+	for side := range r.Runs {
+		if side != ours && side != mixed && r.median(side, stepRate) > r.median(best, stepRate) {
+			best = side
+		}
+	}
+	return best
 }
 
 func reportSpeed(w io.Writer, rows []row) {
 	fmt.Fprint(w, `
-The time from the command to the model on disk, of `+"`lockstep train`"+` and of an eager PyTorch script that does the same work in float32.
-A speedup above 1 means that lockstep is faster. The step ratio compares the records per second of the same runs, after a warm-up and
-without evaluation. Ratios are medians over pairs of runs. [The method](../large/README.md) has the details.
+The time from the command to the model on disk, of `+"`lockstep train`"+` and of an eager PyTorch script that does the same work, both in float32.
+PyTorch runs in the setting that was fastest in a trial. A speedup above 1 means that lockstep is faster; it includes the start-up of both programs.
+The step ratio compares the records per second of the same runs, after a warm-up and without evaluation.
+Ratios are medians over pairs of runs, with their range. [The method](../large/README.md) has the details.
 
-| network | lockstep, s | PyTorch, s | **speedup** | range | lockstep, records/s | PyTorch, records/s | **step ratio** | lockstep, MB | PyTorch, MB | **memory ratio** |
-|---|---:|---:|---:|---:|---:|---:|---:|---:|---:|---:|
+| network | PyTorch's setting | lockstep, s | PyTorch, s | **speedup** | lockstep, records/s | PyTorch, records/s | **step ratio** | lockstep, MB | PyTorch, MB | **memory ratio** |
+|---|---|---:|---:|---:|---:|---:|---:|---:|---:|---:|
 `)
 	first := 0
 	for i, r := range rows {
-		h, spread := r.headline(ours), "one pair"
-		if pairs := r.ratios(theirs, ours, seconds); len(pairs) > 1 {
-			spread = fmt.Sprintf("%.2f to %.2f", slices.Min(pairs), slices.Max(pairs))
-		}
-		fmt.Fprintf(w, "| %s | %.1f | %.1f | **%.2f** | %s | %s | %s | **%.2f** | %.0f | %.0f | **%.2f** |\n", r.title,
-			r.median(ours, seconds), r.median(theirs, seconds), h[0], spread,
-			digits(r.median(ours, stepRate)), digits(r.median(theirs, stepRate)), h[1], r.median(ours, megabytes), r.median(theirs, megabytes), h[2])
+		fmt.Fprintf(w, "| %s | %s | %.1f | %.1f | %s | %s | %s | %s | %.0f | %.0f | **%.2f** |\n", r.title, r.settingOf(theirs),
+			r.median(ours, seconds), r.median(theirs, seconds), withRange(r.ratios(theirs, ours, seconds)),
+			digits(r.median(ours, stepRate)), digits(r.median(theirs, stepRate)), withRange(r.ratios(ours, theirs, stepRate)),
+			r.median(ours, megabytes), r.median(theirs, megabytes), r.headline()[2])
 		if i+1 == len(rows) || rows[i+1].group != r.group {
 			reportMean(w, "group "+r.group, rows[first:i+1])
 			first = i + 1
@@ -100,39 +125,34 @@ func reportMean(w io.Writer, title string, rows []row) {
 	}
 	var columns [3][]float64
 	for _, r := range rows {
-		for i, ratio := range r.headline(ours) {
+		for i, ratio := range r.headline() {
 			columns[i] = append(columns[i], ratio)
 		}
 	}
-	fmt.Fprintf(w, "| *geometric mean of %d: %s* | | | **%.2f** | | | | **%.2f** | | | **%.2f** |\n", len(rows), title,
+	fmt.Fprintf(w, "| *geometric mean of %d: %s* | | | | **%.2f** | | | **%.2f** | | | **%.2f** |\n", len(rows), title,
 		stat.GeometricMean(columns[0], nil), stat.GeometricMean(columns[1], nil), stat.GeometricMean(columns[2], nil))
 }
 
-// reportSettings writes the table of the other sides, if there are any.
-func reportSettings(w io.Writer, rows []row) {
-	var lines strings.Builder
+// reportMixed compares precision: mixed with float32, and with PyTorch at its fastest.
+func reportMixed(w io.Writer, rows []row) {
+	fmt.Fprint(w, `
+## Mixed precision
+
+lockstep with `+"`precision: mixed`"+`, against its own float32 and against PyTorch in its fastest setting of any precision.
+
+| network | records/s | **step ratio to float32** | memory over float32 | PyTorch's setting | PyTorch, records/s | **step ratio to PyTorch** | **speedup over PyTorch** | test loss, mixed / float32 |
+|---|---:|---:|---:|---|---:|---:|---:|---:|
+`)
 	for _, r := range rows {
-		if len(r.Runs)+len(r.Omitted) == 2 {
+		if r.Runs[mixed] == nil {
+			fmt.Fprintf(w, "| %s | failed | | | | | | | |\n", r.title)
 			continue
 		}
-		for _, side := range slices.Sorted(maps.Keys(r.Runs)) {
-			h := r.headline(side)
-			fmt.Fprintf(&lines, "| %s | %s | %.1f | **%.2f** | %s | **%.2f** | %.0f | %.3f |\n", r.title, side,
-				r.median(side, seconds), h[0], digits(r.median(side, stepRate)), h[1], r.median(side, megabytes), r.median(side, testLoss))
-		}
-		for _, side := range slices.Sorted(maps.Keys(r.Omitted)) {
-			fmt.Fprintf(&lines, "| %s | %s | not measured: %s | | | | | |\n", r.title, side, r.Omitted[side])
-		}
-	}
-	if lines.Len() > 0 {
-		fmt.Fprint(w, `
-## Other settings
-
-Both ratios are against eager PyTorch in float32.
-
-| network | program | s | **speedup** | records/s | **step ratio** | MB | test loss |
-|---|---|---:|---:|---:|---:|---:|---:|
-`, &lines)
+		peer := r.fastestPeer()
+		fmt.Fprintf(w, "| %s | %s | %s | %.2f | %s | %s | %s | %s | %.3f / %.3f |\n", r.title, digits(r.median(mixed, stepRate)),
+			withRange(r.ratios(mixed, ours, stepRate)), bench.Median(r.ratios(mixed, ours, megabytes)),
+			r.settingOf(peer), digits(r.median(peer, stepRate)), withRange(r.ratios(mixed, peer, stepRate)), withRange(r.ratios(peer, mixed, seconds)),
+			r.median(mixed, testLoss), r.median(ours, testLoss))
 	}
 }
 

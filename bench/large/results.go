@@ -13,11 +13,11 @@ import (
 type results map[string]result
 
 type result struct {
-	Conditions conditions        `json:"conditions"`
-	Work       work              `json:"work"`
-	Batch      int               `json:"batch"`
-	Runs       map[string][]run  `json:"runs"`              // by side; one for each pair
-	Omitted    map[string]string `json:"omitted,omitempty"` // why a side has no runs
+	Conditions conditions       `json:"conditions"`
+	Work       work             `json:"work"`
+	Batch      int              `json:"batch"`
+	Trial      trial            `json:"trial"`
+	Runs       map[string][]run `json:"runs"` // by side; one for each pair
 }
 
 type conditions struct {

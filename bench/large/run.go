@@ -42,6 +42,8 @@ func (s *setup) begin(ctx context.Context, w io.Writer) error {
 	return describePeer(ctx, w, s.python)
 }
 
+func (s *setup) peerThreads() int { return cmp.Or(s.threads, runtime.NumCPU()) }
+
 // run is the measurement of one whole job.
 type run struct {
 	Seconds float64 `json:"seconds"` // from the start of the process to the complete model file
@@ -124,7 +126,7 @@ func (s *setup) runPeer(ctx context.Context, t task, flags ...string) (run, erro
 	}
 	defer os.RemoveAll(dir)
 	model := filepath.Join(dir, "model.safetensors")
-	cmd := exec.CommandContext(ctx, s.python, append(t.peerArgs(cmp.Or(s.threads, runtime.NumCPU()), flags...), "--out", model)...)
+	cmd := exec.CommandContext(ctx, s.python, append(t.peerArgs(s.peerThreads(), flags...), "--out", model)...)
 	cmd.Env = append(peerEnviron(cmd), "HF_HUB_OFFLINE=1", "TORCHINDUCTOR_CACHE_DIR="+dir)
 	var report peerReport
 	r, err := measure(cmd, &report)

@@ -40,7 +40,7 @@ func compareScaling(flags *flag.FlagSet) func(context.Context, io.Writer) error 
 		defer func() { err = errors.Join(err, net.Close()) }()
 		fmt.Fprintf(w, `
 Each worker has one core and its own network namespace, so all traffic is TCP, without TLS. The global batch is the same for one worker and for two.
-DistributedDataParallel (DDP) runs eager and compiled, and the faster counts. It uses Gloo,
+DistributedDataParallel (DDP) runs in its fastest float32 setting, eager and compiled, and the faster counts. It uses Gloo,
 and computes batch normalization per rank, where lockstep synchronizes it. Records per second after a warm-up.
 The programs alternate, and the table shows medians. Runs of each: %d.
 
@@ -71,9 +71,14 @@ func (s *setup) scale(ctx context.Context, n network, length time.Duration, net 
 	if err := s.validate(ctx, &t); err != nil { // the namespaces cannot download
 		return rates, err
 	}
-	modes := [][]string{nil}
+	tried, err := s.runTrial(ctx, t, 1)
+	if err != nil {
+		return rates, err
+	}
+	best, _ := tried.fastest()
+	modes := [][]string{{best.flag()}}
 	if n.compiles() {
-		modes = append(modes, []string{"--compile"})
+		modes = append(modes, []string{best.flag(), "--compile"})
 	}
 	ddp := make([][]float64, len(modes))
 	for range s.pairs {

@@ -22,10 +22,11 @@ type side struct {
 	args []string // flags of peer.py, or changes to the job file
 }
 
-// The two sides of every comparison.
+// The sides of every comparison. Further sides are PyTorch in other settings, and have their names.
 const (
 	ours   = "lockstep"
-	theirs = "PyTorch"
+	mixed  = "lockstep, mixed"
+	theirs = "PyTorch" // in its fastest float32 setting
 )
 
 // comparison holds the flags of the command train.
@@ -43,7 +44,7 @@ func compareTraining(flags *flag.FlagSet) func(context.Context, io.Writer) error
 	flags.IntVar(&c.threads, "threads", 0, "number of threads of both programs; 0 means all cores")
 	flags.DurationVar(&c.length, "length", 3*time.Minute, "about the time of PyTorch for each job on two cores; a job has at least two steps")
 	flags.IntVar(&c.batch, "batch", 0, "global batch, if not that of the job; -batch 2 -length 0 tests the benchmark itself")
-	flags.BoolVar(&c.compile, "compile", false, "also run PyTorch with torch.compile")
+	flags.BoolVar(&c.compile, "compile", false, "also run PyTorch's fastest setting with torch.compile")
 	flags.StringVar(&c.file, "results", "", "a JSON file of measurements: the chosen networks are replaced in it, and the tables show all")
 	return func(ctx context.Context, w io.Writer) error {
 		chosen, err := choose(flags.Args())
@@ -95,30 +96,24 @@ func (c comparison) conditions(names []string) conditions {
 	}
 }
 
-// sides returns what runs the job of n, and why other sides do not.
-func (c comparison) sides(n network) (sides []side, omitted map[string]string) {
-	sides, omitted = []side{{name: ours}, {name: theirs, peer: true}}, map[string]string{}
+// sides returns what runs the job of n.
+func (c comparison) sides(n network, t trial) []side {
+	inFloat32, overall := t.fastest()
+	sides := []side{{name: ours}, {theirs, true, []string{inFloat32.flag()}}, {mixed, false, []string{"precision=mixed"}}}
+	if overall != inFloat32 {
+		sides = append(sides, side{overall.String(), true, []string{overall.flag()}})
+	}
 	if c.compile && n.compiles() {
-		sides = append(sides, side{"PyTorch, compiled", true, []string{"--compile"}})
+		sides = append(sides, side{overall.String() + ", compiled", true, []string{overall.flag(), "--compile"}})
 	}
-	if n.name != "smollm2" {
-		return sides, omitted
-	}
-	sides = append(sides, side{"lockstep, `precision: int8`", false, []string{"precision=int8"}})
-	autocast := side{"PyTorch, bfloat16 autocast", true, []string{"--bfloat16"}}
-	features := strings.Fields(cpuInfo("flags") + " " + cpuInfo("Features"))
-	if slices.ContainsFunc(features, func(f string) bool { return strings.HasSuffix(f, "bf16") }) {
-		return append(sides, autocast), omitted
-	}
-	omitted[autocast.name] = "this CPU has no bfloat16 instructions"
-	return sides, omitted
+	return sides
 }
 
 // compiles reports whether torch.compile supports n. It does not support sparse gradients.
 func (n network) compiles() bool { return n.name != "recommender-lazy" }
 
 // compare runs the sides in turn, and in the opposite order in every other pair. If a side fails
-// that is not one of the two main ones, the others continue.
+// that is not ours or theirs, the others continue.
 func (c comparison) compare(ctx context.Context, n network) (r result, failed error) {
 	t, err := newTask(ctx, n, c.length)
 	if err != nil {
@@ -127,11 +122,14 @@ func (c comparison) compare(ctx context.Context, n network) (r result, failed er
 	if err := c.validate(ctx, &t); err != nil {
 		return r, err
 	}
-	sides, omitted := c.sides(n)
-	r = result{Work: t.work, Batch: n.batch, Runs: map[string][]run{}, Omitted: omitted}
+	r = result{Work: t.work, Batch: n.batch, Runs: map[string][]run{}}
+	if r.Trial, err = c.runTrial(ctx, t, c.peerThreads()); err != nil {
+		return r, err
+	}
+	sides := c.sides(n, r.Trial)
 	for pair := range c.pairs {
 		for _, s := range sides {
-			if omitted[s.name] != "" {
+			if len(r.Runs[s.name]) < pair { // it failed
 				continue
 			}
 			measured, err := c.runSide(ctx, t, s)
@@ -142,7 +140,7 @@ func (c comparison) compare(ctx context.Context, n network) (r result, failed er
 			case s.name == ours || s.name == theirs:
 				return result{}, err
 			default:
-				failed, omitted[s.name] = errors.Join(failed, err), "it failed"
+				failed = errors.Join(failed, err)
 				delete(r.Runs, s.name)
 			}
 		}
