@@ -155,6 +155,7 @@ func (d *decoder) spec() *Spec {
 		Outputs:      d.outputs(),
 		GradientBits: map[string]int{"int16": 16, "int8": 8, "int4": 4}[d.Text("gradients")],
 		Int8:         d.Text("precision") == "int8",
+		Mixed:        d.Text("precision") == "mixed",
 	}
 	if s.Net.Model, s.Pretrained = d.model(); hasDefaults(d.root) && d.root.field("lanes") == nil {
 		s.Lanes = min(max(s.Lanes, s.Workers.Min, s.Workers.Max), cmp.Or(s.GlobalBatch, math.MaxInt)) // until the job is resolved

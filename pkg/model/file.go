@@ -158,7 +158,7 @@ var described = []string{"seed", "data", "model", "recipe", "loss", "metrics", "
 func describe(spec *job.Spec, edition int) ([]byte, error) {
 	set := []string{"name=model", "epochs=1", "optimizer=sgd"}
 	for _, f := range job.Schema() {
-		if f.Name == "groups" && spec.Net.Int8 { // they say which weights are frozen, and so quantized
+		if f.Name == "groups" && (spec.Net.Int8 || spec.Net.Mixed) { // they say which weights are frozen, and so quantized
 			continue
 		}
 		if !slices.Contains(described, f.Name) && !slices.Contains([]string{"name", "epochs", "optimizer"}, f.Name) {

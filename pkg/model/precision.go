@@ -48,7 +48,7 @@ func ReadFileFor(path, precision string) (*File, error) {
 	return ReadFileBF16(path)
 }
 
-// saysInt8 reports whether a file can be read, and has a job with precision: int8.
+// saysInt8 reports whether a file can be read, and has a job with precision: int8 or mixed.
 func saysInt8(path string) bool {
 	f, err := os.Open(path)
 	if err != nil {
@@ -59,7 +59,8 @@ func saysInt8(path string) bool {
 		return false
 	}
 	_, metadata, _ := safetensors.ReadHead(f)
-	return strings.Contains(metadata[metaJob], "\nprecision: int8\n") // the job is canonical
+	job := metadata[metaJob] // it is canonical
+	return strings.Contains(job, "\nprecision: int8\n") || strings.Contains(job, "\nprecision: mixed\n")
 }
 
 func loadStreamed(path string) ([]checkpoint.Tensor, map[string]string, checkpoint.Entry, error) {

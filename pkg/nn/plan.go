@@ -103,7 +103,13 @@ func (p *Plan) Int8Tensors() (names []string) {
 	return names
 }
 
-// WithInt8 returns the plan that another value of Spec.Int8 gives, even if it then has no Int8Weights.
+// MixedWeights returns the number of weights that train in mixed precision: see Spec.Mixed.
+func (p *Plan) MixedWeights() int { return p.g.MixedWeights() }
+
+// WithMixed returns the plan that Spec.Mixed gives, even if it then has no MixedWeights.
+func (p *Plan) WithMixed() (*Plan, error) { return p.with(p.g.WithMixed()) }
+
+// WithInt8 returns the plan that another value of Spec.Int8 gives without Spec.Mixed, even if it then has no Int8Weights.
 func (p *Plan) WithInt8(on bool) (*Plan, error) { return p.with(p.g.WithInt8(on, false)) }
 
 // AllInt8 is WithInt8(true) as if all weights were frozen. The result is only for inference.

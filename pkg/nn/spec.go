@@ -58,13 +58,16 @@ type Spec struct {
 	// Int8 quantizes the frozen weights of dense, attention and conv2d layers, and the inputs of their products.
 	// Tensors keep the original weights. It is an error if the network has no such weights.
 	Int8 bool
+	// Mixed computes the products of wide trained layers in int8 while they train: the forward pass and both
+	// gradients. Weights, optimizer, evaluation and inference stay in float32. It implies Int8 for any frozen weights.
+	Mixed bool
 }
 
 func (s *Spec) forGraph() graph.Spec {
 	return graph.Spec{Model: s.Model, Custom: s.Custom.Layers, Loss: s.Loss, Optimizer: s.Optimizer, Schedule: s.Schedule, Metrics: s.Metrics,
 		Outputs: s.Outputs, Groups: s.Groups, EarlyStop: s.EarlyStop, LocalSteps: s.LocalSteps, Seed: s.Seed, Epochs: s.Epochs,
 		StepsPerEpoch: s.StepsPerEpoch, Steps: s.Steps, Lanes: s.Lanes, GlobalBatch: s.GlobalBatch, GradientBits: s.GradientBits,
-		Tested: s.Tested, InTurns: s.InTurns, Exact: s.Exact, Int8: s.Int8}
+		Tested: s.Tested, InTurns: s.InTurns, Exact: s.Exact, Int8: s.Int8 || s.Mixed, Mixed: s.Mixed}
 }
 
 // MetricNames returns the names of the job's metrics. If a metric appears more than once, its

@@ -44,14 +44,14 @@ func (h *heir) adopt(training *job.Spec) (*job.Spec, error) {
 	return h.apply()
 }
 
-// adoptPrecision copies the precision, unless the job may train the weights that it was for.
+// adoptPrecision copies the precision, unless it is int8 and the job may train the weights that it was for.
 func (h *heir) adoptPrecision() {
 	old := h.old.Job
 	frozen := len(old.Pretrained) == 0 && !h.Has("groups")
 	for _, p := range old.Pretrained {
 		frozen = frozen || p.Mode != pretrained.Full && h.Value("model[0].pretrained.mode") != string(pretrained.Full)
 	}
-	if frozen {
+	if frozen || old.Net.Mixed {
 		h.copy(old, "precision")
 	}
 }

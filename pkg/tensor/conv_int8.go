@@ -24,7 +24,7 @@ func (e *Engine) ConvForwardInt8(y, x []float32, w *Int8Matrix, bias []float32, 
 		need(op, "bias", len(bias), c.OutC)
 	}
 	apart(op, y[:sizeY], x[:sizeX], bias)
-	e.patches = patchJob{c: c, w: w, g: Gemm{N: c.OutC, K: c.depth(), TransB: true, Bias: bias, Act: act}}
+	e.patches = patchJob{c: c, w: w, least: e.k.int8.unitRows, g: Gemm{N: c.OutC, K: c.depth(), TransB: true, Bias: bias, Act: act}}
 	e.convolveInt8(y, x, c.yImages(), c.xImages())
 }
 
@@ -36,7 +36,7 @@ func (e *Engine) ConvBackwardInputInt8(dx, dy []float32, w *Int8Matrix, c Conv) 
 	c = c.full()
 	sizeX, sizeY := c.checkInt8(op, len(dx), len(dy), w)
 	apart(op, dx[:sizeX], dy[:sizeY])
-	e.patches = patchJob{c: c, w: w, g: Gemm{N: c.depth(), K: c.OutC}}
+	e.patches = patchJob{c: c, w: w, least: e.k.int8.unitRows, g: Gemm{N: c.depth(), K: c.OutC}}
 	e.convolveInt8(dx, dy, c.xImages(), c.yImages())
 }
 
@@ -50,30 +50,33 @@ func (c Conv) checkInt8(op string, x, y int, w *Int8Matrix) (sizeX, sizeY int) {
 	return sizeX, sizeY
 }
 
-// patchJob holds an int8 convolution. As a job it copies patches of channels-last images to the
+// patchJob holds an int8 or mixed convolution. As a job it copies patches of channels-last images to the
 // rows of a matrix, or for the input gradient adds those rows to the images.
 type patchJob struct {
-	c Conv
-	w *Int8Matrix
-	g Gemm // TransB means forward
+	c       Conv
+	w       *Int8Matrix // nil if it is mixed
+	filters []float32   // in its place
+	least   int         // pixels that are worth a product
+	g       Gemm        // TransB means forward
 
 	images, matrix []float32
 	pixels         interval // of y, counted through the images: one for each row
 	parts          int
 }
 
+// pixelsArePatches returns whether each patch is one pixel of x, and each pixel a patch.
+func (c *Conv) pixelsArePatches() bool { return c.pointwise() && c.StrideH*c.StrideW == 1 }
+
 // convolveInt8 computes y or dx, a few images at a time. It transposes those that are in planes.
 func (e *Engine) convolveInt8(dst, src []float32, to, from images) {
 	j, s := &e.patches, &e.planar
-	step := max(e.k.planarChunk/(from.size()+to.size()), pieceCount(e.k.int8.unitRows, j.c.OutH()*j.c.OutW()))
+	step := max(e.k.planarChunk/(from.size()+to.size()), pieceCount(j.least, j.c.OutH()*j.c.OutW()))
+	if from.last && to.last {
+		step = max(j.c.N, 1)
+	}
 	for first := 0; first < j.c.N; first += step {
 		n := min(step, j.c.N-first)
-		in, out := src[first*from.size():], dst[first*to.size():]
-		if !from.last {
-			s.x = grow(s.x, n*from.size())
-			e.transposeImages(s.x, in, n, from.channels, from.height*from.width)
-			in = s.x
-		}
+		in, out := e.toLast(&s.x, src[first*from.size():], &from, n), dst[first*to.size():]
 		if to.last {
 			e.multiplyPatches(out, in, n)
 			continue
@@ -85,33 +88,65 @@ func (e *Engine) convolveInt8(dst, src []float32, to, from images) {
 	*j = patchJob{}
 }
 
+// toLast returns n images channels-last: x itself, or a copy in a buffer.
+func (e *Engine) toLast(buf *[]float32, x []float32, m *images, n int) []float32 {
+	if m.last {
+		return x
+	}
+	*buf = grow(*buf, n*m.size())
+	e.transposeImages(*buf, x, n, m.channels, m.height*m.width)
+	return *buf
+}
+
 // multiplyPatches computes n channels-last images of y or dx, in slabs of patches.
 func (e *Engine) multiplyPatches(dst, src []float32, n int) {
 	j, c := &e.patches, &e.patches.c
 	all := interval{0, n * c.OutH() * c.OutW()}
-	if c.pointwise() && c.StrideH*c.StrideW == 1 {
-		j.g.M = all.len()
-		e.multiplyInt8(dst, src, j.w, &j.g)
+	if c.pixelsArePatches() {
+		e.multiplyPixels(dst, src, all.len())
 		return
 	}
 	if !j.g.TransB {
 		e.Fill(dst[:n*c.H*c.W*c.InC], 0)
 	}
-	slabs := pieceCount(all.len(), max(e.k.planarChunk/c.depth(), e.k.int8.minRows))
+	slabs := pieceCount(all.len(), max(e.k.planarChunk/c.depth(), j.least))
 	for i := range slabs {
-		j.pixels = all.piece(i, slabs)
-		e.spare = grow(e.spare, j.pixels.len()*c.depth())
-		j.g.M, j.matrix, j.parts = j.pixels.len(), e.spare, partsOf(j.pixels.len()*c.depth(), e.k.eachPart, e.threads)
-		if j.g.TransB {
-			j.images = src
-			e.pool.run(j, j.parts)
-			e.multiplyInt8(dst[j.pixels.from*c.OutC:], j.matrix, j.w, &j.g)
+		if pixels := all.piece(i, slabs); j.g.TransB {
+			e.multiplyPixels(dst[pixels.from*c.OutC:], e.gatherPatches(src, pixels), pixels.len())
 		} else {
-			j.images = dst
-			e.multiplyInt8(j.matrix, src[j.pixels.from*c.OutC:], j.w, &j.g)
+			e.placePatches(dst, pixels)
+			e.multiplyPixels(j.matrix, src[pixels.from*c.OutC:], pixels.len())
 			e.pool.run(j, j.parts)
 		}
 	}
+}
+
+// multiplyPixels multiplies a row for each pixel by the weights.
+func (e *Engine) multiplyPixels(dst, src []float32, pixels int) {
+	j := &e.patches
+	if j.g.M = pixels; j.w != nil {
+		e.multiplyInt8(dst, src, j.w, &j.g)
+	} else {
+		e.multiplyMixed(dst, src, j.filters, &j.g)
+	}
+}
+
+// placePatches prepares the job for the patches of some pixels.
+func (e *Engine) placePatches(images []float32, pixels interval) {
+	j, size := &e.patches, pixels.len()*e.patches.c.depth()
+	e.spare = grow(e.spare, size)
+	j.images, j.pixels, j.matrix, j.parts = images, pixels, e.spare, partsOf(size, e.k.eachPart, e.threads)
+}
+
+// gatherPatches returns a row for each of some pixels of y, with its patch of the channels-last x.
+func (e *Engine) gatherPatches(x []float32, pixels interval) []float32 {
+	j := &e.patches
+	if j.c.pixelsArePatches() {
+		return x[pixels.from*j.c.InC:]
+	}
+	e.placePatches(x, pixels)
+	e.pool.run(j, j.parts)
+	return j.matrix
 }
 
 // part copies some patches. Patches overlap, so a part that adds has some channels of all of them.

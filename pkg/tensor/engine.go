@@ -41,6 +41,7 @@ type Engine struct {
 	columnJob   columnJob
 	rounder     rounder
 	int8        int8Jobs
+	mixed       mixedJobs
 	windowJob   windowJob
 	pixelJob    pixelJob
 	convJobs

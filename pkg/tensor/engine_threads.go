@@ -38,6 +38,7 @@ type worker struct {
 	stencil   stencil
 	blocks    blockScratch
 	int8      int8Scratch
+	mixed     mixedScratch
 	img       []float32
 	imageOf   *grid      // whose border img has
 	prefetchX prefetcher // what the next image reads

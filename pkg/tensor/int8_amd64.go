@@ -16,11 +16,11 @@ func int8Variants(isa string) []*int8Kernels {
 	case "avx2":
 		plain.quantize, plain.rotate, plain.multiply = int8Quantize_avx2, int8Rotate_avx2, int8Multiply_avx2()
 		vnni.quantize, vnni.rotate, vnni.multiply = int8Quantize_avx2vnni, int8Rotate_avx2, int8Multiply_avx2vnni()
-		hasVNNI = cpu.X86.HasAVXVNNI
+		plain.mixed, vnni.mixed, hasVNNI = mixed_avx2(), mixed_avx2vnni(), cpu.X86.HasAVXVNNI
 	case "avx512":
 		plain.quantize, plain.rotate, plain.multiply = int8Quantize_avx512, int8Rotate_avx512, int8Multiply_avx512()
 		vnni.quantize, vnni.rotate, vnni.multiply = int8Quantize_avx512vnni, int8Rotate_avx512, int8Multiply_avx512vnni()
-		hasVNNI = cpu.X86.HasAVX512VNNI
+		plain.mixed, vnni.mixed, hasVNNI = mixed_avx512(), mixed_avx512vnni(), cpu.X86.HasAVX512VNNI
 	default:
 		return []*int8Kernels{portableInt8()}
 	}

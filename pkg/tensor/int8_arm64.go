@@ -13,7 +13,7 @@ func int8Variants(isa string) []*int8Kernels {
 		return []*int8Kernels{portableInt8()}
 	}
 	plain := int8Kernels{name: isa, quantize: int8Quantize_neon, rotate: int8Rotate_neon, transpose: int8Transpose_neon,
-		multiply: int8Multiply_neon(), int8Limits: usualInt8Limits()}
+		multiply: int8Multiply_neon(), mixed: portableMixed(), int8Limits: usualInt8Limits()}
 	if !cpu.ARM64.HasASIMDDP {
 		return []*int8Kernels{&plain}
 	}

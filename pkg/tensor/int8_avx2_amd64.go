@@ -32,6 +32,9 @@ func int8Multiply5_avx2(p *int8Tile)
 func int8Multiply6_avx2(p *int8Tile)
 
 //go:noescape
+func mixedMultiply_avx2(p *mixedTile)
+
+//go:noescape
 func int8Quantize_avx2vnni(p *int8Rows)
 
 //go:noescape
@@ -52,6 +55,9 @@ func int8Multiply5_avx2vnni(p *int8Tile)
 //go:noescape
 func int8Multiply6_avx2vnni(p *int8Tile)
 
+//go:noescape
+func mixedMultiply_avx2vnni(p *mixedTile)
+
 // int8Multiply_avx2 lists the kernels by rows.
 func int8Multiply_avx2() []func(*int8Tile) {
 	return []func(*int8Tile){
@@ -64,6 +70,10 @@ func int8Multiply_avx2() []func(*int8Tile) {
 	}
 }
 
+func mixed_avx2() mixedKernel {
+	return mixedKernel{rows: 6, cols: 16, depth: 2, multiply: mixedMultiply_avx2}
+}
+
 // int8Multiply_avx2vnni lists the kernels by rows.
 func int8Multiply_avx2vnni() []func(*int8Tile) {
 	return []func(*int8Tile){
@@ -74,4 +84,8 @@ func int8Multiply_avx2vnni() []func(*int8Tile) {
 		int8Multiply5_avx2vnni,
 		int8Multiply6_avx2vnni,
 	}
+}
+
+func mixed_avx2vnni() mixedKernel {
+	return mixedKernel{rows: 6, cols: 16, depth: 2, multiply: mixedMultiply_avx2vnni}
 }

@@ -47,6 +47,9 @@ func int8Multiply11_avx512(p *int8Tile)
 func int8Multiply12_avx512(p *int8Tile)
 
 //go:noescape
+func mixedMultiply_avx512(p *mixedTile)
+
+//go:noescape
 func int8Quantize_avx512vnni(p *int8Rows)
 
 //go:noescape
@@ -67,6 +70,9 @@ func int8Multiply5_avx512vnni(p *int8Tile)
 //go:noescape
 func int8Multiply6_avx512vnni(p *int8Tile)
 
+//go:noescape
+func mixedMultiply_avx512vnni(p *mixedTile)
+
 // int8Multiply_avx512 lists the kernels by rows.
 func int8Multiply_avx512() []func(*int8Tile) {
 	return []func(*int8Tile){
@@ -85,6 +91,10 @@ func int8Multiply_avx512() []func(*int8Tile) {
 	}
 }
 
+func mixed_avx512() mixedKernel {
+	return mixedKernel{rows: 12, cols: 32, depth: 2, multiply: mixedMultiply_avx512}
+}
+
 // int8Multiply_avx512vnni lists the kernels by rows.
 func int8Multiply_avx512vnni() []func(*int8Tile) {
 	return []func(*int8Tile){
@@ -95,4 +105,8 @@ func int8Multiply_avx512vnni() []func(*int8Tile) {
 		int8Multiply5_avx512vnni,
 		int8Multiply6_avx512vnni,
 	}
+}
+
+func mixed_avx512vnni() mixedKernel {
+	return mixedKernel{rows: 12, cols: 32, depth: 2, multiply: mixedMultiply_avx512vnni}
 }

@@ -82,3 +82,51 @@ func BenchmarkConvInt8(b *testing.B) {
 		run("int8", func() { e.ConvForwardInt8(y, x, small, nil, last, ActNone) })
 	}
 }
+
+// BenchmarkMixed times the three products of a dense layer on one thread, in float32 and with each variant
+// of the mixed kernels, all quantization included. Lanes have 128 rows. As in BenchmarkInt8, the weights
+// and their gradient are not in the caches.
+//
+//	go test ./pkg/tensor -run '^$' -bench Mixed
+func BenchmarkMixed(b *testing.B) {
+	for _, isa := range ISAs()[min(1, len(ISAs())-1):] {
+		for _, s := range [][3]int{{1536, 384, 128}, {384, 1536, 512}, {3072, 768, 1024}, {512, 128, 6272}} {
+			b.Run(fmt.Sprintf("%s/%dx%d/rows=%d", isa, s[0], s[1], s[2]), func(b *testing.B) { benchmarkMixed(b, isa, s[0], s[1], s[2]) })
+		}
+	}
+}
+
+func benchmarkMixed(b *testing.B, isa string, out, in, rows int) {
+	var arena Arena
+	e, size, copies, lanes := int8Engine(b, isa, nil, 1), out*in, 16<<20/(out*in), []int{0}
+	filled := func(n, times int) []float32 {
+		all, src := arena.Float32(n*times), normals(1, n)
+		for i := range times {
+			copy(all[i*n:], src)
+		}
+		return all
+	}
+	w, dw, x, dy, c := filled(size, copies), integers(filled(size, copies)), filled(rows*in, 1), filled(rows*out, 1), filled(rows*max(in, out), 1)
+	for at := 128; at <= rows; at += 128 {
+		lanes = append(lanes, at)
+	}
+	grad := Grad{Scale: 1, Max: f32(len(lanes))}
+	run := func(kind string, gemm func(c, a, b []float32, g Gemm), gemmLanes func(*Grad, []float32, []float32, int, int, []int)) {
+		for i, product := range []func(at int){
+			func(at int) { gemm(c, x, w[at:], Gemm{M: rows, N: out, K: in, TransB: true}) },
+			func(at int) { gemm(c, dy, w[at:], Gemm{M: rows, N: in, K: out}) },
+			func(at int) { grad.Int = dw[at:]; gemmLanes(&grad, dy, x, out, in, lanes) },
+		} {
+			b.Run([]string{"y", "dx", "dw"}[i]+"/"+kind, func(b *testing.B) {
+				for i := 0; b.Loop(); i++ {
+					product(i % copies * size)
+				}
+				b.ReportMetric(2*float64(rows*size)*float64(b.N)/float64(b.Elapsed().Nanoseconds()), "Gop/s")
+			})
+		}
+	}
+	run("float32", e.Gemm, e.GemmLanes)
+	for _, e.k.int8 = range int8Variants(isa) {
+		run("mixed-"+e.k.int8.name, e.GemmMixed, e.GemmLanesMixed)
+	}
+}

@@ -30,6 +30,8 @@ type int8Kernels struct {
 	// multiply[r-1] continues the sums of panels of r rows.
 	multiply []func(*int8Tile)
 
+	mixed mixedKernel
+
 	int8Limits
 }
 
@@ -40,9 +42,13 @@ type int8Limits struct {
 	slabBytes, minRows int
 	// The sums of unitRows rows stay in L2.
 	unitRows int
+	// So do blockBytes of the B of a mixed product.
+	blockBytes int
 }
 
-func usualInt8Limits() int8Limits { return int8Limits{slabBytes: 16 << 20, minRows: 48, unitRows: 288} }
+func usualInt8Limits() int8Limits {
+	return int8Limits{slabBytes: 16 << 20, minRows: 48, unitRows: 288, blockBytes: 256 << 10}
+}
 
 // record returns the size of a record in bytes.
 func (k *int8Kernels) record() int { return Int8Block<<flag(k.wide) + 8 }

@@ -6,7 +6,7 @@ import (
 )
 
 func portableInt8() *int8Kernels {
-	k := &int8Kernels{name: "portable", int8Limits: usualInt8Limits()}
+	k := &int8Kernels{name: "portable", mixed: portableMixed(), int8Limits: usualInt8Limits()}
 	k.quantize, k.rotate, k.transpose = (*int8Rows).quantize, (*int8Rows).rotate, (*int8Rows).transpose
 	k.multiply = []func(*int8Tile){(*int8Tile).multiply}
 	return k

@@ -111,15 +111,20 @@ func TestInt8BitsArePinned(t *testing.T) {
 	})
 }
 
-// TestInt8IsNearFloat64 bounds the RMS error of products, on data that is hard to quantize.
-func TestInt8IsNearFloat64(t *testing.T) {
-	e := int8Engine(t, "", nil, 2)
-	for name, change := range map[string]func(x float32, row, col int) float32{
+// hardToQuantize lists ways to change an element of a matrix of normal numbers.
+func hardToQuantize() map[string]func(x float32, row, col int) float32 {
+	return map[string]func(x float32, row, col int) float32{
 		"normal":           func(x float32, _, _ int) float32 { return x },
 		"outlier channels": func(x float32, _, col int) float32 { return x * float32(1+99*flag(col%50 == 7)) },
 		"unequal rows":     func(x float32, row, _ int) float32 { return x * float32(math.Pow10(row%9-6)) },
 		"rectified":        func(x float32, _, _ int) float32 { return max(x, 0) },
-	} {
+	}
+}
+
+// TestInt8IsNearFloat64 bounds the RMS error of products, on data that is hard to quantize.
+func TestInt8IsNearFloat64(t *testing.T) {
+	e := int8Engine(t, "", nil, 2)
+	for name, change := range hardToQuantize() {
 		draw := func(seed uint64, rows, cols int) []float32 {
 			x := normals(seed, rows*cols)
 			for i, v := range x {

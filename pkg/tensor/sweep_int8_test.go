@@ -10,13 +10,16 @@ func int8Sweeps() []sweep {
 	}
 }
 
-// int8Matrix draws a matrix and quantizes it, in one piece or two. It first chooses a variant of
-// the kernels and their limits. They follow from the other limits, so each way has its own.
-func (c *trial) int8Matrix(rows, cols int) (*Int8Matrix, []float32) {
+// chooseInt8 chooses a variant of the kernels and their limits. They follow from the other limits, so each way has its own.
+func (c *trial) chooseInt8() {
 	variants, l := int8Variants(c.e.ISA()), c.e.k.limits
 	c.e.k.int8 = variants[l.blockA%len(variants)]
-	c.e.k.int8.int8Limits = int8Limits{slabBytes: l.sharedN, minRows: 2 + l.fewRows%40, unitRows: l.blockRows}
+	c.e.k.int8.int8Limits = int8Limits{slabBytes: l.sharedN, minRows: 2 + l.fewRows%40, unitRows: l.blockRows, blockBytes: l.blockA}
+}
 
+// int8Matrix chooses the kernels, draws a matrix and quantizes it, in one piece or two.
+func (c *trial) int8Matrix(rows, cols int) (*Int8Matrix, []float32) {
+	c.chooseInt8()
 	w, src := NewInt8Matrix(rows, cols), c.in(rows*cols)
 	if c.mood == 2 { // or else all rows would have a NaN, and so would all results
 		c.keepFewExtremes(src)
@@ -95,14 +98,20 @@ func sweepGatherInt8(c *trial) {
 	}
 }
 
-// sweepConvInt8 compares convolutions in all layouts with products of their patches.
-func sweepConvInt8(c *trial) {
+// patchConvolution draws a small convolution of one group, in any layout.
+func (c *trial) patchConvolution() Conv {
 	s := c.convolution().full()
 	s.N, s.Groups, s.InC, s.OutC, s.XLast, s.YLast = c.upTo(3), 1, c.upTo(70/s.KH), c.upTo(70), c.i&1 > 0, c.i&2 > 0
 	s.H, s.W = s.DilH*(s.KH-1)+c.upTo(4), s.DilW*(s.KW-1)+c.upTo(5)
 	if c.i%3 == 0 {
 		s.KH, s.KW, s.PadH, s.PadW, s.StrideH, s.StrideW = 1, 1, 0, 0, 1, 1+c.i/24
 	}
+	return s
+}
+
+// sweepConvInt8 compares convolutions in all layouts with products of their patches.
+func sweepConvInt8(c *trial) {
+	s := c.patchConvolution()
 	sizeX, sizeY, _ := s.sizes()
 	w, _ := c.int8Matrix(s.OutC, s.depth())
 	x, dy, bias, y, dx, act := c.in(sizeX), c.in(sizeY), c.in(s.OutC), c.out(sizeY), c.out(sizeX), Act(c.r.IntN(int(ActTanh)+1))
@@ -114,22 +123,28 @@ func sweepConvInt8(c *trial) {
 		part, dx, dy := s.images(dx, dy, from, to)
 		c.e.ConvBackwardInputInt8(dx, dy, w, part)
 	})
-	if !c.define {
-		return
+	if c.define {
+		c.checkPatches(s, [4][]float32{x, y, dx, dy}, bias, act, func(dst, src []float32, g Gemm) { c.e.GemmInt8(dst, src, w, g) })
 	}
-	x, dy = inPlanes(x, s.xImages()), inPlanes(dy, s.yImages())
-	wantY, wantDX, patch, pixel := f32(sizeY), f32(sizeX), f32(s.depth()), f32(s.OutC)
+}
+
+// checkPatches compares y and dx, of the images x, y, dx and dy, with the products of single patches. It returns the
+// patches of x and the pixels of dy, as rows.
+func (c *trial) checkPatches(s Conv, images [4][]float32, bias []float32, act Act, multiply func(dst, src []float32, g Gemm)) (patches, pixels []float32) {
+	x, y, dx, dy := inPlanes(images[0], s.xImages()), images[1], images[2], inPlanes(images[3], s.yImages())
+	wantY, wantDX, patch, pixel := f32(len(y)), f32(len(dx)), f32(s.depth()), f32(s.OutC)
 	plane, taps := s.OutH()*s.OutW(), s.KH*s.KW
 	for p := range s.N * plane {
 		first := p/plane*s.OutC*plane + p%plane // in channel 0 of y
 		s.taps(first, func(at, k int) { patch[k%taps*s.InC+k/taps] = padded(x, at).f })
-		c.e.GemmInt8(pixel, patch, w, Gemm{M: 1, N: s.OutC, K: len(patch), TransB: true, Bias: bias, Act: act})
+		multiply(pixel, patch, Gemm{M: 1, N: s.OutC, K: len(patch), TransB: true, Bias: bias, Act: act})
 		for o := range pixel {
 			wantY[first+o*plane], pixel[o] = pixel[o], dy[first+o*plane]
 		}
-		c.e.GemmInt8(patch, pixel, w, Gemm{M: 1, N: len(patch), K: s.OutC})
+		patches, pixels = append(patches, patch...), append(pixels, pixel...)
+		multiply(patch, pixel, Gemm{M: 1, N: len(patch), K: s.OutC})
 		s.taps(first, func(at, k int) {
-			if g := patch[k%taps*s.InC+k/taps]; s.pointwise() && s.StrideH*s.StrideW == 1 {
+			if g := patch[k%taps*s.InC+k/taps]; s.pixelsArePatches() {
 				wantDX[at] = g
 			} else if at >= 0 {
 				wantDX[at] += g
@@ -138,6 +153,7 @@ func sweepConvInt8(c *trial) {
 	}
 	mustEqual(c.t, c.what+", y", inPlanes(y, s.yImages()), wantY)
 	mustEqual(c.t, c.what+", dx", inPlanes(dx, s.xImages()), wantDX)
+	return patches, pixels
 }
 
 // int8Definition is an Int8Matrix as the package comment defines it, without a layout.

@@ -8,7 +8,6 @@ import (
 	"reflect"
 	"slices"
 	"testing"
-	"unsafe"
 )
 
 // sweep is a generator of calls of some operations.
@@ -19,7 +18,7 @@ type sweep struct {
 }
 
 func sweeps() []sweep {
-	return slices.Concat(productSweeps(), convSweeps(), rowSweeps(), elementSweeps(), trainingSweeps(), bf16Sweeps(), int8Sweeps(), layoutSweeps())
+	return slices.Concat(productSweeps(), convSweeps(), rowSweeps(), elementSweeps(), trainingSweeps(), bf16Sweeps(), int8Sweeps(), mixedSweeps(), layoutSweeps())
 }
 
 // notSwept are the methods of Engine that compute nothing themselves.
@@ -267,10 +266,6 @@ func (c *trial) outInts(n int) []int32 {
 	s := c.ints(n, -1000)
 	c.args[len(c.args)-1].out = true
 	return s
-}
-
-func integers(f []float32) []int32 {
-	return unsafe.Slice((*int32)(unsafe.Pointer(unsafe.SliceData(f))), len(f))
 }
 
 // result adds a result that is no slice.

@@ -103,3 +103,6 @@ func (w *worker) add(dst, x []float32) {
 func floats(q []int32) []float32 {
 	return unsafe.Slice((*float32)(unsafe.Pointer(unsafe.SliceData(q))), len(q))
 }
+
+// integers is the reverse of floats.
+func integers(f []float32) []int32 { return unsafe.Slice((*int32)(start(f)), len(f)) }

@@ -308,6 +308,30 @@ func vecPush16_avx2(p *vector)
 func vecPop16_avx2(p *vector)
 
 //go:noescape
+func vecTopOfA_avx2(p *vector)
+
+//go:noescape
+func vecTopOfB_avx2(p *vector)
+
+//go:noescape
+func vecTopsOfA_avx2(p *vector)
+
+//go:noescape
+func vecTopsOfB_avx2(p *vector)
+
+//go:noescape
+func vecBytesOfRow_avx2(p *vector)
+
+//go:noescape
+func vecBytesOfColumns_avx2(p *vector)
+
+//go:noescape
+func vecScaleSums_avx2(p *vector)
+
+//go:noescape
+func vecQuantizeSums_avx2(p *vector)
+
+//go:noescape
 func sum64_avx2(p *vector)
 
 //go:noescape
@@ -426,5 +450,13 @@ func vectors_avx2() vectors {
 		opPop8:            vecPop8_avx2,
 		opPush16:          vecPush16_avx2,
 		opPop16:           vecPop16_avx2,
+		opTopOfA:          vecTopOfA_avx2,
+		opTopOfB:          vecTopOfB_avx2,
+		opTopsOfA:         vecTopsOfA_avx2,
+		opTopsOfB:         vecTopsOfB_avx2,
+		opBytesOfRow:      vecBytesOfRow_avx2,
+		opBytesOfColumns:  vecBytesOfColumns_avx2,
+		opScaleSums:       vecScaleSums_avx2,
+		opQuantizeSums:    vecQuantizeSums_avx2,
 	}
 }

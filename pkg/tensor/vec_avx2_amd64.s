@@ -13818,6 +13818,1234 @@ done:
 	VZEROUPPER
 	RET
 
+// func vecTopOfA_avx2(p *vector)
+// Requires: AVX, AVX2, CMOV, FMA3
+TEXT ·vecTopOfA_avx2(SB), $0-8
+	MOVQ    p+0(FP), AX
+	MOVQ    (AX), CX
+	XORQ    DX, DX
+	MOVQ    8(AX), BX
+	MOVQ    16(AX), SI
+	MOVQ    24(AX), DI
+	MOVQ    32(AX), R8
+	VMOVUPS 160(AX), Y0
+	VMOVUPS 192(AX), Y1
+	SUBQ    $0x10, CX
+	JLT     few
+
+abreast:
+	VMOVUPS     (BX)(DX*1), Y2
+	VMOVUPS     32(BX)(DX*1), Y3
+	VMOVUPS     (SI)(DX*1), Y4
+	VMOVUPS     32(SI)(DX*1), Y5
+	VMOVUPS     (DI)(DX*1), Y6
+	VMOVUPS     32(DI)(DX*1), Y7
+	VMOVUPS     (R8)(DX*1), Y8
+	VMOVUPS     32(R8)(DX*1), Y9
+	VPAND       constants_avx2<>+1984(SB), Y2, Y2
+	VPAND       constants_avx2<>+1984(SB), Y3, Y3
+	VPAND       constants_avx2<>+1984(SB), Y4, Y4
+	VPAND       constants_avx2<>+1984(SB), Y5, Y5
+	VADDPS      Y4, Y2, Y2
+	VADDPS      Y5, Y3, Y3
+	VPAND       constants_avx2<>+1984(SB), Y6, Y4
+	VPAND       constants_avx2<>+1984(SB), Y7, Y5
+	VPAND       constants_avx2<>+1984(SB), Y8, Y6
+	VPAND       constants_avx2<>+1984(SB), Y9, Y7
+	VADDPS      Y6, Y4, Y4
+	VADDPS      Y7, Y5, Y5
+	VMAXPS      Y4, Y2, Y4
+	VMAXPS      Y5, Y3, Y5
+	VFMADD231PS constants_avx2<>+1728(SB), Y2, Y4
+	VFMADD231PS constants_avx2<>+1728(SB), Y3, Y5
+	VPAND       constants_avx2<>+1984(SB), Y4, Y2
+	VPAND       constants_avx2<>+1984(SB), Y5, Y3
+	VPMAXSD     Y2, Y0, Y0
+	VPMAXSD     Y3, Y1, Y1
+	ADDQ        $0x00000040, DX
+	SUBQ        $0x10, CX
+	JGE         abreast
+
+few:
+	ADDQ $0x10, CX
+	SUBQ $0x10, CX
+	JLT  rest
+
+loop:
+	VMOVUPS     (BX)(DX*1), Y2
+	VMOVUPS     (SI)(DX*1), Y3
+	VMOVUPS     (DI)(DX*1), Y4
+	VMOVUPS     (R8)(DX*1), Y5
+	VPAND       constants_avx2<>+1984(SB), Y2, Y2
+	VPAND       constants_avx2<>+1984(SB), Y3, Y3
+	VADDPS      Y3, Y2, Y2
+	VPAND       constants_avx2<>+1984(SB), Y4, Y3
+	VPAND       constants_avx2<>+1984(SB), Y5, Y4
+	VADDPS      Y4, Y3, Y3
+	VMAXPS      Y3, Y2, Y3
+	VFMADD231PS constants_avx2<>+1728(SB), Y2, Y3
+	VPAND       constants_avx2<>+1984(SB), Y3, Y2
+	VPMAXSD     Y2, Y0, Y0
+	ADDQ        $0x00000020, DX
+	VMOVUPS     (BX)(DX*1), Y2
+	VMOVUPS     (SI)(DX*1), Y3
+	VMOVUPS     (DI)(DX*1), Y4
+	VMOVUPS     (R8)(DX*1), Y5
+	VPAND       constants_avx2<>+1984(SB), Y2, Y2
+	VPAND       constants_avx2<>+1984(SB), Y3, Y3
+	VADDPS      Y3, Y2, Y2
+	VPAND       constants_avx2<>+1984(SB), Y4, Y3
+	VPAND       constants_avx2<>+1984(SB), Y5, Y4
+	VADDPS      Y4, Y3, Y3
+	VMAXPS      Y3, Y2, Y3
+	VFMADD231PS constants_avx2<>+1728(SB), Y2, Y3
+	VPAND       constants_avx2<>+1984(SB), Y3, Y2
+	VPMAXSD     Y2, Y1, Y1
+	ADDQ        $0x00000020, DX
+	SUBQ        $0x10, CX
+	JGE         loop
+
+rest:
+	ADDQ        $0x10, CX
+	JEQ         done
+	MOVQ        80(AX), R9
+	MOVQ        CX, R10
+	SUBQ        $0x00, R10
+	XORQ        R11, R11
+	CMPQ        R10, $0x00
+	CMOVQLT     R11, R10
+	MOVQ        $0x00000008, R11
+	CMPQ        R10, R11
+	CMOVQGT     R11, R10
+	MOVQ        (R9)(R10*8), R10
+	VMOVUPS     (R10), Y2
+	VMASKMOVPS  (BX)(DX*1), Y2, Y3
+	VMASKMOVPS  (SI)(DX*1), Y2, Y4
+	VMASKMOVPS  (DI)(DX*1), Y2, Y5
+	VMASKMOVPS  (R8)(DX*1), Y2, Y6
+	VPAND       constants_avx2<>+1984(SB), Y3, Y3
+	VPAND       constants_avx2<>+1984(SB), Y4, Y4
+	VADDPS      Y4, Y3, Y3
+	VPAND       constants_avx2<>+1984(SB), Y5, Y4
+	VPAND       constants_avx2<>+1984(SB), Y6, Y5
+	VADDPS      Y5, Y4, Y4
+	VMAXPS      Y4, Y3, Y4
+	VFMADD231PS constants_avx2<>+1728(SB), Y3, Y4
+	VPAND       constants_avx2<>+1984(SB), Y4, Y3
+	VMOVUPS     Y0, Y4
+	VPMAXSD     Y3, Y4, Y4
+	VBLENDVPS   Y2, Y4, Y0, Y0
+	ADDQ        $0x00000020, DX
+	SUBQ        $0x08, CX
+	XORQ        R10, R10
+	CMPQ        CX, $0x00
+	CMOVQLT     R10, CX
+	MOVQ        $0x00000008, R10
+	CMPQ        CX, R10
+	CMOVQGT     R10, CX
+	MOVQ        (R9)(CX*8), CX
+	VMOVUPS     (CX), Y2
+	VMASKMOVPS  (BX)(DX*1), Y2, Y3
+	VMASKMOVPS  (SI)(DX*1), Y2, Y4
+	VMASKMOVPS  (DI)(DX*1), Y2, Y5
+	VMASKMOVPS  (R8)(DX*1), Y2, Y6
+	VPAND       constants_avx2<>+1984(SB), Y3, Y3
+	VPAND       constants_avx2<>+1984(SB), Y4, Y4
+	VADDPS      Y4, Y3, Y3
+	VPAND       constants_avx2<>+1984(SB), Y5, Y4
+	VPAND       constants_avx2<>+1984(SB), Y6, Y5
+	VADDPS      Y5, Y4, Y4
+	VMAXPS      Y4, Y3, Y4
+	VFMADD231PS constants_avx2<>+1728(SB), Y3, Y4
+	VPAND       constants_avx2<>+1984(SB), Y4, Y3
+	VMOVUPS     Y1, Y4
+	VPMAXSD     Y3, Y4, Y4
+	VBLENDVPS   Y2, Y4, Y1, Y1
+	ADDQ        $0x00000020, DX
+
+done:
+	VMOVUPS Y0, 160(AX)
+	VMOVUPS Y1, 192(AX)
+	VZEROUPPER
+	RET
+
+// func vecTopOfB_avx2(p *vector)
+// Requires: AVX, AVX2, CMOV
+TEXT ·vecTopOfB_avx2(SB), $0-8
+	MOVQ    p+0(FP), AX
+	MOVQ    (AX), CX
+	XORQ    DX, DX
+	MOVQ    8(AX), BX
+	VMOVUPS 160(AX), Y0
+	VMOVUPS 192(AX), Y1
+	SUBQ    $0x10, CX
+	JLT     rest
+
+loop:
+	VMOVUPS (BX)(DX*1), Y2
+	VPAND   constants_avx2<>+1984(SB), Y2, Y2
+	VPMAXSD Y2, Y0, Y0
+	ADDQ    $0x00000020, DX
+	VMOVUPS (BX)(DX*1), Y2
+	VPAND   constants_avx2<>+1984(SB), Y2, Y2
+	VPMAXSD Y2, Y1, Y1
+	ADDQ    $0x00000020, DX
+	SUBQ    $0x10, CX
+	JGE     loop
+
+rest:
+	ADDQ       $0x10, CX
+	JEQ        done
+	MOVQ       80(AX), SI
+	MOVQ       CX, DI
+	SUBQ       $0x00, DI
+	XORQ       R8, R8
+	CMPQ       DI, $0x00
+	CMOVQLT    R8, DI
+	MOVQ       $0x00000008, R8
+	CMPQ       DI, R8
+	CMOVQGT    R8, DI
+	MOVQ       (SI)(DI*8), DI
+	VMOVUPS    (DI), Y2
+	VMASKMOVPS (BX)(DX*1), Y2, Y3
+	VPAND      constants_avx2<>+1984(SB), Y3, Y3
+	VMOVUPS    Y0, Y4
+	VPMAXSD    Y3, Y4, Y4
+	VBLENDVPS  Y2, Y4, Y0, Y0
+	ADDQ       $0x00000020, DX
+	SUBQ       $0x08, CX
+	XORQ       DI, DI
+	CMPQ       CX, $0x00
+	CMOVQLT    DI, CX
+	MOVQ       $0x00000008, DI
+	CMPQ       CX, DI
+	CMOVQGT    DI, CX
+	MOVQ       (SI)(CX*8), CX
+	VMOVUPS    (CX), Y2
+	VMASKMOVPS (BX)(DX*1), Y2, Y3
+	VPAND      constants_avx2<>+1984(SB), Y3, Y3
+	VMOVUPS    Y1, Y4
+	VPMAXSD    Y3, Y4, Y4
+	VBLENDVPS  Y2, Y4, Y1, Y1
+	ADDQ       $0x00000020, DX
+
+done:
+	VMOVUPS Y0, 160(AX)
+	VMOVUPS Y1, 192(AX)
+	VZEROUPPER
+	RET
+
+// func vecTopsOfA_avx2(p *vector)
+// Requires: AVX, AVX2, CMOV, POPCNT
+TEXT ·vecTopsOfA_avx2(SB), $0-8
+	MOVQ         p+0(FP), AX
+	MOVQ         (AX), CX
+	XORQ         DX, DX
+	MOVQ         8(AX), BX
+	VBROADCASTSS 88(AX), Y0
+	MOVQ         16(AX), SI
+	VBROADCASTSS 96(AX), Y1
+	MOVQ         24(AX), DI
+	VBROADCASTSS 104(AX), Y2
+	MOVQ         32(AX), R8
+	VBROADCASTSS 112(AX), Y3
+	MOVQ         56(AX), R9
+	SUBQ         $0x10, CX
+	JLT          few
+
+abreast:
+	VMOVUPS (BX)(DX*1), Y4
+	VMOVUPS 32(BX)(DX*1), Y5
+	VMULPS  Y0, Y4, Y4
+	VMULPS  Y0, Y5, Y5
+	VMOVUPS (SI)(DX*1), Y6
+	VMOVUPS 32(SI)(DX*1), Y7
+	VMULPS  Y1, Y6, Y6
+	VMULPS  Y1, Y7, Y7
+	VMOVUPS (DI)(DX*1), Y8
+	VMOVUPS 32(DI)(DX*1), Y9
+	VMULPS  Y2, Y8, Y8
+	VMULPS  Y2, Y9, Y9
+	VMOVUPS (R8)(DX*1), Y10
+	VMOVUPS 32(R8)(DX*1), Y11
+	VMULPS  Y3, Y10, Y10
+	VMULPS  Y3, Y11, Y11
+	VPAND   constants_avx2<>+1984(SB), Y4, Y4
+	VPAND   constants_avx2<>+1984(SB), Y5, Y5
+	VPAND   constants_avx2<>+1984(SB), Y6, Y6
+	VPAND   constants_avx2<>+1984(SB), Y7, Y7
+	VADDPS  Y6, Y4, Y4
+	VADDPS  Y7, Y5, Y5
+	VPAND   constants_avx2<>+1984(SB), Y8, Y6
+	VPAND   constants_avx2<>+1984(SB), Y9, Y7
+	VPAND   constants_avx2<>+1984(SB), Y10, Y8
+	VPAND   constants_avx2<>+1984(SB), Y11, Y9
+	VADDPS  Y8, Y6, Y6
+	VADDPS  Y9, Y7, Y7
+	VMAXPS  Y6, Y4, Y4
+	VMAXPS  Y7, Y5, Y5
+	VMOVUPS (R9)(DX*1), Y6
+	VMOVUPS 32(R9)(DX*1), Y7
+	VMAXPS  Y6, Y4, Y4
+	VMAXPS  Y7, Y5, Y5
+	VMOVUPS Y4, (R9)(DX*1)
+	VMOVUPS Y5, 32(R9)(DX*1)
+	ADDQ    $0x00000040, DX
+	SUBQ    $0x10, CX
+	JGE     abreast
+
+few:
+	ADDQ $0x10, CX
+	SUBQ $0x08, CX
+	JLT  rest
+
+loop:
+	VMOVUPS (BX)(DX*1), Y4
+	VMULPS  Y0, Y4, Y4
+	VMOVUPS (SI)(DX*1), Y5
+	VMULPS  Y1, Y5, Y5
+	VMOVUPS (DI)(DX*1), Y6
+	VMULPS  Y2, Y6, Y6
+	VMOVUPS (R8)(DX*1), Y7
+	VMULPS  Y3, Y7, Y7
+	VPAND   constants_avx2<>+1984(SB), Y4, Y4
+	VPAND   constants_avx2<>+1984(SB), Y5, Y5
+	VADDPS  Y5, Y4, Y4
+	VPAND   constants_avx2<>+1984(SB), Y6, Y5
+	VPAND   constants_avx2<>+1984(SB), Y7, Y6
+	VADDPS  Y6, Y5, Y5
+	VMAXPS  Y5, Y4, Y4
+	VMOVUPS (R9)(DX*1), Y5
+	VMAXPS  Y5, Y4, Y4
+	VMOVUPS Y4, (R9)(DX*1)
+	ADDQ    $0x00000020, DX
+	SUBQ    $0x08, CX
+	JGE     loop
+
+rest:
+	ADDQ       $0x08, CX
+	JEQ        done
+	MOVQ       80(AX), AX
+	SUBQ       $0x00, CX
+	XORQ       R10, R10
+	CMPQ       CX, $0x00
+	CMOVQLT    R10, CX
+	MOVQ       $0x00000008, R10
+	CMPQ       CX, R10
+	CMOVQGT    R10, CX
+	MOVQ       (AX)(CX*8), CX
+	VMOVUPS    (CX), Y4
+	VMASKMOVPS (BX)(DX*1), Y4, Y5
+	VMULPS     Y0, Y5, Y0
+	VMASKMOVPS (SI)(DX*1), Y4, Y5
+	VMULPS     Y1, Y5, Y1
+	VMASKMOVPS (DI)(DX*1), Y4, Y5
+	VMULPS     Y2, Y5, Y2
+	VMASKMOVPS (R8)(DX*1), Y4, Y5
+	VMULPS     Y3, Y5, Y3
+	VPAND      constants_avx2<>+1984(SB), Y0, Y0
+	VPAND      constants_avx2<>+1984(SB), Y1, Y1
+	VADDPS     Y1, Y0, Y0
+	VPAND      constants_avx2<>+1984(SB), Y2, Y1
+	VPAND      constants_avx2<>+1984(SB), Y3, Y2
+	VADDPS     Y2, Y1, Y1
+	VMAXPS     Y1, Y0, Y0
+	VMASKMOVPS (R9)(DX*1), Y4, Y1
+	VMAXPS     Y1, Y0, Y0
+	VMOVMSKPS  Y4, AX
+	LEAQ       (R9)(DX*1), CX
+	VMOVAPS    Y0, Y0
+	POPCNTL    AX, AX
+	TESTL      $0x00000008, AX
+	JEQ        part315Four
+	VMOVUPS    Y0, (CX)
+
+part315Four:
+	TESTL      $0x00000004, AX
+	JEQ        part315Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part315Two:
+	TESTL     $0x00000002, AX
+	JEQ       part315One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part315One:
+	TESTL  $0x00000001, AX
+	JEQ    part315None
+	VMOVSS X0, (CX)
+
+part315None:
+	ADDQ $0x00000020, DX
+
+done:
+	VZEROUPPER
+	RET
+
+// func vecTopsOfB_avx2(p *vector)
+// Requires: AVX, AVX2, CMOV, POPCNT
+TEXT ·vecTopsOfB_avx2(SB), $0-8
+	MOVQ         p+0(FP), AX
+	MOVQ         (AX), CX
+	XORQ         DX, DX
+	MOVQ         8(AX), BX
+	VBROADCASTSS 88(AX), Y0
+	MOVQ         16(AX), SI
+	VBROADCASTSS 96(AX), Y1
+	MOVQ         24(AX), DI
+	VBROADCASTSS 104(AX), Y2
+	MOVQ         32(AX), R8
+	VBROADCASTSS 112(AX), Y3
+	MOVQ         56(AX), R9
+	SUBQ         $0x10, CX
+	JLT          few
+
+abreast:
+	VMOVUPS (BX)(DX*1), Y4
+	VMOVUPS 32(BX)(DX*1), Y5
+	VMULPS  Y0, Y4, Y4
+	VMULPS  Y0, Y5, Y5
+	VMOVUPS (SI)(DX*1), Y6
+	VMOVUPS 32(SI)(DX*1), Y7
+	VMULPS  Y1, Y6, Y6
+	VMULPS  Y1, Y7, Y7
+	VMOVUPS (DI)(DX*1), Y8
+	VMOVUPS 32(DI)(DX*1), Y9
+	VMULPS  Y2, Y8, Y8
+	VMULPS  Y2, Y9, Y9
+	VMOVUPS (R8)(DX*1), Y10
+	VMOVUPS 32(R8)(DX*1), Y11
+	VMULPS  Y3, Y10, Y10
+	VMULPS  Y3, Y11, Y11
+	VPAND   constants_avx2<>+1984(SB), Y4, Y4
+	VPAND   constants_avx2<>+1984(SB), Y5, Y5
+	VPAND   constants_avx2<>+1984(SB), Y6, Y6
+	VPAND   constants_avx2<>+1984(SB), Y7, Y7
+	VMAXPS  Y6, Y4, Y4
+	VMAXPS  Y7, Y5, Y5
+	VPAND   constants_avx2<>+1984(SB), Y8, Y6
+	VPAND   constants_avx2<>+1984(SB), Y9, Y7
+	VPAND   constants_avx2<>+1984(SB), Y10, Y8
+	VPAND   constants_avx2<>+1984(SB), Y11, Y9
+	VMAXPS  Y8, Y6, Y6
+	VMAXPS  Y9, Y7, Y7
+	VMAXPS  Y6, Y4, Y4
+	VMAXPS  Y7, Y5, Y5
+	VMOVUPS (R9)(DX*1), Y6
+	VMOVUPS 32(R9)(DX*1), Y7
+	VMAXPS  Y6, Y4, Y4
+	VMAXPS  Y7, Y5, Y5
+	VMOVUPS Y4, (R9)(DX*1)
+	VMOVUPS Y5, 32(R9)(DX*1)
+	ADDQ    $0x00000040, DX
+	SUBQ    $0x10, CX
+	JGE     abreast
+
+few:
+	ADDQ $0x10, CX
+	SUBQ $0x08, CX
+	JLT  rest
+
+loop:
+	VMOVUPS (BX)(DX*1), Y4
+	VMULPS  Y0, Y4, Y4
+	VMOVUPS (SI)(DX*1), Y5
+	VMULPS  Y1, Y5, Y5
+	VMOVUPS (DI)(DX*1), Y6
+	VMULPS  Y2, Y6, Y6
+	VMOVUPS (R8)(DX*1), Y7
+	VMULPS  Y3, Y7, Y7
+	VPAND   constants_avx2<>+1984(SB), Y4, Y4
+	VPAND   constants_avx2<>+1984(SB), Y5, Y5
+	VMAXPS  Y5, Y4, Y4
+	VPAND   constants_avx2<>+1984(SB), Y6, Y5
+	VPAND   constants_avx2<>+1984(SB), Y7, Y6
+	VMAXPS  Y6, Y5, Y5
+	VMAXPS  Y5, Y4, Y4
+	VMOVUPS (R9)(DX*1), Y5
+	VMAXPS  Y5, Y4, Y4
+	VMOVUPS Y4, (R9)(DX*1)
+	ADDQ    $0x00000020, DX
+	SUBQ    $0x08, CX
+	JGE     loop
+
+rest:
+	ADDQ       $0x08, CX
+	JEQ        done
+	MOVQ       80(AX), AX
+	SUBQ       $0x00, CX
+	XORQ       R10, R10
+	CMPQ       CX, $0x00
+	CMOVQLT    R10, CX
+	MOVQ       $0x00000008, R10
+	CMPQ       CX, R10
+	CMOVQGT    R10, CX
+	MOVQ       (AX)(CX*8), CX
+	VMOVUPS    (CX), Y4
+	VMASKMOVPS (BX)(DX*1), Y4, Y5
+	VMULPS     Y0, Y5, Y0
+	VMASKMOVPS (SI)(DX*1), Y4, Y5
+	VMULPS     Y1, Y5, Y1
+	VMASKMOVPS (DI)(DX*1), Y4, Y5
+	VMULPS     Y2, Y5, Y2
+	VMASKMOVPS (R8)(DX*1), Y4, Y5
+	VMULPS     Y3, Y5, Y3
+	VPAND      constants_avx2<>+1984(SB), Y0, Y0
+	VPAND      constants_avx2<>+1984(SB), Y1, Y1
+	VMAXPS     Y1, Y0, Y0
+	VPAND      constants_avx2<>+1984(SB), Y2, Y1
+	VPAND      constants_avx2<>+1984(SB), Y3, Y2
+	VMAXPS     Y2, Y1, Y1
+	VMAXPS     Y1, Y0, Y0
+	VMASKMOVPS (R9)(DX*1), Y4, Y1
+	VMAXPS     Y1, Y0, Y0
+	VMOVMSKPS  Y4, AX
+	LEAQ       (R9)(DX*1), CX
+	VMOVAPS    Y0, Y0
+	POPCNTL    AX, AX
+	TESTL      $0x00000008, AX
+	JEQ        part316Four
+	VMOVUPS    Y0, (CX)
+
+part316Four:
+	TESTL      $0x00000004, AX
+	JEQ        part316Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part316Two:
+	TESTL     $0x00000002, AX
+	JEQ       part316One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part316One:
+	TESTL  $0x00000001, AX
+	JEQ    part316None
+	VMOVSS X0, (CX)
+
+part316None:
+	ADDQ $0x00000020, DX
+
+done:
+	VZEROUPPER
+	RET
+
+// func vecBytesOfRow_avx2(p *vector)
+// Requires: AVX, AVX2, CMOV, FMA3, POPCNT
+TEXT ·vecBytesOfRow_avx2(SB), $0-8
+	MOVQ         p+0(FP), AX
+	MOVQ         (AX), CX
+	XORQ         DX, DX
+	MOVQ         8(AX), BX
+	MOVQ         16(AX), SI
+	MOVQ         24(AX), DI
+	MOVQ         32(AX), R8
+	VBROADCASTSS 88(AX), Y0
+	VBROADCASTSS 120(AX), Y1
+	MOVQ         56(AX), R9
+	VMOVUPS      160(AX), Y2
+	VMOVUPS      192(AX), Y3
+	SUBQ         $0x10, CX
+	JLT          few
+
+abreast:
+	VMOVUPS     (BX)(DX*1), Y4
+	VMOVUPS     32(BX)(DX*1), Y5
+	VMOVUPS     (SI)(DX*1), Y6
+	VMOVUPS     32(SI)(DX*1), Y7
+	VMOVUPS     (DI)(DX*1), Y8
+	VMOVUPS     32(DI)(DX*1), Y9
+	VMOVUPS     (R8)(DX*1), Y10
+	VMOVUPS     32(R8)(DX*1), Y11
+	VFMADD213PS constants_avx2<>+3776(SB), Y0, Y4
+	VFMADD213PS constants_avx2<>+3776(SB), Y0, Y5
+	VFMADD213PS constants_avx2<>+3776(SB), Y0, Y6
+	VFMADD213PS constants_avx2<>+3776(SB), Y0, Y7
+	VPSLLD      $0x08, Y6, Y12
+	VPSLLD      $0x08, Y7, Y13
+	VPADDD      Y12, Y4, Y12
+	VPADDD      Y13, Y5, Y13
+	VPADDD      Y6, Y4, Y4
+	VPADDD      Y7, Y5, Y5
+	VFMADD213PS constants_avx2<>+3776(SB), Y0, Y8
+	VFMADD213PS constants_avx2<>+3776(SB), Y0, Y9
+	VPSLLD      $0x10, Y8, Y6
+	VPSLLD      $0x10, Y9, Y7
+	VPADDD      Y6, Y12, Y6
+	VPADDD      Y7, Y13, Y7
+	VPADDD      Y8, Y4, Y4
+	VPADDD      Y9, Y5, Y5
+	VFMADD213PS constants_avx2<>+3776(SB), Y0, Y10
+	VFMADD213PS constants_avx2<>+3776(SB), Y0, Y11
+	VPSLLD      $0x18, Y10, Y8
+	VPSLLD      $0x18, Y11, Y9
+	VPADDD      Y8, Y6, Y6
+	VPADDD      Y9, Y7, Y7
+	VPADDD      Y10, Y4, Y4
+	VPADDD      Y11, Y5, Y5
+	VPSUBD      constants_avx2<>+3840(SB), Y6, Y6
+	VPSUBD      constants_avx2<>+3840(SB), Y7, Y7
+	VPXOR       Y1, Y6, Y6
+	VPXOR       Y1, Y7, Y7
+	VPSUBD      constants_avx2<>+3904(SB), Y4, Y4
+	VPSUBD      constants_avx2<>+3904(SB), Y5, Y5
+	VCVTDQ2PS   Y4, Y4
+	VCVTDQ2PS   Y5, Y5
+	VMOVUPS     Y6, (R9)(DX*1)
+	VADDPS      Y4, Y2, Y2
+	VMOVUPS     Y7, 32(R9)(DX*1)
+	VADDPS      Y5, Y3, Y3
+	ADDQ        $0x00000040, DX
+	SUBQ        $0x10, CX
+	JGE         abreast
+
+few:
+	ADDQ $0x10, CX
+	SUBQ $0x10, CX
+	JLT  rest
+
+loop:
+	VMOVUPS     (BX)(DX*1), Y4
+	VMOVUPS     (SI)(DX*1), Y5
+	VMOVUPS     (DI)(DX*1), Y6
+	VMOVUPS     (R8)(DX*1), Y7
+	VFMADD213PS constants_avx2<>+3776(SB), Y0, Y4
+	VFMADD213PS constants_avx2<>+3776(SB), Y0, Y5
+	VPSLLD      $0x08, Y5, Y8
+	VPADDD      Y8, Y4, Y8
+	VPADDD      Y5, Y4, Y4
+	VFMADD213PS constants_avx2<>+3776(SB), Y0, Y6
+	VPSLLD      $0x10, Y6, Y5
+	VPADDD      Y5, Y8, Y5
+	VPADDD      Y6, Y4, Y4
+	VFMADD213PS constants_avx2<>+3776(SB), Y0, Y7
+	VPSLLD      $0x18, Y7, Y6
+	VPADDD      Y6, Y5, Y5
+	VPADDD      Y7, Y4, Y4
+	VPSUBD      constants_avx2<>+3840(SB), Y5, Y5
+	VPXOR       Y1, Y5, Y5
+	VPSUBD      constants_avx2<>+3904(SB), Y4, Y4
+	VCVTDQ2PS   Y4, Y4
+	VMOVUPS     Y5, (R9)(DX*1)
+	VADDPS      Y4, Y2, Y2
+	ADDQ        $0x00000020, DX
+	VMOVUPS     (BX)(DX*1), Y4
+	VMOVUPS     (SI)(DX*1), Y5
+	VMOVUPS     (DI)(DX*1), Y6
+	VMOVUPS     (R8)(DX*1), Y7
+	VFMADD213PS constants_avx2<>+3776(SB), Y0, Y4
+	VFMADD213PS constants_avx2<>+3776(SB), Y0, Y5
+	VPSLLD      $0x08, Y5, Y8
+	VPADDD      Y8, Y4, Y8
+	VPADDD      Y5, Y4, Y4
+	VFMADD213PS constants_avx2<>+3776(SB), Y0, Y6
+	VPSLLD      $0x10, Y6, Y5
+	VPADDD      Y5, Y8, Y5
+	VPADDD      Y6, Y4, Y4
+	VFMADD213PS constants_avx2<>+3776(SB), Y0, Y7
+	VPSLLD      $0x18, Y7, Y6
+	VPADDD      Y6, Y5, Y5
+	VPADDD      Y7, Y4, Y4
+	VPSUBD      constants_avx2<>+3840(SB), Y5, Y5
+	VPXOR       Y1, Y5, Y5
+	VPSUBD      constants_avx2<>+3904(SB), Y4, Y4
+	VCVTDQ2PS   Y4, Y4
+	VMOVUPS     Y5, (R9)(DX*1)
+	VADDPS      Y4, Y3, Y3
+	ADDQ        $0x00000020, DX
+	SUBQ        $0x10, CX
+	JGE         loop
+
+rest:
+	ADDQ        $0x10, CX
+	JEQ         done
+	MOVQ        80(AX), R10
+	MOVQ        CX, R11
+	SUBQ        $0x00, R11
+	XORQ        R12, R12
+	CMPQ        R11, $0x00
+	CMOVQLT     R12, R11
+	MOVQ        $0x00000008, R12
+	CMPQ        R11, R12
+	CMOVQGT     R12, R11
+	MOVQ        (R10)(R11*8), R11
+	VMOVUPS     (R11), Y4
+	VMASKMOVPS  (BX)(DX*1), Y4, Y5
+	VMASKMOVPS  (SI)(DX*1), Y4, Y6
+	VMASKMOVPS  (DI)(DX*1), Y4, Y7
+	VMASKMOVPS  (R8)(DX*1), Y4, Y8
+	VFMADD213PS constants_avx2<>+3776(SB), Y0, Y5
+	VFMADD213PS constants_avx2<>+3776(SB), Y0, Y6
+	VPSLLD      $0x08, Y6, Y9
+	VPADDD      Y9, Y5, Y9
+	VPADDD      Y6, Y5, Y5
+	VFMADD213PS constants_avx2<>+3776(SB), Y0, Y7
+	VPSLLD      $0x10, Y7, Y6
+	VPADDD      Y6, Y9, Y6
+	VPADDD      Y7, Y5, Y5
+	VFMADD213PS constants_avx2<>+3776(SB), Y0, Y8
+	VPSLLD      $0x18, Y8, Y7
+	VPADDD      Y7, Y6, Y6
+	VPADDD      Y8, Y5, Y5
+	VPSUBD      constants_avx2<>+3840(SB), Y6, Y6
+	VPXOR       Y1, Y6, Y6
+	VPSUBD      constants_avx2<>+3904(SB), Y5, Y5
+	VCVTDQ2PS   Y5, Y5
+	VMOVMSKPS   Y4, R11
+	LEAQ        (R9)(DX*1), R12
+	VMOVAPS     Y6, Y6
+	POPCNTL     R11, R11
+	TESTL       $0x00000008, R11
+	JEQ         part317Four
+	VMOVUPS     Y6, (R12)
+
+part317Four:
+	TESTL      $0x00000004, R11
+	JEQ        part317Two
+	VMOVUPS    X6, (R12)
+	VPERM2F128 $0x11, Y6, Y6, Y6
+	ADDQ       $0x10, R12
+
+part317Two:
+	TESTL     $0x00000002, R11
+	JEQ       part317One
+	VMOVLPS   X6, (R12)
+	VPERMILPS $0x0e, Y6, Y6
+	ADDQ      $0x08, R12
+
+part317One:
+	TESTL  $0x00000001, R11
+	JEQ    part317None
+	VMOVSS X6, (R12)
+
+part317None:
+	VMOVUPS     Y2, Y6
+	VADDPS      Y5, Y6, Y6
+	VBLENDVPS   Y4, Y6, Y2, Y2
+	ADDQ        $0x00000020, DX
+	SUBQ        $0x08, CX
+	XORQ        R11, R11
+	CMPQ        CX, $0x00
+	CMOVQLT     R11, CX
+	MOVQ        $0x00000008, R11
+	CMPQ        CX, R11
+	CMOVQGT     R11, CX
+	MOVQ        (R10)(CX*8), CX
+	VMOVUPS     (CX), Y4
+	VMASKMOVPS  (BX)(DX*1), Y4, Y5
+	VMASKMOVPS  (SI)(DX*1), Y4, Y6
+	VMASKMOVPS  (DI)(DX*1), Y4, Y7
+	VMASKMOVPS  (R8)(DX*1), Y4, Y8
+	VFMADD213PS constants_avx2<>+3776(SB), Y0, Y5
+	VFMADD213PS constants_avx2<>+3776(SB), Y0, Y6
+	VPSLLD      $0x08, Y6, Y9
+	VPADDD      Y9, Y5, Y9
+	VPADDD      Y6, Y5, Y5
+	VFMADD213PS constants_avx2<>+3776(SB), Y0, Y7
+	VPSLLD      $0x10, Y7, Y6
+	VPADDD      Y6, Y9, Y6
+	VPADDD      Y7, Y5, Y5
+	VFMADD213PS constants_avx2<>+3776(SB), Y0, Y8
+	VPSLLD      $0x18, Y8, Y0
+	VPADDD      Y0, Y6, Y0
+	VPADDD      Y8, Y5, Y5
+	VPSUBD      constants_avx2<>+3840(SB), Y0, Y0
+	VPXOR       Y1, Y0, Y0
+	VPSUBD      constants_avx2<>+3904(SB), Y5, Y1
+	VCVTDQ2PS   Y1, Y1
+	VMOVMSKPS   Y4, CX
+	LEAQ        (R9)(DX*1), BX
+	VMOVAPS     Y0, Y0
+	POPCNTL     CX, CX
+	TESTL       $0x00000008, CX
+	JEQ         part318Four
+	VMOVUPS     Y0, (BX)
+
+part318Four:
+	TESTL      $0x00000004, CX
+	JEQ        part318Two
+	VMOVUPS    X0, (BX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, BX
+
+part318Two:
+	TESTL     $0x00000002, CX
+	JEQ       part318One
+	VMOVLPS   X0, (BX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, BX
+
+part318One:
+	TESTL  $0x00000001, CX
+	JEQ    part318None
+	VMOVSS X0, (BX)
+
+part318None:
+	VMOVUPS   Y3, Y0
+	VADDPS    Y1, Y0, Y0
+	VBLENDVPS Y4, Y0, Y3, Y3
+	ADDQ      $0x00000020, DX
+
+done:
+	VMOVUPS Y2, 160(AX)
+	VMOVUPS Y3, 192(AX)
+	VZEROUPPER
+	RET
+
+// func vecBytesOfColumns_avx2(p *vector)
+// Requires: AVX, AVX2, CMOV, FMA3, POPCNT
+TEXT ·vecBytesOfColumns_avx2(SB), $0-8
+	MOVQ         p+0(FP), AX
+	MOVQ         (AX), CX
+	XORQ         DX, DX
+	MOVQ         8(AX), BX
+	VBROADCASTSS 88(AX), Y0
+	MOVQ         16(AX), SI
+	VBROADCASTSS 96(AX), Y1
+	MOVQ         24(AX), DI
+	VBROADCASTSS 104(AX), Y2
+	MOVQ         32(AX), R8
+	VBROADCASTSS 112(AX), Y3
+	MOVQ         40(AX), R9
+	VBROADCASTSS 120(AX), Y4
+	MOVQ         64(AX), R10
+	MOVQ         56(AX), R11
+	SUBQ         $0x08, CX
+	JLT          rest
+
+loop:
+	VMOVUPS     (BX)(DX*1), Y5
+	VMULPS      Y0, Y5, Y5
+	VMOVUPS     (SI)(DX*1), Y6
+	VMULPS      Y1, Y6, Y6
+	VMOVUPS     (DI)(DX*1), Y7
+	VMULPS      Y2, Y7, Y7
+	VMOVUPS     (R8)(DX*1), Y8
+	VMULPS      Y3, Y8, Y8
+	VMOVUPS     (R9)(DX*1), Y9
+	VFMADD213PS constants_avx2<>+3776(SB), Y9, Y5
+	VFMADD213PS constants_avx2<>+3776(SB), Y9, Y6
+	VPSLLD      $0x08, Y6, Y10
+	VPADDD      Y10, Y5, Y10
+	VPADDD      Y6, Y5, Y5
+	VFMADD213PS constants_avx2<>+3776(SB), Y9, Y7
+	VPSLLD      $0x10, Y7, Y6
+	VPADDD      Y6, Y10, Y6
+	VPADDD      Y7, Y5, Y5
+	VFMADD213PS constants_avx2<>+3776(SB), Y9, Y8
+	VPSLLD      $0x18, Y8, Y7
+	VPADDD      Y7, Y6, Y6
+	VPADDD      Y8, Y5, Y5
+	VPSUBD      constants_avx2<>+3840(SB), Y6, Y6
+	VPXOR       Y4, Y6, Y6
+	VPSUBD      constants_avx2<>+3904(SB), Y5, Y5
+	VMOVUPS     (R10)(DX*1), Y7
+	VPADDD      Y5, Y7, Y5
+	VMOVUPS     Y6, (R11)(DX*1)
+	VMOVUPS     Y5, (R10)(DX*1)
+	ADDQ        $0x00000020, DX
+	SUBQ        $0x08, CX
+	JGE         loop
+
+rest:
+	ADDQ        $0x08, CX
+	JEQ         done
+	MOVQ        80(AX), AX
+	SUBQ        $0x00, CX
+	XORQ        R12, R12
+	CMPQ        CX, $0x00
+	CMOVQLT     R12, CX
+	MOVQ        $0x00000008, R12
+	CMPQ        CX, R12
+	CMOVQGT     R12, CX
+	MOVQ        (AX)(CX*8), CX
+	VMOVUPS     (CX), Y5
+	VMASKMOVPS  (BX)(DX*1), Y5, Y6
+	VMULPS      Y0, Y6, Y0
+	VMASKMOVPS  (SI)(DX*1), Y5, Y6
+	VMULPS      Y1, Y6, Y1
+	VMASKMOVPS  (DI)(DX*1), Y5, Y6
+	VMULPS      Y2, Y6, Y2
+	VMASKMOVPS  (R8)(DX*1), Y5, Y6
+	VMULPS      Y3, Y6, Y3
+	VMASKMOVPS  (R9)(DX*1), Y5, Y6
+	VFMADD213PS constants_avx2<>+3776(SB), Y6, Y0
+	VFMADD213PS constants_avx2<>+3776(SB), Y6, Y1
+	VPSLLD      $0x08, Y1, Y7
+	VPADDD      Y7, Y0, Y7
+	VPADDD      Y1, Y0, Y0
+	VFMADD213PS constants_avx2<>+3776(SB), Y6, Y2
+	VPSLLD      $0x10, Y2, Y1
+	VPADDD      Y1, Y7, Y1
+	VPADDD      Y2, Y0, Y0
+	VFMADD213PS constants_avx2<>+3776(SB), Y6, Y3
+	VPSLLD      $0x18, Y3, Y2
+	VPADDD      Y2, Y1, Y1
+	VPADDD      Y3, Y0, Y0
+	VPSUBD      constants_avx2<>+3840(SB), Y1, Y1
+	VPXOR       Y4, Y1, Y1
+	VPSUBD      constants_avx2<>+3904(SB), Y0, Y0
+	VMASKMOVPS  (R10)(DX*1), Y5, Y2
+	VPADDD      Y0, Y2, Y0
+	VMOVMSKPS   Y5, AX
+	LEAQ        (R11)(DX*1), CX
+	VMOVAPS     Y1, Y1
+	POPCNTL     AX, AX
+	TESTL       $0x00000008, AX
+	JEQ         part319Four
+	VMOVUPS     Y1, (CX)
+
+part319Four:
+	TESTL      $0x00000004, AX
+	JEQ        part319Two
+	VMOVUPS    X1, (CX)
+	VPERM2F128 $0x11, Y1, Y1, Y1
+	ADDQ       $0x10, CX
+
+part319Two:
+	TESTL     $0x00000002, AX
+	JEQ       part319One
+	VMOVLPS   X1, (CX)
+	VPERMILPS $0x0e, Y1, Y1
+	ADDQ      $0x08, CX
+
+part319One:
+	TESTL  $0x00000001, AX
+	JEQ    part319None
+	VMOVSS X1, (CX)
+
+part319None:
+	VMOVMSKPS Y5, AX
+	LEAQ      (R10)(DX*1), CX
+	VMOVAPS   Y0, Y0
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part320Four
+	VMOVUPS   Y0, (CX)
+
+part320Four:
+	TESTL      $0x00000004, AX
+	JEQ        part320Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part320Two:
+	TESTL     $0x00000002, AX
+	JEQ       part320One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part320One:
+	TESTL  $0x00000001, AX
+	JEQ    part320None
+	VMOVSS X0, (CX)
+
+part320None:
+	ADDQ $0x00000020, DX
+
+done:
+	VZEROUPPER
+	RET
+
+// func vecScaleSums_avx2(p *vector)
+// Requires: AVX, AVX2, CMOV, FMA3, POPCNT
+TEXT ·vecScaleSums_avx2(SB), $0-8
+	MOVQ         p+0(FP), AX
+	MOVQ         (AX), CX
+	XORQ         DX, DX
+	MOVQ         8(AX), BX
+	VBROADCASTSS 88(AX), Y0
+	MOVQ         16(AX), SI
+	VBROADCASTSS 96(AX), Y1
+	MOVQ         24(AX), DI
+	MOVQ         56(AX), R8
+	SUBQ         $0x08, CX
+	JLT          rest
+
+loop:
+	VMOVUPS     (BX)(DX*1), Y2
+	VPADDD      Y0, Y2, Y2
+	VCVTDQ2PS   Y2, Y2
+	VMOVUPS     (SI)(DX*1), Y3
+	VMULPS      Y3, Y2, Y2
+	VMOVUPS     (DI)(DX*1), Y3
+	VFMADD231PS Y1, Y2, Y3
+	VMOVUPS     Y3, (R8)(DX*1)
+	ADDQ        $0x00000020, DX
+	SUBQ        $0x08, CX
+	JGE         loop
+
+rest:
+	ADDQ        $0x08, CX
+	JEQ         done
+	MOVQ        80(AX), AX
+	SUBQ        $0x00, CX
+	XORQ        R9, R9
+	CMPQ        CX, $0x00
+	CMOVQLT     R9, CX
+	MOVQ        $0x00000008, R9
+	CMPQ        CX, R9
+	CMOVQGT     R9, CX
+	MOVQ        (AX)(CX*8), CX
+	VMOVUPS     (CX), Y2
+	VMASKMOVPS  (BX)(DX*1), Y2, Y3
+	VPADDD      Y0, Y3, Y0
+	VCVTDQ2PS   Y0, Y0
+	VMASKMOVPS  (SI)(DX*1), Y2, Y3
+	VMULPS      Y3, Y0, Y0
+	VMASKMOVPS  (DI)(DX*1), Y2, Y3
+	VFMADD231PS Y1, Y0, Y3
+	VMOVMSKPS   Y2, AX
+	LEAQ        (R8)(DX*1), CX
+	VMOVAPS     Y3, Y0
+	POPCNTL     AX, AX
+	TESTL       $0x00000008, AX
+	JEQ         part321Four
+	VMOVUPS     Y0, (CX)
+
+part321Four:
+	TESTL      $0x00000004, AX
+	JEQ        part321Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part321Two:
+	TESTL     $0x00000002, AX
+	JEQ       part321One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part321One:
+	TESTL  $0x00000001, AX
+	JEQ    part321None
+	VMOVSS X0, (CX)
+
+part321None:
+	ADDQ $0x00000020, DX
+
+done:
+	VZEROUPPER
+	RET
+
+// func vecQuantizeSums_avx2(p *vector)
+// Requires: AVX, AVX2, CMOV, POPCNT
+TEXT ·vecQuantizeSums_avx2(SB), $0-8
+	MOVQ         p+0(FP), AX
+	MOVQ         (AX), CX
+	XORQ         DX, DX
+	MOVQ         8(AX), BX
+	VBROADCASTSS 88(AX), Y0
+	MOVQ         16(AX), SI
+	VBROADCASTSS 96(AX), Y1
+	MOVQ         24(AX), DI
+	VBROADCASTSS 104(AX), Y2
+	MOVQ         56(AX), R8
+	VMOVUPS      160(AX), Y3
+	VMOVUPS      192(AX), Y4
+	SUBQ         $0x10, CX
+	JLT          few
+
+abreast:
+	VMOVUPS   (BX)(DX*1), Y5
+	VMOVUPS   32(BX)(DX*1), Y6
+	VPADDD    Y0, Y5, Y5
+	VPADDD    Y0, Y6, Y6
+	VCVTDQ2PS Y5, Y5
+	VCVTDQ2PS Y6, Y6
+	VMOVUPS   (SI)(DX*1), Y7
+	VMOVUPS   32(SI)(DX*1), Y8
+	VMULPS    Y7, Y5, Y5
+	VMULPS    Y8, Y6, Y6
+	VMULPS    Y1, Y5, Y5
+	VMULPS    Y1, Y6, Y6
+	VMOVUPS   Y5, Y7
+	VMOVUPS   Y6, Y8
+	VPAND     constants_avx2<>+1984(SB), Y7, Y7
+	VPAND     constants_avx2<>+1984(SB), Y8, Y8
+	VMOVUPS   (DI)(DX*1), Y9
+	VMOVUPS   32(DI)(DX*1), Y10
+	VMULPS    Y2, Y5, Y5
+	VMULPS    Y2, Y6, Y6
+	VCVTPS2DQ Y5, Y5
+	VCVTPS2DQ Y6, Y6
+	VPADDD    Y5, Y9, Y5
+	VPADDD    Y6, Y10, Y6
+	VMOVUPS   Y5, (R8)(DX*1)
+	VPMAXSD   Y7, Y3, Y3
+	VMOVUPS   Y6, 32(R8)(DX*1)
+	VPMAXSD   Y8, Y4, Y4
+	ADDQ      $0x00000040, DX
+	SUBQ      $0x10, CX
+	JGE       abreast
+
+few:
+	ADDQ $0x10, CX
+	SUBQ $0x10, CX
+	JLT  rest
+
+loop:
+	VMOVUPS   (BX)(DX*1), Y5
+	VPADDD    Y0, Y5, Y5
+	VCVTDQ2PS Y5, Y5
+	VMOVUPS   (SI)(DX*1), Y6
+	VMULPS    Y6, Y5, Y5
+	VMULPS    Y1, Y5, Y5
+	VMOVUPS   Y5, Y6
+	VPAND     constants_avx2<>+1984(SB), Y6, Y6
+	VMOVUPS   (DI)(DX*1), Y7
+	VMULPS    Y2, Y5, Y5
+	VCVTPS2DQ Y5, Y5
+	VPADDD    Y5, Y7, Y5
+	VMOVUPS   Y5, (R8)(DX*1)
+	VPMAXSD   Y6, Y3, Y3
+	ADDQ      $0x00000020, DX
+	VMOVUPS   (BX)(DX*1), Y5
+	VPADDD    Y0, Y5, Y5
+	VCVTDQ2PS Y5, Y5
+	VMOVUPS   (SI)(DX*1), Y6
+	VMULPS    Y6, Y5, Y5
+	VMULPS    Y1, Y5, Y5
+	VMOVUPS   Y5, Y6
+	VPAND     constants_avx2<>+1984(SB), Y6, Y6
+	VMOVUPS   (DI)(DX*1), Y7
+	VMULPS    Y2, Y5, Y5
+	VCVTPS2DQ Y5, Y5
+	VPADDD    Y5, Y7, Y5
+	VMOVUPS   Y5, (R8)(DX*1)
+	VPMAXSD   Y6, Y4, Y4
+	ADDQ      $0x00000020, DX
+	SUBQ      $0x10, CX
+	JGE       loop
+
+rest:
+	ADDQ       $0x10, CX
+	JEQ        done
+	MOVQ       80(AX), R9
+	MOVQ       CX, R10
+	SUBQ       $0x00, R10
+	XORQ       R11, R11
+	CMPQ       R10, $0x00
+	CMOVQLT    R11, R10
+	MOVQ       $0x00000008, R11
+	CMPQ       R10, R11
+	CMOVQGT    R11, R10
+	MOVQ       (R9)(R10*8), R10
+	VMOVUPS    (R10), Y5
+	VMASKMOVPS (BX)(DX*1), Y5, Y6
+	VPADDD     Y0, Y6, Y6
+	VCVTDQ2PS  Y6, Y6
+	VMASKMOVPS (SI)(DX*1), Y5, Y7
+	VMULPS     Y7, Y6, Y6
+	VMULPS     Y1, Y6, Y6
+	VMOVUPS    Y6, Y7
+	VPAND      constants_avx2<>+1984(SB), Y7, Y7
+	VMASKMOVPS (DI)(DX*1), Y5, Y8
+	VMULPS     Y2, Y6, Y6
+	VCVTPS2DQ  Y6, Y6
+	VPADDD     Y6, Y8, Y6
+	VMOVMSKPS  Y5, R10
+	LEAQ       (R8)(DX*1), R11
+	VMOVAPS    Y6, Y6
+	POPCNTL    R10, R10
+	TESTL      $0x00000008, R10
+	JEQ        part322Four
+	VMOVUPS    Y6, (R11)
+
+part322Four:
+	TESTL      $0x00000004, R10
+	JEQ        part322Two
+	VMOVUPS    X6, (R11)
+	VPERM2F128 $0x11, Y6, Y6, Y6
+	ADDQ       $0x10, R11
+
+part322Two:
+	TESTL     $0x00000002, R10
+	JEQ       part322One
+	VMOVLPS   X6, (R11)
+	VPERMILPS $0x0e, Y6, Y6
+	ADDQ      $0x08, R11
+
+part322One:
+	TESTL  $0x00000001, R10
+	JEQ    part322None
+	VMOVSS X6, (R11)
+
+part322None:
+	VMOVUPS    Y3, Y6
+	VPMAXSD    Y7, Y6, Y6
+	VBLENDVPS  Y5, Y6, Y3, Y3
+	ADDQ       $0x00000020, DX
+	SUBQ       $0x08, CX
+	XORQ       R10, R10
+	CMPQ       CX, $0x00
+	CMOVQLT    R10, CX
+	MOVQ       $0x00000008, R10
+	CMPQ       CX, R10
+	CMOVQGT    R10, CX
+	MOVQ       (R9)(CX*8), CX
+	VMOVUPS    (CX), Y5
+	VMASKMOVPS (BX)(DX*1), Y5, Y6
+	VPADDD     Y0, Y6, Y0
+	VCVTDQ2PS  Y0, Y0
+	VMASKMOVPS (SI)(DX*1), Y5, Y6
+	VMULPS     Y6, Y0, Y0
+	VMULPS     Y1, Y0, Y0
+	VMOVUPS    Y0, Y1
+	VPAND      constants_avx2<>+1984(SB), Y1, Y1
+	VMASKMOVPS (DI)(DX*1), Y5, Y6
+	VMULPS     Y2, Y0, Y0
+	VCVTPS2DQ  Y0, Y0
+	VPADDD     Y0, Y6, Y0
+	VMOVMSKPS  Y5, CX
+	LEAQ       (R8)(DX*1), BX
+	VMOVAPS    Y0, Y0
+	POPCNTL    CX, CX
+	TESTL      $0x00000008, CX
+	JEQ        part323Four
+	VMOVUPS    Y0, (BX)
+
+part323Four:
+	TESTL      $0x00000004, CX
+	JEQ        part323Two
+	VMOVUPS    X0, (BX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, BX
+
+part323Two:
+	TESTL     $0x00000002, CX
+	JEQ       part323One
+	VMOVLPS   X0, (BX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, BX
+
+part323One:
+	TESTL  $0x00000001, CX
+	JEQ    part323None
+	VMOVSS X0, (BX)
+
+part323None:
+	VMOVUPS   Y4, Y0
+	VPMAXSD   Y1, Y0, Y0
+	VBLENDVPS Y5, Y0, Y4, Y4
+	ADDQ      $0x00000020, DX
+
+done:
+	VMOVUPS Y3, 160(AX)
+	VMOVUPS Y4, 192(AX)
+	VZEROUPPER
+	RET
+
 // func sum64_avx2(p *vector)
 // Requires: AVX
 TEXT ·sum64_avx2(SB), $0-8
@@ -13981,29 +15209,29 @@ restRow:
 	VMOVAPS    Y1, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part315Four
+	JEQ        part324Four
 	VMOVUPS    Y0, (CX)
 
-part315Four:
+part324Four:
 	TESTL      $0x00000004, AX
-	JEQ        part315Two
+	JEQ        part324Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part315Two:
+part324Two:
 	TESTL     $0x00000002, AX
-	JEQ       part315One
+	JEQ       part324One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part315One:
+part324One:
 	TESTL  $0x00000001, AX
-	JEQ    part315None
+	JEQ    part324None
 	VMOVSS X0, (CX)
 
-part315None:
+part324None:
 done:
 	VZEROUPPER
 	RET
@@ -14134,29 +15362,29 @@ restRow:
 	VMOVAPS    Y1, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part316Four
+	JEQ        part325Four
 	VMOVUPS    Y0, (CX)
 
-part316Four:
+part325Four:
 	TESTL      $0x00000004, AX
-	JEQ        part316Two
+	JEQ        part325Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part316Two:
+part325Two:
 	TESTL     $0x00000002, AX
-	JEQ       part316One
+	JEQ       part325One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part316One:
+part325One:
 	TESTL  $0x00000001, AX
-	JEQ    part316None
+	JEQ    part325None
 	VMOVSS X0, (CX)
 
-part316None:
+part325None:
 done:
 	VZEROUPPER
 	RET
@@ -14172,8 +15400,8 @@ TEXT ·philox_avx2(SB), $0-8
 	VPBROADCASTD 96(AX), Y1
 	VPBROADCASTD 112(AX), Y2
 	VPBROADCASTD 120(AX), Y3
-	VMOVDQU      constants_avx2<>+3776(SB), Y4
-	VMOVDQU      constants_avx2<>+3840(SB), Y5
+	VMOVDQU      constants_avx2<>+3968(SB), Y4
+	VMOVDQU      constants_avx2<>+4032(SB), Y5
 
 eight:
 	VMOVD        BX, X6
@@ -14205,8 +15433,8 @@ eight:
 	VPXOR        Y10, Y14, Y14
 	VPXOR        Y9, Y13, Y13
 	VPXOR        Y11, Y13, Y13
-	VPADDD       constants_avx2<>+3904(SB), Y10, Y10
-	VPADDD       constants_avx2<>+3968(SB), Y11, Y11
+	VPADDD       constants_avx2<>+4096(SB), Y10, Y10
+	VPADDD       constants_avx2<>+4160(SB), Y11, Y11
 	VPSRLQ       $0x20, Y14, Y7
 	VPMULUDQ     Y4, Y14, Y8
 	VPMULUDQ     Y4, Y7, Y7
@@ -14225,8 +15453,8 @@ eight:
 	VPXOR        Y10, Y14, Y14
 	VPXOR        Y12, Y9, Y9
 	VPXOR        Y11, Y9, Y9
-	VPADDD       constants_avx2<>+3904(SB), Y10, Y10
-	VPADDD       constants_avx2<>+3968(SB), Y11, Y11
+	VPADDD       constants_avx2<>+4096(SB), Y10, Y10
+	VPADDD       constants_avx2<>+4160(SB), Y11, Y11
 	VPSRLQ       $0x20, Y14, Y6
 	VPMULUDQ     Y4, Y14, Y12
 	VPMULUDQ     Y4, Y6, Y6
@@ -14245,8 +15473,8 @@ eight:
 	VPXOR        Y10, Y14, Y14
 	VPXOR        Y7, Y13, Y13
 	VPXOR        Y11, Y13, Y13
-	VPADDD       constants_avx2<>+3904(SB), Y10, Y10
-	VPADDD       constants_avx2<>+3968(SB), Y11, Y11
+	VPADDD       constants_avx2<>+4096(SB), Y10, Y10
+	VPADDD       constants_avx2<>+4160(SB), Y11, Y11
 	VPSRLQ       $0x20, Y14, Y7
 	VPMULUDQ     Y4, Y14, Y8
 	VPMULUDQ     Y4, Y7, Y7
@@ -14265,8 +15493,8 @@ eight:
 	VPXOR        Y10, Y14, Y14
 	VPXOR        Y6, Y9, Y9
 	VPXOR        Y11, Y9, Y9
-	VPADDD       constants_avx2<>+3904(SB), Y10, Y10
-	VPADDD       constants_avx2<>+3968(SB), Y11, Y11
+	VPADDD       constants_avx2<>+4096(SB), Y10, Y10
+	VPADDD       constants_avx2<>+4160(SB), Y11, Y11
 	VPSRLQ       $0x20, Y14, Y6
 	VPMULUDQ     Y4, Y14, Y12
 	VPMULUDQ     Y4, Y6, Y6
@@ -14285,8 +15513,8 @@ eight:
 	VPXOR        Y10, Y14, Y14
 	VPXOR        Y7, Y13, Y13
 	VPXOR        Y11, Y13, Y13
-	VPADDD       constants_avx2<>+3904(SB), Y10, Y10
-	VPADDD       constants_avx2<>+3968(SB), Y11, Y11
+	VPADDD       constants_avx2<>+4096(SB), Y10, Y10
+	VPADDD       constants_avx2<>+4160(SB), Y11, Y11
 	VPSRLQ       $0x20, Y14, Y7
 	VPMULUDQ     Y4, Y14, Y8
 	VPMULUDQ     Y4, Y7, Y7
@@ -14305,8 +15533,8 @@ eight:
 	VPXOR        Y10, Y14, Y14
 	VPXOR        Y6, Y9, Y9
 	VPXOR        Y11, Y9, Y9
-	VPADDD       constants_avx2<>+3904(SB), Y10, Y10
-	VPADDD       constants_avx2<>+3968(SB), Y11, Y11
+	VPADDD       constants_avx2<>+4096(SB), Y10, Y10
+	VPADDD       constants_avx2<>+4160(SB), Y11, Y11
 	VPSRLQ       $0x20, Y14, Y6
 	VPMULUDQ     Y4, Y14, Y12
 	VPMULUDQ     Y4, Y6, Y6
@@ -14325,8 +15553,8 @@ eight:
 	VPXOR        Y10, Y14, Y14
 	VPXOR        Y7, Y13, Y13
 	VPXOR        Y11, Y13, Y13
-	VPADDD       constants_avx2<>+3904(SB), Y10, Y10
-	VPADDD       constants_avx2<>+3968(SB), Y11, Y11
+	VPADDD       constants_avx2<>+4096(SB), Y10, Y10
+	VPADDD       constants_avx2<>+4160(SB), Y11, Y11
 	VPSRLQ       $0x20, Y14, Y7
 	VPMULUDQ     Y4, Y14, Y8
 	VPMULUDQ     Y4, Y7, Y7
@@ -14345,8 +15573,8 @@ eight:
 	VPXOR        Y10, Y14, Y14
 	VPXOR        Y6, Y9, Y9
 	VPXOR        Y11, Y9, Y9
-	VPADDD       constants_avx2<>+3904(SB), Y10, Y10
-	VPADDD       constants_avx2<>+3968(SB), Y11, Y11
+	VPADDD       constants_avx2<>+4096(SB), Y10, Y10
+	VPADDD       constants_avx2<>+4160(SB), Y11, Y11
 	VPSRLQ       $0x20, Y14, Y6
 	VPMULUDQ     Y4, Y14, Y12
 	VPMULUDQ     Y4, Y6, Y6
@@ -14365,8 +15593,8 @@ eight:
 	VPXOR        Y10, Y14, Y14
 	VPXOR        Y7, Y13, Y13
 	VPXOR        Y11, Y13, Y13
-	VPADDD       constants_avx2<>+3904(SB), Y10, Y10
-	VPADDD       constants_avx2<>+3968(SB), Y11, Y11
+	VPADDD       constants_avx2<>+4096(SB), Y10, Y10
+	VPADDD       constants_avx2<>+4160(SB), Y11, Y11
 	VPSRLQ       $0x20, Y14, Y7
 	VPMULUDQ     Y4, Y14, Y8
 	VPMULUDQ     Y4, Y7, Y7
@@ -15352,68 +16580,116 @@ DATA constants_avx2<>+3760(SB)/4, $0xffff0000
 DATA constants_avx2<>+3764(SB)/4, $0xffff0000
 DATA constants_avx2<>+3768(SB)/4, $0xffff0000
 DATA constants_avx2<>+3772(SB)/4, $0xffff0000
-DATA constants_avx2<>+3776(SB)/4, $0xd2511f53
-DATA constants_avx2<>+3780(SB)/4, $0xd2511f53
-DATA constants_avx2<>+3784(SB)/4, $0xd2511f53
-DATA constants_avx2<>+3788(SB)/4, $0xd2511f53
-DATA constants_avx2<>+3792(SB)/4, $0xd2511f53
-DATA constants_avx2<>+3796(SB)/4, $0xd2511f53
-DATA constants_avx2<>+3800(SB)/4, $0xd2511f53
-DATA constants_avx2<>+3804(SB)/4, $0xd2511f53
-DATA constants_avx2<>+3808(SB)/4, $0xd2511f53
-DATA constants_avx2<>+3812(SB)/4, $0xd2511f53
-DATA constants_avx2<>+3816(SB)/4, $0xd2511f53
-DATA constants_avx2<>+3820(SB)/4, $0xd2511f53
-DATA constants_avx2<>+3824(SB)/4, $0xd2511f53
-DATA constants_avx2<>+3828(SB)/4, $0xd2511f53
-DATA constants_avx2<>+3832(SB)/4, $0xd2511f53
-DATA constants_avx2<>+3836(SB)/4, $0xd2511f53
-DATA constants_avx2<>+3840(SB)/4, $0xcd9e8d57
-DATA constants_avx2<>+3844(SB)/4, $0xcd9e8d57
-DATA constants_avx2<>+3848(SB)/4, $0xcd9e8d57
-DATA constants_avx2<>+3852(SB)/4, $0xcd9e8d57
-DATA constants_avx2<>+3856(SB)/4, $0xcd9e8d57
-DATA constants_avx2<>+3860(SB)/4, $0xcd9e8d57
-DATA constants_avx2<>+3864(SB)/4, $0xcd9e8d57
-DATA constants_avx2<>+3868(SB)/4, $0xcd9e8d57
-DATA constants_avx2<>+3872(SB)/4, $0xcd9e8d57
-DATA constants_avx2<>+3876(SB)/4, $0xcd9e8d57
-DATA constants_avx2<>+3880(SB)/4, $0xcd9e8d57
-DATA constants_avx2<>+3884(SB)/4, $0xcd9e8d57
-DATA constants_avx2<>+3888(SB)/4, $0xcd9e8d57
-DATA constants_avx2<>+3892(SB)/4, $0xcd9e8d57
-DATA constants_avx2<>+3896(SB)/4, $0xcd9e8d57
-DATA constants_avx2<>+3900(SB)/4, $0xcd9e8d57
-DATA constants_avx2<>+3904(SB)/4, $0x9e3779b9
-DATA constants_avx2<>+3908(SB)/4, $0x9e3779b9
-DATA constants_avx2<>+3912(SB)/4, $0x9e3779b9
-DATA constants_avx2<>+3916(SB)/4, $0x9e3779b9
-DATA constants_avx2<>+3920(SB)/4, $0x9e3779b9
-DATA constants_avx2<>+3924(SB)/4, $0x9e3779b9
-DATA constants_avx2<>+3928(SB)/4, $0x9e3779b9
-DATA constants_avx2<>+3932(SB)/4, $0x9e3779b9
-DATA constants_avx2<>+3936(SB)/4, $0x9e3779b9
-DATA constants_avx2<>+3940(SB)/4, $0x9e3779b9
-DATA constants_avx2<>+3944(SB)/4, $0x9e3779b9
-DATA constants_avx2<>+3948(SB)/4, $0x9e3779b9
-DATA constants_avx2<>+3952(SB)/4, $0x9e3779b9
-DATA constants_avx2<>+3956(SB)/4, $0x9e3779b9
-DATA constants_avx2<>+3960(SB)/4, $0x9e3779b9
-DATA constants_avx2<>+3964(SB)/4, $0x9e3779b9
-DATA constants_avx2<>+3968(SB)/4, $0xbb67ae85
-DATA constants_avx2<>+3972(SB)/4, $0xbb67ae85
-DATA constants_avx2<>+3976(SB)/4, $0xbb67ae85
-DATA constants_avx2<>+3980(SB)/4, $0xbb67ae85
-DATA constants_avx2<>+3984(SB)/4, $0xbb67ae85
-DATA constants_avx2<>+3988(SB)/4, $0xbb67ae85
-DATA constants_avx2<>+3992(SB)/4, $0xbb67ae85
-DATA constants_avx2<>+3996(SB)/4, $0xbb67ae85
-DATA constants_avx2<>+4000(SB)/4, $0xbb67ae85
-DATA constants_avx2<>+4004(SB)/4, $0xbb67ae85
-DATA constants_avx2<>+4008(SB)/4, $0xbb67ae85
-DATA constants_avx2<>+4012(SB)/4, $0xbb67ae85
-DATA constants_avx2<>+4016(SB)/4, $0xbb67ae85
-DATA constants_avx2<>+4020(SB)/4, $0xbb67ae85
-DATA constants_avx2<>+4024(SB)/4, $0xbb67ae85
-DATA constants_avx2<>+4028(SB)/4, $0xbb67ae85
-GLOBL constants_avx2<>(SB), RODATA|NOPTR, $4032
+DATA constants_avx2<>+3776(SB)/4, $0x4b400080
+DATA constants_avx2<>+3780(SB)/4, $0x4b400080
+DATA constants_avx2<>+3784(SB)/4, $0x4b400080
+DATA constants_avx2<>+3788(SB)/4, $0x4b400080
+DATA constants_avx2<>+3792(SB)/4, $0x4b400080
+DATA constants_avx2<>+3796(SB)/4, $0x4b400080
+DATA constants_avx2<>+3800(SB)/4, $0x4b400080
+DATA constants_avx2<>+3804(SB)/4, $0x4b400080
+DATA constants_avx2<>+3808(SB)/4, $0x4b400080
+DATA constants_avx2<>+3812(SB)/4, $0x4b400080
+DATA constants_avx2<>+3816(SB)/4, $0x4b400080
+DATA constants_avx2<>+3820(SB)/4, $0x4b400080
+DATA constants_avx2<>+3824(SB)/4, $0x4b400080
+DATA constants_avx2<>+3828(SB)/4, $0x4b400080
+DATA constants_avx2<>+3832(SB)/4, $0x4b400080
+DATA constants_avx2<>+3836(SB)/4, $0x4b400080
+DATA constants_avx2<>+3840(SB)/4, $0x8b400000
+DATA constants_avx2<>+3844(SB)/4, $0x8b400000
+DATA constants_avx2<>+3848(SB)/4, $0x8b400000
+DATA constants_avx2<>+3852(SB)/4, $0x8b400000
+DATA constants_avx2<>+3856(SB)/4, $0x8b400000
+DATA constants_avx2<>+3860(SB)/4, $0x8b400000
+DATA constants_avx2<>+3864(SB)/4, $0x8b400000
+DATA constants_avx2<>+3868(SB)/4, $0x8b400000
+DATA constants_avx2<>+3872(SB)/4, $0x8b400000
+DATA constants_avx2<>+3876(SB)/4, $0x8b400000
+DATA constants_avx2<>+3880(SB)/4, $0x8b400000
+DATA constants_avx2<>+3884(SB)/4, $0x8b400000
+DATA constants_avx2<>+3888(SB)/4, $0x8b400000
+DATA constants_avx2<>+3892(SB)/4, $0x8b400000
+DATA constants_avx2<>+3896(SB)/4, $0x8b400000
+DATA constants_avx2<>+3900(SB)/4, $0x8b400000
+DATA constants_avx2<>+3904(SB)/4, $0x2d000200
+DATA constants_avx2<>+3908(SB)/4, $0x2d000200
+DATA constants_avx2<>+3912(SB)/4, $0x2d000200
+DATA constants_avx2<>+3916(SB)/4, $0x2d000200
+DATA constants_avx2<>+3920(SB)/4, $0x2d000200
+DATA constants_avx2<>+3924(SB)/4, $0x2d000200
+DATA constants_avx2<>+3928(SB)/4, $0x2d000200
+DATA constants_avx2<>+3932(SB)/4, $0x2d000200
+DATA constants_avx2<>+3936(SB)/4, $0x2d000200
+DATA constants_avx2<>+3940(SB)/4, $0x2d000200
+DATA constants_avx2<>+3944(SB)/4, $0x2d000200
+DATA constants_avx2<>+3948(SB)/4, $0x2d000200
+DATA constants_avx2<>+3952(SB)/4, $0x2d000200
+DATA constants_avx2<>+3956(SB)/4, $0x2d000200
+DATA constants_avx2<>+3960(SB)/4, $0x2d000200
+DATA constants_avx2<>+3964(SB)/4, $0x2d000200
+DATA constants_avx2<>+3968(SB)/4, $0xd2511f53
+DATA constants_avx2<>+3972(SB)/4, $0xd2511f53
+DATA constants_avx2<>+3976(SB)/4, $0xd2511f53
+DATA constants_avx2<>+3980(SB)/4, $0xd2511f53
+DATA constants_avx2<>+3984(SB)/4, $0xd2511f53
+DATA constants_avx2<>+3988(SB)/4, $0xd2511f53
+DATA constants_avx2<>+3992(SB)/4, $0xd2511f53
+DATA constants_avx2<>+3996(SB)/4, $0xd2511f53
+DATA constants_avx2<>+4000(SB)/4, $0xd2511f53
+DATA constants_avx2<>+4004(SB)/4, $0xd2511f53
+DATA constants_avx2<>+4008(SB)/4, $0xd2511f53
+DATA constants_avx2<>+4012(SB)/4, $0xd2511f53
+DATA constants_avx2<>+4016(SB)/4, $0xd2511f53
+DATA constants_avx2<>+4020(SB)/4, $0xd2511f53
+DATA constants_avx2<>+4024(SB)/4, $0xd2511f53
+DATA constants_avx2<>+4028(SB)/4, $0xd2511f53
+DATA constants_avx2<>+4032(SB)/4, $0xcd9e8d57
+DATA constants_avx2<>+4036(SB)/4, $0xcd9e8d57
+DATA constants_avx2<>+4040(SB)/4, $0xcd9e8d57
+DATA constants_avx2<>+4044(SB)/4, $0xcd9e8d57
+DATA constants_avx2<>+4048(SB)/4, $0xcd9e8d57
+DATA constants_avx2<>+4052(SB)/4, $0xcd9e8d57
+DATA constants_avx2<>+4056(SB)/4, $0xcd9e8d57
+DATA constants_avx2<>+4060(SB)/4, $0xcd9e8d57
+DATA constants_avx2<>+4064(SB)/4, $0xcd9e8d57
+DATA constants_avx2<>+4068(SB)/4, $0xcd9e8d57
+DATA constants_avx2<>+4072(SB)/4, $0xcd9e8d57
+DATA constants_avx2<>+4076(SB)/4, $0xcd9e8d57
+DATA constants_avx2<>+4080(SB)/4, $0xcd9e8d57
+DATA constants_avx2<>+4084(SB)/4, $0xcd9e8d57
+DATA constants_avx2<>+4088(SB)/4, $0xcd9e8d57
+DATA constants_avx2<>+4092(SB)/4, $0xcd9e8d57
+DATA constants_avx2<>+4096(SB)/4, $0x9e3779b9
+DATA constants_avx2<>+4100(SB)/4, $0x9e3779b9
+DATA constants_avx2<>+4104(SB)/4, $0x9e3779b9
+DATA constants_avx2<>+4108(SB)/4, $0x9e3779b9
+DATA constants_avx2<>+4112(SB)/4, $0x9e3779b9
+DATA constants_avx2<>+4116(SB)/4, $0x9e3779b9
+DATA constants_avx2<>+4120(SB)/4, $0x9e3779b9
+DATA constants_avx2<>+4124(SB)/4, $0x9e3779b9
+DATA constants_avx2<>+4128(SB)/4, $0x9e3779b9
+DATA constants_avx2<>+4132(SB)/4, $0x9e3779b9
+DATA constants_avx2<>+4136(SB)/4, $0x9e3779b9
+DATA constants_avx2<>+4140(SB)/4, $0x9e3779b9
+DATA constants_avx2<>+4144(SB)/4, $0x9e3779b9
+DATA constants_avx2<>+4148(SB)/4, $0x9e3779b9
+DATA constants_avx2<>+4152(SB)/4, $0x9e3779b9
+DATA constants_avx2<>+4156(SB)/4, $0x9e3779b9
+DATA constants_avx2<>+4160(SB)/4, $0xbb67ae85
+DATA constants_avx2<>+4164(SB)/4, $0xbb67ae85
+DATA constants_avx2<>+4168(SB)/4, $0xbb67ae85
+DATA constants_avx2<>+4172(SB)/4, $0xbb67ae85
+DATA constants_avx2<>+4176(SB)/4, $0xbb67ae85
+DATA constants_avx2<>+4180(SB)/4, $0xbb67ae85
+DATA constants_avx2<>+4184(SB)/4, $0xbb67ae85
+DATA constants_avx2<>+4188(SB)/4, $0xbb67ae85
+DATA constants_avx2<>+4192(SB)/4, $0xbb67ae85
+DATA constants_avx2<>+4196(SB)/4, $0xbb67ae85
+DATA constants_avx2<>+4200(SB)/4, $0xbb67ae85
+DATA constants_avx2<>+4204(SB)/4, $0xbb67ae85
+DATA constants_avx2<>+4208(SB)/4, $0xbb67ae85
+DATA constants_avx2<>+4212(SB)/4, $0xbb67ae85
+DATA constants_avx2<>+4216(SB)/4, $0xbb67ae85
+DATA constants_avx2<>+4220(SB)/4, $0xbb67ae85
+GLOBL constants_avx2<>(SB), RODATA|NOPTR, $4224

@@ -308,6 +308,30 @@ func vecPush16_avx512(p *vector)
 func vecPop16_avx512(p *vector)
 
 //go:noescape
+func vecTopOfA_avx512(p *vector)
+
+//go:noescape
+func vecTopOfB_avx512(p *vector)
+
+//go:noescape
+func vecTopsOfA_avx512(p *vector)
+
+//go:noescape
+func vecTopsOfB_avx512(p *vector)
+
+//go:noescape
+func vecBytesOfRow_avx512(p *vector)
+
+//go:noescape
+func vecBytesOfColumns_avx512(p *vector)
+
+//go:noescape
+func vecScaleSums_avx512(p *vector)
+
+//go:noescape
+func vecQuantizeSums_avx512(p *vector)
+
+//go:noescape
 func sum64_avx512(p *vector)
 
 //go:noescape
@@ -423,5 +447,13 @@ func vectors_avx512() vectors {
 		opPop8:            vecPop8_avx512,
 		opPush16:          vecPush16_avx512,
 		opPop16:           vecPop16_avx512,
+		opTopOfA:          vecTopOfA_avx512,
+		opTopOfB:          vecTopOfB_avx512,
+		opTopsOfA:         vecTopsOfA_avx512,
+		opTopsOfB:         vecTopsOfB_avx512,
+		opBytesOfRow:      vecBytesOfRow_avx512,
+		opBytesOfColumns:  vecBytesOfColumns_avx512,
+		opScaleSums:       vecScaleSums_avx512,
+		opQuantizeSums:    vecQuantizeSums_avx512,
 	}
 }

@@ -11161,6 +11161,1090 @@ done:
 	VZEROUPPER
 	RET
 
+// func vecTopOfA_avx512(p *vector)
+// Requires: AVX, AVX512F, CMOV
+TEXT ·vecTopOfA_avx512(SB), $0-8
+	MOVQ    p+0(FP), AX
+	MOVQ    (AX), CX
+	XORQ    DX, DX
+	MOVQ    8(AX), BX
+	MOVQ    16(AX), SI
+	MOVQ    24(AX), DI
+	MOVQ    32(AX), R8
+	VMOVUPS 160(AX), Z0
+	SUBQ    $0x40, CX
+	JLT     few
+
+abreast:
+	VMOVUPS          (BX)(DX*1), Z1
+	VMOVUPS          64(BX)(DX*1), Z2
+	VMOVUPS          128(BX)(DX*1), Z3
+	VMOVUPS          192(BX)(DX*1), Z4
+	VMOVUPS          (SI)(DX*1), Z5
+	VMOVUPS          64(SI)(DX*1), Z6
+	VMOVUPS          128(SI)(DX*1), Z7
+	VMOVUPS          192(SI)(DX*1), Z8
+	VMOVUPS          (DI)(DX*1), Z9
+	VMOVUPS          64(DI)(DX*1), Z10
+	VMOVUPS          128(DI)(DX*1), Z11
+	VMOVUPS          192(DI)(DX*1), Z12
+	VMOVUPS          (R8)(DX*1), Z13
+	VMOVUPS          64(R8)(DX*1), Z14
+	VMOVUPS          128(R8)(DX*1), Z15
+	VMOVUPS          192(R8)(DX*1), Z16
+	VPANDD.BCST      constants_avx512<>+1984(SB), Z1, Z1
+	VPANDD.BCST      constants_avx512<>+1984(SB), Z2, Z2
+	VPANDD.BCST      constants_avx512<>+1984(SB), Z3, Z3
+	VPANDD.BCST      constants_avx512<>+1984(SB), Z4, Z4
+	VPANDD.BCST      constants_avx512<>+1984(SB), Z5, Z5
+	VPANDD.BCST      constants_avx512<>+1984(SB), Z6, Z6
+	VPANDD.BCST      constants_avx512<>+1984(SB), Z7, Z7
+	VPANDD.BCST      constants_avx512<>+1984(SB), Z8, Z8
+	VADDPS           Z5, Z1, Z1
+	VADDPS           Z6, Z2, Z2
+	VADDPS           Z7, Z3, Z3
+	VADDPS           Z8, Z4, Z4
+	VPANDD.BCST      constants_avx512<>+1984(SB), Z9, Z5
+	VPANDD.BCST      constants_avx512<>+1984(SB), Z10, Z6
+	VPANDD.BCST      constants_avx512<>+1984(SB), Z11, Z7
+	VPANDD.BCST      constants_avx512<>+1984(SB), Z12, Z8
+	VPANDD.BCST      constants_avx512<>+1984(SB), Z13, Z9
+	VPANDD.BCST      constants_avx512<>+1984(SB), Z14, Z10
+	VPANDD.BCST      constants_avx512<>+1984(SB), Z15, Z11
+	VPANDD.BCST      constants_avx512<>+1984(SB), Z16, Z12
+	VADDPS           Z9, Z5, Z5
+	VADDPS           Z10, Z6, Z6
+	VADDPS           Z11, Z7, Z7
+	VADDPS           Z12, Z8, Z8
+	VMAXPS           Z5, Z1, Z5
+	VMAXPS           Z6, Z2, Z6
+	VMAXPS           Z7, Z3, Z7
+	VMAXPS           Z8, Z4, Z8
+	VFMADD231PS.BCST constants_avx512<>+1728(SB), Z1, Z5
+	VFMADD231PS.BCST constants_avx512<>+1728(SB), Z2, Z6
+	VFMADD231PS.BCST constants_avx512<>+1728(SB), Z3, Z7
+	VFMADD231PS.BCST constants_avx512<>+1728(SB), Z4, Z8
+	VPANDD.BCST      constants_avx512<>+1984(SB), Z5, Z1
+	VPANDD.BCST      constants_avx512<>+1984(SB), Z6, Z2
+	VPANDD.BCST      constants_avx512<>+1984(SB), Z7, Z3
+	VPANDD.BCST      constants_avx512<>+1984(SB), Z8, Z4
+	VPMAXSD          Z1, Z0, Z0
+	VPMAXSD          Z2, Z0, Z0
+	VPMAXSD          Z3, Z0, Z0
+	VPMAXSD          Z4, Z0, Z0
+	ADDQ             $0x00000100, DX
+	SUBQ             $0x40, CX
+	JGE              abreast
+
+few:
+	ADDQ $0x40, CX
+	SUBQ $0x10, CX
+	JLT  rest
+
+loop:
+	VMOVUPS          (BX)(DX*1), Z1
+	VMOVUPS          (SI)(DX*1), Z2
+	VMOVUPS          (DI)(DX*1), Z3
+	VMOVUPS          (R8)(DX*1), Z4
+	VPANDD.BCST      constants_avx512<>+1984(SB), Z1, Z1
+	VPANDD.BCST      constants_avx512<>+1984(SB), Z2, Z2
+	VADDPS           Z2, Z1, Z1
+	VPANDD.BCST      constants_avx512<>+1984(SB), Z3, Z2
+	VPANDD.BCST      constants_avx512<>+1984(SB), Z4, Z3
+	VADDPS           Z3, Z2, Z2
+	VMAXPS           Z2, Z1, Z2
+	VFMADD231PS.BCST constants_avx512<>+1728(SB), Z1, Z2
+	VPANDD.BCST      constants_avx512<>+1984(SB), Z2, Z1
+	VPMAXSD          Z1, Z0, Z0
+	ADDQ             $0x00000040, DX
+	SUBQ             $0x10, CX
+	JGE              loop
+
+rest:
+	ADDQ             $0x10, CX
+	JEQ              done
+	MOVQ             80(AX), R9
+	SUBQ             $0x00, CX
+	XORQ             R10, R10
+	CMPQ             CX, $0x00
+	CMOVQLT          R10, CX
+	MOVQ             $0x00000010, R10
+	CMPQ             CX, R10
+	CMOVQGT          R10, CX
+	MOVQ             (R9)(CX*8), CX
+	KMOVW            (CX), K1
+	VMOVUPS.Z        (BX)(DX*1), K1, Z1
+	VMOVUPS.Z        (SI)(DX*1), K1, Z2
+	VMOVUPS.Z        (DI)(DX*1), K1, Z3
+	VMOVUPS.Z        (R8)(DX*1), K1, Z4
+	VPANDD.BCST      constants_avx512<>+1984(SB), Z1, Z1
+	VPANDD.BCST      constants_avx512<>+1984(SB), Z2, Z2
+	VADDPS           Z2, Z1, Z1
+	VPANDD.BCST      constants_avx512<>+1984(SB), Z3, Z2
+	VPANDD.BCST      constants_avx512<>+1984(SB), Z4, Z3
+	VADDPS           Z3, Z2, Z2
+	VMAXPS           Z2, Z1, Z2
+	VFMADD231PS.BCST constants_avx512<>+1728(SB), Z1, Z2
+	VPANDD.BCST      constants_avx512<>+1984(SB), Z2, Z1
+	VMOVUPS          Z0, Z2
+	VPMAXSD          Z1, Z2, Z2
+	VBLENDMPS        Z2, Z0, K1, Z0
+	ADDQ             $0x00000040, DX
+
+done:
+	VMOVUPS Z0, 160(AX)
+	VZEROUPPER
+	RET
+
+// func vecTopOfB_avx512(p *vector)
+// Requires: AVX, AVX512F, CMOV
+TEXT ·vecTopOfB_avx512(SB), $0-8
+	MOVQ    p+0(FP), AX
+	MOVQ    (AX), CX
+	XORQ    DX, DX
+	MOVQ    8(AX), BX
+	VMOVUPS 160(AX), Z0
+	SUBQ    $0x10, CX
+	JLT     rest
+
+loop:
+	VMOVUPS     (BX)(DX*1), Z1
+	VPANDD.BCST constants_avx512<>+1984(SB), Z1, Z1
+	VPMAXSD     Z1, Z0, Z0
+	ADDQ        $0x00000040, DX
+	SUBQ        $0x10, CX
+	JGE         loop
+
+rest:
+	ADDQ        $0x10, CX
+	JEQ         done
+	MOVQ        80(AX), SI
+	SUBQ        $0x00, CX
+	XORQ        DI, DI
+	CMPQ        CX, $0x00
+	CMOVQLT     DI, CX
+	MOVQ        $0x00000010, DI
+	CMPQ        CX, DI
+	CMOVQGT     DI, CX
+	MOVQ        (SI)(CX*8), CX
+	KMOVW       (CX), K1
+	VMOVUPS.Z   (BX)(DX*1), K1, Z1
+	VPANDD.BCST constants_avx512<>+1984(SB), Z1, Z1
+	VMOVUPS     Z0, Z2
+	VPMAXSD     Z1, Z2, Z2
+	VBLENDMPS   Z2, Z0, K1, Z0
+	ADDQ        $0x00000040, DX
+
+done:
+	VMOVUPS Z0, 160(AX)
+	VZEROUPPER
+	RET
+
+// func vecTopsOfA_avx512(p *vector)
+// Requires: AVX, AVX512F, CMOV
+TEXT ·vecTopsOfA_avx512(SB), $0-8
+	MOVQ         p+0(FP), AX
+	MOVQ         (AX), CX
+	XORQ         DX, DX
+	MOVQ         8(AX), BX
+	VBROADCASTSS 88(AX), Z0
+	MOVQ         16(AX), SI
+	VBROADCASTSS 96(AX), Z1
+	MOVQ         24(AX), DI
+	VBROADCASTSS 104(AX), Z2
+	MOVQ         32(AX), R8
+	VBROADCASTSS 112(AX), Z3
+	MOVQ         56(AX), R9
+	SUBQ         $0x40, CX
+	JLT          few
+
+abreast:
+	VMOVUPS     (BX)(DX*1), Z4
+	VMOVUPS     64(BX)(DX*1), Z5
+	VMOVUPS     128(BX)(DX*1), Z6
+	VMOVUPS     192(BX)(DX*1), Z7
+	VMULPS      Z0, Z4, Z4
+	VMULPS      Z0, Z5, Z5
+	VMULPS      Z0, Z6, Z6
+	VMULPS      Z0, Z7, Z7
+	VMOVUPS     (SI)(DX*1), Z8
+	VMOVUPS     64(SI)(DX*1), Z9
+	VMOVUPS     128(SI)(DX*1), Z10
+	VMOVUPS     192(SI)(DX*1), Z11
+	VMULPS      Z1, Z8, Z8
+	VMULPS      Z1, Z9, Z9
+	VMULPS      Z1, Z10, Z10
+	VMULPS      Z1, Z11, Z11
+	VMOVUPS     (DI)(DX*1), Z12
+	VMOVUPS     64(DI)(DX*1), Z13
+	VMOVUPS     128(DI)(DX*1), Z14
+	VMOVUPS     192(DI)(DX*1), Z15
+	VMULPS      Z2, Z12, Z12
+	VMULPS      Z2, Z13, Z13
+	VMULPS      Z2, Z14, Z14
+	VMULPS      Z2, Z15, Z15
+	VMOVUPS     (R8)(DX*1), Z16
+	VMOVUPS     64(R8)(DX*1), Z17
+	VMOVUPS     128(R8)(DX*1), Z18
+	VMOVUPS     192(R8)(DX*1), Z19
+	VMULPS      Z3, Z16, Z16
+	VMULPS      Z3, Z17, Z17
+	VMULPS      Z3, Z18, Z18
+	VMULPS      Z3, Z19, Z19
+	VPANDD.BCST constants_avx512<>+1984(SB), Z4, Z4
+	VPANDD.BCST constants_avx512<>+1984(SB), Z5, Z5
+	VPANDD.BCST constants_avx512<>+1984(SB), Z6, Z6
+	VPANDD.BCST constants_avx512<>+1984(SB), Z7, Z7
+	VPANDD.BCST constants_avx512<>+1984(SB), Z8, Z8
+	VPANDD.BCST constants_avx512<>+1984(SB), Z9, Z9
+	VPANDD.BCST constants_avx512<>+1984(SB), Z10, Z10
+	VPANDD.BCST constants_avx512<>+1984(SB), Z11, Z11
+	VADDPS      Z8, Z4, Z4
+	VADDPS      Z9, Z5, Z5
+	VADDPS      Z10, Z6, Z6
+	VADDPS      Z11, Z7, Z7
+	VPANDD.BCST constants_avx512<>+1984(SB), Z12, Z8
+	VPANDD.BCST constants_avx512<>+1984(SB), Z13, Z9
+	VPANDD.BCST constants_avx512<>+1984(SB), Z14, Z10
+	VPANDD.BCST constants_avx512<>+1984(SB), Z15, Z11
+	VPANDD.BCST constants_avx512<>+1984(SB), Z16, Z12
+	VPANDD.BCST constants_avx512<>+1984(SB), Z17, Z13
+	VPANDD.BCST constants_avx512<>+1984(SB), Z18, Z14
+	VPANDD.BCST constants_avx512<>+1984(SB), Z19, Z15
+	VADDPS      Z12, Z8, Z8
+	VADDPS      Z13, Z9, Z9
+	VADDPS      Z14, Z10, Z10
+	VADDPS      Z15, Z11, Z11
+	VMAXPS      Z8, Z4, Z4
+	VMAXPS      Z9, Z5, Z5
+	VMAXPS      Z10, Z6, Z6
+	VMAXPS      Z11, Z7, Z7
+	VMOVUPS     (R9)(DX*1), Z8
+	VMOVUPS     64(R9)(DX*1), Z9
+	VMOVUPS     128(R9)(DX*1), Z10
+	VMOVUPS     192(R9)(DX*1), Z11
+	VMAXPS      Z8, Z4, Z4
+	VMAXPS      Z9, Z5, Z5
+	VMAXPS      Z10, Z6, Z6
+	VMAXPS      Z11, Z7, Z7
+	VMOVUPS     Z4, (R9)(DX*1)
+	VMOVUPS     Z5, 64(R9)(DX*1)
+	VMOVUPS     Z6, 128(R9)(DX*1)
+	VMOVUPS     Z7, 192(R9)(DX*1)
+	ADDQ        $0x00000100, DX
+	SUBQ        $0x40, CX
+	JGE         abreast
+
+few:
+	ADDQ $0x40, CX
+	SUBQ $0x10, CX
+	JLT  rest
+
+loop:
+	VMOVUPS     (BX)(DX*1), Z4
+	VMULPS      Z0, Z4, Z4
+	VMOVUPS     (SI)(DX*1), Z5
+	VMULPS      Z1, Z5, Z5
+	VMOVUPS     (DI)(DX*1), Z6
+	VMULPS      Z2, Z6, Z6
+	VMOVUPS     (R8)(DX*1), Z7
+	VMULPS      Z3, Z7, Z7
+	VPANDD.BCST constants_avx512<>+1984(SB), Z4, Z4
+	VPANDD.BCST constants_avx512<>+1984(SB), Z5, Z5
+	VADDPS      Z5, Z4, Z4
+	VPANDD.BCST constants_avx512<>+1984(SB), Z6, Z5
+	VPANDD.BCST constants_avx512<>+1984(SB), Z7, Z6
+	VADDPS      Z6, Z5, Z5
+	VMAXPS      Z5, Z4, Z4
+	VMOVUPS     (R9)(DX*1), Z5
+	VMAXPS      Z5, Z4, Z4
+	VMOVUPS     Z4, (R9)(DX*1)
+	ADDQ        $0x00000040, DX
+	SUBQ        $0x10, CX
+	JGE         loop
+
+rest:
+	ADDQ        $0x10, CX
+	JEQ         done
+	MOVQ        80(AX), AX
+	SUBQ        $0x00, CX
+	XORQ        R10, R10
+	CMPQ        CX, $0x00
+	CMOVQLT     R10, CX
+	MOVQ        $0x00000010, R10
+	CMPQ        CX, R10
+	CMOVQGT     R10, CX
+	MOVQ        (AX)(CX*8), CX
+	KMOVW       (CX), K1
+	VMOVUPS.Z   (BX)(DX*1), K1, Z4
+	VMULPS      Z0, Z4, Z0
+	VMOVUPS.Z   (SI)(DX*1), K1, Z4
+	VMULPS      Z1, Z4, Z1
+	VMOVUPS.Z   (DI)(DX*1), K1, Z4
+	VMULPS      Z2, Z4, Z2
+	VMOVUPS.Z   (R8)(DX*1), K1, Z4
+	VMULPS      Z3, Z4, Z3
+	VPANDD.BCST constants_avx512<>+1984(SB), Z0, Z0
+	VPANDD.BCST constants_avx512<>+1984(SB), Z1, Z1
+	VADDPS      Z1, Z0, Z0
+	VPANDD.BCST constants_avx512<>+1984(SB), Z2, Z1
+	VPANDD.BCST constants_avx512<>+1984(SB), Z3, Z2
+	VADDPS      Z2, Z1, Z1
+	VMAXPS      Z1, Z0, Z0
+	VMOVUPS.Z   (R9)(DX*1), K1, Z1
+	VMAXPS      Z1, Z0, Z0
+	VMOVUPS     Z0, K1, (R9)(DX*1)
+	ADDQ        $0x00000040, DX
+
+done:
+	VZEROUPPER
+	RET
+
+// func vecTopsOfB_avx512(p *vector)
+// Requires: AVX, AVX512F, CMOV
+TEXT ·vecTopsOfB_avx512(SB), $0-8
+	MOVQ         p+0(FP), AX
+	MOVQ         (AX), CX
+	XORQ         DX, DX
+	MOVQ         8(AX), BX
+	VBROADCASTSS 88(AX), Z0
+	MOVQ         16(AX), SI
+	VBROADCASTSS 96(AX), Z1
+	MOVQ         24(AX), DI
+	VBROADCASTSS 104(AX), Z2
+	MOVQ         32(AX), R8
+	VBROADCASTSS 112(AX), Z3
+	MOVQ         56(AX), R9
+	SUBQ         $0x40, CX
+	JLT          few
+
+abreast:
+	VMOVUPS     (BX)(DX*1), Z4
+	VMOVUPS     64(BX)(DX*1), Z5
+	VMOVUPS     128(BX)(DX*1), Z6
+	VMOVUPS     192(BX)(DX*1), Z7
+	VMULPS      Z0, Z4, Z4
+	VMULPS      Z0, Z5, Z5
+	VMULPS      Z0, Z6, Z6
+	VMULPS      Z0, Z7, Z7
+	VMOVUPS     (SI)(DX*1), Z8
+	VMOVUPS     64(SI)(DX*1), Z9
+	VMOVUPS     128(SI)(DX*1), Z10
+	VMOVUPS     192(SI)(DX*1), Z11
+	VMULPS      Z1, Z8, Z8
+	VMULPS      Z1, Z9, Z9
+	VMULPS      Z1, Z10, Z10
+	VMULPS      Z1, Z11, Z11
+	VMOVUPS     (DI)(DX*1), Z12
+	VMOVUPS     64(DI)(DX*1), Z13
+	VMOVUPS     128(DI)(DX*1), Z14
+	VMOVUPS     192(DI)(DX*1), Z15
+	VMULPS      Z2, Z12, Z12
+	VMULPS      Z2, Z13, Z13
+	VMULPS      Z2, Z14, Z14
+	VMULPS      Z2, Z15, Z15
+	VMOVUPS     (R8)(DX*1), Z16
+	VMOVUPS     64(R8)(DX*1), Z17
+	VMOVUPS     128(R8)(DX*1), Z18
+	VMOVUPS     192(R8)(DX*1), Z19
+	VMULPS      Z3, Z16, Z16
+	VMULPS      Z3, Z17, Z17
+	VMULPS      Z3, Z18, Z18
+	VMULPS      Z3, Z19, Z19
+	VPANDD.BCST constants_avx512<>+1984(SB), Z4, Z4
+	VPANDD.BCST constants_avx512<>+1984(SB), Z5, Z5
+	VPANDD.BCST constants_avx512<>+1984(SB), Z6, Z6
+	VPANDD.BCST constants_avx512<>+1984(SB), Z7, Z7
+	VPANDD.BCST constants_avx512<>+1984(SB), Z8, Z8
+	VPANDD.BCST constants_avx512<>+1984(SB), Z9, Z9
+	VPANDD.BCST constants_avx512<>+1984(SB), Z10, Z10
+	VPANDD.BCST constants_avx512<>+1984(SB), Z11, Z11
+	VMAXPS      Z8, Z4, Z4
+	VMAXPS      Z9, Z5, Z5
+	VMAXPS      Z10, Z6, Z6
+	VMAXPS      Z11, Z7, Z7
+	VPANDD.BCST constants_avx512<>+1984(SB), Z12, Z8
+	VPANDD.BCST constants_avx512<>+1984(SB), Z13, Z9
+	VPANDD.BCST constants_avx512<>+1984(SB), Z14, Z10
+	VPANDD.BCST constants_avx512<>+1984(SB), Z15, Z11
+	VPANDD.BCST constants_avx512<>+1984(SB), Z16, Z12
+	VPANDD.BCST constants_avx512<>+1984(SB), Z17, Z13
+	VPANDD.BCST constants_avx512<>+1984(SB), Z18, Z14
+	VPANDD.BCST constants_avx512<>+1984(SB), Z19, Z15
+	VMAXPS      Z12, Z8, Z8
+	VMAXPS      Z13, Z9, Z9
+	VMAXPS      Z14, Z10, Z10
+	VMAXPS      Z15, Z11, Z11
+	VMAXPS      Z8, Z4, Z4
+	VMAXPS      Z9, Z5, Z5
+	VMAXPS      Z10, Z6, Z6
+	VMAXPS      Z11, Z7, Z7
+	VMOVUPS     (R9)(DX*1), Z8
+	VMOVUPS     64(R9)(DX*1), Z9
+	VMOVUPS     128(R9)(DX*1), Z10
+	VMOVUPS     192(R9)(DX*1), Z11
+	VMAXPS      Z8, Z4, Z4
+	VMAXPS      Z9, Z5, Z5
+	VMAXPS      Z10, Z6, Z6
+	VMAXPS      Z11, Z7, Z7
+	VMOVUPS     Z4, (R9)(DX*1)
+	VMOVUPS     Z5, 64(R9)(DX*1)
+	VMOVUPS     Z6, 128(R9)(DX*1)
+	VMOVUPS     Z7, 192(R9)(DX*1)
+	ADDQ        $0x00000100, DX
+	SUBQ        $0x40, CX
+	JGE         abreast
+
+few:
+	ADDQ $0x40, CX
+	SUBQ $0x10, CX
+	JLT  rest
+
+loop:
+	VMOVUPS     (BX)(DX*1), Z4
+	VMULPS      Z0, Z4, Z4
+	VMOVUPS     (SI)(DX*1), Z5
+	VMULPS      Z1, Z5, Z5
+	VMOVUPS     (DI)(DX*1), Z6
+	VMULPS      Z2, Z6, Z6
+	VMOVUPS     (R8)(DX*1), Z7
+	VMULPS      Z3, Z7, Z7
+	VPANDD.BCST constants_avx512<>+1984(SB), Z4, Z4
+	VPANDD.BCST constants_avx512<>+1984(SB), Z5, Z5
+	VMAXPS      Z5, Z4, Z4
+	VPANDD.BCST constants_avx512<>+1984(SB), Z6, Z5
+	VPANDD.BCST constants_avx512<>+1984(SB), Z7, Z6
+	VMAXPS      Z6, Z5, Z5
+	VMAXPS      Z5, Z4, Z4
+	VMOVUPS     (R9)(DX*1), Z5
+	VMAXPS      Z5, Z4, Z4
+	VMOVUPS     Z4, (R9)(DX*1)
+	ADDQ        $0x00000040, DX
+	SUBQ        $0x10, CX
+	JGE         loop
+
+rest:
+	ADDQ        $0x10, CX
+	JEQ         done
+	MOVQ        80(AX), AX
+	SUBQ        $0x00, CX
+	XORQ        R10, R10
+	CMPQ        CX, $0x00
+	CMOVQLT     R10, CX
+	MOVQ        $0x00000010, R10
+	CMPQ        CX, R10
+	CMOVQGT     R10, CX
+	MOVQ        (AX)(CX*8), CX
+	KMOVW       (CX), K1
+	VMOVUPS.Z   (BX)(DX*1), K1, Z4
+	VMULPS      Z0, Z4, Z0
+	VMOVUPS.Z   (SI)(DX*1), K1, Z4
+	VMULPS      Z1, Z4, Z1
+	VMOVUPS.Z   (DI)(DX*1), K1, Z4
+	VMULPS      Z2, Z4, Z2
+	VMOVUPS.Z   (R8)(DX*1), K1, Z4
+	VMULPS      Z3, Z4, Z3
+	VPANDD.BCST constants_avx512<>+1984(SB), Z0, Z0
+	VPANDD.BCST constants_avx512<>+1984(SB), Z1, Z1
+	VMAXPS      Z1, Z0, Z0
+	VPANDD.BCST constants_avx512<>+1984(SB), Z2, Z1
+	VPANDD.BCST constants_avx512<>+1984(SB), Z3, Z2
+	VMAXPS      Z2, Z1, Z1
+	VMAXPS      Z1, Z0, Z0
+	VMOVUPS.Z   (R9)(DX*1), K1, Z1
+	VMAXPS      Z1, Z0, Z0
+	VMOVUPS     Z0, K1, (R9)(DX*1)
+	ADDQ        $0x00000040, DX
+
+done:
+	VZEROUPPER
+	RET
+
+// func vecBytesOfRow_avx512(p *vector)
+// Requires: AVX, AVX512F, CMOV
+TEXT ·vecBytesOfRow_avx512(SB), $0-8
+	MOVQ         p+0(FP), AX
+	MOVQ         (AX), CX
+	XORQ         DX, DX
+	MOVQ         8(AX), BX
+	MOVQ         16(AX), SI
+	MOVQ         24(AX), DI
+	MOVQ         32(AX), R8
+	VBROADCASTSS 88(AX), Z0
+	VBROADCASTSS 120(AX), Z1
+	MOVQ         56(AX), R9
+	VMOVUPS      160(AX), Z2
+	SUBQ         $0x40, CX
+	JLT          few
+
+abreast:
+	VMOVUPS          (BX)(DX*1), Z3
+	VMOVUPS          64(BX)(DX*1), Z4
+	VMOVUPS          128(BX)(DX*1), Z5
+	VMOVUPS          192(BX)(DX*1), Z6
+	VMOVUPS          (SI)(DX*1), Z7
+	VMOVUPS          64(SI)(DX*1), Z8
+	VMOVUPS          128(SI)(DX*1), Z9
+	VMOVUPS          192(SI)(DX*1), Z10
+	VMOVUPS          (DI)(DX*1), Z11
+	VMOVUPS          64(DI)(DX*1), Z12
+	VMOVUPS          128(DI)(DX*1), Z13
+	VMOVUPS          192(DI)(DX*1), Z14
+	VMOVUPS          (R8)(DX*1), Z15
+	VMOVUPS          64(R8)(DX*1), Z16
+	VMOVUPS          128(R8)(DX*1), Z17
+	VMOVUPS          192(R8)(DX*1), Z18
+	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z0, Z3
+	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z0, Z4
+	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z0, Z5
+	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z0, Z6
+	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z0, Z7
+	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z0, Z8
+	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z0, Z9
+	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z0, Z10
+	VPSLLD           $0x08, Z7, Z19
+	VPSLLD           $0x08, Z8, Z20
+	VPSLLD           $0x08, Z9, Z21
+	VPSLLD           $0x08, Z10, Z22
+	VPADDD           Z19, Z3, Z19
+	VPADDD           Z20, Z4, Z20
+	VPADDD           Z21, Z5, Z21
+	VPADDD           Z22, Z6, Z22
+	VPADDD           Z7, Z3, Z3
+	VPADDD           Z8, Z4, Z4
+	VPADDD           Z9, Z5, Z5
+	VPADDD           Z10, Z6, Z6
+	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z0, Z11
+	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z0, Z12
+	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z0, Z13
+	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z0, Z14
+	VPSLLD           $0x10, Z11, Z7
+	VPSLLD           $0x10, Z12, Z8
+	VPSLLD           $0x10, Z13, Z9
+	VPSLLD           $0x10, Z14, Z10
+	VPADDD           Z7, Z19, Z7
+	VPADDD           Z8, Z20, Z8
+	VPADDD           Z9, Z21, Z9
+	VPADDD           Z10, Z22, Z10
+	VPADDD           Z11, Z3, Z3
+	VPADDD           Z12, Z4, Z4
+	VPADDD           Z13, Z5, Z5
+	VPADDD           Z14, Z6, Z6
+	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z0, Z15
+	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z0, Z16
+	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z0, Z17
+	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z0, Z18
+	VPSLLD           $0x18, Z15, Z11
+	VPSLLD           $0x18, Z16, Z12
+	VPSLLD           $0x18, Z17, Z13
+	VPSLLD           $0x18, Z18, Z14
+	VPADDD           Z11, Z7, Z7
+	VPADDD           Z12, Z8, Z8
+	VPADDD           Z13, Z9, Z9
+	VPADDD           Z14, Z10, Z10
+	VPADDD           Z15, Z3, Z3
+	VPADDD           Z16, Z4, Z4
+	VPADDD           Z17, Z5, Z5
+	VPADDD           Z18, Z6, Z6
+	VPSUBD.BCST      constants_avx512<>+4096(SB), Z7, Z7
+	VPSUBD.BCST      constants_avx512<>+4096(SB), Z8, Z8
+	VPSUBD.BCST      constants_avx512<>+4096(SB), Z9, Z9
+	VPSUBD.BCST      constants_avx512<>+4096(SB), Z10, Z10
+	VPXORD           Z1, Z7, Z7
+	VPXORD           Z1, Z8, Z8
+	VPXORD           Z1, Z9, Z9
+	VPXORD           Z1, Z10, Z10
+	VPSUBD.BCST      constants_avx512<>+4160(SB), Z3, Z3
+	VPSUBD.BCST      constants_avx512<>+4160(SB), Z4, Z4
+	VPSUBD.BCST      constants_avx512<>+4160(SB), Z5, Z5
+	VPSUBD.BCST      constants_avx512<>+4160(SB), Z6, Z6
+	VCVTDQ2PS        Z3, Z3
+	VCVTDQ2PS        Z4, Z4
+	VCVTDQ2PS        Z5, Z5
+	VCVTDQ2PS        Z6, Z6
+	VMOVUPS          Z7, (R9)(DX*1)
+	VADDPS           Z3, Z2, Z2
+	VMOVUPS          Z8, 64(R9)(DX*1)
+	VADDPS           Z4, Z2, Z2
+	VMOVUPS          Z9, 128(R9)(DX*1)
+	VADDPS           Z5, Z2, Z2
+	VMOVUPS          Z10, 192(R9)(DX*1)
+	VADDPS           Z6, Z2, Z2
+	ADDQ             $0x00000100, DX
+	SUBQ             $0x40, CX
+	JGE              abreast
+
+few:
+	ADDQ $0x40, CX
+	SUBQ $0x10, CX
+	JLT  rest
+
+loop:
+	VMOVUPS          (BX)(DX*1), Z3
+	VMOVUPS          (SI)(DX*1), Z4
+	VMOVUPS          (DI)(DX*1), Z5
+	VMOVUPS          (R8)(DX*1), Z6
+	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z0, Z3
+	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z0, Z4
+	VPSLLD           $0x08, Z4, Z7
+	VPADDD           Z7, Z3, Z7
+	VPADDD           Z4, Z3, Z3
+	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z0, Z5
+	VPSLLD           $0x10, Z5, Z4
+	VPADDD           Z4, Z7, Z4
+	VPADDD           Z5, Z3, Z3
+	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z0, Z6
+	VPSLLD           $0x18, Z6, Z5
+	VPADDD           Z5, Z4, Z4
+	VPADDD           Z6, Z3, Z3
+	VPSUBD.BCST      constants_avx512<>+4096(SB), Z4, Z4
+	VPXORD           Z1, Z4, Z4
+	VPSUBD.BCST      constants_avx512<>+4160(SB), Z3, Z3
+	VCVTDQ2PS        Z3, Z3
+	VMOVUPS          Z4, (R9)(DX*1)
+	VADDPS           Z3, Z2, Z2
+	ADDQ             $0x00000040, DX
+	SUBQ             $0x10, CX
+	JGE              loop
+
+rest:
+	ADDQ             $0x10, CX
+	JEQ              done
+	MOVQ             80(AX), R10
+	SUBQ             $0x00, CX
+	XORQ             R11, R11
+	CMPQ             CX, $0x00
+	CMOVQLT          R11, CX
+	MOVQ             $0x00000010, R11
+	CMPQ             CX, R11
+	CMOVQGT          R11, CX
+	MOVQ             (R10)(CX*8), CX
+	KMOVW            (CX), K1
+	VMOVUPS.Z        (BX)(DX*1), K1, Z3
+	VMOVUPS.Z        (SI)(DX*1), K1, Z4
+	VMOVUPS.Z        (DI)(DX*1), K1, Z5
+	VMOVUPS.Z        (R8)(DX*1), K1, Z6
+	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z0, Z3
+	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z0, Z4
+	VPSLLD           $0x08, Z4, Z7
+	VPADDD           Z7, Z3, Z7
+	VPADDD           Z4, Z3, Z3
+	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z0, Z5
+	VPSLLD           $0x10, Z5, Z4
+	VPADDD           Z4, Z7, Z4
+	VPADDD           Z5, Z3, Z3
+	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z0, Z6
+	VPSLLD           $0x18, Z6, Z0
+	VPADDD           Z0, Z4, Z0
+	VPADDD           Z6, Z3, Z3
+	VPSUBD.BCST      constants_avx512<>+4096(SB), Z0, Z0
+	VPXORD           Z1, Z0, Z0
+	VPSUBD.BCST      constants_avx512<>+4160(SB), Z3, Z1
+	VCVTDQ2PS        Z1, Z1
+	VMOVUPS          Z0, K1, (R9)(DX*1)
+	VMOVUPS          Z2, Z0
+	VADDPS           Z1, Z0, Z0
+	VBLENDMPS        Z0, Z2, K1, Z2
+	ADDQ             $0x00000040, DX
+
+done:
+	VMOVUPS Z2, 160(AX)
+	VZEROUPPER
+	RET
+
+// func vecBytesOfColumns_avx512(p *vector)
+// Requires: AVX, AVX512F, CMOV
+TEXT ·vecBytesOfColumns_avx512(SB), $0-8
+	MOVQ         p+0(FP), AX
+	MOVQ         (AX), CX
+	XORQ         DX, DX
+	MOVQ         8(AX), BX
+	VBROADCASTSS 88(AX), Z0
+	MOVQ         16(AX), SI
+	VBROADCASTSS 96(AX), Z1
+	MOVQ         24(AX), DI
+	VBROADCASTSS 104(AX), Z2
+	MOVQ         32(AX), R8
+	VBROADCASTSS 112(AX), Z3
+	MOVQ         40(AX), R9
+	VBROADCASTSS 120(AX), Z4
+	MOVQ         64(AX), R10
+	MOVQ         56(AX), R11
+	SUBQ         $0x30, CX
+	JLT          few
+
+abreast:
+	VMOVUPS          (BX)(DX*1), Z5
+	VMOVUPS          64(BX)(DX*1), Z6
+	VMOVUPS          128(BX)(DX*1), Z7
+	VMULPS           Z0, Z5, Z5
+	VMULPS           Z0, Z6, Z6
+	VMULPS           Z0, Z7, Z7
+	VMOVUPS          (SI)(DX*1), Z8
+	VMOVUPS          64(SI)(DX*1), Z9
+	VMOVUPS          128(SI)(DX*1), Z10
+	VMULPS           Z1, Z8, Z8
+	VMULPS           Z1, Z9, Z9
+	VMULPS           Z1, Z10, Z10
+	VMOVUPS          (DI)(DX*1), Z11
+	VMOVUPS          64(DI)(DX*1), Z12
+	VMOVUPS          128(DI)(DX*1), Z13
+	VMULPS           Z2, Z11, Z11
+	VMULPS           Z2, Z12, Z12
+	VMULPS           Z2, Z13, Z13
+	VMOVUPS          (R8)(DX*1), Z14
+	VMOVUPS          64(R8)(DX*1), Z15
+	VMOVUPS          128(R8)(DX*1), Z16
+	VMULPS           Z3, Z14, Z14
+	VMULPS           Z3, Z15, Z15
+	VMULPS           Z3, Z16, Z16
+	VMOVUPS          (R9)(DX*1), Z17
+	VMOVUPS          64(R9)(DX*1), Z18
+	VMOVUPS          128(R9)(DX*1), Z19
+	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z17, Z5
+	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z18, Z6
+	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z19, Z7
+	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z17, Z8
+	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z18, Z9
+	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z19, Z10
+	VPSLLD           $0x08, Z8, Z20
+	VPSLLD           $0x08, Z9, Z21
+	VPSLLD           $0x08, Z10, Z22
+	VPADDD           Z20, Z5, Z20
+	VPADDD           Z21, Z6, Z21
+	VPADDD           Z22, Z7, Z22
+	VPADDD           Z8, Z5, Z5
+	VPADDD           Z9, Z6, Z6
+	VPADDD           Z10, Z7, Z7
+	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z17, Z11
+	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z18, Z12
+	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z19, Z13
+	VPSLLD           $0x10, Z11, Z8
+	VPSLLD           $0x10, Z12, Z9
+	VPSLLD           $0x10, Z13, Z10
+	VPADDD           Z8, Z20, Z8
+	VPADDD           Z9, Z21, Z9
+	VPADDD           Z10, Z22, Z10
+	VPADDD           Z11, Z5, Z5
+	VPADDD           Z12, Z6, Z6
+	VPADDD           Z13, Z7, Z7
+	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z17, Z14
+	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z18, Z15
+	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z19, Z16
+	VPSLLD           $0x18, Z14, Z11
+	VPSLLD           $0x18, Z15, Z12
+	VPSLLD           $0x18, Z16, Z13
+	VPADDD           Z11, Z8, Z8
+	VPADDD           Z12, Z9, Z9
+	VPADDD           Z13, Z10, Z10
+	VPADDD           Z14, Z5, Z5
+	VPADDD           Z15, Z6, Z6
+	VPADDD           Z16, Z7, Z7
+	VPSUBD.BCST      constants_avx512<>+4096(SB), Z8, Z8
+	VPSUBD.BCST      constants_avx512<>+4096(SB), Z9, Z9
+	VPSUBD.BCST      constants_avx512<>+4096(SB), Z10, Z10
+	VPXORD           Z4, Z8, Z8
+	VPXORD           Z4, Z9, Z9
+	VPXORD           Z4, Z10, Z10
+	VPSUBD.BCST      constants_avx512<>+4160(SB), Z5, Z5
+	VPSUBD.BCST      constants_avx512<>+4160(SB), Z6, Z6
+	VPSUBD.BCST      constants_avx512<>+4160(SB), Z7, Z7
+	VMOVUPS          (R10)(DX*1), Z11
+	VMOVUPS          64(R10)(DX*1), Z12
+	VMOVUPS          128(R10)(DX*1), Z13
+	VPADDD           Z5, Z11, Z5
+	VPADDD           Z6, Z12, Z6
+	VPADDD           Z7, Z13, Z7
+	VMOVUPS          Z8, (R11)(DX*1)
+	VMOVUPS          Z5, (R10)(DX*1)
+	VMOVUPS          Z9, 64(R11)(DX*1)
+	VMOVUPS          Z6, 64(R10)(DX*1)
+	VMOVUPS          Z10, 128(R11)(DX*1)
+	VMOVUPS          Z7, 128(R10)(DX*1)
+	ADDQ             $0x000000c0, DX
+	SUBQ             $0x30, CX
+	JGE              abreast
+
+few:
+	ADDQ $0x30, CX
+	SUBQ $0x10, CX
+	JLT  rest
+
+loop:
+	VMOVUPS          (BX)(DX*1), Z5
+	VMULPS           Z0, Z5, Z5
+	VMOVUPS          (SI)(DX*1), Z6
+	VMULPS           Z1, Z6, Z6
+	VMOVUPS          (DI)(DX*1), Z7
+	VMULPS           Z2, Z7, Z7
+	VMOVUPS          (R8)(DX*1), Z8
+	VMULPS           Z3, Z8, Z8
+	VMOVUPS          (R9)(DX*1), Z9
+	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z9, Z5
+	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z9, Z6
+	VPSLLD           $0x08, Z6, Z10
+	VPADDD           Z10, Z5, Z10
+	VPADDD           Z6, Z5, Z5
+	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z9, Z7
+	VPSLLD           $0x10, Z7, Z6
+	VPADDD           Z6, Z10, Z6
+	VPADDD           Z7, Z5, Z5
+	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z9, Z8
+	VPSLLD           $0x18, Z8, Z7
+	VPADDD           Z7, Z6, Z6
+	VPADDD           Z8, Z5, Z5
+	VPSUBD.BCST      constants_avx512<>+4096(SB), Z6, Z6
+	VPXORD           Z4, Z6, Z6
+	VPSUBD.BCST      constants_avx512<>+4160(SB), Z5, Z5
+	VMOVUPS          (R10)(DX*1), Z7
+	VPADDD           Z5, Z7, Z5
+	VMOVUPS          Z6, (R11)(DX*1)
+	VMOVUPS          Z5, (R10)(DX*1)
+	ADDQ             $0x00000040, DX
+	SUBQ             $0x10, CX
+	JGE              loop
+
+rest:
+	ADDQ             $0x10, CX
+	JEQ              done
+	MOVQ             80(AX), AX
+	SUBQ             $0x00, CX
+	XORQ             R12, R12
+	CMPQ             CX, $0x00
+	CMOVQLT          R12, CX
+	MOVQ             $0x00000010, R12
+	CMPQ             CX, R12
+	CMOVQGT          R12, CX
+	MOVQ             (AX)(CX*8), CX
+	KMOVW            (CX), K1
+	VMOVUPS.Z        (BX)(DX*1), K1, Z5
+	VMULPS           Z0, Z5, Z0
+	VMOVUPS.Z        (SI)(DX*1), K1, Z5
+	VMULPS           Z1, Z5, Z1
+	VMOVUPS.Z        (DI)(DX*1), K1, Z5
+	VMULPS           Z2, Z5, Z2
+	VMOVUPS.Z        (R8)(DX*1), K1, Z5
+	VMULPS           Z3, Z5, Z3
+	VMOVUPS.Z        (R9)(DX*1), K1, Z5
+	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z5, Z0
+	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z5, Z1
+	VPSLLD           $0x08, Z1, Z6
+	VPADDD           Z6, Z0, Z6
+	VPADDD           Z1, Z0, Z0
+	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z5, Z2
+	VPSLLD           $0x10, Z2, Z1
+	VPADDD           Z1, Z6, Z1
+	VPADDD           Z2, Z0, Z0
+	VFMADD213PS.BCST constants_avx512<>+4032(SB), Z5, Z3
+	VPSLLD           $0x18, Z3, Z2
+	VPADDD           Z2, Z1, Z1
+	VPADDD           Z3, Z0, Z0
+	VPSUBD.BCST      constants_avx512<>+4096(SB), Z1, Z1
+	VPXORD           Z4, Z1, Z1
+	VPSUBD.BCST      constants_avx512<>+4160(SB), Z0, Z0
+	VMOVUPS.Z        (R10)(DX*1), K1, Z2
+	VPADDD           Z0, Z2, Z0
+	VMOVUPS          Z1, K1, (R11)(DX*1)
+	VMOVUPS          Z0, K1, (R10)(DX*1)
+	ADDQ             $0x00000040, DX
+
+done:
+	VZEROUPPER
+	RET
+
+// func vecScaleSums_avx512(p *vector)
+// Requires: AVX, AVX512F, CMOV
+TEXT ·vecScaleSums_avx512(SB), $0-8
+	MOVQ         p+0(FP), AX
+	MOVQ         (AX), CX
+	XORQ         DX, DX
+	MOVQ         8(AX), BX
+	VBROADCASTSS 88(AX), Z0
+	MOVQ         16(AX), SI
+	VBROADCASTSS 96(AX), Z1
+	MOVQ         24(AX), DI
+	MOVQ         56(AX), R8
+	SUBQ         $0x10, CX
+	JLT          rest
+
+loop:
+	VMOVUPS     (BX)(DX*1), Z2
+	VPADDD      Z0, Z2, Z2
+	VCVTDQ2PS   Z2, Z2
+	VMOVUPS     (SI)(DX*1), Z3
+	VMULPS      Z3, Z2, Z2
+	VMOVUPS     (DI)(DX*1), Z3
+	VFMADD231PS Z1, Z2, Z3
+	VMOVUPS     Z3, (R8)(DX*1)
+	ADDQ        $0x00000040, DX
+	SUBQ        $0x10, CX
+	JGE         loop
+
+rest:
+	ADDQ        $0x10, CX
+	JEQ         done
+	MOVQ        80(AX), AX
+	SUBQ        $0x00, CX
+	XORQ        R9, R9
+	CMPQ        CX, $0x00
+	CMOVQLT     R9, CX
+	MOVQ        $0x00000010, R9
+	CMPQ        CX, R9
+	CMOVQGT     R9, CX
+	MOVQ        (AX)(CX*8), CX
+	KMOVW       (CX), K1
+	VMOVUPS.Z   (BX)(DX*1), K1, Z2
+	VPADDD      Z0, Z2, Z0
+	VCVTDQ2PS   Z0, Z0
+	VMOVUPS.Z   (SI)(DX*1), K1, Z2
+	VMULPS      Z2, Z0, Z0
+	VMOVUPS.Z   (DI)(DX*1), K1, Z2
+	VFMADD231PS Z1, Z0, Z2
+	VMOVUPS     Z2, K1, (R8)(DX*1)
+	ADDQ        $0x00000040, DX
+
+done:
+	VZEROUPPER
+	RET
+
+// func vecQuantizeSums_avx512(p *vector)
+// Requires: AVX, AVX512F, CMOV
+TEXT ·vecQuantizeSums_avx512(SB), $0-8
+	MOVQ         p+0(FP), AX
+	MOVQ         (AX), CX
+	XORQ         DX, DX
+	MOVQ         8(AX), BX
+	VBROADCASTSS 88(AX), Z0
+	MOVQ         16(AX), SI
+	VBROADCASTSS 96(AX), Z1
+	MOVQ         24(AX), DI
+	VBROADCASTSS 104(AX), Z2
+	MOVQ         56(AX), R8
+	VMOVUPS      160(AX), Z3
+	SUBQ         $0x40, CX
+	JLT          few
+
+abreast:
+	VMOVUPS     (BX)(DX*1), Z4
+	VMOVUPS     64(BX)(DX*1), Z5
+	VMOVUPS     128(BX)(DX*1), Z6
+	VMOVUPS     192(BX)(DX*1), Z7
+	VPADDD      Z0, Z4, Z4
+	VPADDD      Z0, Z5, Z5
+	VPADDD      Z0, Z6, Z6
+	VPADDD      Z0, Z7, Z7
+	VCVTDQ2PS   Z4, Z4
+	VCVTDQ2PS   Z5, Z5
+	VCVTDQ2PS   Z6, Z6
+	VCVTDQ2PS   Z7, Z7
+	VMOVUPS     (SI)(DX*1), Z8
+	VMOVUPS     64(SI)(DX*1), Z9
+	VMOVUPS     128(SI)(DX*1), Z10
+	VMOVUPS     192(SI)(DX*1), Z11
+	VMULPS      Z8, Z4, Z4
+	VMULPS      Z9, Z5, Z5
+	VMULPS      Z10, Z6, Z6
+	VMULPS      Z11, Z7, Z7
+	VMULPS      Z1, Z4, Z4
+	VMULPS      Z1, Z5, Z5
+	VMULPS      Z1, Z6, Z6
+	VMULPS      Z1, Z7, Z7
+	VMOVUPS     Z4, Z8
+	VMOVUPS     Z5, Z9
+	VMOVUPS     Z6, Z10
+	VMOVUPS     Z7, Z11
+	VPANDD.BCST constants_avx512<>+1984(SB), Z8, Z8
+	VPANDD.BCST constants_avx512<>+1984(SB), Z9, Z9
+	VPANDD.BCST constants_avx512<>+1984(SB), Z10, Z10
+	VPANDD.BCST constants_avx512<>+1984(SB), Z11, Z11
+	VMOVUPS     (DI)(DX*1), Z12
+	VMOVUPS     64(DI)(DX*1), Z13
+	VMOVUPS     128(DI)(DX*1), Z14
+	VMOVUPS     192(DI)(DX*1), Z15
+	VMULPS      Z2, Z4, Z4
+	VMULPS      Z2, Z5, Z5
+	VMULPS      Z2, Z6, Z6
+	VMULPS      Z2, Z7, Z7
+	VCVTPS2DQ   Z4, Z4
+	VCVTPS2DQ   Z5, Z5
+	VCVTPS2DQ   Z6, Z6
+	VCVTPS2DQ   Z7, Z7
+	VPADDD      Z4, Z12, Z4
+	VPADDD      Z5, Z13, Z5
+	VPADDD      Z6, Z14, Z6
+	VPADDD      Z7, Z15, Z7
+	VMOVUPS     Z4, (R8)(DX*1)
+	VPMAXSD     Z8, Z3, Z3
+	VMOVUPS     Z5, 64(R8)(DX*1)
+	VPMAXSD     Z9, Z3, Z3
+	VMOVUPS     Z6, 128(R8)(DX*1)
+	VPMAXSD     Z10, Z3, Z3
+	VMOVUPS     Z7, 192(R8)(DX*1)
+	VPMAXSD     Z11, Z3, Z3
+	ADDQ        $0x00000100, DX
+	SUBQ        $0x40, CX
+	JGE         abreast
+
+few:
+	ADDQ $0x40, CX
+	SUBQ $0x10, CX
+	JLT  rest
+
+loop:
+	VMOVUPS     (BX)(DX*1), Z4
+	VPADDD      Z0, Z4, Z4
+	VCVTDQ2PS   Z4, Z4
+	VMOVUPS     (SI)(DX*1), Z5
+	VMULPS      Z5, Z4, Z4
+	VMULPS      Z1, Z4, Z4
+	VMOVUPS     Z4, Z5
+	VPANDD.BCST constants_avx512<>+1984(SB), Z5, Z5
+	VMOVUPS     (DI)(DX*1), Z6
+	VMULPS      Z2, Z4, Z4
+	VCVTPS2DQ   Z4, Z4
+	VPADDD      Z4, Z6, Z4
+	VMOVUPS     Z4, (R8)(DX*1)
+	VPMAXSD     Z5, Z3, Z3
+	ADDQ        $0x00000040, DX
+	SUBQ        $0x10, CX
+	JGE         loop
+
+rest:
+	ADDQ        $0x10, CX
+	JEQ         done
+	MOVQ        80(AX), R9
+	SUBQ        $0x00, CX
+	XORQ        R10, R10
+	CMPQ        CX, $0x00
+	CMOVQLT     R10, CX
+	MOVQ        $0x00000010, R10
+	CMPQ        CX, R10
+	CMOVQGT     R10, CX
+	MOVQ        (R9)(CX*8), CX
+	KMOVW       (CX), K1
+	VMOVUPS.Z   (BX)(DX*1), K1, Z4
+	VPADDD      Z0, Z4, Z0
+	VCVTDQ2PS   Z0, Z0
+	VMOVUPS.Z   (SI)(DX*1), K1, Z4
+	VMULPS      Z4, Z0, Z0
+	VMULPS      Z1, Z0, Z0
+	VMOVUPS     Z0, Z1
+	VPANDD.BCST constants_avx512<>+1984(SB), Z1, Z1
+	VMOVUPS.Z   (DI)(DX*1), K1, Z4
+	VMULPS      Z2, Z0, Z0
+	VCVTPS2DQ   Z0, Z0
+	VPADDD      Z0, Z4, Z0
+	VMOVUPS     Z0, K1, (R8)(DX*1)
+	VMOVUPS     Z3, Z0
+	VPMAXSD     Z1, Z0, Z0
+	VBLENDMPS   Z0, Z3, K1, Z3
+	ADDQ        $0x00000040, DX
+
+done:
+	VMOVUPS Z3, 160(AX)
+	VZEROUPPER
+	RET
+
 // func sum64_avx512(p *vector)
 // Requires: AVX, AVX512F
 TEXT ·sum64_avx512(SB), $0-8
@@ -12442,4 +13526,52 @@ DATA constants_avx512<>+4016(SB)/4, $0xffff0000
 DATA constants_avx512<>+4020(SB)/4, $0xffff0000
 DATA constants_avx512<>+4024(SB)/4, $0xffff0000
 DATA constants_avx512<>+4028(SB)/4, $0xffff0000
-GLOBL constants_avx512<>(SB), RODATA|NOPTR, $4032
+DATA constants_avx512<>+4032(SB)/4, $0x4b400080
+DATA constants_avx512<>+4036(SB)/4, $0x4b400080
+DATA constants_avx512<>+4040(SB)/4, $0x4b400080
+DATA constants_avx512<>+4044(SB)/4, $0x4b400080
+DATA constants_avx512<>+4048(SB)/4, $0x4b400080
+DATA constants_avx512<>+4052(SB)/4, $0x4b400080
+DATA constants_avx512<>+4056(SB)/4, $0x4b400080
+DATA constants_avx512<>+4060(SB)/4, $0x4b400080
+DATA constants_avx512<>+4064(SB)/4, $0x4b400080
+DATA constants_avx512<>+4068(SB)/4, $0x4b400080
+DATA constants_avx512<>+4072(SB)/4, $0x4b400080
+DATA constants_avx512<>+4076(SB)/4, $0x4b400080
+DATA constants_avx512<>+4080(SB)/4, $0x4b400080
+DATA constants_avx512<>+4084(SB)/4, $0x4b400080
+DATA constants_avx512<>+4088(SB)/4, $0x4b400080
+DATA constants_avx512<>+4092(SB)/4, $0x4b400080
+DATA constants_avx512<>+4096(SB)/4, $0x8b400000
+DATA constants_avx512<>+4100(SB)/4, $0x8b400000
+DATA constants_avx512<>+4104(SB)/4, $0x8b400000
+DATA constants_avx512<>+4108(SB)/4, $0x8b400000
+DATA constants_avx512<>+4112(SB)/4, $0x8b400000
+DATA constants_avx512<>+4116(SB)/4, $0x8b400000
+DATA constants_avx512<>+4120(SB)/4, $0x8b400000
+DATA constants_avx512<>+4124(SB)/4, $0x8b400000
+DATA constants_avx512<>+4128(SB)/4, $0x8b400000
+DATA constants_avx512<>+4132(SB)/4, $0x8b400000
+DATA constants_avx512<>+4136(SB)/4, $0x8b400000
+DATA constants_avx512<>+4140(SB)/4, $0x8b400000
+DATA constants_avx512<>+4144(SB)/4, $0x8b400000
+DATA constants_avx512<>+4148(SB)/4, $0x8b400000
+DATA constants_avx512<>+4152(SB)/4, $0x8b400000
+DATA constants_avx512<>+4156(SB)/4, $0x8b400000
+DATA constants_avx512<>+4160(SB)/4, $0x2d000200
+DATA constants_avx512<>+4164(SB)/4, $0x2d000200
+DATA constants_avx512<>+4168(SB)/4, $0x2d000200
+DATA constants_avx512<>+4172(SB)/4, $0x2d000200
+DATA constants_avx512<>+4176(SB)/4, $0x2d000200
+DATA constants_avx512<>+4180(SB)/4, $0x2d000200
+DATA constants_avx512<>+4184(SB)/4, $0x2d000200
+DATA constants_avx512<>+4188(SB)/4, $0x2d000200
+DATA constants_avx512<>+4192(SB)/4, $0x2d000200
+DATA constants_avx512<>+4196(SB)/4, $0x2d000200
+DATA constants_avx512<>+4200(SB)/4, $0x2d000200
+DATA constants_avx512<>+4204(SB)/4, $0x2d000200
+DATA constants_avx512<>+4208(SB)/4, $0x2d000200
+DATA constants_avx512<>+4212(SB)/4, $0x2d000200
+DATA constants_avx512<>+4216(SB)/4, $0x2d000200
+DATA constants_avx512<>+4220(SB)/4, $0x2d000200
+GLOBL constants_avx512<>(SB), RODATA|NOPTR, $4224

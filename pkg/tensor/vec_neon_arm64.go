@@ -307,6 +307,30 @@ func vecPush16_neon(p *vector)
 //go:noescape
 func vecPop16_neon(p *vector)
 
+//go:noescape
+func vecTopOfA_neon(p *vector)
+
+//go:noescape
+func vecTopOfB_neon(p *vector)
+
+//go:noescape
+func vecTopsOfA_neon(p *vector)
+
+//go:noescape
+func vecTopsOfB_neon(p *vector)
+
+//go:noescape
+func vecBytesOfRow_neon(p *vector)
+
+//go:noescape
+func vecBytesOfColumns_neon(p *vector)
+
+//go:noescape
+func vecScaleSums_neon(p *vector)
+
+//go:noescape
+func vecQuantizeSums_neon(p *vector)
+
 // vectors_neon lists the kernels.
 func vectors_neon() vectors {
 	return vectors{
@@ -411,5 +435,13 @@ func vectors_neon() vectors {
 		opPop8:            vecPop8_neon,
 		opPush16:          vecPush16_neon,
 		opPop16:           vecPop16_neon,
+		opTopOfA:          vecTopOfA_neon,
+		opTopOfB:          vecTopOfB_neon,
+		opTopsOfA:         vecTopsOfA_neon,
+		opTopsOfB:         vecTopsOfB_neon,
+		opBytesOfRow:      vecBytesOfRow_neon,
+		opBytesOfColumns:  vecBytesOfColumns_neon,
+		opScaleSums:       vecScaleSums_neon,
+		opQuantizeSums:    vecQuantizeSums_neon,
 	}
 }

@@ -16454,6 +16454,1412 @@ one:
 done:
 	RET
 
+// func vecTopOfA_neon(p *vector)
+TEXT ·vecTopOfA_neon(SB), NOSPLIT, $0-8
+	MOVD p+0(FP), R0
+	MOVD 0(R0), R1
+	MOVD $constants_vec<>(SB), R3
+	MOVD $0, R2
+	MOVD 8(R0), R4
+	MOVD 16(R0), R5
+	MOVD 24(R0), R6
+	MOVD 32(R0), R7
+	ADD $160, R0, R8
+	SUBS $16, R1
+	BLT few
+	FMOVQ 0(R8), F0
+	FMOVQ 16(R8), F1
+	FMOVQ 32(R8), F2
+	FMOVQ 48(R8), F3
+
+abreast:
+	FMOVQ 0(R4), F4
+	FMOVQ 16(R4), F5
+	FMOVQ 32(R4), F6
+	FMOVQ 48(R4), F7
+	FMOVQ 0(R5), F8
+	FMOVQ 16(R5), F9
+	FMOVQ 32(R5), F10
+	FMOVQ 48(R5), F11
+	FMOVQ 0(R6), F12
+	FMOVQ 16(R6), F13
+	FMOVQ 32(R6), F14
+	FMOVQ 48(R6), F15
+	FMOVQ 0(R7), F16
+	FMOVQ 16(R7), F17
+	FMOVQ 32(R7), F18
+	FMOVQ 48(R7), F19
+	FMOVQ 496(R3), F20
+	VAND V20.B16, V4.B16, V4.B16
+	VAND V20.B16, V5.B16, V5.B16
+	VAND V20.B16, V6.B16, V6.B16
+	VAND V20.B16, V7.B16, V7.B16
+	FMOVQ 496(R3), F20
+	VAND V20.B16, V8.B16, V8.B16
+	VAND V20.B16, V9.B16, V9.B16
+	VAND V20.B16, V10.B16, V10.B16
+	VAND V20.B16, V11.B16, V11.B16
+	WORD $0x4e28d488 // fadd v8.4s, v4.4s, v8.4s
+	WORD $0x4e29d4a9 // fadd v9.4s, v5.4s, v9.4s
+	WORD $0x4e2ad4ca // fadd v10.4s, v6.4s, v10.4s
+	WORD $0x4e2bd4eb // fadd v11.4s, v7.4s, v11.4s
+	FMOVQ 496(R3), F7
+	VAND V7.B16, V12.B16, V12.B16
+	VAND V7.B16, V13.B16, V13.B16
+	VAND V7.B16, V14.B16, V14.B16
+	VAND V7.B16, V15.B16, V15.B16
+	FMOVQ 496(R3), F7
+	VAND V7.B16, V16.B16, V16.B16
+	VAND V7.B16, V17.B16, V17.B16
+	VAND V7.B16, V18.B16, V18.B16
+	VAND V7.B16, V19.B16, V19.B16
+	WORD $0x4e30d590 // fadd v16.4s, v12.4s, v16.4s
+	WORD $0x4e31d5b1 // fadd v17.4s, v13.4s, v17.4s
+	WORD $0x4e32d5d2 // fadd v18.4s, v14.4s, v18.4s
+	WORD $0x4e33d5f3 // fadd v19.4s, v15.4s, v19.4s
+	WORD $0x6eb0e50f // fcmgt v15.4s, v8.4s, v16.4s
+	VBSL V16.B16, V8.B16, V15.B16
+	WORD $0x6eb1e530 // fcmgt v16.4s, v9.4s, v17.4s
+	VBSL V17.B16, V9.B16, V16.B16
+	WORD $0x6eb2e551 // fcmgt v17.4s, v10.4s, v18.4s
+	VBSL V18.B16, V10.B16, V17.B16
+	WORD $0x6eb3e572 // fcmgt v18.4s, v11.4s, v19.4s
+	VBSL V19.B16, V11.B16, V18.B16
+	FMOVQ 432(R3), F19
+	VFMLA V19.S4, V8.S4, V15.S4
+	VFMLA V19.S4, V9.S4, V16.S4
+	VFMLA V19.S4, V10.S4, V17.S4
+	VFMLA V19.S4, V11.S4, V18.S4
+	FMOVQ 496(R3), F19
+	VAND V19.B16, V15.B16, V15.B16
+	VAND V19.B16, V16.B16, V16.B16
+	VAND V19.B16, V17.B16, V17.B16
+	VAND V19.B16, V18.B16, V18.B16
+	WORD $0x4eaf6400 // smax v0.4s, v0.4s, v15.4s
+	WORD $0x4eb06421 // smax v1.4s, v1.4s, v16.4s
+	WORD $0x4eb16442 // smax v2.4s, v2.4s, v17.4s
+	WORD $0x4eb26463 // smax v3.4s, v3.4s, v18.4s
+	ADD $64, R4
+	ADD $64, R5
+	ADD $64, R6
+	ADD $64, R7
+	ADD $16, R2
+	SUBS $16, R1
+	BGE abreast
+	FMOVQ F0, 0(R8)
+	FMOVQ F1, 16(R8)
+	FMOVQ F2, 32(R8)
+	FMOVQ F3, 48(R8)
+
+few:
+	ADD $16, R1
+	SUBS $4, R1
+	BLT rest
+
+four:
+	FMOVQ 0(R4), F3
+	FMOVQ 0(R5), F2
+	FMOVQ 0(R6), F1
+	FMOVQ 0(R7), F0
+	FMOVQ 496(R3), F18
+	VAND V18.B16, V3.B16, V3.B16
+	FMOVQ 496(R3), F18
+	VAND V18.B16, V2.B16, V2.B16
+	WORD $0x4e22d462 // fadd v2.4s, v3.4s, v2.4s
+	FMOVQ 496(R3), F3
+	VAND V3.B16, V1.B16, V1.B16
+	FMOVQ 496(R3), F3
+	VAND V3.B16, V0.B16, V0.B16
+	WORD $0x4e20d420 // fadd v0.4s, v1.4s, v0.4s
+	WORD $0x6ea0e441 // fcmgt v1.4s, v2.4s, v0.4s
+	VBSL V0.B16, V2.B16, V1.B16
+	FMOVQ 432(R3), F0
+	VFMLA V0.S4, V2.S4, V1.S4
+	FMOVQ 496(R3), F0
+	VAND V0.B16, V1.B16, V1.B16
+	FMOVQ 0(R8), F0
+	WORD $0x4ea16400 // smax v0.4s, v0.4s, v1.4s
+	FMOVQ F0, 0(R8)
+	ADD $16, R4
+	ADD $16, R5
+	ADD $16, R6
+	ADD $16, R7
+	ADD $4, R2
+	ADD $16, R8
+	SUBS $4, R1
+	BGE four
+
+rest:
+	ADDS $4, R1
+	BEQ done
+
+one:
+	FMOVS 0(R4), F1
+	FMOVS 0(R5), F0
+	FMOVS 0(R6), F2
+	FMOVS 0(R7), F3
+	FMOVQ 496(R3), F18
+	VAND V18.B16, V1.B16, V1.B16
+	FMOVQ 496(R3), F18
+	VAND V18.B16, V0.B16, V0.B16
+	WORD $0x4e20d420 // fadd v0.4s, v1.4s, v0.4s
+	FMOVQ 496(R3), F1
+	VAND V1.B16, V2.B16, V2.B16
+	FMOVQ 496(R3), F1
+	VAND V1.B16, V3.B16, V3.B16
+	WORD $0x4e23d443 // fadd v3.4s, v2.4s, v3.4s
+	WORD $0x6ea3e402 // fcmgt v2.4s, v0.4s, v3.4s
+	VBSL V3.B16, V0.B16, V2.B16
+	FMOVQ 432(R3), F3
+	VFMLA V3.S4, V0.S4, V2.S4
+	FMOVQ 496(R3), F3
+	VAND V3.B16, V2.B16, V2.B16
+	FMOVS 0(R8), F3
+	WORD $0x4ea26463 // smax v3.4s, v3.4s, v2.4s
+	FMOVS F3, 0(R8)
+	ADD $4, R4
+	ADD $4, R5
+	ADD $4, R6
+	ADD $4, R7
+	ADD $1, R2
+	ADD $4, R8
+	SUBS $1, R1
+	BNE one
+
+done:
+	RET
+
+// func vecTopOfB_neon(p *vector)
+TEXT ·vecTopOfB_neon(SB), NOSPLIT, $0-8
+	MOVD p+0(FP), R0
+	MOVD 0(R0), R1
+	MOVD $constants_vec<>(SB), R3
+	MOVD $0, R2
+	MOVD 8(R0), R4
+	ADD $160, R0, R5
+	SUBS $16, R1
+	BLT few
+	FMOVQ 0(R5), F0
+	FMOVQ 16(R5), F1
+	FMOVQ 32(R5), F2
+	FMOVQ 48(R5), F3
+
+abreast:
+	FMOVQ 0(R4), F4
+	FMOVQ 16(R4), F5
+	FMOVQ 32(R4), F6
+	FMOVQ 48(R4), F7
+	FMOVQ 496(R3), F8
+	VAND V8.B16, V4.B16, V4.B16
+	VAND V8.B16, V5.B16, V5.B16
+	VAND V8.B16, V6.B16, V6.B16
+	VAND V8.B16, V7.B16, V7.B16
+	WORD $0x4ea46400 // smax v0.4s, v0.4s, v4.4s
+	WORD $0x4ea56421 // smax v1.4s, v1.4s, v5.4s
+	WORD $0x4ea66442 // smax v2.4s, v2.4s, v6.4s
+	WORD $0x4ea76463 // smax v3.4s, v3.4s, v7.4s
+	ADD $64, R4
+	ADD $16, R2
+	SUBS $16, R1
+	BGE abreast
+	FMOVQ F0, 0(R5)
+	FMOVQ F1, 16(R5)
+	FMOVQ F2, 32(R5)
+	FMOVQ F3, 48(R5)
+
+few:
+	ADD $16, R1
+	SUBS $4, R1
+	BLT rest
+
+four:
+	FMOVQ 0(R4), F3
+	FMOVQ 496(R3), F2
+	VAND V2.B16, V3.B16, V3.B16
+	FMOVQ 0(R5), F2
+	WORD $0x4ea36442 // smax v2.4s, v2.4s, v3.4s
+	FMOVQ F2, 0(R5)
+	ADD $16, R4
+	ADD $4, R2
+	ADD $16, R5
+	SUBS $4, R1
+	BGE four
+
+rest:
+	ADDS $4, R1
+	BEQ done
+
+one:
+	FMOVS 0(R4), F3
+	FMOVQ 496(R3), F2
+	VAND V2.B16, V3.B16, V3.B16
+	FMOVS 0(R5), F2
+	WORD $0x4ea36442 // smax v2.4s, v2.4s, v3.4s
+	FMOVS F2, 0(R5)
+	ADD $4, R4
+	ADD $1, R2
+	ADD $4, R5
+	SUBS $1, R1
+	BNE one
+
+done:
+	RET
+
+// func vecTopsOfA_neon(p *vector)
+TEXT ·vecTopsOfA_neon(SB), NOSPLIT, $0-8
+	MOVD p+0(FP), R0
+	MOVD 0(R0), R1
+	MOVD $constants_vec<>(SB), R3
+	MOVD $0, R2
+	MOVD 8(R0), R4
+	FMOVS 88(R0), F0
+	VDUP V0.S[0], V0.S4
+	MOVD 16(R0), R5
+	FMOVS 96(R0), F1
+	VDUP V1.S[0], V1.S4
+	MOVD 24(R0), R6
+	FMOVS 104(R0), F2
+	VDUP V2.S[0], V2.S4
+	MOVD 32(R0), R7
+	FMOVS 112(R0), F3
+	VDUP V3.S[0], V3.S4
+	MOVD 56(R0), R8
+	SUBS $16, R1
+	BLT few
+
+abreast:
+	FMOVQ 0(R4), F4
+	FMOVQ 16(R4), F5
+	FMOVQ 32(R4), F6
+	FMOVQ 48(R4), F7
+	WORD $0x6e20dc84 // fmul v4.4s, v4.4s, v0.4s
+	WORD $0x6e20dca5 // fmul v5.4s, v5.4s, v0.4s
+	WORD $0x6e20dcc6 // fmul v6.4s, v6.4s, v0.4s
+	WORD $0x6e20dce7 // fmul v7.4s, v7.4s, v0.4s
+	FMOVQ 0(R5), F8
+	FMOVQ 16(R5), F9
+	FMOVQ 32(R5), F10
+	FMOVQ 48(R5), F11
+	WORD $0x6e21dd08 // fmul v8.4s, v8.4s, v1.4s
+	WORD $0x6e21dd29 // fmul v9.4s, v9.4s, v1.4s
+	WORD $0x6e21dd4a // fmul v10.4s, v10.4s, v1.4s
+	WORD $0x6e21dd6b // fmul v11.4s, v11.4s, v1.4s
+	FMOVQ 0(R6), F12
+	FMOVQ 16(R6), F13
+	FMOVQ 32(R6), F14
+	FMOVQ 48(R6), F15
+	WORD $0x6e22dd8c // fmul v12.4s, v12.4s, v2.4s
+	WORD $0x6e22ddad // fmul v13.4s, v13.4s, v2.4s
+	WORD $0x6e22ddce // fmul v14.4s, v14.4s, v2.4s
+	WORD $0x6e22ddef // fmul v15.4s, v15.4s, v2.4s
+	FMOVQ 0(R7), F16
+	FMOVQ 16(R7), F17
+	FMOVQ 32(R7), F18
+	FMOVQ 48(R7), F19
+	WORD $0x6e23de10 // fmul v16.4s, v16.4s, v3.4s
+	WORD $0x6e23de31 // fmul v17.4s, v17.4s, v3.4s
+	WORD $0x6e23de52 // fmul v18.4s, v18.4s, v3.4s
+	WORD $0x6e23de73 // fmul v19.4s, v19.4s, v3.4s
+	FMOVQ 496(R3), F20
+	VAND V20.B16, V4.B16, V4.B16
+	VAND V20.B16, V5.B16, V5.B16
+	VAND V20.B16, V6.B16, V6.B16
+	VAND V20.B16, V7.B16, V7.B16
+	FMOVQ 496(R3), F20
+	VAND V20.B16, V8.B16, V8.B16
+	VAND V20.B16, V9.B16, V9.B16
+	VAND V20.B16, V10.B16, V10.B16
+	VAND V20.B16, V11.B16, V11.B16
+	WORD $0x4e28d488 // fadd v8.4s, v4.4s, v8.4s
+	WORD $0x4e29d4a9 // fadd v9.4s, v5.4s, v9.4s
+	WORD $0x4e2ad4ca // fadd v10.4s, v6.4s, v10.4s
+	WORD $0x4e2bd4eb // fadd v11.4s, v7.4s, v11.4s
+	FMOVQ 496(R3), F7
+	VAND V7.B16, V12.B16, V12.B16
+	VAND V7.B16, V13.B16, V13.B16
+	VAND V7.B16, V14.B16, V14.B16
+	VAND V7.B16, V15.B16, V15.B16
+	FMOVQ 496(R3), F7
+	VAND V7.B16, V16.B16, V16.B16
+	VAND V7.B16, V17.B16, V17.B16
+	VAND V7.B16, V18.B16, V18.B16
+	VAND V7.B16, V19.B16, V19.B16
+	WORD $0x4e30d590 // fadd v16.4s, v12.4s, v16.4s
+	WORD $0x4e31d5b1 // fadd v17.4s, v13.4s, v17.4s
+	WORD $0x4e32d5d2 // fadd v18.4s, v14.4s, v18.4s
+	WORD $0x4e33d5f3 // fadd v19.4s, v15.4s, v19.4s
+	WORD $0x6eb0e50f // fcmgt v15.4s, v8.4s, v16.4s
+	VBSL V16.B16, V8.B16, V15.B16
+	WORD $0x6eb1e530 // fcmgt v16.4s, v9.4s, v17.4s
+	VBSL V17.B16, V9.B16, V16.B16
+	WORD $0x6eb2e551 // fcmgt v17.4s, v10.4s, v18.4s
+	VBSL V18.B16, V10.B16, V17.B16
+	WORD $0x6eb3e572 // fcmgt v18.4s, v11.4s, v19.4s
+	VBSL V19.B16, V11.B16, V18.B16
+	FMOVQ 0(R8), F19
+	FMOVQ 16(R8), F11
+	FMOVQ 32(R8), F10
+	FMOVQ 48(R8), F9
+	WORD $0x6eb3e5e8 // fcmgt v8.4s, v15.4s, v19.4s
+	VBSL V19.B16, V15.B16, V8.B16
+	WORD $0x6eabe613 // fcmgt v19.4s, v16.4s, v11.4s
+	VBSL V11.B16, V16.B16, V19.B16
+	WORD $0x6eaae62b // fcmgt v11.4s, v17.4s, v10.4s
+	VBSL V10.B16, V17.B16, V11.B16
+	WORD $0x6ea9e64a // fcmgt v10.4s, v18.4s, v9.4s
+	VBSL V9.B16, V18.B16, V10.B16
+	FMOVQ F8, 0(R8)
+	FMOVQ F19, 16(R8)
+	FMOVQ F11, 32(R8)
+	FMOVQ F10, 48(R8)
+	ADD $64, R4
+	ADD $64, R5
+	ADD $64, R6
+	ADD $64, R7
+	ADD $64, R8
+	ADD $16, R2
+	SUBS $16, R1
+	BGE abreast
+
+few:
+	ADD $16, R1
+	SUBS $4, R1
+	BLT rest
+
+four:
+	FMOVQ 0(R4), F10
+	WORD $0x6e20dd4a // fmul v10.4s, v10.4s, v0.4s
+	FMOVQ 0(R5), F11
+	WORD $0x6e21dd6b // fmul v11.4s, v11.4s, v1.4s
+	FMOVQ 0(R6), F19
+	WORD $0x6e22de73 // fmul v19.4s, v19.4s, v2.4s
+	FMOVQ 0(R7), F8
+	WORD $0x6e23dd08 // fmul v8.4s, v8.4s, v3.4s
+	FMOVQ 496(R3), F9
+	VAND V9.B16, V10.B16, V10.B16
+	FMOVQ 496(R3), F9
+	VAND V9.B16, V11.B16, V11.B16
+	WORD $0x4e2bd54b // fadd v11.4s, v10.4s, v11.4s
+	FMOVQ 496(R3), F10
+	VAND V10.B16, V19.B16, V19.B16
+	FMOVQ 496(R3), F10
+	VAND V10.B16, V8.B16, V8.B16
+	WORD $0x4e28d668 // fadd v8.4s, v19.4s, v8.4s
+	WORD $0x6ea8e573 // fcmgt v19.4s, v11.4s, v8.4s
+	VBSL V8.B16, V11.B16, V19.B16
+	FMOVQ 0(R8), F8
+	WORD $0x6ea8e66b // fcmgt v11.4s, v19.4s, v8.4s
+	VBSL V8.B16, V19.B16, V11.B16
+	FMOVQ F11, 0(R8)
+	ADD $16, R4
+	ADD $16, R5
+	ADD $16, R6
+	ADD $16, R7
+	ADD $16, R8
+	ADD $4, R2
+	SUBS $4, R1
+	BGE four
+
+rest:
+	ADDS $4, R1
+	BEQ done
+
+one:
+	FMOVS 0(R4), F11
+	WORD $0x6e20dd6b // fmul v11.4s, v11.4s, v0.4s
+	FMOVS 0(R5), F8
+	WORD $0x6e21dd08 // fmul v8.4s, v8.4s, v1.4s
+	FMOVS 0(R6), F19
+	WORD $0x6e22de73 // fmul v19.4s, v19.4s, v2.4s
+	FMOVS 0(R7), F10
+	WORD $0x6e23dd4a // fmul v10.4s, v10.4s, v3.4s
+	FMOVQ 496(R3), F9
+	VAND V9.B16, V11.B16, V11.B16
+	FMOVQ 496(R3), F9
+	VAND V9.B16, V8.B16, V8.B16
+	WORD $0x4e28d568 // fadd v8.4s, v11.4s, v8.4s
+	FMOVQ 496(R3), F11
+	VAND V11.B16, V19.B16, V19.B16
+	FMOVQ 496(R3), F11
+	VAND V11.B16, V10.B16, V10.B16
+	WORD $0x4e2ad66a // fadd v10.4s, v19.4s, v10.4s
+	WORD $0x6eaae513 // fcmgt v19.4s, v8.4s, v10.4s
+	VBSL V10.B16, V8.B16, V19.B16
+	FMOVS 0(R8), F10
+	WORD $0x6eaae668 // fcmgt v8.4s, v19.4s, v10.4s
+	VBSL V10.B16, V19.B16, V8.B16
+	FMOVS F8, 0(R8)
+	ADD $4, R4
+	ADD $4, R5
+	ADD $4, R6
+	ADD $4, R7
+	ADD $4, R8
+	ADD $1, R2
+	SUBS $1, R1
+	BNE one
+
+done:
+	RET
+
+// func vecTopsOfB_neon(p *vector)
+TEXT ·vecTopsOfB_neon(SB), NOSPLIT, $0-8
+	MOVD p+0(FP), R0
+	MOVD 0(R0), R1
+	MOVD $constants_vec<>(SB), R3
+	MOVD $0, R2
+	MOVD 8(R0), R4
+	FMOVS 88(R0), F0
+	VDUP V0.S[0], V0.S4
+	MOVD 16(R0), R5
+	FMOVS 96(R0), F1
+	VDUP V1.S[0], V1.S4
+	MOVD 24(R0), R6
+	FMOVS 104(R0), F2
+	VDUP V2.S[0], V2.S4
+	MOVD 32(R0), R7
+	FMOVS 112(R0), F3
+	VDUP V3.S[0], V3.S4
+	MOVD 56(R0), R8
+	SUBS $16, R1
+	BLT few
+
+abreast:
+	FMOVQ 0(R4), F4
+	FMOVQ 16(R4), F5
+	FMOVQ 32(R4), F6
+	FMOVQ 48(R4), F7
+	WORD $0x6e20dc84 // fmul v4.4s, v4.4s, v0.4s
+	WORD $0x6e20dca5 // fmul v5.4s, v5.4s, v0.4s
+	WORD $0x6e20dcc6 // fmul v6.4s, v6.4s, v0.4s
+	WORD $0x6e20dce7 // fmul v7.4s, v7.4s, v0.4s
+	FMOVQ 0(R5), F8
+	FMOVQ 16(R5), F9
+	FMOVQ 32(R5), F10
+	FMOVQ 48(R5), F11
+	WORD $0x6e21dd08 // fmul v8.4s, v8.4s, v1.4s
+	WORD $0x6e21dd29 // fmul v9.4s, v9.4s, v1.4s
+	WORD $0x6e21dd4a // fmul v10.4s, v10.4s, v1.4s
+	WORD $0x6e21dd6b // fmul v11.4s, v11.4s, v1.4s
+	FMOVQ 0(R6), F12
+	FMOVQ 16(R6), F13
+	FMOVQ 32(R6), F14
+	FMOVQ 48(R6), F15
+	WORD $0x6e22dd8c // fmul v12.4s, v12.4s, v2.4s
+	WORD $0x6e22ddad // fmul v13.4s, v13.4s, v2.4s
+	WORD $0x6e22ddce // fmul v14.4s, v14.4s, v2.4s
+	WORD $0x6e22ddef // fmul v15.4s, v15.4s, v2.4s
+	FMOVQ 0(R7), F16
+	FMOVQ 16(R7), F17
+	FMOVQ 32(R7), F18
+	FMOVQ 48(R7), F19
+	WORD $0x6e23de10 // fmul v16.4s, v16.4s, v3.4s
+	WORD $0x6e23de31 // fmul v17.4s, v17.4s, v3.4s
+	WORD $0x6e23de52 // fmul v18.4s, v18.4s, v3.4s
+	WORD $0x6e23de73 // fmul v19.4s, v19.4s, v3.4s
+	FMOVQ 496(R3), F20
+	VAND V20.B16, V4.B16, V4.B16
+	VAND V20.B16, V5.B16, V5.B16
+	VAND V20.B16, V6.B16, V6.B16
+	VAND V20.B16, V7.B16, V7.B16
+	FMOVQ 496(R3), F20
+	VAND V20.B16, V8.B16, V8.B16
+	VAND V20.B16, V9.B16, V9.B16
+	VAND V20.B16, V10.B16, V10.B16
+	VAND V20.B16, V11.B16, V11.B16
+	WORD $0x6ea8e494 // fcmgt v20.4s, v4.4s, v8.4s
+	VBSL V8.B16, V4.B16, V20.B16
+	WORD $0x6ea9e4a8 // fcmgt v8.4s, v5.4s, v9.4s
+	VBSL V9.B16, V5.B16, V8.B16
+	WORD $0x6eaae4c9 // fcmgt v9.4s, v6.4s, v10.4s
+	VBSL V10.B16, V6.B16, V9.B16
+	WORD $0x6eabe4ea // fcmgt v10.4s, v7.4s, v11.4s
+	VBSL V11.B16, V7.B16, V10.B16
+	FMOVQ 496(R3), F11
+	VAND V11.B16, V12.B16, V12.B16
+	VAND V11.B16, V13.B16, V13.B16
+	VAND V11.B16, V14.B16, V14.B16
+	VAND V11.B16, V15.B16, V15.B16
+	FMOVQ 496(R3), F11
+	VAND V11.B16, V16.B16, V16.B16
+	VAND V11.B16, V17.B16, V17.B16
+	VAND V11.B16, V18.B16, V18.B16
+	VAND V11.B16, V19.B16, V19.B16
+	WORD $0x6eb0e58b // fcmgt v11.4s, v12.4s, v16.4s
+	VBSL V16.B16, V12.B16, V11.B16
+	WORD $0x6eb1e5b0 // fcmgt v16.4s, v13.4s, v17.4s
+	VBSL V17.B16, V13.B16, V16.B16
+	WORD $0x6eb2e5d1 // fcmgt v17.4s, v14.4s, v18.4s
+	VBSL V18.B16, V14.B16, V17.B16
+	WORD $0x6eb3e5f2 // fcmgt v18.4s, v15.4s, v19.4s
+	VBSL V19.B16, V15.B16, V18.B16
+	WORD $0x6eabe693 // fcmgt v19.4s, v20.4s, v11.4s
+	VBSL V11.B16, V20.B16, V19.B16
+	WORD $0x6eb0e50b // fcmgt v11.4s, v8.4s, v16.4s
+	VBSL V16.B16, V8.B16, V11.B16
+	WORD $0x6eb1e530 // fcmgt v16.4s, v9.4s, v17.4s
+	VBSL V17.B16, V9.B16, V16.B16
+	WORD $0x6eb2e551 // fcmgt v17.4s, v10.4s, v18.4s
+	VBSL V18.B16, V10.B16, V17.B16
+	FMOVQ 0(R8), F18
+	FMOVQ 16(R8), F10
+	FMOVQ 32(R8), F9
+	FMOVQ 48(R8), F8
+	WORD $0x6eb2e674 // fcmgt v20.4s, v19.4s, v18.4s
+	VBSL V18.B16, V19.B16, V20.B16
+	WORD $0x6eaae572 // fcmgt v18.4s, v11.4s, v10.4s
+	VBSL V10.B16, V11.B16, V18.B16
+	WORD $0x6ea9e60a // fcmgt v10.4s, v16.4s, v9.4s
+	VBSL V9.B16, V16.B16, V10.B16
+	WORD $0x6ea8e629 // fcmgt v9.4s, v17.4s, v8.4s
+	VBSL V8.B16, V17.B16, V9.B16
+	FMOVQ F20, 0(R8)
+	FMOVQ F18, 16(R8)
+	FMOVQ F10, 32(R8)
+	FMOVQ F9, 48(R8)
+	ADD $64, R4
+	ADD $64, R5
+	ADD $64, R6
+	ADD $64, R7
+	ADD $64, R8
+	ADD $16, R2
+	SUBS $16, R1
+	BGE abreast
+
+few:
+	ADD $16, R1
+	SUBS $4, R1
+	BLT rest
+
+four:
+	FMOVQ 0(R4), F9
+	WORD $0x6e20dd29 // fmul v9.4s, v9.4s, v0.4s
+	FMOVQ 0(R5), F10
+	WORD $0x6e21dd4a // fmul v10.4s, v10.4s, v1.4s
+	FMOVQ 0(R6), F18
+	WORD $0x6e22de52 // fmul v18.4s, v18.4s, v2.4s
+	FMOVQ 0(R7), F20
+	WORD $0x6e23de94 // fmul v20.4s, v20.4s, v3.4s
+	FMOVQ 496(R3), F8
+	VAND V8.B16, V9.B16, V9.B16
+	FMOVQ 496(R3), F8
+	VAND V8.B16, V10.B16, V10.B16
+	WORD $0x6eaae528 // fcmgt v8.4s, v9.4s, v10.4s
+	VBSL V10.B16, V9.B16, V8.B16
+	FMOVQ 496(R3), F10
+	VAND V10.B16, V18.B16, V18.B16
+	FMOVQ 496(R3), F10
+	VAND V10.B16, V20.B16, V20.B16
+	WORD $0x6eb4e64a // fcmgt v10.4s, v18.4s, v20.4s
+	VBSL V20.B16, V18.B16, V10.B16
+	WORD $0x6eaae514 // fcmgt v20.4s, v8.4s, v10.4s
+	VBSL V10.B16, V8.B16, V20.B16
+	FMOVQ 0(R8), F10
+	WORD $0x6eaae688 // fcmgt v8.4s, v20.4s, v10.4s
+	VBSL V10.B16, V20.B16, V8.B16
+	FMOVQ F8, 0(R8)
+	ADD $16, R4
+	ADD $16, R5
+	ADD $16, R6
+	ADD $16, R7
+	ADD $16, R8
+	ADD $4, R2
+	SUBS $4, R1
+	BGE four
+
+rest:
+	ADDS $4, R1
+	BEQ done
+
+one:
+	FMOVS 0(R4), F8
+	WORD $0x6e20dd08 // fmul v8.4s, v8.4s, v0.4s
+	FMOVS 0(R5), F10
+	WORD $0x6e21dd4a // fmul v10.4s, v10.4s, v1.4s
+	FMOVS 0(R6), F20
+	WORD $0x6e22de94 // fmul v20.4s, v20.4s, v2.4s
+	FMOVS 0(R7), F18
+	WORD $0x6e23de52 // fmul v18.4s, v18.4s, v3.4s
+	FMOVQ 496(R3), F9
+	VAND V9.B16, V8.B16, V8.B16
+	FMOVQ 496(R3), F9
+	VAND V9.B16, V10.B16, V10.B16
+	WORD $0x6eaae509 // fcmgt v9.4s, v8.4s, v10.4s
+	VBSL V10.B16, V8.B16, V9.B16
+	FMOVQ 496(R3), F10
+	VAND V10.B16, V20.B16, V20.B16
+	FMOVQ 496(R3), F10
+	VAND V10.B16, V18.B16, V18.B16
+	WORD $0x6eb2e68a // fcmgt v10.4s, v20.4s, v18.4s
+	VBSL V18.B16, V20.B16, V10.B16
+	WORD $0x6eaae532 // fcmgt v18.4s, v9.4s, v10.4s
+	VBSL V10.B16, V9.B16, V18.B16
+	FMOVS 0(R8), F10
+	WORD $0x6eaae649 // fcmgt v9.4s, v18.4s, v10.4s
+	VBSL V10.B16, V18.B16, V9.B16
+	FMOVS F9, 0(R8)
+	ADD $4, R4
+	ADD $4, R5
+	ADD $4, R6
+	ADD $4, R7
+	ADD $4, R8
+	ADD $1, R2
+	SUBS $1, R1
+	BNE one
+
+done:
+	RET
+
+// func vecBytesOfRow_neon(p *vector)
+TEXT ·vecBytesOfRow_neon(SB), NOSPLIT, $0-8
+	MOVD p+0(FP), R0
+	MOVD 0(R0), R1
+	MOVD $constants_vec<>(SB), R3
+	MOVD $0, R2
+	MOVD 8(R0), R4
+	MOVD 16(R0), R5
+	MOVD 24(R0), R6
+	MOVD 32(R0), R7
+	FMOVS 88(R0), F0
+	VDUP V0.S[0], V0.S4
+	FMOVS 120(R0), F1
+	VDUP V1.S[0], V1.S4
+	MOVD 56(R0), R8
+	ADD $160, R0, R9
+	SUBS $16, R1
+	BLT few
+	FMOVQ 0(R9), F2
+	FMOVQ 16(R9), F3
+	FMOVQ 32(R9), F4
+	FMOVQ 48(R9), F5
+
+abreast:
+	FMOVQ 0(R4), F6
+	FMOVQ 16(R4), F7
+	FMOVQ 0(R5), F8
+	FMOVQ 16(R5), F9
+	FMOVQ 0(R6), F10
+	FMOVQ 16(R6), F11
+	FMOVQ 0(R7), F12
+	FMOVQ 16(R7), F13
+	FMOVQ 976(R3), F14
+	VFMLA V0.S4, V6.S4, V14.S4
+	FMOVQ 976(R3), F6
+	VFMLA V0.S4, V7.S4, V6.S4
+	FMOVQ 976(R3), F7
+	VFMLA V0.S4, V8.S4, V7.S4
+	FMOVQ 976(R3), F8
+	VFMLA V0.S4, V9.S4, V8.S4
+	VSHL $8, V7.S4, V9.S4
+	VSHL $8, V8.S4, V15.S4
+	VADD V9.S4, V14.S4, V9.S4
+	VADD V15.S4, V6.S4, V15.S4
+	VADD V7.S4, V14.S4, V7.S4
+	VADD V8.S4, V6.S4, V8.S4
+	FMOVQ 976(R3), F6
+	VFMLA V0.S4, V10.S4, V6.S4
+	FMOVQ 976(R3), F10
+	VFMLA V0.S4, V11.S4, V10.S4
+	VSHL $16, V6.S4, V11.S4
+	VSHL $16, V10.S4, V14.S4
+	VADD V11.S4, V9.S4, V11.S4
+	VADD V14.S4, V15.S4, V14.S4
+	VADD V6.S4, V7.S4, V6.S4
+	VADD V10.S4, V8.S4, V10.S4
+	FMOVQ 976(R3), F8
+	VFMLA V0.S4, V12.S4, V8.S4
+	FMOVQ 976(R3), F12
+	VFMLA V0.S4, V13.S4, V12.S4
+	VSHL $24, V8.S4, V13.S4
+	VSHL $24, V12.S4, V7.S4
+	VADD V13.S4, V11.S4, V13.S4
+	VADD V7.S4, V14.S4, V7.S4
+	VADD V8.S4, V6.S4, V8.S4
+	VADD V12.S4, V10.S4, V12.S4
+	FMOVQ 992(R3), F10
+	VSUB V10.S4, V13.S4, V13.S4
+	VSUB V10.S4, V7.S4, V7.S4
+	VEOR V1.B16, V13.B16, V13.B16
+	VEOR V1.B16, V7.B16, V7.B16
+	FMOVQ 1008(R3), F10
+	VSUB V10.S4, V8.S4, V8.S4
+	VSUB V10.S4, V12.S4, V12.S4
+	WORD $0x4e21d908 // scvtf v8.4s, v8.4s
+	WORD $0x4e21d98c // scvtf v12.4s, v12.4s
+	FMOVQ F13, 0(R8)
+	WORD $0x4e28d442 // fadd v2.4s, v2.4s, v8.4s
+	FMOVQ F7, 16(R8)
+	WORD $0x4e2cd463 // fadd v3.4s, v3.4s, v12.4s
+	ADD $32, R4
+	ADD $32, R5
+	ADD $32, R6
+	ADD $32, R7
+	ADD $32, R8
+	ADD $8, R2
+	FMOVQ 0(R4), F12
+	FMOVQ 16(R4), F7
+	FMOVQ 0(R5), F8
+	FMOVQ 16(R5), F13
+	FMOVQ 0(R6), F10
+	FMOVQ 16(R6), F6
+	FMOVQ 0(R7), F14
+	FMOVQ 16(R7), F11
+	FMOVQ 976(R3), F15
+	VFMLA V0.S4, V12.S4, V15.S4
+	FMOVQ 976(R3), F12
+	VFMLA V0.S4, V7.S4, V12.S4
+	FMOVQ 976(R3), F7
+	VFMLA V0.S4, V8.S4, V7.S4
+	FMOVQ 976(R3), F8
+	VFMLA V0.S4, V13.S4, V8.S4
+	VSHL $8, V7.S4, V13.S4
+	VSHL $8, V8.S4, V9.S4
+	VADD V13.S4, V15.S4, V13.S4
+	VADD V9.S4, V12.S4, V9.S4
+	VADD V7.S4, V15.S4, V7.S4
+	VADD V8.S4, V12.S4, V8.S4
+	FMOVQ 976(R3), F12
+	VFMLA V0.S4, V10.S4, V12.S4
+	FMOVQ 976(R3), F10
+	VFMLA V0.S4, V6.S4, V10.S4
+	VSHL $16, V12.S4, V6.S4
+	VSHL $16, V10.S4, V15.S4
+	VADD V6.S4, V13.S4, V6.S4
+	VADD V15.S4, V9.S4, V15.S4
+	VADD V12.S4, V7.S4, V12.S4
+	VADD V10.S4, V8.S4, V10.S4
+	FMOVQ 976(R3), F8
+	VFMLA V0.S4, V14.S4, V8.S4
+	FMOVQ 976(R3), F14
+	VFMLA V0.S4, V11.S4, V14.S4
+	VSHL $24, V8.S4, V11.S4
+	VSHL $24, V14.S4, V7.S4
+	VADD V11.S4, V6.S4, V11.S4
+	VADD V7.S4, V15.S4, V7.S4
+	VADD V8.S4, V12.S4, V8.S4
+	VADD V14.S4, V10.S4, V14.S4
+	FMOVQ 992(R3), F10
+	VSUB V10.S4, V11.S4, V11.S4
+	VSUB V10.S4, V7.S4, V7.S4
+	VEOR V1.B16, V11.B16, V11.B16
+	VEOR V1.B16, V7.B16, V7.B16
+	FMOVQ 1008(R3), F10
+	VSUB V10.S4, V8.S4, V8.S4
+	VSUB V10.S4, V14.S4, V14.S4
+	WORD $0x4e21d908 // scvtf v8.4s, v8.4s
+	WORD $0x4e21d9ce // scvtf v14.4s, v14.4s
+	FMOVQ F11, 0(R8)
+	WORD $0x4e28d484 // fadd v4.4s, v4.4s, v8.4s
+	FMOVQ F7, 16(R8)
+	WORD $0x4e2ed4a5 // fadd v5.4s, v5.4s, v14.4s
+	ADD $32, R4
+	ADD $32, R5
+	ADD $32, R6
+	ADD $32, R7
+	ADD $32, R8
+	ADD $8, R2
+	SUBS $16, R1
+	BGE abreast
+	FMOVQ F2, 0(R9)
+	FMOVQ F3, 16(R9)
+	FMOVQ F4, 32(R9)
+	FMOVQ F5, 48(R9)
+
+few:
+	ADD $16, R1
+	SUBS $4, R1
+	BLT rest
+
+four:
+	FMOVQ 0(R4), F5
+	FMOVQ 0(R5), F4
+	FMOVQ 0(R6), F3
+	FMOVQ 0(R7), F2
+	FMOVQ 976(R3), F14
+	VFMLA V0.S4, V5.S4, V14.S4
+	FMOVQ 976(R3), F5
+	VFMLA V0.S4, V4.S4, V5.S4
+	VSHL $8, V5.S4, V4.S4
+	VADD V4.S4, V14.S4, V4.S4
+	VADD V5.S4, V14.S4, V5.S4
+	FMOVQ 976(R3), F14
+	VFMLA V0.S4, V3.S4, V14.S4
+	VSHL $16, V14.S4, V3.S4
+	VADD V3.S4, V4.S4, V3.S4
+	VADD V14.S4, V5.S4, V14.S4
+	FMOVQ 976(R3), F5
+	VFMLA V0.S4, V2.S4, V5.S4
+	VSHL $24, V5.S4, V2.S4
+	VADD V2.S4, V3.S4, V2.S4
+	VADD V5.S4, V14.S4, V5.S4
+	FMOVQ 992(R3), F14
+	VSUB V14.S4, V2.S4, V2.S4
+	VEOR V1.B16, V2.B16, V2.B16
+	FMOVQ 1008(R3), F14
+	VSUB V14.S4, V5.S4, V5.S4
+	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
+	FMOVQ F2, 0(R8)
+	FMOVQ 0(R9), F14
+	WORD $0x4e25d5ce // fadd v14.4s, v14.4s, v5.4s
+	FMOVQ F14, 0(R9)
+	ADD $16, R4
+	ADD $16, R5
+	ADD $16, R6
+	ADD $16, R7
+	ADD $16, R8
+	ADD $4, R2
+	ADD $16, R9
+	SUBS $4, R1
+	BGE four
+
+rest:
+	ADDS $4, R1
+	BEQ done
+
+one:
+	FMOVS 0(R4), F5
+	FMOVS 0(R5), F2
+	FMOVS 0(R6), F14
+	FMOVS 0(R7), F3
+	FMOVQ 976(R3), F4
+	VFMLA V0.S4, V5.S4, V4.S4
+	FMOVQ 976(R3), F5
+	VFMLA V0.S4, V2.S4, V5.S4
+	VSHL $8, V5.S4, V2.S4
+	VADD V2.S4, V4.S4, V2.S4
+	VADD V5.S4, V4.S4, V5.S4
+	FMOVQ 976(R3), F4
+	VFMLA V0.S4, V14.S4, V4.S4
+	VSHL $16, V4.S4, V14.S4
+	VADD V14.S4, V2.S4, V14.S4
+	VADD V4.S4, V5.S4, V4.S4
+	FMOVQ 976(R3), F5
+	VFMLA V0.S4, V3.S4, V5.S4
+	VSHL $24, V5.S4, V3.S4
+	VADD V3.S4, V14.S4, V3.S4
+	VADD V5.S4, V4.S4, V5.S4
+	FMOVQ 992(R3), F4
+	VSUB V4.S4, V3.S4, V3.S4
+	VEOR V1.B16, V3.B16, V3.B16
+	FMOVQ 1008(R3), F4
+	VSUB V4.S4, V5.S4, V5.S4
+	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
+	FMOVS F3, 0(R8)
+	FMOVS 0(R9), F4
+	WORD $0x4e25d484 // fadd v4.4s, v4.4s, v5.4s
+	FMOVS F4, 0(R9)
+	ADD $4, R4
+	ADD $4, R5
+	ADD $4, R6
+	ADD $4, R7
+	ADD $4, R8
+	ADD $1, R2
+	ADD $4, R9
+	SUBS $1, R1
+	BNE one
+
+done:
+	RET
+
+// func vecBytesOfColumns_neon(p *vector)
+TEXT ·vecBytesOfColumns_neon(SB), NOSPLIT, $0-8
+	MOVD p+0(FP), R0
+	MOVD 0(R0), R1
+	MOVD $constants_vec<>(SB), R3
+	MOVD $0, R2
+	MOVD 8(R0), R4
+	FMOVS 88(R0), F0
+	VDUP V0.S[0], V0.S4
+	MOVD 16(R0), R5
+	FMOVS 96(R0), F1
+	VDUP V1.S[0], V1.S4
+	MOVD 24(R0), R6
+	FMOVS 104(R0), F2
+	VDUP V2.S[0], V2.S4
+	MOVD 32(R0), R7
+	FMOVS 112(R0), F3
+	VDUP V3.S[0], V3.S4
+	MOVD 40(R0), R8
+	FMOVS 120(R0), F4
+	VDUP V4.S[0], V4.S4
+	MOVD 64(R0), R9
+	MOVD 56(R0), R10
+	SUBS $8, R1
+	BLT few
+
+abreast:
+	FMOVQ 0(R4), F5
+	FMOVQ 16(R4), F6
+	WORD $0x6e20dca5 // fmul v5.4s, v5.4s, v0.4s
+	WORD $0x6e20dcc6 // fmul v6.4s, v6.4s, v0.4s
+	FMOVQ 0(R5), F7
+	FMOVQ 16(R5), F8
+	WORD $0x6e21dce7 // fmul v7.4s, v7.4s, v1.4s
+	WORD $0x6e21dd08 // fmul v8.4s, v8.4s, v1.4s
+	FMOVQ 0(R6), F9
+	FMOVQ 16(R6), F10
+	WORD $0x6e22dd29 // fmul v9.4s, v9.4s, v2.4s
+	WORD $0x6e22dd4a // fmul v10.4s, v10.4s, v2.4s
+	FMOVQ 0(R7), F11
+	FMOVQ 16(R7), F12
+	WORD $0x6e23dd6b // fmul v11.4s, v11.4s, v3.4s
+	WORD $0x6e23dd8c // fmul v12.4s, v12.4s, v3.4s
+	FMOVQ 0(R8), F13
+	FMOVQ 16(R8), F14
+	FMOVQ 976(R3), F15
+	VFMLA V13.S4, V5.S4, V15.S4
+	FMOVQ 976(R3), F5
+	VFMLA V14.S4, V6.S4, V5.S4
+	FMOVQ 976(R3), F6
+	VFMLA V13.S4, V7.S4, V6.S4
+	FMOVQ 976(R3), F7
+	VFMLA V14.S4, V8.S4, V7.S4
+	VSHL $8, V6.S4, V8.S4
+	VSHL $8, V7.S4, V16.S4
+	VADD V8.S4, V15.S4, V8.S4
+	VADD V16.S4, V5.S4, V16.S4
+	VADD V6.S4, V15.S4, V6.S4
+	VADD V7.S4, V5.S4, V7.S4
+	FMOVQ 976(R3), F5
+	VFMLA V13.S4, V9.S4, V5.S4
+	FMOVQ 976(R3), F9
+	VFMLA V14.S4, V10.S4, V9.S4
+	VSHL $16, V5.S4, V10.S4
+	VSHL $16, V9.S4, V15.S4
+	VADD V10.S4, V8.S4, V10.S4
+	VADD V15.S4, V16.S4, V15.S4
+	VADD V5.S4, V6.S4, V5.S4
+	VADD V9.S4, V7.S4, V9.S4
+	FMOVQ 976(R3), F7
+	VFMLA V13.S4, V11.S4, V7.S4
+	FMOVQ 976(R3), F13
+	VFMLA V14.S4, V12.S4, V13.S4
+	VSHL $24, V7.S4, V14.S4
+	VSHL $24, V13.S4, V12.S4
+	VADD V14.S4, V10.S4, V14.S4
+	VADD V12.S4, V15.S4, V12.S4
+	VADD V7.S4, V5.S4, V7.S4
+	VADD V13.S4, V9.S4, V13.S4
+	FMOVQ 992(R3), F9
+	VSUB V9.S4, V14.S4, V14.S4
+	VSUB V9.S4, V12.S4, V12.S4
+	VEOR V4.B16, V14.B16, V14.B16
+	VEOR V4.B16, V12.B16, V12.B16
+	FMOVQ 1008(R3), F9
+	VSUB V9.S4, V7.S4, V7.S4
+	VSUB V9.S4, V13.S4, V13.S4
+	FMOVQ 0(R9), F9
+	FMOVQ 16(R9), F5
+	VADD V7.S4, V9.S4, V7.S4
+	VADD V13.S4, V5.S4, V13.S4
+	FMOVQ F14, 0(R10)
+	FMOVQ F7, 0(R9)
+	FMOVQ F12, 16(R10)
+	FMOVQ F13, 16(R9)
+	ADD $32, R4
+	ADD $32, R5
+	ADD $32, R6
+	ADD $32, R7
+	ADD $32, R8
+	ADD $32, R10
+	ADD $32, R9
+	ADD $8, R2
+	SUBS $8, R1
+	BGE abreast
+
+few:
+	ADD $8, R1
+	SUBS $4, R1
+	BLT rest
+
+four:
+	FMOVQ 0(R4), F13
+	WORD $0x6e20ddad // fmul v13.4s, v13.4s, v0.4s
+	FMOVQ 0(R5), F12
+	WORD $0x6e21dd8c // fmul v12.4s, v12.4s, v1.4s
+	FMOVQ 0(R6), F7
+	WORD $0x6e22dce7 // fmul v7.4s, v7.4s, v2.4s
+	FMOVQ 0(R7), F14
+	WORD $0x6e23ddce // fmul v14.4s, v14.4s, v3.4s
+	FMOVQ 0(R8), F5
+	FMOVQ 976(R3), F9
+	VFMLA V5.S4, V13.S4, V9.S4
+	FMOVQ 976(R3), F13
+	VFMLA V5.S4, V12.S4, V13.S4
+	VSHL $8, V13.S4, V12.S4
+	VADD V12.S4, V9.S4, V12.S4
+	VADD V13.S4, V9.S4, V13.S4
+	FMOVQ 976(R3), F9
+	VFMLA V5.S4, V7.S4, V9.S4
+	VSHL $16, V9.S4, V7.S4
+	VADD V7.S4, V12.S4, V7.S4
+	VADD V9.S4, V13.S4, V9.S4
+	FMOVQ 976(R3), F13
+	VFMLA V5.S4, V14.S4, V13.S4
+	VSHL $24, V13.S4, V5.S4
+	VADD V5.S4, V7.S4, V5.S4
+	VADD V13.S4, V9.S4, V13.S4
+	FMOVQ 992(R3), F9
+	VSUB V9.S4, V5.S4, V5.S4
+	VEOR V4.B16, V5.B16, V5.B16
+	FMOVQ 1008(R3), F9
+	VSUB V9.S4, V13.S4, V13.S4
+	FMOVQ 0(R9), F9
+	VADD V13.S4, V9.S4, V13.S4
+	FMOVQ F5, 0(R10)
+	FMOVQ F13, 0(R9)
+	ADD $16, R4
+	ADD $16, R5
+	ADD $16, R6
+	ADD $16, R7
+	ADD $16, R8
+	ADD $16, R10
+	ADD $16, R9
+	ADD $4, R2
+	SUBS $4, R1
+	BGE four
+
+rest:
+	ADDS $4, R1
+	BEQ done
+
+one:
+	FMOVS 0(R4), F13
+	WORD $0x6e20ddad // fmul v13.4s, v13.4s, v0.4s
+	FMOVS 0(R5), F5
+	WORD $0x6e21dca5 // fmul v5.4s, v5.4s, v1.4s
+	FMOVS 0(R6), F9
+	WORD $0x6e22dd29 // fmul v9.4s, v9.4s, v2.4s
+	FMOVS 0(R7), F7
+	WORD $0x6e23dce7 // fmul v7.4s, v7.4s, v3.4s
+	FMOVS 0(R8), F14
+	FMOVQ 976(R3), F12
+	VFMLA V14.S4, V13.S4, V12.S4
+	FMOVQ 976(R3), F13
+	VFMLA V14.S4, V5.S4, V13.S4
+	VSHL $8, V13.S4, V5.S4
+	VADD V5.S4, V12.S4, V5.S4
+	VADD V13.S4, V12.S4, V13.S4
+	FMOVQ 976(R3), F12
+	VFMLA V14.S4, V9.S4, V12.S4
+	VSHL $16, V12.S4, V9.S4
+	VADD V9.S4, V5.S4, V9.S4
+	VADD V12.S4, V13.S4, V12.S4
+	FMOVQ 976(R3), F13
+	VFMLA V14.S4, V7.S4, V13.S4
+	VSHL $24, V13.S4, V14.S4
+	VADD V14.S4, V9.S4, V14.S4
+	VADD V13.S4, V12.S4, V13.S4
+	FMOVQ 992(R3), F12
+	VSUB V12.S4, V14.S4, V14.S4
+	VEOR V4.B16, V14.B16, V14.B16
+	FMOVQ 1008(R3), F12
+	VSUB V12.S4, V13.S4, V13.S4
+	FMOVS 0(R9), F12
+	VADD V13.S4, V12.S4, V13.S4
+	FMOVS F14, 0(R10)
+	FMOVS F13, 0(R9)
+	ADD $4, R4
+	ADD $4, R5
+	ADD $4, R6
+	ADD $4, R7
+	ADD $4, R8
+	ADD $4, R10
+	ADD $4, R9
+	ADD $1, R2
+	SUBS $1, R1
+	BNE one
+
+done:
+	RET
+
+// func vecScaleSums_neon(p *vector)
+TEXT ·vecScaleSums_neon(SB), NOSPLIT, $0-8
+	MOVD p+0(FP), R0
+	MOVD 0(R0), R1
+	MOVD $constants_vec<>(SB), R3
+	MOVD $0, R2
+	MOVD 8(R0), R4
+	FMOVS 88(R0), F0
+	VDUP V0.S[0], V0.S4
+	MOVD 16(R0), R5
+	FMOVS 96(R0), F1
+	VDUP V1.S[0], V1.S4
+	MOVD 24(R0), R6
+	MOVD 56(R0), R7
+	SUBS $16, R1
+	BLT few
+
+abreast:
+	FMOVQ 0(R4), F2
+	FMOVQ 16(R4), F3
+	FMOVQ 32(R4), F4
+	FMOVQ 48(R4), F5
+	VADD V0.S4, V2.S4, V2.S4
+	VADD V0.S4, V3.S4, V3.S4
+	VADD V0.S4, V4.S4, V4.S4
+	VADD V0.S4, V5.S4, V5.S4
+	WORD $0x4e21d842 // scvtf v2.4s, v2.4s
+	WORD $0x4e21d863 // scvtf v3.4s, v3.4s
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
+	FMOVQ 0(R5), F6
+	FMOVQ 16(R5), F7
+	FMOVQ 32(R5), F8
+	FMOVQ 48(R5), F9
+	WORD $0x6e26dc46 // fmul v6.4s, v2.4s, v6.4s
+	WORD $0x6e27dc67 // fmul v7.4s, v3.4s, v7.4s
+	WORD $0x6e28dc88 // fmul v8.4s, v4.4s, v8.4s
+	WORD $0x6e29dca9 // fmul v9.4s, v5.4s, v9.4s
+	FMOVQ 0(R6), F5
+	FMOVQ 16(R6), F4
+	FMOVQ 32(R6), F3
+	FMOVQ 48(R6), F2
+	VFMLA V1.S4, V6.S4, V5.S4
+	VFMLA V1.S4, V7.S4, V4.S4
+	VFMLA V1.S4, V8.S4, V3.S4
+	VFMLA V1.S4, V9.S4, V2.S4
+	FMOVQ F5, 0(R7)
+	FMOVQ F4, 16(R7)
+	FMOVQ F3, 32(R7)
+	FMOVQ F2, 48(R7)
+	ADD $64, R4
+	ADD $64, R5
+	ADD $64, R6
+	ADD $64, R7
+	ADD $16, R2
+	SUBS $16, R1
+	BGE abreast
+
+few:
+	ADD $16, R1
+	SUBS $4, R1
+	BLT rest
+
+four:
+	FMOVQ 0(R4), F2
+	VADD V0.S4, V2.S4, V2.S4
+	WORD $0x4e21d842 // scvtf v2.4s, v2.4s
+	FMOVQ 0(R5), F3
+	WORD $0x6e23dc43 // fmul v3.4s, v2.4s, v3.4s
+	FMOVQ 0(R6), F2
+	VFMLA V1.S4, V3.S4, V2.S4
+	FMOVQ F2, 0(R7)
+	ADD $16, R4
+	ADD $16, R5
+	ADD $16, R6
+	ADD $16, R7
+	ADD $4, R2
+	SUBS $4, R1
+	BGE four
+
+rest:
+	ADDS $4, R1
+	BEQ done
+
+one:
+	FMOVS 0(R4), F2
+	VADD V0.S4, V2.S4, V2.S4
+	WORD $0x4e21d842 // scvtf v2.4s, v2.4s
+	FMOVS 0(R5), F3
+	WORD $0x6e23dc43 // fmul v3.4s, v2.4s, v3.4s
+	FMOVS 0(R6), F2
+	VFMLA V1.S4, V3.S4, V2.S4
+	FMOVS F2, 0(R7)
+	ADD $4, R4
+	ADD $4, R5
+	ADD $4, R6
+	ADD $4, R7
+	ADD $1, R2
+	SUBS $1, R1
+	BNE one
+
+done:
+	RET
+
+// func vecQuantizeSums_neon(p *vector)
+TEXT ·vecQuantizeSums_neon(SB), NOSPLIT, $0-8
+	MOVD p+0(FP), R0
+	MOVD 0(R0), R1
+	MOVD $constants_vec<>(SB), R3
+	MOVD $0, R2
+	MOVD 8(R0), R4
+	FMOVS 88(R0), F0
+	VDUP V0.S[0], V0.S4
+	MOVD 16(R0), R5
+	FMOVS 96(R0), F1
+	VDUP V1.S[0], V1.S4
+	MOVD 24(R0), R6
+	FMOVS 104(R0), F2
+	VDUP V2.S[0], V2.S4
+	MOVD 56(R0), R7
+	ADD $160, R0, R8
+	SUBS $16, R1
+	BLT few
+	FMOVQ 0(R8), F3
+	FMOVQ 16(R8), F4
+	FMOVQ 32(R8), F5
+	FMOVQ 48(R8), F6
+
+abreast:
+	FMOVQ 0(R4), F7
+	FMOVQ 16(R4), F8
+	FMOVQ 32(R4), F9
+	FMOVQ 48(R4), F10
+	VADD V0.S4, V7.S4, V7.S4
+	VADD V0.S4, V8.S4, V8.S4
+	VADD V0.S4, V9.S4, V9.S4
+	VADD V0.S4, V10.S4, V10.S4
+	WORD $0x4e21d8e7 // scvtf v7.4s, v7.4s
+	WORD $0x4e21d908 // scvtf v8.4s, v8.4s
+	WORD $0x4e21d929 // scvtf v9.4s, v9.4s
+	WORD $0x4e21d94a // scvtf v10.4s, v10.4s
+	FMOVQ 0(R5), F11
+	FMOVQ 16(R5), F12
+	FMOVQ 32(R5), F13
+	FMOVQ 48(R5), F14
+	WORD $0x6e2bdceb // fmul v11.4s, v7.4s, v11.4s
+	WORD $0x6e2cdd0c // fmul v12.4s, v8.4s, v12.4s
+	WORD $0x6e2ddd2d // fmul v13.4s, v9.4s, v13.4s
+	WORD $0x6e2edd4e // fmul v14.4s, v10.4s, v14.4s
+	WORD $0x6e21dd6b // fmul v11.4s, v11.4s, v1.4s
+	WORD $0x6e21dd8c // fmul v12.4s, v12.4s, v1.4s
+	WORD $0x6e21ddad // fmul v13.4s, v13.4s, v1.4s
+	WORD $0x6e21ddce // fmul v14.4s, v14.4s, v1.4s
+	FMOVQ 496(R3), F10
+	VAND V10.B16, V11.B16, V9.B16
+	VAND V10.B16, V12.B16, V8.B16
+	VAND V10.B16, V13.B16, V7.B16
+	VAND V10.B16, V14.B16, V15.B16
+	FMOVQ 0(R6), F10
+	FMOVQ 16(R6), F16
+	FMOVQ 32(R6), F17
+	FMOVQ 48(R6), F18
+	WORD $0x6e22dd6b // fmul v11.4s, v11.4s, v2.4s
+	WORD $0x6e22dd8c // fmul v12.4s, v12.4s, v2.4s
+	WORD $0x6e22ddad // fmul v13.4s, v13.4s, v2.4s
+	WORD $0x6e22ddce // fmul v14.4s, v14.4s, v2.4s
+	MOVD $constants_vec<>(SB), R9
+	FMOVQ 752(R9), F21
+	FMOVQ 528(R9), F22
+	WORD $0x6eabeeb3 // facgt v19.4s, v21.4s, v11.4s
+	WORD $0x4e21a974 // fcvtns v20.4s, v11.4s
+	VBIF V19.B16, V22.B16, V20.B16
+	MOVD $constants_vec<>(SB), R9
+	FMOVQ 752(R9), F21
+	FMOVQ 528(R9), F19
+	WORD $0x6eaceeab // facgt v11.4s, v21.4s, v12.4s
+	WORD $0x4e21a996 // fcvtns v22.4s, v12.4s
+	VBIF V11.B16, V19.B16, V22.B16
+	MOVD $constants_vec<>(SB), R9
+	FMOVQ 752(R9), F21
+	FMOVQ 528(R9), F11
+	WORD $0x6eadeeac // facgt v12.4s, v21.4s, v13.4s
+	WORD $0x4e21a9b3 // fcvtns v19.4s, v13.4s
+	VBIF V12.B16, V11.B16, V19.B16
+	MOVD $constants_vec<>(SB), R9
+	FMOVQ 752(R9), F21
+	FMOVQ 528(R9), F12
+	WORD $0x6eaeeead // facgt v13.4s, v21.4s, v14.4s
+	WORD $0x4e21a9cb // fcvtns v11.4s, v14.4s
+	VBIF V13.B16, V12.B16, V11.B16
+	VADD V20.S4, V10.S4, V20.S4
+	VADD V22.S4, V16.S4, V22.S4
+	VADD V19.S4, V17.S4, V19.S4
+	VADD V11.S4, V18.S4, V11.S4
+	FMOVQ F20, 0(R7)
+	WORD $0x4ea96463 // smax v3.4s, v3.4s, v9.4s
+	FMOVQ F22, 16(R7)
+	WORD $0x4ea86484 // smax v4.4s, v4.4s, v8.4s
+	FMOVQ F19, 32(R7)
+	WORD $0x4ea764a5 // smax v5.4s, v5.4s, v7.4s
+	FMOVQ F11, 48(R7)
+	WORD $0x4eaf64c6 // smax v6.4s, v6.4s, v15.4s
+	ADD $64, R4
+	ADD $64, R5
+	ADD $64, R6
+	ADD $64, R7
+	ADD $16, R2
+	SUBS $16, R1
+	BGE abreast
+	FMOVQ F3, 0(R8)
+	FMOVQ F4, 16(R8)
+	FMOVQ F5, 32(R8)
+	FMOVQ F6, 48(R8)
+
+few:
+	ADD $16, R1
+	SUBS $4, R1
+	BLT rest
+
+four:
+	FMOVQ 0(R4), F6
+	VADD V0.S4, V6.S4, V6.S4
+	WORD $0x4e21d8c6 // scvtf v6.4s, v6.4s
+	FMOVQ 0(R5), F5
+	WORD $0x6e25dcc5 // fmul v5.4s, v6.4s, v5.4s
+	WORD $0x6e21dca5 // fmul v5.4s, v5.4s, v1.4s
+	FMOVQ 496(R3), F6
+	VAND V6.B16, V5.B16, V4.B16
+	FMOVQ 0(R6), F6
+	WORD $0x6e22dca5 // fmul v5.4s, v5.4s, v2.4s
+	MOVD $constants_vec<>(SB), R9
+	FMOVQ 752(R9), F15
+	FMOVQ 528(R9), F19
+	WORD $0x6ea5ede3 // facgt v3.4s, v15.4s, v5.4s
+	WORD $0x4e21a8ab // fcvtns v11.4s, v5.4s
+	VBIF V3.B16, V19.B16, V11.B16
+	VADD V11.S4, V6.S4, V11.S4
+	FMOVQ F11, 0(R7)
+	FMOVQ 0(R8), F6
+	WORD $0x4ea464c6 // smax v6.4s, v6.4s, v4.4s
+	FMOVQ F6, 0(R8)
+	ADD $16, R4
+	ADD $16, R5
+	ADD $16, R6
+	ADD $16, R7
+	ADD $4, R2
+	ADD $16, R8
+	SUBS $4, R1
+	BGE four
+
+rest:
+	ADDS $4, R1
+	BEQ done
+
+one:
+	FMOVS 0(R4), F11
+	VADD V0.S4, V11.S4, V11.S4
+	WORD $0x4e21d96b // scvtf v11.4s, v11.4s
+	FMOVS 0(R5), F4
+	WORD $0x6e24dd64 // fmul v4.4s, v11.4s, v4.4s
+	WORD $0x6e21dc84 // fmul v4.4s, v4.4s, v1.4s
+	FMOVQ 496(R3), F11
+	VAND V11.B16, V4.B16, V6.B16
+	FMOVS 0(R6), F11
+	WORD $0x6e22dc84 // fmul v4.4s, v4.4s, v2.4s
+	MOVD $constants_vec<>(SB), R9
+	FMOVQ 752(R9), F15
+	FMOVQ 528(R9), F3
+	WORD $0x6ea4ede5 // facgt v5.4s, v15.4s, v4.4s
+	WORD $0x4e21a893 // fcvtns v19.4s, v4.4s
+	VBIF V5.B16, V3.B16, V19.B16
+	VADD V19.S4, V11.S4, V19.S4
+	FMOVS F19, 0(R7)
+	FMOVS 0(R8), F11
+	WORD $0x4ea6656b // smax v11.4s, v11.4s, v6.4s
+	FMOVS F11, 0(R8)
+	ADD $4, R4
+	ADD $4, R5
+	ADD $4, R6
+	ADD $4, R7
+	ADD $1, R2
+	ADD $4, R8
+	SUBS $1, R1
+	BNE one
+
+done:
+	RET
+
 DATA constants_vec<>+0(SB)/8, $0x42b2000042b20000
 DATA constants_vec<>+8(SB)/8, $0x42b2000042b20000
 DATA constants_vec<>+16(SB)/8, $0xc2d00000c2d00000
@@ -16576,4 +17982,10 @@ DATA constants_vec<>+944(SB)/8, $0x3e8000003e800000
 DATA constants_vec<>+952(SB)/8, $0x3e8000003e800000
 DATA constants_vec<>+960(SB)/8, $0xffff0000ffff0000
 DATA constants_vec<>+968(SB)/8, $0xffff0000ffff0000
-GLOBL constants_vec<>(SB), RODATA|NOPTR, $976
+DATA constants_vec<>+976(SB)/8, $0x4b4000804b400080
+DATA constants_vec<>+984(SB)/8, $0x4b4000804b400080
+DATA constants_vec<>+992(SB)/8, $0x8b4000008b400000
+DATA constants_vec<>+1000(SB)/8, $0x8b4000008b400000
+DATA constants_vec<>+1008(SB)/8, $0x2d0002002d000200
+DATA constants_vec<>+1016(SB)/8, $0x2d0002002d000200
+GLOBL constants_vec<>(SB), RODATA|NOPTR, $1024

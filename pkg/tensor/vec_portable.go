@@ -3033,6 +3033,280 @@ func vecPop16(v *vector) {
 	}
 }
 
+// vecTopOfA is part 0 is the greatest |x| + |y| and |z| + |u|.
+func vecTopOfA(v *vector) {
+	x := unsafe.Slice((*float32)(v.x), v.n)
+	y := unsafe.Slice((*float32)(v.y), v.n)
+	z := unsafe.Slice((*float32)(v.z), v.n)
+	u := unsafe.Slice((*float32)(v.u), v.n)
+	part0 := &v.part0
+	for i := range v.n {
+		v0 := x[i]
+		v1 := y[i]
+		v2 := z[i]
+		v3 := u[i]
+		v4 := math.Float32bits(v0)
+		v6 := v4 & 0x7fffffff
+		v7 := math.Float32frombits(v6)
+		v8 := math.Float32bits(v1)
+		v9 := v8 & 0x7fffffff
+		v10 := math.Float32frombits(v9)
+		v11 := v7 + v10
+		v12 := math.Float32bits(v2)
+		v13 := v12 & 0x7fffffff
+		v14 := math.Float32frombits(v13)
+		v15 := math.Float32bits(v3)
+		v16 := v15 & 0x7fffffff
+		v17 := math.Float32frombits(v16)
+		v18 := v14 + v17
+		v20 := max32(v11, v18)
+		v21 := fma32(v11, 0, v20)
+		v22 := math.Float32bits(v21)
+		v23 := v22 & 0x7fffffff
+		v24 := math.Float32frombits(v23)
+		v25 := math.Float32bits(v24)
+		part0[i%16] = math.Float32frombits(uint32(max(int32(math.Float32bits(part0[i%16])), int32(v25))))
+	}
+}
+
+// vecTopOfB is part 0 is the greatest |x|.
+func vecTopOfB(v *vector) {
+	x := unsafe.Slice((*float32)(v.x), v.n)
+	part0 := &v.part0
+	for i := range v.n {
+		v0 := x[i]
+		v1 := math.Float32bits(v0)
+		v3 := v1 & 0x7fffffff
+		v4 := math.Float32frombits(v3)
+		v5 := math.Float32bits(v4)
+		part0[i%16] = math.Float32frombits(uint32(max(int32(math.Float32bits(part0[i%16])), int32(v5))))
+	}
+}
+
+// vecTopsOfA is p = max(p, |s0*x| + |s1*y|, |s2*z| + |s3*u|).
+func vecTopsOfA(v *vector) {
+	x := unsafe.Slice((*float32)(v.x), v.n)
+	s0 := math.Float32frombits(uint32(v.s0))
+	y := unsafe.Slice((*float32)(v.y), v.n)
+	s1 := math.Float32frombits(uint32(v.s1))
+	z := unsafe.Slice((*float32)(v.z), v.n)
+	s2 := math.Float32frombits(uint32(v.s2))
+	u := unsafe.Slice((*float32)(v.u), v.n)
+	s3 := math.Float32frombits(uint32(v.s3))
+	p := unsafe.Slice((*float32)(v.p), v.n)
+	for i := range v.n {
+		v0 := x[i]
+		v2 := float32(v0 * s0)
+		v3 := y[i]
+		v5 := float32(v3 * s1)
+		v6 := z[i]
+		v8 := float32(v6 * s2)
+		v9 := u[i]
+		v11 := float32(v9 * s3)
+		v12 := math.Float32bits(v2)
+		v14 := v12 & 0x7fffffff
+		v15 := math.Float32frombits(v14)
+		v16 := math.Float32bits(v5)
+		v17 := v16 & 0x7fffffff
+		v18 := math.Float32frombits(v17)
+		v19 := v15 + v18
+		v20 := math.Float32bits(v8)
+		v21 := v20 & 0x7fffffff
+		v22 := math.Float32frombits(v21)
+		v23 := math.Float32bits(v11)
+		v24 := v23 & 0x7fffffff
+		v25 := math.Float32frombits(v24)
+		v26 := v22 + v25
+		v27 := max32(v19, v26)
+		v28 := p[i]
+		v29 := max32(v27, v28)
+		p[i] = v29
+	}
+}
+
+// vecTopsOfB is p = max(p, |s0*x|, |s1*y|, |s2*z|, |s3*u|).
+func vecTopsOfB(v *vector) {
+	x := unsafe.Slice((*float32)(v.x), v.n)
+	s0 := math.Float32frombits(uint32(v.s0))
+	y := unsafe.Slice((*float32)(v.y), v.n)
+	s1 := math.Float32frombits(uint32(v.s1))
+	z := unsafe.Slice((*float32)(v.z), v.n)
+	s2 := math.Float32frombits(uint32(v.s2))
+	u := unsafe.Slice((*float32)(v.u), v.n)
+	s3 := math.Float32frombits(uint32(v.s3))
+	p := unsafe.Slice((*float32)(v.p), v.n)
+	for i := range v.n {
+		v0 := x[i]
+		v2 := float32(v0 * s0)
+		v3 := y[i]
+		v5 := float32(v3 * s1)
+		v6 := z[i]
+		v8 := float32(v6 * s2)
+		v9 := u[i]
+		v11 := float32(v9 * s3)
+		v12 := math.Float32bits(v2)
+		v14 := v12 & 0x7fffffff
+		v15 := math.Float32frombits(v14)
+		v16 := math.Float32bits(v5)
+		v17 := v16 & 0x7fffffff
+		v18 := math.Float32frombits(v17)
+		v19 := max32(v15, v18)
+		v20 := math.Float32bits(v8)
+		v21 := v20 & 0x7fffffff
+		v22 := math.Float32frombits(v21)
+		v23 := math.Float32bits(v11)
+		v24 := v23 & 0x7fffffff
+		v25 := math.Float32frombits(v24)
+		v26 := max32(v22, v25)
+		v27 := max32(v19, v26)
+		v28 := p[i]
+		v29 := max32(v27, v28)
+		p[i] = v29
+	}
+}
+
+// vecBytesOfRow is p = the bytes of round(s0*x) … round(s0*u), each plus 128, xor s4; part 0 is their sum.
+func vecBytesOfRow(v *vector) {
+	x := unsafe.Slice((*float32)(v.x), v.n)
+	y := unsafe.Slice((*float32)(v.y), v.n)
+	z := unsafe.Slice((*float32)(v.z), v.n)
+	u := unsafe.Slice((*float32)(v.u), v.n)
+	s0 := math.Float32frombits(uint32(v.s0))
+	w4 := uint32(v.s4)
+	p := unsafe.Slice((*uint32)(v.p), v.n)
+	part0 := &v.part0
+	for i := range v.n {
+		v0 := x[i]
+		v1 := y[i]
+		v2 := z[i]
+		v3 := u[i]
+		v6 := fma32(v0, s0, 1.258304e+07)
+		v7 := math.Float32bits(v6)
+		v8 := fma32(v1, s0, 1.258304e+07)
+		v9 := math.Float32bits(v8)
+		v10 := v9 << 8
+		v11 := v7 + v10
+		v12 := v7 + v9
+		v13 := fma32(v2, s0, 1.258304e+07)
+		v14 := math.Float32bits(v13)
+		v15 := v14 << 16
+		v16 := v11 + v15
+		v17 := v12 + v14
+		v18 := fma32(v3, s0, 1.258304e+07)
+		v19 := math.Float32bits(v18)
+		v20 := v19 << 24
+		v21 := v16 + v20
+		v22 := v17 + v19
+		v24 := v21 - 0x8b400000
+		v26 := v24 ^ w4
+		v28 := v22 - 0x2d000200
+		v29 := float32(int32(v28))
+		p[i] = v26
+		part0[i%16] += v29
+	}
+}
+
+// vecBytesOfColumns is p = the bytes of round(s0*x*a) … round(s3*u*a), each plus 128, xor s4; q += their sum.
+func vecBytesOfColumns(v *vector) {
+	x := unsafe.Slice((*float32)(v.x), v.n)
+	s0 := math.Float32frombits(uint32(v.s0))
+	y := unsafe.Slice((*float32)(v.y), v.n)
+	s1 := math.Float32frombits(uint32(v.s1))
+	z := unsafe.Slice((*float32)(v.z), v.n)
+	s2 := math.Float32frombits(uint32(v.s2))
+	u := unsafe.Slice((*float32)(v.u), v.n)
+	s3 := math.Float32frombits(uint32(v.s3))
+	a := unsafe.Slice((*float32)(v.a), v.n)
+	w4 := uint32(v.s4)
+	q := unsafe.Slice((*uint32)(v.q), v.n)
+	p := unsafe.Slice((*uint32)(v.p), v.n)
+	for i := range v.n {
+		v0 := x[i]
+		v2 := float32(v0 * s0)
+		v3 := y[i]
+		v5 := float32(v3 * s1)
+		v6 := z[i]
+		v8 := float32(v6 * s2)
+		v9 := u[i]
+		v11 := float32(v9 * s3)
+		v12 := a[i]
+		v14 := fma32(v2, v12, 1.258304e+07)
+		v15 := math.Float32bits(v14)
+		v16 := fma32(v5, v12, 1.258304e+07)
+		v17 := math.Float32bits(v16)
+		v18 := v17 << 8
+		v19 := v15 + v18
+		v20 := v15 + v17
+		v21 := fma32(v8, v12, 1.258304e+07)
+		v22 := math.Float32bits(v21)
+		v23 := v22 << 16
+		v24 := v19 + v23
+		v25 := v20 + v22
+		v26 := fma32(v11, v12, 1.258304e+07)
+		v27 := math.Float32bits(v26)
+		v28 := v27 << 24
+		v29 := v24 + v28
+		v30 := v25 + v27
+		v32 := v29 - 0x8b400000
+		v34 := v32 ^ w4
+		v36 := v30 - 0x2d000200
+		v37 := q[i]
+		v38 := v37 + v36
+		p[i] = v34
+		q[i] = v38
+	}
+}
+
+// vecScaleSums is p = float32(x + s0)*y * s1 + z of integers x and s0.
+func vecScaleSums(v *vector) {
+	x := unsafe.Slice((*uint32)(v.x), v.n)
+	w0 := uint32(v.s0)
+	y := unsafe.Slice((*float32)(v.y), v.n)
+	s1 := math.Float32frombits(uint32(v.s1))
+	z := unsafe.Slice((*float32)(v.z), v.n)
+	p := unsafe.Slice((*float32)(v.p), v.n)
+	for i := range v.n {
+		v0 := x[i]
+		v2 := v0 + w0
+		v3 := float32(int32(v2))
+		v4 := y[i]
+		v5 := float32(v3 * v4)
+		v7 := z[i]
+		v8 := fma32(v5, s1, v7)
+		p[i] = v8
+	}
+}
+
+// vecQuantizeSums is p = z + round(g*s2) in integers, where g = float32(x + s0)*y * s1; part 0 is the greatest |g|.
+func vecQuantizeSums(v *vector) {
+	x := unsafe.Slice((*uint32)(v.x), v.n)
+	w0 := uint32(v.s0)
+	y := unsafe.Slice((*float32)(v.y), v.n)
+	s1 := math.Float32frombits(uint32(v.s1))
+	z := unsafe.Slice((*uint32)(v.z), v.n)
+	s2 := math.Float32frombits(uint32(v.s2))
+	p := unsafe.Slice((*uint32)(v.p), v.n)
+	part0 := &v.part0
+	for i := range v.n {
+		v0 := x[i]
+		v2 := v0 + w0
+		v3 := float32(int32(v2))
+		v4 := y[i]
+		v5 := float32(v3 * v4)
+		v7 := float32(v5 * s1)
+		v8 := math.Float32bits(v7)
+		v10 := v8 & 0x7fffffff
+		v11 := math.Float32frombits(v10)
+		v12 := math.Float32bits(v11)
+		v13 := z[i]
+		v15 := float32(v7 * s2)
+		v16 := uint32(roundInt(v15))
+		v17 := v13 + v16
+		p[i] = v17
+		part0[i%16] = math.Float32frombits(uint32(max(int32(math.Float32bits(part0[i%16])), int32(v12))))
+	}
+}
+
 // exp32 is p = exp(x).
 func exp32(v0 float32) float32 {
 	v3 := min32(89, v0)
@@ -3307,6 +3581,14 @@ type vectors struct {
 	opPop8            func(v *vector) // p = the low 8 bits of x with their sign, q = (x - p)>>8
 	opPush16          func(v *vector) // p = x<<16 + y in integers
 	opPop16           func(v *vector) // p = the low 16 bits of x with their sign, q = (x - p)>>16
+	opTopOfA          func(v *vector) // part 0 is the greatest |x| + |y| and |z| + |u|
+	opTopOfB          func(v *vector) // part 0 is the greatest |x|
+	opTopsOfA         func(v *vector) // p = max(p, |s0*x| + |s1*y|, |s2*z| + |s3*u|)
+	opTopsOfB         func(v *vector) // p = max(p, |s0*x|, |s1*y|, |s2*z|, |s3*u|)
+	opBytesOfRow      func(v *vector) // p = the bytes of round(s0*x) … round(s0*u), each plus 128, xor s4; part 0 is their sum
+	opBytesOfColumns  func(v *vector) // p = the bytes of round(s0*x*a) … round(s3*u*a), each plus 128, xor s4; q += their sum
+	opScaleSums       func(v *vector) // p = float32(x + s0)*y * s1 + z of integers x and s0
+	opQuantizeSums    func(v *vector) // p = z + round(g*s2) in integers, where g = float32(x + s0)*y * s1; part 0 is the greatest |g|
 }
 
 // vectors_portable lists the kernels.
@@ -3413,5 +3695,13 @@ func vectors_portable() vectors {
 		opPop8:            vecPop8,
 		opPush16:          vecPush16,
 		opPop16:           vecPop16,
+		opTopOfA:          vecTopOfA,
+		opTopOfB:          vecTopOfB,
+		opTopsOfA:         vecTopsOfA,
+		opTopsOfB:         vecTopsOfB,
+		opBytesOfRow:      vecBytesOfRow,
+		opBytesOfColumns:  vecBytesOfColumns,
+		opScaleSums:       vecScaleSums,
+		opQuantizeSums:    vecQuantizeSums,
 	}
 }

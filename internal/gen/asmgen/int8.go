@@ -12,9 +12,14 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/gen/asmgen/neon"
 )
 
-// int8Products writes the kernels of int8 products. int8_kernels.go of package tensor defines them.
+// int8Products writes the kernels of int8 and mixed products. int8_kernels.go and mixed_kernels.go of
+// package tensor define them.
 func int8Products(dir string) error {
 	fields, err := structFields(filepath.Join(dir, "int8_kernels.go"))
+	if err != nil {
+		return err
+	}
+	mixed, err := structFields(filepath.Join(dir, "mixed_kernels.go"))
 	if err != nil {
 		return err
 	}
@@ -29,7 +34,7 @@ func int8Products(dir string) error {
 		text := ""
 		for _, vnni := range []bool{false, true} {
 			g.quantize(rows, vnni)
-			text += g.multiplyKernels(tile, vnni)
+			text += g.multiplyKernels(tile, vnni) + g.mixedKernel(mixed["mixedTile"], vnni)
 		}
 		if err := write(g.Context, filepath.Join(dir, "int8_"+s.name+"_amd64"), text); err != nil {
 			return err

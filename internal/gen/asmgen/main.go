@@ -27,6 +27,7 @@
 //	stream.go      how both read B: as float32 or bfloat16, with prefetching
 //	narrow*.go     products of few columns and a B that is stored transposed
 //	int8*.go       int8 products, with their rotation and quantization
+//	mixed*.go      mixed products: their integer sums, and their quantization as expressions
 //	ops.go         the list of element by element kernels, as expressions
 //	planes.go      those of batch normalization; pixels.go has them for channels-last images
 //	mathfn.go      exp, log, tanh, …, as expressions

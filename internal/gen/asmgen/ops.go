@@ -20,6 +20,7 @@ func programs() []*prog {
 	pairs(def)
 	cells(def)
 	few(def)
+	mixed(def)
 	return all
 }
 

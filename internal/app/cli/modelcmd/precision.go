@@ -27,10 +27,15 @@ func (u *modelUse) inheritPrecision(f *model.File) {
 	if u.job.Path == "" || u.precision == model.Float32 {
 		return
 	}
-	if trained, err := f.Job(u.job.Reader, nil); err != nil || !trained.Net.Int8 { // old files have no job
+	trained, err := f.Job(u.job.Reader, nil)
+	if err != nil || !trained.Net.Int8 && !trained.Net.Mixed { // old files have no job
 		return
 	}
+	name := model.Int8
+	if trained.Net.Mixed {
+		name = "mixed"
+	}
 	if given, _, err := u.job.Decode(); err == nil && !given.Has("precision") { // spec reports the error
-		u.job.Overrides = append(slices.Clip(u.job.Overrides), "precision="+model.Int8)
+		u.job.Overrides = append(slices.Clip(u.job.Overrides), "precision="+name)
 	}
 }

@@ -33,12 +33,15 @@ func (p *Plan) inInt8(n *Node) bool {
 	return len(n.ParamIndices) > 0 && p.Params[n.ParamIndices[0]].Int8
 }
 
-// checkInt8 refuses a precision that would have no effect.
+// checkInt8 refuses int8 if it would have no effect. Mixed precision only warns, because its effect depends on the batch.
 func (p *Plan) checkInt8(errs *schema.Errors) {
 	switch {
-	case !p.Spec.Int8 || p.Int8Weights() > 0:
+	case !p.Spec.Int8 || p.Int8Weights() > 0 || p.MixedWeights() > 0:
+	case p.Spec.Mixed:
+		p.Warnings.Addf("precision", "mixed has no effect: it applies to dense, attention and conv2d layers with at least %d inputs and outputs "+
+			"and %d rows in a step, except for heads and convolutions that are grouped or 3 x 3 with stride 1", minMixedWidth, minMixedRows)
 	case p.Trained == p.Size:
-		errs.Addf("precision", "int8 is for frozen weights, and this job trains all; use mode: lora or mode: frozen for a pretrained model, "+
+		errs.Addf("precision", "int8 is for frozen weights, and this job trains all; use precision: mixed, use mode: lora or mode: frozen for a pretrained model, "+
 			"freeze layers with lr_factor: 0, or remove precision. To apply a trained model in int8, use --precision int8")
 	default:
 		errs.Addf("precision", "int8 is for frozen dense and attention layers with at least %d inputs and outputs, and frozen conv2d layers "+
@@ -59,7 +62,12 @@ func (p *Plan) Int8Weights() (n int) {
 // WithInt8 returns the plan with another precision: see markInt8.
 func (p *Plan) WithInt8(frozen, trained bool) (*Plan, error) {
 	spec := p.Spec
-	spec.Int8 = frozen
+	spec.Int8, spec.Mixed = frozen, false
+	return p.rebuild(spec, trained)
+}
+
+// rebuild returns the plan of a spec that differs in its precision.
+func (p *Plan) rebuild(spec Spec, trained bool) (*Plan, error) {
 	out, err := build(spec, p.Recipe, p.In, trained) // the layouts of images depend on the precision
 	if err != nil {
 		return nil, err

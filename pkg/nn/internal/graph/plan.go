@@ -126,6 +126,7 @@ type Node struct {
 	Factor        float64 // of the learning rate: the highest of its parameters; 0 is frozen
 	Each          int     // the most rows of its Pass per record
 	Masked        bool    // skips the positions that the mask of the target leaves out
+	Mixed         bool    // in training, its products with its weights are in mixed precision
 	InLoss        bool    // an activation that only a loss reads, and which that contains
 }
 
@@ -195,6 +196,7 @@ func build(spec Spec, recipe Recipe, in record.Input, trainedInInt8 bool) (*Plan
 	}
 	p.fuse()
 	p.markInt8(trainedInInt8)
+	p.markMixed()
 	p.chooseLayouts()
 	p.markGradients()
 	p.findFixed()

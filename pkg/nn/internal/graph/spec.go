@@ -16,11 +16,11 @@ type Spec struct {
 	Groups                    []schema.Group
 	EarlyStop, LocalSteps     *schema.Node
 
-	Seed                         uint64
-	Epochs, StepsPerEpoch, Steps int
-	Lanes, GlobalBatch           int
-	GradientBits                 int
-	Tested, InTurns, Exact, Int8 bool
+	Seed                                uint64
+	Epochs, StepsPerEpoch, Steps        int
+	Lanes, GlobalBatch                  int
+	GradientBits                        int
+	Tested, InTurns, Exact, Int8, Mixed bool
 }
 
 // Recipe is nn.FittedRecipe without the recipe itself.

@@ -41,9 +41,9 @@ func fitAttention(s *Site) Fitted {
 	n := l.steps * l.dim
 	return Fitted{Layer: l, Out: in, Sequence: KeepsLength,
 		Params: []Param{
-			{Name: "in_proj_weight", Shape: []int{3 * l.dim, l.dim}, Init: Init{Kind: "glorot_uniform", FanIn: l.dim, FanOut: 3 * l.dim}, bf16: true},
+			{Name: "in_proj_weight", Shape: []int{3 * l.dim, l.dim}, Init: Init{Kind: "glorot_uniform", FanIn: l.dim, FanOut: 3 * l.dim}, bf16: true, rows: l.steps},
 			{Name: "in_proj_bias", Shape: []int{3 * l.dim}, Init: zeros},
-			{Name: "out_proj.weight", Shape: []int{l.dim, l.dim}, Init: Init{Kind: "uniform_fan_in", FanIn: l.dim, FanOut: l.dim}, bf16: true},
+			{Name: "out_proj.weight", Shape: []int{l.dim, l.dim}, Init: Init{Kind: "uniform_fan_in", FanIn: l.dim, FanOut: l.dim}, bf16: true, rows: l.steps},
 			{Name: "out_proj.bias", Shape: []int{l.dim}, Init: zeros},
 		},
 		Keep:    []int{3 * n, n}, // qkv, heads side by side
@@ -90,11 +90,11 @@ func (l Attention) backward(p *Pass, flags []int32) {
 	dqkv, dheads := p.Scratch()[:3*n], p.Scratch()[3*n:4*n]
 	lanes := p.LanePositions()
 	eng.ColSumLanes(p.Grad(3), dy, d, lanes)
-	eng.GemmLanes(p.Grad(2), dy, p.Keep(1), d, d, lanes)
+	p.gemmLanes(2, dy, p.Keep(1), d, d, lanes)
 	p.gemm(dheads, dy, 2, tensor.Gemm{M: positions, N: d, K: d})
 	l.Inner().run(p, sdpaTensors{x: [4][]float32{p.Keep(0)}, dx: [4][]float32{dqkv}, dy: dheads, flags: flags})
 	eng.ColSumLanes(p.Grad(1), dqkv, 3*d, lanes)
-	eng.GemmLanes(p.Grad(0), dqkv, p.X(0), 3*d, d, lanes)
+	p.gemmLanes(0, dqkv, p.X(0), 3*d, d, lanes)
 	if dx := p.DX(0); dx != nil {
 		p.gemm(dx, dqkv, 0, tensor.Gemm{M: positions, N: d, K: 3 * d})
 	}

@@ -49,8 +49,8 @@ func fitConv2d(s *Site) Fitted {
 		return Fitted{}
 	}
 	f := s.fitConv(c)
-	if f.Layer != nil {
-		f.Params[0].filters = c.SuitsInt8()
+	if f.Layer != nil && c.SuitsInt8() {
+		f.Params[0].filters, f.Params[0].rows = true, c.OutH()*c.OutW()
 	}
 	return f
 }
@@ -118,9 +118,12 @@ func (l Conv) Forward(p *Pass) {
 	if l.bias {
 		bias = p.Param(1)
 	}
-	if w := p.quantized(0); w != nil {
+	switch w := p.quantized(0); {
+	case w != nil:
 		p.Engine().ConvForwardInt8(p.Y(), p.X(0), w, bias, l.at(p), l.act.Act)
-	} else {
+	case p.v.Mixed:
+		p.Engine().ConvForwardMixed(p.Y(), p.X(0), p.Param(0), bias, l.at(p), l.act.Act)
+	default:
 		p.Engine().ConvForward(p.Y(), p.X(0), p.Param(0), bias, l.at(p), l.act.Act)
 	}
 }
@@ -139,6 +142,8 @@ func (l Conv) Backward(p *Pass) {
 	case dx == nil:
 	case w != nil:
 		p.Engine().ConvBackwardInputInt8(dx, dy, w, c)
+	case p.v.Mixed:
+		p.Engine().ConvBackwardInputMixed(dx, dy, p.Param(0), c)
 	default:
 		p.Engine().ConvBackwardInput(dx, dy, p.Param(0), c)
 	}
@@ -146,7 +151,11 @@ func (l Conv) Backward(p *Pass) {
 
 // BackwardWeights implements Postponer.
 func (l Conv) BackwardWeights(p *Pass) {
-	p.Engine().ConvBackwardWeightLanes(p.Grad(0), p.X(0), p.DY(), l.at(p), p.LaneRows(1))
+	if p.v.Mixed {
+		p.Engine().ConvBackwardWeightLanesMixed(p.Grad(0), p.X(0), p.DY(), l.at(p), p.LaneRows(1))
+	} else {
+		p.Engine().ConvBackwardWeightLanes(p.Grad(0), p.X(0), p.DY(), l.at(p), p.LaneRows(1))
+	}
 }
 
 // RelativeCost returns the cost of a multiply-add, compared with one of a dense layer.

@@ -50,7 +50,7 @@ func fitDense(s *Site) Fitted {
 		d.Out = s.inferUnits(d.Each)
 	}
 	w := Init{Kind: s.Text("init"), FanIn: d.In, FanOut: d.Out}
-	params := []Param{{Name: "weight", Shape: []int{d.Out, d.In}, Init: w, bf16: true}}
+	params := []Param{{Name: "weight", Shape: []int{d.Out, d.In}, Init: w, bf16: true, rows: d.Each}}
 	if d.Bias {
 		params = append(params, Param{Name: "bias", Shape: []int{d.Out}, Init: biasInit(w)})
 	}
@@ -98,7 +98,7 @@ func (d Dense) Backward(p *Pass) {
 	if d.Bias {
 		p.Engine().ColSumLanes(p.Grad(1), dy, d.Out, rows)
 	}
-	p.Engine().GemmLanes(p.Grad(0), dy, p.X(0), d.Out, d.In, rows)
+	p.gemmLanes(0, dy, p.X(0), d.Out, d.In, rows)
 	if dx := p.DX(0); dx != nil {
 		d.ProjectBack(p, dx, dy, p.Rows()*d.Each)
 	}

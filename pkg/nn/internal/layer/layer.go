@@ -85,6 +85,7 @@ type Param struct {
 	lookup bool // it uses only Pass.gather
 	// The layer can read the filters (OutC, InC, KH, KW) as an int8 matrix (OutC, KH*KW*InC).
 	filters bool
+	rows    int // per record that the layer multiplies by the matrix, if it can do that in mixed precision
 }
 
 // Buffer is a tensor of a network that has no gradient.
@@ -209,3 +210,7 @@ func Multiplies(p Param) bool { return p.bf16 && !p.lookup }
 
 // ReadsInt8Filters reports whether the layer of a parameter is a convolution that can read it as int8.
 func ReadsInt8Filters(p Param) bool { return p.filters }
+
+// MixedRows returns the number of rows per record that the layer of a parameter multiplies by it, or 0 if the
+// layer cannot do that in mixed precision.
+func MixedRows(p Param) int { return p.rows }

@@ -96,15 +96,27 @@ func (p *Pass) Param(j int) []float32 { return p.v.Values[p.v.Node.Params[j]] }
 func (p *Pass) quantized(j int) *tensor.Int8Matrix { return p.v.Int8[p.v.Node.Params[j]] }
 
 // gemm is Engine.Gemm with parameter j as B, which may be stored as bfloat16 or int8, or packed.
+// It is GemmMixed while the layer trains in mixed precision.
 func (p *Pass) gemm(c, a []float32, j int, g tensor.Gemm) {
 	if b := p.quantized(j); b != nil {
 		p.Engine().GemmInt8(c, a, b, g)
 	} else if b := p.v.BF16[p.v.Node.Params[j]]; b != nil {
 		p.Engine().GemmBF16(c, a, b, g)
+	} else if p.v.Mixed {
+		p.Engine().GemmMixed(c, a, p.Param(j), g)
 	} else if b := p.v.Packed[p.v.Node.Params[j]]; g.TransB && b.Serves(p.Engine()) {
 		p.Engine().GemmPacked(c, a, b, g)
 	} else {
 		p.Engine().Gemm(c, a, p.Param(j), g)
+	}
+}
+
+// gemmLanes is Engine.GemmLanes for the gradient of parameter j, in the precision of gemm.
+func (p *Pass) gemmLanes(j int, dy, x []float32, out, in int, rows []int) {
+	if p.v.Mixed {
+		p.Engine().GemmLanesMixed(p.Grad(j), dy, x, out, in, rows)
+	} else {
+		p.Engine().GemmLanes(p.Grad(j), dy, x, out, in, rows)
 	}
 }
 

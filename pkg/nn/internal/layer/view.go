@@ -17,6 +17,7 @@ type View struct {
 	Nth    int   // number of earlier passes of the network in this step
 
 	Training, Draws, Back  bool
+	Mixed                  bool // the products with the weights are in mixed precision
 	MayPostpone, Postponed bool // see Postponer
 
 	Y, DY   []float32

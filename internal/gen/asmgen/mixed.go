@@ -1,0 +1,73 @@
+package main
+
+// mixed lists the kernels that quantize the operands of mixed products and scale their sums. x, y, z
+// and u are the four steps of k that become the bytes of a word: see mixedKernel in package tensor.
+func mixed(def define) {
+	def("vecTopOfA", "part 0 is the greatest |x| + |y| and |z| + |u|", func(p *prog) {
+		p.top(p.word(p.sticky(p.pairSums(p.steps(false)))))
+	})
+	def("vecTopOfB", "part 0 is the greatest |x|", func(p *prog) { p.top(p.word(p.abs(p.in(0)))) })
+	def("vecTopsOfA", "p = max(p, |s0*x| + |s1*y|, |s2*z| + |s3*u|)", func(p *prog) {
+		first, second := p.pairSums(p.steps(true))
+		p.out(0, p.max(p.max(first, second), p.into(0)))
+	})
+	def("vecTopsOfB", "p = max(p, |s0*x|, |s1*y|, |s2*z|, |s3*u|)", func(p *prog) {
+		v := p.steps(true)
+		p.out(0, p.max(p.max(p.max(p.abs(v[0]), p.abs(v[1])), p.max(p.abs(v[2]), p.abs(v[3]))), p.into(0)))
+	})
+	def("vecBytesOfRow", "p = the bytes of round(s0*x) … round(s0*u), each plus 128, xor s4; part 0 is their sum", func(p *prog) {
+		word, sum := p.bytes(p.steps(false), p.scalar(0))
+		p.out(0, word)
+		p.sum(p.fromInt(sum))
+	})
+	def("vecBytesOfColumns", "p = the bytes of round(s0*x*a) … round(s3*u*a), each plus 128, xor s4; q += their sum", func(p *prog) {
+		word, sum := p.bytes(p.steps(true), p.in(4))
+		p.out(0, word)
+		p.out(1, p.iadd(p.inWord(outputBase+1), sum))
+	})
+	def("vecScaleSums", "p = float32(x + s0)*y * s1 + z of integers x and s0", func(p *prog) {
+		p.out(0, p.fma(p.scaledSum(), p.scalar(1), p.in(2)))
+	})
+	def("vecQuantizeSums", "p = z + round(g*s2) in integers, where g = float32(x + s0)*y * s1; part 0 is the greatest |g|", func(p *prog) {
+		g := p.mul(p.scaledSum(), p.scalar(1))
+		p.top(p.word(p.abs(g)))
+		p.out(0, p.iadd(p.inWord(2), p.toInt(p.mul(g, p.scalar(2)))))
+	})
+}
+
+// steps returns the first four inputs, with scaled each times its scalar.
+func (p *prog) steps(scaled bool) (v [4]value) {
+	for i := range v {
+		if v[i] = p.in(i); scaled {
+			v[i] = p.mul(v[i], p.scalar(i))
+		}
+	}
+	return v
+}
+
+func (p *prog) pairSums(v [4]value) (first, second value) {
+	return p.add(p.abs(v[0]), p.abs(v[1])), p.add(p.abs(v[2]), p.abs(v[3]))
+}
+
+// sticky returns the greater of two magnitudes, and a positive NaN or Inf if one is not finite.
+func (p *prog) sticky(a, b value) value { return p.abs(p.fma(a, p.f(0), p.max(a, b))) }
+
+// bytes rounds four products to integers between -127 and 127, and returns their word and their sum.
+// Adding 1.5 * 2^23 leaves the rounded number in the low bits of a float32.
+func (p *prog) bytes(v [4]value, factor value) (packed, sum value) {
+	const zero = 0x4b400080 // the bits of 1.5 * 2^23 + 128
+	for i, x := range v {
+		b := p.word(p.fma(x, factor, p.f(3<<22+128)))
+		if i == 0 {
+			packed, sum = b, b
+		} else {
+			packed, sum = p.iadd(packed, p.shl(b, 8*uint32(i))), p.iadd(sum, b)
+		}
+	}
+	const excess = (zero - 128) * 0x01010101 % (1 << 32)
+	return p.add1("xor", word, 0, p.isub(packed, p.bits(excess)), p.scalarWord(4)), p.isub(sum, p.bits(4*zero%(1<<32)))
+}
+
+func (p *prog) scaledSum() value {
+	return p.mul(p.fromInt(p.iadd(p.inWord(0), p.scalarWord(0))), p.in(1))
+}

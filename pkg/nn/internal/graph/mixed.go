@@ -1,0 +1,84 @@
+package graph
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/pkg/nn/internal/layer"
+	"github.com/lockstep-ml/lockstep/pkg/tensor"
+)
+
+// A mixed product quantizes both operands, which pays only if each element is then used often enough.
+const (
+	minMixedWidth = 128 // inputs and outputs of a layer
+	minMixedRows  = 128 // in a step of the whole job, with sequences at their greatest length
+)
+
+// markMixed chooses the nodes that train in mixed precision. That depends on the job alone, not on
+// the lanes of a worker.
+func (p *Plan) markMixed() {
+	if !p.Spec.Mixed {
+		return
+	}
+	for i := range p.Nodes {
+		n := &p.Nodes[i]
+		n.Mixed = slices.ContainsFunc(n.ParamIndices, func(j int) bool { return p.suitsMixed(n, j) })
+	}
+	seen := make([]bool, len(p.Nodes))
+	for _, net := range p.Nets {
+		p.unmarkHead(net.Logits, seen)
+	}
+	for _, h := range p.Heads {
+		p.unmarkHead(h.Logits, seen)
+	}
+}
+
+// suitsMixed reports whether parameter j is a trained matrix that node n multiplies by enough rows.
+func (p *Plan) suitsMixed(n *Node, j int) bool {
+	prm, records := &p.Params[j], cmp.Or(p.Spec.GlobalBatch, 64*p.Spec.Lanes)
+	rows := layer.MixedRows(n.Params[slices.Index(n.ParamIndices, j)])
+	if prm.Factor == 0 || float64(records)*float64(n.Each)*float64(rows) < minMixedRows {
+		return false
+	}
+	out, in := prm.Shape[0], prm.Size()/prm.Shape[0]
+	return min(out, in) >= minMixedWidth && max(out, in) <= tensor.MaxMixedDepth
+}
+
+// unmarkHead keeps the last layers with parameters before value v in float32: nothing averages their error out.
+func (p *Plan) unmarkHead(v int, seen []bool) {
+	i := p.Values[v].Node
+	if i < 0 || seen[i] {
+		return
+	}
+	n := &p.Nodes[i]
+	if seen[i], n.Mixed = true, false; len(n.ParamIndices) == 0 {
+		for _, in := range n.In {
+			p.unmarkHead(in, seen)
+		}
+	}
+}
+
+// mixedWeights returns the number of elements that node n multiplies by in mixed precision.
+func (p *Plan) mixedWeights(n *Node) (size int) {
+	for _, j := range n.ParamIndices {
+		if n.Mixed && p.Params[j].Node == n.Number && p.suitsMixed(n, j) {
+			size += p.Params[j].Size()
+		}
+	}
+	return size
+}
+
+// MixedWeights is that of nn.Plan.
+func (p *Plan) MixedWeights() (size int) {
+	for i := range p.Nodes {
+		size += p.mixedWeights(&p.Nodes[i])
+	}
+	return size
+}
+
+// WithMixed is that of nn.Plan.
+func (p *Plan) WithMixed() (*Plan, error) {
+	spec := p.Spec
+	spec.Int8, spec.Mixed = true, true
+	return p.rebuild(spec, false)
+}

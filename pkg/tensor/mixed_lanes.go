@@ -1,0 +1,180 @@
+package tensor
+
+import "math"
+
+// mixedRun is the greatest number of rows that share the scale of a column.
+const mixedRun = 1024
+
+// GemmLanesMixed does what GemmLanes does, but quantizes a and b to int8 first, lane by lane: see the
+// package comment. The engine keeps 1 KiB for each column of a and b. It also keeps the float32 gradient of
+// a lane if that has more than 1,024 rows, or is rounded.
+func (e *Engine) GemmLanesMixed(dst *Grad, a, b []float32, m, n int, rows []int) {
+	const op = "GemmLanesMixed"
+	last := laneRows(op, rows)
+	if dst.none() {
+		return
+	}
+	need(op, "a", len(a), volume(op, last, m))
+	need(op, "b", len(b), volume(op, last, n))
+	dst.check(op, volume(op, m, n), len(rows)-1, a[:last*m], b[:last*n])
+	if m*n > 0 {
+		e.lanesMixed(dst, a, b, m, n, rows)
+	}
+}
+
+func (e *Engine) lanesMixed(dst *Grad, a, b []float32, m, n int, rows []int) {
+	for lane := 0; lane < len(rows)-1; {
+		all := interval{rows[lane], rows[lane+1]}
+		if dst.Float == nil && dst.Round == nil && all.len() <= mixedRun {
+			lane = e.addShortLanes(dst, a, b, m, n, rows, lane)
+			continue
+		}
+		g, _, _ := e.laneBuffer(dst, m*n, rows, lane)
+		for i, runs := 0, pieceCount(all.len(), mixedRun); i < runs; i++ {
+			run := all.piece(i, runs)
+			e.addRun(g, a[run.from*m:], b[run.from*n:], m, n, run.len())
+		}
+		e.endLane(dst, lane, g)
+		lane++
+	}
+}
+
+// addRun adds the product of some rows of a and b to g.
+func (e *Engine) addRun(g, a, b []float32, m, n, rows int) {
+	p := &e.mixed.product
+	*p = mixedProduct{c: g, terms: append(p.terms[:0], mixedTerm{tokens: interval{0, rows}})}
+	e.multiplyTokens(a, b, m, n)
+}
+
+// addShortLanes adds lanes from first on to the integers, as many as make a run, so that each piece of the
+// gradient is read once for all of them. It returns the next lane.
+func (e *Engine) addShortLanes(dst *Grad, a, b []float32, m, n int, rows []int, first int) (lane int) {
+	const leastRows = 64 // a term takes as much memory as this many rows
+	p, room := &e.mixed.product, mixedRun
+	*p = mixedProduct{c: floats(dst.Int), grad: *dst, terms: p.terms[:0]}
+	for lane = first; lane < len(rows)-1 && rows[lane+1]-rows[lane] <= room; lane++ {
+		if tokens := (interval{rows[lane] - rows[first], rows[lane+1] - rows[first]}); tokens.len() > 0 {
+			p.terms, room = append(p.terms, mixedTerm{lane: lane - first, tokens: tokens}), room-max(tokens.len(), leastRows)
+		}
+	}
+	for _, w := range e.pool.workers {
+		w.clearTops(lane - first)
+	}
+	e.multiplyTokens(a[rows[first]*m:], b[rows[first]*n:], m, n)
+	e.mergeTops(dst.Max[first:lane])
+	return lane
+}
+
+// mixedTokens is a job that quantizes the columns of a (tokens, m) and b (tokens, n) for the terms of a
+// product. A part is a block of columns of one term.
+type mixedTokens struct {
+	a, b     []float32
+	m, n     int
+	terms    []mixedTerm
+	factors  [2][mixedRun + 3]float32 // of each token, in a and in b
+	all      interval                 // the tokens of all terms
+	balances int                      // parts of mixedBalance
+}
+
+// mixedBalance is the job that sets the factors. A part is a run of tokens.
+type mixedBalance mixedTokens
+
+// multiplyTokens quantizes and multiplies the terms of the product, and resets it.
+func (e *Engine) multiplyTokens(a, b []float32, m, n int) {
+	p, q := &e.mixed.product, &e.mixed.tokens
+	if len(p.terms) > 0 {
+		for i := range p.terms {
+			p.terms[i].words = pieceCount(p.terms[i].tokens.len(), 4)
+		}
+		e.placeTerms(m, n)
+		q.a, q.b, q.m, q.n, q.terms, q.all = a, b, m, n, p.terms, interval{0, p.terms[len(p.terms)-1].tokens.to}
+		q.balances = partsOf(q.all.len()*(m+n), e.k.eachPart, e.threads)
+		e.pool.run((*mixedBalance)(q), q.balances)
+		e.pool.run(q, len(p.terms)*(pieceCount(m, mixedCols)+pieceCount(n, mixedCols)))
+		p.Gemm = Gemm{M: m, N: n, Ldc: n, Accumulate: true}
+		e.multiplyTerms()
+	}
+	*p, q.a, q.b = mixedProduct{terms: p.terms[:0]}, nil, nil
+}
+
+// part chooses factors that make the two rows of a token equally long, and leave their product alone.
+func (q *mixedBalance) part(w *worker, part int) {
+	own := q.all.piece(part, q.balances)
+	for t := own.from; t < own.to; t++ {
+		a, b := w.sumSquares(q.a[t*q.m:][:q.m]), w.sumSquares(q.b[t*q.n:][:q.n])
+		switch f := math.Sqrt(math.Sqrt(b / a)); {
+		case !(a+b < math.Inf(1)):
+			q.factors[0][t], q.factors[1][t] = float32(math.NaN()), 0
+		case a == 0 || b == 0:
+			q.factors[0][t], q.factors[1][t] = 0, 0
+		default:
+			f = min(max(f, 0x1p-60), 0x1p60)
+			q.factors[0][t], q.factors[1][t] = float32(f), float32(1/f)
+		}
+	}
+}
+
+func (q *mixedTokens) part(w *worker, part int) {
+	blocksOfA := pieceCount(q.m, mixedCols)
+	blocks := blocksOfA + pieceCount(q.n, mixedCols)
+	t, block, s, k := &q.terms[part/blocks], part%blocks, w.mixedScratch(), &w.k.int8.mixed
+	if block < blocksOfA {
+		i := block * mixedCols
+		cols := min(mixedCols, q.m-i)
+		w.quantizeColumns(t, q.a[i:], q.m, q.factors[0][:], t.aScales[i:][:cols], t.aSums[i:][:cols], false)
+		w.turn(t.a[i*t.aRow:], t.aRow, s.words, mixedWordRow, t.words, cols)
+		return
+	}
+	j := (block - blocksOfA) * mixedCols
+	cols := min(mixedCols, q.n-j)
+	w.quantizeColumns(t, q.b[j:], q.n, q.factors[1][:], t.bScales[j:][:cols], integers(s.sums[:cols]), true)
+	for at := 0; at < cols; at += k.cols {
+		w.copyRows(t.b[(j+at)*t.words:], k.cols, s.words[at:], mixedWordRow, k.cols, t.words)
+	}
+}
+
+// mixedWordRow is the distance of the rows of words that quantizeColumns writes.
+const mixedWordRow = mixedCols + blockWidth
+
+// quantizeColumns writes the words of some columns of src, whose rows lie step apart, to the scratch
+// memory. Four tokens that follow each other make a word. It sets the value of 1 in each column, and the
+// sum of its bytes.
+func (w *worker) quantizeColumns(t *mixedTerm, src []float32, step int, factors, units []float32, totals []int32, ofB bool) {
+	s, tops := &w.mixed, w.k.opTopsOfA
+	if ofB {
+		tops = w.k.opTopsOfB
+	}
+	s.words = grow(s.words, (t.words+1)*mixedWordRow)
+	v, inverses, poison := w.resetVec(len(units)), s.words[t.words*mixedWordRow:], float32(0)
+	clear(units)
+	for at := t.tokens.from; at < t.tokens.to; at += 4 {
+		v.p, poison = start(units), poison+v.setTokens(src, step, factors, interval{at, t.tokens.to})
+		tops(v)
+	}
+	for j, top := range units {
+		units[j], inverses[j] = mixedScale(top + poison)
+	}
+	clear(totals)
+	v.q, v.a, v.s4 = start(totals), start(inverses), signsOf(ofB)
+	for i := range t.words {
+		words := s.words[i*mixedWordRow:][:len(units)]
+		if at := t.tokens.from + 4*i; at < t.tokens.to {
+			v.p = start(words)
+			v.setTokens(src, step, factors, interval{at, t.tokens.to})
+			w.k.opBytesOfColumns(v)
+		} else {
+			clear(words)
+		}
+	}
+}
+
+// setTokens makes the first four tokens the inputs of a kernel, with their factors. Missing ones repeat the
+// last with the factor 0. It returns NaN if a factor is NaN, and otherwise 0.
+func (v *vector) setTokens(src []float32, step int, factors []float32, tokens interval) float32 {
+	var f [4]float32
+	copy(f[:], factors[tokens.from:min(tokens.from+4, tokens.to)])
+	at, last := tokens.from*step, (tokens.to-1)*step
+	v.x, v.y, v.z, v.u = start(src[at:]), start(src[min(at+step, last):]), start(src[min(at+2*step, last):]), start(src[min(at+3*step, last):])
+	v.s0, v.s1, v.s2, v.s3 = bits(f[0]), bits(f[1]), bits(f[2]), bits(f[3])
+	return float32(0 * (f[0] + f[1] + f[2] + f[3]))
+}

@@ -1,0 +1,152 @@
+package tensor
+
+import (
+	"crypto/sha256"
+	"encoding/binary"
+	"encoding/hex"
+	"fmt"
+	"math"
+	"slices"
+	"testing"
+
+	"github.com/lockstep-ml/lockstep/internal/base/philox"
+	"github.com/lockstep-ml/lockstep/internal/testing/alloctest"
+)
+
+// TestMixedBitsArePinned calls every kernel, and compares the bits with those of another machine.
+func TestMixedBitsArePinned(t *testing.T) {
+	const want = "bff49d4cec9416cfc9f2b0d89112a2f6d19d4589f1f0f578902fa6838b0e6d45"
+	eachInt8Variant(t, func(t *testing.T, e *Engine) {
+		const out, in, rows = 270, 300, 77
+		draw := func(stream, size int) []float32 {
+			x := f32(size)
+			e.Normal(x, 0.25, 1.5, philox.New(9, philox.Noise, stream, 0, 0), 0)
+			return x
+		}
+		w, a, c, h := draw(1, out*in), draw(2, rows*in), draw(3, rows*in), sha256.New()
+		put := func(x any) {
+			if err := binary.Write(h, binary.LittleEndian, x); err != nil {
+				t.Fatal(err)
+			}
+		}
+		for _, g := range bothProducts(rows, out, in) {
+			g.Accumulate, g.Bias = g.TransB, a
+			e.GemmMixed(c, a, w, g)
+			put(c[:rows*g.N])
+		}
+		grad := &Grad{Int: i32(out * in), Scale: 1024, Max: f32(3)}
+		e.GemmLanesMixed(grad, c, a, out, in, []int{0, 1, 10, rows})
+		put(grad.Int)
+		put(grad.Max)
+		if got := hex.EncodeToString(h.Sum(nil)); got != want {
+			t.Errorf("%s, want %s; if other bits are meant, raise Edition in internal/base/buildinfo", got, want)
+		}
+	})
+}
+
+// TestMixedIsNearFloat64 bounds the RMS error of the three products, on data that is hard to quantize.
+func TestMixedIsNearFloat64(t *testing.T) {
+	const rows, out, in = 200, 256, 384
+	e := int8Engine(t, "", nil, 2)
+	for name, change := range hardToQuantize() {
+		for operand := range 3 {
+			data, widths := [][]float32{normals(1, rows*in), normals(2, rows*out), normals(3, out*in)}, []int{in, out, in}
+			for i, v := range data[operand] {
+				data[operand][i] = change(v, i/widths[operand], i%widths[operand])
+			}
+			x, dy, w, products := data[0], data[1], data[2], bothProducts(rows, out, in)
+			y, dx, dw, turned := f32(rows*out), f32(rows*in), f32(out*in), f32(out*rows)
+			e.GemmMixed(y, x, w, products[0])
+			e.GemmMixed(dx, dy, w, products[1])
+			e.GemmLanesMixed(&Grad{Float: dw}, dy, x, out, in, []int{0, 50, rows})
+			e.Transpose(turned, dy, rows, out)
+			for what, err := range map[string]float64{
+				"y":  relativeError(y, product64(x, w, products[0]), len(y), 1),
+				"dx": relativeError(dx, product64(dy, w, products[1]), len(dx), 1),
+				"dw": relativeError(dw, product64(turned, x, Gemm{M: out, N: in, K: rows}), len(dw), 1),
+			} {
+				if !(err < 0.014) {
+					t.Errorf("%s in %s: %s has a relative error of %.4f", name, []string{"x", "dy", "w"}[operand], what, err)
+				}
+			}
+		}
+	}
+}
+
+// TestMixedBalancesTokens gives some tokens a large input and others a large gradient. Without the
+// balance, each would be rounded to zero on one side.
+func TestMixedBalancesTokens(t *testing.T) {
+	const n = 128
+	e, x, dy, dw, turned := int8Engine(t, "", nil, 2), normals(1, n*n), normals(2, n*n), f32(n*n), f32(n*n)
+	e.Scale(x[:n*n/2], 1e4)
+	e.Scale(dy[n*n/2:], 1e4)
+	e.GemmLanesMixed(&Grad{Float: dw}, dy, x, n, n, []int{0, n})
+	e.Transpose(turned, dy, n, n)
+	if err := relativeError(dw, product64(turned, x, Gemm{M: n, N: n, K: n}), n*n, 1); !(err < 0.014) {
+		t.Errorf("relative error %.4f", err)
+	}
+}
+
+// TestMixedSumsDoNotSaturate makes every byte of B 127 or -127, and every pair of A add up to 128, over the greatest depth.
+func TestMixedSumsDoNotSaturate(t *testing.T) {
+	eachInt8Variant(t, func(t *testing.T, e *Engine) {
+		for _, signs := range [][2]float32{{1, 1}, {1, -1}, {-1, 1}, {-1, -1}} {
+			a, b, c := f32(MaxMixedDepth), f32(MaxMixedDepth), f32(1)
+			for i := 0; i < len(a); i += Int8Block { // flat after the rotation
+				a[i], b[i] = signs[0], signs[1]
+			}
+			e.GemmMixed(c, a, b, Gemm{M: 1, N: 1, K: len(a), TransB: true})
+			if want := signs[0] * signs[1] * MaxMixedDepth / Int8Block * 128 / 127; abs32(c[0]/want-1) > 1e-6 {
+				t.Errorf("signs %v: %g, want %g", signs, c[0], want)
+			}
+		}
+	})
+}
+
+func TestMixedPropagatesNaNAndInf(t *testing.T) {
+	isNaN := func(v float32) bool { return math.IsNaN(float64(v)) }
+	eachInt8Variant(t, func(t *testing.T, e *Engine) {
+		const m, out, in = 6, 70, 90
+		for _, bad := range []float32{nan32, -nan32, inf32, -inf32} {
+			a, b, c := normals(1, m*in), normals(2, out*in), f32(m*out)
+			a[in+66], b[5*in+3] = bad, bad
+			e.GemmMixed(c, a, b, Gemm{M: m, N: out, K: in, TransB: true})
+			for i, v := range c {
+				if isNaN(v) != (i/out == 1 || i%out == 5) {
+					t.Fatalf("%g: element (%d, %d) is %g", bad, i/out, i%out, v)
+				}
+			}
+			for _, pair := range [][2][]float32{{a, b[6*in:]}, {b[6*in:], a}} {
+				grad := &Grad{Int: i32(in * in), Scale: 1, Max: f32(3)}
+				if e.GemmLanesMixed(grad, pair[0], pair[1], in, in, []int{0, 1, 3, m}); slices.IndexFunc(grad.Max, isNaN) != 1 || isNaN(grad.Max[2]) {
+					t.Errorf("%g in lane 1: the maxima are %v", bad, grad.Max)
+				}
+			}
+		}
+	})
+}
+
+func TestMixedAllocatesNothing(t *testing.T) {
+	e, w, a, c := int8Engine(t, "", nil, 2), normals(1, 200*147), normals(2, 8000), f32(8000)
+	conv, grad := Conv{N: 2, InC: 3, H: 8, W: 8, OutC: 200, KH: 7, KW: 7}, &Grad{Int: i32(len(w)), Scale: 1, Max: f32(2)}
+	products, rows := bothProducts(8, 200, 147), []int{0, 1, 2}
+	if n := alloctest.PerRun(5, func() {
+		e.GemmMixed(c, a, w, products[0])
+		e.GemmMixed(c, a, w, products[1])
+		e.GemmLanesMixed(grad, a, c, 200, 147, rows)
+		e.ConvForwardMixed(c, a, w, nil, conv, ActReLU)
+		e.ConvBackwardInputMixed(c, a, w, conv)
+		e.ConvBackwardWeightLanesMixed(grad, a, c, conv, rows)
+	}); n > 0 {
+		t.Errorf("%v allocations", n)
+	}
+}
+
+func TestMixedShapesAreChecked(t *testing.T) {
+	e, x := int8Engine(t, "", nil, 1), f32(MaxMixedDepth+1)
+	for i, g := range []Gemm{{M: 1, N: 1}, {M: 1, N: 1, K: len(x)}, {M: 1, N: 1, K: 1, TransA: true}} {
+		mustName(t, "GemmMixed", fmt.Sprint("call ", i), call{args: []any{f32(1), x, x, g}}.do(e, "GemmMixed"))
+	}
+	grouped := Conv{N: 1, InC: 2, H: 1, W: 1, OutC: 2, KH: 1, KW: 1, Groups: 2}
+	mustName(t, "ConvBackwardInputMixed", "groups", call{args: []any{f32(2), x, x, grouped}}.do(e, "ConvBackwardInputMixed"))
+}
