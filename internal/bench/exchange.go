@@ -17,9 +17,6 @@ func checkExchange(gradients string, localSteps int) error {
 	if _, ok := gradientBits[gradients]; !ok && gradients != "" {
 		errs = append(errs, fmt.Errorf("gradients %q: must be int32, int16, int8 or int4", gradients))
 	}
-	if gradients == "int4" && localSteps == 0 {
-		errs = append(errs, errors.New("gradients int4: needs local steps"))
-	}
 	if localSteps < 0 {
 		errs = append(errs, fmt.Errorf("local steps %d: must not be negative", localSteps))
 	}

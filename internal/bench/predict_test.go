@@ -39,7 +39,7 @@ func TestPredict(t *testing.T) {
 
 func TestPredictRefuses(t *testing.T) {
 	for _, o := range []bench.PredictOptions{
-		{Models: []string{"none"}}, {Workers: []int{0}}, {Workers: []int{5000}}, {Gradients: "int4"}, {Gradients: "int7"}, {LocalSteps: -1},
+		{Models: []string{"none"}}, {Workers: []int{0}}, {Workers: []int{5000}}, {Gradients: "int7"}, {LocalSteps: -1},
 		{Workers: []int{9}, Lanes: 8}, {Workers: []int{64}, GlobalBatch: 32},
 	} {
 		if err := bench.Predict(t.Context(), o, func(any) { t.Error("a record") }); err == nil {

@@ -58,7 +58,7 @@ func TestScaleSends(t *testing.T) {
 		"5 local steps":       {bench.ScaleOptions{LocalSteps: 5}, 2.5}, // the momentum is exchanged too
 		"5 local steps, int8": {bench.ScaleOptions{LocalSteps: 5, Gradients: "int8"}, 10},
 	} {
-		if got := all / sent(c.o); got < 0.97*c.fewer || got > 1.01*c.fewer {
+		if got := all / sent(c.o); got < 0.93*c.fewer || got > 1.1*c.fewer { // packed sums take what their values need
 			t.Errorf("%s: %.2f times fewer bytes than %.0f, want nearly %v", name, got, all, c.fewer)
 		}
 	}
@@ -66,8 +66,7 @@ func TestScaleSends(t *testing.T) {
 
 func TestScaleRefuses(t *testing.T) {
 	for _, o := range []bench.ScaleOptions{
-		{Models: []string{"none"}}, {Workers: []int{0}}, {Threads: -1}, {Arithmetic: "slow"}, {Gradients: "int4"}, {LocalSteps: -1},
-		{Gradients: "int4", LocalSteps: 5, Workers: []int{4}}, {Gradients: "int8", Workers: []int{64}},
+		{Models: []string{"none"}}, {Workers: []int{0}}, {Threads: -1}, {Arithmetic: "slow"}, {Gradients: "int7"}, {LocalSteps: -1},
 	} {
 		if err := bench.Scale(t.Context(), o, func(any) { t.Error("a record") }); err == nil {
 			t.Errorf("%+v is accepted", o)

@@ -2,9 +2,11 @@ package bench
 
 import (
 	"cmp"
+	"math"
 	"slices"
 	"time"
 
+	"github.com/lockstep-ml/lockstep/internal/base/cost"
 	"github.com/lockstep-ml/lockstep/internal/bench/costmodel"
 	"github.com/lockstep-ml/lockstep/internal/trainloop"
 	"github.com/lockstep-ml/lockstep/internal/transport/overlap"
@@ -16,6 +18,7 @@ import (
 // work measures what one of many workers computes in a step, without the others.
 type work struct {
 	records    int // of all workers
+	lanes      int // of all workers
 	localSteps int
 	loop       *trainloop.Loop
 	batch      *nn.Batch            // the records of this worker
@@ -31,7 +34,7 @@ func (w *work) prepare(eng *tensor.Engine, n network, exact bool, lanes, workers
 	for lane := range own { // record p of a step belongs to lane p mod lanes
 		rows += (w.records - lane + lanes - 1) / lanes
 	}
-	n.batch = rows
+	n.batch, w.lanes = rows, lanes
 	w.batch = randomBatch(n.in, rows, own)
 	t, _, err := newTrainer(eng, n, exact, lanes, own)
 	if err != nil {
@@ -133,7 +136,10 @@ func (w *work) sum(b *nn.Batch) error {
 		w.began = w.clock()
 		return nil
 	})
-	err := l.Gradient(b, func(i int) { w.note(len(buckets[i].Int)+len(buckets[i].Float), false) })
+	err := l.Gradient(b, func(i int) {
+		numbers := float64(len(buckets[i].Int) + len(buckets[i].Float))
+		w.note(int(math.Ceil(numbers*cost.Bits(cmp.Or(buckets[i].Bits, 32), w.lanes)/32)), false)
+	})
 	w.note(len(l.Stats()), true)
 	return err
 }

@@ -15,7 +15,7 @@ import (
 )
 
 // TestPredictedTraffic: a prediction sends as many bytes, in as many messages, as a step of
-// real trainers on a real ring.
+// real trainers on a real ring. Quantized sums take what their values need: see the tests of Scale.
 func TestPredictedTraffic(t *testing.T) {
 	eng, err := tensor.New(tensor.Config{Threads: 1})
 	if err != nil {
@@ -24,24 +24,22 @@ func TestPredictedTraffic(t *testing.T) {
 	defer eng.Close()
 	for _, n := range []network{mlp(), resnet20()} { // which also sums in the middle of a step
 		n.batch = 4
-		for _, gradients := range []string{"int32", "int8"} {
-			for workers := 2; workers <= 4; workers++ {
-				w, err := PredictOptions{Arithmetic: "exact", Gradients: gradients, Lanes: workers}.newWork(eng, n, workers)
-				if err != nil {
-					t.Fatal(err)
-				}
-				work, _, err := w.measure(1)
-				if err != nil {
-					t.Fatal(err)
-				}
-				got, err := costmodel.Network{Workers: workers}.Predict(work, 0)
-				if err != nil {
-					t.Fatal(err)
-				}
-				if bytes, messages := count(t, n, gradients, workers); got.Sent != bytes || got.Messages != messages {
-					t.Errorf("%s, %s, %d workers: %d bytes in %d messages are predicted, %d in %d are sent",
-						n.name, gradients, workers, got.Sent, got.Messages, bytes, messages)
-				}
+		for workers := 2; workers <= 4; workers++ {
+			w, err := PredictOptions{Arithmetic: "exact", Lanes: workers}.newWork(eng, n, workers)
+			if err != nil {
+				t.Fatal(err)
+			}
+			work, _, err := w.measure(1)
+			if err != nil {
+				t.Fatal(err)
+			}
+			got, err := costmodel.Network{Workers: workers}.Predict(work, 0)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if bytes, messages := count(t, n, workers); got.Sent != bytes || got.Messages != messages {
+				t.Errorf("%s, %d workers: %d bytes in %d messages are predicted, %d in %d are sent",
+					n.name, workers, got.Sent, got.Messages, bytes, messages)
 			}
 		}
 	}
@@ -57,7 +55,7 @@ func TestGrouped(t *testing.T) {
 }
 
 // count lets real workers take a step and returns what rank 0 sends.
-func count(t *testing.T, n network, gradients string, workers int) (bytes int64, messages int) {
+func count(t *testing.T, n network, workers int) (bytes int64, messages int) {
 	t.Helper()
 	links, done := linktest.Ring(workers), make(chan error)
 	links[0].Fault = func(h allreduce.Header) error {
@@ -65,7 +63,6 @@ func count(t *testing.T, n network, gradients string, workers int) (bytes int64,
 		messages++
 		return nil
 	}
-	n.spec.GradientBits = gradientBits[gradients]
 	for rank, link := range links {
 		go func() { done <- oneStep(t.Context(), n, rank, workers, link) }()
 	}

@@ -47,6 +47,13 @@
 // Vectors of integers above 2 MiB can go in four stripes at once, each over connections of its
 // own (stripes.go), where one connection does not fill a link. The ranks measure that too.
 //
+// # Packed sums
+//
+// [Ring.SumPacked] sends small integers in as few bits as they need (packed.go). The reduce-scatter is
+// lossless, so a sum of k independent terms takes about log2(k)/2 bits more than one term. The finished
+// sums are rounded once, to a fixed width for the all-gather. Vectors of any length can use halving, in
+// which most of the partial sums that travel have few terms.
+//
 // # Transport
 //
 // A [Link] carries segments to the right and from the left. [Hub] and [Conn]

@@ -12,5 +12,15 @@ func (r *Ring) UseAlternative(n int) error {
 	return nil
 }
 
+// PackByHalving makes a ring use halving for packed sums of n numbers from now on. All ranks must do
+// so after their first sum.
+func (r *Ring) PackByHalving(n int) error {
+	if r.selector.shortcuts == nil {
+		return errors.New("the ring has no shortcuts")
+	}
+	r.selector.packedTrials[n] = &trial{over: true, algorithm: byAlternative}
+	return nil
+}
+
 // Broken is closed when the connection breaks.
 func (c *Conn) Broken() <-chan struct{} { return c.broken }

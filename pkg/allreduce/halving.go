@@ -52,7 +52,7 @@ func Halving(rank, size, n int) []int {
 const maxHalvingLen = MaxSegmentBytes / 4
 
 // halve is SumInt32 by halving.
-func (s *shortcuts) halve(ctx context.Context, r *Ring, v []int32) error {
+func (s *route) halve(ctx context.Context, r *Ring, v []int32) error {
 	for i, f := range s.folds {
 		if err := s.exchange(ctx, r, v, i, f); err != nil {
 			return err
@@ -63,7 +63,7 @@ func (s *shortcuts) halve(ctx context.Context, r *Ring, v []int32) error {
 
 // exchange does one round. What a rank sends in it fits into the link, so nobody waits for a
 // neighbour that waits as well.
-func (s *shortcuts) exchange(ctx context.Context, r *Ring, v []int32, round int, f fold) error {
+func (s *route) exchange(ctx context.Context, r *Ring, v []int32, round int, f fold) error {
 	link := s.links[bits.TrailingZeros(uint(f.distance))]
 	h := Header{Generation: r.opts.Generation, Operation: r.done, Elements: uint64(len(v)), Kind: Int32, Round: uint32(round)}
 	for i, run := range runs(v, r.size, f.send, f.chunks) {

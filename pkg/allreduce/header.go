@@ -18,6 +18,7 @@ type Kind uint32
 const (
 	Int32   Kind = 1
 	Float32 Kind = 2
+	Packed  Kind = 3 // int32, in as few bits as each block needs
 )
 
 // String returns the name of the Go type.
@@ -27,6 +28,8 @@ func (k Kind) String() string {
 		return "int32"
 	case Float32:
 		return "float32"
+	case Packed:
+		return "packed int32"
 	}
 	return fmt.Sprintf("kind %d", uint32(k))
 }

@@ -86,6 +86,8 @@ type Ring struct {
 	sent       int64          // bytes of numbers
 	broken     error          // why the ring can not be used any more
 	selector   *selector      // nil in a ring of one and without a Conn
+	plain      route          // the hops, for packed sums
+	buffers    packedBuffers
 }
 
 // New makes the ring of one rank. A ring of one needs no link.
@@ -107,7 +109,11 @@ func New(rank, size int, link Link, opts Options) (*Ring, error) {
 	if err != nil {
 		return nil, fmt.Errorf("allreduce: %w", err)
 	}
-	return &Ring{rank: rank, size: size, link: link, opts: opts, hops: Plan(rank, size), engine: engine}, nil
+	r := &Ring{rank: rank, size: size, link: link, opts: opts, hops: Plan(rank, size), engine: engine, plain: route{links: []Link{link}}}
+	for _, h := range r.hops {
+		r.plain.folds = append(r.plain.folds, fold{distance: 1, send: h.Send, recv: h.Recv, chunks: 1, reduce: h.Reduce})
+	}
+	return r, nil
 }
 
 // Rank returns this rank's position.

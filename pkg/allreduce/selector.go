@@ -11,9 +11,10 @@ import (
 // time both algorithms with the first vectors of each length, and all keep the alternative if it saves
 // at least 5 %. Sums of integers do not depend on their order, so the choice changes no bit.
 type selector struct {
-	conn        *Conn // of the ring
-	short, long alternative
-	trials      map[int]*trial // by the length of the vector
+	conn                 *Conn // of the ring
+	short, long          alternative
+	shortcuts            *route         // nil unless all ranks are connected
+	trials, packedTrials map[int]*trial // by the length of the vector
 }
 
 // alternative is an algorithm that needs further connections.
@@ -58,10 +59,34 @@ func (w *selector) sum(ctx context.Context, r *Ring, v []int32) error {
 	if a.sum == nil {
 		return sum(ctx, r, v, Int32)
 	}
-	t := w.trials[len(v)]
+	return choose(ctx, r, w.trials, len(v), func(algorithm int) error { return a.by(ctx, r, v, algorithm) })
+}
+
+// sumPacked is Ring.SumPacked. Its alternative is halving, whatever the length.
+func (w *selector) sumPacked(ctx context.Context, r *Ring, v []int32, width int) error {
+	if !w.short.asked {
+		w.short.asked = true
+		if r.broken = w.connectShortcuts(ctx, r); r.broken != nil {
+			return r.broken
+		}
+	}
+	if w.shortcuts == nil {
+		return r.sumPacked(ctx, &r.plain, v, width)
+	}
+	return choose(ctx, r, w.packedTrials, len(v), func(algorithm int) error {
+		if algorithm == byRing {
+			return r.sumPacked(ctx, &r.plain, v, width)
+		}
+		return r.sumPacked(ctx, w.shortcuts, v, width)
+	})
+}
+
+// choose calls sum with the algorithm that has won the trial for vectors of n numbers, or whose turn it is.
+func choose(ctx context.Context, r *Ring, byLength map[int]*trial, n int, sum func(algorithm int) error) error {
+	t := byLength[n]
 	if t == nil {
 		t = &trial{best: [2]time.Duration{math.MaxInt64, math.MaxInt64}}
-		w.trials[len(v)] = t
+		byLength[n] = t
 	}
 	if t.sums == trials && !t.over {
 		if err := t.decide(ctx, r); err != nil {
@@ -69,10 +94,10 @@ func (w *selector) sum(ctx context.Context, r *Ring, v []int32) error {
 		}
 	}
 	if t.over {
-		return a.by(ctx, r, v, t.algorithm)
+		return sum(t.algorithm)
 	}
 	algorithm, began := t.sums%2, time.Now()
-	err := a.by(ctx, r, v, algorithm)
+	err := sum(algorithm)
 	t.best[algorithm] = min(t.best[algorithm], time.Since(began))
 	t.sums++
 	return err

@@ -5,11 +5,8 @@ import (
 	"fmt"
 )
 
-// shortcuts are links to the ranks at the distances 2, 4, 8 … of a ring. Over them a short vector
-// is summed by halving (see fold), in 2*log2(size) rounds instead of 2*(size-1).
-//
-// A shortcut is an ordinary connection: that of the ring which the ranks at its distance form.
-type shortcuts struct {
+// route holds the rounds of a sum, and the links that they take.
+type route struct {
 	links []Link // at the distances 1, 2, 4 …
 	folds []fold
 }
@@ -17,7 +14,10 @@ type shortcuts struct {
 // minHalvingRanks is the smallest ring in which halving takes fewer rounds.
 const minHalvingRanks = 4
 
-// connectShortcuts connects the alternative for short vectors.
+// connectShortcuts links the ranks at the distances 2, 4, 8 … of a ring. Over these shortcuts a short or
+// packed vector is summed by halving (see fold), in 2*log2(size) rounds instead of 2*(size-1).
+//
+// A shortcut is an ordinary connection: that of the ring which the ranks at its distance form.
 func (w *selector) connectShortcuts(ctx context.Context, r *Ring) error {
 	if r.size < minHalvingRanks {
 		return nil
@@ -30,11 +30,11 @@ func (w *selector) connectShortcuts(ctx context.Context, r *Ring) error {
 	if conns == nil {
 		return err
 	}
-	s := &shortcuts{links: []Link{w.conn}, folds: folds(r.rank, r.size)}
+	s := &route{links: []Link{w.conn}, folds: folds(r.rank, r.size)}
 	for _, c := range conns {
 		s.links = append(s.links, c)
 	}
-	w.short.sum = s.halve
+	w.short.sum, w.shortcuts = s.halve, s
 	return nil
 }
 

@@ -30,7 +30,7 @@ func Schema() []nn.Field {
 		{Name: "arithmetic", Type: nn.TypeText, Default: "exact", Values: []string{"exact", "fast"},
 			Summary: "exact is bit-identical for any number of workers; fast all-reduces gradients as float32"},
 		{Name: "gradients", Type: nn.TypeText, Default: "int32", Values: []string{"int32", "int16", "int8", "int4"},
-			Summary: "the sums of gradients that workers exchange: int16 and int8 take a half and a quarter of the bytes; int4 is for two lanes with local_steps; needs exact arithmetic"},
+			Summary: "the sums of gradients that workers exchange: int16, int8 and int4 take about a half, a quarter and a seventh of the bytes; needs exact arithmetic"},
 		{Name: "precision", Type: nn.TypeText, Default: "float32", Values: []string{"float32", "int8", "mixed"},
 			Summary: "int8 quantizes the frozen weights of dense, attention and conv2d layers, and the inputs of their products, which saves memory and time; mixed also trains wide layers with int8 products and float32 weights; both are bit-identical on every CPU"},
 		{Name: "data", Type: nn.TypeFormat, Required: true, Summary: "the training and test records"},

@@ -525,11 +525,14 @@ type Tensor = graph.Tensor
 // one of its slices is set.
 //
 //	type Bucket struct {
-//		Int   []int32   // exact arithmetic; may hold several packed numbers in each element
+//		Int   []int32   // exact arithmetic
 //		Float []float32 // fast arithmetic
 //		// Sparse marks the bucket with the rows of embeddings that the step looks up. Gradient changes
 //		// its length, which is the same on all ranks.
 //		Sparse bool
+//		// Bits, unless it is 0, says that the integers are small or often zero, and that Commit rounds their sum to
+//		// this width. allreduce.Ring.SumPacked then sends fewer bytes than SumInt32, with the same update.
+//		Bits int
 //	}
 type Bucket = training.Bucket
 

@@ -47,8 +47,8 @@
 // with the largest |g| of a step, and falls by one in 16 steps. If the largest |q| of the lanes add
 // up to 2^31, the sum may have overflowed, and all ranks repeat the step with a higher e.
 //
-// Ranks may exchange sums of 16 or 8 bits instead. The largest gradient of a lane is then
-// 32767/V or 127/V, and lanes use stochastic rounding, which is unbiased: see Spec.GradientBits.
+// Ranks may exchange sums of about 16, 8 or 4 bits instead. Lanes then use stochastic rounding, which is
+// unbiased, and e follows the width of the last sums: see Spec.GradientBits and Bucket.Bits.
 //
 // # Metrics
 //

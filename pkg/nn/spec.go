@@ -46,7 +46,7 @@ type Spec struct {
 	// number of workers. Otherwise they are added as float32.
 	Exact bool
 	// GradientBits is the number of bits of each sum that ranks exchange in exact
-	// arithmetic: 32, 16, 8, or 4 with local steps. 0 stands for 32.
+	// arithmetic: 32, or about 16, 8 or 4. 0 stands for 32.
 	GradientBits int
 	// Outputs replace Loss and Metrics for a model with several outputs. Training minimizes the
 	// weighted sum of their mean losses.

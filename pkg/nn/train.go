@@ -148,7 +148,7 @@ func (t *Trainer) Finite() bool {
 }
 
 // ShareWith sets the function that sums words over all ranks in the middle of a step, which
-// batch_norm, Spec.Outputs, sparse and 8-bit gradients need, in Evaluate, which contrastive needs too, and in
+// batch_norm, Spec.Outputs and sparse gradients need, in Evaluate, which contrastive needs too, and in
 // EvalResult, which roc_auc needs. Every rank calls it
 // equally often in a step, in the same order relative to the ready calls of Gradient. A trainer
 // that computes all lanes needs none.
@@ -219,7 +219,7 @@ func (t *Trainer) commit() (Outcome, error) {
 		return Outcome{Repeat: true}, nil
 	}
 	if t.grad.Quantizer != nil {
-		t.grad.Quantizer.Unpack()
+		t.grad.Quantizer.Finish()
 	}
 	s.Combine(s.Words, p.g.Layout.Words)
 	factor := t.rateFactor(int(t.opt.Updates[0])) * t.monitor.Slowdown()

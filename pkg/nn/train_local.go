@@ -44,6 +44,7 @@ type Replicas struct {
 	sums       []float64       // of the buffers of all lanes
 	sum        tensor.Grad     // of add, here so that it is not allocated
 	rounding   tensor.Rounding
+	rounder    quant.Rounder
 	share      func(words []int32) error
 }
 

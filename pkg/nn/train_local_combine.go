@@ -48,7 +48,7 @@ func (r *Replicas) add(to tensor.Grad, i, bits int, lanes [][]float32, from int)
 	sum.Scale, sum.Max = float32(1/unit), r.t.grad.Maxima[:len(r.lanes)]
 	if bits < 32 {
 		sum.Scale *= 1 << tensor.RoundingBits
-		sum.Round, r.rounding = &r.rounding, tensor.Rounding{Limit: quant.Limit(bits, r.t.plan.g.Spec.Lanes), Streams: r.streams, Base: uint64(i) << 32}
+		sum.Round, r.rounding = &r.rounding, tensor.Rounding{Limit: quant.Limit, Streams: r.streams, Base: uint64(i) << 32}
 	}
 	clear(sum.Float)
 	clear(sum.Int)
@@ -95,9 +95,6 @@ func (r *Replicas) Gradient(_ *Batch, ready func(bucket int)) error {
 			return err
 		}
 		for ; announced < len(t.grad.Ends) && t.grad.Ends[announced] <= prm.Offset+prm.Size(); announced++ {
-			if p.g.Spec.Exact {
-				t.grad.Sum.Pack(announced)
-			}
 			if ready != nil {
 				ready(announced)
 			}
@@ -120,9 +117,7 @@ func (r *Replicas) Commit() (Outcome, error) {
 	t, p := r.t, r.t.plan
 	done := t.opt.Updates[0]
 	r.Rewind()
-	if p.g.Spec.Exact {
-		t.grad.Sum.Unpack()
-	}
+	r.rounder.Round(t.grad.Eng, t.grad.Ints, p.g.Spec.SumBits())
 	if err := r.update(); err != nil {
 		return Outcome{}, err
 	}

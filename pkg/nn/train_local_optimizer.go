@@ -22,7 +22,6 @@ type meanState struct {
 	current [][]float32 // the optimizer's slots
 	start   [][]float32 // their values at the start of the round
 	lanes   [][]float32 // per local lane, all parts at the end of its round
-	vectors []*quant.Vector
 	buckets []Bucket
 	slots   [][]float32 // of the current parameter
 }
@@ -31,15 +30,14 @@ func newMeanState(t *Trainer, mem *tensor.Arena) *meanState {
 	m, spec, total := &meanState{t: t}, &t.plan.g.Spec, 0
 	for i, width := range []int{spec.SumBits(), 32} {
 		parts, size := t.plan.g.StateParts(i == 1, spec.Quantized())
-		v := quant.NewVector(t.grad.Eng, mem, size, width, 0)
+		sums := mem.Int32(size)[:size:size]
 		for _, p := range parts {
-			p.Sums, p.Width, p.At = v.Ints[p.At:][:p.Factors.Size()], width, total+p.At
+			p.Sums, p.Width, p.At = sums[p.At:][:p.Factors.Size()], width, total+p.At
 			m.parts = append(m.parts, p)
 		}
-		for _, words := range v.Buckets {
-			m.buckets = append(m.buckets, Bucket{Int: words})
+		if total += size; size > 0 {
+			m.buckets = append(m.buckets, Bucket{Int: sums, Bits: width})
 		}
-		m.vectors, total = append(m.vectors, v), total+size
 	}
 	m.current = slices.Concat(t.opt.Slots...)
 	for _, slot := range m.current {
@@ -92,18 +90,13 @@ func (m *meanState) add(r *Replicas) error {
 			return err
 		}
 	}
-	for _, v := range m.vectors {
-		for i := range v.Buckets {
-			v.Pack(i)
-		}
-	}
 	return nil
 }
 
 // merge sets the optimizer's state to the mean over all lanes, from the sums in the buckets.
 func (m *meanState) merge(r *Replicas) error {
-	for _, v := range m.vectors {
-		v.Unpack()
+	for _, b := range m.buckets {
+		r.rounder.Round(m.t.grad.Eng, b.Int, b.Bits)
 	}
 	for k, p := range m.parts {
 		mean := m.lanes[0][p.At:][:len(p.Sums)] // no longer needed

@@ -78,9 +78,6 @@ func TestReplicasDoNotDependOnRanks(t *testing.T) {
 		}
 		n.spec.Lanes, n.spec.GradientBits = 5, 4<<(len(name)%4)
 		clusters := [][][]int{{{0, 1, 2, 3, 4}}, {{3, 1}, {0, 4, 2}}}
-		if n.spec.GradientBits == 4 {
-			n.spec.Lanes, clusters = 2, [][][]int{{{0, 1}}, {{1}, {0}}}
-		}
 		plan := mustPlan(t, localSpec(n.spec), n.in)
 		var want *Trainer
 		for _, lanes := range clusters {
@@ -90,7 +87,7 @@ func TestReplicasDoNotDependOnRanks(t *testing.T) {
 			}
 			for round := range 2 {
 				steps := []*Batch{makeBatch(n.in, 3*round, 2, 3, 2, 2, 2), makeBatch(n.in, 3*round+1, 2, 2, 2, 3, 2), makeBatch(n.in, 3*round+2, 1, 1, 1, 0, 1)}
-				if o := trainRound(t, n.in, ranks, lanes, steps); o.Records != map[int]int{5: 26, 2: 11}[n.spec.Lanes] || math.IsNaN(o.Loss) {
+				if o := trainRound(t, n.in, ranks, lanes, steps); o.Records != 26 || math.IsNaN(o.Loss) {
 					t.Fatalf("%s: %+v", name, o)
 				}
 			}

@@ -139,7 +139,7 @@ func TestSumsUseTheirWholeRange(t *testing.T) {
 	}
 }
 
-// A spike in one lane keeps at least a fifth of its size in 16 and 8 bits. Beyond that its step is repeated, and keeps all.
+// A spike in one lane is not clipped in 16 and 8 bits.
 func TestQuantizedSumsKeepSpikes(t *testing.T) {
 	in := Input{Shape: []int{1}, Target: Target{Kind: TargetValue}}
 	spec := classSpec(2, layers(l("dense", "units", 1, "init", "zeros")))
@@ -153,8 +153,8 @@ func TestQuantizedSumsKeepSpikes(t *testing.T) {
 			if _, _, err := step([]*Trainer{tr}, []*Batch{b}); err != nil {
 				t.Fatal(err)
 			}
-			got, least := tr.params.Flat[0], map[bool]float32{true: 0.2, false: 0.95}[spike < 4]
-			if want = cmp.Or(want, got); !(got/want >= least) {
+			got := tr.params.Flat[0]
+			if want = cmp.Or(want, got); !(got/want >= 0.95) {
 				t.Errorf("a spike of %v in %d bits moves the weight to %v, want %v", spike, spec.GradientBits, got, want)
 			}
 		}

@@ -6,9 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"strings"
 	"testing"
 
+	"github.com/lockstep-ml/lockstep/internal/base/bitpack"
 	"github.com/lockstep-ml/lockstep/internal/testing/alloctest"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
@@ -21,11 +23,11 @@ func TestRanksDoNotMatterToQuantizedSums(t *testing.T) {
 	words := all["gpt"]
 	words.in = Input{Shape: []int{3}, Tokens: 300, Target: Target{Kind: TargetClass, Classes: 300, Shape: []int{3}}}
 	words.spec = classSpec(5, layers(l("embedding", "dim", 6), l("dense", "units", 300)))
-	all["row scales"] = words
+	all["vocabulary"] = words
 	words.spec = classSpec(5, layers(l("embedding", "dim", 6, "name", "e"), l("batch_norm"), l("dense", "units", 300, "tie", "e")))
-	all["tied row scale"] = words
+	all["tied vocabulary"] = words
 	for name, n := range all {
-		n.spec.Lanes, n.spec.GradientBits = 5, 8<<(len(name)%2)
+		n.spec.Lanes, n.spec.GradientBits = 5, 4<<(len(name)%3)
 		plan := mustPlan(t, n.spec, n.in)
 		whole := newTrainer(t, plan, 12, 5)
 		ranks := []*Trainer{newTrainer(t, plan, 12, 2), newTrainer(t, plan, 12, 1), newTrainer(t, plan, 12, 2)}
@@ -65,51 +67,66 @@ func TestRanksDoNotMatterToQuantizedSums(t *testing.T) {
 	}
 }
 
-// Quantized sums take a quarter and a half of the words, and are unbiased.
-func TestQuantizedSumsAreUnbiased(t *testing.T) {
-	in := classInput(5, 30)
-	spec := classSpec(4, layers(l("dense", "units", 40), l("tanh"), l("dense", "units", 5)))
-	exact := newTrainer(t, mustPlan(t, spec, in), 16, 4)
-	b := makeBatch(in, 0, 4, 4, 4, 4)
-	settle := func(tr *Trainer) []float64 {
-		t.Helper()
-		const draws = 400
-		mean := make([]float64, tr.plan.g.Trained)
-		for b.Step = range draws + 1 {
-			if err := tr.Gradient(b, nil); err != nil {
-				t.Fatal(err)
-			}
-			if repeat, err := tr.grad.Overflowed(tr.stats), tr.stats.CheckFinite(); err != nil || repeat != (b.Step == 0) {
-				t.Fatal(b.Step, repeat, err)
-			}
-			if b.Step == 0 {
-				continue
-			}
-			if q := tr.grad.Quantizer; q != nil {
-				q.Unpack()
-			}
-			for j, p := range tr.plan.g.Params {
-				for i, q := range tr.grad.Ints[p.Offset:][:p.Size()] {
-					mean[p.Offset+i] += math.Ldexp(float64(q), int(tr.grad.Exponents[j])-tr.plan.g.Shift(j)) / draws
-				}
-			}
+// settleExponents takes steps at a learning rate of 0, until the exponents follow the batch.
+func settleExponents(t *testing.T, tr *Trainer, b *Batch) {
+	t.Helper()
+	for b.Step = range 20 {
+		if _, _, err := step([]*Trainer{tr}, []*Batch{b}); err != nil {
+			t.Fatal(err)
 		}
-		return mean
 	}
-	want := settle(exact)
-	for _, bits := range []int{16, 8} {
-		spec.GradientBits = bits
-		tr := newTrainer(t, mustPlan(t, spec, in), 16, 4)
-		if got, all := len(tr.Buckets()[0].Int), len(exact.Buckets()[0].Int); got != (all*bits+31)/32 {
-			t.Errorf("%d bits: a bucket of %d words, with 32 bits %d", bits, got, all)
+}
+
+// leastSquares returns the sum over the records of the gradient of a linear model at 0, in float64.
+func leastSquares(b *Batch, inputs, outputs int) []float64 {
+	g := make([]float64, outputs*inputs)
+	for r := range b.Len() {
+		for i := range g {
+			g[i] -= 2 * float64(b.Y[r*outputs+i/inputs]) * float64(b.X[r*inputs+i%inputs])
 		}
-		got := settle(tr)
-		for j, p := range tr.plan.g.Params {
-			unit := math.Ldexp(1, int(tr.grad.Exponents[j])-tr.plan.g.Shift(j))
-			for i := p.Offset; i < p.Offset+p.Size(); i++ {
-				if math.Abs(got[i]-want[i]) > 0.25*unit { // five standard deviations, for four lanes
-					t.Fatalf("%d bits: gradient %d of %s is %g on average, want %g; the sums count %g", bits, i-p.Offset, p.FullName, got[i], want[i], unit)
+	}
+	return g
+}
+
+// The sum is unbiased, has its width in the all-gather, and its error does not grow with the lanes.
+func TestErrorOfQuantizedSums(t *testing.T) {
+	const inputs, outputs, draws = 64, 32, 64
+	in := Input{Shape: []int{inputs}, Target: Target{Kind: TargetValue, Shape: []int{outputs}}}
+	for bits, most := range map[int]float64{4: 0.45, 8: 0.03, 16: 0.0005} {
+		fewer := map[int]float64{} // by lanes: the error with a quarter of them, whose sums are exactly a bit narrower
+		for _, lanes := range []int{8, 16, 32, 64, 256} {
+			spec := classSpec(lanes, layers(l("dense", "units", outputs, "init", "zeros", "bias", false)))
+			spec.Loss, spec.Metrics, spec.Optimizer, spec.GradientBits = makeNode("mse"), nil, makeNode("sgd", "lr", 0), bits
+			tr, b := newTrainer(t, mustPlan(t, spec, in), 2*lanes, lanes), makeBatch(in, 0, slices.Repeat([]int{2}, lanes)...)
+			settleExponents(t, tr, b)
+			want, bias := leastSquares(b, inputs, outputs), make([]float64, inputs*outputs)
+			var signal, noise, left float64
+			for b.Step = range draws {
+				if err := tr.Gradient(b, nil); err != nil {
+					t.Fatal(err)
 				}
+				tr.grad.Quantizer.Finish()
+				if size := len(bitpack.Append(nil, tr.grad.Ints)); 8*size > len(want)*bits+len(want)/4 {
+					t.Fatalf("%d bits, %d lanes: %d sums take %d bytes", bits, lanes, len(want), size)
+				}
+				for i, q := range tr.grad.Ints {
+					off := math.Ldexp(float64(q), int(tr.grad.Exponents[0])-tr.plan.g.Shift(0)) - want[i]
+					signal, noise, bias[i] = signal+want[i]*want[i], noise+off*off, bias[i]+off
+				}
+				if _, err := tr.Commit(); err != nil {
+					t.Fatal(err)
+				}
+			}
+			for _, off := range bias {
+				left += off * off
+			}
+			relative := math.Sqrt(noise / signal)
+			t.Logf("%d bits, %d lanes: relative error %.5f", bits, lanes, relative)
+			if fewer[4*lanes] = relative; fewer[lanes] > 0 && relative > 1.15*fewer[lanes] {
+				t.Errorf("%d bits: relative error %.5f with %d lanes, and %.5f with a quarter of them", bits, relative, lanes, fewer[lanes])
+			}
+			if relative > most || left > 1.25*noise { // independent errors add up in squares
+				t.Errorf("%d bits, %d lanes: relative error %.5f, want at most %v; the errors add up to %.2f times their squares", bits, lanes, relative, most, left/noise)
 			}
 		}
 	}
@@ -172,11 +189,10 @@ func TestQuantizedSumsAreChecked(t *testing.T) {
 		fast        bool
 		want        string
 	}{
-		{8, 42, false, ""},
-		{8, 43, false, "gradients: int8 is for at most 42 lanes here, and the job has 43"},
+		{8, 1024, false, ""},
 		{16, 1024, false, ""},
 		{12, 2, false, "has 12 bits"},
-		{4, 2, false, "int4 needs local_steps"},
+		{4, 64, false, ""},
 		{8, 2, true, "needs exact arithmetic"},
 		{32, 2, true, ""},
 	} {
@@ -189,10 +205,10 @@ func TestQuantizedSumsAreChecked(t *testing.T) {
 	}
 }
 
-// With a unit per row, the gradient of a rare token is as precise as that of a frequent one.
-func TestRowsHaveTheirOwnScale(t *testing.T) {
+// The gradient of a rare token is as precise as that of a frequent one, if its row fills a block.
+func TestRareTokensKeepTheirPrecision(t *testing.T) {
 	in := Input{Shape: []int{1}, Tokens: 300, Target: Target{Kind: TargetClass, Classes: 300}}
-	spec := classSpec(4, layers(l("embedding", "dim", 32), l("flatten"), l("dense", "units", 300)))
+	spec := classSpec(4, layers(l("embedding", "dim", 64), l("flatten"), l("dense", "units", 300, "bias", false)))
 	spec.Optimizer = makeNode("sgd", "lr", 0)
 	var sums [2]*Trainer
 	var means [2][][]float32
@@ -200,20 +216,18 @@ func TestRowsHaveTheirOwnScale(t *testing.T) {
 		spec.GradientBits = bits
 		sums[i] = newTrainer(t, mustPlan(t, spec, in), 16, 4)
 		tr, b := sums[i], makeBatch(in, 0, 4, 4, 4, 4)
-		if _, _, err := step(sums[i:i+1], []*Batch{b}); err != nil { // finds the exponents
-			t.Fatal(err)
-		}
+		settleExponents(t, tr, b)
 		if err := tr.Gradient(b, nil); err != nil {
 			t.Fatal(err)
 		}
 		if q := tr.grad.Quantizer; q != nil {
-			q.Unpack()
+			q.Finish()
 		}
 		means[i] = meanGradients(tr)
 	}
 	for _, j := range []int{0, 1} { // both weights
 		for row := range 300 {
-			want, got := means[0][j][32*row:][:32], means[1][j][32*row:][:32]
+			want, got := means[0][j][64*row:][:64], means[1][j][64*row:][:64]
 			top := sums[0].grad.Eng.MaxAbs(want)
 			for k := range want {
 				if math.Abs(float64(got[k]-want[k])) > 0.1*float64(top) {

@@ -44,9 +44,10 @@ func (t *Trainer) Underflow(b *Batch) (string, error) {
 		// Rounding to nearest loses what is below half a unit in each lane. Stochastic rounding keeps it on
 		// average, but what is rounded to 0 in 63 of 64 steps is mostly noise.
 		threshold := math.Ldexp(0.5, training.Exponent(top)+p.g.Margin(j)-p.g.Shift(j))
-		if p.g.TensorScaled(j) {
-			threshold /= 32
-		} else if p.g.HasVocabulary(j) {
+		if bits := p.g.StepBits(); bits < 32 {
+			threshold = max(threshold, quant.Unit(float64(quant.Range(t.grad.Eng, g, bits, 1)), bits, 1)) / 64
+		}
+		if p.g.HasVocabulary(j) {
 			clearSmallRows(t.grad.Eng, g, p.g.Params[j].Columns(), top*smallRow)
 		}
 		if f := quant.Underflow(g, float32(threshold)); f > fraction {
@@ -57,7 +58,7 @@ func (t *Trainer) Underflow(b *Batch) (string, error) {
 		return "", nil
 	}
 	width, remedy := 32, "set arithmetic: fast"
-	if p.g.TensorScaled(worst) {
+	if p.g.QuantizedSteps() {
 		width, remedy = p.g.Spec.GradientBits, "use gradients of more bits"
 	}
 	return fmt.Sprintf("%.0f %% of the gradient of %s underflows in int%d, because other elements are far larger, so these weights hardly learn; "+

@@ -3,6 +3,8 @@ package prepare
 import (
 	"strings"
 	"testing"
+
+	"github.com/lockstep-ml/lockstep/internal/base/cost"
 )
 
 func tableJob(t *testing.T, rows, columns, model, set string) *Job {
@@ -23,8 +25,8 @@ func TestCostOfTheAllReduce(t *testing.T) {
 		bytes, state float64
 	}{
 		{"optimizer=sgd", 4 * parameters, 4 * parameters},
-		{"optimizer=adam gradients=int8", parameters, 12 * parameters},
-		{"optimizer=sgd gradients=int16 local_steps=2", 2 * parameters, 4 * parameters},
+		{"optimizer=adam gradients=int8", cost.Bits(8, 8) / 8 * parameters, 12 * parameters},
+		{"optimizer=sgd gradients=int16 local_steps=2", cost.Bits(16, 8) / 8 * parameters, 4 * parameters},
 	} {
 		got := tableJob(t, strings.Repeat("1,a\n2,b\n", 800), "x: number", "[{dense: 1000}, {dense: 2}]", c.set).Cost()
 		if got.Bytes != c.bytes || got.StateBytes != c.state || got.Lanes != 8 || (got.LocalSteps == 2) != strings.Contains(c.set, "local") {

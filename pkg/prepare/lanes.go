@@ -110,7 +110,7 @@ func (d *draft) laneLimit(s sizing) int {
 	switch {
 	case d.Net.LocalSteps != nil: // lanes drift apart, so they should be few, but one chat fills a lane
 		return max(2*minLanes, 32/s.lane)
-	case d.Net.GradientBits == 8: // the sum has room for 42 terms, and a tied weight has several in a lane
+	case d.Net.GradientBits == 8: // as in earlier releases; every lane is quantized by itself, which takes time
 		return max(2*minLanes, 16/s.lane)
 	}
 	return maxLanes

@@ -13,7 +13,7 @@ import (
 // r is random, 0 <= r < 1<<RoundingBits. It depends on the stream of the lane, on Base and on
 // the place of the element, so it does not matter who owns which lane.
 type Rounding struct {
-	Limit   int             // at most 1<<15
+	Limit   int             // at most 1<<18
 	Streams []philox.Stream // one per local lane
 	Base    uint64          // the first block in the streams; there is one for 4096 elements
 	// Deferred, if it is not nil, has a buffer per local lane. Operations then add round(g*Scale)

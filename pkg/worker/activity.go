@@ -92,6 +92,12 @@ func (r awaitedRing) SumFloat32(ctx context.Context, v []float32) error {
 	return r.ring.SumFloat32(ctx, v)
 }
 
+func (r awaitedRing) SumPacked(ctx context.Context, v []int32, width int) error {
+	r.activity.pause()
+	defer r.activity.resume()
+	return r.ring.SumPacked(ctx, v, width)
+}
+
 // watchdogChecks is the number of checks within the timeout of a watchdog.
 const watchdogChecks = 20
 

@@ -13,9 +13,6 @@ import (
 // tolerable is the factor by which a cause may slow a job down before it is named.
 const tolerable = 1.3
 
-// maxInt8Lanes is the largest number of lanes for which gradients of 8 bits are advised.
-const maxInt8Lanes = 8
-
 // limit returns the setting that costs a job the most time on a number of machines, and what to do about it.
 // workers are those of the machines that the job may use. Both results are empty if it uses the machines well.
 func limit(spec *job.Spec, c cost.Job, machines int, workers []cost.Worker, link cost.Link) (setting, advice string) {
@@ -50,10 +47,7 @@ func overheadLimit(spec *job.Spec, c cost.Job, workers []cost.Worker, link cost.
 		return fewer.Step(workers, link)
 	}
 	bits, narrow := cmp.Or(spec.Net.GradientBits, 32), 8
-	if c.Lanes > maxInt8Lanes {
-		narrow = 16
-	}
-	quantized, size := sending(float64(narrow)/float64(bits)), "every all-reduce has "+megabytes(c.Bytes)
+	quantized, size := sending(cost.Bits(narrow, c.Lanes)/cost.Bits(bits, c.Lanes)), "every all-reduce has "+megabytes(c.Bytes)
 	canQuantize := spec.Exact && narrow < bits && quantized.Seconds()*tolerable <= s.Seconds()
 	switch {
 	case canQuantize && quantized.Seconds() <= 2*s.Compute:

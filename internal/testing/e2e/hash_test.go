@@ -154,7 +154,7 @@ func TestOneHashWithFewerBytes(t *testing.T) {
 			throughFaults(t, file, killSteps, sample([]string{"worker killed", "all killed"}, sampled)...)
 		})
 	}
-	t.Run("int4.yaml", func(t *testing.T) { // for two workers
+	t.Run("int4.yaml", func(t *testing.T) {
 		soakOnly(t)
 		throughFaults(t, "testdata/int4.yaml", killSteps, "all killed")
 	})

@@ -81,8 +81,6 @@ func (c choice) refusal() string {
 		return "does not work with lazy"
 	case local && c[ema] > 0:
 		return "does not work with local_steps"
-	case !local && c.value(gradients) == "int4":
-		return "int4 needs local_steps"
 	}
 	return ""
 }

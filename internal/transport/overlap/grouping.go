@@ -14,7 +14,8 @@ const maxCopiedWords = 2 << 20
 // itself. The others have groups of 1, 2, 4 … buckets, and the statistics join the last group.
 //
 // Buckets of floats are never grouped, because their sums would then depend on the choice. Nor is a
-// sparse bucket, whose length changes.
+// sparse bucket, whose length changes. Packed buckets are rounded in blocks, so they form groups only with
+// their neighbours in memory.
 func Groupings(l Learner) []Grouping {
 	parts := partsOf(l)
 	all := []Grouping{slices.Repeat(Grouping{true}, len(parts))}
@@ -26,20 +27,26 @@ func Groupings(l Learner) []Grouping {
 	return all
 }
 
-// partsOf returns the words of every part of a step, and nil for the buckets that are never grouped.
-func partsOf(l Learner) [][]int32 {
-	var parts [][]int32
+// part is a bucket or the statistics.
+type part struct {
+	words []int32 // nil for the buckets that are never grouped
+	bits  int     // as in nn.Bucket
+}
+
+// partsOf returns the parts of a step.
+func partsOf(l Learner) []part {
+	var parts []part
 	for _, b := range l.Buckets() {
 		if b.Sparse {
 			b.Int = nil
 		}
-		parts = append(parts, b.Int)
+		parts = append(parts, part{b.Int, b.Bits})
 	}
-	return append(parts, l.Stats())
+	return append(parts, part{words: l.Stats()})
 }
 
 // groupsOf returns the grouping with at most size buckets in a group.
-func groupsOf(size int, parts [][]int32) Grouping {
+func groupsOf(size int, parts []part) Grouping {
 	g, stats := make(Grouping, len(parts)), len(parts)-1
 	for from, next := 0, 1; next <= stats; next++ {
 		if full := next-from == size && next != stats; full || !canGroup(parts[from:next+1]) {
@@ -51,27 +58,27 @@ func groupsOf(size int, parts [][]int32) Grouping {
 }
 
 // canGroup reports whether parts can be summed at once.
-func canGroup(parts [][]int32) bool {
+func canGroup(parts []part) bool {
 	words := 0
 	for _, p := range parts {
-		if len(p) == 0 {
+		if len(p.words) == 0 || p.bits != parts[0].bits {
 			return false
 		}
-		words += len(p)
+		words += len(p.words)
 	}
 	_, ok := adjacent(parts)
-	return ok || words <= maxCopiedWords
+	return ok || words <= maxCopiedWords && parts[0].bits == 0
 }
 
 // adjacent returns the parts as one slice, if they follow each other in memory.
-func adjacent(parts [][]int32) (all []int32, ok bool) {
-	all = parts[0]
+func adjacent(parts []part) (all []int32, ok bool) {
+	all = parts[0].words
 	for _, p := range parts[1:] {
 		behind := all[len(all):cap(all)]
-		if len(behind) < len(p) || &behind[0] != &p[0] {
+		if len(behind) < len(p.words) || &behind[0] != &p.words[0] {
 			return nil, false
 		}
-		all = all[:len(all)+len(p)]
+		all = all[:len(all)+len(p.words)]
 	}
 	return all, true
 }

@@ -2,7 +2,6 @@ package overlap
 
 import (
 	"context"
-	"slices"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -42,9 +41,9 @@ func (c *counter) ShareWith(sum func([]int32) error) { c.share = sum }
 func (c *counter) Gradient(_ *nn.Batch, ready func(int)) error {
 	var n int32
 	for i, part := range partsOf(c) {
-		for j := range part {
+		for j := range part.words {
 			n++
-			part[j] = n
+			part.words[j] = n
 		}
 		if i == len(c.buckets) {
 			break
@@ -72,6 +71,10 @@ func diagram(g Grouping) (s string) {
 
 func TestGroupings(t *testing.T) {
 	floats := nn.Bucket{Float: make([]float32, 2)}
+	packed := append(flat(2, 64), flat(1, 64)...)
+	for i := range packed {
+		packed[i].Bits = 8
+	}
 	for name, c := range map[string]struct {
 		buckets []nn.Bucket
 		want    []string
@@ -80,6 +83,7 @@ func TestGroupings(t *testing.T) {
 		"sparse":            {append(flat(2, 2), nn.Bucket{Int: make([]int32, 2), Sparse: true}), []string{"b b b s", "bb b s"}},
 		"one":               {flat(1, 2), []string{"b s", "bs"}},
 		"five":              {flat(5, 2), []string{"b b b b b s", "b b b b bs", "bb bb bs", "bbbb bs", "bbbbbs"}},
+		"packed":            {packed, []string{"b b b s", "bb b s"}},
 		"floats":            {[]nn.Bucket{floats, floats}, []string{"b b s"}},
 		"apart":             {append(flat(1, 2), flat(1, 2)...), []string{"b b s", "b bs", "bbs"}},
 		"too large to copy": {append(flat(2, maxCopiedWords), flat(1, 2)...), []string{"b b b s", "b b bs", "bb bs"}},
@@ -146,7 +150,11 @@ func settle(t *testing.T, r Ring, l *counter) string {
 		if err := p.Gradient(step); err != nil {
 			return err.Error()
 		}
-		for j, got := range slices.Concat(partsOf(l)...) {
+		var words []int32
+		for _, p := range partsOf(l) {
+			words = append(words, p.words...)
+		}
+		for j, got := range words {
 			if want := int32(r.Size() * (j + 1)); got != want {
 				t.Errorf("step %d: word %d is %d, want %d", i, j, got, want)
 			}

@@ -32,6 +32,7 @@ import (
 type Ring interface {
 	SumInt32(ctx context.Context, v []int32) error
 	SumFloat32(ctx context.Context, v []float32) error
+	SumPacked(ctx context.Context, v []int32, width int) error
 	// Sent returns the number of bytes that this rank has sent so far.
 	Sent() int64
 	Near() bool
@@ -79,7 +80,7 @@ type Pipeline struct {
 
 	trial       *trial
 	waited      time.Duration // in the current step
-	parts       [][]int32     // see Grouping
+	parts       []part        // see Grouping
 	summedParts int           // of the current step
 	copied      []int32       // a group whose parts are not adjacent
 
@@ -210,7 +211,7 @@ func (p *Pipeline) sum(ctx context.Context, i int) (err error) {
 	case i < len(p.buckets) && p.buckets[i].Int == nil:
 		err = p.ring.SumFloat32(ctx, p.buckets[i].Float)
 	case i < len(p.buckets) && p.buckets[i].Sparse:
-		err = p.ring.SumInt32(ctx, p.buckets[i].Int)
+		err = p.sumInts(ctx, p.buckets[i].Int, p.buckets[i].Bits)
 	default:
 		err = p.sumGroup(ctx, p.parts[p.summedParts:i+1])
 	}
@@ -221,21 +222,29 @@ func (p *Pipeline) sum(ctx context.Context, i int) (err error) {
 	return nil
 }
 
+// sumInts sums a vector, which is packed unless bits is 0.
+func (p *Pipeline) sumInts(ctx context.Context, v []int32, bits int) error {
+	if bits > 0 {
+		return p.ring.SumPacked(ctx, v, bits)
+	}
+	return p.ring.SumInt32(ctx, v)
+}
+
 // sumGroup sums several parts in one operation of the ring.
-func (p *Pipeline) sumGroup(ctx context.Context, parts [][]int32) error {
+func (p *Pipeline) sumGroup(ctx context.Context, parts []part) error {
 	if all, ok := adjacent(parts); ok {
-		return p.ring.SumInt32(ctx, all)
+		return p.sumInts(ctx, all, parts[0].bits)
 	}
 	p.copied = p.copied[:0]
 	for _, part := range parts {
-		p.copied = append(p.copied, part...)
+		p.copied = append(p.copied, part.words...)
 	}
 	if err := p.ring.SumInt32(ctx, p.copied); err != nil {
 		return err
 	}
 	sums := p.copied
 	for _, part := range parts {
-		sums = sums[copy(part, sums):]
+		sums = sums[copy(part.words, sums):]
 	}
 	return nil
 }

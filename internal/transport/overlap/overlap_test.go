@@ -41,6 +41,8 @@ func (r *ringLog) SumInt32(_ context.Context, v []int32) error { return r.sum("i
 
 func (r *ringLog) SumFloat32(_ context.Context, v []float32) error { return r.sum("float") }
 
+func (r *ringLog) SumPacked(_ context.Context, v []int32, width int) error { return r.sum("packed") }
+
 // plainLearner has an integer and a float bucket. Between them it computes for two seconds.
 type plainLearner struct{ err error }
 

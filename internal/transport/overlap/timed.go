@@ -30,6 +30,13 @@ func (t *timed) SumFloat32(ctx context.Context, v []float32) error {
 	return t.Ring.SumFloat32(ctx, v)
 }
 
+// SumPacked implements Ring.
+func (t *timed) SumPacked(ctx context.Context, v []int32, width int) error {
+	began := t.times.Now()
+	defer t.summed(began, t.Sent())
+	return t.Ring.SumPacked(ctx, v, width)
+}
+
 // summed records a sum. The rank had sent some bytes before it.
 func (t *timed) summed(began time.Duration, before int64) {
 	t.times.Summed(began, int(t.Sent()-before))

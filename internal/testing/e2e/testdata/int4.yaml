@@ -1,4 +1,4 @@
-# Two workers exchange gradients of 4 bits here, after rounds of local steps.
+# Workers exchange gradients of 4 bits here, and verify a part of the steps.
 name: int4
 seed: 5
 data:
@@ -12,9 +12,9 @@ model:
   - dense: 10
 loss: cross_entropy
 optimizer: {adam: {lr: 0.002}}
-local_steps: 12
 gradients: int4
 steps: 300
 global_batch: 64
-lanes: 2
+lanes: 8
 metrics: [accuracy]
+workers: {verify: 0.2}

@@ -55,7 +55,8 @@ func (e *Executor) Backpropagate(b *record.Batch, ready func(bucket int)) error 
 	if err := e.Run(b, &k.stats.Accumulator, true); err != nil {
 		return err
 	}
-	return k.flush(e.Plan.Trained)
+	k.flush(e.Plan.Trained)
+	return nil
 }
 
 // scaleOutputs counts the terms of every loss over the global batch, which takes an exchange
@@ -126,23 +127,17 @@ func (k *backprop) announce(s *Step, net, i int) {
 		}
 	}
 	if s.Err == nil {
-		s.Err = k.flush(k.elements)
+		k.flush(k.elements)
 	}
 }
 
 // flush hands over the buckets within the first elements of the gradient.
-func (k *backprop) flush(elements int) error {
+func (k *backprop) flush(elements int) {
 	for ; k.buckets < len(k.Grad.Ends) && k.Grad.Ends[k.buckets] <= elements; k.buckets++ {
-		if q := k.Grad.Quantizer; q != nil {
-			if err := q.Pack(k.buckets, k.Share); err != nil {
-				return err
-			}
-		}
 		if k.ready != nil {
 			k.ready(k.buckets)
 		}
 	}
-	return nil
 }
 
 // CatchUp does the postponed work, if there is any.

@@ -185,7 +185,7 @@ func (c *chunker) destination(j int, apart bool) *tensor.Grad {
 		*g = tensor.Grad{Float: c.laneSum(j)}
 	case g.Round != nil:
 		c.gradRounding, g.Round = *g.Round, &c.gradRounding
-		g.Round.Streams, g.Round.Deferred = g.Round.Streams[c.from:], after(g.Round.Deferred, c.from)
+		g.Round.Streams = g.Round.Streams[c.from:]
 		fallthrough
 	default:
 		g.Max = g.Max[c.from:]

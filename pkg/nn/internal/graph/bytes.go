@@ -70,9 +70,6 @@ func (p *Plan) stateValues() float64 {
 	for _, j := range p.packedFrozen() {
 		total += float64(p.Params[j].Size())
 	}
-	if p.Spec.Quantized() {
-		total += float64(sums * float64(p.Spec.GradientBits) / 32)
-	}
 	if p.KeepBest {
 		total += size + float64(p.BufferSize)
 	}
@@ -87,22 +84,19 @@ func (p *Plan) stateValues() float64 {
 	if p.Local.Steps > 0 {
 		moments, roots := p.exchangedState()
 		total += size + float64(p.BufferSize) + size + slots + float64(moments) + float64(roots)
-		if p.Spec.Quantized() {
-			total += float64(float64(moments) * float64(p.Spec.GradientBits) / 32)
-		}
 	}
 	return total
 }
 
-// gradientScratch counts the floats in which the updater and the quantizer work, on one thread.
+// gradientScratch counts the floats in which the updater works on one thread, and in which a lane is quantized.
 func (p *Plan) gradientScratch() float64 {
-	update, scaled := 0, 0
+	update, lane := 0, 0
 	for _, j := range p.Order {
-		if update = max(update, p.ScratchSize(j)); p.RowScaled(j) {
-			scaled = max(scaled, p.Summed(j))
+		if update = max(update, p.ScratchSize(j)); p.QuantizedSteps() && !p.Params[j].Sparse() {
+			lane = max(lane, p.Params[j].Size())
 		}
 	}
-	return float64(update) + float64(scaled)
+	return float64(update) + float64(lane)
 }
 
 // batchValues counts the numbers per record and per lane of a batch.
@@ -117,11 +111,6 @@ func (p *Plan) batchValues() (perRow, perLane float64) {
 	if p.Local.Steps > 0 {
 		moments, roots := p.exchangedState()
 		perLane += float64(p.Trained) + float64(moments) + float64(roots)
-	}
-	for _, j := range p.Order {
-		if p.RowScaled(j) {
-			perLane += float64(p.Summed(j))
-		}
 	}
 	return perRow, perLane + float64(len(p.Params))
 }

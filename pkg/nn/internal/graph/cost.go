@@ -103,11 +103,12 @@ func (p *Plan) addParameterCost(c *cost.Network, lengths map[string]float64) {
 	if p.SparseSize() > 0 {
 		c.Exchanges += 2
 	}
-	c.Update, c.Bytes = update, summed*float64(p.Spec.SumBits())/8
+	each := cost.Bits(p.Spec.SumBits(), p.Spec.Lanes) / 8
+	c.Update, c.Bytes = update, summed*each
 	c.StateBytes = 4 * (float64(p.Trained+p.BufferSize) + slots)
 	if p.Local.Steps > 0 {
 		moments, roots := p.exchangedState()
 		c.PerLane, c.Exchanges = c.PerLane+update, 1
-		c.Bytes = float64(float64(p.Trained+moments)*float64(p.Spec.SumBits())/8) + float64(4*roots)
+		c.Bytes = float64(float64(p.Trained+moments)*each) + float64(4*roots)
 	}
 }

@@ -1,38 +1,35 @@
 package quant
 
 import (
-	"slices"
+	"math"
 	"testing"
 
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
-// The sum of packed buckets is the packed sum, for every width and length.
-func TestPackingIsLinear(t *testing.T) {
+// The typical block of a lane gets the levels of its width, whatever zeros, tiny blocks and outliers are beside it, and nothing is clipped.
+func TestRange(t *testing.T) {
 	eng, err := tensor.New(tensor.Config{Threads: 1})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer eng.Close()
-	mem := new(tensor.Arena)
-	for _, width := range []int{4, 8, 16, 32} {
-		for _, n := range []int{1, 2, 3, 4, 5, 6, 7, 8, 9, BucketSize + 3} {
-			a, b, want := NewVector(eng, mem, n, width, 0), NewVector(eng, mem, n, width, 5), make([]int32, n)
-			unit := int32(Limit(width, 2) / 3)
-			for i := range want {
-				a.Ints[i], b.Ints[i] = int32(i*5%7-3)*unit, int32((i*5+n)%7-3)*unit
-				want[i] = a.Ints[i] + b.Ints[i]
-			}
-			for i := range a.Buckets {
-				a.Pack(i)
-				b.Pack(i)
-				for k, word := range b.Buckets[i] {
-					a.Buckets[i][k] += word
-				}
-			}
-			if a.Unpack(); !slices.Equal(a.Ints, want) {
-				t.Errorf("%d sums of %d bits are wrong", n, width)
-			}
+	x := make([]float32, 20_000)
+	for i := range x[:10_000] {
+		x[i] = float32(math.Sin(float64(i)))
+	}
+	for i := range x[16_000:] {
+		x[16_000+i] = 1e-20
+	}
+	for _, c := range []struct {
+		width   int
+		outlier float32
+		levels  float64 // of 1
+	}{{4, 0, 4}, {8, 0, 64}, {4, 1000, 4}, {8, 1 << 15, 8}} {
+		x[0] = c.outlier
+		unit := Unit(float64(Range(eng, x, c.width, 64)), c.width, 64)
+		if math.Abs(c.levels*unit-1) > 0.1 || float64(c.outlier)/unit > Limit {
+			t.Errorf("%+v: 1 is %.1f units", c, 1/unit)
 		}
 	}
 }

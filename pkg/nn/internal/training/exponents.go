@@ -11,9 +11,13 @@ import (
 //	no gradient yet   a probe, which computes a few records of the step's batch, estimates it (Estimate)
 //	after a step      it rises at once with the largest gradient, and falls slowly (Follow)
 //	sum too large     it rises, and the step is repeated (Overflowed)
+//
+// A quantized gradient needs fewer bits than its integers have, so its exponent is higher: see quantizer.
 const (
 	// LowestExponent is that of a parameter that has had no gradient. Gradients below 2^-64 count as zero.
 	LowestExponent = -64
+	// highestExponent keeps the scale of a quantized gradient within the range of float32.
+	highestExponent = 128
 	// probed marks a parameter that had no gradient in the probe of the current step either.
 	probed = LowestExponent + 1
 
@@ -22,6 +26,8 @@ const (
 	probeUpdates = 4
 	// minProbeRecords is the size below which a probe says too little.
 	minProbeRecords = 4
+	// probeMargin is added to Plan.Margin if the gradient is only estimated from a few records.
+	probeMargin = 3
 	// smallTensor is the size up to which the terms of all elements may cancel in a probe, as those of
 	// a bias for two balanced classes do.
 	smallTensor = 8
@@ -31,6 +37,9 @@ const (
 	holdUpdates = 16
 	// maxSlack is the number of bits that holding may cost. Beyond it, an exponent falls in every update.
 	maxSlack = 5
+
+	// capacity is the largest sum of magnitudes that 32 bits hold, with room for rounding.
+	capacity = 1<<31 - 1<<20
 )
 
 // Exponent returns the smallest e with x < 2^e for x > 0, but at least LowestExponent,
@@ -86,7 +95,7 @@ func (g *Gradient) Estimate(s *Stats) {
 		}
 		g.Exponents[j] = probed
 		if largest > 0 && graph.Finite(largest) { // otherwise the step reports it
-			g.Exponents[j] = int32(Exponent(largest) + p.Margin(j) + p.ProbeMargin(j))
+			g.Exponents[j] = int32(Exponent(largest) + p.Margin(j) + probeMargin)
 		}
 	}
 }
@@ -111,15 +120,14 @@ func (g *Gradient) Overflowed(s *Stats) (repeat bool) {
 }
 
 // fits reports whether the sums of parameter j are valid. In 32 bits only the sum over the lanes must
-// fit, so a lane with an unusual record can use the range that the others leave. In fewer bits a lane is
-// clipped, but by no more than the margin: late in training, rare spikes are most of what a network learns from.
+// fit, so a lane with an unusual record can use the range that the others leave. With stochastic rounding every lane must fit.
 func (g *Gradient) fits(j int, s *Stats) bool {
 	p, e := g.Plan, int(g.Exponents[j])
-	if p.TensorScaled(j) {
+	if g.Quantizer != nil {
 		largest, _ := s.largest(j)
 		return Exponent(largest) <= e
 	}
-	return math.Ldexp(s.bound(j)*float64(max(p.Params[j].Uses, 1)), p.Shift(j)-e) <= p.Capacity(j)
+	return math.Ldexp(s.bound(j)*float64(max(p.Params[j].Uses, 1)), p.Shift(j)-e) <= capacity
 }
 
 // Follow adjusts the exponents to the gradients of the update that o has just made.
@@ -131,7 +139,10 @@ func (g *Gradient) Follow(s *Stats, o *Optimizer) {
 		case largest == 0 && g.Exponents[j] == probed, again && o.updatesOf(g.net(j)) == 1:
 			g.Exponents[j] = LowestExponent
 		case largest > 0:
-			g.Exponents[j] = follow(g.Exponents[j], Exponent(largest)+p.Margin(j), p.Coarse(j) || falls(o.updatesOf(g.net(j))))
+			e, update := g.Exponents[j], o.updatesOf(g.net(j))
+			if g.Exponents[j] = follow(e, Exponent(largest)+p.Margin(j), falls(update)); g.Quantizer != nil {
+				g.Exponents[j] = max(g.Exponents[j], min(e+g.Quantizer.correction(j, update), highestExponent))
+			}
 		}
 	}
 }

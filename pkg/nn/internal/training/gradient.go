@@ -13,11 +13,14 @@ import (
 // Bucket is a part of the flat gradient that is handed to the ring at once. Exactly
 // one of its slices is set.
 type Bucket struct {
-	Int   []int32   // exact arithmetic; may hold several packed numbers in each element
+	Int   []int32   // exact arithmetic
 	Float []float32 // fast arithmetic
 	// Sparse marks the bucket with the rows of embeddings that the step looks up. Gradient changes
 	// its length, which is the same on all ranks.
 	Sparse bool
+	// Bits, unless it is 0, says that the integers are small or often zero, and that Commit rounds their sum to
+	// this width. allreduce.Ring.SumPacked then sends fewer bytes than SumInt32, with the same update.
+	Bits int
 }
 
 // Gradient accumulates the gradients of the trained parameters. The dense sums are in ints in
@@ -37,9 +40,8 @@ type Gradient struct {
 	Maxima    []float32     // (params, maxLanes)
 	each      []float64     // per network: the weight of one term in the mean
 	Buckets   []Bucket
-	Ends      []int         // where each bucket ends in the dense sums; Plan.Trained for the sparse one
-	Sum       *quant.Vector // ints, and its packed form in the buckets; nil in fast arithmetic
-	Quantizer *quantizer    // nil if the sums of a step have 32 bits
+	Ends      []int      // where each bucket ends in the dense sums; Plan.Trained for the sparse one
+	Quantizer *quantizer // nil if the sums of a step have 32 bits
 }
 
 // skew returns how many elements after the start of a cache line the dense gradient must begin, so that
@@ -62,8 +64,8 @@ func NewGradient(eng *tensor.Engine, p *graph.Plan, mem *tensor.Arena, maxLanes 
 		Views: make([]tensor.Grad, len(p.Params)), Maxima: mem.Float32(len(p.Params) * maxLanes), each: make([]float64, len(p.Nets))}
 	g.Reset()
 	if p.Spec.Exact {
-		g.Sum = quant.NewVector(eng, mem, p.Dense, p.Spec.SumBits(), skew(p))
-		g.Ints = g.Sum.Ints
+		from := skew(p)
+		g.Ints = mem.Int32(from + p.Dense)[from:][:p.Dense:p.Dense]
 	} else {
 		g.Floats = mem.Float32(p.Dense)
 	}
@@ -73,12 +75,12 @@ func NewGradient(eng *tensor.Engine, p *graph.Plan, mem *tensor.Arena, maxLanes 
 		}
 	}
 	if p.QuantizedSteps() {
-		g.Quantizer = newQuantizer(g, mem)
+		g.Quantizer = newQuantizer(g)
 	}
 	for from := 0; from < p.Dense; from += quant.BucketSize {
 		to := min(from+quant.BucketSize, p.Dense)
 		if g.Ends = append(g.Ends, to); p.Spec.Exact {
-			g.Buckets = append(g.Buckets, Bucket{Int: g.Sum.Buckets[len(g.Buckets)]})
+			g.Buckets = append(g.Buckets, Bucket{Int: g.Ints[from:to], Bits: bucketBits(p)})
 		} else {
 			g.Buckets = append(g.Buckets, Bucket{Float: g.Floats[from:to]})
 		}
@@ -87,6 +89,14 @@ func NewGradient(eng *tensor.Engine, p *graph.Plan, mem *tensor.Arena, maxLanes 
 		g.Buckets, g.Ends = append(g.Buckets, g.Sparse.bucket()), append(g.Ends, p.Trained)
 	}
 	return g
+}
+
+// bucketBits returns Bucket.Bits.
+func bucketBits(p *graph.Plan) int {
+	if p.Spec.Quantized() {
+		return p.Spec.GradientBits
+	}
+	return 0
 }
 
 // Dense returns the place of parameter j in the dense sums.

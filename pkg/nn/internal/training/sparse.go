@@ -26,7 +26,6 @@ type sparseSums struct {
 	// The length of the sums is that of the current step; their capacity that of the largest.
 	ints   []int32   // exact arithmetic
 	floats []float32 // fast arithmetic
-	packed []int32   // ints in fewer bits; nil unless steps are quantized
 }
 
 // sparseTable is one parameter with a sparse gradient.
@@ -64,9 +63,6 @@ func newSparseSums(p *graph.Plan) *sparseSums {
 		s.ints = make([]int32, 0, p.SparseSize())
 	} else {
 		s.floats = make([]float32, 0, p.SparseSize())
-	}
-	if p.QuantizedSteps() {
-		s.packed = make([]int32, 0, tensor.PackedLen(p.SparseSize(), p.Spec.GradientBits))
 	}
 	return s
 }
@@ -155,9 +151,6 @@ func (s *sparseSums) layOut(views []tensor.Grad) {
 	}
 	clear(s.ints)
 	clear(s.floats)
-	if s.packed != nil {
-		s.packed = s.packed[:tensor.PackedLen(len(s.ints), s.plan.Spec.GradientBits)]
-	}
 }
 
 // padded rounds n up by at most an eighth, to one of few lengths: the ring times its algorithms for
@@ -169,8 +162,5 @@ func padded(n int) int {
 
 // bucket returns what the ranks sum in the current step.
 func (s *sparseSums) bucket() Bucket {
-	if s.packed != nil {
-		return Bucket{Int: s.packed, Sparse: true}
-	}
-	return Bucket{Int: s.ints, Float: s.floats, Sparse: true}
+	return Bucket{Int: s.ints, Float: s.floats, Sparse: true, Bits: bucketBits(s.plan)}
 }

@@ -1,0 +1,112 @@
+// Package bitpack stores integers in as few bits as each block of them needs.
+//
+// A block of 64 numbers drops the high bits that only repeat the sign, and the low bits that are 0 in all of them:
+//
+//	width 1 to 32       1 byte, then width bit planes of 8 bytes
+//	128 + width, shift  2 bytes, then the planes; the numbers are multiples of 2^shift
+//	0, n                n blocks of zeros; n is a varint
+//
+// The encoding is lossless, so partial sums can be packed on their way through an all-reduce without a
+// change to the result. Only [Round] loses bits.
+package bitpack
+
+import (
+	"encoding/binary"
+	"errors"
+)
+
+// Block is the number of integers that share a width. The last block of a vector is padded with zeros.
+const Block = 64
+
+// shifted marks a width that a shift follows.
+const shifted = 128
+
+// ErrCorrupt means that bytes are not the encoding of a vector of the expected length.
+var ErrCorrupt = errors.New("not a vector of packed integers")
+
+// Append appends the encoding of v to dst. That takes at most 2+4*Block bytes for each block.
+func Append(dst []byte, v []int32) []byte {
+	var padded [Block]int32
+	zeros := uint64(0)
+	for ; len(v) > 0; v = v[min(Block, len(v)):] {
+		b := first(v, &padded)
+		top, shift := span(b)
+		if top == 0 {
+			zeros++
+			continue
+		}
+		dst, zeros = appendZeros(dst, zeros), 0
+		if shift == 0 {
+			dst = append(dst, byte(top))
+		} else {
+			dst = append(dst, byte(shifted+top-shift), byte(shift))
+		}
+		dst = appendPlanes(dst, b, top, shift)
+	}
+	return appendZeros(dst, zeros)
+}
+
+func appendZeros(dst []byte, blocks uint64) []byte {
+	if blocks == 0 {
+		return dst
+	}
+	return binary.AppendUvarint(append(dst, 0), blocks)
+}
+
+// Decode fills v from the encoding at the start of src, and returns the bytes after it. Its only error is ErrCorrupt.
+func Decode(v []int32, src []byte) (rest []byte, err error) {
+	var padded [Block]int32
+	for len(v) > 0 {
+		if len(src) < 2 {
+			return nil, ErrCorrupt
+		}
+		n := min(Block, len(v))
+		switch {
+		case src[0] == 0:
+			blocks, size := binary.Uvarint(src[1:])
+			if size <= 0 || blocks == 0 || blocks > uint64((len(v)+Block-1)/Block) {
+				return nil, ErrCorrupt
+			}
+			n, src = min(int(blocks)*Block, len(v)), src[1+size:]
+			clear(v[:n])
+		case n == Block:
+			src, err = decodeBlock((*[Block]int32)(v), src)
+		default:
+			src, err = decodeBlock(&padded, src)
+			copy(v, padded[:])
+		}
+		if v = v[n:]; err != nil {
+			return nil, err
+		}
+	}
+	return src, nil
+}
+
+// decodeBlock reads a block that is not zero from at least two bytes.
+func decodeBlock(b *[Block]int32, src []byte) (rest []byte, err error) {
+	width, shift, src := int(src[0]), 0, src[1:]
+	if width >= shifted {
+		width, shift, src = width-shifted, int(src[0]), src[1:]
+	}
+	if width == 0 || width+shift > 32 || len(src) < 8*width {
+		return nil, ErrCorrupt
+	}
+	readPlanes(b, src, width+shift, shift)
+	return src[8*width:], nil
+}
+
+// first returns the first block of v. If that is incomplete, it is a copy in padded, which must be zero.
+func first(v []int32, padded *[Block]int32) *[Block]int32 {
+	if len(v) >= Block {
+		return (*[Block]int32)(v)
+	}
+	copy(padded[:], v)
+	return padded
+}
+
+// Width returns the number of bits, with the sign, that the first block of v needs. It is 0 for zeros.
+func Width(v []int32) int {
+	var padded [Block]int32
+	top, _ := span(first(v, &padded))
+	return top
+}

@@ -1,0 +1,41 @@
+package bitpack
+
+import "math/bits"
+
+// Round rounds every block of v to multiples of the smallest power of two with which it packs into a width
+// of 2 to 32 bits. The magnitude of the numbers must be at most 2^30, or the result may wrap around.
+//
+// The rounding is stochastic, and so unbiased. Its random numbers are a hash of the block, so the result
+// is the same wherever a block is rounded. Rounding it again changes nothing.
+func Round(v []int32, width int) {
+	var padded [Block]int32
+	for ; len(v) > 0 && width < 32; v = v[min(Block, len(v)):] {
+		if top, shift := span(first(v, &padded)); top-shift > width {
+			roundBlock(v[:min(Block, len(v))], top-width, width)
+		}
+	}
+}
+
+// The constants of the generator wyrand.
+const (
+	increment = 0xa0761d6478bd642f
+	key       = 0xe7037ed1a0b428db
+)
+
+// roundBlock drops some low bits, or one more if rounding up could exceed the width.
+func roundBlock(b []int32, drop, width int) {
+	var largest int32
+	var random uint64
+	for _, x := range b {
+		largest, random = max(largest, x), bits.RotateLeft64(random, 7)+uint64(x)
+	}
+	if largest > (1<<(width-1)-1)<<drop {
+		drop++
+	}
+	low := int32(1)<<drop - 1
+	for i, x := range b {
+		random += increment
+		high, mixed := bits.Mul64(random, random^key)
+		b[i] = (x + int32(high^mixed)&low) &^ low
+	}
+}
