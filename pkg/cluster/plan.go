@@ -37,6 +37,8 @@ type Worker struct {
 	Memory  int64
 	Speed   float64
 	Threads int
+	// Int8Speedup and MixedSpeedup are the speeds of such products over Speed; 0 if unknown.
+	Int8Speedup, MixedSpeedup float64
 }
 
 // View holds what the leader knows besides the state.

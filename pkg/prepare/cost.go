@@ -21,6 +21,10 @@ func (j *Job) Cost() cost.Job {
 		Update:   net.Update, Kernels: net.Kernels, Bytes: net.Bytes, Exchanges: net.Exchanges, StateBytes: net.StateBytes,
 		Memory: cost.NewMemory(j.Spec.Lanes, func(lanes int) float64 { return j.MinMemory(lanes) + j.ThreadMemory(1) }, j.ThreadMemory(2)-j.ThreadMemory(1)),
 	}
+	if all := net.Cached + net.Forward + net.Backward; all > 0 && c.Forward+c.Backward > 0 {
+		work := float64(records*(net.Forward+net.Backward)) + cached // what PerLane adds is never faster
+		c.Int8, c.Mixed = net.Int8/all*work/(c.Forward+c.Backward), records*net.Mixed/(c.Forward+c.Backward)
+	}
 	if c.LocalSteps == 0 && c.Cached == 0 {
 		c.LongestLane = cost.LongestLane(longestOverMean(j.Train.Manifest), j.Train.Manifest.Records, c.Lanes, records/float64(c.Lanes))
 	}

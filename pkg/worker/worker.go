@@ -22,6 +22,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/cost"
 	"github.com/lockstep-ml/lockstep/internal/base/labels"
 	"github.com/lockstep-ml/lockstep/internal/base/timeline"
+	"github.com/lockstep-ml/lockstep/internal/speed"
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 	"github.com/lockstep-ml/lockstep/internal/transport/session"
@@ -46,7 +47,7 @@ type worker struct {
 	incarnation string
 	revoked     *secure.RevocationList
 	engine      *tensor.Engine // only the agent may use it
-	speed       float64        // see cost.Worker
+	speed       cost.Worker
 	memory      budget
 	disk        *disk
 	sent        *blobstore.Store // data that users sent with jobs
@@ -93,8 +94,8 @@ func Run(ctx context.Context, c Config) (err error) {
 	}
 	defer w.engine.Close()
 	w.memory.engine, w.config.ISA, w.config.Threads = w.engine, w.engine.ISA(), w.engine.Threads()
-	if w.speed = c.Faults.Speed; w.speed == 0 {
-		w.speed = cost.MeasureSpeed(w.config.Threads, func(c, a, b []float32, m, n int) { w.engine.Gemm(c, a, b, tensor.Gemm{M: m, N: n, K: n}) })
+	if w.speed.Speed = c.Faults.Speed; w.speed.Speed == 0 {
+		w.speed = speed.Measure(w.engine)
 	}
 	audit, err := openAudit(c.Audit)
 	if err != nil {
@@ -232,7 +233,8 @@ func (w *worker) hello() *pb.Hello {
 	return &pb.Hello{
 		WorkerId: w.config.ID, Address: w.address, Incarnation: w.incarnation,
 		Isa: w.config.ISA, Threads: int32(w.config.Threads), Version: buildinfo.Version(), Edition: buildinfo.Edition, Held: held, MemoryBytes: w.memory.limit,
-		Speed: w.speed, Tunnels: true, Reachability: w.reachability.Load(), Labels: own, Saves: true,
+		Speed: w.speed.Speed, Int8Speedup: w.speed.Int8Speedup, MixedSpeedup: w.speed.MixedSpeedup,
+		Tunnels: true, Reachability: w.reachability.Load(), Labels: own, Saves: true,
 	}
 }
 

@@ -28,8 +28,9 @@ type Report struct {
 	AtMost bool `json:"at_most"`
 	// Estimates begins with this machine.
 	Estimates []Estimate `json:"estimates"`
-	// Int8 says why the job should set precision: int8, if it should.
-	Int8 string `json:"int8,omitempty"`
+	// Int8 or Mixed says why the job should set that precision, if it should.
+	Int8  string `json:"int8,omitempty"`
+	Mixed string `json:"mixed,omitempty"`
 }
 
 // Estimate is the prediction for a number of machines.
@@ -61,13 +62,7 @@ func Duration(ctx context.Context, j *prepare.Job, workers int) (*Report, error)
 	if err != nil {
 		return nil, err
 	}
-	quantized := inInt8(j)
-	if quantized != nil || j.Plan.Int8Weights() > 0 {
-		if err := m.measureInt8(); err != nil {
-			return nil, err
-		}
-	}
-	c, r := m.counted(j), &Report{AtMost: j.Spec.Net.EarlyStop != nil}
+	c, r := j.Cost(), &Report{AtMost: j.Spec.Net.EarlyStop != nil}
 	if f, err := timeSteps(ctx, j, m); err == nil { // otherwise the counts stand; training reports what is wrong
 		c, r.Timed = f.correct(j.Cost()), true
 	}
@@ -82,8 +77,11 @@ func Duration(ctx context.Context, j *prepare.Job, workers int) (*Report, error)
 			e.Seconds += extraSeconds(j, c, *e)
 		}
 	}
-	if quantized != nil {
-		r.Int8 = m.suggestInt8(j, quantized, workers, r.Estimates[0].Seconds)
+	name, other := lowerPrecision(j)
+	if advice := m.suggest(j, other, name, workers, r.Estimates[0].Seconds); name == "int8" {
+		r.Int8 = advice
+	} else {
+		r.Mixed = advice
 	}
 	return r, ctx.Err()
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/base/cost"
 	"github.com/lockstep-ml/lockstep/internal/base/machine"
+	"github.com/lockstep-ml/lockstep/internal/speed"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
@@ -20,10 +21,8 @@ type Machine struct {
 	Cores float64
 	// Memory is in bytes; 0 if it is unknown.
 	Memory int64
-	// Int8Speedup is the speed of int8 products over that of float32 ones; 0 if it was not measured.
-	// Int8Dot means that the CPU has instructions for them: VNNI, or ARM's dot products.
-	Int8Speedup float64
-	Int8Dot     bool
+	// Int8Speedup and MixedSpeedup are as in cost.Worker.
+	Int8Speedup, MixedSpeedup float64
 }
 
 // ThisMachine measures this machine, in about 0.1 s.
@@ -37,7 +36,8 @@ func ThisMachine() (Machine, error) {
 		}
 		defer engines[i].Close()
 	}
-	m.Speed = cost.MeasureSpeed(1, func(c, a, b []float32, m, n int) { engines[0].Gemm(c, a, b, tensor.Gemm{M: m, N: n, K: n}) })
+	w := speed.Measure(engines[0])
+	m.Speed, m.Int8Speedup, m.MixedSpeedup = w.Speed, w.Int8Speedup, w.MixedSpeedup
 	if m.Speed == 0 { // the clock is too coarse
 		m.Speed = cost.TypicalSpeed
 	}
@@ -84,5 +84,5 @@ func (m Machine) Worker(workers int) cost.Worker {
 		cores = min(cores, float64(m.Threads/workers))
 	}
 	threads := math.Ceil(cores)
-	return cost.Worker{Speed: m.Speed * cores / threads, Threads: int(threads)}
+	return cost.Worker{Speed: m.Speed * cores / threads, Threads: int(threads), Int8Speedup: m.Int8Speedup, MixedSpeedup: m.MixedSpeedup}
 }

@@ -44,6 +44,7 @@ func (f factors) correct(c cost.Job) cost.Job {
 	c.Forward = float64((c.Forward-c.Cached)*f.gradient) + cached
 	c.Evaluation = float64((c.Evaluation-c.CachedEvaluation)*f.evaluation) + cachedEvaluation
 	c.Backward, c.Update, c.Cached, c.CachedEvaluation = c.Backward*f.gradient, c.Update*f.update, cached, cachedEvaluation
+	c.Int8, c.Mixed = 0, 0 // the times include their gain
 	return c
 }
 

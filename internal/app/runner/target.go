@@ -11,6 +11,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/app/connect"
 	"github.com/lockstep-ml/lockstep/internal/app/display"
+	"github.com/lockstep-ml/lockstep/internal/app/estimate"
 	"github.com/lockstep-ml/lockstep/internal/app/jobfile"
 	"github.com/lockstep-ml/lockstep/internal/app/localcluster"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
@@ -77,7 +78,16 @@ func (t *Target) Size(ctx context.Context, f *jobfile.File, spec *job.Spec, root
 		}
 		spec = resolved.Spec
 	}
-	return resolved, t.CountWorkers(ctx, spec, root, resolved)
+	j := resolved
+	if j == nil {
+		j, _ = prepareSmall(ctx, spec, root, maxSizingBytes) // the coordinator reports errors
+	}
+	if err = t.CountWorkers(ctx, spec, root, j); err == nil && j != nil {
+		if advice := estimate.Precision(j, t.Local.Workers); advice != "" {
+			fmt.Fprintln(t.Log, "lockstep:", advice)
+		}
+	}
+	return resolved, err
 }
 
 // CountWorkers chooses the number of workers of a temporary cluster, unless the user has, and their

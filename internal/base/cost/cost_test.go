@@ -6,8 +6,6 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
-	"testing/synctest"
-	"time"
 
 	"github.com/google/go-cmp/cmp"
 
@@ -128,18 +126,13 @@ func TestMemory(t *testing.T) {
 	}
 }
 
-func TestMeasureSpeed(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		if got := MeasureSpeed(2, func(c, a, b []float32, m, n int) {}); got != 0 {
-			t.Errorf("%v while the clock stands still", got)
+func TestInt8ProductsCountByTheWorkersSpeedup(t *testing.T) {
+	j := Job{Lanes: 1, Steps: 1, Forward: 2e9, Backward: 4e9, Evaluation: 6e9, Int8: 0.25, Mixed: 0.5}
+	for _, c := range []struct{ int8, mixed, step, evaluation float64 }{{0, 0, 6, 6}, {3, 2, 3.5, 5}} {
+		workers := []Worker{{Speed: 1e9, Int8Speedup: c.int8, MixedSpeedup: c.mixed}}
+		step := j.Step(workers, Link{}).Seconds()
+		if evaluation := j.Seconds(workers, Link{}) - step; math.Abs(step-c.step) > 1e-6 || math.Abs(evaluation-c.evaluation) > 1e-6 {
+			t.Errorf("%+v: the step takes %g s, the evaluation %g s", c, step, evaluation)
 		}
-		runs := 0
-		got := MeasureSpeed(2, func(c, a, b []float32, m, n int) {
-			runs++
-			time.Sleep(time.Duration(2*m*n*n/20) * time.Duration(1+runs%2)) // every other run is disturbed
-		})
-		if !near(got, 10e9) {
-			t.Errorf("%v for each of two threads that reach 20e9 together", got)
-		}
-	})
+	}
 }

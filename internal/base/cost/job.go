@@ -5,7 +5,7 @@
 //
 //	operation  the unit of work: the time of one floating-point operation in a large matrix product.
 //	           Work that is bound by memory counts as the operations that take as long.
-//	speed      operations per second of one thread: see [MeasureSpeed]
+//	speed      operations per second of one thread: see package speed
 //
 // # Method
 //
@@ -43,6 +43,10 @@ type Job struct {
 	Backward float64 `json:"backward"`
 	// Cached is the part of Forward that is in frozen layers whose output workers cache.
 	Cached float64 `json:"cached,omitempty"`
+	// Int8 and Mixed are the fractions of Forward and Backward that are in products with frozen int8 weights, and in
+	// mixed precision. Those count as if they were float32.
+	Int8  float64 `json:"int8,omitempty"`
+	Mixed float64 `json:"mixed,omitempty"`
 	// LongestLane is the work of a step's longest lane over that of its mean lane, if records differ in length; 0 means 1.
 	LongestLane float64 `json:"longest_lane,omitempty"`
 	// Update is the operations that every worker repeats after an all-reduce.

@@ -6,8 +6,8 @@ type Network struct {
 	// Operations per record. Cached is the part of the forward pass whose result workers can cache, and
 	// Forward is the rest.
 	Cached, Forward, Backward float64
-	// Int8 is the part of those three that is in int8 products, which count as if they were float32.
-	Int8 float64
+	// Int8 and Mixed are the parts of those three that are in such products: see Job.
+	Int8, Mixed float64
 	// PerLane is the operations per lane and step that do not depend on the number of records.
 	PerLane float64
 

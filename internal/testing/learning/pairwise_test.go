@@ -201,8 +201,18 @@ func TestEveryPairOfFeaturesLearns(t *testing.T) {
 	}
 }
 
-// precision: int8 needs a wide frozen layer, which these jobs get. They have every value of every factor.
+// precision: int8 needs a wide frozen layer, which these jobs get.
 func TestEveryFeatureLearnsInInt8(t *testing.T) {
+	learnInPrecision(t, "int8", "{dense: 64}, {dense: {units: 64, bias: false, init: orthogonal, lr_factor: 0, name: quantized}}, tanh, ")
+}
+
+// precision: mixed needs a wide trained layer with many rows.
+func TestEveryFeatureLearnsInMixedPrecision(t *testing.T) {
+	learnInPrecision(t, "mixed", "{dense: 1024}, {reshape: [8, 128]}, {dense: {units: 128, bias: false, init: orthogonal}}, tanh, flatten, ")
+}
+
+// learnInPrecision trains jobs that have every value of every factor, with further layers before the last.
+func learnInPrecision(t *testing.T, precision, layers string) {
 	const last = "{dense: {units: 2, name: out}}]"
 	root, seen := writeTasks(t), map[[2]int]bool{}
 	for i, c := range allPairs(rand.New(rand.NewPCG(*seed, 0))) {
@@ -214,10 +224,13 @@ func TestEveryFeatureLearnsInInt8(t *testing.T) {
 			continue
 		}
 		t.Run(fmt.Sprint(i, " ", c.value(model)), func(t *testing.T) {
-			text := strings.Replace(c.jobFile(), last, "{dense: 64}, {dense: {units: 64, bias: false, init: orthogonal, lr_factor: 0, name: quantized}}, tanh, "+last, 1)
+			text := strings.Replace(c.jobFile(), last, layers+last, 1)
 			t.Log(text)
-			job, err := prepareJob(t, root, text+"precision: int8\n")
+			job, err := prepareJob(t, root, text+"precision: "+precision+"\n")
 			check(t, err)
+			if job.Plan.Int8Weights()+job.Plan.MixedWeights() == 0 {
+				t.Fatal("the precision has no effect")
+			}
 			c.check(t, train(t, job))
 		})
 	}

@@ -518,7 +518,10 @@ type Hello struct {
 	// Its labels in ascending order, separated by commas.
 	Labels string `protobuf:"bytes,13,opt,name=labels,proto3" json:"labels,omitempty"`
 	// True if it obeys save and hand_over in a Release.
-	Saves         bool `protobuf:"varint,14,opt,name=saves,proto3" json:"saves,omitempty"`
+	Saves bool `protobuf:"varint,14,opt,name=saves,proto3" json:"saves,omitempty"`
+	// The speeds of products with frozen int8 weights and in mixed precision, over speed; 0 if unknown.
+	Int8Speedup   float64 `protobuf:"fixed64,15,opt,name=int8_speedup,json=int8Speedup,proto3" json:"int8_speedup,omitempty"`
+	MixedSpeedup  float64 `protobuf:"fixed64,16,opt,name=mixed_speedup,json=mixedSpeedup,proto3" json:"mixed_speedup,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -649,6 +652,20 @@ func (x *Hello) GetSaves() bool {
 		return x.Saves
 	}
 	return false
+}
+
+func (x *Hello) GetInt8Speedup() float64 {
+	if x != nil {
+		return x.Int8Speedup
+	}
+	return 0
+}
+
+func (x *Hello) GetMixedSpeedup() float64 {
+	if x != nil {
+		return x.MixedSpeedup
+	}
+	return 0
 }
 
 // Held is a state from which a worker can continue a job.
@@ -1895,7 +1912,7 @@ const file_lockstep_v1_session_proto_rawDesc = "" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x1e\n" +
 	"\n" +
 	"generation\x18\x02 \x01(\x04R\n" +
-	"generation\"\xa7\x03\n" +
+	"generation\"\xef\x03\n" +
 	"\x05Hello\x12\x1b\n" +
 	"\tworker_id\x18\x01 \x01(\tR\bworkerId\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\tR\aaddress\x12 \n" +
@@ -1911,7 +1928,9 @@ const file_lockstep_v1_session_proto_rawDesc = "" +
 	"\atunnels\x18\v \x01(\bR\atunnels\x12=\n" +
 	"\freachability\x18\f \x01(\v2\x19.lockstep.v1.ReachabilityR\freachability\x12\x16\n" +
 	"\x06labels\x18\r \x01(\tR\x06labels\x12\x14\n" +
-	"\x05saves\x18\x0e \x01(\bR\x05saves\"j\n" +
+	"\x05saves\x18\x0e \x01(\bR\x05saves\x12!\n" +
+	"\fint8_speedup\x18\x0f \x01(\x01R\vint8Speedup\x12#\n" +
+	"\rmixed_speedup\x18\x10 \x01(\x01R\fmixedSpeedup\"j\n" +
 	"\x04Held\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12+\n" +
 	"\x06cursor\x18\x02 \x01(\v2\x13.lockstep.v1.CursorR\x06cursor\x12\x1e\n" +

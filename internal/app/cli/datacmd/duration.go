@@ -36,8 +36,8 @@ func printDuration(out io.Writer, r *estimate.Report) error {
 		}
 		rows = append(rows, row)
 	}
-	if r.Int8 != "" {
-		advice = append(advice, r.Int8)
+	if precision := r.Int8 + r.Mixed; precision != "" {
+		advice = append(advice, precision)
 	}
 	if err := display.Text(out, title+":"); err != nil {
 		return err

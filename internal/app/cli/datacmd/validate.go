@@ -104,9 +104,10 @@ type checkedView struct {
 	Classes       []string `json:"classes,omitempty"` // in the order of the network's outputs
 	Layers        []nn.Row `json:"layers"`
 	Parameters    int      `json:"parameters"`
-	Trained       int      `json:"trained"`        // number of parameters that are trained
-	Int8          int      `json:"int8,omitempty"` // number of frozen parameters that are quantized
-	Features      int      `json:"features"`       // numbers per record that workers cache of the output of frozen layers
+	Trained       int      `json:"trained"`         // number of parameters that are trained
+	Int8          int      `json:"int8,omitempty"`  // number of frozen parameters that are quantized
+	Mixed         int      `json:"mixed,omitempty"` // number of parameters that train in mixed precision
+	Features      int      `json:"features"`        // numbers per record that workers cache of the output of frozen layers
 	StepsPerEpoch int      `json:"steps_per_epoch"`
 	RefitSteps    int      `json:"refit_steps,omitempty"` // after Steps
 	Steps         int      `json:"steps"`
@@ -198,7 +199,7 @@ func viewChecked(c *jobfile.Checked) checkedView {
 	return checkedView{
 		Name: c.Spec.Name, Records: c.Train.Records, TestRecords: count(c.Test), Validation: count(c.Valid), Input: c.Train.Input.Shape, Classes: c.Train.Fit.Classes, Layers: c.Plan.Table(), Parameters: c.Plan.Parameters(),
 		Inputs: c.Train.Input.Features, Outputs: outputViews(c), Resolved: resolved, Table: c.Table, Duration: c.Duration,
-		Trained: c.Plan.Trained(), Int8: c.Plan.Int8Weights(), Features: c.Plan.Features(), Start: c.Start, Warnings: c.Warnings, StepsPerEpoch: c.Steps, Steps: steps, RefitSteps: c.Job.RefitSteps(steps), Epochs: epochs, GlobalBatch: c.Spec.GlobalBatch, Lanes: c.Spec.Lanes,
+		Trained: c.Plan.Trained(), Int8: c.Plan.Int8Weights(), Mixed: c.Plan.MixedWeights(), Features: c.Plan.Features(), Start: c.Start, Warnings: c.Warnings, StepsPerEpoch: c.Steps, Steps: steps, RefitSteps: c.Job.RefitSteps(steps), Epochs: epochs, GlobalBatch: c.Spec.GlobalBatch, Lanes: c.Spec.Lanes,
 	}
 }
 
@@ -220,6 +221,9 @@ func printChecked(c *jobfile.Checked, out io.Writer, allLayers bool) error {
 	}
 	if v.Int8 > 0 {
 		rows = append(rows, []string{"", "", "in int8", display.Thousands(int64(v.Int8))})
+	}
+	if v.Mixed > 0 {
+		rows = append(rows, []string{"", "", "mixed", display.Thousands(int64(v.Mixed))})
 	}
 	if err := display.Table(out, rows); err != nil {
 		return err

@@ -16,7 +16,11 @@ func (p *Plan) Cost(lengths map[string]float64) cost.Network {
 			continue
 		}
 		forward, backward := p.nodeCost(n, lengths)
-		c.Int8 += p.int8Cost(n, lengths)
+		if p.inInt8(n) {
+			c.Int8 += p.weightProducts(n, 1, lengths)
+		} else if n.Mixed {
+			c.Mixed += p.weightProducts(n, 2, lengths)
+		}
 		if p.FeatureSize > 0 && i < len(p.Fixed) && p.Fixed[i] {
 			c.Cached += forward
 			continue
@@ -69,16 +73,17 @@ func (p *Plan) nodeCost(n *Node, lengths map[string]float64) (forward, backward 
 	return float64(passes * (product + elements)), float64(passes * (float64(gradients*product) + elements))
 }
 
-// int8Cost returns the part of nodeCost that is in int8 products.
-func (p *Plan) int8Cost(n *Node, lengths map[string]float64) float64 {
-	if !p.inInt8(n) {
-		return 0
-	}
-	products := p.Nets[n.Net].Runs()
+// weightProducts returns the part of nodeCost that is in a number of products with the weights, and in
+// another one if the input needs a gradient.
+func (p *Plan) weightProducts(n *Node, products int, lengths map[string]float64) float64 {
 	if p.Values[p.Values[n.In[0]].Root].Grad {
-		products *= 2
+		products++
 	}
-	return float64(cost.PerMultiplyAdd * float64(products) * float64(n.Each) * float64(n.MACs) * p.fill(n.In[0], lengths))
+	macs := n.MACs
+	if l, ok := n.Layer.(interface{ Inner() layer.SDPA }); ok { // the products between the projections are float32
+		macs -= 2 * l.Inner().Steps * p.Values[n.OutValue].Size
+	}
+	return float64(cost.PerMultiplyAdd * float64(products*p.Nets[n.Net].Runs()) * float64(n.Each) * float64(macs) * p.fill(n.In[0], lengths))
 }
 
 // addParameterCost adds what depends on the parameters: gradients, all-reduce and update.

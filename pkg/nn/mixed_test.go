@@ -1,0 +1,78 @@
+package nn
+
+import (
+	"math"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// mixedNetwork has wide trained layers, a frozen one, a narrow one, and a wide head.
+func mixedNetwork(mixed bool) (Spec, Input) {
+	spec := classSpec(2, layers(l("dense", "units", 128), l("attention", "heads", 2), l("layer_norm"), l("dense", "units", 130), l("silu"),
+		l("dense", "units", 64, "lr_factor", 0.0), l("dense", "units", 32), l("flatten"), l("dense", "units", 128)))
+	spec.Mixed, spec.Optimizer = mixed, makeNode("sgd", "lr", 0.1, "ema", 0.5)
+	return spec, classInput(128, 4, 140)
+}
+
+// mixedConvNetwork has pointwise and strided convolutions, and a depthwise one.
+func mixedConvNetwork(mixed bool) (Spec, Input) {
+	conv := func(filters, kernel int, more ...any) []any {
+		return append(l("conv2d", "filters", filters, "kernel", kernel), more...)
+	}
+	spec := classSpec(2, layers(conv(128, 1), conv(130, 1), l("batch_norm", "over", "lane"), l("silu"), conv(128, 3, "stride", 2, "padding", 1), l("tanh"),
+		conv(128, 3, "groups", 128, "padding", 1), conv(128, 1, "stride", 2), l("flatten"), l("dense", "units", 3)))
+	spec.Mixed = mixed
+	return spec, classInput(3, 2, 6, 7)
+}
+
+func eachMixedNetwork(t *testing.T, test func(t *testing.T, network func(mixed bool) (Spec, Input))) {
+	t.Run("dense", func(t *testing.T) { test(t, mixedNetwork) })
+	t.Run("conv2d", func(t *testing.T) { test(t, mixedConvNetwork) })
+}
+
+func TestMixedChoosesLayersByShape(t *testing.T) {
+	spec, in := mixedNetwork(true)
+	plan := mustPlan(t, spec, in)
+	if want := 128*140 + 4*128*128 + 130*128; plan.MixedWeights() != want || !slices.Equal(plan.Int8Tensors(), []string{"5.weight"}) {
+		t.Errorf("%d mixed weights, want %d; in int8: %v", plan.MixedWeights(), want, plan.Int8Tensors())
+	}
+	if other, err := plan.WithInt8(false); err != nil || other.MixedWeights()+other.Int8Weights() > 0 {
+		t.Errorf("WithInt8(false) is not float32: %v", err)
+	}
+	spec, in = mixedConvNetwork(false)
+	if plan, err := mustPlan(t, spec, in).WithMixed(); err != nil || plan.MixedWeights() != 130*128*10+128*128 {
+		t.Errorf("%d mixed weights of convolutions: %v", plan.MixedWeights(), err)
+	}
+	spec = classSpec(2, layers(l("dense", "units", 128), l("dense", "units", 3)))
+	spec.Mixed, spec.GlobalBatch = true, 127
+	if plan = mustPlan(t, spec, classInput(3, 128)); plan.MixedWeights() > 0 || !strings.Contains(plan.Warnings().Error(), "mixed has no effect") {
+		t.Errorf("a small batch has %d mixed weights, and the warnings %v", plan.MixedWeights(), plan.Warnings())
+	}
+}
+
+func TestMixedGradientIsNearFloat32(t *testing.T) { eachMixedNetwork(t, int8GradientIsNearFloat32) }
+
+func TestMixedHasOneResult(t *testing.T) { eachMixedNetwork(t, int8HasOneResult) }
+
+// The weights of a model are float32, and so are its predictions.
+func TestMixedPredictsInFloat32(t *testing.T) {
+	var outputs [2][]float32
+	for i := range outputs {
+		spec, in := mixedConvNetwork(i == 1)
+		params, err := InitialParameters(newEngine(t), mustPlan(t, spec, in))
+		if err != nil {
+			t.Fatal(err)
+		}
+		e, err := NewExecutor(newEngine(t), params, 8, 2)
+		if err == nil {
+			outputs[i], err = e.Predict(makeBatch(in, 0, 3, 2), 5)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	if !slices.Equal(outputs[0], outputs[1]) || math.IsNaN(float64(outputs[0][0])) {
+		t.Errorf("%v in float32, %v with Mixed", outputs[0], outputs[1])
+	}
+}
