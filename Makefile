@@ -194,6 +194,11 @@ bench-int8-memory: ## measure the peak memory of LoRA in int8; SIZES="1.5b 7b" n
 bench-int8-accuracy: ## compare LoRA on SmolLM2 in int8 and float32, with three seeds; TEXT is a text file (Linux)
 	go run ./bench/large int8-accuracy $(MACHINE) -text "$(TEXT)" -out bench/results/int8-accuracy.md
 
+.PHONY: bench-mixed-accuracy
+bench-mixed-accuracy: ## compare the test loss of three jobs in mixed precision and float32, with three seeds; DATA has the folders that bench/mixed names
+	go build -o dist/lockstep ./cmd/lockstep
+	bench/mixed/accuracy.sh dist/lockstep "$(DATA)"
+
 .PHONY: bench-long-jobs
 bench-long-jobs: ## simulate LoRA on 1 and 32 workers at 1 Gbit/s, with and without replacements
 	GOGC=400 go test -count=1 -timeout 0 -run LongJobGoals ./internal/testing/sim -report $(CURDIR)/bench/results/long-jobs.md

@@ -20,6 +20,7 @@ func profile(flags *flag.FlagSet) func(context.Context, io.Writer) error {
 	steps := flags.Int("steps", 1, "number of profiled steps")
 	threads := flags.Int("threads", 1, "number of threads")
 	batch := flags.Int("batch", 0, "global batch, if not that of the job")
+	precision := flags.String("precision", "float32", "of the job")
 	path := flags.String("o", "cpu.prof", "file for the profile")
 	return func(ctx context.Context, w io.Writer) (err error) {
 		chosen, err := choose(flags.Args())
@@ -27,7 +28,7 @@ func profile(flags *flag.FlagSet) func(context.Context, io.Writer) error {
 			return errors.Join(err, errors.New("name one network"))
 		}
 		n := chosen[0].withBatch(*batch)
-		t, err := newTrainer(ctx, n, *threads)
+		t, err := newTrainer(ctx, n, *threads, "precision="+*precision)
 		if err != nil {
 			return err
 		}

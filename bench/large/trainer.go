@@ -30,7 +30,7 @@ type trainer struct {
 	step, stepsPerEpoch, localSteps int
 }
 
-func newTrainer(ctx context.Context, n network, threads int) (*trainer, error) {
+func newTrainer(ctx context.Context, n network, threads int, overrides ...string) (*trainer, error) {
 	short, err := newTask(ctx, n, shortJob)
 	if err != nil {
 		return nil, err
@@ -39,7 +39,7 @@ func newTrainer(ctx context.Context, n network, threads int) (*trainer, error) {
 	if err != nil {
 		return nil, err
 	}
-	spec, err := job.Reader{}.Decode(n.path(), text, short.overrides())
+	spec, err := job.Reader{}.Decode(n.path(), text, append(short.overrides(), overrides...))
 	if err != nil {
 		return nil, err
 	}
@@ -51,7 +51,7 @@ func newTrainer(ctx context.Context, n network, threads int) (*trainer, error) {
 	for lane := range j.Spec.Lanes {
 		t.loop.Lanes = append(t.loop.Lanes, lane)
 	}
-	if t.engine, err = tensor.New(tensor.Config{Threads: threads}); err != nil {
+	if t.engine, err = tensor.New(tensor.Config{Threads: threads, ISA: os.Getenv("LOCKSTEP_ISA")}); err != nil {
 		return nil, err
 	}
 	if t.cache, err = os.MkdirTemp("", "lockstep-bench-"); err != nil {

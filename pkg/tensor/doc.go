@@ -76,6 +76,24 @@
 // below 1e-30 lose precision, and those above 1e36 may overflow. A NaN or Inf in A makes its row of
 // C NaN. One in the weights does so to its column of C with TransB, and to all of C without.
 //
+// # Mixed products
+//
+// GemmMixed and GemmLanesMixed take float32 operands and quantize both, each row of A and each column
+// of B with one scale. Their int32 sums run over the whole of k, so the inner loop only multiplies and adds:
+//
+//	rotation  GemmMixed multiplies each block of 64 along k by fixed signs and by H, in both operands
+//	balance   GemmLanesMixed instead multiplies row r of a by f and that of b by 1/f, so that their norms
+//	          are equal. It cuts a lane into the fewest equal runs of at most 1,024 rows
+//	B         is rounded to integers, with 127 for its greatest magnitude; ties round to even
+//	A         likewise, with 127 for the greatest sum of the magnitudes of a pair. Pairs lie a quarter of the
+//	          padded k apart in GemmMixed, and are neighbors in GemmLanesMixed. This costs half a bit, and keeps
+//	          the int16 sums of VPMADDUBSW exact, which doubles the speed of CPUs without VNNI
+//	output    fma(sum * scale of B, scale of A, z), where z is C, the bias or +0; with both, the bias
+//	          is added afterwards. The runs of a lane form one such chain
+//
+// The relative RMS error of a product of random matrices is about 1.2 %, also with outlier channels. A NaN or Inf
+// makes its row or column of C NaN in GemmMixed, and the gradient of its lane in GemmLanesMixed.
+//
 // # Arguments
 //
 // Slices may begin anywhere and may be longer than needed. Unless a comment allows it, a
@@ -104,10 +122,11 @@
 //	         gemm_bf16.go reads a B of bfloat16
 //	int8     int8 products: int8.go has the weights, int8_gemm.go the product, and
 //	         int8_kernels.go defines the inner loops
+//	mixed    mixed products: mixed.go multiplies, mixed_rows.go and mixed_lanes.go quantize
 //	conv     convolutions and their gradients: conv_plan.go chooses the path;
 //	         depthwise and Winograd convolutions compute on the copies of conv_block.go;
 //	         conv_pixelwise.go and conv_planar.go take channels-last images;
-//	         conv_int8.go multiplies patches in int8
+//	         conv_int8.go and conv_mixed.go multiply patches in int8
 //	channel  normalization and pooling of images, as planes or channels-last
 //	row      softmax, normalization and sums of matrix rows and columns
 //	vec      operations on each element by itself: arithmetic, activations, recurrent
