@@ -66,6 +66,8 @@ func digests(t *testing.T, isa string) string {
 		all[name+" local"] = n
 		n.spec.GradientBits = 4
 		all[name+" local int4"] = n
+		n.spec = localSpec(n.spec, "optimizer_state", "restart")
+		all[name+" restart int4"] = n
 	}
 	for name, spec := range taggerSpecs(2) {
 		all["named "+name] = checkedNetwork{spec, taggerInput(4)}

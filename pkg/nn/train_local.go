@@ -1,6 +1,7 @@
 package nn
 
 import (
+	"errors"
 	"fmt"
 	"math"
 
@@ -24,18 +25,21 @@ import (
 //
 // A round consists of Step for each step of the first lane, then of the next, and so on;
 // then Gradient, the sum of Buckets and Stats over the ranks, and Commit, as in a Trainer.
+// With a delay, Overlap comes first.
 type Replicas struct {
 	t *Trainer
-	// What the round started from. The trainer holds that of the current lane.
-	open             bool
-	weights, buffers []float32
-	exponents        []int32
-	updates          int32
-	steps            int // that the current lane has taken with records
+	// current is the memory of the trainer. In a round it holds the current lane, and start what the round started from.
+	current, start origin
+	open           bool
+	taken          int // steps of the current lane; negative while it replays the last round
+	steps          int // those of this round that had records
+	delay          delay
+	idle           idleRows
 
 	velocity   []float32   // of the outer optimizer
 	lanes      []int       // that have trained in this round
-	moves      [][]float32 // for each of them, how far its parameters went from weights
+	moves      [][]float32 // for each of them, how far its parameters went from the start
+	outer      Bucket      // the sum of the moves
 	state      *meanState
 	streams    []philox.Stream // of the local lanes, for rounding
 	largest    []int32         // (V, params and parts of state): the range of every lane, as bits
@@ -49,23 +53,35 @@ type Replicas struct {
 }
 
 func newReplicas(t *Trainer, mem *tensor.Arena) *Replicas {
-	p := t.plan
-	r := &Replicas{t: t, exponents: make([]int32, len(p.g.Params)), streams: make([]philox.Stream, t.grad.MaxLanes),
-		weights: mem.Float32(p.g.Trained), buffers: mem.Float32(p.g.BufferSize), velocity: mem.Float32(p.g.Trained),
-		laneTotals: make([]float64, p.g.Spec.Lanes*t.plan.g.Layout.Totals), state: newMeanState(t, mem)}
-	for range t.grad.MaxLanes {
-		r.moves = append(r.moves, mem.Float32(p.g.Trained))
+	p := t.plan.g
+	r := &Replicas{t: t, streams: make([]philox.Stream, t.grad.MaxLanes), velocity: mem.Float32(p.Trained), idle: newIdleRows(p),
+		laneTotals: make([]float64, p.Spec.Lanes*p.Layout.Totals), state: newMeanState(t, mem)}
+	r.current = origin{
+		floats: append([][]float32{t.params.Flat[:p.Trained], t.params.FlatBuffers}, r.state.shared()...),
+		ints:   [][]int32{t.opt.Updates, t.grad.Exponents},
 	}
-	r.largest = make([]int32, p.g.Spec.Lanes*(len(p.g.Params)+len(r.state.parts)))
-	r.sums = make([]float64, p.g.BufferSize)
-	r.stats = make([]int32, p.g.Spec.Lanes*r.words())
+	r.start = r.current.allocate(mem)
+	if p.Local.Delay > 0 {
+		r.delay = newDelay(r, mem)
+	}
+	if p.Spec.Exact {
+		r.outer = Bucket{Int: mem.Int32(p.Trained)[:p.Trained:p.Trained], Bits: p.RoundBits()}
+	} else {
+		r.outer = Bucket{Float: mem.Float32(p.Trained)}
+	}
+	for range t.grad.MaxLanes {
+		r.moves = append(r.moves, mem.Float32(p.Trained))
+	}
+	r.largest = make([]int32, p.Spec.Lanes*(len(p.Params)+len(r.state.parts)))
+	r.sums = make([]float64, p.BufferSize)
+	r.stats = make([]int32, p.Spec.Lanes*r.words())
 	return r
 }
 
 // words returns the number of words of a lane in Stats: its totals, the records that it
 // ranked in each step, the exponents, the buffers and the number of its repeated steps.
 func (r *Replicas) words() int {
-	return 2*r.t.plan.g.Layout.Totals + r.ranked() + len(r.exponents) + len(r.buffers) + 1
+	return 2*r.t.plan.g.Layout.Totals + r.ranked() + len(r.t.grad.Exponents) + len(r.sums) + 1
 }
 
 // repeats returns the word that counts the repeated steps of a lane.
@@ -81,7 +97,7 @@ func (r *Replicas) lane(lane int) (totals, ranked, exponents, buffers []int32) {
 	w := r.stats[lane*r.words():][:r.words()]
 	a := 2 * r.t.plan.g.Layout.Totals
 	b := a + r.ranked()
-	c := b + len(r.exponents)
+	c := b + len(r.t.grad.Exponents)
 	return w[:a], w[a:b], w[b:c], w[c : len(w)-1]
 }
 
@@ -91,12 +107,23 @@ func (r *Replicas) Step(b *Batch) error {
 	if len(b.Lanes) != 1 {
 		return fmt.Errorf("nn: a local step has %d lanes; expected 1", len(b.Lanes))
 	}
-	t, lane := r.t, b.Lanes[0]
+	lane := b.Lanes[0]
 	if !r.open || lane != r.lanes[len(r.lanes)-1] {
 		if err := r.next(lane); err != nil {
 			return err
 		}
 	}
+	if err := r.train(b); err != nil {
+		return err
+	}
+	r.taken++
+	r.afterStep()
+	return nil
+}
+
+// train takes a step. It adds the statistics to those of the lane, unless the step is replayed.
+func (r *Replicas) train(b *Batch) error {
+	t, lane := r.t, b.Lanes[0]
 	if b.Len() == 0 { // the end of an epoch may have records for some lanes only
 		t.opt.Updates[0]++
 		return nil
@@ -109,9 +136,12 @@ func (r *Replicas) Step(b *Batch) error {
 		if err != nil {
 			return err
 		}
-		if repeat = done.Repeat; repeat && !done.Probe {
+		if repeat = done.Repeat; repeat && !done.Probe && r.taken >= 0 {
 			*r.repeats(lane)++
 		}
+	}
+	if r.idle.note(t.grad.Views); r.taken < 0 {
+		return nil
 	}
 	t.plan.g.Merge(r.laneTotals[lane*t.plan.g.Layout.Totals:], t.stats.Lane(lane))
 	_, ranked, _, _ := r.lane(lane)
@@ -123,54 +153,77 @@ func (r *Replicas) Step(b *Batch) error {
 
 // next starts the round of a lane.
 func (r *Replicas) next(lane int) error {
+	first := !r.open
 	switch {
-	case !r.open:
+	case first && r.delay.pending() > 0 && r.delay.rest == nil:
+		return errors.New("nn: the last round had a delay, so this one must begin with Replicas.Overlap")
+	case first:
 		r.begin()
 	case len(r.lanes) == r.t.grad.MaxLanes:
 		return fmt.Errorf("nn: a round has more lanes than the trainer was made for, %d", r.t.grad.MaxLanes)
 	default:
 		r.finish()
-		r.reset()
 	}
-	r.lanes, r.steps = append(r.lanes, lane), 0
+	r.lanes, r.steps, r.taken = append(r.lanes, lane), 0, -r.delay.replayed
+	if !first || r.taken < 0 {
+		r.current.set(r.t.grad.Eng, r.from())
+	}
+	r.restart()
 	return nil
 }
 
 // begin starts a round.
 func (r *Replicas) begin() {
-	t := r.t
-	r.open, r.updates, r.lanes = true, t.opt.Updates[0], r.lanes[:0]
-	copy(r.weights, t.params.Flat)
-	copy(r.buffers, t.params.FlatBuffers)
-	copy(r.exponents, t.grad.Exponents)
+	r.open, r.lanes, r.delay.held = true, r.lanes[:0], r.delay.held[:0]
+	r.start.set(r.t.grad.Eng, &r.current)
 	clear(r.largest)
 	clear(r.stats)
 	clear(r.laneTotals)
-	r.state.save()
 }
 
-// reset returns the trainer to the start of the round.
-func (r *Replicas) reset() {
-	t := r.t
-	copy(t.params.Flat, r.weights)
-	copy(t.params.FlatBuffers, r.buffers)
-	copy(t.grad.Exponents, r.exponents)
-	t.opt.Updates[0] = r.updates
-	r.state.restore()
+// from returns what the current lane has started from.
+func (r *Replicas) from() *origin {
+	if r.taken < 0 {
+		return &r.delay.previous
+	}
+	return &r.start
+}
+
+// restart prepares the optimizer of the current lane, if it does not continue from the mean of all.
+func (r *Replicas) restart() {
+	if r.t.plan.g.Local.Restart {
+		r.state.restart(len(r.lanes) - 1)
+		r.idle.reset()
+	}
+}
+
+// cut keeps the move of the current lane, with what its last round has not sent, and measures all ranges.
+// The optimizer's state may grow by a factor before it is sent.
+func (r *Replicas) cut(growth float32) {
+	p, eng, i := r.t.plan.g, r.t.grad.Eng, len(r.lanes)-1
+	move, ranges := r.moves[i], r.largestOf(r.lanes[i])
+	if eng.Sub(move, r.start.weights(), r.current.weights()); r.delay.pending() > 0 {
+		eng.Add(move, move, r.delay.tails[i])
+	}
+	for _, j := range p.Order {
+		prm := &p.Params[j]
+		ranges[j] = int32(math.Float32bits(quant.Range(eng, move[prm.Offset:][:prm.Size()], p.Spec.SumBits(), p.Spec.Lanes)))
+	}
+	r.state.keep(i)
+	r.state.measure(i, ranges[len(p.Params):], growth)
 }
 
 // finish keeps what the current lane has learnt.
 func (r *Replicas) finish() {
 	t, i := r.t, len(r.lanes)-1
 	lane := r.lanes[i]
-	move := r.moves[i]
-	t.grad.Eng.Sub(move, r.weights[:len(move)], t.params.Flat[:len(move)])
-	for _, j := range t.plan.g.Order {
-		p := &t.plan.g.Params[j]
-		top := quant.Range(t.grad.Eng, move[p.Offset:][:p.Size()], t.plan.g.Spec.SumBits(), t.plan.g.Spec.Lanes)
-		r.largestOf(lane)[j] = int32(math.Float32bits(top))
+	if r.idle.restore(r.current.weights(), r.start.weights()); r.delay.delayed == 0 {
+		r.cut(1)
+	} else {
+		r.endTail()
+		r.state.keep(i)
+		r.state.clip(i, r.largestOf(lane)[len(t.plan.g.Params):])
 	}
-	r.state.keep(i, r.largestOf(lane)[len(r.exponents):])
 	totals, _, exponents, buffers := r.lane(lane)
 	graph.PutFloats(totals, r.laneTotals[lane*t.plan.g.Layout.Totals:][:t.plan.g.Layout.Totals])
 	copy(exponents, t.grad.Exponents)
@@ -182,14 +235,16 @@ func (r *Replicas) finish() {
 // Rewind discards a round that was begun, so that the State is that of its start.
 func (r *Replicas) Rewind() {
 	if r.open {
-		r.reset()
-		r.open = false
+		r.current.set(r.t.grad.Eng, &r.start)
 	}
+	r.open, r.delay.round = false, round{}
 }
 
 // forget returns the outer optimizer to its start.
 func (r *Replicas) forget() {
 	clear(r.velocity)
+	clear(r.state.roots)
+	r.delay.forget()
 	r.open = false
 }
 
@@ -198,7 +253,10 @@ func (r *Replicas) tensors() (all []Tensor) {
 	for _, j := range r.t.plan.g.Order {
 		all = append(all, r.t.plan.g.Params[j].Tensor("outer.momentum.", r.velocity[r.t.plan.g.Params[j].Offset:]))
 	}
-	return all
+	if roots := r.state.roots; len(roots) > 0 {
+		all = append(all, Tensor{Name: "outer.roots", Shape: []int{len(roots)}, F32: roots})
+	}
+	return append(all, r.delay.tensors(r.t.plan.g)...)
 }
 
 // ShareWith sets the function that sums words over all ranks, as in a Trainer.

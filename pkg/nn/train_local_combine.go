@@ -3,7 +3,6 @@ package nn
 import (
 	"fmt"
 	"math"
-	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/base/philox"
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/graph"
@@ -28,8 +27,8 @@ func (r *Replicas) unit(i, bits int) (float64, error) {
 	}
 	top := math.Float32frombits(uint32(largest))
 	if !graph.Finite(top) {
-		if i >= len(r.exponents) {
-			i = r.state.parts[i-len(r.exponents)].Param
+		if params := len(r.t.plan.g.Params); i >= params {
+			i = r.state.parts[i-params].Param
 		}
 		return 0, fmt.Errorf("epoch %d step %d: parameter %s: %w", r.t.stats.Epoch, r.t.stats.Step, r.t.plan.g.Params[i].FullName, ErrNotFinite)
 	}
@@ -50,8 +49,8 @@ func (r *Replicas) add(to tensor.Grad, i, bits int, lanes [][]float32, from int)
 		sum.Scale *= 1 << tensor.RoundingBits
 		sum.Round, r.rounding = &r.rounding, tensor.Rounding{Limit: quant.Limit, Streams: r.streams, Base: uint64(i) << 32}
 	}
-	clear(sum.Float)
-	clear(sum.Int)
+	r.t.grad.Eng.Fill(sum.Float, 0)
+	r.t.grad.Eng.ClearInt(sum.Int)
 	for lane := range r.lanes {
 		r.t.grad.Eng.AddLane(sum, lane, lanes[lane][from:][:len(sum.Float)+len(sum.Int)])
 	}
@@ -68,44 +67,61 @@ func (r *Replicas) mean(dst []float32, sums []int32, i, bits int) error {
 }
 
 // Buckets returns the parts of the outer gradient and then of the optimizers' state.
-func (r *Replicas) Buckets() []Bucket { return slices.Concat(r.t.grad.Buckets, r.state.buckets) }
+func (r *Replicas) Buckets() []Bucket { return append([]Bucket{r.outer}, r.state.buckets...) }
 
 // Stats returns the words of the round, as in a Trainer.
 func (r *Replicas) Stats() []int32 { return r.stats }
+
+// outerOf returns the place of a parameter in the outer gradient.
+func (r *Replicas) outerOf(prm *graph.Param) tensor.Grad {
+	if r.outer.Int != nil {
+		return tensor.Grad{Int: r.outer.Int[prm.Offset:][:prm.Size()]}
+	}
+	return tensor.Grad{Float: r.outer.Float[prm.Offset:][:prm.Size()]}
+}
 
 // Gradient computes the outer gradient from the round of the local lanes: the sum of their
 // moves. It calls ready as Trainer.Gradient does. The ranks first exchange the largest move
 // in every parameter, so the integers of exact arithmetic always fit.
 func (r *Replicas) Gradient(_ *Batch, ready func(bucket int)) error {
-	t, p := r.t, r.t.plan
-	r.finish()
+	if ready == nil {
+		ready = func(int) {}
+	}
+	if r.delay.delayed == 0 {
+		r.finish()
+	}
+	if err := r.addMoves(); err != nil {
+		return err
+	}
+	if ready(0); r.delay.delayed > 0 {
+		if err := r.delay.rest(); err != nil {
+			return err
+		}
+		r.finish()
+	}
+	if err := r.state.add(r); err != nil {
+		return err
+	}
+	for i := range r.state.buckets {
+		ready(1 + i)
+	}
+	return nil
+}
+
+// addMoves agrees on the ranges with the other ranks, and sums the moves of the local lanes.
+func (r *Replicas) addMoves() error {
+	p := r.t.plan.g
 	if r.share != nil {
 		if err := r.share(r.largest); err != nil {
 			return err
 		}
 	}
 	for i, lane := range r.lanes {
-		r.streams[i] = philox.New(p.g.Spec.Seed, philox.Round, 0, int(r.updates), lane)
+		r.streams[i] = philox.New(p.Spec.Seed, philox.Round, 0, r.start.updates(), lane)
 	}
-	announced := 0
-	t.grad.Zeroed = false
-	for _, j := range p.g.Order {
-		prm := &p.g.Params[j]
-		if err := r.add(t.grad.Dense(j), j, p.g.Spec.SumBits(), r.moves, prm.Offset); err != nil {
+	for _, j := range p.Order {
+		if err := r.add(r.outerOf(&p.Params[j]), j, p.Spec.SumBits(), r.moves, p.Params[j].Offset); err != nil {
 			return err
-		}
-		for ; announced < len(t.grad.Ends) && t.grad.Ends[announced] <= prm.Offset+prm.Size(); announced++ {
-			if ready != nil {
-				ready(announced)
-			}
-		}
-	}
-	if err := r.state.add(r); err != nil {
-		return err
-	}
-	for i := range r.state.buckets {
-		if ready != nil {
-			ready(len(t.grad.Buckets) + i)
 		}
 	}
 	return nil
@@ -115,9 +131,9 @@ func (r *Replicas) Gradient(_ *Batch, ready func(bucket int)) error {
 // over all ranks. The outcome covers the whole round.
 func (r *Replicas) Commit() (Outcome, error) {
 	t, p := r.t, r.t.plan
-	done := t.opt.Updates[0]
+	done, planned := t.opt.Updates[0], r.delay.round
 	r.Rewind()
-	r.rounder.Round(t.grad.Eng, t.grad.Ints, p.g.Spec.SumBits())
+	r.rounder.Round(t.grad.Eng, r.outer.Int, p.g.Spec.SumBits())
 	if err := r.update(); err != nil {
 		return Outcome{}, err
 	}
@@ -126,6 +142,7 @@ func (r *Replicas) Commit() (Outcome, error) {
 	}
 	t.opt.Updates[0] = done
 	r.merge()
+	r.delay.commit(t.grad.Eng, planned, &r.start, r.lanes)
 	t.stats.Combine(r.stats, r.words())
 	t.epoch.Add(&t.stats.Accumulator)
 	loss, metrics := t.stats.Results()
@@ -143,10 +160,10 @@ func (r *Replicas) update() error {
 	step := tensor.SGDStep{LR: float32(p.g.Local.LR), Momentum: float32(p.g.Local.Momentum), Nesterov: p.g.Local.Momentum > 0}
 	for _, j := range p.g.Order {
 		prm := &p.g.Params[j]
-		g, w := t.grad.Dense(j).Float, t.params.Flat[prm.Offset:][:prm.Size()]
+		g, w := r.outerOf(prm).Float, t.params.Flat[prm.Offset:][:prm.Size()]
 		if p.g.Spec.Exact {
 			g = r.moves[0][:prm.Size()] // no longer needed
-			if err := r.mean(g, t.grad.Dense(j).Int, j, p.g.Spec.SumBits()); err != nil {
+			if err := r.mean(g, r.outerOf(prm).Int, j, p.g.Spec.SumBits()); err != nil {
 				return err
 			}
 		} else {

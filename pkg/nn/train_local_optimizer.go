@@ -1,6 +1,7 @@
 package nn
 
 import (
+	"cmp"
 	"math"
 	"slices"
 
@@ -16,32 +17,36 @@ import (
 // The state is averaged in the normalized form of optim.Moments, so that no rounding error can
 // enlarge an update without bound. Roots are summed in 32 bits, everything else in the job's width.
 // If that is below 32, only the optim.Factors of the roots are exchanged.
+//
+// With Local.Restart those factors are all that a round leaves. Every lane begins with second moments that are
+// computed from them, and with zeros in the other slots.
 type meanState struct {
 	t       *Trainer
 	parts   []graph.StatePart
-	current [][]float32 // the optimizer's slots
-	start   [][]float32 // their values at the start of the round
+	roots   []float32   // the mean of all parts; nil unless optimizers restart
 	lanes   [][]float32 // per local lane, all parts at the end of its round
 	buckets []Bucket
 	slots   [][]float32 // of the current parameter
 }
 
 func newMeanState(t *Trainer, mem *tensor.Arena) *meanState {
-	m, spec, total := &meanState{t: t}, &t.plan.g.Spec, 0
-	for i, width := range []int{spec.SumBits(), 32} {
-		parts, size := t.plan.g.StateParts(i == 1, spec.Quantized())
-		sums := mem.Int32(size)[:size:size]
-		for _, p := range parts {
-			p.Sums, p.Width, p.At = sums[p.At:][:p.Factors.Size()], width, total+p.At
-			m.parts = append(m.parts, p)
+	m, p, total := &meanState{t: t}, t.plan.g, 0
+	for _, second := range []bool{false, true} {
+		parts, size := p.ExchangedParts(second)
+		b, width := Bucket{Int: mem.Int32(size)[:size:size], Bits: p.RoundBits()}, p.Spec.SumBits()
+		if second && p.Factored() {
+			b.Bits, width = 0, 32
+		}
+		for _, part := range parts {
+			part.Sums, part.Width, part.At = b.Int[part.At:][:part.Factors.Size()], width, total+part.At
+			m.parts = append(m.parts, part)
 		}
 		if total += size; size > 0 {
-			m.buckets = append(m.buckets, Bucket{Int: sums, Bits: width})
+			m.buckets = append(m.buckets, b)
 		}
 	}
-	m.current = slices.Concat(t.opt.Slots...)
-	for _, slot := range m.current {
-		m.start = append(m.start, mem.Float32(len(slot)))
+	if p.Local.Restart {
+		m.roots = make([]float32, total)
 	}
 	for range t.grad.MaxLanes {
 		m.lanes = append(m.lanes, mem.Float32(total))
@@ -49,17 +54,26 @@ func newMeanState(t *Trainer, mem *tensor.Arena) *meanState {
 	return m
 }
 
-// save keeps the optimizer's state at the start of a round.
-func (m *meanState) save() {
-	for i, slot := range m.current {
-		copy(m.start[i], slot)
+// shared returns the memory of the state that all lanes begin a round with.
+func (m *meanState) shared() [][]float32 {
+	if m.roots != nil {
+		return [][]float32{m.roots}
 	}
+	return slices.Concat(m.t.opt.Slots...)
 }
 
-// restore returns the optimizer to the start of the round.
-func (m *meanState) restore() {
-	for i, slot := range m.current {
-		copy(slot, m.start[i])
+// restart sets the optimizer's slots from the roots, for local lane i.
+func (m *meanState) restart(i int) {
+	eng, plan := m.t.grad.Eng, m.t.plan.g
+	for n, slots := range m.t.opt.Slots {
+		for k, slot := range slots {
+			if k != plan.Nets[n].Rule.Moments().Second {
+				eng.Fill(slot, 0)
+			}
+		}
+	}
+	for _, p := range m.parts {
+		p.Factors.Squares(eng, m.slotsOf(p.Param)[p.Slot], m.roots[p.At:][:len(p.Sums)], m.lanes[i][p.At:][:len(p.Sums)])
 	}
 }
 
@@ -69,24 +83,46 @@ func (m *meanState) slotsOf(j int) [][]float32 {
 	return m.slots
 }
 
-// keep stores the optimizer's state as that of local lane i, and writes the range of every part
-// to ranges, as bits. The optimizer must be restored afterwards.
-func (m *meanState) keep(i int, ranges []int32) {
-	plan := m.t.plan
-	for _, j := range plan.g.Order {
-		plan.g.Rule(j).Moments().Normalize(m.slotsOf(j))
+// keep stores the optimizer's state as that of local lane i. The optimizer must be restored afterwards,
+// unless it restarts.
+func (m *meanState) keep(i int) {
+	plan := m.t.plan.g
+	for _, j := range plan.Order {
+		if m.roots == nil {
+			plan.Rule(j).Moments().Normalize(m.slotsOf(j))
+		}
 	}
+	for _, p := range m.parts {
+		if own, slot := m.lanes[i][p.At:][:len(p.Sums)], m.slotsOf(p.Param)[p.Slot]; m.roots == nil {
+			p.Factors.Reduce(own, slot)
+		} else {
+			p.Factors.OfSquares(m.t.grad.Eng, own, slot)
+		}
+	}
+}
+
+// measure writes the range of every part of local lane i to ranges, as bits, with room to grow by a factor.
+func (m *meanState) measure(i int, ranges []int32, growth float32) {
+	for k, p := range m.parts {
+		top := quant.Range(m.t.grad.Eng, m.lanes[i][p.At:][:len(p.Sums)], p.Width, m.t.plan.g.Spec.Lanes)
+		ranges[k] = int32(math.Float32bits(growth * top))
+	}
+}
+
+// clip limits the roots of local lane i to the ranges that were measured some steps before.
+func (m *meanState) clip(i int, ranges []int32) {
 	for k, p := range m.parts {
 		own := m.lanes[i][p.At:][:len(p.Sums)]
-		p.Factors.Reduce(own, m.slotsOf(p.Param)[p.Slot])
-		ranges[k] = int32(math.Float32bits(quant.Range(m.t.grad.Eng, own, p.Width, plan.g.Spec.Lanes)))
+		for at, root := range own {
+			own[at] = min(root, math.Float32frombits(uint32(ranges[k])))
+		}
 	}
 }
 
 // add fills the buckets with the sums of the local lanes.
 func (m *meanState) add(r *Replicas) error {
 	for k, p := range m.parts {
-		if err := r.add(tensor.Grad{Int: p.Sums}, len(r.exponents)+k, p.Width, m.lanes, p.At); err != nil {
+		if err := r.add(tensor.Grad{Int: p.Sums}, len(m.t.plan.g.Params)+k, p.Width, m.lanes, p.At); err != nil {
 			return err
 		}
 	}
@@ -96,14 +132,20 @@ func (m *meanState) add(r *Replicas) error {
 // merge sets the optimizer's state to the mean over all lanes, from the sums in the buckets.
 func (m *meanState) merge(r *Replicas) error {
 	for _, b := range m.buckets {
-		r.rounder.Round(m.t.grad.Eng, b.Int, b.Bits)
+		r.rounder.Round(m.t.grad.Eng, b.Int, cmp.Or(b.Bits, 32))
 	}
 	for k, p := range m.parts {
 		mean := m.lanes[0][p.At:][:len(p.Sums)] // no longer needed
-		if err := r.mean(mean, p.Sums, len(r.exponents)+k, p.Width); err != nil {
+		if err := r.mean(mean, p.Sums, len(m.t.plan.g.Params)+k, p.Width); err != nil {
 			return err
 		}
-		p.Factors.Expand(m.slotsOf(p.Param)[p.Slot], mean)
+	}
+	if m.roots != nil {
+		copy(m.roots, m.lanes[0])
+		return nil
+	}
+	for _, p := range m.parts {
+		p.Factors.Expand(m.slotsOf(p.Param)[p.Slot], m.lanes[0][p.At:][:len(p.Sums)])
 	}
 	for _, j := range m.t.plan.g.Order {
 		m.t.plan.g.Rule(j).Moments().Denormalize(m.slotsOf(j))

@@ -93,7 +93,9 @@ func (t *Trainer) state(frozen bool) []Tensor {
 	if t.replicas != nil {
 		all = append(all, t.replicas.tensors()...)
 	}
-	all = append(all, t.opt.SlotTensors()...)
+	if !t.plan.g.Local.Restart {
+		all = append(all, t.opt.SlotTensors()...)
+	}
 	all = append(all, Tensor{Name: "optimizer.updates", Shape: []int{1}, I32: t.opt.Updates})
 	if e := t.grad.Exponents; len(e) > 0 {
 		all = append(all, Tensor{Name: "exponents", Shape: []int{len(e)}, I32: e})
@@ -144,6 +146,9 @@ func (t *Trainer) SetState(from []Tensor) error {
 	err := t.setState(t.migrate(rest))
 	if err == nil {
 		t.epoch = epoch
+	}
+	if t.replicas != nil {
+		t.replicas.delay.held = nil
 	}
 	return err
 }

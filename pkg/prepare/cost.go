@@ -18,12 +18,16 @@ func (j *Job) Cost() cost.Job {
 		Lanes: j.Spec.Lanes, Steps: steps + j.RefitSteps(steps), LocalSteps: min(j.Plan.LocalSteps(), j.StepsPerEpoch()),
 		Forward: float64(records*net.Forward) + cached, Cached: cached,
 		Backward: float64(records*net.Backward) + float64(float64(j.Spec.Lanes)*net.PerLane),
-		Update:   net.Update, Kernels: net.Kernels, Bytes: net.Bytes, Exchanges: net.Exchanges, StateBytes: net.StateBytes,
+		Update:   net.Update, Kernels: net.Kernels, Bytes: net.Bytes, Packed: net.Packed, Exchanges: net.Exchanges, StateBytes: net.StateBytes,
 		Memory: cost.NewMemory(j.Spec.Lanes, func(lanes int) float64 { return j.MinMemory(lanes) + j.ThreadMemory(1) }, j.ThreadMemory(2)-j.ThreadMemory(1)),
 	}
 	if all := net.Cached + net.Forward + net.Backward; all > 0 && c.Forward+c.Backward > 0 {
 		work := float64(records*(net.Forward+net.Backward)) + cached // what PerLane adds is never faster
 		c.Int8, c.Mixed = net.Int8/all*work/(c.Forward+c.Backward), records*net.Mixed/(c.Forward+c.Backward)
+	}
+	if j.Plan.Delay() > 0 {
+		c.Rounds = (j.StepsPerEpoch() + c.LocalSteps - 1) / c.LocalSteps
+		c.Delay = min(j.Plan.Delay(), j.StepsPerEpoch()/c.Rounds-1)
 	}
 	if c.LocalSteps == 0 && c.Cached == 0 {
 		c.LongestLane = cost.LongestLane(longestOverMean(j.Train.Manifest), j.Train.Manifest.Records, c.Lanes, records/float64(c.Lanes))

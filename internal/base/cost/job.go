@@ -36,6 +36,9 @@ type Job struct {
 	Steps int `json:"steps"`
 	// LocalSteps is the number of steps per all-reduce; 0 means 1.
 	LocalSteps int `json:"local_steps,omitempty"`
+	// Delay is the number of those steps that overlap with the all-reduce, in all but the last of the Rounds of an epoch.
+	Delay  int `json:"delay,omitempty"`
+	Rounds int `json:"rounds,omitempty"`
 
 	// Forward and Backward are the operations of a step, in all lanes together. They are means over the
 	// job, so cached features count only in the first epoch. Records have their mean length.
@@ -60,6 +63,8 @@ type Job struct {
 
 	// Bytes is the size of the vector of one all-reduce.
 	Bytes float64 `json:"bytes"`
+	// Packed is the number of elements in it that are packed, which takes CPU time.
+	Packed float64 `json:"packed,omitempty"`
 	// Exchanges is the number of short all-reduces that a step waits for besides, as for batch_norm.
 	Exchanges int `json:"exchanges,omitempty"`
 	// StateBytes is the size of the trainable state: what a joining worker copies, and a checkpoint holds.

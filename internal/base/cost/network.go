@@ -12,9 +12,9 @@ type Network struct {
 	PerLane float64
 
 	// These are as in Job.
-	Update             float64
-	Kernels, Exchanges int
-	Bytes, StateBytes  float64
+	Update                    float64
+	Kernels, Exchanges        int
+	Bytes, Packed, StateBytes float64
 }
 
 // The operations that the parts of a network count as. They are fitted to timed steps of the examples and of

@@ -68,7 +68,7 @@ func (j Job) Step(workers []Worker, link Link) Step {
 	s.Compute = makespan(j.Lanes, perLane)
 	if n > 1 {
 		s.Compute = j.balanced(s.Compute, perLane)
-		s.Wait = j.wait(n, link, s.Compute*j.Backward/work)
+		s.Wait = j.wait(n, link, s.Compute*j.Backward/work) - j.delayed(n, link, s.Compute)
 	}
 	round := float64(max(j.LocalSteps, 1))
 	s.Wait, s.Update = s.Wait/round, s.Update/round
@@ -139,7 +139,7 @@ func makespan(lanes int, perLane []float64) float64 {
 
 // wait returns how long n workers wait for the all-reduces of a step whose backward pass takes some seconds.
 func (j Job) wait(n int, link Link, backward float64) float64 {
-	whole := link.allReduce(n, j.Bytes)
+	whole := j.allReduce(n, link)
 	if j.LocalSteps == 0 && link.BitsPerSecond > 0 { // on one machine, the cores that compute also run the ring
 		if j.Exchanges > 2 { // batch_norm waits for the buckets before it, and only postponed work fills that time
 			backward = min(float64(backward/2), float64(hiddenWithExchanges*whole))

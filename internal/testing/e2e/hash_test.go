@@ -137,7 +137,7 @@ func TestGANThroughFaults(t *testing.T) {
 // of workers uses another instruction set of this machine.
 func TestOneHashWithFewerBytes(t *testing.T) {
 	needsE2E(t)
-	for file, sampled := range map[string]string{"testdata/int8.yaml": "worker killed", "testdata/local.yaml": "all killed"} {
+	for file, sampled := range map[string]string{"testdata/int8.yaml": "worker killed", "testdata/local.yaml": "all killed", "testdata/int4.yaml": "all killed"} {
 		t.Run(filepath.Base(file), func(t *testing.T) {
 			short := func(workers int, env ...string) trained {
 				return trainFile(t, file, env, "--set", "steps=50", "--workers", strconv.Itoa(workers))
@@ -154,10 +154,6 @@ func TestOneHashWithFewerBytes(t *testing.T) {
 			throughFaults(t, file, killSteps, sample([]string{"worker killed", "all killed"}, sampled)...)
 		})
 	}
-	t.Run("int4.yaml", func(t *testing.T) {
-		soakOnly(t)
-		throughFaults(t, "testdata/int4.yaml", killSteps, "all killed")
-	})
 }
 
 // throughFaults compares the models of jobs with faults with that of a job without any.

@@ -22,9 +22,10 @@ func kinds(on *machine, in *process) nn.Kinds {
 	ballast := nn.LayerKind{
 		Entry: nn.Entry{Name: "ballast", Class: "layer", Summary: "takes bytes", Fields: []nn.Field{
 			{Name: "gradient", Type: nn.TypeInteger, Default: 4, Summary: "bytes of parameters; the optimizer's state comes on top"},
-			{Name: "state", Type: nn.TypeInteger, Default: 4, Summary: "further bytes of the state, which are not trained"}}},
+			{Name: "state", Type: nn.TypeInteger, Default: 4, Summary: "further bytes of the state, which are not trained"},
+			{Name: "noise", Type: nn.TypeBoolean, Default: false, Summary: "the gradient is random instead of zero, which packed sums would not send"}}},
 		Fit: func(s *nn.Site) nn.Fitted {
-			return nn.Fitted{Layer: ballastLayer{}, Out: s.In[0].Shape,
+			return nn.Fitted{Layer: ballastLayer{s.Bool("noise")}, Out: s.In[0].Shape,
 				Params:  []nn.Param{{Name: "weight", Shape: []int{max(s.Int("gradient")/4, 1)}, Init: nn.Init{Kind: "constant", Value: 1}}},
 				Buffers: []nn.Buffer{{Name: "state", Shape: []int{max(s.Int("state")/4, 1)}, Value: 1}}}
 		},
@@ -74,7 +75,20 @@ func (l workLayer) Backward(p *nn.Pass) {
 }
 
 // ballastLayer passes everything unchanged. Its tensors only travel.
-type ballastLayer struct{}
+type ballastLayer struct{ noise bool }
 
-func (ballastLayer) Forward(p *nn.Pass)  { copy(p.Y(), p.X(0)) }
-func (ballastLayer) Backward(p *nn.Pass) { copy(p.DX(0), p.DY()) }
+func (ballastLayer) Forward(p *nn.Pass) { copy(p.Y(), p.X(0)) }
+
+func (l ballastLayer) Backward(p *nn.Pass) {
+	copy(p.DX(0), p.DY())
+	if !l.noise {
+		return
+	}
+	g := make([]float32, len(p.Param(0)))
+	for lane := range p.LaneCount() {
+		if from, to := p.Lane(lane); from < to {
+			p.Engine().Normal(g, 0, 1, p.Stream(lane), 0)
+			p.Engine().AddLane(p.Grad(0), lane, g)
+		}
+	}
+}

@@ -39,6 +39,7 @@ type longJob struct {
 	tests        int           // records
 	// gradient and state are bytes: see the layer ballast.
 	gradient, state int
+	noise           bool   // see there too
 	layers          string // further layers, each followed by a comma
 	settings        []string
 }
@@ -51,8 +52,8 @@ func (j longJob) request(t *testing.T, dir string) *pb.SubmitRequest {
 		writeTable(t, filepath.Join(dir, "test.csv"), j.tests)
 		data += ", test: test.csv"
 	}
-	text := fmt.Sprintf("name: long\ndata: {%s}\nmodel: [dense: 3, %s ballast: {gradient: %d, state: %d}, work: %g, dense: 1]\n"+
-		"loss: mae\noptimizer: {adam: {lr: 0.001}}\nepochs: 1\nglobal_batch: %d\nlanes: %[6]d\n", data, j.layers, j.gradient, j.state, j.lane.Seconds(), j.lanes)
+	text := fmt.Sprintf("name: long\ndata: {%s}\nmodel: [dense: 3, %s ballast: {gradient: %d, state: %d, noise: %t}, work: %g, dense: 1]\n"+
+		"loss: mae\noptimizer: {adam: {lr: 0.001}}\nepochs: 1\nglobal_batch: %d\nlanes: %[7]d\n", data, j.layers, j.gradient, j.state, j.noise, j.lane.Seconds(), j.lanes)
 	return &pb.SubmitRequest{JobYaml: []byte(text), FileName: "job.yaml", DataRoot: dir, Overrides: j.settings}
 }
 

@@ -1,4 +1,4 @@
-# Workers exchange gradients of 4 bits here, and verify a part of the steps.
+# Workers exchange 4 bits here while they finish their rounds of local steps, and verify a part of them.
 name: int4
 seed: 5
 data:
@@ -12,6 +12,7 @@ model:
   - dense: 10
 loss: cross_entropy
 optimizer: {adam: {lr: 0.002}}
+local_steps: {steps: 8, optimizer_state: restart, delay: 3}
 gradients: int4
 steps: 300
 global_batch: 64

@@ -82,8 +82,8 @@ func (p *Plan) stateValues() float64 {
 		total += size
 	}
 	if p.Local.Steps > 0 {
-		moments, roots := p.exchangedState()
-		total += size + float64(p.BufferSize) + size + slots + float64(moments) + float64(roots)
+		replicas, _ := p.replicaValues(slots)
+		total += replicas
 	}
 	return total
 }
@@ -109,8 +109,8 @@ func (p *Plan) batchValues() (perRow, perLane float64) {
 	logits, rows, _ := p.LossSizes()
 	perRow += float64(logits + 3*rows)
 	if p.Local.Steps > 0 {
-		moments, roots := p.exchangedState()
-		perLane += float64(p.Trained) + float64(moments) + float64(roots)
+		_, replicas := p.replicaValues(0)
+		perLane += replicas
 	}
 	return perRow, perLane + float64(len(p.Params))
 }

@@ -92,11 +92,8 @@ func (p *Plan) addParameterCost(c *cost.Network, lengths map[string]float64) {
 	for _, j := range p.Order {
 		prm := &p.Params[j]
 		size, kept := float64(prm.Size()), float64(len(p.Network(j).Rule.Slots()))
-		touched := size
-		if prm.Sparse() {
-			rows := float64(p.Spec.Lanes*prm.Lookups) * p.fill(p.Nodes[prm.Node].In[0], lengths)
-			touched = min(size, float64(rows*float64(prm.Columns())))
-		} else {
+		touched := p.touched(j, 1, lengths)
+		if !prm.Sparse() {
 			c.PerLane += float64(cost.PerLaneGradient * size)
 		}
 		summed, slots = summed+touched, slots+float64(kept*size)
@@ -112,8 +109,18 @@ func (p *Plan) addParameterCost(c *cost.Network, lengths map[string]float64) {
 	c.Update, c.Bytes = update, summed*each
 	c.StateBytes = 4 * (float64(p.Trained+p.BufferSize) + slots)
 	if p.Local.Steps > 0 {
-		moments, roots := p.exchangedState()
-		c.PerLane, c.Exchanges = c.PerLane+update, 1
-		c.Bytes = float64(float64(p.Trained+moments)*each) + float64(4*roots)
+		p.addRoundCost(c, lengths)
+	} else if p.Spec.Quantized() {
+		c.Packed = summed
 	}
+}
+
+// touched returns the largest number of elements of parameter j that have a gradient in some steps.
+func (p *Plan) touched(j, steps int, lengths map[string]float64) float64 {
+	prm := &p.Params[j]
+	if !prm.Sparse() {
+		return float64(prm.Size())
+	}
+	rows := float64(steps*p.Spec.Lanes*prm.Lookups) * p.fill(p.Nodes[prm.Node].In[0], lengths)
+	return min(float64(prm.Size()), float64(rows*float64(prm.Columns())))
 }

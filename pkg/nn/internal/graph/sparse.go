@@ -54,8 +54,7 @@ func (p *Plan) lookups(j int) (n int) {
 	return n
 }
 
-// placeSums chooses the sparse tables, and lays out the dense gradient of the other parameters. With
-// local steps that has room for the tables too, because the outer gradient is dense.
+// placeSums chooses the sparse tables, and lays out the dense gradient of the other parameters.
 func (p *Plan) placeSums() {
 	for _, j := range p.Order {
 		prm, n := &p.Params[j], p.lookups(j)
@@ -63,7 +62,7 @@ func (p *Plan) placeSums() {
 		if prm.Lazy = n > 0 && p.Network(j).Training.lazy; prm.Lazy || large {
 			prm.Lookups = n
 		}
-		if !prm.Sparse() || p.Local.Steps > 0 {
+		if !prm.Sparse() {
 			prm.DenseAt = p.Dense
 			p.Dense += prm.Size()
 		}

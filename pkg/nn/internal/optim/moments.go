@@ -1,6 +1,10 @@
 package optim
 
-import "math"
+import (
+	"math"
+
+	"github.com/lockstep-ml/lockstep/pkg/tensor"
+)
 
 // Moments locates the running moments of the gradient among the slots of an adaptive rule. An
 // index is -1 if the rule has no such slot.
@@ -124,4 +128,39 @@ func (f Factors) Expand(roots, factors []float32) {
 			roots[i*f.Columns+j] = float32(scale * float64(column))
 		}
 	}
+}
+
+// OfSquares computes the factors from second moments, the squares of the roots.
+func (f Factors) OfSquares(eng *tensor.Engine, factors, squares []float32) {
+	rows, columns := factors[:f.Rows], factors[f.Rows:f.Size()]
+	if f.Columns == 0 {
+		copy(rows, squares)
+	} else {
+		clear(columns)
+		eng.RowSums(rows, squares, f.Rows, f.Columns)
+		for i := range f.Rows {
+			eng.Add(columns, columns, squares[i*f.Columns:][:f.Columns])
+		}
+		eng.Scale(rows, 1/float32(f.Columns))
+		eng.Scale(columns, 1/float32(f.Rows))
+	}
+	for i, x := range factors[:f.Size()] {
+		factors[i] = float32(math.Sqrt(float64(x)))
+	}
+}
+
+// Squares computes second moments from their factors. scratch is as long as those.
+func (f Factors) Squares(eng *tensor.Engine, squares, factors, scratch []float32) {
+	eng.Mul(scratch, factors, factors)
+	if f.Columns == 0 {
+		copy(squares, scratch)
+		return
+	}
+	rows := scratch[:f.Rows]
+	if mean := eng.Sum(rows) / float64(f.Rows); mean > 0 {
+		for i, x := range rows {
+			rows[i] = float32(float64(x) / mean)
+		}
+	}
+	eng.Gemm(squares, rows, scratch[f.Rows:], tensor.Gemm{M: f.Rows, N: f.Columns, K: 1})
 }

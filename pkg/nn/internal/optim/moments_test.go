@@ -1,10 +1,13 @@
 package optim
 
 import (
+	"math"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
+
+	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
 // Normalizing keeps moments that fit each other, and clips a first moment that is too large.
@@ -36,5 +39,28 @@ func TestFactorsRestoreAnOuterProduct(t *testing.T) {
 	f.Expand(got, factors)
 	if diff := cmp.Diff(want, got, cmpopts.EquateApprox(1e-6, 0)); diff != "" || f.Size() != 5+7 {
 		t.Errorf("%d factors:\n%s", f.Size(), diff)
+	}
+}
+
+// Second moments of rank 1 come back from their factors, and vectors as they are.
+func TestFactorsOfSquares(t *testing.T) {
+	eng, err := tensor.New(tensor.Config{Threads: 1})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer eng.Close()
+	for _, f := range []Factors{{Rows: 5, Columns: 7}, {Rows: 35}} {
+		want, got := make([]float32, 35), make([]float32, 35)
+		for i := range want {
+			want[i] = float32(math.Ldexp(float64(i/7), -3*(i%7)))
+		}
+		factors := make([]float32, f.Size())
+		f.OfSquares(eng, factors, want)
+		f.Squares(eng, got, factors, make([]float32, f.Size()))
+		for i := range want {
+			if math.Abs(float64(got[i]-want[i])) > 1e-5*float64(want[i]) {
+				t.Errorf("%+v: element %d is %v, want %v", f, i, got[i], want[i])
+			}
+		}
 	}
 }

@@ -71,7 +71,7 @@ func NewGradient(eng *tensor.Engine, p *graph.Plan, mem *tensor.Arena, maxLanes 
 	}
 	for _, j := range p.Order {
 		if !p.Params[j].Sparse() {
-			g.Views[j] = g.Dense(j)
+			g.Views[j] = g.dense(j)
 		}
 	}
 	if p.QuantizedSteps() {
@@ -85,7 +85,7 @@ func NewGradient(eng *tensor.Engine, p *graph.Plan, mem *tensor.Arena, maxLanes 
 			g.Buckets = append(g.Buckets, Bucket{Float: g.Floats[from:to]})
 		}
 	}
-	if g.Sparse != nil && p.Local.Steps == 0 {
+	if g.Sparse != nil {
 		g.Buckets, g.Ends = append(g.Buckets, g.Sparse.bucket()), append(g.Ends, p.Trained)
 	}
 	return g
@@ -93,14 +93,14 @@ func NewGradient(eng *tensor.Engine, p *graph.Plan, mem *tensor.Arena, maxLanes 
 
 // bucketBits returns Bucket.Bits.
 func bucketBits(p *graph.Plan) int {
-	if p.Spec.Quantized() {
+	if p.QuantizedSteps() {
 		return p.Spec.GradientBits
 	}
 	return 0
 }
 
-// Dense returns the place of parameter j in the dense sums.
-func (g *Gradient) Dense(j int) tensor.Grad {
+// dense returns the place of parameter j in the dense sums.
+func (g *Gradient) dense(j int) tensor.Grad {
 	prm := &g.Plan.Params[j]
 	if g.Plan.Spec.Exact {
 		return tensor.Grad{Int: g.Ints[prm.DenseAt:][:prm.Size()]}
@@ -118,16 +118,14 @@ func (g *Gradient) Begin(b *record.Batch, share func(words []int32) error) error
 	}
 	g.Zeroed = false
 	if g.Sparse != nil {
-		local := g.Plan.Local.Steps > 0
-		if local { // every lane is a batch of its own
+		if g.Plan.Local.Steps > 0 { // every lane is a batch of its own
 			share = nil
 		}
 		if err := g.Sparse.gather(b, share); err != nil {
 			return err
 		}
-		if g.Sparse.layOut(g.Views); !local {
-			g.Buckets[len(g.Buckets)-1] = g.Sparse.bucket()
-		}
+		g.Sparse.layOut(g.Views)
+		g.Buckets[len(g.Buckets)-1] = g.Sparse.bucket()
 	}
 	for _, j := range g.Plan.Order {
 		g.Views[j].Scale = float32(math.Ldexp(1, g.Plan.Shift(j)-int(g.Exponents[j])))
