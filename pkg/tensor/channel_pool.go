@@ -236,8 +236,22 @@ func (e *Engine) AvgPoolForward(y, x []float32, p Pool) {
 	plane := avgPlane
 	if p.whole() {
 		plane = avgPlaneWhole
+	} else if p.KH == p.H && p.KW == p.W && p.PadH == 0 && p.PadW == 0 && p.C%4 == 0 {
+		plane = avgFourPlanes
+		p.C, p.H, p.StrideH = p.C/4, 4*p.H, p.H // as one plane with four windows
 	}
 	e.pooled(p, x, y, nil, plane)
+}
+
+// avgFourPlanes is global pooling of four planes. Their chains of additions do not wait for each other.
+func avgFourPlanes(j *poolJob, _ *worker, x, y []float32, _ []int32) {
+	n := len(x) / 4
+	x0, x1, x2, x3 := x[:n], x[n:][:n], x[2*n:][:n], x[3*n:][:n]
+	var s0, s1, s2, s3 float32
+	for i := range x0 {
+		s0, s1, s2, s3 = s0+x0[i], s1+x1[i], s2+x2[i], s3+x3[i]
+	}
+	y[0], y[1], y[2], y[3] = s0*j.quotient, s1*j.quotient, s2*j.quotient, s3*j.quotient
 }
 
 func avgPlane(j *poolJob, _ *worker, x, y []float32, _ []int32) {

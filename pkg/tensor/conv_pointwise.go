@@ -80,7 +80,7 @@ func (j *pointwiseJob) part(w *worker, i int) {
 	}
 	w.multiply(p, 0, p.m, 0, p.n)
 	for n := range images.len() {
-		j.scatter(p.c[n*j.plane:], step, images.from+n, rows)
+		j.scatter(w, p.c[n*j.plane:], step, images.from+n, rows)
 	}
 }
 
@@ -104,13 +104,13 @@ func (j *pointwiseJob) gather(w *worker, dst []float32, step, n int) {
 
 // scatter copies rows of src to channels of image n of the result. Pixels of dx between the
 // strides become +0.
-func (j *pointwiseJob) scatter(src []float32, step, n int, channels interval) {
+func (j *pointwiseJob) scatter(w *worker, src []float32, step, n int, channels interval) {
 	c := &j.plan.c
 	high, wide := c.OutH(), c.OutW()
 	for i := range channels.len() {
 		at := n*j.m + channels.from + i
 		if !j.strided() || j.kind == convForward {
-			copy(j.dst[at*j.plane:][:j.plane], src[i*step:])
+			w.copy(j.dst[at*j.plane:][:j.plane], src[i*step:])
 			continue
 		}
 		plane := j.dst[at*c.H*c.W:][:c.H*c.W]

@@ -201,12 +201,16 @@ func (w *worker) copyLines(dst []float32, dstStep int, src []float32, srcStep, n
 // splitPlane stores the columns of a plane by their remainder, and leaves out lines that no
 // tap reads.
 func (w *worker) splitPlane(g *grid, dst, src []float32) {
+	remainder, firstPart, firstAt := g.top%len(g.read), g.left%g.split, g.left/g.split // a division takes longer than a short line
 	for h := range g.height {
-		if !g.read[(g.top+h)%len(g.read)] {
+		read := g.read[remainder]
+		if remainder++; remainder == len(g.read) {
+			remainder = 0
+		}
+		if !read {
 			continue
 		}
-		row, line := dst[h*g.rowStep:], src[h*g.width:][:g.width]
-		part, at := g.left%g.split, g.left/g.split
+		row, line, part, at := dst[h*g.rowStep:], src[h*g.width:][:g.width], firstPart, firstAt
 		if g.split == 2 {
 			v := w.resetVec(len(line) / 2)
 			v.x, v.p, v.q = start(line), start(row[part*g.wide+at:]), start(row[(1-part)*g.wide+at+part:])

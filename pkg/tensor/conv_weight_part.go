@@ -89,10 +89,10 @@ func (p *weightPart) tiles(sums []float32, wide, size int) {
 	if p.span > 1 {
 		step = p.span
 	}
+	vecs, steps, first, end := p.span*wide/w.k.width, size/step, 0, 0
 	for i := range n {
-		first, end := rows*i/n, rows*(i+1)/n
-		cycles := (end - first) * p.span * wide / w.k.width * step / 2
-		w.weigh.ahead, w.weigh.aheadStep = p.ahead.take(cycles, size/step)
+		first, end = end, rows*(i+1)/n
+		w.weigh.ahead, w.weigh.aheadStep = p.ahead.take((end-first)*vecs*step/2, steps)
 		w.weigh.offsets, w.weigh.sums = pointer(p.plan.x.offsetsBytes, first*p.span), pointer(sums, first*p.span*wide)
 		kernels[end-first-1](&w.weigh)
 	}

@@ -10897,7 +10897,7 @@ round:
 	RET
 
 // func packCopy1_avx2(p *pack)
-// Requires: AVX
+// Requires: AVX, MMX+
 TEXT ·packCopy1_avx2(SB), $0-8
 	MOVQ    p+0(FP), AX
 	MOVQ    (AX), CX
@@ -10909,6 +10909,8 @@ TEXT ·packCopy1_avx2(SB), $0-8
 	VMOVUPS (AX), Y0
 
 row:
+	PREFETCHT0 (DX)(DI*8)
+	PREFETCHT0 (CX)(SI*8)
 	VMASKMOVPS (DX), Y0, Y1
 	VMOVUPS    Y1, (CX)
 	ADDQ       DI, DX
@@ -10919,7 +10921,7 @@ row:
 	RET
 
 // func packCopy2_avx2(p *pack)
-// Requires: AVX
+// Requires: AVX, MMX+
 TEXT ·packCopy2_avx2(SB), $0-8
 	MOVQ    p+0(FP), AX
 	MOVQ    (AX), CX
@@ -10931,6 +10933,8 @@ TEXT ·packCopy2_avx2(SB), $0-8
 	VMOVUPS (AX), Y0
 
 row:
+	PREFETCHT0 (DX)(DI*8)
+	PREFETCHT0 (CX)(SI*8)
 	VMOVUPS    (DX), Y1
 	VMASKMOVPS 32(DX), Y0, Y2
 	VMOVUPS    Y1, (CX)
@@ -10943,7 +10947,7 @@ row:
 	RET
 
 // func packCopy3_avx2(p *pack)
-// Requires: AVX
+// Requires: AVX, MMX+
 TEXT ·packCopy3_avx2(SB), $0-8
 	MOVQ    p+0(FP), AX
 	MOVQ    (AX), CX
@@ -10955,6 +10959,10 @@ TEXT ·packCopy3_avx2(SB), $0-8
 	VMOVUPS (AX), Y0
 
 row:
+	PREFETCHT0 (DX)(DI*8)
+	PREFETCHT0 64(DX)(DI*8)
+	PREFETCHT0 (CX)(SI*8)
+	PREFETCHT0 64(CX)(SI*8)
 	VMOVUPS    (DX), Y1
 	VMOVUPS    32(DX), Y2
 	VMASKMOVPS 64(DX), Y0, Y3
@@ -10969,7 +10977,7 @@ row:
 	RET
 
 // func packCopy4_avx2(p *pack)
-// Requires: AVX
+// Requires: AVX, MMX+
 TEXT ·packCopy4_avx2(SB), $0-8
 	MOVQ    p+0(FP), AX
 	MOVQ    (AX), CX
@@ -10981,6 +10989,10 @@ TEXT ·packCopy4_avx2(SB), $0-8
 	VMOVUPS (AX), Y0
 
 row:
+	PREFETCHT0 (DX)(DI*8)
+	PREFETCHT0 64(DX)(DI*8)
+	PREFETCHT0 (CX)(SI*8)
+	PREFETCHT0 64(CX)(SI*8)
 	VMOVUPS    (DX), Y1
 	VMOVUPS    32(DX), Y2
 	VMOVUPS    64(DX), Y3

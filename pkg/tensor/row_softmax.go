@@ -11,6 +11,7 @@ type rowJob struct {
 	eps, count float32
 	add        bool // the result is added
 	causal     bool // row i of every square matrix has i+1 elements; others become 0
+	prefix     int  // if not 0, row i has prefix+i elements; others become 0
 }
 
 // eachRow runs j.do for each row.
@@ -49,6 +50,16 @@ func (e *Engine) RowSoftmax(y, x []float32, rows, cols int) {
 	e.eachRow(rowJob{do: softmaxRow, rows: rows, cols: cols, y: y, x: x})
 }
 
+// RowSoftmaxPrefix applies RowSoftmax to the first prefix+i elements of row i, or to all if it has
+// fewer. All others of y become +0. prefix is at least 1.
+func (e *Engine) RowSoftmaxPrefix(y, x []float32, rows, cols, prefix int) {
+	n := volume("RowSoftmaxPrefix", rows, cols)
+	positive("RowSoftmaxPrefix", prefix)
+	need2("RowSoftmaxPrefix", n, len(x), len(y))
+	inPlace("RowSoftmaxPrefix", y[:n], x[:n])
+	e.eachRow(rowJob{do: softmaxRow, rows: rows, cols: cols, y: y, x: x, prefix: prefix})
+}
+
 // RowSoftmaxCausal applies RowSoftmax to count matrices (n, n), of which row i has only its
 // first i+1 elements. All others of y become +0.
 func (e *Engine) RowSoftmaxCausal(y, x []float32, count, n int) {
@@ -66,11 +77,12 @@ func softmaxRow(j *rowJob, w *worker, r int) {
 
 // visible returns the part of row r of the result that counts, and sets the rest to 0.
 func (j *rowJob) visible(s []float32, r int) []float32 {
-	row := j.row(s, r)
-	if !j.causal {
-		return row
+	row, n := j.row(s, r), j.cols
+	if j.causal {
+		n = r%j.cols + 1
+	} else if j.prefix > 0 {
+		n = min(j.prefix+r, n)
 	}
-	n := r%j.cols + 1
 	clear(row[n:])
 	return row[:n]
 }

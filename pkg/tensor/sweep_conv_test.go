@@ -325,6 +325,9 @@ func (c *trial) pool() Pool {
 	if c.i%5 == 0 && p.H > 2 && p.W > 2 {
 		p.KH, p.KW, p.StrideW, p.PadH, p.PadW = 3, 3, 2, c.r.IntN(3), c.r.IntN(3)
 	}
+	if c.i%7 == 3 { // global pooling
+		p.C, p.KH, p.KW, p.PadH, p.PadW = 2*p.C, p.H, p.W, 0, 0
+	}
 	p.Ceil = c.r.IntN(3) == 0
 	return p
 }

@@ -9,6 +9,7 @@ func rowSweeps() []sweep {
 	return []sweep{
 		{[]string{"RowSoftmax", "RowSoftmaxBackward"}, 200, func(c *trial) { sweepSoftmax(c, false) }},
 		{[]string{"RowSoftmaxCausal", "RowSoftmaxCausalBackward"}, 120, func(c *trial) { sweepSoftmax(c, true) }},
+		{[]string{"RowSoftmaxPrefix"}, 120, sweepSoftmaxPrefix},
 		{[]string{"RowLogSumExp"}, 150, sweepLogSumExp},
 		{[]string{"SoftmaxCrossEntropy"}, 200, sweepCrossEntropy},
 		{[]string{"RowNorm"}, 150, sweepRowNorm},
@@ -105,6 +106,24 @@ func sweepSoftmax(c *trial, causal bool) {
 		}
 		dot := stridedNum(n, func(p num, j int) num { return fma(exact(wasDY[r*cols+j]), exact(y[r*cols+j]), p) })
 		return exact(y[i]).mul(exact(wasDY[i]).sub(dot))
+	})
+}
+
+func sweepSoftmaxPrefix(c *trial) {
+	rows, cols := c.matrix()
+	x, prefix := c.in(rows*cols), c.upTo(cols+1)
+	y := c.over(x)
+	c.batch(rows, func(from, to int) {
+		c.e.RowSoftmaxPrefix(y[from*cols:to*cols], x[from*cols:to*cols], to-from, cols, prefix+from)
+	})
+	was := c.was(x)
+	c.check("softmax", y, cols, func(i int) num {
+		r, n := i/cols, min(prefix+i/cols, cols)
+		if i%cols >= n {
+			return num{}
+		}
+		top, sum := expSum(was[r*cols:][:n])
+		return exact(was[i]).sub(top).exp().mul(exact(1).div(sum))
 	})
 }
 

@@ -6,6 +6,7 @@ func trainingSweeps() []sweep {
 		{[]string{"Adam"}, 150, sweepAdam},
 		{[]string{"LSTMForward", "LSTMBackward"}, 200, sweepLSTM},
 		{[]string{"GRUForward", "GRUBackward"}, 200, sweepGRU},
+		{[]string{"CopyStrided"}, 120, sweepCopyStrided},
 		{[]string{"AddStrided", "ScaleStrided"}, 120, sweepStrided},
 	}
 }
@@ -221,4 +222,11 @@ func sweepStrided(c *trial) {
 	s.checkCells("dst", dst.X, dst, 1, 1, func(row, _, i int) num {
 		return exact(c.was(dst.X)[row*dst.Step+i]).add(exact(x.X[row*x.Step+i]))
 	})
+}
+
+func sweepCopyStrided(c *trial) {
+	s := c.cells()
+	dst, x := s.matrix(1, s.out), s.before()
+	s.batch(s.rows, func(from, to int) { s.e.CopyStrided(dst.of(from), x.of(from), to-from, s.n) })
+	s.checkCells("copy", dst.X, dst, 1, 1, func(row, _, i int) num { return exact(x.X[row*x.Step+i]) })
 }

@@ -82,11 +82,16 @@ func (w *worker) greatest(x []float32) float32 {
 		v.part0[i] = -inf32
 	}
 	w.k.opMax(v)
-	top := v.part0[0]
-	for _, p := range v.part0[1:] {
-		top = max32(p, top)
-	}
-	return top
+	p := &v.part0 // without NaN; max has no branches to mispredict
+	return max(max(max(p[0], p[1]), max(p[2], p[3]), max(p[4], p[5]), max(p[6], p[7])),
+		max(max(p[8], p[9]), max(p[10], p[11]), max(p[12], p[13]), max(p[14], p[15])))
+}
+
+// copy sets y to x. Unlike the built-in, it prefetches what follows both.
+func (w *worker) copy(y, x []float32) {
+	v := w.resetVec(len(y))
+	v.p, v.x = start(y), start(x[:len(y)])
+	w.k.opCopy(v)
 }
 
 // scale sets y to s*x.

@@ -5,7 +5,7 @@
 #include "textflag.h"
 
 // func vecAdd_avx2(p *vector)
-// Requires: AVX, CMOV, POPCNT
+// Requires: AVX, CMOV, MMX+, POPCNT
 TEXT ·vecAdd_avx2(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
@@ -17,13 +17,16 @@ TEXT ·vecAdd_avx2(SB), $0-8
 	JLT  rest
 
 loop:
-	VMOVUPS (BX)(DX*1), Y0
-	VMOVUPS (SI)(DX*1), Y1
-	VADDPS  Y1, Y0, Y0
-	VMOVUPS Y0, (DI)(DX*1)
-	ADDQ    $0x00000020, DX
-	SUBQ    $0x08, CX
-	JGE     loop
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	VMOVUPS    (BX)(DX*1), Y0
+	VMOVUPS    (SI)(DX*1), Y1
+	VADDPS     Y1, Y0, Y0
+	VMOVUPS    Y0, (DI)(DX*1)
+	ADDQ       $0x00000020, DX
+	SUBQ       $0x08, CX
+	JGE        loop
 
 rest:
 	ADDQ       $0x08, CX
@@ -38,6 +41,9 @@ rest:
 	CMOVQGT    R8, CX
 	MOVQ       (AX)(CX*8), CX
 	VMOVUPS    (CX), Y0
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
 	VMASKMOVPS (BX)(DX*1), Y0, Y1
 	VMASKMOVPS (SI)(DX*1), Y0, Y2
 	VADDPS     Y2, Y1, Y1
@@ -76,7 +82,7 @@ done:
 	RET
 
 // func vecSub_avx2(p *vector)
-// Requires: AVX, CMOV, POPCNT
+// Requires: AVX, CMOV, MMX+, POPCNT
 TEXT ·vecSub_avx2(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
@@ -88,13 +94,16 @@ TEXT ·vecSub_avx2(SB), $0-8
 	JLT  rest
 
 loop:
-	VMOVUPS (BX)(DX*1), Y0
-	VMOVUPS (SI)(DX*1), Y1
-	VSUBPS  Y1, Y0, Y0
-	VMOVUPS Y0, (DI)(DX*1)
-	ADDQ    $0x00000020, DX
-	SUBQ    $0x08, CX
-	JGE     loop
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	VMOVUPS    (BX)(DX*1), Y0
+	VMOVUPS    (SI)(DX*1), Y1
+	VSUBPS     Y1, Y0, Y0
+	VMOVUPS    Y0, (DI)(DX*1)
+	ADDQ       $0x00000020, DX
+	SUBQ       $0x08, CX
+	JGE        loop
 
 rest:
 	ADDQ       $0x08, CX
@@ -109,6 +118,9 @@ rest:
 	CMOVQGT    R8, CX
 	MOVQ       (AX)(CX*8), CX
 	VMOVUPS    (CX), Y0
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
 	VMASKMOVPS (BX)(DX*1), Y0, Y1
 	VMASKMOVPS (SI)(DX*1), Y0, Y2
 	VSUBPS     Y2, Y1, Y1
@@ -147,7 +159,7 @@ done:
 	RET
 
 // func vecMul_avx2(p *vector)
-// Requires: AVX, CMOV, POPCNT
+// Requires: AVX, CMOV, MMX+, POPCNT
 TEXT ·vecMul_avx2(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
@@ -159,13 +171,16 @@ TEXT ·vecMul_avx2(SB), $0-8
 	JLT  rest
 
 loop:
-	VMOVUPS (BX)(DX*1), Y0
-	VMOVUPS (SI)(DX*1), Y1
-	VMULPS  Y1, Y0, Y0
-	VMOVUPS Y0, (DI)(DX*1)
-	ADDQ    $0x00000020, DX
-	SUBQ    $0x08, CX
-	JGE     loop
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	VMOVUPS    (BX)(DX*1), Y0
+	VMOVUPS    (SI)(DX*1), Y1
+	VMULPS     Y1, Y0, Y0
+	VMOVUPS    Y0, (DI)(DX*1)
+	ADDQ       $0x00000020, DX
+	SUBQ       $0x08, CX
+	JGE        loop
 
 rest:
 	ADDQ       $0x08, CX
@@ -180,6 +195,9 @@ rest:
 	CMOVQGT    R8, CX
 	MOVQ       (AX)(CX*8), CX
 	VMOVUPS    (CX), Y0
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
 	VMASKMOVPS (BX)(DX*1), Y0, Y1
 	VMASKMOVPS (SI)(DX*1), Y0, Y2
 	VMULPS     Y2, Y1, Y1
@@ -218,7 +236,7 @@ done:
 	RET
 
 // func vecDiv_avx2(p *vector)
-// Requires: AVX, CMOV, POPCNT
+// Requires: AVX, CMOV, MMX+, POPCNT
 TEXT ·vecDiv_avx2(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
@@ -230,13 +248,16 @@ TEXT ·vecDiv_avx2(SB), $0-8
 	JLT  rest
 
 loop:
-	VMOVUPS (BX)(DX*1), Y0
-	VMOVUPS (SI)(DX*1), Y1
-	VDIVPS  Y1, Y0, Y0
-	VMOVUPS Y0, (DI)(DX*1)
-	ADDQ    $0x00000020, DX
-	SUBQ    $0x08, CX
-	JGE     loop
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	VMOVUPS    (BX)(DX*1), Y0
+	VMOVUPS    (SI)(DX*1), Y1
+	VDIVPS     Y1, Y0, Y0
+	VMOVUPS    Y0, (DI)(DX*1)
+	ADDQ       $0x00000020, DX
+	SUBQ       $0x08, CX
+	JGE        loop
 
 rest:
 	ADDQ       $0x08, CX
@@ -251,6 +272,9 @@ rest:
 	CMOVQGT    R8, CX
 	MOVQ       (AX)(CX*8), CX
 	VMOVUPS    (CX), Y0
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
 	VMASKMOVPS (BX)(DX*1), Y0, Y1
 	VMASKMOVPS (SI)(DX*1), Y0, Y2
 	VDIVPS     Y2, Y1, Y1
@@ -289,7 +313,7 @@ done:
 	RET
 
 // func vecAddInt_avx2(p *vector)
-// Requires: AVX, AVX2, CMOV, POPCNT
+// Requires: AVX, AVX2, CMOV, MMX+, POPCNT
 TEXT ·vecAddInt_avx2(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
@@ -301,13 +325,16 @@ TEXT ·vecAddInt_avx2(SB), $0-8
 	JLT  rest
 
 loop:
-	VMOVUPS (BX)(DX*1), Y0
-	VMOVUPS (SI)(DX*1), Y1
-	VPADDD  Y1, Y0, Y0
-	VMOVUPS Y0, (DI)(DX*1)
-	ADDQ    $0x00000020, DX
-	SUBQ    $0x08, CX
-	JGE     loop
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	VMOVUPS    (BX)(DX*1), Y0
+	VMOVUPS    (SI)(DX*1), Y1
+	VPADDD     Y1, Y0, Y0
+	VMOVUPS    Y0, (DI)(DX*1)
+	ADDQ       $0x00000020, DX
+	SUBQ       $0x08, CX
+	JGE        loop
 
 rest:
 	ADDQ       $0x08, CX
@@ -322,6 +349,9 @@ rest:
 	CMOVQGT    R8, CX
 	MOVQ       (AX)(CX*8), CX
 	VMOVUPS    (CX), Y0
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
 	VMASKMOVPS (BX)(DX*1), Y0, Y1
 	VMASKMOVPS (SI)(DX*1), Y0, Y2
 	VPADDD     Y2, Y1, Y1
@@ -360,7 +390,7 @@ done:
 	RET
 
 // func vecScale_avx2(p *vector)
-// Requires: AVX, CMOV, POPCNT
+// Requires: AVX, CMOV, MMX+, POPCNT
 TEXT ·vecScale_avx2(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
@@ -372,12 +402,14 @@ TEXT ·vecScale_avx2(SB), $0-8
 	JLT          rest
 
 loop:
-	VMOVUPS (BX)(DX*1), Y1
-	VMULPS  Y0, Y1, Y1
-	VMOVUPS Y1, (SI)(DX*1)
-	ADDQ    $0x00000020, DX
-	SUBQ    $0x08, CX
-	JGE     loop
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	VMOVUPS    (BX)(DX*1), Y1
+	VMULPS     Y0, Y1, Y1
+	VMOVUPS    Y1, (SI)(DX*1)
+	ADDQ       $0x00000020, DX
+	SUBQ       $0x08, CX
+	JGE        loop
 
 rest:
 	ADDQ       $0x08, CX
@@ -392,6 +424,8 @@ rest:
 	CMOVQGT    DI, CX
 	MOVQ       (AX)(CX*8), CX
 	VMOVUPS    (CX), Y1
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
 	VMASKMOVPS (BX)(DX*1), Y1, Y2
 	VMULPS     Y0, Y2, Y0
 	VMOVMSKPS  Y1, AX
@@ -429,7 +463,7 @@ done:
 	RET
 
 // func vecAxpy_avx2(p *vector)
-// Requires: AVX, CMOV, FMA3, POPCNT
+// Requires: AVX, CMOV, FMA3, MMX+, POPCNT
 TEXT ·vecAxpy_avx2(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
@@ -442,6 +476,9 @@ TEXT ·vecAxpy_avx2(SB), $0-8
 	JLT          rest
 
 loop:
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(SI)(DX*1)
+	PREFETCHT0  2048(DI)(DX*1)
 	VMOVUPS     (BX)(DX*1), Y1
 	VMOVUPS     (SI)(DX*1), Y2
 	VFMADD231PS Y1, Y0, Y2
@@ -463,6 +500,9 @@ rest:
 	CMOVQGT     R8, CX
 	MOVQ        (AX)(CX*8), CX
 	VMOVUPS     (CX), Y1
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(SI)(DX*1)
+	PREFETCHT0  2048(DI)(DX*1)
 	VMASKMOVPS  (BX)(DX*1), Y1, Y2
 	VMASKMOVPS  (SI)(DX*1), Y1, Y3
 	VFMADD231PS Y2, Y0, Y3
@@ -500,43 +540,49 @@ done:
 	VZEROUPPER
 	RET
 
-// func vecFill_avx2(p *vector)
-// Requires: AVX, CMOV, POPCNT
-TEXT ·vecFill_avx2(SB), $0-8
-	MOVQ         p+0(FP), AX
-	MOVQ         (AX), CX
-	XORQ         DX, DX
-	VBROADCASTSS 88(AX), Y0
-	MOVQ         56(AX), BX
-	SUBQ         $0x08, CX
-	JLT          rest
+// func vecCopy_avx2(p *vector)
+// Requires: AVX, CMOV, MMX+, POPCNT
+TEXT ·vecCopy_avx2(SB), $0-8
+	MOVQ p+0(FP), AX
+	MOVQ (AX), CX
+	XORQ DX, DX
+	MOVQ 8(AX), BX
+	MOVQ 56(AX), SI
+	SUBQ $0x08, CX
+	JLT  rest
 
 loop:
-	VMOVUPS Y0, (BX)(DX*1)
-	ADDQ    $0x00000020, DX
-	SUBQ    $0x08, CX
-	JGE     loop
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	VMOVUPS    (BX)(DX*1), Y0
+	VMOVUPS    Y0, (SI)(DX*1)
+	ADDQ       $0x00000020, DX
+	SUBQ       $0x08, CX
+	JGE        loop
 
 rest:
-	ADDQ      $0x08, CX
-	JEQ       done
-	MOVQ      80(AX), AX
-	SUBQ      $0x00, CX
-	XORQ      SI, SI
-	CMPQ      CX, $0x00
-	CMOVQLT   SI, CX
-	MOVQ      $0x00000008, SI
-	CMPQ      CX, SI
-	CMOVQGT   SI, CX
-	MOVQ      (AX)(CX*8), CX
-	VMOVUPS   (CX), Y1
-	VMOVMSKPS Y1, AX
-	LEAQ      (BX)(DX*1), CX
-	VMOVAPS   Y0, Y0
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part186Four
-	VMOVUPS   Y0, (CX)
+	ADDQ       $0x08, CX
+	JEQ        done
+	MOVQ       80(AX), AX
+	SUBQ       $0x00, CX
+	XORQ       DI, DI
+	CMPQ       CX, $0x00
+	CMOVQLT    DI, CX
+	MOVQ       $0x00000008, DI
+	CMPQ       CX, DI
+	CMOVQGT    DI, CX
+	MOVQ       (AX)(CX*8), CX
+	VMOVUPS    (CX), Y0
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	VMASKMOVPS (BX)(DX*1), Y0, Y1
+	VMOVMSKPS  Y0, AX
+	LEAQ       (SI)(DX*1), CX
+	VMOVAPS    Y1, Y0
+	POPCNTL    AX, AX
+	TESTL      $0x00000008, AX
+	JEQ        part186Four
+	VMOVUPS    Y0, (CX)
 
 part186Four:
 	TESTL      $0x00000004, AX
@@ -564,8 +610,74 @@ done:
 	VZEROUPPER
 	RET
 
+// func vecFill_avx2(p *vector)
+// Requires: AVX, CMOV, MMX+, POPCNT
+TEXT ·vecFill_avx2(SB), $0-8
+	MOVQ         p+0(FP), AX
+	MOVQ         (AX), CX
+	XORQ         DX, DX
+	VBROADCASTSS 88(AX), Y0
+	MOVQ         56(AX), BX
+	SUBQ         $0x08, CX
+	JLT          rest
+
+loop:
+	PREFETCHT0 2048(BX)(DX*1)
+	VMOVUPS    Y0, (BX)(DX*1)
+	ADDQ       $0x00000020, DX
+	SUBQ       $0x08, CX
+	JGE        loop
+
+rest:
+	ADDQ       $0x08, CX
+	JEQ        done
+	MOVQ       80(AX), AX
+	SUBQ       $0x00, CX
+	XORQ       SI, SI
+	CMPQ       CX, $0x00
+	CMOVQLT    SI, CX
+	MOVQ       $0x00000008, SI
+	CMPQ       CX, SI
+	CMOVQGT    SI, CX
+	MOVQ       (AX)(CX*8), CX
+	VMOVUPS    (CX), Y1
+	PREFETCHT0 2048(BX)(DX*1)
+	VMOVMSKPS  Y1, AX
+	LEAQ       (BX)(DX*1), CX
+	VMOVAPS    Y0, Y0
+	POPCNTL    AX, AX
+	TESTL      $0x00000008, AX
+	JEQ        part187Four
+	VMOVUPS    Y0, (CX)
+
+part187Four:
+	TESTL      $0x00000004, AX
+	JEQ        part187Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part187Two:
+	TESTL     $0x00000002, AX
+	JEQ       part187One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part187One:
+	TESTL  $0x00000001, AX
+	JEQ    part187None
+	VMOVSS X0, (CX)
+
+part187None:
+	ADDQ $0x00000020, DX
+
+done:
+	VZEROUPPER
+	RET
+
 // func vecExp_avx2(p *vector)
-// Requires: AVX, AVX2, CMOV, FMA3, POPCNT
+// Requires: AVX, AVX2, CMOV, FMA3, MMX+, POPCNT
 TEXT ·vecExp_avx2(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
@@ -576,6 +688,10 @@ TEXT ·vecExp_avx2(SB), $0-8
 	JLT  few
 
 abreast:
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2112(BX)(DX*1)
+	PREFETCHT0  2048(SI)(DX*1)
+	PREFETCHT0  2112(SI)(DX*1)
 	VMOVUPS     (BX)(DX*1), Y0
 	VMOVUPS     32(BX)(DX*1), Y1
 	VMOVUPS     64(BX)(DX*1), Y2
@@ -673,6 +789,8 @@ few:
 	JLT  rest
 
 loop:
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(SI)(DX*1)
 	VMOVUPS     (BX)(DX*1), Y0
 	VMOVUPS     constants_avx2<>+0(SB), Y1
 	VMINPS      Y0, Y1, Y0
@@ -719,6 +837,8 @@ rest:
 	CMOVQGT     DI, CX
 	MOVQ        (AX)(CX*8), CX
 	VMOVUPS     (CX), Y0
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(SI)(DX*1)
 	VMASKMOVPS  (BX)(DX*1), Y0, Y1
 	VMOVUPS     constants_avx2<>+0(SB), Y2
 	VMINPS      Y1, Y2, Y1
@@ -752,29 +872,29 @@ rest:
 	VMOVAPS     Y1, Y0
 	POPCNTL     AX, AX
 	TESTL       $0x00000008, AX
-	JEQ         part187Four
+	JEQ         part188Four
 	VMOVUPS     Y0, (CX)
 
-part187Four:
+part188Four:
 	TESTL      $0x00000004, AX
-	JEQ        part187Two
+	JEQ        part188Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part187Two:
+part188Two:
 	TESTL     $0x00000002, AX
-	JEQ       part187One
+	JEQ       part188One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part187One:
+part188One:
 	TESTL  $0x00000001, AX
-	JEQ    part187None
+	JEQ    part188None
 	VMOVSS X0, (CX)
 
-part187None:
+part188None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -782,7 +902,7 @@ done:
 	RET
 
 // func vecLog_avx2(p *vector)
-// Requires: AVX, AVX2, CMOV, FMA3, POPCNT
+// Requires: AVX, AVX2, CMOV, FMA3, MMX+, POPCNT
 TEXT ·vecLog_avx2(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
@@ -793,6 +913,8 @@ TEXT ·vecLog_avx2(SB), $0-8
 	JLT  few
 
 abreast:
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(SI)(DX*1)
 	VMOVUPS     (BX)(DX*1), Y0
 	VMOVUPS     32(BX)(DX*1), Y1
 	VCMPPS      $0x11, constants_avx2<>+896(SB), Y0, Y2
@@ -885,6 +1007,8 @@ few:
 	JLT  rest
 
 loop:
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(SI)(DX*1)
 	VMOVUPS     (BX)(DX*1), Y0
 	VCMPPS      $0x11, constants_avx2<>+896(SB), Y0, Y1
 	VMULPS      constants_avx2<>+960(SB), Y0, Y2
@@ -943,6 +1067,8 @@ rest:
 	CMOVQGT     DI, CX
 	MOVQ        (AX)(CX*8), CX
 	VMOVUPS     (CX), Y0
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(SI)(DX*1)
 	VMASKMOVPS  (BX)(DX*1), Y0, Y1
 	VCMPPS      $0x11, constants_avx2<>+896(SB), Y1, Y2
 	VMULPS      constants_avx2<>+960(SB), Y1, Y3
@@ -988,29 +1114,29 @@ rest:
 	VMOVAPS     Y1, Y0
 	POPCNTL     AX, AX
 	TESTL       $0x00000008, AX
-	JEQ         part188Four
+	JEQ         part189Four
 	VMOVUPS     Y0, (CX)
 
-part188Four:
+part189Four:
 	TESTL      $0x00000004, AX
-	JEQ        part188Two
+	JEQ        part189Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part188Two:
+part189Two:
 	TESTL     $0x00000002, AX
-	JEQ       part188One
+	JEQ       part189One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part188One:
+part189One:
 	TESTL  $0x00000001, AX
-	JEQ    part188None
+	JEQ    part189None
 	VMOVSS X0, (CX)
 
-part188None:
+part189None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -1018,7 +1144,7 @@ done:
 	RET
 
 // func vecTanh_avx2(p *vector)
-// Requires: AVX, AVX2, CMOV, FMA3, POPCNT
+// Requires: AVX, AVX2, CMOV, FMA3, MMX+, POPCNT
 TEXT ·vecTanh_avx2(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
@@ -1029,6 +1155,8 @@ TEXT ·vecTanh_avx2(SB), $0-8
 	JLT  few
 
 abreast:
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(SI)(DX*1)
 	VMOVUPS     (BX)(DX*1), Y0
 	VMOVUPS     32(BX)(DX*1), Y1
 	VPAND       constants_avx2<>+1984(SB), Y0, Y2
@@ -1097,6 +1225,8 @@ few:
 	JLT  rest
 
 loop:
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(SI)(DX*1)
 	VMOVUPS     (BX)(DX*1), Y0
 	VPAND       constants_avx2<>+1984(SB), Y0, Y1
 	VADDPS      Y1, Y1, Y1
@@ -1143,6 +1273,8 @@ rest:
 	CMOVQGT     DI, CX
 	MOVQ        (AX)(CX*8), CX
 	VMOVUPS     (CX), Y0
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(SI)(DX*1)
 	VMASKMOVPS  (BX)(DX*1), Y0, Y1
 	VPAND       constants_avx2<>+1984(SB), Y1, Y2
 	VADDPS      Y2, Y2, Y2
@@ -1176,29 +1308,29 @@ rest:
 	VMOVAPS     Y1, Y0
 	POPCNTL     AX, AX
 	TESTL       $0x00000008, AX
-	JEQ         part189Four
+	JEQ         part190Four
 	VMOVUPS     Y0, (CX)
 
-part189Four:
+part190Four:
 	TESTL      $0x00000004, AX
-	JEQ        part189Two
+	JEQ        part190Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part189Two:
+part190Two:
 	TESTL     $0x00000002, AX
-	JEQ       part189One
+	JEQ       part190One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part189One:
+part190One:
 	TESTL  $0x00000001, AX
-	JEQ    part189None
+	JEQ    part190None
 	VMOVSS X0, (CX)
 
-part189None:
+part190None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -1206,7 +1338,7 @@ done:
 	RET
 
 // func vecSigmoid_avx2(p *vector)
-// Requires: AVX, AVX2, CMOV, FMA3, POPCNT
+// Requires: AVX, AVX2, CMOV, FMA3, MMX+, POPCNT
 TEXT ·vecSigmoid_avx2(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
@@ -1217,6 +1349,8 @@ TEXT ·vecSigmoid_avx2(SB), $0-8
 	JLT  few
 
 abreast:
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(SI)(DX*1)
 	VMOVUPS     (BX)(DX*1), Y0
 	VMOVUPS     32(BX)(DX*1), Y1
 	VMOVUPS     Y0, Y2
@@ -1301,6 +1435,8 @@ few:
 	JLT  rest
 
 loop:
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(SI)(DX*1)
 	VMOVUPS     (BX)(DX*1), Y0
 	VMOVUPS     Y0, Y1
 	VPAND       constants_avx2<>+1984(SB), Y1, Y1
@@ -1355,6 +1491,8 @@ rest:
 	CMOVQGT     DI, CX
 	MOVQ        (AX)(CX*8), CX
 	VMOVUPS     (CX), Y0
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(SI)(DX*1)
 	VMASKMOVPS  (BX)(DX*1), Y0, Y1
 	VMOVUPS     Y1, Y2
 	VPAND       constants_avx2<>+1984(SB), Y2, Y2
@@ -1396,29 +1534,29 @@ rest:
 	VMOVAPS     Y1, Y0
 	POPCNTL     AX, AX
 	TESTL       $0x00000008, AX
-	JEQ         part190Four
+	JEQ         part191Four
 	VMOVUPS     Y0, (CX)
 
-part190Four:
+part191Four:
 	TESTL      $0x00000004, AX
-	JEQ        part190Two
+	JEQ        part191Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part190Two:
+part191Two:
 	TESTL     $0x00000002, AX
-	JEQ       part190One
+	JEQ       part191One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part190One:
+part191One:
 	TESTL  $0x00000001, AX
-	JEQ    part190None
+	JEQ    part191None
 	VMOVSS X0, (CX)
 
-part190None:
+part191None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -1426,7 +1564,7 @@ done:
 	RET
 
 // func vecNormal_avx2(p *vector)
-// Requires: AVX, AVX2, CMOV, FMA3, POPCNT
+// Requires: AVX, AVX2, CMOV, FMA3, MMX+, POPCNT
 TEXT ·vecNormal_avx2(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
@@ -1437,6 +1575,8 @@ TEXT ·vecNormal_avx2(SB), $0-8
 	JLT  few
 
 abreast:
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(SI)(DX*1)
 	VMOVUPS     (BX)(DX*1), Y0
 	VMOVUPS     32(BX)(DX*1), Y1
 	VMOVUPS     Y0, Y2
@@ -1569,6 +1709,8 @@ few:
 	JLT  rest
 
 loop:
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(SI)(DX*1)
 	VMOVUPS     (BX)(DX*1), Y0
 	VMOVUPS     Y0, Y1
 	VPAND       constants_avx2<>+1984(SB), Y1, Y1
@@ -1647,6 +1789,8 @@ rest:
 	CMOVQGT     DI, CX
 	MOVQ        (AX)(CX*8), CX
 	VMOVUPS     (CX), Y0
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(SI)(DX*1)
 	VMASKMOVPS  (BX)(DX*1), Y0, Y1
 	VMOVUPS     Y1, Y2
 	VPAND       constants_avx2<>+1984(SB), Y2, Y2
@@ -1712,79 +1856,8 @@ rest:
 	VMOVAPS     Y1, Y0
 	POPCNTL     AX, AX
 	TESTL       $0x00000008, AX
-	JEQ         part191Four
+	JEQ         part192Four
 	VMOVUPS     Y0, (CX)
-
-part191Four:
-	TESTL      $0x00000004, AX
-	JEQ        part191Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
-	ADDQ       $0x10, CX
-
-part191Two:
-	TESTL     $0x00000002, AX
-	JEQ       part191One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
-	ADDQ      $0x08, CX
-
-part191One:
-	TESTL  $0x00000001, AX
-	JEQ    part191None
-	VMOVSS X0, (CX)
-
-part191None:
-	ADDQ $0x00000020, DX
-
-done:
-	VZEROUPPER
-	RET
-
-// func vecFromInt_avx2(p *vector)
-// Requires: AVX, CMOV, POPCNT
-TEXT ·vecFromInt_avx2(SB), $0-8
-	MOVQ         p+0(FP), AX
-	MOVQ         (AX), CX
-	XORQ         DX, DX
-	MOVQ         8(AX), BX
-	VBROADCASTSS 88(AX), Y0
-	MOVQ         56(AX), SI
-	SUBQ         $0x08, CX
-	JLT          rest
-
-loop:
-	VMOVUPS   (BX)(DX*1), Y1
-	VCVTDQ2PS Y1, Y1
-	VMULPS    Y0, Y1, Y1
-	VMOVUPS   Y1, (SI)(DX*1)
-	ADDQ      $0x00000020, DX
-	SUBQ      $0x08, CX
-	JGE       loop
-
-rest:
-	ADDQ       $0x08, CX
-	JEQ        done
-	MOVQ       80(AX), AX
-	SUBQ       $0x00, CX
-	XORQ       DI, DI
-	CMPQ       CX, $0x00
-	CMOVQLT    DI, CX
-	MOVQ       $0x00000008, DI
-	CMPQ       CX, DI
-	CMOVQGT    DI, CX
-	MOVQ       (AX)(CX*8), CX
-	VMOVUPS    (CX), Y1
-	VMASKMOVPS (BX)(DX*1), Y1, Y2
-	VCVTDQ2PS  Y2, Y2
-	VMULPS     Y0, Y2, Y0
-	VMOVMSKPS  Y1, AX
-	LEAQ       (SI)(DX*1), CX
-	VMOVAPS    Y0, Y0
-	POPCNTL    AX, AX
-	TESTL      $0x00000008, AX
-	JEQ        part192Four
-	VMOVUPS    Y0, (CX)
 
 part192Four:
 	TESTL      $0x00000004, AX
@@ -1812,8 +1885,83 @@ done:
 	VZEROUPPER
 	RET
 
+// func vecFromInt_avx2(p *vector)
+// Requires: AVX, CMOV, MMX+, POPCNT
+TEXT ·vecFromInt_avx2(SB), $0-8
+	MOVQ         p+0(FP), AX
+	MOVQ         (AX), CX
+	XORQ         DX, DX
+	MOVQ         8(AX), BX
+	VBROADCASTSS 88(AX), Y0
+	MOVQ         56(AX), SI
+	SUBQ         $0x08, CX
+	JLT          rest
+
+loop:
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	VMOVUPS    (BX)(DX*1), Y1
+	VCVTDQ2PS  Y1, Y1
+	VMULPS     Y0, Y1, Y1
+	VMOVUPS    Y1, (SI)(DX*1)
+	ADDQ       $0x00000020, DX
+	SUBQ       $0x08, CX
+	JGE        loop
+
+rest:
+	ADDQ       $0x08, CX
+	JEQ        done
+	MOVQ       80(AX), AX
+	SUBQ       $0x00, CX
+	XORQ       DI, DI
+	CMPQ       CX, $0x00
+	CMOVQLT    DI, CX
+	MOVQ       $0x00000008, DI
+	CMPQ       CX, DI
+	CMOVQGT    DI, CX
+	MOVQ       (AX)(CX*8), CX
+	VMOVUPS    (CX), Y1
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	VMASKMOVPS (BX)(DX*1), Y1, Y2
+	VCVTDQ2PS  Y2, Y2
+	VMULPS     Y0, Y2, Y0
+	VMOVMSKPS  Y1, AX
+	LEAQ       (SI)(DX*1), CX
+	VMOVAPS    Y0, Y0
+	POPCNTL    AX, AX
+	TESTL      $0x00000008, AX
+	JEQ        part193Four
+	VMOVUPS    Y0, (CX)
+
+part193Four:
+	TESTL      $0x00000004, AX
+	JEQ        part193Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part193Two:
+	TESTL     $0x00000002, AX
+	JEQ       part193One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part193One:
+	TESTL  $0x00000001, AX
+	JEQ    part193None
+	VMOVSS X0, (CX)
+
+part193None:
+	ADDQ $0x00000020, DX
+
+done:
+	VZEROUPPER
+	RET
+
 // func vecQuantize_avx2(p *vector)
-// Requires: AVX, AVX2, CMOV, POPCNT
+// Requires: AVX, AVX2, CMOV, MMX+, POPCNT
 TEXT ·vecQuantize_avx2(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
@@ -1828,28 +1976,31 @@ TEXT ·vecQuantize_avx2(SB), $0-8
 	JLT          rest
 
 loop:
-	VMOVUPS   (BX)(DX*1), Y3
-	VMOVUPS   Y3, Y4
-	VPAND     constants_avx2<>+1984(SB), Y4, Y4
-	VMOVUPS   (SI)(DX*1), Y5
-	VMULPS    Y0, Y3, Y3
-	VCVTPS2DQ Y3, Y3
-	VPADDD    Y3, Y5, Y3
-	VMOVUPS   Y3, (DI)(DX*1)
-	VPMAXSD   Y4, Y1, Y1
-	ADDQ      $0x00000020, DX
-	VMOVUPS   (BX)(DX*1), Y3
-	VMOVUPS   Y3, Y4
-	VPAND     constants_avx2<>+1984(SB), Y4, Y4
-	VMOVUPS   (SI)(DX*1), Y5
-	VMULPS    Y0, Y3, Y3
-	VCVTPS2DQ Y3, Y3
-	VPADDD    Y3, Y5, Y3
-	VMOVUPS   Y3, (DI)(DX*1)
-	VPMAXSD   Y4, Y2, Y2
-	ADDQ      $0x00000020, DX
-	SUBQ      $0x10, CX
-	JGE       loop
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	VMOVUPS    (BX)(DX*1), Y3
+	VMOVUPS    Y3, Y4
+	VPAND      constants_avx2<>+1984(SB), Y4, Y4
+	VMOVUPS    (SI)(DX*1), Y5
+	VMULPS     Y0, Y3, Y3
+	VCVTPS2DQ  Y3, Y3
+	VPADDD     Y3, Y5, Y3
+	VMOVUPS    Y3, (DI)(DX*1)
+	VPMAXSD    Y4, Y1, Y1
+	ADDQ       $0x00000020, DX
+	VMOVUPS    (BX)(DX*1), Y3
+	VMOVUPS    Y3, Y4
+	VPAND      constants_avx2<>+1984(SB), Y4, Y4
+	VMOVUPS    (SI)(DX*1), Y5
+	VMULPS     Y0, Y3, Y3
+	VCVTPS2DQ  Y3, Y3
+	VPADDD     Y3, Y5, Y3
+	VMOVUPS    Y3, (DI)(DX*1)
+	VPMAXSD    Y4, Y2, Y2
+	ADDQ       $0x00000020, DX
+	SUBQ       $0x10, CX
+	JGE        loop
 
 rest:
 	ADDQ       $0x10, CX
@@ -1865,6 +2016,9 @@ rest:
 	CMOVQGT    R10, R9
 	MOVQ       (R8)(R9*8), R9
 	VMOVUPS    (R9), Y3
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
 	VMASKMOVPS (BX)(DX*1), Y3, Y4
 	VMOVUPS    Y4, Y5
 	VPAND      constants_avx2<>+1984(SB), Y5, Y5
@@ -1877,29 +2031,29 @@ rest:
 	VMOVAPS    Y4, Y4
 	POPCNTL    R9, R9
 	TESTL      $0x00000008, R9
-	JEQ        part193Four
+	JEQ        part194Four
 	VMOVUPS    Y4, (R10)
 
-part193Four:
+part194Four:
 	TESTL      $0x00000004, R9
-	JEQ        part193Two
+	JEQ        part194Two
 	VMOVUPS    X4, (R10)
 	VPERM2F128 $0x11, Y4, Y4, Y4
 	ADDQ       $0x10, R10
 
-part193Two:
+part194Two:
 	TESTL     $0x00000002, R9
-	JEQ       part193One
+	JEQ       part194One
 	VMOVLPS   X4, (R10)
 	VPERMILPS $0x0e, Y4, Y4
 	ADDQ      $0x08, R10
 
-part193One:
+part194One:
 	TESTL  $0x00000001, R9
-	JEQ    part193None
+	JEQ    part194None
 	VMOVSS X4, (R10)
 
-part193None:
+part194None:
 	VMOVUPS    Y1, Y4
 	VPMAXSD    Y5, Y4, Y4
 	VBLENDVPS  Y3, Y4, Y1, Y1
@@ -1925,29 +2079,29 @@ part193None:
 	VMOVAPS    Y0, Y0
 	POPCNTL    CX, CX
 	TESTL      $0x00000008, CX
-	JEQ        part194Four
+	JEQ        part195Four
 	VMOVUPS    Y0, (BX)
 
-part194Four:
+part195Four:
 	TESTL      $0x00000004, CX
-	JEQ        part194Two
+	JEQ        part195Two
 	VMOVUPS    X0, (BX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, BX
 
-part194Two:
+part195Two:
 	TESTL     $0x00000002, CX
-	JEQ       part194One
+	JEQ       part195One
 	VMOVLPS   X0, (BX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, BX
 
-part194One:
+part195One:
 	TESTL  $0x00000001, CX
-	JEQ    part194None
+	JEQ    part195None
 	VMOVSS X0, (BX)
 
-part194None:
+part195None:
 	VMOVUPS   Y2, Y0
 	VPMAXSD   Y5, Y0, Y0
 	VBLENDVPS Y3, Y0, Y2, Y2
@@ -1960,7 +2114,7 @@ done:
 	RET
 
 // func vecReLU_avx2(p *vector)
-// Requires: AVX, CMOV, POPCNT
+// Requires: AVX, CMOV, MMX+, POPCNT
 TEXT ·vecReLU_avx2(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
@@ -1971,13 +2125,15 @@ TEXT ·vecReLU_avx2(SB), $0-8
 	JLT  rest
 
 loop:
-	VMOVUPS (BX)(DX*1), Y0
-	VMOVUPS constants_avx2<>+1728(SB), Y1
-	VMAXPS  Y0, Y1, Y0
-	VMOVUPS Y0, (SI)(DX*1)
-	ADDQ    $0x00000020, DX
-	SUBQ    $0x08, CX
-	JGE     loop
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	VMOVUPS    (BX)(DX*1), Y0
+	VMOVUPS    constants_avx2<>+1728(SB), Y1
+	VMAXPS     Y0, Y1, Y0
+	VMOVUPS    Y0, (SI)(DX*1)
+	ADDQ       $0x00000020, DX
+	SUBQ       $0x08, CX
+	JGE        loop
 
 rest:
 	ADDQ       $0x08, CX
@@ -1992,85 +2148,14 @@ rest:
 	CMOVQGT    DI, CX
 	MOVQ       (AX)(CX*8), CX
 	VMOVUPS    (CX), Y0
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
 	VMASKMOVPS (BX)(DX*1), Y0, Y1
 	VMOVUPS    constants_avx2<>+1728(SB), Y2
 	VMAXPS     Y1, Y2, Y1
 	VMOVMSKPS  Y0, AX
 	LEAQ       (SI)(DX*1), CX
 	VMOVAPS    Y1, Y0
-	POPCNTL    AX, AX
-	TESTL      $0x00000008, AX
-	JEQ        part195Four
-	VMOVUPS    Y0, (CX)
-
-part195Four:
-	TESTL      $0x00000004, AX
-	JEQ        part195Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
-	ADDQ       $0x10, CX
-
-part195Two:
-	TESTL     $0x00000002, AX
-	JEQ       part195One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
-	ADDQ      $0x08, CX
-
-part195One:
-	TESTL  $0x00000001, AX
-	JEQ    part195None
-	VMOVSS X0, (CX)
-
-part195None:
-	ADDQ $0x00000020, DX
-
-done:
-	VZEROUPPER
-	RET
-
-// func vecLeaky_avx2(p *vector)
-// Requires: AVX, CMOV, POPCNT
-TEXT ·vecLeaky_avx2(SB), $0-8
-	MOVQ         p+0(FP), AX
-	MOVQ         (AX), CX
-	XORQ         DX, DX
-	MOVQ         8(AX), BX
-	VBROADCASTSS 88(AX), Y0
-	MOVQ         56(AX), SI
-	SUBQ         $0x08, CX
-	JLT          rest
-
-loop:
-	VMOVUPS   (BX)(DX*1), Y1
-	VCMPPS    $0x1e, constants_avx2<>+1728(SB), Y1, Y2
-	VMULPS    Y0, Y1, Y3
-	VBLENDVPS Y2, Y1, Y3, Y1
-	VMOVUPS   Y1, (SI)(DX*1)
-	ADDQ      $0x00000020, DX
-	SUBQ      $0x08, CX
-	JGE       loop
-
-rest:
-	ADDQ       $0x08, CX
-	JEQ        done
-	MOVQ       80(AX), AX
-	SUBQ       $0x00, CX
-	XORQ       DI, DI
-	CMPQ       CX, $0x00
-	CMOVQLT    DI, CX
-	MOVQ       $0x00000008, DI
-	CMPQ       CX, DI
-	CMOVQGT    DI, CX
-	MOVQ       (AX)(CX*8), CX
-	VMOVUPS    (CX), Y1
-	VMASKMOVPS (BX)(DX*1), Y1, Y2
-	VCMPPS     $0x1e, constants_avx2<>+1728(SB), Y2, Y3
-	VMULPS     Y0, Y2, Y0
-	VBLENDVPS  Y3, Y2, Y0, Y0
-	VMOVMSKPS  Y1, AX
-	LEAQ       (SI)(DX*1), CX
-	VMOVAPS    Y0, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
 	JEQ        part196Four
@@ -2102,8 +2187,85 @@ done:
 	VZEROUPPER
 	RET
 
+// func vecLeaky_avx2(p *vector)
+// Requires: AVX, CMOV, MMX+, POPCNT
+TEXT ·vecLeaky_avx2(SB), $0-8
+	MOVQ         p+0(FP), AX
+	MOVQ         (AX), CX
+	XORQ         DX, DX
+	MOVQ         8(AX), BX
+	VBROADCASTSS 88(AX), Y0
+	MOVQ         56(AX), SI
+	SUBQ         $0x08, CX
+	JLT          rest
+
+loop:
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	VMOVUPS    (BX)(DX*1), Y1
+	VCMPPS     $0x1e, constants_avx2<>+1728(SB), Y1, Y2
+	VMULPS     Y0, Y1, Y3
+	VBLENDVPS  Y2, Y1, Y3, Y1
+	VMOVUPS    Y1, (SI)(DX*1)
+	ADDQ       $0x00000020, DX
+	SUBQ       $0x08, CX
+	JGE        loop
+
+rest:
+	ADDQ       $0x08, CX
+	JEQ        done
+	MOVQ       80(AX), AX
+	SUBQ       $0x00, CX
+	XORQ       DI, DI
+	CMPQ       CX, $0x00
+	CMOVQLT    DI, CX
+	MOVQ       $0x00000008, DI
+	CMPQ       CX, DI
+	CMOVQGT    DI, CX
+	MOVQ       (AX)(CX*8), CX
+	VMOVUPS    (CX), Y1
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	VMASKMOVPS (BX)(DX*1), Y1, Y2
+	VCMPPS     $0x1e, constants_avx2<>+1728(SB), Y2, Y3
+	VMULPS     Y0, Y2, Y0
+	VBLENDVPS  Y3, Y2, Y0, Y0
+	VMOVMSKPS  Y1, AX
+	LEAQ       (SI)(DX*1), CX
+	VMOVAPS    Y0, Y0
+	POPCNTL    AX, AX
+	TESTL      $0x00000008, AX
+	JEQ        part197Four
+	VMOVUPS    Y0, (CX)
+
+part197Four:
+	TESTL      $0x00000004, AX
+	JEQ        part197Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part197Two:
+	TESTL     $0x00000002, AX
+	JEQ       part197One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part197One:
+	TESTL  $0x00000001, AX
+	JEQ    part197None
+	VMOVSS X0, (CX)
+
+part197None:
+	ADDQ $0x00000020, DX
+
+done:
+	VZEROUPPER
+	RET
+
 // func vecELU_avx2(p *vector)
-// Requires: AVX, AVX2, CMOV, FMA3, POPCNT
+// Requires: AVX, AVX2, CMOV, FMA3, MMX+, POPCNT
 TEXT ·vecELU_avx2(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
@@ -2115,6 +2277,8 @@ TEXT ·vecELU_avx2(SB), $0-8
 	JLT          few
 
 abreast:
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(SI)(DX*1)
 	VMOVUPS     (BX)(DX*1), Y1
 	VMOVUPS     32(BX)(DX*1), Y2
 	VCMPPS      $0x1e, constants_avx2<>+1728(SB), Y1, Y3
@@ -2175,6 +2339,8 @@ few:
 	JLT  rest
 
 loop:
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(SI)(DX*1)
 	VMOVUPS     (BX)(DX*1), Y1
 	VCMPPS      $0x1e, constants_avx2<>+1728(SB), Y1, Y2
 	VMOVUPS     constants_avx2<>+3008(SB), Y3
@@ -2217,6 +2383,8 @@ rest:
 	CMOVQGT     DI, CX
 	MOVQ        (AX)(CX*8), CX
 	VMOVUPS     (CX), Y1
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(SI)(DX*1)
 	VMASKMOVPS  (BX)(DX*1), Y1, Y2
 	VCMPPS      $0x1e, constants_avx2<>+1728(SB), Y2, Y3
 	VMOVUPS     constants_avx2<>+3008(SB), Y4
@@ -2246,29 +2414,29 @@ rest:
 	VMOVAPS     Y0, Y0
 	POPCNTL     AX, AX
 	TESTL       $0x00000008, AX
-	JEQ         part197Four
+	JEQ         part198Four
 	VMOVUPS     Y0, (CX)
 
-part197Four:
+part198Four:
 	TESTL      $0x00000004, AX
-	JEQ        part197Two
+	JEQ        part198Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part197Two:
+part198Two:
 	TESTL     $0x00000002, AX
-	JEQ       part197One
+	JEQ       part198One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part197One:
+part198One:
 	TESTL  $0x00000001, AX
-	JEQ    part197None
+	JEQ    part198None
 	VMOVSS X0, (CX)
 
-part197None:
+part198None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -2276,7 +2444,7 @@ done:
 	RET
 
 // func vecGELU_avx2(p *vector)
-// Requires: AVX, AVX2, CMOV, FMA3, POPCNT
+// Requires: AVX, AVX2, CMOV, FMA3, MMX+, POPCNT
 TEXT ·vecGELU_avx2(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
@@ -2287,6 +2455,8 @@ TEXT ·vecGELU_avx2(SB), $0-8
 	JLT  few
 
 abreast:
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(SI)(DX*1)
 	VMOVUPS     (BX)(DX*1), Y0
 	VMOVUPS     32(BX)(DX*1), Y1
 	VMOVUPS     Y0, Y2
@@ -2421,6 +2591,8 @@ few:
 	JLT  rest
 
 loop:
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(SI)(DX*1)
 	VMOVUPS     (BX)(DX*1), Y0
 	VMOVUPS     Y0, Y1
 	VPAND       constants_avx2<>+1984(SB), Y1, Y1
@@ -2500,6 +2672,8 @@ rest:
 	CMOVQGT     DI, CX
 	MOVQ        (AX)(CX*8), CX
 	VMOVUPS     (CX), Y0
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(SI)(DX*1)
 	VMASKMOVPS  (BX)(DX*1), Y0, Y1
 	VMOVUPS     Y1, Y2
 	VPAND       constants_avx2<>+1984(SB), Y2, Y2
@@ -2566,29 +2740,29 @@ rest:
 	VMOVAPS     Y1, Y0
 	POPCNTL     AX, AX
 	TESTL       $0x00000008, AX
-	JEQ         part198Four
+	JEQ         part199Four
 	VMOVUPS     Y0, (CX)
 
-part198Four:
+part199Four:
 	TESTL      $0x00000004, AX
-	JEQ        part198Two
+	JEQ        part199Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part198Two:
+part199Two:
 	TESTL     $0x00000002, AX
-	JEQ       part198One
+	JEQ       part199One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part198One:
+part199One:
 	TESTL  $0x00000001, AX
-	JEQ    part198None
+	JEQ    part199None
 	VMOVSS X0, (CX)
 
-part198None:
+part199None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -2596,7 +2770,7 @@ done:
 	RET
 
 // func vecSiLU_avx2(p *vector)
-// Requires: AVX, AVX2, CMOV, FMA3, POPCNT
+// Requires: AVX, AVX2, CMOV, FMA3, MMX+, POPCNT
 TEXT ·vecSiLU_avx2(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
@@ -2607,6 +2781,8 @@ TEXT ·vecSiLU_avx2(SB), $0-8
 	JLT  few
 
 abreast:
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(SI)(DX*1)
 	VMOVUPS     (BX)(DX*1), Y0
 	VMOVUPS     32(BX)(DX*1), Y1
 	VMOVUPS     Y0, Y2
@@ -2693,6 +2869,8 @@ few:
 	JLT  rest
 
 loop:
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(SI)(DX*1)
 	VMOVUPS     (BX)(DX*1), Y0
 	VMOVUPS     Y0, Y1
 	VPAND       constants_avx2<>+1984(SB), Y1, Y1
@@ -2748,6 +2926,8 @@ rest:
 	CMOVQGT     DI, CX
 	MOVQ        (AX)(CX*8), CX
 	VMOVUPS     (CX), Y0
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(SI)(DX*1)
 	VMASKMOVPS  (BX)(DX*1), Y0, Y1
 	VMOVUPS     Y1, Y2
 	VPAND       constants_avx2<>+1984(SB), Y2, Y2
@@ -2790,29 +2970,29 @@ rest:
 	VMOVAPS     Y1, Y0
 	POPCNTL     AX, AX
 	TESTL       $0x00000008, AX
-	JEQ         part199Four
+	JEQ         part200Four
 	VMOVUPS     Y0, (CX)
 
-part199Four:
+part200Four:
 	TESTL      $0x00000004, AX
-	JEQ        part199Two
+	JEQ        part200Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part199Two:
+part200Two:
 	TESTL     $0x00000002, AX
-	JEQ       part199One
+	JEQ       part200One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part199One:
+part200One:
 	TESTL  $0x00000001, AX
-	JEQ    part199None
+	JEQ    part200None
 	VMOVSS X0, (CX)
 
-part199None:
+part200None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -2820,7 +3000,7 @@ done:
 	RET
 
 // func vecSoftplus_avx2(p *vector)
-// Requires: AVX, AVX2, CMOV, FMA3, POPCNT
+// Requires: AVX, AVX2, CMOV, FMA3, MMX+, POPCNT
 TEXT ·vecSoftplus_avx2(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
@@ -2831,6 +3011,8 @@ TEXT ·vecSoftplus_avx2(SB), $0-8
 	JLT  rest
 
 loop:
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(SI)(DX*1)
 	VMOVUPS     (BX)(DX*1), Y0
 	VMOVUPS     Y0, Y1
 	VPAND       constants_avx2<>+1984(SB), Y1, Y1
@@ -2927,6 +3109,8 @@ rest:
 	CMOVQGT     DI, CX
 	MOVQ        (AX)(CX*8), CX
 	VMOVUPS     (CX), Y0
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(SI)(DX*1)
 	VMASKMOVPS  (BX)(DX*1), Y0, Y1
 	VMOVUPS     Y1, Y2
 	VPAND       constants_avx2<>+1984(SB), Y2, Y2
@@ -3010,83 +3194,8 @@ rest:
 	VMOVAPS     Y1, Y0
 	POPCNTL     AX, AX
 	TESTL       $0x00000008, AX
-	JEQ         part200Four
+	JEQ         part201Four
 	VMOVUPS     Y0, (CX)
-
-part200Four:
-	TESTL      $0x00000004, AX
-	JEQ        part200Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
-	ADDQ       $0x10, CX
-
-part200Two:
-	TESTL     $0x00000002, AX
-	JEQ       part200One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
-	ADDQ      $0x08, CX
-
-part200One:
-	TESTL  $0x00000001, AX
-	JEQ    part200None
-	VMOVSS X0, (CX)
-
-part200None:
-	ADDQ $0x00000020, DX
-
-done:
-	VZEROUPPER
-	RET
-
-// func vecReLUBack_avx2(p *vector)
-// Requires: AVX, CMOV, POPCNT
-TEXT ·vecReLUBack_avx2(SB), $0-8
-	MOVQ p+0(FP), AX
-	MOVQ (AX), CX
-	XORQ DX, DX
-	MOVQ 8(AX), BX
-	MOVQ 16(AX), SI
-	MOVQ 56(AX), DI
-	SUBQ $0x08, CX
-	JLT  rest
-
-loop:
-	VMOVUPS   (BX)(DX*1), Y0
-	VMOVUPS   (SI)(DX*1), Y1
-	VCMPPS    $0x1e, constants_avx2<>+1728(SB), Y1, Y1
-	VMOVUPS   constants_avx2<>+1728(SB), Y2
-	VBLENDVPS Y1, Y0, Y2, Y0
-	VMOVUPS   Y0, (DI)(DX*1)
-	ADDQ      $0x00000020, DX
-	SUBQ      $0x08, CX
-	JGE       loop
-
-rest:
-	ADDQ       $0x08, CX
-	JEQ        done
-	MOVQ       80(AX), AX
-	SUBQ       $0x00, CX
-	XORQ       R8, R8
-	CMPQ       CX, $0x00
-	CMOVQLT    R8, CX
-	MOVQ       $0x00000008, R8
-	CMPQ       CX, R8
-	CMOVQGT    R8, CX
-	MOVQ       (AX)(CX*8), CX
-	VMOVUPS    (CX), Y0
-	VMASKMOVPS (BX)(DX*1), Y0, Y1
-	VMASKMOVPS (SI)(DX*1), Y0, Y2
-	VCMPPS     $0x1e, constants_avx2<>+1728(SB), Y2, Y2
-	VMOVUPS    constants_avx2<>+1728(SB), Y3
-	VBLENDVPS  Y2, Y1, Y3, Y1
-	VMOVMSKPS  Y0, AX
-	LEAQ       (DI)(DX*1), CX
-	VMOVAPS    Y1, Y0
-	POPCNTL    AX, AX
-	TESTL      $0x00000008, AX
-	JEQ        part201Four
-	VMOVUPS    Y0, (CX)
 
 part201Four:
 	TESTL      $0x00000004, AX
@@ -3114,29 +3223,31 @@ done:
 	VZEROUPPER
 	RET
 
-// func vecLeakyBack_avx2(p *vector)
-// Requires: AVX, CMOV, POPCNT
-TEXT ·vecLeakyBack_avx2(SB), $0-8
-	MOVQ         p+0(FP), AX
-	MOVQ         (AX), CX
-	XORQ         DX, DX
-	MOVQ         8(AX), BX
-	MOVQ         16(AX), SI
-	VBROADCASTSS 88(AX), Y0
-	MOVQ         56(AX), DI
-	SUBQ         $0x08, CX
-	JLT          rest
+// func vecReLUBack_avx2(p *vector)
+// Requires: AVX, CMOV, MMX+, POPCNT
+TEXT ·vecReLUBack_avx2(SB), $0-8
+	MOVQ p+0(FP), AX
+	MOVQ (AX), CX
+	XORQ DX, DX
+	MOVQ 8(AX), BX
+	MOVQ 16(AX), SI
+	MOVQ 56(AX), DI
+	SUBQ $0x08, CX
+	JLT  rest
 
 loop:
-	VMOVUPS   (BX)(DX*1), Y1
-	VMOVUPS   (SI)(DX*1), Y2
-	VCMPPS    $0x1e, constants_avx2<>+1728(SB), Y2, Y2
-	VMULPS    Y0, Y1, Y3
-	VBLENDVPS Y2, Y1, Y3, Y1
-	VMOVUPS   Y1, (DI)(DX*1)
-	ADDQ      $0x00000020, DX
-	SUBQ      $0x08, CX
-	JGE       loop
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	VMOVUPS    (BX)(DX*1), Y0
+	VMOVUPS    (SI)(DX*1), Y1
+	VCMPPS     $0x1e, constants_avx2<>+1728(SB), Y1, Y1
+	VMOVUPS    constants_avx2<>+1728(SB), Y2
+	VBLENDVPS  Y1, Y0, Y2, Y0
+	VMOVUPS    Y0, (DI)(DX*1)
+	ADDQ       $0x00000020, DX
+	SUBQ       $0x08, CX
+	JGE        loop
 
 rest:
 	ADDQ       $0x08, CX
@@ -3150,15 +3261,18 @@ rest:
 	CMPQ       CX, R8
 	CMOVQGT    R8, CX
 	MOVQ       (AX)(CX*8), CX
-	VMOVUPS    (CX), Y1
-	VMASKMOVPS (BX)(DX*1), Y1, Y2
-	VMASKMOVPS (SI)(DX*1), Y1, Y3
-	VCMPPS     $0x1e, constants_avx2<>+1728(SB), Y3, Y3
-	VMULPS     Y0, Y2, Y0
-	VBLENDVPS  Y3, Y2, Y0, Y0
-	VMOVMSKPS  Y1, AX
+	VMOVUPS    (CX), Y0
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	VMASKMOVPS (BX)(DX*1), Y0, Y1
+	VMASKMOVPS (SI)(DX*1), Y0, Y2
+	VCMPPS     $0x1e, constants_avx2<>+1728(SB), Y2, Y2
+	VMOVUPS    constants_avx2<>+1728(SB), Y3
+	VBLENDVPS  Y2, Y1, Y3, Y1
+	VMOVMSKPS  Y0, AX
 	LEAQ       (DI)(DX*1), CX
-	VMOVAPS    Y0, Y0
+	VMOVAPS    Y1, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
 	JEQ        part202Four
@@ -3190,9 +3304,9 @@ done:
 	VZEROUPPER
 	RET
 
-// func vecELUBack_avx2(p *vector)
-// Requires: AVX, CMOV, POPCNT
-TEXT ·vecELUBack_avx2(SB), $0-8
+// func vecLeakyBack_avx2(p *vector)
+// Requires: AVX, CMOV, MMX+, POPCNT
+TEXT ·vecLeakyBack_avx2(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
 	XORQ         DX, DX
@@ -3204,16 +3318,18 @@ TEXT ·vecELUBack_avx2(SB), $0-8
 	JLT          rest
 
 loop:
-	VMOVUPS   (BX)(DX*1), Y1
-	VMOVUPS   (SI)(DX*1), Y2
-	VCMPPS    $0x1e, constants_avx2<>+1728(SB), Y2, Y3
-	VADDPS    Y0, Y2, Y2
-	VMULPS    Y2, Y1, Y2
-	VBLENDVPS Y3, Y1, Y2, Y1
-	VMOVUPS   Y1, (DI)(DX*1)
-	ADDQ      $0x00000020, DX
-	SUBQ      $0x08, CX
-	JGE       loop
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	VMOVUPS    (BX)(DX*1), Y1
+	VMOVUPS    (SI)(DX*1), Y2
+	VCMPPS     $0x1e, constants_avx2<>+1728(SB), Y2, Y2
+	VMULPS     Y0, Y1, Y3
+	VBLENDVPS  Y2, Y1, Y3, Y1
+	VMOVUPS    Y1, (DI)(DX*1)
+	ADDQ       $0x00000020, DX
+	SUBQ       $0x08, CX
+	JGE        loop
 
 rest:
 	ADDQ       $0x08, CX
@@ -3228,12 +3344,14 @@ rest:
 	CMOVQGT    R8, CX
 	MOVQ       (AX)(CX*8), CX
 	VMOVUPS    (CX), Y1
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
 	VMASKMOVPS (BX)(DX*1), Y1, Y2
 	VMASKMOVPS (SI)(DX*1), Y1, Y3
-	VCMPPS     $0x1e, constants_avx2<>+1728(SB), Y3, Y4
-	VADDPS     Y0, Y3, Y0
+	VCMPPS     $0x1e, constants_avx2<>+1728(SB), Y3, Y3
 	VMULPS     Y0, Y2, Y0
-	VBLENDVPS  Y4, Y2, Y0, Y0
+	VBLENDVPS  Y3, Y2, Y0, Y0
 	VMOVMSKPS  Y1, AX
 	LEAQ       (DI)(DX*1), CX
 	VMOVAPS    Y0, Y0
@@ -3268,29 +3386,33 @@ done:
 	VZEROUPPER
 	RET
 
-// func vecSigmoidBack_avx2(p *vector)
-// Requires: AVX, CMOV, POPCNT
-TEXT ·vecSigmoidBack_avx2(SB), $0-8
-	MOVQ p+0(FP), AX
-	MOVQ (AX), CX
-	XORQ DX, DX
-	MOVQ 8(AX), BX
-	MOVQ 16(AX), SI
-	MOVQ 56(AX), DI
-	SUBQ $0x08, CX
-	JLT  rest
+// func vecELUBack_avx2(p *vector)
+// Requires: AVX, CMOV, MMX+, POPCNT
+TEXT ·vecELUBack_avx2(SB), $0-8
+	MOVQ         p+0(FP), AX
+	MOVQ         (AX), CX
+	XORQ         DX, DX
+	MOVQ         8(AX), BX
+	MOVQ         16(AX), SI
+	VBROADCASTSS 88(AX), Y0
+	MOVQ         56(AX), DI
+	SUBQ         $0x08, CX
+	JLT          rest
 
 loop:
-	VMOVUPS (BX)(DX*1), Y0
-	VMOVUPS (SI)(DX*1), Y1
-	VMOVUPS constants_avx2<>+768(SB), Y2
-	VSUBPS  Y1, Y2, Y2
-	VMULPS  Y2, Y1, Y1
-	VMULPS  Y1, Y0, Y0
-	VMOVUPS Y0, (DI)(DX*1)
-	ADDQ    $0x00000020, DX
-	SUBQ    $0x08, CX
-	JGE     loop
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	VMOVUPS    (BX)(DX*1), Y1
+	VMOVUPS    (SI)(DX*1), Y2
+	VCMPPS     $0x1e, constants_avx2<>+1728(SB), Y2, Y3
+	VADDPS     Y0, Y2, Y2
+	VMULPS     Y2, Y1, Y2
+	VBLENDVPS  Y3, Y1, Y2, Y1
+	VMOVUPS    Y1, (DI)(DX*1)
+	ADDQ       $0x00000020, DX
+	SUBQ       $0x08, CX
+	JGE        loop
 
 rest:
 	ADDQ       $0x08, CX
@@ -3304,16 +3426,19 @@ rest:
 	CMPQ       CX, R8
 	CMOVQGT    R8, CX
 	MOVQ       (AX)(CX*8), CX
-	VMOVUPS    (CX), Y0
-	VMASKMOVPS (BX)(DX*1), Y0, Y1
-	VMASKMOVPS (SI)(DX*1), Y0, Y2
-	VMOVUPS    constants_avx2<>+768(SB), Y3
-	VSUBPS     Y2, Y3, Y3
-	VMULPS     Y3, Y2, Y2
-	VMULPS     Y2, Y1, Y1
-	VMOVMSKPS  Y0, AX
+	VMOVUPS    (CX), Y1
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	VMASKMOVPS (BX)(DX*1), Y1, Y2
+	VMASKMOVPS (SI)(DX*1), Y1, Y3
+	VCMPPS     $0x1e, constants_avx2<>+1728(SB), Y3, Y4
+	VADDPS     Y0, Y3, Y0
+	VMULPS     Y0, Y2, Y0
+	VBLENDVPS  Y4, Y2, Y0, Y0
+	VMOVMSKPS  Y1, AX
 	LEAQ       (DI)(DX*1), CX
-	VMOVAPS    Y1, Y0
+	VMOVAPS    Y0, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
 	JEQ        part204Four
@@ -3345,9 +3470,9 @@ done:
 	VZEROUPPER
 	RET
 
-// func vecTanhBack_avx2(p *vector)
-// Requires: AVX, AVX2, CMOV, FMA3, POPCNT
-TEXT ·vecTanhBack_avx2(SB), $0-8
+// func vecSigmoidBack_avx2(p *vector)
+// Requires: AVX, CMOV, MMX+, POPCNT
+TEXT ·vecSigmoidBack_avx2(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	XORQ DX, DX
@@ -3358,43 +3483,49 @@ TEXT ·vecTanhBack_avx2(SB), $0-8
 	JLT  rest
 
 loop:
-	VMOVUPS     (BX)(DX*1), Y0
-	VMOVUPS     (SI)(DX*1), Y1
-	VMOVUPS     Y1, Y2
-	VPXOR       constants_avx2<>+2112(SB), Y2, Y2
-	VFMADD213PS constants_avx2<>+768(SB), Y1, Y2
-	VMULPS      Y2, Y0, Y0
-	VMOVUPS     Y0, (DI)(DX*1)
-	ADDQ        $0x00000020, DX
-	SUBQ        $0x08, CX
-	JGE         loop
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	VMOVUPS    (BX)(DX*1), Y0
+	VMOVUPS    (SI)(DX*1), Y1
+	VMOVUPS    constants_avx2<>+768(SB), Y2
+	VSUBPS     Y1, Y2, Y2
+	VMULPS     Y2, Y1, Y1
+	VMULPS     Y1, Y0, Y0
+	VMOVUPS    Y0, (DI)(DX*1)
+	ADDQ       $0x00000020, DX
+	SUBQ       $0x08, CX
+	JGE        loop
 
 rest:
-	ADDQ        $0x08, CX
-	JEQ         done
-	MOVQ        80(AX), AX
-	SUBQ        $0x00, CX
-	XORQ        R8, R8
-	CMPQ        CX, $0x00
-	CMOVQLT     R8, CX
-	MOVQ        $0x00000008, R8
-	CMPQ        CX, R8
-	CMOVQGT     R8, CX
-	MOVQ        (AX)(CX*8), CX
-	VMOVUPS     (CX), Y0
-	VMASKMOVPS  (BX)(DX*1), Y0, Y1
-	VMASKMOVPS  (SI)(DX*1), Y0, Y2
-	VMOVUPS     Y2, Y3
-	VPXOR       constants_avx2<>+2112(SB), Y3, Y3
-	VFMADD213PS constants_avx2<>+768(SB), Y2, Y3
-	VMULPS      Y3, Y1, Y1
-	VMOVMSKPS   Y0, AX
-	LEAQ        (DI)(DX*1), CX
-	VMOVAPS     Y1, Y0
-	POPCNTL     AX, AX
-	TESTL       $0x00000008, AX
-	JEQ         part205Four
-	VMOVUPS     Y0, (CX)
+	ADDQ       $0x08, CX
+	JEQ        done
+	MOVQ       80(AX), AX
+	SUBQ       $0x00, CX
+	XORQ       R8, R8
+	CMPQ       CX, $0x00
+	CMOVQLT    R8, CX
+	MOVQ       $0x00000008, R8
+	CMPQ       CX, R8
+	CMOVQGT    R8, CX
+	MOVQ       (AX)(CX*8), CX
+	VMOVUPS    (CX), Y0
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	VMASKMOVPS (BX)(DX*1), Y0, Y1
+	VMASKMOVPS (SI)(DX*1), Y0, Y2
+	VMOVUPS    constants_avx2<>+768(SB), Y3
+	VSUBPS     Y2, Y3, Y3
+	VMULPS     Y3, Y2, Y2
+	VMULPS     Y2, Y1, Y1
+	VMOVMSKPS  Y0, AX
+	LEAQ       (DI)(DX*1), CX
+	VMOVAPS    Y1, Y0
+	POPCNTL    AX, AX
+	TESTL      $0x00000008, AX
+	JEQ        part205Four
+	VMOVUPS    Y0, (CX)
 
 part205Four:
 	TESTL      $0x00000004, AX
@@ -3422,8 +3553,91 @@ done:
 	VZEROUPPER
 	RET
 
+// func vecTanhBack_avx2(p *vector)
+// Requires: AVX, AVX2, CMOV, FMA3, MMX+, POPCNT
+TEXT ·vecTanhBack_avx2(SB), $0-8
+	MOVQ p+0(FP), AX
+	MOVQ (AX), CX
+	XORQ DX, DX
+	MOVQ 8(AX), BX
+	MOVQ 16(AX), SI
+	MOVQ 56(AX), DI
+	SUBQ $0x08, CX
+	JLT  rest
+
+loop:
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(SI)(DX*1)
+	PREFETCHT0  2048(DI)(DX*1)
+	VMOVUPS     (BX)(DX*1), Y0
+	VMOVUPS     (SI)(DX*1), Y1
+	VMOVUPS     Y1, Y2
+	VPXOR       constants_avx2<>+2112(SB), Y2, Y2
+	VFMADD213PS constants_avx2<>+768(SB), Y1, Y2
+	VMULPS      Y2, Y0, Y0
+	VMOVUPS     Y0, (DI)(DX*1)
+	ADDQ        $0x00000020, DX
+	SUBQ        $0x08, CX
+	JGE         loop
+
+rest:
+	ADDQ        $0x08, CX
+	JEQ         done
+	MOVQ        80(AX), AX
+	SUBQ        $0x00, CX
+	XORQ        R8, R8
+	CMPQ        CX, $0x00
+	CMOVQLT     R8, CX
+	MOVQ        $0x00000008, R8
+	CMPQ        CX, R8
+	CMOVQGT     R8, CX
+	MOVQ        (AX)(CX*8), CX
+	VMOVUPS     (CX), Y0
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(SI)(DX*1)
+	PREFETCHT0  2048(DI)(DX*1)
+	VMASKMOVPS  (BX)(DX*1), Y0, Y1
+	VMASKMOVPS  (SI)(DX*1), Y0, Y2
+	VMOVUPS     Y2, Y3
+	VPXOR       constants_avx2<>+2112(SB), Y3, Y3
+	VFMADD213PS constants_avx2<>+768(SB), Y2, Y3
+	VMULPS      Y3, Y1, Y1
+	VMOVMSKPS   Y0, AX
+	LEAQ        (DI)(DX*1), CX
+	VMOVAPS     Y1, Y0
+	POPCNTL     AX, AX
+	TESTL       $0x00000008, AX
+	JEQ         part206Four
+	VMOVUPS     Y0, (CX)
+
+part206Four:
+	TESTL      $0x00000004, AX
+	JEQ        part206Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part206Two:
+	TESTL     $0x00000002, AX
+	JEQ       part206One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part206One:
+	TESTL  $0x00000001, AX
+	JEQ    part206None
+	VMOVSS X0, (CX)
+
+part206None:
+	ADDQ $0x00000020, DX
+
+done:
+	VZEROUPPER
+	RET
+
 // func vecGELUBack_avx2(p *vector)
-// Requires: AVX, AVX2, CMOV, FMA3, POPCNT
+// Requires: AVX, AVX2, CMOV, FMA3, MMX+, POPCNT
 TEXT ·vecGELUBack_avx2(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
@@ -3435,6 +3649,9 @@ TEXT ·vecGELUBack_avx2(SB), $0-8
 	JLT  few
 
 abreast:
+	PREFETCHT0  2048(SI)(DX*1)
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(DI)(DX*1)
 	VMOVUPS     (BX)(DX*1), Y0
 	VMOVUPS     32(BX)(DX*1), Y1
 	VMOVUPS     Y0, Y2
@@ -3575,6 +3792,9 @@ few:
 	JLT  rest
 
 loop:
+	PREFETCHT0  2048(SI)(DX*1)
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(DI)(DX*1)
 	VMOVUPS     (BX)(DX*1), Y0
 	VMOVUPS     Y0, Y1
 	VPAND       constants_avx2<>+1984(SB), Y1, Y1
@@ -3657,6 +3877,9 @@ rest:
 	CMOVQGT     R8, CX
 	MOVQ        (AX)(CX*8), CX
 	VMOVUPS     (CX), Y0
+	PREFETCHT0  2048(SI)(DX*1)
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(DI)(DX*1)
 	VMASKMOVPS  (BX)(DX*1), Y0, Y1
 	VMOVUPS     Y1, Y2
 	VPAND       constants_avx2<>+1984(SB), Y2, Y2
@@ -3726,29 +3949,29 @@ rest:
 	VMOVAPS     Y1, Y0
 	POPCNTL     AX, AX
 	TESTL       $0x00000008, AX
-	JEQ         part206Four
+	JEQ         part207Four
 	VMOVUPS     Y0, (CX)
 
-part206Four:
+part207Four:
 	TESTL      $0x00000004, AX
-	JEQ        part206Two
+	JEQ        part207Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part206Two:
+part207Two:
 	TESTL     $0x00000002, AX
-	JEQ       part206One
+	JEQ       part207One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part206One:
+part207One:
 	TESTL  $0x00000001, AX
-	JEQ    part206None
+	JEQ    part207None
 	VMOVSS X0, (CX)
 
-part206None:
+part207None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -3756,7 +3979,7 @@ done:
 	RET
 
 // func vecSiLUBack_avx2(p *vector)
-// Requires: AVX, AVX2, CMOV, FMA3, POPCNT
+// Requires: AVX, AVX2, CMOV, FMA3, MMX+, POPCNT
 TEXT ·vecSiLUBack_avx2(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
@@ -3768,6 +3991,9 @@ TEXT ·vecSiLUBack_avx2(SB), $0-8
 	JLT  few
 
 abreast:
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(SI)(DX*1)
+	PREFETCHT0  2048(DI)(DX*1)
 	VMOVUPS     (BX)(DX*1), Y0
 	VMOVUPS     32(BX)(DX*1), Y1
 	VMOVUPS     (SI)(DX*1), Y2
@@ -3864,6 +4090,9 @@ few:
 	JLT  rest
 
 loop:
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(SI)(DX*1)
+	PREFETCHT0  2048(DI)(DX*1)
 	VMOVUPS     (BX)(DX*1), Y0
 	VMOVUPS     (SI)(DX*1), Y1
 	VMOVUPS     Y1, Y2
@@ -3924,6 +4153,9 @@ rest:
 	CMOVQGT     R8, CX
 	MOVQ        (AX)(CX*8), CX
 	VMOVUPS     (CX), Y0
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(SI)(DX*1)
+	PREFETCHT0  2048(DI)(DX*1)
 	VMASKMOVPS  (BX)(DX*1), Y0, Y1
 	VMASKMOVPS  (SI)(DX*1), Y0, Y2
 	VMOVUPS     Y2, Y3
@@ -3971,29 +4203,29 @@ rest:
 	VMOVAPS     Y1, Y0
 	POPCNTL     AX, AX
 	TESTL       $0x00000008, AX
-	JEQ         part207Four
+	JEQ         part208Four
 	VMOVUPS     Y0, (CX)
 
-part207Four:
+part208Four:
 	TESTL      $0x00000004, AX
-	JEQ        part207Two
+	JEQ        part208Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part207Two:
+part208Two:
 	TESTL     $0x00000002, AX
-	JEQ       part207One
+	JEQ       part208One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part207One:
+part208One:
 	TESTL  $0x00000001, AX
-	JEQ    part207None
+	JEQ    part208None
 	VMOVSS X0, (CX)
 
-part207None:
+part208None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -4001,7 +4233,7 @@ done:
 	RET
 
 // func vecSoftplusBack_avx2(p *vector)
-// Requires: AVX, AVX2, CMOV, FMA3, POPCNT
+// Requires: AVX, AVX2, CMOV, FMA3, MMX+, POPCNT
 TEXT ·vecSoftplusBack_avx2(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
@@ -4013,6 +4245,9 @@ TEXT ·vecSoftplusBack_avx2(SB), $0-8
 	JLT  few
 
 abreast:
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(SI)(DX*1)
+	PREFETCHT0  2048(DI)(DX*1)
 	VMOVUPS     (BX)(DX*1), Y0
 	VMOVUPS     32(BX)(DX*1), Y1
 	VMOVUPS     (SI)(DX*1), Y2
@@ -4101,6 +4336,9 @@ few:
 	JLT  rest
 
 loop:
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(SI)(DX*1)
+	PREFETCHT0  2048(DI)(DX*1)
 	VMOVUPS     (BX)(DX*1), Y0
 	VMOVUPS     (SI)(DX*1), Y1
 	VMOVUPS     Y1, Y2
@@ -4157,6 +4395,9 @@ rest:
 	CMOVQGT     R8, CX
 	MOVQ        (AX)(CX*8), CX
 	VMOVUPS     (CX), Y0
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(SI)(DX*1)
+	PREFETCHT0  2048(DI)(DX*1)
 	VMASKMOVPS  (BX)(DX*1), Y0, Y1
 	VMASKMOVPS  (SI)(DX*1), Y0, Y2
 	VMOVUPS     Y2, Y3
@@ -4200,82 +4441,8 @@ rest:
 	VMOVAPS     Y1, Y0
 	POPCNTL     AX, AX
 	TESTL       $0x00000008, AX
-	JEQ         part208Four
+	JEQ         part209Four
 	VMOVUPS     Y0, (CX)
-
-part208Four:
-	TESTL      $0x00000004, AX
-	JEQ        part208Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
-	ADDQ       $0x10, CX
-
-part208Two:
-	TESTL     $0x00000002, AX
-	JEQ       part208One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
-	ADDQ      $0x08, CX
-
-part208One:
-	TESTL  $0x00000001, AX
-	JEQ    part208None
-	VMOVSS X0, (CX)
-
-part208None:
-	ADDQ $0x00000020, DX
-
-done:
-	VZEROUPPER
-	RET
-
-// func vecReLU6_avx2(p *vector)
-// Requires: AVX, CMOV, POPCNT
-TEXT ·vecReLU6_avx2(SB), $0-8
-	MOVQ p+0(FP), AX
-	MOVQ (AX), CX
-	XORQ DX, DX
-	MOVQ 8(AX), BX
-	MOVQ 56(AX), SI
-	SUBQ $0x08, CX
-	JLT  rest
-
-loop:
-	VMOVUPS (BX)(DX*1), Y0
-	VMOVUPS constants_avx2<>+1728(SB), Y1
-	VMAXPS  Y0, Y1, Y0
-	VMOVUPS constants_avx2<>+3136(SB), Y1
-	VMINPS  Y0, Y1, Y0
-	VMOVUPS Y0, (SI)(DX*1)
-	ADDQ    $0x00000020, DX
-	SUBQ    $0x08, CX
-	JGE     loop
-
-rest:
-	ADDQ       $0x08, CX
-	JEQ        done
-	MOVQ       80(AX), AX
-	SUBQ       $0x00, CX
-	XORQ       DI, DI
-	CMPQ       CX, $0x00
-	CMOVQLT    DI, CX
-	MOVQ       $0x00000008, DI
-	CMPQ       CX, DI
-	CMOVQGT    DI, CX
-	MOVQ       (AX)(CX*8), CX
-	VMOVUPS    (CX), Y0
-	VMASKMOVPS (BX)(DX*1), Y0, Y1
-	VMOVUPS    constants_avx2<>+1728(SB), Y2
-	VMAXPS     Y1, Y2, Y1
-	VMOVUPS    constants_avx2<>+3136(SB), Y2
-	VMINPS     Y1, Y2, Y1
-	VMOVMSKPS  Y0, AX
-	LEAQ       (SI)(DX*1), CX
-	VMOVAPS    Y1, Y0
-	POPCNTL    AX, AX
-	TESTL      $0x00000008, AX
-	JEQ        part209Four
-	VMOVUPS    Y0, (CX)
 
 part209Four:
 	TESTL      $0x00000004, AX
@@ -4303,53 +4470,52 @@ done:
 	VZEROUPPER
 	RET
 
-// func vecReLU6Back_avx2(p *vector)
-// Requires: AVX, CMOV, POPCNT
-TEXT ·vecReLU6Back_avx2(SB), $0-8
+// func vecReLU6_avx2(p *vector)
+// Requires: AVX, CMOV, MMX+, POPCNT
+TEXT ·vecReLU6_avx2(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	XORQ DX, DX
-	MOVQ 16(AX), BX
-	MOVQ 8(AX), SI
-	MOVQ 56(AX), DI
+	MOVQ 8(AX), BX
+	MOVQ 56(AX), SI
 	SUBQ $0x08, CX
 	JLT  rest
 
 loop:
-	VMOVUPS   (BX)(DX*1), Y0
-	VCMPPS    $0x1e, constants_avx2<>+1728(SB), Y0, Y1
-	VCMPPS    $0x11, constants_avx2<>+3136(SB), Y0, Y0
-	VANDPS    Y1, Y0, Y0
-	VMOVUPS   (SI)(DX*1), Y1
-	VMOVUPS   constants_avx2<>+1728(SB), Y2
-	VBLENDVPS Y0, Y1, Y2, Y0
-	VMOVUPS   Y0, (DI)(DX*1)
-	ADDQ      $0x00000020, DX
-	SUBQ      $0x08, CX
-	JGE       loop
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	VMOVUPS    (BX)(DX*1), Y0
+	VMOVUPS    constants_avx2<>+1728(SB), Y1
+	VMAXPS     Y0, Y1, Y0
+	VMOVUPS    constants_avx2<>+3136(SB), Y1
+	VMINPS     Y0, Y1, Y0
+	VMOVUPS    Y0, (SI)(DX*1)
+	ADDQ       $0x00000020, DX
+	SUBQ       $0x08, CX
+	JGE        loop
 
 rest:
 	ADDQ       $0x08, CX
 	JEQ        done
 	MOVQ       80(AX), AX
 	SUBQ       $0x00, CX
-	XORQ       R8, R8
+	XORQ       DI, DI
 	CMPQ       CX, $0x00
-	CMOVQLT    R8, CX
-	MOVQ       $0x00000008, R8
-	CMPQ       CX, R8
-	CMOVQGT    R8, CX
+	CMOVQLT    DI, CX
+	MOVQ       $0x00000008, DI
+	CMPQ       CX, DI
+	CMOVQGT    DI, CX
 	MOVQ       (AX)(CX*8), CX
 	VMOVUPS    (CX), Y0
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
 	VMASKMOVPS (BX)(DX*1), Y0, Y1
-	VCMPPS     $0x1e, constants_avx2<>+1728(SB), Y1, Y2
-	VCMPPS     $0x11, constants_avx2<>+3136(SB), Y1, Y1
-	VANDPS     Y2, Y1, Y1
-	VMASKMOVPS (SI)(DX*1), Y0, Y2
-	VMOVUPS    constants_avx2<>+1728(SB), Y3
-	VBLENDVPS  Y1, Y2, Y3, Y1
+	VMOVUPS    constants_avx2<>+1728(SB), Y2
+	VMAXPS     Y1, Y2, Y1
+	VMOVUPS    constants_avx2<>+3136(SB), Y2
+	VMINPS     Y1, Y2, Y1
 	VMOVMSKPS  Y0, AX
-	LEAQ       (DI)(DX*1), CX
+	LEAQ       (SI)(DX*1), CX
 	VMOVAPS    Y1, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
@@ -4382,54 +4548,59 @@ done:
 	VZEROUPPER
 	RET
 
-// func vecHardSwish_avx2(p *vector)
-// Requires: AVX, CMOV, POPCNT
-TEXT ·vecHardSwish_avx2(SB), $0-8
+// func vecReLU6Back_avx2(p *vector)
+// Requires: AVX, CMOV, MMX+, POPCNT
+TEXT ·vecReLU6Back_avx2(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	XORQ DX, DX
-	MOVQ 8(AX), BX
-	MOVQ 56(AX), SI
+	MOVQ 16(AX), BX
+	MOVQ 8(AX), SI
+	MOVQ 56(AX), DI
 	SUBQ $0x08, CX
 	JLT  rest
 
 loop:
-	VMOVUPS (BX)(DX*1), Y0
-	VMULPS  constants_avx2<>+640(SB), Y0, Y1
-	VADDPS  constants_avx2<>+704(SB), Y1, Y1
-	VMOVUPS constants_avx2<>+1728(SB), Y2
-	VMAXPS  Y1, Y2, Y1
-	VMOVUPS constants_avx2<>+768(SB), Y2
-	VMINPS  Y1, Y2, Y1
-	VMULPS  Y1, Y0, Y0
-	VMOVUPS Y0, (SI)(DX*1)
-	ADDQ    $0x00000020, DX
-	SUBQ    $0x08, CX
-	JGE     loop
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	VMOVUPS    (BX)(DX*1), Y0
+	VCMPPS     $0x1e, constants_avx2<>+1728(SB), Y0, Y1
+	VCMPPS     $0x11, constants_avx2<>+3136(SB), Y0, Y0
+	VANDPS     Y1, Y0, Y0
+	VMOVUPS    (SI)(DX*1), Y1
+	VMOVUPS    constants_avx2<>+1728(SB), Y2
+	VBLENDVPS  Y0, Y1, Y2, Y0
+	VMOVUPS    Y0, (DI)(DX*1)
+	ADDQ       $0x00000020, DX
+	SUBQ       $0x08, CX
+	JGE        loop
 
 rest:
 	ADDQ       $0x08, CX
 	JEQ        done
 	MOVQ       80(AX), AX
 	SUBQ       $0x00, CX
-	XORQ       DI, DI
+	XORQ       R8, R8
 	CMPQ       CX, $0x00
-	CMOVQLT    DI, CX
-	MOVQ       $0x00000008, DI
-	CMPQ       CX, DI
-	CMOVQGT    DI, CX
+	CMOVQLT    R8, CX
+	MOVQ       $0x00000008, R8
+	CMPQ       CX, R8
+	CMOVQGT    R8, CX
 	MOVQ       (AX)(CX*8), CX
 	VMOVUPS    (CX), Y0
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
 	VMASKMOVPS (BX)(DX*1), Y0, Y1
-	VMULPS     constants_avx2<>+640(SB), Y1, Y2
-	VADDPS     constants_avx2<>+704(SB), Y2, Y2
+	VCMPPS     $0x1e, constants_avx2<>+1728(SB), Y1, Y2
+	VCMPPS     $0x11, constants_avx2<>+3136(SB), Y1, Y1
+	VANDPS     Y2, Y1, Y1
+	VMASKMOVPS (SI)(DX*1), Y0, Y2
 	VMOVUPS    constants_avx2<>+1728(SB), Y3
-	VMAXPS     Y2, Y3, Y2
-	VMOVUPS    constants_avx2<>+768(SB), Y3
-	VMINPS     Y2, Y3, Y2
-	VMULPS     Y2, Y1, Y1
+	VBLENDVPS  Y1, Y2, Y3, Y1
 	VMOVMSKPS  Y0, AX
-	LEAQ       (SI)(DX*1), CX
+	LEAQ       (DI)(DX*1), CX
 	VMOVAPS    Y1, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
@@ -4462,122 +4633,58 @@ done:
 	VZEROUPPER
 	RET
 
-// func vecHardSwishBack_avx2(p *vector)
-// Requires: AVX, CMOV, POPCNT
-TEXT ·vecHardSwishBack_avx2(SB), $0-8
+// func vecHardSwish_avx2(p *vector)
+// Requires: AVX, CMOV, MMX+, POPCNT
+TEXT ·vecHardSwish_avx2(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	XORQ DX, DX
-	MOVQ 16(AX), BX
-	MOVQ 8(AX), SI
-	MOVQ 56(AX), DI
-	SUBQ $0x18, CX
-	JLT  few
-
-abreast:
-	VMOVUPS   (BX)(DX*1), Y0
-	VMOVUPS   32(BX)(DX*1), Y1
-	VMOVUPS   64(BX)(DX*1), Y2
-	VMULPS    constants_avx2<>+640(SB), Y0, Y0
-	VMULPS    constants_avx2<>+640(SB), Y1, Y1
-	VMULPS    constants_avx2<>+640(SB), Y2, Y2
-	VADDPS    constants_avx2<>+704(SB), Y0, Y3
-	VADDPS    constants_avx2<>+704(SB), Y1, Y4
-	VADDPS    constants_avx2<>+704(SB), Y2, Y5
-	VMOVUPS   constants_avx2<>+1728(SB), Y6
-	VMAXPS    Y3, Y6, Y3
-	VMOVUPS   constants_avx2<>+1728(SB), Y6
-	VMAXPS    Y4, Y6, Y4
-	VMOVUPS   constants_avx2<>+1728(SB), Y6
-	VMAXPS    Y5, Y6, Y5
-	VMOVUPS   constants_avx2<>+768(SB), Y6
-	VMINPS    Y3, Y6, Y3
-	VMOVUPS   constants_avx2<>+768(SB), Y6
-	VMINPS    Y4, Y6, Y4
-	VMOVUPS   constants_avx2<>+768(SB), Y6
-	VMINPS    Y5, Y6, Y5
-	VCMPPS    $0x1e, constants_avx2<>+1728(SB), Y3, Y6
-	VCMPPS    $0x1e, constants_avx2<>+1728(SB), Y4, Y7
-	VCMPPS    $0x1e, constants_avx2<>+1728(SB), Y5, Y8
-	VCMPPS    $0x11, constants_avx2<>+768(SB), Y3, Y9
-	VCMPPS    $0x11, constants_avx2<>+768(SB), Y4, Y10
-	VCMPPS    $0x11, constants_avx2<>+768(SB), Y5, Y11
-	VANDPS    Y6, Y9, Y6
-	VANDPS    Y7, Y10, Y7
-	VANDPS    Y8, Y11, Y8
-	VADDPS    Y0, Y3, Y0
-	VADDPS    Y1, Y4, Y1
-	VADDPS    Y2, Y5, Y2
-	VBLENDVPS Y6, Y0, Y3, Y0
-	VBLENDVPS Y7, Y1, Y4, Y1
-	VBLENDVPS Y8, Y2, Y5, Y2
-	VMOVUPS   (SI)(DX*1), Y3
-	VMOVUPS   32(SI)(DX*1), Y4
-	VMOVUPS   64(SI)(DX*1), Y5
-	VMULPS    Y3, Y0, Y0
-	VMULPS    Y4, Y1, Y1
-	VMULPS    Y5, Y2, Y2
-	VMOVUPS   Y0, (DI)(DX*1)
-	VMOVUPS   Y1, 32(DI)(DX*1)
-	VMOVUPS   Y2, 64(DI)(DX*1)
-	ADDQ      $0x00000060, DX
-	SUBQ      $0x18, CX
-	JGE       abreast
-
-few:
-	ADDQ $0x18, CX
+	MOVQ 8(AX), BX
+	MOVQ 56(AX), SI
 	SUBQ $0x08, CX
 	JLT  rest
 
 loop:
-	VMOVUPS   (BX)(DX*1), Y0
-	VMULPS    constants_avx2<>+640(SB), Y0, Y0
-	VADDPS    constants_avx2<>+704(SB), Y0, Y1
-	VMOVUPS   constants_avx2<>+1728(SB), Y2
-	VMAXPS    Y1, Y2, Y1
-	VMOVUPS   constants_avx2<>+768(SB), Y2
-	VMINPS    Y1, Y2, Y1
-	VCMPPS    $0x1e, constants_avx2<>+1728(SB), Y1, Y2
-	VCMPPS    $0x11, constants_avx2<>+768(SB), Y1, Y3
-	VANDPS    Y2, Y3, Y2
-	VADDPS    Y0, Y1, Y0
-	VBLENDVPS Y2, Y0, Y1, Y0
-	VMOVUPS   (SI)(DX*1), Y1
-	VMULPS    Y1, Y0, Y0
-	VMOVUPS   Y0, (DI)(DX*1)
-	ADDQ      $0x00000020, DX
-	SUBQ      $0x08, CX
-	JGE       loop
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	VMOVUPS    (BX)(DX*1), Y0
+	VMULPS     constants_avx2<>+640(SB), Y0, Y1
+	VADDPS     constants_avx2<>+704(SB), Y1, Y1
+	VMOVUPS    constants_avx2<>+1728(SB), Y2
+	VMAXPS     Y1, Y2, Y1
+	VMOVUPS    constants_avx2<>+768(SB), Y2
+	VMINPS     Y1, Y2, Y1
+	VMULPS     Y1, Y0, Y0
+	VMOVUPS    Y0, (SI)(DX*1)
+	ADDQ       $0x00000020, DX
+	SUBQ       $0x08, CX
+	JGE        loop
 
 rest:
 	ADDQ       $0x08, CX
 	JEQ        done
 	MOVQ       80(AX), AX
 	SUBQ       $0x00, CX
-	XORQ       R8, R8
+	XORQ       DI, DI
 	CMPQ       CX, $0x00
-	CMOVQLT    R8, CX
-	MOVQ       $0x00000008, R8
-	CMPQ       CX, R8
-	CMOVQGT    R8, CX
+	CMOVQLT    DI, CX
+	MOVQ       $0x00000008, DI
+	CMPQ       CX, DI
+	CMOVQGT    DI, CX
 	MOVQ       (AX)(CX*8), CX
 	VMOVUPS    (CX), Y0
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
 	VMASKMOVPS (BX)(DX*1), Y0, Y1
-	VMULPS     constants_avx2<>+640(SB), Y1, Y1
-	VADDPS     constants_avx2<>+704(SB), Y1, Y2
+	VMULPS     constants_avx2<>+640(SB), Y1, Y2
+	VADDPS     constants_avx2<>+704(SB), Y2, Y2
 	VMOVUPS    constants_avx2<>+1728(SB), Y3
 	VMAXPS     Y2, Y3, Y2
 	VMOVUPS    constants_avx2<>+768(SB), Y3
 	VMINPS     Y2, Y3, Y2
-	VCMPPS     $0x1e, constants_avx2<>+1728(SB), Y2, Y3
-	VCMPPS     $0x11, constants_avx2<>+768(SB), Y2, Y4
-	VANDPS     Y3, Y4, Y3
-	VADDPS     Y1, Y2, Y1
-	VBLENDVPS  Y3, Y1, Y2, Y1
-	VMASKMOVPS (SI)(DX*1), Y0, Y2
 	VMULPS     Y2, Y1, Y1
 	VMOVMSKPS  Y0, AX
-	LEAQ       (DI)(DX*1), CX
+	LEAQ       (SI)(DX*1), CX
 	VMOVAPS    Y1, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
@@ -4610,8 +4717,168 @@ done:
 	VZEROUPPER
 	RET
 
+// func vecHardSwishBack_avx2(p *vector)
+// Requires: AVX, CMOV, MMX+, POPCNT
+TEXT ·vecHardSwishBack_avx2(SB), $0-8
+	MOVQ p+0(FP), AX
+	MOVQ (AX), CX
+	XORQ DX, DX
+	MOVQ 16(AX), BX
+	MOVQ 8(AX), SI
+	MOVQ 56(AX), DI
+	SUBQ $0x18, CX
+	JLT  few
+
+abreast:
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2112(SI)(DX*1)
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2112(BX)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2112(DI)(DX*1)
+	VMOVUPS    (BX)(DX*1), Y0
+	VMOVUPS    32(BX)(DX*1), Y1
+	VMOVUPS    64(BX)(DX*1), Y2
+	VMULPS     constants_avx2<>+640(SB), Y0, Y0
+	VMULPS     constants_avx2<>+640(SB), Y1, Y1
+	VMULPS     constants_avx2<>+640(SB), Y2, Y2
+	VADDPS     constants_avx2<>+704(SB), Y0, Y3
+	VADDPS     constants_avx2<>+704(SB), Y1, Y4
+	VADDPS     constants_avx2<>+704(SB), Y2, Y5
+	VMOVUPS    constants_avx2<>+1728(SB), Y6
+	VMAXPS     Y3, Y6, Y3
+	VMOVUPS    constants_avx2<>+1728(SB), Y6
+	VMAXPS     Y4, Y6, Y4
+	VMOVUPS    constants_avx2<>+1728(SB), Y6
+	VMAXPS     Y5, Y6, Y5
+	VMOVUPS    constants_avx2<>+768(SB), Y6
+	VMINPS     Y3, Y6, Y3
+	VMOVUPS    constants_avx2<>+768(SB), Y6
+	VMINPS     Y4, Y6, Y4
+	VMOVUPS    constants_avx2<>+768(SB), Y6
+	VMINPS     Y5, Y6, Y5
+	VCMPPS     $0x1e, constants_avx2<>+1728(SB), Y3, Y6
+	VCMPPS     $0x1e, constants_avx2<>+1728(SB), Y4, Y7
+	VCMPPS     $0x1e, constants_avx2<>+1728(SB), Y5, Y8
+	VCMPPS     $0x11, constants_avx2<>+768(SB), Y3, Y9
+	VCMPPS     $0x11, constants_avx2<>+768(SB), Y4, Y10
+	VCMPPS     $0x11, constants_avx2<>+768(SB), Y5, Y11
+	VANDPS     Y6, Y9, Y6
+	VANDPS     Y7, Y10, Y7
+	VANDPS     Y8, Y11, Y8
+	VADDPS     Y0, Y3, Y0
+	VADDPS     Y1, Y4, Y1
+	VADDPS     Y2, Y5, Y2
+	VBLENDVPS  Y6, Y0, Y3, Y0
+	VBLENDVPS  Y7, Y1, Y4, Y1
+	VBLENDVPS  Y8, Y2, Y5, Y2
+	VMOVUPS    (SI)(DX*1), Y3
+	VMOVUPS    32(SI)(DX*1), Y4
+	VMOVUPS    64(SI)(DX*1), Y5
+	VMULPS     Y3, Y0, Y0
+	VMULPS     Y4, Y1, Y1
+	VMULPS     Y5, Y2, Y2
+	VMOVUPS    Y0, (DI)(DX*1)
+	VMOVUPS    Y1, 32(DI)(DX*1)
+	VMOVUPS    Y2, 64(DI)(DX*1)
+	ADDQ       $0x00000060, DX
+	SUBQ       $0x18, CX
+	JGE        abreast
+
+few:
+	ADDQ $0x18, CX
+	SUBQ $0x08, CX
+	JLT  rest
+
+loop:
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	VMOVUPS    (BX)(DX*1), Y0
+	VMULPS     constants_avx2<>+640(SB), Y0, Y0
+	VADDPS     constants_avx2<>+704(SB), Y0, Y1
+	VMOVUPS    constants_avx2<>+1728(SB), Y2
+	VMAXPS     Y1, Y2, Y1
+	VMOVUPS    constants_avx2<>+768(SB), Y2
+	VMINPS     Y1, Y2, Y1
+	VCMPPS     $0x1e, constants_avx2<>+1728(SB), Y1, Y2
+	VCMPPS     $0x11, constants_avx2<>+768(SB), Y1, Y3
+	VANDPS     Y2, Y3, Y2
+	VADDPS     Y0, Y1, Y0
+	VBLENDVPS  Y2, Y0, Y1, Y0
+	VMOVUPS    (SI)(DX*1), Y1
+	VMULPS     Y1, Y0, Y0
+	VMOVUPS    Y0, (DI)(DX*1)
+	ADDQ       $0x00000020, DX
+	SUBQ       $0x08, CX
+	JGE        loop
+
+rest:
+	ADDQ       $0x08, CX
+	JEQ        done
+	MOVQ       80(AX), AX
+	SUBQ       $0x00, CX
+	XORQ       R8, R8
+	CMPQ       CX, $0x00
+	CMOVQLT    R8, CX
+	MOVQ       $0x00000008, R8
+	CMPQ       CX, R8
+	CMOVQGT    R8, CX
+	MOVQ       (AX)(CX*8), CX
+	VMOVUPS    (CX), Y0
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	VMASKMOVPS (BX)(DX*1), Y0, Y1
+	VMULPS     constants_avx2<>+640(SB), Y1, Y1
+	VADDPS     constants_avx2<>+704(SB), Y1, Y2
+	VMOVUPS    constants_avx2<>+1728(SB), Y3
+	VMAXPS     Y2, Y3, Y2
+	VMOVUPS    constants_avx2<>+768(SB), Y3
+	VMINPS     Y2, Y3, Y2
+	VCMPPS     $0x1e, constants_avx2<>+1728(SB), Y2, Y3
+	VCMPPS     $0x11, constants_avx2<>+768(SB), Y2, Y4
+	VANDPS     Y3, Y4, Y3
+	VADDPS     Y1, Y2, Y1
+	VBLENDVPS  Y3, Y1, Y2, Y1
+	VMASKMOVPS (SI)(DX*1), Y0, Y2
+	VMULPS     Y2, Y1, Y1
+	VMOVMSKPS  Y0, AX
+	LEAQ       (DI)(DX*1), CX
+	VMOVAPS    Y1, Y0
+	POPCNTL    AX, AX
+	TESTL      $0x00000008, AX
+	JEQ        part213Four
+	VMOVUPS    Y0, (CX)
+
+part213Four:
+	TESTL      $0x00000004, AX
+	JEQ        part213Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part213Two:
+	TESTL     $0x00000002, AX
+	JEQ       part213One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part213One:
+	TESTL  $0x00000001, AX
+	JEQ    part213None
+	VMOVSS X0, (CX)
+
+part213None:
+	ADDQ $0x00000020, DX
+
+done:
+	VZEROUPPER
+	RET
+
 // func vecGELUTanh_avx2(p *vector)
-// Requires: AVX, AVX2, CMOV, FMA3, POPCNT
+// Requires: AVX, AVX2, CMOV, FMA3, MMX+, POPCNT
 TEXT ·vecGELUTanh_avx2(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
@@ -4622,6 +4889,8 @@ TEXT ·vecGELUTanh_avx2(SB), $0-8
 	JLT  few
 
 abreast:
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(SI)(DX*1)
 	VMOVUPS     (BX)(DX*1), Y0
 	VMOVUPS     32(BX)(DX*1), Y1
 	VMULPS      Y0, Y0, Y2
@@ -4716,6 +4985,8 @@ few:
 	JLT  rest
 
 loop:
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(SI)(DX*1)
 	VMOVUPS     (BX)(DX*1), Y0
 	VMULPS      Y0, Y0, Y1
 	VMULPS      Y0, Y1, Y1
@@ -4775,6 +5046,8 @@ rest:
 	CMOVQGT     DI, CX
 	MOVQ        (AX)(CX*8), CX
 	VMOVUPS     (CX), Y0
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(SI)(DX*1)
 	VMASKMOVPS  (BX)(DX*1), Y0, Y1
 	VMULPS      Y1, Y1, Y2
 	VMULPS      Y1, Y2, Y2
@@ -4821,29 +5094,29 @@ rest:
 	VMOVAPS     Y1, Y0
 	POPCNTL     AX, AX
 	TESTL       $0x00000008, AX
-	JEQ         part213Four
+	JEQ         part214Four
 	VMOVUPS     Y0, (CX)
 
-part213Four:
+part214Four:
 	TESTL      $0x00000004, AX
-	JEQ        part213Two
+	JEQ        part214Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part213Two:
+part214Two:
 	TESTL     $0x00000002, AX
-	JEQ       part213One
+	JEQ       part214One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part213One:
+part214One:
 	TESTL  $0x00000001, AX
-	JEQ    part213None
+	JEQ    part214None
 	VMOVSS X0, (CX)
 
-part213None:
+part214None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -4851,7 +5124,7 @@ done:
 	RET
 
 // func vecGELUTanhBack_avx2(p *vector)
-// Requires: AVX, AVX2, CMOV, FMA3, POPCNT
+// Requires: AVX, AVX2, CMOV, FMA3, MMX+, POPCNT
 TEXT ·vecGELUTanhBack_avx2(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
@@ -4863,6 +5136,9 @@ TEXT ·vecGELUTanhBack_avx2(SB), $0-8
 	JLT  few
 
 abreast:
+	PREFETCHT0  2048(SI)(DX*1)
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(DI)(DX*1)
 	VMOVUPS     (BX)(DX*1), Y0
 	VMOVUPS     32(BX)(DX*1), Y1
 	VMULPS      Y0, Y0, Y2
@@ -4979,6 +5255,9 @@ few:
 	JLT  rest
 
 loop:
+	PREFETCHT0  2048(SI)(DX*1)
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(DI)(DX*1)
 	VMOVUPS     (BX)(DX*1), Y0
 	VMULPS      Y0, Y0, Y1
 	VMULPS      Y0, Y1, Y2
@@ -5049,6 +5328,9 @@ rest:
 	CMOVQGT     R8, CX
 	MOVQ        (AX)(CX*8), CX
 	VMOVUPS     (CX), Y0
+	PREFETCHT0  2048(SI)(DX*1)
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(DI)(DX*1)
 	VMASKMOVPS  (BX)(DX*1), Y0, Y1
 	VMULPS      Y1, Y1, Y2
 	VMULPS      Y1, Y2, Y3
@@ -5106,29 +5388,29 @@ rest:
 	VMOVAPS     Y1, Y0
 	POPCNTL     AX, AX
 	TESTL       $0x00000008, AX
-	JEQ         part214Four
+	JEQ         part215Four
 	VMOVUPS     Y0, (CX)
 
-part214Four:
+part215Four:
 	TESTL      $0x00000004, AX
-	JEQ        part214Two
+	JEQ        part215Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part214Two:
+part215Two:
 	TESTL     $0x00000002, AX
-	JEQ       part214One
+	JEQ       part215One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part214One:
+part215One:
 	TESTL  $0x00000001, AX
-	JEQ    part214None
+	JEQ    part215None
 	VMOVSS X0, (CX)
 
-part214None:
+part215None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -5136,7 +5418,7 @@ done:
 	RET
 
 // func vecSum_avx2(p *vector)
-// Requires: AVX, CMOV
+// Requires: AVX, CMOV, MMX+
 TEXT ·vecSum_avx2(SB), $0-8
 	MOVQ    p+0(FP), AX
 	MOVQ    (AX), CX
@@ -5148,14 +5430,15 @@ TEXT ·vecSum_avx2(SB), $0-8
 	JLT     rest
 
 loop:
-	VMOVUPS (BX)(DX*1), Y2
-	VADDPS  Y2, Y0, Y0
-	ADDQ    $0x00000020, DX
-	VMOVUPS (BX)(DX*1), Y2
-	VADDPS  Y2, Y1, Y1
-	ADDQ    $0x00000020, DX
-	SUBQ    $0x10, CX
-	JGE     loop
+	PREFETCHT0 2048(BX)(DX*1)
+	VMOVUPS    (BX)(DX*1), Y2
+	VADDPS     Y2, Y0, Y0
+	ADDQ       $0x00000020, DX
+	VMOVUPS    (BX)(DX*1), Y2
+	VADDPS     Y2, Y1, Y1
+	ADDQ       $0x00000020, DX
+	SUBQ       $0x10, CX
+	JGE        loop
 
 rest:
 	ADDQ       $0x10, CX
@@ -5171,6 +5454,7 @@ rest:
 	CMOVQGT    R8, DI
 	MOVQ       (SI)(DI*8), DI
 	VMOVUPS    (DI), Y2
+	PREFETCHT0 2048(BX)(DX*1)
 	VMASKMOVPS (BX)(DX*1), Y2, Y3
 	VMOVUPS    Y0, Y4
 	VADDPS     Y3, Y4, Y4
@@ -5198,7 +5482,7 @@ done:
 	RET
 
 // func vecDot_avx2(p *vector)
-// Requires: AVX, CMOV, FMA3
+// Requires: AVX, CMOV, FMA3, MMX+
 TEXT ·vecDot_avx2(SB), $0-8
 	MOVQ    p+0(FP), AX
 	MOVQ    (AX), CX
@@ -5211,6 +5495,8 @@ TEXT ·vecDot_avx2(SB), $0-8
 	JLT     rest
 
 loop:
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(SI)(DX*1)
 	VMOVUPS     (BX)(DX*1), Y2
 	VMOVUPS     (SI)(DX*1), Y3
 	VFMADD231PS Y2, Y3, Y0
@@ -5236,6 +5522,8 @@ rest:
 	CMOVQGT     R9, R8
 	MOVQ        (DI)(R8*8), R8
 	VMOVUPS     (R8), Y2
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(SI)(DX*1)
 	VMASKMOVPS  (BX)(DX*1), Y2, Y3
 	VMASKMOVPS  (SI)(DX*1), Y2, Y4
 	VMOVUPS     Y0, Y5
@@ -5265,7 +5553,7 @@ done:
 	RET
 
 // func vecMax_avx2(p *vector)
-// Requires: AVX, CMOV
+// Requires: AVX, CMOV, MMX+
 TEXT ·vecMax_avx2(SB), $0-8
 	MOVQ    p+0(FP), AX
 	MOVQ    (AX), CX
@@ -5277,14 +5565,15 @@ TEXT ·vecMax_avx2(SB), $0-8
 	JLT     rest
 
 loop:
-	VMOVUPS (BX)(DX*1), Y2
-	VMAXPS  Y0, Y2, Y0
-	ADDQ    $0x00000020, DX
-	VMOVUPS (BX)(DX*1), Y2
-	VMAXPS  Y1, Y2, Y1
-	ADDQ    $0x00000020, DX
-	SUBQ    $0x10, CX
-	JGE     loop
+	PREFETCHT0 2048(BX)(DX*1)
+	VMOVUPS    (BX)(DX*1), Y2
+	VMAXPS     Y0, Y2, Y0
+	ADDQ       $0x00000020, DX
+	VMOVUPS    (BX)(DX*1), Y2
+	VMAXPS     Y1, Y2, Y1
+	ADDQ       $0x00000020, DX
+	SUBQ       $0x10, CX
+	JGE        loop
 
 rest:
 	ADDQ       $0x10, CX
@@ -5300,6 +5589,7 @@ rest:
 	CMOVQGT    R8, DI
 	MOVQ       (SI)(DI*8), DI
 	VMOVUPS    (DI), Y2
+	PREFETCHT0 2048(BX)(DX*1)
 	VMASKMOVPS (BX)(DX*1), Y2, Y3
 	VMOVUPS    Y0, Y4
 	VMAXPS     Y4, Y3, Y4
@@ -5327,7 +5617,7 @@ done:
 	RET
 
 // func vecMaxAbs_avx2(p *vector)
-// Requires: AVX, AVX2, CMOV
+// Requires: AVX, AVX2, CMOV, MMX+
 TEXT ·vecMaxAbs_avx2(SB), $0-8
 	MOVQ    p+0(FP), AX
 	MOVQ    (AX), CX
@@ -5339,16 +5629,17 @@ TEXT ·vecMaxAbs_avx2(SB), $0-8
 	JLT     rest
 
 loop:
-	VMOVUPS (BX)(DX*1), Y2
-	VPAND   constants_avx2<>+1984(SB), Y2, Y2
-	VPMAXSD Y2, Y0, Y0
-	ADDQ    $0x00000020, DX
-	VMOVUPS (BX)(DX*1), Y2
-	VPAND   constants_avx2<>+1984(SB), Y2, Y2
-	VPMAXSD Y2, Y1, Y1
-	ADDQ    $0x00000020, DX
-	SUBQ    $0x10, CX
-	JGE     loop
+	PREFETCHT0 2048(BX)(DX*1)
+	VMOVUPS    (BX)(DX*1), Y2
+	VPAND      constants_avx2<>+1984(SB), Y2, Y2
+	VPMAXSD    Y2, Y0, Y0
+	ADDQ       $0x00000020, DX
+	VMOVUPS    (BX)(DX*1), Y2
+	VPAND      constants_avx2<>+1984(SB), Y2, Y2
+	VPMAXSD    Y2, Y1, Y1
+	ADDQ       $0x00000020, DX
+	SUBQ       $0x10, CX
+	JGE        loop
 
 rest:
 	ADDQ       $0x10, CX
@@ -5364,6 +5655,7 @@ rest:
 	CMOVQGT    R8, DI
 	MOVQ       (SI)(DI*8), DI
 	VMOVUPS    (DI), Y2
+	PREFETCHT0 2048(BX)(DX*1)
 	VMASKMOVPS (BX)(DX*1), Y2, Y3
 	VPAND      constants_avx2<>+1984(SB), Y3, Y3
 	VMOVUPS    Y0, Y4
@@ -5393,7 +5685,7 @@ done:
 	RET
 
 // func vecExpSum_avx2(p *vector)
-// Requires: AVX, AVX2, CMOV, FMA3, POPCNT
+// Requires: AVX, AVX2, CMOV, FMA3, MMX+, POPCNT
 TEXT ·vecExpSum_avx2(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
@@ -5407,6 +5699,8 @@ TEXT ·vecExpSum_avx2(SB), $0-8
 	JLT          few
 
 abreast:
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(SI)(DX*1)
 	VMOVUPS     (BX)(DX*1), Y3
 	VMOVUPS     32(BX)(DX*1), Y4
 	VSUBPS      Y0, Y3, Y3
@@ -5479,6 +5773,8 @@ few:
 	JLT  rest
 
 loop:
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(SI)(DX*1)
 	VMOVUPS     (BX)(DX*1), Y3
 	VSUBPS      Y0, Y3, Y3
 	VMOVUPS     constants_avx2<>+0(SB), Y4
@@ -5560,6 +5856,8 @@ rest:
 	CMOVQGT     R9, R8
 	MOVQ        (DI)(R8*8), R8
 	VMOVUPS     (R8), Y3
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(SI)(DX*1)
 	VMASKMOVPS  (BX)(DX*1), Y3, Y4
 	VSUBPS      Y0, Y4, Y4
 	VMOVUPS     constants_avx2<>+0(SB), Y5
@@ -5594,29 +5892,29 @@ rest:
 	VMOVAPS     Y4, Y5
 	POPCNTL     R8, R8
 	TESTL       $0x00000008, R8
-	JEQ         part215Four
+	JEQ         part216Four
 	VMOVUPS     Y5, (R9)
 
-part215Four:
+part216Four:
 	TESTL      $0x00000004, R8
-	JEQ        part215Two
+	JEQ        part216Two
 	VMOVUPS    X5, (R9)
 	VPERM2F128 $0x11, Y5, Y5, Y5
 	ADDQ       $0x10, R9
 
-part215Two:
+part216Two:
 	TESTL     $0x00000002, R8
-	JEQ       part215One
+	JEQ       part216One
 	VMOVLPS   X5, (R9)
 	VPERMILPS $0x0e, Y5, Y5
 	ADDQ      $0x08, R9
 
-part215One:
+part216One:
 	TESTL  $0x00000001, R8
-	JEQ    part215None
+	JEQ    part216None
 	VMOVSS X5, (R9)
 
-part215None:
+part216None:
 	VMOVUPS     Y1, Y5
 	VADDPS      Y4, Y5, Y5
 	VBLENDVPS   Y3, Y5, Y1, Y1
@@ -5664,29 +5962,29 @@ part215None:
 	VMOVAPS     Y0, Y4
 	POPCNTL     CX, CX
 	TESTL       $0x00000008, CX
-	JEQ         part216Four
+	JEQ         part217Four
 	VMOVUPS     Y4, (BX)
 
-part216Four:
+part217Four:
 	TESTL      $0x00000004, CX
-	JEQ        part216Two
+	JEQ        part217Two
 	VMOVUPS    X4, (BX)
 	VPERM2F128 $0x11, Y4, Y4, Y4
 	ADDQ       $0x10, BX
 
-part216Two:
+part217Two:
 	TESTL     $0x00000002, CX
-	JEQ       part216One
+	JEQ       part217One
 	VMOVLPS   X4, (BX)
 	VPERMILPS $0x0e, Y4, Y4
 	ADDQ      $0x08, BX
 
-part216One:
+part217One:
 	TESTL  $0x00000001, CX
-	JEQ    part216None
+	JEQ    part217None
 	VMOVSS X4, (BX)
 
-part216None:
+part217None:
 	VMOVUPS   Y2, Y4
 	VADDPS    Y0, Y4, Y4
 	VBLENDVPS Y3, Y4, Y2, Y2
@@ -5699,7 +5997,7 @@ done:
 	RET
 
 // func vecSoftmaxBack_avx2(p *vector)
-// Requires: AVX, CMOV, POPCNT
+// Requires: AVX, CMOV, MMX+, POPCNT
 TEXT ·vecSoftmaxBack_avx2(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
@@ -5712,14 +6010,17 @@ TEXT ·vecSoftmaxBack_avx2(SB), $0-8
 	JLT          rest
 
 loop:
-	VMOVUPS (BX)(DX*1), Y1
-	VMOVUPS (SI)(DX*1), Y2
-	VSUBPS  Y0, Y2, Y2
-	VMULPS  Y2, Y1, Y1
-	VMOVUPS Y1, (DI)(DX*1)
-	ADDQ    $0x00000020, DX
-	SUBQ    $0x08, CX
-	JGE     loop
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	VMOVUPS    (BX)(DX*1), Y1
+	VMOVUPS    (SI)(DX*1), Y2
+	VSUBPS     Y0, Y2, Y2
+	VMULPS     Y2, Y1, Y1
+	VMOVUPS    Y1, (DI)(DX*1)
+	ADDQ       $0x00000020, DX
+	SUBQ       $0x08, CX
+	JGE        loop
 
 rest:
 	ADDQ       $0x08, CX
@@ -5734,84 +6035,15 @@ rest:
 	CMOVQGT    R8, CX
 	MOVQ       (AX)(CX*8), CX
 	VMOVUPS    (CX), Y1
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
 	VMASKMOVPS (BX)(DX*1), Y1, Y2
 	VMASKMOVPS (SI)(DX*1), Y1, Y3
 	VSUBPS     Y0, Y3, Y0
 	VMULPS     Y0, Y2, Y0
 	VMOVMSKPS  Y1, AX
 	LEAQ       (DI)(DX*1), CX
-	VMOVAPS    Y0, Y0
-	POPCNTL    AX, AX
-	TESTL      $0x00000008, AX
-	JEQ        part217Four
-	VMOVUPS    Y0, (CX)
-
-part217Four:
-	TESTL      $0x00000004, AX
-	JEQ        part217Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
-	ADDQ       $0x10, CX
-
-part217Two:
-	TESTL     $0x00000002, AX
-	JEQ       part217One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
-	ADDQ      $0x08, CX
-
-part217One:
-	TESTL  $0x00000001, AX
-	JEQ    part217None
-	VMOVSS X0, (CX)
-
-part217None:
-	ADDQ $0x00000020, DX
-
-done:
-	VZEROUPPER
-	RET
-
-// func vecChannel_avx2(p *vector)
-// Requires: AVX, CMOV, POPCNT
-TEXT ·vecChannel_avx2(SB), $0-8
-	MOVQ         p+0(FP), AX
-	MOVQ         (AX), CX
-	XORQ         DX, DX
-	MOVQ         8(AX), BX
-	VBROADCASTSS 88(AX), Y0
-	VBROADCASTSS 96(AX), Y1
-	MOVQ         56(AX), SI
-	SUBQ         $0x08, CX
-	JLT          rest
-
-loop:
-	VMOVUPS (BX)(DX*1), Y2
-	VMULPS  Y0, Y2, Y2
-	VSUBPS  Y1, Y2, Y2
-	VMOVUPS Y2, (SI)(DX*1)
-	ADDQ    $0x00000020, DX
-	SUBQ    $0x08, CX
-	JGE     loop
-
-rest:
-	ADDQ       $0x08, CX
-	JEQ        done
-	MOVQ       80(AX), AX
-	SUBQ       $0x00, CX
-	XORQ       DI, DI
-	CMPQ       CX, $0x00
-	CMOVQLT    DI, CX
-	MOVQ       $0x00000008, DI
-	CMPQ       CX, DI
-	CMOVQGT    DI, CX
-	MOVQ       (AX)(CX*8), CX
-	VMOVUPS    (CX), Y2
-	VMASKMOVPS (BX)(DX*1), Y2, Y3
-	VMULPS     Y0, Y3, Y0
-	VSUBPS     Y1, Y0, Y0
-	VMOVMSKPS  Y2, AX
-	LEAQ       (SI)(DX*1), CX
 	VMOVAPS    Y0, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
@@ -5844,8 +6076,84 @@ done:
 	VZEROUPPER
 	RET
 
+// func vecChannel_avx2(p *vector)
+// Requires: AVX, CMOV, MMX+, POPCNT
+TEXT ·vecChannel_avx2(SB), $0-8
+	MOVQ         p+0(FP), AX
+	MOVQ         (AX), CX
+	XORQ         DX, DX
+	MOVQ         8(AX), BX
+	VBROADCASTSS 88(AX), Y0
+	VBROADCASTSS 96(AX), Y1
+	MOVQ         56(AX), SI
+	SUBQ         $0x08, CX
+	JLT          rest
+
+loop:
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	VMOVUPS    (BX)(DX*1), Y2
+	VMULPS     Y0, Y2, Y2
+	VSUBPS     Y1, Y2, Y2
+	VMOVUPS    Y2, (SI)(DX*1)
+	ADDQ       $0x00000020, DX
+	SUBQ       $0x08, CX
+	JGE        loop
+
+rest:
+	ADDQ       $0x08, CX
+	JEQ        done
+	MOVQ       80(AX), AX
+	SUBQ       $0x00, CX
+	XORQ       DI, DI
+	CMPQ       CX, $0x00
+	CMOVQLT    DI, CX
+	MOVQ       $0x00000008, DI
+	CMPQ       CX, DI
+	CMOVQGT    DI, CX
+	MOVQ       (AX)(CX*8), CX
+	VMOVUPS    (CX), Y2
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	VMASKMOVPS (BX)(DX*1), Y2, Y3
+	VMULPS     Y0, Y3, Y0
+	VSUBPS     Y1, Y0, Y0
+	VMOVMSKPS  Y2, AX
+	LEAQ       (SI)(DX*1), CX
+	VMOVAPS    Y0, Y0
+	POPCNTL    AX, AX
+	TESTL      $0x00000008, AX
+	JEQ        part219Four
+	VMOVUPS    Y0, (CX)
+
+part219Four:
+	TESTL      $0x00000004, AX
+	JEQ        part219Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part219Two:
+	TESTL     $0x00000002, AX
+	JEQ       part219One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part219One:
+	TESTL  $0x00000001, AX
+	JEQ    part219None
+	VMOVSS X0, (CX)
+
+part219None:
+	ADDQ $0x00000020, DX
+
+done:
+	VZEROUPPER
+	RET
+
 // func vecSquares_avx2(p *vector)
-// Requires: AVX, CMOV, FMA3
+// Requires: AVX, CMOV, FMA3, MMX+
 TEXT ·vecSquares_avx2(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
@@ -5858,6 +6166,7 @@ TEXT ·vecSquares_avx2(SB), $0-8
 	JLT          rest
 
 loop:
+	PREFETCHT0  2048(BX)(DX*1)
 	VMOVUPS     (BX)(DX*1), Y3
 	VSUBPS      Y0, Y3, Y3
 	VFMADD231PS Y3, Y3, Y1
@@ -5883,6 +6192,7 @@ rest:
 	CMOVQGT     R8, DI
 	MOVQ        (SI)(DI*8), DI
 	VMOVUPS     (DI), Y3
+	PREFETCHT0  2048(BX)(DX*1)
 	VMASKMOVPS  (BX)(DX*1), Y3, Y4
 	VSUBPS      Y0, Y4, Y4
 	VMOVUPS     Y1, Y5
@@ -5912,7 +6222,7 @@ done:
 	RET
 
 // func vecPixelSquares_avx2(p *vector)
-// Requires: AVX, CMOV, FMA3, POPCNT
+// Requires: AVX, CMOV, FMA3, MMX+, POPCNT
 TEXT ·vecPixelSquares_avx2(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
@@ -5924,6 +6234,9 @@ TEXT ·vecPixelSquares_avx2(SB), $0-8
 	JLT  rest
 
 loop:
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(SI)(DX*1)
+	PREFETCHT0  2048(DI)(DX*1)
 	VMOVUPS     (BX)(DX*1), Y0
 	VMOVUPS     (SI)(DX*1), Y1
 	VSUBPS      Y1, Y0, Y0
@@ -5947,6 +6260,9 @@ rest:
 	CMOVQGT     R8, CX
 	MOVQ        (AX)(CX*8), CX
 	VMOVUPS     (CX), Y0
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(SI)(DX*1)
+	PREFETCHT0  2048(DI)(DX*1)
 	VMASKMOVPS  (BX)(DX*1), Y0, Y1
 	VMASKMOVPS  (SI)(DX*1), Y0, Y2
 	VSUBPS      Y2, Y1, Y1
@@ -5957,29 +6273,29 @@ rest:
 	VMOVAPS     Y2, Y0
 	POPCNTL     AX, AX
 	TESTL       $0x00000008, AX
-	JEQ         part219Four
+	JEQ         part220Four
 	VMOVUPS     Y0, (CX)
 
-part219Four:
+part220Four:
 	TESTL      $0x00000004, AX
-	JEQ        part219Two
+	JEQ        part220Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part219Two:
+part220Two:
 	TESTL     $0x00000002, AX
-	JEQ       part219One
+	JEQ       part220One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part219One:
+part220One:
 	TESTL  $0x00000001, AX
-	JEQ    part219None
+	JEQ    part220None
 	VMOVSS X0, (CX)
 
-part219None:
+part220None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -5987,7 +6303,7 @@ done:
 	RET
 
 // func vecPixelMax_avx2(p *vector)
-// Requires: AVX, CMOV, POPCNT
+// Requires: AVX, CMOV, MMX+, POPCNT
 TEXT ·vecPixelMax_avx2(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
@@ -6000,19 +6316,22 @@ TEXT ·vecPixelMax_avx2(SB), $0-8
 	JLT          rest
 
 loop:
-	VMOVUPS   (BX)(DX*1), Y1
-	VMOVUPS   (SI)(DX*1), Y2
-	VCMPPS    $0x16, Y2, Y1, Y3
-	VCMPPS    $0x00, Y2, Y2, Y4
-	VANDPS    Y3, Y4, Y3
-	VBLENDVPS Y3, Y1, Y2, Y1
-	VMOVUPS   (DI)(DX*1), Y2
-	VBLENDVPS Y3, Y0, Y2, Y2
-	VMOVUPS   Y1, (SI)(DX*1)
-	VMOVUPS   Y2, (DI)(DX*1)
-	ADDQ      $0x00000020, DX
-	SUBQ      $0x08, CX
-	JGE       loop
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	VMOVUPS    (BX)(DX*1), Y1
+	VMOVUPS    (SI)(DX*1), Y2
+	VCMPPS     $0x16, Y2, Y1, Y3
+	VCMPPS     $0x00, Y2, Y2, Y4
+	VANDPS     Y3, Y4, Y3
+	VBLENDVPS  Y3, Y1, Y2, Y1
+	VMOVUPS    (DI)(DX*1), Y2
+	VBLENDVPS  Y3, Y0, Y2, Y2
+	VMOVUPS    Y1, (SI)(DX*1)
+	VMOVUPS    Y2, (DI)(DX*1)
+	ADDQ       $0x00000020, DX
+	SUBQ       $0x08, CX
+	JGE        loop
 
 rest:
 	ADDQ       $0x08, CX
@@ -6027,6 +6346,9 @@ rest:
 	CMOVQGT    R8, CX
 	MOVQ       (AX)(CX*8), CX
 	VMOVUPS    (CX), Y1
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
 	VMASKMOVPS (BX)(DX*1), Y1, Y2
 	VMASKMOVPS (SI)(DX*1), Y1, Y3
 	VCMPPS     $0x16, Y3, Y2, Y4
@@ -6040,117 +6362,36 @@ rest:
 	VMOVAPS    Y2, Y2
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part220Four
+	JEQ        part221Four
 	VMOVUPS    Y2, (CX)
-
-part220Four:
-	TESTL      $0x00000004, AX
-	JEQ        part220Two
-	VMOVUPS    X2, (CX)
-	VPERM2F128 $0x11, Y2, Y2, Y2
-	ADDQ       $0x10, CX
-
-part220Two:
-	TESTL     $0x00000002, AX
-	JEQ       part220One
-	VMOVLPS   X2, (CX)
-	VPERMILPS $0x0e, Y2, Y2
-	ADDQ      $0x08, CX
-
-part220One:
-	TESTL  $0x00000001, AX
-	JEQ    part220None
-	VMOVSS X2, (CX)
-
-part220None:
-	VMOVMSKPS Y1, AX
-	LEAQ      (DI)(DX*1), CX
-	VMOVAPS   Y0, Y0
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part221Four
-	VMOVUPS   Y0, (CX)
 
 part221Four:
 	TESTL      $0x00000004, AX
 	JEQ        part221Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
+	VMOVUPS    X2, (CX)
+	VPERM2F128 $0x11, Y2, Y2, Y2
 	ADDQ       $0x10, CX
 
 part221Two:
 	TESTL     $0x00000002, AX
 	JEQ       part221One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
+	VMOVLPS   X2, (CX)
+	VPERMILPS $0x0e, Y2, Y2
 	ADDQ      $0x08, CX
 
 part221One:
 	TESTL  $0x00000001, AX
 	JEQ    part221None
-	VMOVSS X0, (CX)
+	VMOVSS X2, (CX)
 
 part221None:
-	ADDQ $0x00000020, DX
-
-done:
-	VZEROUPPER
-	RET
-
-// func vecPixel_avx2(p *vector)
-// Requires: AVX, CMOV, POPCNT
-TEXT ·vecPixel_avx2(SB), $0-8
-	MOVQ p+0(FP), AX
-	MOVQ (AX), CX
-	XORQ DX, DX
-	MOVQ 8(AX), BX
-	MOVQ 24(AX), SI
-	MOVQ 32(AX), DI
-	MOVQ 40(AX), R8
-	MOVQ 56(AX), R9
-	SUBQ $0x08, CX
-	JLT  rest
-
-loop:
-	VMOVUPS (BX)(DX*1), Y0
-	VMOVUPS (SI)(DX*1), Y1
-	VSUBPS  Y1, Y0, Y0
-	VMOVUPS (DI)(DX*1), Y1
-	VMULPS  Y1, Y0, Y0
-	VMOVUPS (R8)(DX*1), Y1
-	VSUBPS  Y1, Y0, Y0
-	VMOVUPS Y0, (R9)(DX*1)
-	ADDQ    $0x00000020, DX
-	SUBQ    $0x08, CX
-	JGE     loop
-
-rest:
-	ADDQ       $0x08, CX
-	JEQ        done
-	MOVQ       80(AX), AX
-	SUBQ       $0x00, CX
-	XORQ       R10, R10
-	CMPQ       CX, $0x00
-	CMOVQLT    R10, CX
-	MOVQ       $0x00000008, R10
-	CMPQ       CX, R10
-	CMOVQGT    R10, CX
-	MOVQ       (AX)(CX*8), CX
-	VMOVUPS    (CX), Y0
-	VMASKMOVPS (BX)(DX*1), Y0, Y1
-	VMASKMOVPS (SI)(DX*1), Y0, Y2
-	VSUBPS     Y2, Y1, Y1
-	VMASKMOVPS (DI)(DX*1), Y0, Y2
-	VMULPS     Y2, Y1, Y1
-	VMASKMOVPS (R8)(DX*1), Y0, Y2
-	VSUBPS     Y2, Y1, Y1
-	VMOVMSKPS  Y0, AX
-	LEAQ       (R9)(DX*1), CX
-	VMOVAPS    Y1, Y0
-	POPCNTL    AX, AX
-	TESTL      $0x00000008, AX
-	JEQ        part222Four
-	VMOVUPS    Y0, (CX)
+	VMOVMSKPS Y1, AX
+	LEAQ      (DI)(DX*1), CX
+	VMOVAPS   Y0, Y0
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part222Four
+	VMOVUPS   Y0, (CX)
 
 part222Four:
 	TESTL      $0x00000004, AX
@@ -6178,9 +6419,9 @@ done:
 	VZEROUPPER
 	RET
 
-// func vecPixelPlus_avx2(p *vector)
-// Requires: AVX, CMOV, POPCNT
-TEXT ·vecPixelPlus_avx2(SB), $0-8
+// func vecPixel_avx2(p *vector)
+// Requires: AVX, CMOV, MMX+, POPCNT
+TEXT ·vecPixel_avx2(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	XORQ DX, DX
@@ -6188,39 +6429,46 @@ TEXT ·vecPixelPlus_avx2(SB), $0-8
 	MOVQ 24(AX), SI
 	MOVQ 32(AX), DI
 	MOVQ 40(AX), R8
-	MOVQ 16(AX), R9
-	MOVQ 56(AX), R10
+	MOVQ 56(AX), R9
 	SUBQ $0x08, CX
 	JLT  rest
 
 loop:
-	VMOVUPS (BX)(DX*1), Y0
-	VMOVUPS (SI)(DX*1), Y1
-	VSUBPS  Y1, Y0, Y0
-	VMOVUPS (DI)(DX*1), Y1
-	VMULPS  Y1, Y0, Y0
-	VMOVUPS (R8)(DX*1), Y1
-	VSUBPS  Y1, Y0, Y0
-	VMOVUPS (R9)(DX*1), Y1
-	VADDPS  Y1, Y0, Y0
-	VMOVUPS Y0, (R10)(DX*1)
-	ADDQ    $0x00000020, DX
-	SUBQ    $0x08, CX
-	JGE     loop
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(R8)(DX*1)
+	PREFETCHT0 2048(R9)(DX*1)
+	VMOVUPS    (BX)(DX*1), Y0
+	VMOVUPS    (SI)(DX*1), Y1
+	VSUBPS     Y1, Y0, Y0
+	VMOVUPS    (DI)(DX*1), Y1
+	VMULPS     Y1, Y0, Y0
+	VMOVUPS    (R8)(DX*1), Y1
+	VSUBPS     Y1, Y0, Y0
+	VMOVUPS    Y0, (R9)(DX*1)
+	ADDQ       $0x00000020, DX
+	SUBQ       $0x08, CX
+	JGE        loop
 
 rest:
 	ADDQ       $0x08, CX
 	JEQ        done
 	MOVQ       80(AX), AX
 	SUBQ       $0x00, CX
-	XORQ       R11, R11
+	XORQ       R10, R10
 	CMPQ       CX, $0x00
-	CMOVQLT    R11, CX
-	MOVQ       $0x00000008, R11
-	CMPQ       CX, R11
-	CMOVQGT    R11, CX
+	CMOVQLT    R10, CX
+	MOVQ       $0x00000008, R10
+	CMPQ       CX, R10
+	CMOVQGT    R10, CX
 	MOVQ       (AX)(CX*8), CX
 	VMOVUPS    (CX), Y0
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(R8)(DX*1)
+	PREFETCHT0 2048(R9)(DX*1)
 	VMASKMOVPS (BX)(DX*1), Y0, Y1
 	VMASKMOVPS (SI)(DX*1), Y0, Y2
 	VSUBPS     Y2, Y1, Y1
@@ -6228,10 +6476,8 @@ rest:
 	VMULPS     Y2, Y1, Y1
 	VMASKMOVPS (R8)(DX*1), Y0, Y2
 	VSUBPS     Y2, Y1, Y1
-	VMASKMOVPS (R9)(DX*1), Y0, Y2
-	VADDPS     Y2, Y1, Y1
 	VMOVMSKPS  Y0, AX
-	LEAQ       (R10)(DX*1), CX
+	LEAQ       (R9)(DX*1), CX
 	VMOVAPS    Y1, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
@@ -6264,8 +6510,106 @@ done:
 	VZEROUPPER
 	RET
 
+// func vecPixelPlus_avx2(p *vector)
+// Requires: AVX, CMOV, MMX+, POPCNT
+TEXT ·vecPixelPlus_avx2(SB), $0-8
+	MOVQ p+0(FP), AX
+	MOVQ (AX), CX
+	XORQ DX, DX
+	MOVQ 8(AX), BX
+	MOVQ 24(AX), SI
+	MOVQ 32(AX), DI
+	MOVQ 40(AX), R8
+	MOVQ 16(AX), R9
+	MOVQ 56(AX), R10
+	SUBQ $0x08, CX
+	JLT  rest
+
+loop:
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(R9)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(R8)(DX*1)
+	PREFETCHT0 2048(R10)(DX*1)
+	VMOVUPS    (BX)(DX*1), Y0
+	VMOVUPS    (SI)(DX*1), Y1
+	VSUBPS     Y1, Y0, Y0
+	VMOVUPS    (DI)(DX*1), Y1
+	VMULPS     Y1, Y0, Y0
+	VMOVUPS    (R8)(DX*1), Y1
+	VSUBPS     Y1, Y0, Y0
+	VMOVUPS    (R9)(DX*1), Y1
+	VADDPS     Y1, Y0, Y0
+	VMOVUPS    Y0, (R10)(DX*1)
+	ADDQ       $0x00000020, DX
+	SUBQ       $0x08, CX
+	JGE        loop
+
+rest:
+	ADDQ       $0x08, CX
+	JEQ        done
+	MOVQ       80(AX), AX
+	SUBQ       $0x00, CX
+	XORQ       R11, R11
+	CMPQ       CX, $0x00
+	CMOVQLT    R11, CX
+	MOVQ       $0x00000008, R11
+	CMPQ       CX, R11
+	CMOVQGT    R11, CX
+	MOVQ       (AX)(CX*8), CX
+	VMOVUPS    (CX), Y0
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(R9)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(R8)(DX*1)
+	PREFETCHT0 2048(R10)(DX*1)
+	VMASKMOVPS (BX)(DX*1), Y0, Y1
+	VMASKMOVPS (SI)(DX*1), Y0, Y2
+	VSUBPS     Y2, Y1, Y1
+	VMASKMOVPS (DI)(DX*1), Y0, Y2
+	VMULPS     Y2, Y1, Y1
+	VMASKMOVPS (R8)(DX*1), Y0, Y2
+	VSUBPS     Y2, Y1, Y1
+	VMASKMOVPS (R9)(DX*1), Y0, Y2
+	VADDPS     Y2, Y1, Y1
+	VMOVMSKPS  Y0, AX
+	LEAQ       (R10)(DX*1), CX
+	VMOVAPS    Y1, Y0
+	POPCNTL    AX, AX
+	TESTL      $0x00000008, AX
+	JEQ        part224Four
+	VMOVUPS    Y0, (CX)
+
+part224Four:
+	TESTL      $0x00000004, AX
+	JEQ        part224Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part224Two:
+	TESTL     $0x00000002, AX
+	JEQ       part224One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part224One:
+	TESTL  $0x00000001, AX
+	JEQ    part224None
+	VMOVSS X0, (CX)
+
+part224None:
+	ADDQ $0x00000020, DX
+
+done:
+	VZEROUPPER
+	RET
+
 // func vecPixelSums_avx2(p *vector)
-// Requires: AVX, CMOV, FMA3, POPCNT
+// Requires: AVX, CMOV, FMA3, MMX+, POPCNT
 TEXT ·vecPixelSums_avx2(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
@@ -6279,6 +6623,11 @@ TEXT ·vecPixelSums_avx2(SB), $0-8
 	JLT  rest
 
 loop:
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(DI)(DX*1)
+	PREFETCHT0  2048(R8)(DX*1)
+	PREFETCHT0  2048(SI)(DX*1)
+	PREFETCHT0  2048(R9)(DX*1)
 	VMOVUPS     (BX)(DX*1), Y0
 	VMOVUPS     (SI)(DX*1), Y1
 	VADDPS      Y0, Y1, Y1
@@ -6306,6 +6655,11 @@ rest:
 	CMOVQGT     R10, CX
 	MOVQ        (AX)(CX*8), CX
 	VMOVUPS     (CX), Y0
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(DI)(DX*1)
+	PREFETCHT0  2048(R8)(DX*1)
+	PREFETCHT0  2048(SI)(DX*1)
+	PREFETCHT0  2048(R9)(DX*1)
 	VMASKMOVPS  (BX)(DX*1), Y0, Y1
 	VMASKMOVPS  (SI)(DX*1), Y0, Y2
 	VADDPS      Y1, Y2, Y2
@@ -6319,127 +6673,36 @@ rest:
 	VMOVAPS     Y2, Y1
 	POPCNTL     AX, AX
 	TESTL       $0x00000008, AX
-	JEQ         part224Four
+	JEQ         part225Four
 	VMOVUPS     Y1, (CX)
-
-part224Four:
-	TESTL      $0x00000004, AX
-	JEQ        part224Two
-	VMOVUPS    X1, (CX)
-	VPERM2F128 $0x11, Y1, Y1, Y1
-	ADDQ       $0x10, CX
-
-part224Two:
-	TESTL     $0x00000002, AX
-	JEQ       part224One
-	VMOVLPS   X1, (CX)
-	VPERMILPS $0x0e, Y1, Y1
-	ADDQ      $0x08, CX
-
-part224One:
-	TESTL  $0x00000001, AX
-	JEQ    part224None
-	VMOVSS X1, (CX)
-
-part224None:
-	VMOVMSKPS Y0, AX
-	LEAQ      (R9)(DX*1), CX
-	VMOVAPS   Y4, Y0
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part225Four
-	VMOVUPS   Y0, (CX)
 
 part225Four:
 	TESTL      $0x00000004, AX
 	JEQ        part225Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
+	VMOVUPS    X1, (CX)
+	VPERM2F128 $0x11, Y1, Y1, Y1
 	ADDQ       $0x10, CX
 
 part225Two:
 	TESTL     $0x00000002, AX
 	JEQ       part225One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
+	VMOVLPS   X1, (CX)
+	VPERMILPS $0x0e, Y1, Y1
 	ADDQ      $0x08, CX
 
 part225One:
 	TESTL  $0x00000001, AX
 	JEQ    part225None
-	VMOVSS X0, (CX)
+	VMOVSS X1, (CX)
 
 part225None:
-	ADDQ $0x00000020, DX
-
-done:
-	VZEROUPPER
-	RET
-
-// func vecPixelBack_avx2(p *vector)
-// Requires: AVX, CMOV, POPCNT
-TEXT ·vecPixelBack_avx2(SB), $0-8
-	MOVQ p+0(FP), AX
-	MOVQ (AX), CX
-	XORQ DX, DX
-	MOVQ 16(AX), BX
-	MOVQ 24(AX), SI
-	MOVQ 32(AX), DI
-	MOVQ 8(AX), R8
-	MOVQ 48(AX), R9
-	MOVQ 64(AX), R10
-	MOVQ 56(AX), R11
-	SUBQ $0x08, CX
-	JLT  rest
-
-loop:
-	VMOVUPS (BX)(DX*1), Y0
-	VMOVUPS (SI)(DX*1), Y1
-	VSUBPS  Y1, Y0, Y0
-	VMOVUPS (DI)(DX*1), Y1
-	VMOVUPS (R8)(DX*1), Y2
-	VMULPS  Y2, Y1, Y1
-	VMOVUPS (R9)(DX*1), Y2
-	VMULPS  Y0, Y2, Y0
-	VSUBPS  Y0, Y1, Y0
-	VMOVUPS (R10)(DX*1), Y1
-	VSUBPS  Y1, Y0, Y0
-	VMOVUPS Y0, (R11)(DX*1)
-	ADDQ    $0x00000020, DX
-	SUBQ    $0x08, CX
-	JGE     loop
-
-rest:
-	ADDQ       $0x08, CX
-	JEQ        done
-	MOVQ       80(AX), AX
-	SUBQ       $0x00, CX
-	XORQ       R12, R12
-	CMPQ       CX, $0x00
-	CMOVQLT    R12, CX
-	MOVQ       $0x00000008, R12
-	CMPQ       CX, R12
-	CMOVQGT    R12, CX
-	MOVQ       (AX)(CX*8), CX
-	VMOVUPS    (CX), Y0
-	VMASKMOVPS (BX)(DX*1), Y0, Y1
-	VMASKMOVPS (SI)(DX*1), Y0, Y2
-	VSUBPS     Y2, Y1, Y1
-	VMASKMOVPS (DI)(DX*1), Y0, Y2
-	VMASKMOVPS (R8)(DX*1), Y0, Y3
-	VMULPS     Y3, Y2, Y2
-	VMASKMOVPS (R9)(DX*1), Y0, Y3
-	VMULPS     Y1, Y3, Y1
-	VSUBPS     Y1, Y2, Y1
-	VMASKMOVPS (R10)(DX*1), Y0, Y2
-	VSUBPS     Y2, Y1, Y1
-	VMOVMSKPS  Y0, AX
-	LEAQ       (R11)(DX*1), CX
-	VMOVAPS    Y1, Y0
-	POPCNTL    AX, AX
-	TESTL      $0x00000008, AX
-	JEQ        part226Four
-	VMOVUPS    Y0, (CX)
+	VMOVMSKPS Y0, AX
+	LEAQ      (R9)(DX*1), CX
+	VMOVAPS   Y4, Y0
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part226Four
+	VMOVUPS   Y0, (CX)
 
 part226Four:
 	TESTL      $0x00000004, AX
@@ -6467,59 +6730,79 @@ done:
 	VZEROUPPER
 	RET
 
-// func vecPixelReLU_avx2(p *vector)
-// Requires: AVX, CMOV, POPCNT
-TEXT ·vecPixelReLU_avx2(SB), $0-8
+// func vecPixelBack_avx2(p *vector)
+// Requires: AVX, CMOV, MMX+, POPCNT
+TEXT ·vecPixelBack_avx2(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	XORQ DX, DX
-	MOVQ 8(AX), BX
+	MOVQ 16(AX), BX
 	MOVQ 24(AX), SI
 	MOVQ 32(AX), DI
-	MOVQ 40(AX), R8
-	MOVQ 56(AX), R9
+	MOVQ 8(AX), R8
+	MOVQ 48(AX), R9
+	MOVQ 64(AX), R10
+	MOVQ 56(AX), R11
 	SUBQ $0x08, CX
 	JLT  rest
 
 loop:
-	VMOVUPS (BX)(DX*1), Y0
-	VMOVUPS (SI)(DX*1), Y1
-	VSUBPS  Y1, Y0, Y0
-	VMOVUPS (DI)(DX*1), Y1
-	VMULPS  Y1, Y0, Y0
-	VMOVUPS (R8)(DX*1), Y1
-	VSUBPS  Y1, Y0, Y0
-	VMOVUPS constants_avx2<>+1728(SB), Y1
-	VMAXPS  Y0, Y1, Y0
-	VMOVUPS Y0, (R9)(DX*1)
-	ADDQ    $0x00000020, DX
-	SUBQ    $0x08, CX
-	JGE     loop
+	PREFETCHT0 2048(R8)(DX*1)
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(R9)(DX*1)
+	PREFETCHT0 2048(R11)(DX*1)
+	PREFETCHT0 2048(R10)(DX*1)
+	VMOVUPS    (BX)(DX*1), Y0
+	VMOVUPS    (SI)(DX*1), Y1
+	VSUBPS     Y1, Y0, Y0
+	VMOVUPS    (DI)(DX*1), Y1
+	VMOVUPS    (R8)(DX*1), Y2
+	VMULPS     Y2, Y1, Y1
+	VMOVUPS    (R9)(DX*1), Y2
+	VMULPS     Y0, Y2, Y0
+	VSUBPS     Y0, Y1, Y0
+	VMOVUPS    (R10)(DX*1), Y1
+	VSUBPS     Y1, Y0, Y0
+	VMOVUPS    Y0, (R11)(DX*1)
+	ADDQ       $0x00000020, DX
+	SUBQ       $0x08, CX
+	JGE        loop
 
 rest:
 	ADDQ       $0x08, CX
 	JEQ        done
 	MOVQ       80(AX), AX
 	SUBQ       $0x00, CX
-	XORQ       R10, R10
+	XORQ       R12, R12
 	CMPQ       CX, $0x00
-	CMOVQLT    R10, CX
-	MOVQ       $0x00000008, R10
-	CMPQ       CX, R10
-	CMOVQGT    R10, CX
+	CMOVQLT    R12, CX
+	MOVQ       $0x00000008, R12
+	CMPQ       CX, R12
+	CMOVQGT    R12, CX
 	MOVQ       (AX)(CX*8), CX
 	VMOVUPS    (CX), Y0
+	PREFETCHT0 2048(R8)(DX*1)
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(R9)(DX*1)
+	PREFETCHT0 2048(R11)(DX*1)
+	PREFETCHT0 2048(R10)(DX*1)
 	VMASKMOVPS (BX)(DX*1), Y0, Y1
 	VMASKMOVPS (SI)(DX*1), Y0, Y2
 	VSUBPS     Y2, Y1, Y1
 	VMASKMOVPS (DI)(DX*1), Y0, Y2
-	VMULPS     Y2, Y1, Y1
-	VMASKMOVPS (R8)(DX*1), Y0, Y2
+	VMASKMOVPS (R8)(DX*1), Y0, Y3
+	VMULPS     Y3, Y2, Y2
+	VMASKMOVPS (R9)(DX*1), Y0, Y3
+	VMULPS     Y1, Y3, Y1
+	VSUBPS     Y1, Y2, Y1
+	VMASKMOVPS (R10)(DX*1), Y0, Y2
 	VSUBPS     Y2, Y1, Y1
-	VMOVUPS    constants_avx2<>+1728(SB), Y2
-	VMAXPS     Y1, Y2, Y1
 	VMOVMSKPS  Y0, AX
-	LEAQ       (R9)(DX*1), CX
+	LEAQ       (R11)(DX*1), CX
 	VMOVAPS    Y1, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
@@ -6552,9 +6835,9 @@ done:
 	VZEROUPPER
 	RET
 
-// func vecPixelPlusReLU_avx2(p *vector)
-// Requires: AVX, CMOV, POPCNT
-TEXT ·vecPixelPlusReLU_avx2(SB), $0-8
+// func vecPixelReLU_avx2(p *vector)
+// Requires: AVX, CMOV, MMX+, POPCNT
+TEXT ·vecPixelReLU_avx2(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	XORQ DX, DX
@@ -6562,41 +6845,48 @@ TEXT ·vecPixelPlusReLU_avx2(SB), $0-8
 	MOVQ 24(AX), SI
 	MOVQ 32(AX), DI
 	MOVQ 40(AX), R8
-	MOVQ 16(AX), R9
-	MOVQ 56(AX), R10
+	MOVQ 56(AX), R9
 	SUBQ $0x08, CX
 	JLT  rest
 
 loop:
-	VMOVUPS (BX)(DX*1), Y0
-	VMOVUPS (SI)(DX*1), Y1
-	VSUBPS  Y1, Y0, Y0
-	VMOVUPS (DI)(DX*1), Y1
-	VMULPS  Y1, Y0, Y0
-	VMOVUPS (R8)(DX*1), Y1
-	VSUBPS  Y1, Y0, Y0
-	VMOVUPS (R9)(DX*1), Y1
-	VADDPS  Y1, Y0, Y0
-	VMOVUPS constants_avx2<>+1728(SB), Y1
-	VMAXPS  Y0, Y1, Y0
-	VMOVUPS Y0, (R10)(DX*1)
-	ADDQ    $0x00000020, DX
-	SUBQ    $0x08, CX
-	JGE     loop
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(R8)(DX*1)
+	PREFETCHT0 2048(R9)(DX*1)
+	VMOVUPS    (BX)(DX*1), Y0
+	VMOVUPS    (SI)(DX*1), Y1
+	VSUBPS     Y1, Y0, Y0
+	VMOVUPS    (DI)(DX*1), Y1
+	VMULPS     Y1, Y0, Y0
+	VMOVUPS    (R8)(DX*1), Y1
+	VSUBPS     Y1, Y0, Y0
+	VMOVUPS    constants_avx2<>+1728(SB), Y1
+	VMAXPS     Y0, Y1, Y0
+	VMOVUPS    Y0, (R9)(DX*1)
+	ADDQ       $0x00000020, DX
+	SUBQ       $0x08, CX
+	JGE        loop
 
 rest:
 	ADDQ       $0x08, CX
 	JEQ        done
 	MOVQ       80(AX), AX
 	SUBQ       $0x00, CX
-	XORQ       R11, R11
+	XORQ       R10, R10
 	CMPQ       CX, $0x00
-	CMOVQLT    R11, CX
-	MOVQ       $0x00000008, R11
-	CMPQ       CX, R11
-	CMOVQGT    R11, CX
+	CMOVQLT    R10, CX
+	MOVQ       $0x00000008, R10
+	CMPQ       CX, R10
+	CMOVQGT    R10, CX
 	MOVQ       (AX)(CX*8), CX
 	VMOVUPS    (CX), Y0
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(R8)(DX*1)
+	PREFETCHT0 2048(R9)(DX*1)
 	VMASKMOVPS (BX)(DX*1), Y0, Y1
 	VMASKMOVPS (SI)(DX*1), Y0, Y2
 	VSUBPS     Y2, Y1, Y1
@@ -6604,12 +6894,10 @@ rest:
 	VMULPS     Y2, Y1, Y1
 	VMASKMOVPS (R8)(DX*1), Y0, Y2
 	VSUBPS     Y2, Y1, Y1
-	VMASKMOVPS (R9)(DX*1), Y0, Y2
-	VADDPS     Y2, Y1, Y1
 	VMOVUPS    constants_avx2<>+1728(SB), Y2
 	VMAXPS     Y1, Y2, Y1
 	VMOVMSKPS  Y0, AX
-	LEAQ       (R10)(DX*1), CX
+	LEAQ       (R9)(DX*1), CX
 	VMOVAPS    Y1, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
@@ -6642,8 +6930,110 @@ done:
 	VZEROUPPER
 	RET
 
+// func vecPixelPlusReLU_avx2(p *vector)
+// Requires: AVX, CMOV, MMX+, POPCNT
+TEXT ·vecPixelPlusReLU_avx2(SB), $0-8
+	MOVQ p+0(FP), AX
+	MOVQ (AX), CX
+	XORQ DX, DX
+	MOVQ 8(AX), BX
+	MOVQ 24(AX), SI
+	MOVQ 32(AX), DI
+	MOVQ 40(AX), R8
+	MOVQ 16(AX), R9
+	MOVQ 56(AX), R10
+	SUBQ $0x08, CX
+	JLT  rest
+
+loop:
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(R9)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(R8)(DX*1)
+	PREFETCHT0 2048(R10)(DX*1)
+	VMOVUPS    (BX)(DX*1), Y0
+	VMOVUPS    (SI)(DX*1), Y1
+	VSUBPS     Y1, Y0, Y0
+	VMOVUPS    (DI)(DX*1), Y1
+	VMULPS     Y1, Y0, Y0
+	VMOVUPS    (R8)(DX*1), Y1
+	VSUBPS     Y1, Y0, Y0
+	VMOVUPS    (R9)(DX*1), Y1
+	VADDPS     Y1, Y0, Y0
+	VMOVUPS    constants_avx2<>+1728(SB), Y1
+	VMAXPS     Y0, Y1, Y0
+	VMOVUPS    Y0, (R10)(DX*1)
+	ADDQ       $0x00000020, DX
+	SUBQ       $0x08, CX
+	JGE        loop
+
+rest:
+	ADDQ       $0x08, CX
+	JEQ        done
+	MOVQ       80(AX), AX
+	SUBQ       $0x00, CX
+	XORQ       R11, R11
+	CMPQ       CX, $0x00
+	CMOVQLT    R11, CX
+	MOVQ       $0x00000008, R11
+	CMPQ       CX, R11
+	CMOVQGT    R11, CX
+	MOVQ       (AX)(CX*8), CX
+	VMOVUPS    (CX), Y0
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(R9)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(R8)(DX*1)
+	PREFETCHT0 2048(R10)(DX*1)
+	VMASKMOVPS (BX)(DX*1), Y0, Y1
+	VMASKMOVPS (SI)(DX*1), Y0, Y2
+	VSUBPS     Y2, Y1, Y1
+	VMASKMOVPS (DI)(DX*1), Y0, Y2
+	VMULPS     Y2, Y1, Y1
+	VMASKMOVPS (R8)(DX*1), Y0, Y2
+	VSUBPS     Y2, Y1, Y1
+	VMASKMOVPS (R9)(DX*1), Y0, Y2
+	VADDPS     Y2, Y1, Y1
+	VMOVUPS    constants_avx2<>+1728(SB), Y2
+	VMAXPS     Y1, Y2, Y1
+	VMOVMSKPS  Y0, AX
+	LEAQ       (R10)(DX*1), CX
+	VMOVAPS    Y1, Y0
+	POPCNTL    AX, AX
+	TESTL      $0x00000008, AX
+	JEQ        part229Four
+	VMOVUPS    Y0, (CX)
+
+part229Four:
+	TESTL      $0x00000004, AX
+	JEQ        part229Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part229Two:
+	TESTL     $0x00000002, AX
+	JEQ       part229One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part229One:
+	TESTL  $0x00000001, AX
+	JEQ    part229None
+	VMOVSS X0, (CX)
+
+part229None:
+	ADDQ $0x00000020, DX
+
+done:
+	VZEROUPPER
+	RET
+
 // func vecPixelSumsReLU_avx2(p *vector)
-// Requires: AVX, CMOV, FMA3, POPCNT
+// Requires: AVX, CMOV, FMA3, MMX+, POPCNT
 TEXT ·vecPixelSumsReLU_avx2(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
@@ -6659,6 +7049,13 @@ TEXT ·vecPixelSumsReLU_avx2(SB), $0-8
 	JLT  rest
 
 loop:
+	PREFETCHT0  2048(R9)(DX*1)
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(SI)(DX*1)
+	PREFETCHT0  2048(DI)(DX*1)
+	PREFETCHT0  2048(R8)(DX*1)
+	PREFETCHT0  2048(R10)(DX*1)
+	PREFETCHT0  2048(R11)(DX*1)
 	VMOVUPS     (BX)(DX*1), Y0
 	VMOVUPS     (SI)(DX*1), Y1
 	VSUBPS      Y1, Y0, Y0
@@ -6693,6 +7090,13 @@ rest:
 	CMOVQGT     R12, CX
 	MOVQ        (AX)(CX*8), CX
 	VMOVUPS     (CX), Y0
+	PREFETCHT0  2048(R9)(DX*1)
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(SI)(DX*1)
+	PREFETCHT0  2048(DI)(DX*1)
+	PREFETCHT0  2048(R8)(DX*1)
+	PREFETCHT0  2048(R10)(DX*1)
+	PREFETCHT0  2048(R11)(DX*1)
 	VMASKMOVPS  (BX)(DX*1), Y0, Y1
 	VMASKMOVPS  (SI)(DX*1), Y0, Y2
 	VSUBPS      Y2, Y1, Y1
@@ -6713,204 +7117,36 @@ rest:
 	VMOVAPS     Y3, Y1
 	POPCNTL     AX, AX
 	TESTL       $0x00000008, AX
-	JEQ         part229Four
+	JEQ         part230Four
 	VMOVUPS     Y1, (CX)
-
-part229Four:
-	TESTL      $0x00000004, AX
-	JEQ        part229Two
-	VMOVUPS    X1, (CX)
-	VPERM2F128 $0x11, Y1, Y1, Y1
-	ADDQ       $0x10, CX
-
-part229Two:
-	TESTL     $0x00000002, AX
-	JEQ       part229One
-	VMOVLPS   X1, (CX)
-	VPERMILPS $0x0e, Y1, Y1
-	ADDQ      $0x08, CX
-
-part229One:
-	TESTL  $0x00000001, AX
-	JEQ    part229None
-	VMOVSS X1, (CX)
-
-part229None:
-	VMOVMSKPS Y0, AX
-	LEAQ      (R11)(DX*1), CX
-	VMOVAPS   Y4, Y0
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part230Four
-	VMOVUPS   Y0, (CX)
 
 part230Four:
 	TESTL      $0x00000004, AX
 	JEQ        part230Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
+	VMOVUPS    X1, (CX)
+	VPERM2F128 $0x11, Y1, Y1, Y1
 	ADDQ       $0x10, CX
 
 part230Two:
 	TESTL     $0x00000002, AX
 	JEQ       part230One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
+	VMOVLPS   X1, (CX)
+	VPERMILPS $0x0e, Y1, Y1
 	ADDQ      $0x08, CX
 
 part230One:
 	TESTL  $0x00000001, AX
 	JEQ    part230None
-	VMOVSS X0, (CX)
+	VMOVSS X1, (CX)
 
 part230None:
-	ADDQ $0x00000020, DX
-
-done:
-	VZEROUPPER
-	RET
-
-// func vecPixelBackReLU_avx2(p *vector)
-// Requires: AVX, CMOV, POPCNT
-TEXT ·vecPixelBackReLU_avx2(SB), $0-8
-	MOVQ p+0(FP), AX
-	MOVQ (AX), CX
-	XORQ DX, DX
-	MOVQ 16(AX), BX
-	MOVQ 24(AX), SI
-	MOVQ 32(AX), DI
-	MOVQ 40(AX), R8
-	MOVQ 8(AX), R9
-	MOVQ 48(AX), R10
-	MOVQ 64(AX), R11
-	MOVQ 56(AX), R12
-	SUBQ $0x18, CX
-	JLT  few
-
-abreast:
-	VMOVUPS   (BX)(DX*1), Y0
-	VMOVUPS   32(BX)(DX*1), Y1
-	VMOVUPS   64(BX)(DX*1), Y2
-	VMOVUPS   (SI)(DX*1), Y3
-	VMOVUPS   32(SI)(DX*1), Y4
-	VMOVUPS   64(SI)(DX*1), Y5
-	VSUBPS    Y3, Y0, Y0
-	VSUBPS    Y4, Y1, Y1
-	VSUBPS    Y5, Y2, Y2
-	VMOVUPS   (DI)(DX*1), Y3
-	VMOVUPS   32(DI)(DX*1), Y4
-	VMOVUPS   64(DI)(DX*1), Y5
-	VMULPS    Y3, Y0, Y6
-	VMULPS    Y4, Y1, Y7
-	VMULPS    Y5, Y2, Y8
-	VMOVUPS   (R8)(DX*1), Y9
-	VMOVUPS   32(R8)(DX*1), Y10
-	VMOVUPS   64(R8)(DX*1), Y11
-	VSUBPS    Y9, Y6, Y6
-	VSUBPS    Y10, Y7, Y7
-	VSUBPS    Y11, Y8, Y8
-	VCMPPS    $0x1e, constants_avx2<>+1728(SB), Y6, Y6
-	VCMPPS    $0x1e, constants_avx2<>+1728(SB), Y7, Y7
-	VCMPPS    $0x1e, constants_avx2<>+1728(SB), Y8, Y8
-	VMOVUPS   (R9)(DX*1), Y9
-	VMOVUPS   32(R9)(DX*1), Y10
-	VMOVUPS   64(R9)(DX*1), Y11
-	VMOVUPS   constants_avx2<>+1728(SB), Y12
-	VBLENDVPS Y6, Y9, Y12, Y6
-	VMOVUPS   constants_avx2<>+1728(SB), Y9
-	VBLENDVPS Y7, Y10, Y9, Y7
-	VMOVUPS   constants_avx2<>+1728(SB), Y9
-	VBLENDVPS Y8, Y11, Y9, Y8
-	VMULPS    Y6, Y3, Y3
-	VMULPS    Y7, Y4, Y4
-	VMULPS    Y8, Y5, Y5
-	VMOVUPS   (R10)(DX*1), Y6
-	VMOVUPS   32(R10)(DX*1), Y7
-	VMOVUPS   64(R10)(DX*1), Y8
-	VMULPS    Y0, Y6, Y0
-	VMULPS    Y1, Y7, Y1
-	VMULPS    Y2, Y8, Y2
-	VSUBPS    Y0, Y3, Y0
-	VSUBPS    Y1, Y4, Y1
-	VSUBPS    Y2, Y5, Y2
-	VMOVUPS   (R11)(DX*1), Y3
-	VMOVUPS   32(R11)(DX*1), Y4
-	VMOVUPS   64(R11)(DX*1), Y5
-	VSUBPS    Y3, Y0, Y0
-	VSUBPS    Y4, Y1, Y1
-	VSUBPS    Y5, Y2, Y2
-	VMOVUPS   Y0, (R12)(DX*1)
-	VMOVUPS   Y1, 32(R12)(DX*1)
-	VMOVUPS   Y2, 64(R12)(DX*1)
-	ADDQ      $0x00000060, DX
-	SUBQ      $0x18, CX
-	JGE       abreast
-
-few:
-	ADDQ $0x18, CX
-	SUBQ $0x08, CX
-	JLT  rest
-
-loop:
-	VMOVUPS   (BX)(DX*1), Y0
-	VMOVUPS   (SI)(DX*1), Y1
-	VSUBPS    Y1, Y0, Y0
-	VMOVUPS   (DI)(DX*1), Y1
-	VMULPS    Y1, Y0, Y2
-	VMOVUPS   (R8)(DX*1), Y3
-	VSUBPS    Y3, Y2, Y2
-	VCMPPS    $0x1e, constants_avx2<>+1728(SB), Y2, Y2
-	VMOVUPS   (R9)(DX*1), Y3
-	VMOVUPS   constants_avx2<>+1728(SB), Y4
-	VBLENDVPS Y2, Y3, Y4, Y2
-	VMULPS    Y2, Y1, Y1
-	VMOVUPS   (R10)(DX*1), Y2
-	VMULPS    Y0, Y2, Y0
-	VSUBPS    Y0, Y1, Y0
-	VMOVUPS   (R11)(DX*1), Y1
-	VSUBPS    Y1, Y0, Y0
-	VMOVUPS   Y0, (R12)(DX*1)
-	ADDQ      $0x00000020, DX
-	SUBQ      $0x08, CX
-	JGE       loop
-
-rest:
-	ADDQ       $0x08, CX
-	JEQ        done
-	MOVQ       80(AX), AX
-	SUBQ       $0x00, CX
-	XORQ       R13, R13
-	CMPQ       CX, $0x00
-	CMOVQLT    R13, CX
-	MOVQ       $0x00000008, R13
-	CMPQ       CX, R13
-	CMOVQGT    R13, CX
-	MOVQ       (AX)(CX*8), CX
-	VMOVUPS    (CX), Y0
-	VMASKMOVPS (BX)(DX*1), Y0, Y1
-	VMASKMOVPS (SI)(DX*1), Y0, Y2
-	VSUBPS     Y2, Y1, Y1
-	VMASKMOVPS (DI)(DX*1), Y0, Y2
-	VMULPS     Y2, Y1, Y3
-	VMASKMOVPS (R8)(DX*1), Y0, Y4
-	VSUBPS     Y4, Y3, Y3
-	VCMPPS     $0x1e, constants_avx2<>+1728(SB), Y3, Y3
-	VMASKMOVPS (R9)(DX*1), Y0, Y4
-	VMOVUPS    constants_avx2<>+1728(SB), Y5
-	VBLENDVPS  Y3, Y4, Y5, Y3
-	VMULPS     Y3, Y2, Y2
-	VMASKMOVPS (R10)(DX*1), Y0, Y3
-	VMULPS     Y1, Y3, Y1
-	VSUBPS     Y1, Y2, Y1
-	VMASKMOVPS (R11)(DX*1), Y0, Y2
-	VSUBPS     Y2, Y1, Y1
-	VMOVMSKPS  Y0, AX
-	LEAQ       (R12)(DX*1), CX
-	VMOVAPS    Y1, Y0
-	POPCNTL    AX, AX
-	TESTL      $0x00000008, AX
-	JEQ        part231Four
-	VMOVUPS    Y0, (CX)
+	VMOVMSKPS Y0, AX
+	LEAQ      (R11)(DX*1), CX
+	VMOVAPS   Y4, Y0
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part231Four
+	VMOVUPS   Y0, (CX)
 
 part231Four:
 	TESTL      $0x00000004, AX
@@ -6938,63 +7174,174 @@ done:
 	VZEROUPPER
 	RET
 
-// func vecPixelReLU6_avx2(p *vector)
-// Requires: AVX, CMOV, POPCNT
-TEXT ·vecPixelReLU6_avx2(SB), $0-8
+// func vecPixelBackReLU_avx2(p *vector)
+// Requires: AVX, CMOV, MMX+, POPCNT
+TEXT ·vecPixelBackReLU_avx2(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	XORQ DX, DX
-	MOVQ 8(AX), BX
+	MOVQ 16(AX), BX
 	MOVQ 24(AX), SI
 	MOVQ 32(AX), DI
 	MOVQ 40(AX), R8
-	MOVQ 56(AX), R9
+	MOVQ 8(AX), R9
+	MOVQ 48(AX), R10
+	MOVQ 64(AX), R11
+	MOVQ 56(AX), R12
+	SUBQ $0x18, CX
+	JLT  few
+
+abreast:
+	PREFETCHT0 2048(R9)(DX*1)
+	PREFETCHT0 2112(R9)(DX*1)
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2112(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2112(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2112(DI)(DX*1)
+	PREFETCHT0 2048(R8)(DX*1)
+	PREFETCHT0 2112(R8)(DX*1)
+	PREFETCHT0 2048(R10)(DX*1)
+	PREFETCHT0 2112(R10)(DX*1)
+	PREFETCHT0 2048(R12)(DX*1)
+	PREFETCHT0 2112(R12)(DX*1)
+	PREFETCHT0 2048(R11)(DX*1)
+	PREFETCHT0 2112(R11)(DX*1)
+	VMOVUPS    (BX)(DX*1), Y0
+	VMOVUPS    32(BX)(DX*1), Y1
+	VMOVUPS    64(BX)(DX*1), Y2
+	VMOVUPS    (SI)(DX*1), Y3
+	VMOVUPS    32(SI)(DX*1), Y4
+	VMOVUPS    64(SI)(DX*1), Y5
+	VSUBPS     Y3, Y0, Y0
+	VSUBPS     Y4, Y1, Y1
+	VSUBPS     Y5, Y2, Y2
+	VMOVUPS    (DI)(DX*1), Y3
+	VMOVUPS    32(DI)(DX*1), Y4
+	VMOVUPS    64(DI)(DX*1), Y5
+	VMULPS     Y3, Y0, Y6
+	VMULPS     Y4, Y1, Y7
+	VMULPS     Y5, Y2, Y8
+	VMOVUPS    (R8)(DX*1), Y9
+	VMOVUPS    32(R8)(DX*1), Y10
+	VMOVUPS    64(R8)(DX*1), Y11
+	VSUBPS     Y9, Y6, Y6
+	VSUBPS     Y10, Y7, Y7
+	VSUBPS     Y11, Y8, Y8
+	VCMPPS     $0x1e, constants_avx2<>+1728(SB), Y6, Y6
+	VCMPPS     $0x1e, constants_avx2<>+1728(SB), Y7, Y7
+	VCMPPS     $0x1e, constants_avx2<>+1728(SB), Y8, Y8
+	VMOVUPS    (R9)(DX*1), Y9
+	VMOVUPS    32(R9)(DX*1), Y10
+	VMOVUPS    64(R9)(DX*1), Y11
+	VMOVUPS    constants_avx2<>+1728(SB), Y12
+	VBLENDVPS  Y6, Y9, Y12, Y6
+	VMOVUPS    constants_avx2<>+1728(SB), Y9
+	VBLENDVPS  Y7, Y10, Y9, Y7
+	VMOVUPS    constants_avx2<>+1728(SB), Y9
+	VBLENDVPS  Y8, Y11, Y9, Y8
+	VMULPS     Y6, Y3, Y3
+	VMULPS     Y7, Y4, Y4
+	VMULPS     Y8, Y5, Y5
+	VMOVUPS    (R10)(DX*1), Y6
+	VMOVUPS    32(R10)(DX*1), Y7
+	VMOVUPS    64(R10)(DX*1), Y8
+	VMULPS     Y0, Y6, Y0
+	VMULPS     Y1, Y7, Y1
+	VMULPS     Y2, Y8, Y2
+	VSUBPS     Y0, Y3, Y0
+	VSUBPS     Y1, Y4, Y1
+	VSUBPS     Y2, Y5, Y2
+	VMOVUPS    (R11)(DX*1), Y3
+	VMOVUPS    32(R11)(DX*1), Y4
+	VMOVUPS    64(R11)(DX*1), Y5
+	VSUBPS     Y3, Y0, Y0
+	VSUBPS     Y4, Y1, Y1
+	VSUBPS     Y5, Y2, Y2
+	VMOVUPS    Y0, (R12)(DX*1)
+	VMOVUPS    Y1, 32(R12)(DX*1)
+	VMOVUPS    Y2, 64(R12)(DX*1)
+	ADDQ       $0x00000060, DX
+	SUBQ       $0x18, CX
+	JGE        abreast
+
+few:
+	ADDQ $0x18, CX
 	SUBQ $0x08, CX
 	JLT  rest
 
 loop:
-	VMOVUPS (BX)(DX*1), Y0
-	VMOVUPS (SI)(DX*1), Y1
-	VSUBPS  Y1, Y0, Y0
-	VMOVUPS (DI)(DX*1), Y1
-	VMULPS  Y1, Y0, Y0
-	VMOVUPS (R8)(DX*1), Y1
-	VSUBPS  Y1, Y0, Y0
-	VMOVUPS constants_avx2<>+1728(SB), Y1
-	VMAXPS  Y0, Y1, Y0
-	VMOVUPS constants_avx2<>+3136(SB), Y1
-	VMINPS  Y0, Y1, Y0
-	VMOVUPS Y0, (R9)(DX*1)
-	ADDQ    $0x00000020, DX
-	SUBQ    $0x08, CX
-	JGE     loop
+	PREFETCHT0 2048(R9)(DX*1)
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(R8)(DX*1)
+	PREFETCHT0 2048(R10)(DX*1)
+	PREFETCHT0 2048(R12)(DX*1)
+	PREFETCHT0 2048(R11)(DX*1)
+	VMOVUPS    (BX)(DX*1), Y0
+	VMOVUPS    (SI)(DX*1), Y1
+	VSUBPS     Y1, Y0, Y0
+	VMOVUPS    (DI)(DX*1), Y1
+	VMULPS     Y1, Y0, Y2
+	VMOVUPS    (R8)(DX*1), Y3
+	VSUBPS     Y3, Y2, Y2
+	VCMPPS     $0x1e, constants_avx2<>+1728(SB), Y2, Y2
+	VMOVUPS    (R9)(DX*1), Y3
+	VMOVUPS    constants_avx2<>+1728(SB), Y4
+	VBLENDVPS  Y2, Y3, Y4, Y2
+	VMULPS     Y2, Y1, Y1
+	VMOVUPS    (R10)(DX*1), Y2
+	VMULPS     Y0, Y2, Y0
+	VSUBPS     Y0, Y1, Y0
+	VMOVUPS    (R11)(DX*1), Y1
+	VSUBPS     Y1, Y0, Y0
+	VMOVUPS    Y0, (R12)(DX*1)
+	ADDQ       $0x00000020, DX
+	SUBQ       $0x08, CX
+	JGE        loop
 
 rest:
 	ADDQ       $0x08, CX
 	JEQ        done
 	MOVQ       80(AX), AX
 	SUBQ       $0x00, CX
-	XORQ       R10, R10
+	XORQ       R13, R13
 	CMPQ       CX, $0x00
-	CMOVQLT    R10, CX
-	MOVQ       $0x00000008, R10
-	CMPQ       CX, R10
-	CMOVQGT    R10, CX
+	CMOVQLT    R13, CX
+	MOVQ       $0x00000008, R13
+	CMPQ       CX, R13
+	CMOVQGT    R13, CX
 	MOVQ       (AX)(CX*8), CX
 	VMOVUPS    (CX), Y0
+	PREFETCHT0 2048(R9)(DX*1)
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(R8)(DX*1)
+	PREFETCHT0 2048(R10)(DX*1)
+	PREFETCHT0 2048(R12)(DX*1)
+	PREFETCHT0 2048(R11)(DX*1)
 	VMASKMOVPS (BX)(DX*1), Y0, Y1
 	VMASKMOVPS (SI)(DX*1), Y0, Y2
 	VSUBPS     Y2, Y1, Y1
 	VMASKMOVPS (DI)(DX*1), Y0, Y2
-	VMULPS     Y2, Y1, Y1
-	VMASKMOVPS (R8)(DX*1), Y0, Y2
+	VMULPS     Y2, Y1, Y3
+	VMASKMOVPS (R8)(DX*1), Y0, Y4
+	VSUBPS     Y4, Y3, Y3
+	VCMPPS     $0x1e, constants_avx2<>+1728(SB), Y3, Y3
+	VMASKMOVPS (R9)(DX*1), Y0, Y4
+	VMOVUPS    constants_avx2<>+1728(SB), Y5
+	VBLENDVPS  Y3, Y4, Y5, Y3
+	VMULPS     Y3, Y2, Y2
+	VMASKMOVPS (R10)(DX*1), Y0, Y3
+	VMULPS     Y1, Y3, Y1
+	VSUBPS     Y1, Y2, Y1
+	VMASKMOVPS (R11)(DX*1), Y0, Y2
 	VSUBPS     Y2, Y1, Y1
-	VMOVUPS    constants_avx2<>+1728(SB), Y2
-	VMAXPS     Y1, Y2, Y1
-	VMOVUPS    constants_avx2<>+3136(SB), Y2
-	VMINPS     Y1, Y2, Y1
 	VMOVMSKPS  Y0, AX
-	LEAQ       (R9)(DX*1), CX
+	LEAQ       (R12)(DX*1), CX
 	VMOVAPS    Y1, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
@@ -7027,9 +7374,9 @@ done:
 	VZEROUPPER
 	RET
 
-// func vecPixelPlusReLU6_avx2(p *vector)
-// Requires: AVX, CMOV, POPCNT
-TEXT ·vecPixelPlusReLU6_avx2(SB), $0-8
+// func vecPixelReLU6_avx2(p *vector)
+// Requires: AVX, CMOV, MMX+, POPCNT
+TEXT ·vecPixelReLU6_avx2(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	XORQ DX, DX
@@ -7037,43 +7384,50 @@ TEXT ·vecPixelPlusReLU6_avx2(SB), $0-8
 	MOVQ 24(AX), SI
 	MOVQ 32(AX), DI
 	MOVQ 40(AX), R8
-	MOVQ 16(AX), R9
-	MOVQ 56(AX), R10
+	MOVQ 56(AX), R9
 	SUBQ $0x08, CX
 	JLT  rest
 
 loop:
-	VMOVUPS (BX)(DX*1), Y0
-	VMOVUPS (SI)(DX*1), Y1
-	VSUBPS  Y1, Y0, Y0
-	VMOVUPS (DI)(DX*1), Y1
-	VMULPS  Y1, Y0, Y0
-	VMOVUPS (R8)(DX*1), Y1
-	VSUBPS  Y1, Y0, Y0
-	VMOVUPS (R9)(DX*1), Y1
-	VADDPS  Y1, Y0, Y0
-	VMOVUPS constants_avx2<>+1728(SB), Y1
-	VMAXPS  Y0, Y1, Y0
-	VMOVUPS constants_avx2<>+3136(SB), Y1
-	VMINPS  Y0, Y1, Y0
-	VMOVUPS Y0, (R10)(DX*1)
-	ADDQ    $0x00000020, DX
-	SUBQ    $0x08, CX
-	JGE     loop
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(R8)(DX*1)
+	PREFETCHT0 2048(R9)(DX*1)
+	VMOVUPS    (BX)(DX*1), Y0
+	VMOVUPS    (SI)(DX*1), Y1
+	VSUBPS     Y1, Y0, Y0
+	VMOVUPS    (DI)(DX*1), Y1
+	VMULPS     Y1, Y0, Y0
+	VMOVUPS    (R8)(DX*1), Y1
+	VSUBPS     Y1, Y0, Y0
+	VMOVUPS    constants_avx2<>+1728(SB), Y1
+	VMAXPS     Y0, Y1, Y0
+	VMOVUPS    constants_avx2<>+3136(SB), Y1
+	VMINPS     Y0, Y1, Y0
+	VMOVUPS    Y0, (R9)(DX*1)
+	ADDQ       $0x00000020, DX
+	SUBQ       $0x08, CX
+	JGE        loop
 
 rest:
 	ADDQ       $0x08, CX
 	JEQ        done
 	MOVQ       80(AX), AX
 	SUBQ       $0x00, CX
-	XORQ       R11, R11
+	XORQ       R10, R10
 	CMPQ       CX, $0x00
-	CMOVQLT    R11, CX
-	MOVQ       $0x00000008, R11
-	CMPQ       CX, R11
-	CMOVQGT    R11, CX
+	CMOVQLT    R10, CX
+	MOVQ       $0x00000008, R10
+	CMPQ       CX, R10
+	CMOVQGT    R10, CX
 	MOVQ       (AX)(CX*8), CX
 	VMOVUPS    (CX), Y0
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(R8)(DX*1)
+	PREFETCHT0 2048(R9)(DX*1)
 	VMASKMOVPS (BX)(DX*1), Y0, Y1
 	VMASKMOVPS (SI)(DX*1), Y0, Y2
 	VSUBPS     Y2, Y1, Y1
@@ -7081,14 +7435,12 @@ rest:
 	VMULPS     Y2, Y1, Y1
 	VMASKMOVPS (R8)(DX*1), Y0, Y2
 	VSUBPS     Y2, Y1, Y1
-	VMASKMOVPS (R9)(DX*1), Y0, Y2
-	VADDPS     Y2, Y1, Y1
 	VMOVUPS    constants_avx2<>+1728(SB), Y2
 	VMAXPS     Y1, Y2, Y1
 	VMOVUPS    constants_avx2<>+3136(SB), Y2
 	VMINPS     Y1, Y2, Y1
 	VMOVMSKPS  Y0, AX
-	LEAQ       (R10)(DX*1), CX
+	LEAQ       (R9)(DX*1), CX
 	VMOVAPS    Y1, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
@@ -7121,8 +7473,114 @@ done:
 	VZEROUPPER
 	RET
 
+// func vecPixelPlusReLU6_avx2(p *vector)
+// Requires: AVX, CMOV, MMX+, POPCNT
+TEXT ·vecPixelPlusReLU6_avx2(SB), $0-8
+	MOVQ p+0(FP), AX
+	MOVQ (AX), CX
+	XORQ DX, DX
+	MOVQ 8(AX), BX
+	MOVQ 24(AX), SI
+	MOVQ 32(AX), DI
+	MOVQ 40(AX), R8
+	MOVQ 16(AX), R9
+	MOVQ 56(AX), R10
+	SUBQ $0x08, CX
+	JLT  rest
+
+loop:
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(R9)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(R8)(DX*1)
+	PREFETCHT0 2048(R10)(DX*1)
+	VMOVUPS    (BX)(DX*1), Y0
+	VMOVUPS    (SI)(DX*1), Y1
+	VSUBPS     Y1, Y0, Y0
+	VMOVUPS    (DI)(DX*1), Y1
+	VMULPS     Y1, Y0, Y0
+	VMOVUPS    (R8)(DX*1), Y1
+	VSUBPS     Y1, Y0, Y0
+	VMOVUPS    (R9)(DX*1), Y1
+	VADDPS     Y1, Y0, Y0
+	VMOVUPS    constants_avx2<>+1728(SB), Y1
+	VMAXPS     Y0, Y1, Y0
+	VMOVUPS    constants_avx2<>+3136(SB), Y1
+	VMINPS     Y0, Y1, Y0
+	VMOVUPS    Y0, (R10)(DX*1)
+	ADDQ       $0x00000020, DX
+	SUBQ       $0x08, CX
+	JGE        loop
+
+rest:
+	ADDQ       $0x08, CX
+	JEQ        done
+	MOVQ       80(AX), AX
+	SUBQ       $0x00, CX
+	XORQ       R11, R11
+	CMPQ       CX, $0x00
+	CMOVQLT    R11, CX
+	MOVQ       $0x00000008, R11
+	CMPQ       CX, R11
+	CMOVQGT    R11, CX
+	MOVQ       (AX)(CX*8), CX
+	VMOVUPS    (CX), Y0
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(R9)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(R8)(DX*1)
+	PREFETCHT0 2048(R10)(DX*1)
+	VMASKMOVPS (BX)(DX*1), Y0, Y1
+	VMASKMOVPS (SI)(DX*1), Y0, Y2
+	VSUBPS     Y2, Y1, Y1
+	VMASKMOVPS (DI)(DX*1), Y0, Y2
+	VMULPS     Y2, Y1, Y1
+	VMASKMOVPS (R8)(DX*1), Y0, Y2
+	VSUBPS     Y2, Y1, Y1
+	VMASKMOVPS (R9)(DX*1), Y0, Y2
+	VADDPS     Y2, Y1, Y1
+	VMOVUPS    constants_avx2<>+1728(SB), Y2
+	VMAXPS     Y1, Y2, Y1
+	VMOVUPS    constants_avx2<>+3136(SB), Y2
+	VMINPS     Y1, Y2, Y1
+	VMOVMSKPS  Y0, AX
+	LEAQ       (R10)(DX*1), CX
+	VMOVAPS    Y1, Y0
+	POPCNTL    AX, AX
+	TESTL      $0x00000008, AX
+	JEQ        part234Four
+	VMOVUPS    Y0, (CX)
+
+part234Four:
+	TESTL      $0x00000004, AX
+	JEQ        part234Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part234Two:
+	TESTL     $0x00000002, AX
+	JEQ       part234One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part234One:
+	TESTL  $0x00000001, AX
+	JEQ    part234None
+	VMOVSS X0, (CX)
+
+part234None:
+	ADDQ $0x00000020, DX
+
+done:
+	VZEROUPPER
+	RET
+
 // func vecPixelSumsReLU6_avx2(p *vector)
-// Requires: AVX, CMOV, FMA3, POPCNT
+// Requires: AVX, CMOV, FMA3, MMX+, POPCNT
 TEXT ·vecPixelSumsReLU6_avx2(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
@@ -7138,6 +7596,20 @@ TEXT ·vecPixelSumsReLU6_avx2(SB), $0-8
 	JLT  few
 
 abreast:
+	PREFETCHT0  2048(R9)(DX*1)
+	PREFETCHT0  2112(R9)(DX*1)
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2112(BX)(DX*1)
+	PREFETCHT0  2048(SI)(DX*1)
+	PREFETCHT0  2112(SI)(DX*1)
+	PREFETCHT0  2048(DI)(DX*1)
+	PREFETCHT0  2112(DI)(DX*1)
+	PREFETCHT0  2048(R8)(DX*1)
+	PREFETCHT0  2112(R8)(DX*1)
+	PREFETCHT0  2048(R10)(DX*1)
+	PREFETCHT0  2112(R10)(DX*1)
+	PREFETCHT0  2048(R11)(DX*1)
+	PREFETCHT0  2112(R11)(DX*1)
 	VMOVUPS     (BX)(DX*1), Y0
 	VMOVUPS     32(BX)(DX*1), Y1
 	VMOVUPS     64(BX)(DX*1), Y2
@@ -7205,6 +7677,13 @@ few:
 	JLT  rest
 
 loop:
+	PREFETCHT0  2048(R9)(DX*1)
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(SI)(DX*1)
+	PREFETCHT0  2048(DI)(DX*1)
+	PREFETCHT0  2048(R8)(DX*1)
+	PREFETCHT0  2048(R10)(DX*1)
+	PREFETCHT0  2048(R11)(DX*1)
 	VMOVUPS     (BX)(DX*1), Y0
 	VMOVUPS     (SI)(DX*1), Y1
 	VSUBPS      Y1, Y0, Y0
@@ -7241,6 +7720,13 @@ rest:
 	CMOVQGT     R12, CX
 	MOVQ        (AX)(CX*8), CX
 	VMOVUPS     (CX), Y0
+	PREFETCHT0  2048(R9)(DX*1)
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(SI)(DX*1)
+	PREFETCHT0  2048(DI)(DX*1)
+	PREFETCHT0  2048(R8)(DX*1)
+	PREFETCHT0  2048(R10)(DX*1)
+	PREFETCHT0  2048(R11)(DX*1)
 	VMASKMOVPS  (BX)(DX*1), Y0, Y1
 	VMASKMOVPS  (SI)(DX*1), Y0, Y2
 	VSUBPS      Y2, Y1, Y1
@@ -7263,214 +7749,36 @@ rest:
 	VMOVAPS     Y3, Y1
 	POPCNTL     AX, AX
 	TESTL       $0x00000008, AX
-	JEQ         part234Four
+	JEQ         part235Four
 	VMOVUPS     Y1, (CX)
-
-part234Four:
-	TESTL      $0x00000004, AX
-	JEQ        part234Two
-	VMOVUPS    X1, (CX)
-	VPERM2F128 $0x11, Y1, Y1, Y1
-	ADDQ       $0x10, CX
-
-part234Two:
-	TESTL     $0x00000002, AX
-	JEQ       part234One
-	VMOVLPS   X1, (CX)
-	VPERMILPS $0x0e, Y1, Y1
-	ADDQ      $0x08, CX
-
-part234One:
-	TESTL  $0x00000001, AX
-	JEQ    part234None
-	VMOVSS X1, (CX)
-
-part234None:
-	VMOVMSKPS Y0, AX
-	LEAQ      (R11)(DX*1), CX
-	VMOVAPS   Y4, Y0
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part235Four
-	VMOVUPS   Y0, (CX)
 
 part235Four:
 	TESTL      $0x00000004, AX
 	JEQ        part235Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
+	VMOVUPS    X1, (CX)
+	VPERM2F128 $0x11, Y1, Y1, Y1
 	ADDQ       $0x10, CX
 
 part235Two:
 	TESTL     $0x00000002, AX
 	JEQ       part235One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
+	VMOVLPS   X1, (CX)
+	VPERMILPS $0x0e, Y1, Y1
 	ADDQ      $0x08, CX
 
 part235One:
 	TESTL  $0x00000001, AX
 	JEQ    part235None
-	VMOVSS X0, (CX)
+	VMOVSS X1, (CX)
 
 part235None:
-	ADDQ $0x00000020, DX
-
-done:
-	VZEROUPPER
-	RET
-
-// func vecPixelBackReLU6_avx2(p *vector)
-// Requires: AVX, CMOV, POPCNT
-TEXT ·vecPixelBackReLU6_avx2(SB), $0-8
-	MOVQ p+0(FP), AX
-	MOVQ (AX), CX
-	XORQ DX, DX
-	MOVQ 16(AX), BX
-	MOVQ 24(AX), SI
-	MOVQ 32(AX), DI
-	MOVQ 40(AX), R8
-	MOVQ 8(AX), R9
-	MOVQ 48(AX), R10
-	MOVQ 64(AX), R11
-	MOVQ 56(AX), R12
-	SUBQ $0x18, CX
-	JLT  few
-
-abreast:
-	VMOVUPS   (BX)(DX*1), Y0
-	VMOVUPS   32(BX)(DX*1), Y1
-	VMOVUPS   64(BX)(DX*1), Y2
-	VMOVUPS   (SI)(DX*1), Y3
-	VMOVUPS   32(SI)(DX*1), Y4
-	VMOVUPS   64(SI)(DX*1), Y5
-	VSUBPS    Y3, Y0, Y0
-	VSUBPS    Y4, Y1, Y1
-	VSUBPS    Y5, Y2, Y2
-	VMOVUPS   (DI)(DX*1), Y3
-	VMOVUPS   32(DI)(DX*1), Y4
-	VMOVUPS   64(DI)(DX*1), Y5
-	VMULPS    Y3, Y0, Y6
-	VMULPS    Y4, Y1, Y7
-	VMULPS    Y5, Y2, Y8
-	VMOVUPS   (R8)(DX*1), Y9
-	VMOVUPS   32(R8)(DX*1), Y10
-	VMOVUPS   64(R8)(DX*1), Y11
-	VSUBPS    Y9, Y6, Y6
-	VSUBPS    Y10, Y7, Y7
-	VSUBPS    Y11, Y8, Y8
-	VCMPPS    $0x1e, constants_avx2<>+1728(SB), Y6, Y9
-	VCMPPS    $0x1e, constants_avx2<>+1728(SB), Y7, Y10
-	VCMPPS    $0x1e, constants_avx2<>+1728(SB), Y8, Y11
-	VCMPPS    $0x11, constants_avx2<>+3136(SB), Y6, Y6
-	VCMPPS    $0x11, constants_avx2<>+3136(SB), Y7, Y7
-	VCMPPS    $0x11, constants_avx2<>+3136(SB), Y8, Y8
-	VANDPS    Y9, Y6, Y6
-	VANDPS    Y10, Y7, Y7
-	VANDPS    Y11, Y8, Y8
-	VMOVUPS   (R9)(DX*1), Y9
-	VMOVUPS   32(R9)(DX*1), Y10
-	VMOVUPS   64(R9)(DX*1), Y11
-	VMOVUPS   constants_avx2<>+1728(SB), Y12
-	VBLENDVPS Y6, Y9, Y12, Y6
-	VMOVUPS   constants_avx2<>+1728(SB), Y9
-	VBLENDVPS Y7, Y10, Y9, Y7
-	VMOVUPS   constants_avx2<>+1728(SB), Y9
-	VBLENDVPS Y8, Y11, Y9, Y8
-	VMULPS    Y6, Y3, Y3
-	VMULPS    Y7, Y4, Y4
-	VMULPS    Y8, Y5, Y5
-	VMOVUPS   (R10)(DX*1), Y6
-	VMOVUPS   32(R10)(DX*1), Y7
-	VMOVUPS   64(R10)(DX*1), Y8
-	VMULPS    Y0, Y6, Y0
-	VMULPS    Y1, Y7, Y1
-	VMULPS    Y2, Y8, Y2
-	VSUBPS    Y0, Y3, Y0
-	VSUBPS    Y1, Y4, Y1
-	VSUBPS    Y2, Y5, Y2
-	VMOVUPS   (R11)(DX*1), Y3
-	VMOVUPS   32(R11)(DX*1), Y4
-	VMOVUPS   64(R11)(DX*1), Y5
-	VSUBPS    Y3, Y0, Y0
-	VSUBPS    Y4, Y1, Y1
-	VSUBPS    Y5, Y2, Y2
-	VMOVUPS   Y0, (R12)(DX*1)
-	VMOVUPS   Y1, 32(R12)(DX*1)
-	VMOVUPS   Y2, 64(R12)(DX*1)
-	ADDQ      $0x00000060, DX
-	SUBQ      $0x18, CX
-	JGE       abreast
-
-few:
-	ADDQ $0x18, CX
-	SUBQ $0x08, CX
-	JLT  rest
-
-loop:
-	VMOVUPS   (BX)(DX*1), Y0
-	VMOVUPS   (SI)(DX*1), Y1
-	VSUBPS    Y1, Y0, Y0
-	VMOVUPS   (DI)(DX*1), Y1
-	VMULPS    Y1, Y0, Y2
-	VMOVUPS   (R8)(DX*1), Y3
-	VSUBPS    Y3, Y2, Y2
-	VCMPPS    $0x1e, constants_avx2<>+1728(SB), Y2, Y3
-	VCMPPS    $0x11, constants_avx2<>+3136(SB), Y2, Y2
-	VANDPS    Y3, Y2, Y2
-	VMOVUPS   (R9)(DX*1), Y3
-	VMOVUPS   constants_avx2<>+1728(SB), Y4
-	VBLENDVPS Y2, Y3, Y4, Y2
-	VMULPS    Y2, Y1, Y1
-	VMOVUPS   (R10)(DX*1), Y2
-	VMULPS    Y0, Y2, Y0
-	VSUBPS    Y0, Y1, Y0
-	VMOVUPS   (R11)(DX*1), Y1
-	VSUBPS    Y1, Y0, Y0
-	VMOVUPS   Y0, (R12)(DX*1)
-	ADDQ      $0x00000020, DX
-	SUBQ      $0x08, CX
-	JGE       loop
-
-rest:
-	ADDQ       $0x08, CX
-	JEQ        done
-	MOVQ       80(AX), AX
-	SUBQ       $0x00, CX
-	XORQ       R13, R13
-	CMPQ       CX, $0x00
-	CMOVQLT    R13, CX
-	MOVQ       $0x00000008, R13
-	CMPQ       CX, R13
-	CMOVQGT    R13, CX
-	MOVQ       (AX)(CX*8), CX
-	VMOVUPS    (CX), Y0
-	VMASKMOVPS (BX)(DX*1), Y0, Y1
-	VMASKMOVPS (SI)(DX*1), Y0, Y2
-	VSUBPS     Y2, Y1, Y1
-	VMASKMOVPS (DI)(DX*1), Y0, Y2
-	VMULPS     Y2, Y1, Y3
-	VMASKMOVPS (R8)(DX*1), Y0, Y4
-	VSUBPS     Y4, Y3, Y3
-	VCMPPS     $0x1e, constants_avx2<>+1728(SB), Y3, Y4
-	VCMPPS     $0x11, constants_avx2<>+3136(SB), Y3, Y3
-	VANDPS     Y4, Y3, Y3
-	VMASKMOVPS (R9)(DX*1), Y0, Y4
-	VMOVUPS    constants_avx2<>+1728(SB), Y5
-	VBLENDVPS  Y3, Y4, Y5, Y3
-	VMULPS     Y3, Y2, Y2
-	VMASKMOVPS (R10)(DX*1), Y0, Y3
-	VMULPS     Y1, Y3, Y1
-	VSUBPS     Y1, Y2, Y1
-	VMASKMOVPS (R11)(DX*1), Y0, Y2
-	VSUBPS     Y2, Y1, Y1
-	VMOVMSKPS  Y0, AX
-	LEAQ       (R12)(DX*1), CX
-	VMOVAPS    Y1, Y0
-	POPCNTL    AX, AX
-	TESTL      $0x00000008, AX
-	JEQ        part236Four
-	VMOVUPS    Y0, (CX)
+	VMOVMSKPS Y0, AX
+	LEAQ      (R11)(DX*1), CX
+	VMOVAPS   Y4, Y0
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part236Four
+	VMOVUPS   Y0, (CX)
 
 part236Four:
 	TESTL      $0x00000004, AX
@@ -7498,50 +7806,185 @@ done:
 	VZEROUPPER
 	RET
 
-// func vecPlane_avx2(p *vector)
-// Requires: AVX, CMOV, POPCNT
-TEXT ·vecPlane_avx2(SB), $0-8
-	MOVQ         p+0(FP), AX
-	MOVQ         (AX), CX
-	XORQ         DX, DX
-	MOVQ         8(AX), BX
-	VBROADCASTSS 88(AX), Y0
-	VBROADCASTSS 96(AX), Y1
-	VBROADCASTSS 104(AX), Y2
-	MOVQ         56(AX), SI
-	SUBQ         $0x08, CX
-	JLT          rest
+// func vecPixelBackReLU6_avx2(p *vector)
+// Requires: AVX, CMOV, MMX+, POPCNT
+TEXT ·vecPixelBackReLU6_avx2(SB), $0-8
+	MOVQ p+0(FP), AX
+	MOVQ (AX), CX
+	XORQ DX, DX
+	MOVQ 16(AX), BX
+	MOVQ 24(AX), SI
+	MOVQ 32(AX), DI
+	MOVQ 40(AX), R8
+	MOVQ 8(AX), R9
+	MOVQ 48(AX), R10
+	MOVQ 64(AX), R11
+	MOVQ 56(AX), R12
+	SUBQ $0x18, CX
+	JLT  few
+
+abreast:
+	PREFETCHT0 2048(R9)(DX*1)
+	PREFETCHT0 2112(R9)(DX*1)
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2112(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2112(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2112(DI)(DX*1)
+	PREFETCHT0 2048(R8)(DX*1)
+	PREFETCHT0 2112(R8)(DX*1)
+	PREFETCHT0 2048(R10)(DX*1)
+	PREFETCHT0 2112(R10)(DX*1)
+	PREFETCHT0 2048(R12)(DX*1)
+	PREFETCHT0 2112(R12)(DX*1)
+	PREFETCHT0 2048(R11)(DX*1)
+	PREFETCHT0 2112(R11)(DX*1)
+	VMOVUPS    (BX)(DX*1), Y0
+	VMOVUPS    32(BX)(DX*1), Y1
+	VMOVUPS    64(BX)(DX*1), Y2
+	VMOVUPS    (SI)(DX*1), Y3
+	VMOVUPS    32(SI)(DX*1), Y4
+	VMOVUPS    64(SI)(DX*1), Y5
+	VSUBPS     Y3, Y0, Y0
+	VSUBPS     Y4, Y1, Y1
+	VSUBPS     Y5, Y2, Y2
+	VMOVUPS    (DI)(DX*1), Y3
+	VMOVUPS    32(DI)(DX*1), Y4
+	VMOVUPS    64(DI)(DX*1), Y5
+	VMULPS     Y3, Y0, Y6
+	VMULPS     Y4, Y1, Y7
+	VMULPS     Y5, Y2, Y8
+	VMOVUPS    (R8)(DX*1), Y9
+	VMOVUPS    32(R8)(DX*1), Y10
+	VMOVUPS    64(R8)(DX*1), Y11
+	VSUBPS     Y9, Y6, Y6
+	VSUBPS     Y10, Y7, Y7
+	VSUBPS     Y11, Y8, Y8
+	VCMPPS     $0x1e, constants_avx2<>+1728(SB), Y6, Y9
+	VCMPPS     $0x1e, constants_avx2<>+1728(SB), Y7, Y10
+	VCMPPS     $0x1e, constants_avx2<>+1728(SB), Y8, Y11
+	VCMPPS     $0x11, constants_avx2<>+3136(SB), Y6, Y6
+	VCMPPS     $0x11, constants_avx2<>+3136(SB), Y7, Y7
+	VCMPPS     $0x11, constants_avx2<>+3136(SB), Y8, Y8
+	VANDPS     Y9, Y6, Y6
+	VANDPS     Y10, Y7, Y7
+	VANDPS     Y11, Y8, Y8
+	VMOVUPS    (R9)(DX*1), Y9
+	VMOVUPS    32(R9)(DX*1), Y10
+	VMOVUPS    64(R9)(DX*1), Y11
+	VMOVUPS    constants_avx2<>+1728(SB), Y12
+	VBLENDVPS  Y6, Y9, Y12, Y6
+	VMOVUPS    constants_avx2<>+1728(SB), Y9
+	VBLENDVPS  Y7, Y10, Y9, Y7
+	VMOVUPS    constants_avx2<>+1728(SB), Y9
+	VBLENDVPS  Y8, Y11, Y9, Y8
+	VMULPS     Y6, Y3, Y3
+	VMULPS     Y7, Y4, Y4
+	VMULPS     Y8, Y5, Y5
+	VMOVUPS    (R10)(DX*1), Y6
+	VMOVUPS    32(R10)(DX*1), Y7
+	VMOVUPS    64(R10)(DX*1), Y8
+	VMULPS     Y0, Y6, Y0
+	VMULPS     Y1, Y7, Y1
+	VMULPS     Y2, Y8, Y2
+	VSUBPS     Y0, Y3, Y0
+	VSUBPS     Y1, Y4, Y1
+	VSUBPS     Y2, Y5, Y2
+	VMOVUPS    (R11)(DX*1), Y3
+	VMOVUPS    32(R11)(DX*1), Y4
+	VMOVUPS    64(R11)(DX*1), Y5
+	VSUBPS     Y3, Y0, Y0
+	VSUBPS     Y4, Y1, Y1
+	VSUBPS     Y5, Y2, Y2
+	VMOVUPS    Y0, (R12)(DX*1)
+	VMOVUPS    Y1, 32(R12)(DX*1)
+	VMOVUPS    Y2, 64(R12)(DX*1)
+	ADDQ       $0x00000060, DX
+	SUBQ       $0x18, CX
+	JGE        abreast
+
+few:
+	ADDQ $0x18, CX
+	SUBQ $0x08, CX
+	JLT  rest
 
 loop:
-	VMOVUPS (BX)(DX*1), Y3
-	VSUBPS  Y0, Y3, Y3
-	VMULPS  Y1, Y3, Y3
-	VSUBPS  Y2, Y3, Y3
-	VMOVUPS Y3, (SI)(DX*1)
-	ADDQ    $0x00000020, DX
-	SUBQ    $0x08, CX
-	JGE     loop
+	PREFETCHT0 2048(R9)(DX*1)
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(R8)(DX*1)
+	PREFETCHT0 2048(R10)(DX*1)
+	PREFETCHT0 2048(R12)(DX*1)
+	PREFETCHT0 2048(R11)(DX*1)
+	VMOVUPS    (BX)(DX*1), Y0
+	VMOVUPS    (SI)(DX*1), Y1
+	VSUBPS     Y1, Y0, Y0
+	VMOVUPS    (DI)(DX*1), Y1
+	VMULPS     Y1, Y0, Y2
+	VMOVUPS    (R8)(DX*1), Y3
+	VSUBPS     Y3, Y2, Y2
+	VCMPPS     $0x1e, constants_avx2<>+1728(SB), Y2, Y3
+	VCMPPS     $0x11, constants_avx2<>+3136(SB), Y2, Y2
+	VANDPS     Y3, Y2, Y2
+	VMOVUPS    (R9)(DX*1), Y3
+	VMOVUPS    constants_avx2<>+1728(SB), Y4
+	VBLENDVPS  Y2, Y3, Y4, Y2
+	VMULPS     Y2, Y1, Y1
+	VMOVUPS    (R10)(DX*1), Y2
+	VMULPS     Y0, Y2, Y0
+	VSUBPS     Y0, Y1, Y0
+	VMOVUPS    (R11)(DX*1), Y1
+	VSUBPS     Y1, Y0, Y0
+	VMOVUPS    Y0, (R12)(DX*1)
+	ADDQ       $0x00000020, DX
+	SUBQ       $0x08, CX
+	JGE        loop
 
 rest:
 	ADDQ       $0x08, CX
 	JEQ        done
 	MOVQ       80(AX), AX
 	SUBQ       $0x00, CX
-	XORQ       DI, DI
+	XORQ       R13, R13
 	CMPQ       CX, $0x00
-	CMOVQLT    DI, CX
-	MOVQ       $0x00000008, DI
-	CMPQ       CX, DI
-	CMOVQGT    DI, CX
+	CMOVQLT    R13, CX
+	MOVQ       $0x00000008, R13
+	CMPQ       CX, R13
+	CMOVQGT    R13, CX
 	MOVQ       (AX)(CX*8), CX
-	VMOVUPS    (CX), Y3
-	VMASKMOVPS (BX)(DX*1), Y3, Y4
-	VSUBPS     Y0, Y4, Y0
-	VMULPS     Y1, Y0, Y0
-	VSUBPS     Y2, Y0, Y0
-	VMOVMSKPS  Y3, AX
-	LEAQ       (SI)(DX*1), CX
-	VMOVAPS    Y0, Y0
+	VMOVUPS    (CX), Y0
+	PREFETCHT0 2048(R9)(DX*1)
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(R8)(DX*1)
+	PREFETCHT0 2048(R10)(DX*1)
+	PREFETCHT0 2048(R12)(DX*1)
+	PREFETCHT0 2048(R11)(DX*1)
+	VMASKMOVPS (BX)(DX*1), Y0, Y1
+	VMASKMOVPS (SI)(DX*1), Y0, Y2
+	VSUBPS     Y2, Y1, Y1
+	VMASKMOVPS (DI)(DX*1), Y0, Y2
+	VMULPS     Y2, Y1, Y3
+	VMASKMOVPS (R8)(DX*1), Y0, Y4
+	VSUBPS     Y4, Y3, Y3
+	VCMPPS     $0x1e, constants_avx2<>+1728(SB), Y3, Y4
+	VCMPPS     $0x11, constants_avx2<>+3136(SB), Y3, Y3
+	VANDPS     Y4, Y3, Y3
+	VMASKMOVPS (R9)(DX*1), Y0, Y4
+	VMOVUPS    constants_avx2<>+1728(SB), Y5
+	VBLENDVPS  Y3, Y4, Y5, Y3
+	VMULPS     Y3, Y2, Y2
+	VMASKMOVPS (R10)(DX*1), Y0, Y3
+	VMULPS     Y1, Y3, Y1
+	VSUBPS     Y1, Y2, Y1
+	VMASKMOVPS (R11)(DX*1), Y0, Y2
+	VSUBPS     Y2, Y1, Y1
+	VMOVMSKPS  Y0, AX
+	LEAQ       (R12)(DX*1), CX
+	VMOVAPS    Y1, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
 	JEQ        part237Four
@@ -7573,9 +8016,9 @@ done:
 	VZEROUPPER
 	RET
 
-// func vecPlanePlus_avx2(p *vector)
-// Requires: AVX, CMOV, POPCNT
-TEXT ·vecPlanePlus_avx2(SB), $0-8
+// func vecPlane_avx2(p *vector)
+// Requires: AVX, CMOV, MMX+, POPCNT
+TEXT ·vecPlane_avx2(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
 	XORQ         DX, DX
@@ -7583,44 +8026,43 @@ TEXT ·vecPlanePlus_avx2(SB), $0-8
 	VBROADCASTSS 88(AX), Y0
 	VBROADCASTSS 96(AX), Y1
 	VBROADCASTSS 104(AX), Y2
-	MOVQ         16(AX), SI
-	MOVQ         56(AX), DI
+	MOVQ         56(AX), SI
 	SUBQ         $0x08, CX
 	JLT          rest
 
 loop:
-	VMOVUPS (BX)(DX*1), Y3
-	VSUBPS  Y0, Y3, Y3
-	VMULPS  Y1, Y3, Y3
-	VSUBPS  Y2, Y3, Y3
-	VMOVUPS (SI)(DX*1), Y4
-	VADDPS  Y4, Y3, Y3
-	VMOVUPS Y3, (DI)(DX*1)
-	ADDQ    $0x00000020, DX
-	SUBQ    $0x08, CX
-	JGE     loop
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	VMOVUPS    (BX)(DX*1), Y3
+	VSUBPS     Y0, Y3, Y3
+	VMULPS     Y1, Y3, Y3
+	VSUBPS     Y2, Y3, Y3
+	VMOVUPS    Y3, (SI)(DX*1)
+	ADDQ       $0x00000020, DX
+	SUBQ       $0x08, CX
+	JGE        loop
 
 rest:
 	ADDQ       $0x08, CX
 	JEQ        done
 	MOVQ       80(AX), AX
 	SUBQ       $0x00, CX
-	XORQ       R8, R8
+	XORQ       DI, DI
 	CMPQ       CX, $0x00
-	CMOVQLT    R8, CX
-	MOVQ       $0x00000008, R8
-	CMPQ       CX, R8
-	CMOVQGT    R8, CX
+	CMOVQLT    DI, CX
+	MOVQ       $0x00000008, DI
+	CMPQ       CX, DI
+	CMOVQGT    DI, CX
 	MOVQ       (AX)(CX*8), CX
 	VMOVUPS    (CX), Y3
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
 	VMASKMOVPS (BX)(DX*1), Y3, Y4
 	VSUBPS     Y0, Y4, Y0
 	VMULPS     Y1, Y0, Y0
 	VSUBPS     Y2, Y0, Y0
-	VMASKMOVPS (SI)(DX*1), Y3, Y1
-	VADDPS     Y1, Y0, Y0
 	VMOVMSKPS  Y3, AX
-	LEAQ       (DI)(DX*1), CX
+	LEAQ       (SI)(DX*1), CX
 	VMOVAPS    Y0, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
@@ -7653,8 +8095,94 @@ done:
 	VZEROUPPER
 	RET
 
+// func vecPlanePlus_avx2(p *vector)
+// Requires: AVX, CMOV, MMX+, POPCNT
+TEXT ·vecPlanePlus_avx2(SB), $0-8
+	MOVQ         p+0(FP), AX
+	MOVQ         (AX), CX
+	XORQ         DX, DX
+	MOVQ         8(AX), BX
+	VBROADCASTSS 88(AX), Y0
+	VBROADCASTSS 96(AX), Y1
+	VBROADCASTSS 104(AX), Y2
+	MOVQ         16(AX), SI
+	MOVQ         56(AX), DI
+	SUBQ         $0x08, CX
+	JLT          rest
+
+loop:
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	VMOVUPS    (BX)(DX*1), Y3
+	VSUBPS     Y0, Y3, Y3
+	VMULPS     Y1, Y3, Y3
+	VSUBPS     Y2, Y3, Y3
+	VMOVUPS    (SI)(DX*1), Y4
+	VADDPS     Y4, Y3, Y3
+	VMOVUPS    Y3, (DI)(DX*1)
+	ADDQ       $0x00000020, DX
+	SUBQ       $0x08, CX
+	JGE        loop
+
+rest:
+	ADDQ       $0x08, CX
+	JEQ        done
+	MOVQ       80(AX), AX
+	SUBQ       $0x00, CX
+	XORQ       R8, R8
+	CMPQ       CX, $0x00
+	CMOVQLT    R8, CX
+	MOVQ       $0x00000008, R8
+	CMPQ       CX, R8
+	CMOVQGT    R8, CX
+	MOVQ       (AX)(CX*8), CX
+	VMOVUPS    (CX), Y3
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	VMASKMOVPS (BX)(DX*1), Y3, Y4
+	VSUBPS     Y0, Y4, Y0
+	VMULPS     Y1, Y0, Y0
+	VSUBPS     Y2, Y0, Y0
+	VMASKMOVPS (SI)(DX*1), Y3, Y1
+	VADDPS     Y1, Y0, Y0
+	VMOVMSKPS  Y3, AX
+	LEAQ       (DI)(DX*1), CX
+	VMOVAPS    Y0, Y0
+	POPCNTL    AX, AX
+	TESTL      $0x00000008, AX
+	JEQ        part239Four
+	VMOVUPS    Y0, (CX)
+
+part239Four:
+	TESTL      $0x00000004, AX
+	JEQ        part239Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part239Two:
+	TESTL     $0x00000002, AX
+	JEQ       part239One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part239One:
+	TESTL  $0x00000001, AX
+	JEQ    part239None
+	VMOVSS X0, (CX)
+
+part239None:
+	ADDQ $0x00000020, DX
+
+done:
+	VZEROUPPER
+	RET
+
 // func vecPlaneSums_avx2(p *vector)
-// Requires: AVX, CMOV, FMA3
+// Requires: AVX, CMOV, FMA3, MMX+
 TEXT ·vecPlaneSums_avx2(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
@@ -7670,6 +8198,8 @@ TEXT ·vecPlaneSums_avx2(SB), $0-8
 	JLT          rest
 
 loop:
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(SI)(DX*1)
 	VMOVUPS     (BX)(DX*1), Y5
 	VMOVUPS     (SI)(DX*1), Y6
 	VSUBPS      Y0, Y6, Y6
@@ -7699,6 +8229,8 @@ rest:
 	CMOVQGT     R9, R8
 	MOVQ        (DI)(R8*8), R8
 	VMOVUPS     (R8), Y5
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(SI)(DX*1)
 	VMASKMOVPS  (BX)(DX*1), Y5, Y6
 	VMASKMOVPS  (SI)(DX*1), Y5, Y7
 	VSUBPS      Y0, Y7, Y7
@@ -7738,7 +8270,7 @@ done:
 	RET
 
 // func vecPlaneBack_avx2(p *vector)
-// Requires: AVX, CMOV, POPCNT
+// Requires: AVX, CMOV, MMX+, POPCNT
 TEXT ·vecPlaneBack_avx2(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
@@ -7754,17 +8286,20 @@ TEXT ·vecPlaneBack_avx2(SB), $0-8
 	JLT          rest
 
 loop:
-	VMOVUPS (BX)(DX*1), Y4
-	VSUBPS  Y0, Y4, Y4
-	VMOVUPS (SI)(DX*1), Y5
-	VMULPS  Y5, Y1, Y5
-	VMULPS  Y4, Y2, Y4
-	VSUBPS  Y4, Y5, Y4
-	VSUBPS  Y3, Y4, Y4
-	VMOVUPS Y4, (DI)(DX*1)
-	ADDQ    $0x00000020, DX
-	SUBQ    $0x08, CX
-	JGE     loop
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	VMOVUPS    (BX)(DX*1), Y4
+	VSUBPS     Y0, Y4, Y4
+	VMOVUPS    (SI)(DX*1), Y5
+	VMULPS     Y5, Y1, Y5
+	VMULPS     Y4, Y2, Y4
+	VSUBPS     Y4, Y5, Y4
+	VSUBPS     Y3, Y4, Y4
+	VMOVUPS    Y4, (DI)(DX*1)
+	ADDQ       $0x00000020, DX
+	SUBQ       $0x08, CX
+	JGE        loop
 
 rest:
 	ADDQ       $0x08, CX
@@ -7779,6 +8314,9 @@ rest:
 	CMOVQGT    R8, CX
 	MOVQ       (AX)(CX*8), CX
 	VMOVUPS    (CX), Y4
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
 	VMASKMOVPS (BX)(DX*1), Y4, Y5
 	VSUBPS     Y0, Y5, Y0
 	VMASKMOVPS (SI)(DX*1), Y4, Y5
@@ -7788,85 +8326,6 @@ rest:
 	VSUBPS     Y3, Y0, Y0
 	VMOVMSKPS  Y4, AX
 	LEAQ       (DI)(DX*1), CX
-	VMOVAPS    Y0, Y0
-	POPCNTL    AX, AX
-	TESTL      $0x00000008, AX
-	JEQ        part239Four
-	VMOVUPS    Y0, (CX)
-
-part239Four:
-	TESTL      $0x00000004, AX
-	JEQ        part239Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
-	ADDQ       $0x10, CX
-
-part239Two:
-	TESTL     $0x00000002, AX
-	JEQ       part239One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
-	ADDQ      $0x08, CX
-
-part239One:
-	TESTL  $0x00000001, AX
-	JEQ    part239None
-	VMOVSS X0, (CX)
-
-part239None:
-	ADDQ $0x00000020, DX
-
-done:
-	VZEROUPPER
-	RET
-
-// func vecPlaneReLU_avx2(p *vector)
-// Requires: AVX, CMOV, POPCNT
-TEXT ·vecPlaneReLU_avx2(SB), $0-8
-	MOVQ         p+0(FP), AX
-	MOVQ         (AX), CX
-	XORQ         DX, DX
-	MOVQ         8(AX), BX
-	VBROADCASTSS 88(AX), Y0
-	VBROADCASTSS 96(AX), Y1
-	VBROADCASTSS 104(AX), Y2
-	MOVQ         56(AX), SI
-	SUBQ         $0x08, CX
-	JLT          rest
-
-loop:
-	VMOVUPS (BX)(DX*1), Y3
-	VSUBPS  Y0, Y3, Y3
-	VMULPS  Y1, Y3, Y3
-	VSUBPS  Y2, Y3, Y3
-	VMOVUPS constants_avx2<>+1728(SB), Y4
-	VMAXPS  Y3, Y4, Y3
-	VMOVUPS Y3, (SI)(DX*1)
-	ADDQ    $0x00000020, DX
-	SUBQ    $0x08, CX
-	JGE     loop
-
-rest:
-	ADDQ       $0x08, CX
-	JEQ        done
-	MOVQ       80(AX), AX
-	SUBQ       $0x00, CX
-	XORQ       DI, DI
-	CMPQ       CX, $0x00
-	CMOVQLT    DI, CX
-	MOVQ       $0x00000008, DI
-	CMPQ       CX, DI
-	CMOVQGT    DI, CX
-	MOVQ       (AX)(CX*8), CX
-	VMOVUPS    (CX), Y3
-	VMASKMOVPS (BX)(DX*1), Y3, Y4
-	VSUBPS     Y0, Y4, Y0
-	VMULPS     Y1, Y0, Y0
-	VSUBPS     Y2, Y0, Y0
-	VMOVUPS    constants_avx2<>+1728(SB), Y1
-	VMAXPS     Y0, Y1, Y0
-	VMOVMSKPS  Y3, AX
-	LEAQ       (SI)(DX*1), CX
 	VMOVAPS    Y0, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
@@ -7899,9 +8358,9 @@ done:
 	VZEROUPPER
 	RET
 
-// func vecPlanePlusReLU_avx2(p *vector)
-// Requires: AVX, CMOV, POPCNT
-TEXT ·vecPlanePlusReLU_avx2(SB), $0-8
+// func vecPlaneReLU_avx2(p *vector)
+// Requires: AVX, CMOV, MMX+, POPCNT
+TEXT ·vecPlaneReLU_avx2(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
 	XORQ         DX, DX
@@ -7909,48 +8368,47 @@ TEXT ·vecPlanePlusReLU_avx2(SB), $0-8
 	VBROADCASTSS 88(AX), Y0
 	VBROADCASTSS 96(AX), Y1
 	VBROADCASTSS 104(AX), Y2
-	MOVQ         16(AX), SI
-	MOVQ         56(AX), DI
+	MOVQ         56(AX), SI
 	SUBQ         $0x08, CX
 	JLT          rest
 
 loop:
-	VMOVUPS (BX)(DX*1), Y3
-	VSUBPS  Y0, Y3, Y3
-	VMULPS  Y1, Y3, Y3
-	VSUBPS  Y2, Y3, Y3
-	VMOVUPS (SI)(DX*1), Y4
-	VADDPS  Y4, Y3, Y3
-	VMOVUPS constants_avx2<>+1728(SB), Y4
-	VMAXPS  Y3, Y4, Y3
-	VMOVUPS Y3, (DI)(DX*1)
-	ADDQ    $0x00000020, DX
-	SUBQ    $0x08, CX
-	JGE     loop
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	VMOVUPS    (BX)(DX*1), Y3
+	VSUBPS     Y0, Y3, Y3
+	VMULPS     Y1, Y3, Y3
+	VSUBPS     Y2, Y3, Y3
+	VMOVUPS    constants_avx2<>+1728(SB), Y4
+	VMAXPS     Y3, Y4, Y3
+	VMOVUPS    Y3, (SI)(DX*1)
+	ADDQ       $0x00000020, DX
+	SUBQ       $0x08, CX
+	JGE        loop
 
 rest:
 	ADDQ       $0x08, CX
 	JEQ        done
 	MOVQ       80(AX), AX
 	SUBQ       $0x00, CX
-	XORQ       R8, R8
+	XORQ       DI, DI
 	CMPQ       CX, $0x00
-	CMOVQLT    R8, CX
-	MOVQ       $0x00000008, R8
-	CMPQ       CX, R8
-	CMOVQGT    R8, CX
+	CMOVQLT    DI, CX
+	MOVQ       $0x00000008, DI
+	CMPQ       CX, DI
+	CMOVQGT    DI, CX
 	MOVQ       (AX)(CX*8), CX
 	VMOVUPS    (CX), Y3
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
 	VMASKMOVPS (BX)(DX*1), Y3, Y4
 	VSUBPS     Y0, Y4, Y0
 	VMULPS     Y1, Y0, Y0
 	VSUBPS     Y2, Y0, Y0
-	VMASKMOVPS (SI)(DX*1), Y3, Y1
-	VADDPS     Y1, Y0, Y0
 	VMOVUPS    constants_avx2<>+1728(SB), Y1
 	VMAXPS     Y0, Y1, Y0
 	VMOVMSKPS  Y3, AX
-	LEAQ       (DI)(DX*1), CX
+	LEAQ       (SI)(DX*1), CX
 	VMOVAPS    Y0, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
@@ -7983,8 +8441,98 @@ done:
 	VZEROUPPER
 	RET
 
+// func vecPlanePlusReLU_avx2(p *vector)
+// Requires: AVX, CMOV, MMX+, POPCNT
+TEXT ·vecPlanePlusReLU_avx2(SB), $0-8
+	MOVQ         p+0(FP), AX
+	MOVQ         (AX), CX
+	XORQ         DX, DX
+	MOVQ         8(AX), BX
+	VBROADCASTSS 88(AX), Y0
+	VBROADCASTSS 96(AX), Y1
+	VBROADCASTSS 104(AX), Y2
+	MOVQ         16(AX), SI
+	MOVQ         56(AX), DI
+	SUBQ         $0x08, CX
+	JLT          rest
+
+loop:
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	VMOVUPS    (BX)(DX*1), Y3
+	VSUBPS     Y0, Y3, Y3
+	VMULPS     Y1, Y3, Y3
+	VSUBPS     Y2, Y3, Y3
+	VMOVUPS    (SI)(DX*1), Y4
+	VADDPS     Y4, Y3, Y3
+	VMOVUPS    constants_avx2<>+1728(SB), Y4
+	VMAXPS     Y3, Y4, Y3
+	VMOVUPS    Y3, (DI)(DX*1)
+	ADDQ       $0x00000020, DX
+	SUBQ       $0x08, CX
+	JGE        loop
+
+rest:
+	ADDQ       $0x08, CX
+	JEQ        done
+	MOVQ       80(AX), AX
+	SUBQ       $0x00, CX
+	XORQ       R8, R8
+	CMPQ       CX, $0x00
+	CMOVQLT    R8, CX
+	MOVQ       $0x00000008, R8
+	CMPQ       CX, R8
+	CMOVQGT    R8, CX
+	MOVQ       (AX)(CX*8), CX
+	VMOVUPS    (CX), Y3
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	VMASKMOVPS (BX)(DX*1), Y3, Y4
+	VSUBPS     Y0, Y4, Y0
+	VMULPS     Y1, Y0, Y0
+	VSUBPS     Y2, Y0, Y0
+	VMASKMOVPS (SI)(DX*1), Y3, Y1
+	VADDPS     Y1, Y0, Y0
+	VMOVUPS    constants_avx2<>+1728(SB), Y1
+	VMAXPS     Y0, Y1, Y0
+	VMOVMSKPS  Y3, AX
+	LEAQ       (DI)(DX*1), CX
+	VMOVAPS    Y0, Y0
+	POPCNTL    AX, AX
+	TESTL      $0x00000008, AX
+	JEQ        part242Four
+	VMOVUPS    Y0, (CX)
+
+part242Four:
+	TESTL      $0x00000004, AX
+	JEQ        part242Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part242Two:
+	TESTL     $0x00000002, AX
+	JEQ       part242One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part242One:
+	TESTL  $0x00000001, AX
+	JEQ    part242None
+	VMOVSS X0, (CX)
+
+part242None:
+	ADDQ $0x00000020, DX
+
+done:
+	VZEROUPPER
+	RET
+
 // func vecPlaneSumsReLU_avx2(p *vector)
-// Requires: AVX, CMOV, FMA3
+// Requires: AVX, CMOV, FMA3, MMX+
 TEXT ·vecPlaneSumsReLU_avx2(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
@@ -8002,6 +8550,8 @@ TEXT ·vecPlaneSumsReLU_avx2(SB), $0-8
 	JLT          rest
 
 loop:
+	PREFETCHT0  2048(SI)(DX*1)
+	PREFETCHT0  2048(BX)(DX*1)
 	VMOVUPS     (BX)(DX*1), Y7
 	VSUBPS      Y0, Y7, Y7
 	VMULPS      Y1, Y7, Y8
@@ -8041,6 +8591,8 @@ rest:
 	CMOVQGT     R9, R8
 	MOVQ        (DI)(R8*8), R8
 	VMOVUPS     (R8), Y7
+	PREFETCHT0  2048(SI)(DX*1)
+	PREFETCHT0  2048(BX)(DX*1)
 	VMASKMOVPS  (BX)(DX*1), Y7, Y8
 	VSUBPS      Y0, Y8, Y8
 	VMULPS      Y1, Y8, Y9
@@ -8090,7 +8642,7 @@ done:
 	RET
 
 // func vecPlaneBackReLU_avx2(p *vector)
-// Requires: AVX, CMOV, POPCNT
+// Requires: AVX, CMOV, MMX+, POPCNT
 TEXT ·vecPlaneBackReLU_avx2(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
@@ -8107,48 +8659,54 @@ TEXT ·vecPlaneBackReLU_avx2(SB), $0-8
 	JLT          few
 
 abreast:
-	VMOVUPS   (BX)(DX*1), Y5
-	VMOVUPS   32(BX)(DX*1), Y6
-	VMOVUPS   64(BX)(DX*1), Y7
-	VSUBPS    Y0, Y5, Y5
-	VSUBPS    Y0, Y6, Y6
-	VSUBPS    Y0, Y7, Y7
-	VMULPS    Y1, Y5, Y8
-	VMULPS    Y1, Y6, Y9
-	VMULPS    Y1, Y7, Y10
-	VSUBPS    Y2, Y8, Y8
-	VSUBPS    Y2, Y9, Y9
-	VSUBPS    Y2, Y10, Y10
-	VCMPPS    $0x1e, constants_avx2<>+1728(SB), Y8, Y8
-	VCMPPS    $0x1e, constants_avx2<>+1728(SB), Y9, Y9
-	VCMPPS    $0x1e, constants_avx2<>+1728(SB), Y10, Y10
-	VMOVUPS   (SI)(DX*1), Y11
-	VMOVUPS   32(SI)(DX*1), Y12
-	VMOVUPS   64(SI)(DX*1), Y13
-	VMOVUPS   constants_avx2<>+1728(SB), Y14
-	VBLENDVPS Y8, Y11, Y14, Y8
-	VMOVUPS   constants_avx2<>+1728(SB), Y11
-	VBLENDVPS Y9, Y12, Y11, Y9
-	VMOVUPS   constants_avx2<>+1728(SB), Y11
-	VBLENDVPS Y10, Y13, Y11, Y10
-	VMULPS    Y8, Y1, Y8
-	VMULPS    Y9, Y1, Y9
-	VMULPS    Y10, Y1, Y10
-	VMULPS    Y5, Y3, Y5
-	VMULPS    Y6, Y3, Y6
-	VMULPS    Y7, Y3, Y7
-	VSUBPS    Y5, Y8, Y5
-	VSUBPS    Y6, Y9, Y6
-	VSUBPS    Y7, Y10, Y7
-	VSUBPS    Y4, Y5, Y5
-	VSUBPS    Y4, Y6, Y6
-	VSUBPS    Y4, Y7, Y7
-	VMOVUPS   Y5, (DI)(DX*1)
-	VMOVUPS   Y6, 32(DI)(DX*1)
-	VMOVUPS   Y7, 64(DI)(DX*1)
-	ADDQ      $0x00000060, DX
-	SUBQ      $0x18, CX
-	JGE       abreast
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2112(SI)(DX*1)
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2112(BX)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2112(DI)(DX*1)
+	VMOVUPS    (BX)(DX*1), Y5
+	VMOVUPS    32(BX)(DX*1), Y6
+	VMOVUPS    64(BX)(DX*1), Y7
+	VSUBPS     Y0, Y5, Y5
+	VSUBPS     Y0, Y6, Y6
+	VSUBPS     Y0, Y7, Y7
+	VMULPS     Y1, Y5, Y8
+	VMULPS     Y1, Y6, Y9
+	VMULPS     Y1, Y7, Y10
+	VSUBPS     Y2, Y8, Y8
+	VSUBPS     Y2, Y9, Y9
+	VSUBPS     Y2, Y10, Y10
+	VCMPPS     $0x1e, constants_avx2<>+1728(SB), Y8, Y8
+	VCMPPS     $0x1e, constants_avx2<>+1728(SB), Y9, Y9
+	VCMPPS     $0x1e, constants_avx2<>+1728(SB), Y10, Y10
+	VMOVUPS    (SI)(DX*1), Y11
+	VMOVUPS    32(SI)(DX*1), Y12
+	VMOVUPS    64(SI)(DX*1), Y13
+	VMOVUPS    constants_avx2<>+1728(SB), Y14
+	VBLENDVPS  Y8, Y11, Y14, Y8
+	VMOVUPS    constants_avx2<>+1728(SB), Y11
+	VBLENDVPS  Y9, Y12, Y11, Y9
+	VMOVUPS    constants_avx2<>+1728(SB), Y11
+	VBLENDVPS  Y10, Y13, Y11, Y10
+	VMULPS     Y8, Y1, Y8
+	VMULPS     Y9, Y1, Y9
+	VMULPS     Y10, Y1, Y10
+	VMULPS     Y5, Y3, Y5
+	VMULPS     Y6, Y3, Y6
+	VMULPS     Y7, Y3, Y7
+	VSUBPS     Y5, Y8, Y5
+	VSUBPS     Y6, Y9, Y6
+	VSUBPS     Y7, Y10, Y7
+	VSUBPS     Y4, Y5, Y5
+	VSUBPS     Y4, Y6, Y6
+	VSUBPS     Y4, Y7, Y7
+	VMOVUPS    Y5, (DI)(DX*1)
+	VMOVUPS    Y6, 32(DI)(DX*1)
+	VMOVUPS    Y7, 64(DI)(DX*1)
+	ADDQ       $0x00000060, DX
+	SUBQ       $0x18, CX
+	JGE        abreast
 
 few:
 	ADDQ $0x18, CX
@@ -8156,22 +8714,25 @@ few:
 	JLT  rest
 
 loop:
-	VMOVUPS   (BX)(DX*1), Y5
-	VSUBPS    Y0, Y5, Y5
-	VMULPS    Y1, Y5, Y6
-	VSUBPS    Y2, Y6, Y6
-	VCMPPS    $0x1e, constants_avx2<>+1728(SB), Y6, Y6
-	VMOVUPS   (SI)(DX*1), Y7
-	VMOVUPS   constants_avx2<>+1728(SB), Y8
-	VBLENDVPS Y6, Y7, Y8, Y6
-	VMULPS    Y6, Y1, Y6
-	VMULPS    Y5, Y3, Y5
-	VSUBPS    Y5, Y6, Y5
-	VSUBPS    Y4, Y5, Y5
-	VMOVUPS   Y5, (DI)(DX*1)
-	ADDQ      $0x00000020, DX
-	SUBQ      $0x08, CX
-	JGE       loop
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	VMOVUPS    (BX)(DX*1), Y5
+	VSUBPS     Y0, Y5, Y5
+	VMULPS     Y1, Y5, Y6
+	VSUBPS     Y2, Y6, Y6
+	VCMPPS     $0x1e, constants_avx2<>+1728(SB), Y6, Y6
+	VMOVUPS    (SI)(DX*1), Y7
+	VMOVUPS    constants_avx2<>+1728(SB), Y8
+	VBLENDVPS  Y6, Y7, Y8, Y6
+	VMULPS     Y6, Y1, Y6
+	VMULPS     Y5, Y3, Y5
+	VSUBPS     Y5, Y6, Y5
+	VSUBPS     Y4, Y5, Y5
+	VMOVUPS    Y5, (DI)(DX*1)
+	ADDQ       $0x00000020, DX
+	SUBQ       $0x08, CX
+	JGE        loop
 
 rest:
 	ADDQ       $0x08, CX
@@ -8186,6 +8747,9 @@ rest:
 	CMOVQGT    R8, CX
 	MOVQ       (AX)(CX*8), CX
 	VMOVUPS    (CX), Y5
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
 	VMASKMOVPS (BX)(DX*1), Y5, Y6
 	VSUBPS     Y0, Y6, Y0
 	VMULPS     Y1, Y0, Y6
@@ -8200,89 +8764,6 @@ rest:
 	VSUBPS     Y4, Y0, Y0
 	VMOVMSKPS  Y5, AX
 	LEAQ       (DI)(DX*1), CX
-	VMOVAPS    Y0, Y0
-	POPCNTL    AX, AX
-	TESTL      $0x00000008, AX
-	JEQ        part242Four
-	VMOVUPS    Y0, (CX)
-
-part242Four:
-	TESTL      $0x00000004, AX
-	JEQ        part242Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
-	ADDQ       $0x10, CX
-
-part242Two:
-	TESTL     $0x00000002, AX
-	JEQ       part242One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
-	ADDQ      $0x08, CX
-
-part242One:
-	TESTL  $0x00000001, AX
-	JEQ    part242None
-	VMOVSS X0, (CX)
-
-part242None:
-	ADDQ $0x00000020, DX
-
-done:
-	VZEROUPPER
-	RET
-
-// func vecPlaneReLU6_avx2(p *vector)
-// Requires: AVX, CMOV, POPCNT
-TEXT ·vecPlaneReLU6_avx2(SB), $0-8
-	MOVQ         p+0(FP), AX
-	MOVQ         (AX), CX
-	XORQ         DX, DX
-	MOVQ         8(AX), BX
-	VBROADCASTSS 88(AX), Y0
-	VBROADCASTSS 96(AX), Y1
-	VBROADCASTSS 104(AX), Y2
-	MOVQ         56(AX), SI
-	SUBQ         $0x08, CX
-	JLT          rest
-
-loop:
-	VMOVUPS (BX)(DX*1), Y3
-	VSUBPS  Y0, Y3, Y3
-	VMULPS  Y1, Y3, Y3
-	VSUBPS  Y2, Y3, Y3
-	VMOVUPS constants_avx2<>+1728(SB), Y4
-	VMAXPS  Y3, Y4, Y3
-	VMOVUPS constants_avx2<>+3136(SB), Y4
-	VMINPS  Y3, Y4, Y3
-	VMOVUPS Y3, (SI)(DX*1)
-	ADDQ    $0x00000020, DX
-	SUBQ    $0x08, CX
-	JGE     loop
-
-rest:
-	ADDQ       $0x08, CX
-	JEQ        done
-	MOVQ       80(AX), AX
-	SUBQ       $0x00, CX
-	XORQ       DI, DI
-	CMPQ       CX, $0x00
-	CMOVQLT    DI, CX
-	MOVQ       $0x00000008, DI
-	CMPQ       CX, DI
-	CMOVQGT    DI, CX
-	MOVQ       (AX)(CX*8), CX
-	VMOVUPS    (CX), Y3
-	VMASKMOVPS (BX)(DX*1), Y3, Y4
-	VSUBPS     Y0, Y4, Y0
-	VMULPS     Y1, Y0, Y0
-	VSUBPS     Y2, Y0, Y0
-	VMOVUPS    constants_avx2<>+1728(SB), Y1
-	VMAXPS     Y0, Y1, Y0
-	VMOVUPS    constants_avx2<>+3136(SB), Y1
-	VMINPS     Y0, Y1, Y0
-	VMOVMSKPS  Y3, AX
-	LEAQ       (SI)(DX*1), CX
 	VMOVAPS    Y0, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
@@ -8315,9 +8796,9 @@ done:
 	VZEROUPPER
 	RET
 
-// func vecPlanePlusReLU6_avx2(p *vector)
-// Requires: AVX, CMOV, POPCNT
-TEXT ·vecPlanePlusReLU6_avx2(SB), $0-8
+// func vecPlaneReLU6_avx2(p *vector)
+// Requires: AVX, CMOV, MMX+, POPCNT
+TEXT ·vecPlaneReLU6_avx2(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
 	XORQ         DX, DX
@@ -8325,52 +8806,51 @@ TEXT ·vecPlanePlusReLU6_avx2(SB), $0-8
 	VBROADCASTSS 88(AX), Y0
 	VBROADCASTSS 96(AX), Y1
 	VBROADCASTSS 104(AX), Y2
-	MOVQ         16(AX), SI
-	MOVQ         56(AX), DI
+	MOVQ         56(AX), SI
 	SUBQ         $0x08, CX
 	JLT          rest
 
 loop:
-	VMOVUPS (BX)(DX*1), Y3
-	VSUBPS  Y0, Y3, Y3
-	VMULPS  Y1, Y3, Y3
-	VSUBPS  Y2, Y3, Y3
-	VMOVUPS (SI)(DX*1), Y4
-	VADDPS  Y4, Y3, Y3
-	VMOVUPS constants_avx2<>+1728(SB), Y4
-	VMAXPS  Y3, Y4, Y3
-	VMOVUPS constants_avx2<>+3136(SB), Y4
-	VMINPS  Y3, Y4, Y3
-	VMOVUPS Y3, (DI)(DX*1)
-	ADDQ    $0x00000020, DX
-	SUBQ    $0x08, CX
-	JGE     loop
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	VMOVUPS    (BX)(DX*1), Y3
+	VSUBPS     Y0, Y3, Y3
+	VMULPS     Y1, Y3, Y3
+	VSUBPS     Y2, Y3, Y3
+	VMOVUPS    constants_avx2<>+1728(SB), Y4
+	VMAXPS     Y3, Y4, Y3
+	VMOVUPS    constants_avx2<>+3136(SB), Y4
+	VMINPS     Y3, Y4, Y3
+	VMOVUPS    Y3, (SI)(DX*1)
+	ADDQ       $0x00000020, DX
+	SUBQ       $0x08, CX
+	JGE        loop
 
 rest:
 	ADDQ       $0x08, CX
 	JEQ        done
 	MOVQ       80(AX), AX
 	SUBQ       $0x00, CX
-	XORQ       R8, R8
+	XORQ       DI, DI
 	CMPQ       CX, $0x00
-	CMOVQLT    R8, CX
-	MOVQ       $0x00000008, R8
-	CMPQ       CX, R8
-	CMOVQGT    R8, CX
+	CMOVQLT    DI, CX
+	MOVQ       $0x00000008, DI
+	CMPQ       CX, DI
+	CMOVQGT    DI, CX
 	MOVQ       (AX)(CX*8), CX
 	VMOVUPS    (CX), Y3
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
 	VMASKMOVPS (BX)(DX*1), Y3, Y4
 	VSUBPS     Y0, Y4, Y0
 	VMULPS     Y1, Y0, Y0
 	VSUBPS     Y2, Y0, Y0
-	VMASKMOVPS (SI)(DX*1), Y3, Y1
-	VADDPS     Y1, Y0, Y0
 	VMOVUPS    constants_avx2<>+1728(SB), Y1
 	VMAXPS     Y0, Y1, Y0
 	VMOVUPS    constants_avx2<>+3136(SB), Y1
 	VMINPS     Y0, Y1, Y0
 	VMOVMSKPS  Y3, AX
-	LEAQ       (DI)(DX*1), CX
+	LEAQ       (SI)(DX*1), CX
 	VMOVAPS    Y0, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
@@ -8403,8 +8883,102 @@ done:
 	VZEROUPPER
 	RET
 
+// func vecPlanePlusReLU6_avx2(p *vector)
+// Requires: AVX, CMOV, MMX+, POPCNT
+TEXT ·vecPlanePlusReLU6_avx2(SB), $0-8
+	MOVQ         p+0(FP), AX
+	MOVQ         (AX), CX
+	XORQ         DX, DX
+	MOVQ         8(AX), BX
+	VBROADCASTSS 88(AX), Y0
+	VBROADCASTSS 96(AX), Y1
+	VBROADCASTSS 104(AX), Y2
+	MOVQ         16(AX), SI
+	MOVQ         56(AX), DI
+	SUBQ         $0x08, CX
+	JLT          rest
+
+loop:
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	VMOVUPS    (BX)(DX*1), Y3
+	VSUBPS     Y0, Y3, Y3
+	VMULPS     Y1, Y3, Y3
+	VSUBPS     Y2, Y3, Y3
+	VMOVUPS    (SI)(DX*1), Y4
+	VADDPS     Y4, Y3, Y3
+	VMOVUPS    constants_avx2<>+1728(SB), Y4
+	VMAXPS     Y3, Y4, Y3
+	VMOVUPS    constants_avx2<>+3136(SB), Y4
+	VMINPS     Y3, Y4, Y3
+	VMOVUPS    Y3, (DI)(DX*1)
+	ADDQ       $0x00000020, DX
+	SUBQ       $0x08, CX
+	JGE        loop
+
+rest:
+	ADDQ       $0x08, CX
+	JEQ        done
+	MOVQ       80(AX), AX
+	SUBQ       $0x00, CX
+	XORQ       R8, R8
+	CMPQ       CX, $0x00
+	CMOVQLT    R8, CX
+	MOVQ       $0x00000008, R8
+	CMPQ       CX, R8
+	CMOVQGT    R8, CX
+	MOVQ       (AX)(CX*8), CX
+	VMOVUPS    (CX), Y3
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	VMASKMOVPS (BX)(DX*1), Y3, Y4
+	VSUBPS     Y0, Y4, Y0
+	VMULPS     Y1, Y0, Y0
+	VSUBPS     Y2, Y0, Y0
+	VMASKMOVPS (SI)(DX*1), Y3, Y1
+	VADDPS     Y1, Y0, Y0
+	VMOVUPS    constants_avx2<>+1728(SB), Y1
+	VMAXPS     Y0, Y1, Y0
+	VMOVUPS    constants_avx2<>+3136(SB), Y1
+	VMINPS     Y0, Y1, Y0
+	VMOVMSKPS  Y3, AX
+	LEAQ       (DI)(DX*1), CX
+	VMOVAPS    Y0, Y0
+	POPCNTL    AX, AX
+	TESTL      $0x00000008, AX
+	JEQ        part245Four
+	VMOVUPS    Y0, (CX)
+
+part245Four:
+	TESTL      $0x00000004, AX
+	JEQ        part245Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part245Two:
+	TESTL     $0x00000002, AX
+	JEQ       part245One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part245One:
+	TESTL  $0x00000001, AX
+	JEQ    part245None
+	VMOVSS X0, (CX)
+
+part245None:
+	ADDQ $0x00000020, DX
+
+done:
+	VZEROUPPER
+	RET
+
 // func vecPlaneSumsReLU6_avx2(p *vector)
-// Requires: AVX, CMOV, FMA3
+// Requires: AVX, CMOV, FMA3, MMX+
 TEXT ·vecPlaneSumsReLU6_avx2(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
@@ -8422,6 +8996,8 @@ TEXT ·vecPlaneSumsReLU6_avx2(SB), $0-8
 	JLT          rest
 
 loop:
+	PREFETCHT0  2048(SI)(DX*1)
+	PREFETCHT0  2048(BX)(DX*1)
 	VMOVUPS     (BX)(DX*1), Y7
 	VSUBPS      Y0, Y7, Y7
 	VMULPS      Y1, Y7, Y8
@@ -8465,6 +9041,8 @@ rest:
 	CMOVQGT     R9, R8
 	MOVQ        (DI)(R8*8), R8
 	VMOVUPS     (R8), Y7
+	PREFETCHT0  2048(SI)(DX*1)
+	PREFETCHT0  2048(BX)(DX*1)
 	VMASKMOVPS  (BX)(DX*1), Y7, Y8
 	VSUBPS      Y0, Y8, Y8
 	VMULPS      Y1, Y8, Y9
@@ -8518,7 +9096,7 @@ done:
 	RET
 
 // func vecPlaneBackReLU6_avx2(p *vector)
-// Requires: AVX, CMOV, POPCNT
+// Requires: AVX, CMOV, MMX+, POPCNT
 TEXT ·vecPlaneBackReLU6_avx2(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
@@ -8535,54 +9113,60 @@ TEXT ·vecPlaneBackReLU6_avx2(SB), $0-8
 	JLT          few
 
 abreast:
-	VMOVUPS   (BX)(DX*1), Y5
-	VMOVUPS   32(BX)(DX*1), Y6
-	VMOVUPS   64(BX)(DX*1), Y7
-	VSUBPS    Y0, Y5, Y5
-	VSUBPS    Y0, Y6, Y6
-	VSUBPS    Y0, Y7, Y7
-	VMULPS    Y1, Y5, Y8
-	VMULPS    Y1, Y6, Y9
-	VMULPS    Y1, Y7, Y10
-	VSUBPS    Y2, Y8, Y8
-	VSUBPS    Y2, Y9, Y9
-	VSUBPS    Y2, Y10, Y10
-	VCMPPS    $0x1e, constants_avx2<>+1728(SB), Y8, Y11
-	VCMPPS    $0x1e, constants_avx2<>+1728(SB), Y9, Y12
-	VCMPPS    $0x1e, constants_avx2<>+1728(SB), Y10, Y13
-	VCMPPS    $0x11, constants_avx2<>+3136(SB), Y8, Y8
-	VCMPPS    $0x11, constants_avx2<>+3136(SB), Y9, Y9
-	VCMPPS    $0x11, constants_avx2<>+3136(SB), Y10, Y10
-	VANDPS    Y11, Y8, Y8
-	VANDPS    Y12, Y9, Y9
-	VANDPS    Y13, Y10, Y10
-	VMOVUPS   (SI)(DX*1), Y11
-	VMOVUPS   32(SI)(DX*1), Y12
-	VMOVUPS   64(SI)(DX*1), Y13
-	VMOVUPS   constants_avx2<>+1728(SB), Y14
-	VBLENDVPS Y8, Y11, Y14, Y8
-	VMOVUPS   constants_avx2<>+1728(SB), Y11
-	VBLENDVPS Y9, Y12, Y11, Y9
-	VMOVUPS   constants_avx2<>+1728(SB), Y11
-	VBLENDVPS Y10, Y13, Y11, Y10
-	VMULPS    Y8, Y1, Y8
-	VMULPS    Y9, Y1, Y9
-	VMULPS    Y10, Y1, Y10
-	VMULPS    Y5, Y3, Y5
-	VMULPS    Y6, Y3, Y6
-	VMULPS    Y7, Y3, Y7
-	VSUBPS    Y5, Y8, Y5
-	VSUBPS    Y6, Y9, Y6
-	VSUBPS    Y7, Y10, Y7
-	VSUBPS    Y4, Y5, Y5
-	VSUBPS    Y4, Y6, Y6
-	VSUBPS    Y4, Y7, Y7
-	VMOVUPS   Y5, (DI)(DX*1)
-	VMOVUPS   Y6, 32(DI)(DX*1)
-	VMOVUPS   Y7, 64(DI)(DX*1)
-	ADDQ      $0x00000060, DX
-	SUBQ      $0x18, CX
-	JGE       abreast
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2112(SI)(DX*1)
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2112(BX)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2112(DI)(DX*1)
+	VMOVUPS    (BX)(DX*1), Y5
+	VMOVUPS    32(BX)(DX*1), Y6
+	VMOVUPS    64(BX)(DX*1), Y7
+	VSUBPS     Y0, Y5, Y5
+	VSUBPS     Y0, Y6, Y6
+	VSUBPS     Y0, Y7, Y7
+	VMULPS     Y1, Y5, Y8
+	VMULPS     Y1, Y6, Y9
+	VMULPS     Y1, Y7, Y10
+	VSUBPS     Y2, Y8, Y8
+	VSUBPS     Y2, Y9, Y9
+	VSUBPS     Y2, Y10, Y10
+	VCMPPS     $0x1e, constants_avx2<>+1728(SB), Y8, Y11
+	VCMPPS     $0x1e, constants_avx2<>+1728(SB), Y9, Y12
+	VCMPPS     $0x1e, constants_avx2<>+1728(SB), Y10, Y13
+	VCMPPS     $0x11, constants_avx2<>+3136(SB), Y8, Y8
+	VCMPPS     $0x11, constants_avx2<>+3136(SB), Y9, Y9
+	VCMPPS     $0x11, constants_avx2<>+3136(SB), Y10, Y10
+	VANDPS     Y11, Y8, Y8
+	VANDPS     Y12, Y9, Y9
+	VANDPS     Y13, Y10, Y10
+	VMOVUPS    (SI)(DX*1), Y11
+	VMOVUPS    32(SI)(DX*1), Y12
+	VMOVUPS    64(SI)(DX*1), Y13
+	VMOVUPS    constants_avx2<>+1728(SB), Y14
+	VBLENDVPS  Y8, Y11, Y14, Y8
+	VMOVUPS    constants_avx2<>+1728(SB), Y11
+	VBLENDVPS  Y9, Y12, Y11, Y9
+	VMOVUPS    constants_avx2<>+1728(SB), Y11
+	VBLENDVPS  Y10, Y13, Y11, Y10
+	VMULPS     Y8, Y1, Y8
+	VMULPS     Y9, Y1, Y9
+	VMULPS     Y10, Y1, Y10
+	VMULPS     Y5, Y3, Y5
+	VMULPS     Y6, Y3, Y6
+	VMULPS     Y7, Y3, Y7
+	VSUBPS     Y5, Y8, Y5
+	VSUBPS     Y6, Y9, Y6
+	VSUBPS     Y7, Y10, Y7
+	VSUBPS     Y4, Y5, Y5
+	VSUBPS     Y4, Y6, Y6
+	VSUBPS     Y4, Y7, Y7
+	VMOVUPS    Y5, (DI)(DX*1)
+	VMOVUPS    Y6, 32(DI)(DX*1)
+	VMOVUPS    Y7, 64(DI)(DX*1)
+	ADDQ       $0x00000060, DX
+	SUBQ       $0x18, CX
+	JGE        abreast
 
 few:
 	ADDQ $0x18, CX
@@ -8590,24 +9174,27 @@ few:
 	JLT  rest
 
 loop:
-	VMOVUPS   (BX)(DX*1), Y5
-	VSUBPS    Y0, Y5, Y5
-	VMULPS    Y1, Y5, Y6
-	VSUBPS    Y2, Y6, Y6
-	VCMPPS    $0x1e, constants_avx2<>+1728(SB), Y6, Y7
-	VCMPPS    $0x11, constants_avx2<>+3136(SB), Y6, Y6
-	VANDPS    Y7, Y6, Y6
-	VMOVUPS   (SI)(DX*1), Y7
-	VMOVUPS   constants_avx2<>+1728(SB), Y8
-	VBLENDVPS Y6, Y7, Y8, Y6
-	VMULPS    Y6, Y1, Y6
-	VMULPS    Y5, Y3, Y5
-	VSUBPS    Y5, Y6, Y5
-	VSUBPS    Y4, Y5, Y5
-	VMOVUPS   Y5, (DI)(DX*1)
-	ADDQ      $0x00000020, DX
-	SUBQ      $0x08, CX
-	JGE       loop
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	VMOVUPS    (BX)(DX*1), Y5
+	VSUBPS     Y0, Y5, Y5
+	VMULPS     Y1, Y5, Y6
+	VSUBPS     Y2, Y6, Y6
+	VCMPPS     $0x1e, constants_avx2<>+1728(SB), Y6, Y7
+	VCMPPS     $0x11, constants_avx2<>+3136(SB), Y6, Y6
+	VANDPS     Y7, Y6, Y6
+	VMOVUPS    (SI)(DX*1), Y7
+	VMOVUPS    constants_avx2<>+1728(SB), Y8
+	VBLENDVPS  Y6, Y7, Y8, Y6
+	VMULPS     Y6, Y1, Y6
+	VMULPS     Y5, Y3, Y5
+	VSUBPS     Y5, Y6, Y5
+	VSUBPS     Y4, Y5, Y5
+	VMOVUPS    Y5, (DI)(DX*1)
+	ADDQ       $0x00000020, DX
+	SUBQ       $0x08, CX
+	JGE        loop
 
 rest:
 	ADDQ       $0x08, CX
@@ -8622,6 +9209,9 @@ rest:
 	CMOVQGT    R8, CX
 	MOVQ       (AX)(CX*8), CX
 	VMOVUPS    (CX), Y5
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
 	VMASKMOVPS (BX)(DX*1), Y5, Y6
 	VSUBPS     Y0, Y6, Y0
 	VMULPS     Y1, Y0, Y6
@@ -8639,82 +9229,6 @@ rest:
 	VMOVMSKPS  Y5, AX
 	LEAQ       (DI)(DX*1), CX
 	VMOVAPS    Y0, Y0
-	POPCNTL    AX, AX
-	TESTL      $0x00000008, AX
-	JEQ        part245Four
-	VMOVUPS    Y0, (CX)
-
-part245Four:
-	TESTL      $0x00000004, AX
-	JEQ        part245Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
-	ADDQ       $0x10, CX
-
-part245Two:
-	TESTL     $0x00000002, AX
-	JEQ       part245One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
-	ADDQ      $0x08, CX
-
-part245One:
-	TESTL  $0x00000001, AX
-	JEQ    part245None
-	VMOVSS X0, (CX)
-
-part245None:
-	ADDQ $0x00000020, DX
-
-done:
-	VZEROUPPER
-	RET
-
-// func vecChannels_avx2(p *vector)
-// Requires: AVX, CMOV, POPCNT
-TEXT ·vecChannels_avx2(SB), $0-8
-	MOVQ p+0(FP), AX
-	MOVQ (AX), CX
-	XORQ DX, DX
-	MOVQ 8(AX), BX
-	MOVQ 16(AX), SI
-	MOVQ 24(AX), DI
-	MOVQ 56(AX), R8
-	SUBQ $0x08, CX
-	JLT  rest
-
-loop:
-	VMOVUPS (BX)(DX*1), Y0
-	VMOVUPS (SI)(DX*1), Y1
-	VMULPS  Y1, Y0, Y0
-	VMOVUPS (DI)(DX*1), Y1
-	VSUBPS  Y1, Y0, Y0
-	VMOVUPS Y0, (R8)(DX*1)
-	ADDQ    $0x00000020, DX
-	SUBQ    $0x08, CX
-	JGE     loop
-
-rest:
-	ADDQ       $0x08, CX
-	JEQ        done
-	MOVQ       80(AX), AX
-	SUBQ       $0x00, CX
-	XORQ       R9, R9
-	CMPQ       CX, $0x00
-	CMOVQLT    R9, CX
-	MOVQ       $0x00000008, R9
-	CMPQ       CX, R9
-	CMOVQGT    R9, CX
-	MOVQ       (AX)(CX*8), CX
-	VMOVUPS    (CX), Y0
-	VMASKMOVPS (BX)(DX*1), Y0, Y1
-	VMASKMOVPS (SI)(DX*1), Y0, Y2
-	VMULPS     Y2, Y1, Y1
-	VMASKMOVPS (DI)(DX*1), Y0, Y2
-	VSUBPS     Y2, Y1, Y1
-	VMOVMSKPS  Y0, AX
-	LEAQ       (R8)(DX*1), CX
-	VMOVAPS    Y1, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
 	JEQ        part246Four
@@ -8746,60 +9260,58 @@ done:
 	VZEROUPPER
 	RET
 
-// func vecChannelsBack_avx2(p *vector)
-// Requires: AVX, CMOV, POPCNT
-TEXT ·vecChannelsBack_avx2(SB), $0-8
+// func vecChannels_avx2(p *vector)
+// Requires: AVX, CMOV, MMX+, POPCNT
+TEXT ·vecChannels_avx2(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	XORQ DX, DX
-	MOVQ 24(AX), BX
-	MOVQ 8(AX), SI
-	MOVQ 32(AX), DI
-	MOVQ 16(AX), R8
-	MOVQ 40(AX), R9
-	MOVQ 56(AX), R10
+	MOVQ 8(AX), BX
+	MOVQ 16(AX), SI
+	MOVQ 24(AX), DI
+	MOVQ 56(AX), R8
 	SUBQ $0x08, CX
 	JLT  rest
 
 loop:
-	VMOVUPS (BX)(DX*1), Y0
-	VMOVUPS (SI)(DX*1), Y1
-	VMULPS  Y1, Y0, Y0
-	VMOVUPS (DI)(DX*1), Y1
-	VMOVUPS (R8)(DX*1), Y2
-	VMULPS  Y2, Y1, Y1
-	VSUBPS  Y1, Y0, Y0
-	VMOVUPS (R9)(DX*1), Y1
-	VSUBPS  Y1, Y0, Y0
-	VMOVUPS Y0, (R10)(DX*1)
-	ADDQ    $0x00000020, DX
-	SUBQ    $0x08, CX
-	JGE     loop
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(R8)(DX*1)
+	VMOVUPS    (BX)(DX*1), Y0
+	VMOVUPS    (SI)(DX*1), Y1
+	VMULPS     Y1, Y0, Y0
+	VMOVUPS    (DI)(DX*1), Y1
+	VSUBPS     Y1, Y0, Y0
+	VMOVUPS    Y0, (R8)(DX*1)
+	ADDQ       $0x00000020, DX
+	SUBQ       $0x08, CX
+	JGE        loop
 
 rest:
 	ADDQ       $0x08, CX
 	JEQ        done
 	MOVQ       80(AX), AX
 	SUBQ       $0x00, CX
-	XORQ       R11, R11
+	XORQ       R9, R9
 	CMPQ       CX, $0x00
-	CMOVQLT    R11, CX
-	MOVQ       $0x00000008, R11
-	CMPQ       CX, R11
-	CMOVQGT    R11, CX
+	CMOVQLT    R9, CX
+	MOVQ       $0x00000008, R9
+	CMPQ       CX, R9
+	CMOVQGT    R9, CX
 	MOVQ       (AX)(CX*8), CX
 	VMOVUPS    (CX), Y0
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(R8)(DX*1)
 	VMASKMOVPS (BX)(DX*1), Y0, Y1
 	VMASKMOVPS (SI)(DX*1), Y0, Y2
 	VMULPS     Y2, Y1, Y1
 	VMASKMOVPS (DI)(DX*1), Y0, Y2
-	VMASKMOVPS (R8)(DX*1), Y0, Y3
-	VMULPS     Y3, Y2, Y2
-	VSUBPS     Y2, Y1, Y1
-	VMASKMOVPS (R9)(DX*1), Y0, Y2
 	VSUBPS     Y2, Y1, Y1
 	VMOVMSKPS  Y0, AX
-	LEAQ       (R10)(DX*1), CX
+	LEAQ       (R8)(DX*1), CX
 	VMOVAPS    Y1, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
@@ -8832,8 +9344,106 @@ done:
 	VZEROUPPER
 	RET
 
+// func vecChannelsBack_avx2(p *vector)
+// Requires: AVX, CMOV, MMX+, POPCNT
+TEXT ·vecChannelsBack_avx2(SB), $0-8
+	MOVQ p+0(FP), AX
+	MOVQ (AX), CX
+	XORQ DX, DX
+	MOVQ 24(AX), BX
+	MOVQ 8(AX), SI
+	MOVQ 32(AX), DI
+	MOVQ 16(AX), R8
+	MOVQ 40(AX), R9
+	MOVQ 56(AX), R10
+	SUBQ $0x08, CX
+	JLT  rest
+
+loop:
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(R8)(DX*1)
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(R9)(DX*1)
+	PREFETCHT0 2048(R10)(DX*1)
+	VMOVUPS    (BX)(DX*1), Y0
+	VMOVUPS    (SI)(DX*1), Y1
+	VMULPS     Y1, Y0, Y0
+	VMOVUPS    (DI)(DX*1), Y1
+	VMOVUPS    (R8)(DX*1), Y2
+	VMULPS     Y2, Y1, Y1
+	VSUBPS     Y1, Y0, Y0
+	VMOVUPS    (R9)(DX*1), Y1
+	VSUBPS     Y1, Y0, Y0
+	VMOVUPS    Y0, (R10)(DX*1)
+	ADDQ       $0x00000020, DX
+	SUBQ       $0x08, CX
+	JGE        loop
+
+rest:
+	ADDQ       $0x08, CX
+	JEQ        done
+	MOVQ       80(AX), AX
+	SUBQ       $0x00, CX
+	XORQ       R11, R11
+	CMPQ       CX, $0x00
+	CMOVQLT    R11, CX
+	MOVQ       $0x00000008, R11
+	CMPQ       CX, R11
+	CMOVQGT    R11, CX
+	MOVQ       (AX)(CX*8), CX
+	VMOVUPS    (CX), Y0
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(R8)(DX*1)
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(R9)(DX*1)
+	PREFETCHT0 2048(R10)(DX*1)
+	VMASKMOVPS (BX)(DX*1), Y0, Y1
+	VMASKMOVPS (SI)(DX*1), Y0, Y2
+	VMULPS     Y2, Y1, Y1
+	VMASKMOVPS (DI)(DX*1), Y0, Y2
+	VMASKMOVPS (R8)(DX*1), Y0, Y3
+	VMULPS     Y3, Y2, Y2
+	VSUBPS     Y2, Y1, Y1
+	VMASKMOVPS (R9)(DX*1), Y0, Y2
+	VSUBPS     Y2, Y1, Y1
+	VMOVMSKPS  Y0, AX
+	LEAQ       (R10)(DX*1), CX
+	VMOVAPS    Y1, Y0
+	POPCNTL    AX, AX
+	TESTL      $0x00000008, AX
+	JEQ        part248Four
+	VMOVUPS    Y0, (CX)
+
+part248Four:
+	TESTL      $0x00000004, AX
+	JEQ        part248Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part248Two:
+	TESTL     $0x00000002, AX
+	JEQ       part248One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part248One:
+	TESTL  $0x00000001, AX
+	JEQ    part248None
+	VMOVSS X0, (CX)
+
+part248None:
+	ADDQ $0x00000020, DX
+
+done:
+	VZEROUPPER
+	RET
+
 // func vecCentre_avx2(p *vector)
-// Requires: AVX, CMOV, FMA3, POPCNT
+// Requires: AVX, CMOV, FMA3, MMX+, POPCNT
 TEXT ·vecCentre_avx2(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
@@ -8847,6 +9457,8 @@ TEXT ·vecCentre_avx2(SB), $0-8
 	JLT          rest
 
 loop:
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(SI)(DX*1)
 	VMOVUPS     (BX)(DX*1), Y3
 	VSUBPS      Y0, Y3, Y3
 	VMOVUPS     Y3, (SI)(DX*1)
@@ -8874,6 +9486,8 @@ rest:
 	CMOVQGT    R9, R8
 	MOVQ       (DI)(R8*8), R8
 	VMOVUPS    (R8), Y3
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
 	VMASKMOVPS (BX)(DX*1), Y3, Y4
 	VSUBPS     Y0, Y4, Y4
 	VMOVMSKPS  Y3, R8
@@ -8881,29 +9495,29 @@ rest:
 	VMOVAPS    Y4, Y5
 	POPCNTL    R8, R8
 	TESTL      $0x00000008, R8
-	JEQ        part248Four
+	JEQ        part249Four
 	VMOVUPS    Y5, (R9)
 
-part248Four:
+part249Four:
 	TESTL      $0x00000004, R8
-	JEQ        part248Two
+	JEQ        part249Two
 	VMOVUPS    X5, (R9)
 	VPERM2F128 $0x11, Y5, Y5, Y5
 	ADDQ       $0x10, R9
 
-part248Two:
+part249Two:
 	TESTL     $0x00000002, R8
-	JEQ       part248One
+	JEQ       part249One
 	VMOVLPS   X5, (R9)
 	VPERMILPS $0x0e, Y5, Y5
 	ADDQ      $0x08, R9
 
-part248One:
+part249One:
 	TESTL  $0x00000001, R8
-	JEQ    part248None
+	JEQ    part249None
 	VMOVSS X5, (R9)
 
-part248None:
+part249None:
 	VMOVUPS     Y1, Y5
 	VFMADD231PS Y4, Y4, Y5
 	VBLENDVPS   Y3, Y5, Y1, Y1
@@ -8924,29 +9538,29 @@ part248None:
 	VMOVAPS     Y0, Y4
 	POPCNTL     CX, CX
 	TESTL       $0x00000008, CX
-	JEQ         part249Four
+	JEQ         part250Four
 	VMOVUPS     Y4, (BX)
 
-part249Four:
+part250Four:
 	TESTL      $0x00000004, CX
-	JEQ        part249Two
+	JEQ        part250Two
 	VMOVUPS    X4, (BX)
 	VPERM2F128 $0x11, Y4, Y4, Y4
 	ADDQ       $0x10, BX
 
-part249Two:
+part250Two:
 	TESTL     $0x00000002, CX
-	JEQ       part249One
+	JEQ       part250One
 	VMOVLPS   X4, (BX)
 	VPERMILPS $0x0e, Y4, Y4
 	ADDQ      $0x08, BX
 
-part249One:
+part250One:
 	TESTL  $0x00000001, CX
-	JEQ    part249None
+	JEQ    part250None
 	VMOVSS X4, (BX)
 
-part249None:
+part250None:
 	VMOVUPS     Y2, Y4
 	VFMADD231PS Y0, Y0, Y4
 	VBLENDVPS   Y3, Y4, Y2, Y2
@@ -8959,7 +9573,7 @@ done:
 	RET
 
 // func vecNormalize_avx2(p *vector)
-// Requires: AVX, CMOV, POPCNT
+// Requires: AVX, CMOV, MMX+, POPCNT
 TEXT ·vecNormalize_avx2(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
@@ -8974,17 +9588,22 @@ TEXT ·vecNormalize_avx2(SB), $0-8
 	JLT          rest
 
 loop:
-	VMOVUPS (BX)(DX*1), Y1
-	VMULPS  Y0, Y1, Y1
-	VMOVUPS (SI)(DX*1), Y2
-	VMULPS  Y2, Y1, Y2
-	VMOVUPS (DI)(DX*1), Y3
-	VADDPS  Y3, Y2, Y2
-	VMOVUPS Y1, (R8)(DX*1)
-	VMOVUPS Y2, (R9)(DX*1)
-	ADDQ    $0x00000020, DX
-	SUBQ    $0x08, CX
-	JGE     loop
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(R8)(DX*1)
+	PREFETCHT0 2048(R9)(DX*1)
+	VMOVUPS    (BX)(DX*1), Y1
+	VMULPS     Y0, Y1, Y1
+	VMOVUPS    (SI)(DX*1), Y2
+	VMULPS     Y2, Y1, Y2
+	VMOVUPS    (DI)(DX*1), Y3
+	VADDPS     Y3, Y2, Y2
+	VMOVUPS    Y1, (R8)(DX*1)
+	VMOVUPS    Y2, (R9)(DX*1)
+	ADDQ       $0x00000020, DX
+	SUBQ       $0x08, CX
+	JGE        loop
 
 rest:
 	ADDQ       $0x08, CX
@@ -8999,6 +9618,11 @@ rest:
 	CMOVQGT    R10, CX
 	MOVQ       (AX)(CX*8), CX
 	VMOVUPS    (CX), Y1
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(R8)(DX*1)
+	PREFETCHT0 2048(R9)(DX*1)
 	VMASKMOVPS (BX)(DX*1), Y1, Y2
 	VMULPS     Y0, Y2, Y0
 	VMASKMOVPS (SI)(DX*1), Y1, Y2
@@ -9010,36 +9634,8 @@ rest:
 	VMOVAPS    Y0, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part250Four
+	JEQ        part251Four
 	VMOVUPS    Y0, (CX)
-
-part250Four:
-	TESTL      $0x00000004, AX
-	JEQ        part250Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
-	ADDQ       $0x10, CX
-
-part250Two:
-	TESTL     $0x00000002, AX
-	JEQ       part250One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
-	ADDQ      $0x08, CX
-
-part250One:
-	TESTL  $0x00000001, AX
-	JEQ    part250None
-	VMOVSS X0, (CX)
-
-part250None:
-	VMOVMSKPS Y1, AX
-	LEAQ      (R9)(DX*1), CX
-	VMOVAPS   Y2, Y0
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part251Four
-	VMOVUPS   Y0, (CX)
 
 part251Four:
 	TESTL      $0x00000004, AX
@@ -9061,6 +9657,34 @@ part251One:
 	VMOVSS X0, (CX)
 
 part251None:
+	VMOVMSKPS Y1, AX
+	LEAQ      (R9)(DX*1), CX
+	VMOVAPS   Y2, Y0
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part252Four
+	VMOVUPS   Y0, (CX)
+
+part252Four:
+	TESTL      $0x00000004, AX
+	JEQ        part252Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part252Two:
+	TESTL     $0x00000002, AX
+	JEQ       part252One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part252One:
+	TESTL  $0x00000001, AX
+	JEQ    part252None
+	VMOVSS X0, (CX)
+
+part252None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -9068,7 +9692,7 @@ done:
 	RET
 
 // func vecNormSums_avx2(p *vector)
-// Requires: AVX, CMOV, FMA3
+// Requires: AVX, CMOV, FMA3, MMX+
 TEXT ·vecNormSums_avx2(SB), $0-8
 	MOVQ    p+0(FP), AX
 	MOVQ    (AX), CX
@@ -9084,6 +9708,9 @@ TEXT ·vecNormSums_avx2(SB), $0-8
 	JLT     rest
 
 loop:
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(SI)(DX*1)
+	PREFETCHT0  2048(DI)(DX*1)
 	VMOVUPS     (BX)(DX*1), Y4
 	VMOVUPS     (SI)(DX*1), Y5
 	VMULPS      Y5, Y4, Y4
@@ -9115,6 +9742,9 @@ rest:
 	CMOVQGT     R10, R9
 	MOVQ        (R8)(R9*8), R9
 	VMOVUPS     (R9), Y4
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(SI)(DX*1)
+	PREFETCHT0  2048(DI)(DX*1)
 	VMASKMOVPS  (BX)(DX*1), Y4, Y5
 	VMASKMOVPS  (SI)(DX*1), Y4, Y6
 	VMULPS      Y6, Y5, Y5
@@ -9156,7 +9786,7 @@ done:
 	RET
 
 // func vecNormBack_avx2(p *vector)
-// Requires: AVX, CMOV, POPCNT
+// Requires: AVX, CMOV, MMX+, POPCNT
 TEXT ·vecNormBack_avx2(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
@@ -9172,18 +9802,22 @@ TEXT ·vecNormBack_avx2(SB), $0-8
 	JLT          rest
 
 loop:
-	VMOVUPS (BX)(DX*1), Y3
-	VMOVUPS (SI)(DX*1), Y4
-	VMULPS  Y4, Y3, Y3
-	VSUBPS  Y0, Y3, Y3
-	VMOVUPS (DI)(DX*1), Y4
-	VMULPS  Y1, Y4, Y4
-	VSUBPS  Y4, Y3, Y3
-	VMULPS  Y2, Y3, Y3
-	VMOVUPS Y3, (R8)(DX*1)
-	ADDQ    $0x00000020, DX
-	SUBQ    $0x08, CX
-	JGE     loop
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(R8)(DX*1)
+	VMOVUPS    (BX)(DX*1), Y3
+	VMOVUPS    (SI)(DX*1), Y4
+	VMULPS     Y4, Y3, Y3
+	VSUBPS     Y0, Y3, Y3
+	VMOVUPS    (DI)(DX*1), Y4
+	VMULPS     Y1, Y4, Y4
+	VSUBPS     Y4, Y3, Y3
+	VMULPS     Y2, Y3, Y3
+	VMOVUPS    Y3, (R8)(DX*1)
+	ADDQ       $0x00000020, DX
+	SUBQ       $0x08, CX
+	JGE        loop
 
 rest:
 	ADDQ       $0x08, CX
@@ -9198,6 +9832,10 @@ rest:
 	CMOVQGT    R9, CX
 	MOVQ       (AX)(CX*8), CX
 	VMOVUPS    (CX), Y3
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(R8)(DX*1)
 	VMASKMOVPS (BX)(DX*1), Y3, Y4
 	VMASKMOVPS (SI)(DX*1), Y3, Y5
 	VMULPS     Y5, Y4, Y4
@@ -9208,95 +9846,6 @@ rest:
 	VMULPS     Y2, Y0, Y0
 	VMOVMSKPS  Y3, AX
 	LEAQ       (R8)(DX*1), CX
-	VMOVAPS    Y0, Y0
-	POPCNTL    AX, AX
-	TESTL      $0x00000008, AX
-	JEQ        part252Four
-	VMOVUPS    Y0, (CX)
-
-part252Four:
-	TESTL      $0x00000004, AX
-	JEQ        part252Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
-	ADDQ       $0x10, CX
-
-part252Two:
-	TESTL     $0x00000002, AX
-	JEQ       part252One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
-	ADDQ      $0x08, CX
-
-part252One:
-	TESTL  $0x00000001, AX
-	JEQ    part252None
-	VMOVSS X0, (CX)
-
-part252None:
-	ADDQ $0x00000020, DX
-
-done:
-	VZEROUPPER
-	RET
-
-// func vecNormBackAdd_avx2(p *vector)
-// Requires: AVX, CMOV, POPCNT
-TEXT ·vecNormBackAdd_avx2(SB), $0-8
-	MOVQ         p+0(FP), AX
-	MOVQ         (AX), CX
-	XORQ         DX, DX
-	MOVQ         56(AX), BX
-	MOVQ         8(AX), SI
-	MOVQ         16(AX), DI
-	VBROADCASTSS 88(AX), Y0
-	MOVQ         24(AX), R8
-	VBROADCASTSS 96(AX), Y1
-	VBROADCASTSS 104(AX), Y2
-	SUBQ         $0x08, CX
-	JLT          rest
-
-loop:
-	VMOVUPS (BX)(DX*1), Y3
-	VMOVUPS (SI)(DX*1), Y4
-	VMOVUPS (DI)(DX*1), Y5
-	VMULPS  Y5, Y4, Y4
-	VSUBPS  Y0, Y4, Y4
-	VMOVUPS (R8)(DX*1), Y5
-	VMULPS  Y1, Y5, Y5
-	VSUBPS  Y5, Y4, Y4
-	VMULPS  Y2, Y4, Y4
-	VADDPS  Y4, Y3, Y3
-	VMOVUPS Y3, (BX)(DX*1)
-	ADDQ    $0x00000020, DX
-	SUBQ    $0x08, CX
-	JGE     loop
-
-rest:
-	ADDQ       $0x08, CX
-	JEQ        done
-	MOVQ       80(AX), AX
-	SUBQ       $0x00, CX
-	XORQ       R9, R9
-	CMPQ       CX, $0x00
-	CMOVQLT    R9, CX
-	MOVQ       $0x00000008, R9
-	CMPQ       CX, R9
-	CMOVQGT    R9, CX
-	MOVQ       (AX)(CX*8), CX
-	VMOVUPS    (CX), Y3
-	VMASKMOVPS (BX)(DX*1), Y3, Y4
-	VMASKMOVPS (SI)(DX*1), Y3, Y5
-	VMASKMOVPS (DI)(DX*1), Y3, Y6
-	VMULPS     Y6, Y5, Y5
-	VSUBPS     Y0, Y5, Y0
-	VMASKMOVPS (R8)(DX*1), Y3, Y5
-	VMULPS     Y1, Y5, Y1
-	VSUBPS     Y1, Y0, Y0
-	VMULPS     Y2, Y0, Y0
-	VADDPS     Y0, Y4, Y0
-	VMOVMSKPS  Y3, AX
-	LEAQ       (BX)(DX*1), CX
 	VMOVAPS    Y0, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
@@ -9329,30 +9878,41 @@ done:
 	VZEROUPPER
 	RET
 
-// func vecRootNorm_avx2(p *vector)
-// Requires: AVX, CMOV, POPCNT
-TEXT ·vecRootNorm_avx2(SB), $0-8
+// func vecNormBackAdd_avx2(p *vector)
+// Requires: AVX, CMOV, MMX+, POPCNT
+TEXT ·vecNormBackAdd_avx2(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
 	XORQ         DX, DX
-	MOVQ         8(AX), BX
+	MOVQ         56(AX), BX
+	MOVQ         8(AX), SI
+	MOVQ         16(AX), DI
 	VBROADCASTSS 88(AX), Y0
-	MOVQ         16(AX), SI
-	MOVQ         56(AX), DI
-	MOVQ         64(AX), R8
+	MOVQ         24(AX), R8
+	VBROADCASTSS 96(AX), Y1
+	VBROADCASTSS 104(AX), Y2
 	SUBQ         $0x08, CX
 	JLT          rest
 
 loop:
-	VMOVUPS (BX)(DX*1), Y1
-	VMULPS  Y0, Y1, Y1
-	VMOVUPS (SI)(DX*1), Y2
-	VMULPS  Y2, Y1, Y2
-	VMOVUPS Y1, (DI)(DX*1)
-	VMOVUPS Y2, (R8)(DX*1)
-	ADDQ    $0x00000020, DX
-	SUBQ    $0x08, CX
-	JGE     loop
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(R8)(DX*1)
+	PREFETCHT0 2048(BX)(DX*1)
+	VMOVUPS    (BX)(DX*1), Y3
+	VMOVUPS    (SI)(DX*1), Y4
+	VMOVUPS    (DI)(DX*1), Y5
+	VMULPS     Y5, Y4, Y4
+	VSUBPS     Y0, Y4, Y4
+	VMOVUPS    (R8)(DX*1), Y5
+	VMULPS     Y1, Y5, Y5
+	VSUBPS     Y5, Y4, Y4
+	VMULPS     Y2, Y4, Y4
+	VADDPS     Y4, Y3, Y3
+	VMOVUPS    Y3, (BX)(DX*1)
+	ADDQ       $0x00000020, DX
+	SUBQ       $0x08, CX
+	JGE        loop
 
 rest:
 	ADDQ       $0x08, CX
@@ -9366,13 +9926,23 @@ rest:
 	CMPQ       CX, R9
 	CMOVQGT    R9, CX
 	MOVQ       (AX)(CX*8), CX
-	VMOVUPS    (CX), Y1
-	VMASKMOVPS (BX)(DX*1), Y1, Y2
-	VMULPS     Y0, Y2, Y0
-	VMASKMOVPS (SI)(DX*1), Y1, Y2
-	VMULPS     Y2, Y0, Y2
-	VMOVMSKPS  Y1, AX
-	LEAQ       (DI)(DX*1), CX
+	VMOVUPS    (CX), Y3
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(R8)(DX*1)
+	PREFETCHT0 2048(BX)(DX*1)
+	VMASKMOVPS (BX)(DX*1), Y3, Y4
+	VMASKMOVPS (SI)(DX*1), Y3, Y5
+	VMASKMOVPS (DI)(DX*1), Y3, Y6
+	VMULPS     Y6, Y5, Y5
+	VSUBPS     Y0, Y5, Y0
+	VMASKMOVPS (R8)(DX*1), Y3, Y5
+	VMULPS     Y1, Y5, Y1
+	VSUBPS     Y1, Y0, Y0
+	VMULPS     Y2, Y0, Y0
+	VADDPS     Y0, Y4, Y0
+	VMOVMSKPS  Y3, AX
+	LEAQ       (BX)(DX*1), CX
 	VMOVAPS    Y0, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
@@ -9399,13 +9969,69 @@ part254One:
 	VMOVSS X0, (CX)
 
 part254None:
-	VMOVMSKPS Y1, AX
-	LEAQ      (R8)(DX*1), CX
-	VMOVAPS   Y2, Y0
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part255Four
-	VMOVUPS   Y0, (CX)
+	ADDQ $0x00000020, DX
+
+done:
+	VZEROUPPER
+	RET
+
+// func vecRootNorm_avx2(p *vector)
+// Requires: AVX, CMOV, MMX+, POPCNT
+TEXT ·vecRootNorm_avx2(SB), $0-8
+	MOVQ         p+0(FP), AX
+	MOVQ         (AX), CX
+	XORQ         DX, DX
+	MOVQ         8(AX), BX
+	VBROADCASTSS 88(AX), Y0
+	MOVQ         16(AX), SI
+	MOVQ         56(AX), DI
+	MOVQ         64(AX), R8
+	SUBQ         $0x08, CX
+	JLT          rest
+
+loop:
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(R8)(DX*1)
+	VMOVUPS    (BX)(DX*1), Y1
+	VMULPS     Y0, Y1, Y1
+	VMOVUPS    (SI)(DX*1), Y2
+	VMULPS     Y2, Y1, Y2
+	VMOVUPS    Y1, (DI)(DX*1)
+	VMOVUPS    Y2, (R8)(DX*1)
+	ADDQ       $0x00000020, DX
+	SUBQ       $0x08, CX
+	JGE        loop
+
+rest:
+	ADDQ       $0x08, CX
+	JEQ        done
+	MOVQ       80(AX), AX
+	SUBQ       $0x00, CX
+	XORQ       R9, R9
+	CMPQ       CX, $0x00
+	CMOVQLT    R9, CX
+	MOVQ       $0x00000008, R9
+	CMPQ       CX, R9
+	CMOVQGT    R9, CX
+	MOVQ       (AX)(CX*8), CX
+	VMOVUPS    (CX), Y1
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(R8)(DX*1)
+	VMASKMOVPS (BX)(DX*1), Y1, Y2
+	VMULPS     Y0, Y2, Y0
+	VMASKMOVPS (SI)(DX*1), Y1, Y2
+	VMULPS     Y2, Y0, Y2
+	VMOVMSKPS  Y1, AX
+	LEAQ       (DI)(DX*1), CX
+	VMOVAPS    Y0, Y0
+	POPCNTL    AX, AX
+	TESTL      $0x00000008, AX
+	JEQ        part255Four
+	VMOVUPS    Y0, (CX)
 
 part255Four:
 	TESTL      $0x00000004, AX
@@ -9427,65 +10053,13 @@ part255One:
 	VMOVSS X0, (CX)
 
 part255None:
-	ADDQ $0x00000020, DX
-
-done:
-	VZEROUPPER
-	RET
-
-// func vecRootNormBack_avx2(p *vector)
-// Requires: AVX, CMOV, FMA3, POPCNT
-TEXT ·vecRootNormBack_avx2(SB), $0-8
-	MOVQ         p+0(FP), AX
-	MOVQ         (AX), CX
-	XORQ         DX, DX
-	VBROADCASTSS 88(AX), Y0
-	MOVQ         24(AX), BX
-	MOVQ         8(AX), SI
-	MOVQ         16(AX), DI
-	VBROADCASTSS 96(AX), Y1
-	MOVQ         56(AX), R8
-	SUBQ         $0x08, CX
-	JLT          rest
-
-loop:
-	VMOVUPS     (BX)(DX*1), Y2
-	VMOVUPS     (SI)(DX*1), Y3
-	VMOVUPS     (DI)(DX*1), Y4
-	VMULPS      Y4, Y3, Y3
-	VFMADD231PS Y2, Y0, Y3
-	VMULPS      Y1, Y3, Y2
-	VMOVUPS     Y2, (R8)(DX*1)
-	ADDQ        $0x00000020, DX
-	SUBQ        $0x08, CX
-	JGE         loop
-
-rest:
-	ADDQ        $0x08, CX
-	JEQ         done
-	MOVQ        80(AX), AX
-	SUBQ        $0x00, CX
-	XORQ        R9, R9
-	CMPQ        CX, $0x00
-	CMOVQLT     R9, CX
-	MOVQ        $0x00000008, R9
-	CMPQ        CX, R9
-	CMOVQGT     R9, CX
-	MOVQ        (AX)(CX*8), CX
-	VMOVUPS     (CX), Y2
-	VMASKMOVPS  (BX)(DX*1), Y2, Y3
-	VMASKMOVPS  (SI)(DX*1), Y2, Y4
-	VMASKMOVPS  (DI)(DX*1), Y2, Y5
-	VMULPS      Y5, Y4, Y4
-	VFMADD231PS Y3, Y0, Y4
-	VMULPS      Y1, Y4, Y0
-	VMOVMSKPS   Y2, AX
-	LEAQ        (R8)(DX*1), CX
-	VMOVAPS     Y0, Y0
-	POPCNTL     AX, AX
-	TESTL       $0x00000008, AX
-	JEQ         part256Four
-	VMOVUPS     Y0, (CX)
+	VMOVMSKPS Y1, AX
+	LEAQ      (R8)(DX*1), CX
+	VMOVAPS   Y2, Y0
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part256Four
+	VMOVUPS   Y0, (CX)
 
 part256Four:
 	TESTL      $0x00000004, AX
@@ -9513,31 +10087,33 @@ done:
 	VZEROUPPER
 	RET
 
-// func vecRootNormBackAdd_avx2(p *vector)
-// Requires: AVX, CMOV, FMA3, POPCNT
-TEXT ·vecRootNormBackAdd_avx2(SB), $0-8
+// func vecRootNormBack_avx2(p *vector)
+// Requires: AVX, CMOV, FMA3, MMX+, POPCNT
+TEXT ·vecRootNormBack_avx2(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
 	XORQ         DX, DX
-	MOVQ         56(AX), BX
 	VBROADCASTSS 88(AX), Y0
-	MOVQ         24(AX), SI
-	MOVQ         8(AX), DI
-	MOVQ         16(AX), R8
+	MOVQ         24(AX), BX
+	MOVQ         8(AX), SI
+	MOVQ         16(AX), DI
 	VBROADCASTSS 96(AX), Y1
+	MOVQ         56(AX), R8
 	SUBQ         $0x08, CX
 	JLT          rest
 
 loop:
+	PREFETCHT0  2048(SI)(DX*1)
+	PREFETCHT0  2048(DI)(DX*1)
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(R8)(DX*1)
 	VMOVUPS     (BX)(DX*1), Y2
 	VMOVUPS     (SI)(DX*1), Y3
 	VMOVUPS     (DI)(DX*1), Y4
-	VMOVUPS     (R8)(DX*1), Y5
-	VMULPS      Y5, Y4, Y4
-	VFMADD231PS Y3, Y0, Y4
-	VMULPS      Y1, Y4, Y3
-	VADDPS      Y3, Y2, Y2
-	VMOVUPS     Y2, (BX)(DX*1)
+	VMULPS      Y4, Y3, Y3
+	VFMADD231PS Y2, Y0, Y3
+	VMULPS      Y1, Y3, Y2
+	VMOVUPS     Y2, (R8)(DX*1)
 	ADDQ        $0x00000020, DX
 	SUBQ        $0x08, CX
 	JGE         loop
@@ -9555,16 +10131,18 @@ rest:
 	CMOVQGT     R9, CX
 	MOVQ        (AX)(CX*8), CX
 	VMOVUPS     (CX), Y2
+	PREFETCHT0  2048(SI)(DX*1)
+	PREFETCHT0  2048(DI)(DX*1)
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(R8)(DX*1)
 	VMASKMOVPS  (BX)(DX*1), Y2, Y3
 	VMASKMOVPS  (SI)(DX*1), Y2, Y4
 	VMASKMOVPS  (DI)(DX*1), Y2, Y5
-	VMASKMOVPS  (R8)(DX*1), Y2, Y6
-	VMULPS      Y6, Y5, Y5
-	VFMADD231PS Y4, Y0, Y5
-	VMULPS      Y1, Y5, Y0
-	VADDPS      Y0, Y3, Y0
+	VMULPS      Y5, Y4, Y4
+	VFMADD231PS Y3, Y0, Y4
+	VMULPS      Y1, Y4, Y0
 	VMOVMSKPS   Y2, AX
-	LEAQ        (BX)(DX*1), CX
+	LEAQ        (R8)(DX*1), CX
 	VMOVAPS     Y0, Y0
 	POPCNTL     AX, AX
 	TESTL       $0x00000008, AX
@@ -9597,58 +10175,71 @@ done:
 	VZEROUPPER
 	RET
 
-// func vecSGD_avx2(p *vector)
-// Requires: AVX, CMOV, POPCNT
-TEXT ·vecSGD_avx2(SB), $0-8
+// func vecRootNormBackAdd_avx2(p *vector)
+// Requires: AVX, CMOV, FMA3, MMX+, POPCNT
+TEXT ·vecRootNormBackAdd_avx2(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
 	XORQ         DX, DX
-	MOVQ         8(AX), BX
+	MOVQ         56(AX), BX
 	VBROADCASTSS 88(AX), Y0
-	MOVQ         16(AX), SI
+	MOVQ         24(AX), SI
+	MOVQ         8(AX), DI
+	MOVQ         16(AX), R8
 	VBROADCASTSS 96(AX), Y1
-	MOVQ         56(AX), DI
 	SUBQ         $0x08, CX
 	JLT          rest
 
 loop:
-	VMOVUPS (BX)(DX*1), Y2
-	VMOVUPS (SI)(DX*1), Y3
-	VMULPS  Y2, Y1, Y4
-	VADDPS  Y4, Y3, Y3
-	VMULPS  Y3, Y0, Y3
-	VSUBPS  Y3, Y2, Y2
-	VMOVUPS Y2, (DI)(DX*1)
-	ADDQ    $0x00000020, DX
-	SUBQ    $0x08, CX
-	JGE     loop
+	PREFETCHT0  2048(DI)(DX*1)
+	PREFETCHT0  2048(R8)(DX*1)
+	PREFETCHT0  2048(SI)(DX*1)
+	PREFETCHT0  2048(BX)(DX*1)
+	VMOVUPS     (BX)(DX*1), Y2
+	VMOVUPS     (SI)(DX*1), Y3
+	VMOVUPS     (DI)(DX*1), Y4
+	VMOVUPS     (R8)(DX*1), Y5
+	VMULPS      Y5, Y4, Y4
+	VFMADD231PS Y3, Y0, Y4
+	VMULPS      Y1, Y4, Y3
+	VADDPS      Y3, Y2, Y2
+	VMOVUPS     Y2, (BX)(DX*1)
+	ADDQ        $0x00000020, DX
+	SUBQ        $0x08, CX
+	JGE         loop
 
 rest:
-	ADDQ       $0x08, CX
-	JEQ        done
-	MOVQ       80(AX), AX
-	SUBQ       $0x00, CX
-	XORQ       R8, R8
-	CMPQ       CX, $0x00
-	CMOVQLT    R8, CX
-	MOVQ       $0x00000008, R8
-	CMPQ       CX, R8
-	CMOVQGT    R8, CX
-	MOVQ       (AX)(CX*8), CX
-	VMOVUPS    (CX), Y2
-	VMASKMOVPS (BX)(DX*1), Y2, Y3
-	VMASKMOVPS (SI)(DX*1), Y2, Y4
-	VMULPS     Y3, Y1, Y1
-	VADDPS     Y1, Y4, Y1
-	VMULPS     Y1, Y0, Y0
-	VSUBPS     Y0, Y3, Y0
-	VMOVMSKPS  Y2, AX
-	LEAQ       (DI)(DX*1), CX
-	VMOVAPS    Y0, Y0
-	POPCNTL    AX, AX
-	TESTL      $0x00000008, AX
-	JEQ        part258Four
-	VMOVUPS    Y0, (CX)
+	ADDQ        $0x08, CX
+	JEQ         done
+	MOVQ        80(AX), AX
+	SUBQ        $0x00, CX
+	XORQ        R9, R9
+	CMPQ        CX, $0x00
+	CMOVQLT     R9, CX
+	MOVQ        $0x00000008, R9
+	CMPQ        CX, R9
+	CMOVQGT     R9, CX
+	MOVQ        (AX)(CX*8), CX
+	VMOVUPS     (CX), Y2
+	PREFETCHT0  2048(DI)(DX*1)
+	PREFETCHT0  2048(R8)(DX*1)
+	PREFETCHT0  2048(SI)(DX*1)
+	PREFETCHT0  2048(BX)(DX*1)
+	VMASKMOVPS  (BX)(DX*1), Y2, Y3
+	VMASKMOVPS  (SI)(DX*1), Y2, Y4
+	VMASKMOVPS  (DI)(DX*1), Y2, Y5
+	VMASKMOVPS  (R8)(DX*1), Y2, Y6
+	VMULPS      Y6, Y5, Y5
+	VFMADD231PS Y4, Y0, Y5
+	VMULPS      Y1, Y5, Y0
+	VADDPS      Y0, Y3, Y0
+	VMOVMSKPS   Y2, AX
+	LEAQ        (BX)(DX*1), CX
+	VMOVAPS     Y0, Y0
+	POPCNTL     AX, AX
+	TESTL       $0x00000008, AX
+	JEQ         part258Four
+	VMOVUPS     Y0, (CX)
 
 part258Four:
 	TESTL      $0x00000004, AX
@@ -9676,8 +10267,93 @@ done:
 	VZEROUPPER
 	RET
 
+// func vecSGD_avx2(p *vector)
+// Requires: AVX, CMOV, MMX+, POPCNT
+TEXT ·vecSGD_avx2(SB), $0-8
+	MOVQ         p+0(FP), AX
+	MOVQ         (AX), CX
+	XORQ         DX, DX
+	MOVQ         8(AX), BX
+	VBROADCASTSS 88(AX), Y0
+	MOVQ         16(AX), SI
+	VBROADCASTSS 96(AX), Y1
+	MOVQ         56(AX), DI
+	SUBQ         $0x08, CX
+	JLT          rest
+
+loop:
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	VMOVUPS    (BX)(DX*1), Y2
+	VMOVUPS    (SI)(DX*1), Y3
+	VMULPS     Y2, Y1, Y4
+	VADDPS     Y4, Y3, Y3
+	VMULPS     Y3, Y0, Y3
+	VSUBPS     Y3, Y2, Y2
+	VMOVUPS    Y2, (DI)(DX*1)
+	ADDQ       $0x00000020, DX
+	SUBQ       $0x08, CX
+	JGE        loop
+
+rest:
+	ADDQ       $0x08, CX
+	JEQ        done
+	MOVQ       80(AX), AX
+	SUBQ       $0x00, CX
+	XORQ       R8, R8
+	CMPQ       CX, $0x00
+	CMOVQLT    R8, CX
+	MOVQ       $0x00000008, R8
+	CMPQ       CX, R8
+	CMOVQGT    R8, CX
+	MOVQ       (AX)(CX*8), CX
+	VMOVUPS    (CX), Y2
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	VMASKMOVPS (BX)(DX*1), Y2, Y3
+	VMASKMOVPS (SI)(DX*1), Y2, Y4
+	VMULPS     Y3, Y1, Y1
+	VADDPS     Y1, Y4, Y1
+	VMULPS     Y1, Y0, Y0
+	VSUBPS     Y0, Y3, Y0
+	VMOVMSKPS  Y2, AX
+	LEAQ       (DI)(DX*1), CX
+	VMOVAPS    Y0, Y0
+	POPCNTL    AX, AX
+	TESTL      $0x00000008, AX
+	JEQ        part259Four
+	VMOVUPS    Y0, (CX)
+
+part259Four:
+	TESTL      $0x00000004, AX
+	JEQ        part259Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part259Two:
+	TESTL     $0x00000002, AX
+	JEQ       part259One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part259One:
+	TESTL  $0x00000001, AX
+	JEQ    part259None
+	VMOVSS X0, (CX)
+
+part259None:
+	ADDQ $0x00000020, DX
+
+done:
+	VZEROUPPER
+	RET
+
 // func vecMomentum_avx2(p *vector)
-// Requires: AVX, CMOV, POPCNT
+// Requires: AVX, CMOV, MMX+, POPCNT
 TEXT ·vecMomentum_avx2(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
@@ -9694,20 +10370,25 @@ TEXT ·vecMomentum_avx2(SB), $0-8
 	JLT          rest
 
 loop:
-	VMOVUPS (BX)(DX*1), Y3
-	VMOVUPS (SI)(DX*1), Y4
-	VMULPS  Y3, Y1, Y5
-	VADDPS  Y5, Y4, Y4
-	VMOVUPS (DI)(DX*1), Y5
-	VMULPS  Y5, Y2, Y5
-	VADDPS  Y4, Y5, Y4
-	VMULPS  Y4, Y0, Y5
-	VSUBPS  Y5, Y3, Y3
-	VMOVUPS Y4, (R8)(DX*1)
-	VMOVUPS Y3, (R9)(DX*1)
-	ADDQ    $0x00000020, DX
-	SUBQ    $0x08, CX
-	JGE     loop
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(R9)(DX*1)
+	PREFETCHT0 2048(R8)(DX*1)
+	VMOVUPS    (BX)(DX*1), Y3
+	VMOVUPS    (SI)(DX*1), Y4
+	VMULPS     Y3, Y1, Y5
+	VADDPS     Y5, Y4, Y4
+	VMOVUPS    (DI)(DX*1), Y5
+	VMULPS     Y5, Y2, Y5
+	VADDPS     Y4, Y5, Y4
+	VMULPS     Y4, Y0, Y5
+	VSUBPS     Y5, Y3, Y3
+	VMOVUPS    Y4, (R8)(DX*1)
+	VMOVUPS    Y3, (R9)(DX*1)
+	ADDQ       $0x00000020, DX
+	SUBQ       $0x08, CX
+	JGE        loop
 
 rest:
 	ADDQ       $0x08, CX
@@ -9722,6 +10403,11 @@ rest:
 	CMOVQGT    R10, CX
 	MOVQ       (AX)(CX*8), CX
 	VMOVUPS    (CX), Y3
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(R9)(DX*1)
+	PREFETCHT0 2048(R8)(DX*1)
 	VMASKMOVPS (BX)(DX*1), Y3, Y4
 	VMASKMOVPS (SI)(DX*1), Y3, Y5
 	VMULPS     Y4, Y1, Y1
@@ -9736,57 +10422,57 @@ rest:
 	VMOVAPS    Y1, Y1
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part259Four
+	JEQ        part260Four
 	VMOVUPS    Y1, (CX)
-
-part259Four:
-	TESTL      $0x00000004, AX
-	JEQ        part259Two
-	VMOVUPS    X1, (CX)
-	VPERM2F128 $0x11, Y1, Y1, Y1
-	ADDQ       $0x10, CX
-
-part259Two:
-	TESTL     $0x00000002, AX
-	JEQ       part259One
-	VMOVLPS   X1, (CX)
-	VPERMILPS $0x0e, Y1, Y1
-	ADDQ      $0x08, CX
-
-part259One:
-	TESTL  $0x00000001, AX
-	JEQ    part259None
-	VMOVSS X1, (CX)
-
-part259None:
-	VMOVMSKPS Y3, AX
-	LEAQ      (R9)(DX*1), CX
-	VMOVAPS   Y0, Y0
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part260Four
-	VMOVUPS   Y0, (CX)
 
 part260Four:
 	TESTL      $0x00000004, AX
 	JEQ        part260Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
+	VMOVUPS    X1, (CX)
+	VPERM2F128 $0x11, Y1, Y1, Y1
 	ADDQ       $0x10, CX
 
 part260Two:
 	TESTL     $0x00000002, AX
 	JEQ       part260One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
+	VMOVLPS   X1, (CX)
+	VPERMILPS $0x0e, Y1, Y1
 	ADDQ      $0x08, CX
 
 part260One:
 	TESTL  $0x00000001, AX
 	JEQ    part260None
-	VMOVSS X0, (CX)
+	VMOVSS X1, (CX)
 
 part260None:
+	VMOVMSKPS Y3, AX
+	LEAQ      (R9)(DX*1), CX
+	VMOVAPS   Y0, Y0
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part261Four
+	VMOVUPS   Y0, (CX)
+
+part261Four:
+	TESTL      $0x00000004, AX
+	JEQ        part261Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part261Two:
+	TESTL     $0x00000002, AX
+	JEQ       part261One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part261One:
+	TESTL  $0x00000001, AX
+	JEQ    part261None
+	VMOVSS X0, (CX)
+
+part261None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -9794,7 +10480,7 @@ done:
 	RET
 
 // func vecNesterov_avx2(p *vector)
-// Requires: AVX, CMOV, POPCNT
+// Requires: AVX, CMOV, MMX+, POPCNT
 TEXT ·vecNesterov_avx2(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
@@ -9811,22 +10497,27 @@ TEXT ·vecNesterov_avx2(SB), $0-8
 	JLT          rest
 
 loop:
-	VMOVUPS (BX)(DX*1), Y3
-	VMOVUPS (SI)(DX*1), Y4
-	VMULPS  Y3, Y1, Y5
-	VADDPS  Y5, Y4, Y4
-	VMOVUPS (DI)(DX*1), Y5
-	VMULPS  Y5, Y2, Y5
-	VADDPS  Y4, Y5, Y5
-	VMULPS  Y5, Y2, Y6
-	VADDPS  Y6, Y4, Y4
-	VMULPS  Y4, Y0, Y4
-	VSUBPS  Y4, Y3, Y3
-	VMOVUPS Y5, (R8)(DX*1)
-	VMOVUPS Y3, (R9)(DX*1)
-	ADDQ    $0x00000020, DX
-	SUBQ    $0x08, CX
-	JGE     loop
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(R9)(DX*1)
+	PREFETCHT0 2048(R8)(DX*1)
+	VMOVUPS    (BX)(DX*1), Y3
+	VMOVUPS    (SI)(DX*1), Y4
+	VMULPS     Y3, Y1, Y5
+	VADDPS     Y5, Y4, Y4
+	VMOVUPS    (DI)(DX*1), Y5
+	VMULPS     Y5, Y2, Y5
+	VADDPS     Y4, Y5, Y5
+	VMULPS     Y5, Y2, Y6
+	VADDPS     Y6, Y4, Y4
+	VMULPS     Y4, Y0, Y4
+	VSUBPS     Y4, Y3, Y3
+	VMOVUPS    Y5, (R8)(DX*1)
+	VMOVUPS    Y3, (R9)(DX*1)
+	ADDQ       $0x00000020, DX
+	SUBQ       $0x08, CX
+	JGE        loop
 
 rest:
 	ADDQ       $0x08, CX
@@ -9841,6 +10532,11 @@ rest:
 	CMOVQGT    R10, CX
 	MOVQ       (AX)(CX*8), CX
 	VMOVUPS    (CX), Y3
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(R9)(DX*1)
+	PREFETCHT0 2048(R8)(DX*1)
 	VMASKMOVPS (BX)(DX*1), Y3, Y4
 	VMASKMOVPS (SI)(DX*1), Y3, Y5
 	VMULPS     Y4, Y1, Y1
@@ -9857,57 +10553,57 @@ rest:
 	VMOVAPS    Y5, Y1
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part261Four
+	JEQ        part262Four
 	VMOVUPS    Y1, (CX)
-
-part261Four:
-	TESTL      $0x00000004, AX
-	JEQ        part261Two
-	VMOVUPS    X1, (CX)
-	VPERM2F128 $0x11, Y1, Y1, Y1
-	ADDQ       $0x10, CX
-
-part261Two:
-	TESTL     $0x00000002, AX
-	JEQ       part261One
-	VMOVLPS   X1, (CX)
-	VPERMILPS $0x0e, Y1, Y1
-	ADDQ      $0x08, CX
-
-part261One:
-	TESTL  $0x00000001, AX
-	JEQ    part261None
-	VMOVSS X1, (CX)
-
-part261None:
-	VMOVMSKPS Y3, AX
-	LEAQ      (R9)(DX*1), CX
-	VMOVAPS   Y0, Y0
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part262Four
-	VMOVUPS   Y0, (CX)
 
 part262Four:
 	TESTL      $0x00000004, AX
 	JEQ        part262Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
+	VMOVUPS    X1, (CX)
+	VPERM2F128 $0x11, Y1, Y1, Y1
 	ADDQ       $0x10, CX
 
 part262Two:
 	TESTL     $0x00000002, AX
 	JEQ       part262One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
+	VMOVLPS   X1, (CX)
+	VPERMILPS $0x0e, Y1, Y1
 	ADDQ      $0x08, CX
 
 part262One:
 	TESTL  $0x00000001, AX
 	JEQ    part262None
-	VMOVSS X0, (CX)
+	VMOVSS X1, (CX)
 
 part262None:
+	VMOVMSKPS Y3, AX
+	LEAQ      (R9)(DX*1), CX
+	VMOVAPS   Y0, Y0
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part263Four
+	VMOVUPS   Y0, (CX)
+
+part263Four:
+	TESTL      $0x00000004, AX
+	JEQ        part263Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part263Two:
+	TESTL     $0x00000002, AX
+	JEQ       part263One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part263One:
+	TESTL  $0x00000001, AX
+	JEQ    part263None
+	VMOVSS X0, (CX)
+
+part263None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -9915,7 +10611,7 @@ done:
 	RET
 
 // func vecAdam_avx2(p *vector)
-// Requires: AVX, CMOV, POPCNT
+// Requires: AVX, CMOV, MMX+, POPCNT
 TEXT ·vecAdam_avx2(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
@@ -9940,32 +10636,39 @@ TEXT ·vecAdam_avx2(SB), $0-8
 	JLT          rest
 
 loop:
-	VMOVUPS (BX)(DX*1), Y9
-	VMOVUPS (SI)(DX*1), Y10
-	VMULPS  Y9, Y0, Y11
-	VADDPS  Y11, Y10, Y10
-	VMOVUPS (DI)(DX*1), Y11
-	VMULPS  Y11, Y1, Y11
-	VMULPS  Y10, Y2, Y12
-	VADDPS  Y12, Y11, Y11
-	VMOVUPS (R8)(DX*1), Y12
-	VMULPS  Y12, Y3, Y12
-	VMULPS  Y10, Y10, Y10
-	VMULPS  Y10, Y4, Y10
-	VADDPS  Y10, Y12, Y10
-	VSQRTPS Y10, Y12
-	VMULPS  Y5, Y12, Y12
-	VADDPS  Y6, Y12, Y12
-	VMULPS  Y9, Y7, Y9
-	VMULPS  Y11, Y8, Y13
-	VDIVPS  Y12, Y13, Y12
-	VSUBPS  Y12, Y9, Y9
-	VMOVUPS Y9, (R9)(DX*1)
-	VMOVUPS Y11, (R10)(DX*1)
-	VMOVUPS Y10, (R11)(DX*1)
-	ADDQ    $0x00000020, DX
-	SUBQ    $0x08, CX
-	JGE     loop
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(R8)(DX*1)
+	PREFETCHT0 2048(R9)(DX*1)
+	PREFETCHT0 2048(R10)(DX*1)
+	PREFETCHT0 2048(R11)(DX*1)
+	VMOVUPS    (BX)(DX*1), Y9
+	VMOVUPS    (SI)(DX*1), Y10
+	VMULPS     Y9, Y0, Y11
+	VADDPS     Y11, Y10, Y10
+	VMOVUPS    (DI)(DX*1), Y11
+	VMULPS     Y11, Y1, Y11
+	VMULPS     Y10, Y2, Y12
+	VADDPS     Y12, Y11, Y11
+	VMOVUPS    (R8)(DX*1), Y12
+	VMULPS     Y12, Y3, Y12
+	VMULPS     Y10, Y10, Y10
+	VMULPS     Y10, Y4, Y10
+	VADDPS     Y10, Y12, Y10
+	VSQRTPS    Y10, Y12
+	VMULPS     Y5, Y12, Y12
+	VADDPS     Y6, Y12, Y12
+	VMULPS     Y9, Y7, Y9
+	VMULPS     Y11, Y8, Y13
+	VDIVPS     Y12, Y13, Y12
+	VSUBPS     Y12, Y9, Y9
+	VMOVUPS    Y9, (R9)(DX*1)
+	VMOVUPS    Y11, (R10)(DX*1)
+	VMOVUPS    Y10, (R11)(DX*1)
+	ADDQ       $0x00000020, DX
+	SUBQ       $0x08, CX
+	JGE        loop
 
 rest:
 	ADDQ       $0x08, CX
@@ -9980,6 +10683,13 @@ rest:
 	CMOVQGT    R12, CX
 	MOVQ       (AX)(CX*8), CX
 	VMOVUPS    (CX), Y9
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(R8)(DX*1)
+	PREFETCHT0 2048(R9)(DX*1)
+	PREFETCHT0 2048(R10)(DX*1)
+	PREFETCHT0 2048(R11)(DX*1)
 	VMASKMOVPS (BX)(DX*1), Y9, Y10
 	VMASKMOVPS (SI)(DX*1), Y9, Y11
 	VMULPS     Y10, Y0, Y0
@@ -10005,144 +10715,64 @@ rest:
 	VMOVAPS    Y2, Y2
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part263Four
+	JEQ        part264Four
 	VMOVUPS    Y2, (CX)
-
-part263Four:
-	TESTL      $0x00000004, AX
-	JEQ        part263Two
-	VMOVUPS    X2, (CX)
-	VPERM2F128 $0x11, Y2, Y2, Y2
-	ADDQ       $0x10, CX
-
-part263Two:
-	TESTL     $0x00000002, AX
-	JEQ       part263One
-	VMOVLPS   X2, (CX)
-	VPERMILPS $0x0e, Y2, Y2
-	ADDQ      $0x08, CX
-
-part263One:
-	TESTL  $0x00000001, AX
-	JEQ    part263None
-	VMOVSS X2, (CX)
-
-part263None:
-	VMOVMSKPS Y9, AX
-	LEAQ      (R10)(DX*1), CX
-	VMOVAPS   Y1, Y1
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part264Four
-	VMOVUPS   Y1, (CX)
 
 part264Four:
 	TESTL      $0x00000004, AX
 	JEQ        part264Two
-	VMOVUPS    X1, (CX)
-	VPERM2F128 $0x11, Y1, Y1, Y1
+	VMOVUPS    X2, (CX)
+	VPERM2F128 $0x11, Y2, Y2, Y2
 	ADDQ       $0x10, CX
 
 part264Two:
 	TESTL     $0x00000002, AX
 	JEQ       part264One
-	VMOVLPS   X1, (CX)
-	VPERMILPS $0x0e, Y1, Y1
+	VMOVLPS   X2, (CX)
+	VPERMILPS $0x0e, Y2, Y2
 	ADDQ      $0x08, CX
 
 part264One:
 	TESTL  $0x00000001, AX
 	JEQ    part264None
-	VMOVSS X1, (CX)
+	VMOVSS X2, (CX)
 
 part264None:
 	VMOVMSKPS Y9, AX
-	LEAQ      (R11)(DX*1), CX
-	VMOVAPS   Y0, Y0
+	LEAQ      (R10)(DX*1), CX
+	VMOVAPS   Y1, Y1
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
 	JEQ       part265Four
-	VMOVUPS   Y0, (CX)
+	VMOVUPS   Y1, (CX)
 
 part265Four:
 	TESTL      $0x00000004, AX
 	JEQ        part265Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
+	VMOVUPS    X1, (CX)
+	VPERM2F128 $0x11, Y1, Y1, Y1
 	ADDQ       $0x10, CX
 
 part265Two:
 	TESTL     $0x00000002, AX
 	JEQ       part265One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
+	VMOVLPS   X1, (CX)
+	VPERMILPS $0x0e, Y1, Y1
 	ADDQ      $0x08, CX
 
 part265One:
 	TESTL  $0x00000001, AX
 	JEQ    part265None
-	VMOVSS X0, (CX)
+	VMOVSS X1, (CX)
 
 part265None:
-	ADDQ $0x00000020, DX
-
-done:
-	VZEROUPPER
-	RET
-
-// func vecKeep_avx2(p *vector)
-// Requires: AVX, AVX2, CMOV, POPCNT
-TEXT ·vecKeep_avx2(SB), $0-8
-	MOVQ         p+0(FP), AX
-	MOVQ         (AX), CX
-	XORQ         DX, DX
-	MOVQ         8(AX), BX
-	VBROADCASTSS 88(AX), Y0
-	VBROADCASTSS 96(AX), Y1
-	MOVQ         56(AX), SI
-	SUBQ         $0x08, CX
-	JLT          rest
-
-loop:
-	VMOVUPS   (BX)(DX*1), Y2
-	VPSRLD    $0x08, Y2, Y2
-	VCVTDQ2PS Y2, Y2
-	VMULPS    constants_avx2<>+3392(SB), Y2, Y2
-	VCMPPS    $0x11, Y0, Y2, Y2
-	VMOVUPS   constants_avx2<>+1728(SB), Y3
-	VBLENDVPS Y2, Y1, Y3, Y2
-	VMOVUPS   Y2, (SI)(DX*1)
-	ADDQ      $0x00000020, DX
-	SUBQ      $0x08, CX
-	JGE       loop
-
-rest:
-	ADDQ       $0x08, CX
-	JEQ        done
-	MOVQ       80(AX), AX
-	SUBQ       $0x00, CX
-	XORQ       DI, DI
-	CMPQ       CX, $0x00
-	CMOVQLT    DI, CX
-	MOVQ       $0x00000008, DI
-	CMPQ       CX, DI
-	CMOVQGT    DI, CX
-	MOVQ       (AX)(CX*8), CX
-	VMOVUPS    (CX), Y2
-	VMASKMOVPS (BX)(DX*1), Y2, Y3
-	VPSRLD     $0x08, Y3, Y3
-	VCVTDQ2PS  Y3, Y3
-	VMULPS     constants_avx2<>+3392(SB), Y3, Y3
-	VCMPPS     $0x11, Y0, Y3, Y0
-	VMOVUPS    constants_avx2<>+1728(SB), Y3
-	VBLENDVPS  Y0, Y1, Y3, Y0
-	VMOVMSKPS  Y2, AX
-	LEAQ       (SI)(DX*1), CX
-	VMOVAPS    Y0, Y0
-	POPCNTL    AX, AX
-	TESTL      $0x00000008, AX
-	JEQ        part266Four
-	VMOVUPS    Y0, (CX)
+	VMOVMSKPS Y9, AX
+	LEAQ      (R11)(DX*1), CX
+	VMOVAPS   Y0, Y0
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part266Four
+	VMOVUPS   Y0, (CX)
 
 part266Four:
 	TESTL      $0x00000004, AX
@@ -10170,9 +10800,9 @@ done:
 	VZEROUPPER
 	RET
 
-// func vecUniform_avx2(p *vector)
-// Requires: AVX, AVX2, CMOV, FMA3, POPCNT
-TEXT ·vecUniform_avx2(SB), $0-8
+// func vecKeep_avx2(p *vector)
+// Requires: AVX, AVX2, CMOV, MMX+, POPCNT
+TEXT ·vecKeep_avx2(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
 	XORQ         DX, DX
@@ -10184,41 +10814,49 @@ TEXT ·vecUniform_avx2(SB), $0-8
 	JLT          rest
 
 loop:
-	VMOVUPS     (BX)(DX*1), Y2
-	VPSRLD      $0x08, Y2, Y2
-	VCVTDQ2PS   Y2, Y2
-	VMULPS      constants_avx2<>+3392(SB), Y2, Y2
-	VFMADD213PS Y1, Y0, Y2
-	VMOVUPS     Y2, (SI)(DX*1)
-	ADDQ        $0x00000020, DX
-	SUBQ        $0x08, CX
-	JGE         loop
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	VMOVUPS    (BX)(DX*1), Y2
+	VPSRLD     $0x08, Y2, Y2
+	VCVTDQ2PS  Y2, Y2
+	VMULPS     constants_avx2<>+3392(SB), Y2, Y2
+	VCMPPS     $0x11, Y0, Y2, Y2
+	VMOVUPS    constants_avx2<>+1728(SB), Y3
+	VBLENDVPS  Y2, Y1, Y3, Y2
+	VMOVUPS    Y2, (SI)(DX*1)
+	ADDQ       $0x00000020, DX
+	SUBQ       $0x08, CX
+	JGE        loop
 
 rest:
-	ADDQ        $0x08, CX
-	JEQ         done
-	MOVQ        80(AX), AX
-	SUBQ        $0x00, CX
-	XORQ        DI, DI
-	CMPQ        CX, $0x00
-	CMOVQLT     DI, CX
-	MOVQ        $0x00000008, DI
-	CMPQ        CX, DI
-	CMOVQGT     DI, CX
-	MOVQ        (AX)(CX*8), CX
-	VMOVUPS     (CX), Y2
-	VMASKMOVPS  (BX)(DX*1), Y2, Y3
-	VPSRLD      $0x08, Y3, Y3
-	VCVTDQ2PS   Y3, Y3
-	VMULPS      constants_avx2<>+3392(SB), Y3, Y3
-	VFMADD213PS Y1, Y0, Y3
-	VMOVMSKPS   Y2, AX
-	LEAQ        (SI)(DX*1), CX
-	VMOVAPS     Y3, Y0
-	POPCNTL     AX, AX
-	TESTL       $0x00000008, AX
-	JEQ         part267Four
-	VMOVUPS     Y0, (CX)
+	ADDQ       $0x08, CX
+	JEQ        done
+	MOVQ       80(AX), AX
+	SUBQ       $0x00, CX
+	XORQ       DI, DI
+	CMPQ       CX, $0x00
+	CMOVQLT    DI, CX
+	MOVQ       $0x00000008, DI
+	CMPQ       CX, DI
+	CMOVQGT    DI, CX
+	MOVQ       (AX)(CX*8), CX
+	VMOVUPS    (CX), Y2
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	VMASKMOVPS (BX)(DX*1), Y2, Y3
+	VPSRLD     $0x08, Y3, Y3
+	VCVTDQ2PS  Y3, Y3
+	VMULPS     constants_avx2<>+3392(SB), Y3, Y3
+	VCMPPS     $0x11, Y0, Y3, Y0
+	VMOVUPS    constants_avx2<>+1728(SB), Y3
+	VBLENDVPS  Y0, Y1, Y3, Y0
+	VMOVMSKPS  Y2, AX
+	LEAQ       (SI)(DX*1), CX
+	VMOVAPS    Y0, Y0
+	POPCNTL    AX, AX
+	TESTL      $0x00000008, AX
+	JEQ        part267Four
+	VMOVUPS    Y0, (CX)
 
 part267Four:
 	TESTL      $0x00000004, AX
@@ -10246,8 +10884,88 @@ done:
 	VZEROUPPER
 	RET
 
+// func vecUniform_avx2(p *vector)
+// Requires: AVX, AVX2, CMOV, FMA3, MMX+, POPCNT
+TEXT ·vecUniform_avx2(SB), $0-8
+	MOVQ         p+0(FP), AX
+	MOVQ         (AX), CX
+	XORQ         DX, DX
+	MOVQ         8(AX), BX
+	VBROADCASTSS 88(AX), Y0
+	VBROADCASTSS 96(AX), Y1
+	MOVQ         56(AX), SI
+	SUBQ         $0x08, CX
+	JLT          rest
+
+loop:
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(SI)(DX*1)
+	VMOVUPS     (BX)(DX*1), Y2
+	VPSRLD      $0x08, Y2, Y2
+	VCVTDQ2PS   Y2, Y2
+	VMULPS      constants_avx2<>+3392(SB), Y2, Y2
+	VFMADD213PS Y1, Y0, Y2
+	VMOVUPS     Y2, (SI)(DX*1)
+	ADDQ        $0x00000020, DX
+	SUBQ        $0x08, CX
+	JGE         loop
+
+rest:
+	ADDQ        $0x08, CX
+	JEQ         done
+	MOVQ        80(AX), AX
+	SUBQ        $0x00, CX
+	XORQ        DI, DI
+	CMPQ        CX, $0x00
+	CMOVQLT     DI, CX
+	MOVQ        $0x00000008, DI
+	CMPQ        CX, DI
+	CMOVQGT     DI, CX
+	MOVQ        (AX)(CX*8), CX
+	VMOVUPS     (CX), Y2
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(SI)(DX*1)
+	VMASKMOVPS  (BX)(DX*1), Y2, Y3
+	VPSRLD      $0x08, Y3, Y3
+	VCVTDQ2PS   Y3, Y3
+	VMULPS      constants_avx2<>+3392(SB), Y3, Y3
+	VFMADD213PS Y1, Y0, Y3
+	VMOVMSKPS   Y2, AX
+	LEAQ        (SI)(DX*1), CX
+	VMOVAPS     Y3, Y0
+	POPCNTL     AX, AX
+	TESTL       $0x00000008, AX
+	JEQ         part268Four
+	VMOVUPS     Y0, (CX)
+
+part268Four:
+	TESTL      $0x00000004, AX
+	JEQ        part268Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part268Two:
+	TESTL     $0x00000002, AX
+	JEQ       part268One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part268One:
+	TESTL  $0x00000001, AX
+	JEQ    part268None
+	VMOVSS X0, (CX)
+
+part268None:
+	ADDQ $0x00000020, DX
+
+done:
+	VZEROUPPER
+	RET
+
 // func vecMaxPool_avx2(p *vector)
-// Requires: AVX, AVX2, CMOV, POPCNT
+// Requires: AVX, AVX2, CMOV, MMX+, POPCNT
 TEXT ·vecMaxPool_avx2(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
@@ -10262,6 +10980,10 @@ TEXT ·vecMaxPool_avx2(SB), $0-8
 	JLT          rest
 
 loop:
+	PREFETCHT0   2048(BX)(DX*2)
+	PREFETCHT0   2048(SI)(DX*2)
+	PREFETCHT0   2048(DI)(DX*1)
+	PREFETCHT0   2048(R8)(DX*1)
 	VMOVUPS      (BX)(DX*2), Y2
 	VMOVUPS      32(BX)(DX*2), Y3
 	VSHUFPS      $0x88, Y3, Y2, Y4
@@ -10340,6 +11062,10 @@ rest:
 	CMOVQGT      R9, CX
 	MOVQ         (AX)(CX*8), CX
 	VMOVUPS      (CX), Y4
+	PREFETCHT0   2048(BX)(DX*2)
+	PREFETCHT0   2048(SI)(DX*2)
+	PREFETCHT0   2048(DI)(DX*1)
+	PREFETCHT0   2048(R8)(DX*1)
 	VMASKMOVPS   (BX)(DX*2), Y3, Y5
 	VMASKMOVPS   32(BX)(DX*2), Y4, Y6
 	VSHUFPS      $0x88, Y6, Y5, Y7
@@ -10382,57 +11108,57 @@ rest:
 	VMOVAPS      Y3, Y1
 	POPCNTL      AX, AX
 	TESTL        $0x00000008, AX
-	JEQ          part268Four
+	JEQ          part269Four
 	VMOVUPS      Y1, (CX)
-
-part268Four:
-	TESTL      $0x00000004, AX
-	JEQ        part268Two
-	VMOVUPS    X1, (CX)
-	VPERM2F128 $0x11, Y1, Y1, Y1
-	ADDQ       $0x10, CX
-
-part268Two:
-	TESTL     $0x00000002, AX
-	JEQ       part268One
-	VMOVLPS   X1, (CX)
-	VPERMILPS $0x0e, Y1, Y1
-	ADDQ      $0x08, CX
-
-part268One:
-	TESTL  $0x00000001, AX
-	JEQ    part268None
-	VMOVSS X1, (CX)
-
-part268None:
-	VMOVMSKPS Y2, AX
-	LEAQ      (R8)(DX*1), CX
-	VMOVAPS   Y0, Y0
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part269Four
-	VMOVUPS   Y0, (CX)
 
 part269Four:
 	TESTL      $0x00000004, AX
 	JEQ        part269Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
+	VMOVUPS    X1, (CX)
+	VPERM2F128 $0x11, Y1, Y1, Y1
 	ADDQ       $0x10, CX
 
 part269Two:
 	TESTL     $0x00000002, AX
 	JEQ       part269One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
+	VMOVLPS   X1, (CX)
+	VPERMILPS $0x0e, Y1, Y1
 	ADDQ      $0x08, CX
 
 part269One:
 	TESTL  $0x00000001, AX
 	JEQ    part269None
-	VMOVSS X0, (CX)
+	VMOVSS X1, (CX)
 
 part269None:
+	VMOVMSKPS Y2, AX
+	LEAQ      (R8)(DX*1), CX
+	VMOVAPS   Y0, Y0
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part270Four
+	VMOVUPS   Y0, (CX)
+
+part270Four:
+	TESTL      $0x00000004, AX
+	JEQ        part270Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part270Two:
+	TESTL     $0x00000002, AX
+	JEQ       part270One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part270One:
+	TESTL  $0x00000001, AX
+	JEQ    part270None
+	VMOVSS X0, (CX)
+
+part270None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -10440,7 +11166,7 @@ done:
 	RET
 
 // func vecMaxPool3_avx2(p *vector)
-// Requires: AVX, AVX2, CMOV, POPCNT
+// Requires: AVX, AVX2, CMOV, MMX+, POPCNT
 TEXT ·vecMaxPool3_avx2(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
@@ -10459,6 +11185,14 @@ TEXT ·vecMaxPool3_avx2(SB), $0-8
 	JLT          rest
 
 loop:
+	PREFETCHT0   2048(BX)(DX*2)
+	PREFETCHT0   2048(SI)(DX*2)
+	PREFETCHT0   2048(DI)(DX*2)
+	PREFETCHT0   2048(R8)(DX*2)
+	PREFETCHT0   2048(R9)(DX*2)
+	PREFETCHT0   2048(R10)(DX*2)
+	PREFETCHT0   2048(R11)(DX*1)
+	PREFETCHT0   2048(R12)(DX*1)
 	MOVQ         DX, R13
 	SHRQ         $0x02, R13
 	VMOVD        R13, X2
@@ -10591,6 +11325,14 @@ rest:
 	CMOVQGT      R13, CX
 	MOVQ         (AX)(CX*8), CX
 	VMOVUPS      (CX), Y4
+	PREFETCHT0   2048(BX)(DX*2)
+	PREFETCHT0   2048(SI)(DX*2)
+	PREFETCHT0   2048(DI)(DX*2)
+	PREFETCHT0   2048(R8)(DX*2)
+	PREFETCHT0   2048(R9)(DX*2)
+	PREFETCHT0   2048(R10)(DX*2)
+	PREFETCHT0   2048(R11)(DX*1)
+	PREFETCHT0   2048(R12)(DX*1)
 	MOVQ         DX, AX
 	SHRQ         $0x02, AX
 	VMOVD        AX, X5
@@ -10687,57 +11429,57 @@ rest:
 	VMOVAPS      Y3, Y1
 	POPCNTL      AX, AX
 	TESTL        $0x00000008, AX
-	JEQ          part270Four
+	JEQ          part271Four
 	VMOVUPS      Y1, (CX)
-
-part270Four:
-	TESTL      $0x00000004, AX
-	JEQ        part270Two
-	VMOVUPS    X1, (CX)
-	VPERM2F128 $0x11, Y1, Y1, Y1
-	ADDQ       $0x10, CX
-
-part270Two:
-	TESTL     $0x00000002, AX
-	JEQ       part270One
-	VMOVLPS   X1, (CX)
-	VPERMILPS $0x0e, Y1, Y1
-	ADDQ      $0x08, CX
-
-part270One:
-	TESTL  $0x00000001, AX
-	JEQ    part270None
-	VMOVSS X1, (CX)
-
-part270None:
-	VMOVMSKPS Y2, AX
-	LEAQ      (R12)(DX*1), CX
-	VMOVAPS   Y0, Y0
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part271Four
-	VMOVUPS   Y0, (CX)
 
 part271Four:
 	TESTL      $0x00000004, AX
 	JEQ        part271Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
+	VMOVUPS    X1, (CX)
+	VPERM2F128 $0x11, Y1, Y1, Y1
 	ADDQ       $0x10, CX
 
 part271Two:
 	TESTL     $0x00000002, AX
 	JEQ       part271One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
+	VMOVLPS   X1, (CX)
+	VPERMILPS $0x0e, Y1, Y1
 	ADDQ      $0x08, CX
 
 part271One:
 	TESTL  $0x00000001, AX
 	JEQ    part271None
-	VMOVSS X0, (CX)
+	VMOVSS X1, (CX)
 
 part271None:
+	VMOVMSKPS Y2, AX
+	LEAQ      (R12)(DX*1), CX
+	VMOVAPS   Y0, Y0
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part272Four
+	VMOVUPS   Y0, (CX)
+
+part272Four:
+	TESTL      $0x00000004, AX
+	JEQ        part272Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part272Two:
+	TESTL     $0x00000002, AX
+	JEQ       part272One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part272One:
+	TESTL  $0x00000001, AX
+	JEQ    part272None
+	VMOVSS X0, (CX)
+
+part272None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -10745,7 +11487,7 @@ done:
 	RET
 
 // func vecMaxPoolBack_avx2(p *vector)
-// Requires: AVX, AVX2, CMOV, POPCNT
+// Requires: AVX, AVX2, CMOV, MMX+, POPCNT
 TEXT ·vecMaxPoolBack_avx2(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
@@ -10760,6 +11502,10 @@ TEXT ·vecMaxPoolBack_avx2(SB), $0-8
 	JLT          rest
 
 loop:
+	PREFETCHT0   2048(BX)(DX*1)
+	PREFETCHT0   2048(SI)(DX*1)
+	PREFETCHT0   2048(DI)(DX*2)
+	PREFETCHT0   2048(R8)(DX*2)
 	VMOVUPS      (BX)(DX*1), Y2
 	VMOVUPS      (SI)(DX*1), Y3
 	MOVQ         DX, R9
@@ -10835,6 +11581,10 @@ rest:
 	CMOVQGT      R9, CX
 	MOVQ         (AX)(CX*8), CX
 	VMOVUPS      (CX), Y4
+	PREFETCHT0   2048(BX)(DX*1)
+	PREFETCHT0   2048(SI)(DX*1)
+	PREFETCHT0   2048(DI)(DX*2)
+	PREFETCHT0   2048(R8)(DX*2)
 	VMASKMOVPS   (BX)(DX*1), Y2, Y5
 	VMASKMOVPS   (SI)(DX*1), Y2, Y2
 	MOVQ         DX, AX
@@ -10868,36 +11618,8 @@ rest:
 	VMOVAPS      Y0, Y0
 	POPCNTL      AX, AX
 	TESTL        $0x00000008, AX
-	JEQ          part272Four
+	JEQ          part273Four
 	VMOVUPS      Y0, (CX)
-
-part272Four:
-	TESTL      $0x00000004, AX
-	JEQ        part272Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
-	ADDQ       $0x10, CX
-
-part272Two:
-	TESTL     $0x00000002, AX
-	JEQ       part272One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
-	ADDQ      $0x08, CX
-
-part272One:
-	TESTL  $0x00000001, AX
-	JEQ    part272None
-	VMOVSS X0, (CX)
-
-part272None:
-	VMOVMSKPS Y4, AX
-	LEAQ      32(DI)(DX*2), CX
-	VMOVAPS   Y2, Y0
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part273Four
-	VMOVUPS   Y0, (CX)
 
 part273Four:
 	TESTL      $0x00000004, AX
@@ -10919,6 +11641,34 @@ part273One:
 	VMOVSS X0, (CX)
 
 part273None:
+	VMOVMSKPS Y4, AX
+	LEAQ      32(DI)(DX*2), CX
+	VMOVAPS   Y2, Y0
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part274Four
+	VMOVUPS   Y0, (CX)
+
+part274Four:
+	TESTL      $0x00000004, AX
+	JEQ        part274Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part274Two:
+	TESTL     $0x00000002, AX
+	JEQ       part274One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part274One:
+	TESTL  $0x00000001, AX
+	JEQ    part274None
+	VMOVSS X0, (CX)
+
+part274None:
 	VUNPCKLPS  Y1, Y7, Y0
 	VUNPCKHPS  Y1, Y7, Y2
 	VPERM2F128 $0x20, Y2, Y0, Y1
@@ -10928,155 +11678,36 @@ part273None:
 	VMOVAPS    Y1, Y1
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part274Four
+	JEQ        part275Four
 	VMOVUPS    Y1, (CX)
-
-part274Four:
-	TESTL      $0x00000004, AX
-	JEQ        part274Two
-	VMOVUPS    X1, (CX)
-	VPERM2F128 $0x11, Y1, Y1, Y1
-	ADDQ       $0x10, CX
-
-part274Two:
-	TESTL     $0x00000002, AX
-	JEQ       part274One
-	VMOVLPS   X1, (CX)
-	VPERMILPS $0x0e, Y1, Y1
-	ADDQ      $0x08, CX
-
-part274One:
-	TESTL  $0x00000001, AX
-	JEQ    part274None
-	VMOVSS X1, (CX)
-
-part274None:
-	VMOVMSKPS Y4, AX
-	LEAQ      32(R8)(DX*2), CX
-	VMOVAPS   Y0, Y0
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part275Four
-	VMOVUPS   Y0, (CX)
 
 part275Four:
 	TESTL      $0x00000004, AX
 	JEQ        part275Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
+	VMOVUPS    X1, (CX)
+	VPERM2F128 $0x11, Y1, Y1, Y1
 	ADDQ       $0x10, CX
 
 part275Two:
 	TESTL     $0x00000002, AX
 	JEQ       part275One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
+	VMOVLPS   X1, (CX)
+	VPERMILPS $0x0e, Y1, Y1
 	ADDQ      $0x08, CX
 
 part275One:
 	TESTL  $0x00000001, AX
 	JEQ    part275None
-	VMOVSS X0, (CX)
+	VMOVSS X1, (CX)
 
 part275None:
-	ADDQ $0x00000020, DX
-
-done:
-	VZEROUPPER
-	RET
-
-// func vecAvgPool_avx2(p *vector)
-// Requires: AVX, AVX2, CMOV, POPCNT
-TEXT ·vecAvgPool_avx2(SB), $0-8
-	MOVQ p+0(FP), AX
-	MOVQ (AX), CX
-	XORQ DX, DX
-	MOVQ 8(AX), BX
-	MOVQ 16(AX), SI
-	MOVQ 56(AX), DI
-	SUBQ $0x08, CX
-	JLT  rest
-
-loop:
-	VMOVUPS (BX)(DX*2), Y0
-	VMOVUPS 32(BX)(DX*2), Y1
-	VSHUFPS $0x88, Y1, Y0, Y2
-	VPERMPD $0xd8, Y2, Y2
-	VSHUFPS $0xdd, Y1, Y0, Y0
-	VPERMPD $0xd8, Y0, Y0
-	VMOVUPS (SI)(DX*2), Y1
-	VMOVUPS 32(SI)(DX*2), Y3
-	VSHUFPS $0x88, Y3, Y1, Y4
-	VPERMPD $0xd8, Y4, Y4
-	VSHUFPS $0xdd, Y3, Y1, Y1
-	VPERMPD $0xd8, Y1, Y1
-	VADDPS  Y0, Y2, Y0
-	VADDPS  Y4, Y0, Y0
-	VADDPS  Y1, Y0, Y0
-	VMULPS  constants_avx2<>+3648(SB), Y0, Y0
-	VMOVUPS Y0, (DI)(DX*1)
-	ADDQ    $0x00000020, DX
-	SUBQ    $0x08, CX
-	JGE     loop
-
-rest:
-	ADDQ       $0x08, CX
-	JEQ        done
-	MOVQ       80(AX), AX
-	MOVQ       CX, R8
-	SUBQ       $0x00, R8
-	XORQ       R9, R9
-	CMPQ       R8, $0x00
-	CMOVQLT    R9, R8
-	MOVQ       $0x00000008, R9
-	CMPQ       R8, R9
-	CMOVQGT    R9, R8
-	MOVQ       (AX)(R8*8), R8
-	VMOVUPS    (R8), Y0
-	MOVQ       CX, R8
-	ADDQ       R8, R8
-	SUBQ       $0x00, R8
-	XORQ       R9, R9
-	CMPQ       R8, $0x00
-	CMOVQLT    R9, R8
-	MOVQ       $0x00000008, R9
-	CMPQ       R8, R9
-	CMOVQGT    R9, R8
-	MOVQ       (AX)(R8*8), R8
-	VMOVUPS    (R8), Y1
-	ADDQ       CX, CX
-	SUBQ       $0x08, CX
-	XORQ       R8, R8
-	CMPQ       CX, $0x00
-	CMOVQLT    R8, CX
-	MOVQ       $0x00000008, R8
-	CMPQ       CX, R8
-	CMOVQGT    R8, CX
-	MOVQ       (AX)(CX*8), CX
-	VMOVUPS    (CX), Y2
-	VMASKMOVPS (BX)(DX*2), Y1, Y3
-	VMASKMOVPS 32(BX)(DX*2), Y2, Y4
-	VSHUFPS    $0x88, Y4, Y3, Y5
-	VPERMPD    $0xd8, Y5, Y5
-	VSHUFPS    $0xdd, Y4, Y3, Y3
-	VPERMPD    $0xd8, Y3, Y3
-	VMASKMOVPS (SI)(DX*2), Y1, Y1
-	VMASKMOVPS 32(SI)(DX*2), Y2, Y2
-	VSHUFPS    $0x88, Y2, Y1, Y4
-	VPERMPD    $0xd8, Y4, Y4
-	VSHUFPS    $0xdd, Y2, Y1, Y1
-	VPERMPD    $0xd8, Y1, Y1
-	VADDPS     Y3, Y5, Y2
-	VADDPS     Y4, Y2, Y2
-	VADDPS     Y1, Y2, Y1
-	VMULPS     constants_avx2<>+3648(SB), Y1, Y1
-	VMOVMSKPS  Y0, AX
-	LEAQ       (DI)(DX*1), CX
-	VMOVAPS    Y1, Y0
-	POPCNTL    AX, AX
-	TESTL      $0x00000008, AX
-	JEQ        part276Four
-	VMOVUPS    Y0, (CX)
+	VMOVMSKPS Y4, AX
+	LEAQ      32(R8)(DX*2), CX
+	VMOVAPS   Y0, Y0
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part276Four
+	VMOVUPS   Y0, (CX)
 
 part276Four:
 	TESTL      $0x00000004, AX
@@ -11104,30 +11735,42 @@ done:
 	VZEROUPPER
 	RET
 
-// func vecSplit_avx2(p *vector)
-// Requires: AVX, AVX2, CMOV, POPCNT
-TEXT ·vecSplit_avx2(SB), $0-8
+// func vecAvgPool_avx2(p *vector)
+// Requires: AVX, AVX2, CMOV, MMX+, POPCNT
+TEXT ·vecAvgPool_avx2(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	XORQ DX, DX
 	MOVQ 8(AX), BX
-	MOVQ 56(AX), SI
-	MOVQ 64(AX), DI
+	MOVQ 16(AX), SI
+	MOVQ 56(AX), DI
 	SUBQ $0x08, CX
 	JLT  rest
 
 loop:
-	VMOVUPS (BX)(DX*2), Y0
-	VMOVUPS 32(BX)(DX*2), Y1
-	VSHUFPS $0x88, Y1, Y0, Y2
-	VPERMPD $0xd8, Y2, Y2
-	VSHUFPS $0xdd, Y1, Y0, Y0
-	VPERMPD $0xd8, Y0, Y0
-	VMOVUPS Y2, (SI)(DX*1)
-	VMOVUPS Y0, (DI)(DX*1)
-	ADDQ    $0x00000020, DX
-	SUBQ    $0x08, CX
-	JGE     loop
+	PREFETCHT0 2048(BX)(DX*2)
+	PREFETCHT0 2048(SI)(DX*2)
+	PREFETCHT0 2048(DI)(DX*1)
+	VMOVUPS    (BX)(DX*2), Y0
+	VMOVUPS    32(BX)(DX*2), Y1
+	VSHUFPS    $0x88, Y1, Y0, Y2
+	VPERMPD    $0xd8, Y2, Y2
+	VSHUFPS    $0xdd, Y1, Y0, Y0
+	VPERMPD    $0xd8, Y0, Y0
+	VMOVUPS    (SI)(DX*2), Y1
+	VMOVUPS    32(SI)(DX*2), Y3
+	VSHUFPS    $0x88, Y3, Y1, Y4
+	VPERMPD    $0xd8, Y4, Y4
+	VSHUFPS    $0xdd, Y3, Y1, Y1
+	VPERMPD    $0xd8, Y1, Y1
+	VADDPS     Y0, Y2, Y0
+	VADDPS     Y4, Y0, Y0
+	VADDPS     Y1, Y0, Y0
+	VMULPS     constants_avx2<>+3648(SB), Y0, Y0
+	VMOVUPS    Y0, (DI)(DX*1)
+	ADDQ       $0x00000020, DX
+	SUBQ       $0x08, CX
+	JGE        loop
 
 rest:
 	ADDQ       $0x08, CX
@@ -11164,6 +11807,125 @@ rest:
 	CMOVQGT    R8, CX
 	MOVQ       (AX)(CX*8), CX
 	VMOVUPS    (CX), Y2
+	PREFETCHT0 2048(BX)(DX*2)
+	PREFETCHT0 2048(SI)(DX*2)
+	PREFETCHT0 2048(DI)(DX*1)
+	VMASKMOVPS (BX)(DX*2), Y1, Y3
+	VMASKMOVPS 32(BX)(DX*2), Y2, Y4
+	VSHUFPS    $0x88, Y4, Y3, Y5
+	VPERMPD    $0xd8, Y5, Y5
+	VSHUFPS    $0xdd, Y4, Y3, Y3
+	VPERMPD    $0xd8, Y3, Y3
+	VMASKMOVPS (SI)(DX*2), Y1, Y1
+	VMASKMOVPS 32(SI)(DX*2), Y2, Y2
+	VSHUFPS    $0x88, Y2, Y1, Y4
+	VPERMPD    $0xd8, Y4, Y4
+	VSHUFPS    $0xdd, Y2, Y1, Y1
+	VPERMPD    $0xd8, Y1, Y1
+	VADDPS     Y3, Y5, Y2
+	VADDPS     Y4, Y2, Y2
+	VADDPS     Y1, Y2, Y1
+	VMULPS     constants_avx2<>+3648(SB), Y1, Y1
+	VMOVMSKPS  Y0, AX
+	LEAQ       (DI)(DX*1), CX
+	VMOVAPS    Y1, Y0
+	POPCNTL    AX, AX
+	TESTL      $0x00000008, AX
+	JEQ        part277Four
+	VMOVUPS    Y0, (CX)
+
+part277Four:
+	TESTL      $0x00000004, AX
+	JEQ        part277Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part277Two:
+	TESTL     $0x00000002, AX
+	JEQ       part277One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part277One:
+	TESTL  $0x00000001, AX
+	JEQ    part277None
+	VMOVSS X0, (CX)
+
+part277None:
+	ADDQ $0x00000020, DX
+
+done:
+	VZEROUPPER
+	RET
+
+// func vecSplit_avx2(p *vector)
+// Requires: AVX, AVX2, CMOV, MMX+, POPCNT
+TEXT ·vecSplit_avx2(SB), $0-8
+	MOVQ p+0(FP), AX
+	MOVQ (AX), CX
+	XORQ DX, DX
+	MOVQ 8(AX), BX
+	MOVQ 56(AX), SI
+	MOVQ 64(AX), DI
+	SUBQ $0x08, CX
+	JLT  rest
+
+loop:
+	PREFETCHT0 2048(BX)(DX*2)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	VMOVUPS    (BX)(DX*2), Y0
+	VMOVUPS    32(BX)(DX*2), Y1
+	VSHUFPS    $0x88, Y1, Y0, Y2
+	VPERMPD    $0xd8, Y2, Y2
+	VSHUFPS    $0xdd, Y1, Y0, Y0
+	VPERMPD    $0xd8, Y0, Y0
+	VMOVUPS    Y2, (SI)(DX*1)
+	VMOVUPS    Y0, (DI)(DX*1)
+	ADDQ       $0x00000020, DX
+	SUBQ       $0x08, CX
+	JGE        loop
+
+rest:
+	ADDQ       $0x08, CX
+	JEQ        done
+	MOVQ       80(AX), AX
+	MOVQ       CX, R8
+	SUBQ       $0x00, R8
+	XORQ       R9, R9
+	CMPQ       R8, $0x00
+	CMOVQLT    R9, R8
+	MOVQ       $0x00000008, R9
+	CMPQ       R8, R9
+	CMOVQGT    R9, R8
+	MOVQ       (AX)(R8*8), R8
+	VMOVUPS    (R8), Y0
+	MOVQ       CX, R8
+	ADDQ       R8, R8
+	SUBQ       $0x00, R8
+	XORQ       R9, R9
+	CMPQ       R8, $0x00
+	CMOVQLT    R9, R8
+	MOVQ       $0x00000008, R9
+	CMPQ       R8, R9
+	CMOVQGT    R9, R8
+	MOVQ       (AX)(R8*8), R8
+	VMOVUPS    (R8), Y1
+	ADDQ       CX, CX
+	SUBQ       $0x08, CX
+	XORQ       R8, R8
+	CMPQ       CX, $0x00
+	CMOVQLT    R8, CX
+	MOVQ       $0x00000008, R8
+	CMPQ       CX, R8
+	CMOVQGT    R8, CX
+	MOVQ       (AX)(CX*8), CX
+	VMOVUPS    (CX), Y2
+	PREFETCHT0 2048(BX)(DX*2)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
 	VMASKMOVPS (BX)(DX*2), Y1, Y1
 	VMASKMOVPS 32(BX)(DX*2), Y2, Y2
 	VSHUFPS    $0x88, Y2, Y1, Y3
@@ -11175,57 +11937,57 @@ rest:
 	VMOVAPS    Y3, Y2
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part277Four
+	JEQ        part278Four
 	VMOVUPS    Y2, (CX)
-
-part277Four:
-	TESTL      $0x00000004, AX
-	JEQ        part277Two
-	VMOVUPS    X2, (CX)
-	VPERM2F128 $0x11, Y2, Y2, Y2
-	ADDQ       $0x10, CX
-
-part277Two:
-	TESTL     $0x00000002, AX
-	JEQ       part277One
-	VMOVLPS   X2, (CX)
-	VPERMILPS $0x0e, Y2, Y2
-	ADDQ      $0x08, CX
-
-part277One:
-	TESTL  $0x00000001, AX
-	JEQ    part277None
-	VMOVSS X2, (CX)
-
-part277None:
-	VMOVMSKPS Y0, AX
-	LEAQ      (DI)(DX*1), CX
-	VMOVAPS   Y1, Y0
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part278Four
-	VMOVUPS   Y0, (CX)
 
 part278Four:
 	TESTL      $0x00000004, AX
 	JEQ        part278Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
+	VMOVUPS    X2, (CX)
+	VPERM2F128 $0x11, Y2, Y2, Y2
 	ADDQ       $0x10, CX
 
 part278Two:
 	TESTL     $0x00000002, AX
 	JEQ       part278One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
+	VMOVLPS   X2, (CX)
+	VPERMILPS $0x0e, Y2, Y2
 	ADDQ      $0x08, CX
 
 part278One:
 	TESTL  $0x00000001, AX
 	JEQ    part278None
-	VMOVSS X0, (CX)
+	VMOVSS X2, (CX)
 
 part278None:
+	VMOVMSKPS Y0, AX
+	LEAQ      (DI)(DX*1), CX
+	VMOVAPS   Y1, Y0
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part279Four
+	VMOVUPS   Y0, (CX)
+
+part279Four:
+	TESTL      $0x00000004, AX
+	JEQ        part279Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part279Two:
+	TESTL     $0x00000002, AX
+	JEQ       part279One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part279One:
+	TESTL  $0x00000001, AX
+	JEQ    part279None
+	VMOVSS X0, (CX)
+
+part279None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -11233,7 +11995,7 @@ done:
 	RET
 
 // func vecJoin_avx2(p *vector)
-// Requires: AVX, CMOV, POPCNT
+// Requires: AVX, CMOV, MMX+, POPCNT
 TEXT ·vecJoin_avx2(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
@@ -11245,6 +12007,9 @@ TEXT ·vecJoin_avx2(SB), $0-8
 	JLT  rest
 
 loop:
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*2)
 	VMOVUPS    (BX)(DX*1), Y0
 	VMOVUPS    (SI)(DX*1), Y1
 	VUNPCKLPS  Y1, Y0, Y2
@@ -11292,6 +12057,9 @@ rest:
 	CMOVQGT    R8, CX
 	MOVQ       (AX)(CX*8), CX
 	VMOVUPS    (CX), Y2
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*2)
 	VMASKMOVPS (BX)(DX*1), Y0, Y3
 	VMASKMOVPS (SI)(DX*1), Y0, Y0
 	VUNPCKLPS  Y0, Y3, Y4
@@ -11303,36 +12071,8 @@ rest:
 	VMOVAPS    Y0, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part279Four
+	JEQ        part280Four
 	VMOVUPS    Y0, (CX)
-
-part279Four:
-	TESTL      $0x00000004, AX
-	JEQ        part279Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
-	ADDQ       $0x10, CX
-
-part279Two:
-	TESTL     $0x00000002, AX
-	JEQ       part279One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
-	ADDQ      $0x08, CX
-
-part279One:
-	TESTL  $0x00000001, AX
-	JEQ    part279None
-	VMOVSS X0, (CX)
-
-part279None:
-	VMOVMSKPS Y2, AX
-	LEAQ      32(DI)(DX*2), CX
-	VMOVAPS   Y3, Y0
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part280Four
-	VMOVUPS   Y0, (CX)
 
 part280Four:
 	TESTL      $0x00000004, AX
@@ -11354,6 +12094,34 @@ part280One:
 	VMOVSS X0, (CX)
 
 part280None:
+	VMOVMSKPS Y2, AX
+	LEAQ      32(DI)(DX*2), CX
+	VMOVAPS   Y3, Y0
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part281Four
+	VMOVUPS   Y0, (CX)
+
+part281Four:
+	TESTL      $0x00000004, AX
+	JEQ        part281Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part281Two:
+	TESTL     $0x00000002, AX
+	JEQ       part281One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part281One:
+	TESTL  $0x00000001, AX
+	JEQ    part281None
+	VMOVSS X0, (CX)
+
+part281None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -11361,7 +12129,7 @@ done:
 	RET
 
 // func vecWiden_avx2(p *vector)
-// Requires: AVX, AVX2, CMOV, POPCNT
+// Requires: AVX, AVX2, CMOV, MMX+, POPCNT
 TEXT ·vecWiden_avx2(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
@@ -11372,6 +12140,8 @@ TEXT ·vecWiden_avx2(SB), $0-8
 	JLT  rest
 
 loop:
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*2)
 	VMOVUPS    (BX)(DX*1), Y0
 	VPSLLD     $0x10, Y0, Y1
 	VPAND      constants_avx2<>+3712(SB), Y0, Y0
@@ -11420,6 +12190,8 @@ rest:
 	CMOVQGT    DI, CX
 	MOVQ       (AX)(CX*8), CX
 	VMOVUPS    (CX), Y2
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*2)
 	VMASKMOVPS (BX)(DX*1), Y0, Y0
 	VPSLLD     $0x10, Y0, Y3
 	VPAND      constants_avx2<>+3712(SB), Y0, Y0
@@ -11432,36 +12204,8 @@ rest:
 	VMOVAPS    Y0, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part281Four
+	JEQ        part282Four
 	VMOVUPS    Y0, (CX)
-
-part281Four:
-	TESTL      $0x00000004, AX
-	JEQ        part281Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
-	ADDQ       $0x10, CX
-
-part281Two:
-	TESTL     $0x00000002, AX
-	JEQ       part281One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
-	ADDQ      $0x08, CX
-
-part281One:
-	TESTL  $0x00000001, AX
-	JEQ    part281None
-	VMOVSS X0, (CX)
-
-part281None:
-	VMOVMSKPS Y2, AX
-	LEAQ      32(SI)(DX*2), CX
-	VMOVAPS   Y3, Y0
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part282Four
-	VMOVUPS   Y0, (CX)
 
 part282Four:
 	TESTL      $0x00000004, AX
@@ -11483,6 +12227,34 @@ part282One:
 	VMOVSS X0, (CX)
 
 part282None:
+	VMOVMSKPS Y2, AX
+	LEAQ      32(SI)(DX*2), CX
+	VMOVAPS   Y3, Y0
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part283Four
+	VMOVUPS   Y0, (CX)
+
+part283Four:
+	TESTL      $0x00000004, AX
+	JEQ        part283Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part283Two:
+	TESTL     $0x00000002, AX
+	JEQ       part283One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part283One:
+	TESTL  $0x00000001, AX
+	JEQ    part283None
+	VMOVSS X0, (CX)
+
+part283None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -11490,7 +12262,7 @@ done:
 	RET
 
 // func vecLSTM_avx2(p *vector)
-// Requires: AVX, AVX2, CMOV, FMA3, POPCNT
+// Requires: AVX, AVX2, CMOV, FMA3, MMX+, POPCNT
 TEXT ·vecLSTM_avx2(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
@@ -11507,6 +12279,14 @@ TEXT ·vecLSTM_avx2(SB), $0-8
 	JLT  rest
 
 loop:
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(SI)(DX*1)
+	PREFETCHT0  2048(DI)(DX*1)
+	PREFETCHT0  2048(R8)(DX*1)
+	PREFETCHT0  2048(R9)(DX*1)
+	PREFETCHT0  2048(R10)(DX*1)
+	PREFETCHT0  2048(R11)(DX*1)
+	PREFETCHT0  2048(R12)(DX*1)
 	VMOVUPS     (BX)(DX*1), Y0
 	VMOVUPS     Y0, Y1
 	VPAND       constants_avx2<>+1984(SB), Y1, Y1
@@ -11700,6 +12480,14 @@ rest:
 	CMOVQGT     R13, CX
 	MOVQ        (AX)(CX*8), CX
 	VMOVUPS     (CX), Y0
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(SI)(DX*1)
+	PREFETCHT0  2048(DI)(DX*1)
+	PREFETCHT0  2048(R8)(DX*1)
+	PREFETCHT0  2048(R9)(DX*1)
+	PREFETCHT0  2048(R10)(DX*1)
+	PREFETCHT0  2048(R11)(DX*1)
+	PREFETCHT0  2048(R12)(DX*1)
 	VMASKMOVPS  (BX)(DX*1), Y0, Y1
 	VMOVUPS     Y1, Y2
 	VPAND       constants_avx2<>+1984(SB), Y2, Y2
@@ -11874,36 +12662,8 @@ rest:
 	VMOVAPS     Y1, Y1
 	POPCNTL     AX, AX
 	TESTL       $0x00000008, AX
-	JEQ         part283Four
+	JEQ         part284Four
 	VMOVUPS     Y1, (CX)
-
-part283Four:
-	TESTL      $0x00000004, AX
-	JEQ        part283Two
-	VMOVUPS    X1, (CX)
-	VPERM2F128 $0x11, Y1, Y1, Y1
-	ADDQ       $0x10, CX
-
-part283Two:
-	TESTL     $0x00000002, AX
-	JEQ       part283One
-	VMOVLPS   X1, (CX)
-	VPERMILPS $0x0e, Y1, Y1
-	ADDQ      $0x08, CX
-
-part283One:
-	TESTL  $0x00000001, AX
-	JEQ    part283None
-	VMOVSS X1, (CX)
-
-part283None:
-	VMOVMSKPS Y0, AX
-	LEAQ      (SI)(DX*1), CX
-	VMOVAPS   Y2, Y1
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part284Four
-	VMOVUPS   Y1, (CX)
 
 part284Four:
 	TESTL      $0x00000004, AX
@@ -11926,8 +12686,8 @@ part284One:
 
 part284None:
 	VMOVMSKPS Y0, AX
-	LEAQ      (DI)(DX*1), CX
-	VMOVAPS   Y3, Y1
+	LEAQ      (SI)(DX*1), CX
+	VMOVAPS   Y2, Y1
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
 	JEQ       part285Four
@@ -11954,8 +12714,8 @@ part285One:
 
 part285None:
 	VMOVMSKPS Y0, AX
-	LEAQ      (R8)(DX*1), CX
-	VMOVAPS   Y4, Y1
+	LEAQ      (DI)(DX*1), CX
+	VMOVAPS   Y3, Y1
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
 	JEQ       part286Four
@@ -11982,8 +12742,8 @@ part286One:
 
 part286None:
 	VMOVMSKPS Y0, AX
-	LEAQ      (R10)(DX*1), CX
-	VMOVAPS   Y5, Y1
+	LEAQ      (R8)(DX*1), CX
+	VMOVAPS   Y4, Y1
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
 	JEQ       part287Four
@@ -12010,8 +12770,8 @@ part287One:
 
 part287None:
 	VMOVMSKPS Y0, AX
-	LEAQ      (R11)(DX*1), CX
-	VMOVAPS   Y6, Y1
+	LEAQ      (R10)(DX*1), CX
+	VMOVAPS   Y5, Y1
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
 	JEQ       part288Four
@@ -12038,33 +12798,61 @@ part288One:
 
 part288None:
 	VMOVMSKPS Y0, AX
-	LEAQ      (R12)(DX*1), CX
-	VMOVAPS   Y7, Y0
+	LEAQ      (R11)(DX*1), CX
+	VMOVAPS   Y6, Y1
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
 	JEQ       part289Four
-	VMOVUPS   Y0, (CX)
+	VMOVUPS   Y1, (CX)
 
 part289Four:
 	TESTL      $0x00000004, AX
 	JEQ        part289Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
+	VMOVUPS    X1, (CX)
+	VPERM2F128 $0x11, Y1, Y1, Y1
 	ADDQ       $0x10, CX
 
 part289Two:
 	TESTL     $0x00000002, AX
 	JEQ       part289One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
+	VMOVLPS   X1, (CX)
+	VPERMILPS $0x0e, Y1, Y1
 	ADDQ      $0x08, CX
 
 part289One:
 	TESTL  $0x00000001, AX
 	JEQ    part289None
-	VMOVSS X0, (CX)
+	VMOVSS X1, (CX)
 
 part289None:
+	VMOVMSKPS Y0, AX
+	LEAQ      (R12)(DX*1), CX
+	VMOVAPS   Y7, Y0
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part290Four
+	VMOVUPS   Y0, (CX)
+
+part290Four:
+	TESTL      $0x00000004, AX
+	JEQ        part290Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part290Two:
+	TESTL     $0x00000002, AX
+	JEQ       part290One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part290One:
+	TESTL  $0x00000001, AX
+	JEQ    part290None
+	VMOVSS X0, (CX)
+
+part290None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -12072,7 +12860,7 @@ done:
 	RET
 
 // func vecLSTMBack_avx2(p *vector)
-// Requires: AVX, CMOV, POPCNT
+// Requires: AVX, CMOV, MMX+, POPCNT
 TEXT ·vecLSTMBack_avx2(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
@@ -12089,51 +12877,59 @@ TEXT ·vecLSTMBack_avx2(SB), $0-8
 	JLT  rest
 
 loop:
-	VMOVUPS (BX)(DX*1), Y0
-	VMOVUPS (SI)(DX*1), Y1
-	VMOVUPS (DI)(DX*1), Y2
-	VMOVUPS (R8)(DX*1), Y3
-	VMOVUPS (R9)(DX*1), Y4
-	VMOVUPS (R10)(DX*1), Y5
-	VMOVUPS (R11)(DX*1), Y6
-	VMOVUPS (R12)(DX*1), Y7
-	VMULPS  Y3, Y6, Y8
-	VMULPS  Y5, Y5, Y9
-	VMOVUPS constants_avx2<>+768(SB), Y10
-	VSUBPS  Y9, Y10, Y9
-	VMULPS  Y9, Y8, Y8
-	VADDPS  Y8, Y7, Y7
-	VMULPS  Y5, Y6, Y5
-	VMOVUPS constants_avx2<>+768(SB), Y6
-	VSUBPS  Y3, Y6, Y6
-	VMULPS  Y6, Y3, Y3
-	VMULPS  Y3, Y5, Y3
-	VMULPS  Y2, Y7, Y5
-	VMOVUPS constants_avx2<>+768(SB), Y6
-	VSUBPS  Y0, Y6, Y6
-	VMULPS  Y6, Y0, Y6
-	VMULPS  Y6, Y5, Y5
-	VMULPS  Y4, Y7, Y4
-	VMOVUPS constants_avx2<>+768(SB), Y6
-	VSUBPS  Y1, Y6, Y6
-	VMULPS  Y6, Y1, Y6
-	VMULPS  Y6, Y4, Y4
-	VMULPS  Y0, Y7, Y0
-	VMULPS  Y2, Y2, Y2
-	VMOVUPS constants_avx2<>+768(SB), Y6
-	VSUBPS  Y2, Y6, Y2
-	VMULPS  Y2, Y0, Y0
-	VMULPS  Y1, Y7, Y1
-	VMOVUPS Y3, (R8)(DX*1)
-	VMOVUPS Y5, (BX)(DX*1)
-	VMOVUPS Y4, (SI)(DX*1)
-	VMOVUPS Y0, (DI)(DX*1)
-	VMOVUPS Y1, (R12)(DX*1)
-	VMOVUPS constants_avx2<>+1728(SB), Y0
-	VMOVUPS Y0, (R11)(DX*1)
-	ADDQ    $0x00000020, DX
-	SUBQ    $0x08, CX
-	JGE     loop
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(R8)(DX*1)
+	PREFETCHT0 2048(R9)(DX*1)
+	PREFETCHT0 2048(R10)(DX*1)
+	PREFETCHT0 2048(R11)(DX*1)
+	PREFETCHT0 2048(R12)(DX*1)
+	VMOVUPS    (BX)(DX*1), Y0
+	VMOVUPS    (SI)(DX*1), Y1
+	VMOVUPS    (DI)(DX*1), Y2
+	VMOVUPS    (R8)(DX*1), Y3
+	VMOVUPS    (R9)(DX*1), Y4
+	VMOVUPS    (R10)(DX*1), Y5
+	VMOVUPS    (R11)(DX*1), Y6
+	VMOVUPS    (R12)(DX*1), Y7
+	VMULPS     Y3, Y6, Y8
+	VMULPS     Y5, Y5, Y9
+	VMOVUPS    constants_avx2<>+768(SB), Y10
+	VSUBPS     Y9, Y10, Y9
+	VMULPS     Y9, Y8, Y8
+	VADDPS     Y8, Y7, Y7
+	VMULPS     Y5, Y6, Y5
+	VMOVUPS    constants_avx2<>+768(SB), Y6
+	VSUBPS     Y3, Y6, Y6
+	VMULPS     Y6, Y3, Y3
+	VMULPS     Y3, Y5, Y3
+	VMULPS     Y2, Y7, Y5
+	VMOVUPS    constants_avx2<>+768(SB), Y6
+	VSUBPS     Y0, Y6, Y6
+	VMULPS     Y6, Y0, Y6
+	VMULPS     Y6, Y5, Y5
+	VMULPS     Y4, Y7, Y4
+	VMOVUPS    constants_avx2<>+768(SB), Y6
+	VSUBPS     Y1, Y6, Y6
+	VMULPS     Y6, Y1, Y6
+	VMULPS     Y6, Y4, Y4
+	VMULPS     Y0, Y7, Y0
+	VMULPS     Y2, Y2, Y2
+	VMOVUPS    constants_avx2<>+768(SB), Y6
+	VSUBPS     Y2, Y6, Y2
+	VMULPS     Y2, Y0, Y0
+	VMULPS     Y1, Y7, Y1
+	VMOVUPS    Y3, (R8)(DX*1)
+	VMOVUPS    Y5, (BX)(DX*1)
+	VMOVUPS    Y4, (SI)(DX*1)
+	VMOVUPS    Y0, (DI)(DX*1)
+	VMOVUPS    Y1, (R12)(DX*1)
+	VMOVUPS    constants_avx2<>+1728(SB), Y0
+	VMOVUPS    Y0, (R11)(DX*1)
+	ADDQ       $0x00000020, DX
+	SUBQ       $0x08, CX
+	JGE        loop
 
 rest:
 	ADDQ       $0x08, CX
@@ -12148,6 +12944,14 @@ rest:
 	CMOVQGT    R13, CX
 	MOVQ       (AX)(CX*8), CX
 	VMOVUPS    (CX), Y0
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(R8)(DX*1)
+	PREFETCHT0 2048(R9)(DX*1)
+	PREFETCHT0 2048(R10)(DX*1)
+	PREFETCHT0 2048(R11)(DX*1)
+	PREFETCHT0 2048(R12)(DX*1)
 	VMASKMOVPS (BX)(DX*1), Y0, Y1
 	VMASKMOVPS (SI)(DX*1), Y0, Y2
 	VMASKMOVPS (DI)(DX*1), Y0, Y3
@@ -12188,36 +12992,8 @@ rest:
 	VMOVAPS    Y4, Y3
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part290Four
+	JEQ        part291Four
 	VMOVUPS    Y3, (CX)
-
-part290Four:
-	TESTL      $0x00000004, AX
-	JEQ        part290Two
-	VMOVUPS    X3, (CX)
-	VPERM2F128 $0x11, Y3, Y3, Y3
-	ADDQ       $0x10, CX
-
-part290Two:
-	TESTL     $0x00000002, AX
-	JEQ       part290One
-	VMOVLPS   X3, (CX)
-	VPERMILPS $0x0e, Y3, Y3
-	ADDQ      $0x08, CX
-
-part290One:
-	TESTL  $0x00000001, AX
-	JEQ    part290None
-	VMOVSS X3, (CX)
-
-part290None:
-	VMOVMSKPS Y0, AX
-	LEAQ      (BX)(DX*1), CX
-	VMOVAPS   Y6, Y3
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part291Four
-	VMOVUPS   Y3, (CX)
 
 part291Four:
 	TESTL      $0x00000004, AX
@@ -12240,8 +13016,8 @@ part291One:
 
 part291None:
 	VMOVMSKPS Y0, AX
-	LEAQ      (SI)(DX*1), CX
-	VMOVAPS   Y5, Y3
+	LEAQ      (BX)(DX*1), CX
+	VMOVAPS   Y6, Y3
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
 	JEQ       part292Four
@@ -12268,36 +13044,36 @@ part292One:
 
 part292None:
 	VMOVMSKPS Y0, AX
-	LEAQ      (DI)(DX*1), CX
-	VMOVAPS   Y1, Y1
+	LEAQ      (SI)(DX*1), CX
+	VMOVAPS   Y5, Y3
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
 	JEQ       part293Four
-	VMOVUPS   Y1, (CX)
+	VMOVUPS   Y3, (CX)
 
 part293Four:
 	TESTL      $0x00000004, AX
 	JEQ        part293Two
-	VMOVUPS    X1, (CX)
-	VPERM2F128 $0x11, Y1, Y1, Y1
+	VMOVUPS    X3, (CX)
+	VPERM2F128 $0x11, Y3, Y3, Y3
 	ADDQ       $0x10, CX
 
 part293Two:
 	TESTL     $0x00000002, AX
 	JEQ       part293One
-	VMOVLPS   X1, (CX)
-	VPERMILPS $0x0e, Y1, Y1
+	VMOVLPS   X3, (CX)
+	VPERMILPS $0x0e, Y3, Y3
 	ADDQ      $0x08, CX
 
 part293One:
 	TESTL  $0x00000001, AX
 	JEQ    part293None
-	VMOVSS X1, (CX)
+	VMOVSS X3, (CX)
 
 part293None:
 	VMOVMSKPS Y0, AX
-	LEAQ      (R12)(DX*1), CX
-	VMOVAPS   Y2, Y1
+	LEAQ      (DI)(DX*1), CX
+	VMOVAPS   Y1, Y1
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
 	JEQ       part294Four
@@ -12323,35 +13099,63 @@ part294One:
 	VMOVSS X1, (CX)
 
 part294None:
+	VMOVMSKPS Y0, AX
+	LEAQ      (R12)(DX*1), CX
+	VMOVAPS   Y2, Y1
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part295Four
+	VMOVUPS   Y1, (CX)
+
+part295Four:
+	TESTL      $0x00000004, AX
+	JEQ        part295Two
+	VMOVUPS    X1, (CX)
+	VPERM2F128 $0x11, Y1, Y1, Y1
+	ADDQ       $0x10, CX
+
+part295Two:
+	TESTL     $0x00000002, AX
+	JEQ       part295One
+	VMOVLPS   X1, (CX)
+	VPERMILPS $0x0e, Y1, Y1
+	ADDQ      $0x08, CX
+
+part295One:
+	TESTL  $0x00000001, AX
+	JEQ    part295None
+	VMOVSS X1, (CX)
+
+part295None:
 	VMOVUPS   constants_avx2<>+1728(SB), Y1
 	VMOVMSKPS Y0, AX
 	LEAQ      (R11)(DX*1), CX
 	VMOVAPS   Y1, Y0
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part295Four
+	JEQ       part296Four
 	VMOVUPS   Y0, (CX)
 
-part295Four:
+part296Four:
 	TESTL      $0x00000004, AX
-	JEQ        part295Two
+	JEQ        part296Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part295Two:
+part296Two:
 	TESTL     $0x00000002, AX
-	JEQ       part295One
+	JEQ       part296One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part295One:
+part296One:
 	TESTL  $0x00000001, AX
-	JEQ    part295None
+	JEQ    part296None
 	VMOVSS X0, (CX)
 
-part295None:
+part296None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -12359,7 +13163,7 @@ done:
 	RET
 
 // func vecGRU_avx2(p *vector)
-// Requires: AVX, AVX2, CMOV, FMA3, POPCNT
+// Requires: AVX, AVX2, CMOV, FMA3, MMX+, POPCNT
 TEXT ·vecGRU_avx2(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
@@ -12376,6 +13180,14 @@ TEXT ·vecGRU_avx2(SB), $0-8
 	JLT  few
 
 abreast:
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(DI)(DX*1)
+	PREFETCHT0  2048(R9)(DX*1)
+	PREFETCHT0  2048(R10)(DX*1)
+	PREFETCHT0  2048(R11)(DX*1)
+	PREFETCHT0  2048(SI)(DX*1)
+	PREFETCHT0  2048(R8)(DX*1)
+	PREFETCHT0  2048(R12)(DX*1)
 	VMOVUPS     (BX)(DX*1), Y0
 	VMOVUPS     32(BX)(DX*1), Y1
 	VMOVUPS     (SI)(DX*1), Y2
@@ -12616,6 +13428,14 @@ few:
 	JLT  rest
 
 loop:
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(DI)(DX*1)
+	PREFETCHT0  2048(R9)(DX*1)
+	PREFETCHT0  2048(R10)(DX*1)
+	PREFETCHT0  2048(R11)(DX*1)
+	PREFETCHT0  2048(SI)(DX*1)
+	PREFETCHT0  2048(R8)(DX*1)
+	PREFETCHT0  2048(R12)(DX*1)
 	VMOVUPS     (BX)(DX*1), Y0
 	VMOVUPS     (SI)(DX*1), Y1
 	VADDPS      Y1, Y0, Y0
@@ -12748,6 +13568,14 @@ rest:
 	CMOVQGT     R13, CX
 	MOVQ        (AX)(CX*8), CX
 	VMOVUPS     (CX), Y0
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(DI)(DX*1)
+	PREFETCHT0  2048(R9)(DX*1)
+	PREFETCHT0  2048(R10)(DX*1)
+	PREFETCHT0  2048(R11)(DX*1)
+	PREFETCHT0  2048(SI)(DX*1)
+	PREFETCHT0  2048(R8)(DX*1)
+	PREFETCHT0  2048(R12)(DX*1)
 	VMASKMOVPS  (BX)(DX*1), Y0, Y1
 	VMASKMOVPS  (SI)(DX*1), Y0, Y2
 	VADDPS      Y2, Y1, Y1
@@ -12864,36 +13692,8 @@ rest:
 	VMOVAPS     Y1, Y1
 	POPCNTL     AX, AX
 	TESTL       $0x00000008, AX
-	JEQ         part296Four
+	JEQ         part297Four
 	VMOVUPS     Y1, (CX)
-
-part296Four:
-	TESTL      $0x00000004, AX
-	JEQ        part296Two
-	VMOVUPS    X1, (CX)
-	VPERM2F128 $0x11, Y1, Y1, Y1
-	ADDQ       $0x10, CX
-
-part296Two:
-	TESTL     $0x00000002, AX
-	JEQ       part296One
-	VMOVLPS   X1, (CX)
-	VPERMILPS $0x0e, Y1, Y1
-	ADDQ      $0x08, CX
-
-part296One:
-	TESTL  $0x00000001, AX
-	JEQ    part296None
-	VMOVSS X1, (CX)
-
-part296None:
-	VMOVMSKPS Y0, AX
-	LEAQ      (DI)(DX*1), CX
-	VMOVAPS   Y2, Y1
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part297Four
-	VMOVUPS   Y1, (CX)
 
 part297Four:
 	TESTL      $0x00000004, AX
@@ -12916,8 +13716,8 @@ part297One:
 
 part297None:
 	VMOVMSKPS Y0, AX
-	LEAQ      (R9)(DX*1), CX
-	VMOVAPS   Y3, Y1
+	LEAQ      (DI)(DX*1), CX
+	VMOVAPS   Y2, Y1
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
 	JEQ       part298Four
@@ -12944,33 +13744,61 @@ part298One:
 
 part298None:
 	VMOVMSKPS Y0, AX
-	LEAQ      (R12)(DX*1), CX
-	VMOVAPS   Y4, Y0
+	LEAQ      (R9)(DX*1), CX
+	VMOVAPS   Y3, Y1
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
 	JEQ       part299Four
-	VMOVUPS   Y0, (CX)
+	VMOVUPS   Y1, (CX)
 
 part299Four:
 	TESTL      $0x00000004, AX
 	JEQ        part299Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
+	VMOVUPS    X1, (CX)
+	VPERM2F128 $0x11, Y1, Y1, Y1
 	ADDQ       $0x10, CX
 
 part299Two:
 	TESTL     $0x00000002, AX
 	JEQ       part299One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
+	VMOVLPS   X1, (CX)
+	VPERMILPS $0x0e, Y1, Y1
 	ADDQ      $0x08, CX
 
 part299One:
 	TESTL  $0x00000001, AX
 	JEQ    part299None
-	VMOVSS X0, (CX)
+	VMOVSS X1, (CX)
 
 part299None:
+	VMOVMSKPS Y0, AX
+	LEAQ      (R12)(DX*1), CX
+	VMOVAPS   Y4, Y0
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part300Four
+	VMOVUPS   Y0, (CX)
+
+part300Four:
+	TESTL      $0x00000004, AX
+	JEQ        part300Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part300Two:
+	TESTL     $0x00000002, AX
+	JEQ       part300One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part300One:
+	TESTL  $0x00000001, AX
+	JEQ    part300None
+	VMOVSS X0, (CX)
+
+part300None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -12978,7 +13806,7 @@ done:
 	RET
 
 // func vecGRUBack_avx2(p *vector)
-// Requires: AVX, CMOV, POPCNT
+// Requires: AVX, CMOV, MMX+, POPCNT
 TEXT ·vecGRUBack_avx2(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
@@ -12995,40 +13823,48 @@ TEXT ·vecGRUBack_avx2(SB), $0-8
 	JLT  rest
 
 loop:
-	VMOVUPS (BX)(DX*1), Y0
-	VMOVUPS (SI)(DX*1), Y1
-	VMOVUPS (DI)(DX*1), Y2
-	VMOVUPS (R8)(DX*1), Y3
-	VMOVUPS (R9)(DX*1), Y4
-	VMOVUPS (R10)(DX*1), Y5
-	VMOVUPS constants_avx2<>+768(SB), Y6
-	VSUBPS  Y1, Y6, Y6
-	VMULPS  Y6, Y5, Y7
-	VMULPS  Y2, Y2, Y8
-	VMOVUPS constants_avx2<>+768(SB), Y9
-	VSUBPS  Y8, Y9, Y8
-	VMULPS  Y8, Y7, Y7
-	VSUBPS  Y2, Y4, Y2
-	VMULPS  Y2, Y5, Y2
-	VMULPS  Y6, Y1, Y4
-	VMULPS  Y4, Y2, Y2
-	VMULPS  Y3, Y7, Y3
-	VMOVUPS constants_avx2<>+768(SB), Y4
-	VSUBPS  Y0, Y4, Y4
-	VMULPS  Y4, Y0, Y4
-	VMULPS  Y4, Y3, Y3
-	VMULPS  Y0, Y7, Y0
-	VMULPS  Y1, Y5, Y1
-	VMOVUPS Y3, (BX)(DX*1)
-	VMOVUPS Y2, (SI)(DX*1)
-	VMOVUPS Y7, (DI)(DX*1)
-	VMOVUPS Y0, (R8)(DX*1)
-	VMOVUPS Y3, (R11)(DX*1)
-	VMOVUPS Y2, (R12)(DX*1)
-	VMOVUPS Y1, (R10)(DX*1)
-	ADDQ    $0x00000020, DX
-	SUBQ    $0x08, CX
-	JGE     loop
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(R8)(DX*1)
+	PREFETCHT0 2048(R9)(DX*1)
+	PREFETCHT0 2048(R11)(DX*1)
+	PREFETCHT0 2048(R12)(DX*1)
+	PREFETCHT0 2048(R10)(DX*1)
+	VMOVUPS    (BX)(DX*1), Y0
+	VMOVUPS    (SI)(DX*1), Y1
+	VMOVUPS    (DI)(DX*1), Y2
+	VMOVUPS    (R8)(DX*1), Y3
+	VMOVUPS    (R9)(DX*1), Y4
+	VMOVUPS    (R10)(DX*1), Y5
+	VMOVUPS    constants_avx2<>+768(SB), Y6
+	VSUBPS     Y1, Y6, Y6
+	VMULPS     Y6, Y5, Y7
+	VMULPS     Y2, Y2, Y8
+	VMOVUPS    constants_avx2<>+768(SB), Y9
+	VSUBPS     Y8, Y9, Y8
+	VMULPS     Y8, Y7, Y7
+	VSUBPS     Y2, Y4, Y2
+	VMULPS     Y2, Y5, Y2
+	VMULPS     Y6, Y1, Y4
+	VMULPS     Y4, Y2, Y2
+	VMULPS     Y3, Y7, Y3
+	VMOVUPS    constants_avx2<>+768(SB), Y4
+	VSUBPS     Y0, Y4, Y4
+	VMULPS     Y4, Y0, Y4
+	VMULPS     Y4, Y3, Y3
+	VMULPS     Y0, Y7, Y0
+	VMULPS     Y1, Y5, Y1
+	VMOVUPS    Y3, (BX)(DX*1)
+	VMOVUPS    Y2, (SI)(DX*1)
+	VMOVUPS    Y7, (DI)(DX*1)
+	VMOVUPS    Y0, (R8)(DX*1)
+	VMOVUPS    Y3, (R11)(DX*1)
+	VMOVUPS    Y2, (R12)(DX*1)
+	VMOVUPS    Y1, (R10)(DX*1)
+	ADDQ       $0x00000020, DX
+	SUBQ       $0x08, CX
+	JGE        loop
 
 rest:
 	ADDQ       $0x08, CX
@@ -13043,6 +13879,14 @@ rest:
 	CMOVQGT    R13, CX
 	MOVQ       (AX)(CX*8), CX
 	VMOVUPS    (CX), Y0
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(R8)(DX*1)
+	PREFETCHT0 2048(R9)(DX*1)
+	PREFETCHT0 2048(R11)(DX*1)
+	PREFETCHT0 2048(R12)(DX*1)
+	PREFETCHT0 2048(R10)(DX*1)
 	VMASKMOVPS (BX)(DX*1), Y0, Y1
 	VMASKMOVPS (SI)(DX*1), Y0, Y2
 	VMASKMOVPS (DI)(DX*1), Y0, Y3
@@ -13072,36 +13916,8 @@ rest:
 	VMOVAPS    Y4, Y5
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part300Four
+	JEQ        part301Four
 	VMOVUPS    Y5, (CX)
-
-part300Four:
-	TESTL      $0x00000004, AX
-	JEQ        part300Two
-	VMOVUPS    X5, (CX)
-	VPERM2F128 $0x11, Y5, Y5, Y5
-	ADDQ       $0x10, CX
-
-part300Two:
-	TESTL     $0x00000002, AX
-	JEQ       part300One
-	VMOVLPS   X5, (CX)
-	VPERMILPS $0x0e, Y5, Y5
-	ADDQ      $0x08, CX
-
-part300One:
-	TESTL  $0x00000001, AX
-	JEQ    part300None
-	VMOVSS X5, (CX)
-
-part300None:
-	VMOVMSKPS Y0, AX
-	LEAQ      (SI)(DX*1), CX
-	VMOVAPS   Y3, Y5
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part301Four
-	VMOVUPS   Y5, (CX)
 
 part301Four:
 	TESTL      $0x00000004, AX
@@ -13124,8 +13940,8 @@ part301One:
 
 part301None:
 	VMOVMSKPS Y0, AX
-	LEAQ      (DI)(DX*1), CX
-	VMOVAPS   Y8, Y5
+	LEAQ      (SI)(DX*1), CX
+	VMOVAPS   Y3, Y5
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
 	JEQ       part302Four
@@ -13152,36 +13968,36 @@ part302One:
 
 part302None:
 	VMOVMSKPS Y0, AX
-	LEAQ      (R8)(DX*1), CX
-	VMOVAPS   Y1, Y1
+	LEAQ      (DI)(DX*1), CX
+	VMOVAPS   Y8, Y5
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
 	JEQ       part303Four
-	VMOVUPS   Y1, (CX)
+	VMOVUPS   Y5, (CX)
 
 part303Four:
 	TESTL      $0x00000004, AX
 	JEQ        part303Two
-	VMOVUPS    X1, (CX)
-	VPERM2F128 $0x11, Y1, Y1, Y1
+	VMOVUPS    X5, (CX)
+	VPERM2F128 $0x11, Y5, Y5, Y5
 	ADDQ       $0x10, CX
 
 part303Two:
 	TESTL     $0x00000002, AX
 	JEQ       part303One
-	VMOVLPS   X1, (CX)
-	VPERMILPS $0x0e, Y1, Y1
+	VMOVLPS   X5, (CX)
+	VPERMILPS $0x0e, Y5, Y5
 	ADDQ      $0x08, CX
 
 part303One:
 	TESTL  $0x00000001, AX
 	JEQ    part303None
-	VMOVSS X1, (CX)
+	VMOVSS X5, (CX)
 
 part303None:
 	VMOVMSKPS Y0, AX
-	LEAQ      (R11)(DX*1), CX
-	VMOVAPS   Y4, Y1
+	LEAQ      (R8)(DX*1), CX
+	VMOVAPS   Y1, Y1
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
 	JEQ       part304Four
@@ -13208,8 +14024,8 @@ part304One:
 
 part304None:
 	VMOVMSKPS Y0, AX
-	LEAQ      (R12)(DX*1), CX
-	VMOVAPS   Y3, Y1
+	LEAQ      (R11)(DX*1), CX
+	VMOVAPS   Y4, Y1
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
 	JEQ       part305Four
@@ -13236,178 +14052,40 @@ part305One:
 
 part305None:
 	VMOVMSKPS Y0, AX
-	LEAQ      (R10)(DX*1), CX
-	VMOVAPS   Y2, Y0
+	LEAQ      (R12)(DX*1), CX
+	VMOVAPS   Y3, Y1
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
 	JEQ       part306Four
-	VMOVUPS   Y0, (CX)
+	VMOVUPS   Y1, (CX)
 
 part306Four:
 	TESTL      $0x00000004, AX
 	JEQ        part306Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
+	VMOVUPS    X1, (CX)
+	VPERM2F128 $0x11, Y1, Y1, Y1
 	ADDQ       $0x10, CX
 
 part306Two:
 	TESTL     $0x00000002, AX
 	JEQ       part306One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
+	VMOVLPS   X1, (CX)
+	VPERMILPS $0x0e, Y1, Y1
 	ADDQ      $0x08, CX
 
 part306One:
 	TESTL  $0x00000001, AX
 	JEQ    part306None
-	VMOVSS X0, (CX)
+	VMOVSS X1, (CX)
 
 part306None:
-	ADDQ $0x00000020, DX
-
-done:
-	VZEROUPPER
-	RET
-
-// func vecRound_avx2(p *vector)
-// Requires: AVX, AVX2, CMOV, POPCNT
-TEXT ·vecRound_avx2(SB), $0-8
-	MOVQ         p+0(FP), AX
-	MOVQ         (AX), CX
-	XORQ         DX, DX
-	MOVQ         24(AX), BX
-	VBROADCASTSS 88(AX), Y0
-	MOVQ         16(AX), SI
-	MOVQ         8(AX), DI
-	VBROADCASTSS 104(AX), Y1
-	VBROADCASTSS 96(AX), Y2
-	MOVQ         56(AX), R8
-	MOVQ         64(AX), R9
-	SUBQ         $0x20, CX
-	JLT          few
-
-abreast:
-	VMOVUPS   (BX)(DX*1), Y3
-	VMOVUPS   32(BX)(DX*1), Y4
-	VMOVUPS   64(BX)(DX*1), Y5
-	VMOVUPS   96(BX)(DX*1), Y6
-	VPADDD    Y0, Y3, Y3
-	VPADDD    Y0, Y4, Y4
-	VPADDD    Y0, Y5, Y5
-	VPADDD    Y0, Y6, Y6
-	VPSRLD    $0x14, Y3, Y3
-	VPSRLD    $0x14, Y4, Y4
-	VPSRLD    $0x14, Y5, Y5
-	VPSRLD    $0x14, Y6, Y6
-	VMOVUPS   (SI)(DX*1), Y7
-	VMOVUPS   32(SI)(DX*1), Y8
-	VMOVUPS   64(SI)(DX*1), Y9
-	VMOVUPS   96(SI)(DX*1), Y10
-	VPADDD    Y3, Y7, Y3
-	VPADDD    Y4, Y8, Y4
-	VPADDD    Y5, Y9, Y5
-	VPADDD    Y6, Y10, Y6
-	VPSRAD    $0x0c, Y3, Y3
-	VPSRAD    $0x0c, Y4, Y4
-	VPSRAD    $0x0c, Y5, Y5
-	VPSRAD    $0x0c, Y6, Y6
-	VCVTDQ2PS Y3, Y3
-	VCVTDQ2PS Y4, Y4
-	VCVTDQ2PS Y5, Y5
-	VCVTDQ2PS Y6, Y6
-	VMOVUPS   (DI)(DX*1), Y7
-	VMOVUPS   32(DI)(DX*1), Y8
-	VMOVUPS   64(DI)(DX*1), Y9
-	VMOVUPS   96(DI)(DX*1), Y10
-	VMINPS    Y3, Y2, Y3
-	VMINPS    Y4, Y2, Y4
-	VMINPS    Y5, Y2, Y5
-	VMINPS    Y6, Y2, Y6
-	VMAXPS    Y3, Y1, Y3
-	VMAXPS    Y4, Y1, Y4
-	VMAXPS    Y5, Y1, Y5
-	VMAXPS    Y6, Y1, Y6
-	VCVTPS2DQ Y3, Y3
-	VCVTPS2DQ Y4, Y4
-	VCVTPS2DQ Y5, Y5
-	VCVTPS2DQ Y6, Y6
-	VPADDD    Y3, Y7, Y3
-	VPADDD    Y4, Y8, Y4
-	VPADDD    Y5, Y9, Y5
-	VPADDD    Y6, Y10, Y6
-	VMOVUPS   Y3, (R8)(DX*1)
-	VMOVUPS   constants_avx2<>+1728(SB), Y3
-	VMOVUPS   Y3, (R9)(DX*1)
-	VMOVUPS   Y4, 32(R8)(DX*1)
-	VMOVUPS   constants_avx2<>+1728(SB), Y3
-	VMOVUPS   Y3, 32(R9)(DX*1)
-	VMOVUPS   Y5, 64(R8)(DX*1)
-	VMOVUPS   constants_avx2<>+1728(SB), Y3
-	VMOVUPS   Y3, 64(R9)(DX*1)
-	VMOVUPS   Y6, 96(R8)(DX*1)
-	VMOVUPS   constants_avx2<>+1728(SB), Y3
-	VMOVUPS   Y3, 96(R9)(DX*1)
-	ADDQ      $0x00000080, DX
-	SUBQ      $0x20, CX
-	JGE       abreast
-
-few:
-	ADDQ $0x20, CX
-	SUBQ $0x08, CX
-	JLT  rest
-
-loop:
-	VMOVUPS   (BX)(DX*1), Y3
-	VPADDD    Y0, Y3, Y3
-	VPSRLD    $0x14, Y3, Y3
-	VMOVUPS   (SI)(DX*1), Y4
-	VPADDD    Y3, Y4, Y3
-	VPSRAD    $0x0c, Y3, Y3
-	VCVTDQ2PS Y3, Y3
-	VMOVUPS   (DI)(DX*1), Y4
-	VMINPS    Y3, Y2, Y3
-	VMAXPS    Y3, Y1, Y3
-	VCVTPS2DQ Y3, Y3
-	VPADDD    Y3, Y4, Y3
-	VMOVUPS   Y3, (R8)(DX*1)
-	VMOVUPS   constants_avx2<>+1728(SB), Y3
-	VMOVUPS   Y3, (R9)(DX*1)
-	ADDQ      $0x00000020, DX
-	SUBQ      $0x08, CX
-	JGE       loop
-
-rest:
-	ADDQ       $0x08, CX
-	JEQ        done
-	MOVQ       80(AX), AX
-	SUBQ       $0x00, CX
-	XORQ       R10, R10
-	CMPQ       CX, $0x00
-	CMOVQLT    R10, CX
-	MOVQ       $0x00000008, R10
-	CMPQ       CX, R10
-	CMOVQGT    R10, CX
-	MOVQ       (AX)(CX*8), CX
-	VMOVUPS    (CX), Y3
-	VMASKMOVPS (BX)(DX*1), Y3, Y4
-	VPADDD     Y0, Y4, Y0
-	VPSRLD     $0x14, Y0, Y0
-	VMASKMOVPS (SI)(DX*1), Y3, Y4
-	VPADDD     Y0, Y4, Y0
-	VPSRAD     $0x0c, Y0, Y0
-	VCVTDQ2PS  Y0, Y0
-	VMASKMOVPS (DI)(DX*1), Y3, Y4
-	VMINPS     Y0, Y2, Y0
-	VMAXPS     Y0, Y1, Y0
-	VCVTPS2DQ  Y0, Y0
-	VPADDD     Y0, Y4, Y0
-	VMOVMSKPS  Y3, AX
-	LEAQ       (R8)(DX*1), CX
-	VMOVAPS    Y0, Y0
-	POPCNTL    AX, AX
-	TESTL      $0x00000008, AX
-	JEQ        part307Four
-	VMOVUPS    Y0, (CX)
+	VMOVMSKPS Y0, AX
+	LEAQ      (R10)(DX*1), CX
+	VMOVAPS   Y2, Y0
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part307Four
+	VMOVUPS   Y0, (CX)
 
 part307Four:
 	TESTL      $0x00000004, AX
@@ -13429,14 +14107,171 @@ part307One:
 	VMOVSS X0, (CX)
 
 part307None:
-	VMOVUPS   constants_avx2<>+1728(SB), Y0
-	VMOVMSKPS Y3, AX
-	LEAQ      (R9)(DX*1), CX
-	VMOVAPS   Y0, Y0
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part308Four
-	VMOVUPS   Y0, (CX)
+	ADDQ $0x00000020, DX
+
+done:
+	VZEROUPPER
+	RET
+
+// func vecRound_avx2(p *vector)
+// Requires: AVX, AVX2, CMOV, MMX+, POPCNT
+TEXT ·vecRound_avx2(SB), $0-8
+	MOVQ         p+0(FP), AX
+	MOVQ         (AX), CX
+	XORQ         DX, DX
+	MOVQ         24(AX), BX
+	VBROADCASTSS 88(AX), Y0
+	MOVQ         16(AX), SI
+	MOVQ         8(AX), DI
+	VBROADCASTSS 104(AX), Y1
+	VBROADCASTSS 96(AX), Y2
+	MOVQ         56(AX), R8
+	MOVQ         64(AX), R9
+	SUBQ         $0x20, CX
+	JLT          few
+
+abreast:
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2112(DI)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2112(SI)(DX*1)
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2112(BX)(DX*1)
+	PREFETCHT0 2048(R8)(DX*1)
+	PREFETCHT0 2112(R8)(DX*1)
+	PREFETCHT0 2048(R9)(DX*1)
+	PREFETCHT0 2112(R9)(DX*1)
+	VMOVUPS    (BX)(DX*1), Y3
+	VMOVUPS    32(BX)(DX*1), Y4
+	VMOVUPS    64(BX)(DX*1), Y5
+	VMOVUPS    96(BX)(DX*1), Y6
+	VPADDD     Y0, Y3, Y3
+	VPADDD     Y0, Y4, Y4
+	VPADDD     Y0, Y5, Y5
+	VPADDD     Y0, Y6, Y6
+	VPSRLD     $0x14, Y3, Y3
+	VPSRLD     $0x14, Y4, Y4
+	VPSRLD     $0x14, Y5, Y5
+	VPSRLD     $0x14, Y6, Y6
+	VMOVUPS    (SI)(DX*1), Y7
+	VMOVUPS    32(SI)(DX*1), Y8
+	VMOVUPS    64(SI)(DX*1), Y9
+	VMOVUPS    96(SI)(DX*1), Y10
+	VPADDD     Y3, Y7, Y3
+	VPADDD     Y4, Y8, Y4
+	VPADDD     Y5, Y9, Y5
+	VPADDD     Y6, Y10, Y6
+	VPSRAD     $0x0c, Y3, Y3
+	VPSRAD     $0x0c, Y4, Y4
+	VPSRAD     $0x0c, Y5, Y5
+	VPSRAD     $0x0c, Y6, Y6
+	VCVTDQ2PS  Y3, Y3
+	VCVTDQ2PS  Y4, Y4
+	VCVTDQ2PS  Y5, Y5
+	VCVTDQ2PS  Y6, Y6
+	VMOVUPS    (DI)(DX*1), Y7
+	VMOVUPS    32(DI)(DX*1), Y8
+	VMOVUPS    64(DI)(DX*1), Y9
+	VMOVUPS    96(DI)(DX*1), Y10
+	VMINPS     Y3, Y2, Y3
+	VMINPS     Y4, Y2, Y4
+	VMINPS     Y5, Y2, Y5
+	VMINPS     Y6, Y2, Y6
+	VMAXPS     Y3, Y1, Y3
+	VMAXPS     Y4, Y1, Y4
+	VMAXPS     Y5, Y1, Y5
+	VMAXPS     Y6, Y1, Y6
+	VCVTPS2DQ  Y3, Y3
+	VCVTPS2DQ  Y4, Y4
+	VCVTPS2DQ  Y5, Y5
+	VCVTPS2DQ  Y6, Y6
+	VPADDD     Y3, Y7, Y3
+	VPADDD     Y4, Y8, Y4
+	VPADDD     Y5, Y9, Y5
+	VPADDD     Y6, Y10, Y6
+	VMOVUPS    Y3, (R8)(DX*1)
+	VMOVUPS    constants_avx2<>+1728(SB), Y3
+	VMOVUPS    Y3, (R9)(DX*1)
+	VMOVUPS    Y4, 32(R8)(DX*1)
+	VMOVUPS    constants_avx2<>+1728(SB), Y3
+	VMOVUPS    Y3, 32(R9)(DX*1)
+	VMOVUPS    Y5, 64(R8)(DX*1)
+	VMOVUPS    constants_avx2<>+1728(SB), Y3
+	VMOVUPS    Y3, 64(R9)(DX*1)
+	VMOVUPS    Y6, 96(R8)(DX*1)
+	VMOVUPS    constants_avx2<>+1728(SB), Y3
+	VMOVUPS    Y3, 96(R9)(DX*1)
+	ADDQ       $0x00000080, DX
+	SUBQ       $0x20, CX
+	JGE        abreast
+
+few:
+	ADDQ $0x20, CX
+	SUBQ $0x08, CX
+	JLT  rest
+
+loop:
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(R8)(DX*1)
+	PREFETCHT0 2048(R9)(DX*1)
+	VMOVUPS    (BX)(DX*1), Y3
+	VPADDD     Y0, Y3, Y3
+	VPSRLD     $0x14, Y3, Y3
+	VMOVUPS    (SI)(DX*1), Y4
+	VPADDD     Y3, Y4, Y3
+	VPSRAD     $0x0c, Y3, Y3
+	VCVTDQ2PS  Y3, Y3
+	VMOVUPS    (DI)(DX*1), Y4
+	VMINPS     Y3, Y2, Y3
+	VMAXPS     Y3, Y1, Y3
+	VCVTPS2DQ  Y3, Y3
+	VPADDD     Y3, Y4, Y3
+	VMOVUPS    Y3, (R8)(DX*1)
+	VMOVUPS    constants_avx2<>+1728(SB), Y3
+	VMOVUPS    Y3, (R9)(DX*1)
+	ADDQ       $0x00000020, DX
+	SUBQ       $0x08, CX
+	JGE        loop
+
+rest:
+	ADDQ       $0x08, CX
+	JEQ        done
+	MOVQ       80(AX), AX
+	SUBQ       $0x00, CX
+	XORQ       R10, R10
+	CMPQ       CX, $0x00
+	CMOVQLT    R10, CX
+	MOVQ       $0x00000008, R10
+	CMPQ       CX, R10
+	CMOVQGT    R10, CX
+	MOVQ       (AX)(CX*8), CX
+	VMOVUPS    (CX), Y3
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(R8)(DX*1)
+	PREFETCHT0 2048(R9)(DX*1)
+	VMASKMOVPS (BX)(DX*1), Y3, Y4
+	VPADDD     Y0, Y4, Y0
+	VPSRLD     $0x14, Y0, Y0
+	VMASKMOVPS (SI)(DX*1), Y3, Y4
+	VPADDD     Y0, Y4, Y0
+	VPSRAD     $0x0c, Y0, Y0
+	VCVTDQ2PS  Y0, Y0
+	VMASKMOVPS (DI)(DX*1), Y3, Y4
+	VMINPS     Y0, Y2, Y0
+	VMAXPS     Y0, Y1, Y0
+	VCVTPS2DQ  Y0, Y0
+	VPADDD     Y0, Y4, Y0
+	VMOVMSKPS  Y3, AX
+	LEAQ       (R8)(DX*1), CX
+	VMOVAPS    Y0, Y0
+	POPCNTL    AX, AX
+	TESTL      $0x00000008, AX
+	JEQ        part308Four
+	VMOVUPS    Y0, (CX)
 
 part308Four:
 	TESTL      $0x00000004, AX
@@ -13458,58 +14293,14 @@ part308One:
 	VMOVSS X0, (CX)
 
 part308None:
-	ADDQ $0x00000020, DX
-
-done:
-	VZEROUPPER
-	RET
-
-// func vecPush8_avx2(p *vector)
-// Requires: AVX, AVX2, CMOV, POPCNT
-TEXT ·vecPush8_avx2(SB), $0-8
-	MOVQ p+0(FP), AX
-	MOVQ (AX), CX
-	XORQ DX, DX
-	MOVQ 8(AX), BX
-	MOVQ 16(AX), SI
-	MOVQ 56(AX), DI
-	SUBQ $0x08, CX
-	JLT  rest
-
-loop:
-	VMOVUPS (BX)(DX*1), Y0
-	VPSLLD  $0x08, Y0, Y0
-	VMOVUPS (SI)(DX*1), Y1
-	VPADDD  Y1, Y0, Y0
-	VMOVUPS Y0, (DI)(DX*1)
-	ADDQ    $0x00000020, DX
-	SUBQ    $0x08, CX
-	JGE     loop
-
-rest:
-	ADDQ       $0x08, CX
-	JEQ        done
-	MOVQ       80(AX), AX
-	SUBQ       $0x00, CX
-	XORQ       R8, R8
-	CMPQ       CX, $0x00
-	CMOVQLT    R8, CX
-	MOVQ       $0x00000008, R8
-	CMPQ       CX, R8
-	CMOVQGT    R8, CX
-	MOVQ       (AX)(CX*8), CX
-	VMOVUPS    (CX), Y0
-	VMASKMOVPS (BX)(DX*1), Y0, Y1
-	VPSLLD     $0x08, Y1, Y1
-	VMASKMOVPS (SI)(DX*1), Y0, Y2
-	VPADDD     Y2, Y1, Y1
-	VMOVMSKPS  Y0, AX
-	LEAQ       (DI)(DX*1), CX
-	VMOVAPS    Y1, Y0
-	POPCNTL    AX, AX
-	TESTL      $0x00000008, AX
-	JEQ        part309Four
-	VMOVUPS    Y0, (CX)
+	VMOVUPS   constants_avx2<>+1728(SB), Y0
+	VMOVMSKPS Y3, AX
+	LEAQ      (R9)(DX*1), CX
+	VMOVAPS   Y0, Y0
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part309Four
+	VMOVUPS   Y0, (CX)
 
 part309Four:
 	TESTL      $0x00000004, AX
@@ -13537,8 +14328,87 @@ done:
 	VZEROUPPER
 	RET
 
+// func vecPush8_avx2(p *vector)
+// Requires: AVX, AVX2, CMOV, MMX+, POPCNT
+TEXT ·vecPush8_avx2(SB), $0-8
+	MOVQ p+0(FP), AX
+	MOVQ (AX), CX
+	XORQ DX, DX
+	MOVQ 8(AX), BX
+	MOVQ 16(AX), SI
+	MOVQ 56(AX), DI
+	SUBQ $0x08, CX
+	JLT  rest
+
+loop:
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	VMOVUPS    (BX)(DX*1), Y0
+	VPSLLD     $0x08, Y0, Y0
+	VMOVUPS    (SI)(DX*1), Y1
+	VPADDD     Y1, Y0, Y0
+	VMOVUPS    Y0, (DI)(DX*1)
+	ADDQ       $0x00000020, DX
+	SUBQ       $0x08, CX
+	JGE        loop
+
+rest:
+	ADDQ       $0x08, CX
+	JEQ        done
+	MOVQ       80(AX), AX
+	SUBQ       $0x00, CX
+	XORQ       R8, R8
+	CMPQ       CX, $0x00
+	CMOVQLT    R8, CX
+	MOVQ       $0x00000008, R8
+	CMPQ       CX, R8
+	CMOVQGT    R8, CX
+	MOVQ       (AX)(CX*8), CX
+	VMOVUPS    (CX), Y0
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	VMASKMOVPS (BX)(DX*1), Y0, Y1
+	VPSLLD     $0x08, Y1, Y1
+	VMASKMOVPS (SI)(DX*1), Y0, Y2
+	VPADDD     Y2, Y1, Y1
+	VMOVMSKPS  Y0, AX
+	LEAQ       (DI)(DX*1), CX
+	VMOVAPS    Y1, Y0
+	POPCNTL    AX, AX
+	TESTL      $0x00000008, AX
+	JEQ        part310Four
+	VMOVUPS    Y0, (CX)
+
+part310Four:
+	TESTL      $0x00000004, AX
+	JEQ        part310Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part310Two:
+	TESTL     $0x00000002, AX
+	JEQ       part310One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part310One:
+	TESTL  $0x00000001, AX
+	JEQ    part310None
+	VMOVSS X0, (CX)
+
+part310None:
+	ADDQ $0x00000020, DX
+
+done:
+	VZEROUPPER
+	RET
+
 // func vecPop8_avx2(p *vector)
-// Requires: AVX, AVX2, CMOV, POPCNT
+// Requires: AVX, AVX2, CMOV, MMX+, POPCNT
 TEXT ·vecPop8_avx2(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
@@ -13550,16 +14420,19 @@ TEXT ·vecPop8_avx2(SB), $0-8
 	JLT  rest
 
 loop:
-	VMOVUPS (BX)(DX*1), Y0
-	VPSLLD  $0x18, Y0, Y1
-	VPSRAD  $0x18, Y1, Y1
-	VPSUBD  Y1, Y0, Y0
-	VPSRAD  $0x08, Y0, Y0
-	VMOVUPS Y1, (SI)(DX*1)
-	VMOVUPS Y0, (DI)(DX*1)
-	ADDQ    $0x00000020, DX
-	SUBQ    $0x08, CX
-	JGE     loop
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	VMOVUPS    (BX)(DX*1), Y0
+	VPSLLD     $0x18, Y0, Y1
+	VPSRAD     $0x18, Y1, Y1
+	VPSUBD     Y1, Y0, Y0
+	VPSRAD     $0x08, Y0, Y0
+	VMOVUPS    Y1, (SI)(DX*1)
+	VMOVUPS    Y0, (DI)(DX*1)
+	ADDQ       $0x00000020, DX
+	SUBQ       $0x08, CX
+	JGE        loop
 
 rest:
 	ADDQ       $0x08, CX
@@ -13574,6 +14447,9 @@ rest:
 	CMOVQGT    R8, CX
 	MOVQ       (AX)(CX*8), CX
 	VMOVUPS    (CX), Y0
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
 	VMASKMOVPS (BX)(DX*1), Y0, Y1
 	VPSLLD     $0x18, Y1, Y2
 	VPSRAD     $0x18, Y2, Y2
@@ -13584,109 +14460,36 @@ rest:
 	VMOVAPS    Y2, Y2
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part310Four
+	JEQ        part311Four
 	VMOVUPS    Y2, (CX)
-
-part310Four:
-	TESTL      $0x00000004, AX
-	JEQ        part310Two
-	VMOVUPS    X2, (CX)
-	VPERM2F128 $0x11, Y2, Y2, Y2
-	ADDQ       $0x10, CX
-
-part310Two:
-	TESTL     $0x00000002, AX
-	JEQ       part310One
-	VMOVLPS   X2, (CX)
-	VPERMILPS $0x0e, Y2, Y2
-	ADDQ      $0x08, CX
-
-part310One:
-	TESTL  $0x00000001, AX
-	JEQ    part310None
-	VMOVSS X2, (CX)
-
-part310None:
-	VMOVMSKPS Y0, AX
-	LEAQ      (DI)(DX*1), CX
-	VMOVAPS   Y1, Y0
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part311Four
-	VMOVUPS   Y0, (CX)
 
 part311Four:
 	TESTL      $0x00000004, AX
 	JEQ        part311Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
+	VMOVUPS    X2, (CX)
+	VPERM2F128 $0x11, Y2, Y2, Y2
 	ADDQ       $0x10, CX
 
 part311Two:
 	TESTL     $0x00000002, AX
 	JEQ       part311One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
+	VMOVLPS   X2, (CX)
+	VPERMILPS $0x0e, Y2, Y2
 	ADDQ      $0x08, CX
 
 part311One:
 	TESTL  $0x00000001, AX
 	JEQ    part311None
-	VMOVSS X0, (CX)
+	VMOVSS X2, (CX)
 
 part311None:
-	ADDQ $0x00000020, DX
-
-done:
-	VZEROUPPER
-	RET
-
-// func vecPush16_avx2(p *vector)
-// Requires: AVX, AVX2, CMOV, POPCNT
-TEXT ·vecPush16_avx2(SB), $0-8
-	MOVQ p+0(FP), AX
-	MOVQ (AX), CX
-	XORQ DX, DX
-	MOVQ 8(AX), BX
-	MOVQ 16(AX), SI
-	MOVQ 56(AX), DI
-	SUBQ $0x08, CX
-	JLT  rest
-
-loop:
-	VMOVUPS (BX)(DX*1), Y0
-	VPSLLD  $0x10, Y0, Y0
-	VMOVUPS (SI)(DX*1), Y1
-	VPADDD  Y1, Y0, Y0
-	VMOVUPS Y0, (DI)(DX*1)
-	ADDQ    $0x00000020, DX
-	SUBQ    $0x08, CX
-	JGE     loop
-
-rest:
-	ADDQ       $0x08, CX
-	JEQ        done
-	MOVQ       80(AX), AX
-	SUBQ       $0x00, CX
-	XORQ       R8, R8
-	CMPQ       CX, $0x00
-	CMOVQLT    R8, CX
-	MOVQ       $0x00000008, R8
-	CMPQ       CX, R8
-	CMOVQGT    R8, CX
-	MOVQ       (AX)(CX*8), CX
-	VMOVUPS    (CX), Y0
-	VMASKMOVPS (BX)(DX*1), Y0, Y1
-	VPSLLD     $0x10, Y1, Y1
-	VMASKMOVPS (SI)(DX*1), Y0, Y2
-	VPADDD     Y2, Y1, Y1
-	VMOVMSKPS  Y0, AX
-	LEAQ       (DI)(DX*1), CX
-	VMOVAPS    Y1, Y0
-	POPCNTL    AX, AX
-	TESTL      $0x00000008, AX
-	JEQ        part312Four
-	VMOVUPS    Y0, (CX)
+	VMOVMSKPS Y0, AX
+	LEAQ      (DI)(DX*1), CX
+	VMOVAPS   Y1, Y0
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part312Four
+	VMOVUPS   Y0, (CX)
 
 part312Four:
 	TESTL      $0x00000004, AX
@@ -13714,29 +14517,30 @@ done:
 	VZEROUPPER
 	RET
 
-// func vecPop16_avx2(p *vector)
-// Requires: AVX, AVX2, CMOV, POPCNT
-TEXT ·vecPop16_avx2(SB), $0-8
+// func vecPush16_avx2(p *vector)
+// Requires: AVX, AVX2, CMOV, MMX+, POPCNT
+TEXT ·vecPush16_avx2(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	XORQ DX, DX
 	MOVQ 8(AX), BX
-	MOVQ 56(AX), SI
-	MOVQ 64(AX), DI
+	MOVQ 16(AX), SI
+	MOVQ 56(AX), DI
 	SUBQ $0x08, CX
 	JLT  rest
 
 loop:
-	VMOVUPS (BX)(DX*1), Y0
-	VPSLLD  $0x10, Y0, Y1
-	VPSRAD  $0x10, Y1, Y1
-	VPSUBD  Y1, Y0, Y0
-	VPSRAD  $0x10, Y0, Y0
-	VMOVUPS Y1, (SI)(DX*1)
-	VMOVUPS Y0, (DI)(DX*1)
-	ADDQ    $0x00000020, DX
-	SUBQ    $0x08, CX
-	JGE     loop
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	VMOVUPS    (BX)(DX*1), Y0
+	VPSLLD     $0x10, Y0, Y0
+	VMOVUPS    (SI)(DX*1), Y1
+	VPADDD     Y1, Y0, Y0
+	VMOVUPS    Y0, (DI)(DX*1)
+	ADDQ       $0x00000020, DX
+	SUBQ       $0x08, CX
+	JGE        loop
 
 rest:
 	ADDQ       $0x08, CX
@@ -13751,6 +14555,90 @@ rest:
 	CMOVQGT    R8, CX
 	MOVQ       (AX)(CX*8), CX
 	VMOVUPS    (CX), Y0
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	VMASKMOVPS (BX)(DX*1), Y0, Y1
+	VPSLLD     $0x10, Y1, Y1
+	VMASKMOVPS (SI)(DX*1), Y0, Y2
+	VPADDD     Y2, Y1, Y1
+	VMOVMSKPS  Y0, AX
+	LEAQ       (DI)(DX*1), CX
+	VMOVAPS    Y1, Y0
+	POPCNTL    AX, AX
+	TESTL      $0x00000008, AX
+	JEQ        part313Four
+	VMOVUPS    Y0, (CX)
+
+part313Four:
+	TESTL      $0x00000004, AX
+	JEQ        part313Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part313Two:
+	TESTL     $0x00000002, AX
+	JEQ       part313One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part313One:
+	TESTL  $0x00000001, AX
+	JEQ    part313None
+	VMOVSS X0, (CX)
+
+part313None:
+	ADDQ $0x00000020, DX
+
+done:
+	VZEROUPPER
+	RET
+
+// func vecPop16_avx2(p *vector)
+// Requires: AVX, AVX2, CMOV, MMX+, POPCNT
+TEXT ·vecPop16_avx2(SB), $0-8
+	MOVQ p+0(FP), AX
+	MOVQ (AX), CX
+	XORQ DX, DX
+	MOVQ 8(AX), BX
+	MOVQ 56(AX), SI
+	MOVQ 64(AX), DI
+	SUBQ $0x08, CX
+	JLT  rest
+
+loop:
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	VMOVUPS    (BX)(DX*1), Y0
+	VPSLLD     $0x10, Y0, Y1
+	VPSRAD     $0x10, Y1, Y1
+	VPSUBD     Y1, Y0, Y0
+	VPSRAD     $0x10, Y0, Y0
+	VMOVUPS    Y1, (SI)(DX*1)
+	VMOVUPS    Y0, (DI)(DX*1)
+	ADDQ       $0x00000020, DX
+	SUBQ       $0x08, CX
+	JGE        loop
+
+rest:
+	ADDQ       $0x08, CX
+	JEQ        done
+	MOVQ       80(AX), AX
+	SUBQ       $0x00, CX
+	XORQ       R8, R8
+	CMPQ       CX, $0x00
+	CMOVQLT    R8, CX
+	MOVQ       $0x00000008, R8
+	CMPQ       CX, R8
+	CMOVQGT    R8, CX
+	MOVQ       (AX)(CX*8), CX
+	VMOVUPS    (CX), Y0
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
 	VMASKMOVPS (BX)(DX*1), Y0, Y1
 	VPSLLD     $0x10, Y1, Y2
 	VPSRAD     $0x10, Y2, Y2
@@ -13761,57 +14649,57 @@ rest:
 	VMOVAPS    Y2, Y2
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part313Four
+	JEQ        part314Four
 	VMOVUPS    Y2, (CX)
-
-part313Four:
-	TESTL      $0x00000004, AX
-	JEQ        part313Two
-	VMOVUPS    X2, (CX)
-	VPERM2F128 $0x11, Y2, Y2, Y2
-	ADDQ       $0x10, CX
-
-part313Two:
-	TESTL     $0x00000002, AX
-	JEQ       part313One
-	VMOVLPS   X2, (CX)
-	VPERMILPS $0x0e, Y2, Y2
-	ADDQ      $0x08, CX
-
-part313One:
-	TESTL  $0x00000001, AX
-	JEQ    part313None
-	VMOVSS X2, (CX)
-
-part313None:
-	VMOVMSKPS Y0, AX
-	LEAQ      (DI)(DX*1), CX
-	VMOVAPS   Y1, Y0
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part314Four
-	VMOVUPS   Y0, (CX)
 
 part314Four:
 	TESTL      $0x00000004, AX
 	JEQ        part314Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
+	VMOVUPS    X2, (CX)
+	VPERM2F128 $0x11, Y2, Y2, Y2
 	ADDQ       $0x10, CX
 
 part314Two:
 	TESTL     $0x00000002, AX
 	JEQ       part314One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
+	VMOVLPS   X2, (CX)
+	VPERMILPS $0x0e, Y2, Y2
 	ADDQ      $0x08, CX
 
 part314One:
 	TESTL  $0x00000001, AX
 	JEQ    part314None
-	VMOVSS X0, (CX)
+	VMOVSS X2, (CX)
 
 part314None:
+	VMOVMSKPS Y0, AX
+	LEAQ      (DI)(DX*1), CX
+	VMOVAPS   Y1, Y0
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part315Four
+	VMOVUPS   Y0, (CX)
+
+part315Four:
+	TESTL      $0x00000004, AX
+	JEQ        part315Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part315Two:
+	TESTL     $0x00000002, AX
+	JEQ       part315One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part315One:
+	TESTL  $0x00000001, AX
+	JEQ    part315None
+	VMOVSS X0, (CX)
+
+part315None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -13819,7 +14707,7 @@ done:
 	RET
 
 // func vecTopOfA_avx2(p *vector)
-// Requires: AVX, AVX2, CMOV, FMA3
+// Requires: AVX, AVX2, CMOV, FMA3, MMX+
 TEXT ·vecTopOfA_avx2(SB), $0-8
 	MOVQ    p+0(FP), AX
 	MOVQ    (AX), CX
@@ -13834,6 +14722,10 @@ TEXT ·vecTopOfA_avx2(SB), $0-8
 	JLT     few
 
 abreast:
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(SI)(DX*1)
+	PREFETCHT0  2048(DI)(DX*1)
+	PREFETCHT0  2048(R8)(DX*1)
 	VMOVUPS     (BX)(DX*1), Y2
 	VMOVUPS     32(BX)(DX*1), Y3
 	VMOVUPS     (SI)(DX*1), Y4
@@ -13872,6 +14764,10 @@ few:
 	JLT  rest
 
 loop:
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(SI)(DX*1)
+	PREFETCHT0  2048(DI)(DX*1)
+	PREFETCHT0  2048(R8)(DX*1)
 	VMOVUPS     (BX)(DX*1), Y2
 	VMOVUPS     (SI)(DX*1), Y3
 	VMOVUPS     (DI)(DX*1), Y4
@@ -13919,6 +14815,10 @@ rest:
 	CMOVQGT     R11, R10
 	MOVQ        (R9)(R10*8), R10
 	VMOVUPS     (R10), Y2
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(SI)(DX*1)
+	PREFETCHT0  2048(DI)(DX*1)
+	PREFETCHT0  2048(R8)(DX*1)
 	VMASKMOVPS  (BX)(DX*1), Y2, Y3
 	VMASKMOVPS  (SI)(DX*1), Y2, Y4
 	VMASKMOVPS  (DI)(DX*1), Y2, Y5
@@ -13970,7 +14870,7 @@ done:
 	RET
 
 // func vecTopOfB_avx2(p *vector)
-// Requires: AVX, AVX2, CMOV
+// Requires: AVX, AVX2, CMOV, MMX+
 TEXT ·vecTopOfB_avx2(SB), $0-8
 	MOVQ    p+0(FP), AX
 	MOVQ    (AX), CX
@@ -13982,16 +14882,17 @@ TEXT ·vecTopOfB_avx2(SB), $0-8
 	JLT     rest
 
 loop:
-	VMOVUPS (BX)(DX*1), Y2
-	VPAND   constants_avx2<>+1984(SB), Y2, Y2
-	VPMAXSD Y2, Y0, Y0
-	ADDQ    $0x00000020, DX
-	VMOVUPS (BX)(DX*1), Y2
-	VPAND   constants_avx2<>+1984(SB), Y2, Y2
-	VPMAXSD Y2, Y1, Y1
-	ADDQ    $0x00000020, DX
-	SUBQ    $0x10, CX
-	JGE     loop
+	PREFETCHT0 2048(BX)(DX*1)
+	VMOVUPS    (BX)(DX*1), Y2
+	VPAND      constants_avx2<>+1984(SB), Y2, Y2
+	VPMAXSD    Y2, Y0, Y0
+	ADDQ       $0x00000020, DX
+	VMOVUPS    (BX)(DX*1), Y2
+	VPAND      constants_avx2<>+1984(SB), Y2, Y2
+	VPMAXSD    Y2, Y1, Y1
+	ADDQ       $0x00000020, DX
+	SUBQ       $0x10, CX
+	JGE        loop
 
 rest:
 	ADDQ       $0x10, CX
@@ -14007,6 +14908,7 @@ rest:
 	CMOVQGT    R8, DI
 	MOVQ       (SI)(DI*8), DI
 	VMOVUPS    (DI), Y2
+	PREFETCHT0 2048(BX)(DX*1)
 	VMASKMOVPS (BX)(DX*1), Y2, Y3
 	VPAND      constants_avx2<>+1984(SB), Y3, Y3
 	VMOVUPS    Y0, Y4
@@ -14036,7 +14938,7 @@ done:
 	RET
 
 // func vecTopsOfA_avx2(p *vector)
-// Requires: AVX, AVX2, CMOV, POPCNT
+// Requires: AVX, AVX2, CMOV, MMX+, POPCNT
 TEXT ·vecTopsOfA_avx2(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
@@ -14054,45 +14956,50 @@ TEXT ·vecTopsOfA_avx2(SB), $0-8
 	JLT          few
 
 abreast:
-	VMOVUPS (BX)(DX*1), Y4
-	VMOVUPS 32(BX)(DX*1), Y5
-	VMULPS  Y0, Y4, Y4
-	VMULPS  Y0, Y5, Y5
-	VMOVUPS (SI)(DX*1), Y6
-	VMOVUPS 32(SI)(DX*1), Y7
-	VMULPS  Y1, Y6, Y6
-	VMULPS  Y1, Y7, Y7
-	VMOVUPS (DI)(DX*1), Y8
-	VMOVUPS 32(DI)(DX*1), Y9
-	VMULPS  Y2, Y8, Y8
-	VMULPS  Y2, Y9, Y9
-	VMOVUPS (R8)(DX*1), Y10
-	VMOVUPS 32(R8)(DX*1), Y11
-	VMULPS  Y3, Y10, Y10
-	VMULPS  Y3, Y11, Y11
-	VPAND   constants_avx2<>+1984(SB), Y4, Y4
-	VPAND   constants_avx2<>+1984(SB), Y5, Y5
-	VPAND   constants_avx2<>+1984(SB), Y6, Y6
-	VPAND   constants_avx2<>+1984(SB), Y7, Y7
-	VADDPS  Y6, Y4, Y4
-	VADDPS  Y7, Y5, Y5
-	VPAND   constants_avx2<>+1984(SB), Y8, Y6
-	VPAND   constants_avx2<>+1984(SB), Y9, Y7
-	VPAND   constants_avx2<>+1984(SB), Y10, Y8
-	VPAND   constants_avx2<>+1984(SB), Y11, Y9
-	VADDPS  Y8, Y6, Y6
-	VADDPS  Y9, Y7, Y7
-	VMAXPS  Y6, Y4, Y4
-	VMAXPS  Y7, Y5, Y5
-	VMOVUPS (R9)(DX*1), Y6
-	VMOVUPS 32(R9)(DX*1), Y7
-	VMAXPS  Y6, Y4, Y4
-	VMAXPS  Y7, Y5, Y5
-	VMOVUPS Y4, (R9)(DX*1)
-	VMOVUPS Y5, 32(R9)(DX*1)
-	ADDQ    $0x00000040, DX
-	SUBQ    $0x10, CX
-	JGE     abreast
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(R8)(DX*1)
+	PREFETCHT0 2048(R9)(DX*1)
+	VMOVUPS    (BX)(DX*1), Y4
+	VMOVUPS    32(BX)(DX*1), Y5
+	VMULPS     Y0, Y4, Y4
+	VMULPS     Y0, Y5, Y5
+	VMOVUPS    (SI)(DX*1), Y6
+	VMOVUPS    32(SI)(DX*1), Y7
+	VMULPS     Y1, Y6, Y6
+	VMULPS     Y1, Y7, Y7
+	VMOVUPS    (DI)(DX*1), Y8
+	VMOVUPS    32(DI)(DX*1), Y9
+	VMULPS     Y2, Y8, Y8
+	VMULPS     Y2, Y9, Y9
+	VMOVUPS    (R8)(DX*1), Y10
+	VMOVUPS    32(R8)(DX*1), Y11
+	VMULPS     Y3, Y10, Y10
+	VMULPS     Y3, Y11, Y11
+	VPAND      constants_avx2<>+1984(SB), Y4, Y4
+	VPAND      constants_avx2<>+1984(SB), Y5, Y5
+	VPAND      constants_avx2<>+1984(SB), Y6, Y6
+	VPAND      constants_avx2<>+1984(SB), Y7, Y7
+	VADDPS     Y6, Y4, Y4
+	VADDPS     Y7, Y5, Y5
+	VPAND      constants_avx2<>+1984(SB), Y8, Y6
+	VPAND      constants_avx2<>+1984(SB), Y9, Y7
+	VPAND      constants_avx2<>+1984(SB), Y10, Y8
+	VPAND      constants_avx2<>+1984(SB), Y11, Y9
+	VADDPS     Y8, Y6, Y6
+	VADDPS     Y9, Y7, Y7
+	VMAXPS     Y6, Y4, Y4
+	VMAXPS     Y7, Y5, Y5
+	VMOVUPS    (R9)(DX*1), Y6
+	VMOVUPS    32(R9)(DX*1), Y7
+	VMAXPS     Y6, Y4, Y4
+	VMAXPS     Y7, Y5, Y5
+	VMOVUPS    Y4, (R9)(DX*1)
+	VMOVUPS    Y5, 32(R9)(DX*1)
+	ADDQ       $0x00000040, DX
+	SUBQ       $0x10, CX
+	JGE        abreast
 
 few:
 	ADDQ $0x10, CX
@@ -14100,27 +15007,32 @@ few:
 	JLT  rest
 
 loop:
-	VMOVUPS (BX)(DX*1), Y4
-	VMULPS  Y0, Y4, Y4
-	VMOVUPS (SI)(DX*1), Y5
-	VMULPS  Y1, Y5, Y5
-	VMOVUPS (DI)(DX*1), Y6
-	VMULPS  Y2, Y6, Y6
-	VMOVUPS (R8)(DX*1), Y7
-	VMULPS  Y3, Y7, Y7
-	VPAND   constants_avx2<>+1984(SB), Y4, Y4
-	VPAND   constants_avx2<>+1984(SB), Y5, Y5
-	VADDPS  Y5, Y4, Y4
-	VPAND   constants_avx2<>+1984(SB), Y6, Y5
-	VPAND   constants_avx2<>+1984(SB), Y7, Y6
-	VADDPS  Y6, Y5, Y5
-	VMAXPS  Y5, Y4, Y4
-	VMOVUPS (R9)(DX*1), Y5
-	VMAXPS  Y5, Y4, Y4
-	VMOVUPS Y4, (R9)(DX*1)
-	ADDQ    $0x00000020, DX
-	SUBQ    $0x08, CX
-	JGE     loop
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(R8)(DX*1)
+	PREFETCHT0 2048(R9)(DX*1)
+	VMOVUPS    (BX)(DX*1), Y4
+	VMULPS     Y0, Y4, Y4
+	VMOVUPS    (SI)(DX*1), Y5
+	VMULPS     Y1, Y5, Y5
+	VMOVUPS    (DI)(DX*1), Y6
+	VMULPS     Y2, Y6, Y6
+	VMOVUPS    (R8)(DX*1), Y7
+	VMULPS     Y3, Y7, Y7
+	VPAND      constants_avx2<>+1984(SB), Y4, Y4
+	VPAND      constants_avx2<>+1984(SB), Y5, Y5
+	VADDPS     Y5, Y4, Y4
+	VPAND      constants_avx2<>+1984(SB), Y6, Y5
+	VPAND      constants_avx2<>+1984(SB), Y7, Y6
+	VADDPS     Y6, Y5, Y5
+	VMAXPS     Y5, Y4, Y4
+	VMOVUPS    (R9)(DX*1), Y5
+	VMAXPS     Y5, Y4, Y4
+	VMOVUPS    Y4, (R9)(DX*1)
+	ADDQ       $0x00000020, DX
+	SUBQ       $0x08, CX
+	JGE        loop
 
 rest:
 	ADDQ       $0x08, CX
@@ -14135,6 +15047,11 @@ rest:
 	CMOVQGT    R10, CX
 	MOVQ       (AX)(CX*8), CX
 	VMOVUPS    (CX), Y4
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(R8)(DX*1)
+	PREFETCHT0 2048(R9)(DX*1)
 	VMASKMOVPS (BX)(DX*1), Y4, Y5
 	VMULPS     Y0, Y5, Y0
 	VMASKMOVPS (SI)(DX*1), Y4, Y5
@@ -14149,157 +15066,6 @@ rest:
 	VPAND      constants_avx2<>+1984(SB), Y2, Y1
 	VPAND      constants_avx2<>+1984(SB), Y3, Y2
 	VADDPS     Y2, Y1, Y1
-	VMAXPS     Y1, Y0, Y0
-	VMASKMOVPS (R9)(DX*1), Y4, Y1
-	VMAXPS     Y1, Y0, Y0
-	VMOVMSKPS  Y4, AX
-	LEAQ       (R9)(DX*1), CX
-	VMOVAPS    Y0, Y0
-	POPCNTL    AX, AX
-	TESTL      $0x00000008, AX
-	JEQ        part315Four
-	VMOVUPS    Y0, (CX)
-
-part315Four:
-	TESTL      $0x00000004, AX
-	JEQ        part315Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
-	ADDQ       $0x10, CX
-
-part315Two:
-	TESTL     $0x00000002, AX
-	JEQ       part315One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
-	ADDQ      $0x08, CX
-
-part315One:
-	TESTL  $0x00000001, AX
-	JEQ    part315None
-	VMOVSS X0, (CX)
-
-part315None:
-	ADDQ $0x00000020, DX
-
-done:
-	VZEROUPPER
-	RET
-
-// func vecTopsOfB_avx2(p *vector)
-// Requires: AVX, AVX2, CMOV, POPCNT
-TEXT ·vecTopsOfB_avx2(SB), $0-8
-	MOVQ         p+0(FP), AX
-	MOVQ         (AX), CX
-	XORQ         DX, DX
-	MOVQ         8(AX), BX
-	VBROADCASTSS 88(AX), Y0
-	MOVQ         16(AX), SI
-	VBROADCASTSS 96(AX), Y1
-	MOVQ         24(AX), DI
-	VBROADCASTSS 104(AX), Y2
-	MOVQ         32(AX), R8
-	VBROADCASTSS 112(AX), Y3
-	MOVQ         56(AX), R9
-	SUBQ         $0x10, CX
-	JLT          few
-
-abreast:
-	VMOVUPS (BX)(DX*1), Y4
-	VMOVUPS 32(BX)(DX*1), Y5
-	VMULPS  Y0, Y4, Y4
-	VMULPS  Y0, Y5, Y5
-	VMOVUPS (SI)(DX*1), Y6
-	VMOVUPS 32(SI)(DX*1), Y7
-	VMULPS  Y1, Y6, Y6
-	VMULPS  Y1, Y7, Y7
-	VMOVUPS (DI)(DX*1), Y8
-	VMOVUPS 32(DI)(DX*1), Y9
-	VMULPS  Y2, Y8, Y8
-	VMULPS  Y2, Y9, Y9
-	VMOVUPS (R8)(DX*1), Y10
-	VMOVUPS 32(R8)(DX*1), Y11
-	VMULPS  Y3, Y10, Y10
-	VMULPS  Y3, Y11, Y11
-	VPAND   constants_avx2<>+1984(SB), Y4, Y4
-	VPAND   constants_avx2<>+1984(SB), Y5, Y5
-	VPAND   constants_avx2<>+1984(SB), Y6, Y6
-	VPAND   constants_avx2<>+1984(SB), Y7, Y7
-	VMAXPS  Y6, Y4, Y4
-	VMAXPS  Y7, Y5, Y5
-	VPAND   constants_avx2<>+1984(SB), Y8, Y6
-	VPAND   constants_avx2<>+1984(SB), Y9, Y7
-	VPAND   constants_avx2<>+1984(SB), Y10, Y8
-	VPAND   constants_avx2<>+1984(SB), Y11, Y9
-	VMAXPS  Y8, Y6, Y6
-	VMAXPS  Y9, Y7, Y7
-	VMAXPS  Y6, Y4, Y4
-	VMAXPS  Y7, Y5, Y5
-	VMOVUPS (R9)(DX*1), Y6
-	VMOVUPS 32(R9)(DX*1), Y7
-	VMAXPS  Y6, Y4, Y4
-	VMAXPS  Y7, Y5, Y5
-	VMOVUPS Y4, (R9)(DX*1)
-	VMOVUPS Y5, 32(R9)(DX*1)
-	ADDQ    $0x00000040, DX
-	SUBQ    $0x10, CX
-	JGE     abreast
-
-few:
-	ADDQ $0x10, CX
-	SUBQ $0x08, CX
-	JLT  rest
-
-loop:
-	VMOVUPS (BX)(DX*1), Y4
-	VMULPS  Y0, Y4, Y4
-	VMOVUPS (SI)(DX*1), Y5
-	VMULPS  Y1, Y5, Y5
-	VMOVUPS (DI)(DX*1), Y6
-	VMULPS  Y2, Y6, Y6
-	VMOVUPS (R8)(DX*1), Y7
-	VMULPS  Y3, Y7, Y7
-	VPAND   constants_avx2<>+1984(SB), Y4, Y4
-	VPAND   constants_avx2<>+1984(SB), Y5, Y5
-	VMAXPS  Y5, Y4, Y4
-	VPAND   constants_avx2<>+1984(SB), Y6, Y5
-	VPAND   constants_avx2<>+1984(SB), Y7, Y6
-	VMAXPS  Y6, Y5, Y5
-	VMAXPS  Y5, Y4, Y4
-	VMOVUPS (R9)(DX*1), Y5
-	VMAXPS  Y5, Y4, Y4
-	VMOVUPS Y4, (R9)(DX*1)
-	ADDQ    $0x00000020, DX
-	SUBQ    $0x08, CX
-	JGE     loop
-
-rest:
-	ADDQ       $0x08, CX
-	JEQ        done
-	MOVQ       80(AX), AX
-	SUBQ       $0x00, CX
-	XORQ       R10, R10
-	CMPQ       CX, $0x00
-	CMOVQLT    R10, CX
-	MOVQ       $0x00000008, R10
-	CMPQ       CX, R10
-	CMOVQGT    R10, CX
-	MOVQ       (AX)(CX*8), CX
-	VMOVUPS    (CX), Y4
-	VMASKMOVPS (BX)(DX*1), Y4, Y5
-	VMULPS     Y0, Y5, Y0
-	VMASKMOVPS (SI)(DX*1), Y4, Y5
-	VMULPS     Y1, Y5, Y1
-	VMASKMOVPS (DI)(DX*1), Y4, Y5
-	VMULPS     Y2, Y5, Y2
-	VMASKMOVPS (R8)(DX*1), Y4, Y5
-	VMULPS     Y3, Y5, Y3
-	VPAND      constants_avx2<>+1984(SB), Y0, Y0
-	VPAND      constants_avx2<>+1984(SB), Y1, Y1
-	VMAXPS     Y1, Y0, Y0
-	VPAND      constants_avx2<>+1984(SB), Y2, Y1
-	VPAND      constants_avx2<>+1984(SB), Y3, Y2
-	VMAXPS     Y2, Y1, Y1
 	VMAXPS     Y1, Y0, Y0
 	VMASKMOVPS (R9)(DX*1), Y4, Y1
 	VMAXPS     Y1, Y0, Y0
@@ -14337,8 +15103,174 @@ done:
 	VZEROUPPER
 	RET
 
+// func vecTopsOfB_avx2(p *vector)
+// Requires: AVX, AVX2, CMOV, MMX+, POPCNT
+TEXT ·vecTopsOfB_avx2(SB), $0-8
+	MOVQ         p+0(FP), AX
+	MOVQ         (AX), CX
+	XORQ         DX, DX
+	MOVQ         8(AX), BX
+	VBROADCASTSS 88(AX), Y0
+	MOVQ         16(AX), SI
+	VBROADCASTSS 96(AX), Y1
+	MOVQ         24(AX), DI
+	VBROADCASTSS 104(AX), Y2
+	MOVQ         32(AX), R8
+	VBROADCASTSS 112(AX), Y3
+	MOVQ         56(AX), R9
+	SUBQ         $0x10, CX
+	JLT          few
+
+abreast:
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(R8)(DX*1)
+	PREFETCHT0 2048(R9)(DX*1)
+	VMOVUPS    (BX)(DX*1), Y4
+	VMOVUPS    32(BX)(DX*1), Y5
+	VMULPS     Y0, Y4, Y4
+	VMULPS     Y0, Y5, Y5
+	VMOVUPS    (SI)(DX*1), Y6
+	VMOVUPS    32(SI)(DX*1), Y7
+	VMULPS     Y1, Y6, Y6
+	VMULPS     Y1, Y7, Y7
+	VMOVUPS    (DI)(DX*1), Y8
+	VMOVUPS    32(DI)(DX*1), Y9
+	VMULPS     Y2, Y8, Y8
+	VMULPS     Y2, Y9, Y9
+	VMOVUPS    (R8)(DX*1), Y10
+	VMOVUPS    32(R8)(DX*1), Y11
+	VMULPS     Y3, Y10, Y10
+	VMULPS     Y3, Y11, Y11
+	VPAND      constants_avx2<>+1984(SB), Y4, Y4
+	VPAND      constants_avx2<>+1984(SB), Y5, Y5
+	VPAND      constants_avx2<>+1984(SB), Y6, Y6
+	VPAND      constants_avx2<>+1984(SB), Y7, Y7
+	VMAXPS     Y6, Y4, Y4
+	VMAXPS     Y7, Y5, Y5
+	VPAND      constants_avx2<>+1984(SB), Y8, Y6
+	VPAND      constants_avx2<>+1984(SB), Y9, Y7
+	VPAND      constants_avx2<>+1984(SB), Y10, Y8
+	VPAND      constants_avx2<>+1984(SB), Y11, Y9
+	VMAXPS     Y8, Y6, Y6
+	VMAXPS     Y9, Y7, Y7
+	VMAXPS     Y6, Y4, Y4
+	VMAXPS     Y7, Y5, Y5
+	VMOVUPS    (R9)(DX*1), Y6
+	VMOVUPS    32(R9)(DX*1), Y7
+	VMAXPS     Y6, Y4, Y4
+	VMAXPS     Y7, Y5, Y5
+	VMOVUPS    Y4, (R9)(DX*1)
+	VMOVUPS    Y5, 32(R9)(DX*1)
+	ADDQ       $0x00000040, DX
+	SUBQ       $0x10, CX
+	JGE        abreast
+
+few:
+	ADDQ $0x10, CX
+	SUBQ $0x08, CX
+	JLT  rest
+
+loop:
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(R8)(DX*1)
+	PREFETCHT0 2048(R9)(DX*1)
+	VMOVUPS    (BX)(DX*1), Y4
+	VMULPS     Y0, Y4, Y4
+	VMOVUPS    (SI)(DX*1), Y5
+	VMULPS     Y1, Y5, Y5
+	VMOVUPS    (DI)(DX*1), Y6
+	VMULPS     Y2, Y6, Y6
+	VMOVUPS    (R8)(DX*1), Y7
+	VMULPS     Y3, Y7, Y7
+	VPAND      constants_avx2<>+1984(SB), Y4, Y4
+	VPAND      constants_avx2<>+1984(SB), Y5, Y5
+	VMAXPS     Y5, Y4, Y4
+	VPAND      constants_avx2<>+1984(SB), Y6, Y5
+	VPAND      constants_avx2<>+1984(SB), Y7, Y6
+	VMAXPS     Y6, Y5, Y5
+	VMAXPS     Y5, Y4, Y4
+	VMOVUPS    (R9)(DX*1), Y5
+	VMAXPS     Y5, Y4, Y4
+	VMOVUPS    Y4, (R9)(DX*1)
+	ADDQ       $0x00000020, DX
+	SUBQ       $0x08, CX
+	JGE        loop
+
+rest:
+	ADDQ       $0x08, CX
+	JEQ        done
+	MOVQ       80(AX), AX
+	SUBQ       $0x00, CX
+	XORQ       R10, R10
+	CMPQ       CX, $0x00
+	CMOVQLT    R10, CX
+	MOVQ       $0x00000008, R10
+	CMPQ       CX, R10
+	CMOVQGT    R10, CX
+	MOVQ       (AX)(CX*8), CX
+	VMOVUPS    (CX), Y4
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(R8)(DX*1)
+	PREFETCHT0 2048(R9)(DX*1)
+	VMASKMOVPS (BX)(DX*1), Y4, Y5
+	VMULPS     Y0, Y5, Y0
+	VMASKMOVPS (SI)(DX*1), Y4, Y5
+	VMULPS     Y1, Y5, Y1
+	VMASKMOVPS (DI)(DX*1), Y4, Y5
+	VMULPS     Y2, Y5, Y2
+	VMASKMOVPS (R8)(DX*1), Y4, Y5
+	VMULPS     Y3, Y5, Y3
+	VPAND      constants_avx2<>+1984(SB), Y0, Y0
+	VPAND      constants_avx2<>+1984(SB), Y1, Y1
+	VMAXPS     Y1, Y0, Y0
+	VPAND      constants_avx2<>+1984(SB), Y2, Y1
+	VPAND      constants_avx2<>+1984(SB), Y3, Y2
+	VMAXPS     Y2, Y1, Y1
+	VMAXPS     Y1, Y0, Y0
+	VMASKMOVPS (R9)(DX*1), Y4, Y1
+	VMAXPS     Y1, Y0, Y0
+	VMOVMSKPS  Y4, AX
+	LEAQ       (R9)(DX*1), CX
+	VMOVAPS    Y0, Y0
+	POPCNTL    AX, AX
+	TESTL      $0x00000008, AX
+	JEQ        part317Four
+	VMOVUPS    Y0, (CX)
+
+part317Four:
+	TESTL      $0x00000004, AX
+	JEQ        part317Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part317Two:
+	TESTL     $0x00000002, AX
+	JEQ       part317One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part317One:
+	TESTL  $0x00000001, AX
+	JEQ    part317None
+	VMOVSS X0, (CX)
+
+part317None:
+	ADDQ $0x00000020, DX
+
+done:
+	VZEROUPPER
+	RET
+
 // func vecBytesOfRow_avx2(p *vector)
-// Requires: AVX, AVX2, CMOV, FMA3, POPCNT
+// Requires: AVX, AVX2, CMOV, FMA3, MMX+, POPCNT
 TEXT ·vecBytesOfRow_avx2(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
@@ -14356,6 +15288,11 @@ TEXT ·vecBytesOfRow_avx2(SB), $0-8
 	JLT          few
 
 abreast:
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(SI)(DX*1)
+	PREFETCHT0  2048(DI)(DX*1)
+	PREFETCHT0  2048(R8)(DX*1)
+	PREFETCHT0  2048(R9)(DX*1)
 	VMOVUPS     (BX)(DX*1), Y4
 	VMOVUPS     32(BX)(DX*1), Y5
 	VMOVUPS     (SI)(DX*1), Y6
@@ -14412,6 +15349,11 @@ few:
 	JLT  rest
 
 loop:
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(SI)(DX*1)
+	PREFETCHT0  2048(DI)(DX*1)
+	PREFETCHT0  2048(R8)(DX*1)
+	PREFETCHT0  2048(R9)(DX*1)
 	VMOVUPS     (BX)(DX*1), Y4
 	VMOVUPS     (SI)(DX*1), Y5
 	VMOVUPS     (DI)(DX*1), Y6
@@ -14477,6 +15419,11 @@ rest:
 	CMOVQGT     R12, R11
 	MOVQ        (R10)(R11*8), R11
 	VMOVUPS     (R11), Y4
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(SI)(DX*1)
+	PREFETCHT0  2048(DI)(DX*1)
+	PREFETCHT0  2048(R8)(DX*1)
+	PREFETCHT0  2048(R9)(DX*1)
 	VMASKMOVPS  (BX)(DX*1), Y4, Y5
 	VMASKMOVPS  (SI)(DX*1), Y4, Y6
 	VMASKMOVPS  (DI)(DX*1), Y4, Y7
@@ -14503,29 +15450,29 @@ rest:
 	VMOVAPS     Y6, Y6
 	POPCNTL     R11, R11
 	TESTL       $0x00000008, R11
-	JEQ         part317Four
+	JEQ         part318Four
 	VMOVUPS     Y6, (R12)
 
-part317Four:
+part318Four:
 	TESTL      $0x00000004, R11
-	JEQ        part317Two
+	JEQ        part318Two
 	VMOVUPS    X6, (R12)
 	VPERM2F128 $0x11, Y6, Y6, Y6
 	ADDQ       $0x10, R12
 
-part317Two:
+part318Two:
 	TESTL     $0x00000002, R11
-	JEQ       part317One
+	JEQ       part318One
 	VMOVLPS   X6, (R12)
 	VPERMILPS $0x0e, Y6, Y6
 	ADDQ      $0x08, R12
 
-part317One:
+part318One:
 	TESTL  $0x00000001, R11
-	JEQ    part317None
+	JEQ    part318None
 	VMOVSS X6, (R12)
 
-part317None:
+part318None:
 	VMOVUPS     Y2, Y6
 	VADDPS      Y5, Y6, Y6
 	VBLENDVPS   Y4, Y6, Y2, Y2
@@ -14565,29 +15512,29 @@ part317None:
 	VMOVAPS     Y0, Y0
 	POPCNTL     CX, CX
 	TESTL       $0x00000008, CX
-	JEQ         part318Four
+	JEQ         part319Four
 	VMOVUPS     Y0, (BX)
 
-part318Four:
+part319Four:
 	TESTL      $0x00000004, CX
-	JEQ        part318Two
+	JEQ        part319Two
 	VMOVUPS    X0, (BX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, BX
 
-part318Two:
+part319Two:
 	TESTL     $0x00000002, CX
-	JEQ       part318One
+	JEQ       part319One
 	VMOVLPS   X0, (BX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, BX
 
-part318One:
+part319One:
 	TESTL  $0x00000001, CX
-	JEQ    part318None
+	JEQ    part319None
 	VMOVSS X0, (BX)
 
-part318None:
+part319None:
 	VMOVUPS   Y3, Y0
 	VADDPS    Y1, Y0, Y0
 	VBLENDVPS Y4, Y0, Y3, Y3
@@ -14600,7 +15547,7 @@ done:
 	RET
 
 // func vecBytesOfColumns_avx2(p *vector)
-// Requires: AVX, AVX2, CMOV, FMA3, POPCNT
+// Requires: AVX, AVX2, CMOV, FMA3, MMX+, POPCNT
 TEXT ·vecBytesOfColumns_avx2(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
@@ -14621,6 +15568,13 @@ TEXT ·vecBytesOfColumns_avx2(SB), $0-8
 	JLT          rest
 
 loop:
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(SI)(DX*1)
+	PREFETCHT0  2048(DI)(DX*1)
+	PREFETCHT0  2048(R8)(DX*1)
+	PREFETCHT0  2048(R9)(DX*1)
+	PREFETCHT0  2048(R11)(DX*1)
+	PREFETCHT0  2048(R10)(DX*1)
 	VMOVUPS     (BX)(DX*1), Y5
 	VMULPS      Y0, Y5, Y5
 	VMOVUPS     (SI)(DX*1), Y6
@@ -14667,6 +15621,13 @@ rest:
 	CMOVQGT     R12, CX
 	MOVQ        (AX)(CX*8), CX
 	VMOVUPS     (CX), Y5
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(SI)(DX*1)
+	PREFETCHT0  2048(DI)(DX*1)
+	PREFETCHT0  2048(R8)(DX*1)
+	PREFETCHT0  2048(R9)(DX*1)
+	PREFETCHT0  2048(R11)(DX*1)
+	PREFETCHT0  2048(R10)(DX*1)
 	VMASKMOVPS  (BX)(DX*1), Y5, Y6
 	VMULPS      Y0, Y6, Y0
 	VMASKMOVPS  (SI)(DX*1), Y5, Y6
@@ -14699,118 +15660,36 @@ rest:
 	VMOVAPS     Y1, Y1
 	POPCNTL     AX, AX
 	TESTL       $0x00000008, AX
-	JEQ         part319Four
+	JEQ         part320Four
 	VMOVUPS     Y1, (CX)
-
-part319Four:
-	TESTL      $0x00000004, AX
-	JEQ        part319Two
-	VMOVUPS    X1, (CX)
-	VPERM2F128 $0x11, Y1, Y1, Y1
-	ADDQ       $0x10, CX
-
-part319Two:
-	TESTL     $0x00000002, AX
-	JEQ       part319One
-	VMOVLPS   X1, (CX)
-	VPERMILPS $0x0e, Y1, Y1
-	ADDQ      $0x08, CX
-
-part319One:
-	TESTL  $0x00000001, AX
-	JEQ    part319None
-	VMOVSS X1, (CX)
-
-part319None:
-	VMOVMSKPS Y5, AX
-	LEAQ      (R10)(DX*1), CX
-	VMOVAPS   Y0, Y0
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part320Four
-	VMOVUPS   Y0, (CX)
 
 part320Four:
 	TESTL      $0x00000004, AX
 	JEQ        part320Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
+	VMOVUPS    X1, (CX)
+	VPERM2F128 $0x11, Y1, Y1, Y1
 	ADDQ       $0x10, CX
 
 part320Two:
 	TESTL     $0x00000002, AX
 	JEQ       part320One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
+	VMOVLPS   X1, (CX)
+	VPERMILPS $0x0e, Y1, Y1
 	ADDQ      $0x08, CX
 
 part320One:
 	TESTL  $0x00000001, AX
 	JEQ    part320None
-	VMOVSS X0, (CX)
+	VMOVSS X1, (CX)
 
 part320None:
-	ADDQ $0x00000020, DX
-
-done:
-	VZEROUPPER
-	RET
-
-// func vecScaleSums_avx2(p *vector)
-// Requires: AVX, AVX2, CMOV, FMA3, POPCNT
-TEXT ·vecScaleSums_avx2(SB), $0-8
-	MOVQ         p+0(FP), AX
-	MOVQ         (AX), CX
-	XORQ         DX, DX
-	MOVQ         8(AX), BX
-	VBROADCASTSS 88(AX), Y0
-	MOVQ         16(AX), SI
-	VBROADCASTSS 96(AX), Y1
-	MOVQ         24(AX), DI
-	MOVQ         56(AX), R8
-	SUBQ         $0x08, CX
-	JLT          rest
-
-loop:
-	VMOVUPS     (BX)(DX*1), Y2
-	VPADDD      Y0, Y2, Y2
-	VCVTDQ2PS   Y2, Y2
-	VMOVUPS     (SI)(DX*1), Y3
-	VMULPS      Y3, Y2, Y2
-	VMOVUPS     (DI)(DX*1), Y3
-	VFMADD231PS Y1, Y2, Y3
-	VMOVUPS     Y3, (R8)(DX*1)
-	ADDQ        $0x00000020, DX
-	SUBQ        $0x08, CX
-	JGE         loop
-
-rest:
-	ADDQ        $0x08, CX
-	JEQ         done
-	MOVQ        80(AX), AX
-	SUBQ        $0x00, CX
-	XORQ        R9, R9
-	CMPQ        CX, $0x00
-	CMOVQLT     R9, CX
-	MOVQ        $0x00000008, R9
-	CMPQ        CX, R9
-	CMOVQGT     R9, CX
-	MOVQ        (AX)(CX*8), CX
-	VMOVUPS     (CX), Y2
-	VMASKMOVPS  (BX)(DX*1), Y2, Y3
-	VPADDD      Y0, Y3, Y0
-	VCVTDQ2PS   Y0, Y0
-	VMASKMOVPS  (SI)(DX*1), Y2, Y3
-	VMULPS      Y3, Y0, Y0
-	VMASKMOVPS  (DI)(DX*1), Y2, Y3
-	VFMADD231PS Y1, Y0, Y3
-	VMOVMSKPS   Y2, AX
-	LEAQ        (R8)(DX*1), CX
-	VMOVAPS     Y3, Y0
-	POPCNTL     AX, AX
-	TESTL       $0x00000008, AX
-	JEQ         part321Four
-	VMOVUPS     Y0, (CX)
+	VMOVMSKPS Y5, AX
+	LEAQ      (R10)(DX*1), CX
+	VMOVAPS   Y0, Y0
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part321Four
+	VMOVUPS   Y0, (CX)
 
 part321Four:
 	TESTL      $0x00000004, AX
@@ -14838,8 +15717,98 @@ done:
 	VZEROUPPER
 	RET
 
+// func vecScaleSums_avx2(p *vector)
+// Requires: AVX, AVX2, CMOV, FMA3, MMX+, POPCNT
+TEXT ·vecScaleSums_avx2(SB), $0-8
+	MOVQ         p+0(FP), AX
+	MOVQ         (AX), CX
+	XORQ         DX, DX
+	MOVQ         8(AX), BX
+	VBROADCASTSS 88(AX), Y0
+	MOVQ         16(AX), SI
+	VBROADCASTSS 96(AX), Y1
+	MOVQ         24(AX), DI
+	MOVQ         56(AX), R8
+	SUBQ         $0x08, CX
+	JLT          rest
+
+loop:
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(SI)(DX*1)
+	PREFETCHT0  2048(DI)(DX*1)
+	PREFETCHT0  2048(R8)(DX*1)
+	VMOVUPS     (BX)(DX*1), Y2
+	VPADDD      Y0, Y2, Y2
+	VCVTDQ2PS   Y2, Y2
+	VMOVUPS     (SI)(DX*1), Y3
+	VMULPS      Y3, Y2, Y2
+	VMOVUPS     (DI)(DX*1), Y3
+	VFMADD231PS Y1, Y2, Y3
+	VMOVUPS     Y3, (R8)(DX*1)
+	ADDQ        $0x00000020, DX
+	SUBQ        $0x08, CX
+	JGE         loop
+
+rest:
+	ADDQ        $0x08, CX
+	JEQ         done
+	MOVQ        80(AX), AX
+	SUBQ        $0x00, CX
+	XORQ        R9, R9
+	CMPQ        CX, $0x00
+	CMOVQLT     R9, CX
+	MOVQ        $0x00000008, R9
+	CMPQ        CX, R9
+	CMOVQGT     R9, CX
+	MOVQ        (AX)(CX*8), CX
+	VMOVUPS     (CX), Y2
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(SI)(DX*1)
+	PREFETCHT0  2048(DI)(DX*1)
+	PREFETCHT0  2048(R8)(DX*1)
+	VMASKMOVPS  (BX)(DX*1), Y2, Y3
+	VPADDD      Y0, Y3, Y0
+	VCVTDQ2PS   Y0, Y0
+	VMASKMOVPS  (SI)(DX*1), Y2, Y3
+	VMULPS      Y3, Y0, Y0
+	VMASKMOVPS  (DI)(DX*1), Y2, Y3
+	VFMADD231PS Y1, Y0, Y3
+	VMOVMSKPS   Y2, AX
+	LEAQ        (R8)(DX*1), CX
+	VMOVAPS     Y3, Y0
+	POPCNTL     AX, AX
+	TESTL       $0x00000008, AX
+	JEQ         part322Four
+	VMOVUPS     Y0, (CX)
+
+part322Four:
+	TESTL      $0x00000004, AX
+	JEQ        part322Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part322Two:
+	TESTL     $0x00000002, AX
+	JEQ       part322One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part322One:
+	TESTL  $0x00000001, AX
+	JEQ    part322None
+	VMOVSS X0, (CX)
+
+part322None:
+	ADDQ $0x00000020, DX
+
+done:
+	VZEROUPPER
+	RET
+
 // func vecQuantizeSums_avx2(p *vector)
-// Requires: AVX, AVX2, CMOV, POPCNT
+// Requires: AVX, AVX2, CMOV, MMX+, POPCNT
 TEXT ·vecQuantizeSums_avx2(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
@@ -14857,37 +15826,41 @@ TEXT ·vecQuantizeSums_avx2(SB), $0-8
 	JLT          few
 
 abreast:
-	VMOVUPS   (BX)(DX*1), Y5
-	VMOVUPS   32(BX)(DX*1), Y6
-	VPADDD    Y0, Y5, Y5
-	VPADDD    Y0, Y6, Y6
-	VCVTDQ2PS Y5, Y5
-	VCVTDQ2PS Y6, Y6
-	VMOVUPS   (SI)(DX*1), Y7
-	VMOVUPS   32(SI)(DX*1), Y8
-	VMULPS    Y7, Y5, Y5
-	VMULPS    Y8, Y6, Y6
-	VMULPS    Y1, Y5, Y5
-	VMULPS    Y1, Y6, Y6
-	VMOVUPS   Y5, Y7
-	VMOVUPS   Y6, Y8
-	VPAND     constants_avx2<>+1984(SB), Y7, Y7
-	VPAND     constants_avx2<>+1984(SB), Y8, Y8
-	VMOVUPS   (DI)(DX*1), Y9
-	VMOVUPS   32(DI)(DX*1), Y10
-	VMULPS    Y2, Y5, Y5
-	VMULPS    Y2, Y6, Y6
-	VCVTPS2DQ Y5, Y5
-	VCVTPS2DQ Y6, Y6
-	VPADDD    Y5, Y9, Y5
-	VPADDD    Y6, Y10, Y6
-	VMOVUPS   Y5, (R8)(DX*1)
-	VPMAXSD   Y7, Y3, Y3
-	VMOVUPS   Y6, 32(R8)(DX*1)
-	VPMAXSD   Y8, Y4, Y4
-	ADDQ      $0x00000040, DX
-	SUBQ      $0x10, CX
-	JGE       abreast
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(R8)(DX*1)
+	VMOVUPS    (BX)(DX*1), Y5
+	VMOVUPS    32(BX)(DX*1), Y6
+	VPADDD     Y0, Y5, Y5
+	VPADDD     Y0, Y6, Y6
+	VCVTDQ2PS  Y5, Y5
+	VCVTDQ2PS  Y6, Y6
+	VMOVUPS    (SI)(DX*1), Y7
+	VMOVUPS    32(SI)(DX*1), Y8
+	VMULPS     Y7, Y5, Y5
+	VMULPS     Y8, Y6, Y6
+	VMULPS     Y1, Y5, Y5
+	VMULPS     Y1, Y6, Y6
+	VMOVUPS    Y5, Y7
+	VMOVUPS    Y6, Y8
+	VPAND      constants_avx2<>+1984(SB), Y7, Y7
+	VPAND      constants_avx2<>+1984(SB), Y8, Y8
+	VMOVUPS    (DI)(DX*1), Y9
+	VMOVUPS    32(DI)(DX*1), Y10
+	VMULPS     Y2, Y5, Y5
+	VMULPS     Y2, Y6, Y6
+	VCVTPS2DQ  Y5, Y5
+	VCVTPS2DQ  Y6, Y6
+	VPADDD     Y5, Y9, Y5
+	VPADDD     Y6, Y10, Y6
+	VMOVUPS    Y5, (R8)(DX*1)
+	VPMAXSD    Y7, Y3, Y3
+	VMOVUPS    Y6, 32(R8)(DX*1)
+	VPMAXSD    Y8, Y4, Y4
+	ADDQ       $0x00000040, DX
+	SUBQ       $0x10, CX
+	JGE        abreast
 
 few:
 	ADDQ $0x10, CX
@@ -14895,38 +15868,42 @@ few:
 	JLT  rest
 
 loop:
-	VMOVUPS   (BX)(DX*1), Y5
-	VPADDD    Y0, Y5, Y5
-	VCVTDQ2PS Y5, Y5
-	VMOVUPS   (SI)(DX*1), Y6
-	VMULPS    Y6, Y5, Y5
-	VMULPS    Y1, Y5, Y5
-	VMOVUPS   Y5, Y6
-	VPAND     constants_avx2<>+1984(SB), Y6, Y6
-	VMOVUPS   (DI)(DX*1), Y7
-	VMULPS    Y2, Y5, Y5
-	VCVTPS2DQ Y5, Y5
-	VPADDD    Y5, Y7, Y5
-	VMOVUPS   Y5, (R8)(DX*1)
-	VPMAXSD   Y6, Y3, Y3
-	ADDQ      $0x00000020, DX
-	VMOVUPS   (BX)(DX*1), Y5
-	VPADDD    Y0, Y5, Y5
-	VCVTDQ2PS Y5, Y5
-	VMOVUPS   (SI)(DX*1), Y6
-	VMULPS    Y6, Y5, Y5
-	VMULPS    Y1, Y5, Y5
-	VMOVUPS   Y5, Y6
-	VPAND     constants_avx2<>+1984(SB), Y6, Y6
-	VMOVUPS   (DI)(DX*1), Y7
-	VMULPS    Y2, Y5, Y5
-	VCVTPS2DQ Y5, Y5
-	VPADDD    Y5, Y7, Y5
-	VMOVUPS   Y5, (R8)(DX*1)
-	VPMAXSD   Y6, Y4, Y4
-	ADDQ      $0x00000020, DX
-	SUBQ      $0x10, CX
-	JGE       loop
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(R8)(DX*1)
+	VMOVUPS    (BX)(DX*1), Y5
+	VPADDD     Y0, Y5, Y5
+	VCVTDQ2PS  Y5, Y5
+	VMOVUPS    (SI)(DX*1), Y6
+	VMULPS     Y6, Y5, Y5
+	VMULPS     Y1, Y5, Y5
+	VMOVUPS    Y5, Y6
+	VPAND      constants_avx2<>+1984(SB), Y6, Y6
+	VMOVUPS    (DI)(DX*1), Y7
+	VMULPS     Y2, Y5, Y5
+	VCVTPS2DQ  Y5, Y5
+	VPADDD     Y5, Y7, Y5
+	VMOVUPS    Y5, (R8)(DX*1)
+	VPMAXSD    Y6, Y3, Y3
+	ADDQ       $0x00000020, DX
+	VMOVUPS    (BX)(DX*1), Y5
+	VPADDD     Y0, Y5, Y5
+	VCVTDQ2PS  Y5, Y5
+	VMOVUPS    (SI)(DX*1), Y6
+	VMULPS     Y6, Y5, Y5
+	VMULPS     Y1, Y5, Y5
+	VMOVUPS    Y5, Y6
+	VPAND      constants_avx2<>+1984(SB), Y6, Y6
+	VMOVUPS    (DI)(DX*1), Y7
+	VMULPS     Y2, Y5, Y5
+	VCVTPS2DQ  Y5, Y5
+	VPADDD     Y5, Y7, Y5
+	VMOVUPS    Y5, (R8)(DX*1)
+	VPMAXSD    Y6, Y4, Y4
+	ADDQ       $0x00000020, DX
+	SUBQ       $0x10, CX
+	JGE        loop
 
 rest:
 	ADDQ       $0x10, CX
@@ -14942,6 +15919,10 @@ rest:
 	CMOVQGT    R11, R10
 	MOVQ       (R9)(R10*8), R10
 	VMOVUPS    (R10), Y5
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(R8)(DX*1)
 	VMASKMOVPS (BX)(DX*1), Y5, Y6
 	VPADDD     Y0, Y6, Y6
 	VCVTDQ2PS  Y6, Y6
@@ -14959,29 +15940,29 @@ rest:
 	VMOVAPS    Y6, Y6
 	POPCNTL    R10, R10
 	TESTL      $0x00000008, R10
-	JEQ        part322Four
+	JEQ        part323Four
 	VMOVUPS    Y6, (R11)
 
-part322Four:
+part323Four:
 	TESTL      $0x00000004, R10
-	JEQ        part322Two
+	JEQ        part323Two
 	VMOVUPS    X6, (R11)
 	VPERM2F128 $0x11, Y6, Y6, Y6
 	ADDQ       $0x10, R11
 
-part322Two:
+part323Two:
 	TESTL     $0x00000002, R10
-	JEQ       part322One
+	JEQ       part323One
 	VMOVLPS   X6, (R11)
 	VPERMILPS $0x0e, Y6, Y6
 	ADDQ      $0x08, R11
 
-part322One:
+part323One:
 	TESTL  $0x00000001, R10
-	JEQ    part322None
+	JEQ    part323None
 	VMOVSS X6, (R11)
 
-part322None:
+part323None:
 	VMOVUPS    Y3, Y6
 	VPMAXSD    Y7, Y6, Y6
 	VBLENDVPS  Y5, Y6, Y3, Y3
@@ -15012,29 +15993,29 @@ part322None:
 	VMOVAPS    Y0, Y0
 	POPCNTL    CX, CX
 	TESTL      $0x00000008, CX
-	JEQ        part323Four
+	JEQ        part324Four
 	VMOVUPS    Y0, (BX)
 
-part323Four:
+part324Four:
 	TESTL      $0x00000004, CX
-	JEQ        part323Two
+	JEQ        part324Two
 	VMOVUPS    X0, (BX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, BX
 
-part323Two:
+part324Two:
 	TESTL     $0x00000002, CX
-	JEQ       part323One
+	JEQ       part324One
 	VMOVLPS   X0, (BX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, BX
 
-part323One:
+part324One:
 	TESTL  $0x00000001, CX
-	JEQ    part323None
+	JEQ    part324None
 	VMOVSS X0, (BX)
 
-part323None:
+part324None:
 	VMOVUPS   Y4, Y0
 	VPMAXSD   Y1, Y0, Y0
 	VBLENDVPS Y5, Y0, Y4, Y4
@@ -15113,7 +16094,7 @@ run:
 	RET
 
 // func columns_avx2(p *vector)
-// Requires: AVX, POPCNT
+// Requires: AVX, MMX+, POPCNT
 TEXT ·columns_avx2(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
@@ -15136,37 +16117,41 @@ wide:
 	MOVQ    DX, R8
 
 wideRow:
-	VMOVUPS (R8), Y8
-	VADDPS  Y8, Y0, Y0
-	VMOVUPS 32(R8), Y8
-	VADDPS  Y8, Y1, Y1
-	VMOVUPS 64(R8), Y8
-	VADDPS  Y8, Y2, Y2
-	VMOVUPS 96(R8), Y8
-	VADDPS  Y8, Y3, Y3
-	VMOVUPS 128(R8), Y8
-	VADDPS  Y8, Y4, Y4
-	VMOVUPS 160(R8), Y8
-	VADDPS  Y8, Y5, Y5
-	VMOVUPS 192(R8), Y8
-	VADDPS  Y8, Y6, Y6
-	VMOVUPS 224(R8), Y8
-	VADDPS  Y8, Y7, Y7
-	ADDQ    DI, R8
-	DECQ    SI
-	JNE     wideRow
-	VMOVUPS Y0, (BX)
-	VMOVUPS Y1, 32(BX)
-	VMOVUPS Y2, 64(BX)
-	VMOVUPS Y3, 96(BX)
-	VMOVUPS Y4, 128(BX)
-	VMOVUPS Y5, 160(BX)
-	VMOVUPS Y6, 192(BX)
-	VMOVUPS Y7, 224(BX)
-	ADDQ    $0x00000100, DX
-	ADDQ    $0x00000100, BX
-	SUBQ    $0x00000040, CX
-	JMP     wide
+	PREFETCHT0 (R8)(DI*8)
+	VMOVUPS    (R8), Y8
+	VADDPS     Y8, Y0, Y0
+	VMOVUPS    32(R8), Y8
+	VADDPS     Y8, Y1, Y1
+	PREFETCHT0 64(R8)(DI*8)
+	VMOVUPS    64(R8), Y8
+	VADDPS     Y8, Y2, Y2
+	VMOVUPS    96(R8), Y8
+	VADDPS     Y8, Y3, Y3
+	PREFETCHT0 128(R8)(DI*8)
+	VMOVUPS    128(R8), Y8
+	VADDPS     Y8, Y4, Y4
+	VMOVUPS    160(R8), Y8
+	VADDPS     Y8, Y5, Y5
+	PREFETCHT0 192(R8)(DI*8)
+	VMOVUPS    192(R8), Y8
+	VADDPS     Y8, Y6, Y6
+	VMOVUPS    224(R8), Y8
+	VADDPS     Y8, Y7, Y7
+	ADDQ       DI, R8
+	DECQ       SI
+	JNE        wideRow
+	VMOVUPS    Y0, (BX)
+	VMOVUPS    Y1, 32(BX)
+	VMOVUPS    Y2, 64(BX)
+	VMOVUPS    Y3, 96(BX)
+	VMOVUPS    Y4, 128(BX)
+	VMOVUPS    Y5, 160(BX)
+	VMOVUPS    Y6, 192(BX)
+	VMOVUPS    Y7, 224(BX)
+	ADDQ       $0x00000100, DX
+	ADDQ       $0x00000100, BX
+	SUBQ       $0x00000040, CX
+	JMP        wide
 
 narrow:
 	CMPQ    CX, $0x08
@@ -15177,16 +16162,17 @@ narrow:
 	MOVQ    DX, R8
 
 narrowRow:
-	VMOVUPS (R8), Y1
-	VADDPS  Y1, Y0, Y0
-	ADDQ    DI, R8
-	DECQ    SI
-	JNE     narrowRow
-	VMOVUPS Y0, (BX)
-	ADDQ    $0x00000020, DX
-	ADDQ    $0x00000020, BX
-	SUBQ    $0x00000008, CX
-	JMP     narrow
+	PREFETCHT0 (R8)(DI*8)
+	VMOVUPS    (R8), Y1
+	VADDPS     Y1, Y0, Y0
+	ADDQ       DI, R8
+	DECQ       SI
+	JNE        narrowRow
+	VMOVUPS    Y0, (BX)
+	ADDQ       $0x00000020, DX
+	ADDQ       $0x00000020, BX
+	SUBQ       $0x00000008, CX
+	JMP        narrow
 
 rest:
 	TESTQ      CX, CX
@@ -15199,162 +16185,10 @@ rest:
 	MOVQ       88(AX), AX
 
 restRow:
+	PREFETCHT0 (DX)(AX*8)
 	VMASKMOVPS (DX), Y0, Y2
 	VADDPS     Y2, Y1, Y1
 	ADDQ       AX, DX
-	DECQ       CX
-	JNE        restRow
-	VMOVMSKPS  Y0, AX
-	LEAQ       (BX), CX
-	VMOVAPS    Y1, Y0
-	POPCNTL    AX, AX
-	TESTL      $0x00000008, AX
-	JEQ        part324Four
-	VMOVUPS    Y0, (CX)
-
-part324Four:
-	TESTL      $0x00000004, AX
-	JEQ        part324Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
-	ADDQ       $0x10, CX
-
-part324Two:
-	TESTL     $0x00000002, AX
-	JEQ       part324One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
-	ADDQ      $0x08, CX
-
-part324One:
-	TESTL  $0x00000001, AX
-	JEQ    part324None
-	VMOVSS X0, (CX)
-
-part324None:
-done:
-	VZEROUPPER
-	RET
-
-// func columnProducts_avx2(p *vector)
-// Requires: AVX, POPCNT
-TEXT ·columnProducts_avx2(SB), $0-8
-	MOVQ p+0(FP), AX
-	MOVQ (AX), CX
-	MOVQ 8(AX), DX
-	MOVQ 56(AX), BX
-	MOVQ 16(AX), SI
-
-wide:
-	CMPQ    CX, $0x40
-	JLT     narrow
-	VMOVUPS (BX), Y0
-	VMOVUPS 32(BX), Y1
-	VMOVUPS 64(BX), Y2
-	VMOVUPS 96(BX), Y3
-	VMOVUPS 128(BX), Y4
-	VMOVUPS 160(BX), Y5
-	VMOVUPS 192(BX), Y6
-	VMOVUPS 224(BX), Y7
-	MOVQ    96(AX), DI
-	MOVQ    88(AX), R8
-	MOVQ    DX, R9
-	MOVQ    SI, R10
-
-wideRow:
-	VMOVUPS (R9), Y8
-	VMOVUPS (R10), Y9
-	VMULPS  Y9, Y8, Y8
-	VADDPS  Y8, Y0, Y0
-	VMOVUPS 32(R9), Y8
-	VMOVUPS 32(R10), Y9
-	VMULPS  Y9, Y8, Y8
-	VADDPS  Y8, Y1, Y1
-	VMOVUPS 64(R9), Y8
-	VMOVUPS 64(R10), Y9
-	VMULPS  Y9, Y8, Y8
-	VADDPS  Y8, Y2, Y2
-	VMOVUPS 96(R9), Y8
-	VMOVUPS 96(R10), Y9
-	VMULPS  Y9, Y8, Y8
-	VADDPS  Y8, Y3, Y3
-	VMOVUPS 128(R9), Y8
-	VMOVUPS 128(R10), Y9
-	VMULPS  Y9, Y8, Y8
-	VADDPS  Y8, Y4, Y4
-	VMOVUPS 160(R9), Y8
-	VMOVUPS 160(R10), Y9
-	VMULPS  Y9, Y8, Y8
-	VADDPS  Y8, Y5, Y5
-	VMOVUPS 192(R9), Y8
-	VMOVUPS 192(R10), Y9
-	VMULPS  Y9, Y8, Y8
-	VADDPS  Y8, Y6, Y6
-	VMOVUPS 224(R9), Y8
-	VMOVUPS 224(R10), Y9
-	VMULPS  Y9, Y8, Y8
-	VADDPS  Y8, Y7, Y7
-	ADDQ    R8, R9
-	ADDQ    R8, R10
-	DECQ    DI
-	JNE     wideRow
-	VMOVUPS Y0, (BX)
-	VMOVUPS Y1, 32(BX)
-	VMOVUPS Y2, 64(BX)
-	VMOVUPS Y3, 96(BX)
-	VMOVUPS Y4, 128(BX)
-	VMOVUPS Y5, 160(BX)
-	VMOVUPS Y6, 192(BX)
-	VMOVUPS Y7, 224(BX)
-	ADDQ    $0x00000100, DX
-	ADDQ    $0x00000100, BX
-	ADDQ    $0x00000100, SI
-	SUBQ    $0x00000040, CX
-	JMP     wide
-
-narrow:
-	CMPQ    CX, $0x08
-	JLT     rest
-	VMOVUPS (BX), Y0
-	MOVQ    96(AX), DI
-	MOVQ    88(AX), R8
-	MOVQ    DX, R9
-	MOVQ    SI, R10
-
-narrowRow:
-	VMOVUPS (R9), Y1
-	VMOVUPS (R10), Y2
-	VMULPS  Y2, Y1, Y1
-	VADDPS  Y1, Y0, Y0
-	ADDQ    R8, R9
-	ADDQ    R8, R10
-	DECQ    DI
-	JNE     narrowRow
-	VMOVUPS Y0, (BX)
-	ADDQ    $0x00000020, DX
-	ADDQ    $0x00000020, BX
-	ADDQ    $0x00000020, SI
-	SUBQ    $0x00000008, CX
-	JMP     narrow
-
-rest:
-	TESTQ      CX, CX
-	JEQ        done
-	MOVQ       80(AX), DI
-	MOVQ       (DI)(CX*8), DI
-	VMOVUPS    (DI), Y0
-	VMASKMOVPS (BX), Y0, Y1
-	MOVQ       96(AX), CX
-	MOVQ       88(AX), AX
-	MOVQ       SI, SI
-
-restRow:
-	VMASKMOVPS (DX), Y0, Y2
-	VMASKMOVPS (SI), Y0, Y3
-	VMULPS     Y3, Y2, Y2
-	VADDPS     Y2, Y1, Y1
-	ADDQ       AX, DX
-	ADDQ       AX, SI
 	DECQ       CX
 	JNE        restRow
 	VMOVMSKPS  Y0, AX
@@ -15385,6 +16219,171 @@ part325One:
 	VMOVSS X0, (CX)
 
 part325None:
+done:
+	VZEROUPPER
+	RET
+
+// func columnProducts_avx2(p *vector)
+// Requires: AVX, MMX+, POPCNT
+TEXT ·columnProducts_avx2(SB), $0-8
+	MOVQ p+0(FP), AX
+	MOVQ (AX), CX
+	MOVQ 8(AX), DX
+	MOVQ 56(AX), BX
+	MOVQ 16(AX), SI
+
+wide:
+	CMPQ    CX, $0x40
+	JLT     narrow
+	VMOVUPS (BX), Y0
+	VMOVUPS 32(BX), Y1
+	VMOVUPS 64(BX), Y2
+	VMOVUPS 96(BX), Y3
+	VMOVUPS 128(BX), Y4
+	VMOVUPS 160(BX), Y5
+	VMOVUPS 192(BX), Y6
+	VMOVUPS 224(BX), Y7
+	MOVQ    96(AX), DI
+	MOVQ    88(AX), R8
+	MOVQ    DX, R9
+	MOVQ    SI, R10
+
+wideRow:
+	PREFETCHT0 (R9)(R8*8)
+	PREFETCHT0 (R10)(R8*8)
+	VMOVUPS    (R9), Y8
+	VMOVUPS    (R10), Y9
+	VMULPS     Y9, Y8, Y8
+	VADDPS     Y8, Y0, Y0
+	VMOVUPS    32(R9), Y8
+	VMOVUPS    32(R10), Y9
+	VMULPS     Y9, Y8, Y8
+	VADDPS     Y8, Y1, Y1
+	PREFETCHT0 64(R9)(R8*8)
+	PREFETCHT0 64(R10)(R8*8)
+	VMOVUPS    64(R9), Y8
+	VMOVUPS    64(R10), Y9
+	VMULPS     Y9, Y8, Y8
+	VADDPS     Y8, Y2, Y2
+	VMOVUPS    96(R9), Y8
+	VMOVUPS    96(R10), Y9
+	VMULPS     Y9, Y8, Y8
+	VADDPS     Y8, Y3, Y3
+	PREFETCHT0 128(R9)(R8*8)
+	PREFETCHT0 128(R10)(R8*8)
+	VMOVUPS    128(R9), Y8
+	VMOVUPS    128(R10), Y9
+	VMULPS     Y9, Y8, Y8
+	VADDPS     Y8, Y4, Y4
+	VMOVUPS    160(R9), Y8
+	VMOVUPS    160(R10), Y9
+	VMULPS     Y9, Y8, Y8
+	VADDPS     Y8, Y5, Y5
+	PREFETCHT0 192(R9)(R8*8)
+	PREFETCHT0 192(R10)(R8*8)
+	VMOVUPS    192(R9), Y8
+	VMOVUPS    192(R10), Y9
+	VMULPS     Y9, Y8, Y8
+	VADDPS     Y8, Y6, Y6
+	VMOVUPS    224(R9), Y8
+	VMOVUPS    224(R10), Y9
+	VMULPS     Y9, Y8, Y8
+	VADDPS     Y8, Y7, Y7
+	ADDQ       R8, R9
+	ADDQ       R8, R10
+	DECQ       DI
+	JNE        wideRow
+	VMOVUPS    Y0, (BX)
+	VMOVUPS    Y1, 32(BX)
+	VMOVUPS    Y2, 64(BX)
+	VMOVUPS    Y3, 96(BX)
+	VMOVUPS    Y4, 128(BX)
+	VMOVUPS    Y5, 160(BX)
+	VMOVUPS    Y6, 192(BX)
+	VMOVUPS    Y7, 224(BX)
+	ADDQ       $0x00000100, DX
+	ADDQ       $0x00000100, BX
+	ADDQ       $0x00000100, SI
+	SUBQ       $0x00000040, CX
+	JMP        wide
+
+narrow:
+	CMPQ    CX, $0x08
+	JLT     rest
+	VMOVUPS (BX), Y0
+	MOVQ    96(AX), DI
+	MOVQ    88(AX), R8
+	MOVQ    DX, R9
+	MOVQ    SI, R10
+
+narrowRow:
+	PREFETCHT0 (R9)(R8*8)
+	PREFETCHT0 (R10)(R8*8)
+	VMOVUPS    (R9), Y1
+	VMOVUPS    (R10), Y2
+	VMULPS     Y2, Y1, Y1
+	VADDPS     Y1, Y0, Y0
+	ADDQ       R8, R9
+	ADDQ       R8, R10
+	DECQ       DI
+	JNE        narrowRow
+	VMOVUPS    Y0, (BX)
+	ADDQ       $0x00000020, DX
+	ADDQ       $0x00000020, BX
+	ADDQ       $0x00000020, SI
+	SUBQ       $0x00000008, CX
+	JMP        narrow
+
+rest:
+	TESTQ      CX, CX
+	JEQ        done
+	MOVQ       80(AX), DI
+	MOVQ       (DI)(CX*8), DI
+	VMOVUPS    (DI), Y0
+	VMASKMOVPS (BX), Y0, Y1
+	MOVQ       96(AX), CX
+	MOVQ       88(AX), AX
+	MOVQ       SI, SI
+
+restRow:
+	PREFETCHT0 (DX)(AX*8)
+	PREFETCHT0 (SI)(AX*8)
+	VMASKMOVPS (DX), Y0, Y2
+	VMASKMOVPS (SI), Y0, Y3
+	VMULPS     Y3, Y2, Y2
+	VADDPS     Y2, Y1, Y1
+	ADDQ       AX, DX
+	ADDQ       AX, SI
+	DECQ       CX
+	JNE        restRow
+	VMOVMSKPS  Y0, AX
+	LEAQ       (BX), CX
+	VMOVAPS    Y1, Y0
+	POPCNTL    AX, AX
+	TESTL      $0x00000008, AX
+	JEQ        part326Four
+	VMOVUPS    Y0, (CX)
+
+part326Four:
+	TESTL      $0x00000004, AX
+	JEQ        part326Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part326Two:
+	TESTL     $0x00000002, AX
+	JEQ       part326One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part326One:
+	TESTL  $0x00000001, AX
+	JEQ    part326None
+	VMOVSS X0, (CX)
+
+part326None:
 done:
 	VZEROUPPER
 	RET

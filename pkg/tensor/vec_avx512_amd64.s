@@ -5,7 +5,7 @@
 #include "textflag.h"
 
 // func vecAdd_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV
+// Requires: AVX, AVX512F, CMOV, MMX+
 TEXT ·vecAdd_avx512(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
@@ -17,39 +17,45 @@ TEXT ·vecAdd_avx512(SB), $0-8
 	JLT  rest
 
 loop:
-	VMOVUPS (BX)(DX*1), Z0
-	VMOVUPS (SI)(DX*1), Z1
-	VADDPS  Z1, Z0, Z0
-	VMOVUPS Z0, (DI)(DX*1)
-	ADDQ    $0x00000040, DX
-	SUBQ    $0x10, CX
-	JGE     loop
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	VMOVUPS    (BX)(DX*1), Z0
+	VMOVUPS    (SI)(DX*1), Z1
+	VADDPS     Z1, Z0, Z0
+	VMOVUPS    Z0, (DI)(DX*1)
+	ADDQ       $0x00000040, DX
+	SUBQ       $0x10, CX
+	JGE        loop
 
 rest:
-	ADDQ      $0x10, CX
-	JEQ       done
-	MOVQ      80(AX), AX
-	SUBQ      $0x00, CX
-	XORQ      R8, R8
-	CMPQ      CX, $0x00
-	CMOVQLT   R8, CX
-	MOVQ      $0x00000010, R8
-	CMPQ      CX, R8
-	CMOVQGT   R8, CX
-	MOVQ      (AX)(CX*8), CX
-	KMOVW     (CX), K1
-	VMOVUPS.Z (BX)(DX*1), K1, Z0
-	VMOVUPS.Z (SI)(DX*1), K1, Z1
-	VADDPS    Z1, Z0, Z0
-	VMOVUPS   Z0, K1, (DI)(DX*1)
-	ADDQ      $0x00000040, DX
+	ADDQ       $0x10, CX
+	JEQ        done
+	MOVQ       80(AX), AX
+	SUBQ       $0x00, CX
+	XORQ       R8, R8
+	CMPQ       CX, $0x00
+	CMOVQLT    R8, CX
+	MOVQ       $0x00000010, R8
+	CMPQ       CX, R8
+	CMOVQGT    R8, CX
+	MOVQ       (AX)(CX*8), CX
+	KMOVW      (CX), K1
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	VMOVUPS.Z  (BX)(DX*1), K1, Z0
+	VMOVUPS.Z  (SI)(DX*1), K1, Z1
+	VADDPS     Z1, Z0, Z0
+	VMOVUPS    Z0, K1, (DI)(DX*1)
+	ADDQ       $0x00000040, DX
 
 done:
 	VZEROUPPER
 	RET
 
 // func vecSub_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV
+// Requires: AVX, AVX512F, CMOV, MMX+
 TEXT ·vecSub_avx512(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
@@ -61,39 +67,45 @@ TEXT ·vecSub_avx512(SB), $0-8
 	JLT  rest
 
 loop:
-	VMOVUPS (BX)(DX*1), Z0
-	VMOVUPS (SI)(DX*1), Z1
-	VSUBPS  Z1, Z0, Z0
-	VMOVUPS Z0, (DI)(DX*1)
-	ADDQ    $0x00000040, DX
-	SUBQ    $0x10, CX
-	JGE     loop
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	VMOVUPS    (BX)(DX*1), Z0
+	VMOVUPS    (SI)(DX*1), Z1
+	VSUBPS     Z1, Z0, Z0
+	VMOVUPS    Z0, (DI)(DX*1)
+	ADDQ       $0x00000040, DX
+	SUBQ       $0x10, CX
+	JGE        loop
 
 rest:
-	ADDQ      $0x10, CX
-	JEQ       done
-	MOVQ      80(AX), AX
-	SUBQ      $0x00, CX
-	XORQ      R8, R8
-	CMPQ      CX, $0x00
-	CMOVQLT   R8, CX
-	MOVQ      $0x00000010, R8
-	CMPQ      CX, R8
-	CMOVQGT   R8, CX
-	MOVQ      (AX)(CX*8), CX
-	KMOVW     (CX), K1
-	VMOVUPS.Z (BX)(DX*1), K1, Z0
-	VMOVUPS.Z (SI)(DX*1), K1, Z1
-	VSUBPS    Z1, Z0, Z0
-	VMOVUPS   Z0, K1, (DI)(DX*1)
-	ADDQ      $0x00000040, DX
+	ADDQ       $0x10, CX
+	JEQ        done
+	MOVQ       80(AX), AX
+	SUBQ       $0x00, CX
+	XORQ       R8, R8
+	CMPQ       CX, $0x00
+	CMOVQLT    R8, CX
+	MOVQ       $0x00000010, R8
+	CMPQ       CX, R8
+	CMOVQGT    R8, CX
+	MOVQ       (AX)(CX*8), CX
+	KMOVW      (CX), K1
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	VMOVUPS.Z  (BX)(DX*1), K1, Z0
+	VMOVUPS.Z  (SI)(DX*1), K1, Z1
+	VSUBPS     Z1, Z0, Z0
+	VMOVUPS    Z0, K1, (DI)(DX*1)
+	ADDQ       $0x00000040, DX
 
 done:
 	VZEROUPPER
 	RET
 
 // func vecMul_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV
+// Requires: AVX, AVX512F, CMOV, MMX+
 TEXT ·vecMul_avx512(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
@@ -105,39 +117,45 @@ TEXT ·vecMul_avx512(SB), $0-8
 	JLT  rest
 
 loop:
-	VMOVUPS (BX)(DX*1), Z0
-	VMOVUPS (SI)(DX*1), Z1
-	VMULPS  Z1, Z0, Z0
-	VMOVUPS Z0, (DI)(DX*1)
-	ADDQ    $0x00000040, DX
-	SUBQ    $0x10, CX
-	JGE     loop
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	VMOVUPS    (BX)(DX*1), Z0
+	VMOVUPS    (SI)(DX*1), Z1
+	VMULPS     Z1, Z0, Z0
+	VMOVUPS    Z0, (DI)(DX*1)
+	ADDQ       $0x00000040, DX
+	SUBQ       $0x10, CX
+	JGE        loop
 
 rest:
-	ADDQ      $0x10, CX
-	JEQ       done
-	MOVQ      80(AX), AX
-	SUBQ      $0x00, CX
-	XORQ      R8, R8
-	CMPQ      CX, $0x00
-	CMOVQLT   R8, CX
-	MOVQ      $0x00000010, R8
-	CMPQ      CX, R8
-	CMOVQGT   R8, CX
-	MOVQ      (AX)(CX*8), CX
-	KMOVW     (CX), K1
-	VMOVUPS.Z (BX)(DX*1), K1, Z0
-	VMOVUPS.Z (SI)(DX*1), K1, Z1
-	VMULPS    Z1, Z0, Z0
-	VMOVUPS   Z0, K1, (DI)(DX*1)
-	ADDQ      $0x00000040, DX
+	ADDQ       $0x10, CX
+	JEQ        done
+	MOVQ       80(AX), AX
+	SUBQ       $0x00, CX
+	XORQ       R8, R8
+	CMPQ       CX, $0x00
+	CMOVQLT    R8, CX
+	MOVQ       $0x00000010, R8
+	CMPQ       CX, R8
+	CMOVQGT    R8, CX
+	MOVQ       (AX)(CX*8), CX
+	KMOVW      (CX), K1
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	VMOVUPS.Z  (BX)(DX*1), K1, Z0
+	VMOVUPS.Z  (SI)(DX*1), K1, Z1
+	VMULPS     Z1, Z0, Z0
+	VMOVUPS    Z0, K1, (DI)(DX*1)
+	ADDQ       $0x00000040, DX
 
 done:
 	VZEROUPPER
 	RET
 
 // func vecDiv_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV
+// Requires: AVX, AVX512F, CMOV, MMX+
 TEXT ·vecDiv_avx512(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
@@ -149,39 +167,45 @@ TEXT ·vecDiv_avx512(SB), $0-8
 	JLT  rest
 
 loop:
-	VMOVUPS (BX)(DX*1), Z0
-	VMOVUPS (SI)(DX*1), Z1
-	VDIVPS  Z1, Z0, Z0
-	VMOVUPS Z0, (DI)(DX*1)
-	ADDQ    $0x00000040, DX
-	SUBQ    $0x10, CX
-	JGE     loop
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	VMOVUPS    (BX)(DX*1), Z0
+	VMOVUPS    (SI)(DX*1), Z1
+	VDIVPS     Z1, Z0, Z0
+	VMOVUPS    Z0, (DI)(DX*1)
+	ADDQ       $0x00000040, DX
+	SUBQ       $0x10, CX
+	JGE        loop
 
 rest:
-	ADDQ      $0x10, CX
-	JEQ       done
-	MOVQ      80(AX), AX
-	SUBQ      $0x00, CX
-	XORQ      R8, R8
-	CMPQ      CX, $0x00
-	CMOVQLT   R8, CX
-	MOVQ      $0x00000010, R8
-	CMPQ      CX, R8
-	CMOVQGT   R8, CX
-	MOVQ      (AX)(CX*8), CX
-	KMOVW     (CX), K1
-	VMOVUPS.Z (BX)(DX*1), K1, Z0
-	VMOVUPS.Z (SI)(DX*1), K1, Z1
-	VDIVPS    Z1, Z0, Z0
-	VMOVUPS   Z0, K1, (DI)(DX*1)
-	ADDQ      $0x00000040, DX
+	ADDQ       $0x10, CX
+	JEQ        done
+	MOVQ       80(AX), AX
+	SUBQ       $0x00, CX
+	XORQ       R8, R8
+	CMPQ       CX, $0x00
+	CMOVQLT    R8, CX
+	MOVQ       $0x00000010, R8
+	CMPQ       CX, R8
+	CMOVQGT    R8, CX
+	MOVQ       (AX)(CX*8), CX
+	KMOVW      (CX), K1
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	VMOVUPS.Z  (BX)(DX*1), K1, Z0
+	VMOVUPS.Z  (SI)(DX*1), K1, Z1
+	VDIVPS     Z1, Z0, Z0
+	VMOVUPS    Z0, K1, (DI)(DX*1)
+	ADDQ       $0x00000040, DX
 
 done:
 	VZEROUPPER
 	RET
 
 // func vecAddInt_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV
+// Requires: AVX, AVX512F, CMOV, MMX+
 TEXT ·vecAddInt_avx512(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
@@ -193,39 +217,45 @@ TEXT ·vecAddInt_avx512(SB), $0-8
 	JLT  rest
 
 loop:
-	VMOVUPS (BX)(DX*1), Z0
-	VMOVUPS (SI)(DX*1), Z1
-	VPADDD  Z1, Z0, Z0
-	VMOVUPS Z0, (DI)(DX*1)
-	ADDQ    $0x00000040, DX
-	SUBQ    $0x10, CX
-	JGE     loop
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	VMOVUPS    (BX)(DX*1), Z0
+	VMOVUPS    (SI)(DX*1), Z1
+	VPADDD     Z1, Z0, Z0
+	VMOVUPS    Z0, (DI)(DX*1)
+	ADDQ       $0x00000040, DX
+	SUBQ       $0x10, CX
+	JGE        loop
 
 rest:
-	ADDQ      $0x10, CX
-	JEQ       done
-	MOVQ      80(AX), AX
-	SUBQ      $0x00, CX
-	XORQ      R8, R8
-	CMPQ      CX, $0x00
-	CMOVQLT   R8, CX
-	MOVQ      $0x00000010, R8
-	CMPQ      CX, R8
-	CMOVQGT   R8, CX
-	MOVQ      (AX)(CX*8), CX
-	KMOVW     (CX), K1
-	VMOVUPS.Z (BX)(DX*1), K1, Z0
-	VMOVUPS.Z (SI)(DX*1), K1, Z1
-	VPADDD    Z1, Z0, Z0
-	VMOVUPS   Z0, K1, (DI)(DX*1)
-	ADDQ      $0x00000040, DX
+	ADDQ       $0x10, CX
+	JEQ        done
+	MOVQ       80(AX), AX
+	SUBQ       $0x00, CX
+	XORQ       R8, R8
+	CMPQ       CX, $0x00
+	CMOVQLT    R8, CX
+	MOVQ       $0x00000010, R8
+	CMPQ       CX, R8
+	CMOVQGT    R8, CX
+	MOVQ       (AX)(CX*8), CX
+	KMOVW      (CX), K1
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	VMOVUPS.Z  (BX)(DX*1), K1, Z0
+	VMOVUPS.Z  (SI)(DX*1), K1, Z1
+	VPADDD     Z1, Z0, Z0
+	VMOVUPS    Z0, K1, (DI)(DX*1)
+	ADDQ       $0x00000040, DX
 
 done:
 	VZEROUPPER
 	RET
 
 // func vecScale_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV
+// Requires: AVX, AVX512F, CMOV, MMX+
 TEXT ·vecScale_avx512(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
@@ -237,37 +267,41 @@ TEXT ·vecScale_avx512(SB), $0-8
 	JLT          rest
 
 loop:
-	VMOVUPS (BX)(DX*1), Z1
-	VMULPS  Z0, Z1, Z1
-	VMOVUPS Z1, (SI)(DX*1)
-	ADDQ    $0x00000040, DX
-	SUBQ    $0x10, CX
-	JGE     loop
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	VMOVUPS    (BX)(DX*1), Z1
+	VMULPS     Z0, Z1, Z1
+	VMOVUPS    Z1, (SI)(DX*1)
+	ADDQ       $0x00000040, DX
+	SUBQ       $0x10, CX
+	JGE        loop
 
 rest:
-	ADDQ      $0x10, CX
-	JEQ       done
-	MOVQ      80(AX), AX
-	SUBQ      $0x00, CX
-	XORQ      DI, DI
-	CMPQ      CX, $0x00
-	CMOVQLT   DI, CX
-	MOVQ      $0x00000010, DI
-	CMPQ      CX, DI
-	CMOVQGT   DI, CX
-	MOVQ      (AX)(CX*8), CX
-	KMOVW     (CX), K1
-	VMOVUPS.Z (BX)(DX*1), K1, Z1
-	VMULPS    Z0, Z1, Z0
-	VMOVUPS   Z0, K1, (SI)(DX*1)
-	ADDQ      $0x00000040, DX
+	ADDQ       $0x10, CX
+	JEQ        done
+	MOVQ       80(AX), AX
+	SUBQ       $0x00, CX
+	XORQ       DI, DI
+	CMPQ       CX, $0x00
+	CMOVQLT    DI, CX
+	MOVQ       $0x00000010, DI
+	CMPQ       CX, DI
+	CMOVQGT    DI, CX
+	MOVQ       (AX)(CX*8), CX
+	KMOVW      (CX), K1
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	VMOVUPS.Z  (BX)(DX*1), K1, Z1
+	VMULPS     Z0, Z1, Z0
+	VMOVUPS    Z0, K1, (SI)(DX*1)
+	ADDQ       $0x00000040, DX
 
 done:
 	VZEROUPPER
 	RET
 
 // func vecAxpy_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV
+// Requires: AVX, AVX512F, CMOV, MMX+
 TEXT ·vecAxpy_avx512(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
@@ -280,6 +314,9 @@ TEXT ·vecAxpy_avx512(SB), $0-8
 	JLT          rest
 
 loop:
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(SI)(DX*1)
+	PREFETCHT0  2048(DI)(DX*1)
 	VMOVUPS     (BX)(DX*1), Z1
 	VMOVUPS     (SI)(DX*1), Z2
 	VFMADD231PS Z1, Z0, Z2
@@ -301,6 +338,9 @@ rest:
 	CMOVQGT     R8, CX
 	MOVQ        (AX)(CX*8), CX
 	KMOVW       (CX), K1
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(SI)(DX*1)
+	PREFETCHT0  2048(DI)(DX*1)
 	VMOVUPS.Z   (BX)(DX*1), K1, Z1
 	VMOVUPS.Z   (SI)(DX*1), K1, Z2
 	VFMADD231PS Z1, Z0, Z2
@@ -311,8 +351,51 @@ done:
 	VZEROUPPER
 	RET
 
+// func vecCopy_avx512(p *vector)
+// Requires: AVX, AVX512F, CMOV, MMX+
+TEXT ·vecCopy_avx512(SB), $0-8
+	MOVQ p+0(FP), AX
+	MOVQ (AX), CX
+	XORQ DX, DX
+	MOVQ 8(AX), BX
+	MOVQ 56(AX), SI
+	SUBQ $0x10, CX
+	JLT  rest
+
+loop:
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	VMOVUPS    (BX)(DX*1), Z0
+	VMOVUPS    Z0, (SI)(DX*1)
+	ADDQ       $0x00000040, DX
+	SUBQ       $0x10, CX
+	JGE        loop
+
+rest:
+	ADDQ       $0x10, CX
+	JEQ        done
+	MOVQ       80(AX), AX
+	SUBQ       $0x00, CX
+	XORQ       DI, DI
+	CMPQ       CX, $0x00
+	CMOVQLT    DI, CX
+	MOVQ       $0x00000010, DI
+	CMPQ       CX, DI
+	CMOVQGT    DI, CX
+	MOVQ       (AX)(CX*8), CX
+	KMOVW      (CX), K1
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	VMOVUPS.Z  (BX)(DX*1), K1, Z0
+	VMOVUPS    Z0, K1, (SI)(DX*1)
+	ADDQ       $0x00000040, DX
+
+done:
+	VZEROUPPER
+	RET
+
 // func vecFill_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV
+// Requires: AVX, AVX512F, CMOV, MMX+
 TEXT ·vecFill_avx512(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
@@ -323,33 +406,35 @@ TEXT ·vecFill_avx512(SB), $0-8
 	JLT          rest
 
 loop:
-	VMOVUPS Z0, (BX)(DX*1)
-	ADDQ    $0x00000040, DX
-	SUBQ    $0x10, CX
-	JGE     loop
+	PREFETCHT0 2048(BX)(DX*1)
+	VMOVUPS    Z0, (BX)(DX*1)
+	ADDQ       $0x00000040, DX
+	SUBQ       $0x10, CX
+	JGE        loop
 
 rest:
-	ADDQ    $0x10, CX
-	JEQ     done
-	MOVQ    80(AX), AX
-	SUBQ    $0x00, CX
-	XORQ    SI, SI
-	CMPQ    CX, $0x00
-	CMOVQLT SI, CX
-	MOVQ    $0x00000010, SI
-	CMPQ    CX, SI
-	CMOVQGT SI, CX
-	MOVQ    (AX)(CX*8), CX
-	KMOVW   (CX), K1
-	VMOVUPS Z0, K1, (BX)(DX*1)
-	ADDQ    $0x00000040, DX
+	ADDQ       $0x10, CX
+	JEQ        done
+	MOVQ       80(AX), AX
+	SUBQ       $0x00, CX
+	XORQ       SI, SI
+	CMPQ       CX, $0x00
+	CMOVQLT    SI, CX
+	MOVQ       $0x00000010, SI
+	CMPQ       CX, SI
+	CMOVQGT    SI, CX
+	MOVQ       (AX)(CX*8), CX
+	KMOVW      (CX), K1
+	PREFETCHT0 2048(BX)(DX*1)
+	VMOVUPS    Z0, K1, (BX)(DX*1)
+	ADDQ       $0x00000040, DX
 
 done:
 	VZEROUPPER
 	RET
 
 // func vecExp_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV
+// Requires: AVX, AVX512F, CMOV, MMX+
 TEXT ·vecExp_avx512(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
@@ -360,6 +445,14 @@ TEXT ·vecExp_avx512(SB), $0-8
 	JLT  few
 
 abreast:
+	PREFETCHT0       2048(BX)(DX*1)
+	PREFETCHT0       2112(BX)(DX*1)
+	PREFETCHT0       2176(BX)(DX*1)
+	PREFETCHT0       2240(BX)(DX*1)
+	PREFETCHT0       2048(SI)(DX*1)
+	PREFETCHT0       2112(SI)(DX*1)
+	PREFETCHT0       2176(SI)(DX*1)
+	PREFETCHT0       2240(SI)(DX*1)
 	VMOVUPS          (BX)(DX*1), Z0
 	VMOVUPS          64(BX)(DX*1), Z1
 	VMOVUPS          128(BX)(DX*1), Z2
@@ -388,18 +481,18 @@ abreast:
 	VFMADD231PS.BCST constants_avx512<>+192(SB), Z2, Z6
 	VBROADCASTSS     constants_avx512<>+128(SB), Z7
 	VFMADD231PS.BCST constants_avx512<>+192(SB), Z3, Z7
-	VSUBPS.BCST      constants_avx512<>+128(SB), Z4, Z8
-	VSUBPS.BCST      constants_avx512<>+128(SB), Z5, Z9
-	VSUBPS.BCST      constants_avx512<>+128(SB), Z6, Z10
-	VSUBPS.BCST      constants_avx512<>+128(SB), Z7, Z11
-	VFMADD231PS.BCST constants_avx512<>+256(SB), Z8, Z0
-	VFMADD231PS.BCST constants_avx512<>+256(SB), Z9, Z1
-	VFMADD231PS.BCST constants_avx512<>+256(SB), Z10, Z2
-	VFMADD231PS.BCST constants_avx512<>+256(SB), Z11, Z3
-	VFMADD231PS.BCST constants_avx512<>+320(SB), Z8, Z0
-	VFMADD231PS.BCST constants_avx512<>+320(SB), Z9, Z1
-	VFMADD231PS.BCST constants_avx512<>+320(SB), Z10, Z2
-	VFMADD231PS.BCST constants_avx512<>+320(SB), Z11, Z3
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z4, Z4
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z5, Z5
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z6, Z6
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z7, Z7
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z4, Z0
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z5, Z1
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z6, Z2
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z7, Z3
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z4, Z0
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z5, Z1
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z6, Z2
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z7, Z3
 	VBROADCASTSS     constants_avx512<>+384(SB), Z8
 	VFMADD231PS.BCST constants_avx512<>+448(SB), Z0, Z8
 	VBROADCASTSS     constants_avx512<>+384(SB), Z9
@@ -424,10 +517,6 @@ abreast:
 	VFMADD213PS.BCST constants_avx512<>+704(SB), Z1, Z9
 	VFMADD213PS.BCST constants_avx512<>+704(SB), Z2, Z10
 	VFMADD213PS.BCST constants_avx512<>+704(SB), Z3, Z11
-	VPSUBD.BCST      constants_avx512<>+128(SB), Z4, Z4
-	VPSUBD.BCST      constants_avx512<>+128(SB), Z5, Z5
-	VPSUBD.BCST      constants_avx512<>+128(SB), Z6, Z6
-	VPSUBD.BCST      constants_avx512<>+128(SB), Z7, Z7
 	VMULPS           Z0, Z0, Z12
 	VMULPS           Z1, Z1, Z13
 	VMULPS           Z2, Z2, Z14
@@ -436,42 +525,14 @@ abreast:
 	VFMADD231PS      Z13, Z9, Z1
 	VFMADD231PS      Z14, Z10, Z2
 	VFMADD231PS      Z15, Z11, Z3
-	VPSRAD           $0x01, Z4, Z8
-	VPSRAD           $0x01, Z5, Z9
-	VPSRAD           $0x01, Z6, Z10
-	VPSRAD           $0x01, Z7, Z11
 	VADDPS.BCST      constants_avx512<>+768(SB), Z0, Z0
 	VADDPS.BCST      constants_avx512<>+768(SB), Z1, Z1
 	VADDPS.BCST      constants_avx512<>+768(SB), Z2, Z2
 	VADDPS.BCST      constants_avx512<>+768(SB), Z3, Z3
-	VPADDD.BCST      constants_avx512<>+832(SB), Z8, Z12
-	VPADDD.BCST      constants_avx512<>+832(SB), Z9, Z13
-	VPADDD.BCST      constants_avx512<>+832(SB), Z10, Z14
-	VPADDD.BCST      constants_avx512<>+832(SB), Z11, Z15
-	VPSLLD           $0x17, Z12, Z12
-	VPSLLD           $0x17, Z13, Z13
-	VPSLLD           $0x17, Z14, Z14
-	VPSLLD           $0x17, Z15, Z15
-	VMULPS           Z12, Z0, Z0
-	VMULPS           Z13, Z1, Z1
-	VMULPS           Z14, Z2, Z2
-	VMULPS           Z15, Z3, Z3
-	VPSUBD           Z8, Z4, Z4
-	VPSUBD           Z9, Z5, Z5
-	VPSUBD           Z10, Z6, Z6
-	VPSUBD           Z11, Z7, Z7
-	VPADDD.BCST      constants_avx512<>+832(SB), Z4, Z4
-	VPADDD.BCST      constants_avx512<>+832(SB), Z5, Z5
-	VPADDD.BCST      constants_avx512<>+832(SB), Z6, Z6
-	VPADDD.BCST      constants_avx512<>+832(SB), Z7, Z7
-	VPSLLD           $0x17, Z4, Z4
-	VPSLLD           $0x17, Z5, Z5
-	VPSLLD           $0x17, Z6, Z6
-	VPSLLD           $0x17, Z7, Z7
-	VMULPS           Z4, Z0, Z0
-	VMULPS           Z5, Z1, Z1
-	VMULPS           Z6, Z2, Z2
-	VMULPS           Z7, Z3, Z3
+	VSCALEFPS        Z4, Z0, Z0
+	VSCALEFPS        Z5, Z1, Z1
+	VSCALEFPS        Z6, Z2, Z2
+	VSCALEFPS        Z7, Z3, Z3
 	VMOVUPS          Z0, (SI)(DX*1)
 	VMOVUPS          Z1, 64(SI)(DX*1)
 	VMOVUPS          Z2, 128(SI)(DX*1)
@@ -486,6 +547,8 @@ few:
 	JLT  rest
 
 loop:
+	PREFETCHT0       2048(BX)(DX*1)
+	PREFETCHT0       2048(SI)(DX*1)
 	VMOVUPS          (BX)(DX*1), Z0
 	VBROADCASTSS     constants_avx512<>+0(SB), Z1
 	VMINPS           Z0, Z1, Z0
@@ -493,27 +556,19 @@ loop:
 	VMAXPS           Z0, Z1, Z0
 	VBROADCASTSS     constants_avx512<>+128(SB), Z1
 	VFMADD231PS.BCST constants_avx512<>+192(SB), Z0, Z1
-	VSUBPS.BCST      constants_avx512<>+128(SB), Z1, Z2
-	VFMADD231PS.BCST constants_avx512<>+256(SB), Z2, Z0
-	VFMADD231PS.BCST constants_avx512<>+320(SB), Z2, Z0
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z1, Z1
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z1, Z0
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z1, Z0
 	VBROADCASTSS     constants_avx512<>+384(SB), Z2
 	VFMADD231PS.BCST constants_avx512<>+448(SB), Z0, Z2
 	VFMADD213PS.BCST constants_avx512<>+512(SB), Z0, Z2
 	VFMADD213PS.BCST constants_avx512<>+576(SB), Z0, Z2
 	VFMADD213PS.BCST constants_avx512<>+640(SB), Z0, Z2
 	VFMADD213PS.BCST constants_avx512<>+704(SB), Z0, Z2
-	VPSUBD.BCST      constants_avx512<>+128(SB), Z1, Z1
 	VMULPS           Z0, Z0, Z3
 	VFMADD231PS      Z3, Z2, Z0
-	VPSRAD           $0x01, Z1, Z2
 	VADDPS.BCST      constants_avx512<>+768(SB), Z0, Z0
-	VPADDD.BCST      constants_avx512<>+832(SB), Z2, Z3
-	VPSLLD           $0x17, Z3, Z3
-	VMULPS           Z3, Z0, Z0
-	VPSUBD           Z2, Z1, Z1
-	VPADDD.BCST      constants_avx512<>+832(SB), Z1, Z1
-	VPSLLD           $0x17, Z1, Z1
-	VMULPS           Z1, Z0, Z0
+	VSCALEFPS        Z1, Z0, Z0
 	VMOVUPS          Z0, (SI)(DX*1)
 	ADDQ             $0x00000040, DX
 	SUBQ             $0x10, CX
@@ -532,6 +587,8 @@ rest:
 	CMOVQGT          DI, CX
 	MOVQ             (AX)(CX*8), CX
 	KMOVW            (CX), K1
+	PREFETCHT0       2048(BX)(DX*1)
+	PREFETCHT0       2048(SI)(DX*1)
 	VMOVUPS.Z        (BX)(DX*1), K1, Z0
 	VBROADCASTSS     constants_avx512<>+0(SB), Z1
 	VMINPS           Z0, Z1, Z0
@@ -539,27 +596,19 @@ rest:
 	VMAXPS           Z0, Z1, Z0
 	VBROADCASTSS     constants_avx512<>+128(SB), Z1
 	VFMADD231PS.BCST constants_avx512<>+192(SB), Z0, Z1
-	VSUBPS.BCST      constants_avx512<>+128(SB), Z1, Z2
-	VFMADD231PS.BCST constants_avx512<>+256(SB), Z2, Z0
-	VFMADD231PS.BCST constants_avx512<>+320(SB), Z2, Z0
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z1, Z1
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z1, Z0
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z1, Z0
 	VBROADCASTSS     constants_avx512<>+384(SB), Z2
 	VFMADD231PS.BCST constants_avx512<>+448(SB), Z0, Z2
 	VFMADD213PS.BCST constants_avx512<>+512(SB), Z0, Z2
 	VFMADD213PS.BCST constants_avx512<>+576(SB), Z0, Z2
 	VFMADD213PS.BCST constants_avx512<>+640(SB), Z0, Z2
 	VFMADD213PS.BCST constants_avx512<>+704(SB), Z0, Z2
-	VPSUBD.BCST      constants_avx512<>+128(SB), Z1, Z1
 	VMULPS           Z0, Z0, Z3
 	VFMADD231PS      Z3, Z2, Z0
-	VPSRAD           $0x01, Z1, Z2
 	VADDPS.BCST      constants_avx512<>+768(SB), Z0, Z0
-	VPADDD.BCST      constants_avx512<>+832(SB), Z2, Z3
-	VPSLLD           $0x17, Z3, Z3
-	VMULPS           Z3, Z0, Z0
-	VPSUBD           Z2, Z1, Z1
-	VPADDD.BCST      constants_avx512<>+832(SB), Z1, Z1
-	VPSLLD           $0x17, Z1, Z1
-	VMULPS           Z1, Z0, Z0
+	VSCALEFPS        Z1, Z0, Z0
 	VMOVUPS          Z0, K1, (SI)(DX*1)
 	ADDQ             $0x00000040, DX
 
@@ -568,7 +617,7 @@ done:
 	RET
 
 // func vecLog_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV
+// Requires: AVX, AVX512F, CMOV, MMX+
 TEXT ·vecLog_avx512(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
@@ -579,13 +628,15 @@ TEXT ·vecLog_avx512(SB), $0-8
 	JLT  rest
 
 loop:
+	PREFETCHT0       2048(BX)(DX*1)
+	PREFETCHT0       2048(SI)(DX*1)
 	VMOVUPS          (BX)(DX*1), Z0
-	VCMPPS.BCST      $0x11, constants_avx512<>+896(SB), Z0, K1
-	VMULPS.BCST      constants_avx512<>+960(SB), Z0, Z1
+	VCMPPS.BCST      $0x11, constants_avx512<>+832(SB), Z0, K1
+	VMULPS.BCST      constants_avx512<>+896(SB), Z0, Z1
 	VBLENDMPS        Z1, Z0, K1, Z2
-	VPADDD.BCST      constants_avx512<>+1024(SB), Z2, Z1
+	VPADDD.BCST      constants_avx512<>+960(SB), Z2, Z1
 	VPSRLD           $0x17, Z1, Z14
-	VPSUBD.BCST      constants_avx512<>+832(SB), Z14, Z14
+	VPSUBD.BCST      constants_avx512<>+1024(SB), Z14, Z14
 	VCVTDQ2PS        Z14, Z14
 	VSUBPS.BCST      constants_avx512<>+1088(SB), Z14, Z15
 	VBLENDMPS        Z15, Z14, K1, Z3
@@ -637,13 +688,15 @@ rest:
 	CMOVQGT          DI, CX
 	MOVQ             (AX)(CX*8), CX
 	KMOVW            (CX), K1
+	PREFETCHT0       2048(BX)(DX*1)
+	PREFETCHT0       2048(SI)(DX*1)
 	VMOVUPS.Z        (BX)(DX*1), K1, Z0
-	VCMPPS.BCST      $0x11, constants_avx512<>+896(SB), Z0, K2
-	VMULPS.BCST      constants_avx512<>+960(SB), Z0, Z1
+	VCMPPS.BCST      $0x11, constants_avx512<>+832(SB), Z0, K2
+	VMULPS.BCST      constants_avx512<>+896(SB), Z0, Z1
 	VBLENDMPS        Z1, Z0, K2, Z8
-	VPADDD.BCST      constants_avx512<>+1024(SB), Z8, Z1
+	VPADDD.BCST      constants_avx512<>+960(SB), Z8, Z1
 	VPSRLD           $0x17, Z1, Z2
-	VPSUBD.BCST      constants_avx512<>+832(SB), Z2, Z2
+	VPSUBD.BCST      constants_avx512<>+1024(SB), Z2, Z2
 	VCVTDQ2PS        Z2, Z2
 	VSUBPS.BCST      constants_avx512<>+1088(SB), Z2, Z3
 	VBLENDMPS        Z3, Z2, K2, Z9
@@ -685,7 +738,7 @@ done:
 	RET
 
 // func vecTanh_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV
+// Requires: AVX, AVX512F, CMOV, MMX+
 TEXT ·vecTanh_avx512(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
@@ -696,6 +749,14 @@ TEXT ·vecTanh_avx512(SB), $0-8
 	JLT  few
 
 abreast:
+	PREFETCHT0       2048(BX)(DX*1)
+	PREFETCHT0       2112(BX)(DX*1)
+	PREFETCHT0       2176(BX)(DX*1)
+	PREFETCHT0       2240(BX)(DX*1)
+	PREFETCHT0       2048(SI)(DX*1)
+	PREFETCHT0       2112(SI)(DX*1)
+	PREFETCHT0       2176(SI)(DX*1)
+	PREFETCHT0       2240(SI)(DX*1)
 	VMOVUPS          (BX)(DX*1), Z0
 	VMOVUPS          64(BX)(DX*1), Z1
 	VMOVUPS          128(BX)(DX*1), Z2
@@ -772,10 +833,10 @@ abreast:
 	VFMADD231PS      Z17, Z13, Z5
 	VFMADD231PS      Z18, Z14, Z6
 	VFMADD231PS      Z19, Z15, Z7
-	VPADDD.BCST      constants_avx512<>+832(SB), Z8, Z8
-	VPADDD.BCST      constants_avx512<>+832(SB), Z9, Z9
-	VPADDD.BCST      constants_avx512<>+832(SB), Z10, Z10
-	VPADDD.BCST      constants_avx512<>+832(SB), Z11, Z11
+	VPADDD.BCST      constants_avx512<>+1024(SB), Z8, Z8
+	VPADDD.BCST      constants_avx512<>+1024(SB), Z9, Z9
+	VPADDD.BCST      constants_avx512<>+1024(SB), Z10, Z10
+	VPADDD.BCST      constants_avx512<>+1024(SB), Z11, Z11
 	VPSLLD           $0x17, Z8, Z8
 	VPSLLD           $0x17, Z9, Z9
 	VPSLLD           $0x17, Z10, Z10
@@ -822,6 +883,8 @@ few:
 	JLT  rest
 
 loop:
+	PREFETCHT0       2048(BX)(DX*1)
+	PREFETCHT0       2048(SI)(DX*1)
 	VMOVUPS          (BX)(DX*1), Z0
 	VPANDD.BCST      constants_avx512<>+1984(SB), Z0, Z1
 	VADDPS           Z1, Z1, Z1
@@ -841,7 +904,7 @@ loop:
 	VPSUBD.BCST      constants_avx512<>+128(SB), Z2, Z2
 	VMULPS           Z1, Z1, Z4
 	VFMADD231PS      Z4, Z3, Z1
-	VPADDD.BCST      constants_avx512<>+832(SB), Z2, Z2
+	VPADDD.BCST      constants_avx512<>+1024(SB), Z2, Z2
 	VPSLLD           $0x17, Z2, Z2
 	VSUBPS.BCST      constants_avx512<>+768(SB), Z2, Z3
 	VFMADD231PS      Z1, Z2, Z3
@@ -868,6 +931,8 @@ rest:
 	CMOVQGT          DI, CX
 	MOVQ             (AX)(CX*8), CX
 	KMOVW            (CX), K1
+	PREFETCHT0       2048(BX)(DX*1)
+	PREFETCHT0       2048(SI)(DX*1)
 	VMOVUPS.Z        (BX)(DX*1), K1, Z0
 	VPANDD.BCST      constants_avx512<>+1984(SB), Z0, Z1
 	VADDPS           Z1, Z1, Z1
@@ -887,7 +952,7 @@ rest:
 	VPSUBD.BCST      constants_avx512<>+128(SB), Z2, Z2
 	VMULPS           Z1, Z1, Z4
 	VFMADD231PS      Z4, Z3, Z1
-	VPADDD.BCST      constants_avx512<>+832(SB), Z2, Z2
+	VPADDD.BCST      constants_avx512<>+1024(SB), Z2, Z2
 	VPSLLD           $0x17, Z2, Z2
 	VSUBPS.BCST      constants_avx512<>+768(SB), Z2, Z3
 	VFMADD231PS      Z1, Z2, Z3
@@ -904,7 +969,7 @@ done:
 	RET
 
 // func vecSigmoid_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV
+// Requires: AVX, AVX512F, CMOV, MMX+
 TEXT ·vecSigmoid_avx512(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
@@ -915,6 +980,14 @@ TEXT ·vecSigmoid_avx512(SB), $0-8
 	JLT  few
 
 abreast:
+	PREFETCHT0       2048(BX)(DX*1)
+	PREFETCHT0       2112(BX)(DX*1)
+	PREFETCHT0       2176(BX)(DX*1)
+	PREFETCHT0       2240(BX)(DX*1)
+	PREFETCHT0       2048(SI)(DX*1)
+	PREFETCHT0       2112(SI)(DX*1)
+	PREFETCHT0       2176(SI)(DX*1)
+	PREFETCHT0       2240(SI)(DX*1)
 	VMOVUPS          (BX)(DX*1), Z0
 	VMOVUPS          64(BX)(DX*1), Z1
 	VMOVUPS          128(BX)(DX*1), Z2
@@ -955,18 +1028,18 @@ abreast:
 	VFMADD231PS.BCST constants_avx512<>+192(SB), Z6, Z16
 	VBROADCASTSS     constants_avx512<>+128(SB), Z17
 	VFMADD231PS.BCST constants_avx512<>+192(SB), Z7, Z17
-	VSUBPS.BCST      constants_avx512<>+128(SB), Z14, Z18
-	VSUBPS.BCST      constants_avx512<>+128(SB), Z15, Z19
-	VSUBPS.BCST      constants_avx512<>+128(SB), Z16, Z20
-	VSUBPS.BCST      constants_avx512<>+128(SB), Z17, Z21
-	VFMADD231PS.BCST constants_avx512<>+256(SB), Z18, Z4
-	VFMADD231PS.BCST constants_avx512<>+256(SB), Z19, Z5
-	VFMADD231PS.BCST constants_avx512<>+256(SB), Z20, Z6
-	VFMADD231PS.BCST constants_avx512<>+256(SB), Z21, Z7
-	VFMADD231PS.BCST constants_avx512<>+320(SB), Z18, Z4
-	VFMADD231PS.BCST constants_avx512<>+320(SB), Z19, Z5
-	VFMADD231PS.BCST constants_avx512<>+320(SB), Z20, Z6
-	VFMADD231PS.BCST constants_avx512<>+320(SB), Z21, Z7
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z14, Z14
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z15, Z15
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z16, Z16
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z17, Z17
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z14, Z4
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z15, Z5
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z16, Z6
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z17, Z7
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z14, Z4
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z15, Z5
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z16, Z6
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z17, Z7
 	VBROADCASTSS     constants_avx512<>+384(SB), Z18
 	VFMADD231PS.BCST constants_avx512<>+448(SB), Z4, Z18
 	VBROADCASTSS     constants_avx512<>+384(SB), Z19
@@ -991,10 +1064,6 @@ abreast:
 	VFMADD213PS.BCST constants_avx512<>+704(SB), Z5, Z19
 	VFMADD213PS.BCST constants_avx512<>+704(SB), Z6, Z20
 	VFMADD213PS.BCST constants_avx512<>+704(SB), Z7, Z21
-	VPSUBD.BCST      constants_avx512<>+128(SB), Z14, Z14
-	VPSUBD.BCST      constants_avx512<>+128(SB), Z15, Z15
-	VPSUBD.BCST      constants_avx512<>+128(SB), Z16, Z16
-	VPSUBD.BCST      constants_avx512<>+128(SB), Z17, Z17
 	VMULPS           Z4, Z4, Z22
 	VMULPS           Z5, Z5, Z23
 	VMULPS           Z6, Z6, Z24
@@ -1003,42 +1072,14 @@ abreast:
 	VFMADD231PS      Z23, Z19, Z5
 	VFMADD231PS      Z24, Z20, Z6
 	VFMADD231PS      Z25, Z21, Z7
-	VPSRAD           $0x01, Z14, Z18
-	VPSRAD           $0x01, Z15, Z19
-	VPSRAD           $0x01, Z16, Z20
-	VPSRAD           $0x01, Z17, Z21
 	VADDPS.BCST      constants_avx512<>+768(SB), Z4, Z4
 	VADDPS.BCST      constants_avx512<>+768(SB), Z5, Z5
 	VADDPS.BCST      constants_avx512<>+768(SB), Z6, Z6
 	VADDPS.BCST      constants_avx512<>+768(SB), Z7, Z7
-	VPADDD.BCST      constants_avx512<>+832(SB), Z18, Z22
-	VPADDD.BCST      constants_avx512<>+832(SB), Z19, Z23
-	VPADDD.BCST      constants_avx512<>+832(SB), Z20, Z24
-	VPADDD.BCST      constants_avx512<>+832(SB), Z21, Z25
-	VPSLLD           $0x17, Z22, Z22
-	VPSLLD           $0x17, Z23, Z23
-	VPSLLD           $0x17, Z24, Z24
-	VPSLLD           $0x17, Z25, Z25
-	VMULPS           Z22, Z4, Z4
-	VMULPS           Z23, Z5, Z5
-	VMULPS           Z24, Z6, Z6
-	VMULPS           Z25, Z7, Z7
-	VPSUBD           Z18, Z14, Z14
-	VPSUBD           Z19, Z15, Z15
-	VPSUBD           Z20, Z16, Z16
-	VPSUBD           Z21, Z17, Z17
-	VPADDD.BCST      constants_avx512<>+832(SB), Z14, Z14
-	VPADDD.BCST      constants_avx512<>+832(SB), Z15, Z15
-	VPADDD.BCST      constants_avx512<>+832(SB), Z16, Z16
-	VPADDD.BCST      constants_avx512<>+832(SB), Z17, Z17
-	VPSLLD           $0x17, Z14, Z14
-	VPSLLD           $0x17, Z15, Z15
-	VPSLLD           $0x17, Z16, Z16
-	VPSLLD           $0x17, Z17, Z17
-	VMULPS           Z14, Z4, Z4
-	VMULPS           Z15, Z5, Z5
-	VMULPS           Z16, Z6, Z6
-	VMULPS           Z17, Z7, Z7
+	VSCALEFPS        Z14, Z4, Z4
+	VSCALEFPS        Z15, Z5, Z5
+	VSCALEFPS        Z16, Z6, Z6
+	VSCALEFPS        Z17, Z7, Z7
 	VCMPPS.BCST      $0x1d, constants_avx512<>+1728(SB), Z0, K1
 	VCMPPS.BCST      $0x1d, constants_avx512<>+1728(SB), Z1, K2
 	VCMPPS.BCST      $0x1d, constants_avx512<>+1728(SB), Z2, K3
@@ -1073,6 +1114,8 @@ few:
 	JLT  rest
 
 loop:
+	PREFETCHT0       2048(BX)(DX*1)
+	PREFETCHT0       2048(SI)(DX*1)
 	VMOVUPS          (BX)(DX*1), Z0
 	VMOVUPS          Z0, Z1
 	VPANDD.BCST      constants_avx512<>+1984(SB), Z1, Z1
@@ -1083,27 +1126,19 @@ loop:
 	VMAXPS           Z1, Z2, Z1
 	VBROADCASTSS     constants_avx512<>+128(SB), Z2
 	VFMADD231PS.BCST constants_avx512<>+192(SB), Z1, Z2
-	VSUBPS.BCST      constants_avx512<>+128(SB), Z2, Z3
-	VFMADD231PS.BCST constants_avx512<>+256(SB), Z3, Z1
-	VFMADD231PS.BCST constants_avx512<>+320(SB), Z3, Z1
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z2, Z2
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z2, Z1
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z2, Z1
 	VBROADCASTSS     constants_avx512<>+384(SB), Z3
 	VFMADD231PS.BCST constants_avx512<>+448(SB), Z1, Z3
 	VFMADD213PS.BCST constants_avx512<>+512(SB), Z1, Z3
 	VFMADD213PS.BCST constants_avx512<>+576(SB), Z1, Z3
 	VFMADD213PS.BCST constants_avx512<>+640(SB), Z1, Z3
 	VFMADD213PS.BCST constants_avx512<>+704(SB), Z1, Z3
-	VPSUBD.BCST      constants_avx512<>+128(SB), Z2, Z2
 	VMULPS           Z1, Z1, Z4
 	VFMADD231PS      Z4, Z3, Z1
-	VPSRAD           $0x01, Z2, Z3
 	VADDPS.BCST      constants_avx512<>+768(SB), Z1, Z1
-	VPADDD.BCST      constants_avx512<>+832(SB), Z3, Z4
-	VPSLLD           $0x17, Z4, Z4
-	VMULPS           Z4, Z1, Z1
-	VPSUBD           Z3, Z2, Z2
-	VPADDD.BCST      constants_avx512<>+832(SB), Z2, Z2
-	VPSLLD           $0x17, Z2, Z2
-	VMULPS           Z2, Z1, Z1
+	VSCALEFPS        Z2, Z1, Z1
 	VCMPPS.BCST      $0x1d, constants_avx512<>+1728(SB), Z0, K1
 	VBROADCASTSS     constants_avx512<>+768(SB), Z0
 	VBLENDMPS        Z0, Z1, K1, Z12
@@ -1127,6 +1162,8 @@ rest:
 	CMOVQGT          DI, CX
 	MOVQ             (AX)(CX*8), CX
 	KMOVW            (CX), K1
+	PREFETCHT0       2048(BX)(DX*1)
+	PREFETCHT0       2048(SI)(DX*1)
 	VMOVUPS.Z        (BX)(DX*1), K1, Z0
 	VMOVUPS          Z0, Z1
 	VPANDD.BCST      constants_avx512<>+1984(SB), Z1, Z1
@@ -1137,27 +1174,19 @@ rest:
 	VMAXPS           Z1, Z2, Z1
 	VBROADCASTSS     constants_avx512<>+128(SB), Z2
 	VFMADD231PS.BCST constants_avx512<>+192(SB), Z1, Z2
-	VSUBPS.BCST      constants_avx512<>+128(SB), Z2, Z3
-	VFMADD231PS.BCST constants_avx512<>+256(SB), Z3, Z1
-	VFMADD231PS.BCST constants_avx512<>+320(SB), Z3, Z1
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z2, Z2
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z2, Z1
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z2, Z1
 	VBROADCASTSS     constants_avx512<>+384(SB), Z3
 	VFMADD231PS.BCST constants_avx512<>+448(SB), Z1, Z3
 	VFMADD213PS.BCST constants_avx512<>+512(SB), Z1, Z3
 	VFMADD213PS.BCST constants_avx512<>+576(SB), Z1, Z3
 	VFMADD213PS.BCST constants_avx512<>+640(SB), Z1, Z3
 	VFMADD213PS.BCST constants_avx512<>+704(SB), Z1, Z3
-	VPSUBD.BCST      constants_avx512<>+128(SB), Z2, Z2
 	VMULPS           Z1, Z1, Z4
 	VFMADD231PS      Z4, Z3, Z1
-	VPSRAD           $0x01, Z2, Z3
 	VADDPS.BCST      constants_avx512<>+768(SB), Z1, Z1
-	VPADDD.BCST      constants_avx512<>+832(SB), Z3, Z4
-	VPSLLD           $0x17, Z4, Z4
-	VMULPS           Z4, Z1, Z1
-	VPSUBD           Z3, Z2, Z2
-	VPADDD.BCST      constants_avx512<>+832(SB), Z2, Z2
-	VPSLLD           $0x17, Z2, Z2
-	VMULPS           Z2, Z1, Z1
+	VSCALEFPS        Z2, Z1, Z1
 	VCMPPS.BCST      $0x1d, constants_avx512<>+1728(SB), Z0, K2
 	VBROADCASTSS     constants_avx512<>+768(SB), Z0
 	VBLENDMPS        Z0, Z1, K2, Z13
@@ -1171,7 +1200,7 @@ done:
 	RET
 
 // func vecNormal_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV
+// Requires: AVX, AVX512F, CMOV, MMX+
 TEXT ·vecNormal_avx512(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
@@ -1182,6 +1211,12 @@ TEXT ·vecNormal_avx512(SB), $0-8
 	JLT  few
 
 abreast:
+	PREFETCHT0       2048(BX)(DX*1)
+	PREFETCHT0       2112(BX)(DX*1)
+	PREFETCHT0       2176(BX)(DX*1)
+	PREFETCHT0       2048(SI)(DX*1)
+	PREFETCHT0       2112(SI)(DX*1)
+	PREFETCHT0       2176(SI)(DX*1)
 	VMOVUPS          (BX)(DX*1), Z0
 	VMOVUPS          64(BX)(DX*1), Z1
 	VMOVUPS          128(BX)(DX*1), Z2
@@ -1278,15 +1313,15 @@ abreast:
 	VFMADD231PS.BCST constants_avx512<>+192(SB), Z4, Z15
 	VBROADCASTSS     constants_avx512<>+128(SB), Z16
 	VFMADD231PS.BCST constants_avx512<>+192(SB), Z5, Z16
-	VSUBPS.BCST      constants_avx512<>+128(SB), Z14, Z17
-	VSUBPS.BCST      constants_avx512<>+128(SB), Z15, Z18
-	VSUBPS.BCST      constants_avx512<>+128(SB), Z16, Z19
-	VFMADD231PS.BCST constants_avx512<>+256(SB), Z17, Z3
-	VFMADD231PS.BCST constants_avx512<>+256(SB), Z18, Z4
-	VFMADD231PS.BCST constants_avx512<>+256(SB), Z19, Z5
-	VFMADD231PS.BCST constants_avx512<>+320(SB), Z17, Z3
-	VFMADD231PS.BCST constants_avx512<>+320(SB), Z18, Z4
-	VFMADD231PS.BCST constants_avx512<>+320(SB), Z19, Z5
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z14, Z14
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z15, Z15
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z16, Z16
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z14, Z3
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z15, Z4
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z16, Z5
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z14, Z3
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z15, Z4
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z16, Z5
 	VBROADCASTSS     constants_avx512<>+384(SB), Z17
 	VFMADD231PS.BCST constants_avx512<>+448(SB), Z3, Z17
 	VBROADCASTSS     constants_avx512<>+384(SB), Z18
@@ -1305,42 +1340,18 @@ abreast:
 	VFMADD213PS.BCST constants_avx512<>+704(SB), Z3, Z17
 	VFMADD213PS.BCST constants_avx512<>+704(SB), Z4, Z18
 	VFMADD213PS.BCST constants_avx512<>+704(SB), Z5, Z19
-	VPSUBD.BCST      constants_avx512<>+128(SB), Z14, Z14
-	VPSUBD.BCST      constants_avx512<>+128(SB), Z15, Z15
-	VPSUBD.BCST      constants_avx512<>+128(SB), Z16, Z16
 	VMULPS           Z3, Z3, Z23
 	VMULPS           Z4, Z4, Z24
 	VMULPS           Z5, Z5, Z25
 	VFMADD231PS      Z23, Z17, Z3
 	VFMADD231PS      Z24, Z18, Z4
 	VFMADD231PS      Z25, Z19, Z5
-	VPSRAD           $0x01, Z14, Z17
-	VPSRAD           $0x01, Z15, Z18
-	VPSRAD           $0x01, Z16, Z19
 	VADDPS.BCST      constants_avx512<>+768(SB), Z3, Z3
 	VADDPS.BCST      constants_avx512<>+768(SB), Z4, Z4
 	VADDPS.BCST      constants_avx512<>+768(SB), Z5, Z5
-	VPADDD.BCST      constants_avx512<>+832(SB), Z17, Z23
-	VPADDD.BCST      constants_avx512<>+832(SB), Z18, Z24
-	VPADDD.BCST      constants_avx512<>+832(SB), Z19, Z25
-	VPSLLD           $0x17, Z23, Z23
-	VPSLLD           $0x17, Z24, Z24
-	VPSLLD           $0x17, Z25, Z25
-	VMULPS           Z23, Z3, Z3
-	VMULPS           Z24, Z4, Z4
-	VMULPS           Z25, Z5, Z5
-	VPSUBD           Z17, Z14, Z14
-	VPSUBD           Z18, Z15, Z15
-	VPSUBD           Z19, Z16, Z16
-	VPADDD.BCST      constants_avx512<>+832(SB), Z14, Z14
-	VPADDD.BCST      constants_avx512<>+832(SB), Z15, Z15
-	VPADDD.BCST      constants_avx512<>+832(SB), Z16, Z16
-	VPSLLD           $0x17, Z14, Z14
-	VPSLLD           $0x17, Z15, Z15
-	VPSLLD           $0x17, Z16, Z16
-	VMULPS           Z14, Z3, Z3
-	VMULPS           Z15, Z4, Z4
-	VMULPS           Z16, Z5, Z5
+	VSCALEFPS        Z14, Z3, Z3
+	VSCALEFPS        Z15, Z4, Z4
+	VSCALEFPS        Z16, Z5, Z5
 	VMOVUPS          Z3, Z14
 	VFMADD231PS      Z20, Z3, Z14
 	VMOVUPS          Z4, Z3
@@ -1375,6 +1386,8 @@ few:
 	JLT  rest
 
 loop:
+	PREFETCHT0       2048(BX)(DX*1)
+	PREFETCHT0       2048(SI)(DX*1)
 	VMOVUPS          (BX)(DX*1), Z0
 	VMOVUPS          Z0, Z1
 	VPANDD.BCST      constants_avx512<>+1984(SB), Z1, Z1
@@ -1407,27 +1420,19 @@ loop:
 	VMAXPS           Z1, Z3, Z1
 	VBROADCASTSS     constants_avx512<>+128(SB), Z3
 	VFMADD231PS.BCST constants_avx512<>+192(SB), Z1, Z3
-	VSUBPS.BCST      constants_avx512<>+128(SB), Z3, Z4
-	VFMADD231PS.BCST constants_avx512<>+256(SB), Z4, Z1
-	VFMADD231PS.BCST constants_avx512<>+320(SB), Z4, Z1
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z3, Z3
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z3, Z1
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z3, Z1
 	VBROADCASTSS     constants_avx512<>+384(SB), Z4
 	VFMADD231PS.BCST constants_avx512<>+448(SB), Z1, Z4
 	VFMADD213PS.BCST constants_avx512<>+512(SB), Z1, Z4
 	VFMADD213PS.BCST constants_avx512<>+576(SB), Z1, Z4
 	VFMADD213PS.BCST constants_avx512<>+640(SB), Z1, Z4
 	VFMADD213PS.BCST constants_avx512<>+704(SB), Z1, Z4
-	VPSUBD.BCST      constants_avx512<>+128(SB), Z3, Z3
 	VMULPS           Z1, Z1, Z6
 	VFMADD231PS      Z6, Z4, Z1
-	VPSRAD           $0x01, Z3, Z4
 	VADDPS.BCST      constants_avx512<>+768(SB), Z1, Z1
-	VPADDD.BCST      constants_avx512<>+832(SB), Z4, Z6
-	VPSLLD           $0x17, Z6, Z6
-	VMULPS           Z6, Z1, Z1
-	VPSUBD           Z4, Z3, Z3
-	VPADDD.BCST      constants_avx512<>+832(SB), Z3, Z3
-	VPSLLD           $0x17, Z3, Z3
-	VMULPS           Z3, Z1, Z1
+	VSCALEFPS        Z3, Z1, Z1
 	VMOVUPS          Z1, Z3
 	VFMADD231PS      Z5, Z1, Z3
 	VMULPS           Z3, Z2, Z1
@@ -1453,6 +1458,8 @@ rest:
 	CMOVQGT          DI, CX
 	MOVQ             (AX)(CX*8), CX
 	KMOVW            (CX), K1
+	PREFETCHT0       2048(BX)(DX*1)
+	PREFETCHT0       2048(SI)(DX*1)
 	VMOVUPS.Z        (BX)(DX*1), K1, Z0
 	VMOVUPS          Z0, Z1
 	VPANDD.BCST      constants_avx512<>+1984(SB), Z1, Z1
@@ -1485,27 +1492,19 @@ rest:
 	VMAXPS           Z1, Z3, Z1
 	VBROADCASTSS     constants_avx512<>+128(SB), Z3
 	VFMADD231PS.BCST constants_avx512<>+192(SB), Z1, Z3
-	VSUBPS.BCST      constants_avx512<>+128(SB), Z3, Z4
-	VFMADD231PS.BCST constants_avx512<>+256(SB), Z4, Z1
-	VFMADD231PS.BCST constants_avx512<>+320(SB), Z4, Z1
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z3, Z3
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z3, Z1
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z3, Z1
 	VBROADCASTSS     constants_avx512<>+384(SB), Z4
 	VFMADD231PS.BCST constants_avx512<>+448(SB), Z1, Z4
 	VFMADD213PS.BCST constants_avx512<>+512(SB), Z1, Z4
 	VFMADD213PS.BCST constants_avx512<>+576(SB), Z1, Z4
 	VFMADD213PS.BCST constants_avx512<>+640(SB), Z1, Z4
 	VFMADD213PS.BCST constants_avx512<>+704(SB), Z1, Z4
-	VPSUBD.BCST      constants_avx512<>+128(SB), Z3, Z3
 	VMULPS           Z1, Z1, Z6
 	VFMADD231PS      Z6, Z4, Z1
-	VPSRAD           $0x01, Z3, Z4
 	VADDPS.BCST      constants_avx512<>+768(SB), Z1, Z1
-	VPADDD.BCST      constants_avx512<>+832(SB), Z4, Z6
-	VPSLLD           $0x17, Z6, Z6
-	VMULPS           Z6, Z1, Z1
-	VPSUBD           Z4, Z3, Z3
-	VPADDD.BCST      constants_avx512<>+832(SB), Z3, Z3
-	VPSLLD           $0x17, Z3, Z3
-	VMULPS           Z3, Z1, Z1
+	VSCALEFPS        Z3, Z1, Z1
 	VMOVUPS          Z1, Z3
 	VFMADD231PS      Z5, Z1, Z3
 	VMULPS           Z3, Z2, Z1
@@ -1521,7 +1520,7 @@ done:
 	RET
 
 // func vecFromInt_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV
+// Requires: AVX, AVX512F, CMOV, MMX+
 TEXT ·vecFromInt_avx512(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
@@ -1533,39 +1532,43 @@ TEXT ·vecFromInt_avx512(SB), $0-8
 	JLT          rest
 
 loop:
-	VMOVUPS   (BX)(DX*1), Z1
-	VCVTDQ2PS Z1, Z1
-	VMULPS    Z0, Z1, Z1
-	VMOVUPS   Z1, (SI)(DX*1)
-	ADDQ      $0x00000040, DX
-	SUBQ      $0x10, CX
-	JGE       loop
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	VMOVUPS    (BX)(DX*1), Z1
+	VCVTDQ2PS  Z1, Z1
+	VMULPS     Z0, Z1, Z1
+	VMOVUPS    Z1, (SI)(DX*1)
+	ADDQ       $0x00000040, DX
+	SUBQ       $0x10, CX
+	JGE        loop
 
 rest:
-	ADDQ      $0x10, CX
-	JEQ       done
-	MOVQ      80(AX), AX
-	SUBQ      $0x00, CX
-	XORQ      DI, DI
-	CMPQ      CX, $0x00
-	CMOVQLT   DI, CX
-	MOVQ      $0x00000010, DI
-	CMPQ      CX, DI
-	CMOVQGT   DI, CX
-	MOVQ      (AX)(CX*8), CX
-	KMOVW     (CX), K1
-	VMOVUPS.Z (BX)(DX*1), K1, Z1
-	VCVTDQ2PS Z1, Z1
-	VMULPS    Z0, Z1, Z0
-	VMOVUPS   Z0, K1, (SI)(DX*1)
-	ADDQ      $0x00000040, DX
+	ADDQ       $0x10, CX
+	JEQ        done
+	MOVQ       80(AX), AX
+	SUBQ       $0x00, CX
+	XORQ       DI, DI
+	CMPQ       CX, $0x00
+	CMOVQLT    DI, CX
+	MOVQ       $0x00000010, DI
+	CMPQ       CX, DI
+	CMOVQGT    DI, CX
+	MOVQ       (AX)(CX*8), CX
+	KMOVW      (CX), K1
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	VMOVUPS.Z  (BX)(DX*1), K1, Z1
+	VCVTDQ2PS  Z1, Z1
+	VMULPS     Z0, Z1, Z0
+	VMOVUPS    Z0, K1, (SI)(DX*1)
+	ADDQ       $0x00000040, DX
 
 done:
 	VZEROUPPER
 	RET
 
 // func vecQuantize_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV
+// Requires: AVX, AVX512F, CMOV, MMX+
 TEXT ·vecQuantize_avx512(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
@@ -1579,6 +1582,9 @@ TEXT ·vecQuantize_avx512(SB), $0-8
 	JLT          rest
 
 loop:
+	PREFETCHT0  2048(SI)(DX*1)
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(DI)(DX*1)
 	VMOVUPS     (BX)(DX*1), Z2
 	VMOVUPS     Z2, Z3
 	VPANDD.BCST constants_avx512<>+1984(SB), Z3, Z3
@@ -1605,6 +1611,9 @@ rest:
 	CMOVQGT     R9, CX
 	MOVQ        (R8)(CX*8), CX
 	KMOVW       (CX), K1
+	PREFETCHT0  2048(SI)(DX*1)
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(DI)(DX*1)
 	VMOVUPS.Z   (BX)(DX*1), K1, Z2
 	VMOVUPS     Z2, Z3
 	VPANDD.BCST constants_avx512<>+1984(SB), Z3, Z3
@@ -1624,7 +1633,7 @@ done:
 	RET
 
 // func vecReLU_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV
+// Requires: AVX, AVX512F, CMOV, MMX+
 TEXT ·vecReLU_avx512(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
@@ -1635,6 +1644,8 @@ TEXT ·vecReLU_avx512(SB), $0-8
 	JLT  rest
 
 loop:
+	PREFETCHT0   2048(BX)(DX*1)
+	PREFETCHT0   2048(SI)(DX*1)
 	VMOVUPS      (BX)(DX*1), Z0
 	VBROADCASTSS constants_avx512<>+1728(SB), Z1
 	VMAXPS       Z0, Z1, Z0
@@ -1656,6 +1667,8 @@ rest:
 	CMOVQGT      DI, CX
 	MOVQ         (AX)(CX*8), CX
 	KMOVW        (CX), K1
+	PREFETCHT0   2048(BX)(DX*1)
+	PREFETCHT0   2048(SI)(DX*1)
 	VMOVUPS.Z    (BX)(DX*1), K1, Z0
 	VBROADCASTSS constants_avx512<>+1728(SB), Z1
 	VMAXPS       Z0, Z1, Z0
@@ -1667,7 +1680,7 @@ done:
 	RET
 
 // func vecLeaky_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV
+// Requires: AVX, AVX512F, CMOV, MMX+
 TEXT ·vecLeaky_avx512(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
@@ -1679,6 +1692,8 @@ TEXT ·vecLeaky_avx512(SB), $0-8
 	JLT          rest
 
 loop:
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(SI)(DX*1)
 	VMOVUPS     (BX)(DX*1), Z1
 	VCMPPS.BCST $0x1e, constants_avx512<>+1728(SB), Z1, K1
 	VMULPS      Z0, Z1, Z2
@@ -1701,6 +1716,8 @@ rest:
 	CMOVQGT     DI, CX
 	MOVQ        (AX)(CX*8), CX
 	KMOVW       (CX), K1
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(SI)(DX*1)
 	VMOVUPS.Z   (BX)(DX*1), K1, Z1
 	VCMPPS.BCST $0x1e, constants_avx512<>+1728(SB), Z1, K2
 	VMULPS      Z0, Z1, Z0
@@ -1713,7 +1730,7 @@ done:
 	RET
 
 // func vecELU_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV
+// Requires: AVX, AVX512F, CMOV, MMX+
 TEXT ·vecELU_avx512(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
@@ -1725,6 +1742,14 @@ TEXT ·vecELU_avx512(SB), $0-8
 	JLT          few
 
 abreast:
+	PREFETCHT0       2048(BX)(DX*1)
+	PREFETCHT0       2112(BX)(DX*1)
+	PREFETCHT0       2176(BX)(DX*1)
+	PREFETCHT0       2240(BX)(DX*1)
+	PREFETCHT0       2048(SI)(DX*1)
+	PREFETCHT0       2112(SI)(DX*1)
+	PREFETCHT0       2176(SI)(DX*1)
+	PREFETCHT0       2240(SI)(DX*1)
 	VMOVUPS          (BX)(DX*1), Z1
 	VMOVUPS          64(BX)(DX*1), Z2
 	VMOVUPS          128(BX)(DX*1), Z3
@@ -1797,10 +1822,10 @@ abreast:
 	VFMADD231PS      Z24, Z14, Z6
 	VFMADD231PS      Z25, Z15, Z7
 	VFMADD231PS      Z26, Z16, Z8
-	VPADDD.BCST      constants_avx512<>+832(SB), Z9, Z9
-	VPADDD.BCST      constants_avx512<>+832(SB), Z10, Z10
-	VPADDD.BCST      constants_avx512<>+832(SB), Z11, Z11
-	VPADDD.BCST      constants_avx512<>+832(SB), Z12, Z12
+	VPADDD.BCST      constants_avx512<>+1024(SB), Z9, Z9
+	VPADDD.BCST      constants_avx512<>+1024(SB), Z10, Z10
+	VPADDD.BCST      constants_avx512<>+1024(SB), Z11, Z11
+	VPADDD.BCST      constants_avx512<>+1024(SB), Z12, Z12
 	VPSLLD           $0x17, Z9, Z9
 	VPSLLD           $0x17, Z10, Z10
 	VPSLLD           $0x17, Z11, Z11
@@ -1835,6 +1860,8 @@ few:
 	JLT  rest
 
 loop:
+	PREFETCHT0       2048(BX)(DX*1)
+	PREFETCHT0       2048(SI)(DX*1)
 	VMOVUPS          (BX)(DX*1), Z1
 	VCMPPS.BCST      $0x1e, constants_avx512<>+1728(SB), Z1, K1
 	VBROADCASTSS     constants_avx512<>+3008(SB), Z2
@@ -1853,7 +1880,7 @@ loop:
 	VPSUBD.BCST      constants_avx512<>+128(SB), Z3, Z3
 	VMULPS           Z2, Z2, Z5
 	VFMADD231PS      Z5, Z4, Z2
-	VPADDD.BCST      constants_avx512<>+832(SB), Z3, Z3
+	VPADDD.BCST      constants_avx512<>+1024(SB), Z3, Z3
 	VPSLLD           $0x17, Z3, Z3
 	VSUBPS.BCST      constants_avx512<>+768(SB), Z3, Z4
 	VFMADD231PS      Z2, Z3, Z4
@@ -1877,6 +1904,8 @@ rest:
 	CMOVQGT          DI, CX
 	MOVQ             (AX)(CX*8), CX
 	KMOVW            (CX), K1
+	PREFETCHT0       2048(BX)(DX*1)
+	PREFETCHT0       2048(SI)(DX*1)
 	VMOVUPS.Z        (BX)(DX*1), K1, Z1
 	VCMPPS.BCST      $0x1e, constants_avx512<>+1728(SB), Z1, K2
 	VBROADCASTSS     constants_avx512<>+3008(SB), Z2
@@ -1895,7 +1924,7 @@ rest:
 	VPSUBD.BCST      constants_avx512<>+128(SB), Z3, Z3
 	VMULPS           Z2, Z2, Z5
 	VFMADD231PS      Z5, Z4, Z2
-	VPADDD.BCST      constants_avx512<>+832(SB), Z3, Z3
+	VPADDD.BCST      constants_avx512<>+1024(SB), Z3, Z3
 	VPSLLD           $0x17, Z3, Z3
 	VSUBPS.BCST      constants_avx512<>+768(SB), Z3, Z4
 	VFMADD231PS      Z2, Z3, Z4
@@ -1909,7 +1938,7 @@ done:
 	RET
 
 // func vecGELU_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV
+// Requires: AVX, AVX512F, CMOV, MMX+
 TEXT ·vecGELU_avx512(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
@@ -1920,6 +1949,12 @@ TEXT ·vecGELU_avx512(SB), $0-8
 	JLT  few
 
 abreast:
+	PREFETCHT0       2048(BX)(DX*1)
+	PREFETCHT0       2112(BX)(DX*1)
+	PREFETCHT0       2176(BX)(DX*1)
+	PREFETCHT0       2048(SI)(DX*1)
+	PREFETCHT0       2112(SI)(DX*1)
+	PREFETCHT0       2176(SI)(DX*1)
 	VMOVUPS          (BX)(DX*1), Z0
 	VMOVUPS          64(BX)(DX*1), Z1
 	VMOVUPS          128(BX)(DX*1), Z2
@@ -2016,15 +2051,15 @@ abreast:
 	VFMADD231PS.BCST constants_avx512<>+192(SB), Z4, Z15
 	VBROADCASTSS     constants_avx512<>+128(SB), Z16
 	VFMADD231PS.BCST constants_avx512<>+192(SB), Z5, Z16
-	VSUBPS.BCST      constants_avx512<>+128(SB), Z14, Z17
-	VSUBPS.BCST      constants_avx512<>+128(SB), Z15, Z18
-	VSUBPS.BCST      constants_avx512<>+128(SB), Z16, Z19
-	VFMADD231PS.BCST constants_avx512<>+256(SB), Z17, Z3
-	VFMADD231PS.BCST constants_avx512<>+256(SB), Z18, Z4
-	VFMADD231PS.BCST constants_avx512<>+256(SB), Z19, Z5
-	VFMADD231PS.BCST constants_avx512<>+320(SB), Z17, Z3
-	VFMADD231PS.BCST constants_avx512<>+320(SB), Z18, Z4
-	VFMADD231PS.BCST constants_avx512<>+320(SB), Z19, Z5
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z14, Z14
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z15, Z15
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z16, Z16
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z14, Z3
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z15, Z4
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z16, Z5
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z14, Z3
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z15, Z4
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z16, Z5
 	VBROADCASTSS     constants_avx512<>+384(SB), Z17
 	VFMADD231PS.BCST constants_avx512<>+448(SB), Z3, Z17
 	VBROADCASTSS     constants_avx512<>+384(SB), Z18
@@ -2043,42 +2078,18 @@ abreast:
 	VFMADD213PS.BCST constants_avx512<>+704(SB), Z3, Z17
 	VFMADD213PS.BCST constants_avx512<>+704(SB), Z4, Z18
 	VFMADD213PS.BCST constants_avx512<>+704(SB), Z5, Z19
-	VPSUBD.BCST      constants_avx512<>+128(SB), Z14, Z14
-	VPSUBD.BCST      constants_avx512<>+128(SB), Z15, Z15
-	VPSUBD.BCST      constants_avx512<>+128(SB), Z16, Z16
 	VMULPS           Z3, Z3, Z23
 	VMULPS           Z4, Z4, Z24
 	VMULPS           Z5, Z5, Z25
 	VFMADD231PS      Z23, Z17, Z3
 	VFMADD231PS      Z24, Z18, Z4
 	VFMADD231PS      Z25, Z19, Z5
-	VPSRAD           $0x01, Z14, Z17
-	VPSRAD           $0x01, Z15, Z18
-	VPSRAD           $0x01, Z16, Z19
 	VADDPS.BCST      constants_avx512<>+768(SB), Z3, Z3
 	VADDPS.BCST      constants_avx512<>+768(SB), Z4, Z4
 	VADDPS.BCST      constants_avx512<>+768(SB), Z5, Z5
-	VPADDD.BCST      constants_avx512<>+832(SB), Z17, Z23
-	VPADDD.BCST      constants_avx512<>+832(SB), Z18, Z24
-	VPADDD.BCST      constants_avx512<>+832(SB), Z19, Z25
-	VPSLLD           $0x17, Z23, Z23
-	VPSLLD           $0x17, Z24, Z24
-	VPSLLD           $0x17, Z25, Z25
-	VMULPS           Z23, Z3, Z3
-	VMULPS           Z24, Z4, Z4
-	VMULPS           Z25, Z5, Z5
-	VPSUBD           Z17, Z14, Z14
-	VPSUBD           Z18, Z15, Z15
-	VPSUBD           Z19, Z16, Z16
-	VPADDD.BCST      constants_avx512<>+832(SB), Z14, Z14
-	VPADDD.BCST      constants_avx512<>+832(SB), Z15, Z15
-	VPADDD.BCST      constants_avx512<>+832(SB), Z16, Z16
-	VPSLLD           $0x17, Z14, Z14
-	VPSLLD           $0x17, Z15, Z15
-	VPSLLD           $0x17, Z16, Z16
-	VMULPS           Z14, Z3, Z3
-	VMULPS           Z15, Z4, Z4
-	VMULPS           Z16, Z5, Z5
+	VSCALEFPS        Z14, Z3, Z3
+	VSCALEFPS        Z15, Z4, Z4
+	VSCALEFPS        Z16, Z5, Z5
 	VMOVUPS          Z3, Z14
 	VFMADD231PS      Z20, Z3, Z14
 	VMOVUPS          Z4, Z3
@@ -2116,6 +2127,8 @@ few:
 	JLT  rest
 
 loop:
+	PREFETCHT0       2048(BX)(DX*1)
+	PREFETCHT0       2048(SI)(DX*1)
 	VMOVUPS          (BX)(DX*1), Z0
 	VMOVUPS          Z0, Z1
 	VPANDD.BCST      constants_avx512<>+1984(SB), Z1, Z1
@@ -2148,27 +2161,19 @@ loop:
 	VMAXPS           Z1, Z3, Z1
 	VBROADCASTSS     constants_avx512<>+128(SB), Z3
 	VFMADD231PS.BCST constants_avx512<>+192(SB), Z1, Z3
-	VSUBPS.BCST      constants_avx512<>+128(SB), Z3, Z4
-	VFMADD231PS.BCST constants_avx512<>+256(SB), Z4, Z1
-	VFMADD231PS.BCST constants_avx512<>+320(SB), Z4, Z1
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z3, Z3
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z3, Z1
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z3, Z1
 	VBROADCASTSS     constants_avx512<>+384(SB), Z4
 	VFMADD231PS.BCST constants_avx512<>+448(SB), Z1, Z4
 	VFMADD213PS.BCST constants_avx512<>+512(SB), Z1, Z4
 	VFMADD213PS.BCST constants_avx512<>+576(SB), Z1, Z4
 	VFMADD213PS.BCST constants_avx512<>+640(SB), Z1, Z4
 	VFMADD213PS.BCST constants_avx512<>+704(SB), Z1, Z4
-	VPSUBD.BCST      constants_avx512<>+128(SB), Z3, Z3
 	VMULPS           Z1, Z1, Z6
 	VFMADD231PS      Z6, Z4, Z1
-	VPSRAD           $0x01, Z3, Z4
 	VADDPS.BCST      constants_avx512<>+768(SB), Z1, Z1
-	VPADDD.BCST      constants_avx512<>+832(SB), Z4, Z6
-	VPSLLD           $0x17, Z6, Z6
-	VMULPS           Z6, Z1, Z1
-	VPSUBD           Z4, Z3, Z3
-	VPADDD.BCST      constants_avx512<>+832(SB), Z3, Z3
-	VPSLLD           $0x17, Z3, Z3
-	VMULPS           Z3, Z1, Z1
+	VSCALEFPS        Z3, Z1, Z1
 	VMOVUPS          Z1, Z3
 	VFMADD231PS      Z5, Z1, Z3
 	VMULPS           Z3, Z2, Z1
@@ -2195,6 +2200,8 @@ rest:
 	CMOVQGT          DI, CX
 	MOVQ             (AX)(CX*8), CX
 	KMOVW            (CX), K1
+	PREFETCHT0       2048(BX)(DX*1)
+	PREFETCHT0       2048(SI)(DX*1)
 	VMOVUPS.Z        (BX)(DX*1), K1, Z0
 	VMOVUPS          Z0, Z1
 	VPANDD.BCST      constants_avx512<>+1984(SB), Z1, Z1
@@ -2227,27 +2234,19 @@ rest:
 	VMAXPS           Z1, Z3, Z1
 	VBROADCASTSS     constants_avx512<>+128(SB), Z3
 	VFMADD231PS.BCST constants_avx512<>+192(SB), Z1, Z3
-	VSUBPS.BCST      constants_avx512<>+128(SB), Z3, Z4
-	VFMADD231PS.BCST constants_avx512<>+256(SB), Z4, Z1
-	VFMADD231PS.BCST constants_avx512<>+320(SB), Z4, Z1
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z3, Z3
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z3, Z1
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z3, Z1
 	VBROADCASTSS     constants_avx512<>+384(SB), Z4
 	VFMADD231PS.BCST constants_avx512<>+448(SB), Z1, Z4
 	VFMADD213PS.BCST constants_avx512<>+512(SB), Z1, Z4
 	VFMADD213PS.BCST constants_avx512<>+576(SB), Z1, Z4
 	VFMADD213PS.BCST constants_avx512<>+640(SB), Z1, Z4
 	VFMADD213PS.BCST constants_avx512<>+704(SB), Z1, Z4
-	VPSUBD.BCST      constants_avx512<>+128(SB), Z3, Z3
 	VMULPS           Z1, Z1, Z6
 	VFMADD231PS      Z6, Z4, Z1
-	VPSRAD           $0x01, Z3, Z4
 	VADDPS.BCST      constants_avx512<>+768(SB), Z1, Z1
-	VPADDD.BCST      constants_avx512<>+832(SB), Z4, Z6
-	VPSLLD           $0x17, Z6, Z6
-	VMULPS           Z6, Z1, Z1
-	VPSUBD           Z4, Z3, Z3
-	VPADDD.BCST      constants_avx512<>+832(SB), Z3, Z3
-	VPSLLD           $0x17, Z3, Z3
-	VMULPS           Z3, Z1, Z1
+	VSCALEFPS        Z3, Z1, Z1
 	VMOVUPS          Z1, Z3
 	VFMADD231PS      Z5, Z1, Z3
 	VMULPS           Z3, Z2, Z1
@@ -2264,7 +2263,7 @@ done:
 	RET
 
 // func vecSiLU_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV
+// Requires: AVX, AVX512F, CMOV, MMX+
 TEXT ·vecSiLU_avx512(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
@@ -2275,6 +2274,14 @@ TEXT ·vecSiLU_avx512(SB), $0-8
 	JLT  few
 
 abreast:
+	PREFETCHT0       2048(BX)(DX*1)
+	PREFETCHT0       2112(BX)(DX*1)
+	PREFETCHT0       2176(BX)(DX*1)
+	PREFETCHT0       2240(BX)(DX*1)
+	PREFETCHT0       2048(SI)(DX*1)
+	PREFETCHT0       2112(SI)(DX*1)
+	PREFETCHT0       2176(SI)(DX*1)
+	PREFETCHT0       2240(SI)(DX*1)
 	VMOVUPS          (BX)(DX*1), Z0
 	VMOVUPS          64(BX)(DX*1), Z1
 	VMOVUPS          128(BX)(DX*1), Z2
@@ -2315,18 +2322,18 @@ abreast:
 	VFMADD231PS.BCST constants_avx512<>+192(SB), Z6, Z16
 	VBROADCASTSS     constants_avx512<>+128(SB), Z17
 	VFMADD231PS.BCST constants_avx512<>+192(SB), Z7, Z17
-	VSUBPS.BCST      constants_avx512<>+128(SB), Z14, Z18
-	VSUBPS.BCST      constants_avx512<>+128(SB), Z15, Z19
-	VSUBPS.BCST      constants_avx512<>+128(SB), Z16, Z20
-	VSUBPS.BCST      constants_avx512<>+128(SB), Z17, Z21
-	VFMADD231PS.BCST constants_avx512<>+256(SB), Z18, Z4
-	VFMADD231PS.BCST constants_avx512<>+256(SB), Z19, Z5
-	VFMADD231PS.BCST constants_avx512<>+256(SB), Z20, Z6
-	VFMADD231PS.BCST constants_avx512<>+256(SB), Z21, Z7
-	VFMADD231PS.BCST constants_avx512<>+320(SB), Z18, Z4
-	VFMADD231PS.BCST constants_avx512<>+320(SB), Z19, Z5
-	VFMADD231PS.BCST constants_avx512<>+320(SB), Z20, Z6
-	VFMADD231PS.BCST constants_avx512<>+320(SB), Z21, Z7
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z14, Z14
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z15, Z15
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z16, Z16
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z17, Z17
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z14, Z4
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z15, Z5
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z16, Z6
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z17, Z7
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z14, Z4
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z15, Z5
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z16, Z6
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z17, Z7
 	VBROADCASTSS     constants_avx512<>+384(SB), Z18
 	VFMADD231PS.BCST constants_avx512<>+448(SB), Z4, Z18
 	VBROADCASTSS     constants_avx512<>+384(SB), Z19
@@ -2351,10 +2358,6 @@ abreast:
 	VFMADD213PS.BCST constants_avx512<>+704(SB), Z5, Z19
 	VFMADD213PS.BCST constants_avx512<>+704(SB), Z6, Z20
 	VFMADD213PS.BCST constants_avx512<>+704(SB), Z7, Z21
-	VPSUBD.BCST      constants_avx512<>+128(SB), Z14, Z14
-	VPSUBD.BCST      constants_avx512<>+128(SB), Z15, Z15
-	VPSUBD.BCST      constants_avx512<>+128(SB), Z16, Z16
-	VPSUBD.BCST      constants_avx512<>+128(SB), Z17, Z17
 	VMULPS           Z4, Z4, Z22
 	VMULPS           Z5, Z5, Z23
 	VMULPS           Z6, Z6, Z24
@@ -2363,42 +2366,14 @@ abreast:
 	VFMADD231PS      Z23, Z19, Z5
 	VFMADD231PS      Z24, Z20, Z6
 	VFMADD231PS      Z25, Z21, Z7
-	VPSRAD           $0x01, Z14, Z18
-	VPSRAD           $0x01, Z15, Z19
-	VPSRAD           $0x01, Z16, Z20
-	VPSRAD           $0x01, Z17, Z21
 	VADDPS.BCST      constants_avx512<>+768(SB), Z4, Z4
 	VADDPS.BCST      constants_avx512<>+768(SB), Z5, Z5
 	VADDPS.BCST      constants_avx512<>+768(SB), Z6, Z6
 	VADDPS.BCST      constants_avx512<>+768(SB), Z7, Z7
-	VPADDD.BCST      constants_avx512<>+832(SB), Z18, Z22
-	VPADDD.BCST      constants_avx512<>+832(SB), Z19, Z23
-	VPADDD.BCST      constants_avx512<>+832(SB), Z20, Z24
-	VPADDD.BCST      constants_avx512<>+832(SB), Z21, Z25
-	VPSLLD           $0x17, Z22, Z22
-	VPSLLD           $0x17, Z23, Z23
-	VPSLLD           $0x17, Z24, Z24
-	VPSLLD           $0x17, Z25, Z25
-	VMULPS           Z22, Z4, Z4
-	VMULPS           Z23, Z5, Z5
-	VMULPS           Z24, Z6, Z6
-	VMULPS           Z25, Z7, Z7
-	VPSUBD           Z18, Z14, Z14
-	VPSUBD           Z19, Z15, Z15
-	VPSUBD           Z20, Z16, Z16
-	VPSUBD           Z21, Z17, Z17
-	VPADDD.BCST      constants_avx512<>+832(SB), Z14, Z14
-	VPADDD.BCST      constants_avx512<>+832(SB), Z15, Z15
-	VPADDD.BCST      constants_avx512<>+832(SB), Z16, Z16
-	VPADDD.BCST      constants_avx512<>+832(SB), Z17, Z17
-	VPSLLD           $0x17, Z14, Z14
-	VPSLLD           $0x17, Z15, Z15
-	VPSLLD           $0x17, Z16, Z16
-	VPSLLD           $0x17, Z17, Z17
-	VMULPS           Z14, Z4, Z4
-	VMULPS           Z15, Z5, Z5
-	VMULPS           Z16, Z6, Z6
-	VMULPS           Z17, Z7, Z7
+	VSCALEFPS        Z14, Z4, Z4
+	VSCALEFPS        Z15, Z5, Z5
+	VSCALEFPS        Z16, Z6, Z6
+	VSCALEFPS        Z17, Z7, Z7
 	VCMPPS.BCST      $0x1d, constants_avx512<>+1728(SB), Z0, K1
 	VCMPPS.BCST      $0x1d, constants_avx512<>+1728(SB), Z1, K2
 	VCMPPS.BCST      $0x1d, constants_avx512<>+1728(SB), Z2, K3
@@ -2437,6 +2412,8 @@ few:
 	JLT  rest
 
 loop:
+	PREFETCHT0       2048(BX)(DX*1)
+	PREFETCHT0       2048(SI)(DX*1)
 	VMOVUPS          (BX)(DX*1), Z0
 	VMOVUPS          Z0, Z1
 	VPANDD.BCST      constants_avx512<>+1984(SB), Z1, Z1
@@ -2447,27 +2424,19 @@ loop:
 	VMAXPS           Z1, Z2, Z1
 	VBROADCASTSS     constants_avx512<>+128(SB), Z2
 	VFMADD231PS.BCST constants_avx512<>+192(SB), Z1, Z2
-	VSUBPS.BCST      constants_avx512<>+128(SB), Z2, Z3
-	VFMADD231PS.BCST constants_avx512<>+256(SB), Z3, Z1
-	VFMADD231PS.BCST constants_avx512<>+320(SB), Z3, Z1
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z2, Z2
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z2, Z1
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z2, Z1
 	VBROADCASTSS     constants_avx512<>+384(SB), Z3
 	VFMADD231PS.BCST constants_avx512<>+448(SB), Z1, Z3
 	VFMADD213PS.BCST constants_avx512<>+512(SB), Z1, Z3
 	VFMADD213PS.BCST constants_avx512<>+576(SB), Z1, Z3
 	VFMADD213PS.BCST constants_avx512<>+640(SB), Z1, Z3
 	VFMADD213PS.BCST constants_avx512<>+704(SB), Z1, Z3
-	VPSUBD.BCST      constants_avx512<>+128(SB), Z2, Z2
 	VMULPS           Z1, Z1, Z4
 	VFMADD231PS      Z4, Z3, Z1
-	VPSRAD           $0x01, Z2, Z3
 	VADDPS.BCST      constants_avx512<>+768(SB), Z1, Z1
-	VPADDD.BCST      constants_avx512<>+832(SB), Z3, Z4
-	VPSLLD           $0x17, Z4, Z4
-	VMULPS           Z4, Z1, Z1
-	VPSUBD           Z3, Z2, Z2
-	VPADDD.BCST      constants_avx512<>+832(SB), Z2, Z2
-	VPSLLD           $0x17, Z2, Z2
-	VMULPS           Z2, Z1, Z1
+	VSCALEFPS        Z2, Z1, Z1
 	VCMPPS.BCST      $0x1d, constants_avx512<>+1728(SB), Z0, K1
 	VBROADCASTSS     constants_avx512<>+768(SB), Z2
 	VBLENDMPS        Z2, Z1, K1, Z12
@@ -2492,6 +2461,8 @@ rest:
 	CMOVQGT          DI, CX
 	MOVQ             (AX)(CX*8), CX
 	KMOVW            (CX), K1
+	PREFETCHT0       2048(BX)(DX*1)
+	PREFETCHT0       2048(SI)(DX*1)
 	VMOVUPS.Z        (BX)(DX*1), K1, Z0
 	VMOVUPS          Z0, Z1
 	VPANDD.BCST      constants_avx512<>+1984(SB), Z1, Z1
@@ -2502,27 +2473,19 @@ rest:
 	VMAXPS           Z1, Z2, Z1
 	VBROADCASTSS     constants_avx512<>+128(SB), Z2
 	VFMADD231PS.BCST constants_avx512<>+192(SB), Z1, Z2
-	VSUBPS.BCST      constants_avx512<>+128(SB), Z2, Z3
-	VFMADD231PS.BCST constants_avx512<>+256(SB), Z3, Z1
-	VFMADD231PS.BCST constants_avx512<>+320(SB), Z3, Z1
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z2, Z2
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z2, Z1
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z2, Z1
 	VBROADCASTSS     constants_avx512<>+384(SB), Z3
 	VFMADD231PS.BCST constants_avx512<>+448(SB), Z1, Z3
 	VFMADD213PS.BCST constants_avx512<>+512(SB), Z1, Z3
 	VFMADD213PS.BCST constants_avx512<>+576(SB), Z1, Z3
 	VFMADD213PS.BCST constants_avx512<>+640(SB), Z1, Z3
 	VFMADD213PS.BCST constants_avx512<>+704(SB), Z1, Z3
-	VPSUBD.BCST      constants_avx512<>+128(SB), Z2, Z2
 	VMULPS           Z1, Z1, Z4
 	VFMADD231PS      Z4, Z3, Z1
-	VPSRAD           $0x01, Z2, Z3
 	VADDPS.BCST      constants_avx512<>+768(SB), Z1, Z1
-	VPADDD.BCST      constants_avx512<>+832(SB), Z3, Z4
-	VPSLLD           $0x17, Z4, Z4
-	VMULPS           Z4, Z1, Z1
-	VPSUBD           Z3, Z2, Z2
-	VPADDD.BCST      constants_avx512<>+832(SB), Z2, Z2
-	VPSLLD           $0x17, Z2, Z2
-	VMULPS           Z2, Z1, Z1
+	VSCALEFPS        Z2, Z1, Z1
 	VCMPPS.BCST      $0x1d, constants_avx512<>+1728(SB), Z0, K2
 	VBROADCASTSS     constants_avx512<>+768(SB), Z2
 	VBLENDMPS        Z2, Z1, K2, Z13
@@ -2537,7 +2500,7 @@ done:
 	RET
 
 // func vecSoftplus_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV
+// Requires: AVX, AVX512F, CMOV, MMX+
 TEXT ·vecSoftplus_avx512(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
@@ -2548,6 +2511,8 @@ TEXT ·vecSoftplus_avx512(SB), $0-8
 	JLT  rest
 
 loop:
+	PREFETCHT0       2048(BX)(DX*1)
+	PREFETCHT0       2048(SI)(DX*1)
 	VMOVUPS          (BX)(DX*1), Z0
 	VMOVUPS          Z0, Z1
 	VPANDD.BCST      constants_avx512<>+1984(SB), Z1, Z1
@@ -2558,34 +2523,26 @@ loop:
 	VMAXPS           Z1, Z14, Z1
 	VBROADCASTSS     constants_avx512<>+128(SB), Z14
 	VFMADD231PS.BCST constants_avx512<>+192(SB), Z1, Z14
-	VSUBPS.BCST      constants_avx512<>+128(SB), Z14, Z15
-	VFMADD231PS.BCST constants_avx512<>+256(SB), Z15, Z1
-	VFMADD231PS.BCST constants_avx512<>+320(SB), Z15, Z1
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z14, Z14
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z14, Z1
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z14, Z1
 	VBROADCASTSS     constants_avx512<>+384(SB), Z15
 	VFMADD231PS.BCST constants_avx512<>+448(SB), Z1, Z15
 	VFMADD213PS.BCST constants_avx512<>+512(SB), Z1, Z15
 	VFMADD213PS.BCST constants_avx512<>+576(SB), Z1, Z15
 	VFMADD213PS.BCST constants_avx512<>+640(SB), Z1, Z15
 	VFMADD213PS.BCST constants_avx512<>+704(SB), Z1, Z15
-	VPSUBD.BCST      constants_avx512<>+128(SB), Z14, Z14
 	VMULPS           Z1, Z1, Z16
 	VFMADD231PS      Z16, Z15, Z1
-	VPSRAD           $0x01, Z14, Z15
 	VADDPS.BCST      constants_avx512<>+768(SB), Z1, Z1
-	VPADDD.BCST      constants_avx512<>+832(SB), Z15, Z16
-	VPSLLD           $0x17, Z16, Z16
-	VMULPS           Z16, Z1, Z1
-	VPSUBD           Z15, Z14, Z14
-	VPADDD.BCST      constants_avx512<>+832(SB), Z14, Z14
-	VPSLLD           $0x17, Z14, Z14
-	VMULPS           Z14, Z1, Z1
+	VSCALEFPS        Z14, Z1, Z1
 	VADDPS.BCST      constants_avx512<>+768(SB), Z1, Z14
-	VCMPPS.BCST      $0x11, constants_avx512<>+896(SB), Z14, K1
-	VMULPS.BCST      constants_avx512<>+960(SB), Z14, Z15
+	VCMPPS.BCST      $0x11, constants_avx512<>+832(SB), Z14, K1
+	VMULPS.BCST      constants_avx512<>+896(SB), Z14, Z15
 	VBLENDMPS        Z15, Z14, K1, Z2
-	VPADDD.BCST      constants_avx512<>+1024(SB), Z2, Z15
+	VPADDD.BCST      constants_avx512<>+960(SB), Z2, Z15
 	VPSRLD           $0x17, Z15, Z16
-	VPSUBD.BCST      constants_avx512<>+832(SB), Z16, Z16
+	VPSUBD.BCST      constants_avx512<>+1024(SB), Z16, Z16
 	VCVTDQ2PS        Z16, Z16
 	VSUBPS.BCST      constants_avx512<>+1088(SB), Z16, Z17
 	VBLENDMPS        Z17, Z16, K1, Z3
@@ -2644,6 +2601,8 @@ rest:
 	CMOVQGT          DI, CX
 	MOVQ             (AX)(CX*8), CX
 	KMOVW            (CX), K1
+	PREFETCHT0       2048(BX)(DX*1)
+	PREFETCHT0       2048(SI)(DX*1)
 	VMOVUPS.Z        (BX)(DX*1), K1, Z0
 	VMOVUPS          Z0, Z1
 	VPANDD.BCST      constants_avx512<>+1984(SB), Z1, Z1
@@ -2654,34 +2613,26 @@ rest:
 	VMAXPS           Z1, Z2, Z1
 	VBROADCASTSS     constants_avx512<>+128(SB), Z2
 	VFMADD231PS.BCST constants_avx512<>+192(SB), Z1, Z2
-	VSUBPS.BCST      constants_avx512<>+128(SB), Z2, Z3
-	VFMADD231PS.BCST constants_avx512<>+256(SB), Z3, Z1
-	VFMADD231PS.BCST constants_avx512<>+320(SB), Z3, Z1
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z2, Z2
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z2, Z1
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z2, Z1
 	VBROADCASTSS     constants_avx512<>+384(SB), Z3
 	VFMADD231PS.BCST constants_avx512<>+448(SB), Z1, Z3
 	VFMADD213PS.BCST constants_avx512<>+512(SB), Z1, Z3
 	VFMADD213PS.BCST constants_avx512<>+576(SB), Z1, Z3
 	VFMADD213PS.BCST constants_avx512<>+640(SB), Z1, Z3
 	VFMADD213PS.BCST constants_avx512<>+704(SB), Z1, Z3
-	VPSUBD.BCST      constants_avx512<>+128(SB), Z2, Z2
 	VMULPS           Z1, Z1, Z4
 	VFMADD231PS      Z4, Z3, Z1
-	VPSRAD           $0x01, Z2, Z3
 	VADDPS.BCST      constants_avx512<>+768(SB), Z1, Z1
-	VPADDD.BCST      constants_avx512<>+832(SB), Z3, Z4
-	VPSLLD           $0x17, Z4, Z4
-	VMULPS           Z4, Z1, Z1
-	VPSUBD           Z3, Z2, Z2
-	VPADDD.BCST      constants_avx512<>+832(SB), Z2, Z2
-	VPSLLD           $0x17, Z2, Z2
-	VMULPS           Z2, Z1, Z1
+	VSCALEFPS        Z2, Z1, Z1
 	VADDPS.BCST      constants_avx512<>+768(SB), Z1, Z2
-	VCMPPS.BCST      $0x11, constants_avx512<>+896(SB), Z2, K2
-	VMULPS.BCST      constants_avx512<>+960(SB), Z2, Z3
+	VCMPPS.BCST      $0x11, constants_avx512<>+832(SB), Z2, K2
+	VMULPS.BCST      constants_avx512<>+896(SB), Z2, Z3
 	VBLENDMPS        Z3, Z2, K2, Z8
-	VPADDD.BCST      constants_avx512<>+1024(SB), Z8, Z3
+	VPADDD.BCST      constants_avx512<>+960(SB), Z8, Z3
 	VPSRLD           $0x17, Z3, Z4
-	VPSUBD.BCST      constants_avx512<>+832(SB), Z4, Z4
+	VPSUBD.BCST      constants_avx512<>+1024(SB), Z4, Z4
 	VCVTDQ2PS        Z4, Z4
 	VSUBPS.BCST      constants_avx512<>+1088(SB), Z4, Z5
 	VBLENDMPS        Z5, Z4, K2, Z9
@@ -2730,7 +2681,7 @@ done:
 	RET
 
 // func vecReLUBack_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV
+// Requires: AVX, AVX512F, CMOV, MMX+
 TEXT ·vecReLUBack_avx512(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
@@ -2742,6 +2693,9 @@ TEXT ·vecReLUBack_avx512(SB), $0-8
 	JLT  rest
 
 loop:
+	PREFETCHT0   2048(BX)(DX*1)
+	PREFETCHT0   2048(SI)(DX*1)
+	PREFETCHT0   2048(DI)(DX*1)
 	VMOVUPS      (BX)(DX*1), Z0
 	VMOVUPS      (SI)(DX*1), Z1
 	VCMPPS.BCST  $0x1e, constants_avx512<>+1728(SB), Z1, K1
@@ -2765,6 +2719,9 @@ rest:
 	CMOVQGT      R8, CX
 	MOVQ         (AX)(CX*8), CX
 	KMOVW        (CX), K1
+	PREFETCHT0   2048(BX)(DX*1)
+	PREFETCHT0   2048(SI)(DX*1)
+	PREFETCHT0   2048(DI)(DX*1)
 	VMOVUPS.Z    (BX)(DX*1), K1, Z0
 	VMOVUPS.Z    (SI)(DX*1), K1, Z1
 	VCMPPS.BCST  $0x1e, constants_avx512<>+1728(SB), Z1, K2
@@ -2778,7 +2735,7 @@ done:
 	RET
 
 // func vecLeakyBack_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV
+// Requires: AVX, AVX512F, CMOV, MMX+
 TEXT ·vecLeakyBack_avx512(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
@@ -2791,6 +2748,9 @@ TEXT ·vecLeakyBack_avx512(SB), $0-8
 	JLT          rest
 
 loop:
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(SI)(DX*1)
+	PREFETCHT0  2048(DI)(DX*1)
 	VMOVUPS     (BX)(DX*1), Z1
 	VMOVUPS     (SI)(DX*1), Z2
 	VCMPPS.BCST $0x1e, constants_avx512<>+1728(SB), Z2, K1
@@ -2814,6 +2774,9 @@ rest:
 	CMOVQGT     R8, CX
 	MOVQ        (AX)(CX*8), CX
 	KMOVW       (CX), K1
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(SI)(DX*1)
+	PREFETCHT0  2048(DI)(DX*1)
 	VMOVUPS.Z   (BX)(DX*1), K1, Z1
 	VMOVUPS.Z   (SI)(DX*1), K1, Z2
 	VCMPPS.BCST $0x1e, constants_avx512<>+1728(SB), Z2, K2
@@ -2827,7 +2790,7 @@ done:
 	RET
 
 // func vecELUBack_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV
+// Requires: AVX, AVX512F, CMOV, MMX+
 TEXT ·vecELUBack_avx512(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
@@ -2840,6 +2803,9 @@ TEXT ·vecELUBack_avx512(SB), $0-8
 	JLT          rest
 
 loop:
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(SI)(DX*1)
+	PREFETCHT0  2048(DI)(DX*1)
 	VMOVUPS     (BX)(DX*1), Z1
 	VMOVUPS     (SI)(DX*1), Z2
 	VCMPPS.BCST $0x1e, constants_avx512<>+1728(SB), Z2, K1
@@ -2864,6 +2830,9 @@ rest:
 	CMOVQGT     R8, CX
 	MOVQ        (AX)(CX*8), CX
 	KMOVW       (CX), K1
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(SI)(DX*1)
+	PREFETCHT0  2048(DI)(DX*1)
 	VMOVUPS.Z   (BX)(DX*1), K1, Z1
 	VMOVUPS.Z   (SI)(DX*1), K1, Z2
 	VCMPPS.BCST $0x1e, constants_avx512<>+1728(SB), Z2, K2
@@ -2878,7 +2847,7 @@ done:
 	RET
 
 // func vecSigmoidBack_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV
+// Requires: AVX, AVX512F, CMOV, MMX+
 TEXT ·vecSigmoidBack_avx512(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
@@ -2890,6 +2859,9 @@ TEXT ·vecSigmoidBack_avx512(SB), $0-8
 	JLT  rest
 
 loop:
+	PREFETCHT0   2048(BX)(DX*1)
+	PREFETCHT0   2048(SI)(DX*1)
+	PREFETCHT0   2048(DI)(DX*1)
 	VMOVUPS      (BX)(DX*1), Z0
 	VMOVUPS      (SI)(DX*1), Z1
 	VBROADCASTSS constants_avx512<>+768(SB), Z2
@@ -2914,6 +2886,9 @@ rest:
 	CMOVQGT      R8, CX
 	MOVQ         (AX)(CX*8), CX
 	KMOVW        (CX), K1
+	PREFETCHT0   2048(BX)(DX*1)
+	PREFETCHT0   2048(SI)(DX*1)
+	PREFETCHT0   2048(DI)(DX*1)
 	VMOVUPS.Z    (BX)(DX*1), K1, Z0
 	VMOVUPS.Z    (SI)(DX*1), K1, Z1
 	VBROADCASTSS constants_avx512<>+768(SB), Z2
@@ -2928,7 +2903,7 @@ done:
 	RET
 
 // func vecTanhBack_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV
+// Requires: AVX, AVX512F, CMOV, MMX+
 TEXT ·vecTanhBack_avx512(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
@@ -2940,6 +2915,9 @@ TEXT ·vecTanhBack_avx512(SB), $0-8
 	JLT  rest
 
 loop:
+	PREFETCHT0       2048(BX)(DX*1)
+	PREFETCHT0       2048(SI)(DX*1)
+	PREFETCHT0       2048(DI)(DX*1)
 	VMOVUPS          (BX)(DX*1), Z0
 	VMOVUPS          (SI)(DX*1), Z1
 	VMOVUPS          Z1, Z2
@@ -2964,6 +2942,9 @@ rest:
 	CMOVQGT          R8, CX
 	MOVQ             (AX)(CX*8), CX
 	KMOVW            (CX), K1
+	PREFETCHT0       2048(BX)(DX*1)
+	PREFETCHT0       2048(SI)(DX*1)
+	PREFETCHT0       2048(DI)(DX*1)
 	VMOVUPS.Z        (BX)(DX*1), K1, Z0
 	VMOVUPS.Z        (SI)(DX*1), K1, Z1
 	VMOVUPS          Z1, Z2
@@ -2978,7 +2959,7 @@ done:
 	RET
 
 // func vecGELUBack_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV
+// Requires: AVX, AVX512F, CMOV, MMX+
 TEXT ·vecGELUBack_avx512(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
@@ -2990,6 +2971,15 @@ TEXT ·vecGELUBack_avx512(SB), $0-8
 	JLT  few
 
 abreast:
+	PREFETCHT0       2048(SI)(DX*1)
+	PREFETCHT0       2112(SI)(DX*1)
+	PREFETCHT0       2176(SI)(DX*1)
+	PREFETCHT0       2048(BX)(DX*1)
+	PREFETCHT0       2112(BX)(DX*1)
+	PREFETCHT0       2176(BX)(DX*1)
+	PREFETCHT0       2048(DI)(DX*1)
+	PREFETCHT0       2112(DI)(DX*1)
+	PREFETCHT0       2176(DI)(DX*1)
 	VMOVUPS          (BX)(DX*1), Z0
 	VMOVUPS          64(BX)(DX*1), Z1
 	VMOVUPS          128(BX)(DX*1), Z2
@@ -3086,15 +3076,15 @@ abreast:
 	VFMADD231PS.BCST constants_avx512<>+192(SB), Z4, Z15
 	VBROADCASTSS     constants_avx512<>+128(SB), Z16
 	VFMADD231PS.BCST constants_avx512<>+192(SB), Z5, Z16
-	VSUBPS.BCST      constants_avx512<>+128(SB), Z14, Z17
-	VSUBPS.BCST      constants_avx512<>+128(SB), Z15, Z18
-	VSUBPS.BCST      constants_avx512<>+128(SB), Z16, Z19
-	VFMADD231PS.BCST constants_avx512<>+256(SB), Z17, Z3
-	VFMADD231PS.BCST constants_avx512<>+256(SB), Z18, Z4
-	VFMADD231PS.BCST constants_avx512<>+256(SB), Z19, Z5
-	VFMADD231PS.BCST constants_avx512<>+320(SB), Z17, Z3
-	VFMADD231PS.BCST constants_avx512<>+320(SB), Z18, Z4
-	VFMADD231PS.BCST constants_avx512<>+320(SB), Z19, Z5
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z14, Z14
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z15, Z15
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z16, Z16
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z14, Z3
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z15, Z4
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z16, Z5
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z14, Z3
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z15, Z4
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z16, Z5
 	VBROADCASTSS     constants_avx512<>+384(SB), Z17
 	VFMADD231PS.BCST constants_avx512<>+448(SB), Z3, Z17
 	VBROADCASTSS     constants_avx512<>+384(SB), Z18
@@ -3113,42 +3103,18 @@ abreast:
 	VFMADD213PS.BCST constants_avx512<>+704(SB), Z3, Z17
 	VFMADD213PS.BCST constants_avx512<>+704(SB), Z4, Z18
 	VFMADD213PS.BCST constants_avx512<>+704(SB), Z5, Z19
-	VPSUBD.BCST      constants_avx512<>+128(SB), Z14, Z14
-	VPSUBD.BCST      constants_avx512<>+128(SB), Z15, Z15
-	VPSUBD.BCST      constants_avx512<>+128(SB), Z16, Z16
 	VMULPS           Z3, Z3, Z23
 	VMULPS           Z4, Z4, Z24
 	VMULPS           Z5, Z5, Z25
 	VFMADD231PS      Z23, Z17, Z3
 	VFMADD231PS      Z24, Z18, Z4
 	VFMADD231PS      Z25, Z19, Z5
-	VPSRAD           $0x01, Z14, Z17
-	VPSRAD           $0x01, Z15, Z18
-	VPSRAD           $0x01, Z16, Z19
 	VADDPS.BCST      constants_avx512<>+768(SB), Z3, Z3
 	VADDPS.BCST      constants_avx512<>+768(SB), Z4, Z4
 	VADDPS.BCST      constants_avx512<>+768(SB), Z5, Z5
-	VPADDD.BCST      constants_avx512<>+832(SB), Z17, Z23
-	VPADDD.BCST      constants_avx512<>+832(SB), Z18, Z24
-	VPADDD.BCST      constants_avx512<>+832(SB), Z19, Z25
-	VPSLLD           $0x17, Z23, Z23
-	VPSLLD           $0x17, Z24, Z24
-	VPSLLD           $0x17, Z25, Z25
-	VMULPS           Z23, Z3, Z3
-	VMULPS           Z24, Z4, Z4
-	VMULPS           Z25, Z5, Z5
-	VPSUBD           Z17, Z14, Z14
-	VPSUBD           Z18, Z15, Z15
-	VPSUBD           Z19, Z16, Z16
-	VPADDD.BCST      constants_avx512<>+832(SB), Z14, Z14
-	VPADDD.BCST      constants_avx512<>+832(SB), Z15, Z15
-	VPADDD.BCST      constants_avx512<>+832(SB), Z16, Z16
-	VPSLLD           $0x17, Z14, Z14
-	VPSLLD           $0x17, Z15, Z15
-	VPSLLD           $0x17, Z16, Z16
-	VMULPS           Z14, Z3, Z3
-	VMULPS           Z15, Z4, Z4
-	VMULPS           Z16, Z5, Z5
+	VSCALEFPS        Z14, Z3, Z3
+	VSCALEFPS        Z15, Z4, Z4
+	VSCALEFPS        Z16, Z5, Z5
 	VMOVUPS          Z3, Z14
 	VFMADD231PS      Z20, Z3, Z14
 	VMOVUPS          Z4, Z3
@@ -3195,6 +3161,9 @@ few:
 	JLT  rest
 
 loop:
+	PREFETCHT0       2048(SI)(DX*1)
+	PREFETCHT0       2048(BX)(DX*1)
+	PREFETCHT0       2048(DI)(DX*1)
 	VMOVUPS          (BX)(DX*1), Z0
 	VMOVUPS          Z0, Z1
 	VPANDD.BCST      constants_avx512<>+1984(SB), Z1, Z1
@@ -3227,27 +3196,19 @@ loop:
 	VMAXPS           Z1, Z3, Z1
 	VBROADCASTSS     constants_avx512<>+128(SB), Z3
 	VFMADD231PS.BCST constants_avx512<>+192(SB), Z1, Z3
-	VSUBPS.BCST      constants_avx512<>+128(SB), Z3, Z4
-	VFMADD231PS.BCST constants_avx512<>+256(SB), Z4, Z1
-	VFMADD231PS.BCST constants_avx512<>+320(SB), Z4, Z1
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z3, Z3
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z3, Z1
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z3, Z1
 	VBROADCASTSS     constants_avx512<>+384(SB), Z4
 	VFMADD231PS.BCST constants_avx512<>+448(SB), Z1, Z4
 	VFMADD213PS.BCST constants_avx512<>+512(SB), Z1, Z4
 	VFMADD213PS.BCST constants_avx512<>+576(SB), Z1, Z4
 	VFMADD213PS.BCST constants_avx512<>+640(SB), Z1, Z4
 	VFMADD213PS.BCST constants_avx512<>+704(SB), Z1, Z4
-	VPSUBD.BCST      constants_avx512<>+128(SB), Z3, Z3
 	VMULPS           Z1, Z1, Z6
 	VFMADD231PS      Z6, Z4, Z1
-	VPSRAD           $0x01, Z3, Z4
 	VADDPS.BCST      constants_avx512<>+768(SB), Z1, Z1
-	VPADDD.BCST      constants_avx512<>+832(SB), Z4, Z6
-	VPSLLD           $0x17, Z6, Z6
-	VMULPS           Z6, Z1, Z1
-	VPSUBD           Z4, Z3, Z3
-	VPADDD.BCST      constants_avx512<>+832(SB), Z3, Z3
-	VPSLLD           $0x17, Z3, Z3
-	VMULPS           Z3, Z1, Z1
+	VSCALEFPS        Z3, Z1, Z1
 	VMOVUPS          Z1, Z3
 	VFMADD231PS      Z5, Z1, Z3
 	VMULPS           Z3, Z2, Z1
@@ -3277,6 +3238,9 @@ rest:
 	CMOVQGT          R8, CX
 	MOVQ             (AX)(CX*8), CX
 	KMOVW            (CX), K1
+	PREFETCHT0       2048(SI)(DX*1)
+	PREFETCHT0       2048(BX)(DX*1)
+	PREFETCHT0       2048(DI)(DX*1)
 	VMOVUPS.Z        (BX)(DX*1), K1, Z0
 	VMOVUPS          Z0, Z1
 	VPANDD.BCST      constants_avx512<>+1984(SB), Z1, Z1
@@ -3309,27 +3273,19 @@ rest:
 	VMAXPS           Z1, Z3, Z1
 	VBROADCASTSS     constants_avx512<>+128(SB), Z3
 	VFMADD231PS.BCST constants_avx512<>+192(SB), Z1, Z3
-	VSUBPS.BCST      constants_avx512<>+128(SB), Z3, Z4
-	VFMADD231PS.BCST constants_avx512<>+256(SB), Z4, Z1
-	VFMADD231PS.BCST constants_avx512<>+320(SB), Z4, Z1
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z3, Z3
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z3, Z1
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z3, Z1
 	VBROADCASTSS     constants_avx512<>+384(SB), Z4
 	VFMADD231PS.BCST constants_avx512<>+448(SB), Z1, Z4
 	VFMADD213PS.BCST constants_avx512<>+512(SB), Z1, Z4
 	VFMADD213PS.BCST constants_avx512<>+576(SB), Z1, Z4
 	VFMADD213PS.BCST constants_avx512<>+640(SB), Z1, Z4
 	VFMADD213PS.BCST constants_avx512<>+704(SB), Z1, Z4
-	VPSUBD.BCST      constants_avx512<>+128(SB), Z3, Z3
 	VMULPS           Z1, Z1, Z6
 	VFMADD231PS      Z6, Z4, Z1
-	VPSRAD           $0x01, Z3, Z4
 	VADDPS.BCST      constants_avx512<>+768(SB), Z1, Z1
-	VPADDD.BCST      constants_avx512<>+832(SB), Z4, Z6
-	VPSLLD           $0x17, Z6, Z6
-	VMULPS           Z6, Z1, Z1
-	VPSUBD           Z4, Z3, Z3
-	VPADDD.BCST      constants_avx512<>+832(SB), Z3, Z3
-	VPSLLD           $0x17, Z3, Z3
-	VMULPS           Z3, Z1, Z1
+	VSCALEFPS        Z3, Z1, Z1
 	VMOVUPS          Z1, Z3
 	VFMADD231PS      Z5, Z1, Z3
 	VMULPS           Z3, Z2, Z1
@@ -3349,7 +3305,7 @@ done:
 	RET
 
 // func vecSiLUBack_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV
+// Requires: AVX, AVX512F, CMOV, MMX+
 TEXT ·vecSiLUBack_avx512(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
@@ -3361,6 +3317,18 @@ TEXT ·vecSiLUBack_avx512(SB), $0-8
 	JLT  few
 
 abreast:
+	PREFETCHT0       2048(BX)(DX*1)
+	PREFETCHT0       2112(BX)(DX*1)
+	PREFETCHT0       2176(BX)(DX*1)
+	PREFETCHT0       2240(BX)(DX*1)
+	PREFETCHT0       2048(SI)(DX*1)
+	PREFETCHT0       2112(SI)(DX*1)
+	PREFETCHT0       2176(SI)(DX*1)
+	PREFETCHT0       2240(SI)(DX*1)
+	PREFETCHT0       2048(DI)(DX*1)
+	PREFETCHT0       2112(DI)(DX*1)
+	PREFETCHT0       2176(DI)(DX*1)
+	PREFETCHT0       2240(DI)(DX*1)
 	VMOVUPS          (BX)(DX*1), Z0
 	VMOVUPS          64(BX)(DX*1), Z1
 	VMOVUPS          128(BX)(DX*1), Z2
@@ -3405,18 +3373,18 @@ abreast:
 	VFMADD231PS.BCST constants_avx512<>+192(SB), Z10, Z20
 	VBROADCASTSS     constants_avx512<>+128(SB), Z21
 	VFMADD231PS.BCST constants_avx512<>+192(SB), Z11, Z21
-	VSUBPS.BCST      constants_avx512<>+128(SB), Z18, Z22
-	VSUBPS.BCST      constants_avx512<>+128(SB), Z19, Z23
-	VSUBPS.BCST      constants_avx512<>+128(SB), Z20, Z24
-	VSUBPS.BCST      constants_avx512<>+128(SB), Z21, Z25
-	VFMADD231PS.BCST constants_avx512<>+256(SB), Z22, Z8
-	VFMADD231PS.BCST constants_avx512<>+256(SB), Z23, Z9
-	VFMADD231PS.BCST constants_avx512<>+256(SB), Z24, Z10
-	VFMADD231PS.BCST constants_avx512<>+256(SB), Z25, Z11
-	VFMADD231PS.BCST constants_avx512<>+320(SB), Z22, Z8
-	VFMADD231PS.BCST constants_avx512<>+320(SB), Z23, Z9
-	VFMADD231PS.BCST constants_avx512<>+320(SB), Z24, Z10
-	VFMADD231PS.BCST constants_avx512<>+320(SB), Z25, Z11
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z18, Z18
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z19, Z19
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z20, Z20
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z21, Z21
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z18, Z8
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z19, Z9
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z20, Z10
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z21, Z11
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z18, Z8
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z19, Z9
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z20, Z10
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z21, Z11
 	VBROADCASTSS     constants_avx512<>+384(SB), Z22
 	VFMADD231PS.BCST constants_avx512<>+448(SB), Z8, Z22
 	VBROADCASTSS     constants_avx512<>+384(SB), Z23
@@ -3441,10 +3409,6 @@ abreast:
 	VFMADD213PS.BCST constants_avx512<>+704(SB), Z9, Z23
 	VFMADD213PS.BCST constants_avx512<>+704(SB), Z10, Z24
 	VFMADD213PS.BCST constants_avx512<>+704(SB), Z11, Z25
-	VPSUBD.BCST      constants_avx512<>+128(SB), Z18, Z18
-	VPSUBD.BCST      constants_avx512<>+128(SB), Z19, Z19
-	VPSUBD.BCST      constants_avx512<>+128(SB), Z20, Z20
-	VPSUBD.BCST      constants_avx512<>+128(SB), Z21, Z21
 	VMULPS           Z8, Z8, Z26
 	VMULPS           Z9, Z9, Z27
 	VMULPS           Z10, Z10, Z28
@@ -3453,42 +3417,14 @@ abreast:
 	VFMADD231PS      Z27, Z23, Z9
 	VFMADD231PS      Z28, Z24, Z10
 	VFMADD231PS      Z29, Z25, Z11
-	VPSRAD           $0x01, Z18, Z22
-	VPSRAD           $0x01, Z19, Z23
-	VPSRAD           $0x01, Z20, Z24
-	VPSRAD           $0x01, Z21, Z25
 	VADDPS.BCST      constants_avx512<>+768(SB), Z8, Z8
 	VADDPS.BCST      constants_avx512<>+768(SB), Z9, Z9
 	VADDPS.BCST      constants_avx512<>+768(SB), Z10, Z10
 	VADDPS.BCST      constants_avx512<>+768(SB), Z11, Z11
-	VPADDD.BCST      constants_avx512<>+832(SB), Z22, Z26
-	VPADDD.BCST      constants_avx512<>+832(SB), Z23, Z27
-	VPADDD.BCST      constants_avx512<>+832(SB), Z24, Z28
-	VPADDD.BCST      constants_avx512<>+832(SB), Z25, Z29
-	VPSLLD           $0x17, Z26, Z26
-	VPSLLD           $0x17, Z27, Z27
-	VPSLLD           $0x17, Z28, Z28
-	VPSLLD           $0x17, Z29, Z29
-	VMULPS           Z26, Z8, Z8
-	VMULPS           Z27, Z9, Z9
-	VMULPS           Z28, Z10, Z10
-	VMULPS           Z29, Z11, Z11
-	VPSUBD           Z22, Z18, Z18
-	VPSUBD           Z23, Z19, Z19
-	VPSUBD           Z24, Z20, Z20
-	VPSUBD           Z25, Z21, Z21
-	VPADDD.BCST      constants_avx512<>+832(SB), Z18, Z18
-	VPADDD.BCST      constants_avx512<>+832(SB), Z19, Z19
-	VPADDD.BCST      constants_avx512<>+832(SB), Z20, Z20
-	VPADDD.BCST      constants_avx512<>+832(SB), Z21, Z21
-	VPSLLD           $0x17, Z18, Z18
-	VPSLLD           $0x17, Z19, Z19
-	VPSLLD           $0x17, Z20, Z20
-	VPSLLD           $0x17, Z21, Z21
-	VMULPS           Z18, Z8, Z8
-	VMULPS           Z19, Z9, Z9
-	VMULPS           Z20, Z10, Z10
-	VMULPS           Z21, Z11, Z11
+	VSCALEFPS        Z18, Z8, Z8
+	VSCALEFPS        Z19, Z9, Z9
+	VSCALEFPS        Z20, Z10, Z10
+	VSCALEFPS        Z21, Z11, Z11
 	VCMPPS.BCST      $0x1d, constants_avx512<>+1728(SB), Z4, K1
 	VCMPPS.BCST      $0x1d, constants_avx512<>+1728(SB), Z5, K2
 	VCMPPS.BCST      $0x1d, constants_avx512<>+1728(SB), Z6, K3
@@ -3543,6 +3479,9 @@ few:
 	JLT  rest
 
 loop:
+	PREFETCHT0       2048(BX)(DX*1)
+	PREFETCHT0       2048(SI)(DX*1)
+	PREFETCHT0       2048(DI)(DX*1)
 	VMOVUPS          (BX)(DX*1), Z0
 	VMOVUPS          (SI)(DX*1), Z1
 	VMOVUPS          Z1, Z2
@@ -3554,27 +3493,19 @@ loop:
 	VMAXPS           Z2, Z3, Z2
 	VBROADCASTSS     constants_avx512<>+128(SB), Z3
 	VFMADD231PS.BCST constants_avx512<>+192(SB), Z2, Z3
-	VSUBPS.BCST      constants_avx512<>+128(SB), Z3, Z4
-	VFMADD231PS.BCST constants_avx512<>+256(SB), Z4, Z2
-	VFMADD231PS.BCST constants_avx512<>+320(SB), Z4, Z2
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z3, Z3
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z3, Z2
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z3, Z2
 	VBROADCASTSS     constants_avx512<>+384(SB), Z4
 	VFMADD231PS.BCST constants_avx512<>+448(SB), Z2, Z4
 	VFMADD213PS.BCST constants_avx512<>+512(SB), Z2, Z4
 	VFMADD213PS.BCST constants_avx512<>+576(SB), Z2, Z4
 	VFMADD213PS.BCST constants_avx512<>+640(SB), Z2, Z4
 	VFMADD213PS.BCST constants_avx512<>+704(SB), Z2, Z4
-	VPSUBD.BCST      constants_avx512<>+128(SB), Z3, Z3
 	VMULPS           Z2, Z2, Z5
 	VFMADD231PS      Z5, Z4, Z2
-	VPSRAD           $0x01, Z3, Z4
 	VADDPS.BCST      constants_avx512<>+768(SB), Z2, Z2
-	VPADDD.BCST      constants_avx512<>+832(SB), Z4, Z5
-	VPSLLD           $0x17, Z5, Z5
-	VMULPS           Z5, Z2, Z2
-	VPSUBD           Z4, Z3, Z3
-	VPADDD.BCST      constants_avx512<>+832(SB), Z3, Z3
-	VPSLLD           $0x17, Z3, Z3
-	VMULPS           Z3, Z2, Z2
+	VSCALEFPS        Z3, Z2, Z2
 	VCMPPS.BCST      $0x1d, constants_avx512<>+1728(SB), Z1, K1
 	VBROADCASTSS     constants_avx512<>+768(SB), Z3
 	VBLENDMPS        Z3, Z2, K1, Z16
@@ -3603,6 +3534,9 @@ rest:
 	CMOVQGT          R8, CX
 	MOVQ             (AX)(CX*8), CX
 	KMOVW            (CX), K1
+	PREFETCHT0       2048(BX)(DX*1)
+	PREFETCHT0       2048(SI)(DX*1)
+	PREFETCHT0       2048(DI)(DX*1)
 	VMOVUPS.Z        (BX)(DX*1), K1, Z0
 	VMOVUPS.Z        (SI)(DX*1), K1, Z1
 	VMOVUPS          Z1, Z2
@@ -3614,27 +3548,19 @@ rest:
 	VMAXPS           Z2, Z3, Z2
 	VBROADCASTSS     constants_avx512<>+128(SB), Z3
 	VFMADD231PS.BCST constants_avx512<>+192(SB), Z2, Z3
-	VSUBPS.BCST      constants_avx512<>+128(SB), Z3, Z4
-	VFMADD231PS.BCST constants_avx512<>+256(SB), Z4, Z2
-	VFMADD231PS.BCST constants_avx512<>+320(SB), Z4, Z2
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z3, Z3
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z3, Z2
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z3, Z2
 	VBROADCASTSS     constants_avx512<>+384(SB), Z4
 	VFMADD231PS.BCST constants_avx512<>+448(SB), Z2, Z4
 	VFMADD213PS.BCST constants_avx512<>+512(SB), Z2, Z4
 	VFMADD213PS.BCST constants_avx512<>+576(SB), Z2, Z4
 	VFMADD213PS.BCST constants_avx512<>+640(SB), Z2, Z4
 	VFMADD213PS.BCST constants_avx512<>+704(SB), Z2, Z4
-	VPSUBD.BCST      constants_avx512<>+128(SB), Z3, Z3
 	VMULPS           Z2, Z2, Z5
 	VFMADD231PS      Z5, Z4, Z2
-	VPSRAD           $0x01, Z3, Z4
 	VADDPS.BCST      constants_avx512<>+768(SB), Z2, Z2
-	VPADDD.BCST      constants_avx512<>+832(SB), Z4, Z5
-	VPSLLD           $0x17, Z5, Z5
-	VMULPS           Z5, Z2, Z2
-	VPSUBD           Z4, Z3, Z3
-	VPADDD.BCST      constants_avx512<>+832(SB), Z3, Z3
-	VPSLLD           $0x17, Z3, Z3
-	VMULPS           Z3, Z2, Z2
+	VSCALEFPS        Z3, Z2, Z2
 	VCMPPS.BCST      $0x1d, constants_avx512<>+1728(SB), Z1, K2
 	VBROADCASTSS     constants_avx512<>+768(SB), Z3
 	VBLENDMPS        Z3, Z2, K2, Z17
@@ -3653,7 +3579,7 @@ done:
 	RET
 
 // func vecSoftplusBack_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV
+// Requires: AVX, AVX512F, CMOV, MMX+
 TEXT ·vecSoftplusBack_avx512(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
@@ -3665,6 +3591,18 @@ TEXT ·vecSoftplusBack_avx512(SB), $0-8
 	JLT  few
 
 abreast:
+	PREFETCHT0       2048(BX)(DX*1)
+	PREFETCHT0       2112(BX)(DX*1)
+	PREFETCHT0       2176(BX)(DX*1)
+	PREFETCHT0       2240(BX)(DX*1)
+	PREFETCHT0       2048(SI)(DX*1)
+	PREFETCHT0       2112(SI)(DX*1)
+	PREFETCHT0       2176(SI)(DX*1)
+	PREFETCHT0       2240(SI)(DX*1)
+	PREFETCHT0       2048(DI)(DX*1)
+	PREFETCHT0       2112(DI)(DX*1)
+	PREFETCHT0       2176(DI)(DX*1)
+	PREFETCHT0       2240(DI)(DX*1)
 	VMOVUPS          (BX)(DX*1), Z0
 	VMOVUPS          64(BX)(DX*1), Z1
 	VMOVUPS          128(BX)(DX*1), Z2
@@ -3709,18 +3647,18 @@ abreast:
 	VFMADD231PS.BCST constants_avx512<>+192(SB), Z10, Z20
 	VBROADCASTSS     constants_avx512<>+128(SB), Z21
 	VFMADD231PS.BCST constants_avx512<>+192(SB), Z11, Z21
-	VSUBPS.BCST      constants_avx512<>+128(SB), Z18, Z22
-	VSUBPS.BCST      constants_avx512<>+128(SB), Z19, Z23
-	VSUBPS.BCST      constants_avx512<>+128(SB), Z20, Z24
-	VSUBPS.BCST      constants_avx512<>+128(SB), Z21, Z25
-	VFMADD231PS.BCST constants_avx512<>+256(SB), Z22, Z8
-	VFMADD231PS.BCST constants_avx512<>+256(SB), Z23, Z9
-	VFMADD231PS.BCST constants_avx512<>+256(SB), Z24, Z10
-	VFMADD231PS.BCST constants_avx512<>+256(SB), Z25, Z11
-	VFMADD231PS.BCST constants_avx512<>+320(SB), Z22, Z8
-	VFMADD231PS.BCST constants_avx512<>+320(SB), Z23, Z9
-	VFMADD231PS.BCST constants_avx512<>+320(SB), Z24, Z10
-	VFMADD231PS.BCST constants_avx512<>+320(SB), Z25, Z11
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z18, Z18
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z19, Z19
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z20, Z20
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z21, Z21
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z18, Z8
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z19, Z9
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z20, Z10
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z21, Z11
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z18, Z8
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z19, Z9
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z20, Z10
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z21, Z11
 	VBROADCASTSS     constants_avx512<>+384(SB), Z22
 	VFMADD231PS.BCST constants_avx512<>+448(SB), Z8, Z22
 	VBROADCASTSS     constants_avx512<>+384(SB), Z23
@@ -3745,10 +3683,6 @@ abreast:
 	VFMADD213PS.BCST constants_avx512<>+704(SB), Z9, Z23
 	VFMADD213PS.BCST constants_avx512<>+704(SB), Z10, Z24
 	VFMADD213PS.BCST constants_avx512<>+704(SB), Z11, Z25
-	VPSUBD.BCST      constants_avx512<>+128(SB), Z18, Z18
-	VPSUBD.BCST      constants_avx512<>+128(SB), Z19, Z19
-	VPSUBD.BCST      constants_avx512<>+128(SB), Z20, Z20
-	VPSUBD.BCST      constants_avx512<>+128(SB), Z21, Z21
 	VMULPS           Z8, Z8, Z26
 	VMULPS           Z9, Z9, Z27
 	VMULPS           Z10, Z10, Z28
@@ -3757,42 +3691,14 @@ abreast:
 	VFMADD231PS      Z27, Z23, Z9
 	VFMADD231PS      Z28, Z24, Z10
 	VFMADD231PS      Z29, Z25, Z11
-	VPSRAD           $0x01, Z18, Z22
-	VPSRAD           $0x01, Z19, Z23
-	VPSRAD           $0x01, Z20, Z24
-	VPSRAD           $0x01, Z21, Z25
 	VADDPS.BCST      constants_avx512<>+768(SB), Z8, Z8
 	VADDPS.BCST      constants_avx512<>+768(SB), Z9, Z9
 	VADDPS.BCST      constants_avx512<>+768(SB), Z10, Z10
 	VADDPS.BCST      constants_avx512<>+768(SB), Z11, Z11
-	VPADDD.BCST      constants_avx512<>+832(SB), Z22, Z26
-	VPADDD.BCST      constants_avx512<>+832(SB), Z23, Z27
-	VPADDD.BCST      constants_avx512<>+832(SB), Z24, Z28
-	VPADDD.BCST      constants_avx512<>+832(SB), Z25, Z29
-	VPSLLD           $0x17, Z26, Z26
-	VPSLLD           $0x17, Z27, Z27
-	VPSLLD           $0x17, Z28, Z28
-	VPSLLD           $0x17, Z29, Z29
-	VMULPS           Z26, Z8, Z8
-	VMULPS           Z27, Z9, Z9
-	VMULPS           Z28, Z10, Z10
-	VMULPS           Z29, Z11, Z11
-	VPSUBD           Z22, Z18, Z18
-	VPSUBD           Z23, Z19, Z19
-	VPSUBD           Z24, Z20, Z20
-	VPSUBD           Z25, Z21, Z21
-	VPADDD.BCST      constants_avx512<>+832(SB), Z18, Z18
-	VPADDD.BCST      constants_avx512<>+832(SB), Z19, Z19
-	VPADDD.BCST      constants_avx512<>+832(SB), Z20, Z20
-	VPADDD.BCST      constants_avx512<>+832(SB), Z21, Z21
-	VPSLLD           $0x17, Z18, Z18
-	VPSLLD           $0x17, Z19, Z19
-	VPSLLD           $0x17, Z20, Z20
-	VPSLLD           $0x17, Z21, Z21
-	VMULPS           Z18, Z8, Z8
-	VMULPS           Z19, Z9, Z9
-	VMULPS           Z20, Z10, Z10
-	VMULPS           Z21, Z11, Z11
+	VSCALEFPS        Z18, Z8, Z8
+	VSCALEFPS        Z19, Z9, Z9
+	VSCALEFPS        Z20, Z10, Z10
+	VSCALEFPS        Z21, Z11, Z11
 	VCMPPS.BCST      $0x1d, constants_avx512<>+1728(SB), Z4, K1
 	VCMPPS.BCST      $0x1d, constants_avx512<>+1728(SB), Z5, K2
 	VCMPPS.BCST      $0x1d, constants_avx512<>+1728(SB), Z6, K3
@@ -3831,6 +3737,9 @@ few:
 	JLT  rest
 
 loop:
+	PREFETCHT0       2048(BX)(DX*1)
+	PREFETCHT0       2048(SI)(DX*1)
+	PREFETCHT0       2048(DI)(DX*1)
 	VMOVUPS          (BX)(DX*1), Z0
 	VMOVUPS          (SI)(DX*1), Z1
 	VMOVUPS          Z1, Z2
@@ -3842,27 +3751,19 @@ loop:
 	VMAXPS           Z2, Z3, Z2
 	VBROADCASTSS     constants_avx512<>+128(SB), Z3
 	VFMADD231PS.BCST constants_avx512<>+192(SB), Z2, Z3
-	VSUBPS.BCST      constants_avx512<>+128(SB), Z3, Z4
-	VFMADD231PS.BCST constants_avx512<>+256(SB), Z4, Z2
-	VFMADD231PS.BCST constants_avx512<>+320(SB), Z4, Z2
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z3, Z3
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z3, Z2
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z3, Z2
 	VBROADCASTSS     constants_avx512<>+384(SB), Z4
 	VFMADD231PS.BCST constants_avx512<>+448(SB), Z2, Z4
 	VFMADD213PS.BCST constants_avx512<>+512(SB), Z2, Z4
 	VFMADD213PS.BCST constants_avx512<>+576(SB), Z2, Z4
 	VFMADD213PS.BCST constants_avx512<>+640(SB), Z2, Z4
 	VFMADD213PS.BCST constants_avx512<>+704(SB), Z2, Z4
-	VPSUBD.BCST      constants_avx512<>+128(SB), Z3, Z3
 	VMULPS           Z2, Z2, Z5
 	VFMADD231PS      Z5, Z4, Z2
-	VPSRAD           $0x01, Z3, Z4
 	VADDPS.BCST      constants_avx512<>+768(SB), Z2, Z2
-	VPADDD.BCST      constants_avx512<>+832(SB), Z4, Z5
-	VPSLLD           $0x17, Z5, Z5
-	VMULPS           Z5, Z2, Z2
-	VPSUBD           Z4, Z3, Z3
-	VPADDD.BCST      constants_avx512<>+832(SB), Z3, Z3
-	VPSLLD           $0x17, Z3, Z3
-	VMULPS           Z3, Z2, Z2
+	VSCALEFPS        Z3, Z2, Z2
 	VCMPPS.BCST      $0x1d, constants_avx512<>+1728(SB), Z1, K1
 	VBROADCASTSS     constants_avx512<>+768(SB), Z1
 	VBLENDMPS        Z1, Z2, K1, Z16
@@ -3887,6 +3788,9 @@ rest:
 	CMOVQGT          R8, CX
 	MOVQ             (AX)(CX*8), CX
 	KMOVW            (CX), K1
+	PREFETCHT0       2048(BX)(DX*1)
+	PREFETCHT0       2048(SI)(DX*1)
+	PREFETCHT0       2048(DI)(DX*1)
 	VMOVUPS.Z        (BX)(DX*1), K1, Z0
 	VMOVUPS.Z        (SI)(DX*1), K1, Z1
 	VMOVUPS          Z1, Z2
@@ -3898,27 +3802,19 @@ rest:
 	VMAXPS           Z2, Z3, Z2
 	VBROADCASTSS     constants_avx512<>+128(SB), Z3
 	VFMADD231PS.BCST constants_avx512<>+192(SB), Z2, Z3
-	VSUBPS.BCST      constants_avx512<>+128(SB), Z3, Z4
-	VFMADD231PS.BCST constants_avx512<>+256(SB), Z4, Z2
-	VFMADD231PS.BCST constants_avx512<>+320(SB), Z4, Z2
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z3, Z3
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z3, Z2
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z3, Z2
 	VBROADCASTSS     constants_avx512<>+384(SB), Z4
 	VFMADD231PS.BCST constants_avx512<>+448(SB), Z2, Z4
 	VFMADD213PS.BCST constants_avx512<>+512(SB), Z2, Z4
 	VFMADD213PS.BCST constants_avx512<>+576(SB), Z2, Z4
 	VFMADD213PS.BCST constants_avx512<>+640(SB), Z2, Z4
 	VFMADD213PS.BCST constants_avx512<>+704(SB), Z2, Z4
-	VPSUBD.BCST      constants_avx512<>+128(SB), Z3, Z3
 	VMULPS           Z2, Z2, Z5
 	VFMADD231PS      Z5, Z4, Z2
-	VPSRAD           $0x01, Z3, Z4
 	VADDPS.BCST      constants_avx512<>+768(SB), Z2, Z2
-	VPADDD.BCST      constants_avx512<>+832(SB), Z4, Z5
-	VPSLLD           $0x17, Z5, Z5
-	VMULPS           Z5, Z2, Z2
-	VPSUBD           Z4, Z3, Z3
-	VPADDD.BCST      constants_avx512<>+832(SB), Z3, Z3
-	VPSLLD           $0x17, Z3, Z3
-	VMULPS           Z3, Z2, Z2
+	VSCALEFPS        Z3, Z2, Z2
 	VCMPPS.BCST      $0x1d, constants_avx512<>+1728(SB), Z1, K2
 	VBROADCASTSS     constants_avx512<>+768(SB), Z1
 	VBLENDMPS        Z1, Z2, K2, Z17
@@ -3933,7 +3829,7 @@ done:
 	RET
 
 // func vecReLU6_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV
+// Requires: AVX, AVX512F, CMOV, MMX+
 TEXT ·vecReLU6_avx512(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
@@ -3944,6 +3840,8 @@ TEXT ·vecReLU6_avx512(SB), $0-8
 	JLT  rest
 
 loop:
+	PREFETCHT0   2048(BX)(DX*1)
+	PREFETCHT0   2048(SI)(DX*1)
 	VMOVUPS      (BX)(DX*1), Z0
 	VBROADCASTSS constants_avx512<>+1728(SB), Z1
 	VMAXPS       Z0, Z1, Z0
@@ -3967,6 +3865,8 @@ rest:
 	CMOVQGT      DI, CX
 	MOVQ         (AX)(CX*8), CX
 	KMOVW        (CX), K1
+	PREFETCHT0   2048(BX)(DX*1)
+	PREFETCHT0   2048(SI)(DX*1)
 	VMOVUPS.Z    (BX)(DX*1), K1, Z0
 	VBROADCASTSS constants_avx512<>+1728(SB), Z1
 	VMAXPS       Z0, Z1, Z0
@@ -3980,7 +3880,7 @@ done:
 	RET
 
 // func vecReLU6Back_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV
+// Requires: AVX, AVX512F, CMOV, MMX+
 TEXT ·vecReLU6Back_avx512(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
@@ -3992,6 +3892,9 @@ TEXT ·vecReLU6Back_avx512(SB), $0-8
 	JLT  rest
 
 loop:
+	PREFETCHT0   2048(SI)(DX*1)
+	PREFETCHT0   2048(BX)(DX*1)
+	PREFETCHT0   2048(DI)(DX*1)
 	VMOVUPS      (BX)(DX*1), Z0
 	VCMPPS.BCST  $0x1e, constants_avx512<>+1728(SB), Z0, K1
 	VCMPPS.BCST  $0x11, constants_avx512<>+3136(SB), Z0, K2
@@ -4017,6 +3920,9 @@ rest:
 	CMOVQGT      R8, CX
 	MOVQ         (AX)(CX*8), CX
 	KMOVW        (CX), K1
+	PREFETCHT0   2048(SI)(DX*1)
+	PREFETCHT0   2048(BX)(DX*1)
+	PREFETCHT0   2048(DI)(DX*1)
 	VMOVUPS.Z    (BX)(DX*1), K1, Z0
 	VCMPPS.BCST  $0x1e, constants_avx512<>+1728(SB), Z0, K2
 	VCMPPS.BCST  $0x11, constants_avx512<>+3136(SB), Z0, K3
@@ -4032,7 +3938,7 @@ done:
 	RET
 
 // func vecHardSwish_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV
+// Requires: AVX, AVX512F, CMOV, MMX+
 TEXT ·vecHardSwish_avx512(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
@@ -4043,6 +3949,8 @@ TEXT ·vecHardSwish_avx512(SB), $0-8
 	JLT  rest
 
 loop:
+	PREFETCHT0   2048(BX)(DX*1)
+	PREFETCHT0   2048(SI)(DX*1)
 	VMOVUPS      (BX)(DX*1), Z0
 	VMULPS.BCST  constants_avx512<>+640(SB), Z0, Z1
 	VADDPS.BCST  constants_avx512<>+704(SB), Z1, Z1
@@ -4069,6 +3977,8 @@ rest:
 	CMOVQGT      DI, CX
 	MOVQ         (AX)(CX*8), CX
 	KMOVW        (CX), K1
+	PREFETCHT0   2048(BX)(DX*1)
+	PREFETCHT0   2048(SI)(DX*1)
 	VMOVUPS.Z    (BX)(DX*1), K1, Z0
 	VMULPS.BCST  constants_avx512<>+640(SB), Z0, Z1
 	VADDPS.BCST  constants_avx512<>+704(SB), Z1, Z1
@@ -4085,7 +3995,7 @@ done:
 	RET
 
 // func vecHardSwishBack_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV
+// Requires: AVX, AVX512F, CMOV, MMX+
 TEXT ·vecHardSwishBack_avx512(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
@@ -4097,6 +4007,9 @@ TEXT ·vecHardSwishBack_avx512(SB), $0-8
 	JLT  rest
 
 loop:
+	PREFETCHT0   2048(SI)(DX*1)
+	PREFETCHT0   2048(BX)(DX*1)
+	PREFETCHT0   2048(DI)(DX*1)
 	VMOVUPS      (BX)(DX*1), Z0
 	VMULPS.BCST  constants_avx512<>+640(SB), Z0, Z0
 	VADDPS.BCST  constants_avx512<>+704(SB), Z0, Z3
@@ -4129,6 +4042,9 @@ rest:
 	CMOVQGT      R8, CX
 	MOVQ         (AX)(CX*8), CX
 	KMOVW        (CX), K1
+	PREFETCHT0   2048(SI)(DX*1)
+	PREFETCHT0   2048(BX)(DX*1)
+	PREFETCHT0   2048(DI)(DX*1)
 	VMOVUPS.Z    (BX)(DX*1), K1, Z0
 	VMULPS.BCST  constants_avx512<>+640(SB), Z0, Z0
 	VADDPS.BCST  constants_avx512<>+704(SB), Z0, Z1
@@ -4151,7 +4067,7 @@ done:
 	RET
 
 // func vecGELUTanh_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV
+// Requires: AVX, AVX512F, CMOV, MMX+
 TEXT ·vecGELUTanh_avx512(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
@@ -4162,6 +4078,14 @@ TEXT ·vecGELUTanh_avx512(SB), $0-8
 	JLT  few
 
 abreast:
+	PREFETCHT0       2048(BX)(DX*1)
+	PREFETCHT0       2112(BX)(DX*1)
+	PREFETCHT0       2176(BX)(DX*1)
+	PREFETCHT0       2240(BX)(DX*1)
+	PREFETCHT0       2048(SI)(DX*1)
+	PREFETCHT0       2112(SI)(DX*1)
+	PREFETCHT0       2176(SI)(DX*1)
+	PREFETCHT0       2240(SI)(DX*1)
 	VMOVUPS          (BX)(DX*1), Z0
 	VMOVUPS          64(BX)(DX*1), Z1
 	VMOVUPS          128(BX)(DX*1), Z2
@@ -4218,18 +4142,18 @@ abreast:
 	VFMADD231PS.BCST constants_avx512<>+192(SB), Z16, Z20
 	VBROADCASTSS     constants_avx512<>+128(SB), Z21
 	VFMADD231PS.BCST constants_avx512<>+192(SB), Z17, Z21
-	VSUBPS.BCST      constants_avx512<>+128(SB), Z18, Z22
-	VSUBPS.BCST      constants_avx512<>+128(SB), Z19, Z23
-	VSUBPS.BCST      constants_avx512<>+128(SB), Z20, Z24
-	VSUBPS.BCST      constants_avx512<>+128(SB), Z21, Z25
-	VFMADD231PS.BCST constants_avx512<>+256(SB), Z22, Z14
-	VFMADD231PS.BCST constants_avx512<>+256(SB), Z23, Z15
-	VFMADD231PS.BCST constants_avx512<>+256(SB), Z24, Z16
-	VFMADD231PS.BCST constants_avx512<>+256(SB), Z25, Z17
-	VFMADD231PS.BCST constants_avx512<>+320(SB), Z22, Z14
-	VFMADD231PS.BCST constants_avx512<>+320(SB), Z23, Z15
-	VFMADD231PS.BCST constants_avx512<>+320(SB), Z24, Z16
-	VFMADD231PS.BCST constants_avx512<>+320(SB), Z25, Z17
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z18, Z18
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z19, Z19
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z20, Z20
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z21, Z21
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z18, Z14
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z19, Z15
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z20, Z16
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z21, Z17
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z18, Z14
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z19, Z15
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z20, Z16
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z21, Z17
 	VBROADCASTSS     constants_avx512<>+384(SB), Z22
 	VFMADD231PS.BCST constants_avx512<>+448(SB), Z14, Z22
 	VBROADCASTSS     constants_avx512<>+384(SB), Z23
@@ -4254,10 +4178,6 @@ abreast:
 	VFMADD213PS.BCST constants_avx512<>+704(SB), Z15, Z23
 	VFMADD213PS.BCST constants_avx512<>+704(SB), Z16, Z24
 	VFMADD213PS.BCST constants_avx512<>+704(SB), Z17, Z25
-	VPSUBD.BCST      constants_avx512<>+128(SB), Z18, Z18
-	VPSUBD.BCST      constants_avx512<>+128(SB), Z19, Z19
-	VPSUBD.BCST      constants_avx512<>+128(SB), Z20, Z20
-	VPSUBD.BCST      constants_avx512<>+128(SB), Z21, Z21
 	VMULPS           Z14, Z14, Z26
 	VMULPS           Z15, Z15, Z27
 	VMULPS           Z16, Z16, Z28
@@ -4266,42 +4186,14 @@ abreast:
 	VFMADD231PS      Z27, Z23, Z15
 	VFMADD231PS      Z28, Z24, Z16
 	VFMADD231PS      Z29, Z25, Z17
-	VPSRAD           $0x01, Z18, Z22
-	VPSRAD           $0x01, Z19, Z23
-	VPSRAD           $0x01, Z20, Z24
-	VPSRAD           $0x01, Z21, Z25
 	VADDPS.BCST      constants_avx512<>+768(SB), Z14, Z14
 	VADDPS.BCST      constants_avx512<>+768(SB), Z15, Z15
 	VADDPS.BCST      constants_avx512<>+768(SB), Z16, Z16
 	VADDPS.BCST      constants_avx512<>+768(SB), Z17, Z17
-	VPADDD.BCST      constants_avx512<>+832(SB), Z22, Z26
-	VPADDD.BCST      constants_avx512<>+832(SB), Z23, Z27
-	VPADDD.BCST      constants_avx512<>+832(SB), Z24, Z28
-	VPADDD.BCST      constants_avx512<>+832(SB), Z25, Z29
-	VPSLLD           $0x17, Z26, Z26
-	VPSLLD           $0x17, Z27, Z27
-	VPSLLD           $0x17, Z28, Z28
-	VPSLLD           $0x17, Z29, Z29
-	VMULPS           Z26, Z14, Z14
-	VMULPS           Z27, Z15, Z15
-	VMULPS           Z28, Z16, Z16
-	VMULPS           Z29, Z17, Z17
-	VPSUBD           Z22, Z18, Z18
-	VPSUBD           Z23, Z19, Z19
-	VPSUBD           Z24, Z20, Z20
-	VPSUBD           Z25, Z21, Z21
-	VPADDD.BCST      constants_avx512<>+832(SB), Z18, Z18
-	VPADDD.BCST      constants_avx512<>+832(SB), Z19, Z19
-	VPADDD.BCST      constants_avx512<>+832(SB), Z20, Z20
-	VPADDD.BCST      constants_avx512<>+832(SB), Z21, Z21
-	VPSLLD           $0x17, Z18, Z18
-	VPSLLD           $0x17, Z19, Z19
-	VPSLLD           $0x17, Z20, Z20
-	VPSLLD           $0x17, Z21, Z21
-	VMULPS           Z18, Z14, Z14
-	VMULPS           Z19, Z15, Z15
-	VMULPS           Z20, Z16, Z16
-	VMULPS           Z21, Z17, Z17
+	VSCALEFPS        Z18, Z14, Z14
+	VSCALEFPS        Z19, Z15, Z15
+	VSCALEFPS        Z20, Z16, Z16
+	VSCALEFPS        Z21, Z17, Z17
 	VCMPPS.BCST      $0x1d, constants_avx512<>+1728(SB), Z4, K1
 	VCMPPS.BCST      $0x1d, constants_avx512<>+1728(SB), Z5, K2
 	VCMPPS.BCST      $0x1d, constants_avx512<>+1728(SB), Z6, K3
@@ -4340,6 +4232,8 @@ few:
 	JLT  rest
 
 loop:
+	PREFETCHT0       2048(BX)(DX*1)
+	PREFETCHT0       2048(SI)(DX*1)
 	VMOVUPS          (BX)(DX*1), Z0
 	VMULPS           Z0, Z0, Z1
 	VMULPS           Z0, Z1, Z1
@@ -4354,27 +4248,19 @@ loop:
 	VMAXPS           Z2, Z3, Z2
 	VBROADCASTSS     constants_avx512<>+128(SB), Z3
 	VFMADD231PS.BCST constants_avx512<>+192(SB), Z2, Z3
-	VSUBPS.BCST      constants_avx512<>+128(SB), Z3, Z4
-	VFMADD231PS.BCST constants_avx512<>+256(SB), Z4, Z2
-	VFMADD231PS.BCST constants_avx512<>+320(SB), Z4, Z2
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z3, Z3
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z3, Z2
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z3, Z2
 	VBROADCASTSS     constants_avx512<>+384(SB), Z4
 	VFMADD231PS.BCST constants_avx512<>+448(SB), Z2, Z4
 	VFMADD213PS.BCST constants_avx512<>+512(SB), Z2, Z4
 	VFMADD213PS.BCST constants_avx512<>+576(SB), Z2, Z4
 	VFMADD213PS.BCST constants_avx512<>+640(SB), Z2, Z4
 	VFMADD213PS.BCST constants_avx512<>+704(SB), Z2, Z4
-	VPSUBD.BCST      constants_avx512<>+128(SB), Z3, Z3
 	VMULPS           Z2, Z2, Z5
 	VFMADD231PS      Z5, Z4, Z2
-	VPSRAD           $0x01, Z3, Z4
 	VADDPS.BCST      constants_avx512<>+768(SB), Z2, Z2
-	VPADDD.BCST      constants_avx512<>+832(SB), Z4, Z5
-	VPSLLD           $0x17, Z5, Z5
-	VMULPS           Z5, Z2, Z2
-	VPSUBD           Z4, Z3, Z3
-	VPADDD.BCST      constants_avx512<>+832(SB), Z3, Z3
-	VPSLLD           $0x17, Z3, Z3
-	VMULPS           Z3, Z2, Z2
+	VSCALEFPS        Z3, Z2, Z2
 	VCMPPS.BCST      $0x1d, constants_avx512<>+1728(SB), Z1, K1
 	VBROADCASTSS     constants_avx512<>+768(SB), Z1
 	VBLENDMPS        Z1, Z2, K1, Z12
@@ -4399,6 +4285,8 @@ rest:
 	CMOVQGT          DI, CX
 	MOVQ             (AX)(CX*8), CX
 	KMOVW            (CX), K1
+	PREFETCHT0       2048(BX)(DX*1)
+	PREFETCHT0       2048(SI)(DX*1)
 	VMOVUPS.Z        (BX)(DX*1), K1, Z0
 	VMULPS           Z0, Z0, Z1
 	VMULPS           Z0, Z1, Z1
@@ -4413,27 +4301,19 @@ rest:
 	VMAXPS           Z2, Z3, Z2
 	VBROADCASTSS     constants_avx512<>+128(SB), Z3
 	VFMADD231PS.BCST constants_avx512<>+192(SB), Z2, Z3
-	VSUBPS.BCST      constants_avx512<>+128(SB), Z3, Z4
-	VFMADD231PS.BCST constants_avx512<>+256(SB), Z4, Z2
-	VFMADD231PS.BCST constants_avx512<>+320(SB), Z4, Z2
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z3, Z3
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z3, Z2
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z3, Z2
 	VBROADCASTSS     constants_avx512<>+384(SB), Z4
 	VFMADD231PS.BCST constants_avx512<>+448(SB), Z2, Z4
 	VFMADD213PS.BCST constants_avx512<>+512(SB), Z2, Z4
 	VFMADD213PS.BCST constants_avx512<>+576(SB), Z2, Z4
 	VFMADD213PS.BCST constants_avx512<>+640(SB), Z2, Z4
 	VFMADD213PS.BCST constants_avx512<>+704(SB), Z2, Z4
-	VPSUBD.BCST      constants_avx512<>+128(SB), Z3, Z3
 	VMULPS           Z2, Z2, Z5
 	VFMADD231PS      Z5, Z4, Z2
-	VPSRAD           $0x01, Z3, Z4
 	VADDPS.BCST      constants_avx512<>+768(SB), Z2, Z2
-	VPADDD.BCST      constants_avx512<>+832(SB), Z4, Z5
-	VPSLLD           $0x17, Z5, Z5
-	VMULPS           Z5, Z2, Z2
-	VPSUBD           Z4, Z3, Z3
-	VPADDD.BCST      constants_avx512<>+832(SB), Z3, Z3
-	VPSLLD           $0x17, Z3, Z3
-	VMULPS           Z3, Z2, Z2
+	VSCALEFPS        Z3, Z2, Z2
 	VCMPPS.BCST      $0x1d, constants_avx512<>+1728(SB), Z1, K2
 	VBROADCASTSS     constants_avx512<>+768(SB), Z1
 	VBLENDMPS        Z1, Z2, K2, Z13
@@ -4448,7 +4328,7 @@ done:
 	RET
 
 // func vecGELUTanhBack_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV
+// Requires: AVX, AVX512F, CMOV, MMX+
 TEXT ·vecGELUTanhBack_avx512(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
@@ -4460,6 +4340,15 @@ TEXT ·vecGELUTanhBack_avx512(SB), $0-8
 	JLT  few
 
 abreast:
+	PREFETCHT0       2048(SI)(DX*1)
+	PREFETCHT0       2112(SI)(DX*1)
+	PREFETCHT0       2176(SI)(DX*1)
+	PREFETCHT0       2048(BX)(DX*1)
+	PREFETCHT0       2112(BX)(DX*1)
+	PREFETCHT0       2176(BX)(DX*1)
+	PREFETCHT0       2048(DI)(DX*1)
+	PREFETCHT0       2112(DI)(DX*1)
+	PREFETCHT0       2176(DI)(DX*1)
 	VMOVUPS          (BX)(DX*1), Z0
 	VMOVUPS          64(BX)(DX*1), Z1
 	VMOVUPS          128(BX)(DX*1), Z2
@@ -4502,15 +4391,15 @@ abreast:
 	VFMADD231PS.BCST constants_avx512<>+192(SB), Z15, Z18
 	VBROADCASTSS     constants_avx512<>+128(SB), Z19
 	VFMADD231PS.BCST constants_avx512<>+192(SB), Z16, Z19
-	VSUBPS.BCST      constants_avx512<>+128(SB), Z17, Z20
-	VSUBPS.BCST      constants_avx512<>+128(SB), Z18, Z21
-	VSUBPS.BCST      constants_avx512<>+128(SB), Z19, Z22
-	VFMADD231PS.BCST constants_avx512<>+256(SB), Z20, Z14
-	VFMADD231PS.BCST constants_avx512<>+256(SB), Z21, Z15
-	VFMADD231PS.BCST constants_avx512<>+256(SB), Z22, Z16
-	VFMADD231PS.BCST constants_avx512<>+320(SB), Z20, Z14
-	VFMADD231PS.BCST constants_avx512<>+320(SB), Z21, Z15
-	VFMADD231PS.BCST constants_avx512<>+320(SB), Z22, Z16
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z17, Z17
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z18, Z18
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z19, Z19
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z17, Z14
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z18, Z15
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z19, Z16
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z17, Z14
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z18, Z15
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z19, Z16
 	VBROADCASTSS     constants_avx512<>+384(SB), Z20
 	VFMADD231PS.BCST constants_avx512<>+448(SB), Z14, Z20
 	VBROADCASTSS     constants_avx512<>+384(SB), Z21
@@ -4529,42 +4418,18 @@ abreast:
 	VFMADD213PS.BCST constants_avx512<>+704(SB), Z14, Z20
 	VFMADD213PS.BCST constants_avx512<>+704(SB), Z15, Z21
 	VFMADD213PS.BCST constants_avx512<>+704(SB), Z16, Z22
-	VPSUBD.BCST      constants_avx512<>+128(SB), Z17, Z17
-	VPSUBD.BCST      constants_avx512<>+128(SB), Z18, Z18
-	VPSUBD.BCST      constants_avx512<>+128(SB), Z19, Z19
 	VMULPS           Z14, Z14, Z23
 	VMULPS           Z15, Z15, Z24
 	VMULPS           Z16, Z16, Z25
 	VFMADD231PS      Z23, Z20, Z14
 	VFMADD231PS      Z24, Z21, Z15
 	VFMADD231PS      Z25, Z22, Z16
-	VPSRAD           $0x01, Z17, Z20
-	VPSRAD           $0x01, Z18, Z21
-	VPSRAD           $0x01, Z19, Z22
 	VADDPS.BCST      constants_avx512<>+768(SB), Z14, Z14
 	VADDPS.BCST      constants_avx512<>+768(SB), Z15, Z15
 	VADDPS.BCST      constants_avx512<>+768(SB), Z16, Z16
-	VPADDD.BCST      constants_avx512<>+832(SB), Z20, Z23
-	VPADDD.BCST      constants_avx512<>+832(SB), Z21, Z24
-	VPADDD.BCST      constants_avx512<>+832(SB), Z22, Z25
-	VPSLLD           $0x17, Z23, Z23
-	VPSLLD           $0x17, Z24, Z24
-	VPSLLD           $0x17, Z25, Z25
-	VMULPS           Z23, Z14, Z14
-	VMULPS           Z24, Z15, Z15
-	VMULPS           Z25, Z16, Z16
-	VPSUBD           Z20, Z17, Z17
-	VPSUBD           Z21, Z18, Z18
-	VPSUBD           Z22, Z19, Z19
-	VPADDD.BCST      constants_avx512<>+832(SB), Z17, Z17
-	VPADDD.BCST      constants_avx512<>+832(SB), Z18, Z18
-	VPADDD.BCST      constants_avx512<>+832(SB), Z19, Z19
-	VPSLLD           $0x17, Z17, Z17
-	VPSLLD           $0x17, Z18, Z18
-	VPSLLD           $0x17, Z19, Z19
-	VMULPS           Z17, Z14, Z14
-	VMULPS           Z18, Z15, Z15
-	VMULPS           Z19, Z16, Z16
+	VSCALEFPS        Z17, Z14, Z14
+	VSCALEFPS        Z18, Z15, Z15
+	VSCALEFPS        Z19, Z16, Z16
 	VCMPPS.BCST      $0x1d, constants_avx512<>+1728(SB), Z6, K1
 	VCMPPS.BCST      $0x1d, constants_avx512<>+1728(SB), Z7, K2
 	VCMPPS.BCST      $0x1d, constants_avx512<>+1728(SB), Z8, K3
@@ -4629,6 +4494,9 @@ few:
 	JLT  rest
 
 loop:
+	PREFETCHT0       2048(SI)(DX*1)
+	PREFETCHT0       2048(BX)(DX*1)
+	PREFETCHT0       2048(DI)(DX*1)
 	VMOVUPS          (BX)(DX*1), Z0
 	VMULPS           Z0, Z0, Z1
 	VMULPS           Z0, Z1, Z2
@@ -4643,27 +4511,19 @@ loop:
 	VMAXPS           Z3, Z4, Z3
 	VBROADCASTSS     constants_avx512<>+128(SB), Z4
 	VFMADD231PS.BCST constants_avx512<>+192(SB), Z3, Z4
-	VSUBPS.BCST      constants_avx512<>+128(SB), Z4, Z5
-	VFMADD231PS.BCST constants_avx512<>+256(SB), Z5, Z3
-	VFMADD231PS.BCST constants_avx512<>+320(SB), Z5, Z3
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z4, Z4
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z4, Z3
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z4, Z3
 	VBROADCASTSS     constants_avx512<>+384(SB), Z5
 	VFMADD231PS.BCST constants_avx512<>+448(SB), Z3, Z5
 	VFMADD213PS.BCST constants_avx512<>+512(SB), Z3, Z5
 	VFMADD213PS.BCST constants_avx512<>+576(SB), Z3, Z5
 	VFMADD213PS.BCST constants_avx512<>+640(SB), Z3, Z5
 	VFMADD213PS.BCST constants_avx512<>+704(SB), Z3, Z5
-	VPSUBD.BCST      constants_avx512<>+128(SB), Z4, Z4
 	VMULPS           Z3, Z3, Z6
 	VFMADD231PS      Z6, Z5, Z3
-	VPSRAD           $0x01, Z4, Z5
 	VADDPS.BCST      constants_avx512<>+768(SB), Z3, Z3
-	VPADDD.BCST      constants_avx512<>+832(SB), Z5, Z6
-	VPSLLD           $0x17, Z6, Z6
-	VMULPS           Z6, Z3, Z3
-	VPSUBD           Z5, Z4, Z4
-	VPADDD.BCST      constants_avx512<>+832(SB), Z4, Z4
-	VPSLLD           $0x17, Z4, Z4
-	VMULPS           Z4, Z3, Z3
+	VSCALEFPS        Z4, Z3, Z3
 	VCMPPS.BCST      $0x1d, constants_avx512<>+1728(SB), Z2, K1
 	VBROADCASTSS     constants_avx512<>+768(SB), Z2
 	VBLENDMPS        Z2, Z3, K1, Z12
@@ -4699,6 +4559,9 @@ rest:
 	CMOVQGT          R8, CX
 	MOVQ             (AX)(CX*8), CX
 	KMOVW            (CX), K1
+	PREFETCHT0       2048(SI)(DX*1)
+	PREFETCHT0       2048(BX)(DX*1)
+	PREFETCHT0       2048(DI)(DX*1)
 	VMOVUPS.Z        (BX)(DX*1), K1, Z0
 	VMULPS           Z0, Z0, Z1
 	VMULPS           Z0, Z1, Z2
@@ -4713,27 +4576,19 @@ rest:
 	VMAXPS           Z3, Z4, Z3
 	VBROADCASTSS     constants_avx512<>+128(SB), Z4
 	VFMADD231PS.BCST constants_avx512<>+192(SB), Z3, Z4
-	VSUBPS.BCST      constants_avx512<>+128(SB), Z4, Z5
-	VFMADD231PS.BCST constants_avx512<>+256(SB), Z5, Z3
-	VFMADD231PS.BCST constants_avx512<>+320(SB), Z5, Z3
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z4, Z4
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z4, Z3
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z4, Z3
 	VBROADCASTSS     constants_avx512<>+384(SB), Z5
 	VFMADD231PS.BCST constants_avx512<>+448(SB), Z3, Z5
 	VFMADD213PS.BCST constants_avx512<>+512(SB), Z3, Z5
 	VFMADD213PS.BCST constants_avx512<>+576(SB), Z3, Z5
 	VFMADD213PS.BCST constants_avx512<>+640(SB), Z3, Z5
 	VFMADD213PS.BCST constants_avx512<>+704(SB), Z3, Z5
-	VPSUBD.BCST      constants_avx512<>+128(SB), Z4, Z4
 	VMULPS           Z3, Z3, Z6
 	VFMADD231PS      Z6, Z5, Z3
-	VPSRAD           $0x01, Z4, Z5
 	VADDPS.BCST      constants_avx512<>+768(SB), Z3, Z3
-	VPADDD.BCST      constants_avx512<>+832(SB), Z5, Z6
-	VPSLLD           $0x17, Z6, Z6
-	VMULPS           Z6, Z3, Z3
-	VPSUBD           Z5, Z4, Z4
-	VPADDD.BCST      constants_avx512<>+832(SB), Z4, Z4
-	VPSLLD           $0x17, Z4, Z4
-	VMULPS           Z4, Z3, Z3
+	VSCALEFPS        Z4, Z3, Z3
 	VCMPPS.BCST      $0x1d, constants_avx512<>+1728(SB), Z2, K2
 	VBROADCASTSS     constants_avx512<>+768(SB), Z2
 	VBLENDMPS        Z2, Z3, K2, Z13
@@ -4759,7 +4614,7 @@ done:
 	RET
 
 // func vecSum_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV
+// Requires: AVX, AVX512F, CMOV, MMX+
 TEXT ·vecSum_avx512(SB), $0-8
 	MOVQ    p+0(FP), AX
 	MOVQ    (AX), CX
@@ -4770,30 +4625,32 @@ TEXT ·vecSum_avx512(SB), $0-8
 	JLT     rest
 
 loop:
-	VMOVUPS (BX)(DX*1), Z1
-	VADDPS  Z1, Z0, Z0
-	ADDQ    $0x00000040, DX
-	SUBQ    $0x10, CX
-	JGE     loop
+	PREFETCHT0 2048(BX)(DX*1)
+	VMOVUPS    (BX)(DX*1), Z1
+	VADDPS     Z1, Z0, Z0
+	ADDQ       $0x00000040, DX
+	SUBQ       $0x10, CX
+	JGE        loop
 
 rest:
-	ADDQ      $0x10, CX
-	JEQ       done
-	MOVQ      80(AX), SI
-	SUBQ      $0x00, CX
-	XORQ      DI, DI
-	CMPQ      CX, $0x00
-	CMOVQLT   DI, CX
-	MOVQ      $0x00000010, DI
-	CMPQ      CX, DI
-	CMOVQGT   DI, CX
-	MOVQ      (SI)(CX*8), CX
-	KMOVW     (CX), K1
-	VMOVUPS.Z (BX)(DX*1), K1, Z1
-	VMOVUPS   Z0, Z2
-	VADDPS    Z1, Z2, Z2
-	VBLENDMPS Z2, Z0, K1, Z0
-	ADDQ      $0x00000040, DX
+	ADDQ       $0x10, CX
+	JEQ        done
+	MOVQ       80(AX), SI
+	SUBQ       $0x00, CX
+	XORQ       DI, DI
+	CMPQ       CX, $0x00
+	CMOVQLT    DI, CX
+	MOVQ       $0x00000010, DI
+	CMPQ       CX, DI
+	CMOVQGT    DI, CX
+	MOVQ       (SI)(CX*8), CX
+	KMOVW      (CX), K1
+	PREFETCHT0 2048(BX)(DX*1)
+	VMOVUPS.Z  (BX)(DX*1), K1, Z1
+	VMOVUPS    Z0, Z2
+	VADDPS     Z1, Z2, Z2
+	VBLENDMPS  Z2, Z0, K1, Z0
+	ADDQ       $0x00000040, DX
 
 done:
 	VMOVUPS Z0, 160(AX)
@@ -4801,7 +4658,7 @@ done:
 	RET
 
 // func vecDot_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV
+// Requires: AVX, AVX512F, CMOV, MMX+
 TEXT ·vecDot_avx512(SB), $0-8
 	MOVQ    p+0(FP), AX
 	MOVQ    (AX), CX
@@ -4813,6 +4670,8 @@ TEXT ·vecDot_avx512(SB), $0-8
 	JLT     rest
 
 loop:
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(SI)(DX*1)
 	VMOVUPS     (BX)(DX*1), Z1
 	VMOVUPS     (SI)(DX*1), Z2
 	VFMADD231PS Z1, Z2, Z0
@@ -4833,6 +4692,8 @@ rest:
 	CMOVQGT     R8, CX
 	MOVQ        (DI)(CX*8), CX
 	KMOVW       (CX), K1
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(SI)(DX*1)
 	VMOVUPS.Z   (BX)(DX*1), K1, Z1
 	VMOVUPS.Z   (SI)(DX*1), K1, Z2
 	VMOVUPS     Z0, Z3
@@ -4846,7 +4707,7 @@ done:
 	RET
 
 // func vecMax_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV
+// Requires: AVX, AVX512F, CMOV, MMX+
 TEXT ·vecMax_avx512(SB), $0-8
 	MOVQ    p+0(FP), AX
 	MOVQ    (AX), CX
@@ -4857,30 +4718,32 @@ TEXT ·vecMax_avx512(SB), $0-8
 	JLT     rest
 
 loop:
-	VMOVUPS (BX)(DX*1), Z1
-	VMAXPS  Z0, Z1, Z0
-	ADDQ    $0x00000040, DX
-	SUBQ    $0x10, CX
-	JGE     loop
+	PREFETCHT0 2048(BX)(DX*1)
+	VMOVUPS    (BX)(DX*1), Z1
+	VMAXPS     Z0, Z1, Z0
+	ADDQ       $0x00000040, DX
+	SUBQ       $0x10, CX
+	JGE        loop
 
 rest:
-	ADDQ      $0x10, CX
-	JEQ       done
-	MOVQ      80(AX), SI
-	SUBQ      $0x00, CX
-	XORQ      DI, DI
-	CMPQ      CX, $0x00
-	CMOVQLT   DI, CX
-	MOVQ      $0x00000010, DI
-	CMPQ      CX, DI
-	CMOVQGT   DI, CX
-	MOVQ      (SI)(CX*8), CX
-	KMOVW     (CX), K1
-	VMOVUPS.Z (BX)(DX*1), K1, Z1
-	VMOVUPS   Z0, Z2
-	VMAXPS    Z2, Z1, Z2
-	VBLENDMPS Z2, Z0, K1, Z0
-	ADDQ      $0x00000040, DX
+	ADDQ       $0x10, CX
+	JEQ        done
+	MOVQ       80(AX), SI
+	SUBQ       $0x00, CX
+	XORQ       DI, DI
+	CMPQ       CX, $0x00
+	CMOVQLT    DI, CX
+	MOVQ       $0x00000010, DI
+	CMPQ       CX, DI
+	CMOVQGT    DI, CX
+	MOVQ       (SI)(CX*8), CX
+	KMOVW      (CX), K1
+	PREFETCHT0 2048(BX)(DX*1)
+	VMOVUPS.Z  (BX)(DX*1), K1, Z1
+	VMOVUPS    Z0, Z2
+	VMAXPS     Z2, Z1, Z2
+	VBLENDMPS  Z2, Z0, K1, Z0
+	ADDQ       $0x00000040, DX
 
 done:
 	VMOVUPS Z0, 160(AX)
@@ -4888,7 +4751,7 @@ done:
 	RET
 
 // func vecMaxAbs_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV
+// Requires: AVX, AVX512F, CMOV, MMX+
 TEXT ·vecMaxAbs_avx512(SB), $0-8
 	MOVQ    p+0(FP), AX
 	MOVQ    (AX), CX
@@ -4899,6 +4762,7 @@ TEXT ·vecMaxAbs_avx512(SB), $0-8
 	JLT     rest
 
 loop:
+	PREFETCHT0  2048(BX)(DX*1)
 	VMOVUPS     (BX)(DX*1), Z1
 	VPANDD.BCST constants_avx512<>+1984(SB), Z1, Z1
 	VPMAXSD     Z1, Z0, Z0
@@ -4919,6 +4783,7 @@ rest:
 	CMOVQGT     DI, CX
 	MOVQ        (SI)(CX*8), CX
 	KMOVW       (CX), K1
+	PREFETCHT0  2048(BX)(DX*1)
 	VMOVUPS.Z   (BX)(DX*1), K1, Z1
 	VPANDD.BCST constants_avx512<>+1984(SB), Z1, Z1
 	VMOVUPS     Z0, Z2
@@ -4932,7 +4797,7 @@ done:
 	RET
 
 // func vecExpSum_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV
+// Requires: AVX, AVX512F, CMOV, MMX+
 TEXT ·vecExpSum_avx512(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
@@ -4945,6 +4810,14 @@ TEXT ·vecExpSum_avx512(SB), $0-8
 	JLT          few
 
 abreast:
+	PREFETCHT0       2048(BX)(DX*1)
+	PREFETCHT0       2112(BX)(DX*1)
+	PREFETCHT0       2176(BX)(DX*1)
+	PREFETCHT0       2240(BX)(DX*1)
+	PREFETCHT0       2048(SI)(DX*1)
+	PREFETCHT0       2112(SI)(DX*1)
+	PREFETCHT0       2176(SI)(DX*1)
+	PREFETCHT0       2240(SI)(DX*1)
 	VMOVUPS          (BX)(DX*1), Z2
 	VMOVUPS          64(BX)(DX*1), Z3
 	VMOVUPS          128(BX)(DX*1), Z4
@@ -4977,18 +4850,18 @@ abreast:
 	VFMADD231PS.BCST constants_avx512<>+192(SB), Z4, Z8
 	VBROADCASTSS     constants_avx512<>+128(SB), Z9
 	VFMADD231PS.BCST constants_avx512<>+192(SB), Z5, Z9
-	VSUBPS.BCST      constants_avx512<>+128(SB), Z6, Z10
-	VSUBPS.BCST      constants_avx512<>+128(SB), Z7, Z11
-	VSUBPS.BCST      constants_avx512<>+128(SB), Z8, Z12
-	VSUBPS.BCST      constants_avx512<>+128(SB), Z9, Z13
-	VFMADD231PS.BCST constants_avx512<>+256(SB), Z10, Z2
-	VFMADD231PS.BCST constants_avx512<>+256(SB), Z11, Z3
-	VFMADD231PS.BCST constants_avx512<>+256(SB), Z12, Z4
-	VFMADD231PS.BCST constants_avx512<>+256(SB), Z13, Z5
-	VFMADD231PS.BCST constants_avx512<>+320(SB), Z10, Z2
-	VFMADD231PS.BCST constants_avx512<>+320(SB), Z11, Z3
-	VFMADD231PS.BCST constants_avx512<>+320(SB), Z12, Z4
-	VFMADD231PS.BCST constants_avx512<>+320(SB), Z13, Z5
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z6, Z6
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z7, Z7
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z8, Z8
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z9, Z9
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z6, Z2
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z7, Z3
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z8, Z4
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z9, Z5
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z6, Z2
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z7, Z3
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z8, Z4
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z9, Z5
 	VBROADCASTSS     constants_avx512<>+384(SB), Z10
 	VFMADD231PS.BCST constants_avx512<>+448(SB), Z2, Z10
 	VBROADCASTSS     constants_avx512<>+384(SB), Z11
@@ -5013,10 +4886,6 @@ abreast:
 	VFMADD213PS.BCST constants_avx512<>+704(SB), Z3, Z11
 	VFMADD213PS.BCST constants_avx512<>+704(SB), Z4, Z12
 	VFMADD213PS.BCST constants_avx512<>+704(SB), Z5, Z13
-	VPSUBD.BCST      constants_avx512<>+128(SB), Z6, Z6
-	VPSUBD.BCST      constants_avx512<>+128(SB), Z7, Z7
-	VPSUBD.BCST      constants_avx512<>+128(SB), Z8, Z8
-	VPSUBD.BCST      constants_avx512<>+128(SB), Z9, Z9
 	VMULPS           Z2, Z2, Z14
 	VMULPS           Z3, Z3, Z15
 	VMULPS           Z4, Z4, Z16
@@ -5025,42 +4894,14 @@ abreast:
 	VFMADD231PS      Z15, Z11, Z3
 	VFMADD231PS      Z16, Z12, Z4
 	VFMADD231PS      Z17, Z13, Z5
-	VPSRAD           $0x01, Z6, Z10
-	VPSRAD           $0x01, Z7, Z11
-	VPSRAD           $0x01, Z8, Z12
-	VPSRAD           $0x01, Z9, Z13
 	VADDPS.BCST      constants_avx512<>+768(SB), Z2, Z2
 	VADDPS.BCST      constants_avx512<>+768(SB), Z3, Z3
 	VADDPS.BCST      constants_avx512<>+768(SB), Z4, Z4
 	VADDPS.BCST      constants_avx512<>+768(SB), Z5, Z5
-	VPADDD.BCST      constants_avx512<>+832(SB), Z10, Z14
-	VPADDD.BCST      constants_avx512<>+832(SB), Z11, Z15
-	VPADDD.BCST      constants_avx512<>+832(SB), Z12, Z16
-	VPADDD.BCST      constants_avx512<>+832(SB), Z13, Z17
-	VPSLLD           $0x17, Z14, Z14
-	VPSLLD           $0x17, Z15, Z15
-	VPSLLD           $0x17, Z16, Z16
-	VPSLLD           $0x17, Z17, Z17
-	VMULPS           Z14, Z2, Z2
-	VMULPS           Z15, Z3, Z3
-	VMULPS           Z16, Z4, Z4
-	VMULPS           Z17, Z5, Z5
-	VPSUBD           Z10, Z6, Z6
-	VPSUBD           Z11, Z7, Z7
-	VPSUBD           Z12, Z8, Z8
-	VPSUBD           Z13, Z9, Z9
-	VPADDD.BCST      constants_avx512<>+832(SB), Z6, Z6
-	VPADDD.BCST      constants_avx512<>+832(SB), Z7, Z7
-	VPADDD.BCST      constants_avx512<>+832(SB), Z8, Z8
-	VPADDD.BCST      constants_avx512<>+832(SB), Z9, Z9
-	VPSLLD           $0x17, Z6, Z6
-	VPSLLD           $0x17, Z7, Z7
-	VPSLLD           $0x17, Z8, Z8
-	VPSLLD           $0x17, Z9, Z9
-	VMULPS           Z6, Z2, Z2
-	VMULPS           Z7, Z3, Z3
-	VMULPS           Z8, Z4, Z4
-	VMULPS           Z9, Z5, Z5
+	VSCALEFPS        Z6, Z2, Z2
+	VSCALEFPS        Z7, Z3, Z3
+	VSCALEFPS        Z8, Z4, Z4
+	VSCALEFPS        Z9, Z5, Z5
 	VMOVUPS          Z2, (SI)(DX*1)
 	VADDPS           Z2, Z1, Z1
 	VMOVUPS          Z3, 64(SI)(DX*1)
@@ -5079,6 +4920,8 @@ few:
 	JLT  rest
 
 loop:
+	PREFETCHT0       2048(BX)(DX*1)
+	PREFETCHT0       2048(SI)(DX*1)
 	VMOVUPS          (BX)(DX*1), Z2
 	VSUBPS           Z0, Z2, Z2
 	VBROADCASTSS     constants_avx512<>+0(SB), Z3
@@ -5087,27 +4930,19 @@ loop:
 	VMAXPS           Z2, Z3, Z2
 	VBROADCASTSS     constants_avx512<>+128(SB), Z3
 	VFMADD231PS.BCST constants_avx512<>+192(SB), Z2, Z3
-	VSUBPS.BCST      constants_avx512<>+128(SB), Z3, Z4
-	VFMADD231PS.BCST constants_avx512<>+256(SB), Z4, Z2
-	VFMADD231PS.BCST constants_avx512<>+320(SB), Z4, Z2
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z3, Z3
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z3, Z2
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z3, Z2
 	VBROADCASTSS     constants_avx512<>+384(SB), Z4
 	VFMADD231PS.BCST constants_avx512<>+448(SB), Z2, Z4
 	VFMADD213PS.BCST constants_avx512<>+512(SB), Z2, Z4
 	VFMADD213PS.BCST constants_avx512<>+576(SB), Z2, Z4
 	VFMADD213PS.BCST constants_avx512<>+640(SB), Z2, Z4
 	VFMADD213PS.BCST constants_avx512<>+704(SB), Z2, Z4
-	VPSUBD.BCST      constants_avx512<>+128(SB), Z3, Z3
 	VMULPS           Z2, Z2, Z5
 	VFMADD231PS      Z5, Z4, Z2
-	VPSRAD           $0x01, Z3, Z4
 	VADDPS.BCST      constants_avx512<>+768(SB), Z2, Z2
-	VPADDD.BCST      constants_avx512<>+832(SB), Z4, Z5
-	VPSLLD           $0x17, Z5, Z5
-	VMULPS           Z5, Z2, Z2
-	VPSUBD           Z4, Z3, Z3
-	VPADDD.BCST      constants_avx512<>+832(SB), Z3, Z3
-	VPSLLD           $0x17, Z3, Z3
-	VMULPS           Z3, Z2, Z2
+	VSCALEFPS        Z3, Z2, Z2
 	VMOVUPS          Z2, (SI)(DX*1)
 	VADDPS           Z2, Z1, Z1
 	ADDQ             $0x00000040, DX
@@ -5127,6 +4962,8 @@ rest:
 	CMOVQGT          R8, CX
 	MOVQ             (DI)(CX*8), CX
 	KMOVW            (CX), K1
+	PREFETCHT0       2048(BX)(DX*1)
+	PREFETCHT0       2048(SI)(DX*1)
 	VMOVUPS.Z        (BX)(DX*1), K1, Z2
 	VSUBPS           Z0, Z2, Z0
 	VBROADCASTSS     constants_avx512<>+0(SB), Z2
@@ -5135,27 +4972,19 @@ rest:
 	VMAXPS           Z0, Z2, Z0
 	VBROADCASTSS     constants_avx512<>+128(SB), Z2
 	VFMADD231PS.BCST constants_avx512<>+192(SB), Z0, Z2
-	VSUBPS.BCST      constants_avx512<>+128(SB), Z2, Z3
-	VFMADD231PS.BCST constants_avx512<>+256(SB), Z3, Z0
-	VFMADD231PS.BCST constants_avx512<>+320(SB), Z3, Z0
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z2, Z2
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z2, Z0
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z2, Z0
 	VBROADCASTSS     constants_avx512<>+384(SB), Z3
 	VFMADD231PS.BCST constants_avx512<>+448(SB), Z0, Z3
 	VFMADD213PS.BCST constants_avx512<>+512(SB), Z0, Z3
 	VFMADD213PS.BCST constants_avx512<>+576(SB), Z0, Z3
 	VFMADD213PS.BCST constants_avx512<>+640(SB), Z0, Z3
 	VFMADD213PS.BCST constants_avx512<>+704(SB), Z0, Z3
-	VPSUBD.BCST      constants_avx512<>+128(SB), Z2, Z2
 	VMULPS           Z0, Z0, Z4
 	VFMADD231PS      Z4, Z3, Z0
-	VPSRAD           $0x01, Z2, Z3
 	VADDPS.BCST      constants_avx512<>+768(SB), Z0, Z0
-	VPADDD.BCST      constants_avx512<>+832(SB), Z3, Z4
-	VPSLLD           $0x17, Z4, Z4
-	VMULPS           Z4, Z0, Z0
-	VPSUBD           Z3, Z2, Z2
-	VPADDD.BCST      constants_avx512<>+832(SB), Z2, Z2
-	VPSLLD           $0x17, Z2, Z2
-	VMULPS           Z2, Z0, Z0
+	VSCALEFPS        Z2, Z0, Z0
 	VMOVUPS          Z0, K1, (SI)(DX*1)
 	VMOVUPS          Z1, Z2
 	VADDPS           Z0, Z2, Z2
@@ -5168,7 +4997,7 @@ done:
 	RET
 
 // func vecSoftmaxBack_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV
+// Requires: AVX, AVX512F, CMOV, MMX+
 TEXT ·vecSoftmaxBack_avx512(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
@@ -5181,41 +5010,47 @@ TEXT ·vecSoftmaxBack_avx512(SB), $0-8
 	JLT          rest
 
 loop:
-	VMOVUPS (BX)(DX*1), Z1
-	VMOVUPS (SI)(DX*1), Z2
-	VSUBPS  Z0, Z2, Z2
-	VMULPS  Z2, Z1, Z1
-	VMOVUPS Z1, (DI)(DX*1)
-	ADDQ    $0x00000040, DX
-	SUBQ    $0x10, CX
-	JGE     loop
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	VMOVUPS    (BX)(DX*1), Z1
+	VMOVUPS    (SI)(DX*1), Z2
+	VSUBPS     Z0, Z2, Z2
+	VMULPS     Z2, Z1, Z1
+	VMOVUPS    Z1, (DI)(DX*1)
+	ADDQ       $0x00000040, DX
+	SUBQ       $0x10, CX
+	JGE        loop
 
 rest:
-	ADDQ      $0x10, CX
-	JEQ       done
-	MOVQ      80(AX), AX
-	SUBQ      $0x00, CX
-	XORQ      R8, R8
-	CMPQ      CX, $0x00
-	CMOVQLT   R8, CX
-	MOVQ      $0x00000010, R8
-	CMPQ      CX, R8
-	CMOVQGT   R8, CX
-	MOVQ      (AX)(CX*8), CX
-	KMOVW     (CX), K1
-	VMOVUPS.Z (BX)(DX*1), K1, Z1
-	VMOVUPS.Z (SI)(DX*1), K1, Z2
-	VSUBPS    Z0, Z2, Z0
-	VMULPS    Z0, Z1, Z0
-	VMOVUPS   Z0, K1, (DI)(DX*1)
-	ADDQ      $0x00000040, DX
+	ADDQ       $0x10, CX
+	JEQ        done
+	MOVQ       80(AX), AX
+	SUBQ       $0x00, CX
+	XORQ       R8, R8
+	CMPQ       CX, $0x00
+	CMOVQLT    R8, CX
+	MOVQ       $0x00000010, R8
+	CMPQ       CX, R8
+	CMOVQGT    R8, CX
+	MOVQ       (AX)(CX*8), CX
+	KMOVW      (CX), K1
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	VMOVUPS.Z  (BX)(DX*1), K1, Z1
+	VMOVUPS.Z  (SI)(DX*1), K1, Z2
+	VSUBPS     Z0, Z2, Z0
+	VMULPS     Z0, Z1, Z0
+	VMOVUPS    Z0, K1, (DI)(DX*1)
+	ADDQ       $0x00000040, DX
 
 done:
 	VZEROUPPER
 	RET
 
 // func vecChannel_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV
+// Requires: AVX, AVX512F, CMOV, MMX+
 TEXT ·vecChannel_avx512(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
@@ -5228,39 +5063,43 @@ TEXT ·vecChannel_avx512(SB), $0-8
 	JLT          rest
 
 loop:
-	VMOVUPS (BX)(DX*1), Z2
-	VMULPS  Z0, Z2, Z2
-	VSUBPS  Z1, Z2, Z2
-	VMOVUPS Z2, (SI)(DX*1)
-	ADDQ    $0x00000040, DX
-	SUBQ    $0x10, CX
-	JGE     loop
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	VMOVUPS    (BX)(DX*1), Z2
+	VMULPS     Z0, Z2, Z2
+	VSUBPS     Z1, Z2, Z2
+	VMOVUPS    Z2, (SI)(DX*1)
+	ADDQ       $0x00000040, DX
+	SUBQ       $0x10, CX
+	JGE        loop
 
 rest:
-	ADDQ      $0x10, CX
-	JEQ       done
-	MOVQ      80(AX), AX
-	SUBQ      $0x00, CX
-	XORQ      DI, DI
-	CMPQ      CX, $0x00
-	CMOVQLT   DI, CX
-	MOVQ      $0x00000010, DI
-	CMPQ      CX, DI
-	CMOVQGT   DI, CX
-	MOVQ      (AX)(CX*8), CX
-	KMOVW     (CX), K1
-	VMOVUPS.Z (BX)(DX*1), K1, Z2
-	VMULPS    Z0, Z2, Z0
-	VSUBPS    Z1, Z0, Z0
-	VMOVUPS   Z0, K1, (SI)(DX*1)
-	ADDQ      $0x00000040, DX
+	ADDQ       $0x10, CX
+	JEQ        done
+	MOVQ       80(AX), AX
+	SUBQ       $0x00, CX
+	XORQ       DI, DI
+	CMPQ       CX, $0x00
+	CMOVQLT    DI, CX
+	MOVQ       $0x00000010, DI
+	CMPQ       CX, DI
+	CMOVQGT    DI, CX
+	MOVQ       (AX)(CX*8), CX
+	KMOVW      (CX), K1
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	VMOVUPS.Z  (BX)(DX*1), K1, Z2
+	VMULPS     Z0, Z2, Z0
+	VSUBPS     Z1, Z0, Z0
+	VMOVUPS    Z0, K1, (SI)(DX*1)
+	ADDQ       $0x00000040, DX
 
 done:
 	VZEROUPPER
 	RET
 
 // func vecSquares_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV
+// Requires: AVX, AVX512F, CMOV, MMX+
 TEXT ·vecSquares_avx512(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
@@ -5272,6 +5111,7 @@ TEXT ·vecSquares_avx512(SB), $0-8
 	JLT          rest
 
 loop:
+	PREFETCHT0  2048(BX)(DX*1)
 	VMOVUPS     (BX)(DX*1), Z2
 	VSUBPS      Z0, Z2, Z2
 	VFMADD231PS Z2, Z2, Z1
@@ -5292,6 +5132,7 @@ rest:
 	CMOVQGT     DI, CX
 	MOVQ        (SI)(CX*8), CX
 	KMOVW       (CX), K1
+	PREFETCHT0  2048(BX)(DX*1)
 	VMOVUPS.Z   (BX)(DX*1), K1, Z2
 	VSUBPS      Z0, Z2, Z0
 	VMOVUPS     Z1, Z2
@@ -5305,7 +5146,7 @@ done:
 	RET
 
 // func vecPixelSquares_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV
+// Requires: AVX, AVX512F, CMOV, MMX+
 TEXT ·vecPixelSquares_avx512(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
@@ -5317,6 +5158,9 @@ TEXT ·vecPixelSquares_avx512(SB), $0-8
 	JLT  rest
 
 loop:
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(SI)(DX*1)
+	PREFETCHT0  2048(DI)(DX*1)
 	VMOVUPS     (BX)(DX*1), Z0
 	VMOVUPS     (SI)(DX*1), Z1
 	VSUBPS      Z1, Z0, Z0
@@ -5340,6 +5184,9 @@ rest:
 	CMOVQGT     R8, CX
 	MOVQ        (AX)(CX*8), CX
 	KMOVW       (CX), K1
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(SI)(DX*1)
+	PREFETCHT0  2048(DI)(DX*1)
 	VMOVUPS.Z   (BX)(DX*1), K1, Z0
 	VMOVUPS.Z   (SI)(DX*1), K1, Z1
 	VSUBPS      Z1, Z0, Z0
@@ -5353,7 +5200,7 @@ done:
 	RET
 
 // func vecPixelMax_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV
+// Requires: AVX, AVX512F, CMOV, MMX+
 TEXT ·vecPixelMax_avx512(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
@@ -5366,51 +5213,57 @@ TEXT ·vecPixelMax_avx512(SB), $0-8
 	JLT          rest
 
 loop:
-	VMOVUPS   (BX)(DX*1), Z1
-	VMOVUPS   (SI)(DX*1), Z2
-	VCMPPS    $0x16, Z2, Z1, K1
-	VCMPPS    $0x00, Z2, Z2, K2
-	KANDW     K1, K2, K1
-	VBLENDMPS Z1, Z2, K1, Z3
-	VMOVUPS   (DI)(DX*1), Z1
-	VBLENDMPS Z0, Z1, K1, Z4
-	VMOVUPS   Z3, (SI)(DX*1)
-	VMOVUPS   Z4, (DI)(DX*1)
-	ADDQ      $0x00000040, DX
-	SUBQ      $0x10, CX
-	JGE       loop
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	VMOVUPS    (BX)(DX*1), Z1
+	VMOVUPS    (SI)(DX*1), Z2
+	VCMPPS     $0x16, Z2, Z1, K1
+	VCMPPS     $0x00, Z2, Z2, K2
+	KANDW      K1, K2, K1
+	VBLENDMPS  Z1, Z2, K1, Z3
+	VMOVUPS    (DI)(DX*1), Z1
+	VBLENDMPS  Z0, Z1, K1, Z4
+	VMOVUPS    Z3, (SI)(DX*1)
+	VMOVUPS    Z4, (DI)(DX*1)
+	ADDQ       $0x00000040, DX
+	SUBQ       $0x10, CX
+	JGE        loop
 
 rest:
-	ADDQ      $0x10, CX
-	JEQ       done
-	MOVQ      80(AX), AX
-	SUBQ      $0x00, CX
-	XORQ      R8, R8
-	CMPQ      CX, $0x00
-	CMOVQLT   R8, CX
-	MOVQ      $0x00000010, R8
-	CMPQ      CX, R8
-	CMOVQGT   R8, CX
-	MOVQ      (AX)(CX*8), CX
-	KMOVW     (CX), K1
-	VMOVUPS.Z (BX)(DX*1), K1, Z1
-	VMOVUPS.Z (SI)(DX*1), K1, Z2
-	VCMPPS    $0x16, Z2, Z1, K2
-	VCMPPS    $0x00, Z2, Z2, K3
-	KANDW     K2, K3, K2
-	VBLENDMPS Z1, Z2, K2, Z5
-	VMOVUPS.Z (DI)(DX*1), K1, Z1
-	VBLENDMPS Z0, Z1, K2, Z6
-	VMOVUPS   Z5, K1, (SI)(DX*1)
-	VMOVUPS   Z6, K1, (DI)(DX*1)
-	ADDQ      $0x00000040, DX
+	ADDQ       $0x10, CX
+	JEQ        done
+	MOVQ       80(AX), AX
+	SUBQ       $0x00, CX
+	XORQ       R8, R8
+	CMPQ       CX, $0x00
+	CMOVQLT    R8, CX
+	MOVQ       $0x00000010, R8
+	CMPQ       CX, R8
+	CMOVQGT    R8, CX
+	MOVQ       (AX)(CX*8), CX
+	KMOVW      (CX), K1
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	VMOVUPS.Z  (BX)(DX*1), K1, Z1
+	VMOVUPS.Z  (SI)(DX*1), K1, Z2
+	VCMPPS     $0x16, Z2, Z1, K2
+	VCMPPS     $0x00, Z2, Z2, K3
+	KANDW      K2, K3, K2
+	VBLENDMPS  Z1, Z2, K2, Z5
+	VMOVUPS.Z  (DI)(DX*1), K1, Z1
+	VBLENDMPS  Z0, Z1, K2, Z6
+	VMOVUPS    Z5, K1, (SI)(DX*1)
+	VMOVUPS    Z6, K1, (DI)(DX*1)
+	ADDQ       $0x00000040, DX
 
 done:
 	VZEROUPPER
 	RET
 
 // func vecPixel_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV
+// Requires: AVX, AVX512F, CMOV, MMX+
 TEXT ·vecPixel_avx512(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
@@ -5424,47 +5277,57 @@ TEXT ·vecPixel_avx512(SB), $0-8
 	JLT  rest
 
 loop:
-	VMOVUPS (BX)(DX*1), Z0
-	VMOVUPS (SI)(DX*1), Z1
-	VSUBPS  Z1, Z0, Z0
-	VMOVUPS (DI)(DX*1), Z1
-	VMULPS  Z1, Z0, Z0
-	VMOVUPS (R8)(DX*1), Z1
-	VSUBPS  Z1, Z0, Z0
-	VMOVUPS Z0, (R9)(DX*1)
-	ADDQ    $0x00000040, DX
-	SUBQ    $0x10, CX
-	JGE     loop
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(R8)(DX*1)
+	PREFETCHT0 2048(R9)(DX*1)
+	VMOVUPS    (BX)(DX*1), Z0
+	VMOVUPS    (SI)(DX*1), Z1
+	VSUBPS     Z1, Z0, Z0
+	VMOVUPS    (DI)(DX*1), Z1
+	VMULPS     Z1, Z0, Z0
+	VMOVUPS    (R8)(DX*1), Z1
+	VSUBPS     Z1, Z0, Z0
+	VMOVUPS    Z0, (R9)(DX*1)
+	ADDQ       $0x00000040, DX
+	SUBQ       $0x10, CX
+	JGE        loop
 
 rest:
-	ADDQ      $0x10, CX
-	JEQ       done
-	MOVQ      80(AX), AX
-	SUBQ      $0x00, CX
-	XORQ      R10, R10
-	CMPQ      CX, $0x00
-	CMOVQLT   R10, CX
-	MOVQ      $0x00000010, R10
-	CMPQ      CX, R10
-	CMOVQGT   R10, CX
-	MOVQ      (AX)(CX*8), CX
-	KMOVW     (CX), K1
-	VMOVUPS.Z (BX)(DX*1), K1, Z0
-	VMOVUPS.Z (SI)(DX*1), K1, Z1
-	VSUBPS    Z1, Z0, Z0
-	VMOVUPS.Z (DI)(DX*1), K1, Z1
-	VMULPS    Z1, Z0, Z0
-	VMOVUPS.Z (R8)(DX*1), K1, Z1
-	VSUBPS    Z1, Z0, Z0
-	VMOVUPS   Z0, K1, (R9)(DX*1)
-	ADDQ      $0x00000040, DX
+	ADDQ       $0x10, CX
+	JEQ        done
+	MOVQ       80(AX), AX
+	SUBQ       $0x00, CX
+	XORQ       R10, R10
+	CMPQ       CX, $0x00
+	CMOVQLT    R10, CX
+	MOVQ       $0x00000010, R10
+	CMPQ       CX, R10
+	CMOVQGT    R10, CX
+	MOVQ       (AX)(CX*8), CX
+	KMOVW      (CX), K1
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(R8)(DX*1)
+	PREFETCHT0 2048(R9)(DX*1)
+	VMOVUPS.Z  (BX)(DX*1), K1, Z0
+	VMOVUPS.Z  (SI)(DX*1), K1, Z1
+	VSUBPS     Z1, Z0, Z0
+	VMOVUPS.Z  (DI)(DX*1), K1, Z1
+	VMULPS     Z1, Z0, Z0
+	VMOVUPS.Z  (R8)(DX*1), K1, Z1
+	VSUBPS     Z1, Z0, Z0
+	VMOVUPS    Z0, K1, (R9)(DX*1)
+	ADDQ       $0x00000040, DX
 
 done:
 	VZEROUPPER
 	RET
 
 // func vecPixelPlus_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV
+// Requires: AVX, AVX512F, CMOV, MMX+
 TEXT ·vecPixelPlus_avx512(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
@@ -5479,51 +5342,63 @@ TEXT ·vecPixelPlus_avx512(SB), $0-8
 	JLT  rest
 
 loop:
-	VMOVUPS (BX)(DX*1), Z0
-	VMOVUPS (SI)(DX*1), Z1
-	VSUBPS  Z1, Z0, Z0
-	VMOVUPS (DI)(DX*1), Z1
-	VMULPS  Z1, Z0, Z0
-	VMOVUPS (R8)(DX*1), Z1
-	VSUBPS  Z1, Z0, Z0
-	VMOVUPS (R9)(DX*1), Z1
-	VADDPS  Z1, Z0, Z0
-	VMOVUPS Z0, (R10)(DX*1)
-	ADDQ    $0x00000040, DX
-	SUBQ    $0x10, CX
-	JGE     loop
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(R9)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(R8)(DX*1)
+	PREFETCHT0 2048(R10)(DX*1)
+	VMOVUPS    (BX)(DX*1), Z0
+	VMOVUPS    (SI)(DX*1), Z1
+	VSUBPS     Z1, Z0, Z0
+	VMOVUPS    (DI)(DX*1), Z1
+	VMULPS     Z1, Z0, Z0
+	VMOVUPS    (R8)(DX*1), Z1
+	VSUBPS     Z1, Z0, Z0
+	VMOVUPS    (R9)(DX*1), Z1
+	VADDPS     Z1, Z0, Z0
+	VMOVUPS    Z0, (R10)(DX*1)
+	ADDQ       $0x00000040, DX
+	SUBQ       $0x10, CX
+	JGE        loop
 
 rest:
-	ADDQ      $0x10, CX
-	JEQ       done
-	MOVQ      80(AX), AX
-	SUBQ      $0x00, CX
-	XORQ      R11, R11
-	CMPQ      CX, $0x00
-	CMOVQLT   R11, CX
-	MOVQ      $0x00000010, R11
-	CMPQ      CX, R11
-	CMOVQGT   R11, CX
-	MOVQ      (AX)(CX*8), CX
-	KMOVW     (CX), K1
-	VMOVUPS.Z (BX)(DX*1), K1, Z0
-	VMOVUPS.Z (SI)(DX*1), K1, Z1
-	VSUBPS    Z1, Z0, Z0
-	VMOVUPS.Z (DI)(DX*1), K1, Z1
-	VMULPS    Z1, Z0, Z0
-	VMOVUPS.Z (R8)(DX*1), K1, Z1
-	VSUBPS    Z1, Z0, Z0
-	VMOVUPS.Z (R9)(DX*1), K1, Z1
-	VADDPS    Z1, Z0, Z0
-	VMOVUPS   Z0, K1, (R10)(DX*1)
-	ADDQ      $0x00000040, DX
+	ADDQ       $0x10, CX
+	JEQ        done
+	MOVQ       80(AX), AX
+	SUBQ       $0x00, CX
+	XORQ       R11, R11
+	CMPQ       CX, $0x00
+	CMOVQLT    R11, CX
+	MOVQ       $0x00000010, R11
+	CMPQ       CX, R11
+	CMOVQGT    R11, CX
+	MOVQ       (AX)(CX*8), CX
+	KMOVW      (CX), K1
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(R9)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(R8)(DX*1)
+	PREFETCHT0 2048(R10)(DX*1)
+	VMOVUPS.Z  (BX)(DX*1), K1, Z0
+	VMOVUPS.Z  (SI)(DX*1), K1, Z1
+	VSUBPS     Z1, Z0, Z0
+	VMOVUPS.Z  (DI)(DX*1), K1, Z1
+	VMULPS     Z1, Z0, Z0
+	VMOVUPS.Z  (R8)(DX*1), K1, Z1
+	VSUBPS     Z1, Z0, Z0
+	VMOVUPS.Z  (R9)(DX*1), K1, Z1
+	VADDPS     Z1, Z0, Z0
+	VMOVUPS    Z0, K1, (R10)(DX*1)
+	ADDQ       $0x00000040, DX
 
 done:
 	VZEROUPPER
 	RET
 
 // func vecPixelSums_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV
+// Requires: AVX, AVX512F, CMOV, MMX+
 TEXT ·vecPixelSums_avx512(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
@@ -5537,6 +5412,11 @@ TEXT ·vecPixelSums_avx512(SB), $0-8
 	JLT  rest
 
 loop:
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(DI)(DX*1)
+	PREFETCHT0  2048(R8)(DX*1)
+	PREFETCHT0  2048(SI)(DX*1)
+	PREFETCHT0  2048(R9)(DX*1)
 	VMOVUPS     (BX)(DX*1), Z0
 	VMOVUPS     (SI)(DX*1), Z1
 	VADDPS      Z0, Z1, Z1
@@ -5564,6 +5444,11 @@ rest:
 	CMOVQGT     R10, CX
 	MOVQ        (AX)(CX*8), CX
 	KMOVW       (CX), K1
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(DI)(DX*1)
+	PREFETCHT0  2048(R8)(DX*1)
+	PREFETCHT0  2048(SI)(DX*1)
+	PREFETCHT0  2048(R9)(DX*1)
 	VMOVUPS.Z   (BX)(DX*1), K1, Z0
 	VMOVUPS.Z   (SI)(DX*1), K1, Z1
 	VADDPS      Z0, Z1, Z1
@@ -5581,7 +5466,7 @@ done:
 	RET
 
 // func vecPixelBack_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV
+// Requires: AVX, AVX512F, CMOV, MMX+
 TEXT ·vecPixelBack_avx512(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
@@ -5597,55 +5482,69 @@ TEXT ·vecPixelBack_avx512(SB), $0-8
 	JLT  rest
 
 loop:
-	VMOVUPS (BX)(DX*1), Z0
-	VMOVUPS (SI)(DX*1), Z1
-	VSUBPS  Z1, Z0, Z0
-	VMOVUPS (DI)(DX*1), Z1
-	VMOVUPS (R8)(DX*1), Z2
-	VMULPS  Z2, Z1, Z1
-	VMOVUPS (R9)(DX*1), Z2
-	VMULPS  Z0, Z2, Z0
-	VSUBPS  Z0, Z1, Z0
-	VMOVUPS (R10)(DX*1), Z1
-	VSUBPS  Z1, Z0, Z0
-	VMOVUPS Z0, (R11)(DX*1)
-	ADDQ    $0x00000040, DX
-	SUBQ    $0x10, CX
-	JGE     loop
+	PREFETCHT0 2048(R8)(DX*1)
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(R9)(DX*1)
+	PREFETCHT0 2048(R11)(DX*1)
+	PREFETCHT0 2048(R10)(DX*1)
+	VMOVUPS    (BX)(DX*1), Z0
+	VMOVUPS    (SI)(DX*1), Z1
+	VSUBPS     Z1, Z0, Z0
+	VMOVUPS    (DI)(DX*1), Z1
+	VMOVUPS    (R8)(DX*1), Z2
+	VMULPS     Z2, Z1, Z1
+	VMOVUPS    (R9)(DX*1), Z2
+	VMULPS     Z0, Z2, Z0
+	VSUBPS     Z0, Z1, Z0
+	VMOVUPS    (R10)(DX*1), Z1
+	VSUBPS     Z1, Z0, Z0
+	VMOVUPS    Z0, (R11)(DX*1)
+	ADDQ       $0x00000040, DX
+	SUBQ       $0x10, CX
+	JGE        loop
 
 rest:
-	ADDQ      $0x10, CX
-	JEQ       done
-	MOVQ      80(AX), AX
-	SUBQ      $0x00, CX
-	XORQ      R12, R12
-	CMPQ      CX, $0x00
-	CMOVQLT   R12, CX
-	MOVQ      $0x00000010, R12
-	CMPQ      CX, R12
-	CMOVQGT   R12, CX
-	MOVQ      (AX)(CX*8), CX
-	KMOVW     (CX), K1
-	VMOVUPS.Z (BX)(DX*1), K1, Z0
-	VMOVUPS.Z (SI)(DX*1), K1, Z1
-	VSUBPS    Z1, Z0, Z0
-	VMOVUPS.Z (DI)(DX*1), K1, Z1
-	VMOVUPS.Z (R8)(DX*1), K1, Z2
-	VMULPS    Z2, Z1, Z1
-	VMOVUPS.Z (R9)(DX*1), K1, Z2
-	VMULPS    Z0, Z2, Z0
-	VSUBPS    Z0, Z1, Z0
-	VMOVUPS.Z (R10)(DX*1), K1, Z1
-	VSUBPS    Z1, Z0, Z0
-	VMOVUPS   Z0, K1, (R11)(DX*1)
-	ADDQ      $0x00000040, DX
+	ADDQ       $0x10, CX
+	JEQ        done
+	MOVQ       80(AX), AX
+	SUBQ       $0x00, CX
+	XORQ       R12, R12
+	CMPQ       CX, $0x00
+	CMOVQLT    R12, CX
+	MOVQ       $0x00000010, R12
+	CMPQ       CX, R12
+	CMOVQGT    R12, CX
+	MOVQ       (AX)(CX*8), CX
+	KMOVW      (CX), K1
+	PREFETCHT0 2048(R8)(DX*1)
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(R9)(DX*1)
+	PREFETCHT0 2048(R11)(DX*1)
+	PREFETCHT0 2048(R10)(DX*1)
+	VMOVUPS.Z  (BX)(DX*1), K1, Z0
+	VMOVUPS.Z  (SI)(DX*1), K1, Z1
+	VSUBPS     Z1, Z0, Z0
+	VMOVUPS.Z  (DI)(DX*1), K1, Z1
+	VMOVUPS.Z  (R8)(DX*1), K1, Z2
+	VMULPS     Z2, Z1, Z1
+	VMOVUPS.Z  (R9)(DX*1), K1, Z2
+	VMULPS     Z0, Z2, Z0
+	VSUBPS     Z0, Z1, Z0
+	VMOVUPS.Z  (R10)(DX*1), K1, Z1
+	VSUBPS     Z1, Z0, Z0
+	VMOVUPS    Z0, K1, (R11)(DX*1)
+	ADDQ       $0x00000040, DX
 
 done:
 	VZEROUPPER
 	RET
 
 // func vecPixelReLU_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV
+// Requires: AVX, AVX512F, CMOV, MMX+
 TEXT ·vecPixelReLU_avx512(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
@@ -5659,6 +5558,11 @@ TEXT ·vecPixelReLU_avx512(SB), $0-8
 	JLT  rest
 
 loop:
+	PREFETCHT0   2048(BX)(DX*1)
+	PREFETCHT0   2048(SI)(DX*1)
+	PREFETCHT0   2048(DI)(DX*1)
+	PREFETCHT0   2048(R8)(DX*1)
+	PREFETCHT0   2048(R9)(DX*1)
 	VMOVUPS      (BX)(DX*1), Z0
 	VMOVUPS      (SI)(DX*1), Z1
 	VSUBPS       Z1, Z0, Z0
@@ -5686,6 +5590,11 @@ rest:
 	CMOVQGT      R10, CX
 	MOVQ         (AX)(CX*8), CX
 	KMOVW        (CX), K1
+	PREFETCHT0   2048(BX)(DX*1)
+	PREFETCHT0   2048(SI)(DX*1)
+	PREFETCHT0   2048(DI)(DX*1)
+	PREFETCHT0   2048(R8)(DX*1)
+	PREFETCHT0   2048(R9)(DX*1)
 	VMOVUPS.Z    (BX)(DX*1), K1, Z0
 	VMOVUPS.Z    (SI)(DX*1), K1, Z1
 	VSUBPS       Z1, Z0, Z0
@@ -5703,7 +5612,7 @@ done:
 	RET
 
 // func vecPixelPlusReLU_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV
+// Requires: AVX, AVX512F, CMOV, MMX+
 TEXT ·vecPixelPlusReLU_avx512(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
@@ -5718,6 +5627,12 @@ TEXT ·vecPixelPlusReLU_avx512(SB), $0-8
 	JLT  rest
 
 loop:
+	PREFETCHT0   2048(BX)(DX*1)
+	PREFETCHT0   2048(R9)(DX*1)
+	PREFETCHT0   2048(SI)(DX*1)
+	PREFETCHT0   2048(DI)(DX*1)
+	PREFETCHT0   2048(R8)(DX*1)
+	PREFETCHT0   2048(R10)(DX*1)
 	VMOVUPS      (BX)(DX*1), Z0
 	VMOVUPS      (SI)(DX*1), Z1
 	VSUBPS       Z1, Z0, Z0
@@ -5747,6 +5662,12 @@ rest:
 	CMOVQGT      R11, CX
 	MOVQ         (AX)(CX*8), CX
 	KMOVW        (CX), K1
+	PREFETCHT0   2048(BX)(DX*1)
+	PREFETCHT0   2048(R9)(DX*1)
+	PREFETCHT0   2048(SI)(DX*1)
+	PREFETCHT0   2048(DI)(DX*1)
+	PREFETCHT0   2048(R8)(DX*1)
+	PREFETCHT0   2048(R10)(DX*1)
 	VMOVUPS.Z    (BX)(DX*1), K1, Z0
 	VMOVUPS.Z    (SI)(DX*1), K1, Z1
 	VSUBPS       Z1, Z0, Z0
@@ -5766,7 +5687,7 @@ done:
 	RET
 
 // func vecPixelSumsReLU_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV
+// Requires: AVX, AVX512F, CMOV, MMX+
 TEXT ·vecPixelSumsReLU_avx512(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
@@ -5782,6 +5703,13 @@ TEXT ·vecPixelSumsReLU_avx512(SB), $0-8
 	JLT  rest
 
 loop:
+	PREFETCHT0   2048(R9)(DX*1)
+	PREFETCHT0   2048(BX)(DX*1)
+	PREFETCHT0   2048(SI)(DX*1)
+	PREFETCHT0   2048(DI)(DX*1)
+	PREFETCHT0   2048(R8)(DX*1)
+	PREFETCHT0   2048(R10)(DX*1)
+	PREFETCHT0   2048(R11)(DX*1)
 	VMOVUPS      (BX)(DX*1), Z0
 	VMOVUPS      (SI)(DX*1), Z1
 	VSUBPS       Z1, Z0, Z0
@@ -5816,6 +5744,13 @@ rest:
 	CMOVQGT      R12, CX
 	MOVQ         (AX)(CX*8), CX
 	KMOVW        (CX), K1
+	PREFETCHT0   2048(R9)(DX*1)
+	PREFETCHT0   2048(BX)(DX*1)
+	PREFETCHT0   2048(SI)(DX*1)
+	PREFETCHT0   2048(DI)(DX*1)
+	PREFETCHT0   2048(R8)(DX*1)
+	PREFETCHT0   2048(R10)(DX*1)
+	PREFETCHT0   2048(R11)(DX*1)
 	VMOVUPS.Z    (BX)(DX*1), K1, Z0
 	VMOVUPS.Z    (SI)(DX*1), K1, Z1
 	VSUBPS       Z1, Z0, Z0
@@ -5840,7 +5775,7 @@ done:
 	RET
 
 // func vecPixelBackReLU_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV
+// Requires: AVX, AVX512F, CMOV, MMX+
 TEXT ·vecPixelBackReLU_avx512(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
@@ -5857,6 +5792,38 @@ TEXT ·vecPixelBackReLU_avx512(SB), $0-8
 	JLT  few
 
 abreast:
+	PREFETCHT0   2048(R9)(DX*1)
+	PREFETCHT0   2112(R9)(DX*1)
+	PREFETCHT0   2176(R9)(DX*1)
+	PREFETCHT0   2240(R9)(DX*1)
+	PREFETCHT0   2048(BX)(DX*1)
+	PREFETCHT0   2112(BX)(DX*1)
+	PREFETCHT0   2176(BX)(DX*1)
+	PREFETCHT0   2240(BX)(DX*1)
+	PREFETCHT0   2048(SI)(DX*1)
+	PREFETCHT0   2112(SI)(DX*1)
+	PREFETCHT0   2176(SI)(DX*1)
+	PREFETCHT0   2240(SI)(DX*1)
+	PREFETCHT0   2048(DI)(DX*1)
+	PREFETCHT0   2112(DI)(DX*1)
+	PREFETCHT0   2176(DI)(DX*1)
+	PREFETCHT0   2240(DI)(DX*1)
+	PREFETCHT0   2048(R8)(DX*1)
+	PREFETCHT0   2112(R8)(DX*1)
+	PREFETCHT0   2176(R8)(DX*1)
+	PREFETCHT0   2240(R8)(DX*1)
+	PREFETCHT0   2048(R10)(DX*1)
+	PREFETCHT0   2112(R10)(DX*1)
+	PREFETCHT0   2176(R10)(DX*1)
+	PREFETCHT0   2240(R10)(DX*1)
+	PREFETCHT0   2048(R12)(DX*1)
+	PREFETCHT0   2112(R12)(DX*1)
+	PREFETCHT0   2176(R12)(DX*1)
+	PREFETCHT0   2240(R12)(DX*1)
+	PREFETCHT0   2048(R11)(DX*1)
+	PREFETCHT0   2112(R11)(DX*1)
+	PREFETCHT0   2176(R11)(DX*1)
+	PREFETCHT0   2240(R11)(DX*1)
 	VMOVUPS      (BX)(DX*1), Z0
 	VMOVUPS      64(BX)(DX*1), Z1
 	VMOVUPS      128(BX)(DX*1), Z2
@@ -5939,6 +5906,14 @@ few:
 	JLT  rest
 
 loop:
+	PREFETCHT0   2048(R9)(DX*1)
+	PREFETCHT0   2048(BX)(DX*1)
+	PREFETCHT0   2048(SI)(DX*1)
+	PREFETCHT0   2048(DI)(DX*1)
+	PREFETCHT0   2048(R8)(DX*1)
+	PREFETCHT0   2048(R10)(DX*1)
+	PREFETCHT0   2048(R12)(DX*1)
+	PREFETCHT0   2048(R11)(DX*1)
 	VMOVUPS      (BX)(DX*1), Z0
 	VMOVUPS      (SI)(DX*1), Z1
 	VSUBPS       Z1, Z0, Z0
@@ -5974,6 +5949,14 @@ rest:
 	CMOVQGT      R13, CX
 	MOVQ         (AX)(CX*8), CX
 	KMOVW        (CX), K1
+	PREFETCHT0   2048(R9)(DX*1)
+	PREFETCHT0   2048(BX)(DX*1)
+	PREFETCHT0   2048(SI)(DX*1)
+	PREFETCHT0   2048(DI)(DX*1)
+	PREFETCHT0   2048(R8)(DX*1)
+	PREFETCHT0   2048(R10)(DX*1)
+	PREFETCHT0   2048(R12)(DX*1)
+	PREFETCHT0   2048(R11)(DX*1)
 	VMOVUPS.Z    (BX)(DX*1), K1, Z0
 	VMOVUPS.Z    (SI)(DX*1), K1, Z1
 	VSUBPS       Z1, Z0, Z0
@@ -5999,7 +5982,7 @@ done:
 	RET
 
 // func vecPixelReLU6_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV
+// Requires: AVX, AVX512F, CMOV, MMX+
 TEXT ·vecPixelReLU6_avx512(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
@@ -6013,6 +5996,11 @@ TEXT ·vecPixelReLU6_avx512(SB), $0-8
 	JLT  rest
 
 loop:
+	PREFETCHT0   2048(BX)(DX*1)
+	PREFETCHT0   2048(SI)(DX*1)
+	PREFETCHT0   2048(DI)(DX*1)
+	PREFETCHT0   2048(R8)(DX*1)
+	PREFETCHT0   2048(R9)(DX*1)
 	VMOVUPS      (BX)(DX*1), Z0
 	VMOVUPS      (SI)(DX*1), Z1
 	VSUBPS       Z1, Z0, Z0
@@ -6042,6 +6030,11 @@ rest:
 	CMOVQGT      R10, CX
 	MOVQ         (AX)(CX*8), CX
 	KMOVW        (CX), K1
+	PREFETCHT0   2048(BX)(DX*1)
+	PREFETCHT0   2048(SI)(DX*1)
+	PREFETCHT0   2048(DI)(DX*1)
+	PREFETCHT0   2048(R8)(DX*1)
+	PREFETCHT0   2048(R9)(DX*1)
 	VMOVUPS.Z    (BX)(DX*1), K1, Z0
 	VMOVUPS.Z    (SI)(DX*1), K1, Z1
 	VSUBPS       Z1, Z0, Z0
@@ -6061,7 +6054,7 @@ done:
 	RET
 
 // func vecPixelPlusReLU6_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV
+// Requires: AVX, AVX512F, CMOV, MMX+
 TEXT ·vecPixelPlusReLU6_avx512(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
@@ -6076,6 +6069,12 @@ TEXT ·vecPixelPlusReLU6_avx512(SB), $0-8
 	JLT  rest
 
 loop:
+	PREFETCHT0   2048(BX)(DX*1)
+	PREFETCHT0   2048(R9)(DX*1)
+	PREFETCHT0   2048(SI)(DX*1)
+	PREFETCHT0   2048(DI)(DX*1)
+	PREFETCHT0   2048(R8)(DX*1)
+	PREFETCHT0   2048(R10)(DX*1)
 	VMOVUPS      (BX)(DX*1), Z0
 	VMOVUPS      (SI)(DX*1), Z1
 	VSUBPS       Z1, Z0, Z0
@@ -6107,6 +6106,12 @@ rest:
 	CMOVQGT      R11, CX
 	MOVQ         (AX)(CX*8), CX
 	KMOVW        (CX), K1
+	PREFETCHT0   2048(BX)(DX*1)
+	PREFETCHT0   2048(R9)(DX*1)
+	PREFETCHT0   2048(SI)(DX*1)
+	PREFETCHT0   2048(DI)(DX*1)
+	PREFETCHT0   2048(R8)(DX*1)
+	PREFETCHT0   2048(R10)(DX*1)
 	VMOVUPS.Z    (BX)(DX*1), K1, Z0
 	VMOVUPS.Z    (SI)(DX*1), K1, Z1
 	VSUBPS       Z1, Z0, Z0
@@ -6128,7 +6133,7 @@ done:
 	RET
 
 // func vecPixelSumsReLU6_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV
+// Requires: AVX, AVX512F, CMOV, MMX+
 TEXT ·vecPixelSumsReLU6_avx512(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
@@ -6144,6 +6149,13 @@ TEXT ·vecPixelSumsReLU6_avx512(SB), $0-8
 	JLT  rest
 
 loop:
+	PREFETCHT0   2048(R9)(DX*1)
+	PREFETCHT0   2048(BX)(DX*1)
+	PREFETCHT0   2048(SI)(DX*1)
+	PREFETCHT0   2048(DI)(DX*1)
+	PREFETCHT0   2048(R8)(DX*1)
+	PREFETCHT0   2048(R10)(DX*1)
+	PREFETCHT0   2048(R11)(DX*1)
 	VMOVUPS      (BX)(DX*1), Z0
 	VMOVUPS      (SI)(DX*1), Z1
 	VSUBPS       Z1, Z0, Z0
@@ -6180,6 +6192,13 @@ rest:
 	CMOVQGT      R12, CX
 	MOVQ         (AX)(CX*8), CX
 	KMOVW        (CX), K1
+	PREFETCHT0   2048(R9)(DX*1)
+	PREFETCHT0   2048(BX)(DX*1)
+	PREFETCHT0   2048(SI)(DX*1)
+	PREFETCHT0   2048(DI)(DX*1)
+	PREFETCHT0   2048(R8)(DX*1)
+	PREFETCHT0   2048(R10)(DX*1)
+	PREFETCHT0   2048(R11)(DX*1)
 	VMOVUPS.Z    (BX)(DX*1), K1, Z0
 	VMOVUPS.Z    (SI)(DX*1), K1, Z1
 	VSUBPS       Z1, Z0, Z0
@@ -6206,7 +6225,7 @@ done:
 	RET
 
 // func vecPixelBackReLU6_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV
+// Requires: AVX, AVX512F, CMOV, MMX+
 TEXT ·vecPixelBackReLU6_avx512(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
@@ -6223,6 +6242,14 @@ TEXT ·vecPixelBackReLU6_avx512(SB), $0-8
 	JLT  rest
 
 loop:
+	PREFETCHT0   2048(R9)(DX*1)
+	PREFETCHT0   2048(BX)(DX*1)
+	PREFETCHT0   2048(SI)(DX*1)
+	PREFETCHT0   2048(DI)(DX*1)
+	PREFETCHT0   2048(R8)(DX*1)
+	PREFETCHT0   2048(R10)(DX*1)
+	PREFETCHT0   2048(R12)(DX*1)
+	PREFETCHT0   2048(R11)(DX*1)
 	VMOVUPS      (BX)(DX*1), Z0
 	VMOVUPS      (SI)(DX*1), Z1
 	VSUBPS       Z1, Z0, Z0
@@ -6260,6 +6287,14 @@ rest:
 	CMOVQGT      R13, CX
 	MOVQ         (AX)(CX*8), CX
 	KMOVW        (CX), K1
+	PREFETCHT0   2048(R9)(DX*1)
+	PREFETCHT0   2048(BX)(DX*1)
+	PREFETCHT0   2048(SI)(DX*1)
+	PREFETCHT0   2048(DI)(DX*1)
+	PREFETCHT0   2048(R8)(DX*1)
+	PREFETCHT0   2048(R10)(DX*1)
+	PREFETCHT0   2048(R12)(DX*1)
+	PREFETCHT0   2048(R11)(DX*1)
 	VMOVUPS.Z    (BX)(DX*1), K1, Z0
 	VMOVUPS.Z    (SI)(DX*1), K1, Z1
 	VSUBPS       Z1, Z0, Z0
@@ -6287,7 +6322,7 @@ done:
 	RET
 
 // func vecPlane_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV
+// Requires: AVX, AVX512F, CMOV, MMX+
 TEXT ·vecPlane_avx512(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
@@ -6301,41 +6336,45 @@ TEXT ·vecPlane_avx512(SB), $0-8
 	JLT          rest
 
 loop:
-	VMOVUPS (BX)(DX*1), Z3
-	VSUBPS  Z0, Z3, Z3
-	VMULPS  Z1, Z3, Z3
-	VSUBPS  Z2, Z3, Z3
-	VMOVUPS Z3, (SI)(DX*1)
-	ADDQ    $0x00000040, DX
-	SUBQ    $0x10, CX
-	JGE     loop
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	VMOVUPS    (BX)(DX*1), Z3
+	VSUBPS     Z0, Z3, Z3
+	VMULPS     Z1, Z3, Z3
+	VSUBPS     Z2, Z3, Z3
+	VMOVUPS    Z3, (SI)(DX*1)
+	ADDQ       $0x00000040, DX
+	SUBQ       $0x10, CX
+	JGE        loop
 
 rest:
-	ADDQ      $0x10, CX
-	JEQ       done
-	MOVQ      80(AX), AX
-	SUBQ      $0x00, CX
-	XORQ      DI, DI
-	CMPQ      CX, $0x00
-	CMOVQLT   DI, CX
-	MOVQ      $0x00000010, DI
-	CMPQ      CX, DI
-	CMOVQGT   DI, CX
-	MOVQ      (AX)(CX*8), CX
-	KMOVW     (CX), K1
-	VMOVUPS.Z (BX)(DX*1), K1, Z3
-	VSUBPS    Z0, Z3, Z0
-	VMULPS    Z1, Z0, Z0
-	VSUBPS    Z2, Z0, Z0
-	VMOVUPS   Z0, K1, (SI)(DX*1)
-	ADDQ      $0x00000040, DX
+	ADDQ       $0x10, CX
+	JEQ        done
+	MOVQ       80(AX), AX
+	SUBQ       $0x00, CX
+	XORQ       DI, DI
+	CMPQ       CX, $0x00
+	CMOVQLT    DI, CX
+	MOVQ       $0x00000010, DI
+	CMPQ       CX, DI
+	CMOVQGT    DI, CX
+	MOVQ       (AX)(CX*8), CX
+	KMOVW      (CX), K1
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	VMOVUPS.Z  (BX)(DX*1), K1, Z3
+	VSUBPS     Z0, Z3, Z0
+	VMULPS     Z1, Z0, Z0
+	VSUBPS     Z2, Z0, Z0
+	VMOVUPS    Z0, K1, (SI)(DX*1)
+	ADDQ       $0x00000040, DX
 
 done:
 	VZEROUPPER
 	RET
 
 // func vecPlanePlus_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV
+// Requires: AVX, AVX512F, CMOV, MMX+
 TEXT ·vecPlanePlus_avx512(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
@@ -6350,45 +6389,51 @@ TEXT ·vecPlanePlus_avx512(SB), $0-8
 	JLT          rest
 
 loop:
-	VMOVUPS (BX)(DX*1), Z3
-	VSUBPS  Z0, Z3, Z3
-	VMULPS  Z1, Z3, Z3
-	VSUBPS  Z2, Z3, Z3
-	VMOVUPS (SI)(DX*1), Z4
-	VADDPS  Z4, Z3, Z3
-	VMOVUPS Z3, (DI)(DX*1)
-	ADDQ    $0x00000040, DX
-	SUBQ    $0x10, CX
-	JGE     loop
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	VMOVUPS    (BX)(DX*1), Z3
+	VSUBPS     Z0, Z3, Z3
+	VMULPS     Z1, Z3, Z3
+	VSUBPS     Z2, Z3, Z3
+	VMOVUPS    (SI)(DX*1), Z4
+	VADDPS     Z4, Z3, Z3
+	VMOVUPS    Z3, (DI)(DX*1)
+	ADDQ       $0x00000040, DX
+	SUBQ       $0x10, CX
+	JGE        loop
 
 rest:
-	ADDQ      $0x10, CX
-	JEQ       done
-	MOVQ      80(AX), AX
-	SUBQ      $0x00, CX
-	XORQ      R8, R8
-	CMPQ      CX, $0x00
-	CMOVQLT   R8, CX
-	MOVQ      $0x00000010, R8
-	CMPQ      CX, R8
-	CMOVQGT   R8, CX
-	MOVQ      (AX)(CX*8), CX
-	KMOVW     (CX), K1
-	VMOVUPS.Z (BX)(DX*1), K1, Z3
-	VSUBPS    Z0, Z3, Z0
-	VMULPS    Z1, Z0, Z0
-	VSUBPS    Z2, Z0, Z0
-	VMOVUPS.Z (SI)(DX*1), K1, Z1
-	VADDPS    Z1, Z0, Z0
-	VMOVUPS   Z0, K1, (DI)(DX*1)
-	ADDQ      $0x00000040, DX
+	ADDQ       $0x10, CX
+	JEQ        done
+	MOVQ       80(AX), AX
+	SUBQ       $0x00, CX
+	XORQ       R8, R8
+	CMPQ       CX, $0x00
+	CMOVQLT    R8, CX
+	MOVQ       $0x00000010, R8
+	CMPQ       CX, R8
+	CMOVQGT    R8, CX
+	MOVQ       (AX)(CX*8), CX
+	KMOVW      (CX), K1
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	VMOVUPS.Z  (BX)(DX*1), K1, Z3
+	VSUBPS     Z0, Z3, Z0
+	VMULPS     Z1, Z0, Z0
+	VSUBPS     Z2, Z0, Z0
+	VMOVUPS.Z  (SI)(DX*1), K1, Z1
+	VADDPS     Z1, Z0, Z0
+	VMOVUPS    Z0, K1, (DI)(DX*1)
+	ADDQ       $0x00000040, DX
 
 done:
 	VZEROUPPER
 	RET
 
 // func vecPlaneSums_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV
+// Requires: AVX, AVX512F, CMOV, MMX+
 TEXT ·vecPlaneSums_avx512(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
@@ -6402,6 +6447,8 @@ TEXT ·vecPlaneSums_avx512(SB), $0-8
 	JLT          rest
 
 loop:
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(SI)(DX*1)
 	VMOVUPS     (BX)(DX*1), Z3
 	VMOVUPS     (SI)(DX*1), Z4
 	VSUBPS      Z0, Z4, Z4
@@ -6424,6 +6471,8 @@ rest:
 	CMOVQGT     R8, CX
 	MOVQ        (DI)(CX*8), CX
 	KMOVW       (CX), K1
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(SI)(DX*1)
 	VMOVUPS.Z   (BX)(DX*1), K1, Z3
 	VMOVUPS.Z   (SI)(DX*1), K1, Z4
 	VSUBPS      Z0, Z4, Z0
@@ -6442,7 +6491,7 @@ done:
 	RET
 
 // func vecPlaneBack_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV
+// Requires: AVX, AVX512F, CMOV, MMX+
 TEXT ·vecPlaneBack_avx512(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
@@ -6458,47 +6507,53 @@ TEXT ·vecPlaneBack_avx512(SB), $0-8
 	JLT          rest
 
 loop:
-	VMOVUPS (BX)(DX*1), Z4
-	VSUBPS  Z0, Z4, Z4
-	VMOVUPS (SI)(DX*1), Z5
-	VMULPS  Z5, Z1, Z5
-	VMULPS  Z4, Z2, Z4
-	VSUBPS  Z4, Z5, Z4
-	VSUBPS  Z3, Z4, Z4
-	VMOVUPS Z4, (DI)(DX*1)
-	ADDQ    $0x00000040, DX
-	SUBQ    $0x10, CX
-	JGE     loop
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	VMOVUPS    (BX)(DX*1), Z4
+	VSUBPS     Z0, Z4, Z4
+	VMOVUPS    (SI)(DX*1), Z5
+	VMULPS     Z5, Z1, Z5
+	VMULPS     Z4, Z2, Z4
+	VSUBPS     Z4, Z5, Z4
+	VSUBPS     Z3, Z4, Z4
+	VMOVUPS    Z4, (DI)(DX*1)
+	ADDQ       $0x00000040, DX
+	SUBQ       $0x10, CX
+	JGE        loop
 
 rest:
-	ADDQ      $0x10, CX
-	JEQ       done
-	MOVQ      80(AX), AX
-	SUBQ      $0x00, CX
-	XORQ      R8, R8
-	CMPQ      CX, $0x00
-	CMOVQLT   R8, CX
-	MOVQ      $0x00000010, R8
-	CMPQ      CX, R8
-	CMOVQGT   R8, CX
-	MOVQ      (AX)(CX*8), CX
-	KMOVW     (CX), K1
-	VMOVUPS.Z (BX)(DX*1), K1, Z4
-	VSUBPS    Z0, Z4, Z0
-	VMOVUPS.Z (SI)(DX*1), K1, Z4
-	VMULPS    Z4, Z1, Z1
-	VMULPS    Z0, Z2, Z0
-	VSUBPS    Z0, Z1, Z0
-	VSUBPS    Z3, Z0, Z0
-	VMOVUPS   Z0, K1, (DI)(DX*1)
-	ADDQ      $0x00000040, DX
+	ADDQ       $0x10, CX
+	JEQ        done
+	MOVQ       80(AX), AX
+	SUBQ       $0x00, CX
+	XORQ       R8, R8
+	CMPQ       CX, $0x00
+	CMOVQLT    R8, CX
+	MOVQ       $0x00000010, R8
+	CMPQ       CX, R8
+	CMOVQGT    R8, CX
+	MOVQ       (AX)(CX*8), CX
+	KMOVW      (CX), K1
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	VMOVUPS.Z  (BX)(DX*1), K1, Z4
+	VSUBPS     Z0, Z4, Z0
+	VMOVUPS.Z  (SI)(DX*1), K1, Z4
+	VMULPS     Z4, Z1, Z1
+	VMULPS     Z0, Z2, Z0
+	VSUBPS     Z0, Z1, Z0
+	VSUBPS     Z3, Z0, Z0
+	VMOVUPS    Z0, K1, (DI)(DX*1)
+	ADDQ       $0x00000040, DX
 
 done:
 	VZEROUPPER
 	RET
 
 // func vecPlaneReLU_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV
+// Requires: AVX, AVX512F, CMOV, MMX+
 TEXT ·vecPlaneReLU_avx512(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
@@ -6512,6 +6567,8 @@ TEXT ·vecPlaneReLU_avx512(SB), $0-8
 	JLT          rest
 
 loop:
+	PREFETCHT0   2048(BX)(DX*1)
+	PREFETCHT0   2048(SI)(DX*1)
 	VMOVUPS      (BX)(DX*1), Z3
 	VSUBPS       Z0, Z3, Z3
 	VMULPS       Z1, Z3, Z3
@@ -6536,6 +6593,8 @@ rest:
 	CMOVQGT      DI, CX
 	MOVQ         (AX)(CX*8), CX
 	KMOVW        (CX), K1
+	PREFETCHT0   2048(BX)(DX*1)
+	PREFETCHT0   2048(SI)(DX*1)
 	VMOVUPS.Z    (BX)(DX*1), K1, Z3
 	VSUBPS       Z0, Z3, Z0
 	VMULPS       Z1, Z0, Z0
@@ -6550,7 +6609,7 @@ done:
 	RET
 
 // func vecPlanePlusReLU_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV
+// Requires: AVX, AVX512F, CMOV, MMX+
 TEXT ·vecPlanePlusReLU_avx512(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
@@ -6565,6 +6624,9 @@ TEXT ·vecPlanePlusReLU_avx512(SB), $0-8
 	JLT          rest
 
 loop:
+	PREFETCHT0   2048(BX)(DX*1)
+	PREFETCHT0   2048(SI)(DX*1)
+	PREFETCHT0   2048(DI)(DX*1)
 	VMOVUPS      (BX)(DX*1), Z3
 	VSUBPS       Z0, Z3, Z3
 	VMULPS       Z1, Z3, Z3
@@ -6591,6 +6653,9 @@ rest:
 	CMOVQGT      R8, CX
 	MOVQ         (AX)(CX*8), CX
 	KMOVW        (CX), K1
+	PREFETCHT0   2048(BX)(DX*1)
+	PREFETCHT0   2048(SI)(DX*1)
+	PREFETCHT0   2048(DI)(DX*1)
 	VMOVUPS.Z    (BX)(DX*1), K1, Z3
 	VSUBPS       Z0, Z3, Z0
 	VMULPS       Z1, Z0, Z0
@@ -6607,7 +6672,7 @@ done:
 	RET
 
 // func vecPlaneSumsReLU_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV
+// Requires: AVX, AVX512F, CMOV, MMX+
 TEXT ·vecPlaneSumsReLU_avx512(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
@@ -6623,6 +6688,8 @@ TEXT ·vecPlaneSumsReLU_avx512(SB), $0-8
 	JLT          rest
 
 loop:
+	PREFETCHT0   2048(SI)(DX*1)
+	PREFETCHT0   2048(BX)(DX*1)
 	VMOVUPS      (BX)(DX*1), Z5
 	VSUBPS       Z0, Z5, Z5
 	VMULPS       Z1, Z5, Z8
@@ -6650,6 +6717,8 @@ rest:
 	CMOVQGT      R8, CX
 	MOVQ         (DI)(CX*8), CX
 	KMOVW        (CX), K1
+	PREFETCHT0   2048(SI)(DX*1)
+	PREFETCHT0   2048(BX)(DX*1)
 	VMOVUPS.Z    (BX)(DX*1), K1, Z5
 	VSUBPS       Z0, Z5, Z0
 	VMULPS       Z1, Z0, Z1
@@ -6673,7 +6742,7 @@ done:
 	RET
 
 // func vecPlaneBackReLU_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV
+// Requires: AVX, AVX512F, CMOV, MMX+
 TEXT ·vecPlaneBackReLU_avx512(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
@@ -6690,6 +6759,18 @@ TEXT ·vecPlaneBackReLU_avx512(SB), $0-8
 	JLT          few
 
 abreast:
+	PREFETCHT0   2048(SI)(DX*1)
+	PREFETCHT0   2112(SI)(DX*1)
+	PREFETCHT0   2176(SI)(DX*1)
+	PREFETCHT0   2240(SI)(DX*1)
+	PREFETCHT0   2048(BX)(DX*1)
+	PREFETCHT0   2112(BX)(DX*1)
+	PREFETCHT0   2176(BX)(DX*1)
+	PREFETCHT0   2240(BX)(DX*1)
+	PREFETCHT0   2048(DI)(DX*1)
+	PREFETCHT0   2112(DI)(DX*1)
+	PREFETCHT0   2176(DI)(DX*1)
+	PREFETCHT0   2240(DI)(DX*1)
 	VMOVUPS      (BX)(DX*1), Z5
 	VMOVUPS      64(BX)(DX*1), Z6
 	VMOVUPS      128(BX)(DX*1), Z7
@@ -6752,6 +6833,9 @@ few:
 	JLT  rest
 
 loop:
+	PREFETCHT0   2048(SI)(DX*1)
+	PREFETCHT0   2048(BX)(DX*1)
+	PREFETCHT0   2048(DI)(DX*1)
 	VMOVUPS      (BX)(DX*1), Z5
 	VSUBPS       Z0, Z5, Z5
 	VMULPS       Z1, Z5, Z6
@@ -6782,6 +6866,9 @@ rest:
 	CMOVQGT      R8, CX
 	MOVQ         (AX)(CX*8), CX
 	KMOVW        (CX), K1
+	PREFETCHT0   2048(SI)(DX*1)
+	PREFETCHT0   2048(BX)(DX*1)
+	PREFETCHT0   2048(DI)(DX*1)
 	VMOVUPS.Z    (BX)(DX*1), K1, Z5
 	VSUBPS       Z0, Z5, Z0
 	VMULPS       Z1, Z0, Z5
@@ -6802,7 +6889,7 @@ done:
 	RET
 
 // func vecPlaneReLU6_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV
+// Requires: AVX, AVX512F, CMOV, MMX+
 TEXT ·vecPlaneReLU6_avx512(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
@@ -6816,6 +6903,8 @@ TEXT ·vecPlaneReLU6_avx512(SB), $0-8
 	JLT          rest
 
 loop:
+	PREFETCHT0   2048(BX)(DX*1)
+	PREFETCHT0   2048(SI)(DX*1)
 	VMOVUPS      (BX)(DX*1), Z3
 	VSUBPS       Z0, Z3, Z3
 	VMULPS       Z1, Z3, Z3
@@ -6842,6 +6931,8 @@ rest:
 	CMOVQGT      DI, CX
 	MOVQ         (AX)(CX*8), CX
 	KMOVW        (CX), K1
+	PREFETCHT0   2048(BX)(DX*1)
+	PREFETCHT0   2048(SI)(DX*1)
 	VMOVUPS.Z    (BX)(DX*1), K1, Z3
 	VSUBPS       Z0, Z3, Z0
 	VMULPS       Z1, Z0, Z0
@@ -6858,7 +6949,7 @@ done:
 	RET
 
 // func vecPlanePlusReLU6_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV
+// Requires: AVX, AVX512F, CMOV, MMX+
 TEXT ·vecPlanePlusReLU6_avx512(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
@@ -6873,6 +6964,9 @@ TEXT ·vecPlanePlusReLU6_avx512(SB), $0-8
 	JLT          rest
 
 loop:
+	PREFETCHT0   2048(BX)(DX*1)
+	PREFETCHT0   2048(SI)(DX*1)
+	PREFETCHT0   2048(DI)(DX*1)
 	VMOVUPS      (BX)(DX*1), Z3
 	VSUBPS       Z0, Z3, Z3
 	VMULPS       Z1, Z3, Z3
@@ -6901,6 +6995,9 @@ rest:
 	CMOVQGT      R8, CX
 	MOVQ         (AX)(CX*8), CX
 	KMOVW        (CX), K1
+	PREFETCHT0   2048(BX)(DX*1)
+	PREFETCHT0   2048(SI)(DX*1)
+	PREFETCHT0   2048(DI)(DX*1)
 	VMOVUPS.Z    (BX)(DX*1), K1, Z3
 	VSUBPS       Z0, Z3, Z0
 	VMULPS       Z1, Z0, Z0
@@ -6919,7 +7016,7 @@ done:
 	RET
 
 // func vecPlaneSumsReLU6_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV
+// Requires: AVX, AVX512F, CMOV, MMX+
 TEXT ·vecPlaneSumsReLU6_avx512(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
@@ -6935,6 +7032,8 @@ TEXT ·vecPlaneSumsReLU6_avx512(SB), $0-8
 	JLT          rest
 
 loop:
+	PREFETCHT0   2048(SI)(DX*1)
+	PREFETCHT0   2048(BX)(DX*1)
 	VMOVUPS      (BX)(DX*1), Z5
 	VSUBPS       Z0, Z5, Z5
 	VMULPS       Z1, Z5, Z8
@@ -6964,6 +7063,8 @@ rest:
 	CMOVQGT      R8, CX
 	MOVQ         (DI)(CX*8), CX
 	KMOVW        (CX), K1
+	PREFETCHT0   2048(SI)(DX*1)
+	PREFETCHT0   2048(BX)(DX*1)
 	VMOVUPS.Z    (BX)(DX*1), K1, Z5
 	VSUBPS       Z0, Z5, Z0
 	VMULPS       Z1, Z0, Z1
@@ -6989,7 +7090,7 @@ done:
 	RET
 
 // func vecPlaneBackReLU6_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV
+// Requires: AVX, AVX512F, CMOV, MMX+
 TEXT ·vecPlaneBackReLU6_avx512(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
@@ -7006,6 +7107,9 @@ TEXT ·vecPlaneBackReLU6_avx512(SB), $0-8
 	JLT          rest
 
 loop:
+	PREFETCHT0   2048(SI)(DX*1)
+	PREFETCHT0   2048(BX)(DX*1)
+	PREFETCHT0   2048(DI)(DX*1)
 	VMOVUPS      (BX)(DX*1), Z5
 	VSUBPS       Z0, Z5, Z5
 	VMULPS       Z1, Z5, Z8
@@ -7038,6 +7142,9 @@ rest:
 	CMOVQGT      R8, CX
 	MOVQ         (AX)(CX*8), CX
 	KMOVW        (CX), K1
+	PREFETCHT0   2048(SI)(DX*1)
+	PREFETCHT0   2048(BX)(DX*1)
+	PREFETCHT0   2048(DI)(DX*1)
 	VMOVUPS.Z    (BX)(DX*1), K1, Z5
 	VSUBPS       Z0, Z5, Z0
 	VMULPS       Z1, Z0, Z5
@@ -7060,7 +7167,7 @@ done:
 	RET
 
 // func vecChannels_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV
+// Requires: AVX, AVX512F, CMOV, MMX+
 TEXT ·vecChannels_avx512(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
@@ -7073,43 +7180,51 @@ TEXT ·vecChannels_avx512(SB), $0-8
 	JLT  rest
 
 loop:
-	VMOVUPS (BX)(DX*1), Z0
-	VMOVUPS (SI)(DX*1), Z1
-	VMULPS  Z1, Z0, Z0
-	VMOVUPS (DI)(DX*1), Z1
-	VSUBPS  Z1, Z0, Z0
-	VMOVUPS Z0, (R8)(DX*1)
-	ADDQ    $0x00000040, DX
-	SUBQ    $0x10, CX
-	JGE     loop
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(R8)(DX*1)
+	VMOVUPS    (BX)(DX*1), Z0
+	VMOVUPS    (SI)(DX*1), Z1
+	VMULPS     Z1, Z0, Z0
+	VMOVUPS    (DI)(DX*1), Z1
+	VSUBPS     Z1, Z0, Z0
+	VMOVUPS    Z0, (R8)(DX*1)
+	ADDQ       $0x00000040, DX
+	SUBQ       $0x10, CX
+	JGE        loop
 
 rest:
-	ADDQ      $0x10, CX
-	JEQ       done
-	MOVQ      80(AX), AX
-	SUBQ      $0x00, CX
-	XORQ      R9, R9
-	CMPQ      CX, $0x00
-	CMOVQLT   R9, CX
-	MOVQ      $0x00000010, R9
-	CMPQ      CX, R9
-	CMOVQGT   R9, CX
-	MOVQ      (AX)(CX*8), CX
-	KMOVW     (CX), K1
-	VMOVUPS.Z (BX)(DX*1), K1, Z0
-	VMOVUPS.Z (SI)(DX*1), K1, Z1
-	VMULPS    Z1, Z0, Z0
-	VMOVUPS.Z (DI)(DX*1), K1, Z1
-	VSUBPS    Z1, Z0, Z0
-	VMOVUPS   Z0, K1, (R8)(DX*1)
-	ADDQ      $0x00000040, DX
+	ADDQ       $0x10, CX
+	JEQ        done
+	MOVQ       80(AX), AX
+	SUBQ       $0x00, CX
+	XORQ       R9, R9
+	CMPQ       CX, $0x00
+	CMOVQLT    R9, CX
+	MOVQ       $0x00000010, R9
+	CMPQ       CX, R9
+	CMOVQGT    R9, CX
+	MOVQ       (AX)(CX*8), CX
+	KMOVW      (CX), K1
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(R8)(DX*1)
+	VMOVUPS.Z  (BX)(DX*1), K1, Z0
+	VMOVUPS.Z  (SI)(DX*1), K1, Z1
+	VMULPS     Z1, Z0, Z0
+	VMOVUPS.Z  (DI)(DX*1), K1, Z1
+	VSUBPS     Z1, Z0, Z0
+	VMOVUPS    Z0, K1, (R8)(DX*1)
+	ADDQ       $0x00000040, DX
 
 done:
 	VZEROUPPER
 	RET
 
 // func vecChannelsBack_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV
+// Requires: AVX, AVX512F, CMOV, MMX+
 TEXT ·vecChannelsBack_avx512(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
@@ -7124,51 +7239,63 @@ TEXT ·vecChannelsBack_avx512(SB), $0-8
 	JLT  rest
 
 loop:
-	VMOVUPS (BX)(DX*1), Z0
-	VMOVUPS (SI)(DX*1), Z1
-	VMULPS  Z1, Z0, Z0
-	VMOVUPS (DI)(DX*1), Z1
-	VMOVUPS (R8)(DX*1), Z2
-	VMULPS  Z2, Z1, Z1
-	VSUBPS  Z1, Z0, Z0
-	VMOVUPS (R9)(DX*1), Z1
-	VSUBPS  Z1, Z0, Z0
-	VMOVUPS Z0, (R10)(DX*1)
-	ADDQ    $0x00000040, DX
-	SUBQ    $0x10, CX
-	JGE     loop
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(R8)(DX*1)
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(R9)(DX*1)
+	PREFETCHT0 2048(R10)(DX*1)
+	VMOVUPS    (BX)(DX*1), Z0
+	VMOVUPS    (SI)(DX*1), Z1
+	VMULPS     Z1, Z0, Z0
+	VMOVUPS    (DI)(DX*1), Z1
+	VMOVUPS    (R8)(DX*1), Z2
+	VMULPS     Z2, Z1, Z1
+	VSUBPS     Z1, Z0, Z0
+	VMOVUPS    (R9)(DX*1), Z1
+	VSUBPS     Z1, Z0, Z0
+	VMOVUPS    Z0, (R10)(DX*1)
+	ADDQ       $0x00000040, DX
+	SUBQ       $0x10, CX
+	JGE        loop
 
 rest:
-	ADDQ      $0x10, CX
-	JEQ       done
-	MOVQ      80(AX), AX
-	SUBQ      $0x00, CX
-	XORQ      R11, R11
-	CMPQ      CX, $0x00
-	CMOVQLT   R11, CX
-	MOVQ      $0x00000010, R11
-	CMPQ      CX, R11
-	CMOVQGT   R11, CX
-	MOVQ      (AX)(CX*8), CX
-	KMOVW     (CX), K1
-	VMOVUPS.Z (BX)(DX*1), K1, Z0
-	VMOVUPS.Z (SI)(DX*1), K1, Z1
-	VMULPS    Z1, Z0, Z0
-	VMOVUPS.Z (DI)(DX*1), K1, Z1
-	VMOVUPS.Z (R8)(DX*1), K1, Z2
-	VMULPS    Z2, Z1, Z1
-	VSUBPS    Z1, Z0, Z0
-	VMOVUPS.Z (R9)(DX*1), K1, Z1
-	VSUBPS    Z1, Z0, Z0
-	VMOVUPS   Z0, K1, (R10)(DX*1)
-	ADDQ      $0x00000040, DX
+	ADDQ       $0x10, CX
+	JEQ        done
+	MOVQ       80(AX), AX
+	SUBQ       $0x00, CX
+	XORQ       R11, R11
+	CMPQ       CX, $0x00
+	CMOVQLT    R11, CX
+	MOVQ       $0x00000010, R11
+	CMPQ       CX, R11
+	CMOVQGT    R11, CX
+	MOVQ       (AX)(CX*8), CX
+	KMOVW      (CX), K1
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(R8)(DX*1)
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(R9)(DX*1)
+	PREFETCHT0 2048(R10)(DX*1)
+	VMOVUPS.Z  (BX)(DX*1), K1, Z0
+	VMOVUPS.Z  (SI)(DX*1), K1, Z1
+	VMULPS     Z1, Z0, Z0
+	VMOVUPS.Z  (DI)(DX*1), K1, Z1
+	VMOVUPS.Z  (R8)(DX*1), K1, Z2
+	VMULPS     Z2, Z1, Z1
+	VSUBPS     Z1, Z0, Z0
+	VMOVUPS.Z  (R9)(DX*1), K1, Z1
+	VSUBPS     Z1, Z0, Z0
+	VMOVUPS    Z0, K1, (R10)(DX*1)
+	ADDQ       $0x00000040, DX
 
 done:
 	VZEROUPPER
 	RET
 
 // func vecCentre_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV
+// Requires: AVX, AVX512F, CMOV, MMX+
 TEXT ·vecCentre_avx512(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
@@ -7181,6 +7308,8 @@ TEXT ·vecCentre_avx512(SB), $0-8
 	JLT          rest
 
 loop:
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(SI)(DX*1)
 	VMOVUPS     (BX)(DX*1), Z2
 	VSUBPS      Z0, Z2, Z2
 	VMOVUPS     Z2, (SI)(DX*1)
@@ -7202,6 +7331,8 @@ rest:
 	CMOVQGT     R8, CX
 	MOVQ        (DI)(CX*8), CX
 	KMOVW       (CX), K1
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(SI)(DX*1)
 	VMOVUPS.Z   (BX)(DX*1), K1, Z2
 	VSUBPS      Z0, Z2, Z0
 	VMOVUPS     Z0, K1, (SI)(DX*1)
@@ -7216,7 +7347,7 @@ done:
 	RET
 
 // func vecNormalize_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV
+// Requires: AVX, AVX512F, CMOV, MMX+
 TEXT ·vecNormalize_avx512(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
@@ -7231,47 +7362,57 @@ TEXT ·vecNormalize_avx512(SB), $0-8
 	JLT          rest
 
 loop:
-	VMOVUPS (BX)(DX*1), Z1
-	VMULPS  Z0, Z1, Z1
-	VMOVUPS (SI)(DX*1), Z2
-	VMULPS  Z2, Z1, Z2
-	VMOVUPS (DI)(DX*1), Z3
-	VADDPS  Z3, Z2, Z2
-	VMOVUPS Z1, (R8)(DX*1)
-	VMOVUPS Z2, (R9)(DX*1)
-	ADDQ    $0x00000040, DX
-	SUBQ    $0x10, CX
-	JGE     loop
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(R8)(DX*1)
+	PREFETCHT0 2048(R9)(DX*1)
+	VMOVUPS    (BX)(DX*1), Z1
+	VMULPS     Z0, Z1, Z1
+	VMOVUPS    (SI)(DX*1), Z2
+	VMULPS     Z2, Z1, Z2
+	VMOVUPS    (DI)(DX*1), Z3
+	VADDPS     Z3, Z2, Z2
+	VMOVUPS    Z1, (R8)(DX*1)
+	VMOVUPS    Z2, (R9)(DX*1)
+	ADDQ       $0x00000040, DX
+	SUBQ       $0x10, CX
+	JGE        loop
 
 rest:
-	ADDQ      $0x10, CX
-	JEQ       done
-	MOVQ      80(AX), AX
-	SUBQ      $0x00, CX
-	XORQ      R10, R10
-	CMPQ      CX, $0x00
-	CMOVQLT   R10, CX
-	MOVQ      $0x00000010, R10
-	CMPQ      CX, R10
-	CMOVQGT   R10, CX
-	MOVQ      (AX)(CX*8), CX
-	KMOVW     (CX), K1
-	VMOVUPS.Z (BX)(DX*1), K1, Z1
-	VMULPS    Z0, Z1, Z0
-	VMOVUPS.Z (SI)(DX*1), K1, Z1
-	VMULPS    Z1, Z0, Z1
-	VMOVUPS.Z (DI)(DX*1), K1, Z2
-	VADDPS    Z2, Z1, Z1
-	VMOVUPS   Z0, K1, (R8)(DX*1)
-	VMOVUPS   Z1, K1, (R9)(DX*1)
-	ADDQ      $0x00000040, DX
+	ADDQ       $0x10, CX
+	JEQ        done
+	MOVQ       80(AX), AX
+	SUBQ       $0x00, CX
+	XORQ       R10, R10
+	CMPQ       CX, $0x00
+	CMOVQLT    R10, CX
+	MOVQ       $0x00000010, R10
+	CMPQ       CX, R10
+	CMOVQGT    R10, CX
+	MOVQ       (AX)(CX*8), CX
+	KMOVW      (CX), K1
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(R8)(DX*1)
+	PREFETCHT0 2048(R9)(DX*1)
+	VMOVUPS.Z  (BX)(DX*1), K1, Z1
+	VMULPS     Z0, Z1, Z0
+	VMOVUPS.Z  (SI)(DX*1), K1, Z1
+	VMULPS     Z1, Z0, Z1
+	VMOVUPS.Z  (DI)(DX*1), K1, Z2
+	VADDPS     Z2, Z1, Z1
+	VMOVUPS    Z0, K1, (R8)(DX*1)
+	VMOVUPS    Z1, K1, (R9)(DX*1)
+	ADDQ       $0x00000040, DX
 
 done:
 	VZEROUPPER
 	RET
 
 // func vecNormSums_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV
+// Requires: AVX, AVX512F, CMOV, MMX+
 TEXT ·vecNormSums_avx512(SB), $0-8
 	MOVQ    p+0(FP), AX
 	MOVQ    (AX), CX
@@ -7285,6 +7426,9 @@ TEXT ·vecNormSums_avx512(SB), $0-8
 	JLT     rest
 
 loop:
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(SI)(DX*1)
+	PREFETCHT0  2048(DI)(DX*1)
 	VMOVUPS     (BX)(DX*1), Z2
 	VMOVUPS     (SI)(DX*1), Z3
 	VMULPS      Z3, Z2, Z2
@@ -7308,6 +7452,9 @@ rest:
 	CMOVQGT     R9, CX
 	MOVQ        (R8)(CX*8), CX
 	KMOVW       (CX), K1
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(SI)(DX*1)
+	PREFETCHT0  2048(DI)(DX*1)
 	VMOVUPS.Z   (BX)(DX*1), K1, Z2
 	VMOVUPS.Z   (SI)(DX*1), K1, Z3
 	VMULPS      Z3, Z2, Z2
@@ -7327,7 +7474,7 @@ done:
 	RET
 
 // func vecNormBack_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV
+// Requires: AVX, AVX512F, CMOV, MMX+
 TEXT ·vecNormBack_avx512(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
@@ -7343,49 +7490,57 @@ TEXT ·vecNormBack_avx512(SB), $0-8
 	JLT          rest
 
 loop:
-	VMOVUPS (BX)(DX*1), Z3
-	VMOVUPS (SI)(DX*1), Z4
-	VMULPS  Z4, Z3, Z3
-	VSUBPS  Z0, Z3, Z3
-	VMOVUPS (DI)(DX*1), Z4
-	VMULPS  Z1, Z4, Z4
-	VSUBPS  Z4, Z3, Z3
-	VMULPS  Z2, Z3, Z3
-	VMOVUPS Z3, (R8)(DX*1)
-	ADDQ    $0x00000040, DX
-	SUBQ    $0x10, CX
-	JGE     loop
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(R8)(DX*1)
+	VMOVUPS    (BX)(DX*1), Z3
+	VMOVUPS    (SI)(DX*1), Z4
+	VMULPS     Z4, Z3, Z3
+	VSUBPS     Z0, Z3, Z3
+	VMOVUPS    (DI)(DX*1), Z4
+	VMULPS     Z1, Z4, Z4
+	VSUBPS     Z4, Z3, Z3
+	VMULPS     Z2, Z3, Z3
+	VMOVUPS    Z3, (R8)(DX*1)
+	ADDQ       $0x00000040, DX
+	SUBQ       $0x10, CX
+	JGE        loop
 
 rest:
-	ADDQ      $0x10, CX
-	JEQ       done
-	MOVQ      80(AX), AX
-	SUBQ      $0x00, CX
-	XORQ      R9, R9
-	CMPQ      CX, $0x00
-	CMOVQLT   R9, CX
-	MOVQ      $0x00000010, R9
-	CMPQ      CX, R9
-	CMOVQGT   R9, CX
-	MOVQ      (AX)(CX*8), CX
-	KMOVW     (CX), K1
-	VMOVUPS.Z (BX)(DX*1), K1, Z3
-	VMOVUPS.Z (SI)(DX*1), K1, Z4
-	VMULPS    Z4, Z3, Z3
-	VSUBPS    Z0, Z3, Z0
-	VMOVUPS.Z (DI)(DX*1), K1, Z3
-	VMULPS    Z1, Z3, Z1
-	VSUBPS    Z1, Z0, Z0
-	VMULPS    Z2, Z0, Z0
-	VMOVUPS   Z0, K1, (R8)(DX*1)
-	ADDQ      $0x00000040, DX
+	ADDQ       $0x10, CX
+	JEQ        done
+	MOVQ       80(AX), AX
+	SUBQ       $0x00, CX
+	XORQ       R9, R9
+	CMPQ       CX, $0x00
+	CMOVQLT    R9, CX
+	MOVQ       $0x00000010, R9
+	CMPQ       CX, R9
+	CMOVQGT    R9, CX
+	MOVQ       (AX)(CX*8), CX
+	KMOVW      (CX), K1
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(R8)(DX*1)
+	VMOVUPS.Z  (BX)(DX*1), K1, Z3
+	VMOVUPS.Z  (SI)(DX*1), K1, Z4
+	VMULPS     Z4, Z3, Z3
+	VSUBPS     Z0, Z3, Z0
+	VMOVUPS.Z  (DI)(DX*1), K1, Z3
+	VMULPS     Z1, Z3, Z1
+	VSUBPS     Z1, Z0, Z0
+	VMULPS     Z2, Z0, Z0
+	VMOVUPS    Z0, K1, (R8)(DX*1)
+	ADDQ       $0x00000040, DX
 
 done:
 	VZEROUPPER
 	RET
 
 // func vecNormBackAdd_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV
+// Requires: AVX, AVX512F, CMOV, MMX+
 TEXT ·vecNormBackAdd_avx512(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
@@ -7401,53 +7556,61 @@ TEXT ·vecNormBackAdd_avx512(SB), $0-8
 	JLT          rest
 
 loop:
-	VMOVUPS (BX)(DX*1), Z3
-	VMOVUPS (SI)(DX*1), Z4
-	VMOVUPS (DI)(DX*1), Z5
-	VMULPS  Z5, Z4, Z4
-	VSUBPS  Z0, Z4, Z4
-	VMOVUPS (R8)(DX*1), Z5
-	VMULPS  Z1, Z5, Z5
-	VSUBPS  Z5, Z4, Z4
-	VMULPS  Z2, Z4, Z4
-	VADDPS  Z4, Z3, Z3
-	VMOVUPS Z3, (BX)(DX*1)
-	ADDQ    $0x00000040, DX
-	SUBQ    $0x10, CX
-	JGE     loop
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(R8)(DX*1)
+	PREFETCHT0 2048(BX)(DX*1)
+	VMOVUPS    (BX)(DX*1), Z3
+	VMOVUPS    (SI)(DX*1), Z4
+	VMOVUPS    (DI)(DX*1), Z5
+	VMULPS     Z5, Z4, Z4
+	VSUBPS     Z0, Z4, Z4
+	VMOVUPS    (R8)(DX*1), Z5
+	VMULPS     Z1, Z5, Z5
+	VSUBPS     Z5, Z4, Z4
+	VMULPS     Z2, Z4, Z4
+	VADDPS     Z4, Z3, Z3
+	VMOVUPS    Z3, (BX)(DX*1)
+	ADDQ       $0x00000040, DX
+	SUBQ       $0x10, CX
+	JGE        loop
 
 rest:
-	ADDQ      $0x10, CX
-	JEQ       done
-	MOVQ      80(AX), AX
-	SUBQ      $0x00, CX
-	XORQ      R9, R9
-	CMPQ      CX, $0x00
-	CMOVQLT   R9, CX
-	MOVQ      $0x00000010, R9
-	CMPQ      CX, R9
-	CMOVQGT   R9, CX
-	MOVQ      (AX)(CX*8), CX
-	KMOVW     (CX), K1
-	VMOVUPS.Z (BX)(DX*1), K1, Z3
-	VMOVUPS.Z (SI)(DX*1), K1, Z4
-	VMOVUPS.Z (DI)(DX*1), K1, Z5
-	VMULPS    Z5, Z4, Z4
-	VSUBPS    Z0, Z4, Z0
-	VMOVUPS.Z (R8)(DX*1), K1, Z4
-	VMULPS    Z1, Z4, Z1
-	VSUBPS    Z1, Z0, Z0
-	VMULPS    Z2, Z0, Z0
-	VADDPS    Z0, Z3, Z0
-	VMOVUPS   Z0, K1, (BX)(DX*1)
-	ADDQ      $0x00000040, DX
+	ADDQ       $0x10, CX
+	JEQ        done
+	MOVQ       80(AX), AX
+	SUBQ       $0x00, CX
+	XORQ       R9, R9
+	CMPQ       CX, $0x00
+	CMOVQLT    R9, CX
+	MOVQ       $0x00000010, R9
+	CMPQ       CX, R9
+	CMOVQGT    R9, CX
+	MOVQ       (AX)(CX*8), CX
+	KMOVW      (CX), K1
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(R8)(DX*1)
+	PREFETCHT0 2048(BX)(DX*1)
+	VMOVUPS.Z  (BX)(DX*1), K1, Z3
+	VMOVUPS.Z  (SI)(DX*1), K1, Z4
+	VMOVUPS.Z  (DI)(DX*1), K1, Z5
+	VMULPS     Z5, Z4, Z4
+	VSUBPS     Z0, Z4, Z0
+	VMOVUPS.Z  (R8)(DX*1), K1, Z4
+	VMULPS     Z1, Z4, Z1
+	VSUBPS     Z1, Z0, Z0
+	VMULPS     Z2, Z0, Z0
+	VADDPS     Z0, Z3, Z0
+	VMOVUPS    Z0, K1, (BX)(DX*1)
+	ADDQ       $0x00000040, DX
 
 done:
 	VZEROUPPER
 	RET
 
 // func vecRootNorm_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV
+// Requires: AVX, AVX512F, CMOV, MMX+
 TEXT ·vecRootNorm_avx512(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
@@ -7461,43 +7624,51 @@ TEXT ·vecRootNorm_avx512(SB), $0-8
 	JLT          rest
 
 loop:
-	VMOVUPS (BX)(DX*1), Z1
-	VMULPS  Z0, Z1, Z1
-	VMOVUPS (SI)(DX*1), Z2
-	VMULPS  Z2, Z1, Z2
-	VMOVUPS Z1, (DI)(DX*1)
-	VMOVUPS Z2, (R8)(DX*1)
-	ADDQ    $0x00000040, DX
-	SUBQ    $0x10, CX
-	JGE     loop
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(R8)(DX*1)
+	VMOVUPS    (BX)(DX*1), Z1
+	VMULPS     Z0, Z1, Z1
+	VMOVUPS    (SI)(DX*1), Z2
+	VMULPS     Z2, Z1, Z2
+	VMOVUPS    Z1, (DI)(DX*1)
+	VMOVUPS    Z2, (R8)(DX*1)
+	ADDQ       $0x00000040, DX
+	SUBQ       $0x10, CX
+	JGE        loop
 
 rest:
-	ADDQ      $0x10, CX
-	JEQ       done
-	MOVQ      80(AX), AX
-	SUBQ      $0x00, CX
-	XORQ      R9, R9
-	CMPQ      CX, $0x00
-	CMOVQLT   R9, CX
-	MOVQ      $0x00000010, R9
-	CMPQ      CX, R9
-	CMOVQGT   R9, CX
-	MOVQ      (AX)(CX*8), CX
-	KMOVW     (CX), K1
-	VMOVUPS.Z (BX)(DX*1), K1, Z1
-	VMULPS    Z0, Z1, Z0
-	VMOVUPS.Z (SI)(DX*1), K1, Z1
-	VMULPS    Z1, Z0, Z1
-	VMOVUPS   Z0, K1, (DI)(DX*1)
-	VMOVUPS   Z1, K1, (R8)(DX*1)
-	ADDQ      $0x00000040, DX
+	ADDQ       $0x10, CX
+	JEQ        done
+	MOVQ       80(AX), AX
+	SUBQ       $0x00, CX
+	XORQ       R9, R9
+	CMPQ       CX, $0x00
+	CMOVQLT    R9, CX
+	MOVQ       $0x00000010, R9
+	CMPQ       CX, R9
+	CMOVQGT    R9, CX
+	MOVQ       (AX)(CX*8), CX
+	KMOVW      (CX), K1
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(R8)(DX*1)
+	VMOVUPS.Z  (BX)(DX*1), K1, Z1
+	VMULPS     Z0, Z1, Z0
+	VMOVUPS.Z  (SI)(DX*1), K1, Z1
+	VMULPS     Z1, Z0, Z1
+	VMOVUPS    Z0, K1, (DI)(DX*1)
+	VMOVUPS    Z1, K1, (R8)(DX*1)
+	ADDQ       $0x00000040, DX
 
 done:
 	VZEROUPPER
 	RET
 
 // func vecRootNormBack_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV
+// Requires: AVX, AVX512F, CMOV, MMX+
 TEXT ·vecRootNormBack_avx512(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
@@ -7512,6 +7683,10 @@ TEXT ·vecRootNormBack_avx512(SB), $0-8
 	JLT          rest
 
 loop:
+	PREFETCHT0  2048(SI)(DX*1)
+	PREFETCHT0  2048(DI)(DX*1)
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(R8)(DX*1)
 	VMOVUPS     (BX)(DX*1), Z2
 	VMOVUPS     (SI)(DX*1), Z3
 	VMOVUPS     (DI)(DX*1), Z4
@@ -7536,6 +7711,10 @@ rest:
 	CMOVQGT     R9, CX
 	MOVQ        (AX)(CX*8), CX
 	KMOVW       (CX), K1
+	PREFETCHT0  2048(SI)(DX*1)
+	PREFETCHT0  2048(DI)(DX*1)
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(R8)(DX*1)
 	VMOVUPS.Z   (BX)(DX*1), K1, Z2
 	VMOVUPS.Z   (SI)(DX*1), K1, Z3
 	VMOVUPS.Z   (DI)(DX*1), K1, Z4
@@ -7550,7 +7729,7 @@ done:
 	RET
 
 // func vecRootNormBackAdd_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV
+// Requires: AVX, AVX512F, CMOV, MMX+
 TEXT ·vecRootNormBackAdd_avx512(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
@@ -7565,6 +7744,10 @@ TEXT ·vecRootNormBackAdd_avx512(SB), $0-8
 	JLT          rest
 
 loop:
+	PREFETCHT0  2048(DI)(DX*1)
+	PREFETCHT0  2048(R8)(DX*1)
+	PREFETCHT0  2048(SI)(DX*1)
+	PREFETCHT0  2048(BX)(DX*1)
 	VMOVUPS     (BX)(DX*1), Z2
 	VMOVUPS     (SI)(DX*1), Z3
 	VMOVUPS     (DI)(DX*1), Z4
@@ -7591,6 +7774,10 @@ rest:
 	CMOVQGT     R9, CX
 	MOVQ        (AX)(CX*8), CX
 	KMOVW       (CX), K1
+	PREFETCHT0  2048(DI)(DX*1)
+	PREFETCHT0  2048(R8)(DX*1)
+	PREFETCHT0  2048(SI)(DX*1)
+	PREFETCHT0  2048(BX)(DX*1)
 	VMOVUPS.Z   (BX)(DX*1), K1, Z2
 	VMOVUPS.Z   (SI)(DX*1), K1, Z3
 	VMOVUPS.Z   (DI)(DX*1), K1, Z4
@@ -7607,7 +7794,7 @@ done:
 	RET
 
 // func vecSGD_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV
+// Requires: AVX, AVX512F, CMOV, MMX+
 TEXT ·vecSGD_avx512(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
@@ -7621,45 +7808,51 @@ TEXT ·vecSGD_avx512(SB), $0-8
 	JLT          rest
 
 loop:
-	VMOVUPS (BX)(DX*1), Z2
-	VMOVUPS (SI)(DX*1), Z3
-	VMULPS  Z2, Z1, Z4
-	VADDPS  Z4, Z3, Z3
-	VMULPS  Z3, Z0, Z3
-	VSUBPS  Z3, Z2, Z2
-	VMOVUPS Z2, (DI)(DX*1)
-	ADDQ    $0x00000040, DX
-	SUBQ    $0x10, CX
-	JGE     loop
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	VMOVUPS    (BX)(DX*1), Z2
+	VMOVUPS    (SI)(DX*1), Z3
+	VMULPS     Z2, Z1, Z4
+	VADDPS     Z4, Z3, Z3
+	VMULPS     Z3, Z0, Z3
+	VSUBPS     Z3, Z2, Z2
+	VMOVUPS    Z2, (DI)(DX*1)
+	ADDQ       $0x00000040, DX
+	SUBQ       $0x10, CX
+	JGE        loop
 
 rest:
-	ADDQ      $0x10, CX
-	JEQ       done
-	MOVQ      80(AX), AX
-	SUBQ      $0x00, CX
-	XORQ      R8, R8
-	CMPQ      CX, $0x00
-	CMOVQLT   R8, CX
-	MOVQ      $0x00000010, R8
-	CMPQ      CX, R8
-	CMOVQGT   R8, CX
-	MOVQ      (AX)(CX*8), CX
-	KMOVW     (CX), K1
-	VMOVUPS.Z (BX)(DX*1), K1, Z2
-	VMOVUPS.Z (SI)(DX*1), K1, Z3
-	VMULPS    Z2, Z1, Z1
-	VADDPS    Z1, Z3, Z1
-	VMULPS    Z1, Z0, Z0
-	VSUBPS    Z0, Z2, Z0
-	VMOVUPS   Z0, K1, (DI)(DX*1)
-	ADDQ      $0x00000040, DX
+	ADDQ       $0x10, CX
+	JEQ        done
+	MOVQ       80(AX), AX
+	SUBQ       $0x00, CX
+	XORQ       R8, R8
+	CMPQ       CX, $0x00
+	CMOVQLT    R8, CX
+	MOVQ       $0x00000010, R8
+	CMPQ       CX, R8
+	CMOVQGT    R8, CX
+	MOVQ       (AX)(CX*8), CX
+	KMOVW      (CX), K1
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	VMOVUPS.Z  (BX)(DX*1), K1, Z2
+	VMOVUPS.Z  (SI)(DX*1), K1, Z3
+	VMULPS     Z2, Z1, Z1
+	VADDPS     Z1, Z3, Z1
+	VMULPS     Z1, Z0, Z0
+	VSUBPS     Z0, Z2, Z0
+	VMOVUPS    Z0, K1, (DI)(DX*1)
+	ADDQ       $0x00000040, DX
 
 done:
 	VZEROUPPER
 	RET
 
 // func vecMomentum_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV
+// Requires: AVX, AVX512F, CMOV, MMX+
 TEXT ·vecMomentum_avx512(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
@@ -7676,53 +7869,63 @@ TEXT ·vecMomentum_avx512(SB), $0-8
 	JLT          rest
 
 loop:
-	VMOVUPS (BX)(DX*1), Z3
-	VMOVUPS (SI)(DX*1), Z4
-	VMULPS  Z3, Z1, Z5
-	VADDPS  Z5, Z4, Z4
-	VMOVUPS (DI)(DX*1), Z5
-	VMULPS  Z5, Z2, Z5
-	VADDPS  Z4, Z5, Z4
-	VMULPS  Z4, Z0, Z5
-	VSUBPS  Z5, Z3, Z3
-	VMOVUPS Z4, (R8)(DX*1)
-	VMOVUPS Z3, (R9)(DX*1)
-	ADDQ    $0x00000040, DX
-	SUBQ    $0x10, CX
-	JGE     loop
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(R9)(DX*1)
+	PREFETCHT0 2048(R8)(DX*1)
+	VMOVUPS    (BX)(DX*1), Z3
+	VMOVUPS    (SI)(DX*1), Z4
+	VMULPS     Z3, Z1, Z5
+	VADDPS     Z5, Z4, Z4
+	VMOVUPS    (DI)(DX*1), Z5
+	VMULPS     Z5, Z2, Z5
+	VADDPS     Z4, Z5, Z4
+	VMULPS     Z4, Z0, Z5
+	VSUBPS     Z5, Z3, Z3
+	VMOVUPS    Z4, (R8)(DX*1)
+	VMOVUPS    Z3, (R9)(DX*1)
+	ADDQ       $0x00000040, DX
+	SUBQ       $0x10, CX
+	JGE        loop
 
 rest:
-	ADDQ      $0x10, CX
-	JEQ       done
-	MOVQ      80(AX), AX
-	SUBQ      $0x00, CX
-	XORQ      R10, R10
-	CMPQ      CX, $0x00
-	CMOVQLT   R10, CX
-	MOVQ      $0x00000010, R10
-	CMPQ      CX, R10
-	CMOVQGT   R10, CX
-	MOVQ      (AX)(CX*8), CX
-	KMOVW     (CX), K1
-	VMOVUPS.Z (BX)(DX*1), K1, Z3
-	VMOVUPS.Z (SI)(DX*1), K1, Z4
-	VMULPS    Z3, Z1, Z1
-	VADDPS    Z1, Z4, Z1
-	VMOVUPS.Z (DI)(DX*1), K1, Z4
-	VMULPS    Z4, Z2, Z2
-	VADDPS    Z1, Z2, Z1
-	VMULPS    Z1, Z0, Z0
-	VSUBPS    Z0, Z3, Z0
-	VMOVUPS   Z1, K1, (R8)(DX*1)
-	VMOVUPS   Z0, K1, (R9)(DX*1)
-	ADDQ      $0x00000040, DX
+	ADDQ       $0x10, CX
+	JEQ        done
+	MOVQ       80(AX), AX
+	SUBQ       $0x00, CX
+	XORQ       R10, R10
+	CMPQ       CX, $0x00
+	CMOVQLT    R10, CX
+	MOVQ       $0x00000010, R10
+	CMPQ       CX, R10
+	CMOVQGT    R10, CX
+	MOVQ       (AX)(CX*8), CX
+	KMOVW      (CX), K1
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(R9)(DX*1)
+	PREFETCHT0 2048(R8)(DX*1)
+	VMOVUPS.Z  (BX)(DX*1), K1, Z3
+	VMOVUPS.Z  (SI)(DX*1), K1, Z4
+	VMULPS     Z3, Z1, Z1
+	VADDPS     Z1, Z4, Z1
+	VMOVUPS.Z  (DI)(DX*1), K1, Z4
+	VMULPS     Z4, Z2, Z2
+	VADDPS     Z1, Z2, Z1
+	VMULPS     Z1, Z0, Z0
+	VSUBPS     Z0, Z3, Z0
+	VMOVUPS    Z1, K1, (R8)(DX*1)
+	VMOVUPS    Z0, K1, (R9)(DX*1)
+	ADDQ       $0x00000040, DX
 
 done:
 	VZEROUPPER
 	RET
 
 // func vecNesterov_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV
+// Requires: AVX, AVX512F, CMOV, MMX+
 TEXT ·vecNesterov_avx512(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
@@ -7739,57 +7942,67 @@ TEXT ·vecNesterov_avx512(SB), $0-8
 	JLT          rest
 
 loop:
-	VMOVUPS (BX)(DX*1), Z3
-	VMOVUPS (SI)(DX*1), Z4
-	VMULPS  Z3, Z1, Z5
-	VADDPS  Z5, Z4, Z4
-	VMOVUPS (DI)(DX*1), Z5
-	VMULPS  Z5, Z2, Z5
-	VADDPS  Z4, Z5, Z5
-	VMULPS  Z5, Z2, Z6
-	VADDPS  Z6, Z4, Z4
-	VMULPS  Z4, Z0, Z4
-	VSUBPS  Z4, Z3, Z3
-	VMOVUPS Z5, (R8)(DX*1)
-	VMOVUPS Z3, (R9)(DX*1)
-	ADDQ    $0x00000040, DX
-	SUBQ    $0x10, CX
-	JGE     loop
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(R9)(DX*1)
+	PREFETCHT0 2048(R8)(DX*1)
+	VMOVUPS    (BX)(DX*1), Z3
+	VMOVUPS    (SI)(DX*1), Z4
+	VMULPS     Z3, Z1, Z5
+	VADDPS     Z5, Z4, Z4
+	VMOVUPS    (DI)(DX*1), Z5
+	VMULPS     Z5, Z2, Z5
+	VADDPS     Z4, Z5, Z5
+	VMULPS     Z5, Z2, Z6
+	VADDPS     Z6, Z4, Z4
+	VMULPS     Z4, Z0, Z4
+	VSUBPS     Z4, Z3, Z3
+	VMOVUPS    Z5, (R8)(DX*1)
+	VMOVUPS    Z3, (R9)(DX*1)
+	ADDQ       $0x00000040, DX
+	SUBQ       $0x10, CX
+	JGE        loop
 
 rest:
-	ADDQ      $0x10, CX
-	JEQ       done
-	MOVQ      80(AX), AX
-	SUBQ      $0x00, CX
-	XORQ      R10, R10
-	CMPQ      CX, $0x00
-	CMOVQLT   R10, CX
-	MOVQ      $0x00000010, R10
-	CMPQ      CX, R10
-	CMOVQGT   R10, CX
-	MOVQ      (AX)(CX*8), CX
-	KMOVW     (CX), K1
-	VMOVUPS.Z (BX)(DX*1), K1, Z3
-	VMOVUPS.Z (SI)(DX*1), K1, Z4
-	VMULPS    Z3, Z1, Z1
-	VADDPS    Z1, Z4, Z1
-	VMOVUPS.Z (DI)(DX*1), K1, Z4
-	VMULPS    Z4, Z2, Z4
-	VADDPS    Z1, Z4, Z4
-	VMULPS    Z4, Z2, Z2
-	VADDPS    Z2, Z1, Z1
-	VMULPS    Z1, Z0, Z0
-	VSUBPS    Z0, Z3, Z0
-	VMOVUPS   Z4, K1, (R8)(DX*1)
-	VMOVUPS   Z0, K1, (R9)(DX*1)
-	ADDQ      $0x00000040, DX
+	ADDQ       $0x10, CX
+	JEQ        done
+	MOVQ       80(AX), AX
+	SUBQ       $0x00, CX
+	XORQ       R10, R10
+	CMPQ       CX, $0x00
+	CMOVQLT    R10, CX
+	MOVQ       $0x00000010, R10
+	CMPQ       CX, R10
+	CMOVQGT    R10, CX
+	MOVQ       (AX)(CX*8), CX
+	KMOVW      (CX), K1
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(R9)(DX*1)
+	PREFETCHT0 2048(R8)(DX*1)
+	VMOVUPS.Z  (BX)(DX*1), K1, Z3
+	VMOVUPS.Z  (SI)(DX*1), K1, Z4
+	VMULPS     Z3, Z1, Z1
+	VADDPS     Z1, Z4, Z1
+	VMOVUPS.Z  (DI)(DX*1), K1, Z4
+	VMULPS     Z4, Z2, Z4
+	VADDPS     Z1, Z4, Z4
+	VMULPS     Z4, Z2, Z2
+	VADDPS     Z2, Z1, Z1
+	VMULPS     Z1, Z0, Z0
+	VSUBPS     Z0, Z3, Z0
+	VMOVUPS    Z4, K1, (R8)(DX*1)
+	VMOVUPS    Z0, K1, (R9)(DX*1)
+	ADDQ       $0x00000040, DX
 
 done:
 	VZEROUPPER
 	RET
 
 // func vecAdam_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV
+// Requires: AVX, AVX512F, CMOV, MMX+
 TEXT ·vecAdam_avx512(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
@@ -7814,78 +8027,99 @@ TEXT ·vecAdam_avx512(SB), $0-8
 	JLT          few
 
 abreast:
-	VMOVUPS (BX)(DX*1), Z9
-	VMOVUPS 64(BX)(DX*1), Z10
-	VMOVUPS 128(BX)(DX*1), Z11
-	VMOVUPS (SI)(DX*1), Z12
-	VMOVUPS 64(SI)(DX*1), Z13
-	VMOVUPS 128(SI)(DX*1), Z14
-	VMULPS  Z9, Z0, Z15
-	VMULPS  Z10, Z0, Z16
-	VMULPS  Z11, Z0, Z17
-	VADDPS  Z15, Z12, Z12
-	VADDPS  Z16, Z13, Z13
-	VADDPS  Z17, Z14, Z14
-	VMOVUPS (DI)(DX*1), Z15
-	VMOVUPS 64(DI)(DX*1), Z16
-	VMOVUPS 128(DI)(DX*1), Z17
-	VMULPS  Z15, Z1, Z15
-	VMULPS  Z16, Z1, Z16
-	VMULPS  Z17, Z1, Z17
-	VMULPS  Z12, Z2, Z18
-	VMULPS  Z13, Z2, Z19
-	VMULPS  Z14, Z2, Z20
-	VADDPS  Z18, Z15, Z15
-	VADDPS  Z19, Z16, Z16
-	VADDPS  Z20, Z17, Z17
-	VMOVUPS (R8)(DX*1), Z18
-	VMOVUPS 64(R8)(DX*1), Z19
-	VMOVUPS 128(R8)(DX*1), Z20
-	VMULPS  Z18, Z3, Z18
-	VMULPS  Z19, Z3, Z19
-	VMULPS  Z20, Z3, Z20
-	VMULPS  Z12, Z12, Z12
-	VMULPS  Z13, Z13, Z13
-	VMULPS  Z14, Z14, Z14
-	VMULPS  Z12, Z4, Z12
-	VMULPS  Z13, Z4, Z13
-	VMULPS  Z14, Z4, Z14
-	VADDPS  Z12, Z18, Z12
-	VADDPS  Z13, Z19, Z13
-	VADDPS  Z14, Z20, Z14
-	VSQRTPS Z12, Z18
-	VSQRTPS Z13, Z19
-	VSQRTPS Z14, Z20
-	VMULPS  Z5, Z18, Z18
-	VMULPS  Z5, Z19, Z19
-	VMULPS  Z5, Z20, Z20
-	VADDPS  Z6, Z18, Z18
-	VADDPS  Z6, Z19, Z19
-	VADDPS  Z6, Z20, Z20
-	VMULPS  Z9, Z7, Z9
-	VMULPS  Z10, Z7, Z10
-	VMULPS  Z11, Z7, Z11
-	VMULPS  Z15, Z8, Z21
-	VMULPS  Z16, Z8, Z22
-	VMULPS  Z17, Z8, Z23
-	VDIVPS  Z18, Z21, Z18
-	VDIVPS  Z19, Z22, Z19
-	VDIVPS  Z20, Z23, Z20
-	VSUBPS  Z18, Z9, Z9
-	VSUBPS  Z19, Z10, Z10
-	VSUBPS  Z20, Z11, Z11
-	VMOVUPS Z9, (R9)(DX*1)
-	VMOVUPS Z15, (R10)(DX*1)
-	VMOVUPS Z12, (R11)(DX*1)
-	VMOVUPS Z10, 64(R9)(DX*1)
-	VMOVUPS Z16, 64(R10)(DX*1)
-	VMOVUPS Z13, 64(R11)(DX*1)
-	VMOVUPS Z11, 128(R9)(DX*1)
-	VMOVUPS Z17, 128(R10)(DX*1)
-	VMOVUPS Z14, 128(R11)(DX*1)
-	ADDQ    $0x000000c0, DX
-	SUBQ    $0x30, CX
-	JGE     abreast
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2112(BX)(DX*1)
+	PREFETCHT0 2176(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2112(SI)(DX*1)
+	PREFETCHT0 2176(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2112(DI)(DX*1)
+	PREFETCHT0 2176(DI)(DX*1)
+	PREFETCHT0 2048(R8)(DX*1)
+	PREFETCHT0 2112(R8)(DX*1)
+	PREFETCHT0 2176(R8)(DX*1)
+	PREFETCHT0 2048(R9)(DX*1)
+	PREFETCHT0 2112(R9)(DX*1)
+	PREFETCHT0 2176(R9)(DX*1)
+	PREFETCHT0 2048(R10)(DX*1)
+	PREFETCHT0 2112(R10)(DX*1)
+	PREFETCHT0 2176(R10)(DX*1)
+	PREFETCHT0 2048(R11)(DX*1)
+	PREFETCHT0 2112(R11)(DX*1)
+	PREFETCHT0 2176(R11)(DX*1)
+	VMOVUPS    (BX)(DX*1), Z9
+	VMOVUPS    64(BX)(DX*1), Z10
+	VMOVUPS    128(BX)(DX*1), Z11
+	VMOVUPS    (SI)(DX*1), Z12
+	VMOVUPS    64(SI)(DX*1), Z13
+	VMOVUPS    128(SI)(DX*1), Z14
+	VMULPS     Z9, Z0, Z15
+	VMULPS     Z10, Z0, Z16
+	VMULPS     Z11, Z0, Z17
+	VADDPS     Z15, Z12, Z12
+	VADDPS     Z16, Z13, Z13
+	VADDPS     Z17, Z14, Z14
+	VMOVUPS    (DI)(DX*1), Z15
+	VMOVUPS    64(DI)(DX*1), Z16
+	VMOVUPS    128(DI)(DX*1), Z17
+	VMULPS     Z15, Z1, Z15
+	VMULPS     Z16, Z1, Z16
+	VMULPS     Z17, Z1, Z17
+	VMULPS     Z12, Z2, Z18
+	VMULPS     Z13, Z2, Z19
+	VMULPS     Z14, Z2, Z20
+	VADDPS     Z18, Z15, Z15
+	VADDPS     Z19, Z16, Z16
+	VADDPS     Z20, Z17, Z17
+	VMOVUPS    (R8)(DX*1), Z18
+	VMOVUPS    64(R8)(DX*1), Z19
+	VMOVUPS    128(R8)(DX*1), Z20
+	VMULPS     Z18, Z3, Z18
+	VMULPS     Z19, Z3, Z19
+	VMULPS     Z20, Z3, Z20
+	VMULPS     Z12, Z12, Z12
+	VMULPS     Z13, Z13, Z13
+	VMULPS     Z14, Z14, Z14
+	VMULPS     Z12, Z4, Z12
+	VMULPS     Z13, Z4, Z13
+	VMULPS     Z14, Z4, Z14
+	VADDPS     Z12, Z18, Z12
+	VADDPS     Z13, Z19, Z13
+	VADDPS     Z14, Z20, Z14
+	VSQRTPS    Z12, Z18
+	VSQRTPS    Z13, Z19
+	VSQRTPS    Z14, Z20
+	VMULPS     Z5, Z18, Z18
+	VMULPS     Z5, Z19, Z19
+	VMULPS     Z5, Z20, Z20
+	VADDPS     Z6, Z18, Z18
+	VADDPS     Z6, Z19, Z19
+	VADDPS     Z6, Z20, Z20
+	VMULPS     Z9, Z7, Z9
+	VMULPS     Z10, Z7, Z10
+	VMULPS     Z11, Z7, Z11
+	VMULPS     Z15, Z8, Z21
+	VMULPS     Z16, Z8, Z22
+	VMULPS     Z17, Z8, Z23
+	VDIVPS     Z18, Z21, Z18
+	VDIVPS     Z19, Z22, Z19
+	VDIVPS     Z20, Z23, Z20
+	VSUBPS     Z18, Z9, Z9
+	VSUBPS     Z19, Z10, Z10
+	VSUBPS     Z20, Z11, Z11
+	VMOVUPS    Z9, (R9)(DX*1)
+	VMOVUPS    Z15, (R10)(DX*1)
+	VMOVUPS    Z12, (R11)(DX*1)
+	VMOVUPS    Z10, 64(R9)(DX*1)
+	VMOVUPS    Z16, 64(R10)(DX*1)
+	VMOVUPS    Z13, 64(R11)(DX*1)
+	VMOVUPS    Z11, 128(R9)(DX*1)
+	VMOVUPS    Z17, 128(R10)(DX*1)
+	VMOVUPS    Z14, 128(R11)(DX*1)
+	ADDQ       $0x000000c0, DX
+	SUBQ       $0x30, CX
+	JGE        abreast
 
 few:
 	ADDQ $0x30, CX
@@ -7893,77 +8127,91 @@ few:
 	JLT  rest
 
 loop:
-	VMOVUPS (BX)(DX*1), Z9
-	VMOVUPS (SI)(DX*1), Z10
-	VMULPS  Z9, Z0, Z11
-	VADDPS  Z11, Z10, Z10
-	VMOVUPS (DI)(DX*1), Z11
-	VMULPS  Z11, Z1, Z11
-	VMULPS  Z10, Z2, Z12
-	VADDPS  Z12, Z11, Z11
-	VMOVUPS (R8)(DX*1), Z12
-	VMULPS  Z12, Z3, Z12
-	VMULPS  Z10, Z10, Z10
-	VMULPS  Z10, Z4, Z10
-	VADDPS  Z10, Z12, Z10
-	VSQRTPS Z10, Z12
-	VMULPS  Z5, Z12, Z12
-	VADDPS  Z6, Z12, Z12
-	VMULPS  Z9, Z7, Z9
-	VMULPS  Z11, Z8, Z13
-	VDIVPS  Z12, Z13, Z12
-	VSUBPS  Z12, Z9, Z9
-	VMOVUPS Z9, (R9)(DX*1)
-	VMOVUPS Z11, (R10)(DX*1)
-	VMOVUPS Z10, (R11)(DX*1)
-	ADDQ    $0x00000040, DX
-	SUBQ    $0x10, CX
-	JGE     loop
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(R8)(DX*1)
+	PREFETCHT0 2048(R9)(DX*1)
+	PREFETCHT0 2048(R10)(DX*1)
+	PREFETCHT0 2048(R11)(DX*1)
+	VMOVUPS    (BX)(DX*1), Z9
+	VMOVUPS    (SI)(DX*1), Z10
+	VMULPS     Z9, Z0, Z11
+	VADDPS     Z11, Z10, Z10
+	VMOVUPS    (DI)(DX*1), Z11
+	VMULPS     Z11, Z1, Z11
+	VMULPS     Z10, Z2, Z12
+	VADDPS     Z12, Z11, Z11
+	VMOVUPS    (R8)(DX*1), Z12
+	VMULPS     Z12, Z3, Z12
+	VMULPS     Z10, Z10, Z10
+	VMULPS     Z10, Z4, Z10
+	VADDPS     Z10, Z12, Z10
+	VSQRTPS    Z10, Z12
+	VMULPS     Z5, Z12, Z12
+	VADDPS     Z6, Z12, Z12
+	VMULPS     Z9, Z7, Z9
+	VMULPS     Z11, Z8, Z13
+	VDIVPS     Z12, Z13, Z12
+	VSUBPS     Z12, Z9, Z9
+	VMOVUPS    Z9, (R9)(DX*1)
+	VMOVUPS    Z11, (R10)(DX*1)
+	VMOVUPS    Z10, (R11)(DX*1)
+	ADDQ       $0x00000040, DX
+	SUBQ       $0x10, CX
+	JGE        loop
 
 rest:
-	ADDQ      $0x10, CX
-	JEQ       done
-	MOVQ      80(AX), AX
-	SUBQ      $0x00, CX
-	XORQ      R12, R12
-	CMPQ      CX, $0x00
-	CMOVQLT   R12, CX
-	MOVQ      $0x00000010, R12
-	CMPQ      CX, R12
-	CMOVQGT   R12, CX
-	MOVQ      (AX)(CX*8), CX
-	KMOVW     (CX), K1
-	VMOVUPS.Z (BX)(DX*1), K1, Z9
-	VMOVUPS.Z (SI)(DX*1), K1, Z10
-	VMULPS    Z9, Z0, Z0
-	VADDPS    Z0, Z10, Z0
-	VMOVUPS.Z (DI)(DX*1), K1, Z10
-	VMULPS    Z10, Z1, Z1
-	VMULPS    Z0, Z2, Z2
-	VADDPS    Z2, Z1, Z1
-	VMOVUPS.Z (R8)(DX*1), K1, Z2
-	VMULPS    Z2, Z3, Z2
-	VMULPS    Z0, Z0, Z0
-	VMULPS    Z0, Z4, Z0
-	VADDPS    Z0, Z2, Z0
-	VSQRTPS   Z0, Z2
-	VMULPS    Z5, Z2, Z2
-	VADDPS    Z6, Z2, Z2
-	VMULPS    Z9, Z7, Z3
-	VMULPS    Z1, Z8, Z4
-	VDIVPS    Z2, Z4, Z2
-	VSUBPS    Z2, Z3, Z2
-	VMOVUPS   Z2, K1, (R9)(DX*1)
-	VMOVUPS   Z1, K1, (R10)(DX*1)
-	VMOVUPS   Z0, K1, (R11)(DX*1)
-	ADDQ      $0x00000040, DX
+	ADDQ       $0x10, CX
+	JEQ        done
+	MOVQ       80(AX), AX
+	SUBQ       $0x00, CX
+	XORQ       R12, R12
+	CMPQ       CX, $0x00
+	CMOVQLT    R12, CX
+	MOVQ       $0x00000010, R12
+	CMPQ       CX, R12
+	CMOVQGT    R12, CX
+	MOVQ       (AX)(CX*8), CX
+	KMOVW      (CX), K1
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(R8)(DX*1)
+	PREFETCHT0 2048(R9)(DX*1)
+	PREFETCHT0 2048(R10)(DX*1)
+	PREFETCHT0 2048(R11)(DX*1)
+	VMOVUPS.Z  (BX)(DX*1), K1, Z9
+	VMOVUPS.Z  (SI)(DX*1), K1, Z10
+	VMULPS     Z9, Z0, Z0
+	VADDPS     Z0, Z10, Z0
+	VMOVUPS.Z  (DI)(DX*1), K1, Z10
+	VMULPS     Z10, Z1, Z1
+	VMULPS     Z0, Z2, Z2
+	VADDPS     Z2, Z1, Z1
+	VMOVUPS.Z  (R8)(DX*1), K1, Z2
+	VMULPS     Z2, Z3, Z2
+	VMULPS     Z0, Z0, Z0
+	VMULPS     Z0, Z4, Z0
+	VADDPS     Z0, Z2, Z0
+	VSQRTPS    Z0, Z2
+	VMULPS     Z5, Z2, Z2
+	VADDPS     Z6, Z2, Z2
+	VMULPS     Z9, Z7, Z3
+	VMULPS     Z1, Z8, Z4
+	VDIVPS     Z2, Z4, Z2
+	VSUBPS     Z2, Z3, Z2
+	VMOVUPS    Z2, K1, (R9)(DX*1)
+	VMOVUPS    Z1, K1, (R10)(DX*1)
+	VMOVUPS    Z0, K1, (R11)(DX*1)
+	ADDQ       $0x00000040, DX
 
 done:
 	VZEROUPPER
 	RET
 
 // func vecKeep_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV
+// Requires: AVX, AVX512F, CMOV, MMX+
 TEXT ·vecKeep_avx512(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
@@ -7976,6 +8224,8 @@ TEXT ·vecKeep_avx512(SB), $0-8
 	JLT          rest
 
 loop:
+	PREFETCHT0   2048(BX)(DX*1)
+	PREFETCHT0   2048(SI)(DX*1)
 	VMOVUPS      (BX)(DX*1), Z2
 	VPSRLD       $0x08, Z2, Z2
 	VCVTDQ2PS    Z2, Z2
@@ -8001,6 +8251,8 @@ rest:
 	CMOVQGT      DI, CX
 	MOVQ         (AX)(CX*8), CX
 	KMOVW        (CX), K1
+	PREFETCHT0   2048(BX)(DX*1)
+	PREFETCHT0   2048(SI)(DX*1)
 	VMOVUPS.Z    (BX)(DX*1), K1, Z2
 	VPSRLD       $0x08, Z2, Z2
 	VCVTDQ2PS    Z2, Z2
@@ -8016,7 +8268,7 @@ done:
 	RET
 
 // func vecUniform_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV
+// Requires: AVX, AVX512F, CMOV, MMX+
 TEXT ·vecUniform_avx512(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
@@ -8029,6 +8281,8 @@ TEXT ·vecUniform_avx512(SB), $0-8
 	JLT          rest
 
 loop:
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(SI)(DX*1)
 	VMOVUPS     (BX)(DX*1), Z2
 	VPSRLD      $0x08, Z2, Z2
 	VCVTDQ2PS   Z2, Z2
@@ -8052,6 +8306,8 @@ rest:
 	CMOVQGT     DI, CX
 	MOVQ        (AX)(CX*8), CX
 	KMOVW       (CX), K1
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(SI)(DX*1)
 	VMOVUPS.Z   (BX)(DX*1), K1, Z2
 	VPSRLD      $0x08, Z2, Z2
 	VCVTDQ2PS   Z2, Z2
@@ -8065,7 +8321,7 @@ done:
 	RET
 
 // func vecMaxPool_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV
+// Requires: AVX, AVX512F, CMOV, MMX+
 TEXT ·vecMaxPool_avx512(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
@@ -8080,6 +8336,12 @@ TEXT ·vecMaxPool_avx512(SB), $0-8
 	JLT          rest
 
 loop:
+	PREFETCHT0   2048(BX)(DX*2)
+	PREFETCHT0   2112(BX)(DX*2)
+	PREFETCHT0   2048(SI)(DX*2)
+	PREFETCHT0   2112(SI)(DX*2)
+	PREFETCHT0   2048(DI)(DX*1)
+	PREFETCHT0   2048(R8)(DX*1)
 	VMOVUPS      (BX)(DX*2), Z2
 	VMOVUPS      64(BX)(DX*2), Z3
 	VMOVUPS      constants_avx512<>+3456(SB), Z5
@@ -8168,6 +8430,12 @@ rest:
 	CMOVQGT      R9, CX
 	MOVQ         (AX)(CX*8), CX
 	KMOVW        (CX), K3
+	PREFETCHT0   2048(BX)(DX*2)
+	PREFETCHT0   2112(BX)(DX*2)
+	PREFETCHT0   2048(SI)(DX*2)
+	PREFETCHT0   2112(SI)(DX*2)
+	PREFETCHT0   2048(DI)(DX*1)
+	PREFETCHT0   2048(R8)(DX*1)
 	VMOVUPS.Z    (BX)(DX*2), K2, Z2
 	VMOVUPS.Z    64(BX)(DX*2), K3, Z3
 	VMOVUPS      constants_avx512<>+3456(SB), Z5
@@ -8224,7 +8492,7 @@ done:
 	RET
 
 // func vecMaxPool3_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV
+// Requires: AVX, AVX512F, CMOV, MMX+
 TEXT ·vecMaxPool3_avx512(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
@@ -8243,6 +8511,20 @@ TEXT ·vecMaxPool3_avx512(SB), $0-8
 	JLT          rest
 
 loop:
+	PREFETCHT0   2048(BX)(DX*2)
+	PREFETCHT0   2112(BX)(DX*2)
+	PREFETCHT0   2048(SI)(DX*2)
+	PREFETCHT0   2112(SI)(DX*2)
+	PREFETCHT0   2048(DI)(DX*2)
+	PREFETCHT0   2112(DI)(DX*2)
+	PREFETCHT0   2048(R8)(DX*2)
+	PREFETCHT0   2112(R8)(DX*2)
+	PREFETCHT0   2048(R9)(DX*2)
+	PREFETCHT0   2112(R9)(DX*2)
+	PREFETCHT0   2048(R10)(DX*2)
+	PREFETCHT0   2112(R10)(DX*2)
+	PREFETCHT0   2048(R11)(DX*1)
+	PREFETCHT0   2048(R12)(DX*1)
 	MOVQ         DX, R13
 	SHRQ         $0x02, R13
 	VMOVD        R13, X2
@@ -8403,6 +8685,20 @@ rest:
 	CMOVQGT      R13, CX
 	MOVQ         (AX)(CX*8), CX
 	KMOVW        (CX), K3
+	PREFETCHT0   2048(BX)(DX*2)
+	PREFETCHT0   2112(BX)(DX*2)
+	PREFETCHT0   2048(SI)(DX*2)
+	PREFETCHT0   2112(SI)(DX*2)
+	PREFETCHT0   2048(DI)(DX*2)
+	PREFETCHT0   2112(DI)(DX*2)
+	PREFETCHT0   2048(R8)(DX*2)
+	PREFETCHT0   2112(R8)(DX*2)
+	PREFETCHT0   2048(R9)(DX*2)
+	PREFETCHT0   2112(R9)(DX*2)
+	PREFETCHT0   2048(R10)(DX*2)
+	PREFETCHT0   2112(R10)(DX*2)
+	PREFETCHT0   2048(R11)(DX*1)
+	PREFETCHT0   2048(R12)(DX*1)
 	MOVQ         DX, AX
 	SHRQ         $0x02, AX
 	VMOVD        AX, X2
@@ -8531,7 +8827,7 @@ done:
 	RET
 
 // func vecMaxPoolBack_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV
+// Requires: AVX, AVX512F, CMOV, MMX+
 TEXT ·vecMaxPoolBack_avx512(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
@@ -8546,6 +8842,12 @@ TEXT ·vecMaxPoolBack_avx512(SB), $0-8
 	JLT          rest
 
 loop:
+	PREFETCHT0   2048(BX)(DX*1)
+	PREFETCHT0   2048(SI)(DX*1)
+	PREFETCHT0   2048(DI)(DX*2)
+	PREFETCHT0   2112(DI)(DX*2)
+	PREFETCHT0   2048(R8)(DX*2)
+	PREFETCHT0   2112(R8)(DX*2)
 	VMOVUPS      (BX)(DX*1), Z2
 	VMOVUPS      (SI)(DX*1), Z3
 	MOVQ         DX, R9
@@ -8633,6 +8935,12 @@ rest:
 	CMOVQGT      R9, CX
 	MOVQ         (AX)(CX*8), CX
 	KMOVW        (CX), K3
+	PREFETCHT0   2048(BX)(DX*1)
+	PREFETCHT0   2048(SI)(DX*1)
+	PREFETCHT0   2048(DI)(DX*2)
+	PREFETCHT0   2112(DI)(DX*2)
+	PREFETCHT0   2048(R8)(DX*2)
+	PREFETCHT0   2112(R8)(DX*2)
 	VMOVUPS.Z    (BX)(DX*1), K1, Z2
 	VMOVUPS.Z    (SI)(DX*1), K1, Z3
 	MOVQ         DX, AX
@@ -8688,7 +8996,7 @@ done:
 	RET
 
 // func vecAvgPool_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV
+// Requires: AVX, AVX512F, CMOV, MMX+
 TEXT ·vecAvgPool_avx512(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
@@ -8700,6 +9008,11 @@ TEXT ·vecAvgPool_avx512(SB), $0-8
 	JLT  rest
 
 loop:
+	PREFETCHT0  2048(BX)(DX*2)
+	PREFETCHT0  2112(BX)(DX*2)
+	PREFETCHT0  2048(SI)(DX*2)
+	PREFETCHT0  2112(SI)(DX*2)
+	PREFETCHT0  2048(DI)(DX*1)
 	VMOVUPS     (BX)(DX*2), Z0
 	VMOVUPS     64(BX)(DX*2), Z1
 	VMOVUPS     constants_avx512<>+3456(SB), Z3
@@ -8760,6 +9073,11 @@ rest:
 	CMOVQGT     R8, CX
 	MOVQ        (AX)(CX*8), CX
 	KMOVW       (CX), K3
+	PREFETCHT0  2048(BX)(DX*2)
+	PREFETCHT0  2112(BX)(DX*2)
+	PREFETCHT0  2048(SI)(DX*2)
+	PREFETCHT0  2112(SI)(DX*2)
+	PREFETCHT0  2048(DI)(DX*1)
 	VMOVUPS.Z   (BX)(DX*2), K2, Z0
 	VMOVUPS.Z   64(BX)(DX*2), K3, Z1
 	VMOVUPS     constants_avx512<>+3456(SB), Z3
@@ -8788,7 +9106,7 @@ done:
 	RET
 
 // func vecSplit_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV
+// Requires: AVX, AVX512F, CMOV, MMX+
 TEXT ·vecSplit_avx512(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
@@ -8800,73 +9118,81 @@ TEXT ·vecSplit_avx512(SB), $0-8
 	JLT  rest
 
 loop:
-	VMOVUPS   (BX)(DX*2), Z0
-	VMOVUPS   64(BX)(DX*2), Z1
-	VMOVUPS   constants_avx512<>+3456(SB), Z3
-	VMOVUPS   Z0, Z2
-	VPERMT2PS Z1, Z3, Z2
-	VMOVUPS   constants_avx512<>+3520(SB), Z3
-	VMOVUPS   Z0, Z0
-	VPERMT2PS Z1, Z3, Z0
-	VMOVUPS   Z2, (SI)(DX*1)
-	VMOVUPS   Z0, (DI)(DX*1)
-	ADDQ      $0x00000040, DX
-	SUBQ      $0x10, CX
-	JGE       loop
+	PREFETCHT0 2048(BX)(DX*2)
+	PREFETCHT0 2112(BX)(DX*2)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	VMOVUPS    (BX)(DX*2), Z0
+	VMOVUPS    64(BX)(DX*2), Z1
+	VMOVUPS    constants_avx512<>+3456(SB), Z3
+	VMOVUPS    Z0, Z2
+	VPERMT2PS  Z1, Z3, Z2
+	VMOVUPS    constants_avx512<>+3520(SB), Z3
+	VMOVUPS    Z0, Z0
+	VPERMT2PS  Z1, Z3, Z0
+	VMOVUPS    Z2, (SI)(DX*1)
+	VMOVUPS    Z0, (DI)(DX*1)
+	ADDQ       $0x00000040, DX
+	SUBQ       $0x10, CX
+	JGE        loop
 
 rest:
-	ADDQ      $0x10, CX
-	JEQ       done
-	MOVQ      80(AX), AX
-	MOVQ      CX, R8
-	SUBQ      $0x00, R8
-	XORQ      R9, R9
-	CMPQ      R8, $0x00
-	CMOVQLT   R9, R8
-	MOVQ      $0x00000010, R9
-	CMPQ      R8, R9
-	CMOVQGT   R9, R8
-	MOVQ      (AX)(R8*8), R8
-	KMOVW     (R8), K1
-	MOVQ      CX, R8
-	ADDQ      R8, R8
-	SUBQ      $0x00, R8
-	XORQ      R9, R9
-	CMPQ      R8, $0x00
-	CMOVQLT   R9, R8
-	MOVQ      $0x00000010, R9
-	CMPQ      R8, R9
-	CMOVQGT   R9, R8
-	MOVQ      (AX)(R8*8), R8
-	KMOVW     (R8), K2
-	ADDQ      CX, CX
-	SUBQ      $0x10, CX
-	XORQ      R8, R8
-	CMPQ      CX, $0x00
-	CMOVQLT   R8, CX
-	MOVQ      $0x00000010, R8
-	CMPQ      CX, R8
-	CMOVQGT   R8, CX
-	MOVQ      (AX)(CX*8), CX
-	KMOVW     (CX), K3
-	VMOVUPS.Z (BX)(DX*2), K2, Z0
-	VMOVUPS.Z 64(BX)(DX*2), K3, Z1
-	VMOVUPS   constants_avx512<>+3456(SB), Z3
-	VMOVUPS   Z0, Z2
-	VPERMT2PS Z1, Z3, Z2
-	VMOVUPS   constants_avx512<>+3520(SB), Z3
-	VMOVUPS   Z0, Z0
-	VPERMT2PS Z1, Z3, Z0
-	VMOVUPS   Z2, K1, (SI)(DX*1)
-	VMOVUPS   Z0, K1, (DI)(DX*1)
-	ADDQ      $0x00000040, DX
+	ADDQ       $0x10, CX
+	JEQ        done
+	MOVQ       80(AX), AX
+	MOVQ       CX, R8
+	SUBQ       $0x00, R8
+	XORQ       R9, R9
+	CMPQ       R8, $0x00
+	CMOVQLT    R9, R8
+	MOVQ       $0x00000010, R9
+	CMPQ       R8, R9
+	CMOVQGT    R9, R8
+	MOVQ       (AX)(R8*8), R8
+	KMOVW      (R8), K1
+	MOVQ       CX, R8
+	ADDQ       R8, R8
+	SUBQ       $0x00, R8
+	XORQ       R9, R9
+	CMPQ       R8, $0x00
+	CMOVQLT    R9, R8
+	MOVQ       $0x00000010, R9
+	CMPQ       R8, R9
+	CMOVQGT    R9, R8
+	MOVQ       (AX)(R8*8), R8
+	KMOVW      (R8), K2
+	ADDQ       CX, CX
+	SUBQ       $0x10, CX
+	XORQ       R8, R8
+	CMPQ       CX, $0x00
+	CMOVQLT    R8, CX
+	MOVQ       $0x00000010, R8
+	CMPQ       CX, R8
+	CMOVQGT    R8, CX
+	MOVQ       (AX)(CX*8), CX
+	KMOVW      (CX), K3
+	PREFETCHT0 2048(BX)(DX*2)
+	PREFETCHT0 2112(BX)(DX*2)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	VMOVUPS.Z  (BX)(DX*2), K2, Z0
+	VMOVUPS.Z  64(BX)(DX*2), K3, Z1
+	VMOVUPS    constants_avx512<>+3456(SB), Z3
+	VMOVUPS    Z0, Z2
+	VPERMT2PS  Z1, Z3, Z2
+	VMOVUPS    constants_avx512<>+3520(SB), Z3
+	VMOVUPS    Z0, Z0
+	VPERMT2PS  Z1, Z3, Z0
+	VMOVUPS    Z2, K1, (SI)(DX*1)
+	VMOVUPS    Z0, K1, (DI)(DX*1)
+	ADDQ       $0x00000040, DX
 
 done:
 	VZEROUPPER
 	RET
 
 // func vecJoin_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV
+// Requires: AVX, AVX512F, CMOV, MMX+
 TEXT ·vecJoin_avx512(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
@@ -8878,73 +9204,81 @@ TEXT ·vecJoin_avx512(SB), $0-8
 	JLT  rest
 
 loop:
-	VMOVUPS   (BX)(DX*1), Z0
-	VMOVUPS   (SI)(DX*1), Z1
-	VMOVUPS   constants_avx512<>+3776(SB), Z3
-	VMOVUPS   Z0, Z2
-	VPERMT2PS Z1, Z3, Z2
-	VMOVUPS   constants_avx512<>+3840(SB), Z3
-	VMOVUPS   Z0, Z0
-	VPERMT2PS Z1, Z3, Z0
-	VMOVUPS   Z2, (DI)(DX*2)
-	VMOVUPS   Z0, 64(DI)(DX*2)
-	ADDQ      $0x00000040, DX
-	SUBQ      $0x10, CX
-	JGE       loop
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*2)
+	PREFETCHT0 2112(DI)(DX*2)
+	VMOVUPS    (BX)(DX*1), Z0
+	VMOVUPS    (SI)(DX*1), Z1
+	VMOVUPS    constants_avx512<>+3776(SB), Z3
+	VMOVUPS    Z0, Z2
+	VPERMT2PS  Z1, Z3, Z2
+	VMOVUPS    constants_avx512<>+3840(SB), Z3
+	VMOVUPS    Z0, Z0
+	VPERMT2PS  Z1, Z3, Z0
+	VMOVUPS    Z2, (DI)(DX*2)
+	VMOVUPS    Z0, 64(DI)(DX*2)
+	ADDQ       $0x00000040, DX
+	SUBQ       $0x10, CX
+	JGE        loop
 
 rest:
-	ADDQ      $0x10, CX
-	JEQ       done
-	MOVQ      80(AX), AX
-	MOVQ      CX, R8
-	SUBQ      $0x00, R8
-	XORQ      R9, R9
-	CMPQ      R8, $0x00
-	CMOVQLT   R9, R8
-	MOVQ      $0x00000010, R9
-	CMPQ      R8, R9
-	CMOVQGT   R9, R8
-	MOVQ      (AX)(R8*8), R8
-	KMOVW     (R8), K1
-	MOVQ      CX, R8
-	ADDQ      R8, R8
-	SUBQ      $0x00, R8
-	XORQ      R9, R9
-	CMPQ      R8, $0x00
-	CMOVQLT   R9, R8
-	MOVQ      $0x00000010, R9
-	CMPQ      R8, R9
-	CMOVQGT   R9, R8
-	MOVQ      (AX)(R8*8), R8
-	KMOVW     (R8), K2
-	ADDQ      CX, CX
-	SUBQ      $0x10, CX
-	XORQ      R8, R8
-	CMPQ      CX, $0x00
-	CMOVQLT   R8, CX
-	MOVQ      $0x00000010, R8
-	CMPQ      CX, R8
-	CMOVQGT   R8, CX
-	MOVQ      (AX)(CX*8), CX
-	KMOVW     (CX), K3
-	VMOVUPS.Z (BX)(DX*1), K1, Z0
-	VMOVUPS.Z (SI)(DX*1), K1, Z1
-	VMOVUPS   constants_avx512<>+3776(SB), Z3
-	VMOVUPS   Z0, Z2
-	VPERMT2PS Z1, Z3, Z2
-	VMOVUPS   constants_avx512<>+3840(SB), Z3
-	VMOVUPS   Z0, Z0
-	VPERMT2PS Z1, Z3, Z0
-	VMOVUPS   Z2, K2, (DI)(DX*2)
-	VMOVUPS   Z0, K3, 64(DI)(DX*2)
-	ADDQ      $0x00000040, DX
+	ADDQ       $0x10, CX
+	JEQ        done
+	MOVQ       80(AX), AX
+	MOVQ       CX, R8
+	SUBQ       $0x00, R8
+	XORQ       R9, R9
+	CMPQ       R8, $0x00
+	CMOVQLT    R9, R8
+	MOVQ       $0x00000010, R9
+	CMPQ       R8, R9
+	CMOVQGT    R9, R8
+	MOVQ       (AX)(R8*8), R8
+	KMOVW      (R8), K1
+	MOVQ       CX, R8
+	ADDQ       R8, R8
+	SUBQ       $0x00, R8
+	XORQ       R9, R9
+	CMPQ       R8, $0x00
+	CMOVQLT    R9, R8
+	MOVQ       $0x00000010, R9
+	CMPQ       R8, R9
+	CMOVQGT    R9, R8
+	MOVQ       (AX)(R8*8), R8
+	KMOVW      (R8), K2
+	ADDQ       CX, CX
+	SUBQ       $0x10, CX
+	XORQ       R8, R8
+	CMPQ       CX, $0x00
+	CMOVQLT    R8, CX
+	MOVQ       $0x00000010, R8
+	CMPQ       CX, R8
+	CMOVQGT    R8, CX
+	MOVQ       (AX)(CX*8), CX
+	KMOVW      (CX), K3
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*2)
+	PREFETCHT0 2112(DI)(DX*2)
+	VMOVUPS.Z  (BX)(DX*1), K1, Z0
+	VMOVUPS.Z  (SI)(DX*1), K1, Z1
+	VMOVUPS    constants_avx512<>+3776(SB), Z3
+	VMOVUPS    Z0, Z2
+	VPERMT2PS  Z1, Z3, Z2
+	VMOVUPS    constants_avx512<>+3840(SB), Z3
+	VMOVUPS    Z0, Z0
+	VPERMT2PS  Z1, Z3, Z0
+	VMOVUPS    Z2, K2, (DI)(DX*2)
+	VMOVUPS    Z0, K3, 64(DI)(DX*2)
+	ADDQ       $0x00000040, DX
 
 done:
 	VZEROUPPER
 	RET
 
 // func vecWiden_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV
+// Requires: AVX, AVX512F, CMOV, MMX+
 TEXT ·vecWiden_avx512(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
@@ -8955,6 +9289,9 @@ TEXT ·vecWiden_avx512(SB), $0-8
 	JLT  rest
 
 loop:
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(SI)(DX*2)
+	PREFETCHT0  2112(SI)(DX*2)
 	VMOVUPS     (BX)(DX*1), Z0
 	VPSLLD      $0x10, Z0, Z1
 	VPANDD.BCST constants_avx512<>+3968(SB), Z0, Z0
@@ -9005,6 +9342,9 @@ rest:
 	CMOVQGT     DI, CX
 	MOVQ        (AX)(CX*8), CX
 	KMOVW       (CX), K3
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(SI)(DX*2)
+	PREFETCHT0  2112(SI)(DX*2)
 	VMOVUPS.Z   (BX)(DX*1), K1, Z0
 	VPSLLD      $0x10, Z0, Z1
 	VPANDD.BCST constants_avx512<>+3968(SB), Z0, Z0
@@ -9023,7 +9363,7 @@ done:
 	RET
 
 // func vecLSTM_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV
+// Requires: AVX, AVX512F, CMOV, MMX+
 TEXT ·vecLSTM_avx512(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
@@ -9040,6 +9380,22 @@ TEXT ·vecLSTM_avx512(SB), $0-8
 	JLT  few
 
 abreast:
+	PREFETCHT0       2048(BX)(DX*1)
+	PREFETCHT0       2112(BX)(DX*1)
+	PREFETCHT0       2048(SI)(DX*1)
+	PREFETCHT0       2112(SI)(DX*1)
+	PREFETCHT0       2048(DI)(DX*1)
+	PREFETCHT0       2112(DI)(DX*1)
+	PREFETCHT0       2048(R8)(DX*1)
+	PREFETCHT0       2112(R8)(DX*1)
+	PREFETCHT0       2048(R9)(DX*1)
+	PREFETCHT0       2112(R9)(DX*1)
+	PREFETCHT0       2048(R10)(DX*1)
+	PREFETCHT0       2112(R10)(DX*1)
+	PREFETCHT0       2048(R11)(DX*1)
+	PREFETCHT0       2112(R11)(DX*1)
+	PREFETCHT0       2048(R12)(DX*1)
+	PREFETCHT0       2112(R12)(DX*1)
 	VMOVUPS          (BX)(DX*1), Z0
 	VMOVUPS          64(BX)(DX*1), Z1
 	VMOVUPS          Z0, Z2
@@ -9060,12 +9416,12 @@ abreast:
 	VFMADD231PS.BCST constants_avx512<>+192(SB), Z2, Z16
 	VBROADCASTSS     constants_avx512<>+128(SB), Z17
 	VFMADD231PS.BCST constants_avx512<>+192(SB), Z3, Z17
-	VSUBPS.BCST      constants_avx512<>+128(SB), Z16, Z18
-	VSUBPS.BCST      constants_avx512<>+128(SB), Z17, Z19
-	VFMADD231PS.BCST constants_avx512<>+256(SB), Z18, Z2
-	VFMADD231PS.BCST constants_avx512<>+256(SB), Z19, Z3
-	VFMADD231PS.BCST constants_avx512<>+320(SB), Z18, Z2
-	VFMADD231PS.BCST constants_avx512<>+320(SB), Z19, Z3
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z16, Z16
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z17, Z17
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z16, Z2
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z17, Z3
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z16, Z2
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z17, Z3
 	VBROADCASTSS     constants_avx512<>+384(SB), Z18
 	VFMADD231PS.BCST constants_avx512<>+448(SB), Z2, Z18
 	VBROADCASTSS     constants_avx512<>+384(SB), Z19
@@ -9078,30 +9434,14 @@ abreast:
 	VFMADD213PS.BCST constants_avx512<>+640(SB), Z3, Z19
 	VFMADD213PS.BCST constants_avx512<>+704(SB), Z2, Z18
 	VFMADD213PS.BCST constants_avx512<>+704(SB), Z3, Z19
-	VPSUBD.BCST      constants_avx512<>+128(SB), Z16, Z16
-	VPSUBD.BCST      constants_avx512<>+128(SB), Z17, Z17
 	VMULPS           Z2, Z2, Z20
 	VMULPS           Z3, Z3, Z21
 	VFMADD231PS      Z20, Z18, Z2
 	VFMADD231PS      Z21, Z19, Z3
-	VPSRAD           $0x01, Z16, Z18
-	VPSRAD           $0x01, Z17, Z19
 	VADDPS.BCST      constants_avx512<>+768(SB), Z2, Z2
 	VADDPS.BCST      constants_avx512<>+768(SB), Z3, Z3
-	VPADDD.BCST      constants_avx512<>+832(SB), Z18, Z20
-	VPADDD.BCST      constants_avx512<>+832(SB), Z19, Z21
-	VPSLLD           $0x17, Z20, Z20
-	VPSLLD           $0x17, Z21, Z21
-	VMULPS           Z20, Z2, Z2
-	VMULPS           Z21, Z3, Z3
-	VPSUBD           Z18, Z16, Z16
-	VPSUBD           Z19, Z17, Z17
-	VPADDD.BCST      constants_avx512<>+832(SB), Z16, Z16
-	VPADDD.BCST      constants_avx512<>+832(SB), Z17, Z17
-	VPSLLD           $0x17, Z16, Z16
-	VPSLLD           $0x17, Z17, Z17
-	VMULPS           Z16, Z2, Z2
-	VMULPS           Z17, Z3, Z3
+	VSCALEFPS        Z16, Z2, Z2
+	VSCALEFPS        Z17, Z3, Z3
 	VCMPPS.BCST      $0x1d, constants_avx512<>+1728(SB), Z0, K1
 	VCMPPS.BCST      $0x1d, constants_avx512<>+1728(SB), Z1, K2
 	VBROADCASTSS     constants_avx512<>+768(SB), Z0
@@ -9132,12 +9472,12 @@ abreast:
 	VFMADD231PS.BCST constants_avx512<>+192(SB), Z16, Z18
 	VBROADCASTSS     constants_avx512<>+128(SB), Z19
 	VFMADD231PS.BCST constants_avx512<>+192(SB), Z17, Z19
-	VSUBPS.BCST      constants_avx512<>+128(SB), Z18, Z20
-	VSUBPS.BCST      constants_avx512<>+128(SB), Z19, Z21
-	VFMADD231PS.BCST constants_avx512<>+256(SB), Z20, Z16
-	VFMADD231PS.BCST constants_avx512<>+256(SB), Z21, Z17
-	VFMADD231PS.BCST constants_avx512<>+320(SB), Z20, Z16
-	VFMADD231PS.BCST constants_avx512<>+320(SB), Z21, Z17
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z18, Z18
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z19, Z19
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z18, Z16
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z19, Z17
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z18, Z16
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z19, Z17
 	VBROADCASTSS     constants_avx512<>+384(SB), Z20
 	VFMADD231PS.BCST constants_avx512<>+448(SB), Z16, Z20
 	VBROADCASTSS     constants_avx512<>+384(SB), Z21
@@ -9150,30 +9490,14 @@ abreast:
 	VFMADD213PS.BCST constants_avx512<>+640(SB), Z17, Z21
 	VFMADD213PS.BCST constants_avx512<>+704(SB), Z16, Z20
 	VFMADD213PS.BCST constants_avx512<>+704(SB), Z17, Z21
-	VPSUBD.BCST      constants_avx512<>+128(SB), Z18, Z18
-	VPSUBD.BCST      constants_avx512<>+128(SB), Z19, Z19
 	VMULPS           Z16, Z16, Z22
 	VMULPS           Z17, Z17, Z23
 	VFMADD231PS      Z22, Z20, Z16
 	VFMADD231PS      Z23, Z21, Z17
-	VPSRAD           $0x01, Z18, Z20
-	VPSRAD           $0x01, Z19, Z21
 	VADDPS.BCST      constants_avx512<>+768(SB), Z16, Z16
 	VADDPS.BCST      constants_avx512<>+768(SB), Z17, Z17
-	VPADDD.BCST      constants_avx512<>+832(SB), Z20, Z22
-	VPADDD.BCST      constants_avx512<>+832(SB), Z21, Z23
-	VPSLLD           $0x17, Z22, Z22
-	VPSLLD           $0x17, Z23, Z23
-	VMULPS           Z22, Z16, Z16
-	VMULPS           Z23, Z17, Z17
-	VPSUBD           Z20, Z18, Z18
-	VPSUBD           Z21, Z19, Z19
-	VPADDD.BCST      constants_avx512<>+832(SB), Z18, Z18
-	VPADDD.BCST      constants_avx512<>+832(SB), Z19, Z19
-	VPSLLD           $0x17, Z18, Z18
-	VPSLLD           $0x17, Z19, Z19
-	VMULPS           Z18, Z16, Z16
-	VMULPS           Z19, Z17, Z17
+	VSCALEFPS        Z18, Z16, Z16
+	VSCALEFPS        Z19, Z17, Z17
 	VCMPPS.BCST      $0x1d, constants_avx512<>+1728(SB), Z2, K1
 	VCMPPS.BCST      $0x1d, constants_avx512<>+1728(SB), Z3, K2
 	VBROADCASTSS     constants_avx512<>+768(SB), Z2
@@ -9222,8 +9546,8 @@ abreast:
 	VMULPS           Z19, Z19, Z25
 	VFMADD231PS      Z24, Z22, Z18
 	VFMADD231PS      Z25, Z23, Z19
-	VPADDD.BCST      constants_avx512<>+832(SB), Z20, Z20
-	VPADDD.BCST      constants_avx512<>+832(SB), Z21, Z21
+	VPADDD.BCST      constants_avx512<>+1024(SB), Z20, Z20
+	VPADDD.BCST      constants_avx512<>+1024(SB), Z21, Z21
 	VPSLLD           $0x17, Z20, Z20
 	VPSLLD           $0x17, Z21, Z21
 	VSUBPS.BCST      constants_avx512<>+768(SB), Z20, Z22
@@ -9260,12 +9584,12 @@ abreast:
 	VFMADD231PS.BCST constants_avx512<>+192(SB), Z20, Z22
 	VBROADCASTSS     constants_avx512<>+128(SB), Z23
 	VFMADD231PS.BCST constants_avx512<>+192(SB), Z21, Z23
-	VSUBPS.BCST      constants_avx512<>+128(SB), Z22, Z24
-	VSUBPS.BCST      constants_avx512<>+128(SB), Z23, Z25
-	VFMADD231PS.BCST constants_avx512<>+256(SB), Z24, Z20
-	VFMADD231PS.BCST constants_avx512<>+256(SB), Z25, Z21
-	VFMADD231PS.BCST constants_avx512<>+320(SB), Z24, Z20
-	VFMADD231PS.BCST constants_avx512<>+320(SB), Z25, Z21
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z22, Z22
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z23, Z23
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z22, Z20
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z23, Z21
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z22, Z20
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z23, Z21
 	VBROADCASTSS     constants_avx512<>+384(SB), Z24
 	VFMADD231PS.BCST constants_avx512<>+448(SB), Z20, Z24
 	VBROADCASTSS     constants_avx512<>+384(SB), Z25
@@ -9278,30 +9602,14 @@ abreast:
 	VFMADD213PS.BCST constants_avx512<>+640(SB), Z21, Z25
 	VFMADD213PS.BCST constants_avx512<>+704(SB), Z20, Z24
 	VFMADD213PS.BCST constants_avx512<>+704(SB), Z21, Z25
-	VPSUBD.BCST      constants_avx512<>+128(SB), Z22, Z22
-	VPSUBD.BCST      constants_avx512<>+128(SB), Z23, Z23
 	VMULPS           Z20, Z20, Z26
 	VMULPS           Z21, Z21, Z27
 	VFMADD231PS      Z26, Z24, Z20
 	VFMADD231PS      Z27, Z25, Z21
-	VPSRAD           $0x01, Z22, Z24
-	VPSRAD           $0x01, Z23, Z25
 	VADDPS.BCST      constants_avx512<>+768(SB), Z20, Z20
 	VADDPS.BCST      constants_avx512<>+768(SB), Z21, Z21
-	VPADDD.BCST      constants_avx512<>+832(SB), Z24, Z26
-	VPADDD.BCST      constants_avx512<>+832(SB), Z25, Z27
-	VPSLLD           $0x17, Z26, Z26
-	VPSLLD           $0x17, Z27, Z27
-	VMULPS           Z26, Z20, Z20
-	VMULPS           Z27, Z21, Z21
-	VPSUBD           Z24, Z22, Z22
-	VPSUBD           Z25, Z23, Z23
-	VPADDD.BCST      constants_avx512<>+832(SB), Z22, Z22
-	VPADDD.BCST      constants_avx512<>+832(SB), Z23, Z23
-	VPSLLD           $0x17, Z22, Z22
-	VPSLLD           $0x17, Z23, Z23
-	VMULPS           Z22, Z20, Z20
-	VMULPS           Z23, Z21, Z21
+	VSCALEFPS        Z22, Z20, Z20
+	VSCALEFPS        Z23, Z21, Z21
 	VCMPPS.BCST      $0x1d, constants_avx512<>+1728(SB), Z18, K1
 	VCMPPS.BCST      $0x1d, constants_avx512<>+1728(SB), Z19, K2
 	VBROADCASTSS     constants_avx512<>+768(SB), Z18
@@ -9358,8 +9666,8 @@ abreast:
 	VMULPS           Z25, Z25, Z31
 	VFMADD231PS      Z30, Z28, Z24
 	VFMADD231PS      Z31, Z29, Z25
-	VPADDD.BCST      constants_avx512<>+832(SB), Z26, Z26
-	VPADDD.BCST      constants_avx512<>+832(SB), Z27, Z27
+	VPADDD.BCST      constants_avx512<>+1024(SB), Z26, Z26
+	VPADDD.BCST      constants_avx512<>+1024(SB), Z27, Z27
 	VPSLLD           $0x17, Z26, Z26
 	VPSLLD           $0x17, Z27, Z27
 	VSUBPS.BCST      constants_avx512<>+768(SB), Z26, Z28
@@ -9402,6 +9710,14 @@ few:
 	JLT  rest
 
 loop:
+	PREFETCHT0       2048(BX)(DX*1)
+	PREFETCHT0       2048(SI)(DX*1)
+	PREFETCHT0       2048(DI)(DX*1)
+	PREFETCHT0       2048(R8)(DX*1)
+	PREFETCHT0       2048(R9)(DX*1)
+	PREFETCHT0       2048(R10)(DX*1)
+	PREFETCHT0       2048(R11)(DX*1)
+	PREFETCHT0       2048(R12)(DX*1)
 	VMOVUPS          (BX)(DX*1), Z0
 	VMOVUPS          Z0, Z1
 	VPANDD.BCST      constants_avx512<>+1984(SB), Z1, Z1
@@ -9412,27 +9728,19 @@ loop:
 	VMAXPS           Z1, Z2, Z1
 	VBROADCASTSS     constants_avx512<>+128(SB), Z2
 	VFMADD231PS.BCST constants_avx512<>+192(SB), Z1, Z2
-	VSUBPS.BCST      constants_avx512<>+128(SB), Z2, Z3
-	VFMADD231PS.BCST constants_avx512<>+256(SB), Z3, Z1
-	VFMADD231PS.BCST constants_avx512<>+320(SB), Z3, Z1
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z2, Z2
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z2, Z1
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z2, Z1
 	VBROADCASTSS     constants_avx512<>+384(SB), Z3
 	VFMADD231PS.BCST constants_avx512<>+448(SB), Z1, Z3
 	VFMADD213PS.BCST constants_avx512<>+512(SB), Z1, Z3
 	VFMADD213PS.BCST constants_avx512<>+576(SB), Z1, Z3
 	VFMADD213PS.BCST constants_avx512<>+640(SB), Z1, Z3
 	VFMADD213PS.BCST constants_avx512<>+704(SB), Z1, Z3
-	VPSUBD.BCST      constants_avx512<>+128(SB), Z2, Z2
 	VMULPS           Z1, Z1, Z4
 	VFMADD231PS      Z4, Z3, Z1
-	VPSRAD           $0x01, Z2, Z3
 	VADDPS.BCST      constants_avx512<>+768(SB), Z1, Z1
-	VPADDD.BCST      constants_avx512<>+832(SB), Z3, Z4
-	VPSLLD           $0x17, Z4, Z4
-	VMULPS           Z4, Z1, Z1
-	VPSUBD           Z3, Z2, Z2
-	VPADDD.BCST      constants_avx512<>+832(SB), Z2, Z2
-	VPSLLD           $0x17, Z2, Z2
-	VMULPS           Z2, Z1, Z1
+	VSCALEFPS        Z2, Z1, Z1
 	VCMPPS.BCST      $0x1d, constants_avx512<>+1728(SB), Z0, K1
 	VBROADCASTSS     constants_avx512<>+768(SB), Z0
 	VBLENDMPS        Z0, Z1, K1, Z10
@@ -9448,27 +9756,19 @@ loop:
 	VMAXPS           Z2, Z3, Z2
 	VBROADCASTSS     constants_avx512<>+128(SB), Z3
 	VFMADD231PS.BCST constants_avx512<>+192(SB), Z2, Z3
-	VSUBPS.BCST      constants_avx512<>+128(SB), Z3, Z4
-	VFMADD231PS.BCST constants_avx512<>+256(SB), Z4, Z2
-	VFMADD231PS.BCST constants_avx512<>+320(SB), Z4, Z2
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z3, Z3
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z3, Z2
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z3, Z2
 	VBROADCASTSS     constants_avx512<>+384(SB), Z4
 	VFMADD231PS.BCST constants_avx512<>+448(SB), Z2, Z4
 	VFMADD213PS.BCST constants_avx512<>+512(SB), Z2, Z4
 	VFMADD213PS.BCST constants_avx512<>+576(SB), Z2, Z4
 	VFMADD213PS.BCST constants_avx512<>+640(SB), Z2, Z4
 	VFMADD213PS.BCST constants_avx512<>+704(SB), Z2, Z4
-	VPSUBD.BCST      constants_avx512<>+128(SB), Z3, Z3
 	VMULPS           Z2, Z2, Z5
 	VFMADD231PS      Z5, Z4, Z2
-	VPSRAD           $0x01, Z3, Z4
 	VADDPS.BCST      constants_avx512<>+768(SB), Z2, Z2
-	VPADDD.BCST      constants_avx512<>+832(SB), Z4, Z5
-	VPSLLD           $0x17, Z5, Z5
-	VMULPS           Z5, Z2, Z2
-	VPSUBD           Z4, Z3, Z3
-	VPADDD.BCST      constants_avx512<>+832(SB), Z3, Z3
-	VPSLLD           $0x17, Z3, Z3
-	VMULPS           Z3, Z2, Z2
+	VSCALEFPS        Z3, Z2, Z2
 	VCMPPS.BCST      $0x1d, constants_avx512<>+1728(SB), Z1, K1
 	VBROADCASTSS     constants_avx512<>+768(SB), Z1
 	VBLENDMPS        Z1, Z2, K1, Z11
@@ -9493,7 +9793,7 @@ loop:
 	VPSUBD.BCST      constants_avx512<>+128(SB), Z4, Z4
 	VMULPS           Z3, Z3, Z6
 	VFMADD231PS      Z6, Z5, Z3
-	VPADDD.BCST      constants_avx512<>+832(SB), Z4, Z4
+	VPADDD.BCST      constants_avx512<>+1024(SB), Z4, Z4
 	VPSLLD           $0x17, Z4, Z4
 	VSUBPS.BCST      constants_avx512<>+768(SB), Z4, Z5
 	VFMADD231PS      Z3, Z4, Z5
@@ -9512,27 +9812,19 @@ loop:
 	VMAXPS           Z4, Z5, Z4
 	VBROADCASTSS     constants_avx512<>+128(SB), Z5
 	VFMADD231PS.BCST constants_avx512<>+192(SB), Z4, Z5
-	VSUBPS.BCST      constants_avx512<>+128(SB), Z5, Z6
-	VFMADD231PS.BCST constants_avx512<>+256(SB), Z6, Z4
-	VFMADD231PS.BCST constants_avx512<>+320(SB), Z6, Z4
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z5, Z5
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z5, Z4
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z5, Z4
 	VBROADCASTSS     constants_avx512<>+384(SB), Z6
 	VFMADD231PS.BCST constants_avx512<>+448(SB), Z4, Z6
 	VFMADD213PS.BCST constants_avx512<>+512(SB), Z4, Z6
 	VFMADD213PS.BCST constants_avx512<>+576(SB), Z4, Z6
 	VFMADD213PS.BCST constants_avx512<>+640(SB), Z4, Z6
 	VFMADD213PS.BCST constants_avx512<>+704(SB), Z4, Z6
-	VPSUBD.BCST      constants_avx512<>+128(SB), Z5, Z5
 	VMULPS           Z4, Z4, Z7
 	VFMADD231PS      Z7, Z6, Z4
-	VPSRAD           $0x01, Z5, Z6
 	VADDPS.BCST      constants_avx512<>+768(SB), Z4, Z4
-	VPADDD.BCST      constants_avx512<>+832(SB), Z6, Z7
-	VPSLLD           $0x17, Z7, Z7
-	VMULPS           Z7, Z4, Z4
-	VPSUBD           Z6, Z5, Z5
-	VPADDD.BCST      constants_avx512<>+832(SB), Z5, Z5
-	VPSLLD           $0x17, Z5, Z5
-	VMULPS           Z5, Z4, Z4
+	VSCALEFPS        Z5, Z4, Z4
 	VCMPPS.BCST      $0x1d, constants_avx512<>+1728(SB), Z3, K1
 	VBROADCASTSS     constants_avx512<>+768(SB), Z3
 	VBLENDMPS        Z3, Z4, K1, Z12
@@ -9561,7 +9853,7 @@ loop:
 	VPSUBD.BCST      constants_avx512<>+128(SB), Z7, Z7
 	VMULPS           Z6, Z6, Z9
 	VFMADD231PS      Z9, Z8, Z6
-	VPADDD.BCST      constants_avx512<>+832(SB), Z7, Z7
+	VPADDD.BCST      constants_avx512<>+1024(SB), Z7, Z7
 	VPSLLD           $0x17, Z7, Z7
 	VSUBPS.BCST      constants_avx512<>+768(SB), Z7, Z8
 	VFMADD231PS      Z6, Z7, Z8
@@ -9595,6 +9887,14 @@ rest:
 	CMOVQGT          R13, CX
 	MOVQ             (AX)(CX*8), CX
 	KMOVW            (CX), K1
+	PREFETCHT0       2048(BX)(DX*1)
+	PREFETCHT0       2048(SI)(DX*1)
+	PREFETCHT0       2048(DI)(DX*1)
+	PREFETCHT0       2048(R8)(DX*1)
+	PREFETCHT0       2048(R9)(DX*1)
+	PREFETCHT0       2048(R10)(DX*1)
+	PREFETCHT0       2048(R11)(DX*1)
+	PREFETCHT0       2048(R12)(DX*1)
 	VMOVUPS.Z        (BX)(DX*1), K1, Z0
 	VMOVUPS          Z0, Z1
 	VPANDD.BCST      constants_avx512<>+1984(SB), Z1, Z1
@@ -9605,27 +9905,19 @@ rest:
 	VMAXPS           Z1, Z2, Z1
 	VBROADCASTSS     constants_avx512<>+128(SB), Z2
 	VFMADD231PS.BCST constants_avx512<>+192(SB), Z1, Z2
-	VSUBPS.BCST      constants_avx512<>+128(SB), Z2, Z3
-	VFMADD231PS.BCST constants_avx512<>+256(SB), Z3, Z1
-	VFMADD231PS.BCST constants_avx512<>+320(SB), Z3, Z1
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z2, Z2
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z2, Z1
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z2, Z1
 	VBROADCASTSS     constants_avx512<>+384(SB), Z3
 	VFMADD231PS.BCST constants_avx512<>+448(SB), Z1, Z3
 	VFMADD213PS.BCST constants_avx512<>+512(SB), Z1, Z3
 	VFMADD213PS.BCST constants_avx512<>+576(SB), Z1, Z3
 	VFMADD213PS.BCST constants_avx512<>+640(SB), Z1, Z3
 	VFMADD213PS.BCST constants_avx512<>+704(SB), Z1, Z3
-	VPSUBD.BCST      constants_avx512<>+128(SB), Z2, Z2
 	VMULPS           Z1, Z1, Z4
 	VFMADD231PS      Z4, Z3, Z1
-	VPSRAD           $0x01, Z2, Z3
 	VADDPS.BCST      constants_avx512<>+768(SB), Z1, Z1
-	VPADDD.BCST      constants_avx512<>+832(SB), Z3, Z4
-	VPSLLD           $0x17, Z4, Z4
-	VMULPS           Z4, Z1, Z1
-	VPSUBD           Z3, Z2, Z2
-	VPADDD.BCST      constants_avx512<>+832(SB), Z2, Z2
-	VPSLLD           $0x17, Z2, Z2
-	VMULPS           Z2, Z1, Z1
+	VSCALEFPS        Z2, Z1, Z1
 	VCMPPS.BCST      $0x1d, constants_avx512<>+1728(SB), Z0, K2
 	VBROADCASTSS     constants_avx512<>+768(SB), Z0
 	VBLENDMPS        Z0, Z1, K2, Z13
@@ -9641,27 +9933,19 @@ rest:
 	VMAXPS           Z2, Z3, Z2
 	VBROADCASTSS     constants_avx512<>+128(SB), Z3
 	VFMADD231PS.BCST constants_avx512<>+192(SB), Z2, Z3
-	VSUBPS.BCST      constants_avx512<>+128(SB), Z3, Z4
-	VFMADD231PS.BCST constants_avx512<>+256(SB), Z4, Z2
-	VFMADD231PS.BCST constants_avx512<>+320(SB), Z4, Z2
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z3, Z3
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z3, Z2
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z3, Z2
 	VBROADCASTSS     constants_avx512<>+384(SB), Z4
 	VFMADD231PS.BCST constants_avx512<>+448(SB), Z2, Z4
 	VFMADD213PS.BCST constants_avx512<>+512(SB), Z2, Z4
 	VFMADD213PS.BCST constants_avx512<>+576(SB), Z2, Z4
 	VFMADD213PS.BCST constants_avx512<>+640(SB), Z2, Z4
 	VFMADD213PS.BCST constants_avx512<>+704(SB), Z2, Z4
-	VPSUBD.BCST      constants_avx512<>+128(SB), Z3, Z3
 	VMULPS           Z2, Z2, Z5
 	VFMADD231PS      Z5, Z4, Z2
-	VPSRAD           $0x01, Z3, Z4
 	VADDPS.BCST      constants_avx512<>+768(SB), Z2, Z2
-	VPADDD.BCST      constants_avx512<>+832(SB), Z4, Z5
-	VPSLLD           $0x17, Z5, Z5
-	VMULPS           Z5, Z2, Z2
-	VPSUBD           Z4, Z3, Z3
-	VPADDD.BCST      constants_avx512<>+832(SB), Z3, Z3
-	VPSLLD           $0x17, Z3, Z3
-	VMULPS           Z3, Z2, Z2
+	VSCALEFPS        Z3, Z2, Z2
 	VCMPPS.BCST      $0x1d, constants_avx512<>+1728(SB), Z1, K2
 	VBROADCASTSS     constants_avx512<>+768(SB), Z1
 	VBLENDMPS        Z1, Z2, K2, Z14
@@ -9686,7 +9970,7 @@ rest:
 	VPSUBD.BCST      constants_avx512<>+128(SB), Z4, Z4
 	VMULPS           Z3, Z3, Z6
 	VFMADD231PS      Z6, Z5, Z3
-	VPADDD.BCST      constants_avx512<>+832(SB), Z4, Z4
+	VPADDD.BCST      constants_avx512<>+1024(SB), Z4, Z4
 	VPSLLD           $0x17, Z4, Z4
 	VSUBPS.BCST      constants_avx512<>+768(SB), Z4, Z5
 	VFMADD231PS      Z3, Z4, Z5
@@ -9705,27 +9989,19 @@ rest:
 	VMAXPS           Z4, Z5, Z4
 	VBROADCASTSS     constants_avx512<>+128(SB), Z5
 	VFMADD231PS.BCST constants_avx512<>+192(SB), Z4, Z5
-	VSUBPS.BCST      constants_avx512<>+128(SB), Z5, Z6
-	VFMADD231PS.BCST constants_avx512<>+256(SB), Z6, Z4
-	VFMADD231PS.BCST constants_avx512<>+320(SB), Z6, Z4
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z5, Z5
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z5, Z4
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z5, Z4
 	VBROADCASTSS     constants_avx512<>+384(SB), Z6
 	VFMADD231PS.BCST constants_avx512<>+448(SB), Z4, Z6
 	VFMADD213PS.BCST constants_avx512<>+512(SB), Z4, Z6
 	VFMADD213PS.BCST constants_avx512<>+576(SB), Z4, Z6
 	VFMADD213PS.BCST constants_avx512<>+640(SB), Z4, Z6
 	VFMADD213PS.BCST constants_avx512<>+704(SB), Z4, Z6
-	VPSUBD.BCST      constants_avx512<>+128(SB), Z5, Z5
 	VMULPS           Z4, Z4, Z7
 	VFMADD231PS      Z7, Z6, Z4
-	VPSRAD           $0x01, Z5, Z6
 	VADDPS.BCST      constants_avx512<>+768(SB), Z4, Z4
-	VPADDD.BCST      constants_avx512<>+832(SB), Z6, Z7
-	VPSLLD           $0x17, Z7, Z7
-	VMULPS           Z7, Z4, Z4
-	VPSUBD           Z6, Z5, Z5
-	VPADDD.BCST      constants_avx512<>+832(SB), Z5, Z5
-	VPSLLD           $0x17, Z5, Z5
-	VMULPS           Z5, Z4, Z4
+	VSCALEFPS        Z5, Z4, Z4
 	VCMPPS.BCST      $0x1d, constants_avx512<>+1728(SB), Z3, K2
 	VBROADCASTSS     constants_avx512<>+768(SB), Z3
 	VBLENDMPS        Z3, Z4, K2, Z15
@@ -9754,7 +10030,7 @@ rest:
 	VPSUBD.BCST      constants_avx512<>+128(SB), Z7, Z7
 	VMULPS           Z6, Z6, Z9
 	VFMADD231PS      Z9, Z8, Z6
-	VPADDD.BCST      constants_avx512<>+832(SB), Z7, Z7
+	VPADDD.BCST      constants_avx512<>+1024(SB), Z7, Z7
 	VPSLLD           $0x17, Z7, Z7
 	VSUBPS.BCST      constants_avx512<>+768(SB), Z7, Z8
 	VFMADD231PS      Z6, Z7, Z8
@@ -9778,7 +10054,7 @@ done:
 	RET
 
 // func vecLSTMBack_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV
+// Requires: AVX, AVX512F, CMOV, MMX+
 TEXT ·vecLSTMBack_avx512(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
@@ -9795,6 +10071,22 @@ TEXT ·vecLSTMBack_avx512(SB), $0-8
 	JLT  few
 
 abreast:
+	PREFETCHT0   2048(BX)(DX*1)
+	PREFETCHT0   2112(BX)(DX*1)
+	PREFETCHT0   2048(SI)(DX*1)
+	PREFETCHT0   2112(SI)(DX*1)
+	PREFETCHT0   2048(DI)(DX*1)
+	PREFETCHT0   2112(DI)(DX*1)
+	PREFETCHT0   2048(R8)(DX*1)
+	PREFETCHT0   2112(R8)(DX*1)
+	PREFETCHT0   2048(R9)(DX*1)
+	PREFETCHT0   2112(R9)(DX*1)
+	PREFETCHT0   2048(R10)(DX*1)
+	PREFETCHT0   2112(R10)(DX*1)
+	PREFETCHT0   2048(R11)(DX*1)
+	PREFETCHT0   2112(R11)(DX*1)
+	PREFETCHT0   2048(R12)(DX*1)
+	PREFETCHT0   2112(R12)(DX*1)
 	VMOVUPS      (BX)(DX*1), Z0
 	VMOVUPS      64(BX)(DX*1), Z1
 	VMOVUPS      (SI)(DX*1), Z2
@@ -9889,6 +10181,14 @@ few:
 	JLT  rest
 
 loop:
+	PREFETCHT0   2048(BX)(DX*1)
+	PREFETCHT0   2048(SI)(DX*1)
+	PREFETCHT0   2048(DI)(DX*1)
+	PREFETCHT0   2048(R8)(DX*1)
+	PREFETCHT0   2048(R9)(DX*1)
+	PREFETCHT0   2048(R10)(DX*1)
+	PREFETCHT0   2048(R11)(DX*1)
+	PREFETCHT0   2048(R12)(DX*1)
 	VMOVUPS      (BX)(DX*1), Z0
 	VMOVUPS      (SI)(DX*1), Z1
 	VMOVUPS      (DI)(DX*1), Z2
@@ -9948,6 +10248,14 @@ rest:
 	CMOVQGT      R13, CX
 	MOVQ         (AX)(CX*8), CX
 	KMOVW        (CX), K1
+	PREFETCHT0   2048(BX)(DX*1)
+	PREFETCHT0   2048(SI)(DX*1)
+	PREFETCHT0   2048(DI)(DX*1)
+	PREFETCHT0   2048(R8)(DX*1)
+	PREFETCHT0   2048(R9)(DX*1)
+	PREFETCHT0   2048(R10)(DX*1)
+	PREFETCHT0   2048(R11)(DX*1)
+	PREFETCHT0   2048(R12)(DX*1)
 	VMOVUPS.Z    (BX)(DX*1), K1, Z0
 	VMOVUPS.Z    (SI)(DX*1), K1, Z1
 	VMOVUPS.Z    (DI)(DX*1), K1, Z2
@@ -9997,7 +10305,7 @@ done:
 	RET
 
 // func vecGRU_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV
+// Requires: AVX, AVX512F, CMOV, MMX+
 TEXT ·vecGRU_avx512(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
@@ -10014,6 +10322,30 @@ TEXT ·vecGRU_avx512(SB), $0-8
 	JLT  few
 
 abreast:
+	PREFETCHT0       2048(BX)(DX*1)
+	PREFETCHT0       2112(BX)(DX*1)
+	PREFETCHT0       2176(BX)(DX*1)
+	PREFETCHT0       2048(DI)(DX*1)
+	PREFETCHT0       2112(DI)(DX*1)
+	PREFETCHT0       2176(DI)(DX*1)
+	PREFETCHT0       2048(R9)(DX*1)
+	PREFETCHT0       2112(R9)(DX*1)
+	PREFETCHT0       2176(R9)(DX*1)
+	PREFETCHT0       2048(R10)(DX*1)
+	PREFETCHT0       2112(R10)(DX*1)
+	PREFETCHT0       2176(R10)(DX*1)
+	PREFETCHT0       2048(R11)(DX*1)
+	PREFETCHT0       2112(R11)(DX*1)
+	PREFETCHT0       2176(R11)(DX*1)
+	PREFETCHT0       2048(SI)(DX*1)
+	PREFETCHT0       2112(SI)(DX*1)
+	PREFETCHT0       2176(SI)(DX*1)
+	PREFETCHT0       2048(R8)(DX*1)
+	PREFETCHT0       2112(R8)(DX*1)
+	PREFETCHT0       2176(R8)(DX*1)
+	PREFETCHT0       2048(R12)(DX*1)
+	PREFETCHT0       2112(R12)(DX*1)
+	PREFETCHT0       2176(R12)(DX*1)
 	VMOVUPS          (BX)(DX*1), Z0
 	VMOVUPS          64(BX)(DX*1), Z1
 	VMOVUPS          128(BX)(DX*1), Z2
@@ -10050,15 +10382,15 @@ abreast:
 	VFMADD231PS.BCST constants_avx512<>+192(SB), Z4, Z17
 	VBROADCASTSS     constants_avx512<>+128(SB), Z18
 	VFMADD231PS.BCST constants_avx512<>+192(SB), Z5, Z18
-	VSUBPS.BCST      constants_avx512<>+128(SB), Z16, Z19
-	VSUBPS.BCST      constants_avx512<>+128(SB), Z17, Z20
-	VSUBPS.BCST      constants_avx512<>+128(SB), Z18, Z21
-	VFMADD231PS.BCST constants_avx512<>+256(SB), Z19, Z3
-	VFMADD231PS.BCST constants_avx512<>+256(SB), Z20, Z4
-	VFMADD231PS.BCST constants_avx512<>+256(SB), Z21, Z5
-	VFMADD231PS.BCST constants_avx512<>+320(SB), Z19, Z3
-	VFMADD231PS.BCST constants_avx512<>+320(SB), Z20, Z4
-	VFMADD231PS.BCST constants_avx512<>+320(SB), Z21, Z5
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z16, Z16
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z17, Z17
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z18, Z18
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z16, Z3
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z17, Z4
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z18, Z5
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z16, Z3
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z17, Z4
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z18, Z5
 	VBROADCASTSS     constants_avx512<>+384(SB), Z19
 	VFMADD231PS.BCST constants_avx512<>+448(SB), Z3, Z19
 	VBROADCASTSS     constants_avx512<>+384(SB), Z20
@@ -10077,42 +10409,18 @@ abreast:
 	VFMADD213PS.BCST constants_avx512<>+704(SB), Z3, Z19
 	VFMADD213PS.BCST constants_avx512<>+704(SB), Z4, Z20
 	VFMADD213PS.BCST constants_avx512<>+704(SB), Z5, Z21
-	VPSUBD.BCST      constants_avx512<>+128(SB), Z16, Z16
-	VPSUBD.BCST      constants_avx512<>+128(SB), Z17, Z17
-	VPSUBD.BCST      constants_avx512<>+128(SB), Z18, Z18
 	VMULPS           Z3, Z3, Z22
 	VMULPS           Z4, Z4, Z23
 	VMULPS           Z5, Z5, Z24
 	VFMADD231PS      Z22, Z19, Z3
 	VFMADD231PS      Z23, Z20, Z4
 	VFMADD231PS      Z24, Z21, Z5
-	VPSRAD           $0x01, Z16, Z19
-	VPSRAD           $0x01, Z17, Z20
-	VPSRAD           $0x01, Z18, Z21
 	VADDPS.BCST      constants_avx512<>+768(SB), Z3, Z3
 	VADDPS.BCST      constants_avx512<>+768(SB), Z4, Z4
 	VADDPS.BCST      constants_avx512<>+768(SB), Z5, Z5
-	VPADDD.BCST      constants_avx512<>+832(SB), Z19, Z22
-	VPADDD.BCST      constants_avx512<>+832(SB), Z20, Z23
-	VPADDD.BCST      constants_avx512<>+832(SB), Z21, Z24
-	VPSLLD           $0x17, Z22, Z22
-	VPSLLD           $0x17, Z23, Z23
-	VPSLLD           $0x17, Z24, Z24
-	VMULPS           Z22, Z3, Z3
-	VMULPS           Z23, Z4, Z4
-	VMULPS           Z24, Z5, Z5
-	VPSUBD           Z19, Z16, Z16
-	VPSUBD           Z20, Z17, Z17
-	VPSUBD           Z21, Z18, Z18
-	VPADDD.BCST      constants_avx512<>+832(SB), Z16, Z16
-	VPADDD.BCST      constants_avx512<>+832(SB), Z17, Z17
-	VPADDD.BCST      constants_avx512<>+832(SB), Z18, Z18
-	VPSLLD           $0x17, Z16, Z16
-	VPSLLD           $0x17, Z17, Z17
-	VPSLLD           $0x17, Z18, Z18
-	VMULPS           Z16, Z3, Z3
-	VMULPS           Z17, Z4, Z4
-	VMULPS           Z18, Z5, Z5
+	VSCALEFPS        Z16, Z3, Z3
+	VSCALEFPS        Z17, Z4, Z4
+	VSCALEFPS        Z18, Z5, Z5
 	VCMPPS.BCST      $0x1d, constants_avx512<>+1728(SB), Z0, K1
 	VCMPPS.BCST      $0x1d, constants_avx512<>+1728(SB), Z1, K2
 	VCMPPS.BCST      $0x1d, constants_avx512<>+1728(SB), Z2, K3
@@ -10164,15 +10472,15 @@ abreast:
 	VFMADD231PS.BCST constants_avx512<>+192(SB), Z17, Z20
 	VBROADCASTSS     constants_avx512<>+128(SB), Z21
 	VFMADD231PS.BCST constants_avx512<>+192(SB), Z18, Z21
-	VSUBPS.BCST      constants_avx512<>+128(SB), Z19, Z22
-	VSUBPS.BCST      constants_avx512<>+128(SB), Z20, Z23
-	VSUBPS.BCST      constants_avx512<>+128(SB), Z21, Z24
-	VFMADD231PS.BCST constants_avx512<>+256(SB), Z22, Z16
-	VFMADD231PS.BCST constants_avx512<>+256(SB), Z23, Z17
-	VFMADD231PS.BCST constants_avx512<>+256(SB), Z24, Z18
-	VFMADD231PS.BCST constants_avx512<>+320(SB), Z22, Z16
-	VFMADD231PS.BCST constants_avx512<>+320(SB), Z23, Z17
-	VFMADD231PS.BCST constants_avx512<>+320(SB), Z24, Z18
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z19, Z19
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z20, Z20
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z21, Z21
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z19, Z16
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z20, Z17
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z21, Z18
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z19, Z16
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z20, Z17
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z21, Z18
 	VBROADCASTSS     constants_avx512<>+384(SB), Z22
 	VFMADD231PS.BCST constants_avx512<>+448(SB), Z16, Z22
 	VBROADCASTSS     constants_avx512<>+384(SB), Z23
@@ -10191,42 +10499,18 @@ abreast:
 	VFMADD213PS.BCST constants_avx512<>+704(SB), Z16, Z22
 	VFMADD213PS.BCST constants_avx512<>+704(SB), Z17, Z23
 	VFMADD213PS.BCST constants_avx512<>+704(SB), Z18, Z24
-	VPSUBD.BCST      constants_avx512<>+128(SB), Z19, Z19
-	VPSUBD.BCST      constants_avx512<>+128(SB), Z20, Z20
-	VPSUBD.BCST      constants_avx512<>+128(SB), Z21, Z21
 	VMULPS           Z16, Z16, Z25
 	VMULPS           Z17, Z17, Z26
 	VMULPS           Z18, Z18, Z27
 	VFMADD231PS      Z25, Z22, Z16
 	VFMADD231PS      Z26, Z23, Z17
 	VFMADD231PS      Z27, Z24, Z18
-	VPSRAD           $0x01, Z19, Z22
-	VPSRAD           $0x01, Z20, Z23
-	VPSRAD           $0x01, Z21, Z24
 	VADDPS.BCST      constants_avx512<>+768(SB), Z16, Z16
 	VADDPS.BCST      constants_avx512<>+768(SB), Z17, Z17
 	VADDPS.BCST      constants_avx512<>+768(SB), Z18, Z18
-	VPADDD.BCST      constants_avx512<>+832(SB), Z22, Z25
-	VPADDD.BCST      constants_avx512<>+832(SB), Z23, Z26
-	VPADDD.BCST      constants_avx512<>+832(SB), Z24, Z27
-	VPSLLD           $0x17, Z25, Z25
-	VPSLLD           $0x17, Z26, Z26
-	VPSLLD           $0x17, Z27, Z27
-	VMULPS           Z25, Z16, Z16
-	VMULPS           Z26, Z17, Z17
-	VMULPS           Z27, Z18, Z18
-	VPSUBD           Z22, Z19, Z19
-	VPSUBD           Z23, Z20, Z20
-	VPSUBD           Z24, Z21, Z21
-	VPADDD.BCST      constants_avx512<>+832(SB), Z19, Z19
-	VPADDD.BCST      constants_avx512<>+832(SB), Z20, Z20
-	VPADDD.BCST      constants_avx512<>+832(SB), Z21, Z21
-	VPSLLD           $0x17, Z19, Z19
-	VPSLLD           $0x17, Z20, Z20
-	VPSLLD           $0x17, Z21, Z21
-	VMULPS           Z19, Z16, Z16
-	VMULPS           Z20, Z17, Z17
-	VMULPS           Z21, Z18, Z18
+	VSCALEFPS        Z19, Z16, Z16
+	VSCALEFPS        Z20, Z17, Z17
+	VSCALEFPS        Z21, Z18, Z18
 	VCMPPS.BCST      $0x1d, constants_avx512<>+1728(SB), Z3, K1
 	VCMPPS.BCST      $0x1d, constants_avx512<>+1728(SB), Z4, K2
 	VCMPPS.BCST      $0x1d, constants_avx512<>+1728(SB), Z5, K3
@@ -10308,9 +10592,9 @@ abreast:
 	VFMADD231PS      Z28, Z25, Z19
 	VFMADD231PS      Z29, Z26, Z20
 	VFMADD231PS      Z30, Z27, Z21
-	VPADDD.BCST      constants_avx512<>+832(SB), Z22, Z22
-	VPADDD.BCST      constants_avx512<>+832(SB), Z23, Z23
-	VPADDD.BCST      constants_avx512<>+832(SB), Z24, Z24
+	VPADDD.BCST      constants_avx512<>+1024(SB), Z22, Z22
+	VPADDD.BCST      constants_avx512<>+1024(SB), Z23, Z23
+	VPADDD.BCST      constants_avx512<>+1024(SB), Z24, Z24
 	VPSLLD           $0x17, Z22, Z22
 	VPSLLD           $0x17, Z23, Z23
 	VPSLLD           $0x17, Z24, Z24
@@ -10369,6 +10653,14 @@ few:
 	JLT  rest
 
 loop:
+	PREFETCHT0       2048(BX)(DX*1)
+	PREFETCHT0       2048(DI)(DX*1)
+	PREFETCHT0       2048(R9)(DX*1)
+	PREFETCHT0       2048(R10)(DX*1)
+	PREFETCHT0       2048(R11)(DX*1)
+	PREFETCHT0       2048(SI)(DX*1)
+	PREFETCHT0       2048(R8)(DX*1)
+	PREFETCHT0       2048(R12)(DX*1)
 	VMOVUPS          (BX)(DX*1), Z0
 	VMOVUPS          (SI)(DX*1), Z1
 	VADDPS           Z1, Z0, Z0
@@ -10381,27 +10673,19 @@ loop:
 	VMAXPS           Z1, Z2, Z1
 	VBROADCASTSS     constants_avx512<>+128(SB), Z2
 	VFMADD231PS.BCST constants_avx512<>+192(SB), Z1, Z2
-	VSUBPS.BCST      constants_avx512<>+128(SB), Z2, Z3
-	VFMADD231PS.BCST constants_avx512<>+256(SB), Z3, Z1
-	VFMADD231PS.BCST constants_avx512<>+320(SB), Z3, Z1
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z2, Z2
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z2, Z1
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z2, Z1
 	VBROADCASTSS     constants_avx512<>+384(SB), Z3
 	VFMADD231PS.BCST constants_avx512<>+448(SB), Z1, Z3
 	VFMADD213PS.BCST constants_avx512<>+512(SB), Z1, Z3
 	VFMADD213PS.BCST constants_avx512<>+576(SB), Z1, Z3
 	VFMADD213PS.BCST constants_avx512<>+640(SB), Z1, Z3
 	VFMADD213PS.BCST constants_avx512<>+704(SB), Z1, Z3
-	VPSUBD.BCST      constants_avx512<>+128(SB), Z2, Z2
 	VMULPS           Z1, Z1, Z4
 	VFMADD231PS      Z4, Z3, Z1
-	VPSRAD           $0x01, Z2, Z3
 	VADDPS.BCST      constants_avx512<>+768(SB), Z1, Z1
-	VPADDD.BCST      constants_avx512<>+832(SB), Z3, Z4
-	VPSLLD           $0x17, Z4, Z4
-	VMULPS           Z4, Z1, Z1
-	VPSUBD           Z3, Z2, Z2
-	VPADDD.BCST      constants_avx512<>+832(SB), Z2, Z2
-	VPSLLD           $0x17, Z2, Z2
-	VMULPS           Z2, Z1, Z1
+	VSCALEFPS        Z2, Z1, Z1
 	VCMPPS.BCST      $0x1d, constants_avx512<>+1728(SB), Z0, K1
 	VBROADCASTSS     constants_avx512<>+768(SB), Z0
 	VBLENDMPS        Z0, Z1, K1, Z12
@@ -10419,27 +10703,19 @@ loop:
 	VMAXPS           Z2, Z3, Z2
 	VBROADCASTSS     constants_avx512<>+128(SB), Z3
 	VFMADD231PS.BCST constants_avx512<>+192(SB), Z2, Z3
-	VSUBPS.BCST      constants_avx512<>+128(SB), Z3, Z4
-	VFMADD231PS.BCST constants_avx512<>+256(SB), Z4, Z2
-	VFMADD231PS.BCST constants_avx512<>+320(SB), Z4, Z2
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z3, Z3
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z3, Z2
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z3, Z2
 	VBROADCASTSS     constants_avx512<>+384(SB), Z4
 	VFMADD231PS.BCST constants_avx512<>+448(SB), Z2, Z4
 	VFMADD213PS.BCST constants_avx512<>+512(SB), Z2, Z4
 	VFMADD213PS.BCST constants_avx512<>+576(SB), Z2, Z4
 	VFMADD213PS.BCST constants_avx512<>+640(SB), Z2, Z4
 	VFMADD213PS.BCST constants_avx512<>+704(SB), Z2, Z4
-	VPSUBD.BCST      constants_avx512<>+128(SB), Z3, Z3
 	VMULPS           Z2, Z2, Z5
 	VFMADD231PS      Z5, Z4, Z2
-	VPSRAD           $0x01, Z3, Z4
 	VADDPS.BCST      constants_avx512<>+768(SB), Z2, Z2
-	VPADDD.BCST      constants_avx512<>+832(SB), Z4, Z5
-	VPSLLD           $0x17, Z5, Z5
-	VMULPS           Z5, Z2, Z2
-	VPSUBD           Z4, Z3, Z3
-	VPADDD.BCST      constants_avx512<>+832(SB), Z3, Z3
-	VPSLLD           $0x17, Z3, Z3
-	VMULPS           Z3, Z2, Z2
+	VSCALEFPS        Z3, Z2, Z2
 	VCMPPS.BCST      $0x1d, constants_avx512<>+1728(SB), Z1, K1
 	VBROADCASTSS     constants_avx512<>+768(SB), Z1
 	VBLENDMPS        Z1, Z2, K1, Z13
@@ -10467,7 +10743,7 @@ loop:
 	VPSUBD.BCST      constants_avx512<>+128(SB), Z4, Z4
 	VMULPS           Z3, Z3, Z6
 	VFMADD231PS      Z6, Z5, Z3
-	VPADDD.BCST      constants_avx512<>+832(SB), Z4, Z4
+	VPADDD.BCST      constants_avx512<>+1024(SB), Z4, Z4
 	VPSLLD           $0x17, Z4, Z4
 	VSUBPS.BCST      constants_avx512<>+768(SB), Z4, Z5
 	VFMADD231PS      Z3, Z4, Z5
@@ -10501,6 +10777,14 @@ rest:
 	CMOVQGT          R13, CX
 	MOVQ             (AX)(CX*8), CX
 	KMOVW            (CX), K1
+	PREFETCHT0       2048(BX)(DX*1)
+	PREFETCHT0       2048(DI)(DX*1)
+	PREFETCHT0       2048(R9)(DX*1)
+	PREFETCHT0       2048(R10)(DX*1)
+	PREFETCHT0       2048(R11)(DX*1)
+	PREFETCHT0       2048(SI)(DX*1)
+	PREFETCHT0       2048(R8)(DX*1)
+	PREFETCHT0       2048(R12)(DX*1)
 	VMOVUPS.Z        (BX)(DX*1), K1, Z0
 	VMOVUPS.Z        (SI)(DX*1), K1, Z1
 	VADDPS           Z1, Z0, Z0
@@ -10513,27 +10797,19 @@ rest:
 	VMAXPS           Z1, Z2, Z1
 	VBROADCASTSS     constants_avx512<>+128(SB), Z2
 	VFMADD231PS.BCST constants_avx512<>+192(SB), Z1, Z2
-	VSUBPS.BCST      constants_avx512<>+128(SB), Z2, Z3
-	VFMADD231PS.BCST constants_avx512<>+256(SB), Z3, Z1
-	VFMADD231PS.BCST constants_avx512<>+320(SB), Z3, Z1
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z2, Z2
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z2, Z1
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z2, Z1
 	VBROADCASTSS     constants_avx512<>+384(SB), Z3
 	VFMADD231PS.BCST constants_avx512<>+448(SB), Z1, Z3
 	VFMADD213PS.BCST constants_avx512<>+512(SB), Z1, Z3
 	VFMADD213PS.BCST constants_avx512<>+576(SB), Z1, Z3
 	VFMADD213PS.BCST constants_avx512<>+640(SB), Z1, Z3
 	VFMADD213PS.BCST constants_avx512<>+704(SB), Z1, Z3
-	VPSUBD.BCST      constants_avx512<>+128(SB), Z2, Z2
 	VMULPS           Z1, Z1, Z4
 	VFMADD231PS      Z4, Z3, Z1
-	VPSRAD           $0x01, Z2, Z3
 	VADDPS.BCST      constants_avx512<>+768(SB), Z1, Z1
-	VPADDD.BCST      constants_avx512<>+832(SB), Z3, Z4
-	VPSLLD           $0x17, Z4, Z4
-	VMULPS           Z4, Z1, Z1
-	VPSUBD           Z3, Z2, Z2
-	VPADDD.BCST      constants_avx512<>+832(SB), Z2, Z2
-	VPSLLD           $0x17, Z2, Z2
-	VMULPS           Z2, Z1, Z1
+	VSCALEFPS        Z2, Z1, Z1
 	VCMPPS.BCST      $0x1d, constants_avx512<>+1728(SB), Z0, K2
 	VBROADCASTSS     constants_avx512<>+768(SB), Z0
 	VBLENDMPS        Z0, Z1, K2, Z14
@@ -10551,27 +10827,19 @@ rest:
 	VMAXPS           Z2, Z3, Z2
 	VBROADCASTSS     constants_avx512<>+128(SB), Z3
 	VFMADD231PS.BCST constants_avx512<>+192(SB), Z2, Z3
-	VSUBPS.BCST      constants_avx512<>+128(SB), Z3, Z4
-	VFMADD231PS.BCST constants_avx512<>+256(SB), Z4, Z2
-	VFMADD231PS.BCST constants_avx512<>+320(SB), Z4, Z2
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z3, Z3
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z3, Z2
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z3, Z2
 	VBROADCASTSS     constants_avx512<>+384(SB), Z4
 	VFMADD231PS.BCST constants_avx512<>+448(SB), Z2, Z4
 	VFMADD213PS.BCST constants_avx512<>+512(SB), Z2, Z4
 	VFMADD213PS.BCST constants_avx512<>+576(SB), Z2, Z4
 	VFMADD213PS.BCST constants_avx512<>+640(SB), Z2, Z4
 	VFMADD213PS.BCST constants_avx512<>+704(SB), Z2, Z4
-	VPSUBD.BCST      constants_avx512<>+128(SB), Z3, Z3
 	VMULPS           Z2, Z2, Z5
 	VFMADD231PS      Z5, Z4, Z2
-	VPSRAD           $0x01, Z3, Z4
 	VADDPS.BCST      constants_avx512<>+768(SB), Z2, Z2
-	VPADDD.BCST      constants_avx512<>+832(SB), Z4, Z5
-	VPSLLD           $0x17, Z5, Z5
-	VMULPS           Z5, Z2, Z2
-	VPSUBD           Z4, Z3, Z3
-	VPADDD.BCST      constants_avx512<>+832(SB), Z3, Z3
-	VPSLLD           $0x17, Z3, Z3
-	VMULPS           Z3, Z2, Z2
+	VSCALEFPS        Z3, Z2, Z2
 	VCMPPS.BCST      $0x1d, constants_avx512<>+1728(SB), Z1, K2
 	VBROADCASTSS     constants_avx512<>+768(SB), Z1
 	VBLENDMPS        Z1, Z2, K2, Z15
@@ -10599,7 +10867,7 @@ rest:
 	VPSUBD.BCST      constants_avx512<>+128(SB), Z4, Z4
 	VMULPS           Z3, Z3, Z6
 	VFMADD231PS      Z6, Z5, Z3
-	VPADDD.BCST      constants_avx512<>+832(SB), Z4, Z4
+	VPADDD.BCST      constants_avx512<>+1024(SB), Z4, Z4
 	VPSLLD           $0x17, Z4, Z4
 	VSUBPS.BCST      constants_avx512<>+768(SB), Z4, Z5
 	VFMADD231PS      Z3, Z4, Z5
@@ -10623,7 +10891,7 @@ done:
 	RET
 
 // func vecGRUBack_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV
+// Requires: AVX, AVX512F, CMOV, MMX+
 TEXT ·vecGRUBack_avx512(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
@@ -10640,6 +10908,30 @@ TEXT ·vecGRUBack_avx512(SB), $0-8
 	JLT  few
 
 abreast:
+	PREFETCHT0   2048(BX)(DX*1)
+	PREFETCHT0   2112(BX)(DX*1)
+	PREFETCHT0   2176(BX)(DX*1)
+	PREFETCHT0   2048(SI)(DX*1)
+	PREFETCHT0   2112(SI)(DX*1)
+	PREFETCHT0   2176(SI)(DX*1)
+	PREFETCHT0   2048(DI)(DX*1)
+	PREFETCHT0   2112(DI)(DX*1)
+	PREFETCHT0   2176(DI)(DX*1)
+	PREFETCHT0   2048(R8)(DX*1)
+	PREFETCHT0   2112(R8)(DX*1)
+	PREFETCHT0   2176(R8)(DX*1)
+	PREFETCHT0   2048(R9)(DX*1)
+	PREFETCHT0   2112(R9)(DX*1)
+	PREFETCHT0   2176(R9)(DX*1)
+	PREFETCHT0   2048(R11)(DX*1)
+	PREFETCHT0   2112(R11)(DX*1)
+	PREFETCHT0   2176(R11)(DX*1)
+	PREFETCHT0   2048(R12)(DX*1)
+	PREFETCHT0   2112(R12)(DX*1)
+	PREFETCHT0   2176(R12)(DX*1)
+	PREFETCHT0   2048(R10)(DX*1)
+	PREFETCHT0   2112(R10)(DX*1)
+	PREFETCHT0   2176(R10)(DX*1)
 	VMOVUPS      (BX)(DX*1), Z0
 	VMOVUPS      64(BX)(DX*1), Z1
 	VMOVUPS      128(BX)(DX*1), Z2
@@ -10743,6 +11035,14 @@ few:
 	JLT  rest
 
 loop:
+	PREFETCHT0   2048(BX)(DX*1)
+	PREFETCHT0   2048(SI)(DX*1)
+	PREFETCHT0   2048(DI)(DX*1)
+	PREFETCHT0   2048(R8)(DX*1)
+	PREFETCHT0   2048(R9)(DX*1)
+	PREFETCHT0   2048(R11)(DX*1)
+	PREFETCHT0   2048(R12)(DX*1)
+	PREFETCHT0   2048(R10)(DX*1)
 	VMOVUPS      (BX)(DX*1), Z0
 	VMOVUPS      (SI)(DX*1), Z1
 	VMOVUPS      (DI)(DX*1), Z2
@@ -10791,6 +11091,14 @@ rest:
 	CMOVQGT      R13, CX
 	MOVQ         (AX)(CX*8), CX
 	KMOVW        (CX), K1
+	PREFETCHT0   2048(BX)(DX*1)
+	PREFETCHT0   2048(SI)(DX*1)
+	PREFETCHT0   2048(DI)(DX*1)
+	PREFETCHT0   2048(R8)(DX*1)
+	PREFETCHT0   2048(R9)(DX*1)
+	PREFETCHT0   2048(R11)(DX*1)
+	PREFETCHT0   2048(R12)(DX*1)
+	PREFETCHT0   2048(R10)(DX*1)
 	VMOVUPS.Z    (BX)(DX*1), K1, Z0
 	VMOVUPS.Z    (SI)(DX*1), K1, Z1
 	VMOVUPS.Z    (DI)(DX*1), K1, Z2
@@ -10829,7 +11137,7 @@ done:
 	RET
 
 // func vecRound_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV
+// Requires: AVX, AVX512F, CMOV, MMX+
 TEXT ·vecRound_avx512(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
@@ -10846,6 +11154,26 @@ TEXT ·vecRound_avx512(SB), $0-8
 	JLT          few
 
 abreast:
+	PREFETCHT0   2048(DI)(DX*1)
+	PREFETCHT0   2112(DI)(DX*1)
+	PREFETCHT0   2176(DI)(DX*1)
+	PREFETCHT0   2240(DI)(DX*1)
+	PREFETCHT0   2048(SI)(DX*1)
+	PREFETCHT0   2112(SI)(DX*1)
+	PREFETCHT0   2176(SI)(DX*1)
+	PREFETCHT0   2240(SI)(DX*1)
+	PREFETCHT0   2048(BX)(DX*1)
+	PREFETCHT0   2112(BX)(DX*1)
+	PREFETCHT0   2176(BX)(DX*1)
+	PREFETCHT0   2240(BX)(DX*1)
+	PREFETCHT0   2048(R8)(DX*1)
+	PREFETCHT0   2112(R8)(DX*1)
+	PREFETCHT0   2176(R8)(DX*1)
+	PREFETCHT0   2240(R8)(DX*1)
+	PREFETCHT0   2048(R9)(DX*1)
+	PREFETCHT0   2112(R9)(DX*1)
+	PREFETCHT0   2176(R9)(DX*1)
+	PREFETCHT0   2240(R9)(DX*1)
 	VMOVUPS      (BX)(DX*1), Z3
 	VMOVUPS      64(BX)(DX*1), Z4
 	VMOVUPS      128(BX)(DX*1), Z5
@@ -10916,6 +11244,11 @@ few:
 	JLT  rest
 
 loop:
+	PREFETCHT0   2048(DI)(DX*1)
+	PREFETCHT0   2048(SI)(DX*1)
+	PREFETCHT0   2048(BX)(DX*1)
+	PREFETCHT0   2048(R8)(DX*1)
+	PREFETCHT0   2048(R9)(DX*1)
 	VMOVUPS      (BX)(DX*1), Z3
 	VPADDD       Z0, Z3, Z3
 	VPSRLD       $0x14, Z3, Z3
@@ -10948,6 +11281,11 @@ rest:
 	CMOVQGT      R10, CX
 	MOVQ         (AX)(CX*8), CX
 	KMOVW        (CX), K1
+	PREFETCHT0   2048(DI)(DX*1)
+	PREFETCHT0   2048(SI)(DX*1)
+	PREFETCHT0   2048(BX)(DX*1)
+	PREFETCHT0   2048(R8)(DX*1)
+	PREFETCHT0   2048(R9)(DX*1)
 	VMOVUPS.Z    (BX)(DX*1), K1, Z3
 	VPADDD       Z0, Z3, Z0
 	VPSRLD       $0x14, Z0, Z0
@@ -10970,7 +11308,7 @@ done:
 	RET
 
 // func vecPush8_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV
+// Requires: AVX, AVX512F, CMOV, MMX+
 TEXT ·vecPush8_avx512(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
@@ -10982,41 +11320,47 @@ TEXT ·vecPush8_avx512(SB), $0-8
 	JLT  rest
 
 loop:
-	VMOVUPS (BX)(DX*1), Z0
-	VPSLLD  $0x08, Z0, Z0
-	VMOVUPS (SI)(DX*1), Z1
-	VPADDD  Z1, Z0, Z0
-	VMOVUPS Z0, (DI)(DX*1)
-	ADDQ    $0x00000040, DX
-	SUBQ    $0x10, CX
-	JGE     loop
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	VMOVUPS    (BX)(DX*1), Z0
+	VPSLLD     $0x08, Z0, Z0
+	VMOVUPS    (SI)(DX*1), Z1
+	VPADDD     Z1, Z0, Z0
+	VMOVUPS    Z0, (DI)(DX*1)
+	ADDQ       $0x00000040, DX
+	SUBQ       $0x10, CX
+	JGE        loop
 
 rest:
-	ADDQ      $0x10, CX
-	JEQ       done
-	MOVQ      80(AX), AX
-	SUBQ      $0x00, CX
-	XORQ      R8, R8
-	CMPQ      CX, $0x00
-	CMOVQLT   R8, CX
-	MOVQ      $0x00000010, R8
-	CMPQ      CX, R8
-	CMOVQGT   R8, CX
-	MOVQ      (AX)(CX*8), CX
-	KMOVW     (CX), K1
-	VMOVUPS.Z (BX)(DX*1), K1, Z0
-	VPSLLD    $0x08, Z0, Z0
-	VMOVUPS.Z (SI)(DX*1), K1, Z1
-	VPADDD    Z1, Z0, Z0
-	VMOVUPS   Z0, K1, (DI)(DX*1)
-	ADDQ      $0x00000040, DX
+	ADDQ       $0x10, CX
+	JEQ        done
+	MOVQ       80(AX), AX
+	SUBQ       $0x00, CX
+	XORQ       R8, R8
+	CMPQ       CX, $0x00
+	CMOVQLT    R8, CX
+	MOVQ       $0x00000010, R8
+	CMPQ       CX, R8
+	CMOVQGT    R8, CX
+	MOVQ       (AX)(CX*8), CX
+	KMOVW      (CX), K1
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	VMOVUPS.Z  (BX)(DX*1), K1, Z0
+	VPSLLD     $0x08, Z0, Z0
+	VMOVUPS.Z  (SI)(DX*1), K1, Z1
+	VPADDD     Z1, Z0, Z0
+	VMOVUPS    Z0, K1, (DI)(DX*1)
+	ADDQ       $0x00000040, DX
 
 done:
 	VZEROUPPER
 	RET
 
 // func vecPop8_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV
+// Requires: AVX, AVX512F, CMOV, MMX+
 TEXT ·vecPop8_avx512(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
@@ -11028,45 +11372,51 @@ TEXT ·vecPop8_avx512(SB), $0-8
 	JLT  rest
 
 loop:
-	VMOVUPS (BX)(DX*1), Z0
-	VPSLLD  $0x18, Z0, Z1
-	VPSRAD  $0x18, Z1, Z1
-	VPSUBD  Z1, Z0, Z0
-	VPSRAD  $0x08, Z0, Z0
-	VMOVUPS Z1, (SI)(DX*1)
-	VMOVUPS Z0, (DI)(DX*1)
-	ADDQ    $0x00000040, DX
-	SUBQ    $0x10, CX
-	JGE     loop
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	VMOVUPS    (BX)(DX*1), Z0
+	VPSLLD     $0x18, Z0, Z1
+	VPSRAD     $0x18, Z1, Z1
+	VPSUBD     Z1, Z0, Z0
+	VPSRAD     $0x08, Z0, Z0
+	VMOVUPS    Z1, (SI)(DX*1)
+	VMOVUPS    Z0, (DI)(DX*1)
+	ADDQ       $0x00000040, DX
+	SUBQ       $0x10, CX
+	JGE        loop
 
 rest:
-	ADDQ      $0x10, CX
-	JEQ       done
-	MOVQ      80(AX), AX
-	SUBQ      $0x00, CX
-	XORQ      R8, R8
-	CMPQ      CX, $0x00
-	CMOVQLT   R8, CX
-	MOVQ      $0x00000010, R8
-	CMPQ      CX, R8
-	CMOVQGT   R8, CX
-	MOVQ      (AX)(CX*8), CX
-	KMOVW     (CX), K1
-	VMOVUPS.Z (BX)(DX*1), K1, Z0
-	VPSLLD    $0x18, Z0, Z1
-	VPSRAD    $0x18, Z1, Z1
-	VPSUBD    Z1, Z0, Z0
-	VPSRAD    $0x08, Z0, Z0
-	VMOVUPS   Z1, K1, (SI)(DX*1)
-	VMOVUPS   Z0, K1, (DI)(DX*1)
-	ADDQ      $0x00000040, DX
+	ADDQ       $0x10, CX
+	JEQ        done
+	MOVQ       80(AX), AX
+	SUBQ       $0x00, CX
+	XORQ       R8, R8
+	CMPQ       CX, $0x00
+	CMOVQLT    R8, CX
+	MOVQ       $0x00000010, R8
+	CMPQ       CX, R8
+	CMOVQGT    R8, CX
+	MOVQ       (AX)(CX*8), CX
+	KMOVW      (CX), K1
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	VMOVUPS.Z  (BX)(DX*1), K1, Z0
+	VPSLLD     $0x18, Z0, Z1
+	VPSRAD     $0x18, Z1, Z1
+	VPSUBD     Z1, Z0, Z0
+	VPSRAD     $0x08, Z0, Z0
+	VMOVUPS    Z1, K1, (SI)(DX*1)
+	VMOVUPS    Z0, K1, (DI)(DX*1)
+	ADDQ       $0x00000040, DX
 
 done:
 	VZEROUPPER
 	RET
 
 // func vecPush16_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV
+// Requires: AVX, AVX512F, CMOV, MMX+
 TEXT ·vecPush16_avx512(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
@@ -11078,41 +11428,47 @@ TEXT ·vecPush16_avx512(SB), $0-8
 	JLT  rest
 
 loop:
-	VMOVUPS (BX)(DX*1), Z0
-	VPSLLD  $0x10, Z0, Z0
-	VMOVUPS (SI)(DX*1), Z1
-	VPADDD  Z1, Z0, Z0
-	VMOVUPS Z0, (DI)(DX*1)
-	ADDQ    $0x00000040, DX
-	SUBQ    $0x10, CX
-	JGE     loop
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	VMOVUPS    (BX)(DX*1), Z0
+	VPSLLD     $0x10, Z0, Z0
+	VMOVUPS    (SI)(DX*1), Z1
+	VPADDD     Z1, Z0, Z0
+	VMOVUPS    Z0, (DI)(DX*1)
+	ADDQ       $0x00000040, DX
+	SUBQ       $0x10, CX
+	JGE        loop
 
 rest:
-	ADDQ      $0x10, CX
-	JEQ       done
-	MOVQ      80(AX), AX
-	SUBQ      $0x00, CX
-	XORQ      R8, R8
-	CMPQ      CX, $0x00
-	CMOVQLT   R8, CX
-	MOVQ      $0x00000010, R8
-	CMPQ      CX, R8
-	CMOVQGT   R8, CX
-	MOVQ      (AX)(CX*8), CX
-	KMOVW     (CX), K1
-	VMOVUPS.Z (BX)(DX*1), K1, Z0
-	VPSLLD    $0x10, Z0, Z0
-	VMOVUPS.Z (SI)(DX*1), K1, Z1
-	VPADDD    Z1, Z0, Z0
-	VMOVUPS   Z0, K1, (DI)(DX*1)
-	ADDQ      $0x00000040, DX
+	ADDQ       $0x10, CX
+	JEQ        done
+	MOVQ       80(AX), AX
+	SUBQ       $0x00, CX
+	XORQ       R8, R8
+	CMPQ       CX, $0x00
+	CMOVQLT    R8, CX
+	MOVQ       $0x00000010, R8
+	CMPQ       CX, R8
+	CMOVQGT    R8, CX
+	MOVQ       (AX)(CX*8), CX
+	KMOVW      (CX), K1
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	VMOVUPS.Z  (BX)(DX*1), K1, Z0
+	VPSLLD     $0x10, Z0, Z0
+	VMOVUPS.Z  (SI)(DX*1), K1, Z1
+	VPADDD     Z1, Z0, Z0
+	VMOVUPS    Z0, K1, (DI)(DX*1)
+	ADDQ       $0x00000040, DX
 
 done:
 	VZEROUPPER
 	RET
 
 // func vecPop16_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV
+// Requires: AVX, AVX512F, CMOV, MMX+
 TEXT ·vecPop16_avx512(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
@@ -11124,45 +11480,51 @@ TEXT ·vecPop16_avx512(SB), $0-8
 	JLT  rest
 
 loop:
-	VMOVUPS (BX)(DX*1), Z0
-	VPSLLD  $0x10, Z0, Z1
-	VPSRAD  $0x10, Z1, Z1
-	VPSUBD  Z1, Z0, Z0
-	VPSRAD  $0x10, Z0, Z0
-	VMOVUPS Z1, (SI)(DX*1)
-	VMOVUPS Z0, (DI)(DX*1)
-	ADDQ    $0x00000040, DX
-	SUBQ    $0x10, CX
-	JGE     loop
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	VMOVUPS    (BX)(DX*1), Z0
+	VPSLLD     $0x10, Z0, Z1
+	VPSRAD     $0x10, Z1, Z1
+	VPSUBD     Z1, Z0, Z0
+	VPSRAD     $0x10, Z0, Z0
+	VMOVUPS    Z1, (SI)(DX*1)
+	VMOVUPS    Z0, (DI)(DX*1)
+	ADDQ       $0x00000040, DX
+	SUBQ       $0x10, CX
+	JGE        loop
 
 rest:
-	ADDQ      $0x10, CX
-	JEQ       done
-	MOVQ      80(AX), AX
-	SUBQ      $0x00, CX
-	XORQ      R8, R8
-	CMPQ      CX, $0x00
-	CMOVQLT   R8, CX
-	MOVQ      $0x00000010, R8
-	CMPQ      CX, R8
-	CMOVQGT   R8, CX
-	MOVQ      (AX)(CX*8), CX
-	KMOVW     (CX), K1
-	VMOVUPS.Z (BX)(DX*1), K1, Z0
-	VPSLLD    $0x10, Z0, Z1
-	VPSRAD    $0x10, Z1, Z1
-	VPSUBD    Z1, Z0, Z0
-	VPSRAD    $0x10, Z0, Z0
-	VMOVUPS   Z1, K1, (SI)(DX*1)
-	VMOVUPS   Z0, K1, (DI)(DX*1)
-	ADDQ      $0x00000040, DX
+	ADDQ       $0x10, CX
+	JEQ        done
+	MOVQ       80(AX), AX
+	SUBQ       $0x00, CX
+	XORQ       R8, R8
+	CMPQ       CX, $0x00
+	CMOVQLT    R8, CX
+	MOVQ       $0x00000010, R8
+	CMPQ       CX, R8
+	CMOVQGT    R8, CX
+	MOVQ       (AX)(CX*8), CX
+	KMOVW      (CX), K1
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	VMOVUPS.Z  (BX)(DX*1), K1, Z0
+	VPSLLD     $0x10, Z0, Z1
+	VPSRAD     $0x10, Z1, Z1
+	VPSUBD     Z1, Z0, Z0
+	VPSRAD     $0x10, Z0, Z0
+	VMOVUPS    Z1, K1, (SI)(DX*1)
+	VMOVUPS    Z0, K1, (DI)(DX*1)
+	ADDQ       $0x00000040, DX
 
 done:
 	VZEROUPPER
 	RET
 
 // func vecTopOfA_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV
+// Requires: AVX, AVX512F, CMOV, MMX+
 TEXT ·vecTopOfA_avx512(SB), $0-8
 	MOVQ    p+0(FP), AX
 	MOVQ    (AX), CX
@@ -11176,6 +11538,22 @@ TEXT ·vecTopOfA_avx512(SB), $0-8
 	JLT     few
 
 abreast:
+	PREFETCHT0       2048(BX)(DX*1)
+	PREFETCHT0       2112(BX)(DX*1)
+	PREFETCHT0       2176(BX)(DX*1)
+	PREFETCHT0       2240(BX)(DX*1)
+	PREFETCHT0       2048(SI)(DX*1)
+	PREFETCHT0       2112(SI)(DX*1)
+	PREFETCHT0       2176(SI)(DX*1)
+	PREFETCHT0       2240(SI)(DX*1)
+	PREFETCHT0       2048(DI)(DX*1)
+	PREFETCHT0       2112(DI)(DX*1)
+	PREFETCHT0       2176(DI)(DX*1)
+	PREFETCHT0       2240(DI)(DX*1)
+	PREFETCHT0       2048(R8)(DX*1)
+	PREFETCHT0       2112(R8)(DX*1)
+	PREFETCHT0       2176(R8)(DX*1)
+	PREFETCHT0       2240(R8)(DX*1)
 	VMOVUPS          (BX)(DX*1), Z1
 	VMOVUPS          64(BX)(DX*1), Z2
 	VMOVUPS          128(BX)(DX*1), Z3
@@ -11242,6 +11620,10 @@ few:
 	JLT  rest
 
 loop:
+	PREFETCHT0       2048(BX)(DX*1)
+	PREFETCHT0       2048(SI)(DX*1)
+	PREFETCHT0       2048(DI)(DX*1)
+	PREFETCHT0       2048(R8)(DX*1)
 	VMOVUPS          (BX)(DX*1), Z1
 	VMOVUPS          (SI)(DX*1), Z2
 	VMOVUPS          (DI)(DX*1), Z3
@@ -11273,6 +11655,10 @@ rest:
 	CMOVQGT          R10, CX
 	MOVQ             (R9)(CX*8), CX
 	KMOVW            (CX), K1
+	PREFETCHT0       2048(BX)(DX*1)
+	PREFETCHT0       2048(SI)(DX*1)
+	PREFETCHT0       2048(DI)(DX*1)
+	PREFETCHT0       2048(R8)(DX*1)
 	VMOVUPS.Z        (BX)(DX*1), K1, Z1
 	VMOVUPS.Z        (SI)(DX*1), K1, Z2
 	VMOVUPS.Z        (DI)(DX*1), K1, Z3
@@ -11297,7 +11683,7 @@ done:
 	RET
 
 // func vecTopOfB_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV
+// Requires: AVX, AVX512F, CMOV, MMX+
 TEXT ·vecTopOfB_avx512(SB), $0-8
 	MOVQ    p+0(FP), AX
 	MOVQ    (AX), CX
@@ -11308,6 +11694,7 @@ TEXT ·vecTopOfB_avx512(SB), $0-8
 	JLT     rest
 
 loop:
+	PREFETCHT0  2048(BX)(DX*1)
 	VMOVUPS     (BX)(DX*1), Z1
 	VPANDD.BCST constants_avx512<>+1984(SB), Z1, Z1
 	VPMAXSD     Z1, Z0, Z0
@@ -11328,6 +11715,7 @@ rest:
 	CMOVQGT     DI, CX
 	MOVQ        (SI)(CX*8), CX
 	KMOVW       (CX), K1
+	PREFETCHT0  2048(BX)(DX*1)
 	VMOVUPS.Z   (BX)(DX*1), K1, Z1
 	VPANDD.BCST constants_avx512<>+1984(SB), Z1, Z1
 	VMOVUPS     Z0, Z2
@@ -11341,7 +11729,7 @@ done:
 	RET
 
 // func vecTopsOfA_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV
+// Requires: AVX, AVX512F, CMOV, MMX+
 TEXT ·vecTopsOfA_avx512(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
@@ -11359,6 +11747,26 @@ TEXT ·vecTopsOfA_avx512(SB), $0-8
 	JLT          few
 
 abreast:
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2112(BX)(DX*1)
+	PREFETCHT0  2176(BX)(DX*1)
+	PREFETCHT0  2240(BX)(DX*1)
+	PREFETCHT0  2048(SI)(DX*1)
+	PREFETCHT0  2112(SI)(DX*1)
+	PREFETCHT0  2176(SI)(DX*1)
+	PREFETCHT0  2240(SI)(DX*1)
+	PREFETCHT0  2048(DI)(DX*1)
+	PREFETCHT0  2112(DI)(DX*1)
+	PREFETCHT0  2176(DI)(DX*1)
+	PREFETCHT0  2240(DI)(DX*1)
+	PREFETCHT0  2048(R8)(DX*1)
+	PREFETCHT0  2112(R8)(DX*1)
+	PREFETCHT0  2176(R8)(DX*1)
+	PREFETCHT0  2240(R8)(DX*1)
+	PREFETCHT0  2048(R9)(DX*1)
+	PREFETCHT0  2112(R9)(DX*1)
+	PREFETCHT0  2176(R9)(DX*1)
+	PREFETCHT0  2240(R9)(DX*1)
 	VMOVUPS     (BX)(DX*1), Z4
 	VMOVUPS     64(BX)(DX*1), Z5
 	VMOVUPS     128(BX)(DX*1), Z6
@@ -11441,6 +11849,11 @@ few:
 	JLT  rest
 
 loop:
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(SI)(DX*1)
+	PREFETCHT0  2048(DI)(DX*1)
+	PREFETCHT0  2048(R8)(DX*1)
+	PREFETCHT0  2048(R9)(DX*1)
 	VMOVUPS     (BX)(DX*1), Z4
 	VMULPS      Z0, Z4, Z4
 	VMOVUPS     (SI)(DX*1), Z5
@@ -11476,6 +11889,11 @@ rest:
 	CMOVQGT     R10, CX
 	MOVQ        (AX)(CX*8), CX
 	KMOVW       (CX), K1
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(SI)(DX*1)
+	PREFETCHT0  2048(DI)(DX*1)
+	PREFETCHT0  2048(R8)(DX*1)
+	PREFETCHT0  2048(R9)(DX*1)
 	VMOVUPS.Z   (BX)(DX*1), K1, Z4
 	VMULPS      Z0, Z4, Z0
 	VMOVUPS.Z   (SI)(DX*1), K1, Z4
@@ -11501,7 +11919,7 @@ done:
 	RET
 
 // func vecTopsOfB_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV
+// Requires: AVX, AVX512F, CMOV, MMX+
 TEXT ·vecTopsOfB_avx512(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
@@ -11519,6 +11937,26 @@ TEXT ·vecTopsOfB_avx512(SB), $0-8
 	JLT          few
 
 abreast:
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2112(BX)(DX*1)
+	PREFETCHT0  2176(BX)(DX*1)
+	PREFETCHT0  2240(BX)(DX*1)
+	PREFETCHT0  2048(SI)(DX*1)
+	PREFETCHT0  2112(SI)(DX*1)
+	PREFETCHT0  2176(SI)(DX*1)
+	PREFETCHT0  2240(SI)(DX*1)
+	PREFETCHT0  2048(DI)(DX*1)
+	PREFETCHT0  2112(DI)(DX*1)
+	PREFETCHT0  2176(DI)(DX*1)
+	PREFETCHT0  2240(DI)(DX*1)
+	PREFETCHT0  2048(R8)(DX*1)
+	PREFETCHT0  2112(R8)(DX*1)
+	PREFETCHT0  2176(R8)(DX*1)
+	PREFETCHT0  2240(R8)(DX*1)
+	PREFETCHT0  2048(R9)(DX*1)
+	PREFETCHT0  2112(R9)(DX*1)
+	PREFETCHT0  2176(R9)(DX*1)
+	PREFETCHT0  2240(R9)(DX*1)
 	VMOVUPS     (BX)(DX*1), Z4
 	VMOVUPS     64(BX)(DX*1), Z5
 	VMOVUPS     128(BX)(DX*1), Z6
@@ -11601,6 +12039,11 @@ few:
 	JLT  rest
 
 loop:
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(SI)(DX*1)
+	PREFETCHT0  2048(DI)(DX*1)
+	PREFETCHT0  2048(R8)(DX*1)
+	PREFETCHT0  2048(R9)(DX*1)
 	VMOVUPS     (BX)(DX*1), Z4
 	VMULPS      Z0, Z4, Z4
 	VMOVUPS     (SI)(DX*1), Z5
@@ -11636,6 +12079,11 @@ rest:
 	CMOVQGT     R10, CX
 	MOVQ        (AX)(CX*8), CX
 	KMOVW       (CX), K1
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(SI)(DX*1)
+	PREFETCHT0  2048(DI)(DX*1)
+	PREFETCHT0  2048(R8)(DX*1)
+	PREFETCHT0  2048(R9)(DX*1)
 	VMOVUPS.Z   (BX)(DX*1), K1, Z4
 	VMULPS      Z0, Z4, Z0
 	VMOVUPS.Z   (SI)(DX*1), K1, Z4
@@ -11661,7 +12109,7 @@ done:
 	RET
 
 // func vecBytesOfRow_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV
+// Requires: AVX, AVX512F, CMOV, MMX+
 TEXT ·vecBytesOfRow_avx512(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
@@ -11678,6 +12126,26 @@ TEXT ·vecBytesOfRow_avx512(SB), $0-8
 	JLT          few
 
 abreast:
+	PREFETCHT0       2048(BX)(DX*1)
+	PREFETCHT0       2112(BX)(DX*1)
+	PREFETCHT0       2176(BX)(DX*1)
+	PREFETCHT0       2240(BX)(DX*1)
+	PREFETCHT0       2048(SI)(DX*1)
+	PREFETCHT0       2112(SI)(DX*1)
+	PREFETCHT0       2176(SI)(DX*1)
+	PREFETCHT0       2240(SI)(DX*1)
+	PREFETCHT0       2048(DI)(DX*1)
+	PREFETCHT0       2112(DI)(DX*1)
+	PREFETCHT0       2176(DI)(DX*1)
+	PREFETCHT0       2240(DI)(DX*1)
+	PREFETCHT0       2048(R8)(DX*1)
+	PREFETCHT0       2112(R8)(DX*1)
+	PREFETCHT0       2176(R8)(DX*1)
+	PREFETCHT0       2240(R8)(DX*1)
+	PREFETCHT0       2048(R9)(DX*1)
+	PREFETCHT0       2112(R9)(DX*1)
+	PREFETCHT0       2176(R9)(DX*1)
+	PREFETCHT0       2240(R9)(DX*1)
 	VMOVUPS          (BX)(DX*1), Z3
 	VMOVUPS          64(BX)(DX*1), Z4
 	VMOVUPS          128(BX)(DX*1), Z5
@@ -11780,6 +12248,11 @@ few:
 	JLT  rest
 
 loop:
+	PREFETCHT0       2048(BX)(DX*1)
+	PREFETCHT0       2048(SI)(DX*1)
+	PREFETCHT0       2048(DI)(DX*1)
+	PREFETCHT0       2048(R8)(DX*1)
+	PREFETCHT0       2048(R9)(DX*1)
 	VMOVUPS          (BX)(DX*1), Z3
 	VMOVUPS          (SI)(DX*1), Z4
 	VMOVUPS          (DI)(DX*1), Z5
@@ -11820,6 +12293,11 @@ rest:
 	CMOVQGT          R11, CX
 	MOVQ             (R10)(CX*8), CX
 	KMOVW            (CX), K1
+	PREFETCHT0       2048(BX)(DX*1)
+	PREFETCHT0       2048(SI)(DX*1)
+	PREFETCHT0       2048(DI)(DX*1)
+	PREFETCHT0       2048(R8)(DX*1)
+	PREFETCHT0       2048(R9)(DX*1)
 	VMOVUPS.Z        (BX)(DX*1), K1, Z3
 	VMOVUPS.Z        (SI)(DX*1), K1, Z4
 	VMOVUPS.Z        (DI)(DX*1), K1, Z5
@@ -11853,7 +12331,7 @@ done:
 	RET
 
 // func vecBytesOfColumns_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV
+// Requires: AVX, AVX512F, CMOV, MMX+
 TEXT ·vecBytesOfColumns_avx512(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
@@ -11874,6 +12352,27 @@ TEXT ·vecBytesOfColumns_avx512(SB), $0-8
 	JLT          few
 
 abreast:
+	PREFETCHT0       2048(BX)(DX*1)
+	PREFETCHT0       2112(BX)(DX*1)
+	PREFETCHT0       2176(BX)(DX*1)
+	PREFETCHT0       2048(SI)(DX*1)
+	PREFETCHT0       2112(SI)(DX*1)
+	PREFETCHT0       2176(SI)(DX*1)
+	PREFETCHT0       2048(DI)(DX*1)
+	PREFETCHT0       2112(DI)(DX*1)
+	PREFETCHT0       2176(DI)(DX*1)
+	PREFETCHT0       2048(R8)(DX*1)
+	PREFETCHT0       2112(R8)(DX*1)
+	PREFETCHT0       2176(R8)(DX*1)
+	PREFETCHT0       2048(R9)(DX*1)
+	PREFETCHT0       2112(R9)(DX*1)
+	PREFETCHT0       2176(R9)(DX*1)
+	PREFETCHT0       2048(R11)(DX*1)
+	PREFETCHT0       2112(R11)(DX*1)
+	PREFETCHT0       2176(R11)(DX*1)
+	PREFETCHT0       2048(R10)(DX*1)
+	PREFETCHT0       2112(R10)(DX*1)
+	PREFETCHT0       2176(R10)(DX*1)
 	VMOVUPS          (BX)(DX*1), Z5
 	VMOVUPS          64(BX)(DX*1), Z6
 	VMOVUPS          128(BX)(DX*1), Z7
@@ -11971,6 +12470,13 @@ few:
 	JLT  rest
 
 loop:
+	PREFETCHT0       2048(BX)(DX*1)
+	PREFETCHT0       2048(SI)(DX*1)
+	PREFETCHT0       2048(DI)(DX*1)
+	PREFETCHT0       2048(R8)(DX*1)
+	PREFETCHT0       2048(R9)(DX*1)
+	PREFETCHT0       2048(R11)(DX*1)
+	PREFETCHT0       2048(R10)(DX*1)
 	VMOVUPS          (BX)(DX*1), Z5
 	VMULPS           Z0, Z5, Z5
 	VMOVUPS          (SI)(DX*1), Z6
@@ -12017,6 +12523,13 @@ rest:
 	CMOVQGT          R12, CX
 	MOVQ             (AX)(CX*8), CX
 	KMOVW            (CX), K1
+	PREFETCHT0       2048(BX)(DX*1)
+	PREFETCHT0       2048(SI)(DX*1)
+	PREFETCHT0       2048(DI)(DX*1)
+	PREFETCHT0       2048(R8)(DX*1)
+	PREFETCHT0       2048(R9)(DX*1)
+	PREFETCHT0       2048(R11)(DX*1)
+	PREFETCHT0       2048(R10)(DX*1)
 	VMOVUPS.Z        (BX)(DX*1), K1, Z5
 	VMULPS           Z0, Z5, Z0
 	VMOVUPS.Z        (SI)(DX*1), K1, Z5
@@ -12053,7 +12566,7 @@ done:
 	RET
 
 // func vecScaleSums_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV
+// Requires: AVX, AVX512F, CMOV, MMX+
 TEXT ·vecScaleSums_avx512(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
@@ -12068,6 +12581,10 @@ TEXT ·vecScaleSums_avx512(SB), $0-8
 	JLT          rest
 
 loop:
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(SI)(DX*1)
+	PREFETCHT0  2048(DI)(DX*1)
+	PREFETCHT0  2048(R8)(DX*1)
 	VMOVUPS     (BX)(DX*1), Z2
 	VPADDD      Z0, Z2, Z2
 	VCVTDQ2PS   Z2, Z2
@@ -12093,6 +12610,10 @@ rest:
 	CMOVQGT     R9, CX
 	MOVQ        (AX)(CX*8), CX
 	KMOVW       (CX), K1
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(SI)(DX*1)
+	PREFETCHT0  2048(DI)(DX*1)
+	PREFETCHT0  2048(R8)(DX*1)
 	VMOVUPS.Z   (BX)(DX*1), K1, Z2
 	VPADDD      Z0, Z2, Z0
 	VCVTDQ2PS   Z0, Z0
@@ -12108,7 +12629,7 @@ done:
 	RET
 
 // func vecQuantizeSums_avx512(p *vector)
-// Requires: AVX, AVX512F, CMOV
+// Requires: AVX, AVX512F, CMOV, MMX+
 TEXT ·vecQuantizeSums_avx512(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
@@ -12125,6 +12646,22 @@ TEXT ·vecQuantizeSums_avx512(SB), $0-8
 	JLT          few
 
 abreast:
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2112(BX)(DX*1)
+	PREFETCHT0  2176(BX)(DX*1)
+	PREFETCHT0  2240(BX)(DX*1)
+	PREFETCHT0  2048(SI)(DX*1)
+	PREFETCHT0  2112(SI)(DX*1)
+	PREFETCHT0  2176(SI)(DX*1)
+	PREFETCHT0  2240(SI)(DX*1)
+	PREFETCHT0  2048(DI)(DX*1)
+	PREFETCHT0  2112(DI)(DX*1)
+	PREFETCHT0  2176(DI)(DX*1)
+	PREFETCHT0  2240(DI)(DX*1)
+	PREFETCHT0  2048(R8)(DX*1)
+	PREFETCHT0  2112(R8)(DX*1)
+	PREFETCHT0  2176(R8)(DX*1)
+	PREFETCHT0  2240(R8)(DX*1)
 	VMOVUPS     (BX)(DX*1), Z4
 	VMOVUPS     64(BX)(DX*1), Z5
 	VMOVUPS     128(BX)(DX*1), Z6
@@ -12191,6 +12728,10 @@ few:
 	JLT  rest
 
 loop:
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(SI)(DX*1)
+	PREFETCHT0  2048(DI)(DX*1)
+	PREFETCHT0  2048(R8)(DX*1)
 	VMOVUPS     (BX)(DX*1), Z4
 	VPADDD      Z0, Z4, Z4
 	VCVTDQ2PS   Z4, Z4
@@ -12222,6 +12763,10 @@ rest:
 	CMOVQGT     R10, CX
 	MOVQ        (R9)(CX*8), CX
 	KMOVW       (CX), K1
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(SI)(DX*1)
+	PREFETCHT0  2048(DI)(DX*1)
+	PREFETCHT0  2048(R8)(DX*1)
 	VMOVUPS.Z   (BX)(DX*1), K1, Z4
 	VPADDD      Z0, Z4, Z0
 	VCVTDQ2PS   Z0, Z0
@@ -12294,7 +12839,7 @@ run:
 	RET
 
 // func columns_avx512(p *vector)
-// Requires: AVX, AVX512F
+// Requires: AVX, AVX512F, MMX+
 TEXT ·columns_avx512(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
@@ -12317,37 +12862,45 @@ wide:
 	MOVQ    DX, R8
 
 wideRow:
-	VMOVUPS (R8), Z8
-	VADDPS  Z8, Z0, Z0
-	VMOVUPS 64(R8), Z8
-	VADDPS  Z8, Z1, Z1
-	VMOVUPS 128(R8), Z8
-	VADDPS  Z8, Z2, Z2
-	VMOVUPS 192(R8), Z8
-	VADDPS  Z8, Z3, Z3
-	VMOVUPS 256(R8), Z8
-	VADDPS  Z8, Z4, Z4
-	VMOVUPS 320(R8), Z8
-	VADDPS  Z8, Z5, Z5
-	VMOVUPS 384(R8), Z8
-	VADDPS  Z8, Z6, Z6
-	VMOVUPS 448(R8), Z8
-	VADDPS  Z8, Z7, Z7
-	ADDQ    DI, R8
-	DECQ    SI
-	JNE     wideRow
-	VMOVUPS Z0, (BX)
-	VMOVUPS Z1, 64(BX)
-	VMOVUPS Z2, 128(BX)
-	VMOVUPS Z3, 192(BX)
-	VMOVUPS Z4, 256(BX)
-	VMOVUPS Z5, 320(BX)
-	VMOVUPS Z6, 384(BX)
-	VMOVUPS Z7, 448(BX)
-	ADDQ    $0x00000200, DX
-	ADDQ    $0x00000200, BX
-	SUBQ    $0x00000080, CX
-	JMP     wide
+	PREFETCHT0 (R8)(DI*8)
+	VMOVUPS    (R8), Z8
+	VADDPS     Z8, Z0, Z0
+	PREFETCHT0 64(R8)(DI*8)
+	VMOVUPS    64(R8), Z8
+	VADDPS     Z8, Z1, Z1
+	PREFETCHT0 128(R8)(DI*8)
+	VMOVUPS    128(R8), Z8
+	VADDPS     Z8, Z2, Z2
+	PREFETCHT0 192(R8)(DI*8)
+	VMOVUPS    192(R8), Z8
+	VADDPS     Z8, Z3, Z3
+	PREFETCHT0 256(R8)(DI*8)
+	VMOVUPS    256(R8), Z8
+	VADDPS     Z8, Z4, Z4
+	PREFETCHT0 320(R8)(DI*8)
+	VMOVUPS    320(R8), Z8
+	VADDPS     Z8, Z5, Z5
+	PREFETCHT0 384(R8)(DI*8)
+	VMOVUPS    384(R8), Z8
+	VADDPS     Z8, Z6, Z6
+	PREFETCHT0 448(R8)(DI*8)
+	VMOVUPS    448(R8), Z8
+	VADDPS     Z8, Z7, Z7
+	ADDQ       DI, R8
+	DECQ       SI
+	JNE        wideRow
+	VMOVUPS    Z0, (BX)
+	VMOVUPS    Z1, 64(BX)
+	VMOVUPS    Z2, 128(BX)
+	VMOVUPS    Z3, 192(BX)
+	VMOVUPS    Z4, 256(BX)
+	VMOVUPS    Z5, 320(BX)
+	VMOVUPS    Z6, 384(BX)
+	VMOVUPS    Z7, 448(BX)
+	ADDQ       $0x00000200, DX
+	ADDQ       $0x00000200, BX
+	SUBQ       $0x00000080, CX
+	JMP        wide
 
 narrow:
 	CMPQ    CX, $0x10
@@ -12358,16 +12911,17 @@ narrow:
 	MOVQ    DX, R8
 
 narrowRow:
-	VMOVUPS (R8), Z1
-	VADDPS  Z1, Z0, Z0
-	ADDQ    DI, R8
-	DECQ    SI
-	JNE     narrowRow
-	VMOVUPS Z0, (BX)
-	ADDQ    $0x00000040, DX
-	ADDQ    $0x00000040, BX
-	SUBQ    $0x00000010, CX
-	JMP     narrow
+	PREFETCHT0 (R8)(DI*8)
+	VMOVUPS    (R8), Z1
+	VADDPS     Z1, Z0, Z0
+	ADDQ       DI, R8
+	DECQ       SI
+	JNE        narrowRow
+	VMOVUPS    Z0, (BX)
+	ADDQ       $0x00000040, DX
+	ADDQ       $0x00000040, BX
+	SUBQ       $0x00000010, CX
+	JMP        narrow
 
 rest:
 	TESTQ     CX, CX
@@ -12380,19 +12934,20 @@ rest:
 	MOVQ      88(AX), AX
 
 restRow:
-	VMOVUPS.Z (DX), K1, Z1
-	VADDPS    Z1, Z0, Z0
-	ADDQ      AX, DX
-	DECQ      CX
-	JNE       restRow
-	VMOVUPS   Z0, K1, (BX)
+	PREFETCHT0 (DX)(AX*8)
+	VMOVUPS.Z  (DX), K1, Z1
+	VADDPS     Z1, Z0, Z0
+	ADDQ       AX, DX
+	DECQ       CX
+	JNE        restRow
+	VMOVUPS    Z0, K1, (BX)
 
 done:
 	VZEROUPPER
 	RET
 
 // func columnProducts_avx512(p *vector)
-// Requires: AVX, AVX512F
+// Requires: AVX, AVX512F, MMX+
 TEXT ·columnProducts_avx512(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
@@ -12417,55 +12972,71 @@ wide:
 	MOVQ    SI, R10
 
 wideRow:
-	VMOVUPS (R9), Z8
-	VMOVUPS (R10), Z9
-	VMULPS  Z9, Z8, Z8
-	VADDPS  Z8, Z0, Z0
-	VMOVUPS 64(R9), Z8
-	VMOVUPS 64(R10), Z9
-	VMULPS  Z9, Z8, Z8
-	VADDPS  Z8, Z1, Z1
-	VMOVUPS 128(R9), Z8
-	VMOVUPS 128(R10), Z9
-	VMULPS  Z9, Z8, Z8
-	VADDPS  Z8, Z2, Z2
-	VMOVUPS 192(R9), Z8
-	VMOVUPS 192(R10), Z9
-	VMULPS  Z9, Z8, Z8
-	VADDPS  Z8, Z3, Z3
-	VMOVUPS 256(R9), Z8
-	VMOVUPS 256(R10), Z9
-	VMULPS  Z9, Z8, Z8
-	VADDPS  Z8, Z4, Z4
-	VMOVUPS 320(R9), Z8
-	VMOVUPS 320(R10), Z9
-	VMULPS  Z9, Z8, Z8
-	VADDPS  Z8, Z5, Z5
-	VMOVUPS 384(R9), Z8
-	VMOVUPS 384(R10), Z9
-	VMULPS  Z9, Z8, Z8
-	VADDPS  Z8, Z6, Z6
-	VMOVUPS 448(R9), Z8
-	VMOVUPS 448(R10), Z9
-	VMULPS  Z9, Z8, Z8
-	VADDPS  Z8, Z7, Z7
-	ADDQ    R8, R9
-	ADDQ    R8, R10
-	DECQ    DI
-	JNE     wideRow
-	VMOVUPS Z0, (BX)
-	VMOVUPS Z1, 64(BX)
-	VMOVUPS Z2, 128(BX)
-	VMOVUPS Z3, 192(BX)
-	VMOVUPS Z4, 256(BX)
-	VMOVUPS Z5, 320(BX)
-	VMOVUPS Z6, 384(BX)
-	VMOVUPS Z7, 448(BX)
-	ADDQ    $0x00000200, DX
-	ADDQ    $0x00000200, BX
-	ADDQ    $0x00000200, SI
-	SUBQ    $0x00000080, CX
-	JMP     wide
+	PREFETCHT0 (R9)(R8*8)
+	PREFETCHT0 (R10)(R8*8)
+	VMOVUPS    (R9), Z8
+	VMOVUPS    (R10), Z9
+	VMULPS     Z9, Z8, Z8
+	VADDPS     Z8, Z0, Z0
+	PREFETCHT0 64(R9)(R8*8)
+	PREFETCHT0 64(R10)(R8*8)
+	VMOVUPS    64(R9), Z8
+	VMOVUPS    64(R10), Z9
+	VMULPS     Z9, Z8, Z8
+	VADDPS     Z8, Z1, Z1
+	PREFETCHT0 128(R9)(R8*8)
+	PREFETCHT0 128(R10)(R8*8)
+	VMOVUPS    128(R9), Z8
+	VMOVUPS    128(R10), Z9
+	VMULPS     Z9, Z8, Z8
+	VADDPS     Z8, Z2, Z2
+	PREFETCHT0 192(R9)(R8*8)
+	PREFETCHT0 192(R10)(R8*8)
+	VMOVUPS    192(R9), Z8
+	VMOVUPS    192(R10), Z9
+	VMULPS     Z9, Z8, Z8
+	VADDPS     Z8, Z3, Z3
+	PREFETCHT0 256(R9)(R8*8)
+	PREFETCHT0 256(R10)(R8*8)
+	VMOVUPS    256(R9), Z8
+	VMOVUPS    256(R10), Z9
+	VMULPS     Z9, Z8, Z8
+	VADDPS     Z8, Z4, Z4
+	PREFETCHT0 320(R9)(R8*8)
+	PREFETCHT0 320(R10)(R8*8)
+	VMOVUPS    320(R9), Z8
+	VMOVUPS    320(R10), Z9
+	VMULPS     Z9, Z8, Z8
+	VADDPS     Z8, Z5, Z5
+	PREFETCHT0 384(R9)(R8*8)
+	PREFETCHT0 384(R10)(R8*8)
+	VMOVUPS    384(R9), Z8
+	VMOVUPS    384(R10), Z9
+	VMULPS     Z9, Z8, Z8
+	VADDPS     Z8, Z6, Z6
+	PREFETCHT0 448(R9)(R8*8)
+	PREFETCHT0 448(R10)(R8*8)
+	VMOVUPS    448(R9), Z8
+	VMOVUPS    448(R10), Z9
+	VMULPS     Z9, Z8, Z8
+	VADDPS     Z8, Z7, Z7
+	ADDQ       R8, R9
+	ADDQ       R8, R10
+	DECQ       DI
+	JNE        wideRow
+	VMOVUPS    Z0, (BX)
+	VMOVUPS    Z1, 64(BX)
+	VMOVUPS    Z2, 128(BX)
+	VMOVUPS    Z3, 192(BX)
+	VMOVUPS    Z4, 256(BX)
+	VMOVUPS    Z5, 320(BX)
+	VMOVUPS    Z6, 384(BX)
+	VMOVUPS    Z7, 448(BX)
+	ADDQ       $0x00000200, DX
+	ADDQ       $0x00000200, BX
+	ADDQ       $0x00000200, SI
+	SUBQ       $0x00000080, CX
+	JMP        wide
 
 narrow:
 	CMPQ    CX, $0x10
@@ -12477,20 +13048,22 @@ narrow:
 	MOVQ    SI, R10
 
 narrowRow:
-	VMOVUPS (R9), Z1
-	VMOVUPS (R10), Z2
-	VMULPS  Z2, Z1, Z1
-	VADDPS  Z1, Z0, Z0
-	ADDQ    R8, R9
-	ADDQ    R8, R10
-	DECQ    DI
-	JNE     narrowRow
-	VMOVUPS Z0, (BX)
-	ADDQ    $0x00000040, DX
-	ADDQ    $0x00000040, BX
-	ADDQ    $0x00000040, SI
-	SUBQ    $0x00000010, CX
-	JMP     narrow
+	PREFETCHT0 (R9)(R8*8)
+	PREFETCHT0 (R10)(R8*8)
+	VMOVUPS    (R9), Z1
+	VMOVUPS    (R10), Z2
+	VMULPS     Z2, Z1, Z1
+	VADDPS     Z1, Z0, Z0
+	ADDQ       R8, R9
+	ADDQ       R8, R10
+	DECQ       DI
+	JNE        narrowRow
+	VMOVUPS    Z0, (BX)
+	ADDQ       $0x00000040, DX
+	ADDQ       $0x00000040, BX
+	ADDQ       $0x00000040, SI
+	SUBQ       $0x00000010, CX
+	JMP        narrow
 
 rest:
 	TESTQ     CX, CX
@@ -12504,15 +13077,17 @@ rest:
 	MOVQ      SI, SI
 
 restRow:
-	VMOVUPS.Z (DX), K1, Z1
-	VMOVUPS.Z (SI), K1, Z2
-	VMULPS    Z2, Z1, Z1
-	VADDPS    Z1, Z0, Z0
-	ADDQ      AX, DX
-	ADDQ      AX, SI
-	DECQ      CX
-	JNE       restRow
-	VMOVUPS   Z0, K1, (BX)
+	PREFETCHT0 (DX)(AX*8)
+	PREFETCHT0 (SI)(AX*8)
+	VMOVUPS.Z  (DX), K1, Z1
+	VMOVUPS.Z  (SI), K1, Z2
+	VMULPS     Z2, Z1, Z1
+	VADDPS     Z1, Z0, Z0
+	ADDQ       AX, DX
+	ADDQ       AX, SI
+	DECQ       CX
+	JNE        restRow
+	VMOVUPS    Z0, K1, (BX)
 
 done:
 	VZEROUPPER
@@ -12726,70 +13301,70 @@ DATA constants_avx512<>+816(SB)/4, $0x3f800000
 DATA constants_avx512<>+820(SB)/4, $0x3f800000
 DATA constants_avx512<>+824(SB)/4, $0x3f800000
 DATA constants_avx512<>+828(SB)/4, $0x3f800000
-DATA constants_avx512<>+832(SB)/4, $0x0000007f
-DATA constants_avx512<>+836(SB)/4, $0x0000007f
-DATA constants_avx512<>+840(SB)/4, $0x0000007f
-DATA constants_avx512<>+844(SB)/4, $0x0000007f
-DATA constants_avx512<>+848(SB)/4, $0x0000007f
-DATA constants_avx512<>+852(SB)/4, $0x0000007f
-DATA constants_avx512<>+856(SB)/4, $0x0000007f
-DATA constants_avx512<>+860(SB)/4, $0x0000007f
-DATA constants_avx512<>+864(SB)/4, $0x0000007f
-DATA constants_avx512<>+868(SB)/4, $0x0000007f
-DATA constants_avx512<>+872(SB)/4, $0x0000007f
-DATA constants_avx512<>+876(SB)/4, $0x0000007f
-DATA constants_avx512<>+880(SB)/4, $0x0000007f
-DATA constants_avx512<>+884(SB)/4, $0x0000007f
-DATA constants_avx512<>+888(SB)/4, $0x0000007f
-DATA constants_avx512<>+892(SB)/4, $0x0000007f
-DATA constants_avx512<>+896(SB)/4, $0x00800000
-DATA constants_avx512<>+900(SB)/4, $0x00800000
-DATA constants_avx512<>+904(SB)/4, $0x00800000
-DATA constants_avx512<>+908(SB)/4, $0x00800000
-DATA constants_avx512<>+912(SB)/4, $0x00800000
-DATA constants_avx512<>+916(SB)/4, $0x00800000
-DATA constants_avx512<>+920(SB)/4, $0x00800000
-DATA constants_avx512<>+924(SB)/4, $0x00800000
-DATA constants_avx512<>+928(SB)/4, $0x00800000
-DATA constants_avx512<>+932(SB)/4, $0x00800000
-DATA constants_avx512<>+936(SB)/4, $0x00800000
-DATA constants_avx512<>+940(SB)/4, $0x00800000
-DATA constants_avx512<>+944(SB)/4, $0x00800000
-DATA constants_avx512<>+948(SB)/4, $0x00800000
-DATA constants_avx512<>+952(SB)/4, $0x00800000
-DATA constants_avx512<>+956(SB)/4, $0x00800000
-DATA constants_avx512<>+960(SB)/4, $0x4b000000
-DATA constants_avx512<>+964(SB)/4, $0x4b000000
-DATA constants_avx512<>+968(SB)/4, $0x4b000000
-DATA constants_avx512<>+972(SB)/4, $0x4b000000
-DATA constants_avx512<>+976(SB)/4, $0x4b000000
-DATA constants_avx512<>+980(SB)/4, $0x4b000000
-DATA constants_avx512<>+984(SB)/4, $0x4b000000
-DATA constants_avx512<>+988(SB)/4, $0x4b000000
-DATA constants_avx512<>+992(SB)/4, $0x4b000000
-DATA constants_avx512<>+996(SB)/4, $0x4b000000
-DATA constants_avx512<>+1000(SB)/4, $0x4b000000
-DATA constants_avx512<>+1004(SB)/4, $0x4b000000
-DATA constants_avx512<>+1008(SB)/4, $0x4b000000
-DATA constants_avx512<>+1012(SB)/4, $0x4b000000
-DATA constants_avx512<>+1016(SB)/4, $0x4b000000
-DATA constants_avx512<>+1020(SB)/4, $0x4b000000
-DATA constants_avx512<>+1024(SB)/4, $0x004afb0d
-DATA constants_avx512<>+1028(SB)/4, $0x004afb0d
-DATA constants_avx512<>+1032(SB)/4, $0x004afb0d
-DATA constants_avx512<>+1036(SB)/4, $0x004afb0d
-DATA constants_avx512<>+1040(SB)/4, $0x004afb0d
-DATA constants_avx512<>+1044(SB)/4, $0x004afb0d
-DATA constants_avx512<>+1048(SB)/4, $0x004afb0d
-DATA constants_avx512<>+1052(SB)/4, $0x004afb0d
-DATA constants_avx512<>+1056(SB)/4, $0x004afb0d
-DATA constants_avx512<>+1060(SB)/4, $0x004afb0d
-DATA constants_avx512<>+1064(SB)/4, $0x004afb0d
-DATA constants_avx512<>+1068(SB)/4, $0x004afb0d
-DATA constants_avx512<>+1072(SB)/4, $0x004afb0d
-DATA constants_avx512<>+1076(SB)/4, $0x004afb0d
-DATA constants_avx512<>+1080(SB)/4, $0x004afb0d
-DATA constants_avx512<>+1084(SB)/4, $0x004afb0d
+DATA constants_avx512<>+832(SB)/4, $0x00800000
+DATA constants_avx512<>+836(SB)/4, $0x00800000
+DATA constants_avx512<>+840(SB)/4, $0x00800000
+DATA constants_avx512<>+844(SB)/4, $0x00800000
+DATA constants_avx512<>+848(SB)/4, $0x00800000
+DATA constants_avx512<>+852(SB)/4, $0x00800000
+DATA constants_avx512<>+856(SB)/4, $0x00800000
+DATA constants_avx512<>+860(SB)/4, $0x00800000
+DATA constants_avx512<>+864(SB)/4, $0x00800000
+DATA constants_avx512<>+868(SB)/4, $0x00800000
+DATA constants_avx512<>+872(SB)/4, $0x00800000
+DATA constants_avx512<>+876(SB)/4, $0x00800000
+DATA constants_avx512<>+880(SB)/4, $0x00800000
+DATA constants_avx512<>+884(SB)/4, $0x00800000
+DATA constants_avx512<>+888(SB)/4, $0x00800000
+DATA constants_avx512<>+892(SB)/4, $0x00800000
+DATA constants_avx512<>+896(SB)/4, $0x4b000000
+DATA constants_avx512<>+900(SB)/4, $0x4b000000
+DATA constants_avx512<>+904(SB)/4, $0x4b000000
+DATA constants_avx512<>+908(SB)/4, $0x4b000000
+DATA constants_avx512<>+912(SB)/4, $0x4b000000
+DATA constants_avx512<>+916(SB)/4, $0x4b000000
+DATA constants_avx512<>+920(SB)/4, $0x4b000000
+DATA constants_avx512<>+924(SB)/4, $0x4b000000
+DATA constants_avx512<>+928(SB)/4, $0x4b000000
+DATA constants_avx512<>+932(SB)/4, $0x4b000000
+DATA constants_avx512<>+936(SB)/4, $0x4b000000
+DATA constants_avx512<>+940(SB)/4, $0x4b000000
+DATA constants_avx512<>+944(SB)/4, $0x4b000000
+DATA constants_avx512<>+948(SB)/4, $0x4b000000
+DATA constants_avx512<>+952(SB)/4, $0x4b000000
+DATA constants_avx512<>+956(SB)/4, $0x4b000000
+DATA constants_avx512<>+960(SB)/4, $0x004afb0d
+DATA constants_avx512<>+964(SB)/4, $0x004afb0d
+DATA constants_avx512<>+968(SB)/4, $0x004afb0d
+DATA constants_avx512<>+972(SB)/4, $0x004afb0d
+DATA constants_avx512<>+976(SB)/4, $0x004afb0d
+DATA constants_avx512<>+980(SB)/4, $0x004afb0d
+DATA constants_avx512<>+984(SB)/4, $0x004afb0d
+DATA constants_avx512<>+988(SB)/4, $0x004afb0d
+DATA constants_avx512<>+992(SB)/4, $0x004afb0d
+DATA constants_avx512<>+996(SB)/4, $0x004afb0d
+DATA constants_avx512<>+1000(SB)/4, $0x004afb0d
+DATA constants_avx512<>+1004(SB)/4, $0x004afb0d
+DATA constants_avx512<>+1008(SB)/4, $0x004afb0d
+DATA constants_avx512<>+1012(SB)/4, $0x004afb0d
+DATA constants_avx512<>+1016(SB)/4, $0x004afb0d
+DATA constants_avx512<>+1020(SB)/4, $0x004afb0d
+DATA constants_avx512<>+1024(SB)/4, $0x0000007f
+DATA constants_avx512<>+1028(SB)/4, $0x0000007f
+DATA constants_avx512<>+1032(SB)/4, $0x0000007f
+DATA constants_avx512<>+1036(SB)/4, $0x0000007f
+DATA constants_avx512<>+1040(SB)/4, $0x0000007f
+DATA constants_avx512<>+1044(SB)/4, $0x0000007f
+DATA constants_avx512<>+1048(SB)/4, $0x0000007f
+DATA constants_avx512<>+1052(SB)/4, $0x0000007f
+DATA constants_avx512<>+1056(SB)/4, $0x0000007f
+DATA constants_avx512<>+1060(SB)/4, $0x0000007f
+DATA constants_avx512<>+1064(SB)/4, $0x0000007f
+DATA constants_avx512<>+1068(SB)/4, $0x0000007f
+DATA constants_avx512<>+1072(SB)/4, $0x0000007f
+DATA constants_avx512<>+1076(SB)/4, $0x0000007f
+DATA constants_avx512<>+1080(SB)/4, $0x0000007f
+DATA constants_avx512<>+1084(SB)/4, $0x0000007f
 DATA constants_avx512<>+1088(SB)/4, $0x41b80000
 DATA constants_avx512<>+1092(SB)/4, $0x41b80000
 DATA constants_avx512<>+1096(SB)/4, $0x41b80000

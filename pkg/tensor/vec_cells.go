@@ -83,6 +83,18 @@ func (e *Engine) AddStrided(dst, x Strided, rows, n int) {
 	e.cells(e.k.opAdd, rows, n, 0, [9]Strided{0: dst, 1: x, 6: dst})
 }
 
+// CopyStrided copies rows of n elements from x to dst.
+func (e *Engine) CopyStrided(dst, x Strided, rows, n int) {
+	checkRows("CopyStrided", rows, n, dst, x)
+	whole := n / 8 * 8 // the kernels write whole vectors
+	if rows > 0 && whole > 0 {
+		e.pool.workers[0].copyLines(dst.X, dst.Step, x.X, x.Step, whole, rows)
+	}
+	for r := 0; r < rows && whole < n; r++ {
+		copy(dst.X[r*dst.Step:][whole:n], x.X[r*x.Step+whole:])
+	}
+}
+
 // ScaleStrided multiplies rows of n elements by alpha.
 func (e *Engine) ScaleStrided(dst Strided, alpha float32, rows, n int) {
 	checkRows("ScaleStrided", rows, n, dst)

@@ -26,6 +26,9 @@ func vecScale_neon(p *vector)
 func vecAxpy_neon(p *vector)
 
 //go:noescape
+func vecCopy_neon(p *vector)
+
+//go:noescape
 func vecFill_neon(p *vector)
 
 //go:noescape
@@ -341,6 +344,7 @@ func vectors_neon() vectors {
 		opAddInt:          vecAddInt_neon,
 		opScale:           vecScale_neon,
 		opAxpy:            vecAxpy_neon,
+		opCopy:            vecCopy_neon,
 		opFill:            vecFill_neon,
 		opExp:             vecExp_neon,
 		opLog:             vecLog_neon,

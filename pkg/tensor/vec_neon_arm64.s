@@ -502,6 +502,62 @@ one:
 done:
 	RET
 
+// func vecCopy_neon(p *vector)
+TEXT ·vecCopy_neon(SB), NOSPLIT, $0-8
+	MOVD p+0(FP), R0
+	MOVD 0(R0), R1
+	MOVD $constants_vec<>(SB), R3
+	MOVD $0, R2
+	MOVD 8(R0), R4
+	MOVD 56(R0), R5
+	SUBS $16, R1
+	BLT few
+
+abreast:
+	FMOVQ 0(R4), F0
+	FMOVQ 16(R4), F1
+	FMOVQ 32(R4), F2
+	FMOVQ 48(R4), F3
+	FMOVQ F0, 0(R5)
+	FMOVQ F1, 16(R5)
+	FMOVQ F2, 32(R5)
+	FMOVQ F3, 48(R5)
+	ADD $64, R4
+	ADD $64, R5
+	ADD $16, R2
+	SUBS $16, R1
+	BGE abreast
+
+few:
+	ADD $16, R1
+	SUBS $4, R1
+	BLT rest
+
+four:
+	FMOVQ 0(R4), F3
+	FMOVQ F3, 0(R5)
+	ADD $16, R4
+	ADD $16, R5
+	ADD $4, R2
+	SUBS $4, R1
+	BGE four
+
+rest:
+	ADDS $4, R1
+	BEQ done
+
+one:
+	FMOVS 0(R4), F3
+	FMOVS F3, 0(R5)
+	ADD $4, R4
+	ADD $4, R5
+	ADD $1, R2
+	SUBS $1, R1
+	BNE one
+
+done:
+	RET
+
 // func vecFill_neon(p *vector)
 TEXT ·vecFill_neon(SB), NOSPLIT, $0-8
 	MOVD p+0(FP), R0

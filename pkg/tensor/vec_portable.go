@@ -98,6 +98,16 @@ func vecAxpy(v *vector) {
 	}
 }
 
+// vecCopy is p = x.
+func vecCopy(v *vector) {
+	x := unsafe.Slice((*float32)(v.x), v.n)
+	p := unsafe.Slice((*float32)(v.p), v.n)
+	for i := range v.n {
+		v0 := x[i]
+		p[i] = v0
+	}
+}
+
 // vecFill is p = s0.
 func vecFill(v *vector) {
 	s0 := math.Float32frombits(uint32(v.s0))
@@ -3487,6 +3497,7 @@ type vectors struct {
 	opAddInt          func(v *vector) // p = x + y in integers
 	opScale           func(v *vector) // p = s0*x
 	opAxpy            func(v *vector) // p = s0*x + y, rounded once
+	opCopy            func(v *vector) // p = x
 	opFill            func(v *vector) // p = s0
 	opExp             func(v *vector) // p = exp(x)
 	opLog             func(v *vector) // p = log(x)
@@ -3601,6 +3612,7 @@ func vectors_portable() vectors {
 		opAddInt:          vecAddInt,
 		opScale:           vecScale,
 		opAxpy:            vecAxpy,
+		opCopy:            vecCopy,
 		opFill:            vecFill,
 		opExp:             vecExp,
 		opLog:             vecLog,

@@ -84,6 +84,12 @@ func (l *columnSums) block(label string, vecs int, m *mask) {
 	}
 	l.Label(label)
 	for i := range acc {
+		if at := i * l.bytes(); at%64 == 0 { // eight rows ahead
+			l.PREFETCHT0(operand.Mem{Base: x, Index: step, Scale: 8, Disp: at})
+			if l.product {
+				l.PREFETCHT0(operand.Mem{Base: y, Index: step, Scale: 8, Disp: at})
+			}
+		}
 		v := l.get(m, x, i)
 		if l.product {
 			l.VMULPS(l.get(m, y, i), v, v)

@@ -30,10 +30,12 @@ type expr struct {
 // prog describes a kernel: for each element i it computes values from inputs[i] and
 // scalars, and stores outputs[i], or adds to 16 strided partial results.
 type prog struct {
-	name  string
-	doc   string
-	exprs []expr
-	known map[string]value // equal expressions are made once
+	name string
+	doc  string
+	// scalef allows the expression a * 2^floor(b), rounded once, which only AVX-512 has.
+	scalef bool
+	exprs  []expr
+	known  map[string]value // equal expressions are made once
 
 	outs    []output
 	reduces []reduce

@@ -202,17 +202,13 @@ func (l *lowerer) partMasks(masks reg.GPVirtual, half int) []mask {
 }
 
 func (p *prog) hasPairs() bool {
-	for _, x := range p.exprs {
-		if x.op == "even" {
-			return true
-		}
-	}
-	for _, o := range p.outs {
-		if o.pair {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(slices.Concat(inputs, outputs), p.holdsPairs)
+}
+
+// holdsPairs reports whether a field of vector has the elements 2i and 2i+1 for each i.
+func (p *prog) holdsPairs(field string) bool {
+	return slices.ContainsFunc(p.exprs, func(x expr) bool { return x.op == "even" && inputField(int(x.imm)) == field }) ||
+		slices.ContainsFunc(p.outs, func(o output) bool { return o.pair && outputField(o.place) == field })
 }
 
 // begin loads what stays in registers.
@@ -300,6 +296,9 @@ func (l *lowerer) bodies(many, half int, m []mask) {
 	}
 	for i := range many {
 		vecs[i], truths[i] = map[value]reg.VecVirtual{}, map[value]mask{}
+	}
+	if half == 0 {
+		l.prefetch(many * l.bytes())
 	}
 	for i := range l.p.exprs {
 		each(func() { l.expr(value(i), m) })

@@ -1,6 +1,8 @@
 package main
 
 import (
+	"slices"
+
 	"github.com/mmcloughlin/avo/operand"
 	"github.com/mmcloughlin/avo/reg"
 )
@@ -111,6 +113,8 @@ func (l *lowerer) binary(op string) func(...operand.Op) {
 		return l.VMAXPS
 	case "min":
 		return l.VMINPS
+	case "scalef":
+		return l.VSCALEFPS
 	case "iadd":
 		return l.VPADDD
 	case "isub":
@@ -242,6 +246,25 @@ func (l *lowerer) storePair(even, odd reg.VecVirtual, to operand.Mem, m []mask) 
 			l.storePart(l.Context, m[1+h], v, at)
 		} else {
 			l.VMOVUPS(v, at)
+		}
+	}
+}
+
+// prefetchDistance is how far ahead of its loads and stores a kernel prefetches, in bytes.
+const prefetchDistance = 2048
+
+// prefetch prefetches as much of every operand as a block of that many bytes uses. Hardware
+// prefetchers stop at the end of each page, and do not run far ahead of a loop that computes much.
+// Passing the end of an operand is intended: the next call usually takes the row or plane behind it.
+func (l *lowerer) prefetch(bytes int) {
+	for _, name := range slices.Concat(inputs, outputs) {
+		p, used := l.ptr[name]
+		scale := 1
+		if l.p.holdsPairs(name) {
+			scale = 2
+		}
+		for at := 0; used && at < scale*bytes; at += 64 {
+			l.PREFETCHT0(operand.Mem{Base: p, Index: l.i, Scale: uint8(scale), Disp: prefetchDistance + at})
 		}
 	}
 }

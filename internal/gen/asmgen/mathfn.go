@@ -20,13 +20,13 @@ func (p *prog) horner(x value, c ...float64) value {
 	return s
 }
 
-// expParts splits x into n*ln2 + r and returns n, r and exp(r)-1.
-func (p *prog) expParts(x value) (n, m value) {
+// expParts splits x into n*ln2 + r and returns n, as an integer and as a float, and exp(r)-1.
+func (p *prog) expParts(x value) (n, f, m value) {
 	t := p.fma(x, p.f(math.Log2E), p.f(magic))
-	f := p.sub(t, p.f(magic))
+	f = p.sub(t, p.f(magic))
 	r := p.fma(f, p.f(-ln2Lo), p.fma(f, p.f(-ln2Hi), x))
 	q := p.horner(r, 1.0/2, 1.0/6, 1.0/24, 1.0/120, 1.0/720, 1.0/5040)
-	return p.isub(p.word(t), p.bits(math.Float32bits(magic))), p.fma(q, p.mul(r, r), r)
+	return p.isub(p.word(t), p.bits(math.Float32bits(magic))), f, p.fma(q, p.mul(r, r), r)
 }
 
 // pow2 is 2^n for -126 <= n <= 127.
@@ -35,9 +35,12 @@ func (p *prog) pow2(n value) value {
 }
 
 // exp is e^x: 0 below -104, Inf above 89. 2^n is applied in two halves, so that
-// results below 2^-126 are rounded once.
+// results below 2^-126 are rounded once, as they are by scalef.
 func (p *prog) exp(x value) value {
-	n, m := p.expParts(p.max(p.f(-104), p.min(p.f(89), x)))
+	n, f, m := p.expParts(p.max(p.f(-104), p.min(p.f(89), x)))
+	if p.scalef {
+		return p.add1("scalef", float, 0, p.add(m, p.f(1)), f)
+	}
 	h := p.sar(n, 1)
 	e := p.mul(p.add(m, p.f(1)), p.pow2(h))
 	return p.mul(e, p.pow2(p.isub(n, h)))
@@ -45,7 +48,7 @@ func (p *prog) exp(x value) value {
 
 // expm1 is e^x - 1 for -80 <= x <= 40.
 func (p *prog) expm1(x value) value {
-	n, m := p.expParts(x)
+	n, _, m := p.expParts(x)
 	s := p.pow2(n)
 	return p.fma(s, m, p.sub(s, p.f(1)))
 }

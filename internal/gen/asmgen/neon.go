@@ -14,7 +14,7 @@ func arm64(dir string, fields map[string]layout) error {
 	for name, l := range fields {
 		f[name] = neon.Layout(l)
 	}
-	vec, all := neon.New("vec"), programs()
+	vec, all := neon.New("vec"), programs(false)
 	for _, p := range all {
 		l := &neonLowerer{Asm: vec, p: p}
 		l.write(fields["vector"])

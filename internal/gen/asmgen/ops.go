@@ -2,10 +2,10 @@ package main
 
 // programs lists the elementwise kernels. Their arguments are fields of struct vector:
 // inputs 0 to 5 are x, y, z, u, a, b, outputs 0 to 2 are p, q, r, and scalars are s0 to s8.
-func programs() []*prog {
+func programs(scalef bool) []*prog {
 	var all []*prog
 	def := func(name, doc string, f func(p *prog)) {
-		p := &prog{name: name, doc: doc}
+		p := &prog{name: name, doc: doc, scalef: scalef}
 		f(p)
 		p.prune()
 		all = append(all, p)
@@ -37,6 +37,7 @@ func arithmetic(def define) {
 	def("vecAddInt", "p = x + y in integers", func(p *prog) { p.out(0, p.iadd(p.inWord(0), p.inWord(1))) })
 	def("vecScale", "p = s0*x", func(p *prog) { p.out(0, p.mul(p.in(0), p.scalar(0))) })
 	def("vecAxpy", "p = s0*x + y, rounded once", func(p *prog) { p.out(0, p.fma(p.scalar(0), p.in(0), p.in(1))) })
+	def("vecCopy", "p = x", func(p *prog) { p.out(0, p.in(0)) })
 	def("vecFill", "p = s0", func(p *prog) { p.out(0, p.scalar(0)) })
 	def("vecExp", "p = exp(x)", func(p *prog) { p.out(0, p.exp(p.in(0))) })
 	def("vecLog", "p = log(x)", func(p *prog) { p.out(0, p.log(p.in(0))) })

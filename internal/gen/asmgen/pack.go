@@ -77,6 +77,13 @@ func (p *packer) loadMask(name string) mask {
 	return p.isa.loadMask(p.Context, operand.Mem{Base: p.load(name)})
 }
 
+// prefetchRow prefetches vecs vectors, eight rows ahead. Hardware prefetchers do not follow rows that lie far apart.
+func (p *packer) prefetchRow(row, step reg.GPVirtual, vecs int) {
+	for at := 0; at < 32*vecs; at += 64 {
+		p.PREFETCHT0(operand.Mem{Base: row, Index: step, Scale: 8, Disp: at})
+	}
+}
+
 // copyRows copies n rows of vecs vectors, the last one masked; the place of
 // missing elements in dst is set to +0.
 func (p *packer) copyRows(vecs int) {
@@ -85,6 +92,8 @@ func (p *packer) copyRows(vecs int) {
 	dstStep, srcStep, m := p.load("dstStep"), p.load("srcStep"), p.loadMask("mask")
 	v := make([]reg.VecVirtual, vecs)
 	p.Label("row")
+	p.prefetchRow(src, srcStep, vecs)
+	p.prefetchRow(dst, dstStep, vecs)
 	for i := range v {
 		v[i] = p.YMM()
 		from := operand.Mem{Base: src, Disp: 32 * i}

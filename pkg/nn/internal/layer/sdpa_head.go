@@ -61,9 +61,7 @@ func (h *sdpaHead) allocate() {
 func (h *sdpaHead) load(dst []float32, operand, head, from, m int) {
 	input, stride, column := h.operand(operand)
 	x, w := h.x[input][(h.first+from)*stride+column+head*h.width:], h.width
-	for t := range m {
-		copy(dst[t*w:][:w], x[t*stride:])
-	}
+	h.eng.CopyStrided(tensor.Strided{X: dst, Step: w}, tensor.Strided{X: x, Step: stride}, m, w)
 	if operand != operandV {
 		h.table.rotate(h.eng, dst[:m*w], h.spare, h.past+from, false)
 	}
@@ -79,9 +77,7 @@ func (h *sdpaHead) store(d []float32, operand, head, from, m int) {
 	if operand != operandV {
 		h.table.rotate(h.eng, d[:m*w], h.spare, from, true)
 	}
-	for t := range m {
-		copy(dx[t*stride:][:w], d[t*w:])
-	}
+	h.eng.CopyStrided(tensor.Strided{X: dx, Step: stride}, tensor.Strided{X: d, Step: w}, m, w)
 }
 
 // loadKeys loads the keys and values. With a KVCache it appends them to those of earlier
@@ -115,10 +111,10 @@ func (h *sdpaHead) weights(head, from, m int) (key, seen int, probs, mask []floa
 	if h.biased {
 		h.addBias(probs, head, query, first, m)
 	}
-	for i := range m {
+	for i := 0; i < m && (h.window > 0 || len(h.flags) > 0); i++ {
 		h.hide(probs[i*seen:][:seen], first, query+i)
 	}
-	h.eng.RowSoftmax(probs, probs, m, seen)
+	h.eng.RowSoftmaxPrefix(probs, probs, m, seen, h.endKey(query)-first)
 	if h.keep < 1 && h.p.Training() {
 		lane, before := h.draws()
 		mask = h.mask[:len(probs)]
@@ -138,14 +134,11 @@ func (h *sdpaHead) draws() (lane int, before uint64) {
 	return lane, before
 }
 
-// hide excludes distant and later positions and padding from the scores of a query, which always sees
+// hide excludes distant earlier positions and padding from the scores of a query, which always sees
 // itself. The scores are those of the keys from first on.
 func (h *sdpaHead) hide(scores []float32, first, query int) {
 	never := float32(math.Inf(-1))
 	for j := range query - h.reach() - first {
-		scores[j] = never
-	}
-	for j := h.endKey(query) - first; j < len(scores); j++ {
 		scores[j] = never
 	}
 	if len(h.flags) == 0 {
