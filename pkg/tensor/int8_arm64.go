@@ -13,11 +13,16 @@ func int8Variants(isa string) []*int8Kernels {
 		return []*int8Kernels{portableInt8()}
 	}
 	plain := int8Kernels{name: isa, quantize: int8Quantize_neon, rotate: int8Rotate_neon, transpose: int8Transpose_neon,
-		multiply: int8Multiply_neon(), mixed: portableMixed(), int8Limits: usualInt8Limits()}
+		multiply: int8Multiply_neon(), mixed: mixed_neon(), int8Limits: usualInt8Limits()}
 	if !cpu.ARM64.HasASIMDDP {
 		return []*int8Kernels{&plain}
 	}
 	sdot := plain
-	sdot.name, sdot.dot, sdot.multiply = isa+"+sdot", true, int8Multiply_sdot()
-	return []*int8Kernels{&plain, &sdot}
+	sdot.name, sdot.dot, sdot.multiply, sdot.mixed = isa+"+sdot", true, int8Multiply_sdot(), mixed_sdot()
+	if !cpu.ARM64.HasI8MM {
+		return []*int8Kernels{&plain, &sdot}
+	}
+	i8mm := sdot // SMMLA would have to shuffle stored tiles for every four rows, which takes most of its gain
+	i8mm.name, i8mm.mixed = isa+"+i8mm", mixed_i8mm()
+	return []*int8Kernels{&plain, &sdot, &i8mm}
 }

@@ -56,3 +56,27 @@ func int8Multiply_sdot() []func(*int8Tile) {
 		int8Multiply4_sdot,
 	}
 }
+
+//go:noescape
+func mixedArrange_i8mm(p *mixedTile)
+
+//go:noescape
+func mixedMultiply_neon(p *mixedTile)
+
+func mixed_neon() mixedKernel {
+	return mixedKernel{rows: 4, cols: 8, depth: 2, multiply: mixedMultiply_neon, arrange: nil}
+}
+
+//go:noescape
+func mixedMultiply_sdot(p *mixedTile)
+
+func mixed_sdot() mixedKernel {
+	return mixedKernel{rows: 6, cols: 16, depth: 2, multiply: mixedMultiply_sdot, arrange: nil}
+}
+
+//go:noescape
+func mixedMultiply_i8mm(p *mixedTile)
+
+func mixed_i8mm() mixedKernel {
+	return mixedKernel{rows: 6, cols: 16, depth: 2, multiply: mixedMultiply_i8mm, arrange: mixedArrange_i8mm}
+}

@@ -640,36 +640,36 @@ groups:
 	WORD $0x4e6069c3 // sadalp v3.4s, v14.8h
 	FLDPQ 512(R5), (F5, F6)
 	FLDPQ 768(R5), (F7, F8)
-	VDUP V4.S[2], V9.S4
-	WORD $0x0e29c0ab // smull v11.8h, v5.8b, v9.8b
-	WORD $0x4e29c0ac // smull2 v12.8h, v5.16b, v9.16b
-	WORD $0x0e29c0cd // smull v13.8h, v6.8b, v9.8b
-	WORD $0x4e29c0ce // smull2 v14.8h, v6.16b, v9.16b
-	VDUP V4.S[3], V10.S4
-	WORD $0x0e2a80eb // smlal v11.8h, v7.8b, v10.8b
-	WORD $0x4e2a80ec // smlal2 v12.8h, v7.16b, v10.16b
-	WORD $0x0e2a810d // smlal v13.8h, v8.8b, v10.8b
-	WORD $0x4e2a810e // smlal2 v14.8h, v8.16b, v10.16b
-	WORD $0x4e606960 // sadalp v0.4s, v11.8h
-	WORD $0x4e606981 // sadalp v1.4s, v12.8h
-	WORD $0x4e6069a2 // sadalp v2.4s, v13.8h
-	WORD $0x4e6069c3 // sadalp v3.4s, v14.8h
+	VDUP V4.S[2], V14.S4
+	WORD $0x0e2ec0ac // smull v12.8h, v5.8b, v14.8b
+	WORD $0x4e2ec0ab // smull2 v11.8h, v5.16b, v14.16b
+	WORD $0x0e2ec0ca // smull v10.8h, v6.8b, v14.8b
+	WORD $0x4e2ec0c9 // smull2 v9.8h, v6.16b, v14.16b
+	VDUP V4.S[3], V13.S4
+	WORD $0x0e2d80ec // smlal v12.8h, v7.8b, v13.8b
+	WORD $0x4e2d80eb // smlal2 v11.8h, v7.16b, v13.16b
+	WORD $0x0e2d810a // smlal v10.8h, v8.8b, v13.8b
+	WORD $0x4e2d8109 // smlal2 v9.8h, v8.16b, v13.16b
+	WORD $0x4e606980 // sadalp v0.4s, v12.8h
+	WORD $0x4e606961 // sadalp v1.4s, v11.8h
+	WORD $0x4e606942 // sadalp v2.4s, v10.8h
+	WORD $0x4e606923 // sadalp v3.4s, v9.8h
 	ADD $1024, R5
 	ADD $16, R4
 	SUBS $1, R12
 	BNE groups
 	SUB $64, R4
-	FMOVS (R8), F14
-	FMOVS 64(R4), F13
-	FMULS F14, F13
+	FMOVS (R8), F8
+	FMOVS 64(R4), F7
+	FMULS F8, F7
 	VADDP V1.S4, V0.S4, V0.S4
 	VADDP V3.S4, V2.S4, V1.S4
-	FLDPQ 0(R6), (F12, F11)
+	FLDPQ 0(R6), (F6, F5)
 	WORD $0x4e21d800 // scvtf v0.4s, v0.4s
-	WORD $0x4f8d100c // fmla v12.4s, v0.4s, v13.s[0]
+	WORD $0x4f871006 // fmla v6.4s, v0.4s, v7.s[0]
 	WORD $0x4e21d821 // scvtf v1.4s, v1.4s
-	WORD $0x4f8d102b // fmla v11.4s, v1.4s, v13.s[0]
-	FSTPQ (F12, F11), 0(R6)
+	WORD $0x4f871025 // fmla v5.4s, v1.4s, v7.s[0]
+	FSTPQ (F6, F5), 0(R6)
 	SUB $4064, R5
 	ADD $32, R6
 	SUBS $1, R11
@@ -756,20 +756,20 @@ groups:
 	WORD $0x4e606a21 // sadalp v1.4s, v17.8h
 	WORD $0x4e606a42 // sadalp v2.4s, v18.8h
 	WORD $0x4e606a63 // sadalp v3.4s, v19.8h
-	VDUP V9.S[0], V14.S4
-	WORD $0x0e2ec150 // smull v16.8h, v10.8b, v14.8b
-	WORD $0x4e2ec151 // smull2 v17.8h, v10.16b, v14.16b
-	WORD $0x0e2ec172 // smull v18.8h, v11.8b, v14.8b
-	WORD $0x4e2ec173 // smull2 v19.8h, v11.16b, v14.16b
-	VDUP V9.S[1], V15.S4
-	WORD $0x0e2f8190 // smlal v16.8h, v12.8b, v15.8b
-	WORD $0x4e2f8191 // smlal2 v17.8h, v12.16b, v15.16b
-	WORD $0x0e2f81b2 // smlal v18.8h, v13.8b, v15.8b
-	WORD $0x4e2f81b3 // smlal2 v19.8h, v13.16b, v15.16b
-	WORD $0x4e606a04 // sadalp v4.4s, v16.8h
-	WORD $0x4e606a25 // sadalp v5.4s, v17.8h
-	WORD $0x4e606a46 // sadalp v6.4s, v18.8h
-	WORD $0x4e606a67 // sadalp v7.4s, v19.8h
+	VDUP V9.S[0], V19.S4
+	WORD $0x0e33c151 // smull v17.8h, v10.8b, v19.8b
+	WORD $0x4e33c150 // smull2 v16.8h, v10.16b, v19.16b
+	WORD $0x0e33c16f // smull v15.8h, v11.8b, v19.8b
+	WORD $0x4e33c16e // smull2 v14.8h, v11.16b, v19.16b
+	VDUP V9.S[1], V18.S4
+	WORD $0x0e328191 // smlal v17.8h, v12.8b, v18.8b
+	WORD $0x4e328190 // smlal2 v16.8h, v12.16b, v18.16b
+	WORD $0x0e3281af // smlal v15.8h, v13.8b, v18.8b
+	WORD $0x4e3281ae // smlal2 v14.8h, v13.16b, v18.16b
+	WORD $0x4e606a24 // sadalp v4.4s, v17.8h
+	WORD $0x4e606a05 // sadalp v5.4s, v16.8h
+	WORD $0x4e6069e6 // sadalp v6.4s, v15.8h
+	WORD $0x4e6069c7 // sadalp v7.4s, v14.8h
 	FLDPQ 512(R5), (F10, F11)
 	FLDPQ 768(R5), (F12, F13)
 	VDUP V8.S[2], V14.S4
@@ -786,46 +786,46 @@ groups:
 	WORD $0x4e606a21 // sadalp v1.4s, v17.8h
 	WORD $0x4e606a42 // sadalp v2.4s, v18.8h
 	WORD $0x4e606a63 // sadalp v3.4s, v19.8h
-	VDUP V9.S[2], V14.S4
-	WORD $0x0e2ec150 // smull v16.8h, v10.8b, v14.8b
-	WORD $0x4e2ec151 // smull2 v17.8h, v10.16b, v14.16b
-	WORD $0x0e2ec172 // smull v18.8h, v11.8b, v14.8b
-	WORD $0x4e2ec173 // smull2 v19.8h, v11.16b, v14.16b
-	VDUP V9.S[3], V15.S4
-	WORD $0x0e2f8190 // smlal v16.8h, v12.8b, v15.8b
-	WORD $0x4e2f8191 // smlal2 v17.8h, v12.16b, v15.16b
-	WORD $0x0e2f81b2 // smlal v18.8h, v13.8b, v15.8b
-	WORD $0x4e2f81b3 // smlal2 v19.8h, v13.16b, v15.16b
-	WORD $0x4e606a04 // sadalp v4.4s, v16.8h
-	WORD $0x4e606a25 // sadalp v5.4s, v17.8h
-	WORD $0x4e606a46 // sadalp v6.4s, v18.8h
-	WORD $0x4e606a67 // sadalp v7.4s, v19.8h
+	VDUP V9.S[2], V19.S4
+	WORD $0x0e33c151 // smull v17.8h, v10.8b, v19.8b
+	WORD $0x4e33c150 // smull2 v16.8h, v10.16b, v19.16b
+	WORD $0x0e33c16f // smull v15.8h, v11.8b, v19.8b
+	WORD $0x4e33c16e // smull2 v14.8h, v11.16b, v19.16b
+	VDUP V9.S[3], V18.S4
+	WORD $0x0e328191 // smlal v17.8h, v12.8b, v18.8b
+	WORD $0x4e328190 // smlal2 v16.8h, v12.16b, v18.16b
+	WORD $0x0e3281af // smlal v15.8h, v13.8b, v18.8b
+	WORD $0x4e3281ae // smlal2 v14.8h, v13.16b, v18.16b
+	WORD $0x4e606a24 // sadalp v4.4s, v17.8h
+	WORD $0x4e606a05 // sadalp v5.4s, v16.8h
+	WORD $0x4e6069e6 // sadalp v6.4s, v15.8h
+	WORD $0x4e6069c7 // sadalp v7.4s, v14.8h
 	ADD $1024, R5
 	ADD $16, R4
 	SUBS $1, R12
 	BNE groups
 	SUB $64, R4
-	FMOVS (R8), F19
-	FMOVS 64(R4), F18
-	FMULS F19, F18
+	FMOVS (R8), F13
+	FMOVS 64(R4), F12
+	FMULS F13, F12
 	VADDP V1.S4, V0.S4, V0.S4
 	VADDP V3.S4, V2.S4, V1.S4
-	FLDPQ 0(R6), (F17, F16)
+	FLDPQ 0(R6), (F11, F10)
 	WORD $0x4e21d800 // scvtf v0.4s, v0.4s
-	WORD $0x4f921011 // fmla v17.4s, v0.4s, v18.s[0]
+	WORD $0x4f8c100b // fmla v11.4s, v0.4s, v12.s[0]
 	WORD $0x4e21d821 // scvtf v1.4s, v1.4s
-	WORD $0x4f921030 // fmla v16.4s, v1.4s, v18.s[0]
-	FSTPQ (F17, F16), 0(R6)
-	FMOVS 136(R4), F18
-	FMULS F19, F18
+	WORD $0x4f8c102a // fmla v10.4s, v1.4s, v12.s[0]
+	FSTPQ (F11, F10), 0(R6)
+	FMOVS 136(R4), F12
+	FMULS F13, F12
 	VADDP V5.S4, V4.S4, V4.S4
 	VADDP V7.S4, V6.S4, V5.S4
-	FLDPQ 256(R6), (F17, F16)
+	FLDPQ 256(R6), (F11, F10)
 	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
-	WORD $0x4f921091 // fmla v17.4s, v4.4s, v18.s[0]
+	WORD $0x4f8c108b // fmla v11.4s, v4.4s, v12.s[0]
 	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
-	WORD $0x4f9210b0 // fmla v16.4s, v5.4s, v18.s[0]
-	FSTPQ (F17, F16), 256(R6)
+	WORD $0x4f8c10aa // fmla v10.4s, v5.4s, v12.s[0]
+	FSTPQ (F11, F10), 256(R6)
 	SUB $4064, R5
 	ADD $32, R6
 	SUBS $1, R11
@@ -917,20 +917,20 @@ groups:
 	WORD $0x4e606ac1 // sadalp v1.4s, v22.8h
 	WORD $0x4e606ae2 // sadalp v2.4s, v23.8h
 	WORD $0x4e606b03 // sadalp v3.4s, v24.8h
-	VDUP V13.S[0], V19.S4
-	WORD $0x0e33c1f5 // smull v21.8h, v15.8b, v19.8b
-	WORD $0x4e33c1f6 // smull2 v22.8h, v15.16b, v19.16b
-	WORD $0x0e33c217 // smull v23.8h, v16.8b, v19.8b
-	WORD $0x4e33c218 // smull2 v24.8h, v16.16b, v19.16b
-	VDUP V13.S[1], V20.S4
-	WORD $0x0e348235 // smlal v21.8h, v17.8b, v20.8b
-	WORD $0x4e348236 // smlal2 v22.8h, v17.16b, v20.16b
-	WORD $0x0e348257 // smlal v23.8h, v18.8b, v20.8b
-	WORD $0x4e348258 // smlal2 v24.8h, v18.16b, v20.16b
-	WORD $0x4e606aa4 // sadalp v4.4s, v21.8h
-	WORD $0x4e606ac5 // sadalp v5.4s, v22.8h
-	WORD $0x4e606ae6 // sadalp v6.4s, v23.8h
-	WORD $0x4e606b07 // sadalp v7.4s, v24.8h
+	VDUP V13.S[0], V24.S4
+	WORD $0x0e38c1f6 // smull v22.8h, v15.8b, v24.8b
+	WORD $0x4e38c1f5 // smull2 v21.8h, v15.16b, v24.16b
+	WORD $0x0e38c214 // smull v20.8h, v16.8b, v24.8b
+	WORD $0x4e38c213 // smull2 v19.8h, v16.16b, v24.16b
+	VDUP V13.S[1], V23.S4
+	WORD $0x0e378236 // smlal v22.8h, v17.8b, v23.8b
+	WORD $0x4e378235 // smlal2 v21.8h, v17.16b, v23.16b
+	WORD $0x0e378254 // smlal v20.8h, v18.8b, v23.8b
+	WORD $0x4e378253 // smlal2 v19.8h, v18.16b, v23.16b
+	WORD $0x4e606ac4 // sadalp v4.4s, v22.8h
+	WORD $0x4e606aa5 // sadalp v5.4s, v21.8h
+	WORD $0x4e606a86 // sadalp v6.4s, v20.8h
+	WORD $0x4e606a67 // sadalp v7.4s, v19.8h
 	VDUP V14.S[0], V19.S4
 	WORD $0x0e33c1f5 // smull v21.8h, v15.8b, v19.8b
 	WORD $0x4e33c1f6 // smull2 v22.8h, v15.16b, v19.16b
@@ -947,20 +947,20 @@ groups:
 	WORD $0x4e606b0b // sadalp v11.4s, v24.8h
 	FLDPQ 512(R5), (F15, F16)
 	FLDPQ 768(R5), (F17, F18)
-	VDUP V12.S[2], V19.S4
-	WORD $0x0e33c1f5 // smull v21.8h, v15.8b, v19.8b
-	WORD $0x4e33c1f6 // smull2 v22.8h, v15.16b, v19.16b
-	WORD $0x0e33c217 // smull v23.8h, v16.8b, v19.8b
-	WORD $0x4e33c218 // smull2 v24.8h, v16.16b, v19.16b
-	VDUP V12.S[3], V20.S4
-	WORD $0x0e348235 // smlal v21.8h, v17.8b, v20.8b
-	WORD $0x4e348236 // smlal2 v22.8h, v17.16b, v20.16b
-	WORD $0x0e348257 // smlal v23.8h, v18.8b, v20.8b
-	WORD $0x4e348258 // smlal2 v24.8h, v18.16b, v20.16b
-	WORD $0x4e606aa0 // sadalp v0.4s, v21.8h
-	WORD $0x4e606ac1 // sadalp v1.4s, v22.8h
-	WORD $0x4e606ae2 // sadalp v2.4s, v23.8h
-	WORD $0x4e606b03 // sadalp v3.4s, v24.8h
+	VDUP V12.S[2], V24.S4
+	WORD $0x0e38c1f6 // smull v22.8h, v15.8b, v24.8b
+	WORD $0x4e38c1f5 // smull2 v21.8h, v15.16b, v24.16b
+	WORD $0x0e38c214 // smull v20.8h, v16.8b, v24.8b
+	WORD $0x4e38c213 // smull2 v19.8h, v16.16b, v24.16b
+	VDUP V12.S[3], V23.S4
+	WORD $0x0e378236 // smlal v22.8h, v17.8b, v23.8b
+	WORD $0x4e378235 // smlal2 v21.8h, v17.16b, v23.16b
+	WORD $0x0e378254 // smlal v20.8h, v18.8b, v23.8b
+	WORD $0x4e378253 // smlal2 v19.8h, v18.16b, v23.16b
+	WORD $0x4e606ac0 // sadalp v0.4s, v22.8h
+	WORD $0x4e606aa1 // sadalp v1.4s, v21.8h
+	WORD $0x4e606a82 // sadalp v2.4s, v20.8h
+	WORD $0x4e606a63 // sadalp v3.4s, v19.8h
 	VDUP V13.S[2], V19.S4
 	WORD $0x0e33c1f5 // smull v21.8h, v15.8b, v19.8b
 	WORD $0x4e33c1f6 // smull2 v22.8h, v15.16b, v19.16b
@@ -975,56 +975,56 @@ groups:
 	WORD $0x4e606ac5 // sadalp v5.4s, v22.8h
 	WORD $0x4e606ae6 // sadalp v6.4s, v23.8h
 	WORD $0x4e606b07 // sadalp v7.4s, v24.8h
-	VDUP V14.S[2], V19.S4
-	WORD $0x0e33c1f5 // smull v21.8h, v15.8b, v19.8b
-	WORD $0x4e33c1f6 // smull2 v22.8h, v15.16b, v19.16b
-	WORD $0x0e33c217 // smull v23.8h, v16.8b, v19.8b
-	WORD $0x4e33c218 // smull2 v24.8h, v16.16b, v19.16b
-	VDUP V14.S[3], V20.S4
-	WORD $0x0e348235 // smlal v21.8h, v17.8b, v20.8b
-	WORD $0x4e348236 // smlal2 v22.8h, v17.16b, v20.16b
-	WORD $0x0e348257 // smlal v23.8h, v18.8b, v20.8b
-	WORD $0x4e348258 // smlal2 v24.8h, v18.16b, v20.16b
-	WORD $0x4e606aa8 // sadalp v8.4s, v21.8h
-	WORD $0x4e606ac9 // sadalp v9.4s, v22.8h
-	WORD $0x4e606aea // sadalp v10.4s, v23.8h
-	WORD $0x4e606b0b // sadalp v11.4s, v24.8h
+	VDUP V14.S[2], V24.S4
+	WORD $0x0e38c1f6 // smull v22.8h, v15.8b, v24.8b
+	WORD $0x4e38c1f5 // smull2 v21.8h, v15.16b, v24.16b
+	WORD $0x0e38c214 // smull v20.8h, v16.8b, v24.8b
+	WORD $0x4e38c213 // smull2 v19.8h, v16.16b, v24.16b
+	VDUP V14.S[3], V23.S4
+	WORD $0x0e378236 // smlal v22.8h, v17.8b, v23.8b
+	WORD $0x4e378235 // smlal2 v21.8h, v17.16b, v23.16b
+	WORD $0x0e378254 // smlal v20.8h, v18.8b, v23.8b
+	WORD $0x4e378253 // smlal2 v19.8h, v18.16b, v23.16b
+	WORD $0x4e606ac8 // sadalp v8.4s, v22.8h
+	WORD $0x4e606aa9 // sadalp v9.4s, v21.8h
+	WORD $0x4e606a8a // sadalp v10.4s, v20.8h
+	WORD $0x4e606a6b // sadalp v11.4s, v19.8h
 	ADD $1024, R5
 	ADD $16, R4
 	SUBS $1, R12
 	BNE groups
 	SUB $64, R4
-	FMOVS (R8), F24
-	FMOVS 64(R4), F23
-	FMULS F24, F23
+	FMOVS (R8), F18
+	FMOVS 64(R4), F17
+	FMULS F18, F17
 	VADDP V1.S4, V0.S4, V0.S4
 	VADDP V3.S4, V2.S4, V1.S4
-	FLDPQ 0(R6), (F22, F21)
+	FLDPQ 0(R6), (F16, F15)
 	WORD $0x4e21d800 // scvtf v0.4s, v0.4s
-	WORD $0x4f971016 // fmla v22.4s, v0.4s, v23.s[0]
+	WORD $0x4f911010 // fmla v16.4s, v0.4s, v17.s[0]
 	WORD $0x4e21d821 // scvtf v1.4s, v1.4s
-	WORD $0x4f971035 // fmla v21.4s, v1.4s, v23.s[0]
-	FSTPQ (F22, F21), 0(R6)
-	FMOVS 136(R4), F23
-	FMULS F24, F23
+	WORD $0x4f91102f // fmla v15.4s, v1.4s, v17.s[0]
+	FSTPQ (F16, F15), 0(R6)
+	FMOVS 136(R4), F17
+	FMULS F18, F17
 	VADDP V5.S4, V4.S4, V4.S4
 	VADDP V7.S4, V6.S4, V5.S4
-	FLDPQ 256(R6), (F22, F21)
+	FLDPQ 256(R6), (F16, F15)
 	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
-	WORD $0x4f971096 // fmla v22.4s, v4.4s, v23.s[0]
+	WORD $0x4f911090 // fmla v16.4s, v4.4s, v17.s[0]
 	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
-	WORD $0x4f9710b5 // fmla v21.4s, v5.4s, v23.s[0]
-	FSTPQ (F22, F21), 256(R6)
-	FMOVS 208(R4), F23
-	FMULS F24, F23
+	WORD $0x4f9110af // fmla v15.4s, v5.4s, v17.s[0]
+	FSTPQ (F16, F15), 256(R6)
+	FMOVS 208(R4), F17
+	FMULS F18, F17
 	VADDP V9.S4, V8.S4, V8.S4
 	VADDP V11.S4, V10.S4, V9.S4
-	FLDPQ 512(R6), (F22, F21)
+	FLDPQ 512(R6), (F16, F15)
 	WORD $0x4e21d908 // scvtf v8.4s, v8.4s
-	WORD $0x4f971116 // fmla v22.4s, v8.4s, v23.s[0]
+	WORD $0x4f911110 // fmla v16.4s, v8.4s, v17.s[0]
 	WORD $0x4e21d929 // scvtf v9.4s, v9.4s
-	WORD $0x4f971135 // fmla v21.4s, v9.4s, v23.s[0]
-	FSTPQ (F22, F21), 512(R6)
+	WORD $0x4f91112f // fmla v15.4s, v9.4s, v17.s[0]
+	FSTPQ (F16, F15), 512(R6)
 	SUB $4064, R5
 	ADD $32, R6
 	SUBS $1, R11
@@ -1107,20 +1107,20 @@ groups:
 	WORD $0x4e606b61 // sadalp v1.4s, v27.8h
 	WORD $0x4e606b82 // sadalp v2.4s, v28.8h
 	WORD $0x4e606ba3 // sadalp v3.4s, v29.8h
-	VDUP V17.S[0], V24.S4
-	WORD $0x0e38c29a // smull v26.8h, v20.8b, v24.8b
-	WORD $0x4e38c29b // smull2 v27.8h, v20.16b, v24.16b
-	WORD $0x0e38c2bc // smull v28.8h, v21.8b, v24.8b
-	WORD $0x4e38c2bd // smull2 v29.8h, v21.16b, v24.16b
-	VDUP V17.S[1], V25.S4
-	WORD $0x0e3982da // smlal v26.8h, v22.8b, v25.8b
-	WORD $0x4e3982db // smlal2 v27.8h, v22.16b, v25.16b
-	WORD $0x0e3982fc // smlal v28.8h, v23.8b, v25.8b
-	WORD $0x4e3982fd // smlal2 v29.8h, v23.16b, v25.16b
-	WORD $0x4e606b44 // sadalp v4.4s, v26.8h
-	WORD $0x4e606b65 // sadalp v5.4s, v27.8h
-	WORD $0x4e606b86 // sadalp v6.4s, v28.8h
-	WORD $0x4e606ba7 // sadalp v7.4s, v29.8h
+	VDUP V17.S[0], V29.S4
+	WORD $0x0e3dc29b // smull v27.8h, v20.8b, v29.8b
+	WORD $0x4e3dc29a // smull2 v26.8h, v20.16b, v29.16b
+	WORD $0x0e3dc2b9 // smull v25.8h, v21.8b, v29.8b
+	WORD $0x4e3dc2b8 // smull2 v24.8h, v21.16b, v29.16b
+	VDUP V17.S[1], V28.S4
+	WORD $0x0e3c82db // smlal v27.8h, v22.8b, v28.8b
+	WORD $0x4e3c82da // smlal2 v26.8h, v22.16b, v28.16b
+	WORD $0x0e3c82f9 // smlal v25.8h, v23.8b, v28.8b
+	WORD $0x4e3c82f8 // smlal2 v24.8h, v23.16b, v28.16b
+	WORD $0x4e606b64 // sadalp v4.4s, v27.8h
+	WORD $0x4e606b45 // sadalp v5.4s, v26.8h
+	WORD $0x4e606b26 // sadalp v6.4s, v25.8h
+	WORD $0x4e606b07 // sadalp v7.4s, v24.8h
 	VDUP V18.S[0], V24.S4
 	WORD $0x0e38c29a // smull v26.8h, v20.8b, v24.8b
 	WORD $0x4e38c29b // smull2 v27.8h, v20.16b, v24.16b
@@ -1135,20 +1135,20 @@ groups:
 	WORD $0x4e606b69 // sadalp v9.4s, v27.8h
 	WORD $0x4e606b8a // sadalp v10.4s, v28.8h
 	WORD $0x4e606bab // sadalp v11.4s, v29.8h
-	VDUP V19.S[0], V24.S4
-	WORD $0x0e38c29a // smull v26.8h, v20.8b, v24.8b
-	WORD $0x4e38c29b // smull2 v27.8h, v20.16b, v24.16b
-	WORD $0x0e38c2bc // smull v28.8h, v21.8b, v24.8b
-	WORD $0x4e38c2bd // smull2 v29.8h, v21.16b, v24.16b
-	VDUP V19.S[1], V25.S4
-	WORD $0x0e3982da // smlal v26.8h, v22.8b, v25.8b
-	WORD $0x4e3982db // smlal2 v27.8h, v22.16b, v25.16b
-	WORD $0x0e3982fc // smlal v28.8h, v23.8b, v25.8b
-	WORD $0x4e3982fd // smlal2 v29.8h, v23.16b, v25.16b
-	WORD $0x4e606b4c // sadalp v12.4s, v26.8h
-	WORD $0x4e606b6d // sadalp v13.4s, v27.8h
-	WORD $0x4e606b8e // sadalp v14.4s, v28.8h
-	WORD $0x4e606baf // sadalp v15.4s, v29.8h
+	VDUP V19.S[0], V29.S4
+	WORD $0x0e3dc29b // smull v27.8h, v20.8b, v29.8b
+	WORD $0x4e3dc29a // smull2 v26.8h, v20.16b, v29.16b
+	WORD $0x0e3dc2b9 // smull v25.8h, v21.8b, v29.8b
+	WORD $0x4e3dc2b8 // smull2 v24.8h, v21.16b, v29.16b
+	VDUP V19.S[1], V28.S4
+	WORD $0x0e3c82db // smlal v27.8h, v22.8b, v28.8b
+	WORD $0x4e3c82da // smlal2 v26.8h, v22.16b, v28.16b
+	WORD $0x0e3c82f9 // smlal v25.8h, v23.8b, v28.8b
+	WORD $0x4e3c82f8 // smlal2 v24.8h, v23.16b, v28.16b
+	WORD $0x4e606b6c // sadalp v12.4s, v27.8h
+	WORD $0x4e606b4d // sadalp v13.4s, v26.8h
+	WORD $0x4e606b2e // sadalp v14.4s, v25.8h
+	WORD $0x4e606b0f // sadalp v15.4s, v24.8h
 	FLDPQ 512(R5), (F20, F21)
 	FLDPQ 768(R5), (F22, F23)
 	VDUP V16.S[2], V24.S4
@@ -1165,20 +1165,20 @@ groups:
 	WORD $0x4e606b61 // sadalp v1.4s, v27.8h
 	WORD $0x4e606b82 // sadalp v2.4s, v28.8h
 	WORD $0x4e606ba3 // sadalp v3.4s, v29.8h
-	VDUP V17.S[2], V24.S4
-	WORD $0x0e38c29a // smull v26.8h, v20.8b, v24.8b
-	WORD $0x4e38c29b // smull2 v27.8h, v20.16b, v24.16b
-	WORD $0x0e38c2bc // smull v28.8h, v21.8b, v24.8b
-	WORD $0x4e38c2bd // smull2 v29.8h, v21.16b, v24.16b
-	VDUP V17.S[3], V25.S4
-	WORD $0x0e3982da // smlal v26.8h, v22.8b, v25.8b
-	WORD $0x4e3982db // smlal2 v27.8h, v22.16b, v25.16b
-	WORD $0x0e3982fc // smlal v28.8h, v23.8b, v25.8b
-	WORD $0x4e3982fd // smlal2 v29.8h, v23.16b, v25.16b
-	WORD $0x4e606b44 // sadalp v4.4s, v26.8h
-	WORD $0x4e606b65 // sadalp v5.4s, v27.8h
-	WORD $0x4e606b86 // sadalp v6.4s, v28.8h
-	WORD $0x4e606ba7 // sadalp v7.4s, v29.8h
+	VDUP V17.S[2], V29.S4
+	WORD $0x0e3dc29b // smull v27.8h, v20.8b, v29.8b
+	WORD $0x4e3dc29a // smull2 v26.8h, v20.16b, v29.16b
+	WORD $0x0e3dc2b9 // smull v25.8h, v21.8b, v29.8b
+	WORD $0x4e3dc2b8 // smull2 v24.8h, v21.16b, v29.16b
+	VDUP V17.S[3], V28.S4
+	WORD $0x0e3c82db // smlal v27.8h, v22.8b, v28.8b
+	WORD $0x4e3c82da // smlal2 v26.8h, v22.16b, v28.16b
+	WORD $0x0e3c82f9 // smlal v25.8h, v23.8b, v28.8b
+	WORD $0x4e3c82f8 // smlal2 v24.8h, v23.16b, v28.16b
+	WORD $0x4e606b64 // sadalp v4.4s, v27.8h
+	WORD $0x4e606b45 // sadalp v5.4s, v26.8h
+	WORD $0x4e606b26 // sadalp v6.4s, v25.8h
+	WORD $0x4e606b07 // sadalp v7.4s, v24.8h
 	VDUP V18.S[2], V24.S4
 	WORD $0x0e38c29a // smull v26.8h, v20.8b, v24.8b
 	WORD $0x4e38c29b // smull2 v27.8h, v20.16b, v24.16b
@@ -1193,66 +1193,66 @@ groups:
 	WORD $0x4e606b69 // sadalp v9.4s, v27.8h
 	WORD $0x4e606b8a // sadalp v10.4s, v28.8h
 	WORD $0x4e606bab // sadalp v11.4s, v29.8h
-	VDUP V19.S[2], V24.S4
-	WORD $0x0e38c29a // smull v26.8h, v20.8b, v24.8b
-	WORD $0x4e38c29b // smull2 v27.8h, v20.16b, v24.16b
-	WORD $0x0e38c2bc // smull v28.8h, v21.8b, v24.8b
-	WORD $0x4e38c2bd // smull2 v29.8h, v21.16b, v24.16b
-	VDUP V19.S[3], V25.S4
-	WORD $0x0e3982da // smlal v26.8h, v22.8b, v25.8b
-	WORD $0x4e3982db // smlal2 v27.8h, v22.16b, v25.16b
-	WORD $0x0e3982fc // smlal v28.8h, v23.8b, v25.8b
-	WORD $0x4e3982fd // smlal2 v29.8h, v23.16b, v25.16b
-	WORD $0x4e606b4c // sadalp v12.4s, v26.8h
-	WORD $0x4e606b6d // sadalp v13.4s, v27.8h
-	WORD $0x4e606b8e // sadalp v14.4s, v28.8h
-	WORD $0x4e606baf // sadalp v15.4s, v29.8h
+	VDUP V19.S[2], V29.S4
+	WORD $0x0e3dc29b // smull v27.8h, v20.8b, v29.8b
+	WORD $0x4e3dc29a // smull2 v26.8h, v20.16b, v29.16b
+	WORD $0x0e3dc2b9 // smull v25.8h, v21.8b, v29.8b
+	WORD $0x4e3dc2b8 // smull2 v24.8h, v21.16b, v29.16b
+	VDUP V19.S[3], V28.S4
+	WORD $0x0e3c82db // smlal v27.8h, v22.8b, v28.8b
+	WORD $0x4e3c82da // smlal2 v26.8h, v22.16b, v28.16b
+	WORD $0x0e3c82f9 // smlal v25.8h, v23.8b, v28.8b
+	WORD $0x4e3c82f8 // smlal2 v24.8h, v23.16b, v28.16b
+	WORD $0x4e606b6c // sadalp v12.4s, v27.8h
+	WORD $0x4e606b4d // sadalp v13.4s, v26.8h
+	WORD $0x4e606b2e // sadalp v14.4s, v25.8h
+	WORD $0x4e606b0f // sadalp v15.4s, v24.8h
 	ADD $1024, R5
 	ADD $16, R4
 	SUBS $1, R12
 	BNE groups
 	SUB $64, R4
-	FMOVS (R8), F29
-	FMOVS 64(R4), F28
-	FMULS F29, F28
+	FMOVS (R8), F23
+	FMOVS 64(R4), F22
+	FMULS F23, F22
 	VADDP V1.S4, V0.S4, V0.S4
 	VADDP V3.S4, V2.S4, V1.S4
-	FLDPQ 0(R6), (F27, F26)
+	FLDPQ 0(R6), (F21, F20)
 	WORD $0x4e21d800 // scvtf v0.4s, v0.4s
-	WORD $0x4f9c101b // fmla v27.4s, v0.4s, v28.s[0]
+	WORD $0x4f961015 // fmla v21.4s, v0.4s, v22.s[0]
 	WORD $0x4e21d821 // scvtf v1.4s, v1.4s
-	WORD $0x4f9c103a // fmla v26.4s, v1.4s, v28.s[0]
-	FSTPQ (F27, F26), 0(R6)
-	FMOVS 136(R4), F28
-	FMULS F29, F28
+	WORD $0x4f961034 // fmla v20.4s, v1.4s, v22.s[0]
+	FSTPQ (F21, F20), 0(R6)
+	FMOVS 136(R4), F22
+	FMULS F23, F22
 	VADDP V5.S4, V4.S4, V4.S4
 	VADDP V7.S4, V6.S4, V5.S4
-	FLDPQ 256(R6), (F27, F26)
+	FLDPQ 256(R6), (F21, F20)
 	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
-	WORD $0x4f9c109b // fmla v27.4s, v4.4s, v28.s[0]
+	WORD $0x4f961095 // fmla v21.4s, v4.4s, v22.s[0]
 	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
-	WORD $0x4f9c10ba // fmla v26.4s, v5.4s, v28.s[0]
-	FSTPQ (F27, F26), 256(R6)
-	FMOVS 208(R4), F28
-	FMULS F29, F28
+	WORD $0x4f9610b4 // fmla v20.4s, v5.4s, v22.s[0]
+	FSTPQ (F21, F20), 256(R6)
+	FMOVS 208(R4), F22
+	FMULS F23, F22
 	VADDP V9.S4, V8.S4, V8.S4
 	VADDP V11.S4, V10.S4, V9.S4
-	FLDPQ 512(R6), (F27, F26)
+	FLDPQ 512(R6), (F21, F20)
 	WORD $0x4e21d908 // scvtf v8.4s, v8.4s
-	WORD $0x4f9c111b // fmla v27.4s, v8.4s, v28.s[0]
+	WORD $0x4f961115 // fmla v21.4s, v8.4s, v22.s[0]
 	WORD $0x4e21d929 // scvtf v9.4s, v9.4s
-	WORD $0x4f9c113a // fmla v26.4s, v9.4s, v28.s[0]
-	FSTPQ (F27, F26), 512(R6)
-	FMOVS 280(R4), F28
-	FMULS F29, F28
+	WORD $0x4f961134 // fmla v20.4s, v9.4s, v22.s[0]
+	FSTPQ (F21, F20), 512(R6)
+	FMOVS 280(R4), F22
+	FMULS F23, F22
 	VADDP V13.S4, V12.S4, V12.S4
 	VADDP V15.S4, V14.S4, V13.S4
-	FLDPQ 768(R6), (F27, F26)
+	FLDPQ 768(R6), (F21, F20)
 	WORD $0x4e21d98c // scvtf v12.4s, v12.4s
-	WORD $0x4f9c119b // fmla v27.4s, v12.4s, v28.s[0]
+	WORD $0x4f961195 // fmla v21.4s, v12.4s, v22.s[0]
 	WORD $0x4e21d9ad // scvtf v13.4s, v13.4s
-	WORD $0x4f9c11ba // fmla v26.4s, v13.4s, v28.s[0]
-	FSTPQ (F27, F26), 768(R6)
+	WORD $0x4f9611b4 // fmla v20.4s, v13.4s, v22.s[0]
+	FSTPQ (F21, F20), 768(R6)
 	SUB $4064, R5
 	ADD $32, R6
 	SUBS $1, R11
@@ -1953,6 +1953,467 @@ groups:
 	ADD $512, R3
 	AND $4095, R3
 	SUBS $1, R2
+	BNE panel
+	RET
+
+// func mixedArrange_i8mm(p *mixedTile)
+TEXT ·mixedArrange_i8mm(SB), NOSPLIT, $0-8
+	MOVD p+0(FP), R0
+	MOVD 16(R0), R1
+	MOVD 24(R0), R2
+
+words:
+	FLDPQ 0(R1), (F0, F1)
+	FLDPQ 32(R1), (F2, F3)
+	FLDPQ 64(R1), (F4, F5)
+	FLDPQ 96(R1), (F6, F7)
+	VZIP1 V4.S4, V0.S4, V8.S4
+	VZIP2 V4.S4, V0.S4, V9.S4
+	FSTPQ (F8, F9), 0(R1)
+	VZIP1 V5.S4, V1.S4, V8.S4
+	VZIP2 V5.S4, V1.S4, V9.S4
+	FSTPQ (F8, F9), 32(R1)
+	VZIP1 V6.S4, V2.S4, V8.S4
+	VZIP2 V6.S4, V2.S4, V9.S4
+	FSTPQ (F8, F9), 64(R1)
+	VZIP1 V7.S4, V3.S4, V8.S4
+	VZIP2 V7.S4, V3.S4, V9.S4
+	FSTPQ (F8, F9), 96(R1)
+	ADD $128, R1
+	SUBS $2, R2
+	BNE words
+	RET
+
+// func mixedMultiply_neon(p *mixedTile)
+TEXT ·mixedMultiply_neon(SB), NOSPLIT, $0-8
+	MOVD p+0(FP), R0
+	MOVD 16(R0), R5
+	MOVD 32(R0), R6
+	MOVD ZR, R7
+
+panel:
+	MOVD 56(R0), R8
+	MOVD 64(R0), R9
+	ADD R7, R8
+	PRFM (R8), PLDL2KEEP
+	ADD R9, R8
+	PRFM (R8), PLDL2KEEP
+	ADD R9, R8
+	PRFM (R8), PLDL2KEEP
+	ADD R9, R8
+	PRFM (R8), PLDL2KEEP
+	MOVD 0(R0), R9
+	MOVD 8(R0), R8
+	MOVD R9, R1
+	ADD R8, R9
+	MOVD R9, R2
+	ADD R8, R9
+	MOVD R9, R3
+	ADD R8, R9
+	MOVD R9, R4
+	VMOVI $0, V0.B16
+	VMOVI $0, V1.B16
+	VMOVI $0, V2.B16
+	VMOVI $0, V3.B16
+	VMOVI $0, V4.B16
+	VMOVI $0, V5.B16
+	VMOVI $0, V6.B16
+	VMOVI $0, V7.B16
+	VMOVI $0, V8.B16
+	VMOVI $0, V9.B16
+	VMOVI $0, V10.B16
+	VMOVI $0, V11.B16
+	VMOVI $0, V12.B16
+	VMOVI $0, V13.B16
+	VMOVI $0, V14.B16
+	VMOVI $0, V15.B16
+	MOVD 24(R0), R8
+
+words:
+	FLDPQ 0(R5), (F16, F17)
+	FLDPQ 32(R5), (F18, F19)
+	FMOVD.P 8(R1), F20
+	VDUP V20.S[0], V21.S4
+	WORD $0x0e35c217 // smull v23.8h, v16.8b, v21.8b
+	WORD $0x4e35c218 // smull2 v24.8h, v16.16b, v21.16b
+	WORD $0x0e35c239 // smull v25.8h, v17.8b, v21.8b
+	WORD $0x4e35c23a // smull2 v26.8h, v17.16b, v21.16b
+	VDUP V20.S[1], V22.S4
+	WORD $0x0e368257 // smlal v23.8h, v18.8b, v22.8b
+	WORD $0x4e368258 // smlal2 v24.8h, v18.16b, v22.16b
+	WORD $0x0e368279 // smlal v25.8h, v19.8b, v22.8b
+	WORD $0x4e36827a // smlal2 v26.8h, v19.16b, v22.16b
+	WORD $0x4e606ae0 // sadalp v0.4s, v23.8h
+	WORD $0x4e606b01 // sadalp v1.4s, v24.8h
+	WORD $0x4e606b22 // sadalp v2.4s, v25.8h
+	WORD $0x4e606b43 // sadalp v3.4s, v26.8h
+	FMOVD.P 8(R2), F20
+	VDUP V20.S[0], V26.S4
+	WORD $0x0e3ac218 // smull v24.8h, v16.8b, v26.8b
+	WORD $0x4e3ac217 // smull2 v23.8h, v16.16b, v26.16b
+	WORD $0x0e3ac236 // smull v22.8h, v17.8b, v26.8b
+	WORD $0x4e3ac235 // smull2 v21.8h, v17.16b, v26.16b
+	VDUP V20.S[1], V25.S4
+	WORD $0x0e398258 // smlal v24.8h, v18.8b, v25.8b
+	WORD $0x4e398257 // smlal2 v23.8h, v18.16b, v25.16b
+	WORD $0x0e398276 // smlal v22.8h, v19.8b, v25.8b
+	WORD $0x4e398275 // smlal2 v21.8h, v19.16b, v25.16b
+	WORD $0x4e606b04 // sadalp v4.4s, v24.8h
+	WORD $0x4e606ae5 // sadalp v5.4s, v23.8h
+	WORD $0x4e606ac6 // sadalp v6.4s, v22.8h
+	WORD $0x4e606aa7 // sadalp v7.4s, v21.8h
+	FMOVD.P 8(R3), F20
+	VDUP V20.S[0], V21.S4
+	WORD $0x0e35c217 // smull v23.8h, v16.8b, v21.8b
+	WORD $0x4e35c218 // smull2 v24.8h, v16.16b, v21.16b
+	WORD $0x0e35c239 // smull v25.8h, v17.8b, v21.8b
+	WORD $0x4e35c23a // smull2 v26.8h, v17.16b, v21.16b
+	VDUP V20.S[1], V22.S4
+	WORD $0x0e368257 // smlal v23.8h, v18.8b, v22.8b
+	WORD $0x4e368258 // smlal2 v24.8h, v18.16b, v22.16b
+	WORD $0x0e368279 // smlal v25.8h, v19.8b, v22.8b
+	WORD $0x4e36827a // smlal2 v26.8h, v19.16b, v22.16b
+	WORD $0x4e606ae8 // sadalp v8.4s, v23.8h
+	WORD $0x4e606b09 // sadalp v9.4s, v24.8h
+	WORD $0x4e606b2a // sadalp v10.4s, v25.8h
+	WORD $0x4e606b4b // sadalp v11.4s, v26.8h
+	FMOVD.P 8(R4), F20
+	VDUP V20.S[0], V26.S4
+	WORD $0x0e3ac218 // smull v24.8h, v16.8b, v26.8b
+	WORD $0x4e3ac217 // smull2 v23.8h, v16.16b, v26.16b
+	WORD $0x0e3ac236 // smull v22.8h, v17.8b, v26.8b
+	WORD $0x4e3ac235 // smull2 v21.8h, v17.16b, v26.16b
+	VDUP V20.S[1], V25.S4
+	WORD $0x0e398258 // smlal v24.8h, v18.8b, v25.8b
+	WORD $0x4e398257 // smlal2 v23.8h, v18.16b, v25.16b
+	WORD $0x0e398276 // smlal v22.8h, v19.8b, v25.8b
+	WORD $0x4e398275 // smlal2 v21.8h, v19.16b, v25.16b
+	WORD $0x4e606b0c // sadalp v12.4s, v24.8h
+	WORD $0x4e606aed // sadalp v13.4s, v23.8h
+	WORD $0x4e606ace // sadalp v14.4s, v22.8h
+	WORD $0x4e606aaf // sadalp v15.4s, v21.8h
+	ADD $64, R5
+	SUBS $2, R8
+	BNE words
+	MOVD 40(R0), R9
+	MOVD 48(R0), R10
+	ADD R7, R9
+	VADDP V1.S4, V0.S4, V0.S4
+	VADDP V3.S4, V2.S4, V1.S4
+	FSTPQ (F0, F1), 0(R9)
+	ADD R10, R9
+	VADDP V5.S4, V4.S4, V4.S4
+	VADDP V7.S4, V6.S4, V5.S4
+	FSTPQ (F4, F5), 0(R9)
+	ADD R10, R9
+	VADDP V9.S4, V8.S4, V8.S4
+	VADDP V11.S4, V10.S4, V9.S4
+	FSTPQ (F8, F9), 0(R9)
+	ADD R10, R9
+	VADDP V13.S4, V12.S4, V12.S4
+	VADDP V15.S4, V14.S4, V13.S4
+	FSTPQ (F12, F13), 0(R9)
+	ADD $32, R7
+	SUBS $1, R6
+	BNE panel
+	RET
+
+// func mixedMultiply_sdot(p *mixedTile)
+TEXT ·mixedMultiply_sdot(SB), NOSPLIT, $0-8
+	MOVD p+0(FP), R0
+	MOVD 16(R0), R7
+	MOVD 32(R0), R8
+	MOVD ZR, R9
+
+panel:
+	MOVD 56(R0), R10
+	MOVD 64(R0), R11
+	ADD R9, R10
+	PRFM (R10), PLDL2KEEP
+	ADD R11, R10
+	PRFM (R10), PLDL2KEEP
+	ADD R11, R10
+	PRFM (R10), PLDL2KEEP
+	ADD R11, R10
+	PRFM (R10), PLDL2KEEP
+	ADD R11, R10
+	PRFM (R10), PLDL2KEEP
+	ADD R11, R10
+	PRFM (R10), PLDL2KEEP
+	MOVD 0(R0), R11
+	MOVD 8(R0), R10
+	MOVD R11, R1
+	ADD R10, R11
+	MOVD R11, R2
+	ADD R10, R11
+	MOVD R11, R3
+	ADD R10, R11
+	MOVD R11, R4
+	ADD R10, R11
+	MOVD R11, R5
+	ADD R10, R11
+	MOVD R11, R6
+	VMOVI $0, V0.B16
+	VMOVI $0, V1.B16
+	VMOVI $0, V2.B16
+	VMOVI $0, V3.B16
+	VMOVI $0, V4.B16
+	VMOVI $0, V5.B16
+	VMOVI $0, V6.B16
+	VMOVI $0, V7.B16
+	VMOVI $0, V8.B16
+	VMOVI $0, V9.B16
+	VMOVI $0, V10.B16
+	VMOVI $0, V11.B16
+	VMOVI $0, V12.B16
+	VMOVI $0, V13.B16
+	VMOVI $0, V14.B16
+	VMOVI $0, V15.B16
+	VMOVI $0, V16.B16
+	VMOVI $0, V17.B16
+	VMOVI $0, V18.B16
+	VMOVI $0, V19.B16
+	VMOVI $0, V20.B16
+	VMOVI $0, V21.B16
+	VMOVI $0, V22.B16
+	VMOVI $0, V23.B16
+	MOVD 24(R0), R10
+
+words:
+	FMOVD.P 8(R1), F24
+	FMOVD.P 8(R2), F25
+	FMOVD.P 8(R3), F26
+	FMOVD.P 8(R4), F27
+	FMOVD.P 8(R5), F28
+	FMOVD.P 8(R6), F29
+	FLDPQ 0(R7), (F30, F31)
+	WORD $0x4f98e3c0 // sdot v0.4s, v30.16b, v24.4b[0]
+	WORD $0x4f98e3e1 // sdot v1.4s, v31.16b, v24.4b[0]
+	WORD $0x4f99e3c4 // sdot v4.4s, v30.16b, v25.4b[0]
+	WORD $0x4f99e3e5 // sdot v5.4s, v31.16b, v25.4b[0]
+	WORD $0x4f9ae3c8 // sdot v8.4s, v30.16b, v26.4b[0]
+	WORD $0x4f9ae3e9 // sdot v9.4s, v31.16b, v26.4b[0]
+	WORD $0x4f9be3cc // sdot v12.4s, v30.16b, v27.4b[0]
+	WORD $0x4f9be3ed // sdot v13.4s, v31.16b, v27.4b[0]
+	WORD $0x4f9ce3d0 // sdot v16.4s, v30.16b, v28.4b[0]
+	WORD $0x4f9ce3f1 // sdot v17.4s, v31.16b, v28.4b[0]
+	WORD $0x4f9de3d4 // sdot v20.4s, v30.16b, v29.4b[0]
+	WORD $0x4f9de3f5 // sdot v21.4s, v31.16b, v29.4b[0]
+	FLDPQ 32(R7), (F30, F31)
+	WORD $0x4f98e3c2 // sdot v2.4s, v30.16b, v24.4b[0]
+	WORD $0x4f98e3e3 // sdot v3.4s, v31.16b, v24.4b[0]
+	WORD $0x4f99e3c6 // sdot v6.4s, v30.16b, v25.4b[0]
+	WORD $0x4f99e3e7 // sdot v7.4s, v31.16b, v25.4b[0]
+	WORD $0x4f9ae3ca // sdot v10.4s, v30.16b, v26.4b[0]
+	WORD $0x4f9ae3eb // sdot v11.4s, v31.16b, v26.4b[0]
+	WORD $0x4f9be3ce // sdot v14.4s, v30.16b, v27.4b[0]
+	WORD $0x4f9be3ef // sdot v15.4s, v31.16b, v27.4b[0]
+	WORD $0x4f9ce3d2 // sdot v18.4s, v30.16b, v28.4b[0]
+	WORD $0x4f9ce3f3 // sdot v19.4s, v31.16b, v28.4b[0]
+	WORD $0x4f9de3d6 // sdot v22.4s, v30.16b, v29.4b[0]
+	WORD $0x4f9de3f7 // sdot v23.4s, v31.16b, v29.4b[0]
+	FLDPQ 64(R7), (F30, F31)
+	WORD $0x4fb8e3c0 // sdot v0.4s, v30.16b, v24.4b[1]
+	WORD $0x4fb8e3e1 // sdot v1.4s, v31.16b, v24.4b[1]
+	WORD $0x4fb9e3c4 // sdot v4.4s, v30.16b, v25.4b[1]
+	WORD $0x4fb9e3e5 // sdot v5.4s, v31.16b, v25.4b[1]
+	WORD $0x4fbae3c8 // sdot v8.4s, v30.16b, v26.4b[1]
+	WORD $0x4fbae3e9 // sdot v9.4s, v31.16b, v26.4b[1]
+	WORD $0x4fbbe3cc // sdot v12.4s, v30.16b, v27.4b[1]
+	WORD $0x4fbbe3ed // sdot v13.4s, v31.16b, v27.4b[1]
+	WORD $0x4fbce3d0 // sdot v16.4s, v30.16b, v28.4b[1]
+	WORD $0x4fbce3f1 // sdot v17.4s, v31.16b, v28.4b[1]
+	WORD $0x4fbde3d4 // sdot v20.4s, v30.16b, v29.4b[1]
+	WORD $0x4fbde3f5 // sdot v21.4s, v31.16b, v29.4b[1]
+	FLDPQ 96(R7), (F30, F31)
+	WORD $0x4fb8e3c2 // sdot v2.4s, v30.16b, v24.4b[1]
+	WORD $0x4fb8e3e3 // sdot v3.4s, v31.16b, v24.4b[1]
+	WORD $0x4fb9e3c6 // sdot v6.4s, v30.16b, v25.4b[1]
+	WORD $0x4fb9e3e7 // sdot v7.4s, v31.16b, v25.4b[1]
+	WORD $0x4fbae3ca // sdot v10.4s, v30.16b, v26.4b[1]
+	WORD $0x4fbae3eb // sdot v11.4s, v31.16b, v26.4b[1]
+	WORD $0x4fbbe3ce // sdot v14.4s, v30.16b, v27.4b[1]
+	WORD $0x4fbbe3ef // sdot v15.4s, v31.16b, v27.4b[1]
+	WORD $0x4fbce3d2 // sdot v18.4s, v30.16b, v28.4b[1]
+	WORD $0x4fbce3f3 // sdot v19.4s, v31.16b, v28.4b[1]
+	WORD $0x4fbde3d6 // sdot v22.4s, v30.16b, v29.4b[1]
+	WORD $0x4fbde3f7 // sdot v23.4s, v31.16b, v29.4b[1]
+	ADD $128, R7
+	SUBS $2, R10
+	BNE words
+	MOVD 40(R0), R11
+	MOVD 48(R0), R12
+	ADD R9, R11
+	FSTPQ (F0, F1), 0(R11)
+	FSTPQ (F2, F3), 32(R11)
+	ADD R12, R11
+	FSTPQ (F4, F5), 0(R11)
+	FSTPQ (F6, F7), 32(R11)
+	ADD R12, R11
+	FSTPQ (F8, F9), 0(R11)
+	FSTPQ (F10, F11), 32(R11)
+	ADD R12, R11
+	FSTPQ (F12, F13), 0(R11)
+	FSTPQ (F14, F15), 32(R11)
+	ADD R12, R11
+	FSTPQ (F16, F17), 0(R11)
+	FSTPQ (F18, F19), 32(R11)
+	ADD R12, R11
+	FSTPQ (F20, F21), 0(R11)
+	FSTPQ (F22, F23), 32(R11)
+	ADD $64, R9
+	SUBS $1, R8
+	BNE panel
+	RET
+
+// func mixedMultiply_i8mm(p *mixedTile)
+TEXT ·mixedMultiply_i8mm(SB), NOSPLIT, $0-8
+	MOVD p+0(FP), R0
+	MOVD 16(R0), R7
+	MOVD 32(R0), R8
+	MOVD ZR, R9
+
+panel:
+	MOVD 56(R0), R10
+	MOVD 64(R0), R11
+	ADD R9, R10
+	PRFM (R10), PLDL2KEEP
+	ADD R11, R10
+	PRFM (R10), PLDL2KEEP
+	ADD R11, R10
+	PRFM (R10), PLDL2KEEP
+	ADD R11, R10
+	PRFM (R10), PLDL2KEEP
+	ADD R11, R10
+	PRFM (R10), PLDL2KEEP
+	ADD R11, R10
+	PRFM (R10), PLDL2KEEP
+	MOVD 0(R0), R11
+	MOVD 8(R0), R10
+	MOVD R11, R1
+	ADD R10, R11
+	MOVD R11, R2
+	ADD R10, R11
+	MOVD R11, R3
+	ADD R10, R11
+	MOVD R11, R4
+	ADD R10, R11
+	MOVD R11, R5
+	ADD R10, R11
+	MOVD R11, R6
+	VMOVI $0, V0.B16
+	VMOVI $0, V1.B16
+	VMOVI $0, V2.B16
+	VMOVI $0, V3.B16
+	VMOVI $0, V4.B16
+	VMOVI $0, V5.B16
+	VMOVI $0, V6.B16
+	VMOVI $0, V7.B16
+	VMOVI $0, V8.B16
+	VMOVI $0, V9.B16
+	VMOVI $0, V10.B16
+	VMOVI $0, V11.B16
+	VMOVI $0, V12.B16
+	VMOVI $0, V13.B16
+	VMOVI $0, V14.B16
+	VMOVI $0, V15.B16
+	VMOVI $0, V16.B16
+	VMOVI $0, V17.B16
+	VMOVI $0, V18.B16
+	VMOVI $0, V19.B16
+	VMOVI $0, V20.B16
+	VMOVI $0, V21.B16
+	VMOVI $0, V22.B16
+	VMOVI $0, V23.B16
+	MOVD 24(R0), R10
+
+words:
+	FMOVD.P 8(R1), F24
+	FMOVD.P 8(R2), F27
+	VZIP1 V27.D2, V24.D2, V24.D2
+	FMOVD.P 8(R3), F25
+	FMOVD.P 8(R4), F28
+	VZIP1 V28.D2, V25.D2, V25.D2
+	FMOVD.P 8(R5), F26
+	FMOVD.P 8(R6), F29
+	VZIP1 V29.D2, V26.D2, V26.D2
+	FLDPQ 0(R7), (F27, F28)
+	FLDPQ 32(R7), (F29, F30)
+	WORD $0x4e9ba700 // smmla v0.4s, v24.16b, v27.16b
+	WORD $0x4e9ba728 // smmla v8.4s, v25.16b, v27.16b
+	WORD $0x4e9ba750 // smmla v16.4s, v26.16b, v27.16b
+	WORD $0x4e9ca701 // smmla v1.4s, v24.16b, v28.16b
+	WORD $0x4e9ca729 // smmla v9.4s, v25.16b, v28.16b
+	WORD $0x4e9ca751 // smmla v17.4s, v26.16b, v28.16b
+	WORD $0x4e9da702 // smmla v2.4s, v24.16b, v29.16b
+	WORD $0x4e9da72a // smmla v10.4s, v25.16b, v29.16b
+	WORD $0x4e9da752 // smmla v18.4s, v26.16b, v29.16b
+	WORD $0x4e9ea703 // smmla v3.4s, v24.16b, v30.16b
+	WORD $0x4e9ea72b // smmla v11.4s, v25.16b, v30.16b
+	WORD $0x4e9ea753 // smmla v19.4s, v26.16b, v30.16b
+	FLDPQ 64(R7), (F27, F28)
+	FLDPQ 96(R7), (F29, F30)
+	WORD $0x4e9ba704 // smmla v4.4s, v24.16b, v27.16b
+	WORD $0x4e9ba72c // smmla v12.4s, v25.16b, v27.16b
+	WORD $0x4e9ba754 // smmla v20.4s, v26.16b, v27.16b
+	WORD $0x4e9ca705 // smmla v5.4s, v24.16b, v28.16b
+	WORD $0x4e9ca72d // smmla v13.4s, v25.16b, v28.16b
+	WORD $0x4e9ca755 // smmla v21.4s, v26.16b, v28.16b
+	WORD $0x4e9da706 // smmla v6.4s, v24.16b, v29.16b
+	WORD $0x4e9da72e // smmla v14.4s, v25.16b, v29.16b
+	WORD $0x4e9da756 // smmla v22.4s, v26.16b, v29.16b
+	WORD $0x4e9ea707 // smmla v7.4s, v24.16b, v30.16b
+	WORD $0x4e9ea72f // smmla v15.4s, v25.16b, v30.16b
+	WORD $0x4e9ea757 // smmla v23.4s, v26.16b, v30.16b
+	ADD $128, R7
+	SUBS $2, R10
+	BNE words
+	MOVD 40(R0), R11
+	MOVD 48(R0), R12
+	ADD R9, R11
+	VZIP1 V1.D2, V0.D2, V30.D2
+	VZIP1 V3.D2, V2.D2, V29.D2
+	VZIP1 V5.D2, V4.D2, V28.D2
+	VZIP1 V7.D2, V6.D2, V27.D2
+	FSTPQ (F30, F29), 0(R11)
+	FSTPQ (F28, F27), 32(R11)
+	ADD R12, R11
+	VZIP2 V1.D2, V0.D2, V27.D2
+	VZIP2 V3.D2, V2.D2, V28.D2
+	VZIP2 V5.D2, V4.D2, V29.D2
+	VZIP2 V7.D2, V6.D2, V30.D2
+	FSTPQ (F27, F28), 0(R11)
+	FSTPQ (F29, F30), 32(R11)
+	ADD R12, R11
+	VZIP1 V9.D2, V8.D2, V30.D2
+	VZIP1 V11.D2, V10.D2, V29.D2
+	VZIP1 V13.D2, V12.D2, V28.D2
+	VZIP1 V15.D2, V14.D2, V27.D2
+	FSTPQ (F30, F29), 0(R11)
+	FSTPQ (F28, F27), 32(R11)
+	ADD R12, R11
+	VZIP2 V9.D2, V8.D2, V27.D2
+	VZIP2 V11.D2, V10.D2, V28.D2
+	VZIP2 V13.D2, V12.D2, V29.D2
+	VZIP2 V15.D2, V14.D2, V30.D2
+	FSTPQ (F27, F28), 0(R11)
+	FSTPQ (F29, F30), 32(R11)
+	ADD R12, R11
+	VZIP1 V17.D2, V16.D2, V30.D2
+	VZIP1 V19.D2, V18.D2, V29.D2
+	VZIP1 V21.D2, V20.D2, V28.D2
+	VZIP1 V23.D2, V22.D2, V27.D2
+	FSTPQ (F30, F29), 0(R11)
+	FSTPQ (F28, F27), 32(R11)
+	ADD R12, R11
+	VZIP2 V17.D2, V16.D2, V27.D2
+	VZIP2 V19.D2, V18.D2, V28.D2
+	VZIP2 V21.D2, V20.D2, V29.D2
+	VZIP2 V23.D2, V22.D2, V30.D2
+	FSTPQ (F27, F28), 0(R11)
+	FSTPQ (F29, F30), 32(R11)
+	ADD $64, R9
+	SUBS $1, R8
 	BNE panel
 	RET
 

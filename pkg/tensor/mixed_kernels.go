@@ -12,6 +12,15 @@ type mixedKernel struct {
 	// of words along k is a multiple of depth.
 	rows, cols, depth int
 	multiply          func(*mixedTile)
+	arrange           func(*mixedTile) // unless nil, it reorders the words of one panel of B for multiply
+}
+
+// arrangePanel must follow the writing of the panel of B that begins with column j.
+func (w *worker) arrangePanel(t *mixedTerm, j int) {
+	if arrange := w.k.int8.mixed.arrange; arrange != nil {
+		w.mixed.tile = mixedTile{b: pointer(t.b, j*t.words), words: t.words}
+		arrange(&w.mixed.tile)
+	}
 }
 
 // mixedTile holds the arguments of mixedKernel.multiply, which overwrites C with the int32 sums.

@@ -130,6 +130,7 @@ func (q *mixedTokens) part(w *worker, part int) {
 	w.quantizeColumns(t, q.b[j:], q.n, q.factors[1][:], t.bScales[j:][:cols], integers(s.sums[:cols]), true)
 	for at := 0; at < cols; at += k.cols {
 		w.copyRows(t.b[(j+at)*t.words:], k.cols, s.words[at:], mixedWordRow, k.cols, t.words)
+		w.arrangePanel(t, j+at)
 	}
 }
 

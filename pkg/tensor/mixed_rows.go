@@ -53,6 +53,7 @@ func (r *mixedRows) panel(w *worker, j, n int) {
 		t.bScales[j+i], _ = w.quantizeRow(s.words[i*t.aRow:], src[i*step:][:r.k], true)
 	}
 	w.turn(t.b[j*t.words:], cols, s.words, t.aRow, n, t.words)
+	w.arrangePanel(t, j)
 }
 
 // quantizeRow rotates a row and writes its words to dst. Each quarter of the row gives one byte of

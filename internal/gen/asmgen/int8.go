@@ -40,7 +40,7 @@ func int8Products(dir string) error {
 			return err
 		}
 	}
-	return writeNeon(filepath.Join(dir, "int8_neon_arm64"), neon.Int8(neon.Layout(rows), neon.Layout(tile)))
+	return writeNeon(filepath.Join(dir, "int8_neon_arm64"), neon.Int8(neon.Layout(rows), neon.Layout(tile), neon.Layout(mixed["mixedTile"])))
 }
 
 // int8Writer writes the int8 kernels of one vector width.

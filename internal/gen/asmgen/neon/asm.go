@@ -6,7 +6,7 @@
 //	tile.go    matrix products; lane.go, held.go and narrow.go those of other shapes
 //	direct.go  convolutions; weight.go the gradients of their filters
 //	block.go   Winograd transforms and depthwise convolutions, on channel blocks
-//	int8.go    rotation and quantization for int8 products; int8tile.go the products
+//	int8.go    rotation and quantization for int8 products; int8tile.go and mixedtile.go the products
 //	pack.go    copies into panels
 //	sums.go    sums in float64 and of columns; philox.go random words
 //

@@ -8,8 +8,8 @@ import (
 // int8Record is the size of a quantized block of A. Its scale follows its 64 values.
 const int8Record = 72
 
-// Int8 writes the kernels of int8 products. int8_kernels.go of package tensor defines them.
-func Int8(rows, tile Layout) *Asm {
+// Int8 writes the kernels of int8 and mixed products. int8_kernels.go of package tensor defines the former.
+func Int8(rows, tile, mixed Layout) *Asm {
 	a := New("int8")
 	a.int8Rotate(rows)
 	a.int8Quantize(rows)
@@ -24,6 +24,7 @@ func Int8(rows, tile Layout) *Asm {
 		}
 		a.Go(fmt.Sprintf("\n// int8Multiply%s lists the kernels by rows.\nfunc int8Multiply%[1]s() []func(*int8Tile) {\nreturn []func(*int8Tile){\n%s}\n}\n", suffix, list))
 	}
+	a.mixed(mixed)
 	return a
 }
 

@@ -95,8 +95,7 @@ func (t *int8Tile) dots() {
 		t.LoadPair(t.b, 256*g+32, w[2], w[3])
 		for r, row := range t.sums {
 			for v, sum := range row {
-				code := 0x4f80e000 | uint32(g&1)<<21 | uint32(x[r])<<16 | uint32(g>>1)<<11 | uint32(w[v])<<5 | uint32(sum)
-				t.word(code, "sdot v%d.4s, v%d.16b, v%d.4b[%d]", int(sum), int(w[v]), int(x[r]), g)
+				t.dot(sum, w[v], x[r], g)
 			}
 		}
 	}
@@ -104,28 +103,47 @@ func (t *int8Tile) dots() {
 	t.Free(append(x, weights...)...)
 }
 
-// widening does what dots does, without SDOT. Two products of at most 127 * 127 fit an int16.
+// dot writes d += the dot products of the words of w and one word of x.
+func (a *Asm) dot(d, w, x Vec, word int) {
+	code := 0x4f80e000 | uint32(word&1)<<21 | uint32(x)<<16 | uint32(word>>1)<<11 | uint32(w)<<5 | uint32(d)
+	a.word(code, "sdot v%d.4s, v%d.16b, v%d.4b[%d]", int(d), int(w), int(x), word)
+}
+
+// widening does what dots does, without SDOT.
 func (t *int8Tile) widening() {
-	x, w, words, products := t.values(), t.Vs(4), t.Vs(2), t.Vs(4)
+	x, w := t.values(), t.Vs(4)
 	for g := 0; g < 4; g += 2 {
 		t.LoadPair(t.b, 256*g, w[0], w[1])
 		t.LoadPair(t.b, 256*g+256, w[2], w[3])
 		for r, row := range t.sums {
-			for i, op := range []string{"smull", "smlal"} {
-				t.I("VDUP %s, %v.S4", x[r].S(g+i), words[i])
-				for v, p := range products {
-					t.multiplyLong(op, v%2, p, w[2*i+v/2], words[i])
-				}
-			}
-			for v, p := range products {
-				t.word(0x4e606800|uint32(p)<<5|uint32(row[v]), "sadalp v%d.4s, v%d.8h", int(row[v]), int(p))
-			}
+			t.addWidened(row, w, x[r], g)
 		}
 	}
 	t.I("ADD $1024, %v", t.b)
-	for _, v := range [][]Vec{x, w, words, products} {
-		t.Free(v...)
+	t.Free(append(x, w...)...)
+}
+
+// addWidened multiplies two words of x, from first on, by two rows of 8 words in w. It adds the products
+// to row, which has two partial sums for each column. Two products of at most 127 * 127 fit an int16.
+func (a *Asm) addWidened(row, w []Vec, x Vec, first int) {
+	words, products := a.Vs(2), a.Vs(4)
+	for i, op := range []string{"smull", "smlal"} {
+		a.I("VDUP %s, %v.S4", x.S(first+i), words[i])
+		for v, p := range products {
+			a.multiplyLong(op, v%2, p, w[2*i+v/2], words[i])
+		}
 	}
+	for v, p := range products {
+		a.word(0x4e606800|uint32(p)<<5|uint32(row[v]), "sadalp v%d.4s, v%d.8h", int(row[v]), int(p))
+	}
+	a.Free(append(words, products...)...)
+}
+
+// joinHalves adds the partial sums of addWidened, and returns the registers that hold the result.
+func (a *Asm) joinHalves(row []Vec) []Vec {
+	a.I("VADDP %v.S4, %v.S4, %v.S4", row[1], row[0], row[0])
+	a.I("VADDP %v.S4, %v.S4, %v.S4", row[3], row[2], row[1])
+	return row[:2]
 }
 
 // multiplyLong writes smull or smlal for one half of the bytes of n and m.
@@ -143,9 +161,7 @@ func (t *int8Tile) rescale(scales Reg) {
 		t.I("FMOVS %d(%v), %s", r*int8Record+64, t.a, scale.F())
 		t.I("FMULS %s, %s", ofTile.F(), scale.F())
 		if !t.sdot {
-			t.I("VADDP %v.S4, %v.S4, %v.S4", row[1], row[0], row[0])
-			t.I("VADDP %v.S4, %v.S4, %v.S4", row[3], row[2], row[1])
-			row = row[:2]
+			row = t.joinHalves(row)
 		}
 		for v := 0; v < len(row); v += 2 {
 			t.LoadPair(t.c, 256*r+16*v, c[0], c[1])
