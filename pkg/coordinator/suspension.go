@@ -37,9 +37,6 @@ func (s *session) suspendLocked(j *cluster.Job) {
 	s.sendLocked(&pb.ConnectResponse{Message: &pb.ConnectResponse_Release{Release: &pb.Release{
 		JobId: j.Key, Generation: j.Generation, Reason: "the job is suspended", Orderly: j.Orderly, Save: true,
 	}}})
-	if !s.hello.Saves { // the job continues from its last checkpoint
-		s.vacatedLocked(order.generationOf)
-	}
 }
 
 // vacatedLocked records that the worker has left a suspended job, and has only the states on its disk.
@@ -85,7 +82,7 @@ type handOver struct {
 
 // hasCheckpointLocked reports whether the worker, whose session may be nil, can upload a checkpoint.
 func (s *session) hasCheckpointLocked(key string, at cluster.Cursor) bool {
-	if s == nil || !s.connected || s.leaving || !s.hello.Saves {
+	if s == nil || !s.connected || s.leaving {
 		return false
 	}
 	saved, ok := s.saved[key]

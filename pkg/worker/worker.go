@@ -234,7 +234,7 @@ func (w *worker) hello() *pb.Hello {
 		WorkerId: w.config.ID, Address: w.address, Incarnation: w.incarnation,
 		Isa: w.config.ISA, Threads: int32(w.config.Threads), Version: buildinfo.Version(), Edition: buildinfo.Edition, Held: held, MemoryBytes: w.memory.limit,
 		Speed: w.speed.Speed, Int8Speedup: w.speed.Int8Speedup, MixedSpeedup: w.speed.MixedSpeedup,
-		Tunnels: true, Reachability: w.reachability.Load(), Labels: own, Saves: true,
+		Tunnels: true, Reachability: w.reachability.Load(), Labels: own,
 	}
 }
 

@@ -517,8 +517,6 @@ type Hello struct {
 	Reachability *Reachability `protobuf:"bytes,12,opt,name=reachability,proto3" json:"reachability,omitempty"`
 	// Its labels in ascending order, separated by commas.
 	Labels string `protobuf:"bytes,13,opt,name=labels,proto3" json:"labels,omitempty"`
-	// True if it obeys save and hand_over in a Release.
-	Saves bool `protobuf:"varint,14,opt,name=saves,proto3" json:"saves,omitempty"`
 	// The speeds of products with frozen int8 weights and in mixed precision, over speed; 0 if unknown.
 	Int8Speedup   float64 `protobuf:"fixed64,15,opt,name=int8_speedup,json=int8Speedup,proto3" json:"int8_speedup,omitempty"`
 	MixedSpeedup  float64 `protobuf:"fixed64,16,opt,name=mixed_speedup,json=mixedSpeedup,proto3" json:"mixed_speedup,omitempty"`
@@ -645,13 +643,6 @@ func (x *Hello) GetLabels() string {
 		return x.Labels
 	}
 	return ""
-}
-
-func (x *Hello) GetSaves() bool {
-	if x != nil {
-		return x.Saves
-	}
-	return false
 }
 
 func (x *Hello) GetInt8Speedup() float64 {
@@ -1912,7 +1903,7 @@ const file_lockstep_v1_session_proto_rawDesc = "" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x1e\n" +
 	"\n" +
 	"generation\x18\x02 \x01(\x04R\n" +
-	"generation\"\xef\x03\n" +
+	"generation\"\xd9\x03\n" +
 	"\x05Hello\x12\x1b\n" +
 	"\tworker_id\x18\x01 \x01(\tR\bworkerId\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\tR\aaddress\x12 \n" +
@@ -1927,8 +1918,7 @@ const file_lockstep_v1_session_proto_rawDesc = "" +
 	" \x01(\x01R\x05speed\x12\x18\n" +
 	"\atunnels\x18\v \x01(\bR\atunnels\x12=\n" +
 	"\freachability\x18\f \x01(\v2\x19.lockstep.v1.ReachabilityR\freachability\x12\x16\n" +
-	"\x06labels\x18\r \x01(\tR\x06labels\x12\x14\n" +
-	"\x05saves\x18\x0e \x01(\bR\x05saves\x12!\n" +
+	"\x06labels\x18\r \x01(\tR\x06labels\x12!\n" +
 	"\fint8_speedup\x18\x0f \x01(\x01R\vint8Speedup\x12#\n" +
 	"\rmixed_speedup\x18\x10 \x01(\x01R\fmixedSpeedup\"j\n" +
 	"\x04Held\x12\x15\n" +
