@@ -3,8 +3,7 @@
 # pkg/tensor compares the bits of the AVX-512 kernels with those of the others
 # there, pkg/nn trains small networks and compares their weights with those of
 # every other processor. With arguments it runs other tests: run.sh PACKAGE TESTS …
-# This CPU lacks VNNI. To run those kernels, use Bochs 3.0, add add_features="avx512vnni" or
-# "avx_vnni" to the line cpu below, and set hasVNNI in int8_amd64.go: CPUID may not report it.
+# CPU=sapphire_rapids also has both forms of VNNI. It needs Bochs 3.0 (Debian 13).
 # Takes about ten minutes. Debian packages: bochs bochsbios
 # vgabios grub-pc-bin grub-common xorriso mtools cpio; the kernel is Debian's
 # linux-image-cloud-amd64, downloaded and unpacked, not installed.
@@ -22,7 +21,7 @@ apt-get download -qq "$image" 2>/dev/null && dpkg -x "$image"_*.deb kernel
 
 mkdir -p machine disk/boot/grub
 (cd "$here" && CGO_ENABLED=0 go build -o "$work/machine/init" .)
-[ $# -gt 0 ] || set -- ./pkg/tensor 'KernelsAgree|Gemm|Conv|Int8BitsAre' ./pkg/nn BitsAre
+[ $# -gt 0 ] || set -- ./pkg/tensor 'KernelsAgree|Gemm|Conv|Int8BitsAre|Mixed' ./pkg/nn BitsAre
 while [ $# -gt 1 ]; do
 	to=machine/packages/$(basename "$1")
 	mkdir -p "$to"
@@ -34,19 +33,20 @@ done
 (cd machine && find . | cpio -o -H newc 2>/dev/null | gzip -1) >disk/boot/initrd
 cp kernel/boot/vmlinuz* disk/boot/vmlinuz
 # Bochs computes the size of the compacted XSAVE area wrongly; the kernel must not use it.
+# Nor may it see AMX (600): it panics because Bochs lacks XFD.
 cat >disk/boot/grub/grub.cfg <<'END'
 set timeout=0
 menuentry tests {
-  linux /boot/vmlinuz console=ttyS0 quiet panic=1 mitigations=off nokaslr tsc=unstable noxsaves clearcpuid=321,323
+  linux /boot/vmlinuz console=ttyS0 quiet panic=1 mitigations=off nokaslr tsc=unstable noxsaves clearcpuid=321,323,600
   initrd /boot/initrd
 }
 END
 grub-mkrescue -o disk.iso disk >/dev/null 2>&1
-cat >bochsrc <<'END'
+cat >bochsrc <<END
 megs: 1024
-romimage: file=/usr/share/bochs/BIOS-bochs-latest
-vgaromimage: file=/usr/share/bochs/VGABIOS-lgpl-latest
-cpu: model=corei7_skylake_x, count=1, ips=100000000, reset_on_triple_fault=1
+romimage: file=${BXSHARE:-/usr/share/bochs}/BIOS-bochs-latest
+vgaromimage: file=${BXSHARE:-/usr/share/bochs}/VGABIOS-lgpl-latest
+cpu: model=${CPU:-corei7_skylake_x}, count=1, ips=100000000, reset_on_triple_fault=1
 boot: cdrom
 ata0-master: type=cdrom, path=disk.iso, status=inserted
 com1: enabled=1, mode=file, dev=serial.txt
