@@ -69,6 +69,10 @@ func digests(t *testing.T, isa string) string {
 		n.spec = localSpec(n.spec, "optimizer_state", "restart")
 		all[name+" restart int4"] = n
 	}
+	for name, network := range map[string]func(bool) (Spec, Input){"dense": mixedNetwork, "conv": mixedConvNetwork} {
+		spec, in := network(true)
+		all["precision mixed "+name] = checkedNetwork{spec, in}
+	}
 	for name, spec := range taggerSpecs(2) {
 		all["named "+name] = checkedNetwork{spec, taggerInput(4)}
 	}

@@ -65,9 +65,18 @@ func TestOldRulesSurviveContinuingAndExporting(t *testing.T) {
 }
 
 // The same job still gives the file of the last release, which names no rules.
-func TestModelsOfThisEditionVerify(t *testing.T) {
+func TestJobsKeepTheHashOfTheLastRelease(t *testing.T) {
 	needsE2E(t)
-	unpackModels(t, "3f1003a").repeat(t, strings.Fields("verify parquet.safetensors --set data.train=typed.parquet --workers 1"))
+	s := unpackModels(t, "3f1003a")
+	hash := func(command string) any {
+		values := jsonValues(t, s.repeat(t, strings.Fields(command)))
+		return values[len(values)-1].(map[string]any)["weights_sha256"]
+	}
+	s.repeat(t, strings.Fields("train parquet.yaml --workers 1 --out new.safetensors"))
+	const verify = " --data-only --json --set data.train=typed.parquet"
+	if then, now := hash("verify parquet.safetensors"+verify), hash("verify new.safetensors"+verify); then == nil || then != now {
+		t.Errorf("the weights had the hash %v, and now have %v", then, now)
+	}
 }
 
 func unpackModels(t *testing.T, commit string) stored {

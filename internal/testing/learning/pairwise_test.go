@@ -209,7 +209,7 @@ func TestEveryFeatureLearnsInInt8(t *testing.T) {
 
 // precision: mixed needs a wide trained layer with many rows.
 func TestEveryFeatureLearnsInMixedPrecision(t *testing.T) {
-	learnInPrecision(t, "mixed", "{dense: 1024}, {reshape: [8, 128]}, {dense: {units: 128, bias: false, init: orthogonal}}, tanh, flatten, ")
+	learnInPrecision(t, "mixed", "{dense: 512}, {reshape: [4, 128]}, {dense: {units: 128, bias: false, init: orthogonal}}, tanh, sequence_pool, ")
 }
 
 // learnInPrecision trains jobs that have every value of every factor, with further layers before the last.
