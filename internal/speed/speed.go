@@ -1,4 +1,6 @@
-// Package speed measures how fast an engine multiplies matrices, for the cost model.
+// Package speed measures how fast an engine multiplies matrices, for the cost model: in float32, with frozen
+// int8 weights, and in mixed precision. A speed is the operations per second of one thread while all threads
+// compute, and a speedup is a speed over that of float32. Workers measure once, when they start.
 package speed
 
 import (

@@ -11,7 +11,7 @@ import (
 const minSpeedup, minSeconds = 1.25, 60
 
 // Precision says which precision a job should set for a number of workers on this machine, and why. It returns "" if
-// the job's own is fine. Unless the job is short, it measures the machine.
+// the job's own is fine, or the job is short. Otherwise it measures the machine.
 func Precision(j *prepare.Job, workers int) string {
 	if j.Cost().Seconds([]cost.Worker{{}}, cost.Link{}) < minSeconds/2 {
 		return ""

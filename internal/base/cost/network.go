@@ -28,4 +28,7 @@ const (
 	PerLaneGradient = 12
 	// PerUpdate is the cost of updating a parameter, and again that of each number that the optimizer keeps for it.
 	PerUpdate = 40
+	// PerMixedWeight is the cost of quantizing a weight for the forward and the backward pass. Like the
+	// update, every worker does that for all weights.
+	PerMixedWeight = 250
 )

@@ -25,7 +25,7 @@ func (e *export) addCard() error {
 	training := map[pretrained.Mode]string{pretrained.Full: "full fine-tuning", pretrained.Frozen: "a frozen backbone",
 		pretrained.LoRA: fmt.Sprintf("LoRA of rank %d and alpha %v%s", e.entry.Rank, e.entry.Alpha, choose(e.Adapter, "", ", merged into the weights"))}
 	fmt.Fprintf(&b, "tags: [lockstep]\n---\n\n# %s\n\nMade with lockstep from %s, with %s. The license of the base model applies.\n", e.Name, origin, training[e.entry.Mode])
-	if e.Job.Net.Int8 || e.Job.Net.Mixed && e.entry.Mode != pretrained.Full {
+	if e.Quantized {
 		b.WriteString("\nThe frozen weights were quantized to int8 during training. This folder has the original ones, so its outputs differ slightly from those of lockstep.\n")
 	}
 	if len(e.Metrics) > 0 {

@@ -43,6 +43,8 @@ type Model struct {
 	Head    Head
 	// EndTokens are those at which a language model stops generating.
 	EndTokens []int32
+	// Quantized means that frozen weights were in int8 during training.
+	Quantized bool
 	// Adapter writes LoRA as a PEFT adapter instead of merging it.
 	Adapter bool
 	// Base, unless it is "", replaces the job's name for the pretrained model.

@@ -48,7 +48,8 @@ func (p *Pass) Enter(i int, unsaved layer.Saved) {
 	first := &e.Plan.Values[n.In[0]]
 	v.Tokens, v.Offsets = p.Batch.Inputs[first.Feature].I32, first.Offsets(p.Batch, e.Mem.Room.Offsets)
 	v.Training, v.Words, v.Stride = p.Train && n.Factor > 0, e.Mem.words, 0
-	if v.Mixed = v.Training && n.Mixed; v.Training && n.Words > 0 {
+	v.Mixed = v.Training && n.Mixed && !e.Step.Calibrating // which serves predictions in float32
+	if v.Training && n.Words > 0 {
 		nth := p.Nth
 		if e.Step.Calibrating {
 			nth += p.Net.Plan().Runs()

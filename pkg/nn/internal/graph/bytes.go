@@ -44,7 +44,8 @@ func (p *Plan) ThreadMemory() float64 {
 		_, _, _, all := l.Scratch(l.Steps, 0)
 		largest = max(largest, all)
 	}
-	return 1.25 * 4 * float64(largest) // tensor.Engine.Scratch grows by a quarter
+	_, _, mixed := p.mixedScratch()
+	return 1.25 * 4 * (float64(largest) + mixed) // tensor.Engine.Scratch grows by a quarter
 }
 
 // WholeBatch is that of nn.Plan.
@@ -96,12 +97,14 @@ func (p *Plan) gradientScratch() float64 {
 			lane = max(lane, p.Params[j].Size())
 		}
 	}
-	return float64(update) + float64(lane)
+	mixed, _, _ := p.mixedScratch()
+	return float64(update) + max(float64(lane), mixed)
 }
 
 // batchValues counts the numbers per record and per lane of a batch.
 func (p *Plan) batchValues() (perRow, perLane float64) {
-	perRow = float64(p.PlanMemory(true, 0).Size) + total64(p.Recipe.Keep)
+	_, perRow, _ = p.mixedScratch()
+	perRow += float64(p.PlanMemory(true, 0).Size) + total64(p.Recipe.Keep)
 	for _, n := range p.Nodes {
 		perRow += float64(float64(n.Each) * total64(n.KeepInts))
 		perLane += total64(n.KeepLanes)

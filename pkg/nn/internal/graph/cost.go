@@ -106,7 +106,7 @@ func (p *Plan) addParameterCost(c *cost.Network, lengths map[string]float64) {
 		c.Exchanges += 2
 	}
 	each := cost.Bits(p.Spec.SumBits(), p.Spec.Lanes) / 8
-	c.Update, c.Bytes = update, summed*each
+	c.Update, c.Bytes = update+float64(cost.PerMixedWeight*float64(p.MixedWeights())), summed*each
 	c.StateBytes = 4 * (float64(p.Trained+p.BufferSize) + slots)
 	if p.Local.Steps > 0 {
 		p.addRoundCost(c, lengths)

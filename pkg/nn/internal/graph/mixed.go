@@ -68,6 +68,24 @@ func (p *Plan) mixedWeights(n *Node) (size int) {
 	return size
 }
 
+// mixedScratch bounds the floats that an engine keeps for mixed products: for the gradient of a lane and
+// a reordered copy of it, for each record of images that it reorders, and for each thread.
+func (p *Plan) mixedScratch() (lane, perRow, perThread float64) {
+	for i := range p.Nodes {
+		n := &p.Nodes[i]
+		for _, j := range n.ParamIndices {
+			if prm := &p.Params[j]; n.Mixed && p.suitsMixed(n, j) {
+				size := float64(prm.Size())
+				if len(prm.Shape) > 2 {
+					size, perRow = 2*size, max(perRow, float64(p.Values[n.In[0]].Size+p.Values[n.OutValue].Size))
+				}
+				lane, perThread = max(lane, size), max(perThread, float64(50*max(prm.Shape[0], prm.Size()/prm.Shape[0])))
+			}
+		}
+	}
+	return lane, perRow, perThread
+}
+
 // MixedWeights is that of nn.Plan.
 func (p *Plan) MixedWeights() (size int) {
 	for i := range p.Nodes {
