@@ -11,10 +11,10 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"strconv"
-	"strings"
 	"sync"
 	"time"
+
+	"github.com/lockstep-ml/lockstep/internal/base/bitrate"
 )
 
 // Link says how slow a connection is. The zero Link changes nothing.
@@ -23,43 +23,8 @@ type Link struct {
 	Latency time.Duration // one way; ping shows twice as much
 }
 
-// Rate is a number of bits per second. It is a value of flags, such as 1Gbit.
-type Rate int64
-
-// String returns the rate with the largest unit that divides it.
-func (r Rate) String() string {
-	for _, u := range units {
-		if r > 0 && int64(r)%u.factor == 0 {
-			return strconv.FormatInt(int64(r)/u.factor, 10) + u.name
-		}
-	}
-	return "0"
-}
-
-// Type returns the name that help shows for the value.
-func (r *Rate) Type() string { return "rate" }
-
-// Set parses rates such as 1Gbit, 100Mbit or 2.5Gbit.
-func (r *Rate) Set(text string) error {
-	for _, u := range units {
-		digits, ok := strings.CutSuffix(text, u.name)
-		if !ok {
-			continue
-		}
-		n, err := strconv.ParseFloat(digits, 64)
-		if bits := n * float64(u.factor); err == nil && bits >= 1 && bits <= 1e15 {
-			*r = Rate(bits)
-			return nil
-		}
-		break
-	}
-	return fmt.Errorf("%q is not a rate: expected a number of bits per second with a unit, such as 1Gbit or 100Mbit", text)
-}
-
-var units = []struct {
-	name   string
-	factor int64
-}{{"Gbit", 1e9}, {"Mbit", 1e6}, {"kbit", 1e3}, {"bit", 1}}
+// Rate is a number of bits per second.
+type Rate = bitrate.Rate
 
 // Validate reports all that is wrong.
 func (l Link) Validate() error {
