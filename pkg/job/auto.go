@@ -40,8 +40,11 @@ func hasDefaultModel(data *node) bool {
 	return data.field("train") != nil && (format == nil || slices.Contains([]any{"csv", "table", "series", "images", "interactions", formatTagged}, format.value))
 }
 
-// hasDefaults reports whether package prepare fills in the settings of training.
+// hasDefaults reports whether package prepare fills in the loss and the settings of training.
 func hasDefaults(root *node) bool { return hasPretrained(root) || isAuto(root) }
+
+// hasTrainingDefaults reports whether package prepare fills in the batch, the optimizer and the length.
+func hasTrainingDefaults(root *node) bool { return hasDefaults(root) || root.field("scale") != nil }
 
 // autoFormat chooses the format of an automatic job that names none.
 func autoFormat(root *node) {

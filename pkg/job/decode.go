@@ -73,7 +73,7 @@ func (r Reader) Decode(file string, text []byte, overrides []string) (*Spec, err
 func (s source) decode(ps *problems) (*Spec, error) {
 	r, root, schema := s.reader, s.root, Schema()
 	for i, f := range schema {
-		if hasDefaults(root) && isDefaulted(f.Name) {
+		if hasDefaults(root) && f.Name == "model" || hasTrainingDefaults(root) && isDefaulted(f.Name) {
 			schema[i].Required = false
 		}
 	}
@@ -102,10 +102,8 @@ func (s source) decode(ps *problems) (*Spec, error) {
 	return spec, nil
 }
 
-// isDefaulted reports whether a required field may be absent from a job that hasDefaults.
-func isDefaulted(field string) bool {
-	return field == "optimizer" || field == "global_batch" || field == "model"
-}
+// isDefaulted reports whether a required field may be absent from a job that hasTrainingDefaults.
+func isDefaulted(field string) bool { return field == "optimizer" || field == "global_batch" }
 
 // decoder builds a Spec from the fields of a file, and collects the problems.
 type decoder struct {
@@ -142,6 +140,7 @@ func (d *decoder) spec() *Spec {
 		Steps:         d.Int("steps"),
 		GlobalBatch:   d.Int("global_batch"),
 		Lanes:         d.Int("lanes"),
+		Scale:         d.scale(),
 		ShuffleInLane: d.Text("shuffle") == "lane",
 		Exact:         d.Text("arithmetic") != "fast",
 		Calibrate:     d.Bool("calibrate"),
@@ -157,7 +156,7 @@ func (d *decoder) spec() *Spec {
 		Int8:         d.Text("precision") == "int8",
 		Mixed:        d.Text("precision") == "mixed",
 	}
-	if s.Net.Model, s.Pretrained = d.model(); hasDefaults(d.root) && d.root.field("lanes") == nil {
+	if s.Net.Model, s.Pretrained = d.model(); hasTrainingDefaults(d.root) && d.root.field("lanes") == nil {
 		s.Lanes = min(max(s.Lanes, s.Workers.Min, s.Workers.Max), cmp.Or(s.GlobalBatch, math.MaxInt)) // until the job is resolved
 	}
 	if stop := d.Mapping("early_stop"); stop != nil {
@@ -231,7 +230,7 @@ func (d *decoder) check(s *Spec) {
 		d.problems.add(wholeFile(), `"loss" is missing: the function that training minimizes; expected a loss such as cross_entropy or mse, or outputs`)
 	}
 	d.checkTarget(s)
-	if !d.Has("epochs") && !d.Has("steps") && !hasDefaults(d.root) {
+	if !d.Has("epochs") && !d.Has("steps") && !hasTrainingDefaults(d.root) {
 		d.problems.add(wholeFile(), `"epochs" or "steps" is missing: the length of the training; expected an integer of at least 1`)
 	}
 	if s.GlobalBatch > 0 && s.Lanes > s.GlobalBatch {
@@ -242,7 +241,7 @@ func (d *decoder) check(s *Spec) {
 		d.fail("workers.min", "%d is more than workers.max, %d", w.Min, w.Max)
 	case s.Lanes > 0 && w.Min > s.Lanes:
 		d.fail("workers.min", "%d is more than the %d lanes; every worker needs a lane", w.Min, s.Lanes)
-	case s.Lanes > 0 && w.Max > s.Lanes:
+	case s.Lanes > 0 && w.Max > s.Lanes && !s.NeedsPlan():
 		d.fail("workers.max", "%d is more than the %d lanes; every worker needs a lane", w.Max, s.Lanes)
 	}
 	if s.Lanes > 0 && s.GlobalBatch >= s.Lanes && s.Workers.Records > 0 {

@@ -25,6 +25,8 @@ func Schema() []nn.Field {
 			Summary: "records per step, summed over all workers"},
 		{Name: "lanes", Type: nn.TypeInteger, Default: 8, Min: bound(1), Max: bound(1024),
 			Summary: "fixed slices of the global batch; part of the result, and the largest number of workers that the job can use"},
+		{Name: "scale", Type: nn.TypeMapping, Fields: scaleFields(),
+			Summary: "plans the job for a cluster: chooses the batch, lanes, learning rate, warm-up, length and communication that reach the quality of the one-machine job soonest, as far as the job does not name them"},
 		{Name: "shuffle", Type: nn.TypeText, Default: "global", Values: []string{"global", "lane"},
 			Summary: "global divides the records among the lanes anew in every epoch; lane keeps each in its lane, so that a worker caches the output of frozen layers for its own records only"},
 		{Name: "arithmetic", Type: nn.TypeText, Default: "exact", Values: []string{"exact", "fast"},

@@ -36,6 +36,8 @@ type Spec struct {
 	// Lanes is the number of fixed slices of a global batch. A job cannot use more workers
 	// than it has lanes.
 	Lanes int
+	// Scale is the cluster that the job is planned for; nil if it names none.
+	Scale *Scale
 	// ShuffleInLane is true for "shuffle: lane": a record stays in one lane for all epochs.
 	ShuffleInLane bool
 	// Exact is true for "arithmetic: exact".

@@ -19,16 +19,18 @@ import (
 
 // Complete turns a job with "model: auto" into an ordinary one: it reads the training data once,
 // and fills in column types, splits, layers, loss, metrics and training as far as the job leaves
-// them open. Other jobs are returned as they are. The table is nil unless one was read.
+// them open. The table is nil unless one was read. Other jobs are returned as they are, except that
+// scale.adjust gets the settings that a job leaves open.
 //
 // The result depends on the job and its data alone. docs/tables.md states the rules.
 func Complete(ctx context.Context, spec *job.Spec, root string) (*job.Spec, *profile.Table, error) {
-	if spec.Auto == nil {
-		return spec, nil, nil
+	spec, err := withOpenSettings(spec)
+	if err != nil || spec.Auto == nil {
+		return spec, nil, err
 	}
 	ctx, end := parsecache.With(ctx)
 	defer end()
-	spec, err := withTaggedFormat(ctx, spec, root)
+	spec, err = withTaggedFormat(ctx, spec, root)
 	if err != nil {
 		return nil, nil, err
 	}

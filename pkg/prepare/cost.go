@@ -32,6 +32,9 @@ func (j *Job) Cost() cost.Job {
 	if c.LocalSteps == 0 && c.Cached == 0 {
 		c.LongestLane = cost.LongestLane(longestOverMean(j.Train.Manifest), j.Train.Manifest.Records, c.Lanes, records/float64(c.Lanes))
 	}
+	if s := j.Spec.Scale; s != nil {
+		c.Plan = cost.Plan{Machines: s.Planned, BitsPerSecond: float64(s.BitsPerSecond), Latency: s.Latency}
+	}
 	if each := cmp.Or(j.Validation, j.Test); each != nil {
 		j.addEvaluations(&c, each, epochs)
 	}

@@ -89,7 +89,7 @@ func (d *draft) apply() (*job.Spec, error) {
 // says that its last layers come from its start model.
 func withDefaults(spec *job.Spec, data dataset.Manifests, trainedHead bool) (*job.Spec, error) {
 	if len(spec.Pretrained) == 0 {
-		return spec, nil
+		return withLayerDefaults(spec, int(data.Train.Records))
 	}
 	d, first := &draft{Spec: spec}, spec.Pretrained[0]
 	if i := slices.IndexFunc(spec.Pretrained, func(p job.Pretrained) bool { return p.Mode != pretrained.Frozen }); i >= 0 {
@@ -124,6 +124,30 @@ func withDefaults(spec *job.Spec, data dataset.Manifests, trainedHead bool) (*jo
 	}
 	d.set("groups", groups(spec, j.Plan, headFactor))
 	d.setFeatureCache(j)
+	return d.apply()
+}
+
+// withLayerDefaults is withDefaults for the user's own layers. Only a job with the field scale may leave
+// their training open.
+func withLayerDefaults(spec *job.Spec, records int) (*job.Spec, error) {
+	if spec.Scale == nil {
+		return spec, nil
+	}
+	d := &draft{Spec: spec}
+	t := training{lr: 1e-3, epochs: 5, maxEpochs: 60, minSteps: 3000, sizing: sizing{batch: 32, maxBatch: 512, enoughSteps: 3000, lane: 8}}
+	size := size{spec.GlobalBatch, spec.GlobalBatch, 1}
+	if d.Has("global_batch") {
+		d.set("lanes", spec.Lanes)
+	} else {
+		size = d.setSize(t.sizing, records, float64(t.epochs))
+	}
+	if !d.Has("optimizer") {
+		t.lr = scaleRate(t.lr, size.rateFactor)
+		d.setOptimizer(t)
+	}
+	if !d.Has("epochs") && !d.Has("steps") {
+		d.setLength(t, size, records)
+	}
 	return d.apply()
 }
 

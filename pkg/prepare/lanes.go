@@ -32,8 +32,8 @@ const (
 	laneTokens = 256
 	// frozenSteps is sizing.enoughSteps for a new head on a frozen model.
 	frozenSteps = 5000
-	// maxRateFactor bounds how much a larger batch raises the learning rate.
-	maxRateFactor = 2
+	// maxRateGrowth is the factor of the batch up to which the learning rate follows it.
+	maxRateGrowth = 4
 )
 
 // size is the batch that a job has got.
@@ -47,6 +47,15 @@ type size struct {
 
 // stretch returns by how much to lengthen the training, in records, because the job asks for more lanes.
 func (s size) stretch() float64 { return math.Sqrt(float64(s.batch) / float64(s.usual)) }
+
+// rateFactor returns the factor of the learning rate for a batch that has grown: the same factor for SGD
+// (Goyal et al., 2017), and its root for adaptive optimizers (Malladi et al., 2022).
+func rateFactor(optimizer string, growth float64) float64 {
+	if optimizer != "sgd" {
+		growth = math.Sqrt(growth)
+	}
+	return max(growth, 1)
+}
 
 // setSize sets global_batch and lanes. The job trains on its records for a number of epochs,
 // unless it says otherwise.
@@ -71,7 +80,7 @@ func (d *draft) setSize(s sizing, records int, epochs float64) size {
 	if d.GlobalBatch == 0 {
 		got.usual = max(min(batch, max(lanes*lane, s.batch), records), min(lanes, wanted))
 		got.batch = widen(got.usual, lanes, wanted, records)
-		got.rateFactor = min(math.Sqrt(max(float64(got.batch)/float64(s.batch), 1)), maxRateFactor)
+		got.rateFactor = rateFactor("adamw", min(float64(got.batch)/float64(s.batch), maxRateGrowth))
 	}
 	d.set("global_batch", got.batch)
 	d.setLanes(min(lanes, got.batch), got.batch)
@@ -86,7 +95,7 @@ func (d *draft) setLanes(lanes, batch int) {
 	if n := d.Workers.Records; n > 0 {
 		lanes = max(lanes, (batch+n-1)/n)
 	}
-	if d.set("lanes", lanes); d.Has("workers.max") && d.Workers.Max > lanes {
+	if d.set("lanes", lanes); d.Has("workers.max") && d.Workers.Max > lanes && !d.NeedsPlan() {
 		d.replace("workers.max", lanes)
 	}
 }

@@ -17,6 +17,8 @@
 // result, Job.Spec, is a complete job that gives the same bits when it is run again. For "model: auto", New
 // begins with Complete, which chooses the model from the data.
 //
+// A job with the field scale is first resolved as for one machine, and then planned for its cluster (scale.go).
+//
 // A job that starts from a model of lockstep inherits from it what it leaves open. Pin does that too.
 //
 // New and Fit end in the same plan, so what a coordinator accepted, workers can train.
@@ -75,6 +77,7 @@ type Job struct {
 	Table *profile.Table
 
 	folders  *folderCheck   // nil from Fit
+	choice   *choice        // nil unless Resolve has planned the job for a cluster
 	isolated [3]shard.Split // see Isolated; an array, so that a Job stays comparable
 }
 
@@ -154,6 +157,9 @@ func Resolve(ctx context.Context, spec *job.Spec, root string) (*Job, error) {
 	j, err := fit(spec, root, data)
 	if err != nil {
 		return nil, explainClasses(spec, old, own, data.Train.ClassNames(), err)
+	}
+	if j, err = j.planned(data); err != nil {
+		return nil, err
 	}
 	j.isolate(start)
 	seen.Warnings = slices.Concat(seen.Warnings, differences(spec, start), unreadColumns(spec, start, seen.Train), j.leaks(start))

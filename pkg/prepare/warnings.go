@@ -31,7 +31,7 @@ func (j *Job) Warnings() []dataset.Warning {
 	if j.folders != nil {
 		warnings = append(warnings, j.folders.warnings...)
 	}
-	warnings = append(warnings, slices.Concat(j.taskWarnings(), j.calibrationWarnings(), j.loraWarnings())...)
+	warnings = append(warnings, slices.Concat(j.taskWarnings(), j.calibrationWarnings(), j.loraWarnings(), j.scaleWarnings())...)
 	if msg := j.Start.Warning(); msg != "" {
 		warnings = append(warnings, dataset.Warning{Field: "start.weights", Message: msg})
 	}
@@ -78,8 +78,10 @@ func (j *Job) Notes() []string {
 	if j.Start != nil {
 		notes = append(notes, j.Start.Lines()...)
 	}
-	if note := j.MemoryNote(); note != "" {
-		notes = append(notes, note)
+	for _, note := range []string{j.ScaleNote(), j.MemoryNote()} {
+		if note != "" {
+			notes = append(notes, note)
+		}
 	}
 	return notes
 }

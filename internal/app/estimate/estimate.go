@@ -74,7 +74,7 @@ func Duration(ctx context.Context, j *prepare.Job, workers int) (*Report, error)
 	}
 	for i := range r.Estimates {
 		if e := &r.Estimates[i]; e.Workers > 0 {
-			e.Seconds += extraSeconds(j, c, *e)
+			e.Seconds += ExtraSeconds(j, c, *e)
 		}
 	}
 	name, other := lowerPrecision(j)
@@ -86,8 +86,8 @@ func Duration(ctx context.Context, j *prepare.Job, workers int) (*Report, error)
 	return r, ctx.Err()
 }
 
-// extraSeconds returns what a job takes besides its steps and evaluations.
-func extraSeconds(j *prepare.Job, c cost.Job, e Estimate) float64 {
+// ExtraSeconds returns what a job takes besides its steps and evaluations.
+func ExtraSeconds(j *prepare.Job, c cost.Job, e Estimate) float64 {
 	const (
 		// An epoch ends with a report to the coordinator, and often with a checkpoint.
 		startSeconds, epochSeconds = 0.3, 0.008

@@ -23,13 +23,13 @@ func Pin(ctx context.Context, spec *job.Spec, root string, warn io.Writer) (*job
 	return spec, err
 }
 
-// Resolve returns a job with all settings that "model: auto" or its pretrained models leave open.
+// Resolve returns a job with all settings that "model: auto", its pretrained models or the field scale leave open.
 func Resolve(ctx context.Context, spec *job.Spec, root string, warn io.Writer) (*job.Spec, error) {
 	spec, _, err := prepare.Complete(ctx, spec, root)
 	if err != nil {
 		return nil, usererr.Usage(err)
 	}
-	if spec, err = Pin(ctx, spec, root, warn); err != nil || len(spec.Pretrained) == 0 {
+	if spec, err = Pin(ctx, spec, root, warn); err != nil || len(spec.Pretrained) == 0 && spec.Scale == nil {
 		return spec, err
 	}
 	j, err := prepare.Resolve(ctx, spec, root)

@@ -72,7 +72,7 @@ func (t *Target) Size(ctx context.Context, f *jobfile.File, spec *job.Spec, root
 	}
 	ctx, end := display.Reading(ctx, t.Log)
 	defer end()
-	if len(spec.Pretrained) > 0 || f.Completed { // here, mistakes have their lines in the job file
+	if len(spec.Pretrained) > 0 || f.Completed || spec.Scale != nil { // here, mistakes have their lines in the job file
 		if resolved, err = prepare.Resolve(ctx, spec, root); err != nil {
 			return nil, usererr.Usage(err)
 		}

@@ -39,7 +39,7 @@ func fitRequest(ctx context.Context, spec *job.Spec, r *pb.SubmitRequest, worker
 	if spec.Workers.Min <= workers {
 		return fitted, nil
 	}
-	if !spec.Has("lanes") && (len(spec.Pretrained) > 0 || spec.Auto != nil) { // the default for lanes must see the job's own workers.min
+	if spec.Scale != nil || !spec.Has("lanes") && (len(spec.Pretrained) > 0 || spec.Auto != nil) { // the default for lanes must see the job's own workers.min
 		j, err := prepare.Resolve(ctx, spec, r.GetDataRoot())
 		if err != nil {
 			return nil, usererr.Usage(err)

@@ -33,7 +33,7 @@ func (t *Tuning) runOnCluster(ctx context.Context) (r *Result, err error) {
 	if err != nil {
 		return nil, err
 	}
-	if _, err := t.job.Check(t.Plan); err != nil && spec.Auto == nil && len(spec.Pretrained) == 0 { // before any data is uploaded
+	if _, err := t.job.Check(t.Plan); err != nil && spec.Auto == nil && len(spec.Pretrained) == 0 && spec.Scale == nil { // before any data is uploaded
 		return nil, usererr.Usage(err)
 	}
 	base, err := t.job.Trial(nil)

@@ -150,7 +150,7 @@ func (t *Tuning) request(ctx context.Context, trial tune.Trial) (*pb.SubmitReque
 	}
 	workers := t.study.WorkersFor(trial, t.On.Local.Workers)
 	limits := []string{"workers.min=1", "workers.labels=null", fmt.Sprintf("workers.max=%d", min(workers, spec.Workers.Max))}
-	if len(spec.Pretrained) > 0 || spec.Workers.Min > 1 { // the default for lanes must see the job's own workers.min
+	if len(spec.Pretrained) > 0 || spec.Scale != nil || spec.Workers.Min > 1 { // the default for lanes must see the job's own workers.min
 		return &pb.SubmitRequest{JobYaml: spec.Canonical(), FileName: t.File.Path, DataRoot: root, Overrides: limits}, nil
 	}
 	return &pb.SubmitRequest{JobYaml: t.job.Text, FileName: t.File.Path, DataRoot: root, Overrides: slices.Concat(t.File.Settings(), trial.Settings, limits)}, nil

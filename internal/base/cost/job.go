@@ -29,6 +29,8 @@
 // [Job.Step] takes about a microsecond for each worker. It reads no clock and does no I/O.
 package cost
 
+import "time"
+
 // Job describes what a job costs. It is plain data that survives JSON. The zero value means that
 // the cost is unknown: its steps take no time and need no memory.
 type Job struct {
@@ -71,6 +73,15 @@ type Job struct {
 	StateBytes float64 `json:"state_bytes"`
 
 	Memory Memory `json:"memory"`
+	// Plan is the cluster that the job's settings were chosen for; zero if it has no field scale.
+	Plan Plan `json:"plan,omitzero"`
+}
+
+// Plan is a number of machines, and the links between them as in Link.
+type Plan struct {
+	Machines      int           `json:"machines"`
+	BitsPerSecond float64       `json:"bits_per_second"`
+	Latency       time.Duration `json:"latency"`
 }
 
 // Memory is the least memory with which a worker can train a job, besides the data.

@@ -37,8 +37,20 @@ folder with one subfolder of images per class. Column types, splits, the model a
 its training are then chosen from the data;
 ` + "`lockstep init`" + ` writes that job as a file.`
 
-// AutoJob lets FILE be a table or a folder of images.
+// scale adds the flags that abbreviate --set for the parts of the field scale.
+func scale(flags *pflag.FlagSet) {
+	add := func(name, field, usage string) {
+		flags.Func(name, usage, func(value string) error { return flags.Lookup("set").Value.Set("scale." + field + "=" + value) })
+	}
+	add("machines", "machines", "plan the job for this `number` of machines: choose the batch, lanes and communication that finish soonest")
+	add("network", "network", "with --machines: the `rate` of their links, such as 100Mbit (default: 1Gbit)")
+	add("network-latency", "latency", "with --machines: the one-way `delay` of their links, such as 50ms (default: 0.2ms)")
+}
+
+// AutoJob lets FILE be a table or a folder of images, and adds the flags for the field scale. The
+// command must also have those of JobFile.
 func AutoJob(f *jobfile.File, flags *pflag.FlagSet) {
+	scale(flags)
 	a := &jobfile.Auto{}
 	f.Auto = a
 	flags.StringVar(&a.Target, "target", "", "the column of a table to predict, or several with commas")

@@ -38,7 +38,8 @@ problems are listed with line, column and what was expected, up to the first lay
 that does not fit. The exit code is then 2.
 
 A job with a pretrained model is printed with the defaults that it gets, and the
-memory that a worker needs.
+memory that a worker needs. A job with scale is printed with the settings that
+were chosen for its machines.
 
 The duration of training is estimated for this machine, and for 8 and 32 like it
 with links of 1 and 10 Gbit/s, with the setting that limits the speedup. For that,
@@ -119,7 +120,7 @@ type checkedView struct {
 	Inputs  []shard.Feature `json:"inputs,omitempty"`
 	Outputs []outputView    `json:"outputs,omitempty"`
 
-	// Resolved is the job with its defaults, as YAML, if it is automatic or has a pretrained model.
+	// Resolved is the job with its defaults, as YAML, if it is automatic, or has a pretrained model or the field scale.
 	Resolved string `json:"resolved,omitempty"`
 	// Table has the inferred columns of an automatic job.
 	Table *profile.Table `json:"table,omitempty"`
@@ -193,7 +194,7 @@ func viewChecked(c *jobfile.Checked) checkedView {
 		return m.Records
 	}
 	var resolved string
-	if len(c.Spec.Pretrained) > 0 || c.Automatic {
+	if len(c.Spec.Pretrained) > 0 || c.Automatic || c.Spec.Scale != nil {
 		resolved = string(c.Spec.Canonical())
 	}
 	return checkedView{
@@ -242,8 +243,10 @@ func printChecked(c *jobfile.Checked, out io.Writer, allLayers bool) error {
 	if err := errors.Join(printResolved(out, c.Spec), printWarnings(out, c.Warnings)); err != nil {
 		return err
 	}
-	if note := c.Job.MemoryNote(); note != "" {
-		fmt.Fprintln(out, "\n"+note)
+	for _, note := range []string{c.Job.ScaleNote(), c.Job.MemoryNote()} {
+		if note != "" {
+			fmt.Fprintln(out, "\n"+note)
+		}
 	}
 	if err := printDuration(out, c.Duration); err != nil {
 		return err

@@ -1,0 +1,232 @@
+package prepare
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"strings"
+
+	"github.com/lockstep-ml/lockstep/internal/base/bitrate"
+	"github.com/lockstep-ml/lockstep/pkg/dataset"
+	"github.com/lockstep-ml/lockstep/pkg/job"
+	"github.com/lockstep-ml/lockstep/pkg/nn"
+)
+
+// The field scale. The job is resolved as for one machine; scale_search.go compares variants of it with larger
+// batches and less communication, scale_quality.go says what they need to learn as well, and this file turns a
+// variant into settings. docs/scaling.md states the rules.
+
+// openSettings returns those of job.AdjustableSettings that a job does not name, or lists in scale.adjust.
+func openSettings(spec *job.Spec) []string {
+	named := map[string]bool{"global_batch": spec.Has("global_batch"), "lanes": spec.Has("lanes"), "epochs": spec.Has("epochs") || spec.Has("steps"),
+		"lr": spec.Net.Optimizer.Fields["lr"] != nil, "warmup": spec.Net.Schedule.Fields["warmup"] != nil}
+	return slices.DeleteFunc(job.AdjustableSettings(), func(name string) bool {
+		return named[name] && (spec.Scale == nil || !slices.Contains(spec.Scale.Adjust, name))
+	})
+}
+
+// withOpenSettings lists the open settings in scale.adjust, before defaults make them look named.
+func withOpenSettings(spec *job.Spec) (*job.Spec, error) {
+	open := openSettings(spec)
+	if !spec.NeedsPlan() || len(open) == 0 {
+		return spec, nil
+	}
+	d := &draft{Spec: spec}
+	d.replace("scale.adjust", open)
+	return d.apply()
+}
+
+// variant is one way to train a job on several machines.
+type variant struct {
+	machines, lanes int
+	// growth multiplies the batch of the one-machine job.
+	growth int
+	// gradients is the value of that field; "" keeps that of the one-machine job.
+	gradients string
+}
+
+// settings returns what changes the one-machine job into a variant, or false if its open settings do not allow that.
+func (p *planner) settings(v variant) (d *draft, ok bool) {
+	base := p.base.Spec
+	d = &draft{Spec: base}
+	batch := base.GlobalBatch * v.growth
+	if p.open("global_batch") {
+		batch = max(batch/v.lanes, 1) * v.lanes
+	}
+	if batch < v.lanes || batch > base.GlobalBatch*v.growth {
+		return nil, false
+	}
+	d.replace("global_batch", batch)
+	d.replace("lanes", v.lanes)
+	if base.Has("workers.max") && base.Workers.Max > v.lanes {
+		d.replace("workers.max", v.lanes)
+	}
+	growth := max(float64(batch)/float64(base.GlobalBatch), 1)
+	steps, ok := p.setLength(d, batch, p.stretch(growth, v.gradients))
+	if growth > 1 {
+		p.setRate(d, growth, steps)
+	}
+	if v.gradients != "" {
+		d.set("gradients", v.gradients)
+	}
+	if lane := (batch + v.lanes - 1) / v.lanes; p.base.normalizesBatch() && lane >= min(normRecords, base.GlobalBatch) {
+		d.set("workers.records", lane) // makes over: lane the default, also in a pretrained model
+	}
+	return d, ok
+}
+
+// setLength makes the training longer by a factor, in records, and returns its steps.
+func (p *planner) setLength(d *draft, batch int, stretch float64) (steps int, ok bool) {
+	records := int(p.base.Train.Manifest.Records)
+	perEpoch := (records + batch - 1) / batch
+	if !p.open("epochs") || stretch <= freeStretch && !d.Has("steps") {
+		steps, _ = d.Length(perEpoch)
+		return steps, stretch <= freeStretch && (!d.Has("steps") || batch == d.GlobalBatch)
+	}
+	old, _ := p.base.Length()
+	epochs := stretch * float64(old) / float64(p.base.StepsPerEpoch())
+	if whole := math.Round(epochs); math.Abs(whole-epochs) <= 0.03*epochs {
+		d.replace("epochs", int(whole))
+		d.replace("steps", nil)
+		return int(whole) * perEpoch, true
+	}
+	steps = int(math.Ceil(epochs * float64(perEpoch)))
+	d.replace("steps", steps)
+	d.replace("epochs", nil)
+	return steps, true
+}
+
+// setRate raises the learning rate for a batch that has grown, and fits the warm-up to a number of steps.
+func (p *planner) setRate(d *draft, growth float64, steps int) {
+	if optimizer := d.Net.Optimizer; p.open("lr") {
+		d.replace("optimizer", withField(optimizer.Kind, optimizer.Fields, "lr", scaleRate(learningRate(optimizer), rateFactor(optimizer.Kind, min(growth, maxScaledRateGrowth)))))
+	}
+	schedule := d.Net.Schedule
+	if !p.open("warmup") || schedule.Kind == "one_cycle" { // which rises by itself
+		return
+	}
+	if schedule.Kind == "" {
+		schedule.Kind = "constant"
+	}
+	old, _ := p.base.Length()
+	fraction := max(float64(nn.Args(schedule.Fields).Int("warmup"))/float64(old), minScaledWarmup)
+	d.replace("schedule", withField(schedule.Kind, schedule.Fields, "warmup", int(min(fraction*math.Sqrt(growth), maxWarmup)*float64(steps))))
+}
+
+// withField returns an optimizer or a schedule with a new value for one field.
+func withField(kind string, fields map[string]any, name string, value any) object {
+	changed := object{}
+	maps.Copy(changed, fields)
+	changed[name] = value
+	return object{kind: changed}
+}
+
+// learningRate returns the rate that an optimizer names, or else its default.
+func learningRate(optimizer nn.Node) float64 {
+	lr, named := optimizer.Fields["lr"].(float64)
+	for _, e := range nn.Catalogue() {
+		if !named && e.Class == "optimizer" && e.Name == optimizer.Kind {
+			lr, _ = e.Fields[slices.IndexFunc(e.Fields, func(f nn.Field) bool { return f.Name == "lr" })].Default.(float64)
+		}
+	}
+	return lr
+}
+
+// normalizesBatch reports whether the job has a batch_norm over the batch, for which workers communicate.
+func (j *Job) normalizesBatch() bool { return strings.HasPrefix(j.Plan.WholeBatch(), "batch_norm") }
+
+// planned returns the job with the settings that its field scale asks for.
+func (j *Job) planned(data dataset.Manifests) (*Job, error) {
+	if !j.Spec.NeedsPlan() {
+		return j, nil
+	}
+	c := newPlanner(j, *j.Spec.Scale).search()
+	d := &draft{Spec: c.job.Spec}
+	if d.Has("workers.max") && d.Workers.Max > d.Lanes {
+		d.replace("workers.max", d.Lanes)
+	}
+	d.replace("scale.adjust", nil)
+	d.replace("scale.planned", c.machines)
+	spec, err := d.apply()
+	if err == nil {
+		j, err = fit(spec, j.Root, data)
+	}
+	if err != nil {
+		return nil, err
+	}
+	j.choice = &c
+	return j, nil
+}
+
+// ScaleNote says what the field scale has chosen; "" if the job has none, or was planned before.
+func (j *Job) ScaleNote() string {
+	c, s := j.choice, j.Spec
+	if c == nil || c.machines == 1 {
+		return ""
+	}
+	steps, _ := j.Length()
+	chosen := []string{fmt.Sprint("global_batch ", s.GlobalBatch), fmt.Sprint("lanes ", s.Lanes), fmt.Sprint("lr ", learningRate(s.Net.Optimizer)),
+		fmt.Sprintf("%d steps (%.3g epochs)", steps, float64(steps)/float64(j.StepsPerEpoch())), fmt.Sprint("warmup ", nn.Args(s.Net.Schedule.Fields).Int("warmup")),
+		fmt.Sprintf("gradients int%d", cmp.Or(s.Net.GradientBits, 32))}
+	if c.base.normalizesBatch() && !j.normalizesBatch() {
+		chosen = append(chosen, "batch_norm over each lane")
+	}
+	return fmt.Sprintf("scale: on %d machines (%d-core, %s), an estimated %.1f times as fast as the one-machine job, with %s",
+		c.machines, s.Scale.Cores, bitrate.Rate(s.Scale.BitsPerSecond), c.speedup, strings.Join(chosen, ", "))
+}
+
+// scaleWarnings says why a plan uses fewer machines than the job names, and which named settings hold it back.
+func (j *Job) scaleWarnings() []dataset.Warning {
+	c := j.choice
+	if c == nil {
+		return nil
+	}
+	s, why := j.Spec.Scale, ""
+	switch {
+	case c.adjusted != nil:
+		why = fmt.Sprintf("the settings that the job names limit it; with adjust: [%s] in scale, %s would be an estimated %.1f times as fast as one",
+			strings.Join(c.named, ", "), machines(c.adjusted.machines), c.adjusted.speedup)
+	case c.machines < s.Machines:
+		steps, _ := c.base.Length()
+		why = fmt.Sprintf("the data are too few for more at %s: the one-machine job has only %d steps of %s, and a larger batch would need more epochs than it saves time",
+			bitrate.Rate(s.BitsPerSecond), steps, count(c.base.Spec.GlobalBatch))
+	default:
+		return nil
+	}
+	return []dataset.Warning{{Field: "scale", Message: fmt.Sprintf("plans for %d of %s; %s", c.machines, machines(s.Machines), why)}}
+}
+
+func machines(n int) string {
+	if n == 1 {
+		return "1 machine"
+	}
+	return fmt.Sprint(n, " machines")
+}
+
+// SuggestScale returns a note with the value of scale that would finish the job much sooner on a cluster, or
+// nil. given is the job as the user wrote it; cluster may be nil.
+func (j *Job) SuggestScale(given *job.Spec, cluster *job.Scale) []string {
+	if cluster == nil || j.Spec.Scale != nil {
+		return nil
+	}
+	s := *cluster
+	s.Machines, s.Latency, s.Adjust = min(s.Machines, maxLanes), job.DefaultLatency, openSettings(given)
+	p, now := newPlanner(j, s), math.Inf(1)
+	for n, c := 1, j.Cost(); n <= min(s.Machines, j.Spec.Workers.Max); n++ {
+		now = min(now, p.seconds(c, n))
+	}
+	if now < minSuggestedSeconds {
+		return nil
+	}
+	c, adjust := p.search(), ""
+	if c.adjusted != nil {
+		c, adjust = *c.adjusted, ", adjust: ["+strings.Join(c.named, ", ")+"]"
+	}
+	if now < muchSooner*c.seconds {
+		return nil
+	}
+	return []string{fmt.Sprintf("this cluster would finish an estimated %.1f times sooner with --set 'scale={machines: %d, network: %s, cores: %d%s}', which changes the result",
+		now/c.seconds, c.machines, bitrate.Rate(s.BitsPerSecond), s.Cores, adjust)}
+}

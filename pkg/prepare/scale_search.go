@@ -1,0 +1,169 @@
+package prepare
+
+import (
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/internal/base/cost"
+	"github.com/lockstep-ml/lockstep/internal/base/detmath"
+	"github.com/lockstep-ml/lockstep/pkg/dataset"
+	"github.com/lockstep-ml/lockstep/pkg/job"
+)
+
+const (
+	// coreSpeed is the operations per second that plans assume for a core: about those of one with AVX-512.
+	coreSpeed = 90e9
+	// mixedSpeedup is the speed that they assume for products in mixed precision, over that of float32.
+	mixedSpeedup = 2
+	// minScaling is the exponent by which the speed must grow with the machines: 7 % for twice as many.
+	minScaling = 0.1
+	// minGain is the factor by which a variant must beat a simpler one.
+	minGain = 1.03
+	// int4Gain is the further factor for gradients of 4 bits, whose quality is less certain.
+	int4Gain = 1.1
+	// muchSooner is the speed-up that is worth telling the user of, if the job takes minSuggestedSeconds.
+	muchSooner, minSuggestedSeconds = 1.5, 60
+	// A variant must still run on one machine: in twice the memory of the one-machine job, or in smallMemory bytes.
+	smallMemory = 4 << 30
+)
+
+// planner finds the variant of a one-machine job that reaches its quality soonest on a cluster. It reads
+// nothing of the machine that it runs on.
+type planner struct {
+	base  *Job
+	data  dataset.Manifests
+	scale job.Scale
+}
+
+// choice is a variant with its estimated time.
+type choice struct {
+	variant
+	job, base        *Job
+	seconds, speedup float64
+	// adjusted is a much faster choice that changes the named settings too; nil if there is none.
+	adjusted *choice
+	named    []string
+}
+
+// beats reports whether c is better than a simpler choice, or than none.
+func (c choice) beats(simpler choice) bool {
+	score := func(c choice) float64 {
+		seconds := c.seconds * detmath.Exp(float64(minScaling*detmath.Log(float64(c.machines))))
+		if c.gradients == "int4" {
+			return seconds * int4Gain
+		}
+		return seconds
+	}
+	return simpler.job == nil || minGain*score(c) < score(simpler)
+}
+
+func newPlanner(base *Job, s job.Scale) *planner {
+	p := &planner{base: base, scale: s, data: dataset.Manifests{Train: base.Train.Manifest}}
+	if base.Test != nil {
+		p.data.Test = base.Test.Manifest
+	}
+	if base.Validation != nil {
+		p.data.Validation = base.Validation.Manifest
+	}
+	return p
+}
+
+func (p *planner) open(setting string) bool { return slices.Contains(p.scale.Adjust, setting) }
+
+// seconds returns the time of a job on a number of the machines.
+func (p *planner) seconds(c cost.Job, machines int) float64 {
+	return c.Seconds(slices.Repeat([]cost.Worker{{Speed: coreSpeed, Threads: p.scale.Cores, MixedSpeedup: mixedSpeedup}}, machines),
+		cost.Link{BitsPerSecond: float64(p.scale.BitsPerSecond), Latency: p.scale.Latency})
+}
+
+// search returns the best choice, and what the settings that the job names cost it.
+func (p *planner) search() choice {
+	c, free := p.best(), *p
+	free.scale.Adjust = job.AdjustableSettings()
+	if c.named = slices.DeleteFunc(job.AdjustableSettings(), p.open); len(c.named) > 0 && muchSooner*c.speedup <= float64(p.scale.Machines) {
+		if adjusted := free.best(); muchSooner*adjusted.seconds <= c.seconds {
+			c.adjusted = &adjusted
+		}
+	}
+	return c
+}
+
+// best tries all machines, then half of them and so on, as long as so few could be better.
+func (p *planner) best() choice {
+	one := choice{variant: variant{machines: 1}, job: p.base, base: p.base, seconds: p.seconds(p.base.Cost(), 1), speedup: 1}
+	best := one
+	for n := p.scale.Machines; n > 1 && float64(n) > best.speedup; n /= 2 {
+		for _, lanes := range p.lanes(n) {
+			if c := p.bestWidth(variant{machines: min(n, lanes), lanes: lanes}); c.job != nil && c.beats(best) {
+				best, best.speedup = c, one.seconds/c.seconds
+			}
+		}
+	}
+	return best
+}
+
+// lanes returns the numbers of lanes to try on some machines: one each, four each to balance records of unequal
+// length, and as many as the one-machine job has, whose lanes may fill the memory.
+func (p *planner) lanes(machines int) []int {
+	base := p.base.Spec
+	if !p.open("lanes") {
+		return []int{base.Lanes}
+	}
+	all := []int{max(machines, base.Workers.Min)}
+	if longestOverMean(p.data.Train) > 1 && 4*machines <= maxLanes {
+		all = append(all, 4*machines)
+	}
+	if most := base.Lanes / machines * machines; most > slices.Max(all) {
+		all = append(all, most)
+	}
+	return all
+}
+
+// bestWidth returns the best choice with the machines and lanes of a variant. It has no job if there is none.
+func (p *planner) bestWidth(v variant) (best choice) {
+	widths := []string{"", "int8", "int4"}
+	if base := p.base.Spec; base.Has("gradients") || !base.Exact {
+		widths = widths[:1]
+	}
+	for _, v.gradients = range widths {
+		if c := p.bestGrowth(v); c.job != nil && c.beats(best) {
+			best = c
+		}
+	}
+	return best
+}
+
+// bestGrowth doubles the batch of a variant for as long as that saves time.
+func (p *planner) bestGrowth(v variant) (best choice) {
+	most := maxGrowth
+	if !p.open("global_batch") || p.base.Spec.Net.Recipe.Kind == "gan" { // whose two players are tuned to each other
+		most = 1
+	}
+	for v.growth = 1; v.growth <= most && (v.growth == 1 || int64(v.growth*p.base.Spec.GlobalBatch) <= p.data.Train.Records/4); v.growth *= 2 {
+		j, ok := p.fit(v)
+		if !ok {
+			continue
+		}
+		c := choice{variant: v, job: j, base: p.base, seconds: p.seconds(j.Cost(), v.machines)}
+		if best.job != nil && c.seconds > 1.25*best.seconds { // a little slower may precede a batch_norm without communication
+			break
+		}
+		if c.beats(best) {
+			best = c
+		}
+	}
+	return best
+}
+
+// fit returns the job of a variant, or false if it is not valid or needs too much memory.
+func (p *planner) fit(v variant) (*Job, bool) {
+	d, ok := p.settings(v)
+	if !ok {
+		return nil, false
+	}
+	spec, err := d.apply()
+	if err != nil {
+		return nil, false
+	}
+	j, err := fit(spec, p.base.Root, p.data)
+	return j, err == nil && j.MinMemory(v.lanes) <= max(2*p.base.MinMemory(p.base.Spec.Lanes), smallMemory)
+}
