@@ -64,20 +64,20 @@ func check(ctx context.Context, reader job.Reader, r Request) (c Checked, err er
 	if reader.Scope, err = r.Files.scope(); err != nil {
 		return c, err
 	}
-	if c.Submit, err = pooledSubmission(ctx, offload.ParentPool(ctx), reader, r.Job); err != nil && !reader.Scope.Sent() && lacksFiles(reader, r.Job) {
+	if c.Submit, err = pooledSubmission(ctx, offload.ParentPool(ctx), reader, r); err != nil && !reader.Scope.Sent() && lacksFiles(reader, r.Job) {
 		err = Missing(err)
 	}
 	return c, err
 }
 
 // pooledSubmission is submission with the help of a pool, and again without it if that computes wrongly.
-func pooledSubmission(ctx context.Context, pool offload.Pool, reader job.Reader, r *pb.SubmitRequest) (*cluster.Submit, error) {
+func pooledSubmission(ctx context.Context, pool offload.Pool, reader job.Reader, r Request) (*cluster.Submit, error) {
 	pooled := offload.With(ctx, pool)
-	op, err := submission(pooled, reader, r)
+	op, err := submission(pooled, reader, r.Job, r.Cluster)
 	if !offload.Wrong(pooled) {
 		return op, err
 	}
-	if op, err = submission(ctx, reader, r); err == nil {
+	if op, err = submission(ctx, reader, r.Job, r.Cluster); err == nil {
 		op.Notes = append(op.Notes, "warning: a worker encoded a batch of the data wrongly, so the leader encoded all data itself; check the memory and CPU of the workers that helped")
 	}
 	return op, err
@@ -86,7 +86,7 @@ func pooledSubmission(ctx context.Context, pool offload.Pool, reader job.Reader,
 // submission checks everything that can be checked before a job starts: the job file, the
 // data, and that the network fits the data. It runs only on the leader, which puts the
 // results into the command, so that the other nodes need not read any file.
-func submission(ctx context.Context, reader job.Reader, r *pb.SubmitRequest) (*cluster.Submit, error) {
+func submission(ctx context.Context, reader job.Reader, r *pb.SubmitRequest, available *job.Scale) (*cluster.Submit, error) {
 	spec, err := decode(reader, r)
 	if err != nil {
 		return nil, err
@@ -102,6 +102,7 @@ func submission(ctx context.Context, reader job.Reader, r *pb.SubmitRequest) (*c
 	if err != nil {
 		return nil, err
 	}
+	notes := append(j.Notes(), j.SuggestScale(spec, available)...)
 	spec = j.Spec // resolved
 	_, epochs := j.Length()
 	var test, validation *shard.Manifest
@@ -118,7 +119,7 @@ func submission(ctx context.Context, reader job.Reader, r *pb.SubmitRequest) (*c
 		StepsPerEpoch: int64(j.StepsPerEpoch()), Records: j.Train.Manifest.Records, Parameters: int64(j.Plan.Parameters()),
 		Memory: j.MinMemory((spec.Lanes + spec.Workers.Max - 1) / spec.Workers.Max), MemoryAdvice: j.MemoryAdvice(),
 		Cost: j.Cost(), Verifies: spec.Workers.Verify > 0, Labels: spec.Workers.Labels,
-		Settings: r.Overrides, Notes: j.Notes(), Naive: j.Naive(), Baseline: j.BaselineMetrics(), About: j.About().Encode(), Token: strings.ToLower(rand.Text()[:5]),
+		Settings: r.Overrides, Notes: notes, Naive: j.Naive(), Baseline: j.BaselineMetrics(), About: j.About().Encode(), Token: strings.ToLower(rand.Text()[:5]),
 	}
 	if j.Start != nil {
 		spec.PinWeights(j.Start.SHA256)

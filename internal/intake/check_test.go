@@ -41,7 +41,7 @@ func digitsRequest(t *testing.T, overrides ...string) *pb.SubmitRequest {
 }
 
 func TestSubmissionHasAllThatWorkersNeed(t *testing.T) {
-	op, err := submission(context.Background(), job.Reader{}, digitsRequest(t, "global_batch=30", "lanes=7", "workers.max=3", "epochs=2"))
+	op, err := submission(context.Background(), job.Reader{}, digitsRequest(t, "global_batch=30", "lanes=7", "workers.max=3", "epochs=2"), nil)
 	if err != nil {
 		t.Fatal(err)
 	}

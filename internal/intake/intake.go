@@ -38,6 +38,8 @@ type Request struct {
 	// Cache and Threads are the dataset.Decoding of Check.
 	Cache   string
 	Threads int
+	// Cluster describes the workers, for Check to suggest the field scale; nil if they are on one machine.
+	Cluster *Cluster
 
 	// Search and Resolved are for Search: the search of the job, and the canonical job of its baseline.
 	Search   *pb.SubmitSearchRequest
@@ -47,6 +49,9 @@ type Request struct {
 	// Settings are those of a trial, for IsBaseline.
 	Settings []string
 }
+
+// Cluster is the type of Request.Cluster.
+type Cluster = job.Scale
 
 func (r Request) fileName() string { return cmp.Or(r.Job.FileName, "job.yaml") }
 

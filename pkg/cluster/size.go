@@ -12,9 +12,10 @@ import (
 
 // How many workers make a job faster.
 //
-// Package cost estimates the time of a step. Its link rate is the one that the job has measured, or else the
-// highest that other jobs have, or else assumedLink. A job that keeps workers free cannot notice that its
+// Package cost estimates the time of a step. Its link rate is the one that the job has measured, or else the one that
+// it was planned for, the highest that other jobs have, or assumedLink. A job that keeps workers free cannot notice that its
 // links are faster than that, so now and then it counts on fastLink, grows, measures, and shrinks again if it must.
+// A job with a plan takes the planned machines, unless it has measured that its links are far slower.
 
 const (
 	assumedLink = 1e9 // bits per second
@@ -28,6 +29,8 @@ const (
 	minScaling = 0.1
 	// minShrinkSpeedup is the speed-up that is worth giving workers up for.
 	minShrinkSpeedup = 1.1
+	// minPlannedRate is the fraction of the planned link rate down to which a job follows its plan.
+	minPlannedRate = 0.5
 	// minWaiting is the fraction of a step for which the members must wait before that shows the link rate.
 	minWaiting = 0.15
 	// A job counts on fastLink when it has run for assumptionTTL without a measured link rate, or its own is
@@ -79,6 +82,8 @@ func (p *planner) link(j *Job) (bitsPerSecond float64, source string) {
 		return j.Calibration.BitsPerSecond, "measured"
 	case !j.StartedAt.IsZero() && p.since(j.StartedAt) >= j.atLeast(assumptionTTL, 10):
 		return fastLink, "assumed"
+	case j.Cost.Plan.BitsPerSecond > 0:
+		return j.Cost.Plan.BitsPerSecond, "planned"
 	case p.clusterLink > 0:
 		return p.clusterLink, "measured by other jobs"
 	}
@@ -94,6 +99,17 @@ func (p *planner) highestLink(jobs []*Job) (rate float64) {
 		}
 	}
 	return rate
+}
+
+// Resources returns the number of workers that have some labels, the median of their threads, and the link
+// rate that a new job would count on. The number is 0 unless they are on several machines.
+func Resources(s *State, v View, required string) (workers, threads int, bitsPerSecond float64) {
+	p := newPlanner(s, v)
+	all := slices.DeleteFunc(slices.Clone(p.ranked), func(w Worker) bool { return !s.Serves(w.ID, w.Labels, required) })
+	if together(all) == len(all) {
+		return 0, 0, 0
+	}
+	return len(all), max(all[len(all)/2].Threads, 1), cmp.Or(p.clusterLink, assumedLink)
 }
 
 // together returns how many of the first workers are on one machine.
@@ -115,7 +131,7 @@ func estimate(j *Job, workers []Worker, slowdown, bitsPerSecond float64) cost.St
 	if together(workers) == len(workers) {
 		return model.Step(each, cost.Link{})
 	}
-	return model.Step(each, cost.Link{BitsPerSecond: bitsPerSecond, Latency: linkLatency})
+	return model.Step(each, cost.Link{BitsPerSecond: bitsPerSecond, Latency: cmp.Or(j.Cost.Plan.Latency, linkLatency)})
 }
 
 // seconds returns the best estimate of a step of j on some workers.
@@ -129,6 +145,9 @@ func (p *planner) seconds(j *Job, workers []Worker) float64 {
 // on one machine, if steps are short with all, or if the cost is unknown.
 func (p *planner) useful(j *Job, workers []Worker, least int) int {
 	local := together(workers)
+	if rate, _ := p.link(j); rate >= minPlannedRate*j.Cost.Plan.BitsPerSecond {
+		least = max(least, j.Cost.Plan.Machines)
+	}
 	if len(workers) <= least || local == len(workers) || p.seconds(j, workers) < shortStep {
 		return len(workers)
 	}

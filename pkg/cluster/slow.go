@@ -15,7 +15,7 @@ const (
 )
 
 // Slow maps the ids of the running jobs that are far slower than their estimate to the machine or link that is the
-// cause. The estimate counts on the speeds that the workers measured when they started, and on assumedLink.
+// cause. The estimate counts on the speeds that the workers measured when they started, and on the planned link or assumedLink.
 func Slow(s *State, v View) map[string]string {
 	p, slow := newPlanner(s, v), map[string]string{}
 	for _, j := range p.jobs {
@@ -36,7 +36,7 @@ func (p *planner) slow(j *Job) string {
 	}
 	waiting, _ := trained(members)
 	n := members[0].Network
-	step, expected := n.Time.Seconds()/float64(max(n.Steps, 1)), estimate(j, members, 1, assumedLink)
+	step, expected := n.Time.Seconds()/float64(max(n.Steps, 1)), estimate(j, members, 1, cmp.Or(j.Cost.Plan.BitsPerSecond, assumedLink))
 	if step < max(minSlowStep, slowFactor*expected.Seconds()) {
 		return ""
 	}

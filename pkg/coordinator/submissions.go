@@ -40,7 +40,7 @@ func (s *submissions) Progress(ctx context.Context, r *pb.SubmissionProgressRequ
 
 // idleWarning returns a note if a job has too few lanes for the workers that are free, or else nil.
 func (l *leader) idleWarning(op *cluster.Submit) []string {
-	if op.MaxWorkers < op.Lanes { // the user chose that limit
+	if op.MaxWorkers < op.Lanes || op.Cost.Plan.Machines > 0 { // the user chose that limit
 		return nil
 	}
 	free := len(l.freeWorkers(labels.Union(op.Labels, l.c.fsm.clone().DataLabels(op.Data))))

@@ -47,7 +47,8 @@ func (c *Coordinator) receiveRead(ctx context.Context, r *pb.SubmitRequest, head
 // required labels help.
 func (c *Coordinator) check(ctx context.Context, r *pb.SubmitRequest, files intake.Files, required string) (*cluster.Submit, error) {
 	workers := c.newEncoders(ctx, required)
-	checked, err := c.intake.Check(intake.WithWorkers(ctx, workers), intake.Request{Job: r, Files: files, Cache: c.conf.preparedDir(), Threads: c.conf.Threads})
+	checked, err := c.intake.Check(intake.WithWorkers(ctx, workers), intake.Request{Job: r, Files: files, Cache: c.conf.preparedDir(), Threads: c.conf.Threads,
+		Cluster: c.available(required)})
 	if notes := workers.close(); err == nil {
 		checked.Submit.Notes = append(checked.Submit.Notes, notes...)
 	}

@@ -1,0 +1,58 @@
+package e2e
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/lockstep-ml/lockstep/internal/testing/audittest"
+)
+
+const scaledJob = `name: scaled
+data: {format: csv, train: train.csv, test: test.csv, target: label, columns: {label: category}}
+model: [{dense: 128}, batch_norm, relu, {dense: 128}, relu, {dense: {name: head}}]
+loss: cross_entropy
+epochs: 40
+global_batch: 2000
+scale: {machines: 8, network: 1Gbit, latency: 0s, cores: 1}
+`
+
+// TestOneHashWithScale trains a job that is planned for eight machines on one worker, and on three and eight
+// of which one is killed and replaced. Then it verifies the model.
+func TestOneHashWithScale(t *testing.T) {
+	needsE2E(t)
+	t.Parallel()
+	dir := t.TempDir()
+	file, model := filepath.Join(dir, "job.yaml"), filepath.Join(dir, "model.safetensors")
+	for name, content := range map[string][]byte{"job.yaml": []byte(scaledJob), "train.csv": labelled(0, 6000, -1), "test.csv": labelled(6000, 6100, -1)} {
+		noError(t, os.WriteFile(filepath.Join(dir, name), content, 0o644))
+	}
+	c := newCluster(t, 1, 1)
+	if out, err := c.lockstep("submit", file, "--out", model); err != nil || !strings.Contains(out, "scale: on 8 machines") || strings.Contains(out, "gradients int32") {
+		t.Fatalf("expected a plan for 8 machines with quantized gradients: %v\n%s", err, out)
+	}
+	want, running := c.finish("scaled-1").GetWeightsSha256(), 1
+	for _, workers := range []int{3, 8} {
+		for ; running < workers; running++ {
+			c.startWorker(fmt.Sprint("w", running+1))
+		}
+		audit := c.auditFile("w1")
+		noError(t, os.Truncate(audit, 0))
+		id := c.submit(file, fmt.Sprint("workers.min=", workers))
+		c.until("the first steps", func() bool { return audittest.Committed(t, audit) >= 3 })
+		c.kill("w1")
+		noError(t, os.RemoveAll(filepath.Join(c.dir, "w1")))
+		noError(t, os.Truncate(audit, 0))
+		c.startWorker("w1")
+		if got := c.finish(id).GetWeightsSha256(); got != want || audittest.Committed(t, audit) == 0 {
+			t.Errorf("weights %s on %d workers, %s on one; the new worker trained %d steps", got, workers, want, audittest.Committed(t, audit))
+		}
+	}
+	out, err := exec.CommandContext(c.context(), program("lockstep"), "verify", model, "--data-root", dir, "--workers", "2").CombinedOutput()
+	if err != nil || !strings.Contains(string(out), "weights sha256:"+want) {
+		t.Errorf("verify: %v\n%s", err, out)
+	}
+}
