@@ -149,13 +149,17 @@ bench-photos: ## measure time and memory of training on 50,000 small and 5,000 l
 	go build -o dist/lockstep ./cmd/lockstep
 	go run ./bench/photos --lockstep dist/lockstep
 
-.PHONY: bench-duration plots
+.PHONY: bench-duration bench-quality plots
 bench-duration: ## compare the training time that validate predicts with real jobs; needs huggingface.co and an idle machine
 	go build -o dist/lockstep ./cmd/lockstep
 	go run ./bench/duration -lockstep dist/lockstep $(MACHINE) -out bench/results/duration.md
 
-plots: ## draw the estimated scaling plots of docs/scaling.md
-	go run ./bench/plots
+bench-quality: ## train the plans of the field scale that have no result yet, for SIZE=small or full; DATA names a folder of datasets
+	go build -o dist/lockstep ./cmd/lockstep
+	go run ./bench/quality -data "$(DATA)" -size $(or $(SIZE),small) train
+
+plots: ## write the tables and the plot of the time to quality; DATA names a folder of datasets
+	go run ./bench/quality -data "$(DATA)" report
 
 .PHONY: test-slurm
 test-slurm: ## train on Slurm, through two requeues and a failed node (root; Debian: slurm-wlm, munge)

@@ -18,11 +18,13 @@ type chart struct {
 // line is one series with its name, which stands at its end.
 type line struct {
 	name   string
-	dashed bool // a limit, not a result
 	points []point
 }
 
-type point struct{ x, y float64 }
+type point struct {
+	x, y   float64
+	hollow bool
+}
 
 // Sizes in pixels.
 const (
@@ -39,7 +41,7 @@ func (c chart) svg() string {
 	lo, hi := c.lines[0].points[0], c.lines[0].points[0]
 	for _, l := range c.lines {
 		for _, p := range l.points {
-			lo, hi = point{min(lo.x, p.x), min(lo.y, p.y)}, point{max(hi.x, p.x), max(hi.y, p.y)}
+			lo, hi = point{x: min(lo.x, p.x), y: min(lo.y, p.y)}, point{x: max(hi.x, p.x), y: max(hi.y, p.y)}
 		}
 	}
 	place := func(p point) (x, y float64) {
@@ -59,13 +61,13 @@ func (c chart) svg() string {
 		fmt.Fprintf(&b, "<path d=\"M%.1f %.1fL%.1f %.1f\" stroke=\"#ddd\"/>\n", x, y, u, v)
 	}
 	for _, v := range ticks(lo.x, hi.x) {
-		grid(point{v, lo.y}, point{v, hi.y})
-		x, _ := place(point{v, lo.y})
+		grid(point{x: v, y: lo.y}, point{x: v, y: hi.y})
+		x, _ := place(point{x: v, y: lo.y})
 		text(x, height-bottom+20, "middle", "#444", short(v))
 	}
 	for _, v := range ticks(lo.y, hi.y) {
-		grid(point{lo.x, v}, point{hi.x, v})
-		_, y := place(point{lo.x, v})
+		grid(point{x: lo.x, y: v}, point{x: hi.x, y: v})
+		_, y := place(point{x: lo.x, y: v})
 		text(left-8, y+4, "end", "#444", short(v))
 	}
 	text(left, 20, "start", "#111", c.title)
@@ -73,25 +75,28 @@ func (c chart) svg() string {
 	text((left+width-right)/2, height-10, "middle", "#444", c.x)
 	ends := c.ends(place)
 	for i, l := range c.lines {
-		colour, dash := colours[i%len(colours)], ""
-		if l.dashed {
-			colour, dash = "#888", ` stroke-dasharray="5 4"`
-		}
-		var path strings.Builder
-		for j, p := range l.points {
-			x, y := place(p)
-			to := "L"
-			if j == 0 {
-				to = "M"
-			}
-			fmt.Fprintf(&path, "%s%.1f %.1f", to, x, y)
-		}
-		fmt.Fprintf(&b, "<path d=\"%s\" fill=\"none\" stroke=\"%s\" stroke-width=\"2\"%s/>\n", path.String(), colour, dash)
+		colour := colours[i%len(colours)]
+		l.draw(&b, colour, place)
 		x, _ := place(l.points[len(l.points)-1])
 		text(x+6, ends[i]+4, "start", colour, l.name)
 	}
 	b.WriteString("</svg>\n")
 	return b.String()
+}
+
+// draw writes a line and its points.
+func (l line) draw(b *strings.Builder, colour string, place func(point) (x, y float64)) {
+	var path, marks strings.Builder
+	for _, p := range l.points {
+		x, y := place(p)
+		fill := colour
+		if p.hollow {
+			fill = "#fff"
+		}
+		fmt.Fprintf(&path, "%.1f,%.1f ", x, y)
+		fmt.Fprintf(&marks, `<circle cx="%.1f" cy="%.1f" r="4" fill="%s"/>`, x, y, fill)
+	}
+	fmt.Fprintf(b, "<g stroke=\"%s\" stroke-width=\"2\"><polyline points=\"%s\" fill=\"none\"/>%s</g>\n", colour, path.String(), marks.String())
 }
 
 // ends returns the heights of the names, which keep a distance from each other.

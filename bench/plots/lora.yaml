@@ -1,3 +1,0 @@
-name: lora
-data: chats.jsonl
-model: {pretrained: llama, mode: lora}

@@ -1,0 +1,106 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/lockstep-ml/lockstep/internal/base/bitrate"
+	"github.com/lockstep-ml/lockstep/internal/base/cost"
+	"github.com/lockstep-ml/lockstep/pkg/job"
+	"github.com/lockstep-ml/lockstep/pkg/prepare"
+)
+
+// task is a one-machine job.
+type task struct {
+	name, title string
+	data        string // its folder below -data
+	file, set   string // the job file, and its overrides, separated by spaces
+	heldOut     bool   // the rules of scale were not chosen on it
+}
+
+// size is a set of tasks, and the machines that they are planned for.
+type size struct {
+	name  string
+	cores int
+	tasks []task
+}
+
+func sizes() []size {
+	return []size{
+		{"small", 2, []task{
+			{"encoder", "BERT-Tiny", "banking77", "examples/intents/job.yaml", "model=hf://google/bert_uncased_L-2_H-128_A-2 optimizer.adamw.lr=0.0005", false},
+			{"resnet", "ResNet, 6 layers", "fashion-mnist", "bench/quality/small-resnet.yaml", "", false},
+			{"gpt", "GPT, 2 blocks", "tinyshakespeare", "bench/quality/small-gpt.yaml", "", false},
+			{"gru", "GRU, 64 units", "tinyshakespeare", "examples/shakespeare-gru/job.yaml", "model[0].embedding=32 model[1].gru=64 data.length=32 epochs=2 global_batch=32 lanes=1", true},
+			{"cnn", "CNN, 8 and 16 filters", "fashion-mnist", "examples/fashion-mnist/job.yaml",
+				"model[0].conv2d.filters=8 model[3].conv2d.filters=16 model[8].dense.units=32 optimizer.adam.lr=0.003 epochs=2 lanes=1 workers=null", true},
+		}},
+		{"full", 16, []task{
+			{"encoder", "MiniLM", "banking77", "examples/intents/job.yaml", "", false},
+			{"resnet", "ResNet, 7 layers", "fashion-mnist", "examples/fashion-resnet/job.yaml", "epochs=8", false},
+			{"gpt", "GPT, 4 blocks", "tinyshakespeare", "examples/shakespeare-gpt/job.yaml", "", false},
+			{"gru", "GRU, 256 units", "tinyshakespeare", "examples/shakespeare-gru/job.yaml", "", true},
+			{"cnn", "CNN, 32 and 64 filters", "fashion-mnist", "examples/fashion-mnist/job.yaml", "workers=null", true},
+		}},
+	}
+}
+
+// cluster is a number of machines with their links.
+type cluster struct {
+	machines int
+	rate     bitrate.Rate
+	latency  time.Duration
+}
+
+// clusters lists those of the goals, after one machine.
+func clusters() []cluster {
+	return []cluster{{1, 1e9, job.DefaultLatency}, {8, 1e9, job.DefaultLatency}, {32, 1e9, job.DefaultLatency}, {8, 100e6, 50 * time.Millisecond}}
+}
+
+func (c cluster) String() string {
+	switch {
+	case c.machines == 1:
+		return "1"
+	case c.latency == job.DefaultLatency:
+		return fmt.Sprintf("%d at %s", c.machines, c.rate)
+	}
+	return fmt.Sprintf("%d at %s, %s", c.machines, c.rate, c.latency)
+}
+
+func (c cluster) link() cost.Link {
+	return cost.Link{BitsPerSecond: float64(c.rate), Latency: c.latency}
+}
+
+// plan resolves a task for a cluster of machines with some cores. The plan may adjust all that the job names.
+func (t task) plan(ctx context.Context, data string, c cluster, cores int, set ...string) (*prepare.Job, error) {
+	text, err := os.ReadFile(t.file)
+	if err != nil {
+		return nil, err
+	}
+	scale := fmt.Sprintf("scale={machines: %d, network: %s, latency: %s, cores: %d, adjust: [%s]}",
+		c.machines, c.rate, c.latency, cores, strings.Join(job.AdjustableSettings(), ", "))
+	spec, err := job.Decode(t.file, text, slices.Concat(strings.Fields(t.set), []string{scale}, set))
+	if err != nil {
+		return nil, err
+	}
+	root, err := filepath.Abs(filepath.Join(data, t.data))
+	if err != nil {
+		return nil, err
+	}
+	return prepare.Resolve(ctx, spec, root)
+}
+
+// settings describes how a job trains.
+func settings(j *prepare.Job) string {
+	steps, _ := j.Length()
+	s := fmt.Sprintf("batch %d, %d steps, lr %v", j.Spec.GlobalBatch, steps, j.Spec.Net.Optimizer.Fields["lr"])
+	if bits := j.Spec.Net.GradientBits; bits > 0 {
+		s += fmt.Sprint(", int", bits)
+	}
+	return s
+}

@@ -1,0 +1,117 @@
+package main
+
+import (
+	"bytes"
+	"context"
+	"crypto/sha256"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/lockstep-ml/lockstep/pkg/job"
+	"github.com/lockstep-ml/lockstep/pkg/prepare"
+)
+
+// result is the quality of one training, on the test data.
+type result struct {
+	// Job is the start of the SHA-256 of the resolved job, so a result counts only while the plan stays the same.
+	Job      string  `json:"job"`
+	About    string  `json:"about"`
+	Loss     float64 `json:"loss"`
+	Accuracy float64 `json:"accuracy,omitempty"`
+	SHA256   string  `json:"weights_sha256"`
+}
+
+// results are those in a file of JSON lines.
+type results struct {
+	file string
+	all  []result
+}
+
+func readResults(file string) (*results, error) {
+	r := &results{file: file}
+	text, err := os.ReadFile(file)
+	if errors.Is(err, os.ErrNotExist) {
+		return r, nil
+	}
+	for line := range bytes.Lines(text) {
+		var one result
+		if err := json.Unmarshal(line, &one); err != nil {
+			return nil, fmt.Errorf("%s: %w", file, err)
+		}
+		r.all = append(r.all, one)
+	}
+	return r, err
+}
+
+// seeded returns the job file of a plan with a seed, and its key. It has no field scale, which changes no bit of it.
+func seeded(j *prepare.Job, seed int) (text []byte, key string, err error) {
+	spec, err := j.Spec.With(job.Setting{Path: "scale"}, job.Setting{Path: "seed", Value: seed})
+	if err != nil {
+		return nil, "", err
+	}
+	return spec.Canonical(), fmt.Sprintf("%.8x", sha256.Sum256(spec.Canonical())), nil
+}
+
+// find returns the result of a plan with a seed.
+func (r *results) find(j *prepare.Job, seed int) (result, bool) {
+	_, key, _ := seeded(j, seed) // train reports an error
+	if i := slices.IndexFunc(r.all, func(r result) bool { return r.Job == key }); i >= 0 {
+		return r.all[i], true
+	}
+	return result{}, false
+}
+
+// train trains a plan on one worker, which gives the model of any cluster, unless the file has its result.
+func (r *results) train(ctx context.Context, program string, threads int, j *prepare.Job, title string, seed int) error {
+	text, key, err := seeded(j, seed)
+	if _, done := r.find(j, seed); done || err != nil {
+		return err
+	}
+	dir, err := os.MkdirTemp("", "lockstep-quality-")
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(dir)
+	file, about := filepath.Join(dir, "job.yaml"), fmt.Sprintf("%s, %s, seed %d", title, settings(j), seed)
+	if err := os.WriteFile(file, text, 0o644); err != nil {
+		return err
+	}
+	fmt.Fprintln(os.Stderr, time.Now().Format(time.TimeOnly), about)
+	out, err := output(exec.CommandContext(ctx, program, "train", file, "--data-root", j.Root, "--workers", "1", "--threads", fmt.Sprint(threads),
+		"--set", "workers.verify=0", "--runs", "none", "--json", "--out", filepath.Join(dir, "model.safetensors")))
+	var trained struct {
+		result
+		Metrics struct{ Accuracy float64 }
+	}
+	if err == nil {
+		err = json.Unmarshal(out, &trained)
+	}
+	if err != nil {
+		return err
+	}
+	return r.add(result{Job: key, About: about, Loss: trained.Loss, Accuracy: trained.Metrics.Accuracy, SHA256: trained.SHA256})
+}
+
+func (r *results) add(one result) error {
+	r.all = append(r.all, one)
+	f, err := os.OpenFile(r.file, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
+	if err != nil {
+		return err
+	}
+	return errors.Join(json.NewEncoder(f).Encode(one), f.Close())
+}
+
+// output is cmd.Output with the command's messages in its error.
+func output(cmd *exec.Cmd) ([]byte, error) {
+	out, err := cmd.Output()
+	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
+		err = fmt.Errorf("%s: %w: %s", cmd, err, exit.Stderr)
+	}
+	return out, err
+}
