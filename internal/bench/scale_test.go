@@ -53,10 +53,11 @@ func TestScaleSends(t *testing.T) {
 		o     bench.ScaleOptions
 		fewer float64
 	}{
-		"int8":                {bench.ScaleOptions{Gradients: "int8"}, 4},
-		"int16":               {bench.ScaleOptions{Gradients: "int16"}, 2},
-		"5 local steps":       {bench.ScaleOptions{LocalSteps: 5}, 2.5}, // the momentum is exchanged too
-		"5 local steps, int8": {bench.ScaleOptions{LocalSteps: 5, Gradients: "int8"}, 10},
+		"int8":          {bench.ScaleOptions{Gradients: "int8"}, 4},
+		"int16":         {bench.ScaleOptions{Gradients: "int16"}, 2},
+		"5 local steps": {bench.ScaleOptions{LocalSteps: 5}, 2.5}, // the momentum is exchanged too
+		// Lanes move alike in a round, so the sum of the eight lanes of a worker takes up to 11 bits, and the result 8.
+		"5 local steps, int8": {bench.ScaleOptions{LocalSteps: 5, Gradients: "int8"}, 2.5 * 32 / 9.5},
 	} {
 		if got := all / sent(c.o); got < 0.93*c.fewer || got > 1.1*c.fewer { // packed sums take what their values need
 			t.Errorf("%s: %.2f times fewer bytes than %.0f, want nearly %v", name, got, all, c.fewer)

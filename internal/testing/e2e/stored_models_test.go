@@ -9,10 +9,13 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"reflect"
 	"slices"
 	"strconv"
 	"strings"
 	"testing"
+
+	"github.com/lockstep-ml/lockstep/pkg/checkpoint"
 )
 
 // TestStoredModelsPredictAsTheirRelease repeats the commands that testdata/released/models/record.sh ran with
@@ -64,18 +67,16 @@ func TestOldRulesSurviveContinuingAndExporting(t *testing.T) {
 	s.predictsLike(t, "continued.safetensors", "parquet-typed.parquet.json")
 }
 
-// The same job still gives the file of the last release, which names no rules.
-func TestJobsKeepTheHashOfTheLastRelease(t *testing.T) {
+// The same job still gives the weights of the last release. The files differ, because they name the edition.
+func TestJobsKeepTheWeightsOfTheLastRelease(t *testing.T) {
 	needsE2E(t)
 	s := unpackModels(t, "3f1003a")
-	hash := func(command string) any {
-		values := jsonValues(t, s.repeat(t, strings.Fields(command)))
-		return values[len(values)-1].(map[string]any)["weights_sha256"]
-	}
+	s.repeat(t, strings.Fields("verify parquet.safetensors --data-only --set data.train=typed.parquet"))
 	s.repeat(t, strings.Fields("train parquet.yaml --workers 1 --out new.safetensors"))
-	const verify = " --data-only --json --set data.train=typed.parquet"
-	if then, now := hash("verify parquet.safetensors"+verify), hash("verify new.safetensors"+verify); then == nil || then != now {
-		t.Errorf("the weights had the hash %v, and now have %v", then, now)
+	then, _, _, err := checkpoint.LoadModel(s.path("parquet.safetensors"))
+	now, _, _, other := checkpoint.LoadModel(s.path("new.safetensors"))
+	if err := errors.Join(err, other); err != nil || len(then) == 0 || !reflect.DeepEqual(then, now) {
+		t.Errorf("the weights were %v, and now are %v: %v", then, now, err)
 	}
 }
 
