@@ -25,11 +25,13 @@ func Measure(eng *tensor.Engine) cost.Worker {
 	}
 	frozen := tensor.NewInt8Matrix(size, size)
 	eng.QuantizeInt8(frozen, b, 0, size)
-	few, many := tensor.Gemm{M: threads * size / 4, N: size, K: size}, tensor.Gemm{M: threads * size, N: size, K: size}
+	few := tensor.Gemm{M: threads * size / 4, N: size, K: size}
 	w := cost.Worker{Threads: threads, Speed: fastest(size/4, 30*time.Millisecond, func() { eng.Gemm(c, a, b, few) })}
 	if w.Speed > 0 {
-		w.Int8Speedup = fastest(size, 10*time.Millisecond, func() { eng.GemmInt8(c, a, frozen, many) }) / w.Speed
-		w.MixedSpeedup = fastest(size, 10*time.Millisecond, func() { eng.GemmMixed(c, a, b, many) }) / w.Speed
+		rows := int(min(max(w.Speed*0.003/(2*size*size), 4), size)) // 3 ms in float32, so that slow kernels do not delay a worker
+		many := tensor.Gemm{M: threads * rows, N: size, K: size}
+		w.Int8Speedup = fastest(rows, 10*time.Millisecond, func() { eng.GemmInt8(c, a, frozen, many) }) / w.Speed
+		w.MixedSpeedup = fastest(rows, 10*time.Millisecond, func() { eng.GemmMixed(c, a, b, many) }) / w.Speed
 	}
 	return w
 }
