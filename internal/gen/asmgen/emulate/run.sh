@@ -3,7 +3,7 @@
 # pkg/tensor compares the bits of the AVX-512 kernels with those of the others
 # there, pkg/nn trains small networks and compares their weights with those of
 # every other processor. With arguments it runs other tests: run.sh PACKAGE TESTS …
-# CPU=sapphire_rapids also has both forms of VNNI. It needs Bochs 3.0 (Debian 13).
+# CPU=tigerlake also has VNNI; it needs Bochs 3.0 (Debian 13). Linux does not boot on its CPUs with AMX.
 # Takes about ten minutes. Debian packages: bochs bochsbios
 # vgabios grub-pc-bin grub-common xorriso mtools cpio; the kernel is Debian's
 # linux-image-cloud-amd64, downloaded and unpacked, not installed.
@@ -33,11 +33,10 @@ done
 (cd machine && find . | cpio -o -H newc 2>/dev/null | gzip -1) >disk/boot/initrd
 cp kernel/boot/vmlinuz* disk/boot/vmlinuz
 # Bochs computes the size of the compacted XSAVE area wrongly; the kernel must not use it.
-# Nor may it see AMX (600): it panics because Bochs lacks XFD.
 cat >disk/boot/grub/grub.cfg <<'END'
 set timeout=0
 menuentry tests {
-  linux /boot/vmlinuz console=ttyS0 quiet panic=1 mitigations=off nokaslr tsc=unstable noxsaves clearcpuid=321,323,600
+  linux /boot/vmlinuz console=ttyS0 quiet panic=1 mitigations=off nokaslr tsc=unstable noxsaves clearcpuid=321,323
   initrd /boot/initrd
 }
 END
