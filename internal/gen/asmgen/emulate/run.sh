@@ -3,7 +3,8 @@
 # pkg/tensor compares the bits of the AVX-512 kernels with those of the others
 # there, pkg/nn trains small networks and compares their weights with those of
 # every other processor. With arguments it runs other tests: run.sh PACKAGE TESTS …
-# CPU=tigerlake also has VNNI; it needs Bochs 3.0 (Debian 13). Linux does not boot on its CPUs with AMX.
+# This CPU lacks VNNI. To run those kernels, use Bochs 3.0, add add_features="avx512vnni" or
+# "avx_vnni" to the line cpu below, and set hasVNNI in int8_amd64.go: CPUID may not report it.
 # Takes about ten minutes. Debian packages: bochs bochsbios
 # vgabios grub-pc-bin grub-common xorriso mtools cpio; the kernel is Debian's
 # linux-image-cloud-amd64, downloaded and unpacked, not installed.
@@ -41,11 +42,11 @@ menuentry tests {
 }
 END
 grub-mkrescue -o disk.iso disk >/dev/null 2>&1
-cat >bochsrc <<END
+cat >bochsrc <<'END'
 megs: 1024
-romimage: file=${BXSHARE:-/usr/share/bochs}/BIOS-bochs-latest
-vgaromimage: file=${BXSHARE:-/usr/share/bochs}/VGABIOS-lgpl-latest
-cpu: model=${CPU:-corei7_skylake_x}, count=1, ips=100000000, reset_on_triple_fault=1
+romimage: file=/usr/share/bochs/BIOS-bochs-latest
+vgaromimage: file=/usr/share/bochs/VGABIOS-lgpl-latest
+cpu: model=corei7_skylake_x, count=1, ips=100000000, reset_on_triple_fault=1
 boot: cdrom
 ata0-master: type=cdrom, path=disk.iso, status=inserted
 com1: enabled=1, mode=file, dev=serial.txt
