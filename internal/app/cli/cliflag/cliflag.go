@@ -42,9 +42,9 @@ func scale(flags *pflag.FlagSet) {
 	add := func(name, field, usage string) {
 		flags.Func(name, usage, func(value string) error { return flags.Lookup("set").Value.Set("scale." + field + "=" + value) })
 	}
-	add("machines", "machines", "plan the job for this `number` of machines: choose the batch, lanes and communication that finish soonest")
-	add("network", "network", "with --machines: the `rate` of their links, such as 100Mbit (default: 1Gbit)")
-	add("network-latency", "latency", "with --machines: the one-way `delay` of their links, such as 50ms (default: 0.2ms)")
+	add("machines", "machines", "plan the job for this number of machines: choose the batch, lanes and communication that finish soonest")
+	add("network", "network", "with --machines: the rate of their links, such as 100Mbit (default: 1Gbit)")
+	add("network-latency", "latency", "with --machines: the one-way delay of their links, such as 50ms (default: 0.2ms)")
 }
 
 // AutoJob lets FILE be a table or a folder of images, and adds the flags for the field scale. The
