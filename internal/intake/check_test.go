@@ -60,7 +60,7 @@ func TestSubmissionHasAllThatWorkersNeed(t *testing.T) {
 	if _, err := shard.Decode(op.TestManifest); err != nil {
 		t.Errorf("test manifest: %v", err)
 	}
-	if again, err := submission(context.Background(), job.Reader{}, digitsRequest(t)); err != nil || len(op.Token) != 5 || again.Token == op.Token {
+	if again, err := submission(context.Background(), job.Reader{}, digitsRequest(t), nil); err != nil || len(op.Token) != 5 || again.Token == op.Token {
 		t.Errorf("tokens %q and %q, want two random ones; %v", op.Token, again.Token, err)
 	}
 	spec, err := job.Decode("again", op.Spec, nil)
@@ -81,7 +81,7 @@ func TestSubmissionPinsTheWeights(t *testing.T) {
 	if err := os.WriteFile(path, file.Bytes(), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	op, err := submission(context.Background(), job.Reader{}, digitsRequest(t, "start.weights="+path))
+	op, err := submission(context.Background(), job.Reader{}, digitsRequest(t, "start.weights="+path), nil)
 	if err != nil {
 		t.Fatal(err)
 	}
