@@ -92,7 +92,7 @@ func TestSubmissionPinsTheWeights(t *testing.T) {
 	if err != nil || spec.Start.SHA256 != fmt.Sprintf("%x", sha256.Sum256(file.Bytes())) {
 		t.Errorf("the canonical job: %v, %v", spec, err)
 	}
-	_, err = submission(context.Background(), job.Reader{}, digitsRequest(t, "start.weights="+path, "model[8].dense.units=7"))
+	_, err = submission(context.Background(), job.Reader{}, digitsRequest(t, "start.weights="+path, "model[8].dense.units=7"), nil)
 	if err == nil {
 		t.Error("a bias of another shape was accepted")
 	}
@@ -105,14 +105,14 @@ func TestSubmissionErrorsNameTheField(t *testing.T) {
 		"data.train=gone":  "data.train",
 		"model=[dense: 3]": "--set model=[dense: 3]: model[0].dense: dense works on vectors, but its input is (1, 28, 28)",
 	} {
-		_, err := submission(context.Background(), job.Reader{}, digitsRequest(t, override))
+		_, err := submission(context.Background(), job.Reader{}, digitsRequest(t, override), nil)
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v, want %q", override, err, want)
 		}
 	}
 	r := digitsRequest(t)
 	r.DataRoot = t.TempDir()
-	if _, err := submission(context.Background(), job.Reader{}, r); err == nil || !strings.HasPrefix(err.Error(), "job.yaml:") || !strings.Contains(err.Error(), r.DataRoot) {
+	if _, err := submission(context.Background(), job.Reader{}, r, nil); err == nil || !strings.HasPrefix(err.Error(), "job.yaml:") || !strings.Contains(err.Error(), r.DataRoot) {
 		t.Errorf("missing files: %v", err)
 	}
 }
@@ -139,11 +139,11 @@ func TestHugeModelConfigStaysOutOfTheLog(t *testing.T) {
 data: {format: csv, train: texts.csv, target: category, columns: {text: text, category: category}}
 model: ./
 `)}
-	if _, err := submission(t.Context(), job.Reader{}, r); err != nil {
+	if _, err := submission(t.Context(), job.Reader{}, r, nil); err != nil {
 		t.Fatal(err)
 	}
 	hubtest.Edit(t, root, "config.json", map[string]any{"notes": strings.Repeat("x", 200<<10)})
-	if _, err := submission(t.Context(), job.Reader{}, r); err == nil || !strings.Contains(err.Error(), "a job file has at most") {
+	if _, err := submission(t.Context(), job.Reader{}, r, nil); err == nil || !strings.Contains(err.Error(), "a job file has at most") {
 		t.Errorf("%.300v", err)
 	}
 }
@@ -151,14 +151,14 @@ model: ./
 func TestSubmissionRefusesRelativeRoots(t *testing.T) {
 	r := digitsRequest(t)
 	r.DataRoot = "examples/digits"
-	if _, err := submission(context.Background(), job.Reader{}, r); err == nil || !strings.Contains(err.Error(), "absolute") {
+	if _, err := submission(context.Background(), job.Reader{}, r, nil); err == nil || !strings.Contains(err.Error(), "absolute") {
 		t.Errorf("got %v", err)
 	}
 	r.DataRoot = ""
-	if _, err := submission(context.Background(), job.Reader{}, r); err == nil || !strings.Contains(err.Error(), "no such file: /data/train") {
+	if _, err := submission(context.Background(), job.Reader{}, r, nil); err == nil || !strings.Contains(err.Error(), "no such file: /data/train") {
 		t.Errorf("got %v", err)
 	}
-	if _, err := submission(context.Background(), job.Reader{}, &pb.SubmitRequest{}); err == nil || !strings.HasPrefix(err.Error(), "job.yaml:1:1") {
+	if _, err := submission(context.Background(), job.Reader{}, &pb.SubmitRequest{}, nil); err == nil || !strings.HasPrefix(err.Error(), "job.yaml:1:1") {
 		t.Errorf("got %v", err)
 	}
 }

@@ -47,7 +47,7 @@ func TestFaultyWorkerChangesNoRecordAndNoCache(t *testing.T) {
 		class := filepath.Join(r.DataRoot, "images", fmt.Sprint(i%2))
 		err = errors.Join(err, os.MkdirAll(class, 0o700), os.WriteFile(filepath.Join(class, fmt.Sprint(i, ".png")), file.Bytes(), 0o600))
 	}
-	want, failed := submission(t.Context(), job.Reader{}, r)
+	want, failed := submission(t.Context(), job.Reader{}, r, nil)
 	if err = errors.Join(err, failed); err != nil {
 		t.Fatal(err)
 	}
@@ -58,8 +58,8 @@ func TestFaultyWorkerChangesNoRecordAndNoCache(t *testing.T) {
 	} {
 		var reader job.Reader
 		reader.Decoding.Cache, reader.Decoding.Threads = t.TempDir(), 1
-		got, err := pooledSubmission(t.Context(), &changingPool{change: change}, reader, r)
-		cached, failed := submission(t.Context(), reader, r)
+		got, err := pooledSubmission(t.Context(), &changingPool{change: change}, reader, Request{Job: r})
+		cached, failed := submission(t.Context(), reader, r, nil)
 		if err = errors.Join(err, failed); err != nil {
 			t.Fatalf("%s: %v", name, err)
 		}
