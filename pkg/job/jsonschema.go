@@ -25,7 +25,7 @@ func (r Reader) JSONSchema() map[string]any {
 	model := g.model()
 	model["description"] = properties["model"].(jsonSchema)["description"]
 	properties["model"] = model
-	root["required"] = slices.DeleteFunc(requiredNames(fields), isDefaulted)
+	root["required"] = slices.DeleteFunc(requiredNames(fields), func(name string) bool { return name == "model" || isDefaulted(name) })
 	root["allOf"] = []jsonSchema{g.withoutDefaults(fields), g.withoutDefaultModel()}
 	return root
 }
@@ -265,11 +265,11 @@ func (g *schemaGenerator) withoutDefaults(fields []nn.Field) jsonSchema {
 	for _, e := range g.entries(nn.TypeFormat) {
 		formats = append(formats, jsonSchema{"if": formatIs(e.Name), "then": requires(requiredNames(e.Fields)...)})
 	}
+	training := jsonSchema{"required": requiredNames(fields), "allOf": []jsonSchema{anyOf(requires("epochs"), requires("steps"))}}
 	return jsonSchema{
 		"if": fieldIs("model", jsonSchema{"type": "array", "not": jsonSchema{"contains": fieldIs(kindPretrained, jsonSchema{})}}),
 		"then": jsonSchema{
-			"required":   requiredNames(fields),
-			"allOf":      []jsonSchema{anyOf(requires("loss"), requires("outputs")), anyOf(requires("epochs"), requires("steps"))},
+			"allOf":      []jsonSchema{anyOf(requires("loss"), requires("outputs")), anyOf(requires("scale"), training)},
 			"properties": jsonSchema{"data": jsonSchema{"type": "object", "required": []string{"format"}, "allOf": formats}},
 		},
 	}
