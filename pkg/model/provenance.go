@@ -62,7 +62,7 @@ func DigestOf(m *shard.Manifest) DataDigest {
 func ProvenanceOf(j *prepare.Job) (*Provenance, error) {
 	spec, err := job.Reader{Kinds: j.Spec.Net.Custom}.Decode("model", j.Spec.Canonical(), nil)
 	if err == nil {
-		spec, err = spec.With(anonymous(spec)...)
+		spec, err = spec.With(append(anonymous(spec), laneStatistics(j)...)...)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("provenance: %w", err)
@@ -98,6 +98,17 @@ func anonymous(spec *job.Spec) []job.Setting {
 		set = append(set, job.Setting{Path: field, Value: Unnamed})
 	}
 	return set
+}
+
+// laneStatistics restores workers.records if it decides that a batch_norm is over each lane. Its value does not matter.
+func laneStatistics(j *prepare.Job) []job.Setting {
+	_, layers := j.Plan.Graph()
+	for _, l := range layers {
+		if s := j.Spec; s.Workers.Records > 0 && l.Kind == "batch_norm" && l.Args.Text("over") == "" && l.Args.Float("lr_factor") != 0 {
+			return []job.Setting{{Path: "workers.records", Value: (s.GlobalBatch + s.Lanes - 1) / s.Lanes}}
+		}
+	}
+	return nil
 }
 
 // Paths yields each field of a job that names a file or a folder, with its value.
