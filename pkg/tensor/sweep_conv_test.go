@@ -325,9 +325,6 @@ func (c *trial) pool() Pool {
 	if c.i%5 == 0 && p.H > 2 && p.W > 2 {
 		p.KH, p.KW, p.StrideW, p.PadH, p.PadW = 3, 3, 2, c.r.IntN(3), c.r.IntN(3)
 	}
-	if c.i%7 == 3 { // global pooling
-		p.C, p.KH, p.KW, p.PadH, p.PadW = 2*p.C, p.H, p.W, 0, 0
-	}
 	p.Ceil = c.r.IntN(3) == 0
 	return p
 }
@@ -409,6 +406,9 @@ func sweepMaxPool(c *trial) {
 
 func sweepAvgPool(c *trial) {
 	p := c.pool()
+	if c.i%7 == 3 { // global pooling
+		p.C, p.KH, p.KW, p.PadH, p.PadW = 2*p.C, p.H, p.W, 0, 0
+	}
 	in, out := p.N*p.C*p.H*p.W, p.N*p.C*p.OutH()*p.OutW()
 	x, y, dx, dy := c.in(in), c.out(out), c.out(in), c.in(out)
 	c.planes(p, func(p Pool, x0, x1, y0, y1 int) {
