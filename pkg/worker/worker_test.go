@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -76,11 +77,14 @@ func assignmentOf(t *testing.T, text, root string) *pb.Assignment {
 // connected. It returns the report of rank 0, the workers' greetings and their directories.
 func realCluster(t *testing.T, a *pb.Assignment, isas []string) (*pb.JobDone, []*pb.Hello, []string) {
 	t.Helper()
-	hellos := make(chan *pb.Hello)
+	hellos := make(chan *pb.Hello, len(isas))
 	assigned := make(chan struct{})
 	done := make(chan *pb.JobDone, len(isas))
+	var greeted sync.Map
 	c := sessiontest.Start(t, func(_ int, hello *pb.Hello, stream pb.Sessions_ConnectServer) error {
-		hellos <- hello
+		if _, again := greeted.LoadOrStore(hello.WorkerId, true); !again { // one that waits long for the others connects again
+			hellos <- hello
+		}
 		<-assigned
 		if err := stream.Send(&pb.ConnectResponse{Message: &pb.ConnectResponse_Assignment{Assignment: a}}); err != nil {
 			return err
