@@ -3,7 +3,8 @@
 //
 //	version  releases
 //	1        up to 0.3
-//	2        from 0.4 on
+//	2        0.4
+//	3        from 0.5 on
 //
 // A job has the newest version unless data.rules names another. The job in a model file names its version,
 // unless the edition in its provenance implies it: all releases of an edition write the same file.
@@ -22,20 +23,22 @@ const (
 	// First is the oldest version.
 	First Version = 1
 	// Newest is the version of new jobs.
-	Newest Version = 2
-	// Unstated is the version of a model file or a queued job that names none, unless it is known to be older.
+	Newest Version = 3
+	// Unstated is the version of a model file that names none, and has no edition.
 	Unstated Version = 2
 )
 
 // Stored returns the version of a model file. stated is data.rules of its job, and edition that of its
 // provenance; each is 0 if the file lacks it.
 func Stored(stated Version, edition int) Version {
-	const lastOfFirst = 5
+	const lastOfFirst, lastOfSecond = 5, 6
 	switch {
 	case stated != 0:
 		return stated
 	case 0 < edition && edition <= lastOfFirst:
 		return First
+	case edition > lastOfSecond:
+		return Newest
 	}
 	return Unstated
 }

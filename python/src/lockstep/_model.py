@@ -13,6 +13,7 @@ from lockstep._warnings import warn
 
 _MAX_HEADER = 100_000_000  # bytes, as safetensors defines
 _LAST_EDITION_OF_FIRST_RULES = 5
+_LAST_EDITION_OF_SECOND_RULES = 6
 
 
 def stored_durations(frame: Any, model: StrPath, overrides: Mapping[str, Any]) -> Any:
@@ -55,4 +56,4 @@ def _rules(metadata: Mapping[str, str]) -> int:
     if stated := re.search(r"^data: .*[{ ]rules: (\d+)[,}]", metadata.get("lockstep.job", ""), re.MULTILINE):
         return int(stated[1])
     edition = json.loads(metadata.get("lockstep.provenance", "{}")).get("edition", 0)
-    return 1 if 0 < edition <= _LAST_EDITION_OF_FIRST_RULES else 2
+    return 1 if 0 < edition <= _LAST_EDITION_OF_FIRST_RULES else 3 if edition > _LAST_EDITION_OF_SECOND_RULES else 2
