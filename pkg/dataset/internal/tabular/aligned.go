@@ -13,20 +13,20 @@ import (
 
 // checkAligned tells how to convert a table that is read as one column because spaces separate its fields.
 // That is an error if columns are wanted, and a note otherwise.
-func (r *Rows) checkAligned(head []byte, f textfile.Format, wanted []shard.Column) error {
-	if len(r.Names) != 1 || !r.Options.Header || slices.ContainsFunc(wanted, func(c shard.Column) bool { return findColumn(r.Names, c.Name) >= 0 }) {
+func (f *file) checkAligned(head []byte, format textfile.Format, wanted []shard.Column) error {
+	if len(f.names) != 1 || !f.Options.Header || slices.ContainsFunc(wanted, func(c shard.Column) bool { return findColumn(f.names, c.Name) >= 0 }) {
 		return nil
 	}
-	gap := gapOf(firstRows(head, f))
+	gap := gapOf(firstRows(head, format))
 	if gap == "" {
 		return nil
 	}
 	remedy := fmt.Sprintf("is read as one column, but its fields seem to be separated by spaces; "+
 		"convert it with `sed -E 's/^ +|[[:space:]]+$//g; s/%s/|/g' FILE > table.csv`", gap)
 	if len(wanted) > 0 {
-		return r.Source.Errorf("has no column %q: it %s", wanted[0].Name, remedy)
+		return f.Source.Errorf("has no column %q: it %s", wanted[0].Name, remedy)
 	}
-	r.note("aligned", 0, "%s", remedy)
+	f.note("aligned", 0, "%s", remedy)
 	return nil
 }
 

@@ -1,13 +1,11 @@
 package tabular
 
 import (
-	"cmp"
 	"context"
 	"io"
 	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/base/progress"
-	"github.com/lockstep-ml/lockstep/internal/format/textfile"
 	"github.com/lockstep-ml/lockstep/internal/storage/parsecache"
 )
 
@@ -40,92 +38,6 @@ type facts struct {
 	// Of a sheet.
 	Uncalculated int
 	Durations    []int
-}
-
-// openCached returns the rows that a reader with these settings has made of the file before, or nil.
-func (r *Rows) openCached(settings []any) *cursor {
-	if r.cache == nil {
-		return nil
-	}
-	c := r.newCursor()
-	if c.cached = r.cache.Open(c.ctx, r.cache.Key(settings...), &c.facts); c.cached == nil {
-		return nil
-	}
-	r.Source.Decoded = knownEncoding(c.facts.Encoding)
-	return c
-}
-
-// parse returns the rows of reader, which has these settings. They are cached if there is a session.
-func (r *Rows) parse(reader rowReader, settings []any, collect func() facts) *cursor {
-	c := r.newCursor()
-	if c.parser, c.collect = newParser(reader), collect; r.cache != nil {
-		c.writer = r.cache.Create(r.cache.Key(settings...))
-	}
-	return c
-}
-
-func (r *Rows) newCursor() *cursor {
-	return &cursor{ctx: r.files.ctx, doing: cmp.Or(r.files.doing, "reading") + " the rows of " + r.Source.Name}
-}
-
-// encodingSettings returns the settings that decide how the bytes of the file become text.
-func (r *Rows) encodingSettings() []any {
-	return []any{r.Options.Encoding, r.Options.Encoding != "" && r.fitted}
-}
-
-// isKnownWestern reports whether an earlier pass has recognized Windows-1252, which takes reading the whole file.
-func (r *Rows) isKnownWestern() bool {
-	if r.cache == nil || r.Options.Encoding != "" {
-		return false
-	}
-	entry := r.cache.Open(r.files.ctx, r.cache.Key(textfile.Windows1252), new(any))
-	if entry != nil {
-		entry.Close()
-	}
-	return entry != nil
-}
-
-// keepEncoding notes what isKnownWestern asks for.
-func (r *Rows) keepEncoding() {
-	if r.cache == nil || r.Options.Encoding != "" || r.text.Encoding() != textfile.Windows1252 || r.isKnownWestern() {
-		return
-	}
-	if entry := r.cache.Create(r.cache.Key(textfile.Windows1252)); entry != nil {
-		entry.Commit(r.files.ctx, nil)
-	}
-}
-
-// useCache makes the remaining rows of r.Reader come from the cache, or go there. settings must
-// determine these rows together with the content of the file.
-func (r *Rows) useCache(settings ...any) {
-	if r.settings = settings; r.cache == nil {
-		return
-	}
-	if r.cursor = r.openCached(settings); r.cursor == nil {
-		r.cursor = r.parse(r.Reader, settings, r.facts)
-	}
-}
-
-// facts returns what is known of the current file so far.
-func (r *Rows) facts() (f facts) {
-	if r.cursor != nil && r.cursor.cached != nil {
-		return r.cursor.facts
-	}
-	if f.Encoding = r.Encoding(); r.json != nil {
-		f.Names, f.Lines = r.json.Names, r.json.Lines
-	}
-	if r.sheet != nil {
-		f.Uncalculated, f.Durations = r.sheet.rows.Uncalculated, r.sheet.rows.Durations()
-	}
-	return f
-}
-
-// Expected returns the number of rows of the current file if it is cached, and otherwise 0.
-func (r *Rows) Expected() int64 {
-	if r.cursor == nil {
-		return 0
-	}
-	return r.cursor.facts.Rows
 }
 
 type knownEncoding string

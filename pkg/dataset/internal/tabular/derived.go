@@ -24,9 +24,11 @@ type Derived struct {
 func (d *Derived) Open(ctx context.Context, doing string, part partition.Part) *Rows {
 	from, o := d.From, *d.From.files.options
 	o.MissingWords, o.Invalid = nil, nil
-	r := &Rows{Options: &o, Source: &source.File{Field: from.Source.Field, Name: from.Source.Name}, Part: part, Number: -1, target: -1,
-		Names: from.Names, Notes: slices.Clip(from.Notes), files: files{name: from.Source.Name, ctx: ctx, doing: doing},
-		fileState: fileState{Reader: &derivedRows{next: d.Pass(), format: from.Reader.Format()}, typed: true, whole: true, hadTotal: true, fileNames: from.Names}}
+	r := &Rows{Part: part, Number: -1, target: -1, Names: from.Names, Notes: slices.Clip(from.Notes),
+		files: files{File: File{Name: from.Source.Name}, ctx: ctx}, arrangement: arrangement{width: len(from.Names)}}
+	r.file = file{Options: &o, names: from.Names, notes: &r.Notes, whole: true, hadTotal: true,
+		stream: stream{Source: &source.File{Field: from.Source.Field, Name: from.Source.Name}, ctx: ctx, doing: doing, typed: true,
+			Reader: &derivedRows{next: d.Pass(), format: from.Reader.Format()}}}
 	for at, name := range r.Names {
 		r.Columns = append(r.Columns, r.typedColumn(name))
 		r.Columns[at].Remarks = from.Columns[at].Remarks

@@ -12,44 +12,44 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// layout detects the dialect of a table from its head, preferring f, and returns it with the
+// layout detects the dialect of a table from its head, preferring the given one, and returns it with the
 // number of rows above the header. A file other than the training file may have a header or
 // quotes even if the job says that the training file has none.
-func (r *Rows) layout(f textfile.Format, head []byte, wanted []shard.Column) (textfile.Format, int) {
+func (f *file) layout(given textfile.Format, head []byte, wanted []shard.Column) (textfile.Format, int) {
 	var candidates []textfile.Format
-	for _, separator := range []rune{f.Separator, ',', ';', '\t', '|'} {
-		candidates = append(candidates, textfile.Format{Separator: separator, Quotes: f.Quotes})
+	for _, separator := range []rune{given.Separator, ',', ';', '\t', '|'} {
+		candidates = append(candidates, textfile.Format{Separator: separator, Quotes: given.Quotes})
 	}
-	if !r.Options.Header && (r.fitted || r.skips) {
-		return r.headerless(candidates, head, wanted), 0
+	if !f.Options.Header && (f.fitted || f.skips) {
+		return f.headerless(candidates, head, wanted), 0
 	}
-	if r.Options.Sniff && len(wanted) == 0 {
-		return r.sniff(candidates, head)
+	if f.Options.Sniff && len(wanted) == 0 {
+		return f.sniff(candidates, head)
 	}
 	all := slices.Clone(candidates)
-	if !f.Quotes && !r.fitted {
+	if !given.Quotes && !f.fitted {
 		for _, c := range candidates {
 			all = append(all, textfile.Format{Separator: c.Separator, Quotes: true})
 		}
 	}
 	for _, try := range all {
 		above, names := findHeader(headRows(head, try), wanted)
-		if names == nil || !r.Options.Header && above > 0 {
+		if names == nil || !f.Options.Header && above > 0 {
 			continue
 		}
-		r.setHeader(true)
-		if try.Separator == ',' && len(names) == 1 && !r.fitted && r.Options.Numeric(wanted[0].Name) && decimalCommaLine.Match(head) {
+		f.setHeader(true)
+		if try.Separator == ',' && len(names) == 1 && !f.fitted && f.Options.Numeric(wanted[0].Name) && decimalCommaLine.Match(head) {
 			try.Separator = '\t' // a single column has no separator, so its commas are part of the numbers
 		}
 		return try, above
 	}
-	if !r.Options.Header {
-		return r.headerless(candidates, head, wanted), 0
+	if !f.Options.Header {
+		return f.headerless(candidates, head, wanted), 0
 	}
-	if r.Options.Sniff {
-		return r.sniff(candidates, head)
+	if f.Options.Sniff {
+		return f.sniff(candidates, head)
 	}
-	return f, 0
+	return given, 0
 }
 
 // decimalCommaLine matches a line that is one number with a comma.
@@ -87,38 +87,38 @@ func filled(fields []string) (n int) {
 // headerless returns the dialect under which the fewest rows contradict the types of the
 // columns. New records may lack the target, so for them more columns win a tie. Any line passes for a
 // single text, so that reading loses to a dialect that most rows fit.
-func (r *Rows) headerless(candidates []textfile.Format, head []byte, wanted []shard.Column) textfile.Format {
+func (f *file) headerless(candidates []textfile.Format, head []byte, wanted []shard.Column) textfile.Format {
 	best, minBad, maxColumns := candidates[0], maxTitleRows+1, 0
 	for _, try := range candidates {
 		first, err := headRows(head, try).Next()
-		if err != nil || !r.enough(len(first), wanted) {
+		if err != nil || !f.enough(len(first), wanted) {
 			continue
 		}
-		names := r.Options.namesOf(len(first), r.Options.givenNames(len(first)))
-		bad, all := r.badRows(headRows(head, try), names)
-		if len(names) == 1 && r.readsOneText() {
+		names := f.Options.namesOf(len(first), f.Options.givenNames(len(first)))
+		bad, all := f.badRows(headRows(head, try), names)
+		if len(names) == 1 && f.readsOneText() {
 			bad += (all - 1) / 2
 		}
-		if bad < minBad || bad == minBad && r.Options.Unlabeled && len(names) > maxColumns {
+		if bad < minBad || bad == minBad && f.Options.Unlabeled && len(names) > maxColumns {
 			best, minBad, maxColumns = try, bad, len(names)
 		}
 	}
-	if maxColumns == 1 && r.readsOneText() {
-		r.noteSeparator(firstRows(head, best))
+	if maxColumns == 1 && f.readsOneText() {
+		f.noteSeparator(firstRows(head, best))
 	}
 	return best
 }
 
 // readsOneText reports whether the records may be lines of one text each, without their target.
-func (r *Rows) readsOneText() bool {
-	names := r.Options.givenNames(1)
-	return len(names) == 1 && len(r.Options.Names) > 1 && !r.Options.Numeric(names[0])
+func (f *file) readsOneText() bool {
+	names := f.Options.givenNames(1)
+	return len(names) == 1 && len(f.Options.Names) > 1 && !f.Options.Numeric(names[0])
 }
 
 // noteSeparator warns if rows of one field look like several: all have a sign that separates fields
 // more often than words, or a target before or behind any other sign.
-func (r *Rows) noteSeparator(rows [][]string) {
-	o := r.Options
+func (f *file) noteSeparator(rows [][]string) {
+	o := f.Options
 	first, last := o.Names[0], o.Names[len(o.Names)-1]
 	for _, sign := range []string{"\t", ";", "|", ",", ":"} {
 		plain := func(row []string) bool {
@@ -127,7 +127,7 @@ func (r *Rows) noteSeparator(rows [][]string) {
 			return filled(row) > 0 && (len(parts) == 1 || !labelled && (len(rows) == 1 || sign == "," || sign == ":"))
 		}
 		if len(rows) > 0 && !slices.ContainsFunc(rows, plain) {
-			r.note("separator", 0, "each line is read whole as the column %q, although all have %q; if that separates fields, give only %[1]q, or add a header line",
+			f.note("separator", 0, "each line is read whole as the column %q, although all have %q; if that separates fields, give only %[1]q, or add a header line",
 				o.givenNames(1)[0], sign)
 			return
 		}
@@ -135,7 +135,7 @@ func (r *Rows) noteSeparator(rows [][]string) {
 }
 
 // badRows counts the first rows, and those among them that cannot be records with these columns.
-func (r *Rows) badRows(rows *textfile.Rows, names []string) (bad, all int) {
+func (f *file) badRows(rows *textfile.Rows, names []string) (bad, all int) {
 	for ; all < maxTitleRows; all++ {
 		fields, err := rows.Next()
 		if err == io.EOF {
@@ -146,7 +146,7 @@ func (r *Rows) badRows(rows *textfile.Rows, names []string) (bad, all int) {
 		}
 		fits := len(fields) == len(names)
 		for i := 0; fits && i < len(names); i++ {
-			fits = r.Options.plausible(names[i], strings.TrimSpace(fields[i]))
+			fits = f.Options.plausible(names[i], strings.TrimSpace(fields[i]))
 		}
 		if !fits && filled(fields) > 0 {
 			bad++
@@ -173,12 +173,12 @@ func (o *Options) plausible(name, field string) bool {
 }
 
 // enough reports whether that many columns without names can be those of the table.
-func (r *Rows) enough(columns int, wanted []shard.Column) bool {
-	if len(r.Options.Names) > 0 {
-		return columns == len(r.Options.givenNames(columns))
+func (f *file) enough(columns int, wanted []shard.Column) bool {
+	if len(f.Options.Names) > 0 {
+		return columns == len(f.Options.givenNames(columns))
 	}
-	names := r.Options.namesOf(columns, nil)
-	return (columns > 1 || r.Options.Series) && !slices.ContainsFunc(wanted, func(want shard.Column) bool { return !slices.Contains(names, want.Name) })
+	names := f.Options.namesOf(columns, nil)
+	return (columns > 1 || f.Options.Series) && !slices.ContainsFunc(wanted, func(want shard.Column) bool { return !slices.Contains(names, want.Name) })
 }
 
 // givenNames returns the job's names for a headerless table with that many columns. New

@@ -20,91 +20,91 @@ var remarksName = regexp.MustCompile(`(?i)^(remarks?|comments?|notes?|bemerkung(
 
 // findRemarks looks at the first rows for columns of remarks that the job does not name, and
 // notes the values of the last column.
-func (r *Rows) findRemarks(rows fieldReader, wanted []shard.Column) {
+func (f *file) findRemarks(rows fieldReader, wanted []shard.Column) {
 	var candidates []int
-	for at, name := range r.Names {
-		if r.Columns[at].isNumber && len(r.Names) > 2 && remarksName.MatchString(name) && !slices.ContainsFunc(wanted, func(c shard.Column) bool { return c.Name == name }) {
+	for at, name := range f.names {
+		if f.columns[at].isNumber && len(f.names) > 2 && remarksName.MatchString(name) && !slices.ContainsFunc(wanted, func(c shard.Column) bool { return c.Name == name }) {
 			candidates = append(candidates, at)
 		}
 	}
 	words, numbers := map[int]bool{}, map[int]bool{}
-	r.lastValues = map[string]bool{}
+	f.lastValues = map[string]bool{}
 	for n := range sniffRows {
 		fields, err := rows.Next()
 		if err != nil {
 			break
 		}
-		if n == 0 && r.Options.Header {
+		if n == 0 && f.Options.Header {
 			continue
 		}
-		if len(fields) == len(r.Names) && len(fields) > 0 {
-			r.lastValues[strings.TrimSpace(fields[len(fields)-1])] = true
+		if len(fields) == len(f.names) && len(fields) > 0 {
+			f.lastValues[strings.TrimSpace(fields[len(fields)-1])] = true
 		}
 		for _, at := range candidates {
 			if at >= len(fields) {
 				break
 			}
-			if field := strings.TrimSpace(fields[at]); !MissingNumber(field) && !slices.Contains(r.Options.MissingWords, field) {
+			if field := strings.TrimSpace(fields[at]); !MissingNumber(field) && !slices.Contains(f.Options.MissingWords, field) {
 				number := isNumber(field)
 				numbers[at], words[at] = numbers[at] || number, words[at] || !number
 			}
 		}
 	}
 	for _, at := range candidates {
-		if r.Columns[at].Remarks = !numbers[at] && (words[at] || r.Options.Missing == "error"); r.Columns[at].Remarks && r.fitted && !r.Options.Sniff {
-			r.note("column "+r.Names[at], 0, "column %q is ignored as remarks; set columns.%s to text to learn from it, or to ignore", r.Names[at], r.Names[at])
+		if f.columns[at].Remarks = !numbers[at] && (words[at] || f.Options.Missing == "error"); f.columns[at].Remarks && f.fitted && !f.Options.Sniff {
+			f.note("column "+f.names[at], 0, "column %q is ignored as remarks; set columns.%s to text to learn from it, or to ignore", f.names[at], f.names[at])
 		}
 	}
 }
 
 // checkFields gives the row a field for each column of its file. Separators at its end are none,
 // remarks may be left out, and a remark may follow the last column.
-func (r *Rows) checkFields() error {
-	width := len(r.fileNames)
-	if len(r.fields) == width {
+func (f *file) checkFields(row *readRow) error {
+	width := len(f.names)
+	if len(row.fields) == width {
 		return nil
 	}
-	r.cells.unpack(r.fields)
-	r.cells = cells{} // the row may get other fields
-	for n := len(r.fields); n > width && strings.TrimSpace(r.fields[n-1]) == ""; n-- {
-		r.fields = r.fields[:n-1]
+	row.cells.unpack(row.fields)
+	row.cells = cells{} // the row may get other fields
+	for n := len(row.fields); n > width && strings.TrimSpace(row.fields[n-1]) == ""; n-- {
+		row.fields = row.fields[:n-1]
 	}
-	given := len(r.fields)
+	given := len(row.fields)
 	switch {
 	case given == width:
-	case given > width && (r.typed || r.endsInRemark()):
-		r.note("extra", r.Line, "%q is ignored, as is all beyond the last column", wording.Clip(strings.TrimSpace(r.fields[given-1])))
-		r.fields = r.fields[:width]
-	case given < width && (r.typed || !slices.ContainsFunc(r.fileNames[given:], func(name string) bool { return name != "" && !remarksName.MatchString(name) })):
-		r.fields = append(r.fields, make([]string, width-given)...)
+	case given > width && (f.typed || f.endsInRemark(row.fields)):
+		f.note("extra", row.line, "%q is ignored, as is all beyond the last column", wording.Clip(strings.TrimSpace(row.fields[given-1])))
+		row.fields = row.fields[:width]
+	case given < width && (f.typed || !slices.ContainsFunc(f.names[given:], func(name string) bool { return name != "" && !remarksName.MatchString(name) })):
+		row.fields = append(row.fields, make([]string, width-given)...)
 	default:
-		return r.Source.LineErrorf(r.Line, "has %s, but the table has %s; complete the line, or quote fields that contain %q",
-			wording.Plural(given, "field"), wording.Plural(width, "column"), r.Reader.Format().Separator)
+		return f.Source.LineErrorf(row.line, "has %s, but the table has %s; complete the line, or quote fields that contain %q",
+			wording.Plural(given, "field"), wording.Plural(width, "column"), f.Reader.Format().Separator)
 	}
 	return nil
 }
 
 // endsInRemark tells a remark after the last column from a row that a stray separator has shifted:
 // the last column has a value like those of the first rows, and the next field does not.
-func (r *Rows) endsInRemark() bool {
-	width := len(r.fileNames)
-	last, extra := strings.TrimSpace(r.fields[width-1]), strings.TrimSpace(r.fields[width])
-	if isNumber(extra) || MissingNumber(extra) || r.lastValues[extra] {
+func (f *file) endsInRemark(fields []string) bool {
+	width := len(f.names)
+	last, extra := strings.TrimSpace(fields[width-1]), strings.TrimSpace(fields[width])
+	if isNumber(extra) || MissingNumber(extra) || f.lastValues[extra] {
 		return false
 	}
-	return last != "" && r.lastValues[last] || r.Options.Numeric(r.fileNames[width-1]) && isNumber(last)
+	return last != "" && f.lastValues[last] || f.Options.Numeric(f.names[width-1]) && isNumber(last)
 }
 
 // repeatsHeader reports whether the row has the names of the columns again.
-func (r *Rows) repeatsHeader() bool {
-	n := min(len(r.fields), len(r.headerFields))
-	if at := r.headerWord; n == 0 || at < n && (r.cells.decimal(at) != 0 || !strings.Contains(r.fields[at], r.headerFields[at])) {
+func (f *file) repeatsHeader(row *readRow) bool {
+	n := min(len(row.fields), len(f.headerFields))
+	if at := f.headerWord; n == 0 || at < n && (row.cells.decimal(at) != 0 || !strings.Contains(row.fields[at], f.headerFields[at])) {
 		return false
 	}
-	if r.cells.unpack(r.fields); n > 1 && r.fields[n-1] != r.headerFields[n-1] || n == 1 && (len(r.headerFields) > 1 || !r.Columns[0].isNumber) {
+	if row.cells.unpack(row.fields); n > 1 && row.fields[n-1] != f.headerFields[n-1] || n == 1 && (len(f.headerFields) > 1 || !f.columns[0].isNumber) {
 		return false
 	}
-	return slices.Equal(r.fields[1:n], r.headerFields[1:n]) && strings.Trim(r.fields[0], "\ufeff\"") == r.headerFields[0] && filled(r.fields[n:]) == 0
+	return slices.Equal(row.fields[1:n], f.headerFields[1:n]) && strings.Trim(row.fields[0], "\ufeff\"") == f.headerFields[0] && filled(row.fields[n:]) == 0
 }
 
 // isTotal reports whether a row that begins with a field looks like the sum of the others.
@@ -122,8 +122,8 @@ func isTotal(field string) bool {
 }
 
 // totalField returns the first field of the row with a value if that is a word such as Total, otherwise -1.
-func (r *Rows) totalField() int {
-	for at, f := range r.fields {
+func totalField(fields []string) int {
+	for at, f := range fields {
 		if f = strings.TrimSpace(f); isTotal(f) {
 			return at
 		} else if f != "" {
@@ -135,36 +135,36 @@ func (r *Rows) totalField() int {
 
 // isTotalRow reports whether the row is the last of its file, and the only one that begins with a
 // word such as Total, and may be a sum. It reads on to the next row that is not empty.
-func (r *Rows) isTotalRow() bool {
-	if r.hadTotal || len(r.fileNames) < 2 {
+func (f *file) isTotalRow(row *readRow) bool {
+	if f.hadTotal || len(f.names) < 2 {
 		return false
 	}
-	at := r.totalField()
-	if r.hadTotal = at >= 0; at < 0 || at >= len(r.fileNames) || r.records < 2 {
-		r.remember()
+	at := totalField(row.fields)
+	if f.hadTotal = at >= 0; at < 0 || at >= len(f.names) || f.records < 2 {
+		f.remember(row)
 		return false
 	}
-	word := strings.TrimSpace(r.fields[at])
-	if slices.ContainsFunc(r.Options.Trained, func(c shard.Column) bool { return c.Name == r.fileNames[at] && slices.Contains(c.Categories, word) }) {
+	word := strings.TrimSpace(row.fields[at])
+	if slices.ContainsFunc(f.Options.Trained, func(c shard.Column) bool { return c.Name == f.names[at] && slices.Contains(c.Categories, word) }) {
 		return false
 	}
-	r.cells.unpack(r.fields)
-	r.fields, r.cells = slices.Clone(r.fields), cells{}
+	row.cells.unpack(row.fields)
+	row.fields, row.cells = slices.Clone(row.fields), cells{}
 	for {
-		row := r.readFile()
-		empty := row.err == nil && blank(row.fields)
-		if row.cells.unpack(row.fields); len(r.ahead) < parseAheadAfter || !empty {
-			r.ahead = append(r.ahead, readRow{fields: slices.Clone(row.fields), line: row.line, err: row.err})
+		next := f.readFile()
+		empty := next.err == nil && blank(next.fields)
+		if next.cells.unpack(next.fields); len(f.ahead) < parseAheadAfter || !empty {
+			f.ahead = append(f.ahead, readRow{fields: slices.Clone(next.fields), line: next.line, err: next.err})
 		}
-		if row.err == io.EOF && !r.maySum(at) {
-			r.note("no total", r.Line, "the last row begins with %q but is not the sum of the others, so it is a record; remove it if it is not", word)
+		if next.err == io.EOF && !f.maySum(row, at) {
+			f.note("no total", row.line, "the last row begins with %q but is not the sum of the others, so it is a record; remove it if it is not", word)
 			return false
 		}
-		if row.err == io.EOF {
-			r.note("total", r.Line, "the last row begins with %q, and is left out as the sum of the others", word)
+		if next.err == io.EOF {
+			f.note("total", row.line, "the last row begins with %q, and is left out as the sum of the others", word)
 		}
 		if !empty {
-			return row.err == io.EOF
+			return next.err == io.EOF
 		}
 	}
 }
@@ -174,26 +174,26 @@ func (r *Rows) isTotalRow() bool {
 const maxRemembered = 1 << 14
 
 // remember keeps the row for maySum.
-func (r *Rows) remember() {
-	if width := len(r.fileNames); r.records >= int64(maxRemembered/width) {
-		r.earlier = nil
-	} else if len(r.fields) >= width {
-		r.cells.unpack(r.fields)
-		r.earlier = append(r.earlier, slices.Clone(r.fields[:width]))
+func (f *file) remember(row *readRow) {
+	if width := len(f.names); f.records >= int64(maxRemembered/width) {
+		f.earlier = nil
+	} else if len(row.fields) >= width {
+		row.cells.unpack(row.fields)
+		f.earlier = append(f.earlier, slices.Clone(row.fields[:width]))
 	}
 }
 
 // maySum reports whether the row, whose field label has the word, may be the total of those before:
 // a number is about the sum of its column, or it lacks a value where all others have one.
-func (r *Rows) maySum(label int) bool {
-	if r.earlier == nil || len(r.fields) < len(r.fileNames) {
+func (f *file) maySum(row *readRow, label int) bool {
+	if f.earlier == nil || len(row.fields) < len(f.names) {
 		return true
 	}
-	for at := range r.fileNames {
+	for at := range f.names {
 		var sums [2]float64 // with a decimal point, and with a decimal comma
 		numbers, present := 0, 0
-		for _, row := range r.earlier {
-			field := strings.TrimSpace(row[at])
+		for _, fields := range f.earlier {
+			field := strings.TrimSpace(fields[at])
 			if !MissingNumber(field) {
 				present++
 			}
@@ -202,11 +202,11 @@ func (r *Rows) maySum(label int) bool {
 				sums, numbers = [2]float64{sums[0] + point, sums[1] + comma}, numbers+1
 			}
 		}
-		field := strings.TrimSpace(r.fields[at])
+		field := strings.TrimSpace(row.fields[at])
 		point, comma := textfile.Meanings(field)
 		near := func(v, sum float64) bool { return sum != 0 && math.Abs(v-sum) <= math.Abs(sum)/100 }
 		switch {
-		case MissingNumber(field) && present == len(r.earlier), numbers == len(r.earlier) && !isNumber(field):
+		case MissingNumber(field) && present == len(f.earlier), numbers == len(f.earlier) && !isNumber(field):
 			return true
 		case at != label && (near(point, sums[0]) || near(comma, sums[1])):
 			return true

@@ -89,17 +89,6 @@ func (r *Rows) SetFields(fields []string) { r.fields = fields }
 // for missing values. Otherwise it returns 0, and only Field tells what it is.
 func (r *Rows) Decimal(at int) textfile.Decimal { return r.cells.decimal(r.inFile(at)) }
 
-// inFile returns the place of a column in the rows of the current file, or -1.
-func (r *Rows) inFile(at int) int {
-	if r.order != nil {
-		at = r.order[at]
-	}
-	if at >= len(r.fileNames) {
-		return -1
-	}
-	return at
-}
-
 // Find returns where columns are in a row.
 func (r *Rows) Find(names []string) ([]int, error) {
 	at := make([]int, len(names))

@@ -21,16 +21,14 @@ import (
 
 // files are the files of a table. The first one gives it its columns.
 type files struct {
+	File
 	list    []source.TableFile
 	next    int
-	name    string // of the table
 	options *Options
 	given   []shard.Column // the wanted columns, as Open got them
 	wanted  []shard.Column
 	dir     source.Dir
-	field   string          // of the job
 	ctx     context.Context // of the pass
-	doing   string
 }
 
 // Open opens a table and reads its header. The wanted columns must be there; they say how
@@ -40,17 +38,16 @@ func Open(ctx context.Context, e source.Dir, s File, o *Options, wanted []shard.
 	if err != nil {
 		return nil, err
 	}
-	r := &Rows{Part: s.Part, Number: -1, fitted: s.Training, skips: s.Skips}
+	r := &Rows{Part: s.Part, Number: -1}
 	r.numericMarkers = slices.ContainsFunc(o.MissingWords, func(word string) bool { return textfile.ParsePlain(word) != textfile.Plain{} })
 	for _, word := range o.MissingWords {
 		if d := textfile.ParseDecimal(word); d != 0 {
 			r.markers = append(r.markers, d)
 		}
 	}
-	r.files = files{list: list, name: s.Name, options: o, given: wanted, wanted: wanted, dir: e, field: s.Field, ctx: ctx, doing: s.Doing}
+	r.files = files{File: s, list: list, options: o, given: wanted, wanted: wanted, dir: e, ctx: ctx}
 	if s.Training {
-		r.noteMixedFiles()
-		r.noteMissingShards()
+		r.Notes = append(r.files.mixed(), r.files.missingShards()...)
 	}
 	if err = r.openNext(); err == nil && s.Part.Group != "" {
 		r.groups, err = splitGroups(ctx, e, s, o, wanted)
@@ -64,12 +61,12 @@ func Open(ctx context.Context, e source.Dir, s File, o *Options, wanted []shard.
 // splitName matches the path of a file that is named for a split, or lies in such a folder.
 var splitName = regexp.MustCompile(`(?i)(?:^|[/_.=-])(train|test|val|dev)(?:ing|id|idation)?(?:$|[/_.\d-])`)
 
-// noteMixedFiles warns of files that hardly belong to one table: those of different splits, and
+// mixed warns of files that hardly belong to one table: those of different splits, and
 // copies in different formats.
-func (r *Rows) noteMixedFiles() {
+func (f *files) mixed() []Note {
 	var firstSplit, firstFile string
 	stems := map[string]string{}
-	for _, file := range r.files.list {
+	for _, file := range f.list {
 		var other string
 		if found := splitName.FindAllStringSubmatch(file.Name, -1); found != nil {
 			if split := strings.ToLower(found[len(found)-1][1]); firstSplit == "" {
@@ -84,41 +81,31 @@ func (r *Rows) noteMixedFiles() {
 			stem = strings.TrimSuffix(plain, extension)
 		}
 		if other = cmp.Or(other, stems[stem]); other != "" {
-			r.Notes = append(r.Notes, Note{File: r.files.name, kind: "mixed", Message: fmt.Sprintf(
-				"%s and %s are read as one table; if they are different splits or copies, name one file, or a pattern such as train-*.csv", other, file.Name)})
-			return
+			return []Note{{File: f.Name, kind: "mixed", Message: fmt.Sprintf(
+				"%s and %s are read as one table; if they are different splits or copies, name one file, or a pattern such as train-*.csv", other, file.Name)}}
 		}
 		stems[stem] = file.Name
 	}
+	return nil
 }
 
 // shardName matches a shard of a Hugging Face dataset, such as train-00000-of-00002.parquet.
 var shardName = regexp.MustCompile(`^(.*-)\d{5}-of-(\d{5}).*\.parquet$`)
 
-// noteMissingShards warns of a table that has fewer shards than their names count.
-func (r *Rows) noteMissingShards() {
-	if name := shardName.FindStringSubmatch(r.files.list[0].Name); name != nil {
-		if all, _ := strconv.Atoi(name[2]); len(r.files.list) < all {
-			r.Notes = append(r.Notes, Note{File: r.files.name, kind: "shards", Message: fmt.Sprintf(
-				"is %d of %d shards; to read all, name the pattern '%s*.parquet', in quotes", len(r.files.list), all, name[1])})
+// missingShards warns of a table that has fewer shards than their names count.
+func (f *files) missingShards() []Note {
+	if name := shardName.FindStringSubmatch(f.list[0].Name); name != nil {
+		if all, _ := strconv.Atoi(name[2]); len(f.list) < all {
+			return []Note{{File: f.Name, kind: "shards", Message: fmt.Sprintf(
+				"is %d of %d shards; to read all, name the pattern '%s*.parquet', in quotes", len(f.list), all, name[1])}}
 		}
 	}
-}
-
-// Close closes the file.
-func (r *Rows) Close() error {
-	if r.cursor != nil {
-		r.cursor.close()
-	}
-	if r.Source == nil || r.Source.OS == nil {
-		return nil
-	}
-	return r.Source.Close()
+	return nil
 }
 
 // FileName returns the file of the row if the table is a folder or a pattern, otherwise "".
 func (r *Rows) FileName() string {
-	if f := &r.files; f.next > 0 && f.list[f.next-1].Name != f.name {
+	if f := &r.files; f.next > 0 && f.list[f.next-1].Name != f.Name {
 		return f.list[f.next-1].Name
 	}
 	return ""
@@ -127,7 +114,7 @@ func (r *Rows) FileName() string {
 // nextFile moves on at the end of a file. After the last one, messages name the whole table.
 func (r *Rows) nextFile() error {
 	if r.files.next == len(r.files.list) {
-		r.Source.Name = r.files.name
+		r.Source.Name = r.files.Name
 		return io.EOF
 	}
 	err := r.openNext()
@@ -140,32 +127,24 @@ func (r *Rows) nextFile() error {
 // openNext reads the header of the next file, and matches its columns with those of the table.
 func (r *Rows) openNext() error {
 	f := &r.files
-	file := f.list[f.next]
+	part := f.list[f.next]
 	if label := f.options.Unnest.Label; label != "" { // it is added like the key of a folder
-		file.Keys, file.Values = append(slices.Clip(file.Keys), label), append(slices.Clip(file.Values), "")
+		part.Keys, part.Values = append(slices.Clip(part.Keys), label), append(slices.Clip(part.Values), "")
 	}
-	src, err := f.dir.Open(f.field, file.Name)
-	if err != nil {
-		return err
-	}
-	err = r.Close()
 	names, columns := r.Names, r.Columns
-	r.Source, r.Options, r.Names, r.Columns, r.fileState = src, f.options, nil, nil, fileState{}
-	if r.cache = parsecache.Of(f.ctx, f.dir.Parsed, src.OS); r.cache != nil {
-		src.Prefix = r.cache.Head
-	}
-	if f.next++; err == nil {
-		keys := indexNames(file.Keys)
-		err = r.begin(slices.DeleteFunc(slices.Clone(f.wanted), func(c shard.Column) bool { return len(file.Keys) > 0 && keys.find(c.Name) >= 0 }))
-	}
-	if err != nil {
+	if err := f.open(&r.file, part, &r.Notes); err != nil {
 		return err
 	}
-	if r.cursor != nil {
-		r.cursor.header = r.cursor.done - int64(len(r.ahead))
+	if f.next++; r.json != nil && !r.json.Lines {
+		r.Source.Record = &r.Number
 	}
-	r.fileNames = slices.Clone(r.Names)
-	r.addPartitions(file)
+	r.Names, r.Columns, r.arrangement = slices.Clone(r.names), r.columns, arrangement{width: len(r.names)}
+	if r.head != nil {
+		if err := r.survey(r.headRow, r.whole); err != nil {
+			return err
+		}
+	}
+	r.addPartitions(part)
 	if f.next > 1 {
 		return r.match(names, columns)
 	}
@@ -176,6 +155,28 @@ func (r *Rows) openNext() error {
 	}
 	f.wanted = r.required()
 	return nil
+}
+
+// open closes the file that into has, and reads the header of part instead.
+func (f *files) open(into *file, part source.TableFile, notes *[]Note) error {
+	src, err := f.dir.Open(f.Field, part.Name)
+	if err != nil {
+		return err
+	}
+	err = into.Close()
+	*into = file{stream: stream{Source: src, ctx: f.ctx, doing: f.Doing}, Options: f.options, fitted: f.Training, skips: f.Skips, notes: notes}
+	if into.cache = parsecache.Of(f.ctx, f.dir.Parsed, src.OS); into.cache != nil {
+		src.Prefix = into.cache.Head
+	}
+	if err != nil {
+		return err
+	}
+	keys := indexNames(part.Keys)
+	err = into.begin(slices.DeleteFunc(slices.Clone(f.wanted), func(c shard.Column) bool { return len(part.Keys) > 0 && keys.find(c.Name) >= 0 }))
+	if into.cursor != nil {
+		into.cursor.header = into.cursor.done - int64(len(into.ahead))
+	}
+	return err
 }
 
 // addPartitions adds the keys of Hive-style folders as columns, unless the file has them.
@@ -231,39 +232,42 @@ func (r *Rows) match(names []string, before []Column) error {
 	return nil
 }
 
+// arrangement maps the columns of a file to those of its table.
+type arrangement struct {
+	width      int      // the file's own columns
+	partitions []string // the values of the columns that its folders add
+	order      []int    // for each column of the table, that of the file or -1; nil in the first file
+}
+
 // arrange returns the fields of a row of the file in the order of the table's columns, in buffer if that differs.
-func (r *Rows) arrange(buffer *[]string, fields []string) []string {
-	if r.order == nil && r.partitions == nil {
+func (a *arrangement) arrange(buffer *[]string, fields []string) []string {
+	if a.order == nil && a.partitions == nil {
 		return fields
 	}
-	all := append((*buffer)[:0], fields[:min(len(fields), len(r.fileNames))]...)
-	for len(all) < len(r.fileNames) {
+	all := append((*buffer)[:0], fields[:min(len(fields), a.width)]...)
+	for len(all) < a.width {
 		all = append(all, "")
 	}
-	all = append(all, r.partitions...)
+	all = append(all, a.partitions...)
 	n := len(all)
-	for _, from := range r.order {
+	for _, from := range a.order {
 		if all = append(all, ""); from >= 0 {
 			all[len(all)-1] = all[from]
 		}
 	}
-	if *buffer = all; r.order == nil {
+	if *buffer = all; a.order == nil {
 		return all
 	}
 	return all[n:]
 }
 
-// Note is a warning about something in a file that was skipped or assumed.
-type Note struct {
-	File    string
-	Line    int
-	Message string
-	kind    string
-}
-
-// note adds the first note of a kind.
-func (r *Rows) note(kind string, line int, format string, args ...any) {
-	if !slices.ContainsFunc(r.Notes, func(n Note) bool { return n.kind == kind }) {
-		r.Notes = append(r.Notes, Note{r.Source.Name, line, fmt.Sprintf(format, args...), kind})
+// inFile returns the place of a column in the rows of the current file, or -1.
+func (a *arrangement) inFile(at int) int {
+	if a.order != nil {
+		at = a.order[at]
 	}
+	if at >= a.width {
+		return -1
+	}
+	return at
 }

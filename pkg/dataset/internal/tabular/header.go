@@ -20,64 +20,62 @@ import (
 const maxTitleRows = 20
 
 // begin finds the names of the columns, and the separator if it is not the expected one.
-func (r *Rows) begin(wanted []shard.Column) error {
-	typed, err := r.beginTyped(wanted)
+func (f *file) begin(wanted []shard.Column) error {
+	typed, err := f.beginTyped(wanted)
 	if typed {
 		return err
 	}
-	if r.text, err = r.openText(); err != nil {
+	if f.text, err = f.openText(); err != nil {
 		return err
 	}
-	head, err := r.text.Peek(r.text.Size())
-	r.whole = err == io.EOF
-	r.keepEncoding()
-	if textfile.IsJSON(head) || len(head) > 0 && namedJSON(r.Source.Name) { // if it is not valid, the error says why
-		return r.beginJSON(wanted)
+	head, err := f.text.Peek(f.text.Size())
+	f.whole = err == io.EOF
+	f.keepEncoding()
+	if textfile.IsJSON(head) || len(head) > 0 && namedJSON(f.Source.Name) { // if it is not valid, the error says why
+		return f.beginJSON(wanted)
 	}
-	if end := bytes.LastIndexByte(head, '\n'); end >= 0 && !r.whole {
+	if end := bytes.LastIndexByte(head, '\n'); end >= 0 && !f.whole {
 		head = head[:end+1]
 	}
-	f := textfile.Format{Separator: r.Options.Separator, Quotes: r.Options.Quotes}
-	f, r.Above = r.layout(f, head, wanted)
+	format := textfile.Format{Separator: f.Options.Separator, Quotes: f.Options.Quotes}
+	format, f.Above = f.layout(format, head, wanted)
 	head = bytes.Clone(head) // reading moves the buffer
-	early, again := headRows(head, f), headRows(head, f)
-	r.Reader = textfile.NewRows(r.text.Reader, f)
-	r.useCache("text", r.encodingSettings(), f)
-	for range r.Above {
+	early, again := headRows(head, format), headRows(head, format)
+	f.Reader = textfile.NewRows(f.text.Reader, format)
+	f.useCache("text", f.encodingSettings(), format)
+	for range f.Above {
 		_, _ = early.Next() // as the next line
 		_, _ = again.Next()
-		if err := r.readFile().err; err != nil {
-			return r.Source.Unreadable(err)
+		if err := f.readFile().err; err != nil {
+			return f.Source.Unreadable(err)
 		}
 	}
-	if err := r.header(); err != nil {
+	if err := f.header(); err != nil {
 		return err
 	}
-	if err := r.checkAligned(head, f, wanted); err != nil {
+	if err := f.checkAligned(head, format, wanted); err != nil {
 		return err
 	}
-	r.Columns = make([]Column, len(r.Names))
-	for i, at := range r.rename(wanted) {
+	f.columns = make([]Column, len(f.names))
+	for i, at := range f.rename(wanted) {
 		if at >= 0 {
-			r.Columns[at].expect(wanted[i], r.fitted)
+			f.columns[at].expect(wanted[i], f.fitted)
 		}
 	}
-	for at, name := range r.Names {
-		r.Columns[at].isNumber = r.Options.Numeric(name)
+	for at, name := range f.names {
+		f.columns[at].isNumber = f.Options.Numeric(name)
 	}
-	r.findRemarks(again, wanted)
-	return r.survey(func() *readRow {
-		fields, err := early.Next()
-		return &readRow{fields: fields, err: err}
-	}, r.whole)
+	f.findRemarks(again, wanted)
+	f.head = early
+	return nil
 }
 
 // openText returns the text of the current file from its beginning.
-func (r *Rows) openText() (*textfile.Text, error) {
-	if r.isKnownWestern() {
-		return r.Source.Text(r.files.ctx, textfile.Windows1252, true)
+func (f *file) openText() (*textfile.Text, error) {
+	if f.isKnownWestern() {
+		return f.Source.Text(f.ctx, textfile.Windows1252, true)
 	}
-	return r.Source.Text(r.files.ctx, r.Options.Encoding, r.fitted)
+	return f.Source.Text(f.ctx, f.Options.Encoding, f.fitted)
 }
 
 // headRows returns the rows of the beginning of a table.
@@ -96,63 +94,64 @@ func (o *Options) namesOf(columns int, given []string) []string {
 }
 
 // header reads or makes up the names of the columns.
-func (r *Rows) header() error {
-	if err := r.read(); err == io.EOF {
-		return r.Source.Errorf("is empty; expected a line of column names, then a line for each record")
+func (f *file) header() error {
+	var row readRow
+	if err := f.read(&row); err == io.EOF {
+		return f.Source.Errorf("is empty; expected a line of column names, then a line for each record")
 	} else if err != nil {
 		return err
 	}
-	r.cells.unpack(r.fields)
+	row.cells.unpack(row.fields)
 	numbers := 0
-	for at, f := range r.fields {
-		if textfile.ParseDecimal(f) == 0 && (f != "" || numbers == at) {
-			r.headerWord = at
+	for at, field := range row.fields {
+		if textfile.ParseDecimal(field) == 0 && (field != "" || numbers == at) {
+			f.headerWord = at
 		}
-		name := strings.TrimSpace(strings.Clone(f))
+		name := strings.TrimSpace(strings.Clone(field))
 		if !utf8.ValidString(name) || strings.ContainsRune(name, 0) {
-			return r.Source.LineErrorf(r.Line, "is not text in UTF-8; give a CSV file, or set encoding")
+			return f.Source.LineErrorf(row.line, "is not text in UTF-8; give a CSV file, or set encoding")
 		}
 		if _, err := strconv.ParseFloat(name, 64); err == nil {
 			numbers++
 		}
-		r.Names = append(r.Names, name)
+		f.names = append(f.names, name)
 	}
-	if !r.Options.Header {
-		r.ahead = append(r.ahead, readRow{fields: slices.Clone(r.fields), line: r.Line})
-		return r.nameColumns()
+	if !f.Options.Header {
+		f.ahead = append(f.ahead, readRow{fields: slices.Clone(row.fields), line: row.line})
+		return f.nameColumns()
 	}
-	r.headerFields = slices.Clone(r.fields)
-	if numbers == len(r.Names) {
-		return r.Source.LineErrorf(r.Line, "holds numbers where the column names should be; set header: false and names")
+	f.headerFields = slices.Clone(row.fields)
+	if numbers == len(f.names) {
+		return f.Source.LineErrorf(row.line, "holds numbers where the column names should be; set header: false and names")
 	}
-	return r.checkUnique(r.Line)
+	return f.checkUnique(row.line)
 }
 
 // checkUnique numbers the names that recur, if the columns are being inferred or the job lists them so.
-func (r *Rows) checkUnique(line int) error {
-	o := r.Options
-	for at, name := range numbered(r.Names) {
-		if name == r.Names[at] {
+func (f *file) checkUnique(line int) error {
+	o := f.Options
+	for at, name := range numbered(f.names) {
+		if name == f.names[at] {
 			continue
 		}
 		if !o.Sniff && (o.Listed == nil || !o.Listed(name)) {
-			return r.Source.LineErrorf(line, "column %q is there twice; rename one, or give the later one a type as %q", r.Names[at], name)
+			return f.Source.LineErrorf(line, "column %q is there twice; rename one, or give the later one a type as %q", f.names[at], name)
 		}
 		if o.Sniff {
-			r.note("twice", line, "column %q is there twice; later ones are numbered, as in %q", r.Names[at], name)
+			f.note("twice", line, "column %q is there twice; later ones are numbered, as in %q", f.names[at], name)
 		}
-		r.Names[at] = name
+		f.names[at] = name
 	}
 	return nil
 }
 
 // nameColumns gives the columns of a table without a header their names.
-func (r *Rows) nameColumns() error {
-	names := r.Options.givenNames(len(r.Names))
-	if given := len(names); given > 0 && given != len(r.Names) {
+func (f *file) nameColumns() error {
+	names := f.Options.givenNames(len(f.names))
+	if given := len(names); given > 0 && given != len(f.names) {
 		return &source.Error{Path: "data.names", Msg: fmt.Sprintf("gives %s, but %s has %s",
-			wording.Plural(given, "name"), r.Source.Name, wording.Plural(len(r.Names), "column"))}
+			wording.Plural(given, "name"), f.Source.Name, wording.Plural(len(f.names), "column"))}
 	}
-	r.Names = r.Options.namesOf(len(r.Names), names)
+	f.names = f.Options.namesOf(len(f.names), names)
 	return nil
 }

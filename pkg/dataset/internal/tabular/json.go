@@ -22,39 +22,38 @@ func namedJSON(name string) bool {
 
 // beginJSON reads a JSON document as a table. Objects name the columns; lists are rows as a
 // text file has them.
-func (r *Rows) beginJSON(wanted []shard.Column) error {
-	list, null := strings.TrimPrefix(r.Source.Field, "data."), ""
-	if len(r.Options.MissingWords) > 0 {
-		null = r.Options.MissingWords[0]
+func (f *file) beginJSON(wanted []shard.Column) error {
+	list, null := strings.TrimPrefix(f.Source.Field, "data."), ""
+	if len(f.Options.MissingWords) > 0 {
+		null = f.Options.MissingWords[0]
 	}
-	settings := []any{"json", r.encodingSettings(), list, null}
-	if r.cursor = r.openCached(settings); r.cursor != nil {
-		r.Reader, r.json = new(textfile.JSONRows), &r.cursor.facts
+	settings := []any{"json", f.encodingSettings(), list, null}
+	if f.cursor = f.openCached(settings); f.cursor != nil {
+		f.Reader, f.json = new(textfile.JSONRows), &f.cursor.facts
 	} else {
-		rows, err := textfile.NewJSONRows(r.text.Reader, list)
+		rows, err := textfile.NewJSONRows(f.text.Reader, list)
 		if errors.As(err, new(*source.Error)) {
 			return err
 		} else if err != nil {
-			return r.Source.Errorf("%v", err)
+			return f.Source.Errorf("%v", err)
 		}
-		rows.Null, r.Reader, r.json = null, rows, &facts{Names: rows.Names(), Lines: rows.Lines()}
-		r.useCache(settings...)
+		rows.Null, f.Reader, f.json = null, rows, &facts{Names: rows.Names(), Lines: rows.Lines()}
+		f.useCache(settings...)
 	}
-	if r.whole = true; !r.json.Lines {
-		r.Source.Record = &r.Number
-	}
-	if r.Names = slices.Clone(r.json.Names); r.Names == nil {
-		if err := r.header(); err != nil {
+	f.whole = true
+	if f.names = slices.Clone(f.json.Names); f.names == nil {
+		if err := f.header(); err != nil {
 			return err
 		}
 	}
-	r.makeTypedColumns(wanted)
+	f.makeTypedColumns(wanted)
 	return nil
 }
 
 // InMemory returns rows without a file, whose caller sets the fields of these columns.
 func InMemory(o *Options, columns []shard.Column) *Rows {
-	r := &Rows{Options: o, Source: &source.File{}, fileState: fileState{whole: true}, numericMarkers: true}
+	r := &Rows{file: file{stream: stream{Source: &source.File{}}, Options: o, whole: true}, numericMarkers: true}
+	r.notes = &r.Notes
 	for _, c := range columns {
 		r.Names = append(r.Names, c.Name)
 		r.Columns = append(r.Columns, r.typedColumn(c.Name))

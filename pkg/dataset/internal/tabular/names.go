@@ -63,15 +63,15 @@ func (x *nameIndex) match(wanted []string, isTarget func(string) bool) []int {
 }
 
 // rename spells the wanted columns as the job does, and returns their places, or -1.
-func (r *Rows) rename(wanted []shard.Column) []int {
+func (f *file) rename(wanted []shard.Column) []int {
 	names := make([]string, len(wanted))
 	for i, c := range wanted {
 		names[i] = c.Name
 	}
-	places := indexNames(r.Names).match(names, r.Options.isTarget)
+	places := indexNames(f.names).match(names, f.Options.isTarget)
 	for i, at := range places {
 		if at >= 0 {
-			r.Names[at] = names[i]
+			f.names[at] = names[i]
 		}
 	}
 	return places

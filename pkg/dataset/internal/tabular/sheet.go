@@ -127,49 +127,49 @@ func (s *sheetRows) guessHeader() int {
 	return above
 }
 
-func (r *Rows) beginWorkbook(file io.ReaderAt, size int64, wanted []shard.Column) error {
-	book, err := xlsx.Open(file, size, r.Options.Rules)
+func (f *file) beginWorkbook(data io.ReaderAt, size int64, wanted []shard.Column) error {
+	book, err := xlsx.Open(data, size, f.Options.Rules)
 	if err != nil {
-		return r.fileError(err)
+		return f.fileError(err)
 	}
-	s, err := r.chooseSheet(book, wanted)
+	s, err := f.chooseSheet(book, wanted)
 	if err != nil {
 		return err
 	}
-	r.sheet, r.Reader = s, &typedRows{fieldReader: s, r: r, line: func() int { return s.line }}
-	r.durations = func() []int { return r.facts().Durations }
+	f.sheet, f.Reader = s, &typedRows{fieldReader: s, stream: &f.stream, line: func() int { return s.line }}
+	f.durations = func() []int { return f.facts().Durations }
 	switch above := s.header(wanted); {
-	case !r.Options.Header && (r.fitted || r.skips || above < 0):
+	case !f.Options.Header && (f.fitted || f.skips || above < 0):
 	case above >= 0:
-		r.setHeader(true)
-		r.Above = above
+		f.setHeader(true)
+		f.Above = above
 	default:
-		if r.Above = s.guessHeader(); r.Options.Sniff && len(s.head) > r.Above+1 && isRecord(s.head[r.Above], s.head[r.Above+1:]) {
-			r.setHeader(false)
+		if f.Above = s.guessHeader(); f.Options.Sniff && len(s.head) > f.Above+1 && isRecord(s.head[f.Above], s.head[f.Above+1:]) {
+			f.setHeader(false)
 		}
 	}
-	s.skip(r.Above)
+	s.skip(f.Above)
 	early, texts := &replay{s.head}, s.texts
-	if err := r.header(); err != nil {
+	if err := f.header(); err != nil {
 		return err
 	}
-	for n := len(r.Names); r.Options.Header && n > 0 && r.Names[n-1] == ""; n-- {
-		r.Names = r.Names[:n-1]
+	for n := len(f.names); f.Options.Header && n > 0 && f.names[n-1] == ""; n-- {
+		f.names = f.names[:n-1]
 	}
-	r.makeTypedColumns(wanted)
-	r.settleTextNumbers(early.rows, texts)
-	r.findRemarks(early, wanted)
+	f.makeTypedColumns(wanted)
+	f.settleTextNumbers(early.rows, texts)
+	f.findRemarks(early, wanted)
 	return nil
 }
 
 // settleTextNumbers decides what 1,125 and 3.000 mean in a cell of text, if the first rows have such
 // cells that are not ambiguous, and all agree.
-func (r *Rows) settleTextNumbers(head [][]string, texts [][]int) {
+func (f *file) settleTextNumbers(head [][]string, texts [][]int) {
 	signs := map[string]bool{}
 	for i, row := range head {
 		for _, at := range texts[i] {
 			var n textfile.Numbers
-			if at >= len(r.Columns) || !r.Columns[at].isNumber {
+			if at >= len(f.columns) || !f.columns[at].isNumber {
 				continue
 			}
 			if _, err := n.Read(strings.TrimSpace(row[at])); err == nil && n.Certain() {
@@ -184,36 +184,36 @@ func (r *Rows) settleTextNumbers(head [][]string, texts [][]int) {
 	if signs[","] {
 		sign = ","
 	}
-	for at := range r.Columns {
-		c := &r.Columns[at]
+	for at := range f.columns {
+		c := &f.columns[at]
 		c.decimal = cmp.Or(c.decimal, sign)
-		r.sheet.grouped = append(r.sheet.grouped, c.isNumber && sign == "," && c.decimal == ",")
+		f.sheet.grouped = append(f.sheet.grouped, c.isNumber && sign == "," && c.decimal == ",")
 	}
-	if len(r.ahead) > 0 { // the first record of a sheet without a header
-		r.sheet.ungroup(r.ahead[0].fields, texts[0])
+	if len(f.ahead) > 0 { // the first record of a sheet without a header
+		f.sheet.ungroup(f.ahead[0].fields, texts[0])
 	}
 }
 
 // chooseSheet opens the sheet that the job names, or the one that is named like the split. Otherwise
 // it takes the first that is visible and has the wanted columns, or else the first that holds a table.
-func (r *Rows) chooseSheet(book *xlsx.Workbook, wanted []shard.Column) (*sheetRows, error) {
+func (f *file) chooseSheet(book *xlsx.Workbook, wanted []shard.Column) (*sheetRows, error) {
 	var names []string
 	for _, s := range book.Sheets {
 		names = append(names, s.Name)
 	}
 	candidates := slices.DeleteFunc(slices.Clone(book.Sheets), func(s xlsx.Sheet) bool { return s.Hidden })
-	split := strings.TrimPrefix(r.Source.Field, "data.")
-	named, own := findColumn(names, r.Options.Sheet), findColumn(names, split)
-	if r.fitted {
+	split := strings.TrimPrefix(f.Source.Field, "data.")
+	named, own := findColumn(names, f.Options.Sheet), findColumn(names, split)
+	if f.fitted {
 		own = findColumn(names, "train")
 	}
 	switch {
-	case own >= 0 && r.Source.Field != source.NewRecords && (!r.fitted || r.Options.Sheet == ""):
+	case own >= 0 && f.Source.Field != source.NewRecords && (!f.fitted || f.Options.Sheet == ""):
 		candidates = book.Sheets[own : own+1]
 	case named >= 0:
 		candidates = book.Sheets[named : named+1]
-	case r.Options.Sheet != "" && (r.fitted || len(candidates) > 1):
-		return nil, &source.Error{Path: "data.sheet", File: r.Source.Name, Msg: "has no sheet \"" + r.Options.Sheet + "\"; its sheets are " + wording.ClipList(names)}
+	case f.Options.Sheet != "" && (f.fitted || len(candidates) > 1):
+		return nil, &source.Error{Path: "data.sheet", File: f.Source.Name, Msg: "has no sheet \"" + f.Options.Sheet + "\"; its sheets are " + wording.ClipList(names)}
 	case len(candidates) == 0:
 		candidates = book.Sheets
 	}
@@ -222,7 +222,7 @@ func (r *Rows) chooseSheet(book *xlsx.Workbook, wanted []shard.Column) (*sheetRo
 	for _, sheet := range candidates {
 		s, err := openSheet(book, sheet)
 		if err != nil {
-			return nil, r.fileError(err)
+			return nil, f.fileError(err)
 		}
 		rank := min(s.usualFilled(), 2, len(s.head)) // 2 is a table
 		found := s.header(wanted) >= 0 && len(s.head) > 1
@@ -234,7 +234,7 @@ func (r *Rows) chooseSheet(book *xlsx.Workbook, wanted []shard.Column) (*sheetRo
 		}
 	}
 	if len(candidates) > 1 {
-		r.note("sheet", 0, "sheet %q is read; set sheet to read another of %s", best.name, wording.ClipList(names))
+		f.note("sheet", 0, "sheet %q is read; set sheet to read another of %s", best.name, wording.ClipList(names))
 	}
 	return best, nil
 }

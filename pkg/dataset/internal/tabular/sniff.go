@@ -13,7 +13,7 @@ const sniffRows = 200
 
 // sniff returns the dialect in which most rows have the same number of fields, and the number of
 // rows above the table. It also notes if the table has no header.
-func (r *Rows) sniff(candidates []textfile.Format, head []byte) (best textfile.Format, above int) {
+func (f *file) sniff(candidates []textfile.Format, head []byte) (best textfile.Format, above int) {
 	best = candidates[0]
 	var table [][]string
 	bestCount, bestWidth := 0, 1
@@ -29,7 +29,7 @@ func (r *Rows) sniff(candidates []textfile.Format, head []byte) (best textfile.F
 		above = 0
 	}
 	if above == 0 && len(table) > 1 && isRecord(table[0], table[1:]) {
-		r.setHeader(false)
+		f.setHeader(false)
 	}
 	return best, above
 }

@@ -17,7 +17,7 @@ func (r *Rows) scan(see func(row *Rows) bool) {
 	if f.list == nil { // in memory
 		return
 	}
-	rows, err := Open(f.ctx, f.dir, File{Field: f.field, Name: f.name, Doing: f.doing, Training: r.fitted, Skips: r.skips}, f.options, f.given)
+	rows, err := Open(f.ctx, f.dir, File{Field: f.Field, Name: f.Name, Doing: f.Doing, Training: f.Training, Skips: f.Skips}, f.options, f.given)
 	if err != nil {
 		return
 	}

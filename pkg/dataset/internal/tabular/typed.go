@@ -20,7 +20,7 @@ type fieldReader interface{ Next() ([]string, error) }
 // typedRows adapts the reader of a format with typed values. Its errors are about the whole file.
 type typedRows struct {
 	fieldReader
-	r       *Rows
+	stream  *stream
 	line    func() int
 	isFloat func(column int) bool // nil if columns have no types
 	count   int
@@ -31,7 +31,7 @@ func (t *typedRows) Next() ([]string, error) {
 	if err == nil {
 		t.count++
 	} else if err != io.EOF {
-		err = t.r.fileError(err)
+		err = t.stream.fileError(err)
 	}
 	return fields, err
 }
@@ -46,94 +46,84 @@ func (t *typedRows) Line() int {
 
 func (t *typedRows) Format() textfile.Format { return textfile.Format{Separator: ','} }
 
-// fileError returns an error of a format's reader, which says what the file is and what to do.
-func (r *Rows) fileError(err error) error {
-	if ended := r.files.ctx.Err(); ended != nil {
-		return r.Source.Unreadable(ended)
-	}
-	e := r.Source.Errorf("%v", err)
-	e.Err = err
-	return e
-}
-
 // beginTyped begins a file of a binary format, and reports whether it is one.
-func (r *Rows) beginTyped(wanted []shard.Column) (bool, error) {
+func (f *file) beginTyped(wanted []shard.Column) (bool, error) {
 	var begin func(io.ReaderAt, int64, []shard.Column) error
-	switch head := r.Source.Head(); {
+	switch head := f.Source.Head(); {
 	case strings.HasPrefix(head, npy.Magic):
-		begin = r.beginArray
+		begin = f.beginArray
 	case strings.HasPrefix(head, xlsx.Magic):
-		begin = r.beginWorkbook
+		begin = f.beginWorkbook
 	case strings.HasPrefix(head, parquetfile.Magic+"\x15"), strings.HasPrefix(head, parquetfile.Magic) && strings.Contains(head, "\x00"):
-		begin = r.beginParquet // a text may begin with the same letters
+		begin = f.beginParquet // a text may begin with the same letters
 	default:
 		return false, nil
 	}
-	file, size, err := r.Source.ReaderAt(r.files.ctx)
+	data, size, err := f.Source.ReaderAt(f.ctx)
 	if err == nil {
-		r.typed, r.whole = true, true
-		err = begin(file, size, wanted)
+		f.typed, f.whole = true, true
+		err = begin(data, size, wanted)
 	}
-	if err == nil && r.sheet != nil {
-		r.useCache("sheet", r.Options.Rules, r.sheet.name, r.Above, r.sheet.grouped)
-	} else if err == nil && slices.ContainsFunc(r.Columns, func(c Column) bool { return c.Feature != "" }) {
-		r.useCache("typed", r.Options.Rules, "features")
+	if err == nil && f.sheet != nil {
+		f.useCache("sheet", f.Options.Rules, f.sheet.name, f.Above, f.sheet.grouped)
+	} else if err == nil && slices.ContainsFunc(f.columns, func(c Column) bool { return c.Feature != "" }) {
+		f.useCache("typed", f.Options.Rules, "features")
 	} else if err == nil {
-		r.useCache("typed", r.Options.Rules)
+		f.useCache("typed", f.Options.Rules)
 	}
 	if errors.Is(err, xlsx.ErrNotWorkbook) { // it is refused as a text
-		r.typed = false
+		f.typed = false
 		return false, nil
 	}
 	return true, err
 }
 
-func (r *Rows) beginParquet(file io.ReaderAt, size int64, wanted []shard.Column) error {
-	rows, err := parquetfile.Open(file, size)
+func (f *file) beginParquet(data io.ReaderAt, size int64, wanted []shard.Column) error {
+	rows, err := parquetfile.Open(data, size)
 	if err != nil {
-		return r.fileError(err)
+		return f.fileError(err)
 	}
-	if r.Options.HFFeatures {
+	if f.Options.HFFeatures {
 		if err := rows.ApplyFeatures(); err != nil {
-			return r.fileError(fmt.Errorf("%w; write it again, or set hf_features: false", err))
+			return f.fileError(fmt.Errorf("%w; write it again, or set hf_features: false", err))
 		}
 	}
-	r.setDurations(rows)
+	f.setDurations(rows)
 	periods, stored := rows.Periods(), slices.Clone(rows.Names())
-	r.Reader, r.Names = &typedRows{fieldReader: rows, r: r, isFloat: rows.IsFloat}, rows.Names()
-	if err := r.nameTyped(wanted); err != nil {
+	f.Reader, f.names = &typedRows{fieldReader: rows, stream: &f.stream, isFloat: rows.IsFloat}, rows.Names()
+	if err := f.nameTyped(wanted); err != nil {
 		return err
 	}
-	if r.setFeatures(rows, len(stored)); !r.fitted {
+	if f.setFeatures(rows, len(stored)); !f.fitted {
 		return nil
 	}
-	for at, name := range r.Names {
-		o := r.Options
+	for at, name := range f.names {
+		o := f.Options
 		if at >= len(stored) || name == "" || !o.Sniff && o.Ignored != nil && o.Ignored(name) {
 			continue
 		}
 		if dtype := periods[stored[at]]; dtype != "" {
-			r.note("period "+name, 0, "column %q has the pandas type %s, and is read as the number of periods since 1970; "+
+			f.note("period "+name, 0, "column %q has the pandas type %s, and is read as the number of periods since 1970; "+
 				"to read dates, convert it with .dt.to_timestamp()", name, dtype)
 		}
 		if rows.IsText(at) && o.UsualMissing && (o.Sniff || !o.Numeric(name) && !o.isTarget(name)) { // targets have their own warning
-			r.texts = append(r.texts, at)
+			f.texts = append(f.texts, at)
 		}
 	}
 	return nil
 }
 
 // setFeatures gives the n columns of a Parquet file their Hugging Face features.
-func (r *Rows) setFeatures(rows *parquetfile.Reader, n int) {
-	for at := range min(n, len(r.Columns)) {
-		c := &r.Columns[at]
+func (f *file) setFeatures(rows *parquetfile.Reader, n int) {
+	for at := range min(n, len(f.columns)) {
+		c := &f.columns[at]
 		switch c.Classes = rows.Classes(at); {
 		case rows.IsImage(at):
 			c.Feature = "image"
 		case c.Classes == nil:
-		case !r.Options.HFFeatures:
-			if name := r.Names[at]; r.Options.Sniff && !r.Options.Series && r.Options.isTarget(name) {
-				r.note("classes", 0, "the classes of %q are read as numbers; for their names, such as %q, set hf_features: true", name, c.Classes[0])
+		case !f.Options.HFFeatures:
+			if name := f.names[at]; f.Options.Sniff && !f.Options.Series && f.Options.isTarget(name) {
+				f.note("classes", 0, "the classes of %q are read as numbers; for their names, such as %q, set hf_features: true", name, c.Classes[0])
 			}
 		case rows.IsList(at):
 			c.Feature = "list"
@@ -144,37 +134,37 @@ func (r *Rows) setFeatures(rows *parquetfile.Reader, n int) {
 }
 
 // noteMissingTexts names, once for each column, a string that counts as missing although the format has nulls.
-func (r *Rows) noteMissingTexts() {
-	r.texts = slices.DeleteFunc(r.texts, func(at int) bool {
-		field := strings.TrimSpace(r.fields[at])
-		found := field != "" && slices.Contains(r.Options.MissingWords, field)
+func (f *file) noteMissingTexts(row *readRow) {
+	f.texts = slices.DeleteFunc(f.texts, func(at int) bool {
+		field := strings.TrimSpace(row.fields[at])
+		found := field != "" && slices.Contains(f.Options.MissingWords, field)
 		if found {
-			r.note("missing "+r.fileNames[at], r.Line, `column %q: the text %q counts as missing, although it is not a null; if it is a value, set missing_words: [""]`, r.fileNames[at], field)
+			f.note("missing "+f.names[at], row.line, `column %q: the text %q counts as missing, although it is not a null; if it is a value, set missing_words: [""]`, f.names[at], field)
 		}
 		return found
 	})
 }
 
-func (r *Rows) beginArray(file io.ReaderAt, size int64, wanted []shard.Column) error {
-	rows, err := npy.Open(file, size)
+func (f *file) beginArray(data io.ReaderAt, size int64, wanted []shard.Column) error {
+	rows, err := npy.Open(data, size)
 	if err != nil {
-		return r.fileError(err)
+		return f.fileError(err)
 	}
-	r.setDurations(rows)
-	if r.Reader, r.Names = (&typedRows{fieldReader: rows, r: r, isFloat: rows.IsFloat}), rows.Names(); r.Names != nil {
-		return r.nameTyped(wanted)
+	f.setDurations(rows)
+	if f.Reader, f.names = (&typedRows{fieldReader: rows, stream: &f.stream, isFloat: rows.IsFloat}), rows.Names(); f.names != nil {
+		return f.nameTyped(wanted)
 	}
-	r.setHeader(false)
-	r.Names = make([]string, rows.Columns())
-	if err := r.nameColumns(); err != nil {
+	f.setHeader(false)
+	f.names = make([]string, rows.Columns())
+	if err := f.nameColumns(); err != nil {
 		return err
 	}
-	if r.Options.Unlabeled && len(r.Names) == len(wanted) && !hasAll(r.Names, wanted) { // just the inputs, in their order
+	if f.Options.Unlabeled && len(f.names) == len(wanted) && !hasAll(f.names, wanted) { // just the inputs, in their order
 		for i, c := range wanted {
-			r.Names[i] = c.Name
+			f.names[i] = c.Name
 		}
 	}
-	r.makeTypedColumns(wanted)
+	f.makeTypedColumns(wanted)
 	return nil
 }
 
@@ -184,62 +174,62 @@ type durationReader interface {
 	KeepUnits()
 }
 
-func (r *Rows) setDurations(rows durationReader) {
-	if !r.Options.Rules.DurationsInSeconds() {
+func (f *file) setDurations(rows durationReader) {
+	if !f.Options.Rules.DurationsInSeconds() {
 		rows.KeepUnits()
 	}
 	columns := rows.Durations()
-	r.durations = func() []int { return columns }
+	f.durations = func() []int { return columns }
 }
 
 // Durations names the columns of the current file whose durations are stored in another unit than seconds.
-func (r *Rows) Durations() (names []string) {
-	if r.durations == nil {
+func (f *file) Durations() (names []string) {
+	if f.durations == nil {
 		return nil
 	}
-	for _, at := range r.durations() {
-		if at < len(r.fileNames) {
-			names = append(names, r.fileNames[at])
+	for _, at := range f.durations() {
+		if at < len(f.names) {
+			names = append(names, f.names[at])
 		}
 	}
 	return names
 }
 
 // nameTyped takes the names that a file has, unless the job gives others.
-func (r *Rows) nameTyped(wanted []shard.Column) error {
-	for i, name := range r.Names {
-		r.Names[i] = strings.TrimSpace(name)
+func (f *file) nameTyped(wanted []shard.Column) error {
+	for i, name := range f.names {
+		f.names[i] = strings.TrimSpace(name)
 	}
-	err := r.checkUnique(0)
-	if !r.Options.Header && !hasAll(r.Names, wanted) {
-		err = r.nameColumns()
+	err := f.checkUnique(0)
+	if !f.Options.Header && !hasAll(f.names, wanted) {
+		err = f.nameColumns()
 	}
-	r.makeTypedColumns(wanted)
+	f.makeTypedColumns(wanted)
 	return err
 }
 
-func (r *Rows) setHeader(header bool) {
-	o := *r.Options
+func (f *file) setHeader(header bool) {
+	o := *f.Options
 	o.Header = header
-	r.Options = &o
+	f.Options = &o
 }
 
 // makeTypedColumns is for formats whose numbers have one notation.
-func (r *Rows) makeTypedColumns(wanted []shard.Column) {
-	r.rename(wanted)
+func (f *file) makeTypedColumns(wanted []shard.Column) {
+	f.rename(wanted)
 	byName := firstByName(wanted)
-	for at, name := range r.Names {
-		c := r.typedColumn(name)
-		if want := byName[name]; want != nil && !r.fitted && want.Unit == "%" { // a sheet stores 15 % as 0.15
+	for at, name := range f.names {
+		c := f.typedColumn(name)
+		if want := byName[name]; want != nil && !f.fitted && want.Unit == "%" { // a sheet stores 15 % as 0.15
 			c.Expect("%")
 		}
-		if t, ok := r.Reader.(*typedRows); ok && t.isFloat != nil && t.isFloat(at) {
+		if t, ok := f.Reader.(*typedRows); ok && t.isFloat != nil && t.isFloat(at) {
 			c.SeePoint() // as in the 41.0 of a CSV export
 		}
-		r.Columns = append(r.Columns, c)
+		f.columns = append(f.columns, c)
 	}
 }
 
-func (r *Rows) typedColumn(name string) Column {
-	return Column{Numbers: textfile.Numbers{Fixed: true}, isNumber: r.Options.Numeric(name), typed: r.typed, decimal: r.Options.Decimal}
+func (f *file) typedColumn(name string) Column {
+	return Column{Numbers: textfile.Numbers{Fixed: true}, isNumber: f.Options.Numeric(name), typed: f.typed, decimal: f.Options.Decimal}
 }
