@@ -7,7 +7,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
-	"github.com/lockstep-ml/lockstep/internal/format/textfile"
+	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/series"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tables"
@@ -85,13 +85,13 @@ func (s *Stream) appendCells(cells []Cell, table *CSV, row []string) []Cell {
 			})
 		default:
 			missing := tables.MeansMissing(table, c.Type, row[i])
-			cell := Cell{Text: row[i], Missing: missing && (row[i] != "" || c.Type != core.ColList) || tables.IsInvalid(table, c.Name, row[i]) && !textfile.InUnit(row[i], c.Unit), Column: c.Name}
+			shown := Cell{Text: row[i], Missing: missing && (row[i] != "" || c.Type != core.ColList) || tables.IsInvalid(table, c.Name, row[i]) && !cell.InUnit(row[i], c.Unit), Column: c.Name}
 			if c.Token {
-				cell.First, cell.End = first, first+1
-			} else if c.Type == core.ColImage && strings.HasPrefix(cell.Text, tables.DataURL) {
-				cell.Text = "(image)"
+				shown.First, shown.End = first, first+1
+			} else if c.Type == core.ColImage && strings.HasPrefix(shown.Text, tables.DataURL) {
+				shown.Text = "(image)"
 			}
-			cells = append(cells, cell)
+			cells = append(cells, shown)
 		}
 		if input == "" {
 			first += tables.ColWidth(c, table.Text.Length)

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/lockstep-ml/lockstep/internal/format/textfile"
+	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/images"
@@ -76,15 +76,15 @@ func (s Spec) joinVocabulary(old, now []string) []string {
 func joinCategories(old, now []string) []string {
 	before, written := encoder.NewCategories(old), make(map[string]bool, len(now))
 	for _, w := range now {
-		written[encoder.Canonical(encoder.Visible(w))] = true
+		written[cell.Canonical(cell.Visible(w))] = true
 	}
 	return slices.Concat(old, slices.DeleteFunc(slices.Clone(now), func(w string) bool {
 		i, known := before.Find(w)
 		if !known {
 			return false
 		}
-		match := encoder.Canonical(encoder.Visible(old[i]))
-		return match == encoder.Canonical(encoder.Visible(w)) || !written[match] // data with both spellings tell them apart
+		match := cell.Canonical(cell.Visible(old[i]))
+		return match == cell.Canonical(cell.Visible(w)) || !written[match] // data with both spellings tell them apart
 	}))
 }
 
@@ -135,7 +135,7 @@ func (s Spec) continueColumns(fit *shard.Fit, old []shard.Column) error {
 
 // continueUnit keeps the unit of a column of quantities, so that times are converted to it and other units are refused.
 func continueUnit(c *shard.Column, old shard.Column) {
-	if textfile.IsMeasure(c.Unit) && textfile.IsMeasure(old.Unit) {
+	if cell.IsMeasure(c.Unit) && cell.IsMeasure(old.Unit) {
 		c.Unit = old.Unit
 	}
 }

@@ -8,7 +8,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/lockstep-ml/lockstep/internal/format/textfile"
+	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/model/internal/retrieval"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
@@ -84,7 +84,7 @@ func (m *Model) RankStream(ctx context.Context, s *dataset.Stream) (*Retrieval, 
 		pairs.Add(r.Kept[0], r.Kept[1], true)
 		texts[r.Kept[1]] = true
 		for _, field := range r.Kept[2:] {
-			negatives, _ := textfile.TextList(field)
+			negatives, _ := cell.TextList(field)
 			for _, text := range negatives {
 				texts[text] = true
 			}

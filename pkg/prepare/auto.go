@@ -9,7 +9,7 @@ import (
 	"math"
 	"slices"
 
-	"github.com/lockstep-ml/lockstep/internal/format/textfile"
+	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/internal/storage/parsecache"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/profile"
@@ -100,7 +100,7 @@ func (a *auto) measuredClasses() []string {
 	}
 	return slices.DeleteFunc(texts(a.Value("data.target")), func(name string) bool {
 		c := a.table.Column(name)
-		return c.Reason != "numbers in "+textfile.UnitName(c.Unit) || 10*c.Distinct >= 9*(a.table.Rows-c.Missing)
+		return c.Reason != "numbers in "+cell.UnitName(c.Unit) || 10*c.Distinct >= 9*(a.table.Rows-c.Missing)
 	})
 }
 

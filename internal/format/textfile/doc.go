@@ -5,9 +5,6 @@
 //
 //	encoding   how bytes stand for characters: utf-8, utf-16, windows-1252, …
 //	row        the fields of one record of a table; with quotes it may take several lines
-//	notation   how a column writes its numbers: 1,234.5 or 1.234,5
-//	unit       what stands beside every number of a column: %, €, kg, …
-//	quantity   a number with a unit other than money or percent, a time of day, or a duration
 //
 // # How much is read
 //

@@ -3,6 +3,7 @@ package textfile
 import (
 	"bufio"
 	"bytes"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
@@ -152,7 +153,7 @@ func split(dst []string, s string, separator rune) []string {
 	}
 	from, i := 0, 0
 	for ; i+8 <= len(s); i += 8 {
-		w := load64(s[i:]) ^ uint64(separator)*ones
+		w := binary.LittleEndian.Uint64([]byte(s[i:i+8])) ^ uint64(separator)*ones
 		for found := ^(w&^highBits + 0x7f*ones | w) & highBits; found != 0; found &= found - 1 { // the bytes that are 0
 			at := i + bits.TrailingZeros64(found)/8
 			dst, from = append(dst, s[from:at]), at+1
@@ -302,3 +303,9 @@ func (s *Rows) closedLater(text string) bool {
 		text = after
 	}
 }
+
+// Bytes of a word, for work on eight characters at once.
+const (
+	ones     = 0x0101010101010101
+	highBits = 0x80 * ones
+)

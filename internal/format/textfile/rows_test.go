@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"testing"
 
@@ -123,5 +124,18 @@ func BenchmarkRows(b *testing.B) {
 				}
 			}
 		})
+	}
+}
+
+func TestSplit(t *testing.T) {
+	random := rand.New(rand.NewPCG(1, 2))
+	for range 10_000 {
+		line := ""
+		for range random.IntN(31) {
+			line += ",,-+a\x00\xac\xff"[random.IntN(8):][:1]
+		}
+		if got, want := split(nil, line, ','), strings.Split(line, ","); !slices.Equal(got, want) {
+			t.Fatalf("%q gives %q", line, got)
+		}
 	}
 }

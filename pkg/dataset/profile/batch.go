@@ -1,6 +1,6 @@
 package profile
 
-import "github.com/lockstep-ml/lockstep/internal/format/textfile"
+import "github.com/lockstep-ml/lockstep/internal/format/cell"
 
 // collector classifies the fields of a column as rows arrive, while its previous batch is summarized.
 type collector struct {
@@ -16,14 +16,14 @@ type collector struct {
 
 // batch holds the fields of a column in some rows.
 type batch struct {
-	fields []textfile.Decimal // packed numbers, and for other fields their places in texts
+	fields []cell.Decimal // packed numbers, and for other fields their places in texts
 	texts  []entry
 }
 
 // entry is a field of a batch.
 type entry struct {
 	field  string // "" if it is packed
-	packed textfile.Decimal
+	packed cell.Decimal
 	number float64
 	kind   entryKind
 }
@@ -68,7 +68,7 @@ func (c *collector) classify(field string) entry {
 		if v, ok := c.config.Parse(c.at, field); ok {
 			if e.kind, e.number = numberEntry, v; isCode(field) {
 				e.kind, c.code = codeEntry, true
-			} else if textfile.IsQuantity(field) && (c.quantities > 0 || c.units().Unit() != "") {
+			} else if cell.IsQuantity(field) && (c.quantities > 0 || c.units().Unit() != "") {
 				e.kind, c.quantities = codeEntry, c.quantities+1
 			}
 			c.parsed++

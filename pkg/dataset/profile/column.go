@@ -8,8 +8,7 @@ import (
 	"strings"
 	"unicode"
 
-	"github.com/lockstep-ml/lockstep/internal/format/textfile"
-	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
+	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/stats"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
 )
@@ -50,11 +49,11 @@ type column struct {
 type value struct {
 	print uint64
 	count int64
-	text  textfile.Decimal // the value, or its place in column.words
+	text  cell.Decimal // the value, or its place in column.words
 }
 
 // isPacked tells a packed number from a place in a slice.
-func isPacked(d textfile.Decimal) bool { return int64(d) < 0 }
+func isPacked(d cell.Decimal) bool { return int64(d) < 0 }
 
 // word is a distinct value that is not packed.
 type word struct {
@@ -122,7 +121,7 @@ func (c *column) summarize(row int64) {
 				c.notDates.add(field)
 			}
 		}
-		if print := e.cell().print; c.count(print) {
+		if print := e.sampled().print; c.count(print) {
 			c.values = append(c.values, value{print, 1, c.keep(&e)})
 		}
 	}
@@ -173,29 +172,29 @@ func (c *column) count(print uint64) (add bool) {
 }
 
 // keep returns the value.text of an entry.
-func (c *column) keep(e *entry) textfile.Decimal {
+func (c *column) keep(e *entry) cell.Decimal {
 	if e.packed != 0 {
 		return e.packed
 	}
 	kept := strings.Clone(strings.ToValidUTF8(e.field[:min(len(e.field), maxValueBytes)], ""))
 	c.words = append(c.words, word{kept, e.kind == markerEntry})
-	return textfile.Decimal(len(c.words) - 1)
+	return cell.Decimal(len(c.words) - 1)
 }
 
 // numberPrint returns the fingerprint of a number, however it is written: 1.0 is 1.
 func numberPrint(v float64) uint64 { return stats.FingerprintWord(math.Float64bits(v + 0)) }
 
-// cell returns the fingerprint and the number of the entry.
-func (e *entry) cell() cell {
+// sampled returns the fingerprint and the number of the entry.
+func (e *entry) sampled() sampled {
 	switch e.kind {
 	case missingEntry:
-		return cell{number: math.NaN()}
+		return sampled{number: math.NaN()}
 	case numberEntry:
-		return cell{numberPrint(e.number), e.number}
+		return sampled{numberPrint(e.number), e.number}
 	case codeEntry:
-		return cell{stats.Fingerprint(encoder.Visible(e.field)), e.number}
+		return sampled{stats.Fingerprint(cell.Visible(e.field)), e.number}
 	}
-	return cell{stats.Fingerprint(encoder.Visible(e.field)), math.NaN()}
+	return sampled{stats.Fingerprint(cell.Visible(e.field)), math.NaN()}
 }
 
 // wordSet is a few words, with a filter on their first byte.
@@ -220,7 +219,7 @@ func (s *wordSet) has(field string) bool {
 
 // dates holds the dates of a column. Their order of day and month is known only at the end.
 type dates struct {
-	times     textfile.Times
+	times     cell.Times
 	serials   bool // the job says that these are dates, so serial numbers are, too
 	count     int64
 	century   bool       // years of two digits lie too far apart to tell theirs
@@ -231,16 +230,16 @@ type dates struct {
 // add reports whether a field is a date like those before it.
 func (d *dates) add(field string) bool {
 	if d.serials {
-		field = encoder.FromSerial(field)
+		field = cell.FromSerial(field)
 	}
 	times := d.times
 	v, err := times.Read(field)
 	if err != nil || !times.Dates() {
-		d.century = d.century || errors.Is(err, textfile.ErrCentury)
+		d.century = d.century || errors.Is(err, cell.ErrCentury)
 		return false
 	}
 	d.times, d.compact = times, strings.Trim(field, "0123456789") == ""
-	for i, order := range [...]string{textfile.DayFirst, textfile.MonthFirst} {
+	for i, order := range [...]string{cell.DayFirst, cell.MonthFirst} {
 		settled := times
 		_ = settled.Settle(order, "") // it fails only without an order
 		seconds := settled.Value(v)
@@ -265,10 +264,10 @@ func (d *dates) order(assumed string) string {
 // span returns the first and the last date.
 func (d *dates) span(assumed string) (first, last string) {
 	i := 0
-	if d.order(assumed) == textfile.MonthFirst {
+	if d.order(assumed) == cell.MonthFirst {
 		i = 1
 	}
-	return encoder.FormatDate(d.low[i]), encoder.FormatDate(d.high[i])
+	return cell.FormatDate(d.low[i]), cell.FormatDate(d.high[i])
 }
 
 // fraction returns the fraction of the rows with a kept value for which a condition holds.

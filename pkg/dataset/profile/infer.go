@@ -9,8 +9,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/internal/format/imagefile"
-	"github.com/lockstep-ml/lockstep/internal/format/textfile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
 )
@@ -127,7 +127,7 @@ func (c *column) infer(distinct int64) (kind, reason string) {
 	case c.isDate():
 		return Date, "dates"
 	case c.isQuantities(distinct) && (!c.target || distinct > MaxOneHot || c.isUnique(distinct)):
-		return Number, "numbers in " + textfile.UnitName(c.units().Unit())
+		return Number, "numbers in " + cell.UnitName(c.units().Unit())
 	case c.quantities == 0 && c.notNumbers.few(c.numbers.Present) && (c.notNumbers.count == 0 && !c.hasWholeDays() || distinct > fewValues):
 		return c.inferNumbers(distinct)
 	case c.isList(distinct):

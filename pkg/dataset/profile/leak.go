@@ -19,8 +19,8 @@ const (
 	maxPaired = 500
 )
 
-// cell is a field of a sampled row.
-type cell struct {
+// sampled is a field of a sampled row.
+type sampled struct {
 	print  uint64  // 0 if it is missing
 	number float64 // NaN if it is not a number
 }
@@ -33,15 +33,15 @@ type sample struct {
 
 type sampledRow struct {
 	draw  uint64
-	cells []cell
+	cells []sampled
 }
 
-func (s *sample) add(number int64, columns int, cellAt func(column int) cell) {
+func (s *sample) add(number int64, columns int, cellAt func(column int) sampled) {
 	draw := stats.FingerprintWord(uint64(number))
 	if draw>>(64-s.bits) != 0 {
 		return
 	}
-	cells := make([]cell, columns)
+	cells := make([]sampled, columns)
 	for at := range cells {
 		cells[at] = cellAt(at)
 	}
@@ -53,7 +53,7 @@ func (s *sample) add(number int64, columns int, cellAt func(column int) cell) {
 }
 
 // pair is a cell of an input and that of the target in the same row.
-type pair struct{ x, y cell }
+type pair struct{ x, y sampled }
 
 // findLeaks marks the inputs that give column target of a table away, and warns of them.
 func (s *sample) findLeaks(t *Table, target int, targets []string) {

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/lockstep-ml/lockstep/internal/format/textfile"
+	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/parallel"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
 )
@@ -28,9 +28,9 @@ type Config struct {
 	Parse func(column int, field string) (v float64, ok bool)
 	// Packed, unless it is nil, returns a field of the row that is parsed already, or 0. Such a field is a
 	// number, and is not asked for as a text.
-	Packed func(column int) textfile.Decimal
+	Packed func(column int) cell.Decimal
 	// Units, unless it is nil, returns the units of a column in which Parse has seen a quantity.
-	Units func(column int) *textfile.Units
+	Units func(column int) *cell.Units
 	// KeepSorted keeps integers that follow the order of the rows, as they may well do in a series.
 	KeepSorted bool
 	// Exists reports whether a path names a file.
@@ -59,7 +59,7 @@ func New(c Config) *Profiler {
 	p, missing := &Profiler{config: c, columns: make([]column, len(c.Names)), batchRows: parallel.BatchRows(len(c.Names))}, newWordSet(c.MissingWords)
 	p.collectors, p.finish = make([]collector, len(c.Names)), func() {}
 	for at, name := range c.Names {
-		p.collectors[at] = collector{config: &p.config, at: at, missingWords: missing, next: batch{fields: make([]textfile.Decimal, 0, p.batchRows)}}
+		p.collectors[at] = collector{config: &p.config, at: at, missingWords: missing, next: batch{fields: make([]cell.Decimal, 0, p.batchRows)}}
 		p.columns[at] = column{collector: &p.collectors[at], name: name, target: slices.Contains(c.Targets, name), dates: dates{serials: c.Types[name] == Date}}
 	}
 	return p
@@ -77,7 +77,7 @@ func (p *Profiler) Add(field func(column int) string) {
 			}
 		}
 		f := field(at)
-		b.fields, b.texts = append(b.fields, textfile.Decimal(len(b.texts))), append(b.texts, c.classify(f))
+		b.fields, b.texts = append(b.fields, cell.Decimal(len(b.texts))), append(b.texts, c.classify(f))
 		p.pendingBytes += len(f)
 	}
 	if p.pendingRows++; p.pendingRows >= p.batchRows || p.pendingBytes >= batchBytes {
@@ -106,9 +106,9 @@ func (p *Profiler) flush() {
 // sampleBatch offers the rows of the batch to the sample.
 func (p *Profiler) sampleBatch(first int64, rows int) {
 	for i := range rows {
-		p.sample.add(first+int64(i), len(p.columns), func(at int) cell {
+		p.sample.add(first+int64(i), len(p.columns), func(at int) sampled {
 			e := p.columns[at].batch.entry(i)
-			return e.cell()
+			return e.sampled()
 		})
 	}
 }
@@ -130,7 +130,7 @@ func (p *Profiler) Table() *Table {
 		}
 		if kind := c.Type; c.Invalid > 0 {
 			if c.Unit != "" {
-				kind += " in " + textfile.UnitName(c.Unit)
+				kind += " in " + cell.UnitName(c.Unit)
 			}
 			t.warn(c.Name, "%s not a %s, such as %q; "+CoerceRemedy, wording.Are(int(c.Invalid), "value", "values"), kind, c.InvalidExample)
 		}
@@ -173,7 +173,7 @@ func (p *Profiler) settleDates(t *Table) {
 			continue
 		}
 		if times := c.dates.times; times.Settle(p.config.Dates, "") != nil {
-			if t.Dates = cmp.Or(order, textfile.MonthFirst); order == "" {
+			if t.Dates = cmp.Or(order, cell.MonthFirst); order == "" {
 				t.warn(c.name, "dates such as 01/02/2024 are read with the month first; set dates: dmy if the day is")
 			}
 		}

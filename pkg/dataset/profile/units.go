@@ -4,15 +4,15 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/lockstep-ml/lockstep/internal/format/textfile"
+	"github.com/lockstep-ml/lockstep/internal/format/cell"
 )
 
 // maxMixed is the number of units beyond which they are rather parts of codes or addresses.
 const maxMixed = 4
 
-func (c *collector) units() *textfile.Units {
+func (c *collector) units() *cell.Units {
 	if c.config.Units == nil {
-		return new(textfile.Units)
+		return new(cell.Units)
 	}
 	return c.config.Units(c.at)
 }
@@ -33,14 +33,14 @@ func (c *column) isQuantities(distinct int64) bool {
 func (c *column) warnUnits(t *Table, out Column) {
 	names := c.units().Names()
 	switch inferred := c.config.Types[c.name] == "" && out.Type != Number && out.Type != Date; {
-	case c.target && out.Unit == textfile.HoursMinutes && c.fraction(func(v string) bool { return len(v) <= len("18:53") }) > 0:
+	case c.target && out.Unit == cell.HoursMinutes && c.fraction(func(v string) bool { return len(v) <= len("18:53") }) > 0:
 		t.warn(c.name, "times such as 3:45 are read as hours and minutes; write 0:03:45 for minutes and seconds")
 	case !inferred || c.name == "" || out.Distinct <= fewValues:
 	case c.target && c.isQuantities(out.Distinct):
-		t.warn(c.name, "its %d values count as classes; set columns.%s: number to predict a number in %s", out.Distinct, c.name, textfile.UnitName(c.units().Unit()))
+		t.warn(c.name, "its %d values count as classes; set columns.%s: number to predict a number in %s", out.Distinct, c.name, cell.UnitName(c.units().Unit()))
 	case len(names) > 1 && len(names) <= maxMixed && !slices.ContainsFunc(names, isCodeLetter):
 		for i, name := range names {
-			if names[i] = textfile.UnitName(name); name == "" {
+			if names[i] = cell.UnitName(name); name == "" {
 				names[i] = "none"
 			}
 		}

@@ -12,7 +12,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/display"
 	"github.com/lockstep-ml/lockstep/internal/app/jobfile"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
-	"github.com/lockstep-ml/lockstep/internal/format/textfile"
+	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 )
@@ -175,7 +175,7 @@ func valuesOf(c dataset.PartColumn) string {
 	if c.Low != nil {
 		unit := ""
 		if c.Unit != "" {
-			unit = " " + textfile.UnitName(c.Unit)
+			unit = " " + cell.UnitName(c.Unit)
 		}
 		return fmt.Sprintf("%s to %s%s, mean %s", short(*c.Low), short(*c.High), unit, short(*c.Mean))
 	}

@@ -16,7 +16,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/jobfile"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
 	"github.com/lockstep-ml/lockstep/internal/app/wrap"
-	"github.com/lockstep-ml/lockstep/internal/format/textfile"
+	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/profile"
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
@@ -169,7 +169,7 @@ func profileValues(c profile.Column) string {
 	}
 	switch n := c.Numbers; {
 	case n != nil:
-		return fmt.Sprintf("%s to %s, mean %s", rounded(n.Low, 6), strings.TrimSpace(rounded(n.High, 6)+" "+textfile.UnitName(c.Unit)), rounded(n.Mean, 3))
+		return fmt.Sprintf("%s to %s, mean %s", rounded(n.Low, 6), strings.TrimSpace(rounded(n.High, 6)+" "+cell.UnitName(c.Unit)), rounded(n.Mean, 3))
 	case c.First != "":
 		return strings.Fields(c.First)[0] + " to " + strings.Fields(c.Last)[0]
 	case c.Type == profile.Ignore:

@@ -8,11 +8,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"unicode/utf8"
 
-	"golang.org/x/text/unicode/norm"
-	"golang.org/x/text/width"
-
+	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
@@ -152,7 +149,7 @@ func (f *CategoryFitter) prune(n int) {
 	})
 	for _, w := range words[min(n, len(words)):] {
 		delete(f.counts, w)
-		delete(f.plain, Visible(w))
+		delete(f.plain, cell.Visible(w))
 	}
 	f.pruned = true
 }
@@ -161,14 +158,14 @@ func (f *CategoryFitter) visible(word string) string {
 	if f.Exact {
 		return word
 	}
-	return Visible(word)
+	return cell.Visible(word)
 }
 
 // dropSpellings keeps one of the words that look alike: the plain one, or else the first.
 func (f *CategoryFitter) dropSpellings() {
 	kept := map[string]bool{}
 	for _, w := range slices.Sorted(maps.Keys(f.counts)) {
-		if plain := Visible(w); plain != w {
+		if plain := cell.Visible(w); plain != w {
 			if kept[plain] || f.counts[plain] != nil {
 				delete(f.counts, w)
 			}
@@ -192,28 +189,15 @@ func (f *CategoryFitter) Fit(c *shard.Column, _ *shard.Fit) {
 	c.Categories, c.Other = sorted(words, f.visible), f.pruned
 }
 
-// Canonical returns what a word is compared by: 1.0 means 1, as in a column of numbers, an accent
-// may be stored with its letter or by itself, and letters may be as wide as Chinese ones.
-func Canonical(word string) string {
-	if strings.IndexFunc(word, func(r rune) bool { return r >= utf8.RuneSelf }) >= 0 {
-		word = norm.NFC.String(width.Fold.String(strings.ReplaceAll(word, "\u00a0", " ")))
-	}
-	whole, zeros, ok := strings.Cut(word, ".")
-	if ok && zeros != "" && strings.Trim(zeros, "0") == "" && whole != "" && strings.Trim(whole, "0123456789") == "" {
-		return whole
-	}
-	return word
-}
-
 // Sorted returns words as numbers ascend if all are numbers, else by letter. Of
 // words that differ only in how they are written one stays.
-func Sorted(words map[string]bool) []string { return sorted(words, Visible) }
+func Sorted(words map[string]bool) []string { return sorted(words, cell.Visible) }
 
 func sorted(words map[string]bool, visible func(string) string) []string {
 	out := slices.Sorted(maps.Keys(words))
 	kept := make(map[string]bool, len(out))
 	out = slices.DeleteFunc(out, func(w string) bool {
-		plain := Canonical(visible(w))
+		plain := cell.Canonical(visible(w))
 		again := kept[plain] || w != plain && words[plain]
 		kept[plain] = kept[plain] || !again
 		return again
@@ -240,15 +224,15 @@ func sorted(words map[string]bool, visible func(string) string) []string {
 // spellings returns what another file may write for a word: the plain word, and that without
 // the point that some files put behind each label.
 func spellings(word string) [2]string {
-	plain := Canonical(Visible(word))
+	plain := cell.Canonical(cell.Visible(word))
 	if strings.EqualFold(plain, "true") || strings.EqualFold(plain, "false") { // programs differ in the case
 		return [2]string{plain, strings.ToLower(plain)}
 	}
 	if clock, zeros, ok := strings.Cut(plain, "."); ok && len(clock) == len("13:45:00") && clock[2] == ':' && clock[5] == ':' { // polars writes nine decimals
 		return [2]string{plain, strings.TrimSuffix(clock+"."+strings.TrimRight(zeros, "0"), ".")}
 	}
-	if digits, negative := strings.CutPrefix(plain, "-"); negative && Canonical(digits) != digits { // -1.0 is -1
-		return [2]string{plain, "-" + Canonical(digits)}
+	if digits, negative := strings.CutPrefix(plain, "-"); negative && cell.Canonical(digits) != digits { // -1.0 is -1
+		return [2]string{plain, "-" + cell.Canonical(digits)}
 	}
 	return [2]string{plain, strings.TrimSuffix(plain, ".")}
 }

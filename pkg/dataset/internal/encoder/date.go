@@ -5,57 +5,13 @@ import (
 	"math"
 	"math/bits"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/base/detmath"
-	"github.com/lockstep-ml/lockstep/internal/format/textfile"
+	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
-
-// What can be wrong with a date.
-var (
-	// ErrNotDate means that a field is not a date. Correct it.
-	ErrNotDate = errors.New("is not a date")
-	// ErrDateOrder means that day and month may be exchanged. Give their order.
-	ErrDateOrder = errors.New("may begin with the day or the month")
-	// ErrOtherOrder means that a date contradicts the order of day and month. Rewrite it.
-	ErrOtherOrder = errors.New("has day and month in another order than the training set")
-)
-
-// ParseDate returns a date in seconds since 1970, UTC. order is "dmy", "mdy" or "" if it is unknown.
-func ParseDate(field, order string) (float64, error) {
-	var t textfile.Times
-	v, err := t.Read(FromSerial(field))
-	switch {
-	case err != nil || !t.Dates():
-		return 0, ErrNotDate
-	case t.Settle(order, "") != nil:
-		return 0, ErrDateOrder
-	case order != "" && t.Order() != "" && t.Order() != order:
-		return 0, ErrOtherOrder
-	}
-	return t.Value(v), nil
-}
-
-// FromSerial returns the ISO date of a spreadsheet's serial number, such as 45322.5, and any other
-// field unchanged. Only 1970 to 2099 count: smaller numbers may be years, or days since 1960 or 1970.
-func FromSerial(field string) string {
-	const first, end = 25569, 73051
-	if len(field) < 5 || len(field) > 5 && field[5] != '.' {
-		return field
-	}
-	if days, err := strconv.ParseFloat(field, 64); err == nil && first <= days && days < end {
-		return FormatDate(math.Round((days - first) * 86400))
-	}
-	return field
-}
-
-// FormatDate writes seconds since 1970 as an ISO date, with the time unless it is midnight.
-func FormatDate(seconds float64) string {
-	return strings.TrimSuffix(timeOf(seconds).Format(time.DateTime), " 00:00:00")
-}
 
 func timeOf(seconds float64) time.Time { return time.Unix(int64(math.Floor(seconds)), 0).UTC() }
 
@@ -129,7 +85,7 @@ type DateFitter struct {
 	// Order is that of ambiguous dates, or "".
 	Order string
 
-	times    textfile.Times
+	times    cell.Times
 	dmy, mdy calendar // the order is known only at the end
 }
 
@@ -139,19 +95,19 @@ type calendar struct {
 	weekdays, months, days, hours uint32
 }
 
-// Add implements Fitter. It also returns ErrNotDate, and the errors of textfile.Times.
+// Add implements Fitter. It also returns ErrNotDate, and the errors of cell.Times.
 func (f *DateFitter) Add(v Value) error {
-	t, err := f.times.Read(FromSerial(v.Text))
-	if errors.Is(err, textfile.ErrNotTime) || err == nil && !f.times.Dates() {
-		return ErrNotDate
+	t, err := f.times.Read(cell.FromSerial(v.Text))
+	if errors.Is(err, cell.ErrNotTime) || err == nil && !f.times.Dates() {
+		return cell.ErrNotDate
 	}
 	if err != nil {
 		return err
 	}
-	return errors.Join(f.dmy.add(f.times, t, textfile.DayFirst), f.mdy.add(f.times, t, textfile.MonthFirst))
+	return errors.Join(f.dmy.add(f.times, t, cell.DayFirst), f.mdy.add(f.times, t, cell.MonthFirst))
 }
 
-func (c *calendar) add(times textfile.Times, v textfile.Time, order string) error {
+func (c *calendar) add(times cell.Times, v cell.Time, order string) error {
 	err := times.Settle(order, "")
 	seconds := times.Value(v)
 	t := timeOf(seconds)
@@ -162,7 +118,7 @@ func (c *calendar) add(times textfile.Times, v textfile.Time, order string) erro
 // Settle decides the order of day and month before Fit. It returns ErrDateOrder if nothing tells.
 func (f *DateFitter) Settle() error {
 	if f.times.Settle(f.Order, "") != nil {
-		return ErrDateOrder
+		return cell.ErrDateOrder
 	}
 	return nil
 }
@@ -170,7 +126,7 @@ func (f *DateFitter) Settle() error {
 // Fit implements Fitter.
 func (f *DateFitter) Fit(c *shard.Column, fit *shard.Fit) {
 	seen := &f.dmy
-	if c.Order = f.times.Order(); c.Order == textfile.MonthFirst {
+	if c.Order = f.times.Order(); c.Order == cell.MonthFirst {
 		seen = &f.mdy
 	}
 	seen.trend.Normalize = "standard"

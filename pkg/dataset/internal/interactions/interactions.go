@@ -24,7 +24,7 @@ import (
 	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/base/ranking"
-	"github.com/lockstep-ml/lockstep/internal/format/textfile"
+	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
@@ -86,7 +86,7 @@ func Format() core.Format {
 				nn.Field{Name: "user", Type: nn.TypeText, Required: true, Summary: "the column that identifies the user"},
 				nn.Field{Name: "item", Type: nn.TypeText, Required: true, Summary: "the column that identifies the item"},
 				nn.Field{Name: "time", Type: nn.TypeText, Summary: "the column of dates or numbers that orders a user's items; by default rows are taken as they stand"},
-				nn.Field{Name: "dates", Type: nn.TypeText, Values: []string{textfile.DayFirst, textfile.MonthFirst}, Summary: "order of day and month in ambiguous dates such as 01/02/2024"},
+				nn.Field{Name: "dates", Type: nn.TypeText, Values: []string{cell.DayFirst, cell.MonthFirst}, Summary: "order of day and month in ambiguous dates such as 01/02/2024"},
 				nn.Field{Name: "rating", Type: nn.TypeText, Summary: "a column of numbers that say how much the user likes the item"},
 				nn.Field{Name: "min_rating", Type: nn.TypeNumber,
 					Summary: "an item with a lower rating is owned, but not liked; by default the middle between the lowest and the highest rating"},

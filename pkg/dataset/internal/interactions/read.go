@@ -9,9 +9,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/lockstep-ml/lockstep/internal/format/textfile"
+	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
-	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/partition"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tabular"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
@@ -34,7 +33,7 @@ func (o *Interactions) columns() [4]string { return [4]string{o.User, o.Item, o.
 // open opens the rows of a split's file, and finds the first n of its columns. One without a name is at -1.
 func (o *Interactions) open(ctx context.Context, e *core.Env, s core.Split, n int) (*tabular.Rows, []int, error) {
 	options := &tabular.Options{Header: true, Quotes: true, Sniff: true, Separator: ',', Encoding: o.Encoding, Sheet: o.Sheet, Unlabeled: s.Unlabelled,
-		MissingWords: tabular.DefaultMissing(), UsualMissing: true, Numeric: func(name string) bool { return name == o.Rating && !s.Unlabelled }}
+		MissingWords: cell.DefaultMissing(), UsualMissing: true, Numeric: func(name string) bool { return name == o.Rating && !s.Unlabelled }}
 	columns := o.columns()
 	var wanted []shard.Column
 	for _, name := range columns[:n] {
@@ -69,7 +68,7 @@ type ids struct {
 }
 
 func (d *ids) add(field string) int32 {
-	name := encoder.Canonical(field)
+	name := cell.Canonical(field)
 	n, known := d.numbers[name]
 	if !known {
 		if d.numbers == nil {
@@ -85,7 +84,7 @@ func (d *ids) add(field string) int32 {
 type row struct {
 	user, item int32
 	rating     float64 // NaN without one
-	time       textfile.Time
+	time       cell.Time
 }
 
 // reader collects the rows of a table.
@@ -93,7 +92,7 @@ type reader struct {
 	*tabular.Rows
 	at           []int // by role
 	users, items ids
-	times        textfile.Times
+	times        cell.Times
 	all          []row
 	low, high    float64 // of the ratings
 	missing      [ratingColumn]core.Skipped
@@ -119,7 +118,7 @@ func (o *Interactions) read(ctx context.Context, e *core.Env, s core.Split, minR
 		return nil, rows.Source.Errorf("has no row with both %q and %q; check the columns, skip and take", o.User, o.Item)
 	case r.times.Settle(o.Dates, "") != nil:
 		return nil, &core.Error{Path: "data.dates", File: s.Files.Path, Msg: fmt.Sprintf(
-			"dates such as 01/02/2024 may begin with the day or the month; set data.dates to %s or %s", textfile.DayFirst, textfile.MonthFirst)}
+			"dates such as 01/02/2024 may begin with the day or the month; set data.dates to %s or %s", cell.DayFirst, cell.MonthFirst)}
 	}
 	l := &log{users: r.users.names, items: r.items.names}
 	if minRating != nil {

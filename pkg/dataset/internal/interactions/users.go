@@ -11,8 +11,8 @@ import (
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/base/suggest"
+	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
-	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tables"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
@@ -83,7 +83,7 @@ func (o *Interactions) eachUser(ctx context.Context, e *core.Env, s core.Split, 
 // user returns the record of a user with their whole history.
 func (o *Interactions) user(c *recordEncoder, field string) (core.Record, error) {
 	name := strings.Clone(field)
-	past, err := index(c.m.Fit.Interactions.Histories).find(encoder.Canonical(name), len(c.m.Fit.Classes))
+	past, err := index(c.m.Fit.Interactions.Histories).find(cell.Canonical(name), len(c.m.Fit.Classes))
 	r := c.encode(cut{user: name, past: past})
 	if past == nil {
 		r.Warnings = []core.Warning{{Field: "data.user", Message: fmt.Sprintf("%s %q is not in the training data, and gets the most popular items", o.User, wording.Clip(name))}}

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/lockstep-ml/lockstep/internal/format/textfile"
+	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/partition"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/source"
@@ -132,7 +132,7 @@ func (o *Series) warnings(ctx context.Context, e *core.Env, s core.Split, rows *
 		if err != nil {
 			continue // no column of time
 		}
-		if err = again.Close(); err != nil || t.Times.Settle(o.Dates, textfile.DayFirst) != nil || !t.Times.Dates() && !t.IsCounter() {
+		if err = again.Close(); err != nil || t.Times.Settle(o.Dates, cell.DayFirst) != nil || !t.Times.Dates() && !t.IsCounter() {
 			continue
 		}
 		t.Sort(o.timeOptions(nil), nil)

@@ -8,7 +8,7 @@ import (
 	"math"
 	"slices"
 
-	"github.com/lockstep-ml/lockstep/internal/format/textfile"
+	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/partition"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/source"
@@ -71,7 +71,7 @@ func (o *Series) wanted(s core.Split, m *shard.Manifest) []shard.Column {
 	wanted := tables.TrainedColumns(Table(o, s.Unlabelled), m)
 	for _, name := range slices.Concat(o.Time, o.By) {
 		if columnIndex(wanted, name) < 0 {
-			wanted = append(wanted, shard.Column{Name: name, Decimal: textfile.NoDecimals})
+			wanted = append(wanted, shard.Column{Name: name, Decimal: cell.NoDecimals})
 		}
 	}
 	return wanted

@@ -4,7 +4,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/lockstep-ml/lockstep/internal/format/textfile"
+	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tables"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
@@ -95,7 +95,7 @@ func Format() core.Format {
 					Summary: "forecast horizon, in rows after the window: 24 is that row alone, [1, 24] all rows from the first to the last"}),
 				nn.Field{Name: "time", Type: nn.TypeTexts,
 					Summary: "the column of time, or several such as [date, hour]: rows are sorted by it, and gaps are found. By default rows are taken as they stand"},
-				nn.Field{Name: "dates", Type: nn.TypeText, Values: []string{textfile.DayFirst, textfile.MonthFirst},
+				nn.Field{Name: "dates", Type: nn.TypeText, Values: []string{cell.DayFirst, cell.MonthFirst},
 					Summary: "order of day and month in ambiguous dates such as 01/02/2024"},
 				nn.Field{Name: "regular", Type: nn.TypeBoolean, Default: true,
 					Summary: "rows are evenly spaced in time, but for gaps; false takes rows as neighbours whatever the time between them"},

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/lockstep-ml/lockstep/internal/format/textfile"
+	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/stats"
@@ -19,13 +19,13 @@ import (
 type csvColumn struct {
 	shard.Column
 	encoder.Encoder
-	At      int              // field of a row
-	Numbers int              // numbers that encode it
-	plane   int              // the stored column that has them
-	slot    []byte           // their place in it; nil if their number is variable
-	mask    int              // the field that masks a named target, or -1
-	queued  int              // its place in the quantileQueue, or -1
-	similar *encoder.Similar // its categories, or nil until a word is not among them
+	At      int           // field of a row
+	Numbers int           // numbers that encode it
+	plane   int           // the stored column that has them
+	slot    []byte        // their place in it; nil if their number is variable
+	mask    int           // the field that masks a named target, or -1
+	queued  int           // its place in the quantileQueue, or -1
+	similar *cell.Similar // its categories, or nil until a word is not among them
 	stats.Accumulator
 
 	item    int // which text of a list of negatives it reads, from 1; 0 for other columns
@@ -60,7 +60,7 @@ func fittedTargets(o *CSV, m *shard.Manifest) []shard.Column {
 
 // unfitted returns a column of weights, of which nothing is fitted.
 func unfitted(name string) shard.Column {
-	return shard.Column{Name: name, Type: core.ColNumber, Scale: 1, Decimal: textfile.NoDecimals}
+	return shard.Column{Name: name, Type: core.ColNumber, Scale: 1, Decimal: cell.NoDecimals}
 }
 
 // NewRowEncoder finds the fitted columns in a file, which may have them in another order.

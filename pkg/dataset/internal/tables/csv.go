@@ -6,7 +6,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/lockstep-ml/lockstep/internal/base/rules"
-	"github.com/lockstep-ml/lockstep/internal/format/textfile"
+	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/images"
@@ -126,7 +126,7 @@ func Format() core.Format {
 		nn.Field{Name: "coerce", Type: nn.TypeTexts, Summary: "columns of numbers or dates in which any other value counts as missing"},
 		nn.Field{Name: "max_categories", Type: nn.TypeInteger, Min: core.Bound(2), Max: core.Bound(maxCategories),
 			Summary: "the maximum number of features of a category or list input; beyond it, rare and unseen values share the last"},
-		nn.Field{Name: "dates", Type: nn.TypeText, Values: []string{textfile.DayFirst, textfile.MonthFirst},
+		nn.Field{Name: "dates", Type: nn.TypeText, Values: []string{cell.DayFirst, cell.MonthFirst},
 			Summary: "order of day and month in ambiguous dates such as 01/02/2024"},
 		imageField(), featuresField(), core.SplitterField())
 	fields = append(fields, retrievalFields()...)
@@ -190,7 +190,7 @@ func Fields(types ...string) []nn.Field {
 		{Name: "decimal", Type: nn.TypeText, Values: []string{".", ","}, Summary: "the decimal separator, for ambiguous numbers such as 3.527 beside 812"},
 		{Name: "missing", Type: nn.TypeText, Default: "error", Values: []string{"error", "drop", "mean", "zero"},
 			Summary: "how to handle missing values: fail, drop the row, or impute the training mean or 0"},
-		{Name: "missing_words", Type: nn.TypeTexts, Default: tabular.DefaultMissing(), Summary: "the markers of a missing value; by default, numeric columns also accept N/A, NULL, None, ? and -"},
+		{Name: "missing_words", Type: nn.TypeTexts, Default: cell.DefaultMissing(), Summary: "the markers of a missing value; by default, numeric columns also accept N/A, NULL, None, ? and -"},
 		{Name: "unknown", Type: nn.TypeText, Default: "error", Values: []string{"error", "zero"},
 			Summary: "how to handle a category or id that the training set lacks: fail, or encode it as all zeros or token 0"},
 		{Name: "normalise", Type: nn.TypeText, Default: "standard", Values: normal,
@@ -283,9 +283,9 @@ func WithDefaults(o *CSV) *CSV {
 		c.Separator = ','
 	}
 	if c.MissingWords == nil {
-		c.MissingWords = tabular.DefaultMissing()
+		c.MissingWords = cell.DefaultMissing()
 	}
-	c.usualMissing = slices.Equal(c.MissingWords, tabular.DefaultMissing())
+	c.usualMissing = slices.Equal(c.MissingWords, cell.DefaultMissing())
 	c.Text = core.TokensWithDefaults(c.Text, "word", 64)
 	c.indexInputs()
 	return &c

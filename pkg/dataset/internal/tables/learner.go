@@ -4,7 +4,7 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/lockstep-ml/lockstep/internal/format/textfile"
+	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/parallel"
@@ -167,7 +167,7 @@ func (l *learner) complete(c shard.Column, rows *tabular.Rows, fit *shard.Fit) (
 		return c, rows.Source.Errorf("column %q has no values in the training set; set columns.%s: ignore", l.name, l.name)
 	case dates != nil && dates.Settle() != nil:
 		return c, rows.Source.Errorf("column %q: dates such as 01/02/2024 may begin with the day or the month; set dates: %s or dates: %s",
-			l.name, textfile.DayFirst, textfile.MonthFirst)
+			l.name, cell.DayFirst, cell.MonthFirst)
 	}
 	if l.numbers == nil {
 		l.Fit(&c, fit)

@@ -6,9 +6,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/lockstep-ml/lockstep/internal/format/textfile"
+	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
-	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tabular"
 )
 
@@ -18,7 +17,7 @@ func isMissing(rows *tabular.Rows, at int, kind string) bool {
 		return false
 	}
 	field := rows.Field(at)
-	if kind == core.ColDate && rows.Options.UsualMissing && tabular.MissingNumber(field) {
+	if kind == core.ColDate && rows.Options.UsualMissing && cell.MissingNumber(field) {
 		return true
 	}
 	return rows.Missing(at, field) && (field != "" || kind != core.ColList)
@@ -43,13 +42,13 @@ func IsInvalid(o *CSV, name, field string) bool {
 	case !slices.Contains(o.Coerce, name):
 		return false
 	case ColumnType(o, name) == core.ColDate:
-		_, err := encoder.ParseDate(field, "")
-		return errors.Is(err, encoder.ErrNotDate)
-	case !o.rules().DurationsInSeconds() && textfile.IsDuration(field):
+		_, err := cell.ParseDate(field, "")
+		return errors.Is(err, cell.ErrNotDate)
+	case !o.rules().DurationsInSeconds() && cell.IsDuration(field):
 		return true
 	}
-	v, err := new(textfile.Numbers).Read(field)
-	return errors.Is(err, textfile.ErrNotNumber) || errors.Is(err, textfile.ErrRange) || v-v != 0
+	v, err := new(cell.Numbers).Read(field)
+	return errors.Is(err, cell.ErrNotNumber) || errors.Is(err, cell.ErrRange) || v-v != 0
 }
 
 // skipsRow reports whether a labelled row is left out if a column has no value in it.
@@ -104,5 +103,5 @@ func checkMissing(o *CSV, rows *tabular.Rows, name, field string) error {
 
 // MeansMissing reports whether a field of a column of a type is a word for a missing value.
 func MeansMissing(o *CSV, typ, field string) bool {
-	return slices.Contains(o.MissingWords, field) || (typ == core.ColNumber || typ == core.ColDate) && o.usualMissing && tabular.MissingNumber(field)
+	return slices.Contains(o.MissingWords, field) || (typ == core.ColNumber || typ == core.ColDate) && o.usualMissing && cell.MissingNumber(field)
 }

@@ -10,9 +10,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/lockstep-ml/lockstep/internal/format/textfile"
+	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
-	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/partition"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tabular"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
@@ -39,8 +38,8 @@ func (s csvSource) profile(ctx context.Context, series bool) (_ *profile.Table, 
 	maps.Copy(types, o.Columns)
 	p := profile.New(profile.Config{Names: rows.Names, Targets: TargetNames(o), Types: types, Dates: o.Dates, Parse: numbers.parse, Packed: rows.TakeDecimal,
 		MissingWords: o.MissingWords, KeepSorted: series || len(o.Inputs) > 0,
-		Units:         func(at int) *textfile.Units { return &rows.Columns[at].Units },
-		MissingNumber: func(field string) bool { return o.usualMissing && tabular.MissingNumber(field) },
+		Units:         func(at int) *cell.Units { return &rows.Columns[at].Units },
+		MissingNumber: func(field string) bool { return o.usualMissing && cell.MissingNumber(field) },
 		Exists: func(path string) bool {
 			namesFiles = true
 			return images != nil && images.exists(path)
@@ -84,7 +83,7 @@ func (n *numberSniffer) parse(at int, field string) (float64, bool) {
 		return v, true
 	}
 	v, err := n.rows.Read(at, field)
-	if errors.Is(err, textfile.ErrDoubt) {
+	if errors.Is(err, cell.ErrDoubt) {
 		if n.ambiguous[at] == "" {
 			if v, err := n.rows.Parse(at, field); err == nil { // other rows tell
 				return v, true
@@ -156,8 +155,8 @@ func (d *diagnosis) add(c profile.Column) {
 		return
 	}
 	word := slices.IndexFunc(c.Examples, func(v profile.Count) bool {
-		_, err := new(textfile.Numbers).Read(v.Value)
-		return errors.Is(err, textfile.ErrNotNumber) && !tabular.MissingNumber(v.Value)
+		_, err := new(cell.Numbers).Read(v.Value)
+		return errors.Is(err, cell.ErrNotNumber) && !cell.MissingNumber(v.Value)
 	})
 	switch {
 	case untyped && c.Type != core.ColNumber && word >= 0:
@@ -176,7 +175,7 @@ func (d *diagnosis) add(c profile.Column) {
 		d.many = true
 	}
 	if c.Task != "" && word < 0 { // numbers, which the job may mean as such
-		if c.Task == profile.Binary && !slices.ContainsFunc(c.Examples, func(v profile.Count) bool { return encoder.Canonical(v.Value) == "1" }) {
+		if c.Task == profile.Binary && !slices.ContainsFunc(c.Examples, func(v profile.Count) bool { return cell.Canonical(v.Value) == "1" }) {
 			return
 		}
 		c.Reason += "; leave out for a regression"

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/lockstep-ml/lockstep/internal/format/textfile"
+	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/source"
@@ -86,7 +86,7 @@ func sameValue(rows *tabular.Rows, at int, want any) bool {
 		_, known := encoder.NewCategories([]string{want.(string)}).Find(field)
 		return known
 	case "time":
-		var times textfile.Times
+		var times cell.Times
 		v, err := times.Read(field)
 		return err == nil && times.Dates() && math.Abs(times.Value(v)-want.(float64)) < 1e-5
 	case "single":

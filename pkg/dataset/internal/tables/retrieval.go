@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/lockstep-ml/lockstep/internal/format/textfile"
+	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tabular"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
@@ -106,12 +106,12 @@ func (o *CSV) checkRetrieval(bad core.Reporter) {
 // seeText counts the lists of a text column, and returns the text to learn words from.
 func (l *learner) seeText(field string) string {
 	if l.opts.isNegative(l.name) {
-		if texts, isList := textfile.TextList(field); isList {
+		if texts, isList := cell.TextList(field); isList {
 			l.longest = max(l.longest, len(texts))
 			return strings.Join(texts, " ")
 		}
 	}
-	if textfile.IsList(field) {
+	if cell.IsList(field) {
 		l.lists++
 	}
 	return field
@@ -167,7 +167,7 @@ func (c *RowEncoder) textOf(col *csvColumn) string {
 	case 0:
 		return field
 	case 1:
-		c.negatives, _ = textfile.TextList(field)
+		c.negatives, _ = cell.TextList(field)
 	}
 	if col.item > len(c.negatives) {
 		return ""
@@ -191,7 +191,7 @@ func (c *RowEncoder) encodeNegative(col *csvColumn) error {
 
 // noteList warns of a list in a text column.
 func (c *RowEncoder) noteList(col *csvColumn, text string) {
-	if !textfile.IsList(text) {
+	if !cell.IsList(text) {
 		return
 	}
 	if c.Opts.unlabelled {

@@ -3,7 +3,7 @@ package tables
 import (
 	"slices"
 
-	"github.com/lockstep-ml/lockstep/internal/format/textfile"
+	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
@@ -137,7 +137,7 @@ func NamedColumns(o *CSV) []shard.Column {
 	}
 	columns := make([]shard.Column, len(names))
 	for i, name := range names {
-		columns[i] = shard.Column{Name: name, Decimal: textfile.NoDecimals}
+		columns[i] = shard.Column{Name: name, Decimal: cell.NoDecimals}
 	}
 	return columns
 }

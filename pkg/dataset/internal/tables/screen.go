@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
-	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/stats"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tabular"
 )
@@ -96,7 +96,7 @@ func (s csvSource) hold(ctx context.Context) (held []*heldColumn, err error) {
 // add adds the field of the current row. Encoding reports a bad value later.
 func (c *heldColumn) add(rows *tabular.Rows, dates string) {
 	if c.index != nil {
-		word := encoder.Canonical(rows.Field(c.at))
+		word := cell.Canonical(rows.Field(c.at))
 		group, known := c.index[word]
 		if !known {
 			group, c.groups.Groups = int32(len(c.index)), len(c.index)+1
@@ -109,7 +109,7 @@ func (c *heldColumn) add(rows *tabular.Rows, dates string) {
 	switch {
 	case isMissing(rows, c.at, c.kind):
 	case c.kind == core.ColDate:
-		v, err = encoder.ParseDate(rows.Field(c.at), dates)
+		v, err = cell.ParseDate(rows.Field(c.at), dates)
 	default:
 		v, err = rows.Parse(c.at, rows.Field(c.at))
 	}

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"errors"
 
-	"github.com/lockstep-ml/lockstep/internal/format/textfile"
+	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/source"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
@@ -23,7 +23,7 @@ func (c *RowEncoder) encodeWord(col *csvColumn, v encoder.Value) encoder.Result 
 		return r
 	}
 	if col.similar == nil {
-		col.similar = encoder.NewSimilar(col.Categories, encoder.Fold)
+		col.similar = cell.NewSimilar(col.Categories, cell.Fold)
 	}
 	at := col.similar.Find(v.Text)
 	if at < 0 {
@@ -38,17 +38,17 @@ func (c *RowEncoder) encodeWord(col *csvColumn, v encoder.Value) encoder.Result 
 func (c *RowEncoder) parseDate(col *csvColumn, field string) (float64, error) {
 	expected := cmp.Or(col.Order, c.Opts.Dates)
 	order, known := c.dateOrders[col.At]
-	seconds, err := encoder.ParseDate(field, cmp.Or(order, expected))
-	if !known && (errors.Is(err, encoder.ErrDateOrder) || expected != "" && !c.Rows.IsTrainingFile() && dependsOnOrder(field)) {
-		seconds, err = encoder.ParseDate(field, c.settleDates(col, expected))
+	seconds, err := cell.ParseDate(field, cmp.Or(order, expected))
+	if !known && (errors.Is(err, cell.ErrDateOrder) || expected != "" && !c.Rows.IsTrainingFile() && dependsOnOrder(field)) {
+		seconds, err = cell.ParseDate(field, c.settleDates(col, expected))
 	}
 	if err == nil {
 		return seconds, nil
 	}
 	remedy := "write it as 2024-01-31"
-	if errors.Is(err, encoder.ErrDateOrder) && c.Rows.Source.Field != source.NewRecords && c.records == nil {
+	if errors.Is(err, cell.ErrDateOrder) && c.Rows.Source.Field != source.NewRecords && c.records == nil {
 		remedy = "set dates: dmy or dates: mdy"
-	} else if errors.Is(err, encoder.ErrDateOrder) {
+	} else if errors.Is(err, cell.ErrDateOrder) {
 		remedy += ", or give --set data.dates=dmy or --set data.dates=mdy"
 	}
 	return 0, c.Rows.Source.LineErrorf(c.Rows.Line, "column %q: %q %v; %s", col.Name, wording.Clip(field), err, remedy)
@@ -56,7 +56,7 @@ func (c *RowEncoder) parseDate(col *csvColumn, field string) (float64, error) {
 
 // dependsOnOrder reports whether a field is a date like 01/02/2024 or 31/01/2024.
 func dependsOnOrder(field string) bool {
-	var t textfile.Times
+	var t cell.Times
 	_, err := t.Read(field)
 	return err == nil && (t.Settle("", "") != nil || t.Order() != "")
 }
@@ -80,7 +80,7 @@ func (c *RowEncoder) settleDates(col *csvColumn, expected string) (order string)
 
 // dateOrderOfValues is Rows.DateOrder for a stream of values.
 func (c *RowEncoder) dateOrderOfValues(name, expected string) string {
-	var order textfile.DateOrder
+	var order cell.DateOrder
 	for record := range c.records {
 		row, _ := record.(map[string]any)
 		if field, _ := c.Rows.Renamed(row, c.Rows.Names)[name].(string); !order.See(field, expected) {
@@ -92,8 +92,8 @@ func (c *RowEncoder) dateOrderOfValues(name, expected string) string {
 
 // typeName names the type of a column for a message, with its unit.
 func typeName(kind, unit string) string {
-	if textfile.IsMeasure(unit) {
-		return kind + " in " + textfile.UnitName(unit)
+	if cell.IsMeasure(unit) {
+		return kind + " in " + cell.UnitName(unit)
 	}
 	return kind
 }

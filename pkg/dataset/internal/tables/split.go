@@ -6,9 +6,8 @@ import (
 	"io"
 	"slices"
 
-	"github.com/lockstep-ml/lockstep/internal/format/textfile"
+	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
-	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/partition"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tabular"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
@@ -49,15 +48,15 @@ func (s csvSource) assign(ctx context.Context) (_ csvSource, err error) {
 func addName(plan *partition.Plan) func(rows *tabular.Rows, at int) error {
 	return func(rows *tabular.Rows, at int) error {
 		plan.Expect(rows.Expected())
-		plan.Add(rows.Number, encoder.Canonical(rows.Field(at)))
+		plan.Add(rows.Number, cell.Canonical(rows.Field(at)))
 		return nil
 	}
 }
 
 // addTimes adds the rows that have a time. The first pass finds the order of day and month.
 func (s csvSource) addTimes(ctx context.Context, plan *partition.Plan, h *core.Holdout) error {
-	var times textfile.Times
-	pass := func(f func(row int64, t textfile.Time)) error {
+	var times cell.Times
+	pass := func(f func(row int64, t cell.Time)) error {
 		return s.eachKey(ctx, h.Field("time"), h.Time, func(rows *tabular.Rows, at int) error {
 			field := rows.Field(at)
 			if isMissing(rows, at, core.ColDate) {
@@ -71,14 +70,14 @@ func (s csvSource) addTimes(ctx context.Context, plan *partition.Plan, h *core.H
 			return nil
 		})
 	}
-	if err := pass(func(int64, textfile.Time) {}); err != nil {
+	if err := pass(func(int64, cell.Time) {}); err != nil {
 		return err
 	}
 	if times.Settle(s.opts.Dates, "") != nil {
 		return &core.Error{Path: "data.dates", File: s.Files.Path, Msg: fmt.Sprintf(
-			"dates of column %q may begin with the day or the month; set dates: %s or dates: %s", h.Time, textfile.DayFirst, textfile.MonthFirst)}
+			"dates of column %q may begin with the day or the month; set dates: %s or dates: %s", h.Time, cell.DayFirst, cell.MonthFirst)}
 	}
-	return pass(func(row int64, t textfile.Time) { plan.AddValue(row, times.Value(t)) })
+	return pass(func(row int64, t cell.Time) { plan.AddValue(row, times.Value(t)) })
 }
 
 // eachKey is eachCounted with the position of the column that a field of the job names.

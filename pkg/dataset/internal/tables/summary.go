@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tabular"
@@ -102,7 +103,7 @@ func (c *RowEncoder) describeColumn(col *csvColumn) core.PartColumn {
 	}
 	switch {
 	case col.Type == core.ColDate && col.Present > 0:
-		d.First, d.Last = encoder.FormatDate(col.Min), encoder.FormatDate(col.Max)
+		d.First, d.Last = cell.FormatDate(col.Min), cell.FormatDate(col.Max)
 	case col.Type == core.ColCategory || col.Type == core.ColID || col.Type == core.ColList:
 		for _, n := range col.Counts {
 			if n > 0 {

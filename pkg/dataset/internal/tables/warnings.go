@@ -8,6 +8,7 @@ import (
 	"strings"
 	"unicode"
 
+	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/internal/format/textfile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/source"
@@ -104,7 +105,7 @@ var cellError = regexp.MustCompile(`^#[¡¿]?[\p{Lu}0-9/]+[!?]$`)
 func (w *warner) warnWords(col *csvColumn) {
 	folded := map[string]string{}
 	for _, word := range col.Categories {
-		if tabular.MissingNumber(word) && !slices.Contains(tabular.DefaultMissing(), word) { // the job has removed those on purpose
+		if cell.MissingNumber(word) && !slices.Contains(cell.DefaultMissing(), word) { // the job has removed those on purpose
 			w.warn("missing_words", "column %q: %q is a %s of its own; add it to missing_words if it means that there is no value", col.Name, word, col.Type)
 		}
 		if cellError.MatchString(word) || strings.ContainsFunc(word, unicode.IsControl) {
@@ -239,7 +240,7 @@ func (c *RowEncoder) checkNumber(col *csvColumn, v float64) {
 
 // withoutUnit is the warning of a bare number in a column of quantities.
 func withoutUnit(c *tabular.Column) string {
-	return fmt.Sprintf("%s has no unit, and is read in %s; write it like the training set if that is wrong", c.Bare, textfile.UnitName(c.Unit))
+	return fmt.Sprintf("%s has no unit, and is read in %s; write it like the training set if that is wrong", c.Bare, cell.UnitName(c.Unit))
 }
 
 // plainNumber formats a number without an exponent, unless it is extreme.

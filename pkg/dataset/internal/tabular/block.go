@@ -5,7 +5,7 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/lockstep-ml/lockstep/internal/format/textfile"
+	"github.com/lockstep-ml/lockstep/internal/format/cell"
 )
 
 // A block is the parsed form of some rows of a file, in memory and in the cache:
@@ -15,7 +15,7 @@ import (
 //	8 bytes per field   its cell
 //	heap                the texts of the cells
 //
-// A cell is a textfile.Decimal, which needs no text, or else 2*offset+p. The heap has at that offset the
+// A cell is a cell.Decimal, which needs no text, or else 2*offset+p. The heap has at that offset the
 // parsed number if p is 1, then the length of the text as a varint, then the text. Cell 0 is the
 // empty text. Cells are in row order, in which every pass reads them.
 type block struct {
@@ -23,7 +23,7 @@ type block struct {
 	rows  []byte // those not yet read
 	cells []byte
 	heap  string
-	from  int // the first cell of the next row
+	from  int // the first word of the next row
 }
 
 const (
@@ -31,7 +31,7 @@ const (
 	rowSize  = 16
 )
 
-// packed stands in Rows.Fields for a number that is a textfile.Decimal, until somebody needs its text.
+// packed stands in Rows.Fields for a number that is a cell.Decimal, until somebody needs its text.
 // Like such a number it has a digit, and is neither blank nor a word such as Total.
 const packed = "0\x00"
 
@@ -55,15 +55,15 @@ func appendBlock(dst []byte, rows []textRow, fields []string) []byte {
 	heap := cells + cellSize*len(fields)
 	dst = append(dst, make([]byte, cellSize*len(fields)+1)...) // and the empty text
 	for i, field := range fields {
-		cell := uint64(textfile.ParseDecimal(field))
-		if cell == 0 && field != "" {
-			cell = 2 * uint64(len(dst)-heap)
-			if p := textfile.ParsePlain(field); p != (textfile.Plain{}) {
-				dst, cell = p.Append(dst), cell+1
+		word := uint64(cell.ParseDecimal(field))
+		if word == 0 && field != "" {
+			word = 2 * uint64(len(dst)-heap)
+			if p := cell.ParsePlain(field); p != (cell.Plain{}) {
+				dst, word = p.Append(dst), word+1
 			}
 			dst = append(binary.AppendUvarint(dst, uint64(len(field))), field...)
 		}
-		le.PutUint64(dst[cells+cellSize*i:], cell)
+		le.PutUint64(dst[cells+cellSize*i:], word)
 	}
 	return dst
 }
@@ -127,9 +127,9 @@ func (b *block) skipNumbers(width, at int) (line int, ok bool) {
 }
 
 // text returns the text of a cell that is not a Decimal.
-func (b *block) text(cell uint64) (text string, ok bool) {
+func (b *block) text(word uint64) (text string, ok bool) {
 	var size uint64
-	for at, shift := cell/2+cell%2*textfile.PlainSize, 0; at < uint64(len(b.heap)); at, shift = at+1, shift+7 {
+	for at, shift := word/2+word%2*cell.PlainSize, 0; at < uint64(len(b.heap)); at, shift = at+1, shift+7 {
 		if size |= uint64(b.heap[at]&0x7f) << (shift & 63); b.heap[at] < 0x80 {
 			text = b.heap[at+1:]
 			return text[:min(size, uint64(len(text)))], size <= uint64(len(text))
@@ -145,23 +145,23 @@ type cells struct {
 }
 
 // decimal returns field i if it is a Decimal, otherwise 0.
-func (c *cells) decimal(i int) textfile.Decimal {
+func (c *cells) decimal(i int) cell.Decimal {
 	if uint(i) >= uint(len(c.data)/cellSize) {
 		return 0
 	}
-	cell := binary.LittleEndian.Uint64(c.data[i*cellSize:])
-	return textfile.Decimal(cell & uint64(int64(cell)>>63))
+	word := binary.LittleEndian.Uint64(c.data[i*cellSize:])
+	return cell.Decimal(word & uint64(int64(word)>>63))
 }
 
 // plain parses field i, which has a text and is not a Decimal, unless that is done.
-func (c *cells) plain(i int, text string) textfile.Plain {
+func (c *cells) plain(i int, text string) cell.Plain {
 	if uint(i) >= uint(len(c.data)/cellSize) {
-		return textfile.ParsePlain(text)
+		return cell.ParsePlain(text)
 	}
-	if cell := binary.LittleEndian.Uint64(c.data[i*cellSize:]); cell%2 == 1 {
-		return textfile.DecodePlain(c.heap[cell/2:])
+	if word := binary.LittleEndian.Uint64(c.data[i*cellSize:]); word%2 == 1 {
+		return cell.DecodePlain(c.heap[word/2:])
 	}
-	return textfile.Plain{}
+	return cell.Plain{}
 }
 
 // unpack gives all fields of the row their text.
@@ -174,7 +174,7 @@ func (c *cells) unpack(fields []string) {
 }
 
 // unpackMarkers makes texts of the fields that are one of markers.
-func (c *cells) unpackMarkers(fields []string, markers []textfile.Decimal) {
+func (c *cells) unpackMarkers(fields []string, markers []cell.Decimal) {
 	for _, marker := range markers {
 		for i := range fields {
 			if c.decimal(i) == marker {

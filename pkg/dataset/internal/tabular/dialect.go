@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/internal/format/textfile"
-	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
@@ -157,16 +157,16 @@ func (f *file) badRows(rows *textfile.Rows, names []string) (bad, all int) {
 
 // plausible reports whether a field can be a value of a column.
 func (o *Options) plausible(name, field string) bool {
-	if MissingNumber(field) || slices.Contains(o.MissingWords, field) {
+	if cell.MissingNumber(field) || slices.Contains(o.MissingWords, field) {
 		return true
 	}
 	if o.Numeric(name) {
-		_, err := new(textfile.Numbers).Read(field)
-		return !errors.Is(err, textfile.ErrNotNumber)
+		_, err := new(cell.Numbers).Read(field)
+		return !errors.Is(err, cell.ErrNotNumber)
 	}
 	for _, c := range o.Trained {
 		if c.Name == name && len(c.Categories) > 0 {
-			return slices.Contains(c.Categories, field) || slices.Contains(c.Categories, encoder.Canonical(field))
+			return slices.Contains(c.Categories, field) || slices.Contains(c.Categories, cell.Canonical(field))
 		}
 	}
 	return true

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/lockstep-ml/lockstep/internal/format/textfile"
+	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
@@ -44,7 +44,7 @@ func (f *file) findRemarks(rows fieldReader, wanted []shard.Column) {
 			if at >= len(fields) {
 				break
 			}
-			if field := strings.TrimSpace(fields[at]); !MissingNumber(field) && !slices.Contains(f.Options.MissingWords, field) {
+			if field := strings.TrimSpace(fields[at]); !cell.MissingNumber(field) && !slices.Contains(f.Options.MissingWords, field) {
 				number := isNumber(field)
 				numbers[at], words[at] = numbers[at] || number, words[at] || !number
 			}
@@ -89,7 +89,7 @@ func (f *file) checkFields(row *readRow) error {
 func (f *file) endsInRemark(fields []string) bool {
 	width := len(f.names)
 	last, extra := strings.TrimSpace(fields[width-1]), strings.TrimSpace(fields[width])
-	if isNumber(extra) || MissingNumber(extra) || f.lastValues[extra] {
+	if isNumber(extra) || cell.MissingNumber(extra) || f.lastValues[extra] {
 		return false
 	}
 	return last != "" && f.lastValues[last] || f.Options.Numeric(f.names[width-1]) && isNumber(last)
@@ -194,19 +194,19 @@ func (f *file) maySum(row *readRow, label int) bool {
 		numbers, present := 0, 0
 		for _, fields := range f.earlier {
 			field := strings.TrimSpace(fields[at])
-			if !MissingNumber(field) {
+			if !cell.MissingNumber(field) {
 				present++
 			}
-			if isNumber(field) && !MissingNumber(field) {
-				point, comma := textfile.Meanings(field)
+			if isNumber(field) && !cell.MissingNumber(field) {
+				point, comma := cell.Meanings(field)
 				sums, numbers = [2]float64{sums[0] + point, sums[1] + comma}, numbers+1
 			}
 		}
 		field := strings.TrimSpace(row.fields[at])
-		point, comma := textfile.Meanings(field)
+		point, comma := cell.Meanings(field)
 		near := func(v, sum float64) bool { return sum != 0 && math.Abs(v-sum) <= math.Abs(sum)/100 }
 		switch {
-		case MissingNumber(field) && present == len(f.earlier), numbers == len(f.earlier) && !isNumber(field):
+		case cell.MissingNumber(field) && present == len(f.earlier), numbers == len(f.earlier) && !isNumber(field):
 			return true
 		case at != label && (near(point, sums[0]) || near(comma, sums[1])):
 			return true

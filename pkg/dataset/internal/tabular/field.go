@@ -7,28 +7,10 @@ import (
 	"unicode/utf8"
 
 	"github.com/lockstep-ml/lockstep/internal/base/suggest"
-	"github.com/lockstep-ml/lockstep/internal/format/textfile"
-	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
+	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/source"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
 )
-
-// DefaultMissing are the words that mean missing in every column, unless the job says
-// which do.
-func DefaultMissing() []string { return []string{"", "NA", "NaN", "nan", "null"} }
-
-// MissingNumber reports whether a field is one that programs and people write where a
-// number is missing. In a column of words it may be a word.
-func MissingNumber(field string) bool {
-	if len(field) > 1 && field[1]-'0' <= 9 { // a negative number
-		return false
-	}
-	switch strings.ToLower(field) {
-	case "", "?", "-", "--", "n/a", "#n/a", "na", "<na>", "nan", "null", "none", "nil", "missing", "unknown":
-		return true
-	}
-	return false
-}
 
 // Missing reports whether a field of a column holds no value.
 func (r *Rows) Missing(at int, field string) bool {
@@ -39,7 +21,7 @@ func (r *Rows) Missing(at int, field string) bool {
 	if field == "" && r.typed || slices.Contains(r.Options.MissingWords, field) || r.Options.Invalid != nil && r.Options.Invalid(r.Names[at], field) && !(c.isNumber && r.inUnit(at, field)) {
 		return true
 	}
-	return c.isNumber && r.Options.UsualMissing && field != "" && (field[0] < '0' || field[0] > '9') && MissingNumber(field)
+	return c.isNumber && r.Options.UsualMissing && field != "" && (field[0] < '0' || field[0] > '9') && cell.MissingNumber(field)
 }
 
 // HasNumber reports whether column at of the row is certainly a number, without making its text.
@@ -54,7 +36,7 @@ func (r *Rows) CheckText(name, field string) error {
 }
 
 // Class returns the class of the row, as a Stratifier knows it.
-func (r *Rows) Class() string { return encoder.Canonical(r.Field(r.target)) }
+func (r *Rows) Class() string { return cell.Canonical(r.Field(r.target)) }
 
 // Field returns column at of the row, without space around it and the zeros that fill
 // fields of fixed width.
@@ -87,7 +69,7 @@ func (r *Rows) SetFields(fields []string) { r.fields = fields }
 
 // Decimal returns column at of the row if it was parsed as a short decimal number, and is not a word
 // for missing values. Otherwise it returns 0, and only Field tells what it is.
-func (r *Rows) Decimal(at int) textfile.Decimal { return r.cells.decimal(r.inFile(at)) }
+func (r *Rows) Decimal(at int) cell.Decimal { return r.cells.decimal(r.inFile(at)) }
 
 // Find returns where columns are in a row.
 func (r *Rows) Find(names []string) ([]int, error) {

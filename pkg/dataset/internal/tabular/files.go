@@ -12,7 +12,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/lockstep-ml/lockstep/internal/format/textfile"
+	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/internal/storage/parsecache"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/source"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
@@ -39,9 +39,9 @@ func Open(ctx context.Context, e source.Dir, s File, o *Options, wanted []shard.
 		return nil, err
 	}
 	r := &Rows{Part: s.Part, Number: -1}
-	r.numericMarkers = slices.ContainsFunc(o.MissingWords, func(word string) bool { return textfile.ParsePlain(word) != textfile.Plain{} })
+	r.numericMarkers = slices.ContainsFunc(o.MissingWords, func(word string) bool { return cell.ParsePlain(word) != cell.Plain{} })
 	for _, word := range o.MissingWords {
-		if d := textfile.ParseDecimal(word); d != 0 {
+		if d := cell.ParseDecimal(word); d != 0 {
 			r.markers = append(r.markers, d)
 		}
 	}
@@ -202,7 +202,7 @@ func (r *Rows) required() (all []shard.Column) {
 		case wanted[name] != nil:
 			all = append(all, *wanted[name])
 		case r.fitted && r.Options.Trained == nil && !remarksName.MatchString(name):
-			all = append(all, shard.Column{Name: name, Decimal: textfile.NoDecimals})
+			all = append(all, shard.Column{Name: name, Decimal: cell.NoDecimals})
 		}
 	}
 	return all

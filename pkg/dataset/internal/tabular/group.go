@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
+	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/partition"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/source"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
@@ -22,7 +22,7 @@ type groups struct {
 }
 
 // has reports whether the current row is in one of the groups.
-func (g *groups) has(r *Rows) bool { return g.values[encoder.Canonical(r.Field(g.at))] }
+func (g *groups) has(r *Rows) bool { return g.values[cell.Canonical(r.Field(g.at))] }
 
 // splitGroups reads the group column and returns the groups of a split. They depend on the set of
 // values and on the seeds, not on the order of the rows.
@@ -48,7 +48,7 @@ func splitGroups(ctx context.Context, e source.Dir, s File, o *Options, wanted [
 		if err != nil {
 			return nil, err
 		}
-		if value := encoder.Canonical(rows.Field(at)); !all[value] {
+		if value := cell.Canonical(rows.Field(at)); !all[value] {
 			all[strings.Clone(value)] = true
 		}
 	}

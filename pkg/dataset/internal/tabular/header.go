@@ -10,6 +10,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/internal/format/textfile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/source"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
@@ -104,7 +105,7 @@ func (f *file) header() error {
 	row.cells.unpack(row.fields)
 	numbers := 0
 	for at, field := range row.fields {
-		if textfile.ParseDecimal(field) == 0 && (field != "" || numbers == at) {
+		if cell.ParseDecimal(field) == 0 && (field != "" || numbers == at) {
 			f.headerWord = at
 		}
 		name := strings.TrimSpace(strings.Clone(field))

@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
+	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
@@ -14,8 +14,8 @@ import (
 type nameIndex struct {
 	names  []string
 	exact  map[string]int
-	byCase *encoder.Similar // both are nil until a name is missed
-	loose  *encoder.Similar
+	byCase *cell.Similar // both are nil until a name is missed
+	loose  *cell.Similar
 }
 
 func indexNames(names []string) *nameIndex {
@@ -34,8 +34,8 @@ func (x *nameIndex) find(want string) int {
 		return at
 	}
 	if x.byCase == nil {
-		x.byCase = encoder.NewSimilar(x.names, encoder.FoldCase)
-		x.loose = encoder.NewSimilar(x.names, func(name string) string { return encoder.Fold(strings.ReplaceAll(name, "_", "")) })
+		x.byCase = cell.NewSimilar(x.names, cell.FoldCase)
+		x.loose = cell.NewSimilar(x.names, func(name string) string { return cell.Fold(strings.ReplaceAll(name, "_", "")) })
 	}
 	if at := x.byCase.Find(want); at >= 0 {
 		return at

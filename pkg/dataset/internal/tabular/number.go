@@ -23,7 +23,7 @@ type Column struct {
 	Classes []string
 	Feature string
 
-	textfile.Numbers
+	cell.Numbers
 	isNumber bool
 	some     bool   // the beginning of the file has a number there
 	expected string // Decimal of the training set, or ""
@@ -32,7 +32,7 @@ type Column struct {
 	// Remarks reports that the column holds remarks, and the job does not name it.
 	Remarks bool
 	// Units are those of the column, if it has a quantity and is not fitted yet.
-	Units     textfile.Units
+	Units     cell.Units
 	unitKnown bool
 	// Bare is the last number without a unit in a column of quantities, or "".
 	Bare string
@@ -43,8 +43,8 @@ func (c *Column) read(field string) (float64, error) {
 	if !c.typed || strings.IndexByte(field, ',') < 0 {
 		return c.Numbers.Read(field)
 	}
-	text := textfile.Numbers{Comma: c.decimal == ",", Fixed: c.decimal != ""}
-	if textfile.IsMeasure(c.Unit) {
+	text := cell.Numbers{Comma: c.decimal == ",", Fixed: c.decimal != ""}
+	if cell.IsMeasure(c.Unit) {
 		text.Unit = c.Unit
 	}
 	return text.Read(field)
@@ -83,7 +83,7 @@ func (c *Column) expect(trained shard.Column, same bool) {
 // meanings. If that is not the whole table, only columns where it is certain are settled.
 func (r *Rows) survey(next func() *readRow, whole bool) error {
 	// The numbers of quantities count only for their own column, and only if they are most of it.
-	seen, quantities, lead := make([]textfile.Numbers, len(r.Columns)), make([]textfile.Numbers, len(r.Columns)), make([]int, len(r.Columns))
+	seen, quantities, lead := make([]cell.Numbers, len(r.Columns)), make([]cell.Numbers, len(r.Columns)), make([]int, len(r.Columns))
 	var arranged []string
 	for first := r.Options.Header; ; first = false {
 		row := next()
@@ -127,7 +127,7 @@ func (r *Rows) survey(next func() *readRow, whole bool) error {
 
 // settle decides what the ambiguous numbers of a column mean. New records are read by their own
 // notation alone; the job's test and validation files fall back on that of the training file.
-func (r *Rows) settle(n *textfile.Numbers, table []textfile.Numbers, expected string) {
+func (r *Rows) settle(n *cell.Numbers, table []cell.Numbers, expected string) {
 	if !r.fitted {
 		decimal, confirms := r.Options.Decimal, expected
 		if r.otherDialect() {
@@ -199,7 +199,7 @@ func (r *Rows) Plain(at int) (float64, bool) {
 }
 
 // TakeDecimal is Plain for a field that is a Decimal. It returns 0 for others, and if Plain fails.
-func (r *Rows) TakeDecimal(at int) textfile.Decimal {
+func (r *Rows) TakeDecimal(at int) cell.Decimal {
 	if d := r.Decimal(at); d != 0 && r.Columns[at].TakeDecimal(d) {
 		return d
 	}
@@ -210,7 +210,7 @@ func (r *Rows) TakeDecimal(at int) textfile.Decimal {
 func (r *Rows) Parse(at int, field string) (float64, error) {
 	c := &r.Columns[at]
 	v, err := r.Read(at, field)
-	if errors.Is(err, textfile.ErrDoubt) && !r.whole {
+	if errors.Is(err, cell.ErrDoubt) && !r.whole {
 		if err := r.surveyAll(); err != nil {
 			return 0, err
 		}
@@ -219,7 +219,7 @@ func (r *Rows) Parse(at int, field string) (float64, error) {
 	name := r.Names[at]
 	switch {
 	case err == nil && math.Abs(v) <= math.MaxFloat32:
-		if v != 0 && textfile.IsMeasure(c.Unit) && !textfile.IsQuantity(field) {
+		if v != 0 && cell.IsMeasure(c.Unit) && !cell.IsQuantity(field) {
 			c.Bare = strings.Clone(field)
 		}
 		return v, nil
@@ -227,7 +227,7 @@ func (r *Rows) Parse(at int, field string) (float64, error) {
 		return 1, nil
 	case strings.EqualFold(field, cell.False):
 		return 0, nil
-	case errors.Is(err, textfile.ErrDoubt):
+	case errors.Is(err, cell.ErrDoubt):
 		return 0, r.ambiguous(at, field)
 	case r.Options.isTarget(name):
 		return 0, r.Source.LineErrorf(r.Line, "target %q: %q %s", name, wording.Clip(field), r.explain(at, field, err))
@@ -247,17 +247,17 @@ func (r *Rows) explain(at int, field string, err error) string {
 	name := r.Names[at]
 	separator := strings.IndexAny(field, ";\t|")
 	switch {
-	case errors.Is(err, textfile.ErrRange):
+	case errors.Is(err, cell.ErrRange):
 		return "is too large; correct it, or add it to missing_words"
 	case err == nil:
 		return "is not a finite number; correct it, or add it to missing_words"
-	case errors.Is(err, textfile.ErrUnit) && textfile.IsMeasure(r.Columns[at].Unit):
-		return "is not in " + textfile.UnitName(r.Columns[at].Unit) + ", the unit of the column; convert it"
-	case !errors.Is(err, textfile.ErrNotNumber):
+	case errors.Is(err, cell.ErrUnit) && cell.IsMeasure(r.Columns[at].Unit):
+		return "is not in " + cell.UnitName(r.Columns[at].Unit) + ", the unit of the column; convert it"
+	case !errors.Is(err, cell.ErrNotNumber):
 		return err.Error() + "; write all in one way"
 	case r.sheet != nil && strings.HasPrefix(field, "="):
 		return "is a formula without a stored result; open the workbook in a spreadsheet program and save it"
-	case textfile.IsDuration(field):
+	case cell.IsDuration(field):
 		return "is a duration, which data.rules: 1 and the models of release 0.3 do not convert; write a number in the unit of the training data"
 	case r.NoRecord() != "":
 		return "is not a number; remove the line if it " + r.NoRecord()
@@ -269,7 +269,7 @@ func (r *Rows) explain(at int, field string, err error) string {
 		return "is a date; set columns." + name + ": date (or ignore)"
 	case separator >= 0:
 		return "is not a number; set separator: " + strconv.Quote(field[separator:separator+1]) + " if that is between the fields"
-	case MissingNumber(field):
+	case cell.MissingNumber(field):
 		return "is not a number; if it means that there is none add it to missing_words"
 	case withUnit.MatchString(field):
 		return "is a number with " + strconv.Quote(withUnit.FindStringSubmatch(field)[1]) + " behind it; write the number alone"

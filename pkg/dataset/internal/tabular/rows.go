@@ -5,7 +5,7 @@ import (
 	"io"
 	"strings"
 
-	"github.com/lockstep-ml/lockstep/internal/format/textfile"
+	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/partition"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/source"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
@@ -30,13 +30,13 @@ type Rows struct {
 	Headers        int64
 	FirstHeader    int
 	Notes          []Note
-	numericMarkers bool               // a word for missing values is a number
-	markers        []textfile.Decimal // those of them that could be packed
-	Number         int64              // of the row, from 0; -1 before the first
-	target         int                // the column of the target, or -1
-	IncludeHeldOut bool               // next returns the rows that are set aside, too
-	Kept           bool               // the row is of the split
-	Repeated       bool               // the row is the last one again, with another text of its lists
+	numericMarkers bool           // a word for missing values is a number
+	markers        []cell.Decimal // those of them that could be packed
+	Number         int64          // of the row, from 0; -1 before the first
+	target         int            // the column of the target, or -1
+	IncludeHeldOut bool           // next returns the rows that are set aside, too
+	Kept           bool           // the row is of the split
+	Repeated       bool           // the row is the last one again, with another text of its lists
 	repetitions    repetitions
 }
 
@@ -154,10 +154,10 @@ func (r *Rows) NoRecord() string {
 	}
 	words := 0
 	for at := range r.fields {
-		if !r.Columns[at].isNumber || !r.Columns[at].some || MissingNumber(r.Field(at)) {
+		if !r.Columns[at].isNumber || !r.Columns[at].some || cell.MissingNumber(r.Field(at)) {
 			continue
 		}
-		if _, err := new(textfile.Numbers).Read(r.Field(at)); !errors.Is(err, textfile.ErrNotNumber) {
+		if _, err := new(cell.Numbers).Read(r.Field(at)); !errors.Is(err, cell.ErrNotNumber) {
 			return ""
 		}
 		words++

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/lockstep-ml/lockstep/internal/format/textfile"
+	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/internal/format/xlsx"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/source"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
@@ -168,7 +168,7 @@ func (f *file) settleTextNumbers(head [][]string, texts [][]int) {
 	signs := map[string]bool{}
 	for i, row := range head {
 		for _, at := range texts[i] {
-			var n textfile.Numbers
+			var n cell.Numbers
 			if at >= len(f.columns) || !f.columns[at].isNumber {
 				continue
 			}

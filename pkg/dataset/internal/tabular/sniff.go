@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/internal/format/textfile"
 )
 
@@ -74,7 +75,7 @@ func isRecord(first []string, below [][]string) bool {
 		}
 		year := len(field) == 4 && "1800" <= field && field <= "2200"
 		switch number := isNumber(field); {
-		case !number && !MissingNumber(field) && 2*numbers > len(below):
+		case !number && !cell.MissingNumber(field) && 2*numbers > len(below):
 			return false
 		case recurs || number && !year:
 			alike++
@@ -84,6 +85,6 @@ func isRecord(first []string, below [][]string) bool {
 }
 
 func isNumber(field string) bool {
-	_, err := new(textfile.Numbers).Read(field)
-	return !errors.Is(err, textfile.ErrNotNumber)
+	_, err := new(cell.Numbers).Read(field)
+	return !errors.Is(err, cell.ErrNotNumber)
 }

@@ -4,7 +4,7 @@ import (
 	"io"
 	"slices"
 
-	"github.com/lockstep-ml/lockstep/internal/format/textfile"
+	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
@@ -40,23 +40,23 @@ func (r *Rows) expectUnits(wanted []shard.Column) {
 }
 
 func (c *Column) setUnit(unit string) {
-	if c.unitKnown = true; textfile.IsMeasure(unit) {
+	if c.unitKnown = true; cell.IsMeasure(unit) {
 		c.Unit = unit
 	}
 }
 
 // findUnit finds the unit of a column at its first quantity, and those of other columns on the way.
 func (r *Rows) findUnit(at int, field string) {
-	if r.Columns[at].unitKnown || !textfile.IsQuantity(field) {
+	if r.Columns[at].unitKnown || !cell.IsQuantity(field) {
 		return
 	}
-	units, ended := make([]textfile.Units, len(r.Columns)), true
+	units, ended := make([]cell.Units, len(r.Columns)), true
 	r.scan(func(row *Rows) bool {
 		for i := range units {
 			if r.Columns[i].unitKnown || units[i].Done() || i != at && !r.Columns[i].isNumber {
 				continue
 			}
-			if field := row.Field(i); !MissingNumber(field) && !slices.Contains(r.Options.MissingWords, field) {
+			if field := row.Field(i); !cell.MissingNumber(field) && !slices.Contains(r.Options.MissingWords, field) {
 				units[i].See(field)
 			}
 		}
@@ -73,8 +73,8 @@ func (r *Rows) findUnit(at int, field string) {
 
 // Read returns the number that a field of a column holds.
 func (r *Rows) Read(at int, field string) (float64, error) {
-	if !r.Options.Rules.DurationsInSeconds() && textfile.IsDuration(field) {
-		return 0, textfile.ErrNotNumber
+	if !r.Options.Rules.DurationsInSeconds() && cell.IsDuration(field) {
+		return 0, cell.ErrNotNumber
 	}
 	r.findUnit(at, field)
 	return r.Columns[at].read(field)
@@ -83,7 +83,7 @@ func (r *Rows) Read(at int, field string) (float64, error) {
 // inUnit reports whether a field is a quantity in the unit of its column.
 func (r *Rows) inUnit(at int, field string) bool {
 	r.findUnit(at, field)
-	return textfile.InUnit(field, r.Columns[at].Unit)
+	return cell.InUnit(field, r.Columns[at].Unit)
 }
 
 // IsTrainingFile reports whether the rows, also if they are held out, are those of the training file.
@@ -92,7 +92,7 @@ func (r *Rows) IsTrainingFile() bool { return r.fitted }
 // DateOrder returns the order of day and month that the dates of a column show. If they show
 // none or both, it returns expected, which may be "".
 func (r *Rows) DateOrder(at int, expected string) string {
-	var order textfile.DateOrder
+	var order cell.DateOrder
 	r.scan(func(row *Rows) bool { return order.See(row.Field(at), expected) })
 	return order.Settle(expected)
 }

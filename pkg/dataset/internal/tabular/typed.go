@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/internal/format/npy"
 	"github.com/lockstep-ml/lockstep/internal/format/parquetfile"
 	"github.com/lockstep-ml/lockstep/internal/format/textfile"
@@ -231,5 +232,5 @@ func (f *file) makeTypedColumns(wanted []shard.Column) {
 }
 
 func (f *file) typedColumn(name string) Column {
-	return Column{Numbers: textfile.Numbers{Fixed: true}, isNumber: f.Options.Numeric(name), typed: f.typed, decimal: f.Options.Decimal}
+	return Column{Numbers: cell.Numbers{Fixed: true}, isNumber: f.Options.Numeric(name), typed: f.typed, decimal: f.Options.Decimal}
 }

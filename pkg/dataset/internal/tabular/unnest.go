@@ -3,7 +3,7 @@ package tabular
 import (
 	"slices"
 
-	"github.com/lockstep-ml/lockstep/internal/format/textfile"
+	"github.com/lockstep-ml/lockstep/internal/format/cell"
 )
 
 // Unnest repeats a row of retrieval data for each text of the list in its column Positive.
@@ -55,7 +55,7 @@ func (r *Rows) unnest() bool {
 		return false
 	}
 	var isList bool
-	if p.texts, isList = textfile.TextList(r.Field(p.at)); !isList && p.label < 0 {
+	if p.texts, isList = cell.TextList(r.Field(p.at)); !isList && p.label < 0 {
 		return false
 	}
 	if p.positives = len(p.texts); p.positives == 0 && p.label < 0 {
@@ -63,7 +63,7 @@ func (r *Rows) unnest() bool {
 	}
 	for _, name := range u.Negatives {
 		if at := slices.Index(r.Names, name); at >= 0 {
-			texts, _ := textfile.TextList(r.Field(at))
+			texts, _ := cell.TextList(r.Field(at))
 			p.texts = append(p.texts, texts...)
 		}
 	}

@@ -5,7 +5,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/lockstep-ml/lockstep/internal/format/textfile"
+	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
@@ -13,7 +13,7 @@ import (
 // unknown if At is NaN.
 type Instant struct {
 	At   float64
-	Zone textfile.Zone
+	Zone cell.Zone
 }
 
 // Unknown returns the time of a row that has none.

@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/lockstep-ml/lockstep/internal/format/textfile"
+	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tabular"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
@@ -37,7 +37,7 @@ type Point struct {
 	// Steps are the points in time from the row before it: 1 without a gap, and 0 if the
 	// row is the first of its series.
 	Steps  int32
-	Parsed textfile.Time
+	Parsed cell.Time
 	At     float64 // the time
 	// Context marks a row before the split, which windows may read but not predict. Future marks the
 	// rows at the end of a series that have no target.
@@ -54,7 +54,7 @@ type Order struct {
 	Series []string   // their names
 	Keys   [][]string // their values of Options.By
 	Files  []string   // of a table of several files; otherwise one, ""
-	Times  textfile.Times
+	Times  cell.Times
 	Fit    *shard.Time // nil without a column of time
 	Back   *Point      // the first row that is earlier than the one before it, or nil
 	Same   []Point     // the first two rows of one time, in the order of the file, or nil
@@ -117,11 +117,11 @@ func (t *Order) Read(o Options, rows *tabular.Rows) error {
 
 func remedyOfTime(err error) string {
 	switch {
-	case errors.Is(err, textfile.ErrNoDate):
+	case errors.Is(err, cell.ErrNoDate):
 		return "name the column of the date too, such as time: [date, time]"
-	case errors.Is(err, textfile.ErrCentury):
+	case errors.Is(err, cell.ErrCentury):
 		return "write years with four digits"
-	case errors.Is(err, textfile.ErrMixedTimes):
+	case errors.Is(err, cell.ErrMixedTimes):
 		return "write all in one way, such as 2024-01-31"
 	}
 	return "correct it, for example to 2024-01-31 or 2024-01-31 13:45, or remove the row"

@@ -6,7 +6,7 @@ import (
 	"math"
 	"slices"
 
-	"github.com/lockstep-ml/lockstep/internal/format/textfile"
+	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/partition"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/source"
 )
@@ -105,7 +105,7 @@ func (t *Order) start(tail Tail) (float64, error) {
 	if tail.From == "" {
 		return math.Inf(1), nil
 	}
-	for _, times := range []textfile.Times{t.Times, {}} { // written as the column is, or in any way
+	for _, times := range []cell.Times{t.Times, {}} { // written as the column is, or in any way
 		if v, err := times.Read(tail.From); err == nil && times.Settle(t.Times.Order(), "") == nil && times.Dates() == t.Times.Dates() {
 			return Instant{times.Value(v), v.Zone}.Local(), nil
 		}

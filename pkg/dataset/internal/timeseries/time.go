@@ -6,7 +6,7 @@ import (
 	"math"
 	"slices"
 
-	"github.com/lockstep-ml/lockstep/internal/format/textfile"
+	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/source"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tabular"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
@@ -23,7 +23,7 @@ func (t *Order) Settle(o Options, src *source.File, fitted *shard.Time) error {
 		return nil
 	}
 	return &source.Error{Path: "data.dates", File: src.Name, Msg: fmt.Sprintf(
-		`dates such as 01/02/2024 may begin with the day or the month; set dates: %s or dates: %s`, textfile.DayFirst, textfile.MonthFirst)}
+		`dates such as 01/02/2024 may begin with the day or the month; set dates: %s or dates: %s`, cell.DayFirst, cell.MonthFirst)}
 }
 
 // Sort puts each series into the order of time, and finds the gaps. fitted is what the

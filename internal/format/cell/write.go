@@ -1,6 +1,3 @@
-// Package cell formats the typed values of binary tables as the fields that a CSV export of the
-// table has, so that a table reads the same in every file format. Numbers take the shortest text
-// that parses back to the same value; a missing value is the empty field.
 package cell
 
 import (
@@ -10,6 +7,9 @@ import (
 
 	"github.com/x448/float16"
 )
+
+// This file writes the typed values of binary tables as the fields that a CSV export of the table has.
+// Numbers take the shortest text that parses back to the same value; a missing value is the empty field.
 
 // The fields of booleans, as pandas writes them.
 const (

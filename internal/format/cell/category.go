@@ -1,4 +1,4 @@
-package encoder
+package cell
 
 import (
 	"strings"
@@ -66,4 +66,17 @@ func (s *Similar) Find(word string) int {
 		return at
 	}
 	return -1
+}
+
+// Canonical returns what a word is compared by: 1.0 means 1, as in a column of numbers, an accent
+// may be stored with its letter or by itself, and letters may be as wide as Chinese ones.
+func Canonical(word string) string {
+	if strings.IndexFunc(word, func(r rune) bool { return r >= utf8.RuneSelf }) >= 0 {
+		word = norm.NFC.String(width.Fold.String(strings.ReplaceAll(word, "\u00a0", " ")))
+	}
+	whole, zeros, ok := strings.Cut(word, ".")
+	if ok && zeros != "" && strings.Trim(zeros, "0") == "" && whole != "" && strings.Trim(whole, "0123456789") == "" {
+		return whole
+	}
+	return word
 }

@@ -1,9 +1,8 @@
-package textfile
+package cell
 
 import (
 	"math"
 	"math/rand/v2"
-	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -38,15 +37,5 @@ func TestParsePlain(t *testing.T) {
 	}
 	if parsed < 30_000 {
 		t.Errorf("only %d fields were numbers", parsed)
-	}
-}
-
-func TestSplit(t *testing.T) {
-	random := rand.New(rand.NewPCG(1, 2))
-	for range 10_000 {
-		line := randomText(random, ",,-+a\x00\xac\xff", 30)
-		if got, want := split(nil, line, ','), strings.Split(line, ","); !slices.Equal(got, want) {
-			t.Fatalf("%q gives %q", line, got)
-		}
 	}
 }

@@ -1,0 +1,20 @@
+package cell
+
+import "strings"
+
+// DefaultMissing are the words that mean missing in every column, unless the job says
+// which do.
+func DefaultMissing() []string { return []string{"", "NA", "NaN", "nan", "null"} }
+
+// MissingNumber reports whether a field is one that programs and people write where a
+// number is missing. In a column of words it may be a word.
+func MissingNumber(field string) bool {
+	if len(field) > 1 && field[1]-'0' <= 9 { // a negative number
+		return false
+	}
+	switch strings.ToLower(field) {
+	case "", "?", "-", "--", "n/a", "#n/a", "na", "<na>", "nan", "null", "none", "nil", "missing", "unknown":
+		return true
+	}
+	return false
+}
