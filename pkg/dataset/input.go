@@ -13,12 +13,27 @@ import (
 func InputOf(m *shard.Manifest) nn.Input {
 	in := unnamedInput(m)
 	for _, f := range m.Input.Features {
-		in.Features = append(in.Features, nn.Feature{Name: f.Name, Value: nn.Value{Shape: f.Shape, Tokens: f.Tokens, Variable: f.Variable}, Unpooled: f.Unpooled})
+		in.Features = append(in.Features, nn.Feature{Name: f.Name, Value: nn.Value{Shape: f.Shape, Tokens: f.Tokens, Variable: f.Variable},
+			Unpooled: f.Unpooled, Unknown: unknownTokens(m.Fit, f)})
 	}
 	for _, t := range m.Input.Targets {
 		in.Targets = append(in.Targets, networkTarget(m, t))
 	}
 	return in
+}
+
+// unknownTokens returns the token by which an input marks text outside its vocabulary, if it has one.
+func unknownTokens(fit shard.Fit, f shard.Feature) []int32 {
+	switch t := fit.TokenizerOf(f.Name); {
+	case t == nil && f.Variable && len(fit.Vocabulary) > 0:
+		return []int32{encoder.UnknownToken}
+	case t != nil && t.Loaded != nil:
+		// Byte-level tokenizers know every text, and give this role to a token that has another too.
+		if s := t.Loaded.Special(); s.Unknown >= 0 && s.Unknown != s.EOS && s.Unknown != s.Pad {
+			return []int32{s.Unknown}
+		}
+	}
+	return nil
 }
 
 // withLabels replaces a list target by a column of 0 and 1 for each of its labels.

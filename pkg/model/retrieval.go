@@ -21,10 +21,12 @@ type Retrieval struct {
 	// Documents is the size of the corpus or, for the pairs of a reranker, their number.
 	Queries, Documents int64
 	NDCG, MRR, Recall  float64
+	// Tied counts the queries whose result suffers because a relevant document has exactly the score of another.
+	Tied int64
 }
 
 func retrievalOf(queries []retrieval.Query, documents int64) *Retrieval {
-	r := &Retrieval{Queries: int64(len(queries)), Documents: documents}
+	r := &Retrieval{Queries: int64(len(queries)), Documents: documents, Tied: retrieval.Tied(queries)}
 	r.NDCG, r.MRR, r.Recall = retrieval.Measure(queries)
 	return r
 }

@@ -217,6 +217,30 @@ func TestRetrievalMetricsEqualSentenceTransformers(t *testing.T) {
 	}
 }
 
+// The tokenizer knows no Thai, so all such documents are three unknown tokens.
+func TestDocumentsWithEqualTokensTie(t *testing.T) {
+	for _, thai := range []bool{true, false} {
+		root, rows := t.TempDir(), ""
+		for i := range 12 {
+			document := []string{"w4 w5", "W4  W5"}[i%2]
+			if thai {
+				document = fmt.Sprintf("%c %[1]c %[1]c", 0x0E01+i)
+			}
+			rows += fmt.Sprintf(`{"query": "w%d", "pos": ["%s"], "neg": []}`+"\n", 10+i, document)
+		}
+		hubtest.Write(t, root, "few.jsonl", rows)
+		j, file := checked(retrievalJob(t, root, sentenceModel(t)))(t), filepath.Join(root, "few.jsonl")
+		if notes := strings.Join(j.Notes(), "\n"); strings.Contains(notes, "have the same tokens as a different text") != thai {
+			t.Errorf("Thai %t: %s", thai, notes)
+		}
+		m := untrained(t, j)
+		e, r := checked(m.EvaluateFiles(t.Context(), dataset.Files{Path: file}))(t), checked(m.RankFile(t.Context(), file))(t)
+		if accuracy := e.Metrics["retrieval_accuracy"]; thai && (accuracy != 0 || e.Loss < 1 || r.NDCG != 0 || r.Tied != 12) || !thai && accuracy != 1 {
+			t.Errorf("Thai %t: %+v, %+v", thai, e, r)
+		}
+	}
+}
+
 func TestRowsWithListsStayInOneSplit(t *testing.T) {
 	g, root := retrievalCase(t)
 	for folder, output := range map[string]string{promptedModel(t, true): "embedding", reranker(t, nil): "labels", sentenceModel(t): "head"} {

@@ -89,6 +89,23 @@ func TestContrastiveFollowsPyTorch(t *testing.T) {
 	}
 }
 
+// Equal tokens are a duplicate if they are known, and a tie if they are not.
+func TestUnknownTextsTie(t *testing.T) {
+	in, spec := textInputs("anchor", "positive"), towerSpec("tanh")
+	in.Features[0].Unknown, in.Features[1].Unknown, spec.Metrics = []int32{1}, []int32{1}, []Node{makeNode("retrieval_accuracy")}
+	for _, c := range []struct {
+		document       []int32
+		loss, accuracy float64
+	}{{[]int32{2, 3, 4, 5}, 0, 1}, {[]int32{2, 3, 4, 1}, 0, 1}, {[]int32{2, 1, 1, 5}, math.Log(3), 0}} {
+		b := &Batch{Lanes: []int{0, 1, 2, 3}, Rows: []int{0, 3, 3, 3, 3}, Inputs: []Column{
+			{I32: []int32{6, 7, 8}, Offsets: []int{0, 1, 2, 3}}, {I32: slices.Repeat(c.document, 3), Offsets: []int{0, 4, 8, 12}}}}
+		o, _, err := step([]*Trainer{newTrainer(t, mustPlan(t, spec, in), 3, 4)}, []*Batch{b})
+		if err != nil || math.Abs(o.Loss-c.loss) > 1e-5 || o.Metrics[0] != c.accuracy {
+			t.Errorf("%+v: loss %v, accuracy %v: %v", c, o.Loss, o.Metrics, err)
+		}
+	}
+}
+
 // The update of plain SGD is the gradient of the loss, by finite differences.
 func TestContrastiveGradient(t *testing.T) {
 	spec := towerSpec("dense", "units", 5, "lora_rank", 2)

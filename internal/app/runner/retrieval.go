@@ -16,6 +16,8 @@ type RetrievalReport struct {
 	Metrics   jobjson.Metrics `json:"metrics"`
 	// Before holds the metrics of the weights that training started from.
 	Before jobjson.Metrics `json:"before,omitempty"`
+	// Tied is that of model.Retrieval.
+	Tied int64 `json:"tied,omitempty"`
 }
 
 // NewRetrievalReport returns the report of a model, or nil if r is nil. before may be nil.
@@ -26,7 +28,7 @@ func NewRetrievalReport(r, before *model.Retrieval) *RetrievalReport {
 	if r == nil {
 		return nil
 	}
-	report := &RetrievalReport{Queries: r.Queries, Documents: r.Documents, Metrics: metrics(r)}
+	report := &RetrievalReport{Queries: r.Queries, Documents: r.Documents, Metrics: metrics(r), Tied: r.Tied}
 	if before != nil {
 		report.Before = metrics(before)
 	}
@@ -39,6 +41,10 @@ func (r *RetrievalReport) Print(out io.Writer) error {
 		return nil
 	}
 	fmt.Fprintf(out, "retrieval: %s queries, %s documents\n", display.Thousands(r.Queries), display.Thousands(r.Documents))
+	if r.Tied > 0 {
+		fmt.Fprintf(out, "warning: for %s of the queries a relevant document has exactly the score of another, and ranks behind it; "+
+			"remove duplicates, or use a model whose tokens tell the documents apart\n", display.Thousands(r.Tied))
+	}
 	var rows [][]string
 	if r.Before != nil {
 		rows = append(rows, []string{"", "BEFORE", "AFTER"})

@@ -45,6 +45,7 @@ type RowEncoder struct {
 
 	Seen           *core.Part // what is read is described there at the end, or nil
 	read           core.PartText
+	collisions     collisions
 	vocabulary     []string
 	tokens         []int64          // how often each was read
 	droppedClasses map[string]int64 // dropped rows by their class
@@ -201,6 +202,7 @@ func (c *RowEncoder) encode(col *csvColumn, v encoder.Value) (r encoder.Result) 
 
 func (c *RowEncoder) encodeText(col *csvColumn, text string) {
 	r := c.encode(col, encoder.Value{Text: text})
+	c.seeTokens(text, c.Planes[col.plane])
 	unknownBefore := c.tokens[encoder.UnknownToken]
 	for _, token := range r.Tokens {
 		c.tokens[token]++

@@ -76,6 +76,7 @@ func (c *RowEncoder) encodePretrained(n int) error {
 			}
 		}
 		c.Planes[first.plane] = out
+		c.seeTokens(text.First, out)
 		c.read.Texts, c.read.Tokens, c.read.Longest = c.read.Texts+1, c.read.Tokens+int64(r.Length), max(c.read.Longest, r.Length)
 		if r.Length <= t.Length {
 			return nil

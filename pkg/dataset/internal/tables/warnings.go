@@ -63,6 +63,7 @@ func (c *RowEncoder) warnings(p *core.Part, columns []csvColumn) []core.Warning 
 		}
 	}
 	w.warnLists()
+	w.warnCollisions()
 	if w.warnConstant(); core.NotesOf(p).Trained {
 		w.warnUnlisted()
 	}

@@ -33,6 +33,8 @@ type Query struct {
 	Relevant map[string]bool
 	// Ranking holds its candidates, the best first.
 	Ranking []Document
+
+	relevantScores []float64 // also of documents that are not in the Ranking
 }
 
 // Corpus calls a function with every document, until that fails.
@@ -47,8 +49,8 @@ type Searcher struct {
 	Queries, Documents Embed
 }
 
-// Search sets the Ranking of each query to its n best documents, and returns the size of the corpus. Of
-// equal scores, the smaller id comes first. There must be a query.
+// Search sets the Ranking of each query to its n best documents, and returns the size of the corpus. A
+// relevant document loses a tie; of other equal scores, the smaller id comes first. There must be a query.
 func (s Searcher) Search(ctx context.Context, queries []Query, corpus Corpus, n int) (size int64, err error) {
 	var units []float32 // (Q, D)
 	for part := range slices.Chunk(queries, chunk) {
@@ -116,17 +118,48 @@ func (q *Query) offer(d Document, n int) {
 	if len(q.Ranking) == n && d.Score < q.Ranking[n-1].Score {
 		return
 	}
-	at, _ := slices.BinarySearchFunc(q.Ranking, d, func(a, b Document) int { return cmp.Or(cmp.Compare(b.Score, a.Score), cmp.Compare(a.ID, b.ID)) })
+	q.note(d)
+	at, _ := slices.BinarySearchFunc(q.Ranking, d, func(a, b Document) int { return cmp.Or(q.compare(a, b), cmp.Compare(a.ID, b.ID)) })
 	q.Ranking = slices.Insert(q.Ranking, at, d)
 	q.Ranking = q.Ranking[:min(len(q.Ranking), n)]
 }
 
-// Sort orders the Ranking by its scores. A relevant document loses a tie, or a constant score could be perfect.
+// Sort orders the Ranking by its scores.
 func (q *Query) Sort() {
-	place := map[bool]int{true: 1}
-	slices.SortStableFunc(q.Ranking, func(a, b Document) int {
-		return cmp.Or(cmp.Compare(b.Score, a.Score), place[q.Relevant[a.ID]]-place[q.Relevant[b.ID]])
-	})
+	q.relevantScores = nil
+	for _, d := range q.Ranking {
+		q.note(d)
+	}
+	slices.SortStableFunc(q.Ranking, q.compare)
+}
+
+// compare puts the higher score first. A relevant document loses a tie, or a constant score could be perfect.
+func (q *Query) compare(a, b Document) int {
+	switch {
+	case a.Score != b.Score || q.Relevant[a.ID] == q.Relevant[b.ID]:
+		return cmp.Compare(b.Score, a.Score)
+	case q.Relevant[a.ID]:
+		return 1
+	}
+	return -1
+}
+
+func (q *Query) note(d Document) {
+	if q.Relevant[d.ID] {
+		q.relevantScores = append(q.relevantScores, d.Score)
+	}
+}
+
+// Tied counts the queries with a relevant document that has lost a tie to one of the first K.
+func Tied(queries []Query) (n int64) {
+	for _, q := range queries {
+		if slices.ContainsFunc(q.Ranking[:min(len(q.Ranking), K)], func(d Document) bool {
+			return !q.Relevant[d.ID] && slices.Contains(q.relevantScores, d.Score)
+		}) {
+			n++
+		}
+	}
+	return n
 }
 
 // Measure returns the means over the queries. One without a relevant document counts as 0.

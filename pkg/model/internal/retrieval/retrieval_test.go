@@ -114,3 +114,25 @@ func FuzzLines(f *testing.F) {
 		}
 	})
 }
+
+// The id of a relevant document does not decide a tie.
+func TestSearchCountsATieAsAMiss(t *testing.T) {
+	for _, c := range []struct {
+		id          string
+		score, ndcg float64
+		tied        int64
+	}{{"a", 0.5, 0, 1}, {"z", 0.5, 0, 1}, {"z", 0.6, 1, 0}, {"a", 0.4, 0, 0}} {
+		for _, place := range []int{0, 2 * K} {
+			q := Query{Relevant: map[string]bool{c.id: true}}
+			for i := range 2*K + 1 {
+				if i == place {
+					q.offer(Document{ID: c.id, Score: c.score}, K)
+				}
+				q.offer(Document{ID: "d" + strconv.Itoa(i), Score: 0.5}, K)
+			}
+			if ndcg, _, _ := Measure([]Query{q}); ndcg != c.ndcg || Tied([]Query{q}) != c.tied {
+				t.Errorf("%+v at %d: nDCG %v, %d tied", c, place, ndcg, Tied([]Query{q}))
+			}
+		}
+	}
+}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/base/shapes"
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/layer"
@@ -167,7 +168,7 @@ func (l Contrastive) write(p *LossPass, g *globalBatch) error {
 		for r := from; r < to; r++ {
 			words[0], words = int32(math.Float32bits(p.Weight[r])), words[1:]
 			for t, f := range l.inputs {
-				hash := hashRecord(l.features[f].Value, batch.Inputs[f], r)
+				hash := hashRecord(l.features[f], batch.Inputs[f], r)
 				words[0], words[1], words = int32(hash), int32(hash>>32), words[2:]
 				for j, v := range p.X[(r*l.towers+t)*l.dim:][:l.dim] {
 					words[j] = int32(math.Float32bits(v))
@@ -179,20 +180,29 @@ func (l Contrastive) write(p *LossPass, g *globalBatch) error {
 	return nil
 }
 
+// unreadable is the hash of a text with more than a quarter of unknown tokens. Different texts of
+// that kind often have equal tokens, so it is a duplicate of nothing.
+const unreadable = 1
+
 // hashRecord returns a hash of the tokens or numbers of record r of a column.
-func hashRecord(v record.Value, c record.Column, r int) uint64 {
+func hashRecord(v record.Feature, c record.Column, r int) uint64 {
 	from, to := r*shapes.Size(v.Shape), (r+1)*shapes.Size(v.Shape)
 	if v.Variable {
 		from, to = c.Offsets[r]*shapes.Size(v.Shape[1:]), c.Offsets[r+1]*shapes.Size(v.Shape[1:])
 	}
-	hash := uint64(to - from)
+	hash, unknown := uint64(to-from), 0
 	for i := from; i < to; i++ {
 		if v.Tokens > 0 {
-			hash ^= uint64(c.I32[i]) << 32
+			if hash ^= uint64(c.I32[i]) << 32; slices.Contains(v.Unknown, c.I32[i]) {
+				unknown++
+			}
 		} else {
 			hash ^= uint64(math.Float32bits(c.F32[i])) << 32
 		}
 		hash = (hash ^ hash>>29) * 0x9e3779b97f4a7c15
+	}
+	if 4*unknown > to-from {
+		return unreadable
 	}
 	return hash
 }
@@ -231,9 +241,10 @@ const maskedScore = -1e6
 // which short lists are padded; their hash is 0.
 func (g *globalBatch) maskDuplicates(candidates int) {
 	b := g.records
+	same := func(x, y uint64) bool { return x == y && x != unreadable }
 	for i, anchor := range g.hashes[:b] {
 		for j, hash := range g.hashes[b:][:candidates] {
-			if j != i && (hash == anchor || hash == g.hashes[b+i] || j < b && g.hashes[j] == anchor || j >= b && hash == 0) {
+			if j != i && (same(hash, anchor) || same(hash, g.hashes[b+i]) || j < b && same(g.hashes[j], anchor) || j >= b && hash == 0) {
 				g.scores[i*candidates+j] = maskedScore
 			}
 		}

@@ -34,6 +34,8 @@ type Feature struct {
 	Value
 	// Unpooled is the number of first positions that sequence_pool leaves out, such as those of a prompt.
 	Unpooled int
+	// Unknown lists the tokens that stand for text outside the vocabulary.
+	Unknown []int32
 }
 
 // Column holds one input or target for all records of a batch: (rows, shape of a record), or
