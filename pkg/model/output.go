@@ -43,6 +43,7 @@ type head struct {
 	target       int    // index in Batch.Targets
 	scaled       int    // as shard.Target.Scaled
 	rules        rules.Version
+	predicts     []string // as nn.ModelOutput.Predicts
 
 	intervals *heldout.Intervals // nil if its quantiles are not calibrated
 	threshold *threshold         // nil predicts the likeliest class
@@ -61,7 +62,7 @@ func newHeads(p Parts) []head {
 	var heads []head
 	targets := dataset.InputOf(data).AllTargets()
 	for _, o := range plan.Outputs() {
-		h := head{Output: Output{Name: o.Name, Size: shapes.Size(o.Shape), Quantiles: o.Quantiles}, ending: o.Kind, loss: o.BaseLoss, rules: p.rules()}
+		h := head{Output: Output{Name: o.Name, Size: shapes.Size(o.Shape), Quantiles: o.Quantiles}, ending: o.Kind, loss: o.BaseLoss, rules: p.rules(), predicts: o.Predicts}
 		if h.Means = o.Mean; h.Means {
 			h.Size -= h.Size / (len(h.Quantiles) + 1)
 		}
@@ -155,7 +156,7 @@ func (m *Model) decode(h *head, y []float32, b *nn.Batch, row int) OutputPredict
 		}
 		p.Values, p.Quantiles = h.predictions(y, b, row), h.Quantiles
 		p.Labels = h.labels(p.Values)
-		if n := len(y) / max(len(h.Quantiles), 1); !m.parts.Plan.OwnTarget() && len(target.F32) >= (row+1)*n {
+		if n := len(y) / max(len(h.Quantiles), len(h.predicts), 1); !m.parts.Plan.OwnTarget() && len(target.F32) >= (row+1)*n {
 			p.TargetValues = h.values(target.F32[row*n:][:n], b, row)
 		}
 		return p
@@ -194,7 +195,9 @@ func (h *head) values(y []float32, b *nn.Batch, row int) []float64 {
 // predictions is values for an output. The quantiles of each number are sorted, so that they never cross.
 func (h *head) predictions(y []float32, b *nn.Batch, row int) []float64 {
 	n := len(h.Quantiles)
-	if n == 0 {
+	if h.predicts != nil {
+		return h.converted(y, b, row)
+	} else if n == 0 {
 		return h.values(y, b, row)
 	}
 	values, level := make([]float64, len(y)), make([]float32, len(y)/n)
@@ -211,6 +214,27 @@ func (h *head) predictions(y []float32, b *nn.Batch, row int) []float64 {
 	}
 	h.calibrate(values, b, row)
 	return values
+}
+
+// converted returns the outputs of a composed loss, (len(predicts), numbers of the target), in the units of the data.
+func (h *head) converted(y []float32, b *nn.Batch, row int) []float64 {
+	n, all := len(y)/len(h.predicts), make([]float64, len(y))
+	zeros, ones := h.values(make([]float32, n), b, row), h.values(slices.Repeat([]float32{1}, n), b, row)
+	for i := range y {
+		v, unit := float64(y[i]), ones[i%n]-zeros[i%n]
+		switch h.predicts[i/n] {
+		case "estimate", "value":
+			v = float64(v*unit) + zeros[i%n]
+		case "scale":
+			v *= unit
+		case "log_scale":
+			v += math.Log(unit)
+		case "log_variance":
+			v += math.Log(unit * unit)
+		}
+		all[i] = v
+	}
+	return all
 }
 
 // labels returns the labels with a probability above one half, the likeliest first; nil if the

@@ -148,6 +148,9 @@ type ModelOutput struct {
 	Quantiles []float64
 	// Mean reports that the mean of each number follows its quantiles.
 	Mean bool
+	// Predicts is nil unless a composed loss reads several outputs for each number of the target. It then says what they are,
+	// in the words of its field predicts. The output has the first for all numbers, then the second, and so on.
+	Predicts []string
 }
 
 // Outputs describes the outputs of the model, at least one, in the order of the job.
@@ -157,6 +160,9 @@ func (p *Plan) Outputs() []ModelOutput {
 		v := &p.g.Values[p.g.OutputValue(i)]
 		all[i] = ModelOutput{Name: h.From, Layer: h.Layer, Value: v.Value, Kind: p.g.Nodes[v.Node].Kind, Loss: objective.LossName(h.Loss), BaseLoss: BaseLoss(h.Loss),
 			InLoss: h.Logits != h.Value, Quantiles: objective.Quantiles(h.Loss), Mean: objective.PredictsMean(h.Loss)}
+		if l, ok := h.Objective.(objective.Wide); ok {
+			all[i].Predicts = slices.Clone(l.Predicts)
+		}
 		if len(p.g.Nets) == 1 {
 			all[i].Target = h.Truth
 		}

@@ -153,8 +153,8 @@ const (
 	// Binary is the task of binary_cross_entropy: the output has a logit for each target, which
 	// lies between 0 and 1.
 	Binary Task = "binary_cross_entropy"
-	// Numbers is the task of mse: the output and the target are numbers of the same shape,
-	// normalized unless data.normalise_target is none.
+	// Numbers is the task of mse: the target is numbers, normalized unless data.normalise_target is
+	// none. The output has the same shape or, with K numbers for each of T, (K, T); for one that is (K).
 	Numbers Task = "mse"
 )
 

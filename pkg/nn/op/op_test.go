@@ -64,7 +64,7 @@ func trainer(t *testing.T, p *nn.Plan) *nn.Trainer {
 		t.Fatal(err)
 	}
 	t.Cleanup(engine.Close)
-	tr, err := nn.NewTrainer(engine, p, 2, 1)
+	tr, err := nn.NewTrainer(engine, p, 5, 1)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -36,8 +36,8 @@ func (n *Network) Score(head int, y Targets, to int, layerLoss []float32) {
 	if h.Whole {
 		m.Output = e.Activation(h.Value, p.Batch)
 	}
-	if l, ok := h.Objective.(objective.Pinball); ok {
-		l.Medians(m, n.Loss.Scratch)
+	if l, ok := h.Objective.(objective.Estimator); ok {
+		l.Estimates(m, n.Loss.Scratch)
 	}
 	if _, ok := h.Objective.(objective.Multinomial); ok {
 		m.Logits = n.Loss.Scratch

@@ -152,6 +152,10 @@ func (p *Plan) fitLoss(h *Head, errs *schema.Errors) {
 	if site := p.lossSite(h, schema.CheckArgs(kind.Entry, n, errs), n.Path, errs); len(*errs) == before {
 		h.Objective = kind.Fit(site)
 	}
+	if objective.Unconverted(h.Objective, n, h.Truth) {
+		p.Warnings.Addf(n.Path, "reads several outputs for a normalized target, and predictions give them as they are; "+
+			"to get the units of the data, say what they are, as in predicts: [estimate, log_scale], or set data.normalise_target: none")
+	}
 }
 
 // isRead reports whether a layer reads value v.

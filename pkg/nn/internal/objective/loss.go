@@ -2,6 +2,7 @@ package objective
 
 import (
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/layer"
+	"github.com/lockstep-ml/lockstep/pkg/nn/internal/metric"
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/record"
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/schema"
 )
@@ -42,6 +43,12 @@ type LossPass struct {
 // ClassWeigher is a loss that multiplies the weight of a row by that of its class.
 type ClassWeigher interface {
 	Weigh(class int32) float32
+}
+
+// Estimator is a loss that reads several outputs for each number of the target.
+type Estimator interface {
+	// Estimates makes the metrics of a batch read one of them. scratch is as large as the outputs.
+	Estimates(b *metric.Batch, scratch []float32)
 }
 
 // Worker is a loss that needs LossPass.Work.

@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/autodiff"
-	"github.com/lockstep-ml/lockstep/internal/base/shapes"
 	"github.com/lockstep-ml/lockstep/internal/base/suggest"
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/layer"
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/record"
@@ -23,6 +22,7 @@ func customLossKind() lossKind {
 					"how many outputs the model has, and how they become predictions; the first two read logits").Needed(),
 				schema.Field{Name: "layers", Type: schema.TypeLayers, Summary: "operations without parameters. They read `output`, which is the input of the first, and `target`, " +
 					"for one record or position; a class is a number of shape (1)"}.Needed(),
+				predictsSchema(),
 			}},
 		Mixes: true,
 		Fit:   fitCustomLoss,
@@ -52,17 +52,26 @@ func fitCustomLoss(s *LossSite) Loss {
 		s.Fail("the name %q is empty or that of a built-in loss; choose another", name)
 		return nil
 	}
-	x, y, ok := s.shapesLike(s.Text("like"), name)
-	if !ok {
-		return nil
+	if s.isWide() {
+		return fitWide(s)
 	}
+	if x, y, ok := s.shapesLike(s.Text("like"), name); ok {
+		if l, ok := s.composeLayers(x, y); ok {
+			return l
+		}
+	}
+	return nil
+}
+
+// composeLayers returns the loss of the field layers, for an output and a target with the shapes x and y.
+func (s *LossSite) composeLayers(x, y []int) (l composedLoss, ok bool) {
 	program := s.compile(s.Nodes("layers"), x, y)
 	if program == nil {
-		return nil
+		return l, false
 	}
-	l := s.compose(x, y, func(x, y autodiff.Value) autodiff.Value { return program.Apply(x, y) })
+	l = s.compose(x, y, func(x, y autodiff.Value) autodiff.Value { return program.Apply(x, y) })
 	l.partial, l.labels = true, !l.class && s.Text("like") == "binary_cross_entropy"
-	return l
+	return l, true
 }
 
 // shapesLike checks the output and the target as a built-in loss does, and returns their shapes in a row.
@@ -72,9 +81,6 @@ func (s *LossSite) shapesLike(like, name string) (x, y []int, ok bool) {
 	}
 	if like == "binary_cross_entropy" {
 		ok = s.probabilities(name)
-	} else if s.Target.Kind == record.TargetValue && shapes.Size(s.Out) > s.Target.Size() {
-		s.FailModel("the network's output is %s, but %s needs one number for each of the target, %d in all; "+
-			"a composed loss cannot read further outputs such as a variance, so use the loss quantile for intervals", shapes.String(s.Out), name, s.Target.Size())
 	} else {
 		_, ok = s.numbers(name)
 	}

@@ -83,7 +83,7 @@ func OutputsPerNumber(loss schema.Node) int {
 	if PredictsMean(loss) {
 		return len(Quantiles(loss)) + 1
 	}
-	return max(len(Quantiles(loss)), 1)
+	return max(len(Quantiles(loss)), len(declaredOutputs(loss)), 1)
 }
 
 // Quantiles returns the levels of a quantile loss, or nil for another.
@@ -95,9 +95,9 @@ func Quantiles(loss schema.Node) []float64 {
 	return a.Floats("quantiles")
 }
 
-// Medians makes the metrics of a batch read one number for each target: of the sorted outputs, as
-// in predictions, that whose level is nearest to one half. scratch is as large as the outputs.
-func (l Pinball) Medians(b *metric.Batch, scratch []float32) {
+// Estimates implements Estimator: of the sorted outputs, as in predictions, it takes that whose level
+// is nearest to one half.
+func (l Pinball) Estimates(b *metric.Batch, scratch []float32) {
 	middle, n := 0, l.width
 	for i, level := range l.levels {
 		if math.Abs(level-0.5) < math.Abs(l.levels[middle]-0.5) {

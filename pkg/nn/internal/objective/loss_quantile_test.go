@@ -9,7 +9,7 @@ import (
 
 func TestMetricsOfQuantiles(t *testing.T) {
 	b := &metric.Batch{Logits: []float32{1, 2, 3, 9, 4, 5, 0, 1, 2}, Y: []float32{2.5, 3, 2}, Weight: []float32{1, 2, 1}} // the second row crosses
-	Pinball{size: 1, width: 3, levels: []float64{0.1, 0.5, 0.9}}.Medians(b, make([]float32, 9))
+	Pinball{size: 1, width: 3, levels: []float64{0.1, 0.5, 0.9}}.Estimates(b, make([]float32, 9))
 	stats := make([]float64, 2)
 	coverage{levels: 3, width: 3}.Add(stats, b, 0, 3)
 	if got := (coverage{}).Value(stats); got != 0.5 || !slices.Equal(b.Output, []float32{2, 5, 1}) {

@@ -169,8 +169,8 @@ func perplexityKind() metricKind {
 func maeKind() metricKind {
 	return metricKind{
 		Entry: metricEntry("mae", "mean absolute error, in the units of the data"),
-		Fit: func(s *LossSite, _ Loss) metric.Metric {
-			s.needNumbers("mae")
+		Fit: func(s *LossSite, loss Loss) metric.Metric {
+			s.needEstimate("mae", loss)
 			return metric.MAE{Unit: targetUnit(s.Target)}
 		},
 	}
@@ -179,8 +179,8 @@ func maeKind() metricKind {
 func rmseKind() metricKind {
 	return metricKind{
 		Entry: metricEntry("rmse", "root of the mean squared error, in the units of the data"),
-		Fit: func(s *LossSite, _ Loss) metric.Metric {
-			s.needNumbers("rmse")
+		Fit: func(s *LossSite, loss Loss) metric.Metric {
+			s.needEstimate("rmse", loss)
 			return metric.RMSE{Unit: targetUnit(s.Target)}
 		},
 	}
@@ -191,7 +191,7 @@ func r2Kind() metricKind {
 		higher: true,
 		Entry:  metricEntry("r2", "coefficient of determination: fraction of the target's variance that the network explains"),
 		Fit: func(s *LossSite, loss Loss) metric.Metric {
-			s.needNumbers("r2")
+			s.needEstimate("r2", loss)
 			return metric.R2{Cols: s.Target.Size() / loss.Rows()}
 		},
 	}

@@ -1,0 +1,95 @@
+package objective
+
+import (
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/internal/base/shapes"
+	"github.com/lockstep-ml/lockstep/pkg/nn/internal/metric"
+	"github.com/lockstep-ml/lockstep/pkg/nn/internal/record"
+	"github.com/lockstep-ml/lockstep/pkg/nn/internal/schema"
+)
+
+// Wide is a composed loss that reads K outputs for each of the T numbers of its target, such as a mean
+// and a deviation. For one number, x is (K).
+//
+//	x, dx  (B, K, T)      y  (B, T)
+type Wide struct {
+	composedLoss
+	// Predicts has a word of the field predicts for each of the K outputs.
+	Predicts []string
+}
+
+const (
+	predictsField = "predicts"
+	estimate      = "estimate"
+	raw           = "raw"
+)
+
+func predictsSchema() schema.Field {
+	return schema.Field{Name: predictsField, Type: schema.TypeTexts, Values: []string{estimate, "value", "scale", "log_scale", "log_variance", raw},
+		Summary: "with `like: mse`: what each of several outputs for a number of the target is, so that predictions convert it to the units of the data. Metrics read the `estimate`"}
+}
+
+// declaredOutputs returns the field predicts of a composed loss.
+func declaredOutputs(loss schema.Node) []string {
+	if loss.Kind != CustomLoss {
+		return nil
+	}
+	only := schema.Node{Kind: CustomLoss, Fields: map[string]any{predictsField: loss.Fields[predictsField]}}
+	return schema.CheckArgs(schema.Entry{Fields: []schema.Field{predictsSchema()}}, only, new(schema.Errors)).Texts(predictsField) // fitting reports mistakes
+}
+
+// isWide reports whether a composed loss is to be a Wide.
+func (s *LossSite) isWide() bool {
+	return len(s.Texts(predictsField)) > 0 || s.Text("like") == "mse" && s.Target.Kind == record.TargetValue && shapes.Size(s.Out) > s.Target.Size()
+}
+
+func fitWide(s *LossSite) Loss {
+	predicts, size, outputs := s.Texts(predictsField), s.Target.Size(), shapes.Size(s.Out)
+	switch {
+	case s.Text("like") != "mse" || s.Target.Kind != record.TargetValue:
+		s.Fail("predicts is for a loss like mse, with numbers as target; remove it")
+		return nil
+	case len(predicts) > 0 && outputs != len(predicts)*size:
+		s.FailModel("the network's output is %s, but predicts lists %d for each number of the target, %d in all", shapes.String(s.Out), len(predicts), len(predicts)*size)
+		return nil
+	case outputs%size != 0:
+		s.FailModel("the network's output is %s, but %s needs equally many for each of the %d numbers of the target", shapes.String(s.Out), s.Text("name"), size)
+		return nil
+	case len(predicts) == 0:
+		predicts = slices.Repeat([]string{raw}, outputs/size)
+	}
+	x := []int{len(predicts), size}
+	if size == 1 {
+		x = x[:1]
+	}
+	if l, ok := s.composeLayers(x, []int{size}); ok {
+		return Wide{l, predicts}
+	}
+	return nil
+}
+
+// Estimates implements Estimator. Without an estimate, a job has no metric that reads it.
+func (l Wide) Estimates(b *metric.Batch, scratch []float32) {
+	rows, at := len(b.Logits)/l.x, max(slices.Index(l.Predicts, estimate), 0)*l.Y
+	for r := range rows {
+		copy(scratch[r*l.Y:][:l.Y], b.Logits[r*l.x+at:])
+	}
+	b.Output, b.Cols = scratch[:rows*l.Y], l.Y
+}
+
+// needEstimate checks that a metric has one output to compare with each number of the target.
+func (s *LossSite) needEstimate(name string, loss Loss) {
+	s.needNumbers(name)
+	if l, ok := loss.(Wide); ok {
+		if i := slices.Index(l.Predicts, estimate); i < 0 || slices.Contains(l.Predicts[i+1:], estimate) {
+			s.Fail("%s compares one output with the target, but the loss reads %d; name one in the loss, as in predicts: [estimate, log_scale], or remove the metric", name, len(l.Predicts))
+		}
+	}
+}
+
+// Unconverted reports whether predictions give a normalized target's outputs as they are, although the job does not ask for that.
+func Unconverted(loss Loss, n schema.Node, t record.Target) bool {
+	_, wide := loss.(Wide)
+	return wide && len(declaredOutputs(n)) == 0 && (targetUnit(t) != 1 || t.Scaled > 0)
+}
