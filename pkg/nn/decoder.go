@@ -69,7 +69,7 @@ func (p *Plan) DecoderMemory(text, tokens int) (float64, error) {
 	if err != nil {
 		return 0, err
 	}
-	values := float64(p.g.PlanMemory(false, min(text, exec.PrefillChunk)).Size) + float64(p.g.WorkSize())
+	values := float64(p.g.PlanMemory(false, min(text, exec.PrefillChunk)).Size) + float64(p.g.Footprint().WorkSize())
 	for _, n := range p.g.Nodes {
 		if l, ok := n.Layer.(layer.Incremental); ok {
 			values += float64(l.CacheSize())

@@ -43,13 +43,15 @@ func (p *Plan) with(g *graph.Plan, err error) (*Plan, error) {
 // within a few percent, including the frozen parameters that it shares with other trainers. It
 // allocates no tensor itself, so it also answers for networks that no machine can hold. The number is
 // a float64 because it may exceed any integer.
-func (p *Plan) Memory(maxRows, maxLanes int) float64 { return p.g.Memory(maxRows, maxLanes) }
+func (p *Plan) Memory(maxRows, maxLanes int) float64 {
+	return p.g.Footprint().Memory(maxRows, maxLanes)
+}
 
 // PredictMemory is Memory for an executor on one thread, with its batch and without the parameters.
-func (p *Plan) PredictMemory(maxRows int) float64 { return p.g.PredictMemory(maxRows) }
+func (p *Plan) PredictMemory(maxRows int) float64 { return p.g.Footprint().PredictMemory(maxRows) }
 
 // ThreadMemory returns how many bytes each thread needs, at most, for attention. Memory leaves them out.
-func (p *Plan) ThreadMemory() float64 { return p.g.ThreadMemory() }
+func (p *Plan) ThreadMemory() float64 { return p.g.Footprint().ThreadMemory() }
 
 // WholeBatch names the part of the network that needs the records of all local lanes at once. If it
 // returns "", a trainer may have room for as few records as a lane has: see Trainer.Gradient.
@@ -62,7 +64,7 @@ func (p *Plan) Ends() (input, output []string) { return p.g.Ends() }
 
 // Updated returns the largest number of parameters that a step can change: Trained, or fewer with a
 // lazy optimizer.
-func (p *Plan) Updated() int { return p.g.Updated() }
+func (p *Plan) Updated() int { return p.g.Updates().Updated() }
 
 // Towers returns, for a job with the contrastive loss, the names of the inputs that the model is
 // applied to: the anchor, the positive, then the hard negatives. It is nil for other jobs.
@@ -91,7 +93,7 @@ func (p *Plan) StartFrom(tensors []Tensor) (*Plan, error) {
 func (p *Plan) Outline(tensors []Tensor) (*Plan, error) { return p.with(p.g.Outline(tensors)) }
 
 // Int8Weights returns the number of weights that are held and multiplied in int8: see Spec.Int8.
-func (p *Plan) Int8Weights() int { return p.g.Int8Weights() }
+func (p *Plan) Int8Weights() int { return p.g.Precision().Int8Weights() }
 
 // Int8Tensors returns the names of their tensors. Only these can stay in their files: see Tensor.Stream.
 func (p *Plan) Int8Tensors() (names []string) {
@@ -104,7 +106,7 @@ func (p *Plan) Int8Tensors() (names []string) {
 }
 
 // MixedWeights returns the number of weights that train in mixed precision: see Spec.Mixed.
-func (p *Plan) MixedWeights() int { return p.g.MixedWeights() }
+func (p *Plan) MixedWeights() int { return p.g.Precision().MixedWeights() }
 
 // WithMixed returns the plan that Spec.Mixed gives, even if it then has no MixedWeights.
 func (p *Plan) WithMixed() (*Plan, error) { return p.with(p.g.WithMixed()) }

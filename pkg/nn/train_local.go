@@ -65,7 +65,7 @@ func newReplicas(t *Trainer, mem *tensor.Arena) *Replicas {
 		r.delay = newDelay(r, mem)
 	}
 	if p.Spec.Exact {
-		r.outer = Bucket{Int: mem.Int32(p.Trained)[:p.Trained:p.Trained], Bits: p.RoundBits()}
+		r.outer = Bucket{Int: mem.Int32(p.Trained)[:p.Trained:p.Trained], Bits: p.Rounds().RoundBits()}
 	} else {
 		r.outer = Bucket{Float: mem.Float32(p.Trained)}
 	}

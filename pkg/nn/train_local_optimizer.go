@@ -32,9 +32,9 @@ type meanState struct {
 func newMeanState(t *Trainer, mem *tensor.Arena) *meanState {
 	m, p, total := &meanState{t: t}, t.plan.g, 0
 	for _, second := range []bool{false, true} {
-		parts, size := p.ExchangedParts(second)
-		b, width := Bucket{Int: mem.Int32(size)[:size:size], Bits: p.RoundBits()}, p.Spec.SumBits()
-		if second && p.Factored() {
+		parts, size := p.Rounds().ExchangedParts(second)
+		b, width := Bucket{Int: mem.Int32(size)[:size:size], Bits: p.Rounds().RoundBits()}, p.Spec.SumBits()
+		if second && p.Rounds().Factored() {
 			b.Bits, width = 0, 32
 		}
 		for _, part := range parts {

@@ -31,8 +31,8 @@ func (t *Trainer) migrate(from []Tensor) []Tensor {
 // stored them: all but the second moments, then the squares of the factors of those. It returns nil
 // if the tensor has another size.
 func expandSlots(p *graph.Plan, stored []float32) (all []Tensor) {
-	others, size := p.StateParts(false, false)
-	seconds, rest := p.StateParts(true, true)
+	others, size := p.Rounds().StateParts(false, false)
+	seconds, rest := p.Rounds().StateParts(true, true)
 	if len(stored) != size+rest {
 		return nil
 	}

@@ -110,7 +110,7 @@ func TestErrorOfQuantizedSums(t *testing.T) {
 					t.Fatalf("%d bits, %d lanes: %d sums take %d bytes", bits, lanes, len(want), size)
 				}
 				for i, q := range tr.grad.Ints {
-					off := math.Ldexp(float64(q), int(tr.grad.Exponents[0])-tr.plan.g.Shift(0)) - want[i]
+					off := math.Ldexp(float64(q), int(tr.grad.Exponents[0])-tr.plan.g.FixedPoint().Shift(0)) - want[i]
 					signal, noise, bias[i] = signal+want[i]*want[i], noise+off*off, bias[i]+off
 				}
 				if _, err := tr.Commit(); err != nil {

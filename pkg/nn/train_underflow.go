@@ -43,11 +43,11 @@ func (t *Trainer) Underflow(b *Batch) (string, error) {
 		}
 		// Rounding to nearest loses what is below half a unit in each lane. Stochastic rounding keeps it on
 		// average, but what is rounded to 0 in 63 of 64 steps is mostly noise.
-		threshold := math.Ldexp(0.5, training.Exponent(top)+p.g.Margin(j)-p.g.Shift(j))
-		if bits := p.g.StepBits(); bits < 32 {
+		threshold := math.Ldexp(0.5, training.Exponent(top)+p.g.FixedPoint().Margin(j)-p.g.FixedPoint().Shift(j))
+		if bits := p.g.FixedPoint().StepBits(); bits < 32 {
 			threshold = max(threshold, quant.Unit(float64(quant.Range(t.grad.Eng, g, bits, 1)), bits, 1)) / 64
 		}
-		if p.g.HasVocabulary(j) {
+		if p.g.FixedPoint().HasVocabulary(j) {
 			clearSmallRows(t.grad.Eng, g, p.g.Params[j].Columns(), top*smallRow)
 		}
 		if f := quant.Underflow(g, float32(threshold)); f > fraction {

@@ -33,7 +33,7 @@ func newChunker(p *graph.Plan, m *Workspace) *chunker {
 	if h == nil {
 		return nil
 	}
-	rows, lane := p.ChunkSizes(m.maxRows, m.Train)
+	rows, lane := p.Footprint().ChunkSizes(m.maxRows, m.Train)
 	c := &chunker{ChunkedHead: h, source: make([]int, 0, rows), bounds: make([]int, 0, m.maxLanes+1), classes: make([]int32, rows),
 		x: m.Arena.Float32(rows * h.In), logits: m.Arena.Float32(rows * h.Out), laneSums: m.Arena.Float32(lane),
 		loss: objective.LossPass{Loss: make([]float32, rows), Weight: make([]float32, rows), Counts: make([]float32, rows)}}

@@ -53,12 +53,12 @@ func (m *Workspace) allocate(p *graph.Plan, rows, lanes int) {
 		words = max(words, n.Words)
 	}
 	m.words = make([]int32, words)
-	m.Room = layer.Room{Seed: p.Spec.Seed, Lanes: p.Spec.Lanes, Arena: m.Arena, Work: m.Arena.Float32(p.WorkSize()), LaneRows: make([]int, lanes+1), Offsets: make([]int, rows+1)}
+	m.Room = layer.Room{Seed: p.Spec.Seed, Lanes: p.Spec.Lanes, Arena: m.Arena, Work: m.Arena.Float32(p.Footprint().WorkSize()), LaneRows: make([]int, lanes+1), Offsets: make([]int, rows+1)}
 	if m.Chunk > 0 {
 		return
 	}
 	m.chunker = newChunker(p, m)
-	logits, lossRows, work := p.LossSizes()
+	logits, lossRows, work := p.Footprint().LossSizes()
 	m.loss = lossMemory{scratch: m.Arena.Float32(rows * logits), work: make([]float64, work),
 		loss: m.Arena.Float32(rows * lossRows), weight: m.Arena.Float32(rows * lossRows), counts: m.Arena.Float32(rows * lossRows)}
 }

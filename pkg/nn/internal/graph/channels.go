@@ -27,7 +27,7 @@ type regions struct {
 }
 
 // chooseLayouts decides which values are stored channels-last, and tells their layers.
-func (p *Plan) chooseLayouts() {
+func (p compiler) chooseLayouts() {
 	r := p.findRegions()
 	for i := range p.Nodes {
 		n := &p.Nodes[i]
@@ -46,8 +46,8 @@ func (p *Plan) chooseLayouts() {
 	}
 }
 
-func (p *Plan) findRegions() *regions {
-	r := &regions{plan: p, parent: make([]int, len(p.Values)), gains: make([]bool, len(p.Values)), pinned: make([]bool, len(p.Values))}
+func (p compiler) findRegions() *regions {
+	r := &regions{plan: p.Plan, parent: make([]int, len(p.Values)), gains: make([]bool, len(p.Values)), pinned: make([]bool, len(p.Values))}
 	for i, v := range p.Values {
 		r.parent[i], r.pinned[i] = i, v.Node < 0 || v.Variable || v.Padding != nil
 	}
@@ -80,7 +80,7 @@ func (r *regions) add(n *Node) {
 	case n.transposes():
 	case converts:
 		for _, v := range values {
-			r.gains[r.find(v)] = r.gains[r.find(v)] || converter.Prefers() == layer.PrefersLast || r.plan.inInt8(n) || n.Mixed
+			r.gains[r.find(v)] = r.gains[r.find(v)] || converter.Prefers() == layer.PrefersLast || r.plan.Precision().inInt8(n) || n.Mixed
 		}
 	case r.follows(n):
 		for _, v := range values {
@@ -148,7 +148,7 @@ func (n *Node) transposes() bool { return n.Kind == "transpose" && !n.Alias && !
 
 // skipTranspose makes an alias of a transpose that has one side channels-last, and so would move
 // nothing. The node keeps its layer for those who convert the network.
-func (p *Plan) skipTranspose(n *Node) {
+func (p compiler) skipTranspose(n *Node) {
 	root := p.Values[n.In[0]].Root
 	n.Alias, n.Work = true, 0
 	p.Values[root].users += p.Values[n.OutValue].users - 1

@@ -7,19 +7,27 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/layer"
 )
 
+// costModel counts the work of a plan for records whose inputs have some mean lengths, by name.
+type costModel struct {
+	*Plan
+	lengths map[string]float64
+}
+
 // Cost is that of nn.Plan.
-func (p *Plan) Cost(lengths map[string]float64) cost.Network {
+func (p *Plan) Cost(lengths map[string]float64) cost.Network { return costModel{p, lengths}.total() }
+
+func (p costModel) total() cost.Network {
 	var c cost.Network
 	for i := range p.Nodes {
 		n := &p.Nodes[i]
 		if n.Alias {
 			continue
 		}
-		forward, backward := p.nodeCost(n, lengths)
-		if p.inInt8(n) {
-			c.Int8 += p.weightProducts(n, 1, lengths)
+		forward, backward := p.nodeCost(n)
+		if p.Precision().inInt8(n) {
+			c.Int8 += p.weightProducts(n, 1)
 		} else if n.Mixed {
-			c.Mixed += p.weightProducts(n, 2, lengths)
+			c.Mixed += p.weightProducts(n, 2)
 		}
 		if p.FeatureSize > 0 && i < len(p.Fixed) && p.Fixed[i] {
 			c.Cached += forward
@@ -33,27 +41,27 @@ func (p *Plan) Cost(lengths map[string]float64) cost.Network {
 			c.Exchanges += 2
 		}
 	}
-	p.addParameterCost(&c, lengths)
+	p.addParameterCost(&c)
 	return c
 }
 
 // fill returns the mean length of a value as a fraction of its maximum.
-func (p *Plan) fill(v int, lengths map[string]float64) float64 {
+func (p costModel) fill(v int) float64 {
 	value := &p.Values[v]
 	if !value.Variable {
 		return 1
 	}
-	if mean, ok := lengths[p.Features[value.Feature].Name]; ok {
+	if mean, ok := p.lengths[p.Features[value.Feature].Name]; ok {
 		return min(mean/float64(p.Features[value.Feature].Shape[0]), 1)
 	}
 	return 1
 }
 
 // nodeCost returns the operations per record of a layer's forward and backward pass.
-func (p *Plan) nodeCost(n *Node, lengths map[string]float64) (forward, backward float64) {
-	fill := p.fill(n.In[0], lengths)
+func (p costModel) nodeCost(n *Node) (forward, backward float64) {
+	fill := p.fill(n.In[0])
 	product := float64(cost.PerMultiplyAdd * float64(n.Each) * float64(n.MACs) * fill)
-	elements := float64(cost.PerElement * float64(p.Values[n.OutValue].Size) * p.fill(n.OutValue, lengths))
+	elements := float64(cost.PerElement * float64(p.Values[n.OutValue].Size) * p.fill(n.OutValue))
 	gradients := 0.0 // matrix products in the backward pass
 	if slices.ContainsFunc(n.In, func(v int) bool { return p.Values[p.Values[v].Root].Grad }) {
 		gradients++
@@ -75,7 +83,7 @@ func (p *Plan) nodeCost(n *Node, lengths map[string]float64) (forward, backward 
 
 // weightProducts returns the part of nodeCost that is in a number of products with the weights, and in
 // another one if the input needs a gradient.
-func (p *Plan) weightProducts(n *Node, products int, lengths map[string]float64) float64 {
+func (p costModel) weightProducts(n *Node, products int) float64 {
 	if p.Values[p.Values[n.In[0]].Root].Grad {
 		products++
 	}
@@ -83,16 +91,16 @@ func (p *Plan) weightProducts(n *Node, products int, lengths map[string]float64)
 	if l, ok := n.Layer.(interface{ Inner() layer.SDPA }); ok { // the products between the projections are float32
 		macs -= 2 * l.Inner().Steps * p.Values[n.OutValue].Size
 	}
-	return float64(cost.PerMultiplyAdd * float64(products*p.Nets[n.Net].Runs()) * float64(n.Each) * float64(macs) * p.fill(n.In[0], lengths))
+	return float64(cost.PerMultiplyAdd * float64(products*p.Nets[n.Net].Runs()) * float64(n.Each) * float64(macs) * p.fill(n.In[0]))
 }
 
 // addParameterCost adds what depends on the parameters: gradients, all-reduce and update.
-func (p *Plan) addParameterCost(c *cost.Network, lengths map[string]float64) {
+func (p costModel) addParameterCost(c *cost.Network) {
 	var summed, update, slots float64
 	for _, j := range p.Order {
 		prm := &p.Params[j]
 		size, kept := float64(prm.Size()), float64(len(p.Network(j).Rule.Slots()))
-		touched := p.touched(j, 1, lengths)
+		touched := p.touched(j, 1)
 		if !prm.Sparse() {
 			c.PerLane += float64(cost.PerLaneGradient * size)
 		}
@@ -102,25 +110,45 @@ func (p *Plan) addParameterCost(c *cost.Network, lengths map[string]float64) {
 		}
 		update += float64(cost.PerUpdate * (1 + kept) * size)
 	}
-	if p.SparseSize() > 0 {
+	if p.Updates().SparseSize() > 0 {
 		c.Exchanges += 2
 	}
 	each := cost.Bits(p.Spec.SumBits(), p.Spec.Lanes) / 8
-	c.Update, c.Bytes = update+float64(cost.PerMixedWeight*float64(p.MixedWeights())), summed*each
+	c.Update, c.Bytes = update+float64(cost.PerMixedWeight*float64(p.Precision().MixedWeights())), summed*each
 	c.StateBytes = 4 * (float64(p.Trained+p.BufferSize) + slots)
 	if p.Local.Steps > 0 {
-		p.addRoundCost(c, lengths)
+		p.addRoundCost(c)
 	} else if p.Spec.Quantized() {
 		c.Packed = summed
 	}
 }
 
 // touched returns the largest number of elements of parameter j that have a gradient in some steps.
-func (p *Plan) touched(j, steps int, lengths map[string]float64) float64 {
+func (p costModel) touched(j, steps int) float64 {
 	prm := &p.Params[j]
 	if !prm.Sparse() {
 		return float64(prm.Size())
 	}
-	rows := float64(steps*p.Spec.Lanes*prm.Lookups) * p.fill(p.Nodes[prm.Node].In[0], lengths)
+	rows := float64(steps*p.Spec.Lanes*prm.Lookups) * p.fill(p.Nodes[prm.Node].In[0])
 	return min(float64(prm.Size()), float64(rows*float64(prm.Columns())))
+}
+
+// addRoundCost replaces the all-reduce of a step by that of a round.
+func (p costModel) addRoundCost(c *cost.Network) {
+	moments, roots := p.Rounds().exchangedState()
+	sent, l := float64(p.Trained+moments), p.Local
+	c.PerLane, c.Exchanges = c.PerLane+c.Update, 2
+	if l.Restart {
+		steps, copies := l.Steps, 2 // the parameters, and the momentum of the outer optimizer
+		if l.Delay > 0 {
+			steps, copies = 2*l.Steps-l.Delay, 3
+		}
+		sent, c.StateBytes = 0, float64(4*(copies*p.Trained+p.BufferSize+roots))
+		for _, j := range p.Order {
+			sent += p.touched(j, steps)
+		}
+	}
+	if c.Bytes, c.Packed = float64(sent*cost.Bits(p.Spec.SumBits(), p.Spec.Lanes)/8)+float64(4*roots), 0; p.Rounds().RoundBits() > 0 {
+		c.Packed = sent
+	}
 }

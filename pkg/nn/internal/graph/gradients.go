@@ -92,7 +92,7 @@ func (m *MemoryPlan) mayPass(n *Node, input int) bool {
 	p, holders := m.Plan, m.Gradients[n.OutValue].holders
 	for j := range input {
 		if m.Nodes[n.Number].How[j] == WritePassed {
-			return holders == 2 && p.apart(n, p.Values[n.In[input]].Root, p.Values[n.In[j]].Root)
+			return holders == 2 && m.apart(n, p.Values[n.In[input]].Root, p.Values[n.In[j]].Root)
 		}
 	}
 	return holders == 1
@@ -100,7 +100,8 @@ func (m *MemoryPlan) mayPass(n *Node, input int) bool {
 
 // apart reports whether, on the way back from n, the gradient of one of the two values is
 // read for the last time, and left unchanged, before the other is read.
-func (p *Plan) apart(n *Node, a, b int) bool {
+func (m *MemoryPlan) apart(n *Node, a, b int) bool {
+	p := m.Plan
 	if p.Values[a].Node < p.Values[b].Node {
 		a, b = b, a
 	}

@@ -5,7 +5,6 @@ import (
 
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/layer"
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/objective"
-	"github.com/lockstep-ml/lockstep/pkg/nn/internal/schema"
 )
 
 // ChunkedHead is the last layer of a language model together with its cross-entropy. The logits,
@@ -49,63 +48,4 @@ func (p *Plan) FindChunkedHead(classes, rows int) *ChunkedHead {
 // IsChunked reports whether n is the node of a ChunkedHead.
 func (p *Plan) IsChunked(n *Node) bool {
 	return p.Chunked != nil && p.Chunked.Node.Number == n.Number
-}
-
-// ChunkSizes returns the rows of a chunk for batches of at most that many records, and the size of
-// the float gradient of a lane. That is 0 if it is not needed.
-func (p *Plan) ChunkSizes(records int, train bool) (rows, lane int) {
-	h := p.Chunked
-	all := records * h.Node.Each * h.Each
-	if train && p.Spec.Exact && h.Node.Factor > 0 && all > h.Rows {
-		lane = h.Out * (h.In + 1)
-	}
-	return min(all, h.Rows), lane
-}
-
-// chunkValues returns the number of elements that a trainer allocates for its chunker.
-func (p *Plan) chunkValues(records int) float64 {
-	if p.Chunked == nil {
-		return 0
-	}
-	rows, lane := p.ChunkSizes(records, true)
-	return float64(2*rows*(p.Chunked.In+p.Chunked.Out) + lane)
-}
-
-// findMaskedLayer marks the dense layer whose positions only the loss reads, if there is one.
-func (p *Plan) findMaskedLayer() {
-	if len(p.Heads) > 1 || p.Heads[0].Truth.Along == "" || !p.Recipe.Supervised {
-		return
-	}
-	n := p.only(p.Values[p.Heads[0].Logits].Root)
-	if n == nil || n.Sequence != layer.PerPosition || n.Extra > 0 || p.Values[p.Values[n.In[0]].Root].Node < 0 {
-		return
-	}
-	d, ok := n.Layer.(layer.Dense)
-	n.Masked = ok && d.Each == 1 && d.KeepsDY()
-}
-
-// separateLosses lets the members of an ensemble that computes the logits of h have their own losses.
-func (p *Plan) separateLosses(h *Head, errs *schema.Errors) {
-	at := p.Values[h.Logits].Node
-	if at < 0 || p.TowerInputs != nil {
-		return
-	}
-	n := &p.Nodes[at]
-	l, ok := n.Layer.(layer.EnsembleHead)
-	if !ok {
-		return
-	}
-	if slices.ContainsFunc(p.Nodes, func(o Node) bool { return !o.InLoss && slices.Contains(o.In, h.Logits) }) {
-		errs.Addf(n.path, "the loss reads this ensemble_head, so no layer can; give that layer an ensemble_head of its own")
-	}
-	l.OwnLosses = true
-	n.Layer, h.Ensemble = l, n
-}
-
-// Terms returns the number of terms in the loss of a row.
-func (p *Plan) Terms(h *Head) float64 {
-	if p.Recipe.PerRecord {
-		return 1
-	}
-	return float64(h.Objective.Count())
 }

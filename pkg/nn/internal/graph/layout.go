@@ -30,7 +30,7 @@ type rankingSlot struct {
 	samples int // of two words each
 }
 
-func (p *Plan) newLayout() layout {
+func (p compiler) newLayout() layout {
 	l := layout{Numbers: 1 + 2*p.Losses()}
 	l.Totals = l.Numbers + 2*len(p.Recipe.Numbers)
 	l.Metric = make([]int, len(p.Metrics))
@@ -70,7 +70,7 @@ func (p *Plan) Calibrates() bool {
 }
 
 // parameterSets returns the number of parameter sets that have running statistics.
-func (p *Plan) parameterSets() int {
+func (p compiler) parameterSets() int {
 	if p.Calibrates() {
 		return 2
 	}
@@ -110,4 +110,9 @@ func GetFloats(x []float64, words []int32) {
 // GetFloat reads what PutFloat has stored.
 func GetFloat(words []int32, i int) float64 {
 	return math.Float64frombits(uint64(uint32(words[2*i])) | uint64(uint32(words[2*i+1]))<<32)
+}
+
+// laneSamples returns how many samples of an output a lane may have in a training step.
+func (p compiler) laneSamples(h *Head) int {
+	return min(min(p.LaneRecords(), maxLaneSamples)*h.Truth.Size(), maxLaneSamples)
 }

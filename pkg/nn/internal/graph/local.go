@@ -1,7 +1,6 @@
 package graph
 
 import (
-	"github.com/lockstep-ml/lockstep/internal/base/cost"
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/optim"
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/schema"
 )
@@ -27,30 +26,11 @@ func localStepsEntry() schema.Entry {
 	}}
 }
 
-// fitLocalSteps resolves Spec.LocalSteps.
-func (p *Plan) fitLocalSteps(errs *schema.Errors) {
-	n := p.Spec.LocalSteps
-	if n == nil {
-		return
-	}
-	before := len(*errs)
-	a := schema.CheckArgs(localStepsEntry(), *n, errs)
-	if len(*errs) > before {
-		return
-	}
-	p.Local = localSteps{Steps: a.Int("steps"), LR: a.Float("outer_lr"), Momentum: a.Float("outer_momentum"),
-		Restart: a.Text("optimizer_state") == "restart", Delay: a.Int("delay")}
-	if l := p.Local; l.Delay >= l.Steps {
-		errs.Addf(n.Path+".delay", "is %d, but a round has %d steps; use at most half of them", l.Delay, l.Steps)
-	} else if l.Delay > 0 && !l.Restart {
-		errs.Addf(n.Path+".delay", "needs optimizer_state: restart; add that, or remove delay")
-	}
-	for _, net := range p.Nets {
-		if net.Training.EMA > 0 {
-			errs.Addf(net.Optimizer.Path+".ema", "does not work with local_steps, whose outer optimizer already averages the parameters; remove one of the two")
-		}
-	}
-}
+// Rounds says what the lanes of a plan exchange at the end of a round of local steps.
+type Rounds struct{ *Plan }
+
+// Rounds returns the exchanges of the plan with local steps.
+func (p *Plan) Rounds() Rounds { return Rounds{p} }
 
 // StatePart is what lanes exchange of one slot of one parameter.
 type StatePart struct {
@@ -61,11 +41,8 @@ type StatePart struct {
 	Width       int
 }
 
-// Rule returns the update rule of parameter j.
-func (p *Plan) Rule(j int) optim.Rule { return p.Network(j).Rule }
-
 // StateParts lists the slots that hold second moments, or all others. It also returns their size.
-func (p *Plan) StateParts(second, factored bool) (parts []StatePart, size int) {
+func (p Rounds) StateParts(second, factored bool) (parts []StatePart, size int) {
 	for _, j := range p.Order {
 		prm, rule := &p.Params[j], p.Rule(j)
 		for slot := range rule.Slots() {
@@ -83,7 +60,7 @@ func (p *Plan) StateParts(second, factored bool) (parts []StatePart, size int) {
 }
 
 // ExchangedParts lists the parts of the optimizer's state that lanes exchange in a round, as StateParts does.
-func (p *Plan) ExchangedParts(second bool) (parts []StatePart, size int) {
+func (p Rounds) ExchangedParts(second bool) (parts []StatePart, size int) {
 	if p.Local.Restart && !second {
 		return nil, 0
 	}
@@ -91,54 +68,20 @@ func (p *Plan) ExchangedParts(second bool) (parts []StatePart, size int) {
 }
 
 // Factored reports whether lanes exchange only the factors of second moments.
-func (p *Plan) Factored() bool { return p.Local.Restart || p.Spec.Quantized() }
+func (p Rounds) Factored() bool { return p.Local.Restart || p.Spec.Quantized() }
 
 // RoundBits returns Bucket.Bits for the sums of a round that are as large as the parameters. They are
 // packed if that saves bytes.
-func (p *Plan) RoundBits() int {
-	if p.Spec.Quantized() || p.Spec.Exact && p.SparseSize() > 0 {
+func (p Rounds) RoundBits() int {
+	if p.Spec.Quantized() || p.Spec.Exact && p.Updates().SparseSize() > 0 {
 		return p.Spec.SumBits()
 	}
 	return 0
 }
 
 // exchangedState counts the numbers of the optimizer's state that lanes exchange in a round.
-func (p *Plan) exchangedState() (moments, roots int) {
+func (p Rounds) exchangedState() (moments, roots int) {
 	_, moments = p.ExchangedParts(false)
 	_, roots = p.ExchangedParts(true)
 	return moments, roots
-}
-
-// replicaValues counts the numbers that local steps need in addition, given those in the optimizer's slots.
-func (p *Plan) replicaValues(slots float64) (fixed, perLane float64) {
-	moments, roots := p.exchangedState()
-	size, sums := float64(p.Trained), float64(p.Trained+moments+roots)
-	if p.Local.Restart {
-		slots = float64(2 * roots)
-	}
-	origin := size + float64(p.BufferSize) + slots
-	if fixed, perLane = origin+size+sums, sums; p.Local.Delay > 0 {
-		return fixed + origin, perLane + size
-	}
-	return fixed, perLane
-}
-
-// addRoundCost replaces the all-reduce of a step by that of a round.
-func (p *Plan) addRoundCost(c *cost.Network, lengths map[string]float64) {
-	moments, roots := p.exchangedState()
-	sent, l := float64(p.Trained+moments), p.Local
-	c.PerLane, c.Exchanges = c.PerLane+c.Update, 2
-	if l.Restart {
-		steps, copies := l.Steps, 2 // the parameters, and the momentum of the outer optimizer
-		if l.Delay > 0 {
-			steps, copies = 2*l.Steps-l.Delay, 3
-		}
-		sent, c.StateBytes = 0, float64(4*(copies*p.Trained+p.BufferSize+roots))
-		for _, j := range p.Order {
-			sent += p.touched(j, steps, lengths)
-		}
-	}
-	if c.Bytes, c.Packed = float64(sent*cost.Bits(p.Spec.SumBits(), p.Spec.Lanes)/8)+float64(4*roots), 0; p.RoundBits() > 0 {
-		c.Packed = sent
-	}
 }

@@ -14,15 +14,21 @@ const (
 	minMixedRows  = 128 // in a step of the whole job, with sequences at their greatest length
 )
 
+// Precision says which weights of a plan are multiplied in int8 or in mixed precision, and which are packed.
+type Precision struct{ *Plan }
+
+// Precision returns the forms of the weights of the plan.
+func (p *Plan) Precision() Precision { return Precision{p} }
+
 // markMixed chooses the nodes that train in mixed precision. That depends on the job alone, not on
 // the lanes of a worker.
-func (p *Plan) markMixed() {
+func (p compiler) markMixed() {
 	if !p.Spec.Mixed {
 		return
 	}
 	for i := range p.Nodes {
 		n := &p.Nodes[i]
-		n.Mixed = slices.ContainsFunc(n.ParamIndices, func(j int) bool { return p.suitsMixed(n, j) })
+		n.Mixed = slices.ContainsFunc(n.ParamIndices, func(j int) bool { return p.Precision().suitsMixed(n, j) })
 	}
 	seen := make([]bool, len(p.Nodes))
 	for _, net := range p.Nets {
@@ -34,7 +40,7 @@ func (p *Plan) markMixed() {
 }
 
 // suitsMixed reports whether parameter j is a trained matrix that node n multiplies by enough rows.
-func (p *Plan) suitsMixed(n *Node, j int) bool {
+func (p Precision) suitsMixed(n *Node, j int) bool {
 	prm, records := &p.Params[j], cmp.Or(p.Spec.GlobalBatch, 64*p.Spec.Lanes)
 	rows := layer.MixedRows(n.Params[slices.Index(n.ParamIndices, j)])
 	if prm.Factor == 0 || float64(records)*float64(n.Each)*float64(rows) < minMixedRows {
@@ -45,7 +51,7 @@ func (p *Plan) suitsMixed(n *Node, j int) bool {
 }
 
 // unmarkHead keeps the last layers with parameters before value v in float32: nothing averages their error out.
-func (p *Plan) unmarkHead(v int, seen []bool) {
+func (p compiler) unmarkHead(v int, seen []bool) {
 	i := p.Values[v].Node
 	if i < 0 || seen[i] {
 		return
@@ -59,7 +65,7 @@ func (p *Plan) unmarkHead(v int, seen []bool) {
 }
 
 // mixedWeights returns the number of elements that node n multiplies by in mixed precision.
-func (p *Plan) mixedWeights(n *Node) (size int) {
+func (p Precision) mixedWeights(n *Node) (size int) {
 	for _, j := range n.ParamIndices {
 		if n.Mixed && p.Params[j].Node == n.Number && p.suitsMixed(n, j) {
 			size += p.Params[j].Size()
@@ -68,35 +74,10 @@ func (p *Plan) mixedWeights(n *Node) (size int) {
 	return size
 }
 
-// mixedScratch bounds the floats that an engine keeps for mixed products: for the gradient of a lane and
-// a reordered copy of it, for each record of images that it reorders, and for each thread.
-func (p *Plan) mixedScratch() (lane, perRow, perThread float64) {
-	for i := range p.Nodes {
-		n := &p.Nodes[i]
-		for _, j := range n.ParamIndices {
-			if prm := &p.Params[j]; n.Mixed && p.suitsMixed(n, j) {
-				size := float64(prm.Size())
-				if len(prm.Shape) > 2 {
-					size, perRow = 2*size, max(perRow, float64(p.Values[n.In[0]].Size+p.Values[n.OutValue].Size))
-				}
-				lane, perThread = max(lane, size), max(perThread, float64(50*max(prm.Shape[0], prm.Size()/prm.Shape[0])))
-			}
-		}
-	}
-	return lane, perRow, perThread
-}
-
 // MixedWeights is that of nn.Plan.
-func (p *Plan) MixedWeights() (size int) {
+func (p Precision) MixedWeights() (size int) {
 	for i := range p.Nodes {
 		size += p.mixedWeights(&p.Nodes[i])
 	}
 	return size
-}
-
-// WithMixed is that of nn.Plan.
-func (p *Plan) WithMixed() (*Plan, error) {
-	spec := p.Spec
-	spec.Int8, spec.Mixed = true, true
-	return p.rebuild(spec, false)
 }

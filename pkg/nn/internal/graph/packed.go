@@ -12,7 +12,7 @@ const (
 
 // packed returns the parameters that are packed, of those that qualify. Narrow matrices have kernels
 // of their own.
-func (p *Plan) packed(limit int, qualifies func(j int) bool) (chosen []int) {
+func (p Precision) packed(limit int, qualifies func(j int) bool) (chosen []int) {
 	for j, prm := range p.Params {
 		if prm.multiplied && !prm.Int8 && min(prm.Shape[0], prm.Shape[1]) >= 64 && prm.Size() <= limit && qualifies(j) {
 			chosen, limit = append(chosen, j), limit-prm.Size()
@@ -22,16 +22,16 @@ func (p *Plan) packed(limit int, qualifies func(j int) bool) (chosen []int) {
 }
 
 // packedFrozen returns the parameters that a trainer packs: shared ones in float32.
-func (p *Plan) packedFrozen() []int {
+func (p Precision) packedFrozen() []int {
 	return p.packed(maxPackedFrozen, func(j int) bool { return p.Params[j].Shared && p.Start[p.Params[j].FullName].BF16 == nil })
 }
 
 // PackFrozen packs weights that training does not change. It must follow every change of their values.
-func (s *Store) PackFrozen(eng *tensor.Engine) { s.pack(eng, s.Plan.packedFrozen()) }
+func (s *Store) PackFrozen(eng *tensor.Engine) { s.pack(eng, s.Plan.Precision().packedFrozen()) }
 
 // PackAll is Pack of nn.Parameters.
 func (s *Store) PackAll(eng *tensor.Engine) {
-	s.pack(eng, s.Plan.packed(maxPackedInference, func(j int) bool { return s.Values[j] != nil }))
+	s.pack(eng, s.Plan.Precision().packed(maxPackedInference, func(j int) bool { return s.Values[j] != nil }))
 }
 
 func (s *Store) pack(eng *tensor.Engine, params []int) {

@@ -162,107 +162,6 @@ type planBuffer struct {
 	node     int // the node that it belongs to
 }
 
-// New fits a network to records. It returns the mistakes of the spec as Errors.
-func New(spec Spec, recipe Recipe, in record.Input) (*Plan, error) {
-	p, err := build(spec, recipe, in, false)
-	if err != nil {
-		return nil, err
-	}
-	var errs schema.Errors
-	if p.checkInt8(&errs); len(errs) > 0 {
-		return nil, errs
-	}
-	return p, nil
-}
-
-// build is New with the argument of markInt8. It accepts a precision that has no effect.
-func build(spec Spec, recipe Recipe, in record.Input, trainedInInt8 bool) (*Plan, error) {
-	p := &Plan{Spec: spec, Recipe: recipe, In: WithTarget(in), Features: in.AllFeatures(), Targets: in.AllTargets()}
-	var errs schema.Errors
-	p.findTowers(&errs)
-	p.findTargets(&errs)
-	if len(errs) > 0 {
-		return nil, errs
-	}
-	p.fitNetworks(&errs)
-	if len(errs) == 0 {
-		p.applyGroups(&errs)
-		p.fitLosses(&errs)
-	}
-	p.fitTraining(&errs)
-	p.checkQuantized(&errs)
-	if len(errs) > 0 {
-		return nil, errs
-	}
-	p.fuse()
-	p.markInt8(trainedInInt8)
-	p.markMixed()
-	p.chooseLayouts()
-	p.markGradients()
-	p.findFixed()
-	p.findMaskedLayer()
-	p.Chunked = p.FindChunkedHead(chunkedClasses, chunkRows)
-	p.placeParams()
-	p.placeSums()
-	p.Layout = p.newLayout()
-	return p, nil
-}
-
-// markGradients marks the values that need a gradient: those that depend on a parameter,
-// or on an input whose gradient the recipe needs.
-func (p *Plan) markGradients() {
-	for _, net := range p.Nets {
-		p.Values[net.InputValue].Grad = net.InputGradient
-	}
-	for _, n := range p.Nodes {
-		needs := len(n.ParamIndices) > 0 && n.Factor > 0
-		for _, v := range n.In {
-			needs = needs || p.Values[p.Values[v].Root].Grad
-		}
-		root := p.Values[n.OutValue].Root
-		p.Values[root].Grad = p.Values[root].Grad || needs
-	}
-}
-
-// placeParams lays out the parameters in the order in which the backward pass completes
-// their gradients: the last layer first. Frozen parameters follow all others.
-func (p *Plan) placeParams() {
-	for _, frozen := range []bool{false, true} {
-		for i := len(p.Nodes) - 1; i >= 0; i-- {
-			p.placeNode(p.Nodes[i], frozen)
-		}
-		if !frozen {
-			p.Trained = p.Size
-		}
-	}
-	for i := len(p.Nets) - 1; i >= 0; i-- {
-		net := &p.Nets[i]
-		if i+1 < len(p.Nets) {
-			net.Begin = p.Nets[i+1].End
-		}
-		net.End = net.Begin
-		for _, j := range p.Order {
-			if p.Nodes[p.Params[j].Node].Net == i {
-				net.End += p.Params[j].Size()
-			}
-		}
-	}
-}
-
-// placeNode places either the frozen parameters of n or the others.
-func (p *Plan) placeNode(n Node, frozen bool) {
-	for _, j := range n.ParamIndices {
-		if p.Params[j].Node != n.Number || (p.Params[j].Factor == 0) != frozen {
-			continue
-		}
-		p.Params[j].Offset = p.Size
-		p.Size += p.Params[j].Size()
-		if !frozen {
-			p.Order = append(p.Order, j)
-		}
-	}
-}
-
 // MetricNames is that of nn.Plan.
 func (p *Plan) MetricNames() []string {
 	return append(objective.AllMetricNames(p.Spec.Metrics, p.Spec.Outputs), p.Recipe.Numbers...)
@@ -274,4 +173,26 @@ func (n *Node) OwnName() string {
 		return strconv.Itoa(n.index)
 	}
 	return n.name
+}
+
+// WholeBatch is that of nn.Plan.
+func (p *Plan) WholeBatch() string {
+	switch {
+	case p.TowerInputs != nil:
+		return "the contrastive loss"
+	case p.SharedWords() > 0:
+		return "batch_norm over the batch"
+	}
+	return ""
+}
+
+// SharedWords returns the largest number of words per lane that a layer exchanges. A
+// frozen layer exchanges none.
+func (p *Plan) SharedWords() (most int) {
+	for _, n := range p.Nodes {
+		if n.Factor > 0 {
+			most = max(most, layer.Exchanges(&n.Fitted))
+		}
+	}
+	return most
 }

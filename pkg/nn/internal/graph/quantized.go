@@ -6,7 +6,6 @@ import (
 
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/quant"
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/record"
-	"github.com/lockstep-ml/lockstep/pkg/nn/internal/schema"
 )
 
 // Quantized reports whether ranks exchange sums of fewer than 32 bits.
@@ -24,22 +23,17 @@ func (s *Spec) SumBits() int {
 // local ones.
 func (p *Plan) QuantizedSteps() bool { return p.Spec.Quantized() && p.Local.Steps == 0 }
 
-// checkQuantized reports an invalid bit width.
-func (p *Plan) checkQuantized(errs *schema.Errors) {
-	switch s := &p.Spec; {
-	case !s.Quantized():
-	case s.GradientBits != 4 && s.GradientBits != 8 && s.GradientBits != 16:
-		errs.Addf("gradients", "has %d bits; expected 32, 16, 8 or 4", s.GradientBits)
-	case !s.Exact:
-		errs.Addf("gradients", "int%d needs exact arithmetic; remove arithmetic: fast, or gradients", s.GradientBits)
-	}
-}
+// FixedPoint says how the gradients of a plan become integers.
+type FixedPoint struct{ *Plan }
+
+// FixedPoint returns the format of the gradients of the plan.
+func (p *Plan) FixedPoint() FixedPoint { return FixedPoint{p} }
 
 // smallVocabulary is the largest number of tokens or classes of which a batch has most.
 const smallVocabulary = 256
 
 // HasVocabulary reports whether parameter i has a row for each token or class of a large vocabulary.
-func (p *Plan) HasVocabulary(i int) bool {
+func (p FixedPoint) HasVocabulary(i int) bool {
 	shape := p.Params[i].Shape
 	if len(shape) == 0 || shape[0] <= smallVocabulary {
 		return false
@@ -49,7 +43,7 @@ func (p *Plan) HasVocabulary(i int) bool {
 }
 
 // StepBits returns the bit width of the gradient of a step.
-func (p *Plan) StepBits() int {
+func (p FixedPoint) StepBits() int {
 	if p.QuantizedSteps() {
 		return p.Spec.GradientBits
 	}
@@ -58,14 +52,14 @@ func (p *Plan) StepBits() int {
 
 // Shift returns k+e for parameter i: the number of bits that a gradient below 2^e has as an integer. Such
 // gradients of all lanes and uses add up to at most 2^30.
-func (p *Plan) Shift(i int) int { return quant.Shift(p.StepBits(), p.terms(i)) }
+func (p FixedPoint) Shift(i int) int { return quant.Shift(p.StepBits(), p.terms(i)) }
 
 // terms returns the number of terms in a sum of parameter i.
-func (p *Plan) terms(i int) int { return p.Spec.Lanes * max(p.Params[i].Uses, 1) }
+func (p FixedPoint) terms(i int) int { return p.Spec.Lanes * max(p.Params[i].Uses, 1) }
 
 // Margin returns the number of powers of two by which the exponent of parameter i exceeds the largest gradient
 // of the last steps, at least. All lanes may then reach 4 times that gradient, or in 32 bits one of them 16 times.
-func (p *Plan) Margin(i int) int {
+func (p FixedPoint) Margin(i int) int {
 	if p.QuantizedSteps() {
 		return 3
 	}

@@ -13,11 +13,6 @@ const (
 	maxLaneSamples     = 1 << 16
 )
 
-// laneSamples returns how many samples of an output a lane may have in a training step.
-func (p *Plan) laneSamples(h *Head) int {
-	return min(min(p.LaneRecords(), maxLaneSamples)*h.Truth.Size(), maxLaneSamples)
-}
-
 // ranking holds the samples of one roc_auc.
 type ranking struct {
 	Lanes []metric.Ranking // of the local lanes, since clear

@@ -31,18 +31,18 @@ func (p *Plan) Towers() (inputs []string) {
 }
 
 // findTowers orders the inputs of a job with the contrastive loss.
-func (p *Plan) findTowers(errs *schema.Errors) {
+func (p headFitter) findTowers() {
 	kind, n := objective.ContrastiveKind(), p.Spec.Loss
 	for _, o := range p.Spec.Outputs {
 		if o.Loss.Kind == kind.Name {
-			errs.Addf(o.Loss.Path, "contrastive must be the only loss of a job; use loss instead of outputs")
+			p.errs.Addf(o.Loss.Path, "contrastive must be the only loss of a job; use loss instead of outputs")
 		}
 	}
 	if n.Kind != kind.Name {
 		return
 	}
-	p.checkGlobalBatch(errs)
-	args, before := schema.CheckArgs(kind.Entry, n, errs), len(*errs)
+	p.checkGlobalBatch()
+	args, before := schema.CheckArgs(kind.Entry, n, p.errs), len(*p.errs)
 	if p.TowerInputs = []int{0}; len(p.Features) == 1 || before > 0 {
 		return
 	}
@@ -55,7 +55,7 @@ func (p *Plan) findTowers(errs *schema.Errors) {
 		name := args.Text(role)
 		f := slices.Index(names, name)
 		if f < 0 || slices.Contains(p.TowerInputs, f) {
-			errs.Addf(n.Path+"."+role, "is %q; expected an input of its own, one of %s%s", name, strings.Join(names, ", "), suggest.DidYouMean(name, names))
+			p.errs.Addf(n.Path+"."+role, "is %q; expected an input of its own, one of %s%s", name, strings.Join(names, ", "), suggest.DidYouMean(name, names))
 			return
 		}
 		p.TowerInputs = append(p.TowerInputs, f)
@@ -66,7 +66,7 @@ func (p *Plan) findTowers(errs *schema.Errors) {
 			p.TowerInputs = append(p.TowerInputs, i)
 		}
 		if !alike(f.Value, anchor.Value) {
-			errs.Addf(n.Path, "contrastive applies the same model to every input, but %s differs from %s in shape or type; give them columns of the same type", f.Name, anchor.Name)
+			p.errs.Addf(n.Path, "contrastive applies the same model to every input, but %s differs from %s in shape or type; give them columns of the same type", f.Name, anchor.Name)
 		}
 	}
 }
@@ -80,22 +80,22 @@ func alike(v record.Value, o record.Value) bool {
 }
 
 // checkGlobalBatch refuses the settings with which no step sees its whole batch.
-func (p *Plan) checkGlobalBatch(errs *schema.Errors) {
+func (p headFitter) checkGlobalBatch() {
 	const needs = "contrastive takes its negatives from the whole global batch, "
 	switch path := p.Spec.Loss.Path; {
 	case !p.Recipe.Supervised:
-		errs.Addf(path, "contrastive needs the supervised recipe; remove the recipe")
+		p.errs.Addf(path, "contrastive needs the supervised recipe; remove the recipe")
 	case p.Spec.LocalSteps != nil:
-		errs.Addf(path, needs+"but with local_steps every lane trains by itself; remove local_steps")
+		p.errs.Addf(path, needs+"but with local_steps every lane trains by itself; remove local_steps")
 	case p.Spec.InTurns:
-		errs.Addf(path, needs+"but workers.records splits it; remove workers.records, and lower global_batch or add workers if memory is short")
+		p.errs.Addf(path, needs+"but workers.records splits it; remove workers.records, and lower global_batch or add workers if memory is short")
 	case p.Spec.GlobalBatch == 1:
-		errs.Addf(path, needs+"but that has one record; raise global_batch")
+		p.errs.Addf(path, needs+"but that has one record; raise global_batch")
 	}
 }
 
 // withTowers returns the layers of the model: the job's, followed by a copy for every further tower.
-func (p *Plan) withTowers(errs *schema.Errors) []schema.Node {
+func (p layerFitter) withTowers() []schema.Node {
 	if len(p.TowerInputs) < 2 {
 		return p.Spec.Model
 	}
@@ -116,7 +116,7 @@ func (p *Plan) withTowers(errs *schema.Errors) []schema.Node {
 			n.Name, n.From = rename(n.Name), slices.Clone(n.From)
 			for j, from := range n.From {
 				if n.From[j] = rename(from); t == 0 && slices.Contains(inputs[1:], from) {
-					errs.Addf(n.Path+".from", "names %s, but with contrastive the model reads only %s, and is then applied to the other inputs too; remove from", from, inputs[0])
+					p.errs.Addf(n.Path+".from", "names %s, but with contrastive the model reads only %s, and is then applied to the other inputs too; remove from", from, inputs[0])
 				}
 			}
 			if i == 0 && len(n.From) == 0 {
@@ -131,7 +131,7 @@ func (p *Plan) withTowers(errs *schema.Errors) []schema.Node {
 }
 
 // original returns the layer of the first tower that the next layer is a copy of, or nil.
-func (p *Plan) original() *Node {
+func (p layerFitter) original() *Node {
 	each := len(p.Spec.Model) + 1
 	if len(p.TowerInputs) < 2 || len(p.Nodes) < each {
 		return nil

@@ -95,7 +95,7 @@ func (g *Gradient) Estimate(s *Stats) {
 		}
 		g.Exponents[j] = probed
 		if largest > 0 && graph.Finite(largest) { // otherwise the step reports it
-			g.Exponents[j] = int32(Exponent(largest) + p.Margin(j) + probeMargin)
+			g.Exponents[j] = int32(Exponent(largest) + p.FixedPoint().Margin(j) + probeMargin)
 		}
 	}
 }
@@ -112,7 +112,7 @@ func mayCancel(p *graph.Plan, j int) bool {
 func (g *Gradient) Overflowed(s *Stats) (repeat bool) {
 	for _, j := range g.Plan.Order {
 		if largest, _ := s.largest(j); g.Plan.Spec.Exact && !g.fits(j, s) {
-			g.Exponents[j] = max(int32(Exponent(largest)+g.Plan.Margin(j)), g.Exponents[j]+1)
+			g.Exponents[j] = max(int32(Exponent(largest)+g.Plan.FixedPoint().Margin(j)), g.Exponents[j]+1)
 			repeat = true
 		}
 	}
@@ -127,7 +127,7 @@ func (g *Gradient) fits(j int, s *Stats) bool {
 		largest, _ := s.largest(j)
 		return Exponent(largest) <= e
 	}
-	return math.Ldexp(s.bound(j)*float64(max(p.Params[j].Uses, 1)), p.Shift(j)-e) <= capacity
+	return math.Ldexp(s.bound(j)*float64(max(p.Params[j].Uses, 1)), p.FixedPoint().Shift(j)-e) <= capacity
 }
 
 // Follow adjusts the exponents to the gradients of the update that o has just made.
@@ -140,7 +140,7 @@ func (g *Gradient) Follow(s *Stats, o *Optimizer) {
 			g.Exponents[j] = LowestExponent
 		case largest > 0:
 			e, update := g.Exponents[j], o.updatesOf(g.net(j))
-			if g.Exponents[j] = follow(e, Exponent(largest)+p.Margin(j), falls(update)); g.Quantizer != nil {
+			if g.Exponents[j] = follow(e, Exponent(largest)+p.FixedPoint().Margin(j), falls(update)); g.Quantizer != nil {
 				g.Exponents[j] = max(g.Exponents[j], min(e+g.Quantizer.correction(j, update), highestExponent))
 			}
 		}

@@ -128,7 +128,7 @@ func (g *Gradient) Begin(b *record.Batch, share func(words []int32) error) error
 		g.Buckets[len(g.Buckets)-1] = g.Sparse.bucket()
 	}
 	for _, j := range g.Plan.Order {
-		g.Views[j].Scale = float32(math.Ldexp(1, g.Plan.Shift(j)-int(g.Exponents[j])))
+		g.Views[j].Scale = float32(math.Ldexp(1, g.Plan.FixedPoint().Shift(j)-int(g.Exponents[j])))
 	}
 	if g.Quantizer != nil {
 		g.Quantizer.begin(b)
@@ -166,7 +166,7 @@ func (g *Gradient) Average(n int, s *Stats) {
 func (g *Gradient) Mean(eng *tensor.Engine, dst []float32, j, from int) {
 	each := g.each[g.net(j)]
 	if g.Plan.Spec.Exact {
-		eng.Dequantise(dst, g.Views[j].Int[from:], float32(math.Ldexp(each, int(g.Exponents[j])-g.Plan.Shift(j))))
+		eng.Dequantise(dst, g.Views[j].Int[from:], float32(math.Ldexp(each, int(g.Exponents[j])-g.Plan.FixedPoint().Shift(j))))
 		return
 	}
 	copy(dst, g.Views[j].Float[from:])

@@ -60,9 +60,9 @@ func newSparseSums(p *graph.Plan) *sparseSums {
 	}
 	// Not from an arena, whose large pages would make all of the capacity resident.
 	if p.Spec.Exact {
-		s.ints = make([]int32, 0, p.SparseSize())
+		s.ints = make([]int32, 0, p.Updates().SparseSize())
 	} else {
-		s.floats = make([]float32, 0, p.SparseSize())
+		s.floats = make([]float32, 0, p.Updates().SparseSize())
 	}
 	return s
 }

@@ -60,7 +60,7 @@ const (
 func newUpdater(o *Optimizer) *updater {
 	p, pieces, arrays := o.Plan, 0, 0
 	for _, j := range p.Order {
-		pieces, arrays = pieces+p.Params[j].Size()/p.PieceSize(j)+1, max(arrays, 1+len(p.Rule(j).Slots()))
+		pieces, arrays = pieces+p.Params[j].Size()/p.Updates().PieceSize(j)+1, max(arrays, 1+len(p.Rule(j).Slots()))
 	}
 	u := &updater{opt: o, pieces: make([]piece, 0, pieces), tasks: make([]updateTask, tasksPerThread*o.Eng.Threads())}
 	for i := range u.tasks {
@@ -97,7 +97,7 @@ func (u *updater) pass() {
 			continue
 		}
 		prm := &p.Params[j]
-		n, step := prm.Size(), p.PieceSize(j)
+		n, step := prm.Size(), p.Updates().PieceSize(j)
 		if prm.Lazy || prm.Sparse() && u.measuring {
 			n = len(u.grad.Views[j].Rows) * prm.Columns()
 		}
@@ -121,7 +121,7 @@ func (u *updater) Run(eng *tensor.Engine, task int) {
 	t, o := &u.tasks[task], u.opt
 	for i, p := range t.own {
 		t.eng, t.param = eng, &o.Plan.Params[p.param]
-		scratch := eng.Scratch(o.Plan.ScratchSize(p.param))
+		scratch := eng.Scratch(o.Plan.Updates().ScratchSize(p.param))
 		g, spare := scratch[:p.to-p.from], scratch[p.to-p.from:]
 		if u.measuring {
 			u.grad.Mean(eng, g, p.param, p.from)

@@ -1,10 +1,12 @@
 package graph
 
+import "github.com/lockstep-ml/lockstep/pkg/nn/internal/layer"
+
 // findFixed finds the fixed layers of the model, which compute the same for a record in
 // every epoch, and the values that other layers read from them. It keeps no values if no
 // fixed layer multiplies matrices, because recomputing them is then cheap, or if one has
 // a variable length.
-func (p *Plan) findFixed() {
+func (p compiler) findFixed() {
 	net := &p.Nets[0]
 	if p.Recipe.Drawn || net.InputGradient {
 		return
@@ -49,4 +51,17 @@ func (p *Plan) findFixed() {
 			p.FeatureSize += p.Values[v].Size
 		}
 	}
+}
+
+// findMaskedLayer marks the dense layer whose positions only the loss reads, if there is one.
+func (p compiler) findMaskedLayer() {
+	if len(p.Heads) > 1 || p.Heads[0].Truth.Along == "" || !p.Recipe.Supervised {
+		return
+	}
+	n := p.only(p.Values[p.Heads[0].Logits].Root)
+	if n == nil || n.Sequence != layer.PerPosition || n.Extra > 0 || p.Values[p.Values[n.In[0]].Root].Node < 0 {
+		return
+	}
+	d, ok := n.Layer.(layer.Dense)
+	n.Masked = ok && d.Each == 1 && d.KeepsDY()
 }

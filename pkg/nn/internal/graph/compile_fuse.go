@@ -4,7 +4,7 @@ import "github.com/lockstep-ml/lockstep/pkg/nn/internal/layer"
 
 // fuse merges activations and sums into the layers before them, so that their output is
 // read and written once. This saves memory and time and changes no bit.
-func (p *Plan) fuse() {
+func (p compiler) fuse() {
 	for i := range p.Nodes {
 		if act, ok := p.Nodes[i].Layer.(layer.Activation); ok {
 			p.fuseActivation(&p.Nodes[i], act)
@@ -19,7 +19,7 @@ func (p *Plan) fuse() {
 
 // fuseActivation merges an activation into the layer before it if nothing else reads that
 // layer's output.
-func (p *Plan) fuseActivation(n *Node, act layer.Activation) {
+func (p compiler) fuseActivation(n *Node, act layer.Activation) {
 	producer := p.only(n.In[0])
 	if producer == nil {
 		return
@@ -36,7 +36,7 @@ func (p *Plan) fuseActivation(n *Node, act layer.Activation) {
 
 // fuseAdd merges a sum into the layer that computes one of its inputs, if the other input
 // is computed earlier.
-func (p *Plan) fuseAdd(n *Node, sum layer.Add) {
+func (p compiler) fuseAdd(n *Node, sum layer.Add) {
 	for i, v := range n.In {
 		producer, other := p.only(v), n.In[1-i]
 		if producer == nil || p.Values[p.Values[other].Root].Node >= producer.Number {
@@ -65,14 +65,14 @@ func (p *Plan) only(v int) *Node {
 }
 
 // join gives the output of n to producer, which now does the work of n.
-func (p *Plan) join(n, producer *Node) {
+func (p compiler) join(n, producer *Node) {
 	n.Layer, n.Alias = nil, true
 	p.Values[producer.OutValue].users = p.Values[n.OutValue].users
 	p.moveRoot(n.OutValue, producer.OutValue)
 }
 
 // moveRoot lets a value and its aliases use the memory of another.
-func (p *Plan) moveRoot(from, to int) {
+func (p compiler) moveRoot(from, to int) {
 	for j := range p.Values {
 		if p.Values[j].Root == from {
 			p.Values[j].Root = to

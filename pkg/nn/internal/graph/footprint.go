@@ -4,11 +4,17 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/shapes"
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/layer"
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/objective"
-	"github.com/lockstep-ml/lockstep/pkg/nn/internal/optim"
+	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
+// Footprint counts the memory that trainers and executors of a plan allocate.
+type Footprint struct{ *Plan }
+
+// Footprint returns the memory model of the plan.
+func (p *Plan) Footprint() Footprint { return Footprint{p} }
+
 // Memory is that of nn.Plan.
-func (p *Plan) Memory(maxRows, maxLanes int) float64 {
+func (p Footprint) Memory(maxRows, maxLanes int) float64 {
 	values := p.stateValues() + float64(p.WorkSize()) + p.chunkValues(maxRows)
 	if l, ok := p.Heads[0].Objective.(objective.Contrastive); ok {
 		values += l.Values(p.Spec.Lanes)
@@ -18,7 +24,7 @@ func (p *Plan) Memory(maxRows, maxLanes int) float64 {
 }
 
 // PredictMemory is that of nn.Plan.
-func (p *Plan) PredictMemory(maxRows int) float64 {
+func (p Footprint) PredictMemory(maxRows int) float64 {
 	logits, rows, _ := p.LossSizes()
 	perRow := float64(p.PlanMemory(false, 0).Size) + float64(logits+3*rows)
 	for _, f := range p.Features {
@@ -34,7 +40,7 @@ func (p *Plan) PredictMemory(maxRows int) float64 {
 }
 
 // ThreadMemory is that of nn.Plan.
-func (p *Plan) ThreadMemory() float64 {
+func (p Footprint) ThreadMemory() float64 {
 	largest := 0
 	for _, n := range p.Nodes {
 		l, _ := n.Layer.(layer.SDPA)
@@ -48,27 +54,16 @@ func (p *Plan) ThreadMemory() float64 {
 	return 1.25 * 4 * (float64(largest) + mixed) // tensor.Engine.Scratch grows by a quarter
 }
 
-// WholeBatch is that of nn.Plan.
-func (p *Plan) WholeBatch() string {
-	switch {
-	case p.TowerInputs != nil:
-		return "the contrastive loss"
-	case p.SharedWords() > 0:
-		return "batch_norm over the batch"
-	}
-	return ""
-}
-
 // stateValues counts the numbers that do not depend on the batch: parameters, gradients and
 // what optimizers keep.
-func (p *Plan) stateValues() float64 {
+func (p Footprint) stateValues() float64 {
 	size := float64(p.Trained)
-	sums := float64(p.Dense) + float64(p.SparseSize())
+	sums := float64(p.Dense) + float64(p.Updates().SparseSize())
 	total := sums + float64(p.BufferSize) + p.gradientScratch()
 	for j := range p.Params {
 		total += float64(p.weightBytes(&p.Params[j]) / 4)
 	}
-	for _, j := range p.packedFrozen() {
+	for _, j := range p.Precision().packedFrozen() {
 		total += float64(p.Params[j].Size())
 	}
 	if p.KeepBest {
@@ -90,10 +85,10 @@ func (p *Plan) stateValues() float64 {
 }
 
 // gradientScratch counts the floats in which the updater works on one thread, and in which a lane is quantized.
-func (p *Plan) gradientScratch() float64 {
+func (p Footprint) gradientScratch() float64 {
 	update, lane := 0, 0
 	for _, j := range p.Order {
-		if update = max(update, p.ScratchSize(j)); p.QuantizedSteps() && !p.Params[j].Sparse() {
+		if update = max(update, p.Updates().ScratchSize(j)); p.QuantizedSteps() && !p.Params[j].Sparse() {
 			lane = max(lane, p.Params[j].Size())
 		}
 	}
@@ -102,7 +97,7 @@ func (p *Plan) gradientScratch() float64 {
 }
 
 // batchValues counts the numbers per record and per lane of a batch.
-func (p *Plan) batchValues() (perRow, perLane float64) {
+func (p Footprint) batchValues() (perRow, perLane float64) {
 	_, perRow, _ = p.mixedScratch()
 	perRow += float64(p.PlanMemory(true, 0).Size) + total64(p.Recipe.Keep)
 	for _, n := range p.Nodes {
@@ -126,7 +121,7 @@ func total64(sizes []int) (sum float64) {
 }
 
 // WorkSize returns the largest Fitted.Work, or what a composed loss needs in its place.
-func (p *Plan) WorkSize() (n int) {
+func (p Footprint) WorkSize() (n int) {
 	for _, node := range p.Nodes {
 		n = max(n, node.Work)
 	}
@@ -139,7 +134,7 @@ func (p *Plan) WorkSize() (n int) {
 }
 
 // LossSizes returns the most that any loss needs: LossPass.Scratch and rows per record, and LossPass.Work.
-func (p *Plan) LossSizes() (logits, rows, work int) {
+func (p Footprint) LossSizes() (logits, rows, work int) {
 	for _, h := range p.Heads {
 		v := &p.Values[h.Logits]
 		rows = max(rows, v.MaxRows()*h.Objective.Rows())
@@ -153,44 +148,68 @@ func (p *Plan) LossSizes() (logits, rows, work int) {
 	return logits, rows, work
 }
 
-// SharedWords returns the largest number of words per lane that a layer exchanges. A
-// frozen layer exchanges none.
-func (p *Plan) SharedWords() (most int) {
-	for _, n := range p.Nodes {
-		if n.Factor > 0 {
-			most = max(most, layer.Exchanges(&n.Fitted))
+// ChunkSizes returns the rows of a chunk for batches of at most that many records, and the size of
+// the float gradient of a lane. That is 0 if it is not needed.
+func (p Footprint) ChunkSizes(records int, train bool) (rows, lane int) {
+	h := p.Chunked
+	all := records * h.Node.Each * h.Each
+	if train && p.Spec.Exact && h.Node.Factor > 0 && all > h.Rows {
+		lane = h.Out * (h.In + 1)
+	}
+	return min(all, h.Rows), lane
+}
+
+// chunkValues returns the number of elements that a trainer allocates for its chunker.
+func (p Footprint) chunkValues(records int) float64 {
+	if p.Chunked == nil {
+		return 0
+	}
+	rows, lane := p.ChunkSizes(records, true)
+	return float64(2*rows*(p.Chunked.In+p.Chunked.Out) + lane)
+}
+
+// mixedScratch bounds the floats that an engine keeps for mixed products: for the gradient of a lane and
+// a reordered copy of it, for each record of images that it reorders, and for each thread.
+func (p Footprint) mixedScratch() (lane, perRow, perThread float64) {
+	for i := range p.Nodes {
+		n := &p.Nodes[i]
+		for _, j := range n.ParamIndices {
+			if prm := &p.Params[j]; n.Mixed && p.Precision().suitsMixed(n, j) {
+				size := float64(prm.Size())
+				if len(prm.Shape) > 2 {
+					size, perRow = 2*size, max(perRow, float64(p.Values[n.In[0]].Size+p.Values[n.OutValue].Size))
+				}
+				lane, perThread = max(lane, size), max(perThread, float64(50*max(prm.Shape[0], prm.Size()/prm.Shape[0])))
+			}
 		}
 	}
-	return most
+	return lane, perRow, perThread
 }
 
-// updatePiece is the number of elements that a thread takes through all stages of an update while
-// they are in its cache.
-const updatePiece = 1 << 13
-
-// WholeTensors reports whether the network's rule needs the gradient of a whole tensor at once.
-func (n *Network) WholeTensors() bool {
-	_, ok := n.Rule.(optim.LAMB)
-	return ok
-}
-
-// PieceSize returns the number of elements in a full piece of parameter j.
-func (p *Plan) PieceSize(j int) int {
-	prm, net, n := &p.Params[j], p.Network(j), updatePiece
-	switch {
-	case net.WholeTensors():
-		n = prm.Size()
-	case prm.Sparse() || net.Training.MaxNorm > 0 && len(prm.Shape) > 1: // whole rows
-		n = max(n/prm.Columns(), 1) * prm.Columns()
+// weightBytes returns the memory that the values of a parameter take.
+func (p Footprint) weightBytes(prm *Param) (bytes float64) {
+	if prm.Int8 {
+		bytes = float64(tensor.Int8Bytes(prm.Shape[0], prm.Size()/prm.Shape[0]))
 	}
-	return max(min(n, prm.Size()), 1)
+	switch start := p.Start[prm.FullName]; {
+	case prm.Shared && prm.Int8 && (p.IsOutline && !prm.filters || start.Stream != nil): // the original stays in its file
+		return bytes
+	case prm.Shared && start.BF16 != nil:
+		return bytes + float64(2*float64(prm.Size()))
+	}
+	return bytes + float64(4*float64(prm.Size()))
 }
 
-// ScratchSize returns the number of floats in which a thread updates parameter j: a piece of the
-// gradient, and for a lazy table one of the weights and of every slot.
-func (p *Plan) ScratchSize(j int) int {
-	if p.Params[j].Lazy {
-		return (2 + len(p.Rule(j).Slots())) * p.PieceSize(j)
+// replicaValues counts the numbers that local steps need in addition, given those in the optimizer's slots.
+func (p Footprint) replicaValues(slots float64) (fixed, perLane float64) {
+	moments, roots := p.Rounds().exchangedState()
+	size, sums := float64(p.Trained), float64(p.Trained+moments+roots)
+	if p.Local.Restart {
+		slots = float64(2 * roots)
 	}
-	return p.PieceSize(j)
+	origin := size + float64(p.BufferSize) + slots
+	if fixed, perLane = origin+size+sums, sums; p.Local.Delay > 0 {
+		return fixed + origin, perLane + size
+	}
+	return fixed, perLane
 }

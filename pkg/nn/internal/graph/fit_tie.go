@@ -11,7 +11,7 @@ import (
 
 // tiedParams returns, for each parameter of a layer, the parameter of an earlier layer that it
 // uses instead of its own, or -1.
-func (p *Plan) tiedParams(s *layer.Site, n schema.Node, f layer.Fitted) []int {
+func (p layerFitter) tiedParams(s *layer.Site, n schema.Node, f layer.Fitted) []int {
 	if original := p.original(); original != nil && len(f.Params) > 0 {
 		return original.shareWith(s, f)
 	}

@@ -1,0 +1,195 @@
+package graph
+
+import (
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/lockstep-ml/lockstep/internal/base/suggest"
+	"github.com/lockstep-ml/lockstep/pkg/nn/internal/layer"
+	"github.com/lockstep-ml/lockstep/pkg/nn/internal/objective"
+	"github.com/lockstep-ml/lockstep/pkg/nn/internal/record"
+	"github.com/lockstep-ml/lockstep/pkg/nn/internal/schema"
+)
+
+// findTargets makes a head for every output, and finds its target.
+func (p headFitter) findTargets() {
+	s := &p.Spec
+	var names []string
+	for _, t := range p.Targets {
+		names = append(names, t.Name)
+	}
+	if !p.MultiOutput() {
+		if len(names) > 1 && p.Recipe.Supervised {
+			p.errs.Addf("loss", "compares one target, but the data has %s; give each a loss in outputs", strings.Join(names, ", "))
+		}
+		p.Heads = []Head{{Output: schema.Output{Loss: s.Loss, Metrics: s.Metrics}, Truth: p.Recipe.Target, Factor: 1}}
+		if p.TowerInputs != nil {
+			p.Heads[0].Truth = record.Target{}
+		}
+		return
+	}
+	if s.Loss.Kind != "" || len(s.Metrics) > 0 {
+		p.errs.Addf("outputs", "have their own loss and metrics; move loss and metrics into them")
+	}
+	if !p.Recipe.Supervised {
+		p.errs.Addf("outputs", "need the supervised recipe; remove the recipe, or use loss")
+	}
+	layers := map[string]string{}
+	for _, n := range s.Model {
+		for _, name := range append([]string{n.Name}, n.Blocks...) {
+			layers[name] = n.Name
+		}
+	}
+	delete(layers, "")
+	for _, o := range s.Outputs {
+		if layers[o.From] == "" {
+			p.errs.Addf(o.Path+".from", "there is no layer or block named %q%s", o.From, suggest.DidYouMean(o.From, slices.Sorted(maps.Keys(layers))))
+		}
+		h := Head{Output: o, Layer: layers[o.From], Column: slices.Index(names, o.Target), Factor: o.Weight}
+		switch {
+		case len(names) == 1 && (o.Target == "" || names[0] == ""):
+			h.Column = 0
+		case h.Column < 0:
+			p.errs.Addf(o.Path+".target", "is %q; expected one of %s%s", o.Target, strings.Join(names, ", "), suggest.DidYouMean(o.Target, names))
+			continue
+		}
+		if h.Truth = p.Targets[h.Column]; o.Weight == 0 {
+			h.Factor = 1
+		}
+		if !(h.Factor > 0) || !Finite(h.Factor) {
+			p.errs.Addf(o.Path+".weight", "is %v; expected a number above 0", o.Weight)
+		}
+		p.Heads = append(p.Heads, h)
+	}
+}
+
+// fitLosses fits the loss of every output.
+func (p headFitter) fitLosses() {
+	for i := range p.Heads {
+		h := &p.Heads[i]
+		p.fitLoss(h)
+		if slices.ContainsFunc(p.Heads[:i], func(o Head) bool {
+			return o.Value == h.Value || p.Values[o.Logits].Root == p.Values[h.Logits].Root
+		}) {
+			p.errs.Addf(h.Path+".from", "%q already has a loss; give this output a layer of its own", h.From)
+		}
+		if _, ok := h.Objective.(objective.CTC); ok && p.MultiOutput() {
+			p.errs.Addf(h.Loss.Path, "ctc must be the only loss of a job; use loss instead of outputs")
+		}
+	}
+	p.Judged().Logits = p.Heads[0].Logits
+	for _, n := range p.Nodes {
+		if n.Loss && p.MultiOutput() {
+			p.errs.Addf(n.path, "%s adds a loss of its own, which outputs do not support; use loss", n.Kind)
+		}
+	}
+}
+
+func (p headFitter) fitLoss(h *Head) {
+	n := h.Loss
+	kind, ok := schema.Lookup(objective.Losses(), n, "loss", p.errs)
+	if !ok {
+		return
+	}
+	if base, ok := schema.Lookup(objective.Losses(), schema.Node{Kind: objective.BaseLoss(n)}, "loss", new(schema.Errors)); ok {
+		kind.Contains = base.Contains
+	}
+	last := &p.Nodes[p.Values[h.Value].Node]
+	if kind.Contains != nil && kind.Contains(last.Layer) {
+		h.Logits, last.InLoss = last.In[0], !p.isRead(h.Value)
+	}
+	p.Values[p.Values[h.Logits].Root].users++
+	p.separateLosses(h)
+	h.Whole = h.Logits != h.Value && h.Truth.Kind == record.TargetValue && len(h.Metrics) > 0
+	if h.Truth.Mixed && h.Truth.Kind == record.TargetClass && !kind.Mixes {
+		p.errs.Addf(n.Path, "%s does not support records that mixup makes of two classes; use cross_entropy, or remove mixup", n.Kind)
+	}
+	before := len(*p.errs)
+	p.checkLengths(h, last.path)
+	if site := p.lossSite(h, schema.CheckArgs(kind.Entry, n, p.errs), n.Path); len(*p.errs) == before {
+		h.Objective = kind.Fit(site)
+	}
+	if objective.Unconverted(h.Objective, n, h.Truth) {
+		p.Warnings.Addf(n.Path, "reads several outputs for a normalized target, and predictions give them as they are; "+
+			"to get the units of the data, say what they are, as in predicts: [estimate, log_scale], or set data.normalise_target: none")
+	}
+}
+
+// isRead reports whether a layer reads value v.
+func (p headFitter) isRead(v int) bool {
+	return slices.ContainsFunc(p.Nodes, func(n Node) bool { return slices.Contains(n.In, v) })
+}
+
+// checkLengths checks that an output has a variable length just if its target has the same.
+func (p headFitter) checkLengths(h *Head, path string) {
+	switch v := &p.Values[h.Value]; {
+	case v.Variable && h.Truth.Along == "":
+		p.errs.Addf(path, "the output has a variable length, but the target has not; pool the positions with sequence_pool")
+	case h.Truth.Along != "" && (!v.Variable || p.Features[v.Feature].Name != h.Truth.Along):
+		p.errs.Addf(path, "the target has a value for every position of %s, but the output has not", h.Truth.Along)
+	case v.Lengths != nil:
+		p.errs.Addf(path, "the target has a value for every position of %s, but a conv1d changes the length; give it stride 1, and same: true or causal: true", h.Truth.Along)
+	}
+}
+
+// lossSite returns the place of a loss or a metric. Those of variable-length outputs treat
+// every position as a record.
+func (p headFitter) lossSite(h *Head, a schema.Args, path string) *objective.LossSite {
+	v := &p.Values[h.Value]
+	s := objective.NewLossSite(a, v.Shape, h.Truth,
+		objective.LossPlace{Path: path, Last: p.Nodes[v.Node].path, Errs: p.errs, Features: p.Features, Towers: p.TowerInputs, LaneRecords: p.LaneRecords()})
+	if v.Variable && len(s.Target.Shape) > 0 {
+		s.Out, s.Target.Shape = s.Out[1:], s.Target.Shape[1:]
+	}
+	return s
+}
+
+// fitMetrics fits the metrics in the order of MetricNames.
+func (p headFitter) fitMetrics() {
+	for i := range p.Heads {
+		h := &p.Heads[i]
+		if h.Objective == nil {
+			continue
+		}
+		if p.MultiOutput() {
+			p.Metrics = append(p.Metrics, planMetric{outputLoss{}, i})
+		}
+		names := objective.MetricNames(h.Metrics)
+		for j, n := range h.Metrics {
+			if slices.Index(names, names[j]) < j {
+				p.errs.Addf(n.Path, "%s is listed twice; remove one", names[j])
+			}
+			kind, ok := schema.Lookup(objective.Metrics(), n, "metric", p.errs)
+			if !ok {
+				continue
+			}
+			before := len(*p.errs)
+			site := p.lossSite(h, schema.CheckArgs(kind.Entry, n, p.errs), n.Path)
+			if site.Target.Kind == record.TargetClass && h.Objective.Rows() != site.Target.Size() && !objective.MeasuresTopList(n.Kind) {
+				p.errs.Addf(n.Path, "%s compares classes position by position, but %s does not assign classes to positions; remove the metric", n.Kind, h.Loss.Kind)
+			}
+			if len(*p.errs) == before {
+				p.Metrics = append(p.Metrics, planMetric{kind.Fit(site, h.Objective), i})
+			}
+		}
+	}
+}
+
+// separateLosses lets the members of an ensemble that computes the logits of h have their own losses.
+func (p headFitter) separateLosses(h *Head) {
+	at := p.Values[h.Logits].Node
+	if at < 0 || p.TowerInputs != nil {
+		return
+	}
+	n := &p.Nodes[at]
+	l, ok := n.Layer.(layer.EnsembleHead)
+	if !ok {
+		return
+	}
+	if slices.ContainsFunc(p.Nodes, func(o Node) bool { return !o.InLoss && slices.Contains(o.In, h.Logits) }) {
+		p.errs.Addf(n.path, "the loss reads this ensemble_head, so no layer can; give that layer an ensemble_head of its own")
+	}
+	l.OwnLosses = true
+	n.Layer, h.Ensemble = l, n
+}

@@ -1,0 +1,204 @@
+package graph
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/lockstep-ml/lockstep/internal/base/detmath"
+	"github.com/lockstep-ml/lockstep/internal/base/suggest"
+	"github.com/lockstep-ml/lockstep/pkg/nn/internal/objective"
+	"github.com/lockstep-ml/lockstep/pkg/nn/internal/schema"
+	"github.com/lockstep-ml/lockstep/pkg/tensor"
+)
+
+// fitTraining resolves the optimizers, the schedule, early stopping and local steps.
+func (p trainingFitter) fitTraining() {
+	for i := range p.Nets {
+		p.Nets[i].fitOptimizer(p.errs)
+		p.warnOfAverage(&p.Nets[i])
+	}
+	p.fitSchedule()
+	p.fitEarlyStop()
+	p.fitLocalSteps()
+}
+
+func (n *Network) fitOptimizer(errs *schema.Errors) {
+	kind, ok := schema.Lookup(Optimizers(), n.Optimizer, "optimizer", errs)
+	if !ok {
+		return
+	}
+	before := len(*errs)
+	a := schema.CheckArgs(kind.Entry, n.Optimizer, errs)
+	if len(*errs) == before {
+		n.Rule = kind.fit(a)
+		n.Training = training{LR: a.Float("lr"), L1: float32(a.Float("l1")),
+			ClipNorm: a.Float("clip_norm"), ClipValue: a.Float("clip_value"), EMA: a.Float("ema"), MaxNorm: a.Float("max_norm"), lazy: a.Bool("lazy")}
+	}
+	if n.Training.lazy && n.Training.EMA > 0 {
+		errs.Addf(n.Optimizer.Path+".ema", "does not work with lazy, because the average of every row changes in every step; remove one of the two")
+	}
+}
+
+// warnOfAverage warns if the job ends before the moving average has forgotten the initial parameters.
+func (p trainingFitter) warnOfAverage(net *Network) {
+	steps := p.Spec.Total()
+	if left := detmath.Power(net.Training.EMA, steps); steps > 0 && left > 0.1 {
+		p.Warnings.Addf(net.Optimizer.Path+".ema", "is %v, so after %d steps the initial parameters still make up %.0f %% of the model; lower it, or train longer",
+			net.Training.EMA, steps, 100*left)
+	}
+}
+
+func (p trainingFitter) fitSchedule() {
+	n := p.Spec.Schedule
+	if n.Kind == "" {
+		n.Kind = "constant"
+	}
+	kind, ok := schema.Lookup(Schedules(), n, "schedule", p.errs)
+	if !ok {
+		return
+	}
+	before := len(*p.errs)
+	a := schema.CheckArgs(kind.Entry, n, p.errs)
+	if len(*p.errs) > before {
+		return
+	}
+	sched := kind.fit(a, p.Spec.StepsPerEpoch)
+	if s, ok := sched.(plateau); ok {
+		p.Plateau, p.Slow = s, p.fitWatch(a, n.Path)
+	}
+	p.Sched = sched
+	w := a.Int("warmup")
+	if fraction := a.Float("max_warmup"); fraction < 1 {
+		w = min(w, int(fraction*float64(p.Spec.Total())))
+	}
+	if w > 0 {
+		p.Sched = warmup{n: w, then: p.Sched}
+	}
+}
+
+// fitEarlyStop resolves Spec.EarlyStop.
+func (p trainingFitter) fitEarlyStop() {
+	n := p.Spec.EarlyStop
+	if n == nil {
+		return
+	}
+	before := len(*p.errs)
+	a := schema.CheckArgs(earlyStopEntry(), *n, p.errs)
+	if len(*p.errs) == before {
+		p.Stop, p.KeepBest = p.fitWatch(a, n.Path), a.Bool("restore_best")
+	}
+}
+
+// fitWatch finds the metric that early stopping or a schedule follows.
+func (p trainingFitter) fitWatch(a schema.Args, path string) *watch {
+	w := &watch{name: a.Text("metric"), metric: -1, delta: a.Float("min_delta"), patience: a.Int("patience")}
+	if !p.Spec.Tested {
+		p.errs.Addf(path, "needs an evaluation after every epoch; give the job validation data, such as validation: {fraction: 0.1}")
+	}
+	if w.name == "loss" {
+		return w
+	}
+	names := p.MetricNames()
+	w.metric = slices.Index(names, w.name)
+	if w.metric < 0 {
+		names = append([]string{"loss"}, names...)
+		p.errs.Addf(path+".metric", "is %q, which the job does not compute; expected one of %s%s", w.name, strings.Join(names, ", "), suggest.DidYouMean(w.name, names))
+		return w
+	}
+	w.Higher = w.metric < len(names)-len(p.Recipe.Numbers) && objective.HigherIsBetter(w.name)
+	return w
+}
+
+// applyGroups multiplies the factors of every parameter by those of its group.
+func (p trainingFitter) applyGroups() {
+	used := make([]bool, len(p.Spec.Groups))
+	for i := range p.Params {
+		prm := &p.Params[i]
+		for j := range p.Spec.Groups {
+			if g := &p.Spec.Groups[j]; inGroup(g, prm.FullName) {
+				used[j] = true
+				prm.Factor *= g.LRFactor
+				prm.Decay = g.DecayFactor
+				break
+			}
+		}
+	}
+	for j, g := range p.Spec.Groups {
+		if !used[j] {
+			p.errs.Addf(g.Path+".match", "matches no parameter, or only those of earlier groups; the names are %s", p.paramNames())
+		}
+	}
+	for i := range p.Nodes {
+		if n := &p.Nodes[i]; len(n.ParamIndices) > 0 {
+			n.Factor = 0
+			for _, j := range n.ParamIndices {
+				n.Factor = max(n.Factor, p.Params[j].Factor)
+			}
+		}
+	}
+}
+
+// paramNames lists the names of the first parameters.
+func (p trainingFitter) paramNames() string {
+	const most = 12
+	var names []string
+	for i := range p.Params {
+		if i == most {
+			return strings.Join(names, ", ") + ", …"
+		}
+		names = append(names, p.Params[i].FullName)
+	}
+	return strings.Join(names, ", ")
+}
+
+// fitLocalSteps resolves Spec.LocalSteps.
+func (p trainingFitter) fitLocalSteps() {
+	n := p.Spec.LocalSteps
+	if n == nil {
+		return
+	}
+	before := len(*p.errs)
+	a := schema.CheckArgs(localStepsEntry(), *n, p.errs)
+	if len(*p.errs) > before {
+		return
+	}
+	p.Local = localSteps{Steps: a.Int("steps"), LR: a.Float("outer_lr"), Momentum: a.Float("outer_momentum"),
+		Restart: a.Text("optimizer_state") == "restart", Delay: a.Int("delay")}
+	if l := p.Local; l.Delay >= l.Steps {
+		p.errs.Addf(n.Path+".delay", "is %d, but a round has %d steps; use at most half of them", l.Delay, l.Steps)
+	} else if l.Delay > 0 && !l.Restart {
+		p.errs.Addf(n.Path+".delay", "needs optimizer_state: restart; add that, or remove delay")
+	}
+	for _, net := range p.Nets {
+		if net.Training.EMA > 0 {
+			p.errs.Addf(net.Optimizer.Path+".ema", "does not work with local_steps, whose outer optimizer already averages the parameters; remove one of the two")
+		}
+	}
+}
+
+// checkQuantized reports an invalid bit width.
+func (p trainingFitter) checkQuantized() {
+	switch s := &p.Spec; {
+	case !s.Quantized():
+	case s.GradientBits != 4 && s.GradientBits != 8 && s.GradientBits != 16:
+		p.errs.Addf("gradients", "has %d bits; expected 32, 16, 8 or 4", s.GradientBits)
+	case !s.Exact:
+		p.errs.Addf("gradients", "int%d needs exact arithmetic; remove arithmetic: fast, or gradients", s.GradientBits)
+	}
+}
+
+// checkInt8 refuses int8 if it would have no effect. Mixed precision only warns, because its effect depends on the batch.
+func (p trainingFitter) checkInt8() {
+	switch {
+	case !p.Spec.Int8 || p.Precision().Int8Weights() > 0 || p.Precision().MixedWeights() > 0:
+	case p.Spec.Mixed:
+		p.Warnings.Addf("precision", "mixed has no effect: it applies to dense, attention and conv2d layers with at least %d inputs and outputs "+
+			"and %d rows in a step, except for heads and convolutions that are grouped or 3 x 3 with stride 1", minMixedWidth, minMixedRows)
+	case p.Trained == p.Size:
+		p.errs.Addf("precision", "int8 is for frozen weights, and this job trains all; use precision: mixed, use mode: lora or mode: frozen for a pretrained model, "+
+			"freeze layers with lr_factor: 0, or remove precision. To apply a trained model in int8, use --precision int8")
+	default:
+		p.errs.Addf("precision", "int8 is for frozen dense and attention layers with at least %d inputs and outputs, and frozen conv2d layers "+
+			"with at least %d, unless they are grouped or 3 x 3 with stride 1; this job has none, so remove precision", tensor.Int8Block, tensor.Int8Channels)
+	}
+}
