@@ -164,7 +164,7 @@ func (p *pinner) isModelOf(ctx context.Context, name string, entry job.Pretraine
 func (h *heir) adoptLayers() error {
 	old := h.old.Job
 	h.settings = append(h.settings, old.Copy("model"))
-	h.openLastLayer()
+	h.settings = append(h.settings, openLastLayers(h.old)...)
 	const own = "model[0].pretrained"
 	options := slices.DeleteFunc(h.Keys(own), func(key string) bool { return key == "model" })
 	if len(old.Pretrained) == 0 {
@@ -191,19 +191,6 @@ func (h *heir) adoptLayers() error {
 		}
 	}
 	return h.adoptTokenizers()
-}
-
-// openLastLayer leaves the size of a last dense layer of class scores to the data, which may have more classes.
-func (h *heir) openLastLayer() {
-	layers, _ := h.old.Job.Value("model").(list)
-	path, classes := fmt.Sprintf("model[%d].dense", len(layers)-1), int64(len(h.old.Data.ClassNames()))
-	switch {
-	case nn.BaseLoss(h.old.Job.Net.Loss) != "cross_entropy" || classes == 0:
-	case h.old.Job.Value(path) == classes:
-		h.replace(path, object{})
-	case h.old.Job.Value(path+".units") == classes:
-		h.replace(path+".units", nil)
-	}
 }
 
 // adoptTokenizers names the pretrained tokenizers, which the file records in its fit.

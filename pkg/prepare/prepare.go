@@ -137,7 +137,15 @@ func Resolve(ctx context.Context, spec *job.Spec, root string) (*Job, error) {
 		return nil, spec.Explain(err)
 	}
 	start, _ := startmodel.Read(spec, root) // OriginOf reports an error
-	spec = keepSplitter(spec, start)
+	j, err := resolveGrowing(keepSplitter(spec, start), start, func(spec *job.Spec) (*Job, error) { return resolvePinned(ctx, spec, root, start) })
+	if err == nil {
+		j.Table = table
+	}
+	return j, err
+}
+
+// resolvePinned reads the data of a complete and pinned job, and fills in the defaults that depend on them.
+func resolvePinned(ctx context.Context, spec *job.Spec, root string, start *startmodel.Model) (*Job, error) {
 	old, err := weights.OriginOf(&spec.Start, root)
 	if err != nil {
 		return nil, spec.Explain(err)
@@ -163,7 +171,7 @@ func Resolve(ctx context.Context, spec *job.Spec, root string) (*Job, error) {
 	}
 	j.isolate(start)
 	seen.Warnings = slices.Concat(seen.Warnings, differences(spec, start), unreadColumns(spec, start, seen.Train), j.leaks(start))
-	j.Data, j.Table = seen, table
+	j.Data = seen
 	return j, nil
 }
 

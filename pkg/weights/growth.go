@@ -68,12 +68,32 @@ func (o *Origin) Ends(plan *nn.Plan) (input, output bool) {
 // it as it did before. A new input of numbers has no effect at first, and a new class starts
 // as the mean of the others.
 type growth struct {
-	input, output       []string // tensors at the ends of the network
-	inputs, oldInputs   []string // names of the inputs in the data, and in those of the file
-	classes, oldClasses []string // the same of classes
-	unknown             int      // the token of unknown words, -1 if the input is numbers
-	foreign             bool     // oldInputs is from a vocabulary file, whose order may differ from the data's
-	wider, more         bool     // a tensor was extended by inputs, by classes
+	input, output     []string // tensors at the ends of the network
+	inputs, oldInputs []string // names of the inputs in the data, and in those of the file
+	targets           []labels
+	ensembles         []string // output tensors whose first axis is the members of an ensemble
+	unknown           int      // the token of unknown words, -1 if the input is numbers
+	foreign           bool     // oldInputs is from a vocabulary file, whose order may differ from the data's
+	wider             bool     // a tensor was extended by inputs
+}
+
+// labels holds the names of the classes, labels or tags of a target, in the data and in those of the file.
+type labels struct {
+	now, then []string
+	more      bool // a tensor was extended by them
+}
+
+// labelsOf pairs the targets of two datasets.
+func labelsOf(now, then *shard.Manifest) []labels {
+	all := []labels{{now: now.ClassNames(), then: then.ClassNames()}}
+	for _, c := range now.Fit.Target {
+		for _, old := range then.Fit.Target {
+			if c.Name == old.Name || len(now.Fit.Target)+len(then.Fit.Target) == 2 {
+				all = append(all, labels{now: c.Categories, then: old.Categories})
+			}
+		}
+	}
+	return all
 }
 
 // newGrowth returns nil if the data or the file do not say enough.
@@ -82,12 +102,20 @@ func newGrowth(plan *nn.Plan, metadata map[string]string, vocabulary []string, d
 	if vocabulary != nil && data != nil {
 		then = &shard.Manifest{Input: data.Input, Fit: shard.Fit{Vocabulary: vocabulary}}
 	}
-	if then == nil || data == nil || err != nil || len(data.Input.Features) > 0 { // named inputs keep their sizes
+	if then == nil || data == nil || err != nil {
 		return nil, err
 	}
-	g := &growth{inputs: data.InputNames(), oldInputs: then.InputNames(), classes: data.ClassNames(), oldClasses: then.ClassNames(), unknown: -1}
+	g := &growth{inputs: data.InputNames(), oldInputs: then.InputNames(), targets: labelsOf(data, then), unknown: -1}
 	g.foreign = vocabulary != nil
-	g.input, g.output = plan.Ends()
+	if g.input, g.output = plan.Ends(); len(data.Input.Features) > 0 { // named inputs keep their sizes
+		g.input = nil
+	}
+	_, layers := plan.Graph()
+	for _, l := range layers {
+		if l.Kind == "ensemble_head" {
+			g.ensembles = append(g.ensembles, l.ParamNames...)
+		}
+	}
 	if data.Input.Tokens > 0 {
 		g.unknown = max(slices.Index(g.oldInputs, unknownToken), 0) // 0 is that of ids
 	}
@@ -112,26 +140,56 @@ func (g *growth) extend(t *safetensors.Tensor, name string, want []int) bool {
 	if !g.mayExtend(t.Shape, want) {
 		return false
 	}
-	axis, from, to, fill := 0, g.oldClasses, g.classes, meanRow
-	switch {
-	case slices.Contains(g.output, name) && (t.Shape[0] != want[0] || g.foreign && len(from) > 0):
-		if g.unknown >= 0 && slices.Equal(to, g.inputs) { // of a language model
+	var grown bool
+	switch axis := g.classAxis(name); {
+	case slices.Contains(g.output, name) && (t.Shape[axis] != want[axis] || g.foreign && len(g.targets[0].then) > 0):
+		return g.extendOutput(t, want, axis)
+	case slices.Contains(g.input, name) && g.unknown >= 0:
+		grown = grow(t, want, 0, g.oldInputs, g.inputs, g.unknownRow())
+	case slices.Contains(g.input, name) && len(want) > 1:
+		grown = grow(t, want, 1, g.oldInputs, g.inputs, zeroRow)
+	}
+	g.wider = g.wider || grown
+	return grown
+}
+
+// classAxis returns the axis of an output tensor that has an entry for each class.
+func (g *growth) classAxis(name string) int {
+	if slices.Contains(g.ensembles, name) {
+		return 1
+	}
+	return 0
+}
+
+// extendOutput extends a tensor by the classes of the target that it has the size of. New classes follow
+// the old ones, so targets of equal sizes give the same result.
+func (g *growth) extendOutput(t *safetensors.Tensor, want []int, axis int) bool {
+	old := t.Shape[axis]
+	for i, l := range g.targets {
+		fill := meanRow
+		if g.unknown >= 0 && slices.Equal(l.now, g.inputs) { // of a language model
 			fill = g.unknownRow()
 		}
-	case slices.Contains(g.input, name) && g.unknown >= 0:
-		from, to, fill = g.oldInputs, g.inputs, g.unknownRow()
-	case slices.Contains(g.input, name) && len(want) > 1:
-		axis, from, to, fill = 1, g.oldInputs, g.inputs, zeroRow
-	default:
-		return false
+		if !grow(t, want, axis, l.then, l.now, fill) {
+			continue
+		}
+		g.wider = g.wider || fill != meanRow
+		for j := i; j < len(g.targets) && fill == meanRow; j++ {
+			o := &g.targets[j]
+			o.more = o.more || len(o.then) == old && len(o.now) == want[axis]
+		}
+		return true
 	}
+	return false
+}
+
+// grow gives a tensor with an entry for each name of from one for each name of to, if it then has the wanted shape.
+func grow(t *safetensors.Tensor, want []int, axis int, from, to []string, fill int) bool {
 	rest := slices.Clone(t.Shape)
 	rest[axis] = want[axis]
 	if t.Shape[axis] != len(from) || want[axis] != len(to) || !slices.Equal(rest, want) {
 		return false
 	}
-	g.more = g.more || fill == meanRow
-	g.wider = g.wider || fill != meanRow
 	if widen(t); len(t.F32) > 0 { // an outline has no elements
 		t.F32 = gather(t.F32, t.Shape, axis, places(from, to), fill)
 	}
@@ -212,9 +270,11 @@ func (g *growth) added() (inputs int, classes []string) {
 			inputs++
 		}
 	}
-	for i, at := range places(g.oldClasses, g.classes) {
-		if g.more && at < 0 {
-			classes = append(classes, g.classes[i])
+	for _, l := range g.targets {
+		for i, at := range places(l.then, l.now) {
+			if l.more && at < 0 && !slices.Contains(classes, l.now[i]) {
+				classes = append(classes, l.now[i])
+			}
 		}
 	}
 	return inputs, classes

@@ -1,0 +1,123 @@
+package prepare
+
+import (
+	"fmt"
+	"reflect"
+	"slices"
+	"strings"
+
+	"github.com/lockstep-ml/lockstep/internal/startmodel"
+	"github.com/lockstep-ml/lockstep/pkg/dataset"
+	"github.com/lockstep-ml/lockstep/pkg/job"
+	"github.com/lockstep-ml/lockstep/pkg/nn"
+	"github.com/lockstep-ml/lockstep/pkg/pretrained"
+	"github.com/lockstep-ml/lockstep/pkg/shard"
+)
+
+// A job inherits from its start model before its data are read, and some of what it inherits holds only
+// for that model's classes. If the job then does not fit its data, it is tried without those settings.
+
+// resolveGrowing returns the job that resolve makes of spec or, for data with new classes, of spec without
+// the settings that rule them out.
+func resolveGrowing(spec *job.Spec, start *startmodel.Model, resolve func(*job.Spec) (*Job, error)) (*Job, error) {
+	j, err := resolve(spec)
+	if err == nil || start.Job == nil {
+		return j, err
+	}
+	settings := forMoreClasses(spec, start)
+	open, openErr := spec.With(settings...)
+	if len(settings) == 0 || openErr != nil {
+		return nil, err
+	}
+	if j, openErr = resolve(open); openErr == nil && countClasses(j.Train.Manifest) <= countClasses(start.Data) {
+		return nil, err
+	}
+	return j, openErr
+}
+
+// countClasses returns the number of classes, labels and tags of all targets.
+func countClasses(m *shard.Manifest) (n int) {
+	for _, t := range dataset.InputOf(m).AllTargets() {
+		n += t.Classes
+	}
+	for _, c := range m.Fit.Target {
+		n += len(c.Categories)
+	}
+	return n
+}
+
+// forMoreClasses returns the settings that undo what a job shares with its start model and depends on the number of classes.
+func forMoreClasses(spec *job.Spec, start *startmodel.Model) (settings []job.Setting) {
+	if _, output := start.Keeps(&spec.Start); !output {
+		return nil
+	}
+	inherited := func(path string) bool {
+		return spec.Has(path) && reflect.DeepEqual(spec.Value(path), start.Job.Value(path))
+	}
+	for _, path := range []string{"data.positive", "data.tags", "data.classes"} {
+		if inherited(path) {
+			settings = append(settings, job.Setting{Path: path})
+		}
+	}
+	for _, p := range spec.Pretrained {
+		if p.Output == pretrained.Labels && inherited(p.Path+".output") { // the same layers, without the published labels
+			settings = append(settings, job.Setting{Path: p.Path + ".output", Value: string(pretrained.Head)})
+		}
+	}
+	paths := []string{"metrics"}
+	for i := range spec.Net.Outputs {
+		paths = append(paths, fmt.Sprintf("outputs[%d].metrics", i))
+	}
+	for _, path := range paths {
+		if metrics, ok := withoutAUC(spec.Value(path)); ok && inherited(path) {
+			settings = append(settings, job.Setting{Path: path, Value: metrics})
+		}
+	}
+	if metric, _ := spec.Value("early_stop.metric").(string); len(settings) > 0 && strings.HasSuffix(metric, "roc_auc") {
+		settings = append(settings, job.Setting{Path: "early_stop.metric", Value: "loss"})
+	}
+	return settings
+}
+
+// withoutAUC replaces roc_auc, which needs two classes, by f1 in a list of metrics, and reports whether there was one.
+func withoutAUC(value any) (metrics []any, found bool) {
+	is := func(kind string) func(any) bool {
+		return func(metric any) bool {
+			fields, _ := metric.(map[string]any)
+			_, has := fields[kind]
+			return has || metric == kind
+		}
+	}
+	metrics, _ = value.([]any)
+	if found = slices.ContainsFunc(metrics, is("roc_auc")); found && !slices.ContainsFunc(metrics, is("f1")) {
+		metrics = append(metrics, "f1")
+	}
+	return slices.DeleteFunc(metrics, is("roc_auc")), found
+}
+
+// openLastLayers returns the settings that leave the sizes of a model's last layers to the data, where they
+// have a unit for each class, label or tag.
+func openLastLayers(old *startmodel.Model) (settings []job.Setting) {
+	layers := old.Job.Net.Model
+	for _, o := range old.Plan.Outputs() {
+		i := len(layers) - 1
+		if o.Name != "" {
+			i = slices.IndexFunc(layers, func(n nn.Node) bool { return n.Name == o.Name })
+		}
+		if i > 0 && slices.Contains([]string{"softmax", "log_softmax", "sigmoid"}, layers[i].Kind) && layers[i].From == nil {
+			i--
+		}
+		ofClasses := o.BaseLoss == "cross_entropy" || o.BaseLoss == "hinge" || o.BaseLoss == "binary_cross_entropy" && o.Target.Kind == nn.TargetValue
+		if i < 0 || !ofClasses || len(o.Shape) == 0 || old.Plan.OwnTarget() || old.Plan.Drawn() {
+			continue
+		}
+		switch path, units := layers[i].Path, int64(o.Shape[len(o.Shape)-1]); {
+		case layers[i].Kind != "dense" && layers[i].Kind != "ensemble_head":
+		case old.Job.Value(path) == units:
+			settings = append(settings, job.Setting{Path: path, Value: map[string]any{}})
+		case old.Job.Value(path+".units") == units:
+			settings = append(settings, job.Setting{Path: path + ".units"})
+		}
+	}
+	return settings
+}
