@@ -19,7 +19,7 @@ func writeClasses(t *testing.T, root, name string, classes ...string) {
 	table, sentences := "text,x,town,kind,size,tags\n", ""
 	for i := range 48 {
 		k := i % len(classes)
-		table += fmt.Sprintf("w%d w%d w%d,%.2f,%s,%s,%s,%[6]s|all\n", 4+k, 10+i%7, 20+i%11, math.Sin(float64(i)), []string{"Ulm", "Bonn", "Kiel"}[i/5%len(classes)],
+		table += fmt.Sprintf("w%d w%d w%d,%.2f,%s,%s,%s,%[6]s|all\n", 4+k, 10+i%7, 20+i%11, math.Sin(float64(i)), []string{"Ulm", "Bonn", "Kiel", "Jena"}[i/5%len(classes)],
 			classes[k], []string{"S", "L"}[i/3%2])
 		sentences += fmt.Sprintf("w%d %s\nw%d %s\nw%d %[4]s\n\n", 4+k, classes[k], 10+i%7, classes[0], 20+i%11)
 	}
@@ -46,10 +46,14 @@ func TestEveryTaskContinuesWithANewClass(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			root := t.TempDir()
-			writeClasses(t, root, "old", "b", "c")
-			writeClasses(t, root, "new", "b", "c", "a")
+			classes := []string{"b", "c"}
+			if name == "published" { // it has three outputs
+				classes = append(classes, "d")
+			}
+			writeClasses(t, root, "old", classes...)
+			writeClasses(t, root, "new", append(classes, "a")...)
 			addBase(t, root, "bert")
-			hubtest.Edit(t, filepath.Join(root, "base"), "config.json", map[string]any{"id2label": map[string]any{"0": "c", "1": "b"}, "label2id": nil})
+			hubtest.Edit(t, filepath.Join(root, "base"), "config.json", map[string]any{"id2label": map[string]any{"0": "c", "1": "b", "2": "d"}, "label2id": nil})
 			text := fmt.Sprintf("name: job\ndata: {train: old.%s, %s, test: {fraction: 0.25}}\nmodel: %s\noptimizer: {adam: 0.02}\nepochs: 1\nglobal_batch: 8\nlanes: 2\n", c.file, c.data, c.model)
 			_, first := submit(t, root, text)
 			trainTo(t, first, 2, "first.safetensors")

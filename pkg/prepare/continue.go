@@ -1,8 +1,10 @@
 package prepare
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
@@ -37,12 +39,40 @@ func continueFrom(spec *job.Spec, old *weights.Origin, m *shard.Manifest) error 
 			continue
 		}
 		const steps = 1000 // of an epoch; schedules do not matter here
-		if plan, err := spec.CheckInput(dataset.InputOf(data), steps); err == nil {
+		if plan, err := withAnyTraining(spec, m).CheckInput(dataset.InputOf(data), steps); err == nil {
 			inputs, outputs := old.Ends(plan)
+			if n := len(m.Input.Features); n > 0 && n == len(m.Fit.Tokenizers) { // no weight depends on the columns
+				inputs = false
+			} else if n > 0 && inputs && len(spec.Start.Skip) == 0 {
+				dropCategories(m)
+			}
 			return spec.Data.Continue(m, old.Data, inputs, outputs)
 		}
 	}
 	return nil // Fit says why
+}
+
+// withAnyTraining fills in the loss and the optimizer that a job with pretrained models may still lack,
+// so that its network can be fitted.
+func withAnyTraining(spec *job.Spec, m *shard.Manifest) *job.Spec {
+	if len(spec.Pretrained) == 0 {
+		return spec
+	}
+	settings := []job.Setting{{Path: "optimizer", Value: "sgd"}}
+	if !spec.Has("loss") && !spec.Has("outputs") {
+		settings = append(settings, job.Setting{Path: "loss", Value: taskOf(spec, m).objective().loss})
+	}
+	complete, _ := spec.With(settings...) // resolving reports a mistake
+	return cmp.Or(complete, spec)
+}
+
+// dropCategories leaves the input columns only the categories of the start model, because the layers
+// that read named inputs do not grow.
+func dropCategories(m *shard.Manifest) {
+	m.Fit.Columns = slices.Clone(m.Fit.Columns)
+	for i := range m.Fit.Columns {
+		m.Fit.Columns[i].Categories = nil
+	}
 }
 
 // explainClasses adds to the error of a network that does not fit where its classes are
