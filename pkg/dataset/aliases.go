@@ -452,6 +452,8 @@ type Pixels = images.Pixels
 //		Length, Stride int
 //		// Encoding and Sheet are as in CSV.
 //		Encoding, Sheet string
+//		// Repeats means that users take items again, so that an item of theirs can be recommended.
+//		Repeats bool
 //	}
 //
 //	// Reader implements Options. It is for package dataset; programs do not call it.

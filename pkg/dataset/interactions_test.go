@@ -8,6 +8,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/lockstep-ml/lockstep/internal/base/ranking"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
@@ -33,17 +34,26 @@ func cutsOf(t *testing.T, s *Stream, err error, m *shard.Manifest) (cuts []strin
 	t.Helper()
 	if err == nil {
 		err = s.Each(t.Context(), func(r *Record) error {
+			if r.Err != nil {
+				cuts = append(cuts, fmt.Sprint("bad record in line ", r.Line))
+				return nil
+			}
 			b := s.NewBatch(1)
 			s.Put(b, 0, r)
 			names := func(items []int32) (text string) {
-				for i, item := range items {
-					if i == 0 || item != items[0] {
-						text += m.Fit.Classes[item]
-					}
+				for _, item := range items {
+					text += m.Fit.Classes[item]
 				}
 				return text
 			}
-			cuts = append(cuts, fmt.Sprintf("%s: %s | %s > %s", r.User, names(b.Inputs[ItemsInput].I32), names(b.Inputs[OwnedInput].I32), names(b.Targets[0].I32)))
+			cut := fmt.Sprintf("%s: %s | %s > ", r.User, names(b.Inputs[ItemsInput].I32), names(b.Inputs[OwnedInput].I32))
+			if target := b.Targets[0].I32; len(target) > 0 {
+				cut += names(ranking.Relevant(target))
+			}
+			for _, w := range r.Warnings {
+				cut += "(" + w.Message + ")"
+			}
+			cuts = append(cuts, cut)
 			return nil
 		})
 	}
@@ -74,7 +84,7 @@ func TestInteractionsAreCutInTime(t *testing.T) {
 		t.Errorf("the test set has histories, or popular items have %v", test.Naive)
 	}
 	s, err = StreamRecords(spec, root+"/users.csv", train)
-	check(cutsOf(t, s, err, train), "7.0: de | abcde > ", "9: a | a > ", "10:  |  > ")
+	check(cutsOf(t, s, err, train), "7.0: de | abcde > ", "9: a | a > ", `10:  |  > (who "10" is not in the training data, and gets the most popular items)`)
 	values, err := NewValues(spec, train)
 	check(cutsOf(t, values.Stream(map[string]any{"who": 8.0}, 9), err, train), "8: ca | ca > ", "9: a | a > ")
 
@@ -83,6 +93,72 @@ func TestInteractionsAreCutInTime(t *testing.T) {
 	check(cutsOf(t, s, err, train), "9: a | a > db")
 	if want := (1/math.Log2(3) + 1/math.Log2(5)) / (1 + 1/math.Log2(3)); math.Abs(test.Naive["ndcg_at_10"]-want) > 1e-9 { // c, d, e, b
 		t.Errorf("popular items have %v, want %v", test.Naive, want)
+	}
+}
+
+func TestNewRecordsExtendHistories(t *testing.T) {
+	root := writeFiles(t, map[string][]byte{"t.csv": []byte(ratings), "items.csv": []byte("who,What\nnew,e\n9,d\n8,\nnew,z\n9.0,a\nnew,c\n"),
+		"rated.csv": []byte("who,what,day,stars\n9,d,2024-02-02,5\n9,e,2024-02-01,\n9,c,2024-02-03,1\n9,b,,5\n8,d,soon,5\n")})
+	spec, train, _ := build(t, ratingsSection, root)
+	check := func(s *Stream, err error, want ...string) {
+		t.Helper()
+		if diff := cmp.Diff(want, cutsOf(t, s, err, train)); diff != "" {
+			t.Error(diff)
+		}
+	}
+	s, err := StreamRecords(spec, root+"/items.csv", train)
+	check(s, err, `new: ec | ec > (what "z" is not in the training data, and does not count)`, "9: ad | ad > ", "8: ca | ca > ")
+	s, err = StreamRecords(spec, root+"/rated.csv", train)
+	check(s, err, `9: ed | aedc > (what "b" lacks its user or its time, and does not count)`, "bad record in line 6")
+
+	type row = map[string]any
+	values, err := NewValues(spec, train)
+	check(values.Stream(row{"who": "new", "what": []string{"e", "c"}}, row{"who": 9, "what": "d", "day": 2}, row{"who": 9, "what": "b", "day": 1, "stars": 1},
+		row{"who": 8, "what": []any{}}, row{"who": 7, "what": []any{row{}}}), err,
+		"new: ec | ec > ", "9: ad | abd > ", "9: ad | abd > ", "8: ca | ca > ", "bad record in line 0")
+	check(values.Stream(9), nil, "9: a | a > ") // nothing is remembered
+
+	train.Fit.Interactions.Extensible = false
+	const ignored = `9: a | a > (column "what" is ignored by a model of release 0.4; train it anew to count these items as history)`
+	values, err = NewValues(spec, train)
+	check(values.Stream(row{"who": 9, "what": "d"}), err, ignored)
+	s, err = StreamRecords(spec, root+"/items.csv", train)
+	if cuts := cutsOf(t, s, err, train); len(cuts) != 6 || cuts[1] != ignored {
+		t.Errorf("a model of release 0.4 reads %q", cuts)
+	}
+}
+
+func TestRepeatsAreTrainedAndTested(t *testing.T) {
+	table := "who,what,day,stars\n1,a,1,5\n1,b,2,5\n1,b,3,5\n1,c,4,5\n1,c,5,1\n1,b,6,5\n1,b,7,5\n2,a,1,5\n2,a,2,5\n2,a,3,5\n2,d,4,5\n"
+	root := writeFiles(t, map[string][]byte{"t.csv": []byte(table), "later.csv": []byte("who,what,day,stars\n1,b,8,5\n1,c,8,5\n1,b,9,5\n")})
+	spec, train, test := build(t, with(ratingsSection, map[string]any{"repeats": true, "stride": 2, "test": "later.csv"}), root)
+	s, err := StreamSplit(spec, root, train)
+	got := cutsOf(t, s, err, train)
+	s, err = StreamSplit(spec, root, test)
+	if diff := cmp.Diff([]string{"1: bb | c > b", "1: a |  > b", "2: aa |  > ad", "1: bb | c > b"}, append(got, cutsOf(t, s, err, train)...)); diff != "" {
+		t.Error(diff)
+	}
+	if test.Naive["ndcg_at_10"] != 1 { // a has as many rows as b, but not of this user
+		t.Errorf("the user's most frequent items have %v", test.Naive)
+	}
+}
+
+func TestEveryRowOfALaterFileIsCounted(t *testing.T) {
+	table, later := ratings, "who,what,day,stars\n9,a,1,5\n9,a,2,5\n7,c,1,5\n9,z,1,5\n10,a,1,5\n9,b,1,1\n"
+	for i := range 12 {
+		table, later = table+fmt.Sprintf("8,i%d,2024-02-01,5\n", i), later+fmt.Sprintf("9,i%d,3,5\n", i)
+	}
+	spec, err := Decode(with(ratingsSection, map[string]any{"test": "later.csv"}))
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, seen, err := Inspect(t.Context(), spec, writeFiles(t, map[string][]byte{"t.csv": []byte(table), "later.csv": []byte(later)}))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if want := "[1 with a rating below 3, which only count as owned 3 repeating an item of their user 1 with an item that the training data lack " +
+		"1 with a user that the training data lack 2 after the first 10 items of their user]"; fmt.Sprint(seen.Test.Skipped) != want {
+		t.Errorf("left out: %v", seen.Test.Skipped)
 	}
 }
 
@@ -117,6 +193,7 @@ func TestWhatIsSaidOfInteractions(t *testing.T) {
 	}{
 		`1 row without a value of "who": left out; the first is in line 7`: {ratings, nil},
 		"only 3 of 8 ratings count as liked":                               {ratings + "7,c,2024-01-05,1\n", map[string]any{"min_rating": 4.5}},
+		"4 of 12 rows repeat an item of their user":                        {ratings + "9,a,2024-01-05,5\n9,a,2024-01-06,5\n", nil},
 		"in the order of their ids":                                        {sorted, nil},
 		`has no column "wht"`:                                              {ratings, map[string]any{"item": "wht"}},
 		`column "who" is also the user`:                                    {ratings, map[string]any{"item": "who"}},
@@ -150,6 +227,7 @@ func FuzzInteractions(f *testing.F) {
 		if len(test) == 0 {
 			section["test"] = map[string]any{"fraction": 0.3}
 		}
+		section["repeats"] = len(train)%2 == 0
 		fuzzRead(t, section, map[string][]byte{"t.csv": train, "test.csv": test})
 	})
 }

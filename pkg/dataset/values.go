@@ -27,7 +27,8 @@ type Values struct {
 //	series       a []map[string]any, the rows of a window; rows without targets may follow, with
 //	             the columns that are known in advance
 //	tagged       a string, a []string of words, or a map[string]any with one of them
-//	interactions the id of a user, or a map[string]any with it
+//	interactions the id of a user, or a map[string]any with it. The map may add an item or a slice of
+//	             items to the user's history, for all records of the Stream
 //	images, idx  an ImageFile, an image.Image, or a []byte of its pixels: channel after
 //	             channel, row after row
 func NewValues(spec Spec, fitted *shard.Manifest) (*Values, error) {

@@ -55,11 +55,14 @@ type Fit struct {
 type Interactions struct {
 	// MinRating is the lowest rating of an item that its user likes.
 	MinRating float64 `json:"min_rating,omitempty"`
-	// Likes has, for each item, the number of users who like it.
+	// Likes has, for each item, the number of users who like it, or with data.repeats of their rows.
 	Likes []int64 `json:"likes"`
 	// Histories has the items of all users, held-out ones included, as package dataset encodes them.
 	// Manifests of held-out sets lack it.
 	Histories []byte `json:"histories,omitempty"`
+	// Extensible means that the items in new records extend the histories. Fits of release 0.4 lack it, and
+	// their models read only the user.
+	Extensible bool `json:"extensible,omitempty"`
 }
 
 // Forecast holds what was learned about the series of a table.
@@ -123,6 +126,9 @@ func (f Fit) coded() Fit {
 		f.Forecast = &Forecast{Ahead: plain(c.Ahead), WindowScaling: c.WindowScaling, Deviations: c.Deviations, SmoothedSeason: c.SmoothedSeason}
 	} else {
 		f.Forecast = nil
+	}
+	if x := f.Interactions; x != nil {
+		f.Interactions = &Interactions{MinRating: x.MinRating, Likes: x.Likes, Histories: x.Histories}
 	}
 	if f.Tokenizer == 1 {
 		f.Tokenizer = 0

@@ -28,9 +28,15 @@ func inFolderWithRecommender(t *testing.T) (bought [][]int) {
 		}
 		bought = append(bought, items)
 	}
+	trainRecommender(t, table)
+	return bought
+}
+
+// trainRecommender writes purchases.csv, users.csv, job.yaml and the model m.safetensors.
+func trainRecommender(t *testing.T, table string, args ...string) {
 	write(t, "purchases.csv", table)
 	write(t, "users.csv", "customer,region\nC0,north\nnobody,south\n")
-	_, err := typed(t, "init", "purchases.csv", "--user", "customer", "--item", "item", "--set", "data.refit=false", "--out", "job.yaml")
+	_, err := typed(t, append([]string{"init", "purchases.csv", "--user", "customer", "--item", "item", "--set", "data.refit=false", "--out", "job.yaml"}, args...)...)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -41,7 +47,6 @@ func inFolderWithRecommender(t *testing.T) (bought [][]int) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return bought
 }
 
 type recommended struct {
@@ -73,6 +78,28 @@ func recommendations(t *testing.T, args ...string) (all []recommended) {
 		t.Fatalf("%v\n%s", err, out)
 	}
 	return all
+}
+
+func TestReordersAreRecommended(t *testing.T) {
+	t.Chdir(t.TempDir())
+	random, table := rand.New(rand.NewPCG(1, 2)), "customer,item\n"
+	var staples [][]int
+	for customer := range 100 {
+		staples = append(staples, random.Perm(60)[:4])
+		for range 5 { // weeks
+			for _, i := range random.Perm(4) {
+				table += fmt.Sprintf("C%d,SKU%d\n", customer, staples[customer][i])
+			}
+		}
+	}
+	trainRecommender(t, table, "--set", "data.repeats=true")
+	_, items := recommendations(t, "--records", "users.csv", "--top", "4")[0].numbers()
+	if !slices.Equal(slices.Sorted(slices.Values(items)), slices.Sorted(slices.Values(staples[0]))) {
+		t.Errorf("C0 buys %v, and gets %v", staples[0], items)
+	}
+	if e := typedJSON[struct{ Metrics map[string]float64 }](t, "eval", "m.safetensors", "--job", "job.yaml"); e.Metrics["recall_at_10"] < 0.9 {
+		t.Errorf("eval has %v", e)
+	}
 }
 
 func TestRecommendations(t *testing.T) {
@@ -123,6 +150,30 @@ func TestRecommendations(t *testing.T) {
 		defer response.Body.Close()
 		if text, _ := io.ReadAll(response.Body); !strings.Contains(string(text), fmt.Sprintf(`[%q,%q,`, want.Items[0].Item, want.Items[1].Item)) {
 			t.Errorf("infer gives %s, want %v", text, want)
+		}
+	})
+	t.Run("a new user with the items of C0", func(t *testing.T) {
+		table, items := "customer,item\n", []string{}
+		for _, item := range bought[0] {
+			table, items = table+fmt.Sprintf("N,SKU%d\n", item), append(items, fmt.Sprintf(`"SKU%d"`, item))
+		}
+		write(t, "new.csv", table)
+		want, got := recommendations(t, "--records", "users.csv")[0], recommendations(t, "--records", "new.csv")
+		if len(got) != 1 || got[0].Popular || !slices.Equal(got[0].Items, want.Items) {
+			t.Errorf("predict gives %v, want %v", got, want)
+		}
+		url, list := served(t, "m.safetensors"), "["+strings.Join(items, ",")+"]"
+		for _, c := range [][2]string{{"/predict", table}, {"/predict", `{"customer": "N", "item": ` + list + "}"},
+			{"/v2/models/m/infer", `{"inputs": [{"name": "customer", "datatype": "BYTES", "shape": [10], "data": [` + strings.Repeat(`"N",`, 9) + `"N"]},
+				{"name": "item", "datatype": "BYTES", "shape": [10], "data": ` + list + "}]}"}} {
+			response, err := http.Post(url+c[0], "", strings.NewReader(c[1]))
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer response.Body.Close()
+			if text, _ := io.ReadAll(response.Body); !strings.Contains(string(text), fmt.Sprint(want.Items[0].Score)) {
+				t.Errorf("%s gets %s, want %v", c[1], text, want)
+			}
 		}
 	})
 	write(t, "more.csv", string(contentOf(t, "purchases.csv"))+"C0,SKU999\n")

@@ -274,7 +274,7 @@ func (in *instance) records(inputs []inputTensor, raw []byte) (records []any, er
 			data, raw = raw[:*size], raw[*size:]
 		}
 		switch {
-		case in.column(t.Name) == nil || given[t.Name]:
+		case in.column(t.Name) == nil && !slices.Contains(in.optional, t.Name) || given[t.Name]:
 			return nil, badField(field, "is unknown or repeated; the model reads %s", in.names())
 		case data != nil && countValues(t.Data, 1) > 0 && string(t.Data) != "[]":
 			return nil, badField(field, "has both data and binary_data_size; leave one out")
@@ -326,7 +326,8 @@ func (in *instance) columnValues(t *inputTensor, raw []byte) (values []any, err 
 	if n := len(t.Shape); n != 1 && (n != 2 || t.Shape[1] != 1) {
 		return nil, fmt.Errorf("has the shape %v; expected one element per record, [N] or [N, 1]", t.Shape)
 	}
-	if values, err = t.elements(raw); err != nil || in.column(t.Name).Type != "image" {
+	values, err = t.elements(raw)
+	if c := in.column(t.Name); err != nil || c == nil || c.Type != "image" {
 		return values, err
 	}
 	for i, v := range values {

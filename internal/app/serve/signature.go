@@ -23,7 +23,9 @@ const maxChoices = 1000
 type signature struct {
 	kind    string
 	columns []column
-	outputs []model.Output
+	// optional names the inputs that a request may add to the columns.
+	optional []string
+	outputs  []model.Output
 
 	anomalies bool // the model scores rows
 }
@@ -46,6 +48,8 @@ func signatureOf(m *model.Model) signature {
 		return signature{kind: kindImage, columns: []column{{Name: "image", Type: "image"}}, outputs: m.Outputs()}
 	case *dataset.Tagged:
 		return signature{kind: kindTable, columns: []column{{Name: "text", Type: "text"}}, outputs: m.Outputs()}
+	case *dataset.Interactions:
+		s.optional = slices.DeleteFunc([]string{o.Item, o.Time, o.Rating}, func(name string) bool { return name == "" })
 	case *dataset.Series:
 		s.kind, keys = kindSeries, slices.Concat(o.Time, o.By)
 	}

@@ -68,7 +68,8 @@ row for each entity, or for each word if the tags mark no entities.
 
 A recommender reads a table with the column of its users. For each it prints the 10 best items
 that the user does not have, or --top N; a new user gets the most popular ones. JSON has user,
-popular, and items with item and score. CSV has a row for each item, with its rank.
+popular, and items with item and score. CSV has a row for each item, with its rank. If the table
+also has the column of the items, they count as history, and each user gets one answer.
 
 A model of --anomalies prints a score for each row, and up to three columns that make it
 unusual, each with its fraction of the score and the expected value; in JSON, score and

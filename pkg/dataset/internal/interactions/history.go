@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"encoding/binary"
 	"errors"
-	"iter"
 	"math"
 	"slices"
 	"sort"
@@ -54,30 +53,43 @@ type log struct {
 	likes     []int64   // by item
 	minRating float64
 	seen      core.Part
+	// Of the complete rows of the file, some are left out because they repeat an item.
+	rows, repeated int64
 }
 
-// collect makes a history of each user's rows. An item that a user has several times keeps its
-// first place and its last rating.
-func (l *log) collect(users iter.Seq[[]row]) {
-	places := make([]int, len(l.items)) // in the current history, if it has the item
-	for rows := range users {
-		h := make(history, 0, len(rows))
-		for _, r := range rows {
-			at := places[r.item]
-			if at >= len(h) || h[at].item() != r.item {
-				at, places[r.item], h = len(h), len(h), append(h, event(0).as(r.item))
-			}
-			if r.rating < l.minRating {
-				h[at] |= 1
-			} else if !math.IsNaN(r.rating) {
-				h[at] &^= 1
-			}
+// collector makes histories of rows.
+type collector struct {
+	minRating float64
+	repeats   bool
+	places    []int // by item, its first place in the current history, if that has it
+}
+
+// history returns the history of a user's rows. An item that the user has several times gets its last
+// rating. Without repeats it keeps only its first place.
+func (c *collector) history(rows []row) history {
+	h := make(history, 0, len(rows))
+	for _, r := range rows {
+		at := c.places[r.item]
+		first := at >= len(h) || h[at].item() != r.item
+		if first {
+			at, c.places[r.item] = len(h), len(h)
 		}
-		l.histories = append(l.histories, h)
+		if first || c.repeats {
+			h = append(h, event(0).as(r.item))
+		}
+		if r.rating < c.minRating {
+			h[at] |= 1
+		} else if !math.IsNaN(r.rating) {
+			h[at] &^= 1
+		}
 	}
+	for i, e := range h {
+		h[i] = h[c.places[e.item()]]
+	}
+	return h
 }
 
-// countLikes returns the number of histories that like each item.
+// countLikes returns how often histories like each item.
 func countLikes(histories []history, items int) []int64 {
 	likes := make([]int64, items)
 	for _, h := range histories {
@@ -106,14 +118,19 @@ func (l *log) sortItems() {
 	l.renumber(items)
 }
 
-// renumber gives the items the numbers that they have in a list, and returns how many events it
-// removed because the list lacks theirs.
-func (l *log) renumber(items []string) (unknown int64) {
+// numbersOf returns the place of each item in a list, counted from 1.
+func numbersOf(items []string) map[string]int32 {
 	numbers := make(map[string]int32, len(items))
 	for i, name := range items {
 		numbers[name] = int32(i) + 1
 	}
-	now := make([]int32, len(l.items))
+	return numbers
+}
+
+// renumber gives the items the numbers that they have in a list, and returns how many liked events it
+// removed because the list lacks theirs.
+func (l *log) renumber(items []string) (unknown int64) {
+	numbers, now := numbersOf(items), make([]int32, len(l.items))
 	for i, name := range l.items {
 		now[i] = numbers[name] - 1
 	}
@@ -122,9 +139,11 @@ func (l *log) renumber(items []string) (unknown int64) {
 		for _, e := range h {
 			if item := now[e.item()]; item >= 0 {
 				known = append(known, e.as(item))
+			} else if e.liked() {
+				unknown++
 			}
 		}
-		l.histories[user], unknown = known, unknown+int64(len(h)-len(known))
+		l.histories[user] = known
 	}
 	l.items = items
 	return unknown
@@ -199,7 +218,7 @@ func (x index) find(user string, items int) (h history, err error) {
 	}
 	for len(events) > 0 {
 		e, n := binary.Uvarint(events)
-		if n <= 0 || e>>1 >= uint64(items) || len(h) == items {
+		if n <= 0 || e>>1 >= uint64(items) {
 			return nil, errDamaged
 		}
 		h, events = append(h, event(e)), events[n:]

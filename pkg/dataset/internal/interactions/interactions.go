@@ -1,7 +1,7 @@
 // Package interactions reads a table of users and their items, such as purchases or ratings, as
 // records for a recommender.
 //
-// A user's history lists their items in the order of time, each once. An item is liked unless it has a
+// A user's history lists their items in the order of time. An item is liked unless it has a
 // low rating. A record cuts a history before a liked item:
 //
 //	history   a  b  (c)  d  e | f  (g)  h        (c) and (g) have low ratings
@@ -10,9 +10,12 @@
 //	owned     a b c d e                          left out of the softmax and the metrics
 //	target    f h                                the next liked ones, at most 10
 //
+// A history has each item once. With Interactions.Repeats it has one for each row, and owned holds only
+// the items with low ratings, so that all others can be recommended again.
+//
 // The training set cuts each history at several places. A held-out set has one record for each user,
 // whose target is the end of the history. A new record names a user, and is cut after the whole history,
-// which the fit holds.
+// which the fit holds, and after the items that new records add to it.
 //
 // Reading a table takes about 60 bytes of memory for each row.
 package interactions
@@ -46,6 +49,8 @@ type Interactions struct {
 	Length, Stride int
 	// Encoding and Sheet are as in CSV.
 	Encoding, Sheet string
+	// Repeats means that users take items again, so that an item of theirs can be recommended.
+	Repeats bool
 }
 
 // Name is the name of the format.
@@ -90,6 +95,8 @@ func Format() core.Format {
 				nn.Field{Name: "rating", Type: nn.TypeText, Summary: "a column of numbers that say how much the user likes the item"},
 				nn.Field{Name: "min_rating", Type: nn.TypeNumber,
 					Summary: "an item with a lower rating is owned, but not liked; by default the middle between the lowest and the highest rating"},
+				nn.Field{Name: "repeats", Type: nn.TypeBoolean,
+					Summary: "users take items again, as in a supermarket: every row counts, and an item that a user has can be recommended; by default it counts once and never is"},
 				nn.Field{Name: "length", Type: nn.TypeInteger, Default: 200, Min: core.Bound(1), Max: core.Bound(1 << 12),
 					Summary: fmt.Sprintf("the number of a user's last liked items in the input `items`; `recent` has the last %d", recentItems)},
 				nn.Field{Name: "stride", Type: nn.TypeInteger, Default: 1, Min: core.Bound(1), Max: core.Bound(ranking.Cutoff), Summary: "items from one training record of a user to the next"},
@@ -102,7 +109,7 @@ func Format() core.Format {
 
 func decode(a nn.Args, bad core.Reporter) core.Options {
 	o := &Interactions{User: a.Text("user"), Item: a.Text("item"), Time: a.Text("time"), Dates: a.Text("dates"), Rating: a.Text("rating"),
-		Length: a.Int("length"), Stride: a.Int("stride"), Encoding: a.Text("encoding"), Sheet: a.Text("sheet")}
+		Length: a.Int("length"), Stride: a.Int("stride"), Encoding: a.Text("encoding"), Sheet: a.Text("sheet"), Repeats: a.Has("repeats") && a.Bool("repeats")}
 	core.CheckEncoding(o.Encoding, bad)
 	if a.Has("min_rating") {
 		if o.MinRating = new(a.Float("min_rating")); o.Rating == "" {
@@ -127,7 +134,7 @@ func (o *Interactions) fit(ctx context.Context, e *core.Env, s core.Split, m *sh
 		return nil, err
 	}
 	m.Fit.Columns = []shard.Column{{Name: o.User, Type: core.ColID}}
-	m.Fit.Classes, m.Fit.Interactions = l.items, &shard.Interactions{MinRating: l.minRating, Likes: l.likes, Histories: l.index()}
+	m.Fit.Classes, m.Fit.Interactions = l.items, &shard.Interactions{MinRating: l.minRating, Likes: l.likes, Histories: l.index(), Extensible: true}
 	size := len(m.Fit.Interactions.Histories) * 4 / 3 // in base64
 	for _, item := range l.items {
 		size += 3 * (len(item) + 4) // each split has them

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"iter"
 	"math"
 	"slices"
 	"strings"
@@ -30,10 +31,14 @@ func roles() [4]string { return [4]string{"user", "item", "time", "rating"} }
 
 func (o *Interactions) columns() [4]string { return [4]string{o.User, o.Item, o.Time, o.Rating} }
 
-// open opens the rows of a split's file, and finds the first n of its columns. One without a name is at -1.
+func (o *Interactions) readOptions(unlabelled bool) *tabular.Options {
+	return &tabular.Options{Header: true, Quotes: true, Sniff: true, Separator: ',', Encoding: o.Encoding, Sheet: o.Sheet, Unlabeled: unlabelled,
+		MissingWords: cell.DefaultMissing(), UsualMissing: true, Numeric: func(name string) bool { return name == o.Rating && name != "" }}
+}
+
+// open opens the rows of a split's file, and finds its columns, of which it must have the first n. Those that
+// it lacks are at -1.
 func (o *Interactions) open(ctx context.Context, e *core.Env, s core.Split, n int) (*tabular.Rows, []int, error) {
-	options := &tabular.Options{Header: true, Quotes: true, Sniff: true, Separator: ',', Encoding: o.Encoding, Sheet: o.Sheet, Unlabeled: s.Unlabelled,
-		MissingWords: cell.DefaultMissing(), UsualMissing: true, Numeric: func(name string) bool { return name == o.Rating && !s.Unlabelled }}
 	columns := o.columns()
 	var wanted []shard.Column
 	for _, name := range columns[:n] {
@@ -42,13 +47,19 @@ func (o *Interactions) open(ctx context.Context, e *core.Env, s core.Split, n in
 		}
 	}
 	file := tabular.File{Field: s.Path, Name: s.Files.Path, Doing: "reading", Training: s.Fitted, Skips: s.Files.Skip > 0, Part: partition.Part{Skip: s.Files.Skip, Take: s.Files.Take}}
-	rows, err := tabular.Open(ctx, e.Dir, file, options, wanted)
+	rows, err := tabular.Open(ctx, e.Dir, file, o.readOptions(s.Unlabelled), wanted)
 	if err != nil {
 		return nil, nil, err
 	}
-	at := slices.Repeat([]int{-1}, n)
-	for i, name := range columns[:n] {
+	at := slices.Repeat([]int{-1}, len(columns))
+	for i, name := range columns {
 		if name == "" {
+			continue
+		}
+		if i >= n {
+			if found, err := rows.Find([]string{name}); err == nil && !slices.Contains(at, found[0]) {
+				at[i] = found[0]
+			}
 			continue
 		}
 		found, err := rows.FindFor("data."+roles()[i], []string{name})
@@ -126,9 +137,12 @@ func (o *Interactions) read(ctx context.Context, e *core.Env, s core.Split, minR
 	} else if r.low <= r.high {
 		l.minRating = (r.low + r.high) / 2
 	}
-	l.collect(r.byUser())
+	c := collector{l.minRating, o.Repeats, make([]int, len(l.items))}
+	for _, rows := range r.byUser() {
+		l.histories = append(l.histories, c.history(rows))
+	}
 	l.sortItems()
-	l.seen = r.describe(l, s.Files.Path)
+	l.seen = r.describe(l, s)
 	return l, nil
 }
 
@@ -163,28 +177,40 @@ func (r *reader) add() (err error) {
 }
 
 // byUser yields the rows of each user in the order of time, and within one time in that of the file.
-func (r *reader) byUser() func(yield func([]row) bool) {
-	next := make([]int32, len(r.all)) // the following row of the same user, or 0
-	first := make([]int32, len(r.users.names))
+func (r *reader) byUser() iter.Seq2[int, []row] {
+	next := make([]int32, len(r.all)) // the following row of the same user, or -1
+	first := slices.Repeat([]int32{-1}, len(r.users.names))
 	for i, w := range slices.Backward(r.all) {
 		next[i], first[w.user] = first[w.user], int32(i)
 	}
-	return func(yield func([]row) bool) {
+	return func(yield func(int, []row) bool) {
 		var rows []row
-		for _, i := range first {
-			for rows = append(rows[:0], r.all[i]); next[i] != 0; i = next[i] {
-				rows = append(rows, r.all[next[i]])
+		for user, i := range first {
+			for rows = rows[:0]; i >= 0; i = next[i] {
+				rows = append(rows, r.all[i])
 			}
 			slices.SortStableFunc(rows, func(a, b row) int { return cmp.Compare(r.times.Value(a.time), r.times.Value(b.time)) })
-			if !yield(rows) {
+			if !yield(user, rows) {
 				return
 			}
 		}
 	}
 }
 
+// reportRepeats says how many rows are left out as repeats, and warns if they are a quarter or more.
+func (l *log) reportRepeats(p *core.Part) {
+	if l.repeated > 0 {
+		p.Skipped = append(p.Skipped, core.Skipped{Count: l.repeated, Reason: "repeating an item of their user"})
+	}
+	if 4*l.repeated >= l.rows {
+		core.NotesOf(p).Warnings = append(core.NotesOf(p).Warnings, core.Warning{Field: "data.repeats", File: p.File, Message: fmt.Sprintf(
+			"%d of %d rows repeat an item of their user and are left out, because only new items are recommended; to recommend items again, train with --set data.repeats=true", l.repeated, l.rows)})
+	}
+}
+
 // describe says what was read.
-func (r *reader) describe(l *log, file string) core.Part {
+func (r *reader) describe(l *log, split core.Split) core.Part {
+	file := split.Files.Path
 	p := core.Part{File: file, Encoding: r.Encoding(), Separator: r.Separator(), Columns: []core.PartColumn{
 		{Name: r.Names[r.at[userColumn]], Type: core.ColID, Different: len(l.users)},
 		{Name: r.Names[r.at[itemColumn]], Type: core.ColID, Different: len(l.items), Words: core.MostFrequent(l.items, l.likes)},
@@ -207,7 +233,10 @@ func (r *reader) describe(l *log, file string) core.Part {
 	for _, h := range l.histories {
 		all, liked = all+int64(len(h)), liked+int64(h.liked())
 	}
-	skip(core.Skipped{Count: int64(len(r.all)) - all}, "repeating an item of their user")
+	l.rows, l.repeated = int64(len(r.all)), int64(len(r.all))-all
+	if split.Path == "data.train" { // later counts those of other files
+		l.reportRepeats(&p)
+	}
 	skip(core.Skipped{Count: all - liked}, "with a rating below %v, which only count as owned", l.minRating)
 	if 2*liked < all {
 		warn("data.min_rating", "is %v, so only %d of %d ratings count as liked; lower it, or leave out the rating if it is an amount", l.minRating, liked, all)

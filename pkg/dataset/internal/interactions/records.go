@@ -10,7 +10,6 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/ranking"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/text"
-	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
@@ -26,9 +25,10 @@ type cut struct {
 
 // recordEncoder encodes cuts. The columns of a record hold until the next one.
 type recordEncoder struct {
-	m      *shard.Manifest
-	planes [OwnedInput + 2][]byte
-	items  []int32
+	m       *shard.Manifest
+	repeats bool
+	planes  [OwnedInput + 2][]byte
+	items   []int32
 }
 
 // likedItems appends the liked items of h, until there are n.
@@ -42,6 +42,19 @@ func likedItems(dst []int32, h history, n int) []int32 {
 	}
 	return dst
 }
+
+// targetItems appends the different items among the first ranking.Cutoff liked ones of h to an empty list.
+func targetItems(dst []int32, h history) []int32 {
+	for _, item := range likedItems(dst, h, ranking.Cutoff) {
+		if !slices.Contains(dst, item) {
+			dst = append(dst, item)
+		}
+	}
+	return dst
+}
+
+// excludes reports whether an event keeps its item from being recommended.
+func (e event) excludes(repeats bool) bool { return !repeats || !e.liked() }
 
 func (c *recordEncoder) encode(at cut) core.Record {
 	set := func(plane int) {
@@ -61,10 +74,16 @@ func (c *recordEncoder) encode(at cut) core.Record {
 	}
 	c.items = c.items[:0]
 	for _, e := range owned {
-		c.items = append(c.items, e.item())
+		if e.excludes(c.repeats) {
+			c.items = append(c.items, e.item())
+		}
+	}
+	if c.repeats || len(c.items) > c.m.Planes[OwnedInput].Count { // only a damaged history is longer
+		slices.Sort(c.items)
+		c.items = slices.Compact(c.items)
 	}
 	if set(OwnedInput); len(at.next) > 0 {
-		for c.items = likedItems(c.items[:0], at.next, ranking.Cutoff); len(c.items) < ranking.Cutoff; {
+		for c.items = targetItems(c.items[:0], at.next); len(c.items) < ranking.Cutoff; {
 			c.items = append(c.items, c.items[0])
 		}
 		set(OwnedInput + 1)
@@ -125,47 +144,6 @@ func (o *Interactions) trainingCuts(users []string, histories []history) func(yi
 	}
 }
 
-// later returns the cuts for a file that continues the training file. It leaves out what the model cannot predict.
-func (o *Interactions) later(ctx context.Context, e *core.Env, s core.Split, m *shard.Manifest, l *log) (source, error) {
-	known, items := index(m.Fit.Interactions.Histories), len(m.Fit.Classes)
-	if known == nil && len(s.Earlier) > 0 { // only the manifest of the training set has them
-		training := s.Earlier[0]
-		training.Fitted = true
-		t, err := o.read(ctx, e, training, &l.minRating)
-		if err != nil {
-			return source{}, err
-		}
-		t.renumber(m.Fit.Classes)
-		known = t.index()
-	}
-	var cuts []cut
-	var ofNewUsers int64
-	ofNewItems, owner := l.renumber(m.Fit.Classes), make([]int, items)
-	for user, h := range l.histories {
-		past, err := known.find(l.users[user], items)
-		if err != nil {
-			return source{}, err
-		}
-		for _, e := range past {
-			owner[e.item()] = user + 1
-		}
-		if h = slices.DeleteFunc(h, func(e event) bool { return owner[e.item()] == user+1 }); past.liked() == 0 {
-			ofNewUsers += int64(len(h))
-		} else if h.liked() > 0 {
-			cuts = append(cuts, cut{l.users[user], past, h})
-		}
-	}
-	if len(cuts) == 0 {
-		return source{}, &core.Error{Path: s.Path, File: s.Files.Path, Msg: "has no user of the training data with one of its items that is new to them; give rows that came after the training data"}
-	}
-	if ofNewItems+ofNewUsers > 0 {
-		notes := core.NotesOf(&l.seen)
-		notes.Warnings = append(notes.Warnings, core.Warning{Field: s.Path, File: s.Files.Path, Message: fmt.Sprintf(
-			"the metrics leave out %s with an item and %d with a user that the training data lack", wording.Plural(int(ofNewItems), "row"), ofNewUsers)})
-	}
-	return source{slices.Values(cuts), m.Fit.Interactions.Likes}, nil
-}
-
 // source returns the cuts of any split, whose file l holds.
 func (o *Interactions) source(ctx context.Context, e *core.Env, s core.Split, m *shard.Manifest, l *log) (source, error) {
 	if s.Path != "data.train" {
@@ -192,7 +170,7 @@ func (o *Interactions) table(ctx context.Context, e *core.Env, s core.Split, m *
 	if err != nil {
 		return nil, err
 	}
-	c, none := &recordEncoder{m: m}, true
+	c, none := &recordEncoder{m: m, repeats: o.Repeats}, true
 	stored, err := e.Fill(s.Files.Path, m, func(put func(planes ...[]byte) error) error {
 		for at := range from.cuts {
 			progress.Advance(ctx)
@@ -215,43 +193,9 @@ func (o *Interactions) table(ctx context.Context, e *core.Env, s core.Split, m *
 	if p := s.Seen; p != nil && (s.Path != "data.train" || m.Split == shard.Train) {
 		p.Encoding, p.Separator, p.Columns, p.Skipped, core.NotesOf(p).Warnings = l.seen.Encoding, l.seen.Separator, l.seen.Columns, l.seen.Skipped, notes.Warnings
 	}
-	t := &core.Table{Table: stored, Naive: from.popularMetrics(m.Fit.Classes)}
+	t := &core.Table{Table: stored, Naive: from.popularMetrics(m.Fit.Classes, o.Repeats)}
 	if s.Path != "data.train" {
 		t.Warnings = notes.Warnings
 	}
 	return t, nil
-}
-
-// popularMetrics returns the metrics of recommending the most liked items that a user lacks, or nil.
-// Ties go by the ids of the items, because their numbers depend on the held-out likes.
-func (s source) popularMetrics(ids []string) map[string]float64 {
-	order := make([]int32, len(s.likes))
-	for i := range order {
-		order[i] = int32(i)
-	}
-	if len(order) == 0 {
-		return nil
-	}
-	slices.SortFunc(order, func(a, b int32) int { return cmp.Or(cmp.Compare(s.likes[b], s.likes[a]), cmp.Compare(ids[a], ids[b])) })
-	var users int
-	var recall, ndcg float64
-	var top, relevant []int32
-	owner := make([]int, len(order))
-	for at := range s.cuts {
-		users++
-		for _, e := range at.past {
-			owner[e.item()] = users
-		}
-		top, relevant = top[:0], likedItems(relevant[:0], at.next, ranking.Cutoff)
-		for i := 0; i < len(order) && len(top) < ranking.Cutoff; i++ {
-			if owner[order[i]] != users {
-				top = append(top, order[i])
-			}
-		}
-		recall, ndcg = recall+ranking.Recall(top, relevant), ndcg+ranking.NDCG(top, relevant)
-	}
-	if users == 0 {
-		return nil
-	}
-	return map[string]float64{"recall_at_10": recall / float64(users), "ndcg_at_10": ndcg / float64(users)}
 }

@@ -1,20 +1,21 @@
 package interactions
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
 	"iter"
 	"maps"
+	"reflect"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/base/suggest"
-	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tables"
-	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tabular"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
@@ -33,7 +34,7 @@ func (o *Interactions) each(ctx context.Context, e *core.Env, s core.Split, m *s
 	if err != nil {
 		return err
 	}
-	c, number := &recordEncoder{m: m}, int64(0)
+	c, number := &recordEncoder{m: m, repeats: o.Repeats}, int64(0)
 	for at := range from.cuts {
 		r := c.encode(at)
 		r.Number, number = number, number+1
@@ -47,75 +48,141 @@ func (o *Interactions) each(ctx context.Context, e *core.Env, s core.Split, m *s
 	return nil
 }
 
-// eachUser calls f with a record for each row of a table of users.
+// eachUser calls f with a record for each row of a table of users. If the table has items too, each user
+// gets one record, in the place of their first row.
 func (o *Interactions) eachUser(ctx context.Context, e *core.Env, s core.Split, m *shard.Manifest, f func(*core.Record) error) error {
 	rows, at, err := o.open(ctx, e, s, userColumn+1)
 	if err != nil {
 		return err
 	}
 	defer rows.Close()
-	c := &recordEncoder{m: m}
 	keep, err := rows.Find(s.Keep)
-	for err == nil {
-		var r core.Record
-		switch err = rows.Next(); {
-		case err == io.EOF:
-			return nil
-		case err == nil:
-			r, err = o.user(c, rows.Field(at[userColumn]))
-		default:
-			if r.Err, _ = core.OfRow(err); r.Err != nil {
-				err = nil
-			}
+	if err != nil {
+		return err
+	}
+	x := o.newExtender(m)
+	x.begin(rows, at)
+	emit := func(r core.Record) (err error) {
+		if r.Err == nil {
+			r, err = x.complete(r)
 		}
-		if err != nil {
+		if row, other := core.OfRow(err); other != nil {
+			return other
+		} else if row != nil {
+			r.Err = row
+		}
+		for i := range r.Warnings {
+			r.Warnings[i].File, r.Warnings[i].Line = rows.Source.Name, r.Line
+		}
+		return f(&r)
+	}
+	var waiting []core.Record
+	for err = rows.Next(); err != io.EOF; err = rows.Next() {
+		r := core.Record{Number: rows.Number, Line: rows.Line, File: rows.FileName()}
+		if r.Err, err = core.OfRow(err); err != nil {
 			return err
 		}
-		r.Number, r.Line, r.File, r.Kept = rows.Number, rows.Line, rows.FileName(), rows.Take(keep)
-		for i := range r.Warnings {
-			r.Warnings[i].File, r.Warnings[i].Line = rows.Source.Name, rows.Line
+		if r.Kept = rows.Take(keep); r.Err == nil {
+			r.User = strings.Clone(rows.Field(at[userColumn]))
 		}
-		err = f(&r)
+		if at[itemColumn] < 0 || !m.Fit.Interactions.Extensible {
+			if err := emit(r); err != nil {
+				return err
+			}
+		} else if r.Err != nil || x.add() {
+			waiting = append(waiting, r)
+		}
 	}
-	return err
+	x.end()
+	for _, r := range waiting {
+		if err := cmp.Or(ctx.Err(), emit(r)); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
-// user returns the record of a user with their whole history.
-func (o *Interactions) user(c *recordEncoder, field string) (core.Record, error) {
-	name := strings.Clone(field)
-	past, err := index(c.m.Fit.Interactions.Histories).find(cell.Canonical(name), len(c.m.Fit.Classes))
-	r := c.encode(cut{user: name, past: past})
-	if past == nil {
-		r.Warnings = []core.Warning{{Field: "data.user", Message: fmt.Sprintf("%s %q is not in the training data, and gets the most popular items", o.User, wording.Clip(name))}}
-	}
-	return r, err
-}
-
+// values encodes each value as one record, with the items that any value of the stream gives its user.
 func (o *Interactions) values(m *shard.Manifest) (core.ValueEncoder, error) {
-	c := &recordEncoder{m: m}
-	return func(context.Context, iter.Seq[any]) core.EncodeValue {
+	x, options := o.newExtender(m), o.readOptions(true)
+	var columns []shard.Column
+	for _, name := range o.columns() {
+		columns = append(columns, shard.Column{Name: name})
+	}
+	return func(_ context.Context, values iter.Seq[any]) core.EncodeValue {
+		x.begin(tabular.InMemory(options, columns), nil)
+		for value := range values {
+			if rows, at, _ := o.rowsOf(value, m); at[itemColumn] >= 0 && m.Fit.Interactions.Extensible {
+				for _, fields := range rows {
+					x.r.at = at
+					x.r.SetFields(fields)
+					x.add()
+				}
+			}
+		}
+		x.end()
 		return func(value any) (core.Record, error) {
-			field, err := o.idOf(value)
-			if err != nil {
+			rows, at, err := o.rowsOf(value, m)
+			if x.r.at = at; err != nil {
 				return core.Record{}, err
 			}
-			return o.user(c, strings.TrimSpace(field))
+			return x.complete(core.Record{User: strings.TrimSpace(rows[0][userColumn])})
 		}
 	}, nil
 }
 
-// idOf takes the id of a user, or a map with it.
-func (o *Interactions) idOf(value any) (string, error) {
-	if row, ok := value.(map[string]any); ok {
-		if value, ok = row[o.User]; !ok {
-			return "", fmt.Errorf("has no column %q%s", o.User, suggest.DidYouMean(o.User, slices.Sorted(maps.Keys(row))))
-		}
+// rowsOf takes the id of a user, or a map with it, and returns a row of fields by role for each of its items, and
+// at least one. at is -1 for the roles that the value lacks.
+func (o *Interactions) rowsOf(value any, m *shard.Manifest) (rows [][]string, at []int, err error) {
+	given, ok := value.(map[string]any)
+	if !ok {
+		given = map[string]any{o.User: value}
 	}
+	at = []int{userColumn, -1, -1, -1}
+	if _, ok := given[o.User]; !ok {
+		return nil, at, fmt.Errorf("has no column %q%s", o.User, suggest.DidYouMean(o.User, slices.Sorted(maps.Keys(given))))
+	}
+	for _, item := range itemsOf(given[o.Item]) {
+		fields := make([]string, len(at))
+		for role, name := range o.columns() {
+			v, ok := given[name]
+			if !ok || name == "" {
+				continue
+			}
+			if at[role] = role; role == itemColumn {
+				v = item
+			}
+			if role == userColumn || m.Fit.Interactions.Extensible && item != nil {
+				if fields[role], err = fieldOf(v); err != nil {
+					return nil, at, fmt.Errorf("column %q %w", name, err)
+				}
+			}
+		}
+		rows = append(rows, fields)
+	}
+	return rows, at, nil
+}
+
+// itemsOf returns the elements of a list, or else the value itself; nil stands for an empty list.
+func itemsOf(value any) []any {
+	list := reflect.ValueOf(value)
+	if _, bytes := value.([]byte); bytes || list.Kind() != reflect.Slice {
+		return []any{value}
+	}
+	items := make([]any, max(list.Len(), 1))
+	for i := range list.Len() {
+		items[i] = list.Index(i).Interface()
+	}
+	return items
+}
+
+// fieldOf writes a value as a file does.
+func fieldOf(value any) (string, error) {
 	switch v := value.(type) {
 	case float64:
 		return strconv.FormatFloat(v, 'f', -1, 64), nil
 	case []any, []string, []byte, map[string]any:
-		return "", fmt.Errorf("column %q is a %T; expected a text or a number", o.User, v)
+		return "", fmt.Errorf("is a %T; expected a text or a number", v)
 	}
 	return tables.FieldOf(&tables.CSV{}, value)
 }

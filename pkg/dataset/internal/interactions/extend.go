@@ -1,0 +1,110 @@
+package interactions
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+
+	"github.com/lockstep-ml/lockstep/internal/format/cell"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tabular"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
+	"github.com/lockstep-ml/lockstep/pkg/shard"
+)
+
+// extender encodes new records. It extends the stored history of a user by the items in those records.
+// For each stream, call begin, add for every row that may have an item, end, and then complete.
+type extender struct {
+	o       *Interactions
+	encoder recordEncoder
+	numbers map[string]int32 // of the items of the fit; nil until one is needed
+	collector
+
+	r     *reader
+	users []extension // as r numbers them
+}
+
+// extension is what the records of a stream say of a user.
+type extension struct {
+	history history
+	leftOut string // why the first item that does not count is left out
+	err     error
+}
+
+func (o *Interactions) newExtender(m *shard.Manifest) *extender {
+	return &extender{o: o, encoder: recordEncoder{m: m, repeats: o.Repeats}}
+}
+
+func (x *extender) begin(rows *tabular.Rows, at []int) {
+	x.r, x.users = &reader{Rows: rows, at: at}, nil
+}
+
+// add takes the item of the current row, and reports whether the row is the first of its user.
+func (x *extender) add() (first bool) {
+	r := x.r
+	user := int(r.users.add(r.Field(r.at[userColumn])))
+	if first = user == len(x.users); first {
+		x.users = append(x.users, extension{})
+	}
+	if u, at, n := &x.users[user], r.at[itemColumn], len(r.all); u.err == nil && !r.Missing(at, r.Field(at)) {
+		if u.err = r.add(); len(r.all) == n {
+			u.leftOut = cmp.Or(u.leftOut, fmt.Sprintf("%q lacks its user or its time", wording.Clip(r.Field(at))))
+		}
+	}
+	return first
+}
+
+// end makes the histories of the users that add has seen.
+func (x *extender) end() {
+	fit := &x.encoder.m.Fit
+	if x.numbers == nil && len(x.users) > 0 {
+		x.numbers, x.collector = numbersOf(fit.Classes), collector{fit.Interactions.MinRating, x.o.Repeats, make([]int, len(fit.Classes))}
+	}
+	_ = x.r.times.Settle(x.o.Dates, "") // dates that stay ambiguous are ordered as if they began with the day
+	var all []row
+	for user, rows := range x.r.byUser() {
+		u := &x.users[user]
+		stored, err := index(fit.Interactions.Histories).find(x.r.users.names[user], len(fit.Classes))
+		all, u.err = all[:0], cmp.Or(err, u.err)
+		for _, e := range stored {
+			if all = append(all, row{item: e.item(), rating: math.NaN()}); !e.liked() {
+				all[len(all)-1].rating = math.Inf(-1)
+			}
+		}
+		for _, w := range rows {
+			name := x.r.items.names[w.item]
+			if w.item = x.numbers[name] - 1; w.item >= 0 {
+				all = append(all, w)
+			} else if u.leftOut == "" {
+				u.leftOut = fmt.Sprintf("%q is not in the training data", wording.Clip(name))
+			}
+		}
+		u.history = x.history(all)
+	}
+}
+
+// complete returns a record that has its place and its user, with the whole history of that user.
+func (x *extender) complete(r core.Record) (core.Record, error) {
+	fit, name := &x.encoder.m.Fit, cell.Canonical(r.User)
+	var u extension
+	if user, ok := x.r.users.numbers[name]; ok {
+		u = x.users[user]
+	} else {
+		u.history, u.err = index(fit.Interactions.Histories).find(name, len(fit.Classes))
+	}
+	encoded := x.encoder.encode(cut{past: u.history})
+	*core.DataOf(&r) = *core.DataOf(&encoded)
+	warn := func(field, format string, args ...any) {
+		r.Warnings = append(r.Warnings, core.Warning{Field: field, Message: fmt.Sprintf(format, args...)})
+	}
+	if len(u.history) == 0 {
+		warn("data.user", "%s %q is not in the training data, and gets the most popular items", x.o.User, wording.Clip(r.User))
+	}
+	if u.leftOut != "" {
+		warn("data.item", "%s %s, and does not count", x.o.Item, u.leftOut)
+	}
+	if x.r.at[itemColumn] >= 0 && !fit.Interactions.Extensible {
+		warn("data.item", "column %q is ignored by a model of release 0.4; train it anew to count these items as history", x.o.Item)
+	}
+	return r, u.err
+}
