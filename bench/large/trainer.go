@@ -85,7 +85,6 @@ func (t *trainer) train(updates int, reading func(read func())) error {
 	}
 	for range updates {
 		steps := trainloop.Steps(t.step%t.stepsPerEpoch, t.stepsPerEpoch, t.localSteps)
-		t.loop.Continues = t.step%t.stepsPerEpoch+steps < t.stepsPerEpoch
 		if _, err := t.loop.Update(steps); err != nil {
 			return err
 		}

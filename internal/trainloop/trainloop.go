@@ -12,8 +12,6 @@
 //	lane 0   step step … step |
 //	lane 1                    | step step … step | outer gradient -> all-reduce -> commit
 //
-// With a delay the all-reduce begins during the last lane, whose remaining steps run inside of Gradient.
-//
 // An update that fails leaves the parameters as they were. The loop allocates nothing.
 package trainloop
 
@@ -36,11 +34,6 @@ type Replicas interface {
 	Rewind()
 }
 
-// overlapper is the part of nn.Replicas that a job with a delay needs.
-type overlapper interface {
-	Overlap(lanes []int, steps int, last bool, rest func() error) (replayed, delayed int)
-}
-
 // Of returns the replicas of a trainer with local steps, and otherwise the trainer.
 func Of(t *nn.Trainer) Learner {
 	if r := t.Replicas(); r != nil {
@@ -54,11 +47,8 @@ type Loop struct {
 	Learner Learner
 	Lanes   []int
 	// Read returns the batch of some lanes for a step, which counts from the start of the update. A repeated
-	// step reads its batch again. A round with a delay may replay the one before it, whose steps are negative.
+	// step reads its batch again.
 	Read func(lanes []int, step int) (*nn.Batch, error)
-
-	// Continues says that another round follows the next one before the model is used, so it may have a delay.
-	Continues bool
 
 	// Sum computes the gradient and sums it over the ranks, as overlap.Pipeline.Gradient does. It is nil for
 	// a rank that trains alone.
@@ -69,9 +59,6 @@ type Loop struct {
 	Repeating func(probe bool)
 
 	none nn.Batch // the outer gradient has no records
-	// rest takes the delayed steps, from cut to steps, of the last lane. It is created only once, because closures allocate.
-	rest       func() error
-	cut, steps int
 }
 
 // Update takes one step, or with local steps a round of that many.
@@ -108,37 +95,18 @@ func (l *Loop) Compute(steps int) error {
 		return l.sum(b)
 	}
 	r.Rewind()
-	replayed, delayed, last := 0, 0, len(l.Lanes)-1
-	if o, ok := r.(overlapper); ok {
-		if l.rest == nil {
-			l.rest = func() error { return l.train(len(l.Lanes)-1, l.cut, l.steps) }
+	for i := range l.Lanes {
+		for step := range steps {
+			b, err := l.Read(l.Lanes[i:i+1], step)
+			if err != nil {
+				return err
+			}
+			if err := r.Step(b); err != nil {
+				return err
+			}
 		}
-		replayed, delayed = o.Overlap(l.Lanes, steps, !l.Continues, l.rest)
-	}
-	l.cut, l.steps = steps-delayed, steps
-	for i := range last {
-		if err := l.train(i, -replayed, steps); err != nil {
-			return err
-		}
-	}
-	if err := l.train(last, -replayed, l.cut); err != nil {
-		return err
 	}
 	return l.sum(&l.none)
-}
-
-// train takes steps from to to, exclusive, of local lane i.
-func (l *Loop) train(i, from, to int) error {
-	for step := from; step < to; step++ {
-		b, err := l.Read(l.Lanes[i:i+1], step)
-		if err != nil {
-			return err
-		}
-		if err := l.Learner.(Replicas).Step(b); err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 func (l *Loop) sum(b *nn.Batch) error {

@@ -68,35 +68,3 @@ func TestOrderOfCalls(t *testing.T) {
 		}
 	}
 }
-
-// delayedReplicas asks for a replay of two steps, and delays one unless the round is the last.
-type delayedReplicas struct {
-	recordedReplicas
-	rest func() error
-}
-
-func (r *delayedReplicas) Overlap(_ []int, _ int, last bool, rest func() error) (replayed, delayed int) {
-	if r.rest = rest; last {
-		return 0, 0
-	}
-	return 2, 1
-}
-
-func (r *delayedReplicas) Gradient(*nn.Batch, func(int)) error {
-	r.note("gradient")
-	return r.rest()
-}
-
-func TestOrderOfCallsWithADelay(t *testing.T) {
-	for continues, want := range map[bool]string{
-		true:  "rewind step[3] -2 step[3] -1 step[3] 0 step[3] 1 step[5] -2 step[5] -1 step[5] 0 gradient step[5] 1 commit rewind",
-		false: "rewind step[3] 0 step[3] 1 step[5] 0 step[5] 1 gradient commit rewind",
-	} {
-		r := &recorder{}
-		l := Loop{Learner: &delayedReplicas{recordedReplicas: recordedReplicas{r}}, Lanes: []int{3, 5}, Continues: continues}
-		l.Read = func(lanes []int, step int) (*nn.Batch, error) { return &nn.Batch{Lanes: lanes, Step: step}, nil }
-		if _, err := l.Update(2); err != nil || strings.Join(r.calls, " ") != want {
-			t.Errorf("calls %q, %v; want %q", r.calls, err, want)
-		}
-	}
-}

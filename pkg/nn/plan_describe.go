@@ -83,9 +83,6 @@ func (p *Plan) Warnings() Errors { return slices.Clone(p.g.Warnings) }
 // lanes are combined in every step. Trainer.Replicas takes such steps.
 func (p *Plan) LocalSteps() int { return p.g.Local.Steps }
 
-// Delay returns the number of steps at the end of such a round that overlap with its all-reduce: see Replicas.Overlap.
-func (p *Plan) Delay() int { return p.g.Local.Delay }
-
 // Features returns the size of a record's features, in elements: the output of the frozen
 // layers at the beginning of the model, which KeepFeatures keeps. It is 0 if there are
 // none worth keeping.

@@ -1,7 +1,6 @@
 package nn
 
 import (
-	"errors"
 	"fmt"
 	"math"
 
@@ -25,15 +24,12 @@ import (
 //
 // A round consists of Step for each step of the first lane, then of the next, and so on;
 // then Gradient, the sum of Buckets and Stats over the ranks, and Commit, as in a Trainer.
-// With a delay, Overlap comes first.
 type Replicas struct {
 	t *Trainer
 	// current is the memory of the trainer. In a round it holds the current lane, and start what the round started from.
 	current, start origin
 	open           bool
-	taken          int // steps of the current lane; negative while it replays the last round
-	steps          int // those of this round that had records
-	delay          delay
+	steps          int // that the current lane has taken with records
 	idle           idleRows
 
 	velocity   []float32   // of the outer optimizer
@@ -61,9 +57,6 @@ func newReplicas(t *Trainer, mem *tensor.Arena) *Replicas {
 		ints:   [][]int32{t.opt.Updates, t.grad.Exponents},
 	}
 	r.start = r.current.allocate(mem)
-	if p.Local.Delay > 0 {
-		r.delay = newDelay(r, mem)
-	}
 	if p.Spec.Exact {
 		r.outer = Bucket{Int: mem.Int32(p.Trained)[:p.Trained:p.Trained], Bits: p.Rounds().RoundBits()}
 	} else {
@@ -107,23 +100,12 @@ func (r *Replicas) Step(b *Batch) error {
 	if len(b.Lanes) != 1 {
 		return fmt.Errorf("nn: a local step has %d lanes; expected 1", len(b.Lanes))
 	}
-	lane := b.Lanes[0]
+	t, lane := r.t, b.Lanes[0]
 	if !r.open || lane != r.lanes[len(r.lanes)-1] {
 		if err := r.next(lane); err != nil {
 			return err
 		}
 	}
-	if err := r.train(b); err != nil {
-		return err
-	}
-	r.taken++
-	r.afterStep()
-	return nil
-}
-
-// train takes a step. It adds the statistics to those of the lane, unless the step is replayed.
-func (r *Replicas) train(b *Batch) error {
-	t, lane := r.t, b.Lanes[0]
 	if b.Len() == 0 { // the end of an epoch may have records for some lanes only
 		t.opt.Updates[0]++
 		return nil
@@ -136,13 +118,11 @@ func (r *Replicas) train(b *Batch) error {
 		if err != nil {
 			return err
 		}
-		if repeat = done.Repeat; repeat && !done.Probe && r.taken >= 0 {
+		if repeat = done.Repeat; repeat && !done.Probe {
 			*r.repeats(lane)++
 		}
 	}
-	if r.idle.note(t.grad.Views); r.taken < 0 {
-		return nil
-	}
+	r.idle.note(t.grad.Views)
 	t.plan.g.Merge(r.laneTotals[lane*t.plan.g.Layout.Totals:], t.stats.Lane(lane))
 	_, ranked, _, _ := r.lane(lane)
 	samples := t.stats.LaneWords(lane)[t.plan.g.Layout.Ranked:]
@@ -153,77 +133,50 @@ func (r *Replicas) train(b *Batch) error {
 
 // next starts the round of a lane.
 func (r *Replicas) next(lane int) error {
-	first := !r.open
 	switch {
-	case first && r.delay.pending() > 0 && r.delay.rest == nil:
-		return errors.New("nn: the last round had a delay, so this one must begin with Replicas.Overlap")
-	case first:
+	case !r.open:
 		r.begin()
 	case len(r.lanes) == r.t.grad.MaxLanes:
 		return fmt.Errorf("nn: a round has more lanes than the trainer was made for, %d", r.t.grad.MaxLanes)
 	default:
 		r.finish()
+		r.current.set(r.t.grad.Eng, &r.start)
 	}
-	r.lanes, r.steps, r.taken = append(r.lanes, lane), 0, -r.delay.replayed
-	if !first || r.taken < 0 {
-		r.current.set(r.t.grad.Eng, r.from())
+	r.lanes, r.steps = append(r.lanes, lane), 0
+	if r.t.plan.g.Local.Restart {
+		r.state.restart(len(r.lanes) - 1)
+		r.idle.reset()
 	}
-	r.restart()
 	return nil
 }
 
 // begin starts a round.
 func (r *Replicas) begin() {
-	r.open, r.lanes, r.delay.held = true, r.lanes[:0], r.delay.held[:0]
+	r.open, r.lanes = true, r.lanes[:0]
 	r.start.set(r.t.grad.Eng, &r.current)
 	clear(r.largest)
 	clear(r.stats)
 	clear(r.laneTotals)
 }
 
-// from returns what the current lane has started from.
-func (r *Replicas) from() *origin {
-	if r.taken < 0 {
-		return &r.delay.previous
-	}
-	return &r.start
-}
-
-// restart prepares the optimizer of the current lane, if it does not continue from the mean of all.
-func (r *Replicas) restart() {
-	if r.t.plan.g.Local.Restart {
-		r.state.restart(len(r.lanes) - 1)
-		r.idle.reset()
-	}
-}
-
-// cut keeps the move of the current lane, with what its last round has not sent, and measures all ranges.
-// The optimizer's state may grow by a factor before it is sent.
-func (r *Replicas) cut(growth float32) {
+// measure keeps the move and the optimizer's state of the current lane, with their ranges.
+func (r *Replicas) measure() {
 	p, eng, i := r.t.plan.g, r.t.grad.Eng, len(r.lanes)-1
 	move, ranges := r.moves[i], r.largestOf(r.lanes[i])
-	if eng.Sub(move, r.start.weights(), r.current.weights()); r.delay.pending() > 0 {
-		eng.Add(move, move, r.delay.tails[i])
-	}
+	r.idle.restore(r.current.weights(), r.start.weights())
+	eng.Sub(move, r.start.weights(), r.current.weights())
 	for _, j := range p.Order {
 		prm := &p.Params[j]
 		ranges[j] = int32(math.Float32bits(quant.Range(eng, move[prm.Offset:][:prm.Size()], p.Spec.SumBits(), p.Spec.Lanes)))
 	}
 	r.state.keep(i)
-	r.state.measure(i, ranges[len(p.Params):], growth)
+	r.state.measure(i, ranges[len(p.Params):])
 }
 
 // finish keeps what the current lane has learnt.
 func (r *Replicas) finish() {
-	t, i := r.t, len(r.lanes)-1
-	lane := r.lanes[i]
-	if r.idle.restore(r.current.weights(), r.start.weights()); r.delay.delayed == 0 {
-		r.cut(1)
-	} else {
-		r.endTail()
-		r.state.keep(i)
-		r.state.clip(i, r.largestOf(lane)[len(t.plan.g.Params):])
-	}
+	t, lane := r.t, r.lanes[len(r.lanes)-1]
+	r.measure()
 	totals, _, exponents, buffers := r.lane(lane)
 	graph.PutFloats(totals, r.laneTotals[lane*t.plan.g.Layout.Totals:][:t.plan.g.Layout.Totals])
 	copy(exponents, t.grad.Exponents)
@@ -237,14 +190,13 @@ func (r *Replicas) Rewind() {
 	if r.open {
 		r.current.set(r.t.grad.Eng, &r.start)
 	}
-	r.open, r.delay.round = false, round{}
+	r.open = false
 }
 
 // forget returns the outer optimizer to its start.
 func (r *Replicas) forget() {
 	clear(r.velocity)
 	clear(r.state.roots)
-	r.delay.forget()
 	r.open = false
 }
 
@@ -256,7 +208,7 @@ func (r *Replicas) tensors() (all []Tensor) {
 	if roots := r.state.roots; len(roots) > 0 {
 		all = append(all, Tensor{Name: "outer.roots", Shape: []int{len(roots)}, F32: roots})
 	}
-	return append(all, r.delay.tensors(r.t.plan.g)...)
+	return all
 }
 
 // ShareWith sets the function that sums words over all ranks, as in a Trainer.

@@ -87,18 +87,11 @@ func (r *Replicas) Gradient(_ *Batch, ready func(bucket int)) error {
 	if ready == nil {
 		ready = func(int) {}
 	}
-	if r.delay.delayed == 0 {
-		r.finish()
-	}
+	r.finish()
 	if err := r.addMoves(); err != nil {
 		return err
 	}
-	if ready(0); r.delay.delayed > 0 {
-		if err := r.delay.rest(); err != nil {
-			return err
-		}
-		r.finish()
-	}
+	ready(0)
 	if err := r.state.add(r); err != nil {
 		return err
 	}
@@ -131,7 +124,7 @@ func (r *Replicas) addMoves() error {
 // over all ranks. The outcome covers the whole round.
 func (r *Replicas) Commit() (Outcome, error) {
 	t, p := r.t, r.t.plan
-	done, planned := t.opt.Updates[0], r.delay.round
+	done := t.opt.Updates[0]
 	r.Rewind()
 	r.rounder.Round(t.grad.Eng, r.outer.Int, p.g.Spec.SumBits())
 	if err := r.update(); err != nil {
@@ -142,7 +135,6 @@ func (r *Replicas) Commit() (Outcome, error) {
 	}
 	t.opt.Updates[0] = done
 	r.merge()
-	r.delay.commit(t.grad.Eng, planned, &r.start, r.lanes)
 	t.stats.Combine(r.stats, r.words())
 	t.epoch.Add(&t.stats.Accumulator)
 	loss, metrics := t.stats.Results()

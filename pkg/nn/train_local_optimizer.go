@@ -101,21 +101,11 @@ func (m *meanState) keep(i int) {
 	}
 }
 
-// measure writes the range of every part of local lane i to ranges, as bits, with room to grow by a factor.
-func (m *meanState) measure(i int, ranges []int32, growth float32) {
+// measure writes the range of every part of local lane i to ranges, as bits.
+func (m *meanState) measure(i int, ranges []int32) {
 	for k, p := range m.parts {
 		top := quant.Range(m.t.grad.Eng, m.lanes[i][p.At:][:len(p.Sums)], p.Width, m.t.plan.g.Spec.Lanes)
-		ranges[k] = int32(math.Float32bits(growth * top))
-	}
-}
-
-// clip limits the roots of local lane i to the ranges that were measured some steps before.
-func (m *meanState) clip(i int, ranges []int32) {
-	for k, p := range m.parts {
-		own := m.lanes[i][p.At:][:len(p.Sums)]
-		for at, root := range own {
-			own[at] = min(root, math.Float32frombits(uint32(ranges[k])))
-		}
+		ranges[k] = int32(math.Float32bits(top))
 	}
 }
 

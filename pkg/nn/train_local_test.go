@@ -23,40 +23,17 @@ func localSpec(s Spec, fields ...any) Spec {
 // rank 0.
 func trainRound(t *testing.T, in Input, ranks []*Trainer, lanes [][]int, steps []*Batch) Outcome {
 	t.Helper()
-	return overlapRound(t, in, ranks, lanes, nil, steps, true)
-}
-
-// computeRound takes the steps of some lanes, which follow those of the round before, and computes the outer gradient.
-func computeRound(r *Replicas, in Input, lanes []int, before, steps []*Batch, last bool) error {
-	train := func(lane int, batches []*Batch) error {
-		for _, b := range batches {
-			if err := r.Step(pick(in, b, lane)); err != nil {
-				return err
-			}
-		}
-		return nil
-	}
-	var tail []*Batch
-	replayed, delayed := r.Overlap(lanes, len(steps), last, func() error { return train(lanes[len(lanes)-1], tail) })
-	for i, lane := range lanes {
-		all := slices.Concat(before[len(before)-replayed:], steps)
-		if i == len(lanes)-1 {
-			all, tail = all[:len(all)-delayed], all[len(all)-delayed:]
-		}
-		if err := train(lane, all); err != nil {
-			return err
-		}
-	}
-	return r.Gradient(nil, nil)
-}
-
-// overlapRound is trainRound for a job that may have a delay.
-func overlapRound(t *testing.T, in Input, ranks []*Trainer, lanes [][]int, before, steps []*Batch, last bool) Outcome {
-	t.Helper()
 	err := together(ranks, func(rank int) error {
 		r := ranks[rank].Replicas()
 		r.ShareWith(ranks[rank].exec.run.Back.Share)
-		return computeRound(r, in, lanes[rank], before, steps, last)
+		for _, lane := range lanes[rank] {
+			for _, b := range steps {
+				if err := r.Step(pick(in, b, lane)); err != nil {
+					return err
+				}
+			}
+		}
+		return r.Gradient(nil, nil)
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -266,8 +243,6 @@ func TestWhatLocalStepsRefuse(t *testing.T) {
 	for want, spec := range map[string]Spec{
 		"sgd.ema: does not work with local_steps":                     localSpec(averaged),
 		"over: is batch, but with local_steps":                        localSpec(classSpec(2, layers(l("batch_norm", "over", "batch"), l("dense", "units", 3)))),
-		"delay: needs optimizer_state: restart":                       localSpec(good, "delay", 1),
-		"delay: is 3, but a round has 3 steps":                        localSpec(good, "delay", 3, "optimizer_state", "restart"),
 		"outer_momentum: expected a number of at least 0 and below 1": localSpec(good, "outer_momentum", 1),
 	} {
 		if _, err := NewPlan(spec, in); err == nil || !strings.Contains(err.Error(), want) {

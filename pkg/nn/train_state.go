@@ -147,9 +147,6 @@ func (t *Trainer) SetState(from []Tensor) error {
 	if err == nil {
 		t.epoch = epoch
 	}
-	if t.replicas != nil {
-		t.replicas.delay.held = nil
-	}
 	return err
 }
 

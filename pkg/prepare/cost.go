@@ -25,10 +25,6 @@ func (j *Job) Cost() cost.Job {
 		work := float64(records*(net.Forward+net.Backward)) + cached // what PerLane adds is never faster
 		c.Int8, c.Mixed = net.Int8/all*work/(c.Forward+c.Backward), records*net.Mixed/(c.Forward+c.Backward)
 	}
-	if j.Plan.Delay() > 0 {
-		c.Rounds = (j.StepsPerEpoch() + c.LocalSteps - 1) / c.LocalSteps
-		c.Delay = min(j.Plan.Delay(), j.StepsPerEpoch()/c.Rounds-1)
-	}
 	if c.LocalSteps == 0 && c.Cached == 0 {
 		c.LongestLane = cost.LongestLane(longestOverMean(j.Train.Manifest), j.Train.Manifest.Records, c.Lanes, records/float64(c.Lanes))
 	}

@@ -98,7 +98,6 @@ func (s *stepper) step() (err error) {
 		}
 	}
 	steps := s.stepsOfUpdate()
-	s.loop.Continues = r.at.Step+steps < s.span().stepsIn(r.at.Epoch)
 	outcome, err := s.update(steps)
 	if err != nil {
 		return err
@@ -161,10 +160,6 @@ func (s *stepper) ahead(step int) position {
 
 // read is Loop.Read for the lanes of this rank.
 func (s *stepper) read(lanes []int, step int) (batch *nn.Batch, err error) {
-	if step < 0 { // a replay of the last round, whose records have been counted
-		s.times.Enter(timeline.Forward)
-		return s.readAt(lanes, step)
-	}
 	if batch = s.batch; s.rounds {
 		if batch, err = s.next(s.sources[slices.Index(s.loop.Lanes, lanes[0])], s.ahead(step)); err != nil {
 			return nil, err
@@ -224,27 +219,19 @@ func (s *stepper) attempt(steps int) error {
 
 // loopAt returns the loop of the rank that is some places further in the ring, without the all-reduce.
 func (s *stepper) loopAt(offset int) *trainloop.Loop {
-	loop := &trainloop.Loop{Learner: s.loop.Learner, Lanes: s.lanesAt(offset), Continues: s.loop.Continues, Read: s.readAt, Sum: s.unsummed}
-	if !s.rounds {
-		loop.Read = func([]int, int) (*nn.Batch, error) {
-			batch, err := s.stepBatch(offset)
-			if err != nil {
-				return nil, local("training data: %w", err)
-			}
-			return batch, nil
+	read := func(lanes []int, step int) (batch *nn.Batch, err error) {
+		switch {
+		case !s.rounds:
+			batch, err = s.stepBatch(offset)
+		case s.ctx.Err() != nil:
+			return nil, context.Cause(s.ctx)
+		default:
+			batch, err = s.batchAt(lanes, s.ahead(step))
 		}
+		if err != nil {
+			return nil, local("training data: %w", err)
+		}
+		return batch, nil
 	}
-	return loop
-}
-
-// readAt is Loop.Read for any lane and step of a round, without the sources.
-func (s *stepper) readAt(lanes []int, step int) (*nn.Batch, error) {
-	if s.ctx.Err() != nil {
-		return nil, context.Cause(s.ctx)
-	}
-	batch, err := s.batchAt(lanes, s.ahead(step))
-	if err != nil {
-		return nil, local("training data: %w", err)
-	}
-	return batch, nil
+	return &trainloop.Loop{Learner: s.loop.Learner, Lanes: s.lanesAt(offset), Read: read, Sum: s.unsummed}
 }

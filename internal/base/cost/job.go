@@ -38,9 +38,6 @@ type Job struct {
 	Steps int `json:"steps"`
 	// LocalSteps is the number of steps per all-reduce; 0 means 1.
 	LocalSteps int `json:"local_steps,omitempty"`
-	// Delay is the number of those steps that overlap with the all-reduce, in all but the last of the Rounds of an epoch.
-	Delay  int `json:"delay,omitempty"`
-	Rounds int `json:"rounds,omitempty"`
 
 	// Forward and Backward are the operations of a step, in all lanes together. They are means over the
 	// job, so cached features count only in the first epoch. Records have their mean length.

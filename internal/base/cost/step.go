@@ -68,7 +68,7 @@ func (j Job) Step(workers []Worker, link Link) Step {
 	s.Compute = makespan(j.Lanes, perLane)
 	if n > 1 {
 		s.Compute = j.balanced(s.Compute, perLane)
-		s.Wait = j.wait(n, link, s.Compute*j.Backward/work) - j.delayed(n, link, s.Compute)
+		s.Wait = j.wait(n, link, s.Compute*j.Backward/work)
 	}
 	round := float64(max(j.LocalSteps, 1))
 	s.Wait, s.Update = s.Wait/round, s.Update/round

@@ -26,13 +26,3 @@ func (j Job) allReduce(n int, link Link) float64 {
 	}
 	return 2*seconds*float64(n-1)/float64(n) + link.allReduce(n, 0)
 }
-
-// delayed returns the mean time of a round's all-reduce that the delay hides, given the seconds of a step
-// of all lanes of a worker. Only its last lane overlaps, and only between machines.
-func (j Job) delayed(n int, link Link, step float64) float64 {
-	if j.Rounds == 0 || link.BitsPerSecond == 0 {
-		return 0
-	}
-	tail := float64(j.Delay) * step / float64((j.Lanes+n-1)/n)
-	return min(tail, j.allReduce(n, link)) * float64(j.Rounds-1) / float64(j.Rounds)
-}

@@ -53,7 +53,7 @@ var factors = [...][]string{
 	lazy:      {"", ", lazy: true"},
 	gradients: {"int32", "int16", "int8", "int4"},
 	localSteps: {"", "local_steps: 5", "local_steps: {steps: 3, outer_lr: 0.7, outer_momentum: 0.5}",
-		"local_steps: {steps: 12, optimizer_state: restart}", "local_steps: {steps: 12, optimizer_state: restart, delay: 3}"},
+		"local_steps: {steps: 12, optimizer_state: restart}"},
 	weights: {"", "weighted"},
 	frozen:  {"", "mix.*", "first.weight"},
 	head:    {"plain", "tied", "two outputs"},

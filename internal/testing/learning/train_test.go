@@ -64,7 +64,6 @@ func train(t *testing.T, j *prepare.Job) (r result) {
 		for step, steps := 0, 0; step < j.StepsPerEpoch(); step += steps {
 			loop.Read = func(lanes []int, i int) (*nn.Batch, error) { return batches(lanes, epoch, step+i), nil }
 			steps = trainloop.Steps(step, j.StepsPerEpoch(), j.Plan.LocalSteps())
-			loop.Continues = step+steps < j.StepsPerEpoch()
 			_, err := loop.Update(steps)
 			check(t, err)
 			for _, p := range r.final {

@@ -8,13 +8,13 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/cost"
 )
 
-const delayedRounds = "local_steps={steps: 4, optimizer_state: restart, delay: 2}"
+const shortRounds = "local_steps={steps: 4, optimizer_state: restart}"
 
-// Quantized sums and delayed rounds give the hash of one worker on three and on eight, through a kill
+// Quantized sums and local steps give the hash of one worker on three and on eight, through a kill
 // and joins, behind NAT, and with verification.
 func TestOneHashWithFewerBytes(t *testing.T) {
 	t.Parallel()
-	for name, settings := range map[string][]string{"steps": nil, "rounds": {delayedRounds}} {
+	for name, settings := range map[string][]string{"steps": nil, "rounds": {shortRounds}} {
 		t.Run(name, func(t *testing.T) {
 			j := longJob{lanes: 8, steps: 40, lane: time.Second, gradient: 4 << 10, noise: true, settings: append(settings, "gradients=int4", "workers.verify=0.2")}
 			j.run(t, site{workers: 3, nat: []string{"w2", "w3"}}, func(r *trial) {
@@ -31,16 +31,16 @@ func TestOneHashWithFewerBytes(t *testing.T) {
 	}
 }
 
-// The cost model knows the time of packed sums on a slow link, and how much of it a delay hides, within a fifth.
+// The cost model knows the time of packed sums on a slow link, within a fifth.
 func TestHeavyTimeOfPackedSums(t *testing.T) {
 	heavyOnly(t)
 	const workers, parameters, steps = 8, 250_000, 16 // on a slower link, heartbeats and headers would count
 	c := cost.Job{Lanes: workers, Forward: workers * cost.TypicalSpeed, Packed: parameters, Bytes: parameters * cost.Bits(4, workers) / 8}
 	link, machines := cost.Link{BitsPerSecond: 8 * c.Bytes, Latency: time.Millisecond}, slices.Repeat([]cost.Worker{{}}, workers)
 	for name, s := range map[string]struct {
-		setting      string
-		local, delay int
-	}{"steps": {"seed=1", 0, 0}, "rounds": {"local_steps={steps: 4, optimizer_state: restart}", 4, 0}, "delay": {delayedRounds, 4, 2}} {
+		setting string
+		local   int
+	}{"steps": {"seed=1", 0}, "rounds": {shortRounds, 4}} {
 		t.Run(name, func(t *testing.T) {
 			j := longJob{lanes: workers, steps: steps + 12, lane: time.Second, gradient: 4 * parameters, noise: true,
 				settings: []string{s.setting, "gradients=int4", "optimizer=sgd", "workers.min=8", "workers.verify=0", "checkpoint.every=100"}}
@@ -48,7 +48,7 @@ func TestHeavyTimeOfPackedSums(t *testing.T) {
 				r.reaches(8, 5*time.Minute) // the first steps have finer units
 				from, began := r.step(), time.Now()
 				r.reaches(from+steps, 5*time.Minute)
-				c.LocalSteps, c.Delay, c.Rounds = s.local, s.delay, 1000
+				c.LocalSteps = s.local
 				got, want := time.Since(began).Seconds()/float64(r.step()-from), c.Step(machines, link).Seconds()
 				if t.Logf("a step takes %.3f s, %.3f are predicted", got, want); got < 0.8*want || got > 1.2*want {
 					t.Errorf("a step takes %.2f s, want %.2f", got, want)

@@ -1,4 +1,4 @@
-# Workers exchange 4 bits here while they finish their rounds of local steps, and verify a part of them.
+# Workers exchange 4 bits here after their rounds of local steps, and verify a part of them.
 name: int4
 seed: 5
 data:
@@ -12,7 +12,7 @@ model:
   - dense: 10
 loss: cross_entropy
 optimizer: {adam: {lr: 0.002}}
-local_steps: {steps: 8, optimizer_state: restart, delay: 3}
+local_steps: {steps: 8, optimizer_state: restart}
 gradients: int4
 steps: 300
 global_batch: 64

@@ -139,13 +139,9 @@ func (p costModel) addRoundCost(c *cost.Network) {
 	sent, l := float64(p.Trained+moments), p.Local
 	c.PerLane, c.Exchanges = c.PerLane+c.Update, 2
 	if l.Restart {
-		steps, copies := l.Steps, 2 // the parameters, and the momentum of the outer optimizer
-		if l.Delay > 0 {
-			steps, copies = 2*l.Steps-l.Delay, 3
-		}
-		sent, c.StateBytes = 0, float64(4*(copies*p.Trained+p.BufferSize+roots))
+		sent, c.StateBytes = 0, float64(4*(2*p.Trained+p.BufferSize+roots)) // with the momentum of the outer optimizer
 		for _, j := range p.Order {
-			sent += p.touched(j, steps)
+			sent += p.touched(j, l.Steps)
 		}
 	}
 	if c.Bytes, c.Packed = float64(sent*cost.Bits(p.Spec.SumBits(), p.Spec.Lanes)/8)+float64(4*roots), 0; p.Rounds().RoundBits() > 0 {

@@ -163,12 +163,7 @@ func (p trainingFitter) fitLocalSteps() {
 		return
 	}
 	p.Local = localSteps{Steps: a.Int("steps"), LR: a.Float("outer_lr"), Momentum: a.Float("outer_momentum"),
-		Restart: a.Text("optimizer_state") == "restart", Delay: a.Int("delay")}
-	if l := p.Local; l.Delay >= l.Steps {
-		p.errs.Addf(n.Path+".delay", "is %d, but a round has %d steps; use at most half of them", l.Delay, l.Steps)
-	} else if l.Delay > 0 && !l.Restart {
-		p.errs.Addf(n.Path+".delay", "needs optimizer_state: restart; add that, or remove delay")
-	}
+		Restart: a.Text("optimizer_state") == "restart"}
 	for _, net := range p.Nets {
 		if net.Training.EMA > 0 {
 			p.errs.Addf(net.Optimizer.Path+".ema", "does not work with local_steps, whose outer optimizer already averages the parameters; remove one of the two")

@@ -208,8 +208,5 @@ func (p Footprint) replicaValues(slots float64) (fixed, perLane float64) {
 		slots = float64(2 * roots)
 	}
 	origin := size + float64(p.BufferSize) + slots
-	if fixed, perLane = origin+size+sums, sums; p.Local.Delay > 0 {
-		return fixed + origin, perLane + size
-	}
-	return fixed, perLane
+	return origin + size + sums, sums
 }

@@ -10,7 +10,6 @@ type localSteps struct {
 	Steps        int // from one combination of the lanes to the next; 0 combines them in every step
 	LR, Momentum float64
 	Restart      bool // the optimizers keep only the factors of their second moments from round to round
-	Delay        int  // the last steps of a round, which overlap with its all-reduce
 }
 
 // LocalStepsFields returns the fields of Spec.LocalSteps.
@@ -22,7 +21,6 @@ func localStepsEntry() schema.Entry {
 		schema.Number("outer_lr", 1, "learning rate of the outer optimizer, which moves the parameters towards the mean of the lanes; 1 without momentum takes the mean itself").Over(0).AtMost(2),
 		schema.Number("outer_momentum", 0, "Nesterov momentum of the outer optimizer").AtLeast(0).Under(1),
 		schema.Word("optimizer_state", "average", []string{"average", "restart"}, "average exchanges the state of the lanes' optimizers; with restart, momentum starts at 0 in every round, and lanes exchange little more than one number per parameter"),
-		schema.Integer("delay", 0, "the all-reduce starts this many steps before the end of a round, and runs while they are computed; what they learn is sent in the next round; needs optimizer_state: restart").AtLeast(0).AtMost(1e6),
 	}}
 }
 
