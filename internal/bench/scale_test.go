@@ -59,7 +59,11 @@ func TestScaleSends(t *testing.T) {
 		// Lanes move alike in a round, so the sum of the eight lanes of a worker takes up to 11 bits, and the result 8.
 		"5 local steps, int8": {bench.ScaleOptions{LocalSteps: 5, Gradients: "int8"}, 2.5 * 32 / 9.5},
 	} {
-		if got := all / sent(c.o); got < 0.93*c.fewer || got > 1.1*c.fewer { // packed sums take what their values need
+		low, high := 0.97, 1.01
+		if c.o.Gradients != "" { // packed sums take what their values need
+			low, high = 0.93, 1.1
+		}
+		if got := all / sent(c.o); got < low*c.fewer || got > high*c.fewer {
 			t.Errorf("%s: %.2f times fewer bytes than %.0f, want nearly %v", name, got, all, c.fewer)
 		}
 	}

@@ -4,6 +4,7 @@ package nn
 
 import (
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 	"testing"
@@ -83,12 +84,31 @@ func TestSparseGradientsChangeNoBit(t *testing.T) {
 				t.Fatalf("dense gradients of %d and %d elements", sparse.g.Dense, dense.g.Dense)
 			}
 			if c.bits < 32 { // other rows share a block, and are rounded with each other
+				if c.optimizer.Kind == "sgd" { // whose update is proportional to the gradient
+					nearMoves(t, newTrainer(t, dense, 18, 3), trainOnRanks(t, dense, batch, 18, []int{0, 1, 2}), trainOnRanks(t, sparse, batch, 18, []int{0, 1, 2}))
+				}
 				dense = sparse
 			}
 			want := trainOnRanks(t, dense, batch, 18, []int{0, 1, 2})
 			sameState(t, want, trainOnRanks(t, sparse, batch, 6, []int{0, 1, 2})) // lane after lane
 			sameState(t, want, trainOnRanks(t, sparse, batch, 12, []int{0, 1}, []int{2}))
 		})
+	}
+}
+
+// nearMoves checks that two trainers have moved every parameter from the start alike, within 5 % of the move's norm.
+func nearMoves(t *testing.T, start, want, got *Trainer) {
+	t.Helper()
+	for _, j := range start.plan.g.Order {
+		p := &start.plan.g.Params[j]
+		var move, difference float64
+		for i := p.Offset; i < p.Offset+p.Size(); i++ {
+			move = math.Hypot(move, float64(want.params.Flat[i]-start.params.Flat[i]))
+			difference = math.Hypot(difference, float64(want.params.Flat[i]-got.params.Flat[i]))
+		}
+		if !(difference < 0.05*move) {
+			t.Errorf("%s moves by %g, and differs by %g", p.FullName, move, difference)
+		}
 	}
 }
 

@@ -71,7 +71,7 @@ func (p Rounds) Factored() bool { return p.Local.Restart || p.Spec.Quantized() }
 // RoundBits returns Bucket.Bits for the sums of a round that are as large as the parameters. They are
 // packed if that saves bytes.
 func (p Rounds) RoundBits() int {
-	if p.Spec.Quantized() || p.Spec.Exact && p.Updates().SparseSize() > 0 {
+	if p.Spec.Quantized() || p.Spec.Exact && p.Local.Restart && p.Updates().SparseSize() > 0 {
 		return p.Spec.SumBits()
 	}
 	return 0

@@ -144,7 +144,7 @@ type Param struct {
 	Int8       bool    // layers read it as a tensor.Int8Matrix
 	Shared     bool    // frozen and given to StartFrom: trainers read that tensor instead of a copy
 
-	DenseAt int  // offset in the dense gradient, if that has room for it
+	DenseAt int  // offset in the dense gradient, unless it is sparse
 	Lookups int  // of a table with a sparse gradient: the most rows that a lane looks up; otherwise 0
 	Lazy    bool // a step updates only the rows that it looks up
 }
