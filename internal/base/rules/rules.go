@@ -60,3 +60,7 @@ func (v Version) LooseCategories() bool { return v.since(2) }
 // LabelsByLoss reports whether the loss and the last layer decide whether a target of type list is
 // predicted as labels with probabilities. Otherwise it always is.
 func (v Version) LabelsByLoss() bool { return v.since(2) }
+
+// SumsByArithmetic reports whether rows that are sums of other rows are left out, whatever their label.
+// Otherwise only a last row is, if it begins with a word such as Total.
+func (v Version) SumsByArithmetic() bool { return v.since(3) }

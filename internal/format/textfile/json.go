@@ -1,18 +1,24 @@
 package textfile
 
 import (
+	"bufio"
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"slices"
 	"strings"
 	"unicode/utf8"
 )
 
-// MaxJSON bounds the bytes of a JSON document, which is held in memory.
-const MaxJSON = 1 << 30
+const (
+	// MaxJSON bounds the bytes of a JSON document, which is held in memory. JSON Lines have no bound.
+	MaxJSON     = 1 << 30
+	maxJSONLine = 64 << 20
+)
 
 // ErrJSON means that a document or a record is not valid JSON.
 var ErrJSON = errors.New("is not valid JSON")
@@ -27,12 +33,10 @@ type JSONRows struct {
 	// Null stands for null, and for a name that the object lacks.
 	Null string
 
-	records []json.RawMessage
-	lines   []int          // of the records; nil if the document is not JSON Lines
-	names   []string       // of the columns; nil if records are lists
-	columns map[string]int // their places
-	objects []bool         // the records that are valid objects
-	next    int
+	lines   *jsonLines        // nil if the document is not JSON Lines
+	records []json.RawMessage // otherwise, those not yet read
+	names   []string          // of the columns; nil if records are lists
+	columns map[string]int    // their places
 	fields  []string
 }
 
@@ -50,41 +54,98 @@ func IsJSON(head []byte) bool {
 	}
 }
 
-// NewJSONRows reads a document. If it is an object with several lists of records, the one
-// called name is taken.
-func NewJSONRows(r io.Reader, name string) (*JSONRows, error) {
-	text, err := io.ReadAll(io.LimitReader(r, MaxJSON+1))
+// NewJSONRows reads a document. If it is an object with several lists of records, the one called name is
+// taken. open returns the text from its beginning. JSON Lines are read once for the names of their
+// columns, and again row by row; other documents are measured, and then held in memory.
+func NewJSONRows(open func() (io.Reader, error), name string) (*JSONRows, error) {
+	r, err := open()
 	if err != nil {
 		return nil, err
 	}
-	if len(text) > MaxJSON {
-		return nil, fmt.Errorf("is JSON of more than %d MiB; convert it to CSV", MaxJSON>>20)
+	s, all := &JSONRows{columns: map[string]int{}}, &io.LimitedReader{R: r, N: math.MaxInt64}
+	isLines, err := s.learnLines(newJSONLines(all))
+	if err == nil && !isLines {
+		_, err = io.Copy(io.Discard, io.LimitReader(all, MaxJSON+1))
+	}
+	size := math.MaxInt64 - all.N
+	switch {
+	case err != nil:
+		return nil, err
+	case !isLines && size > MaxJSON:
+		return nil, fmt.Errorf("is one JSON document of more than %d MiB; convert it to JSON Lines or CSV", MaxJSON>>20)
+	}
+	if r, err = open(); err != nil {
+		return nil, err
+	}
+	if isLines {
+		s.lines = newJSONLines(r)
+		return s, nil
+	}
+	return s, s.readDocument(r, size, name)
+}
+
+// jsonLines gives the lines of a text that are not blank.
+type jsonLines struct {
+	scanner *bufio.Scanner
+	line    int
+}
+
+func newJSONLines(r io.Reader) *jsonLines {
+	l := &jsonLines{scanner: bufio.NewScanner(r)}
+	l.scanner.Buffer(make([]byte, bufferSize), maxJSONLine)
+	return l
+}
+
+// next returns the next line, which is valid until the next call, or io.EOF.
+func (l *jsonLines) next() ([]byte, error) {
+	for l.scanner.Scan() {
+		l.line++
+		if text := bytes.TrimSpace(l.scanner.Bytes()); len(text) > 0 {
+			return text, nil
+		}
+	}
+	return nil, cmp.Or(l.scanner.Err(), io.EOF)
+}
+
+// learnLines reports whether the text is JSON Lines, and then learns their names. Otherwise it stops early.
+func (s *JSONRows) learnLines(lines *jsonLines) (bool, error) {
+	for n := 0; ; n++ {
+		record, err := lines.next()
+		switch {
+		case err == io.EOF && n > 1:
+			return true, nil
+		case err == io.EOF, n == 0 && (errors.Is(err, bufio.ErrTooLong) || err == nil && !json.Valid(record)):
+			s.names, s.columns = nil, map[string]int{}
+			return false, nil
+		case errors.Is(err, bufio.ErrTooLong):
+			return false, fmt.Errorf("line %d is longer than %d MiB; write one record per line", lines.line+1, maxJSONLine>>20)
+		case err != nil:
+			return false, err
+		case !utf8.Valid(record):
+			return false, fmt.Errorf("%w: line %d is not UTF-8", ErrJSON, lines.line)
+		}
+		s.learnNames(record)
+	}
+}
+
+// readDocument reads the records of a document of size bytes.
+func (s *JSONRows) readDocument(r io.Reader, size int64, name string) error {
+	text := make([]byte, size)
+	_, err := io.ReadFull(r, text)
+	if err != nil {
+		return err
 	}
 	line := 0
 	for l := range bytes.Lines(text) {
 		if line++; !utf8.Valid(l) {
-			return nil, fmt.Errorf("%w: line %d is not UTF-8", ErrJSON, line)
+			return fmt.Errorf("%w: line %d is not UTF-8", ErrJSON, line)
 		}
 	}
-	s := &JSONRows{}
-	if first, rest, _ := bytes.Cut(bytes.TrimSpace(text), []byte("\n")); json.Valid(first) && len(rest) > 0 {
-		s.cutLines(text)
-	} else if s.records, err = listIn(text, name); err != nil {
-		return nil, err
+	s.records, err = listIn(text, name)
+	for _, record := range s.records {
+		s.learnNames(bytes.TrimSpace(record))
 	}
-	s.learnNames()
-	return s, nil
-}
-
-// cutLines takes each line as a record.
-func (s *JSONRows) cutLines(text []byte) {
-	line := 0
-	for record := range bytes.Lines(text) {
-		line++
-		if record = bytes.TrimSpace(record); len(record) > 0 {
-			s.records, s.lines = append(s.records, record), append(s.lines, line)
-		}
-	}
+	return err
 }
 
 // listIn returns the list of records in a document.
@@ -130,18 +191,20 @@ func isRecord(value json.RawMessage) bool {
 	return len(value) > 0 && (value[0] == '{' || value[0] == '[')
 }
 
-// learnNames collects the names of all objects, in the order in which they appear.
-func (s *JSONRows) learnNames() {
-	s.columns, s.objects = map[string]int{}, make([]bool, len(s.records))
-	for i, record := range s.records {
-		if s.objects[i] = bytes.HasPrefix(bytes.TrimSpace(record), []byte("{")) && json.Valid(record); !s.objects[i] {
-			continue // a list, or Next reports it
+// learnNames adds the names of a record that are new, if it is a valid object. Next reports a bad one.
+func (s *JSONRows) learnNames(record []byte) {
+	if !bytes.HasPrefix(record, []byte("{")) {
+		return
+	}
+	valid := false // few records have a new name
+	for name := range members(record) {
+		if _, known := s.columns[string(name)]; known {
+			continue
 		}
-		for name := range members(record) {
-			if _, known := s.columns[string(name)]; !known {
-				s.columns[string(name)], s.names = len(s.names), append(s.names, string(name))
-			}
+		if valid = valid || json.Valid(record); !valid {
+			return
 		}
+		s.columns[string(name)], s.names = len(s.names), append(s.names, string(name))
 	}
 }
 
@@ -153,10 +216,10 @@ func (s *JSONRows) Lines() bool { return s.lines != nil }
 
 // Line returns the line of the last row; 0 if records are not lines.
 func (s *JSONRows) Line() int {
-	if s.lines == nil || s.next == 0 {
+	if s.lines == nil {
 		return 0
 	}
-	return s.lines[s.next-1]
+	return s.lines.line
 }
 
 // Format returns how a list writes its fields, for messages.
@@ -165,11 +228,10 @@ func (s *JSONRows) Format() Format { return Format{Separator: ','} }
 // Next returns the fields of the next row; the slice is used again. It returns io.EOF after
 // the last row.
 func (s *JSONRows) Next() ([]string, error) {
-	if s.next == len(s.records) {
-		return nil, io.EOF
+	record, err := s.nextRecord()
+	if err != nil {
+		return nil, err
 	}
-	record := s.records[s.next]
-	s.next++
 	s.fields = s.fields[:0]
 	var list []json.RawMessage
 	if s.names == nil && json.Unmarshal(record, &list) == nil {
@@ -178,7 +240,7 @@ func (s *JSONRows) Next() ([]string, error) {
 		}
 		return s.fields, nil
 	}
-	object := s.objects[s.next-1]
+	object := bytes.HasPrefix(record, []byte("{")) && (s.lines == nil || json.Valid(record))
 	if !object && string(record) != "null" {
 		return nil, &RowError{s.Line(), s.wrongKind(record)}
 	}
@@ -187,10 +249,23 @@ func (s *JSONRows) Next() ([]string, error) {
 	}
 	if object {
 		for name, value := range members(record) {
-			s.fields[s.columns[string(name)]] = s.text(value)
+			if at, known := s.columns[string(name)]; known { // unless the file has changed
+				s.fields[at] = s.text(value)
+			}
 		}
 	}
 	return s.fields, nil
+}
+
+func (s *JSONRows) nextRecord() (record []byte, err error) {
+	if s.lines != nil {
+		return s.lines.next()
+	}
+	if len(s.records) == 0 {
+		return nil, io.EOF
+	}
+	record, s.records = s.records[0], s.records[1:]
+	return bytes.TrimSpace(record), nil
 }
 
 // wrongKind says why a record is not a row.

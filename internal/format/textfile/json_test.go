@@ -8,10 +8,14 @@ import (
 	"testing"
 )
 
+func opener(text string) func() (io.Reader, error) {
+	return func() (io.Reader, error) { return strings.NewReader(text), nil }
+}
+
 // jsonRowsOf returns the names and rows of a document, one per line.
 func jsonRowsOf(t *testing.T, text, name string) string {
 	t.Helper()
-	s, err := NewJSONRows(strings.NewReader(text), name)
+	s, err := NewJSONRows(opener(text), name)
 	if err != nil {
 		return err.Error()
 	}
@@ -52,6 +56,20 @@ func TestJSONRows(t *testing.T) {
 	}
 }
 
+// The second pass has read little of a long text when it gives the first row.
+func TestJSONLinesAreStreamed(t *testing.T) {
+	text := strings.Repeat(`{"a": 1}`+"\n", 100_000) + `{"c": 3, "` + "\n" + `{"b": 2}`
+	var r *strings.Reader
+	s, err := NewJSONRows(func() (io.Reader, error) { r = strings.NewReader(text); return r, nil }, "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	fields, err := s.Next()
+	if got := fmt.Sprint(s.Names(), fields, err); got != "[a b] [1 ] <nil>" || len(text)-r.Len() > bufferSize {
+		t.Errorf("got %s after %d bytes", got, len(text)-r.Len())
+	}
+}
+
 // Public data call the validation records val, too.
 func TestValidationInJSON(t *testing.T) {
 	if got := jsonRowsOf(t, `{"train": [[1]], "val": [[2]], "test": [[3]]}`, "validation"); got != "\n0 2" {
@@ -75,7 +93,7 @@ func FuzzJSONRows(f *testing.F) {
 	f.Add(`{"a": 1}` + "\n" + `{"b": [null]}`)
 	f.Add(`{"x": [[1, 2]], "y": {"z": []}}`)
 	f.Fuzz(func(t *testing.T, text string) {
-		s, err := NewJSONRows(strings.NewReader(text), "x")
+		s, err := NewJSONRows(opener(text), "x")
 		if err != nil {
 			return
 		}

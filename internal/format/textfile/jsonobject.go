@@ -7,7 +7,7 @@ import (
 )
 
 // members yields the names and the values of a valid JSON object in UTF-8, in order. Unlike
-// json.Unmarshal it allocates only for names with escapes.
+// json.Unmarshal it allocates only for names with escapes. Of other bytes it yields anything.
 func members(object []byte) iter.Seq2[[]byte, []byte] {
 	return func(yield func(name, value []byte) bool) {
 		for rest := object; ; {
@@ -16,6 +16,9 @@ func members(object []byte) iter.Seq2[[]byte, []byte] {
 				return
 			}
 			end := stringEnd(rest, begin)
+			if end >= len(rest) {
+				return
+			}
 			name := unquote(rest[begin:end])
 			rest = rest[end+bytes.IndexByte(rest[end:], ':')+1:]
 			end = valueEnd(rest)
@@ -30,7 +33,7 @@ func members(object []byte) iter.Seq2[[]byte, []byte] {
 // stringEnd returns the position after the valid string that opens at begin.
 func stringEnd(text []byte, begin int) int {
 	i := begin + 1
-	for ; text[i] != '"'; i++ {
+	for ; i < len(text) && text[i] != '"'; i++ {
 		if text[i] == '\\' {
 			i++
 		}
@@ -40,7 +43,7 @@ func stringEnd(text []byte, begin int) int {
 
 // valueEnd returns the position of the comma or brace that follows the valid value with which text begins.
 func valueEnd(text []byte) int {
-	for i, depth := 0, 0; ; i++ {
+	for i, depth := 0, 0; i < len(text); i++ {
 		switch c := text[i]; {
 		case c == '"':
 			i = stringEnd(text, i) - 1
@@ -52,6 +55,7 @@ func valueEnd(text []byte) int {
 			depth--
 		}
 	}
+	return len(text)
 }
 
 // unquote returns the text of a valid JSON string.

@@ -25,7 +25,7 @@ func Features(ctx context.Context, o CSV, e *core.Env, from core.Split) (map[str
 	if is, err := isParquet(ctx, e, from); !is || err != nil { // other formats may be slow to open
 		return nil, err
 	}
-	o.HFFeatures, o.sniff = true, true
+	o.HFFeatures, o.sniff, o.unlabelled = true, true, true // unlabelled rows are not searched for sums
 	rows, err := csvSource{WithDefaults(&o), e, from}.rows(ctx, "reading", nil)
 	if err != nil {
 		return nil, err

@@ -129,6 +129,9 @@ func skippedRows(r *tabular.Rows) []core.Skipped {
 	if r.Headers > 0 {
 		out = append(out, core.Skipped{Reason: "repeating the header", Count: r.Headers, Line: r.FirstHeader})
 	}
+	if r.Sums > 0 {
+		out = append(out, core.Skipped{Reason: "summing up others", Count: r.Sums, Line: r.FirstSum})
+	}
 	if r.Empties > 0 {
 		out = append(out, core.Skipped{Reason: "empty", Count: r.Empties, Line: r.FirstEmpty})
 	}

@@ -26,8 +26,9 @@ const (
 // warner makes warnings of a table.
 type warner struct {
 	*RowEncoder
-	out      []core.Warning
-	constant []string // columns with one value
+	out       []core.Warning
+	constant  []string // columns with one value
+	dominated int      // inputs that warnDominant has named
 }
 
 func (w *warner) warn(field, format string, args ...any) {
@@ -49,7 +50,7 @@ func (c *RowEncoder) warnings(p *core.Part, columns []csvColumn) []core.Warning 
 		if written.Assumed != "" && c.Rows.Reader.Format().Separator != ',' {
 			w.warn("decimal", `column %q: %q was read with decimals; set decimal: "," if the point separates thousands`, col.Name, written.Assumed)
 		}
-		if !core.NotesOf(p).Trained {
+		if w.warnDominant(col, core.NotesOf(p).Trained); !core.NotesOf(p).Trained {
 			continue // the rest is about what a network learns
 		}
 		if written.Bare != "" {

@@ -18,6 +18,10 @@ import (
 // remarksName matches the name of a column of remarks.
 var remarksName = regexp.MustCompile(`(?i)^(remarks?|comments?|notes?|bemerkung(en)?|anmerkung(en)?|kommentare?|notiz(en)?|remarques?|commentaires?|observaciones)$`)
 
+// queryFrame matches the lines that psql and other database clients put around a result: a rule, and
+// the number of rows in any language.
+var queryFrame = regexp.MustCompile(`^\+?-+(\+-+)+\+?$|^\(\d+ ?\p{L}[\p{L}\p{M} ]*\)$`)
+
 // findRemarks looks at the first rows for columns of remarks that the job does not name, and
 // notes the values of the last column.
 func (f *file) findRemarks(rows fieldReader, wanted []shard.Column) {

@@ -25,6 +25,8 @@ type file struct {
 	texts        []int        // the columns of strings that noteMissingTexts watches
 	durations    func() []int // the columns that are converted to seconds; nil if it is a text
 
+	sums       []int64         // the reads that will give a sum
+	footer     bool            // only remarks follow the last of them
 	gap        bool            // it had an empty row
 	hadTotal   bool            // a row began with a word such as Total
 	earlier    [][]string      // the records so far; nil if they are many

@@ -23,6 +23,7 @@ import (
 type files struct {
 	File
 	list    []source.TableFile
+	hasSums bool // one of them had sums
 	next    int
 	options *Options
 	given   []shard.Column // the wanted columns, as Open got them
@@ -132,7 +133,7 @@ func (r *Rows) openNext() error {
 		part.Keys, part.Values = append(slices.Clip(part.Keys), label), append(slices.Clip(part.Values), "")
 	}
 	names, columns := r.Names, r.Columns
-	if err := f.open(&r.file, part, &r.Notes); err != nil {
+	if err := f.openWithSums(&r.file, part, &r.Notes); err != nil {
 		return err
 	}
 	if f.next++; r.json != nil && !r.json.Lines {
@@ -154,6 +155,22 @@ func (r *Rows) openNext() error {
 		f.options = r.Options
 	}
 	f.wanted = r.required()
+	return nil
+}
+
+// openWithSums is open, and finds the sums of the file before its first row is used.
+func (f *files) openWithSums(into *file, part source.TableFile, notes *[]Note) error {
+	if err := f.open(into, part, notes); err != nil || !into.mayHaveSums() || f.next >= maxPlainFiles && !f.hasSums {
+		return err
+	}
+	found, consumed := into.findSums()
+	if consumed {
+		if err := f.open(into, part, notes); err != nil {
+			return err
+		}
+	}
+	f.hasSums = f.hasSums || len(found.Rows) > 0
+	into.setSums(found)
 	return nil
 }
 

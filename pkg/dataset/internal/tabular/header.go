@@ -39,7 +39,10 @@ func (f *file) begin(wanted []shard.Column) error {
 		head = head[:end+1]
 	}
 	format := textfile.Format{Separator: f.Options.Separator, Quotes: f.Options.Quotes}
-	format, f.Above = f.layout(format, head, wanted)
+	format, rowNames, byR := f.layoutOfR(format, head)
+	if !byR {
+		format, f.Above = f.layout(format, head, wanted)
+	}
 	head = bytes.Clone(head) // reading moves the buffer
 	early, again := headRows(head, format), headRows(head, format)
 	f.Reader = textfile.NewRows(f.text.Reader, format)
@@ -51,12 +54,20 @@ func (f *file) begin(wanted []shard.Column) error {
 			return f.Source.Unreadable(err)
 		}
 	}
-	if err := f.header(); err != nil {
+	if err := f.header(rowNames); err != nil {
 		return err
 	}
 	if err := f.checkAligned(head, format, wanted); err != nil {
 		return err
 	}
+	f.makeColumns(wanted)
+	f.findRemarks(again, wanted)
+	f.head = early
+	return nil
+}
+
+// makeColumns is for texts, whose numbers may have any notation.
+func (f *file) makeColumns(wanted []shard.Column) {
 	f.columns = make([]Column, len(f.names))
 	for i, at := range f.rename(wanted) {
 		if at >= 0 {
@@ -66,9 +77,6 @@ func (f *file) begin(wanted []shard.Column) error {
 	for at, name := range f.names {
 		f.columns[at].isNumber = f.Options.Numeric(name)
 	}
-	f.findRemarks(again, wanted)
-	f.head = early
-	return nil
 }
 
 // openText returns the text of the current file from its beginning.
@@ -94,15 +102,17 @@ func (o *Options) namesOf(columns int, given []string) []string {
 	return names
 }
 
-// header reads or makes up the names of the columns.
-func (f *file) header() error {
+// header reads or makes up the names of the columns. With rowNames, the first column lacks its field in the header.
+func (f *file) header(rowNames bool) error {
 	var row readRow
 	if err := f.read(&row); err == io.EOF {
 		return f.Source.Errorf("is empty; expected a line of column names, then a line for each record")
 	} else if err != nil {
 		return err
 	}
-	row.cells.unpack(row.fields)
+	if row.cells.unpack(row.fields); rowNames {
+		row.fields = append([]string{""}, row.fields...)
+	}
 	numbers := 0
 	for at, field := range row.fields {
 		if cell.ParseDecimal(field) == 0 && (field != "" || numbers == at) {

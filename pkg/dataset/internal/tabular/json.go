@@ -2,6 +2,7 @@ package tabular
 
 import (
 	"errors"
+	"io"
 	"path"
 	"slices"
 	"strings"
@@ -29,20 +30,23 @@ func (f *file) beginJSON(wanted []shard.Column) error {
 	}
 	settings := []any{"json", f.encodingSettings(), list, null}
 	if f.cursor = f.openCached(settings); f.cursor != nil {
-		f.Reader, f.json = new(textfile.JSONRows), &f.cursor.facts
+		f.Reader, f.json, f.settings = new(textfile.JSONRows), &f.cursor.facts, settings
 	} else {
-		rows, err := textfile.NewJSONRows(f.text.Reader, list)
+		rows, err := textfile.NewJSONRows(func() (_ io.Reader, err error) {
+			f.text, err = f.openText()
+			return f.text, err
+		}, list)
 		if errors.As(err, new(*source.Error)) {
 			return err
 		} else if err != nil {
-			return f.Source.Errorf("%v", err)
+			return f.fileError(err)
 		}
 		rows.Null, f.Reader, f.json = null, rows, &facts{Names: rows.Names(), Lines: rows.Lines()}
 		f.useCache(settings...)
 	}
 	f.whole = true
 	if f.names = slices.Clone(f.json.Names); f.names == nil {
-		if err := f.header(); err != nil {
+		if err := f.header(false); err != nil {
 			return err
 		}
 	}

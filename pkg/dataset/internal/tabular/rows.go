@@ -27,8 +27,11 @@ type Rows struct {
 	Empties               int64
 	FirstEmpty, lastEmpty int
 	// Headers counts the rows that repeat the header; the first is on line FirstHeader.
-	Headers        int64
-	FirstHeader    int
+	Headers     int64
+	FirstHeader int
+	// Sums counts the rows that are sums of others, with the remarks below the last; the first is on line FirstSum.
+	Sums           int64
+	FirstSum       int
 	Notes          []Note
 	numericMarkers bool           // a word for missing values is a number
 	markers        []cell.Decimal // those of them that could be packed
@@ -83,12 +86,12 @@ func (r *Rows) skipOtherSplits() {
 		r.gap && r.Options.Series || r.records*int64(len(r.names)) <= maxRemembered || len(r.ahead)+len(r.texts)+len(r.earlier) > 0 {
 		return
 	}
-	for !r.Part.Keep(r.Number + 1) {
+	for !r.Part.Keep(r.Number+1) && (len(r.sums) == 0 || r.sums[0] > r.reads+1) {
 		line, ok := c.block.skipNumbers(len(r.names), r.headerWord)
 		if !ok {
 			return
 		}
-		r.Number, r.records, r.Line, c.done = r.Number+1, r.records+1, line, c.done+1
+		r.Number, r.reads, r.records, r.Line, c.done = r.Number+1, r.reads+1, r.records+1, line, c.done+1
 	}
 }
 
@@ -111,6 +114,13 @@ func (r *Rows) passOver() bool {
 		if r.Options.Missing == "drop" {
 			r.Number++ // as every row that is dropped: a fraction goes by the number
 		}
+		return true
+	case r.isSum():
+		if r.Sums++; r.Sums == 1 {
+			r.FirstSum = r.Line
+		}
+		return true
+	case len(r.fields) == 1 && len(r.names) > 1 && queryFrame.MatchString(r.fields[0]):
 		return true
 	case r.repeatsHeader(&r.readRow):
 		if r.Headers++; r.Headers == 1 {

@@ -150,7 +150,7 @@ func (f *file) beginWorkbook(data io.ReaderAt, size int64, wanted []shard.Column
 	}
 	s.skip(f.Above)
 	early, texts := &replay{s.head}, s.texts
-	if err := f.header(); err != nil {
+	if err := f.header(false); err != nil {
 		return err
 	}
 	for n := len(f.names); f.Options.Header && n > 0 && f.names[n-1] == ""; n-- {

@@ -27,12 +27,13 @@ type stream struct {
 	cursor   *cursor          // nil while rows come straight from Reader
 	direct   readRow          // the last that came straight from Reader
 	ahead    []readRow        // rows that were read in advance
+	reads    int64            // calls of read, which identify a row in every pass
 	records  int64
 }
 
 // read reads the next row.
 func (s *stream) read(row *readRow) error {
-	if len(s.ahead) > 0 {
+	if s.reads++; len(s.ahead) > 0 {
 		*row, s.ahead = s.ahead[0], s.ahead[1:]
 	} else {
 		*row = *s.readFile()

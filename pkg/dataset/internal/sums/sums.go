@@ -1,0 +1,167 @@
+// Package sums finds the rows of a table that are sums of other rows, by arithmetic: labels and their
+// language do not matter.
+//
+// In each column it follows a chain. A number that is the sum of those since the start, or since a sum of the
+// chain, is a subtotal. One that directly follows a sum may be a total of subtotals, up to three levels.
+// The first row may also be the total of all below it.
+//
+// Such matches happen by chance, as in 1, 2, 3, so each has a score: about the bits of surprise, less a cost. It
+// grows with the digits that agree, with the size of the sum beside its terms, and if the row lacks a field that
+// most rows have. Columns with the same chain add their scores. A chain that reaches the end of the table
+// needs a lower score than one that stops on the way, because few rows could have ended it by chance.
+//
+// The cost is a few comparisons per number. Only the rows of chains are kept in memory.
+package sums
+
+import (
+	"math"
+	"slices"
+	"strings"
+)
+
+// Scores, in bits.
+const (
+	completeScore = 10 // of a chain that at most maxTail numbers follow, besides the logarithm of the columns
+	certainScore  = 30 // of any other
+	maxTail       = 3  // such as an average and a count
+)
+
+// Number is a field with a decimal point and with a decimal comma. Both are NaN if it is not a number.
+type Number [2]float64
+
+// Result lists the sums of a table.
+type Result struct {
+	Rows   []int64 // ascending, as Add numbered them
+	Line   int     // of the first
+	Column int     // one in which they are sums
+	// Footer reports that only remarks follow the last sum: rows of one field that is not a number.
+	Footer bool
+	// Category reports that the rows are complete and share a label, so they may be meant as records.
+	Category bool
+}
+
+// Finder finds the sums among the rows that are added to it.
+type Finder struct {
+	tracks   [][]track // for each column: one, or two once its numbers depend on the decimal sign
+	empties  []int64   // for each column, in rows that are in no chain
+	rows     int64
+	first    row
+	previous []string
+	lastWide int64 // the last row that is not a remark
+}
+
+type row struct {
+	number int64
+	line   int
+	fields []string
+}
+
+// NewFinder returns a Finder for a table of that many columns.
+func NewFinder(columns int) *Finder {
+	f := &Finder{tracks: make([][]track, columns), empties: make([]int64, columns)}
+	for at := range f.tracks {
+		f.tracks[at] = []track{{best: &link{}}}
+	}
+	return f
+}
+
+// Add adds a row that is not empty. number rises from row to row. fields and values have one entry per column;
+// the field of a number only has to be other than "".
+func (f *Finder) Add(number int64, line int, fields []string, values []Number) {
+	filled, linked := 0, false
+	for at, v := range values {
+		if fields[at] != "" {
+			filled++
+		}
+		if math.IsNaN(v[0]) {
+			continue
+		}
+		if f.lastWide = number; v[0] != v[1] && len(f.tracks[at]) == 1 {
+			f.tracks[at] = append(f.tracks[at], f.tracks[at][0])
+		}
+		for i := range f.tracks[at] {
+			t := &f.tracks[at][i]
+			if t.matches(v[i]) && t.extend(v[i], link{row: number, line: line, lacks: f.lacks(fields), label: f.label(fields, values)}) {
+				linked = true
+			}
+			t.add(v[i], number)
+		}
+	}
+	if filled > 1 {
+		f.lastWide = number
+	}
+	for at := 0; !linked && filled < len(fields) && at < len(fields); at++ {
+		if fields[at] == "" {
+			f.empties[at]++
+		}
+	}
+	if f.rows++; f.rows == 1 {
+		f.first = row{number, line, slices.Clone(fields)}
+	}
+	f.previous = append(f.previous[:0], fields...)
+}
+
+// lacks reports whether a row has no value in a column that two thirds of the rows fill.
+func (f *Finder) lacks(fields []string) bool {
+	for at, field := range fields {
+		if field == "" && 3*f.empties[at] <= f.rows {
+			return true
+		}
+	}
+	return false
+}
+
+// label returns the first text that tells a row from the one before it, or "".
+func (f *Finder) label(fields []string, values []Number) string {
+	for at, before := range f.previous {
+		if math.IsNaN(values[at][0]) && fields[at] != before {
+			return strings.Clone(fields[at])
+		}
+	}
+	return ""
+}
+
+// Result returns the chain with the best score, if that is high enough. Otherwise its Rows are nil.
+func (f *Finder) Result() (r Result) {
+	type end struct {
+		row    int64
+		length int
+	}
+	var best *link
+	scores, bestScore := map[end]float64{}, 0.0
+	for at, tracks := range f.tracks {
+		l, tail := f.chain(tracks)
+		key := end{l.row, l.length}
+		scores[key] += l.score
+		needed := float64(certainScore)
+		if tail <= maxTail {
+			needed = completeScore + log2(float64(len(f.tracks)))
+		}
+		if score := scores[key]; score >= needed && score > bestScore {
+			best, bestScore, r.Column = l, score, at
+		}
+	}
+	if best == nil {
+		return Result{}
+	}
+	r.Footer, r.Category = best.row == f.lastWide, 2*best.recurring >= best.length
+	for l := best; l.length > 0; l = l.parent {
+		r.Rows, r.Line = append(r.Rows, l.row), l.line
+	}
+	slices.Reverse(r.Rows)
+	return r
+}
+
+// chain returns the last link of the best chain of a column, and how many numbers it leaves unexplained.
+func (f *Finder) chain(tracks []track) (best *link, tail int64) {
+	for i := range tracks {
+		t := &tracks[i]
+		if best == nil || t.best.score > best.score {
+			best, tail = t.best, t.count-t.best.count
+		}
+		if score := t.scoreOfFirst(f.lacks(f.first.fields)); t.firstRow == f.first.number && score > best.score {
+			best, tail = &link{parent: &link{}, row: f.first.number, line: f.first.line, length: 1, score: score}, 0
+		}
+	}
+	return best, tail
+}

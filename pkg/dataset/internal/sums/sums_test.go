@@ -1,0 +1,112 @@
+package sums
+
+import (
+	"fmt"
+	"math"
+	"math/rand/v2"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+)
+
+// find returns the sums among lines of fields with commas between them. Rows count from 0.
+func find(lines []string) Result {
+	f := NewFinder(strings.Count(lines[0], ",") + 1)
+	for i, line := range lines {
+		fields := strings.Split(line, ",")
+		values := make([]Number, len(fields))
+		for at, field := range fields {
+			v, err := strconv.ParseFloat(field, 64)
+			if err != nil {
+				v = math.NaN()
+			}
+			values[at] = Number{v, v}
+		}
+		f.Add(int64(i), i, fields, values)
+	}
+	return f.Result()
+}
+
+// ledger returns groups of 1 to 12 rows with their subtotals, a total of every three groups, and one of all.
+func ledger(r *rand.Rand, format string) (lines []string, sums []int64) {
+	var open [3]int
+	end := func(level int) {
+		sums = append(sums, int64(len(lines)))
+		lines, open[level] = append(lines, fmt.Sprintf(format, len(lines), float64(open[level])/100)), 0
+	}
+	for group := range 9 {
+		for range 1 + r.IntN(12) {
+			cents := r.IntN(50_000) - 2000
+			lines = append(lines, fmt.Sprintf("g%d,%d,%.2f", group, 1+r.IntN(3), float64(cents)/100))
+			open = [3]int{open[0] + cents, open[1] + cents, open[2] + cents}
+		}
+		if end(0); group%3 == 2 {
+			end(1)
+		}
+	}
+	end(2)
+	return lines, sums
+}
+
+func TestSubtotalsOfAllLevels(t *testing.T) {
+	r := rand.New(rand.NewPCG(1, 2))
+	for range 100 {
+		lines, want := ledger(r, "小計 %d,,%.2f")
+		if got := find(lines); !slices.Equal(got.Rows, want) || got.Column != 2 || got.Category {
+			t.Fatalf("got %+v, want %v in\n%s", got, want, strings.Join(lines, "\n"))
+		}
+	}
+}
+
+func TestCompleteSums(t *testing.T) {
+	var named, alike []string
+	for i := range 6 {
+		rows := []string{"a,101.5", "b,220.25", "c,97.5", "d,130"}
+		named = append(append(named, rows...), fmt.Sprintf("all of %d,549.25", i))
+		alike = append(append(alike, rows...), "all,549.25")
+	}
+	if got := find(named); len(got.Rows) != 6 || got.Category {
+		t.Errorf("sums with their own labels: %+v", got)
+	}
+	if got := find(alike); len(got.Rows) != 6 || !got.Category {
+		t.Errorf("sums with one label: %+v", got)
+	}
+}
+
+func TestChanceIsNoSum(t *testing.T) {
+	r := rand.New(rand.NewPCG(3, 4))
+	last := 1.5
+	repeating := func(next func() float64) func(int) float64 {
+		return func(int) float64 {
+			if r.IntN(4) == 0 {
+				last = next()
+			}
+			return last
+		}
+	}
+	for name, draw := range map[string]func(i int) float64{
+		"row numbers": func(i int) float64 { return float64(i + 1) },
+		"constant":    func(int) float64 { return 19.99 },
+		"doubling":    func(i int) float64 { return math.Ldexp(1, i) },
+		"Fibonacci":   func(i int) float64 { return math.Round(math.Pow(math.Phi, float64(i+2)) / math.Sqrt(5)) },
+		"counts":      func(int) float64 { return float64(r.IntN(4)) },
+		"sparse":      func(int) float64 { return float64(max(r.IntN(30)-26, 0)) },
+		"round":       func(int) float64 { return float64(50 * r.IntN(8)) },
+		"runs":        repeating(func() float64 { return math.Round(1e4*r.NormFloat64()) / 100 }),
+		"fees":        func(int) float64 { return []float64{12345.67, 0.35, 1.2}[r.IntN(3)] },
+		"signed":      func(int) float64 { return math.Round(100*r.NormFloat64()) / 100 },
+		"long tail":   func(int) float64 { return math.Round(100*math.Exp(2*r.NormFloat64())) / 100 },
+	} {
+		for range 300 {
+			lines, labels := make([]string, 3+r.IntN(60)), []string{"a", "b", "c", "d", "e", ""}
+			for i := range lines {
+				lines[i] = fmt.Sprintf("%s,%v,%v", labels[r.IntN(6)], draw(i), r.IntN(100))
+			}
+			if got := find(lines); got.Rows != nil {
+				t.Errorf("%s: got %+v in %q", name, got, lines)
+				break
+			}
+		}
+	}
+}
