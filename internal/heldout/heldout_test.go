@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"math"
 	"math/rand/v2"
-	"os"
 	"slices"
 	"testing"
 
@@ -12,48 +11,21 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-func TestThresholdIsThatOfScikitLearn(t *testing.T) {
-	var golden struct {
-		Logits            []float32
-		Classes           []int32
-		Precision, Recall float64
-	}
-	text, err := os.ReadFile("testdata/threshold.json")
-	if err == nil {
-		err = json.Unmarshal(text, &golden)
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, rare := range []int32{1, 0} {
-		s := &Study{threshold: true}
-		accumulator := s.newAccumulator(&shard.Manifest{Records: int64(len(golden.Logits))})
-		for i, logit := range golden.Logits {
-			b := &nn.Batch{Rows: []int{0, 1}, Records: []int64{int64(i)}, Targets: []nn.Column{{I32: []int32{golden.Classes[i] ^ rare ^ 1}}}}
-			accumulator.Add(b, []float32{logit * float32(2*rare-1)})
-		}
-		got := s.chooseThreshold([]*Accumulator{accumulator})
-		if f := got.Validation; got.Class != []string{"0", "1"}[rare] || f.Precision() != golden.Precision || f.Recall() != golden.Recall {
-			t.Errorf("%+v, want precision %v and recall %v", got, golden.Precision, golden.Recall)
-		}
-	}
-}
-
 var levels = []float64{0.1, 0.5, 0.9}
 
 // calibrated returns the calibration of a network that predicts q for each of four steps, in series of
 // very different sizes, and the fractions of new values below and above its intervals, by step.
 func calibrated(records int, q []float32, draw func(r *rand.Rand, step int) float64) (c *Intervals, below, above [4]float64) {
-	s := &Study{intervals: true, size: 4, columns: 1, scaled: 1, output: nn.ModelOutput{Quantiles: levels}}
-	random, accumulator := rand.New(rand.NewPCG(1, 1)), s.newAccumulator(&shard.Manifest{Records: int64(records)})
+	s := &numbers{intervals: true, observer: &Observer{}, Output: &Output{Size: 4, Columns: 1, Scaled: 1, ModelOutput: nn.ModelOutput{Quantiles: levels}}}
+	random, accumulator := rand.New(rand.NewPCG(1, 1)), s.newTally(&shard.Manifest{Records: int64(records)})
 	for i := range records {
 		b := &nn.Batch{Rows: []int{0, 1}, Records: []int64{int64(i)}, Targets: make([]nn.Column, 1), Scaling: []float32{float32(1 + i%2*9999), 0}}
 		for step := range 4 {
 			b.Targets[0].F32 = append(b.Targets[0].F32, float32(draw(random, step)))
 		}
-		accumulator.Add(b, slices.Repeat(q, 4))
+		accumulator.add(b, 0, slices.Repeat(q, 4))
 	}
-	c = s.calibrate([]*Accumulator{accumulator})
+	c = s.calibrate([]*tally{accumulator})
 	const n = 10_000
 	for step := range 4 {
 		bounds := []float64{float64(q[0]), float64(q[1]), float64(q[2])}

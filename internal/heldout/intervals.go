@@ -26,9 +26,9 @@ type Intervals struct {
 	Checked *float64 `json:"checked_coverage,omitempty"`
 }
 
-// The counts of an Accumulator, over the values of the targets. They have the range of a uint32.
+// The counts of a tally, over the values of the targets. They have the range of a uint32.
 const (
-	countCovered  = iota // by the interval, after Accumulator.calibration
+	countCovered  = iota // by the interval, after tally.calibration
 	countZero            // the value is 0
 	countNegative        // it is below 0
 	countFloored         // the lowest quantile is nearZero or negative
@@ -73,8 +73,8 @@ func (c *Intervals) Apply(q, levels []float64, step int, scale Scale) {
 }
 
 // addScore counts the score of a value under the network's quantiles.
-func (t *Accumulator) addScore(q []float64, y float64, step int, scale Scale) {
-	middle, floored := center(q, t.study.output.Quantiles), q[0] <= nearZero*scale.Unit
+func (t *tally) addScore(q []float64, y float64, step int, scale Scale) {
+	middle, floored := center(q, t.study.Quantiles), q[0] <= nearZero*scale.Unit
 	var score float64
 	switch {
 	case y == 0 && floored:
@@ -96,7 +96,7 @@ func (t *Accumulator) addScore(q []float64, y float64, step int, scale Scale) {
 }
 
 // calibrate returns the calibration on the values of some splits, or nil if they have none.
-func (s *Study) calibrate(splits []*Accumulator) *Intervals {
+func (s *numbers) calibrate(splits []*tally) *Intervals {
 	counts, scores, pooled := make([]float64, countWords), make([]float64, len(splits[0].scores)), make([]float64, scoreBins)
 	var records, lastValues float64
 	for _, t := range splits {
@@ -104,12 +104,12 @@ func (s *Study) calibrate(splits []*Accumulator) *Intervals {
 		accumulate(pooled, t.scores)
 		accumulate(counts, t.counts)
 	}
-	values, levels := total(pooled), s.output.Quantiles
+	values, levels := total(pooled), s.Quantiles
 	if values == 0 {
 		return nil
 	}
 	below, above := levels[0], 1-levels[len(levels)-1]
-	c := &Intervals{Level: round(1-below-above, 1e6), Zeros: counts[countZero] > 0 && counts[countNegative] == 0,
+	c := &Intervals{Level: Round(1-below-above, 1e6), Zeros: counts[countZero] > 0 && counts[countNegative] == 0,
 		Uncalibrated: total(pooled[:binsPerUnit+1]) / values}
 	if last := splits[len(splits)-1]; last.calibration != nil && lastValues > 0 {
 		c.Checked = new(float64(uint32(last.counts[countCovered])) / lastValues)
@@ -117,7 +117,7 @@ func (s *Study) calibrate(splits []*Accumulator) *Intervals {
 	if c.Zeros { // no value falls below 0, and the upper side must not miss more to make up for that
 		below = float64(below * (1 - counts[countFloored]/values))
 	}
-	rows := records + float64(s.size/s.columns-1) // overlapping windows repeat their values
+	rows := records + float64(s.Size/s.Columns-1) // overlapping windows repeat their values
 	wanted := min((1-below-above)*(rows+1)/rows, 1)
 	overall := quantile(pooled, wanted)
 	c.Calibrated = wanted
@@ -126,7 +126,7 @@ func (s *Study) calibrate(splits []*Accumulator) *Intervals {
 		if total(group) > 0 {
 			factor += float64((quantile(group, wanted) - overall) * (records / (records + pooledWeight)))
 		}
-		c.Factors = append(c.Factors, round(max(factor, minFactor), 100))
+		c.Factors = append(c.Factors, Round(max(factor, minFactor), 100))
 	}
 	return c
 }
@@ -158,5 +158,5 @@ func quantile(bins []float64, fraction float64) float64 {
 	return float64(len(bins)-1) / binsPerUnit
 }
 
-// round rounds to a multiple of 1/parts.
-func round(x, parts float64) float64 { return math.Round(x*parts) / parts }
+// Round rounds to a multiple of 1/parts.
+func Round(x, parts float64) float64 { return math.Round(x*parts) / parts }

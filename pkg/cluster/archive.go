@@ -2,10 +2,13 @@ package cluster
 
 import (
 	"cmp"
+	"encoding/json"
 	"fmt"
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
 // The archive holds the older jobs that have succeeded, each with its model, job file and final results in a few
@@ -26,7 +29,7 @@ func (o *Archive) apply(s *State, _ Command) (string, error) {
 		if j.Phase != Succeeded {
 			return fmt.Errorf("%w: it is %s", ErrPhase, j.Phase)
 		}
-		j.Archived, j.Recommender = true, j.IsRecommender()
+		j.Archived, j.Recommender = true, j.HoldsRecords()
 		j.TrainManifest, j.TestManifest, j.ValidationManifest, j.About = nil, nil, nil, nil
 		j.DataRoot, j.Shards, j.RequestID, j.MemoryAdvice, j.Cost = "", "", "", "", Job{}.Cost
 		j.Checkpoints, j.Abandoned, j.Excluded, j.ExcludedFor = nil, nil, nil, Blame{}
@@ -116,3 +119,14 @@ func (s *State) rearchive(j *Job, by ...*Job) {
 		s.archive = slices.Concat(s.archive[:i], by, s.archive[i:])
 	}
 }
+
+// HoldsRecords reports whether the job's model holds records of its data, so that it is as private as they are.
+func (j *Job) HoldsRecords() bool {
+	var m shard.Manifest
+	return j.Recommender || json.Unmarshal(j.TrainManifest, &m) == nil && m.Fit.HoldsRecords()
+}
+
+// IsRecommender is HoldsRecords.
+//
+// Deprecated: use HoldsRecords.
+func (j *Job) IsRecommender() bool { return j.HoldsRecords() }

@@ -167,7 +167,7 @@ type Job struct {
 	// EndedAfter is the time that leaders had counted when it ended (see Pass).
 	EndedAfter time.Duration `json:"ended_after,omitempty"`
 	// Archived means that only its model, job file and final results are left (see Archive). Recommender then
-	// stands for the manifest.
+	// keeps the result of HoldsRecords.
 	Archived    bool `json:"archived,omitempty"`
 	Recommender bool `json:"recommender,omitempty"`
 }

@@ -31,7 +31,7 @@ func (c caller) seesRecordsOf(owner string) bool {
 // checkModel returns an error if the model of a job holds records that the caller may not see. That of a
 // recommender has the items of every user.
 func (c caller) checkModel(j *cluster.Job) error {
-	if c.seesRecordsOf(j.Owner) || !j.IsRecommender() {
+	if c.seesRecordsOf(j.Owner) || !j.HoldsRecords() {
 		return nil
 	}
 	return status.Errorf(codes.PermissionDenied, "the model of %s is a recommender, which holds the items of every user in its data; ask its owner or an administrator for the file", j.ID)

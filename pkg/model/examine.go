@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/lockstep-ml/lockstep/internal/task"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
@@ -86,17 +87,17 @@ type Field struct {
 func (m *Model) Examine(ctx context.Context, s *dataset.Stream, records int64, until time.Time) (*Examination, error) {
 	x := &examiner{m: m, s: s, until: until, stride: max(1, (records+maxExamined-1)/maxExamined)}
 	x.found.Of, x.found.Output = records, m.heads[0].Name
-	if text, err := x.generate(ctx); text || err != nil || m.parts.Plan.Drawn() || m.Embeds() || m.TagsWords() || m.Recommends() {
+	if text, err := x.generate(ctx); text || err != nil || m.parts.Plan.Drawn() || m.Embeds() || m.heads[0].Size == 0 {
 		return &x.found, err
 	}
 	if m.parts.Plan.OwnTarget() {
 		return &x.found, x.remake(ctx)
 	}
 	x.prepare()
-	if err := s.Each(ctx, x.add); err != nil && !errors.Is(err, errEnough) {
+	if err := s.Each(ctx, func(r *dataset.Record) error { return x.add(ctx, r) }); err != nil && !errors.Is(err, errEnough) {
 		return nil, err
 	}
-	return &x.found, x.flush()
+	return &x.found, x.flush(ctx)
 }
 
 // examiner collects an Examination.
@@ -108,7 +109,7 @@ type examiner struct {
 	seen    int64
 	most    int // records that are examined at once
 	batch   *nn.Batch
-	waiting []answer
+	waiting []task.Pending
 	index   map[string]int // class -> its number, if there is a matrix
 	size    *Picture       // of the records; nil if they are not images
 	found   Examination
@@ -136,7 +137,7 @@ func (x *examiner) prepare() {
 }
 
 // add takes in the next record of the data.
-func (x *examiner) add(r *dataset.Record) error {
+func (x *examiner) add(ctx context.Context, r *dataset.Record) error {
 	x.seen++
 	if x.seen > maxCases && time.Now().After(x.until) {
 		return errEnough
@@ -146,16 +147,16 @@ func (x *examiner) add(r *dataset.Record) error {
 	}
 	row := len(x.waiting)
 	x.s.Put(x.batch, row, r)
-	x.waiting = append(x.waiting, answer{Prediction: Prediction{Record: r.Number, Line: r.Line, File: r.File, Kept: r.Kept}, row: row})
+	x.waiting = append(x.waiting, task.Pending{Prediction: Prediction{Record: r.Number, Line: r.Line, File: r.File, Kept: r.Kept}, Row: row})
 	if len(x.waiting) < x.most {
 		return nil
 	}
-	return x.flush()
+	return x.flush(ctx)
 }
 
 // flush examines the predictions for the records that wait.
-func (x *examiner) flush() error {
-	if err := x.m.fill(x.waiting, x.batch, len(x.waiting)); err != nil {
+func (x *examiner) flush(ctx context.Context) error {
+	if err := x.m.fill(ctx, &task.Batch{Data: x.batch, Rows: len(x.waiting), Limit: x.most, Answers: x.waiting}); err != nil {
 		return err
 	}
 	for i := range x.waiting {
@@ -166,7 +167,7 @@ func (x *examiner) flush() error {
 }
 
 // judge takes in one prediction.
-func (x *examiner) judge(a *answer) {
+func (x *examiner) judge(a *task.Pending) {
 	if a.TargetClass == "" && a.TargetValues == nil && len(a.Outputs) > 0 {
 		return // masked
 	}
@@ -203,7 +204,7 @@ func (x *examiner) judge(a *answer) {
 
 // distance returns how far a prediction of numbers is from its target, in deviations of the
 // training data. A prediction that is not finite is infinitely far.
-func (x *examiner) distance(a *answer) float64 {
+func (x *examiner) distance(a *task.Pending) float64 {
 	sum := 0.0
 	fit := x.m.parts.Data.Fit.Target[x.m.heads[0].target:]
 	for i, t := range a.TargetValues {
@@ -252,7 +253,7 @@ func numbers(v []float64) string {
 const maxField = 2000
 
 // show adds the record itself to a case.
-func (x *examiner) show(c *Case, a *answer) {
+func (x *examiner) show(c *Case, a *task.Pending) {
 	for i, value := range a.Kept {
 		if len(value) > maxField {
 			value = string(bytes.ToValidUTF8([]byte(value[:maxField]), nil)) + "…"
@@ -261,6 +262,6 @@ func (x *examiner) show(c *Case, a *answer) {
 	}
 	if x.size != nil {
 		n := x.size.Channels * x.size.Height * x.size.Width
-		c.Picture = encoded(x.size.draw(x.batch.Inputs[0].F32[a.row*n:][:n], x.m.channels()))
+		c.Picture = encoded(x.size.draw(x.batch.Inputs[0].F32[a.Row*n:][:n], x.m.channels()))
 	}
 }

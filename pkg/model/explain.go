@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/task"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/model/internal/explain"
 )
@@ -95,14 +96,11 @@ type explainer struct {
 }
 
 func (m *Model) explainer(output, class string) (*explainer, error) {
-	if m.FindsAnomalies() {
-		return nil, fmt.Errorf("%s scores rows; predict names the columns that make each unusual", m.parts.Name)
+	if m.task.Unexplained != "" {
+		return nil, fmt.Errorf("%s %s", m.parts.Name, m.task.Unexplained)
 	}
 	if m.parts.Plan.Drawn() || m.parts.Plan.OwnTarget() || m.Embeds() {
 		return nil, fmt.Errorf("%s has no prediction to explain", m.parts.Name)
-	}
-	if m.Recommends() {
-		return nil, fmt.Errorf("%s is a recommender, whose lists cannot be explained; `lockstep predict` gives them with their scores", m.parts.Name)
 	}
 	k, err := m.findOutput(output)
 	if err != nil {
@@ -157,8 +155,8 @@ func (m *Model) findOutput(name string) (int, error) {
 func (e *explainer) explain(ctx context.Context, x *Explanation, s *dataset.Stream, r *dataset.Record, cells []dataset.Cell) error {
 	b := s.NewBatch(1)
 	s.Put(b, 0, r)
-	answers := []answer{{Prediction: x.Prediction}}
-	if err := e.m.fill(answers, b, 1); err != nil {
+	answers := []task.Pending{{Prediction: x.Prediction}}
+	if err := e.m.fill(ctx, &task.Batch{Data: b, Rows: 1, Limit: 1, Answers: answers}); err != nil {
 		return err
 	}
 	h := e.head

@@ -25,8 +25,10 @@ func (m *Model) WriteONNX(w io.Writer) error {
 	if data := cmp.Or(m.pairs, m).parts.Data; data != nil && slices.ContainsFunc(data.Fit.Tokenizers, func(t shard.Tokenizer) bool { return t.Unpooled > 0 }) {
 		return fmt.Errorf("%s pools without its prompts (include_prompt: false), which a graph cannot tell from the text; export it as a Hugging Face folder", m.Name())
 	}
-	if m.Recommends() {
-		return fmt.Errorf("%s is a recommender, which needs the histories of its users that a graph cannot hold; use `lockstep serve` or package model", m.Name())
+	if m.task.ONNX != nil {
+		if _, err := m.task.ONNX(m); err != nil {
+			return err
+		}
 	}
 	tensors, metadata, err := m.contents(true)
 	if err != nil {

@@ -9,7 +9,8 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/lockstep-ml/lockstep/internal/heldout/anomaly"
+	"github.com/lockstep-ml/lockstep/internal/task"
+	"github.com/lockstep-ml/lockstep/internal/task/tasks"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
@@ -46,15 +47,16 @@ type Options struct {
 // Model is a trained network that is ready for use. Several goroutines may use it at once: they
 // compute in parallel, on one copy of the weights.
 type Model struct {
-	parts    Parts
-	heads    []head
-	detector *anomaly.Detector // nil unless it FindsAnomalies
-	pool     *pool
-	rows     int       // how many records are predicted at once, at most
-	values   sync.Pool // of *dataset.Values
-	pairs    *Model    // has all towers, if this model is one of them or has another prompt
-	options  Options
-	file     *File // that Open has read; nil for a model of New
+	parts   Parts
+	heads   []head
+	task    task.Task
+	answers task.Decode // nil for classes and numbers
+	pool    *pool
+	rows    int       // how many records are predicted at once, at most
+	values  sync.Pool // of *dataset.Values
+	pairs   *Model    // has all towers, if this model is one of them or has another prompt
+	options Options
+	file    *File // that Open has read; nil for a model of New
 }
 
 // Parts are what a Model is made of, for programs that do not get them from one file.
@@ -168,9 +170,9 @@ func assemble(p Parts, o Options) (*Model, error) {
 		return nil, err
 	}
 	heads[0].intervals = p.heldOut().Intervals
-	detector := anomaly.New(p.Job, p.Plan, p.Data)
-	if scales := p.heldOut().Anomalies; detector != nil && scales != nil {
-		if err := detector.SetScales(*scales); err != nil {
+	m := &Model{parts: p, heads: heads, task: tasks.Of(p.Job), options: o}
+	if m.task.Decoder != nil {
+		if m.answers, err = m.task.Decoder(m); err != nil {
 			return nil, fmt.Errorf("%s is damaged: %w", p.Name, err)
 		}
 	}
@@ -188,8 +190,8 @@ func assemble(p Parts, o Options) (*Model, error) {
 		pool.close()
 		return nil, err
 	}
-	p.Weights = nil // the store has them
-	return &Model{parts: p, heads: heads, detector: detector, pool: pool, rows: rows, options: o}, nil
+	m.pool, m.rows, m.parts.Weights = pool, rows, nil // the store has the weights
+	return m, nil
 }
 
 // parameters returns the store of the weights.

@@ -8,32 +8,11 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/rules"
 	"github.com/lockstep-ml/lockstep/internal/base/shapes"
 	"github.com/lockstep-ml/lockstep/internal/heldout"
+	"github.com/lockstep-ml/lockstep/internal/task/tasks"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
-
-// Output describes one output of a model.
-type Output struct {
-	// Name is that of its layer, or "" if the job lists no outputs.
-	Name string
-	// Columns names the target columns of a table that it predicts, if the model file has them. For a list
-	// that was trained as a regression, it names the labels.
-	Columns []string
-	// Classes names the classes if it predicts one per record; otherwise it predicts Size numbers.
-	Classes []string
-	Size    int
-	// Labels names these numbers if they are the probabilities of the labels of a multi-label target.
-	Labels []string
-	// Quantiles are the levels that it predicts for every number of the target, or nil. Size counts them all.
-	Quantiles []float64
-	// Means reports that it also predicts the mean of every number of the target. Size does not count them.
-	Means bool
-	// Tags names the classes if it predicts one for each word; Size is then 0.
-	Tags []string
-	// Recommends means that it ranks items for a user; Size is then 0.
-	Recommends bool
-}
 
 // head decodes the numbers of one output.
 type head struct {
@@ -60,7 +39,7 @@ func (p Parts) rules() rules.Version {
 func newHeads(p Parts) []head {
 	plan, data := p.Plan, cmp.Or(p.Data, &shard.Manifest{}) // Parts with a plan need no data
 	var heads []head
-	targets := dataset.InputOf(data).AllTargets()
+	targets, describe := dataset.InputOf(data).AllTargets(), tasks.Of(p.Job).Describe
 	for _, o := range plan.Outputs() {
 		h := head{Output: Output{Name: o.Name, Size: shapes.Size(o.Shape), Quantiles: o.Quantiles}, ending: o.Kind, loss: o.BaseLoss, rules: p.rules(), predicts: o.Predicts}
 		if h.Means = o.Mean; h.Means {
@@ -70,11 +49,8 @@ func newHeads(p Parts) []head {
 		if i := slices.IndexFunc(targets, func(t nn.Target) bool { return t.Name == o.Target.Name }); i >= 0 {
 			h.target, t = i, targets[i]
 		}
-		if t.Along == dataset.TaggedInput {
-			h.Tags, h.Size = t.Names, 0
-		}
-		if data.Fit.Interactions != nil && h.loss == "multinomial" {
-			h.Recommends, h.Size = true, 0
+		if o.Target = t; describe != nil {
+			describe(&h.Output, o)
 		}
 		if !plan.OwnTarget() { // an autoencoder gives numbers as the network reads them
 			h.decoder, h.scaled = dataset.NewTargetDecoder(data, t.Name), t.Scaled
@@ -135,8 +111,8 @@ func (m *Model) Classes() []string {
 	if m.Classifies() {
 		return slices.Clone(m.heads[0].Classes)
 	}
-	if m.TagsWords() {
-		return slices.Clone(m.heads[0].Tags)
+	if tags := m.heads[0].Tags; tags != nil {
+		return slices.Clone(tags)
 	}
 	return classNames(dataset.NewTargetDecoder(m.parts.Data, ""), m.parts.Data.Input.Target.Classes)
 }
@@ -165,7 +141,7 @@ func (m *Model) decode(h *head, y []float32, b *nn.Batch, row int) OutputPredict
 	best = h.threshold.choose(best, probabilities)
 	p.Classes = make([]Class, len(probabilities))
 	for i, v := range probabilities {
-		p.Classes[i] = Class{h.decoder.Class(i), v}
+		p.Classes[i] = Class{Name: h.decoder.Class(i), Probability: v}
 	}
 	p.Class, p.Probability = p.Classes[best].Name, p.Classes[best].Probability
 	if row < len(target.I32) {
@@ -250,7 +226,7 @@ func (h *head) labels(probabilities []float64) []Class {
 	likely := []Class{}
 	for i, p := range probabilities {
 		if p > 0.5 {
-			likely = append(likely, Class{names[i], p})
+			likely = append(likely, Class{Name: names[i], Probability: p})
 		}
 	}
 	return OutputPrediction{Classes: likely}.Top(len(likely))

@@ -6,8 +6,8 @@ import (
 	"io"
 	"iter"
 
+	"github.com/lockstep-ml/lockstep/internal/task"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
-	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
 // RecordError reports what is wrong with one record; those after it can still be predicted.
@@ -110,34 +110,18 @@ func (m *Model) PredictStream(ctx context.Context, s *dataset.Stream) iter.Seq2[
 	}
 }
 
-// answer is a prediction whose turn is still to come.
-type answer struct {
-	Prediction
-	row int   // of the batch
-	err error // of the record, which then has no row
-
-	sentence *dataset.Sentence // of format tagged
-}
-
 // each calls f with the predictions in the order of the records, until it returns false.
 // It computes at most the given number at once.
 func (m *Model) each(ctx context.Context, s *dataset.Stream, most int, f func(Prediction, error) bool) error {
 	most = max(min(most, m.parts.Job.GlobalBatch, m.rows), 1)
 	batch, rows := s.NewBatch(most), 0
-	var waiting []answer
+	var waiting []task.Pending
 	flush := func() error {
-		fill := func() error { return m.fill(waiting, batch, rows) }
-		if m.FindsAnomalies() {
-			fill = func() error { return m.score(waiting, batch, rows) }
-		}
-		if m.TagsWords() {
-			fill = func() error { return m.tag(ctx, waiting, most) }
-		}
-		if err := fill(); err != nil {
+		if err := m.fill(ctx, &task.Batch{Data: batch, Rows: rows, Limit: most, Answers: waiting}); err != nil {
 			return err
 		}
 		for _, a := range waiting {
-			if !f(a.Prediction, a.err) {
+			if !f(a.Prediction, a.Err) {
 				return errEnough
 			}
 		}
@@ -145,9 +129,9 @@ func (m *Model) each(ctx context.Context, s *dataset.Stream, most int, f func(Pr
 		return nil
 	}
 	err := s.Each(ctx, func(r *dataset.Record) error {
-		a := answer{Prediction: Prediction{Record: r.Number, Line: r.Line, File: r.File, Kept: r.Kept, Warnings: r.Warnings, Forecast: r.Forecast, User: r.User}, row: rows, sentence: r.Sentence}
+		a := task.Pending{Prediction: Prediction{Record: r.Number, Line: r.Line, File: r.File, Kept: r.Kept, Warnings: r.Warnings, Forecast: r.Forecast, User: r.User}, Row: rows, Sentence: r.Sentence}
 		if r.Err != nil {
-			a.err = &RecordError{r.Err}
+			a.Err = &RecordError{r.Err}
 		} else {
 			s.Put(batch, rows, r)
 			rows++
@@ -165,32 +149,4 @@ func (m *Model) each(ctx context.Context, s *dataset.Stream, most int, f func(Pr
 		return nil
 	}
 	return err
-}
-
-// fill computes the predictions of a batch.
-func (m *Model) fill(answers []answer, b *nn.Batch, rows int) error {
-	if rows == 0 {
-		return nil
-	}
-	return m.pool.run(rows, 1, func(e *nn.Executor) error {
-		if _, err := e.Predict(m.anchors(b), rows); err != nil {
-			return err
-		}
-		for k := range m.heads {
-			y := e.Output(k).F32
-			width := len(y) / rows
-			for i := range answers {
-				if a := &answers[i]; a.err == nil && m.heads[k].Recommends {
-					m.recommend(&a.Prediction, y[a.row*width:][:width], b, a.row)
-				} else if a.err == nil {
-					o := m.decode(&m.heads[k], y[a.row*width:][:width], b, a.row)
-					if m.ForecastsNumbers() && !m.parts.Plan.OwnTarget() {
-						o.clip(a.Forecast)
-					}
-					a.add(o)
-				}
-			}
-		}
-		return nil
-	})
 }

@@ -23,7 +23,9 @@ func (m *Model) tower() (tower *Model, err error) {
 			return nil, err
 		}
 		spec = &one
-	} else if m.options.Column != "" && !m.readWordsFrom(m.options.Column) {
+	} else if m.options.Column != "" && m.task.WithColumn != nil {
+		m.parts.Job = m.task.WithColumn(spec, m.options.Column)
+	} else if m.options.Column != "" {
 		return nil, fmt.Errorf("%s reads its columns by name; only a model of embeddings or of tags can read another column", m.Name())
 	}
 	described := &Model{parts: Parts{Name: m.Name(), Job: spec, Data: data, Plan: m.parts.Plan}, pairs: m}

@@ -8,7 +8,9 @@ import (
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/storage/hub"
+	"github.com/lockstep-ml/lockstep/internal/task/finetune"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
+	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/pretrained"
 )
 
@@ -37,7 +39,7 @@ func (p *pinner) openBase(ctx context.Context, s *source, given string) error {
 }
 
 func (p *pinner) isFolder(name string) bool {
-	info, err := p.Start.Scope.Stat(p.Start.Scope.Path(p.root, name))
+	info, err := p.Start.Scope.Stat(p.Start.Scope.Path(p.Root, name))
 	return err == nil && info.IsDir()
 }
 
@@ -50,8 +52,8 @@ func (s *source) withTokenizer() *source {
 }
 
 // continueAdapter gives an entry the options of its folder's adapter, where the job has none.
-func (p *pinner) continueAdapter(e *entry) {
-	o, ok := e.AdapterOptions()
+func (p *pinner) continueAdapter(e *finetune.Entry) {
+	o, ok := e.Folder.AdapterOptions()
 	if !ok || e.Tie != "" {
 		return
 	}
@@ -70,8 +72,8 @@ func (p *pinner) continueAdapter(e *entry) {
 func loraFields() []string { return []string{"rank", "alpha", "target_modules", "lora_dropout"} }
 
 // asksForLoRA reports whether the entry at a path has one of them.
-func (d *draft) asksForLoRA(path string) bool {
-	return slices.ContainsFunc(loraFields(), func(field string) bool { return d.Has(path + "." + field) })
+func asksForLoRA(spec *job.Spec, path string) bool {
+	return slices.ContainsFunc(loraFields(), func(field string) bool { return spec.Has(path + "." + field) })
 }
 
 // loraWarnings warns of the options of LoRA in entries of another mode.
@@ -87,13 +89,13 @@ func (j *Job) loraWarnings() (warnings []dataset.Warning) {
 }
 
 // setLoRA writes the options of LoRA into the job.
-func (p *pinner) setLoRA(e *entry) {
-	p.set(e.Path+".rank", e.Rank)
-	p.set(e.Path+".alpha", e.Alpha)
+func (p *pinner) setLoRA(e *finetune.Entry) {
+	p.Set(e.Path+".rank", e.Rank)
+	p.Set(e.Path+".alpha", e.Alpha)
 	if e.Targets != "" {
-		p.set(e.Path+".target_modules", strings.Fields(e.Targets))
+		p.Set(e.Path+".target_modules", strings.Fields(e.Targets))
 	}
 	if e.LoRADropout > 0 {
-		p.set(e.Path+".lora_dropout", e.LoRADropout)
+		p.Set(e.Path+".lora_dropout", e.LoRADropout)
 	}
 }

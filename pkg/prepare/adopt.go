@@ -9,6 +9,8 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/startmodel"
 	"github.com/lockstep-ml/lockstep/internal/storage/hub"
+	"github.com/lockstep-ml/lockstep/internal/task/draft"
+	"github.com/lockstep-ml/lockstep/internal/task/finetune"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/pretrained"
@@ -29,7 +31,7 @@ func (h *heir) adopt(training *job.Spec) (*job.Spec, error) {
 	for _, key := range old.Keys("data") {
 		fields = append(fields, flattenKeys(old, "data."+key)...)
 	}
-	h.replace("data.format", old.Value("data.format"))
+	h.Replace("data.format", old.Value("data.format"))
 	h.adoptColumns()
 	h.inheritData(fields)
 	h.inheritVersions()
@@ -41,7 +43,7 @@ func (h *heir) adopt(training *job.Spec) (*job.Spec, error) {
 	h.adoptSplits(training)
 	h.adoptTraining(training)
 	h.adoptPrecision()
-	return h.apply()
+	return h.Apply()
 }
 
 // adoptPrecision copies the precision, unless it is int8 and the job may train the weights that it was for.
@@ -67,16 +69,8 @@ func (h *heir) adoptColumns() {
 		maps.DeleteFunc(types, func(_ string, kind any) bool { return kind == "ignore" })
 	}
 	if given || dropsIgnored {
-		h.replace("data.columns", overlay(types, own))
+		h.Replace("data.columns", draft.Overlay(types, own))
 	}
-}
-
-// overlay returns the fields of two mappings; those of the second win.
-func overlay(old, own object) object {
-	fields := object{}
-	maps.Copy(fields, old)
-	maps.Copy(fields, own)
-	return fields
 }
 
 // flattenKeys returns a field of the data section, or each option of its image columns.
@@ -92,44 +86,44 @@ func flattenKeys(spec *job.Spec, path string) (all []nn.Field) {
 
 // adoptStart replaces the layers that were chosen for the automatic job spec by those of its start model, if
 // the job is for the same task. Other layers would not fit the weights, as they depend on the data.
-func (a *auto) adoptStart(ctx context.Context, spec *job.Spec) (*job.Spec, error) {
+func adoptStart(ctx context.Context, a *draft.AutoJob, spec *job.Spec) (*job.Spec, error) {
 	completed := a.Spec
-	old, _ := startmodel.Read(spec, a.root) // loading the weights reports an error
-	h := &heir{draft{Spec: spec}, old}
+	old, _ := startmodel.Read(spec, a.Root) // loading the weights reports an error
+	h := &heir{draft.Draft{Spec: spec}, old}
 	if !h.sameFormat() || len(spec.Start.Skip)+len(spec.Start.Rename) > 0 {
 		return completed, nil
 	}
-	if err := a.checkStartEncoders(ctx, old.Job); err != nil {
+	if err := checkStartEncoders(ctx, a, old.Job); err != nil {
 		return nil, spec.Explain(err)
 	}
 	if len(completed.Pretrained) != len(old.Job.Pretrained) && len(completed.Pretrained) > 0 ||
-		!slices.Equal(texts(spec.Value("data.target")), texts(old.Job.Value("data.target"))) {
+		!slices.Equal(draft.Texts(spec.Value("data.target")), draft.Texts(old.Job.Value("data.target"))) {
 		return completed, nil
 	}
 	h.copy(completed, "checkpoint", "calibrate", "data.refit")
 	for _, key := range []string{"header", "separator", "decimal", "dates", "coerce"} { // the new file may be written otherwise
-		h.settings = append(h.settings, completed.Copy("data."+key))
+		h.Settings = append(h.Settings, completed.Copy("data."+key))
 	}
 	oldTypes, _ := old.Job.Value("data.columns").(object)
 	ownTypes, _ := spec.Value("data.columns").(object)
-	types := overlay(oldTypes, ownTypes)
-	if coerce := texts(completed.Value("data.coerce")); len(coerce) > 0 { // what are numbers now may be the model's categories
-		h.replace("data.coerce", slices.DeleteFunc(coerce, func(name string) bool {
+	types := draft.Overlay(oldTypes, ownTypes)
+	if coerce := draft.Texts(completed.Value("data.coerce")); len(coerce) > 0 { // what are numbers now may be the model's categories
+		h.Replace("data.coerce", slices.DeleteFunc(coerce, func(name string) bool {
 			return !slices.Contains([]any{nil, "number", "date", "ignore"}, types[name])
 		}))
 	}
 	if spec.Has("data.horizon") { // it stands for all steps up to the given one
-		h.settings = append(h.settings, completed.Copy("data.horizon"))
+		h.Settings = append(h.Settings, completed.Copy("data.horizon"))
 	}
 	if levels := completed.Net.Quantiles(); len(levels) > 0 && slices.Equal(levels, old.Job.Net.Quantiles()) && spec.Net.Loss.Fields["mean"] == nil {
-		h.settings = append(h.settings, old.Job.Copy("loss")) // with the median and the mean, if the layers predict those
+		h.Settings = append(h.Settings, old.Job.Copy("loss")) // with the median and the mean, if the layers predict those
 	}
 	return h.adopt(completed)
 }
 
 // checkStartEncoders refuses an encoder that is not the start model's, whose weights would replace it.
-func (a *auto) checkStartEncoders(ctx context.Context, old *job.Spec) error {
-	p := &pinner{draft: a.draft, root: a.root, opened: map[string]*source{}}
+func checkStartEncoders(ctx context.Context, a *draft.AutoJob, old *job.Spec) error {
+	p := newPinner(a.Spec, a.Root, Downloads{})
 	for _, now := range a.Pretrained {
 		i := slices.IndexFunc(old.Pretrained, func(then job.Pretrained) bool { return then.From == now.From })
 		if i < 0 {
@@ -163,8 +157,8 @@ func (p *pinner) isModelOf(ctx context.Context, name string, entry job.Pretraine
 // adoptLayers copies the layers. The options of "model: {pretrained: FILE, …}" apply to all pretrained entries.
 func (h *heir) adoptLayers() error {
 	old := h.old.Job
-	h.settings = append(h.settings, old.Copy("model"))
-	h.settings = append(h.settings, openLastLayers(h.old)...)
+	h.Settings = append(h.Settings, old.Copy("model"))
+	h.Settings = append(h.Settings, openLastLayers(h.old)...)
 	const own = "model[0].pretrained"
 	options := slices.DeleteFunc(h.Keys(own), func(key string) bool { return key == "model" })
 	if len(old.Pretrained) == 0 {
@@ -173,21 +167,21 @@ func (h *heir) adoptLayers() error {
 		}
 		return nil
 	}
-	h.replace("start.standalone", true)
+	h.Replace("start.standalone", true)
 	for _, p := range old.Pretrained {
-		switch adapts := h.asksForLoRA(own); {
+		switch adapts := asksForLoRA(h.Spec, own); {
 		case adapts && !h.Has(own+".mode"):
-			h.replace(p.Path+".mode", string(pretrained.LoRA))
+			h.Replace(p.Path+".mode", string(pretrained.LoRA))
 		case h.Has(own+".mode") && h.Value(own+".mode") != string(pretrained.LoRA):
 			for _, field := range loraFields() {
-				h.replace(p.Path+"."+field, nil)
+				h.Replace(p.Path+"."+field, nil)
 			}
 		}
 		if h.Has(own+".rank") && h.Pretrained[0].Rank != p.Rank {
-			h.replace(p.Path+".alpha", nil)
+			h.Replace(p.Path+".alpha", nil)
 		}
 		for _, key := range options {
-			h.replace(p.Path+"."+key, h.Value(own+"."+key))
+			h.Replace(p.Path+"."+key, h.Value(own+"."+key))
 		}
 	}
 	return h.adoptTokenizers()
@@ -204,10 +198,10 @@ func (h *heir) adoptTokenizers() error {
 				return nn.Error{Path: "data.length", Msg: fmt.Sprintf("is %d, but %s reads at most %d tokens; lower it", length, h.Start.Weights, p.Network.MaxLength)}
 			}
 		}
-		all = append(all, tokenizerFields(p.Model, t))
+		all = append(all, finetune.TokenizerFields(p.Model, t))
 	}
 	if all != nil {
-		h.replace("data.tokenizers", all)
+		h.Replace("data.tokenizers", all)
 	}
 	return nil
 }
@@ -229,12 +223,12 @@ func (h *heir) adoptSplits(from *job.Spec) {
 // the batch and the length, which depend on the mode and the data.
 func (h *heir) adoptTraining(from *job.Spec) {
 	old := h.old.Job
-	if len(old.Pretrained) == 0 || old.Contrastive() || trainsBatchNorm(old) { // these depend on the batch
+	if len(old.Pretrained) == 0 || old.Contrastive() || draft.TrainsBatchNorm(old) { // these depend on the batch
 		h.adoptBatch(from)
 	}
 	if from != nil {
 		h.copy(from, "augment", "calibrate")
-		if h.sets("data.validation") || h.sets("data.test") && !from.Has("data.validation") {
+		if h.Sets("data.validation") || h.Sets("data.test") && !from.Has("data.validation") {
 			h.copy(from, "early_stop")
 		}
 	}
@@ -247,8 +241,8 @@ func (h *heir) adoptTraining(from *job.Spec) {
 			h.copy(from, "epochs", "steps")
 		}
 	}
-	if h.set("optimizer", "adam"); !h.sets("steps") { // the file has no provenance
-		h.set("epochs", 10)
+	if h.Set("optimizer", "adam"); !h.Sets("steps") { // the file has no provenance
+		h.Set("epochs", 10)
 	}
 }
 
@@ -259,9 +253,9 @@ func (h *heir) adoptBatch(from *job.Spec) {
 		batch = from
 	}
 	if h.copy(batch, "global_batch"); h.Has("global_batch") {
-		h.set("lanes", min(batch.Lanes, h.GlobalBatch))
+		h.Set("lanes", min(batch.Lanes, h.GlobalBatch))
 	} else {
-		h.set("lanes", batch.Lanes)
+		h.Set("lanes", batch.Lanes)
 	}
 }
 
@@ -272,5 +266,5 @@ func (h *heir) adoptOptimizer(from *job.Spec) {
 		h.copy(from, "optimizer")
 		return
 	}
-	h.replace("optimizer", object{own.Kind: overlay(old.Fields, own.Fields)})
+	h.Replace("optimizer", object{own.Kind: draft.Overlay(old.Fields, own.Fields)})
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/lockstep-ml/lockstep/internal/task/draft"
 	"github.com/lockstep-ml/lockstep/internal/testing/hubtest"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 )
@@ -82,7 +83,7 @@ func TestCompletedJobCanBeShortened(t *testing.T) {
 	if strings.Contains(fmt.Sprint(whole.Warnings()), average) || !strings.Contains(fmt.Sprint(j.Warnings()), average) {
 		t.Errorf("the whole job has the warnings %v, and the short one %v", whole.Warnings(), j.Warnings())
 	}
-	if got := j.Spec.Value("schedule.cosine.max_warmup"); got != maxWarmup {
-		t.Errorf("max_warmup is %v, want %v", got, maxWarmup)
+	if got := j.Spec.Value("schedule.cosine.max_warmup"); got != draft.MaxWarmup {
+		t.Errorf("max_warmup is %v, want %v", got, draft.MaxWarmup)
 	}
 }

@@ -2,7 +2,6 @@ package prepare
 
 import (
 	"fmt"
-	"math"
 	"os"
 	"path/filepath"
 	"slices"
@@ -106,13 +105,5 @@ func TestUnevenTimesAreNotGaps(t *testing.T) {
 	}
 	if text := string(forecastOf(t, table).Spec.Canonical()); !strings.Contains(text, "regular: false") {
 		t.Errorf("the job takes the rows as evenly spaced:\n%s", text)
-	}
-}
-
-func TestNormalQuantile(t *testing.T) {
-	for _, level := range []float64{0.01, 0.1, 0.25, 0.9, 0.975} {
-		if got, want := normalQuantile(level), math.Sqrt2*math.Erfinv(2*level-1); math.Abs(got-want) > 0.015 {
-			t.Errorf("normalQuantile(%v) = %v, want %v", level, got, want)
-		}
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/task/tasks"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
@@ -60,7 +61,7 @@ func withAnyTraining(spec *job.Spec, m *shard.Manifest) *job.Spec {
 	}
 	settings := []job.Setting{{Path: "optimizer", Value: "sgd"}}
 	if !spec.Has("loss") && !spec.Has("outputs") {
-		settings = append(settings, job.Setting{Path: "loss", Value: taskOf(spec, m).objective().loss})
+		settings = append(settings, job.Setting{Path: "loss", Value: tasks.Of(spec).Finetune(spec.Pretrained[0].Network.Kind).Objective(spec, m).Loss})
 	}
 	complete, _ := spec.With(settings...) // resolving reports a mistake
 	return cmp.Or(complete, spec)

@@ -7,6 +7,8 @@ import (
 	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/startmodel"
+	"github.com/lockstep-ml/lockstep/internal/task/draft"
+	"github.com/lockstep-ml/lockstep/internal/task/finetune"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
@@ -14,7 +16,7 @@ import (
 
 // differences returns a warning for each setting by which a resolved job computes something else than its start model.
 func differences(spec *job.Spec, old *startmodel.Model) (all []dataset.Warning) {
-	h := &heir{draft{Spec: spec}, old}
+	h := &heir{draft.Draft{Spec: spec}, old}
 	compare := func(path string, now, then any) {
 		if now, then := brief(now), brief(then); now != then {
 			all = append(all, dataset.Warning{Field: path, Message: fmt.Sprintf(
@@ -85,8 +87,8 @@ func (h *heir) swappedColumns() (all []dataset.Warning) {
 		paths = append(paths, "data.inputs."+t.Input)
 	}
 	for _, path := range paths {
-		now, then := texts(h.Value(path)), texts(h.old.Job.Value(path))
-		if !slices.Equal(now, then) && len(now) == len(then) && within(now, then) && !h.Has("outputs") {
+		now, then := draft.Texts(h.Value(path)), draft.Texts(h.old.Job.Value(path))
+		if !slices.Equal(now, then) && len(now) == len(then) && finetune.Within(now, then) && !h.Has("outputs") {
 			all = append(all, dataset.Warning{Field: path, Message: fmt.Sprintf("is %v, but %s was trained with %v; list the columns in that order", now, h.Start.Weights, then)})
 		}
 	}

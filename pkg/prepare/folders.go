@@ -7,8 +7,9 @@ import (
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/storage/hub"
+	"github.com/lockstep-ml/lockstep/internal/task/finetune"
+	"github.com/lockstep-ml/lockstep/internal/task/tasks"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
-	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/pretrained"
 )
 
@@ -30,7 +31,7 @@ func checkFolders(of *Job, generates bool) *folderCheck {
 		if err != nil || p.Tie != "" { // reading the weights reports a folder that is needed
 			continue
 		}
-		j.checkPrompts(p, folder)
+		j.warnings = append(j.warnings, finetune.PromptWarnings(j.Spec, p, folder)...)
 		unapplied := folder.Unapplied()
 		for _, t := range j.Spec.Data.Tokenizers() {
 			if fitted := j.Train.Manifest.Fit.TokenizerOf(t.Input); (t.Model == p.Model || t.Model == p.Base) && fitted != nil {
@@ -39,7 +40,9 @@ func checkFolders(of *Job, generates bool) *folderCheck {
 		}
 		if !generates {
 			delete(unapplied, generationConfig)
-			j.checkEndToken(p, folder)
+			if check := tasks.Of(j.Spec).Finetune(p.Network.Kind).Check; check != nil {
+				j.warnings = append(j.warnings, check(j.Spec, j.Train.Manifest, p, folder)...)
+			}
 		}
 		for _, file := range slices.Sorted(maps.Keys(unapplied)) {
 			keys := unapplied[file]
@@ -52,27 +55,6 @@ func checkFolders(of *Job, generates bool) *folderCheck {
 
 func (j *folderCheck) warn(field, format string, args ...any) {
 	j.warnings = append(j.warnings, dataset.Warning{Field: field, Message: fmt.Sprintf(format, args...)})
-}
-
-// checkEndToken warns if the frozen head of a language model cannot single out the token that ends the training texts.
-func (j *folderCheck) checkEndToken(p job.Pretrained, folder *pretrained.Folder) {
-	data, ok := j.Spec.Data.Options.(*dataset.Language)
-	if !ok || p.Output != pretrained.Tokens || p.Mode != pretrained.LoRA || j.Spec.Start.Weights != "" { // start weights may have trained it
-		return
-	}
-	prompter, err := data.Prompter(j.Train.Manifest)
-	if err != nil {
-		return
-	}
-	end := prompter.Tokenizer().Special().EOS
-	if j.Train.Manifest.Fit.Chat {
-		end = prompter.AnswerEnd()
-	}
-	if twins, _ := folder.Twins(p.Network, int(end)); twins > 0 { // the weights were read just before
-		token, _ := prompter.Tokenizer().Token(end)
-		j.warn(p.Path+".mode", "the end token %s was not trained in %s: its row in the head nearly equals %d others, and LoRA cannot change it, "+
-			"so the model will not learn to stop; use mode: full, an instruction-tuned model, or a data.template with another end token", token, p.Model, twins)
-	}
 }
 
 // checkPublished notes what a model that is used as published does not compute.

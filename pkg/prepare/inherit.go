@@ -6,6 +6,8 @@ import (
 	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/startmodel"
+	"github.com/lockstep-ml/lockstep/internal/task/draft"
+	"github.com/lockstep-ml/lockstep/internal/task/finetune"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
@@ -15,7 +17,7 @@ import (
 // heir fills in what a job leaves open from the model that it starts from, so that it starts as that
 // model ended. docs/continuing.md states the rules.
 type heir struct {
-	draft
+	draft.Draft
 	old *startmodel.Model
 }
 
@@ -23,7 +25,7 @@ type heir struct {
 // options of pretrained entries.
 func inherit(spec *job.Spec, root string) (*job.Spec, *startmodel.Model, error) {
 	old, err := startmodel.Read(spec, root)
-	h := &heir{draft{Spec: spec}, old}
+	h := &heir{draft.Draft{Spec: spec}, old}
 	if spec.TakesStartModel() {
 		if err = cmp.Or(err, old.Err); err == nil {
 			spec, err = h.adopt(old.Training)
@@ -41,8 +43,8 @@ func inherit(spec *job.Spec, root string) (*job.Spec, *startmodel.Model, error) 
 	if h.sameTask() {
 		h.inheritLoss()
 	}
-	if len(h.settings) > 0 {
-		if with, err := h.apply(); err == nil { // otherwise the job contradicts them, and differences names them
+	if len(h.Settings) > 0 {
+		if with, err := h.Apply(); err == nil { // otherwise the job contradicts them, and differences names them
 			spec = with
 		}
 	}
@@ -52,7 +54,7 @@ func inherit(spec *job.Spec, root string) (*job.Spec, *startmodel.Model, error) 
 // sameFormat reports whether the start model has a job, with data of this job's format.
 func (h *heir) sameFormat() bool {
 	format := func(s *job.Spec) string {
-		if len(s.Pretrained) > 0 && predictsTokens(s) { // as pinning decides
+		if len(s.Pretrained) > 0 && finetune.PredictsTokens(s) { // as pinning decides
 			return "language"
 		}
 		return s.Data.Format
@@ -103,8 +105,8 @@ func flatten(parent string, f nn.Field) (all []nn.Field) {
 // copy gives a field the value that it has in another job, unless the job has its own.
 func (h *heir) copy(from *job.Spec, paths ...string) {
 	for _, path := range paths {
-		if from.Has(path) && !h.sets(path) {
-			h.settings = append(h.settings, from.Copy(path))
+		if from.Has(path) && !h.Sets(path) {
+			h.Settings = append(h.Settings, from.Copy(path))
 		}
 	}
 }
@@ -136,10 +138,10 @@ func (h *heir) inheritVersions() {
 		format = h.old.Job.Data.Format
 	}
 	if len(fit.Vocabulary) > 0 && fit.Tokenizer <= 1 && dataset.Has(format, "tokenizer") {
-		h.set("data.tokenizer", 1)
+		h.Set("data.tokenizer", 1)
 	}
 	if len(fit.Classes) > 0 && len(h.old.Data.Input.Shape) == 3 && fit.Decoder <= 1 && format == "images" {
-		h.set("data.decoder", 1)
+		h.Set("data.decoder", 1)
 	}
 }
 
@@ -153,8 +155,8 @@ func (h *heir) inheritLoss() {
 
 // inheritOptions gives an entry the options that it had in the start model, where the job has none.
 // The mode is not one of them: it says how the job trains, not what the model computes.
-func (p *pinner) inheritOptions(e *entry) {
-	h := &heir{p.draft, p.start}
+func (p *pinner) inheritOptions(e *finetune.Entry) {
+	h := &heir{p.Draft, p.Old}
 	old := h.entryOf(e.Pretrained)
 	if old == nil {
 		return
@@ -178,7 +180,7 @@ func (p *pinner) inheritOptions(e *entry) {
 		e.Options.Pooling = old.Pooling
 	}
 	if e.Output == pretrained.Embedding {
-		p.set(e.Path+".normalize", old.Normalize)
+		p.Set(e.Path+".normalize", old.Normalize)
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/lockstep-ml/lockstep/internal/task/draft"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
@@ -125,12 +126,12 @@ func (j *Job) FeatureCache() int64 { return min(j.featureBytes(), int64(j.Spec.W
 
 // setFeatureCache has the frozen layers compute each record once: the cache has room for all, and
 // a record stays in its lane, and so with its worker.
-func (d *draft) setFeatureCache(j *Job) {
+func setFeatureCache(d *draft.Draft, j *Job) {
 	if need := int(min(j.featureBytes()>>20+1, maxFeatureCache>>20)); need > d.Workers.Features {
-		d.set("workers.features", need)
+		d.Set("workers.features", need)
 	}
 	if j.Plan.Features() > 0 && len(d.Augment) == 0 {
-		d.set("shuffle", "lane")
+		d.Set("shuffle", "lane")
 	}
 }
 

@@ -13,8 +13,10 @@ import (
 	"os"
 	"slices"
 
-	"github.com/lockstep-ml/lockstep/internal/startmodel"
 	"github.com/lockstep-ml/lockstep/internal/storage/hub"
+	"github.com/lockstep-ml/lockstep/internal/task/draft"
+	"github.com/lockstep-ml/lockstep/internal/task/finetune"
+	"github.com/lockstep-ml/lockstep/internal/task/tasks"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/pretrained"
@@ -42,12 +44,9 @@ func Pin(ctx context.Context, spec *job.Spec, root string, downloads Downloads) 
 	case spec.Start.Standalone:
 		return nil, spec.Explain(nn.Error{Path: "start.standalone", Msg: "is only for a resolved job; remove it, or write model: " + spec.Start.Weights})
 	}
-	if spec, err = labelPairs(spec); err != nil {
-		return nil, err
-	}
-	p := &pinner{draft: draft{Spec: spec}, root: root, start: start, downloads: downloads, opened: map[string]*source{}}
-	if !p.trainsLanguageModel(ctx) {
-		if spec, err = withTaggedFormat(ctx, spec, root); err != nil {
+	p := newPinner(spec, root, downloads)
+	if p.Old = start; !p.trainsLanguageModel(ctx) {
+		if spec, err = tasks.Claim(ctx, spec, root); err != nil {
 			return nil, err
 		}
 		p.Spec = spec
@@ -60,7 +59,7 @@ func Pin(ctx context.Context, spec *job.Spec, root string, downloads Downloads) 
 			return nil, errors.Join(ctx.Err(), spec.Explain(err))
 		}
 	}
-	return p.apply()
+	return p.Apply()
 }
 
 // fieldError is an error about a field of the job.
@@ -74,15 +73,14 @@ func (e fieldError) FieldPath() (path, message string) { return e.path, e.Error(
 
 // pinner pins the entries of one job.
 type pinner struct {
-	draft
-	root      string
-	start     *startmodel.Model
+	finetune.Pinner
 	downloads Downloads
-	opened    map[string]*source // by the name in the job
+	opened    map[string]*source   // by the name in the job
+	chosen    []pretrained.Options // of the entries so far
+}
 
-	chosen     []pretrained.Options // of the entries so far
-	inputs     map[string]any       // what was added to data.inputs
-	tokenizers []any                // and to data.tokenizers
+func newPinner(spec *job.Spec, root string, downloads Downloads) *pinner {
+	return &pinner{Pinner: finetune.Pinner{Draft: draft.Draft{Spec: spec}, Root: root}, downloads: downloads, opened: map[string]*source{}}
 }
 
 // source is an open pretrained model.
@@ -95,40 +93,34 @@ type source struct {
 	sha256 string  // of the weights, once they were read
 }
 
-// entry is a pretrained entry that is being pinned.
-type entry struct {
-	job.Pretrained
-	*source
-}
-
 func (p *pinner) pin(ctx context.Context, given job.Pretrained) error {
 	s, err := p.open(ctx, given.Model, given.Base)
 	if err != nil {
 		return err
 	}
-	p.replace(given.Path+".model", s.name)
+	p.Replace(given.Path+".model", s.name)
 	if s.base != nil {
-		p.replace(given.Path+".base", s.base.name)
+		p.Replace(given.Path+".base", s.base.name)
 	}
 	if given.Network != nil {
 		p.chosen = append(p.chosen, given.Options)
 		return s.fetch(given.Network.Kind)
 	}
-	e := &entry{given, s}
 	if err := s.Check(); err != nil {
 		return fmt.Errorf("%s: %w", given.Model, err)
 	}
-	p.keepTokenHead(ctx, e)
-	if err := p.chooseOptions(e); err != nil {
+	words := s.withTokenizer()
+	e := &finetune.Entry{Pretrained: given, Folder: s.Folder, Tokenizer: words.name, TokenizerFiles: words.own}
+	if err := p.chooseOptions(ctx, e); err != nil {
 		return err
 	}
 	if e.Network, err = pretrained.Build(s.Folder.Config, e.Options); err != nil { // refuses a model before its weights are downloaded
 		return fmt.Errorf("%s: %w", given.Model, err)
 	}
-	if err := rulesOfJob(p.Spec, e.Network.Kind).data(p, e); err != nil {
+	if err := tasks.Of(p.Spec).Finetune(e.Network.Kind).Data(&p.Pinner, e); err != nil {
 		return err
 	}
-	if err := p.fitTargetToHead(e); err != nil {
+	if err := p.FitTargetToHead(e); err != nil {
 		return err
 	}
 	if err = s.hashWeights(); err == nil {
@@ -138,13 +130,13 @@ func (p *pinner) pin(ctx context.Context, given job.Pretrained) error {
 		return fmt.Errorf("%s: %w", given.Model, err)
 	}
 	config, err := json.Marshal(essentials(s.Folder.Config, e.Output))
-	p.set(e.Path+".sha256", s.sha256)
-	p.replace(e.Path+".config", string(config))
+	p.Set(e.Path+".sha256", s.sha256)
+	p.Replace(e.Path+".config", string(config))
 	return err
 }
 
 // chooseOptions fills in the options of an entry that the job leaves open.
-func (p *pinner) chooseOptions(e *entry) error {
+func (p *pinner) chooseOptions(ctx context.Context, e *finetune.Entry) error {
 	kind, err := pretrained.KindOf(e.Folder.Config)
 	if err != nil {
 		return err
@@ -154,23 +146,23 @@ func (p *pinner) chooseOptions(e *entry) error {
 	case e.Tie != "":
 		first := p.chosen[slices.IndexFunc(p.chosen, func(o pretrained.Options) bool { return o.Name == e.Tie })]
 		e.Mode, e.Rank, e.Alpha, e.Targets, e.LoRADropout = first.Mode, first.Rank, first.Alpha, first.Targets, first.LoRADropout
-	case p.asksForLoRA(e.Path):
+	case asksForLoRA(p.Spec, e.Path):
 		e.Mode = pretrained.LoRA
 	}
 	p.continueAdapter(e)
-	rulesOfJob(p.Spec, kind).options(p.Spec, e)
+	tasks.Of(p.Spec).Finetune(kind).Options(ctx, &p.Pinner, e)
 	p.inheritOptions(e)
 	p.chosen = append(p.chosen, e.Options)
-	p.set(e.Path+".output", string(e.Output))
-	p.set(e.Path+".mode", string(e.Mode))
+	p.Set(e.Path+".output", string(e.Output))
+	p.Set(e.Path+".mode", string(e.Mode))
 	if e.Mode == pretrained.LoRA {
 		p.setLoRA(e)
 	}
 	if e.Options.Pooling != "" {
-		p.set(e.Path+".pooling", e.Options.Pooling)
+		p.Set(e.Path+".pooling", e.Options.Pooling)
 	}
 	if e.Output == pretrained.Embedding {
-		p.set(e.Path+".normalize", e.Folder.Normalize)
+		p.Set(e.Path+".normalize", e.Folder.Normalize)
 	}
 	return nil
 }
@@ -196,13 +188,13 @@ func (p *pinner) open(ctx context.Context, model, base string) (s *source, err e
 
 // locate finds the files of a model.
 func (p *pinner) locate(ctx context.Context, model string) (*source, error) {
-	s := &source{name: model, files: hub.Locate(p.Start.Scope, p.root, model)}
+	s := &source{name: model, files: hub.Locate(p.Start.Scope, p.Root, model)}
 	if hub.IsRef(model) {
 		if err := p.findOnHub(ctx, s); err != nil {
 			return nil, err
 		}
-	} else if _, err := p.Start.Scope.Stat(p.Start.Scope.Path(p.root, model)); errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("there is no folder %s; a model on the Hugging Face Hub is written hf://owner/name", p.Start.Scope.Path(p.root, model))
+	} else if _, err := p.Start.Scope.Stat(p.Start.Scope.Path(p.Root, model)); errors.Is(err, fs.ErrNotExist) {
+		return nil, fmt.Errorf("there is no folder %s; a model on the Hugging Face Hub is written hf://owner/name", p.Start.Scope.Path(p.Root, model))
 	}
 	s.own = s.files
 	return s, nil
@@ -270,4 +262,17 @@ func essentials(c pretrained.Config, output pretrained.Output) pretrained.Config
 		delete(c, "label_names")
 	}
 	return c
+}
+
+// trainsLanguageModel reports whether the job predicts text with a decoder, whatever other columns its data have.
+func (p *pinner) trainsLanguageModel(ctx context.Context) bool {
+	if !finetune.PredictsTokens(p.Spec) {
+		return false
+	}
+	s, err := p.open(ctx, p.Pretrained[0].Model, p.Pretrained[0].Base)
+	if err != nil { // pinning reports it
+		return true
+	}
+	kind, _ := pretrained.KindOf(s.Config)
+	return kind != pretrained.TextEncoder
 }

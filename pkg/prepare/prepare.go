@@ -42,6 +42,9 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/progress"
 	"github.com/lockstep-ml/lockstep/internal/startmodel"
 	"github.com/lockstep-ml/lockstep/internal/storage/parsecache"
+	"github.com/lockstep-ml/lockstep/internal/task/draft"
+	"github.com/lockstep-ml/lockstep/internal/task/finetune"
+	"github.com/lockstep-ml/lockstep/internal/task/tasks"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/profile"
 	"github.com/lockstep-ml/lockstep/pkg/job"
@@ -133,8 +136,8 @@ func Resolve(ctx context.Context, spec *job.Spec, root string) (*Job, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := refuseTagsAsLabels(ctx, spec, root); err != nil {
-		return nil, spec.Explain(err)
+	if spec, err = tasks.Claim(ctx, spec, root); err != nil { // a task may refuse layers that misread its data
+		return nil, err
 	}
 	start, _ := startmodel.Read(spec, root) // OriginOf reports an error
 	j, err := resolveGrowing(keepSplitter(spec, start), start, func(spec *job.Spec) (*Job, error) { return resolvePinned(ctx, spec, root, start) })
@@ -153,13 +156,13 @@ func resolvePinned(ctx context.Context, spec *job.Spec, root string, start *star
 	var own int // classes of the data alone
 	data, seen, err := dataset.Inspect(ctx, spec.Data, root, func(m *shard.Manifest) error {
 		own = len(m.ClassNames())
-		return errors.Join(usePublishedLabels(spec, m), continueFrom(spec, old, m))
+		return errors.Join(finetune.UsePublishedLabels(spec, m), continueFrom(spec, old, m))
 	})
 	if err != nil {
 		return nil, spec.Explain(err)
 	}
 	progress.Report(ctx, "fitting the model to the data", 0, 0)
-	if spec, err = withDefaults(spec, data, (&heir{draft{Spec: spec}, start}).sameTask()); err != nil {
+	if spec, err = withDefaults(spec, data, (&heir{draft.Draft{Spec: spec}, start}).sameTask()); err != nil {
 		return nil, err
 	}
 	j, err := fit(spec, root, data)

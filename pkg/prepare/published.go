@@ -5,9 +5,10 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/task/finetune"
+	"github.com/lockstep-ml/lockstep/internal/task/tasks"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
@@ -29,8 +30,6 @@ type Use struct {
 	// Overrides change the job that describes the use, as in job.Decode: "model.pooling=first".
 	Overrides []string
 	Downloads Downloads
-
-	folder *pretrained.Folder // of Model, once it is open
 }
 
 // Published returns a job that applies a model with its published classifier or language
@@ -72,8 +71,8 @@ func (u Use) prepare(ctx context.Context) (*Job, error) {
 	if err != nil {
 		return nil, spec.Explain(err)
 	}
-	switch names := outputNames(p.Config); {
-	case p.Output == pretrained.Tokens, tagsWords(spec): // the format gives the target
+	switch names := finetune.OutputNames(p.Config); {
+	case p.Output == pretrained.Tokens, len(m.Input.Targets) > 0: // the format gives the target
 	case p.Output != pretrained.Labels:
 		m.Input.Target = shard.Target{Kind: shard.Value, Shape: []int{cmp.Or(p.Network.EmbeddingSize, p.Network.Width)}}
 		if spec, err = spec.With(job.Setting{Path: "loss", Value: "mse"}, job.Setting{Path: "metrics"}); err != nil { // an override may have removed a classifier
@@ -104,7 +103,7 @@ func (u Use) job(ctx context.Context) (*job.Spec, error) {
 			base = name
 		}
 	}
-	s, err := (&pinner{draft: draft{Spec: &job.Spec{}}, downloads: u.Downloads, opened: map[string]*source{}}).open(ctx, u.Model, base)
+	s, err := newPinner(&job.Spec{}, "", u.Downloads).open(ctx, u.Model, base)
 	if err != nil {
 		return nil, err
 	}
@@ -112,27 +111,13 @@ func (u Use) job(ctx context.Context) (*job.Spec, error) {
 	if err != nil {
 		return nil, err
 	}
-	u.folder = s.Folder
-	rules := rulesFor(kind)
-	if hasHead(s.Config, tokenClassifier) {
-		rules = taggingRules()
-	}
-	data, output := rules.published(u, s.Config)
-	loss := numbers.objective().loss // an embedding has none of its own
-	switch h := headOf(u.Model, s.Config); {
-	case output == pretrained.Tokens, hasHead(s.Config, tokenClassifier):
-		loss = nextToken.objective().loss
-	case output == pretrained.Labels && u.Labeled != "" && len(h.labels) == 1:
-		loss = "" // the target tells a logit from a number
-	case output == pretrained.Labels:
-		loss = h.task().objective().loss
-	}
+	p := tasks.Published(finetune.Use{Model: u.Model, Text: u.Text, Target: u.Target, Labeled: u.Labeled, Folder: s.Folder, Kind: kind})
 	text := fmt.Sprintf("name: pretrained\ndata: %s\nmodel: {pretrained: %q, output: %s, mode: frozen}\n"+
-		"optimizer: sgd\nepochs: 1\nglobal_batch: 16\nlanes: 1\n", data, s.name, output)
-	if loss != "" {
-		text += "loss: " + loss + "\n"
+		"optimizer: sgd\nepochs: 1\nglobal_batch: 16\nlanes: 1\n", p.Data, s.name, p.Output)
+	if p.Loss != "" {
+		text += "loss: " + p.Loss + "\n"
 	}
-	if output == pretrained.Tokens { // a lane of one record needs the least memory
+	if p.Output == pretrained.Tokens { // a lane of one record needs the least memory
 		u.Overrides = slices.Concat([]string{"metrics=[perplexity]", "lanes=16"}, u.Overrides)
 	}
 	spec, err := job.Decode(u.Model, []byte(text), u.Overrides)
@@ -143,41 +128,8 @@ func (u Use) job(ctx context.Context) (*job.Spec, error) {
 		return spec.With(job.Setting{Path: "loss", Value: "mse"})
 	case spec.Has("metrics"):
 		return spec, nil
-	case tagsWords(spec):
-		return spec.With(job.Setting{Path: "metrics", Value: taggingTask(outputNames(s.Config)).objective().metrics})
+	case p.Metrics != nil:
+		return spec.With(job.Setting{Path: "metrics", Value: p.Metrics})
 	}
 	return spec.With(job.Setting{Path: "metrics", Value: []string{"accuracy"}})
-}
-
-// hasHead reports whether a model was saved by a class of transformers with a suffix, such as
-// ForSequenceClassification.
-func hasHead(c pretrained.Config, suffix string) bool {
-	classes, _ := c["architectures"].([]any)
-	return slices.ContainsFunc(classes, func(class any) bool { return strings.HasSuffix(fmt.Sprint(class), suffix) })
-}
-
-// publishedText describes a table of texts for a published model.
-func publishedText(u Use, c pretrained.Config) (data string, output pretrained.Output) {
-	if len(u.Text) == 0 {
-		u.Text = []string{"text"}
-	}
-	var columns []string
-	for _, name := range u.Text {
-		columns = append(columns, strconv.Quote(name)+": text")
-	}
-	targets, h := []string{strconv.Quote(cmp.Or(u.Target, "label"))}, headOf(u.Model, c)
-	prompts := ""
-	switch output = pretrained.Labels; {
-	case !hasHead(c, "ForSequenceClassification") && !u.folder.PooledHead:
-		output, prompts = pretrained.Embedding, u.promptsField()
-	case h.task() == classes:
-		columns = append(columns, targets[0]+": category")
-	case len(h.labels) > 1 && (u.Target == "" || h.task() == numbers): // a column for each, unless one lists the labels
-		targets = nil
-		for _, label := range h.labels {
-			targets = append(targets, strconv.Quote(label))
-		}
-	}
-	return fmt.Sprintf("{format: csv, train: %q, target: [%s], columns: {%s}%s}",
-		cmp.Or(u.Labeled, "records"), strings.Join(targets, ", "), strings.Join(columns, ", "), prompts), output
 }

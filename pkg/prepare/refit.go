@@ -1,6 +1,7 @@
 package prepare
 
 import (
+	"github.com/lockstep-ml/lockstep/internal/task/draft"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
@@ -12,15 +13,13 @@ func (j *Job) addRefit() error {
 	if all == nil {
 		return nil
 	}
-	if !canRefit(spec.Net) {
+	if !draft.CanRefit(spec.Net) {
 		return spec.Explain(nn.Error{Path: "data.refit", Msg: "leaves no held-out records for the plateau schedule to follow; use another schedule, or remove refit"})
 	}
 	dealer, err := shard.NewDealer(all, spec.Seed, spec.Lanes, spec.GlobalBatch)
 	j.Refit = &Split{all, dealer}
 	return spec.Explain(err)
 }
-
-func canRefit(net nn.Spec) bool { return net.Schedule.Kind != "plateau" }
 
 // RefitSteps returns the length of the refit that follows a number of steps: as many again, and at least one
 // pass over its records. It is 0 if the job has no refit.
@@ -44,11 +43,4 @@ func (j *Job) calibrationWarnings() []dataset.Warning {
 		return nil
 	}
 	return []dataset.Warning{{Field: "calibrate", Message: "has no effect: it needs one output with several quantiles, and test or validation data; add those, or remove calibrate"}}
-}
-
-// setRefit makes the one-line command deliver a model that has learned from the newest rows.
-func (a *auto) setRefit() {
-	if a.Auto.OneLine && canRefit(a.Net) {
-		a.set("data.refit", true)
-	}
 }

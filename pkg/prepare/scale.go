@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/base/bitrate"
+	"github.com/lockstep-ml/lockstep/internal/task/draft"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
@@ -33,9 +34,9 @@ func withOpenSettings(spec *job.Spec) (*job.Spec, error) {
 	if !spec.NeedsPlan() || len(open) == 0 {
 		return spec, nil
 	}
-	d := &draft{Spec: spec}
-	d.replace("scale.adjust", open)
-	return d.apply()
+	d := &draft.Draft{Spec: spec}
+	d.Replace("scale.adjust", open)
+	return d.Apply()
 }
 
 // variant is one way to train a job on several machines.
@@ -48,9 +49,9 @@ type variant struct {
 }
 
 // settings returns what changes the one-machine job into a variant, or false if its open settings do not allow that.
-func (p *planner) settings(v variant) (d *draft, ok bool) {
+func (p *planner) settings(v variant) (d *draft.Draft, ok bool) {
 	base := p.base.Spec
-	d = &draft{Spec: base}
+	d = &draft.Draft{Spec: base}
 	batch := base.GlobalBatch * v.growth
 	if p.open("global_batch") {
 		batch = max(batch/v.lanes, 1) * v.lanes
@@ -58,10 +59,10 @@ func (p *planner) settings(v variant) (d *draft, ok bool) {
 	if batch < v.lanes || batch > base.GlobalBatch*v.growth {
 		return nil, false
 	}
-	d.replace("global_batch", batch)
-	d.replace("lanes", v.lanes)
+	d.Replace("global_batch", batch)
+	d.Replace("lanes", v.lanes)
 	if base.Has("workers.max") && base.Workers.Max > v.lanes {
-		d.replace("workers.max", v.lanes)
+		d.Replace("workers.max", v.lanes)
 	}
 	growth := max(float64(batch)/float64(base.GlobalBatch), 1)
 	steps, ok := p.setLength(d, batch, p.stretch(growth, v.gradients))
@@ -69,16 +70,16 @@ func (p *planner) settings(v variant) (d *draft, ok bool) {
 		p.setRate(d, growth, steps)
 	}
 	if v.gradients != "" {
-		d.set("gradients", v.gradients)
+		d.Set("gradients", v.gradients)
 	}
 	if lane := (batch + v.lanes - 1) / v.lanes; p.base.normalizesBatch() && lane >= min(normRecords, base.GlobalBatch) {
-		d.set("workers.records", lane) // makes over: lane the default, also in a pretrained model
+		d.Set("workers.records", lane) // makes over: lane the default, also in a pretrained model
 	}
 	return d, ok
 }
 
 // setLength makes the training longer by a factor, in records, and returns its steps.
-func (p *planner) setLength(d *draft, batch int, stretch float64) (steps int, ok bool) {
+func (p *planner) setLength(d *draft.Draft, batch int, stretch float64) (steps int, ok bool) {
 	records := int(p.base.Train.Manifest.Records)
 	perEpoch := (records + batch - 1) / batch
 	if !p.open("epochs") || stretch <= freeStretch && !d.Has("steps") {
@@ -88,20 +89,20 @@ func (p *planner) setLength(d *draft, batch int, stretch float64) (steps int, ok
 	old, _ := p.base.Length()
 	epochs := stretch * float64(old) / float64(p.base.StepsPerEpoch())
 	if whole := math.Round(epochs); math.Abs(whole-epochs) <= 0.03*epochs {
-		d.replace("epochs", int(whole))
-		d.replace("steps", nil)
+		d.Replace("epochs", int(whole))
+		d.Replace("steps", nil)
 		return int(whole) * perEpoch, true
 	}
 	steps = int(math.Ceil(epochs * float64(perEpoch)))
-	d.replace("steps", steps)
-	d.replace("epochs", nil)
+	d.Replace("steps", steps)
+	d.Replace("epochs", nil)
 	return steps, true
 }
 
 // setRate raises the learning rate for a batch that has grown, and fits the warm-up to a number of steps.
-func (p *planner) setRate(d *draft, growth float64, steps int) {
+func (p *planner) setRate(d *draft.Draft, growth float64, steps int) {
 	if optimizer := d.Net.Optimizer; p.open("lr") {
-		d.replace("optimizer", withField(optimizer.Kind, optimizer.Fields, "lr", scaleRate(learningRate(optimizer), rateFactor(optimizer.Kind, min(growth, maxScaledRateGrowth)))))
+		d.Replace("optimizer", withField(optimizer.Kind, optimizer.Fields, "lr", draft.ScaleRate(learningRate(optimizer), draft.RateFactor(optimizer.Kind, min(growth, maxScaledRateGrowth)))))
 	}
 	schedule := d.Net.Schedule
 	if !p.open("warmup") || schedule.Kind == "one_cycle" { // which rises by itself
@@ -112,7 +113,7 @@ func (p *planner) setRate(d *draft, growth float64, steps int) {
 	}
 	old, _ := p.base.Length()
 	fraction := max(float64(nn.Args(schedule.Fields).Int("warmup"))/float64(old), minScaledWarmup)
-	d.replace("schedule", withField(schedule.Kind, schedule.Fields, "warmup", int(min(fraction*math.Sqrt(growth), maxWarmup)*float64(steps))))
+	d.Replace("schedule", withField(schedule.Kind, schedule.Fields, "warmup", int(min(fraction*math.Sqrt(growth), draft.MaxWarmup)*float64(steps))))
 }
 
 // withField returns an optimizer or a schedule with a new value for one field.
@@ -143,13 +144,13 @@ func (j *Job) planned(data dataset.Manifests) (*Job, error) {
 		return j, nil
 	}
 	c := newPlanner(j, *j.Spec.Scale).search()
-	d := &draft{Spec: c.job.Spec}
+	d := &draft.Draft{Spec: c.job.Spec}
 	if d.Has("workers.max") && d.Workers.Max > d.Lanes {
-		d.replace("workers.max", d.Lanes)
+		d.Replace("workers.max", d.Lanes)
 	}
-	d.replace("scale.adjust", nil)
-	d.replace("scale.planned", c.machines)
-	spec, err := d.apply()
+	d.Replace("scale.adjust", nil)
+	d.Replace("scale.planned", c.machines)
+	spec, err := d.Apply()
 	if err == nil {
 		j, err = fit(spec, j.Root, data)
 	}
@@ -212,7 +213,7 @@ func (j *Job) SuggestScale(given *job.Spec, cluster *job.Scale) []string {
 		return nil
 	}
 	s := *cluster
-	s.Machines, s.Latency, s.Adjust = min(s.Machines, maxLanes), job.DefaultLatency, openSettings(given)
+	s.Machines, s.Latency, s.Adjust = min(s.Machines, draft.MaxLanes), job.DefaultLatency, openSettings(given)
 	p, now := newPlanner(j, s), math.Inf(1)
 	for n, c := 1, j.Cost(); n <= min(s.Machines, j.Spec.Workers.Max); n++ {
 		now = min(now, p.seconds(c, n))

@@ -5,6 +5,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/base/cost"
 	"github.com/lockstep-ml/lockstep/internal/base/detmath"
+	"github.com/lockstep-ml/lockstep/internal/task/draft"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 )
@@ -109,7 +110,7 @@ func (p *planner) lanes(machines int) []int {
 		return []int{base.Lanes}
 	}
 	all := []int{max(machines, base.Workers.Min)}
-	if longestOverMean(p.data.Train) > 1 && 4*machines <= maxLanes {
+	if longestOverMean(p.data.Train) > 1 && 4*machines <= draft.MaxLanes {
 		all = append(all, 4*machines)
 	}
 	if most := base.Lanes / machines * machines; most > slices.Max(all) {
@@ -160,7 +161,7 @@ func (p *planner) fit(v variant) (*Job, bool) {
 	if !ok {
 		return nil, false
 	}
-	spec, err := d.apply()
+	spec, err := d.Apply()
 	if err != nil {
 		return nil, false
 	}

@@ -51,6 +51,9 @@ type Fit struct {
 	Interactions *Interactions `json:"interactions,omitempty"`
 }
 
+// HoldsRecords reports whether the fit, and so a model file, has records of the data: the items of every user.
+func (f *Fit) HoldsRecords() bool { return f.Interactions != nil }
+
 // Interactions holds what a recommender knows of its users and items.
 type Interactions struct {
 	// MinRating is the lowest rating of an item that its user likes.

@@ -4,7 +4,9 @@ import (
 	"context"
 
 	"github.com/lockstep-ml/lockstep/internal/heldout"
+	"github.com/lockstep-ml/lockstep/internal/task/tasks"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
+	"github.com/lockstep-ml/lockstep/pkg/prepare"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -35,19 +37,32 @@ func (g *generation) conclude(ctx context.Context) (*conclusion, error) {
 			c.TestLoss, c.TestMetrics = exactFloat(loss), exactFloats(metrics)
 		}
 		if g.task.study != nil {
-			c.HeldOut, err = g.task.study.Run(func(t *heldout.Accumulator) error { return g.accumulate(ctx, t) })
+			c.HeldOut, err = g.task.study(func(t *heldout.Accumulator) error { return g.accumulate(ctx, t) })
 		}
 		return err
 	})
 }
 
+// studyOf returns task.study for a job.
+func studyOf(j *prepare.Job) func(heldout.Sum) (*heldout.Result, error) {
+	of := &heldout.Job{Spec: j.Spec, Plan: j.Plan, Train: j.Train.Manifest, Sampler: j.Train.Dealer, Calibrates: j.Calibrates(), Refits: j.Refit != nil}
+	of.Steps, _ = j.Length()
+	for name, s := range j.Splits() {
+		if name != shard.Train {
+			of.HeldOut = append(of.HeldOut, s.Manifest)
+		}
+	}
+	study := tasks.Study(of)
+	return func(sum heldout.Sum) (*heldout.Result, error) { return of.Conclude(study, sum) }
+}
+
 // accumulate adds the predictions for all records of a held-out split to t. Each rank predicts its own lanes.
 func (g *generation) accumulate(ctx context.Context, t *heldout.Accumulator) error {
 	on := g.task.epochEnd
-	if t.Split() == shard.Test && g.task.jobEnd != nil {
+	if t.Split == shard.Test && g.task.jobEnd != nil {
 		on = g.task.jobEnd
-	} else if t.Split() == shard.Train {
-		on = g.task.sample
+	} else if t.Split == shard.Train {
+		on = &measured{training: true, open: g.task.sample, steps: t.Steps}
 	}
 	return g.sumOverLanes(ctx, func(lanes []int) ([]int32, bool, error) {
 		clear(t.Words)
@@ -56,7 +71,7 @@ func (g *generation) accumulate(ctx context.Context, t *heldout.Accumulator) err
 				if g.reporter.work.advance(); b.Len() == 0 {
 					return nil
 				}
-				return t.Predict(b, g.replica.learner.Predict)
+				return t.Add(b, g.replica.learner.Predict)
 			})
 			if err != nil {
 				return nil, false, err

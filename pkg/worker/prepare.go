@@ -9,7 +9,6 @@ import (
 	"fmt"
 
 	"github.com/lockstep-ml/lockstep/internal/base/machine"
-	"github.com/lockstep-ml/lockstep/internal/heldout"
 	"github.com/lockstep-ml/lockstep/internal/manifests"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/job"
@@ -90,9 +89,8 @@ func (w *worker) prepareFrom(ctx context.Context, a *pb.Assignment, from *files)
 		t.epochEnd.validation = true
 	}
 	t.evaluatesStart, t.judgesStart = j.Start != nil && t.epochEnd != nil, j.FairStart
-	t.study, t.refit, t.span.RefitPass, t.saveModel = heldout.NewStudy(j), data.refit.refitData(), j.RefitSteps(0), saveModel
-	t.sample = data.train.measured()
-	t.sample.training, t.sample.steps = true, t.study.SampledSteps()
+	t.study, t.refit, t.span.RefitPass, t.saveModel = studyOf(j), data.refit.refitData(), j.RefitSteps(0), saveModel
+	t.sample = data.train.measured().open
 	return t, nil
 }
 

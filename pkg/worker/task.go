@@ -144,10 +144,10 @@ type task struct {
 	// evaluated only once, on the finished model, because a result on data that helped to
 	// choose the model would be too good.
 	jobEnd *measured
-	// sample is the part of the training data that the study measures; it may have no steps.
-	sample *measured
-	// study says what the job learns from its held-out records; nil if nothing.
-	study *heldout.Study
+	// sample opens the first epoch of the training data, for the study.
+	sample func(ctx context.Context, lanes []int) (batches, error)
+	// study, unless it is nil, returns what the job learns from its held-out records.
+	study func(heldout.Sum) (*heldout.Result, error)
 	// refit is nil unless the job ends with one.
 	refit *refitData
 	// saveModel returns the model with the result of the study, and keeps a copy on the disk.

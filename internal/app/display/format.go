@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"io"
 	"maps"
-	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -18,24 +17,11 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/lockstep-ml/lockstep/internal/app/wrap"
+	"github.com/lockstep-ml/lockstep/internal/base/number"
 )
 
-// Number formats a loss or metric with about four significant digits. NaN means undefined.
-func Number(v float64) string {
-	switch a := math.Abs(v); {
-	case math.IsNaN(v):
-		return "undefined"
-	case math.IsInf(v, 0):
-		return strconv.FormatFloat(v, 'f', -1, 64)
-	case a != 0 && a < 1e-3 || a >= 1e6:
-		return strconv.FormatFloat(v, 'e', 3, 64)
-	case a >= 1000:
-		return strconv.FormatFloat(v, 'f', 0, 64)
-	case a >= 10:
-		return strconv.FormatFloat(v, 'f', 2, 64)
-	}
-	return strconv.FormatFloat(v, 'f', 4, 64)
-}
+// Number formats a number for a person.
+func Number(v float64) string { return number.Text(v) }
 
 // Throughput formats records per second. Large models process fewer than one. 0 means unknown.
 func Throughput(rate float64) string {

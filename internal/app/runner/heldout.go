@@ -8,6 +8,8 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/app/display"
 	"github.com/lockstep-ml/lockstep/internal/heldout"
+	"github.com/lockstep-ml/lockstep/internal/task"
+	"github.com/lockstep-ml/lockstep/internal/task/tasks"
 	"github.com/lockstep-ml/lockstep/internal/tracking/runs"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/job"
@@ -42,7 +44,7 @@ func HeldOutLines(j *pb.Job, learned *heldout.Result) (lines []string) {
 	case learned == nil && spec.Calibrate:
 		lines = []string{"coverage is that of the network's quantiles; predict applies their calibration"}
 	}
-	_, series := spec.Data.Options.(*dataset.Series)
+	series := tasks.Of(spec).Reads == task.Series
 	ownRows := func(f dataset.Files) bool { return !f.IsZero() && f.Path == "" }
 	if RefitSteps(j) > 0 {
 		lines = append(lines, "refit: the model has learned from all rows of data.train; the results above are from before it saw the held-out ones")

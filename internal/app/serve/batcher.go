@@ -28,11 +28,11 @@ type batcher struct {
 	fit     atomic.Int64 // how many records fit into batchTime, judging by the last batch
 
 	mu      sync.Mutex // guards waiting
-	waiting []*task
+	waiting []*submission
 }
 
-// task is a part of one request. Its results are valid once done is closed.
-type task struct {
+// submission is a part of one request. Its results are valid once done is closed.
+type submission struct {
 	records     []*dataset.Record
 	taken, done chan struct{}
 	predictions []model.Prediction
@@ -44,7 +44,7 @@ func (b *batcher) limit() int { return int(min(max(b.fit.Load(), 1), maxBatch)) 
 
 // predict returns a prediction for each record.
 func (b *batcher) predict(ctx context.Context, records []*dataset.Record) ([]model.Prediction, error) {
-	t := &task{records: records, taken: make(chan struct{}), done: make(chan struct{})}
+	t := &submission{records: records, taken: make(chan struct{}), done: make(chan struct{})}
 	b.mu.Lock()
 	b.waiting = append(b.waiting, t)
 	b.mu.Unlock()
@@ -64,9 +64,9 @@ func (b *batcher) predict(ctx context.Context, records []*dataset.Record) ([]mod
 	return t.predictions, t.err
 }
 
-// take removes first from the queue, and then the oldest tasks while all have at most limit
+// take removes first from the queue, and then the oldest submissions while all have at most limit
 // records. It returns nil if another request has taken first.
-func (b *batcher) take(first *task, limit int) []*task {
+func (b *batcher) take(first *submission, limit int) []*submission {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	at := slices.Index(b.waiting, first)
@@ -74,7 +74,7 @@ func (b *batcher) take(first *task, limit int) []*task {
 		return nil
 	}
 	b.waiting = slices.Delete(b.waiting, at, at+1)
-	batch, records := []*task{first}, len(first.records)
+	batch, records := []*submission{first}, len(first.records)
 	for _, t := range b.waiting {
 		if records += len(t.records); records > limit {
 			break
@@ -86,9 +86,9 @@ func (b *batcher) take(first *task, limit int) []*task {
 	return batch
 }
 
-// run computes a batch. If that fails, it computes each task alone, so that no request fails because
+// run computes a batch. If that fails, it computes each submission alone, so that no request fails because
 // of another.
-func (b *batcher) run(batch []*task) {
+func (b *batcher) run(batch []*submission) {
 	if len(batch) == 0 {
 		return
 	}

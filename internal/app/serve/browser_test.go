@@ -59,7 +59,7 @@ func TestBrowserTriesModels(t *testing.T) {
 	shows("#result tr", "plum")
 
 	images := start(t, resnet)
-	best := answer[struct {
+	best := decoded[struct {
 		Predictions []struct {
 			Classes []struct{ Probability float64 }
 		}

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/lockstep-ml/lockstep/internal/task"
 	"github.com/lockstep-ml/lockstep/pkg/model"
 	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
 )
@@ -36,7 +37,7 @@ type generation struct {
 }
 
 func (s *Server) generate(g *generation) error {
-	if g.model.kind != kindLanguage {
+	if g.model.kind != task.Language {
 		return badField("model", "%s is not a language model; use /predict", s.conf.Name)
 	}
 	if err := s.streams.acquire(g.request.Context()); err != nil {

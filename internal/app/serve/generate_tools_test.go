@@ -51,7 +51,7 @@ func TestToolsAndTheirResultsReachThePrompt(t *testing.T) {
 		`"chat_template_kwargs": {"mood": "x"}, "messages": [` + user:                                                      "xa$",
 		tools + `"messages": [` + user + call + `, {"role": "tool", "tool_call_id": "1", "name": "lamp", "content": "ok"}`: "lampa$lampon$ok$",
 	} {
-		got := answer[struct{ Usage map[string]int }](t, send(s, "/v1/chat/completions", `{"max_tokens": 1, `+request+`]}`)).Usage["prompt_tokens"]
+		got := decoded[struct{ Usage map[string]int }](t, send(s, "/v1/chat/completions", `{"max_tokens": 1, `+request+`]}`)).Usage["prompt_tokens"]
 		if got != len(want) {
 			t.Errorf("%s: %d tokens, want those of %q", request, got, want)
 		}

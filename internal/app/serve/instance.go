@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/format/imagefile"
+	"github.com/lockstep-ml/lockstep/internal/task"
 	"github.com/lockstep-ml/lockstep/internal/tracking/metrics"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/model"
@@ -47,7 +48,7 @@ func newInstance(m *model.Model, conf *Config, batches metrics.Histogram, images
 		batches.Observe(float64(len(records)))
 		return m.PredictRecords(records)
 	}
-	if in.kind == kindLanguage {
+	if in.kind == task.Language {
 		return in, nil
 	}
 	values, err := dataset.NewValues(m.Job().Data, m.Data())
@@ -99,7 +100,7 @@ func (r *result) warnings(field string) (messages []string) {
 
 // apply predicts the records that parse returns. It encodes and predicts one batch at a time.
 func (in *instance) apply(ctx context.Context, parse func() (input, error)) (*result, error) {
-	if in.kind == kindLanguage {
+	if in.kind == task.Language {
 		return nil, badField("", "%s is a language model; use /v1/chat/completions or /v1/completions", in.conf.Name)
 	}
 	if err := in.encoders.acquire(ctx); err != nil {
@@ -180,7 +181,7 @@ func (in *instance) stream(input input) (s *dataset.Stream, done func(), err err
 	if len(input.values) > in.conf.Records {
 		return nil, nil, in.tooMany()
 	}
-	if in.kind == kindSeries && len(input.values) > 0 { // the reader of tables cuts the rows into windows
+	if in.kind == task.Series && len(input.values) > 0 { // the reader of tables cuts the rows into windows
 		if input.table, err = json.Marshal(input.values); err != nil {
 			return nil, nil, badField("body", "%v", err)
 		}

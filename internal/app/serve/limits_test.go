@@ -91,8 +91,8 @@ func TestStalledUploadsLeaveRoom(t *testing.T) {
 		if held := s.buffered.Load(); held != 4*(size-1) {
 			t.Errorf("the stalled uploads hold %d bytes", held)
 		}
-		answer[any](t, send(s, "/predict", flat))
-		answer[any](t, send(s, "/predict", flat+strings.Repeat(" ", size/3)))
+		decoded[any](t, send(s, "/predict", flat))
+		decoded[any](t, send(s, "/predict", flat+strings.Repeat(" ", size/3)))
 	})
 }
 
@@ -118,7 +118,7 @@ func TestWorkOnAPromptStopsWithItsClient(t *testing.T) {
 		t.Errorf("%d tokens were generated, and the answer is %s", s.stats.generated.Load(), w.Body)
 	}
 
-	want := answer[struct{ Choices []struct{ Text string } }](t, send(s, "/v1/completions", body)).Choices[0].Text
+	want := decoded[struct{ Choices []struct{ Text string } }](t, send(s, "/v1/completions", body)).Choices[0].Text
 	text, err := s.current.Complete(prompt, model.Choice{MaxTokens: 8})
 	must(t, err)
 	if _, err := text.NextContext(&leaving{t.Context(), 5}); !errors.Is(err, context.Canceled) {
@@ -147,5 +147,5 @@ func TestModelThatNeedsTooMuchMemoryIsNotLoaded(t *testing.T) {
 	if s.reload(t.Context()); !strings.Contains(logged.String(), "the previous model stays: m needs") {
 		t.Errorf("the log says %q", &logged)
 	}
-	answer[any](t, send(s, "/v2/models/m/infer", `{"inputs": [{"name": "image", "datatype": "UINT8", "shape": [1, 1, 28, 28], "data": [`+strings.Repeat("0,", 783)+`0]}]}`))
+	decoded[any](t, send(s, "/v2/models/m/infer", `{"inputs": [{"name": "image", "datatype": "UINT8", "shape": [1, 1, 28, 28], "data": [`+strings.Repeat("0,", 783)+`0]}]}`))
 }

@@ -139,9 +139,9 @@ func TestOverload(t *testing.T) {
 			}
 			close(g.open)
 			for _, response := range admitted {
-				answer[any](t, response())
+				decoded[any](t, response())
 			}
-			answer[any](t, send(s, "/predict", flat))
+			decoded[any](t, send(s, "/predict", flat))
 		})
 	}
 }
@@ -160,9 +160,9 @@ func TestFewLargeRequestsAdvance(t *testing.T) {
 		for _, size := range g.sizes {
 			computed += size
 		}
-		answer[any](t, send(s, "/predict", flat))
+		decoded[any](t, send(s, "/predict", flat))
 		large.release()
-		if got := len(answer[predictResponse](t, response()).Predictions); computed != maxBatch || got != 2*maxBatch || len(large) != cap(large)-1 {
+		if got := len(decoded[predictResponse](t, response()).Predictions); computed != maxBatch || got != 2*maxBatch || len(large) != cap(large)-1 {
 			t.Errorf("%d of %d records were computed early, and %d places are taken", computed, got, len(large))
 		}
 	})
@@ -179,8 +179,8 @@ func TestImagesWaitForMemory(t *testing.T) {
 			t.Error("the image did not wait")
 		}
 		release()
-		answer[any](t, response())
-		answer[any](t, send(s, "/predict", file))
+		decoded[any](t, response())
+		decoded[any](t, send(s, "/predict", file))
 	})
 }
 
@@ -244,7 +244,7 @@ func TestSlowClients(t *testing.T) {
 		s := start(t, flats, func(c *Config) { c.Queue = 1 })
 		r, began := run(t, s), time.Now()
 		sender, reader := r.post(t, 100, "["), r.post(t, len(flat), flat)
-		answer[any](t, send(s, "/predict", flat))
+		decoded[any](t, send(s, "/predict", flat))
 		if status, err := statusOf(sender); status != 408 || time.Since(began) != ioTimeout {
 			t.Errorf("a slow sender gets %d after %v: %v", status, time.Since(began), err)
 		}
@@ -302,13 +302,13 @@ func TestReload(t *testing.T) {
 			if a, b := s.stats.reloads.Load(), s.stats.failedReloads.Load(); a != reloads || b != failed {
 				t.Errorf("%d reloads and %d failures, want %d and %d", a, b, reloads, failed)
 			}
-			return answer[predictResponse](t, send(s, "/predict", body)).SHA256
+			return decoded[predictResponse](t, send(s, "/predict", body)).SHA256
 		}
 
 		install(read(t, fruit))
 		next := expect(1, 0, apple)
 		close(g.open)
-		if a, b := answer[predictResponse](t, computing()), answer[predictResponse](t, waiting()); a.SHA256 != old || b.SHA256 != old || next == old {
+		if a, b := decoded[predictResponse](t, computing()), decoded[predictResponse](t, waiting()); a.SHA256 != old || b.SHA256 != old || next == old {
 			t.Errorf("requests from before the swap were answered by %s and %s; the old model is %s", a.SHA256, b.SHA256, old)
 		}
 		install(read(t, flats)[:500])

@@ -9,6 +9,9 @@ import (
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
+	"github.com/lockstep-ml/lockstep/internal/format/parquetfile"
+	"github.com/lockstep-ml/lockstep/internal/task"
+	"github.com/lockstep-ml/lockstep/internal/task/answer"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/model"
 )
@@ -84,90 +87,25 @@ func modelMetadata(c *call) error {
 		"platform": "lockstep", "inputs": inputs, "outputs": outputs})
 }
 
-// outputTensor is the metadata of an output, with the function that appends a record's elements.
+// outputTensor is the metadata of an output, with its field of the answer.
 type outputTensor struct {
 	tensor
-	append func(data []any, p *model.Prediction) []any
+	field answer.Field
 }
 
-// outputTensors lists the tensors of all outputs. Those of a named output begin with its name.
+// outputTensors lists the tensors of the model's answers.
 func (s *signature) outputTensors() (all []outputTensor) {
-	if s.anomalies {
-		return anomalyTensors()
-	}
-	for _, o := range s.outputs {
-		add := func(name, datatype string, shape []int, elements func([]any, model.OutputPrediction) []any) {
-			if o.Name != "" {
-				name = o.Name + "_" + name
-			}
-			all = append(all, outputTensor{tensor{Name: name, Datatype: datatype, Shape: shape}, func(data []any, p *model.Prediction) []any {
-				output, _ := p.Output(o.Name)
-				return elements(data, output)
-			}})
+	for _, f := range answer.Only(answer.Tensor, s.layout.Fields) {
+		t := tensor{Name: f.Name, Datatype: typeBytes, Shape: []int{-1}}
+		if f.Type == parquetfile.Float {
+			t.Datatype = typeFloat
 		}
-		if o.Tags != nil {
-			all = append(all, spansTensor())
-			continue
+		if f.Width > 0 {
+			t.Shape = append(t.Shape, f.Width)
 		}
-		if o.Recommends {
-			all = append(all, itemsTensors()...)
-			continue
-		}
-		if o.Classes == nil {
-			add("values", typeFloat, []int{-1, o.Size}, func(data []any, p model.OutputPrediction) []any {
-				for _, v := range p.Values {
-					data = append(data, v)
-				}
-				return data
-			})
-			if o.Means {
-				add("means", typeFloat, []int{-1, o.Size / len(o.Quantiles)}, func(data []any, p model.OutputPrediction) []any {
-					for _, v := range p.Means {
-						data = append(data, v)
-					}
-					return data
-				})
-			}
-			continue
-		}
-		add("class", typeBytes, []int{-1}, func(data []any, p model.OutputPrediction) []any { return append(data, p.Class) })
-		add("probability", typeFloat, []int{-1}, func(data []any, p model.OutputPrediction) []any { return append(data, p.Probability) })
-		add("probabilities", typeFloat, []int{-1, len(o.Classes)}, func(data []any, p model.OutputPrediction) []any {
-			for _, c := range p.Classes {
-				data = append(data, c.Probability)
-			}
-			return data
-		})
+		all = append(all, outputTensor{t, f})
 	}
 	return all
-}
-
-// spansTensor is the output of a token classifier: for each record, its entities or else its words, as JSON.
-func spansTensor() outputTensor {
-	return outputTensor{tensor{Name: "spans", Datatype: typeBytes, Shape: []int{-1}}, func(data []any, p *model.Prediction) []any {
-		text, err := json.Marshal(p.Spans())
-		if err != nil { // a probability is not finite
-			text = []byte("null")
-		}
-		return append(data, string(text))
-	}}
-}
-
-// itemsTensors are the outputs of a recommender: the ten best items of each record and their scores, padded
-// with "" and 0.
-func itemsTensors() []outputTensor {
-	const n = 10
-	of := func(name, datatype string, element func(model.Class) any) outputTensor {
-		return outputTensor{tensor{Name: name, Datatype: datatype, Shape: []int{-1, n}}, func(data []any, p *model.Prediction) []any {
-			var best [n]model.Class
-			copy(best[:], p.Items)
-			for _, item := range best {
-				data = append(data, element(item))
-			}
-			return data
-		}}
-	}
-	return []outputTensor{of("items", typeBytes, func(c model.Class) any { return c.Name }), of("scores", typeFloat, func(c model.Class) any { return c.Probability })}
 }
 
 // infer answers an inference request.
@@ -238,7 +176,7 @@ func (r *inferRequest) respond(c *call, outputs []outputTensor, predictions []mo
 	for i, o := range outputs {
 		o.Shape[0], o.Data = len(predictions), []any{}
 		for j := range predictions {
-			o.Data = o.append(o.Data, &predictions[j])
+			o.Data = o.field.Elements(o.Data, answer.Row{Prediction: &predictions[j]})
 		}
 		binary := r.Parameters.Binary
 		if i < len(r.Outputs) && r.Outputs[i].Parameters.Binary != nil {
@@ -290,7 +228,7 @@ func (in *instance) records(inputs []inputTensor, raw []byte) (records []any, er
 			return nil, badField(field, "%v", err)
 		case i > 0 && len(values) != len(records):
 			return nil, badField(field, "has %d records, but %q has %d", len(values), inputs[0].Name, len(records))
-		case in.kind == kindImage:
+		case in.kind == task.Image:
 			records = values
 			continue
 		}
@@ -312,7 +250,7 @@ func (in *instance) records(inputs []inputTensor, raw []byte) (records []any, er
 
 // columnValues returns the value that a tensor has for each record.
 func (in *instance) columnValues(t *inputTensor, raw []byte) (values []any, err error) {
-	if shape := in.Data().Input.Shape; in.kind == kindImage && t.Datatype != typeBytes {
+	if shape := in.Data().Input.Shape; in.kind == task.Image && t.Datatype != typeBytes {
 		if t.Datatype != "UINT8" || len(t.Shape) == 0 || !slices.Equal(t.Shape[1:], shape) {
 			return nil, fmt.Errorf("is %s %v; expected image files as BYTES, or pixels as UINT8 with the shape %v per record", t.Datatype, t.Shape, shape)
 		}
@@ -338,7 +276,7 @@ func (in *instance) columnValues(t *inputTensor, raw []byte) (values []any, err 
 		} else if !ok {
 			file = []byte(text)
 		}
-		if values[i] = file; in.kind == kindImage {
+		if values[i] = file; in.kind == task.Image {
 			values[i] = dataset.ImageFile(file)
 		}
 	}

@@ -13,8 +13,10 @@ import (
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/format/imagefile"
+	"github.com/lockstep-ml/lockstep/internal/task"
+	"github.com/lockstep-ml/lockstep/internal/task/answer"
+	"github.com/lockstep-ml/lockstep/internal/task/tasks"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
-	"github.com/lockstep-ml/lockstep/pkg/model"
 )
 
 // predictResponse is the answer of /predict.
@@ -32,8 +34,12 @@ func (s *Server) predict(c *call) error {
 	if err != nil {
 		return err
 	}
-	if c.model.Recommends() && top > model.MaxItems {
-		return badField("top", "is more than a recommender gives; expected 1 to %d", model.MaxItems)
+	layout := c.model.layout
+	if top > 0 || keep != nil {
+		layout = tasks.Layout(c.model, answer.Request{Keep: keep, Top: top, New: true})
+	}
+	if layout.MaxTop > 0 && top > layout.MaxTop {
+		return badField("top", "is more than %s gives; expected 1 to %d", layout.Noun, layout.MaxTop)
 	}
 	r, err := c.model.apply(c.request.Context(), func() (input, error) {
 		input, err := c.model.parse(c.request.Header.Get("Content-Type"), c.body)
@@ -47,12 +53,15 @@ func (s *Server) predict(c *call) error {
 	}
 	out, status := predictResponse{Model: s.conf.Name, SHA256: c.model.SHA256(), Predictions: make([]any, 0, len(r.predictions))}, http.StatusOK
 	out.Warnings = r.warnings("")
-	for i, p := range r.predictions {
+	fields := answer.Only(answer.JSON, layout.Fields)
+	for i := range r.predictions {
 		var bad error
 		if r.errors[i] != nil {
 			bad = r.errors[i]
 		}
-		out.Predictions = append(out.Predictions, s.conf.View(c.model.Model, p, bad, keep, top)...)
+		for _, row := range layout.Rows(answer.JSON, &r.predictions[i], bad) {
+			out.Predictions = append(out.Predictions, answer.Object{Fields: fields, Row: row})
+		}
 	}
 	if err := r.invalid(""); err != nil {
 		out.Error, status = err.Error(), http.StatusUnprocessableEntity
@@ -116,7 +125,7 @@ func (in *instance) parse(contentType string, body []byte) (input, error) {
 		return input{}, refuse(http.StatusUnsupportedMediaType, "Content-Type", "is a multipart form; send the file itself as the body, as curl --data-binary @FILE does")
 	case strings.HasPrefix(contentType, "application/json"), !isCSV && (text[0] == '[' || text[0] == '{'):
 		return in.parseJSON(body, bytes.HasPrefix(text, []byte("[")))
-	case in.kind == kindImage:
+	case in.kind == task.Image:
 		return input{values: []any{dataset.ImageFile(body)}}, nil
 	case in.readsOnly("image") && imagefile.Readable(body):
 		return input{values: []any{map[string]any{in.columns[0].Name: body}}}, nil
@@ -160,7 +169,7 @@ func (in *instance) record(field string, text json.RawMessage) (any, error) {
 	if err := checkValues(field, text, anyDepth, maxValues+len(in.columns)); err != nil {
 		return nil, err
 	}
-	if in.kind != kindImage {
+	if in.kind != task.Image {
 		if text[0] != '{' && (text[0] != '"' || !in.readsOnly("text")) && (text[0] != '[' || !in.tagsWords()) {
 			return nil, badField(field, "expected an object with the columns %s", in.names())
 		}

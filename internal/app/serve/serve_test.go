@@ -60,23 +60,10 @@ func read(t *testing.T, path string) string {
 	return string(content)
 }
 
-// view stands in for the formatting of the command predict.
-func view(_ *model.Model, p model.Prediction, err error, _ []string, top int) []any {
-	if err != nil {
-		return []any{map[string]any{"error": err.Error()}}
-	}
-	v := map[string]any{"values": p.Values}
-	for _, c := range p.Top(top) {
-		classes, _ := v["classes"].([]any)
-		v["classes"] = append(classes, map[string]any{"class": c.Name, "probability": c.Probability})
-	}
-	return []any{v}
-}
-
 // start returns a server of a model file or folder, with the name "m" and one thread.
 func start(t testing.TB, path string, edits ...func(*Config)) *Server {
 	t.Helper()
-	conf := Config{Name: "m", Threads: 1, View: view, Limits: Limits{Body: 1 << 20, Records: 1000, Queue: 64}, Log: log.New(io.Discard, "", 0)}
+	conf := Config{Name: "m", Threads: 1, Limits: Limits{Body: 1 << 20, Records: 1000, Queue: 64}, Log: log.New(io.Discard, "", 0)}
 	conf.Open = func(ctx context.Context) (*model.Model, error) {
 		if filepath.Ext(path) == ".safetensors" {
 			return model.Open(path, model.Options{Threads: 1})
@@ -113,8 +100,8 @@ func sendWithin(ctx context.Context, s *Server, path, body string, header ...str
 	return w
 }
 
-// answer returns the JSON of a response that must be successful.
-func answer[T any](t *testing.T, w *httptest.ResponseRecorder) (v T) {
+// decoded returns the JSON of a response that must be successful.
+func decoded[T any](t *testing.T, w *httptest.ResponseRecorder) (v T) {
 	t.Helper()
 	if err := json.Unmarshal(w.Body.Bytes(), &v); err != nil || w.Code != http.StatusOK {
 		t.Fatalf("%d %s: %v", w.Code, w.Body, err)
@@ -198,14 +185,14 @@ func TestBadRequestsNameTheField(t *testing.T) {
 func TestRequestsAreIndependent(t *testing.T) {
 	s := start(t, flats)
 	for _, area := range []string{`"50 %"`, `50`, `"50 %"`, `"50 €"`, `"$50"`} {
-		answer[any](t, send(s, "/predict", `{"area": `+area+`, "city": "Bern", "age": 10}`))
+		decoded[any](t, send(s, "/predict", `{"area": `+area+`, "city": "Bern", "age": 10}`))
 	}
 }
 
 func TestCSVThatBeginsLikeAnotherFormat(t *testing.T) {
 	s := start(t, flats)
 	for _, first := range []string{"BMI", "ID3", "PAR1", "OTTO"} {
-		answer[any](t, send(s, "/predict", first+",area,city,age\n1,50,Bern,10\n"))
+		decoded[any](t, send(s, "/predict", first+",area,city,age\n1,50,Bern,10\n"))
 	}
 }
 
@@ -260,7 +247,7 @@ func TestMetrics(t *testing.T) {
 // Binary tensors give the bits of /predict, and NaN is a missing value.
 func TestBinaryTensors(t *testing.T) {
 	s := start(t, flats)
-	want := answer[struct{ Predictions []struct{ Values []float64 } }](t, send(s, "/predict", `[{"area": 50, "city": "Bern", "age": null}]`))
+	want := decoded[struct{ Predictions []struct{ Values []float64 } }](t, send(s, "/predict", `[{"area": 50, "city": "Bern", "age": null}]`))
 	header := `{"parameters": {"binary_data_output": true}, "inputs": [
 		{"name": "area", "datatype": "INT16", "shape": [1, 1], "parameters": {"binary_data_size": 2}},
 		{"name": "city", "datatype": "BYTES", "shape": [1], "parameters": {"binary_data_size": 8}},
@@ -280,7 +267,7 @@ func TestBinaryTensors(t *testing.T) {
 func TestStopSequencesSpanTokens(t *testing.T) {
 	s := start(t, proverb)
 	for stop, want := range map[string]string{`"light"`: " make  stop", `["work!", "k."]`: " make light wor stop", `"hands!"`: " make light work. many ha length"} {
-		got := answer[struct {
+		got := decoded[struct {
 			Choices []struct {
 				Text   string
 				Reason string `json:"finish_reason"`
@@ -301,7 +288,7 @@ func TestChat(t *testing.T) {
 		Choices []struct{ Message, Delta struct{ Content string } }
 	}
 	request := `{"messages": [{"role": "user", "content": [{"type": "text", "text": "ab"}]}], "seed": 3, "max_tokens": 9, "stream": `
-	whole, streamed := answer[response](t, send(s, "/v1/chat/completions", request+"false}")).Choices[0].Message.Content, ""
+	whole, streamed := decoded[response](t, send(s, "/v1/chat/completions", request+"false}")).Choices[0].Message.Content, ""
 	events, done := strings.CutSuffix(send(s, "/v1/chat/completions", request+"true}").Body.String(), "\n\ndata: [DONE]\n\n")
 	for event := range strings.SplitSeq(events, "\n\n") {
 		var chunk response
@@ -320,7 +307,7 @@ func TestInputTypeChoosesThePrompt(t *testing.T) {
 	hubtest.Write(t, dir, "config_sentence_transformers.json", `{"prompts": {"query": "w5 ", "document": "w6 "}}`)
 	s := start(t, dir)
 	embed := func(fields string) string {
-		return fmt.Sprint(answer[struct{ Data []any }](t, send(s, "/v1/embeddings", "{"+fields+"}")).Data)
+		return fmt.Sprint(decoded[struct{ Data []any }](t, send(s, "/v1/embeddings", "{"+fields+"}")).Data)
 	}
 	for name, text := range map[string]string{"query": "w5 w4", "document": "w6 w4", "passage": "w6 w4", "default": "w4"} {
 		if got, want := embed(`"input": "w4", "input_type": "`+name+`"`), embed(`"input": "`+text+`"`); got != want || (got == embed(`"input": "w4"`)) != (name == "default") {

@@ -46,9 +46,6 @@ type Config struct {
 	File string
 	// Threads is the number of threads that the model computes with, at least 1.
 	Threads int
-	// View returns the JSON objects for a prediction of m with its top likeliest classes, or for the
-	// error of its record. keep names the fields of p.Kept.
-	View func(m *model.Model, p model.Prediction, err error, keep []string, top int) []any
 	Limits
 	// Token, unless it is "", is the bearer token that all but the health checks and the page need.
 	Token string

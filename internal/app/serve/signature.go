@@ -4,16 +4,10 @@ import (
 	"net/http"
 	"slices"
 
-	"github.com/lockstep-ml/lockstep/pkg/dataset"
+	"github.com/lockstep-ml/lockstep/internal/task"
+	"github.com/lockstep-ml/lockstep/internal/task/answer"
+	"github.com/lockstep-ml/lockstep/internal/task/tasks"
 	"github.com/lockstep-ml/lockstep/pkg/model"
-)
-
-// The kinds of models, by what they read.
-const (
-	kindTable    = "table"
-	kindSeries   = "series"
-	kindImage    = "image"
-	kindLanguage = "language"
 )
 
 // maxChoices bounds the categories that /model lists for a column.
@@ -21,13 +15,12 @@ const maxChoices = 1000
 
 // signature describes the inputs and outputs of a model.
 type signature struct {
-	kind    string
+	kind    task.Input
 	columns []column
 	// optional names the inputs that a request may add to the columns.
 	optional []string
 	outputs  []model.Output
-
-	anomalies bool // the model scores rows
+	layout   answer.Layout // of a request without options
 }
 
 // column is one input of a model.
@@ -39,33 +32,24 @@ type column struct {
 }
 
 func signatureOf(m *model.Model) signature {
-	s := signature{kind: kindTable, anomalies: m.FindsAnomalies()}
-	var keys []string
-	switch o := m.Job().Data.Options.(type) {
-	case *dataset.Language, *dataset.Text:
-		return signature{kind: kindLanguage}
-	case *dataset.Images, *dataset.IDX:
-		return signature{kind: kindImage, columns: []column{{Name: "image", Type: "image"}}, outputs: m.Outputs()}
-	case *dataset.Tagged:
-		return signature{kind: kindTable, columns: []column{{Name: "text", Type: "text"}}, outputs: m.Outputs()}
-	case *dataset.Interactions:
-		s.optional = slices.DeleteFunc([]string{o.Item, o.Time, o.Rating}, func(name string) bool { return name == "" })
-	case *dataset.Series:
-		s.kind, keys = kindSeries, slices.Concat(o.Time, o.By)
+	t := tasks.Of(m.Job())
+	if t.Reads == task.Language {
+		return signature{kind: t.Reads}
 	}
-	for _, c := range m.Data().Fit.Columns {
+	s, columns := signature{kind: t.Reads, outputs: m.Outputs(), layout: tasks.Layout(m, answer.Request{New: true})}, m.Data().Fit.Columns
+	if t.Columns != nil {
+		columns = t.Columns(m)
+	}
+	if t.Optional != nil {
+		s.optional = t.Optional(m.Job())
+	}
+	for _, c := range columns {
 		in := column{Name: c.Name, Type: c.Type, Categories: c.Categories[:min(len(c.Categories), maxChoices)]}
 		if c.Type == "number" && c.Low < c.High {
 			in.Range = []float64{c.Low, c.High}
 		}
 		s.columns = append(s.columns, in)
 	}
-	for _, name := range keys {
-		if s.column(name) == nil {
-			s.columns = append(s.columns, column{Name: name, Type: "text"})
-		}
-	}
-	s.outputs = m.Outputs()
 	return s
 }
 
@@ -99,7 +83,7 @@ func describe(c *call) error {
 		Kind   string   `json:"kind"`
 		Chat   bool     `json:"chat,omitempty"`
 		Inputs []column `json:"inputs,omitempty"`
-	}{m.conf.Name, m.SHA256(), m.kind, m.Chats(), m.columns})
+	}{m.conf.Name, m.SHA256(), string(m.kind), m.Chats(), m.columns})
 }
 
 // named refuses a call whose path names another model or version than the current one.

@@ -3,13 +3,12 @@
 package jobjson
 
 import (
-	"encoding/json"
-	"math"
 	"strings"
 	"time"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/lockstep-ml/lockstep/internal/base/number"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -130,24 +129,7 @@ type Event struct {
 }
 
 // Number is a float64 whose NaN and infinities, which JSON lacks, become null.
-type Number float64
-
-// MarshalJSON writes null for what JSON lacks.
-func (n Number) MarshalJSON() ([]byte, error) {
-	if math.IsNaN(float64(n)) || math.IsInf(float64(n), 0) {
-		return []byte("null"), nil
-	}
-	return json.Marshal(float64(n))
-}
-
-// UnmarshalJSON reads what MarshalJSON wrote; null becomes NaN.
-func (n *Number) UnmarshalJSON(text []byte) error {
-	if string(text) == "null" {
-		*n = Number(math.NaN())
-		return nil
-	}
-	return json.Unmarshal(text, (*float64)(n))
-}
+type Number = number.JSON
 
 // Metrics holds the values of metrics by their names.
 type Metrics map[string]Number

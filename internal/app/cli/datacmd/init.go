@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -16,6 +17,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/outfile"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
 	"github.com/lockstep-ml/lockstep/internal/storage/remote"
+	"github.com/lockstep-ml/lockstep/internal/task/tasks"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/profile"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/model"
@@ -63,10 +65,7 @@ func initJob(cmd *cobra.Command, f *jobfile.File, out string) error {
 		return err
 	}
 	comments := jobComments(f.Table)
-	if spec.FindsAnomalies() {
-		comments["recipe"] = "Without a target, the model scores how unusual each row is."
-		comments["data.missing"], comments["model"] = "fills in missing values", "`lockstep layers` explains each layer. The last takes its size from the row."
-	}
+	maps.Copy(comments, tasks.Of(spec).Comments)
 	text := spec.Commented(comments)
 	if out == "" {
 		_, err := cmd.OutOrStdout().Write(text)

@@ -21,6 +21,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/jobfile"
 	"github.com/lockstep-ml/lockstep/internal/app/outfile"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
+	"github.com/lockstep-ml/lockstep/internal/base/number"
 	"github.com/lockstep-ml/lockstep/internal/tracking/jobjson"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/model"
@@ -205,7 +206,7 @@ func saidOf(x model.Explanation) string {
 
 func newExplained(x model.Explanation, err error) explained {
 	p, _ := x.Output(x.OutputName)
-	v := explained{Record: x.Record, Line: x.Line, File: x.File, Output: p.Name, Class: p.Class, Of: x.Of, Values: numbers64(p.Values)}
+	v := explained{Record: x.Record, Line: x.Line, File: x.File, Output: p.Name, Class: p.Class, Of: x.Of, Values: number.All(p.Values)}
 	if err != nil {
 		v.Error = err.Error()
 		return v
@@ -220,7 +221,7 @@ func newExplained(x model.Explanation, err error) explained {
 		v.Effects = append(v.Effects, effect{e.Name, e.Value, jobjson.Number(e.Size), e.Missing, e.Unknown, e.Column})
 	}
 	if x.Map != nil {
-		v.Map = &effectMap{x.Map.Width, x.Map.Height, numbers64(x.Map.Sizes)}
+		v.Map = &effectMap{x.Map.Width, x.Map.Height, number.All(x.Map.Sizes)}
 	}
 	return v
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/outfile"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
 	"github.com/lockstep-ml/lockstep/internal/format/onnx/exporter"
-	"github.com/lockstep-ml/lockstep/pkg/dataset"
+	"github.com/lockstep-ml/lockstep/internal/task/tasks"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/model"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
@@ -64,9 +64,10 @@ func NewExport(r job.Reader) *cobra.Command {
 			if err := export(cmd.OutOrStdout(), m.Model, toONNX, toSafetensors); err != nil {
 				return err
 			}
-			if o, ok := m.Job().Data.Options.(*dataset.Series); ok && o.Smoothing && toONNX != "" {
-				fmt.Fprintln(cmd.ErrOrStderr(), "lockstep: warning: the input ends with rows of exponential smoothing, which the graph does not compute; "+
-					"for a graph that reads only the window, train with --set data.smoothing=false")
+			if check := tasks.Of(m.Job()).ONNX; check != nil && toONNX != "" {
+				if warning, _ := check(m); warning != "" { // WriteONNX has returned any error
+					fmt.Fprintln(cmd.ErrOrStderr(), "lockstep: warning:", warning)
+				}
 			}
 			if m.Plan().Int8Weights() > 0 && (toONNX != "" || toFolder != "" || u.precision != "") {
 				_, err = fmt.Fprintln(cmd.OutOrStdout(), "note: exports have the original weights, not int8 ones; other programs give the results of --precision float32")

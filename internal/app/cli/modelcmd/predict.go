@@ -18,6 +18,8 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/jobfile"
 	"github.com/lockstep-ml/lockstep/internal/app/outfile"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
+	"github.com/lockstep-ml/lockstep/internal/task/answer"
+	"github.com/lockstep-ml/lockstep/internal/task/tasks"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/model"
@@ -174,15 +176,15 @@ func (p *predicting) check() error {
 }
 
 func (p *predicting) run(ctx context.Context, out, warn io.Writer, m *opened) error {
-	switch {
+	switch w := p.predictionWriter(out, m); {
 	case m.Plan().Drawn():
 		return usererr.Usage(usererr.Hint(fmt.Errorf("%s %w", m.Name(), model.ErrReadsNothing), "`lockstep sample` generates records with it"))
 	case p.columns > 0:
 		return reconstruct(ctx, warn, m, p.out, p.columns, p.rows)
-	case m.Recommends() && checkItems(p.top) != nil:
-		return checkItems(p.top)
-	case p.top != "" && !m.Recommends() && !m.FindsAnomalies() && !slices.ContainsFunc(m.Outputs(), func(o model.Output) bool { return o.Classes != nil }):
+	case w.request.Top > 0 && w.layout.MaxTop == 0:
 		return usererr.Usage(fmt.Errorf("--top prints classes, but %s does not predict one per record", m.Name()))
+	case w.request.Top > w.layout.MaxTop:
+		return usererr.Usage(fmt.Errorf("--top %s: %s gives at most %d items; expected 1 to %[3]d", p.top, w.layout.Noun, w.layout.MaxTop))
 	case p.out == "" && p.format == formatParquet && display.IsTerminal(out):
 		return usererr.Usage(errors.New("--format parquet is binary; add --out FILE"))
 	case p.out != "":
@@ -205,42 +207,27 @@ func (p *predicting) print(ctx context.Context, out, warn io.Writer, m *opened) 
 		return c.report(warn, err)
 	}
 	w := p.predictionWriter(out, m)
-	if m.FindsAnomalies() && p.top != "" {
-		return p.printTopAnomalies(ctx, w, warn, m)
+	if w.layout.Rank == nil || w.request.Top == 0 {
+		c, err := p.each(ctx, m, w.write)
+		return c.report(warn, errors.Join(err, w.close(warn)))
 	}
-	c, err := p.each(ctx, m, func(prediction model.Prediction, err error) error {
-		for _, row := range w.table.forecast.rows(prediction, newPredictionView(prediction, err, p.keep, w.table.top)) {
-			if err := w.write(row); err != nil {
-				return err
-			}
+	top := topRows{n: w.request.Top, rank: w.layout.Rank}
+	c, err := p.each(ctx, m, top.add)
+	for _, row := range top.sorted() {
+		if err == nil {
+			err = w.write(*row.Prediction, row.Err)
 		}
-		return nil
-	})
-	return c.report(warn, errors.Join(err, w.close(), w.table.report(warn)))
+	}
+	return c.report(warn, errors.Join(err, w.close(warn)))
 }
 
 // predictionWriter returns the writer of the predictions.
 func (p *predicting) predictionWriter(out io.Writer, m *opened) *predictionWriter {
-	w := &predictionWriter{out: out, format: p.format, table: predictionTable{place: "record", keep: p.keep, verbatim: p.verbatim, typed: p.format == formatParquet,
-		targets: m.use.records == "" && !m.Plan().OwnTarget() && !m.Embeds()}}
-	w.table.forecast = newForecastTable(m.Model, w.table.targets)
-	switch m.Job().Data.Format {
-	case "csv", "series", "tagged":
-		w.table.place = "line"
-	case "interactions":
-		if m.use.records != "" {
-			w.table.place = "line"
-		}
-	case "images":
-		w.table.place = "file"
+	q := answer.Request{Keep: p.keep, Top: math.MaxInt, New: m.use.records != ""}
+	if q.Targets = !q.New && !m.Plan().OwnTarget() && !m.Embeds(); p.top != "all" {
+		q.Top, _ = strconv.Atoi(p.top) // check has validated it
 	}
-	if w.table.outputs, w.table.top = m.Outputs(), math.MaxInt; p.top != "all" {
-		w.table.top, _ = strconv.Atoi(p.top) // check has validated it
-	}
-	if m.FindsAnomalies() {
-		w.table.outputs, w.table.scores = nil, anomalyColumns()
-	}
-	return w
+	return &predictionWriter{out: out, format: p.format, verbatim: p.verbatim, model: m.Model, request: q, layout: tasks.Layout(m, q)}
 }
 
 // each calls f for each record up to the limit, with its prediction or an error.

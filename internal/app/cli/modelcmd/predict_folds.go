@@ -88,12 +88,12 @@ func (o *FoldPredictions) Write(ctx context.Context, out io.Writer, v *crossval.
 		}
 		failed, err := o.predict.each(ctx, m, func(p model.Prediction, err error) error {
 			p.Kept = append([]string{strconv.Itoa(f.Number)}, p.Kept...)
-			return w.write(newPredictionView(p, err, columns.keep, w.table.top))
+			return w.write(p, err)
 		})
 		m.Close()
 		if err := failed.report(warn, err); err != nil {
 			return err
 		}
 	}
-	return errors.Join(w.close(), w.table.report(warn))
+	return w.close(warn)
 }

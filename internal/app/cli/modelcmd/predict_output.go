@@ -1,14 +1,20 @@
 package modelcmd
 
 import (
+	"cmp"
+	"encoding/csv"
 	"encoding/json"
 	"fmt"
 	"io"
+	"math"
 	"slices"
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/app/display"
-	"github.com/lockstep-ml/lockstep/internal/tracking/jobjson"
+	"github.com/lockstep-ml/lockstep/internal/app/outfile"
+	"github.com/lockstep-ml/lockstep/internal/format/parquetfile"
+	"github.com/lockstep-ml/lockstep/internal/task/answer"
+	"github.com/lockstep-ml/lockstep/internal/task/tasks"
 	"github.com/lockstep-ml/lockstep/pkg/model"
 )
 
@@ -25,218 +31,139 @@ func formats() []string {
 	return []string{formatText, formatCSV, formatJSON, formatLines, formatParquet}
 }
 
-// predictionView is the JSON form of a prediction. It has a class, values, outputs or an error.
-type predictionView struct {
-	Record int64             `json:"record"`         // the record's number in the file, from 0
-	Line   int               `json:"line,omitempty"` // for tables
-	File   string            `json:"file,omitempty"` // for images, and tables of several files
-	Kept   map[string]string `json:"kept,omitempty"` // the columns of --keep
-	forecastView
-	predicted
-	taggingView
-	itemsView
-	anomalyView
-	Outputs map[string]predicted `json:"outputs,omitempty"` // if the job lists outputs
-	Error   string               `json:"error,omitempty"`
-
-	fields []string    // the values of Kept, in the order of --keep
-	all    []predicted // in the order of the model's outputs
-}
-
-// predicted is the JSON form of what one output predicts.
-type predicted struct {
-	Class       string           `json:"class,omitempty"`
-	Probability *jobjson.Number  `json:"probability,omitempty"`
-	Classes     []likely         `json:"classes,omitempty"` // the classes of --top, likeliest first
-	Values      []jobjson.Number `json:"values,omitempty"`
-	Labels      []likely         `json:"labels,omitzero"`     // of a multi-label target, those that are likely
-	Quantiles   []float64        `json:"quantiles,omitempty"` // the levels that Values has for every number of the target
-	Means       []jobjson.Number `json:"means,omitempty"`
-	Target      any              `json:"target,omitempty"`
-
-	name string
-}
-
-// likely is a class with its probability.
-type likely struct {
-	Class       string         `json:"class"`
-	Probability jobjson.Number `json:"probability"`
-}
-
-// newPredictionView returns the view of a prediction with its top likeliest classes, or for err if
-// the record has an error.
-func newPredictionView(p model.Prediction, err error, keep []string, top int) predictionView {
-	a := predictionView{Record: p.Record, Line: p.Line, File: p.File, fields: p.Kept}
-	for i, field := range p.Kept {
-		if a.Kept == nil {
-			a.Kept = map[string]string{}
-		}
-		a.Kept[keep[i]] = field
-	}
-	switch {
-	case err != nil:
-		a.Error = err.Error()
-	case p.Anomaly != nil:
-		a.anomalyView = newAnomalyView(p.Anomaly)
-	case p.Words != nil:
-		a.taggingView = newTaggingView(p)
-	case p.Items != nil:
-		a.itemsView = newItemsView(p, top)
-	case p.Outputs == nil:
-		only, _ := p.Output("")
-		a.predicted = newPredicted(only, top)
-		a.all = []predicted{a.predicted}
-	default:
-		a.Outputs = map[string]predicted{}
-		for _, o := range p.Outputs {
-			a.Outputs[o.Name] = newPredicted(o, top)
-			a.all = append(a.all, a.Outputs[o.Name])
-		}
-	}
-	return a
-}
-
-func newPredicted(p model.OutputPrediction, top int) predicted {
-	a := predicted{name: p.Name, Quantiles: p.Quantiles, Means: numbers64(p.Means)}
-	switch {
-	case p.Classes != nil:
-		probability := jobjson.Number(p.Probability)
-		a.Class, a.Probability = p.Class, &probability
-		for _, c := range p.Top(top) {
-			a.Classes = append(a.Classes, likely{c.Name, jobjson.Number(c.Probability)})
-		}
-		if p.TargetClass != "" {
-			a.Target = p.TargetClass
-		}
-	default:
-		if a.Values = numbers64(p.Values); p.Labels != nil {
-			a.Labels = []likely{}
-		}
-		for _, c := range p.Labels {
-			a.Labels = append(a.Labels, likely{c.Name, jobjson.Number(c.Probability)})
-		}
-		if p.TargetValues != nil {
-			a.Target = numbers64(p.TargetValues)
-		}
-	}
-	return a
-}
-
-func numbers64(v []float64) []jobjson.Number {
-	out := make([]jobjson.Number, len(v))
-	for i, x := range v {
-		out[i] = jobjson.Number(x)
-	}
-	return out
-}
-
-// text returns the prediction as a readable line.
-func (a predictionView) text() string {
-	words := []string{fmt.Sprintf("record %d", a.Record)}
-	switch {
-	case a.File != "" && a.Line > 0:
-		words[0] = fmt.Sprintf("%s line %d", a.File, a.Line)
-	case a.File != "":
-		words[0] = a.File
-	case a.Line > 0:
-		words[0] = fmt.Sprintf("line %d", a.Line)
-	}
-	words = append(words, a.fields...)
-	if a.Error != "" {
-		words = append(words, "error: "+a.Error)
-	}
-	words = slices.Concat(words, a.taggingView.text(), a.itemsView.text(), a.anomalyView.text())
-	for _, p := range a.all {
-		words = append(words, p.words()...)
-	}
-	return strings.Join(a.located(words), display.Gap)
-}
-
-func (a predicted) words() (words []string) {
-	if a.name != "" {
-		words = append(words, a.name+":")
-	}
-	percent := func(p jobjson.Number) string { return fmt.Sprintf("(%.1f %%)", 100*float64(p)) }
-	switch {
-	case a.Labels != nil && len(a.Labels) == 0:
-		return append(words, "no label")
-	case a.Labels != nil:
-		for _, c := range a.Labels {
-			words = append(words, c.Class, percent(c.Probability))
-		}
-		return words
-	case a.Classes != nil:
-		for _, c := range a.Classes {
-			words = append(words, c.Class, percent(c.Probability))
-		}
-	case a.Probability != nil:
-		words = append(words, a.Class, percent(*a.Probability))
-	}
-	for i, v := range a.Values {
-		if words = append(words, display.Number(float64(v))); a.Quantiles != nil {
-			words[len(words)-1] = fmt.Sprintf("q%v %s", a.Quantiles[i%len(a.Quantiles)], words[len(words)-1])
-		}
-	}
-	for _, v := range a.Means {
-		words = append(words, "mean "+display.Number(float64(v)))
-	}
-	switch target := a.Target.(type) {
-	case string:
-		if target != a.Class {
-			words = append(words, "is "+target)
-		}
-	case []jobjson.Number:
-		if len(target) == 1 {
-			words = append(words, "is "+display.Number(float64(target[0])))
-		}
-	}
-	return words
-}
-
 // predictionWriter writes predictions in one of the formats.
 type predictionWriter struct {
-	out    io.Writer
-	format string
-	table  predictionTable
-	count  int
+	out      io.Writer
+	format   string
+	verbatim bool // cells that look like formulas are not escaped
+	model    *model.Model
+	request  answer.Request
+	layout   answer.Layout
+
+	form    answer.Form
+	fields  []answer.Field // of the form; nil before the first row
+	csv     *csv.Writer
+	parquet *parquetfile.Writer
+
+	rows, escaped int // the number of rows, and of cells that were escaped
 }
 
-func (w *predictionWriter) write(a predictionView) error {
-	w.count++
-	switch w.format {
-	case formatCSV, formatParquet:
-		return w.table.writeAll(w.out, a)
+// begin chooses the fields for the first prediction, and writes the names of a table's columns.
+func (w *predictionWriter) begin(first *model.Prediction) (err error) {
+	if w.fields != nil {
+		return nil
+	}
+	if w.request.Files = first.File != ""; w.request.Files {
+		w.layout = tasks.Layout(w.model, w.request)
+	}
+	if w.form = answer.JSON; w.format == formatCSV || w.format == formatParquet {
+		w.form = answer.Table
+	}
+	switch w.fields = answer.Only(w.form, w.layout.Fields); w.format {
+	case formatParquet:
+		w.parquet, err = parquetfile.NewWriter(w.out, answer.Columns(w.fields))
+	case formatCSV:
+		var names []string
+		for _, c := range answer.Columns(w.fields) {
+			names = append(names, c.Name)
+		}
+		w.csv = csv.NewWriter(w.out)
+		err = w.writeCSV(names)
+	}
+	return err
+}
+
+// write writes the rows of a prediction, or of the error of its record.
+func (w *predictionWriter) write(p model.Prediction, bad error) error {
+	err := w.begin(&p)
+	for _, row := range w.layout.Rows(w.form, &p, bad) {
+		if err == nil {
+			err = w.writeRow(row)
+		}
+	}
+	return err
+}
+
+func (w *predictionWriter) writeRow(row answer.Row) error {
+	object := answer.Object{Fields: w.fields, Row: row}
+	switch w.rows++; w.format {
+	case formatCSV:
+		return w.writeCSV(answer.Cells(w.fields, row))
+	case formatParquet:
+		return w.parquet.Write(answer.Cells(w.fields, row))
 	case formatLines:
-		return display.JSONLine(w.out, a)
+		return display.JSONLine(w.out, object)
 	case formatJSON:
-		text, err := json.Marshal(a)
+		text, err := json.Marshal(object)
 		if err != nil {
 			return err
 		}
 		before := ",\n"
-		if w.count == 1 {
+		if w.rows == 1 {
 			before = "[\n"
 		}
 		_, err = fmt.Fprintf(w.out, "%s%s", before, text)
 		return err
 	}
-	_, err := fmt.Fprintln(w.out, a.text())
+	_, err := fmt.Fprintln(w.out, strings.Join(w.layout.Text(row), display.Gap))
 	return err
 }
 
-// close completes the output.
-func (w *predictionWriter) close() error {
-	switch w.format {
-	case formatCSV, formatParquet:
-		return w.table.close(w.out)
-	case formatJSON:
-	default:
-		return nil
+// writeCSV puts an apostrophe before cells that a spreadsheet would evaluate, and writes them.
+func (w *predictionWriter) writeCSV(cells []string) error {
+	for i, cell := range cells {
+		if !w.verbatim && outfile.IsFormula(cell) {
+			cells[i] = "'" + cell
+			w.escaped++
+		}
 	}
-	end := "\n]"
-	if w.count == 0 {
-		end = "[]"
+	return w.csv.Write(cells)
+}
+
+// close completes the output, and tells the user of escaped cells.
+func (w *predictionWriter) close(warn io.Writer) error {
+	err := w.begin(&model.Prediction{})
+	switch {
+	case err != nil:
+	case w.parquet != nil:
+		err = w.parquet.Close()
+	case w.csv != nil:
+		w.csv.Flush()
+		err = w.csv.Error()
+	case w.format == formatJSON && w.rows == 0:
+		_, err = fmt.Fprintln(w.out, "[]")
+	case w.format == formatJSON:
+		_, err = fmt.Fprintln(w.out, "\n]")
 	}
-	_, err := fmt.Fprintln(w.out, end)
+	if err == nil && w.escaped > 0 {
+		_, err = fmt.Fprintf(warn, "lockstep: warning: put ' before %s that a spreadsheet would evaluate; --verbatim or --format jsonl gives the exact text\n",
+			display.Plural(w.escaped, "cell"))
+	}
 	return err
+}
+
+// topRows keeps the n records of the highest rank, in memory for 2n.
+type topRows struct {
+	n    int
+	rank func(*model.Prediction) float64
+	rows []answer.Row
+}
+
+func (t *topRows) add(p model.Prediction, bad error) error {
+	if t.rows = append(t.rows, answer.Row{Prediction: &p, Err: bad}); len(t.rows)/2 >= t.n {
+		t.rows = t.sorted()
+	}
+	return nil
+}
+
+// sorted returns the rows, the highest first. Those with an error come last.
+func (t *topRows) sorted() []answer.Row {
+	rank := func(row answer.Row) float64 {
+		if row.Err != nil {
+			return math.Inf(-1)
+		}
+		return t.rank(row.Prediction)
+	}
+	slices.SortStableFunc(t.rows, func(a, b answer.Row) int { return cmp.Compare(rank(b), rank(a)) })
+	return t.rows[:min(len(t.rows), t.n)]
 }

@@ -108,7 +108,6 @@ func (s *serving) configure() error {
 	base, _, _ := strings.Cut(filepath.Base(s.use.path), "@")
 	c.Name = cmp.Or(c.Name, strings.TrimSuffix(base, ".safetensors"))
 	c.Threads, c.Body = s.use.threads, int64(s.bodyMiB)<<20
-	c.View = servedView
 	_, _, badAddress := net.SplitHostPort(s.listen)
 	switch {
 	case badAddress != nil:
@@ -179,14 +178,6 @@ func (s *serving) run(cmd *cobra.Command) error {
 	defer background.Wait()
 	defer stop()
 	return server.Run(ctx, l, hangups)
-}
-
-// servedView returns the objects that predict prints for a prediction.
-func servedView(m *model.Model, p model.Prediction, err error, keep []string, top int) (rows []any) {
-	for _, row := range newForecastTable(m, false).rows(p, newPredictionView(p, err, keep, top)) {
-		rows = append(rows, row)
-	}
-	return rows
 }
 
 // openModel is open for a caller that needs only the model.

@@ -29,6 +29,8 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
 	"github.com/lockstep-ml/lockstep/internal/format/safetensors"
 	"github.com/lockstep-ml/lockstep/internal/startmodel"
+	"github.com/lockstep-ml/lockstep/internal/task"
+	"github.com/lockstep-ml/lockstep/internal/task/tasks"
 	"github.com/lockstep-ml/lockstep/pkg/client"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/job"
@@ -145,7 +147,7 @@ func (t *trainCommand) execute(ctx context.Context, stdout, stderr io.Writer) er
 	if r.HeldOut = t.heldOut(); r.HeldOut != nil {
 		r.Warnings = runner.Shortfalls(r.Last, r.HeldOut)
 	}
-	r.Series = t.measureSeries(ctx, spec.Data, request.GetDataRoot())
+	r.Series = t.measureSeries(ctx, spec, request.GetDataRoot())
 	r.Retrieval = t.measureRetrieval(ctx, spec, request.GetDataRoot())
 	if t.asJSON {
 		return display.JSONLine(stdout, r)
@@ -204,8 +206,9 @@ func (t *trainCommand) heldOut() *model.HeldOut {
 
 // measureSeries measures the trained model of series on the test or else the validation records, if
 // the job has any. The model is safe by now, so a failure is only a warning.
-func (t *trainCommand) measureSeries(ctx context.Context, data dataset.Spec, root string) (r *runner.SeriesReport) {
-	if _, series := data.Options.(*dataset.Series); !series || data.Test.IsZero() && data.Validation.IsZero() {
+func (t *trainCommand) measureSeries(ctx context.Context, spec *job.Spec, root string) (r *runner.SeriesReport) {
+	data := spec.Data
+	if tasks.Of(spec).Reads != task.Series || data.Test.IsZero() && data.Validation.IsZero() {
 		return nil
 	}
 	m, err := model.Open(t.Out, model.Options{Kinds: t.File.Reader.Kinds})

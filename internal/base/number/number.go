@@ -1,0 +1,55 @@
+// Package number formats the numbers of results, which need not be finite: as short text for people, and as JSON
+// for programs.
+package number
+
+import (
+	"encoding/json"
+	"math"
+	"strconv"
+)
+
+// Text formats a loss or metric with about four significant digits. NaN means undefined.
+func Text(v float64) string {
+	switch a := math.Abs(v); {
+	case math.IsNaN(v):
+		return "undefined"
+	case math.IsInf(v, 0):
+		return strconv.FormatFloat(v, 'f', -1, 64)
+	case a != 0 && a < 1e-3 || a >= 1e6:
+		return strconv.FormatFloat(v, 'e', 3, 64)
+	case a >= 1000:
+		return strconv.FormatFloat(v, 'f', 0, 64)
+	case a >= 10:
+		return strconv.FormatFloat(v, 'f', 2, 64)
+	}
+	return strconv.FormatFloat(v, 'f', 4, 64)
+}
+
+// JSON is a float64 whose NaN and infinities, which JSON lacks, become null.
+type JSON float64
+
+// MarshalJSON writes null for what JSON lacks.
+func (n JSON) MarshalJSON() ([]byte, error) {
+	if math.IsNaN(float64(n)) || math.IsInf(float64(n), 0) {
+		return []byte("null"), nil
+	}
+	return json.Marshal(float64(n))
+}
+
+// UnmarshalJSON reads what MarshalJSON wrote; null becomes NaN.
+func (n *JSON) UnmarshalJSON(text []byte) error {
+	if string(text) == "null" {
+		*n = JSON(math.NaN())
+		return nil
+	}
+	return json.Unmarshal(text, (*float64)(n))
+}
+
+// All returns numbers as JSON.
+func All(values []float64) []JSON {
+	all := make([]JSON, len(values))
+	for i, v := range values {
+		all[i] = JSON(v)
+	}
+	return all
+}

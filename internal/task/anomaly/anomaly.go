@@ -1,0 +1,26 @@
+// Package anomaly is the task of finding the unusual rows of a table. An autoencoder learns the usual ones, and package
+// detector scores rows with it. docs/anomalies.md describes the task.
+package anomaly
+
+import (
+	"github.com/lockstep-ml/lockstep/internal/task"
+	"github.com/lockstep-ml/lockstep/internal/task/answer"
+	"github.com/lockstep-ml/lockstep/pkg/job"
+)
+
+// object and list are the mappings and lists of a job file.
+type (
+	object = map[string]any
+	list   = []any
+)
+
+// Task returns the task of an autoencoder of a table without a target.
+func Task() task.Task {
+	return task.Task{Is: (*job.Spec).FindsAnomalies, Complete: complete, Study: study, Decoder: decoder, Layout: layout, Place: answer.Line,
+		Unexplained: "scores rows; predict names the columns that make each unusual",
+		Comments: map[string]string{
+			"recipe":       "Without a target, the model scores how unusual each row is.",
+			"data.missing": "fills in missing values",
+			"model":        "`lockstep layers` explains each layer. The last takes its size from the row.",
+		}}
+}

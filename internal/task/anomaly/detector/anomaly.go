@@ -1,0 +1,187 @@
+// Package detector scores the rows of a table by how badly an autoencoder reconstructs them.
+//
+// A model that was trained with masking predicts each column from the others, so it cannot copy an
+// unusual value. That takes a forward pass per column, and at most maxPasses. Any other takes one pass.
+//
+// The error of a column has two terms: how unlikely its value is given the other columns, and how unlikely it
+// is by itself. The second finds anomalies that are frequent enough for the model to have learned them. Both
+// are in the units of a squared z-score: for a number its squared distance in deviations, and for a category
+// 2 ln(p of the likeliest value / p of the value). The error of a row is their sum over the columns.
+package detector
+
+import (
+	"cmp"
+	"math"
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/internal/base/detmath"
+	"github.com/lockstep-ml/lockstep/pkg/job"
+	"github.com/lockstep-ml/lockstep/pkg/nn"
+	"github.com/lockstep-ml/lockstep/pkg/shard"
+)
+
+const (
+	// maxPasses bounds the forward passes per row. Wider tables mask several columns at once.
+	maxPasses = 16
+	// minDeviation bounds the deviation of a residual from below, in the units of the features.
+	minDeviation = 0.05
+	// ownWeight is the weight of the term for a number by itself. For a discrete value it is the other term
+	// that has contextWeight, as the outputs of the model understate how rare a combination is.
+	ownWeight, contextWeight = 2, 2
+	// smoothing is the weight of a value's frequency in its probability, beside the model's output.
+	smoothing = 0.01
+	// Causes are at most maxCauses columns; all but the first have at least minFraction of the error.
+	maxCauses, minFraction = 3, 0.1
+)
+
+// Detector scores the rows of one table.
+type Detector struct {
+	columns []column
+	width   int
+	masks   bool // the model was trained with masking
+	logits  bool // its output lacks the sigmoid of its loss
+	scales  Scales
+}
+
+// New returns the detector of a job that finds anomalies, and nil for any other.
+func New(spec *job.Spec, plan *nn.Plan, data *shard.Manifest) *Detector {
+	if spec == nil || data == nil || !spec.FindsAnomalies() {
+		return nil
+	}
+	mask, _ := spec.Net.Recipe.Fields["mask"].(float64)
+	output := plan.Outputs()[0]
+	d := &Detector{masks: mask > 0, logits: output.BaseLoss == "binary_cross_entropy" && output.Kind != "sigmoid"}
+	for _, c := range data.Fit.Columns {
+		d.columns = append(d.columns, newColumn(c, d.width))
+		d.width += c.Width()
+	}
+	d.scales = Scales{Features: slices.Repeat([]float64{0.5}, d.width), Error: float64(len(d.columns))}
+	return d
+}
+
+// Width returns the number of features of a row.
+func (d *Detector) Width() int { return d.width }
+
+// Reconstruct returns the reconstruction of the rows x (rows, Width). predict is that of nn.Executor.
+func (d *Detector) Reconstruct(x []float32, predict func(*nn.Batch, int) ([]float32, error)) ([]float32, error) {
+	forward := func(x []float32) ([]float32, error) {
+		y, err := predict(&nn.Batch{Inputs: []nn.Column{{F32: x}}}, len(x)/d.width)
+		for i := 0; d.logits && i < len(y); i++ {
+			y[i] = float32(1 / (1 + detmath.Exp(-float64(y[i]))))
+		}
+		return y, err
+	}
+	if !d.masks {
+		y, err := forward(x)
+		return slices.Clone(y), err
+	}
+	expected, masked := make([]float32, len(x)), make([]float32, len(x))
+	for pass := range min(len(d.columns), maxPasses) {
+		each := func(f func(from, to int)) {
+			for row := 0; row < len(x); row += d.width {
+				for i := pass; i < len(d.columns); i += maxPasses {
+					f(row+d.columns[i].from, row+d.columns[i].to)
+				}
+			}
+		}
+		copy(masked, x)
+		each(func(from, to int) { clear(masked[from:to]) })
+		y, err := forward(masked)
+		if err != nil {
+			return nil, err
+		}
+		each(func(from, to int) { copy(expected[from:to], y[from:to]) })
+	}
+	return expected, nil
+}
+
+// Cause is a column with its fraction of a row's error, and the expected value: a float64, a string or nil.
+type Cause struct {
+	Name     string
+	Fraction float64
+	Expected any
+}
+
+// Score returns the score of the row x, whose reconstruction is y, and its columns with the largest errors.
+func (d *Detector) Score(x, y []float32) (score float64, causes []Cause) {
+	type judged struct {
+		*column
+		worst part
+		error float64
+	}
+	all, sum := make([]judged, len(d.columns)), 0.0
+	for i := range all {
+		all[i].column = &d.columns[i]
+		all[i].worst, all[i].error = d.columnError(all[i].column, x, y)
+		sum += all[i].error
+	}
+	slices.SortStableFunc(all, func(a, b judged) int { return cmp.Compare(b.error, a.error) })
+	for i, c := range all[:min(len(all), maxCauses)] {
+		if fraction := c.error / sum; fraction >= minFraction || i == 0 && fraction > 0 {
+			causes = append(causes, Cause{c.Name, fraction, c.describe(c.worst, y)})
+		}
+	}
+	return math.Sqrt(sum / d.scales.Error), causes
+}
+
+// columnError returns the part of a column that has the largest error, and that error. Of a missing
+// value only its absence counts.
+func (d *Detector) columnError(c *column, x, y []float32) (worst part, largest float64) {
+	if c.isMissing(x) {
+		return c.parts[0], d.flagError(c.to-1, x, y)
+	}
+	worst = c.parts[0]
+	for _, p := range c.parts {
+		if e := d.partError(c, p, x, y); !(e <= largest) { // also if it is NaN
+			worst, largest = p, e
+		}
+	}
+	return worst, largest
+}
+
+func (c *column) isMissing(x []float32) bool { return c.Indicator && x[c.to-1] != 0 }
+
+func (d *Detector) partError(c *column, p part, x, y []float32) float64 {
+	switch p.kind {
+	case oneHot:
+		return d.oneHotError(p, x, y)
+	case flag:
+		return d.flagError(p.from, x, y)
+	}
+	v, own := float64(x[p.from]), 0.0
+	if p.kind == trend { // its feature is clipped
+		z := v / math.Sqrt(max(1-squared(v/c.Clip), 1e-9))
+		own = 2 * detmath.Log(float64(math.Abs(z)/2)+math.Sqrt(1+squared(z/2)))
+	} else if c.Tails {
+		own = v
+	}
+	return squared((v-float64(y[p.from]))/d.scales.Features[p.from]) + float64(ownWeight*squared(own))
+}
+
+func squared(z float64) float64 { return float64(z * z) }
+
+func (d *Detector) oneHotError(p part, x, y []float32) float64 {
+	frequency, expected := d.scales.unseen(), float32(0)
+	if i := slices.Index(x[p.from:p.to], 1); i >= 0 {
+		frequency, expected = d.scales.Features[p.from+i], y[p.from+i]
+	}
+	return surprise(frequency, slices.Max(d.scales.Features[p.from:p.to]), expected, slices.Max(y[p.from:p.to]))
+}
+
+func (d *Detector) flagError(at int, x, y []float32) float64 {
+	frequency, expected := d.scales.Features[at], y[at]
+	if x[at] == 0 {
+		frequency, expected = 1-frequency, 1-expected
+	}
+	return surprise(frequency, max(frequency, 1-frequency), expected, max(expected, 1-expected))
+}
+
+// surprise returns the error of a discrete value from its frequency and the model's output, each with the
+// largest of any value.
+func surprise(frequency, maxFrequency float64, output, maxOutput float32) float64 {
+	probability := func(output float32, frequency float64) float64 {
+		return float64((1-smoothing)*float64(min(max(output, 0), 1))) + float64(smoothing*frequency)
+	}
+	given := detmath.Log(probability(maxOutput, maxFrequency) / probability(output, frequency))
+	return 2 * max(float64(contextWeight*given)+detmath.Log(maxFrequency/frequency), 0)
+}

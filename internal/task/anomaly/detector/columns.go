@@ -1,0 +1,88 @@
+package detector
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/lockstep-ml/lockstep/pkg/dataset"
+	"github.com/lockstep-ml/lockstep/pkg/shard"
+)
+
+// column is a column of the table, and the features from..to of a row that encode it.
+type column struct {
+	shard.Column
+	from, to int
+	parts    []part // without the missing indicator
+}
+
+// part is a run of features that are judged together.
+type part struct {
+	kind     kind
+	from, to int
+	names    []string // of the values of a oneHot; "" is that of all rare ones
+}
+
+type kind int
+
+const (
+	number kind = iota
+	trend       // the time of a date
+	wave        // a sine or cosine of a date
+	oneHot
+	flag // 0 or 1
+)
+
+// newColumn returns a column whose features begin at from.
+func newColumn(fit shard.Column, from int) column {
+	c := column{Column: fit, from: from, to: from}
+	add := func(k kind, width int, names ...string) {
+		c.parts, c.to = append(c.parts, part{k, c.to, c.to + width, names}), c.to+width
+	}
+	names := slices.Clip(fit.Categories)
+	if fit.Other {
+		names = append(names, "")
+	}
+	switch fit.Type {
+	case "category":
+		add(oneHot, len(names), names...)
+	case "list":
+		for range names {
+			add(flag, 1)
+		}
+	case "date":
+		for i, name := range fit.Calendar {
+			switch {
+			case name == "trend":
+				add(trend, 1)
+			case name == "sunday":
+				add(oneHot, 7, fit.Calendar[i:i+7]...)
+			case strings.Contains(name, "_"):
+				add(wave, 1)
+			}
+		}
+	default:
+		add(number, 1)
+	}
+	c.to = from + fit.Width()
+	return c
+}
+
+// describe returns the value that the model expects of a part, from its output y: a float64, a string, or nil
+// if it has none that a person could read.
+func (c *column) describe(p part, y []float32) any {
+	decode := func() float64 {
+		return dataset.NewTargetDecoder(&shard.Manifest{Fit: shard.Fit{Target: []shard.Column{c.Column}}}, "").Values(y[p.from:p.to])[0]
+	}
+	switch p.kind {
+	case number:
+		return decode()
+	case trend:
+		return time.Unix(int64(decode()), 0).UTC().Format(time.DateOnly)
+	case oneHot:
+		if i := slices.Index(y[p.from:p.to], slices.Max(y[p.from:p.to])); i >= 0 && p.names[i] != "" {
+			return p.names[i]
+		}
+	}
+	return nil
+}

@@ -1,0 +1,96 @@
+package answer
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/internal/format/parquetfile"
+)
+
+// Place is what locates a record in a table of predictions.
+type Place string
+
+// The places, which are also the names of their columns.
+const (
+	Record Place = "record" // its number
+	Line   Place = "line"
+	File   Place = "file"
+)
+
+// Request says what a user wants to see of predictions.
+type Request struct {
+	// Keep names the fields of Prediction.Kept.
+	Keep []string
+	// Top is the number of classes or items; 0 if the user names none.
+	Top int
+	// New means that the records are not those of the job, Targets that their targets are known.
+	New, Targets bool
+	// Place is "" for a table without one. Files means that lines belong to several files.
+	Place Place
+	Files bool
+}
+
+// Frame adds to the layout of an answer what every record has: its place and kept columns before, and its error after.
+func (q Request) Frame(l Layout) Layout {
+	before := []Field{
+		{Name: "record", In: JSON, Value: func(r Row) any { return r.Record }},
+		{Name: "line", In: JSON, Value: func(r Row) any { return If(r.Line > 0, r.Line) }},
+		{Name: "file", In: JSON, Type: parquetfile.Text, Value: func(r Row) any { return r.File }},
+		{Name: "kept", In: JSON, Value: q.kept},
+	}
+	switch {
+	case q.Place == Record:
+		before[0].In |= Table
+	case q.Place == File, q.Place == Line && q.Files:
+		before[2].In |= Table
+	}
+	if q.Place == Line {
+		before = append(before, Field{Name: "line", In: Table, Value: func(r Row) any { return r.Line }})
+	}
+	if len(q.Keep) > 0 {
+		before = append(before, Field{In: Table, Columns: slices.Clone(q.Keep), Value: func(r Row) any { return r.Kept }})
+	}
+	for i := range before {
+		before[i].Always = true
+	}
+	l.Fields = append(append(before, l.Fields...), Field{Name: "error", In: JSON | Table, Type: parquetfile.Text, Always: true, Value: errorOf})
+	own := l.Text
+	l.Text = func(r Row) []string {
+		words := append([]string{r.place()}, r.Kept...)
+		if r.Err != nil {
+			return append(words, "error: "+r.Err.Error())
+		}
+		return append(words, own(r)...)
+	}
+	return l
+}
+
+func (q Request) kept(r Row) any {
+	if len(r.Kept) == 0 {
+		return nil
+	}
+	byName := map[string]string{}
+	for i, field := range r.Kept {
+		byName[q.Keep[i]] = field
+	}
+	return byName
+}
+
+func errorOf(r Row) any {
+	if r.Err == nil {
+		return nil
+	}
+	return r.Err.Error()
+}
+
+func (r Row) place() string {
+	switch {
+	case r.File != "" && r.Line > 0:
+		return fmt.Sprintf("%s line %d", r.File, r.Line)
+	case r.File != "":
+		return r.File
+	case r.Line > 0:
+		return fmt.Sprintf("line %d", r.Line)
+	}
+	return fmt.Sprintf("record %d", r.Record)
+}

@@ -1,0 +1,175 @@
+package draft
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/internal/format/cell"
+	"github.com/lockstep-ml/lockstep/pkg/dataset"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/profile"
+	"github.com/lockstep-ml/lockstep/pkg/nn"
+)
+
+// AutoJob is the draft of a job with "model: auto".
+type AutoJob struct {
+	Draft
+	// Root is the directory that the job's relative paths start from.
+	Root string
+	// Table has the inferred columns, once Profile has read them.
+	Table *profile.Table
+}
+
+// TypeID is the type of a column whose values get embeddings.
+const TypeID = "id"
+
+// Profile infers the types of the columns, and checks that the targets can be predicted.
+func (a *AutoJob) Profile(ctx context.Context) (targets []profile.Column, err error) {
+	if a.Table, err = dataset.Profile(ctx, a.Data, a.Root); err != nil {
+		return nil, err
+	}
+	if names := a.measuredClasses(); len(names) > 0 {
+		return a.profileAsClasses(ctx, names)
+	}
+	for _, name := range Texts(a.Value("data.target")) {
+		c := a.Table.Column(name)
+		if targets = append(targets, *c); c.Task == "" {
+			err = errors.Join(err, nn.Error{Path: "data.target",
+				Msg: fmt.Sprintf("%q cannot be predicted (%s); expected a column of numbers, classes or lists of labels%s", name, c.Reason, asClasses(c, a.Table.Rows))})
+		}
+	}
+	return targets, err
+}
+
+// measuredClasses returns the targets of a job file that have recurring values such as "407 kg". Releases up to 0.3
+// took those for classes, on which the split depends, so only the one-line command predicts a number unasked.
+func (a *AutoJob) measuredClasses() []string {
+	if a.Auto.OneLine || IsNumericLoss(a.Net.Loss) {
+		return nil
+	}
+	return slices.DeleteFunc(Texts(a.Value("data.target")), func(name string) bool {
+		c := a.Table.Column(name)
+		return c.Reason != "numbers in "+cell.UnitName(c.Unit) || 10*c.Distinct >= 9*(a.Table.Rows-c.Missing)
+	})
+}
+
+// profileAsClasses is profile with the type category for some targets.
+func (a *AutoJob) profileAsClasses(ctx context.Context, names []string) ([]profile.Column, error) {
+	given, _ := a.Value("data.columns").(object)
+	types := object{}
+	for _, name := range names {
+		types[name] = profile.Category
+	}
+	a.Replace("data.columns", Overlay(given, types))
+	if _, err := a.Apply(); err != nil {
+		return nil, err
+	}
+	targets, err := a.Profile(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for _, name := range names {
+		a.Table.Warnings = append(a.Table.Warnings, profile.Warning{Column: name,
+			Message: fmt.Sprintf("its %d values count as classes; set columns.%s: number to predict a number", a.Table.Column(name).Distinct, name)})
+	}
+	return targets, nil
+}
+
+// asClasses returns the remedy for a target whose values may be classes after all, or "".
+func asClasses(c *profile.Column, rows int64) string {
+	if c.Distinct == 1 && c.Missing > 0 {
+		return "; if an empty cell means no, set data.missing_words: [] (--set 'data.missing_words=[]'), which makes it a class"
+	}
+	if c.Distinct < 2 || 2*c.Distinct > rows-c.Missing {
+		return ""
+	}
+	return fmt.Sprintf("; if its values are classes, set data.columns.%s: category", c.Name)
+}
+
+// Held-out fractions shrink so that a split has at most about MaxHeldOut records. Fewer than
+// minValidated records leave too few for early stopping.
+const (
+	TestFraction       = 0.2
+	validationFraction = 0.1
+	MaxHeldOut         = 20_000
+	minValidated       = 100
+)
+
+// SetSplits holds out test and validation records at random, and returns about how many of the
+// records remain for training.
+func (a *AutoJob) SetSplits(records int, classes bool) int {
+	holdOut := func(path string, given dataset.Files, fraction float64, split object) {
+		if a.Has(path) {
+			if fraction = given.Fraction; given.Folds > 0 {
+				fraction = 1 / float64(given.Folds)
+			}
+		} else {
+			fraction = min(fraction, math.Ceil(1000*MaxHeldOut/float64(records))/1000)
+			split["fraction"] = fraction
+			a.Set(path, split)
+		}
+		records -= int(float64(records) * fraction)
+	}
+	test := object{}
+	if classes && a.Data.Validation.Group+a.Data.Validation.Time == "" {
+		test["stratify"] = true
+	}
+	if holdOut("data.test", a.Data.Test, TestFraction, test); records >= minValidated || a.Has("data.validation") {
+		holdOut("data.validation", a.Data.Validation, validationFraction, object{})
+	}
+	return max(records, 1)
+}
+
+// MaxWarmup shortens the warm-up if somebody lowers the epochs of a completed job.
+const MaxWarmup = 0.2
+
+// AutoTraining holds the defaults of an automatic job's training.
+type AutoTraining struct {
+	// Optimizer has the fields of AdamW.
+	Optimizer map[string]any
+	// Average makes the model a moving average of the parameters.
+	Average bool
+	Sizing
+	// Steps is the target number of steps. It is rounded down to whole epochs, from MinEpochs to MaxEpochs.
+	Steps, MinEpochs, MaxEpochs int
+}
+
+// SetTraining sets optimizer, batch, lanes, epochs, schedule and early stopping for a number of training records.
+func (a *AutoJob) SetTraining(t AutoTraining, records int) {
+	a.Set("optimizer", object{}) // for its place in the job
+	size := a.SetSize(t.Sizing, records, float64(t.MinEpochs))
+	t.Optimizer["lr"] = ScaleRate(t.Optimizer["lr"].(float64), size.RateFactor)
+	stepsPerEpoch := (records + size.Batch - 1) / size.Batch
+	steps, epochs := a.Length(stepsPerEpoch)
+	if steps == 0 {
+		epochs = min(max(int(float64(t.Steps)/size.stretch())/stepsPerEpoch, t.MinEpochs), int(float64(t.MaxEpochs)*size.stretch()))
+		steps = epochs * stepsPerEpoch
+		a.Set("epochs", epochs)
+	}
+	if t.Average && steps > 20 && a.Net.LocalSteps == nil { // over a tenth of the steps, and at most 100
+		t.Optimizer["ema"] = float64(99-999/steps) / 100
+	}
+	if kind := cmp.Or(a.Net.Optimizer.Kind, "adamw"); kind == "adamw" {
+		maps.Copy(t.Optimizer, a.Net.Optimizer.Fields)
+		a.Replace("optimizer", object{kind: t.Optimizer})
+	}
+	a.Set("schedule", object{"cosine": object{"warmup": steps / 20, "max_warmup": MaxWarmup}})
+	if a.Sets("data.validation") {
+		a.Set("early_stop", object{"patience": max(epochs/3, 3)})
+	}
+	a.Set("checkpoint", object{"every": max(stepsPerEpoch, 500)}) // epochs may last milliseconds
+}
+
+// SetRefit makes the one-line command deliver a model that has learned from the newest rows.
+func (a *AutoJob) SetRefit() {
+	if a.Auto.OneLine && CanRefit(a.Net) {
+		a.Set("data.refit", true)
+	}
+}
+
+// CanRefit reports whether a network can be trained without held-out records.
+func CanRefit(net nn.Spec) bool { return net.Schedule.Kind != "plateau" }

@@ -1,0 +1,76 @@
+package finetune
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"reflect"
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/internal/task/draft"
+	"github.com/lockstep-ml/lockstep/pkg/dataset"
+	"github.com/lockstep-ml/lockstep/pkg/job"
+	"github.com/lockstep-ml/lockstep/pkg/nn"
+	"github.com/lockstep-ml/lockstep/pkg/pretrained"
+	"github.com/lockstep-ml/lockstep/pkg/shard"
+)
+
+// imageOptions freezes the backbone: the whole job then costs a third of one epoch of fine-tuning.
+func imageOptions(_ context.Context, _ *Pinner, e *Entry) {
+	e.Output, e.Mode = defaultOutput(e), cmp.Or(e.Mode, pretrained.Frozen)
+}
+
+// imageData gives the images the model's own preprocessing, as far as the job leaves it open.
+func imageData(p *Pinner, e *Entry) error {
+	first := e.Path == "model[0].pretrained" // otherwise, layers of the job's own may make the image
+	images, ok := p.Data.Options.(*dataset.Images)
+	section := "data."
+	if table, is := p.Data.Options.(*dataset.CSV); is && len(table.Inputs[e.From]) == 1 && table.Columns[table.Inputs[e.From][0]] == "image" {
+		images, ok, first, section = cmp.Or(table.Image, &dataset.Images{}), true, true, "data.image."
+	}
+	switch {
+	case !ok && first:
+		return nn.Error{Path: "data.format", Msg: fmt.Sprintf("is %s, but %s reads images; use format images, or name an input with an image column in from", p.Data.Format, e.Model)}
+	case !ok:
+		return nil
+	}
+	fields, err := e.Folder.Preprocessing()
+	if err != nil {
+		return fmt.Errorf("%s: %w", e.Model, err)
+	}
+	switch side := e.Network.ImageSize; {
+	case first && p.Has(section+"size") && side > 0 && (images.Height != side || images.Width != side):
+		return nn.Error{Path: section + "size", Msg: fmt.Sprintf("is %d x %d, but %s reads only images of %d x %[4]d pixels; remove size", images.Height, images.Width, e.Model, side)}
+	case first && p.Has(section+"grey") && images.Grey != fields["grey"]:
+		return nn.Error{Path: section + "grey", Msg: fmt.Sprintf("is %t, but %s reads another number of channels; remove grey", images.Grey, e.Model)}
+	case images.Normalise:
+		delete(fields, "mean")
+		delete(fields, "std")
+	}
+	for _, name := range slices.Sorted(maps.Keys(fields)) {
+		path, value := section+name, fields[name]
+		if slices.ContainsFunc(p.Settings, func(s job.Setting) bool { return s.Path == path && !reflect.DeepEqual(s.Value, value) }) {
+			return fmt.Errorf("%s needs %s: %v, but an earlier model needs another value; choose one in the job", e.Model, path, value)
+		}
+		p.Set(path, value)
+	}
+	return nil
+}
+
+func imageTraining(p job.Pretrained, _ *shard.Manifest, _ draft.Objective) draft.Training {
+	t := draft.Training{LR: 3e-4, HeadLR: 5e-3, Epochs: 5, MaxEpochs: 20, MinSteps: 250}
+	t.Sizing = draft.Sizing{Batch: 32, MaxBatch: 256, EnoughSteps: 1500, Lane: 8, MinLane: 2}
+	switch {
+	case p.Mode == pretrained.Frozen: // epochs after the first cost little
+		t.LR, t.Epochs, t.MaxEpochs, t.MinSteps = t.HeadLR, 20, 100, 1000
+		t.EnoughSteps = frozenSteps
+	case p.Mode == pretrained.Full && p.Network.Family == "vit":
+		t.LR = 5e-5
+	case p.Mode == pretrained.Full && p.Network.Family == "dinov2":
+		t.LR = 1e-5
+	case p.Mode == pretrained.Full: // batch_norm exchanges statistics for each lane
+		t.MinLane = 4
+	}
+	return t
+}

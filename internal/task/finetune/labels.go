@@ -1,0 +1,127 @@
+package finetune
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/lockstep-ml/lockstep/internal/task/draft"
+	"github.com/lockstep-ml/lockstep/pkg/dataset"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/profile"
+	"github.com/lockstep-ml/lockstep/pkg/job"
+	"github.com/lockstep-ml/lockstep/pkg/nn"
+	"github.com/lockstep-ml/lockstep/pkg/pretrained"
+	"github.com/lockstep-ml/lockstep/pkg/shard"
+)
+
+// maxOutputs bounds the names that a damaged configuration can ask for.
+const maxOutputs = 1 << 20
+
+// OutputNames returns the names of the outputs of a published classifier.
+func OutputNames(c pretrained.Config) []string {
+	if names := c.Labels(); names != nil {
+		return names
+	}
+	count, _ := c["num_labels"].(float64)
+	timmCount, _ := c["num_classes"].(float64)
+	return numbered("LABEL_", int(min(max(cmp.Or(count, timmCount, 2), 1), maxOutputs)))
+}
+
+func numbered(prefix string, n int) []string {
+	names := make([]string, n)
+	for i := range names {
+		names[i] = prefix + strconv.Itoa(i)
+	}
+	return names
+}
+
+// FitTargetToHead makes the target of a table what a published head predicts: it gives a column
+// without a type the type of the head, and puts several columns in the order of the outputs.
+func (p *Pinner) FitTargetToHead(e *Entry) error {
+	table, ok := p.Data.Options.(*dataset.CSV)
+	if !ok || e.Output != pretrained.Labels || table.Target == "" {
+		return nil
+	}
+	h := headOf(e.Model, e.Folder.Config)
+	if table.Columns[table.Target] != profile.Category { // the head has its own scale
+		p.Set("data.normalise_target", "none")
+	}
+	switch {
+	case !e.Last || len(table.Outputs) > 0 || len(h.labels) == 1:
+	case len(table.Targets) == 0 && table.Columns[table.Target] == "" && h.goal() != draft.Numbers && !strings.ContainsAny(table.Target, ".["):
+		p.Replace("data.columns."+table.Target, map[draft.Goal]string{draft.Classes: profile.Category, draft.Labels: profile.List}[h.goal()])
+	case !slices.ContainsFunc(table.Targets, func(name string) bool { return slices.Contains(h.labels, name) }): // by position
+	case len(table.Targets) != len(h.labels) || !Within(table.Targets, h.labels):
+		return h.mismatch("columns", table.Targets)
+	default:
+		p.Replace("data.target", h.labels)
+	}
+	return nil
+}
+
+// UsePublishedLabels gives the classes or labels of m the order of the published head that the model
+// ends with. The data names them as the model does, or by their numbers.
+func UsePublishedLabels(spec *job.Spec, m *shard.Manifest) error {
+	h, ok := publishedHead(spec)
+	own, published := m.Fit.Classes, &shard.Manifest{}
+	order := &published.Fit.Classes
+	if len(m.Fit.Target) == 1 { // a list, or the target of a named output
+		published.Fit.Target = slices.Clone(m.Fit.Target)
+		own, order = m.Fit.Target[0].Categories, &published.Fit.Target[0].Categories
+	}
+	switch {
+	case !ok || len(own) == 0:
+		return nil
+	case len(h.labels) == 1 && len(own) == 2 && len(m.Input.Target.Shape) == 0: // the output is the logit of the second class
+		if own[0] != h.labels[0] {
+			return nil
+		}
+		*order = []string{own[1], own[0]}
+	case Within(own, h.labels):
+		*order = h.labels
+	case Within(own, numbered("", len(h.labels))):
+		*order = numbered("", len(h.labels))
+	default:
+		return h.mismatch("classes", own)
+	}
+	return spec.Data.Continue(m, published, false, true)
+}
+
+// Within reports whether all names are among others.
+func Within(names, others []string) bool {
+	return !slices.ContainsFunc(names, func(name string) bool { return !slices.Contains(others, name) })
+}
+
+// mismatch is the error of a target that does not name the outputs of the head.
+func (h head) mismatch(what string, names []string) error {
+	first := func(names []string) string { return strings.Join(names[:min(len(names), 12)], ", ") }
+	remedy := "use those or their numbers from 0"
+	if what == "columns" {
+		remedy = "name a column for each"
+	}
+	return nn.Error{Path: "data.target", Msg: fmt.Sprintf("has the %s %s, but %s has the labels %s; %s, or train a new head with output: head",
+		what, first(names), h.model, first(h.labels), remedy)}
+}
+
+// TargetWarnings lists the signs that the job of a table trains another task than its target suggests.
+func TargetWarnings(spec *job.Spec, fit *shard.Fit) (warnings []dataset.Warning) {
+	table, loss := spec.Data.Options.(*dataset.CSV), spec.Net.Loss.Kind
+	h, keepsHead := publishedHead(spec)
+	regression := len(fit.Target) == 1 && slices.Contains([]string{"mse", "mae", "huber"}, loss)
+	switch {
+	case regression && fit.Target[0].Type == profile.List:
+		warnings = append(warnings, dataset.Warning{Field: "loss", Message: fmt.Sprintf("is %s, so the labels of %q get scores, not probabilities; use %s", loss, table.Target, draft.BinaryLoss)})
+	case regression && keepsHead && h.givesLogits() && fit.Target[0].Low >= 0 && len(fit.Columns) == 2:
+		warnings = append(warnings, dataset.Warning{Field: "loss", Message: fmt.Sprintf("is %s, but %s scores pairs with a logit, which a regression on %q moves to another scale; "+
+			"use %s with labels from 0 to 1", loss, h.model, table.Target, draft.BinaryLoss)})
+	case keepsHead && len(h.labels) == 1 && len(fit.Classes) == 2 && table.Positive == "" && fit.Classes[1] != h.labels[0] && !meansYes(fit.Classes[1]):
+		warnings = append(warnings, dataset.Warning{Field: "data.positive", Message: fmt.Sprintf("is not set, so a high score of %s counts as %q; set it to the class that is meant", h.model, fit.Classes[1])})
+	}
+	return warnings
+}
+
+func meansYes(class string) bool {
+	return slices.Contains([]string{"1", "1.0", "true", "yes", "positive", "relevant"}, strings.ToLower(class))
+}

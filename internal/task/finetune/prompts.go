@@ -1,0 +1,63 @@
+package finetune
+
+import (
+	"encoding/json"
+	"fmt"
+	"path"
+	"path/filepath"
+	"regexp"
+	"strings"
+
+	"github.com/lockstep-ml/lockstep/pkg/dataset"
+	"github.com/lockstep-ml/lockstep/pkg/job"
+	"github.com/lockstep-ml/lockstep/pkg/pretrained"
+)
+
+// knownPrompts returns the prompts that the card of a published model asks for, although its files do not.
+// The model is recognized by the last part of its name.
+func knownPrompts(model string) map[string]string {
+	name, _, _ := strings.Cut(filepath.ToSlash(model), "@")
+	for pattern, prompts := range map[string]map[string]string{
+		`(multilingual-)?e5-(small|base|large)(-v2|-unsupervised)?`: {"query": "query: ", "document": "passage: "},
+		`bge-(small|base|large)-en(-v1\.5)?`:                        {"query": "Represent this sentence for searching relevant passages: "},
+		`bge-(small|base|large)-zh(-v1\.5)?`:                        {"query": "为这个句子生成表示以用于检索相关文章："},
+	} {
+		if regexp.MustCompile(`(?i)^` + pattern + `$`).MatchString(path.Base(name)) {
+			return prompts
+		}
+	}
+	return nil
+}
+
+// promptsField returns the field of the data section that gives a published model its prompts, after a comma; or "".
+func (u Use) promptsField() string {
+	prompts := u.Folder.Prompts
+	if prompts == nil {
+		prompts = knownPrompts(u.Model)
+	}
+	if prompts == nil {
+		return ""
+	}
+	return ", prompts: " + flow(prompts)
+}
+
+// flow writes prompts as in a job file.
+func flow(prompts map[string]string) string {
+	text, _ := json.MarshalIndent(prompts, "", "") // strings always encode
+	return strings.NewReplacer("{\n", "{", "\n}", "}", "\n", " ").Replace(string(text))
+}
+
+// PromptWarnings names the prompts that a job does not read, and those that it leaves out. These are not added,
+// because its texts may have them.
+func PromptWarnings(spec *job.Spec, p job.Pretrained, folder *pretrained.Folder) (all []dataset.Warning) {
+	embeds := spec.Contrastive() || p.Last && p.Output == pretrained.Embedding
+	if table, ok := spec.Data.Options.(*dataset.CSV); ok && !embeds && table.Prompts["query"]+table.Prompts["document"] != "" {
+		all = append(all, dataset.Warning{Field: "data.prompts", Message: fmt.Sprintf(
+			"query and document are for embeddings, and %s does not read them; name the prompt of a job with a target default", p.Model)})
+	}
+	if known := knownPrompts(p.Model); known != nil && folder.Prompts == nil && spec.Contrastive() && !spec.Has("data.prompts") {
+		all = append(all, dataset.Warning{Field: "data", Message: fmt.Sprintf(
+			"%s was trained with prompts that its files do not declare; add prompts: %s or, if the texts begin with them, prompts: {default: \"\"}", p.Model, flow(known))})
+	}
+	return all
+}

@@ -1,0 +1,200 @@
+package finetune
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/internal/task/draft"
+	"github.com/lockstep-ml/lockstep/pkg/dataset"
+	"github.com/lockstep-ml/lockstep/pkg/job"
+	"github.com/lockstep-ml/lockstep/pkg/nn"
+	"github.com/lockstep-ml/lockstep/pkg/pretrained"
+	"github.com/lockstep-ml/lockstep/pkg/shard"
+	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
+)
+
+// defaultOutput is a new head at the end of a model, and an embedding for other layers to read.
+func defaultOutput(e *Entry) pretrained.Output {
+	if e.Last {
+		return cmp.Or(e.Output, pretrained.Head)
+	}
+	return cmp.Or(e.Output, pretrained.Embedding)
+}
+
+// TextOptions is Rules.Options for a model that reads texts.
+func TextOptions(_ context.Context, p *Pinner, e *Entry) {
+	mode, pooling := pretrained.Full, "mean"
+	if kind, _ := pretrained.KindOf(e.Folder.Config); kind == pretrained.LanguageModel {
+		mode, pooling = pretrained.LoRA, "last"
+	}
+	e.Output, e.Mode = defaultOutput(e), cmp.Or(e.Mode, mode)
+	switch {
+	case p.Has(e.Path + ".pooling"): // it may be none
+	case e.Output == pretrained.Embedding, e.Output == pretrained.Head && e.Mode == pretrained.Frozen:
+		e.Options.Pooling = cmp.Or(e.Options.Pooling, e.Folder.Pooling, pooling)
+	case e.Output == pretrained.Head, e.Output == pretrained.Labels && e.Folder.PooledHead:
+		e.Options.Pooling = cmp.Or(e.Options.Pooling, e.Folder.Pooling)
+	}
+}
+
+// textData makes the entry read a text input of a table, which the model's tokenizer encodes.
+func textData(p *Pinner, e *Entry) error {
+	if e.Network.Kind == pretrained.LanguageModel && e.Output == pretrained.Tokens {
+		return nn.Error{Path: "data.format", Msg: fmt.Sprintf("is %s, but output: tokens needs format language", p.Data.Format)}
+	}
+	table, ok := p.Data.Options.(*dataset.CSV)
+	if !ok {
+		return nn.Error{Path: "data.format", Msg: fmt.Sprintf("is %s, but %s reads the text columns of a table; use format csv", p.Data.Format, e.Model)}
+	}
+	input, err := p.textInput(table, e)
+	if err != nil {
+		return err
+	}
+	p.Replace(e.Path+".from", input)
+	return p.AddTokenizer(e, input, 1<<16)
+}
+
+// textInput returns the named input that an entry reads. If the job names none, it adds one.
+func (p *Pinner) textInput(table *dataset.CSV, e *Entry) (string, error) {
+	if len(table.Inputs) == 0 {
+		return p.addTextInput(table, e)
+	}
+	texts := slices.DeleteFunc(p.Keys("data.inputs"), func(name string) bool { return !table.IsText(name) })
+	switch {
+	case e.From == "" && len(texts) == 1:
+		return texts[0], nil
+	case slices.Contains(texts, e.From):
+		return e.From, nil
+	}
+	return "", nn.Error{Path: e.Path + ".from", Msg: fmt.Sprintf("must name one of data.inputs with one or two columns of type text; there are %v", texts)}
+}
+
+// addTextInput makes an input of the column that from names, or else of all text columns.
+func (p *Pinner) addTextInput(table *dataset.CSV, e *Entry) (string, error) {
+	var texts []string
+	for _, name := range p.Keys("data.columns") {
+		switch kind := table.Columns[name]; {
+		case kind == "text":
+			texts = append(texts, name)
+		case kind != "ignore" && name != table.Target && name != table.Weight && !slices.Contains(table.Targets, name):
+			return "", nn.Error{Path: "data.columns." + name, Msg: fmt.Sprintf("is neither text, which the pretrained model reads, nor the target %q; "+
+				"set it to ignore, or name it in data.inputs and add layers that read it", table.Target)}
+		}
+	}
+	input := cmp.Or(e.From, "tokens")
+	if slices.Contains(texts, e.From) {
+		texts = []string{e.From}
+	}
+	if len(texts) == 0 || len(texts) > 2 {
+		return "", nn.Error{Path: "data.columns", Msg: fmt.Sprintf("has %d columns of type text, but %s reads one or a pair; write columns: {NAME: text}", len(texts), e.Model)}
+	}
+	if p.inputs == nil {
+		p.inputs = map[string]any{}
+	}
+	p.inputs[input] = texts
+	p.Replace("data.inputs", p.inputs)
+	return input, nil
+}
+
+// AddTokenizer has the model's tokenizer encode an input. Texts are truncated to data.length if
+// the job gives it, and else to the model's own maximum or to limit.
+func (p *Pinner) AddTokenizer(e *Entry, input string, limit int) error {
+	if slices.ContainsFunc(p.Data.Tokenizers(), func(t dataset.Tokenizer) bool { return t.Input == input }) {
+		return nil
+	}
+	for _, other := range p.tokenizers {
+		if other := other.(map[string]any); other["input"] == input && other["model"] == e.Tokenizer {
+			return nil
+		} else if other["input"] == input {
+			return fmt.Errorf("%s reads the input %s too, with another tokenizer; give each model a column of its own", other["model"], input)
+		}
+	}
+	t, err := tokenizer.Load(e.TokenizerFiles)
+	if err != nil {
+		return fmt.Errorf("%s: %w", e.Model, err)
+	}
+	length := min(cmp.Or(e.Folder.MaxLength, t.MaxLength(), limit), e.Network.MaxLength, limit)
+	if given, ok := p.Value("data.length").(int64); ok {
+		if length = int(given); length > e.Network.MaxLength {
+			return nn.Error{Path: "data.length", Msg: fmt.Sprintf("is %d, but %s reads at most %d tokens; lower it", length, e.Model, e.Network.MaxLength)}
+		}
+	}
+	prompt, left := p.framing(e, input, t)
+	p.tokenizers = append(p.tokenizers, TokenizerFields(e.Tokenizer, shard.Tokenizer{
+		Input: input, Size: e.Network.Vocabulary, Length: length, SHA256: t.Digest(), Prompt: prompt, SkipPrompt: e.Folder.SkipPrompt && e.Options.Pooling != "", TruncateLeft: left}))
+	given, _ := p.Value("data.tokenizers").([]any)
+	p.Replace("data.tokenizers", append(given, p.tokenizers...))
+	return nil
+}
+
+// TokenizerFields returns an element of data.tokenizers.
+func TokenizerFields(model string, t shard.Tokenizer) object {
+	fields := object{"input": t.Input, "model": model, "size": t.Size, "length": t.Length, "sha256": t.SHA256}
+	if t.Prompt != "" {
+		fields["prompt"] = t.Prompt
+	}
+	if t.SkipPrompt {
+		fields["skip_prompt"] = true
+	}
+	if t.TruncateLeft {
+		fields["truncate_left"] = true
+	}
+	return fields
+}
+
+// framing returns the prompt before the texts of an input, and whether they lose their beginnings when
+// they are too long: as in the start model, or else as in the model's own library.
+func (p *Pinner) framing(e *Entry, input string, t *tokenizer.Tokenizer) (prompt string, truncateLeft bool) {
+	if p.Old != nil && p.Old.Data != nil {
+		if old := p.Old.Data.Fit.TokenizerOf(input); old != nil {
+			return old.Prompt, old.TruncateLeft
+		}
+	}
+	if e.Options.Pooling != "" { // transformers knows no prompts
+		prompt = e.Folder.Prompts["default"]
+	}
+	return prompt, t.TruncatesLeft() && !PredictsTokens(p.Spec)
+}
+
+// TextTraining is Rules.Training for a model that reads texts.
+func TextTraining(p job.Pretrained, train *shard.Manifest, o draft.Objective) draft.Training {
+	t := draft.Training{LR: 2e-5, HeadLR: 1e-3, Epochs: 5, MaxEpochs: 20, MinSteps: 250, Budget: 100_000, MinEpochs: 2}
+	t.Sizing = draft.Sizing{Batch: 32, MaxBatch: 256, EnoughSteps: 1500, Lane: 8, MinLane: textLane(train)}
+	switch width := p.Network.Width; {
+	case p.Mode == pretrained.LoRA:
+		t.LR = 3e-4
+	case width <= 512:
+		t.LR = 1e-4
+	case width <= 768:
+		t.LR = 5e-5
+	}
+	if p.Output == pretrained.Head && p.Pooling != "" && o.Loss != draft.Numbers.Objective().Loss { // a linear layer that starts at zero
+		t.HeadLR = 1e-2
+	}
+	if p.Mode == pretrained.Frozen { // epochs after the first cost little
+		t.LR, t.Epochs, t.MaxEpochs, t.MinSteps = t.HeadLR, 10, 100, 1000
+		t.Budget, t.EnoughSteps = 0, frozenSteps
+	}
+	return t
+}
+
+// laneTokens is the number of tokens in the smallest lane of texts.
+const laneTokens = 256
+
+// textLane returns the number of texts that have about laneTokens tokens together, at least 1.
+func textLane(train *shard.Manifest) int {
+	var tokens int64
+	for _, p := range train.Planes {
+		if p.Variable && p.Role == shard.RoleTokens {
+			tokens += p.Total
+		}
+	}
+	return int(max(laneTokens*train.Records/max(tokens, 1), 1))
+}
+
+// PredictsTokens reports whether the data of a job are text whose next tokens are the target.
+func PredictsTokens(spec *job.Spec) bool {
+	return spec.Data.Format == "language" || spec.Data.Format == "text"
+}

@@ -1,0 +1,49 @@
+package forecast
+
+import (
+	"context"
+
+	"github.com/lockstep-ml/lockstep/internal/task"
+	"github.com/lockstep-ml/lockstep/internal/task/answer"
+	"github.com/lockstep-ml/lockstep/pkg/dataset"
+)
+
+// OfNumbers reports whether a model predicts numeric columns of series.
+func OfNumbers(m task.Model) bool {
+	return is(m.Job()) && len(m.Outputs()[0].Columns) > 0 && !m.Plan().Drawn()
+}
+
+func decoder(m task.Model) (task.Decode, error) {
+	if !OfNumbers(m) || m.Plan().OwnTarget() {
+		return nil, nil
+	}
+	return func(_ context.Context, net task.Network, b *task.Batch) error {
+		err := net.Fill(b)
+		for i := range b.Answers {
+			a := &b.Answers[i]
+			if only, _ := a.Output(""); a.Outputs == nil {
+				clip(only, a.Forecast)
+			}
+			for _, o := range a.Outputs {
+				clip(o, a.Forecast)
+			}
+		}
+		return err
+	}, nil
+}
+
+// clip sets to 0 what is predicted below the floor of its target; a small mean stays. f may be nil.
+func clip(o answer.OutputPrediction, f *dataset.Forecast) {
+	levels := max(len(o.Quantiles), 1)
+	if f == nil || len(o.Values) != levels*len(f.Actual) {
+		return
+	}
+	for i, v := range o.Values {
+		if floor := f.Floor(i / levels); v < floor && (v < 0 || o.Quantiles != nil) {
+			o.Values[i] = 0
+		}
+	}
+	for i, v := range o.Means {
+		o.Means[i] = max(v, min(f.Floor(i), 0))
+	}
+}

@@ -1,0 +1,310 @@
+package forecast
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/lockstep-ml/lockstep/internal/task/draft"
+	"github.com/lockstep-ml/lockstep/pkg/dataset"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/profile"
+	"github.com/lockstep-ml/lockstep/pkg/nn"
+	"github.com/lockstep-ml/lockstep/pkg/shard"
+)
+
+// These shape the default forecaster; docs/forecasting.md states the rules.
+const (
+	heldOutPercent = 15       // of the median series, for each of test and validation
+	minHorizons    = 4        // in the validation rows of all series; with fewer, early stopping is too noisy
+	minWindow      = 24       // rows, unless the series are too short
+	maxWindow      = 512      // rows, unless the horizon is longer
+	maxSeason      = 200      // rows of a season that a window must cover
+	maxSmoothed    = 200      // steps; the rows of smoothing for more would be several times the window
+	maxInputs      = 64 << 20 // numbers in all training windows, beyond which they get a stride
+	day            = 86400.0  // seconds
+)
+
+// forecaster chooses the settings of an automatic job of format series.
+type forecaster struct {
+	*draft.AutoJob
+	series  *dataset.SeriesProfile
+	targets *dataset.SeriesTargets
+	classes bool // the target is a category
+}
+
+// complete fills in a job of format series.
+func complete(ctx context.Context, a *draft.AutoJob) (err error) {
+	f := &forecaster{AutoJob: a}
+	if err := f.profileCombined(ctx); err != nil {
+		return err
+	}
+	f.setColumns()
+	f.SetRefit()
+	if _, err := a.Apply(); err != nil {
+		return err
+	}
+	if f.series, err = dataset.ProfileSeries(ctx, a.Data, a.Root); err != nil {
+		return err
+	}
+	first, last := f.setHorizon()
+	heldOut := f.holdOut(last - first + 1)
+	if longest := slices.Max(f.series.Lengths); longest-heldOut <= last {
+		return nn.Error{Path: "data.horizon", Msg: fmt.Sprintf("is %d, but the longest series has only %d rows, of which %d are held out; give a shorter horizon, or more rows",
+			last, longest, min(heldOut, longest))}
+	}
+	if f.series.Irregular {
+		f.Set("data.regular", false)
+	}
+	if _, err := a.Apply(); err != nil {
+		return err
+	}
+	if f.targets, err = dataset.ProfileSeriesTargets(ctx, a.Data, a.Root); err != nil {
+		return err
+	}
+	f.setWindow(first, last, f.median()-heldOut)
+	if _, err := a.Apply(); err != nil {
+		return err
+	}
+	f.dismissLeaks()
+	fit, err := dataset.FitSeries(ctx, a.Data, a.Root)
+	if err != nil {
+		return err
+	}
+	records := f.setStride(fit, heldOut)
+	f.setModel(fit, records)
+	size := draft.Sizing{Batch: min(max(records/400, 4), 32) * 8, MaxBatch: 2048, EnoughSteps: 4000, Lane: 64}
+	a.SetTraining(draft.AutoTraining{Optimizer: object{"lr": 0.003, "weight_decay": 0.1}, Sizing: size, Steps: 2000, MinEpochs: 4, MaxEpochs: f.maxEpochs(fit)}, records)
+	return nil
+}
+
+func (f *forecaster) options() *dataset.Series { return f.Data.Options.(*dataset.Series) }
+
+// maxEpochs returns the most epochs to train for. If smoothing has read all inputs, little is left to learn.
+func (f *forecaster) maxEpochs(fit *shard.Manifest) int {
+	if f.options().Smoothing && len(fit.Fit.Columns) == len(fit.Fit.Target) {
+		return 25
+	}
+	return 200
+}
+
+// median returns the rows of the median series.
+func (f *forecaster) median() int { return f.series.Lengths[len(f.series.Lengths)/2] }
+
+// profileCombined profiles the table. With a period, what is summed, averaged or counted is a number,
+// even if its rows all have the same value, or hold the names of orders.
+func (f *forecaster) profileCombined(ctx context.Context) error {
+	o := f.options()
+	if o.Period == "" {
+		_, err := f.Profile(ctx)
+		return err
+	}
+	types := object{}
+	for _, name := range slices.Concat(draft.Texts(f.Value("data.target")), slices.Collect(maps.Keys(o.Combine))) {
+		if o.Combine[name] != "last" {
+			types[name] = profile.Number
+		}
+	}
+	for name, kind := range o.Columns {
+		types[name] = kind
+	}
+	f.Replace("data.columns", types)
+	if _, err := f.Apply(); err != nil {
+		return err
+	}
+	if _, err := f.Profile(ctx); err != nil {
+		return err
+	}
+	for i, c := range f.Table.Columns {
+		switch {
+		case o.Combine[c.Name] == "count":
+			f.Table.Columns[i].Invalid, f.Table.Columns[i].Missing, f.Table.Columns[i].Reason = 0, c.Missing-c.Invalid, "counted"
+			f.Table.Warnings = slices.DeleteFunc(f.Table.Warnings, func(w profile.Warning) bool { return w.Column == c.Name })
+		case c.Invalid > 0 && c.Numbers == nil && types[c.Name] != nil:
+			return nn.Error{Path: "data.combine", Msg: fmt.Sprintf("%q has no numbers to combine, but values such as %q; count them with --combine %[1]s=count, or take the last", c.Name, c.InvalidExample)}
+		}
+	}
+	return nil
+}
+
+// setColumns keeps the numbers and the small categories as inputs, and forecasts a target of digits as a number.
+func (f *forecaster) setColumns() {
+	o := f.options()
+	for i := range f.Table.Columns {
+		c := &f.Table.Columns[i]
+		switch {
+		case o.Columns[c.Name] != "":
+		case slices.Contains(o.Time, c.Name):
+			c.Type, c.Reason = profile.Ignore, "the time"
+		case slices.Contains(o.By, c.Name):
+			c.Type, c.Reason = profile.Ignore, "names the series"
+		case c.Task != "" && c.Type == profile.Category && allNumbers(c.Examples):
+			c.Type, c.Task, c.Reason = profile.Number, profile.Regression, "numbers"
+		case c.Task != "" || c.Type == profile.Number || c.Type == profile.Ignore:
+		case c.Type != profile.Category || c.HighCardinality && !slices.Contains(o.Known, c.Name):
+			c.Type, c.Reason = profile.Ignore, "a forecast reads numbers and small categories"
+		}
+		if c.Type == profile.Ignore {
+			c.Invalid = 0
+		}
+		f.classes = f.classes || c.Task != "" && c.Type == profile.Category
+	}
+	options := f.Table.Options()
+	f.Replace("data.columns", options["columns"]) // with the job's own types
+	maps.DeleteFunc(options, func(name string, _ any) bool { return name == "columns" || name == "max_categories" })
+	f.SetAll("data", options)
+	f.SetAll("data", object{"missing": "last", "unknown": "zero"})
+}
+
+// dismissLeaks removes the warnings about columns that give the target away, if windows have only their past.
+func (f *forecaster) dismissLeaks() {
+	for i := range f.Table.Columns {
+		c := &f.Table.Columns[i]
+		if leak := c.Leak; leak != "" && !slices.Contains(f.options().Known, c.Name) {
+			c.Leak = ""
+			f.Table.Warnings = slices.DeleteFunc(f.Table.Warnings, func(w profile.Warning) bool { return w.Column == c.Name && strings.HasPrefix(w.Message, leak) })
+		}
+	}
+}
+
+func allNumbers(values []profile.Count) bool {
+	return !slices.ContainsFunc(values, func(v profile.Count) bool {
+		_, err := strconv.ParseFloat(v.Value, 64)
+		return err != nil
+	})
+}
+
+// setHorizon forecasts all steps up to the horizon, which is by default the shortest cycle of the
+// calendar. It returns the first and the last step.
+func (f *forecaster) setHorizon() (first, last int) {
+	o := f.options()
+	first, last = cmp.Or(o.FirstStep, 1), o.Horizon
+	if cycles := f.series.Cycles; !f.Has("data.horizon") && len(cycles) > 0 && !f.classes {
+		last = max(min(cycles[0], f.median()/10), 1)
+	}
+	if f.classes {
+		first = last
+	}
+	f.Replace("data.horizon", list{first, last})
+	return first, last
+}
+
+// holdOut holds out the end of each series, and returns how many rows of the median series that is.
+func (f *forecaster) holdOut(steps int) (rows int) {
+	each := max(f.median()*heldOutPercent/100, steps)
+	cut := func(path string, given dataset.Files) {
+		switch {
+		case !f.Has(path):
+			f.Set(path, object{"last": each})
+			rows += each
+		case given.From != "": // about as many as by default
+			rows += each
+		default:
+			rows += int(given.Last) + int(given.Fraction*float64(f.median()-rows))
+		}
+	}
+	cut("data.test", f.Data.Test)
+	enough := each*len(f.series.Lengths) >= minHorizons*steps && f.median()-rows-each >= 3*steps
+	if enough || f.Has("data.validation") {
+		cut("data.validation", f.Data.Validation)
+	}
+	return rows
+}
+
+// setWindow sets the window and what is known ahead, for series with some rows to train on.
+func (f *forecaster) setWindow(first, last, rows int) {
+	o, s, season := f.options(), f.series, f.targets.Season
+	if !f.classes {
+		f.SetAll("data", object{"scaling": "window", "season": season})
+		if f.Auto.OneLine && last-first < maxSmoothed { // the ONNX export of a job file must go on reading the window alone
+			f.Set("data.smoothing", true)
+		}
+	}
+	window := max(4*last, minWindow)
+	for _, cycle := range append(slices.Clone(s.Cycles), 2*season) {
+		if cycle <= maxSeason || cycle == 2*season && season <= maxSeason {
+			window = max(window, cycle)
+		}
+	}
+	if window = min(window, maxWindow, (rows-last)/2); window > season {
+		window -= window % season
+	}
+	steps := last - first + 1
+	if f.Set("data.window", max(window, steps)); f.Has("data.window") && o.Window < steps {
+		return // nothing fits ahead
+	}
+	if len(s.Known) > 0 && s.Future/last > len(s.Lengths)/2 { // fewer rows are missing targets, not future inputs
+		f.Set("data.known", s.Known)
+	}
+	var calendar []string
+	span := s.Interval * float64(rows)
+	for _, c := range []struct {
+		name             string
+		maxStep, minDays float64
+	}{{"hour", day / 2, 2}, {"weekday", day, 28}, {"month", 92 * day, 700}} {
+		if s.Interval <= 1.01*c.maxStep && span >= c.minDays*day {
+			calendar = append(calendar, c.name)
+		}
+	}
+	if len(calendar) > 0 {
+		f.Set("data.calendar", calendar)
+	}
+}
+
+// setStride thins out the windows of large data, and returns about how many remain for training.
+// The stride shares no factor with hours, weekdays and the season, so that windows begin at all of them.
+func (f *forecaster) setStride(fit *shard.Manifest, heldOut int) (records int) {
+	o := f.options()
+	for _, rows := range f.series.Lengths {
+		records += max(rows-heldOut-o.Window-o.Horizon+1, 0)
+	}
+	stride := o.Stride
+	if n := (records*o.Window*fit.Input.Shape[1] + maxInputs - 1) / maxInputs; n > 1 && !f.Has("data.stride") {
+		for stride = n; gcd(stride, 2*3*7*f.targets.Season) > 1; {
+			stride++
+		}
+		f.Set("data.stride", stride)
+	}
+	return max(records/stride, 1)
+}
+
+func gcd(a, b int) int {
+	for b != 0 {
+		a, b = b, a%b
+	}
+	return a
+}
+
+// setModel sets the layers, the loss and the metrics.
+func (f *forecaster) setModel(fit *shard.Manifest, records int) {
+	if f.classes {
+		f.Replace("model", list{"flatten", object{"dense": forecastHidden}, "relu", object{"dropout": 0.3}, "dense"})
+		f.Set("loss", "cross_entropy")
+		f.Set("metrics", list{"accuracy"})
+		return
+	}
+	levels, metrics := []float64{0.1, 0.5, 0.9}, list{"rmse", "mae"}
+	if f.Has("loss") {
+		levels = f.Net.Quantiles()
+	}
+	if len(levels) > 1 && !slices.Contains(levels, 0.5) { // an interval needs a point forecast
+		levels = slices.Sorted(slices.Values(append(levels, 0.5)))
+	}
+	mean := f.Net.Loss.Fields["mean"] != false
+	if len(levels) > 0 {
+		var quantiles list
+		for _, level := range levels {
+			quantiles = append(quantiles, level)
+		}
+		f.Replace("loss", object{"quantile": object{"quantiles": quantiles, "mean": mean}})
+	}
+	if len(levels) > 1 {
+		metrics = append(metrics, "coverage")
+		f.Set("calibrate", true)
+	}
+	f.Set("metrics", metrics)
+	f.Replace("model", newForecastNet(f.options(), fit, f.targets, records).build(levels, mean))
+}

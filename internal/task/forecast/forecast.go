@@ -1,0 +1,48 @@
+// Package forecast is the task of predicting the future of time series: the default forecaster, its errors by
+// series, and answers with a row for each step. docs/forecasting.md states the rules.
+package forecast
+
+import (
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/internal/task"
+	"github.com/lockstep-ml/lockstep/internal/task/answer"
+	"github.com/lockstep-ml/lockstep/pkg/dataset"
+	"github.com/lockstep-ml/lockstep/pkg/job"
+	"github.com/lockstep-ml/lockstep/pkg/shard"
+)
+
+// object and list are the mappings and lists of a job file.
+type (
+	object = map[string]any
+	list   = []any
+)
+
+// Task returns the task of format series.
+func Task() task.Task {
+	return task.Task{Is: is, Complete: complete, Study: study, Decoder: decoder, Layout: layout,
+		Reads: task.Series, Place: answer.Line, Columns: columns, ONNX: onnx}
+}
+
+func is(s *job.Spec) bool { return s.Data.Format == "series" }
+
+func optionsOf(m task.Model) *dataset.Series { return m.Job().Data.Options.(*dataset.Series) }
+
+// columns adds to the inputs the columns that name the series and the time.
+func columns(m task.Model) []shard.Column {
+	all, o := slices.Clone(m.Data().Fit.Columns), optionsOf(m)
+	for _, name := range slices.Concat(o.Time, o.By) {
+		if !slices.ContainsFunc(all, func(c shard.Column) bool { return c.Name == name }) {
+			all = append(all, shard.Column{Name: name, Type: "text"})
+		}
+	}
+	return all
+}
+
+func onnx(m task.Model) (warning string, _ error) {
+	if optionsOf(m).Smoothing {
+		warning = "the input ends with rows of exponential smoothing, which the graph does not compute; " +
+			"for a graph that reads only the window, train with --set data.smoothing=false"
+	}
+	return warning, nil
+}

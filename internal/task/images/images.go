@@ -1,0 +1,76 @@
+// Package images is the task of predicting from images, in folders or IDX files. Its default model is a small
+// convolutional network, which tables use for their image columns too.
+package images
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/lockstep-ml/lockstep/internal/task"
+	"github.com/lockstep-ml/lockstep/internal/task/answer"
+	"github.com/lockstep-ml/lockstep/internal/task/draft"
+	"github.com/lockstep-ml/lockstep/pkg/job"
+	"github.com/lockstep-ml/lockstep/pkg/shard"
+)
+
+// object and list are the mappings and lists of a job file.
+type (
+	object = map[string]any
+	list   = []any
+)
+
+// Task returns the task of format images.
+func Task() task.Task {
+	t := IDXTask()
+	t.Is, t.Complete, t.Place = func(s *job.Spec) bool { return s.Data.Format == "images" }, complete, answer.File
+	return t
+}
+
+// IDXTask returns the task of format idx.
+func IDXTask() task.Task {
+	return task.Task{Is: func(s *job.Spec) bool { return s.Data.Format == "idx" }, Reads: task.Image,
+		Columns: func(task.Model) []shard.Column { return []shard.Column{{Name: "image", Type: "image"}} }}
+}
+
+// Side is the height and width of the images that a network is trained on from scratch.
+const Side = 32
+
+// complete fills in a job for a folder of images. With an encoder it is a job of that
+// pretrained model, which has defaults of its own.
+func complete(ctx context.Context, a *draft.AutoJob) error {
+	files, err := a.Data.FilesOf(ctx, a.Root, "data.train", a.Data.Train.Path)
+	if err != nil {
+		return err
+	}
+	images := len(files)
+	if images <= 1 { // an archive, which is not read just to count
+		images = draft.MaxHeldOut
+	}
+	images = a.SetSplits(images, true)
+	if encoder := a.Auto.ImageEncoder; encoder != "" {
+		a.Replace("model", list{object{"pretrained": object{"model": encoder}}})
+		return nil
+	}
+	a.Set("data.size", Side)
+	a.Set("augment", list{object{"crop": 2}})
+	a.Replace("model", append(ConvNet("", "features"), object{"dropout": 0.1}, "dense"))
+	a.Set("loss", "cross_entropy")
+	a.Set("metrics", list{"accuracy"})
+	size := draft.Sizing{Batch: 64, MaxBatch: 512, EnoughSteps: 3000, Lane: 16}
+	a.SetTraining(draft.AutoTraining{Optimizer: object{"lr": 0.003, "weight_decay": 0.05}, Sizing: size, Steps: 3000, MinEpochs: 5, MaxEpochs: 60}, images)
+	return nil
+}
+
+// ConvNet returns a small convolutional network that makes a vector of an image. from may be empty.
+func ConvNet(from, name string) (layers []any) {
+	for i, filters := range []int{32, 64, 128} {
+		conv := object{"filters": filters, "same": true, "bias": false, "name": fmt.Sprintf("%s_conv%d", name, i+1)}
+		if i > 0 {
+			layers = append(layers, "max_pool")
+		} else if from != "" {
+			conv["from"] = from
+		}
+		layers = append(layers, object{"conv2d": conv}, "batch_norm", "relu")
+	}
+	return append(layers, object{"global_avg_pool": object{"name": name}})
+}

@@ -1,0 +1,103 @@
+// Package language is the task of predicting the next token of documents and chats. It holds the defaults for
+// pretrained language models; pkg/model generates text with the result.
+package language
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+
+	"github.com/lockstep-ml/lockstep/internal/task"
+	"github.com/lockstep-ml/lockstep/internal/task/draft"
+	"github.com/lockstep-ml/lockstep/internal/task/finetune"
+	"github.com/lockstep-ml/lockstep/pkg/dataset"
+	"github.com/lockstep-ml/lockstep/pkg/job"
+	"github.com/lockstep-ml/lockstep/pkg/nn"
+	"github.com/lockstep-ml/lockstep/pkg/pretrained"
+	"github.com/lockstep-ml/lockstep/pkg/shard"
+)
+
+// Task returns the task of the formats language and text.
+func Task() task.Task {
+	return task.Task{Is: finetune.PredictsTokens, Finetune: rules, Published: published, Reads: task.Language}
+}
+
+func rules(kind pretrained.Kind) finetune.Rules {
+	r := finetune.ByKind(kind) // which refuse the data
+	if kind == pretrained.LanguageModel {
+		r = finetune.Rules{Options: languageOptions, Data: languageData, Training: languageTraining, Check: checkEndToken}
+	}
+	r.Objective = func(*job.Spec, *shard.Manifest) draft.Objective {
+		return draft.Objective{Loss: "cross_entropy", Metrics: []any{"perplexity"}}
+	}
+	return r
+}
+
+// published lets a published model predict tokens, unless it is a classifier or the use names columns to embed.
+func published(u finetune.Use) *finetune.Published {
+	if u.Kind != pretrained.LanguageModel || len(u.Text) > 0 || u.Folder.Pooling != "" || finetune.HasHead(u.Folder.Config, "ForSequenceClassification") {
+		return nil
+	}
+	return &finetune.Published{Data: fmt.Sprintf("{format: language, train: %q}", cmp.Or(u.Labeled, "records.jsonl")),
+		Output: pretrained.Tokens, Objective: draft.Objective{Loss: "cross_entropy"}}
+}
+
+func languageOptions(ctx context.Context, p *finetune.Pinner, e *finetune.Entry) {
+	if e.Last {
+		e.Output = cmp.Or(e.Output, pretrained.Tokens)
+	}
+	e.Output = cmp.Or(e.Output, pretrained.Hidden)
+	finetune.TextOptions(ctx, p, e)
+}
+
+func languageData(p *finetune.Pinner, e *finetune.Entry) error {
+	if e.Last && e.Output != pretrained.Tokens {
+		return nn.Error{Path: e.Path + ".output", Msg: fmt.Sprintf("is %s, but the data are text to predict; use tokens, or format csv with a target", e.Output)}
+	}
+	p.Replace("data.format", "language")
+	p.Replace(e.Path+".from", dataset.LanguageInput)
+	length := 512 // every window of a text file is full
+	if dataset.HasExamples(p.Data.Train.Path) {
+		length = 1024
+	}
+	return p.AddTokenizer(e, dataset.LanguageInput, length)
+}
+
+func languageTraining(p job.Pretrained, _ *shard.Manifest, _ draft.Objective) draft.Training {
+	t := draft.Training{LR: 2e-4, Epochs: 3, MaxEpochs: 10, MinSteps: 30, Budget: 30_000, MinEpochs: 1}
+	// A lane of one record needs the least memory. 32 workers need four lanes each to balance unequal lengths.
+	t.Sizing = draft.Sizing{Batch: 8, MaxBatch: 128, EnoughSteps: 230, Lane: 1}
+	switch small := p.Network.Width <= 1024; {
+	case p.Mode == pretrained.Full && small:
+		t.LR = 5e-5
+	case p.Mode == pretrained.Full:
+		t.LR = 2e-5
+	case small:
+		t.LR = 5e-4
+	}
+	t.HeadLR = t.LR
+	return t
+}
+
+// checkEndToken warns if the frozen head of a language model cannot single out the token that ends the training texts.
+func checkEndToken(spec *job.Spec, train *shard.Manifest, p job.Pretrained, folder *pretrained.Folder) []dataset.Warning {
+	data, ok := spec.Data.Options.(*dataset.Language)
+	if !ok || p.Output != pretrained.Tokens || p.Mode != pretrained.LoRA || spec.Start.Weights != "" { // start weights may have trained it
+		return nil
+	}
+	prompter, err := data.Prompter(train)
+	if err != nil {
+		return nil
+	}
+	end := prompter.Tokenizer().Special().EOS
+	if train.Fit.Chat {
+		end = prompter.AnswerEnd()
+	}
+	twins, _ := folder.Twins(p.Network, int(end)) // the weights were read just before
+	if twins == 0 {
+		return nil
+	}
+	token, _ := prompter.Tokenizer().Token(end)
+	return []dataset.Warning{{Field: p.Path + ".mode", Message: fmt.Sprintf("the end token %s was not trained in %s: its row in the head nearly equals %d others, and LoRA cannot change it, "+
+		"so the model will not learn to stop; use mode: full, an instruction-tuned model, or a data.template with another end token", token, p.Model, twins)}}
+}

@@ -1,0 +1,80 @@
+package recommend
+
+import (
+	"cmp"
+
+	"github.com/lockstep-ml/lockstep/internal/base/number"
+	"github.com/lockstep-ml/lockstep/internal/format/parquetfile"
+	"github.com/lockstep-ml/lockstep/internal/task"
+	"github.com/lockstep-ml/lockstep/internal/task/answer"
+)
+
+// defaultItems is the number of recommendations unless the user names one, and that of the tensors.
+const defaultItems = 10
+
+// item is the JSON form of a recommendation, and a row of a table.
+type item struct {
+	Item  string      `json:"item"`
+	Score number.JSON `json:"score"`
+	rank  int         // from 1
+}
+
+// layout shows the best items of each user. Tensors are padded with "" and 0.
+func layout(m task.Model, q answer.Request) answer.Layout {
+	if !q.New { // the users of a job have no line
+		q.Place = answer.Record
+	}
+	output := m.Outputs()[0]
+	if !output.Recommends {
+		return q.Frame(q.Outputs(m.Outputs()))
+	}
+	items := func(p *answer.Prediction) []any {
+		all := []any{}
+		for i, c := range p.Items[:min(cmp.Or(q.Top, defaultItems), len(p.Items))] {
+			all = append(all, item{c.Name, number.JSON(c.Probability), i + 1})
+		}
+		return all
+	}
+	fields := answer.OfOutput(output.Name, []answer.Field{
+		{Name: "user", In: answer.JSON | answer.Table, Type: parquetfile.Text, Value: func(r answer.Row) any { return r.User }},
+		{Name: "popular", In: answer.JSON, Value: func(r answer.Row) any { return r.Popular }},
+		{Name: "items", In: answer.JSON, Value: func(r answer.Row) any { return items(r.Prediction) }},
+		{In: answer.Table, Columns: []string{"rank", "item", "score", "popular"}, Value: cells,
+			Types: []parquetfile.Type{parquetfile.Integer, parquetfile.Text, parquetfile.Float, parquetfile.Text}},
+		{Name: "items", In: answer.Tensor, Type: parquetfile.Text, Width: defaultItems, Value: padded(func(c answer.Class) any { return c.Name })},
+		{Name: "scores", In: answer.Tensor, Type: parquetfile.Float, Width: defaultItems, Value: padded(func(c answer.Class) any { return c.Probability })},
+	})
+	return q.Frame(answer.Layout{Fields: fields, Parts: items, MaxTop: MaxItems, Noun: "a recommender",
+		Text: func(r answer.Row) []string { return text(r, items(r.Prediction)) }})
+}
+
+func cells(r answer.Row) any {
+	it, ok := r.Part.(item)
+	return answer.If(ok, []any{it.rank, it.Item, float64(it.Score), r.Popular})
+}
+
+func padded(element func(answer.Class) any) func(answer.Row) any {
+	return func(r answer.Row) any {
+		var best [defaultItems]answer.Class
+		copy(best[:], r.Items)
+		var all []any
+		for _, c := range best {
+			all = append(all, element(c))
+		}
+		return all
+	}
+}
+
+func text(r answer.Row, items []any) []string {
+	parts := []string{r.User + ":"}
+	if r.Popular {
+		parts = []string{r.User + " (popular items):"}
+	}
+	for _, it := range items {
+		parts = append(parts, it.(item).Item)
+	}
+	if len(items) == 0 {
+		return append(parts, "no item is left")
+	}
+	return parts
+}

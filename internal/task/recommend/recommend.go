@@ -1,0 +1,39 @@
+// Package recommend is the task of ranking items for a user. The network scores all items from those that the user
+// has liked. docs/recommendations.md describes the task.
+package recommend
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/internal/task"
+	"github.com/lockstep-ml/lockstep/internal/task/answer"
+	"github.com/lockstep-ml/lockstep/pkg/dataset"
+	"github.com/lockstep-ml/lockstep/pkg/job"
+)
+
+// object and list are the mappings and lists of a job file.
+type (
+	object = map[string]any
+	list   = []any
+)
+
+// Task returns the task of format interactions.
+func Task() task.Task {
+	return task.Task{Is: func(s *job.Spec) bool { return s.Data.Format == "interactions" },
+		Complete: complete, Describe: describe, Decoder: decoder, Layout: layout, Place: answer.Line, Optional: optional, ONNX: onnx,
+		Unexplained: "is a recommender, whose lists cannot be explained; `lockstep predict` gives them with their scores"}
+}
+
+// optional names the columns by which a record adds to the history of its user.
+func optional(s *job.Spec) []string {
+	o := s.Data.Options.(*dataset.Interactions)
+	return slices.DeleteFunc([]string{o.Item, o.Time, o.Rating}, func(name string) bool { return name == "" })
+}
+
+func onnx(m task.Model) (string, error) {
+	if !m.Outputs()[0].Recommends {
+		return "", nil
+	}
+	return "", fmt.Errorf("%s is a recommender, which needs the histories of its users that a graph cannot hold; use `lockstep serve` or package model", m.Name())
+}

@@ -1,0 +1,113 @@
+package retrieval
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"regexp"
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/internal/task/draft"
+	"github.com/lockstep-ml/lockstep/internal/task/finetune"
+	"github.com/lockstep-ml/lockstep/pkg/dataset"
+	"github.com/lockstep-ml/lockstep/pkg/job"
+	"github.com/lockstep-ml/lockstep/pkg/nn"
+	"github.com/lockstep-ml/lockstep/pkg/pretrained"
+	"github.com/lockstep-ml/lockstep/pkg/shard"
+)
+
+func embeddingOptions(ctx context.Context, p *finetune.Pinner, e *finetune.Entry) {
+	e.Output = cmp.Or(e.Output, pretrained.Embedding)
+	finetune.TextOptions(ctx, p, e)
+}
+
+// embeddingData makes the entry read the anchor. The model's tokenizer encodes every input.
+func embeddingData(p *finetune.Pinner, e *finetune.Entry) error {
+	if e.Network.Kind == pretrained.ImageModel {
+		return nn.Error{Path: "data", Msg: fmt.Sprintf("has no target, but embeddings are trained on texts only, and %s reads images; name the column to predict in target", e.Model)}
+	}
+	if e.Last && e.Mode == pretrained.Frozen {
+		return nn.Error{Path: e.Path + ".mode", Msg: "is frozen, which leaves nothing to train; choose full or lora, or add a dense layer behind the model"}
+	}
+	adoptPrompts(p, e)
+	inputs := p.Keys("data.inputs")
+	if len(inputs) == 0 {
+		names, columns, err := pairInputs(&p.Draft)
+		if err != nil {
+			return err
+		}
+		byInput := object{}
+		for _, input := range names {
+			byInput[input] = columns[input]
+		}
+		inputs = names
+		p.Replace("data.inputs", byInput)
+	}
+	for _, input := range inputs {
+		if err := p.AddTokenizer(e, input, 1<<16); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+var negativeName = regexp.MustCompile(`(?i)negative|^negs?$`)
+
+// pairInputs makes an input of each text column. Unless their names say otherwise, the first
+// is the anchor, the second the positive, and the others are hard negatives.
+func pairInputs(d *draft.Draft) (inputs []string, byInput map[string][]string, err error) {
+	table := d.Data.Options.(*dataset.CSV)
+	texts := slices.DeleteFunc(d.Keys("data.columns"), func(name string) bool { return table.Columns[name] != "text" })
+	label := func(name string) bool { // a target that the job forgot to name
+		return table.Columns[name] != "text" && table.Columns[name] != "ignore" && name != table.Weight
+	}
+	if len(texts) < 2 || slices.ContainsFunc(d.Keys("data.columns"), label) {
+		return nil, nil, nn.Error{Path: "data", Msg: "has no target; name the column to predict in target or, to train embeddings, list only two or more columns of matching texts: columns: {A: text, B: text}"}
+	}
+	negative := func(name string) int { return len(negativeName.FindAllString(name, 1)) }
+	slices.SortStableFunc(texts, func(a, b string) int { return negative(a) - negative(b) }) // never the positive by its place
+	byInput = map[string][]string{}
+	for i, role := range []string{"anchor", "positive"} {
+		name, given := d.Net.Loss.Fields[role].(string)
+		if !given {
+			name = role
+		}
+		if inputs = append(inputs, name); slices.Contains(texts, name) {
+			byInput[inputs[i]], texts = []string{name}, slices.DeleteFunc(texts, func(t string) bool { return t == name })
+		} else if given {
+			return nil, nil, nn.Error{Path: d.Net.Loss.Path + "." + role, Msg: fmt.Sprintf("is %q; expected one of the text columns %v", name, texts)}
+		}
+	}
+	for _, input := range inputs {
+		if byInput[input] == nil {
+			byInput[input], texts = texts[:1], texts[1:]
+		}
+	}
+	for i := range texts {
+		inputs = append(inputs, fmt.Sprintf("negative_%d", i+1))
+		byInput[inputs[len(inputs)-1]] = texts[i : i+1]
+	}
+	return inputs, byInput, nil
+}
+
+// embeddingTraining has a larger batch than a classifier, because the batch holds the negatives. It does
+// not grow, since a single worker needs memory for all of it.
+func embeddingTraining(p job.Pretrained, train *shard.Manifest, o draft.Objective) draft.Training {
+	t := finetune.TextTraining(p, train, o)
+	if t.Batch, t.MaxBatch = 64, 64; p.Mode != pretrained.Frozen {
+		t.Epochs, t.MaxEpochs, t.MinSteps, t.Budget = 1, 5, 50, 0
+	}
+	return t
+}
+
+// adoptPrompts gives a job of embeddings the prompts of its folder, unless it has its own or those of a start model.
+func adoptPrompts(p *finetune.Pinner, e *finetune.Entry) {
+	if e.Folder.Prompts == nil || p.Old != nil && p.Old.Data != nil && len(p.Old.Data.Fit.Tokenizers) > 0 {
+		return
+	}
+	prompts := object{}
+	for name, prompt := range e.Folder.Prompts {
+		prompts[name] = prompt
+	}
+	p.Set("data.prompts", prompts)
+}

@@ -1,0 +1,46 @@
+package retrieval
+
+import (
+	"context"
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/internal/task/draft"
+	"github.com/lockstep-ml/lockstep/pkg/dataset"
+	"github.com/lockstep-ml/lockstep/pkg/job"
+	"github.com/lockstep-ml/lockstep/pkg/nn"
+	"github.com/lockstep-ml/lockstep/pkg/pretrained"
+)
+
+// relevance is the target that labelPairs adds.
+const relevance = "relevant"
+
+// labelPairs returns the job of a reranker with a target, if its rows have a query with positives and negatives
+// instead. It returns any other job as it is.
+func labelPairs(_ context.Context, spec *job.Spec, _ string) (*job.Spec, error) {
+	if len(spec.Pretrained) == 0 {
+		return spec, nil
+	}
+	entry := spec.Pretrained[0]
+	if !spec.Contrastive() || spec.Has("loss") || spec.Has("data.inputs") || !entry.Last || entry.Output != pretrained.Labels && entry.Output != pretrained.Head {
+		return spec, nil
+	}
+	d := &draft.Draft{Spec: spec}
+	inputs, columns, err := pairInputs(d)
+	if err != nil || len(inputs) < 3 {
+		return nil, spec.Explain(nn.Error{Path: "data", Msg: "has no target; name the column with the label in target or, for a reranker, list only " +
+			"the queries, their positives and their negatives: columns: {query: text, pos: text, neg: text}"})
+	}
+	if spec.Data.Options.(*dataset.CSV).Columns[relevance] != "" {
+		return nil, spec.Explain(nn.Error{Path: "data.columns." + relevance, Msg: "has the name of the label that the pairs of a reranker get; rename the column"})
+	}
+	var negatives []string
+	for _, input := range inputs[2:] {
+		negatives = append(negatives, columns[input]...)
+	}
+	d.Replace("data.target", relevance)
+	d.Replace("data.inputs", object{"tokens": slices.Concat(columns[inputs[0]], columns[inputs[1]])})
+	d.Replace("data.negatives", negatives)
+	d.Set("data.normalise_target", "none")
+	d.Replace("loss", draft.BinaryLoss)
+	return d.Apply()
+}

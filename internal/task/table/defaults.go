@@ -1,0 +1,164 @@
+package table
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/lockstep-ml/lockstep/internal/task/draft"
+	"github.com/lockstep-ml/lockstep/pkg/dataset"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/profile"
+	"github.com/lockstep-ml/lockstep/pkg/nn"
+)
+
+// maxEmbedded is the largest number of categories that get embeddings.
+const maxEmbedded = 100_000
+
+// auto collects the settings of an automatic job.
+type auto struct {
+	*draft.AutoJob
+	// hfFeatures has the types that data.hf_features gives to columns.
+	hfFeatures map[string]string
+	// imageRemedy ends the errors that data.hf_features would remove.
+	imageRemedy string
+}
+
+// complete fills in a job of format csv.
+func complete(ctx context.Context, j *draft.AutoJob) error {
+	a := &auto{AutoJob: j}
+	if err := a.setFeatures(ctx); err != nil {
+		return err
+	}
+	targets, err := a.Profile(ctx)
+	if err == nil && a.setMarkers(targets) {
+		if _, err = a.Apply(); err == nil {
+			targets, err = a.Profile(ctx)
+		}
+	}
+	if err != nil {
+		return err
+	}
+	a.chooseTypes(targets)
+	return a.ignoreNoise(ctx, func() error { return a.setTable(targets) })
+}
+
+// setTable sets the splits, the columns, the model and the training for the types of the table.
+func (a *auto) setTable(targets []profile.Column) error {
+	inputs := a.inputs()
+	if len(inputs) == 0 {
+		return nn.Error{Path: "data.columns", Msg: "no column is left to learn from: all are targets, constant or identifiers; give one a type, as in data.columns.NAME: category" + a.imageRemedy}
+	}
+	if err := a.checkEncoders(); err != nil {
+		return err
+	}
+	records := a.SetSplits(int(a.Table.Rows-targets[0].Missing), len(targets) == 1 && targets[0].Type == profile.Category)
+	a.setColumns(inputs)
+	net := &tableNet{auto: a, records: records, taken: slices.Collect(maps.Keys(inputs))}
+	if model := net.classifier(inputs, targets); model != nil { // it has defaults of its own
+		a.Replace("model", model)
+		return nil
+	}
+	net.addInputs(inputs)
+	net.addBody()
+	net.addHeads(targets)
+	a.Replace("model", net.layers)
+	a.SetTraining(net.training(), records)
+	return nil
+}
+
+// checkEncoders refuses an encoder that has no column to read.
+func (a *auto) checkEncoders() error {
+	for _, e := range [][2]string{{profile.Text, a.Auto.TextEncoder}, {profile.Image, a.Auto.ImageEncoder}} {
+		if kind := e[0]; e[1] != "" && !slices.ContainsFunc(a.Table.Columns, func(c profile.Column) bool { return c.Type == kind }) {
+			return nn.Error{Path: "model.auto." + kind + "_encoder", Msg: fmt.Sprintf("the table has no %s column; set data.columns.NAME to %[1]s, or remove the encoder", kind) + a.imageRemedy}
+		}
+	}
+	return nil
+}
+
+// setMarkers makes values such as "?" among class numbers missing, and reports whether there are any.
+func (a *auto) setMarkers(targets []profile.Column) bool {
+	var markers []string
+	for _, t := range targets {
+		markers = append(markers, t.Markers...)
+	}
+	if len(markers) == 0 || a.Has("data.missing_words") {
+		return false
+	}
+	a.Set("data.missing_words", slices.Concat(a.Data.Options.(*dataset.CSV).MissingWords, markers))
+	return true
+}
+
+// chooseTypes adapts the inferred types to the job, and gives embeddings to large categories.
+func (a *auto) chooseTypes(targets []profile.Column) {
+	given := a.Data.Options.(*dataset.CSV)
+	numeric := draft.IsNumericLoss(a.Net.Loss)
+	for i := range a.Table.Columns {
+		switch c := &a.Table.Columns[i]; {
+		case given.Columns[c.Name] != "":
+		case c.Task != "" && c.Type == profile.Number && nn.BaseLoss(a.Net.Loss) == "cross_entropy":
+			c.Type, c.Task, c.Reason = profile.Category, profile.Multiclass, "classes, by the loss"
+		case c.Task != "" && c.Type == profile.Category && numeric, c.Name == given.Weight && c.Name != "":
+			if c.Type, c.Reason = profile.Number, "numbers"; c.Task != "" {
+				c.Task = profile.Regression
+			}
+		case c.Task == "" && c.Type == profile.Category && c.HighCardinality && c.Distinct <= maxEmbedded && len(given.Inputs) == 0:
+			c.Type, c.HighCardinality = draft.TypeID, false
+		}
+	}
+	for i, t := range targets {
+		targets[i] = *a.Table.Column(t.Name)
+	}
+}
+
+// inputs returns the columns of each named input.
+func (a *auto) inputs() map[string][]string {
+	given := a.Data.Options.(*dataset.CSV)
+	if len(given.Inputs) > 0 {
+		return given.Inputs
+	}
+	inputs := map[string][]string{}
+	for _, c := range a.Table.Columns {
+		masks := slices.ContainsFunc(given.Outputs, func(o dataset.Output) bool { return o.Mask == c.Name })
+		if c.Task != "" || c.Type == profile.Ignore || c.Name == given.Weight || masks {
+			continue
+		}
+		name := map[string]string{profile.Number: "numbers", profile.Date: "numbers", profile.Category: "categories", profile.List: "categories", draft.TypeID: "ids"}[c.Type]
+		if name == "" {
+			name = freeName(c.Type, slices.Collect(maps.Keys(inputs)))
+		}
+		inputs[name] = append(inputs[name], c.Name)
+	}
+	return inputs
+}
+
+// setColumns says how the columns are read and encoded.
+func (a *auto) setColumns(inputs map[string][]string) {
+	options, named := a.Table.Options(), object{}
+	for name, columns := range inputs {
+		named[name] = columns
+	}
+	a.Replace("data.columns", options["columns"]) // with the job's own types
+	a.Set("data.inputs", named)
+	delete(options, "columns")
+	a.SetAll("data", options)
+	a.SetAll("data", object{"missing": "median", "missing_indicator": true, "unknown": "zero", "normalise": "quantile"})
+}
+
+var notInName = regexp.MustCompile(`[^a-z0-9]+`)
+
+// freeName makes a name for an input or a layer of a text. It differs from those that are taken.
+func freeName(text string, taken []string) string {
+	base := strings.Trim(notInName.ReplaceAllString(strings.ToLower(text), "_"), "_")
+	if base == "" || base == "input" || base[0] <= '9' {
+		base = strings.TrimSuffix("output_"+base, "_")
+	}
+	name := base
+	for i := 2; slices.Contains(taken, name); i++ {
+		name = fmt.Sprintf("%s_%d", base, i)
+	}
+	return name
+}

@@ -1,0 +1,197 @@
+package table
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/internal/task/draft"
+	"github.com/lockstep-ml/lockstep/internal/task/images"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/profile"
+	"github.com/lockstep-ml/lockstep/pkg/nn"
+)
+
+// tableNet builds the default network of a table: each input becomes a vector, and an ensemble of
+// MLPs reads them all, as in TabM. bench/tabular.py measures the result.
+type tableNet struct {
+	*auto
+	records int // for training
+
+	layers list
+	taken  []string // the names of inputs and layers
+	// features and macs estimate the length of all vectors, and the multiply-adds per record.
+	features, macs int
+}
+
+const (
+	// smallTable is the number of training records below which the network is wider, to fit
+	// single records, and regularized more.
+	smallTable = 8000
+	// wideTable is the number of features from which the ensemble has half the members.
+	wideTable = 512
+	// A table gets at most maxTableSteps steps, and maxTableMACs multiply-adds in forward passes, unless its
+	// minimum of epochs needs more.
+	maxTableSteps = 4000
+	maxTableMACs  = 400e9
+)
+
+// name returns a new name for a layer.
+func (n *tableNet) name(text string) string {
+	n.taken = append(n.taken, freeName(text, n.taken))
+	return n.taken[len(n.taken)-1]
+}
+
+// add appends a layer.
+func (n *tableNet) add(kind string, fields object) { n.layers = append(n.layers, object{kind: fields}) }
+
+// addInputs adds the layers that make one vector of the inputs.
+func (n *tableNet) addInputs(inputs map[string][]string) {
+	var vectors []string
+	names, tied := slices.Sorted(maps.Keys(inputs)), map[string]string{}
+	for _, input := range names { // first, as workers cache the output of the frozen layers at the beginning
+		if model := n.encoder(inputs[input]); model != "" {
+			name := n.name(input + "_vector")
+			fields := object{"model": model, "mode": "frozen", "normalize": false, "from": input, "name": name}
+			if first, ok := tied[model]; ok {
+				fields["tie"] = first
+			} else {
+				tied[model] = name
+			}
+			n.add("pretrained", fields)
+			vectors, n.features = append(vectors, name), n.features+wideTable
+		}
+	}
+	for _, input := range names {
+		if n.encoder(inputs[input]) == "" {
+			vectors = append(vectors, n.addInput(input, inputs[input]))
+		}
+	}
+	if len(vectors) > 1 {
+		n.add("concat", object{"from": vectors})
+	} else if len(n.layers) == 0 {
+		n.add("flatten", object{"from": vectors[0]})
+	}
+}
+
+// encoder returns the pretrained model that reads the columns of an input, or "".
+func (n *tableNet) encoder(columns []string) string {
+	return map[string]string{profile.Text: n.Auto.TextEncoder, profile.Image: n.Auto.ImageEncoder}[n.Table.Column(columns[0]).Type]
+}
+
+// addInput adds the layers that make a vector of an input, and returns the name of that vector.
+func (n *tableNet) addInput(input string, columns []string) string {
+	name := n.name(input + "_vector")
+	switch kind := n.Table.Column(columns[0]).Type; {
+	case kind == profile.Text:
+		n.features += 32
+		n.Set("data.length", 256)
+		n.add("embedding", object{"dim": 32, "deviation": 0.01, "from": input})
+		n.add("sequence_pool", object{"kind": "mean", "name": name})
+	case kind == profile.Image:
+		n.features, n.macs = n.features+128, n.macs+10e6
+		n.Set("data.image.size", images.Side)
+		n.layers = append(n.layers, images.ConvNet(input, name)...)
+	case kind == draft.TypeID:
+		n.features += 8 * len(columns)
+		fields := object{"dim": 8, "deviation": 0.01, "from": input}
+		if n.records < smallTable { // each id has few rows, which would be memorized before the other columns are learned
+			fields["lr_factor"] = 0.1
+		}
+		n.add("embedding", fields)
+		n.add("flatten", object{"name": name})
+	case !slices.ContainsFunc(columns, n.isDiscrete):
+		dim := min(max(256/len(columns), 2), 8)
+		n.features += dim * len(columns)
+		n.add("piecewise_linear", object{"dim": dim, "bins": min(max(n.records/64, 4), 48), "from": input, "name": name})
+	default:
+		for _, column := range columns {
+			n.features += int(min(n.Table.Column(column).Distinct, profile.MaxOneHot))
+		}
+		return input
+	}
+	return name
+}
+
+// isDiscrete reports whether a column is neither a number nor a date.
+func (n *tableNet) isDiscrete(column string) bool {
+	kind := n.Table.Column(column).Type
+	return kind != profile.Number && kind != profile.Date
+}
+
+// addBody adds the hidden layers.
+func (n *tableNet) addBody() {
+	members, width, depth, dropout := 8, 128, 3, 0.1
+	if n.records < smallTable {
+		width, depth, dropout = 256, 2, 0.2
+	}
+	if n.features >= wideTable {
+		members /= 2
+	}
+	n.layers = append(n.layers, object{"ensemble": members})
+	for range depth {
+		n.layers = append(n.layers, object{"dense": width}, "relu", object{"dropout": dropout})
+	}
+	n.macs += members * width * (n.features + (depth-1)*width)
+}
+
+// addHeads adds the last layer for each target, with its loss and metrics.
+func (n *tableNet) addHeads(targets []profile.Column) {
+	if !n.Has("outputs") && (len(targets) == 1 || n.Has("loss")) {
+		loss, metrics := autoObjective(targets[0].Task, nn.BaseLoss(n.Net.Loss))
+		n.layers = append(n.layers, "ensemble_head")
+		if n.Set("loss", loss); len(metrics) > 0 {
+			n.Set("metrics", metrics)
+		}
+		return
+	}
+	hidden, outputs := n.name("hidden"), list{}
+	n.add("identity", object{"name": hidden})
+	for _, o := range n.Net.Outputs {
+		n.add("ensemble_head", object{"from": hidden, "name": o.From})
+	}
+	if n.Has("outputs") {
+		return
+	}
+	for _, t := range targets {
+		loss, metrics := autoObjective(t.Task, "")
+		name := n.name(t.Name)
+		n.add("ensemble_head", object{"from": hidden, "name": name})
+		outputs = append(outputs, object{"from": name, "target": t.Name, "loss": loss, "metrics": metrics})
+	}
+	n.Set("outputs", outputs)
+}
+
+// training returns the defaults of training.
+func (n *tableNet) training() draft.AutoTraining {
+	t := draft.AutoTraining{Optimizer: object{"lr": 0.01, "weight_decay": 0.05}, Average: true, MinEpochs: 3, MaxEpochs: 60}
+	t.Sizing = draft.Sizing{Batch: 128, MaxBatch: 4096, EnoughSteps: maxTableSteps, Lane: 32}
+	if n.records < smallTable {
+		t.Optimizer = object{"lr": 0.005, "weight_decay": 0.1}
+	}
+	switch {
+	case n.records < 800:
+		t.Batch = 32
+	case n.records < 2500:
+		t.Batch = 64
+	case n.records > 50_000: // 512 from 100,000 on
+		t.Batch = draft.RoundBatch(min(128+384*(n.records/1000-50)/50, 512))
+	}
+	if slices.ContainsFunc(n.Table.Columns, func(c profile.Column) bool { return c.Type == profile.Image }) {
+		t.MaxBatch = 512 // batch_norm needs memory for the whole batch
+	}
+	t.Steps = min(maxTableSteps, maxTableMACs/(n.macs*t.Batch))
+	return t
+}
+
+// autoObjective returns the default loss of a target, and the metrics that go with the given loss, which may be empty.
+func autoObjective(target profile.Task, given string) (loss string, metrics list) {
+	goal := cmp.Or(map[profile.Task]draft.Goal{profile.Binary: draft.TwoClasses, profile.Multiclass: draft.Classes, profile.Multilabel: draft.Labels}[target], draft.Numbers)
+	switch o := goal.Objective(); {
+	case given == "quantile":
+		return given, list{"rmse", "mae", "coverage"}
+	case goal == draft.Labels && given != "" && given != o.Loss:
+		return given, nil
+	default:
+		return o.Loss, slices.Concat(o.Metrics, map[draft.Goal]list{draft.Classes: {"f1"}, draft.TwoClasses: {"roc_auc"}, draft.Numbers: {"r2"}}[goal])
+	}
+}

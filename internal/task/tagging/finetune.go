@@ -1,0 +1,123 @@
+package tagging
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"strings"
+
+	"github.com/lockstep-ml/lockstep/internal/base/entity"
+	"github.com/lockstep-ml/lockstep/internal/task/draft"
+	"github.com/lockstep-ml/lockstep/internal/task/finetune"
+	"github.com/lockstep-ml/lockstep/pkg/dataset"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/profile"
+	"github.com/lockstep-ml/lockstep/pkg/job"
+	"github.com/lockstep-ml/lockstep/pkg/nn"
+	"github.com/lockstep-ml/lockstep/pkg/pretrained"
+	"github.com/lockstep-ml/lockstep/pkg/shard"
+)
+
+const (
+	formatTagged = "tagged"
+	// tokenClassifier ends the names of transformers' classes with a head for each token.
+	tokenClassifier = "ForTokenClassification"
+)
+
+func rules(pretrained.Kind) finetune.Rules {
+	return finetune.Rules{Options: taggingOptions, Data: taggingData, Training: finetune.TextTraining,
+		Objective: func(_ *job.Spec, train *shard.Manifest) draft.Objective {
+			return objective(train.Fit.Target[0].Categories)
+		}}
+}
+
+// objective measures entities, if the tags mark any.
+func objective(tags []string) draft.Objective {
+	if entity.Parse(tags) == nil {
+		return draft.Classes.Objective()
+	}
+	return draft.Objective{Loss: "cross_entropy", Metrics: []any{"entity_f1", "entity_precision", "entity_recall"}}
+}
+
+// withTaggedFormat gives format tagged to a job that has no layers yet, if its training file has a tag for each word.
+func withTaggedFormat(ctx context.Context, spec *job.Spec, root string) (*job.Spec, error) {
+	if spec.Pinned() {
+		return spec, spec.Explain(refuseTagsAsLabels(ctx, spec, root))
+	}
+	o := spec.Data.AsTagged(ctx, root)
+	if o == nil {
+		return spec, nil
+	}
+	d := &draft.Draft{Spec: spec}
+	d.Replace("data.format", formatTagged)
+	d.Replace("data.columns", nil)
+	d.Replace("data.hf_features", nil) // the format always reads the names of tags
+	if o.Words != "" {
+		d.Replace("data.words", o.Words)
+		d.Replace("data.target", o.Target)
+	}
+	spec, err := d.Apply()
+	if err != nil {
+		return nil, fmt.Errorf("%s has a tag for each word, so the job is token classification, with data of format tagged:\n%w", d.Data.Train.Path, err)
+	}
+	return spec, nil
+}
+
+// refuseTagsAsLabels refuses a job that would take the tags of the words for a set of labels of the sentence.
+func refuseTagsAsLabels(ctx context.Context, spec *job.Spec, root string) error {
+	table, ok := spec.Data.Options.(*dataset.CSV)
+	if !ok || table.Columns[table.Target] != profile.List {
+		return nil
+	}
+	if o := spec.Data.AsTagged(ctx, root); o != nil {
+		return nn.Error{Path: "data.target", Msg: fmt.Sprintf("%q has a tag for each word of %q, which is token classification; "+
+			"use format: tagged, and a pretrained text encoder as the model", o.Target, o.Words)}
+	}
+	return nil
+}
+
+// complete fills in an automatic job of format tagged.
+func complete(_ context.Context, a *draft.AutoJob) error {
+	if a.Auto.TextEncoder == "" || a.Auto.ImageEncoder != "" {
+		return nn.Error{Path: "model", Msg: "the data have a tag for each word, and token classification needs a pretrained text encoder alone; " +
+			"name one, as in --text-encoder hf://google-bert/bert-base-cased, or in a job file as model"}
+	}
+	a.Set("data.test", object{"fraction": draft.TestFraction})
+	a.Replace("model", []any{object{"pretrained": object{"model": a.Auto.TextEncoder}}})
+	return nil
+}
+
+// taggingOptions lets an entry continue with its published head, if that has all tags of the data.
+func taggingOptions(ctx context.Context, p *finetune.Pinner, e *finetune.Entry) {
+	if e.Last && e.Output == "" && finetune.HasHead(e.Folder.Config, tokenClassifier) {
+		if tags, err := p.Data.Tags(ctx, p.Root); err == nil && finetune.Within(tags, finetune.OutputNames(e.Folder.Config)) { // reading the data reports an error
+			e.Output = pretrained.Labels
+		}
+	}
+	if e.Mode = cmp.Or(e.Mode, pretrained.Full); e.Last {
+		e.Output = cmp.Or(e.Output, pretrained.Head)
+	}
+	e.Output = cmp.Or(e.Output, pretrained.Hidden)
+}
+
+func taggingData(p *finetune.Pinner, e *finetune.Entry) error {
+	if e.Output == pretrained.Labels && !finetune.HasHead(e.Folder.Config, tokenClassifier) {
+		return nn.Error{Path: e.Path + ".output", Msg: fmt.Sprintf("is labels, but %s was not published with a head for token classification; use head", e.Model)}
+	}
+	if e.Output == pretrained.Labels {
+		p.Set("data.tags", finetune.OutputNames(e.Folder.Config))
+	}
+	p.Replace(e.Path+".from", dataset.TaggedInput)
+	return p.AddTokenizer(e, dataset.TaggedInput, 1<<16)
+}
+
+// published describes the job of a published token classifier.
+func published(u finetune.Use) *finetune.Published {
+	if !finetune.HasHead(u.Folder.Config, tokenClassifier) {
+		return nil
+	}
+	tags := finetune.OutputNames(u.Folder.Config)
+	section, _ := json.Marshal(object{"format": formatTagged, "train": cmp.Or(u.Labeled, "records"), "words": strings.Join(u.Text, ","), // YAML reads JSON
+		"target": u.Target, "tags": tags})
+	return &finetune.Published{Data: string(section), Output: pretrained.Labels, Objective: objective(tags)}
+}
