@@ -69,12 +69,12 @@ func (s *Spec) content(ctx context.Context, root string) (*content, error) {
 // filesRead returns the paths of the files that a split is read from. Of a folder of images it also
 // returns the hidden names, which the summary counts.
 func (s *Spec) filesRead(ctx context.Context, e *core.Env, set core.Split, name string) (paths, hidden []string, err error) {
-	o, ok := s.Options.(*Images)
-	if !ok {
+	ignoredUnder := s.hooks().Ignored
+	if ignoredUnder == nil {
 		paths, err = s.filesOf(ctx, e, set, name)
 		return paths, nil, err
 	}
-	ignored := images.IgnoredFiles(o, set.Files.Under)
+	ignored := ignoredUnder(set.Files.Under)
 	all, err := filesAt(ctx, e, set, name, func(name string) bool {
 		if ignored(name) {
 			hidden = append(hidden, name)

@@ -7,11 +7,6 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
-	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/images"
-	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/language"
-	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/series"
-	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tables"
-	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tagged"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
@@ -25,6 +20,7 @@ func (s Spec) Continue(m, old *shard.Manifest, inputs, targets bool) error {
 	if m.Fit.Interactions != nil {
 		return continueInteractions(m, old, inputs || targets)
 	}
+	hooks := s.hooks()
 	m.Fit.Target, m.Planes = slices.Clone(m.Fit.Target), slices.Clone(m.Planes)
 	running := m.Input.Target.Kind == shard.Class && len(m.Input.Target.Shape) > 0 && m.Fit.Forecast == nil // each token is a target, too
 	if len(old.Fit.Vocabulary) > 0 && len(m.Fit.Vocabulary) > 0 && (inputs || running && targets) {
@@ -39,8 +35,8 @@ func (s Spec) Continue(m, old *shard.Manifest, inputs, targets bool) error {
 			return err
 		}
 	}
-	if o, ok := s.Options.(*Series); ok && (inputs || targets) {
-		if err := series.ContinueScaling(o, m, old); err != nil {
+	if hooks.Continue != nil && (inputs || targets) {
+		if err := hooks.Continue(m, old); err != nil {
 			return err
 		}
 	}
@@ -49,19 +45,17 @@ func (s Spec) Continue(m, old *shard.Manifest, inputs, targets bool) error {
 			return err
 		}
 	}
-	return s.reshape(m)
+	if hooks.LayOut == nil {
+		return nil
+	}
+	return hooks.LayOut(m)
 }
 
 // joinVocabulary adds new tokens, the most frequent first, as far as there is room.
 func (s Spec) joinVocabulary(old, now []string) []string {
 	most := 0
-	switch o := s.Options.(type) {
-	case *Text:
-		most = core.TokensWithDefaults(o.Tokens, "char", 128).Vocabulary
-	case *CSV:
-		if len(o.Inputs) == 0 { // the embeddings of named inputs do not grow
-			most = tables.WithDefaults(o).Text.Vocabulary
-		}
+	if limit := s.hooks().MaxVocabulary; limit != nil {
+		most = limit()
 	}
 	known := make(map[string]bool, len(old))
 	for _, token := range old {
@@ -90,15 +84,8 @@ func joinCategories(old, now []string) []string {
 
 // continueColumns gives the columns the order, the scales and the words that they had.
 func (s Spec) continueColumns(fit *shard.Fit, old []shard.Column) error {
-	switch o := s.Options.(type) {
-	case *Images:
-		if !o.Normalise {
-			return nil // the job itself says how pixels are scaled
-		}
-	case *IDX:
-		if !o.Normalise {
-			return nil
-		}
+	if s.hooks().FixedScales {
+		return nil
 	}
 	names := func(columns []shard.Column) (names []string) {
 		for _, c := range columns {
@@ -166,80 +153,35 @@ func (s Spec) continueTarget(m, old *shard.Manifest) error {
 	}
 	m.Fit.Classes = joinCategories(old.Fit.Classes, m.Fit.Classes)
 	m.Input.Target.Classes = len(m.Fit.Classes)
-	if o, ok := s.Options.(*CSV); ok && o.Positive != "" && m.Fit.Classes[len(m.Fit.Classes)-1] != o.Positive {
+	if positive := s.hooks().Positive; positive != "" && m.Fit.Classes[len(m.Fit.Classes)-1] != positive {
 		return &Error{Path: "data.positive", Msg: fmt.Sprintf("is %q, but the start weights count %q as yes; remove positive, or add the last layer to start.skip",
-			o.Positive, old.Fit.Classes[len(old.Fit.Classes)-1])}
+			positive, old.Fit.Classes[len(old.Fit.Classes)-1])}
 	}
 	return nil
-}
-
-// reshape sets the shape of records and their columns to what the fit makes of them.
-func (s Spec) reshape(m *shard.Manifest) error {
-	var err error
-	switch o := s.Options.(type) {
-	case *Text:
-		n := len(m.Fit.Vocabulary)
-		m.Input.Tokens, m.Input.Target.Classes = n, n
-		m.Planes, err = o.Reader().Planes(m, true)
-	case *CSV:
-		err = tables.LayOut(tables.WithDefaults(o), m)
-	case *Series:
-		err = series.LayOut(o, m)
-	}
-	return err
 }
 
 // Given returns how records are encoded if the spec alone says so and nothing is learned from
 // training data, as for a network that another program trained: a manifest with the inputs
 // in Input and Fit alone. Records are images (format images), or rows of a table with
 // these columns of numbers or with the texts of pretrained tokenizers (format csv).
-func (s Spec) Given(columns []string) (*shard.Manifest, error) {
-	m := &shard.Manifest{}
-	switch o := s.Options.(type) {
-	case *Images:
-		return images.Given(o)
-	case *Tagged:
-		return m, s.withTokenizers(m, func() error { return tagged.LayOut(m, o.Tags) })
-	case *Language:
-		return m, s.withTokenizers(m, func() error { return language.Given(o, m) })
-	case *CSV:
-		if len(o.Tokenizers) > 0 {
-			return m, s.withTokenizers(m, func() error { return tables.GivenTexts(o, m) })
-		}
-		m.Input.Shape = []int{len(columns)}
-		for _, name := range columns {
-			m.Fit.Columns = append(m.Fit.Columns, shard.Column{Name: name, Type: core.ColNumber, Scale: 1})
-		}
-		return m, nil
+func (s Spec) Given(columns []string) (m *shard.Manifest, err error) {
+	given := s.hooks().Given
+	if given == nil {
+		return nil, &Error{Path: "data.format", Msg: fmt.Sprintf("records of format %s need training data", s.Format)}
 	}
-	return nil, &Error{Path: "data.format", Msg: fmt.Sprintf("records of format %s need training data", s.Format)}
-}
-
-// withTokenizers loads the tokenizers into the fit of m, and then calls complete.
-func (s *Spec) withTokenizers(m *shard.Manifest, complete func() error) (err error) {
+	m = &shard.Manifest{}
 	if m.Fit.Tokenizers, err = s.LoadTokenizers("", nil); err != nil {
-		return err
+		return nil, err
 	}
-	return complete()
+	return m, given(m, columns)
 }
 
 // As returns s for data that are to be encoded as those of a fit were: of the options that an
 // earlier version lacked, it has those by which that version worked.
 func (s Spec) As(fit shard.Fit) Spec {
 	s.Splitter = max(fit.Splitter, core.FirstSplitter)
-	switch o := s.Options.(type) {
-	case *Text:
-		c := *o
-		c.Tokens = core.FittedTokens(o.Tokens, fit)
-		s.Options = &c
-	case *CSV:
-		c := *o
-		c.Text = core.FittedTokens(o.Text, fit)
-		s.Options = &c
-	case *Images:
-		s.Options = images.Fitted(o, fit)
-	case *Series:
-		s.Options = series.Fitted(o, fit)
+	if as := s.hooks().As; as != nil {
+		s.Options = as(fit)
 	}
 	return s
 }

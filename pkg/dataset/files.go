@@ -13,7 +13,6 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/images"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/source"
-	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tables"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
@@ -172,23 +171,19 @@ func (s *Spec) FilesOf(ctx context.Context, root, field, name string) ([]string,
 }
 
 func (s *Spec) filesOf(ctx context.Context, e *core.Env, from core.Split, name string) ([]string, error) {
-	switch o := s.Options.(type) {
-	case *Series, *Tagged, *Interactions:
-		return tableFiles(ctx, e, from)
-	case *Language:
-		if HasExamples(name) {
-			return tableFiles(ctx, e, from)
-		}
-	case *CSV:
-		files, err := tableFiles(ctx, e, from)
-		if err != nil {
-			return nil, err
-		}
-		images, err := tables.ImageFiles(ctx, o, e, from)
-		return append(files, images...), err
+	h := s.hooks()
+	switch {
+	case h.Ignored != nil:
+		return filesAt(ctx, e, from, name, h.Ignored(from.Files.Under))
+	case h.IsTable == nil || !h.IsTable(name):
+		return filesAt(ctx, e, from, name, images.IgnoredFiles(nil, from.Files.Under))
 	}
-	o, _ := s.Options.(*Images)
-	return filesAt(ctx, e, from, name, images.IgnoredFiles(o, from.Files.Under))
+	files, err := tableFiles(ctx, e, from)
+	if err != nil || h.NamedFiles == nil {
+		return files, err
+	}
+	named, err := h.NamedFiles(ctx, e, from)
+	return append(files, named...), err
 }
 
 // tableFiles returns the paths of the files of a table.

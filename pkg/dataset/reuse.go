@@ -12,8 +12,6 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/storage/datacache"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
-	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/imagecache"
-	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/images"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/store"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
@@ -56,16 +54,8 @@ func withSpill[T any](spec *Spec, read func() (T, error)) (T, error) {
 // settings returns what determines the records besides the files and the pretrained tokenizers.
 func (s Spec) settings() Spec {
 	s.Name, s.TokenizerFile, s.Scope, s.Decoding, s.Splitter = "", "", nil, Decoding{}, s.splitter()
-	switch o := s.Options.(type) { // resolving a job adds the tokenizers' checksums
-	case *CSV:
-		c := *o
-		c.Tokenizers, s.Options = nil, &c
-	case *Tagged:
-		c := *o
-		c.Tokenizers, s.Options = nil, &c
-	case *Language:
-		c := *o
-		c.Tokenizers, s.Options = nil, &c
+	if without := s.hooks().WithoutTokenizers; without != nil { // resolving a job adds their checksums
+		s.Options = without()
 	}
 	return s
 }
@@ -130,9 +120,9 @@ func (p *preparation) reuseOrRun(ctx context.Context) (Manifests, *Summary, erro
 		case found != nil:
 			return found.Manifests, found.Summary, nil
 		}
-		if o, ok := p.spec.Options.(*Images); ok {
+		if open := p.spec.hooks().OpenDecoded; open != nil {
 			paths := []string{p.spec.Train.Path, p.spec.Test.Path, p.spec.Validation.Path} // which identify an image
-			p.images = imagecache.Open(ctx, dir, datacache.Key("images", c.key, paths, images.Encoder(o), images.Rules(o)))
+			p.images = open(ctx, dir, c.key, paths)
 		}
 		defer p.images.Close()
 	}

@@ -9,21 +9,10 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// table returns the options of a table or a series, or nil for other data.
-func (s Spec) table() *CSV {
-	switch o := s.Options.(type) {
-	case *CSV:
-		return o
-	case *Series:
-		return &o.CSV
-	}
-	return nil
-}
-
 // Rules returns the version of the rules by which the data are read, data.rules. It is 0 if the format has no versions.
 func (s Spec) Rules() int {
-	if o := s.table(); o != nil {
-		return cmp.Or(o.Rules, int(rules.Newest))
+	if h := s.hooks(); h.WithRules != nil {
+		return cmp.Or(h.Rules, int(rules.Newest))
 	}
 	return 0
 }
@@ -31,14 +20,8 @@ func (s Spec) Rules() int {
 // TrainedBy returns s, the data of a model file's job, with the rules by which they were read in training.
 // edition is that of the model's provenance, or 0 if it has none.
 func (s Spec) TrainedBy(edition int) Spec {
-	switch o := s.Options.(type) {
-	case *CSV:
-		s.Options = new(*o)
-	case *Series:
-		s.Options = new(*o)
-	}
-	if o := s.table(); o != nil {
-		o.Rules = int(rules.Stored(rules.Version(o.Rules), edition))
+	if h := s.hooks(); h.WithRules != nil {
+		s.Options = h.WithRules(int(rules.Stored(rules.Version(h.Rules), edition)))
 	}
 	return s
 }

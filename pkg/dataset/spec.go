@@ -45,6 +45,14 @@ type Spec struct {
 	Decoding Decoding
 }
 
+// hooks returns those of the format. A spec without options has none.
+func (s *Spec) hooks() core.Hooks {
+	if s.Options == nil {
+		return core.Hooks{}
+	}
+	return s.Options.Reader().Hooks
+}
+
 // classFormat is the class of the entries for formats.
 const classFormat = "format"
 

@@ -6,9 +6,7 @@ import (
 	"slices"
 
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
-	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/images"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/partition"
-	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tables"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/timeseries"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
@@ -87,21 +85,14 @@ func tailOf(f Files, field string) timeseries.Tail {
 
 // splitter returns the value of shard.Fit.Splitter for the spec: 0 unless it has a split of exact size.
 func (s *Spec) splitter() int {
-	first := s.Splitter == core.FirstSplitter
-	switch o := s.Options.(type) {
-	case *CSV:
-	case *Tagged:
-		first = false // it has only one
-	case *Images:
-		first = first || o.Decoder == images.FirstDecoder
-	case *Language:
-		if !HasExamples(s.Train.Path) {
-			return 0
-		}
-	default:
+	choose, given := s.hooks().Splitter, core.ExactSplitter
+	if choose == nil || !core.HeldOut(s.Test) && !core.HeldOut(s.Validation) {
 		return 0
 	}
-	if !core.HeldOut(s.Test) && !core.HeldOut(s.Validation) || first && !s.needsExactSplit() {
+	if s.Splitter == core.FirstSplitter {
+		given = core.FirstSplitter
+	}
+	if version := choose(s.Train.Path, given); version == 0 || version == core.FirstSplitter && !s.needsExactSplit() {
 		return 0
 	}
 	return core.ExactSplitter
@@ -109,9 +100,8 @@ func (s *Spec) splitter() int {
 
 // needsExactSplit reports whether the spec asks for a split that the first splitter lacks.
 func (s *Spec) needsExactSplit() bool {
-	o, table := s.Options.(*CSV)
-	return s.Test.Folds > 0 || s.Test.Time+s.Validation.Time != "" || s.Validation.Stratify ||
-		table && s.Test.Stratify && tables.ColumnType(o, tables.ClassTarget(o)) != core.ColCategory
+	numeric := s.hooks().NumericStrata
+	return s.Test.Folds > 0 || s.Test.Time+s.Validation.Time != "" || s.Validation.Stratify || s.Test.Stratify && numeric != nil && numeric()
 }
 
 func (s *Spec) holdout() *core.Holdout {

@@ -9,8 +9,6 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/storage/parsecache"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
-	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/idx"
-	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/images"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/partition"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/source"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
@@ -38,9 +36,9 @@ func StreamSplit(spec Spec, root string, m *shard.Manifest) (*Stream, error) {
 	if err != nil {
 		return nil, err
 	}
-	if o, ok := spec.Options.(*Images); ok {
+	if stream := spec.hooks().Stream; stream != nil {
 		return newStream(m, func(ctx context.Context, _ []string, f func(*Record) error) error {
-			return images.Stream(ctx, o, spec.env(root), from, m, f)
+			return stream(ctx, spec.env(root), from, m, f)
 		}), nil
 	}
 	return newStream(m, fromFiles(spec, root, from, m)), nil
@@ -251,8 +249,8 @@ func labelled(files Files) core.Split {
 // unlabelled returns the split of the new records in a file.
 func unlabelled(spec Spec, file string) core.Split {
 	s := core.Split{Path: source.NewRecords, Unlabelled: true, Files: Files{Path: file}}
-	if spec.Format == idx.Format().Name {
-		s.Files = Files{Images: file}
+	if files := spec.hooks().NewRecords; files != nil {
+		s.Files = files(file)
 	}
 	return s
 }

@@ -7,25 +7,12 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/shapes"
 	"github.com/lockstep-ml/lockstep/internal/format/safetensors"
 	"github.com/lockstep-ml/lockstep/internal/storage/hub"
-	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tables"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
 )
 
 // Tokenizers returns the pretrained tokenizers that the data section names.
-func (s *Spec) Tokenizers() []Tokenizer {
-	switch o := s.Options.(type) {
-	case *CSV:
-		return o.Tokenizers
-	case *Series:
-		return o.Tokenizers
-	case *Tagged:
-		return o.Tokenizers
-	case *Language:
-		return o.Tokenizers
-	}
-	return nil
-}
+func (s *Spec) Tokenizers() []Tokenizer { return s.hooks().Tokenizers }
 
 // LoadTokenizers reads the files of the pretrained tokenizers below root, and returns the
 // Tokenizers of a fit. known are those of an earlier fit, or nil; their checksums must match.
@@ -34,8 +21,8 @@ func (s *Spec) LoadTokenizers(root string, known []shard.Tokenizer) ([]shard.Tok
 	loaded := map[string]*tokenizer.Tokenizer{}
 	for i, t := range s.Tokenizers() {
 		var err error
-		if table, ok := s.Options.(*CSV); ok {
-			t.Prompt = tables.PromptOf(table, t.Tokenizer)
+		if prompt := s.hooks().Prompt; prompt != nil {
+			t.Prompt = prompt(t.Tokenizer)
 		}
 		if i < len(known) {
 			t.Tokenizer = known[i]

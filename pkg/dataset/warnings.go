@@ -216,7 +216,7 @@ func compareRecords(s *Summary, name string, p *Part, spec Spec) {
 	if files.Fraction > 0 || files.Folds > 0 {
 		remedy = "remove the duplicates"
 	}
-	if _, table := spec.Options.(*CSV); table && core.HeldOut(files) && spec.holdout().Group+spec.holdout().Time == "" {
+	if spec.hooks().Groups && core.HeldOut(files) && spec.holdout().Group+spec.holdout().Time == "" {
 		remedy += fmt.Sprintf(", or keep related rows in one split with %s.group: COLUMN", name)
 	}
 	addWarning(s, name, p.File, "%s of %d %s records (%.0f %%) have the inputs of a training record, so the result will look too good; %s", count, p.Records, name, 100*shared, remedy)

@@ -27,7 +27,7 @@ var splitFolder = regexp.MustCompile(`(?i)^(?:\w+[_ -])?(?:(train(?:ing)?)|(test
 // warnSplitFolders warns if the classes of images look like splits, and reports whether they do.
 // One such name among other classes is a class: a train is also a vehicle.
 func warnSplitFolders(s *Summary, spec Spec) bool {
-	if _, ok := spec.Options.(*Images); !ok {
+	if !spec.hooks().ClassFolders {
 		return false
 	}
 	var fields, folders, settings []string

@@ -35,6 +35,8 @@ type Reader struct {
 	// Values returns a function that encodes a record given as a Go value, as m says. Its
 	// columns hold until the next call.
 	Values func(m *shard.Manifest) (ValueEncoder, error)
+
+	Hooks
 }
 
 // ValueEncoder begins a stream, on which earlier ones have no effect, and returns its EncodeValue.

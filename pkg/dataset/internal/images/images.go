@@ -47,7 +47,7 @@ type Images struct {
 
 // Reader implements Options. It is for package dataset; programs do not call it.
 func (o *Images) Reader() core.Reader {
-	return core.Reader{Fit: o.fit, Planes: o.planes, Load: o.load, Each: o.each, Values: o.values}
+	return core.Reader{Fit: o.fit, Planes: o.planes, Load: o.load, Each: o.each, Values: o.values, Hooks: o.hooks()}
 }
 
 // Format returns the catalogue's entry.
@@ -309,15 +309,13 @@ func ChannelName(c, n int) string {
 	return fmt.Sprintf("channel %d", c)
 }
 
-// Given returns how images are encoded if the options alone say so.
-func Given(o *Images) (*shard.Manifest, error) {
+// given says how images are encoded if the options alone say so.
+func (o *Images) given(m *shard.Manifest, _ []string) (err error) {
 	if o.Normalise {
-		return nil, &core.Error{Path: "data.normalise", Msg: "needs training images; give mean and std instead"}
+		return &core.Error{Path: "data.normalise", Msg: "needs training images; give mean and std instead"}
 	}
-	var err error
-	m := &shard.Manifest{}
 	m.Input.Shape = []int{ChannelCount(o), o.Height, o.Width}
 	m.Fit.Decoder = cmp.Or(o.Decoder, newestDecoder)
 	m.Fit.Columns, err = GivenChannels(o.Pixels, m.Input.Shape)
-	return m, err
+	return err
 }

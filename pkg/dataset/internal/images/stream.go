@@ -8,9 +8,9 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// Stream is Reader.Each for the split of a manifest. It takes the pixels from the cache if that has the
+// stream is Reader.Each for the split of a manifest. It takes the pixels from the cache if that has the
 // manifest's shards, and no broken image was left out of them.
-func Stream(ctx context.Context, o *Images, e *core.Env, s core.Split, m *shard.Manifest, f func(*core.Record) error) error {
+func (o *Images) stream(ctx context.Context, e *core.Env, s core.Split, m *shard.Manifest, f func(*core.Record) error) error {
 	shards := store.Cached(ctx, e.Parsed, m)
 	if shards == nil {
 		return o.each(ctx, e, s, m, f)

@@ -33,7 +33,7 @@ type Language struct {
 
 // Reader implements Options. It is for package dataset; programs do not call it.
 func (o *Language) Reader() core.Reader {
-	return core.Reader{Fit: o.fit, Planes: o.planes, Load: o.load, Each: o.each, Values: o.values}
+	return core.Reader{Fit: o.fit, Planes: o.planes, Load: o.load, Each: o.each, Values: o.values, Hooks: o.hooks()}
 }
 
 // LanguageInput is the name of the input of format language.
@@ -92,8 +92,8 @@ func languageInput(fit shard.Fit) shard.Input {
 	}
 }
 
-// Given sets the input and the fit of a model as it was published.
-func Given(o *Language, m *shard.Manifest) error {
+// given sets the input and the fit of a model as it was published.
+func (o *Language) given(m *shard.Manifest, _ []string) error {
 	c, err := o.encoder(m)
 	if err == nil {
 		m.Input, m.Fit.Chat = languageInput(m.Fit), c.Chat != nil

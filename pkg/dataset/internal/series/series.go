@@ -62,7 +62,7 @@ type Series struct {
 
 // Reader implements Options. It is for package dataset; programs do not call it.
 func (o *Series) Reader() core.Reader {
-	return core.Reader{Fit: o.fit, Planes: o.planes, Load: o.load, Each: o.each, Values: o.values}
+	return core.Reader{Fit: o.fit, Planes: o.planes, Load: o.load, Each: o.each, Values: o.values, Hooks: o.hooks()}
 }
 
 // maxWindow bounds windows, horizons and seasons.

@@ -107,7 +107,7 @@ type CSV struct {
 
 // Reader implements Options. It is for package dataset; programs do not call it.
 func (o *CSV) Reader() core.Reader {
-	return core.Reader{Fit: o.fit, Planes: o.planes, Load: o.load, Each: o.each, Values: o.values}
+	return core.Reader{Fit: o.fit, Planes: o.planes, Load: o.load, Each: o.each, Values: o.values, Hooks: o.hooks()}
 }
 
 // Format returns the catalogue's entry.

@@ -89,8 +89,8 @@ func (c *RowEncoder) encodePretrained(n int) error {
 	})
 }
 
-// GivenTexts sets the inputs of m to the texts that the tokenizers encode.
-func GivenTexts(o *CSV, m *shard.Manifest) (err error) {
+// givenTexts sets the inputs of m to the texts that the tokenizers encode.
+func (o *CSV) givenTexts(m *shard.Manifest) (err error) {
 	for _, name := range inputColumns(o) {
 		m.Fit.Columns = append(m.Fit.Columns, shard.Column{Name: name, Type: core.ColText})
 	}

@@ -50,8 +50,8 @@ func decodePrompts(a nn.Args) map[string]string {
 	return prompts
 }
 
-// PromptOf returns the prompt of the input of a tokenizer.
-func PromptOf(o *CSV, t shard.Tokenizer) string {
+// promptOf returns the prompt of the input of a tokenizer.
+func (o *CSV) promptOf(t shard.Tokenizer) string {
 	if o.Prompts == nil {
 		return t.Prompt
 	}

@@ -39,7 +39,7 @@ const maxTags = 10_000
 
 // Reader implements Options. It is for package dataset; programs do not call it.
 func (o *Tagged) Reader() core.Reader {
-	return core.Reader{Fit: o.fit, Planes: planes, Load: o.load, Each: o.each, Values: o.values}
+	return core.Reader{Fit: o.fit, Planes: planes, Load: o.load, Each: o.each, Values: o.values, Hooks: o.hooks()}
 }
 
 // Format describes format tagged.

@@ -34,7 +34,7 @@ type Text struct {
 
 // Reader implements Options. It is for package dataset; programs do not call it.
 func (o *Text) Reader() core.Reader {
-	return core.Reader{Fit: o.fit, Planes: o.planes, Load: o.load, Each: o.each, Values: o.values}
+	return core.Reader{Fit: o.fit, Planes: o.planes, Load: o.load, Each: o.each, Values: o.values, Hooks: o.hooks()}
 }
 
 // Format returns the catalogue's entry.

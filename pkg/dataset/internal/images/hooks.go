@@ -1,0 +1,32 @@
+package images
+
+import (
+	"context"
+
+	"github.com/lockstep-ml/lockstep/internal/storage/datacache"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/imagecache"
+	"github.com/lockstep-ml/lockstep/pkg/shard"
+)
+
+func (o *Images) hooks() core.Hooks {
+	return core.Hooks{
+		Ignored: func(under string) func(string) bool { return IgnoredFiles(o, under) },
+		OpenDecoded: func(ctx context.Context, dir datacache.Dir, key ...any) *imagecache.Images {
+			return imagecache.Open(ctx, dir, datacache.Key("images", key, Encoder(o), Rules(o)))
+		},
+		ClassFolders: true,
+		Stream:       o.stream,
+		Splitter:     o.splitter,
+		As:           func(fit shard.Fit) core.Options { return Fitted(o, fit) },
+		Given:        o.given,
+		FixedScales:  !o.Normalise,
+	}
+}
+
+func (o *Images) splitter(_ string, given int) int {
+	if o.Decoder == FirstDecoder {
+		return core.FirstSplitter
+	}
+	return given
+}

@@ -1,0 +1,23 @@
+package language
+
+import (
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
+)
+
+func (o *Language) hooks() core.Hooks {
+	return core.Hooks{
+		IsTable:           HasExamples,
+		Splitter:          splitterOf,
+		Tokenizers:        o.Tokenizers,
+		WithoutTokenizers: func() core.Options { return core.Changed(o, func(c *Language) { c.Tokenizers = nil }) },
+		Given:             o.given,
+	}
+}
+
+// splitterOf returns 0 for a plain text, of which the end is held out.
+func splitterOf(train string, given int) int {
+	if !HasExamples(train) {
+		return 0
+	}
+	return given
+}

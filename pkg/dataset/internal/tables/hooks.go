@@ -1,0 +1,51 @@
+package tables
+
+import (
+	"context"
+
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
+	"github.com/lockstep-ml/lockstep/pkg/shard"
+)
+
+func (o *CSV) hooks() core.Hooks {
+	return core.Hooks{
+		IsTable: core.Always,
+		NamedFiles: func(ctx context.Context, e *core.Env, s core.Split) ([]string, error) {
+			return ImageFiles(ctx, o, e, s)
+		},
+		Splitter:          func(_ string, given int) int { return given },
+		Groups:            true,
+		NumericStrata:     func() bool { return ColumnType(o, ClassTarget(o)) != core.ColCategory },
+		Prompt:            o.promptOf,
+		Tokenizers:        o.Tokenizers,
+		WithoutTokenizers: func() core.Options { return core.Changed(o, func(c *CSV) { c.Tokenizers = nil }) },
+		Rules:             o.Rules,
+		WithRules:         func(version int) core.Options { return core.Changed(o, func(c *CSV) { c.Rules = version }) },
+		As: func(fit shard.Fit) core.Options {
+			return core.Changed(o, func(c *CSV) { c.Text = core.FittedTokens(o.Text, fit) })
+		},
+		Given:         o.given,
+		MaxVocabulary: o.maxVocabulary,
+		Positive:      o.Positive,
+		LayOut:        func(m *shard.Manifest) error { return LayOut(WithDefaults(o), m) },
+	}
+}
+
+// given describes the texts of pretrained tokenizers, or else columns of numbers as they are.
+func (o *CSV) given(m *shard.Manifest, columns []string) error {
+	if len(o.Tokenizers) > 0 {
+		return o.givenTexts(m)
+	}
+	m.Input.Shape = []int{len(columns)}
+	for _, name := range columns {
+		m.Fit.Columns = append(m.Fit.Columns, shard.Column{Name: name, Type: core.ColNumber, Scale: 1})
+	}
+	return nil
+}
+
+func (o *CSV) maxVocabulary() int {
+	if len(o.Inputs) > 0 { // the embeddings of named inputs do not grow
+		return 0
+	}
+	return WithDefaults(o).Text.Vocabulary
+}
