@@ -7,6 +7,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"github.com/lockstep-ml/lockstep/internal/base/rules"
 	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/series"
@@ -85,7 +86,7 @@ func (s *Stream) appendCells(cells []Cell, table *CSV, row []string) []Cell {
 			})
 		default:
 			missing := tables.MeansMissing(table, c.Type, row[i])
-			shown := Cell{Text: row[i], Missing: missing && (row[i] != "" || c.Type != core.ColList) || tables.IsInvalid(table, c.Name, row[i]) && !cell.InUnit(row[i], c.Unit), Column: c.Name}
+			shown := Cell{Text: row[i], Missing: missing && (row[i] != "" || c.Type != core.ColList) || tables.IsInvalid(table, c.Name, row[i]) && !(&cell.Numbers{Rules: rules.Version(table.Rules), Unit: c.Unit}).InUnit(row[i]), Column: c.Name}
 			if c.Token {
 				shown.First, shown.End = first, first+1
 			} else if c.Type == core.ColImage && strings.HasPrefix(shown.Text, tables.DataURL) {

@@ -70,15 +70,15 @@ func (s Spec) joinVocabulary(old, now []string) []string {
 func joinCategories(old, now []string) []string {
 	before, written := encoder.NewCategories(old), make(map[string]bool, len(now))
 	for _, w := range now {
-		written[cell.Canonical(cell.Visible(w))] = true
+		written[cell.Key(w)] = true
 	}
 	return slices.Concat(old, slices.DeleteFunc(slices.Clone(now), func(w string) bool {
 		i, known := before.Find(w)
 		if !known {
 			return false
 		}
-		match := cell.Canonical(cell.Visible(old[i]))
-		return match == cell.Canonical(cell.Visible(w)) || !written[match] // data with both spellings tell them apart
+		match := cell.Key(old[i])
+		return match == cell.Key(w) || !written[match] // data with both spellings tell them apart
 	}))
 }
 

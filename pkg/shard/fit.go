@@ -98,6 +98,10 @@ type Time struct {
 	// Order is the order of day and month in the file, "dmy" or "mdy", or "" if it does
 	// not matter.
 	Order string `json:"order,omitempty"`
+	// Part is "quarter" or "week" if the time has two columns, the year and the number of such a part of it.
+	Part string `json:"part,omitempty"`
+	// Numbers means that the times are plain numbers, even if those of a later file could be serial dates or Unix times.
+	Numbers bool `json:"numbers,omitempty"`
 	// Step is the distance between neighbouring rows, in seconds or in the unit of a
 	// column of numbers. 0 means that all rows are neighbours, whatever their times.
 	Step float64 `json:"step,omitempty"`

@@ -64,3 +64,12 @@ func (v Version) LabelsByLoss() bool { return v.since(2) }
 // SumsByArithmetic reports whether rows that are sums of other rows are left out, whatever their label.
 // Otherwise only a last row is, if it begins with a word such as Total.
 func (v Version) SumsByArithmetic() bool { return v.since(3) }
+
+// LocalSpellings reports whether numbers may be written as $(12.50), $-, R$ 12,50, Rp 12.000 and 12.-, or as a
+// padded dash for 0; and times with months in many languages, as year and quarter or week, or as Unix times.
+// Otherwise these are invalid or missing, the number beside a year is a month, the serial dates of a series
+// are plain numbers, and $812 shows that $1,250 has decimals.
+func (v Version) LocalSpellings() bool { return v.since(3) }
+
+// LooseSeries reports whether series whose names are one category, such as those that look alike, are one series.
+func (v Version) LooseSeries() bool { return v.since(3) }

@@ -80,3 +80,6 @@ func Canonical(word string) string {
 	}
 	return word
 }
+
+// Key returns what categories and the names of series are compared by.
+func Key(word string) string { return Canonical(Visible(word)) }

@@ -3,9 +3,11 @@ package cell
 import (
 	"errors"
 	"math"
-	"strconv"
+	"regexp"
 	"strings"
 	"time"
+
+	"github.com/lockstep-ml/lockstep/internal/base/rules"
 )
 
 // What can be wrong with a date.
@@ -18,10 +20,24 @@ var (
 	ErrOtherOrder = errors.New("has day and month in another order than the training set")
 )
 
-// ParseDate returns a date in seconds since 1970, UTC. order is "dmy", "mdy" or "" if it is unknown.
-func ParseDate(field, order string) (float64, error) {
-	var t Times
-	v, err := t.Read(FromSerial(field))
+// Dates returns the reader of a column that is known to hold dates, so that numbers are dates if they can be.
+func Dates(v rules.Version) Times { return Times{Rules: v, Serials: true, Unix: true} }
+
+// The names of columns whose numbers are likely dates.
+var (
+	serialName = regexp.MustCompile(`(?i:^(day|week|month)$|(^|[^a-z])(date|datum|fecha)($|[^a-z]))|[a-z]Date`)
+	unixName   = regexp.MustCompile(`(?i)stamp|epoch|unix|(^|_)(ts|at)$`)
+)
+
+// Named returns the reader of a column whose numbers are dates only if its name says so.
+func Named(v rules.Version, name string) Times {
+	dates := v.LocalSpellings() && serialName.MatchString(name)
+	return Times{Rules: v, Serials: dates, Unix: dates || unixName.MatchString(name)}
+}
+
+// Date returns one date in seconds since 1970, UTC. order is "dmy", "mdy" or "" if it is unknown.
+func (t Times) Date(field, order string) (float64, error) {
+	v, err := t.Read(field)
 	switch {
 	case err != nil || !t.Dates():
 		return 0, ErrNotDate
@@ -33,20 +49,27 @@ func ParseDate(field, order string) (float64, error) {
 	return t.Value(v), nil
 }
 
-// FromSerial returns the ISO date of a spreadsheet's serial number, such as 45322.5, and any other
-// field unchanged. Only 1970 to 2099 count: smaller numbers may be years, or days since 1960 or 1970.
-func FromSerial(field string) string {
-	const first, end = 25569, 73051
-	if len(field) < 5 || len(field) > 5 && field[5] != '.' {
-		return field
-	}
-	if days, err := strconv.ParseFloat(field, 64); err == nil && first <= days && days < end {
-		return FormatDate(math.Round((days - first) * 86400))
-	}
-	return field
-}
-
 // FormatDate writes seconds since 1970 as an ISO date, with the time unless it is midnight.
 func FormatDate(seconds float64) string {
 	return strings.TrimSuffix(time.Unix(int64(math.Floor(seconds)), 0).UTC().Format(time.DateTime), " 00:00:00")
+}
+
+// DateOrder finds the order of day and month in a column that may also hold other fields.
+type DateOrder struct{ times Times }
+
+// See takes a field, and reports whether further ones matter. They do not once a date shows the expected order.
+func (d *DateOrder) See(field, expected string) bool {
+	t := &d.times
+	if _, _, number := plain(field); !number {
+		_, _ = t.Read(field) // a field that is not a date shows no order
+	}
+	return !(t.ofDay && (t.ofMonth || expected == DayFirst) || t.ofMonth && expected == MonthFirst)
+}
+
+// Settle returns the order that the dates show. If they show none or both, it returns expected, which may be "".
+func (d *DateOrder) Settle(expected string) string {
+	if t := &d.times; !(t.ofDay && t.ofMonth) && t.Settle(expected, "") == nil && t.order != "" {
+		return t.order
+	}
+	return expected
 }

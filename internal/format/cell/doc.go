@@ -11,5 +11,6 @@
 //	quantity   a number with a unit other than a currency sign or percent, a time of day, or a duration
 //
 // One field may have two meanings, as 3.527 and 01/02/2024 have. So Numbers and Times each read one
-// column, whose other fields settle that.
+// column, whose other fields settle that. The names of months and currencies come from the Unicode CLDR,
+// by way of locales.py.
 package cell

@@ -18,3 +18,9 @@ func MissingNumber(field string) bool {
 	}
 	return false
 }
+
+// IsZeroDash reports whether a field, with the space around it, is the padded dash that the Accounting
+// format of spreadsheets writes for 0.
+func IsZeroDash(field string) bool {
+	return strings.HasPrefix(field, " - ") && strings.TrimSpace(field) == "-"
+}

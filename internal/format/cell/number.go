@@ -4,6 +4,8 @@ import (
 	"errors"
 	"math"
 	"strings"
+
+	"github.com/lockstep-ml/lockstep/internal/base/rules"
 )
 
 // What can be wrong with a number.
@@ -38,6 +40,7 @@ const (
 // Numbers reads the numbers of one column, whatever their notation, and durations as seconds. The zero
 // value expects decimal points until a number shows the contrary.
 type Numbers struct {
+	Rules rules.Version
 	Comma bool // a comma is before the decimals, and a point may be between thousands
 	Fixed bool // Comma is certain
 	// Unit stands beside the numbers. Read finds %, € and the like. Quantities, such as 407 kg and 18:53,
@@ -61,7 +64,7 @@ func (n *Numbers) Read(field string) (float64, error) {
 
 // read reads a number of any notation.
 func (n *Numbers) read(field string) (float64, error) {
-	m, err := meaningsIn(n.Unit, field)
+	m, err := n.meanings(field)
 	other := m.form&sawComma != 0 && !n.Comma || m.form&sawPoint != 0 && n.Comma
 	bare := m.unit == "" && m.form&sawBare != 0
 	switch {
@@ -97,8 +100,10 @@ func (n *Numbers) See(field string) {
 	p := ParsePlain(field)
 	f := p.form
 	if !p.ok {
-		m, _ := meaningsOf(field) // no number has no form
-		f = m.form
+		m, _ := (&Numbers{Rules: n.Rules}).meanings(field) // no number has no form
+		if f = m.form; f&sawLarge != 0 && math.Abs(m.point) < 1000 && n.Rules.LocalSpellings() {
+			f ^= sawLarge | sawSmall // $812 tells nothing of $1,250
+		}
 	}
 	if f&(sawPointDoubt|sawCommaDoubt) != 0 && n.doubt == "" {
 		n.doubt = strings.Clone(field)
@@ -115,14 +120,37 @@ func (n *Numbers) SeeQuantity(field string) bool {
 	return ok && q.number != ""
 }
 
-// meaningsIn is meaningsOf for a column with a unit.
-func meaningsIn(unit, field string) (meanings, error) {
-	if IsMeasure(unit) {
-		if q, ok := quantityOf(field); ok {
-			return q.in(unit)
-		}
+// meanings is meaningsOf with the unit and the rules of the column.
+func (n *Numbers) meanings(field string) (m meanings, err error) {
+	if rest, ok := strings.CutSuffix(field, ".-"); ok && !n.Rules.LocalSpellings() {
+		field = "-" + rest + "."
 	}
-	return meaningsOf(field)
+	if q, ok := n.quantity(field); ok {
+		return q.in(n.Unit)
+	}
+	if m, err = meaningsOf(field); m.local && !n.Rules.LocalSpellings() || !n.Rules.DurationsInSeconds() && IsDuration(field) {
+		return meanings{}, ErrNotNumber
+	}
+	return m, err
+}
+
+// quantity is quantityOf if the column is one of quantities.
+func (n *Numbers) quantity(field string) (quantity, bool) {
+	if !IsMeasure(n.Unit) || !n.Rules.DurationsInSeconds() && IsDuration(field) {
+		return quantity{}, false
+	}
+	q, ok := quantityOf(field)
+	return q, ok && (!q.local || n.Rules.LocalSpellings())
+}
+
+// InUnit reports whether a field is a quantity that the column reads.
+func (n *Numbers) InUnit(field string) bool {
+	q, ok := n.quantity(field)
+	if ok {
+		_, err := q.in(n.Unit)
+		return err == nil
+	}
+	return false
 }
 
 // meanings are what a field means with a decimal point and with a decimal comma.
@@ -130,14 +158,15 @@ type meanings struct {
 	point, comma float64
 	form         forms
 	unit         string
+	local        bool // it takes rules.Version.LocalSpellings
 }
 
 func meaningsOf(field string) (m meanings, err error) {
 	if seconds, ok := duration(field); ok {
 		return meanings{point: seconds, comma: seconds, form: sawLarge}, nil
 	}
-	number, unit := withoutUnit(field)
-	m.unit = unit
+	number, unit, local := withoutUnit(field)
+	m.unit, m.local = unit, local
 	var pointErr, commaErr error
 	m.point, pointErr = parse(number, '.')
 	m.comma, commaErr = parse(number, ',')
@@ -165,7 +194,7 @@ func meaningsOf(field string) (m meanings, err error) {
 
 // Meanings returns what a field of the column is with a decimal point and with a decimal comma.
 func (n *Numbers) Meanings(field string) (point, comma float64) {
-	m, _ := meaningsIn(n.Unit, field) // no number is 0
+	m, _ := n.meanings(field) // no number is 0
 	return m.point, m.comma
 }
 

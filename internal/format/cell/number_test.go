@@ -58,6 +58,9 @@ func TestNumbers(t *testing.T) {
 		{"5 %|0.05", "0.05 has another unit than other numbers of the column"}, {"5|5%", "5% has another unit than other numbers of the column"}, {"0|5%|0", "0 5 0 %"},
 		{"1,5,3", "1,5,3 is not a number"}, {"1,23", "1.23"}, {"1,", "1, is not a number"}, {"1.2.3", "1.2.3 is not a number"},
 		{"2024_01", "2024_01 is not a number"}, {"2024-01-05", "2024-01-05 is not a number"}, {"(5)|(1,250.5)|7.5-|($3.5)", "-5 -1250.5 -7.5 -3.5 $"}, {"(-5)", "(-5) is not a number"}, {"(5", "(5 is not a number"}, {"()", "() is not a number"}, {"1-2-", "1-2- is not a number"}, {"about 5", "about 5 is not a number"},
+		{"$(12.50)|$-|$ -|$ 1,200.00", "-12.5 0 0 1200 $"}, {"-   €|(3,5) €|12,- €", "0 -3.5 12 €"}, {"R$ 12,50|-R$ 3|R$ -3", "12.5 -3 -3 R$"}, {"CHF 12.-", "12 CHF"},
+		{"R$ 1|US$ 1", "US$ 1 has another unit than other numbers of the column"}, {"$1,250|$812", "$1,250 has two meanings"},
+		{"-%", "-% is not a number"}, {"$", "$ is not a number"}, {"($)", "($) is not a number"}, {"-$(5)", "-$(5) is not a number"}, {"PRICE$5", "PRICE$5 is not a number"},
 		{"5 kg", "5 kg is not a number"}, {"-", "- is not a number"}, {"", " is not a number"}, {".", ". is not a number"}, {"%", "% is not a number"},
 	} {
 		got, err := column(strings.Split(c.fields, "|"), "", "")

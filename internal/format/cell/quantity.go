@@ -15,12 +15,13 @@ const (
 	MinutesSeconds = "m:ss"
 )
 
-// quantity is a number with a unit other than money or percent, a time of day, or a duration.
+// quantity is a number with a unit other than a currency sign or percent, a time of day, or a duration.
 type quantity struct {
 	number  string  // of 407 kg; "" for a time of several parts
 	unit    string  // as it is written; HoursMinutes for a clock, "s" for other times of several parts
 	seconds float64 // of a time of several parts
 	pair    bool    // it is like 18:53, and seconds takes that for hours and minutes
+	local   bool    // as in meanings
 }
 
 // IsQuantity reports whether a field is a number with a unit such as kg, a time of day, or a duration.
@@ -29,20 +30,10 @@ func IsQuantity(field string) bool {
 	return ok
 }
 
-// IsMeasure reports whether the unit of a column is that of quantities, and not money or percent.
+// IsMeasure reports whether the unit of a column is that of quantities, and not a currency sign, one of the codes, or percent.
 func IsMeasure(unit string) bool {
 	first, _ := utf8.DecodeRuneInString(unit)
-	return (unicode.IsLetter(first) || first == '°') && !slices.Contains(codes, unit)
-}
-
-// InUnit reports whether a field is a quantity that a column of this unit reads.
-func InUnit(field, unit string) bool {
-	q, ok := quantityOf(field)
-	if ok && IsMeasure(unit) {
-		_, err := q.in(unit)
-		return err == nil
-	}
-	return false
+	return (unicode.IsLetter(first) || first == '°') && !slices.Contains(codes, unit) && !strings.ContainsFunc(unit, isCurrencySign)
 }
 
 // UnitName says for a message in which unit the numbers of a column are.
@@ -53,7 +44,15 @@ func UnitName(unit string) string {
 	return unit
 }
 
-func quantityOf(field string) (q quantity, ok bool) {
+func quantityOf(field string) (quantity, bool) {
+	if q, ok := measureOf(field); ok {
+		return q, true
+	}
+	return moneyOf(field)
+}
+
+// measureOf reads a time, or a number with any unit behind it.
+func measureOf(field string) (q quantity, ok bool) {
 	if field == "" || len(field) > 64 || field[0]-'0' > 9 && strings.IndexByte("+-.P", field[0]) < 0 && !strings.HasPrefix(field, "−") {
 		return q, false
 	}
@@ -72,6 +71,7 @@ func quantityOf(field string) (q quantity, ok bool) {
 		return q, false
 	}
 	m, err := meaningsOf(q.number)
+	q.local = m.local
 	return q, err == nil && m.unit == "" && !strings.HasSuffix(q.number, "-")
 }
 

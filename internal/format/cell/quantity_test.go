@@ -92,7 +92,7 @@ func FuzzQuantities(f *testing.F) {
 	f.Add("1.234,5 kg", "PT5M")
 	f.Fuzz(func(t *testing.T, a, b string) {
 		unit, values := quantities(a, b)
-		if unit != "" && !InUnit(a, unit) && !InUnit(b, unit) {
+		if unit != "" && !(&Numbers{Unit: unit}).InUnit(a) && !(&Numbers{Unit: unit}).InUnit(b) {
 			t.Errorf("the unit %q fits neither %q nor %q, which are read as %v", unit, a, b, values)
 		}
 	})

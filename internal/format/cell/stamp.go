@@ -15,6 +15,7 @@ type stamp struct {
 	zone             Zone
 	doubt            bool // day and month may be exchanged
 	short            bool // the year has two digits
+	local            bool // it may be in any language
 }
 
 // piece is a run of digits or of letters, after a separator or 0.
@@ -34,10 +35,17 @@ func (p piece) number() int {
 
 // parseStamp reads dates that begin with the year, as 2024-01-31, and others, as 31.1.2024,
 // 1/31/24, Wednesday, January 31st, 2024 and 2024年1月31日; weeks, months and quarters, as 2024-W05,
-// 2024-01, 01/2024 and 2024-Q1; each with or without a time of day.
-func parseStamp(field string) (s stamp, err error) {
+// 2024-01, 01/2024 and 2024-Q1; each with or without a time of day. Names are English or German,
+// unless local is set: 01-janv.-24, 2 de enero de 2024.
+func parseStamp(field string, local bool) (s stamp, err error) {
 	var space [16]piece
+	if s.local = local; local {
+		field = strings.ReplaceAll(Visible(field), ".-", "-")
+	}
 	pieces, ok := cut(field, space[:0])
+	if local {
+		pieces = withoutLocalFillers(pieces)
+	}
 	if pieces = withoutFillers(pieces); !ok || len(pieces) == 0 {
 		return s, ErrNotTime
 	}
@@ -162,8 +170,13 @@ func (s *stamp) readDate(pieces []piece) bool {
 		switch {
 		case value < 0 && month == 0 && i > 0 && len(p.text) == 1 && i == len(pieces)-2: // 2024-Q1
 			return s.readPart(pieces[:i], p.text, pieces[i+1])
+		case s.local && len(pieces) == 3 && i == 0 && strings.EqualFold(p.text, "Q"): // Q1 2024
+			return s.readPart(pieces[2:], p.text, pieces[1])
 		case value < 0 && month == 0:
-			if month = monthOf(p.text); month == 0 {
+			if month = monthOf(p.text); month == 0 && s.local {
+				month = localMonthOf(p.text)
+			}
+			if month == 0 {
 				return false
 			}
 			continue

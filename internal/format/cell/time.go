@@ -3,8 +3,12 @@ package cell
 import (
 	"errors"
 	"math"
+	"math/bits"
 	"strconv"
+	"strings"
 	"time"
+
+	"github.com/lockstep-ml/lockstep/internal/base/rules"
 )
 
 // What can be wrong with a time.
@@ -28,7 +32,7 @@ const (
 
 // Time is a time in both meanings that it may have. Times.Value tells which one counts.
 type Time struct {
-	byDay, byMonth float64
+	byDay, byMonth float64 // byMonth is NaN for a number
 	Zone           Zone
 }
 
@@ -41,14 +45,23 @@ type Zone struct {
 // Times reads the times of one column: dates with or without a time of day, weeks, months,
 // quarters, or numbers. Read all, then Settle, then ask for the Value of each.
 type Times struct {
+	Rules rules.Version
+	// Serials reads numbers as the serial dates of spreadsheets, such as 45322.5, and Unix as seconds, or
+	// milli-, micro- or nanoseconds, since 1970; but only if all numbers of the column can be.
+	Serials, Unix bool
+	// Part is Quarter or Week if "2024 3" is one, and not a month: see Parts.
+	Part string
 	// NoCompactClock reads 2024013113 as a number, as earlier versions did, and not as an hour.
 	NoCompactClock bool
 
 	order string // "" if all dates have one meaning
 
 	dates, numbers bool
-	digits         int  // of all numbers, 0 if that differs
-	odd            bool // some number is not a date such as 20240131
+	digits         int     // of all numbers, 0 if that differs
+	odd            bool    // some number is not a date such as 20240131
+	low, high      float64 // of the numbers
+	compacts       int     // how many more of them are such dates than are not
+	named          uint16  // a bit for each month that a field like ene-24 has named, and bit 0 for other dates
 	// Of the dates with two meanings, which first and second numbers were seen.
 	first, second  uint16
 	years          [2]int // the first and the last
@@ -58,10 +71,14 @@ type Times struct {
 
 // Read reads a field without space around it.
 func (t *Times) Read(field string) (Time, error) {
-	if v, _, ok := plain(field); ok {
+	if v, ok := t.number(field); ok {
 		return t.readNumber(field, v)
 	}
-	s, err := parseStamp(field)
+	field = withPart(field, t.Part)
+	s, err := parseStamp(field, false)
+	if err == ErrNotTime && t.Rules.LocalSpellings() {
+		s, err = parseStamp(field, true)
+	}
 	if err != nil {
 		return Time{}, err
 	}
@@ -71,7 +88,11 @@ func (t *Times) Read(field string) (Time, error) {
 		byMonth, okMonth = s.seconds(s.day, s.month)
 		t.see(&s, okDay, okMonth)
 	}
-	t.dates = true
+	if t.dates = true; s.local && field[0] > '9' && s.day == 1 {
+		t.named |= 1 << s.month
+	} else {
+		t.named |= 1
+	}
 	if s.short {
 		if t.short[0] == 0 {
 			t.short = [2]int{s.year, s.year}
@@ -83,25 +104,66 @@ func (t *Times) Read(field string) (Time, error) {
 		return Time{}, ErrNotTime
 	case t.short[1]-t.short[0] > 50:
 		return Time{}, ErrCentury
-	case t.numbers, t.ofDay && t.ofMonth:
+	case t.numbers && !t.Counts(), t.ofDay && t.ofMonth:
 		return Time{}, ErrMixedTimes
 	}
 	return Time{byDay, byMonth, s.zone}, nil
 }
 
+// number returns the value of a field that is a number. Only serial dates and Unix times may be long.
+func (t *Times) number(field string) (float64, bool) {
+	if v, _, ok := plain(field); ok || !t.Serials && !t.Unix || field == "" || field[0]-'1' > 8 || strings.ContainsAny(field, "-/: ") {
+		return v, ok
+	}
+	if t.Rules.LocalSpellings() {
+		field = strings.Replace(field, ",", ".", 1)
+	}
+	v, err := strconv.ParseFloat(field, 64)
+	return v, err == nil && t.perDay(v, v) > 0
+}
+
 func (t *Times) readNumber(field string, v float64) (Time, error) {
 	if !t.numbers {
-		t.digits = len(field)
+		t.digits, t.low, t.high = len(field), v, v
 	}
-	t.numbers = true
-	if _, ok := compact(v, len(field)); !ok || len(field) != t.digits || t.NoCompactClock && t.digits > 8 {
-		t.odd = true
+	t.numbers, t.low, t.high = true, min(t.low, v), max(t.high, v)
+	unix := len(field) == 10 && v < 19e8 && t.perDay(v, v) > 0 // 1801011200 is in 2027 rather than 1801
+	if _, ok := compact(v, len(field)); !ok || len(field) != t.digits || t.NoCompactClock && t.digits > 8 || unix {
+		t.odd, t.compacts = true, t.compacts-1
+	} else {
+		t.compacts++
 	}
-	if t.dates {
+	if t.dates && !t.Counts() {
 		return Time{}, ErrMixedTimes
 	}
-	return Time{byDay: v, byMonth: v}, nil
+	return Time{byDay: v, byMonth: math.NaN()}, nil
 }
+
+// The serial dates of 1970 and 2100. Smaller numbers may be years, or days since 1960 or 1970.
+const firstSerial, endSerial = 25569, 73051
+
+// perDay returns by how much numbers from low to high grow in a day, or 0 if they are neither serial
+// dates nor the Unix times of 1973 to 2099.
+func (t *Times) perDay(low, high float64) float64 {
+	if t.Serials && firstSerial <= low && high < endSerial {
+		return 1
+	}
+	for scale := 1.0; scale <= 1e9 && t.Unix && t.Rules.LocalSpellings(); scale *= 1000 {
+		if 1e8*scale <= low && high < (endSerial-firstSerial)*86400*scale {
+			return 86400 * scale
+		}
+	}
+	return 0
+}
+
+// Counts reports whether the column has numbers that are read as serial dates or Unix times.
+func (t *Times) Counts() bool { return t.odd && t.compacts <= 0 && t.perDay(t.low, t.high) > 0 }
+
+// IsUnix reports whether they are Unix times.
+func (t *Times) IsUnix() bool { return t.Counts() && t.low >= endSerial }
+
+// MayBeCodes reports whether all dates are like PRO-12 and PRO-31, with one word that is a month in some language.
+func (t *Times) MayBeCodes() bool { return t.named&1 == 0 && bits.OnesCount16(t.named) == 1 }
 
 // see takes note of a date that may begin with the day or with the month.
 func (t *Times) see(s *stamp, day, month bool) {
@@ -148,16 +210,21 @@ func (t *Times) Settle(order, expected string) error {
 func (t *Times) Order() string { return t.order }
 
 // Dates reports whether the times are dates, and not numbers.
-func (t *Times) Dates() bool { return t.dates || t.numbers && !t.odd }
+func (t *Times) Dates() bool { return t.dates || t.numbers && !t.odd || t.Counts() }
 
 // Value returns a time in seconds since 1970, or as the number that it is unless Dates.
 func (t *Times) Value(v Time) float64 {
-	switch {
-	case t.numbers && !t.odd:
+	switch number := math.IsNaN(v.byMonth); {
+	case !number && t.order == MonthFirst:
+		return v.byMonth
+	case !number:
+	case !t.odd:
 		seconds, _ := compact(v.byDay, t.digits)
 		return seconds
-	case t.order == MonthFirst:
-		return v.byMonth
+	case t.IsUnix():
+		return v.byDay / (t.perDay(t.low, t.high) / 86400)
+	case t.Counts():
+		return math.Round((v.byDay - firstSerial) * 86400)
 	}
 	return v.byDay
 }
@@ -192,24 +259,4 @@ func compact(v float64, digits int) (seconds float64, ok bool) {
 		return 0, false
 	}
 	return s.seconds(s.month, s.day)
-}
-
-// DateOrder finds the order of day and month in a column that may also hold other fields.
-type DateOrder struct{ times Times }
-
-// See takes a field, and reports whether further ones matter. They do not once a date shows the expected order.
-func (d *DateOrder) See(field, expected string) bool {
-	t := &d.times
-	if _, _, number := plain(field); !number {
-		_, _ = t.Read(field) // a field that is not a date shows no order
-	}
-	return !(t.ofDay && (t.ofMonth || expected == DayFirst) || t.ofMonth && expected == MonthFirst)
-}
-
-// Settle returns the order that the dates show. If they show none or both, it returns expected, which may be "".
-func (d *DateOrder) Settle(expected string) string {
-	if t := &d.times; !(t.ofDay && t.ofMonth) && t.Settle(expected, "") == nil && t.order != "" {
-		return t.order
-	}
-	return expected
 }

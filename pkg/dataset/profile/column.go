@@ -220,22 +220,22 @@ func (s *wordSet) has(field string) bool {
 // dates holds the dates of a column. Their order of day and month is known only at the end.
 type dates struct {
 	times     cell.Times
-	serials   bool // the job says that these are dates, so serial numbers are, too
 	count     int64
 	century   bool       // years of two digits lie too far apart to tell theirs
+	mixed     string     // the first date that contradicts the others
 	compact   bool       // they are numbers such as 20240131
 	low, high [2]float64 // with the day first, and with the month first
 }
 
 // add reports whether a field is a date like those before it.
 func (d *dates) add(field string) bool {
-	if d.serials {
-		field = cell.FromSerial(field)
-	}
 	times := d.times
 	v, err := times.Read(field)
 	if err != nil || !times.Dates() {
 		d.century = d.century || errors.Is(err, cell.ErrCentury)
+		if d.mixed == "" && errors.Is(err, cell.ErrMixedTimes) && times.Settle("", "") == nil && times.Order() != "" && strings.ContainsAny(field, "/-") {
+			d.mixed = strings.Clone(wording.Clip(field))
+		}
 		return false
 	}
 	d.times, d.compact = times, strings.Trim(field, "0123456789") == ""

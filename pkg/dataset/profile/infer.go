@@ -157,8 +157,11 @@ func (c *column) isImage() bool {
 
 // isDate reports whether the values are dates. Numbers such as 202401 need the name of a date, too.
 func (c *column) isDate() bool {
+	if c.dates.times.Counts() { // its name has allowed that
+		return c.dates.count >= c.numbers.Present && c.notDates.few(c.dates.count) && !c.target
+	}
 	if !c.dates.compact {
-		return c.notDates.few(c.dates.count)
+		return c.notDates.few(c.dates.count) && !c.dates.times.MayBeCodes()
 	}
 	return c.dates.count == c.numbers.Present && c.notDates.few(c.dates.count) && !c.target &&
 		(dateName.MatchString(c.name) || c.numbers.Min > 1e7 && c.present >= minRows && !idName.MatchString(c.name))

@@ -9,7 +9,7 @@
 //
 //	ignore    no name, no values, or one value
 //	image     names of image files that exist
-//	date      dates, also as 20240131
+//	date      dates, also as 20240131; serial dates and Unix times if the name of the column says so
 //	number    numbers, with at most 5 % other values, or a third if these are a few markers; but row
 //	          numbers are ignored, and those with leading zeros or the name of an id are codes, as below;
 //	          times of day, durations and numbers with one unit, if there are more than 10 different ones

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/lockstep-ml/lockstep/internal/base/rules"
 	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/parallel"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
@@ -24,6 +25,8 @@ type Config struct {
 	MissingNumber func(field string) bool
 	// Dates is the order of day and month in ambiguous dates, or "".
 	Dates string
+	// Rules is the version of the rules by which the table is read; 0 is the newest.
+	Rules int
 	// Parse reads a field of a column as a number.
 	Parse func(column int, field string) (v float64, ok bool)
 	// Packed, unless it is nil, returns a field of the row that is parsed already, or 0. Such a field is a
@@ -60,7 +63,10 @@ func New(c Config) *Profiler {
 	p.collectors, p.finish = make([]collector, len(c.Names)), func() {}
 	for at, name := range c.Names {
 		p.collectors[at] = collector{config: &p.config, at: at, missingWords: missing, next: batch{fields: make([]cell.Decimal, 0, p.batchRows)}}
-		p.columns[at] = column{collector: &p.collectors[at], name: name, target: slices.Contains(c.Targets, name), dates: dates{serials: c.Types[name] == Date}}
+		p.columns[at] = column{collector: &p.collectors[at], name: name, target: slices.Contains(c.Targets, name), dates: dates{times: cell.Named(rules.Version(c.Rules), name)}}
+		if c.Types[name] == Date {
+			p.columns[at].dates.times = cell.Dates(rules.Version(c.Rules))
+		}
 	}
 	return p
 }
@@ -134,10 +140,7 @@ func (p *Profiler) Table() *Table {
 			}
 			t.warn(c.Name, "%s not a %s, such as %q; "+CoerceRemedy, wording.Are(int(c.Invalid), "value", "values"), kind, c.InvalidExample)
 		}
-		if p.columns[at].dates.century && c.Type != Date && p.columns[at].dates.count >= minRows && p.config.Types[c.Name] == "" {
-			t.warn(c.Name, "is not read as dates, as its years of two digits may be of either century; write them with four")
-		}
-		p.columns[at].warnUnits(t, c)
+		p.columns[at].warnUnread(t, c)
 		p.columns[at].warnOrder(t, c)
 	}
 	return t

@@ -224,7 +224,7 @@ func sorted(words map[string]bool, visible func(string) string) []string {
 // spellings returns what another file may write for a word: the plain word, and that without
 // the point that some files put behind each label.
 func spellings(word string) [2]string {
-	plain := cell.Canonical(cell.Visible(word))
+	plain := cell.Key(word)
 	if strings.EqualFold(plain, "true") || strings.EqualFold(plain, "false") { // programs differ in the case
 		return [2]string{plain, strings.ToLower(plain)}
 	}

@@ -80,12 +80,17 @@ func (d Date) Encode(dst []byte, v Value) ([]byte, Result) {
 	return dst, Result{}
 }
 
+// UnixTime is the unit of a column of dates that are written so.
+const UnixTime = "Unix time"
+
 // DateFitter finds the order of day and month in a column, and the calendar features that vary in it.
 type DateFitter struct {
 	// Order is that of ambiguous dates, or "".
 	Order string
 
-	times    cell.Times
+	// Times reads the dates.
+	Times cell.Times
+
 	dmy, mdy calendar // the order is known only at the end
 }
 
@@ -97,14 +102,14 @@ type calendar struct {
 
 // Add implements Fitter. It also returns ErrNotDate, and the errors of cell.Times.
 func (f *DateFitter) Add(v Value) error {
-	t, err := f.times.Read(cell.FromSerial(v.Text))
-	if errors.Is(err, cell.ErrNotTime) || err == nil && !f.times.Dates() {
+	t, err := f.Times.Read(v.Text)
+	if errors.Is(err, cell.ErrNotTime) || err == nil && !f.Times.Dates() {
 		return cell.ErrNotDate
 	}
 	if err != nil {
 		return err
 	}
-	return errors.Join(f.dmy.add(f.times, t, cell.DayFirst), f.mdy.add(f.times, t, cell.MonthFirst))
+	return errors.Join(f.dmy.add(f.Times, t, cell.DayFirst), f.mdy.add(f.Times, t, cell.MonthFirst))
 }
 
 func (c *calendar) add(times cell.Times, v cell.Time, order string) error {
@@ -117,7 +122,7 @@ func (c *calendar) add(times cell.Times, v cell.Time, order string) error {
 
 // Settle decides the order of day and month before Fit. It returns ErrDateOrder if nothing tells.
 func (f *DateFitter) Settle() error {
-	if f.times.Settle(f.Order, "") != nil {
+	if f.Times.Settle(f.Order, "") != nil {
 		return cell.ErrDateOrder
 	}
 	return nil
@@ -126,8 +131,11 @@ func (f *DateFitter) Settle() error {
 // Fit implements Fitter.
 func (f *DateFitter) Fit(c *shard.Column, fit *shard.Fit) {
 	seen := &f.dmy
-	if c.Order = f.times.Order(); c.Order == cell.MonthFirst {
+	if c.Order = f.Times.Order(); c.Order == cell.MonthFirst {
 		seen = &f.mdy
+	}
+	if f.Times.IsUnix() {
+		c.Unit = UnixTime
 	}
 	seen.trend.Normalize = "standard"
 	seen.trend.Fit(c, fit)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 
+	"github.com/lockstep-ml/lockstep/internal/base/rules"
 	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tabular"
@@ -36,7 +37,7 @@ func (o *Interactions) newExtender(m *shard.Manifest) *extender {
 }
 
 func (x *extender) begin(rows *tabular.Rows, at []int) {
-	x.r, x.users = &reader{Rows: rows, at: at}, nil
+	x.r, x.users = &reader{Rows: rows, at: at, times: cell.Dates(rules.Newest)}, nil
 }
 
 // add takes the item of the current row, and reports whether the row is the first of its user.

@@ -47,8 +47,8 @@ type Interactions struct {
 	// Length is the number of a user's last items that the network reads. Stride is the number of
 	// items from one training record to the next.
 	Length, Stride int
-	// Encoding and Sheet are as in CSV.
-	Encoding, Sheet string
+	// Encoding, Sheet and Decimal are as in CSV, but an empty Decimal is ".".
+	Encoding, Sheet, Decimal string
 	// Repeats means that users take items again, so that an item of theirs can be recommended.
 	Repeats bool
 }
@@ -101,6 +101,7 @@ func Format() core.Format {
 					Summary: fmt.Sprintf("the number of a user's last liked items in the input `items`; `recent` has the last %d", recentItems)},
 				nn.Field{Name: "stride", Type: nn.TypeInteger, Default: 1, Min: core.Bound(1), Max: core.Bound(ranking.Cutoff), Summary: "items from one training record of a user to the next"},
 				core.EncodingField(),
+				nn.Field{Name: "decimal", Type: nn.TypeText, Values: []string{".", ","}, Summary: "the decimal separator of ratings such as 3,125, if no other rating tells; by default a point"},
 				nn.Field{Name: "sheet", Type: nn.TypeText, Summary: "the sheet of an Excel workbook"}),
 		},
 		Decode: decode,
@@ -109,7 +110,8 @@ func Format() core.Format {
 
 func decode(a nn.Args, bad core.Reporter) core.Options {
 	o := &Interactions{User: a.Text("user"), Item: a.Text("item"), Time: a.Text("time"), Dates: a.Text("dates"), Rating: a.Text("rating"),
-		Length: a.Int("length"), Stride: a.Int("stride"), Encoding: a.Text("encoding"), Sheet: a.Text("sheet"), Repeats: a.Has("repeats") && a.Bool("repeats")}
+		Length: a.Int("length"), Stride: a.Int("stride"), Encoding: a.Text("encoding"), Sheet: a.Text("sheet"), Decimal: a.Text("decimal"),
+		Repeats: a.Has("repeats") && a.Bool("repeats")}
 	core.CheckEncoding(o.Encoding, bad)
 	if a.Has("min_rating") {
 		if o.MinRating = new(a.Float("min_rating")); o.Rating == "" {

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/base/rules"
 	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/partition"
@@ -32,7 +33,7 @@ func roles() [4]string { return [4]string{"user", "item", "time", "rating"} }
 func (o *Interactions) columns() [4]string { return [4]string{o.User, o.Item, o.Time, o.Rating} }
 
 func (o *Interactions) readOptions(unlabelled bool) *tabular.Options {
-	return &tabular.Options{Header: true, Quotes: true, Sniff: true, Separator: ',', Encoding: o.Encoding, Sheet: o.Sheet, Unlabeled: unlabelled,
+	return &tabular.Options{Header: true, Quotes: true, Sniff: true, Separator: ',', Encoding: o.Encoding, Sheet: o.Sheet, Decimal: cmp.Or(o.Decimal, "."), Unlabeled: unlabelled,
 		MissingWords: cell.DefaultMissing(), UsualMissing: true, Numeric: func(name string) bool { return name == o.Rating && name != "" }}
 }
 
@@ -43,7 +44,7 @@ func (o *Interactions) open(ctx context.Context, e *core.Env, s core.Split, n in
 	var wanted []shard.Column
 	for _, name := range columns[:n] {
 		if name != "" {
-			wanted = append(wanted, shard.Column{Name: name})
+			wanted = append(wanted, shard.Column{Name: name, Decimal: cell.NoDecimals})
 		}
 	}
 	file := tabular.File{Field: s.Path, Name: s.Files.Path, Doing: "reading", Training: s.Fitted, Skips: s.Files.Skip > 0, Part: partition.Part{Skip: s.Files.Skip, Take: s.Files.Take}}
@@ -116,7 +117,7 @@ func (o *Interactions) read(ctx context.Context, e *core.Env, s core.Split, minR
 		return nil, err
 	}
 	defer rows.Close()
-	r := &reader{Rows: rows, at: at, low: math.Inf(1), high: math.Inf(-1)}
+	r := &reader{Rows: rows, at: at, times: cell.Dates(rules.Newest), low: math.Inf(1), high: math.Inf(-1)}
 	for err == nil {
 		if err = rows.Next(); err == nil {
 			err = r.add()
@@ -162,8 +163,8 @@ func (r *reader) add() (err error) {
 	}
 	w := row{user: r.users.add(r.Field(r.at[userColumn])), item: r.items.add(r.Field(r.at[itemColumn])), rating: math.NaN()}
 	if at := r.at[timeColumn]; at >= 0 {
-		if w.time, err = r.times.Read(r.Field(at)); err != nil {
-			return r.Source.LineErrorf(r.Line, "column %q: %q %v; correct it, for example to 2024-01-31 or 2024-01-31 13:45, or remove the row", r.Names[at], wording.Clip(r.Field(at)), err)
+		if w.time, err = r.Time(&r.times, at); err != nil {
+			return err
 		}
 	}
 	if at := r.at[ratingColumn]; at >= 0 && !r.Missing(at, r.Field(at)) {

@@ -22,7 +22,7 @@ func (o *Series) fit(ctx context.Context, e *core.Env, s core.Split, m *shard.Ma
 		return nil, &core.Error{Path: "data.window", Msg: fmt.Sprintf("is %d, but its rows must hold what is known of %d steps; give at least %[2]d", o.Window, o.steps())}
 	}
 	table := Table(o, false)
-	s, dates, err := o.resampled(ctx, e, s, nil)
+	s, written, err := o.resampled(ctx, e, s, nil)
 	if err != nil {
 		return nil, err
 	}
@@ -47,7 +47,7 @@ func (o *Series) fit(ctx context.Context, e *core.Env, s core.Split, m *shard.Ma
 		slices.SortStableFunc(m.Fit.Columns, func(a, b shard.Column) int { return cmp.Compare(rank(a), rank(b)) })
 	}
 	m.Fit.Time, m.Fit.Forecast = order.Fit, &shard.Forecast{Season: max(o.Season, 1)}
-	keepNotations(&m.Fit, s, dates)
+	keepNotations(&m.Fit, s, written)
 	if len(m.Fit.Target) > 0 {
 		all, err := o.histories(ctx, e, s, order)
 		if err != nil {

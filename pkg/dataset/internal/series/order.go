@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/lockstep-ml/lockstep/internal/base/rules"
 	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/partition"
@@ -70,10 +71,26 @@ func (o *Series) context(fit *shard.Fit) int {
 func (o *Series) timeOptions(fit *shard.Fit) timeseries.Options {
 	options := timeseries.Options{Time: o.Time, By: o.By, Dates: o.Dates, Irregular: o.Irregular, Period: timeseries.Period(o.Period),
 		Legacy: o.legacy || fit != nil && fit.Forecast == nil}
+	options.Times = o.times(fit)
+	options.Times.NoCompactClock = options.Legacy
 	if o.ForecastsFuture() {
 		options.Targets = tables.TargetNames(&o.CSV)
 	}
 	return options
+}
+
+// times returns the reader of the times. Numbers are Unix times if they can be; they are serial dates only if
+// the job needs dates, the name of the column says so, or the training set had dates.
+func (o *Series) times(fit *shard.Fit) cell.Times {
+	t := cell.Times{Rules: rules.Version(o.Rules)}
+	fitted := fit != nil && fit.Time != nil
+	if fitted {
+		t.Part = fit.Time.Part
+	}
+	if len(o.Time) > 0 && t.Rules.LocalSpellings() && timeseries.Period(o.Period) != timeseries.Step && !(fitted && fit.Time.Numbers) {
+		t.Unix, t.Serials = true, fitted || o.Period != "" || len(o.Calendar) > 0 || cell.Named(t.Rules, o.Time[0]).Serials
+	}
+	return t
 }
 
 // readOrder reads the columns that order the rows. The rows must be closed if there is no
@@ -126,7 +143,7 @@ func (o *Series) warnings(ctx context.Context, e *core.Env, s core.Split, rows *
 			continue
 		}
 		timed := *o
-		timed.Time, timed.Missing = []string{name}, "drop"
+		timed.Time, timed.Missing, timed.Period = []string{name}, "drop", string(timeseries.Step) // large ids are not Unix times
 		s.Part = partition.Part{}
 		t, again, err := timed.readOrder(ctx, e, s, tables.NamedColumns(table), nil)
 		if err != nil {

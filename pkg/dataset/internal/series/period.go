@@ -86,10 +86,10 @@ func (o *Series) sumsTarget() bool {
 }
 
 // resampled returns the split with one row per series and period in place of its file, if the job has
-// a period, and the order of day and month in the file. m is nil until the training set is fitted.
-func (o *Series) resampled(ctx context.Context, e *core.Env, s core.Split, m *shard.Manifest) (_ core.Split, dates string, err error) {
+// a period, and how the file writes its times. m is nil until the training set is fitted.
+func (o *Series) resampled(ctx context.Context, e *core.Env, s core.Split, m *shard.Manifest) (_ core.Split, written shard.Time, err error) {
 	if o.Period == "" {
-		return s, "", nil
+		return s, written, nil
 	}
 	table, fitted := Table(o, s.Unlabelled), (*shard.Time)(nil)
 	wanted := tables.NamedColumns(table)
@@ -98,6 +98,9 @@ func (o *Series) resampled(ctx context.Context, e *core.Env, s core.Split, m *sh
 	}
 	r := timeseries.Resampling{Options: o.timeOptions(nil), Zeros: o.Gaps != gapsMissing && o.sumsTarget(), Unconfirmed: o.Gaps == "" && s.Fitted,
 		CommonStart: len(s.Earlier) > 0, Known: len(o.Known) > 0}
+	if fitted != nil {
+		r.Times.Part = fitted.Part
+	}
 	r.Targets = tables.TargetNames(&o.CSV)
 	r.Combine = func(name string) string {
 		if how := o.combining(name); how != "" || !slices.Contains(s.Keep, name) || slices.Contains(o.Time, name) {
@@ -136,19 +139,19 @@ func (o *Series) resampled(ctx context.Context, e *core.Env, s core.Split, m *sh
 		})
 	}
 	s.Part.Skip, s.Part.Take = 0, 0
-	return s, order.Times.Order(), err
+	return s, order.Notation(), err
 }
 
 // keepNotations gives the fit of a resampled split the notations of its file, by which later files are read.
-func keepNotations(fit *shard.Fit, s core.Split, dates string) {
+func keepNotations(fit *shard.Fit, s core.Split, written shard.Time) {
 	if s.Derived == nil {
 		return
 	}
-	fit.Time.Order = dates
+	fit.Time.Order, fit.Time.Part = written.Order, written.Part
 	for _, columns := range [][]shard.Column{fit.Columns, fit.Target} {
 		for i, c := range columns {
-			if written := &s.Derived.From.Columns[slices.Index(s.Derived.From.Names, c.Name)]; c.Type == core.ColNumber {
-				columns[i].Decimal, columns[i].Unit = written.Decimal(), written.Unit
+			if from := &s.Derived.From.Columns[slices.Index(s.Derived.From.Names, c.Name)]; c.Type == core.ColNumber {
+				columns[i].Decimal, columns[i].Unit = from.Decimal(), from.Unit
 			}
 		}
 	}

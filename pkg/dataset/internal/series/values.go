@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tables"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/timeseries"
@@ -54,7 +53,7 @@ func (w *windows) addValues(record any) error {
 		return err
 	}
 	key, _ := w.fields(rows[history-1], o.By)
-	w.begin(strings.Join(key, " "), key)
+	w.begin(o.timeOptions(nil).Name(key), key)
 	w.pending = nil
 	for i, values := range rows {
 		if i >= history {
@@ -108,7 +107,7 @@ func (w *windows) futureValues(row map[string]any) map[string]any {
 func (w *windows) timesOf(rows []map[string]any) ([]timeseries.Instant, error) {
 	last, fitted := timeseries.Unknown(), w.layout.m.Fit.Time
 	if fields, ok := w.fields(rows[len(rows)-1], w.opts.Time); ok && fitted != nil {
-		times := cell.Times{NoCompactClock: w.layout.m.Fit.Forecast == nil}
+		times := w.opts.timeOptions(&w.layout.m.Fit).Times
 		if v, err := times.Read(strings.Join(fields, " ")); err == nil && times.Settle(w.opts.Dates, fitted.Order) == nil {
 			last, w.clock = timeseries.Instant{At: times.Value(v), Zone: v.Zone}, timeseries.Clock{Time: *fitted, Dates: times.Dates()}
 		}
@@ -125,7 +124,7 @@ func (w *windows) timesOf(rows []map[string]any) ([]timeseries.Instant, error) {
 
 // orderOf returns the times of rows as they stand. It has no points unless all rows have a time.
 func (w *windows) orderOf(rows []map[string]any) *timeseries.Order {
-	t := &timeseries.Order{Fit: w.layout.m.Fit.Time, Times: cell.Times{NoCompactClock: w.layout.m.Fit.Forecast == nil}}
+	t := &timeseries.Order{Fit: w.layout.m.Fit.Time, Times: w.opts.timeOptions(&w.layout.m.Fit).Times}
 	for _, row := range rows {
 		fields, _ := w.fields(row, w.opts.Time)
 		v, err := t.Times.Read(strings.Join(fields, " "))

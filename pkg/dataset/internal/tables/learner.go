@@ -55,7 +55,7 @@ func newLearners(o *CSV, rows *tabular.Rows) []*learner {
 		case l.kind == core.ColList:
 			l.Fitter = encoder.NewListFitter(encoder.CategoryFitter{Max: maxCategories, Limit: o.MaxCategories, Exact: exact})
 		case l.kind == core.ColDate:
-			l.Fitter = &encoder.DateFitter{Order: o.Dates}
+			l.Fitter = &encoder.DateFitter{Order: o.Dates, Times: cell.Dates(o.rules())}
 		default:
 			l.numbers = newNumberFitter(o, name)
 			l.Fitter = l.numbers

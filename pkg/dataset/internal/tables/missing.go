@@ -42,12 +42,10 @@ func IsInvalid(o *CSV, name, field string) bool {
 	case !slices.Contains(o.Coerce, name):
 		return false
 	case ColumnType(o, name) == core.ColDate:
-		_, err := cell.ParseDate(field, "")
+		_, err := cell.Dates(o.rules()).Date(field, "")
 		return errors.Is(err, cell.ErrNotDate)
-	case !o.rules().DurationsInSeconds() && cell.IsDuration(field):
-		return true
 	}
-	v, err := new(cell.Numbers).Read(field)
+	v, err := (&cell.Numbers{Rules: o.rules()}).Read(field)
 	return errors.Is(err, cell.ErrNotNumber) || errors.Is(err, cell.ErrRange) || v-v != 0
 }
 

@@ -36,7 +36,7 @@ func (s csvSource) profile(ctx context.Context, series bool) (_ *profile.Table, 
 	numbers, images := &numberSniffer{rows: rows}, newImageReader(s.env, s.Split)
 	types := featureTypes(rows)
 	maps.Copy(types, o.Columns)
-	p := profile.New(profile.Config{Names: rows.Names, Targets: TargetNames(o), Types: types, Dates: o.Dates, Parse: numbers.parse, Packed: rows.TakeDecimal,
+	p := profile.New(profile.Config{Names: rows.Names, Targets: TargetNames(o), Types: types, Dates: o.Dates, Rules: int(o.rules()), Parse: numbers.parse, Packed: rows.TakeDecimal,
 		MissingWords: o.MissingWords, KeepSorted: series || len(o.Inputs) > 0,
 		Units:         func(at int) *cell.Units { return &rows.Columns[at].Units },
 		MissingNumber: func(field string) bool { return o.usualMissing && cell.MissingNumber(field) },

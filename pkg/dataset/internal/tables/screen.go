@@ -109,7 +109,7 @@ func (c *heldColumn) add(rows *tabular.Rows, dates string) {
 	switch {
 	case isMissing(rows, c.at, c.kind):
 	case c.kind == core.ColDate:
-		v, err = cell.ParseDate(rows.Field(c.at), dates)
+		v, err = cell.Dates(rows.Options.Rules).Date(rows.Field(c.at), dates)
 	default:
 		v, err = rows.Parse(c.at, rows.Field(c.at))
 	}

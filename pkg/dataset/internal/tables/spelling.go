@@ -38,9 +38,11 @@ func (c *RowEncoder) encodeWord(col *csvColumn, v encoder.Value) encoder.Result 
 func (c *RowEncoder) parseDate(col *csvColumn, field string) (float64, error) {
 	expected := cmp.Or(col.Order, c.Opts.Dates)
 	order, known := c.dateOrders[col.At]
-	seconds, err := cell.ParseDate(field, cmp.Or(order, expected))
+	dates := cell.Dates(c.Opts.rules())
+	dates.NoCompactClock = col.Unit == encoder.UnixTime
+	seconds, err := dates.Date(field, cmp.Or(order, expected))
 	if !known && (errors.Is(err, cell.ErrDateOrder) || expected != "" && !c.Rows.IsTrainingFile() && dependsOnOrder(field)) {
-		seconds, err = cell.ParseDate(field, c.settleDates(col, expected))
+		seconds, err = dates.Date(field, c.settleDates(col, expected))
 	}
 	if err == nil {
 		return seconds, nil

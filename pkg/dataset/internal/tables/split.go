@@ -10,7 +10,6 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/partition"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tabular"
-	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
 )
 
 // assign returns the split with the roles of its rows, if it is one of exact size.
@@ -55,16 +54,15 @@ func addName(plan *partition.Plan) func(rows *tabular.Rows, at int) error {
 
 // addTimes adds the rows that have a time. The first pass finds the order of day and month.
 func (s csvSource) addTimes(ctx context.Context, plan *partition.Plan, h *core.Holdout) error {
-	var times cell.Times
+	times := cell.Dates(s.opts.rules())
 	pass := func(f func(row int64, t cell.Time)) error {
 		return s.eachKey(ctx, h.Field("time"), h.Time, func(rows *tabular.Rows, at int) error {
-			field := rows.Field(at)
 			if isMissing(rows, at, core.ColDate) {
 				return nil
 			}
-			t, err := times.Read(field)
+			t, err := rows.Time(&times, at)
 			if err != nil {
-				return rows.Source.LineErrorf(rows.Line, "time %q: %q %v; correct it", h.Time, wording.Clip(field), err)
+				return err
 			}
 			f(rows.Number, t)
 			return nil

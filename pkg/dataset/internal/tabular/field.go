@@ -1,6 +1,7 @@
 package tabular
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -51,7 +52,44 @@ func (r *Rows) Field(at int) string {
 	if f != "" && f[0]-'!' <= '~'-'!' && f[len(f)-1]-'!' <= '~'-'!' {
 		return f
 	}
+	if cell.IsZeroDash(f) && r.readsDash(at) {
+		return "0"
+	}
 	return strings.TrimSpace(strings.TrimRight(f, "\x00"))
+}
+
+// readsDash reports whether a padded dash in a column is 0, and notes that. Between bars, all fields are padded.
+func (r *Rows) readsDash(at int) bool {
+	c, o := &r.Columns[at], r.Options
+	if !c.dashes && c.isNumber && (c.some || !o.Sniff) && o.Rules.LocalSpellings() && !slices.Contains(o.MissingWords, "-") &&
+		(r.Reader == nil || r.Reader.Format().Separator != '|') {
+		c.dashes = true
+		r.note("dash "+r.Names[at], 0, `column %q: a dash between spaces is read as 0, as in the Accounting format; if it means that there is no value, add "-" to missing_words`, r.Names[at])
+	}
+	return c.dashes
+}
+
+// Time reads the time that some columns of the row give.
+func (r *Rows) Time(times *cell.Times, at ...int) (cell.Time, error) {
+	t, err := times.Read(r.Join(at))
+	remedy := "correct it, for example to 2024-01-31 or 2024-01-31 13:45, or remove the row"
+	switch {
+	case err == nil:
+		return t, nil
+	case errors.Is(err, cell.ErrNoDate) && r.Options.Series:
+		remedy = "name the column of the date too, such as time: [date, time]"
+	case errors.Is(err, cell.ErrCentury):
+		remedy = "write years with four digits"
+	case errors.Is(err, cell.ErrMixedTimes):
+		remedy = "write all in one way, such as 2024-01-31"
+	case times.Part == cell.Week:
+		remedy = "number the weeks as ISO 8601 does, or give the date of each"
+	}
+	names := make([]string, len(at))
+	for i, n := range at {
+		names[i] = r.Names[n]
+	}
+	return t, r.Source.LineErrorf(r.Line, "column %q: %q %v; %s", strings.Join(names, " "), wording.Clip(r.Join(at)), err, remedy)
 }
 
 // Fields returns all columns of the row, as the file has them. They are valid until Next.

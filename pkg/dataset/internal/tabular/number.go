@@ -27,6 +27,8 @@ type Column struct {
 	isNumber bool
 	some     bool   // the beginning of the file has a number there
 	expected string // Decimal of the training set, or ""
+	inMemory bool   // its fields are Go values
+	dashes   bool   // it has had a dash for 0
 	typed    bool   // numbers have a decimal point, unless they are stored as text
 	decimal  string // the job's, for those
 	// Remarks reports that the column holds remarks, and the job does not name it.
@@ -40,10 +42,16 @@ type Column struct {
 
 // read returns the number that a field holds.
 func (c *Column) read(field string) (float64, error) {
+	if c.inMemory && c.Rules.LocalSpellings() && cell.ParsePlain(field) == (cell.Plain{}) {
+		alone := cell.Numbers{Unit: c.Unit} // a text shows its own notation, or else has that of the training set
+		_, err := alone.Read(field)
+		c.Comma = alone.Comma || errors.Is(err, cell.ErrDoubt) && c.expected == ","
+		defer func() { c.Comma = false }()
+	}
 	if !c.typed || strings.IndexByte(field, ',') < 0 {
 		return c.Numbers.Read(field)
 	}
-	text := cell.Numbers{Comma: c.decimal == ",", Fixed: c.decimal != ""}
+	text := cell.Numbers{Rules: c.Rules, Comma: c.decimal == ",", Fixed: c.decimal != ""}
 	if cell.IsMeasure(c.Unit) {
 		text.Unit = c.Unit
 	}
@@ -84,6 +92,9 @@ func (c *Column) expect(trained shard.Column, same bool) {
 func (r *Rows) survey(next func() *readRow, whole bool) error {
 	// The numbers of quantities count only for their own column, and only if they are most of it.
 	seen, quantities, lead := make([]cell.Numbers, len(r.Columns)), make([]cell.Numbers, len(r.Columns)), make([]int, len(r.Columns))
+	for i := range seen {
+		seen[i].Rules = r.Options.Rules
+	}
 	var arranged []string
 	for first := r.Options.Header; ; first = false {
 		row := next()
@@ -259,6 +270,8 @@ func (r *Rows) explain(at int, field string, err error) string {
 		return "is a formula without a stored result; open the workbook in a spreadsheet program and save it"
 	case cell.IsDuration(field):
 		return "is a duration, which data.rules: 1 and the models of release 0.3 do not convert; write a number in the unit of the training data"
+	case !r.Options.Rules.LocalSpellings() && isNumber(field):
+		return "is written in a way that data.rules: 2 and the models of release 0.4 do not read; write it like -1234.5"
 	case r.NoRecord() != "":
 		return "is not a number; remove the line if it " + r.NoRecord()
 	case r.Options.Unlabeled:

@@ -34,7 +34,10 @@ func (r *Rows) expectUnits(wanted []shard.Column) {
 	byName := firstByName(wanted)
 	for at, name := range r.Names {
 		if trained := byName[name]; trained != nil && trained.Type != "" {
-			r.Columns[at].setUnit(trained.Unit)
+			c := &r.Columns[at]
+			if c.setUnit(trained.Unit); r.files.list == nil {
+				c.inMemory, c.expected = true, trained.Decimal
+			}
 		}
 	}
 }
@@ -45,8 +48,9 @@ func (c *Column) setUnit(unit string) {
 	}
 }
 
-// findUnit finds the unit of a column at its first quantity, and those of other columns on the way.
+// findUnit prepares a column to read a field. It finds its unit at its first quantity, and those of other columns on the way.
 func (r *Rows) findUnit(at int, field string) {
+	r.Columns[at].Rules = r.Options.Rules
 	if r.Columns[at].unitKnown || !cell.IsQuantity(field) {
 		return
 	}
@@ -73,9 +77,6 @@ func (r *Rows) findUnit(at int, field string) {
 
 // Read returns the number that a field of a column holds.
 func (r *Rows) Read(at int, field string) (float64, error) {
-	if !r.Options.Rules.DurationsInSeconds() && cell.IsDuration(field) {
-		return 0, cell.ErrNotNumber
-	}
 	r.findUnit(at, field)
 	return r.Columns[at].read(field)
 }
@@ -83,7 +84,7 @@ func (r *Rows) Read(at int, field string) (float64, error) {
 // inUnit reports whether a field is a quantity in the unit of its column.
 func (r *Rows) inUnit(at int, field string) bool {
 	r.findUnit(at, field)
-	return cell.InUnit(field, r.Columns[at].Unit)
+	return r.Columns[at].InUnit(field)
 }
 
 // IsTrainingFile reports whether the rows, also if they are held out, are those of the training file.
@@ -95,4 +96,14 @@ func (r *Rows) DateOrder(at int, expected string) string {
 	var order cell.DateOrder
 	r.scan(func(row *Rows) bool { return order.See(row.Field(at), expected) })
 	return order.Settle(expected)
+}
+
+// PartOfYear returns the cell.Times.Part of a time of several columns; expected is that of the training file.
+func (r *Rows) PartOfYear(at []int, expected string) string {
+	if len(at) != 2 || !r.Options.Rules.LocalSpellings() {
+		return ""
+	}
+	var parts cell.Parts
+	r.scan(func(row *Rows) bool { return parts.See(row.Join(at)) })
+	return parts.Settle([2]string{r.Names[at[0]], r.Names[at[1]]}, expected)
 }

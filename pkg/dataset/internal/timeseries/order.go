@@ -5,14 +5,12 @@ package timeseries
 
 import (
 	"cmp"
-	"errors"
 	"io"
 	"slices"
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tabular"
-	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
@@ -26,6 +24,8 @@ type Options struct {
 	Targets []string
 	// Legacy reads times as older fits did: see shard.Fit.Forecast.
 	Legacy bool
+	// Times says how times are read. Its Part is that of the training file.
+	Times cell.Times
 }
 
 // Point is a row of a series.
@@ -78,7 +78,8 @@ func (t *Order) Read(o Options, rows *tabular.Rows) error {
 	if err != nil {
 		return err
 	}
-	t.Times.NoCompactClock = o.Legacy
+	t.Times = o.Times
+	t.Times.Part = rows.PartOfYear(time, o.Times.Part)
 	known := map[string]int32{}
 	for {
 		err := rows.Next()
@@ -97,16 +98,14 @@ func (t *Order) Read(o Options, rows *tabular.Rows) error {
 		if err != nil {
 			return err
 		}
-		name := rows.Join(by)
-		series, ok := known[name]
+		series, ok := known[rows.Join(by)]
 		if !ok {
-			series = int32(len(known))
-			known[name], t.Series, t.Keys = series, append(t.Series, name), append(t.Keys, rows.Take(by))
+			series = t.addSeries(known, rows.Take(by), o)
 		}
 		p.Future = len(targets) > 0 && !slices.ContainsFunc(targets, func(at int) bool { return !rows.Missing(at, rows.Field(at)) })
 		if p.Series = series; len(time) > 0 {
-			if p.Parsed, err = t.Times.Read(rows.Join(time)); err != nil {
-				return rows.Source.LineErrorf(rows.Line, "column %q: %q %v; %s", strings.Join(o.Time, " "), wording.Clip(rows.Join(time)), err, remedyOfTime(err))
+			if p.Parsed, err = rows.Time(&t.Times, time...); err != nil {
+				return err
 			}
 		}
 		t.Points = append(t.Points, p)
@@ -115,16 +114,24 @@ func (t *Order) Read(o Options, rows *tabular.Rows) error {
 	return nil
 }
 
-func remedyOfTime(err error) string {
-	switch {
-	case errors.Is(err, cell.ErrNoDate):
-		return "name the column of the date too, such as time: [date, time]"
-	case errors.Is(err, cell.ErrCentury):
-		return "write years with four digits"
-	case errors.Is(err, cell.ErrMixedTimes):
-		return "write all in one way, such as 2024-01-31"
+// addSeries returns the number of the series with a key in a new spelling, and adds that to known.
+func (t *Order) addSeries(known map[string]int32, key []string, o Options) int32 {
+	name := o.Name(key)
+	series, ok := known[name]
+	if !ok {
+		series, t.Series, t.Keys = int32(len(t.Series)), append(t.Series, name), append(t.Keys, key)
 	}
-	return "correct it, for example to 2024-01-31 or 2024-01-31 13:45, or remove the row"
+	known[name], known[strings.Join(key, " ")] = series, series
+	return series
+}
+
+// Name returns the name of the series with these values of By.
+func (o Options) Name(key []string) string {
+	key = slices.Clone(key)
+	for i := 0; i < len(key) && o.Times.Rules.LooseSeries(); i++ {
+		key[i] = cell.Key(key[i])
+	}
+	return strings.Join(key, " ")
 }
 
 // FileOf returns the file of a point; table is the name of the whole table.

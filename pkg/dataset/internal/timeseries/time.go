@@ -26,6 +26,11 @@ func (t *Order) Settle(o Options, src *source.File, fitted *shard.Time) error {
 		`dates such as 01/02/2024 may begin with the day or the month; set dates: %s or dates: %s`, cell.DayFirst, cell.MonthFirst)}
 }
 
+// Notation returns how the settled times are written, for reading later files.
+func (t *Order) Notation() shard.Time {
+	return shard.Time{Order: t.Times.Order(), Part: t.Times.Part, Numbers: t.Times.Unix && !t.Times.Dates()}
+}
+
 // Sort puts each series into the order of time, and finds the gaps. fitted is what the
 // training set has, or nil.
 func (t *Order) Sort(o Options, fitted *shard.Time) {
@@ -43,12 +48,12 @@ func (t *Order) Sort(o Options, fitted *shard.Time) {
 		return cmp.Or(cmp.Compare(a.Series, b.Series), cmp.Compare(a.At, b.At))
 	})
 	if t.Fit = fitted; fitted == nil {
-		t.Fit = &shard.Time{Order: t.Times.Order()}
+		t.Fit = new(t.Notation())
 		if !o.Irregular {
 			t.measure(o.Period)
 		}
 	}
-	daylight := !o.Legacy && t.Times.Dates() && 0 < t.Fit.Step && t.Fit.Step < 1.01*hour
+	daylight := !o.Legacy && t.Times.Dates() && !t.Times.IsUnix() && 0 < t.Fit.Step && t.Fit.Step < 1.01*hour
 	if daylight {
 		t.unfold()
 	}

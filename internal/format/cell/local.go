@@ -1,0 +1,94 @@
+package cell
+
+import (
+	"slices"
+	"strings"
+	"sync"
+	"unicode"
+	"unicode/utf8"
+)
+
+// This file looks words up in the tables of locales.go.
+
+var (
+	currencies = sync.OnceValue(func() map[string]bool { return setOf(localCurrencies) })
+	fillers    = sync.OnceValue(func() map[string]bool { return setOf(localFillers) })
+	monthNames = sync.OnceValue(indexMonths)
+)
+
+func setOf(words string) map[string]bool {
+	set := map[string]bool{}
+	for word := range strings.FieldsSeq(words) {
+		set[word] = true
+	}
+	return set
+}
+
+// indexMonths numbers the names of months, and their beginnings of three or more letters, as programs
+// abbreviate in their own ways. A beginning that several months share has 0, unless it is the name of one.
+func indexMonths() map[string]int {
+	index, names := map[string]int{}, map[string]int{}
+	for i, all := range localMonths {
+		for name := range strings.FieldsSeq(all) {
+			names[name] = i + 1
+			for letters := []rune(name); len(letters) >= 3; letters = letters[:len(letters)-1] {
+				month, known := index[string(letters)]
+				if index[string(letters)] = i + 1; known && month != i+1 {
+					index[string(letters)] = 0
+				}
+			}
+		}
+	}
+	for name, month := range names {
+		index[name] = month
+	}
+	return index
+}
+
+func localMonthOf(word string) int { return monthNames()[strings.ToLower(word)] }
+
+// withoutLocalFillers removes weekdays and words such as "de" from a date that names its month. The
+// month is the last word that can be one: mar is also a Tuesday.
+func withoutLocalFillers(pieces []piece) []piece {
+	month := -1
+	for i, p := range pieces {
+		if localMonthOf(p.text) > 0 && (month < 0 || fillers()[strings.ToLower(pieces[month].text)]) {
+			month = i
+		}
+	}
+	if month < 0 {
+		return pieces
+	}
+	name := pieces[month]
+	return slices.DeleteFunc(pieces, func(p piece) bool {
+		word := strings.ToLower(p.text)
+		return p != name && fillers()[word] && !isOneOf(word, "am pm t z")
+	})
+}
+
+// moneyOf reads an amount whose currency is written in letters, before or behind it: Rp 12.000,
+// (12,50) zł. Codes such as R12, K21.0 and PEN-12 are not amounts.
+func moneyOf(field string) (q quantity, ok bool) {
+	inUnit := func(r rune) bool { return unicode.IsLetter(r) || r == '/' }
+	if len(field) > 32 || !strings.ContainsFunc(field, unicode.IsLetter) {
+		return q, false
+	}
+	field, _ = withoutNoCents(strings.ReplaceAll(field, "−", "-"))
+	s, sign := cutSign(field)
+	rest := strings.TrimLeftFunc(s, inUnit)
+	if q.unit = s[:len(s)-len(rest)]; q.unit == "" {
+		s = strings.TrimSuffix(s, ".")
+		rest = strings.TrimRightFunc(s, inUnit)
+		q.unit = s[len(rest):]
+	} else if next, _ := utf8.DecodeRuneInString(rest); rest != "" && !unicode.IsSpace(next) &&
+		(len(q.unit) == 1 || q.unit == strings.ToUpper(q.unit) && !strings.ContainsAny(rest, ".,")) {
+		return q, false
+	}
+	if !currencies()[q.unit] || !IsMeasure(q.unit) {
+		return q, false
+	}
+	q.number, _ = signed(sign, strings.TrimSpace(strings.TrimPrefix(rest, ".")), field)
+	m, err := meaningsOf(q.number)
+	q.local = true
+	return q, err == nil && m.unit == ""
+}

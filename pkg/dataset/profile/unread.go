@@ -1,0 +1,43 @@
+package profile
+
+import (
+	"regexp"
+	"slices"
+)
+
+// The shapes of values that are meant as dates or numbers. Letters before an integer rather make a code.
+var (
+	dateShape   = regexp.MustCompile(`^(\d\d?|\d{4})[-/. ]+(\d\d?|[\pL\pM]{2,12})[-/.]+(\d\d|\d{4})($|[ T,])|^\d\d?\.? [\pL\pM]{2,12}\.? (19|20)\d\d$`)
+	numberShape = regexp.MustCompile(`^\D{0,5}\d[\d' ]*[.,][\d.,]*\d\D{0,5}$|^\D{0,4}[~≈<>≤≥(\p{Sc}]\D{0,2}\d+\D{0,4}$|^\D{0,2}\d+ ?[*+%\p{Sc}]\D{0,3}$`)
+)
+
+// warnUnread warns of a column that is almost numbers or dates, but is not read so.
+func (c *column) warnUnread(t *Table, out Column) {
+	before := len(t.Warnings)
+	if c.warnUnits(t, out); out.Type == Number {
+		c.warnDash(t)
+	}
+	if len(t.Warnings) > before || c.config.Types[c.name] != "" || c.name == "" || out.Type == Number || out.Type == Date {
+		return
+	}
+	many := out.Distinct > fewValues && out.Type != List && !idName.MatchString(c.name)
+	switch d := &c.dates; {
+	case d.times.MayBeCodes():
+	case d.century && d.count >= minRows:
+		t.warn(c.name, "is not read as dates, as its years of two digits may be of either century; write them with four")
+	case d.mixed != "" && c.fraction(dateShape.MatchString) >= 0.5:
+		t.warn(c.name, "is not read as dates, as some begin with the day and some with the month, such as %q; write all like 2024-01-31", d.mixed)
+	case many && c.notDates.count > 0 && (c.fraction(dateShape.MatchString) >= 0.5 || !d.compact && 2*d.count >= c.present):
+		t.warn(c.name, "is not read as dates, because of values such as %q; write all like 2024-01-31, or set columns.%s: date and list it in coerce", c.notDates.examples[0], c.name)
+	case many && c.notNumbers.count > 0 && !c.code && (c.fraction(numberShape.MatchString) >= 0.5 || 2*c.numbers.Present >= c.present):
+		t.warn(c.name, "is not read as numbers, because of values such as %q; write all like -1234.5 in one unit, or set columns.%s: number and list it in coerce", c.notNumbers.examples[0], c.name)
+	}
+}
+
+// warnDash warns of a dash among numbers that are never 0.
+func (c *column) warnDash(t *Table) {
+	isDash := func(w word) bool { return w.marker && w.text == "-" }
+	if slices.ContainsFunc(c.words, isDash) && !slices.ContainsFunc(c.values, func(v value) bool { return v.print == numberPrint(0) }) {
+		t.warn(c.name, `"-" counts as missing; if it stands for 0, write 0`)
+	}
+}
