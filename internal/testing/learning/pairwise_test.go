@@ -207,7 +207,8 @@ func TestEveryFeatureLearnsInInt8(t *testing.T) {
 	learnInPrecision(t, "int8", "{dense: 64}, {dense: {units: 64, bias: false, init: orthogonal, lr_factor: 0, name: quantized}}, tanh, ")
 }
 
-// precision: mixed needs a wide trained layer with many rows.
+// precision: mixed needs a wide trained layer with many rows. The rows are pooled, because the curvature of the
+// loss grows with the inputs of the head: from 512 of them on, sgd with a rate of 0.3 often diverges, in float32 too.
 func TestEveryFeatureLearnsInMixedPrecision(t *testing.T) {
 	learnInPrecision(t, "mixed", "{dense: 512}, {reshape: [4, 128]}, {dense: {units: 128, bias: false, init: orthogonal}}, tanh, sequence_pool, ")
 }
@@ -232,7 +233,12 @@ func learnInPrecision(t *testing.T, precision, layers string) {
 			if job.Plan.Int8Weights()+job.Plan.MixedWeights() == 0 {
 				t.Fatal("the precision has no effect")
 			}
-			c.check(t, train(t, job))
+			if c.check(t, train(t, job)); t.Failed() { // tells a fault of the precision from an unstable job
+				job, err = prepareJob(t, root, text)
+				check(t, err)
+				r := train(t, job)
+				t.Logf("in float32: accuracy %.3f, largest weight %.2f", r.accuracy, r.largest)
+			}
 		})
 	}
 }
