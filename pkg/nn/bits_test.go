@@ -86,7 +86,7 @@ func digests(t *testing.T, isa string) string {
 		}
 		tr.Init()
 		steps := []*Batch{makeBatch(n.in, 0, 5, 3), makeBatch(n.in, 1, 5, 3), makeBatch(n.in, 2, 5, 3)}
-		if n.in.Features != nil {
+		if n.in.Features[0].Name != InputName {
 			steps = []*Batch{taggerBatch(0, 0, 1), taggerBatch(1, 0, 1), taggerBatch(2, 0, 1)}
 		}
 		if n.spec.LocalSteps != nil {

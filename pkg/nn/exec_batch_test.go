@@ -1,13 +1,11 @@
 package nn
 
-//lint:file-ignore SA1019 these tests also cover the deprecated fields of records
-
 import "testing"
 
 // Mixup mixes numeric targets in place, so their batches have Shares but no Others.
 func TestOnlyMixedClassesNeedOthers(t *testing.T) {
 	for loss, target := range map[string]Target{"mse": {Kind: TargetValue}, "cross_entropy": {Kind: TargetClass, Classes: 2}} {
-		in, spec := Input{Shape: []int{3}, Target: target}, classSpec(1, layers(l("dense")))
+		in, spec := inputOf(Value{Shape: []int{3}}, target), classSpec(1, layers(l("dense")))
 		spec.Loss, spec.Metrics = makeNode(loss), nil
 		b := makeBatch(in, 0, 2)
 		b.Shares = []float32{0.5, 1}

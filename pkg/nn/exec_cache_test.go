@@ -1,7 +1,5 @@
 package nn
 
-//lint:file-ignore SA1019 these tests also cover the deprecated fields of records
-
 import (
 	"slices"
 	"testing"
@@ -38,7 +36,7 @@ func frozenJobs() map[string]checkedNetwork {
 		return s
 	}
 	text := classInput(3, 6)
-	text.Tokens = 7
+	text.Features[0].Tokens = 7
 	return map[string]checkedNetwork{
 		"images": {frozen(classSpec(2, layers(l("conv2d", "filters", 3, "name", "f1"), l("relu", "name", "a"), l("batch_norm", "name", "f2"), l("counted"),
 			l("conv2d", "filters", 3, "name", "f3"), l("tanh", "name", "b"), l("global_avg_pool", "name", "p"), l("global_max_pool", "from", []string{"a"}, "name", "q"),
@@ -101,13 +99,13 @@ func shuffled(in Input, step int) *Batch {
 	for r := range 5 {
 		id := (step*3 + r*5) % 8
 		b.Records = append(b.Records, int64(id))
-		n := shapes.Size(in.Shape)
-		if in.Tokens > 0 {
-			copy(b.Tokens[r*n:][:n], all.Tokens[id*n:])
+		n := shapes.Size(in.Features[0].Shape)
+		if in.Features[0].Tokens > 0 {
+			copy(b.Inputs[0].I32[r*n:][:n], all.Inputs[0].I32[id*n:])
 		} else {
-			copy(b.X[r*n:][:n], all.X[id*n:])
+			copy(b.Inputs[0].F32[r*n:][:n], all.Inputs[0].F32[id*n:])
 		}
-		b.Classes[r] = all.Classes[id]
+		b.Targets[0].I32[r] = all.Targets[0].I32[id]
 	}
 	return b
 }

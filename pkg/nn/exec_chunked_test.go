@@ -1,7 +1,5 @@
 package nn
 
-//lint:file-ignore SA1019 these tests also cover the deprecated fields of records
-
 import (
 	"slices"
 	"testing"
@@ -12,7 +10,7 @@ import (
 // languageInput describes texts of at most that many tokens, with a class for each.
 func languageInput(length, tokens int, packed bool) Input {
 	if !packed {
-		return Input{Shape: []int{length}, Tokens: tokens, Target: Target{Kind: TargetClass, Classes: tokens, Shape: []int{length}}}
+		return inputOf(Value{Shape: []int{length}, Tokens: tokens}, Target{Kind: TargetClass, Classes: tokens, Shape: []int{length}})
 	}
 	return Input{Features: []Feature{{Name: "text", Value: Value{Shape: []int{length}, Tokens: tokens, Variable: true}}},
 		Targets: []Target{{Name: "next", Kind: TargetClass, Classes: tokens, Shape: []int{length}, Along: "text"}}}
@@ -26,14 +24,14 @@ func languageBatch(step, tokens int, packed bool) *Batch {
 	if !packed {
 		return b
 	}
-	text, next := Column{I32: b.Tokens}, Column{I32: b.Classes}
+	text, next := Column{I32: b.Inputs[0].I32}, Column{I32: b.Targets[0].I32}
 	for r := range b.Len() + 1 {
 		text.Offsets = append(text.Offsets, 5*r-(r+1)/2)
 	}
-	for i := range b.Tokens {
+	for i := range b.Inputs[0].I32 {
 		next.Mask = append(next.Mask, float32(min(i%3, 1)))
 	}
-	b.Inputs, b.Targets, b.Tokens, b.Classes = []Column{text}, []Column{next}, nil, nil
+	b.Inputs, b.Targets = []Column{text}, []Column{next}
 	return b
 }
 

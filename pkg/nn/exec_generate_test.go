@@ -1,7 +1,5 @@
 package nn
 
-//lint:file-ignore SA1019 these tests also cover the deprecated fields of records
-
 import (
 	"math"
 	"slices"
@@ -18,7 +16,7 @@ const writerTokens = 7
 func writer(specs ...[]any) checkedNetwork {
 	specs = append([][]any{l("embedding", "dim", 6)}, specs...)
 	return checkedNetwork{classSpec(2, layers(append(specs, l("dense", "units", writerTokens))...)),
-		Input{Shape: []int{5}, Tokens: writerTokens, Target: Target{Kind: TargetClass, Classes: writerTokens, Shape: []int{5}}}}
+		inputOf(Value{Shape: []int{5}, Tokens: writerTokens}, Target{Kind: TargetClass, Classes: writerTokens, Shape: []int{5}})}
 }
 
 // writers returns models that can continue a text.
@@ -60,7 +58,7 @@ func TestGeneratorTakesTheLikeliest(t *testing.T) {
 		for i, token := range got {
 			end := text[max(0, len(text)-5):]
 			window := append(slices.Clone(end), 6, 6, 6, 6, 6)[:5]
-			y, err := tr.Predict(&Batch{Tokens: window}, 1)
+			y, err := tr.Predict(&Batch{Inputs: []Column{{I32: window}}}, 1)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -180,7 +178,7 @@ func TestGeneratorDrawsFairly(t *testing.T) {
 
 func TestGeneratorRefuses(t *testing.T) {
 	class := checkedNetwork{classSpec(2, layers(l("embedding", "dim", 6), l("lstm", "units", 5, "output", "last"), l("dense", "units", 3))),
-		Input{Shape: []int{5}, Tokens: 7, Target: Target{Kind: TargetClass, Classes: 3}}}
+		inputOf(Value{Shape: []int{5}, Tokens: 7}, Target{Kind: TargetClass, Classes: 3})}
 	good := writers()["lstm"]
 	bad := "invalid choice"
 	for name, c := range map[string]struct {

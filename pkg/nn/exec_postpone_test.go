@@ -1,7 +1,5 @@
 package nn
 
-//lint:file-ignore SA1019 these tests also cover the deprecated fields of records
-
 import (
 	"fmt"
 	"math/rand/v2"
@@ -15,7 +13,7 @@ import (
 // are frozen. Every fourth network is the discriminator of a GAN, which runs several passes.
 func randomResidual(seed uint64) checkedNetwork {
 	in := classInput(3, 1, 4, 4)
-	d := drawing{r: rand.New(rand.NewPCG(seed, 2)), input: Value{Shape: in.Shape}}
+	d := drawing{r: rand.New(rand.NewPCG(seed, 2)), input: Value{Shape: in.Features[0].Shape}}
 	conv := l("conv2d", "filters", 2, "same", true)
 	kinds := [][]any{conv, conv, l("batch_norm"), l("batch_norm"), l("add"), l("add"), l("relu"), l("tanh"), l("dropout"),
 		l("conv2d", "filters", 2, "same", true, "lr_factor", 0), l("batch_norm", "lr_factor", 0),

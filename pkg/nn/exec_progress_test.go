@@ -19,7 +19,7 @@ func TestInterruptedGradientLeavesNoTrace(t *testing.T) {
 			calm, interrupted := newTrainer(t, plan, 8, 2), newTrainer(t, plan, 8, 2)
 			interrupted.KeepFeatures(1<<20, 16, 16)
 			b := taggerBatch(0, 0, 1)
-			if n.in.Features == nil {
+			if n.in.Features[0].Name == InputName {
 				b = makeBatch(n.in, 0, 5, 3)
 			}
 			b.Records = make([]int64, b.Len())

@@ -1,7 +1,5 @@
 package nn
 
-//lint:file-ignore SA1019 these tests also cover the deprecated fields of records
-
 import (
 	"encoding/json"
 	"math"
@@ -97,9 +95,11 @@ func (g *golden) plan(t *testing.T, exact bool) *Plan {
 	for _, n := range g.Model {
 		spec.Model = append(spec.Model, goldenNode(n))
 	}
-	in := Input{Shape: g.Input, Tokens: g.Tokens, Padded: g.layout == "padded",
-		Target: Target{Kind: TargetKind(g.Target.Kind), Classes: g.Target.Classes, Shape: g.Target.Shape, Mixed: g.Target.Mixed}}
-	if g.layout == "packed" {
+	in := inputOf(Value{Shape: g.Input, Tokens: g.Tokens},
+		Target{Kind: TargetKind(g.Target.Kind), Classes: g.Target.Classes, Shape: g.Target.Shape, Mixed: g.Target.Mixed})
+	if g.layout == "padded" {
+		in.Features[0].Padding = PaddedTokens(g.Input[0])
+	} else if g.layout == "packed" {
 		in.Features = []Feature{{Name: "words", Value: Value{Shape: g.Input, Tokens: g.Tokens, Variable: true}}}
 	}
 	return mustPlan(t, spec, in)
@@ -124,7 +124,7 @@ func fillGolden(tr *Trainer) {
 }
 
 func (g *golden) batch(step int) *Batch {
-	b := &Batch{Step: step, Lanes: []int{0}, Rows: []int{0, g.Batch}}
+	b := &Batch{Step: step, Lanes: []int{0}, Rows: []int{0, g.Batch}, Inputs: []Column{{}}, Targets: []Column{{}}}
 	if g.Lanes == 2 {
 		b.Lanes, b.Rows = []int{0, 1}, []int{0, (g.Batch + 1) / 2, g.Batch}
 	}
@@ -137,20 +137,20 @@ func (g *golden) batch(step int) *Batch {
 	y := noise(2*step+1, g.Batch*shapes.Size(g.Target.Shape))
 	if g.Tokens > 0 {
 		for _, v := range x {
-			b.Tokens = append(b.Tokens, min(int32((v*0.5+0.5)*float32(g.Tokens)), int32(g.Tokens-1)))
+			b.Inputs[0].I32 = append(b.Inputs[0].I32, min(int32((v*0.5+0.5)*float32(g.Tokens)), int32(g.Tokens-1)))
 		}
 		x = nil
 	}
 	if g.Target.Kind == "class" {
 		for _, v := range y {
-			b.Classes = append(b.Classes, int32((v*0.5+0.5)*float32(g.Target.Classes)))
+			b.Targets[0].I32 = append(b.Targets[0].I32, int32((v*0.5+0.5)*float32(g.Target.Classes)))
 		}
 		for r := 0; r < len(y) && g.Target.Mixed; r++ {
-			b.Others = append(b.Others, (b.Classes[r]+1)%int32(g.Target.Classes))
+			b.Others = append(b.Others, (b.Targets[0].I32[r]+1)%int32(g.Target.Classes))
 			b.Shares = append(b.Shares, 1-float32(r)/12)
 		}
 		if g.Tokens == 0 && len(g.Target.Shape) == 0 {
-			for r, c := range b.Classes {
+			for r, c := range b.Targets[0].I32 {
 				pattern := noise(500+int(c), n)
 				for i := range n {
 					x[r*n+i] = float32(0.5*x[r*n+i]) + pattern[i]
@@ -158,7 +158,7 @@ func (g *golden) batch(step int) *Batch {
 			}
 		}
 	} else if g.Target.Kind == "value" {
-		b.Y = y
+		b.Targets[0].F32 = y
 		for r := 0; g.Target.Simplex && r < g.Batch; r++ {
 			row := y[r*len(y)/g.Batch:][:len(y)/g.Batch]
 			for i := range row {
@@ -167,7 +167,7 @@ func (g *golden) batch(step int) *Batch {
 			shares(row)
 		}
 	}
-	if b.X = x; g.layout != "" {
+	if b.Inputs[0].F32 = x; g.layout != "" {
 		g.shorten(b)
 	}
 	return b
@@ -177,7 +177,7 @@ func (g *golden) batch(step int) *Batch {
 func (g *golden) shorten(b *Batch) {
 	steps, words := g.Input[0], Column{Offsets: []int{0}}
 	for r := range g.Batch {
-		tokens, n := b.Tokens[r*steps:][:steps], steps-(r*r*3+r*b.Step)%steps
+		tokens, n := b.Inputs[0].I32[r*steps:][:steps], steps-(r*r*3+r*b.Step)%steps
 		for i := range n {
 			tokens[i] = max(tokens[i], 1)
 		}
@@ -186,7 +186,7 @@ func (g *golden) shorten(b *Batch) {
 		words.Offsets = append(words.Offsets, len(words.I32))
 	}
 	if g.layout == "packed" {
-		b.Inputs, b.Tokens = []Column{words}, nil
+		b.Inputs[0] = words
 	}
 }
 
@@ -209,13 +209,13 @@ func (g *golden) chain(b *Batch, coins []float32) {
 		coins := coins[r*(steps+1):][:steps+1]
 		token := int32((coins[0]*0.5 + 0.5) * float32(g.Tokens))
 		for _, coin := range coins[1:] {
-			b.Tokens = append(b.Tokens, token)
+			b.Inputs[0].I32 = append(b.Inputs[0].I32, token)
 			token = 3*token + 1
 			if coin > 0 {
 				token++
 			}
 			token %= int32(g.Tokens)
-			b.Classes = append(b.Classes, token)
+			b.Targets[0].I32 = append(b.Targets[0].I32, token)
 		}
 	}
 }

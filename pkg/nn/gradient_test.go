@@ -1,7 +1,5 @@
 package nn
 
-//lint:file-ignore SA1019 these tests also cover the deprecated fields of records
-
 import (
 	"maps"
 	"math"
@@ -19,7 +17,7 @@ type checkedNetwork struct {
 
 // tripleInput describes records whose target is three numbers.
 func tripleInput(shape ...int) Input {
-	return Input{Shape: shape, Target: Target{Kind: TargetValue, Shape: []int{3}}}
+	return inputOf(Value{Shape: shape}, Target{Kind: TargetValue, Shape: []int{3}})
 }
 
 // networks returns small networks that together have every layer, activation and loss.
@@ -32,8 +30,8 @@ func networks() map[string]checkedNetwork {
 		s.Loss, s.Metrics = makeNode("mse"), []Node{makeNode("mae"), makeNode("rmse")}
 		return s
 	}
-	tokens := func(n int, in Input) Input { in.Tokens = n; return in }
-	mixed := func(in Input) Input { in.Target.Mixed = true; return in }
+	tokens := func(n int, in Input) Input { in.Features[0].Tokens = n; return in }
+	mixed := func(in Input) Input { in.Targets[0].Mixed = true; return in }
 	withLoss := func(loss Node, width int, in Input) network {
 		s := classSpec(2, layers(l("dense", "units", 6), l("tanh"), l("dense", "units", width)))
 		s.Loss, s.Metrics = loss, nil
@@ -52,7 +50,7 @@ func networks() map[string]checkedNetwork {
 			l("dense", "units", 6), l("tanh"), l("ensemble_head"), l("softmax"))), classInput(5, 4)},
 		"averaged ensemble": {regression(layers(l("ensemble", "members", 2), l("ensemble_head", "units", 4), l("tanh"), l("dense", "units", 3))), value(4)},
 		"hinge":             withLoss(makeNode("hinge"), 5, classInput(5, 4)),
-		"ctc":               withLoss(makeNode("ctc"), 4, Input{Shape: []int{7, 3}, Target: Target{Kind: TargetClass, Classes: 4, Shape: []int{3}}}),
+		"ctc":               withLoss(makeNode("ctc"), 4, inputOf(Value{Shape: []int{7, 3}}, Target{Kind: TargetClass, Classes: 4, Shape: []int{3}})),
 		"conv": {classSpec(2, layers(
 			l("conv2d", "filters", 4, "kernel", []any{3, 2}, "stride", []any{2, 1}, "padding", 1, "groups", 2), l("softplus"),
 			l("conv2d", "filters", 3, "dilation", 2, "same", true), l("gelu"),
@@ -66,12 +64,12 @@ func networks() map[string]checkedNetwork {
 			l("conv2d", "filters", 2, "kernel", 1, "from", []string{"a"}, "name", "c"),
 			l("concat", "from", []string{"sum", "c"}), l("global_avg_pool"), l("dense", "units", 5))), classInput(5, 2, 5, 4)},
 		"sequence": {classSpec(2, layers(l("dense", "units", 6), l("tanh"), l("reshape", "shape", []any{3, -1}), l("dense", "units", 4))),
-			Input{Shape: []int{3, 5}, Target: Target{Kind: TargetClass, Classes: 4, Shape: []int{3}}}},
+			inputOf(Value{Shape: []int{3, 5}}, Target{Kind: TargetClass, Classes: 4, Shape: []int{3}})},
 		"autoencoder": {func() Spec {
 			s := regression(layers(l("dense", "units", 3), l("elu"), l("dense", "units", 7)))
 			s.Recipe = makeNode("autoencoder")
 			return s
-		}(), Input{Shape: []int{7}}},
+		}(), inputOf(Value{Shape: []int{7}}, Target{})},
 		"grey": {classSpec(2, layers(l("conv2d", "filters", 4, "same", true), l("tanh"), l("conv2d", "filters", 4, "same", true, "groups", 4), l("silu"),
 			l("max_pool", "size", 3), l("flatten"), l("dense", "units", 5))), classInput(5, 1, 10, 9)},
 		"normalised": {classSpec(2, layers(l("conv2d", "filters", 4, "bias", false), l("batch_norm"), l("silu"), l("conv2d", "filters", 4), l("group_norm", "groups", 2),
@@ -90,7 +88,7 @@ func networks() map[string]checkedNetwork {
 				l("attention"), l("layer_norm"), l("dense", "units", 7)))
 			s.Metrics = append(s.Metrics, makeNode("perplexity"), makeNode("top_k", "k", 2), makeNode("f1"))
 			return s
-		}(), tokens(7, Input{Shape: []int{5}, Target: Target{Kind: TargetClass, Classes: 7, Shape: []int{5}}})},
+		}(), tokens(7, inputOf(Value{Shape: []int{5}}, Target{Kind: TargetClass, Classes: 7, Shape: []int{5}}))},
 		"long text": {classSpec(2, layers(l("embedding", "dim", 4), l("attention", "heads", 2, "causal", true), l("transpose"), l("global_max_pool"), l("dense", "units", 3))),
 			tokens(5, classInput(3, 70))},
 		"many inputs": {regression(layers(l("dense", "units", 520), l("tanh"), l("dense", "units", 17), l("tanh"), l("dense", "units", 3))), value(2)},
@@ -106,9 +104,9 @@ func networks() map[string]checkedNetwork {
 				l("gaussian_sample", "beta", 0.7), l("dense", "units", 5)))
 			s.Metrics, s.Recipe = nil, makeNode("variational_autoencoder")
 			return s
-		}(), Input{Shape: []int{5}}},
+		}(), inputOf(Value{Shape: []int{5}}, Target{})},
 		"gan":             {ganSpec("binary_cross_entropy", 0), classInput(3, 1, 4, 4)},
-		"gan by squares":  {ganSpec("mse", 0), Input{Shape: []int{1, 4, 4}}},
+		"gan by squares":  {ganSpec("mse", 0), inputOf(Value{Shape: []int{1, 4, 4}}, Target{})},
 		"gan alternating": {ganSpec("binary_cross_entropy", 1), classInput(3, 1, 4, 4)},
 		"denoising": {func() Spec {
 			s := regression(layers(l("dense", "units", 6), l("tanh"), l("dense", "units", 5), l("sigmoid")))
@@ -132,7 +130,7 @@ func networks() map[string]checkedNetwork {
 		"elu alpha":        {regression(layers(l("dense", "units", 8), l("elu", "alpha", 0.3), l("dense", "units", 3))), value(5)},
 		"dropout":          {classSpec(2, layers(l("dense", "units", 9), l("leaky_relu"), l("dropout", "rate", 0.4), l("dense", "units", 5))), classInput(5, 4)},
 	}
-	all["multinomial"] = withLoss(makeNode("multinomial"), 6, Input{Shape: []int{4}, Target: Target{Kind: TargetClass, Classes: 6, Shape: []int{4}}})
+	all["multinomial"] = withLoss(makeNode("multinomial"), 6, inputOf(Value{Shape: []int{4}}, Target{Kind: TargetClass, Classes: 6, Shape: []int{4}}))
 	all["divergence"] = withLoss(makeNode("kl_divergence"), 3, value(4))
 	all["clip"] = network{regression(layers(l("dense", "units", 8), l("clip", "min", -0.25, "max", 0.5), l("dense", "units", 3))), value(5)}
 	for _, act := range []string{"log_softmax", "relu", "sigmoid", "tanh", "leaky_relu", "elu", "gelu", "silu", "softplus"} {
@@ -240,11 +238,11 @@ func TestGradients(t *testing.T) {
 			tr := newTrainer(t, mustPlan(t, n.spec, n.in), 7, 2)
 			b := makeBatch(n.in, 1, 4, 3)
 			b.Weights = []float32{1, 2, 0, 0.5, 1, 1, 3}
-			for r := 0; n.spec.Loss.Kind == "kl_divergence" && r < len(b.Y); r += 3 {
-				for i, v := range b.Y[r:][:3] {
-					b.Y[r+i] = v * v
+			for r := 0; n.spec.Loss.Kind == "kl_divergence" && r < len(b.Targets[0].F32); r += 3 {
+				for i, v := range b.Targets[0].F32[r:][:3] {
+					b.Targets[0].F32[r+i] = v * v
 				}
-				shares(b.Y[r:][:3])
+				shares(b.Targets[0].F32[r:][:3])
 			}
 			for range max(1, len(tr.plan.g.Recipe.Alternation)) {
 				compareGradient(t, tr, b)

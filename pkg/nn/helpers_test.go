@@ -1,7 +1,5 @@
 package nn
 
-//lint:file-ignore SA1019 these tests also cover the deprecated fields of records
-
 import (
 	"errors"
 	"fmt"
@@ -60,8 +58,13 @@ func classSpec(lanes int, model []Node) Spec {
 		Metrics: []Node{makeNode("accuracy")}, Seed: 7, Epochs: 2, StepsPerEpoch: 10, Lanes: lanes, Exact: true}
 }
 
+// inputOf describes records with one input and one target.
+func inputOf(v Value, t Target) Input {
+	return Input{Features: []Feature{{Name: InputName, Value: v}}, Targets: []Target{t}}
+}
+
 func classInput(classes int, shape ...int) Input {
-	return Input{Shape: shape, Target: Target{Kind: TargetClass, Classes: classes}}
+	return inputOf(Value{Shape: shape}, Target{Kind: TargetClass, Classes: classes})
 }
 
 func mustPlan(t testing.TB, spec Spec, in Input) *Plan {
@@ -86,36 +89,36 @@ func newTrainer(t testing.TB, plan *Plan, rows, lanes int) *Trainer {
 // makeBatch returns a batch of all lanes with random content, in which lane i has rows[i]
 // records. A record depends only on lane, step and its place.
 func makeBatch(in Input, step int, rows ...int) *Batch {
-	b := &Batch{Step: step, Rows: []int{0}}
+	b := &Batch{Step: step, Rows: []int{0}, Inputs: []Column{{}}, Targets: []Column{{}}}
 	for lane, n := range rows {
 		b.Lanes = append(b.Lanes, lane)
 		b.Rows = append(b.Rows, b.Len()+n)
 		s := philox.New(99, philox.Noise, 0, step, lane)
-		for i := range n * shapes.Size(in.Shape) {
-			if in.Tokens > 0 {
-				b.Tokens = append(b.Tokens, int32(int(s.Uint32(uint64(i)))%in.Tokens))
+		for i := range n * shapes.Size(in.Features[0].Shape) {
+			if in.Features[0].Tokens > 0 {
+				b.Inputs[0].I32 = append(b.Inputs[0].I32, int32(int(s.Uint32(uint64(i)))%in.Features[0].Tokens))
 			} else {
-				b.X = append(b.X, 2*s.Float32(uint64(i))-1)
+				b.Inputs[0].F32 = append(b.Inputs[0].F32, 2*s.Float32(uint64(i))-1)
 			}
 		}
-		for r := b.Len() - n; r < b.Len() && in.Padded; r++ { // the first 0 ends a text
-			if tokens := b.Tokens[r*in.Shape[0]:][:in.Shape[0]]; slices.Contains(tokens, 0) {
+		for r := b.Len() - n; r < b.Len() && in.Features[0].Padding != nil; r++ { // the first 0 ends a text
+			if tokens := b.Inputs[0].I32[r*in.Features[0].Shape[0]:][:in.Features[0].Shape[0]]; slices.Contains(tokens, 0) {
 				clear(tokens[slices.Index(tokens, 0):])
 			}
 		}
-		for i := range n * in.Target.Size() {
+		for i := range n * in.Targets[0].Size() {
 			word := uint64(1<<40 + i)
-			if in.Target.Kind == TargetClass {
-				b.Classes = append(b.Classes, int32(s.Uint32(word)%uint32(in.Target.Classes)))
+			if in.Targets[0].Kind == TargetClass {
+				b.Targets[0].I32 = append(b.Targets[0].I32, int32(s.Uint32(word)%uint32(in.Targets[0].Classes)))
 			} else {
-				b.Y = append(b.Y, 2*s.Float32(word)-1)
+				b.Targets[0].F32 = append(b.Targets[0].F32, 2*s.Float32(word)-1)
 			}
-			if in.Target.Mixed {
-				b.Others = append(b.Others, int32(s.Uint32(1<<41+word)%uint32(in.Target.Classes)))
+			if in.Targets[0].Mixed {
+				b.Others = append(b.Others, int32(s.Uint32(1<<41+word)%uint32(in.Targets[0].Classes)))
 			}
 		}
 		for i := range n {
-			if in.Target.Mixed {
+			if in.Targets[0].Mixed {
 				b.Shares = append(b.Shares, (1+s.Float32(uint64(1<<42+i)))/2)
 			}
 		}
@@ -125,28 +128,28 @@ func makeBatch(in Input, step int, rows ...int) *Batch {
 
 // pick returns the part of b that belongs to some lanes.
 func pick(in Input, b *Batch, lanes ...int) *Batch {
-	part := &Batch{Epoch: b.Epoch, Step: b.Step, Rows: []int{0}}
-	x, y := shapes.Size(in.Shape), in.Target.Size()
+	part := &Batch{Epoch: b.Epoch, Step: b.Step, Rows: []int{0}, Inputs: []Column{{}}, Targets: []Column{{}}}
+	x, y := shapes.Size(in.Features[0].Shape), in.Targets[0].Size()
 	for _, lane := range lanes {
 		i := slices.Index(b.Lanes, lane)
 		from, to := b.Rows[i], b.Rows[i+1]
 		part.Lanes = append(part.Lanes, lane)
 		part.Rows = append(part.Rows, part.Len()+to-from)
-		if b.X != nil {
-			part.X = append(part.X, b.X[from*x:to*x]...)
+		if b.Inputs[0].F32 != nil {
+			part.Inputs[0].F32 = append(part.Inputs[0].F32, b.Inputs[0].F32[from*x:to*x]...)
 		}
-		if b.Tokens != nil {
-			part.Tokens = append(part.Tokens, b.Tokens[from*x:to*x]...)
+		if b.Inputs[0].I32 != nil {
+			part.Inputs[0].I32 = append(part.Inputs[0].I32, b.Inputs[0].I32[from*x:to*x]...)
 		}
-		if b.Classes != nil {
-			part.Classes = append(part.Classes, b.Classes[from*y:to*y]...)
+		if b.Targets[0].I32 != nil {
+			part.Targets[0].I32 = append(part.Targets[0].I32, b.Targets[0].I32[from*y:to*y]...)
 		}
 		if b.Shares != nil {
 			part.Shares = append(part.Shares, b.Shares[from:to]...)
 			part.Others = append(part.Others, b.Others[from*y:to*y]...)
 		}
-		if b.Y != nil {
-			part.Y = append(part.Y, b.Y[from*y:to*y]...)
+		if b.Targets[0].F32 != nil {
+			part.Targets[0].F32 = append(part.Targets[0].F32, b.Targets[0].F32[from*y:to*y]...)
 		}
 		if b.Weights != nil {
 			part.Weights = append(part.Weights, b.Weights[from:to]...)

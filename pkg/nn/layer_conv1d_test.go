@@ -1,7 +1,5 @@
 package nn
 
-//lint:file-ignore SA1019 these tests also cover the deprecated fields of records
-
 import (
 	"math/rand/v2"
 	"slices"
@@ -38,7 +36,7 @@ func TestRandomConvolutionsOfVariableLengths(t *testing.T) {
 			return slices.Clone(y)
 		}
 		batch := func(x []int32) *Batch {
-			return &Batch{Lanes: []int{0}, Rows: []int{0, rows}, Tokens: x, Classes: make([]int32, rows)}
+			return &Batch{Lanes: []int{0}, Rows: []int{0, rows}, Inputs: []Column{{I32: x}}, Targets: []Column{{I32: make([]int32, rows)}}}
 		}
 		all := inColumns(batch(tokens), steps)
 		together := predict(packed, all, rows)
@@ -92,7 +90,7 @@ func TestConvolutionsCostTheSameOnAllTexts(t *testing.T) {
 		return mustPlan(t, classSpec(1, model), in).Cost(nil).Forward
 	}
 	padded, full := paddedInput(steps), paddedInput(steps)
-	full.Padded = false
+	full.Features[0].Padding = nil
 	want := forward(full, false)
 	for name, got := range map[string]float64{"padded": forward(padded, false), "causal": forward(padded, true), "packed": forward(named(padded, true), false)} {
 		if got < 0.8*want || got > 1.2*want {

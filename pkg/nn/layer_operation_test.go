@@ -1,7 +1,5 @@
 package nn
 
-//lint:file-ignore SA1019 these tests also cover the deprecated fields of records
-
 import (
 	"fmt"
 	"math/rand/v2"
@@ -32,7 +30,7 @@ func operationNetworks() map[string]checkedNetwork {
 		return checkedNetwork{s, in}
 	}
 	mixed := classInput(5, 4)
-	mixed.Target.Mixed = true
+	mixed.Targets[0].Mixed = true
 	return map[string]checkedNetwork{
 		"operations": with(focalLoss(2), classInput(5, 3, 4),
 			l("dense", "units", 4, "name", "x"), l("parameter", "deviation", 1, "name", "w"), l("subtract", "from", from("x", "w"), "name", "d"),
@@ -46,7 +44,7 @@ func operationNetworks() map[string]checkedNetwork {
 			l("reduce", "kind", "logsumexp", "axis", 0), l("flatten"), l("dense", "units", 5)),
 		"mixed focal": with(focalLoss(1.5), mixed, l("dense", "units", 5), l("softmax")),
 		"log cosh": with(composed("mse", l("subtract", "from", from("output", "target"), "name", "d"), l("multiply", "value", -2), l("softplus", "name", "s"), l("add", "from", from("d", "s"))),
-			Input{Shape: []int{4}, Target: Target{Kind: TargetValue, Shape: []int{3}}}, l("dense", "units", 3)),
+			inputOf(Value{Shape: []int{4}}, Target{Kind: TargetValue, Shape: []int{3}}), l("dense", "units", 3)),
 	}
 }
 
@@ -134,7 +132,7 @@ func TestRandomCompositions(t *testing.T) {
 			fixed, b := newTrainer(t, mustPlan(t, randomComposition(seed, 0), in), 7, 2), makeBatch(in, int(seed), 4, 3)
 			compareGradient(t, fixed, b)
 			packed := newTrainer(t, mustPlan(t, randomComposition(seed, 1), sequences), 5, 2)
-			positions := &Batch{Lanes: b.Lanes, Rows: []int{0, 3, 5}, Inputs: []Column{{F32: b.X, Offsets: []int{0, 3, 3, 4, 6, 7}}}, Targets: []Column{{I32: b.Classes}}}
+			positions := &Batch{Lanes: b.Lanes, Rows: []int{0, 3, 5}, Inputs: []Column{{F32: b.Inputs[0].F32, Offsets: []int{0, 3, 3, 4, 6, 7}}}, Targets: []Column{{I32: b.Targets[0].I32}}}
 			if got, want := lossAt(t, packed, positions), lossAt(t, fixed, b); got != want || !slices.Equal(packed.grad.Floats, fixed.grad.Floats) {
 				t.Errorf("packed: loss %v and gradient %v\nwant %v and %v", got, packed.grad.Floats, want, fixed.grad.Floats)
 			}
@@ -148,7 +146,7 @@ func TestRandomCompositions(t *testing.T) {
 // A batch that takes several chunks of a program gives the same bits however it is cut.
 func TestChunksOfProgramsChangeNoBit(t *testing.T) {
 	n, rows := operationNetworks()["operations"], 3*objective.LossChunk
-	n.in.Shape = []int{8, 4}
+	n.in.Features[0].Shape = []int{8, 4}
 	plan, b := mustPlan(t, n.spec, n.in), makeBatch(n.in, 0, rows, rows+1)
 	whole, turns := newTrainer(t, plan, 2*rows+1, 2), newTrainer(t, plan, rows+1, 2)
 	for _, tr := range []*Trainer{whole, turns} {

@@ -1,7 +1,5 @@
 package nn
 
-//lint:file-ignore SA1019 these tests also cover the deprecated fields of records
-
 import (
 	"math"
 	"slices"
@@ -18,14 +16,14 @@ func TestPaddingIsPassedOver(t *testing.T) {
 	for _, kind := range []string{"rnn", "lstm", "gru"} {
 		spec := func(steps int) *Plan {
 			return mustPlan(t, classSpec(1, layers(l("embedding", "dim", 4), l(kind, "units", 5, "bidirectional", true, "padding", 0, "output", "last"),
-				l("dense", "units", 3))), Input{Shape: []int{steps}, Tokens: 6, Target: Target{Kind: TargetClass, Classes: 3}})
+				l("dense", "units", 3))), inputOf(Value{Shape: []int{steps}, Tokens: 6}, Target{Kind: TargetClass, Classes: 3}))
 		}
 		short, long := newTrainer(t, spec(4), 1, 1), newTrainer(t, spec(7), 1, 1)
-		want, err := short.Predict(&Batch{Tokens: []int32{3, 1, 5, 2}}, 1)
+		want, err := short.Predict(&Batch{Inputs: []Column{{I32: []int32{3, 1, 5, 2}}}}, 1)
 		if err != nil {
 			t.Fatal(err)
 		}
-		got, err := long.Predict(&Batch{Tokens: []int32{3, 1, 5, 2, 0, 0, 0}}, 1)
+		got, err := long.Predict(&Batch{Inputs: []Column{{I32: []int32{3, 1, 5, 2, 0, 0, 0}}}}, 1)
 		if err != nil || !slices.Equal(got, want) {
 			t.Errorf("%s: %v (%v), without padding %v", kind, got, err, want)
 		}
@@ -35,10 +33,10 @@ func TestPaddingIsPassedOver(t *testing.T) {
 // Attention gives weight 0 to padding and, if it is causal, to later positions.
 func TestAttentionDoesNotLook(t *testing.T) {
 	plan := mustPlan(t, classSpec(1, layers(l("embedding", "dim", 4), l("attention", "heads", 2, "causal", true, "padding", 0), l("dense", "units", 3))),
-		Input{Shape: []int{5}, Tokens: 6, Target: Target{Kind: TargetClass, Classes: 3, Shape: []int{5}}})
+		inputOf(Value{Shape: []int{5}, Tokens: 6}, Target{Kind: TargetClass, Classes: 3, Shape: []int{5}}))
 	tr := newTrainer(t, plan, 2, 1)
 	tokens := []int32{3, 0, 5, 0, 2, 0, 0, 1, 1, 1}
-	if _, err := tr.Predict(&Batch{Tokens: tokens}, 2); err != nil {
+	if _, err := tr.Predict(&Batch{Inputs: []Column{{I32: tokens}}}, 2); err != nil {
 		t.Fatal(err)
 	}
 	pass := &tr.exec.run.Step.Nets[0].Pass
@@ -76,7 +74,7 @@ func TestAttentionMemoryIsLinear(t *testing.T) {
 }
 
 func paddedInput(length int) Input {
-	return Input{Shape: []int{length}, Tokens: 8, Padded: true, Target: Target{Kind: TargetClass, Classes: 3}}
+	return inputOf(Value{Shape: []int{length}, Tokens: 8, Padding: PaddedTokens(length)}, Target{Kind: TargetClass, Classes: 3})
 }
 
 // textModels returns classifiers whose layers do not name the padding of their input.
@@ -99,10 +97,10 @@ func trainPadded(t *testing.T, model []Node, length int) *Trainer {
 	var b *Batch
 	for s := range 3 {
 		b = makeBatch(paddedInput(7), s, 9, 7)
-		short := b.Tokens
-		b.Tokens = make([]int32, b.Len()*length)
+		short := b.Inputs[0].I32
+		b.Inputs[0].I32 = make([]int32, b.Len()*length)
 		for r := range b.Len() {
-			copy(b.Tokens[r*length:], short[r*7:][:7])
+			copy(b.Inputs[0].I32[r*length:], short[r*7:][:7])
 		}
 		if _, _, err := step([]*Trainer{tr}, []*Batch{b}); err != nil {
 			t.Fatal(err)
@@ -138,14 +136,14 @@ func TestTruncateDoesNotCountPadding(t *testing.T) {
 
 // Models whose data were not marked as padded keep averaging the padding.
 func TestUnmarkedPaddingIsPooled(t *testing.T) {
-	for padded, want := range map[bool]float32{true: 4, false: 2.5} {
-		in := Input{Shape: []int{2}, Tokens: 2, Padded: padded, Target: Target{Kind: TargetValue}}
+	for padding, want := range map[*Padding]float32{PaddedTokens(2): 4, nil: 2.5} {
+		in := inputOf(Value{Shape: []int{2}, Tokens: 2, Padding: padding}, Target{Kind: TargetValue})
 		spec := classSpec(1, layers(l("embedding", "dim", 1), l("transpose"), l("global_avg_pool")))
 		spec.Loss, spec.Metrics = makeNode("mse"), nil
 		tr := newTrainer(t, mustPlan(t, spec, in), 1, 1)
 		copy(tr.params.Flat, []float32{1, 4})
-		if got, err := tr.Predict(&Batch{Tokens: []int32{1, 0}}, 1); err != nil || got[0] != want {
-			t.Errorf("padded %v: %v (%v), want %v", padded, got, err, want)
+		if got, err := tr.Predict(&Batch{Inputs: []Column{{I32: []int32{1, 0}}}}, 1); err != nil || got[0] != want {
+			t.Errorf("padding %v: %v (%v), want %v", padding, got, err, want)
 		}
 	}
 }

@@ -1,7 +1,5 @@
 package nn
 
-//lint:file-ignore SA1019 these tests also cover the deprecated fields of records
-
 import (
 	"encoding/json"
 	"math"
@@ -206,8 +204,10 @@ func TestMistakesWithContrastive(t *testing.T) {
 		"reads only anchor":            func(s *Spec, _ *Input) { s.Model[0].From = from("positive") },
 		"cannot share":                 func(s *Spec, _ *Input) { s.Model[2] = makeNode("batch_norm") },
 		"pool each with sequence_pool": func(s *Spec, _ *Input) { s.Model = s.Model[:1] },
-		"needs a class":                func(s *Spec, in *Input) { s.Metrics, in.Target = []Node{makeNode("accuracy")}, classInput(2).Target },
-		"the only loss":                func(s *Spec, _ *Input) { s.Loss, s.Outputs = Node{}, []Output{{Loss: s.Loss}} },
+		"needs a class": func(s *Spec, in *Input) {
+			s.Metrics, in.Targets = []Node{makeNode("accuracy")}, classInput(2).Targets
+		},
+		"the only loss": func(s *Spec, _ *Input) { s.Loss, s.Outputs = Node{}, []Output{{Loss: s.Loss}} },
 	} {
 		spec, in := towerSpec("tanh"), tripletInput()
 		change(&spec, &in)

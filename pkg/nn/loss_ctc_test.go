@@ -1,7 +1,5 @@
 package nn
 
-//lint:file-ignore SA1019 these tests also cover the deprecated fields of records
-
 import (
 	"math"
 	"strings"
@@ -14,7 +12,7 @@ func lists(t *testing.T, steps, length int) *Trainer {
 	t.Helper()
 	spec := classSpec(1, layers(l("dense", "units", 3*steps, "bias", false), l("reshape", "shape", []any{steps, 3})))
 	spec.Loss, spec.Metrics = makeNode("ctc"), nil
-	in := Input{Shape: []int{1}, Target: Target{Kind: TargetClass, Classes: 3, Shape: []int{length}}}
+	in := inputOf(Value{Shape: []int{1}}, Target{Kind: TargetClass, Classes: 3, Shape: []int{length}})
 	return newTrainer(t, mustPlan(t, spec, in), 2, 1)
 }
 
@@ -51,7 +49,7 @@ func TestCTCCountsAllWays(t *testing.T) {
 				want += math.Exp(p)
 			}
 		}
-		b := &Batch{Lanes: []int{0}, Rows: []int{0, 1}, X: []float32{1}, Classes: labels}
+		b := &Batch{Lanes: []int{0}, Rows: []int{0, 1}, Inputs: []Column{{F32: []float32{1}}}, Targets: []Column{{I32: labels}}}
 		if got := lossAt(t, tr, b); math.Abs(got+math.Log(want)) > 1e-6 {
 			t.Errorf("%v: loss %v, want %v", labels, got, -math.Log(want))
 		}
@@ -61,8 +59,8 @@ func TestCTCCountsAllWays(t *testing.T) {
 // A record whose labels need more positions than there are is ignored.
 func TestCTCPassesOverWhatCannotBe(t *testing.T) {
 	tr := lists(t, 3, 3)
-	good := &Batch{Lanes: []int{0}, Rows: []int{0, 1}, X: []float32{1}, Classes: []int32{1, 2, 0}}
-	both := &Batch{Lanes: []int{0}, Rows: []int{0, 2}, X: []float32{1, 1}, Classes: []int32{1, 2, 0, 1, 1, 2}}
+	good := &Batch{Lanes: []int{0}, Rows: []int{0, 1}, Inputs: []Column{{F32: []float32{1}}}, Targets: []Column{{I32: []int32{1, 2, 0}}}}
+	both := &Batch{Lanes: []int{0}, Rows: []int{0, 2}, Inputs: []Column{{F32: []float32{1, 1}}}, Targets: []Column{{I32: []int32{1, 2, 0, 1, 1, 2}}}}
 	want, got := lossAt(t, tr, good), lossAt(t, tr, both)
 	if want != got || math.IsNaN(got) {
 		t.Errorf("loss %v with a record that cannot be, %v without", got, want)
@@ -76,14 +74,14 @@ func TestCTCPassesOverWhatCannotBe(t *testing.T) {
 
 func TestCTCNeedsLists(t *testing.T) {
 	for want, change := range map[string]func(*Spec, *Input){
-		"ctc: ctc needs a list of classes as target, but the dataset has classes of shape ()": func(_ *Spec, in *Input) { in.Target.Shape = nil },
+		"ctc: ctc needs a list of classes as target, but the dataset has classes of shape ()": func(_ *Spec, in *Input) { in.Targets[0].Shape = nil },
 		"ctc: blank is 3, but there are classes 0 to 2":                                       func(s *Spec, _ *Input) { s.Loss.Fields["blank"] = 3 },
 		"model[0].dense: the network's output is (4, 5), but ctc with 3 classes needs":        func(s *Spec, _ *Input) { s.Model[0].Fields["units"] = 5 },
 		"accuracy: accuracy compares classes position by position, but ctc does not assign":   func(s *Spec, _ *Input) { s.Metrics = []Node{makeNode("accuracy")} },
 	} {
 		spec := classSpec(1, layers(l("dense", "units", 3)))
 		spec.Loss, spec.Metrics = makeNode("ctc"), nil
-		in := Input{Shape: []int{4, 2}, Target: Target{Kind: TargetClass, Classes: 3, Shape: []int{2}}}
+		in := inputOf(Value{Shape: []int{4, 2}}, Target{Kind: TargetClass, Classes: 3, Shape: []int{2}})
 		change(&spec, &in)
 		if _, err := NewPlan(spec, in); err == nil || !strings.HasPrefix(err.Error(), want) {
 			t.Errorf("%v, want %s", err, want)

@@ -1,7 +1,5 @@
 package nn
 
-//lint:file-ignore SA1019 these tests also cover the deprecated fields of records
-
 import (
 	"math"
 	"strings"
@@ -10,12 +8,12 @@ import (
 
 // With equal outputs, softmax is uniform and the divergence is known.
 func TestDivergence(t *testing.T) {
-	in := Input{Shape: []int{1}, Target: Target{Kind: TargetValue, Shape: []int{2}}}
+	in := inputOf(Value{Shape: []int{1}}, Target{Kind: TargetValue, Shape: []int{2}})
 	spec := classSpec(1, layers(l("dense", "units", 2), l("softmax")))
 	spec.Loss, spec.Metrics = makeNode("kl_divergence"), nil
 	tr := newTrainer(t, mustPlan(t, spec, in), 2, 1)
 	clear(tr.params.Flat)
-	b := &Batch{Lanes: []int{0}, Rows: []int{0, 2}, X: []float32{1, 1}, Y: []float32{0.25, 0.75, 0, 1}}
+	b := &Batch{Lanes: []int{0}, Rows: []int{0, 2}, Inputs: []Column{{F32: []float32{1, 1}}}, Targets: []Column{{F32: []float32{0.25, 0.75, 0, 1}}}}
 	want := 0.25*math.Log(0.5) + 0.75*math.Log(1.5) + math.Log(2)
 	if got := lossAt(t, tr, b); math.Abs(got-want) > 1e-6 {
 		t.Errorf("divergence %v, want %v", got, want)
@@ -39,7 +37,7 @@ func TestMetricsCountRecordsNotClassWeights(t *testing.T) {
 	clear(tr.params.Flat)
 	tr.ResetEval()
 	// With equal outputs every record is predicted as class 0.
-	b := &Batch{Lanes: []int{0}, Rows: []int{0, 6}, X: make([]float32, 6), Classes: []int32{0, 1, 0, 2, 0, 2}, Weights: []float32{1, 1, 1, 1, 2, 1}}
+	b := &Batch{Lanes: []int{0}, Rows: []int{0, 6}, Weights: []float32{1, 1, 1, 1, 2, 1}, Inputs: []Column{{F32: make([]float32, 6)}}, Targets: []Column{{I32: []int32{0, 1, 0, 2, 0, 2}}}}
 	if err := tr.Evaluate(b); err != nil {
 		t.Fatal(err)
 	}
@@ -58,7 +56,7 @@ func TestMixedTargets(t *testing.T) {
 		spec.Loss = loss
 		tr := newTrainer(t, mustPlan(t, spec, classInput(4, 3)), 1, 1)
 		batch := func(class, other int32, share float32) *Batch {
-			return &Batch{Lanes: []int{0}, Rows: []int{0, 1}, X: []float32{1, -2, 0.5}, Classes: []int32{class}, Others: []int32{other}, Shares: []float32{share}}
+			return &Batch{Lanes: []int{0}, Rows: []int{0, 1}, Others: []int32{other}, Shares: []float32{share}, Inputs: []Column{{F32: []float32{1, -2, 0.5}}}, Targets: []Column{{I32: []int32{class}}}}
 		}
 		of := func(b *Batch) []float64 {
 			numbers := []float64{lossAt(t, tr, b)}
@@ -79,7 +77,7 @@ func TestMixedTargets(t *testing.T) {
 
 func TestMixedTargetsNeedALossForThem(t *testing.T) {
 	in := classInput(4, 3)
-	in.Target.Mixed = true
+	in.Targets[0].Mixed = true
 	for _, loss := range []Node{makeNode("hinge"), makeNode("cross_entropy", "ignore", 1), makeNode("cross_entropy", "class_weights", []any{1, 1, 1, 1})} {
 		spec := classSpec(1, layers(l("dense", "units", 4)))
 		spec.Loss = loss
@@ -122,22 +120,22 @@ func TestMetricNames(t *testing.T) {
 func TestDivergenceNeedsDistributions(t *testing.T) {
 	spec := classSpec(1, layers(l("dense", "units", 1)))
 	spec.Loss, spec.Metrics = makeNode("kl_divergence"), nil
-	in := Input{Shape: []int{1}, Target: Target{Kind: TargetValue}}
+	in := inputOf(Value{Shape: []int{1}}, Target{Kind: TargetValue})
 	if _, err := NewPlan(spec, in); err == nil || !strings.Contains(err.Error(), "there is one output") {
 		t.Errorf("one output: %v", err)
 	}
-	spec.Model, in.Target.Shape = layers(l("dense", "units", 2)), []int{2}
+	spec.Model, in.Targets[0].Shape = layers(l("dense", "units", 2)), []int{2}
 	plan := mustPlan(t, spec, in)
 	for _, c := range []struct {
 		y  []float32
 		ok bool
 	}{{[]float32{0.33, 0.66}, true}, {[]float32{0.5, 0.2}, false}, {[]float32{1.5, -0.5}, false}, {[]float32{0, 0}, false}} {
-		row, err := plan.CheckTargets(&Batch{Lanes: []int{0}, Rows: []int{0, 2}, Y: append([]float32{0, 1}, c.y...)})
+		row, err := plan.CheckTargets(&Batch{Lanes: []int{0}, Rows: []int{0, 2}, Targets: []Column{{F32: append([]float32{0, 1}, c.y...)}}})
 		if (err == nil) != c.ok || err != nil && row != 1 {
 			t.Errorf("%v: row %d, %v", c.y, row, err)
 		}
 	}
-	in.Target.Low, in.Target.High = -1.2, 1.7
+	in.Targets[0].Low, in.Targets[0].High = -1.2, 1.7
 	if _, err := NewPlan(spec, in); err == nil || !strings.Contains(err.Error(), "normalise_target: none") {
 		t.Errorf("standardized targets: %v", err)
 	}

@@ -1,7 +1,5 @@
 package nn
 
-//lint:file-ignore SA1019 these tests also cover the deprecated fields of records
-
 import (
 	"errors"
 	"strings"
@@ -10,7 +8,7 @@ import (
 
 // Ranks find the same area together as one alone, in evaluations and in training.
 func TestROCAUCOfAnyRanks(t *testing.T) {
-	in := Input{Shape: []int{3}, Target: Target{Kind: TargetClass, Classes: 2}}
+	in := inputOf(Value{Shape: []int{3}}, Target{Kind: TargetClass, Classes: 2})
 	spec := classSpec(3, layers(l("dense", "units", 2)))
 	spec.Metrics = []Node{makeNode("accuracy"), makeNode("roc_auc")}
 	plan := mustPlan(t, spec, in)
@@ -62,7 +60,7 @@ func TestROCAUCOfAnyRanks(t *testing.T) {
 }
 
 func TestROCAUCNeedsAllRanks(t *testing.T) {
-	in := Input{Shape: []int{3}, Target: Target{Kind: TargetClass, Classes: 2}}
+	in := inputOf(Value{Shape: []int{3}}, Target{Kind: TargetClass, Classes: 2})
 	spec := classSpec(2, layers(l("dense", "units", 2)))
 	spec.Metrics = []Node{makeNode("roc_auc")}
 	plan := mustPlan(t, spec, in)

@@ -1,7 +1,5 @@
 package nn
 
-//lint:file-ignore SA1019 these tests also cover the deprecated fields of records
-
 import (
 	"math"
 	"testing"
@@ -56,7 +54,7 @@ func TestConfusion(t *testing.T) {
 func TestConfusionOfNoClasses(t *testing.T) {
 	spec := classSpec(1, layers(l("dense", "units", 1)))
 	spec.Loss, spec.Metrics = makeNode("mse"), nil
-	in := Input{Shape: []int{3}, Target: Target{Kind: TargetValue, Shape: []int{1}}}
+	in := inputOf(Value{Shape: []int{3}}, Target{Kind: TargetValue, Shape: []int{1}})
 	if newTrainer(t, mustPlan(t, spec, in), 1, 1).CountClasses() != nil {
 		t.Error("numbers were counted as classes")
 	}

@@ -1,7 +1,5 @@
 package nn
 
-//lint:file-ignore SA1019 these tests also cover the deprecated fields of records
-
 import (
 	"math"
 	"slices"
@@ -54,7 +52,7 @@ func bf16Names(tensors []Tensor) (names []string) {
 // bfloat16 tensors and from the same numbers as float32. One frozen layer is drawn.
 func pretrainedPlans(t *testing.T) (half, wide *Plan) {
 	in := classInput(40, 6)
-	in.Tokens = 40
+	in.Features[0].Tokens = 40
 	spec := classSpec(2, layers(l("embedding", "dim", 32, "name", "f1"), l("dense", "units", 32, "name", "trained"), l("layer_norm", "name", "f2"),
 		l("dense", "units", 32, "name", "f3", "lora_rank", 2), l("tanh"), l("flatten"), l("dense", "units", 32, "name", "f4"), l("dense", "units", 40, "tie", "f1", "bias", false)))
 	spec.Groups, spec.Optimizer = []Group{group("f[124].*", 0, 1)}, makeNode("adamw", "ema", 0.7)

@@ -1,7 +1,5 @@
 package nn
 
-//lint:file-ignore SA1019 these tests also cover the deprecated fields of records
-
 import (
 	"testing"
 
@@ -23,7 +21,7 @@ func TestMemory(t *testing.T) {
 
 // ThreadMemory covers the scratch memory of attention, and is not far above it.
 func TestThreadMemory(t *testing.T) {
-	in := Input{Shape: []int{8192, 3}, Target: Target{Kind: TargetClass, Classes: 3}}
+	in := inputOf(Value{Shape: []int{8192, 3}}, Target{Kind: TargetClass, Classes: 3})
 	for _, kind := range []string{"attention", "dot_product_attention"} {
 		plan := mustPlan(t, classSpec(1, layers(l(kind), l("flatten"), l("dense", "units", 3))), in)
 		eng := newEngineOf(t, tensor.Config{Threads: 1})

@@ -47,7 +47,7 @@ func TestMemoryPlanChangesNoBit(t *testing.T) {
 		trainers := []*Trainer{withMemory(t, plan, false, 0), withMemory(t, plan, true, 60), withMemory(t, plan, true, math.MaxInt)}
 		var b *Batch
 		for s := range 2 {
-			if b = makeBatch(n.in, s, 3, 2+s); n.in.Features != nil {
+			if b = makeBatch(n.in, s, 3, 2+s); n.in.Features[0].Name != InputName {
 				b = taggerBatch(s, 0, 1)
 			}
 			for i, tr := range trainers {

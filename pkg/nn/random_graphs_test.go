@@ -1,7 +1,5 @@
 package nn
 
-//lint:file-ignore SA1019 these tests also cover the deprecated fields of records
-
 import (
 	"fmt"
 	"math"
@@ -14,7 +12,7 @@ import (
 // Random graphs with several outputs, ties and frozen layers follow the gradient of their loss,
 // and give the same bits when one rank has no records.
 func TestRandomGraphsWithSeveralOutputs(t *testing.T) {
-	in := Input{Shape: []int{3}, Target: Target{Kind: TargetValue, Shape: []int{3}}}
+	in := inputOf(Value{Shape: []int{3}}, Target{Kind: TargetValue, Shape: []int{3}})
 	for seed := range uint64(60) {
 		spec := randomGraph(rand.New(rand.NewPCG(seed, 2)))
 		plan, err := NewPlan(spec, in)
@@ -23,8 +21,8 @@ func TestRandomGraphsWithSeveralOutputs(t *testing.T) {
 		}
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			tr, b := newTrainer(t, plan, 8, 3), makeBatch(in, 0, 5, 0, 3)
-			for i, y := range b.Y {
-				b.Y[i] = (y + 1) / 2
+			for i, y := range b.Targets[0].F32 {
+				b.Targets[0].F32[i] = (y + 1) / 2
 			}
 			lossAt := func(i int, delta float32) float64 {
 				tr.Init()
@@ -85,7 +83,7 @@ func TestALayerHasOneLoss(t *testing.T) {
 	spec := classSpec(1, layers(l("dense"), l("sigmoid", "name", "p")))
 	spec.Loss, spec.Metrics = Node{}, nil
 	spec.Outputs = []Output{{From: "p", Loss: makeNode("binary_cross_entropy")}, {From: "p", Loss: makeNode("mse")}}
-	_, err := NewPlan(spec, Input{Shape: []int{3}, Target: Target{Kind: TargetValue}})
+	_, err := NewPlan(spec, inputOf(Value{Shape: []int{3}}, Target{Kind: TargetValue}))
 	if err == nil || !strings.Contains(err.Error(), "already has a loss") {
 		t.Errorf("error %v", err)
 	}

@@ -1,7 +1,5 @@
 package nn
 
-//lint:file-ignore SA1019 these tests also cover the deprecated fields of records
-
 import (
 	"flag"
 	"fmt"
@@ -82,7 +80,7 @@ func differing(a, b *Trainer) string {
 // describe lists the layers.
 func (n checkedNetwork) describe() string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "input %v, %d tokens; %s %v, exact %t\n", n.in.Shape, n.in.Tokens, n.spec.Optimizer.Kind, n.spec.Optimizer.Fields, n.spec.Exact)
+	fmt.Fprintf(&b, "input %v, %d tokens; %s %v, exact %t\n", n.in.Features[0].Shape, n.in.Features[0].Tokens, n.spec.Optimizer.Kind, n.spec.Optimizer.Fields, n.spec.Exact)
 	for _, l := range n.spec.Model {
 		fmt.Fprintln(&b, l.Name, l.Kind, l.Fields, l.From)
 	}
@@ -124,19 +122,19 @@ func (d *drawing) width() int {
 }
 
 func (d *drawing) network() checkedNetwork {
-	in := Input{Target: Target{Kind: TargetClass, Classes: 1 + d.upTo(20)}}
+	in := inputOf(Value{}, Target{Kind: TargetClass, Classes: 1 + d.upTo(20)})
 	switch d.r.IntN(6) {
 	case 0:
-		in.Shape = []int{d.upTo(300)}
+		in.Features[0].Shape = []int{d.upTo(300)}
 	case 1:
-		in.Shape = []int{d.upTo(12), d.upTo(30)}
+		in.Features[0].Shape = []int{d.upTo(12), d.upTo(30)}
 	case 2:
-		in.Shape, in.Tokens = []int{d.upTo(12)}, 1+d.upTo(30)
+		in.Features[0].Shape, in.Features[0].Tokens = []int{d.upTo(12)}, 1+d.upTo(30)
 	default:
-		in.Shape = []int{d.upTo(5), d.upTo(19), d.upTo(19)}
+		in.Features[0].Shape = []int{d.upTo(5), d.upTo(19), d.upTo(19)}
 	}
-	d.input = Value{Shape: in.Shape, Tokens: in.Tokens}
-	if in.Tokens > 0 {
+	d.input = Value{Shape: in.Features[0].Shape, Tokens: in.Features[0].Tokens}
+	if in.Features[0].Tokens > 0 {
 		d.add(l("embedding", "dim", d.upTo(20)))
 	}
 	for layers := d.upTo(4); layers > 0; {
@@ -149,7 +147,7 @@ func (d *drawing) network() checkedNetwork {
 		}
 	}
 	d.add(l("flatten"))
-	d.add(l("dense", "units", in.Target.Classes))
+	d.add(l("dense", "units", in.Targets[0].Classes))
 	spec := classSpec(2, d.model)
 	spec.Exact = d.r.IntN(4) > 0
 	spec.Optimizer = makeNode([]string{"sgd", "adam", "adamw", "lamb", "lion", "rmsprop", "adagrad"}[d.r.IntN(7)])

@@ -1,7 +1,5 @@
 package nn
 
-//lint:file-ignore SA1019 these tests also cover the deprecated fields of records
-
 import (
 	"errors"
 	"math"
@@ -173,14 +171,14 @@ func TestReconstruct(t *testing.T) {
 		if err != nil {
 			t.Fatal(name, err)
 		}
-		if got := !slices.Equal(seen, b.X); got != (name == "denoising") {
+		if got := !slices.Equal(seen, b.Inputs[0].F32); got != (name == "denoising") {
 			t.Errorf("%s: saw noise: %v", name, got)
 		}
 		squares, alone, want := 0.0, *b, slices.Clone(made)
 		for i, y := range made {
-			squares += float64(y-b.X[i]) * float64(y-b.X[i])
+			squares += float64(y-b.Inputs[0].F32[i]) * float64(y-b.Inputs[0].F32[i])
 		}
-		alone.Classes, alone.Y = nil, nil
+		alone.Targets = nil
 		if _, made, err = tr.Reconstruct(&alone); err != nil || !slices.Equal(made, want) {
 			t.Errorf("%s: without targets it made %v, %v; want %v", name, made, err, want)
 		}
@@ -218,7 +216,7 @@ func (c consistent) Step(s *Step) {
 
 func consistentKind(passes int) RecipeKind {
 	return RecipeKind{Entry: Entry{Name: "consistent", Class: schema.ClassRecipe}, Fit: func(s *RecipeSite) FittedRecipe {
-		return FittedRecipe{Recipe: consistent{passes}, Input: Value{Shape: s.Data.Shape}, Target: s.Data.Target}
+		return FittedRecipe{Recipe: consistent{passes}, Input: Value{Shape: s.Data.Features[0].Shape}, Target: s.Data.Targets[0]}
 	}}
 }
 
@@ -246,12 +244,12 @@ func TestCustomRecipe(t *testing.T) {
 
 // Metrics of numbers use the output, not the logits that the loss reads.
 func TestMetricsReadTheOutput(t *testing.T) {
-	in := Input{Shape: []int{2}}
+	in := inputOf(Value{Shape: []int{2}}, Target{})
 	spec := classSpec(1, layers(l("dense", "units", 2), l("sigmoid")))
 	spec.Recipe, spec.Loss, spec.Metrics = makeNode("autoencoder"), makeNode("binary_cross_entropy"), []Node{makeNode("mae")}
 	tr := newTrainer(t, mustPlan(t, spec, in), 2, 1)
 	clear(tr.params.Flat)
-	o, _, err := step([]*Trainer{tr}, []*Batch{{Lanes: []int{0}, Rows: []int{0, 2}, X: []float32{0, 1, 1, 1}}})
+	o, _, err := step([]*Trainer{tr}, []*Batch{{Lanes: []int{0}, Rows: []int{0, 2}, Inputs: []Column{{F32: []float32{0, 1, 1, 1}}}}})
 	if err != nil || o.Metrics[0] != 0.5 {
 		t.Errorf("mae of 0.5 from 0 and 1 is %v, %v", o.Metrics, err)
 	}

@@ -1,7 +1,5 @@
 package nn
 
-//lint:file-ignore SA1019 these tests also cover the deprecated fields of records
-
 import (
 	"testing"
 
@@ -57,7 +55,7 @@ func TestPlansExpandBlocksAndOutputsNameThem(t *testing.T) {
 	spec = classSpec(1, []Node{dense})
 	spec.Loss, spec.Metrics = makeNode("mse"), nil
 	spec.Recipe = makeNode("gan", "discriminator", []Node{Residual([]Node{dense}), makeNode("dense", "units", 1)})
-	if rows := mustPlan(t, spec, Input{Shape: []int{2}}).Table(); len(rows) != 4 || rows[2].Name != "discriminator.add" {
+	if rows := mustPlan(t, spec, inputOf(Value{Shape: []int{2}}, Target{})).Table(); len(rows) != 4 || rows[2].Name != "discriminator.add" {
 		t.Errorf("layers %+v", rows)
 	}
 }

@@ -1,7 +1,5 @@
 package nn
 
-//lint:file-ignore SA1019 these tests also cover the deprecated fields of records
-
 import (
 	"slices"
 	"strings"
@@ -10,7 +8,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// named returns the description of unnamed records in the named form.
+// named gives the input another name than the default and, if asked, a variable length.
 func named(in Input, variable bool) Input {
 	f := Feature{Name: "text", Value: in.AllFeatures()[0].Value}
 	if variable {
@@ -19,20 +17,20 @@ func named(in Input, variable bool) Input {
 	return Input{Features: []Feature{f}, Targets: in.AllTargets()}
 }
 
-// inColumns moves the deprecated fields of a batch into columns. A length above 0 packs texts of that length.
+// inColumns returns a batch for named. A length above 0 packs texts of that length.
 func inColumns(b *Batch, length int) *Batch {
-	x := Column{F32: b.X, I32: b.Tokens}
+	x := Column{F32: b.Inputs[0].F32, I32: b.Inputs[0].I32}
 	if length > 0 {
 		x = Column{Offsets: []int{0}}
-		for text := range slices.Chunk(b.Tokens, length) {
+		for text := range slices.Chunk(b.Inputs[0].I32, length) {
 			x.I32 = append(x.I32, slices.DeleteFunc(slices.Clone(text), func(token int32) bool { return token == 0 })...)
 			x.Offsets = append(x.Offsets, len(x.I32))
 		}
 	}
-	return &Batch{Step: b.Step, Lanes: b.Lanes, Rows: b.Rows, Inputs: []Column{x}, Targets: []Column{{F32: b.Y, I32: b.Classes}}}
+	return &Batch{Step: b.Step, Lanes: b.Lanes, Rows: b.Rows, Inputs: []Column{x}, Targets: []Column{{F32: b.Targets[0].F32, I32: b.Targets[0].I32}}}
 }
 
-// trainBoth trains a model for three steps on unnamed records, and on the same records with a name.
+// trainBoth trains a model for three steps on some records, and on the same records as named describes them.
 func trainBoth(t *testing.T, spec Spec, in Input, length int) (unnamed, withName *Trainer) {
 	unnamed, withName = newTrainer(t, mustPlan(t, spec, in), 16, 2), newTrainer(t, mustPlan(t, spec, named(in, length > 0)), 16, 2)
 	for s := range 3 {
@@ -91,16 +89,7 @@ func TestRecipesAcceptASingleNamedInput(t *testing.T) {
 	for _, recipe := range []string{"autoencoder", "supervised"} {
 		spec := classSpec(2, layers(l("dense", "units", 2), l("tanh"), l("dense", "units", 3)))
 		spec.Recipe, spec.Loss, spec.Metrics = makeNode(recipe), makeNode("mse"), nil
-		unnamed, withName := trainBoth(t, spec, Input{Shape: []int{3}, Target: Target{Kind: TargetValue, Shape: []int{3}}}, 0)
+		unnamed, withName := trainBoth(t, spec, inputOf(Value{Shape: []int{3}}, Target{Kind: TargetValue, Shape: []int{3}}), 0)
 		sameState(t, unnamed, withName)
-	}
-}
-
-// Programs for earlier releases replace X in the batches of a loader, which also have Inputs.
-func TestDeprecatedFieldsTakePrecedence(t *testing.T) {
-	tr := newTrainer(t, mustPlan(t, classSpec(1, layers(l("identity"))), classInput(2, 2)), 1, 1)
-	got, err := tr.Predict(&Batch{X: []float32{1, 2}, Inputs: []Column{{F32: []float32{3, 4}}}}, 1)
-	if err != nil || !slices.Equal(got, []float32{1, 2}) {
-		t.Errorf("got %v, %v", got, err)
 	}
 }

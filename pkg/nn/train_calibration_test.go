@@ -1,7 +1,5 @@
 package nn
 
-//lint:file-ignore SA1019 these tests also cover the deprecated fields of records
-
 import (
 	"math"
 	"slices"
@@ -23,7 +21,7 @@ func TestMovingAverageHasItsOwnStatistics(t *testing.T) {
 		want, w, bias := make([]float64, 5), tr.opt.EMA.Values[0], tr.opt.EMA.Values[1]
 		for c := range want {
 			want[c] = float64(bias[c])
-			for i, x := range b.X {
+			for i, x := range b.Inputs[0].F32 {
 				want[c] += float64(x*w[4*c+i%4]) / float64(b.Len())
 			}
 		}

@@ -1,7 +1,5 @@
 package nn
 
-//lint:file-ignore SA1019 these tests also cover the deprecated fields of records
-
 import (
 	"encoding/json"
 	"fmt"
@@ -43,7 +41,7 @@ func (c metricCase) job(batch int) (Spec, Input) {
 	spec.GlobalBatch, spec.StepsPerEpoch = batch, (len(c.Weights)+batch-1)/batch
 	switch c.Classes {
 	case 0:
-		spec.Loss, in.Target = makeNode("mse"), Target{Kind: TargetValue, Shape: []int{c.Cols}}
+		spec.Loss, in.Targets[0] = makeNode("mse"), Target{Kind: TargetValue, Shape: []int{c.Cols}}
 	case 2:
 		spec.Loss = makeNode("binary_cross_entropy", "positive_weight", 3.0)
 	default:
@@ -66,12 +64,13 @@ func (c metricCase) job(batch int) (Spec, Input) {
 func (c metricCase) batches(batch int) (all []*Batch) {
 	for from := 0; from < len(c.Weights); from += batch {
 		to := min(from+batch, len(c.Weights))
-		b := &Batch{Step: len(all), Lanes: []int{0, 1}, Rows: []int{0, (to - from) / 2, to - from}, X: c.X[from*c.Cols : to*c.Cols], Weights: c.Weights[from:to]}
+		b := &Batch{Step: len(all), Lanes: []int{0, 1}, Rows: []int{0, (to - from) / 2, to - from}, Weights: c.Weights[from:to], Inputs: []Column{{F32: c.X[from*c.Cols : to*c.Cols]}},
+			Targets: []Column{{}}}
 		if c.Classes == 0 {
-			b.Y = c.Y[from*c.Cols : to*c.Cols]
+			b.Targets[0].F32 = c.Y[from*c.Cols : to*c.Cols]
 		}
 		for r := from; c.Classes > 0 && r < to; r++ {
-			b.Classes = append(b.Classes, int32(c.Y[r]))
+			b.Targets[0].I32 = append(b.Targets[0].I32, int32(c.Y[r]))
 		}
 		all = append(all, b)
 	}

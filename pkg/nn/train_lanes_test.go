@@ -1,7 +1,5 @@
 package nn
 
-//lint:file-ignore SA1019 these tests also cover the deprecated fields of records
-
 import (
 	"errors"
 	"fmt"
@@ -140,8 +138,8 @@ func TestOverflowRepeatsTheStep(t *testing.T) {
 		}
 	}
 	b := makeBatch(in, 3, 4, 4)
-	for i := range b.X {
-		b.X[i] *= 1000
+	for i := range b.Inputs[0].F32 {
+		b.Inputs[0].F32[i] *= 1000
 	}
 	before := append([]float32(nil), tr.params.Flat...)
 	if err := tr.Gradient(b, nil); err != nil {
@@ -174,7 +172,7 @@ func TestNotFinite(t *testing.T) {
 		tr := newTrainer(t, mustPlan(t, spec, in), 8, 2)
 		b := makeBatch(in, 1, 4, 4)
 		b.Epoch = 3
-		b.X[5*6] = float32(math.NaN()) // in lane 1
+		b.Inputs[0].F32[5*6] = float32(math.NaN()) // in lane 1
 		_, _, err := step([]*Trainer{tr}, []*Batch{b})
 		if !errors.Is(err, ErrNotFinite) || !strings.Contains(fmt.Sprint(err), "epoch 3 step 1 lane 1") {
 			t.Errorf("exact %v: %v", exact, err)
@@ -184,12 +182,12 @@ func TestNotFinite(t *testing.T) {
 
 // An infinite gradient behind a finite loss is reported with its parameter.
 func TestNotFiniteGradient(t *testing.T) {
-	in := Input{Shape: []int{1}, Target: Target{Kind: TargetValue}}
+	in := inputOf(Value{Shape: []int{1}}, Target{Kind: TargetValue})
 	spec := classSpec(1, layers(l("dense", "units", 1, "name", "head")))
 	spec.Loss, spec.Metrics = makeNode("mse"), nil
 	tr := newTrainer(t, mustPlan(t, spec, in), 1, 1)
 	tr.params.Flat[0], tr.params.Flat[1] = 0, 0
-	b := &Batch{Lanes: []int{0}, Rows: []int{0, 1}, X: []float32{math.MaxFloat32}, Y: []float32{4}}
+	b := &Batch{Lanes: []int{0}, Rows: []int{0, 1}, Inputs: []Column{{F32: []float32{math.MaxFloat32}}}, Targets: []Column{{F32: []float32{4}}}}
 	_, _, err := step([]*Trainer{tr}, []*Batch{b})
 	if !errors.Is(err, ErrNotFinite) || !strings.Contains(fmt.Sprint(err), "head.weight") {
 		t.Error(err)

@@ -1,7 +1,5 @@
 package nn
 
-//lint:file-ignore SA1019 these tests also cover the deprecated fields of records
-
 import (
 	"errors"
 	"math"
@@ -147,7 +145,7 @@ func TestRoundFollowsTheMeanOfTheLanes(t *testing.T) {
 // The optimizer of a lane goes on with what the last round has taught it: rounds of one lane are
 // ordinary steps.
 func TestRoundsKeepTheOptimizer(t *testing.T) {
-	in := Input{Shape: []int{6}, Target: Target{Kind: TargetValue}}
+	in := inputOf(Value{Shape: []int{6}}, Target{Kind: TargetValue})
 	spec := classSpec(1, layers(l("dense", "units", 1)))
 	spec.Loss, spec.Metrics = makeNode("mse"), nil
 	for _, optimizer := range []Node{makeNode("adam", "lr", 0.01), makeNode("lamb", "lr", 0.01), makeNode("sgd", "momentum", 0.9), makeNode("rmsprop", "centred", true), makeNode("adagrad", "lr_decay", 0.1),
@@ -219,13 +217,13 @@ func TestRewind(t *testing.T) {
 
 // Every rank notices that the parameters of one lane are no longer numbers.
 func TestReplicaThatDiverges(t *testing.T) {
-	in := Input{Shape: []int{2}, Target: Target{Kind: TargetValue}}
+	in := inputOf(Value{Shape: []int{2}}, Target{Kind: TargetValue})
 	spec := classSpec(2, layers(l("dense", "units", 1)))
 	spec.Loss, spec.Metrics, spec.Optimizer = makeNode("mse"), nil, makeNode("sgd", "lr", 3e38)
 	tr := newTrainer(t, mustPlan(t, localSpec(spec), in), 4, 2)
 	b := makeBatch(in, 0, 2, 2)
-	for i := range b.Y {
-		b.Y[i] = 1e6
+	for i := range b.Targets[0].F32 {
+		b.Targets[0].F32[i] = 1e6
 	}
 	if err := tr.Replicas().Step(pick(in, b, 0)); err != nil {
 		t.Fatal(err)
@@ -258,7 +256,7 @@ func TestWhatLocalStepsRefuse(t *testing.T) {
 // orders of magnitude than its sums can hold.
 func TestRoundsBoundTheUpdates(t *testing.T) {
 	const lr, columns = 0.001, 40
-	in := Input{Shape: []int{columns}, Target: Target{Kind: TargetValue, Shape: []int{8}}}
+	in := inputOf(Value{Shape: []int{columns}}, Target{Kind: TargetValue, Shape: []int{8}})
 	spec := classSpec(2, layers(l("dense", "units", 8)))
 	spec.Loss, spec.Metrics = makeNode("mse"), nil
 	for _, optimizer := range [][]any{{"adam"}, {"adam", "weight_decay", 1e-6}, {"adam", "beta2", 0.9}, {"adamw"}, {"lamb"}, {"lion"}, {"adagrad"},
@@ -270,8 +268,8 @@ func TestRoundsBoundTheUpdates(t *testing.T) {
 			for round := range 40 {
 				steps := []*Batch{makeBatch(in, 2*round, 4, 4), makeBatch(in, 2*round+1, 4, 4)}
 				for _, b := range steps {
-					for i := range b.X {
-						b.X[i] = float32(math.Ldexp(float64(b.X[i]), -i%columns/2))
+					for i := range b.Inputs[0].F32 {
+						b.Inputs[0].F32[i] = float32(math.Ldexp(float64(b.Inputs[0].F32[i]), -i%columns/2))
 					}
 				}
 				before := slices.Clone(tr.params.Flat)

@@ -1,7 +1,5 @@
 package nn
 
-//lint:file-ignore SA1019 these tests also cover the deprecated fields of records
-
 import (
 	"cmp"
 	"fmt"
@@ -27,7 +25,7 @@ func probe(t *testing.T, tr *Trainer, b *Batch) {
 // repeatJobs returns small jobs of each kind.
 func repeatJobs() map[string]checkedNetwork {
 	all := networks()
-	words := Input{Shape: []int{3}, Tokens: 5000, Target: Target{Kind: TargetClass, Classes: 2}}
+	words := inputOf(Value{Shape: []int{3}, Tokens: 5000}, Target{Kind: TargetClass, Classes: 2})
 	jobs := map[string]checkedNetwork{"conv": all["conv"], "gpt": all["gpt"],
 		"table":  {classSpec(1, layers(l("dense", "units", 16), l("relu"), l("dense", "units", 2))), classInput(2, 6)},
 		"sparse": {classSpec(1, layers(l("embedding", "dim", 8), l("flatten"), l("dense", "units", 2))), words},
@@ -82,7 +80,7 @@ func TestLocalStepsAreNotRepeated(t *testing.T) {
 				for s := range 3 {
 					b := pick(n.in, makeBatch(n.in, (3*round+s)%5, 8, 8, 8, 8), lane)
 					if round == 10 && name == "table" && s == 2 && lane > 1 {
-						tr.grad.Eng.Scale(b.X, 1e5)
+						tr.grad.Eng.Scale(b.Inputs[0].F32, 1e5)
 						want = 1
 					}
 					if err := r.Step(b); err != nil {
@@ -103,14 +101,14 @@ func TestLocalStepsAreNotRepeated(t *testing.T) {
 // However large one lane or all of them grow, a step is either repeated or has the update of float
 // gradients. One lane has more room than all.
 func TestSumsUseTheirWholeRange(t *testing.T) {
-	in := Input{Shape: []int{3}, Target: Target{Kind: TargetValue}}
+	in := inputOf(Value{Shape: []int{3}}, Target{Kind: TargetValue})
 	spec := classSpec(8, layers(l("dense", "units", 1, "init", "zeros")))
 	spec.Loss, spec.Metrics = makeNode("mse"), nil
 	batch := func(lanes int, factor float32) *Batch {
 		b := makeBatch(in, 0, 1, 1, 1, 1, 1, 1, 1, 1)
-		b.X, b.Y = slices.Repeat([]float32{1, -0.5, 0.25}, 8), slices.Repeat([]float32{0.499}, 8)
+		b.Inputs[0].F32, b.Targets[0].F32 = slices.Repeat([]float32{1, -0.5, 0.25}, 8), slices.Repeat([]float32{0.499}, 8)
 		for i := range lanes {
-			b.Y[7-i] *= factor
+			b.Targets[0].F32[7-i] *= factor
 		}
 		return b
 	}
@@ -141,14 +139,14 @@ func TestSumsUseTheirWholeRange(t *testing.T) {
 
 // A spike in one lane is not clipped in 16 and 8 bits.
 func TestQuantizedSumsKeepSpikes(t *testing.T) {
-	in := Input{Shape: []int{1}, Target: Target{Kind: TargetValue}}
+	in := inputOf(Value{Shape: []int{1}}, Target{Kind: TargetValue})
 	spec := classSpec(2, layers(l("dense", "units", 1, "init", "zeros")))
 	spec.Loss, spec.Metrics, spec.Optimizer = makeNode("mse"), nil, makeNode("sgd", "lr", 1)
 	for _, spike := range []float32{3, 5, 20, 60} {
 		var want float32
 		for _, spec.GradientBits = range []int{32, 16, 8} {
 			tr, b := newTrainer(t, mustPlan(t, spec, in), 2, 2), makeBatch(in, 0, 1, 1)
-			b.X, b.Y = []float32{1, 1}, []float32{0, spike / 2}
+			b.Inputs[0].F32, b.Targets[0].F32 = []float32{1, 1}, []float32{0, spike / 2}
 			tr.grad.Exponents[0], tr.grad.Exponents[1] = 2, 2 // as after gradients just below 1
 			if _, _, err := step([]*Trainer{tr}, []*Batch{b}); err != nil {
 				t.Fatal(err)

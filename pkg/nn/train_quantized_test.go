@@ -1,7 +1,5 @@
 package nn
 
-//lint:file-ignore SA1019 these tests also cover the deprecated fields of records
-
 import (
 	"errors"
 	"fmt"
@@ -21,7 +19,7 @@ func TestRanksDoNotMatterToQuantizedSums(t *testing.T) {
 	slowest := newEngineOf(t, tensor.Config{ISA: tensor.ISAs()[0], Threads: 2})
 	all := networks()
 	words := all["gpt"]
-	words.in = Input{Shape: []int{3}, Tokens: 300, Target: Target{Kind: TargetClass, Classes: 300, Shape: []int{3}}}
+	words.in = inputOf(Value{Shape: []int{3}, Tokens: 300}, Target{Kind: TargetClass, Classes: 300, Shape: []int{3}})
 	words.spec = classSpec(5, layers(l("embedding", "dim", 6), l("dense", "units", 300)))
 	all["vocabulary"] = words
 	words.spec = classSpec(5, layers(l("embedding", "dim", 6, "name", "e"), l("batch_norm"), l("dense", "units", 300, "tie", "e")))
@@ -82,7 +80,7 @@ func leastSquares(b *Batch, inputs, outputs int) []float64 {
 	g := make([]float64, outputs*inputs)
 	for r := range b.Len() {
 		for i := range g {
-			g[i] -= 2 * float64(b.Y[r*outputs+i/inputs]) * float64(b.X[r*inputs+i%inputs])
+			g[i] -= 2 * float64(b.Targets[0].F32[r*outputs+i/inputs]) * float64(b.Inputs[0].F32[r*inputs+i%inputs])
 		}
 	}
 	return g
@@ -91,7 +89,7 @@ func leastSquares(b *Batch, inputs, outputs int) []float64 {
 // The sum is unbiased, has its width in the all-gather, and its error does not grow with the lanes.
 func TestErrorOfQuantizedSums(t *testing.T) {
 	const inputs, outputs, draws = 64, 32, 64
-	in := Input{Shape: []int{inputs}, Target: Target{Kind: TargetValue, Shape: []int{outputs}}}
+	in := inputOf(Value{Shape: []int{inputs}}, Target{Kind: TargetValue, Shape: []int{outputs}})
 	for bits, most := range map[int]float64{4: 0.45, 8: 0.03, 16: 0.0005} {
 		fewer := map[int]float64{} // by lanes: the error with a quarter of them, whose sums are exactly a bit narrower
 		for _, lanes := range []int{8, 16, 32, 64, 256} {
@@ -168,7 +166,7 @@ func TestBriefStatisticsOfADivergedLane(t *testing.T) {
 	spec.GradientBits = 8
 	ranks := []*Trainer{newTrainer(t, mustPlan(t, spec, in), 4, 1), newTrainer(t, mustPlan(t, spec, in), 4, 1)}
 	b := makeBatch(in, 0, 2, 2)
-	b.X[len(b.X)-1] = float32(math.NaN())
+	b.Inputs[0].F32[len(b.Inputs[0].F32)-1] = float32(math.NaN())
 	for _, probe := range []bool{true, false} {
 		if err := gradients(ranks, []*Batch{pick(in, b, 0), pick(in, b, 1)}); err != nil {
 			t.Fatal(err)
@@ -207,7 +205,7 @@ func TestQuantizedSumsAreChecked(t *testing.T) {
 
 // The gradient of a rare token is as precise as that of a frequent one, if its row fills a block.
 func TestRareTokensKeepTheirPrecision(t *testing.T) {
-	in := Input{Shape: []int{1}, Tokens: 300, Target: Target{Kind: TargetClass, Classes: 300}}
+	in := inputOf(Value{Shape: []int{1}, Tokens: 300}, Target{Kind: TargetClass, Classes: 300})
 	spec := classSpec(4, layers(l("embedding", "dim", 64), l("flatten"), l("dense", "units", 300, "bias", false)))
 	spec.Optimizer = makeNode("sgd", "lr", 0)
 	var sums [2]*Trainer
@@ -239,7 +237,7 @@ func TestRareTokensKeepTheirPrecision(t *testing.T) {
 }
 
 func TestUnderflow(t *testing.T) {
-	in := Input{Shape: []int{4}, Target: Target{Kind: TargetValue}}
+	in := inputOf(Value{Shape: []int{4}}, Target{Kind: TargetValue})
 	for _, c := range []struct {
 		bits  int
 		fast  bool
@@ -257,8 +255,8 @@ func TestUnderflow(t *testing.T) {
 		spec.Loss, spec.Metrics, spec.GradientBits, spec.Exact = makeNode("mse"), nil, c.bits, !c.fast
 		plan := mustPlan(t, spec, in)
 		tr, other, b := newTrainer(t, plan, 16, 2), newTrainer(t, plan, 16, 2), makeBatch(in, 0, 8, 8)
-		for i := 0; i < len(b.X); i += 4 {
-			b.X[i] *= c.first
+		for i := 0; i < len(b.Inputs[0].F32); i += 4 {
+			b.Inputs[0].F32[i] *= c.first
 		}
 		if got, err := tr.Underflow(b); err != nil || (got == "") != (c.want == "") || !strings.HasPrefix(got, c.want) {
 			t.Errorf("%+v: %q, %v", c, got, err)
@@ -281,8 +279,8 @@ func TestUnderflowInAVocabulary(t *testing.T) {
 		for class := 10; class < len(bias); class++ {
 			bias[class] = -25
 		}
-		for i := 0; i < len(b.X); i += 4 {
-			b.X[i] *= first
+		for i := 0; i < len(b.Inputs[0].F32); i += 4 {
+			b.Inputs[0].F32[i] *= first
 		}
 		if got, err := tr.Underflow(b); err != nil || (got == "") != (want == "") || !strings.HasPrefix(got, want) {
 			t.Errorf("first column times %g: %q, %v", first, got, err)

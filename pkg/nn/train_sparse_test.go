@@ -1,7 +1,5 @@
 package nn
 
-//lint:file-ignore SA1019 these tests also cover the deprecated fields of records
-
 import (
 	"fmt"
 	"math"
@@ -18,16 +16,16 @@ import (
 // pairsOfIDs returns a recommender with a large table for each column, and its
 // batches. Ids repeat within and across lanes.
 func pairsOfIDs(tokens, dim int, optimizer Node) (Spec, Input, func(step int) *Batch) {
-	in := Input{Shape: []int{2}, Tokens: tokens, Target: Target{Kind: TargetClass, Classes: 3}}
+	in := inputOf(Value{Shape: []int{2}, Tokens: tokens}, Target{Kind: TargetClass, Classes: 3})
 	spec := classSpec(3, layers(l("embedding", "dim", dim, "column", 0, "name", "a"), l("embedding", "dim", dim, "column", 1, "from", []string{"input"}, "name", "b"),
 		l("concat", "from", []string{"a", "b"}), l("dense", "units", 3)))
 	spec.Optimizer, spec.GlobalBatch = optimizer, 18
 	return spec, in, func(step int) *Batch {
 		b := makeBatch(in, step, 6, 5, 6*(step%2))
-		for i := 0; i < len(b.Tokens); i += 3 {
-			b.Tokens[i] %= 7
+		for i := 0; i < len(b.Inputs[0].I32); i += 3 {
+			b.Inputs[0].I32[i] %= 7
 		}
-		b.Tokens[1] = int32(in.Tokens - 1)
+		b.Inputs[0].I32[1] = int32(in.Features[0].Tokens - 1)
 		return b
 	}
 }
@@ -156,10 +154,10 @@ func TestLazyUpdatesTouchedRows(t *testing.T) {
 			t.Fatal(err)
 		}
 		for i, now := range tr.State() {
-			for row := 0; strings.HasSuffix(now.Name, "b.weight") && row < in.Tokens; row++ {
+			for row := 0; strings.HasSuffix(now.Name, "b.weight") && row < in.Features[0].Tokens; row++ {
 				touched := false
 				for r := range b.Len() {
-					touched = touched || int(b.Tokens[2*r+1]) == row
+					touched = touched || int(b.Inputs[0].I32[2*r+1]) == row
 				}
 				if changed := !slices.Equal(now.F32[8*row:][:8], before[i].F32[8*row:][:8]); changed != touched {
 					t.Errorf("%s: row %d of %s: changed %t, looked up %t", kind, row, now.Name, changed, touched)
@@ -200,7 +198,7 @@ func TestSparseCost(t *testing.T) {
 }
 
 func TestLazyLimits(t *testing.T) {
-	in := Input{Shape: []int{1}, Tokens: 9, Target: Target{Kind: TargetClass, Classes: 9}}
+	in := inputOf(Value{Shape: []int{1}, Tokens: 9}, Target{Kind: TargetClass, Classes: 9})
 	spec := classSpec(1, layers(l("embedding", "dim", 4, "name", "words"), l("flatten"), l("dense", "units", 9, "tie", "words")))
 	spec.Optimizer = makeNode("adam", "lazy", true)
 	if plan := mustPlan(t, spec, in); plan.g.Dense != plan.g.Trained || !strings.Contains(plan.Warnings().Error(), "lazy: has no effect") {

@@ -1,7 +1,5 @@
 package nn
 
-//lint:file-ignore SA1019 these tests also cover the deprecated fields of records
-
 import (
 	"math"
 	"slices"
@@ -135,9 +133,9 @@ func TestBatchesAreChecked(t *testing.T) {
 		"rows":    func(b *Batch) { b.Rows = []int{0, 2, 5} },
 		"lane":    func(b *Batch) { b.Lanes = []int{0, 4} },
 		"cut":     func(b *Batch) { b.Rows = []int{0, 3, 2} },
-		"input":   func(b *Batch) { b.X = b.X[1:] },
-		"targets": func(b *Batch) { b.Classes = b.Classes[1:] },
-		"class":   func(b *Batch) { b.Classes[0] = 3 },
+		"input":   func(b *Batch) { b.Inputs[0].F32 = b.Inputs[0].F32[1:] },
+		"targets": func(b *Batch) { b.Targets[0].I32 = b.Targets[0].I32[1:] },
+		"class":   func(b *Batch) { b.Targets[0].I32[0] = 3 },
 		"weights": func(b *Batch) { b.Weights = []float32{1} },
 	} {
 		b := makeBatch(in, 0, 2, 2)

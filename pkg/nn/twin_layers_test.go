@@ -1,7 +1,5 @@
 package nn
 
-//lint:file-ignore SA1019 these tests also cover the deprecated fields of records
-
 import (
 	"math"
 	"slices"
@@ -168,12 +166,12 @@ func (l *layer64) length(axis, r int) int {
 		return l.input().Shape[axis]
 	}
 	n := len(lengths) - 1
-	return lengths[slices.Index(append(slices.Clone(l.b.Tokens[r*n:][:n]), 0), 0)]
+	return lengths[slices.Index(append(slices.Clone(l.b.Inputs[0].I32[r*n:][:n]), 0), 0)]
 }
 
 func (l *layer64) skips(r, i int) bool {
 	if token := l.n.Args.Int("padding"); token >= 0 {
-		return int(l.b.Tokens[r*l.input().Shape[0]+i]) == token
+		return int(l.b.Inputs[0].I32[r*l.input().Shape[0]+i]) == token
 	}
 	return i >= l.length(0, r)
 }
@@ -375,9 +373,9 @@ func (l *layer64) move(f any) {
 	switch f := f.(type) {
 	case embedding:
 		for i := range l.b.Len() * f.each {
-			token := l.b.Tokens[i]
+			token := l.b.Inputs[0].I32[i]
 			if f.column >= 0 {
-				token = l.b.Tokens[i*f.columns+f.column]
+				token = l.b.Inputs[0].I32[i*f.columns+f.column]
 			}
 			copy(l.y[i*f.dim:][:f.dim], l.p[0][int(token)*f.dim:])
 		}

@@ -1,7 +1,5 @@
 package nn
 
-//lint:file-ignore SA1019 these tests also cover the deprecated fields of records
-
 import (
 	"math"
 
@@ -53,7 +51,7 @@ type layer64 struct {
 // loss returns the loss of network net: the weighted sum over the records.
 func (t *twin) loss(net int) float64 {
 	t.extra, t.nextStop = 0, 0
-	x := doubles(t.b.X)
+	x := doubles(t.b.Inputs[0].F32)
 	switch r := t.tr.plan.run.(type) {
 	case autoencoder:
 		target := x
@@ -72,10 +70,10 @@ func (t *twin) loss(net int) float64 {
 	}
 	y := t.forward(0, x, 0)
 	if t.tr.plan.g.Heads[0].Ensemble == nil {
-		return t.sum(y, doubles(t.b.Y)) + t.extra
+		return t.sum(y, doubles(t.b.Targets[0].F32)) + t.extra
 	}
 	for _, own := range t.members {
-		t.extra += t.sum(own, doubles(t.b.Y)) / float64(len(t.members))
+		t.extra += t.sum(own, doubles(t.b.Targets[0].F32)) / float64(len(t.members))
 	}
 	return t.extra
 }
@@ -161,12 +159,12 @@ func (t *twin) sum(x, y []float64) float64 {
 				total += w * max(q*d, (q-1)*d)
 			}
 		case multinomial:
-			classes := ranking.Relevant(t.b.Classes[r*l.length:][:l.length])
+			classes := ranking.Relevant(t.b.Targets[0].I32[r*l.length:][:l.length])
 			for _, c := range classes {
 				total += w * (logSumExp(row) - row[c]) / float64(len(classes))
 			}
 		case ctc:
-			total += w * ctc64(l, row, t.b.Classes[r*l.length:][:l.length])
+			total += w * ctc64(l, row, t.b.Targets[0].I32[r*l.length:][:l.length])
 		default:
 			panic("no twin of the loss")
 		}
@@ -175,7 +173,7 @@ func (t *twin) sum(x, y []float64) float64 {
 }
 
 func (t *twin) crossEntropy(l crossEntropy, row []float64, r int) float64 {
-	lse, c, s := logSumExp(row), int(t.b.Classes[r]), float64(l.smoothing)
+	lse, c, s := logSumExp(row), int(t.b.Targets[0].I32[r]), float64(l.smoothing)
 	if c == l.ignore {
 		return 0
 	}
@@ -201,7 +199,7 @@ func (t *twin) composedLoss(l composedLoss, x, y []float64, r int) (sum float64)
 	in := [][]float64{x, nil, nil, {1}}
 	if !l.class {
 		in[1] = y[r*l.y:][:l.y]
-	} else if in[1] = []float64{float64(t.b.Classes[r])}; t.b.Shares != nil {
+	} else if in[1] = []float64{float64(t.b.Targets[0].I32[r])}; t.b.Shares != nil {
 		in[2], in[3][0] = []float64{float64(t.b.Others[r])}, float64(t.b.Shares[r])
 	}
 	node := t.tr.plan.g.Heads[0].Loss

@@ -1,7 +1,5 @@
 package nn
 
-//lint:file-ignore SA1019 these tests also cover the deprecated fields of records
-
 import (
 	"cmp"
 	"math"
@@ -11,7 +9,7 @@ import (
 
 // transformerNetworks returns networks with the layers of pretrained transformers.
 func transformerNetworks() map[string]checkedNetwork {
-	text := func(steps int) Input { in := classInput(3, steps); in.Tokens = 7; return in }
+	text := func(steps int) Input { in := classInput(3, steps); in.Features[0].Tokens = 7; return in }
 	return map[string]checkedNetwork{
 		"encoder": {classSpec(2, layers(l("embedding", "dim", 4, "tokens", 9, "name", "words"), l("token_types", "dim", 4, "from", from("input"), "name", "types"),
 			l("add", "from", from("words", "types")), l("positions", "size", 9, "offset", 2, "name", "x"),
