@@ -1,8 +1,10 @@
 package lockstep_test
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
+	"math"
 	"math/rand/v2"
 	"path/filepath"
 	"slices"
@@ -80,6 +82,50 @@ func TestAnomalies(t *testing.T) {
 		}
 		if got, ok := a.Columns[at].Expected.(float64); c.column == "amount" && (!ok || got < 240 || got > 360) || c.column == "site" && a.Columns[at].Expected != "Bern" {
 			t.Errorf("instead of %s = %v the model expects %v", c.column, c.value, a.Columns[at].Expected)
+		}
+	}
+}
+
+// Of 1,000 invoices 12 break the formula of their amount. The tax rate, the currency and the day of the export never vary.
+func TestAnomaliesBreakAFormulaOrChangeAConstant(t *testing.T) {
+	r, text, rows := rand.New(rand.NewPCG(1, 2)), "hours,amount,km,parts,tax,currency,exported\n", []any{}
+	for i := range 1000 {
+		hours, factor := float64(30+r.IntN(90))/10, 1.0
+		if i < 12 {
+			factor = []float64{10, 0.1, -1, 0}[i%4]
+		}
+		row := map[string]any{"hours": hours, "amount": 80 * hours * factor, "km": math.Exp(3 + 0.7*r.NormFloat64()), "parts": math.Exp(4 + r.NormFloat64()), "tax": 0.19, "currency": "EUR"}
+		text, rows = text+fmt.Sprintf("%v,%.2f,%.0f,%.2f,0.19,EUR,2024-05-01\n", hours, row["amount"], row["km"], row["parts"]), append(rows, row)
+	}
+	changes := []struct {
+		column          string
+		value, expected any
+	}{{"tax", 0.1901, 0.19}, {"tax", 0, 0.19}, {"currency", "USD", "EUR"}}
+	for _, c := range changes {
+		row := maps.Clone(rows[12].(map[string]any))
+		row[c.column], rows = c.value, append(rows, row)
+	}
+	file := filepath.Join(t.TempDir(), "invoices.csv")
+	write(t, file, text)
+	_, trained := train(t, lockstep.Job{File: file, Anomalies: true}, lockstep.Options{})
+	m, err := model.Open(trained, model.Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer m.Close()
+	all, err := m.Predict(rows...) // they lack the day of the export
+	if err != nil {
+		t.Fatal(err)
+	}
+	usual := slices.MaxFunc(all[12:1000], func(a, b model.Prediction) int { return cmp.Compare(a.Anomaly.Score, b.Anomaly.Score) }).Anomaly
+	for i, p := range all[:12] {
+		if a := p.Anomaly; a.Score <= usual.Score || a.Residual <= a.Distance {
+			t.Errorf("%v has %+v, and a correct row %+v", rows[i], a, usual)
+		}
+	}
+	for i, c := range changes {
+		if a := all[1000+i].Anomaly; a.Score < 30 || a.Columns[0].Name != c.column || a.Columns[0].Expected != c.expected {
+			t.Errorf("%s = %v has %+v", c.column, c.value, a)
 		}
 	}
 }

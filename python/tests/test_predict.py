@@ -105,4 +105,4 @@ def test_anomalies_have_types_in_empty_columns() -> None:
     got = lockstep.predict("sizes.safetensors", sizes)
     assert got["column_3"].is_null().all()
     ranks = {name + rank: kind for rank in ("", "_2", "_3") for name, kind in (("column", str), ("fraction", float), ("expected", str))}
-    assert got.schema.to_python() == {"row": int, "score": float, **ranks, "error": str}
+    assert got.schema.to_python() == {"row": int, "score": float, **ranks, "residual": float, "distance": float, "error": str}

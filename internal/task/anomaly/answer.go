@@ -11,13 +11,18 @@ import (
 )
 
 // layout shows the score of each row, and the columns that make it unusual.
-func layout(_ task.Model, q answer.Request) answer.Layout {
+func layout(m task.Model, q answer.Request) answer.Layout {
 	fields := []answer.Field{
 		{Name: "score", Type: parquetfile.Float, Value: func(r answer.Row) any { return r.Anomaly.Score }},
 		{Name: "columns", In: answer.JSON, Value: columnViews},
 		{Name: "column", In: answer.Tensor, Type: parquetfile.Text, Value: firstColumn},
 		{In: answer.Table, Value: columnCells, Types: []parquetfile.Type{parquetfile.Text, parquetfile.Float, parquetfile.Text},
 			Columns: []string{"column", "fraction", "expected", "column_2", "fraction_2", "expected_2", "column_3", "fraction_3", "expected_3"}},
+	}
+	if scales := m.HeldOut().Anomalies; scales != nil && scales.Sample != nil {
+		fields = append(fields,
+			answer.Field{Name: "residual", Type: parquetfile.Float, Value: func(r answer.Row) any { return r.Anomaly.Residual }},
+			answer.Field{Name: "distance", Type: parquetfile.Float, Value: func(r answer.Row) any { return r.Anomaly.Distance }})
 	}
 	return q.Frame(answer.Layout{Fields: fields, Text: text, MaxTop: math.MaxInt, Rank: func(p *answer.Prediction) float64 { return p.Anomaly.Score }})
 }
@@ -55,6 +60,9 @@ func columnCells(r answer.Row) any {
 
 func text(r answer.Row) []string {
 	parts := []string{fmt.Sprintf("score %.2f", r.Anomaly.Score)}
+	if a := r.Anomaly; a.Residual+a.Distance > 0 {
+		parts[0] += fmt.Sprintf(" (residual %.2f, distance %.2f)", a.Residual, a.Distance)
+	}
 	for _, c := range r.Anomaly.Columns {
 		expected := ""
 		switch e := c.Expected.(type) {

@@ -33,9 +33,9 @@ func score(d *detector.Detector, net task.Network, b *task.Batch) error {
 	}
 	for i := range b.Answers {
 		if a := &b.Answers[i]; a.Err == nil {
-			score, causes := d.Score(x[a.Row*width:], y[a.Row*width:])
-			a.Anomaly = &answer.Anomaly{Score: score}
-			for _, c := range causes {
+			r := d.Score(x[a.Row*width:], y[a.Row*width:])
+			a.Anomaly = &answer.Anomaly{Score: r.Score, Residual: r.Residual, Distance: r.Distance}
+			for _, c := range r.Causes {
 				a.Anomaly.Columns = append(a.Anomaly.Columns, answer.UnusualColumn(c))
 			}
 		}

@@ -3,7 +3,9 @@ package anomaly
 import (
 	"context"
 	"slices"
+	"strconv"
 
+	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/internal/task/draft"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/profile"
@@ -38,27 +40,48 @@ func complete(ctx context.Context, a *draft.AutoJob) error {
 	const width = 64
 	code := width
 	if recipe := a.Net.Recipe; recipe.Kind == "denoising_autoencoder" {
-		a.Replace("recipe", object{recipe.Kind: draft.Overlay(object{"noise": 0.3, "mask": 0.3}, recipe.Fields)})
+		corruption := object{"noise": 0, "mask": 0.3}
+		if mask, _ := recipe.Fields["mask"].(float64); recipe.Fields["mask"] != nil && mask == 0 { // the job wants noise instead
+			corruption["noise"] = 0.3
+		}
+		a.Replace("recipe", object{recipe.Kind: draft.Overlay(corruption, recipe.Fields)})
 	} else { // only a bottleneck keeps it from copying
 		code = min(max(columns/2, 1), width)
 	}
 	a.Replace("model", list{object{"dense": width}, "relu", object{"dense": code}, "relu", "dense"})
 	a.Set("loss", "huber")
-	a.SetTraining(draft.AutoTraining{Optimizer: object{"lr": 0.01, "weight_decay": 0.05}, Steps: 600, MinEpochs: 1, MaxEpochs: 60,
+	a.SetTraining(draft.AutoTraining{Optimizer: object{"lr": 0.01, "weight_decay": 0.05}, Steps: 2000, MinEpochs: 1, MaxEpochs: 150,
 		Sizing: draft.Sizing{Batch: 64, MaxBatch: 4096, EnoughSteps: 4000, Lane: 32}}, int(a.Table.Rows))
 	return nil
 }
 
-// chooseScored ignores the columns that an autoencoder cannot reconstruct, and returns the number of the others.
+// chooseScored ignores the columns that an autoencoder cannot reconstruct, and keeps constant ones. It returns
+// the number of scored columns that vary.
 func chooseScored(a *draft.AutoJob) (columns int) {
 	given := a.Data.Options.(*dataset.CSV)
 	for i := range a.Table.Columns {
 		switch c := &a.Table.Columns[i]; {
 		case slices.Contains([]string{profile.Text, profile.Image, draft.TypeID}, c.Type):
 			c.Type, c.Reason = profile.Ignore, c.Type+": not scored"
+		case c.Reason == "constant" && len(c.Examples) > 0 && c.Name != given.Weight:
+			if c.Type = constantType(c.Examples[0].Value); c.Type != profile.Ignore {
+				c.Reason = "constant: any change is unusual"
+			}
 		case c.Type != profile.Ignore && c.Name != given.Weight:
 			columns++
 		}
 	}
 	return columns
+}
+
+// constantType returns the type of a column that has one value. A date, such as that of an export, is bound to change.
+func constantType(value string) string {
+	var times cell.Times
+	if _, err := times.Read(value); err == nil && times.Dates() {
+		return profile.Ignore
+	}
+	if v, err := strconv.ParseFloat(value, 32); err == nil && v-v == 0 {
+		return profile.Number
+	}
+	return profile.Category
 }

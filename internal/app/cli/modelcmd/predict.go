@@ -75,7 +75,8 @@ also has the column of the items, they count as history, and each user gets one 
 
 A model of --anomalies prints a score for each row, and up to three columns that make it
 unusual, each with its fraction of the score and the expected value; in JSON, score and
-columns. --top N prints only the N most unusual rows, the most unusual first.
+columns. The score has two parts: residual, if a value contradicts the rest of its row, and
+distance, from similar training rows. --top N prints only the N most unusual rows, the most unusual first.
 
 For an autoencoder of images, --out FILE.png draws the records in rows, and below each row
 what the model made of them.`

@@ -201,6 +201,9 @@ func (t *trainCommand) heldOut() *model.HeldOut {
 		return nil
 	}
 	p.HeldOut.Series = nil // Result.Series has them
+	if scales := p.HeldOut.Anomalies; scales != nil {
+		scales.Sample = nil // thousands of numbers
+	}
 	return p.HeldOut
 }
 

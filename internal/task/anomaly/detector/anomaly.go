@@ -1,12 +1,18 @@
-// Package detector scores the rows of a table by how badly an autoencoder reconstructs them.
+// Package detector scores how unusual the rows of a table are. A row has two reasons to be unusual, which add up
+// to its squared score.
 //
-// A model that was trained with masking predicts each column from the others, so it cannot copy an
-// unusual value. That takes a forward pass per column, and at most maxPasses. Any other takes one pass.
+// Its residual is large if a column contradicts the others. An autoencoder that was trained with masking predicts
+// each column from the others, so it cannot copy an unusual value. That takes a forward pass per column, and at
+// most maxPasses; any other autoencoder takes one pass. The error of a column is in the units of a squared
+// z-score: for a number its squared residual in deviations, and for a category 2 ln(p of the likeliest value /
+// p of the value). Only the excess over a threshold counts, so many columns do not drown one that is wrong.
 //
-// The error of a column has two terms: how unlikely its value is given the other columns, and how unlikely it
-// is by itself. The second finds anomalies that are frequent enough for the model to have learned them. Both
-// are in the units of a squared z-score: for a number its squared distance in deviations, and for a category
-// 2 ln(p of the likeliest value / p of the value). The error of a row is their sum over the columns.
+// Its distance is large if few rows are like it. This finds anomalies that are frequent enough for the model to
+// have learned them. It is the mean Manhattan distance to the nearest tenth of at most maxCenters centers, each
+// the mean of a few similar training rows.
+//
+// Scales without a Sample, which release 0.4 wrote, give the sum of the errors instead. The error of a number
+// then has a second term, its distance from the median.
 package detector
 
 import (
@@ -25,9 +31,13 @@ const (
 	maxPasses = 16
 	// minDeviation bounds the deviation of a residual from below, in the units of the features.
 	minDeviation = 0.05
-	// ownWeight is the weight of the term for a number by itself. For a discrete value it is the other term
-	// that has contextWeight, as the outputs of the model understate how rare a combination is.
+	// ownWeight is the weight of a value's distance from the median. contextWeight is that of a discrete value's
+	// probability beside its frequency, as the outputs of the model understate how rare a combination is.
 	ownWeight, contextWeight = 2, 2
+	// excessWeight is the weight of the errors beside the distance.
+	excessWeight = 2
+	// changedError is added for a change in a constant column. It gives a score of about 30.
+	changedError = 1000
 	// smoothing is the weight of a value's frequency in its probability, beside the model's output.
 	smoothing = 0.01
 	// Causes are at most maxCauses columns; all but the first have at least minFraction of the error.
@@ -71,6 +81,7 @@ func (d *Detector) Reconstruct(x []float32, predict func(*nn.Batch, int) ([]floa
 		}
 		return y, err
 	}
+	x = d.scales.Sample.clamp(x)
 	if !d.masks {
 		y, err := forward(x)
 		return slices.Clone(y), err
@@ -102,26 +113,59 @@ type Cause struct {
 	Expected any
 }
 
-// Score returns the score of the row x, whose reconstruction is y, and its columns with the largest errors.
-func (d *Detector) Score(x, y []float32) (score float64, causes []Cause) {
-	type judged struct {
-		*column
-		worst part
-		error float64
-	}
-	all, sum := make([]judged, len(d.columns)), 0.0
-	for i := range all {
-		all[i].column = &d.columns[i]
-		all[i].worst, all[i].error = d.columnError(all[i].column, x, y)
-		sum += all[i].error
-	}
+// Result says how unusual a row is. The squares of Residual and Distance add up to that of Score; both are 0
+// if the scales have no Sample.
+type Result struct {
+	Score, Residual, Distance float64
+	Causes                    []Cause
+}
+
+// Score judges the row x, whose reconstruction is y.
+func (d *Detector) Score(x, y []float32) (r Result) {
+	all, residual, distance := d.judge(x, y)
+	sum := residual + distance
 	slices.SortStableFunc(all, func(a, b judged) int { return cmp.Compare(b.error, a.error) })
 	for i, c := range all[:min(len(all), maxCauses)] {
 		if fraction := c.error / sum; fraction >= minFraction || i == 0 && fraction > 0 {
-			causes = append(causes, Cause{c.Name, fraction, c.describe(c.worst, y)})
+			r.Causes = append(r.Causes, Cause{c.Name, fraction, c.describe(c.worst, y)})
 		}
 	}
-	return math.Sqrt(sum / d.scales.Error), causes
+	if r.Score = math.Sqrt(sum / d.scales.Error); d.scales.Sample != nil {
+		r.Residual, r.Distance = math.Sqrt(residual/d.scales.Error), math.Sqrt(distance/d.scales.Error)
+	}
+	return r
+}
+
+// judged is a column of a row, with its part of the row's error.
+type judged struct {
+	*column
+	worst part
+	error float64
+}
+
+// judge returns the columns of a row, and the two terms of its error.
+func (d *Detector) judge(x, y []float32) (all []judged, residual, distance float64) {
+	s := d.scales.Sample
+	all = make([]judged, len(d.columns))
+	for i := range all {
+		c := &d.columns[i]
+		worst, e := d.columnError(c, x, y)
+		if s != nil {
+			if e = float64(excessWeight * max(e/s.Threshold-1, 0)); c.isConstant() && !c.isMissing(x) && s.isBeyond(x, c.from) {
+				e += float64(changedError * d.scales.Error)
+			}
+		}
+		all[i], residual = judged{c, worst, e}, residual+e
+	}
+	if s == nil {
+		return all, residual, 0
+	}
+	gaps := s.gaps(x[:d.width])
+	total := sumOf(gaps)
+	for i, c := range all {
+		all[i].error += float64(sumOf(gaps[c.from:c.to])*total) / squared(s.Distance)
+	}
+	return all, residual, squared(total / s.Distance)
 }
 
 // columnError returns the part of a column that has the largest error, and that error. Of a missing
@@ -152,10 +196,10 @@ func (d *Detector) partError(c *column, p part, x, y []float32) float64 {
 	if p.kind == trend { // its feature is clipped
 		z := v / math.Sqrt(max(1-squared(v/c.Clip), 1e-9))
 		own = 2 * detmath.Log(float64(math.Abs(z)/2)+math.Sqrt(1+squared(z/2)))
-	} else if c.Tails {
+	} else if c.Tails && d.scales.Sample == nil {
 		own = v
 	}
-	return squared((v-float64(y[p.from]))/d.scales.Features[p.from]) + float64(ownWeight*squared(own))
+	return squared((v-float64(y[p.from]))/d.scales.deviation(p.from, y[p.from])) + float64(ownWeight*squared(own))
 }
 
 func squared(z float64) float64 { return float64(z * z) }

@@ -68,6 +68,11 @@ func newColumn(fit shard.Column, from int) column {
 	return c
 }
 
+// isConstant reports whether the column has one value in all training rows that have any.
+func (c *column) isConstant() bool {
+	return c.Type == "number" && c.Low == c.High || c.Type == "category" && len(c.Categories) == 1 && !c.Other
+}
+
 // describe returns the value that the model expects of a part, from its output y: a float64, a string, or nil
 // if it has none that a person could read.
 func (c *column) describe(p part, y []float32) any {

@@ -2,22 +2,26 @@ package detector
 
 import (
 	"errors"
-	"math"
 	"slices"
 )
 
 // Scales holds the statistics of training rows that normalize anomaly scores.
 type Scales struct {
 	Rows int `json:"rows"`
-	// Features has the deviation of the residual of each number, and the frequency of each other feature.
+	// Features has the frequency of each discrete feature. For a number it has the deviation of its residual,
+	// unless the Sample has that.
 	Features []float64 `json:"features"`
-	// Error is the reconstruction error of a row with the score 1.
+	// Error is the error of a row with the score 1.
 	Error float64 `json:"error"`
+	// Sample is nil in models of release 0.4.
+	Sample *Sample `json:"sample,omitempty"`
 }
 
 const (
 	// usualRows is the fraction of the measured rows that have a score of at most 1.
 	usualRows = 0.95
+	// minThreshold and minError bound Sample.Threshold and Scales.Error from below, for tables of equal rows.
+	minThreshold, minError = 1, 0.5
 )
 
 // unseen returns the frequency of a value that no row has.
@@ -28,47 +32,70 @@ func (d *Detector) SetScales(s Scales) error {
 	if len(s.Features) != d.width || !(s.Error > 0 && slices.Min(s.Features) > 0) {
 		return errors.New("the scales of its anomaly scores do not fit its columns")
 	}
+	if s.Sample != nil && !s.Sample.fits(d.width) {
+		return errors.New("the sample of its anomaly scores does not fit its columns")
+	}
 	d.scales = s
 	return nil
 }
 
-// Measure returns the scales of at least one row. x and its reconstruction y are (rows, Width).
+// deviation returns that of the residual of a feature whose expected value is y.
+func (s *Scales) deviation(feature int, y float32) float64 {
+	if s.Sample == nil || len(s.Sample.Deviations[feature]) == 0 {
+		return s.Features[feature]
+	}
+	return interpolate(s.Sample.Deviations[feature], float64(y))
+}
+
+// Measure returns the scales of at least one row. x and its reconstruction y are (rows, Width), in a random order.
 func (d Detector) Measure(x, y []float32) Scales {
-	rows := len(x) / d.width
-	d.scales = Scales{Rows: rows, Features: make([]float64, d.width)}
+	rows, s := len(x)/d.width, newSample(x, d.width)
+	d.scales = Scales{Rows: rows, Features: make([]float64, d.width), Error: 1, Sample: s}
 	for i, v := range x {
 		d.scales.Features[i%d.width] += float64(v)
 	}
 	for i, count := range d.scales.Features {
 		d.scales.Features[i] = (count + 0.5) / float64(rows+1)
 	}
-	errs := make([]float64, rows)
 	for i := range d.columns {
-		c := &d.columns[i]
-		for _, p := range c.parts {
+		for _, p := range d.columns[i].parts {
 			if p.kind != oneHot && p.kind != flag {
-				d.scales.Features[p.from] = d.deviation(c, p.from, x, y)
+				d.scales.Features[p.from], s.Deviations[p.from] = minDeviation, deviations(d.residuals(&d.columns[i], p.from, x, y))
 			}
 		}
-		for row := range errs {
-			_, e := d.columnError(c, x[row*d.width:], y[row*d.width:])
-			errs[row] += e
-		}
 	}
-	d.scales.Error = max(quantile(errs, usualRows), 1)
+	usual := func(rows int, f func(x, y []float32) float64) float64 {
+		values := make([]float64, rows)
+		for row := range values {
+			values[row] = f(x[row*d.width:][:d.width], y[row*d.width:])
+		}
+		return quantile(values, usualRows)
+	}
+	s.Threshold = max(usual(rows, d.largestError), minThreshold)
+	s.Distance = max(usual(min(rows, maxPool), func(x, _ []float32) float64 { return sumOf(s.gaps(x)) }), minDeviation)
+	d.scales.Error = max(usual(rows, func(x, y []float32) float64 {
+		_, residual, distance := d.judge(x, y)
+		return residual + distance
+	}), minError)
 	return d.scales
 }
 
-// deviation returns the root mean square of the residuals of a feature. A quantile would be near 0 in a
-// column that mostly has one value, and make all others outliers.
-func (d *Detector) deviation(c *column, feature int, x, y []float32) float64 {
-	sum, n := 0.0, 0.0
+func (d *Detector) largestError(x, y []float32) (largest float64) {
+	for i := range d.columns {
+		_, e := d.columnError(&d.columns[i], x, y)
+		largest = max(largest, e)
+	}
+	return largest
+}
+
+// residuals returns the finite residuals of a feature, in the rows that have its column.
+func (d *Detector) residuals(c *column, feature int, x, y []float32) (all []residual) {
 	for row := 0; row < len(x); row += d.width {
 		if r := float64(x[row+feature] - y[row+feature]); r-r == 0 && !c.isMissing(x[row:]) {
-			sum, n = sum+squared(r), n+1
+			all = append(all, residual{float64(y[row+feature]), r})
 		}
 	}
-	return math.Sqrt(sum/max(n, 1) + squared(minDeviation))
+	return all
 }
 
 // quantile sorts the finite values and returns a quantile of them, or 0 if there are none.
