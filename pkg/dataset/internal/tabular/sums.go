@@ -12,14 +12,21 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
 )
 
-// maxPlainFiles is the number of files without sums after which the rest of a table is taken to have none.
-const maxPlainFiles = 32
+// The search for sums costs about as much as parsing, so it is for files of a size that people edit. In a
+// larger one, a sum is so large that it gets the warning of a dominant value.
+const (
+	maxSearchedBytes  = 32 << 20
+	maxSearchedFields = 1 << 23
+	// maxPlainFiles is the number of files without sums after which the rest of a table is taken to have none.
+	maxPlainFiles = 32
+)
 
 // mayHaveSums reports whether the file is searched for sums. New records are not, as each gets its
 // prediction; but the history of a forecast is.
 func (f *file) mayHaveSums() bool {
 	o := f.Options
-	return o.Rules.SumsByArithmetic() && (!o.Unlabeled || o.Series) && slices.ContainsFunc(f.columns, func(c Column) bool { return c.isNumber })
+	return o.Rules.SumsByArithmetic() && (!o.Unlabeled || o.Series) && f.Source.Size <= maxSearchedBytes &&
+		slices.ContainsFunc(f.columns, func(c Column) bool { return c.isNumber })
 }
 
 // findSums returns the sums of the file. Unless the cache has them, it reads all rows, which also
@@ -41,6 +48,10 @@ func (f *file) findSums() (found sums.Result, consumed bool) {
 		}
 		if f.records++; err == nil && !blank(row.fields) && !f.repeatsHeader(&row) {
 			s.add(f.reads, &row)
+		}
+		if f.records*int64(len(f.names)) > maxSearchedFields {
+			s.Finder = sums.NewFinder(0) // the rest might refute what it has found
+			break
 		}
 	}
 	if found = s.Result(); f.cache != nil {
