@@ -1,7 +1,5 @@
 package main
 
-//lint:file-ignore SA1019 these tests also cover the deprecated fields of records
-
 import (
 	"encoding/json"
 	"math"

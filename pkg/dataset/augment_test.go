@@ -1,7 +1,5 @@
 package dataset
 
-//lint:file-ignore SA1019 these tests also cover the deprecated fields of records
-
 import (
 	"crypto/sha256"
 	"encoding/binary"
@@ -14,6 +12,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/lockstep-ml/lockstep/internal/base/shapes"
+	"github.com/lockstep-ml/lockstep/internal/testing/records"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/augment"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/images"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
@@ -83,7 +82,7 @@ func TestAugmentIsPure(t *testing.T) {
 	for lane := range 5 {
 		one := batchOf(t, set, d, 2, 3, lane)
 		from, to := whole.Rows[lane], whole.Rows[lane+1]
-		if !slices.Equal(whole.X[from*size:to*size], one.X) || !slices.Equal(whole.Shares[from:to], one.Shares) || !slices.Equal(whole.Others[from:to], one.Others) {
+		if !slices.Equal(whole.Inputs[0].F32[from*size:to*size], one.Inputs[0].F32) || !slices.Equal(whole.Shares[from:to], one.Shares) || !slices.Equal(whole.Others[from:to], one.Others) {
 			t.Errorf("lane %d differs when it is loaded alone", lane)
 		}
 	}
@@ -94,7 +93,7 @@ func TestAugmentIsPure(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if b.Step == 3 && !slices.Equal(b.X, whole.X) {
+		if b.Step == 3 && !slices.Equal(b.Inputs[0].F32, whole.Inputs[0].F32) {
 			t.Error("step 3 differs when loading begins at step 0")
 		}
 	}
@@ -107,7 +106,7 @@ func TestAugmentIsPure(t *testing.T) {
 	for epoch := range 3 {
 		for step := range 3 {
 			b := batchOf(t, same, dealer(t, same.m, 5, 33), epoch, step, 0, 1, 2, 3, 4)
-			for _, v := range b.X {
+			for _, v := range b.Inputs[0].F32 {
 				seen[v] = true
 			}
 		}
@@ -129,7 +128,7 @@ func TestAugmentBits(t *testing.T) {
 		set := augmented(t, imageSet(t, 100, 3, 8, 6), n)
 		b := batchOf(t, set, dealer(t, set.m, 2, 40), 1, 1, 0, 1)
 		h := sha256.New()
-		for _, x := range [][]float32{b.X, b.Shares} {
+		for _, x := range [][]float32{b.Inputs[0].F32, b.Shares} {
 			if err := binary.Write(h, binary.LittleEndian, x); err != nil {
 				t.Fatal(err)
 			}
@@ -198,7 +197,7 @@ func TestAugmentDistribution(t *testing.T) {
 		return augmented(t, set, nodes...)
 	}
 	m := means(t, flat(40, augmentNode("noise", "deviation", 0.5)), 100, func(b *nn.Batch, row int) []float64 {
-		v := float64(b.X[row*24+7])
+		v := float64(b.Inputs[0].F32[row*24+7])
 		return []float64{v, v * v, v * v * v * v}
 	})
 	near("noise", m[0], 0, 0.5)
@@ -213,7 +212,7 @@ func TestAugmentDistribution(t *testing.T) {
 		return set
 	}
 	m = means(t, lines(augmentNode("flip", "probability", 0.3)), 100, func(b *nn.Batch, row int) []float64 {
-		return []float64{float64(b.X[row*24] - b.X[row*24+5])}
+		return []float64{float64(b.Inputs[0].F32[row*24] - b.Inputs[0].F32[row*24+5])}
 	})
 	whole := 255.0 / 60
 	near("flip", m[0], (0.7-0.3)*whole, 2*whole*math.Sqrt(0.3*0.7))
@@ -221,7 +220,7 @@ func TestAugmentDistribution(t *testing.T) {
 		white := []float64{0, 0, 0, 0}
 		for x := range white {
 			for y := range 4 {
-				if b.X[row*24+y*6+x] > 1 {
+				if b.Inputs[0].F32[row*24+y*6+x] > 1 {
 					white[x] = 1
 				}
 			}
@@ -244,7 +243,7 @@ func TestAugmentDistribution(t *testing.T) {
 }
 
 func TestCheckAugment(t *testing.T) {
-	images := nn.Input{Shape: []int{1, 8, 8}}
+	images := records.Input(nn.Value{Shape: []int{1, 8, 8}}, nn.Target{})
 	for want, n := range map[string]nn.Node{
 		`augment: there is no augmentation "flop"; did you mean "flip"?`:       augmentNode("flop"),
 		`augment.axis: expected horizontal or vertical, got "diagonal"`:        augmentNode("flip", "axis", "diagonal"),
@@ -258,12 +257,12 @@ func TestCheckAugment(t *testing.T) {
 		}
 	}
 	for _, n := range every() {
-		table := nn.Input{Shape: []int{13}}
+		table := records.Input(nn.Value{Shape: []int{13}}, nn.Target{})
 		_, err := CheckAugment([]nn.Node{n}, table)
 		if wants := n.Kind != "noise" && n.Kind != "mixup"; wants != (err != nil) {
 			t.Errorf("%s on a table: %v", n.Kind, err)
 		}
-		if _, err := CheckAugment([]nn.Node{n}, nn.Input{Shape: []int{5}, Tokens: 9}); err == nil {
+		if _, err := CheckAugment([]nn.Node{n}, records.Input(nn.Value{Shape: []int{5}, Tokens: 9}, nn.Target{})); err == nil {
 			t.Errorf("%s on tokens: accepted", n.Kind)
 		}
 	}

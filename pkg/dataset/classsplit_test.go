@@ -1,7 +1,5 @@
 package dataset
 
-//lint:file-ignore SA1019 these tests also cover the deprecated fields of records
-
 import (
 	"fmt"
 	"slices"
@@ -26,15 +24,15 @@ func TestRareClass(t *testing.T) {
 			"target": "kind", "columns": map[string]any{"kind": "category"}, "normalise": "none", "splitter": 1}
 		spec, train, test := build(t, section, root)
 		b := all(t, open(t, spec, root, train, ""))
-		if i := slices.Index(b.X, 40); i < 0 || b.Classes[i] != 2 {
+		if i := slices.Index(b.Inputs[0].F32, 40); i < 0 || b.Targets[0].I32[i] != 2 {
 			t.Fatalf("seed %d: the only cedar is not in the training set", seed)
 		}
 		if len(train.Borders) > 0 {
 			repaired++
 		}
-		aside := all(t, open(t, spec, root, test, "")).X
+		aside := all(t, open(t, spec, root, test, "")).Inputs[0].F32
 		plain, _, other := build(t, with(section, map[string]any{"train": "common.csv"}), root)
-		if diff := cmp.Diff(all(t, open(t, plain, root, other, "")).X, aside); diff != "" {
+		if diff := cmp.Diff(all(t, open(t, plain, root, other, "")).Inputs[0].F32, aside); diff != "" {
 			t.Errorf("seed %d: other records are set aside than without the cedar (-without +with):\n%s", seed, diff)
 		}
 	}
@@ -59,7 +57,7 @@ func TestStratify(t *testing.T) {
 		spec, train, test := build(t, map[string]any{"format": "csv", "train": "t.csv", "test": map[string]any{"fraction": 0.2, "seed": seed, "stratify": true},
 			"target": "kind", "columns": map[string]any{"kind": "category"}}, root)
 		var rare int32
-		for _, class := range all(t, open(t, spec, root, test, "")).Classes {
+		for _, class := range all(t, open(t, spec, root, test, "")).Targets[0].I32 {
 			rare += class
 		}
 		if train.Records != 80 || test.Records != 20 || rare != 2 {
@@ -89,17 +87,17 @@ func TestValidation(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		train, held, tested := all(t, open(t, spec, root, m.Train, "")), all(t, open(t, spec, root, m.Validation, "")).X, all(t, open(t, spec, root, m.Test, "")).X
-		if diff := cmp.Diff(all(t, open(t, plain, root, alone, "")).X, tested); diff != "" {
+		train, held, tested := all(t, open(t, spec, root, m.Train, "")), all(t, open(t, spec, root, m.Validation, "")).Inputs[0].F32, all(t, open(t, spec, root, m.Test, "")).Inputs[0].F32
+		if diff := cmp.Diff(all(t, open(t, plain, root, alone, "")).Inputs[0].F32, tested); diff != "" {
 			t.Errorf("seed %d: the validation set changes the test set (-without +with):\n%s", seed, diff)
 		}
-		if !slices.Contains(train.Classes, 2) {
+		if !slices.Contains(train.Targets[0].I32, 2) {
 			t.Errorf("seed %d: no cedar is left for training", seed)
 		}
 		if share := float64(len(held)) / float64(102-len(tested)); share < 0.1 || share > 0.4 {
 			t.Errorf("seed %d: a share of %.2f is for validation, want about 0.25", seed, share)
 		}
-		every := slices.Sorted(slices.Values(slices.Concat(train.X, held, tested)))
+		every := slices.Sorted(slices.Values(slices.Concat(train.Inputs[0].F32, held, tested)))
 		if len(every) != 102 || len(slices.Compact(every)) != 102 {
 			t.Errorf("seed %d: %d records in three sets, want each of 102 once", seed, len(every))
 		}
@@ -112,7 +110,7 @@ func TestValidation(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got := all(t, open(t, spec, root, m.Validation, "")); m.Test != nil || m.Train.Records != 102 || !slices.Equal(got.X, []float32{7, 8}) || !slices.Equal(got.Classes, []int32{0, 2}) {
-		t.Errorf("validation file: %v %v; %d training records", got.X, got.Classes, m.Train.Records)
+	if got := all(t, open(t, spec, root, m.Validation, "")); m.Test != nil || m.Train.Records != 102 || !slices.Equal(got.Inputs[0].F32, []float32{7, 8}) || !slices.Equal(got.Targets[0].I32, []int32{0, 2}) {
+		t.Errorf("validation file: %v %v; %d training records", got.Inputs[0].F32, got.Targets[0].I32, m.Train.Records)
 	}
 }

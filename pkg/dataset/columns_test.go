@@ -1,7 +1,5 @@
 package dataset
 
-//lint:file-ignore SA1019 these tests also cover the deprecated fields of records
-
 import (
 	"bytes"
 	"fmt"
@@ -102,11 +100,11 @@ func TestColumnEncodings(t *testing.T) {
 			fields := strings.Split(c.x, " ")
 			text := rowsOf("x,y", len(fields), func(i int) string { return `"` + strings.ReplaceAll(fields[i], `"`, `""`) + `",1` })
 			spec, m, b := encodedTable(t, text, c.changes)
-			if diff := cmp.Diff(c.want, b.X, near); diff != "" {
+			if diff := cmp.Diff(c.want, b.Inputs[0].F32, near); diff != "" {
 				t.Errorf("training records (-want +got):\n%s", diff)
 			}
 			b, r := encodedValue(t, spec, m, object{"x": c.unseen})
-			if diff := cmp.Diff(c.then, b.X, near); diff != "" || r.Err != nil {
+			if diff := cmp.Diff(c.then, b.Inputs[0].F32, near); diff != "" || r.Err != nil {
 				t.Errorf("new record: error %v (-want +got):\n%s", r.Err, diff)
 			}
 			if names := m.InputNames(); len(names) != len(c.then) {
@@ -134,12 +132,12 @@ func TestDateFeatures(t *testing.T) {
 	// 1 April 2024 is a Monday, a quarter into the year; the other date is as far from their mean.
 	spec, m, b := encodedTable(t, "x,y\n01/04/2024 06:00,1\n16/06/2024 12:00,1\n", dates)
 	want := []float32{float32(-1 / math.Sqrt(1+1.0/9)), 0, 1, 0, 0, 0, 0, 0, 1, 0, 0, 1, 1, 0}
-	if diff := cmp.Diff(want, b.X[:len(want)], near); diff != "" {
+	if diff := cmp.Diff(want, b.Inputs[0].F32[:len(want)], near); diff != "" {
 		t.Errorf("features (-want +got):\n%s", diff)
 	}
 	for _, v := range []any{"1/4/2024 6:00", "2024-04-01T06:00:00Z", time.Date(2024, 4, 1, 6, 0, 0, 0, time.UTC)} {
-		if got, r := encodedValue(t, spec, m, object{"x": v}); !slices.Equal(got.X, b.X[:len(want)]) {
-			t.Errorf("%v is encoded as %v, error %v", v, got.X, r.Err)
+		if got, r := encodedValue(t, spec, m, object{"x": v}); !slices.Equal(got.Inputs[0].F32, b.Inputs[0].F32[:len(want)]) {
+			t.Errorf("%v is encoded as %v, error %v", v, got.Inputs[0].F32, r.Err)
 		}
 	}
 	for field, want := range map[string]string{"soon": "is not a date", "12": "is not a date"} {
@@ -166,10 +164,10 @@ func TestMultiLabelTarget(t *testing.T) {
 	const text = "x,y\n1,b|a\n2,\n3,NA\n4,c\n"
 	changes := object{"columns": object{"y": "list"}, "missing": "median"}
 	_, m, b := encodedTable(t, text, changes)
-	if want := []float32{1, 1, 0, 0, 0, 0, 0, 0, 1}; !slices.Equal(b.Y, want) {
-		t.Errorf("targets %v, want %v", b.Y, want)
+	if want := []float32{1, 1, 0, 0, 0, 0, 0, 0, 1}; !slices.Equal(b.Targets[0].F32, want) {
+		t.Errorf("targets %v, want %v", b.Targets[0].F32, want)
 	}
-	if diff := cmp.Diff(nn.Target{Kind: nn.TargetValue, Shape: []int{3}, Scale: 1, High: 1}, InputOf(m).Target); diff != "" {
+	if diff := cmp.Diff(nn.Target{Kind: nn.TargetValue, Shape: []int{3}, Scale: 1, High: 1}, InputOf(m).AllTargets()[0]); diff != "" {
 		t.Errorf("target (-want +got):\n%s", diff)
 	}
 }
@@ -179,7 +177,7 @@ func TestTextsBesideNumbers(t *testing.T) {
 	_, m, b := encodedTable(t, "title,n,text,kind,y\na b,3,c,p,1\nb,9,a,NA,2\n",
 		object{"columns": object{"title": "text", "text": "text", "kind": "category"}, "length": 2, "missing": "median"})
 	var got []string
-	for _, id := range b.Tokens {
+	for _, id := range b.Inputs[0].I32 {
 		got = append(got, m.Fit.Vocabulary[id])
 	}
 	want := []string{"a", "b", "<n bin 0>", "c", "<pad>", "<kind=p>", "b", "<pad>", "<n bin 15>", "a", "<pad>", "<kind missing>"}
@@ -262,8 +260,8 @@ func TestEmptyTextsAreCountedAmongAllRows(t *testing.T) {
 }
 
 func TestPointsBetweenCommasAreDecimal(t *testing.T) {
-	if _, _, b := encodedTable(t, "x,y\n1.100,2\n1.101,3\n2,3\n", object{"normalise": "none"}); !slices.Equal(b.X, []float32{1.1, 1.101, 2}) {
-		t.Errorf("read %v", b.X)
+	if _, _, b := encodedTable(t, "x,y\n1.100,2\n1.101,3\n2,3\n", object{"normalise": "none"}); !slices.Equal(b.Inputs[0].F32, []float32{1.1, 1.101, 2}) {
+		t.Errorf("read %v", b.Inputs[0].F32)
 	}
 }
 

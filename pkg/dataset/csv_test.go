@@ -1,7 +1,5 @@
 package dataset
 
-//lint:file-ignore SA1019 these tests also cover the deprecated fields of records
-
 import (
 	"fmt"
 	"math"
@@ -11,6 +9,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
 
+	"github.com/lockstep-ml/lockstep/internal/testing/records"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
@@ -32,22 +31,22 @@ var near = cmpopts.EquateApprox(1e-6, 1e-6)
 func TestCSVRegression(t *testing.T) {
 	root := writeFiles(t, map[string][]byte{"houses.csv": []byte(houses)})
 	spec, m, _ := build(t, csvSection, root)
-	want := nn.Input{Shape: []int{4}, Target: nn.Target{Kind: nn.TargetValue, Scale: 816.496580927726, Low: -math.Sqrt(1.5), High: math.Sqrt(1.5)}}
-	if diff := cmp.Diff(want, InputOf(m), near); diff != "" {
+	want := records.Input(nn.Value{Shape: []int{4}}, nn.Target{Kind: nn.TargetValue, Scale: 816.496580927726, Low: -math.Sqrt(1.5), High: math.Sqrt(1.5)})
+	if diff := cmp.Diff(want, described(m), near); diff != "" {
 		t.Errorf("input (-want +got):\n%s", diff)
 	}
 	// Standardized by hand: area has mean 200 and deviation sqrt(20000/3), age
 	// (two values) mean 15 and deviation 5, its missing value becomes the mean.
 	s := float32(math.Sqrt(1.5))
 	b := all(t, open(t, spec, root, m, ""))
-	if diff := cmp.Diff([]float32{-s, 1, 0, -1, 0, 0, 1, 1, s, 1, 0, 0}, b.X, near); diff != "" {
+	if diff := cmp.Diff([]float32{-s, 1, 0, -1, 0, 0, 1, 1, s, 1, 0, 0}, b.Inputs[0].F32, near); diff != "" {
 		t.Errorf("X (-want +got):\n%s", diff)
 	}
-	if diff := cmp.Diff([]float32{-s, s, 0}, b.Y, near); diff != "" {
+	if diff := cmp.Diff([]float32{-s, s, 0}, b.Targets[0].F32, near); diff != "" {
 		t.Errorf("Y (-want +got):\n%s", diff)
 	}
 	target := m.Fit.Target[0]
-	if back := float64(b.Y[1])*target.Scale + target.Shift; math.Abs(back-3000) > 1e-3 {
+	if back := float64(b.Targets[0].F32[1])*target.Scale + target.Shift; math.Abs(back-3000) > 1e-3 {
 		t.Errorf("the target's fit gives back %v, want 3000", back)
 	}
 }
@@ -84,13 +83,13 @@ func TestCSVOptions(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			spec, m, _ := build(t, c.section, root)
 			b := all(t, open(t, spec, root, m, ""))
-			if diff := cmp.Diff(c.x, b.X, near); diff != "" {
+			if diff := cmp.Diff(c.x, b.Inputs[0].F32, near); diff != "" {
 				t.Errorf("X (-want +got):\n%s", diff)
 			}
-			if diff := cmp.Diff(c.y, b.Y, near, cmpopts.EquateEmpty()); diff != "" {
+			if diff := cmp.Diff(c.y, b.Targets[0].F32, near, cmpopts.EquateEmpty()); diff != "" {
 				t.Errorf("Y (-want +got):\n%s", diff)
 			}
-			if diff := cmp.Diff(c.classes, b.Classes, cmpopts.EquateEmpty()); diff != "" {
+			if diff := cmp.Diff(c.classes, b.Targets[0].I32, cmpopts.EquateEmpty()); diff != "" {
 				t.Errorf("classes (-want +got):\n%s", diff)
 			}
 		})
@@ -120,7 +119,7 @@ func TestCSVFraction(t *testing.T) {
 	}
 	seen := map[float32]int{}
 	for _, b := range []*nn.Batch{all(t, open(t, spec, root, train, "")), all(t, open(t, spec, root, test, ""))} {
-		for _, v := range b.X {
+		for _, v := range b.Inputs[0].F32 {
 			seen[v]++
 		}
 	}
@@ -147,11 +146,11 @@ func TestCSVTestFile(t *testing.T) {
 	spec, m, test := build(t, with(csvSection, map[string]any{"test": "test.csv", "unknown": "zero"}), root)
 	train := all(t, open(t, spec, root, m, ""))
 	b := all(t, open(t, spec, root, test, ""))
-	if diff := cmp.Diff([]float32{train.X[0], 0, 0, train.X[3]}, b.X); diff != "" {
+	if diff := cmp.Diff([]float32{train.Inputs[0].F32[0], 0, 0, train.Inputs[0].F32[3]}, b.Inputs[0].F32); diff != "" {
 		t.Errorf("X (-want +got):\n%s", diff)
 	}
-	if b.Y[0] != train.Y[0] {
-		t.Errorf("Y %v, want %v", b.Y[0], train.Y[0])
+	if b.Targets[0].F32[0] != train.Targets[0].F32[0] {
+		t.Errorf("Y %v, want %v", b.Targets[0].F32[0], train.Targets[0].F32[0])
 	}
 }
 

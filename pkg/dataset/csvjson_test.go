@@ -1,7 +1,5 @@
 package dataset
 
-//lint:file-ignore SA1019 these tests also cover the deprecated fields of records
-
 import (
 	"strings"
 	"testing"
@@ -55,7 +53,7 @@ func TestClassesWithAFullStop(t *testing.T) {
 		"age,income\n30,<=50K.\n40,>50K.\n": {1, 0}} {
 		root := writeFiles(t, map[string][]byte{"a.csv": []byte(train), "b.csv": []byte("age,income\n41,>50K.\n31,<=50K.\n")})
 		spec, _, test := build(t, section, root)
-		if diff := cmp.Diff(want, all(t, open(t, spec, root, test, "")).Classes); diff != "" {
+		if diff := cmp.Diff(want, all(t, open(t, spec, root, test, "")).Targets[0].I32); diff != "" {
 			t.Errorf("%s(-want +got):\n%s", train, diff)
 		}
 	}

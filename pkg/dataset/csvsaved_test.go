@@ -1,7 +1,5 @@
 package dataset
 
-//lint:file-ignore SA1019 these tests also cover the deprecated fields of records
-
 import (
 	"path/filepath"
 	"strings"
@@ -124,7 +122,7 @@ func TestDecimal(t *testing.T) {
 	}
 	for decimal, want := range map[string][]float32{".": {3.527, 812, 2.41}, ",": {3527, 812, 2410}} {
 		spec, m, _ := build(t, with(section, map[string]any{"decimal": decimal}), root)
-		if got := all(t, open(t, spec, root, m, "")).Y; !cmp.Equal(got, want) {
+		if got := all(t, open(t, spec, root, m, "")).Targets[0].F32; !cmp.Equal(got, want) {
 			t.Errorf("decimal: %q gives %v, want %v", decimal, got, want)
 		}
 	}
@@ -135,7 +133,7 @@ func TestMissingWords(t *testing.T) {
 	root := writeFiles(t, map[string][]byte{"t.csv": []byte("x,kind,y\n1,None,5\nN/A,?,6\n?,None,7\n-,a,8\n3,a,9\n")})
 	section := map[string]any{"format": "csv", "train": "t.csv", "target": "y", "columns": map[string]any{"kind": "category"}, "missing": "mean", "normalise": "none"}
 	spec, m, _ := build(t, section, root)
-	if diff := cmp.Diff([]float32{1, 0, 1, 0, 2, 1, 0, 0, 2, 0, 1, 0, 2, 0, 0, 1, 3, 0, 0, 1}, all(t, open(t, spec, root, m, "")).X); diff != "" {
+	if diff := cmp.Diff([]float32{1, 0, 1, 0, 2, 1, 0, 0, 2, 0, 1, 0, 2, 0, 0, 1, 3, 0, 0, 1}, all(t, open(t, spec, root, m, "")).Inputs[0].F32); diff != "" {
 		t.Errorf("X (-want +got):\n%s", diff)
 	}
 }
@@ -167,7 +165,7 @@ func TestWordsInOtherForms(t *testing.T) {
 	if diff := cmp.Diff([]string{"R2", "rosé"}, m.Fit.Columns[0].Categories); diff != "" {
 		t.Errorf("categories (-want +got):\n%s", diff)
 	}
-	if diff := cmp.Diff([]float32{0, 1, 0, 1, 1, 0, 1, 0, 1, 0}, all(t, open(t, spec, root, m, "")).X); diff != "" {
+	if diff := cmp.Diff([]float32{0, 1, 0, 1, 1, 0, 1, 0, 1, 0}, all(t, open(t, spec, root, m, "")).Inputs[0].F32); diff != "" {
 		t.Errorf("X (-want +got):\n%s", diff)
 	}
 }

@@ -109,6 +109,12 @@ func all(tb testing.TB, set *Set) *nn.Batch {
 	return b
 }
 
+// described returns InputOf without its deprecated fields.
+func described(m *shard.Manifest) nn.Input {
+	in := InputOf(m)
+	return nn.Input{Features: in.AllFeatures(), Targets: in.AllTargets()}
+}
+
 // drain reads a loader to its end and returns the records in order.
 func drain(ctx context.Context, l *Loader) (records []int64, err error) {
 	for {

@@ -1,7 +1,5 @@
 package dataset
 
-//lint:file-ignore SA1019 these tests also cover the deprecated fields of records
-
 import (
 	"fmt"
 	"image/color"
@@ -19,7 +17,7 @@ import (
 func testRows(t *testing.T, section map[string]any, root string) []float32 {
 	t.Helper()
 	spec, _, test := build(t, section, root)
-	return all(t, open(t, spec, root, test, "")).X
+	return all(t, open(t, spec, root, test, "")).Inputs[0].F32
 }
 
 func splitSection(test map[string]any) map[string]any {
@@ -101,7 +99,7 @@ func TestFolds(t *testing.T) {
 			if train.Records != 14 || len(train.Fit.Classes) != 3 {
 				t.Errorf("%s, fold %d: %d training records, classes %v", spec.Format, fold, train.Records, train.Fit.Classes)
 			}
-			for record := range slices.Chunk(all(t, open(t, spec, root, test, "")).X, shapes.Size(test.Input.Shape)) {
+			for record := range slices.Chunk(all(t, open(t, spec, root, test, "")).Inputs[0].F32, shapes.Size(test.Input.Shape)) {
 				tested = append(tested, record[0])
 			}
 		}

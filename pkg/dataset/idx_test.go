@@ -1,12 +1,11 @@
 package dataset
 
-//lint:file-ignore SA1019 these tests also cover the deprecated fields of records
-
 import (
 	"math"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/lockstep-ml/lockstep/internal/testing/records"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
@@ -18,17 +17,17 @@ func TestIDX(t *testing.T) {
 	if test != nil {
 		t.Error("a test set came from nowhere")
 	}
-	want := nn.Input{Shape: []int{1, 3, 4}, Target: nn.Target{Kind: nn.TargetClass, Classes: 7}}
-	if diff := cmp.Diff(want, InputOf(m)); diff != "" {
+	want := records.Input(nn.Value{Shape: []int{1, 3, 4}}, nn.Target{Kind: nn.TargetClass, Classes: 7})
+	if diff := cmp.Diff(want, described(m)); diff != "" {
 		t.Errorf("input (-want +got):\n%s", diff)
 	}
 	b := all(t, open(t, spec, root, m, ""))
-	for i, v := range b.X {
+	for i, v := range b.Inputs[0].F32 {
 		if want := float32(float64(pixels[i]) / 255); v != want {
 			t.Fatalf("pixel %d: %v, want %v", i, v, want)
 		}
 	}
-	for i, c := range b.Classes {
+	for i, c := range b.Targets[0].I32 {
 		if c != int32(i%7) {
 			t.Fatalf("label %d: %d", i, c)
 		}
@@ -53,7 +52,7 @@ func TestIDXForms(t *testing.T) {
 	if plain.Digest() != gz.Digest() {
 		t.Error("packed files are another dataset")
 	}
-	if b := all(t, open(t, spec, root, gz, "")); b.X[13] != float32(float64(pixels[13])/255) {
+	if b := all(t, open(t, spec, root, gz, "")); b.Inputs[0].F32[13] != float32(float64(pixels[13])/255) {
 		t.Error("packed pixels differ")
 	}
 	for _, name := range []string{"images", "images.gz"} {
@@ -77,10 +76,10 @@ func TestIDXForms(t *testing.T) {
 	}
 	bare := map[string]any{"train": map[string]any{"images": "images"}}
 	spec, alone, _ := build(t, with(idxSection, bare), root)
-	if in := InputOf(alone); in.Target.Kind != nn.TargetNone {
-		t.Errorf("no labels, but target %+v", in.Target)
+	if in := InputOf(alone); in.AllTargets()[0].Kind != nn.TargetNone {
+		t.Errorf("no labels, but target %+v", in.AllTargets()[0])
 	}
-	if b := all(t, open(t, spec, root, alone, "")); b.Classes != nil || len(b.X) != n*12 {
+	if b := all(t, open(t, spec, root, alone, "")); b.Targets[0].I32 != nil || len(b.Inputs[0].F32) != n*12 {
 		t.Error("no labels, but classes")
 	}
 }
@@ -92,7 +91,7 @@ func TestIDXFraction(t *testing.T) {
 	if train.Records != 7 || test.Records != 3 {
 		t.Fatalf("%d and %d records of 10 for a fraction of 0.3", train.Records, test.Records)
 	}
-	if b := all(t, open(t, spec, root, test, "")); b.X[0] != float32(float64(ramp(n * 4)[28])/255) {
+	if b := all(t, open(t, spec, root, test, "")); b.Inputs[0].F32[0] != float32(float64(ramp(n * 4)[28])/255) {
 		t.Error("the test set is not the end of the file")
 	}
 }
@@ -105,7 +104,7 @@ func TestIDXNormalise(t *testing.T) {
 	b := all(t, open(t, spec, root, m, ""))
 	for c := range 2 {
 		var sum, squares float64
-		for i, v := range b.X {
+		for i, v := range b.Inputs[0].F32 {
 			if i/4%2 == c {
 				sum += float64(v)
 				squares += float64(v) * float64(v)
@@ -119,7 +118,7 @@ func TestIDXNormalise(t *testing.T) {
 	}
 	spec, m, _ = build(t, with(idxSection, map[string]any{"mean": 0.5, "std": []any{0.25, 0.5}}), root)
 	b = all(t, open(t, spec, root, m, ""))
-	if want := float32((float64(ramp(8)[4])/255 - 0.5) / 0.5); math.Abs(float64(b.X[4]-want)) > 1e-6 {
-		t.Errorf("given mean and std: %v, want %v", b.X[4], want)
+	if want := float32((float64(ramp(8)[4])/255 - 0.5) / 0.5); math.Abs(float64(b.Inputs[0].F32[4]-want)) > 1e-6 {
+		t.Errorf("given mean and std: %v, want %v", b.Inputs[0].F32[4], want)
 	}
 }

@@ -1,7 +1,5 @@
 package dataset
 
-//lint:file-ignore SA1019 these tests also cover the deprecated fields of records
-
 import (
 	"context"
 	"errors"
@@ -54,7 +52,7 @@ func TestImagesDoNotDependOnCores(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if diff := cmp.Diff(want, all(t, open(t, spec, root, m.Train, "")).X) + cmp.Diff(skipped, seen.Train.Skipped); diff != "" {
+			if diff := cmp.Diff(want, all(t, open(t, spec, root, m.Train, "")).Inputs[0].F32) + cmp.Diff(skipped, seen.Train.Skipped); diff != "" {
 				t.Errorf("%s on %d cores (-want +got):\n%s", path, cores, diff)
 			}
 			if _, err := BuildAll(t.Context(), decodeSpec(t, numberedSection(path, 0)), root); err == nil || !strings.Contains(err.Error(), "05.png") {

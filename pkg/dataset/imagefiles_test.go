@@ -1,7 +1,5 @@
 package dataset
 
-//lint:file-ignore SA1019 these tests also cover the deprecated fields of records
-
 import (
 	"fmt"
 	"image/color"
@@ -58,8 +56,8 @@ func TestWhichFilesArePictures(t *testing.T) {
 	for _, path := range []string{".", "p.tar"} {
 		spec, m, _ := build(t, map[string]any{"format": "images", "train": path, "size": 4}, root)
 		b := all(t, open(t, spec, root, m, ""))
-		if !slices.Equal(m.Fit.Classes, []string{"cat", "dog"}) || !slices.Equal(b.Classes, []int32{0, 0, 0, 1, 1}) {
-			t.Errorf("%s: classes %v of %v", path, b.Classes, m.Fit.Classes)
+		if !slices.Equal(m.Fit.Classes, []string{"cat", "dog"}) || !slices.Equal(b.Targets[0].I32, []int32{0, 0, 0, 1, 1}) {
+			t.Errorf("%s: classes %v of %v", path, b.Targets[0].I32, m.Fit.Classes)
 		}
 	}
 }
@@ -138,10 +136,10 @@ func TestDividedPictures(t *testing.T) {
 			s.Train.Skip, s.Train.Take, s.Test = 40, 0, Files{}
 		}
 		b := all(t, open(t, s, root, m, ""))
-		for i := range b.Classes {
-			seen = append(seen, int(b.X[3*i]))
+		for i := range b.Targets[0].I32 {
+			seen = append(seen, int(b.Inputs[0].F32[3*i]))
 		}
-		if classes := slices.Compact(slices.Clone(b.Classes)); !slices.Equal(classes, []int32{0, 1, 2}) {
+		if classes := slices.Compact(slices.Clone(b.Targets[0].I32)); !slices.Equal(classes, []int32{0, 1, 2}) {
 			t.Errorf("%s of %d records has the classes %v", m.Split, m.Records, classes)
 		}
 	}
@@ -168,8 +166,8 @@ func TestBrokenPictures(t *testing.T) {
 		}
 	}
 	spec, m, _ := build(t, section(0.4), root)
-	if b := all(t, open(t, spec, root, m, "")); !slices.Equal(b.Classes, []int32{0, 0, 1, 1, 1}) {
-		t.Errorf("classes %v", b.Classes)
+	if b := all(t, open(t, spec, root, m, "")); !slices.Equal(b.Targets[0].I32, []int32{0, 0, 1, 1, 1}) {
+		t.Errorf("classes %v", b.Targets[0].I32)
 	}
 }
 

@@ -1,7 +1,5 @@
 package dataset
 
-//lint:file-ignore SA1019 these tests also cover the deprecated fields of records
-
 import (
 	"archive/tar"
 	"bytes"
@@ -18,6 +16,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/lockstep-ml/lockstep/internal/testing/records"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
@@ -110,27 +109,27 @@ func TestImages(t *testing.T) {
 		if m.Digest() != digest {
 			t.Errorf("%s under %q is another dataset", path, under)
 		}
-		want := nn.Input{Shape: []int{3, 2, 2}, Target: nn.Target{Kind: nn.TargetClass, Classes: 2, Names: []string{"cat", "dog"}}}
-		if diff := cmp.Diff(want, InputOf(m)); diff != "" {
+		want := records.Input(nn.Value{Shape: []int{3, 2, 2}}, nn.Target{Kind: nn.TargetClass, Classes: 2, Names: []string{"cat", "dog"}})
+		if diff := cmp.Diff(want, described(m)); diff != "" {
 			t.Errorf("input (-want +got):\n%s", diff)
 		}
 		b := all(t, open(t, spec, root, m, ""))
-		if !slices.Equal(b.Classes, []int32{0, 0, 1}) || !slices.Equal(m.Fit.Classes, []string{"cat", "dog"}) {
-			t.Errorf("classes %v of %v", b.Classes, m.Fit.Classes)
+		if !slices.Equal(b.Targets[0].I32, []int32{0, 0, 1}) || !slices.Equal(m.Fit.Classes, []string{"cat", "dog"}) {
+			t.Errorf("classes %v of %v", b.Targets[0].I32, m.Fit.Classes)
 		}
 		pixels := []float32{200, 200, 200, 200, 10, 10, 10, 10, 20, 20, 20, 20, 0, 10, 0, 10, 0, 0, 20, 20, 5, 5, 5, 5}
-		if diff := cmp.Diff(pixels, b.X[:24]); diff != "" {
+		if diff := cmp.Diff(pixels, b.Inputs[0].F32[:24]); diff != "" {
 			t.Errorf("pixels (-want +got):\n%s", diff)
 		}
-		if b := all(t, open(t, spec, root, test, "")); len(b.Classes) != 1 || b.Classes[0] != 1 || b.X[11] != 250 {
-			t.Errorf("test set: classes %v, %v", b.Classes, b.X)
+		if b := all(t, open(t, spec, root, test, "")); len(b.Targets[0].I32) != 1 || b.Targets[0].I32[0] != 1 || b.Inputs[0].F32[11] != 250 {
+			t.Errorf("test set: classes %v, %v", b.Targets[0].I32, b.Inputs[0].F32)
 		}
 	}
 	grey := map[string]any{"format": "images", "train": map[string]any{"path": "pets/train"}, "size": []any{1, 2}, "grey": true, "scale": "none", "stretch": true}
 	spec, m, _ := build(t, grey, root)
 	// 0.299*200 + 0.587*10 + 0.114*20 = 67.95
-	if b := all(t, open(t, spec, root, m, "")); len(b.X) != 6 || b.X[0] != 68 {
-		t.Errorf("grey: %v", b.X)
+	if b := all(t, open(t, spec, root, m, "")); len(b.Inputs[0].F32) != 6 || b.Inputs[0].F32[0] != 68 {
+		t.Errorf("grey: %v", b.Inputs[0].F32)
 	}
 }
 
@@ -170,8 +169,8 @@ func TestImageLinks(t *testing.T) {
 	link("train/cat/a.PNG", "cat/a.png")
 	link("train/dog/b.png", "dog/b.png")
 	spec, m, _ := build(t, section, root)
-	if b := all(t, open(t, spec, root, m, "")); len(b.Classes) != 2 {
-		t.Errorf("classes %v of two links", b.Classes)
+	if b := all(t, open(t, spec, root, m, "")); len(b.Targets[0].I32) != 2 {
+		t.Errorf("classes %v of two links", b.Targets[0].I32)
 	}
 	refused := func(want string) {
 		t.Helper()

@@ -1,7 +1,5 @@
 package dataset
 
-//lint:file-ignore SA1019 these tests also cover the deprecated fields of records
-
 import (
 	"errors"
 	"slices"
@@ -52,14 +50,14 @@ func TestNamedInputsAndTargets(t *testing.T) {
 		Features: []nn.Feature{
 			{Name: "facts", Value: nn.Value{Shape: []int{3}}},
 			{Name: "who", Value: nn.Value{Shape: []int{1}, Tokens: 4}},
-			{Name: "words", Value: nn.Value{Shape: []int{3}, Tokens: 6, Variable: true}},
+			{Name: "words", Value: nn.Value{Shape: []int{3}, Tokens: 6, Variable: true}, Unknown: []int32{1}},
 		},
 		Targets: []nn.Target{
 			{Name: "stars", Kind: nn.TargetValue, Scale: 1, Low: -1, High: 1}, // fitted without the masked -999
 			{Name: "liked", Kind: nn.TargetClass, Classes: 2, Names: []string{"no", "yes"}},
 		},
 	}
-	if diff := cmp.Diff(wantInput, InputOf(m)); diff != "" {
+	if diff := cmp.Diff(wantInput, described(m)); diff != "" {
 		t.Errorf("input (-want +got):\n%s", diff)
 	}
 	b := all(t, open(t, spec, root, m, ""))
@@ -98,7 +96,7 @@ func TestTextStorageIgnoresMaximumLength(t *testing.T) {
 func TestVectorTarget(t *testing.T) {
 	root := writeFiles(t, map[string][]byte{"t.csv": []byte("a,x,b\n0,1,10\n2,2,18\n")})
 	spec, m, _ := build(t, map[string]any{"format": "csv", "train": "t.csv", "target": []any{"b", "a"}}, root)
-	y, target := all(t, open(t, spec, root, m, "")).Y, InputOf(m).Target
+	y, target := all(t, open(t, spec, root, m, "")).Targets[0].F32, InputOf(m).AllTargets()[0]
 	if !slices.Equal(y, []float32{-1, -0.25, 1, 0.25}) || target.Scale != 4 || !slices.Equal(target.Shape, []int{2}) {
 		t.Errorf("targets %v of %+v; want both columns centered, and divided by the larger deviation", y, target)
 	}

@@ -1,7 +1,5 @@
 package dataset
 
-//lint:file-ignore SA1019 these tests also cover the deprecated fields of records
-
 import (
 	"context"
 	"errors"
@@ -39,7 +37,7 @@ func dealer(tb testing.TB, m *shard.Manifest, lanes, batch int) *shard.Dealer {
 func copyOf(b *nn.Batch) nn.Batch {
 	c := *b
 	c.Lanes, c.Rows, c.Records = slices.Clone(b.Lanes), slices.Clone(b.Rows), slices.Clone(b.Records)
-	c.X, c.Classes = slices.Clone(b.X), slices.Clone(b.Classes)
+	c.Inputs, c.Targets = []nn.Column{{F32: slices.Clone(b.Inputs[0].F32)}}, []nn.Column{{I32: slices.Clone(b.Targets[0].I32)}}
 	return c
 }
 
@@ -66,7 +64,7 @@ func TestLoaderBatches(t *testing.T) {
 			}
 		}
 		for row, id := range b.Records {
-			if want := float32(float64(set.t.Columns[0].Mem[id*12+3]) / 255); b.X[row*12+3] != want {
+			if want := float32(float64(set.t.Columns[0].Mem[id*12+3]) / 255); b.Inputs[0].F32[row*12+3] != want {
 				t.Fatalf("row %d is not record %d", row, id)
 			}
 		}
@@ -89,7 +87,7 @@ func TestLoaderLanesAreIndependent(t *testing.T) {
 	whole := load(0, 1, 2, 3, 4)
 	for lane := range 5 {
 		one := load(lane)
-		if diff := cmp.Diff(whole.X[whole.Rows[lane]*6:whole.Rows[lane+1]*6], one.X); diff != "" {
+		if diff := cmp.Diff(whole.Inputs[0].F32[whole.Rows[lane]*6:whole.Rows[lane+1]*6], one.Inputs[0].F32); diff != "" {
 			t.Errorf("lane %d (-in all +alone):\n%s", lane, diff)
 		}
 	}

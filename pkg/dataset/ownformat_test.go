@@ -1,7 +1,5 @@
 package dataset
 
-//lint:file-ignore SA1019 these tests also cover the deprecated fields of records
-
 import (
 	"fmt"
 	"path/filepath"
@@ -30,7 +28,7 @@ func readNew(t *testing.T, more map[string]any, train, records string) (string, 
 			return nil
 		}
 		s.Put(b, 0, r)
-		out = append(out, fmt.Sprint(b.X))
+		out = append(out, fmt.Sprint(b.Inputs[0].F32))
 		return nil
 	})
 	if err != nil {

@@ -1,7 +1,5 @@
 package dataset
 
-//lint:file-ignore SA1019 these tests also cover the deprecated fields of records
-
 import (
 	"image/color"
 	"path/filepath"
@@ -55,13 +53,13 @@ func TestOpenRecords(t *testing.T) {
 			if set.Manifest().Records != train.Records+int64(c.extra) {
 				t.Fatalf("%d records, the training set has %d", set.Manifest().Records, train.Records)
 			}
-			if len(got.Y)+len(got.Classes)+len(got.Weights) > 0 {
-				t.Errorf("there are targets: %v %v %v", got.Y, got.Classes, got.Weights)
+			if len(got.Targets[0].F32)+len(got.Targets[0].I32)+len(got.Weights) > 0 {
+				t.Errorf("there are targets: %v %v %v", got.Targets[0].F32, got.Targets[0].I32, got.Weights)
 			}
-			if diff := cmp.Diff(want.X, got.X[:len(want.X)], cmpopts.EquateEmpty()); diff != "" {
+			if diff := cmp.Diff(want.Inputs[0].F32, got.Inputs[0].F32[:len(want.Inputs[0].F32)], cmpopts.EquateEmpty()); diff != "" {
 				t.Errorf("X (-training +new):\n%s", diff)
 			}
-			if diff := cmp.Diff(want.Tokens, got.Tokens, cmpopts.EquateEmpty()); diff != "" {
+			if diff := cmp.Diff(want.Inputs[0].I32, got.Inputs[0].I32, cmpopts.EquateEmpty()); diff != "" {
 				t.Errorf("tokens (-training +new):\n%s", diff)
 			}
 		})
@@ -103,8 +101,8 @@ func TestOpenPictures(t *testing.T) {
 				t.Errorf("names (-want +got):\n%s", diff)
 			}
 			got := all(t, set)
-			if n := len(c.names) * len(want.X) / int(train.Records); len(got.X) != n || !cmp.Equal(want.X[:n], got.X) || len(got.Classes) > 0 {
-				t.Errorf("%d numbers %v, want %d as in training: %v; classes %v", len(got.X), got.X, n, want.X, got.Classes)
+			if n := len(c.names) * len(want.Inputs[0].F32) / int(train.Records); len(got.Inputs[0].F32) != n || !cmp.Equal(want.Inputs[0].F32[:n], got.Inputs[0].F32) || len(got.Targets[0].I32) > 0 {
+				t.Errorf("%d numbers %v, want %d as in training: %v; classes %v", len(got.Inputs[0].F32), got.Inputs[0].F32, n, want.Inputs[0].F32, got.Targets[0].I32)
 			}
 		})
 	}

@@ -1,7 +1,5 @@
 package dataset
 
-//lint:file-ignore SA1019 these tests also cover the deprecated fields of records
-
 import (
 	"fmt"
 	"math/rand/v2"
@@ -37,11 +35,11 @@ var visitSection = map[string]any{"format": "series", "train": "t.csv", "target"
 // windowsOf writes records as "1 2>3": the inputs and the target.
 func windowsOf(b *nn.Batch, records int) string {
 	var out []string
-	width := len(b.X) / max(records, 1)
+	width := len(b.Inputs[0].F32) / max(records, 1)
 	for i := range records {
-		text := strings.Trim(fmt.Sprint(b.X[i*width:(i+1)*width]), "[]")
-		if len(b.Y) > 0 {
-			text += fmt.Sprint(">", b.Y[i])
+		text := strings.Trim(fmt.Sprint(b.Inputs[0].F32[i*width:(i+1)*width]), "[]")
+		if len(b.Targets[0].F32) > 0 {
+			text += fmt.Sprint(">", b.Targets[0].F32[i])
 		}
 		out = append(out, text)
 	}

@@ -1,7 +1,5 @@
 package dataset
 
-//lint:file-ignore SA1019 these tests also cover the deprecated fields of records
-
 import (
 	"fmt"
 	"math"
@@ -32,7 +30,7 @@ func recordsOf(b *nn.Batch, records int) string {
 	var out []string
 	for i := range records {
 		row := func(v []float32) string { return strings.Trim(fmt.Sprint(v[i*len(v)/records:][:len(v)/records]), "[]") }
-		out = append(out, row(b.X)+">"+row(b.Y))
+		out = append(out, row(b.Inputs[0].F32)+">"+row(b.Targets[0].F32))
 	}
 	return strings.Join(out, ", ")
 }
@@ -126,8 +124,8 @@ func TestOlderFitKeepsTestWindows(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, b := streamed(t, s); windowsOf(&nn.Batch{X: b.X[:4], Y: b.Y[:2]}, 2) != "5 6>7, 6 7>8" {
-		t.Error(b.X, b.Y)
+	if _, b := streamed(t, s); windowsOf(&nn.Batch{Inputs: []nn.Column{{F32: b.Inputs[0].F32[:4]}}, Targets: []nn.Column{{F32: b.Targets[0].F32[:2]}}}, 2) != "5 6>7, 6 7>8" {
+		t.Error(b.Inputs[0].F32, b.Targets[0].F32)
 	}
 }
 
@@ -178,10 +176,10 @@ func TestWindowScaling(t *testing.T) {
 	root := writeFiles(t, map[string][]byte{"t.csv": seriesText(28, weekly(10, 0), weekly(1e7, 0), func(int) float64 { return 0 })})
 	spec, m, _ := build(t, with(plainSeries, map[string]any{"by": "s", "window": 7, "horizon": []any{1, 2}, "scaling": "window"}), root)
 	b, each := all(t, open(t, spec, root, m, "")), int(m.Records)/3
-	if diff := cmp.Diff(b.X[:7*each], b.X[7*each:14*each], cmpopts.EquateApprox(0, 1e-5)); diff != "" {
+	if diff := cmp.Diff(b.Inputs[0].F32[:7*each], b.Inputs[0].F32[7*each:14*each], cmpopts.EquateApprox(0, 1e-5)); diff != "" {
 		t.Error(diff)
 	}
-	for i, y := range b.Y {
+	for i, y := range b.Targets[0].F32 {
 		record := i / 2
 		want := weekly([]float64{10, 1e7, 0}[record/each], 0)(record%each + 7 + i%2)
 		if got := float64(y*b.Scaling[2*record] + b.Scaling[2*record+1]); !(math.Abs(got-want) <= 1e-6*want) {
@@ -209,7 +207,7 @@ func forecastsOf(t *testing.T, section map[string]any, train, history string) (g
 			return nil
 		}
 		s.Put(b, 0, r)
-		got = append(got, fmt.Sprintf("%s: %s to %s: %v", r.Forecast.Series, r.Forecast.Time(0), r.Forecast.Time(r.Forecast.Steps-1), b.X))
+		got = append(got, fmt.Sprintf("%s: %s to %s: %v", r.Forecast.Series, r.Forecast.Time(0), r.Forecast.Time(r.Forecast.Steps-1), b.Inputs[0].F32))
 		return nil
 	}); err != nil {
 		t.Fatal(err)
@@ -264,7 +262,7 @@ func TestForecastOfValues(t *testing.T) {
 			got = append(got, r.Err.Msg)
 		} else {
 			s.Put(b, 0, r)
-			got = append(got, fmt.Sprint(r.Forecast.Time(0), b.X))
+			got = append(got, fmt.Sprint(r.Forecast.Time(0), b.Inputs[0].F32))
 		}
 		return nil
 	}); err != nil {

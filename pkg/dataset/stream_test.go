@@ -1,7 +1,5 @@
 package dataset
 
-//lint:file-ignore SA1019 these tests also cover the deprecated fields of records
-
 import (
 	"fmt"
 	"image"
@@ -72,7 +70,7 @@ func TestStreamOfASplit(t *testing.T) {
 				t.Errorf("records (-want +got):\n%s", diff)
 			}
 			want := all(t, open(t, spec, root, m, ""))
-			if diff := cmp.Diff([][]float32{want.X, want.Y}, [][]float32{b.X, b.Y}); diff != "" {
+			if diff := cmp.Diff([][]float32{want.Inputs[0].F32, want.Targets[0].F32}, [][]float32{b.Inputs[0].F32, b.Targets[0].F32}); diff != "" {
 				t.Errorf("numbers (-table +stream):\n%s", diff)
 			}
 			s.Keep = []string{"di"}
@@ -151,8 +149,8 @@ func TestValues(t *testing.T) {
 			}
 			_, got := streamed(t, v.Stream(c.values...))
 			want := all(t, open(t, spec, root, train, ""))
-			if n := len(got.X); n+len(got.Tokens) == 0 || !cmp.Equal(want.X[:n], got.X) || !cmp.Equal(want.Tokens, got.Tokens, cmpopts.EquateEmpty()) {
-				t.Errorf("coded as %v %v, in training as %v %v", got.X, got.Tokens, want.X, want.Tokens)
+			if n := len(got.Inputs[0].F32); n+len(got.Inputs[0].I32) == 0 || !cmp.Equal(want.Inputs[0].F32[:n], got.Inputs[0].F32) || !cmp.Equal(want.Inputs[0].I32, got.Inputs[0].I32, cmpopts.EquateEmpty()) {
+				t.Errorf("coded as %v %v, in training as %v %v", got.Inputs[0].F32, got.Inputs[0].I32, want.Inputs[0].F32, want.Inputs[0].I32)
 			}
 		})
 	}

@@ -1,7 +1,5 @@
 package dataset
 
-//lint:file-ignore SA1019 these tests also cover the deprecated fields of records
-
 import (
 	"math/rand/v2"
 	"slices"
@@ -14,6 +12,7 @@ import (
 	"golang.org/x/text/encoding/unicode"
 	"golang.org/x/text/unicode/norm"
 
+	"github.com/lockstep-ml/lockstep/internal/testing/records"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
@@ -92,21 +91,21 @@ func TestCSVText(t *testing.T) {
 	section := map[string]any{"format": "csv", "train": "train.csv", "test": "test.csv", "target": "kind",
 		"columns": map[string]any{"text": "text", "kind": "category"}, "length": 5, "vocabulary": 6}
 	spec, m, test := build(t, section, root)
-	want := nn.Input{Shape: []int{5}, Tokens: 6, Padded: true, Target: nn.Target{Kind: nn.TargetClass, Classes: 2, Names: []string{"animal", "bank"}}}
-	if diff := cmp.Diff(want, InputOf(m)); diff != "" {
+	want := records.Input(nn.Value{Shape: []int{5}, Tokens: 6, Padding: nn.PaddedTokens(5)}, nn.Target{Kind: nn.TargetClass, Classes: 2, Names: []string{"animal", "bank"}})
+	if diff := cmp.Diff(want, described(m)); diff != "" {
 		t.Errorf("input (-want +got):\n%s", diff)
 	}
 	if diff := cmp.Diff([]string{"<pad>", "<unknown>", "the", "cat", ",", "bill"}, m.Fit.Vocabulary); diff != "" {
 		t.Errorf("vocabulary (-want +got):\n%s", diff)
 	}
 	b := all(t, open(t, spec, root, m, ""))
-	if got := spelled(m, b.Tokens[:10]); got != "the cat <unknown> <pad> <pad> the <unknown> , the cat" {
+	if got := spelled(m, b.Inputs[0].I32[:10]); got != "the cat <unknown> <pad> <pad> the <unknown> , the cat" {
 		t.Errorf("training tokens: %s", got)
 	}
-	if !slices.Equal(b.Classes, []int32{0, 0, 1}) {
-		t.Errorf("classes %v", b.Classes)
+	if !slices.Equal(b.Targets[0].I32, []int32{0, 0, 1}) {
+		t.Errorf("classes %v", b.Targets[0].I32)
 	}
-	if got := spelled(m, all(t, open(t, spec, root, test, "")).Tokens); got != "the <unknown> <unknown> <unknown> the" {
+	if got := spelled(m, all(t, open(t, spec, root, test, "")).Inputs[0].I32); got != "the <unknown> <unknown> <unknown> the" {
 		t.Errorf("test tokens: %s", got)
 	}
 }
@@ -117,18 +116,18 @@ func TestCSVIds(t *testing.T) {
 	section := map[string]any{"format": "csv", "train": "r.csv", "test": "s.csv", "target": "stars", "unknown": "zero", "weight": "when",
 		"columns": map[string]any{"user": "id", "film": "id"}, "normalise_target": "none"}
 	spec, m, test := build(t, section, root)
-	want := nn.Input{Shape: []int{2}, Tokens: 5, Target: nn.Target{Kind: nn.TargetValue, Scale: 1, Low: 2, High: 5}}
-	if diff := cmp.Diff(want, InputOf(m)); diff != "" {
+	want := records.Input(nn.Value{Shape: []int{2}, Tokens: 5}, nn.Target{Kind: nn.TargetValue, Scale: 1, Low: 2, High: 5})
+	if diff := cmp.Diff(want, described(m)); diff != "" {
 		t.Errorf("input (-want +got):\n%s", diff)
 	}
 	b := all(t, open(t, spec, root, m, ""))
-	if diff := cmp.Diff([]int32{1, 4, 2, 4, 1, 3}, b.Tokens); diff != "" {
+	if diff := cmp.Diff([]int32{1, 4, 2, 4, 1, 3}, b.Inputs[0].I32); diff != "" {
 		t.Errorf("tokens (-want +got):\n%s", diff)
 	}
 	if diff := cmp.Diff([]float32{1, 1, 1}, b.Weights); diff != "" {
 		t.Errorf("weights (-want +got):\n%s", diff)
 	}
-	if diff := cmp.Diff([]int32{2, 3, 0, 4}, all(t, open(t, spec, root, test, "")).Tokens); diff != "" {
+	if diff := cmp.Diff([]int32{2, 3, 0, 4}, all(t, open(t, spec, root, test, "")).Inputs[0].I32); diff != "" {
 		t.Errorf("test tokens (-want +got):\n%s", diff)
 	}
 }
@@ -137,32 +136,32 @@ func TestTextFormat(t *testing.T) {
 	root := writeFiles(t, map[string][]byte{"t.txt": []byte("\xef\xbb\xbfabcabcabé"), "w.gz": packed([]byte("One two. One three!\n"))})
 	chars := map[string]any{"format": "text", "train": "t.txt", "length": 3}
 	spec, m, _ := build(t, chars, root)
-	want := nn.Input{Shape: []int{3}, Tokens: 6, Target: nn.Target{Kind: nn.TargetClass, Classes: 6, Shape: []int{3}}}
-	if diff := cmp.Diff(want, InputOf(m)); diff != "" {
+	want := records.Input(nn.Value{Shape: []int{3}, Tokens: 6}, nn.Target{Kind: nn.TargetClass, Classes: 6, Shape: []int{3}})
+	if diff := cmp.Diff(want, described(m)); diff != "" {
 		t.Errorf("input (-want +got):\n%s", diff)
 	}
 	b := all(t, open(t, spec, root, m, ""))
-	if got := spelled(m, b.Tokens); got != "a b c a b c" {
+	if got := spelled(m, b.Inputs[0].I32); got != "a b c a b c" {
 		t.Errorf("inputs %s", got)
 	}
-	if got := spelled(m, b.Classes); got != "b c a b c a" {
+	if got := spelled(m, b.Targets[0].I32); got != "b c a b c a" {
 		t.Errorf("targets %s", got)
 	}
 	for stride, want := range map[int]string{1: "a b c b c a c a b a b c b c a c a b", 4: "a b c b c a", 7: "a b c"} {
 		spec, m, _ := build(t, with(chars, map[string]any{"stride": stride}), root)
-		if got := spelled(m, all(t, open(t, spec, root, m, "")).Tokens); got != want {
+		if got := spelled(m, all(t, open(t, spec, root, m, "")).Inputs[0].I32); got != want {
 			t.Errorf("stride %d: %s, want %s", stride, got, want)
 		}
 	}
 	spec, train, test := build(t, with(chars, map[string]any{"length": 1, "test": map[string]any{"fraction": 0.34}}), root)
-	if got := spelled(train, all(t, open(t, spec, root, train, "")).Classes); got != "b c a b c" {
+	if got := spelled(train, all(t, open(t, spec, root, train, "")).Targets[0].I32); got != "b c a b c" {
 		t.Errorf("training targets %s", got)
 	}
-	if got := spelled(test, all(t, open(t, spec, root, test, "")).Classes); got != "b <unknown>" {
+	if got := spelled(test, all(t, open(t, spec, root, test, "")).Targets[0].I32); got != "b <unknown>" {
 		t.Errorf("test targets %s", got)
 	}
 	spec, m, _ = build(t, map[string]any{"format": "text", "train": "w.gz", "tokens": "word", "lower": true, "length": 5}, root)
-	if got := spelled(m, all(t, open(t, spec, root, m, "")).Classes); got != "two . one three !" {
+	if got := spelled(m, all(t, open(t, spec, root, m, "")).Targets[0].I32); got != "two . one three !" {
 		t.Errorf("words %s", got)
 	}
 }
@@ -172,15 +171,15 @@ func TestSeries(t *testing.T) {
 	section := map[string]any{"format": "series", "train": "s.csv", "target": "temp", "window": 2, "normalise": "none", "normalise_target": "none",
 		"columns": map[string]any{"date": "ignore"}}
 	spec, m, _ := build(t, section, root)
-	want := nn.Input{Shape: []int{2, 2}, Target: nn.Target{Kind: nn.TargetValue, Scale: 1, Low: 1, High: 6}}
-	if diff := cmp.Diff(want, InputOf(m)); diff != "" {
+	want := records.Input(nn.Value{Shape: []int{2, 2}}, nn.Target{Kind: nn.TargetValue, Scale: 1, Low: 1, High: 6})
+	if diff := cmp.Diff(want, described(m)); diff != "" {
 		t.Errorf("input (-want +got):\n%s", diff)
 	}
 	b := all(t, open(t, spec, root, m, ""))
-	if diff := cmp.Diff([]float32{0, 1, 1, 2, 1, 2, 0, 3, 0, 3, 1, 4, 1, 4, 0, 5}, b.X); diff != "" {
+	if diff := cmp.Diff([]float32{0, 1, 1, 2, 1, 2, 0, 3, 0, 3, 1, 4, 1, 4, 0, 5}, b.Inputs[0].F32); diff != "" {
 		t.Errorf("X (-want +got):\n%s", diff)
 	}
-	if diff := cmp.Diff([]float32{3, 4, 5, 6}, b.Y); diff != "" {
+	if diff := cmp.Diff([]float32{3, 4, 5, 6}, b.Targets[0].F32); diff != "" {
 		t.Errorf("Y (-want +got):\n%s", diff)
 	}
 	far := with(section, map[string]any{"horizon": 3, "test": map[string]any{"fraction": 0.5}, "window": 1})
@@ -188,10 +187,10 @@ func TestSeries(t *testing.T) {
 		t.Errorf("a training set shorter than its windows: %v", err)
 	}
 	spec, m, test := build(t, with(far, map[string]any{"horizon": 1}), root)
-	if diff := cmp.Diff([]float32{2, 3}, all(t, open(t, spec, root, m, "")).Y); diff != "" {
+	if diff := cmp.Diff([]float32{2, 3}, all(t, open(t, spec, root, m, "")).Targets[0].F32); diff != "" {
 		t.Errorf("training Y (-want +got):\n%s", diff)
 	}
-	if diff := cmp.Diff([]float32{4, 5, 6}, all(t, open(t, spec, root, test, "")).Y); diff != "" {
+	if diff := cmp.Diff([]float32{4, 5, 6}, all(t, open(t, spec, root, test, "")).Targets[0].F32); diff != "" {
 		t.Errorf("test Y (-want +got):\n%s", diff)
 	}
 }
@@ -234,7 +233,7 @@ func TestTextAsSaved(t *testing.T) {
 	}
 	m.Fit.Tokenizer = 0 // as the first version left it
 	spec.Options.(*Text).Version = encoder.NewestSplitter
-	if got := spelled(m, all(t, open(t, spec, root, m, "")).Classes); got != "\r \n b \r \n" {
+	if got := spelled(m, all(t, open(t, spec, root, m, "")).Targets[0].I32); got != "\r \n b \r \n" {
 		t.Errorf("read by the first rules: %q", got)
 	}
 }

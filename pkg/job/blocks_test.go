@@ -1,7 +1,5 @@
 package job
 
-//lint:file-ignore SA1019 these tests also cover the deprecated fields of records
-
 import (
 	"fmt"
 	"os"
@@ -11,6 +9,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/lockstep-ml/lockstep/internal/testing/records"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
@@ -102,7 +101,7 @@ func TestBlockErrors(t *testing.T) {
 	} {
 		spec, err := blockJob(c.model)
 		if err == nil {
-			_, err = spec.CheckInput(nn.Input{Shape: []int{4}, Target: nn.Target{Kind: nn.TargetClass, Classes: 4}}, 1)
+			_, err = spec.CheckInput(records.Input(nn.Value{Shape: []int{4}}, nn.Target{Kind: nn.TargetClass, Classes: 4}), 1)
 		}
 		if ps, _ := err.(Problems); len(ps) != 1 || ps[0].Line != c.line || !strings.Contains(ps[0].Message, c.want) {
 			t.Errorf("%s:\n got %v\nwant line %d: %s", c.model, err, c.line, c.want)
@@ -114,9 +113,9 @@ func TestBlockErrors(t *testing.T) {
 func TestBlocksTrainLikePlainLayers(t *testing.T) {
 	class := nn.Target{Kind: nn.TargetClass, Classes: 10}
 	for example, in := range map[string]nn.Input{
-		"cifar10-resnet20": {Shape: []int{3, 8, 8}, Target: class},
-		"fashion-resnet":   {Shape: []int{1, 8, 8}, Target: class},
-		"shakespeare-gpt":  {Shape: []int{4}, Tokens: 67, Target: nn.Target{Kind: nn.TargetClass, Classes: 67, Shape: []int{4}}},
+		"cifar10-resnet20": records.Input(nn.Value{Shape: []int{3, 8, 8}}, class),
+		"fashion-resnet":   records.Input(nn.Value{Shape: []int{1, 8, 8}}, class),
+		"shakespeare-gpt":  records.Input(nn.Value{Shape: []int{4}, Tokens: 67}, nn.Target{Kind: nn.TargetClass, Classes: 67, Shape: []int{4}}),
 	} {
 		t.Run(example, func(t *testing.T) {
 			read := func(path string) []byte {
@@ -177,12 +176,12 @@ func trainedTensors(t *testing.T, spec nn.Spec, in nn.Input) []nn.Tensor {
 		t.Fatal(err)
 	}
 	trainer.Init()
-	b := &nn.Batch{Lanes: []int{0}, Rows: []int{0, 2}, Classes: []int32{1, 2}}
-	if in.Tokens > 0 {
-		b.Tokens, b.Classes = []int32{2, 3, 4, 5, 6, 7, 8, 9}, []int32{3, 4, 5, 6, 7, 8, 9, 10}
+	b := &nn.Batch{Lanes: []int{0}, Rows: []int{0, 2}, Inputs: []nn.Column{{}}, Targets: []nn.Column{{I32: []int32{1, 2}}}}
+	if in.AllFeatures()[0].Tokens > 0 {
+		b.Inputs[0].I32, b.Targets[0].I32 = []int32{2, 3, 4, 5, 6, 7, 8, 9}, []int32{3, 4, 5, 6, 7, 8, 9, 10}
 	}
-	for i := 0; in.Tokens == 0 && i < 2*in.Shape[0]*64; i++ {
-		b.X = append(b.X, float32(i*i%17)/17)
+	for i := 0; in.AllFeatures()[0].Tokens == 0 && i < 2*in.AllFeatures()[0].Shape[0]*64; i++ {
+		b.Inputs[0].F32 = append(b.Inputs[0].F32, float32(i*i%17)/17)
 	}
 	for b.Step = 0; b.Step < 3; b.Step++ {
 		if err := trainer.Gradient(b, nil); err != nil {

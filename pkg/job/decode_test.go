@@ -1,7 +1,5 @@
 package job
 
-//lint:file-ignore SA1019 these tests also cover the deprecated fields of records
-
 import (
 	"flag"
 	"os"
@@ -12,6 +10,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/lockstep-ml/lockstep/internal/testing/records"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
@@ -20,7 +19,7 @@ var update = flag.Bool("update", false, "write the golden files of this package 
 
 // digits returns what the data of the test files look like.
 func digits() nn.Input {
-	return nn.Input{Shape: []int{1, 28, 28}, Target: nn.Target{Kind: nn.TargetClass, Classes: 10}}
+	return records.Input(nn.Value{Shape: []int{1, 28, 28}}, nn.Target{Kind: nn.TargetClass, Classes: 10})
 }
 
 // Every file of testdata/bad gives exactly the message beside it. Leading

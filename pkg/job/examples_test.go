@@ -1,12 +1,11 @@
 package job
 
-//lint:file-ignore SA1019 these tests also cover the deprecated fields of records
-
 import (
 	"os"
 	"path/filepath"
 	"testing"
 
+	"github.com/lockstep-ml/lockstep/internal/testing/records"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
@@ -21,7 +20,7 @@ func TestExamples(t *testing.T) {
 		"fashion-denoising":   digits(),
 		"fashion-vae":         digits(),
 		"fashion-dcgan":       digits(),
-		"housing":             {Shape: []int{13}, Target: nn.Target{Kind: nn.TargetValue, Shape: []int{1}}},
+		"housing":             records.Input(nn.Value{Shape: []int{13}}, nn.Target{Kind: nn.TargetValue, Shape: []int{1}}),
 	}
 	files, err := filepath.Glob("../../examples/*/job.yaml")
 	if err != nil || len(files) < len(inputs) {

@@ -1,11 +1,10 @@
 package model
 
-//lint:file-ignore SA1019 these tests also cover the deprecated fields of records
-
 import (
 	"sync"
 	"testing"
 
+	"github.com/lockstep-ml/lockstep/internal/testing/records"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
@@ -14,7 +13,7 @@ import (
 func TestCallersRunInParallel(t *testing.T) {
 	const threads = 3
 	plan, err := nn.NewPlan(nn.Spec{Model: []nn.Node{{Kind: "dense"}}, Loss: nn.Node{Kind: "mse"}, Optimizer: nn.Node{Kind: "sgd"}, Lanes: 1},
-		nn.Input{Shape: []int{2}, Target: nn.Target{Kind: nn.TargetValue}})
+		records.Input(nn.Value{Shape: []int{2}}, nn.Target{Kind: nn.TargetValue}))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -29,7 +28,7 @@ func TestCallersRunInParallel(t *testing.T) {
 	for i := range threads {
 		callers.Go(func() {
 			err := m.pool.run(1, 1, func(e *nn.Executor) error {
-				y, err := e.Predict(&nn.Batch{X: []float32{float32(i), 1}}, 1)
+				y, err := e.Predict(&nn.Batch{Inputs: []nn.Column{{F32: []float32{float32(i), 1}}}}, 1)
 				inside.Done()
 				if inside.Wait(); err == nil && y[0] != float32(2*i+4) {
 					t.Errorf("caller %d got %v", i, y)

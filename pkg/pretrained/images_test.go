@@ -1,7 +1,5 @@
 package pretrained
 
-//lint:file-ignore SA1019 these tests also cover the deprecated fields of records
-
 import (
 	"encoding/json"
 	"math"
@@ -15,6 +13,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/format/safetensors"
 	"github.com/lockstep-ml/lockstep/internal/storage/hub"
 	"github.com/lockstep-ml/lockstep/internal/testing/alloctest"
+	"github.com/lockstep-ml/lockstep/internal/testing/records"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
@@ -55,7 +54,7 @@ func (g *imageGolden) batch() *nn.Batch {
 	for i := range x {
 		x[i] = float32((i*i*31+i*7)%251)/125 - 1
 	}
-	return &nn.Batch{Lanes: []int{0, 1}, Rows: []int{0, 1, 4}, X: x, Classes: g.Labels}
+	return &nn.Batch{Lanes: []int{0, 1}, Rows: []int{0, 1, 4}, Inputs: []nn.Column{{F32: x}}, Targets: []nn.Column{{I32: g.Labels}}}
 }
 
 // trainer returns a trainer of the model.
@@ -69,7 +68,7 @@ func (g *imageGolden) trainer(t *testing.T, isa string, o Options) (*Network, *n
 	}
 	plan := must(nn.NewPlan(nn.Spec{Model: n.Layers, Loss: nn.Node{Kind: "cross_entropy"}, Lanes: 2, Exact: true, Steps: 10,
 		Optimizer: nn.Node{Kind: "adamw", Fields: fields{"lr": 0.001, "epsilon": 1e-6, "weight_decay": 0.0}}},
-		nn.Input{Shape: []int{3, g.Side, g.Side}, Target: nn.Target{Kind: nn.TargetClass, Classes: classes}}))
+		records.Input(nn.Value{Shape: []int{3, g.Side, g.Side}}, nn.Target{Kind: nn.TargetClass, Classes: classes})))
 	start, _, err := g.folder.Weights(n, plan.Tensors())
 	if err != nil {
 		t.Fatal(err)

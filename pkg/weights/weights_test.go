@@ -1,7 +1,5 @@
 package weights
 
-//lint:file-ignore SA1019 these tests also cover the deprecated fields of records
-
 import (
 	"os"
 	"path/filepath"
@@ -12,6 +10,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/lockstep-ml/lockstep/internal/format/safetensors"
+	"github.com/lockstep-ml/lockstep/internal/testing/records"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
@@ -36,7 +35,7 @@ func network(t *testing.T, start string) (*job.Spec, *nn.Plan) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	plan, err := spec.CheckInput(nn.Input{Shape: []int{4}, Target: nn.Target{Kind: nn.TargetClass, Classes: 3}}, 1)
+	plan, err := spec.CheckInput(records.Input(nn.Value{Shape: []int{4}}, nn.Target{Kind: nn.TargetClass, Classes: 3}), 1)
 	if err != nil {
 		t.Fatal(err)
 	}

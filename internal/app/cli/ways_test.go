@@ -1,7 +1,5 @@
 package cli
 
-//lint:file-ignore SA1019 these tests also cover the deprecated fields of records
-
 import (
 	"bytes"
 	"encoding/base64"
@@ -312,7 +310,7 @@ func (c wayCase) onnx(t *testing.T, want wayResult) onnxCase {
 	}
 	defer m.Close()
 	b, g, data := c.batch(t, m), onnxCase{file: contentOf(t, "m.onnx"), want: wayResult{Numbers: want.Numbers}}, m.Data()
-	x := nn.Column{F32: b.X, I32: b.Tokens}
+	x := nn.Column{F32: b.Inputs[0].F32, I32: b.Inputs[0].I32}
 	if len(b.Inputs) > 0 {
 		x = b.Inputs[0]
 	}
@@ -370,7 +368,7 @@ func (c wayCase) decode(y []float32, b *nn.Batch, target dataset.TargetDecoder) 
 	case "word tags": // the first token of the only word follows a special one
 		return []float64{slices.Max(softmax(y[3:6]))}
 	case "language":
-		next, loss := b.Classes, 0.0
+		next, loss := b.Targets[0].I32, 0.0
 		if len(b.Targets) > 0 {
 			next = b.Targets[0].I32
 		}

@@ -1,7 +1,5 @@
 package onnx_test
 
-//lint:file-ignore SA1019 these tests also cover the deprecated fields of records
-
 import (
 	"bytes"
 	"math"
@@ -49,7 +47,7 @@ func TestFusionsKeepResults(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			_, b := imported(t, c.graph.fileFor(t, 1, ""))
-			got, err := b.trainer.Predict(&nn.Batch{X: c.x}, 1)
+			got, err := b.trainer.Predict(&nn.Batch{Inputs: []nn.Column{{F32: c.x}}}, 1)
 			if err != nil || !slices.Equal(got, c.want) {
 				t.Errorf("gives %v, %v; want %v", got, err, c.want)
 			}
@@ -97,7 +95,7 @@ func TestScalerWithLargeOffset(t *testing.T) {
 	scaler := op("Scaler", "x", "y", floats("offset", 1e7), floats("scale", 0.3))
 	scaler.Domain = "ai.onnx.ml"
 	_, b := imported(t, graphOf(numbers(1), nil, scaler).file(t))
-	if y, err := b.trainer.Predict(&nn.Batch{X: []float32{1e7 + 1}}, 1); err != nil || math.Abs(float64(y[0])-0.3) > 1e-6 {
+	if y, err := b.trainer.Predict(&nn.Batch{Inputs: []nn.Column{{F32: []float32{1e7 + 1}}}}, 1); err != nil || math.Abs(float64(y[0])-0.3) > 1e-6 {
 		t.Errorf("gives %v, %v; want 0.3", y, err)
 	}
 }

@@ -1,7 +1,5 @@
 package onnx_test
 
-//lint:file-ignore SA1019 these tests also cover the deprecated fields of records
-
 import (
 	"bytes"
 	"errors"
@@ -60,13 +58,13 @@ func (f foreign) file(t testing.TB) []byte { return f.fileFor(t, 0, "") }
 func (f foreign) fileFor(t testing.TB, batch int, producer string) []byte {
 	t.Helper()
 	kind, opset := pb.TensorProto_FLOAT, f.opset
-	if f.in.Tokens > 0 {
+	if f.in.AllFeatures()[0].Tokens > 0 {
 		kind = pb.TensorProto_INT64
 	}
 	if opset == 0 {
 		opset = 17
 	}
-	g := &pb.GraphProto{Name: "g", Node: f.nodes, Input: []*pb.ValueInfoProto{input(kind, batch, f.in.Shape)},
+	g := &pb.GraphProto{Name: "g", Node: f.nodes, Input: []*pb.ValueInfoProto{input(kind, batch, f.in.AllFeatures()[0].Shape)},
 		Output: []*pb.ValueInfoProto{{Name: f.nodes[len(f.nodes)-1].Output[0], Type: &pb.TypeProto{TensorType: &pb.TypeProto_Tensor{ElemType: int32(pb.TensorProto_FLOAT)}}}}}
 	for _, c := range f.constants {
 		g.Initializer = append(g.Initializer, onnx.Encode(c))
@@ -220,11 +218,11 @@ func TestForeignGraphsInOnnxruntime(t *testing.T) {
 		_, b := imported(t, f.file(t))
 		n := network{f.name, f.in, f.model}
 		ours[f.name] = n.predict(t, b)
-		dims := append([]int{rows}, f.in.Shape...)
-		if f.in.Tokens > 0 {
-			o.Tokens(t, f.name, f.file(t), n.batch().Tokens, dims...)
+		dims := append([]int{rows}, f.in.AllFeatures()[0].Shape...)
+		if f.in.AllFeatures()[0].Tokens > 0 {
+			o.Tokens(t, f.name, f.file(t), n.batch().Inputs[0].I32, dims...)
 		} else {
-			o.Numbers(t, f.name, f.file(t), n.batch().X, dims...)
+			o.Numbers(t, f.name, f.file(t), n.batch().Inputs[0].F32, dims...)
 		}
 	}
 	theirs := o.Run(t)

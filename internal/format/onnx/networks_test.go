@@ -1,7 +1,5 @@
 package onnx_test
 
-//lint:file-ignore SA1019 these tests also cover the deprecated fields of records
-
 import (
 	"bytes"
 	"fmt"
@@ -13,6 +11,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/shapes"
 	"github.com/lockstep-ml/lockstep/internal/format/onnx"
 	"github.com/lockstep-ml/lockstep/internal/format/onnx/exporter"
+	"github.com/lockstep-ml/lockstep/internal/testing/records"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
@@ -40,9 +39,11 @@ func l(s ...any) nn.Node {
 	return n
 }
 
-func numbers(shape ...int) nn.Input { return nn.Input{Shape: shape} }
+func numbers(shape ...int) nn.Input { return records.Input(nn.Value{Shape: shape}, nn.Target{}) }
 
-func tokens(vocabulary int, shape ...int) nn.Input { return nn.Input{Shape: shape, Tokens: vocabulary} }
+func tokens(vocabulary int, shape ...int) nn.Input {
+	return records.Input(nn.Value{Shape: shape, Tokens: vocabulary}, nn.Target{})
+}
 
 // networks has every kind of the catalogue that can be exported and imported.
 func networks() []network {
@@ -189,7 +190,7 @@ func sequenceNetworks() []network {
 // paddedNetworks returns networks whose input says that it is padded.
 func paddedNetworks() (list []network) {
 	add := func(name string, model ...nn.Node) {
-		list = append(list, network{"padded " + name, nn.Input{Shape: []int{9}, Tokens: 6, Padded: true}, append([]nn.Node{l("embedding", "dim", 4)}, model...)})
+		list = append(list, network{"padded " + name, records.Input(nn.Value{Shape: []int{9}, Tokens: 6, Padding: nn.PaddedTokens(9)}, nn.Target{}), append([]nn.Node{l("embedding", "dim", 4)}, model...)})
 	}
 	for _, kind := range []string{"mean", "max", "first", "last"} {
 		add(kind, l("attention", "heads", 2, "causal", kind == "last"), l("sequence_pool", "kind", kind))
@@ -242,7 +243,7 @@ const rows = 3
 // buildPlan fits a model, with a loss that is not used, for the given number of rows.
 func buildPlan(t testing.TB, isa string, rows int, in nn.Input, model []nn.Node) built {
 	t.Helper()
-	shapes := map[string]nn.Value{"input": {Shape: in.Shape, Tokens: in.Tokens}}
+	shapes := map[string]nn.Value{"input": {Shape: in.AllFeatures()[0].Shape, Tokens: in.AllFeatures()[0].Tokens}}
 	last := shapes["input"]
 	for _, n := range model {
 		var ins []nn.Value
@@ -259,7 +260,7 @@ func buildPlan(t testing.TB, isa string, rows int, in nn.Input, model []nn.Node)
 		last = nn.Value{Shape: f.Out}
 		shapes[n.Name] = last
 	}
-	in.Target = nn.Target{Kind: nn.TargetValue, Shape: last.Shape}
+	in.Targets = []nn.Target{{Kind: nn.TargetValue, Shape: last.Shape}}
 	plan, err := nn.NewPlan(nn.Spec{Model: model, Loss: l("mse"), Optimizer: l("sgd"), Epochs: 1, StepsPerEpoch: 1, Lanes: 1, Exact: true}, in)
 	if err != nil {
 		t.Fatal(err)
@@ -279,20 +280,20 @@ func buildPlan(t testing.TB, isa string, rows int, in nn.Input, model []nn.Node)
 // batch is random records. Those of tokens end in padding, the last is nothing
 // else.
 func (n network) batch() *nn.Batch {
-	b := &nn.Batch{}
+	b := &nn.Batch{Inputs: []nn.Column{{}}}
 	randoms := philox.New(2, philox.Init, 0, 0, 0)
-	each := shapes.Size(n.in.Shape)
+	each := shapes.Size(n.in.AllFeatures()[0].Shape)
 	for i := range rows * each {
 		word := randoms.Uint32(uint64(i))
-		if n.in.Tokens == 0 {
-			b.X = append(b.X, float32(float64(word)/(1<<31)-1))
+		if n.in.AllFeatures()[0].Tokens == 0 {
+			b.Inputs[0].F32 = append(b.Inputs[0].F32, float32(float64(word)/(1<<31)-1))
 			continue
 		}
 		token := int32(0)
 		if row, at := i/each, i%each; at < each-row*each/(rows-1) {
-			token = 1 + int32(word%uint32(n.in.Tokens-1))
+			token = 1 + int32(word%uint32(n.in.AllFeatures()[0].Tokens-1))
 		}
-		b.Tokens = append(b.Tokens, token)
+		b.Inputs[0].I32 = append(b.Inputs[0].I32, token)
 	}
 	return b
 }

@@ -1,7 +1,5 @@
 package onnx_test
 
-//lint:file-ignore SA1019 these tests also cover the deprecated fields of records
-
 import (
 	"encoding/json"
 	"errors"
@@ -68,12 +66,12 @@ func (s reference) predict(t *testing.T, n *importer.Network) (out []float32) {
 	b := buildImported(t, n, "", 1)
 	each := shapes.Size(s.Shape)
 	for x := range slices.Chunk(s.Input, each) {
-		batch := &nn.Batch{X: x}
+		batch := &nn.Batch{Inputs: []nn.Column{{F32: x}}}
 		if n.Input.Tokens > 0 {
-			batch = &nn.Batch{Tokens: fill(each, func(i int) int32 { return int32(x[i]) })}
+			batch = &nn.Batch{Inputs: []nn.Column{{I32: fill(each, func(i int) int32 { return int32(x[i]) })}}}
 		}
 		if !slices.Equal(n.Input.Shape, s.Shape) { // the file has the channels last
-			batch.X = transposed(x, each/n.Input.Shape[0])
+			batch.Inputs[0].F32 = transposed(x, each/n.Input.Shape[0])
 		}
 		y, err := b.trainer.Predict(batch, 1)
 		if err != nil {

@@ -1,7 +1,5 @@
 package onnx_test
 
-//lint:file-ignore SA1019 these tests also cover the deprecated fields of records
-
 import (
 	"os"
 	"path/filepath"
@@ -10,6 +8,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/base/shapes"
 	"github.com/lockstep-ml/lockstep/internal/format/onnx/onnxtest"
+	"github.com/lockstep-ml/lockstep/internal/testing/records"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
@@ -34,8 +33,8 @@ func TestPublicModels(t *testing.T) {
 		}
 		name := filepath.Base(file)
 		n, b := imported(t, text)
-		records := network{in: nn.Input{Shape: n.Input.Shape}}.batch().X[:shapes.Size(n.Input.Shape)] // files may be for one record
-		y, err := b.trainer.Predict(&nn.Batch{X: records}, 1)
+		records := network{in: records.Input(nn.Value{Shape: n.Input.Shape}, nn.Target{})}.batch().Inputs[0].F32[:shapes.Size(n.Input.Shape)] // files may be for one record
+		y, err := b.trainer.Predict(&nn.Batch{Inputs: []nn.Column{{F32: records}}}, 1)
 		if err != nil {
 			t.Fatal(name, err)
 		}

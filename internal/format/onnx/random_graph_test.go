@@ -1,7 +1,5 @@
 package onnx_test
 
-//lint:file-ignore SA1019 these tests also cover the deprecated fields of records
-
 import (
 	"fmt"
 	"math"
@@ -12,6 +10,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/shapes"
 	"github.com/lockstep-ml/lockstep/internal/format/onnx"
 	"github.com/lockstep-ml/lockstep/internal/format/onnx/exporter"
+	"github.com/lockstep-ml/lockstep/internal/testing/records"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	pb "github.com/lockstep-ml/lockstep/proto/onnx"
 )
@@ -40,8 +39,8 @@ func randomGraph(seed uint64) *generator {
 	if seed%4 == 0 {
 		g.batch, g.rows = 1, 1
 	}
-	g.in = nn.Input{Shape: choice(g, []int{4}, []int{2}, []int{1}, []int{3, 4}, []int{2, 2}, []int{2, 4, 4}, []int{3, 5, 4}, []int{2, 1, 3})}
-	g.values = []value{{"x", append([]int{g.rows}, g.in.Shape...)}}
+	g.in = records.Input(nn.Value{Shape: choice(g, []int{4}, []int{2}, []int{1}, []int{3, 4}, []int{2, 2}, []int{2, 4, 4}, []int{3, 5, 4}, []int{2, 1, 3})}, nn.Target{})
+	g.values = []value{{"x", append([]int{g.rows}, g.in.AllFeatures()[0].Shape...)}}
 	steps := []func(value){g.activation, g.pattern, g.pattern, g.arithmetic, g.arithmetic, g.dense, g.dense, g.merge, g.merge, g.alias, g.reshape,
 		g.transpose, g.squeeze, g.reduce, g.slice, g.split, g.window, g.window, g.normalize, g.recurrent, g.batchSize}
 	for n := 2 + g.IntN(6); n > 0 || len(g.nodes) == 0; n-- {

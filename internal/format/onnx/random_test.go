@@ -1,7 +1,5 @@
 package onnx_test
 
-//lint:file-ignore SA1019 these tests also cover the deprecated fields of records
-
 import (
 	"bytes"
 	"errors"
@@ -38,7 +36,7 @@ func (g *generator) tryImport(t *testing.T) *importer.Network {
 func (g *generator) inputs() (x []float32) {
 	for range g.rows {
 		scale := choice[float32](g, 0.01, 1, 1, 30, 30, 1000)
-		x = append(x, fill(shapes.Size(g.in.Shape), func(int) float32 { return scale * (2*g.Float32() - 1) })...)
+		x = append(x, fill(shapes.Size(g.in.AllFeatures()[0].Shape), func(int) float32 { return scale * (2*g.Float32() - 1) })...)
 	}
 	return x
 }
@@ -48,7 +46,7 @@ func (g *generator) predict(t *testing.T, n *importer.Network, x []float32) (y, 
 	t.Helper()
 	b := buildImported(t, n, "", g.rows)
 	run := func(x []float32) []float32 {
-		y, err := b.trainer.Predict(&nn.Batch{X: x}, g.rows)
+		y, err := b.trainer.Predict(&nn.Batch{Inputs: []nn.Column{{F32: x}}}, g.rows)
 		if err != nil {
 			t.Fatalf("%s: %v", g.name, err)
 		}
@@ -75,7 +73,7 @@ func TestRandomGraphsInOnnxruntime(t *testing.T) {
 			x := g.inputs()
 			graphs[g.name] = g
 			ours[g.name], sensitivity[g.name] = g.predict(t, n, x)
-			o.Numbers(t, g.name, g.file(t), x, append([]int{g.rows}, g.in.Shape...)...)
+			o.Numbers(t, g.name, g.file(t), x, append([]int{g.rows}, g.in.AllFeatures()[0].Shape...)...)
 		}
 	}
 	for name, want := range o.Run(t) {

@@ -1,7 +1,5 @@
 package onnx_test
 
-//lint:file-ignore SA1019 these tests also cover the deprecated fields of records
-
 import (
 	"bytes"
 	"slices"
@@ -10,6 +8,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/format/onnx"
 	"github.com/lockstep-ml/lockstep/internal/format/onnx/importer"
+	"github.com/lockstep-ml/lockstep/internal/testing/records"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
@@ -30,7 +29,7 @@ func imported(t *testing.T, file []byte) (*importer.Network, built) {
 // buildImported makes a network that can be applied to the given number of rows at once.
 func buildImported(t *testing.T, n *importer.Network, isa string, rows int) built {
 	t.Helper()
-	b := buildPlan(t, isa, rows, nn.Input{Shape: n.Input.Shape, Tokens: n.Input.Tokens, Padded: n.Input.Padding != nil}, n.Model)
+	b := buildPlan(t, isa, rows, records.Input(n.Input, nn.Target{}), n.Model)
 	var params []nn.Tensor
 	for _, p := range n.Tensors {
 		params = append(params, nn.Tensor{Name: p.Name, Shape: p.Shape, F32: p.F32})

@@ -1,7 +1,5 @@
 package onnx_test
 
-//lint:file-ignore SA1019 these tests also cover the deprecated fields of records
-
 import (
 	"testing"
 
@@ -14,11 +12,11 @@ func TestEveryLayerInOnnxruntime(t *testing.T) {
 	for _, n := range append(networks(), exportOnlyNetworks()...) {
 		b, x := n.build(t), n.batch()
 		ours[n.name] = n.predict(t, b)
-		dims := append([]int{rows}, n.in.Shape...)
-		if n.in.Tokens > 0 {
-			o.Tokens(t, n.name, b.write(t), x.Tokens, dims...)
+		dims := append([]int{rows}, n.in.AllFeatures()[0].Shape...)
+		if n.in.AllFeatures()[0].Tokens > 0 {
+			o.Tokens(t, n.name, b.write(t), x.Inputs[0].I32, dims...)
 		} else {
-			o.Numbers(t, n.name, b.write(t), x.X, dims...)
+			o.Numbers(t, n.name, b.write(t), x.Inputs[0].F32, dims...)
 		}
 	}
 	theirs := o.Run(t)

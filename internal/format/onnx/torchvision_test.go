@@ -1,7 +1,5 @@
 package onnx_test
 
-//lint:file-ignore SA1019 these tests also cover the deprecated fields of records
-
 import (
 	"cmp"
 	"encoding/json"
@@ -118,7 +116,7 @@ func applied(t *testing.T, n *importer.Network, isa string, x [][]float32) (y []
 	t.Helper()
 	b := buildImported(t, n, isa, 1)
 	for _, pixels := range x {
-		out, err := b.trainer.Predict(&nn.Batch{X: pixels}, 1)
+		out, err := b.trainer.Predict(&nn.Batch{Inputs: []nn.Column{{F32: pixels}}}, 1)
 		if err != nil {
 			t.Fatal(err)
 		}

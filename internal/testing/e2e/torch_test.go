@@ -1,7 +1,5 @@
 package e2e
 
-//lint:file-ignore SA1019 these tests also cover the deprecated fields of records
-
 import (
 	"bytes"
 	"encoding/binary"
@@ -12,6 +10,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/format/onnx/onnxtest"
 	"github.com/lockstep-ml/lockstep/internal/format/safetensors"
+	"github.com/lockstep-ml/lockstep/internal/testing/records"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
@@ -46,7 +45,7 @@ func TestPyTorchReadsModels(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	plan, err := spec.CheckInput(nn.Input{Shape: []int{1, 10, 12}, Target: nn.Target{Kind: nn.TargetValue, Shape: []int{48, 3}}}, 1)
+	plan, err := spec.CheckInput(records.Input(nn.Value{Shape: []int{1, 10, 12}}, nn.Target{Kind: nn.TargetValue, Shape: []int{48, 3}}), 1)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -97,7 +96,7 @@ func TestPyTorchReadsModels(t *testing.T) {
 	if err := binary.Read(bytes.NewReader(raw), binary.LittleEndian, theirs); err != nil {
 		t.Fatal(err)
 	}
-	ours, err := trainer.Predict(&nn.Batch{X: x}, 4)
+	ours, err := trainer.Predict(&nn.Batch{Inputs: []nn.Column{{F32: x}}}, 4)
 	if err != nil {
 		t.Fatal(err)
 	}

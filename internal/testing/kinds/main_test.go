@@ -1,7 +1,5 @@
 package main
 
-//lint:file-ignore SA1019 these tests also cover the deprecated fields of records
-
 import (
 	"encoding/json"
 	"math"
@@ -11,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/lockstep-ml/lockstep/internal/testing/records"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
@@ -112,7 +111,7 @@ func TestGradient(t *testing.T) {
 	spec := nn.Spec{Custom: kinds(), Lanes: 2,
 		Model: []nn.Node{{Kind: "dense", Fields: map[string]any{"units": 4}}, {Kind: "prelu"}, {Kind: "dense", Fields: map[string]any{"units": 3}}},
 		Loss:  nn.Node{Kind: "cross_entropy"}, Optimizer: nn.Node{Kind: "sgd"}}
-	plan, err := nn.NewPlan(spec, nn.Input{Shape: []int{3}, Target: nn.Target{Kind: nn.TargetClass, Classes: 3}})
+	plan, err := nn.NewPlan(spec, records.Input(nn.Value{Shape: []int{3}}, nn.Target{Kind: nn.TargetClass, Classes: 3}))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -126,8 +125,7 @@ func TestGradient(t *testing.T) {
 		t.Fatal(err)
 	}
 	tr.Init()
-	b := &nn.Batch{Lanes: []int{0, 1}, Rows: []int{0, 3, 5}, Classes: []int32{0, 1, 2, 0, 1},
-		X: []float32{1, -2, 0.5, -1, 0.3, 2, 0.7, -0.4, -1.5, -0.6, 1.1, 0.2, 1.4, 0.9, -0.8}}
+	b := &nn.Batch{Lanes: []int{0, 1}, Rows: []int{0, 3, 5}, Inputs: []nn.Column{{F32: []float32{1, -2, 0.5, -1, 0.3, 2, 0.7, -0.4, -1.5, -0.6, 1.1, 0.2, 1.4, 0.9, -0.8}}}, Targets: []nn.Column{{I32: []int32{0, 1, 2, 0, 1}}}}
 	params := map[string]nn.Tensor{}
 	for _, p := range tr.ParamTensors() {
 		params[p.Name] = p

@@ -1,7 +1,5 @@
 package explain
 
-//lint:file-ignore SA1019 these tests also cover the deprecated fields of records
-
 import (
 	"math"
 	"slices"
@@ -16,8 +14,7 @@ func TestTransformerEffectsAddUp(t *testing.T) {
 	s := spec(nn.Node{Kind: "embedding", Name: "x", Fields: map[string]any{"dim": int64(4)}}, node("tanh", nil), dense(12),
 		nn.Node{Kind: "dot_product_attention", Name: "heads", Fields: map[string]any{"heads": int64(2), "causal": true, "rope_theta": 50.0}},
 		nn.Node{Kind: "add", From: []string{"x", "heads"}}, node("attention", nil), node("gelu", nil), node("sequence_pool", nil), dense(2))
-	in := nn.Input{Features: []nn.Feature{{Name: "text", Value: nn.Value{Shape: []int{70}, Tokens: 5, Variable: true}}},
-		Target: nn.Target{Kind: nn.TargetClass, Classes: 2}}
+	in := nn.Input{Features: []nn.Feature{{Name: "text", Value: nn.Value{Shape: []int{70}, Tokens: 5, Variable: true}}}, Targets: []nn.Target{{Kind: nn.TargetClass, Classes: 2}}}
 	plan, err := nn.NewPlan(s, in)
 	if err != nil {
 		t.Fatal(err)

@@ -1,13 +1,12 @@
 package explain
 
-//lint:file-ignore SA1019 these tests also cover the deprecated fields of records
-
 import (
 	"encoding/json"
 	"math"
 	"os"
 	"testing"
 
+	"github.com/lockstep-ml/lockstep/internal/testing/records"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
@@ -60,14 +59,14 @@ func TestCaptum(t *testing.T) {
 		spec nn.Spec
 		in   nn.Input
 	}{
-		"table": {spec(dense(8), node("tanh", nil), node("dropout", nil), dense(3)), nn.Input{Shape: []int{5}, Target: class(3)}},
+		"table": {spec(dense(8), node("tanh", nil), node("dropout", nil), dense(3)), records.Input(nn.Value{Shape: []int{5}}, class(3))},
 		"picture": {spec(conv(3, true), node("relu", nil), node("max_pool", map[string]any{"size": int64(2)}), conv(4, false), node("relu", nil),
-			node("flatten", nil), dense(3)), nn.Input{Shape: []int{1, 8, 8}, Target: class(3)}},
+			node("flatten", nil), dense(3)), records.Input(nn.Value{Shape: []int{1, 8, 8}}, class(3))},
 		"text": {spec(node("embedding", map[string]any{"dim": int64(4)}), node("flatten", nil), dense(8), node("tanh", nil), dense(2)),
-			nn.Input{Shape: []int{6}, Tokens: 20, Target: class(2)}},
+			records.Input(nn.Value{Shape: []int{6}, Tokens: 20}, class(2))},
 		"ids": {spec(embedding("user", 4, 0), embedding("film", 4, 1), embedding("both", 3, -1), nn.Node{Kind: "flatten", Name: "flat"},
 			nn.Node{Kind: "concat", From: []string{"user", "film", "flat"}}, dense(8), node("tanh", nil), dense(2)),
-			nn.Input{Shape: []int{2}, Tokens: 12, Target: class(2)}},
+			records.Input(nn.Value{Shape: []int{2}, Tokens: 12}, class(2))},
 	} {
 		t.Run(name, func(t *testing.T) {
 			want := cases[name]
@@ -76,7 +75,7 @@ func TestCaptum(t *testing.T) {
 				weights = append(weights, nn.Tensor{Shape: w.Shape, F32: w.Values})
 			}
 			var tokens []int32
-			if c.in.Tokens > 0 {
+			if c.in.AllFeatures()[0].Tokens > 0 {
 				for _, v := range want.Input {
 					tokens = append(tokens, int32(v))
 				}
@@ -112,7 +111,7 @@ func effects(t *testing.T, e *Explainer, x []float32, tokens []int32) ([]float64
 func TestStepsAreRefinedWhereTheScoreJumps(t *testing.T) {
 	s := spec(dense(1), node("tanh", nil), node("dense", map[string]any{"units": int64(2), "bias": false}))
 	weights := []nn.Tensor{{Shape: []int{1, 2}, F32: []float32{3000, 1000}}, {Shape: []int{1}, F32: []float32{-2000}}, {Shape: []int{2, 1}, F32: []float32{0, 1}}}
-	e, err := New(engine(t), s, nn.Input{Shape: []int{2}, Target: nn.Target{Kind: nn.TargetClass, Classes: 2}}, weights, Input, 0)
+	e, err := New(engine(t), s, records.Input(nn.Value{Shape: []int{2}}, nn.Target{Kind: nn.TargetClass, Classes: 2}), weights, Input, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -138,7 +137,7 @@ func compare(t *testing.T, what string, want, got []float64, err error) {
 }
 
 func TestWhatCannotBeExplained(t *testing.T) {
-	in := nn.Input{Shape: []int{3}, Target: nn.Target{Kind: nn.TargetClass, Classes: 2}}
+	in := records.Input(nn.Value{Shape: []int{3}}, nn.Target{Kind: nn.TargetClass, Classes: 2})
 	if _, err := New(engine(t), spec(dense(2)), in, nil, Pictures, 0); err == nil {
 		t.Error("a map of a network without images")
 	}
@@ -147,7 +146,7 @@ func TestWhatCannotBeExplained(t *testing.T) {
 func TestAJobThatListsItsOnlyOutput(t *testing.T) {
 	s := spec(nn.Node{Kind: "dense", Name: "class", Fields: map[string]any{"bias": false}})
 	s.Loss, s.Outputs = nn.Node{}, []nn.Output{{From: "class", Loss: s.Loss}}
-	in := nn.Input{Shape: []int{2}, Target: nn.Target{Kind: nn.TargetClass, Classes: 2}}
+	in := records.Input(nn.Value{Shape: []int{2}}, nn.Target{Kind: nn.TargetClass, Classes: 2})
 	e, err := New(engine(t), s, in, []nn.Tensor{{Shape: []int{2, 2}, F32: []float32{0, 0, 3, 0}}}, Input, 0)
 	if err != nil {
 		t.Fatal(err)
@@ -167,7 +166,7 @@ func TestGradCAMOfAVisionTransformer(t *testing.T) {
 		{Shape: []int{2}, F32: []float32{1, 1}}, {Shape: []int{2}, F32: []float32{0, 0}},
 		{Shape: []int{3, 2}, F32: []float32{0, 0, 0, 0, 7, 0}}, {Shape: []int{2, 1}, F32: []float32{0, 1}},
 	}
-	e, err := New(engine(t), s, nn.Input{Shape: []int{1, 2, 3}, Target: nn.Target{Kind: nn.TargetClass, Classes: 2}}, weights, Pictures, 0)
+	e, err := New(engine(t), s, records.Input(nn.Value{Shape: []int{1, 2, 3}}, nn.Target{Kind: nn.TargetClass, Classes: 2}), weights, Pictures, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -182,7 +181,7 @@ func TestGradCAMOfAVisionTransformer(t *testing.T) {
 func TestAnEnsembleIsExplainedByItsMean(t *testing.T) {
 	s := spec(node("ensemble", map[string]any{"members": int64(2)}), node("ensemble_head", nil))
 	weights := []nn.Tensor{{Shape: []int{2, 2}, F32: []float32{1, 1, 2, 1}}, {Shape: []int{2, 2, 2}, F32: []float32{0, 0, 3, 0, 0, 0, 5, 0}}, {Shape: []int{2, 2}, F32: make([]float32, 4)}}
-	e, err := New(engine(t), s, nn.Input{Shape: []int{2}, Target: nn.Target{Kind: nn.TargetClass, Classes: 2}}, weights, Input, 0)
+	e, err := New(engine(t), s, records.Input(nn.Value{Shape: []int{2}}, nn.Target{Kind: nn.TargetClass, Classes: 2}), weights, Input, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
