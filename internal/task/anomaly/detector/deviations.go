@@ -13,9 +13,9 @@ const (
 	globalWeight = 0.2
 	// Residuals beyond the quantile trimLevel count as that quantile, so that anomalies do not hide themselves.
 	trimLevel = 0.97
-	// In a column that the others do not predict, the quantile tailLevel of the residuals has a z-score of at most
-	// 1/tailWeight. Otherwise every holiday, or any other value of a column that is mostly 0, would be an outlier.
-	tailLevel, tailWeight = 0.999, 0.3
+	// In a column that mostly has one value, the quantile tailLevel of the residuals has a z-score of about
+	// 1/tailWeight at most. Otherwise every holiday, or any other value but the usual one, would be an outlier.
+	tailLevel, tailWeight = 0.999, 0.5
 )
 
 // Knot is the deviation of the residuals around an expected value. Small amounts usually have small residuals.
@@ -24,8 +24,8 @@ type Knot struct {
 	Deviation float64 `json:"deviation"`
 }
 
-// residual is the value of a feature less the expected one.
-type residual struct{ expected, value float64 }
+// residual is the value of a feature with the expected one.
+type residual struct{ value, expected float64 }
 
 // deviations returns ascending knots for the residuals of a feature, which it sorts.
 func deviations(all []residual) (knots []Knot) {
@@ -33,7 +33,7 @@ func deviations(all []residual) (knots []Knot) {
 		return nil
 	}
 	slices.SortStableFunc(all, func(a, b residual) int { return cmp.Compare(a.expected, b.expected) })
-	tail := squared(tailWeight*unexplained(all)) * quantile(squares(all), tailLevel)
+	tail := squared(tailWeight*atMedian(all)) * quantile(squares(all), tailLevel)
 	shared := float64(globalWeight*trimmedVariance(all)) + float64(tail) + squared(minDeviation)
 	n := min(max(len(all)/minKnotRows, 1), maxKnots)
 	for i := range n {
@@ -46,7 +46,7 @@ func deviations(all []residual) (knots []Knot) {
 func squares(all []residual) []float64 {
 	values := make([]float64, len(all))
 	for i, r := range all {
-		values[i] = squared(r.value)
+		values[i] = squared(r.value - r.expected)
 	}
 	return values
 }
@@ -60,19 +60,14 @@ func trimmedVariance(all []residual) float64 {
 	return sum / float64(len(values))
 }
 
-// unexplained returns the fraction of a feature's variance that is left in its residuals, at most 1.
-func unexplained(all []residual) float64 {
-	var sum, variance float64
-	for _, r := range all {
-		sum += r.expected + r.value
+// atMedian returns the fraction of the values that equal their median.
+func atMedian(all []residual) float64 {
+	values := make([]float64, len(all))
+	for i, r := range all {
+		values[i] = r.value
 	}
-	for _, r := range all {
-		variance += squared(r.expected + r.value - sum/float64(len(all)))
-	}
-	if left := sumOf(squares(all)); left < variance {
-		return left / variance
-	}
-	return 1
+	median := quantile(values, 0.5)
+	return float64(len(slices.DeleteFunc(values, func(v float64) bool { return v != median }))) / float64(len(all))
 }
 
 // interpolate returns the deviation at an expected value. It is constant beyond the outer knots.

@@ -91,8 +91,8 @@ func (d *Detector) largestError(x, y []float32) (largest float64) {
 // residuals returns the finite residuals of a feature, in the rows that have its column.
 func (d *Detector) residuals(c *column, feature int, x, y []float32) (all []residual) {
 	for row := 0; row < len(x); row += d.width {
-		if r := float64(x[row+feature] - y[row+feature]); r-r == 0 && !c.isMissing(x[row:]) {
-			all = append(all, residual{float64(y[row+feature]), r})
+		if r := x[row+feature] - y[row+feature]; r-r == 0 && !c.isMissing(x[row:]) {
+			all = append(all, residual{float64(x[row+feature]), float64(y[row+feature])})
 		}
 	}
 	return all
