@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/lockstep-ml/lockstep/pkg/dataset"
+	"github.com/lockstep-ml/lockstep/internal/task"
 )
 
 const (
@@ -30,8 +30,7 @@ func (x *examiner) generate(ctx context.Context) (text bool, err error) {
 	if m.Chats() { // it would need prompts
 		return true, nil
 	}
-	switch m.parts.Job.Data.Options.(type) {
-	case *dataset.Text, *dataset.Language:
+	if m.task.Reads == task.Language {
 		for i, t := range temperatures {
 			part := time.Until(x.until) / time.Duration(len(temperatures)-i)
 			if part <= 0 { // starting a text takes passes over the whole window

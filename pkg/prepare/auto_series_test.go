@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/lockstep-ml/lockstep/pkg/job"
 )
 
 // daily returns rows that begin with consecutive dates.
@@ -94,6 +96,27 @@ func TestForecasterOfAJobFile(t *testing.T) {
 		if in, out := j.Train.Manifest.Input.Shape, j.Plan.Outputs()[0].Value.Shape; in[0] != 14+c.rows || !slices.Equal(out, []int{7, c.outputs}) {
 			t.Errorf("%+v: the input is %v, the output %v", c, in, out)
 		}
+	}
+}
+
+func TestTwoFieldsGiveTheForecasterOfTheOneLineCommand(t *testing.T) {
+	root := forecastOf(t, "day,sales\n"+daily(100, func(day int) string { return fmt.Sprint(noise(day)) })).Root
+	complete := func(oneLine bool, overrides ...string) (fields string) {
+		spec, err := job.Decode("job.yaml", []byte("name: auto\ndata: {train: t.csv, target: sales, time: day, horizon: 7}\n"), overrides)
+		if err == nil {
+			spec.Auto.OneLine = oneLine
+			spec, _, err = Complete(t.Context(), spec, root)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, f := range job.Schema() {
+			fields += fmt.Sprintln(f.Name, spec.Value(f.Name))
+		}
+		return fields
+	}
+	if got, want := complete(false, "data.refit=true", "data.smoothing=true"), complete(true); got != want {
+		t.Errorf("the job file gives\n%s\nthe command\n%s", got, want)
 	}
 }
 
