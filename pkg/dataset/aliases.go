@@ -450,8 +450,8 @@ type Pixels = images.Pixels
 //		// Length is the number of a user's last items that the network reads. Stride is the number of
 //		// items from one training record to the next.
 //		Length, Stride int
-//		// Encoding and Sheet are as in CSV.
-//		Encoding, Sheet string
+//		// Encoding, Sheet and Decimal are as in CSV, but an empty Decimal is ".".
+//		Encoding, Sheet, Decimal string
 //		// Repeats means that users take items again, so that an item of theirs can be recommended.
 //		Repeats bool
 //	}
