@@ -83,10 +83,11 @@ func TestRefitLearnsTheNewestRows(t *testing.T) {
 	}
 }
 
-// Short seasonal series begin to grow in their held-out rows. The network's intervals cover too little, and the calibrated
-// ones enough of the future. The check of those fails by enough for a warning, and the model is refitted.
-func TestShortSeasonalSeries(t *testing.T) {
-	t.Parallel()
+// forecastQuarters trains on ten years of 60 seasonal series with a noise of 10 %, which grow by 2 % a quarter from a
+// given one on. For the next two years it returns the coverage of the intervals, and the mean relative
+// error of the forecasts as a fraction of that of the seasonal naive forecast.
+func forecastQuarters(t *testing.T, growsFrom int) (m *model.Model, covered, relativeError float64) {
+	t.Helper()
 	random, history, future := rand.New(rand.NewPCG(1, 1)), "shop,quarter,sales\n", map[string]float64{}
 	for shop := range 60 {
 		size, season := 50+450*random.Float64(), [4]float64{}
@@ -94,7 +95,7 @@ func TestShortSeasonalSeries(t *testing.T) {
 			season[i] = 0.6 + 0.8*random.Float64()
 		}
 		for q := range 48 {
-			value := size * season[q%4] * math.Pow(1.02, float64(max(0, q-28))) * (1 + random.NormFloat64()/10)
+			value := size * season[q%4] * math.Pow(1.02, float64(max(0, q-growsFrom))) * (1 + random.NormFloat64()/10)
 			if future[fmt.Sprint("shop", shop, " ", q-39)] = value; q < 40 {
 				history += fmt.Sprintf("shop%d,%d-Q%d,%.1f\n", shop, 2010+q/4, q%4+1, value)
 			}
@@ -102,17 +103,43 @@ func TestShortSeasonalSeries(t *testing.T) {
 	}
 	path := filepath.Join(t.TempDir(), "history.csv")
 	write(t, path, history)
-	r, file := train(t, lockstep.Job{File: path, Target: "sales", Set: []string{"data.time=quarter", "data.by=shop", "data.horizon=8"}}, lockstep.Options{Workers: 1})
-	m, covered := open(t, file, model.Options{}), 0.0
+	_, file := train(t, lockstep.Job{File: path, Target: "sales", Set: []string{"data.time=quarter", "data.by=shop", "data.horizon=8"}}, lockstep.Options{Workers: 1})
+	m = open(t, file, model.Options{})
+	var missed, naive float64
 	for _, p := range predictFile(t, m, path) {
 		for _, step := range p.Steps() {
-			if y, q := future[fmt.Sprint(p.Forecast.Series, " ", step.Step)], step.Columns[0].Quantiles; q[0] <= y && y <= q[2] {
+			y, q := future[fmt.Sprint(p.Forecast.Series, " ", step.Step)], step.Columns[0].Quantiles
+			if q[0] <= y && y <= q[2] {
 				covered += 1.0 / (60 * 8)
 			}
+			lastYear := future[fmt.Sprint(p.Forecast.Series, " ", (step.Step-1)%4-3)]
+			missed, naive = missed+math.Abs(step.Columns[0].Value/y-1), naive+math.Abs(lastYear/y-1)
 		}
 	}
+	t.Logf("growth from quarter %d: mean relative error %.3f, seasonal naive %.3f", growsFrom, missed/(60*8), naive/(60*8))
+	return m, covered, missed / naive
+}
+
+func TestShortSeasonalSeriesBeatTheNaiveForecast(t *testing.T) {
+	t.Parallel()
+	for _, growsFrom := range []int{0, 48} { // always, and never
+		if _, _, e := forecastQuarters(t, growsFrom); e > 0.9 {
+			t.Errorf("with growth from quarter %d, the error is %.2f of that of the seasonal naive forecast", growsFrom, e)
+		}
+	}
+}
+
+// The series begin to grow in their held-out rows. The network's intervals cover too little, and the calibrated ones
+// enough of the future. The check of those fails by enough for a warning, and the model is refitted. Its forecasts
+// lag behind so recent a trend, and are a little worse than the seasonal naive ones, as docs/forecasting.md says.
+func TestShortSeasonalSeries(t *testing.T) {
+	t.Parallel()
+	m, covered, e := forecastQuarters(t, 28)
 	if c := m.HeldOut().Intervals; covered < 0.72 || covered > 0.9 || c.Checked == nil || *c.Checked >= 0.7 || c.Uncalibrated > 0.72 || !m.HeldOut().Refitted {
-		t.Errorf("the intervals cover %.2f of the future, with %+v; uncalibrated, %.2f of the test rows", covered, c, r.Metrics["coverage"])
+		t.Errorf("the intervals cover %.2f of the future, with %+v", covered, c)
+	}
+	if e > 1.15 {
+		t.Errorf("the error is %.2f of that of the seasonal naive forecast", e)
 	}
 }
 
