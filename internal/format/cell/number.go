@@ -122,8 +122,10 @@ func (n *Numbers) SeeQuantity(field string) bool {
 
 // meanings is meaningsOf with the unit and the rules of the column.
 func (n *Numbers) meanings(field string) (m meanings, err error) {
-	if rest, ok := strings.CutSuffix(field, ".-"); ok && !n.Rules.LocalSpellings() {
-		field = "-" + rest + "."
+	if !n.Rules.LocalSpellings() { // the dash of 12.- is a minus sign
+		if rest, ok := strings.CutSuffix(strings.ReplaceAll(field, "−", "-"), ".-"); ok && rest != "" && rest[len(rest)-1]-'0' <= 9 {
+			field = rest + ".0-"
+		}
 	}
 	if q, ok := n.quantity(field); ok {
 		return q.in(n.Unit)
