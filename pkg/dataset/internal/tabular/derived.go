@@ -24,8 +24,8 @@ type Derived struct {
 func (d *Derived) Open(ctx context.Context, doing string, part partition.Part) *Rows {
 	from, o := d.From, *d.From.files.options
 	o.MissingWords, o.Invalid = nil, nil
-	r := &Rows{Part: part, Number: -1, target: -1, Names: from.Names, Notes: slices.Clip(from.Notes),
-		files: files{File: File{Name: from.Source.Name}, ctx: ctx}, arrangement: arrangement{width: len(from.Names)}}
+	r := &Rows{Part: part, target: -1, Notes: slices.Clip(from.Notes),
+		files: files{File: File{Name: from.Source.Name}, ctx: ctx}, Row: Row{Number: -1, Names: from.Names, arrangement: arrangement{width: len(from.Names)}}}
 	r.file = file{Options: &o, names: from.Names, notes: &r.Notes, whole: true, hadTotal: true,
 		stream: stream{Source: &source.File{Field: from.Source.Field, Name: from.Source.Name}, ctx: ctx, doing: doing, typed: true,
 			Reader: &derivedRows{next: d.Pass(), format: from.Reader.Format()}}}

@@ -13,8 +13,21 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
 )
 
+// Row reads the cells of the current row of a table. It cannot move on, and knows no split.
+type Row struct {
+	file // that has the row
+	arrangement
+	readRow                 // in the order of the table; numbers may be packed; valid until Next
+	Names          []string // of the columns; those without a name are not read
+	Columns        []Column // in the order of names
+	Line           int
+	Number         int64                                  // of the row, from 0; -1 before the first
+	numericMarkers bool                                   // a word for missing values is a number
+	rescan         func(columns int, see func(*Row) bool) // reads the table again; nil if it has no files
+}
+
 // Missing reports whether a field of a column holds no value.
-func (r *Rows) Missing(at int, field string) bool {
+func (r *Row) Missing(at int, field string) bool {
 	c := &r.Columns[at]
 	if c.Feature != "" && r.typed { // a class may be named NA
 		return field == ""
@@ -26,22 +39,19 @@ func (r *Rows) Missing(at int, field string) bool {
 }
 
 // HasNumber reports whether column at of the row is certainly a number, without making its text.
-func (r *Rows) HasNumber(at int) bool { return r.Decimal(at) != 0 && r.Columns[at].isNumber }
+func (r *Row) HasNumber(at int) bool { return r.Decimal(at) != 0 && r.Columns[at].isNumber }
 
 // CheckText refuses a field that is not text.
-func (r *Rows) CheckText(name, field string) error {
+func (r *Row) CheckText(name, field string) error {
 	if utf8.ValidString(field) {
 		return nil
 	}
 	return r.Source.NotUTF8(r.Line, fmt.Sprintf("column %q: ", name), field)
 }
 
-// Class returns the class of the row, as a Stratifier knows it.
-func (r *Rows) Class() string { return cell.Canonical(r.Field(r.target)) }
-
 // Field returns column at of the row, without space around it and the zeros that fill
 // fields of fixed width.
-func (r *Rows) Field(at int) string {
+func (r *Row) Field(at int) string {
 	f := r.fields[at]
 	if f == packed {
 		if d := r.Decimal(at); d != 0 {
@@ -59,7 +69,7 @@ func (r *Rows) Field(at int) string {
 }
 
 // readsDash reports whether a padded dash in a column is 0, and notes that. Between bars, all fields are padded.
-func (r *Rows) readsDash(at int) bool {
+func (r *Row) readsDash(at int) bool {
 	c, o := &r.Columns[at], r.Options
 	if !c.dashes && c.isNumber && (c.some || !o.Sniff) && o.Rules.LocalSpellings() && !slices.Contains(o.MissingWords, "-") &&
 		(r.Reader == nil || r.Reader.Format().Separator != '|') {
@@ -70,7 +80,7 @@ func (r *Rows) readsDash(at int) bool {
 }
 
 // Time reads the time that some columns of the row give.
-func (r *Rows) Time(times *cell.Times, at ...int) (cell.Time, error) {
+func (r *Row) Time(times *cell.Times, at ...int) (cell.Time, error) {
 	t, err := times.Read(r.Join(at))
 	remedy := "correct it, for example to 2024-01-31 or 2024-01-31 13:45, or remove the row"
 	switch {
@@ -93,7 +103,7 @@ func (r *Rows) Time(times *cell.Times, at ...int) (cell.Time, error) {
 }
 
 // Fields returns all columns of the row, as the file has them. They are valid until Next.
-func (r *Rows) Fields() []string {
+func (r *Row) Fields() []string {
 	for at := range r.fields {
 		if r.Decimal(at) != 0 {
 			r.Field(at)
@@ -103,14 +113,14 @@ func (r *Rows) Fields() []string {
 }
 
 // SetFields makes fields the row of a table that is InMemory.
-func (r *Rows) SetFields(fields []string) { r.fields = fields }
+func (r *Row) SetFields(fields []string) { r.fields = fields }
 
 // Decimal returns column at of the row if it was parsed as a short decimal number, and is not a word
 // for missing values. Otherwise it returns 0, and only Field tells what it is.
-func (r *Rows) Decimal(at int) cell.Decimal { return r.cells.decimal(r.inFile(at)) }
+func (r *Row) Decimal(at int) cell.Decimal { return r.cells.decimal(r.inFile(at)) }
 
 // Find returns where columns are in a row.
-func (r *Rows) Find(names []string) ([]int, error) {
+func (r *Row) Find(names []string) ([]int, error) {
 	at := make([]int, len(names))
 	for i, name := range names {
 		if at[i] = findColumn(r.Names, name); at[i] < 0 {
@@ -121,7 +131,7 @@ func (r *Rows) Find(names []string) ([]int, error) {
 }
 
 // Take returns copies of some fields of the row, those that it has.
-func (r *Rows) Take(at []int) []string {
+func (r *Row) Take(at []int) []string {
 	if len(at) == 0 {
 		return nil
 	}
@@ -135,7 +145,7 @@ func (r *Rows) Take(at []int) []string {
 }
 
 // FindFor returns where the columns are that a field of the job names.
-func (r *Rows) FindFor(path string, names []string) ([]int, error) {
+func (r *Row) FindFor(path string, names []string) ([]int, error) {
 	at := make([]int, len(names))
 	for i, name := range names {
 		if at[i] = slices.Index(r.Names, name); at[i] < 0 {
@@ -147,7 +157,7 @@ func (r *Rows) FindFor(path string, names []string) ([]int, error) {
 }
 
 // Join returns some fields of the row with spaces between them.
-func (r *Rows) Join(at []int) string {
+func (r *Row) Join(at []int) string {
 	if len(at) == 1 {
 		return r.Field(at[0])
 	}
@@ -159,7 +169,7 @@ func (r *Rows) Join(at []int) string {
 }
 
 // MaskWeight returns the weight that field mask of the row gives a named target; 1 if mask is -1.
-func (r *Rows) MaskWeight(mask int) (float64, error) {
+func (r *Row) MaskWeight(mask int) (float64, error) {
 	if mask < 0 {
 		return 1, nil
 	}
@@ -169,4 +179,28 @@ func (r *Rows) MaskWeight(mask int) (float64, error) {
 		return 0, r.Source.LineErrorf(r.Line, "mask %q is %q; expected 0, 1 or another weight that is not negative", r.Names[mask], wording.Clip(field))
 	}
 	return v, nil
+}
+
+// NoRecord says what a row with an error may be instead of a record, or returns "".
+func (r *Row) NoRecord() string {
+	if totalField(r.fields) >= 0 {
+		return "sums up the others"
+	}
+	if r.Number != 0 || len(r.fields) != len(r.Names) {
+		return ""
+	}
+	words := 0
+	for at := range r.fields {
+		if !r.Columns[at].isNumber || !r.Columns[at].some || cell.MissingNumber(r.Field(at)) {
+			continue
+		}
+		if _, err := new(cell.Numbers).Read(r.Field(at)); !errors.Is(err, cell.ErrNotNumber) {
+			return ""
+		}
+		words++
+	}
+	if words == 0 || strings.ContainsAny(strings.Join(r.fields, ""), "0123456789") {
+		return ""
+	}
+	return "holds units"
 }

@@ -39,7 +39,8 @@ func Open(ctx context.Context, e source.Dir, s File, o *Options, wanted []shard.
 	if err != nil {
 		return nil, err
 	}
-	r := &Rows{Part: s.Part, Number: -1}
+	r := &Rows{Part: s.Part}
+	r.Number, r.rescan = -1, r.files.scan
 	r.numericMarkers = slices.ContainsFunc(o.MissingWords, func(word string) bool { return cell.ParsePlain(word) != cell.Plain{} })
 	for _, word := range o.MissingWords {
 		if d := cell.ParseDecimal(word); d != 0 {
@@ -287,4 +288,18 @@ func (a *arrangement) inFile(at int) int {
 		return -1
 	}
 	return at
+}
+
+// scan is Row.scan for the table.
+func (f *files) scan(columns int, see func(row *Row) bool) {
+	rows, err := Open(f.ctx, f.dir, File{Field: f.Field, Name: f.Name, Doing: f.Doing, Training: f.Training, Skips: f.Skips}, f.options, f.given)
+	if err != nil {
+		return
+	}
+	defer rows.Close()
+	for len(rows.Names) == columns {
+		if err := rows.Next(); err == io.EOF || err != nil && RowError(err) == nil || err == nil && !see(&rows.Row) {
+			return
+		}
+	}
 }

@@ -56,7 +56,7 @@ func (f *file) beginJSON(wanted []shard.Column) error {
 
 // InMemory returns rows without a file, whose caller sets the fields of these columns.
 func InMemory(o *Options, columns []shard.Column) *Rows {
-	r := &Rows{file: file{stream: stream{Source: &source.File{}}, Options: o, whole: true}, numericMarkers: true}
+	r := &Rows{Row: Row{file: file{stream: stream{Source: &source.File{}}, Options: o, whole: true}, numericMarkers: true}}
 	r.notes = &r.Notes
 	for _, c := range columns {
 		r.Names = append(r.Names, c.Name)

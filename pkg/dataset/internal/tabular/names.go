@@ -78,7 +78,7 @@ func (f *file) rename(wanted []shard.Column) []int {
 }
 
 // Renamed returns a row of values that has the wanted names in place of keys that are spelled otherwise.
-func (r *Rows) Renamed(row map[string]any, wanted []string) map[string]any {
+func (r *Row) Renamed(row map[string]any, wanted []string) map[string]any {
 	if !slices.ContainsFunc(wanted, func(name string) bool { _, found := row[name]; return !found }) {
 		return row
 	}
@@ -129,7 +129,7 @@ func firstByName(columns []shard.Column) map[string]*shard.Column {
 }
 
 // Index returns the place of each column by its name.
-func (r *Rows) Index() map[string]int {
+func (r *Row) Index() map[string]int {
 	index := make(map[string]int, len(r.Names))
 	for at, name := range slices.Backward(r.Names) {
 		index[name] = at

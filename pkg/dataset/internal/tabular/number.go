@@ -89,7 +89,7 @@ func (c *Column) expect(trained shard.Column, same bool) {
 
 // survey looks at the numbers of rows, to tell what those mean that could have two
 // meanings. If that is not the whole table, only columns where it is certain are settled.
-func (r *Rows) survey(next func() *readRow, whole bool) error {
+func (r *Row) survey(next func() *readRow, whole bool) error {
 	// The numbers of quantities count only for their own column, and only if they are most of it.
 	seen, quantities, lead := make([]cell.Numbers, len(r.Columns)), make([]cell.Numbers, len(r.Columns)), make([]int, len(r.Columns))
 	for i := range seen {
@@ -138,7 +138,7 @@ func (r *Rows) survey(next func() *readRow, whole bool) error {
 
 // settle decides what the ambiguous numbers of a column mean. New records are read by their own
 // notation alone; the job's test and validation files fall back on that of the training file.
-func (r *Rows) settle(n *cell.Numbers, table []cell.Numbers, expected string) {
+func (r *Row) settle(n *cell.Numbers, table []cell.Numbers, expected string) {
 	if !r.fitted {
 		decimal, confirms := r.Options.Decimal, expected
 		if r.otherDialect() {
@@ -154,13 +154,13 @@ func (r *Rows) settle(n *cell.Numbers, table []cell.Numbers, expected string) {
 }
 
 // otherDialect reports whether the job's decimal was given for a file with another separator.
-func (r *Rows) otherDialect() bool {
+func (r *Row) otherDialect() bool {
 	return r.Options.TrainedSeparator != "" && r.Options.TrainedSeparator != string(r.Reader.Format().Separator)
 }
 
 // ambiguous returns the error for a number with two meanings. Among new records it is that of
 // one line, so that the others can be read.
-func (r *Rows) ambiguous(at int, field string) *source.Error {
+func (r *Row) ambiguous(at int, field string) *source.Error {
 	point, comma := r.Columns[at].Meanings(field)
 	e := r.Source.Errorf(`column %q: %q may be %v or %v; `, r.Names[at], field, point, comma)
 	switch {
@@ -176,7 +176,7 @@ func (r *Rows) ambiguous(at int, field string) *source.Error {
 }
 
 // surveyAll looks at the numbers of the whole table.
-func (r *Rows) surveyAll() error {
+func (r *Row) surveyAll() error {
 	rows := r.openCached(r.settings)
 	if rows == nil {
 		text, err := r.openText()
@@ -197,7 +197,7 @@ func (r *Rows) surveyAll() error {
 
 // Plain is the fast path of Missing and Parse: it returns field at of the row if that is a number as
 // programs write it. Otherwise those must decide.
-func (r *Rows) Plain(at int) (float64, bool) {
+func (r *Row) Plain(at int) (float64, bool) {
 	from := r.inFile(at)
 	if d := r.cells.decimal(from); d != 0 {
 		return d.Value(), r.Columns[at].TakeDecimal(d)
@@ -210,7 +210,7 @@ func (r *Rows) Plain(at int) (float64, bool) {
 }
 
 // TakeDecimal is Plain for a field that is a Decimal. It returns 0 for others, and if Plain fails.
-func (r *Rows) TakeDecimal(at int) cell.Decimal {
+func (r *Row) TakeDecimal(at int) cell.Decimal {
 	if d := r.Decimal(at); d != 0 && r.Columns[at].TakeDecimal(d) {
 		return d
 	}
@@ -218,7 +218,7 @@ func (r *Rows) TakeDecimal(at int) cell.Decimal {
 }
 
 // Parse reads a number of the row.
-func (r *Rows) Parse(at int, field string) (float64, error) {
+func (r *Row) Parse(at int, field string) (float64, error) {
 	c := &r.Columns[at]
 	v, err := r.Read(at, field)
 	if errors.Is(err, cell.ErrDoubt) && !r.whole {
@@ -254,7 +254,7 @@ var (
 )
 
 // explain says why a field is not a number that can be used, and what to do.
-func (r *Rows) explain(at int, field string, err error) string {
+func (r *Row) explain(at int, field string, err error) string {
 	name := r.Names[at]
 	separator := strings.IndexAny(field, ";\t|")
 	switch {

@@ -3,6 +3,9 @@
 // notation of numbers, recognizes missing values, and selects the rows of a split. It knows nothing
 // of how values are encoded.
 //
+// Each of its types sees only those before it: a stream gives the raw rows of one file, a file has its dialect
+// and header, a Row reads cells in the order of the table, and Rows moves through the files and selects a split.
+//
 // Within a parsecache session a file is parsed once, into blocks of typed cells. Later passes, and with a
 // cache directory later jobs, read those. Blocks hold all columns of all rows and depend only on the
 // dialect, so they serve any target, split and encoding. They take 8 bytes per field, and the text of

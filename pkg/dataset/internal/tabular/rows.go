@@ -13,16 +13,11 @@ import (
 
 // Rows reads the rows of a table that belong to a split.
 type Rows struct {
-	file // the current one
-	arrangement
+	Row      // the current one
 	files    files
-	readRow           // the current one, in the order of the table; numbers may be packed; valid until Next
-	arranged []string // the buffer of its fields
+	arranged []string // the buffer of the fields of Row
 	Part     partition.Part
-	groups   *groups  // of the split, or nil if it is not split by a column
-	Names    []string // of the columns; those without a name are not read
-	Columns  []Column // in the order of names
-	Line     int
+	groups   *groups // of the split, or nil if it is not split by a column
 	// Empties counts the empty rows, which are on these lines; 0 without any.
 	Empties               int64
 	FirstEmpty, lastEmpty int
@@ -33,9 +28,7 @@ type Rows struct {
 	Sums           int64
 	FirstSum       int
 	Notes          []Note
-	numericMarkers bool           // a word for missing values is a number
 	markers        []cell.Decimal // those of them that could be packed
-	Number         int64          // of the row, from 0; -1 before the first
 	target         int            // the column of the target, or -1
 	IncludeHeldOut bool           // next returns the rows that are set aside, too
 	Kept           bool           // the row is of the split
@@ -154,30 +147,6 @@ func blank(fields []string) bool {
 	return true
 }
 
-// NoRecord says what a row with an error may be instead of a record, or returns "".
-func (r *Rows) NoRecord() string {
-	if totalField(r.fields) >= 0 {
-		return "sums up the others"
-	}
-	if r.Number != 0 || len(r.fields) != len(r.Names) {
-		return ""
-	}
-	words := 0
-	for at := range r.fields {
-		if !r.Columns[at].isNumber || !r.Columns[at].some || cell.MissingNumber(r.Field(at)) {
-			continue
-		}
-		if _, err := new(cell.Numbers).Read(r.Field(at)); !errors.Is(err, cell.ErrNotNumber) {
-			return ""
-		}
-		words++
-	}
-	if words == 0 || strings.ContainsAny(strings.Join(r.fields, ""), "0123456789") {
-		return ""
-	}
-	return "holds units"
-}
-
 // RowError returns err if it concerns only one row, so that the next can be read; otherwise nil.
 func RowError(err error) *source.Error {
 	var row *source.Error
@@ -186,3 +155,6 @@ func RowError(err error) *source.Error {
 	}
 	return nil
 }
+
+// Class returns the class of the row, as a Stratifier knows it.
+func (r *Rows) Class() string { return cell.Canonical(r.Field(r.target)) }

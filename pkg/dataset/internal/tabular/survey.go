@@ -1,7 +1,6 @@
 package tabular
 
 import (
-	"io"
 	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/format/cell"
@@ -12,30 +11,19 @@ import (
 // all splits get the same result, but only when a field depends on it.
 
 // scan calls see for each row of the table until it returns false. Errors are left to the pass that asks.
-func (r *Rows) scan(see func(row *Rows) bool) {
-	f := &r.files
-	if f.list == nil { // in memory
-		return
-	}
-	rows, err := Open(f.ctx, f.dir, File{Field: f.Field, Name: f.Name, Doing: f.Doing, Training: f.Training, Skips: f.Skips}, f.options, f.given)
-	if err != nil {
-		return
-	}
-	defer rows.Close()
-	for len(rows.Names) == len(r.Names) {
-		if err := rows.Next(); err == io.EOF || err != nil && RowError(err) == nil || err == nil && !see(rows) {
-			return
-		}
+func (r *Row) scan(see func(row *Row) bool) {
+	if r.rescan != nil {
+		r.rescan(len(r.Names), see)
 	}
 }
 
 // expectUnits gives the columns the units that they have in the training set.
-func (r *Rows) expectUnits(wanted []shard.Column) {
+func (r *Row) expectUnits(wanted []shard.Column) {
 	byName := firstByName(wanted)
 	for at, name := range r.Names {
 		if trained := byName[name]; trained != nil && trained.Type != "" {
 			c := &r.Columns[at]
-			if c.setUnit(trained.Unit); r.files.list == nil {
+			if c.setUnit(trained.Unit); r.rescan == nil {
 				c.inMemory, c.expected = true, trained.Decimal
 			}
 		}
@@ -49,13 +37,13 @@ func (c *Column) setUnit(unit string) {
 }
 
 // findUnit prepares a column to read a field. It finds its unit at its first quantity, and those of other columns on the way.
-func (r *Rows) findUnit(at int, field string) {
+func (r *Row) findUnit(at int, field string) {
 	r.Columns[at].Rules = r.Options.Rules
 	if r.Columns[at].unitKnown || !cell.IsQuantity(field) {
 		return
 	}
 	units, ended := make([]cell.Units, len(r.Columns)), true
-	r.scan(func(row *Rows) bool {
+	r.scan(func(row *Row) bool {
 		for i := range units {
 			if r.Columns[i].unitKnown || units[i].Done() || i != at && !r.Columns[i].isNumber {
 				continue
@@ -76,34 +64,34 @@ func (r *Rows) findUnit(at int, field string) {
 }
 
 // Read returns the number that a field of a column holds.
-func (r *Rows) Read(at int, field string) (float64, error) {
+func (r *Row) Read(at int, field string) (float64, error) {
 	r.findUnit(at, field)
 	return r.Columns[at].read(field)
 }
 
 // inUnit reports whether a field is a quantity in the unit of its column.
-func (r *Rows) inUnit(at int, field string) bool {
+func (r *Row) inUnit(at int, field string) bool {
 	r.findUnit(at, field)
 	return r.Columns[at].InUnit(field)
 }
 
 // IsTrainingFile reports whether the rows, also if they are held out, are those of the training file.
-func (r *Rows) IsTrainingFile() bool { return r.fitted }
+func (r *Row) IsTrainingFile() bool { return r.fitted }
 
 // DateOrder returns the order of day and month that the dates of a column show. If they show
 // none or both, it returns expected, which may be "".
-func (r *Rows) DateOrder(at int, expected string) string {
+func (r *Row) DateOrder(at int, expected string) string {
 	var order cell.DateOrder
-	r.scan(func(row *Rows) bool { return order.See(row.Field(at), expected) })
+	r.scan(func(row *Row) bool { return order.See(row.Field(at), expected) })
 	return order.Settle(expected)
 }
 
 // PartOfYear returns the cell.Times.Part of a time of several columns; expected is that of the training file.
-func (r *Rows) PartOfYear(at []int, expected string) string {
+func (r *Row) PartOfYear(at []int, expected string) string {
 	if len(at) != 2 || !r.Options.Rules.LocalSpellings() {
 		return ""
 	}
 	var parts cell.Parts
-	r.scan(func(row *Rows) bool { return parts.See(row.Join(at)) })
+	r.scan(func(row *Row) bool { return parts.See(row.Join(at)) })
 	return parts.Settle([2]string{r.Names[at[0]], r.Names[at[1]]}, expected)
 }
