@@ -6,7 +6,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/augment"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
-	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/store"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/recordstore"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
@@ -57,7 +57,7 @@ func memorySet(tb testing.TB, n int64, size int) *Set {
 		Shards: shard.Cut(n, int64(size)),
 		Planes: []shard.Plane{{Role: shard.RoleX, Type: shard.U8, Count: size}, {Role: shard.RoleClass, Type: shard.U8, Count: 1}},
 		Fit:    shard.Fit{Columns: []shard.Column{{Name: "grey", Type: "number", Scale: 255}}}}
-	t := &core.Table{Table: &store.Table{Records: n, Columns: []store.Column{{Stride: int64(size), Mem: mem}, {Stride: 1, Mem: labels}}}}
+	t := &core.Table{Table: &recordstore.Table{Records: n, Columns: []recordstore.Column{{Stride: int64(size), Mem: mem}, {Stride: 1, Mem: labels}}}}
 	var err error
 	for i := range m.Shards {
 		if m.Shards[i].SHA256, _, err = t.Checksum(m.Shards[i], nil); err != nil {

@@ -11,8 +11,8 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/datafile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/images"
-	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/source"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
@@ -218,7 +218,7 @@ func filesAt(ctx context.Context, e *core.Env, s core.Split, name string, ignore
 		return nil, err
 	}
 	var all []string
-	err = source.WalkFolder(ctx, s.Folder(), folder, ignored, func(file source.Entry) error {
+	err = datafile.WalkFolder(ctx, s.Folder(), folder, ignored, func(file datafile.Entry) error {
 		all = append(all, filepath.Join(full, filepath.FromSlash(file.Name)))
 		return nil
 	})

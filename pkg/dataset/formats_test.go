@@ -13,9 +13,9 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/klauspost/compress/zstd"
 
-	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/source"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/datafile"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tablefile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tables"
-	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tabular"
 )
 
 const tablesDir = "testdata/tables"
@@ -52,7 +52,7 @@ func writeTree(tb testing.TB, files map[string]string) string {
 // readTable returns the names and the rows of a table, with | between fields, and then its notes.
 func readTable(tb testing.TB, root, name string, o CSV) (lines []string, err error) {
 	o.Header, o.Quotes = o.Names == nil, true
-	rows, err := tabular.Open(tb.Context(), source.Dir{Root: root}, tabular.File{Field: "data.train", Name: name, Training: true}, tables.ReadOptions(tables.WithDefaults(&o)), tables.NamedColumns(&o))
+	rows, err := tablefile.Open(tb.Context(), datafile.Dir{Root: root}, tablefile.File{Field: "data.train", Name: name, Training: true}, tables.ReadOptions(tables.WithDefaults(&o)), tables.NamedColumns(&o))
 	if err != nil {
 		return nil, err
 	}

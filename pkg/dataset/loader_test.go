@@ -17,7 +17,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/base/panics"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
-	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/source"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/datafile"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
@@ -265,7 +265,7 @@ func TestTemporaryTables(t *testing.T) {
 	t.Setenv("TMP", tmp) // Windows
 	spec, m, root := changed(t, true)
 	train, _, _ := spec.splits()
-	table, err := spec.Options.Reader().Load(t.Context(), &core.Env{Dir: source.Dir{Root: root}}, train, m)
+	table, err := spec.Options.Reader().Load(t.Context(), &core.Env{Dir: datafile.Dir{Root: root}}, train, m)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -8,7 +8,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/storage/datacache"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
-	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/store"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/recordstore"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
@@ -57,7 +57,7 @@ func Open(ctx context.Context, spec Spec, root string, m *shard.Manifest, cacheD
 
 // openCached returns the set of a manifest if a cache has all its shards intact, and otherwise nil.
 func openCached(ctx context.Context, dir datacache.Dir, m *shard.Manifest) *Set {
-	shards := store.Cached(ctx, dir, m)
+	shards := recordstore.Cached(ctx, dir, m)
 	if shards == nil {
 		return nil
 	}
@@ -71,7 +71,7 @@ func (s *Spec) loadSplit(ctx context.Context, root string, m *shard.Manifest) (*
 		return nil, err
 	}
 	e := s.env(root)
-	if m.Records*m.RecordBytes() > store.MemoryLimit {
+	if m.Records*m.RecordBytes() > recordstore.MemoryLimit {
 		e.Limit = 0 // all columns go to files at once
 	}
 	t, err := s.Options.Reader().Load(ctx, e, which, m)

@@ -12,7 +12,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/storage/datacache"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
-	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/store"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/recordstore"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
@@ -44,7 +44,7 @@ func (d Decoding) spill() string {
 // withSpill calls read, and once more without the spec's cache if that had no room for a table.
 func withSpill[T any](spec *Spec, read func() (T, error)) (T, error) {
 	result, err := read()
-	if !errors.Is(err, store.ErrWrite) || spec.Decoding.Cache == "" {
+	if !errors.Is(err, recordstore.ErrWrite) || spec.Decoding.Cache == "" {
 		return result, err
 	}
 	spec.Decoding.Cache = ""
@@ -161,7 +161,7 @@ func (p *preparation) find(ctx context.Context, key string) (*prepared, error) {
 	}
 	found = found.withColumns(p.adapted.Fit.Columns)
 	all := []*shard.Manifest{found.Manifests.Train, found.Manifests.Test, found.Manifests.Validation}
-	if dir.Verify(ctx, store.Names(append(all, found.Manifests.Train.All())...)) != nil {
+	if dir.Verify(ctx, recordstore.Names(append(all, found.Manifests.Train.All())...)) != nil {
 		return nil, ctx.Err()
 	}
 	p.attachTokenizers(all...)
@@ -196,7 +196,7 @@ func (p *preparation) adaptFit(m *shard.Manifest) (err error) {
 // store adds the shards of a split to the cache. A failure only causes a cache miss.
 func (p *preparation) store(ctx context.Context, t *core.Table, m *shard.Manifest) {
 	if t.Save(ctx, p.spec.Decoding.dir(), m, p.stored) == nil {
-		p.stored = slices.Concat(p.stored, store.Names(m))
+		p.stored = slices.Concat(p.stored, recordstore.Names(m))
 		p.images.Stored(m)
 		p.spec.noteRead(p.spec.Decoding.dir(), m)
 	}

@@ -5,7 +5,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/base/rules"
 	"github.com/lockstep-ml/lockstep/internal/storage/datacache"
-	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/store"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/recordstore"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
@@ -29,7 +29,7 @@ func (s Spec) TrainedBy(edition int) Spec {
 // readKey names the note in a cache that the spec's rules give the records of m. The shards alone do not tell:
 // durations in two units are the same after normalization, but a model knows only the unit of its fit.
 func (s Spec) readKey(m *shard.Manifest) string {
-	return datacache.Key("read", s.Rules(), store.Names(m), m.Fit.Columns, m.Fit.Target)
+	return datacache.Key("read", s.Rules(), recordstore.Names(m), m.Fit.Columns, m.Fit.Target)
 }
 
 func (s Spec) noteRead(dir datacache.Dir, m *shard.Manifest) {

@@ -8,7 +8,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/storage/datacache"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/augment"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
-	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/store"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/recordstore"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
@@ -17,7 +17,7 @@ import (
 // safe for concurrent use by several Loaders.
 type Set struct {
 	m       *shard.Manifest
-	shards  *store.Shards
+	shards  *recordstore.Shards
 	t       *core.Table       // has all records; nil if they come from stored shards
 	seen    *Part             // what OpenLabelled read, or nil
 	augment *augment.Pipeline // nil: records are as they are
@@ -34,17 +34,17 @@ func OpenShards(m *shard.Manifest, from datacache.Source) (*Set, error) {
 	if err := checkPlanes(m); err != nil {
 		return nil, err
 	}
-	return &Set{m: m, shards: store.Stored(m, from)}, nil
+	return &Set{m: m, shards: recordstore.Stored(m, from)}, nil
 }
 
 // sealedSet returns the set of a table from which the checksums of m were just made.
 func sealedSet(m *shard.Manifest, t *core.Table) *Set {
-	return &Set{m: m, t: t, shards: store.NewShards(m, func(context.Context, int) (*store.Table, error) { return t.Table, nil })}
+	return &Set{m: m, t: t, shards: recordstore.NewShards(m, func(context.Context, int) (*recordstore.Table, error) { return t.Table, nil })}
 }
 
 // checkedSet returns the set of a table whose shards are compared with m when they are first read.
 func checkedSet(m *shard.Manifest, t *core.Table) *Set {
-	return &Set{m: m, t: t, shards: store.NewShards(m, func(_ context.Context, n int) (*store.Table, error) {
+	return &Set{m: m, t: t, shards: recordstore.NewShards(m, func(_ context.Context, n int) (*recordstore.Table, error) {
 		s := m.Shards[n]
 		sum, _, err := t.Checksum(s, nil)
 		if err == nil && sum != s.SHA256 {
@@ -103,7 +103,7 @@ type reader struct {
 	set *Set
 	*batcher
 	scratch []byte // one record of the largest column
-	cursor  *store.Cursor
+	cursor  *recordstore.Cursor
 	ctx     context.Context // ends the wait for a shard
 }
 
@@ -142,7 +142,7 @@ func (r *reader) read(b *nn.Batch, row int, id int64) error {
 func Tidy(cacheDir string, limit int64, now time.Time, inUse ...*Set) error {
 	var keep []string
 	for _, s := range inUse {
-		keep = append(keep, store.Names(s.m)...)
+		keep = append(keep, recordstore.Names(s.m)...)
 	}
 	return datacache.Dir(cacheDir).Trim(limit, now, keep)
 }

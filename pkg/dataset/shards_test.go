@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"github.com/lockstep-ml/lockstep/internal/storage/datacache"
-	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/store"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/recordstore"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
@@ -119,10 +119,10 @@ func TestVariableColumnsFromShardFiles(t *testing.T) {
 	m := s.inspect(t.Context(), t, cached).Manifests.Train
 	large := *m
 	large.Planes = slices.Clone(m.Planes)
-	large.Planes[0].Total = store.MemoryLimit * 2
-	files, memory := store.Stored(&large, cached.dir()), store.Stored(m, cached.dir())
+	large.Planes[0].Total = recordstore.MemoryLimit * 2
+	files, memory := recordstore.Stored(&large, cached.dir()), recordstore.Stored(m, cached.dir())
 	defer files.Close()
-	record := func(c *store.Cursor, id int64) (b []byte, inFile bool) {
+	record := func(c *recordstore.Cursor, id int64) (b []byte, inFile bool) {
 		table, at, err := c.Find(t.Context(), id)
 		if err == nil {
 			b, err = table.Columns[1].Record(make([]byte, 64), at)

@@ -7,7 +7,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/partition"
-	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/timeseries"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/timeaxis"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
@@ -35,7 +35,7 @@ func (s *Spec) splits() (train, test core.Split, ok bool) {
 	if s.splitter() == core.ExactSplitter {
 		train.Holdout = s.holdout()
 	}
-	train.Tails = [2]timeseries.Tail{tailOf(s.Test, "data.test"), tailOf(s.Validation, "data.validation")}
+	train.Tails = [2]timeaxis.Tail{tailOf(s.Test, "data.test"), tailOf(s.Validation, "data.validation")}
 	if s.Test.IsZero() {
 		return train, test, false
 	}
@@ -79,8 +79,8 @@ func (s *Spec) env(root string) *core.Env {
 }
 
 // tailOf returns the rows that a split holds out of each series.
-func tailOf(f Files, field string) timeseries.Tail {
-	return timeseries.Tail{Field: field, Fraction: f.Fraction, Last: f.Last, From: f.From}
+func tailOf(f Files, field string) timeaxis.Tail {
+	return timeaxis.Tail{Field: field, Fraction: f.Fraction, Last: f.Last, From: f.From}
 }
 
 // splitter returns the value of shard.Fit.Splitter for the spec: 0 unless it has a split of exact size.

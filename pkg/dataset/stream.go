@@ -9,8 +9,8 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/storage/parsecache"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/datafile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/partition"
-	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/source"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
@@ -117,7 +117,7 @@ func spool(ctx context.Context, r io.Reader) (string, error) {
 	}
 	done := make(chan result)
 	go func() {
-		name, err := copyToTemp(source.WithContext(ctx, r))
+		name, err := copyToTemp(datafile.WithContext(ctx, r))
 		select {
 		case done <- result{name, err}:
 		case <-ctx.Done():
@@ -243,12 +243,12 @@ func newRecords(spec Spec, fitted *shard.Manifest, labelled bool) (*shard.Manife
 
 // labelled returns the split of new records with their targets.
 func labelled(files Files) core.Split {
-	return core.Split{Path: source.NewRecords, Files: files, Part: partition.Part{Skip: files.Skip, Take: files.Take}}
+	return core.Split{Path: datafile.NewRecords, Files: files, Part: partition.Part{Skip: files.Skip, Take: files.Take}}
 }
 
 // unlabelled returns the split of the new records in a file.
 func unlabelled(spec Spec, file string) core.Split {
-	s := core.Split{Path: source.NewRecords, Unlabelled: true, Files: Files{Path: file}}
+	s := core.Split{Path: datafile.NewRecords, Unlabelled: true, Files: Files{Path: file}}
 	if files := spec.hooks().NewRecords; files != nil {
 		s.Files = files(file)
 	}

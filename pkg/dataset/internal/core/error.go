@@ -4,8 +4,8 @@ import (
 	"errors"
 	"strings"
 
-	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/source"
-	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tabular"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/datafile"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tablefile"
 )
 
 // Error is one thing that is wrong with a dataset: with what the job says about
@@ -28,11 +28,11 @@ type Error struct {
 }
 
 // Error joins the place and the message.
-func (e *Error) Error() string { return (*source.Error)(e).Error() }
+func (e *Error) Error() string { return (*datafile.Error)(e).Error() }
 
 // FieldPath returns the field of the job and the message without it.
 func (e *Error) FieldPath() (path, message string) {
-	return e.Path, (*source.Error)(e).Message()
+	return e.Path, (*datafile.Error)(e).Message()
 }
 
 // Unwrap returns the cause.
@@ -61,12 +61,12 @@ func (e Errors) Unwrap() []error {
 
 // Public replaces the errors of the internal packages in err by *Error.
 func Public(err error) error {
-	var internal *source.Error
+	var internal *datafile.Error
 	if !errors.As(err, &internal) {
 		return err
 	}
 	switch e := err.(type) {
-	case *source.Error:
+	case *datafile.Error:
 		return (*Error)(e)
 	case interface{ Unwrap() []error }:
 		var all []error
@@ -80,7 +80,7 @@ func Public(err error) error {
 
 // OfRow tells an error of a row, after which the next one can be read, from others.
 func OfRow(err error) (row *Error, other error) {
-	if e := tabular.RowError(err); e != nil {
+	if e := tablefile.RowError(err); e != nil {
 		return (*Error)(e), nil
 	}
 	return nil, err

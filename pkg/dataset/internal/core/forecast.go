@@ -3,7 +3,7 @@ package core
 import (
 	"math"
 
-	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/timeseries"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/timeaxis"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
@@ -26,8 +26,8 @@ type forecastDetails struct {
 	Last   []float64 // the naive forecast of each column
 	Floors []float64 // of each column; nil if none has one
 	Window int       // rows
-	Clock  timeseries.Clock
-	Times  []timeseries.Instant
+	Clock  timeaxis.Clock
+	Times  []timeaxis.Instant
 }
 
 // DetailsOf returns the details of a forecast.

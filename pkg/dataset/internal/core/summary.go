@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/source"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/datafile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/stats"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
 )
@@ -146,13 +146,13 @@ func MostFrequent(names []string, counts []int64) []Count {
 
 // String returns the warning as a line.
 func (w Warning) String() string {
-	e := source.Error{Path: w.Field, File: w.File, Line: w.Line, Msg: w.Message}
+	e := datafile.Error{Path: w.Field, File: w.File, Line: w.Line, Msg: w.Message}
 	return w.Field + ": " + e.Message()
 }
 
 // FieldPath returns the field of the job and the message without it.
 func (w Warning) FieldPath() (path, message string) {
-	return w.Field, (&source.Error{File: w.File, Line: w.Line, Msg: w.Message}).Message()
+	return w.Field, (&datafile.Error{File: w.File, Line: w.Line, Msg: w.Message}).Message()
 }
 
 // String says what was left out, and where the first is.

@@ -8,14 +8,14 @@ import (
 	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/base/shapes"
-	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/store"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/recordstore"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
 // Table is all records of a split, with what was noted while they were read.
 type Table struct {
-	*store.Table
+	*recordstore.Table
 	Names       []string           // of the files of new records that have one each, or nil
 	FirstNumber int64              // the number of the first record in its file
 	Naive       map[string]float64 // as shard.Manifest.Naive
@@ -93,7 +93,7 @@ func (t *Table) each(ctx context.Context, f func(*Record) error) error {
 }
 
 // EachStored calls f with the records of stored shards in order. It holds one shard at a time.
-func EachStored(ctx context.Context, m *shard.Manifest, shards *store.Shards, f func(*Record) error) error {
+func EachStored(ctx context.Context, m *shard.Manifest, shards *recordstore.Shards, f func(*Record) error) error {
 	cursor := shards.NewCursor()
 	defer cursor.Release()
 	r := NewRecord(make([][]byte, len(m.Planes))...)

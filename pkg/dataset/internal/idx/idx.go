@@ -9,9 +9,9 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/shapes"
 	"github.com/lockstep-ml/lockstep/internal/format/imagefile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/datafile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/images"
-	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/source"
-	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/store"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/recordstore"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
@@ -114,7 +114,7 @@ func (o *IDX) check(ctx context.Context, t *core.Table, dims []int, s core.Split
 		return err
 	}
 	lo, _ := s.Part.Range(t.Records)
-	src := source.File{Field: s.Path + ".labels", Name: s.Files.Labels}
+	src := datafile.File{Field: s.Path + ".labels", Name: s.Files.Labels}
 	if o.Classes > 0 {
 		return src.RecordErrorf(lo+at, "label %d is out of range: data.classes is %d, so labels are 0 to %d", most, o.Classes, o.Classes-1)
 	}
@@ -142,7 +142,7 @@ func (o *IDX) open(ctx context.Context, e *core.Env, s core.Split) (*core.Table,
 	if err != nil {
 		return nil, nil, err
 	}
-	t := &core.Table{Table: &store.Table{Columns: []store.Column{images}}}
+	t := &core.Table{Table: &recordstore.Table{Columns: []recordstore.Column{images}}}
 	lo, hi := s.Part.Range(h.Records)
 	t.FirstNumber, t.Records = lo, hi-lo
 	if s.Files.Labels != "" {
@@ -165,24 +165,24 @@ func (o *IDX) open(ctx context.Context, e *core.Env, s core.Split) (*core.Table,
 
 // openIDX returns the part of an IDX file that belongs to the split as column
 // number. A file that is not packed is the column itself.
-func openIDX(ctx context.Context, e *core.Env, s core.Split, key, name string, least, most, number int) (store.Column, source.IDXHeader, error) {
+func openIDX(ctx context.Context, e *core.Env, s core.Split, key, name string, least, most, number int) (recordstore.Column, datafile.IDXHeader, error) {
 	src, err := e.Open(s.Path+"."+key, name)
 	if err != nil {
-		return store.Column{}, source.IDXHeader{}, err
+		return recordstore.Column{}, datafile.IDXHeader{}, err
 	}
 	r, err := src.Reader(ctx)
 	if err != nil {
-		return store.Column{}, source.IDXHeader{}, errors.Join(err, src.Close())
+		return recordstore.Column{}, datafile.IDXHeader{}, errors.Join(err, src.Close())
 	}
 	h, err := src.ReadIDXHeader(r, key, least, most)
 	if err != nil {
-		return store.Column{}, h, errors.Join(err, src.Close())
+		return recordstore.Column{}, h, errors.Join(err, src.Close())
 	}
 	lo, hi := s.Part.Range(h.Records)
 	if src.Compression == "" {
-		p := store.Column{Name: name, Stride: h.RecordBytes(), File: src.OS, Offset: h.Bytes + lo*h.RecordBytes()}
+		p := recordstore.Column{Name: name, Stride: h.RecordBytes(), File: src.OS, Offset: h.Bytes + lo*h.RecordBytes()}
 		if err := src.CheckIDXSize(h); err != nil {
-			return store.Column{}, h, errors.Join(err, src.Close())
+			return recordstore.Column{}, h, errors.Join(err, src.Close())
 		}
 		return p, h, nil
 	}
@@ -191,7 +191,7 @@ func openIDX(ctx context.Context, e *core.Env, s core.Split, key, name string, l
 	out.Expect = min((hi-lo)*h.RecordBytes(), 1032*src.Size)
 	defer out.Discard()
 	if err := src.CopyIDX(r, h, lo, hi, out); err != nil {
-		return store.Column{}, h, errors.Join(err, src.Close())
+		return recordstore.Column{}, h, errors.Join(err, src.Close())
 	}
 	p, err := out.Finish()
 	return p, h, errors.Join(err, src.Close())

@@ -7,7 +7,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/format/imagefile"
 	"github.com/lockstep-ml/lockstep/internal/offload"
 	"github.com/lockstep-ml/lockstep/internal/storage/datacache"
-	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/store"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/recordstore"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
@@ -16,7 +16,7 @@ import (
 type Images struct {
 	dir   datacache.Dir
 	key   string
-	open  []*store.Shards
+	open  []*recordstore.Shards
 	known map[ID]knownImage
 
 	// Of the present preparation:
@@ -45,7 +45,7 @@ type decodedImage struct {
 
 type knownImage struct {
 	*decodedImage
-	cursor *store.Cursor
+	cursor *recordstore.Cursor
 	record int64
 }
 
@@ -57,7 +57,7 @@ func Open(ctx context.Context, dir datacache.Dir, key string) *Images {
 		return d
 	}
 	for _, split := range splits {
-		if shards := store.Cached(ctx, d.dir, split.Manifest); shards != nil {
+		if shards := recordstore.Cached(ctx, d.dir, split.Manifest); shards != nil {
 			d.open = append(d.open, shards)
 			cursor := shards.NewCursor()
 			for i := range split.Images {

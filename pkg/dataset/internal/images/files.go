@@ -11,8 +11,8 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/format/imagefile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/datafile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/partition"
-	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/source"
 )
 
 // The versions of the rules by which files become images. By the first, only files named
@@ -24,7 +24,7 @@ const (
 
 // File is one image of a folder or archive.
 type File struct {
-	source.Entry
+	datafile.Entry
 	number int64 // among the images under the folder, before skip, take and fraction
 	class  string
 }
@@ -60,7 +60,7 @@ func (o *Images) allFiles(ctx context.Context, e *core.Env, s core.Split, f func
 		return hidden
 	}
 	var number int64
-	return walkImages(ctx, e, s, ignored, func(file source.Entry) error {
+	return walkImages(ctx, e, s, ignored, func(file datafile.Entry) error {
 		rest, ok := NameUnder(file.Name, s.Files.Under)
 		class, _, inFolder := strings.Cut(rest, "/")
 		switch {
@@ -108,7 +108,7 @@ func (r rules) hidden(name string) bool {
 }
 
 // isImage reports whether a file is an image, by its name or by its content.
-func (r rules) isImage(file source.Entry) bool {
+func (r rules) isImage(file datafile.Entry) bool {
 	if r.first {
 		return slices.Contains([]string{".jpg", ".jpeg", ".png"}, strings.ToLower(path.Ext(file.Name)))
 	}
@@ -132,7 +132,7 @@ func (o *Images) noFiles(ctx context.Context, e *core.Env, s core.Split) error {
 
 // walkImages visits the files of a split: those of a folder in the order of their paths, those of
 // an archive in its order, or one image. It passes over names that are ignored.
-func walkImages(ctx context.Context, e *core.Env, s core.Split, ignored func(name string) bool, visit func(source.Entry) error) error {
+func walkImages(ctx context.Context, e *core.Env, s core.Split, ignored func(name string) bool, visit func(datafile.Entry) error) error {
 	full := e.Resolve(s.Files.Path)
 	info, err := e.Scope.Stat(full)
 	if err == nil && info.IsDir() {
@@ -140,7 +140,7 @@ func walkImages(ctx context.Context, e *core.Env, s core.Split, ignored func(nam
 		if err != nil {
 			return err
 		}
-		return errors.Join(source.WalkFolder(ctx, s.Folder(), folder, ignored, visit), done())
+		return errors.Join(datafile.WalkFolder(ctx, s.Folder(), folder, ignored, visit), done())
 	}
 	src, err := e.Open(s.Path, s.Files.Path) // says what is wrong with it
 	if err != nil {
@@ -149,12 +149,12 @@ func walkImages(ctx context.Context, e *core.Env, s core.Split, ignored func(nam
 	expected := "a folder of classes, or a .tar or .tar.gz of it"
 	if s.Unlabelled {
 		expected = "an image, or a folder, .tar or .tar.gz of images"
-		one := source.Entry{Name: s.Files.Path, Open: func() (io.ReadCloser, error) { return e.Scope.Open(full) }}
+		one := datafile.Entry{Name: s.Files.Path, Open: func() (io.ReadCloser, error) { return e.Scope.Open(full) }}
 		if imagefile.IsName(one.Name) || imagefile.KindOf(one.Head()) != "" {
 			return errors.Join(visit(one), src.Close())
 		}
 	}
-	return errors.Join(src.WalkTar(ctx, expected, func(file source.Entry) error {
+	return errors.Join(src.WalkTar(ctx, expected, func(file datafile.Entry) error {
 		if ignored(file.Name) {
 			return nil
 		}
@@ -234,11 +234,11 @@ func (l *leftOut) check(read int64) error {
 	if l.broken == 0 || float64(l.broken) <= l.share*float64(all) {
 		return nil
 	}
-	return (*source.Error)(l.first).Append("; %d of %d images cannot be read, more than the fraction %v of data.broken", l.broken, all, l.share)
+	return (*datafile.Error)(l.first).Append("; %d of %d images cannot be read, more than the fraction %v of data.broken", l.broken, all, l.share)
 }
 
 // explain completes the error of a split with a broken image: there may be more of its kind.
-func (o *Images) explain(ctx context.Context, e *core.Env, s core.Split, first *source.Error) error {
+func (o *Images) explain(ctx context.Context, e *core.Env, s core.Split, first *datafile.Error) error {
 	var all, unreadable int
 	err := o.files(ctx, e, s, func(f File) error {
 		if all++; !imagefile.Readable(f.Head()) {

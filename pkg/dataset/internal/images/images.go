@@ -12,8 +12,8 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/shapes"
 	"github.com/lockstep-ml/lockstep/internal/format/imagefile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/datafile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
-	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/source"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
@@ -169,7 +169,7 @@ func (o *Images) decodeTable(ctx context.Context, e *core.Env, s core.Split, m *
 	left := leftOut{share: o.Broken, seen: s.Seen}
 	t, err := core.TableOf(ctx, o, e, s, m, left.add)
 	if errors.Is(err, errBroken) {
-		return nil, o.explain(ctx, e, s, (*source.Error)(left.first))
+		return nil, o.explain(ctx, e, s, (*datafile.Error)(left.first))
 	}
 	if err != nil {
 		return nil, err

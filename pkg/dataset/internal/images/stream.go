@@ -4,14 +4,14 @@ import (
 	"context"
 
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
-	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/store"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/recordstore"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
 // stream is Reader.Each for the split of a manifest. It takes the pixels from the cache if that has the
 // manifest's shards, and no broken image was left out of them.
 func (o *Images) stream(ctx context.Context, e *core.Env, s core.Split, m *shard.Manifest, f func(*core.Record) error) error {
-	shards := store.Cached(ctx, e.Parsed, m)
+	shards := recordstore.Cached(ctx, e.Parsed, m)
 	if shards == nil {
 		return o.each(ctx, e, s, m, f)
 	}

@@ -8,7 +8,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/rules"
 	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
-	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tabular"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tablefile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
@@ -36,7 +36,7 @@ func (o *Interactions) newExtender(m *shard.Manifest) *extender {
 	return &extender{o: o, encoder: recordEncoder{m: m, repeats: o.Repeats}}
 }
 
-func (x *extender) begin(rows *tabular.Rows, at []int) {
+func (x *extender) begin(rows *tablefile.Rows, at []int) {
 	x.r, x.users = &reader{Rows: rows, at: at, times: cell.Dates(rules.Newest)}, nil
 }
 

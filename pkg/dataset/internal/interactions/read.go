@@ -14,7 +14,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/partition"
-	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tabular"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tablefile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
@@ -32,14 +32,14 @@ func roles() [4]string { return [4]string{"user", "item", "time", "rating"} }
 
 func (o *Interactions) columns() [4]string { return [4]string{o.User, o.Item, o.Time, o.Rating} }
 
-func (o *Interactions) readOptions(unlabelled bool) *tabular.Options {
-	return &tabular.Options{Header: true, Quotes: true, Sniff: true, Separator: ',', Encoding: o.Encoding, Sheet: o.Sheet, Decimal: cmp.Or(o.Decimal, "."), Unlabeled: unlabelled,
+func (o *Interactions) readOptions(unlabelled bool) *tablefile.Options {
+	return &tablefile.Options{Header: true, Quotes: true, Sniff: true, Separator: ',', Encoding: o.Encoding, Sheet: o.Sheet, Decimal: cmp.Or(o.Decimal, "."), Unlabeled: unlabelled,
 		MissingWords: cell.DefaultMissing(), UsualMissing: true, Numeric: func(name string) bool { return name == o.Rating && name != "" }}
 }
 
 // open opens the rows of a split's file, and finds its columns, of which it must have the first n. Those that
 // it lacks are at -1.
-func (o *Interactions) open(ctx context.Context, e *core.Env, s core.Split, n int) (*tabular.Rows, []int, error) {
+func (o *Interactions) open(ctx context.Context, e *core.Env, s core.Split, n int) (*tablefile.Rows, []int, error) {
 	columns := o.columns()
 	var wanted []shard.Column
 	for _, name := range columns[:n] {
@@ -47,8 +47,8 @@ func (o *Interactions) open(ctx context.Context, e *core.Env, s core.Split, n in
 			wanted = append(wanted, shard.Column{Name: name, Decimal: cell.NoDecimals})
 		}
 	}
-	file := tabular.File{Field: s.Path, Name: s.Files.Path, Doing: "reading", Training: s.Fitted, Skips: s.Files.Skip > 0, Part: partition.Part{Skip: s.Files.Skip, Take: s.Files.Take}}
-	rows, err := tabular.Open(ctx, e.Dir, file, o.readOptions(s.Unlabelled), wanted)
+	file := tablefile.File{Field: s.Path, Name: s.Files.Path, Doing: "reading", Training: s.Fitted, Skips: s.Files.Skip > 0, Part: partition.Part{Skip: s.Files.Skip, Take: s.Files.Take}}
+	rows, err := tablefile.Open(ctx, e.Dir, file, o.readOptions(s.Unlabelled), wanted)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -101,7 +101,7 @@ type row struct {
 
 // reader collects the rows of a table.
 type reader struct {
-	*tabular.Rows
+	*tablefile.Rows
 	at           []int // by role
 	users, items ids
 	times        cell.Times

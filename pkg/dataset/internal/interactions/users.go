@@ -14,8 +14,8 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/base/suggest"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tablefile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tables"
-	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tabular"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
@@ -110,7 +110,7 @@ func (o *Interactions) values(m *shard.Manifest) (core.ValueEncoder, error) {
 		columns = append(columns, shard.Column{Name: name})
 	}
 	return func(_ context.Context, values iter.Seq[any]) core.EncodeValue {
-		x.begin(tabular.InMemory(options, columns), nil)
+		x.begin(tablefile.InMemory(options, columns), nil)
 		for value := range values {
 			if rows, at, _ := o.rowsOf(value, m); at[itemColumn] >= 0 && m.Fit.Interactions.Extensible {
 				for _, fields := range rows {

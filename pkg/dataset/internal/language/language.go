@@ -9,8 +9,8 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/offload"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/corpus"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/datafile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
-	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/source"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/text"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
@@ -181,7 +181,7 @@ func (o *Language) write(ctx context.Context, e *core.Env, s core.Split, w *sequ
 		return o.examples(ctx, e, s, w.example)
 	}
 	document := w.encoder.NewDocument(w.queue, w.sequence)
-	err := text.Scan(ctx, e, s, o.Encoding, core.Tokens{Version: encoder.FirstSplitter}, func(run string, _ *source.File) error { return document.Write(run) })
+	err := text.Scan(ctx, e, s, o.Encoding, core.Tokens{Version: encoder.FirstSplitter}, func(run string, _ *datafile.File) error { return document.Write(run) })
 	if err != nil {
 		return err
 	}

@@ -15,8 +15,8 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/format/parquetfile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/corpus"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/datafile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/partition"
-	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/source"
 )
 
 // maxRecordBytes bounds a record of a JSON file.
@@ -24,12 +24,12 @@ const maxRecordBytes = 64 << 20
 
 // IsJSONLines reports whether format language reads a file as JSON, not as plain text or Parquet.
 func IsJSONLines(name string) bool {
-	return slices.Contains([]string{".jsonl", ".ndjson", ".json"}, path.Ext(source.Uncompressed(name)))
+	return slices.Contains([]string{".jsonl", ".ndjson", ".json"}, path.Ext(datafile.Uncompressed(name)))
 }
 
 // HasExamples reports whether format language reads a file as documents and conversations, not as plain text.
 func HasExamples(name string) bool {
-	return IsJSONLines(name) || slices.Contains([]string{".parquet", ".pq"}, path.Ext(source.Uncompressed(name)))
+	return IsJSONLines(name) || slices.Contains([]string{".parquet", ".pq"}, path.Ext(datafile.Uncompressed(name)))
 }
 
 // place is where a record is. JSON Lines has a line, Parquet a number, and a JSON array both.
@@ -86,7 +86,7 @@ func (o *Language) examples(ctx context.Context, e *core.Env, s core.Split, f fu
 	return nil
 }
 
-func parse(src *source.File, record []byte, at place) (corpus.Example, error) {
+func parse(src *datafile.File, record []byte, at place) (corpus.Example, error) {
 	if !utf8.Valid(record) {
 		return corpus.Example{}, src.NotUTF8(at.line, "", string(record))
 	}
@@ -104,7 +104,7 @@ func parse(src *source.File, record []byte, at place) (corpus.Example, error) {
 type recordFunc func(record []byte, at place) error
 
 // records calls f with the records of a file. Its content tells its format.
-func (o *Language) records(ctx context.Context, src *source.File, training bool, f recordFunc) error {
+func (o *Language) records(ctx context.Context, src *datafile.File, training bool, f recordFunc) error {
 	if strings.HasPrefix(src.Head(), parquetfile.Magic) {
 		return parquetRecords(ctx, src, f)
 	}
@@ -126,7 +126,7 @@ func (o *Language) records(ctx context.Context, src *source.File, training bool,
 	return lineRecords(src, r, f)
 }
 
-func lineRecords(src *source.File, r io.Reader, f recordFunc) error {
+func lineRecords(src *datafile.File, r io.Reader, f recordFunc) error {
 	lines := bufio.NewScanner(r)
 	lines.Buffer(nil, maxRecordBytes)
 	at := place{file: src.Name, line: 1}
@@ -147,7 +147,7 @@ func lineRecords(src *source.File, r io.Reader, f recordFunc) error {
 	return nil
 }
 
-func parquetRecords(ctx context.Context, src *source.File, f recordFunc) error {
+func parquetRecords(ctx context.Context, src *datafile.File, f recordFunc) error {
 	file, size, err := src.ReaderAt(ctx)
 	if err != nil {
 		return err

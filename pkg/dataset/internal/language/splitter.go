@@ -4,13 +4,13 @@ import (
 	"bufio"
 	"io"
 
-	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/source"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/datafile"
 )
 
 // splitter finds the records of a JSON array, or of indented objects that follow each other, with one
 // record in memory at a time. It checks the syntax between records, and leaves the rest to their parser.
 type splitter struct {
-	src    *source.File
+	src    *datafile.File
 	r      *bufio.Reader
 	line   int
 	record []byte

@@ -9,11 +9,11 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/source"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/datafile"
 )
 
 func split(text string) (records []string, lines []int, err error) {
-	s := splitter{src: &source.File{Name: "a.json"}, r: bufio.NewReader(strings.NewReader(text)), line: 1}
+	s := splitter{src: &datafile.File{Name: "a.json"}, r: bufio.NewReader(strings.NewReader(text)), line: 1}
 	err = s.records(func(record []byte, at place) error {
 		records, lines = append(records, string(record)), append(lines, at.line)
 		return nil

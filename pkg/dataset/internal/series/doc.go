@@ -1,3 +1,3 @@
 // Package series reads format series: it orders the rows of a table in time, and makes windows of them
-// whose targets are later rows. Package tables encodes the rows, and package timeseries orders them.
+// whose targets are later rows. Package tables encodes the rows, and package timeaxis orders them.
 package series

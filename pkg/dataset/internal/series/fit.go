@@ -13,7 +13,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/partition"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tables"
-	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/timeseries"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/timeaxis"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
@@ -61,16 +61,16 @@ func (o *Series) fit(ctx context.Context, e *core.Env, s core.Split, m *shard.Ma
 	return nil, err
 }
 
-func everyPoint(*timeseries.Point) bool { return true }
+func everyPoint(*timeaxis.Point) bool { return true }
 
 // histories holds the numeric targets of the series of an order.
 type histories struct {
-	names    []string               // of the series
-	byTarget [][]timeseries.History // (targets, series)
+	names    []string             // of the series
+	byTarget [][]timeaxis.History // (targets, series)
 }
 
 // histories reads the numeric targets of all points. A gap counts with up to maxGap missing values.
-func (o *Series) histories(ctx context.Context, e *core.Env, s core.Split, order *timeseries.Order) (all histories, err error) {
+func (o *Series) histories(ctx context.Context, e *core.Env, s core.Split, order *timeaxis.Order) (all histories, err error) {
 	const maxGap = 64
 	table, set := Table(o, false), order.Rows(everyPoint)
 	s.Part = partition.Part{Rows: set}
@@ -89,11 +89,11 @@ func (o *Series) histories(ctx context.Context, e *core.Env, s core.Split, order
 	if err != io.EOF {
 		return all, err
 	}
-	all.byTarget = make([][]timeseries.History, len(targets))
+	all.byTarget = make([][]timeaxis.History, len(targets))
 	for run := range order.Runs() {
 		all.names = append(all.names, order.Series[run[0].Series])
 		for c := range targets {
-			var h timeseries.History
+			var h timeaxis.History
 			for _, p := range run {
 				for range min(p.Steps-1, maxGap) {
 					h = append(h, math.NaN())
@@ -107,25 +107,25 @@ func (o *Series) histories(ctx context.Context, e *core.Env, s core.Split, order
 }
 
 // season returns the job's season, or else infers it.
-func (o *Series) season(order *timeseries.Order, all histories) int {
+func (o *Series) season(order *timeaxis.Order, all histories) int {
 	if o.Season > 0 || o.Irregular {
 		return max(o.Season, 1)
 	}
-	return timeseries.Season(slices.Concat(all.byTarget...), order.Clock().Cycles())
+	return timeaxis.Season(slices.Concat(all.byTarget...), order.Clock().Cycles())
 }
 
 // fitForecast finds the season, the sign and the scaling of numeric targets.
-func (o *Series) fitForecast(f *shard.Forecast, order *timeseries.Order, all histories) {
+func (o *Series) fitForecast(f *shard.Forecast, order *timeaxis.Order, all histories) {
 	if f.Season = o.season(order, all); o.Smoothing {
 		f.SmoothedSeason = o.smoothedSeason(f.Season, order.Clock())
 	}
 	for c, name := range tables.TargetNames(&o.CSV) {
-		if !slices.ContainsFunc(all.byTarget[c], timeseries.History.HasNegative) {
+		if !slices.ContainsFunc(all.byTarget[c], timeaxis.History.HasNegative) {
 			f.NonNegative = append(f.NonNegative, name)
 		}
 	}
 	auto := cmp.Or(o.Scaling, core.ScalingAuto) == core.ScalingAuto && Table(o, false).NormaliseTarget == "standard"
-	if f.WindowScaling = o.Scaling == core.ScalingWindow || auto && slices.ContainsFunc(all.byTarget, timeseries.Unsteady); !f.WindowScaling {
+	if f.WindowScaling = o.Scaling == core.ScalingWindow || auto && slices.ContainsFunc(all.byTarget, timeaxis.Unsteady); !f.WindowScaling {
 		return
 	}
 	f.Deviations = map[string][]float64{}

@@ -9,17 +9,17 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/rules"
 	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/datafile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/partition"
-	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/source"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tablefile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tables"
-	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tabular"
-	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/timeseries"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/timeaxis"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
 // order puts the rows of a split in order, with the earlier rows that its windows read. fit is that
 // of the training set, or nil while it is being made.
-func (o *Series) order(ctx context.Context, e *core.Env, s core.Split, wanted []shard.Column, fit *shard.Fit) (*timeseries.Order, error) {
+func (o *Series) order(ctx context.Context, e *core.Env, s core.Split, wanted []shard.Column, fit *shard.Fit) (*timeaxis.Order, error) {
 	t, rows, err := o.readOrder(ctx, e, s, wanted, fit)
 	if err != nil {
 		return nil, err
@@ -34,7 +34,7 @@ func (o *Series) order(ctx context.Context, e *core.Env, s core.Split, wanted []
 			return nil, err
 		}
 		t.Sort(o.timeOptions(fit), fitted)
-		if s.Path == source.NewRecords && o.Period == "" {
+		if s.Path == datafile.NewRecords && o.Period == "" {
 			if problem := t.OtherFrequency(); problem != "" {
 				return nil, rows.Source.Errorf("%s", problem)
 			}
@@ -68,8 +68,8 @@ func (o *Series) context(fit *shard.Fit) int {
 	return o.lookBack(fit.Forecast) + o.lastStep()
 }
 
-func (o *Series) timeOptions(fit *shard.Fit) timeseries.Options {
-	options := timeseries.Options{Time: o.Time, By: o.By, Dates: o.Dates, Irregular: o.Irregular, Period: timeseries.Period(o.Period),
+func (o *Series) timeOptions(fit *shard.Fit) timeaxis.Options {
+	options := timeaxis.Options{Time: o.Time, By: o.By, Dates: o.Dates, Irregular: o.Irregular, Period: timeaxis.Period(o.Period),
 		Legacy: o.legacy || fit != nil && fit.Forecast == nil}
 	options.Times = o.times(fit)
 	options.Times.NoCompactClock = options.Legacy
@@ -87,7 +87,7 @@ func (o *Series) times(fit *shard.Fit) cell.Times {
 	if fitted {
 		t.Part = fit.Time.Part
 	}
-	if len(o.Time) > 0 && t.Rules.LocalSpellings() && timeseries.Period(o.Period) != timeseries.Step && !(fitted && fit.Time.Numbers) {
+	if len(o.Time) > 0 && t.Rules.LocalSpellings() && timeaxis.Period(o.Period) != timeaxis.Step && !(fitted && fit.Time.Numbers) {
 		t.Unix, t.Serials = true, fitted || o.Period != "" || len(o.Calendar) > 0 || cell.Named(t.Rules, o.Time[0]).Serials
 	}
 	return t
@@ -95,13 +95,13 @@ func (o *Series) times(fit *shard.Fit) cell.Times {
 
 // readOrder reads the columns that order the rows. The rows must be closed if there is no
 // error.
-func (o *Series) readOrder(ctx context.Context, e *core.Env, s core.Split, wanted []shard.Column, fit *shard.Fit) (*timeseries.Order, *tabular.Rows, error) {
+func (o *Series) readOrder(ctx context.Context, e *core.Env, s core.Split, wanted []shard.Column, fit *shard.Fit) (*timeaxis.Order, *tablefile.Rows, error) {
 	rows, err := tables.OpenRows(ctx, Table(o, s.Unlabelled), e, s, "ordering", wanted)
 	if err != nil {
 		return nil, nil, err
 	}
 	rows.Part = partition.Part{Skip: s.Part.Skip, Take: s.Part.Take}
-	t := &timeseries.Order{}
+	t := &timeaxis.Order{}
 	if _, err = rows.FindFor("data.known", o.Known); err == nil {
 		err = t.Read(o.timeOptions(fit), rows)
 	}
@@ -112,8 +112,8 @@ func (o *Series) readOrder(ctx context.Context, e *core.Env, s core.Split, wante
 }
 
 // warnings says where time does not go evenly from row to row.
-func (o *Series) warnings(ctx context.Context, e *core.Env, s core.Split, rows *tabular.Rows, t *timeseries.Order) []core.Warning {
-	warn := func(p *timeseries.Point, format string, args ...any) core.Warning {
+func (o *Series) warnings(ctx context.Context, e *core.Env, s core.Split, rows *tablefile.Rows, t *timeaxis.Order) []core.Warning {
+	warn := func(p *timeaxis.Point, format string, args ...any) core.Warning {
 		w := core.Warning{Field: "data.time", File: rows.Source.Name, Message: fmt.Sprintf(format, args...)}
 		if p != nil {
 			w.File, w.Line = t.FileOf(p, w.File), p.Line
@@ -143,7 +143,7 @@ func (o *Series) warnings(ctx context.Context, e *core.Env, s core.Split, rows *
 			continue
 		}
 		timed := *o
-		timed.Time, timed.Missing, timed.Period = []string{name}, "drop", string(timeseries.Step) // large ids are not Unix times
+		timed.Time, timed.Missing, timed.Period = []string{name}, "drop", string(timeaxis.Step) // large ids are not Unix times
 		s.Part = partition.Part{}
 		t, again, err := timed.readOrder(ctx, e, s, tables.NamedColumns(table), nil)
 		if err != nil {

@@ -9,9 +9,9 @@ import (
 
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/partition"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tablefile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tables"
-	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tabular"
-	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/timeseries"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/timeaxis"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
@@ -24,9 +24,9 @@ const (
 
 func periodFields() []nn.Field {
 	return []nn.Field{
-		{Name: "period", Type: nn.TypeText, Values: timeseries.Periods(),
+		{Name: "period", Type: nn.TypeText, Values: timeaxis.Periods(),
 			Summary: "makes one row of those that a series has in each period, such as the sales of a day; step is for times that are whole numbers"},
-		{Name: "combine", Type: nn.TypeMap, Values: []string{timeseries.Sum, timeseries.Count, timeseries.Mean, timeseries.Min, timeseries.Max, timeseries.Last},
+		{Name: "combine", Type: nn.TypeMap, Values: []string{timeaxis.Sum, timeaxis.Count, timeaxis.Mean, timeaxis.Min, timeaxis.Max, timeaxis.Last},
 			Summary: "how the values of each column in a `period` are combined; by default targets are summed, other numbers averaged, and a category is the last one"},
 		{Name: "gaps", Type: nn.TypeText, Values: []string{gapsZero, gapsMissing},
 			Summary: "what a `period` without rows means: its sums and counts are 0, up to the end of the file, or they are missing. By default zero, with a warning"},
@@ -59,7 +59,7 @@ func (o *Series) checkPeriod(bad core.Reporter) {
 		switch how := o.Combine[name]; {
 		case slices.Contains(o.Time, name) || slices.Contains(o.By, name):
 			bad("combine."+name, "is in time or by, so it is not combined; remove it")
-		case how != timeseries.Last && tables.ColumnType(table, name) == core.ColCategory:
+		case how != timeaxis.Last && tables.ColumnType(table, name) == core.ColCategory:
 			bad("combine."+name, "is %s, but the column is a category; use last, or set columns.%s: number", how, name)
 		}
 	}
@@ -71,17 +71,17 @@ func (o *Series) combining(name string) string {
 	case kind == core.ColIgnore || slices.Contains(o.Time, name) || slices.Contains(o.By, name):
 		return ""
 	case kind != core.ColNumber:
-		return timeseries.Last
+		return timeaxis.Last
 	case tables.IsTarget(&o.CSV, name):
-		return cmp.Or(o.Combine[name], timeseries.Sum)
+		return cmp.Or(o.Combine[name], timeaxis.Sum)
 	}
-	return cmp.Or(o.Combine[name], timeseries.Mean)
+	return cmp.Or(o.Combine[name], timeaxis.Mean)
 }
 
 // sumsTarget reports whether a target is 0 in a period without rows.
 func (o *Series) sumsTarget() bool {
 	return slices.ContainsFunc(tables.TargetNames(&o.CSV), func(name string) bool {
-		return o.combining(name) == timeseries.Sum || o.combining(name) == timeseries.Count
+		return o.combining(name) == timeaxis.Sum || o.combining(name) == timeaxis.Count
 	})
 }
 
@@ -96,7 +96,7 @@ func (o *Series) resampled(ctx context.Context, e *core.Env, s core.Split, m *sh
 	if m != nil {
 		wanted, fitted = o.wanted(s, m), m.Fit.Time
 	}
-	r := timeseries.Resampling{Options: o.timeOptions(nil), Zeros: o.Gaps != gapsMissing && o.sumsTarget(), Unconfirmed: o.Gaps == "" && s.Fitted,
+	r := timeaxis.Resampling{Options: o.timeOptions(nil), Zeros: o.Gaps != gapsMissing && o.sumsTarget(), Unconfirmed: o.Gaps == "" && s.Fitted,
 		CommonStart: len(s.Earlier) > 0, Known: len(o.Known) > 0}
 	if fitted != nil {
 		r.Times.Part = fitted.Part
@@ -106,11 +106,11 @@ func (o *Series) resampled(ctx context.Context, e *core.Env, s core.Split, m *sh
 		if how := o.combining(name); how != "" || !slices.Contains(s.Keep, name) || slices.Contains(o.Time, name) {
 			return how
 		}
-		return timeseries.Last
+		return timeaxis.Last
 	}
-	raw, order := s, &timeseries.Order{}
+	raw, order := s, &timeaxis.Order{}
 	raw.Part = partition.Part{Skip: s.Part.Skip, Take: s.Part.Take}
-	pass := func(doing string, f func(*tabular.Rows) error) error {
+	pass := func(doing string, f func(*tablefile.Rows) error) error {
 		rows, err := tables.OpenRows(ctx, table, e, raw, doing, wanted)
 		if err != nil {
 			return err
@@ -121,7 +121,7 @@ func (o *Series) resampled(ctx context.Context, e *core.Env, s core.Split, m *sh
 		}
 		return rows.Close()
 	}
-	err = pass("ordering", func(rows *tabular.Rows) error {
+	err = pass("ordering", func(rows *tablefile.Rows) error {
 		if m == nil {
 			if _, err := rows.FindFor("data.combine", core.SortedKeys(o.Combine)); err != nil {
 				return err
@@ -133,7 +133,7 @@ func (o *Series) resampled(ctx context.Context, e *core.Env, s core.Split, m *sh
 		return order.Settle(r.Options, rows.Source, fitted)
 	})
 	if err == nil {
-		err = pass("combining", func(rows *tabular.Rows) (err error) {
+		err = pass("combining", func(rows *tablefile.Rows) (err error) {
 			s.Derived, err = order.Resample(r, rows)
 			return err
 		})
@@ -186,8 +186,8 @@ func (w *windows) warnFilled(origin int) {
 }
 
 // checkSpacing refuses rows of Go values, which count as consecutive, if their times say otherwise.
-func (w *windows) checkSpacing(order *timeseries.Order) error {
-	period := timeseries.Period(w.opts.Period)
+func (w *windows) checkSpacing(order *timeaxis.Order) error {
+	period := timeaxis.Period(w.opts.Period)
 	for i := 1; i < len(order.Points) && period != ""; i++ {
 		if period.Index(order.Points[i].Instant().Local()) != period.Index(order.Points[i-1].Instant().Local())+1 {
 			return fmt.Errorf("row %d is not the %s after the row before it; give one row per %[2]s, or pass the rows as a table, which is combined as in training", i+1, period)

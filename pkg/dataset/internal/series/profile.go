@@ -9,7 +9,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/partition"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tables"
-	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/timeseries"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/timeaxis"
 )
 
 // SeriesProfile describes the series of a training file, for those who choose how to forecast them.
@@ -33,7 +33,7 @@ type SeriesTargets struct {
 	// Season is the cycle after which they repeat best, or 1.
 	Season int
 
-	histories []timeseries.History
+	histories []timeaxis.History
 }
 
 // profileFuture sets Future and Known of p from all rows but those of the history.

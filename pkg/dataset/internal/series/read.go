@@ -10,12 +10,12 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/datafile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/partition"
-	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/source"
-	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/store"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/recordstore"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tablefile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tables"
-	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tabular"
-	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/timeseries"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/timeaxis"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
@@ -46,7 +46,7 @@ func (o *Series) each(ctx context.Context, e *core.Env, s core.Split, m *shard.M
 	if err != nil {
 		return err
 	}
-	if s.Path == source.NewRecords {
+	if s.Path == datafile.NewRecords {
 		w.pending = periodWarnings(s)
 	}
 	for run := range order.Runs() {
@@ -79,7 +79,7 @@ func (o *Series) wanted(s core.Split, m *shard.Manifest) []shard.Column {
 
 // readEarlier reads the rows of the job's other files that come just before the series of a split,
 // the latest file first. The caller must close them, also after an error.
-func (o *Series) readEarlier(ctx context.Context, e *core.Env, s core.Split, m *shard.Manifest, later *timeseries.Order) (all []*points, err error) {
+func (o *Series) readEarlier(ctx context.Context, e *core.Env, s core.Split, m *shard.Manifest, later *timeaxis.Order) (all []*points, err error) {
 	if len(o.Time) == 0 || m.Fit.Forecast == nil {
 		return nil, nil
 	}
@@ -102,7 +102,7 @@ func (o *Series) readEarlier(ctx context.Context, e *core.Env, s core.Split, m *
 		if err != nil {
 			return all, err
 		}
-		all, p.runs = append(all, p), map[string][]timeseries.Point{}
+		all, p.runs = append(all, p), map[string][]timeaxis.Point{}
 		for run := range order.Runs() {
 			p.runs[order.Series[run[0].Series]] = run
 		}
@@ -112,13 +112,13 @@ func (o *Series) readEarlier(ctx context.Context, e *core.Env, s core.Split, m *
 
 // points are the encoded rows of a file that an order has, readable in any order.
 type points struct {
-	*store.Table // the inputs of each row, and its targets as float64
-	encoder      *tables.RowEncoder
-	rows         *partition.RowSet // which rows they are
-	notes        map[int64]rowNotes
-	kept         [][]string
-	files        []string                      // as timeseries.Order.Files
-	runs         map[string][]timeseries.Point // of an earlier file, by series
+	*recordstore.Table // the inputs of each row, and its targets as float64
+	encoder            *tables.RowEncoder
+	rows               *partition.RowSet // which rows they are
+	notes              map[int64]rowNotes
+	kept               [][]string
+	files              []string                    // as timeaxis.Order.Files
+	runs               map[string][]timeaxis.Point // of an earlier file, by series
 }
 
 // rowNotes holds what is unusual about a row.
@@ -129,7 +129,7 @@ type rowNotes struct {
 }
 
 // readPoints reads and encodes the rows of an order.
-func (o *Series) readPoints(ctx context.Context, e *core.Env, s core.Split, m *shard.Manifest, order *timeseries.Order) (*points, error) {
+func (o *Series) readPoints(ctx context.Context, e *core.Env, s core.Split, m *shard.Manifest, order *timeaxis.Order) (*points, error) {
 	table := Table(o, s.Unlabelled)
 	p := &points{rows: order.Rows(everyPoint), notes: map[int64]rowNotes{}, files: order.Files}
 	s.Part = partition.Part{Rows: p.rows}
@@ -143,7 +143,7 @@ func (o *Series) readPoints(ctx context.Context, e *core.Env, s core.Split, m *s
 	}
 	p.encoder.Seen = s.Seen
 	r := pointReader{points: p, opts: o,
-		context: order.Rows(func(p *timeseries.Point) bool { return p.Context }), future: order.Rows(func(p *timeseries.Point) bool { return p.Future })}
+		context: order.Rows(func(p *timeaxis.Point) bool { return p.Context }), future: order.Rows(func(p *timeaxis.Point) bool { return p.Future })}
 	if r.other, err = tables.NewRowEncoder(table, rows, m); err != nil {
 		return nil, err
 	}
@@ -151,7 +151,7 @@ func (o *Series) readPoints(ctx context.Context, e *core.Env, s core.Split, m *s
 		return nil, err
 	}
 	row := &shard.Manifest{Planes: []shard.Plane{{Type: shard.F32, Count: len(p.encoder.Planes[0]) / 4}, {Type: shard.U8, Count: 8 * len(tables.TargetNames(&o.CSV))}}}
-	if p.Table, err = (&store.Store{Limit: e.Limit}).Fill(rows.Source.Name, row, r.read); err == nil && s.Seen != nil {
+	if p.Table, err = (&recordstore.Store{Limit: e.Limit}).Fill(rows.Source.Name, row, r.read); err == nil && s.Seen != nil {
 		p.encoder.Describe(s.Seen)
 		core.NotesOf(s.Seen).Warnings = append(core.NotesOf(s.Seen).Warnings, o.warnings(ctx, e, s, rows, order)...)
 	}
@@ -257,7 +257,7 @@ func (o *Series) readTargets(c *tables.RowEncoder, y []float64) error {
 }
 
 // appendNumbers appends some fields of the current row as numbers; missing ones are NaN.
-func appendNumbers(dst []float64, rows *tabular.Rows, fields []int) (_ []float64, err error) {
+func appendNumbers(dst []float64, rows *tablefile.Rows, fields []int) (_ []float64, err error) {
 	for _, at := range fields {
 		v := math.NaN()
 		if field := rows.Field(at); !rows.Missing(at, field) {
@@ -271,7 +271,7 @@ func appendNumbers(dst []float64, rows *tabular.Rows, fields []int) (_ []float64
 }
 
 // addTo adds points of one series to its windows.
-func (p *points) addTo(w *windows, run []timeseries.Point) error {
+func (p *points) addTo(w *windows, run []timeaxis.Point) error {
 	for i := range run {
 		point := &run[i]
 		n := p.rows.Rank(point.Row)
@@ -286,7 +286,7 @@ func (p *points) addTo(w *windows, run []timeseries.Point) error {
 			row.y = append(row.y, math.Float64frombits(binary.LittleEndian.Uint64(y)))
 		}
 		if len(w.opts.Time) == 0 {
-			row.at = timeseries.Unknown()
+			row.at = timeaxis.Unknown()
 		}
 		if len(p.kept) > 0 {
 			row.kept = p.kept[n]

@@ -11,7 +11,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tables"
-	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/timeseries"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/timeaxis"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
@@ -32,7 +32,7 @@ type recordLayout struct {
 	calendar encoder.Encoder // nil without one
 
 	x, y, scaling []byte // of the current record
-	history       timeseries.History
+	history       timeaxis.History
 }
 
 func (o *Series) newRecordLayout(c *tables.RowEncoder, m *shard.Manifest) (*recordLayout, error) {
@@ -149,7 +149,7 @@ func (l *recordLayout) encodeTargets(actual []float64, scales []encoder.Number) 
 
 // scale returns the scaling of target c in a window. With window scaling it also applies it to the input.
 // effect is from knownEffects.
-func (l *recordLayout) scale(w *windows, c int, window []*seriesRow, effect timeseries.History) encoder.Number {
+func (l *recordLayout) scale(w *windows, c int, window []*seriesRow, effect timeaxis.History) encoder.Number {
 	col := l.m.Fit.Columns[l.targets[c]]
 	switch {
 	case len(l.m.Fit.Target) == 0:
@@ -186,7 +186,7 @@ func (l *recordLayout) scale(w *windows, c int, window []*seriesRow, effect time
 // windowScale returns the mean of the window's history, and a deviation halfway between its own and
 // the usual one of its series, so that a calm window does not blow up what follows it. Its own is without the effect
 // of known columns, if there is one: else the size of a promotion would depend on how many the window has.
-func (l *recordLayout) windowScale(series string, c int, effect timeseries.History) encoder.Number {
+func (l *recordLayout) windowScale(series string, c int, effect timeaxis.History) encoder.Number {
 	col := l.m.Fit.Columns[l.targets[c]]
 	mean, variance, n := l.history.Moments()
 	if n == 0 && col.Fill != nil {

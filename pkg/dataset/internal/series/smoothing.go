@@ -5,11 +5,11 @@ import (
 	"math"
 
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
-	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/timeseries"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/timeaxis"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// smoothedBlocks is the number of rows that smoothing appends for each step: the fields of timeseries.Smoothed.
+// smoothedBlocks is the number of rows that smoothing appends for each step: the fields of timeaxis.Smoothed.
 const smoothedBlocks = 5
 
 // maxSmoothedSeason is the longest season that smoothing estimates. Few histories repeat a longer one
@@ -27,14 +27,14 @@ func (o *Series) inputRows() int {
 // lookBack returns the number of rows up to its origin that a record and its naive forecast read.
 func (o *Series) lookBack(f *shard.Forecast) int {
 	if o.Smoothing {
-		return max(o.Window, f.Season, timeseries.SmoothedRows(f.SmoothedSeason))
+		return max(o.Window, f.Season, timeaxis.SmoothedRows(f.SmoothedSeason))
 	}
 	return max(o.Window, f.Season)
 }
 
 // smoothedSeason returns the season of smoothing. If the series have none in common, it is the shortest
 // cycle of the calendar, which some may still follow.
-func (o *Series) smoothedSeason(season int, clock timeseries.Clock) int {
+func (o *Series) smoothedSeason(season int, clock timeaxis.Clock) int {
 	if 1 < season && season <= maxSmoothedSeason {
 		return season
 	}
@@ -45,10 +45,10 @@ func (o *Series) smoothedSeason(season int, clock timeseries.Clock) int {
 }
 
 // knownFeatures returns each feature of the known columns, with its values in some rows.
-func (l *recordLayout) knownFeatures(rows []*seriesRow) (all []timeseries.History) {
+func (l *recordLayout) knownFeatures(rows []*seriesRow) (all []timeaxis.History) {
 	for _, i := range l.known {
 		for at := l.inputs[i].begin; at < l.inputs[i].end; at += 4 {
-			values := make(timeseries.History, len(rows))
+			values := make(timeaxis.History, len(rows))
 			for t, row := range rows {
 				values[t] = float64(math.Float32frombits(binary.LittleEndian.Uint32(row.x[at:])))
 			}
@@ -60,8 +60,8 @@ func (l *recordLayout) knownFeatures(rows []*seriesRow) (all []timeseries.Histor
 
 // knownEffects returns for each target what the known columns add to the rows that smoothing reads and
 // forecasts. They are nil without smoothing or known columns.
-func (l *recordLayout) knownEffects(w *windows, origin int) []timeseries.History {
-	effects := make([]timeseries.History, len(l.targets))
+func (l *recordLayout) knownEffects(w *windows, origin int) []timeaxis.History {
+	effects := make([]timeaxis.History, len(l.targets))
 	if !w.opts.Smoothing || len(l.known) == 0 {
 		return effects
 	}
@@ -78,7 +78,7 @@ func (l *recordLayout) smoothedSeason() int {
 }
 
 // targetHistory returns target c of some rows. It holds until the next call.
-func (l *recordLayout) targetHistory(w *windows, rows []*seriesRow, c int) timeseries.History {
+func (l *recordLayout) targetHistory(w *windows, rows []*seriesRow, c int) timeaxis.History {
 	l.history = l.history[:0]
 	for _, row := range rows {
 		if y := row.y[c]; math.IsNaN(y) && w.encoder.Opts.Missing == "zero" {
@@ -92,12 +92,12 @@ func (l *recordLayout) targetHistory(w *windows, rows []*seriesRow, c int) times
 
 // appendSmoothed appends the rows of smoothing to the window that ends at an origin. They hold 0 but in
 // the features of the targets, which have the given scales and effects of known columns.
-func (l *recordLayout) appendSmoothed(w *windows, origin int, scales []encoder.Number, effects []timeseries.History) {
+func (l *recordLayout) appendSmoothed(w *windows, origin int, scales []encoder.Number, effects []timeaxis.History) {
 	o, window := w.opts, len(l.x)
 	width, season := window/o.Window, l.smoothedSeason()
 	l.x = append(l.x, make([]byte, width*smoothedBlocks*o.steps())...)
 	for c, scale := range scales {
-		history := l.targetHistory(w, w.rows[max(origin+1-timeseries.SmoothedRows(season), 0):origin+1], c)
+		history := l.targetHistory(w, w.rows[max(origin+1-timeaxis.SmoothedRows(season), 0):origin+1], c)
 		steps := history.SmoothWith(effects[c], season, o.lastStep())
 		for i, s := range steps[max(len(steps)-o.steps(), 0):] {
 			for block, v := range [smoothedBlocks]float64{s.Mean - scale.Shift, s.Drift, s.Trend, s.ToMedian, s.Deviation} {

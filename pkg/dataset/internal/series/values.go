@@ -7,7 +7,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tables"
-	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/timeseries"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/timeaxis"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
@@ -18,7 +18,7 @@ func (o *Series) values(m *shard.Manifest) (core.ValueEncoder, error) {
 		return nil, err
 	}
 	var made core.Record
-	w, err := o.newWindows(c, m, timeseries.Clock{}, func(r *core.Record) error { made = *r; return nil })
+	w, err := o.newWindows(c, m, timeaxis.Clock{}, func(r *core.Record) error { made = *r; return nil })
 	if err != nil {
 		return nil, err
 	}
@@ -104,18 +104,18 @@ func (w *windows) futureValues(row map[string]any) map[string]any {
 
 // timesOf sets the clock, and returns the times of consecutive rows from that of the last. They are
 // unknown if it has none, which only a model with calendar features refuses.
-func (w *windows) timesOf(rows []map[string]any) ([]timeseries.Instant, error) {
-	last, fitted := timeseries.Unknown(), w.layout.m.Fit.Time
+func (w *windows) timesOf(rows []map[string]any) ([]timeaxis.Instant, error) {
+	last, fitted := timeaxis.Unknown(), w.layout.m.Fit.Time
 	if fields, ok := w.fields(rows[len(rows)-1], w.opts.Time); ok && fitted != nil {
 		times := w.opts.timeOptions(&w.layout.m.Fit).Times
 		if v, err := times.Read(strings.Join(fields, " ")); err == nil && times.Settle(w.opts.Dates, fitted.Order) == nil {
-			last, w.clock = timeseries.Instant{At: times.Value(v), Zone: v.Zone}, timeseries.Clock{Time: *fitted, Dates: times.Dates()}
+			last, w.clock = timeaxis.Instant{At: times.Value(v), Zone: v.Zone}, timeaxis.Clock{Time: *fitted, Dates: times.Dates()}
 		}
 	}
 	if w.layout.calendar != nil && (w.clock.Format(last) == "" || !w.clock.Dates) {
 		return nil, fmt.Errorf("has no date in column %q of the last row with a target; the model reads the calendar", strings.Join(w.opts.Time, " "))
 	}
-	all := make([]timeseries.Instant, len(rows))
+	all := make([]timeaxis.Instant, len(rows))
 	for i := range all {
 		all[i] = w.clock.After(last, i+1-len(rows))
 	}
@@ -123,18 +123,18 @@ func (w *windows) timesOf(rows []map[string]any) ([]timeseries.Instant, error) {
 }
 
 // orderOf returns the times of rows as they stand. It has no points unless all rows have a time.
-func (w *windows) orderOf(rows []map[string]any) *timeseries.Order {
-	t := &timeseries.Order{Fit: w.layout.m.Fit.Time, Times: w.opts.timeOptions(&w.layout.m.Fit).Times}
+func (w *windows) orderOf(rows []map[string]any) *timeaxis.Order {
+	t := &timeaxis.Order{Fit: w.layout.m.Fit.Time, Times: w.opts.timeOptions(&w.layout.m.Fit).Times}
 	for _, row := range rows {
 		fields, _ := w.fields(row, w.opts.Time)
 		v, err := t.Times.Read(strings.Join(fields, " "))
 		if err != nil {
-			return &timeseries.Order{}
+			return &timeaxis.Order{}
 		}
-		t.Points = append(t.Points, timeseries.Point{Parsed: v})
+		t.Points = append(t.Points, timeaxis.Point{Parsed: v})
 	}
 	if t.Fit == nil || t.Times.Settle(w.opts.Dates, t.Fit.Order) != nil {
-		return &timeseries.Order{}
+		return &timeaxis.Order{}
 	}
 	for i, p := range t.Points {
 		t.Points[i].At = t.Times.Value(p.Parsed)

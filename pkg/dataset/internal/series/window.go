@@ -9,7 +9,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tables"
-	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/timeseries"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/timeaxis"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
@@ -21,14 +21,14 @@ type seriesRow struct {
 	ahead []byte    // those that are known in advance, and the calendar
 	y     []float64 // the targets in the units of the file, or the index of a class; NaN if missing
 	last  []float64 // the last targets up to this row that are not missing, or NaN
-	at    timeseries.Instant
+	at    timeaxis.Instant
 
 	number          int64  // in the file; in a gap, that of the next row
 	file            string // in a table of several files
 	line            int
 	kept            []string
 	real            bool // the file has the row
-	context, future bool // as in timeseries.Point
+	context, future bool // as in timeaxis.Point
 	padding         bool // it comes before a history that is too short
 	spoilt          bool // no window may contain the row; for new records, bad says why
 }
@@ -44,7 +44,7 @@ type windows struct {
 	opts    *Series
 	encoder *tables.RowEncoder
 	layout  *recordLayout
-	clock   timeseries.Clock
+	clock   timeaxis.Clock
 	f       func(*core.Record) error
 
 	name     string // of the current series
@@ -58,7 +58,7 @@ type windows struct {
 	made, dropped int64          // records, and windows that missing values spoil
 }
 
-func (o *Series) newWindows(c *tables.RowEncoder, m *shard.Manifest, clock timeseries.Clock, f func(*core.Record) error) (*windows, error) {
+func (o *Series) newWindows(c *tables.RowEncoder, m *shard.Manifest, clock timeaxis.Clock, f func(*core.Record) error) (*windows, error) {
 	layout, err := o.newRecordLayout(c, m)
 	if err != nil {
 		return nil, err
@@ -99,7 +99,7 @@ func (w *windows) addGap(n int, next *seriesRow) error {
 }
 
 // absent returns a row of which everything is missing.
-func (w *windows) absent(at timeseries.Instant) *seriesRow {
+func (w *windows) absent(at timeaxis.Instant) *seriesRow {
 	row := w.opts.emptyTargets()
 	row.at, row.spoilt = at, w.encoder.Opts.Missing == "error" || w.encoder.Opts.Missing == "drop"
 	for i, col := range w.encoder.Inputs {
@@ -304,7 +304,7 @@ func (w *windows) describe(origin int) *core.Forecast {
 	n := steps * len(last.y)
 	f := &core.Forecast{Key: w.key, Series: w.name, FirstStep: w.opts.lastStep() - steps + 1, Steps: steps, Actual: make([]float64, 0, n), Naive: make([]float64, 0, n)}
 	d := core.DetailsOf(f)
-	d.Last, d.Window, d.Clock, d.Times = last.last, w.opts.Window, w.clock, make([]timeseries.Instant, 0, steps)
+	d.Last, d.Window, d.Clock, d.Times = last.last, w.opts.Window, w.clock, make([]timeaxis.Instant, 0, steps)
 	for step := f.FirstStep; step <= w.opts.lastStep(); step++ {
 		if origin+step < len(w.rows) {
 			d.Times, f.Actual = append(d.Times, w.rows[origin+step].at), append(f.Actual, w.rows[origin+step].y...)

@@ -10,7 +10,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/stats"
-	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tabular"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tablefile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/text"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
@@ -64,7 +64,7 @@ func unfitted(name string) shard.Column {
 }
 
 // NewRowEncoder finds the fitted columns in a file, which may have them in another order.
-func NewRowEncoder(o *CSV, rows *tabular.Rows, m *shard.Manifest) (*RowEncoder, error) {
+func NewRowEncoder(o *CSV, rows *tablefile.Rows, m *shard.Manifest) (*RowEncoder, error) {
 	index := rows.Index()
 	for _, col := range TrainedColumns(o, m) {
 		if _, found := index[col.Name]; !found {

@@ -11,7 +11,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/suggest"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
-	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tabular"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tablefile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
 )
 
@@ -19,7 +19,7 @@ import (
 type RowEncoder struct {
 	ctx         context.Context // of the pass; images are decoded within its budget
 	Opts        *CSV
-	Rows        *tabular.Rows
+	Rows        *tablefile.Rows
 	index       map[string]int // of its columns
 	fields      []string       // of a row that is given as a value
 	Inputs      []csvColumn

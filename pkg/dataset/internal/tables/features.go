@@ -9,7 +9,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/format/parquetfile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/stats"
-	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tabular"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tablefile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/profile"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
@@ -46,7 +46,7 @@ func isParquet(ctx context.Context, e *core.Env, from core.Split) (bool, error) 
 	return strings.HasPrefix(file.Head(), parquetfile.Magic), file.Close()
 }
 
-func featureTypes(rows *tabular.Rows) map[string]string {
+func featureTypes(rows *tablefile.Rows) map[string]string {
 	types := map[string]string{}
 	for at, c := range rows.Columns {
 		if c.Feature != "" {
@@ -58,7 +58,7 @@ func featureTypes(rows *tabular.Rows) map[string]string {
 
 // profiledField is Rows.Field for a Profiler, which keeps many values: a fingerprint stands for an image.
 // A class that is named like a missing value is quoted.
-func profiledField(rows *tabular.Rows, at int) string {
+func profiledField(rows *tablefile.Rows, at int) string {
 	switch field, feature := rows.Field(at), rows.Columns[at].Feature; {
 	case field == "" || feature == "":
 		return field
@@ -85,7 +85,7 @@ func (c *RowEncoder) checkLabeled(empty bool) error {
 }
 
 // describeFeatures corrects what a Profiler says of the columns whose type is that of their feature.
-func describeFeatures(t *profile.Table, rows *tabular.Rows, given map[string]string) {
+func describeFeatures(t *profile.Table, rows *tablefile.Rows, given map[string]string) {
 	for at, own := range rows.Columns {
 		c := &t.Columns[at]
 		if own.Feature == core.ColImage {

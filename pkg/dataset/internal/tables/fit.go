@@ -12,7 +12,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/parallel"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/partition"
-	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tabular"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tablefile"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
@@ -103,7 +103,7 @@ func (s csvSource) learn(ctx context.Context, m *shard.Manifest, draws *partitio
 }
 
 // concludeFit turns what was learned into the manifest's fit.
-func concludeFit(o *CSV, rows *tabular.Rows, learners []*learner, m *shard.Manifest) error {
+func concludeFit(o *CSV, rows *tablefile.Rows, learners []*learner, m *shard.Manifest) error {
 	if rows.Number < 0 {
 		return rows.Source.Errorf("has a header but no records")
 	}
@@ -204,7 +204,7 @@ func setTargets(o *CSV, m *shard.Manifest, columns []shard.Column) {
 }
 
 // maskField returns the field of a row that masks a target, or -1.
-func maskField(o *CSV, rows *tabular.Rows, target string) int {
+func maskField(o *CSV, rows *tablefile.Rows, target string) int {
 	if mask := o.output(target).Mask; mask != "" {
 		return slices.Index(rows.Names, mask)
 	}

@@ -15,9 +15,9 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/offload"
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/datafile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/images"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/partition"
-	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/source"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
@@ -73,7 +73,7 @@ func InlineImage(file []byte) string {
 
 // imageReader reads the files that a table names, relative to its folder.
 type imageReader struct {
-	dir    source.Dir
+	dir    datafile.Dir
 	folder string
 }
 
@@ -117,7 +117,7 @@ func (r *imageReader) read(field string) ([]byte, error) {
 	if info, err := r.dir.Scope.Stat(full); errors.Is(err, fs.ErrNotExist) || err == nil && !info.Mode().IsRegular() {
 		return nil, errors.New("is not a file; paths are relative to the folder of the table")
 	}
-	return images.File{Entry: source.Entry{Open: func() (io.ReadCloser, error) { return r.dir.Scope.Open(full) }}}.Read()
+	return images.File{Entry: datafile.Entry{Open: func() (io.ReadCloser, error) { return r.dir.Scope.Open(full) }}}.Read()
 }
 
 // encodeImage encodes the image of a field. A missing one is black.

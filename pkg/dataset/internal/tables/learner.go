@@ -8,7 +8,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/parallel"
-	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tabular"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tablefile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
@@ -31,7 +31,7 @@ type learner struct {
 
 // newLearners returns a learner for each column that is read: in the order of the named inputs, or
 // else of the file.
-func newLearners(o *CSV, rows *tabular.Rows) []*learner {
+func newLearners(o *CSV, rows *tablefile.Rows) []*learner {
 	var all []*learner
 	text := core.TokenFitter(o.Text) // all texts share a vocabulary
 	exact := !o.rules().LooseCategories()
@@ -86,7 +86,7 @@ func newNumberFitter(o *CSV, name string) *encoder.NumberFitter {
 }
 
 // see takes the column's field of a row.
-func (l *learner) see(rows *tabular.Rows) (err error) {
+func (l *learner) see(rows *tablefile.Rows) (err error) {
 	if l.numbers != nil && !l.masked {
 		if v, ok := rows.Plain(l.at); ok {
 			l.values, l.pending = l.values+1, append(l.pending, v)
@@ -135,7 +135,7 @@ func (l *learner) see(rows *tabular.Rows) (err error) {
 }
 
 // fitColumns returns the fitted columns. What they share goes to fit.
-func fitColumns(learners []*learner, rows *tabular.Rows, fit *shard.Fit) ([]shard.Column, []error) {
+func fitColumns(learners []*learner, rows *tablefile.Rows, fit *shard.Fit) ([]shard.Column, []error) {
 	fitPending(learners)()
 	columns, errs := make([]shard.Column, len(learners)), make([]error, len(learners))
 	parallel.For(len(learners), func(i int) {
@@ -150,7 +150,7 @@ func fitColumns(learners []*learner, rows *tabular.Rows, fit *shard.Fit) ([]shar
 }
 
 // complete completes the fit of a column, which so far has only that of its numbers.
-func (l *learner) complete(c shard.Column, rows *tabular.Rows, fit *shard.Fit) (_ shard.Column, err error) {
+func (l *learner) complete(c shard.Column, rows *tablefile.Rows, fit *shard.Fit) (_ shard.Column, err error) {
 	o := l.opts
 	c.Name, c.Type, c.Token = l.name, l.kind, o.isToken(l.name)
 	c.Indicator = o.MissingIndicator && (l.missing > 0 || o.isScored()) && isDense(l.kind) && !c.Token

@@ -8,11 +8,11 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
-	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tabular"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tablefile"
 )
 
 // isMissing reports whether field at of the row has no value. An empty list is a value.
-func isMissing(rows *tabular.Rows, at int, kind string) bool {
+func isMissing(rows *tablefile.Rows, at int, kind string) bool {
 	if kind == core.ColNumber && rows.HasNumber(at) {
 		return false
 	}
@@ -25,7 +25,7 @@ func isMissing(rows *tabular.Rows, at int, kind string) bool {
 
 // targetWeight returns the weight of a named target in the row: 0 if it is missing, else the value
 // of its mask, which is field mask or -1.
-func targetWeight(rows *tabular.Rows, at int, kind string, mask int) (float64, error) {
+func targetWeight(rows *tablefile.Rows, at int, kind string, mask int) (float64, error) {
 	if isMissing(rows, at, kind) {
 		return 0, nil
 	}
@@ -72,7 +72,7 @@ func (c *RowEncoder) incomplete() bool {
 }
 
 // checkMissing returns an error if the column may not have a missing value.
-func checkMissing(o *CSV, rows *tabular.Rows, name, field string) error {
+func checkMissing(o *CSV, rows *tablefile.Rows, name, field string) error {
 	what, others := "column", "median, mean, zero or drop"
 	switch {
 	case len(o.Inputs) > 0 && ColumnType(o, name) == core.ColText: // a text of no tokens

@@ -13,7 +13,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/partition"
-	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tabular"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tablefile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/profile"
 )
@@ -66,7 +66,7 @@ func (s csvSource) profile(ctx context.Context, series bool) (_ *profile.Table, 
 
 // numberSniffer reads fields that may not be numbers.
 type numberSniffer struct {
-	rows      *tabular.Rows
+	rows      *tablefile.Rows
 	ambiguous map[int]string // the first number of a column, such as 3.527, whose notation is ambiguous
 }
 

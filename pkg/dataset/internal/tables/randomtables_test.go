@@ -12,9 +12,9 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/datafile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
-	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/source"
-	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tabular"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tablefile"
 )
 
 const randomDir = "../../testdata/random"
@@ -50,7 +50,7 @@ func TestRandomTablesOfPandasAndPolars(t *testing.T) {
 }
 
 func compareTable(t *testing.T, name string, o *CSV, want map[string][]any) {
-	rows, err := tabular.Open(t.Context(), source.Dir{Root: randomDir}, tabular.File{Field: "data.train", Name: name, Training: true}, ReadOptions(o), nil)
+	rows, err := tablefile.Open(t.Context(), datafile.Dir{Root: randomDir}, tablefile.File{Field: "data.train", Name: name, Training: true}, ReadOptions(o), nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -76,7 +76,7 @@ func compareTable(t *testing.T, name string, o *CSV, want map[string][]any) {
 }
 
 // sameValue reports whether a field of the current row is read as want, which is nil if it is missing.
-func sameValue(rows *tabular.Rows, at int, want any) bool {
+func sameValue(rows *tablefile.Rows, at int, want any) bool {
 	field := rows.Field(at)
 	if missing := rows.Missing(at, field); missing || want == nil {
 		return missing && want == nil

@@ -9,7 +9,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
-	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tabular"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tablefile"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
@@ -18,7 +18,7 @@ import (
 //
 // For the contrastive loss, each positive gives a record. A column of negatives becomes as many inputs as
 // its longest list has texts, NAME, NAME#2, …, and the inputs that a row does not fill have no tokens.
-// For a reranker, each positive and each negative gives a record: see tabular.Unnest.
+// For a reranker, each positive and each negative gives a record: see tablefile.Unnest.
 
 // defaultNegatives makes groups of 8 documents, as the bge models are trained with.
 const defaultNegatives = 7
@@ -73,12 +73,12 @@ func (o *CSV) isNegative(name string) bool {
 }
 
 // unnest says which lists of the table are several records.
-func (o *CSV) unnest() (u tabular.Unnest) {
+func (o *CSV) unnest() (u tablefile.Unnest) {
 	_, positive := o.roles()
 	switch columns := inputColumns(o); {
 	case o.unlabelled:
 	case len(o.Negatives) > 0 && len(columns) == 2:
-		u = tabular.Unnest{Positive: columns[1], Negatives: o.Negatives, Label: o.Target}
+		u = tablefile.Unnest{Positive: columns[1], Negatives: o.Negatives, Label: o.Target}
 	case o.Target == "" && len(o.Inputs[positive]) == 1 && o.IsText(positive):
 		u.Positive = o.Inputs[positive][0]
 	}
@@ -119,7 +119,7 @@ func (l *learner) seeText(field string) string {
 
 // completeText notes the number of negatives of a text column. It refuses other lists in retrieval data;
 // elsewhere, a list such as that of a recipe's ingredients may well serve as a text.
-func (l *learner) completeText(c *shard.Column, rows *tabular.Rows) error {
+func (l *learner) completeText(c *shard.Column, rows *tablefile.Rows) error {
 	if n := min(l.longest, cmp.Or(l.opts.MaxNegatives, defaultNegatives)); n > 1 {
 		c.Shape = []int{n}
 	}

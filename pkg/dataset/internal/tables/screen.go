@@ -10,7 +10,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/stats"
-	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tabular"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tablefile"
 )
 
 // screenedClasses is the number of classes of a target, the most frequent, against which columns are tested.
@@ -94,7 +94,7 @@ func (s csvSource) hold(ctx context.Context) (held []*heldColumn, err error) {
 }
 
 // add adds the field of the current row. Encoding reports a bad value later.
-func (c *heldColumn) add(rows *tabular.Rows, dates string) {
+func (c *heldColumn) add(rows *tablefile.Rows, dates string) {
 	if c.index != nil {
 		word := cell.Canonical(rows.Field(c.at))
 		group, known := c.index[word]

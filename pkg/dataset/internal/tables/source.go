@@ -9,7 +9,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/suggest"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/stats"
-	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tabular"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tablefile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
@@ -23,21 +23,21 @@ type csvSource struct {
 }
 
 // rows opens the split and reads its header. The wanted columns must be there.
-func (s csvSource) rows(ctx context.Context, doing string, wanted []shard.Column) (*tabular.Rows, error) {
+func (s csvSource) rows(ctx context.Context, doing string, wanted []shard.Column) (*tablefile.Rows, error) {
 	if s.Derived != nil {
 		return s.Derived.Open(ctx, doing, s.Part), nil
 	}
-	file := tabular.File{Field: s.Path, Name: s.Files.Path, Doing: doing, Part: s.Part, Training: s.Fitted, Skips: s.Files.Skip > 0}
-	return tabular.Open(ctx, s.env.Dir, file, ReadOptions(s.opts), wanted)
+	file := tablefile.File{Field: s.Path, Name: s.Files.Path, Doing: doing, Part: s.Part, Training: s.Fitted, Skips: s.Files.Skip > 0}
+	return tablefile.Open(ctx, s.env.Dir, file, ReadOptions(s.opts), wanted)
 }
 
 // OpenRows opens the rows of a split; doing is for progress reports.
-func OpenRows(ctx context.Context, o *CSV, e *core.Env, s core.Split, doing string, wanted []shard.Column) (*tabular.Rows, error) {
+func OpenRows(ctx context.Context, o *CSV, e *core.Env, s core.Split, doing string, wanted []shard.Column) (*tablefile.Rows, error) {
 	return csvSource{o, e, s}.rows(ctx, doing, wanted)
 }
 
 // namedRows is rows for a table that is not fitted yet. It must have the columns that the job names.
-func (s csvSource) namedRows(ctx context.Context, doing string) (*tabular.Rows, error) {
+func (s csvSource) namedRows(ctx context.Context, doing string) (*tablefile.Rows, error) {
 	rows, err := s.rows(ctx, doing, NamedColumns(s.opts))
 	if err != nil {
 		return nil, err
@@ -50,7 +50,7 @@ func (s csvSource) namedRows(ctx context.Context, doing string) (*tabular.Rows, 
 }
 
 // checkNames compares the columns that the job names with those of the file.
-func (s csvSource) checkNames(rows *tabular.Rows) error {
+func (s csvSource) checkNames(rows *tablefile.Rows) error {
 	o := s.opts
 	var errs core.Errors
 	index := rows.Index()

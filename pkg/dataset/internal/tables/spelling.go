@@ -5,8 +5,8 @@ import (
 	"errors"
 
 	"github.com/lockstep-ml/lockstep/internal/format/cell"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/datafile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
-	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/source"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
 )
 
@@ -48,7 +48,7 @@ func (c *RowEncoder) parseDate(col *csvColumn, field string) (float64, error) {
 		return seconds, nil
 	}
 	remedy := "write it as 2024-01-31"
-	if errors.Is(err, cell.ErrDateOrder) && c.Rows.Source.Field != source.NewRecords && c.records == nil {
+	if errors.Is(err, cell.ErrDateOrder) && c.Rows.Source.Field != datafile.NewRecords && c.records == nil {
 		remedy = "set dates: dmy or dates: mdy"
 	} else if errors.Is(err, cell.ErrDateOrder) {
 		remedy += ", or give --set data.dates=dmy or --set data.dates=mdy"

@@ -9,7 +9,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/partition"
-	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tabular"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tablefile"
 )
 
 // assign returns the split with the roles of its rows, if it is one of exact size.
@@ -28,13 +28,13 @@ func (s csvSource) assign(ctx context.Context) (_ csvSource, err error) {
 			return all.eachKey(ctx, "data.target", target, addName(plan))
 		case target != "" && (plan.Test.Stratify || plan.Validation.Stratify):
 			plan.Key = partition.ByTarget
-			return all.eachKey(ctx, "data.target", target, func(rows *tabular.Rows, at int) error {
+			return all.eachKey(ctx, "data.target", target, func(rows *tablefile.Rows, at int) error {
 				value, _ := rows.Parse(at, rows.Field(at)) // encoding reports a bad value
 				plan.AddValue(rows.Number, value)
 				return nil
 			})
 		}
-		return all.eachCounted(ctx, func(rows *tabular.Rows) error {
+		return all.eachCounted(ctx, func(rows *tablefile.Rows) error {
 			plan.Expect(rows.Expected())
 			plan.Add(rows.Number, "")
 			return nil
@@ -44,8 +44,8 @@ func (s csvSource) assign(ctx context.Context) (_ csvSource, err error) {
 }
 
 // addName returns a function that adds a row with the name in one of its fields.
-func addName(plan *partition.Plan) func(rows *tabular.Rows, at int) error {
-	return func(rows *tabular.Rows, at int) error {
+func addName(plan *partition.Plan) func(rows *tablefile.Rows, at int) error {
+	return func(rows *tablefile.Rows, at int) error {
 		plan.Expect(rows.Expected())
 		plan.Add(rows.Number, cell.Canonical(rows.Field(at)))
 		return nil
@@ -56,7 +56,7 @@ func addName(plan *partition.Plan) func(rows *tabular.Rows, at int) error {
 func (s csvSource) addTimes(ctx context.Context, plan *partition.Plan, h *core.Holdout) error {
 	times := cell.Dates(s.opts.rules())
 	pass := func(f func(row int64, t cell.Time)) error {
-		return s.eachKey(ctx, h.Field("time"), h.Time, func(rows *tabular.Rows, at int) error {
+		return s.eachKey(ctx, h.Field("time"), h.Time, func(rows *tablefile.Rows, at int) error {
 			if isMissing(rows, at, core.ColDate) {
 				return nil
 			}
@@ -79,9 +79,9 @@ func (s csvSource) addTimes(ctx context.Context, plan *partition.Plan, h *core.H
 }
 
 // eachKey is eachCounted with the position of the column that a field of the job names.
-func (s csvSource) eachKey(ctx context.Context, field, column string, f func(rows *tabular.Rows, at int) error) error {
+func (s csvSource) eachKey(ctx context.Context, field, column string, f func(rows *tablefile.Rows, at int) error) error {
 	var at []int
-	return s.eachCounted(ctx, func(rows *tabular.Rows) (err error) {
+	return s.eachCounted(ctx, func(rows *tablefile.Rows) (err error) {
 		if at == nil {
 			if at, err = rows.FindFor(field, []string{column}); err != nil {
 				return err
@@ -92,7 +92,7 @@ func (s csvSource) eachKey(ctx context.Context, field, column string, f func(row
 }
 
 // eachCounted calls f for the rows that count for a split: those that have a target and are not dropped.
-func (s csvSource) eachCounted(ctx context.Context, f func(*tabular.Rows) error) error {
+func (s csvSource) eachCounted(ctx context.Context, f func(*tablefile.Rows) error) error {
 	o := s.opts
 	rows, err := s.namedRows(ctx, "splitting")
 	if err != nil {

@@ -9,7 +9,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
-	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tabular"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tablefile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/text"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
 )
@@ -121,7 +121,7 @@ func (c *RowEncoder) describeColumn(col *csvColumn) core.PartColumn {
 }
 
 // skippedRows lists the rows that are not records.
-func skippedRows(r *tabular.Rows) []core.Skipped {
+func skippedRows(r *tablefile.Rows) []core.Skipped {
 	var out []core.Skipped
 	if r.Above > 0 {
 		out = append(out, core.Skipped{Reason: "above the names of the columns", Count: int64(r.Above), Line: 1})

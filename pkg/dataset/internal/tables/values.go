@@ -16,7 +16,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/base/suggest"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
-	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tabular"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tablefile"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
@@ -50,7 +50,7 @@ func (c *RowEncoder) Restarting(encode core.EncodeValue) core.ValueEncoder {
 // NewValueEncoder encodes rows that are given as maps from column to value.
 func NewValueEncoder(o *CSV, m *shard.Manifest) (*RowEncoder, error) {
 	o.unlabelled = true
-	return NewRowEncoder(o, tabular.InMemory(ReadOptions(o), m.Fit.Columns), m)
+	return NewRowEncoder(o, tablefile.InMemory(ReadOptions(o), m.Fit.Columns), m)
 }
 
 // value encodes one row.

@@ -11,8 +11,8 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/internal/format/textfile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
-	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/source"
-	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tabular"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/datafile"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tablefile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
 )
 
@@ -228,7 +228,7 @@ func (c *RowEncoder) warnOfEmptyRow() {
 // checkNumber warns of a number that is far outside the training range, or whose notation was
 // assumed. Models that do not store the range have 0 for both of its ends.
 func (c *RowEncoder) checkNumber(col *csvColumn, v float64) {
-	if assumed := c.Rows.Columns[col.At].Assumed; assumed != "" && c.Rows.Source.Field == source.NewRecords && assumed == c.Rows.Field(col.At) {
+	if assumed := c.Rows.Columns[col.At].Assumed; assumed != "" && c.Rows.Source.Field == datafile.NewRecords && assumed == c.Rows.Field(col.At) {
 		c.warnRow(col, "%q was read with decimals; set data.decimal if its sign separates thousands", assumed)
 	}
 	if written := &c.Rows.Columns[col.At]; written.Bare != "" && written.Bare == c.Rows.Field(col.At) {
@@ -241,7 +241,7 @@ func (c *RowEncoder) checkNumber(col *csvColumn, v float64) {
 }
 
 // withoutUnit is the warning of a bare number in a column of quantities.
-func withoutUnit(c *tabular.Column) string {
+func withoutUnit(c *tablefile.Column) string {
 	return fmt.Sprintf("%s has no unit, and is read in %s; write it like the training set if that is wrong", c.Bare, cell.UnitName(c.Unit))
 }
 

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/base/entity"
-	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/source"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/datafile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
 )
 
@@ -53,7 +53,7 @@ func isComment(line string, columns int) bool {
 }
 
 // eachBlock calls f with the lines of each sentence, without comments and the marks of documents.
-func eachBlock(src *source.File, text io.Reader, f func([]conllLine) error) error {
+func eachBlock(src *datafile.File, text io.Reader, f func([]conllLine) error) error {
 	var block []conllLine
 	var leading []string // the texts of the lines with # that begin block
 	columns, tabs := 0, false
@@ -89,7 +89,7 @@ func eachBlock(src *source.File, text io.Reader, f func([]conllLine) error) erro
 }
 
 // readCoNLL calls f with the sentences of a file.
-func (o *Tagged) readCoNLL(src *source.File, text io.Reader, labelled bool, f func(*row) error) error {
+func (o *Tagged) readCoNLL(src *datafile.File, text io.Reader, labelled bool, f func(*row) error) error {
 	var l conllLayout
 	return eachBlock(src, text, func(lines []conllLine) (err error) {
 		if l.columns == 0 {
@@ -177,7 +177,7 @@ func looksLikeCoNLL(head []byte) bool {
 	text := string(head)
 	text = text[:strings.LastIndexAny(text, "\r\n")+1] // without a part of a line
 	var tags []string
-	err := eachBlock(&source.File{}, strings.NewReader(strings.ToValidUTF8(text, "?")), func(lines []conllLine) error {
+	err := eachBlock(&datafile.File{}, strings.NewReader(strings.ToValidUTF8(text, "?")), func(lines []conllLine) error {
 		for _, line := range lines {
 			if len(line.fields) < 2 {
 				return io.EOF

@@ -15,8 +15,8 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/format/textfile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/datafile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/partition"
-	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/source"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
 )
 
@@ -32,7 +32,7 @@ type sentence struct {
 // row is a sentence with its place in a file.
 type row struct {
 	sentence
-	src    *source.File
+	src    *datafile.File
 	number int64
 	line   int
 	kept   []string
@@ -45,7 +45,7 @@ func (r *row) failure() error {
 	if r.err == nil {
 		return nil
 	}
-	if placed, ok := errors.AsType[*source.Error](r.err); ok {
+	if placed, ok := errors.AsType[*datafile.Error](r.err); ok {
 		return (*core.Error)(placed)
 	}
 	return (*core.Error)(r.src.LineErrorf(r.line, "%v", r.err))
@@ -99,7 +99,7 @@ func IsCoNLL(name string) bool {
 	return strings.HasPrefix(ending, ".conll") || slices.Contains([]string{".iob", ".iob2", ".bio", ".bioes", ".iobes"}, ending)
 }
 
-func extension(name string) string { return strings.ToLower(path.Ext(source.Uncompressed(name))) }
+func extension(name string) string { return strings.ToLower(path.Ext(datafile.Uncompressed(name))) }
 
 // readAll calls f with all sentences of a split's files, whatever their kind.
 func (o *Tagged) readAll(ctx context.Context, e *core.Env, s core.Split, f func(*row) error) error {
@@ -143,7 +143,7 @@ func (o *Tagged) isHeader(head []byte, orText bool) bool {
 const maxLineBytes = 64 << 20
 
 // eachLine calls f with the lines of a text and their numbers. They may end in LF, CR LF or CR.
-func eachLine(src *source.File, text io.Reader, f func(line string, number int) error) error {
+func eachLine(src *datafile.File, text io.Reader, f func(line string, number int) error) error {
 	lines, number := bufio.NewScanner(text), 1
 	lines.Buffer(nil, maxLineBytes)
 	lines.Split(scanLine)

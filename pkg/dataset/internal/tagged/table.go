@@ -11,7 +11,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
-	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tabular"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tablefile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
@@ -36,14 +36,14 @@ func (o *Tagged) wordColumns(orText bool) []string {
 }
 
 // openTable opens all rows of a split's files.
-func (o *Tagged) openTable(ctx context.Context, e *core.Env, s core.Split) (*tabular.Rows, error) {
-	options := &tabular.Options{Header: true, Quotes: true, Sniff: true, Separator: ',', Encoding: o.Encoding, MissingWords: []string{""}, Numeric: func(string) bool { return false }}
+func (o *Tagged) openTable(ctx context.Context, e *core.Env, s core.Split) (*tablefile.Rows, error) {
+	options := &tablefile.Options{Header: true, Quotes: true, Sniff: true, Separator: ',', Encoding: o.Encoding, MissingWords: []string{""}, Numeric: func(string) bool { return false }}
 	wanted := []shard.Column{{Name: o.wordColumns(false)[0]}} // it helps to find the header
-	return tabular.Open(ctx, e.Dir, tabular.File{Field: s.Path, Name: s.Files.Path, Training: s.Fitted}, options, wanted)
+	return tablefile.Open(ctx, e.Dir, tablefile.File{Field: s.Path, Name: s.Files.Path, Training: s.Fitted}, options, wanted)
 }
 
 // findColumns returns the places of the columns with one of some names, in the order of those.
-func findColumns(rows *tabular.Rows, names []string, remedy string) (at []int, err error) {
+func findColumns(rows *tablefile.Rows, names []string, remedy string) (at []int, err error) {
 	for _, name := range names {
 		if i := slices.Index(rows.Names, name); i >= 0 {
 			at = append(at, i)
@@ -72,8 +72,8 @@ func (o *Tagged) readTable(ctx context.Context, e *core.Env, s core.Split, f fun
 		switch err := rows.Next(); {
 		case err == io.EOF:
 			return nil
-		case tabular.RowError(err) != nil:
-			r.err = tabular.RowError(err)
+		case tablefile.RowError(err) != nil:
+			r.err = tablefile.RowError(err)
 		case err != nil:
 			return err
 		case s.Unlabelled:
@@ -88,7 +88,7 @@ func (o *Tagged) readTable(ctx context.Context, e *core.Env, s core.Split, f fun
 	return err
 }
 
-func (o *Tagged) tableColumns(rows *tabular.Rows, labelled bool) (words []int, tags int, err error) {
+func (o *Tagged) tableColumns(rows *tablefile.Rows, labelled bool) (words []int, tags int, err error) {
 	if words, err = findColumns(rows, o.wordColumns(!labelled), "name the one with the words in data.words, or for a model with --text"); err != nil || !labelled {
 		return words, 0, err
 	}
@@ -104,7 +104,7 @@ func (o *Tagged) tableColumns(rows *tabular.Rows, labelled bool) (words []int, t
 }
 
 // taggedSentence returns the words and the tags of a row. They are lists, or separated by spaces.
-func taggedSentence(rows *tabular.Rows, words, tags int) (s sentence, err error) {
+func taggedSentence(rows *tablefile.Rows, words, tags int) (s sentence, err error) {
 	items := func(at int) ([]string, error) {
 		list, err := parseList(rows.Field(at))
 		if err != nil && !strings.HasPrefix(rows.Field(tags), "[") {
@@ -128,7 +128,7 @@ func taggedSentence(rows *tabular.Rows, words, tags int) (s sentence, err error)
 }
 
 // newSentence returns the words or the text in the first of some columns that is not empty.
-func newSentence(rows *tabular.Rows, columns []int) (sentence, error) {
+func newSentence(rows *tablefile.Rows, columns []int) (sentence, error) {
 	for _, at := range columns {
 		field := rows.Fields()[at] // offsets count the spaces before a text
 		if err := rows.CheckText(rows.Names[at], field); err != nil {

@@ -15,8 +15,8 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/format/textfile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/datafile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
-	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/source"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
@@ -57,7 +57,7 @@ func Format() core.Format {
 func (o *Text) fit(ctx context.Context, e *core.Env, s core.Split, m *shard.Manifest) (*core.Table, error) {
 	t := core.TokensWithDefaults(o.Tokens, "char", 128)
 	fitter := core.TokenFitter(t)
-	err := Scan(ctx, e, s, o.Encoding, t, func(run string, src *source.File) error {
+	err := Scan(ctx, e, s, o.Encoding, t, func(run string, src *datafile.File) error {
 		if fitter.Add(encoder.Value{Text: run}) != nil {
 			return src.Errorf("has more than %d different tokens; set tokens: char", encoder.MaxDistinctTokens)
 		}
@@ -101,7 +101,7 @@ func (o *Text) load(ctx context.Context, e *core.Env, s core.Split, m *shard.Man
 		defer func() { s.Seen.Text = describeText(m.Fit.Vocabulary, counts) }()
 	}
 	stored, err := e.Fill(s.Files.Path, m, func(put func(planes ...[]byte) error) error {
-		return Scan(ctx, e, s, o.Encoding, t, func(run string, _ *source.File) error {
+		return Scan(ctx, e, s, o.Encoding, t, func(run string, _ *datafile.File) error {
 			var err error
 			vocabulary.Each(run, func(tok string) bool {
 				token := vocabulary.ID(tok)
@@ -156,7 +156,7 @@ func AppendToken(b []byte, size int, token int32) []byte {
 
 // Scan calls f with the text of a split, run after run; a run ends at white space
 // if there is any in it, so that no word is cut. A part counts characters.
-func Scan(ctx context.Context, e *core.Env, s core.Split, encoding string, t core.Tokens, f func(run string, src *source.File) error) error {
+func Scan(ctx context.Context, e *core.Env, s core.Split, encoding string, t core.Tokens, f func(run string, src *datafile.File) error) error {
 	src, err := e.Open(s.Path, s.Files.Path)
 	if err != nil {
 		return err
@@ -167,7 +167,7 @@ func Scan(ctx context.Context, e *core.Env, s core.Split, encoding string, t cor
 		return err
 	}
 	n := int64(0)
-	if err = source.Characters(r, 1<<62, func(_ []byte, begun int64) error { n += begun; return nil }); err != nil {
+	if err = datafile.Characters(r, 1<<62, func(_ []byte, begun int64) error { n += begun; return nil }); err != nil {
 		return src.Unreadable(err)
 	}
 	lo, hi := s.Part.Range(n)
@@ -178,15 +178,15 @@ func Scan(ctx context.Context, e *core.Env, s core.Split, encoding string, t cor
 		return err
 	}
 	line := 1
-	if err := source.Characters(r, lo, func(b []byte, _ int64) error { line += bytes.Count(b, []byte("\n")); return nil }); err != nil {
+	if err := datafile.Characters(r, lo, func(b []byte, _ int64) error { line += bytes.Count(b, []byte("\n")); return nil }); err != nil {
 		return src.Unreadable(err)
 	}
 	if s.Seen != nil {
 		defer func() { s.Seen.Encoding = src.Decoded.Encoding() }()
 	}
-	return source.Runs(r, hi-lo, func(run []byte) error {
+	return datafile.Runs(r, hi-lo, func(run []byte) error {
 		if !utf8.Valid(run) {
-			return source.NotText(src, run, line)
+			return datafile.NotText(src, run, line)
 		}
 		line += bytes.Count(run, []byte("\n"))
 		return f(string(run), src)
@@ -194,7 +194,7 @@ func Scan(ctx context.Context, e *core.Env, s core.Split, encoding string, t cor
 }
 
 // openText returns the characters of a file. The first rules take them as they are stored.
-func openText(ctx context.Context, src *source.File, encoding string, t core.Tokens, training bool) (*bufio.Reader, error) {
+func openText(ctx context.Context, src *datafile.File, encoding string, t core.Tokens, training bool) (*bufio.Reader, error) {
 	text, err := src.Text(ctx, encoding, training)
 	switch {
 	case err != nil:
@@ -202,7 +202,7 @@ func openText(ctx context.Context, src *source.File, encoding string, t core.Tok
 	case t.Version == encoder.FirstSplitter:
 		return text.Reader, nil
 	}
-	return bufio.NewReaderSize(norm.NFC.Reader(textfile.Lines(text)), source.TextRun), nil
+	return bufio.NewReaderSize(norm.NFC.Reader(textfile.Lines(text)), datafile.TextRun), nil
 }
 
 // FirstText is the first token of a vocabulary that stands for text.

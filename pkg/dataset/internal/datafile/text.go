@@ -1,0 +1,152 @@
+package datafile
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"errors"
+	"io"
+	"path"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/lockstep-ml/lockstep/internal/format/textfile"
+)
+
+// Text returns the file's text in UTF-8. The job's encoding is that of the training file; it
+// applies to another file only if that does not show an encoding of its own.
+func (s *File) Text(ctx context.Context, encoding string, training bool) (*textfile.Text, error) {
+	if err := s.checkIsText(); err != nil {
+		return nil, err
+	}
+	if encoding != "" && !training {
+		raw, err := s.Reader(ctx)
+		if err != nil {
+			return nil, err
+		}
+		if encoding, err = textfile.OwnEncoding(raw, encoding); err != nil {
+			return nil, s.Unreadable(err)
+		}
+	}
+	t, err := textfile.NewText(func() (*bufio.Reader, error) { return s.Reader(ctx) }, encoding)
+	var e *Error
+	if err != nil && !errors.As(err, &e) {
+		err = s.Unreadable(err)
+	}
+	if err == nil {
+		s.Decoded = t
+	}
+	return t, err
+}
+
+// foreign are files that people give where a text is expected, by how they begin.
+var foreign = []struct{ magic, is, todo string }{
+	{"PAR1", "a Parquet file", "read it with format: table"},
+	{"PARE", "an encrypted Parquet file", "write it without encryption"},
+	{"\x93NUMPY", "a NumPy array", "read it with format: table"},
+	{"ARROW1", "an Arrow file", "convert it to Parquet or CSV"},
+	{"\x89HDF", "an HDF5 file", "convert it to Parquet or CSV"},
+	{"\x80\x04\x95", "a pickle, which is never loaded", "save the table as Parquet or CSV"},
+	{"\x80\x05\x95", "a pickle, which is never loaded", "save the table as Parquet or CSV"},
+	{"SQLite format 3", "an SQLite database", "export the table as CSV"},
+	{"\xd0\xcf\x11\xe0", "an .xls workbook, an encrypted one, or another old Office document", "save it as .xlsx without a password, or as CSV"},
+	{"%PDF", "a PDF document", "save its text"},
+	{"BZh", "compressed with bzip2", "unpack it, or compress it with gzip or zstd"},
+	{"\xfd7zXZ", "compressed with xz", "unpack it, or compress it with gzip or zstd"},
+	{"7z\xbc\xaf", "a 7-Zip archive", "unpack it"},
+	{"PK\x03\x04", "a zip archive", "unpack it"},
+}
+
+// checkIsText refuses a file that is not text but of a known kind, and says what to do.
+func (s *File) checkIsText() error {
+	head := s.Head()
+	if !strings.ContainsFunc(head, func(r rune) bool { return r < '\a' }) {
+		return nil // text may begin with the same letters
+	}
+	for _, f := range foreign {
+		if !strings.HasPrefix(head, f.magic) {
+			continue
+		}
+		switch path.Ext(Uncompressed(s.Name)) {
+		case ".xlsb", ".ods", ".numbers":
+			return s.Errorf("is a spreadsheet of another format; save it as .xlsx or CSV")
+		case ".npz":
+			return s.Errorf("is an archive of NumPy arrays; save the table alone with numpy.save")
+		case ".docx", ".odt":
+			return s.Errorf("is a text document; save it as plain text in UTF-8")
+		}
+		return s.Errorf("is %s; %s", f.is, f.todo)
+	}
+	return nil
+}
+
+// TextRun is the least number of bytes of text that are cut into tokens at a time.
+const TextRun = 1 << 16
+
+// NotText says what is wrong with a run, which begins on a line, of bytes that are not
+// all UTF-8.
+func NotText(src *File, run []byte, line int) error {
+	for {
+		before, rest, more := bytes.Cut(run, []byte("\n"))
+		if !utf8.Valid(before) || !more {
+			return src.NotUTF8(line, "", string(before))
+		}
+		run = rest
+		line++
+	}
+}
+
+// Characters calls f with the next n characters of r, or all that there are, piece by
+// piece: their bytes, and how many characters begin in them.
+func Characters(r *bufio.Reader, n int64, f func(b []byte, begun int64) error) error {
+	for {
+		if _, err := r.Peek(1); err == io.EOF {
+			return nil
+		} else if err != nil {
+			return err
+		}
+		b, _ := r.Peek(r.Buffered()) // they are there
+		size, begun := len(b), int64(0)
+		for i, c := range b {
+			if !utf8.RuneStart(c) {
+				continue
+			}
+			if begun == n {
+				size = i
+				break
+			}
+			begun++
+		}
+		if err := f(b[:size], begun); err != nil {
+			return err
+		}
+		n -= begun
+		if _, err := r.Discard(size); err != nil || size < len(b) {
+			return err
+		}
+	}
+}
+
+// Runs calls f with the next n characters of r, run after run.
+func Runs(r *bufio.Reader, n int64, f func(run []byte) error) error {
+	run := make([]byte, 0, 3*TextRun)
+	err := Characters(r, n, func(b []byte, _ int64) error {
+		run = append(run, b...)
+		end := bytes.LastIndexAny(run, " \n") + 1
+		if end == 0 {
+			end = bytes.LastIndexFunc(run, func(rune) bool { return true }) // the last character may not be whole
+		}
+		if len(run) < TextRun || end < TextRun/2 && len(run) < 2*TextRun {
+			return nil
+		}
+		if err := f(run[:end]); err != nil {
+			return err
+		}
+		run = append(run[:0], run[end:]...)
+		return nil
+	})
+	if err != nil || len(run) == 0 {
+		return err
+	}
+	return f(run)
+}

@@ -1,0 +1,299 @@
+package recordstore
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"runtime"
+	"slices"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/lockstep-ml/lockstep/internal/base/progress"
+	"github.com/lockstep-ml/lockstep/internal/storage/datacache"
+	"github.com/lockstep-ml/lockstep/pkg/shard"
+)
+
+// Names returns the names of the stored shards of some manifests, which may be nil.
+func Names(manifests ...*shard.Manifest) (names []string) {
+	for _, m := range manifests {
+		if m != nil {
+			for _, s := range m.Shards {
+				names = append(names, s.SHA256)
+			}
+		}
+	}
+	return names
+}
+
+// Save adds the shards of a table to a cache, on all cores. It does not evict those in keep.
+func (t *Table) Save(ctx context.Context, dir datacache.Dir, m *shard.Manifest, keep []string) error {
+	if err := dir.MakeRoom(m.Records*m.RecordBytes(), keep); err != nil {
+		return err
+	}
+	return eachShard(ctx, m, func(ctx context.Context, n int) error {
+		return dir.PutShard(ctx, m.Shards[n].SHA256, func(w io.Writer) error {
+			_, err := t.writeShard(w, m.Shards[n], nil, nil)
+			return err
+		})
+	})
+}
+
+// eachShard calls f with the number of every shard, on all cores.
+func eachShard(ctx context.Context, m *shard.Manifest, f func(ctx context.Context, n int) error) error {
+	g, ctx := errgroup.WithContext(ctx)
+	g.SetLimit(runtime.GOMAXPROCS(0))
+	for n := range m.Shards {
+		g.Go(func() error {
+			if err := ctx.Err(); err != nil {
+				return err
+			}
+			progress.Advance(ctx)
+			return f(ctx, n)
+		})
+	}
+	return g.Wait()
+}
+
+// openShard returns the table of stored shard n. If it is resident, it is copied to memory and its
+// file is closed.
+func openShard(ctx context.Context, from datacache.Source, m *shard.Manifest, n int, resident bool) (*Table, error) {
+	s := m.Shards[n]
+	f, err := from.Open(ctx, s.SHA256)
+	if err != nil {
+		return nil, fmt.Errorf("shard %d of the %s set: %w", n, m.Split, err)
+	}
+	t := &Table{First: s.First, Records: s.Records, shard: f}
+	var offset int64
+	next := func(stride, count int64) (Column, error) {
+		c := Column{Name: fmt.Sprintf("shard %d of the %s set", n, m.Split), Stride: stride, File: f, Offset: offset}
+		if offset += stride * count; !resident {
+			return c, nil
+		}
+		mem, err := c.View(make([]byte, stride*count), 0, count)
+		return Column{Name: c.Name, Stride: stride, Mem: mem}, err
+	}
+	for _, p := range m.Planes {
+		c, err := shardColumn(p, s.Records, next)
+		if err != nil {
+			return nil, errors.Join(err, t.Close())
+		}
+		t.Columns = append(t.Columns, c)
+	}
+	if resident {
+		t.shard = nil
+		return t, f.Close()
+	}
+	return t, nil
+}
+
+// shardColumn returns a column of a stored shard. next takes count items from the shard's file.
+func shardColumn(p shard.Plane, records int64, next func(stride, count int64) (Column, error)) (Column, error) {
+	if !p.Variable {
+		return next(int64(p.Bytes()), records)
+	}
+	index, err := next(shard.IndexBytes, records)
+	if err != nil {
+		return index, err
+	}
+	var bounds [2]uint64 // the begin of the first record, and the end of the last
+	for i, record := range []int64{0, records - 1} {
+		entry, err := index.View(make([]byte, shard.IndexBytes), record, 1)
+		if err != nil {
+			return index, err
+		}
+		bounds[i] = binary.LittleEndian.Uint64(entry[8*i:])
+	}
+	if bounds[0] > bounds[1] || bounds[1] > uint64(p.Total)*uint64(p.Type.Size()) {
+		return index, fmt.Errorf("%s does not fit its manifest; submit the job again", index.Name)
+	}
+	index.base, index.Size = bounds[0], int64(bounds[1]-bounds[0])
+	values, err := next(1, index.Size)
+	index.values = &values
+	return index, err
+}
+
+// Shards opens the shards of a manifest when they are needed, and shares them between Cursors. It is
+// safe for concurrent use.
+type Shards struct {
+	m     *shard.Manifest
+	open  func(ctx context.Context, n int) (*Table, error)
+	from  datacache.Source // nil if there is nothing to fetch
+	keep  bool             // a shard stays open when no cursor holds it
+	slots []slot
+}
+
+// slot is the state of one shard.
+type slot struct {
+	lock  chan struct{} // guards the fields below; a channel, so that a wait ends with its context
+	table *Table        // nil while the shard is closed
+	users int
+}
+
+// NewShards returns the shards of tables that open gives. It is called once for each shard.
+func NewShards(m *shard.Manifest, open func(ctx context.Context, n int) (*Table, error)) *Shards {
+	s := &Shards{m: m, open: open, keep: true, slots: make([]slot, len(m.Shards))}
+	for i := range s.slots {
+		s.slots[i].lock = make(chan struct{}, 1)
+	}
+	return s
+}
+
+// Stored returns the shards that a source has. Those of a split within MemoryLimit stay in memory.
+func Stored(m *shard.Manifest, from datacache.Source) *Shards {
+	resident := m.Records*m.RecordBytes() <= MemoryLimit
+	s := NewShards(m, func(ctx context.Context, n int) (*Table, error) { return openShard(ctx, from, m, n, resident) })
+	s.from, s.keep = from, resident
+	return s
+}
+
+// Cached returns the shards of a manifest if a cache has all of them intact, and otherwise nil.
+// They are held open, so another process may evict them.
+func Cached(ctx context.Context, dir datacache.Dir, m *shard.Manifest) *Shards {
+	if !dir.HasShards(Names(m)) {
+		return nil
+	}
+	s := Stored(m, dir)
+	if s.OpenAll(ctx) != nil {
+		_ = s.Close() // opened for reading only
+		return nil
+	}
+	return s
+}
+
+// OpenAll opens every shard now, and keeps it open. Call it before any cursor is used.
+func (s *Shards) OpenAll(ctx context.Context) error {
+	s.from, s.keep = nil, true
+	return eachShard(ctx, s.m, func(ctx context.Context, n int) error {
+		_, err := s.acquire(ctx, n)
+		return err
+	})
+}
+
+func (s *Shards) acquire(ctx context.Context, n int) (*Table, error) {
+	slot := &s.slots[n]
+	select {
+	case slot.lock <- struct{}{}:
+		defer func() { <-slot.lock }()
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+	if slot.table == nil {
+		t, err := s.open(ctx, n)
+		if err != nil {
+			return nil, err
+		}
+		slot.table = t
+	}
+	slot.users++
+	return slot.table, nil
+}
+
+func (s *Shards) release(n int) {
+	slot := &s.slots[n]
+	slot.lock <- struct{}{}
+	defer func() { <-slot.lock }()
+	if slot.users--; slot.users == 0 && !s.keep {
+		_ = slot.close() // opened for reading only
+	}
+}
+
+func (s *slot) close() error {
+	t := s.table
+	if s.table = nil; t == nil || t.shard == nil {
+		return nil
+	}
+	return t.Close()
+}
+
+// Close closes the files of the stored shards.
+func (s *Shards) Close() error {
+	var errs []error
+	for i := range s.slots {
+		slot := &s.slots[i]
+		slot.lock <- struct{}{}
+		errs = append(errs, slot.close())
+		<-slot.lock
+	}
+	return errors.Join(errs...)
+}
+
+// Cursor finds records for one goroutine, and holds their shards open.
+type Cursor struct {
+	shards *Shards
+	held   []*Table // by shard; nil if it is not held
+	count  int      // of the held shards
+}
+
+// NewCursor returns a cursor that holds nothing.
+func (s *Shards) NewCursor() *Cursor { return &Cursor{shards: s, held: make([]*Table, len(s.slots))} }
+
+// Find returns the table that has a record, and its number in that table.
+func (c *Cursor) Find(ctx context.Context, record int64) (*Table, int64, error) {
+	m := c.shards.m
+	if record < 0 || record >= m.Records {
+		return nil, 0, fmt.Errorf("dataset: record %d of %d asked for", record, m.Records)
+	}
+	n := int(record * int64(len(m.Shards)) / m.Records) // shards are of nearly equal size
+	for m.Shards[n].First > record {
+		n--
+	}
+	for m.Shards[n].First+m.Shards[n].Records <= record {
+		n++
+	}
+	if c.held[n] == nil {
+		t, err := c.shards.acquire(ctx, n)
+		if err != nil {
+			return nil, 0, err
+		}
+		c.held[n] = t
+		c.count++
+	}
+	return c.held[n], record - c.held[n].First, nil
+}
+
+// Settled reports whether Expect has nothing to do any more.
+func (c *Cursor) Settled() bool {
+	return c.shards.from == nil || c.shards.keep && c.count == len(c.held)
+}
+
+// Expect says which shards the cursor reads now, and which next. It releases all but the former,
+// and has the source prefetch those that it does not hold.
+func (c *Cursor) Expect(now, next []int) {
+	needed := make([]bool, len(c.held))
+	for _, n := range now {
+		needed[n] = true
+	}
+	for n, t := range c.held {
+		if t != nil && !needed[n] && !c.shards.keep {
+			c.drop(n)
+		}
+	}
+	var names []string
+	named := make([]bool, len(c.held))
+	for _, n := range slices.Concat(now, next) {
+		if c.held[n] == nil && !named[n] {
+			names, named[n] = append(names, c.shards.m.Shards[n].SHA256), true
+		}
+	}
+	if len(names) > 0 {
+		c.shards.from.Prefetch(names)
+	}
+}
+
+// Release releases all shards.
+func (c *Cursor) Release() {
+	for n, t := range c.held {
+		if t != nil {
+			c.drop(n)
+		}
+	}
+}
+
+func (c *Cursor) drop(n int) {
+	c.shards.release(n)
+	c.held[n] = nil
+	c.count--
+}

@@ -1,0 +1,191 @@
+package tablefile
+
+import (
+	"errors"
+	"io"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/lockstep-ml/lockstep/internal/format/cell"
+	"github.com/lockstep-ml/lockstep/internal/format/textfile"
+	"github.com/lockstep-ml/lockstep/pkg/shard"
+)
+
+// layout detects the dialect of a table from its head, preferring the given one, and returns it with the
+// number of rows above the header. A file other than the training file may have a header or
+// quotes even if the job says that the training file has none.
+func (f *file) layout(given textfile.Format, head []byte, wanted []shard.Column) (textfile.Format, int) {
+	var candidates []textfile.Format
+	for _, separator := range []rune{given.Separator, ',', ';', '\t', '|'} {
+		candidates = append(candidates, textfile.Format{Separator: separator, Quotes: given.Quotes})
+	}
+	if !f.Options.Header && (f.fitted || f.skips) {
+		return f.headerless(candidates, head, wanted), 0
+	}
+	if f.Options.Sniff && len(wanted) == 0 {
+		return f.sniff(candidates, head)
+	}
+	all := slices.Clone(candidates)
+	if !given.Quotes && !f.fitted {
+		for _, c := range candidates {
+			all = append(all, textfile.Format{Separator: c.Separator, Quotes: true})
+		}
+	}
+	for _, try := range all {
+		above, names := findHeader(headRows(head, try), wanted)
+		if names == nil || !f.Options.Header && above > 0 {
+			continue
+		}
+		f.setHeader(true)
+		if try.Separator == ',' && len(names) == 1 && !f.fitted && f.Options.Numeric(wanted[0].Name) && decimalCommaLine.Match(head) {
+			try.Separator = '\t' // a single column has no separator, so its commas are part of the numbers
+		}
+		return try, above
+	}
+	if !f.Options.Header {
+		return f.headerless(candidates, head, wanted), 0
+	}
+	if f.Options.Sniff {
+		return f.sniff(candidates, head)
+	}
+	return given, 0
+}
+
+// decimalCommaLine matches a line that is one number with a comma.
+var decimalCommaLine = regexp.MustCompile(`(?m)^[-+]?[\d.]+,\d+\r?$`)
+
+// findHeader returns the header, or nil, and the number of rows above it. The header is the
+// first row that has all wanted columns and is longer than those above it, or as long if several
+// are wanted.
+func findHeader(rows fieldReader, wanted []shard.Column) (above int, names []string) {
+	longest := 0
+	for above := range maxTitleRows {
+		fields, err := rows.Next()
+		if err != nil {
+			break
+		}
+		n := filled(fields)
+		if (n > longest || n == longest && len(wanted) > 1) && hasAll(fields, wanted) {
+			return above, fields
+		}
+		longest = max(longest, n)
+	}
+	return 0, nil
+}
+
+// filled counts the fields that are not blank.
+func filled(fields []string) (n int) {
+	for _, f := range fields {
+		if strings.TrimSpace(f) != "" {
+			n++
+		}
+	}
+	return n
+}
+
+// headerless returns the dialect under which the fewest rows contradict the types of the
+// columns. New records may lack the target, so for them more columns win a tie. Any line passes for a
+// single text, so that reading loses to a dialect that most rows fit.
+func (f *file) headerless(candidates []textfile.Format, head []byte, wanted []shard.Column) textfile.Format {
+	best, minBad, maxColumns := candidates[0], maxTitleRows+1, 0
+	for _, try := range candidates {
+		first, err := headRows(head, try).Next()
+		if err != nil || !f.enough(len(first), wanted) {
+			continue
+		}
+		names := f.Options.namesOf(len(first), f.Options.givenNames(len(first)))
+		bad, all := f.badRows(headRows(head, try), names)
+		if len(names) == 1 && f.readsOneText() {
+			bad += (all - 1) / 2
+		}
+		if bad < minBad || bad == minBad && f.Options.Unlabeled && len(names) > maxColumns {
+			best, minBad, maxColumns = try, bad, len(names)
+		}
+	}
+	if maxColumns == 1 && f.readsOneText() {
+		f.noteSeparator(firstRows(head, best))
+	}
+	return best
+}
+
+// readsOneText reports whether the records may be lines of one text each, without their target.
+func (f *file) readsOneText() bool {
+	names := f.Options.givenNames(1)
+	return len(names) == 1 && len(f.Options.Names) > 1 && !f.Options.Numeric(names[0])
+}
+
+// noteSeparator warns if rows of one field look like several: all have a sign that separates fields
+// more often than words, or a target before or behind any other sign.
+func (f *file) noteSeparator(rows [][]string) {
+	o := f.Options
+	first, last := o.Names[0], o.Names[len(o.Names)-1]
+	for _, sign := range []string{"\t", ";", "|", ",", ":"} {
+		plain := func(row []string) bool {
+			parts := strings.Split(row[0], sign)
+			labelled := o.isTarget(first) && o.plausible(first, parts[0]) || o.isTarget(last) && o.plausible(last, strings.TrimSpace(parts[len(parts)-1]))
+			return filled(row) > 0 && (len(parts) == 1 || !labelled && (len(rows) == 1 || sign == "," || sign == ":"))
+		}
+		if len(rows) > 0 && !slices.ContainsFunc(rows, plain) {
+			f.note("separator", 0, "each line is read whole as the column %q, although all have %q; if that separates fields, give only %[1]q, or add a header line",
+				o.givenNames(1)[0], sign)
+			return
+		}
+	}
+}
+
+// badRows counts the first rows, and those among them that cannot be records with these columns.
+func (f *file) badRows(rows *textfile.Rows, names []string) (bad, all int) {
+	for ; all < maxTitleRows; all++ {
+		fields, err := rows.Next()
+		if err == io.EOF {
+			break
+		}
+		if err != nil {
+			return bad + 1, all + 1
+		}
+		fits := len(fields) == len(names)
+		for i := 0; fits && i < len(names); i++ {
+			fits = f.Options.plausible(names[i], strings.TrimSpace(fields[i]))
+		}
+		if !fits && filled(fields) > 0 {
+			bad++
+		}
+	}
+	return bad, all
+}
+
+// plausible reports whether a field can be a value of a column.
+func (o *Options) plausible(name, field string) bool {
+	if cell.MissingNumber(field) || slices.Contains(o.MissingWords, field) {
+		return true
+	}
+	if o.Numeric(name) {
+		_, err := new(cell.Numbers).Read(field)
+		return !errors.Is(err, cell.ErrNotNumber)
+	}
+	for _, c := range o.Trained {
+		if c.Name == name && len(c.Categories) > 0 {
+			return slices.Contains(c.Categories, field) || slices.Contains(c.Categories, cell.Canonical(field))
+		}
+	}
+	return true
+}
+
+// enough reports whether that many columns without names can be those of the table.
+func (f *file) enough(columns int, wanted []shard.Column) bool {
+	if len(f.Options.Names) > 0 {
+		return columns == len(f.Options.givenNames(columns))
+	}
+	names := f.Options.namesOf(columns, nil)
+	return (columns > 1 || f.Options.Series) && !slices.ContainsFunc(wanted, func(want shard.Column) bool { return !slices.Contains(names, want.Name) })
+}
+
+// givenNames returns the job's names for a headerless table with that many columns. New
+// records may lack the target.
+func (o *Options) givenNames(columns int) []string {
+	if o.Unlabeled && len(o.Names) == columns+len(o.Targets) {
+		return slices.DeleteFunc(slices.Clone(o.Names), o.isTarget)
+	}
+	return o.Names
+}

@@ -1,0 +1,220 @@
+package tablefile
+
+import (
+	"io"
+	"math"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/lockstep-ml/lockstep/internal/format/cell"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
+	"github.com/lockstep-ml/lockstep/pkg/shard"
+)
+
+// This file recognizes what people add to a table: remarks, a total row, and the headers of files
+// that were concatenated.
+
+// remarksName matches the name of a column of remarks.
+var remarksName = regexp.MustCompile(`(?i)^(remarks?|comments?|notes?|bemerkung(en)?|anmerkung(en)?|kommentare?|notiz(en)?|remarques?|commentaires?|observaciones)$`)
+
+// queryFrame matches the lines that psql and other database clients put around a result: a rule, and
+// the number of rows in any language.
+var queryFrame = regexp.MustCompile(`^\+?-+(\+-+)+\+?$|^\(\d+ ?\p{L}[\p{L}\p{M} ]*\)$`)
+
+// findRemarks looks at the first rows for columns of remarks that the job does not name, and
+// notes the values of the last column.
+func (f *file) findRemarks(rows fieldReader, wanted []shard.Column) {
+	var candidates []int
+	for at, name := range f.names {
+		if f.columns[at].isNumber && len(f.names) > 2 && remarksName.MatchString(name) && !slices.ContainsFunc(wanted, func(c shard.Column) bool { return c.Name == name }) {
+			candidates = append(candidates, at)
+		}
+	}
+	words, numbers := map[int]bool{}, map[int]bool{}
+	f.lastValues = map[string]bool{}
+	for n := range sniffRows {
+		fields, err := rows.Next()
+		if err != nil {
+			break
+		}
+		if n == 0 && f.Options.Header {
+			continue
+		}
+		if len(fields) == len(f.names) && len(fields) > 0 {
+			f.lastValues[strings.TrimSpace(fields[len(fields)-1])] = true
+		}
+		for _, at := range candidates {
+			if at >= len(fields) {
+				break
+			}
+			if field := strings.TrimSpace(fields[at]); !cell.MissingNumber(field) && !slices.Contains(f.Options.MissingWords, field) {
+				number := isNumber(field)
+				numbers[at], words[at] = numbers[at] || number, words[at] || !number
+			}
+		}
+	}
+	for _, at := range candidates {
+		if f.columns[at].Remarks = !numbers[at] && (words[at] || f.Options.Missing == "error"); f.columns[at].Remarks && f.fitted && !f.Options.Sniff {
+			f.note("column "+f.names[at], 0, "column %q is ignored as remarks; set columns.%s to text to learn from it, or to ignore", f.names[at], f.names[at])
+		}
+	}
+}
+
+// checkFields gives the row a field for each column of its file. Separators at its end are none,
+// remarks may be left out, and a remark may follow the last column.
+func (f *file) checkFields(row *readRow) error {
+	width := len(f.names)
+	if len(row.fields) == width {
+		return nil
+	}
+	row.cells.unpack(row.fields)
+	row.cells = cells{} // the row may get other fields
+	for n := len(row.fields); n > width && strings.TrimSpace(row.fields[n-1]) == ""; n-- {
+		row.fields = row.fields[:n-1]
+	}
+	given := len(row.fields)
+	switch {
+	case given == width:
+	case given > width && (f.typed || f.endsInRemark(row.fields)):
+		f.note("extra", row.line, "%q is ignored, as is all beyond the last column", wording.Clip(strings.TrimSpace(row.fields[given-1])))
+		row.fields = row.fields[:width]
+	case given < width && (f.typed || !slices.ContainsFunc(f.names[given:], func(name string) bool { return name != "" && !remarksName.MatchString(name) })):
+		row.fields = append(row.fields, make([]string, width-given)...)
+	default:
+		return f.Source.LineErrorf(row.line, "has %s, but the table has %s; complete the line, or quote fields that contain %q",
+			wording.Plural(given, "field"), wording.Plural(width, "column"), f.Reader.Format().Separator)
+	}
+	return nil
+}
+
+// endsInRemark tells a remark after the last column from a row that a stray separator has shifted:
+// the last column has a value like those of the first rows, and the next field does not.
+func (f *file) endsInRemark(fields []string) bool {
+	width := len(f.names)
+	last, extra := strings.TrimSpace(fields[width-1]), strings.TrimSpace(fields[width])
+	if isNumber(extra) || cell.MissingNumber(extra) || f.lastValues[extra] {
+		return false
+	}
+	return last != "" && f.lastValues[last] || f.Options.Numeric(f.names[width-1]) && isNumber(last)
+}
+
+// repeatsHeader reports whether the row has the names of the columns again.
+func (f *file) repeatsHeader(row *readRow) bool {
+	n := min(len(row.fields), len(f.headerFields))
+	if at := f.headerWord; n == 0 || at < n && (row.cells.decimal(at) != 0 || !strings.Contains(row.fields[at], f.headerFields[at])) {
+		return false
+	}
+	if row.cells.unpack(row.fields); n > 1 && row.fields[n-1] != f.headerFields[n-1] || n == 1 && (len(f.headerFields) > 1 || !f.columns[0].isNumber) {
+		return false
+	}
+	return slices.Equal(row.fields[1:n], f.headerFields[1:n]) && strings.Trim(row.fields[0], "\ufeff\"") == f.headerFields[0] && filled(row.fields[n:]) == 0
+}
+
+// isTotal reports whether a row that begins with a field looks like the sum of the others.
+func isTotal(field string) bool {
+	if field == "" || field[0]|0x20 != 'g' && field[0]|0x20 != 's' && field[0]|0x20 != 't' {
+		return false
+	}
+	field = strings.TrimRight(field, " :.")
+	for _, word := range [...]string{"total", "totals", "grand total", "sum", "summe", "gesamt", "gesamtsumme", "gesamtergebnis", "somme", "total général", "suma", "totale", "totaal"} {
+		if len(word) == len(field) && strings.EqualFold(field, word) {
+			return true
+		}
+	}
+	return false
+}
+
+// totalField returns the first field of the row with a value if that is a word such as Total, otherwise -1.
+func totalField(fields []string) int {
+	for at, f := range fields {
+		if f = strings.TrimSpace(f); isTotal(f) {
+			return at
+		} else if f != "" {
+			break
+		}
+	}
+	return -1
+}
+
+// isTotalRow reports whether the row is the last of its file, and the only one that begins with a
+// word such as Total, and may be a sum. It reads on to the next row that is not empty.
+func (f *file) isTotalRow(row *readRow) bool {
+	if f.hadTotal || len(f.names) < 2 {
+		return false
+	}
+	at := totalField(row.fields)
+	if f.hadTotal = at >= 0; at < 0 || at >= len(f.names) || f.records < 2 {
+		f.remember(row)
+		return false
+	}
+	word := strings.TrimSpace(row.fields[at])
+	if slices.ContainsFunc(f.Options.Trained, func(c shard.Column) bool { return c.Name == f.names[at] && slices.Contains(c.Categories, word) }) {
+		return false
+	}
+	row.cells.unpack(row.fields)
+	row.fields, row.cells = slices.Clone(row.fields), cells{}
+	for {
+		next := f.readFile()
+		empty := next.err == nil && blank(next.fields)
+		if next.cells.unpack(next.fields); len(f.ahead) < parseAheadAfter || !empty {
+			f.ahead = append(f.ahead, readRow{fields: slices.Clone(next.fields), line: next.line, err: next.err})
+		}
+		if next.err == io.EOF && !f.maySum(row, at) {
+			f.note("no total", row.line, "the last row begins with %q but is not the sum of the others, so it is a record; remove it if it is not", word)
+			return false
+		}
+		if next.err == io.EOF {
+			f.note("total", row.line, "the last row begins with %q, and is left out as the sum of the others", word)
+		}
+		if !empty {
+			return next.err == io.EOF
+		}
+	}
+}
+
+// maxRemembered is the number of fields up to which a total is checked. In a larger file, a record
+// named Total is hardly the last by chance.
+const maxRemembered = 1 << 14
+
+// remember keeps the row for maySum.
+func (f *file) remember(row *readRow) {
+	if width := len(f.names); f.records >= int64(maxRemembered/width) {
+		f.earlier = nil
+	} else if len(row.fields) >= width {
+		row.cells.unpack(row.fields)
+		f.earlier = append(f.earlier, slices.Clone(row.fields[:width]))
+	}
+}
+
+// maySum reports whether the row, whose field label has the word, may be the total of those before:
+// a number is about the sum of its column, or it lacks a value where all others have one.
+func (f *file) maySum(row *readRow, label int) bool {
+	if f.earlier == nil || len(row.fields) < len(f.names) {
+		return true
+	}
+	for at := range f.names {
+		var sums [2]float64 // with a decimal point, and with a decimal comma
+		numbers, present := 0, 0
+		for _, fields := range f.earlier {
+			field := strings.TrimSpace(fields[at])
+			if !cell.MissingNumber(field) {
+				present++
+			}
+			if isNumber(field) && !cell.MissingNumber(field) {
+				point, comma := cell.Meanings(field)
+				sums, numbers = [2]float64{sums[0] + point, sums[1] + comma}, numbers+1
+			}
+		}
+		field := strings.TrimSpace(row.fields[at])
+		point, comma := cell.Meanings(field)
+		near := func(v, sum float64) bool { return sum != 0 && math.Abs(v-sum) <= math.Abs(sum)/100 }
+		switch {
+		case cell.MissingNumber(field) && present == len(f.earlier), numbers == len(f.earlier) && !isNumber(field):
+			return true
+		case at != label && (near(point, sums[0]) || near(comma, sums[1])):
+			return true
+		}
+	}
+	return false
+}

@@ -1,0 +1,81 @@
+package tablefile
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/internal/format/textfile"
+)
+
+// file is one file of a table: its dialect, its header, and which of its rows are not records. It knows no split.
+type file struct {
+	stream
+	Options *Options
+	fitted  bool // it is the training file
+	skips   bool // the job skips its first rows, which may be how it passes over a header
+	notes   *[]Note
+
+	Above        int      // rows above the names of the columns
+	headerFields []string // as the file has them
+	headerWord   int      // one of them that is not a number
+	names        []string // of its own columns
+	columns      []Column
+	head         fieldReader  // its first rows, if they must tell the notation of numbers; or nil
+	whole        bool         // the notation of all its numbers is known
+	texts        []int        // the columns of strings that noteMissingTexts watches
+	durations    func() []int // the columns that are converted to seconds; nil if it is a text
+
+	sums       []int64         // the reads that will give a sum
+	footer     bool            // only remarks follow the last of them
+	gap        bool            // it had an empty row
+	hadTotal   bool            // a row began with a word such as Total
+	earlier    [][]string      // the records so far; nil if they are many
+	lastValues map[string]bool // of the last column in the first rows
+}
+
+func (f *file) headRow() *readRow {
+	fields, err := f.head.Next()
+	return &readRow{fields: fields, err: err}
+}
+
+// encodingSettings returns the settings that decide how the bytes of the file become text.
+func (f *file) encodingSettings() []any {
+	return []any{f.Options.Encoding, f.Options.Encoding != "" && f.fitted}
+}
+
+// isKnownWestern reports whether an earlier pass has recognized Windows-1252, which takes reading the whole file.
+func (f *file) isKnownWestern() bool {
+	if f.cache == nil || f.Options.Encoding != "" {
+		return false
+	}
+	entry := f.cache.Open(f.ctx, f.cache.Key(textfile.Windows1252), new(any))
+	if entry != nil {
+		entry.Close()
+	}
+	return entry != nil
+}
+
+// keepEncoding notes what isKnownWestern asks for.
+func (f *file) keepEncoding() {
+	if f.cache == nil || f.Options.Encoding != "" || f.text.Encoding() != textfile.Windows1252 || f.isKnownWestern() {
+		return
+	}
+	if entry := f.cache.Create(f.cache.Key(textfile.Windows1252)); entry != nil {
+		entry.Commit(f.ctx, nil)
+	}
+}
+
+// Note is a warning about something in a file that was skipped or assumed.
+type Note struct {
+	File    string
+	Line    int
+	Message string
+	kind    string
+}
+
+// note adds the first note of a kind.
+func (f *file) note(kind string, line int, format string, args ...any) {
+	if !slices.ContainsFunc(*f.notes, func(n Note) bool { return n.kind == kind }) {
+		*f.notes = append(*f.notes, Note{f.Source.Name, line, fmt.Sprintf(format, args...), kind})
+	}
+}

@@ -1,0 +1,305 @@
+package tablefile
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"path"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/lockstep-ml/lockstep/internal/format/cell"
+	"github.com/lockstep-ml/lockstep/internal/storage/parsecache"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/datafile"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
+	"github.com/lockstep-ml/lockstep/pkg/shard"
+)
+
+// files are the files of a table. The first one gives it its columns.
+type files struct {
+	File
+	list    []datafile.TableFile
+	hasSums bool // one of them had sums
+	next    int
+	options *Options
+	given   []shard.Column // the wanted columns, as Open got them
+	wanted  []shard.Column
+	dir     datafile.Dir
+	ctx     context.Context // of the pass
+}
+
+// Open opens a table and reads its header. The wanted columns must be there; they say how
+// the training set writes its numbers.
+func Open(ctx context.Context, e datafile.Dir, s File, o *Options, wanted []shard.Column) (*Rows, error) {
+	list, err := e.TableFiles(ctx, s.Field, s.Name)
+	if err != nil {
+		return nil, err
+	}
+	r := &Rows{Part: s.Part}
+	r.Number, r.rescan = -1, r.files.scan
+	r.numericMarkers = slices.ContainsFunc(o.MissingWords, func(word string) bool { return cell.ParsePlain(word) != cell.Plain{} })
+	for _, word := range o.MissingWords {
+		if d := cell.ParseDecimal(word); d != 0 {
+			r.markers = append(r.markers, d)
+		}
+	}
+	r.files = files{File: s, list: list, options: o, given: wanted, wanted: wanted, dir: e, ctx: ctx}
+	if s.Training {
+		r.Notes = append(r.files.mixed(), r.files.missingShards()...)
+	}
+	if err = r.openNext(); err == nil && s.Part.Group != "" {
+		r.groups, err = splitGroups(ctx, e, s, o, wanted)
+	}
+	if err != nil {
+		return nil, errors.Join(err, r.Close())
+	}
+	return r, nil
+}
+
+// splitName matches the path of a file that is named for a split, or lies in such a folder.
+var splitName = regexp.MustCompile(`(?i)(?:^|[/_.=-])(train|test|val|dev)(?:ing|id|idation)?(?:$|[/_.\d-])`)
+
+// mixed warns of files that hardly belong to one table: those of different splits, and
+// copies in different formats.
+func (f *files) mixed() []Note {
+	var firstSplit, firstFile string
+	stems := map[string]string{}
+	for _, file := range f.list {
+		var other string
+		if found := splitName.FindAllStringSubmatch(file.Name, -1); found != nil {
+			if split := strings.ToLower(found[len(found)-1][1]); firstSplit == "" {
+				firstSplit, firstFile = split, file.Name
+			} else if split != firstSplit {
+				other = firstFile
+			}
+		}
+		plain := datafile.Uncompressed(file.Name)
+		stem := plain
+		if extension := path.Ext(plain); !strings.ContainsAny(extension, "0123456789") { // not data.001
+			stem = strings.TrimSuffix(plain, extension)
+		}
+		if other = cmp.Or(other, stems[stem]); other != "" {
+			return []Note{{File: f.Name, kind: "mixed", Message: fmt.Sprintf(
+				"%s and %s are read as one table; if they are different splits or copies, name one file, or a pattern such as train-*.csv", other, file.Name)}}
+		}
+		stems[stem] = file.Name
+	}
+	return nil
+}
+
+// shardName matches a shard of a Hugging Face dataset, such as train-00000-of-00002.parquet.
+var shardName = regexp.MustCompile(`^(.*-)\d{5}-of-(\d{5}).*\.parquet$`)
+
+// missingShards warns of a table that has fewer shards than their names count.
+func (f *files) missingShards() []Note {
+	if name := shardName.FindStringSubmatch(f.list[0].Name); name != nil {
+		if all, _ := strconv.Atoi(name[2]); len(f.list) < all {
+			return []Note{{File: f.Name, kind: "shards", Message: fmt.Sprintf(
+				"is %d of %d shards; to read all, name the pattern '%s*.parquet', in quotes", len(f.list), all, name[1])}}
+		}
+	}
+	return nil
+}
+
+// FileName returns the file of the row if the table is a folder or a pattern, otherwise "".
+func (r *Rows) FileName() string {
+	if f := &r.files; f.next > 0 && f.list[f.next-1].Name != f.Name {
+		return f.list[f.next-1].Name
+	}
+	return ""
+}
+
+// nextFile moves on at the end of a file. After the last one, messages name the whole table.
+func (r *Rows) nextFile() error {
+	if r.files.next == len(r.files.list) {
+		r.Source.Name = r.files.Name
+		return io.EOF
+	}
+	err := r.openNext()
+	if row := RowError(err); row != nil { // of the header, so that no other row can be read
+		row.Err = errors.New(row.Msg)
+	}
+	return err
+}
+
+// openNext reads the header of the next file, and matches its columns with those of the table.
+func (r *Rows) openNext() error {
+	f := &r.files
+	part := f.list[f.next]
+	if label := f.options.Unnest.Label; label != "" { // it is added like the key of a folder
+		part.Keys, part.Values = append(slices.Clip(part.Keys), label), append(slices.Clip(part.Values), "")
+	}
+	names, columns := r.Names, r.Columns
+	if err := f.openWithSums(&r.file, part, &r.Notes); err != nil {
+		return err
+	}
+	if f.next++; r.json != nil && !r.json.Lines {
+		r.Source.Record = &r.Number
+	}
+	r.Names, r.Columns, r.arrangement = slices.Clone(r.names), r.columns, arrangement{width: len(r.names)}
+	if r.head != nil {
+		if err := r.survey(r.headRow, r.whole); err != nil {
+			return err
+		}
+	}
+	r.addPartitions(part)
+	if f.next > 1 {
+		return r.match(names, columns)
+	}
+	r.expectUnits(f.given)
+	r.target = slices.Index(r.Names, r.Options.ClassTarget)
+	if r.fitted { // the other files have a header if the first has one
+		f.options = r.Options
+	}
+	f.wanted = r.required()
+	return nil
+}
+
+// openWithSums is open, and finds the sums of the file before its first row is used.
+func (f *files) openWithSums(into *file, part datafile.TableFile, notes *[]Note) error {
+	if err := f.open(into, part, notes); err != nil || !into.mayHaveSums() || f.next >= maxPlainFiles && !f.hasSums {
+		return err
+	}
+	found, consumed := into.findSums()
+	if consumed {
+		if err := f.open(into, part, notes); err != nil {
+			return err
+		}
+	}
+	f.hasSums = f.hasSums || len(found.Rows) > 0
+	into.setSums(found)
+	return nil
+}
+
+// open closes the file that into has, and reads the header of part instead.
+func (f *files) open(into *file, part datafile.TableFile, notes *[]Note) error {
+	src, err := f.dir.Open(f.Field, part.Name)
+	if err != nil {
+		return err
+	}
+	err = into.Close()
+	*into = file{stream: stream{Source: src, ctx: f.ctx, doing: f.Doing}, Options: f.options, fitted: f.Training, skips: f.Skips, notes: notes}
+	if into.cache = parsecache.Of(f.ctx, f.dir.Parsed, src.OS); into.cache != nil {
+		src.Prefix = into.cache.Head
+	}
+	if err != nil {
+		return err
+	}
+	keys := indexNames(part.Keys)
+	err = into.begin(slices.DeleteFunc(slices.Clone(f.wanted), func(c shard.Column) bool { return len(part.Keys) > 0 && keys.find(c.Name) >= 0 }))
+	if into.cursor != nil {
+		into.cursor.header = into.cursor.done - int64(len(into.ahead))
+	}
+	return err
+}
+
+// addPartitions adds the keys of Hive-style folders as columns, unless the file has them.
+func (r *Rows) addPartitions(file datafile.TableFile) {
+	for i, key := range file.Keys {
+		if findColumn(r.Names, key) >= 0 {
+			continue
+		}
+		if at := slices.IndexFunc(r.files.wanted, func(c shard.Column) bool { return strings.EqualFold(c.Name, key) }); at >= 0 {
+			key = r.files.wanted[at].Name
+		}
+		r.Names, r.partitions = append(r.Names, key), append(r.partitions, file.Values[i])
+		r.Columns = append(r.Columns, r.typedColumn(key))
+	}
+}
+
+// required returns the columns that every file must have.
+func (r *Rows) required() (all []shard.Column) {
+	wanted := firstByName(r.files.wanted)
+	for at, name := range r.Names {
+		switch ignored := r.Options.Ignored != nil && r.Options.Ignored(name); {
+		case name == "" || ignored && !r.Options.Series || r.Columns[at].Remarks:
+		case wanted[name] != nil:
+			all = append(all, *wanted[name])
+		case r.fitted && r.Options.Trained == nil && !remarksName.MatchString(name):
+			all = append(all, shard.Column{Name: name, Decimal: cell.NoDecimals})
+		}
+	}
+	return all
+}
+
+// match puts the columns of a later file in the order of the table's.
+func (r *Rows) match(names []string, before []Column) error {
+	own, columns := r.Names, r.Columns
+	r.Names, r.Columns, r.order = names, before, make([]int, len(names))
+	first, index := r.files.list[0].Name, indexNames(own)
+	for at, name := range names {
+		if r.order[at] = index.find(name); name == "" {
+			r.order[at] = -1
+		}
+		if r.order[at] >= 0 {
+			r.Columns[at].follow(columns[r.order[at]])
+		} else if slices.ContainsFunc(r.files.wanted, func(c shard.Column) bool { return c.Name == name }) {
+			return r.Source.Errorf("has no column %q, but %s has; its columns are %s. Select the files of one table with a pattern such as train-*.csv",
+				name, first, wording.ClipList(own))
+		}
+	}
+	for i, name := range own {
+		if name != "" && !slices.Contains(r.order, i) && r.fitted {
+			r.note("column "+name, 0, "column %q is ignored, as %s does not have it", name, first)
+		}
+	}
+	return nil
+}
+
+// arrangement maps the columns of a file to those of its table.
+type arrangement struct {
+	width      int      // the file's own columns
+	partitions []string // the values of the columns that its folders add
+	order      []int    // for each column of the table, that of the file or -1; nil in the first file
+}
+
+// arrange returns the fields of a row of the file in the order of the table's columns, in buffer if that differs.
+func (a *arrangement) arrange(buffer *[]string, fields []string) []string {
+	if a.order == nil && a.partitions == nil {
+		return fields
+	}
+	all := append((*buffer)[:0], fields[:min(len(fields), a.width)]...)
+	for len(all) < a.width {
+		all = append(all, "")
+	}
+	all = append(all, a.partitions...)
+	n := len(all)
+	for _, from := range a.order {
+		if all = append(all, ""); from >= 0 {
+			all[len(all)-1] = all[from]
+		}
+	}
+	if *buffer = all; a.order == nil {
+		return all
+	}
+	return all[n:]
+}
+
+// inFile returns the place of a column in the rows of the current file, or -1.
+func (a *arrangement) inFile(at int) int {
+	if a.order != nil {
+		at = a.order[at]
+	}
+	if at >= a.width {
+		return -1
+	}
+	return at
+}
+
+// scan is Row.scan for the table.
+func (f *files) scan(columns int, see func(row *Row) bool) {
+	rows, err := Open(f.ctx, f.dir, File{Field: f.Field, Name: f.Name, Doing: f.Doing, Training: f.Training, Skips: f.Skips}, f.options, f.given)
+	if err != nil {
+		return
+	}
+	defer rows.Close()
+	for len(rows.Names) == columns {
+		if err := rows.Next(); err == io.EOF || err != nil && RowError(err) == nil || err == nil && !see(&rows.Row) {
+			return
+		}
+	}
+}

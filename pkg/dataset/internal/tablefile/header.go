@@ -1,0 +1,168 @@
+package tablefile
+
+import (
+	"bufio"
+	"bytes"
+	"fmt"
+	"io"
+	"slices"
+	"strconv"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/lockstep-ml/lockstep/internal/format/cell"
+	"github.com/lockstep-ml/lockstep/internal/format/textfile"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/datafile"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
+	"github.com/lockstep-ml/lockstep/pkg/shard"
+)
+
+// maxTitleRows is the largest number of rows, such as a title, above the names of the columns.
+const maxTitleRows = 20
+
+// begin finds the names of the columns, and the separator if it is not the expected one.
+func (f *file) begin(wanted []shard.Column) error {
+	typed, err := f.beginTyped(wanted)
+	if typed {
+		return err
+	}
+	if f.text, err = f.openText(); err != nil {
+		return err
+	}
+	head, err := f.text.Peek(f.text.Size())
+	f.whole = err == io.EOF
+	f.keepEncoding()
+	if textfile.IsJSON(head) || len(head) > 0 && namedJSON(f.Source.Name) { // if it is not valid, the error says why
+		return f.beginJSON(wanted)
+	}
+	if end := bytes.LastIndexByte(head, '\n'); end >= 0 && !f.whole {
+		head = head[:end+1]
+	}
+	format := textfile.Format{Separator: f.Options.Separator, Quotes: f.Options.Quotes}
+	format, rowNames, byR := f.layoutOfR(format, head)
+	if !byR {
+		format, f.Above = f.layout(format, head, wanted)
+	}
+	head = bytes.Clone(head) // reading moves the buffer
+	early, again := headRows(head, format), headRows(head, format)
+	f.Reader = textfile.NewRows(f.text.Reader, format)
+	f.useCache("text", f.encodingSettings(), format)
+	for range f.Above {
+		_, _ = early.Next() // as the next line
+		_, _ = again.Next()
+		if err := f.readFile().err; err != nil {
+			return f.Source.Unreadable(err)
+		}
+	}
+	if err := f.header(rowNames); err != nil {
+		return err
+	}
+	if err := f.checkAligned(head, format, wanted); err != nil {
+		return err
+	}
+	f.makeColumns(wanted)
+	f.findRemarks(again, wanted)
+	f.head = early
+	return nil
+}
+
+// makeColumns is for texts, whose numbers may have any notation.
+func (f *file) makeColumns(wanted []shard.Column) {
+	f.columns = make([]Column, len(f.names))
+	for i, at := range f.rename(wanted) {
+		if at >= 0 {
+			f.columns[at].expect(wanted[i], f.fitted)
+		}
+	}
+	for at, name := range f.names {
+		f.columns[at].isNumber = f.Options.Numeric(name)
+	}
+}
+
+// openText returns the text of the current file from its beginning.
+func (f *file) openText() (*textfile.Text, error) {
+	if f.isKnownWestern() {
+		return f.Source.Text(f.ctx, textfile.Windows1252, true)
+	}
+	return f.Source.Text(f.ctx, f.Options.Encoding, f.fitted)
+}
+
+// headRows returns the rows of the beginning of a table.
+func headRows(head []byte, f textfile.Format) *textfile.Rows {
+	return textfile.NewRows(bufio.NewReaderSize(bytes.NewReader(head), len(head)+1), f)
+}
+
+// namesOf names the columns of a table without a header.
+func (o *Options) namesOf(columns int, given []string) []string {
+	names := make([]string, columns)
+	for i := range names {
+		names[i] = fmt.Sprintf("c%d", i+1)
+	}
+	copy(names, given)
+	return names
+}
+
+// header reads or makes up the names of the columns. With rowNames, the first column lacks its field in the header.
+func (f *file) header(rowNames bool) error {
+	var row readRow
+	if err := f.read(&row); err == io.EOF {
+		return f.Source.Errorf("is empty; expected a line of column names, then a line for each record")
+	} else if err != nil {
+		return err
+	}
+	if row.cells.unpack(row.fields); rowNames {
+		row.fields = append([]string{""}, row.fields...)
+	}
+	numbers := 0
+	for at, field := range row.fields {
+		if cell.ParseDecimal(field) == 0 && (field != "" || numbers == at) {
+			f.headerWord = at
+		}
+		name := strings.TrimSpace(strings.Clone(field))
+		if !utf8.ValidString(name) || strings.ContainsRune(name, 0) {
+			return f.Source.LineErrorf(row.line, "is not text in UTF-8; give a CSV file, or set encoding")
+		}
+		if _, err := strconv.ParseFloat(name, 64); err == nil {
+			numbers++
+		}
+		f.names = append(f.names, name)
+	}
+	if !f.Options.Header {
+		f.ahead = append(f.ahead, readRow{fields: slices.Clone(row.fields), line: row.line})
+		return f.nameColumns()
+	}
+	f.headerFields = slices.Clone(row.fields)
+	if numbers == len(f.names) {
+		return f.Source.LineErrorf(row.line, "holds numbers where the column names should be; set header: false and names")
+	}
+	return f.checkUnique(row.line)
+}
+
+// checkUnique numbers the names that recur, if the columns are being inferred or the job lists them so.
+func (f *file) checkUnique(line int) error {
+	o := f.Options
+	for at, name := range numbered(f.names) {
+		if name == f.names[at] {
+			continue
+		}
+		if !o.Sniff && (o.Listed == nil || !o.Listed(name)) {
+			return f.Source.LineErrorf(line, "column %q is there twice; rename one, or give the later one a type as %q", f.names[at], name)
+		}
+		if o.Sniff {
+			f.note("twice", line, "column %q is there twice; later ones are numbered, as in %q", f.names[at], name)
+		}
+		f.names[at] = name
+	}
+	return nil
+}
+
+// nameColumns gives the columns of a table without a header their names.
+func (f *file) nameColumns() error {
+	names := f.Options.givenNames(len(f.names))
+	if given := len(names); given > 0 && given != len(f.names) {
+		return &datafile.Error{Path: "data.names", Msg: fmt.Sprintf("gives %s, but %s has %s",
+			wording.Plural(given, "name"), f.Source.Name, wording.Plural(len(f.names), "column"))}
+	}
+	f.names = f.Options.namesOf(len(f.names), names)
+	return nil
+}

@@ -1,0 +1,90 @@
+package tablefile
+
+import (
+	"errors"
+	"slices"
+	"strings"
+
+	"github.com/lockstep-ml/lockstep/internal/format/cell"
+	"github.com/lockstep-ml/lockstep/internal/format/textfile"
+)
+
+// sniffRows is the number of rows that tell the dialect of a table whose columns are unknown.
+const sniffRows = 200
+
+// sniff returns the dialect in which most rows have the same number of fields, and the number of
+// rows above the table. It also notes if the table has no header.
+func (f *file) sniff(candidates []textfile.Format, head []byte) (best textfile.Format, above int) {
+	best = candidates[0]
+	var table [][]string
+	bestCount, bestWidth := 0, 1
+	for _, try := range candidates {
+		rows := firstRows(head, try)
+		width, count := usualWidth(rows)
+		if width > 1 && 2*count > len(rows) && (count > bestCount || count == bestCount && width > bestWidth) {
+			best, table, bestCount, bestWidth = try, rows, count, width
+		}
+	}
+	above = slices.IndexFunc(table, func(row []string) bool { return len(row) == bestWidth && 2*filled(row) >= bestWidth })
+	if above < 0 || above >= maxTitleRows {
+		above = 0
+	}
+	if above == 0 && len(table) > 1 && isRecord(table[0], table[1:]) {
+		f.setHeader(false)
+	}
+	return best, above
+}
+
+func firstRows(head []byte, f textfile.Format) (all [][]string) {
+	for rows := headRows(head, f); len(all) < sniffRows; {
+		fields, err := rows.Next()
+		if err != nil {
+			break
+		}
+		row := make([]string, len(fields))
+		for i, field := range fields {
+			row[i] = strings.Clone(strings.TrimSpace(field))
+		}
+		all = append(all, row)
+	}
+	return all
+}
+
+// usualWidth returns the most frequent number of fields, and how many rows have it.
+func usualWidth(rows [][]string) (width, count int) {
+	counts := map[int]int{}
+	for _, row := range rows {
+		if counts[len(row)]++; counts[len(row)] > count {
+			width, count = len(row), counts[len(row)]
+		}
+	}
+	return width, count
+}
+
+// isRecord reports whether the first row is like those below it: no word stands above a column of
+// numbers, and most of its fields recur below or are numbers other than years.
+func isRecord(first []string, below [][]string) bool {
+	alike := 0
+	for at, field := range first {
+		numbers, recurs := 0, false
+		for _, row := range below {
+			if at < len(row) && isNumber(row[at]) {
+				numbers++
+			}
+			recurs = recurs || at < len(row) && field != "" && row[at] == field
+		}
+		year := len(field) == 4 && "1800" <= field && field <= "2200"
+		switch number := isNumber(field); {
+		case !number && !cell.MissingNumber(field) && 2*numbers > len(below):
+			return false
+		case recurs || number && !year:
+			alike++
+		}
+	}
+	return alike > 0 && 2*alike >= len(first)
+}
+
+func isNumber(field string) bool {
+	_, err := new(cell.Numbers).Read(field)
+	return !errors.Is(err, cell.ErrNotNumber)
+}

@@ -1,0 +1,56 @@
+package timeaxis
+
+import (
+	"cmp"
+	"math"
+	"slices"
+	"time"
+)
+
+// Local times without a zone repeat an hour when daylight saving time ends, and skip one when it
+// begins. Their rows are evenly spaced all the same. The zone is unknown, so these rules accept the
+// nights on which Europe, North America, Australia and New Zealand change their clocks.
+
+// changeNight returns the date of a time that is early on a Sunday.
+func changeNight(at float64) (month time.Month, dayOfMonth int, ok bool) {
+	t := time.Unix(int64(math.Floor(at)), 0).UTC()
+	return t.Month(), t.Day(), t.Weekday() == time.Sunday && 1 <= t.Hour() && t.Hour() <= 3
+}
+
+// mayRepeat reports whether clocks may show the time of a point twice.
+func mayRepeat(p *Point) bool {
+	month, d, ok := changeNight(p.At)
+	last, first := d >= 24, d <= 7
+	return ok && !p.Parsed.Zone.Given &&
+		(last && (month == time.March || month == time.September || month == time.October) || first && (month == time.April || month == time.November))
+}
+
+// skipsHour reports whether just the hour is missing between two rows that clocks may skip.
+func skipsHour(a, b *Point, step float64) bool {
+	if math.Abs(b.At-a.At-step-hour) > step/2 || b.Parsed.Zone.Given {
+		return false
+	}
+	month, d, ok := changeNight(b.At - hour)
+	last, first, second := d >= 24, d <= 7, 8 <= d && d <= 14
+	return ok && (month == time.March && (second || last) || month == time.September && last || first && (month == time.April || month == time.October))
+}
+
+// unfold puts the second pass through a repeated hour after the first. The points must be sorted.
+func (t *Order) unfold() {
+	found := false
+	t.between(func(a, b *Point) {
+		b.repeat = a.At == b.At && !a.repeat && mayRepeat(b)
+		found = found || b.repeat
+	})
+	if !found {
+		return
+	}
+	pass := func(p Point) float64 {
+		n := float64(2 * math.Floor(p.At/hour))
+		if p.repeat {
+			return n + 1
+		}
+		return n
+	}
+	slices.SortStableFunc(t.Points, func(a, b Point) int { return cmp.Or(cmp.Compare(a.Series, b.Series), cmp.Compare(pass(a), pass(b))) })
+}

@@ -1,0 +1,340 @@
+package timeaxis
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/datafile"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tablefile"
+)
+
+// The ways to combine the values of a column in a period. All skip missing values.
+const (
+	Sum   = "sum"
+	Count = "count"
+	Mean  = "mean"
+	Min   = "min"
+	Max   = "max"
+	Last  = "last"
+)
+
+// Resampling makes one row of those that a series has in a period, as resample of pandas does.
+type Resampling struct {
+	Options
+	// Combine returns how the values of a column are combined, or "" if it is not read.
+	Combine func(column string) string
+	// Zeros makes rows for the periods that have none, up to the last period of the table. Their sums and
+	// counts are 0, their other values missing. Unconfirmed adds a note about them.
+	Zeros, Unconfirmed bool
+	// CommonStart begins all series with the first period of the table, instead of with their first row.
+	CommonStart bool
+	// Known means that rows of the future supply inputs. An incomplete last period is then kept as such a row.
+	Known bool
+}
+
+// bucket holds the rows of a series in one period.
+type bucket struct {
+	series int32
+	index  int64 // of the period
+	line   int   // of its last row
+	future bool  // no row has a target
+	values []combined
+}
+
+// combined is what the values of a column in a bucket come to.
+type combined struct {
+	n      int
+	number float64 // for Last, the time of text
+	text   string
+}
+
+// resampler holds one bucket for each period of a series that has rows. The others are made on each pass.
+type resampler struct {
+	Resampling
+	order       *Order
+	buckets     []bucket // by series and period
+	first, last int64    // the periods with targets, without incomplete ones
+	columns     []int    // those that are read
+	how         []string // for each of them
+	table       tablefile.Derived
+}
+
+// Resample returns the table with one row per series and period. t has read and settled the times of the
+// rows, and is of no further use. rows must be at their beginning.
+func (t *Order) Resample(o Resampling, rows *tablefile.Rows) (*tablefile.Derived, error) {
+	r := &resampler{Resampling: o, order: t, table: tablefile.Derived{From: rows}}
+	r.table.Pass = r.pass
+	for at, name := range rows.Names {
+		if how := o.Combine(name); how != "" && name != "" && !rows.Columns[at].Remarks {
+			r.columns, r.how = append(r.columns, at), append(r.how, how)
+		}
+	}
+	if err := r.findRange(rows.Source); err != nil {
+		return nil, err
+	}
+	r.makeBuckets()
+	if err := r.read(rows); err != nil {
+		return nil, err
+	}
+	r.trim()
+	t.Points = nil
+	return &r.table, r.countZeros(rows.Source)
+}
+
+func (r *resampler) note(format string, args ...any) {
+	r.table.Notes = append(r.table.Notes, tablefile.Note{File: r.table.From.Source.Name, Message: fmt.Sprintf(format, args...)})
+}
+
+// label writes the time at which a period begins.
+func (r *resampler) label(index int64) string {
+	if r.Period == Step {
+		return strconv.FormatInt(index, 10)
+	}
+	return r.order.Times.Write(r.Period.start(index))
+}
+
+// findRange checks that the times suit the period, and finds the first and the last complete one.
+func (r *resampler) findRange(src *datafile.File) error {
+	t := r.order
+	refuse := func(format string, args ...any) error {
+		return &datafile.Error{Path: "data.period", File: src.Name, Msg: fmt.Sprintf(format, args...)}
+	}
+	var times []float64
+	for i := range t.Points {
+		p := &t.Points[i]
+		p.At = Instant{t.Times.Value(p.Parsed), p.Parsed.Zone}.Local()
+		switch {
+		case r.Period != Step && !t.Times.Dates():
+			return refuse("the period is %s, but the times are numbers; write them as dates, or train with period: step (--period step) if they number the periods", r.Period)
+		case r.Period == Step && (t.Times.Dates() || !isWhole(p.At)):
+			return refuse("the period is step, but the time %s is not a whole number; for dates, train with a period such as day", t.Times.Write(p.At))
+		case !p.Future:
+			times = append(times, p.At)
+		}
+	}
+	all := r.Period.extents(times)
+	if len(all) == 0 {
+		r.first, r.last = math.MinInt64, math.MinInt64
+		return nil
+	}
+	if n := spacing(all); n > 0 {
+		return refuse("the rows are %d %ss apart, but the period is one %[2]s; give the rows of each %[2]s, one with 0 where it has none, or train with a longer period", n, r.Period)
+	}
+	head, tail := all[0], all[len(all)-1]
+	r.first, r.last = head.index, tail.index
+	late, early := r.Period.incomplete(all)
+	if late {
+		r.first++
+		r.note("the first %s is left out as incomplete: its rows begin at %s; if it is complete, add a row for its start", r.Period, t.Times.Write(head.first))
+	}
+	if early {
+		r.last--
+		r.note("the last %s is left out as incomplete: its rows end at %s; if it is complete, add a row for its end", r.Period, t.Times.Write(tail.last))
+	}
+	for i := 1; i < len(all) && r.Zeros; i++ {
+		if a, b := all[i-1].index, all[i].index; len(all) > 20 && b-a > 30 && 4*(b-a) > tail.index-head.index {
+			r.note("has no row at all from %s to %s, which counts as 0; check that the times before and after are right", r.label(a+1), r.label(b-1))
+		}
+	}
+	return nil
+}
+
+// isWhole reports whether a number is an integer that a float64 holds exactly.
+func isWhole(v float64) bool { return v == math.Trunc(v) && math.Abs(v) < 1e15 }
+
+func compareBuckets(a, b bucket) int {
+	return cmp.Or(cmp.Compare(a.series, b.series), cmp.Compare(a.index, b.index))
+}
+
+// makeBuckets makes the empty buckets, and leaves the points in the order of the file.
+func (r *resampler) makeBuckets() {
+	points := r.order.Points
+	slices.SortFunc(points, func(a, b Point) int { return cmp.Or(cmp.Compare(a.Series, b.Series), cmp.Compare(a.At, b.At)) })
+	for _, p := range points {
+		b := bucket{series: p.Series, index: r.Period.Index(p.At), future: true}
+		if n := len(r.buckets); n == 0 || compareBuckets(r.buckets[n-1], b) != 0 {
+			b.values = make([]combined, len(r.columns))
+			r.buckets = append(r.buckets, b)
+		}
+	}
+	slices.SortFunc(points, func(a, b Point) int { return cmp.Compare(a.Row, b.Row) })
+}
+
+// read adds the rows to their buckets.
+func (r *resampler) read(rows *tablefile.Rows) error {
+	for _, p := range r.order.Points {
+		if err := rows.Next(); err == io.EOF {
+			return rows.Source.Errorf("has changed while it was read; try again")
+		} else if err != nil {
+			return err
+		}
+		i, _ := slices.BinarySearchFunc(r.buckets, bucket{series: p.Series, index: r.Period.Index(p.At)}, compareBuckets)
+		b := &r.buckets[i]
+		if b.future = b.future && p.Future; len(r.order.Files) == 1 { // among several files, a line alone would mislead
+			b.line = p.Line
+		}
+		for c, at := range r.columns {
+			if err := b.values[c].add(r.how[c], rows, at, p.At); err != nil {
+				return err
+			}
+		}
+	}
+	if err := rows.Next(); err != io.EOF {
+		return err
+	}
+	return nil
+}
+
+// add adds field at of the current row, which has a time.
+func (c *combined) add(how string, rows *tablefile.Rows, at int, time float64) (err error) {
+	field := rows.Field(at)
+	if rows.Missing(at, field) {
+		return nil
+	}
+	v := 1.0
+	if how != Count && rows.Options.Numeric(rows.Names[at]) {
+		if v, err = rows.Parse(at, field); err != nil {
+			return err
+		}
+		if how == Last {
+			field = strconv.FormatFloat(v, 'g', -1, 64)
+		}
+	}
+	switch c.n++; {
+	case how == Last:
+		if c.n == 1 || time >= c.number {
+			c.number, c.text = time, strings.Clone(field)
+		}
+	case how == Min && c.n > 1:
+		c.number = min(c.number, v)
+	case how == Max && c.n > 1:
+		c.number = max(c.number, v)
+	default:
+		c.number += v
+	}
+	return nil
+}
+
+// field writes the result.
+func (c combined) field(how string) string {
+	if c.n == 0 || how == Last {
+		return c.text
+	}
+	if how == Mean {
+		c.number /= float64(c.n)
+	}
+	return strconv.FormatFloat(c.number, 'g', -1, 64)
+}
+
+// trim takes the targets out of incomplete periods. An incomplete first one still shows that its series has begun.
+func (r *resampler) trim() {
+	for i := range r.buckets {
+		b := &r.buckets[i]
+		switch {
+		case b.index < r.first || b.future || b.index <= r.last:
+		case r.Known:
+			for c, at := range r.columns {
+				if slices.Contains(r.Targets, r.table.From.Names[at]) {
+					b.values[c] = combined{}
+				}
+			}
+		default:
+			b.values = nil
+		}
+	}
+}
+
+// zerosAround returns the periods without rows that come with bucket i: those from a first one up to the
+// bucket, and after the last bucket of a series those up to an end, which is exclusive.
+func (r *resampler) zerosAround(i int) (first, end int64) {
+	b := r.buckets[i]
+	if first, end = b.index, b.index+1; !r.Zeros {
+		return first, end
+	}
+	if i > 0 && r.buckets[i-1].series == b.series {
+		first = max(r.buckets[i-1].index+1, r.first)
+	} else if r.CommonStart && !b.future {
+		first = r.first
+	}
+	ends := b.future && (r.Known || b.index < r.first) // without known inputs, a row that lacks its target is not a plan
+	if (i+1 == len(r.buckets) || r.buckets[i+1].series != b.series) && !ends {
+		end = max(end, r.last+1)
+	}
+	return min(first, b.index), end
+}
+
+// The periods without rows may number minZeros, and zerosPerRow for each period that has some, up to maxZeros.
+const (
+	minZeros    = 100_000
+	zerosPerRow = 1000
+	maxZeros    = 50_000_000
+)
+
+// countZeros notes how many periods count as 0, and refuses far too many.
+func (r *resampler) countZeros(src *datafile.File) error {
+	var zeros, others float64
+	for i, b := range r.buckets {
+		if first, end := r.zerosAround(i); first <= r.last {
+			zeros += float64(min(b.index, r.last+1) - first + end - b.index - 1)
+		}
+		if r.first <= b.index && b.index <= r.last {
+			others++
+		}
+	}
+	if zeros > min(minZeros+float64(zerosPerRow*others), maxZeros) {
+		return &datafile.Error{Path: "data.period", File: src.Name, Msg: fmt.Sprintf(
+			"%.0f %ss from %s to %s have no row, and only %.0f have one; check these times, or train with a longer period or fewer series", zeros, r.Period, r.label(r.first), r.label(r.last), others)}
+	}
+	if zeros > 0 && r.Unconfirmed {
+		r.note("%.0f of %.0f %ss have no row and count as 0; confirm that with gaps: zero (--gaps zero), or set gaps: missing if their values are unknown", zeros, zeros+others, r.Period)
+	}
+	return nil
+}
+
+// pass implements tablefile.Derived.Pass.
+func (r *resampler) pass() func() ([]string, int, error) {
+	names := r.table.From.Names
+	fields, i, index, end := make([]string, len(names)), -1, int64(0), int64(0)
+	return func() ([]string, int, error) {
+		for ; ; index++ {
+			if index == end {
+				if i+1 == len(r.buckets) {
+					return nil, 0, io.EOF
+				}
+				i++
+				index, end = r.zerosAround(i)
+			}
+			b := &r.buckets[i]
+			if index != b.index && index > r.last { // what lies between the table's end and a row of the future is unknown
+				index = b.index
+			}
+			if index >= r.first && (index != b.index || b.values != nil) {
+				r.write(fields, b, index)
+				index++
+				return fields, b.line, nil
+			}
+		}
+	}
+}
+
+// write sets the fields of the row of a bucket, or of another period of its series that has no rows.
+func (r *resampler) write(fields []string, b *bucket, index int64) {
+	clear(fields)
+	for c, at := range r.columns {
+		if how := r.how[c]; index == b.index {
+			fields[at] = b.values[c].field(how)
+		} else if how == Sum || how == Count {
+			fields[at] = "0"
+		}
+	}
+	names := r.table.From.Names
+	for k, name := range r.By {
+		fields[slices.Index(names, name)] = r.order.Keys[b.series][k]
+	}
+	fields[slices.Index(names, r.Time[0])] = r.label(index)
+}

@@ -1,0 +1,183 @@
+package timeaxis
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/internal/format/cell"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/datafile"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tablefile"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
+	"github.com/lockstep-ml/lockstep/pkg/shard"
+)
+
+// Settle decides what the times mean. fitted is what the training set has, or nil.
+func (t *Order) Settle(o Options, src *datafile.File, fitted *shard.Time) error {
+	expected := ""
+	if fitted != nil {
+		expected = fitted.Order
+	}
+	if t.Times.Settle(o.Dates, expected) == nil {
+		return nil
+	}
+	return &datafile.Error{Path: "data.dates", File: src.Name, Msg: fmt.Sprintf(
+		`dates such as 01/02/2024 may begin with the day or the month; set dates: %s or dates: %s`, cell.DayFirst, cell.MonthFirst)}
+}
+
+// Notation returns how the settled times are written, for reading later files.
+func (t *Order) Notation() shard.Time {
+	return shard.Time{Order: t.Times.Order(), Part: t.Times.Part, Numbers: t.Times.Unix && !t.Times.Dates()}
+}
+
+// Sort puts each series into the order of time, and finds the gaps. fitted is what the
+// training set has, or nil.
+func (t *Order) Sort(o Options, fitted *shard.Time) {
+	for i := range t.Points {
+		p := &t.Points[i]
+		p.At = t.Times.Value(p.Parsed)
+		if i == 0 || t.Back != nil || p.Series != t.Points[i-1].Series {
+			continue
+		}
+		if back := t.Points[i-1].At - p.At; back > 0 && (back >= hour || !mayRepeat(p)) {
+			t.Back = new(*p)
+		}
+	}
+	slices.SortStableFunc(t.Points, func(a, b Point) int {
+		return cmp.Or(cmp.Compare(a.Series, b.Series), cmp.Compare(a.At, b.At))
+	})
+	if t.Fit = fitted; fitted == nil {
+		t.Fit = new(t.Notation())
+		if !o.Irregular {
+			t.measure(o.Period)
+		}
+	}
+	daylight := !o.Legacy && t.Times.Dates() && !t.Times.IsUnix() && 0 < t.Fit.Step && t.Fit.Step < 1.01*hour
+	if daylight {
+		t.unfold()
+	}
+	t.findGaps(daylight)
+}
+
+// between calls f with the neighbours of each series.
+func (t *Order) between(f func(a, b *Point)) {
+	for i := 1; i < len(t.Points); i++ {
+		if a, b := &t.Points[i-1], &t.Points[i]; a.Series == b.Series {
+			f(a, b)
+		}
+	}
+}
+
+// These are durations, in seconds.
+const (
+	hour = 3600
+	day  = 24 * hour
+)
+
+// measure finds the time between neighbours, unless a period gives it.
+func (t *Order) measure(period Period) {
+	if t.Fit.Step = period.Length(); period == "" {
+		t.Fit.Step = usual(t.intervals())
+	}
+	t.Fit.Workdays = t.Times.Dates() && t.Fit.Step == day &&
+		!slices.ContainsFunc(t.Points, func(p Point) bool { return weekday(p.At) > 4 })
+}
+
+// usual returns the usual one of sorted intervals, or 0. Months differ in length, and clocks are
+// not exact, so it is the mean of all that are near the median.
+func usual(all []float64) float64 {
+	if len(all) == 0 {
+		return 0
+	}
+	median := all[len(all)/2]
+	sum, n := 0.0, 0
+	for _, d := range all {
+		if math.Abs(d-median) <= median/4 {
+			sum += d
+			n++
+		}
+	}
+	return sum / float64(n)
+}
+
+// weekday returns 0 for a Monday.
+func weekday(at float64) int { return int(math.Mod(math.Mod(math.Floor(at/day)+3, 7)+7, 7)) }
+
+// steps returns how many points in time b is after a.
+func (t *Order) steps(a, b float64) int32 {
+	apart := b - a
+	if t.Fit.Workdays {
+		weeks := math.Floor(apart / (7 * day))
+		apart -= float64(weeks * 2 * day)
+		if weekday(b) < weekday(a) {
+			apart -= 2 * day
+		}
+	}
+	return int32(min(max(math.Round(apart/t.Fit.Step), 1), math.MaxInt32))
+}
+
+// findGaps counts the points in time from each row to the next. With daylight, the changes of
+// daylight saving time are not gaps.
+func (t *Order) findGaps(daylight bool) {
+	t.between(func(a, b *Point) {
+		if daylight && (b.repeat && !a.repeat || skipsHour(a, b, t.Fit.Step)) {
+			return
+		}
+		if a.At == b.At && t.Fit.Step > 0 && t.Same == nil {
+			t.Same = []Point{*a, *b}
+		}
+		if t.Fit.Step == 0 {
+			return
+		}
+		if b.Steps = t.steps(a.At, b.At); b.Steps > 1 {
+			if t.Gaps++; t.Gap == nil {
+				t.Gap = new(*b)
+			}
+		}
+	})
+}
+
+// Check refuses rows of one time, and gaps if missing values are an error.
+func (t *Order) Check(rows *tablefile.Rows) error {
+	errorAt := func(p *Point, format string, args ...any) error {
+		err := rows.Source.LineErrorf(p.Line, format, args...)
+		err.File = t.FileOf(p, err.File)
+		return err
+	}
+	switch {
+	case t.Same != nil:
+		first := fmt.Sprint("line ", t.Same[0].Line)
+		if t.Same[0].File != t.Same[1].File {
+			first += " of " + t.Files[t.Same[0].File]
+		}
+		return errorAt(&t.Same[1], "has the same time as %s; remove one, or name the columns that tell series apart in by%s", first, t.sumRemedy())
+	case t.Gaps > 0 && rows.Options.Missing == "error" && !rows.Options.Unlabeled:
+		return errorAt(t.Gap, "%s missing before %s, and there are %s in all; set missing: drop, last, mean or zero, or regular: false if rows are not evenly spaced",
+			wording.Are(int(t.Gap.Steps-1), "point in time", "points in time"), t.Times.Write(t.Gap.At), wording.Plural(t.Gaps, "gap"))
+	}
+	return nil
+}
+
+// Uneven reports whether more than a quarter of the rows follow a gap, or come within half a step.
+func (t *Order) Uneven() bool {
+	n := t.Gaps
+	t.between(func(a, b *Point) {
+		if t.Fit != nil && b.At-a.At < t.Fit.Step/2 {
+			n++
+		}
+	})
+	return 4*n > len(t.Points)
+}
+
+// IsCounter reports whether the times are numbers that go up evenly, but for a few rows.
+func (t *Order) IsCounter() bool {
+	even := 0
+	for i := 2; i < len(t.Points); i++ {
+		a, b, c := t.Times.Value(t.Points[i-2].Parsed), t.Times.Value(t.Points[i-1].Parsed), t.Times.Value(t.Points[i].Parsed)
+		if b > a && c-b == b-a {
+			even++
+		}
+	}
+	return 10*even >= 9*len(t.Points)
+}
