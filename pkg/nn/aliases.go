@@ -93,6 +93,8 @@ type Column = record.Column
 //		Value
 //		// Unpooled is the number of first positions that sequence_pool leaves out, such as those of a prompt.
 //		Unpooled int
+//		// Unknown lists the tokens that stand for text outside the vocabulary.
+//		Unknown []int32
 //	}
 type Feature = record.Feature
 
