@@ -10,7 +10,8 @@ import (
 
 // OfNumbers reports whether a model predicts numeric columns of series.
 func OfNumbers(m task.Model) bool {
-	return is(m.Job()) && len(m.Outputs()[0].Columns) > 0 && !m.Plan().Drawn()
+	return is(m.Job()) && len(m.Outputs()[0].Columns) > 0 && !m.Plan().Drawn() &&
+		m.Plan().Outputs()[0].Predicts == nil // the outputs of such a loss are no values of steps
 }
 
 func decoder(m task.Model) (task.Decode, error) {
