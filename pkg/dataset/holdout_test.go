@@ -118,7 +118,7 @@ func TestBadSplits(t *testing.T) {
 		"fold 4 of 4 leaves no records":            {"folds": 4, "fold": 4},
 		"leaves none for the test set":             {"fraction": 0.2, "time": "at"},
 		"or use fewer folds":                       {"folds": 3, "fold": 3, "group": "word"},
-		`column "word": "a" is not a time`:           {"fraction": 0.2, "time": "word"},
+		`column "word": "a" is not a time`:         {"fraction": 0.2, "time": "word"},
 		`has no column "when"`:                     {"fraction": 0.2, "time": "when"},
 		"by group or by time":                      {"fraction": 0.2, "time": "at", "group": "word"},
 		"cannot be combined with time":             {"fraction": 0.2, "time": "at", "stratify": true},

@@ -1,4 +1,5 @@
-// Package records describes the records of small test networks.
+// Package records describes the records of small test networks in the named form of nn.Input: a list of
+// features, which layers read by name, and a list of targets. It holds no data, and only tests import it.
 package records
 
 import "github.com/lockstep-ml/lockstep/pkg/nn"
