@@ -17,12 +17,12 @@
 // images, idx, text, language and interactions. Their options, such as CSV, have aliases here; `go doc` shows the
 // fields under the aliased name, as in `go doc ./pkg/dataset/internal/tables CSV`. The kinds share:
 //
-//	core        errors, splits, records, and the interface of a kind
-//	source      files, gzip, text encodings, folders and archives
-//	tabular     the rows of tables, parsed once; timeseries orders them in time
+//	core        errors, splits, records, and the interface and hooks of a kind
+//	datafile    files, gzip, text encodings, folders and archives
+//	tablefile   the rows of tables, parsed once; sums finds their totals, and timeaxis orders them in time
 //	partition   which record belongs to which split
 //	encoder     number, category, date, list, id and text; the Tokenizer interface
-//	store       tables and their shards, with columns of variable length
+//	recordstore tables and their shards, with columns of variable length
 //	augment     random changes to batches
 //	stats       column statistics and sketches for the Summary
 //
