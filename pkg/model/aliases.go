@@ -11,6 +11,10 @@ import (
 //	type Anomaly struct {
 //		// Score is higher for more unusual rows. One in twenty training rows has more than 1.
 //		Score float64
+//		// Residual and Distance are the two reasons, whose squares add up to that of Score. Residual is above 0 if a
+//		// value contradicts the rest of the row, or was constant in training. Distance is how far the row is from the most
+//		// similar training rows. Both are 0 in models of release 0.4, and in those of unfinished jobs.
+//		Residual, Distance float64
 //		// Columns are up to three that contribute most to the score, the largest first.
 //		Columns []UnusualColumn
 //	}
