@@ -40,14 +40,17 @@ func limit(spec *job.Spec, c cost.Job, machines int, workers []cost.Worker, link
 // overheadLimit is limit for a job that spends its time in the all-reduce or the update.
 func overheadLimit(spec *job.Spec, c cost.Job, workers []cost.Worker, link cost.Link) (setting, advice string) {
 	s := c.Step(workers, link)
-	// sending returns the step with a fraction of the bytes.
-	sending := func(fraction float64) cost.Step {
+	// sending returns the step with so many bits for each element, which are then packed.
+	bits, narrow := cmp.Or(spec.Net.GradientBits, 32), 8
+	elements := 8 * c.Bytes / cost.Bits(bits, c.Lanes)
+	sending := func(bits float64) cost.Step {
 		fewer := c
-		fewer.Bytes *= fraction
+		if fewer.Bytes, fewer.Packed = elements*bits/8, 0; bits > 0 {
+			fewer.Packed = elements
+		}
 		return fewer.Step(workers, link)
 	}
-	bits, narrow := cmp.Or(spec.Net.GradientBits, 32), 8
-	quantized, size := sending(cost.Bits(narrow, c.Lanes)/cost.Bits(bits, c.Lanes)), "every all-reduce has "+megabytes(c.Bytes)
+	quantized, size := sending(cost.Bits(narrow, c.Lanes)), "every all-reduce has "+megabytes(c.Bytes)
 	canQuantize := spec.Exact && narrow < bits && quantized.Seconds()*tolerable <= s.Seconds()
 	switch {
 	case canQuantize && quantized.Seconds() <= 2*s.Compute:

@@ -3,6 +3,8 @@ package cost
 import (
 	"math"
 	"slices"
+
+	"github.com/lockstep-ml/lockstep/internal/base/detmath"
 )
 
 // LongestLane returns Job.LongestLane for a number of lanes with perLane records each. The longest of all
@@ -13,15 +15,17 @@ func LongestLane(factor float64, records int64, lanes int, perLane float64) floa
 	}
 	// The longest of n is exp(σ z - σ²/2) times the mean, where z is the expected maximum of n normal numbers.
 	z := expectedMaximum(float64(records))
-	sigma := z - math.Sqrt(max(float64(z*z)-float64(2*math.Log(factor)), 0))
-	variance := math.Log1p(math.Expm1(sigma*sigma) / max(perLane, 1)) // σ² of the sum over a lane
-	longest := math.Exp(float64(math.Sqrt(variance)*expectedMaximum(float64(lanes))) - float64(variance/2))
+	sigma := z - math.Sqrt(max(float64(z*z)-float64(2*detmath.Log(factor)), 0))
+	variance := detmath.Log(1 + (detmath.Exp(sigma*sigma)-1)/max(perLane, 1)) // σ² of the sum over a lane
+	longest := detmath.Exp(float64(math.Sqrt(variance)*expectedMaximum(float64(lanes))) - float64(variance/2))
 	return min(max(longest, 1), factor)
 }
 
-// expectedMaximum returns about the mean of the largest of n standard normal numbers (Blom, 1958).
+// expectedMaximum returns about the mean of the largest of n standard normal numbers (Blom, 1958). Plans
+// depend on it, so the quantile is that of Abramowitz and Stegun (26.2.22), which is bit-identical everywhere.
 func expectedMaximum(n float64) float64 {
-	return float64(math.Sqrt2 * math.Erfinv((n-1)/(n+0.25)))
+	t := math.Sqrt(-2 * detmath.Log(0.625/(n+0.25)))
+	return t - (2.30753+float64(0.27061*t))/(1+float64(t*(0.99229+float64(0.04481*t))))
 }
 
 // balanced returns the time of a step whose lanes differ in length and are divided by package balance.
