@@ -40,7 +40,7 @@ func tokenSource(model string) source {
 		if err != nil {
 			return err
 		}
-		const length, slack = 128, 4
+		const length, slack = 128, 32 // tokenizers may differ by some tokens
 		ids := cycle(t.Encode(manual, tokenizer.Options{}).IDs, (train+test)*length)
 		return errors.Join(writeText(trainPath, t.Decode(ids[:train*length-slack], false)), writeText(testPath, t.Decode(ids[train*length+slack:], false)))
 	}}

@@ -11,11 +11,7 @@ import (
 	"flag"
 	"fmt"
 	"io"
-	"os"
-	"os/exec"
-	"path/filepath"
 	"slices"
-	"strconv"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -83,7 +79,7 @@ func (s *setup) scale(ctx context.Context, n network, length time.Duration, net 
 	ddp := make([][]float64, len(modes))
 	for range s.pairs {
 		for i := range 2 {
-			rate, err := s.trainOnHosts(ctx, t, net.Switch, net.Hosts[:i+1])
+			rate, err := s.trainOnHosts(ctx, t, net, i+1)
 			if err != nil {
 				return rates, err
 			}
@@ -106,7 +102,7 @@ func (s *setup) trainDDP(ctx context.Context, t task, hosts []netns.Host, flags 
 	reports := make([]peerReport, len(hosts))
 	ranks, ctx := errgroup.WithContext(ctx)
 	for rank, host := range hosts {
-		cmd := onCore(ctx, host, rank, append([]string{s.python}, t.peerArgs(1, flags...)...)...)
+		cmd := host.OnCore(ctx, rank, append([]string{s.python}, t.peerArgs(1, flags...)...)...)
 		cmd.Env = append(peerEnviron(cmd), fmt.Sprint("WORLD_SIZE=", len(hosts)), fmt.Sprint("RANK=", rank), "MASTER_ADDR="+hosts[0].Address, "MASTER_PORT=29500",
 			"GLOO_SOCKET_IFNAME="+netns.Interface, "HF_HUB_OFFLINE=1", "OMP_NUM_THREADS=1", "TORCHINDUCTOR_COMPILE_THREADS=1")
 		ranks.Go(func() error {
@@ -123,44 +119,14 @@ func (s *setup) trainDDP(ctx context.Context, t task, hosts []netns.Host, flags 
 	return window{t.warmUp() + 1, t.Steps}.rate(t.batch, reports[0].StepSeconds), nil
 }
 
-func onCore(ctx context.Context, host netns.Host, core int, command ...string) *exec.Cmd {
-	return host.Command(ctx, "taskset", append([]string{"-c", strconv.Itoa(core)}, command...)...)
-}
-
-// trainOnHosts starts a coordinator on hub and a worker on each host, and returns the rate of a job.
-func (s *setup) trainOnHosts(ctx context.Context, t task, hub netns.Host, hosts []netns.Host) (float64, error) {
-	dir, err := os.MkdirTemp("", "lockstep-bench-")
+// trainOnHosts returns the rate of a job on some workers.
+func (s *setup) trainOnHosts(ctx context.Context, t task, net *netns.Network, workers int) (float64, error) {
+	c, err := net.StartCluster(ctx, s.lockstep, workers, false)
 	if err != nil {
 		return 0, err
 	}
-	defer os.RemoveAll(dir)
-	address := hub.Address + ":7400"
-	common := func(id string) []string {
-		return []string{"--id", id, "--data-dir", filepath.Join(dir, id), "--insecure", "--log-level", "error"}
-	}
-	daemons := []*exec.Cmd{hub.Command(ctx, s.lockstep, append([]string{"coordinator", "--listen", address}, common("c1")...)...)}
-	for i, host := range hosts {
-		daemons = append(daemons, onCore(ctx, host, i, append([]string{s.lockstep, "worker", "--threads", "1",
-			"--listen", host.Address + ":7500", "--coordinators", address}, common(fmt.Sprint("w", i))...)...))
-	}
-	for _, d := range daemons {
-		d.Stderr, d.Env = os.Stderr, append(d.Environ(), "HF_HUB_OFFLINE=1")
-		if err := d.Start(); err != nil {
-			return 0, err
-		}
-		defer d.Wait()
-		defer d.Process.Kill()
-	}
-	client := func(args ...string) ([]byte, error) {
-		cmd := hub.Command(ctx, s.lockstep, append(args, "-c", address)...)
-		cmd.Env = append(cmd.Environ(), "HF_HUB_OFFLINE=1")
-		out, err := cmd.Output()
-		if exit := (*exec.ExitError)(nil); errors.As(err, &exit) {
-			err = fmt.Errorf("%s: %w: %s", cmd, err, exit.Stderr)
-		}
-		return out, err
-	}
-	out, err := client(append([]string{"submit", "--watch", "--json", "--set", fmt.Sprint("workers.min=", len(hosts))}, t.jobArgs()...)...)
+	defer c.Close()
+	out, err := c.Client(ctx, append([]string{"submit", "--watch", "--json", "--set", fmt.Sprint("workers.min=", workers)}, t.jobArgs()...)...)
 	if err != nil {
 		return 0, err
 	}
@@ -168,8 +134,8 @@ func (s *setup) trainOnHosts(ctx context.Context, t task, hub netns.Host, hosts 
 	if err := json.NewDecoder(bytes.NewReader(out)).Decode(&result); err != nil { // the first line has the id
 		return 0, fmt.Errorf("the answer of submit: %w", err)
 	}
-	trace := filepath.Join(dir, "trace.json")
-	if _, err := client("trace", result.Job, "--out", trace); err != nil {
+	trace := c.Path("trace.json")
+	if _, err := c.Client(ctx, "trace", result.Job, "--out", trace); err != nil {
 		return 0, err
 	}
 	rate, _, err := t.rateIn(trace)

@@ -3,6 +3,7 @@
 //
 //	quality train   trains the plans whose results are not kept yet
 //	quality report  writes the tables and the plot from the kept results
+//	quality real    compares two real workers with the estimates, and with DistributedDataParallel; needs root
 package main
 
 import (
@@ -20,6 +21,7 @@ import (
 // options are the flags.
 type options struct {
 	data, program, kept  string
+	python, machine      string
 	size, jobs, clusters string
 	seeds, threads       int
 }
@@ -34,10 +36,12 @@ func main() {
 	flag.StringVar(&o.clusters, "clusters", "0123", "train: only these clusters: 0 one machine, 1 and 2 eight and 32 at 1Gbit, 3 eight at 100Mbit")
 	flag.IntVar(&o.seeds, "seeds", maxSeeds, "train: the number of seeds")
 	flag.IntVar(&o.threads, "threads", 0, "train: threads of the worker (default: all cores)")
+	flag.StringVar(&o.python, "python", "python3", "real: an interpreter with torch")
+	flag.StringVar(&o.machine, "machine", "", "real: the processor, for the heading")
 	flag.Parse()
-	command, ok := map[string]func(context.Context) error{"train": o.train, "report": o.report}[flag.Arg(0)]
+	command, ok := map[string]func(context.Context) error{"train": o.train, "report": o.report, "real": o.real}[flag.Arg(0)]
 	if !ok || flag.NArg() != 1 {
-		log.Fatal("usage: quality [flags] train | report")
+		log.Fatal("usage: quality [flags] train | report | real")
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
 	err := command(ctx)

@@ -34,7 +34,15 @@ func (o options) row(ctx context.Context, t task, c cluster, cores int, set ...s
 	if err != nil {
 		return row{}, fmt.Errorf("%s on %s: %w", t.title, c, err)
 	}
-	workers, model := slices.Repeat([]cost.Worker{{Speed: 90e9, Threads: cores}}, j.Spec.Scale.Planned), j.Cost()
+	return estimated(j, c, cost.Worker{Speed: coreSpeed, Threads: cores}), nil
+}
+
+// coreSpeed is the operations per second of a core in the tables.
+const coreSpeed = 90e9
+
+// estimated returns the row of a plan on machines like w.
+func estimated(j *prepare.Job, c cluster, w cost.Worker) row {
+	workers, model := slices.Repeat([]cost.Worker{w}, j.Spec.Scale.Planned), j.Cost()
 	r := row{cluster: c, job: j, step: model.Step(workers, c.link())}
 	e := estimate.Estimate{Workers: len(workers), StepSeconds: r.step.Seconds()}
 	if len(workers) > 1 {
@@ -42,7 +50,7 @@ func (o options) row(ctx context.Context, t task, c cluster, cores int, set ...s
 	}
 	r.fixed = estimate.ExtraSeconds(j, model, e)
 	r.seconds = model.Seconds(workers, c.link()) + r.fixed
-	return r, nil
+	return r
 }
 
 // sooner returns how many times sooner r finishes than one machine, without the fixed time.
