@@ -87,6 +87,9 @@ func (j *Job) Check(s *tune.Search) (warnings []string, err error) {
 	if warnings, err = s.Check(j.task()); err != nil {
 		return nil, err
 	}
+	if j.Resolved.Scale != nil {
+		warnings = append(warnings, "with scale, each trial is planned by itself, so their batches and lengths may differ; without it, trials share the machines")
+	}
 	var settings []string
 	for _, f := range s.Fields {
 		settings = append(settings, f.Middle())

@@ -62,3 +62,27 @@ func TestLabelsOfAModelFileAreReportedByItsName(t *testing.T) {
 		t.Errorf("got %v", err)
 	}
 }
+
+// What a job takes from its model counts as named for the field scale, whether it is pinned or completed first.
+func TestContinuedJobHasOnePlan(t *testing.T) {
+	root, table := t.TempDir(), "size,kind\n"
+	for i := range 20 {
+		table += fmt.Sprintf("%d,%c\n", i*i%7, 'a'+i%2)
+	}
+	hubtest.Write(t, root, "rows.csv", table)
+	_, first := submit(t, root, "name: job\ndata: {train: rows.csv, target: kind}\nmodel: auto\n")
+	trainTo(t, first, 1, "first.safetensors")
+	spec, err := job.Decode("job.yaml", []byte("name: job\nmodel: first.safetensors\ndata: rows.csv\nscale: {machines: 8}\n"), nil)
+	if err == nil {
+		spec, _, err = prepare.Complete(t.Context(), spec, root)
+	}
+	if err == nil {
+		spec, err = prepare.Pin(t.Context(), spec, root, prepare.Downloads{})
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	if len(spec.Scale.Adjust) > 0 {
+		t.Errorf("the plan may change %v", spec.Scale.Adjust)
+	}
+}

@@ -70,7 +70,7 @@ func withLayerDefaults(spec *job.Spec, records int) (*job.Spec, error) {
 	t := draft.Training{LR: 1e-3, Epochs: 5, MaxEpochs: 60, MinSteps: 3000, Sizing: draft.Sizing{Batch: 32, MaxBatch: 512, EnoughSteps: 3000, Lane: 8}}
 	size := draft.Size{Batch: spec.GlobalBatch, Usual: spec.GlobalBatch, RateFactor: 1}
 	if d.Has("global_batch") {
-		d.Set("lanes", spec.Lanes)
+		d.Set("lanes", min(max(8, spec.Workers.Min), spec.GlobalBatch)) // workers.max changes no result
 	} else {
 		size = d.SetSize(t.Sizing, records, float64(t.Epochs))
 	}

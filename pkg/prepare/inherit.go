@@ -28,7 +28,9 @@ func inherit(spec *job.Spec, root string) (*job.Spec, *startmodel.Model, error) 
 	h := &heir{draft.Draft{Spec: spec}, old}
 	if spec.TakesStartModel() {
 		if err = cmp.Or(err, old.Err); err == nil {
-			spec, err = h.adopt(old.Training)
+			if spec, err = h.adopt(old.Training); err == nil {
+				spec, err = withOpenSettings(spec)
+			}
 			return spec, old, err
 		}
 		return nil, nil, spec.Explain(nn.Error{Path: "start.weights", Msg: fmt.Sprintf("%s is not a model to continue from: %v", spec.Start.Weights, err)})

@@ -3,7 +3,6 @@ package prepare
 import (
 	"cmp"
 	"fmt"
-	"maps"
 	"math"
 	"slices"
 	"strings"
@@ -28,10 +27,11 @@ func openSettings(spec *job.Spec) []string {
 	})
 }
 
-// withOpenSettings lists the open settings in scale.adjust, before defaults make them look named.
+// withOpenSettings lists the open settings in scale.adjust, before defaults make them look named. What a
+// job takes from the model that it continues counts as named, since it may be the result of a plan.
 func withOpenSettings(spec *job.Spec) (*job.Spec, error) {
 	open := openSettings(spec)
-	if !spec.NeedsPlan() || len(open) == 0 {
+	if !spec.NeedsPlan() || spec.TakesStartModel() || len(open) == 0 {
 		return spec, nil
 	}
 	d := &draft.Draft{Spec: spec}
@@ -67,15 +67,26 @@ func (p *planner) settings(v variant) (d *draft.Draft, ok bool) {
 	growth := max(float64(batch)/float64(base.GlobalBatch), 1)
 	steps, ok := p.setLength(d, batch, p.stretch(growth, v.gradients))
 	if growth > 1 {
-		p.setRate(d, growth, steps)
+		p.setOptimizer(d, growth, steps)
 	}
+	ok = p.setSchedule(d, growth, batch, steps) && ok
 	if v.gradients != "" {
 		d.Set("gradients", v.gradients)
 	}
-	if lane := (batch + v.lanes - 1) / v.lanes; p.base.normalizesBatch() && lane >= min(normRecords, base.GlobalBatch) {
+	return d, p.setNorm(d, (batch+v.lanes-1)/v.lanes) && ok
+}
+
+// setNorm lets batch_norm use the records of a lane if they are enough. It returns false if it must, and they are not.
+func (p *planner) setNorm(d *draft.Draft, lane int) bool {
+	base := p.base.Spec
+	if !p.base.normalizesBatch() {
+		return !draft.TrainsBatchNorm(base) || lane >= min(normRecords, base.GlobalBatch/base.Lanes)
+	}
+	named := slices.ContainsFunc(base.Net.Model, func(n nn.Node) bool { return n.Kind == "batch_norm" && n.Fields["over"] == "batch" })
+	if !named && lane >= min(normRecords, base.GlobalBatch) {
 		d.Set("workers.records", lane) // makes over: lane the default, also in a pretrained model
 	}
-	return d, ok
+	return true
 }
 
 // setLength makes the training longer by a factor, in records, and returns its steps.
@@ -97,42 +108,6 @@ func (p *planner) setLength(d *draft.Draft, batch int, stretch float64) (steps i
 	d.Replace("steps", steps)
 	d.Replace("epochs", nil)
 	return steps, true
-}
-
-// setRate raises the learning rate for a batch that has grown, and fits the warm-up to a number of steps.
-func (p *planner) setRate(d *draft.Draft, growth float64, steps int) {
-	if optimizer := d.Net.Optimizer; p.open("lr") {
-		d.Replace("optimizer", withField(optimizer.Kind, optimizer.Fields, "lr", draft.ScaleRate(learningRate(optimizer), draft.RateFactor(optimizer.Kind, min(growth, maxScaledRateGrowth)))))
-	}
-	schedule := d.Net.Schedule
-	if !p.open("warmup") || schedule.Kind == "one_cycle" { // which rises by itself
-		return
-	}
-	if schedule.Kind == "" {
-		schedule.Kind = "constant"
-	}
-	old, _ := p.base.Length()
-	fraction := max(float64(nn.Args(schedule.Fields).Int("warmup"))/float64(old), minScaledWarmup)
-	d.Replace("schedule", withField(schedule.Kind, schedule.Fields, "warmup", int(min(fraction*math.Sqrt(growth), draft.MaxWarmup)*float64(steps))))
-}
-
-// withField returns an optimizer or a schedule with a new value for one field.
-func withField(kind string, fields map[string]any, name string, value any) object {
-	changed := object{}
-	maps.Copy(changed, fields)
-	changed[name] = value
-	return object{kind: changed}
-}
-
-// learningRate returns the rate that an optimizer names, or else its default.
-func learningRate(optimizer nn.Node) float64 {
-	lr, named := optimizer.Fields["lr"].(float64)
-	for _, e := range nn.Catalogue() {
-		if !named && e.Class == "optimizer" && e.Name == optimizer.Kind {
-			lr, _ = e.Fields[slices.IndexFunc(e.Fields, func(f nn.Field) bool { return f.Name == "lr" })].Default.(float64)
-		}
-	}
-	return lr
 }
 
 // normalizesBatch reports whether the job has a batch_norm over the batch, for which workers communicate.
@@ -185,14 +160,16 @@ func (j *Job) scaleWarnings() []dataset.Warning {
 		return nil
 	}
 	s, why := j.Spec.Scale, ""
-	switch {
+	switch most := j.Spec.Workers.Max; {
+	case most < c.machines:
+		return []dataset.Warning{{Field: "workers.max", Message: fmt.Sprintf("is %d, but the plan is for %s; remove it, or plan for %d", most, machines(c.machines), most)}}
 	case c.adjusted != nil:
 		why = fmt.Sprintf("the settings that the job names limit it; with adjust: [%s] in scale, %s would be an estimated %.1f times as fast as one",
 			strings.Join(c.named, ", "), machines(c.adjusted.machines), c.adjusted.speedup)
 	case c.machines < s.Machines:
 		steps, _ := c.base.Length()
-		why = fmt.Sprintf("the data are too few for more at %s: the one-machine job has only %d steps of %s, and a larger batch would need more epochs than it saves time",
-			bitrate.Rate(s.BitsPerSecond), steps, count(c.base.Spec.GlobalBatch))
+		why = fmt.Sprintf("the data are too few for more at %s and %s: the one-machine job has only %d steps of %s, and a larger batch would need more epochs than it saves time",
+			bitrate.Rate(s.BitsPerSecond), s.Latency, steps, count(c.base.Spec.GlobalBatch))
 	default:
 		return nil
 	}
@@ -214,6 +191,9 @@ func (j *Job) SuggestScale(given *job.Spec, cluster *job.Scale) []string {
 	}
 	s := *cluster
 	s.Machines, s.Latency, s.Adjust = min(s.Machines, draft.MaxLanes), job.DefaultLatency, openSettings(given)
+	if given.Has("workers.max") {
+		s.Machines = min(s.Machines, given.Workers.Max)
+	}
 	p, now := newPlanner(j, s), math.Inf(1)
 	for n, c := 1, j.Cost(); n <= min(s.Machines, j.Spec.Workers.Max); n++ {
 		now = min(now, p.seconds(c, n))

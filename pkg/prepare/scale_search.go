@@ -23,7 +23,7 @@ const (
 	int4Gain = 1.1
 	// muchSooner is the speed-up that is worth telling the user of, if the job takes minSuggestedSeconds.
 	muchSooner, minSuggestedSeconds = 1.5, 60
-	// A variant must still run on one machine: in twice the memory of the one-machine job, or in smallMemory bytes.
+	// A variant must still run on one machine: in 1.1 times the memory of the one-machine job, or in smallMemory bytes.
 	smallMemory = 4 << 30
 )
 
@@ -133,10 +133,11 @@ func (p *planner) bestWidth(v variant) (best choice) {
 	return best
 }
 
-// bestGrowth doubles the batch of a variant for as long as that saves time.
+// bestGrowth doubles the batch of a variant for as long as that saves time. The two players of a GAN are tuned
+// to each other, and the batch defines a contrastive loss, so those keep theirs.
 func (p *planner) bestGrowth(v variant) (best choice) {
 	most := maxGrowth
-	if !p.open("global_batch") || p.base.Spec.Net.Recipe.Kind == "gan" { // whose two players are tuned to each other
+	if !p.open("global_batch") || p.base.Spec.Net.Recipe.Kind == "gan" || p.base.Spec.Contrastive() {
 		most = 1
 	}
 	for v.growth = 1; v.growth <= most && (v.growth == 1 || int64(v.growth*p.base.Spec.GlobalBatch) <= p.data.Train.Records/4); v.growth *= 2 {
@@ -166,5 +167,5 @@ func (p *planner) fit(v variant) (*Job, bool) {
 		return nil, false
 	}
 	j, err := fit(spec, p.base.Root, p.data)
-	return j, err == nil && j.MinMemory(v.lanes) <= max(2*p.base.MinMemory(p.base.Spec.Lanes), smallMemory)
+	return j, err == nil && j.MinMemory(v.lanes) <= max(1.1*p.base.MinMemory(p.base.Spec.Lanes), smallMemory)
 }

@@ -3,6 +3,7 @@ package prepare
 import (
 	"bytes"
 	"fmt"
+	"math"
 	"regexp"
 	"strings"
 	"testing"
@@ -95,8 +96,8 @@ func TestScaleKeepsWhatTheJobNames(t *testing.T) {
 			t.Errorf("quantized gradients despite %s:\n%s", set, s.Canonical())
 		}
 	}
-	if j := resolveScaled(t, root, decodeScaled(t, tunedLayers, eight, adjustAll, "model[1].batch_norm.over=batch")); !j.normalizesBatch() {
-		t.Errorf("batch_norm is no longer over the batch:\n%s", j.Spec.Canonical())
+	if j := resolveScaled(t, root, decodeScaled(t, tunedLayers, eight, adjustAll, "model[1].batch_norm.over=batch", "scale.latency=0s")); !j.normalizesBatch() || j.Spec.GlobalBatch < 8*normRecords {
+		t.Errorf("batch_norm is no longer over the batch, or that keeps the batch small:\n%s", j.Spec.Canonical())
 	}
 }
 
@@ -126,7 +127,51 @@ func TestSuggestScale(t *testing.T) {
 	if j := resolveScaled(t, root, decodeScaled(t, tunedLayers, value[1])); j.Spec.Scale.Planned != 8 || j.choice.speedup < muchSooner {
 		t.Errorf("%s gives: %s", value[1], j.ScaleNote())
 	}
-	if got := suggest(nil) + suggest(cluster, "epochs=2") + suggest(cluster, eight); got != "" {
+	if got := suggest(nil) + suggest(cluster, "epochs=2") + suggest(cluster, eight) + suggest(cluster, "workers.max=1"); got != "" {
 		t.Errorf("for one machine, a short job or one with scale: %s", got)
+	}
+}
+
+// What counts in epochs or steps keeps its fraction of the training.
+func TestScaleStretchesTheSchedule(t *testing.T) {
+	root := scaleRoot(t)
+	plan := func(set ...string) (s *job.Spec, steps, epochs float64) {
+		j := resolveScaled(t, root, decodeScaled(t, tunedLayers, append([]string{eight, "epochs=200"}, set...)...))
+		n, _ := j.Length()
+		return j.Spec, float64(n), float64(n) / float64(j.StepsPerEpoch())
+	}
+	near := func(name string, got, want float64) {
+		if math.Abs(got/want-1) > 0.03 {
+			t.Errorf("%s is %g, want %g", name, got, want)
+		}
+	}
+	_, old, _ := plan("scale.machines=1")
+	s, steps, epochs := plan(adjustAll, "schedule={step: {every: 50}}", "optimizer={sgd: {lr: 0.01, ema: 0.9999}}")
+	if epochs < 220 || steps > old/2 {
+		t.Fatalf("the plan has %g epochs, and %g of %g steps", epochs, steps, old)
+	}
+	near("the number of drops", epochs/number("schedule", s.Net.Schedule, "every"), 4)
+	near("the first step's part of the average", math.Pow(number("optimizer", s.Net.Optimizer, "ema"), steps), math.Pow(0.9999, old))
+	s, _, epochs = plan(adjustAll, "schedule={exponential: 0.995}")
+	near("the last factor", math.Pow(number("schedule", s.Net.Schedule, "gamma"), epochs), math.Pow(0.995, 200))
+	if _, steps, _ = plan("scale.adjust=[global_batch, lanes, lr, epochs]", "schedule.cosine.warmup=3000"); steps < 5*3000 {
+		t.Errorf("%g steps for a named warm-up of 3000", steps)
+	}
+}
+
+func TestScaleKeepsEnoughRecordsForBatchNorm(t *testing.T) {
+	j := resolveScaled(t, scaleRoot(t), decodeScaled(t, tunedLayers, "model[1].batch_norm.over=lane"))
+	p := newPlanner(j, job.Scale{Adjust: []string{"lanes"}})
+	for lanes, want := range map[int]bool{4: true, 8: false} {
+		if _, ok := p.settings(variant{machines: lanes, lanes: lanes, growth: 1}); ok != want {
+			t.Errorf("a batch of 128 in %d lanes is allowed: %t", lanes, ok)
+		}
+	}
+}
+
+func TestScaleWarnsOfWorkersMax(t *testing.T) {
+	j := resolveScaled(t, scaleRoot(t), decodeScaled(t, tunedLayers, eight, adjustAll, "workers.max=2"))
+	if notes := strings.Join(j.Notes(), "\n"); j.Spec.Scale.Planned != 8 || !strings.Contains(notes, "is 2, but the plan is for 8 machines") {
+		t.Errorf("%d machines:\n%s", j.Spec.Scale.Planned, notes)
 	}
 }

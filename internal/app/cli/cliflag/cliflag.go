@@ -40,7 +40,13 @@ its training are then chosen from the data;
 // scale adds the flags that abbreviate --set for the parts of the field scale.
 func scale(flags *pflag.FlagSet) {
 	add := func(name, field, usage string) {
-		flags.Func(name, usage, func(value string) error { return flags.Lookup("set").Value.Set("scale." + field + "=" + value) })
+		flags.Func(name, usage, func(value string) error {
+			set := flags.Lookup("set").Value
+			if err := set.Set("scale." + field + "=" + value); err != nil {
+				return err
+			}
+			return set.Set("scale.planned=null") // a resolved job is planned again
+		})
 	}
 	add("machines", "machines", "plan the job for this number of machines: choose the batch, lanes and communication that finish soonest")
 	add("network", "network", "with --machines: the rate of their links, such as 100Mbit (default: 1Gbit)")

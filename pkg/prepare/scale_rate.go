@@ -1,0 +1,80 @@
+package prepare
+
+import (
+	"cmp"
+	"maps"
+	"math"
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/internal/base/detmath"
+	"github.com/lockstep-ml/lockstep/internal/task/draft"
+	"github.com/lockstep-ml/lockstep/pkg/nn"
+)
+
+// setOptimizer raises the learning rate for a batch that has grown. A moving average keeps its fraction of the steps.
+func (p *planner) setOptimizer(d *draft.Draft, growth float64, steps int) {
+	optimizer, changed := d.Net.Optimizer, object{}
+	if p.open("lr") {
+		changed["lr"] = draft.ScaleRate(learningRate(optimizer), draft.RateFactor(optimizer.Kind, min(growth, maxScaledRateGrowth)))
+	}
+	if ema, _ := optimizer.Fields["ema"].(float64); ema > 0 {
+		old, _ := p.base.Length()
+		changed["ema"] = roundedPower(ema, float64(old)/float64(steps))
+	}
+	replaceFields(d, "optimizer", optimizer, changed)
+}
+
+// setSchedule fits the schedule to a new batch and number of steps: the rate falls at the same fractions of the
+// training. It returns false if a warm-up that the job names would take too many of the steps.
+func (p *planner) setSchedule(d *draft.Draft, growth float64, batch, steps int) bool {
+	schedule, changed, ok := d.Net.Schedule, object{}, true
+	schedule.Kind = cmp.Or(schedule.Kind, "constant")
+	old, _ := p.base.Length()
+	if stretch := float64(steps) * float64(batch) / (float64(old) * float64(d.GlobalBatch)); stretch > freeStretch {
+		switch schedule.Kind {
+		case "step":
+			changed["every"] = math.Round(100*stretch*number("schedule", schedule, "every")) / 100
+		case "exponential":
+			changed["gamma"] = roundedPower(number("schedule", schedule, "gamma"), 1/stretch)
+		}
+	}
+	warmup := float64(nn.Args(schedule.Fields).Int("warmup"))
+	switch {
+	case growth == 1:
+	case !p.open("warmup"):
+		ok = min(warmup/float64(steps), number("schedule", schedule, "max_warmup")) <= max(draft.MaxWarmup, warmup/float64(old))
+	case schedule.Kind != "one_cycle": // which rises by itself
+		fraction := max(warmup/float64(old), minScaledWarmup)
+		changed["warmup"] = int(min(fraction*math.Sqrt(growth), draft.MaxWarmup) * float64(steps))
+	}
+	replaceFields(d, "schedule", schedule, changed)
+	return ok
+}
+
+// replaceFields gives some fields of the optimizer or the schedule new values.
+func replaceFields(d *draft.Draft, path string, n nn.Node, changed object) {
+	if len(changed) > 0 {
+		fields := object{}
+		maps.Copy(fields, n.Fields)
+		maps.Copy(fields, changed)
+		d.Replace(path, object{n.Kind: fields})
+	}
+}
+
+// roundedPower returns x^y to six decimals, for a positive x.
+func roundedPower(x, y float64) float64 {
+	return math.Round(1e6*detmath.Exp(float64(y*detmath.Log(x)))) / 1e6
+}
+
+func learningRate(optimizer nn.Node) float64 { return number("optimizer", optimizer, "lr") }
+
+// number returns a field that an optimizer or a schedule names, or else its default.
+func number(class string, n nn.Node, name string) float64 {
+	value, named := n.Fields[name].(float64)
+	for _, e := range nn.Catalogue() {
+		if !named && e.Class == class && e.Name == n.Kind {
+			value, _ = e.Fields[slices.IndexFunc(e.Fields, func(f nn.Field) bool { return f.Name == name })].Default.(float64)
+		}
+	}
+	return value
+}
