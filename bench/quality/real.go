@@ -17,7 +17,6 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/bench/netns"
 	"github.com/lockstep-ml/lockstep/internal/speed"
 	"github.com/lockstep-ml/lockstep/pkg/job"
-	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
@@ -125,7 +124,7 @@ func (o options) trainDDP(ctx context.Context, hosts []netns.Host, j *prepare.Jo
 	ranks, ctx := errgroup.WithContext(ctx)
 	for rank, host := range hosts {
 		cmd := host.OnCore(ctx, rank, o.python, "bench/quality/ddp.py", filepath.Join(j.Root, "input.txt"), "--hook="+hook, fmt.Sprint("--batch=", j.Spec.GlobalBatch),
-			fmt.Sprint("--steps=", steps), fmt.Sprint("--lr=", j.Spec.Net.Optimizer.Fields["lr"]), fmt.Sprint("--warmup=", nn.Args(j.Spec.Net.Schedule.Fields).Int("warmup")))
+			fmt.Sprint("--steps=", steps), fmt.Sprint("--lr=", j.Spec.Net.Optimizer.Fields["lr"]), fmt.Sprint("--warmup=", j.Spec.Net.Schedule.Fields["warmup"]))
 		cmd.Env = append(cmd.Environ(), fmt.Sprint("WORLD_SIZE=", len(hosts)), fmt.Sprint("RANK=", rank), "MASTER_ADDR="+hosts[0].Address, "MASTER_PORT=29500",
 			"GLOO_SOCKET_IFNAME="+netns.Interface, "OMP_NUM_THREADS=1")
 		ranks.Go(func() error {

@@ -144,7 +144,7 @@ func (j *Job) ScaleNote() string {
 	}
 	steps, _ := j.Length()
 	chosen := []string{fmt.Sprint("global_batch ", s.GlobalBatch), fmt.Sprint("lanes ", s.Lanes), fmt.Sprint("lr ", learningRate(s.Net.Optimizer)),
-		fmt.Sprintf("%d steps (%.3g epochs)", steps, float64(steps)/float64(j.StepsPerEpoch())), fmt.Sprint("warmup ", nn.Args(s.Net.Schedule.Fields).Int("warmup")),
+		fmt.Sprintf("%d steps (%.3g epochs)", steps, float64(steps)/float64(j.StepsPerEpoch())), fmt.Sprint("warmup ", int(number("schedule", s.Net.Schedule, "warmup"))),
 		fmt.Sprintf("gradients int%d", cmp.Or(s.Net.GradientBits, 32))}
 	if c.base.normalizesBatch() && !j.normalizesBatch() {
 		chosen = append(chosen, "batch_norm over each lane")

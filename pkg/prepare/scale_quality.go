@@ -19,7 +19,7 @@ const (
 	maxGrowth = 64
 	// maxScaledRateGrowth is maxRateGrowth for the plan, which also lengthens the warm-up.
 	maxScaledRateGrowth = 8
-	// minScaledWarmup is the fraction of the steps from which the warm-up grows with the batch.
+	// minScaledWarmup times the root of the batch's factor is the least fraction of the steps that the warm-up takes.
 	minScaledWarmup = 0.025
 	// normRecords is the number of records in a lane that suffice for the statistics of batch_norm.
 	normRecords = 32

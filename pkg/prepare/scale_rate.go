@@ -38,14 +38,14 @@ func (p *planner) setSchedule(d *draft.Draft, growth float64, batch, steps int) 
 			changed["gamma"] = roundedPower(number("schedule", schedule, "gamma"), 1/stretch)
 		}
 	}
-	warmup := float64(nn.Args(schedule.Fields).Int("warmup"))
+	warmup := number("schedule", schedule, "warmup")
 	switch {
 	case growth == 1:
 	case !p.open("warmup"):
 		ok = min(warmup/float64(steps), number("schedule", schedule, "max_warmup")) <= max(draft.MaxWarmup, warmup/float64(old))
 	case schedule.Kind != "one_cycle": // which rises by itself
-		fraction := max(warmup/float64(old), minScaledWarmup)
-		changed["warmup"] = int(min(fraction*math.Sqrt(growth), draft.MaxWarmup) * float64(steps))
+		fraction := max(warmup/float64(old), minScaledWarmup*math.Sqrt(growth))
+		changed["warmup"] = int(min(fraction, draft.MaxWarmup) * float64(steps))
 	}
 	replaceFields(d, "schedule", schedule, changed)
 	return ok
@@ -70,11 +70,15 @@ func learningRate(optimizer nn.Node) float64 { return number("optimizer", optimi
 
 // number returns a field that an optimizer or a schedule names, or else its default.
 func number(class string, n nn.Node, name string) float64 {
-	value, named := n.Fields[name].(float64)
+	value := n.Fields[name]
 	for _, e := range nn.Catalogue() {
-		if !named && e.Class == class && e.Name == n.Kind {
-			value, _ = e.Fields[slices.IndexFunc(e.Fields, func(f nn.Field) bool { return f.Name == name })].Default.(float64)
+		if value == nil && e.Class == class && e.Name == n.Kind {
+			value = e.Fields[slices.IndexFunc(e.Fields, func(f nn.Field) bool { return f.Name == name })].Default
 		}
 	}
-	return value
+	if whole, ok := value.(int64); ok { // as a job file has it
+		return float64(whole)
+	}
+	x, _ := value.(float64)
+	return x
 }
