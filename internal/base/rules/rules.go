@@ -65,6 +65,10 @@ func (v Version) LabelsByLoss() bool { return v.since(2) }
 // Otherwise only a last row is, if it begins with a word such as Total.
 func (v Version) SumsByArithmetic() bool { return v.since(3) }
 
+// TablesOfR reports whether the spaces and row names of R's write.table are recognized. Otherwise a header
+// that is shorter than the rows may be a title.
+func (v Version) TablesOfR() bool { return v.since(3) }
+
 // LocalSpellings reports whether numbers may be written as $(12.50), $-, R$ 12,50, Rp 12.000 and 12.-, or as a
 // padded dash for 0; and times with months in many languages, as year and quarter or week, or as Unix times.
 // Otherwise these are invalid or missing, the number beside a year is a month, the serial dates of a series

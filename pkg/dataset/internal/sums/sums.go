@@ -7,8 +7,9 @@
 //
 // Such matches happen by chance, as in 1, 2, 3, so each has a score: about the bits of surprise, less a cost. It
 // grows with the digits that agree, with the size of the sum beside its terms, and if the row lacks a field that
-// most rows have. Columns with the same chain add their scores. A chain that reaches the end of the table
-// needs a lower score than one that stops on the way, because few rows could have ended it by chance.
+// most rows have. Columns with the same chain add their scores, unless they are proportional.
+// A chain that reaches the end of the table needs a lower score than one that stops on the way, because
+// few rows could have ended it by chance.
 //
 // The cost is a few comparisons per number. Only the rows of chains are kept in memory.
 package sums
@@ -21,7 +22,7 @@ import (
 
 // Scores, in bits.
 const (
-	completeScore = 10 // of a chain that at most maxTail numbers follow, besides the logarithm of the columns
+	completeScore = 10 // of a chain that at most maxTail rows follow, besides the logarithm of the columns
 	certainScore  = 30 // of any other
 	maxTail       = 3  // such as an average and a count
 )
@@ -48,6 +49,7 @@ type Finder struct {
 	first    row
 	previous []string
 	lastWide int64 // the last row that is not a remark
+	wide     int64 // the number of such rows
 }
 
 type row struct {
@@ -69,6 +71,7 @@ func NewFinder(columns int) *Finder {
 // the field of a number only has to be other than "".
 func (f *Finder) Add(number int64, line int, fields []string, values []Number) {
 	filled, linked := 0, false
+	var here *link // made for the first match
 	for at, v := range values {
 		if fields[at] != "" {
 			filled++
@@ -81,14 +84,17 @@ func (f *Finder) Add(number int64, line int, fields []string, values []Number) {
 		}
 		for i := range f.tracks[at] {
 			t := &f.tracks[at][i]
-			if t.matches(v[i]) && t.extend(v[i], link{row: number, line: line, lacks: f.lacks(fields), label: f.label(fields, values)}) {
-				linked = true
+			if t.matches(v[i]) {
+				if here == nil {
+					here = &link{row: number, line: line, wide: f.wide + 1, lacks: f.lacks(fields), labels: f.labels(fields, values)}
+				}
+				linked = t.extend(v[i], *here) || linked
 			}
 			t.add(v[i], number)
 		}
 	}
-	if filled > 1 {
-		f.lastWide = number
+	if filled > 1 || f.lastWide == number {
+		f.lastWide, f.wide = number, f.wide+1
 	}
 	for at := 0; !linked && filled < len(fields) && at < len(fields); at++ {
 		if fields[at] == "" {
@@ -111,14 +117,24 @@ func (f *Finder) lacks(fields []string) bool {
 	return false
 }
 
-// label returns the first text that tells a row from the one before it, or "".
-func (f *Finder) label(fields []string, values []Number) string {
+// labels returns the texts that tell a row from the one before it, by their columns.
+func (f *Finder) labels(fields []string, values []Number) (changed []label) {
 	for at, before := range f.previous {
 		if math.IsNaN(values[at][0]) && fields[at] != before {
-			return strings.Clone(fields[at])
+			changed = append(changed, label{at, strings.Clone(fields[at])})
 		}
 	}
-	return ""
+	return changed
+}
+
+type label struct {
+	column int
+	text   string
+}
+
+// alike reports whether two rows share a label, or have none. Others, such as a date, may differ.
+func alike(a, b []label) bool {
+	return len(a)+len(b) == 0 || slices.ContainsFunc(a, func(l label) bool { return slices.Contains(b, l) })
 }
 
 // Result returns the chain with the best score, if that is high enough. Otherwise its Rows are nil.
@@ -127,12 +143,21 @@ func (f *Finder) Result() (r Result) {
 		row    int64
 		length int
 	}
+	// Proportional columns, such as net and gross, have one ratio. Only the best of them counts.
+	type shape struct {
+		end
+		ratio float64
+	}
+	const ratioSteps = 60 // so that rounding errors do not part simple fractions
 	var best *link
-	scores, bestScore := map[end]float64{}, 0.0
+	scores, counted, bestScore := map[end]float64{}, map[shape]float64{}, 0.0
 	for at, tracks := range f.tracks {
 		l, tail := f.chain(tracks)
 		key := end{l.row, l.length}
-		scores[key] += l.score
+		if s := (shape{key, math.Round(ratioSteps * l.ratio)}); l.score > counted[s] {
+			scores[key] += l.score - counted[s]
+			counted[s] = l.score
+		}
 		needed := float64(certainScore)
 		if tail <= maxTail {
 			needed = completeScore + log2(float64(len(f.tracks)))
@@ -152,15 +177,15 @@ func (f *Finder) Result() (r Result) {
 	return r
 }
 
-// chain returns the last link of the best chain of a column, and how many numbers it leaves unexplained.
+// chain returns the last link of the best chain of a column, and how many rows other than remarks follow it.
 func (f *Finder) chain(tracks []track) (best *link, tail int64) {
 	for i := range tracks {
 		t := &tracks[i]
 		if best == nil || t.best.score > best.score {
-			best, tail = t.best, t.count-t.best.count
+			best, tail = t.best, f.wide-t.best.wide
 		}
 		if score := t.scoreOfFirst(f.lacks(f.first.fields)); t.firstRow == f.first.number && score > best.score {
-			best, tail = &link{parent: &link{}, row: f.first.number, line: f.first.line, length: 1, score: score}, 0
+			best, tail = &link{parent: &link{}, row: f.first.number, line: f.first.line, length: 1, ratio: t.first / t.second, score: score}, 0
 		}
 	}
 	return best, tail

@@ -110,3 +110,41 @@ func TestChanceIsNoSum(t *testing.T) {
 		}
 	}
 }
+
+func TestOrdersAreNoSums(t *testing.T) {
+	const one, three = "a,1,129.99,77.45,154.69", "b,3,389.97,232.35,464.07"
+	later := slices.Repeat([]string{"c,2,259.98,154.9,309.38"}, 5)
+	for name, lines := range map[string][]string{
+		"one price":     {one, one, one, three},
+		"a fraction":    {"a,129.99", "b,259.98", "c,259.98", "d,649.95"},
+		"lacking field": append([]string{one, one, one, three[1:]}, later...),
+		"proportional":  append([]string{"a,101.51,203.02,304.53", "b,220.25,440.5,660.75", "c,97.53,195.06,292.59", "d,419.29,838.58,1257.87"}, slices.Repeat([]string{"e,1,2,3"}, 5)...),
+		"sparse":        append([]string{"a,101.51", "b,0", "c,220.25", "d,97.53", "e,419.29"}, slices.Repeat([]string{"f,0"}, 5)...),
+	} {
+		if got := find(lines); got.Rows != nil {
+			t.Errorf("%s: got %+v", name, got)
+		}
+	}
+}
+
+func TestIndependentColumnsAndRemarks(t *testing.T) {
+	lines := []string{"a,310.02,340.2,71.3", "b,101.51,13.07,88.14", "c,220.25,52.11,60.05", "d,97.53,8.93,41.72", "all,729.31,414.31,261.21"}
+	lines = append(lines, slices.Repeat([]string{"e,1,2,3"}, 5)...)
+	if got := find(lines); !slices.Equal(got.Rows, []int64{4}) {
+		t.Errorf("three columns: %+v", got)
+	}
+	lines = append([]string{"a,101.51", "b,220.25", "c,97.53", "all,419.29"}, slices.Repeat([]string{"remark,"}, 5)...)
+	if got := find(lines); !slices.Equal(got.Rows, []int64{3}) || !got.Footer {
+		t.Errorf("above remarks: %+v", got)
+	}
+}
+
+func TestLabelAfterADate(t *testing.T) {
+	var lines []string
+	for i, row := range slices.Repeat([]string{"purchase,101.5", "purchase,220.25", "purchase,97.5", "purchase,130", "payment,549.25"}, 6) {
+		lines = append(lines, fmt.Sprintf("2024-01-%02d,%s", i+1, row))
+	}
+	if got := find(lines); len(got.Rows) != 6 || !got.Category {
+		t.Errorf("got %+v", got)
+	}
+}

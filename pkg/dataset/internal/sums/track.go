@@ -13,6 +13,9 @@ const (
 	minRatio = 2.5
 	// maxSmallTerms is the number of terms up to which a sum below minRatio is plausible.
 	maxSmallTerms = 8
+	// Two amounts in a ratio up to these, within priceTolerance, may be quantities at one price.
+	maxQuantity, maxNeighborQuantity = 64, 4
+	priceTolerance                   = 1e-4
 )
 
 // Parts of a score, in bits.
@@ -38,7 +41,9 @@ type link struct {
 	row       int64
 	line      int
 	lacks     bool       // the row lacks a field
-	label     string     // see Finder.label
+	labels    []label    // see Finder.labels
+	wide      int64      // the rows up to here that are not remarks
+	ratio     float64    // of its number to the one before
 	open      [3]float64 // what a total of each higher level would be, if it came next
 	length    int        // of the chain up to here, as are the following
 	recurring int        // complete rows with the label of their parent
@@ -127,14 +132,16 @@ func (t *track) follow(parent *link, v float64, l link) (_ link, ok bool) {
 	if !ok {
 		return l, false
 	}
-	if !l.lacks && parent.length > 0 && l.label == parent.label {
+	if !l.lacks && parent.length > 0 && alike(l.labels, parent.labels) {
 		l.recurring++
 	}
 	gain := score(v, t.last, terms, l.lacks)
 	if parent.score >= certainScore && (l.lacks || terms.count != 1) {
 		gain = max(gain, 0)
 	}
-	l.score = parent.score + gain
+	if l.score, l.ratio = parent.score+gain, v/t.last; terms.count == 1 {
+		l.ratio = parent.ratio // it repeats a number, in any column
+	}
 	return l, true
 }
 
@@ -161,12 +168,27 @@ func score(v, neighbor float64, terms prefix, lacks bool) float64 {
 	}
 	mantissa, _, _ := strings.Cut(strconv.FormatFloat(v, 'e', -1, 64), "e")
 	digits, _ := strconv.ParseFloat(strings.Replace(mantissa, ".", "", 1), 64) // it was just formatted
+	if !lacks {
+		digits = min(digits, quantity(v/math.Abs(neighbor)))
+	}
 	bits := min(log2(min(digits, v/math.Abs(v-math.Abs(terms.sum)))), maxDigitBits)
 	bits += min(max(2*log2(float64(v*float64(terms.count))/terms.size), 0), maxSizeBits)
 	if lacks {
 		bits += lackingBonus
 	}
 	return min(bits-linkCost, limit)
+}
+
+// quantity returns the numerator of a ratio that is a simple fraction, or infinity. The digits of three times
+// a price are no more surprising than a 3.
+func quantity(ratio float64) float64 {
+	for denominator := 1.0; denominator <= maxNeighborQuantity; denominator++ {
+		q := float64(ratio * denominator)
+		if whole := math.Round(q); whole <= maxQuantity && math.Abs(q-whole) <= float64(priceTolerance*q) {
+			return whole
+		}
+	}
+	return math.Inf(1)
 }
 
 // log2 rounds down, and so is the same on every machine.

@@ -112,6 +112,9 @@ func (r *Rows) passOver() bool {
 		if r.Sums++; r.Sums == 1 {
 			r.FirstSum = r.Line
 		}
+		if !r.isOnlyTotal(&r.readRow) {
+			r.Number++ // as under rules that keep it, so that skip, take and a fraction select the same other rows
+		}
 		return true
 	case len(r.fields) == 1 && len(r.names) > 1 && queryFrame.MatchString(r.fields[0]):
 		return true

@@ -134,3 +134,12 @@ func (f *file) isSum() bool {
 	}
 	return len(f.sums) == 0 && f.footer
 }
+
+// isOnlyTotal reports whether a sum ends the file and alone has a word such as Total. All rules leave that out.
+func (f *file) isOnlyTotal(row *readRow) bool {
+	if f.hadTotal || len(f.names) < 2 {
+		return false
+	}
+	f.hadTotal = totalField(row.fields) >= 0
+	return f.hadTotal && len(f.sums) == 0 && f.footer
+}
