@@ -231,3 +231,39 @@ func FuzzInteractions(f *testing.F) {
 		fuzzRead(t, section, map[string][]byte{"t.csv": train, "test.csv": test})
 	})
 }
+
+func TestRowsWithoutAUserKeepTheirAnswers(t *testing.T) {
+	root := writeFiles(t, map[string][]byte{"t.csv": []byte(ratings), "items.csv": []byte("who,what\n,a\n9,d\n,c\n")})
+	spec, train, _ := build(t, ratingsSection, root)
+	s, err := StreamRecords(spec, root+"/items.csv", train)
+	const nobody = `:  |  > (who "" is not in the training data, and gets the most popular items)`
+	if diff := cmp.Diff([]string{nobody, "9: ad | ad > ", nobody}, cutsOf(t, s, err, train)); diff != "" {
+		t.Error(diff)
+	}
+}
+
+func TestLongHistoriesOutlastTheRecordsOfOthers(t *testing.T) {
+	spec, train, _ := build(t, with(ratingsSection, map[string]any{"repeats": true}), writeFiles(t, map[string][]byte{"t.csv": []byte(ratings)}))
+	var given []any
+	var want []string
+	for range 100 {
+		given = append(given, map[string]any{"who": "x", "what": "e"}, map[string]any{"who": "y", "what": "d"}, 9)
+		want = append(want, "x: ee |  > ", "y: dd |  > ", "9: a |  > ")
+	}
+	values, err := NewValues(spec, train)
+	if diff := cmp.Diff(want, cutsOf(t, values.Stream(given...), err, train)); diff != "" {
+		t.Error(diff)
+	}
+}
+
+func TestOlderRecommendersReadADashAsMissing(t *testing.T) {
+	root := writeFiles(t, map[string][]byte{"t.csv": []byte(ratings), "later.csv": []byte("who,what,day,stars\n9,d,1,5\n9,e,2, - \n")})
+	spec, train, test := build(t, with(ratingsSection, map[string]any{"test": "later.csv"}), root)
+	for extensible, want := range map[bool]string{true: "9: a | a > d", false: "9: a | a > de"} {
+		test.Fit.Interactions.Extensible = extensible
+		s, err := StreamSplit(spec, root, test)
+		if diff := cmp.Diff([]string{want}, cutsOf(t, s, err, train)); diff != "" {
+			t.Error(diff)
+		}
+	}
+}

@@ -13,6 +13,9 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
+// shortHistory is the most events that are encoded anew for each record of their user, which saves memory.
+const shortHistory = 64
+
 // extender encodes new records. It extends the stored history of a user by the items in those records.
 // For each stream, call begin, add for every row that may have an item, end, and then complete.
 type extender struct {
@@ -30,6 +33,7 @@ type extension struct {
 	history history
 	leftOut string // why the first item that does not count is left out
 	err     error
+	encoded *core.Record // of history; nil until a record needs it, and for a short one
 }
 
 func (o *Interactions) newExtender(m *shard.Manifest) *extender {
@@ -41,8 +45,12 @@ func (x *extender) begin(rows *tablefile.Rows, at []int) {
 }
 
 // add takes the item of the current row, and reports whether the row is the first of its user.
+// A row without a user shares nothing with others.
 func (x *extender) add() (first bool) {
 	r := x.r
+	if at := r.at[userColumn]; r.Missing(at, r.Field(at)) {
+		return true
+	}
 	user := int(r.users.add(r.Field(r.at[userColumn])))
 	if first = user == len(x.users); first {
 		x.users = append(x.users, extension{})
@@ -87,14 +95,21 @@ func (x *extender) end() {
 // complete returns a record that has its place and its user, with the whole history of that user.
 func (x *extender) complete(r core.Record) (core.Record, error) {
 	fit, name := &x.encoder.m.Fit, cell.Canonical(r.User)
+	user, extended := x.r.users.numbers[name]
 	var u extension
-	if user, ok := x.r.users.numbers[name]; ok {
+	if extended {
 		u = x.users[user]
 	} else {
 		u.history, u.err = index(fit.Interactions.Histories).find(name, len(fit.Classes))
 	}
-	encoded := x.encoder.encode(cut{past: u.history})
-	*core.DataOf(&r) = *core.DataOf(&encoded)
+	encoded := u.encoded
+	if encoded == nil {
+		record := x.encoder.encode(cut{past: u.history})
+		if encoded = &record; extended && len(u.history) > shortHistory {
+			x.users[user].encoded = record.Clone()
+		}
+	}
+	*core.DataOf(&r) = *core.DataOf(encoded)
 	warn := func(field, format string, args ...any) {
 		r.Warnings = append(r.Warnings, core.Warning{Field: field, Message: fmt.Sprintf(format, args...)})
 	}

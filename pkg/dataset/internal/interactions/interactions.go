@@ -131,7 +131,7 @@ func decode(a nn.Args, bad core.Reporter) core.Options {
 }
 
 func (o *Interactions) fit(ctx context.Context, e *core.Env, s core.Split, m *shard.Manifest) (*core.Table, error) {
-	l, err := o.read(ctx, e, s, o.MinRating)
+	l, err := o.read(ctx, e, s, nil)
 	if err != nil {
 		return nil, err
 	}

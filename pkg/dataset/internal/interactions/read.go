@@ -32,14 +32,19 @@ func roles() [4]string { return [4]string{"user", "item", "time", "rating"} }
 
 func (o *Interactions) columns() [4]string { return [4]string{o.User, o.Item, o.Time, o.Rating} }
 
-func (o *Interactions) readOptions(unlabelled bool) *tablefile.Options {
-	return &tablefile.Options{Header: true, Quotes: true, Sniff: true, Separator: ',', Encoding: o.Encoding, Sheet: o.Sheet, Decimal: cmp.Or(o.Decimal, "."), Unlabeled: unlabelled,
+// readOptions returns the options for the files of a fit, which is nil before the training file has been read.
+func (o *Interactions) readOptions(fit *shard.Interactions, unlabelled bool) *tablefile.Options {
+	version := rules.Newest
+	if fit != nil && !fit.Extensible { // of release 0.4; the format has no data.rules
+		version = rules.Unstated
+	}
+	return &tablefile.Options{Rules: version, Header: true, Quotes: true, Sniff: true, Separator: ',', Encoding: o.Encoding, Sheet: o.Sheet, Decimal: cmp.Or(o.Decimal, "."), Unlabeled: unlabelled,
 		MissingWords: cell.DefaultMissing(), UsualMissing: true, Numeric: func(name string) bool { return name == o.Rating && name != "" }}
 }
 
 // open opens the rows of a split's file, and finds its columns, of which it must have the first n. Those that
 // it lacks are at -1.
-func (o *Interactions) open(ctx context.Context, e *core.Env, s core.Split, n int) (*tablefile.Rows, []int, error) {
+func (o *Interactions) open(ctx context.Context, e *core.Env, s core.Split, fit *shard.Interactions, n int) (*tablefile.Rows, []int, error) {
 	columns := o.columns()
 	var wanted []shard.Column
 	for _, name := range columns[:n] {
@@ -48,7 +53,7 @@ func (o *Interactions) open(ctx context.Context, e *core.Env, s core.Split, n in
 		}
 	}
 	file := tablefile.File{Field: s.Path, Name: s.Files.Path, Doing: "reading", Training: s.Fitted, Skips: s.Files.Skip > 0, Part: partition.Part{Skip: s.Files.Skip, Take: s.Files.Take}}
-	rows, err := tablefile.Open(ctx, e.Dir, file, o.readOptions(s.Unlabelled), wanted)
+	rows, err := tablefile.Open(ctx, e.Dir, file, o.readOptions(fit, s.Unlabelled), wanted)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -110,9 +115,9 @@ type reader struct {
 	missing      [ratingColumn]core.Skipped
 }
 
-// read returns the histories in the file of a split. A nil minRating is taken from its ratings.
-func (o *Interactions) read(ctx context.Context, e *core.Env, s core.Split, minRating *float64) (*log, error) {
-	rows, at, err := o.open(ctx, e, s, ratingColumn+1)
+// read returns the histories in the file of a split. Without a fit or data.min_rating, its ratings tell which are liked.
+func (o *Interactions) read(ctx context.Context, e *core.Env, s core.Split, fit *shard.Interactions) (*log, error) {
+	rows, at, err := o.open(ctx, e, s, fit, ratingColumn+1)
 	if err != nil {
 		return nil, err
 	}
@@ -133,8 +138,10 @@ func (o *Interactions) read(ctx context.Context, e *core.Env, s core.Split, minR
 			"dates such as 01/02/2024 may begin with the day or the month; set data.dates to %s or %s", cell.DayFirst, cell.MonthFirst)}
 	}
 	l := &log{users: r.users.names, items: r.items.names}
-	if minRating != nil {
-		l.minRating = *minRating
+	if fit != nil {
+		l.minRating = fit.MinRating
+	} else if o.MinRating != nil {
+		l.minRating = *o.MinRating
 	} else if r.low <= r.high {
 		l.minRating = (r.low + r.high) / 2
 	}
