@@ -195,3 +195,22 @@ func TestRecordWithoutInputsGetsAWarning(t *testing.T) {
 		}
 	}
 }
+
+func TestCodesAreNotMoneyAndSumsAreNotDates(t *testing.T) {
+	for _, c := range []struct {
+		name, format string
+		number       bool
+	}{
+		{"ticket", "SR 100%02d", false}, {"room", "RM 1%02d", false}, {"thread", "M %d", false}, {"part_id", "RM 1.%02d", false},
+		{"price", "RM 1%02d.50", true}, {"price", "RM 1,0%02d", true}, {"price", "Rp 1%02d", true}, {"price", "1%02d RM", true},
+		{"sales_to_date", "450%02d", true}, {"Year to date", "450%02d", true}, {"salesToDate", "450%02d", true},
+		{"to_date", "450%02d", false}, {"photo_date", "450%02d", false},
+	} {
+		table := profileOf(t, rowsOf(c.name+",y", 200, func(i int) string {
+			return fmt.Sprintf(`"`+c.format+`",%d`, noise(1, i)%40, noise(2, i))
+		}), "y")
+		if x := table.Columns[0]; (x.Type == "number") != c.number {
+			t.Errorf("%s like %s is a %s", c.name, c.format, x.Type)
+		}
+	}
+}

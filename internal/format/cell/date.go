@@ -23,15 +23,16 @@ var (
 // Dates returns the reader of a column that is known to hold dates, so that numbers are dates if they can be.
 func Dates(v rules.Version) Times { return Times{Rules: v, Serials: true, Unix: true} }
 
-// The names of columns whose numbers are likely dates.
+// The names of columns whose numbers are likely dates, and the exceptions.
 var (
 	serialName = regexp.MustCompile(`(?i:^(day|week|month)$|(^|[^a-z])(date|datum|fecha)($|[^a-z]))|[a-z]Date`)
+	sumName    = regexp.MustCompile(`(?i:[^a-z]to[_ .-]?date)|[a-z]ToDate`) // sales_to_date; but to_date ends a period
 	unixName   = regexp.MustCompile(`(?i)stamp|epoch|unix|(^|_)(ts|at)$`)
 )
 
 // Named returns the reader of a column whose numbers are dates only if its name says so.
 func Named(v rules.Version, name string) Times {
-	dates := v.LocalSpellings() && serialName.MatchString(name)
+	dates := v.LocalSpellings() && serialName.MatchString(name) && !sumName.MatchString(name)
 	return Times{Rules: v, Serials: dates, Unix: dates || unixName.MatchString(name)}
 }
 

@@ -90,5 +90,6 @@ func moneyOf(field string) (q quantity, ok bool) {
 	q.number, _ = signed(sign, strings.TrimSpace(strings.TrimPrefix(rest, ".")), field)
 	m, err := meaningsOf(q.number)
 	q.local = true
+	q.code = strings.HasPrefix(field, q.unit) && q.unit == strings.ToUpper(q.unit) && q.unit != strings.ToLower(q.unit) && strings.Trim(q.number, "0123456789") == ""
 	return q, err == nil && m.unit == ""
 }

@@ -22,6 +22,7 @@ type quantity struct {
 	seconds float64 // of a time of several parts
 	pair    bool    // it is like 18:53, and seconds takes that for hours and minutes
 	local   bool    // as in meanings
+	code    bool    // it is like SR 10023, which may be money or an id
 }
 
 // IsQuantity reports whether a field is a number with a unit such as kg, a time of day, or a duration.

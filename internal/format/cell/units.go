@@ -26,6 +26,8 @@ type Units struct {
 type unitCount struct {
 	key, name string
 	n         int
+	local     bool // its first value takes rules.Version.LocalSpellings
+	marked    bool // some value is not like SR 10023
 }
 
 // See takes a field that is not missing.
@@ -46,8 +48,9 @@ func (u *Units) See(field string) {
 	key := unitKey(q.unit)
 	if i := slices.IndexFunc(u.counts, func(c unitCount) bool { return c.key == key }); i >= 0 {
 		u.counts[i].n++
+		u.counts[i].marked = u.counts[i].marked || !q.code
 	} else if len(u.counts) < maxUnits {
-		u.counts = append(u.counts, unitCount{strings.Clone(key), strings.Clone(q.unit), 1})
+		u.counts = append(u.counts, unitCount{strings.Clone(key), strings.Clone(q.unit), 1, q.local, !q.code})
 	}
 }
 
@@ -97,6 +100,14 @@ func (u *Units) Unit() string {
 		return all[0].name
 	}
 	return ""
+}
+
+// MayBeCodes reports whether all values with the unit of the column are capitals and then only digits, such as
+// SR 10023. Without decimals or grouping, nothing shows that the letters are a currency. In a column that is
+// named like an id, nothing does.
+func (u *Units) MayBeCodes(named bool) bool {
+	unit := u.Unit()
+	return unit != "" && slices.ContainsFunc(u.counts, func(c unitCount) bool { return c.name == unit && (!c.marked || named && c.local) })
 }
 
 // Names returns the units of a column in which nearly all values are numbers, the most frequent first,

@@ -26,7 +26,7 @@ func isCodeLetter(unit string) bool {
 // At most 5 % of its numbers lack the unit: among 1.5k and 2k, 800 is not in thousands.
 func (c *column) isQuantities(distinct int64) bool {
 	return 20*c.quantities >= 19*c.numbers.Present && c.notNumbers.few(c.quantities) && distinct-int64(len(c.notNumbers.examples)) > fewValues &&
-		(c.numbers.Fraction || !isCodeLetter(c.units().Unit()))
+		(c.numbers.Fraction || !isCodeLetter(c.units().Unit())) && !c.units().MayBeCodes(idName.MatchString(c.name))
 }
 
 // warnUnits warns of quantities that are not read as numbers, and of times that may be misread.
