@@ -35,6 +35,8 @@ type Submit struct {
 	ValidationManifest []byte `json:"validation_manifest,omitempty"`
 	// Shards is the id of the list of the manifests' shards in the blob store; empty if they are not there.
 	Shards string `json:"shards,omitempty"`
+	// Rules is the version of the rules by which the data were read; 0 if their format has none, and before release 0.5.
+	Rules int `json:"rules,omitempty"`
 	// Baseline holds the metrics of a trivial prediction for other data than time series.
 	Baseline map[string]float64 `json:"baseline,omitempty"`
 	// Naive holds the metrics of the naive forecast if the data is a time series.
@@ -121,7 +123,7 @@ func (o *Submit) queue(s *State, c Command) (string, error) {
 		Spec: o.Spec, Settings: o.Settings, Data: o.Data, DataRoot: o.DataRoot, TrainManifest: o.TrainManifest, TestManifest: o.TestManifest, ValidationManifest: o.ValidationManifest, Naive: o.Naive, Baseline: o.Baseline, About: o.About,
 		Lanes: o.Lanes, MinWorkers: o.MinWorkers, MaxWorkers: o.MaxWorkers,
 		Epochs: o.Epochs, StepsPerEpoch: o.StepsPerEpoch, Records: o.Records, Parameters: o.Parameters,
-		Shards: o.Shards, Cost: o.Cost, Verifies: o.Verifies, MemoryAdvice: o.MemoryAdvice, OwnLabels: o.Labels, Labels: labels.Union(o.Labels, s.DataLabels(o.Data)),
+		Shards: o.Shards, Rules: o.Rules, Cost: o.Cost, Verifies: o.Verifies, MemoryAdvice: o.MemoryAdvice, OwnLabels: o.Labels, Labels: labels.Union(o.Labels, s.DataLabels(o.Data)),
 		Phase: Queued, Reason: "queued", SubmittedAt: c.At, Provenance: Provenance{VerifyAll: o.VerifyAll},
 	}
 	j.Key = j.ID

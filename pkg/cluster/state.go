@@ -73,6 +73,8 @@ type Job struct {
 	ValidationManifest []byte `json:"validation_manifest,omitempty"`
 	// Shards is as in Submit. It is empty for jobs of earlier releases.
 	Shards string `json:"shards,omitempty"`
+	// Rules is as in Submit.
+	Rules int `json:"rules,omitempty"`
 	// Baseline holds the metrics of a trivial prediction for other data than time series.
 	Baseline map[string]float64 `json:"baseline,omitempty"`
 	// Naive holds the metrics of the naive forecast if the data is a time series.

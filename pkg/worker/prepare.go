@@ -9,6 +9,7 @@ import (
 	"fmt"
 
 	"github.com/lockstep-ml/lockstep/internal/base/machine"
+	"github.com/lockstep-ml/lockstep/internal/base/rules"
 	"github.com/lockstep-ml/lockstep/internal/manifests"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/job"
@@ -176,9 +177,25 @@ func (w *worker) openData(ctx context.Context, a *pb.Assignment, j *prepare.Job)
 	if a.Shards == "" {
 		return w.openFiles(ctx, j)
 	}
+	j, err := withRulesOfShards(j, a)
+	if err != nil {
+		return nil, nil, local("job file: %w", err)
+	}
 	shards := w.shardsOf(a, &w.reporter.work)
 	all, err := openSplits(j, shards, func(m *shard.Manifest) (*dataset.Set, error) { return dataset.OpenShards(m, shards) })
 	return j, all, err
+}
+
+// withRulesOfShards returns a job with the rules by which its shards were read, so that its model reads new
+// records alike. Only release 0.4 made shards without recording their rules.
+func withRulesOfShards(j *prepare.Job, a *pb.Assignment) (_ *prepare.Job, err error) {
+	read := cmp.Or(int(a.Rules), int(rules.Unstated))
+	if now := j.Spec.Data.Rules(); now == 0 || now == read || j.Spec.Has("data.rules") {
+		return j, nil
+	}
+	older := *j
+	older.Spec, err = j.Spec.With(job.Setting{Path: "data.rules", Value: read})
+	return &older, err
 }
 
 // openFiles reads the data files of a job without shards. A job does not say which release queued it, but its
@@ -193,8 +210,8 @@ func (w *worker) openFiles(ctx context.Context, j *prepare.Job) (*prepare.Job, *
 	if err == nil || ctx.Err() != nil || j.Spec.Has("data.rules") {
 		return j, all, err
 	}
-	for rules := j.Spec.Data.Rules() - 1; rules > 0; rules-- {
-		spec, invalid := j.Spec.With(job.Setting{Path: "data.rules", Value: rules})
+	for version := j.Spec.Data.Rules() - 1; version > 0; version-- {
+		spec, invalid := j.Spec.With(job.Setting{Path: "data.rules", Value: version})
 		if invalid != nil {
 			break
 		}

@@ -1644,7 +1644,10 @@ type Assignment struct {
 	Orderly bool `protobuf:"varint,12,opt,name=orderly,proto3" json:"orderly,omitempty"`
 	// The id of the list of the shards that the manifests name, for Files.Fetch. Empty if the
 	// coordinators do not have them: the worker then prepares the dataset from its files.
-	Shards        string `protobuf:"bytes,13,opt,name=shards,proto3" json:"shards,omitempty"`
+	Shards string `protobuf:"bytes,13,opt,name=shards,proto3" json:"shards,omitempty"`
+	// The version of the rules by which the data were read (data.rules). It is 0 if their format has
+	// no versions, or if a release before 0.5 queued the job.
+	Rules         int32 `protobuf:"varint,14,opt,name=rules,proto3" json:"rules,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1768,6 +1771,13 @@ func (x *Assignment) GetShards() string {
 		return x.Shards
 	}
 	return ""
+}
+
+func (x *Assignment) GetRules() int32 {
+	if x != nil {
+		return x.Rules
+	}
+	return 0
 }
 
 // Release takes the worker out of a job that has ended, was cancelled or continues without
@@ -2003,7 +2013,7 @@ const file_lockstep_v1_session_proto_rawDesc = "" +
 	"\aWelcome\x12%\n" +
 	"\x0ecoordinator_id\x18\x01 \x01(\tR\rcoordinatorId\x12!\n" +
 	"\fheartbeat_ms\x18\x02 \x01(\x03R\vheartbeatMs\x12\"\n" +
-	"\rworker_ttl_ms\x18\x03 \x01(\x03R\vworkerTtlMs\"\xc8\x03\n" +
+	"\rworker_ttl_ms\x18\x03 \x01(\x03R\vworkerTtlMs\"\xde\x03\n" +
 	"\n" +
 	"Assignment\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x1e\n" +
@@ -2023,7 +2033,8 @@ const file_lockstep_v1_session_proto_rawDesc = "" +
 	" \x01(\bR\arestore\x12\x18\n" +
 	"\ainvited\x18\v \x01(\bR\ainvited\x12\x18\n" +
 	"\aorderly\x18\f \x01(\bR\aorderly\x12\x16\n" +
-	"\x06shards\x18\r \x01(\tR\x06shards\"\xbd\x01\n" +
+	"\x06shards\x18\r \x01(\tR\x06shards\x12\x14\n" +
+	"\x05rules\x18\x0e \x01(\x05R\x05rules\"\xbd\x01\n" +
 	"\aRelease\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x1e\n" +
 	"\n" +
