@@ -13,6 +13,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/tracking/runs"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/job"
+	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -41,7 +42,7 @@ func HeldOutLines(j *pb.Job, learned *heldout.Result) (lines []string) {
 		lines = intervalLines(learned.Intervals)
 	case learned != nil && learned.Threshold != nil:
 		lines = thresholdLines(learned.Threshold)
-	case learned == nil && spec.Calibrate:
+	case learned == nil && calibrates(spec):
 		lines = []string{"coverage is that of the network's quantiles; predict applies their calibration"}
 	}
 	series := tasks.Of(spec).Reads == task.Series
@@ -52,6 +53,15 @@ func HeldOutLines(j *pb.Job, learned *heldout.Result) (lines []string) {
 		lines = append(lines, "the model has not learned from the newest rows, which are held out; with data.refit: true it does")
 	}
 	return lines
+}
+
+// calibrates is prepare.Job.Calibrates for a job whose data are not at hand.
+func calibrates(spec *job.Spec) bool {
+	net := nn.Spec{Loss: spec.Net.Loss}
+	if len(spec.Net.Outputs) == 1 {
+		net.Loss = spec.Net.Outputs[0].Loss
+	}
+	return spec.Calibrate && len(net.Quantiles()) > 1 && !(spec.Data.Test.IsZero() && spec.Data.Validation.IsZero())
 }
 
 func intervalLines(c *heldout.Intervals) []string {

@@ -67,3 +67,17 @@ func TestOutputNamesRefit(t *testing.T) {
 		}
 	}
 }
+
+func TestOutputNamesCalibrationOnlyIfItApplies(t *testing.T) {
+	for text, want := range map[string]bool{
+		forecastJob: true,
+		strings.Replace(forecastJob, "{quantile: [0.1, 0.5, 0.9]}", "mse", 1): false,
+		strings.Replace(forecastJob, "test: {last: 8}, ", "", 1):              false,
+	} {
+		j := &pb.Job{SpecYaml: []byte(text + "calibrate: true\n")}
+		got := strings.Join(HeldOutLines(j, nil), "\n")
+		if !specOf(j).Calibrate || strings.Contains(got, "applies their calibration") != want {
+			t.Errorf("%sgives %q", text, got)
+		}
+	}
+}
