@@ -2,17 +2,35 @@ package prepare
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/task/finetune"
 	"github.com/lockstep-ml/lockstep/internal/task/tasks"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 	"github.com/lockstep-ml/lockstep/pkg/weights"
 )
+
+// ReadData returns the manifests of a pinned job, with the classes, words and scales that it keeps from
+// the model that it starts from. Unlike Resolve, it does not require the job to fit its data.
+func ReadData(ctx context.Context, spec *job.Spec, root string) (dataset.Manifests, error) {
+	old, err := weights.OriginOf(&spec.Start, root)
+	if err != nil {
+		return dataset.Manifests{}, spec.Explain(err)
+	}
+	data, _, err := dataset.Inspect(ctx, spec.Data, root, func(m *shard.Manifest) error { return adapt(spec, old, m) })
+	return data, spec.Explain(err)
+}
+
+// adapt changes the fit of the training data to suit the model that the job starts from.
+func adapt(spec *job.Spec, old *weights.Origin, m *shard.Manifest) error {
+	return errors.Join(finetune.UsePublishedLabels(spec, m), continueFrom(spec, old, m))
+}
 
 // continueFrom codes the data of m as those were that the start weights were trained on, as
 // far as layers that read the input or make the output start from them: their numbers are

@@ -32,7 +32,6 @@ package prepare
 
 import (
 	"context"
-	"errors"
 	"iter"
 	"maps"
 	"math"
@@ -43,7 +42,6 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/startmodel"
 	"github.com/lockstep-ml/lockstep/internal/storage/parsecache"
 	"github.com/lockstep-ml/lockstep/internal/task/draft"
-	"github.com/lockstep-ml/lockstep/internal/task/finetune"
 	"github.com/lockstep-ml/lockstep/internal/task/tasks"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/profile"
@@ -156,7 +154,7 @@ func resolvePinned(ctx context.Context, spec *job.Spec, root string, start *star
 	var own int // classes of the data alone
 	data, seen, err := dataset.Inspect(ctx, spec.Data, root, func(m *shard.Manifest) error {
 		own = len(m.ClassNames())
-		return errors.Join(finetune.UsePublishedLabels(spec, m), continueFrom(spec, old, m))
+		return adapt(spec, old, m)
 	})
 	if err != nil {
 		return nil, spec.Explain(err)

@@ -65,7 +65,7 @@ func (s search) best(ctx context.Context, spec *job.Spec, choices [][]job.Settin
 		if err != nil {
 			continue
 		}
-		got, ok := s.read(ctx, tried.Data)
+		got, ok := s.read(ctx, *tried)
 		if ctx.Err() != nil {
 			return nil, context.Cause(ctx)
 		}
@@ -85,13 +85,16 @@ func (s search) best(ctx context.Context, spec *job.Spec, choices [][]job.Settin
 }
 
 // read returns the digest of the split, read without the splits that have no files yet.
-func (s search) read(ctx context.Context, data dataset.Spec) (d model.DataDigest, ok bool) {
-	for _, f := range []*dataset.Files{&data.Validation, &data.Test} {
+func (s search) read(ctx context.Context, spec job.Spec) (d model.DataDigest, ok bool) {
+	for _, f := range []*dataset.Files{&spec.Data.Validation, &spec.Data.Test} {
 		if f.Path == model.Unnamed || f.Images == model.Unnamed {
 			*f = dataset.Files{}
 		}
 	}
-	all, err := dataset.BuildAll(ctx, data, s.root)
+	all, err := prepare.ReadData(ctx, &spec, s.root)
+	if err != nil && (spec.Start.Weights != "" || spec.Start.Vocabulary != "" || len(spec.Pretrained) > 0) {
+		all, err = dataset.BuildAll(ctx, spec.Data, s.root) // the base may be the wrong one, which Locate then reports
+	}
 	m := map[shard.Split]*shard.Manifest{shard.Train: all.Train, shard.Validation: all.Validation, shard.Test: all.Test}[s.split]
 	if err != nil || m == nil {
 		return d, false
