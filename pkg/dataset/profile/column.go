@@ -220,6 +220,7 @@ func (s *wordSet) has(field string) bool {
 // dates holds the dates of a column. Their order of day and month is known only at the end.
 type dates struct {
 	times     cell.Times
+	lookalike cell.Lookalike
 	count     int64
 	century   bool       // years of two digits lie too far apart to tell theirs
 	mixed     string     // the first date that contradicts the others
@@ -248,6 +249,7 @@ func (d *dates) add(field string) bool {
 		}
 		d.low[i], d.high[i] = min(d.low[i], seconds), max(d.high[i], seconds)
 	}
+	d.lookalike.See(field)
 	d.count++
 	return true
 }

@@ -11,8 +11,11 @@ var (
 	numberShape = regexp.MustCompile(`^\D{0,5}\d[\d' ]*[.,][\d.,]*\d\D{0,5}$|^\D{0,4}[~≈<>≤≥(\p{Sc}]\D{0,2}\d+\D{0,4}$|^\D{0,2}\d+ ?[*+%\p{Sc}]\D{0,3}$`)
 )
 
-// warnUnread warns of a column that is almost numbers or dates, but is not read so.
+// warnUnread warns of a column that is almost numbers or dates, but is not read so, and of dates that may be misread.
 func (c *column) warnUnread(t *Table, out Column) {
+	if message := c.dates.lookalike.Warning(); out.Type == Date && message != "" {
+		t.warn(c.name, "%s", message)
+	}
 	before := len(t.Warnings)
 	if c.warnUnits(t, out); out.Type == Number {
 		c.warnDash(t)

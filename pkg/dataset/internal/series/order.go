@@ -121,6 +121,9 @@ func (o *Series) warnings(ctx context.Context, e *core.Env, s core.Split, rows *
 		return w
 	}
 	out := periodWarnings(s)
+	if message := t.Lookalike.Warning(); message != "" && s.Fitted {
+		out = append(out, warn(nil, "%s", message))
+	}
 	if t.Advised != "" {
 		out = append(out, warn(nil, "%s", t.Advised))
 	}

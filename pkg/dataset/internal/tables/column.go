@@ -27,6 +27,7 @@ type csvColumn struct {
 	queued  int           // its place in the quantileQueue, or -1
 	similar *cell.Similar // its categories, or nil until a word is not among them
 	stats.Accumulator
+	lookalike cell.Lookalike // of dates
 
 	item    int // which text of a list of negatives it reads, from 1; 0 for other columns
 	longest int // of those lists

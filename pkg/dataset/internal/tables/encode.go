@@ -41,6 +41,7 @@ type RowEncoder struct {
 	RowWarnings []core.Warning // of the current row
 	dateOrders  map[int]string // of the columns that have had an ambiguous date
 	records     iter.Seq[any]  // of a stream of values, or nil
+	given       map[string]any // the current row, if it is a Go value
 	durations   []string       // the columns that WarnOfDurations has seen
 
 	Seen           *core.Part // what is read is described there at the end, or nil
@@ -255,6 +256,7 @@ func (c *RowEncoder) encodeDate(col *csvColumn, field string) error {
 		return err
 	}
 	col.AddNumber(seconds, c.Rows.Number)
+	col.lookalike.See(field)
 	c.encode(col, encoder.Value{Number: seconds})
 	return nil
 }

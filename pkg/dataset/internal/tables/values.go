@@ -2,8 +2,10 @@ package tables
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"image"
 	"image/png"
@@ -15,6 +17,7 @@ import (
 	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/base/suggest"
+	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tablefile"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
@@ -84,8 +87,24 @@ func (c *RowEncoder) SetFields(record any) error {
 		}
 		c.fields = append(c.fields, field)
 	}
+	c.given = row
 	c.Rows.SetFields(c.fields)
 	return nil
+}
+
+// warnAmbiguous warns of a text such as "1.500" that was read as v, unless the decimal separator of
+// the job or of the training set confirms that.
+func (c *RowEncoder) warnAmbiguous(col *csvColumn, text string, v float64) {
+	alone := cell.Numbers{Rules: c.Opts.rules(), Unit: col.Unit}
+	text = strings.TrimSpace(text)
+	if _, err := alone.Read(text); !errors.Is(err, cell.ErrDoubt) {
+		return
+	}
+	point, comma := alone.Meanings(text)
+	if sign := cmp.Or(c.Opts.Decimal, col.Decimal, "."); sign == "." && v == point || sign == "," && v == comma {
+		return
+	}
+	c.warnRow(col, "%q may be %v or %v, and is read as %v; give a number instead of a text", text, point, comma, v)
 }
 
 // fitsType reports whether a column of a type takes a value; all take numbers, texts and bools.

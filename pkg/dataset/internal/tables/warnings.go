@@ -56,6 +56,9 @@ func (c *RowEncoder) warnings(p *core.Part, columns []csvColumn) []core.Warning 
 		if written.Bare != "" {
 			w.warn("columns."+col.Name, "column %q: %s", col.Name, withoutUnit(written))
 		}
+		if message := col.lookalike.Warning(); message != "" {
+			w.warn("columns."+col.Name, "%s", message)
+		}
 		w.warnWords(col)
 		w.warnValues(col)
 		w.warnClassNumbers(col)
@@ -233,6 +236,9 @@ func (c *RowEncoder) checkNumber(col *csvColumn, v float64) {
 	}
 	if written := &c.Rows.Columns[col.At]; written.Bare != "" && written.Bare == c.Rows.Field(col.At) {
 		c.warnRow(col, "%s", withoutUnit(written))
+	}
+	if text, ok := c.given[col.Name].(string); ok {
+		c.warnAmbiguous(col, text, v)
 	}
 	margin := float64(rangeMargin * (col.High - col.Low))
 	if !c.Opts.isScored() && (col.Low != 0 || col.High != 0) && (v < col.Low-margin || v > col.High+margin) {

@@ -62,6 +62,8 @@ type Order struct {
 	Gap    *Point      // after the first of them
 	// Advised is for the result of Advice, which splitting the rows would change.
 	Advised string
+	// Lookalike has seen the first column of time.
+	Lookalike cell.Lookalike
 }
 
 // Read reads all rows and puts those of a series together.
@@ -107,6 +109,7 @@ func (t *Order) Read(o Options, rows *tablefile.Rows) error {
 			if p.Parsed, err = rows.Time(&t.Times, time...); err != nil {
 				return err
 			}
+			t.Lookalike.See(rows.Field(time[0]))
 		}
 		t.Points = append(t.Points, p)
 	}

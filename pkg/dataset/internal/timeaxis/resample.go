@@ -69,6 +69,9 @@ type resampler struct {
 func (t *Order) Resample(o Resampling, rows *tablefile.Rows) (*tablefile.Derived, error) {
 	r := &resampler{Resampling: o, order: t, table: tablefile.Derived{From: rows}}
 	r.table.Pass = r.pass
+	if message := t.Lookalike.Warning(); message != "" {
+		r.note("%s", message)
+	}
 	for at, name := range rows.Names {
 		if how := o.Combine(name); how != "" && name != "" && !rows.Columns[at].Remarks {
 			r.columns, r.how = append(r.columns, at), append(r.how, how)
