@@ -23,7 +23,9 @@ func (m *Model) TagsWords() bool { return m.heads[0].Tags != nil }
 
 // FindsAnomalies reports whether the model is an autoencoder of a table without a target. Its
 // predictions then have an Anomaly instead of Values.
-func (m *Model) FindsAnomalies() bool { return m.parts.Job != nil && m.parts.Job.FindsAnomalies() }
+func (m *Model) FindsAnomalies() bool {
+	return m.parts.Job != nil && m.parts.Data != nil && m.parts.Job.FindsAnomalies()
+}
 
 // ForecastsNumbers reports whether the model predicts numeric columns of series.
 func (m *Model) ForecastsNumbers() bool { return forecast.OfNumbers(m) }

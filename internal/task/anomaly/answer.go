@@ -3,6 +3,7 @@ package anomaly
 import (
 	"fmt"
 	"math"
+	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/base/number"
 	"github.com/lockstep-ml/lockstep/internal/format/parquetfile"
@@ -20,9 +21,14 @@ func layout(m task.Model, q answer.Request) answer.Layout {
 			Columns: []string{"column", "fraction", "expected", "column_2", "fraction_2", "expected_2", "column_3", "fraction_3", "expected_3"}},
 	}
 	if scales := m.HeldOut().Anomalies; scales != nil && scales.Sample != nil {
-		fields = append(fields,
-			answer.Field{Name: "residual", Type: parquetfile.Float, Value: func(r answer.Row) any { return r.Anomaly.Residual }},
-			answer.Field{Name: "distance", Type: parquetfile.Float, Value: func(r answer.Row) any { return r.Anomaly.Distance }})
+		part := func(name string, value func(answer.Row) any) answer.Field {
+			f := answer.Field{Name: name, Type: parquetfile.Float, Value: value}
+			if slices.Contains(q.Keep, name) {
+				f.Columns = []string{name + "_2"}
+			}
+			return f
+		}
+		fields = append(fields, part("residual", func(r answer.Row) any { return r.Anomaly.Residual }), part("distance", func(r answer.Row) any { return r.Anomaly.Distance }))
 	}
 	return q.Frame(answer.Layout{Fields: fields, Text: text, MaxTop: math.MaxInt, Rank: func(p *answer.Prediction) float64 { return p.Anomaly.Score }})
 }

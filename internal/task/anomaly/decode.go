@@ -11,7 +11,10 @@ import (
 
 func decoder(m task.Model) (task.Decode, error) {
 	d := detector.New(m.Job(), m.Plan(), m.Data())
-	if scales := m.HeldOut().Anomalies; d != nil && scales != nil {
+	if d == nil { // the model has no description of its data
+		return nil, nil
+	}
+	if scales := m.HeldOut().Anomalies; scales != nil {
 		if err := d.SetScales(*scales); err != nil {
 			return nil, err
 		}

@@ -16,7 +16,7 @@ _TIME = re.compile(r"\d{4}-\d\d-\d\d([ T][\d:.]+(?P<zone>Z|[-+][\d:]+)?)?")
 
 # Names of the columns whose type does not depend on their cells.
 _TEXTS = re.compile(r"error|text|(column|expected)(_\d)?")
-_FLOATS = re.compile(r"(.*_)?(probability|value|quantile|mean|score|fraction)(_.*)?")
+_FLOATS = re.compile(r"(.*_)?(probability|value|quantile|mean|score|fraction)(_.*)?|(residual|distance)(_2)?")
 
 
 def frame_of(output: str, records: Any, rows: Mapping[int, int], keep: Sequence[str]) -> Any:
