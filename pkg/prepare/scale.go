@@ -149,7 +149,7 @@ func (j *Job) ScaleNote() string {
 	if c.base.normalizesBatch() && !j.normalizesBatch() {
 		chosen = append(chosen, "batch_norm over each lane")
 	}
-	return fmt.Sprintf("scale: on %d machines (%d-core, %s), an estimated %.1f times as fast as the one-machine job, with %s",
+	return fmt.Sprintf("scale: on %d machines (scale.cores: %d, %s), an estimated %.1f times as fast as the one-machine job, with %s",
 		c.machines, s.Scale.Cores, bitrate.Rate(s.Scale.BitsPerSecond), c.speedup, strings.Join(chosen, ", "))
 }
 
@@ -168,7 +168,7 @@ func (j *Job) scaleWarnings() []dataset.Warning {
 			strings.Join(c.named, ", "), machines(c.adjusted.machines), c.adjusted.speedup)
 	case c.machines < s.Machines:
 		steps, _ := c.base.Length()
-		why = fmt.Sprintf("the data are too few for more at %s and %s: the one-machine job has only %d steps of %s, and a larger batch would need more epochs than it saves time",
+		why = fmt.Sprintf("for more, the links (%s, latency %s) are too slow or the data are too few: the one-machine job has %d steps of %s, and a larger batch would need more epochs than it saves time",
 			bitrate.Rate(s.BitsPerSecond), s.Latency, steps, count(c.base.Spec.GlobalBatch))
 	default:
 		return nil
