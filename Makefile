@@ -149,7 +149,7 @@ bench-photos: ## measure time and memory of training on 50,000 small and 5,000 l
 	go build -o dist/lockstep ./cmd/lockstep
 	go run ./bench/photos --lockstep dist/lockstep
 
-.PHONY: bench-duration bench-quality plots
+.PHONY: bench-duration bench-quality bench-quality-real plots
 bench-duration: ## compare the training time that validate predicts with real jobs; needs huggingface.co and an idle machine
 	go build -o dist/lockstep ./cmd/lockstep
 	go run ./bench/duration -lockstep dist/lockstep $(MACHINE) -out bench/results/duration.md
@@ -157,6 +157,10 @@ bench-duration: ## compare the training time that validate predicts with real jo
 bench-quality: ## train the plans of the field scale that have no result yet, for SIZE=small or full; DATA names a folder of datasets
 	go build -o dist/lockstep ./cmd/lockstep
 	go run ./bench/quality -data "$(DATA)" -size $(or $(SIZE),small) train
+
+bench-quality-real: ## compare two real workers with the estimates of scale, and with DDP (root; PYTHON has torch; DATA names a folder of datasets)
+	go build -o dist/lockstep ./cmd/lockstep
+	go run ./bench/quality $(MACHINE) -data "$(DATA)" -python "$${PYTHON:-python3}" real
 
 plots: ## write the tables and the plot of the time to quality; DATA names a folder of datasets
 	go run ./bench/quality -data "$(DATA)" report
@@ -188,7 +192,7 @@ bench-large: ## compare whole jobs of LENGTH=3m with PyTorch (PYTHON has torch, 
 	go run ./bench/large train $(MACHINE) -python "$${PYTHON:-python3}" -length $${LENGTH:-3m} -results bench/results/large-train.json -out bench/results/large-train.md
 	for b in generate scale; do go run ./bench/large $$b $(MACHINE) -python "$${PYTHON:-python3}" -out bench/results/large-$$b.md || exit 1; done
 	go run ./bench/large cores $(MACHINE) -out bench/results/large-cores.md
-bench-large bench-duration bench-int8-memory bench-int8-accuracy: MACHINE = -machine "$$(sed -n 's/^model name[^:]*: //p' /proc/cpuinfo | head -1)"
+bench-large bench-duration bench-quality-real bench-int8-memory bench-int8-accuracy: MACHINE = -machine "$$(sed -n 's/^model name[^:]*: //p' /proc/cpuinfo | head -1)"
 
 .PHONY: bench-int8-memory bench-int8-accuracy
 bench-int8-memory: ## measure the peak memory of LoRA in int8; SIZES="1.5b 7b" needs 62 GB of disk, 1.5b alone 13 GB (Linux)
