@@ -64,12 +64,15 @@ func TestLossOfOneOutput(t *testing.T) {
 	}
 }
 
-func TestLossWithAVarianceIsRefused(t *testing.T) {
+func TestLossReadsSeveralOutputsForANumber(t *testing.T) {
 	model, err1 := op.Model(op.Dense(op.Input("input"), 2))
-	loss, err2 := op.Loss("nll", op.Numbers, op.Sub)
+	loss, err2 := op.Loss("squares", op.Numbers, func(y, t op.Value) op.Value { return op.Mul(op.Sub(y, t), op.Sub(y, t)) })
 	j := lockstep.Job{Text: sides, DataRoot: table(t), Model: model, Loss: loss, Set: []string{"data.target=x", "metrics=null"}}
-	_, err := lockstep.Train(t.Context(), j, filepath.Join(j.DataRoot, "m.safetensors"), lockstep.Options{})
-	if err = errors.Join(err1, err2, err); err == nil || !strings.Contains(err.Error(), "use the loss quantile") {
-		t.Error(err)
+	r, err := lockstep.Train(t.Context(), j, filepath.Join(j.DataRoot, "m.safetensors"), lockstep.Options{})
+	if err = errors.Join(err1, err2, err); err != nil {
+		t.Fatal(err)
+	}
+	if !(r.Loss < 0.6) { // the mean of x has a loss of 1, and side says in which part x is
+		t.Errorf("the loss is %v", r.Loss)
 	}
 }

@@ -2,6 +2,7 @@ package prepare_test
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -49,7 +50,7 @@ func TestTrainedHeadFollowsTheLearningRate(t *testing.T) {
 	}
 }
 
-func TestLabelsOfAModelFileAreReportedByItsName(t *testing.T) {
+func TestAModelFileTakesDataWithOnlyNewLabels(t *testing.T) {
 	root := t.TempDir()
 	writeRecords(t, root)
 	addBase(t, root, "bert")
@@ -58,8 +59,10 @@ func TestLabelsOfAModelFileAreReportedByItsName(t *testing.T) {
 	hubtest.Write(t, root, "other.csv", "text,yes\nw4,maybe\nw5,never\n")
 	spec, err := job.Decode("job.yaml", []byte("name: job\ndata: {train: other.csv, test: other.csv}\nmodel: first.safetensors\n"), nil)
 	noError(t, err)
-	if _, err := prepare.New(t.Context(), spec, root); !strings.Contains(fmt.Sprint(err), "first.safetensors has the labels") {
-		t.Errorf("got %v", err)
+	next, err := prepare.New(t.Context(), spec, root)
+	noError(t, err)
+	if diff := cmp.Diff(slices.Concat(first.Train.Manifest.ClassNames(), []string{"maybe", "never"}), next.Train.Manifest.ClassNames()); diff != "" {
+		t.Error(diff)
 	}
 }
 
