@@ -140,7 +140,7 @@ type OutputPrediction = answer.OutputPrediction
 //		// are of another kind, such as parts of speech.
 //		Words, Entities []Span
 //
-//		// Items are the best items that User does not have, the best first, if the model Recommends: MaxItems, or
+//		// Items are the best items for User, the best first, if the model Recommends: MaxItems, or
 //		// all that are left. Popular says that they are the most popular ones, as the user has no liked item.
 //		Items   []Class
 //		User    string
