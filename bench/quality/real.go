@@ -96,10 +96,27 @@ func (o options) submit(ctx context.Context, net *netns.Network, r row) (timed, 
 	began := time.Now()
 	out, err := c.Client(ctx, "submit", c.Path("job.yaml"), "--data-root", r.job.Root, "--watch", "--json", "--set", fmt.Sprint("workers.min=", workers))
 	result.Seconds = time.Since(began).Seconds()
-	if out = bytes.TrimSpace(out); err == nil {
-		err = json.Unmarshal(out[bytes.LastIndexByte(out, '\n')+1:], &result)
+	if err == nil {
+		result.Loss, err = lastLoss(bytes.TrimSpace(out))
 	}
 	return result, err
+}
+
+// lastLoss returns the test loss of the last epoch in the lines of watch --json.
+func lastLoss(lines []byte) (float64, error) {
+	var last struct {
+		Job struct {
+			History []struct {
+				Loss float64 `json:"test_loss"`
+			}
+		}
+	}
+	err := json.Unmarshal(lines[bytes.LastIndexByte(lines, '\n')+1:], &last)
+	epochs := last.Job.History
+	if len(epochs) == 0 {
+		return 0, errors.Join(errors.New("the answer of submit has no epoch"), err)
+	}
+	return epochs[len(epochs)-1].Loss, err
 }
 
 // compareDDP trains the plan of the GPT with each compression hook.
