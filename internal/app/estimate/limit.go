@@ -40,9 +40,9 @@ func limit(spec *job.Spec, c cost.Job, machines int, workers []cost.Worker, link
 // overheadLimit is limit for a job that spends its time in the all-reduce or the update.
 func overheadLimit(spec *job.Spec, c cost.Job, workers []cost.Worker, link cost.Link) (setting, advice string) {
 	s := c.Step(workers, link)
-	// sending returns the step with so many bits for each element, which are then packed.
 	bits, narrow := cmp.Or(spec.Net.GradientBits, 32), 8
 	elements := 8 * c.Bytes / cost.Bits(bits, c.Lanes)
+	// sending returns the step if each element is packed into the given number of bits.
 	sending := func(bits float64) cost.Step {
 		fewer := c
 		if fewer.Bytes, fewer.Packed = elements*bits/8, 0; bits > 0 {

@@ -11,7 +11,7 @@ const (
 	// There are at most maxCenters centers. Wide tables have fewer, with about maxCenterFeatures features in all.
 	minCenters, maxCenters, maxCenterFeatures = 16, 256, 1 << 17
 	// A center is the mean of a row and its nearest among maxPool others, centerRows in all. It equals a row
-	// only if so many are equal.
+	// only if all of these rows are equal.
 	centerRows, maxPool = 5, 2048
 	// The distance of a row is measured to one in centersPerNeighbor centers.
 	centersPerNeighbor = 10
