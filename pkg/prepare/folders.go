@@ -32,6 +32,9 @@ func checkFolders(of *Job, generates bool) *folderCheck {
 			continue
 		}
 		j.warnings = append(j.warnings, finetune.PromptWarnings(j.Spec, p, folder)...)
+		if len(folder.LeftOut) > 0 {
+			j.warn(p.Path, "%s is multimodal; lockstep uses its text model, and leaves out the weights for %s", p.Model, strings.Join(folder.LeftOut, " and "))
+		}
 		unapplied := folder.Unapplied()
 		for _, t := range j.Spec.Data.Tokenizers() {
 			if fitted := j.Train.Manifest.Fit.TokenizerOf(t.Input); (t.Model == p.Model || t.Model == p.Base) && fitted != nil {
@@ -66,7 +69,8 @@ func (j *folderCheck) checkPublished() {
 	classes, _ := p.Config["architectures"].([]any)
 	for _, class := range classes {
 		_, task, _ := strings.Cut(fmt.Sprint(class), "For")
-		if !slices.Contains([]string{"", "MaskedLM", "PreTraining", "MaskedImageModeling", "CausalLM", "SequenceClassification", "TokenClassification", "ImageClassification"}, task) {
+		if !slices.Contains([]string{"", "MaskedLM", "PreTraining", "MaskedImageModeling", "CausalLM", "ConditionalGeneration",
+			"SequenceClassification", "TokenClassification", "ImageClassification"}, task) {
 			j.warn(p.Path, "%s is a %s, whose head lockstep does not implement; the output is that of the backbone", p.Model, class)
 		}
 	}

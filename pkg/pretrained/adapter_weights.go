@@ -21,7 +21,7 @@ const (
 
 // adapterKey returns the name that a tensor of an adapter's file has in the adapted model.
 func adapterKey(name string) string {
-	return strings.Replace(strings.TrimPrefix(name, "base_model.model."), ".base_layer.", ".", 1)
+	return textName(strings.Replace(strings.TrimPrefix(name, "base_model.model."), ".base_layer.", ".", 1))
 }
 
 // key returns the key of the adapter's tensor for a Source.Name, or "".

@@ -12,12 +12,13 @@ import (
 // Config is the content of a config.json.
 type Config map[string]any
 
-// ParseConfig reads a config.json.
+// ParseConfig reads a config.json. Of a multimodal model, it returns that of the text model.
 func ParseConfig(text []byte) (Config, error) {
 	var c Config
 	if err := json.Unmarshal(text, &c); err != nil || c == nil {
 		return nil, fmt.Errorf("config.json is not a JSON object: %v", err)
 	}
+	c, _ = textModel(c)
 	return c, nil
 }
 

@@ -20,6 +20,10 @@ const (
 type family struct {
 	name string // model_type, or the architecture of a timm model
 	timm bool
+	// multimodal is the model_type of the models that have this family as their text_config. textDefaults are
+	// the sizes that their files may omit.
+	multimodal   string
+	textDefaults fields
 	// class and pooler are Network.Class and Network.Pooler.
 	class  string
 	pooler bool

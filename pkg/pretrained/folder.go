@@ -13,7 +13,9 @@ import (
 
 // Folder describes the files of a model.
 type Folder struct {
-	Config Config
+	// Config is that of the text model, if the model is multimodal. LeftOut then names its other parts: vision and audio.
+	Config  Config
+	LeftOut []string
 	// Pooling, Normalize and MaxLength are those of a sentence-transformers model; zero for others.
 	Pooling   string
 	Normalize bool
@@ -60,6 +62,7 @@ func Open(files fs.FS) (*Folder, error) {
 		}
 		return nil, errors.New("config.json is missing; name the folder of a model that transformers or timm saved")
 	}
+	f.Config, f.LeftOut = textModel(f.Config)
 	family, err := findFamily(f.Config)
 	if err == nil && family.kind == ImageModel && !family.timm {
 		_, err = f.readJSON(processorConfig, new(Config)) // for ConfigFiles

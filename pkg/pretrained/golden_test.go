@@ -264,7 +264,7 @@ func TestRefusalsNameTheirCause(t *testing.T) {
 		"final_logit_softcapping: 30":  with(`"model_type": "gemma3_text", "final_logit_softcapping": 30`),
 		"use_bidirectional_attention":  with(`"model_type": "gemma3_text", "use_bidirectional_attention": true`),
 		"embeddings is -2":             with(`"rope_scaling": {"type": "yarn", "factor": -2}`),
-		`"gemma3" is the multimodal`:   with(`"model_type": "gemma3"`),
+		`"llava" is a vision-language`: with(`"model_type": "llava", "vision_config": {}`),
 		`"t5" is a sequence-to-seq`:    with(`"model_type": "t5"`),
 		`"new" is a sequence-to-seq`:   with(`"model_type": "new", "is_encoder_decoder": true`),
 		`"whisper" is an audio model`:  with(`"model_type": "whisper", "is_encoder_decoder": true`),

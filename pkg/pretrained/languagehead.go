@@ -21,7 +21,7 @@ func (f *Folder) eachRow(matrices []string, each func(row []float32) bool) error
 	if err != nil {
 		return err
 	}
-	for _, matrix := range matrices {
+	for _, matrix := range storedNames(matrices) {
 		for _, name := range names {
 			file, err := f.files.Open(name)
 			if err != nil {

@@ -26,8 +26,8 @@ func unsupported(name string, c Config) error {
 			fmt.Sprintf("to generate text, fine-tune a language model (%s) on prompts and answers; to classify text, an encoder (%s)", language, encoders))
 	case strings.Contains(name, "moe") || named("mixtral gpt_oss dbrx deepseek_v2 deepseek_v3") || has("num_experts num_local_experts n_routed_experts"):
 		return refuse("a mixture of experts", "choose a dense language model: "+language)
-	case name == "gemma3":
-		return refuse("the multimodal Gemma 3", "choose a text model (gemma3_text), such as google/gemma-3-1b-it")
+	case has("vision_config"):
+		return refuse("a vision-language model", "choose a language model: "+language)
 	}
 	return fmt.Errorf("config.json: the architecture %q is not supported; lockstep implements %s, %s, %s", name, encoders, language, images)
 }
@@ -37,7 +37,7 @@ func familyNames(kind Kind) string {
 	var names []string
 	for _, f := range families() {
 		if f.kind == kind && !f.timm {
-			names = append(names, f.name)
+			names = append(names, strings.Fields(f.name+" "+f.multimodal)...)
 		}
 	}
 	return strings.Join(names, ", ")

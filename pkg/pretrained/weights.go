@@ -120,7 +120,7 @@ func (f *Folder) readTensors(name string, read tensorReader, hash io.Writer, sto
 		rename = strings.NewReplacer("linear.", "classifier.")
 	}
 	for _, t := range tensors {
-		stored[rename.Replace(t.Name)] = t
+		stored[textName(rename.Replace(t.Name))] = t
 	}
 	return err
 }

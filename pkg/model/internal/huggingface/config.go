@@ -16,7 +16,7 @@ const identityClass = "torch.nn.modules.linear.Identity"
 func (e *export) addConfig() error {
 	c := withFloats("", object(e.entry.Config)).(object)
 	for _, key := range []string{"_name_or_path", "num_labels", "_num_labels", "id2label", "label2id", "problem_type", "label_names", "label_descriptions",
-		"sbert_ce_default_activation_function", "sentence_transformers", pretrained.SentenceConfig} {
+		"sbert_ce_default_activation_function", "sentence_transformers", pretrained.SentenceConfig, pretrained.MultimodalKey} {
 		delete(c, key)
 	}
 	e.config = c
