@@ -45,6 +45,7 @@ func TestChunksChangeNoBit(t *testing.T) {
 		"plain":    {l("dense"), func(*Spec) {}},
 		"frozen":   {l("dense", "lr_factor", 0), func(*Spec) {}},
 		"tied":     {l("dense", "tie", "words", "bias", false), func(*Spec) {}},
+		"capped":   {l("dense", "softcap", 0.7), func(*Spec) {}},
 		"fast":     {l("dense"), func(s *Spec) { s.Exact = false }},
 		"int16":    {l("dense", "tie", "words"), func(s *Spec) { s.GradientBits = 16 }},
 		"int8":     {l("dense"), func(s *Spec) { s.GradientBits = 8 }},

@@ -32,6 +32,9 @@ func (l *layer64) forward() {
 		if f.bias {
 			addRows(l.y, l.p[1])
 		}
+		for i, limit := 0, float64(f.softcap); i < len(l.y) && limit > 0; i++ {
+			l.y[i] = limit * math.Tanh(l.y[i]/limit)
+		}
 	case conv:
 		l.conv(f.c, l.x[0], l.y, false)
 	case conv1d:

@@ -22,6 +22,7 @@ type (
 	dense       struct {
 		in, out int
 		bias    bool
+		softcap float32
 	}
 	conv          struct{ c tensor.Conv }
 	conv1d        conv
@@ -69,7 +70,10 @@ type (
 		window                       int
 		causal, fused                bool
 		keep, factor                 float32
-		rope                         []float32
+		rope                         struct {
+			frequencies []float32
+			scale       float64
+		}
 	}
 	relativeBias struct {
 		heads   int

@@ -21,6 +21,9 @@ func transformerNetworks() map[string]checkedNetwork {
 		"decoder": {classSpec(2, layers(l("embedding", "dim", 3), l("rms_norm"), l("dense", "units", 16, "lora_rank", 2, "lora_alpha", 3),
 			l("dot_product_attention", "heads", 2, "kv_heads", 1, "causal", true, "rope_theta", 50, "rope_divisors", []any{1, 2}),
 			l("sequence_pool"), l("dense", "units", 3))), text(layer.QueryBlock + 2)},
+		"partial_rope": {classSpec(2, layers(l("embedding", "dim", 21), l("dot_product_attention", "causal", true, "rope_theta", 50, "rope_width", 4, "rope_scale", 1.3),
+			l("sequence_pool"), l("dense", "units", 3))), text(5)},
+		"softcap": {classSpec(2, layers(l("dense", "units", 4, "softcap", 0.5), l("tanh"), l("dense", "units", 3, "softcap", 0.7))), classInput(3, 5)},
 		"relative_bias": {classSpec(2, layers(l("embedding", "dim", 4), l("layer_norm", "bias", false, "name", "x"), l("dense", "units", 2, "name", "kv"),
 			l("relative_bias", "heads", 2, "buckets", 8, "max_distance", 20, "name", "bias"),
 			l("dot_product_attention", "heads", 2, "kv_heads", 1, "from", from("x", "kv", "kv", "bias"), "name", "y"),
@@ -75,9 +78,9 @@ func (l *layer64) sdpa(f sdpa) {
 	head := func(part, record, step, h int) []float64 {
 		input, stride, column := f.operand(part)
 		x := append([]float64(nil), l.x[input][(record*t+step)*stride+column+h*w:][:w]...)
-		for i := 0; i < len(f.rope) && part < 2; i++ {
-			sin, cos := math.Sincos(float64(step) * float64(f.rope[i]))
-			x[i], x[w/2+i] = x[i]*cos-x[w/2+i]*sin, x[w/2+i]*cos+x[i]*sin
+		for i, n := 0, len(f.rope.frequencies); i < n && part < 2; i++ {
+			sin, cos := math.Sincos(float64(step) * float64(f.rope.frequencies[i]))
+			x[i], x[n+i] = (x[i]*cos-x[n+i]*sin)*f.rope.scale, (x[n+i]*cos+x[i]*sin)*f.rope.scale
 		}
 		return x
 	}

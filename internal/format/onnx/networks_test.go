@@ -70,6 +70,8 @@ func exportOnlyNetworks() []network {
 			l("dense", "units", 6), l("dot_product_attention", "window", 3, "causal", true)}},
 		{"grouped attention", numbers(5, 3), append(qkv, l("dot_product_attention", "from", []string{"q", "k", "v"}, "heads", 4, "kv_heads", 2, "causal", true,
 			"rope_theta", 10.0, "rope_divisors", []any{1.0, 3.0}))},
+		{"partial rope", numbers(5, 18), []nn.Node{l("dot_product_attention", "rope_theta", 10.0, "rope_width", 4, "rope_scale", 1.3)}},
+		{"softcap", numbers(4), []nn.Node{l("dense", "units", 4, "softcap", 0.5), l("relu")}},
 		{"tabm", numbers(5), []nn.Node{l("piecewise_linear", "dim", 2, "bins", 4, "limit", 0.7), l("ensemble", "members", 3), l("dense", "units", 4), l("ensemble_head", "units", 2)}},
 		{"operations", numbers(2, 2), operations(0)},
 		{"token types", tokens(5, 4, 2), []nn.Node{l("token_types", "dim", 3, "types", 3)}},

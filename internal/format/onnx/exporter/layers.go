@@ -80,9 +80,20 @@ func (l *layer) shapeOf(batch []int) string { return l.ints(fmt.Sprint("shape ",
 // dense writes a Gemm for vectors, and a MatMul, whose weights are transposed, for sequences
 // of vectors.
 func (l *layer) dense() {
+	if !l.Has("softcap") {
+		l.linear(l.out)
+		return
+	}
+	z, limit := l.inner("linear"), l.number("softcap", float32(l.Float("softcap")))
+	l.linear(z)
+	l.last("Mul", []string{l.step("Tanh", "capped", []string{l.step("Div", "scaled", []string{z, limit})}), limit})
+}
+
+// linear writes a dense layer without its softcap.
+func (l *layer) linear(out string) {
 	x := l.in[0]
 	if len(l.inValues[0].Shape) >= 2 {
-		l.matMul("weight", l.denseWeight(), "bias", x, l.out, l.Bool("bias"))
+		l.matMul("weight", l.denseWeight(), "bias", x, out, l.Bool("bias"))
 		return
 	}
 	if len(l.inValues[0].Shape) == 0 {
@@ -92,7 +103,7 @@ func (l *layer) dense() {
 	if l.Bool("bias") {
 		inputs = append(inputs, l.weight("bias"))
 	}
-	l.last("Gemm", inputs, onnx.AttrInt("transB", 1))
+	l.op("Gemm", out, inputs, onnx.AttrInt("transB", 1))
 }
 
 // matMul writes out = x weightᵀ + bias, over the last axis of x. name begins the names of its steps.

@@ -80,7 +80,7 @@ func (l *layer) dotProductAttention() {
 		x[i] = l.reshapePositions(x[i], l.inner("qkv"[i:i+1]), []int{steps, kvHeads, group, width})
 	}
 	if frequencies := nn.RoPEFrequencies(l.Args, width); frequencies != nil {
-		l.rotate(x[:2], frequencies)
+		l.rotate(x[:2], frequencies, width)
 	}
 	q := l.step("Transpose", "q heads", x[0:1], onnx.AttrInts("perm", 0, 2, 3, 1, 4))
 	kT := l.step("Transpose", "k heads", x[1:2], onnx.AttrInts("perm", 0, 2, 3, 4, 1))
@@ -96,8 +96,8 @@ func (l *layer) dotProductAttention() {
 }
 
 // rotate replaces values (N, T, key heads, group, width) by their rotary embeddings: the halves
-// (a, b) of a head become (a, b) cos + (b, a) (-sin, sin).
-func (l *layer) rotate(values []string, frequencies []float32) {
+// (a, b) of the rotated part of a head become (a, b) cos + (b, a) (-sin, sin).
+func (l *layer) rotate(values []string, frequencies []float32, width int) {
 	half := len(frequencies)
 	signed := slices.Concat(frequencies, frequencies)
 	for i := range half {
@@ -106,11 +106,22 @@ func (l *layer) rotate(values []string, frequencies []float32) {
 	times := l.step("Cast", "times", []string{l.unsqueeze("head positions", l.positionNumbers(), 2, 3, 4)}, onnx.AttrInt("to", int(pb.TensorProto_FLOAT)))
 	angles := []string{l.step("Mul", "angles", []string{times, l.numbers("frequencies", []int{2 * half}, signed)})}
 	cos, sin := l.step("Cos", "cos", angles), l.step("Sin", "sin", angles)
+	if l.Has("rope_scale") {
+		scale := l.number("rope scale", float32(l.Float("rope_scale")))
+		cos, sin = l.step("Mul", "scaled cos", []string{cos, scale}), l.step("Mul", "scaled sin", []string{sin, scale})
+	}
 	for i, x := range values {
-		name := fmt.Sprint("rope", i)
+		name, parts := fmt.Sprint("rope", i), []string{x}
+		if 2*half < width {
+			parts = l.split(name+" parts", x, 2*half, width-2*half)
+		}
+		x = parts[0]
 		halves := l.split(name+" halves", x, half, half)
 		swapped := l.step("Concat", name+" swapped", []string{halves[1], halves[0]}, onnx.AttrInt("axis", -1))
 		values[i] = l.step("Add", name, []string{l.step("Mul", name+" cos", []string{x, cos}), l.step("Mul", name+" sin", []string{swapped, sin})})
+		if len(parts) > 1 {
+			values[i] = l.step("Concat", name+" whole", []string{values[i], parts[1]}, onnx.AttrInt("axis", -1))
+		}
 	}
 }
 

@@ -143,6 +143,9 @@ func (c *chunker) compute(apart bool) {
 	if c.score(); !p.back {
 		return
 	}
+	if c.Softcap > 0 {
+		c.SoftcapBackward(c.dy[:rows*c.Out], c.logits)
+	}
 	if c.Bias {
 		p.Engine().ColSumLanes(c.destination(1, apart), c.dy, c.Out, c.bounds)
 	}

@@ -35,6 +35,10 @@ func (p *Pass) backward() {
 	}
 	dx, mask := p.DX(0), p.Mask[:p.view().Rows]
 	gatherRows(p.DY(), mask)
+	if d, _ := p.N.Layer.(layer.Dense); d.Softcap > 0 { // it reads its output
+		gatherRows(p.Y(), mask)
+		defer scatterRows(p.Y(), mask)
+	}
 	p.onMaskedRows(p.N.Layer.Backward)
 	scatterRows(dx, mask)
 }

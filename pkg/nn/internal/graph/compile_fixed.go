@@ -63,5 +63,5 @@ func (p compiler) findMaskedLayer() {
 		return
 	}
 	d, ok := n.Layer.(layer.Dense)
-	n.Masked = ok && d.Each == 1 && d.KeepsDY()
+	n.Masked = ok && d.Each == 1 && d.Linear()
 }

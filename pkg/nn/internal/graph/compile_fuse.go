@@ -24,6 +24,9 @@ func (p compiler) fuseActivation(n *Node, act layer.Activation) {
 	if producer == nil {
 		return
 	}
+	if d, ok := producer.Layer.(layer.Dense); ok && d.Softcap > 0 { // its backward pass needs its own output
+		return
+	}
 	_, full := producer.Layer.(layer.FullFuser)
 	if !act.Fuses && !(full && act.Act.ReadsX() && producer.Factor > 0) {
 		return

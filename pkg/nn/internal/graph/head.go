@@ -39,7 +39,7 @@ func (p *Plan) FindChunkedHead(classes, rows int) *ChunkedHead {
 	if n == nil || !p.Backward(n.Number) || slices.ContainsFunc(p.Nodes, func(n Node) bool { return n.Loss }) {
 		return nil
 	}
-	if d, ok := n.Layer.(layer.Dense); ok && d.KeepsDY() && n.Extra == 0 && d.Out == h.Truth.Classes {
+	if d, ok := n.Layer.(layer.Dense); ok && d.Linear() && n.Extra == 0 && d.Out == h.Truth.Classes {
 		return &ChunkedHead{Dense: d, Node: n, Rows: rows}
 	}
 	return nil

@@ -16,6 +16,7 @@ type Dense struct {
 	In, Out int
 	Each    int // rows per record
 	Bias    bool
+	Softcap float32 // if not 0, act is Softcap * tanh(z / Softcap)
 	act     Activation
 }
 
@@ -27,6 +28,7 @@ func denseKind() LayerKind {
 				schema.Field{Name: "units", Type: schema.TypeInteger, Summary: "number of outputs; in the last layer it follows from the target"}.AtLeast(1).AtMost(1 << 24).Nameless(),
 				schema.Boolean("bias", true, "adds a trained bias to each output"),
 				initField("uniform_fan_in"),
+				schema.Field{Name: "softcap", Type: schema.TypeNumber, Summary: "soft-capping, as of Gemma's logits: an output z becomes softcap * tanh(z / softcap)"}.AtLeast(1e-6).AtMost(1e6),
 			}, loraFields()...)},
 		Fit: fitDense,
 	}
@@ -45,7 +47,10 @@ func fitDense(s *Site) Fitted {
 		return Fitted{}
 	}
 	last := len(in) - 1
-	d := Dense{In: in[last], Out: s.Int("units"), Each: shapes.Size(in[:last]), Bias: s.Bool("bias")}
+	d := Dense{In: in[last], Out: s.Int("units"), Each: shapes.Size(in[:last]), Bias: s.Bool("bias"), Softcap: float32(s.Float("softcap"))}
+	if d.Softcap > 0 && s.Int("lora_rank") > 0 {
+		s.Fail("softcap", "cannot be combined with lora_rank; use the layers divide, tanh and multiply instead")
+	}
 	if !s.Has("units") {
 		d.Out = s.inferUnits(d.Each)
 	}
@@ -76,7 +81,10 @@ func (s *Site) inferUnits(rows int) int {
 func (d Dense) Fuse(a Activation) Layer { d.act = a; return d }
 
 // KeepsDY implements Keeper.
-func (d Dense) KeepsDY() bool { return d.act.Act == tensor.ActNone }
+func (d Dense) KeepsDY() bool { return d.Linear() && d.Softcap == 0 }
+
+// Linear reports whether no activation is fused into the layer. It may have a Softcap.
+func (d Dense) Linear() bool { return d.act.Act == tensor.ActNone }
 
 // Forward implements Layer.
 func (d Dense) Forward(p *Pass) { d.Project(p, p.Y(), p.X(0), p.Rows()*d.Each) }
@@ -87,13 +95,29 @@ func (d Dense) Project(p *Pass, y, x []float32, rows int) {
 	if d.Bias {
 		g.Bias = p.Param(1)
 	}
-	p.gemm(y, x, 0, g)
+	if p.gemm(y, x, 0, g); d.Softcap > 0 {
+		y = y[:rows*d.Out]
+		p.Engine().Scale(y, 1/d.Softcap)
+		p.Engine().ActForward(y, y, tensor.ActTanh)
+		p.Engine().Scale(y, d.Softcap)
+	}
+}
+
+// SoftcapBackward turns dy, the gradient of the outputs y, into that of the outputs before the Softcap.
+func (d Dense) SoftcapBackward(dy, y []float32) {
+	inverse := 1 / d.Softcap
+	for i := range dy {
+		tanh := y[i] * inverse
+		dy[i] *= 1 - float32(tanh*tanh)
+	}
 }
 
 // Backward implements Layer.
 func (d Dense) Backward(p *Pass) {
 	dy := p.DY()
-	d.act.backwardInPlace(p, dy)
+	if d.act.backwardInPlace(p, dy); d.Softcap > 0 {
+		d.SoftcapBackward(dy, p.Y())
+	}
 	rows := p.LaneRows(d.Each)
 	if d.Bias {
 		p.Engine().ColSumLanes(p.Grad(1), dy, d.Out, rows)

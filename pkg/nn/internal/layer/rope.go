@@ -1,6 +1,7 @@
 package layer
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/base/detmath"
@@ -8,33 +9,38 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
-// rope holds the frequencies of rotary position embeddings, or is nil. Element i of the first
-// half of a head and element i of its second half are a point that turns by position*rope[i].
-type rope []float32
+// rope describes rotary position embeddings. With n frequencies, elements i and n+i of a head are a point
+// that turns by position*frequencies[i], and is multiplied by scale. Elements from 2n on stay as they are.
+type rope struct {
+	frequencies []float32 // nil without RoPE
+	width       int       // of a head
+	scale       float64
+}
 
 func fitRope(s *Site, width int) rope {
-	theta, divisors := s.Float("rope_theta"), s.Floats("rope_divisors")
+	theta, divisors, rotated := s.Float("rope_theta"), s.Floats("rope_divisors"), cmp.Or(s.Int("rope_width"), width)
 	switch {
 	case theta == 0:
-		return nil
-	case theta < 1 || width%2 != 0:
+	case rotated > width || s.Int("rope_width")%2 != 0:
+		s.Fail("rope_width", "is %d; expected an even number up to the width of a head, %d", rotated, width)
+	case theta < 1 || rotated%2 != 0:
 		s.Fail("rope_theta", "needs a base of at least 1 and heads of even width; they are %v and %d", theta, width)
-		return nil
-	case divisors != nil && len(divisors) != width/2:
-		s.Fail("rope_divisors", "has %d numbers; expected %d, one for each frequency", len(divisors), width/2)
-		return nil
+	case divisors != nil && len(divisors) != rotated/2:
+		s.Fail("rope_divisors", "has %d numbers; expected %d, one for each frequency", len(divisors), rotated/2)
+	default:
+		return rope{RoPEFrequencies(s.Args, width), width, cmp.Or(s.Float("rope_scale"), 1)}
 	}
-	return RoPEFrequencies(s.Args, width)
+	return rope{}
 }
 
 // RoPEFrequencies returns the angles per position by which a dot_product_attention layer with
-// these fields turns heads of a width: width/2 numbers, or nil without rotary embeddings.
+// these fields turns heads of a width: one for each rotated pair, or nil without rotary embeddings.
 func RoPEFrequencies(fields schema.Args, width int) []float32 {
 	theta, divisors := fields.Float("rope_theta"), fields.Floats("rope_divisors")
 	if theta == 0 {
 		return nil
 	}
-	r := make(rope, width/2)
+	r := make([]float32, cmp.Or(fields.Int("rope_width"), width)/2)
 	for i := range r {
 		frequency := detmath.Exp(-detmath.Log(theta) * float64(i) / float64(len(r)))
 		if divisors != nil {
@@ -48,8 +54,8 @@ func RoPEFrequencies(fields schema.Args, width int) []float32 {
 // ropeTable holds the factors of a rotation, (positions, width). With x' for a head x whose halves
 // are swapped, the rotated head is x*cos + x'*sin.
 type ropeTable struct {
-	frequencies rope
-	cos, sin    []float32
+	rope
+	cos, sin []float32
 }
 
 // ropeTables caches the tables of an executor. Layers with equal frequencies share one.
@@ -57,18 +63,24 @@ type ropeTables []*ropeTable
 
 // table returns a table of at least n positions, or nil without RoPE.
 func (all *ropeTables) table(r rope, n int) *ropeTable {
-	if r == nil {
+	if r.frequencies == nil {
 		return nil
 	}
-	i := slices.IndexFunc(*all, func(t *ropeTable) bool { return slices.Equal(t.frequencies, r) })
+	i := slices.IndexFunc(*all, func(t *ropeTable) bool {
+		return slices.Equal(t.frequencies, r.frequencies) && t.width == r.width && t.scale == r.scale
+	})
 	if i < 0 {
-		i, *all = len(*all), append(*all, &ropeTable{frequencies: r})
+		i, *all = len(*all), append(*all, &ropeTable{rope: r})
 	}
-	t, half := (*all)[i], len(r)
-	for at := len(t.cos); at < n*2*half; at += 2 * half {
-		t.cos, t.sin = slices.Grow(t.cos, 2*half)[:at+2*half], slices.Grow(t.sin, 2*half)[:at+2*half]
-		for j, frequency := range r {
-			sin, cos := sinCos(float64(float32(float32(at/(2*half)) * frequency)))
+	t, half, w := (*all)[i], len(r.frequencies), r.width
+	for at := len(t.cos); at < n*w; at += w {
+		t.cos, t.sin = slices.Grow(t.cos, w)[:at+w], slices.Grow(t.sin, w)[:at+w]
+		for j := 2 * half; j < w; j++ {
+			t.cos[at+j], t.sin[at+j] = 1, 0
+		}
+		for j, frequency := range r.frequencies {
+			sin, cos := sinCos(float64(float32(float32(at/w) * frequency)))
+			sin, cos = sin*r.scale, cos*r.scale
 			t.cos[at+j], t.cos[at+half+j] = float32(cos), float32(cos)
 			t.sin[at+j], t.sin[at+half+j] = -float32(sin), float32(sin)
 		}
@@ -83,12 +95,13 @@ func (t *ropeTable) rotate(eng *tensor.Engine, x, scratch []float32, first int, 
 		return
 	}
 	half, swapped := len(t.frequencies), scratch[:len(x)]
-	for at := 0; at < len(x); at += 2 * half {
+	for at := 0; at < len(x); at += t.width {
 		copy(swapped[at:][:half], x[at+half:])
 		copy(swapped[at+half:][:half], x[at:])
+		clear(swapped[at+2*half : at+t.width])
 	}
-	eng.Mul(x, x, t.cos[first*2*half:])
-	eng.Mul(swapped, swapped, t.sin[first*2*half:])
+	eng.Mul(x, x, t.cos[first*t.width:])
+	eng.Mul(swapped, swapped, t.sin[first*t.width:])
 	if back {
 		eng.Sub(x, x, swapped)
 	} else {

@@ -58,10 +58,14 @@ func (a Activation) Saves(bool) Saved {
 
 // Saves implements Saver.
 func (d Dense) Saves(trained bool) Saved {
-	if trained {
-		return SavesX | d.act.fused()
+	saved := d.act.fused()
+	if d.Softcap > 0 {
+		saved = SavesY
 	}
-	return d.act.fused()
+	if trained {
+		return SavesX | saved
+	}
+	return saved
 }
 
 func (l batchNorm) Saves(trained bool) Saved {

@@ -44,6 +44,8 @@ func sdpaKind() LayerKind {
 				schema.Number("dropout", 0, "probability that an attention weight is dropped in training").AtLeast(0).Under(1),
 				schema.Number("rope_theta", 0, "base of rotary position embeddings (RoPE), such as 10000; 0 disables them").AtLeast(0),
 				schema.Field{Name: "rope_divisors", Type: schema.TypeNumbers, Summary: "for scaled RoPE: divides each of the frequencies"}.Over(0),
+				schema.Field{Name: "rope_width", Type: schema.TypeInteger, Summary: "for partial RoPE: the number of leading elements of a head that are rotated; by default all"}.AtLeast(2),
+				schema.Field{Name: "rope_scale", Type: schema.TypeNumber, Summary: "multiplies the rotated elements of queries and keys; by default 1"}.Over(0),
 			}},
 		Fit: fitSDPA,
 	}
