@@ -90,6 +90,8 @@ func (a *adapter) check(n *Network) error {
 			return fmt.Errorf("the adapter changes %s, but the model ties its head to its embeddings; modules_to_save and target_modules "+
 				"are not implemented for these, so merge the adapter with merge_and_unload of PEFT", key)
 		case slices.Contains([]string{"classifier", "pre_classifier", "pooler", "score", "lm_head", "head"}, module):
+		case slices.Contains([]string{"vision_tower", "audio_tower", "visual", "multi_modal_projector", "embed_vision", "embed_audio"}, module): // they read no text
+			continue
 		case !layers[layer], isLoRA && !dense[layer]:
 			return fmt.Errorf("the adapter has the tensor %s, which is not a weight or a LoRA matrix of a dense layer of this %s; "+
 				"check the base model, or merge the adapter with merge_and_unload of PEFT", key, n.Family)

@@ -19,11 +19,12 @@ type builder struct {
 	options       Options
 	convolutional bool // as in family
 
-	input      string // the layer that holds the tokens or pixels
-	tokenTable string // the layer with the embeddings of tokens
-	tiedHead   bool   // a language model's head uses tokenTable
-	transposed bool   // the files store dense weights as (inputs, outputs)
-	inHead     bool   // the backbone is complete
+	input      string  // the layer that holds the tokens or pixels
+	tokenTable string  // the layer with the embeddings of tokens
+	tiedHead   bool    // a language model's head uses tokenTable
+	softcap    float64 // of a language model's logits; 0 means none
+	transposed bool    // the files store dense weights as (inputs, outputs)
+	inHead     bool    // the backbone is complete
 
 	last, scope string // the last layer, and the last one that was given a name
 	anonymous   int    // the number of layers since scope
@@ -155,6 +156,9 @@ func (b *builder) languageHead() {
 	f := fields{"units": b.Vocabulary, "bias": false}
 	if b.inHead = true; b.options.Mode != Full {
 		f["lr_factor"] = 0.0
+	}
+	if b.softcap != 0 {
+		f["softcap"] = b.softcap
 	}
 	if b.tiedHead {
 		f["tie"] = qualify(b.options.Name, b.tokenTable)

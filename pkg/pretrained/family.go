@@ -24,6 +24,8 @@ type family struct {
 	// the sizes that their files may omit.
 	multimodal   string
 	textDefaults fields
+	// publishedWithCode means that auto_map names code which transformers has since adopted, and ignores.
+	publishedWithCode bool
 	// class and pooler are Network.Class and Network.Pooler.
 	class  string
 	pooler bool
@@ -43,6 +45,7 @@ type family struct {
 func families() []family {
 	return append([]family{bertFamily(), distilBERTFamily(), robertaFamily("roberta", "Roberta"), robertaFamily("xlm-roberta", "XLMRoberta"),
 		mpNetFamily(), modernBERTFamily(), gpt2Family(), llamaFamily(), qwen2Family(), qwen3Family(), mistralFamily(), smolLM3Family(), gemma3Family(),
+		gemma4Family("", "Gemma4Text"), gemma4Family("_unified", "Gemma4UnifiedText"), phi3Family(),
 		viTFamily(), dinoV2Family(), resNetFamily()}, timmFamilies()...)
 }
 
@@ -63,6 +66,9 @@ func findFamily(c Config) (family, error) {
 	}
 	all := slices.DeleteFunc(families(), func(f family) bool { return f.timm != timm })
 	if i := slices.IndexFunc(all, func(f family) bool { return f.name == name }); i >= 0 {
+		if name == "gemma3_text" && c["use_bidirectional_attention"] == true { // EmbeddingGemma
+			all[i].kind = TextEncoder
+		}
 		return all[i], nil
 	}
 	if !timm {

@@ -112,7 +112,7 @@ func (f *Folder) baseFiles() ([]string, error) {
 	if err == nil && f.PooledHead {
 		names = append(names, DenseWeights)
 	}
-	return names, err
+	return append(names, f.denseFiles()...), err
 }
 
 // ConfigFiles returns the names of the files besides weights that were read so far.

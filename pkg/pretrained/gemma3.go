@@ -7,15 +7,19 @@ import (
 
 // gemma3Family is the text model of Gemma 3. Unlike Llama it scales the embeddings, has a norm behind
 // every attention and MLP too, and alternates between sliding windows and full attention.
+// EmbeddingGemma is the same with bidirectional attention.
 func gemma3Family() family {
 	return family{name: "gemma3_text", class: "Gemma3Text", kind: LanguageModel, prefix: "model.", head: decoderHead,
 		multimodal: "gemma3", textDefaults: fields{"vocab_size": 262208.0, "num_attention_heads": 8.0}, backbone: func(b *builder) {
 			b.only("final_logit_softcapping")
 			b.only("attn_logit_softcapping")
-			b.only("use_bidirectional_attention", false)
 			b.harmless("cache_implementation hidden_act") // transformers reads hidden_activation
 			pattern, bias := b.sizeOr("sliding_window_pattern", 6), b.flag("attention_bias", false)
-			windows := b.windows(b.sizeOr("sliding_window", 4096), func(i int) bool { return (i+1)%pattern != 0 })
+			window := b.sizeOr("sliding_window", 4096)
+			if b.flag("use_bidirectional_attention", false) { // half of it lies on each side
+				window = window/2 + 1
+			}
+			windows := b.windows(window, func(i int) bool { return (i+1)%pattern != 0 })
 			l := llama{qkvBias: bias, outBias: bias, headNorm: true, centeredNorms: true, windows: windows,
 				rope:      func(i, width int) fields { return gemma3Rope(b, windows[i] > 0, width) },
 				headWidth: 256, kvHeads: 4, maxLength: 131072, tied: true}

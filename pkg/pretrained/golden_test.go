@@ -19,11 +19,12 @@ import (
 )
 
 func textModels() []string {
-	return []string{"bert", "distilbert", "roberta", "xlm-roberta", "mpnet", "modernbert", "gpt2", "llama", "llama3", "qwen2", "qwen3", "qwen2-yarn", "mistral", "smollm3", "gemma3"}
+	return []string{"bert", "distilbert", "roberta", "xlm-roberta", "mpnet", "modernbert", "gpt2", "llama", "llama3", "qwen2", "qwen3", "qwen2-yarn", "mistral", "smollm3", "gemma3",
+		"gemma3-multimodal", "gemma4", "gemma4-e", "gemma4-unified", "embeddinggemma", "phi4-mini"}
 }
 
 func languageModels() []string {
-	return []string{"gpt2", "llama3", "qwen2", "qwen3", "qwen2-yarn", "mistral", "smollm3", "gemma3"}
+	return []string{"gpt2", "llama3", "qwen2", "qwen3", "qwen2-yarn", "mistral", "smollm3", "gemma3", "gemma4", "gemma4-e", "phi4-mini"}
 }
 
 // golden holds what testdata/golden.py recorded of a model.
@@ -89,6 +90,9 @@ func (g *golden) trainer(t *testing.T, isa string, o Options) *nn.Trainer {
 	target := nn.Target{Kind: nn.TargetClass, Classes: 3}
 	if g.Labels == nil {
 		o.Output = Tokens
+	}
+	if g.folder.Pooling != "" { // the embedding serves as the logits
+		o.Output, o.Pooling, o.Normalize = Embedding, g.folder.Pooling, g.folder.Normalize
 	}
 	n := must(Build(g.folder.Config, o))
 	text := nn.Feature{Name: "text", Value: nn.Value{Shape: []int{n.MaxLength}, Tokens: n.Vocabulary, Variable: true}}
@@ -165,7 +169,7 @@ func TestTrainingFollowsPyTorch(t *testing.T) {
 }
 
 func TestInstructionSetsAgreeAndStepsAllocateNothing(t *testing.T) {
-	for _, name := range []string{"bert", "mpnet", "modernbert", "gpt2", "qwen2", "qwen3", "gemma3"} {
+	for _, name := range []string{"bert", "mpnet", "modernbert", "gpt2", "qwen2", "qwen3", "gemma3", "gemma4-e", "phi4-mini"} {
 		g := readGolden(t, name)
 		for _, mode := range []Mode{Full, LoRA} {
 			var first []nn.Tensor
@@ -262,7 +266,9 @@ func TestRefusalsNameTheirCause(t *testing.T) {
 		"layer_types is [[] chunked]":  with(`"model_type": "mistral", "layer_types": [[], "chunked"]`),
 		"turns the window off":         with(`"model_type": "smollm3", "layer_types": ["full_attention", "sliding_attention"]`),
 		"final_logit_softcapping: 30":  with(`"model_type": "gemma3_text", "final_logit_softcapping": 30`),
-		"use_bidirectional_attention":  with(`"model_type": "gemma3_text", "use_bidirectional_attention": true`),
+		"is not a language model":      with(`"model_type": "gemma3_text", "use_bidirectional_attention": true`),
+		"Gemma 4 is a mixture":         with(`"model_type": "gemma4", "text_config": {"enable_moe_block": true}`),
+		"leaves no layer of each type": with(`"model_type": "gemma4_text", "num_kv_shared_layers": 1`),
 		"embeddings is -2":             with(`"rope_scaling": {"type": "yarn", "factor": -2}`),
 		`"llava" is a vision-language`: with(`"model_type": "llava", "vision_config": {}`),
 		`"t5" is a sequence-to-seq`:    with(`"model_type": "t5"`),

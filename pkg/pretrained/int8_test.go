@@ -14,10 +14,13 @@ import (
 func TestLoRAInInt8FollowsFloat32(t *testing.T) {
 	engine := must(tensor.New(tensor.Config{Threads: 1}))
 	defer engine.Close()
-	for _, name := range []string{"qwen3", "mistral", "smollm3", "gemma3"} {
+	for _, name := range []string{"qwen3", "mistral", "smollm3", "gemma3", "gemma4-e", "phi4-mini"} {
 		g := readGolden(t, name)
 		c := g.folder.Config
 		c["hidden_size"], c["intermediate_size"], c["head_dim"] = 64.0, 64.0, 32.0
+		if name == "phi4-mini" { // its frequencies depend on the width of a head
+			c["head_dim"] = 8.0
+		}
 		n := must(Build(c, Options{Output: Tokens, Mode: LoRA, Rank: 2}))
 		text := nn.Feature{Name: "text", Value: nn.Value{Shape: []int{n.MaxLength}, Tokens: n.Vocabulary, Variable: true}}
 		plan := must(nn.NewPlan(nn.Spec{Model: n.Layers, Loss: nn.Node{Kind: "cross_entropy"}, Lanes: 2, Exact: true, Steps: 5,

@@ -20,6 +20,7 @@ type llama struct {
 	qkvBias, outBias, mlpBias bool
 	headNorm                  bool  // every head of the queries and keys is normalized
 	centeredNorms             bool  // norms multiply by 1 + weight
+	wideMLP                   bool  // twice intermediate_size
 	windows                   []int // of each layer; 0 or nil means none
 	// rope, if not nil, returns the attention fields of a layer instead of those of the rotary embeddings
 	// that all layers share.
@@ -63,7 +64,7 @@ func (l llama) norm(b *builder, name string) string {
 func (l llama) attention(b *builder, i int, name, x string) {
 	heads := b.size("num_attention_heads")
 	kvHeads, width := b.sizeOr("num_key_value_heads", cmp.Or(l.kvHeads, heads)), b.sizeOr("head_dim", cmp.Or(l.headWidth, b.Width/heads, 1))
-	f := fields{"heads": heads, "kv_heads": kvHeads, "causal": true, "dropout": b.rate("attention_dropout", 0)}
+	f := fields{"heads": heads, "kv_heads": kvHeads, "causal": b.Kind == LanguageModel, "dropout": b.rate("attention_dropout", 0)}
 	if l.rope != nil {
 		maps.Copy(f, l.rope(i, width))
 	} else {
@@ -87,6 +88,9 @@ func (l llama) attention(b *builder, i int, name, x string) {
 // mlp appends the gated MLP to x, which is the last layer.
 func (l llama) mlp(b *builder, name, activation, x string) {
 	inner := b.size("intermediate_size")
+	if l.wideMLP {
+		inner *= 2
+	}
 	b.dense(name+".gate_proj", inner, l.mlpBias)
 	gate := b.layer(activation, "", nil)
 	b.layer("multiply", "", nil, gate, b.dense(name+".up_proj", inner, l.mlpBias, x))

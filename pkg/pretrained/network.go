@@ -95,6 +95,8 @@ type Network struct {
 type Source struct {
 	// Name is the name in a file without a head. Prefix precedes it in a file with one.
 	Name, Prefix string
+	// Module, unless it is "", is the folder of the sentence-transformers module whose file has the tensor. It begins Name.
+	Module string
 	// Transposed means that a matrix is stored as (inputs, outputs).
 	Transposed bool
 	// Bare means that the tensor is stored under the name of its layer, with a leading axis of size 1.
@@ -163,7 +165,9 @@ func (f family) build(config values, o Options) *Network {
 		Network: &Network{Family: f.name, Kind: f.kind, Class: f.class, Pooler: f.pooler, Pooling: f.pooling(), prefix: f.prefix, sources: map[string]Source{}}}
 	b.adapted, b.rank, b.alpha = map[string]bool{}, o.Rank, o.Alpha
 	b.only("quantization_config")
-	b.only("auto_map")
+	if b.harmless("auto_map"); !f.publishedWithCode {
+		b.only("auto_map")
+	}
 	b.only("pruned_heads", map[string]any{})
 	b.input = b.layer("identity", "inputs", nil)
 	if f.backbone(b); b.tiedHead {
@@ -202,10 +206,12 @@ func (b *builder) finish(f family) {
 	case Tokens:
 		b.languageHead()
 	case Embedding:
-		if b.pool(o.Pooling); o.Normalize {
+		b.pool(o.Pooling)
+		size := b.project()
+		if o.Normalize {
 			b.layer("l2_norm", "normalize", nil)
 		}
-		if b.EmbeddingSize = min(b.section(SentenceConfig).sizeOr("truncate_dim", b.Width), b.Width); b.EmbeddingSize < b.Width {
+		if b.EmbeddingSize = min(b.section(SentenceConfig).sizeOr("truncate_dim", size), size); b.EmbeddingSize < size {
 			b.layer("slice", "truncate", fields{"end": b.EmbeddingSize}) // as sentence-transformers, without normalizing again
 		}
 	case Head, Labels:

@@ -27,20 +27,26 @@ func (f *Folder) readModules() error {
 	if found, err := f.readJSON("modules.json", &modules); !found {
 		return err
 	}
-	for _, m := range modules {
+	var dense []any
+	for i, m := range modules {
 		switch kind := m.Type[strings.LastIndexByte(m.Type, '.')+1:]; {
 		case kind == "Transformer" && m.Path == "":
 		case kind == "Normalize":
 			f.Normalize = true
 		case kind == "Dense" && m.Path == path.Dir(DenseWeights) && len(modules) == 3 && f.readLinearHead(m.Path):
 			f.PooledHead = true
+		case kind == "Dense" && i == 2+len(dense) && m.Path == denseFolder(len(dense)) && f.Pooling != "":
+			dense = append(dense, readDense(f.readSettings(path.Join(m.Path, "config.json"), &errs)))
 		case kind == "Pooling":
 			f.readPooling(f.readSettings(path.Join(m.Path, "config.json"), &errs))
 		default:
-			return fmt.Errorf("modules.json: the module %s in %q is not implemented; lockstep supports Transformer, Pooling and Normalize", m.Type, m.Path)
+			return fmt.Errorf("modules.json: the module %s in %q is not implemented; lockstep supports Transformer, Pooling, Dense and Normalize, in this order", m.Type, m.Path)
 		}
 	}
 	kept := fields{}
+	if dense != nil {
+		kept[DenseModules] = dense
+	}
 	f.readTransformer(f.readSettings("sentence_bert_config.json", &errs), kept)
 	f.readSentenceConfig(f.readSettings(SentenceConfig, &errs), kept)
 	return errors.Join(errs...)

@@ -116,8 +116,8 @@ func (f *Folder) readTensors(name string, read tensorReader, hash io.Writer, sto
 	}
 	tensors, _, err := read(io.TeeReader(r, hash), info.Size())
 	rename := strings.NewReplacer("LayerNorm.gamma", "LayerNorm.weight", "LayerNorm.beta", "LayerNorm.bias")
-	if name == DenseWeights {
-		rename = strings.NewReplacer("linear.", "classifier.")
+	if strings.Contains(name, "_Dense/") {
+		rename = f.moduleNames(name)
 	}
 	for _, t := range tensors {
 		stored[textName(rename.Replace(t.Name))] = t

@@ -64,6 +64,7 @@ func fineTunings() map[string][]fineTuning {
 			{model: "mpnet", mode: "full", data: labeledTexts, sampled: true},
 			{model: "mpnet", mode: "lora", data: matchingPairs},
 			{model: "mpnet", mode: "frozen", data: labeledTexts},
+			{model: "embeddinggemma", mode: "full", data: matchingPairs},
 			{model: "modernbert", mode: "full", data: labeledPairs},
 			{model: "modernbert", mode: "lora", data: labeledTexts, sampled: true},
 			{model: "modernbert", mode: "frozen", data: labeledTexts},
@@ -93,6 +94,10 @@ func fineTunings() map[string][]fineTuning {
 			{model: "mistral", mode: "full", data: plainText},
 			{model: "smollm3", mode: "lora", data: conversations},
 			{model: "gemma3", mode: "full", data: conversations, sampled: true},
+			{model: "gemma3-multimodal", mode: "lora", data: conversations},
+			{model: "gemma4", mode: "full", data: plainText},
+			{model: "gemma4-e", mode: "lora", data: conversations, bfloat16: true},
+			{model: "phi4-mini", mode: "lora", data: conversations},
 			{model: "qwen2", mode: "frozen", data: labeledTexts, sampled: true},
 		},
 	}

@@ -96,7 +96,7 @@ def check(folder: Path) -> float:
     config = json.loads((folder / ("config.json" if folder.name == "whole" else "model_config.json")).read_text())
     if folder.name == "whole" and "architectures" in config:
         check_weights(folder, config)
-    if (folder / "2_Dense").exists():
+    if (folder / "2_Dense/labels.json").exists():
         assert "id2label" not in config, "transformers would add a random head with these labels"
         config |= json.loads((folder / "2_Dense/labels.json").read_text())
     labels = config.get("label_names") or [config["id2label"][str(i)] for i in range(len(config.get("id2label", {})))]

@@ -14,6 +14,7 @@ from typing import Any
 import peft
 import torch
 import transformers as tf
+from safetensors.torch import load_file, save_file
 
 HERE = Path(__file__).parent
 VOCABULARY, LABELS, RANK, ALPHA, STEPS, LR = 40, 3, 2, 4, 10, 0.01
@@ -27,6 +28,10 @@ YARN = {"rope_type": "yarn", "rope_theta": 100.0, "factor": 4.0, "original_max_p
 WINDOW = {"use_sliding_window": True, "sliding_window": 6}  # shorter than the text that is generated
 GEMMA3 = {"full_attention": {"rope_type": "linear", "rope_theta": 1000.0, "factor": 8.0},
           "sliding_attention": {"rope_type": "default", "rope_theta": 50.0}}
+GEMMA4 = {**LLAMA, "num_attention_heads": 2, "head_dim": 6, "global_head_dim": 8, "sliding_window": 6, "final_logit_softcapping": 2.0,
+          "layer_types": ["sliding_attention", "full_attention"], "rope_parameters": {
+              **GEMMA3, "full_attention": {"rope_type": "proportional", "rope_theta": 100.0, "partial_rotary_factor": 0.5}}}
+LONGROPE = {"rope_type": "longrope", "rope_theta": 100.0, "partial_rotary_factor": 0.75, "short_factor": [1.0, 1.5, 2.0], "long_factor": [2.0, 4.0, 8.0]}
 MODELS: dict[str, tuple[str, dict[str, Any]]] = {
     "bert": ("bert", BERT),
     "distilbert": ("distilbert", {"dim": 8, "hidden_dim": 12, "n_heads": 2, "n_layers": 2, "max_position_embeddings": 72}),
@@ -46,8 +51,23 @@ MODELS: dict[str, tuple[str, dict[str, Any]]] = {
     "smollm3": ("smollm3", {**LLAMA, "no_rope_layer_interval": 2, "pad_token_id": None, "bos_token_id": 0, "eos_token_id": 0}),
     "gemma3": ("gemma3_text", {**LLAMA, "head_dim": 6, "query_pre_attn_scalar": 3, "sliding_window": 6, "rope_parameters": GEMMA3,
                                "layer_types": ["sliding_attention", "full_attention"]}),
+    "gemma3-multimodal": ("gemma3", {**LLAMA, "num_hidden_layers": 1, "head_dim": 4}),
+    "gemma4": ("gemma4_text", {**GEMMA4, "hidden_size_per_layer_input": 0, "attention_k_eq_v": True, "num_global_key_value_heads": 1}),
+    "gemma4-e": ("gemma4", {**GEMMA4, "num_hidden_layers": 4, "layer_types": ["sliding_attention", "full_attention"] * 2, "num_key_value_heads": 1,
+                            "num_kv_shared_layers": 2, "use_double_wide_mlp": True, "hidden_size_per_layer_input": 8,
+                            "vocab_size_per_layer_input": VOCABULARY}),
+    "gemma4-unified": ("gemma4_unified_text", GEMMA4),
+    "phi4-mini": ("phi3", {**LLAMA, "num_attention_heads": 2, "num_key_value_heads": 1, "max_position_embeddings": 2368,
+                           "original_max_position_embeddings": 74, "rope_parameters": LONGROPE, "tie_word_embeddings": True,
+                           "pad_token_id": None, "eos_token_id": 0}),
 }
-DECODERS = {"gpt2", "llama", "qwen2", "qwen3", "mistral", "smollm3", "gemma3_text"}
+TOWER = {"hidden_size": 4, "intermediate_size": 4, "num_hidden_layers": 1, "num_attention_heads": 1, "patch_size": 2}
+MULTIMODAL: dict[str, dict[str, Any]] = {  # besides text_config
+    "gemma3": {"vision_config": {**TOWER, "image_size": 4}, "mm_tokens_per_image": 1},
+    "gemma4": {"vision_config": {**TOWER, "num_key_value_heads": 1, "head_dim": 4, "position_embedding_size": 4, "use_clipped_linears": True}},
+}
+DECODERS = {*MULTIMODAL, "gemma4_text", "gemma4_unified_text", "phi3",
+            "gpt2", "llama", "qwen2", "qwen3", "mistral", "smollm3", "gemma3_text"}
 HEADS = ("classifier", "pooler", "head.dense", "head.norm")
 
 
@@ -74,8 +94,8 @@ def train(model: Any, batch: dict[str, torch.Tensor], mode: str) -> dict[str, An
     start = {}
     if mode == "lora":
         linear = (torch.nn.Linear, tf.pytorch_utils.Conv1D)
-        targets = [n for n, m in model.named_modules() if isinstance(m, linear) and not any(h in n for h in (*HEADS, "lm_head"))]
-        prefix = model.base_model_prefix + "."
+        targets = [n for n, m in model.named_modules() if isinstance(m, linear) and not any(h in n for h in (*HEADS, "lm_head", "vision"))]
+        prefix = model.base_model_prefix + (".language_model." if model.config.model_type in MULTIMODAL else ".")
         config = peft.LoraConfig(r=RANK, lora_alpha=ALPHA, target_modules=targets, fan_in_fan_out=model.config.model_type == "gpt2")
         model = peft.inject_adapter_in_model(config, model)
         start = {n.removeprefix(prefix).replace(".default", ""): numbers(p) for n, p in model.named_parameters() if "lora_A" in n}
@@ -103,10 +123,16 @@ def write(name: str) -> None:
     family, settings = MODELS[name]
     torch.manual_seed(1)
     auto: Any = tf.AutoModelForCausalLM if family in DECODERS else tf.AutoModelForSequenceClassification
-    model = auto.from_config(tf.AutoConfig.for_model(family, vocab_size=VOCABULARY, num_labels=LABELS, **settings))
+    settings = {**settings, "vocab_size": VOCABULARY}
+    if family in MULTIMODAL:
+        settings = {"text_config": settings, **MULTIMODAL[family]}
+    model = auto.from_config(tf.AutoConfig.for_model(family, num_labels=LABELS, **settings))
     with torch.no_grad():
-        for p in model.parameters():
+        for p in [*model.parameters(), *(b for n, b in model.named_buffers() if n.endswith("layer_scalar"))]:
             p.add_(torch.randn_like(p) * 0.2)
+        for n, p in model.named_parameters():
+            if family.startswith("gemma4") and n.endswith("q_norm.weight"):  # its scores are not scaled
+                p.mul_(0.3)
     folder = HERE / name
     model.save_pretrained(folder, max_shard_size="12KB" if name == "qwen2" else "1GB")
     (folder / "generation_config.json").unlink(missing_ok=True)
@@ -122,9 +148,62 @@ def write(name: str) -> None:
         golden["generated"] = generate(model, golden["input_ids"][0])
     for mode in ["full", "lora"] + ([] if family in DECODERS else ["frozen"]):
         golden["modes"][mode] = train(auto.from_pretrained(folder), batch, mode)
-    (folder / "golden.json").write_text(json.dumps(golden, separators=(",", ":")) + "\n")
+        exact = train(auto.from_pretrained(folder).double(), batch, mode) if mode == "full" else golden["modes"][mode]
+        error = max(abs(a - b) for a, b in zip(exact["losses"], golden["modes"][mode]["losses"], strict=True))
+        assert error < 5e-5, f"{name} amplifies rounding errors: float64 changes a loss by {error}"
+    write_json(folder / "golden.json", golden)
+
+
+class EmbeddingGemma(torch.nn.Module):
+    """The modules of sentence-transformers that EmbeddingGemma has. For a loss, the embedding serves as the logits of the labels."""
+
+    base_model_prefix = "model"
+
+    def __init__(self, folder: Path) -> None:
+        super().__init__()
+        self.model = tf.AutoModel.from_pretrained(folder)
+        self.config = self.model.config
+        self.dense = torch.nn.ParameterList(load_file(folder / f"{i}_Dense/model.safetensors")["linear.weight"] for i in (2, 3))
+
+    def forward(self, input_ids: torch.Tensor, attention_mask: torch.Tensor, labels: torch.Tensor) -> Any:
+        mask = attention_mask[..., None]
+        mean = (self.model(input_ids, attention_mask).last_hidden_state * mask).sum(1) / mask.sum(1)
+        y: Any = torch.nn.functional.normalize(mean @ self.dense[0].T @ self.dense[1].T)
+        loss: Any = torch.nn.functional.cross_entropy(y, labels)
+        return tf.modeling_outputs.SequenceClassifierOutput(loss=loss, logits=y)
+
+
+def write_json(file: Path, value: object) -> None:
+    file.parent.mkdir(exist_ok=True)
+    file.write_text(json.dumps(value, separators=(",", ":")) + "\n")
+
+
+def write_embeddinggemma(folder: Path) -> None:
+    torch.manual_seed(1)
+    model = tf.AutoModel.from_config(tf.AutoConfig.for_model("gemma3_text", vocab_size=VOCABULARY, use_bidirectional_attention=True, **MODELS["gemma3"][1]))
+    with torch.no_grad():
+        for p in model.parameters():
+            p.add_(torch.randn_like(p) * 0.2)
+    model.save_pretrained(folder)
+    modules = {"": "Transformer", "1_Pooling": "Pooling", "2_Dense": "Dense", "3_Dense": "Dense", "4_Normalize": "Normalize"}
+    write_json(folder / "modules.json", [{"idx": i, "name": str(i), "path": path, "type": f"sentence_transformers.models.{kind}"}
+                                         for i, (path, kind) in enumerate(modules.items())])
+    write_json(folder / "1_Pooling/config.json", {"word_embedding_dimension": 16, "pooling_mode_mean_tokens": True, "include_prompt": True})
+    write_json(folder / "config_sentence_transformers.json", {"prompts": {"query": "q ", "document": "d ", "Clustering": "c "}})
+    for path, inputs, outputs in ("2_Dense", 16, 24), ("3_Dense", 24, LABELS):
+        write_json(folder / path / "config.json", {"in_features": inputs, "out_features": outputs, "bias": False,
+                                                   "activation_function": "torch.nn.modules.linear.Identity"})
+        save_file({"linear.weight": torch.randn(outputs, inputs) * 0.2}, folder / path / "model.safetensors")
+    batch = make_batch("embeddinggemma")
+    write_json(folder / "golden.json", {
+        "logits": numbers(EmbeddingGemma(folder).eval()(**batch).logits), "labels": batch["labels"].tolist(),
+        "input_ids": [row[:n].tolist() for row, n in zip(batch["input_ids"], LENGTHS, strict=True)],
+        "modes": {mode: train(EmbeddingGemma(folder), batch, mode) for mode in ("full", "lora")}})
 
 
 if __name__ == "__main__":
-    for model_name in sys.argv[1:] or MODELS:
-        write(model_name)
+    for model_name in sys.argv[1:] or [*MODELS, "embeddinggemma"]:
+        if model_name == "embeddinggemma":
+            write_embeddinggemma(HERE / model_name)
+        else:
+            write(model_name)

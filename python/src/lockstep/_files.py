@@ -12,7 +12,7 @@ from lockstep._frames import DataFrame, is_frame, write_csv
 Source = StrPath | DataFrame
 
 # What training may read of a model on the Hugging Face Hub.
-_HUB_FILES = ["*.json", "chat_template.jinja", "model*.safetensors", "2_Dense/model.safetensors"]
+_HUB_FILES = ["*.json", "chat_template.jinja", "model*.safetensors", "*_Dense/model.safetensors"]
 
 
 def collect(

@@ -59,9 +59,24 @@ func (e *export) addAdapter(rest []nn.Tensor, head []safetensors.Tensor) error {
 	if e.net.Kind == pretrained.ImageModel { // PEFT has no task types for images
 		config["task_type"] = nil
 	}
+	if whole := e.entry.Config[pretrained.MultimodalKey]; whole != nil && (whole != "qwen3_5" || e.task != "ForCausalLM") {
+		config["target_modules"] = e.nestInMultimodal(tensors)
+	}
 	e.addJSON(pretrained.AdapterConfig, config)
 	e.addTensors("adapter_model.safetensors", named("base_model.model.", tensors))
 	return nil
+}
+
+// nestInMultimodal gives an adapter's tensors the names that they have in the multimodal model, which transformers
+// loads as the base. It returns the target_modules, as a pattern that leaves out the vision and audio parts.
+func (e *export) nestInMultimodal(tensors []safetensors.Tensor) string {
+	outer := choose(e.task == "", "", "model.")
+	for i, t := range tensors {
+		if isAdapter(t.Name) {
+			tensors[i].Name = outer + "language_model." + strings.TrimPrefix(t.Name, outer)
+		}
+	}
+	return `.*language_model\.(.*\.)?(` + strings.ReplaceAll(strings.Join(e.net.Targets(), "|"), ".", `\.`) + ")"
 }
 
 // checkBase returns an error unless the frozen tensors are those of the base model, which an adapter

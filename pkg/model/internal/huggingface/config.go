@@ -6,6 +6,7 @@ import (
 	"math"
 	"regexp"
 	"strconv"
+	"strings"
 
 	"github.com/lockstep-ml/lockstep/pkg/pretrained"
 )
@@ -15,7 +16,7 @@ const identityClass = "torch.nn.modules.linear.Identity"
 // addConfig describes the architecture and the labels.
 func (e *export) addConfig() error {
 	c := withFloats("", object(e.entry.Config)).(object)
-	for _, key := range []string{"_name_or_path", "num_labels", "_num_labels", "id2label", "label2id", "problem_type", "label_names", "label_descriptions",
+	for _, key := range []string{"_name_or_path", "auto_map", "num_labels", "_num_labels", "id2label", "label2id", "problem_type", "label_names", "label_descriptions",
 		"sbert_ce_default_activation_function", "sentence_transformers", pretrained.SentenceConfig, pretrained.MultimodalKey} {
 		delete(c, key)
 	}
@@ -60,13 +61,13 @@ func (e *export) class() string {
 		return e.net.Class + "Model"
 	case e.net.Class+e.task == "GPT2ForCausalLM":
 		return "GPT2LMHeadModel"
-	case e.net.Class+e.task == "Gemma3TextForCausalLM":
-		return "Gemma3ForCausalLM"
+	case e.task == "ForCausalLM" && strings.HasPrefix(e.net.Class, "Gemma"):
+		return strings.TrimSuffix(e.net.Class, "Text") + e.task
 	}
 	return e.net.Class + e.task
 }
 
-var floatKeys = regexp.MustCompile(`dropout|pdrop|_prob$|_eps|_theta$|_freq$|factor$|^beta_|^mscale|_range$|_rate$|_value$`)
+var floatKeys = regexp.MustCompile(`dropout|pdrop|_prob$|_eps|_theta$|_freq$|factor$|^beta_|^mscale|_range$|_rate$|_value$|softcapping$`)
 
 // withFloats returns a copy of a JSON value in which rates and factors have a decimal point. Go writes
 // 8.0 as 8, which Python reads as an int, and transformers checks types.
@@ -107,8 +108,15 @@ func (e *export) addModules() {
 	if e.hasHead() {
 		e.addJSON(add("Dense")+"/config.json", object{"in_features": e.net.Width, "out_features": len(e.Head.Labels), "bias": true,
 			"activation_function": identityClass})
-	} else if e.entry.Normalize {
-		add("Normalize")
+	} else {
+		base, _ := e.entry.Config[pretrained.SentenceConfig].(object)
+		projections, _ := base[pretrained.DenseModules].([]any)
+		for _, settings := range projections {
+			e.addJSON(add("Dense")+"/config.json", settings)
+		}
+		if e.entry.Normalize {
+			add("Normalize")
+		}
 	}
 	e.addJSON("modules.json", modules)
 }
@@ -130,6 +138,7 @@ func (e *export) addSentenceConfig(prompt string) {
 		maps.Copy(prompts, base)
 	}
 	delete(settings, "do_lower_case")
+	delete(settings, pretrained.DenseModules)
 	if name, _ := settings["default_prompt_name"].(string); prompts[name] != prompt {
 		if delete(settings, "default_prompt_name"); prompt != "" {
 			prompts["default"], settings["prompts"], settings["default_prompt_name"] = prompt, prompts, "default"

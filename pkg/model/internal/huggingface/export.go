@@ -168,6 +168,8 @@ func (e *export) chooseClass() error {
 	case output == pretrained.Hidden:
 	case output == pretrained.Tokens:
 		e.task = "ForCausalLM"
+	case e.entry.PerToken && e.net.Family == "gemma3_text":
+		return errors.New("transformers has no token classifier for EmbeddingGemma" + remedy)
 	case e.entry.PerToken:
 		e.task = "ForTokenClassification"
 	case e.net.Kind == pretrained.ImageModel:
@@ -183,6 +185,8 @@ func (e *export) chooseClass() error {
 	case pooling != "":
 		e.pooling = pooling
 	case output == pretrained.Embedding, e.net.Kind == pretrained.LanguageModel && e.shifted(): // a decoder's head has no bias
+		e.pooling = e.net.Pooling
+	case strings.HasPrefix(e.net.Family, "gemma4"): // transformers has no classifier for it
 		e.pooling = e.net.Pooling
 	default:
 		e.task = "ForSequenceClassification"

@@ -30,6 +30,7 @@ func (e *export) addWeights() error {
 	} else if head, err = e.nameHead(head); err != nil {
 		return err
 	}
+	rest = e.addProjections(rest)
 	if e.Adapter {
 		return e.addAdapter(rest, head)
 	}
@@ -50,6 +51,24 @@ func (e *export) addWeights() error {
 	}
 	e.addTensors("model.safetensors", tensors)
 	return nil
+}
+
+// addProjections writes the tensors of the Dense modules that project an embedding, and returns the others.
+func (e *export) addProjections(tensors []nn.Tensor) (rest []nn.Tensor) {
+	modules := map[string][]safetensors.Tensor{}
+	for _, t := range tensors {
+		if s, _ := e.net.Source(t.Name); s.Module != "" {
+			stored := e.stored(t)
+			stored.Name = strings.TrimPrefix(stored.Name, s.Module+".")
+			modules[s.Module] = append(modules[s.Module], stored)
+		} else {
+			rest = append(rest, t)
+		}
+	}
+	for folder, own := range modules {
+		e.addTensors(folder+"/model.safetensors", own)
+	}
+	return rest
 }
 
 // needsPooler reports whether the class has a pooler that the model does not use.

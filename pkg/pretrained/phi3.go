@@ -1,0 +1,61 @@
+package pretrained
+
+import (
+	"fmt"
+	"math"
+
+	"github.com/lockstep-ml/lockstep/internal/base/detmath"
+)
+
+// phi3Family is Phi-3 and Phi-4, with Phi-4-mini: Llama with fused projections, which may rotate only part of a head.
+func phi3Family() family {
+	return family{name: "phi3", class: "Phi3", kind: LanguageModel, prefix: "model.", head: decoderHead, publishedWithCode: true, backbone: func(b *builder) {
+		b.harmless("attention_bias mlp_bias lm_head_bias full_attn_mod interpolate_factor") // transformers computes nothing with them
+		llama{maxLength: 4096}.embed(b)
+		heads, inner, activation := b.size("num_attention_heads"), b.size("intermediate_size"), b.activation("hidden_act", "silu")
+		kvHeads, width := b.sizeOr("num_key_value_heads", heads), b.sizeOr("head_dim", max(b.Width/heads, 1))
+		norm := func(name string) { b.weighted("rms_norm", name, fields{"epsilon": b.number("rms_norm_eps", 1e-5)}) }
+		b.harmless("embd_pdrop") // transformers does not apply it
+		dropout, attention := b.rate("resid_pdrop", 0), phi3Rope(b, width)
+		attention["heads"], attention["kv_heads"], attention["causal"] = heads, kvHeads, true
+		attention["window"], attention["dropout"] = b.slidingWindow(0), b.rate("attention_dropout", 0)
+		for i := range b.depth("num_hidden_layers") {
+			p, x := fmt.Sprintf("layers.%d.", i), b.last
+			norm(p + "input_layernorm")
+			b.dense(p+"self_attn.qkv_proj", (heads+2*kvHeads)*width, false)
+			b.layer("dot_product_attention", p+"self_attn", attention)
+			b.dense(p+"self_attn.o_proj", b.Width, false)
+			b.dropout(dropout)
+			x = b.residual(x)
+			norm(p + "post_attention_layernorm")
+			both := b.dense(p+"mlp.gate_up_proj", 2*inner, false)
+			b.layer("slice", "", fields{"axis": -1, "end": inner})
+			b.layer("multiply", "", nil, b.layer(activation, "", nil), b.layer("slice", "", fields{"axis": -1, "start": inner}, both))
+			b.dense(p+"mlp.down_proj", b.Width, false)
+			b.dropout(dropout)
+			b.residual(x)
+		}
+		norm("norm")
+	}}
+}
+
+// phi3Rope returns the attention fields of the rotary embeddings. With LongRoPE it limits b.MaxLength to the
+// original context: beyond that, transformers rotates all positions of a batch otherwise, the first ones too.
+func phi3Rope(b *builder, width int) fields {
+	const original = "original_max_position_embeddings"
+	r := b.ropeSection()
+	rotated := int(float64(width) * min(max(r.number("partial_rotary_factor", b.number("partial_rotary_factor", 1)), 0), 1))
+	f := fields{"rope_theta": r.number("rope_theta", b.number("rope_theta", 10000)), "rope_width": rotated}
+	context := b.sizeOr(original, 4096) // transformers prefers it to that of the section
+	r.harmless(original, "long_factor")
+	switch kind := r.text("rope_type", r.text("type", "default")); kind {
+	case "default":
+	case "longrope", "su", "yarn": // the others are its earlier names
+		growth := detmath.Log(max(r.number("factor", float64(b.MaxLength)/float64(context)), 1)) / detmath.Log(float64(max(context, 2)))
+		f["rope_scale"], f["rope_divisors"] = r.number("attention_factor", math.Sqrt(1+growth)), valueOf(r, "short_factor", []any{}, "a list")
+		b.MaxLength = min(b.MaxLength, context)
+	default:
+		b.fail("rope_type: %s is not implemented for phi3; lockstep supports default and longrope", kind)
+	}
+	return f
+}
