@@ -77,3 +77,6 @@ func (v Version) LocalSpellings() bool { return v.since(3) }
 
 // LooseSeries reports whether series whose names are one category, such as those that look alike, are one series.
 func (v Version) LooseSeries() bool { return v.since(3) }
+
+// UntrimmedTexts reports whether a pretrained tokenizer gets a text with the white space around it. Otherwise that is removed.
+func (v Version) UntrimmedTexts() bool { return v.since(3) }

@@ -7,15 +7,14 @@ import (
 )
 
 // TextList returns the texts of a field that is a JSON list of strings, without those that are null or
-// blank. The readers of JSON and Parquet write lists so. Any other field is one text, or none if it is empty.
+// blank. The readers of JSON and Parquet write lists so. Any other field is one text, or none if it is blank.
+// Texts keep the white space around them.
 func TextList(field string) (texts []string, isList bool) {
-	if isList = bracketed(field) && json.Unmarshal([]byte(field), &texts) == nil; !isList {
+	list := strings.TrimSpace(field)
+	if isList = bracketed(list) && json.Unmarshal([]byte(list), &texts) == nil; !isList {
 		texts = []string{field}
 	}
-	for i := range texts {
-		texts[i] = strings.TrimSpace(texts[i])
-	}
-	return slices.DeleteFunc(texts, func(text string) bool { return text == "" }), isList
+	return slices.DeleteFunc(texts, func(text string) bool { return strings.TrimSpace(text) == "" }), isList
 }
 
 // IsList reports whether a field is a list, as JSON writes it or as Python writes one of strings.

@@ -12,7 +12,7 @@ func TestTextList(t *testing.T) {
 		field, texts string
 		json, list   bool
 	}{
-		{"[\n \"a, b\", null, \" \", \" \\u00e9\"]", "a, b|é", true, true}, {"[]", "", true, true}, {"", "", false, false},
+		{"[\n \"a, b\", null, \" \", \" \\u00e9\"]", "a, b| é", true, true}, {"[]", "", true, true}, {"", "", false, false},
 		{"['a', \"b's\"]", "['a', \"b's\"]", false, true}, {"[1, 2]", "[1, 2]", false, true}, {"[ -f x ]", "[ -f x ]", false, false},
 	} {
 		if texts, ok := TextList(c.field); strings.Join(texts, "|") != c.texts || ok != c.json || IsList(c.field) != c.list {

@@ -68,6 +68,16 @@ func (r *Row) Field(at int) string {
 	return strings.TrimSpace(strings.TrimRight(f, "\x00"))
 }
 
+// Text returns column at of the row for a pretrained tokenizer, to which the space around a text matters.
+// Between bars, that space is padding.
+func (r *Row) Text(at int) string {
+	field := r.Field(at)
+	if !r.Options.Rules.UntrimmedTexts() || r.Reader != nil && r.Reader.Format().Separator == '|' {
+		return field
+	}
+	return strings.TrimRight(r.fields[at], "\x00")
+}
+
 // readsDash reports whether a padded dash in a column is 0, and notes that. Between bars, all fields are padded.
 func (r *Row) readsDash(at int) bool {
 	c, o := &r.Columns[at], r.Options

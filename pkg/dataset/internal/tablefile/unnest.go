@@ -55,7 +55,7 @@ func (r *Rows) unnest() bool {
 		return false
 	}
 	var isList bool
-	if p.texts, isList = cell.TextList(r.Field(p.at)); !isList && p.label < 0 {
+	if p.texts, isList = cell.TextList(r.Text(p.at)); !isList && p.label < 0 {
 		return false
 	}
 	if p.positives = len(p.texts); p.positives == 0 && p.label < 0 {
@@ -63,7 +63,7 @@ func (r *Rows) unnest() bool {
 	}
 	for _, name := range u.Negatives {
 		if at := slices.Index(r.Names, name); at >= 0 {
-			texts, _ := cell.TextList(r.Field(at))
+			texts, _ := cell.TextList(r.Text(at))
 			p.texts = append(p.texts, texts...)
 		}
 	}

@@ -108,6 +108,9 @@ func (l *learner) seeText(field string) string {
 	if l.opts.isNegative(l.name) {
 		if texts, isList := cell.TextList(field); isList {
 			l.longest = max(l.longest, len(texts))
+			for i := range texts {
+				texts[i] = strings.TrimSpace(texts[i])
+			}
 			return strings.Join(texts, " ")
 		}
 	}
@@ -163,7 +166,7 @@ func (c *RowEncoder) numberItems() {
 // textOf returns the text of a column in the current row; "" for a negative that the row lacks. The items
 // of a list must be asked for in their order.
 func (c *RowEncoder) textOf(col *csvColumn) string {
-	switch field := c.Rows.Field(col.At); col.item {
+	switch field := c.Rows.Text(col.At); col.item {
 	case 0:
 		return field
 	case 1:
@@ -172,12 +175,15 @@ func (c *RowEncoder) textOf(col *csvColumn) string {
 	if col.item > len(c.negatives) {
 		return ""
 	}
+	if !c.Opts.rules().UntrimmedTexts() {
+		return strings.TrimSpace(c.negatives[col.item-1])
+	}
 	return c.negatives[col.item-1]
 }
 
 // encodeNegative encodes one text of a column of negatives, unless a pretrained tokenizer does.
 func (c *RowEncoder) encodeNegative(col *csvColumn) error {
-	text := c.textOf(col)
+	text := strings.TrimSpace(c.textOf(col))
 	if col.item == 1 && text == "" {
 		col.Missing++
 	} else if col.item == 1 {
