@@ -24,8 +24,8 @@ var ErrGenerates = language.ErrGenerates
 func IsJSONLines(name string) bool { return language.IsJSONLines(name) }
 
 // HasExamples reports whether format language reads a file of this name as documents and conversations
-// in JSON or Parquet, not as plain text.
-func HasExamples(name string) bool { return language.HasExamples(name) }
+// whatever its options are. Language.HasExamples also knows about CSV files.
+func HasExamples(name string) bool { return new(Language).HasExamples(name) }
 
 // Frequent lists the first words with their counts. More may exist than are given.
 func Frequent(words []Count, exist int) string { return core.Frequent(words, exist) }

@@ -133,7 +133,7 @@ func openData(root *node) {
 }
 
 // defaultFormat chooses the format for the data of a pretrained model that name none: tagged if they say
-// so, table if they have a target, and else language, unless they look like a table.
+// so, table if they have a target, and else language, unless they are a table with fields that it lacks.
 func defaultFormat(root *node) {
 	data := root.field("data")
 	if !hasPretrained(root) || takesStartModel(root) || data.field("train") == nil || data.field("format") != nil {
@@ -145,8 +145,11 @@ func defaultFormat(root *node) {
 		format = formatTagged
 	case data.field("target") != nil:
 		format = "table"
-	case namesTable(data):
+	case !namesTable(data):
+	case slices.ContainsFunc(data.entries, func(e entry) bool { return !dataset.Has(format, e.key) }):
 		return
+	case data.field("table") == nil:
+		data.entries = append(data.entries, entry{"table", data.at, &node{value: true, at: data.at}})
 	}
 	data.entries = slices.Insert(data.entries, 0, entry{"format", data.at, &node{value: format, at: data.at}})
 }

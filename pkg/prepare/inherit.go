@@ -74,8 +74,8 @@ func (h *heir) sameTask() bool {
 // the start weights depend on them. All fields that are not listed here are such.
 func (h *heir) encodingFields() (fields []nn.Field) {
 	ofJob := []string{"name", "train", "test", "validation", "refit", "splitter", "stride", "season", "broken", // which records there are
-		"header", "names", "separator", "quotes", "encoding", "sheet", "decimal", "dates", "missing_words", "coerce", // how files are written
-		"target", "columns", "inputs", "weight", "time", "by", "regular", "negatives", "max_negatives", // which columns they have
+		"header", "names", "separator", "quotes", "encoding", "table", "sheet", "decimal", "dates", "missing_words", "coerce", // how files are written
+		"target", "columns", "inputs", "weight", "time", "by", "regular", "negatives", "max_negatives", "prompt", "answer", // which columns they have
 		"positive", "normalise_target", "tokenizer", "decoder", "tokenizers"} // what the fit or pinning keeps
 	input, _ := h.old.Keeps(&h.Start)
 	for _, e := range dataset.Catalogue() {

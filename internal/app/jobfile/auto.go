@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -24,7 +23,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
 )
 
-// Auto describes the automatic job for a table or a folder of images.
+// Auto describes the automatic job for a table, a folder of images, or the data of a language model.
 type Auto struct {
 	Target, Test, Time, By    string
 	Known, Group, SplitTime   string
@@ -34,6 +33,7 @@ type Auto struct {
 	Horizon                   int
 	TextEncoder, ImageEncoder string
 	Anomalies                 bool
+	Model, Prompt, Answer     string // a language model, and the columns of its data
 }
 
 var (
@@ -48,9 +48,9 @@ func (f *File) IsData() bool {
 		return false
 	}
 	if _, err := os.Stat(f.Path); err != nil { // a pattern, a URL, or below --data-root
-		return f.Auto.Target+f.Auto.User != "" || f.Auto.Anomalies
+		return f.Auto.Target+f.Auto.User+f.Auto.Model != "" || f.Auto.Anomalies
 	}
-	return f.isImages() || IsTable(f.Path)
+	return f.isImages() || IsTable(f.Path) || f.Auto.Model != "" && filepath.Ext(f.Path) != ".json" // a text may have lines like those of a job
 }
 
 // isImages reports whether FILE is a folder or an archive.
@@ -71,6 +71,9 @@ func (f *File) Text() ([]byte, error) {
 		}
 		return text, nil
 	}
+	if f.Auto.isLanguage() {
+		return f.languageJob()
+	}
 	if f.Auto.Anomalies {
 		return f.anomalyJob()
 	}
@@ -81,7 +84,7 @@ func (f *File) Text() ([]byte, error) {
 		return nil, err
 	}
 	if f.Auto.Target+f.Auto.User == "" && !f.isImages() && !dataset.IsCoNLL(f.Path) && !slices.ContainsFunc(f.Overrides, namesModel) {
-		return nil, usererr.Hint(fmt.Errorf("%s is not a job file, so --target must name the column to predict", f.Path), "`lockstep data "+f.Path+"` lists the columns; without a target, --anomalies finds unusual rows, and --user with --item recommends")
+		return nil, usererr.Hint(fmt.Errorf("%s is not a job file, so --target must name the column to predict", f.Path), "`lockstep data "+f.Path+"` lists the columns; without a target, --anomalies finds unusual rows, --user with --item recommends, and --model fine-tunes a language model")
 	}
 	return f.Auto.job(f.Path), nil
 }
@@ -101,12 +104,8 @@ func (a *Auto) checkRecommender() error {
 
 // job returns the automatic job for the data at path.
 func (a *Auto) job(path string) []byte {
-	var b strings.Builder
-	field := func(key string, value any, given bool) {
-		if text, _ := json.Marshal(value); given { // YAML reads JSON; the job refuses a null
-			fmt.Fprintf(&b, "%s: %s\n", key, text)
-		}
-	}
+	var text []byte
+	field := func(key string, value any, given bool) { text = appendField(text, key, value, given) }
 	columns := func(key, names string) {
 		if list := strings.Split(names, ","); len(list) > 1 {
 			field(key, list, true)
@@ -115,7 +114,7 @@ func (a *Auto) job(path string) []byte {
 		}
 	}
 	field("name", nameOfData(path), true)
-	b.WriteString("data:\n")
+	text = append(text, "data:\n"...)
 	field("  format", "table", a.Anomalies)
 	field("  train", path, true)
 	field("  test", a.Test, a.Test != "")
@@ -146,7 +145,7 @@ func (a *Auto) job(path string) []byte {
 	field("model", map[string]any{"auto": encoders}, true)
 	field("recipe", "denoising_autoencoder", a.Anomalies)
 	field("loss", map[string]any{"quantile": map[string]any{"quantiles": slices.Sorted(slices.Values(a.Quantiles))}}, len(a.Quantiles) > 0)
-	return []byte(b.String())
+	return text
 }
 
 // combine returns data.combine for a list such as "mean" or "max,price=last". A word alone is for the targets.
@@ -185,8 +184,8 @@ func nameOfData(path string) string {
 // warnUnused tells the user of flags that a job file ignores. That is not an error, as the
 // environment may set them for another command.
 func (f *File) warnUnused() {
-	if f.Auto != nil && !f.IsData() && !slices.Equal(f.Auto.job(""), new(Auto).job("")) {
-		fmt.Fprintln(f.Warnings(), "lockstep: warning: --target, --test and the other flags for tables are ignored for a job file; use --set, as in --set data.target=NAME")
+	if f.Auto != nil && !f.IsData() && (f.Auto.isLanguage() || !slices.Equal(f.Auto.job(""), new(Auto).job(""))) {
+		fmt.Fprintln(f.Warnings(), "lockstep: warning: --target, --test, --model and the other flags for tables are ignored for a job file; use --set, as in --set data.target=NAME")
 	}
 }
 

@@ -19,7 +19,10 @@ import (
 
 // Task returns the task of the formats language and text.
 func Task() task.Task {
-	return task.Task{Is: finetune.PredictsTokens, Finetune: rules, Published: published, Reads: task.Language}
+	return task.Task{Is: finetune.PredictsTokens, Finetune: rules, Published: published, Reads: task.Language, Comments: map[string]string{
+		"data.table": "each row is a record",
+		"model":      "Trained with LoRA; {pretrained: NAME, mode: full} trains all weights. `lockstep validate FILE` prints the\ndefaults of training, which fields such as epochs and optimizer replace.",
+	}}
 }
 
 func rules(kind pretrained.Kind) finetune.Rules {
@@ -57,7 +60,7 @@ func languageData(p *finetune.Pinner, e *finetune.Entry) error {
 	p.Replace("data.format", "language")
 	p.Replace(e.Path+".from", dataset.LanguageInput)
 	length := 512 // every window of a text file is full
-	if dataset.HasExamples(p.Data.Train.Path) {
+	if data, _ := p.Data.Options.(*dataset.Language); cmp.Or(data, &dataset.Language{}).HasExamples(p.Data.Train.Path) {
 		length = 1024
 	}
 	return p.AddTokenizer(e, dataset.LanguageInput, length)

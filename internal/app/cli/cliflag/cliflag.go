@@ -3,7 +3,10 @@
 package cliflag
 
 import (
+	"errors"
 	"fmt"
+	"os"
+	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -34,7 +37,8 @@ const AutoHelp = `
 
 FILE may also be a table with --target, --anomalies, or --user and --item, or a
 folder with one subfolder of images per class. Column types, splits, the model and
-its training are then chosen from the data;
+its training are then chosen from the data. With --model, FILE holds chats, prompts
+with their answers, or text, on which that language model is fine-tuned.
 ` + "`lockstep init`" + ` writes that job as a file.`
 
 // scale adds the flags that abbreviate --set for the parts of the field scale.
@@ -78,6 +82,21 @@ func AutoJob(f *jobfile.File, flags *pflag.FlagSet) {
 	flags.StringVar(&a.Rating, "rating", "", "recommend: the column of ratings, of which low ones do not count as liked")
 	flags.StringVar(&a.TextEncoder, "text-encoder", "", "pretrained model for text columns, hf://owner/name or a folder (default: none)")
 	flags.StringVar(&a.ImageEncoder, "image-encoder", "", "pretrained model for images, hf://owner/name or a folder (default: none)")
+	languageModel(a, flags)
+}
+
+// languageModel adds the flags that fine-tune a language model.
+func languageModel(a *jobfile.Auto, flags *pflag.FlagSet) {
+	flags.Func("model", "fine-tune this language model on the chats or texts of FILE, of which a tenth is the default for --test: hf://owner/name, a folder or a model file", func(model string) error {
+		if _, err := os.Stat(model); err != nil && !strings.ContainsAny(model, `./\`) {
+			return errors.New("expected hf://owner/name, a folder or a model file")
+		}
+		a.Model = model
+		return nil
+	})
+	config.Rename(flags.Lookup("model"), "language-model") // for bench it names networks
+	flags.StringVar(&a.Prompt, "prompt-column", "", "with --model: the column or key of the prompts (default: prompt)")
+	flags.StringVar(&a.Answer, "answer-column", "", "with --model: the column or key of the answers (default: completion)")
 }
 
 // Session adds the flags that say how to reach a running cluster.

@@ -26,11 +26,13 @@ type Encoder struct {
 	// Chat is nil without a template: an answer then follows its prompt directly.
 	Chat   *tokenizer.Chat
 	Length int
+
+	tools, arguments tokenizer.JSON // that Chat has
 }
 
 // With returns an Encoder whose template gets tools and arguments.
 func (e Encoder) With(tools, arguments tokenizer.JSON) (_ Encoder, err error) {
-	if e.Chat != nil {
+	if e.tools, e.arguments = tools, arguments; e.Chat != nil {
 		e.Chat, err = e.Chat.With(tools, arguments)
 	} else if tools != "" {
 		err = errToolsNeedTemplate
@@ -41,7 +43,7 @@ func (e Encoder) With(tools, arguments tokenizer.JSON) (_ Encoder, err error) {
 // Prompt returns the tokens after which the model generates an answer. They are those before that
 // answer in training.
 func (e Encoder) Prompt(messages []tokenizer.Message) ([]int32, error) {
-	switch {
+	switch e, messages = e.once(messages); {
 	case e.Chat != nil:
 		ids, err := e.Chat.EncodePrompt(messages)
 		return ids, withRemedy(err)
@@ -77,6 +79,7 @@ func (e Encoder) RawPrompt(text string) []int32 {
 // Records encodes a conversation as one record. If the template rewrites answers once further turns
 // follow, each answer gets a record of its own, with the history that generation would see.
 func (e Encoder) Records(messages []tokenizer.Message) (records []tokenizer.Conversation, cut bool, err error) {
+	e, messages = e.once(messages)
 	c, cut, err := e.fit(messages, e.encode)
 	if err == nil || e.Chat == nil || errors.Is(err, ErrTooLong) || errors.Is(err, tokenizer.ErrTemplateLimit) || errors.Is(err, tokenizer.ErrToolsDropped) {
 		return []tokenizer.Conversation{c}, cut, err

@@ -15,7 +15,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
 	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
 )
 
@@ -25,7 +24,7 @@ type Example struct {
 	Messages []tokenizer.Message
 	// Tools and Arguments are those of tokenizer.Chat.With.
 	Tools, Arguments tokenizer.JSON
-	// Unanswered marks a ShareGPT conversation without an answer, as exports of real chats have them.
+	// Unanswered marks a conversation without an answer, as exports of real chats and spreadsheets have them.
 	Unanswered bool
 	// Unread lists the keys of the record that were not read, and may change its meaning.
 	Unread []string
@@ -37,7 +36,7 @@ const forms = `"messages", "prompt" and "completion", "text", "conversations" (S
 var ErrSyntax = errors.New("is not valid JSON")
 
 // Parse reads a record, which is a JSON object. Its keys tell its form; the first form that fits is taken.
-func Parse(record []byte) (e Example, err error) {
+func (k Keys) Parse(record []byte) (e Example, err error) {
 	var object fields
 	err = json.Unmarshal(record, &object)
 	if _, ok := errors.AsType[*json.SyntaxError](err); ok {
@@ -45,11 +44,15 @@ func Parse(record []byte) (e Example, err error) {
 	} else if object == nil {
 		return e, errors.New("is not a JSON object; expected one with " + forms)
 	}
+	named, err := k.rename(object)
 	switch has := object.has; {
+	case err != nil:
+	case named:
+		err = e.readCompletion(object, k.PromptsOnly)
 	case has("messages"):
 		err = e.addMessages(object, "messages", "")
 	case has("completion"):
-		err = e.readCompletion(object)
+		err = e.readCompletion(object, k.PromptsOnly)
 	case has("text"):
 		if e.Text, err = object.text("text"); err == nil && !object.lacks("tools") {
 			err = errors.New(`has "tools" beside "text"; tools belong to a conversation`)
@@ -61,11 +64,13 @@ func Parse(record []byte) (e Example, err error) {
 	case has("conversations"):
 		err = e.readShareGPT(object)
 	case has("instruction"):
-		err = e.readAlpaca(object)
+		err = e.readAlpaca(object, k.PromptsOnly)
 	case has("prompt"):
-		err = e.readCompletion(object)
+		err = e.readCompletion(object, k.PromptsOnly)
+	case object["text"] != nil: // an empty cell
+		return e, nil
 	default:
-		err = fmt.Errorf("has the keys %s; expected %s", wording.ClipList(slices.Sorted(maps.Keys(object))), forms)
+		err = fmt.Errorf("has the keys %s; expected %s; %s", object.keys(), forms, nameKeys)
 	}
 	if err == nil {
 		err = cmp.Or(readRating(object), e.checkMedia(object), e.readSystem(object), e.readSettings(object))
@@ -85,10 +90,13 @@ func isPreference(object fields) bool {
 }
 
 // readCompletion reads a prompt and its completion, each a string or messages. Answers in the prompt have no loss.
-func (e *Example) readCompletion(object fields) error {
+func (e *Example) readCompletion(object fields, optional bool) error {
 	err := e.addMessages(object, "prompt", "user")
 	for i, m := range e.Messages {
 		e.Messages[i].NoLoss = m.Role == "assistant"
+	}
+	if e.Unanswered = !object.has("completion") && (optional || object["completion"] != nil); e.Unanswered {
+		return err
 	}
 	return cmp.Or(err, e.addMessages(object, "completion", "assistant"))
 }
@@ -122,14 +130,14 @@ func asFunctions(tools []value) value {
 
 // readAlpaca reads an instruction, its input and the output, as LLaMA-Factory does: a line break is
 // between the first two, and "history" has earlier pairs. Dolly calls the last two context and response.
-func (e *Example) readAlpaca(object fields) error {
+func (e *Example) readAlpaca(object fields, optional bool) error {
 	var history [][]string
-	if pairs := object.take("history"); pairs != nil && json.Unmarshal(pairs, &history) != nil ||
+	if pairs := unquoted(object.take("history")); len(pairs) > 0 && json.Unmarshal(pairs, &history) != nil ||
 		slices.ContainsFunc(history, func(pair []string) bool { return len(pair) != 2 }) {
 		return errors.New(`"history" must be a list like [["question", "answer"]]`)
 	}
 	outputKey := object.first("output", "response")
-	if !object.has(outputKey) {
+	if e.Unanswered = !object.has(outputKey); e.Unanswered && !optional && object[outputKey] == nil {
 		return errors.New(`has "instruction", but no "output"; add the answer to learn`)
 	}
 	instruction, err1 := object.text("instruction")
@@ -140,6 +148,9 @@ func (e *Example) readAlpaca(object fields) error {
 	}
 	for _, pair := range append(history, []string{instruction + input, output}) {
 		e.Messages = append(e.Messages, tokenizer.Message{Role: "user", Content: pair[0]}, tokenizer.Message{Role: "assistant", Content: pair[1]})
+	}
+	if e.Unanswered {
+		e.Messages = e.Messages[:len(e.Messages)-1]
 	}
 	return cmp.Or(err1, err2, err3)
 }

@@ -31,7 +31,7 @@ func TestFormsOfOneConversationAgree(t *testing.T) {
 		inString, _ := json.Marshal(messages)
 		for _, record := range []object{{"messages": messages}, {"messages": parts}, {"messages": string(inString)}, {"conversations": shared, "tools": "[]"}} {
 			text, _ := json.Marshal(record)
-			if e, err := Parse(text); err != nil || !slices.Equal(e.Messages, want) || e.Unread != nil || e.Tools != "" {
+			if e, err := (Keys{}).Parse(text); err != nil || !slices.Equal(e.Messages, want) || e.Unread != nil || e.Tools != "" {
 				t.Fatalf("%s: %+v, %v", text, e, err)
 			}
 		}
@@ -59,11 +59,11 @@ func FuzzParse(f *testing.F) {
 		f.Fatal(err)
 	}
 	f.Fuzz(func(t *testing.T, record []byte) {
-		x, err := Parse(record)
+		x, err := (Keys{}).Parse(record)
 		if err != nil || x.Messages == nil {
 			return
 		}
-		e, err := Encoder{tok, chat, 512}.With(x.Tools, x.Arguments)
+		e, err := Encoder{Tokenizer: tok, Chat: chat, Length: 512}.With(x.Tools, x.Arguments)
 		if err != nil {
 			return
 		}

@@ -6,8 +6,8 @@ import (
 
 func (o *Language) hooks() core.Hooks {
 	return core.Hooks{
-		IsTable:           HasExamples,
-		Splitter:          splitterOf,
+		IsTable:           o.HasExamples,
+		Splitter:          o.splitterOf,
 		Tokenizers:        o.Tokenizers,
 		WithoutTokenizers: func() core.Options { return core.Changed(o, func(c *Language) { c.Tokenizers = nil }) },
 		Given:             o.given,
@@ -15,8 +15,8 @@ func (o *Language) hooks() core.Hooks {
 }
 
 // splitterOf returns 0 for a plain text, of which the end is held out.
-func splitterOf(train string, given int) int {
-	if !HasExamples(train) {
+func (o *Language) splitterOf(train string, given int) int {
+	if !o.HasExamples(train) {
 		return 0
 	}
 	return given

@@ -17,7 +17,7 @@ import (
 )
 
 // Language is data for a pretrained language model: a text file, or documents and conversations in JSON
-// or Parquet. A record is a sequence of tokens of variable length. Its targets are the tokens one
+// or a table. A record is a sequence of tokens of variable length. Its targets are the tokens one
 // place later, with a mask that leaves out everything but the answers of a conversation.
 type Language struct {
 	// Template replaces the model's chat template, unless it is "". NoTemplate uses none, and "chatml"
@@ -25,6 +25,10 @@ type Language struct {
 	Template string
 	// TemplateArguments are booleans and strings that the template gets, unless a record has its own.
 	TemplateArguments map[string]any
+	// Prompt and Answer name the keys or columns with the user's message and its answer; "" means prompt and completion.
+	Prompt, Answer string
+	// Table means that a CSV file has a record in each row. Otherwise it is plain text, unless Prompt or Answer is set.
+	Table bool
 	// Encoding names how bytes stand for characters; "" recognizes it.
 	Encoding string
 	// Tokenizers has the model's tokenizer, with the maximum number of positions of a record.
@@ -46,11 +50,15 @@ func Format() core.Format {
 	return core.Format{
 		Entry: nn.Entry{
 			Name: "language",
-			Summary: "data for a pretrained language model: a text file, or JSON Lines, a JSON array or Parquet with `text`, `messages`, `prompt` and `completion`, " +
+			Summary: "data for a pretrained language model: a text file, or JSON Lines, a JSON array, Parquet, Excel or CSV with `text`, `messages`, `prompt` and `completion`, " +
 				"ShareGPT's `conversations`, or Alpaca's `instruction`; a conversation has a loss only on its answers; optionally compressed",
 			Fields: append(core.FilesFields("path"), core.SplitterField(), core.EncodingField(),
 				nn.Field{Name: "length", Type: nn.TypeInteger, Min: core.Bound(4), Max: core.Bound(1 << 16),
-					Summary: "maximum number of tokens per record; by default 1024 for JSON and Parquet, and 512 for text. Longer documents are split. A longer conversation loses later turns, then the middle of its prompt, and is skipped if its answer still does not fit"},
+					Summary: "maximum number of tokens per record; by default 1024 for JSON and tables, and 512 for text. Longer documents are split. A longer conversation loses later turns, then the middle of its prompt, and is skipped if its answer still does not fit"},
+				nn.Field{Name: "prompt", Type: nn.TypeText, Summary: "the key or column with the user's message; by default prompt"},
+				nn.Field{Name: "answer", Type: nn.TypeText, Summary: "the key or column with the answer to learn; by default completion"},
+				nn.Field{Name: "table", Type: nn.TypeBoolean,
+					Summary: "reads a .csv or .tsv file as a table with a record in each row, not as plain text; implied by prompt, by answer, and by leaving out format"},
 				nn.Field{Name: "template", Type: nn.TypeText,
 					Summary: "a Jinja chat template instead of the model's own; chatml for the built-in one, which writes tools; or none to let a completion follow its prompt directly"},
 				nn.Field{Name: "template_arguments", Type: nn.TypeMapping,
@@ -66,7 +74,11 @@ func Format() core.Format {
 			if t := a.Text("template"); t != "" && t != NoTemplate && t != corpus.ChatML && !strings.Contains(t, "messages") {
 				bad("template", "does not use messages; give the text of a Jinja chat template, %s or %s", corpus.ChatML, NoTemplate)
 			}
+			if column := a.Text("answer"); column != "" && column == cmp.Or(a.Text("prompt"), "prompt") {
+				bad("answer", "%q is the column of the prompts too; name another", column)
+			}
 			return &Language{Template: a.Text("template"), TemplateArguments: a.Mapping("template_arguments"),
+				Prompt: a.Text("prompt"), Answer: a.Text("answer"), Table: a.Bool("table"),
 				Encoding: a.Text("encoding"), Tokenizers: core.DecodeTokenizers(a)}
 		},
 	}
@@ -108,7 +120,7 @@ func (o *Language) fit(ctx context.Context, e *core.Env, s core.Split, m *shard.
 		return nil, err
 	}
 	m.Input = languageInput(m.Fit)
-	if m.Planes, err = o.planes(m, true); err != nil || !HasExamples(s.Files.Path) {
+	if m.Planes, err = o.planes(m, true); err != nil || !o.HasExamples(s.Files.Path) {
 		return nil, err
 	}
 	return nil, o.examples(ctx, e, s, func(x corpus.Example, _ place) error {
@@ -168,7 +180,7 @@ func (o *Language) load(ctx context.Context, e *core.Env, s core.Split, m *shard
 	if err != nil {
 		return nil, err
 	}
-	t := &core.Table{Table: stored}
+	t := &core.Table{Table: stored, Warnings: o.plainWarnings(s)}
 	if err := w.report(t); err != nil {
 		return nil, errors.Join(err, t.Close())
 	}
@@ -177,7 +189,7 @@ func (o *Language) load(ctx context.Context, e *core.Env, s core.Split, m *shard
 
 // write passes the text or the examples of a split to w.
 func (o *Language) write(ctx context.Context, e *core.Env, s core.Split, w *sequenceWriter) error {
-	if HasExamples(s.Files.Path) {
+	if o.HasExamples(s.Files.Path) {
 		return o.examples(ctx, e, s, w.example)
 	}
 	document := w.encoder.NewDocument(w.queue, w.sequence)

@@ -3,6 +3,7 @@ package language
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -17,6 +18,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/corpus"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/datafile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/partition"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tablefile"
 )
 
 // maxRecordBytes bounds a record of a JSON file.
@@ -24,20 +26,25 @@ const maxRecordBytes = 64 << 20
 
 // IsJSONLines reports whether format language reads a file as JSON, not as plain text or Parquet.
 func IsJSONLines(name string) bool {
-	return slices.Contains([]string{".jsonl", ".ndjson", ".json"}, path.Ext(datafile.Uncompressed(name)))
+	return hasExtension(name, ".jsonl", ".ndjson", ".json")
 }
 
-// HasExamples reports whether format language reads a file as documents and conversations, not as plain text.
-func HasExamples(name string) bool {
-	return IsJSONLines(name) || slices.Contains([]string{".parquet", ".pq"}, path.Ext(datafile.Uncompressed(name)))
+// HasExamples reports whether a file is read as documents and conversations, not as plain text.
+func (o *Language) HasExamples(name string) bool {
+	return IsJSONLines(name) || hasExtension(name, ".parquet", ".pq", ".xlsx") || isCSV(name) && (o.Table || o.Prompt+o.Answer != "")
 }
 
-// place is where a record is. JSON Lines has a line, Parquet a number, and a JSON array both.
+func hasExtension(name string, extensions ...string) bool {
+	return slices.Contains(extensions, path.Ext(datafile.Uncompressed(name)))
+}
+
+// place is where a record is. JSON Lines, CSV and Excel have a line, Parquet a number, and a JSON array both.
 type place struct {
 	file     string
 	line     int
 	record   int64
 	numbered bool
+	notes    *[]tablefile.Note // of the reader of a table, which may add more until it ends; or nil
 }
 
 func (p place) errorf(field, format string, args ...any) *core.Error {
@@ -57,40 +64,46 @@ func (o *Language) examples(ctx context.Context, e *core.Env, s core.Split, f fu
 	if err != nil {
 		return err
 	}
+	n, keys := int64(-1), corpus.Keys{Prompt: o.Prompt, Answer: o.Answer, PromptsOnly: s.Unlabelled}
+	return o.splitRecords(ctx, e, s, func(src *datafile.File, record []byte, at place) error {
+		if n++; !s.Part.Keep(n) {
+			return nil
+		}
+		x, err := parse(src, keys, record, at)
+		if err != nil {
+			return err
+		}
+		return f(x, at)
+	})
+}
+
+// splitRecords calls f with all records of the files of a split.
+func (o *Language) splitRecords(ctx context.Context, e *core.Env, s core.Split, f func(*datafile.File, []byte, place) error) error {
+	if isCSV(s.Files.Path) || hasExtension(s.Files.Path, ".xlsx") {
+		return o.tableRecords(ctx, e, s, f)
+	}
 	files, err := e.TableFiles(ctx, s.Path, s.Files.Path)
 	if err != nil {
 		return err
 	}
-	n := int64(-1)
 	for _, file := range files {
 		src, err := e.Open(s.Path, file.Name)
 		if err != nil {
 			return err
 		}
-		err = o.records(ctx, src, s.Fitted, func(record []byte, at place) error {
-			if n++; !s.Part.Keep(n) {
-				return nil
-			}
-			x, err := parse(src, record, at)
-			if err != nil {
-				return err
-			}
-			return f(x, at)
-		})
-		if closed := src.Close(); err != nil {
+		err = o.records(ctx, src, s.Fitted, func(record []byte, at place) error { return f(src, record, at) })
+		if err = cmp.Or(err, src.Close()); err != nil {
 			return err
-		} else if closed != nil {
-			return closed
 		}
 	}
 	return nil
 }
 
-func parse(src *datafile.File, record []byte, at place) (corpus.Example, error) {
+func parse(src *datafile.File, keys corpus.Keys, record []byte, at place) (corpus.Example, error) {
 	if !utf8.Valid(record) {
 		return corpus.Example{}, src.NotUTF8(at.line, "", string(record))
 	}
-	switch x, err := corpus.Parse(record); {
+	switch x, err := keys.Parse(record); {
 	case errors.Is(err, corpus.ErrSyntax) && !at.numbered:
 		return x, at.errorf(src.Field, "%v; write one whole object per line, or one array of all objects", err)
 	case err != nil:

@@ -1,6 +1,7 @@
 package language
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -14,6 +15,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/offload"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/corpus"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tablefile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/text"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
@@ -37,6 +39,7 @@ type sequenceWriter struct {
 	cut, tooLong, empty, unanswered occurrences
 	unread                          occurrences // examples with keys that are not read
 	unreadKeys                      []string
+	notes                           *[]tablefile.Note // of a table, or nil
 }
 
 // occurrences counts examples, and remembers where the first is.
@@ -72,6 +75,7 @@ func newSequenceWriter(ctx context.Context, c corpus.Encoder, s core.Split, m *s
 
 // example queues the records of an example.
 func (w *sequenceWriter) example(x corpus.Example, at place) error {
+	w.notes = at.notes
 	w.noteUnread(append(x.Unread, w.unusedKeys(x)...), at)
 	switch {
 	case x.Unanswered:
@@ -194,6 +198,9 @@ func (w *sequenceWriter) report(t *core.Table) error {
 	w.tooLong.warn(t, "data.length", fmt.Sprintf(tooLong, conversations(w.tooLong), "skipped: the answer does not fit", w.encoder.Length))
 	w.cut.warn(t, "data.length", fmt.Sprintf(tooLong, conversations(w.cut), "lost later turns or the middle of the prompt, to fit", w.encoder.Length))
 	w.unanswered.warn(t, s.Path, conversations(w.unanswered)+" skipped: there is no answer to learn (this is the first); add one, or remove the conversation")
+	for _, n := range *cmp.Or(w.notes, new([]tablefile.Note)) {
+		t.Warnings = append(t.Warnings, core.Warning{Field: s.Path, File: n.File, Line: n.Line, Message: n.Message})
+	}
 	unit := "line"
 	if w.unread.first.numbered {
 		unit = "record"

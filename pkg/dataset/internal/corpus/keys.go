@@ -1,0 +1,56 @@
+package corpus
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/internal/base/suggest"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
+)
+
+// Keys say where records have their prompts and answers. The zero value reads the usual forms.
+type Keys struct {
+	// Prompt and Answer, unless they are "", replace the keys "prompt" and "completion".
+	Prompt, Answer string
+	// PromptsOnly means that a record needs no answer. One without is Unanswered.
+	PromptsOnly bool
+}
+
+const nameKeys = "or name the two with --prompt-column and --answer-column, in a job file data.prompt and data.answer"
+
+// rename gives the prompt and the answer of a record their usual keys, and reports whether it has done so.
+// A conversation that has neither stays as it is, so that a model can be tested on files in the usual forms.
+func (k Keys) rename(object fields) (renamed bool, err error) {
+	prompt, answer := cmp.Or(k.Prompt, "prompt"), cmp.Or(k.Answer, "completion")
+	if k.Prompt+k.Answer == "" || object[k.Prompt] == nil && object[k.Answer] == nil && slices.ContainsFunc([]string{"messages", "conversations", "prompt"}, object.has) {
+		return false, nil
+	}
+	for _, key := range []string{prompt, answer} {
+		if object[key] == nil && (key == prompt || !k.PromptsOnly) {
+			return false, fmt.Errorf("has no %q%s; it has %s", key, suggest.DidYouMean(key, slices.Sorted(maps.Keys(object))), object.keys())
+		}
+	}
+	if !object.has(prompt) {
+		return false, fmt.Errorf("%q is empty; add the prompt, or remove the record", prompt)
+	}
+	question, reply := asText(object.take(prompt)), asText(object.take(answer))
+	object["prompt"], object["completion"] = question, reply
+	return true, nil
+}
+
+// asText writes a number, a boolean or an object as a string. A list stays, as it holds messages, and none becomes null.
+func asText(v value) value {
+	switch {
+	case v == nil:
+		return value("null")
+	case v[0] == '"' || v[0] == '[':
+		return v
+	}
+	text, _ := json.Marshal(string(v)) // a string always has a JSON form
+	return text
+}
+
+func (f fields) keys() string { return wording.ClipList(slices.Sorted(maps.Keys(f))) }

@@ -1,0 +1,83 @@
+package language
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/datafile"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tablefile"
+	"github.com/lockstep-ml/lockstep/pkg/shard"
+)
+
+func isCSV(name string) bool { return hasExtension(strings.ToLower(name), ".csv", ".tsv") }
+
+// plainWarnings warns of a split that is read as plain text, although it seems to have records.
+func (o *Language) plainWarnings(s core.Split) []core.Warning {
+	const plain = "is read as one document of plain text, "
+	w := core.Warning{Field: s.Path, File: s.Files.Path}
+	switch {
+	case o.HasExamples(s.Files.Path):
+		return nil
+	case isCSV(s.Files.Path):
+		w.Message = plain + "with a loss on its header, separators and prompts; to read its rows, set data.table: true, or name the columns in data.prompt and data.answer"
+	case o.Prompt+o.Answer != "":
+		w.Message = plain + "which has no columns of prompts and answers; if it is a table, give it the name of its format, such as .csv or .jsonl"
+	default:
+		return nil
+	}
+	return []core.Warning{w}
+}
+
+// tableRecords calls f with the rows of CSV or Excel files, as JSON objects.
+func (o *Language) tableRecords(ctx context.Context, e *core.Env, s core.Split, f func(*datafile.File, []byte, place) error) error {
+	options := &tablefile.Options{Header: true, Quotes: true, Sniff: true, Separator: ',', Encoding: o.Encoding, MissingWords: []string{""}, Numeric: func(string) bool { return false }}
+	wanted := []shard.Column{{Name: cmp.Or(o.Prompt, "prompt")}} // they help to find the header
+	if !s.Unlabelled {
+		wanted = append(wanted, shard.Column{Name: cmp.Or(o.Answer, "completion")})
+	}
+	rows, err := tablefile.Open(ctx, e.Dir, tablefile.File{Field: s.Path, Name: s.Files.Path, Training: s.Fitted}, options, wanted)
+	if err != nil {
+		return err
+	}
+	defer rows.Close()
+	for {
+		if err := rows.Next(); err == io.EOF {
+			return nil
+		} else if err != nil {
+			return err
+		}
+		record, err := rowObject(&rows.Row)
+		if err == nil {
+			err = f(rows.Source, record, place{file: rows.Source.Name, line: rows.Line, notes: &rows.Notes})
+		}
+		if err != nil {
+			return err
+		}
+	}
+}
+
+// rowObject returns a row as a JSON object of strings. Empty cells are null.
+func rowObject(row *tablefile.Row) ([]byte, error) {
+	object := map[string]any{}
+	for at, name := range row.Names {
+		text := row.Text(at)
+		if err := row.CheckText(name, text); err != nil {
+			return nil, err
+		}
+		switch word := strings.ToLower(row.Field(at)); {
+		case name == "":
+		case word == "":
+			object[name] = nil
+		case name == "label" && slices.Contains([]string{"true", "false", "0", "1"}, word): // it rates the answer
+			object[name] = json.RawMessage(word)
+		default:
+			object[name] = text
+		}
+	}
+	return json.Marshal(object)
+}
