@@ -21,6 +21,9 @@ const (
 	probeTimeout   = 3 * time.Second // after which a probe ends
 	// probeFraction is the part of the time in which probes may use a link, once it was measured.
 	probeFraction = 0.1
+	// saturatedRest is the pause between probes if they time out on all links. The bytes of such a
+	// probe still travel, so it costs more than its time, and it cannot tell the links apart.
+	saturatedRest = 5 * time.Minute
 	// probed is the number of members that one worker probes: the next ones in the ring.
 	probed = 16
 	// The time of a link is the second shortest of the last probes, once there are enough: a busy
@@ -87,7 +90,7 @@ func (n *network) run(ctx context.Context) {
 			n.try(ctx, m)
 			tried, rest = time.Now(), 0
 			if len(n.took[m.WorkerId]) >= minProbes {
-				rest = time.Duration(float64(tried.Sub(began)) * (1/probeFraction - 1))
+				rest = n.restAfter(tried.Sub(began))
 			}
 			next++
 		}
@@ -96,6 +99,16 @@ func (n *network) run(ctx context.Context) {
 			reported = time.Now()
 		}
 	}
+}
+
+// restAfter returns the pause after a probe of a link that was measured before.
+func (n *network) restAfter(probe time.Duration) time.Duration {
+	for _, m := range n.others {
+		if took := n.took[m.WorkerId]; len(took) == 0 || slices.Max(took) < probeTimeout {
+			return time.Duration(float64(probe) * (1/probeFraction - 1))
+		}
+	}
+	return saturatedRest
 }
 
 // try probes a member. Only errors that say nothing about the network do not count.

@@ -115,6 +115,28 @@ func TestProbesSpareSlowLinks(t *testing.T) {
 	})
 }
 
+// Probes that time out on all links become rare.
+func TestProbesSpareSaturatedLinks(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var probes atomic.Int64
+		g := &generation{
+			task: &task{job: "j"}, times: timeline.New(), outbox: session.NewOutbox(), assignment: &pb.Assignment{Generation: 3},
+			members: []*pb.Member{{WorkerId: "w1", Address: "a:1"}, {WorkerId: "w2", Address: "b:1"}},
+		}
+		g.probe = func(ctx context.Context, _ *pb.Member) error {
+			probes.Add(1)
+			<-ctx.Done()
+			return ctx.Err()
+		}
+		g.times.Enter(timeline.Waiting)
+		defer g.watchNetwork(t.Context())()
+		time.Sleep(2*saturatedRest + time.Minute)
+		if got := probes.Load(); got != minProbes+2 {
+			t.Errorf("%d probes, want %d", got, minProbes+2)
+		}
+	})
+}
+
 func without(all map[string]float64, id string) map[string]float64 {
 	delete(all, id)
 	return all

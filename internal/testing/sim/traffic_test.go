@@ -42,10 +42,10 @@ func TestHeavyTimeOfPackedSums(t *testing.T) {
 		local   int
 	}{"steps": {"seed=1", 0}, "rounds": {shortRounds, 4}} {
 		t.Run(name, func(t *testing.T) {
-			j := longJob{lanes: workers, steps: steps + 12, lane: time.Second, gradient: 4 * parameters, noise: true,
+			j := longJob{lanes: workers, steps: steps + 16, lane: time.Second, gradient: 4 * parameters, noise: true,
 				settings: []string{s.setting, "gradients=int4", "optimizer=sgd", "workers.min=8", "workers.verify=0", "checkpoint.every=100"}}
 			observe(t, site{workers: workers, rate: c.Bytes}, j.request(t, folder(t)), 100*time.Millisecond, func(r *trial) {
-				r.reaches(8, 5*time.Minute) // the first steps have finer units
+				r.reaches(12, 5*time.Minute) // the first steps have finer units, and share the links with the first probes
 				from, began := r.step(), time.Now()
 				r.reaches(from+steps, 5*time.Minute)
 				c.LocalSteps = s.local
