@@ -130,7 +130,7 @@ func (m *Model) decodeAfter(prompt []int32, c Choice, stream *tokenizer.Stream, 
 			return "", err == nil, err
 		}
 		text = stream.Next(token)
-		if tag, _ := p.Tokenizer().Token(token); p.Tokenizer().IsSpecial(token) && (tag == ToolCallStart || tag == toolCallEnd) {
+		if tag, _ := p.Tokenizer().Token(token); p.Tokenizer().IsSpecial(token) && isMarkup(tag) {
 			text += tag // the stream skips special tokens
 		}
 		return text, false, nil

@@ -2,6 +2,7 @@ package model
 
 import (
 	"encoding/json"
+	"slices"
 	"strings"
 	"unicode"
 
@@ -29,21 +30,26 @@ type ToolCall struct {
 	Arguments tokenizer.JSON `json:"arguments"`
 }
 
-// ParseToolCalls separates the calls of the form <tool_call>{"name": …, "arguments": {…}}</tool_call> from the rest
-// of an answer. A call that is cut off or malformed stays in the text. Names and arguments are not checked against the tools.
+// ParseToolCalls separates the calls from the rest of an answer. It knows the Hermes form,
+// <tool_call>{"name": …, "arguments": {…}}</tool_call>, and those of Qwen3.5, Gemma 4 and Phi-4-mini. A call that is
+// cut off or malformed stays in the text. Names and arguments are not checked against the tools.
 func ParseToolCalls(answer string) (text string, calls []ToolCall) {
+	return ParseToolCallsOf(answer, "")
+}
+
+// ParseToolCallsOf is ParseToolCalls for an answer to ChatOptions.Tools. Qwen3.5 writes strings without quotes, so only
+// the tools tell the string "12" from the number.
+func ParseToolCallsOf(answer string, tools tokenizer.JSON) (text string, calls []ToolCall) {
 	var rest strings.Builder
-	for {
-		before, after, found := strings.Cut(answer, ToolCallStart)
-		if rest.WriteString(before); !found {
-			break
+	for answer != "" {
+		at := BeforeToolCall(answer)
+		found, after := parseToolCall(answer[at:], tools)
+		if found == nil {
+			at = min(at+1, len(answer))
+			after = answer[at:]
 		}
-		if call, length := parseToolCall(after); length > 0 {
-			calls, answer = append(calls, call), after[length:]
-		} else {
-			rest.WriteString(ToolCallStart)
-			answer = after
-		}
+		rest.WriteString(answer[:at])
+		calls, answer = append(calls, found...), after
 	}
 	if len(calls) == 0 {
 		return rest.String(), nil
@@ -51,18 +57,43 @@ func ParseToolCalls(answer string) (text string, calls []ToolCall) {
 	return strings.TrimRightFunc(rest.String(), unicode.IsSpace), calls
 }
 
-// parseToolCall reads a call and its end tag, which its strings may contain too. The length is 0 if there is none.
-func parseToolCall(text string) (call ToolCall, length int) {
-	d := json.NewDecoder(strings.NewReader(text))
-	if d.DisallowUnknownFields(); d.Decode(&call) != nil || call.Name == "" {
-		return call, 0
+// BeforeToolCall returns the length of the text before the first tag that starts a call, or before a part of such a tag at its end.
+func BeforeToolCall(text string) int {
+	forms := callForms()
+	for at := range len(text) {
+		if text[at] == '<' && slices.ContainsFunc(forms, func(f callForm) bool {
+			return strings.HasPrefix(text[at:], f.start) || strings.HasPrefix(f.start, text[at:])
+		}) {
+			return at
+		}
 	}
-	if call.Arguments == "" {
-		call.Arguments = "{}"
+	return len(text)
+}
+
+// parseToolCall reads the calls between two tags that begin a text, or none. Their strings may contain the tags too.
+func parseToolCall(text string, tools tokenizer.JSON) (calls []ToolCall, rest string) {
+	for _, form := range callForms() {
+		body, starts := strings.CutPrefix(text, form.start)
+		if !starts {
+			continue
+		}
+		calls, rest = form.parse(body, tools)
+		rest, valid := strings.CutPrefix(strings.TrimLeftFunc(rest, unicode.IsSpace), form.end)
+		for i, call := range calls {
+			if call.Arguments == "" {
+				calls[i].Arguments = "{}"
+			}
+			valid = valid && call.Name != "" && calls[i].Arguments[0] == '{' && json.Valid([]byte(calls[i].Arguments))
+		}
+		if valid && len(calls) > 0 {
+			return calls, rest
+		}
 	}
-	after, closed := strings.CutPrefix(strings.TrimLeftFunc(text[d.InputOffset():], unicode.IsSpace), toolCallEnd)
-	if !closed || call.Arguments[0] != '{' {
-		return call, 0
-	}
-	return call, len(text) - len(after)
+	return nil, ""
+}
+
+// isMarkup reports whether a special token belongs in the text of an answer, because it delimits a call or the reasoning.
+func isMarkup(token string) bool {
+	return slices.Contains([]string{gemmaQuote, "<|channel>", "<channel|>"}, token) ||
+		slices.ContainsFunc(callForms(), func(f callForm) bool { return token == f.start || token == f.end })
 }

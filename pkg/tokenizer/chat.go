@@ -125,6 +125,9 @@ func (c *Chat) Render(messages []Message, generationPrompt bool) (text string, e
 	if err := c.addSettings(values); err != nil {
 		return "", err
 	}
+	if c.inlinesTools() {
+		inlineTools(values)
+	}
 	return c.template.Render(values, len(messages))
 }
 

@@ -7,11 +7,23 @@ import (
 	"strings"
 )
 
-const thinkStart, thinkEnd = "<think>", "</think>"
+// thinking is how a template marks the reasoning before an answer.
+type thinking struct {
+	start, end string
+	gap        string // between end and the answer
+}
+
+// thinking returns the marks of Gemma 4 if the template has them, and otherwise the usual ones.
+func (c *Chat) thinking() thinking {
+	if gemma := (thinking{"<|channel>thought", "<channel|>", ""}); strings.Contains(c.source, gemma.end) {
+		return gemma
+	}
+	return thinking{"<think>", "</think>", "\n\n"}
+}
 
 var (
 	// promptThought matches the thinking block that a generation prompt opens, or opens and closes.
-	promptThought = regexp.MustCompile(`^<think>\s*(</think>\s*)?$`)
+	promptThought = regexp.MustCompile(`^(<think>|<\|channel>thought)\s*((</think>|<channel\|>)\s*)?$`)
 	emptyThought  = regexp.MustCompile(`^\s*<think>\s*</think>\s*`)
 
 	errPromptDiffers = errors.New("the chat template writes the prompt of this answer differently in training and in generation; use another template")
@@ -38,8 +50,14 @@ func (c *Chat) lastAnswer(messages []Message) (a answer, err error) {
 	}
 	var follows bool
 	a.turn, follows = strings.CutPrefix(closed, a.prompt)
-	if reasoning, _ := m.thought(); !follows || c.thinks() && !strings.Contains(a.turn, reasoning) {
-		if a.turn, err = c.assembleTurn(a.prompt, messages); err != nil {
+	if reasoning, _ := m.thought(c.thinking()); !follows || c.thinks() && !strings.Contains(a.turn, reasoning) {
+		a.turn, err = c.assembleTurn(a.prompt, messages)
+		if bare := withoutTextBesideCalls(messages); errors.Is(err, errPromptDiffers) && !slices.Equal(bare, messages) {
+			var other answer
+			other, err = c.lastAnswer(bare)
+			a.turn = other.turn
+		}
+		if err != nil {
 			return a, err
 		}
 	}
@@ -51,24 +69,36 @@ func (c *Chat) lastAnswer(messages []Message) (a answer, err error) {
 	return a, err
 }
 
+// withoutTextBesideCalls returns the messages without the content of earlier answers that call tools. Gemma 4's
+// template writes that content behind the results, and ends the turn there only in a prompt.
+func withoutTextBesideCalls(messages []Message) []Message {
+	messages = slices.Clone(messages)
+	for i := range messages[:len(messages)-1] {
+		if messages[i].ToolCalls != "" {
+			messages[i].Content = ""
+		}
+	}
+	return messages
+}
+
 // thinks reports whether the template knows thinking blocks.
-func (c *Chat) thinks() bool { return strings.Contains(c.source, thinkEnd) }
+func (c *Chat) thinks() bool { return strings.Contains(c.source, c.thinking().end) }
 
 // thought returns the reasoning of an answer, from its field or its content, and the rest of the content.
-func (m Message) thought() (reasoning, rest string) {
-	before, after, inline := strings.Cut(m.Content, thinkEnd)
+func (m Message) thought(marks thinking) (reasoning, rest string) {
+	before, after, inline := strings.Cut(m.Content, marks.end)
 	if m.Reasoning != "" || !inline {
 		return strings.TrimSpace(m.Reasoning), m.Content
 	}
-	return strings.TrimSpace(strings.TrimPrefix(strings.TrimSpace(before), thinkStart)), strings.TrimLeft(after, "\n")
+	return strings.TrimSpace(strings.TrimPrefix(strings.TrimSpace(before), marks.start)), strings.TrimLeft(after, "\n")
 }
 
 // assembleTurn returns what follows the prompt: a thinking block, and the rest of the answer as the
 // template writes it. DeepSeek-R1's template opens the block in the prompt, and drops it from all
 // answers. A prompt that closes the block turns thinking off, so the reasoning is left out.
 func (c *Chat) assembleTurn(prompt string, messages []Message) (string, error) {
-	header, block := prompt, ""
-	if at := strings.LastIndex(prompt, thinkStart); at >= 0 && promptThought.MatchString(prompt[at:]) {
+	header, block, marks := prompt, "", c.thinking()
+	if at := strings.LastIndex(prompt, marks.start); at >= 0 && promptThought.MatchString(prompt[at:]) {
 		header, block = prompt[:at], prompt[at:]
 	}
 	if block == "" && !c.thinks() {
@@ -76,17 +106,19 @@ func (c *Chat) assembleTurn(prompt string, messages []Message) (string, error) {
 	}
 	messages = slices.Clone(messages)
 	m := &messages[len(messages)-1]
-	reasoning, rest := m.thought()
+	reasoning, rest := m.thought(marks)
 	m.Reasoning, m.Content = "", rest
 	turn, err := c.turnAfter(header, messages)
 	turn = emptyThought.ReplaceAllString(turn, "")
 	switch {
-	case strings.Contains(block, thinkEnd), block == "" && reasoning == "":
+	case strings.Contains(block, marks.end), block == "" && reasoning == "":
 		return turn, err
 	case block == "":
-		reasoning = thinkStart + "\n" + reasoning
+		reasoning = marks.start + "\n" + reasoning
+	case reasoning == "" && marks.gap == "": // Gemma's empty block has no empty line
+		return marks.end + turn, err
 	}
-	return reasoning + "\n" + thinkEnd + "\n\n" + turn, err
+	return reasoning + "\n" + marks.end + marks.gap + turn, err
 }
 
 // turnAfter returns the text of the last message, which follows the end of header. What precedes that
@@ -119,6 +151,14 @@ func (c *Chat) findEnd(turn string, m Message) (int, error) {
 	content, contentEnd := strings.TrimSpace(m.Content), 0
 	if at := strings.Index(turn, content); at >= 0 {
 		contentEnd = at + len(content)
+	}
+	if reasoning, after, found := strings.Cut(turn, c.thinking().end); found { // its marks may be special tokens, or contain a short answer
+		_, rest := m.thought(c.thinking())
+		from := len(reasoning) + len(c.thinking().end)
+		if at := strings.Index(after, strings.TrimSpace(rest)); at >= 0 {
+			from += at + len(strings.TrimSpace(rest))
+		}
+		contentEnd = max(contentEnd, from)
 	}
 	ends := func(id int32) bool { return id == c.tokenizer.Special().EOS || c.tokenizer.IsSpecial(id) }
 	if m.ToolCalls != "" || m.Reasoning != "" {

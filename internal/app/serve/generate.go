@@ -111,7 +111,7 @@ func (g *generation) startChat(r *chatRequest, choice model.Choice) error {
 		return err
 	}
 	if g.id = "chat" + g.id; options.Tools != "" {
-		g.tools = &callFilter{single: !*cmp.Or(r.ParallelCalls, new(true))}
+		g.tools = &callFilter{tools: options.Tools, single: !*cmp.Or(r.ParallelCalls, new(true))}
 	}
 	var err error
 	switch g.text, err = g.model.ChatWith(messages, options, choice); {

@@ -52,7 +52,8 @@ type generating struct {
 	system string
 	raw    bool
 	stops  []string
-	tools  string // a file
+	tools  string            // a file
+	chat   model.ChatOptions // with the content of that file
 	choice model.Choice
 	json   bool
 }
@@ -169,17 +170,16 @@ func (g *generating) start(m *opened) (*model.Continuation, error) {
 	if g.system != "" {
 		messages = append(messages, model.Message{Role: "system", Content: g.system})
 	}
-	var options model.ChatOptions
 	if g.tools != "" {
 		text, err := os.ReadFile(g.tools)
 		if err == nil {
-			err = json.Unmarshal(bytes.TrimPrefix(text, []byte("\ufeff")), &options.Tools)
+			err = json.Unmarshal(bytes.TrimPrefix(text, []byte("\ufeff")), &g.chat.Tools)
 		}
 		if err != nil {
 			return nil, fmt.Errorf("--tools %s: expected a JSON file with a list of functions: %w", g.tools, err)
 		}
 	}
-	return m.ChatWith(append(messages, model.Message{Role: "user", Content: g.prompt}), options, g.choice)
+	return m.ChatWith(append(messages, model.Message{Role: "user", Content: g.prompt}), g.chat, g.choice)
 }
 
 // run prints the answer, or the prompt and its continuation.
@@ -197,7 +197,7 @@ func (g *generating) run(ctx context.Context, out, warn io.Writer, m *opened) er
 			return err
 		}
 		reason := map[bool]string{true: "stop", false: "length"}[text.Stopped()]
-		_, calls := model.ParseToolCalls(all.String())
+		_, calls := model.ParseToolCallsOf(all.String(), g.chat.Tools)
 		return display.JSONLine(out, generated{m.Name(), g.prompt, all.String(), text.Tokens(), reason, g.choice.Seed, m.SHA256(), calls})
 	}
 	if !g.chats(m) {

@@ -59,7 +59,7 @@ func (e *export) addAdapter(rest []nn.Tensor, head []safetensors.Tensor) error {
 	if e.net.Kind == pretrained.ImageModel { // PEFT has no task types for images
 		config["task_type"] = nil
 	}
-	if whole := e.entry.Config[pretrained.MultimodalKey]; whole != nil && (whole != "qwen3_5" || e.task != "ForCausalLM") {
+	if e.multimodalBase() {
 		config["target_modules"] = e.nestInMultimodal(tensors)
 	}
 	e.addJSON(pretrained.AdapterConfig, config)
@@ -67,8 +67,14 @@ func (e *export) addAdapter(rest []nn.Tensor, head []safetensors.Tensor) error {
 	return nil
 }
 
-// nestInMultimodal gives an adapter's tensors the names that they have in the multimodal model, which transformers
-// loads as the base. It returns the target_modules, as a pattern that leaves out the vision and audio parts.
+// multimodalBase reports whether transformers loads an adapter's base as a multimodal model, rather than as its text model.
+func (e *export) multimodalBase() bool {
+	whole := e.entry.Config[pretrained.MultimodalKey]
+	return whole != nil && (whole != "qwen3_5" || e.task != "ForCausalLM")
+}
+
+// nestInMultimodal gives an adapter's tensors the names that they have in the multimodal model.
+// It returns the target_modules, as a pattern that leaves out the vision and audio parts.
 func (e *export) nestInMultimodal(tensors []safetensors.Tensor) string {
 	outer := choose(e.task == "", "", "model.")
 	for i, t := range tensors {

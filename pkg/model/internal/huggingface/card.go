@@ -120,12 +120,16 @@ func (e *export) usage() string {
 	}
 	base, revision, _ := e.base()
 	args := fmt.Sprintf("%q, config=config", base)
-	if revision != "" {
-		args += fmt.Sprintf(", revision=%q", revision)
+	pin := choose(revision == "", "", fmt.Sprintf(", revision=%q", revision))
+	args += pin
+	config := "config = transformers.AutoConfig.from_pretrained(f\"{path}/" + e.configFile() + "\")\n"
+	if e.multimodalBase() {
+		config += fmt.Sprintf("text, config = config, transformers.AutoConfig.from_pretrained(%q%s)\n", base, pin) +
+			"config.update({\"text_config\": text, \"id2label\": text.id2label, \"label2id\": text.label2id, \"problem_type\": text.problem_type})\n"
 	}
 	if e.hasHead() {
 		args += ", ignore_mismatched_sizes=True"
 	}
-	return "import peft\nimport transformers\n\n" + inputs + "config = transformers.AutoConfig.from_pretrained(f\"{path}/" + e.configFile() + "\")\n" +
+	return "import peft\nimport transformers\n\n" + inputs + config +
 		"base = " + load + "(" + args + ")\nmodel = peft.PeftModel.from_pretrained(base, path)" + choose(e.hasHead(), "  # replaces the head", "") + "\n"
 }

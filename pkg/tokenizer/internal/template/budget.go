@@ -32,7 +32,7 @@ type (
 func (b *budget) functions() map[string]jinja.Value {
 	all := map[string]jinja.Value{"range": jinja.NewCallable("range", b.numbers)}
 	for name, f := range map[string]function{
-		"before": b.before, "arg": b.arg, "call": b.call, "loop": b.loop, "tojson": toJSON,
+		"before": b.before, "arg": b.arg, "call": b.call, "loop": b.loop, "tojson": toJSON, "dictsort": dictSort, "mapUpper": mapUpper,
 		"hold": func(args []jinja.Value, _ keywords) (jinja.Value, error) {
 			b.receiver = args[0]
 			return args[0], nil

@@ -88,7 +88,7 @@ func (p *parser) word() string {
 
 func (p *parser) optional() string {
 	if len(p.tokens) == 0 {
-		return "none"
+		return "''"
 	}
 	return p.expression()
 }
@@ -208,7 +208,10 @@ func (p *parser) filter(value string) string {
 	if !p.hasFilter(name) { // the library would call a macro of that name
 		return "(" + value + ")|" + prefix + "unknown('" + name + "')"
 	}
-	if name == "tojson" {
+	if name == "map" && len(args) == 1 && strings.Trim(args[0].value, `'"`) == "upper" { // the library maps only attributes
+		return p.use(name, value, args...) + "|" + prefix + "mapUpper"
+	}
+	if name == "tojson" || name == "dictsort" { // those of the library differ from Python's
 		return p.use(name, value, args...) + "|" + prefix + name + p.replay(args)
 	}
 	return p.use(name, value, args...) + "|" + name + p.replay(args)

@@ -104,7 +104,7 @@ func JSON(v jinja.Value) string {
 
 // printable replaces a value that the library would print differently by the text of Python's str.
 func printable(v jinja.Value) jinja.Value {
-	if !v.IsFloat() && !v.IsList() && !v.IsDict() && digits(v) == "" {
+	if !v.IsNone() && !v.IsFloat() && !v.IsList() && !v.IsDict() && digits(v) == "" {
 		return v
 	}
 	n := notation{python: true, comma: ", ", colon: ": "}

@@ -16,10 +16,13 @@ func TestValuesAreWrittenAsInPython(t *testing.T) {
 	for source, want := range map[string]string{
 		"{{ v|tojson }}": `{"z": [` + numbers + `, null, true], "a": {}, "it's": "<é` + "\u2028" + `\u0001\n\"🙂"}`,
 		"{{ v|string }}": `{'z': [` + numbers + `, None, True], 'a': {}, "it's": '<é\u2028\x01\n"🙂'}`,
-		"{{ v.z[0] }}":   "1.0",
-		`{{ v["it's"]|tojson(ensure_ascii=true) }}`:                            `"<\u00e9\u2028\u0001\n\"\ud83d\ude42"`,
-		"{{ {'b': [1], 'a': []}|tojson(indent=1) }}":                           "{\n \"b\": [\n  1\n ],\n \"a\": []\n}",
-		"{{ {'b': 1, 'a': 2}|tojson(separators=(',', ':'), sort_keys=true) }}": `{"a":2,"b":1}`,
+		"{{ v.z[5] }} {{ v.z[5]|string }} {{ v.missing }}":                       "None None ",
+		"{% for k, _ in {'b': 1, 'C': 2, 'a': 3}|dictsort %}{{ k }}{% endfor %}": "abC",
+		"{{ ['a', 1, none]|map('upper')|list }}":                                 "['A', '1', 'NONE']",
+		"{{ v.z[0] }}":                                                           "1.0",
+		`{{ v["it's"]|tojson(ensure_ascii=true) }}`:                              `"<\u00e9\u2028\u0001\n\"\ud83d\ude42"`,
+		"{{ {'b': [1], 'a': []}|tojson(indent=1) }}":                             "{\n \"b\": [\n  1\n ],\n \"a\": []\n}",
+		"{{ {'b': 1, 'a': 2}|tojson(separators=(',', ':'), sort_keys=true) }}":   `{"a":2,"b":1}`,
 	} {
 		v, err := ParseJSON(sample)
 		if err != nil {

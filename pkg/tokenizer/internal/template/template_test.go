@@ -175,15 +175,15 @@ func FuzzRender(f *testing.F) {
 			f.Add(source)
 		}
 	}
-	// The date, the order of keywords, the names of functions, and slices with steps or huge bounds.
-	mayDiffer := regexp.MustCompile(`(?s)strftime_now|(dict|namespace)\W[^)]*=[^)]*=|range[^(]|:[^\]]*:|:.*(\d{6}|\*\*|\de)|(\d{6}|\*\*|\de).*:`)
+	// The date, the order of keywords, the names of functions, filters that follow Jinja rather than the library, and slices with steps or huge bounds.
+	mayDiffer := regexp.MustCompile(`(?s)strftime_now|dictsort|map.*upper|(dict|namespace)\W[^)]*=[^)]*=|range[^(]|:[^\]]*:|:.*(\d{6}|\*\*|\de)|(\d{6}|\*\*|\de).*:`)
 	f.Fuzz(func(t *testing.T, source string) {
 		var got string
 		var err error
 		if n := allocating(func() { got, err = guarded(source, 2, "a b") }); n > 4*maxAllocated {
 			t.Fatalf("allocated %d MiB", n>>20)
 		}
-		if err != nil || mayDiffer.MatchString(source) {
+		if err != nil || mayDiffer.MatchString(source) || strings.Contains(got, "None") { // the library writes nothing for it
 			return
 		}
 		if want, err := unguarded(source, 2, "a b"); err == nil && got != want {

@@ -1,0 +1,46 @@
+package template
+
+import (
+	"errors"
+	"slices"
+	"strings"
+
+	"github.com/ardanlabs/jinja"
+)
+
+// dictSort is the filter dictsort, which ignores the case of the keys unless case_sensitive is set.
+func dictSort(args []jinja.Value, named keywords) (jinja.Value, error) {
+	if by, ok := named["by"]; len(args) > 2 || ok && (!by.IsString() || by.AsString() != "key") {
+		return jinja.None(), errors.New("dictsort supports only sorting by key, and reverse only by name")
+	}
+	if !args[0].IsDict() {
+		return jinja.NewList(nil), nil
+	}
+	dict, fold, sign := args[0].AsDict(), strings.ToLower, 1
+	if named["case_sensitive"].IsTruthy() || len(args) == 2 && args[1].IsTruthy() {
+		fold = func(key string) string { return key }
+	}
+	if named["reverse"].IsTruthy() {
+		sign = -1
+	}
+	var items []jinja.Value
+	for _, key := range slices.SortedStableFunc(slices.Values(dict.Keys), func(a, b string) int { return sign * strings.Compare(fold(a), fold(b)) }) {
+		items = append(items, jinja.NewList([]jinja.Value{jinja.NewString(key), dict.Data[key]}))
+	}
+	return jinja.NewList(items), nil
+}
+
+// mapUpper is the filter map('upper').
+func mapUpper(args []jinja.Value, _ keywords) (jinja.Value, error) {
+	if !args[0].IsList() {
+		return jinja.NewList(nil), nil
+	}
+	items := slices.Clone(args[0].AsList().Items)
+	for i, item := range items {
+		if item = printable(item); !item.IsString() {
+			item = jinja.NewString(item.String())
+		}
+		items[i] = jinja.NewString(strings.ToUpper(item.AsString()))
+	}
+	return jinja.NewList(items), nil
+}
