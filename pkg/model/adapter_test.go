@@ -81,21 +81,6 @@ func TestAdapterWithAConfigurationUsesItsBase(t *testing.T) {
 	}
 }
 
-// Without a config.json, only tokenizer_config.json can tell transformers the class.
-func TestAdapterNamesATokenizerClassOfTransformers(t *testing.T) {
-	for family, want := range map[string]string{"gpt2": "GPT2Tokenizer", "qwen3": "Qwen2Tokenizer", "gemma3": "GemmaTokenizer", "smollm3": "PreTrainedTokenizerFast"} {
-		base, out := letterModel(t, family), t.TempDir()
-		hubtest.Edit(t, base, "tokenizer_config.json", object{"tokenizer_class": nil})
-		m, _ := published(t, prepare.Use{Model: base, Overrides: []string{"model.mode=lora"}})
-		if err := m.WriteHuggingFace(out, model.HuggingFaceOptions{Adapter: true, Base: base}); err != nil {
-			t.Fatal(family, err)
-		}
-		if text := string(checked(os.ReadFile(filepath.Join(out, "tokenizer_config.json")))(t)); !strings.Contains(text, `"tokenizer_class": "`+want+`"`) {
-			t.Errorf("%s: %s lacks %s", family, text, want)
-		}
-	}
-}
-
 func TestTiedWeightsMayHaveTheNameOfTheHead(t *testing.T) {
 	dir := letterModel(t, "llama")
 	want := textOf(t, dir)

@@ -57,6 +57,10 @@ func (e *export) addCard() error {
 
 // note says where the usual pipeline of transformers does not give the model's outputs; "" if it does.
 func (e *export) note() string {
+	return strings.Join(slices.DeleteFunc(append([]string{e.loadingNote()}, e.notes...), func(note string) bool { return note == "" }), ". Also, ")
+}
+
+func (e *export) loadingNote() string {
 	if e.hasHead() && e.library() == "peft" { // with a config.json of its own, the folder would count as a whole model
 		return fmt.Sprintf("pipeline(%q) cannot load this folder by its path, as it takes the head's size and labels from the base model; "+
 			"load it with the code in README.md, or export without --adapter", e.pipeline())

@@ -85,7 +85,8 @@ type export struct {
 	task string
 	// pooling is set if sentence-transformers computes the output.
 	pooling    string
-	ollamaNote string // what the Modelfile lacks
+	ollamaNote string   // what the Modelfile lacks
+	notes      []string // where AutoTokenizer differs from training
 	config     object
 	files      map[string]func(io.Writer) error
 }

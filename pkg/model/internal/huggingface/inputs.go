@@ -2,15 +2,12 @@ package huggingface
 
 import (
 	"cmp"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
-	"slices"
 	"strconv"
 
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
-	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/pretrained"
 	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
 )
@@ -31,16 +28,9 @@ func (e *export) addInputs() error {
 		return errors.New("the model has no pretrained tokenizer")
 	}
 	t, length, prompt := e.Fit.Tokenizers[0].Loaded, e.Fit.Tokenizers[0].Length, e.Fit.Tokenizers[0].Prompt
-	files := t.Files()
-	for name, content := range files {
-		e.addText(name, content)
-	}
-	settings, err := e.editJSON(tokenizerConfig, files[tokenizerConfig])
+	settings, err := e.addTokenizer(t)
 	if err != nil {
 		return err
-	}
-	if e.Adapter && settings["tokenizer_class"] == nil { // no config.json says it
-		settings["tokenizer_class"] = e.tokenizerClass()
 	}
 	if e.entry.Output == pretrained.Tokens {
 		return e.addGeneration(t, settings)
@@ -49,16 +39,6 @@ func (e *export) addInputs() error {
 	delete(e.files, generationConfig)
 	// Padding on the left would shift learned positions.
 	maps.Copy(settings, object{"model_max_length": length, "padding_side": "right", "truncation_side": choose(e.Fit.Tokenizers[0].TruncateLeft, "left", "right")})
-	if len(e.Fit.Columns) == 2 && len(e.Fit.Tokenizers) == 1 { // a pair; the class of a tokenizer may omit its token types, or add them
-		inputs := []string{"input_ids", "attention_mask"}
-		if slices.ContainsFunc(e.net.Layers, func(l nn.Node) bool { return l.Kind == "token_types" && l.Fields["types"] != 1 }) {
-			inputs = slices.Insert(inputs, 1, "token_type_ids")
-		}
-		settings["model_input_names"] = inputs
-	}
-	if e.entry.PerToken && isByteLevel(files[tokenizer.File]) { // every word had a space before it
-		settings["add_prefix_space"] = true
-	}
 	if e.net.Kind == pretrained.LanguageModel {
 		e.addPadding(t, settings)
 	}
@@ -68,33 +48,10 @@ func (e *export) addInputs() error {
 		e.addModules()
 		e.addJSON("sentence_bert_config.json", object{"max_seq_length": length, "do_lower_case": lower})
 		e.addSentenceConfig(prompt)
-	} else if lower && settings["do_lower_case"] != true {
-		return errors.New("the model reads its texts in lower case, to which transformers would not convert them; export it as ONNX instead")
 	} else if prompt != "" {
 		return fmt.Errorf("the model reads its texts behind the prompt %q, which transformers would not add; export it as ONNX instead", prompt)
 	}
 	return nil
-}
-
-// isByteLevel reports whether a tokenizer.json has the pre-tokenizer of GPT-2 and RoBERTa.
-func isByteLevel(file string) bool {
-	var spec struct {
-		PreTokenizer struct{ Type string } `json:"pre_tokenizer"`
-	}
-	return json.Unmarshal([]byte(file), &spec) == nil && spec.PreTokenizer.Type == "ByteLevel"
-}
-
-// tokenizerClass returns the class that transformers chooses for the family.
-func (e *export) tokenizerClass() string {
-	switch e.net.Family {
-	case "qwen3":
-		return "Qwen2Tokenizer"
-	case "gemma3_text":
-		return "GemmaTokenizer"
-	case "mistral", "smollm3", "modernbert":
-		return "PreTrainedTokenizerFast"
-	}
-	return e.net.Class + "Tokenizer"
 }
 
 // addGeneration writes the end tokens, and the chat template that the model was trained with.

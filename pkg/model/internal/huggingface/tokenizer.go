@@ -1,0 +1,171 @@
+package huggingface
+
+import (
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/lockstep-ml/lockstep/pkg/nn"
+	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
+)
+
+// Training follows tokenizer.json. A class such as GPT2Tokenizer takes only the vocabulary from that file and has
+// its own rules for the rest, so a folder names the one class that follows it, and states what other classes imply.
+const genericTokenizer = "PreTrainedTokenizerFast"
+
+// tokenizerFile is the content of tokenizer.json, by section.
+type tokenizerFile map[string]json.RawMessage
+
+// addTokenizer adds the files with which AutoTokenizer gives the ids of training, and returns the content of
+// tokenizer_config.json. Where no file can achieve that, it adds a note.
+func (e *export) addTokenizer(t *tokenizer.Tokenizer) (settings object, err error) {
+	files := t.Files()
+	for name, content := range files {
+		e.addText(name, content)
+	}
+	var file tokenizerFile
+	if err := json.Unmarshal([]byte(files[tokenizer.File]), &file); err != nil {
+		return nil, fmt.Errorf("%s: %w", tokenizer.File, err)
+	}
+	if settings, err = e.editJSON(tokenizerConfig, files[tokenizerConfig]); err != nil {
+		return nil, err
+	}
+	if class, _ := settings["tokenizer_class"].(string); settings["padding_side"] == nil && (strings.HasPrefix(class, "Llama") || strings.HasPrefix(class, "Gemma")) {
+		settings["padding_side"] = "left"
+	}
+	for _, key := range []string{"auto_map", "split_special_tokens", "fix_mistral_regex", "add_prefix_space", "from_slow"} {
+		delete(settings, key)
+	}
+	settings["tokenizer_class"], settings["model_input_names"] = genericTokenizer, e.inputNames()
+	if e.entry.PerToken && file.section("pre_tokenizer")["type"] == "ByteLevel" {
+		e.spaceWords(file)
+	}
+	if space, ok := file.section("pre_tokenizer")["add_prefix_space"]; ok { // transformers 4 overrides the file with this setting
+		settings["add_prefix_space"] = space
+	}
+	nameTokens(t, settings)
+	e.listAddedTokens(file, settings)
+	e.checkForcedClass(file)
+	return settings, nil
+}
+
+// section returns a part such as the normalizer, or nil.
+func (f tokenizerFile) section(name string) (fields object) {
+	_ = json.Unmarshal(f[name], &fields) // it may be absent
+	return fields
+}
+
+func (e *export) inputNames() []string {
+	if slices.ContainsFunc(e.net.Layers, func(l nn.Node) bool { return l.Kind == "token_types" && l.Fields["types"] != 1 }) {
+		return []string{"input_ids", "token_type_ids", "attention_mask"}
+	}
+	return []string{"input_ids", "attention_mask"}
+}
+
+// spaceWords makes a byte-level tokenizer put a space before each word, as Tokenizer.EncodeWords does.
+func (e *export) spaceWords(file tokenizerFile) {
+	for _, name := range []string{"pre_tokenizer", "post_processor"} { // the second trims that space from the offsets
+		if fields := file.section(name); fields["add_prefix_space"] != nil {
+			fields["add_prefix_space"] = true
+			file[name], _ = json.Marshal(fields) // it was JSON
+		}
+	}
+	e.addJSON(tokenizer.File, file)
+	e.notes = append(e.notes, "the model was trained on words, so give the tokenizer a list of them with is_split_into_words=True; in a whole text, punctuation gets other ids")
+}
+
+// nameTokens gives settings the tokens with a role that only special_tokens_map.json or the class has named.
+func nameTokens(t *tokenizer.Tokenizer, settings object) {
+	var named object
+	_ = json.Unmarshal([]byte(t.Files()["special_tokens_map.json"]), &named) // it may be absent
+	for key, value := range named {
+		if token, ok := value.(object); ok && token["content"] != nil {
+			value = token["content"]
+		}
+		if settings[key] == nil && strings.HasSuffix(key, "_token") {
+			settings[key] = value
+		}
+	}
+	special := func(spellings ...string) int32 {
+		for _, token := range spellings {
+			if id, ok := t.ID(token); ok && t.IsSpecial(id) {
+				return id
+			}
+		}
+		return -1
+	}
+	s := t.Special()
+	roles := map[string]int32{"bos_token": s.BOS, "eos_token": s.EOS, "pad_token": s.Pad, "unk_token": s.Unknown, "mask_token": s.Mask}
+	if s.Mask >= 0 {
+		roles["cls_token"], roles["sep_token"] = special("[CLS]", "<s>"), special("[SEP]", "</s>")
+	}
+	for key, id := range roles {
+		if token, ok := t.Token(id); ok && settings[key] == nil {
+			settings[key] = token
+		}
+	}
+}
+
+// listAddedTokens makes the added tokens of settings those of the file. transformers adds every other token that
+// settings name, and then finds it within texts.
+func (e *export) listAddedTokens(file tokenizerFile, settings object) {
+	var added []object
+	_ = json.Unmarshal(file["added_tokens"], &added) // there may be none
+	byID, known := object{}, map[any]bool{nil: true, "": true}
+	for _, token := range added {
+		id, _ := token["id"].(float64)
+		delete(token, "id")
+		byID[fmt.Sprint(int(id))], known[token["content"]] = token, true
+	}
+	settings["added_tokens_decoder"] = byID
+	var others []string
+	for key, value := range settings {
+		if strings.HasSuffix(key, "_token") || strings.HasSuffix(key, "_special_tokens") {
+			others = append(others, slices.DeleteFunc(tokensIn(value), func(token string) bool { return known[token] })...)
+		}
+	}
+	if slices.Sort(others); len(others) > 0 {
+		e.notes = append(e.notes, fmt.Sprintf("AutoTokenizer gives other ids than training for texts that contain %q, which %s names but %s does not list as added tokens",
+			slices.Compact(others), tokenizerConfig, tokenizer.File))
+	}
+}
+
+// tokensIn returns the tokens of a setting: a string, an object with content, or a list or an object of those.
+func tokensIn(value any) (tokens []string) {
+	switch value := value.(type) {
+	case string:
+		return []string{value}
+	case object:
+		if content, ok := value["content"]; ok {
+			return tokensIn(content)
+		}
+		return tokensIn(slices.Collect(maps.Values(value)))
+	case []any:
+		for _, item := range value {
+			tokens = append(tokens, tokensIn(item)...)
+		}
+	}
+	return tokens
+}
+
+// checkForcedClass notes a tokenizer that differs from the class which transformers 5 takes for a model type, whatever the folder names.
+func (e *export) checkForcedClass(file tokenizerFile) {
+	const qwen = `(?i:'s|'t|'re|'ve|'m|'ll|'d)|[^\r\n\p{L}\p{N}]?%s+|\p{N}| ?[^\s%s\p{N}]+[\r\n]*|\s*[\r\n]+|\s+(?!\S)|\s+`
+	kind, _ := e.config["model_type"].(string)
+	pattern := map[string]string{"qwen2": fmt.Sprintf(qwen, `\p{L}`, `\p{L}`), "qwen3_5": fmt.Sprintf(qwen, `[\p{L}\p{M}]`, `\p{L}\p{M}`)}[kind]
+	var pre struct {
+		Steps []struct {
+			Type    string
+			Pattern struct{ Regex string }
+			Spaced  bool `json:"add_prefix_space"`
+		} `json:"pretokenizers"`
+	}
+	_ = json.Unmarshal(file["pre_tokenizer"], &pre) // another kind has no steps
+	same := file.section("normalizer")["type"] == "NFC" && len(pre.Steps) == 2 && pre.Steps[0].Pattern.Regex == pattern && pre.Steps[1].Type == "ByteLevel" && !pre.Steps[1].Spaced
+	if pattern != "" && !same && !e.Adapter { // an adapter has no config.json
+		e.notes = append(e.notes, fmt.Sprintf("AutoTokenizer of transformers 5 splits the texts of every %s model by Qwen's rules, which give other ids than training; "+
+			"load the tokenizer with %s.from_pretrained", kind, genericTokenizer))
+	}
+}
