@@ -39,6 +39,7 @@ func (e *export) addTokenizer(t *tokenizer.Tokenizer) (settings object, err erro
 		delete(settings, key)
 	}
 	settings["tokenizer_class"], settings["model_input_names"] = genericTokenizer, e.inputNames()
+	e.cleanPostProcessor(file)
 	if e.entry.PerToken && file.section("pre_tokenizer")["type"] == "ByteLevel" {
 		e.spaceWords(file)
 	}
@@ -62,6 +63,15 @@ func (e *export) inputNames() []string {
 		return []string{"input_ids", "token_type_ids", "attention_mask"}
 	}
 	return []string{"input_ids", "attention_mask"}
+}
+
+// cleanPostProcessor removes RoBERTa's fields from BERT's post-processor, which has them if it was made from vocab.txt.
+// The library tokenizers goes by the fields, not by the type, and would write pairs as RoBERTa does.
+func (e *export) cleanPostProcessor(file tokenizerFile) {
+	if fields := file.section("post_processor"); fields["type"] == "BertProcessing" && fields["trim_offsets"] != nil {
+		file["post_processor"], _ = json.Marshal(object{"type": fields["type"], "cls": fields["cls"], "sep": fields["sep"]}) // it was JSON
+		e.addJSON(tokenizer.File, file)
+	}
 }
 
 // spaceWords makes a byte-level tokenizer put a space before each word, as Tokenizer.EncodeWords does.

@@ -5,11 +5,13 @@ import (
 	"encoding/json"
 	"flag"
 	"io"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
+	"testing/fstest"
 
 	"github.com/lockstep-ml/lockstep/internal/storage/atomicfile"
 	"github.com/lockstep-ml/lockstep/pkg/job"
@@ -80,6 +82,18 @@ func TestExportedTokenizerIsThatOfTraining(t *testing.T) {
 			s["split_special_tokens"] != nil || s["auto_map"] != nil || len(added) != 1 || added["2"] == nil {
 			t.Errorf("%v: the settings are %v", c, s)
 		}
+	}
+}
+
+func TestPostProcessorFromAVocabularyStaysThatOfBERT(t *testing.T) {
+	tok, err := tokenizer.Load(fstest.MapFS{"vocab.txt": {Data: []byte("[UNK]\n[CLS]\n[SEP]\n[PAD]\n[MASK]\n")}, "config.json": {Data: []byte(`{"model_type": "bert"}`)}})
+	check(t, err)
+	dir := t.TempDir()
+	exportInputs(t, dir, tok, object{}, "classes")
+	var file tokenizerFile
+	readJSON(t, filepath.Join(dir, tokenizer.File), &file)
+	if got := slices.Sorted(maps.Keys(file.section("post_processor"))); !slices.Equal(got, []string{"cls", "sep", "type"}) {
+		t.Errorf("the post-processor has the fields %v", got)
 	}
 }
 

@@ -29,7 +29,15 @@ MODELS = [
     "sentence-transformers/all-mpnet-base-v2",
     "sentence-transformers/paraphrase-multilingual-MiniLM-L12-v2",
 ]
-FILES = ["config.json", "tokenizer.json", "*_config.json", "*tokens*.json", "vocab.*", "merges.txt", "modules.json"]
+FILES = [
+    "config.json",
+    "tokenizer.json",
+    "*_config.json",
+    "*tokens*.json",
+    "vocab.*",
+    "merges.txt",
+    "modules.json",
+]
 TEXTS = [
     "Steps:\n\n1. Boil water.\n\n2. Add  12345 leaves",
     " Peter likes Oslo, U.S.A. and it's I'LL ",
@@ -46,14 +54,28 @@ def differences(folder: Path, want: dict[str, Any]) -> list[str]:
     """Returns the forms of input for which an export has other ids, and the roles of tokens that it has lost."""
     tokenizer = transformers.AutoTokenizer.from_pretrained(folder)
     if folder.name == "tags":
-        got = {"words": tokenizer([text.split(" ") for text in TEXTS], is_split_into_words=True).input_ids}
+        got = {
+            "words": tokenizer(
+                [text.split(" ") for text in TEXTS], is_split_into_words=True
+            ).input_ids
+        }
     else:
         pairs = tokenizer(TEXTS[1:] + TEXTS[:1], TEXTS, return_token_type_ids=True)
-        got = {"text": tokenizer(TEXTS).input_ids, "pair": pairs.input_ids, "types": pairs.token_type_ids}
+        got = {
+            "text": tokenizer(TEXTS).input_ids,
+            "pair": pairs.input_ids,
+            "types": pairs.token_type_ids,
+        }
     wrong = [form for form, ids in got.items() if ids != want[form]]
     if folder.name == "classes":
-        roles = transformers.AutoTokenizer.from_pretrained(folder.parent / "base").special_tokens_map
-        wrong += [role for role, token in roles.items() if tokenizer.special_tokens_map.get(role) != token]
+        roles = transformers.AutoTokenizer.from_pretrained(
+            folder.parent / "base"
+        ).special_tokens_map
+        wrong += [
+            role
+            for role, token in roles.items()
+            if tokenizer.special_tokens_map.get(role) != token
+        ]
     return wrong
 
 
@@ -62,8 +84,18 @@ def main(root: Path) -> int:
     (root / "texts.json").write_text(json.dumps(TEXTS))
     for name in sys.argv[1:] or MODELS:
         (root / Path(name).name).mkdir()
-        (root / Path(name).name / "base").symlink_to(snapshot_download(name, allow_patterns=FILES))
-    test = ["go", "test", ".", "-run", "WritePublishedTokenizers", "-tokenizers", str(root)]
+        (root / Path(name).name / "base").symlink_to(
+            snapshot_download(name, allow_patterns=FILES)
+        )
+    test = [
+        "go",
+        "test",
+        ".",
+        "-run",
+        "WritePublishedTokenizers",
+        "-tokenizers",
+        str(root),
+    ]
     subprocess.run(test, cwd=Path(__file__).parent.parent, check=True)
     failed = 0
     for file in sorted(root.glob("*/expected.json")):
