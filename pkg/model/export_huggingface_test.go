@@ -225,6 +225,8 @@ func exportCases() []exportCase {
 		{"llama", "language", "mode: lora", "LlamaForCausalLM"},
 		{"llama3", "language", "mode: full", "LlamaForCausalLM"},
 		{"qwen2", "language", "mode: lora", "Qwen2ForCausalLM"},
+		{"qwen3.5", "language", "mode: lora", "Qwen3_5ForCausalLM"},
+		{"qwen3.5-text", "language", "mode: full", "Qwen3_5ForCausalLM"},
 		{"qwen3", "language", "mode: lora", "Qwen3ForCausalLM"},
 		{"qwen2-yarn", "language", "mode: lora", "Qwen2ForCausalLM"},
 		{"mistral", "language", "mode: lora", "MistralForCausalLM"},

@@ -51,6 +51,10 @@ func (l *layer64) forward() {
 		l.normalise(f)
 	case sdpa, relativeBias, rmsNorm, lora, tokenTypes:
 		l.transformer(f)
+	case causalConv:
+		l.causalConv(f)
+	case deltaRule:
+		l.deltaRule(f)
 	case piecewise, ensembleHead:
 		l.table(f)
 	case attention:

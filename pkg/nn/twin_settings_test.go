@@ -135,7 +135,7 @@ func settings(of any) any {
 	}
 	for _, s := range []any{activation{}, composition{}, softmax{}, add{}, dense{}, conv{}, conv1d{}, convTranspose{}, pool{}, sequencePool{}, dropout{},
 		gaussianNoise{}, sample{}, batchNorm{}, layerNorm{}, rmsNorm{}, l2Norm{}, groupNorm{}, sdpa{}, relativeBias{}, lora{}, embedding{}, tokenTypes{}, piecewise{},
-		ensembleHead{}, attention{}, recurrent{}, positions{}, crossEntropy{}, composedLoss{}, divergence{}, pinball{}, ctc{}, multinomial{}} {
+		causalConv{}, deltaRule{}, ensembleHead{}, attention{}, recurrent{}, positions{}, crossEntropy{}, composedLoss{}, divergence{}, pinball{}, ctc{}, multinomial{}} {
 		if to := reflect.New(reflect.TypeOf(s)).Elem(); strings.EqualFold(to.Type().Name(), from.Type().Name()) {
 			copyFields(to, from)
 			return to.Interface()

@@ -23,6 +23,9 @@ func transformerNetworks() map[string]checkedNetwork {
 			l("sequence_pool"), l("dense", "units", 3))), text(layer.QueryBlock + 2)},
 		"partial_rope": {classSpec(2, layers(l("embedding", "dim", 21), l("dot_product_attention", "causal", true, "rope_theta", 50, "rope_width", 4, "rope_scale", 1.3),
 			l("sequence_pool"), l("dense", "units", 3))), text(5)},
+		"delta_rule": {classSpec(2, layers(l("embedding", "dim", 20), l("causal_conv", "kernel", 3, "name", "x"), l("dense", "units", 4, "name", "a"),
+			l("dense", "units", 4, "from", from("x"), "name", "b"), l("gated_delta_rule", "heads", 4, "key_heads", 2, "key_width", 3, "from", from("x", "a", "b")),
+			l("sequence_pool"), l("dense", "units", 3))), text(2*64 + 3)}, // three chunks
 		"softcap": {classSpec(2, layers(l("dense", "units", 4, "softcap", 0.5), l("tanh"), l("dense", "units", 3, "softcap", 0.7))), classInput(3, 5)},
 		"relative_bias": {classSpec(2, layers(l("embedding", "dim", 4), l("layer_norm", "bias", false, "name", "x"), l("dense", "units", 2, "name", "kv"),
 			l("relative_bias", "heads", 2, "buckets", 8, "max_distance", 20, "name", "bias"),

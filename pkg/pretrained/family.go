@@ -45,7 +45,7 @@ type family struct {
 func families() []family {
 	return append([]family{bertFamily(), distilBERTFamily(), robertaFamily("roberta", "Roberta"), robertaFamily("xlm-roberta", "XLMRoberta"),
 		mpNetFamily(), modernBERTFamily(), gpt2Family(), llamaFamily(), qwen2Family(), qwen3Family(), mistralFamily(), smolLM3Family(), gemma3Family(),
-		gemma4Family("", "Gemma4Text"), gemma4Family("_unified", "Gemma4UnifiedText"), phi3Family(),
+		gemma4Family("", "Gemma4Text"), gemma4Family("_unified", "Gemma4UnifiedText"), phi3Family(), qwen35Family(),
 		viTFamily(), dinoV2Family(), resNetFamily()}, timmFamilies()...)
 }
 

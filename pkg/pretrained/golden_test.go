@@ -20,11 +20,11 @@ import (
 
 func textModels() []string {
 	return []string{"bert", "distilbert", "roberta", "xlm-roberta", "mpnet", "modernbert", "gpt2", "llama", "llama3", "qwen2", "qwen3", "qwen2-yarn", "mistral", "smollm3", "gemma3",
-		"gemma3-multimodal", "gemma4", "gemma4-e", "gemma4-unified", "embeddinggemma", "phi4-mini"}
+		"gemma3-multimodal", "gemma4", "gemma4-e", "gemma4-unified", "embeddinggemma", "phi4-mini", "qwen3.5", "qwen3.5-text"}
 }
 
 func languageModels() []string {
-	return []string{"gpt2", "llama3", "qwen2", "qwen3", "qwen2-yarn", "mistral", "smollm3", "gemma3", "gemma4", "gemma4-e", "phi4-mini"}
+	return []string{"gpt2", "llama3", "qwen2", "qwen3", "qwen2-yarn", "mistral", "smollm3", "gemma3", "gemma4", "gemma4-e", "phi4-mini", "qwen3.5", "qwen3.5-text"}
 }
 
 // golden holds what testdata/golden.py recorded of a model.
@@ -169,7 +169,7 @@ func TestTrainingFollowsPyTorch(t *testing.T) {
 }
 
 func TestInstructionSetsAgreeAndStepsAllocateNothing(t *testing.T) {
-	for _, name := range []string{"bert", "mpnet", "modernbert", "gpt2", "qwen2", "qwen3", "gemma3", "gemma4-e", "phi4-mini"} {
+	for _, name := range []string{"bert", "mpnet", "modernbert", "gpt2", "qwen2", "qwen3", "gemma3", "gemma4-e", "phi4-mini", "qwen3.5"} {
 		g := readGolden(t, name)
 		for _, mode := range []Mode{Full, LoRA} {
 			var first []nn.Tensor
@@ -274,6 +274,7 @@ func TestRefusalsNameTheirCause(t *testing.T) {
 		`"t5" is a sequence-to-seq`:    with(`"model_type": "t5"`),
 		`"new" is a sequence-to-seq`:   with(`"model_type": "new", "is_encoder_decoder": true`),
 		`"whisper" is an audio model`:  with(`"model_type": "whisper", "is_encoder_decoder": true`),
+		`"qwen3_5_moe" is a mixture`:   with(`"model_type": "qwen3_5_moe", "vision_config": {}`),
 		`"qwen3_moe" is a mixture`:     with(`"model_type": "qwen3_moe"`),
 		"a dense language model: gpt2": with(`"model_type": "new", "num_local_experts": 8`),
 		`"detr" is not supported`:      with(`"model_type": "detr", "is_encoder_decoder": true, "num_queries": 100`),

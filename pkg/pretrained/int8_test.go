@@ -14,7 +14,7 @@ import (
 func TestLoRAInInt8FollowsFloat32(t *testing.T) {
 	engine := must(tensor.New(tensor.Config{Threads: 1}))
 	defer engine.Close()
-	for _, name := range []string{"qwen3", "mistral", "smollm3", "gemma3", "gemma4-e", "phi4-mini"} {
+	for _, name := range []string{"qwen3", "mistral", "smollm3", "gemma3", "gemma4-e", "phi4-mini", "qwen3.5"} {
 		g := readGolden(t, name)
 		c := g.folder.Config
 		c["hidden_size"], c["intermediate_size"], c["head_dim"] = 64.0, 64.0, 32.0

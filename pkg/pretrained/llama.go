@@ -75,15 +75,22 @@ func (l llama) attention(b *builder, i int, name, x string) {
 	}
 	project := func(which string, heads int) string {
 		if b.dense(name+"."+which+"_proj", heads*width, l.qkvBias, x); l.headNorm && which != "v" {
-			b.layer("reshape", "", fields{"shape": []any{0, -1, width}})
+			splitHeads(b, width)
 			l.norm(b, name+"."+which+"_norm")
-			b.layer("reshape", "", fields{"shape": []any{0, -1}})
+			joinHeads(b)
 		}
 		return b.last
 	}
 	b.layer("dot_product_attention", name, f, project("q", heads), project("k", kvHeads), project("v", kvHeads))
 	b.dense(name+".o_proj", b.Width, l.outBias)
 }
+
+// splitHeads gives the last layer an axis of heads of a width; joinHeads removes it.
+func splitHeads(b *builder, width int) string {
+	return b.layer("reshape", "", fields{"shape": []any{0, -1, width}})
+}
+
+func joinHeads(b *builder) string { return b.layer("reshape", "", fields{"shape": []any{0, -1}}) }
 
 // mlp appends the gated MLP to x, which is the last layer.
 func (l llama) mlp(b *builder, name, activation, x string) {

@@ -24,6 +24,11 @@ const maxScaledWidth = 1 << 12
 func (b *builder) rope(r values, theta float64, width int) fields {
 	b.only("partial_rotary_factor", 1)
 	r.only("partial_rotary_factor", 1)
+	return b.scaledRope(r, theta, width)
+}
+
+// scaledRope is rope for a number of rotated elements.
+func (b *builder) scaledRope(r values, theta float64, width int) fields {
 	theta, factor := r.number("rope_theta", theta), r.number("factor", 1)
 	f := fields{"rope_theta": theta}
 	// unchanged returns the fraction of frequency i that is not divided by the factor.

@@ -25,8 +25,17 @@ func TestEveryKindIsExported(t *testing.T) {
 		if e.Class != "layer" && e.Class != "activation" {
 			continue
 		}
-		if !used[e.Name] {
+		if !used[e.Name] && e.Name != "gated_delta_rule" && e.Name != "causal_conv" { // see TestLinearAttentionIsRefusedByName
 			t.Errorf("%s is in no network of the tests", e.Name)
+		}
+	}
+}
+
+func TestLinearAttentionIsRefusedByName(t *testing.T) {
+	for _, node := range []nn.Node{l("causal_conv"), l("gated_delta_rule", "from", []string{"input", "g", "g"})} {
+		b := network{node.Kind, numbers(4, 3), []nn.Node{l("dense", "units", 1, "name", "g"), node}}.build(t)
+		if err := exporter.Write(new(bytes.Buffer), b.plan, b.tensors, nil); err == nil || !strings.Contains(err.Error(), node.Kind+" cannot be exported") {
+			t.Errorf("%s: %v", node.Kind, err)
 		}
 	}
 }

@@ -39,6 +39,7 @@ func smallJobs() [][2]string {
 			" {lstm: {units: 8, truncate: 4, output: last, init: glorot_uniform}}, {dense: 4}]"},
 		{onImages, "model=[{avg_pool: 7}, {conv2d: {filters: 4, name: m}}, {reshape: [4, -1]}, transpose, {class_token: {name: t}}, {patch_positions: {grid: 3, from: m, name: p}}," +
 			" {add: {from: [t, p], name: x}}, {relative_bias: {heads: 2, name: b}}, {dot_product_attention: {heads: 2, from: [x, x, x, b]}}, {sequence_pool: first}, {dense: 10}]"},
+		{onWords, "model=[{embedding: 12}, {causal_conv: {name: x}}, {dense: {units: 2, name: g}}, {gated_delta_rule: {heads: 2, from: [x, g, g]}}, {sequence_pool: last}, {dense: 4}]"},
 		{onImages, "model=[{reshape: [28, 28]}, class_token, {attention: {heads: 2}}, {sequence_pool: first}, {dense: 10}]"},
 		{onWords, "model=[{embedding: {dim: 8, tokens: 5000, name: w}}, {token_types: {dim: 8, from: input, name: t}}, {add: {from: [w, t]}}, {positions: {size: 12, offset: 2}}, rms_norm," +
 			" {dense: {units: 16, lora_rank: 2, lora_alpha: 4}}, {dot_product_attention: {heads: 2, kv_heads: 1, causal: true, rope_theta: 100, dropout: 0.1}}, {sequence_pool: last}, l2_norm, {dense: 4}]"},

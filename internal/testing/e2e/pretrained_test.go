@@ -97,6 +97,8 @@ func fineTunings() map[string][]fineTuning {
 			{model: "gemma3-multimodal", mode: "lora", data: conversations},
 			{model: "gemma4", mode: "full", data: plainText},
 			{model: "gemma4-e", mode: "lora", data: conversations, bfloat16: true},
+			{model: "qwen3.5", mode: "lora", data: conversations, bfloat16: true, sampled: true},
+			{model: "qwen3.5-text", mode: "full", data: plainText},
 			{model: "phi4-mini", mode: "lora", data: conversations},
 			{model: "qwen2", mode: "frozen", data: labeledTexts, sampled: true},
 		},

@@ -542,6 +542,33 @@ def patches() -> tuple:
     return Patches(), F.cross_entropy, sgd()
 
 
+class DeltaNet(nn.Module):
+    """A causal convolution, and the gated delta rule for two heads that share their queries and keys."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.conv, self.gates = nn.Conv1d(10, 10, 3, groups=10, padding=2, bias=False), nn.Linear(10, 2)
+        self.rule, self.out = nn.ParameterList([torch.zeros(2), torch.zeros(2)]), nn.Linear(4, 3)
+
+    def forward(self, x: torch.Tensor) -> torch.Tensor:
+        x = self.conv(x.mT)[..., :-2].mT
+        state, outputs = x.new_zeros(len(x), 2, 3, 2), []
+        for row in x.unbind(1):
+            q, k = (v[:, None, None] / (v.square().sum(1) + 1e-6).sqrt()[:, None, None, None] for v in (row[:, :3], row[:, 3:6]))
+            gate = self.gates(row)
+            state = state * (-self.rule[0].exp() * F.softplus(gate + self.rule[1])).exp()[..., None, None]
+            state = state + k.mT @ (gate.sigmoid()[..., None, None] * (row[:, 6:].reshape(-1, 2, 1, 2) - k @ state))
+            outputs.append((q @ state).flatten(1) / 3**0.5)
+        return self.out(torch.stack(outputs).mean(0))
+
+
+@case("delta_rule", [["causal_conv", {"kernel": 3, "name": "x"}], dense(2, name="g"),
+                     ["gated_delta_rule", {"heads": 2, "key_heads": 1, "key_width": 3, "from": ["x", "g", "g"]}], ["sequence_pool", {}], dense(3)],
+      (6, 10), classes(3), CE, SGD)
+def delta_rule() -> tuple:
+    return DeltaNet(), F.cross_entropy, sgd()
+
+
 POOLS = ["mean", "max", "first", "last"]
 
 

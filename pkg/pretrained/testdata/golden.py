@@ -32,6 +32,10 @@ GEMMA4 = {**LLAMA, "num_attention_heads": 2, "head_dim": 6, "global_head_dim": 8
           "layer_types": ["sliding_attention", "full_attention"], "rope_parameters": {
               **GEMMA3, "full_attention": {"rope_type": "proportional", "rope_theta": 100.0, "partial_rotary_factor": 0.5}}}
 LONGROPE = {"rope_type": "longrope", "rope_theta": 100.0, "partial_rotary_factor": 0.75, "short_factor": [1.0, 1.5, 2.0], "long_factor": [2.0, 4.0, 8.0]}
+QWEN35 = {**LLAMA, "head_dim": 8, "num_attention_heads": 2, "num_key_value_heads": 1, "layer_types": ["linear_attention", "full_attention"],
+          "linear_num_key_heads": 2, "linear_num_value_heads": 4, "linear_key_head_dim": 6, "linear_value_head_dim": 4,
+          "rms_norm_eps": 1e-3}  # with less, the norm of so narrow a head amplifies rounding errors
+MROPE = {"rope_type": "default", "rope_theta": 100.0, "partial_rotary_factor": 0.75, "mrope_section": [1, 1, 1], "mrope_interleaved": True}
 MODELS: dict[str, tuple[str, dict[str, Any]]] = {
     "bert": ("bert", BERT),
     "distilbert": ("distilbert", {"dim": 8, "hidden_dim": 12, "n_heads": 2, "n_layers": 2, "max_position_embeddings": 72}),
@@ -57,16 +61,20 @@ MODELS: dict[str, tuple[str, dict[str, Any]]] = {
                             "num_kv_shared_layers": 2, "use_double_wide_mlp": True, "hidden_size_per_layer_input": 8,
                             "vocab_size_per_layer_input": VOCABULARY}),
     "gemma4-unified": ("gemma4_unified_text", GEMMA4),
+    "qwen3.5": ("qwen3_5", {**QWEN35, "rope_parameters": MROPE}),
+    "qwen3.5-text": ("qwen3_5_text", {**QWEN35, "linear_num_value_heads": 2, "tie_word_embeddings": True, "rope_parameters": {**MROPE, **YARN}}),
     "phi4-mini": ("phi3", {**LLAMA, "num_attention_heads": 2, "num_key_value_heads": 1, "max_position_embeddings": 2368,
                            "original_max_position_embeddings": 74, "rope_parameters": LONGROPE, "tie_word_embeddings": True,
                            "pad_token_id": None, "eos_token_id": 0}),
 }
 TOWER = {"hidden_size": 4, "intermediate_size": 4, "num_hidden_layers": 1, "num_attention_heads": 1, "patch_size": 2}
 MULTIMODAL: dict[str, dict[str, Any]] = {  # besides text_config
+    "qwen3_5": {"vision_config": {"depth": 1, "hidden_size": 4, "intermediate_size": 4, "num_heads": 1, "patch_size": 2, "out_hidden_size": 16,
+                                  "num_position_embeddings": 4}},
     "gemma3": {"vision_config": {**TOWER, "image_size": 4}, "mm_tokens_per_image": 1},
     "gemma4": {"vision_config": {**TOWER, "num_key_value_heads": 1, "head_dim": 4, "position_embedding_size": 4, "use_clipped_linears": True}},
 }
-DECODERS = {*MULTIMODAL, "gemma4_text", "gemma4_unified_text", "phi3",
+DECODERS = {*MULTIMODAL, "gemma4_text", "gemma4_unified_text", "phi3", "qwen3_5_text",
             "gpt2", "llama", "qwen2", "qwen3", "mistral", "smollm3", "gemma3_text"}
 HEADS = ("classifier", "pooler", "head.dense", "head.norm")
 
@@ -94,7 +102,7 @@ def train(model: Any, batch: dict[str, torch.Tensor], mode: str) -> dict[str, An
     start = {}
     if mode == "lora":
         linear = (torch.nn.Linear, tf.pytorch_utils.Conv1D)
-        targets = [n for n, m in model.named_modules() if isinstance(m, linear) and not any(h in n for h in (*HEADS, "lm_head", "vision"))]
+        targets = [n for n, m in model.named_modules() if isinstance(m, linear) and not any(h in n for h in (*HEADS, "lm_head", "vision", "visual"))]
         prefix = model.base_model_prefix + (".language_model." if model.config.model_type in MULTIMODAL else ".")
         config = peft.LoraConfig(r=RANK, lora_alpha=ALPHA, target_modules=targets, fan_in_fan_out=model.config.model_type == "gpt2")
         model = peft.inject_adapter_in_model(config, model)
@@ -124,6 +132,8 @@ def write(name: str) -> None:
     torch.manual_seed(1)
     auto: Any = tf.AutoModelForCausalLM if family in DECODERS else tf.AutoModelForSequenceClassification
     settings = {**settings, "vocab_size": VOCABULARY}
+    if family == "qwen3_5":  # AutoModelForCausalLM would build the text model alone
+        auto = tf.AutoModelForImageTextToText
     if family in MULTIMODAL:
         settings = {"text_config": settings, **MULTIMODAL[family]}
     model = auto.from_config(tf.AutoConfig.for_model(family, num_labels=LABELS, **settings))
@@ -133,6 +143,8 @@ def write(name: str) -> None:
         for n, p in model.named_parameters():
             if family.startswith("gemma4") and n.endswith("q_norm.weight"):  # its scores are not scaled
                 p.mul_(0.3)
+            if n.endswith("A_log"):  # some heads remember for longer than a chunk
+                p.copy_(torch.linspace(-5, 1, len(p)))
     folder = HERE / name
     model.save_pretrained(folder, max_shard_size="12KB" if name == "qwen2" else "1GB")
     (folder / "generation_config.json").unlink(missing_ok=True)

@@ -61,7 +61,7 @@ func (e *export) class() string {
 		return e.net.Class + "Model"
 	case e.net.Class+e.task == "GPT2ForCausalLM":
 		return "GPT2LMHeadModel"
-	case e.task == "ForCausalLM" && strings.HasPrefix(e.net.Class, "Gemma"):
+	case e.task == "ForCausalLM":
 		return strings.TrimSuffix(e.net.Class, "Text") + e.task
 	}
 	return e.net.Class + e.task

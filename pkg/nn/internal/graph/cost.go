@@ -72,6 +72,8 @@ func (p costModel) nodeCost(n *Node) (forward, backward float64) {
 	switch l := n.Layer.(type) {
 	case layer.SDPA: // the backward pass recomputes the probabilities
 		product, gradients = float64(product*l.Seen(fill)), 2.5
+	case layer.DeltaRule: // and here the forward pass, nearly twice
+		gradients = 3.5
 	case layer.LoRA: // the weight is frozen, and the adapter small
 		gradients = max(gradients-1, 0)
 	case interface{ RelativeCost() float64 }:

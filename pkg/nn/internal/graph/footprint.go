@@ -48,6 +48,9 @@ func (p Footprint) ThreadMemory() float64 {
 			l = outer.Inner()
 		}
 		_, _, _, all := l.Scratch(l.Steps, 0)
+		if l, ok := n.Layer.(layer.DeltaRule); ok {
+			all = l.Scratch(l.Steps, true)
+		}
 		largest = max(largest, all)
 	}
 	_, _, mixed := p.mixedScratch()

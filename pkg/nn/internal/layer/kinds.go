@@ -32,6 +32,7 @@ func Kinds() []LayerKind {
 		trained(Positionwise(embeddingKind()), Positionwise(tokenTypesKind()), classTokenKind(), positionsKind(), patchPositionsKind(), relativeBiasKind()),
 		trained(skipsPadding(0, hidden, attentionKind())),
 		[]LayerKind{sdpaKind(), Positionwise(l2NormKind())},
+		trained(deltaRuleKind(), causalConvKind()),
 		trained(recurrentKinds()...),
 		trained(piecewiseKind(), ensembleKind(), ensembleHeadKind()),
 		positionwise(ActivationKinds()...),

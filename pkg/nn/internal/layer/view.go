@@ -71,10 +71,12 @@ type Room struct {
 	// Kept is what a loss keeps from batch to batch.
 	Kept any
 
-	packed    tensor.Packed
-	frame     autodiff.Frame
-	attention sdpaBatch
-	none      tensor.Grad // kernels skip it
+	packed     tensor.Packed
+	frame      autodiff.Frame
+	attention  sdpaBatch
+	delta      deltaBatch
+	causalConv causalConvBatch
+	none       tensor.Grad // kernels skip it
 }
 
 // NewFrame returns an empty frame for a composition, with the memory of Work.

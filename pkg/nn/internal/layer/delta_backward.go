@@ -1,0 +1,158 @@
+package layer
+
+import "github.com/lockstep-ml/lockstep/pkg/tensor"
+
+// deltaGradients holds the gradients of a chunk, named after the fields of deltaHead.
+type deltaGradients struct {
+	s       []float32 // of the state after the chunk, and finally of that before it
+	q, k    []float32 // (C, K)
+	e       []float32 // (C, V); at first that of u
+	a, b    []float32 // (C, C)
+	g, beta []float32 // g is at first that of log γ
+	ones    []float32 // (K)
+}
+
+// backward recomputes the state at the beginning of each chunk, and then takes the chunks from the last to the first.
+func (h *deltaHead) backward() {
+	const c = deltaChunk
+	var d deltaGradients
+	h.take(len(h.s), &d.s)
+	h.take(c*h.keyWidth, &d.q, &d.k)
+	h.take(c*h.valueWidth, &d.e)
+	h.take(c*c, &d.a, &d.b)
+	h.take(c, &d.g, &d.beta)
+	h.take(h.keyWidth, &d.ones)
+	h.eng.Fill(d.ones, 1)
+	clear(d.s)
+	last, states := (h.n-1)/c, h.free
+	for i := range last + 1 {
+		if copy(rowOf(states, i, len(h.s)), h.s); i < last {
+			h.seek(i * c)
+			h.write()
+			h.advance()
+		}
+	}
+	for i := last; i >= 0; i-- {
+		h.s = rowOf(states, i, len(h.s))
+		h.seek(i * c)
+		h.write()
+		h.read()
+		h.backValues(&d)
+		h.backNextState(&d)
+		h.backScores(&d)
+		h.backState(&d)
+		h.backGates(&d)
+		h.backNorm(operandQ, d.q, h.q, h.qRoot, d.ones)
+		h.backNorm(operandK, d.k, h.k, h.kRoot, d.ones)
+	}
+}
+
+// backValues loads the gradient of y to h.y, and computes those of e, v and β.
+func (h *deltaHead) backValues(d *deltaGradients) {
+	const c = deltaChunk
+	m, w := h.hi, h.valueWidth
+	h.eng.CopyStrided(h.dense(h.y, w), h.output(h.p.DY()), m, w)
+	h.eng.Scale(h.y[:m*w], h.scale())
+	h.decayKeys()
+	h.eng.Gemm(d.e, h.b, h.y, tensor.Gemm{M: m, N: w, K: m, TransA: true, Lda: c})
+	h.eng.Gemm(d.e, h.wk, d.s, tensor.Gemm{M: m, N: w, K: h.keyWidth, Accumulate: true})
+	h.eng.Transpose(d.a, h.a, c, c)
+	for t := m - 1; t >= 0; t-- {
+		de := rowOf(d.e, t, w)
+		if t < m-1 {
+			h.eng.Gemm(de, d.a[t*c+t+1:], d.e[(t+1)*w:], tensor.Gemm{M: 1, N: w, K: m - 1 - t, Accumulate: true})
+		}
+		d.beta[t] = h.eng.Dot(de, rowOf(h.e, t, w))
+		h.eng.Scale(de, h.beta[t])
+	}
+	if dx := h.p.DX(deltaQKV); dx != nil {
+		h.eng.CopyStrided(h.operand(dx, operandV), h.dense(d.e, w), m, w)
+	}
+}
+
+// backNextState starts the gradients of k and log γ with their terms from the next state.
+func (h *deltaHead) backNextState(d *deltaGradients) {
+	m, w := h.hi, h.keyWidth
+	h.eng.Gemm(d.k, h.u, d.s, tensor.Gemm{M: m, N: w, K: h.valueWidth, TransB: true})
+	h.scaleRows(d.k, h.latest[1:], w)
+	d.g[m-1] = float32(h.latest[0] * h.eng.Dot(d.s, h.s))
+	for t := range m - 1 {
+		x := h.eng.Dot(rowOf(d.k, t, w), rowOf(h.k, t, w))
+		d.g[t] = -x
+		d.g[m-1] += x
+	}
+}
+
+// backScores adds the terms from A and B.
+func (h *deltaHead) backScores(d *deltaGradients) {
+	const c = deltaChunk
+	m := h.hi
+	scores := tensor.Gemm{M: m, N: c, K: h.valueWidth, TransB: true}
+	h.eng.Gemm(d.a, d.e, h.u, scores)
+	h.eng.Gemm(d.b, h.y, h.u, scores)
+	for t := range m {
+		da, db, a, b := rowOf(d.a, t, c), rowOf(d.b, t, c), rowOf(h.a, t, c), rowOf(h.b, t, c)
+		var sum float32
+		for j := range t {
+			x := float32(da[j]*a[j]) + float32(db[j]*b[j])
+			sum += x
+			d.g[j] -= x
+		}
+		d.g[t] += sum
+		clear(da[t:])
+	}
+	h.eng.Mul(d.a[:m*c], d.a[:m*c], h.d[:m*c])
+	h.eng.Scale(d.a[:m*c], -1)
+	h.eng.Mul(d.b[:m*c], d.b[:m*c], h.d[:m*c])
+	g := tensor.Gemm{M: m, N: h.keyWidth, K: m, Lda: c}
+	h.eng.Gemm(d.q, d.b, h.k, g)
+	g.Accumulate = true
+	h.eng.Gemm(d.k, d.a, h.k, g)
+	g.TransA = true
+	h.eng.Gemm(d.k, d.a, h.k, g)
+	h.eng.Gemm(d.k, d.b, h.q, g)
+}
+
+// backState adds the terms from q S and k S, and moves the gradient of the state to the beginning of the chunk.
+func (h *deltaHead) backState(d *deltaGradients) {
+	m, w := h.hi, h.valueWidth
+	for t := range m {
+		dqS, dkS := rowOf(h.y, t, w), rowOf(d.e, t, w)
+		h.eng.Scale(dqS, h.gamma[t])
+		h.eng.Scale(dkS, -h.gamma[t])
+		d.g[t] += h.eng.Dot(dqS, rowOf(h.qS, t, w)) + h.eng.Dot(dkS, rowOf(h.kS, t, w))
+	}
+	g := tensor.Gemm{M: m, N: h.keyWidth, K: w, TransB: true, Accumulate: true}
+	h.eng.Gemm(d.q, h.y, h.s, g)
+	h.eng.Gemm(d.k, d.e, h.s, g)
+	h.eng.Scale(d.s, h.latest[0])
+	g = tensor.Gemm{M: h.keyWidth, N: w, K: m, TransA: true, Accumulate: true}
+	h.eng.Gemm(d.s, h.q, h.y, g)
+	h.eng.Gemm(d.s, h.k, d.e, g)
+}
+
+// backGates computes the gradients of the second and third input, and the terms of those of the parameters.
+func (h *deltaHead) backGates(d *deltaGradients) {
+	da, db, slope := h.p.DX(deltaA), h.p.DX(deltaB), h.z[:h.hi]
+	h.eng.ActForward(slope, slope, tensor.ActSigmoid)
+	var dg float32
+	for t := h.hi - 1; t >= 0; t-- {
+		dg += d.g[t]
+		i := h.gate(t)
+		h.dRate[i], h.dBias[i] = dg*h.g[t], -dg*h.rate*slope[t]
+		if da != nil {
+			da[i] = h.dBias[i]
+		}
+		if db != nil {
+			db[i] = d.beta[t] * h.beta[t] * (1 - h.beta[t])
+		}
+	}
+}
+
+// backNorm adds the gradient of the queries or keys before their normalization to that of the first input.
+func (h *deltaHead) backNorm(which int, dy, x, root, ones []float32) {
+	if dx := h.p.DX(deltaQKV); dx != nil {
+		h.eng.RowRootNormBackward(h.raw, dy, x, root, ones, h.norm(), false)
+		h.eng.AddStrided(h.operand(dx, which), h.dense(h.raw, h.keyWidth), h.hi, h.keyWidth)
+	}
+}

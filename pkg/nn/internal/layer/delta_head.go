@@ -1,0 +1,220 @@
+package layer
+
+import (
+	"math"
+
+	"github.com/lockstep-ml/lockstep/pkg/tensor"
+)
+
+// deltaChunk is C, the number of positions between two updates of the state.
+const deltaChunk = 64
+
+// minDecay is the decay below which a position counts as forgotten. Smaller ones would soon be subnormal, which is slow.
+const minDecay = 0x1p-40
+
+// deltaHead computes one value head of one record. In a chunk that begins with the state S, let γ[t] be the product
+// of α up to t, and D[t,j] that from j+1 to t. Then
+//
+//	A = -(k kᵀ)∘D, below the diagonal      e[t] = v[t] - γ[t] k[t] S + A[t] u      u[t] = β[t] e[t]
+//	B =  (q kᵀ)∘D, up to the diagonal      y[t] = γ[t] q[t] S + B[t] u
+//	the next S = γ[C-1] S + (D[C-1]∘k)ᵀ u
+//
+// Chunks begin at multiples of C, and row t depends on no later one. So a text that is continued from a
+// cache, in parts of any length, gives the same bits. Matrices have a row for each position of the chunk.
+type deltaHead struct {
+	*deltaBatch
+	eng           *tensor.Engine
+	head, keyHead int
+	first, n      int // the positions of the record in the batch
+	at, lo, hi    int // rows lo to hi of the chunk are being computed; row lo is position at of the batch
+
+	// What later positions need; it is in the cache, if there is one. latest is γ and then D of the last row.
+	s, k, u, latest []float32
+
+	q, wk, raw               []float32 // (C, K); wk is D[C-1]∘k
+	kS, qS, e, y             []float32 // (C, V)
+	d, a, b                  []float32 // (C, C)
+	qRoot, kRoot             []float32 // 1/length
+	z, g, alpha, beta, gamma []float32 // z = a + dt_bias, g = log α
+	rate                     float32   // exp(A_log)
+	free                     []float32 // the rest of the engine's scratch memory
+}
+
+func lines(n int) int { return (n + 15) / 16 * 16 }
+
+// memorySize returns the size of s, k, u and latest.
+func (l DeltaRule) memorySize() int {
+	return lines(l.keyWidth*l.valueWidth) + deltaChunk*(l.keyWidth+l.valueWidth+2)
+}
+
+// Scratch returns the elements that a thread needs for a record of n positions. The backward pass keeps a state for each chunk.
+func (l DeltaRule) Scratch(n int, back bool) int {
+	size := l.memorySize() + deltaChunk*(3*l.keyWidth+4*l.valueWidth+3*deltaChunk+7)
+	if back {
+		size += (2+n/deltaChunk)*lines(l.keyWidth*l.valueWidth) + deltaChunk*(2*l.keyWidth+l.valueWidth+2*deltaChunk+2) + lines(l.keyWidth)
+	}
+	return size
+}
+
+// take gives each buffer n elements of h.free.
+func (h *deltaHead) take(n int, buffers ...*[]float32) {
+	for _, b := range buffers {
+		*b, h.free = h.free[:n], h.free[lines(n):]
+	}
+}
+
+func (h *deltaHead) allocate() {
+	const c = deltaChunk
+	room, size := h.eng.Scratch(h.Scratch(h.n, h.back)), h.memorySize()
+	if h.free = room; h.p.v.Cache != nil {
+		h.free = h.p.v.Cache[h.head*size:]
+	}
+	if h.p.past() == 0 {
+		clear(h.free[:size])
+	}
+	h.take(h.keyWidth*h.valueWidth, &h.s)
+	h.take(c*h.keyWidth, &h.k)
+	h.take(c*h.valueWidth, &h.u)
+	h.take(2*c, &h.latest)
+	h.free = room[size:]
+	h.take(c*h.keyWidth, &h.q, &h.wk, &h.raw)
+	h.take(c*h.valueWidth, &h.kS, &h.qS, &h.e, &h.y)
+	h.take(c*c, &h.d, &h.a, &h.b)
+	h.take(c, &h.qRoot, &h.kRoot, &h.z, &h.g, &h.alpha, &h.beta, &h.gamma)
+	h.eng.Exp(h.g[:1], h.p.Param(deltaRate)[h.head:][:1])
+	h.rate = h.g[0]
+}
+
+// rowOf returns row t of a matrix with rows of a width.
+func rowOf(x []float32, t, width int) []float32 { return x[t*width:][:width] }
+
+// dense returns a matrix without gaps between its rows.
+func (h *deltaHead) dense(x []float32, width int) tensor.Strided {
+	return tensor.Strided{X: x[h.lo*width:], Step: width}
+}
+
+// operand returns this head's q, k or v at the current rows of x, which is the first input or its gradient.
+func (h *deltaHead) operand(x []float32, which int) tensor.Strided {
+	column := (which*h.keyHeads + h.keyHead) * h.keyWidth
+	if which == operandV {
+		column = 2*h.keyHeads*h.keyWidth + h.head*h.valueWidth
+	}
+	return tensor.Strided{X: x[h.at*h.stride()+column:], Step: h.stride()}
+}
+
+// output returns this head at the current rows of y, which is the output or its gradient.
+func (h *deltaHead) output(y []float32) tensor.Strided {
+	return tensor.Strided{X: y[(h.at*h.heads+h.head)*h.valueWidth:], Step: h.heads * h.valueWidth}
+}
+
+// gate returns the index of row t in the second and third input.
+func (h *deltaHead) gate(t int) int { return (h.at+t-h.lo)*h.heads + h.head }
+
+func (h *deltaHead) scale() float32 { return float32(1 / math.Sqrt(float64(h.keyWidth))) }
+
+func (h *deltaHead) norm() tensor.RootNorm {
+	return tensor.RootNorm{Rows: h.hi - h.lo, Cols: h.keyWidth, Count: 1, Epsilon: 1e-6}
+}
+
+// seek chooses the rows from position i of the record to the end of its chunk.
+func (h *deltaHead) seek(i int) {
+	h.at, h.lo = h.first+i, (h.p.past()+i)%deltaChunk
+	h.hi = min(deltaChunk, h.lo+h.n-i)
+}
+
+func (h *deltaHead) forward() {
+	for i := 0; i < h.n; i += h.hi - h.lo {
+		h.seek(i)
+		h.write()
+		h.read()
+		m, w := h.hi-h.lo, h.valueWidth
+		h.eng.Gemm(h.y[h.lo*w:], h.b[h.lo*deltaChunk:], h.u, tensor.Gemm{M: m, N: w, K: h.hi, Lda: deltaChunk})
+		for t := h.lo; t < h.hi; t++ {
+			h.eng.Axpy(rowOf(h.y, t, w), h.gamma[t], rowOf(h.qS, t, w))
+		}
+		h.eng.Scale(h.y[h.lo*w:h.hi*w], h.scale())
+		h.eng.CopyStrided(h.output(h.p.Y()), h.dense(h.y, w), m, w)
+		if h.hi == deltaChunk {
+			h.advance()
+		}
+	}
+}
+
+// gates computes β, γ and D.
+func (h *deltaHead) gates() {
+	lo, hi := h.lo, h.hi
+	for t := lo; t < hi; t++ {
+		h.z[t], h.beta[t] = h.p.X(deltaA)[h.gate(t)]+h.p.Param(deltaBias)[h.head], h.p.X(deltaB)[h.gate(t)]
+	}
+	h.eng.ActForward(h.beta[lo:hi], h.beta[lo:hi], tensor.ActSigmoid)
+	h.eng.ActForward(h.g[lo:hi], h.z[lo:hi], tensor.ActSoftplus)
+	h.eng.Scale(h.g[lo:hi], -h.rate)
+	h.eng.Exp(h.alpha[lo:hi], h.g[lo:hi])
+	if lo == 0 {
+		h.latest[0] = 1
+	}
+	for t := lo; t < hi; t++ {
+		alpha := h.alpha[t]
+		for j, decay := range h.latest[:t+1] {
+			if h.latest[j] = decay * alpha; h.latest[j] < minDecay {
+				h.latest[j] = 0
+			}
+		}
+		h.gamma[t], h.latest[t+1] = h.latest[0], 1
+		copy(rowOf(h.d, t, deltaChunk), h.latest[1:t+2])
+		clear(rowOf(h.d, t, deltaChunk)[t+1:])
+	}
+}
+
+// project loads the queries or keys to x, and computes x S and (x kᵀ)∘D. The second product always has C columns,
+// since their number could change the order of its sums.
+func (h *deltaHead) project(which int, x, root, xS, scores []float32) {
+	const c = deltaChunk
+	lo, m, w := h.lo, h.hi-h.lo, h.keyWidth
+	h.eng.CopyStrided(h.dense(h.raw, w), h.operand(h.p.X(deltaQKV), which), m, w)
+	h.eng.RowRootNorm(nil, x[lo*w:], root[lo:], h.raw[lo*w:], nil, h.norm())
+	h.eng.Gemm(xS[lo*h.valueWidth:], x[lo*w:], h.s, tensor.Gemm{M: m, N: h.valueWidth, K: w})
+	scores = scores[lo*c : h.hi*c]
+	h.eng.Gemm(scores, x[lo*w:], h.k, tensor.Gemm{M: m, N: c, K: w, TransB: true})
+	h.eng.Mul(scores, scores, h.d[lo*c:h.hi*c])
+}
+
+// write computes u, and what it takes.
+func (h *deltaHead) write() {
+	w := h.valueWidth
+	h.gates()
+	h.project(operandK, h.k, h.kRoot, h.kS, h.a)
+	h.eng.Scale(h.a[h.lo*deltaChunk:h.hi*deltaChunk], -1)
+	h.eng.CopyStrided(h.dense(h.e, w), h.operand(h.p.X(deltaQKV), operandV), h.hi-h.lo, w)
+	for t := h.lo; t < h.hi; t++ {
+		e := rowOf(h.e, t, w)
+		if h.eng.Axpy(e, -h.gamma[t], rowOf(h.kS, t, w)); t > 0 {
+			h.eng.Gemm(e, h.a[t*deltaChunk:], h.u, tensor.Gemm{M: 1, N: w, K: t, Accumulate: true})
+		}
+		copy(rowOf(h.u, t, w), e)
+		h.eng.Scale(rowOf(h.u, t, w), h.beta[t])
+	}
+}
+
+// read computes q S and B.
+func (h *deltaHead) read() { h.project(operandQ, h.q, h.qRoot, h.qS, h.b) }
+
+// scaleRows multiplies each of the first h.hi rows by its factor.
+func (h *deltaHead) scaleRows(x, factors []float32, width int) {
+	for t := range h.hi {
+		h.eng.Scale(rowOf(x, t, width), factors[t])
+	}
+}
+
+// decayKeys computes wk.
+func (h *deltaHead) decayKeys() {
+	copy(h.wk, h.k)
+	h.scaleRows(h.wk, h.latest[1:], h.keyWidth)
+}
+
+// advance moves the state to the end of the chunk.
+func (h *deltaHead) advance() {
+	h.decayKeys()
+	h.eng.Scale(h.s, h.latest[0])
+	h.eng.Gemm(h.s, h.wk, h.u, tensor.Gemm{M: h.keyWidth, N: h.valueWidth, K: h.hi, TransA: true, Accumulate: true})
+}
