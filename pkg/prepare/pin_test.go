@@ -210,7 +210,7 @@ func TestDamagedModelFilesNameTheirCause(t *testing.T) {
 	}
 }
 
-func TestWeightsThatWereNotDownloadedAreNotCalledPickles(t *testing.T) {
+func TestWeightsThatWereNotDownloadedAreNotCalledMissing(t *testing.T) {
 	root := textsAndModel(t)
 	hubtest.Serve(t, map[string]string{"tiny/bert": filepath.Join(root, "bert")})
 	if _, err := prepareFineTuning(t, root, fineTuning, "model=hf://tiny/bert", "data.length=100"); err == nil {

@@ -47,9 +47,9 @@ const (
 	AdapterConfig = "adapter_config.json"
 )
 
-// ErrNoSafetensors means that a model has no weights in the safetensors format. Convert them.
-var ErrNoSafetensors = errors.New("the model has no model.safetensors. Pickle files such as pytorch_model.bin can run code, and are refused; " +
-	"choose a revision with safetensors, or convert them with save_pretrained of transformers")
+// ErrNoSafetensors means that a model has no weights, neither as safetensors nor as pytorch_model.bin. Convert them.
+var ErrNoSafetensors = errors.New("the model has neither model.safetensors nor pytorch_model.bin; " +
+	"choose a revision with one of them, or convert its weights with save_pretrained of transformers")
 
 // Open reads the configuration of a model, and of a PEFT adapter beside it. It reads no weights.
 func Open(files fs.FS) (*Folder, error) {
@@ -98,7 +98,7 @@ func (f *Folder) readJSON(name string, to any) (found bool, err error) {
 	return true, nil
 }
 
-// WeightFiles returns the names of the safetensors files, which may be shards. With an adapter, its two files follow.
+// WeightFiles returns the names of the files of weights, which may be shards. With an adapter, its two files follow.
 func (f *Folder) WeightFiles() ([]string, error) {
 	names, err := f.baseFiles()
 	if err == nil && f.adapter != nil {
@@ -118,8 +118,16 @@ func (f *Folder) baseFiles() ([]string, error) {
 // ConfigFiles returns the names of the files besides weights that were read so far.
 func (f *Folder) ConfigFiles() []string { return slices.Clone(f.read) }
 
+// backboneFiles prefers safetensors, as transformers does.
 func (f *Folder) backboneFiles() ([]string, error) {
-	const single = "model.safetensors"
+	names, err := f.fileOrShards("model.safetensors")
+	if errors.Is(err, ErrNoSafetensors) {
+		return f.fileOrShards("pytorch_model.bin")
+	}
+	return names, err
+}
+
+func (f *Folder) fileOrShards(single string) ([]string, error) {
 	_, err := fs.Stat(f.files, single)
 	if !errors.Is(err, fs.ErrNotExist) {
 		return []string{single}, err
@@ -131,8 +139,8 @@ func (f *Folder) backboneFiles() ([]string, error) {
 		return nil, err
 	}
 	shards := slices.Compact(slices.Sorted(maps.Values(index.Shards)))
-	if i := slices.IndexFunc(shards, func(name string) bool { return !fs.ValidPath(name) || path.Ext(name) != ".safetensors" }); i >= 0 {
-		return nil, fmt.Errorf("%s.index.json names %q, which is not a safetensors file of the model", single, shards[i])
+	if i := slices.IndexFunc(shards, func(name string) bool { return !fs.ValidPath(name) || path.Ext(name) != path.Ext(single) }); i >= 0 {
+		return nil, fmt.Errorf("%s.index.json names %q, which is not a %s file of the model", single, shards[i], path.Ext(single)[1:])
 	}
 	if len(shards) == 0 {
 		return nil, ErrNoSafetensors

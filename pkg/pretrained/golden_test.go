@@ -253,7 +253,7 @@ func TestDecoderFollowsFullPasses(t *testing.T) {
 func TestRefusalsNameTheirCause(t *testing.T) {
 	llama := string(must(os.ReadFile("testdata/llama/config.json")))
 	with := func(setting string) fstest.MapFS {
-		return fstest.MapFS{"config.json": {Data: []byte(strings.TrimRight(llama, "}\n") + "," + setting + "}")}, "pytorch_model.bin": {}}
+		return fstest.MapFS{"config.json": {Data: []byte(strings.TrimRight(llama, "}\n") + "," + setting + "}")}, "tf_model.h5": {}}
 	}
 	for want, files := range map[string]fstest.MapFS{
 		`"mamba" is not supported`:     with(`"model_type": "mamba"`),
@@ -278,7 +278,7 @@ func TestRefusalsNameTheirCause(t *testing.T) {
 		`"qwen3_moe" is a mixture`:     with(`"model_type": "qwen3_moe"`),
 		"a dense language model: gpt2": with(`"model_type": "new", "num_local_experts": 8`),
 		`"detr" is not supported`:      with(`"model_type": "detr", "is_encoder_decoder": true, "num_queries": 100`),
-		"Pickle files":                 with(`"unknown": 1`),
+		"neither model.safetensors":    with(`"unknown": 1`),
 		"config.json is missing":       {},
 	} {
 		f, err := Open(files)

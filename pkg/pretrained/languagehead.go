@@ -23,9 +23,9 @@ func (f *Folder) eachRow(matrices []string, each func(row []float32) bool) error
 	}
 	for _, matrix := range storedNames(matrices) {
 		for _, name := range names {
-			file, err := f.files.Open(name)
+			file, err := f.openWeights(name)
 			if err != nil {
-				return err
+				return fmt.Errorf("%s: %w", name, err)
 			}
 			err = safetensors.ReadRows(file, matrix, each)
 			_ = file.Close() // read only: nothing can be lost

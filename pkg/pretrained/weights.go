@@ -4,7 +4,6 @@ import (
 	"bufio"
 	"crypto/sha256"
 	"encoding/hex"
-	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -36,27 +35,35 @@ func (f *Folder) Outline(n *Network, want []nn.Tensor) (tensors []nn.Tensor, dig
 
 // Shapes is Outline without the digest. It reads only the headers of the files.
 func (f *Folder) Shapes(n *Network, want []nn.Tensor) ([]nn.Tensor, error) {
-	tensors, _, err := f.weights(n, want, safetensors.ReadShapes)
-	return tensors, err
+	return f.load(n, want, safetensors.ReadShapes, io.Discard)
 }
 
 // tensorReader reads a safetensors file of a known size. nil stands for safetensors.ReadStreamed.
 type tensorReader func(r io.Reader, size int64) ([]safetensors.Tensor, map[string]string, error)
 
-func (f *Folder) weights(n *Network, want []nn.Tensor, read tensorReader) (tensors []nn.Tensor, digest string, err error) {
-	names, err := f.baseFiles()
+func (f *Folder) weights(n *Network, want []nn.Tensor, read tensorReader) ([]nn.Tensor, string, error) {
+	hash := sha256.New()
+	tensors, err := f.load(n, want, read, hash)
 	if err != nil {
 		return nil, "", err
 	}
-	hash, stored := sha256.New(), map[string]safetensors.Tensor{}
+	return tensors, hex.EncodeToString(hash.Sum(nil)), nil
+}
+
+func (f *Folder) load(n *Network, want []nn.Tensor, read tensorReader, hash io.Writer) (tensors []nn.Tensor, err error) {
+	names, err := f.baseFiles()
+	if err != nil {
+		return nil, err
+	}
+	stored := map[string]safetensors.Tensor{}
 	for _, name := range names {
 		if err := f.readTensors(name, read, hash, stored); err != nil {
-			return nil, "", fmt.Errorf("%s: %w", name, err)
+			return nil, fmt.Errorf("%s: %w", name, err)
 		}
 	}
 	if f.adapter != nil {
 		if err := f.applyAdapter(n, want, hash, stored); err != nil {
-			return nil, "", fmt.Errorf("%s: %w", adapterWeights, err)
+			return nil, fmt.Errorf("%s: %w", adapterWeights, err)
 		}
 	}
 	for _, w := range want {
@@ -68,14 +75,14 @@ func (f *Folder) weights(n *Network, want []nn.Tensor, read tensorReader) (tenso
 		switch t, found := n.find(s, stored); {
 		case found:
 			if w, err = convert(t, s, w); err != nil {
-				return nil, "", err
+				return nil, err
 			}
 			tensors = append(tensors, w)
 		case !s.Optional && !s.New:
-			return nil, "", fmt.Errorf("the weights lack the tensor %s; they are not those of this configuration, or the model has no such head", s.Prefix+s.Name)
+			return nil, fmt.Errorf("the weights lack the tensor %s; they are not those of this configuration, or the model has no such head", s.Prefix+s.Name)
 		}
 	}
-	return tensors, hex.EncodeToString(hash.Sum(nil)), nil
+	return tensors, nil
 }
 
 // find returns the stored tensor of a source.
@@ -91,7 +98,7 @@ func (n *Network) find(s Source, stored map[string]safetensors.Tensor) (t safete
 
 // readTensors adds the tensors of a file to stored, and copies the file to hash.
 func (f *Folder) readTensors(name string, read tensorReader, hash io.Writer, stored map[string]safetensors.Tensor) error {
-	file, err := f.files.Open(name)
+	file, err := f.openWeights(name)
 	if err != nil {
 		return err
 	}
@@ -109,12 +116,18 @@ func (f *Folder) readTensors(name string, read tensorReader, hash io.Writer, sto
 	if err != nil {
 		return err
 	}
-	const lfsPointer = "version https://git-lfs"
+	size := info.Size()
+	if p, ok := file.(pickled); ok {
+		if err := p.copyTo(hash); err != nil {
+			return err
+		}
+		size, hash = p.Size(), io.Discard
+	}
 	r := bufio.NewReaderSize(file, 1<<16)
 	if start, _ := r.Peek(len(lfsPointer)); string(start) == lfsPointer {
-		return errors.New("the file is a Git LFS pointer, not the weights; run `git lfs pull` in the model's folder")
+		return errLFSPointer
 	}
-	tensors, _, err := read(io.TeeReader(r, hash), info.Size())
+	tensors, _, err := read(io.TeeReader(r, hash), size)
 	rename := strings.NewReplacer("LayerNorm.gamma", "LayerNorm.weight", "LayerNorm.beta", "LayerNorm.bias")
 	if strings.Contains(name, "_Dense/") {
 		rename = f.moduleNames(name)

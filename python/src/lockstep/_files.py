@@ -13,6 +13,7 @@ Source = StrPath | DataFrame
 
 # What training may read of a model on the Hugging Face Hub.
 _HUB_FILES = ["*.json", "chat_template.jinja", "model*.safetensors", "*_Dense/model.safetensors"]
+_PICKLED_WEIGHTS = "pytorch_model*.bin"  # only without safetensors
 
 
 def collect(
@@ -81,9 +82,13 @@ def _hub_model(name: str) -> Iterator[tuple[str, Path]]:
     try:
         folder = Path(snapshot_download(repo, revision=revision or None, allow_patterns=_HUB_FILES))
         _check_complete(repo, folder)
+        patterns = _HUB_FILES
+        if not any(folder.glob("model*.safetensors")):
+            patterns = [*patterns, _PICKLED_WEIGHTS]
+            snapshot_download(repo, revision=folder.name, allow_patterns=patterns)
     except (OSError, ValueError) as error:
         raise InvalidJob(f"cannot download {name}: {error}") from error
-    for pattern in _HUB_FILES:  # the cache may hold more
+    for pattern in patterns:  # the cache may hold more
         for file in sorted(folder.rglob(pattern)):
             yield f"hf://{repo}@{folder.name}/{file.relative_to(folder).as_posix()}", file
 

@@ -1,0 +1,64 @@
+package pretrained
+
+import (
+	"errors"
+	"io"
+	"io/fs"
+	"path"
+
+	"github.com/lockstep-ml/lockstep/internal/format/torchfile"
+)
+
+// isPickled reports whether a file of weights is one of torch.save.
+func isPickled(name string) bool { return path.Ext(name) == ".bin" }
+
+const lfsPointer = "version https://git-lfs"
+
+var errLFSPointer = errors.New("the file is a Git LFS pointer, not the weights; run `git lfs pull` in the model's folder")
+
+// openWeights opens a file of weights as safetensors, whatever its format.
+func (f *Folder) openWeights(name string) (fs.File, error) {
+	file, err := f.files.Open(name)
+	if err != nil || !isPickled(name) {
+		return file, err
+	}
+	view, err := unpickle(file)
+	if err != nil {
+		return nil, errors.Join(err, file.Close())
+	}
+	return pickled{view, file, name}, nil
+}
+
+func unpickle(file fs.File) (*io.SectionReader, error) {
+	info, err := file.Stat()
+	if err != nil {
+		return nil, err
+	}
+	r, ok := file.(io.ReaderAt)
+	if !ok {
+		return nil, errors.New("a PyTorch file needs random access; copy the model to a folder")
+	}
+	if start, _ := io.ReadAll(io.NewSectionReader(r, 0, int64(len(lfsPointer)))); string(start) == lfsPointer {
+		return nil, errLFSPointer
+	}
+	return torchfile.Open(r, info.Size())
+}
+
+// pickled reads a PyTorch file as safetensors. It is a safetensors.File.
+type pickled struct {
+	*io.SectionReader
+	file fs.File
+	name string
+}
+
+func (p pickled) Name() string               { return p.name }
+func (p pickled) Stat() (fs.FileInfo, error) { return p.file.Stat() }
+func (p pickled) Close() error               { return p.file.Close() }
+
+// copyTo copies the file as it is stored, which is what digests cover.
+func (p pickled) copyTo(hash io.Writer) (err error) {
+	if hash != io.Discard {
+		_, err = io.Copy(hash, p.file)
+	}
+	return err
+}
