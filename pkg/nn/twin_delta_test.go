@@ -1,6 +1,12 @@
 package nn
 
-import "math"
+import (
+	"math"
+	"slices"
+	"testing"
+
+	"github.com/lockstep-ml/lockstep/pkg/tensor"
+)
 
 type (
 	causalConv struct{ features, kernel int }
@@ -43,6 +49,30 @@ func (l *layer64) deltaRule(f deltaRule) {
 				}
 				l.y[(t*heads+h)*width+j] = dot64(q, s) / math.Sqrt(float64(keyWidth))
 			}
+		}
+	}
+}
+
+// Heads of a real width are divided among threads, and take other paths through the kernels than tiny ones.
+func TestWideLinearAttentionOnEveryMachine(t *testing.T) {
+	in := classInput(3, 70, 4)
+	plan := mustPlan(t, classSpec(2, layers(l("dense", "units", 4, "name", "g"), l("dense", "units", 2*2*128+4*32), l("causal_conv", "name", "x"),
+		l("gated_delta_rule", "heads", 4, "key_heads", 2, "key_width", 128, "from", from("x", "g", "g")), l("sequence_pool"), l("dense", "units", 3))), in)
+	var first []Tensor
+	for i, isa := range append(tensor.ISAs(), "") {
+		tr, err := NewTrainer(newEngineOf(t, tensor.Config{ISA: isa, Threads: 1 + i}), plan, 2, 2)
+		if err != nil {
+			t.Fatal(err)
+		}
+		tr.Init()
+		if _, _, err := step([]*Trainer{tr}, []*Batch{makeBatch(in, 0, 1, 1)}); err != nil {
+			t.Fatal(err)
+		}
+		if first == nil {
+			first = tr.State()
+		}
+		if !slices.EqualFunc(first, tr.State(), func(a, b Tensor) bool { return slices.Equal(a.F32, b.F32) }) {
+			t.Errorf("%q with %d threads gives other bits", isa, 1+i)
 		}
 	}
 }
