@@ -19,6 +19,7 @@ func TextList(field string) (texts []string, isList bool) {
 
 // IsList reports whether a field is a list, as JSON writes it or as Python writes one of strings.
 func IsList(field string) bool {
+	field = strings.TrimSpace(field)
 	quote := func(b byte) bool { return b == '\'' || b == '"' }
 	return bracketed(field) && (len(field) >= 4 && quote(field[1]) && quote(field[len(field)-2]) || json.Valid([]byte(field)))
 }
