@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
@@ -88,7 +89,7 @@ func (m *Model) RankStream(ctx context.Context, s *dataset.Stream) (*Retrieval, 
 		for _, field := range r.Kept[2:] {
 			negatives, _ := cell.TextList(field)
 			for _, text := range negatives {
-				texts[text] = true
+				texts[strings.TrimSpace(text)] = true // as the positives are
 			}
 		}
 		return nil

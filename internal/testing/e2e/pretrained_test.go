@@ -145,7 +145,7 @@ func (f fineTuning) run(c mixedCluster) {
 	noError(t, err)
 	trained, isNew := 0, regexp.MustCompile(`\.lora_|^(classifier|pre_classifier|pooler|score|fc|head)\.`)
 	for _, tensor := range tensors {
-		switch widened := len(tensor.Shape) == 1 || strings.Contains(tensor.Name, "position_embeddings"); { // see nn.Plan.StartFrom
+		switch widened := len(tensor.Shape) == 1 || strings.Contains(tensor.Name, "position_embeddings") || strings.Contains(tensor.Name, ".conv1d."); { // see nn.Plan.StartFrom
 		case f.mode == "full" || isNew.MatchString(tensor.Name):
 			trained += len(tensor.F32)
 		case f.bfloat16 && !widened && tensor.BF16 == nil:

@@ -40,7 +40,8 @@ def write_models() -> None:
     llama["lm_head.weight"] = llama["model.embed_tokens.weight"]
     (MODELS / "pickled/llama").mkdir(parents=True, exist_ok=True)
     torch.save(llama, MODELS / "pickled/llama/pytorch_model.bin", _use_new_zipfile_serialization=False)
-    folder, shards = MODELS / "pickled/qwen2", {}
+    folder = MODELS / "pickled/qwen2"
+    shards: dict[str, str] = {}
     folder.mkdir(exist_ok=True)
     for file in sorted((MODELS / "qwen2").glob("*.safetensors")):
         tensors, name = load_file(file), f"pytorch_{file.stem}.bin"
