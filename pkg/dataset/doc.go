@@ -2,8 +2,9 @@
 //
 // # Terms
 //
-//	format   how files hold records: idx, csv, images, language, series, text
-//	split    the training or the test records
+//	format   how files hold records: csv, table, series, interactions, images,
+//	         idx, text, language, tagged
+//	split    the training, validation or test records
 //	fit      what is learned from the training split before training: means,
 //	         deviations, categories, classes. It is applied unchanged to the rest
 //	column   one stored part of every record (shard.Plane): an input, a target or a mask
@@ -14,7 +15,7 @@
 //
 // A reader turns files into named values; an encoder for each type of feature turns the values
 // into numbers. Each kind of data connects them in a package of its own in internal: tables, series,
-// images, idx, text, language and interactions. Their options, such as CSV, have aliases here; `go doc` shows the
+// images, idx, text, language, tagged and interactions. Their options, such as CSV, have aliases here; `go doc` shows the
 // fields under the aliased name, as in `go doc ./pkg/dataset/internal/tables CSV`. The kinds share:
 //
 //	core        errors, splits, records, and the interface and hooks of a kind
@@ -23,6 +24,8 @@
 //	partition   which record belongs to which split
 //	encoder     number, category, date, list, id and text; the Tokenizer interface
 //	recordstore tables and their shards, with columns of variable length
+//	corpus      documents and conversations as token sequences
+//	imagecache  decoded images of an earlier preparation
 //	augment     random changes to batches
 //	stats       column statistics and sketches for the Summary
 //
@@ -75,7 +78,6 @@
 //
 // # Cost
 //
-// Decoding a record of 784 pixels takes about a microsecond on one core; reading a
-// CSV file about a second for 100 MB. Shifting, mirroring and mixing images cost one
-// or two nanoseconds a number, resampling and colors some ten, noise some forty.
+// Preparing takes time in proportion to the size of the files. bench/results/table-start.md
+// and photos.md have measurements.
 package dataset

@@ -46,7 +46,7 @@ const (
 	messageSeconds = 30e-6
 	// bucketBytes is the size of the last bucket, whose all-reduce cannot overlap with the backward pass.
 	bucketBytes = 1 << 20
-	// hiddenWithExchanges is the fraction of the all-reduce that overlaps in a network with batch_norm: see docs/scaling.md.
+	// hiddenWithExchanges is the fraction of the all-reduce that overlaps in a network with batch_norm: `hidden` of `lockstep bench scale --model resnet20 --workers 2 --rate 1Gbit --latency 1ms` on two cores of an AMD EPYC.
 	hiddenWithExchanges = 0.4
 	// maxHalvingBytes is the size of the longest vector that is reduced by recursive halving.
 	maxHalvingBytes = 2 << 20
