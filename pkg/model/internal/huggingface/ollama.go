@@ -37,6 +37,9 @@ func (e *export) respellRope() {
 	scaling := maps.Clone(rope)
 	delete(scaling, "rope_theta")
 	delete(e.config, "rope_parameters")
+	if fraction := rope["partial_rotary_factor"]; fraction != nil {
+		e.config["partial_rotary_factor"] = fraction
+	}
 	if e.config["rope_theta"] = rope["rope_theta"]; len(scaling) > 0 && scaling["rope_type"] != "default" {
 		e.config["rope_scaling"] = scaling
 	}
