@@ -29,50 +29,41 @@ lockstep.fit of the file says how.
 
 --hf writes a fine-tuned pretrained model as a folder for transformers, timm or
 sentence-transformers, with its labels, tokenizer or preprocessing, and a model card
-(see docs/export.md). LoRA is merged into the weights, unless --adapter is given.`
+(see docs/export.md). LoRA is merged into the weights, unless --adapter is given.
+
+--gguf writes a fine-tuned language model as one file for llama.cpp, Ollama and LM Studio,
+with LoRA merged, its tokenizer and its chat template. Beside NAME.gguf it writes
+NAME.Modelfile, for "ollama create".`
 
 // NewExport returns the command export.
 func NewExport(r job.Reader) *cobra.Command {
 	u := modelUse{job: jobfile.File{Reader: r}}
-	var toONNX, toSafetensors, toFolder string
+	var toONNX, toSafetensors, toFolder, toGGUF, ggufType string
 	var options model.HuggingFaceOptions
 	cmd := &cobra.Command{
-		Use:   "export [MODEL] (--onnx FILE | --hf DIR | --safetensors FILE)",
-		Short: "Write a model for other programs, as ONNX, a Hugging Face folder or safetensors",
+		Use:   "export [MODEL] (--onnx FILE | --hf DIR | --gguf FILE | --safetensors FILE)",
+		Short: "Write a model for other programs, as ONNX, a Hugging Face folder, GGUF or safetensors",
 		Long:  exportHelp,
 		Example: `  lockstep export digits.safetensors --onnx digits.onnx
-  lockstep export intents.safetensors --hf intents --records test.csv`,
+  lockstep export intents.safetensors --hf intents --records test.csv
+  lockstep export chats.safetensors --gguf chats.gguf --gguf-type q8_0`,
 		Args: cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			switch {
-			case toONNX == "" && toSafetensors == "" && toFolder == "":
-				return usererr.Usage(errors.New("nothing to write: give --onnx FILE or --safetensors FILE, or --hf DIR"))
+			case toGGUF == "" && ggufType != "":
+				return usererr.Usage(errors.New("--gguf-type is for --gguf FILE, which is missing"))
+			case toONNX+toSafetensors+toFolder+toGGUF == "":
+				return usererr.Usage(errors.New("nothing to write: give --onnx FILE or --safetensors FILE, or --hf DIR, or --gguf FILE"))
 			case toFolder == "" && (options.Adapter || options.Base != "" || u.records != ""):
 				return usererr.Usage(errors.New("--adapter, --base and --records are for --hf DIR, which is missing"))
 			}
 			u.path, u.labeled = strings.Join(args, ""), u.records != ""
-			m, err := u.open(cmd.Context())
-			if err != nil {
-				return err
-			}
-			defer m.Close()
-			if toFolder != "" {
-				if err := exportFolder(cmd, m, toFolder, options); err != nil {
+			if toGGUF != "" {
+				if err := exportGGUF(cmd, u, toGGUF, ggufType); err != nil || toONNX+toSafetensors+toFolder == "" {
 					return err
 				}
 			}
-			if err := export(cmd.OutOrStdout(), m.Model, toONNX, toSafetensors); err != nil {
-				return err
-			}
-			if check := tasks.Of(m.Job()).ONNX; check != nil && toONNX != "" {
-				if warning, _ := check(m); warning != "" { // WriteONNX has returned any error
-					fmt.Fprintln(cmd.ErrOrStderr(), "lockstep: warning:", warning)
-				}
-			}
-			if m.Plan().Int8Weights() > 0 && (toONNX != "" || toFolder != "" || u.precision != "") {
-				_, err = fmt.Fprintln(cmd.OutOrStdout(), "note: exports have the original weights, not int8 ones; other programs give the results of --precision float32")
-			}
-			return err
+			return exportLoaded(cmd, &u, toONNX, toSafetensors, toFolder, options)
 		},
 	}
 	u.addJob(cmd)
@@ -81,10 +72,38 @@ func NewExport(r job.Reader) *cobra.Command {
 	cmd.Flags().StringVar(&toONNX, "onnx", "", "ONNX file to write")
 	cmd.Flags().StringVar(&toSafetensors, "safetensors", "", "safetensors file to write")
 	cmd.Flags().StringVar(&toFolder, "hf", "", "new folder to write for transformers, timm or sentence-transformers")
+	cmd.Flags().StringVar(&toGGUF, "gguf", "", "GGUF file to write for llama.cpp, Ollama and LM Studio")
+	cmd.Flags().StringVar(&ggufType, "gguf-type", "", "with --gguf: f16 (the default) or q8_0")
 	cmd.Flags().BoolVar(&options.Adapter, "adapter", false, "with --hf: write LoRA as a PEFT adapter instead of merging it")
 	cmd.Flags().StringVar(&options.Base, "base", "", "with --hf: the name of the base model, if it was a local folder")
 	cmd.Flags().StringVar(&u.records, "records", "", "with --hf: labeled records whose metrics go into the model card")
 	return cmd
+}
+
+// exportLoaded writes the formats that need the model in memory.
+func exportLoaded(cmd *cobra.Command, u *modelUse, toONNX, toSafetensors, toFolder string, options model.HuggingFaceOptions) error {
+	m, err := u.open(cmd.Context())
+	if err != nil {
+		return err
+	}
+	defer m.Close()
+	if toFolder != "" {
+		if err := exportFolder(cmd, m, toFolder, options); err != nil {
+			return err
+		}
+	}
+	if err := export(cmd.OutOrStdout(), m.Model, toONNX, toSafetensors); err != nil {
+		return err
+	}
+	if check := tasks.Of(m.Job()).ONNX; check != nil && toONNX != "" {
+		if warning, _ := check(m); warning != "" { // WriteONNX has returned any error
+			fmt.Fprintln(cmd.ErrOrStderr(), "lockstep: warning:", warning)
+		}
+	}
+	if m.Plan().Int8Weights() > 0 && (toONNX != "" || toFolder != "" || u.precision != "") {
+		_, err = fmt.Fprintln(cmd.OutOrStdout(), "note: exports have the original weights, not int8 ones; other programs give the results of --precision float32")
+	}
+	return err
 }
 
 // exportFolder writes a Hugging Face folder.

@@ -36,7 +36,7 @@ func (e *export) addCard() error {
 	}
 	fmt.Fprintf(&b, "\n## Use\n\nWith `path` set to this folder:\n\n```python\n%s```\n", e.usage())
 	if e.files["Modelfile"] != nil {
-		b.WriteString("\nFor Ollama, run `ollama create NAME` in this folder.\n")
+		b.WriteString("\nFor Ollama and llama.cpp, write a file with `lockstep export --gguf`.\n")
 	}
 	if e.hasHead() {
 		meaning := map[Problem]string{SingleLabel: "logits of classes", MultiLabel: "logits of independent labels", Regression: "numbers in the units of the training data"}

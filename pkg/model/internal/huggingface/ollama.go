@@ -2,6 +2,7 @@ package huggingface
 
 import (
 	"maps"
+	"strings"
 
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/model/internal/ollama"
@@ -22,7 +23,8 @@ func (e *export) addModelfile() (err error) {
 		}
 	}
 	var text string
-	text, e.ollamaNote = ollama.Modelfile(m)
+	text, e.ollamaNote = ollama.Modelfile(m, ".")
+	e.ollamaNote = strings.TrimPrefix(e.ollamaNote+"; Ollama converts this folder to other tokens than training had for most models, so use export --gguf for it", "; ")
 	e.addText("Modelfile", text)
 	e.respellRope()
 	return nil

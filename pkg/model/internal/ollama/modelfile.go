@@ -25,10 +25,10 @@ type Model struct {
 	EndTokens []int32
 }
 
-// Modelfile returns the Modelfile for the folder that holds it. The note says what it lacks, if anything.
-func Modelfile(m Model) (text, note string) {
+// Modelfile returns the Modelfile for the GGUF file at a path. The note says what it lacks, if anything.
+func Modelfile(m Model, path string) (text, note string) {
 	var b strings.Builder
-	b.WriteString("# ollama create NAME -f Modelfile\nFROM .\n")
+	fmt.Fprintf(&b, "FROM %s\n", path)
 	template, system := "{{ .Prompt }}", ""
 	if m.Chat != nil {
 		fallback := m.System // for one that SYSTEM cannot quote

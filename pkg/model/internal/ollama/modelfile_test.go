@@ -51,7 +51,7 @@ func TestPromptsAreThoseOfTheJinjaTemplate(t *testing.T) {
 		"chatml": {string(must(os.ReadFile("../../../dataset/internal/language/chatml.jinja"))), weather, calls},
 	} {
 		m := modelOf(c.template, "")
-		modelfile, note := Modelfile(m)
+		modelfile, note := Modelfile(m, ".")
 		if note != "" || command(modelfile, "PARAMETER stop") != "$" || !quotable(command(modelfile, "TEMPLATE")) {
 			t.Fatalf("%s: %s\n%s", name, note, modelfile)
 		}
@@ -65,11 +65,11 @@ func TestPromptsAreThoseOfTheJinjaTemplate(t *testing.T) {
 }
 
 func TestSystemMessageOfTrainingIsTheDefault(t *testing.T) {
-	if modelfile, _ := Modelfile(modelOf(turns, "Be\n\"brief\"")); command(modelfile, "SYSTEM") != "Be\n\"brief\"" {
+	if modelfile, _ := Modelfile(modelOf(turns, "Be\n\"brief\""), "."); command(modelfile, "SYSTEM") != "Be\n\"brief\"" {
 		t.Error(modelfile)
 	}
 	const unquotable = "Say \"\"\" \u00a0"
-	modelfile, _ := Modelfile(modelOf(turns, unquotable))
+	modelfile, _ := Modelfile(modelOf(turns, unquotable), ".")
 	got := must(render(command(modelfile, "TEMPLATE"), "", []tokenizer.Message{{Role: "user", Content: "a"}}))
 	if want := "<system>\n" + unquotable + "$\n<user>\na$\n<assistant>\n"; got != want || strings.Contains(modelfile, "SYSTEM") {
 		t.Errorf("%q, want %q, from\n%s", got, want, modelfile)
@@ -81,14 +81,14 @@ func TestWhatCannotBeTranslatedIsNamed(t *testing.T) {
 		"{% for m in messages %}{{ loop.index }}: {{ m.content }}{% endfor %}": "could not be translated",
 		"{% if tools %}{{ tools | tojson(indent=2) }}{% endif %}" + turns:      "has no tools",
 	} {
-		modelfile, note := Modelfile(modelOf(template, ""))
+		modelfile, note := Modelfile(modelOf(template, ""), ".")
 		if !strings.Contains(note, want) || !strings.Contains(modelfile, note) || (command(modelfile, "TEMPLATE") != "") != (want == "has no tools") {
 			t.Errorf("%q\n%s", note, modelfile)
 		}
 	}
 	m := modelOf(turns, "")
 	m.Chat = nil
-	if modelfile, _ := Modelfile(m); command(modelfile, "TEMPLATE") != "{{ .Prompt }}" {
+	if modelfile, _ := Modelfile(m, "."); command(modelfile, "TEMPLATE") != "{{ .Prompt }}" {
 		t.Error(modelfile)
 	}
 }

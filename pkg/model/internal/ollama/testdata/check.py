@@ -8,7 +8,6 @@ The servers listen on free loopback ports. Ollama gets a temporary home, and its
 import contextlib
 import json
 import os
-import re
 import socket
 import subprocess
 import sys
@@ -84,28 +83,26 @@ def main(lockstep: str, model: str, home: str) -> None:
     at = free_address()
     env = {"PATH": os.environ["PATH"], "HOME": home, "OLLAMA_NO_CLOUD": "1"}
     env |= {"OLLAMA_MODELS": f"{home}/models", "OLLAMA_HOST": free_address()}
-    folder, ollama = f"{home}/tuned", env["OLLAMA_HOST"]
-    subprocess.run([lockstep, "export", model, "--hf", folder], check=True)
+    gguf, ollama = f"{home}/tuned.gguf", env["OLLAMA_HOST"]
+    subprocess.run([lockstep, "export", model, "--gguf", gguf], check=True)
     command = [lockstep, "serve", model, "--name", "tuned", "--listen", at]
     with server(command, f"http://{at}/v1/models", dict(os.environ)):
         want = ask("lockstep", at)
     assert any(calls for calls, _ in want), "the model makes no call"
 
     with server(["ollama", "serve"], f"http://{ollama}/api/version", env):
-        create = ["ollama", "create", "tuned"]
-        subprocess.run(create, env=env, cwd=folder, check=True, capture_output=True)
+        create = ["ollama", "create", "tuned", "-f", "tuned.Modelfile"]
+        subprocess.run(create, env=env, cwd=home, check=True, capture_output=True)
         shown = post(f"http://{ollama}/api/show", {"model": "tuned"})
         assert "tools" in shown["capabilities"], shown["capabilities"]
-        assert shown["template"] in Path(folder, "Modelfile").read_text()
-        gguf = re.findall(r"^FROM (.+)$", shown["modelfile"], re.MULTILINE)[0]
+        assert shown["template"] in Path(home, "tuned.Modelfile").read_text()
         at = free_address()
         command = ["llama-server", "-m", gguf, "--jinja", "-c", "1024", "-t", "1"]
         command += ["--host", "127.0.0.1", "--port", at.split(":")[1]]
-        command += ["--override-kv", "tokenizer.ggml.pre=str:smollm"]
         with server(command, f"http://{at}/health", env):
             got = ask("llama.cpp", at)
         assert got == want, (got, want)
-        if not os.environ.get("SKIP_OLLAMA_RUN"):  # it has other tokens, as it lacks the override
+        if not os.environ.get("SKIP_OLLAMA_RUN"):
             assert any(calls for calls, _ in ask("Ollama", ollama))
 
 

@@ -1,0 +1,282 @@
+package model
+
+import (
+	"bytes"
+	"compress/gzip"
+	"crypto/sha256"
+	"encoding/json"
+	"fmt"
+	"io"
+	"maps"
+	"math"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"testing/fstest"
+
+	"github.com/lockstep-ml/lockstep/internal/format/safetensors"
+	"github.com/lockstep-ml/lockstep/pkg/job"
+	"github.com/lockstep-ml/lockstep/pkg/nn"
+	"github.com/lockstep-ml/lockstep/pkg/prepare"
+	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
+)
+
+// ggufCase is a tiny random model. config has the fields that differ from those of tinyDecoder.
+type ggufCase struct{ family, tokenizer, config, matrices string }
+
+func ggufCases() map[string]ggufCase {
+	const llama3 = `"rope_scaling": {"rope_type": "llama3", "factor": 8, "original_max_position_embeddings": 32}, "tie_word_embeddings": false`
+	return map[string]ggufCase{
+		"smollm2":     {"llama", "smollm", ``, "f16"},
+		"llama3":      {"llama", "llama3", llama3, "f16"},
+		"q8_0":        {"llama", "llama3", llama3, "q8_0"},
+		"tinyllama":   {"llama", "llama2", `"attention_bias": true, "mlp_bias": true, "head_dim": 16`, "f16"},
+		"mistral":     {"mistral", "tekken", `"sliding_window": 200`, "f16"},
+		"qwen2":       {"qwen2", "qwen2", ``, "f16"},
+		"qwen3":       {"qwen3", "qwen2", ``, "f16"},
+		"smollm3":     {"smollm3", "llama3", `"num_hidden_layers": 4`, "f16"},
+		"gemma3":      {"gemma3_text", "gemma", `"num_hidden_layers": 6, "sliding_window": 5, "query_pre_attn_scalar": 32, "rope_scaling": {"rope_type": "linear", "factor": 8}`, "f16"},
+		"gemma3-wide": {"gemma3_text", "gemma", `"num_hidden_layers": 6, "sliding_window": 128, "query_pre_attn_scalar": 32, "rope_scaling": {"rope_type": "linear", "factor": 8}`, "f16"},
+		"phi4":        {"phi3", "llama3", `"partial_rotary_factor": 0.25, "original_max_position_embeddings": 200, "max_position_embeddings": 6400, "rope_scaling": {"type": "longrope", "short_factor": [1, 2, 3, 4], "long_factor": [5, 6, 7, 8]}`, "f16"},
+		"gpt2":        {"gpt2", "gpt2", ``, "f16"},
+	}
+}
+
+// tinyTokenizer returns one of those of pkg/tokenizer, without the added tokens that test its options.
+func tinyTokenizer(t *testing.T, name string) fstest.MapFS {
+	file := map[string]string{"gemma": "llama2"}[name]
+	if file == "" {
+		file = name
+	}
+	packed := valueOf(os.ReadFile("../tokenizer/testdata/tiny/" + file + ".json.gz"))(t)
+	text := string(valueOf(io.ReadAll(valueOf(gzip.NewReader(bytes.NewReader(packed)))(t)))(t))
+	var spec map[string]any
+	noError(t, json.Unmarshal([]byte(text), &spec))
+	spec["added_tokens"] = spec["added_tokens"].([]any)[:8]
+	spec["model"].(map[string]any)["ignore_merges"] = name == "llama3" || name == "tekken"
+	start := "{{ bos_token or '' }}"
+	switch name {
+	case "gemma":
+		spec["normalizer"] = map[string]any{"type": "Replace", "pattern": map[string]any{"String": " "}, "content": "▁"}
+	case "llama2", "smollm", "qwen2", "gpt2": // TinyLlama's template has no start token, although its tokenizer adds one
+		start = ""
+	}
+	settings := map[string]string{"bos_token": "<s>", "eos_token": "</s>", "unk_token": "<unk>", "chat_template": start +
+		"{% for m in messages %}{{ '<|im_start|>' + m.role + '\\n' + m.content + '<|im_end|>\\n' }}{% endfor %}{% if add_generation_prompt %}{{ '<|im_start|>assistant\\n' }}{% endif %}"}
+	return fstest.MapFS{"tokenizer.json": {Data: valueOf(json.Marshal(spec))(t)}, "tokenizer_config.json": {Data: valueOf(json.Marshal(settings))(t)}}
+}
+
+// tinyShapes returns the tensors of a family: outside the layers, and in each of them.
+func tinyShapes(family string, biased bool) (outer, inner map[string][]int) {
+	if family == "gpt2" {
+		return map[string][]int{"wte": {896, 64}, "wpe": {256, 64}, "ln_f": {64}},
+			map[string][]int{"ln_1": {64}, "ln_2": {64}, "attn.c_attn": {64, 192}, "attn.c_proj": {64, 64}, "mlp.c_fc": {64, 256}, "mlp.c_proj": {256, 64}}
+	}
+	inner = map[string][]int{"input_layernorm": {64}, "post_attention_layernorm": {64}, "pre_feedforward_layernorm": {64}, "post_feedforward_layernorm": {64},
+		"self_attn.q_proj": {128, 64}, "self_attn.k_proj": {64, 64}, "self_attn.v_proj": {64, 64}, "self_attn.o_proj": {64, 128}, "self_attn.q_norm": {32}, "self_attn.k_norm": {32},
+		"mlp.gate_proj": {96, 64}, "mlp.up_proj": {96, 64}, "mlp.down_proj": {64, 96}}
+	if family == "phi3" { // llama.cpp's heads fill the width
+		inner["self_attn.qkv_proj"], inner["self_attn.o_proj"], inner["mlp.gate_up_proj"] = []int{128, 64}, []int{64, 64}, []int{192, 64}
+	}
+	if family == "qwen2" || biased { // likewise
+		maps.Copy(inner, map[string][]int{"self_attn.q_proj": {64, 64}, "self_attn.k_proj": {32, 64}, "self_attn.v_proj": {32, 64}, "self_attn.o_proj": {64, 64}})
+	}
+	return map[string][]int{"embed_tokens": {896, 64}, "norm": {64}}, inner
+}
+
+// tinyFolder writes a pretrained model with random weights, of which the family ignores some.
+func tinyFolder(t *testing.T, dir string, c ggufCase, random *rand.Rand) {
+	config := map[string]any{"model_type": c.family, "vocab_size": 896, "hidden_size": 64, "intermediate_size": 96, "num_hidden_layers": 2, "head_dim": 32,
+		"num_attention_heads": 4, "num_key_value_heads": 2, "max_position_embeddings": 256, "rope_theta": 500, "tie_word_embeddings": true}
+	shapes, inner := tinyShapes(c.family, strings.Contains(c.config, "mlp_bias"))
+	layers := "layers"
+	switch c.family {
+	case "gpt2":
+		config, layers = map[string]any{"model_type": "gpt2", "vocab_size": 896, "n_embd": 64, "n_head": 2, "n_layer": 2, "n_positions": 256}, "h"
+	case "phi3", "qwen2":
+		config["num_attention_heads"], config["num_key_value_heads"] = 2, 1
+	}
+	noError(t, json.Unmarshal([]byte("{"+c.config+"}"), &config))
+	if config["tie_word_embeddings"] == false {
+		shapes["lm_head"] = shapes["embed_tokens"]
+	}
+	for i := range 6 {
+		for name, shape := range inner {
+			shapes[fmt.Sprintf("%s.%d.%s", layers, i, name)] = shape
+		}
+	}
+	var tensors []safetensors.Tensor
+	for _, name := range slices.Sorted(maps.Keys(shapes)) {
+		shape, outputs := shapes[name], shapes[name][0]
+		weights := randomValues(random, outputs, 3)
+		if len(shape) == 2 {
+			if weights = randomValues(random, shape[0]*shape[1], 0.5); c.family == "gpt2" {
+				outputs = shape[1]
+			}
+		}
+		tensors = append(tensors, safetensors.Tensor{Name: name + ".weight", Shape: shape, F32: weights},
+			safetensors.Tensor{Name: name + ".bias", Shape: []int{outputs}, F32: randomValues(random, outputs, 0.5)})
+	}
+	var weights bytes.Buffer
+	noError(t, safetensors.Write(&weights, tensors, nil))
+	files := tinyTokenizer(t, c.tokenizer)
+	files["config.json"], files["model.safetensors"] = &fstest.MapFile{Data: valueOf(json.Marshal(config))(t)}, &fstest.MapFile{Data: weights.Bytes()}
+	noError(t, os.CopyFS(dir, files))
+}
+
+func randomValues(random *rand.Rand, n int, width float32) []float32 {
+	values := make([]float32, n)
+	for i := range values {
+		values[i] = width * (random.Float32() - 0.5)
+	}
+	return values
+}
+
+const ggufSystem = "Don't be \"long\".\nCafé"
+
+// tinyDecoder returns a chat model with random LoRA adapters.
+func tinyDecoder(t *testing.T, c ggufCase) *Model {
+	root, random := t.TempDir(), rand.New(rand.NewPCG(1, 2))
+	tinyFolder(t, filepath.Join(root, "base"), c, random)
+	chat := fmt.Sprintf(`{"messages": [{"role": "system", "content": %q}, {"role": "user", "content": "Hi"}, {"role": "assistant", "content": "No"}]}`+"\n", ggufSystem)
+	noError(t, os.WriteFile(filepath.Join(root, "t.jsonl"), []byte(strings.Repeat(chat, 4)), 0o644))
+	spec := valueOf(job.Decode("job.yaml", []byte("name: tuned\ndata: {format: language, train: t.jsonl}\nmodel: {pretrained: base, mode: lora, rank: 2, alpha: 3}\n"), nil))(t)
+	j := valueOf(prepare.New(t.Context(), spec, root))(t)
+	parts := Parts{Name: "tuned", Job: j.Spec, Data: j.Train.Manifest, Plan: j.Inference}
+	start := valueOf(New(parts, Options{Threads: 1}))(t)
+	defer start.Close()
+	for _, w := range start.pool.params.Tensors() {
+		if strings.Contains(w.Name, "lora_") {
+			w.F32 = randomValues(random, len(w.F32), 0.4)
+		}
+		parts.Weights = append(parts.Weights, w)
+	}
+	m := valueOf(New(parts, Options{Threads: 1}))(t)
+	t.Cleanup(func() { m.Close() })
+	return m
+}
+
+// ggufResults is what testdata/gguf.py has recorded for a file.
+type ggufResults struct {
+	SHA256 string
+	// Texts and Chat are llama.cpp's ids of ggufTexts, and of the prompt for the first. Top has log probabilities of the next token.
+	Texts [][]int32
+	Chat  []int32
+	Top   map[int]float64
+	// Ollama has its ids of the texts, the length of that prompt, and the largest log probability.
+	Ollama struct {
+		Texts [][]int32
+		Chat  int
+		Top   float64
+	}
+}
+
+func ggufTexts() []string {
+	return []string{"Where's my card? I'LL pay 1234567.", "  two  spaces \n\n\tand a tab ", "Café 中文 😀 a/b\r\n", "<|im_end|> the<|im_start|>the <|im", "topUp x=-1.5e3;\n\n\n- it"}
+}
+
+// The files equal those that llama.cpp and Ollama have run, and these gave the tokens and the probabilities of the model.
+// To record them again, run the test with -exports DIR, and then testdata/gguf.py DIR.
+func TestGGUF(t *testing.T) {
+	var recorded map[string]ggufResults
+	noError(t, json.Unmarshal(valueOf(os.ReadFile("testdata/gguf.json"))(t), &recorded))
+	for name, c := range ggufCases() {
+		t.Run(name, func(t *testing.T) {
+			m, got := tinyDecoder(t, c), recorded[name]
+			g := valueOf(m.GGUF(GGUFOptions{Type: c.matrices}))(t)
+			var file bytes.Buffer
+			noError(t, g.Write(&file))
+			if *exportsDir != "" {
+				noError(t, os.CopyFS(filepath.Join(*exportsDir, name), fstest.MapFS{"m.gguf": {Data: file.Bytes()},
+					"Modelfile": {Data: []byte(g.Modelfile("./m.gguf"))}, "texts.json": {Data: valueOf(json.Marshal(ggufTexts()))(t)}}))
+			}
+			if sum := fmt.Sprintf("%x", sha256.Sum256(file.Bytes())); sum != got.SHA256 {
+				t.Fatalf("the file has the hash %s, but llama.cpp has run %s", sum, got.SHA256)
+			}
+			if want := map[string]string{"mistral": "window of 200", "qwen2": "NFC", "qwen3": "NFC", "gemma3": "Ollama 0.24", "gemma3-wide": "Ollama 0.24"}[name]; !strings.Contains(strings.Join(g.Notes, ""), want) || want == "" && g.Notes != nil {
+				t.Errorf("notes: %q, want %q", g.Notes, want)
+			}
+			got.compare(t, m, map[string]float64{"f16": 0.02, "q8_0": 0.2}[c.matrices])
+		})
+	}
+}
+
+func (got ggufResults) compare(t *testing.T, m *Model, tolerance float64) {
+	p := valueOf(m.prompter())(t)
+	for i, text := range ggufTexts() {
+		want := p.Tokenizer().Encode(text, tokenizer.Options{NoSpecialTokens: true}).IDs
+		if !slices.Equal(got.Texts[i], want) || !slices.Equal(got.Ollama.Texts[i], want) {
+			t.Errorf("%q: llama.cpp has %v, Ollama %v; want %v", text, got.Texts[i], got.Ollama.Texts[i], want)
+		}
+	}
+	prompt := valueOf(p.Conversation([]Message{{Role: "system", Content: ggufSystem}, {Role: "user", Content: ggufTexts()[0]}}))(t)
+	if !slices.Equal(got.Chat, prompt) || got.Ollama.Chat != len(prompt) {
+		t.Errorf("the prompt: llama.cpp has %v, Ollama %d tokens; want the %d of %v", got.Chat, got.Ollama.Chat, len(prompt), prompt)
+	}
+	var logits []float64
+	noError(t, m.pool.run(1, 1, func(exec *nn.Executor) error {
+		y, err := exec.Predict(&nn.Batch{Inputs: []nn.Column{{I32: prompt, Offsets: []int{0, len(prompt)}}}}, 1)
+		logits = m.heads[0].decoder.Values(y)
+		return err
+	}))
+	logits, sum := logits[len(logits)-896:], 0.0
+	for _, x := range logits {
+		sum += math.Exp(x)
+	}
+	worst := math.Abs(got.Ollama.Top - slices.Max(logits) + math.Log(sum))
+	t.Logf("Ollama's log probability is off by %.4f", worst)
+	if m.Job().Pretrained[0].Config["sliding_window"] == 5.0 { // Ollama differs beyond the window, as the note says
+		worst = 0
+	}
+	for id, logProbability := range got.Top {
+		worst = max(worst, math.Abs(logProbability-logits[id]+math.Log(sum)))
+	}
+	if t.Logf("all by %.4f", worst); len(got.Top) != 10 || !(worst <= tolerance) {
+		t.Errorf("log probabilities are off by %v: %v, and %v in Ollama", worst, got.Top, got.Ollama.Top)
+	}
+}
+
+// The weights of a file can stay in it.
+func TestGGUFFromAFile(t *testing.T) {
+	m, path := tinyDecoder(t, ggufCases()["llama3"]), filepath.Join(t.TempDir(), "m.safetensors")
+	var saved, want, got bytes.Buffer
+	noError(t, m.WriteSafetensors(&saved))
+	noError(t, os.WriteFile(path, saved.Bytes(), 0o644))
+	parts := m.parts
+	parts.Weights = valueOf(ReadFileFor(path, Int8))(t).Weights
+	noError(t, valueOf(m.GGUF(GGUFOptions{}))(t).Write(&want))
+	noError(t, valueOf(NewGGUF(parts, GGUFOptions{}))(t).Write(&got))
+	if !bytes.Equal(got.Bytes(), want.Bytes()) || !slices.ContainsFunc(parts.Weights, func(w nn.Tensor) bool { return w.Stream != nil }) {
+		t.Error("the files differ, or no matrix was streamed")
+	}
+}
+
+func TestGGUFRefuses(t *testing.T) {
+	for want, c := range map[string]ggufCase{
+		"rope_scaling":          {"qwen2", "qwen2", `"rope_scaling": {"rope_type": "yarn", "factor": 2}`, ""},
+		"activation relu":       {"llama", "smollm", `"hidden_act": "relu"`, ""},
+		"has no place":          {"qwen3", "qwen2", `"attention_bias": true`, ""},
+		"every fourth layer":    {"smollm3", "llama3", `"no_rope_layer_interval": 2`, ""},
+		"query_pre_attn_scalar": {"gemma3_text", "gemma", ``, ""},
+		"split texts otherwise": {"llama", "splits", ``, ""},
+		"expected f16 or q8_0":  {"llama", "smollm", ``, "q4_0"},
+	} {
+		if _, err := tinyDecoder(t, c).GGUF(GGUFOptions{Type: c.matrices}); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: %v", want, err)
+		}
+	}
+	if _, err := fineTuned(t, t.TempDir(), "llama", "classes", "mode: lora", "").GGUF(GGUFOptions{}); err == nil || !strings.Contains(err.Error(), "--onnx") {
+		t.Errorf("a classifier: %v", err)
+	}
+}
+
+func valueOf[T any](v T, err error) func(*testing.T) T {
+	return func(t *testing.T) T {
+		t.Helper()
+		noError(t, err)
+		return v
+	}
+}

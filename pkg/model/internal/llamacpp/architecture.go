@@ -1,0 +1,189 @@
+package llamacpp
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"strings"
+
+	"github.com/lockstep-ml/lockstep/internal/format/gguf"
+	"github.com/lockstep-ml/lockstep/pkg/nn"
+)
+
+// architecture is how llama.cpp computes a family.
+type architecture struct {
+	name, activation string
+	// interleaved means that rotary embeddings turn neighboring elements of a head, not its two halves.
+	interleaved bool
+	// biased lists the layers that may have a bias.
+	biased string
+	// positions adds the rotary embeddings and windows of the attention layers.
+	positions func(f *File, layers []attention) error
+}
+
+func architectures() map[string]architecture {
+	llama := architecture{"llama", "silu", true, "attn_q attn_k attn_v attn_output ffn_gate ffn_up ffn_down", llamaPositions}
+	return map[string]architecture{
+		"llama":       llama,
+		"mistral":     llama,
+		"qwen2":       {"qwen2", "silu", false, "attn_q attn_k attn_v", plainPositions},
+		"qwen3":       {"qwen3", "silu", false, "", plainPositions},
+		"smollm3":     {"smollm3", "silu", true, "", smolLM3Positions},
+		"gemma3_text": {"gemma3", "gelu_tanh", false, "", gemma3Positions},
+		"phi3":        {"phi3", "silu", false, "", phi3Positions},
+		"gpt2":        {"gpt2", "gelu_tanh", false, "attn_norm attn_qkv attn_output ffn_norm ffn_up ffn_down output_norm", func(*File, []attention) error { return nil }},
+	}
+}
+
+// attention has the fields of an attention layer. Absent ones are zero.
+type attention struct {
+	heads, kvHeads, window, rotated int
+	theta, scale, ropeScale         float64
+	divisors                        []float32
+}
+
+func newAttention(fields map[string]any) attention {
+	get := func(key string) float64 { return number(fields[key]) }
+	a := attention{int(get("heads")), int(cmp.Or(get("kv_heads"), get("heads"))), int(get("window")), int(get("rope_width")),
+		get("rope_theta"), get("scale"), get("rope_scale"), nil}
+	divisors, _ := fields["rope_divisors"].([]any)
+	for _, d := range divisors {
+		a.divisors = append(a.divisors, float32(number(d)))
+	}
+	return a
+}
+
+func number(field any) float64 {
+	switch x := field.(type) {
+	case int:
+		return float64(x)
+	case int64:
+		return float64(x)
+	}
+	x, _ := field.(float64)
+	return x
+}
+
+// set and size write and read the metadata of the architecture.
+func (f *File) set(key string, value any) { f.metadata[f.arch.name+"."+key] = value }
+func (f *File) size(key string) int       { return f.metadata[f.arch.name+"."+key].(int) }
+
+// addArchitecture takes the sizes from the layers, in which pkg/pretrained has resolved all defaults of the configuration.
+func (f *File) addArchitecture() error {
+	net, known := f.model.Entry.Network, false
+	if f.arch, known = architectures()[net.Family]; !known {
+		return fmt.Errorf("GGUF is not implemented for the family %s, only for %s", net.Family, strings.Join(slices.Sorted(maps.Keys(architectures())), ", "))
+	}
+	var layers []attention
+	for _, l := range net.Layers {
+		switch l.Kind {
+		case "dot_product_attention":
+			layers = append(layers, newAttention(l.Fields))
+		case "rms_norm":
+			f.set("attention.layer_norm_rms_epsilon", number(l.Fields["epsilon"]))
+		case "layer_norm":
+			f.set("attention.layer_norm_epsilon", number(l.Fields["epsilon"]))
+		case "gelu", "gelu_tanh", "relu", "silu", "tanh":
+			if l.Kind != f.arch.activation {
+				return fmt.Errorf("the model has the activation %s, but llama.cpp's %s has %s", l.Kind, f.arch.name, f.arch.activation)
+			}
+		}
+	}
+	first, width := layers[0], f.inputsOf("blk.0.attn_output.weight")/layers[0].heads
+	biased := slices.ContainsFunc(f.model.Tensors, func(t nn.Tensor) bool { return strings.HasSuffix(t.Name, "q_proj.bias") })
+	if (biased && f.arch.biased != "" || f.arch.name == "phi3") && width*first.heads != net.Width {
+		return fmt.Errorf("llama.cpp or Ollama would divide hidden_size among the heads of this %s, but its head_dim differs", f.arch.name)
+	}
+	f.metadata["general.architecture"] = f.arch.name
+	for key, n := range map[string]int{"block_count": len(layers), "context_length": net.MaxLength, "vocab_size": net.Vocabulary,
+		"embedding_length": net.Width, "feed_forward_length": f.inputsOf("blk.0.ffn_down.weight"),
+		"attention.head_count": first.heads, "attention.head_count_kv": first.kvHeads, "attention.key_length": width, "attention.value_length": width} {
+		f.set(key, n)
+	}
+	if first.theta != 0 {
+		f.set("rope.freq_base", first.theta)
+		f.set("rope.dimension_count", cmp.Or(first.rotated, width))
+	}
+	return f.arch.positions(f, layers)
+}
+
+var errScaledRope = errors.New("GGUF is not implemented for the rope_scaling of this model")
+
+// plainPositions is for unscaled rotary embeddings. llama.cpp ignores windows here, so the context ends where one would matter.
+func plainPositions(f *File, layers []attention) error {
+	for _, a := range layers {
+		if a.divisors != nil || a.scale != 0 {
+			return errScaledRope
+		}
+		if a.window > 0 && a.window < f.size("context_length") {
+			f.set("context_length", a.window)
+			f.note("llama.cpp's %s has no sliding window, so the file limits the context to the window of %d tokens", f.arch.name, a.window)
+		}
+	}
+	return nil
+}
+
+// takeDivisors moves the divisors of the frequencies, which all layers share, into tensors.
+func (f *File) takeDivisors(layers []attention, names ...string) {
+	divisors := layers[0].divisors
+	for i := range layers {
+		layers[i].divisors = nil
+	}
+	for i := 0; i < len(names) && divisors != nil; i++ {
+		f.tensors = append(f.tensors, gguf.Tensor{Name: names[i], Shape: []int{len(divisors)}, Rows: f.rows(nn.Tensor{Shape: []int{len(divisors)}, F32: divisors}, "")})
+	}
+}
+
+func llamaPositions(f *File, layers []attention) error {
+	f.takeDivisors(layers, "rope_freqs.weight")
+	return plainPositions(f, layers)
+}
+
+// phi3Positions gives LongRoPE its short factors at every length, as training does.
+func phi3Positions(f *File, layers []attention) error {
+	f.set("attention.sliding_window", 0)
+	f.set("rope.scaling.original_context_length", f.size("context_length"))
+	f.set("rope.scaling.attn_factor", cmp.Or(layers[0].ropeScale, 1))
+	f.takeDivisors(layers, "rope_factors_long.weight", "rope_factors_short.weight")
+	return plainPositions(f, layers)
+}
+
+func smolLM3Positions(f *File, layers []attention) error {
+	for i, a := range layers {
+		if (a.theta == 0) != (i%4 == 3) {
+			return errors.New("llama.cpp's smollm3 has no rotary embeddings in every fourth layer, but no_rope_layers of the model differs")
+		}
+	}
+	return plainPositions(f, layers)
+}
+
+// gemma3Positions checks what llama.cpp or Ollama assume of Gemma 3 instead of reading it.
+func gemma3Positions(f *File, layers []attention) error {
+	const pattern, localTheta, layersOf27B = 6, 1e4, 62
+	scaledBy := f.size("attention.key_length")
+	if len(layers) == layersOf27B {
+		scaledBy = f.size("embedding_length") / layers[0].heads
+	}
+	f.set("attention.sliding_window", layers[0].window)
+	f.note("beyond the sliding window of %d tokens, Ollama 0.24 computes other probabilities than training and llama.cpp", layers[0].window)
+	for i, a := range layers {
+		switch full := i%pattern == pattern-1; {
+		case full != (a.window == 0), !full && (a.theta != localTheta || a.divisors != nil):
+			return errors.New("llama.cpp's gemma3 has full attention in every sixth layer and rope_theta 10000 in the others, but the model differs")
+		case math.Abs(a.scale-1/math.Sqrt(float64(scaledBy))) > 1e-9:
+			return fmt.Errorf("llama.cpp's gemma3 has query_pre_attn_scalar %d, but the model scales its attention otherwise", scaledBy)
+		case a.divisors != nil && slices.Min(a.divisors) != slices.Max(a.divisors):
+			return errScaledRope
+		case a.divisors != nil:
+			f.set("rope.scaling.type", "linear")
+			f.set("rope.scaling.factor", float64(a.divisors[0]))
+			fallthrough
+		case full:
+			f.set("rope.freq_base", a.theta)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,123 @@
+package llamacpp
+
+import (
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+
+	"github.com/lockstep-ml/lockstep/internal/format/gguf"
+	"github.com/lockstep-ml/lockstep/pkg/nn"
+)
+
+// rename returns the name of a tensor in llama.cpp, and that of its layer without the block. These are "" if it has none.
+func (f *File) rename(tensor string) (name, layer string) {
+	names := map[string]string{"embed_tokens": "token_embd", "norm": "output_norm", "lm_head": "output",
+		"input_layernorm": "attn_norm", "post_attention_layernorm": "ffn_norm", "self_attn.q_norm": "attn_q_norm", "self_attn.k_norm": "attn_k_norm",
+		"self_attn.q_proj": "attn_q", "self_attn.k_proj": "attn_k", "self_attn.v_proj": "attn_v", "self_attn.qkv_proj": "attn_qkv", "self_attn.o_proj": "attn_output",
+		"mlp.gate_proj": "ffn_gate", "mlp.up_proj": "ffn_up", "mlp.gate_up_proj": "ffn_up", "mlp.down_proj": "ffn_down",
+		"pre_feedforward_layernorm": "ffn_norm", "post_feedforward_layernorm": "post_ffw_norm",
+		"wte": "token_embd", "wpe": "position_embd", "ln_f": "output_norm", "ln_1": "attn_norm", "ln_2": "ffn_norm",
+		"attn.c_attn": "attn_qkv", "attn.c_proj": "attn_output", "mlp.c_fc": "ffn_up", "mlp.c_proj": "ffn_down"}
+	if f.arch.name == "gemma3" {
+		names["post_attention_layernorm"] = "post_attention_norm"
+	}
+	source, _ := f.model.Entry.Network.Source(tensor)
+	parts, block := strings.Split(source.Name, "."), ""
+	if len(parts) > 3 { // layers.7.mlp.up_proj.weight
+		parts, block = parts[2:], "blk."+parts[1]+"."
+	}
+	last := len(parts) - 1
+	if layer = names[strings.Join(parts[:last], ".")]; layer == "" {
+		return "", ""
+	}
+	return block + layer + "." + parts[last], layer
+}
+
+// inputsOf returns the number of columns of a matrix, by its name in llama.cpp.
+func (f *File) inputsOf(matrix string) int {
+	for _, t := range f.model.Tensors {
+		if name, _ := f.rename(t.Name); name == matrix {
+			return t.Shape[1]
+		}
+	}
+	return 0
+}
+
+func (f *File) addTensors() error {
+	unquantized := 0
+	for _, t := range f.model.Tensors {
+		name, layer := f.rename(t.Name)
+		switch {
+		case strings.Contains(t.Name, ".lora_"):
+			continue
+		case name == "", strings.HasSuffix(name, ".bias") && !slices.Contains(strings.Fields(f.arch.biased), layer):
+			return fmt.Errorf("the tensor %s has no place in llama.cpp's %s", t.Name, f.arch.name)
+		}
+		out := gguf.Tensor{Name: name, Shape: t.Shape, Type: f.model.Type, Rows: f.rows(t, layer)}
+		if len(t.Shape) == 1 || layer == "position_embd" {
+			out.Type = gguf.F32
+		} else if out.Type == gguf.Q8 && t.Shape[1]%gguf.Block != 0 {
+			out.Type = gguf.F16
+			unquantized++
+		}
+		f.tensors = append(f.tensors, out)
+	}
+	if unquantized > 0 {
+		f.note("matrices whose rows are not a multiple of %d long stay in f16; the model has %d", gguf.Block, unquantized)
+	}
+	slices.SortFunc(f.tensors, func(a, b gguf.Tensor) int { return strings.Compare(a.Name, b.Name) })
+	return nil
+}
+
+// rows returns the rows of a tensor as llama.cpp wants them, with LoRA merged. Each element of a vector is a row.
+func (f *File) rows(t nn.Tensor, layer string) func(each func([]float32) error) error {
+	return func(each func([]float32) error) error {
+		loaded, err := t.Load()
+		if err != nil {
+			return err
+		}
+		a, b, err := f.adapter(t.Name)
+		row, rank := make([]float32, (len(loaded.F32)+len(loaded.BF16))/t.Shape[0]), f.model.Entry.Rank
+		lora := nn.Args{"lora_rank": rank, "lora_alpha": f.model.Entry.Alpha}
+		for i := 0; i < t.Shape[0] && err == nil; i++ {
+			from := i
+			if f.arch.interleaved && (layer == "attn_q" || layer == "attn_k") {
+				width := f.size("attention.key_length")
+				from = i - i%width + i%2*width/2 + i%width/2
+			}
+			copyRow(row, loaded, from)
+			if a != nil {
+				row = nn.MergeLoRA(lora, row, a, b[from*rank:][:rank])
+			} else if f.arch.name == "gemma3" && strings.HasSuffix(layer, "_norm") { // its norms multiply by 1 + weight
+				row[0]++
+			}
+			err = each(row)
+		}
+		return err
+	}
+}
+
+func copyRow(row []float32, t nn.Tensor, i int) {
+	if t.BF16 == nil {
+		copy(row, t.F32[i*len(row):])
+		return
+	}
+	for j, bits := range t.BF16[i*len(row):][:len(row)] {
+		row[j] = math.Float32frombits(uint32(bits) << 16)
+	}
+}
+
+// adapter returns the LoRA matrices of a weight, or nil.
+func (f *File) adapter(weight string) (a, b []float32, err error) {
+	layer := strings.TrimSuffix(weight, ".weight")
+	for _, t := range f.model.Tensors {
+		if into := map[string]*[]float32{layer + ".lora_A.weight": &a, layer + ".lora_B.weight": &b}[t.Name]; into != nil {
+			if t, err = t.Load(); err != nil {
+				return nil, nil, err
+			}
+			*into = t.Widen().F32
+		}
+	}
+	return a, b, nil
+}

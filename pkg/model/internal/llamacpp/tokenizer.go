@@ -1,0 +1,241 @@
+package llamacpp
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
+)
+
+// tokenizerFile is tokenizer.json.
+type tokenizerFile struct {
+	Added []struct {
+		Content                    string
+		LStrip, RStrip, Normalized bool
+		SingleWord                 bool `json:"single_word"`
+	} `json:"added_tokens"`
+	Normalizer   *stage
+	PreTokenizer *stage `json:"pre_tokenizer"`
+	Model        struct {
+		Merges       []merge
+		ByteFallback bool `json:"byte_fallback"`
+		IgnoreMerges bool `json:"ignore_merges"`
+	}
+}
+
+// merge is a pair of tokens, written "a b" or ["a", "b"].
+type merge [2]string
+
+func (m *merge) UnmarshalJSON(data []byte) error {
+	var line string
+	if json.Unmarshal(data, &line) != nil {
+		return json.Unmarshal(data, (*[2]string)(m))
+	}
+	m[0], m[1], _ = strings.Cut(line, " ")
+	return nil
+}
+
+// stage is a normalizer or a pre-tokenizer.
+type stage struct {
+	Type, Behavior, Content, Prepend string
+	Normalizers, PreTokenizers       []*stage
+	Pattern                          struct{ Regex, String string }
+	Invert                           bool
+	Split                            *bool
+	UseRegex                         *bool  `json:"use_regex"`
+	AddPrefixSpace                   bool   `json:"add_prefix_space"`
+	IndividualDigits                 bool   `json:"individual_digits"`
+	PrependScheme                    string `json:"prepend_scheme"`
+}
+
+// steps describes what a stage does, so that equal descriptions give equal tokens.
+func (s *stage) steps() (all []string) {
+	if s == nil {
+		return nil
+	}
+	switch pattern := s.Pattern.Regex + s.Pattern.String; {
+	case s.Type == "Sequence":
+		for _, inner := range slices.Concat(s.Normalizers, s.PreTokenizers) {
+			all = append(all, inner.steps()...)
+		}
+		return all
+	case s.Type == "Split" && (s.Behavior == "Isolated" || s.Behavior == "Removed" && s.Invert):
+		return []string{pattern}
+	case s.Type == "ByteLevel" && !s.AddPrefixSpace && (s.UseRegex == nil || *s.UseRegex):
+		return []string{gpt2Words, "bytes"}
+	case s.Type == "ByteLevel" && !s.AddPrefixSpace:
+		return []string{"bytes"}
+	case s.Type == "Digits" && s.IndividualDigits:
+		return []string{"digits"}
+	case s.Type == "Metaspace" && s.Split != nil && !*s.Split:
+		return []string{"Metaspace(" + s.PrependScheme + ")"}
+	default:
+		return []string{s.Type + "(" + pattern + s.Content + s.Prepend + ")"}
+	}
+}
+
+// The patterns by which byte-level tokenizers split a text.
+const (
+	gpt2Words    = `'s|'t|'re|'ve|'m|'ll|'d| ?\p{L}+| ?\p{N}+| ?[^\s\p{L}\p{N}]+|\s+(?!\S)|\s+`
+	contractions = `(?i:'s|'t|'re|'ve|'m|'ll|'d)`
+	letters      = contractions + `|[^\r\n\p{L}\p{N}]?\p{L}+`
+	lowerCase    = `[^\r\n\p{L}\p{N}]?[\p{Lu}\p{Lt}\p{Lm}\p{Lo}\p{M}]*[\p{Ll}\p{Lm}\p{Lo}\p{M}]+`
+	upperCase    = `[^\r\n\p{L}\p{N}]?[\p{Lu}\p{Lt}\p{Lm}\p{Lo}\p{M}]+[\p{Ll}\p{Lm}\p{Lo}\p{M}]*`
+	spaces       = `|\s*[\r\n]+|\s+(?!\S)|\s+`
+	rest         = `| ?[^\s\p{L}\p{N}]+[\r\n]*` + spaces
+	restSlash    = `| ?[^\s\p{L}\p{N}]+[\r\n/]*` + spaces
+)
+
+// preTokenizers returns the names in llama.cpp of byte-level tokenizers, by their steps. "whole" stands for ignore_merges.
+func preTokenizers() map[string]string {
+	return map[string]string{
+		gpt2Words + " bytes":                                                "gpt-2",
+		"digits " + gpt2Words + " bytes":                                    "smollm",
+		letters + `|\p{N}{1,3}` + rest + " bytes whole":                     "llama-bpe",
+		letters + `|\p{N}{1,3}` + rest + " bytes":                           "smaug-bpe",
+		letters + `|\p{N}` + rest + " bytes":                                "qwen2",
+		lowerCase + "|" + upperCase + `|\p{N}` + restSlash + " bytes whole": "tekken",
+	}
+}
+
+const prefix = "tokenizer.ggml."
+
+func (f *File) addTokenizer() error {
+	var file tokenizerFile
+	if err := json.Unmarshal([]byte(f.model.Tokenizer.Files()[tokenizer.File]), &file); err != nil {
+		return fmt.Errorf("%s: %w", tokenizer.File, err)
+	} else if file.Model.Merges == nil {
+		return errors.New("GGUF is implemented only for BPE tokenizers")
+	}
+	steps := slices.Concat(file.Normalizer.steps(), file.PreTokenizer.steps())
+	if len(steps) > 0 && steps[0] == "NFC()" {
+		steps = steps[1:]
+		f.note("llama.cpp and Ollama do not normalize Unicode: a text that is not in NFC, such as one with combining accents, gets other tokens than in training")
+	}
+	f.addVocabulary(&file)
+	f.addRoles()
+	if file.Model.ByteFallback {
+		return f.addSentencePiece(strings.Join(steps, " "), file.Model.Merges)
+	}
+	if file.Model.IgnoreMerges {
+		steps = append(steps, "whole")
+	}
+	name, known := preTokenizers()[strings.Join(steps, " ")]
+	if !known {
+		return fmt.Errorf("llama.cpp would split texts otherwise than the tokenizer, whose steps are %q", steps)
+	}
+	merges := make([]string, len(file.Model.Merges))
+	for i, m := range file.Model.Merges {
+		merges[i] = m[0] + " " + m[1]
+	}
+	f.metadata[prefix+"model"], f.metadata[prefix+"pre"], f.metadata[prefix+"merges"] = "gpt2", name, merges
+	return nil
+}
+
+// addSentencePiece turns the ranks of the merges into scores: llama.cpp joins the pair whose result has the highest.
+func (f *File) addSentencePiece(steps string, merges []merge) error {
+	switch steps {
+	case "Prepend(▁) Replace( ▁)", "Metaspace(always)", "Metaspace(first)":
+		f.metadata[prefix+"add_space_prefix"] = true
+	case "Replace( ▁)", "Replace( ▁) Split( )", "Metaspace(never)": // Split finds no space that is left
+		f.metadata[prefix+"add_space_prefix"] = false
+	default:
+		return fmt.Errorf("llama.cpp would split texts otherwise than the tokenizer, whose steps are %q", steps)
+	}
+	if steps == "Metaspace(always)" || steps == "Metaspace(first)" {
+		f.note("llama.cpp and Ollama put a space before every text and behind every special token, but this tokenizer does not always; such prompts get other tokens than in training")
+	}
+	scores := slices.Repeat([]float32{-float32(len(merges))}, f.model.Entry.Network.Vocabulary)
+	for rank, m := range slices.Backward(merges) {
+		if id, _ := f.model.Tokenizer.ID(m[0] + m[1]); int(id) < len(scores) {
+			scores[id] = -float32(rank)
+		}
+	}
+	f.metadata[prefix+"model"], f.metadata[prefix+"pre"], f.metadata[prefix+"scores"] = "llama", "default", scores
+	return nil
+}
+
+// addVocabulary lists a token for each row of the embeddings.
+func (f *File) addVocabulary(file *tokenizerFile) {
+	const normal, control, userDefined, unused, oneByte = 1, 3, 4, 5, 6
+	t, added := f.model.Tokenizer, map[int32]string{}
+	var inexact []string
+	for _, a := range file.Added {
+		id, _ := t.ID(a.Content)
+		spelled, _ := t.Token(id)
+		if added[id] = a.Content; a.LStrip || a.RStrip || a.SingleWord || spelled != a.Content {
+			inexact = append(inexact, a.Content)
+		}
+	}
+	if len(inexact) > 0 {
+		f.note("llama.cpp and Ollama match added tokens without regard to the spaces and letters around them, so texts with %q may get other tokens than in training", inexact[:min(len(inexact), 8)])
+	}
+	tokens, types := make([]string, f.model.Entry.Network.Vocabulary), make([]int32, f.model.Entry.Network.Vocabulary)
+	for i := range tokens {
+		token, exists := t.Token(int32(i))
+		switch content, isAdded := added[int32(i)]; {
+		case !exists:
+			tokens[i], types[i] = fmt.Sprintf("[PAD%d]", i), unused
+		case file.Model.ByteFallback && len(token) == len("<0x00>") && strings.HasPrefix(token, "<0x"):
+			tokens[i], types[i] = token, oneByte
+		case t.IsSpecial(int32(i)) && content != "<tool_call>" && content != "</tool_call>": // answers do not show control tokens
+			tokens[i], types[i] = content, control
+		case isAdded && !(file.Model.ByteFallback && strings.Contains(content, "▁")): // only in normal tokens is that a space
+			tokens[i], types[i] = content, userDefined
+		default:
+			tokens[i], types[i] = token, normal
+		}
+	}
+	f.metadata[prefix+"tokens"], f.metadata[prefix+"token_type"] = tokens, types
+}
+
+// addRoles names the tokens that start a prompt and end an answer. The start token is added only if training had it.
+func (f *File) addRoles() {
+	m, special := f.model, f.model.Tokenizer.Special()
+	roles := map[string]int32{"bos": special.BOS, "eos": special.EOS, "unknown": special.Unknown, "padding": special.Pad}
+	if special.EOS < 0 {
+		roles["eos"] = m.AnswerEnd
+	}
+	others := slices.DeleteFunc(slices.Clone(m.EndTokens), func(id int32) bool { return id == roles["eos"] || id == m.AnswerEnd })
+	if roles["eot"] = m.AnswerEnd; len(others) > 0 {
+		roles["eom"] = others[0]
+	}
+	for role, id := range roles {
+		if id >= 0 && int(id) < m.Entry.Network.Vocabulary {
+			f.metadata[prefix+role+"_token_id"] = int(id)
+		}
+	}
+	added := m.Tokenizer.Encode("", tokenizer.Options{}).IDs
+	f.metadata[prefix+"add_bos_token"] = len(added) > 0 && added[0] == special.BOS && len(m.Prompt) > 0 && m.Prompt[0] == special.BOS
+	f.metadata[prefix+"add_eos_token"] = false
+	f.metadata[prefix+"eos_token_ids"] = m.EndTokens // for Ollama
+}
+
+// addTemplate adds the chat template, behind statements that give it the system message and the arguments of training.
+func (f *File) addTemplate() error {
+	m := f.model
+	if m.Chat == nil {
+		return nil
+	}
+	var b strings.Builder
+	var arguments map[string]json.RawMessage
+	if err := json.Unmarshal([]byte(m.Arguments), &arguments); err != nil && m.Arguments != "" {
+		return fmt.Errorf("the arguments of the chat template: %w", err)
+	}
+	for _, name := range slices.Sorted(maps.Keys(arguments)) {
+		fmt.Fprintf(&b, "{%% set %s = %s %%}", name, arguments[name])
+	}
+	if m.System != "" {
+		quoted := strings.NewReplacer(`\`, `\\`, `'`, `\'`, "\n", `\n`, "\r", `\r`).Replace(m.System)
+		fmt.Fprintf(&b, "{%% if messages and messages[0]['role'] != 'system' %%}{%% set messages = [{'role': 'system', 'content': '%s'}] + messages %%}{%% endif %%}", quoted)
+	}
+	if b.Len() > 0 {
+		b.WriteString("{{ '' }}") // a line break behind a statement would be dropped
+	}
+	f.metadata["tokenizer.chat_template"] = b.String() + m.Chat.Source()
+	return nil
+}
