@@ -91,6 +91,9 @@ test-serve: ## test lockstep serve with tritonclient and openai, which it instal
 		$$v/bin/pip install -q --disable-pip-version-check -r $$d/requirements.txt && \
 		LOCKSTEP=dist/lockstep $$v/bin/python -B -m pytest -q -p no:cacheprovider $$d
 
+bench-answers: ## compare answering 100 prompts in batches and one by one; MODEL is the model file of examples/orders
+	LOCKSTEP_BENCH_MODEL=$(abspath $(MODEL)) go test ./pkg/model -run - -bench Answers -benchtime 1x -timeout 0
+
 bench-serve: ## compare lockstep serve with FastAPI and onnxruntime; PYTHON has the packages of bench/serve/requirements.txt (Linux)
 	go build -o dist/lockstep ./cmd/lockstep
 	go run ./bench/serve --lockstep dist/lockstep --python "$${PYTHON:-python3}" --out bench/results/serve.md

@@ -2,3 +2,4 @@
 name: orders
 data: {train: data/train.jsonl, test: data/test.jsonl}
 model: hf://HuggingFaceTB/SmolLM2-135M-Instruct
+score_answers: 20

@@ -11,6 +11,7 @@
 package heldout
 
 import (
+	"context"
 	"math"
 	"slices"
 
@@ -18,6 +19,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
+	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
 // Job is what a study knows of a job.
@@ -61,6 +63,16 @@ type Accumulator struct {
 	Words []int32
 	// Add adds a batch of one lane.
 	Add func(*nn.Batch, Predict) error
+	// Finish, unless it is nil, is called after the last batch of a rank, and may add more.
+	Finish func(context.Context, Models) error
+}
+
+// Models has the weights for a study that runs the network itself.
+type Models struct {
+	Engine  *tensor.Engine
+	Trained *nn.Parameters
+	// Start returns the weights before training, or nil if they are not known.
+	Start func() (*nn.Parameters, error)
 }
 
 // Predict is that of nn.Executor.

@@ -14,6 +14,8 @@ type Result struct {
 	Series map[string][]Errors `json:"series,omitempty"`
 	// Anomalies scales the scores of a model that finds anomalies. It is measured on training rows.
 	Anomalies *detector.Scales `json:"anomalies,omitempty"`
+	// Answers is nil unless the job has score_answers.
+	Answers *Answers `json:"answers,omitempty"`
 }
 
 // Threshold is the decision threshold with the best F1 on the validation records.

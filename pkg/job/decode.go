@@ -143,6 +143,7 @@ func (d *decoder) spec() *Spec {
 		Scale:         d.scale(),
 		ShuffleInLane: d.Text("shuffle") == "lane",
 		Exact:         d.Text("arithmetic") != "fast",
+		ScoreAnswers:  d.Int("score_answers"),
 		Calibrate:     d.Bool("calibrate"),
 		Workers: Workers{Min: workers.Int("min"), Max: workers.Int("max"), Records: workers.Int("records"),
 			Features: workers.Int("features"), Verify: workers.Float("verify"), Labels: d.labels(workers)},

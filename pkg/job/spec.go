@@ -44,12 +44,19 @@ type Spec struct {
 	Exact bool
 	// Calibrate asks for the calibration of quantiles on the held-out records.
 	Calibrate bool
+	// ScoreAnswers is the number of held-out records that a language model answers after training.
+	ScoreAnswers int
 	// Workers bounds the number of workers, 1 <= Min <= Max <= Lanes.
 	Workers Workers
 	// Checkpoint configures when the training state is saved.
 	Checkpoint Checkpoint
 
 	source *source
+}
+
+// StartsAsPublished reports whether the job starts from one pretrained model, without an adapter or other weights.
+func (s *Spec) StartsAsPublished() bool {
+	return len(s.Pretrained) == 1 && s.Pretrained[0].Base == "" && s.Start.Weights == ""
 }
 
 // Workers bounds the number of workers and their memory. A job waits for Min workers and

@@ -3,6 +3,7 @@
 package model
 
 import (
+	"github.com/lockstep-ml/lockstep/internal/heldout/answers"
 	"github.com/lockstep-ml/lockstep/internal/task/answer"
 )
 
@@ -199,3 +200,12 @@ type Span = answer.Span
 //		Expected any
 //	}
 type UnusualColumn = answer.UnusualColumn
+
+// ToolCall is a call of a function in an answer.
+//
+//	type ToolCall struct {
+//		Name string `json:"name"`
+//		// Arguments is an object.
+//		Arguments tokenizer.JSON `json:"arguments"`
+//	}
+type ToolCall = answers.ToolCall

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/lockstep-ml/lockstep/internal/heldout/answers"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
 )
@@ -78,11 +79,11 @@ func (m *Model) completePretrained(text string, c Choice) (*Continuation, error)
 
 // prompter returns the encoder of prompts, or nil if the model is not a pretrained language model.
 func (m *Model) prompter() (*dataset.Prompter, error) {
-	language, ok := m.parts.Job.Data.Options.(*dataset.Language)
+	data, ok := m.parts.Job.Data.Options.(*dataset.Language)
 	if !ok {
 		return nil, nil
 	}
-	p, err := language.Prompter(m.parts.Data)
+	p, err := data.Prompter(m.parts.Data)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", m.parts.Name, err)
 	}
@@ -90,12 +91,7 @@ func (m *Model) prompter() (*dataset.Prompter, error) {
 }
 
 // contextLength returns the number of tokens that a pretrained language model can read.
-func (m *Model) contextLength() int {
-	if entries := m.parts.Job.Pretrained; len(entries) == 1 && entries[0].Last {
-		return entries[0].Network.MaxLength // training may have used less
-	}
-	return m.parts.Data.Input.Features[0].Shape[0]
-}
+func (m *Model) contextLength() int { return answers.ContextLength(m.parts.Job, m.parts.Data) }
 
 // checkRoughly refuses a prompt that is far too long, at the cost of its beginning: tokenizing a text
 // takes 70 times its size. It counts piece by piece, with a margin for the tokens that cuts add and
@@ -129,11 +125,7 @@ func (m *Model) decodeAfter(prompt []int32, c Choice, stream *tokenizer.Stream, 
 		if err != nil || slices.Contains(ends, token) {
 			return "", err == nil, err
 		}
-		text = stream.Next(token)
-		if tag, _ := p.Tokenizer().Token(token); p.Tokenizer().IsSpecial(token) && isMarkup(tag) {
-			text += tag // the stream skips special tokens
-		}
-		return text, false, nil
+		return answers.NextText(p.Tokenizer(), stream, token), false, nil
 	}
 	return &Continuation{name: m.parts.Name, source: &tokenSource{next: next, flush: stream.Flush}, limit: limit, prompt: len(prompt)}, nil
 }

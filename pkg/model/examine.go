@@ -50,6 +50,8 @@ type Examination struct {
 	Pictures [][]byte `json:"pictures,omitempty"`
 	// Remade holds images of the data with what an autoencoder makes of them.
 	Remade []Remade `json:"remade,omitempty"`
+	// Answers holds the scores of a job with score_answers.
+	Answers *Answers `json:"answers,omitempty"`
 }
 
 // Remade holds what an autoencoder read and what it made of that, as PNG files.

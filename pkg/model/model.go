@@ -42,6 +42,8 @@ type Options struct {
 	// Threshold makes a classifier of two classes predict one of them from some probability on, instead of the likelier one.
 	// It is AutoThreshold, a probability such as "0.2" for the class of HeldOut.Threshold, or both, as in "bad=0.2".
 	Threshold string
+	// MaxTokens ends the answers that a language model predicts for a file; 0 means DefaultMaxTokens.
+	MaxTokens int
 }
 
 // Model is a trained network that is ready for use. Several goroutines may use it at once: they

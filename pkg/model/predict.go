@@ -71,7 +71,7 @@ func (m *Model) borrowValues() (*dataset.Values, error) {
 
 // PredictFile applies the model to the new records of a file, which has the format of the
 // training data; their targets need not be there. keep names columns of a table that come
-// along with each prediction.
+// along with each prediction. A model that Writes answers prompts, greedily and in batches.
 //
 // An error is that of one record, a *RecordError, and the loop may go on; any other error
 // is the last. A prediction tells in both cases where its record is.
@@ -104,7 +104,13 @@ func (m *Model) PredictInput(ctx context.Context, r io.Reader, name string, keep
 // PredictStream is PredictFile for any records that are encoded as the training data were.
 func (m *Model) PredictStream(ctx context.Context, s *dataset.Stream) iter.Seq2[Prediction, error] {
 	return func(yield func(Prediction, error) bool) {
-		if err := m.each(ctx, s, maxRows, yield); err != nil {
+		var err error
+		if m.Writes() {
+			err = m.answerEach(ctx, s, yield)
+		} else {
+			err = m.each(ctx, s, maxRows, yield)
+		}
+		if err != nil {
 			yield(Prediction{}, err)
 		}
 	}

@@ -132,6 +132,18 @@ func Paths(spec *job.Spec) iter.Seq2[string, string] {
 	}
 }
 
+// TrainingJob returns the job of the model's Provenance, or nil if it has none that this program reads.
+func (m *Model) TrainingJob() *job.Spec {
+	if m.parts.Provenance == nil {
+		return nil
+	}
+	spec, err := job.Reader{Kinds: m.parts.Job.Net.Custom}.Decode("model", []byte(m.parts.Provenance.Job), nil)
+	if err != nil {
+		return nil
+	}
+	return spec
+}
+
 // Provenance returns how the model was trained. The error is ErrNoProvenance if the file does not say.
 func (f *File) Provenance() (*Provenance, error) {
 	text := f.metadata[metaProvenance]

@@ -10,7 +10,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-//go:generate go run ../../internal/gen/aliasgen ../../internal/task/answer:Anomaly,Class,ForecastStep,ForecastValue,Output,OutputPrediction,Prediction,Span,UnusualColumn
+//go:generate go run ../../internal/gen/aliasgen ../../internal/task/answer:Anomaly,Class,ForecastStep,ForecastValue,Output,OutputPrediction,Prediction,Span,UnusualColumn ../../internal/heldout/answers:ToolCall
 
 // MaxItems is the largest number of items that a Prediction has.
 const MaxItems = recommend.MaxItems

@@ -39,7 +39,7 @@ func TestParseToolCalls(t *testing.T) {
 		}
 	}
 	for _, call := range []string{`{"name": "a", "arguments": 1}`, `{"arguments": {}}`, `{"name": "a", "parameters": {"b": 1}}`, `{"name": "a"} b`, `a`} {
-		answer := ToolCallStart + call + toolCallEnd
+		answer := ToolCallStart + call + "</tool_call>"
 		if text, calls := ParseToolCalls(answer); text != answer || calls != nil {
 			t.Errorf("%q: %q %v", answer, text, calls)
 		}

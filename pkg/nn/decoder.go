@@ -70,12 +70,18 @@ func (p *Plan) DecoderMemory(text, tokens int) (float64, error) {
 		return 0, err
 	}
 	values := float64(p.g.PlanMemory(false, min(text, exec.PrefillChunk)).Size) + float64(p.g.Footprint().WorkSize())
+	return float64(4*values) + p.cacheBytes() + p.ThreadMemory(), nil
+}
+
+// cacheBytes returns the size of a KVCache.
+func (p *Plan) cacheBytes() float64 {
+	values := 0.0
 	for _, n := range p.g.Nodes {
 		if l, ok := n.Layer.(layer.Incremental); ok {
 			values += float64(l.CacheSize())
 		}
 	}
-	return float64(4*values) + p.ThreadMemory(), nil
+	return float64(4 * values)
 }
 
 // WithLength returns a store of the same tensors for another maximum length of the model's only

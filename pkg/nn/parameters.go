@@ -1,6 +1,9 @@
 package nn
 
 import (
+	"slices"
+	"strings"
+
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/graph"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
@@ -49,6 +52,25 @@ func (s *Parameters) Tensors() []Tensor { return s.store.Tensors() }
 // Pack copies up to 512 MiB of the float32 weights into the form that products read, which makes small
 // batches faster and changes no bit. Call it before executors run, and do not change the tensors afterwards.
 func (s *Parameters) Pack(eng *tensor.Engine) { s.store.PackAll(eng) }
+
+// WithoutLoRA returns a store of the same weights in which all LoRA updates are zero, as they are before training.
+// It is nil unless the model trains such updates and nothing else.
+func (s *Parameters) WithoutLoRA() *Parameters {
+	store, found := *s.store, false
+	store.Values, store.BF16, store.Packed = slices.Clone(store.Values), slices.Clone(store.BF16), slices.Clone(store.Packed)
+	for j, p := range s.of.g.Params {
+		switch {
+		case strings.HasSuffix(p.FullName, ".lora_B.weight"):
+			store.Values[j], store.BF16[j], store.Packed[j], found = make([]float32, p.Size()), nil, nil, true
+		case p.Factor > 0 && !strings.HasSuffix(p.FullName, ".lora_A.weight"):
+			return nil
+		}
+	}
+	if !found {
+		return nil
+	}
+	return &Parameters{&store, s.of}
+}
 
 // Plan returns the network that the tensors belong to.
 func (s *Parameters) Plan() *Plan { return s.of }

@@ -6,6 +6,9 @@ import "github.com/lockstep-ml/lockstep/pkg/nn/internal/graph"
 // average of the parameters if the job has one.
 func (t *Trainer) Executor() *Executor { return t.exec }
 
+// Parameters returns the store that ParamTensors shows. It changes when the trainer does.
+func (t *Trainer) Parameters() *Parameters { return &Parameters{t.model(), t.plan} }
+
 // Predict calls Executor.Predict.
 func (t *Trainer) Predict(b *Batch, rows int) ([]float32, error) { return t.exec.Predict(b, rows) }
 

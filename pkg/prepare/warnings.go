@@ -35,7 +35,7 @@ func (j *Job) Warnings() []dataset.Warning {
 	if j.folders != nil {
 		warnings = append(warnings, j.folders.warnings...)
 	}
-	warnings = append(warnings, slices.Concat(tasks.Of(j.Spec).Warnings(j.Spec, &j.Train.Manifest.Fit), j.calibrationWarnings(), j.loraWarnings(), j.scaleWarnings())...)
+	warnings = append(warnings, slices.Concat(tasks.Of(j.Spec).Warnings(j.Spec, &j.Train.Manifest.Fit), j.calibrationWarnings(), j.answerWarnings(), j.loraWarnings(), j.scaleWarnings())...)
 	if msg := j.Start.Warning(); msg != "" {
 		warnings = append(warnings, dataset.Warning{Field: "start.weights", Message: msg})
 	}
@@ -95,4 +95,12 @@ func count(records int) string {
 		return "one record"
 	}
 	return fmt.Sprintf("%d records", records)
+}
+
+// answerWarnings warns of a field score_answers that has no effect.
+func (j *Job) answerWarnings() []dataset.Warning {
+	if _, language := j.Spec.Data.Options.(*dataset.Language); j.Spec.ScoreAnswers == 0 || language && (j.Test != nil || j.Validation != nil) {
+		return nil
+	}
+	return []dataset.Warning{{Field: "score_answers", Message: "has no effect: it needs a pretrained language model, and test or validation data; add those, or remove score_answers"}}
 }

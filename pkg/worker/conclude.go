@@ -56,6 +56,23 @@ func studyOf(j *prepare.Job) func(heldout.Sum) (*heldout.Result, error) {
 	return func(sum heldout.Sum) (*heldout.Result, error) { return of.Conclude(study, sum) }
 }
 
+// modelsOf returns task.models for a job.
+func (w *worker) modelsOf(j *prepare.Job) func(learner) heldout.Models {
+	return func(l learner) heldout.Models {
+		trained := l.(*nn.Trainer).Parameters()
+		return heldout.Models{Engine: w.engine, Trained: trained, Start: func() (*nn.Parameters, error) {
+			if start := trained.WithoutLoRA(); start != nil && j.Spec.StartsAsPublished() {
+				return start, nil
+			}
+			loaded, err := j.WithWeights() // the trainer has forgotten them
+			if err != nil {
+				return nil, local("start weights: %w", err)
+			}
+			return nn.InitialParameters(w.engine, loaded.Plan)
+		}}
+	}
+}
+
 // accumulate adds the predictions for all records of a held-out split to t. Each rank predicts its own lanes.
 func (g *generation) accumulate(ctx context.Context, t *heldout.Accumulator) error {
 	on := g.task.epochEnd
@@ -76,6 +93,9 @@ func (g *generation) accumulate(ctx context.Context, t *heldout.Accumulator) err
 			if err != nil {
 				return nil, false, err
 			}
+		}
+		if t.Finish != nil {
+			return t.Words, true, t.Finish(ctx, g.task.models(g.replica.learner))
 		}
 		return t.Words, true, nil
 	})

@@ -120,6 +120,8 @@ type task struct {
 	newLearner func(lanes []int, old learner) (learner, error)
 	// replicas returns those of a learner; it is needed if there are localSteps.
 	replicas func(l learner) replicas
+	// models returns the weights of a learner for the study.
+	models func(l learner) heldout.Models
 	// underflow is nn.Trainer.Underflow; it may be nil.
 	underflow func(l learner, b *nn.Batch) (string, error)
 	// begin, unless it is nil, is called before each generation. ctx ends with that.

@@ -91,9 +91,7 @@ func TestInstructionTuning(t *testing.T) {
 	if chat, raw, other := sample("-p", "a"), sample("--raw", "-p", "^#say$\n?a$\n!"), sample("--raw", "-p", "a"); chat != raw || chat == other {
 		t.Errorf("%q through the template, %q with the template written out, %q without it", chat, raw, other)
 	}
-	if _, err := typed(t, "predict", "tuned.safetensors", "--records", "train.jsonl"); !errors.Is(err, dataset.ErrGenerates) {
-		t.Errorf("predict: %v", err)
-	}
+	checkAnswersOfFiles(t)
 	checkConcurrentAnswers(t, "tuned.safetensors", answers)
 }
 

@@ -23,7 +23,7 @@ func placement() []string {
 
 // future lists the fields that may concern only the remaining steps; sameSteps decides.
 func future() []string {
-	return []string{"epochs", "steps", "schedule", "early_stop.patience", "calibrate"}
+	return []string{"epochs", "steps", "schedule", "early_stop.patience", "calibrate", "score_answers"}
 }
 
 // topField matches the fields of a canonical job file.

@@ -42,6 +42,8 @@ func HeldOutLines(j *pb.Job, learned *heldout.Result) (lines []string) {
 		lines = intervalLines(learned.Intervals)
 	case learned != nil && learned.Threshold != nil:
 		lines = thresholdLines(learned.Threshold)
+	case learned != nil && learned.Answers != nil:
+		lines = AnswerLines(learned.Answers)
 	case learned == nil && calibrates(spec):
 		lines = []string{"coverage is that of the network's quantiles; predict applies their calibration"}
 	}

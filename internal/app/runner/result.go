@@ -33,7 +33,7 @@ type Result struct {
 	WeightsSHA256     string          `json:"weights_sha256"`
 	// RefitSteps are those of Steps in which the model was trained anew on all records. All results are from before them.
 	RefitSteps int64 `json:"refit_steps,omitempty"`
-	// HeldOut has the calibration and the threshold of the model.
+	// HeldOut has the calibration, the threshold or the scores of the answers.
 	HeldOut *model.HeldOut `json:"held_out,omitempty"`
 	// Warnings say that the model misses its baseline or its coverage.
 	Warnings []string `json:"warnings,omitempty"`

@@ -7,6 +7,7 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/lockstep-ml/lockstep/internal/heldout/answers"
 	"github.com/lockstep-ml/lockstep/internal/task"
 	"github.com/lockstep-ml/lockstep/internal/task/draft"
 	"github.com/lockstep-ml/lockstep/internal/task/finetune"
@@ -19,7 +20,7 @@ import (
 
 // Task returns the task of the formats language and text.
 func Task() task.Task {
-	return task.Task{Is: finetune.PredictsTokens, Finetune: rules, Published: published, Reads: task.Language, Comments: map[string]string{
+	return task.Task{Is: finetune.PredictsTokens, Finetune: rules, Published: published, Study: answers.Study, Layout: layout, Reads: task.Language, Comments: map[string]string{
 		"data.table": "each row is a record",
 		"model":      "Trained with LoRA; {pretrained: NAME, mode: full} trains all weights. `lockstep validate FILE` prints the\ndefaults of training, which fields such as epochs and optimizer replace.",
 	}}

@@ -26,6 +26,7 @@ const (
 	plainText     = "{format: language, train: train.txt, length: 12}"
 	taggedWords   = "{train: train.conll, length: 16}"
 	conversations = "{format: language, train: chat.jsonl}"
+	scoredChats   = "{format: language, train: chat.jsonl, test: chat.jsonl}"
 )
 
 // fineTuning is a job with a tiny model of pkg/pretrained/testdata.
@@ -86,14 +87,14 @@ func fineTunings() map[string][]fineTuning {
 			{model: "gpt2", mode: "lora", data: plainText},
 			{model: "gpt2", mode: "frozen", data: labeledTexts},
 			{model: "llama", mode: "full", data: conversations, bfloat16: true},
-			{model: "llama", mode: "lora", data: conversations, bfloat16: true, sampled: true},
+			{model: "llama", mode: "lora", data: scoredChats, bfloat16: true, sampled: true},
 			{model: "llama", mode: "lora", data: plainText, adapter: "attention", sampled: true},
 			{model: "llama", mode: "frozen", data: labeledTexts, bfloat16: true},
 			{model: "qwen2", mode: "full", data: conversations},
 			{model: "qwen3", mode: "lora", data: plainText},
 			{model: "mistral", mode: "full", data: plainText},
 			{model: "smollm3", mode: "lora", data: conversations},
-			{model: "gemma3", mode: "full", data: conversations, sampled: true},
+			{model: "gemma3", mode: "full", data: scoredChats, sampled: true},
 			{model: "gemma3-multimodal", mode: "lora", data: conversations},
 			{model: "gemma4", mode: "full", data: plainText},
 			{model: "gemma4-e", mode: "lora", data: conversations, bfloat16: true},
@@ -135,12 +136,17 @@ func (f fineTuning) run(c mixedCluster) {
 		noError(t, os.CopyFS(filepath.Join(dir, "adapter"), os.DirFS("../../../pkg/pretrained/testdata/adapters/"+f.adapter)))
 		text = strings.Replace(text, "./model", "./adapter, base: ./model", 1)
 	}
+	if f.data == scoredChats {
+		text += "score_answers: 12\n"
+	}
 	noError(t, os.WriteFile(file, []byte(text), 0o600))
 	job := c.oneHash(file, "global_batch=16", "lanes=4")
 	if said, err := c.lockstep("download", job.GetId(), "--out", out); err != nil {
 		t.Fatalf("%v\n%s", err, said)
 	}
-	checkModel(t, out, job)
+	if checkModel(t, out, job); f.data == scoredChats {
+		c.checkAnswers(job, file, out)
+	}
 	tensors, _, _, err := checkpoint.LoadModelBF16(out)
 	noError(t, err)
 	trained, isNew := 0, regexp.MustCompile(`\.lora_|^(classifier|pre_classifier|pooler|score|fc|head)\.`)
@@ -154,6 +160,17 @@ func (f fineTuning) run(c mixedCluster) {
 	}
 	if f.mode != "full" {
 		c.checkCheckpointSize(job, trained)
+	}
+}
+
+// checkAnswers requires that the workers have scored the answers of both models as eval does.
+func (c mixedCluster) checkAnswers(job *pb.Job, file, model string) {
+	table := regexp.MustCompile(`(?s)\d+ answers +start +model\n.*\nweights sha256`)
+	watched, err := c.lockstep("watch", job.GetId())
+	noError(c.t, err)
+	evaluated := lockstep(c.t, "eval", model, "--job", file, "--answers", "12")
+	if got := table.FindString(watched); got == "" || got != table.FindString(evaluated) {
+		c.t.Errorf("watch:\n%s\neval:\n%s", watched, evaluated)
 	}
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/connect"
 	"github.com/lockstep-ml/lockstep/internal/app/display"
 	"github.com/lockstep-ml/lockstep/internal/app/outfile"
+	"github.com/lockstep-ml/lockstep/internal/app/runner"
 	"github.com/lockstep-ml/lockstep/internal/tracking/jobjson"
 	"github.com/lockstep-ml/lockstep/pkg/client"
 	"github.com/lockstep-ml/lockstep/pkg/job"
@@ -169,7 +170,7 @@ With --json, each line is an object: {"job": …} after each change of the job,
 				if err != nil {
 					return err
 				}
-				return jobview.Conclude(j, cmd.OutOrStdout(), nil)
+				return jobview.Conclude(j, cmd.OutOrStdout(), runner.ScoredAnswers(ctx, c, j))
 			})
 		},
 	}

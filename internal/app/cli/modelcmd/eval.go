@@ -40,7 +40,12 @@ Text embeddings and rerankers also get nDCG, MRR and recall: on the records, or 
 
 MODEL may also be a published classifier, hf://owner/name or a folder. The records name
 its labels, or give their numbers. A language model gets its perplexity on a text file, or
-on the documents or answers of a JSON Lines file.`
+on the documents or answers of a JSON Lines file.
+
+A language model also answers the first conversations (--answers), greedily. Its answers
+are scored against theirs: exact match, valid and equal JSON, the right tool and arguments,
+and chrF as sacrebleu computes it. The model that training started from stands beside it,
+with some answers that changed.`
 
 // NewEval returns the command eval.
 func NewEval(r job.Reader) *cobra.Command {
@@ -48,6 +53,7 @@ func NewEval(r job.Reader) *cobra.Command {
 	var labels string
 	var asJSON bool
 	var corpus cliflag.Corpus
+	var answers model.Scoring
 	cmd := &cobra.Command{
 		Use:   "eval [MODEL] [--records FILE | --job FILE]",
 		Short: "Evaluate a model on labelled records",
@@ -70,7 +76,7 @@ func NewEval(r job.Reader) *cobra.Command {
 			if corpus.Dir != "" {
 				return u.evalCorpus(cmd, &corpus, asJSON)
 			}
-			return u.eval(cmd, labels, asJSON)
+			return u.eval(cmd, labels, answers, asJSON)
 		},
 	}
 	u.addFlags(cmd)
@@ -78,12 +84,16 @@ func NewEval(r job.Reader) *cobra.Command {
 	cmd.Flags().StringVar(&u.records, "records", "", "file of new records with their targets")
 	cmd.Flags().StringVar(&labels, "labels", "", "file of the labels, if --records is an IDX file")
 	corpus.Add(cmd.Flags())
+	addScoring(cmd, &answers)
 	cliflag.JSON(cmd, &asJSON)
 	return cmd
 }
 
 // eval evaluates the model on labelled records, and prints the results.
-func (u *modelUse) eval(cmd *cobra.Command, labels string, asJSON bool) error {
+func (u *modelUse) eval(cmd *cobra.Command, labels string, scoring model.Scoring, asJSON bool) error {
+	if scoring.Records < 0 || scoring.MaxTokens < 0 {
+		return usererr.Usage(errors.New("--answers and --length are numbers of records and tokens; expected at least 0"))
+	}
 	m, err := u.open(cmd.Context())
 	if err != nil {
 		return err
@@ -102,7 +112,11 @@ func (u *modelUse) eval(cmd *cobra.Command, labels string, asJSON bool) error {
 		return badData(err)
 	}
 	warnOfRecords(cmd.ErrOrStderr(), e.Warnings)
-	return m.printEvaluation(cmd.OutOrStdout(), e, series, ranks, asJSON)
+	answers, err := m.scoreAnswers(cmd.Context(), scoring)
+	if err != nil {
+		return badData(err)
+	}
+	return m.printEvaluation(cmd.OutOrStdout(), e, series, ranks, answers, asJSON)
 }
 
 // evaluate evaluates the model on new records or on those of the job.
@@ -126,14 +140,14 @@ func (o *opened) evaluate(ctx context.Context, labels string) (e *model.Evaluati
 	return o.EvaluateSet(ctx, set)
 }
 
-func (o *opened) printEvaluation(out io.Writer, e *model.Evaluation, series *runner.SeriesReport, ranks *runner.RetrievalReport, asJSON bool) error {
+func (o *opened) printEvaluation(out io.Writer, e *model.Evaluation, series *runner.SeriesReport, ranks *runner.RetrievalReport, answers *model.Answers, asJSON bool) error {
 	data := o.use.split
 	if o.use.records != "" {
 		data = "new"
 	}
 	if asJSON {
 		return display.JSONLine(out, evaluationView{Job: o.Name(), Data: data, Records: e.Records, Skipped: e.Skipped, Loss: jobjson.Number(e.Loss), Metrics: jobjson.MetricsOf(e.Metrics), Naive: jobjson.MetricsOf(e.Naive),
-			Series: series, Retrieval: ranks, Classes: viewClasses(e.Confusion, o.Classes()), Confusion: viewConfusion(e.Confusion), WeightsSHA256: o.SHA256()})
+			Series: series, Retrieval: ranks, Answers: answers, Classes: viewClasses(e.Confusion, o.Classes()), Confusion: viewConfusion(e.Confusion), WeightsSHA256: o.SHA256()})
 	}
 	fmt.Fprintf(out, "%s %s records\n", display.Thousands(e.Records), data)
 	for _, s := range e.Skipped {
@@ -152,8 +166,7 @@ func (o *opened) printEvaluation(out io.Writer, e *model.Evaluation, series *run
 	if err := errors.Join(series.Print(out), ranks.Print(out), printClasses(out, e.Confusion, o.Classes())); err != nil {
 		return err
 	}
-	_, err := fmt.Fprintln(out, "weights sha256:"+o.SHA256())
-	return err
+	return display.Lines(out, append(runner.AnswerLines(answers), "weights sha256:"+o.SHA256()))
 }
 
 // evaluationView is the output of eval --json.
@@ -171,6 +184,8 @@ type evaluationView struct {
 	Series *runner.SeriesReport `json:"series,omitempty"`
 	// Retrieval holds the metrics of a model of embeddings or a reranker.
 	Retrieval *runner.RetrievalReport `json:"retrieval,omitempty"`
+	// Answers holds the scores of what a language model generates.
+	Answers *model.Answers `json:"answers,omitempty"`
 	// Classes and Confusion are absent if the network does not predict classes.
 	// Confusion[i][j] is the number of records of class i that were assigned to class j.
 	Classes       []classView        `json:"classes,omitempty"`
@@ -178,7 +193,7 @@ type evaluationView struct {
 	WeightsSHA256 string             `json:"weights_sha256"`
 }
 
-// labelledStream returns the records that eval measures a model of series on.
+// labelledStream returns the records that eval measures series or answers on.
 func (o *opened) labelledStream() (*dataset.Stream, error) {
 	if o.use.records == "" {
 		return o.stream()

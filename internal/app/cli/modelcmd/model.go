@@ -40,6 +40,7 @@ type modelUse struct {
 	precision     string // as in model.Options
 	prompt        string // as in model.Options
 	threshold     string // as in model.Options
+	maxTokens     int    // as in model.Options
 	choosesPrompt bool   // the command has the flag for it
 
 	published prepare.Use // the columns, if path is a pretrained model
@@ -84,7 +85,7 @@ func (u *modelUse) addCompute(cmd *cobra.Command) {
 }
 
 func (u *modelUse) options() model.Options {
-	return model.Options{Threads: u.threads, ISA: os.Getenv("LOCKSTEP_ISA"), Precision: u.precision, Prompt: u.prompt, Threshold: u.threshold}
+	return model.Options{Threads: u.threads, ISA: os.Getenv("LOCKSTEP_ISA"), Precision: u.precision, Prompt: u.prompt, Threshold: u.threshold, MaxTokens: u.maxTokens}
 }
 
 // addThreshold adds the flag for the decision threshold of two classes.

@@ -43,7 +43,11 @@ weights are those that the job starts from.
 
 MODEL may also be a pretrained model, hf://owner/name or a folder. A classifier predicts
 the labels that it was published with; any other model gives embeddings. A language model
-does so only with --text; the command generate lets it write.
+does so only with --text.
+
+A language model answers the prompts or chats of --records, in batches, with the text of
+generate --temperature 0. Answers at the end of a record are ignored. JSON has text, tokens,
+finish_reason and tool_calls.
 
 A record that cannot be read gets an error in its place and does not stop the others.
 Lines begin with the place of the record: its line in a table, its file, or its number.
@@ -111,6 +115,9 @@ func NewPredict(r job.Reader) *cobra.Command {
 			if err := errors.Join(u.checkRecords(cmd), p.check()); err != nil {
 				return err
 			}
+			if u.maxTokens < 1 {
+				return usererr.Usage(fmt.Errorf("--length %d: expected a number of tokens, at least 1", u.maxTokens))
+			}
 			u.input = cmd.InOrStdin()
 			m, err := u.open(cmd.Context())
 			if err != nil {
@@ -127,6 +134,7 @@ func NewPredict(r job.Reader) *cobra.Command {
 	flags := cmd.Flags()
 	flags.StringVar(&u.records, "records", "", "file of new records to apply the model to; - reads standard input")
 	flags.Int64Var(&p.limit, "limit", 0, "stop after this many records; 0 for all")
+	flags.IntVar(&u.maxTokens, "length", model.DefaultMaxTokens, "maximum number of tokens of a language model's answer")
 	flags.StringVar(&p.top, "top", "", "print this many of the likeliest classes with their probabilities, or of the most unusual rows; or all")
 	flags.StringSliceVar(&p.keep, "keep", nil, "columns of the records to print beside the predictions: --keep id,name")
 	flags.StringVar(&p.format, "format", "", "text, csv, json, jsonl or parquet (default: text, or the ending of --out)")

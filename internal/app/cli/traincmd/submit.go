@@ -101,7 +101,7 @@ func submitted(ctx context.Context, cmd *cobra.Command, c *client.Client, r job.
 	if err != nil {
 		return err
 	}
-	return jobview.Conclude(j, out, nil)
+	return jobview.Conclude(j, out, runner.ScoredAnswers(ctx, c, j))
 }
 
 // printBaselines prints the metrics of the constant predictions, as the leader has found them. The job

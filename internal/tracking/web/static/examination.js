@@ -16,6 +16,7 @@ export function examination(found) {
   show();
   return [
     found.confusion && h('section', { className: 'confusion' }, h('h2', {}, 'Confusion matrix ', h('small', {}, `${of} ${records}`)), confusion(found, show)),
+    found.answers && answers(found.answers),
     found.private && h('section', {}, h('h2', {}, 'Records'), h('p', {}, 'Only the owner of this job and administrators see its records and samples.')),
     found.points?.length > 1 && h('section', {}, h('h2', {}, 'Predicted against actual ', h('small', {}, `${number(found.points.length)} ${records}`)), scatter(found.points)),
     found.worst && h('section', { className: 'worst' }, h('h2', {}, 'Worst predictions ', h('small', {}, `of ${of} ${records}`)), cases),
@@ -24,6 +25,16 @@ export function examination(found) {
     found.remade && h('section', {}, h('h2', {}, 'Images and their reconstructions'),
       h('div', { className: 'pictures pairs-of' }, ...found.remade.map((r) => h('span', {}, image(r.seen, 'original'), image(r.made, 'reconstruction'))))),
   ].filter(Boolean);
+}
+
+// answers shows the scores of a language model's answers before and after training, and some that changed.
+function answers({ answers: count, scores, changed = [] }) {
+  const value = (s, v) => (s.of ? `${number(v)} of ${number(s.of)}` : v.toFixed(1));
+  const row = (s) => h('tr', {}, h('th', { scope: 'row' }, s.name), h('td', {}, value(s, s.start)), h('td', {}, value(s, s.model)));
+  const texts = (c) => ['prompt', 'expected', 'start', 'model'].map((name) => `${name.padEnd(10)}${c[name].replaceAll('\n', `\n${' '.repeat(10)}`)}`).join('\n');
+  return h('section', { className: 'answers' }, h('h2', {}, 'Generated answers ', h('small', {}, `${number(count)} held-out answers`)),
+    h('table', {}, h('thead', {}, h('tr', {}, ...['score', 'start', 'model'].map((name) => h('th', { scope: 'col' }, name)))), h('tbody', {}, ...scores.map(row))),
+    ...changed.map((c) => h('pre', { className: 'sample', tabIndex: 0 }, texts(c))));
 }
 
 // confusion shows the matrix: a row for each class, a column for each prediction. Cells whose

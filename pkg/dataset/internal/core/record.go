@@ -27,6 +27,8 @@ type Record struct {
 	Sentence *Sentence
 	// User is the id of the user, in format interactions.
 	User string
+	// Prompt has the tokens of a new record of format language, which has no other values. They stay valid.
+	Prompt []int32
 
 	data recordData
 }

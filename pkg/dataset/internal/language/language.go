@@ -143,10 +143,7 @@ func (o *Language) fit(ctx context.Context, e *core.Env, s core.Split, m *shard.
 // ErrGenerates means that a language model was asked for predictions. Let it generate instead.
 var ErrGenerates = errors.New("a language model writes text instead of predicting a target; use `lockstep generate MODEL --prompt TEXT`, or `lockstep eval` for its perplexity")
 
-func (o *Language) planes(m *shard.Manifest, labelled bool) ([]shard.Plane, error) {
-	if !labelled {
-		return nil, ErrGenerates
-	}
+func (o *Language) planes(m *shard.Manifest, _ bool) ([]shard.Plane, error) {
 	if len(m.Input.Features) != 1 || len(m.Input.Features[0].Shape) != 1 {
 		return nil, errors.New("the model was not trained on data of format language; use the job that it was trained by")
 	}
@@ -161,10 +158,16 @@ func (o *Language) planes(m *shard.Manifest, labelled bool) ([]shard.Plane, erro
 func (o *Language) values(*shard.Manifest) (core.ValueEncoder, error) { return nil, ErrGenerates }
 
 func (o *Language) each(ctx context.Context, e *core.Env, s core.Split, m *shard.Manifest, f func(*core.Record) error) error {
+	if s.Unlabelled {
+		return o.eachPrompt(ctx, e, s, m, f)
+	}
 	return core.EachOf(ctx, o, e, s, m, f)
 }
 
 func (o *Language) load(ctx context.Context, e *core.Env, s core.Split, m *shard.Manifest) (*core.Table, error) {
+	if s.Unlabelled {
+		return nil, ErrGenerates
+	}
 	c, err := o.encoder(m)
 	if err != nil {
 		return nil, err

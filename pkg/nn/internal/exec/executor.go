@@ -19,6 +19,7 @@ type Executor struct {
 	Step   Step
 	Cache  featureCache
 	Back   *backprop // nil unless the executor belongs to a Trainer
+	joined joined
 }
 
 // NewExecutor allocates an executor for batches of at most maxLanes lanes, of which it computes at most
@@ -63,16 +64,16 @@ func (e *Executor) Output(i int) record.Column {
 	return record.Column{F32: e.Activation(v, &e.Part.Batch), Offsets: e.Plan.Values[v].Offsets(&e.Part.Batch, nil)}
 }
 
-// infer runs the model from a node on, without randomness, and returns its first output. The
-// cache may be nil.
-func (e *Executor) infer(from int, cache *KVCache) []float32 {
+// infer runs the model from a node on, without randomness, and returns its first output. texts
+// is nil without KV caches.
+func (e *Executor) infer(from int, texts *joined) []float32 {
 	model := &e.Step.Nets[0]
-	model.Pass = Pass{E: e, Net: model, Batch: &e.Part.Batch, Params: e.Params, cache: cache, predicts: true}
+	model.Pass = Pass{E: e, Net: model, Batch: &e.Part.Batch, Params: e.Params, texts: texts, predicts: true}
 	if c := e.Plan.Chunked; c != nil && e.Mem.Acts[c.Node.OutValue] == nil { // trainers seldom predict
 		e.Mem.Acts[c.Node.OutValue] = e.Mem.Arena.Float32(e.Mem.maxRows * e.Plan.Values[c.Node.OutValue].Size)
 	}
-	if cache != nil {
-		model.Pass.Mask = cache.wanted
+	if texts != nil {
+		model.Pass.Mask = texts.wanted
 	}
 	clear(model.LayerLoss)
 	model.apply(from, true, allLayers)

@@ -15,7 +15,6 @@ type KVCache struct {
 	Plan   *graph.Plan
 	Length int
 	layers [][]float32 // per node
-	wanted []float32   // per position of a chunk: whether its output is needed
 }
 
 // NewKVCache returns an empty cache, or an error if the model cannot use one.
@@ -45,20 +44,87 @@ func (e *Executor) Extend(c *KVCache, tokens []int32) ([]float32, error) {
 	if token, ok := graph.Outside(tokens, e.Plan.Features[0].Tokens); ok {
 		return nil, fmt.Errorf("nn: token %d is outside the vocabulary of %d", token, e.Plan.Features[0].Tokens)
 	}
-	var last []float32
-	end := c.Length + len(tokens)
-	for chunk := range slices.Chunk(tokens, PrefillChunk) {
-		e.Part.whole(1)
-		e.Part.Inputs[0] = record.Column{I32: chunk, Offsets: append(e.Part.offsets[0][:0], 0, len(chunk))}
-		c.wanted = slices.Grow(c.wanted[:0], len(chunk))[:len(chunk)]
-		if clear(c.wanted); c.Length+len(chunk) == end {
-			c.wanted[len(chunk)-1] = 1
-		}
-		y := e.infer(0, c)
-		last = y[len(y)-len(y)/len(chunk):]
-		c.Length += len(chunk)
+	var part [1]Part
+	for at := 0; at < len(tokens); at += PrefillChunk {
+		end := min(at+PrefillChunk, len(tokens))
+		part[0] = Part{Cache: c, Tokens: tokens[at:end], Last: end == len(tokens)}
+		e.ExtendAll(part[:])
 	}
-	return last, nil
+	return part[0].Output, nil
+}
+
+// Part is the next part of a text: from 1 to PrefillChunk tokens, for which its cache has room.
+type Part struct {
+	Cache  *KVCache
+	Tokens []int32
+	// Last asks for the Output at the last token, which is valid until the executor computes again.
+	Last   bool
+	Output []float32
+}
+
+// joined holds the parts of several texts as one record.
+type joined struct {
+	parts   []Part
+	tokens  []int32
+	wanted  []float32   // per position: whether its output is needed
+	x       [][]float32 // the inputs of a layer
+	offsets [2]int
+}
+
+// ExtendAll appends to several texts in one pass, which reads the weights once. Together, the parts must fit the
+// workspace. Each gets the bits that it would get alone.
+func (e *Executor) ExtendAll(parts []Part) {
+	j := &e.joined
+	j.parts, j.tokens = append(j.parts[:0], parts...), j.tokens[:0]
+	for _, part := range parts {
+		j.tokens = append(j.tokens, part.Tokens...)
+	}
+	j.wanted = slices.Grow(j.wanted[:0], len(j.tokens))[:len(j.tokens)]
+	clear(j.wanted)
+	end := 0
+	for _, part := range parts {
+		if end += len(part.Tokens); part.Last {
+			j.wanted[end-1] = 1
+		}
+	}
+	e.Part.whole(1)
+	e.Part.Inputs[0] = record.Column{I32: j.tokens, Offsets: append(e.Part.offsets[0][:0], 0, end)}
+	y := e.infer(0, j)
+	width := len(y) / end
+	for i := range parts {
+		n := len(parts[i].Tokens)
+		parts[i].Output, y = y[(n-1)*width:n*width], y[n*width:]
+		parts[i].Cache.Length += n
+	}
+}
+
+// forward runs a layer over sequences once for each part, with the cache of its text.
+func (j *joined) forward(p *Pass) {
+	v := p.view()
+	y, from := v.Y, 0
+	j.x = append(j.x[:0], v.Node.X...)
+	for _, part := range j.parts {
+		n := len(part.Tokens)
+		own := func(all []float32) []float32 {
+			width := len(all) / len(j.tokens)
+			return all[from*width:][:n*width]
+		}
+		for i, x := range j.x {
+			v.Node.X[i] = own(x)
+		}
+		j.offsets[1] = n
+		v.Y, v.Offsets, v.Past, v.Cache = own(y), j.offsets[:], part.Cache.Length, part.Cache.layers[p.index]
+		p.N.Layer.Forward(&p.Pass)
+		from += n
+	}
+}
+
+// CopyFrom makes the cache equal to another of the same plan.
+func (c *KVCache) CopyFrom(other *KVCache) {
+	c.Length = other.Length
+	for i, values := range other.layers {
+		copy(c.layers[i], values)
+	}
 }
 
 // PrefillChunk is the largest number of tokens that Extend computes at once. It bounds the memory

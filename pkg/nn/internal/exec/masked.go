@@ -12,6 +12,10 @@ func (p *Pass) Forward() {
 	if p.E.Plan.IsChunked(p.N) && !p.predicts {
 		return // the loss runs it
 	}
+	if p.texts != nil && p.N.Sequence != layer.PerPosition {
+		p.texts.forward(p)
+		return
+	}
 	if !p.N.Masked || p.Mask == nil {
 		p.N.Layer.Forward(&p.Pass)
 		return

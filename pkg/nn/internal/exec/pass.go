@@ -13,7 +13,7 @@ type Pass struct {
 	Net      *Network
 	Params   *graph.Store
 	Batch    *record.Batch
-	cache    *KVCache  // may be nil
+	texts    *joined   // nil without KV caches
 	Mask     []float32 // per position: 0 if the output of the network is not needed; may be nil
 	Train    bool
 	Draws    bool // see Pass.Drawing
@@ -22,8 +22,9 @@ type Pass struct {
 	predicts bool // the outputs are the result; no loss follows
 	back     bool // this is a backward pass
 
-	N    *graph.Node
-	unit *nodeMemory
+	N     *graph.Node
+	index int // of N in the plan
+	unit  *nodeMemory
 }
 
 // view returns what the layer sees.
@@ -33,7 +34,7 @@ func (p *Pass) view() *layer.View { return layer.ViewOf(&p.Pass) }
 func (p *Pass) Enter(i int, unsaved layer.Saved) {
 	e, v := p.E, p.view()
 	n, u := &e.Plan.Nodes[i], &e.Mem.Units[i]
-	if p.N, p.unit = n, u; n.Sequence == layer.PerPosition {
+	if p.N, p.index, p.unit = n, i, u; n.Sequence == layer.PerPosition {
 		p.over(&e.Plan.Values[n.OutValue])
 	} else {
 		p.over(&graph.Value{})
@@ -55,9 +56,6 @@ func (p *Pass) Enter(i int, unsaved layer.Saved) {
 			nth += p.Net.Plan().Runs()
 		}
 		v.Words, v.Stride = e.Back.stats.LayerWords(n, nth)
-	}
-	if p.cache != nil {
-		v.Past, v.Cache = p.cache.Length, p.cache.layers[i]
 	}
 	if v.Back = p.back; p.back {
 		p.enterBackward()

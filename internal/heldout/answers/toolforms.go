@@ -1,4 +1,4 @@
-package model
+package answers
 
 import (
 	"encoding/json"

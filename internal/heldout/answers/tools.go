@@ -1,0 +1,88 @@
+package answers
+
+import (
+	"encoding/json"
+	"slices"
+	"strings"
+	"unicode"
+
+	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
+)
+
+// The tags around a tool call in the Hermes form, which Qwen, SmolLM3 and the template chatml have.
+const (
+	ToolCallStart = "<tool_call>"
+	toolCallEnd   = "</tool_call>"
+)
+
+// ToolCall is a call of a function in an answer.
+type ToolCall struct {
+	Name string `json:"name"`
+	// Arguments is an object.
+	Arguments tokenizer.JSON `json:"arguments"`
+}
+
+// ParseToolCalls is that of package model.
+func ParseToolCalls(answer string) (text string, calls []ToolCall) {
+	return ParseToolCallsOf(answer, "")
+}
+
+// ParseToolCallsOf is that of package model.
+func ParseToolCallsOf(answer string, tools tokenizer.JSON) (text string, calls []ToolCall) {
+	var rest strings.Builder
+	for answer != "" {
+		at := BeforeToolCall(answer)
+		found, after := parseToolCall(answer[at:], tools)
+		if found == nil {
+			at = min(at+1, len(answer))
+			after = answer[at:]
+		}
+		rest.WriteString(answer[:at])
+		calls, answer = append(calls, found...), after
+	}
+	if len(calls) == 0 {
+		return rest.String(), nil
+	}
+	return strings.TrimRightFunc(rest.String(), unicode.IsSpace), calls
+}
+
+// BeforeToolCall is that of package model.
+func BeforeToolCall(text string) int {
+	forms := callForms()
+	for at := range len(text) {
+		if text[at] == '<' && slices.ContainsFunc(forms, func(f callForm) bool {
+			return strings.HasPrefix(text[at:], f.start) || strings.HasPrefix(f.start, text[at:])
+		}) {
+			return at
+		}
+	}
+	return len(text)
+}
+
+// parseToolCall reads the calls between two tags that begin a text, or none. Their strings may contain the tags too.
+func parseToolCall(text string, tools tokenizer.JSON) (calls []ToolCall, rest string) {
+	for _, form := range callForms() {
+		body, starts := strings.CutPrefix(text, form.start)
+		if !starts {
+			continue
+		}
+		calls, rest = form.parse(body, tools)
+		rest, valid := strings.CutPrefix(strings.TrimLeftFunc(rest, unicode.IsSpace), form.end)
+		for i, call := range calls {
+			if call.Arguments == "" {
+				calls[i].Arguments = "{}"
+			}
+			valid = valid && call.Name != "" && calls[i].Arguments[0] == '{' && json.Valid([]byte(calls[i].Arguments))
+		}
+		if valid && len(calls) > 0 {
+			return calls, rest
+		}
+	}
+	return nil, ""
+}
+
+// isMarkup reports whether a special token belongs in the text of an answer, because it delimits a call or the reasoning.
+func isMarkup(token string) bool {
+	return slices.Contains([]string{gemmaQuote, "<|channel>", "<channel|>"}, token) ||
+		slices.ContainsFunc(callForms(), func(f callForm) bool { return token == f.start || token == f.end })
+}

@@ -1,0 +1,95 @@
+// Package answers lets a language model answer many prompts at once, and scores the answers against expected ones.
+// The commands and the workers share it.
+package answers
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/lockstep-ml/lockstep/internal/base/machine"
+	"github.com/lockstep-ml/lockstep/pkg/dataset"
+	"github.com/lockstep-ml/lockstep/pkg/job"
+	"github.com/lockstep-ml/lockstep/pkg/nn"
+	"github.com/lockstep-ml/lockstep/pkg/shard"
+	"github.com/lockstep-ml/lockstep/pkg/tensor"
+	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
+)
+
+// ContextLength returns the number of tokens that a pretrained language model can read.
+func ContextLength(spec *job.Spec, data *shard.Manifest) int {
+	if entries := spec.Pretrained; len(entries) == 1 && entries[0].Last {
+		return entries[0].Network.MaxLength // training may have used less
+	}
+	return data.Input.Features[0].Shape[0]
+}
+
+// Writer answers many prompts at once, greedily.
+type Writer struct {
+	tokenizer *tokenizer.Tokenizer
+	ends      []int32
+	context   int
+	chats     bool
+}
+
+// NewWriter returns the writer of a job of format language.
+func NewWriter(spec *job.Spec, data *shard.Manifest) (*Writer, error) {
+	p, err := spec.Data.Options.(*dataset.Language).Prompter(data)
+	if err != nil {
+		return nil, err
+	}
+	return &Writer{p.Tokenizer(), p.EndTokens(), ContextLength(spec, data), data.Fit.Chat}, nil
+}
+
+// Written is a generated text.
+type Written struct {
+	Text string
+	// Tokens includes the end token, if the model has Stopped with one.
+	Tokens  int
+	Stopped bool
+}
+
+// Write returns the answer to each prompt. It lowers their limits to what the context has room for.
+func (w *Writer) Write(ctx context.Context, eng *tensor.Engine, params *nn.Parameters, prompts []nn.Prompt) ([]Written, error) {
+	for i, p := range prompts {
+		prompts[i].Limit = min(p.Limit, w.context-len(p.Tokens)+1)
+	}
+	all := cmp.Or(machine.Memory(), 8<<30)
+	memory := max(all-machine.Used(), all/8) / 4 // other workers may share the machine
+	tokens, err := nn.DecodeAll(ctx, eng, params, prompts, w.ends, float64(memory))
+	if err != nil {
+		return nil, err
+	}
+	written := make([]Written, len(prompts))
+	for i, p := range prompts {
+		written[i] = w.decode(p.Tokens, tokens[i])
+	}
+	return written, nil
+}
+
+// decode returns the text of the tokens that follow a prompt.
+func (w *Writer) decode(prompt, tokens []int32) Written {
+	out, stream := Written{Tokens: len(tokens), Stopped: slices.Contains(w.ends, tokens[len(tokens)-1])}, w.tokenizer.NewStream(true)
+	if out.Stopped {
+		tokens = tokens[:len(tokens)-1]
+	}
+	for i := 0; i < len(prompt) && !w.chats; i++ { // a decoder may drop the space before its first token
+		stream.Next(prompt[i])
+	}
+	var text strings.Builder
+	for _, token := range tokens {
+		text.WriteString(NextText(w.tokenizer, stream, token))
+	}
+	out.Text = text.String() + stream.Flush()
+	return out
+}
+
+// NextText returns what a token adds to a stream that skips special tokens. It keeps the tags of tool calls and reasoning.
+func NextText(t *tokenizer.Tokenizer, stream *tokenizer.Stream, token int32) string {
+	text := stream.Next(token)
+	if tag, _ := t.Token(token); t.IsSpecial(token) && isMarkup(tag) {
+		text += tag
+	}
+	return text
+}

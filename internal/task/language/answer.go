@@ -1,0 +1,35 @@
+package language
+
+import (
+	"fmt"
+
+	"github.com/lockstep-ml/lockstep/internal/format/parquetfile"
+	"github.com/lockstep-ml/lockstep/internal/heldout/answers"
+	"github.com/lockstep-ml/lockstep/internal/task"
+	"github.com/lockstep-ml/lockstep/internal/task/answer"
+	"github.com/lockstep-ml/lockstep/pkg/dataset"
+)
+
+// layout shows generated answers, with the names that the command generate has.
+func layout(m task.Model, q answer.Request) answer.Layout {
+	if _, pretrained := m.Job().Data.Options.(*dataset.Language); !pretrained {
+		return q.Frame(q.Outputs(m.Outputs()))
+	}
+	return q.Frame(answer.Layout{
+		Fields: []answer.Field{
+			{Name: "text", Type: parquetfile.Text, Value: func(r answer.Row) any { return r.Text }},
+			{Name: "tokens", In: answer.JSON, Value: func(r answer.Row) any { return r.Tokens }},
+			{Name: "finish_reason", Type: parquetfile.Text, Value: func(r answer.Row) any { return map[bool]string{true: "stop", false: "length"}[r.Stopped] }},
+			{Name: "tool_calls", In: answer.JSON, Value: func(r answer.Row) any {
+				_, calls := answers.ParseToolCalls(r.Text)
+				return answer.If(calls != nil, calls)
+			}},
+		},
+		Text: func(r answer.Row) []string {
+			if !r.Stopped {
+				return []string{fmt.Sprintf("%#q", r.Text), "cut off"}
+			}
+			return []string{fmt.Sprintf("%#q", r.Text)}
+		},
+	})
+}

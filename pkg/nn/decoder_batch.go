@@ -1,0 +1,154 @@
+package nn
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/pkg/nn/internal/exec"
+	"github.com/lockstep-ml/lockstep/pkg/nn/internal/graph"
+	"github.com/lockstep-ml/lockstep/pkg/tensor"
+)
+
+const (
+	// maxTexts is the number of texts that DecodeAll writes at once: enough to pay for reading the weights.
+	maxTexts = 64
+	// maxPositions is the number of tokens in one of its passes.
+	maxPositions = 128
+)
+
+// Prompt is a text of at least one token, to be continued with 1 to Limit further tokens.
+type Prompt struct {
+	Tokens []int32
+	Limit  int
+}
+
+// DecodeAll continues each prompt greedily, up to and including one of the end tokens, and returns the new tokens.
+// They are those that a Decoder chooses. The model must be one that NewKVCache accepts.
+//
+// It uses continuous batching: a pass has the next token of every text, and prompts in the room that is left. The
+// beginning that all prompts share is read once. The KV caches take at most memory bytes, or else there are two.
+func DecodeAll(ctx context.Context, eng *tensor.Engine, params *Parameters, prompts []Prompt, ends []int32, memory float64) ([][]int32, error) {
+	if len(prompts) == 0 {
+		return nil, nil
+	}
+	b, err := newBatchDecoder(eng, params, prompts)
+	if err != nil {
+		return nil, err
+	}
+	for chunk := range slices.Chunk(sharedPrefix(prompts), exec.PrefillChunk) {
+		if err := ctx.Err(); err != nil {
+			return nil, err
+		}
+		b.exec.ExtendAll([]exec.Part{{Cache: b.prefix, Tokens: chunk}})
+	}
+	room := int(max(min(memory/b.plan.cacheBytes()-1, maxTexts), 1))
+	for next := 0; err == nil && (next < len(prompts) || len(b.texts) > 0); {
+		for ; next < len(prompts) && len(b.texts) < room; next++ {
+			b.begin(next, prompts[next])
+		}
+		if err = ctx.Err(); err == nil {
+			err = b.pass(ends)
+		}
+	}
+	return b.results, err
+}
+
+// sharedPrefix returns the tokens with which all prompts begin, and after which each has another.
+func sharedPrefix(prompts []Prompt) []int32 {
+	prefix := prompts[0].Tokens
+	for _, p := range prompts {
+		n := 0
+		for n < min(len(prefix), len(p.Tokens)-1) && prefix[n] == p.Tokens[n] {
+			n++
+		}
+		prefix = prefix[:n]
+	}
+	return prefix
+}
+
+// batchDecoder holds the state of DecodeAll.
+type batchDecoder struct {
+	plan    *Plan
+	exec    *exec.Executor
+	sampler exec.Sampler
+	prefix  *exec.KVCache
+	spare   []*exec.KVCache // of finished texts
+	texts   []openText      // the oldest first
+	parts   []exec.Part
+	results [][]int32
+}
+
+// openText is a text that has not ended.
+type openText struct {
+	number, limit int
+	cache         *exec.KVCache
+	unread        []int32
+}
+
+func newBatchDecoder(eng *tensor.Engine, params *Parameters, prompts []Prompt) (*batchDecoder, error) {
+	length := 0
+	for _, p := range prompts {
+		if len(p.Tokens) == 0 || p.Limit < 1 {
+			return nil, errNoRoom
+		}
+		if token, ok := graph.Outside(p.Tokens, params.of.g.Features[0].Tokens); ok {
+			return nil, fmt.Errorf("nn: token %d is outside the vocabulary of %d", token, params.of.g.Features[0].Tokens)
+		}
+		length = max(length, len(p.Tokens)+p.Limit-1)
+	}
+	params, err := params.WithLength(length)
+	if err != nil {
+		return nil, err
+	}
+	prefix, err := exec.NewKVCache(params.of.g)
+	if err != nil {
+		return nil, err
+	}
+	e, err := executorOf(eng, params, exec.Workspace{Arena: new(tensor.Arena), Chunk: min(length, maxPositions)}, 1, 1)
+	if err != nil {
+		return nil, err
+	}
+	return &batchDecoder{plan: params.of, exec: e.run, sampler: exec.NewSampler(params.of.g, Choice{}, nil), prefix: prefix, results: make([][]int32, len(prompts))}, nil
+}
+
+func (b *batchDecoder) begin(number int, p Prompt) {
+	t := openText{number: number, limit: p.Limit, unread: p.Tokens[b.prefix.Length:]}
+	if last := len(b.spare) - 1; last >= 0 {
+		t.cache, b.spare = b.spare[last], b.spare[:last]
+	} else {
+		t.cache, _ = exec.NewKVCache(b.plan.g) // as for the prefix
+	}
+	t.cache.CopyFrom(b.prefix)
+	b.texts = append(b.texts, t)
+}
+
+// pass reads as many unread tokens as fit, and chooses a token for each text that has none left.
+func (b *batchDecoder) pass(ends []int32) error {
+	b.parts = b.parts[:0]
+	for i, room := 0, b.exec.Mem.Chunk; i < len(b.texts) && room > 0; i++ {
+		t := &b.texts[i]
+		n := min(len(t.unread), room, exec.PrefillChunk)
+		b.parts = append(b.parts, exec.Part{Cache: t.cache, Tokens: t.unread[:n], Last: n == len(t.unread)})
+		t.unread, room = t.unread[n:], room-n
+	}
+	b.exec.ExtendAll(b.parts)
+	for i, part := range b.parts {
+		if !part.Last {
+			continue
+		}
+		token, err := b.sampler.Choose(part.Output)
+		if err != nil {
+			return err
+		}
+		t := &b.texts[i]
+		result := append(b.results[t.number], token)
+		if b.results[t.number] = result; len(result) == t.limit || slices.Contains(ends, token) {
+			b.spare = append(b.spare, t.cache)
+		} else {
+			t.unread = result[len(result)-1:]
+		}
+	}
+	b.texts = slices.DeleteFunc(b.texts, func(t openText) bool { return len(t.unread) == 0 })
+	return nil
+}
