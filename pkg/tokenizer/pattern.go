@@ -18,6 +18,10 @@ const (
 	qwen2Regex  = `(?i:'s|'t|'re|'ve|'m|'ll|'d)|[^\r\n\p{L}\p{N}]?\p{L}+|\p{N}| ?[^\s\p{L}\p{N}]+[\r\n]*|\s*[\r\n]+|\s+(?!\S)|\s+`
 	tekkenRegex = `[^\r\n\p{L}\p{N}]?[\p{Lu}\p{Lt}\p{Lm}\p{Lo}\p{M}]*[\p{Ll}\p{Lm}\p{Lo}\p{M}]+|` +
 		`[^\r\n\p{L}\p{N}]?[\p{Lu}\p{Lt}\p{Lm}\p{Lo}\p{M}]+[\p{Ll}\p{Lm}\p{Lo}\p{M}]*|\p{N}| ?[^\s\p{L}\p{N}]+[\r\n/]*|\s*[\r\n]+|\s+(?!\S)|\s+`
+	qwen35Regex = `(?i:'s|'t|'re|'ve|'m|'ll|'d)|[^\r\n\p{L}\p{N}]?[\p{L}\p{M}]+|\p{N}| ?[^\s\p{L}\p{M}\p{N}]+[\r\n]*|\s*[\r\n]+|\s+(?!\S)|\s+`
+	o200kRegex  = `[^\r\n\p{L}\p{N}]?[\p{Lu}\p{Lt}\p{Lm}\p{Lo}\p{M}]*[\p{Ll}\p{Lm}\p{Lo}\p{M}]+(?i:'s|'t|'re|'ve|'m|'ll|'d)?|` +
+		`[^\r\n\p{L}\p{N}]?[\p{Lu}\p{Lt}\p{Lm}\p{Lo}\p{M}]+[\p{Ll}\p{Lm}\p{Lo}\p{M}]*(?i:'s|'t|'re|'ve|'m|'ll|'d)?|` +
+		`\p{N}{1,3}| ?[^\s\p{L}\p{N}]+[\r\n/]*|\s*[\r\n]+|\s+(?!\S)|\s+`
 )
 
 // unportable finds the syntax that means something else to Oniguruma than to package regexp.
@@ -33,9 +37,13 @@ func (p patternSpec) compile() (pattern, error) {
 	case p.Regex == gpt2Regex:
 		return scanner(gpt2Word), nil
 	case p.Regex == llama3Regex:
-		return scanner(func(s string) int { return llama3Word(s, 3) }), nil
+		return scanner(func(s string) int { return llama3Word(s, 3, unicode.IsLetter) }), nil
 	case p.Regex == qwen2Regex:
-		return scanner(func(s string) int { return llama3Word(s, 1) }), nil
+		return scanner(func(s string) int { return llama3Word(s, 1, unicode.IsLetter) }), nil
+	case p.Regex == qwen35Regex:
+		return scanner(qwen35Word), nil
+	case p.Regex == o200kRegex:
+		return scanner(o200kWord), nil
 	case p.Regex == tekkenRegex:
 		return scanner(tekkenWord), nil
 	}
@@ -103,8 +111,8 @@ func gpt2Word(s string) int {
 	return spaces(s)
 }
 
-// llama3Word scans llama3Regex, with numbers of at most maxDigits.
-func llama3Word(s string, maxDigits int) int {
+// llama3Word scans llama3Regex, with numbers of at most maxDigits, and a class of letters.
+func llama3Word(s string, maxDigits int, isLetter func(rune) bool) int {
 	if n := contraction(s, strings.EqualFold); n > 0 {
 		return n
 	}
@@ -113,18 +121,43 @@ func llama3Word(s string, maxDigits int) int {
 		return run(s[:runePrefix(s, maxDigits)], unicode.IsNumber)
 	}
 	if !isNewline(first) {
-		if n := run(s[size:], unicode.IsLetter); n > 0 || unicode.IsLetter(first) {
+		if n := run(s[size:], isLetter); n > 0 || isLetter(first) {
 			return size + n
 		}
 	}
-	return symbolsOrSpaces(s, isNewline)
+	return symbolsOrSpaces(s, func(r rune) bool { return isSymbol(r) && !isLetter(r) }, isNewline)
 }
 
-// tekkenWord scans tekkenRegex, that of Mistral's newer models. A word ends before its next capital.
+// qwen35Word scans qwen35Regex, in which marks are letters.
+func qwen35Word(s string) int {
+	return llama3Word(s, 1, func(r rune) bool { return unicode.IsLetter(r) || unicode.IsMark(r) })
+}
+
+// tekkenWord scans tekkenRegex, that of Mistral's newer models.
 func tekkenWord(s string) int {
+	if n := casedWord(s); n > 0 {
+		return n
+	}
+	return digitsOrSymbols(s, 1)
+}
+
+// o200kWord scans o200kRegex, that of Phi-4-mini.
+func o200kWord(s string) int {
+	n := casedWord(s)
+	if n == 0 {
+		return digitsOrSymbols(s, 3)
+	}
+	if n < len(s) {
+		n += contraction(s[n:], strings.EqualFold)
+	}
+	return n
+}
+
+// casedWord scans a word that ends before its next capital.
+func casedWord(s string) int {
 	first, prefix := utf8.DecodeRuneInString(s)
 	if unicode.IsNumber(first) {
-		return prefix
+		return 0
 	}
 	if isNewline(first) || unicode.IsLetter(first) {
 		prefix = 0
@@ -139,7 +172,15 @@ func tekkenWord(s string) int {
 	if capitals > prefix {
 		return capitals
 	}
-	return symbolsOrSpaces(s, func(r rune) bool { return isNewline(r) || r == '/' })
+	return 0
+}
+
+// digitsOrSymbols scans what is not a word in tekkenRegex and o200kRegex.
+func digitsOrSymbols(s string, maxDigits int) int {
+	if n := run(s[:runePrefix(s, maxDigits)], unicode.IsNumber); n > 0 {
+		return n
+	}
+	return symbolsOrSpaces(s, isSymbol, func(r rune) bool { return isNewline(r) || r == '/' })
 }
 
 // Marks and letters without case count as both.
@@ -148,10 +189,10 @@ func mayBeLower(r rune) bool {
 	return unicode.IsLetter(r) && !unicode.IsUpper(r) && !unicode.IsTitle(r) || unicode.IsMark(r)
 }
 
-// symbolsOrSpaces scans ` ?[^\s\p{L}\p{N}]+[trailing]*|\s*[\r\n]+|\s+(?!\S)|\s+`.
-func symbolsOrSpaces(s string, trailing func(rune) bool) int {
+// symbolsOrSpaces scans ` ?[symbol]+[trailing]*|\s*[\r\n]+|\s+(?!\S)|\s+`.
+func symbolsOrSpaces(s string, symbol, trailing func(rune) bool) int {
 	rest := strings.TrimPrefix(s, " ")
-	if n := run(rest, isSymbol); n > 0 {
+	if n := run(rest, symbol); n > 0 {
 		return len(s) - len(rest) + n + run(rest[n:], trailing)
 	}
 	if last := strings.LastIndexAny(s[:run(s, unicode.IsSpace)], "\r\n"); last >= 0 {
