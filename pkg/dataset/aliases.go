@@ -259,6 +259,8 @@ type Piece = core.Piece
 //		Sentence *Sentence
 //		// User is the id of the user, in format interactions.
 //		User string
+//		// Prompt has the tokens of a new record of format language, which has no other values. They stay valid.
+//		Prompt []int32
 //		// contains filtered or unexported fields
 //	}
 //
@@ -461,7 +463,7 @@ type Pixels = images.Pixels
 type Interactions = interactions.Interactions
 
 // Language is data for a pretrained language model: a text file, or documents and conversations in JSON
-// or Parquet. A record is a sequence of tokens of variable length. Its targets are the tokens one
+// or a table. A record is a sequence of tokens of variable length. Its targets are the tokens one
 // place later, with a mask that leaves out everything but the answers of a conversation.
 //
 //	type Language struct {
@@ -470,6 +472,10 @@ type Interactions = interactions.Interactions
 //		Template string
 //		// TemplateArguments are booleans and strings that the template gets, unless a record has its own.
 //		TemplateArguments map[string]any
+//		// Prompt and Answer name the keys or columns with the user's message and its answer; "" means prompt and completion.
+//		Prompt, Answer string
+//		// Table means that a CSV file has a record in each row. Otherwise it is plain text, unless Prompt or Answer is set.
+//		Table bool
 //		// Encoding names how bytes stand for characters; "" recognizes it.
 //		Encoding string
 //		// Tokenizers has the model's tokenizer, with the maximum number of positions of a record.
@@ -479,6 +485,9 @@ type Interactions = interactions.Interactions
 //	// Chat returns the chat template that formats the conversations for a model's tokenizer, or nil if there
 //	// is none. TemplateArguments are defaults in its source, so they go wherever the template goes.
 //	func (o *Language) Chat(t *tokenizer.Tokenizer) (chat *tokenizer.Chat, err error)
+//
+//	// HasExamples reports whether a file is read as documents and conversations, not as plain text.
+//	func (o *Language) HasExamples(name string) bool
 //
 //	// Prompter returns the Prompter for a manifest, of which it reads Input and Fit.
 //	func (o *Language) Prompter(m *shard.Manifest) (*Prompter, error)

@@ -150,6 +150,11 @@ type OutputPrediction = answer.OutputPrediction
 //		// Anomaly is the score of a row, if the model FindsAnomalies; otherwise nil.
 //		Anomaly *Anomaly
 //
+//		// Text is the answer of a language model. It has Tokens tokens, the last of which is an end token if the model Stopped.
+//		Text    string
+//		Tokens  int
+//		Stopped bool
+//
 //		// TargetClass or TargetValues is what should come out, if the records say it.
 //		TargetClass  string
 //		TargetValues []float64

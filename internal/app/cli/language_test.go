@@ -136,11 +136,11 @@ func TestLanguageJobMistakes(t *testing.T) {
 	write(t, "train.jsonl", conversation("a", "b"))
 	write(t, "job.yaml", "name: tuned\ndata: train.jsonl\nmodel: base\n")
 	for set, want := range map[string]string{
-		"model.mode=frozen":  "nothing would be trained",
-		"model.output=head":  "the data are text to predict",
-		"data=table.csv":     `"format" is missing`,
-		"data.length=75":     "at most 74 tokens",
-		"data.template=none": "line 1: a system message or several turns need a chat template",
+		"model.mode=frozen":                  "nothing would be trained",
+		"model.output=head":                  "the data are text to predict",
+		"data={train: t.csv, missing: last}": `"format" is missing`,
+		"data.length=75":                     "at most 74 tokens",
+		"data.template=none":                 "line 1: a system message or several turns need a chat template",
 	} {
 		if _, err := typed(t, "validate", "job.yaml", "--set", set); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v", set, err)

@@ -114,7 +114,11 @@ func (u *modelUse) eval(cmd *cobra.Command, labels string, scoring model.Scoring
 	warnOfRecords(cmd.ErrOrStderr(), e.Warnings)
 	answers, err := m.scoreAnswers(cmd.Context(), scoring)
 	if err != nil {
-		return badData(err)
+		if cmd.Flags().Changed("answers") || cmd.Context().Err() != nil {
+			return badData(err)
+		}
+		fmt.Fprintln(cmd.ErrOrStderr(), "lockstep: warning: the answers are not scored:", err)
+		answers = nil
 	}
 	return m.printEvaluation(cmd.OutOrStdout(), e, series, ranks, answers, asJSON)
 }
