@@ -6,10 +6,10 @@ import "strings"
 // flag becomes the field that takes its place, or names its command if there is none.
 func withoutFlags(message string) string {
 	return strings.NewReplacer(
-		"--target, --test and the other flags for tables are", "Job.Target is",
+		"--target, --test, --model and the other flags for tables are", "Job.Target is",
 		"use --set, as in --set ", "use Job.Set, as in ",
 		"each model with --set", "each model with Job.Set",
-		"--anomalies finds unusual rows, and --user with --item recommends", "Job.Anomalies finds unusual rows",
+		"--anomalies finds unusual rows, --user with --item recommends, and --model fine-tunes a language model", "Job.Anomalies finds unusual rows",
 		"--target ", "Job.Target ",
 		"--workers ", "Options.Workers ",
 		"--folds ", "folds ",
