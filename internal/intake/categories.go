@@ -15,7 +15,16 @@ import (
 // uploaded training table, as far as the job leaves them open; "" if there are none.
 func categoriesOverride(spec *job.Spec, u *pb.Upload) string {
 	at := slices.IndexFunc(u.Files, func(f *pb.UploadFile) bool { return path.Clean(f.Path) == path.Clean(spec.Data.Train.Path) })
-	if at < 0 || !slices.Contains([]string{"csv", "series"}, spec.Data.Format) {
+	if at < 0 {
+		return ""
+	}
+	return AsCategories(spec, u.Files[at].Categories)
+}
+
+// AsCategories returns the override that gives the type category to those of these columns that the job leaves
+// open; "" if there are none.
+func AsCategories(spec *job.Spec, columns []string) string {
+	if !slices.Contains([]string{"csv", "series"}, spec.Data.Format) {
 		return ""
 	}
 	given, _ := spec.Value("data.columns").(map[string]any)
@@ -24,7 +33,7 @@ func categoriesOverride(spec *job.Spec, u *pb.Upload) string {
 		types = append(types, fmt.Sprintf("%q: %q", name, given[name]))
 	}
 	targets, decided := namesIn(spec.Value("data.target")), decidedColumns(spec)
-	for _, name := range u.Files[at].Categories {
+	for _, name := range columns {
 		readsTexts := len(spec.Pretrained) > 0 && !slices.Contains(targets, name)
 		if given[name] == nil && !readsTexts && !slices.Contains(decided, name) {
 			types = append(types, fmt.Sprintf("%q: category", name))

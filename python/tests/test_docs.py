@@ -35,15 +35,16 @@ def same_files(*names: str) -> bool:
 def test_python_examples(plain_cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("LOCKSTEP_COORDINATORS", plain_cluster.addresses["c1"])
     first, *others = blocks("python.md", "python", plain_cluster)
-    assert len(first.splitlines()) <= 10
     houses(300).to_csv("train.csv", index=False)
     names: dict[str, Any] = {}
     exec(first, names)  # noqa: S102
     assert names["prices"]["value"].corr(names["houses"]["price"]) > 0.9
     for block in others:
         exec(block, names)  # noqa: S102
-    (command,) = [block for block in blocks("python.md", "sh", plain_cluster) if "lockstep train" in block]
-    shell(command)
+    assert names["prices"]["value"].corr(names["houses"]["price"]) > 0.9  # now of the search
+    assert len(names["search"].trials()) >= 4
+    (command,) = re.findall(r"`(lockstep train train.csv .*?)`", (DOCS / "python.md").read_text())
+    shell(f"{command} --out local.safetensors")
     assert same_files("houses.safetensors", "local.safetensors")
 
 

@@ -1,4 +1,9 @@
-"""The Python client for lockstep clusters.
+"""Trains models on this machine or on a lockstep cluster, and predicts with them.
+
+    model = lockstep.train(frame, target="price")
+    prices = model.predict(new_houses)
+
+A Client queues jobs on a cluster, and follows them:
 
     with lockstep.Client() as cluster:
         job = cluster.submit({"name": "houses", "data": {"train": frame, "target": "price"}, "model": "auto"})
@@ -22,10 +27,12 @@ from lockstep._errors import (
     Unreachable,
 )
 from lockstep._job import Job
+from lockstep._model import Model
 from lockstep._nodes import Node
 from lockstep._predict import predict
 from lockstep._search import Search, SearchStatus
 from lockstep._status import Event, State, Status, Update
+from lockstep._train import train
 
 __all__ = [
     "Client",
@@ -37,6 +44,7 @@ __all__ = [
     "Job",
     "JobCancelled",
     "JobFailed",
+    "Model",
     "Node",
     "NotFound",
     "PermissionDenied",
@@ -48,4 +56,5 @@ __all__ = [
     "Unreachable",
     "Update",
     "predict",
+    "train",
 ]

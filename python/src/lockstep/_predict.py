@@ -1,26 +1,24 @@
 """Applies a model to a DataFrame, by means of `lockstep predict`."""
 
 import os
-import re
-import shutil
 import subprocess
 import tempfile
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import Any, TypeVar
 
 from lockstep._connection import StrPath
-from lockstep._errors import Error, InvalidJob
+from lockstep._durations import stored_durations
 from lockstep._frames import DataFrame, is_frame, is_pandas, write_csv
-from lockstep._model import stored_durations
 from lockstep._predictions import frame_of
+from lockstep._program import as_flags, failure, find_program, warnings_in
 from lockstep._spec import Encoder
 from lockstep._warnings import warn
 
 F = TypeVar("F", bound=DataFrame)
 
-_USAGE = 2  # the exit code of the program for bad input
-_MESSAGE = re.compile(r"^lockstep: (?:warning|note): (.*(?:\n[ \t].*)*)", re.MULTILINE)  # with its indented lines
+# Applies the model to a file of records, and returns the exit code, the output and the messages of the command.
+Run = Callable[[Path], tuple[int, str, str]]
 
 
 def predict(model: StrPath, records: F, *, overrides: Mapping[str, Any] | None = None, **flags: Any) -> F:
@@ -28,11 +26,33 @@ def predict(model: StrPath, records: F, *, overrides: Mapping[str, Any] | None =
 
     The columns are those of `lockstep predict --format csv`. Each prediction has the index of its record or, with polars,
     its number in the column row. A record that cannot be read has a text in the column error.
+    Every call loads the model; lockstep.Model does so once.
 
     Args:
         overrides: replaces fields of the model's job, as --set does: {"data.unknown": "zero"}.
         flags: those of the command, such as top=3 or keep=["id"].
     """
+
+    def run(file: Path) -> tuple[int, str, str]:
+        args = [find_program(), *command(model, file, overrides, flags)]
+        done = subprocess.run(args, stdin=subprocess.DEVNULL, capture_output=True, check=False)
+        return done.returncode, done.stdout.decode(errors="replace"), done.stderr.decode(errors="replace")
+
+    return apply(run, model, records, overrides, kept_columns(flags.get("keep")))
+
+
+def command(model: StrPath, records: StrPath, overrides: Mapping[str, Any] | None, flags: Mapping[str, Any]) -> list[str]:
+    """Return the arguments of the program."""
+    settings = [f"--set={setting}" for setting in Encoder().overrides(overrides or {})]
+    return ["predict", f"--records={records}", "--format=csv", "--verbatim", *settings, *as_flags(flags), "--", os.fspath(model)]
+
+
+def kept_columns(keep: Any) -> list[str]:
+    return keep.split(",") if keep and isinstance(keep, str) else list(keep or [])
+
+
+def apply(run: Run, model: StrPath, records: F, overrides: Mapping[str, Any] | None, keep: list[str]) -> F:
+    """Write records to a file, call run with it, pass on the warnings, and return the predictions."""
     if not is_frame(records):
         raise TypeError(f"records: expected a DataFrame of pandas or polars, got {type(records).__name__}")
     given: Any = records
@@ -40,36 +60,14 @@ def predict(model: StrPath, records: F, *, overrides: Mapping[str, Any] | None =
     with tempfile.TemporaryDirectory(prefix="lockstep-") as scratch:
         file = Path(scratch, "records.csv")
         write_csv(stored_durations(given, model, overrides or {}), file)
-        settings = [f"--set={setting}" for setting in Encoder().overrides(overrides or {})]
-        output = _run(["predict", f"--records={file}", "--format=csv", "--verbatim", *settings, *_flags(flags), "--", model], scratch)
+        code, output, said = run(file)
+        said = said.replace(scratch + os.sep, "")
+        if code != 0:
+            raise failure(code, said)
         rows = _rows_by_line(file)
-    keep = flags.get("keep") or []
-    return frame_of(output, given, rows, keep.split(",") if isinstance(keep, str) else keep)  # type: ignore[no-any-return]
-
-
-def _flags(flags: Mapping[str, Any]) -> Iterator[str]:
-    for name, value in flags.items():
-        flag = f"--{name.replace('_', '-')}"
-        if value is True:
-            yield flag
-        elif isinstance(value, list | tuple):
-            yield from (f"{flag}={item}" for item in value)
-        elif value is not None and value is not False:
-            yield f"{flag}={value}"
-
-
-def _run(args: Sequence[StrPath], scratch: str) -> str:
-    """Run the program, pass on its warnings, and return its output."""
-    name = os.getenv("LOCKSTEP_PROGRAM") or "lockstep"
-    if (program := shutil.which(name)) is None:
-        raise Error(f"predict needs the program {name} on this machine; install it, or name its path in $LOCKSTEP_PROGRAM")
-    done = subprocess.run([program, *args], stdin=subprocess.DEVNULL, capture_output=True, check=False)
-    said = done.stderr.decode(errors="replace").replace(scratch + os.sep, "")
-    if done.returncode != 0:
-        raise (InvalidJob if done.returncode == _USAGE else Error)(said.strip() or f"{program} ended with code {done.returncode}")
-    for message in _MESSAGE.findall(said):
+    for message in warnings_in(said):
         warn(message)
-    return done.stdout.decode()
+    return frame_of(output, given, rows, keep)  # type: ignore[no-any-return]
 
 
 def _rows_by_line(file: Path) -> dict[int, int]:

@@ -94,6 +94,7 @@ type predicting struct {
 	format        string
 	json          bool
 	verbatim      bool
+	repeat        bool
 	out, grid     string
 	columns, rows int // of --grid, if out is a .png
 }
@@ -124,6 +125,9 @@ func NewPredict(r job.Reader) *cobra.Command {
 				return err
 			}
 			defer m.Close()
+			if p.repeat {
+				return p.answerRequests(cmd.Context(), cmd.InOrStdin(), cmd.OutOrStdout(), m)
+			}
 			return u.explainColumns(p.run(cmd.Context(), cmd.OutOrStdout(), cmd.ErrOrStderr(), m), m.Embeds())
 		},
 	}
@@ -142,6 +146,8 @@ func NewPredict(r job.Reader) *cobra.Command {
 	flags.BoolVar(&p.tally, "tally", false, "print only how many records were assigned to each class")
 	flags.StringVarP(&p.out, "out", "o", "", "file to write instead of printing: .csv, .json, .jsonl, .parquet, or .png for the images of an autoencoder")
 	flags.StringVar(&p.grid, "grid", "8x6", "columns and rows of the .png")
+	flags.BoolVar(&p.repeat, "repeat", false, "keep the model open, and answer the requests of the Python package on standard input")
+	flags.Lookup("repeat").Hidden = true
 	cliflag.JSON(cmd, &p.json)
 	return cmd
 }

@@ -26,6 +26,7 @@ func NewSubmit(r job.Reader) *cobra.Command {
 	on, f := runner.Target{Remote: true}, jobfile.File{Reader: r}
 	var follow, asJSON bool
 	var model string
+	var parent attachment
 	cmd := &cobra.Command{
 		Use:   "submit FILE",
 		Short: "Queue a job on a running cluster",
@@ -42,6 +43,9 @@ follows the job and writes its model to a file.` + cliflag.AutoHelp,
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			f.Path, on.Log = args[0], cmd.ErrOrStderr()
+			if parent.attached {
+				return parent.submit(cmd, f, on, model)
+			}
 			spec, request, err := on.ReadToTrain(cmd.Context(), &f)
 			if err == nil {
 				err = datacmd.PrintTypes(&f, cmd.ErrOrStderr())
@@ -76,6 +80,7 @@ follows the job and writes its model to a file.` + cliflag.AutoHelp,
 	cmd.Flags().StringVarP(&model, "out", "o", "", "follow the job until it ends, and write its model to this file")
 	cmd.Flags().BoolVarP(&follow, "watch", "w", false, "follow the job until it ends")
 	cliflag.JSON(cmd, &asJSON)
+	parent.addFlags(cmd.Flags())
 	return cmd
 }
 

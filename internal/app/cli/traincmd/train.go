@@ -45,6 +45,7 @@ type trainCommand struct {
 	trace      string // file for a timeline; empty if there is to be none
 	asJSON     bool
 	corpus     cliflag.Corpus
+	parent     attachment
 }
 
 // NewTrain returns the command train.
@@ -74,6 +75,9 @@ are printed too, and are in retrieval: on the test data, or on --corpus.` + clif
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			t.File.Path, t.On.ChooseWorkers = args[0], !cmd.Flags().Changed("workers")
+			if t.parent.attached {
+				return t.executeAttached(cmd)
+			}
 			return t.File.WithoutPlaces(t.execute(cmd.Context(), cmd.OutOrStdout(), cmd.ErrOrStderr()))
 		},
 	}
@@ -94,6 +98,7 @@ are printed too, and are in retrieval: on the test data, or on --corpus.` + clif
 	cmd.Flags().StringVar(&t.trace, "trace", "", "file to write with a timeline of the last steps (see lockstep trace)")
 	t.addResumeFlags(cmd.Flags())
 	t.corpus.Add(cmd.Flags())
+	t.parent.addFlags(cmd.Flags())
 	cliflag.Runs(&t.Runs, cmd.Flags())
 	cliflag.JSON(cmd, &t.asJSON)
 	return cmd
@@ -137,6 +142,9 @@ func (t *trainCommand) execute(ctx context.Context, stdout, stderr io.Writer) er
 	}
 	p := jobview.NewProgress(t.File.Reader, show)
 	t.Observe, t.Resume.Draining = p.Update, t.awaitSecondInterrupt
+	if t.parent.attached { // the parent shows the progress
+		t.Observe, t.On.Started = jobview.ProgressJSON(t.File.Reader, stdout), nil
+	}
 	r, err := t.Run(ctx, spec, request)
 	if p.Close(); err != nil {
 		if r != nil && t.asJSON {

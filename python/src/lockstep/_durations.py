@@ -1,0 +1,59 @@
+"""Gives a model the durations of a DataFrame as the release that trained it read them."""
+
+import json
+import re
+import sys
+from collections.abc import Mapping
+from pathlib import Path
+from typing import Any
+
+from lockstep._connection import StrPath
+from lockstep._frames import is_pandas
+from lockstep._warnings import warn
+
+_MAX_HEADER = 100_000_000  # bytes, as safetensors defines
+_LAST_EDITION_OF_FIRST_RULES = 5
+_LAST_EDITION_OF_SECOND_RULES = 6
+
+
+def stored_durations(frame: Any, model: StrPath, overrides: Mapping[str, Any]) -> Any:
+    """Return the frame for a model. One with data.rules: 1 does not read seconds, but the integers or the texts that a file has."""
+    pandas = is_pandas(frame)
+    names = [name for name, dtype in frame.dtypes.items() if dtype.kind == "m"] if pandas else [c.name for c in frame if c.dtype == sys.modules["polars"].Duration]
+    metadata = _metadata(model) if names else {}
+    if not metadata or overrides.get("data.rules", _rules(metadata)) != 1:
+        return frame
+    fit = json.loads(metadata.get("lockstep.fit", "{}"))
+    types = {column["name"]: column["type"] for column in fit.get("columns", []) + fit.get("target", [])}
+    frame = frame.copy(deep=False) if pandas else frame
+    for name in (name for name in names if name in types):
+        column = frame[name]
+        if pandas and types[name] != "number":  # the client of that release sent texts
+            frame[name] = column.astype(str).where(column.notna())
+            continue
+        if pandas:
+            frame[name] = column.fillna(sys.modules["pandas"].Timedelta(0)).astype("int64").astype("Int64").where(column.notna())
+        else:
+            frame = frame.with_columns(column.to_physical())
+        warn(
+            f"column {name!r}: its durations are read in {column.dt.unit if pandas else column.dtype.time_unit}, as release 0.3 did; "
+            "that must be the unit of the training data. A model that is trained anew converts them to seconds"
+        )
+    return frame
+
+
+def _metadata(model: StrPath) -> dict[str, str]:
+    """Return the metadata of a model file. It is empty for a pretrained model, and for a file whose damage the program reports."""
+    try:
+        with Path(model).open("rb") as file:
+            return dict(json.loads(file.read(min(int.from_bytes(file.read(8), "little"), _MAX_HEADER)))["__metadata__"])
+    except (OSError, ValueError, LookupError, TypeError):
+        return {}
+
+
+def _rules(metadata: Mapping[str, str]) -> int:
+    """Return the version of a model file, as Stored in internal/base/rules does."""
+    if stated := re.search(r"^data: .*[{ ]rules: (\d+)[,}]", metadata.get("lockstep.job", ""), re.MULTILINE):
+        return int(stated[1])
+    edition = json.loads(metadata.get("lockstep.provenance", "{}")).get("edition", 0)
+    return 1 if 0 < edition <= _LAST_EDITION_OF_FIRST_RULES else 3 if edition > _LAST_EDITION_OF_SECOND_RULES else 2

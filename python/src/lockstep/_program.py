@@ -1,0 +1,141 @@
+"""Finds the lockstep program, and runs it as a child that ends with this process."""
+
+import os
+import queue
+import re
+import shutil
+import subprocess
+import sys
+import threading
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
+from importlib import metadata
+from pathlib import Path
+from typing import IO, Any
+
+from lockstep._errors import Error, InvalidJob
+
+USAGE = 2  # the exit code of the program for bad input
+
+_FILE = "lockstep.exe" if sys.platform == "win32" else "lockstep"
+_WARNING = re.compile(r"^(?:lockstep: note|(?:lockstep: )?warning): (.*(?:\n[ \t].*)*)", re.MULTILINE)  # with its indented lines
+_WAKE_EVERY = 0.5  # seconds; on Windows, Ctrl-C does not interrupt a wait
+
+
+def find_program() -> str:
+    """Return the path of $LOCKSTEP_PROGRAM, else of the program that came with this package, else of the one on the PATH."""
+    named = os.getenv("LOCKSTEP_PROGRAM")
+    for name in [named] if named else [*_installed(), "lockstep"]:
+        if found := shutil.which(name):
+            return found
+    raise Error(
+        f"this call needs the program {named or 'lockstep'} on this machine; install the wheel for your system from "
+        "https://github.com/lockstep-ml/lockstep/releases, which has it, or name its path in $LOCKSTEP_PROGRAM"
+    )
+
+
+def _installed() -> Iterator[str]:
+    """Yield where an installer may have put the program of the wheel."""
+    packages = Path(__file__).parents[1]
+    for distribution in metadata.distributions(name="lockstep", path=[str(packages)]):
+        yield from (os.path.normpath(packages / file) for file in distribution.files or () if file.name == _FILE)
+    yield str(packages / "bin" / _FILE)  # pip install --target records another path
+
+
+def as_flags(flags: Mapping[str, Any]) -> Iterator[str]:
+    """Yield keywords as flags of the program. A list repeats its flag."""
+    for name, value in flags.items():
+        flag = f"--{name.replace('_', '-')}"
+        if value is True:
+            yield flag
+        elif isinstance(value, list | tuple):
+            yield from (f"{flag}={item}" for item in value)
+        elif value is not None and value is not False:
+            yield f"{flag}={value}"
+
+
+def warnings_in(stderr: str) -> list[str]:
+    return _WARNING.findall(stderr)
+
+
+def failure(code: int, message: str) -> Error:
+    """Return the exception for an exit code."""
+    return (InvalidJob if code == USAGE else Error)(message.strip() or f"the program lockstep ended with code {code}")
+
+
+class Child:
+    """A process of the program that stops when its standard input ends, so also if this process is killed.
+
+    It is in a process group of its own: Ctrl-C in a terminal or a notebook reaches only Python, which decides what to stop.
+    """
+
+    def __init__(self, args: Sequence[str]) -> None:
+        apart: dict[str, Any] = {"start_new_session": True}
+        if sys.platform == "win32":
+            apart = {"creationflags": subprocess.CREATE_NEW_PROCESS_GROUP | subprocess.CREATE_NO_WINDOW}
+        pipe = subprocess.PIPE
+        self._process = subprocess.Popen([find_program(), *args], stdin=pipe, stdout=pipe, stderr=pipe, **apart)
+        self._parent = os.getpid()
+        self._output: queue.SimpleQueue[bytes | None] = queue.SimpleQueue()
+        self.stderr: list[str] = []
+        """The lines of standard error so far."""
+        self._readers = [
+            threading.Thread(target=read, args=[stream], daemon=True)
+            for read, stream in ((self._read_output, self._process.stdout), (self._read_errors, self._process.stderr))
+        ]
+        for reader in self._readers:
+            reader.start()
+
+    def _read_output(self, stream: IO[bytes]) -> None:
+        with stream:
+            for line in stream:
+                self._output.put(line)
+        self._output.put(None)
+
+    def _read_errors(self, stream: IO[bytes]) -> None:
+        with stream:
+            for line in stream:
+                self.stderr.append(line.decode(errors="replace"))
+
+    def usable(self) -> bool:
+        """Report whether the child runs and belongs to this process, which may be a fork of its parent."""
+        return self._parent == os.getpid() and self._process.poll() is None
+
+    def send(self, line: str) -> None:
+        assert self._process.stdin
+        with suppress(OSError):  # the child has ended, which output tells
+            self._process.stdin.write(line.encode() + b"\n")
+            self._process.stdin.flush()
+
+    def output(self) -> Iterator[bytes]:
+        """Yield the next lines of standard output until it ends, and b"" while there is none."""
+        while True:
+            try:
+                if (line := self._output.get(timeout=_WAKE_EVERY)) is None:
+                    return
+                yield line
+            except queue.Empty:
+                yield b""
+
+    def stop(self, *, kill: bool = False) -> None:
+        """Let the child finish in order, or kill it, and wait for it. Ctrl-C during the wait kills it."""
+        if self._parent != os.getpid():
+            return
+        assert self._process.stdin
+        try:
+            with suppress(OSError):
+                self._process.stdin.close()
+            if not kill:
+                if sys.platform != "win32":  # a fork of this process may hold the pipe open
+                    self._process.terminate()
+                self.wait()
+        finally:
+            self._process.kill()
+            self._process.wait()
+
+    def wait(self) -> int:
+        """Return the exit code, once stderr is complete."""
+        for reader in self._readers:
+            while reader.is_alive():
+                reader.join(_WAKE_EVERY)
+        return self._process.wait()

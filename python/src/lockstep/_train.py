@@ -1,0 +1,146 @@
+"""Trains a model with `lockstep train`, or on a cluster with `lockstep submit`. Both derive the same job from a table."""
+
+import json
+import os
+import re
+import tempfile
+from collections.abc import Iterator, Mapping, Sequence
+from pathlib import Path
+from typing import Any
+
+from lockstep._client import Client
+from lockstep._connection import StrPath
+from lockstep._errors import Error, JobCancelled, JobFailed
+from lockstep._frames import DataFrame, is_frame, write_csv
+from lockstep._model import Model, temporary_model
+from lockstep._program import Child, as_flags, failure, warnings_in
+from lockstep._progress import bar
+from lockstep._spec import Encoder
+from lockstep._warnings import warn
+
+# The flags and the fields of a job that name a file or a folder.
+_PATHS = {"test", "model", "text_encoder", "image_encoder", "start.weights", "data.test", "data.validation"}
+
+# The last message of the program, with the lines that follow it.
+_LAST_MESSAGE = re.compile(r".*^lockstep: (.*)", re.MULTILINE | re.DOTALL)
+
+
+def train(
+    data: DataFrame | StrPath,
+    target: str | Sequence[str] | None = None,
+    *,
+    cluster: Client | str | None = None,
+    overrides: Mapping[str, Any] | None = None,
+    out: StrPath | None = None,
+    progress: bool | None = None,
+    **flags: Any,
+) -> Model:
+    """Train a model as the command `lockstep train` does, and return it. It needs no running cluster.
+
+    Ctrl-C saves a checkpoint and stops all processes, and the same call continues from there. On a cluster it cancels the job.
+
+    Args:
+        data: a DataFrame of pandas or polars; or the path of a table, a folder of images or a job file.
+        target: the column to predict, or several.
+        cluster: trains there, to the same hash: "joined" for the cluster of `lockstep join`, host:port, or a Client.
+        overrides: replaces fields of the job, as --set does: {"epochs": 5, "data.validation": frame}.
+        out: the model file to write. By default it is temporary, and Model.save keeps it.
+        progress: shows a progress bar; by default in a terminal or a notebook.
+        flags: those of the command, such as time="day", horizon=14 or anomalies=True. test may be a DataFrame.
+    """
+    if not is_frame(data) and not isinstance(data, str | os.PathLike):
+        raise TypeError(f"data: expected a DataFrame of pandas or polars, or a path, got {type(data).__name__}")
+    result: dict[str, Any] = {}
+
+    def write(model: StrPath) -> None:
+        with tempfile.TemporaryDirectory(prefix="lockstep-") as scratch:
+            job = _job(data, overrides or {}, {"target": target, **flags}, Path(scratch))
+            result.update(_run([*_command(cluster), "--attached", f"--out={os.fspath(model)}", *job], scratch, progress))
+
+    if out is None:
+        model = temporary_model(write)
+    else:
+        write(out)
+        model = Model(out)
+    model.metrics, model.weights_sha256, model.notes = _metrics(result), result["weights_sha256"], result["notes"]
+    for warning in result["warnings"]:
+        warn(warning)
+    return model
+
+
+def _command(cluster: Client | str | None) -> list[str]:
+    if cluster is None:
+        return ["train"]
+    if not isinstance(cluster, Client | str):
+        raise TypeError(f'cluster: expected "joined", host:port or a Client, got {type(cluster).__name__}')
+    return ["submit", *as_flags(cluster._flags if isinstance(cluster, Client) else {"coordinators": cluster})]
+
+
+def _job(data: Any, overrides: Mapping[str, Any], flags: Mapping[str, Any], scratch: Path) -> list[str]:
+    """Write the DataFrames to scratch, and return the arguments that describe the job."""
+    encoder, categorical = Encoder(), []
+    if is_frame(data):
+        # The job names its files relative to scratch, so it is the same job in the next call, which finds its checkpoint.
+        overrides, flags = dict(_absolute(overrides)), {**dict(_absolute(flags)), "data_root": scratch}
+        categorical, data = write_csv(data, scratch / "train.csv"), "train.csv"
+    settings = encoder.overrides(overrides)
+    if is_frame(flags.get("test")):
+        encoder.frames["test.csv"], flags = flags["test"], {**flags, "test": "test.csv"}
+    if encoder.frames and flags.get("data_root") != scratch:
+        raise TypeError("the test and validation data can be DataFrames only if data is one")
+    for name, frame in encoder.frames.items():
+        write_csv(frame, scratch / name)
+    flags = {name: ",".join(map(str, value)) if isinstance(value, list | tuple) else value for name, value in flags.items()}
+    return [*as_flags({"set": settings, "categorical": categorical}), *as_flags(flags), "--", os.fspath(data)]
+
+
+def _absolute(values: Mapping[str, Any]) -> Iterator[tuple[str, Any]]:
+    for name, value in values.items():
+        is_path = isinstance(value, os.PathLike) or (name in _PATHS and isinstance(value, str) and os.path.exists(value))
+        yield name, os.path.abspath(value) if is_path else value
+
+
+def _run(args: list[str], scratch: str, progress: bool | None) -> dict[str, Any]:
+    """Run the program to its end, and return its result with the notes and all warnings."""
+    child = Child(args)
+    try:
+        result, warnings = _follow(child, progress)
+        code = child.wait()
+    finally:
+        child.stop()
+    notes = "".join(child.stderr).replace(scratch + os.sep, "")
+    if code != 0:
+        message = last[1].strip() if (last := _LAST_MESSAGE.match(notes)) else notes
+        kinds: dict[str, type[Error]] = {"failed": JobFailed, "cancelled": JobCancelled}
+        raise kinds[result["state"]](message) if result.get("state") in kinds else failure(code, message)
+    return result | {"notes": notes, "warnings": list(dict.fromkeys([*warnings_in(notes), *warnings, *result.get("warnings", [])]))}
+
+
+def _follow(child: Child, progress: bool | None) -> tuple[dict[str, Any], list[str]]:
+    """Show the progress, and return the result and the warnings of the job."""
+    result: dict[str, Any] = {}
+    warnings: dict[str, None] = {}  # an ordered set
+    with bar(progress, "training", unit="step", miniters=0) as shown:
+        for line in child.output():
+            message = json.loads(line) if line.endswith(b"\n") else {}
+            if state := message.get("progress"):
+                warnings |= dict.fromkeys(state.get("warnings", []))
+                shown.total, shown.n = state["steps"], round(state["step"], 2)
+                shown.set_postfix_str(state["doing"], refresh=False)
+            elif message:
+                result = message
+            elif shown.total is None and child.stderr:  # before the job starts, the program may read or download for long
+                shown.set_postfix_str(child.stderr[-1].strip()[:60], refresh=False)
+            shown.update(0)
+    return result, list(warnings)
+
+
+def _metrics(result: Mapping[str, Any]) -> dict[str, float]:
+    """Return the results of train --json by the names of Status.metrics."""
+    prefixes = {"train": "train_", "validation": "validation_"} | ({"test": ""} if result.get("split") == "test" else {})
+    return {
+        f"{split}_{name}": float("nan" if value is None else value)
+        for split, prefix in prefixes.items()
+        if f"{prefix}loss" in result
+        for name, value in {"loss": result[f"{prefix}loss"], **result.get(f"{prefix}metrics", {})}.items()
+    }

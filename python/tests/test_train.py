@@ -1,0 +1,183 @@
+"""lockstep.train and lockstep.Model. The tests of processes read /proc."""
+
+import gc
+import hashlib
+import os
+import pickle
+import signal
+import subprocess
+import sys
+import time
+from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager, suppress
+from pathlib import Path
+
+import pandas as pd
+import polars as pl
+import pytest
+from cluster import TIMEOUT, Cluster, train
+from houses import houses
+
+import lockstep
+
+SHORT = {"epochs": 2}
+linux = pytest.mark.skipif(sys.platform != "linux", reason="reads /proc")
+
+
+@pytest.fixture(autouse=True)
+def scratch(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Give the processes of a test a temporary directory of their own, by which programs() knows them."""
+    (tmp_path / "tmp").mkdir()
+    monkeypatch.setenv("TMPDIR", str(tmp_path / "tmp"))
+
+
+@pytest.fixture(scope="module")
+def saved(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    folder = tmp_path_factory.mktemp("saved")
+    houses(200).to_csv(folder / "train.csv", index=False)
+    train("train.csv", "--target=district", "--set=epochs=2", "--runs=none", "--checkpoint-dir=none", cwd=folder)
+    return folder / "reference.safetensors"
+
+
+def programs() -> set[int]:
+    """Return the running processes of the program that this test has started."""
+    found, mark = set(), f"TMPDIR={os.environ['TMPDIR']}".encode()
+    for process in Path("/proc").glob("[0-9]*"):
+        with suppress(OSError):
+            if (process / "comm").read_text() == "lockstep\n" and mark in (process / "environ").read_bytes().split(b"\0"):
+                found.add(int(process.name))
+    return found
+
+
+def wait_until(condition: Callable[[], object]) -> None:
+    deadline = time.monotonic() + TIMEOUT
+    while not condition():
+        assert time.monotonic() < deadline
+        time.sleep(0.05)
+
+
+@contextmanager
+def python(code: str, until: bytes) -> Iterator[subprocess.Popen[bytes]]:
+    """Run code in a process group of its own, as in a terminal, and wait for a text in its output."""
+    # The signal is ignored if the tests run in the background.
+    start = "import signal, lockstep, pandas as pd\nsignal.signal(signal.SIGINT, signal.default_int_handler)\n"
+    pipe = subprocess.PIPE
+    with subprocess.Popen([sys.executable, "-uc", start + code], stdin=pipe, stdout=pipe, stderr=subprocess.STDOUT, start_new_session=True) as process:
+        try:
+            output = b""
+            while until not in output:
+                output += (more := os.read(process.stdout.fileno(), 4096))
+                assert more, output.decode()
+            yield process
+        finally:
+            process.kill()
+
+
+def test_the_model_is_that_of_the_command(saved: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    model = lockstep.train(houses(200), "district", overrides=SHORT, progress=True)
+    assert "100%" in capsys.readouterr().err
+    assert model.save("model.safetensors").read_bytes() == saved.read_bytes()
+    assert model.weights_sha256 == hashlib.sha256(saved.read_bytes()).hexdigest()
+    assert {"train_loss", "validation_loss", "test_loss", "test_accuracy"} <= set(model.metrics)
+    assert "district" in model.notes
+
+    copy, file = pickle.loads(pickle.dumps(model)), Path(model._path)
+    del model
+    gc.collect()
+    assert not file.parent.exists()
+    with copy:
+        pd.testing.assert_frame_equal(copy.predict(houses(5)), lockstep.predict(saved, houses(5)))
+
+
+def test_a_cluster_gives_the_same_hash(client: lockstep.Client) -> None:
+    frame = houses(200).assign(**{"price.band": pd.Categorical([30, 10, 40, 20] * 50)})
+    with pytest.warns(UserWarning, match="have the inputs of a training record"):
+        here, there = (lockstep.train(frame, "price.band", test=frame.head(40), overrides=SHORT, cluster=on) for on in (None, client))
+    assert here.weights_sha256 == there.weights_sha256 == client.jobs()[-1].weights_sha256
+    assert here.metrics == there.metrics == client.jobs()[-1].metrics
+    assert "test_accuracy" in here.metrics
+
+
+@pytest.mark.filterwarnings("ignore:the model does not beat")
+def test_a_forecast_takes_the_flags_of_the_command() -> None:
+    sales = pd.DataFrame({"day": pd.date_range("2024-01-01", periods=140), "sales": [10.0 + i % 7 for i in range(140)]})
+    with lockstep.train(sales, "sales", time="day", horizon=3, quantiles=[0.1, 0.5, 0.9], overrides=SHORT, out="sales.safetensors") as model:
+        for days in (140, 100):
+            pd.testing.assert_frame_equal(model.predict(sales.head(days)), lockstep.predict("sales.safetensors", sales.head(days)))
+
+
+def test_mistakes_are_named(saved: Path) -> None:
+    with pytest.raises(lockstep.InvalidJob, match="prize"):
+        lockstep.train(houses(50), "prize")
+    with pytest.raises(lockstep.InvalidJob, match="--horison"):
+        lockstep.train(houses(50), "price", horison=3)
+    with pytest.raises(lockstep.InvalidJob, match="not joined"):
+        lockstep.train(houses(50), "price", cluster="joined")
+    with pytest.raises(TypeError, match="DataFrame"):
+        lockstep.train([1, 2], "price")
+    with pytest.raises(FileNotFoundError):
+        lockstep.Model("absent.safetensors")
+    Path("cut.safetensors").write_bytes(saved.read_bytes()[:100])
+    with pytest.raises(lockstep.InvalidJob, match="cut.safetensors"):
+        lockstep.Model("cut.safetensors").predict(houses(1))
+
+
+@linux
+def test_one_process_without_sockets_gives_all_predictions(saved: Path) -> None:
+    with lockstep.Model(saved) as model:
+        model.predict(houses(1))
+        (child,) = programs()
+        for records, flags in ((houses(7, 1), {"top": "all", "keep": ["rooms"]}), (houses(3, 2), {})):
+            pd.testing.assert_frame_equal(model.predict(records, **flags), lockstep.predict(saved, records, **flags))
+        with pytest.raises(lockstep.InvalidJob, match="area"):
+            model.predict(houses(3).drop(columns="area"))
+        with pytest.warns(UserWarning, match="1 of 2"):
+            model.predict(pl.DataFrame({"area": ["50", "large"], "rooms": [1, 2], "price": [300, 400]}))
+        with ThreadPoolExecutor(4) as pool:
+            assert [len(got) for got in pool.map(lambda n: model.predict(houses(n)), range(1, 20))] == list(range(1, 20))
+        assert programs() == {child}
+        assert not [file for file in Path(f"/proc/{child}/fd").iterdir() if "socket" in os.readlink(file)]
+
+        os.kill(child, signal.SIGKILL)
+        wait_until(lambda: not model._child.usable())
+        assert len(model.predict(houses(2))) == 2
+    assert not programs()
+
+
+@linux
+def test_the_process_of_a_model_survives_ctrl_c_and_ends_with_python(saved: Path) -> None:
+    houses(3).to_csv("new.csv", index=False)
+    code = f"model = lockstep.Model({str(saved)!r})\nmodel.predict(pd.read_csv('new.csv'))\nprint('ready')\ninput()"
+    with python(code, b"ready") as process:
+        (child,) = programs()
+        assert os.getpgid(child) != os.getpgid(process.pid)
+    wait_until(lambda: not programs())
+
+
+ENDLESS = "lockstep.train(pd.read_csv('houses.csv'), 'price', overrides={'epochs': 100000, 'early_stop.patience': 100000}, progress=True%s)"
+
+
+@linux
+def test_ctrl_c_and_a_kill_leave_no_process_and_training_continues() -> None:
+    houses(200).to_csv("houses.csv", index=False)
+    with python(ENDLESS % "", b", loss") as process:
+        os.killpg(process.pid, signal.SIGINT)
+        assert b"KeyboardInterrupt" in process.communicate(timeout=TIMEOUT)[0]
+    assert not programs()
+    assert not os.listdir("tmp")
+    (before,) = Path("home").rglob("training.json")
+
+    with python(ENDLESS % "", b", loss"):
+        assert len(programs()) >= 3
+    wait_until(lambda: not programs())
+    assert list(Path("home").rglob("training.json")) == [before]
+
+
+def test_ctrl_c_cancels_the_job_on_a_cluster(plain_cluster: Cluster) -> None:
+    houses(200).to_csv("houses.csv", index=False)
+    with python(ENDLESS % f", cluster={plain_cluster.addresses['c1']!r}", b", loss") as process:
+        os.killpg(process.pid, signal.SIGINT)
+        process.communicate(timeout=TIMEOUT)
+    with plain_cluster.client() as client:
+        assert client.jobs()[-1].state == "cancelled"
