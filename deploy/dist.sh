@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
-# Makes the files of a release in dist/release: an archive for each platform, Debian packages
-# and SHA256SUMS. The same commit and Go version give the same bytes, on any machine.
+# Makes the files of a release in dist/release: an archive and a wheel for each platform, Debian
+# packages and SHA256SUMS. The same commit and Go version give the same bytes, on any machine.
 #
 #	deploy/dist.sh [OS/ARCH…]     default: all platforms
 #
-# Needs GNU tar, zip and dpkg-deb.
+# Needs GNU tar, zip, dpkg-deb and python3-venv.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 version=${VERSION:-$(deploy/version.sh)}
@@ -81,6 +81,7 @@ for platform; do
 	rm -f "$work/$name"/docs/images/*.sh
 	licences >"$work/$name/LICENSES-OF-MODULES"
 	archive "$name"
+	deploy/wheel.sh "$platform" "$version" "$work/$name" "$out"
 	[ "$GOOS" != linux ] || package "$name" "$GOARCH"
 done
 cd "$out" && sha256sum -- * >SHA256SUMS && ls -l | awk 'NR > 1 {print $5, $9}'
