@@ -1,0 +1,100 @@
+# Tests every change on Linux, ARM, macOS and Windows, and publishes the release of a tag.
+# All work is in make and .ci/run, so that it can be repeated on any machine.
+name: ci
+on:
+  push:
+    branches: [main]
+    tags: ["v*"]
+  pull_request:
+permissions:
+  contents: read
+concurrency:
+  group: ${{ github.ref }}
+  cancel-in-progress: ${{ github.event_name == 'pull_request' }}
+defaults:
+  run:
+    shell: bash
+env:
+  CGO_ENABLED: "0"
+
+jobs:
+  linux:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 90
+    steps:
+      - uses: actions/checkout@v5
+      - uses: actions/setup-go@v6
+        with: { go-version: "1.26" }
+      - uses: actions/setup-python@v6
+        with: { python-version: "3.11" }
+      - run: sudo env "PATH=$PATH" .ci/run
+
+  test:
+    strategy:
+      fail-fast: false
+      matrix:
+        os: [ubuntu-24.04-arm, macos-15, windows-2022]
+    runs-on: ${{ matrix.os }}
+    timeout-minutes: 90
+    steps:
+      - uses: actions/checkout@v5
+      - uses: actions/setup-go@v6
+        with: { go-version: "1.26" }
+      - run: make test
+
+  dist:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v5
+        with: { fetch-depth: 0 } # the version comes from the tags
+      - uses: actions/setup-go@v6
+        with: { go-version: "1.26" }
+      - run: make dist
+      - uses: actions/upload-artifact@v4
+        with: { name: release, path: dist/release, retention-days: 7, if-no-files-found: error }
+
+  wheel:
+    needs: dist
+    strategy:
+      fail-fast: false
+      matrix:
+        os: [ubuntu-24.04, ubuntu-24.04-arm, macos-15, windows-2022]
+    runs-on: ${{ matrix.os }}
+    timeout-minutes: 20
+    steps:
+      - uses: actions/checkout@v5
+      - uses: actions/setup-python@v6
+        with: { python-version: "3.10" } # the oldest that the package supports
+      - uses: actions/download-artifact@v5
+        with: { name: release, path: dist/release }
+      - run: make test-wheel PYTHON=python
+      - uses: actions/upload-artifact@v4
+        with: { name: "hash-${{ matrix.os }}", path: dist/hashes, if-no-files-found: error }
+
+  hashes:
+    needs: wheel
+    runs-on: ubuntu-24.04
+    timeout-minutes: 5
+    steps:
+      - uses: actions/checkout@v5
+      - uses: actions/download-artifact@v5
+        with: { pattern: hash-*, merge-multiple: true, path: dist/hashes }
+      - run: make same-hashes COUNT=4
+
+  publish:
+    if: github.ref_type == 'tag'
+    needs: [linux, test, hashes]
+    runs-on: ubuntu-24.04
+    timeout-minutes: 20
+    permissions:
+      contents: write
+      packages: write
+    steps:
+      - uses: actions/checkout@v5
+        with: { fetch-depth: 0 }
+      - uses: actions/download-artifact@v5
+        with: { name: release, path: dist/release }
+      - run: make publish
+        env:
+          GH_TOKEN: ${{ github.token }}
