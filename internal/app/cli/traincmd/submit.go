@@ -21,16 +21,7 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// NewSubmit returns the command submit.
-func NewSubmit(r job.Reader) *cobra.Command {
-	on, f := runner.Target{Remote: true}, jobfile.File{Reader: r}
-	var follow, asJSON bool
-	var model string
-	var parent attachment
-	cmd := &cobra.Command{
-		Use:   "submit FILE",
-		Short: "Queue a job on a running cluster",
-		Long: `Queue a job on a running cluster and print its id.
+const submitHelp = `Queue a job on a running cluster and print its id.
 
 If the job file or its data has mistakes, they are listed with file, line, column
 and what was expected, and nothing is queued.
@@ -38,7 +29,18 @@ and what was expected, and nothing is queued.
 If the coordinators do not have the data files that the job names, they are sent
 from this machine, and workers get them by themselves. What the cluster already
 has is not sent again, also after a broken transfer. With --out, the command
-follows the job and writes its model to a file.` + cliflag.AutoHelp,
+follows the job and writes its model to a file.`
+
+// NewSubmit returns the command submit.
+func NewSubmit(r job.Reader) *cobra.Command {
+	on, f := runner.Target{Remote: true}, jobfile.File{Reader: r}
+	var follow, asJSON bool
+	var model string
+	var parent attachment
+	cmd := &cobra.Command{
+		Use:     "submit FILE",
+		Short:   "Queue a job on a running cluster",
+		Long:    submitHelp + cliflag.AutoHelp,
 		Example: "  lockstep submit examples/digits/job.yaml --watch\n  lockstep submit job.yaml --out model.safetensors\n  lockstep submit job.yaml --data-root /data --set epochs=20",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
