@@ -4,7 +4,7 @@
 #
 #	deploy/dist.sh [OS/ARCH…]     default: all platforms
 #
-# Needs GNU tar, zip, dpkg-deb and python3-venv.
+# Needs GNU tar, zip, dpkg-deb and python3-venv. DEB_COMPRESSION=none saves most of the time.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 version=${VERSION:-$(deploy/version.sh)}
@@ -31,8 +31,8 @@ licences() {
 archive() {
 	find "$work/$1" -exec touch -h -d "@$SOURCE_DATE_EPOCH" {} +
 	case $1 in
-	*windows*) (cd "$work" && find "$1" -type f | sort | zip -X -q -9 "$out/$1.zip" -@) ;;
-	*) tar -C "$work" --sort=name --format=ustar --owner=0 --group=0 --numeric-owner -c "$1" | gzip -n9 >"$out/$1.tar.gz" ;;
+	*windows*) (cd "$work" && find "$1" -type f | sort | zip -X -q "$out/$1.zip" -@) ;;
+	*) tar -C "$work" --sort=name --format=ustar --owner=0 --group=0 --numeric-owner -c "$1" | gzip -n >"$out/$1.tar.gz" ;;
 	esac
 }
 
@@ -68,7 +68,7 @@ package() {
 		 The same job gives the same bits in the model on any cluster.
 	END
 	find "$root" -exec touch -h -d "@$SOURCE_DATE_EPOCH" {} +
-	dpkg-deb --root-owner-group -Zxz --build "$root" "$out/lockstep_${number}_$2.deb" >/dev/null
+	dpkg-deb --root-owner-group -Z"${DEB_COMPRESSION:-xz}" --build "$root" "$out/lockstep_${number}_$2.deb" >/dev/null
 }
 
 [ $# -gt 0 ] || set -- linux/amd64 linux/arm64 darwin/amd64 darwin/arm64 windows/amd64 windows/arm64
