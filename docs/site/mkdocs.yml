@@ -15,7 +15,7 @@ theme:
     - {media: "(prefers-color-scheme: dark)", scheme: slate}
 
 plugins:
-  - search: {separator: '[\s.,;:=/()\[\]]+|--'} # finds keep-for as one word
+  - search: {separator: '[\s\-.,;:=/()\[\]]+'}
 
 markdown_extensions:
   - pymdownx.highlight
@@ -45,8 +45,9 @@ nav:
   - Clusters: [docs/operations.md, docs/cluster-jobs.md, docs/access.md, docs/scaling.md, docs/storage.md, docs/locks.md, docs/guarantees.md]
   - APIs: [docs/python.md, docs/go.md, docs/api.md]
   - Reference:
-      - docs/commands*.md
+      - docs/commands.md
       - Job files: [docs/job-spec.md, docs/job/*.md]
+      - Clusters and models: [docs/reference/*.md]
   - Examples: [examples/README*.md, examples/*/README.md]
   - Benchmarks:
       - Results: [bench/results/*.md]

@@ -55,7 +55,7 @@ func scrape(t *testing.T, address string) string {
 	return string(text)
 }
 
-// The table in docs/operations.md names all metrics and no others, and so do the rules and the
+// The table in docs/reference/metrics.md names all metrics and no others, and so do the rules and the
 // dashboard in deploy.
 func TestMetricsAreDocumented(t *testing.T) {
 	_, job, addresses := train(t)
@@ -84,9 +84,9 @@ func TestMetricsAreDocumented(t *testing.T) {
 		}
 		return string(text)
 	}
-	documented := own(read("docs/operations.md"))
+	documented := own(read("docs/reference/metrics.md"))
 	if want := own(strings.Join(served, " ")); !slices.Equal(documented, want) {
-		t.Errorf("docs/operations.md names\n%s\nand served are\n%s", strings.Join(documented, "\n"), strings.Join(want, "\n"))
+		t.Errorf("docs/reference/metrics.md names\n%s\nand served are\n%s", strings.Join(documented, "\n"), strings.Join(want, "\n"))
 	}
 	for _, path := range []string{"deploy/alerts.yml", "deploy/grafana.json"} {
 		for _, name := range regexp.MustCompile(`\b(lockstep|process|go)_\w+`).FindAllString(read(path), -1) {

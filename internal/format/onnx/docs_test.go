@@ -13,10 +13,10 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/format/onnx/importer"
 )
 
-// documentedOperators returns the operators in the tables of docs/onnx.md.
+// documentedOperators returns the operators in the tables of docs/reference/onnx.md.
 func documentedOperators(t *testing.T) (ops []string) {
 	t.Helper()
-	text, err := os.ReadFile("../../../docs/onnx.md")
+	text, err := os.ReadFile("../../../docs/reference/onnx.md")
 	if err != nil {
 		t.Fatal(err)
 	}
