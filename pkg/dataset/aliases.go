@@ -478,6 +478,8 @@ type Interactions = interactions.Interactions
 //		Table bool
 //		// Encoding names how bytes stand for characters; "" recognizes it.
 //		Encoding string
+//		// Rules is the version of the rules by which conversations are formatted; 0 means the newest.
+//		Rules int
 //		// Tokenizers has the model's tokenizer, with the maximum number of positions of a record.
 //		Tokenizers []core.Tokenizer
 //	}

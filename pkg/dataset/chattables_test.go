@@ -74,9 +74,10 @@ func TestHermesStyleIsFormattedOnce(t *testing.T) {
 		bare    = `{"from": "tool", "value": "1"}, {"from": "tool", "value": "2"}, `
 	)
 	g := readChatGolden(t)
+	rules := 0
 	text := func(template, tools, system, results string) string {
 		d, o := g.data(t, "qwen3", "a.jsonl", "{"+tools+`"conversations": [`+system+call+results+`{"from": "gpt", "value": "ok"}]}`)
-		o.Template = template
+		o.Template, o.Rules = template, rules
 		records := d.sequences(t)
 		return o.Tokenizers[0].Loaded.Decode(records[len(records)-1].IDs, false)
 	}
@@ -91,5 +92,20 @@ func TestHermesStyleIsFormattedOnce(t *testing.T) {
 	const verbatim = "{% for m in messages %}{{ m.role + ':' + m.content + eos_token }}{% endfor %}{{ 'assistant:' if add_generation_prompt }}"
 	if got := text(verbatim, tools, system, wrapped); strings.Count(got, "<tool_response>") != 2 {
 		t.Errorf("a template without the tags writes\n%s", got)
+	}
+	rules = 2 // of the models of release 0.4
+	if got := text("chatml", tools, system, wrapped); strings.Count(got, "<tool_response>") != 3 || strings.Count(got, "lamp") != 2 {
+		t.Errorf("the rules of release 0.4 write\n%s", got)
+	}
+}
+
+func TestTemplatesFollowTheRulesOfTheModel(t *testing.T) {
+	for rules, want := range map[int]string{2: "Ba  x", 3: "aB None X"} {
+		d, o := readChatGolden(t).data(t, "qwen3", "a.jsonl", `{"prompt": "p", "completion": "c"}`)
+		o.Rules, o.Template = rules, "{% for k, _ in {'a': 1, 'B': 2}|dictsort %}{{ k }}{% endfor %} {{ none }} {{ ['x']|map('upper')|join }}"+
+			"{% for m in messages %}{{ '|' + m.content + eos_token }}{% endfor %}{{ '|' if add_generation_prompt }}"
+		if got := o.Tokenizers[0].Loaded.Decode(d.sequences(t)[0].IDs, true); got != want+"|p|c" {
+			t.Errorf("rules %d: %q, want %q", rules, got, want)
+		}
 	}
 }

@@ -1,6 +1,8 @@
 package dataset
 
 import (
+	"context"
+
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/language"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/text"
@@ -17,7 +19,7 @@ const (
 	LanguageInput = language.LanguageInput
 )
 
-// ErrGenerates means that a language model was asked for predictions. Let it generate instead.
+// ErrGenerates means that a language model was asked to predict a target. Give it prompts instead.
 var ErrGenerates = language.ErrGenerates
 
 // IsJSONLines reports whether format language reads a file of this name as JSON Lines.
@@ -29,3 +31,11 @@ func HasExamples(name string) bool { return new(Language).HasExamples(name) }
 
 // Frequent lists the first words with their counts. More may exist than are given.
 func Frequent(words []Count, exist int) string { return core.Frequent(words, exist) }
+
+// HoldsChats reports whether the training file of format language is CSV with the columns of conversations, such as
+// prompt and completion. Language.Table reads them.
+func (s Spec) HoldsChats(ctx context.Context, root string) bool {
+	o, ok := s.Options.(*Language)
+	train, _, _ := s.splits()
+	return ok && language.HoldsChats(ctx, o, s.env(root), train)
+}

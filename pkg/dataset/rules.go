@@ -32,13 +32,18 @@ func (s Spec) readKey(m *shard.Manifest) string {
 	return datacache.Key("read", s.Rules(), recordstore.Names(m), m.Fit.Columns, m.Fit.Target)
 }
 
+// needsNote reports whether the rules decide more than the shards: the fit of columns.
+func (s Spec) needsNote(m *shard.Manifest) bool {
+	return s.Rules() != 0 && len(m.Fit.Columns)+len(m.Fit.Target) > 0
+}
+
 func (s Spec) noteRead(dir datacache.Dir, m *shard.Manifest) {
-	if s.Rules() != 0 {
+	if s.needsNote(m) {
 		_ = dir.Put(s.readKey(m), true) // a failure only causes a cache miss
 	}
 }
 
 // wasRead reports whether cached shards may stand for the data files.
 func (s Spec) wasRead(dir datacache.Dir, m *shard.Manifest) bool {
-	return s.Rules() == 0 || dir != "" && dir.Get(s.readKey(m), new(bool))
+	return !s.needsNote(m) || dir != "" && dir.Get(s.readKey(m), new(bool))
 }

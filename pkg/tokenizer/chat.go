@@ -59,6 +59,14 @@ type habits struct {
 // Source returns the text of the template.
 func (c *Chat) Source() string { return c.source }
 
+// Legacy returns a Chat for a model that release 0.4 or an earlier one has trained. Unlike Jinja, these print nothing
+// for a null, ignore map('upper'), and regard case in dictsort.
+func (c *Chat) Legacy() *Chat {
+	legacy, compiled := *c, *c.template
+	legacy.template, compiled.Legacy = &compiled, true
+	return &legacy
+}
+
 // Chat compiles the model's own template: chat_template.jinja, or else that of tokenizer_config.json.
 func (t *Tokenizer) Chat() (*Chat, error) {
 	return t.newChat("chat template in "+t.config.templateIn, t.config.template)

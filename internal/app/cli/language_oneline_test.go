@@ -11,6 +11,7 @@ func TestOneLineChatJob(t *testing.T) {
 	write(t, "qa.csv", "question,reply\n"+strings.Repeat("a,yes\nb,no\n", 10))
 	write(t, "usual.csv", "prompt,completion\na,yes\nb,no\n")
 	write(t, "short.yaml", "name: short\ndata: usual.csv\nmodel: base\n")
+	write(t, "explicit.yaml", "name: explicit\ndata: {format: language, train: usual.csv}\nmodel: base\n")
 	flags := []string{"qa.csv", "--model", "base", "--prompt-column", "question", "--answer-column", "reply"}
 	if out, err := typed(t, append([]string{"init", "--out", "job.yaml"}, flags...)...); err != nil {
 		t.Fatal(out, err)
@@ -23,12 +24,17 @@ func TestOneLineChatJob(t *testing.T) {
 		return out
 	}
 	line := resolved(flags...)
-	if file := resolved("job.yaml"); file != line || !strings.Contains(line, "test: {fraction: 0.1}") || !strings.Contains(line, "mode: lora") {
+	if file := resolved("job.yaml"); file != line || !strings.Contains(line, "test: {fraction: 0.1}") || !strings.Contains(line, "mode: lora") || !strings.Contains(line, "score_answers: 100") {
 		t.Errorf("the command resolves to\n%s\nand the file of init to\n%s", line, file)
 	}
-	for file, want := range map[string]string{"job.yaml": "18 records", "short.yaml": "2 records"} {
+	for file, want := range map[string]string{"job.yaml": "18 records", "short.yaml": "2 records", "explicit.yaml": "2 records"} {
 		if out, err := typed(t, "data", file); err != nil || !strings.Contains(out, want) || !strings.Contains(out, "⟦yes$⟧") && !strings.Contains(out, "⟦no$⟧") {
 			t.Errorf("%s: %v\n%s", file, err, out)
+		}
+	}
+	for _, plain := range []string{"data.train=qa.csv", "data.table=false"} { // as in release 0.4
+		if out, err := typed(t, "data", "explicit.yaml", "--set", plain); err != nil || !strings.Contains(out, "one document of plain text") {
+			t.Errorf("%s: %v\n%s", plain, err, out)
 		}
 	}
 	for args, want := range map[string]string{

@@ -10,6 +10,9 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 )
 
+// scoredAnswers is score_answers of the job of --model: as many as eval scores.
+const scoredAnswers = 100
+
 func (a *Auto) isLanguage() bool { return a.Model+a.Prompt+a.Answer != "" }
 
 // languageJob returns the job of --model. Its settings of training are the defaults of a pretrained language model.
@@ -36,11 +39,11 @@ func (f *File) languageJob() ([]byte, error) {
 	field("  test", map[string]any{"fraction": 0.1}, a.Test == "")
 	field("  prompt", a.Prompt, a.Prompt != "")
 	field("  answer", a.Answer, a.Answer != "")
-	needsTable := func(name string) bool {
-		return (&dataset.Language{Table: true}).HasExamples(name) && !dataset.HasExamples(name)
-	}
+	hasRecords := (&dataset.Language{Table: true}).HasExamples
+	needsTable := func(name string) bool { return hasRecords(name) && !dataset.HasExamples(name) }
 	field("  table", true, needsTable(f.Path) || needsTable(a.Test))
 	field("model", a.Model, true)
+	field("score_answers", scoredAnswers, hasRecords(f.Path))
 	return text, nil
 }
 

@@ -1,4 +1,4 @@
-// Package rules numbers the rules by which tables are read and predictions are named. A stored model is
+// Package rules numbers the rules by which tables and chats are read and predictions are named. A stored model is
 // read by the rules of the release that wrote it, because its weights were fitted to that reading.
 //
 //	version  releases
@@ -80,3 +80,7 @@ func (v Version) LooseSeries() bool { return v.since(3) }
 
 // UntrimmedTexts reports whether a pretrained tokenizer gets a text with the white space around it. Otherwise that is removed.
 func (v Version) UntrimmedTexts() bool { return v.since(3) }
+
+// ChatsAsInTransformers reports whether a chat template writes a null as None, applies map('upper') and sorts keys
+// without regard to case, and whether data in the Hermes style get their tools and tags once. Otherwise they get them twice.
+func (v Version) ChatsAsInTransformers() bool { return v.since(3) }

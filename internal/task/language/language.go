@@ -21,8 +21,9 @@ import (
 // Task returns the task of the formats language and text.
 func Task() task.Task {
 	return task.Task{Is: finetune.PredictsTokens, Finetune: rules, Published: published, Study: answers.Study, Layout: layout, Reads: task.Language, Comments: map[string]string{
-		"data.table": "each row is a record",
-		"model":      "Trained with LoRA; {pretrained: NAME, mode: full} trains all weights. `lockstep validate FILE` prints the\ndefaults of training, which fields such as epochs and optimizer replace.",
+		"data.table":    "each row is a record",
+		"score_answers": "At the end, the start model and the tuned one answer this many test records.",
+		"model":         "Trained with LoRA; {pretrained: NAME, mode: full} trains all weights. `lockstep validate FILE` prints the\ndefaults of training, which fields such as epochs and optimizer replace.",
 	}}
 }
 
@@ -51,6 +52,9 @@ func languageOptions(ctx context.Context, p *finetune.Pinner, e *finetune.Entry)
 		e.Output = cmp.Or(e.Output, pretrained.Tokens)
 	}
 	e.Output = cmp.Or(e.Output, pretrained.Hidden)
+	if !p.Sets("data.table") && p.Data.HoldsChats(ctx, p.Root) {
+		p.Set("data.table", true)
+	}
 	finetune.TextOptions(ctx, p, e)
 }
 
@@ -61,7 +65,7 @@ func languageData(p *finetune.Pinner, e *finetune.Entry) error {
 	p.Replace("data.format", "language")
 	p.Replace(e.Path+".from", dataset.LanguageInput)
 	length := 512 // every window of a text file is full
-	if data, _ := p.Data.Options.(*dataset.Language); cmp.Or(data, &dataset.Language{}).HasExamples(p.Data.Train.Path) {
+	if data, _ := p.Data.Options.(*dataset.Language); cmp.Or(data, &dataset.Language{}).HasExamples(p.Data.Train.Path) || p.Sets("data.table") && !p.Has("data.table") {
 		length = 1024
 	}
 	return p.AddTokenizer(e, dataset.LanguageInput, length)

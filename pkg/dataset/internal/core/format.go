@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/lockstep-ml/lockstep/internal/base/rules"
 	"github.com/lockstep-ml/lockstep/internal/format/textfile"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
@@ -65,6 +66,12 @@ func Bound(v float64) *float64 { return &v }
 // EncodingField returns the field of the formats that read text.
 func EncodingField() nn.Field {
 	return nn.Field{Name: "encoding", Type: nn.TypeText, Summary: "the character encoding, such as windows-1250; utf-8, utf-16 and windows-1252 are detected"}
+}
+
+// RulesField returns the field data.rules.
+func RulesField() nn.Field {
+	return nn.Field{Name: "rules", Type: nn.TypeInteger, Min: Bound(float64(rules.First)), Max: Bound(float64(rules.Newest)),
+		Summary: "version of the rules for reading; by default the newest, or that of the model that is used or continued. 1 reads as release 0.3 did, 2 as 0.4"}
 }
 
 // CheckEncoding reports the name of a text encoding that is not known.

@@ -26,6 +26,8 @@ type Encoder struct {
 	// Chat is nil without a template: an answer then follows its prompt directly.
 	Chat   *tokenizer.Chat
 	Length int
+	// Verbatim gives data in the Hermes style to the template as they are.
+	Verbatim bool
 
 	tools, arguments tokenizer.JSON // that Chat has
 }

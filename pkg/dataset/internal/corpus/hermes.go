@@ -12,7 +12,7 @@ import (
 
 // once returns an encoder and messages with which the template writes the tools and the tags of their results once.
 func (e Encoder) once(messages []tokenizer.Message) (Encoder, []tokenizer.Message) {
-	if e.Chat == nil {
+	if e.Chat == nil || e.Verbatim {
 		return e, messages
 	}
 	if e.tools != "" && listsTools(Example{Messages: messages}.System(), e.tools) {

@@ -10,6 +10,8 @@ func (o *Language) hooks() core.Hooks {
 		Splitter:          o.splitterOf,
 		Tokenizers:        o.Tokenizers,
 		WithoutTokenizers: func() core.Options { return core.Changed(o, func(c *Language) { c.Tokenizers = nil }) },
+		Rules:             o.Rules,
+		WithRules:         func(version int) core.Options { return core.Changed(o, func(c *Language) { c.Rules = version }) },
 		Given:             o.given,
 	}
 }

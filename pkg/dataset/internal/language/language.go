@@ -6,6 +6,7 @@ import (
 	"errors"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/base/rules"
 	"github.com/lockstep-ml/lockstep/internal/offload"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/corpus"
@@ -31,6 +32,8 @@ type Language struct {
 	Table bool
 	// Encoding names how bytes stand for characters; "" recognizes it.
 	Encoding string
+	// Rules is the version of the rules by which conversations are formatted; 0 means the newest.
+	Rules int
 	// Tokenizers has the model's tokenizer, with the maximum number of positions of a record.
 	Tokenizers []core.Tokenizer
 }
@@ -58,7 +61,7 @@ func Format() core.Format {
 				nn.Field{Name: "prompt", Type: nn.TypeText, Summary: "the key or column with the user's message; by default prompt"},
 				nn.Field{Name: "answer", Type: nn.TypeText, Summary: "the key or column with the answer to learn; by default completion"},
 				nn.Field{Name: "table", Type: nn.TypeBoolean,
-					Summary: "reads a .csv or .tsv file as a table with a record in each row, not as plain text; implied by prompt, by answer, and by leaving out format"},
+					Summary: "reads a .csv or .tsv file as a table with a record in each row, not as plain text; implied by prompt, by answer, by leaving out format, and by columns such as prompt and completion"},
 				nn.Field{Name: "template", Type: nn.TypeText,
 					Summary: "a Jinja chat template instead of the model's own; chatml for the built-in one, which writes tools; or none to let a completion follow its prompt directly"},
 				nn.Field{Name: "template_arguments", Type: nn.TypeMapping,
@@ -67,7 +70,7 @@ func Format() core.Format {
 						{Name: "enable_thinking", Type: nn.TypeBoolean, Summary: "false turns off the thinking block of Qwen3 and SmolLM3"},
 						{Name: "date_string", Type: nn.TypeText, Summary: "the date in the system message of Llama 3"},
 					}},
-				core.TokenizersField()),
+				core.RulesField(), core.TokenizersField()),
 		},
 		Decode: func(a nn.Args, bad core.Reporter) core.Options {
 			core.CheckEncoding(a.Text("encoding"), bad)
@@ -79,7 +82,7 @@ func Format() core.Format {
 			}
 			return &Language{Template: a.Text("template"), TemplateArguments: a.Mapping("template_arguments"),
 				Prompt: a.Text("prompt"), Answer: a.Text("answer"), Table: a.Bool("table"),
-				Encoding: a.Text("encoding"), Tokenizers: core.DecodeTokenizers(a)}
+				Encoding: a.Text("encoding"), Rules: a.Int("rules"), Tokenizers: core.DecodeTokenizers(a)}
 		},
 	}
 }
@@ -93,6 +96,9 @@ func (o *Language) encoder(m *shard.Manifest) (c corpus.Encoder, err error) {
 		return c, &core.Error{Path: "model", Msg: "the tokenizer has no end token, so the model could not learn to stop; set eos_token in tokenizer_config.json"}
 	}
 	c.Chat, err = o.Chat(c.Tokenizer)
+	if c.Chat != nil && !rules.Version(o.Rules).ChatsAsInTransformers() {
+		c.Chat, c.Verbatim = c.Chat.Legacy(), true
+	}
 	return c, err
 }
 
@@ -140,8 +146,9 @@ func (o *Language) fit(ctx context.Context, e *core.Env, s core.Split, m *shard.
 	})
 }
 
-// ErrGenerates means that a language model was asked for predictions. Let it generate instead.
-var ErrGenerates = errors.New("a language model writes text instead of predicting a target; use `lockstep generate MODEL --prompt TEXT`, or `lockstep eval` for its perplexity")
+// ErrGenerates means that a language model was asked to predict a target. Give it prompts instead.
+var ErrGenerates = errors.New("a language model writes text instead of predicting a target; use `lockstep generate MODEL --prompt TEXT`, " +
+	"`lockstep predict MODEL --records FILE` for a file of prompts, or `lockstep eval` to score its answers")
 
 func (o *Language) planes(m *shard.Manifest, _ bool) ([]shard.Plane, error) {
 	if len(m.Input.Features) != 1 || len(m.Input.Features[0].Shape) != 1 {

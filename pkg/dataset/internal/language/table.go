@@ -9,12 +9,25 @@ import (
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/corpus"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/datafile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tablefile"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
 func isCSV(name string) bool { return hasExtension(strings.ToLower(name), ".csv", ".tsv") }
+
+// HoldsChats reports whether a file is CSV, and its first row is a prompt with its answer or a conversation.
+func HoldsChats(ctx context.Context, o *Language, e *core.Env, s core.Split) (holds bool) {
+	if isCSV(s.Files.Path) {
+		_ = o.tableRecords(ctx, e, s, func(_ *datafile.File, record []byte, _ place) error { // what is not a table is plain text
+			x, err := corpus.Keys{}.Parse(record)
+			holds = err == nil && (x.Messages != nil || x.Unanswered)
+			return io.EOF
+		})
+	}
+	return holds
+}
 
 // plainWarnings warns of a split that is read as plain text, although it seems to have records.
 func (o *Language) plainWarnings(s core.Split) []core.Warning {

@@ -197,8 +197,7 @@ func Fields(types ...string) []nn.Field {
 			Summary: "scales numeric columns to mean 0 and standard deviation 1, or to the range 0 to 1, as fitted on the training set"},
 		{Name: "positive", Type: nn.TypeText, Summary: "the positive class for binary_cross_entropy and roc_auc; by default the last in alphabetical order"},
 		{Name: "normalise_target", Type: nn.TypeText, Default: "standard", Values: normal, Summary: "the same for a numeric target"},
-		{Name: "rules", Type: nn.TypeInteger, Min: core.Bound(float64(rules.First)), Max: core.Bound(float64(rules.Newest)),
-			Summary: "version of the rules for reading; by default the newest, or that of the model that is used or continued. 1 reads as release 0.3 did, 2 as 0.4"},
+		core.RulesField(),
 	}
 }
 

@@ -14,6 +14,7 @@ import (
 type budget struct {
 	left     float64
 	callCost float64
+	legacy   bool  // see Template
 	calls    int   // that have not returned
 	err      error // the first limit that was exceeded
 
@@ -32,7 +33,7 @@ type (
 func (b *budget) functions() map[string]jinja.Value {
 	all := map[string]jinja.Value{"range": jinja.NewCallable("range", b.numbers)}
 	for name, f := range map[string]function{
-		"before": b.before, "arg": b.arg, "call": b.call, "loop": b.loop, "tojson": toJSON, "dictsort": dictSort, "mapUpper": mapUpper,
+		"before": b.before, "arg": b.arg, "call": b.call, "loop": b.loop, "tojson": toJSON, "dictsort": b.dictSort, "mapUpper": b.mapUpper,
 		"hold": func(args []jinja.Value, _ keywords) (jinja.Value, error) {
 			b.receiver = args[0]
 			return args[0], nil
@@ -61,7 +62,7 @@ func (b *budget) before(args []jinja.Value, named keywords) (jinja.Value, error)
 	value, op := args[0], args[1].AsString()
 	b.args, b.named = args[2:], named
 	err := b.spend(op, operation{op, value, b.args, named}.cost(b.left))
-	if (op == "print" || op == "string") && err == nil {
+	if (op == "print" || op == "string") && err == nil && !(b.legacy && value.IsNone()) {
 		value = printable(value)
 	}
 	if op == "[:]" && err == nil { // the library counts through the bounds, and allocates for them

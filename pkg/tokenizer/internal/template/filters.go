@@ -9,7 +9,10 @@ import (
 )
 
 // dictSort is the filter dictsort, which ignores the case of the keys unless case_sensitive is set.
-func dictSort(args []jinja.Value, named keywords) (jinja.Value, error) {
+func (b *budget) dictSort(args []jinja.Value, named keywords) (jinja.Value, error) {
+	if b.legacy {
+		args, named = args[:1], keywords{"case_sensitive": jinja.NewBool(true), "reverse": named["reverse"]}
+	}
 	if by, ok := named["by"]; len(args) > 2 || ok && (!by.IsString() || by.AsString() != "key") {
 		return jinja.None(), errors.New("dictsort supports only sorting by key, and reverse only by name")
 	}
@@ -31,9 +34,11 @@ func dictSort(args []jinja.Value, named keywords) (jinja.Value, error) {
 }
 
 // mapUpper is the filter map('upper').
-func mapUpper(args []jinja.Value, _ keywords) (jinja.Value, error) {
+func (b *budget) mapUpper(args []jinja.Value, _ keywords) (jinja.Value, error) {
 	if !args[0].IsList() {
 		return jinja.NewList(nil), nil
+	} else if b.legacy {
+		return args[0], nil
 	}
 	items := slices.Clone(args[0].AsList().Items)
 	for i, item := range items {

@@ -50,6 +50,8 @@ var ErrLimit = errors.New("exceeds its limits")
 type Template struct {
 	compiled *jinja.Template
 	callCost float64 // of the largest macro
+	// Legacy renders as release 0.4 did: a null is not printed, map('upper') changes nothing, and dictsort regards case.
+	Legacy bool
 }
 
 // Compile compiles a template. The library may panic, here and in Render.
@@ -65,7 +67,7 @@ func Compile(source string) (*Template, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Template{compiled, float64(callCost)}, nil
+	return &Template{compiled: compiled, callCost: float64(callCost)}, nil
 }
 
 // Render returns the text for these values, which hold a number of messages.
@@ -74,7 +76,7 @@ func (t *Template) Render(values map[string]jinja.Value, messages int) (string, 
 	for _, v := range values {
 		input += size(v, maxQuadratic)
 	}
-	b := &budget{callCost: t.callCost}
+	b := &budget{callCost: t.callCost, legacy: t.Legacy}
 	b.left = baseBudget + float64(input*linearPasses) + min(input*float64(messages)*passesPerMessage, maxQuadratic)
 	all := b.functions()
 	maps.Copy(all, values)
