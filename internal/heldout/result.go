@@ -16,6 +16,8 @@ type Result struct {
 	Anomalies *detector.Scales `json:"anomalies,omitempty"`
 	// Answers is nil unless the job has score_answers.
 	Answers *Answers `json:"answers,omitempty"`
+	// Changed has what Answers.Changed lacks here: it quotes records, so it must not reach the model file.
+	Changed []Change `json:"-"`
 }
 
 // Threshold is the decision threshold with the best F1 on the validation records.

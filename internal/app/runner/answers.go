@@ -51,7 +51,7 @@ func ScoredAnswers(ctx context.Context, c *client.Client, j *pb.Job) *heldout.Re
 		return nil
 	}
 	var found model.Examination
-	if d, err := c.Describe(ctx, j.GetId()); err != nil || json.Unmarshal(d.GetExamination(), &found) != nil {
+	if d, err := c.Describe(ctx, j.GetId()); err != nil || json.Unmarshal(d.GetExamination(), &found) != nil || found.Answers == nil {
 		return nil
 	}
 	return &heldout.Result{Answers: found.Answers}

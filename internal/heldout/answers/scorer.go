@@ -43,7 +43,9 @@ func Study(j *heldout.Job) heldout.Study {
 				}
 				return nil
 			}})
-		r.Answers = s.Result()
+		if r.Answers = s.Result(); r.Answers != nil {
+			r.Changed, r.Answers.Changed = r.Answers.Changed, nil
+		}
 		return err
 	}
 }

@@ -163,14 +163,17 @@ func (f fineTuning) run(c mixedCluster) {
 	}
 }
 
-// checkAnswers requires that the workers have scored the answers of both models as eval does.
+// checkAnswers requires that the workers have scored the answers of both models as eval does, and that the model quotes none.
 func (c mixedCluster) checkAnswers(job *pb.Job, file, model string) {
-	table := regexp.MustCompile(`(?s)\d+ answers +start +model\n.*\nweights sha256`)
+	table := regexp.MustCompile(`(?s)\d+ answers +start +model\n.*\nchrf [^\n]*`)
 	watched, err := c.lockstep("watch", job.GetId())
 	noError(c.t, err)
 	evaluated := lockstep(c.t, "eval", model, "--job", file, "--answers", "12")
 	if got := table.FindString(watched); got == "" || got != table.FindString(evaluated) {
 		c.t.Errorf("watch:\n%s\neval:\n%s", watched, evaluated)
+	}
+	if content := readFile(c.t, model); !strings.Contains(content, "exact_match") || strings.Contains(content, "expected") || !strings.Contains(evaluated, "changed: ") {
+		c.t.Error("the model file lacks the scores or has the answers that changed, or none has changed")
 	}
 }
 

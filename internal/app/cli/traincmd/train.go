@@ -3,6 +3,7 @@
 package traincmd
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -134,7 +135,12 @@ func (t *trainCommand) execute(ctx context.Context, stdout, stderr io.Writer) er
 		if err := outfile.Check(t.trace); err != nil {
 			return err
 		}
-		t.Ended = t.writeTrace
+	}
+	var scored *model.HeldOut // with the answers that changed, which the model file lacks
+	t.Ended = func(ctx context.Context, c *client.Client, j *pb.Job) {
+		if scored = runner.ScoredAnswers(ctx, c, j); t.trace != "" {
+			t.writeTrace(ctx, c, j)
+		}
 	}
 	show := t.Notes
 	if t.Resume.Dir != training.NoCheckpoints {
@@ -152,7 +158,7 @@ func (t *trainCommand) execute(ctx context.Context, stdout, stderr io.Writer) er
 		}
 		return err
 	}
-	if r.HeldOut = t.heldOut(); r.HeldOut != nil {
+	if r.HeldOut = cmp.Or(scored, t.heldOut()); r.HeldOut != nil {
 		r.Warnings = runner.Shortfalls(r.Last, r.HeldOut)
 	}
 	r.Series = t.measureSeries(ctx, spec, request.GetDataRoot())
