@@ -130,7 +130,8 @@ func (m *Model) answer(ctx context.Context, w *answers.Writer, records []dataset
 		if r.Err != nil {
 			bad = &RecordError{r.Err}
 		} else {
-			p.Text, p.Tokens, p.Stopped, written = written[0].Text, written[0].Tokens, written[0].Stopped, written[1:]
+			w := written[0]
+			p.Text, p.Tokens, p.Stopped, p.Tools, written = w.Text, w.Tokens, w.Stopped, string(w.Tools), written[1:]
 		}
 		if !f(p, bad) {
 			return errEnough

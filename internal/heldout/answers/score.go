@@ -26,7 +26,7 @@ func replyOf(w Written) reply {
 	}
 	r.text = strings.TrimSpace(r.text)
 	r.json = structured(r.text)
-	_, r.calls = ParseToolCalls(r.text)
+	_, r.calls = ParseToolCallsOf(r.text, w.Tools)
 	var bare struct { // the form of Llama 3
 		Name       string
 		Parameters tokenizer.JSON

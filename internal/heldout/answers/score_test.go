@@ -57,3 +57,17 @@ func TestChecks(t *testing.T) {
 		}
 	}
 }
+
+// Qwen3.5 writes strings without quotes.
+func TestTheToolsOfAPromptTellStringsFromNumbers(t *testing.T) {
+	tools := listedTools("Use <tools></tools>:\n<tools>\n{\"function\": {\"name\": \"g\"}}\n" +
+		`{"function": {"name": "f", "parameters": {"properties": {"id": {"type": "string"}, "n": {"type": "number"}}}}}` + "\n</tools>")
+	call := func(key, value string) reply {
+		return replyOf(Written{Text: "<tool_call><function=f><parameter=" + key + ">" + value + "</parameter></function></tool_call>", Tools: tools})
+	}
+	for key, want := range map[string]bool{"id": false, "n": true} {
+		if got := sameCalls(call(key, "1.10").calls, call(key, "1.1").calls, true); got != want {
+			t.Errorf("1.10 equals 1.1 as %s: %v", key, got)
+		}
+	}
+}

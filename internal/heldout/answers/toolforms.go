@@ -72,6 +72,18 @@ func parseXMLCall(text string, tools tokenizer.JSON) ([]ToolCall, string) {
 	return []ToolCall{{function[1], tokenizer.JSON("{" + strings.Join(members, ", ") + "}")}}, rest
 }
 
+// listedTools returns the tools that a prompt of Qwen3.5 lists after <tools>. Workers have only the tokens of a record.
+func listedTools(prompt string) tokenizer.JSON {
+	var tools []string
+	for _, listed := range strings.Split(prompt, "<tools>")[1:] {
+		var tool json.RawMessage
+		for d := json.NewDecoder(strings.NewReader(listed)); d.Decode(&tool) == nil; {
+			tools = append(tools, string(tool))
+		}
+	}
+	return tokenizer.JSON("[" + strings.Join(tools, ",") + "]")
+}
+
 // stringParameters returns for the parameters of a function whether the tools say that they are strings.
 func stringParameters(tools tokenizer.JSON, name string) map[string]bool {
 	type function struct {

@@ -48,6 +48,8 @@ type Written struct {
 	// Tokens includes the end token, if the model has Stopped with one.
 	Tokens  int
 	Stopped bool
+	// Tools are those of the prompt, if ParseToolCallsOf needs them for the text.
+	Tools tokenizer.JSON
 }
 
 // Write returns the answer to each prompt. It lowers their limits to what the context has room for.
@@ -81,7 +83,9 @@ func (w *Writer) decode(prompt, tokens []int32) Written {
 	for _, token := range tokens {
 		text.WriteString(NextText(w.tokenizer, stream, token))
 	}
-	out.Text = text.String() + stream.Flush()
+	if out.Text = text.String() + stream.Flush(); strings.Contains(out.Text, "<function=") {
+		out.Tools = listedTools(w.tokenizer.Decode(prompt, false))
+	}
 	return out
 }
 

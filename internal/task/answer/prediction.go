@@ -61,6 +61,8 @@ type Prediction struct {
 	Text    string
 	Tokens  int
 	Stopped bool
+	// Tools has the tools of its prompt as JSON, if model.ParseToolCallsOf needs them for the Text.
+	Tools string
 
 	// TargetClass or TargetValues is what should come out, if the records say it.
 	TargetClass  string

@@ -8,6 +8,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/task"
 	"github.com/lockstep-ml/lockstep/internal/task/answer"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
+	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
 )
 
 // layout shows generated answers, with the names that the command generate has.
@@ -21,7 +22,7 @@ func layout(m task.Model, q answer.Request) answer.Layout {
 			{Name: "tokens", In: answer.JSON, Value: func(r answer.Row) any { return r.Tokens }},
 			{Name: "finish_reason", Type: parquetfile.Text, Value: func(r answer.Row) any { return map[bool]string{true: "stop", false: "length"}[r.Stopped] }},
 			{Name: "tool_calls", In: answer.JSON, Value: func(r answer.Row) any {
-				_, calls := answers.ParseToolCalls(r.Text)
+				_, calls := answers.ParseToolCallsOf(r.Text, tokenizer.JSON(r.Tools))
 				return answer.If(calls != nil, calls)
 			}},
 		},
