@@ -20,6 +20,8 @@ import (
 type Stream struct {
 	// Keep names columns of a table whose fields come along, whatever the network reads.
 	Keep []string
+	// Limit, unless it is 0, is the number of records after which Each ends.
+	Limit int64
 
 	m       *shard.Manifest
 	batcher *batcher
@@ -171,7 +173,18 @@ func fromFiles(spec Spec, root string, from core.Split, m *shard.Manifest) each 
 // Each calls f with every record. A record holds until f returns; an error of f ends
 // the pass and is returned.
 func (s *Stream) Each(ctx context.Context, f func(*Record) error) error {
-	return s.each(ctx, s.Keep, f)
+	left, enough := s.Limit, errors.New("the limit is reached")
+	err := s.each(ctx, s.Keep, func(r *Record) error {
+		err := f(r)
+		if left--; err == nil && left == 0 {
+			return enough
+		}
+		return err
+	})
+	if errors.Is(err, enough) {
+		return nil
+	}
+	return err
 }
 
 // NewBatch returns a batch with room for rows records.

@@ -18,6 +18,9 @@ func checkAnswersOfFiles(t *testing.T) {
 			t.Errorf("predict lacks %q: %s, %v", want, out, err)
 		}
 	}
+	if out, err := typed(t, "predict", "tuned.safetensors", "--records", "new.jsonl", "--limit", "1"); err != nil || strings.Count(out, "\n") != 1 {
+		t.Errorf("predict --limit 1: %s, %v", out, err)
+	}
 	write(t, "test.jsonl", conversation("a", "yes")+conversation("b", "no"))
 	got := typedJSON[struct{ Answers model.Answers }](t, "eval", "tuned.safetensors", "--records", "test.jsonl").Answers
 	if got.Answers != 2 || got.Scores[0].Name != "exact_match" || got.Scores[0].Model != 1 || got.Scores[0].Start != nil {

@@ -251,7 +251,9 @@ func (p *predicting) each(ctx context.Context, m *opened, f func(model.Predictio
 	if err != nil {
 		return c, err
 	}
-	records.Keep = p.keep
+	if records.Keep = p.keep; m.Writes() { // or it would answer a whole batch
+		records.Limit = p.limit
+	}
 	for prediction, err := range m.PredictStream(ctx, records) {
 		var bad *model.RecordError
 		if err != nil && !errors.As(err, &bad) {
