@@ -79,17 +79,18 @@ func (m *Model) RankStream(ctx context.Context, s *dataset.Stream) (*Retrieval, 
 	}
 	s.Keep = slices.Compact(s.Keep) // a list of negatives is several inputs
 	var pairs retrieval.Pairs
-	texts := map[string]bool{}
+	texts := map[string]string{} // by id: texts that differ only by the white space around them are one document
 	err := s.Each(ctx, func(r *dataset.Record) error {
 		if r.Err != nil {
 			return r.Err
 		}
-		pairs.Add(r.Kept[0], r.Kept[1], true)
-		texts[r.Kept[1]] = true
+		pairs.Add(r.Kept[0], strings.TrimSpace(r.Kept[1]), true)
+		texts[strings.TrimSpace(r.Kept[1])] = r.Kept[1]
 		for _, field := range r.Kept[2:] {
 			negatives, _ := cell.TextList(field)
 			for _, text := range negatives {
-				texts[strings.TrimSpace(text)] = true // as the positives are
+				id := strings.TrimSpace(text)
+				texts[id] = cmp.Or(texts[id], text)
 			}
 		}
 		return nil
@@ -104,10 +105,10 @@ func (m *Model) RankStream(ctx context.Context, s *dataset.Stream) (*Retrieval, 
 	return retrievalOf(pairs.Queries, size), nil
 }
 
-func corpusOf(texts map[string]bool) retrieval.Corpus {
+func corpusOf(texts map[string]string) retrieval.Corpus {
 	return func(f func(retrieval.Document) error) error {
-		for _, text := range slices.Sorted(maps.Keys(texts)) {
-			if err := f(retrieval.Document{ID: text, Text: text}); err != nil {
+		for _, id := range slices.Sorted(maps.Keys(texts)) {
+			if err := f(retrieval.Document{ID: id, Text: texts[id]}); err != nil {
 				return err
 			}
 		}
@@ -129,7 +130,7 @@ func (m *Model) rerankPairs(ctx context.Context, s *dataset.Stream) (*Retrieval,
 		} else if !relevant && !slices.Equal(p.TargetValues, []float64{0}) { // a grade, or a similarity
 			return nil, nil
 		}
-		q := pairs.Add(p.Kept[0], p.Kept[1], relevant)
+		q := pairs.Add(strings.TrimSpace(p.Kept[0]), p.Kept[1], relevant)
 		q.Ranking, count = append(q.Ranking, retrieval.Document{ID: p.Kept[1], Score: pairScore(p)}), count+1
 	}
 	mixed := 0

@@ -74,7 +74,7 @@ func (c *RowEncoder) emitAll(kept []int) error {
 			continue
 		}
 		empty = false
-		r.Number, r.File, r.Line, r.Kept = rows.Number, rows.FileName(), rows.Line, rows.Take(kept)
+		r.Number, r.File, r.Line, r.Kept = rows.Number, rows.FileName(), rows.Line, c.take(kept)
 		if r.Warnings = nil; r.Err == nil {
 			r.Warnings = append(c.newNotes(), c.RowWarnings...)
 		}

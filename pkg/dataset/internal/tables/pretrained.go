@@ -40,6 +40,19 @@ func (c *RowEncoder) addPretrained(t *shard.Tokenizer, columns []shard.Column) e
 	return nil
 }
 
+// take returns fields of the row for Record.Kept. The text of a pretrained tokenizer is as that reads it.
+func (c *RowEncoder) take(kept []int) []string {
+	fields := c.Rows.Take(kept)
+	for i, at := range kept {
+		for _, t := range c.pretrained {
+			if fields[i] != "" && slices.ContainsFunc(t.columns, func(col csvColumn) bool { return col.At == at }) {
+				fields[i] = strings.Clone(c.Rows.Text(at))
+			}
+		}
+	}
+	return fields
+}
+
 // textToRead returns the text of a column, but of a new record only as much as can matter: tokenizing
 // takes 70 times the size of a text, and a server gets any.
 func (c *RowEncoder) textToRead(t pretrainedText, col *csvColumn, text string) string {
