@@ -41,18 +41,23 @@ func ggufCases() map[string]ggufCase {
 		"gemma3":      {"gemma3_text", "gemma", `"num_hidden_layers": 6, "sliding_window": 5, "query_pre_attn_scalar": 32, "rope_scaling": {"rope_type": "linear", "factor": 8}`, "f16"},
 		"gemma3-wide": {"gemma3_text", "gemma", `"num_hidden_layers": 6, "sliding_window": 128, "query_pre_attn_scalar": 32, "rope_scaling": {"rope_type": "linear", "factor": 8}`, "f16"},
 		"phi4":        {"phi3", "llama3", `"partial_rotary_factor": 0.25, "original_max_position_embeddings": 200, "max_position_embeddings": 6400, "rope_scaling": {"type": "longrope", "short_factor": [1, 2, 3, 4], "long_factor": [5, 6, 7, 8]}`, "f16"},
+		"phi4-mini":   {"phi3", "o200k", ``, "f16"},
 		"gpt2":        {"gpt2", "gpt2", ``, "f16"},
 	}
 }
 
 // tinyTokenizer returns one of those of pkg/tokenizer, without the added tokens that test its options.
 func tinyTokenizer(t *testing.T, name string) fstest.MapFS {
-	file := map[string]string{"gemma": "llama2"}[name]
+	file := map[string]string{"gemma": "llama2", "o200k": "tekken"}[name]
 	if file == "" {
 		file = name
 	}
 	packed := valueOf(os.ReadFile("../tokenizer/testdata/tiny/" + file + ".json.gz"))(t)
 	text := string(valueOf(io.ReadAll(valueOf(gzip.NewReader(bytes.NewReader(packed)))(t)))(t))
+	if name == "o200k" { // its words end with contractions, and its numbers have three digits
+		const contraction = `(?i:'s|'t|'re|'ve|'m|'ll|'d)?|`
+		text = strings.NewReplacer(`{M}]+|`, `{M}]+`+contraction, `{M}]*|\\p{N}|`, `{M}]*`+contraction+`\\p{N}{1,3}|`).Replace(text)
+	}
 	var spec map[string]any
 	noError(t, json.Unmarshal([]byte(text), &spec))
 	spec["added_tokens"] = spec["added_tokens"].([]any)[:8]

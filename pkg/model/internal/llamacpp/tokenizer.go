@@ -88,6 +88,7 @@ const (
 	spaces       = `|\s*[\r\n]+|\s+(?!\S)|\s+`
 	rest         = `| ?[^\s\p{L}\p{N}]+[\r\n]*` + spaces
 	restSlash    = `| ?[^\s\p{L}\p{N}]+[\r\n/]*` + spaces
+	o200k        = lowerCase + contractions + "?|" + upperCase + contractions + `?|\p{N}{1,3}` + restSlash
 )
 
 // preTokenizers returns the names in llama.cpp of byte-level tokenizers, by their steps. "whole" stands for ignore_merges.
@@ -99,6 +100,7 @@ func preTokenizers() map[string]string {
 		letters + `|\p{N}{1,3}` + rest + " bytes":                           "smaug-bpe",
 		letters + `|\p{N}` + rest + " bytes":                                "qwen2",
 		lowerCase + "|" + upperCase + `|\p{N}` + restSlash + " bytes whole": "tekken",
+		o200k + " bytes":                                                    "gpt-4o",
 	}
 }
 
