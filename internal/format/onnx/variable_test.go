@@ -162,7 +162,7 @@ func namedNetworks(t *testing.T) []namedNetwork {
 	add("operations", slices.Concat([]nn.Node{l("reshape", "shape", []any{0, 2, 2})}, operations(1), []nn.Node{l("reshape", "shape", []any{0, -1}), l("sequence_pool")})...)
 	add("recurrent", l("lstm", "units", 3, "bidirectional", true, "output", "all"), l("gru", "units", 3, "bidirectional", true, "output", "last"))
 	for _, name := range []string{"bert", "distilbert", "roberta", "xlm-roberta", "mpnet", "modernbert", "dinov2", "gpt2", "llama3", "qwen2", "qwen3", "qwen2-yarn", "smollm3", "gemma3",
-		"vit", "resnet", "timm-resnext"} {
+		"gemma4", "gemma4-e", "phi4-mini", "embeddinggemma", "vit", "resnet", "timm-resnext"} {
 		folder, err := pretrained.Open(os.DirFS("../../../pkg/pretrained/testdata/" + name))
 		if err != nil {
 			t.Fatal(err)
