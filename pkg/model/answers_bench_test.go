@@ -24,29 +24,31 @@ func BenchmarkAnswers(b *testing.B) {
 	m, err := model.Open(path, model.Options{})
 	check(err)
 	defer m.Close()
+	var records string
+	for _, split := range []string{"train", "test"} {
+		text, err := os.ReadFile("../../examples/orders/data/" + split + ".jsonl")
+		check(err)
+		records += string(text)
+	}
 	var batched, single time.Duration
 	for b.Loop() {
-		for _, file := range []string{"../../examples/orders/data/train.jsonl", "../../examples/orders/data/test.jsonl"} {
-			var answers []string
-			began := time.Now()
-			for p, err := range m.PredictFile(b.Context(), file) {
-				check(err)
-				answers = append(answers, p.Text)
-			}
-			batched += time.Since(began)
-			text, err := os.ReadFile(file)
+		var answers []string
+		began := time.Now()
+		for p, err := range m.PredictInput(b.Context(), strings.NewReader(records), "orders") {
 			check(err)
-			began = time.Now()
-			for i, line := range strings.Split(strings.TrimSpace(string(text)), "\n") {
-				var chat struct{ Messages []model.Message }
-				check(json.Unmarshal([]byte(line), &chat))
-				got, err := m.Generate(chat.Messages[1].Content, model.DefaultMaxTokens, model.Choice{})
-				if check(err); got != answers[i] {
-					b.Fatalf("%s line %d: %q alone, %q in a batch", file, i+1, got, answers[i])
-				}
-			}
-			single += time.Since(began)
+			answers = append(answers, p.Text)
 		}
+		batched += time.Since(began)
+		began = time.Now()
+		for i, line := range strings.Split(strings.TrimSpace(records), "\n") {
+			var chat struct{ Messages []model.Message }
+			check(json.Unmarshal([]byte(line), &chat))
+			got, err := m.Generate(chat.Messages[1].Content, model.DefaultMaxTokens, model.Choice{})
+			if check(err); got != answers[i] {
+				b.Fatalf("prompt %d: %q alone, %q in a batch", i+1, got, answers[i])
+			}
+		}
+		single += time.Since(began)
 	}
 	b.ReportMetric(batched.Seconds()/float64(b.N), "batched-s")
 	b.ReportMetric(single.Seconds()/float64(b.N), "single-s")

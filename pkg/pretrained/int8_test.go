@@ -3,6 +3,7 @@ package pretrained
 import (
 	"math"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"testing"
 
@@ -10,23 +11,27 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
-// The golden models are too narrow for int8, so their configurations are widened and get random weights.
+// widened returns a golden model with LoRA, random weights, and layers that are wide enough for int8.
+func widened(t *testing.T, name string) (*golden, *nn.Plan) {
+	g := readGolden(t, name)
+	c := g.folder.Config
+	c["hidden_size"], c["intermediate_size"], c["head_dim"] = 64.0, 64.0, 32.0
+	if name == "phi4-mini" { // its frequencies depend on the width of a head
+		c["head_dim"] = 8.0
+	}
+	n := must(Build(c, Options{Output: Tokens, Mode: LoRA, Rank: 2}))
+	text := nn.Feature{Name: "text", Value: nn.Value{Shape: []int{n.MaxLength}, Tokens: n.Vocabulary, Variable: true}}
+	plan := must(nn.NewPlan(nn.Spec{Model: n.Layers, Loss: nn.Node{Kind: "cross_entropy"}, Lanes: 2, Exact: true, Steps: 5,
+		Optimizer: nn.Node{Kind: "adamw", Fields: fields{"lr": 0.01}}},
+		nn.Input{Features: []nn.Feature{text}, Targets: []nn.Target{{Kind: nn.TargetClass, Classes: n.Vocabulary, Shape: text.Shape, Along: "text"}}}))
+	return g, must(plan.StartFrom(randomMatrices(plan)))
+}
+
 func TestLoRAInInt8FollowsFloat32(t *testing.T) {
 	engine := must(tensor.New(tensor.Config{Threads: 1}))
 	defer engine.Close()
 	for _, name := range []string{"qwen3", "mistral", "smollm3", "gemma3", "gemma4-e", "phi4-mini", "qwen3.5"} {
-		g := readGolden(t, name)
-		c := g.folder.Config
-		c["hidden_size"], c["intermediate_size"], c["head_dim"] = 64.0, 64.0, 32.0
-		if name == "phi4-mini" { // its frequencies depend on the width of a head
-			c["head_dim"] = 8.0
-		}
-		n := must(Build(c, Options{Output: Tokens, Mode: LoRA, Rank: 2}))
-		text := nn.Feature{Name: "text", Value: nn.Value{Shape: []int{n.MaxLength}, Tokens: n.Vocabulary, Variable: true}}
-		plan := must(nn.NewPlan(nn.Spec{Model: n.Layers, Loss: nn.Node{Kind: "cross_entropy"}, Lanes: 2, Exact: true, Steps: 5,
-			Optimizer: nn.Node{Kind: "adamw", Fields: fields{"lr": 0.01}}},
-			nn.Input{Features: []nn.Feature{text}, Targets: []nn.Target{{Kind: nn.TargetClass, Classes: n.Vocabulary, Shape: text.Shape, Along: "text"}}}))
-		plan = must(plan.StartFrom(randomMatrices(plan)))
+		g, plan := widened(t, name)
 		var first, last [2]float64
 		for i, p := range []*nn.Plan{plan, must(plan.WithInt8(true))} {
 			tr := must(nn.NewTrainer(engine, p, 4, 2))
@@ -38,6 +43,34 @@ func TestLoRAInInt8FollowsFloat32(t *testing.T) {
 		}
 		if first[0] == first[1] || math.Abs(first[1]/first[0]-1) > 0.01 || math.Abs(last[1]/last[0]-1) > 0.05 || last[1] > 0.95*first[1] {
 			t.Errorf("%s: the losses in float32 and int8 go from %v to %v", name, first, last)
+		}
+	}
+}
+
+// Prompts of many lengths share a prefix, and the later ones get the caches of those that have ended.
+func TestBatchesAnswerAsOneByOne(t *testing.T) {
+	engine := must(tensor.New(tensor.Config{Threads: 1}))
+	defer engine.Close()
+	for _, name := range []string{"qwen3", "gemma4-e", "phi4-mini", "qwen3.5"} {
+		g, plan := widened(t, name)
+		var prompts []nn.Prompt
+		for i := range 8 {
+			prompts = append(prompts, nn.Prompt{Tokens: slices.Concat(g.IDs[2][:3], g.IDs[2][i:][:1+8*i]), Limit: 2 + i%4})
+		}
+		for _, int8 := range []bool{false, true} {
+			p := must(plan.WithInt8(int8))
+			params := must(nn.InitialParameters(engine, p))
+			for _, memory := range []float64{0, 1 << 30} { // for one text at a time, and for all
+				for i, got := range must(nn.DecodeAll(t.Context(), engine, params, prompts, nil, memory)) {
+					d, want := must(nn.NewDecoder(params, nn.Choice{}, prompts[i].Tokens, prompts[i].Limit)), []int32{}
+					for range prompts[i].Limit {
+						want = append(want, must(d.Next(engine)))
+					}
+					if !slices.Equal(got, want) {
+						t.Errorf("%s, int8 %v, prompt %d: %v in a batch, %v alone", name, int8, i, got, want)
+					}
+				}
+			}
 		}
 	}
 }
