@@ -27,18 +27,17 @@ func TestProgramElsewhereReadsADigit(t *testing.T) {
 		t.Fatal(err)
 	}
 	module := t.TempDir()
-	mod := readFile(t, filepath.Join(repository, "go.mod"))
-	mod = strings.Replace(mod, "module github.com/lockstep-ml/lockstep", "module elsewhere", 1) +
-		"\nrequire github.com/lockstep-ml/lockstep v0.0.0\nreplace github.com/lockstep-ml/lockstep => " + repository + "\n"
+	version := regexp.MustCompile(`(?m)^go \S+`).FindString(readFile(t, filepath.Join(repository, "go.mod")))
 	for name, text := range map[string]string{
-		"go.mod": mod, "go.sum": readFile(t, filepath.Join(repository, "go.sum")),
+		"go.mod":  "module elsewhere\n" + version,
+		"go.work": fmt.Sprintf("%s\nuse .\nuse %q\n", version, repository), // shares the build cache, unlike a replace directive
 		"main.go": readFile(t, filepath.Join(repository, "examples", "predict-digit", "main.go")),
 	} {
 		if err := os.WriteFile(filepath.Join(module, name), []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
-	cmd := exec.CommandContext(t.Context(), "go", "run", "-mod=mod", ".", model)
+	cmd := exec.CommandContext(t.Context(), "go", "run", ".", model)
 	cmd.Dir = module
 	out, err := cmd.CombinedOutput()
 	if err != nil {
