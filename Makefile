@@ -20,8 +20,26 @@ help: ## list the targets
 build: ## build static binaries of lockstep, coordinator and worker in bin/
 	CGO_ENABLED=0 go build -trimpath -ldflags '$(LDFLAGS)' -o bin/ ./cmd/...
 
-dist: ## make archives for all platforms and Debian packages in dist/release (GNU tar, zip, dpkg-deb)
+dist: ## make archives, wheels and Debian packages for all platforms in dist/release (GNU tar, zip, dpkg-deb, python3-venv)
 	deploy/dist.sh
+
+.PHONY: test-wheel same-hashes publish
+test-wheel: ## install this platform's wheel from dist/release, time it to the first model, and write the demo's hash to dist/hashes
+	$(or $(PYTHON),python3) .ci/wheel.py dist/release --hashes dist/hashes
+
+same-hashes: ## check that dist/hashes has one hash from COUNT=2 platforms
+	@grep -r . dist/hashes
+	@test "$$(ls dist/hashes | wc -l)" -eq $(or $(COUNT),2) && test "$$(sort -u dist/hashes/* | wc -l)" -eq 1
+
+publish: ## publish dist/release and the image for the tag of this commit (gh, docker)
+	deploy/publish.sh
+
+.PHONY: docs check
+docs: ## build the manual as a site in dist/site, and check its links (python3-venv)
+	docs/site.sh
+
+check: ## find most faults in minutes, before a commit: the quick steps of .ci/run (protoc, python3-venv)
+	.ci/run format generated lint api docs test
 
 test: ## run all tests except those that start clusters of processes
 	go test ./...
@@ -45,6 +63,10 @@ test-billion: ## train LoRA on a Llama of a billion parameters within 6 GB, with
 .PHONY: test-full-model
 test-full-model: ## fully fine-tune SmolLM2-135M in network namespaces, through a kill and a join (root; Debian: iproute2)
 	LOCKSTEP_FULL_MODEL=1 go test -count=1 -v -timeout 30m -run FullFineTuningOfSmolLM2 ./internal/testing/e2e
+
+.PHONY: test-llama-cpp
+test-llama-cpp: ## fine-tune SmolLM2 on a cluster, and compare its answers in llama.cpp; llama-server must be in PATH
+	LOCKSTEP_LLAMA_CPP=1 go test -count=1 -v -timeout 30m -run FromChatsToLlamaCpp ./internal/testing/e2e
 
 soak: ## run in full what CI samples: e2e, simulate and chaos, one after the other (root)
 	$(MAKE) e2e

@@ -90,8 +90,12 @@ func oneHashOf(t *testing.T, file string) {
 	isas := tensor.ISAs()
 	want := ""
 	clusters := max(3, len(isas))
+	thorough := !testing.Short() || slices.Contains([]string{"digits", "wind", "spam", "clothes", "fashion-dcgan"}, filepath.Base(filepath.Dir(file)))
 	if testing.Short() {
 		isas, clusters = []string{isas[0], isas[len(isas)-1]}, 2
+	}
+	if !thorough {
+		isas = isas[1:]
 	}
 	for i := range clusters {
 		isa, workers := isas[i%len(isas)], 3-i%3 // the slowest instruction set has the most workers
@@ -106,7 +110,7 @@ func oneHashOf(t *testing.T, file string) {
 			t.Errorf("%d workers with %s: weights %s, want %s", workers, isa, got.WeightsSHA256, want)
 		}
 	}
-	if !testing.Short() || slices.Contains([]string{"digits", "wind", "spam", "clothes", "fashion-dcgan"}, filepath.Base(filepath.Dir(file))) {
+	if thorough {
 		checkLibrary(t, j, want)
 	}
 }

@@ -31,7 +31,8 @@ func imageFineTuningJob(t *testing.T, model, mode string) string {
 func TestImageFineTuningHasOneHash(t *testing.T) {
 	needsE2E(t)
 	isas := tensor.ISAs()
-	for _, c := range [][2]string{{"resnet", "full"}, {"timm-resnext", "full"}, {"timm-resnet", "frozen"}, {"vit", "full"}, {"vit", "lora"}, {"vit", "frozen"}} {
+	cases := [][2]string{{"resnet", "full"}, {"timm-resnet", "frozen"}, {"vit", "lora"}, {"timm-resnext", "full"}, {"vit", "full"}, {"vit", "frozen"}}
+	for _, c := range sample(cases, cases[:3]...) {
 		t.Run(c[0]+" "+c[1], func(t *testing.T) {
 			file, hashes := imageFineTuningJob(t, c[0], c[1]), map[string]bool{}
 			for i := range 3 {

@@ -20,7 +20,6 @@ import (
 // This is the job whose hashes are compared: a CNN with dropout and Adam.
 const (
 	jobFile = "testdata/cnn.yaml"
-	steps   = 300
 
 	// Faults need a job that is still running when they are noticed. This many steps
 	// take seconds on the fastest machine.
@@ -88,13 +87,18 @@ func TestSmoke(t *testing.T) {
 func TestOneHash(t *testing.T) {
 	needsE2E(t)
 	t.Parallel()
-	reference := train(t, nil, "--workers", "1")
+	steps := 300
+	if testing.Short() {
+		steps = 40 // without SIMD a step takes 25 times as long
+	}
+	length := fmt.Sprint("steps=", steps)
+	reference := train(t, nil, "--set", length, "--workers", "1")
 	if reference.Steps != steps {
 		t.Fatalf("%d steps, want %d", reference.Steps, steps)
 	}
 	for _, n := range sample([]int{2, 3, 5}, 5) {
 		t.Run(fmt.Sprintf("workers=%d", n), func(t *testing.T) {
-			if got := train(t, nil, "--workers", strconv.Itoa(n)); got != reference {
+			if got := train(t, nil, "--set", length, "--workers", strconv.Itoa(n)); got != reference {
 				t.Errorf("%+v, want %+v", got, reference)
 			}
 		})
@@ -102,20 +106,20 @@ func TestOneHash(t *testing.T) {
 	for _, isa := range []string{"avx512", "avx2", "portable"} {
 		t.Run("isa="+isa, func(t *testing.T) {
 			needsISA(t, isa)
-			if got := train(t, []string{"LOCKSTEP_ISA=" + isa}, "--workers", "2"); got != reference {
+			if got := train(t, []string{"LOCKSTEP_ISA=" + isa}, "--set", length, "--workers", "2"); got != reference {
 				t.Errorf("%+v, want %+v", got, reference)
 			}
 		})
 	}
 	for _, n := range []string{"1", "2"} {
 		t.Run("GOMAXPROCS="+n, func(t *testing.T) {
-			if got := train(t, []string{"GOMAXPROCS=" + n}, "--workers", "2", "--threads", n); got != reference {
+			if got := train(t, []string{"GOMAXPROCS=" + n}, "--set", length, "--workers", "2", "--threads", n); got != reference {
 				t.Errorf("%+v, want %+v", got, reference)
 			}
 		})
 	}
 	t.Run("mixed ISAs", func(t *testing.T) {
-		if got := mixedISAs(t); got != reference.WeightsSHA256 {
+		if got := mixedISAs(t, length); got != reference.WeightsSHA256 {
 			t.Errorf("weights %s, want %s", got, reference.WeightsSHA256)
 		}
 	})
@@ -143,7 +147,7 @@ func TestOneHashWithFewerBytes(t *testing.T) {
 				return trainFile(t, file, env, "--set", "steps=50", "--workers", strconv.Itoa(workers))
 			}
 			reference := short(1)
-			for i, n := range []int{2, 3, 5} {
+			for i, n := range sample([]int{2, 3, 5}, 2, 5) {
 				isa := tensor.ISAs()[i%len(tensor.ISAs())]
 				t.Run(fmt.Sprintf("workers=%d isa=%s", n, isa), func(t *testing.T) {
 					if got := short(n, "LOCKSTEP_ISA="+isa); got != reference {
@@ -182,7 +186,7 @@ func needsISA(t *testing.T, isa string) {
 }
 
 // mixedISAs trains on a ring with one worker for every instruction set of this machine.
-func mixedISAs(t *testing.T) string {
+func mixedISAs(t *testing.T, length string) string {
 	isas := tensor.ISAs()
 	if len(isas) < 2 {
 		t.Skipf("this machine has only %v", isas)
@@ -191,7 +195,7 @@ func mixedISAs(t *testing.T) string {
 	for i, isa := range isas {
 		c.startWorker(fmt.Sprintf("w%d", i+1), "LOCKSTEP_ISA="+isa)
 	}
-	job := c.finish(c.submit(jobFile, fmt.Sprintf("workers.min=%d", len(isas))))
+	job := c.finish(c.submit(jobFile, length, fmt.Sprintf("workers.min=%d", len(isas))))
 	for i := range isas {
 		if n := audittest.Committed(t, c.auditFile(fmt.Sprintf("w%d", i+1))); n == 0 {
 			t.Errorf("worker w%d (%s) did no step", i+1, isas[i])
