@@ -43,8 +43,9 @@ def first(pattern: str, file: str) -> str:
 
 def choose_wheel(folder: Path, work: Path) -> Path:
     """Return the wheel in folder that pip accepts on this system."""
-    run(sys.executable, "-m", "pip", "download", "-q", "--no-index", "--no-deps", "--find-links", folder, "--dest=wheel", "lockstep", cwd=work)
-    (wheel,) = (work / "wheel").iterdir()
+    flags = ["-q", "--no-index", "--no-deps", "--only-binary=:all:", f"--find-links={folder}", "--dest=chosen"]
+    run(sys.executable, "-m", "pip", "download", *flags, "lockstep", cwd=work)
+    (wheel,) = (work / "chosen").iterdir()
     return wheel
 
 

@@ -58,6 +58,7 @@ def test_a_joined_user_submits_without_parameters(address: str, tmp_path: Path, 
         leader, worker = client.nodes()
     assert hashlib.sha256(Path("model.safetensors").read_bytes()).hexdigest() == train("job.yaml", cwd=tmp_path)
     assert "submitted by anna" in run("logs", job.id)
+    assert lockstep.train("job.yaml", cluster="joined").weights_sha256 == hashlib.sha256(Path("model.safetensors").read_bytes()).hexdigest()
     assert (leader.address, leader.unreachable) == (address, "")
     assert worker.id == "far"
     assert worker.address in worker.unreachable

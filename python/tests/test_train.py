@@ -110,6 +110,8 @@ def test_a_forecast_takes_the_flags_of_the_command() -> None:
 def test_mistakes_are_named(saved: Path) -> None:
     with pytest.raises(lockstep.InvalidJob, match="prize"):
         lockstep.train(houses(50), "prize")
+    with pytest.raises(lockstep.InvalidJob, match="target must name"):
+        lockstep.train(houses(50))
     with pytest.raises(lockstep.InvalidJob, match="--horison"):
         lockstep.train(houses(50), "price", horison=3)
     with pytest.raises(lockstep.InvalidJob, match="not joined"):

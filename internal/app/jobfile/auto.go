@@ -48,7 +48,7 @@ func (f *File) IsData() bool {
 		return false
 	}
 	if _, err := os.Stat(f.Path); err != nil { // a pattern, a URL, or below --data-root
-		return f.Auto.Target+f.Auto.User+f.Auto.Model != "" || f.Auto.Anomalies
+		return f.Auto.Target+f.Auto.User+f.Auto.Model != "" || f.Auto.Anomalies || f.DataRoot != "" && filepath.Ext(f.Path) == ".csv"
 	}
 	return f.isImages() || IsTable(f.Path) || f.Auto.Model != "" && filepath.Ext(f.Path) != ".json" // a text may have lines like those of a job
 }

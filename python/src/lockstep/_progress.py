@@ -1,12 +1,15 @@
 """Progress bars for terminals and notebooks."""
 
 import sys
+import warnings
 from typing import Any
 
 
 def bar(progress: bool | None, description: str, **options: Any) -> Any:
     """Return a tqdm bar on standard error. If progress is None, it shows only in a terminal or a notebook."""
-    from tqdm.auto import tqdm  # in a notebook, importing it loads the widgets
+    with warnings.catch_warnings():
+        warnings.filterwarnings("ignore", "IProgress not found")  # without ipywidgets the bar is text, which will do
+        from tqdm.auto import tqdm  # in a notebook, importing it loads the widgets
 
     if progress is None:
         progress = "ipykernel" in sys.modules or (sys.stderr is not None and sys.stderr.isatty())
