@@ -78,7 +78,7 @@ for platform; do
 	mkdir "$work/$name"
 	go build -trimpath -ldflags "-s -w -X github.com/lockstep-ml/lockstep/internal/base/buildinfo.version=$version" -o "$work/$name/" ./cmd/lockstep
 	cp -r README.md CHANGELOG.md LICENSE docs "$work/$name"
-	rm -f "$work/$name"/docs/images/*.sh
+	rm -rf "$work/$name"/docs/{images/*.sh,site,site.sh}
 	licences >"$work/$name/LICENSES-OF-MODULES"
 	archive "$name"
 	deploy/wheel.sh "$platform" "$version" "$work/$name" "$out"
