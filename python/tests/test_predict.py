@@ -12,6 +12,7 @@ from cluster import run
 from polars.testing import assert_frame_equal
 
 import lockstep
+from lockstep._predictions import frame_of
 
 
 def parts(n: int = 90) -> pd.DataFrame:
@@ -38,6 +39,12 @@ def test_predictions_are_those_of_the_command_at_the_index_of_their_records(mode
     assert list(got["size"]) == list(records["size"])
     assert (got["probability_007"] + got["probability_08"] - 1).abs().max() < 1e-6
     assert got["error"].isna().all()
+
+
+def test_answers_of_a_language_model_have_the_index_of_their_prompts() -> None:
+    prompts = pd.DataFrame({"prompt": ["1+1?", "2+2?"]}, index=["a", "b"])
+    got = frame_of("record,text,finish_reason,error\n0,2,stop,\n1,4,length,\n", prompts, {2: 0, 3: 1}, [])
+    assert got.drop(columns="error").to_dict() == {"text": {"a": "2", "b": "4"}, "finish_reason": {"a": "stop", "b": "length"}}
 
 
 def test_polars_gets_polars(model: Path) -> None:

@@ -24,6 +24,9 @@ def frame_of(output: str, records: Any, rows: Mapping[int, int], keep: Sequence[
     names, *table = csv.reader(io.StringIO(output, newline=""))
     cells = {name: [row[i] or None for row in table] for i, name in enumerate(names) if (i, name) != (0, "line")}
     places = [rows[int(row[0])] for row in table] if names[0] == "line" else None  # a forecast is of no record
+    if names[0] == "record" and "finish_reason" in names:  # a language model numbers its answers
+        places = [int(row[0]) for row in table]
+        del cells["record"]
     where = []  # the series and the time of a forecast
     if "step" in names and "step" not in keep:
         where = names[0 if places is None else names.index("error") + 1 : names.index("step")]
