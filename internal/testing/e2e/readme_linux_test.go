@@ -4,14 +4,12 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
-	"encoding/json"
 	"flag"
 	"fmt"
 	"io"
 	"net"
 	"net/http"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strconv"
@@ -39,12 +37,14 @@ func TestREADME(t *testing.T) {
 	}
 	w := newWorld(t)
 	var relayed float64 // before the kill
-	for _, c := range transcript(t, "A cluster in two commands", w.hosts["first"].Address) {
+	_, text, _ := strings.Cut(readFile(t, filepath.Join("..", "..", "..", "README.md")), "\n## A cluster in two commands\n")
+	text, _, _ = strings.Cut(text, "\n## ")
+	for _, c := range transcript(strings.ReplaceAll(text, "10.0.0.1", w.hosts["first"].Address)) {
 		switch args := w.withTokens(c.args); args[0] + " " + args[1] {
 		case "lockstep up":
 			w.shows(c, w.background(c.machine, "Ctrl-C", args))
 		case "pkill -KILL":
-			w.killWhileTraining(c.machine)
+			w.killWhileTraining(c.machine, "laptop", "digits-1", 4)
 			relayed = w.relayed()
 		case "lockstep join":
 			if c.machine == "other" {
@@ -56,41 +56,8 @@ func TestREADME(t *testing.T) {
 			w.shows(c, w.foreground(c.machine, args...))
 		}
 	}
-	hashes := regexp.MustCompile(`weights sha256:\w{64}`).FindAllString(w.printed, -1)
-	if len(hashes) != 2 || hashes[0] != hashes[1] {
-		t.Errorf("want the same hash from the cluster and from train, got %q", hashes)
-	}
+	w.checkSameHash()
 	w.checkRecovery("other", w.relayed()-relayed)
-}
-
-// typed is a command of a transcript, with the lines of its output that are shown.
-type typed struct {
-	machine     string
-	args, shown []string
-}
-
-// transcript returns the commands in a section of README.md, for a coordinator at this address.
-func transcript(t *testing.T, heading, address string) (all []typed) {
-	_, text, _ := strings.Cut(readFile(t, filepath.Join("..", "..", "..", "README.md")), "\n## "+heading+"\n")
-	text, _, _ = strings.Cut(strings.ReplaceAll(text, "10.0.0.1", address), "\n## ")
-	prompt := regexp.MustCompile(`^(\w+)\$ ([^#]*)`)
-	for _, block := range regexp.MustCompile("(?s)```console\n(.*?)```").FindAllStringSubmatch(text, -1) {
-		for line := range strings.Lines(block[1]) {
-			if m := prompt.FindStringSubmatch(line); m != nil {
-				all = append(all, typed{machine: m[1], args: strings.Fields(m[2])})
-			} else {
-				all[len(all)-1].shown = append(all[len(all)-1].shown, strings.TrimSpace(line))
-			}
-		}
-	}
-	return all
-}
-
-// world has the machines of the transcript. Each has its own name, network and home directory.
-type world struct {
-	homes
-	hosts   map[string]netns.Host
-	printed string // by the commands so far
 }
 
 func newWorld(t *testing.T) *world {
@@ -113,66 +80,6 @@ func newWorld(t *testing.T) *world {
 	return w
 }
 
-// on returns the arguments of ip that run a command on a machine. All programs replace their process.
-func (w *world) on(machine string, args []string) []string {
-	home := filepath.Join(w.dir, machine)
-	return append([]string{"netns", "exec", w.hosts[machine].Namespace,
-		"env", "-i", "-C", home, "HOME=" + home, "LOCKSTEP_HOME=" + filepath.Join(home, ".lockstep"), "PATH=" + bin + ":" + os.Getenv("PATH"),
-		"unshare", "--uts", "sh", "-c", `echo "$0" >/proc/sys/kernel/hostname && exec "$@"`, machine}, args...)
-}
-
-// foreground runs a command, which must succeed, and returns its output.
-func (w *world) foreground(machine string, args ...string) string {
-	w.t.Helper()
-	out, err := exec.CommandContext(w.context(), "ip", w.on(machine, args)...).CombinedOutput()
-	if err != nil {
-		w.t.Fatalf("%s ran %v: %v\n%s", machine, args, err, out)
-	}
-	return string(out)
-}
-
-// background starts the one long command of a machine, and returns its output once that has the text.
-func (w *world) background(machine, text string, args []string) string {
-	w.t.Helper()
-	w.start(machine, "ip", nil, w.on(machine, args)...)
-	w.until(machine+" says "+text, func() bool { return strings.Contains(w.output(machine), text) })
-	return w.output(machine)
-}
-
-// output returns what the long command of a machine has printed. It ends the test if that is an error.
-func (w *world) output(machine string) string {
-	out := readFile(w.t, filepath.Join(w.dir, machine+".log"))
-	if strings.Count("\n"+out, "\nlockstep: ") > strings.Count(out, "lockstep: warning") {
-		w.t.Fatalf("%s:\n%s", machine, out)
-	}
-	return out
-}
-
-// withTokens replaces lks_KIND_… with the token that an earlier command has printed.
-func (w *world) withTokens(args []string) []string {
-	for i, arg := range args {
-		if prefix, ok := strings.CutSuffix(arg, "…"); ok {
-			args[i] = regexp.MustCompile(prefix + `\w+`).FindString(w.printed)
-		}
-	}
-	return args
-}
-
-// shows checks that the output has the lines of the transcript, in their order. An ellipsis stands for any text.
-func (w *world) shows(c typed, out string) {
-	w.t.Helper()
-	w.printed += out
-	w.t.Logf("%s$ %s", c.machine, tokenText.ReplaceAllString(strings.Join(c.args, " ")+"\n"+out, "lks_…"))
-	for _, line := range c.shown {
-		pattern := strings.ReplaceAll(regexp.QuoteMeta(strings.Join(strings.Fields(line), " ")), " ", " +")
-		at := regexp.MustCompile("(?m)^" + strings.ReplaceAll(pattern, "…", ".*") + "$").FindStringIndex(out)
-		if at == nil {
-			w.t.Fatalf("README.md shows %q, but the command does not print it there", line)
-		}
-		out = out[at[1]:]
-	}
-}
-
 // joinWorkers runs the line that up has printed on three machines, and waits until they know who is behind NAT.
 func (w *world) joinWorkers(args []string) {
 	if line := strings.Join(args, " "); !strings.Contains(w.printed, line+"\n") {
@@ -183,30 +90,6 @@ func (w *world) joinWorkers(args []string) {
 	w.background("office", "this worker is unreachable", args)
 }
 
-// digitsJob holds the fields of `lockstep jobs --json` that the test checks.
-type digitsJob struct {
-	State                   string
-	Epoch, Step, Parameters int
-	Members                 []any
-}
-
-func (w *world) job() (job digitsJob) {
-	noError(w.t, json.Unmarshal([]byte(w.foreground("laptop", "lockstep", "jobs", "digits-1", "--json")), &job))
-	return job
-}
-
-// killWhileTraining kills a worker once the ring of all four has made a step.
-func (w *world) killWhileTraining(machine string) {
-	w.until("four workers train", func() bool {
-		job := w.job()
-		if job.State == "succeeded" || job.State == "failed" {
-			w.t.Fatalf("the job has %s before the kill", job.State)
-		}
-		return len(job.Members) == 4 && job.Epoch+job.Step > 0
-	})
-	w.kill(machine)
-}
-
 // checkRecovery checks that the job lost a worker and went on through the relay: of the three workers that
 // are left, two neighbours are behind NAT.
 func (w *world) checkRecovery(killed string, relayedBytes float64) {
@@ -214,7 +97,7 @@ func (w *world) checkRecovery(killed string, relayedBytes float64) {
 	if !regexp.MustCompile(`(?s)generation \d+:[^\n]*\b` + killed + ` is (disconnected|lost).*checkpoint at epoch 11 `).MatchString(log) {
 		w.t.Errorf("the job did not lose %s before its last epochs:\n%s", killed, log)
 	}
-	if tenSteps := float64(10 * 4 * w.job().Parameters); relayedBytes < tenSteps {
+	if tenSteps := float64(10 * 4 * w.job("laptop", "digits-1").Parameters); relayedBytes < tenSteps {
 		w.t.Errorf("the coordinator relayed %.0f bytes after the kill, less than the gradients of ten steps:\n%s", relayedBytes, log)
 	}
 }
