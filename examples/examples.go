@@ -1,7 +1,8 @@
 // Package examples embeds the examples, so that `lockstep demo` and `lockstep example` have
 // them wherever the program is copied. A folder with a job.yaml is an example: its README.md
 // explains it, and data paths are relative to the folder. Most need public data, which
-// README.md names; data that the repository has are in the subfolder data, and are embedded too.
+// `lockstep example` downloads; data that the repository has are in the subfolder data, and are
+// embedded too.
 package examples
 
 import (

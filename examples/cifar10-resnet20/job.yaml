@@ -4,8 +4,8 @@ name: cifar10-resnet20
 data:
   format: images
   # This job only evaluates. Do not train on the images that it is evaluated on.
-  train: {path: cifar10-jpeg-test.tar.gz, under: test}
-  test: {path: cifar10-jpeg-test.tar.gz, under: test}
+  train: {path: cifar10-test.tar, under: test}
+  test: {path: cifar10-test.tar, under: test}
   size: 32
   mean: [0.485, 0.456, 0.406]
   std: [0.229, 0.224, 0.225]
@@ -33,8 +33,8 @@ model:
   - global_avg_pool
   - dense: {units: 10, name: linear}
 start:
-  weights: resnet20-12fca82f.safetensors
-  sha256: 6eb9661b05e8a2c32f76f0e99fe967bf1956d8384e75e39e8e1555adcbe20b60
+  weights: resnet20.safetensors
+  sha256: 02926273efb1deadb6dc654c7087baea932ef2026d9f854680d6858146d85838
 loss: cross_entropy
 optimizer: {sgd: {lr: 0.01, momentum: 0.9}}
 epochs: 1

@@ -2,6 +2,6 @@
 name: clothes-resnet18
 data:
   format: images
-  train: {path: clothing-dataset-small-96px.tar.gz, under: clothing-96px/train}
-  test: {path: clothing-dataset-small-96px.tar.gz, under: clothing-96px/test}
+  train: {path: clothing.tar, under: train}
+  test: {path: clothing.tar, under: test}
 model: hf://timm/resnet18.a1_in1k

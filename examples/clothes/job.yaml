@@ -4,8 +4,8 @@ name: clothes
 seed: 1
 data:
   format: images
-  train: {path: clothing-dataset-small-96px.tar.gz, under: clothing-96px/train}
-  test: {path: clothing-dataset-small-96px.tar.gz, under: clothing-96px/test}
+  train: {path: clothing.tar, under: train}
+  test: {path: clothing.tar, under: test}
   size: 32
   stretch: true
   mean: [0.485, 0.456, 0.406]
@@ -37,8 +37,8 @@ model:
   - flatten
   - dense: {units: 10, name: kind}
 start:
-  weights: resnet20-12fca82f.safetensors
-  sha256: 6eb9661b05e8a2c32f76f0e99fe967bf1956d8384e75e39e8e1555adcbe20b60
+  weights: resnet20.safetensors
+  sha256: 02926273efb1deadb6dc654c7087baea932ef2026d9f854680d6858146d85838
   skip: ['linear\..*']
 groups:
   - {match: ['(conv1|bn1|layer.*)\..*'], lr_factor: 0}

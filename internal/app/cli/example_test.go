@@ -1,12 +1,16 @@
 package cli
 
 import (
+	"fmt"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/lockstep-ml/lockstep/examples"
+	"github.com/lockstep-ml/lockstep/internal/app/usererr"
 	"github.com/lockstep-ml/lockstep/internal/testing/hubtest"
 )
 
@@ -21,7 +25,7 @@ func TestExamplesAreWhole(t *testing.T) {
 		t.Fatalf("%d examples, %v", len(all), err)
 	}
 	for _, e := range all {
-		if out, err := typed(t, "example", e.Name); err != nil || !strings.Contains(out, filepath.Join("examples", e.Name, "job.yaml")) {
+		if out, err := typed(t, "example", e.Name, "--no-data"); err != nil || !strings.Contains(out, filepath.Join("examples", e.Name, "job.yaml")) {
 			t.Errorf("%s: %v, printed %s", e.Name, err, out)
 		}
 		if _, err := os.Stat(filepath.Join("examples", e.Name, "README.md")); err != nil || e.Summary == "" {
@@ -57,5 +61,36 @@ func TestExampleKeepsChanges(t *testing.T) {
 	}
 	if text, _ := os.ReadFile(file); string(text) != "name: mine\n" {
 		t.Errorf("the job file is now %q", text)
+	}
+}
+
+// Scripts of releases that downloaded nothing also run without the internet. A wrong download is an error.
+func TestExampleWithoutItsData(t *testing.T) {
+	t.Chdir(t.TempDir())
+	for _, name := range []string{"HOME", "XDG_CACHE_HOME", "LocalAppData"} {
+		t.Setenv(name, t.TempDir())
+	}
+	mirror := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if !strings.HasSuffix(r.URL.Path, "/seattle-weather.csv") {
+			w.WriteHeader(http.StatusForbidden)
+		}
+		fmt.Fprintln(w, "please log in")
+	}))
+	defer mirror.Close()
+	t.Setenv("LOCKSTEP_MIRROR", mirror.URL)
+	out, err := typed(t, "example", "housing", "--json")
+	for _, want := range []string{"license: ", "warning: cannot download " + mirror.URL, "403", "repeat the command", `"data":false`, `"name":"housing"`} {
+		if err != nil || !strings.Contains(out, want) {
+			t.Errorf("%v, want %q in\n%s", err, want, out)
+		}
+	}
+	if _, err := os.Stat(filepath.Join("examples", "housing", "job.yaml")); err != nil {
+		t.Error(err)
+	}
+	if _, err := typed(t, "example", "wind"); err == nil || !strings.Contains(err.Error(), "SHA-256") {
+		t.Errorf("a wrong download gives the error %v", err)
+	}
+	if _, err := typed(t, "example", "wind", "--mirror", "mirror.example"); !usererr.IsUsage(err) {
+		t.Errorf("a mirror that is not a URL gives the error %v", err)
 	}
 }

@@ -52,7 +52,10 @@ const (
 
 // Open returns the tensors of a file as a safetensors file, sorted by name. Entries that are not tensors are left out.
 // The result reads r, and is safe for concurrent calls of ReadAt. Errors wrap ErrFormat, or are those of r.
-func Open(r io.ReaderAt, size int64) (*io.SectionReader, error) {
+func Open(r io.ReaderAt, size int64) (*io.SectionReader, error) { return OpenEntry(r, size, "") }
+
+// OpenEntry is Open for a checkpoint, a dict that has the state dict under a key. Without a key, the file is the state dict.
+func OpenEntry(r io.ReaderAt, size int64, key string) (*io.SectionReader, error) {
 	start := make([]byte, 32)
 	if _, err := r.ReadAt(start, 0); err != nil && !errors.Is(err, io.EOF) {
 		return nil, err
@@ -66,6 +69,9 @@ func Open(r io.ReaderAt, size int64) (*io.SectionReader, error) {
 	root, stored, err := read(io.NewSectionReader(r, 0, size))
 	if err != nil {
 		return nil, err
+	}
+	if d, ok := root.(*dict); ok && key != "" {
+		root = d.byName()[key]
 	}
 	return newView(r, size, root, stored)
 }

@@ -66,6 +66,20 @@ func TestFilesOfPyTorch(t *testing.T) {
 	}
 }
 
+func TestEntryOfACheckpoint(t *testing.T) {
+	data := file(t, "nested.bin")
+	if _, err := OpenEntry(bytes.NewReader(data), int64(len(data)), "absent"); !errors.Is(err, ErrFormat) {
+		t.Errorf("an absent key gives the error %v", err)
+	}
+	r, err := OpenEntry(bytes.NewReader(data), int64(len(data)), "model")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got, _, err := safetensors.Read(r); err != nil || len(got) != 1 || got[0].Name != "x" {
+		t.Errorf("tensors %v, error %v", got, err)
+	}
+}
+
 // legacy returns a file with a pickle, and a storage "0" of the int32 from 0 to count-1.
 func legacy(pickle string, count int) []byte {
 	data := []byte("\x80\x02" + legacyMagic + ".M\xe9\x03.}U\x0dlittle_endian\x88s." + pickle + ".]U\x010a.")

@@ -12,6 +12,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/lockstep-ml/lockstep/internal/app/exampledata"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 )
@@ -117,7 +118,7 @@ func gather(t *testing.T, example string, found map[string][]string) string {
 	for name := range names {
 		from := withChecksum(t, found[name], known)
 		if from == "" {
-			t.Skipf("below %s is no %s with the checksum in examples/%s/README.md", os.Getenv(e2eData), name, example)
+			t.Skipf("below %s is no %s with the checksum of the example %s", os.Getenv(e2eData), name, example)
 		}
 		if err := os.Symlink(from, filepath.Join(root, name)); err != nil {
 			t.Fatal(err)
@@ -126,22 +127,17 @@ func gather(t *testing.T, example string, found map[string][]string) string {
 	return root
 }
 
-// checksums returns the checksums in an example's README and in those that it links to.
+// checksums returns the checksums of an example's downloads, and those in its README.
 // Different datasets may have files with the same name.
 func checksums(t *testing.T, example string) map[string]bool {
 	t.Helper()
-	read := func(example string) string {
-		text, err := os.ReadFile(filepath.Join("..", "..", "..", "examples", example, "README.md"))
-		if err != nil {
-			t.Fatal(err)
-		}
-		return string(text)
-	}
-	text := read(example)
-	for _, link := range regexp.MustCompile(`\]\(\.\./([\w-]+)`).FindAllStringSubmatch(text, -1) {
-		text += read(link[1])
-	}
 	known := map[string]bool{}
+	for _, d := range exampledata.Of(example) {
+		for _, file := range d.Files {
+			known[file.SHA256] = true
+		}
+	}
+	text := readFile(t, filepath.Join("..", "..", "..", "examples", example, "README.md"))
 	for _, sum := range regexp.MustCompile(`\b[0-9a-f]{64}\b`).FindAllString(text, -1) {
 		known[sum] = true
 	}
@@ -153,7 +149,7 @@ func filesBelow(t *testing.T) map[string][]string {
 	t.Helper()
 	root := os.Getenv(e2eData)
 	if root == "" {
-		t.Skipf("%s is not set: a directory below which the files are that examples/*/README.md list", e2eData)
+		t.Skipf("%s is not set: a directory below which `lockstep example` has written the examples", e2eData)
 	}
 	root, err := filepath.Abs(root)
 	if err != nil {

@@ -2,6 +2,7 @@ package traincmd
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -9,26 +10,40 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/lockstep-ml/lockstep/examples"
 	"github.com/lockstep-ml/lockstep/internal/app/cli/cliflag"
 	"github.com/lockstep-ml/lockstep/internal/app/display"
+	"github.com/lockstep-ml/lockstep/internal/app/exampledata"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
 	"github.com/lockstep-ml/lockstep/internal/base/suggest"
+	"github.com/lockstep-ml/lockstep/internal/storage/atomicfile"
+	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
+	"github.com/lockstep-ml/lockstep/internal/storage/remote"
 )
+
+type exampleOptions struct {
+	json, noData bool
+	mirror       string
+}
 
 // NewExample returns the command example.
 func NewExample() *cobra.Command {
-	var asJSON bool
+	var o exampleOptions
 	cmd := &cobra.Command{
 		Use:   "example [NAME [FOLDER]]",
-		Short: "Write an example to a folder, to run and to change; without NAME, list them",
+		Short: "Write an example and its data to a folder; without NAME, list them",
 		Long: `Write an example to a folder: its job file, a README.md with its results, and its
-data if this program has them. For the others, README.md says where to get the data.
-Without FOLDER, the example goes to examples/NAME, where the documentation expects it.
-Without NAME, list all examples.
+data. Without FOLDER, the example goes to examples/NAME, where the documentation
+expects it. Without NAME, list all examples.
+
+Public data are downloaded from pinned URLs, verified with SHA-256, and cached.
+Files that exist are never replaced. If a download fails, the other files are
+still written, with a warning and the exit code 0; --json then says "data": false.
+Repeat the command to get what is missing.
 
 digits is what ` + "`lockstep demo`" + ` trains.`,
 		Example: "  lockstep example\n  lockstep example digits\n  lockstep example housing prices",
@@ -40,7 +55,7 @@ digits is what ` + "`lockstep demo`" + ` trains.`,
 			}
 			out := cmd.OutOrStdout()
 			switch {
-			case len(args) == 0 && asJSON:
+			case len(args) == 0 && o.json:
 				return display.JSONLine(out, all)
 			case len(args) == 0:
 				return listExamples(out, all)
@@ -57,27 +72,38 @@ digits is what ` + "`lockstep demo`" + ` trains.`,
 			if len(args) == 2 {
 				folder = args[1]
 			}
-			return writeExample(out, all[i], folder, asJSON)
+			return o.write(cmd, all[i], folder)
 		},
 	}
-	cliflag.JSON(cmd, &asJSON)
+	cliflag.JSON(cmd, &o.json)
+	cmd.Flags().BoolVar(&o.noData, "no-data", false, "download nothing, and print the URLs of the public data")
+	cmd.Flags().StringVar(&o.mirror, "mirror", "", "URL of a server that has each download https://HOST/PATH at URL/HOST/PATH")
 	return cmd
 }
 
 func listExamples(out io.Writer, all []examples.Example) error {
 	rows := [][]string{{"NAME", "DATA", "SUMMARY"}}
 	for _, e := range all {
-		data := "public"
+		var size int64
+		for _, d := range exampledata.Of(e.Name) {
+			size += d.Size
+		}
+		data := "your own"
 		if e.Data {
 			data = "included"
+		} else if size > 0 {
+			data = "public, " + blobstore.Bytes(size)
 		}
 		rows = append(rows, []string{e.Name, data, e.Summary})
 	}
 	return display.Table(out, rows)
 }
 
-// writeExample writes the example to the folder, and prints what to do with it.
-func writeExample(out io.Writer, e examples.Example, folder string, asJSON bool) error {
+// write writes the example to the folder, and prints what to do with it.
+func (o exampleOptions) write(cmd *cobra.Command, e examples.Example, folder string) error {
+	if o.mirror != "" && !remote.Is(o.mirror) {
+		return usererr.Usage(errors.New("--mirror must begin with https://, http:// or s3://"))
+	}
 	files, err := examples.Files(e.Name)
 	if err != nil {
 		return err
@@ -85,17 +111,52 @@ func writeExample(out io.Writer, e examples.Example, folder string, asJSON bool)
 	if err := unpack(folder, files); err != nil {
 		return fmt.Errorf("example %s: %w", e.Name, err)
 	}
-	job := filepath.Join(folder, "job.yaml")
-	if asJSON {
-		return display.JSONLine(out, map[string]string{"name": e.Name, "job": job})
+	complete := e.Data
+	if datasets := exampledata.Of(e.Name); len(datasets) > 0 {
+		if complete, err = o.download(cmd.Context(), cmd.ErrOrStderr(), datasets, folder); err != nil {
+			return fmt.Errorf("example %s: %w", e.Name, err)
+		}
 	}
-	if !e.Data {
-		_, err = fmt.Fprintf(out, "wrote %s; it needs public data: %s says where to get them\n", job, filepath.Join(folder, "README.md"))
-		return err
+	out, job, readme := cmd.OutOrStdout(), filepath.Join(folder, "job.yaml"), filepath.Join(folder, "README.md")
+	switch {
+	case o.json:
+		return display.JSONLine(out, map[string]any{"name": e.Name, "job": job, "data": complete})
+	case complete:
+		_, err = fmt.Fprintf(out, "wrote %s and its data; train it, or read %s first:\n  lockstep train %s\n", job, readme, job)
+	default:
+		_, err = fmt.Fprintf(out, "wrote %s without its data; %s describes them\n", job, readme)
 	}
-	_, err = fmt.Fprintf(out, "wrote %s and its data; train it, or change it first:\n  lockstep train %s\n", job, job)
 	return err
 }
+
+// download adds public data to the folder, and reports whether all are there. A failed download is only a warning:
+// scripts on machines without internet access write an example, and then train it with --data-root.
+func (o exampleOptions) download(ctx context.Context, log io.Writer, datasets []exampledata.Dataset, folder string) (bool, error) {
+	if o.noData {
+		fmt.Fprintln(log, strings.Join(exampledata.URLs(datasets), "\n"))
+		return false, nil
+	}
+	cache, err := remote.DefaultDir()
+	if err != nil { // the user has no home
+		if cache, err = os.MkdirTemp("", "lockstep-example-"); err != nil {
+			return false, err
+		}
+		defer os.RemoveAll(cache)
+	}
+	for _, d := range datasets {
+		err := exampledata.Fetcher{Cache: cache, Mirror: o.mirror, Log: log}.Fetch(ctx, d, folder)
+		if errors.Is(err, exampledata.ErrUnavailable) {
+			fmt.Fprintf(log, "warning: %v\n%s\n", err, offlineRemedy)
+			return false, nil
+		} else if err != nil {
+			return false, err
+		}
+	}
+	return true, nil
+}
+
+const offlineRemedy = `  check the connection, or set HTTPS_PROXY or --mirror, and repeat the command;
+  or run it on another machine, and copy the folder. The example digits needs no download`
 
 // unpack copies a tree of files to a folder. It refuses to replace files that differ, and then
 // writes nothing.
@@ -128,7 +189,7 @@ func unpack(folder string, files fs.FS) error {
 		if err := os.MkdirAll(filepath.Dir(to), 0o755); err != nil {
 			return err
 		}
-		if err := os.WriteFile(to, text, 0o644); err != nil {
+		if err := atomicfile.Write(to, atomicfile.Bytes(text)); err != nil {
 			return err
 		}
 	}

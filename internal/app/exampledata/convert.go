@@ -1,0 +1,168 @@
+package exampledata
+
+import (
+	"archive/tar"
+	"bytes"
+	"compress/gzip"
+	"crypto/sha256"
+	"encoding/csv"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/lockstep-ml/lockstep/internal/format/safetensors"
+	"github.com/lockstep-ml/lockstep/internal/format/torchfile"
+)
+
+// maxUnpacked bounds the bytes in an archive.
+const maxUnpacked = 256 << 20
+
+// repack returns a conversion from GitHub's archive of a repository to a tar file with some of its folders. GitHub does not
+// promise the same bytes each time; the result depends only on the names and contents of the files. Nothing is unpacked to disk.
+func repack(folders ...string) func([][]byte) ([]byte, error) {
+	return func(downloads [][]byte) ([]byte, error) {
+		unzipped, err := gzip.NewReader(bytes.NewReader(downloads[0]))
+		if err != nil {
+			return nil, err
+		}
+		r, files := tar.NewReader(io.LimitReader(unzipped, maxUnpacked)), map[string][]byte{}
+		for room := int64(maxUnpacked); ; {
+			h, err := r.Next()
+			if errors.Is(err, io.EOF) {
+				return pack(files)
+			} else if err != nil {
+				return nil, err
+			}
+			if room -= h.Size; room < 0 { // sparse files are larger than they are stored
+				return nil, errors.New("the archive is too large")
+			}
+			_, name, _ := strings.Cut(h.Name, "/") // after REPOSITORY-COMMIT
+			if folder, _, _ := strings.Cut(name, "/"); h.Typeflag == tar.TypeReg && fs.ValidPath(name) && slices.Contains(folders, folder) {
+				if files[name], err = io.ReadAll(r); err != nil {
+					return nil, err
+				}
+			}
+		}
+	}
+}
+
+func pack(files map[string][]byte) ([]byte, error) {
+	var out bytes.Buffer
+	w := tar.NewWriter(&out)
+	for _, name := range slices.Sorted(maps.Keys(files)) {
+		if err := w.WriteHeader(&tar.Header{Name: name, Mode: 0o644, Size: int64(len(files[name])), Format: tar.FormatUSTAR}); err != nil {
+			return nil, err
+		}
+		if _, err := w.Write(files[name]); err != nil {
+			return nil, err
+		}
+	}
+	err := w.Close()
+	return out.Bytes(), err
+}
+
+// checkpointWeights converts a PyTorch checkpoint of a DataParallel module to safetensors, with the names of the module itself.
+func checkpointWeights(downloads [][]byte) ([]byte, error) {
+	r, err := torchfile.OpenEntry(bytes.NewReader(downloads[0]), int64(len(downloads[0])), "state_dict")
+	if err != nil {
+		return nil, err
+	}
+	tensors, _, err := safetensors.ReadSized(r, r.Size())
+	if err != nil {
+		return nil, err
+	}
+	for i := range tensors {
+		tensors[i].Name = strings.TrimPrefix(tensors[i].Name, "module.")
+	}
+	var out bytes.Buffer
+	err = safetensors.Write(&out, tensors, nil)
+	return out.Bytes(), err
+}
+
+// withCRLF restores the line ends that git has changed.
+func withCRLF(downloads [][]byte) ([]byte, error) {
+	return bytes.ReplaceAll(downloads[0], []byte("\n"), []byte("\r\n")), nil
+}
+
+// shuffle sorts rows by the SHA-256 of their first field: an order that looks random, and never changes.
+func shuffle(rows [][]string) {
+	slices.SortStableFunc(rows, func(a, b []string) int {
+		x, y := sha256.Sum256([]byte(a[0])), sha256.Sum256([]byte(b[0]))
+		return bytes.Compare(x[:], y[:])
+	})
+}
+
+// questionPairs returns a conversion from a table of questions and intents to pairs of questions with the same intent.
+// No row is used twice.
+func questionPairs(perIntent int) func([][]byte) ([]byte, error) {
+	return func(downloads [][]byte) ([]byte, error) {
+		r := csv.NewReader(bytes.NewReader(downloads[0]))
+		r.FieldsPerRecord = 2
+		rows, err := r.ReadAll()
+		if err != nil {
+			return nil, err
+		}
+		rows = rows[min(1, len(rows)):]
+		shuffle(rows)
+		questions := map[string][]string{}
+		var pairs [][]string
+		for _, row := range rows {
+			intent := row[1]
+			all := append(questions[intent], strings.TrimSpace(row[0]))
+			if questions[intent] = all; len(all)%2 == 0 && len(all) <= 2*perIntent {
+				pairs = append(pairs, []string{all[len(all)-2], all[len(all)-1], intent})
+			}
+		}
+		var out bytes.Buffer
+		err = csv.NewWriter(&out).WriteAll(append([][]string{{"question", "similar", "intent"}}, pairs...))
+		return out.Bytes(), err
+	}
+}
+
+// maxCommand is the length in bytes of the longest command or description that commandQueries takes.
+const maxCommand = 64
+
+// commandQueries returns a conversion from the lines of descriptions and of their shell commands to JSON lines: the short ones of
+// ranks from to to-1, in shuffled order. No description or command has two ranks. With negatives, a row also has the next of these
+// commands that runs the same program, if there is one.
+func commandQueries(from, to int, negatives bool) func([][]byte) ([]byte, error) {
+	return func(downloads [][]byte) ([]byte, error) {
+		queries, commands := strings.Split(string(downloads[0]), "\n"), strings.Split(string(downloads[1]), "\n")
+		var rows [][]string
+		seen := map[string]bool{"": true}
+		for i := range min(len(queries), len(commands)) {
+			query, command := strings.TrimSpace(queries[i]), strings.TrimSpace(commands[i])
+			if !seen[query] && !seen[command] && max(len(query), len(command)) <= maxCommand {
+				rows, seen[query], seen[command] = append(rows, []string{command, query, strings.Fields(command)[0]}), true, true
+			}
+		}
+		if len(rows) < to {
+			return nil, fmt.Errorf("it has %d short commands, fewer than %d", len(rows), to)
+		}
+		shuffle(rows)
+		rows = rows[from:to]
+		var out bytes.Buffer
+		w := json.NewEncoder(&out)
+		w.SetEscapeHTML(false)
+		for i, row := range rows {
+			others, neg := slices.Concat(rows[i+1:], rows[:i]), []string{}
+			if j := slices.IndexFunc(others, func(other []string) bool { return other[2] == row[2] }); negatives && j >= 0 {
+				neg = others[j][:1]
+			}
+			err := w.Encode(struct {
+				Query string   `json:"query"`
+				Pos   []string `json:"pos"`
+				Neg   []string `json:"neg"`
+			}{row[1], row[:1], neg})
+			if err != nil {
+				return nil, err
+			}
+		}
+		return out.Bytes(), nil
+	}
+}
