@@ -33,7 +33,7 @@ not_in_nav: |
 nav:
   - Start:
       - README.md
-      - docs/quickstart*.md
+      - docs/quickstart.md
       - docs/troubleshooting.md
       - CHANGELOG.md
   - Training:
@@ -48,7 +48,7 @@ nav:
       - docs/commands.md
       - Job files: [docs/job-spec.md, docs/job/*.md]
       - Clusters and models: [docs/reference/*.md]
-  - Examples: [examples/README*.md, examples/*/README.md]
+  - Examples: [examples/README.md, examples/*/README.md]
   - Benchmarks:
       - Results: [bench/results/*.md]
       - Methods: [bench/*/README.md]
