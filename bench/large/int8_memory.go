@@ -3,7 +3,6 @@
 package main
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -13,8 +12,13 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
+	"sync"
 	"time"
 
+	"github.com/lockstep-ml/lockstep/internal/app/localcluster"
+	"github.com/lockstep-ml/lockstep/internal/app/runner"
+	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
 	"github.com/lockstep-ml/lockstep/internal/testing/randommodel"
 )
 
@@ -22,7 +26,7 @@ import (
 const memoryJob = `name: memory
 data: {format: language, train: text.txt, length: 512}
 model: {pretrained: ./model, mode: lora}
-steps: 1
+steps: 2
 global_batch: 1
 `
 
@@ -34,54 +38,116 @@ func qwen() map[string]randommodel.Llama {
 	}
 }
 
-// measureMemory trains models with random weights for one step.
+// measureMemory trains models with random weights for two steps.
 func measureMemory(flags *flag.FlagSet) func(context.Context, io.Writer) error {
-	lockstep := flags.String("lockstep", "dist/lockstep", "the program")
-	precision := flags.String("precision", "int8", "of the job")
+	var r randomRuns
+	flags.StringVar(&r.lockstep, "lockstep", "dist/lockstep", "the program")
+	flags.StringVar(&r.precision, "precision", "int8", "of the job")
 	layers := flags.Int("layers", 0, "replaces the number of layers")
+	clusterLayers := flags.Int("cluster-layers", 1, "the number of layers of the jobs on a cluster")
+	clusterOnly := flags.Bool("cluster-only", false, "run only the jobs on a cluster")
 	return func(ctx context.Context, w io.Writer) error {
 		if flags.NArg() == 0 {
 			return errors.New("name the sizes: 1.5b, 7b or both")
 		}
-		fmt.Fprint(w, "\nOne step of `lockstep train` on a record of 512 tokens, with LoRA of rank 16 on the shape of Qwen2.5 with random bfloat16 weights. "+
-			"The peak is the resident memory of all processes together, from the command to the model on disk.\n\n"+
-			"| size | layers | precision | peak, GB | seconds |\n| --- | ---: | --- | ---: | ---: |\n")
 		for _, size := range flags.Args() {
-			shape, ok := qwen()[size]
-			if !ok {
+			if _, ok := qwen()[size]; !ok {
 				return fmt.Errorf("no size %q: expected 1.5b or 7b", size)
 			}
-			shape.Layers = cmp.Or(*layers, shape.Layers)
-			peak, took, err := trainRandom(ctx, *lockstep, shape, *precision)
-			if err != nil {
+		}
+		if !*clusterOnly {
+			fmt.Fprint(w, trainHeading)
+			if err := r.each(ctx, w, flags.Args(), *layers, r.train); err != nil {
 				return err
 			}
-			fmt.Fprintf(w, "| %s | %d | %s | %.2f | %.0f |\n", size, shape.Layers, *precision, peak/1e9, took.Seconds())
 		}
-		return nil
+		fmt.Fprint(w, clusterHeading)
+		return r.each(ctx, w, flags.Args(), *clusterLayers, r.submitTwice)
 	}
 }
 
-// trainRandom returns the peak memory in bytes of a job with a random model, and its duration.
-func trainRandom(ctx context.Context, lockstep string, shape randommodel.Llama, precision string) (peak float64, took time.Duration, err error) {
-	dir, err := tempDir()
-	if err != nil {
-		return 0, 0, err
+const (
+	trainHeading = "\nTwo steps of `lockstep train --without-base` on records of 512 tokens, with LoRA of rank 16 on the shape of Qwen2.5 with random bfloat16 weights. " +
+		"The peaks are those from the command to the model on disk: the resident memory of all processes together, and all their files with the base.\n\n" +
+		"| size | layers | precision | peak memory, GB | peak disk, GB | base, GB | model file, GB | seconds |\n| --- | ---: | --- | ---: | ---: | ---: | ---: | ---: |\n"
+	clusterHeading = "\nThat job twice with different seeds, on a cluster of one coordinator and one worker, with `lockstep submit --upload always`. " +
+		"The columns are the files that each job leaves in their data directories together. Those of the second grow with the layers, like the model file above.\n\n" +
+		"| size | layers | precision | base, GB | first job, GB | second job, GB |\n| --- | ---: | --- | ---: | ---: | ---: |\n"
+)
+
+// randomRuns runs memoryJob.
+type randomRuns struct{ lockstep, precision string }
+
+// each writes a row for each size, with the cells that measure returns for a folder with the job and its model.
+func (r randomRuns) each(ctx context.Context, w io.Writer, sizes []string, layers int, measure func(ctx context.Context, dir string) (string, error)) error {
+	for _, size := range sizes {
+		shape := qwen()[size]
+		shape.Layers = cmp.Or(layers, shape.Layers)
+		dir, err := tempDir()
+		if err != nil {
+			return err
+		}
+		var cells string
+		err = errors.Join(shape.Write(filepath.Join(dir, "model")), os.WriteFile(filepath.Join(dir, "job.yaml"), []byte(memoryJob), 0o644),
+			os.WriteFile(filepath.Join(dir, "text.txt"), []byte(randommodel.Text(2*513)), 0o644))
+		if err == nil {
+			cells, err = measure(ctx, dir)
+		}
+		if err = errors.Join(err, os.RemoveAll(dir)); err != nil {
+			return err
+		}
+		fmt.Fprintf(w, "| %s | %d | %s | %s |\n", size, shape.Layers, r.precision, cells)
 	}
-	defer os.RemoveAll(dir)
-	job := filepath.Join(dir, "job.yaml")
-	err = errors.Join(shape.Write(filepath.Join(dir, "model")), os.WriteFile(job, []byte(memoryJob), 0o644),
-		os.WriteFile(filepath.Join(dir, "text.txt"), []byte(randommodel.Text(513)), 0o644))
-	if err != nil {
-		return 0, 0, err
+	return nil
+}
+
+// command returns a command for the job in dir, which keeps all its files there.
+func (r randomRuns) command(ctx context.Context, dir, name string, args ...string) *exec.Cmd {
+	cmd := exec.CommandContext(ctx, r.lockstep, append([]string{name, filepath.Join(dir, "job.yaml"), "--set", "precision=" + r.precision}, args...)...)
+	cmd.Env = append(os.Environ(), "TMPDIR="+dir)
+	for _, variable := range []string{"HOME", "RUNS", "DATA_CACHE", "CHECKPOINT_DIR"} {
+		cmd.Env = append(cmd.Env, "LOCKSTEP_"+variable+"="+filepath.Join(dir, strings.ToLower(variable)))
 	}
-	cmd := exec.CommandContext(ctx, lockstep, "train", job, "--set", "precision="+precision, "--runs", "none",
-		"--checkpoint-dir", filepath.Join(dir, "checkpoints"), "--out", filepath.Join(dir, "out.safetensors"))
-	var output bytes.Buffer
-	cmd.Stdout, cmd.Stderr = &output, &output
+	cmd.Stdout, cmd.Stderr = os.Stderr, os.Stderr
+	return cmd
+}
+
+func (r randomRuns) train(ctx context.Context, dir string) (cells string, err error) {
+	out := filepath.Join(dir, "out.safetensors")
+	watching, stop := context.WithCancel(ctx)
+	var disk float64
+	var watcher sync.WaitGroup
+	watcher.Go(func() {
+		for ctxtime.Sleep(watching, 200*time.Millisecond) == nil {
+			disk = max(disk, diskUse(dir))
+		}
+	})
 	begin := time.Now()
-	if peak, err = runWatched(cmd); err != nil {
-		return 0, 0, fmt.Errorf("%s: %w\n%s", cmd, err, &output)
+	memory, err := runWatched(r.command(ctx, dir, "train", "--without-base", "--out", out))
+	stop()
+	watcher.Wait()
+	return fmt.Sprintf("%.2f | %.2f | %.2f | %.3f | %.0f", memory/1e9, disk/1e9, diskUse(filepath.Join(dir, "model"))/1e9, diskUse(out)/1e9, time.Since(begin).Seconds()), err
+}
+
+func (r randomRuns) submitTwice(ctx context.Context, dir string) (cells string, err error) {
+	data := filepath.Join(dir, "cluster")
+	cluster, err := localcluster.Start(ctx, localcluster.Config{Program: r.lockstep, Coordinators: 1, Workers: 1, Dir: data, Ready: runner.Ready,
+		Env: []string{"LOCKSTEP_WORKER_TTL=1m"}}) // a pause of a busy machine is not a failure
+	if err != nil {
+		return "", err
 	}
-	return peak, time.Since(begin), nil
+	defer func() { err = errors.Join(err, cluster.Stop()) }()
+	cells = fmt.Sprintf("%.2f", diskUse(filepath.Join(dir, "model"))/1e9)
+	known := map[string]bool{}
+	newFiles(data, known)
+	for _, seed := range []string{"seed=1", "seed=2"} {
+		if err := r.command(ctx, dir, "submit", "--set", seed, "--upload", "always", "--watch", "--coordinators", cluster.Coordinators()[0]).Run(); err != nil {
+			return "", err
+		}
+		if err := ctxtime.Sleep(ctx, 5*time.Second); err != nil { // the checkpoints of a job that has succeeded are deleted
+			return "", err
+		}
+		cells += fmt.Sprintf(" | %.3f", newFiles(data, known)/1e9)
+	}
+	return cells, nil
 }

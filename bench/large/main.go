@@ -9,7 +9,7 @@
 //	go run ./bench/large scale [NETWORK…]     two workers against one and against DDP; needs root
 //	go run ./bench/large cores [NETWORK…]     an estimate of the speed on many cores
 //	go run ./bench/large profile NETWORK      a CPU profile of some steps
-//	go run ./bench/large int8-memory SIZE…    the peak memory of LoRA on 1.5b or 7b parameters in int8
+//	go run ./bench/large int8-memory SIZE…    the peak memory and disk use of LoRA on 1.5b or 7b parameters in int8
 //	go run ./bench/large int8-accuracy        the test loss of LoRA in int8 against float32
 //
 // A NETWORK may also be a group of networks.go. Each command lists its flags with -h. peer.py runs
@@ -44,7 +44,7 @@ func main() {
 	case "profile":
 		table.Main("Profile", profile)
 	case "int8-memory":
-		table.Main("Memory of LoRA on large models", measureMemory)
+		table.Main("Memory and disk use of LoRA on large models", measureMemory)
 	case "int8-accuracy":
 		table.Main("Accuracy of int8", compareAccuracy)
 	default:

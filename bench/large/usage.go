@@ -8,6 +8,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"time"
 )
 
@@ -61,4 +62,24 @@ func busySeconds() float64 {
 	var user, nice, system, idle, waiting, irq, softIRQ, stolen float64 // in hundredths of a second
 	fmt.Sscan(strings.TrimPrefix(string(text), "cpu"), &user, &nice, &system, &idle, &waiting, &irq, &softIRQ, &stolen)
 	return (user + nice + system + irq + softIRQ + stolen) / 100
+}
+
+// diskUse returns the bytes that the files at or below a path take. Hard links count once.
+func diskUse(path string) float64 { return newFiles(path, map[string]bool{}) }
+
+// newFiles is diskUse for the files that are not known. It adds their paths to known.
+func newFiles(top string, known map[string]bool) (bytes float64) {
+	inodes := map[uint64]bool{}
+	_ = filepath.Walk(top, func(path string, info os.FileInfo, err error) error {
+		if err != nil { // it was deleted meanwhile
+			return nil
+		}
+		s := info.Sys().(*syscall.Stat_t)
+		if !inodes[s.Ino] && !known[path] {
+			bytes += float64(s.Blocks * 512)
+		}
+		inodes[s.Ino], known[path] = true, true
+		return nil
+	})
+	return bytes
 }

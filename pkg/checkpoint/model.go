@@ -2,6 +2,7 @@ package checkpoint
 
 import (
 	"bufio"
+	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
@@ -9,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"github.com/lockstep-ml/lockstep/internal/delta"
 	"github.com/lockstep-ml/lockstep/internal/format/safetensors"
 	"github.com/lockstep-ml/lockstep/internal/storage/atomicfile"
 )
@@ -35,7 +37,8 @@ func SaveModel(path string, tensors []Tensor, metadata map[string]string) (Entry
 }
 
 // LoadModel reads a safetensors file, written by SaveModel or by another program. The
-// entry contains the digest of the file. All floating-point types arrive as float32.
+// entry contains the digest of the file. All floating-point types arrive as float32. A file that was written
+// without its base is read, and described, as the self-contained model.
 func LoadModel(path string) ([]Tensor, map[string]string, Entry, error) {
 	return loadModel(path, safetensors.ReadSized)
 }
@@ -46,19 +49,16 @@ func LoadModelBF16(path string) ([]Tensor, map[string]string, Entry, error) {
 }
 
 func loadModel(path string, read func(io.Reader, int64) ([]Tensor, map[string]string, error)) ([]Tensor, map[string]string, Entry, error) {
-	f, err := os.Open(path)
+	f, err := delta.Open(path)
 	if err != nil {
 		return nil, nil, Entry{}, fmt.Errorf("model: %w", err)
 	}
 	defer f.Close() // opened for reading, so no data can be lost
-	info, err := f.Stat()
-	if err != nil {
-		return nil, nil, Entry{}, fmt.Errorf("model: %w", err)
-	}
 	h := &hashWriter{w: io.Discard, hash: sha256.New()}
-	tensors, metadata, err := read(io.TeeReader(bufio.NewReaderSize(f, 64<<10), h), info.Size())
-	if err != nil {
+	tensors, metadata, err := read(io.TeeReader(bufio.NewReaderSize(f, 64<<10), h), f.Size())
+	sum := hex.EncodeToString(h.hash.Sum(nil))
+	if err = cmp.Or(err, f.Verify(sum)); err != nil {
 		return nil, nil, Entry{}, fmt.Errorf("model %s: %w", path, err)
 	}
-	return tensors, metadata, Entry{Path: path, SHA256: hex.EncodeToString(h.hash.Sum(nil)), Bytes: h.size}, nil
+	return tensors, metadata, Entry{Path: path, SHA256: sum, Bytes: h.size}, nil
 }

@@ -23,14 +23,30 @@ const idleTimeout = 30 * time.Second
 // Download writes the model of a succeeded job, or of the winner of a search, to w and verifies its hash.
 // A transfer that breaks off continues at another coordinator. After an error, discard what w has.
 func (c *Client) Download(ctx context.Context, id string, w io.Writer) error {
+	return c.download(ctx, &pb.DownloadRequest{JobId: id}, w)
+}
+
+// DownloadWithoutBase is Download for a small file that lacks the frozen weights, and names the files that have them
+// by their SHA-256. If the model has no such base, it writes the self-contained file.
+func (c *Client) DownloadWithoutBase(ctx context.Context, id string, w io.Writer) error {
+	return c.download(ctx, &pb.DownloadRequest{JobId: id, WithoutBase: true}, w)
+}
+
+// DownloadBase is Download for the file of a model's base that has this hex SHA-256. It is for administrators.
+func (c *Client) DownloadBase(ctx context.Context, id, sum string, w io.Writer) error {
+	return c.download(ctx, &pb.DownloadRequest{JobId: id, BaseSha256: sum}, w)
+}
+
+func (c *Client) download(ctx context.Context, r *pb.DownloadRequest, w io.Writer) error {
 	h := sha256.New()
-	d := &download{id: id, to: io.MultiWriter(w, h)}
-	if err := unmark(c.retry(ctx, d.attempt)); err != nil {
-		return err
+	d := &download{request: r, to: io.MultiWriter(w, h)}
+	err := unmark(c.retry(ctx, d.attempt))
+	want := cmp.Or(r.BaseSha256, d.sha256)
+	if err == nil && want == "" {
+		want, err = c.modelHash(ctx, r.JobId)
 	}
-	want, err := c.modelHash(ctx, id)
 	if got := hex.EncodeToString(h.Sum(nil)); err == nil && got != want {
-		return fmt.Errorf("the model of %s arrived damaged, with sha256 %s instead of %s: download it again", id, got, want)
+		return fmt.Errorf("the model of %s arrived damaged, with sha256 %s instead of %s: download it again", r.JobId, got, want)
 	}
 	return err
 }
@@ -48,7 +64,8 @@ func (c *Client) modelHash(ctx context.Context, id string) (string, error) {
 
 // download is a model on its way.
 type download struct {
-	id      string
+	request *pb.DownloadRequest
+	sha256  string // of a file that is not the self-contained model
 	to      io.Writer
 	written int64
 }
@@ -59,7 +76,7 @@ func (d *download) attempt(ctx context.Context, jobs pb.JobsClient) (worked bool
 	defer cancel(nil)
 	idle := time.AfterFunc(idleTimeout, func() { cancel(status.Errorf(codes.Unavailable, "received nothing for %s", idleTimeout)) })
 	defer idle.Stop()
-	stream, err := jobs.Download(ctx, &pb.DownloadRequest{JobId: d.id})
+	stream, err := jobs.Download(ctx, d.request)
 	if err != nil {
 		return false, cmp.Or(context.Cause(ctx), err)
 	}
@@ -67,6 +84,7 @@ func (d *download) attempt(ctx context.Context, jobs pb.JobsClient) (worked bool
 	_, err = each(stream, func(m *pb.DownloadResponse) error {
 		idle.Stop()
 		defer idle.Reset(idleTimeout)
+		d.sha256 = cmp.Or(m.Sha256, d.sha256)
 		n, err := d.to.Write(m.Data[min(d.written-got, int64(len(m.Data))):])
 		got, total, worked = got+int64(len(m.Data)), max(total, m.TotalBytes), worked || n > 0
 		d.written += int64(n)
@@ -88,11 +106,23 @@ func (c *Client) RestoreModel(ctx context.Context, id string, open func() (io.Re
 	if err != nil {
 		return err
 	}
-	if err := c.send(ctx, blobstore.Output(f, open), nil); err != nil {
-		return err
+	return c.RestoreParts(ctx, id, &pb.CommitRequest{File: f.Part()}, func(string) (io.ReadCloser, error) { return open() })
+}
+
+// RestoreParts is RestoreModel for the files of a model whose hashes are known, as those of a backup are.
+// open returns the file with a hex SHA-256. It is not called for those that the cluster has.
+func (c *Client) RestoreParts(ctx context.Context, id string, model *pb.CommitRequest, open func(sum string) (io.ReadCloser, error)) error {
+	files := blobstore.FilesOf(model.Parts)
+	if len(files) == 0 {
+		files = append(files, blobstore.FileOf(model.File))
+	}
+	for _, f := range files {
+		if err := c.send(ctx, blobstore.Output(f, func() (io.ReadCloser, error) { return open(f.SHA256) }), nil); err != nil {
+			return err
+		}
 	}
 	return c.retryConn(ctx, func(ctx context.Context, conn *grpc.ClientConn) (bool, error) {
-		_, err := pb.NewStorageClient(conn).Commit(ctx, &pb.CommitRequest{JobId: id, File: f.Part()})
+		_, err := pb.NewStorageClient(conn).Commit(ctx, &pb.CommitRequest{JobId: id, File: model.File, Parts: model.Parts})
 		return false, err
 	})
 }

@@ -15,11 +15,28 @@ type Blob struct {
 
 func (k Checkpoint) blob() Blob { return Blob{k.SHA256, k.Bytes} }
 
-// Blobs returns the checkpoints and the model that every coordinator must keep for the job.
-func (j *Job) Blobs() (all []Blob) {
-	if j.Model != (Blob{}) {
-		all = append(all, j.Model)
+// Base describes the frozen weights that the model of a job is expected to share with other jobs.
+type Base struct {
+	ID    string `json:"id,omitempty"`    // equal for jobs that start from the same files
+	Bytes int64  `json:"bytes,omitempty"` // at least
+	// InPlace means that the coordinators read these files where the workers do, and keep no copy.
+	InPlace bool `json:"in_place,omitempty"`
+}
+
+// ModelBlobs returns the files in which the coordinators keep the model.
+func (j *Job) ModelBlobs() []Blob {
+	if len(j.ModelParts) > 0 || j.Model == (Blob{}) {
+		return slices.Clip(j.ModelParts)
 	}
+	return []Blob{j.Model}
+}
+
+// BaseBlobs returns those of ModelBlobs that other jobs may share.
+func (j *Job) BaseBlobs() []Blob { return j.ModelParts[min(len(j.ModelParts), 1):] }
+
+// Blobs returns the checkpoints and the files of the model that every coordinator must keep for the job.
+func (j *Job) Blobs() []Blob {
+	all := slices.Clone(j.ModelBlobs())
 	if k := j.stored(); k != nil {
 		all = append(all, k.blob())
 	}
@@ -70,6 +87,8 @@ type Stored struct {
 	// Key must be the job's key, which changes with a rollback.
 	Key  string `json:"key"`
 	Blob Blob   `json:"blob"`
+	// Parts become Job.ModelParts.
+	Parts []Blob `json:"parts,omitempty"`
 	// Cursor is nil for the model.
 	Cursor *Cursor `json:"cursor,omitempty"`
 }
@@ -81,6 +100,8 @@ func (o *Stored) Wanted(j *Job) error {
 	switch k := j.stored(); {
 	case o.Blob.SHA256 == "":
 		return fmt.Errorf("%w: file without checksum", ErrInvalid)
+	case len(o.Parts) > 0 && (o.Cursor != nil || j.Phase == Succeeded && !slices.Equal(o.Parts, j.ModelParts)):
+		return fmt.Errorf("%w: these are not the parts of the model", ErrInvalid)
 	case o.Key != j.Key:
 		return fmt.Errorf("%w: the job was rolled back", ErrStale)
 	case j.Phase == Succeeded && (o.Cursor != nil || o.Blob.SHA256 != j.WeightsSHA):
@@ -97,7 +118,7 @@ func (o *Stored) apply(s *State, c Command) (string, error) {
 			return err
 		}
 		if o.Cursor == nil {
-			j.Model, j.ModelLost = o.Blob, false
+			j.Model, j.ModelParts, j.ModelLost = o.Blob, o.Parts, false
 			return nil
 		}
 		j.unstore()
@@ -129,11 +150,12 @@ func (*Lost) kind() string { return "lost" }
 
 func (o *Lost) apply(s *State, c Command) (string, error) {
 	return s.change(o.Job, func(j *Job) error {
-		if !slices.Contains(j.Blobs(), o.Blob) || j.ModelLost && j.Model == o.Blob {
+		ofModel := slices.Contains(j.ModelBlobs(), o.Blob)
+		if !slices.Contains(j.Blobs(), o.Blob) || j.ModelLost && ofModel {
 			return fmt.Errorf("%w: it does not need the file", ErrStale)
 		}
 		what := "checkpoint"
-		if j.Model == o.Blob {
+		if ofModel {
 			j.ModelLost, what = true, "model"
 		}
 		if k := j.stored(); k != nil && k.blob() == o.Blob {

@@ -255,7 +255,7 @@ func (o *Done) apply(s *State, c Command) (string, error) {
 		j.extend(o.History)
 		j.addTestResults(o.History)
 		if j.WeightsSHA = o.WeightsSHA; j.Model.SHA256 != o.WeightsSHA {
-			j.Model = Blob{}
+			j.Model, j.ModelParts = Blob{}, nil
 		}
 		j.unstore()
 		j.Provenance.Since, j.Provenance.Fallbacks = nil, nil

@@ -119,10 +119,12 @@ func (s *State) LosingTrials() []*Job {
 	return trials
 }
 
-// StoredBytes returns the size of the job's Blobs.
+// StoredBytes returns the size of the job's Blobs, without its BaseBlobs.
 func (j *Job) StoredBytes() (bytes int64) {
 	for _, b := range slices.Compact(j.Blobs()) {
-		bytes += b.Size
+		if !slices.Contains(j.BaseBlobs(), b) {
+			bytes += b.Size
+		}
 	}
 	return bytes
 }

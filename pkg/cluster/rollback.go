@@ -87,7 +87,7 @@ func (j *Job) rollBack(to Fallback) {
 		k.Workers, k.Copied = nil, false
 		j.Checkpoints = []Checkpoint{k}
 	}
-	j.Cursor, j.Reached, j.Model, j.Abandoned = k.Cursor, k.Cursor, Blob{}, nil
+	j.Cursor, j.Reached, j.Model, j.ModelParts, j.Abandoned = k.Cursor, k.Cursor, Blob{}, nil, nil
 	j.History = slices.Clip(j.History[:len(j.History)-len(Since(j.History, int(k.Cursor.Epoch)))])
 	p.Fallbacks = slices.DeleteFunc(slices.Clone(p.Fallbacks), func(f Fallback) bool { return f.Before >= to.Before })
 	p.Since = maps.Clone(p.Since)

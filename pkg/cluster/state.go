@@ -93,7 +93,8 @@ type Job struct {
 	StepsPerEpoch int64 `json:"steps_per_epoch"`
 	Records       int64 `json:"records"`
 	Parameters    int64 `json:"parameters"`
-	// Cost, Verifies and MemoryAdvice are as in Submit.
+	// Base, Cost, Verifies and MemoryAdvice are as in Submit.
+	Base         Base     `json:"base,omitzero"`
 	Cost         cost.Job `json:"cost,omitzero"`
 	Verifies     bool     `json:"verifies,omitempty"`
 	MemoryAdvice string   `json:"memory_advice,omitempty"`
@@ -147,6 +148,8 @@ type Job struct {
 	Abandoned *Checkpoint `json:"abandoned,omitempty"`
 	// Model is the model file once a quorum of the coordinators has it.
 	Model Blob `json:"model,omitzero"`
+	// ModelParts are the files that they have instead, if any: its delta, and then its base, which other jobs may share.
+	ModelParts []Blob `json:"model_parts,omitempty"`
 	// ModelLost means that all their copies were found damaged or missing.
 	ModelLost bool `json:"model_lost,omitempty"`
 	// Provenance records which workers have affected which states.

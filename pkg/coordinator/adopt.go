@@ -40,9 +40,9 @@ func (l *leader) adoptModels() {
 			if !j.LacksModel() || !retries[j.ID].due() || l.ctx.Err() != nil {
 				continue
 			}
-			model, err := l.fetchModel(l.ctx, j)
+			model, parts, err := l.fetchModel(l.ctx, j)
 			if err == nil {
-				err = l.c.commitBlob(l.ctx, &cluster.Stored{Job: j.ID, Key: j.Key, Blob: cluster.Blob(model)})
+				err = l.c.commitBlob(l.ctx, &cluster.Stored{Job: j.ID, Key: j.Key, Blob: cluster.Blob(model), Parts: parts})
 			}
 			if retries[j.ID] = retries[j.ID].failed(); err == nil {
 				l.log.Info("model adopted", zap.String("job", j.ID))
@@ -51,26 +51,41 @@ func (l *leader) adoptModels() {
 	}
 }
 
-// fetchModel makes sure that this node has an intact copy of the model of a succeeded job.
-func (l *leader) fetchModel(ctx context.Context, j *cluster.Job) (model blobstore.File, err error) {
+// fetchModel makes sure that this node has an intact copy of the model of a succeeded job, or else of the parts that it returns.
+func (l *leader) fetchModel(ctx context.Context, j *cluster.Job) (model blobstore.File, parts []cluster.Blob, err error) {
 	if model = blobstore.File(j.Model); model.SHA256 != "" {
-		if err = l.c.outputs.fetch(ctx, j.ID, model); !errors.Is(err, blobstore.ErrAbsent) {
-			return model, err
+		err = l.c.outputs.fetch(ctx, j.ID, model, blobstore.FilesOf(toParts(j.ModelParts))...)
+		if !errors.Is(err, blobstore.ErrAbsent) {
+			return model, j.ModelParts, err
 		}
 	}
-	failed := l.fromWorkers(ctx, j, func(f blobstore.File, r io.Reader) error {
+	if len(j.ModelParts) > 0 && l.adoptParts(ctx, j) == nil {
+		return model, j.ModelParts, nil
+	}
+	failed := l.fromWorkers(ctx, j, nil, func(f blobstore.File, r io.Reader) error {
 		model = f
 		return l.c.data.store.Put(ctx, f, r)
 	})
 	if failed == nil {
-		return model, nil
+		return model, nil, nil
 	}
-	return model, errors.Join(err, failed)
+	return model, nil, errors.Join(err, failed)
 }
 
-// fromWorkers calls use with one copy of a job's model after the other, until it returns nil.
+// adoptParts takes the parts of a model that this node lacks from workers.
+func (l *leader) adoptParts(ctx context.Context, j *cluster.Job) error {
+	store := l.c.data.store
+	for _, part := range store.Missing(blobstore.FilesOf(toParts(j.ModelParts))) {
+		if err := l.fromWorkers(ctx, j, part.Part(), func(f blobstore.File, r io.Reader) error { return store.Put(ctx, f, r) }); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// fromWorkers calls use with one copy of a job's model, or of a part of it, after the other, until it returns nil.
 // Reading a damaged copy ends with an error.
-func (l *leader) fromWorkers(ctx context.Context, j *cluster.Job, use func(blobstore.File, io.Reader) error) error {
+func (l *leader) fromWorkers(ctx context.Context, j *cluster.Job, part *pb.FilePart, use func(blobstore.File, io.Reader) error) error {
 	if err := l.awaitAny(ctx, j.Members); err != nil {
 		return err
 	}
@@ -79,7 +94,7 @@ func (l *leader) fromWorkers(ctx context.Context, j *cluster.Job, use func(blobs
 	for i, m := range slices.Concat(holders, l.sampleWorkers(1, j.Labels)) {
 		err, inS3 := errors.New("not alive"), i >= len(holders)
 		if address := l.addressOf(m.Worker); address != "" {
-			err = l.c.readModel(ctx, m.Worker, address, j, inS3, use)
+			err = l.c.readModel(ctx, m.Worker, address, j, &pb.FetchModelRequest{JobId: j.Key, Copy: inS3, Part: part}, use)
 		}
 		switch {
 		case err == nil:
@@ -93,7 +108,7 @@ func (l *leader) fromWorkers(ctx context.Context, j *cluster.Job, use func(blobs
 	return cmp.Or(errors.Join(errs...), blobstore.ErrAbsent)
 }
 
-func (c *Coordinator) readModel(ctx context.Context, worker, address string, j *cluster.Job, inS3 bool, use func(blobstore.File, io.Reader) error) error {
+func (c *Coordinator) readModel(ctx context.Context, worker, address string, j *cluster.Job, r *pb.FetchModelRequest, use func(blobstore.File, io.Reader) error) error {
 	conn, err := c.connTo(worker, address)
 	if err != nil {
 		return err
@@ -102,7 +117,7 @@ func (c *Coordinator) readModel(ctx context.Context, worker, address string, j *
 	defer cancel()
 	late := time.AfterFunc(fetchTimeout+slowlink.Time(slowlink.MaxChunk)+4*blobstore.ReadTime(j.Model.Size), cancel) // the worker first copies it from S3
 	defer late.Stop()
-	from, err := pb.NewPeerClient(conn).FetchModel(ctx, &pb.FetchModelRequest{JobId: j.Key, Copy: inS3})
+	from, err := pb.NewPeerClient(conn).FetchModel(ctx, r)
 	if err != nil {
 		return err
 	}
@@ -117,6 +132,9 @@ func (c *Coordinator) readModel(ctx context.Context, worker, address string, j *
 		return chunk.GetData(), err
 	})
 	f := blobstore.File{SHA256: j.WeightsSHA, Size: first.TotalBytes}
+	if r.Part != nil {
+		f = blobstore.FileOf(r.Part)
+	}
 	if f.Size <= 0 {
 		return blobstore.ErrDiffers
 	}

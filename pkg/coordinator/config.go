@@ -51,6 +51,9 @@ type Config struct {
 	// SharedCache means that all workers have the same ImageCache, and read the shards of jobs from
 	// there. The blob store then gets no copy of them.
 	SharedCache bool
+	// BaseInPlace means that the cluster lasts for one command on one machine. The files that models start from
+	// are then read where they are, and the blob store gets no copy.
+	BaseInPlace bool
 	// ImageCache is a directory for prepared datasets, which the nodes of one machine can share; empty
 	// means one in DataDir. Jobs may not name its files.
 	ImageCache string

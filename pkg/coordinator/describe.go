@@ -51,6 +51,10 @@ func (l *leader) examine(ctx context.Context, j *cluster.Job) ([]byte, error) {
 	budget := min(max(j.EndedAt.Sub(j.StartedAt)/50, minExamineTime), maxExamineTime)
 	ctx, cancel := context.WithTimeout(ctx, budget+loadTimeout)
 	defer cancel()
+	request := &pb.ExamineRequest{Job: toAssignment(j), BudgetMs: budget.Milliseconds(), ModelSha256: j.WeightsSHA, ModelBytes: j.Model.Size}
+	if len(j.ModelParts) > 0 {
+		request.Delta = toParts(j.ModelParts)[0]
+	}
 	var errs []error
 	for _, m := range slices.Concat(l.serving(j.Members, j.Labels), l.sampleWorkers(1, j.Labels)) {
 		address := l.addressOf(m.Worker)
@@ -61,8 +65,7 @@ func (l *leader) examine(ctx context.Context, j *cluster.Job) ([]byte, error) {
 		conn, err := l.c.connTo(m.Worker, address)
 		if err == nil {
 			var answer *pb.ExamineResponse
-			answer, err = pb.NewInspectionClient(conn).Examine(ctx, &pb.ExamineRequest{Job: toAssignment(j), BudgetMs: budget.Milliseconds(),
-				ModelSha256: j.WeightsSHA, ModelBytes: j.Model.Size})
+			answer, err = pb.NewInspectionClient(conn).Examine(ctx, request)
 			if err == nil {
 				return answer.GetExamination(), nil
 			}

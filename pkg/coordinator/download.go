@@ -3,7 +3,10 @@ package coordinator
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
+	"os"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -12,7 +15,9 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
+	"github.com/lockstep-ml/lockstep/internal/delta"
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
+	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -41,20 +46,66 @@ func (s *jobs) Download(r *pb.DownloadRequest, stream pb.Jobs_DownloadServer) er
 	if j.Phase != cluster.Succeeded {
 		return status.Errorf(codes.FailedPrecondition, "job %s is %s: its model will be available once it has succeeded", j.ID, j.Phase)
 	}
-	var model blobstore.File
-	keepAlive(stream, func() { model, err = l.fetchModel(stream.Context(), j) })
-	if errors.Is(err, blobstore.ErrFull) {
+	if r.BaseSha256 != "" && userOf(stream.Context()).Role < secure.Admin {
+		return status.Error(codes.PermissionDenied, "only administrators may download the files of a base")
+	}
+	var f blobstore.File
+	var content io.ReadCloser
+	keepAlive(stream, func() { f, content, err = l.openModel(stream.Context(), j, r) })
+	if errors.Is(err, blobstore.ErrFull) && r.BaseSha256 == "" {
 		return l.relayModel(j, stream)
 	}
 	if err != nil {
 		return noModel(j, err)
 	}
-	file, err := s.c.data.store.Read(model)
-	if err != nil {
-		return s.c.toStatus(err)
+	defer content.Close()
+	return s.c.toStatus(sendModel(j, f, content, stream))
+}
+
+// openModel returns the file that a download asks for.
+func (l *leader) openModel(ctx context.Context, j *cluster.Job, r *pb.DownloadRequest) (blobstore.File, io.ReadCloser, error) {
+	f, parts, err := l.fetchModel(ctx, j)
+	switch {
+	case err != nil:
+		return f, nil, err
+	case r.BaseSha256 != "":
+		i := slices.IndexFunc(parts, func(b cluster.Blob) bool { return b.SHA256 == r.BaseSha256 })
+		if i < 1 {
+			return f, nil, fmt.Errorf("the coordinators have no file %.12s of its base", r.BaseSha256)
+		}
+		f = blobstore.File(parts[i])
+	case len(parts) > 0 && r.WithoutBase:
+		f = blobstore.File(parts[0])
+	case len(parts) > 0:
+		content, err := l.c.joinModel(j)
+		return f, content, err
 	}
-	defer file.Close()
-	return s.c.toStatus(sendModel(file, model.Size, stream))
+	content, err := l.c.data.store.Read(f)
+	return f, content, err
+}
+
+// joinModel returns the self-contained model of a job whose parts are here. Reading a wrong one ends with an error.
+func (c *Coordinator) joinModel(j *cluster.Job) (io.ReadCloser, error) {
+	file, err := c.data.store.OpenUnverified(blobstore.File(j.ModelParts[0]))
+	if err != nil {
+		return nil, err
+	}
+	model, err := delta.Join(file, func(b delta.Base) (*os.File, error) {
+		switch {
+		case slices.Contains(j.BaseBlobs(), cluster.Blob(b.File)):
+			return c.data.store.OpenUnverified(b.File)
+		case j.Base.InPlace && c.conf.BaseInPlace:
+			return b.Open(nil, b.Path)
+		}
+		return nil, delta.ErrNoBase
+	})
+	if err != nil {
+		return nil, err
+	}
+	return struct {
+		io.Reader
+		io.Closer
+	}{blobstore.File(j.Model).Verify(model), model}, nil
 }
 
 func noModel(j *cluster.Job, err error) error {
@@ -80,7 +131,7 @@ func keepAlive(stream pb.Jobs_DownloadServer, work func()) {
 func (l *leader) relayModel(j *cluster.Job, stream pb.Jobs_DownloadServer) error {
 	var sent error
 	send := func(f blobstore.File, r io.Reader) error {
-		sent = sendModel(r, f.Size, stream)
+		sent = sendModel(j, f, r, stream)
 		return nil // no other machine can take over
 	}
 	for _, from := range l.c.data.sources(nil) {
@@ -89,17 +140,21 @@ func (l *leader) relayModel(j *cluster.Job, stream pb.Jobs_DownloadServer) error
 			return l.c.toStatus(sent)
 		}
 	}
-	if err := l.fromWorkers(stream.Context(), j, send); err != nil {
+	if err := l.fromWorkers(stream.Context(), j, nil, send); err != nil {
 		return noModel(j, err)
 	}
 	return l.c.toStatus(sent)
 }
 
-func sendModel(r io.Reader, size int64, stream pb.Jobs_DownloadServer) error {
-	for sent := int64(0); sent < size; sent += downloadPart {
-		m := &pb.DownloadResponse{Data: make([]byte, min(downloadPart, size-sent))} // gRPC may use it after Send
+// sendModel sends the model of a job, or a part of it.
+func sendModel(j *cluster.Job, f blobstore.File, r io.Reader, stream pb.Jobs_DownloadServer) error {
+	for sent := int64(0); sent < f.Size; sent += downloadPart {
+		m := &pb.DownloadResponse{Data: make([]byte, min(downloadPart, f.Size-sent))} // gRPC may use it after Send
 		if sent == 0 {
-			m.TotalBytes = size
+			m.TotalBytes = f.Size
+		}
+		if sent == 0 && f.SHA256 != j.WeightsSHA {
+			m.Sha256 = f.SHA256
 		}
 		if _, err := io.ReadFull(r, m.Data); err != nil {
 			return err

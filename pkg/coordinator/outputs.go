@@ -1,6 +1,7 @@
 package coordinator
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -37,11 +38,17 @@ type outputs struct {
 	store *blobstore.Store
 
 	mu     sync.Mutex // guards leases, and orders pins and deletions
-	leases map[lease]time.Time
+	leases map[lease]leased
 }
 
 // lease protects a file until its job refers to it. The job is "" for files from before the start.
 type lease struct{ job, hash string }
+
+// leased is when a lease began, and the files in which its file is stored.
+type leased struct {
+	since time.Time
+	parts []blobstore.File
+}
 
 // backoffState is an exponential backoff.
 type backoffState struct {
@@ -57,32 +64,44 @@ func (r backoffState) failed() backoffState {
 }
 
 func newOutputs(c *Coordinator) *outputs {
-	o := &outputs{c: c, store: c.data.store, leases: map[lease]time.Time{}}
+	o := &outputs{c: c, store: c.data.store, leases: map[lease]leased{}}
 	for _, hash := range o.store.Pinned() {
-		o.leases[lease{hash: hash}] = time.Now()
+		o.leases[lease{hash: hash}] = leased{since: time.Now()}
 	}
 	return o
 }
 
-// fetch makes sure that this node has an intact, pinned copy of a job's file.
-func (o *outputs) fetch(ctx context.Context, job string, f blobstore.File) error {
-	if err := o.pin(job, f); err != nil {
+// fetch makes sure that this node has an intact, pinned copy of a job's file, or of its parts if it has any.
+func (o *outputs) fetch(ctx context.Context, job string, f blobstore.File, parts ...blobstore.File) error {
+	if len(parts) == 0 {
+		parts = []blobstore.File{f}
+	}
+	if err := o.pin(job, f, parts); err != nil {
 		return err
 	}
-	return o.store.FetchFile(ctx, f, o.c.data.sources(nil))
+	return o.store.FetchFiles(ctx, parts, o.c.data.sources(nil))
 }
 
-func (o *outputs) pin(job string, f blobstore.File) error {
+func (o *outputs) pin(job string, f blobstore.File, parts []blobstore.File) (err error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if j, err := o.c.fsm.job(job); err != nil || !slices.Contains(j.Blobs(), cluster.Blob(f)) {
-		o.leases[lease{job, f.SHA256}] = time.Now()
+	if j, err := o.c.fsm.job(job); err != nil || !refersTo(j, parts) {
+		o.leases[lease{job, f.SHA256}] = leased{time.Now(), parts}
 	}
 	own := slices.DeleteFunc(slices.Collect(maps.Keys(o.leases)), func(l lease) bool { return l.job != job })
 	if len(own) > maxLeases {
-		delete(o.leases, slices.MinFunc(own, func(a, b lease) int { return o.leases[a].Compare(o.leases[b]) }))
+		delete(o.leases, slices.MinFunc(own, func(a, b lease) int { return o.leases[a].since.Compare(o.leases[b].since) }))
 	}
-	return o.store.Pin(f)
+	for _, part := range parts {
+		err = cmp.Or(err, o.store.Pin(part))
+	}
+	return err
+}
+
+// refersTo reports whether a job needs all of some files.
+func refersTo(j *cluster.Job, files []blobstore.File) bool {
+	needed := j.Blobs()
+	return !slices.ContainsFunc(files, func(f blobstore.File) bool { return !slices.Contains(needed, cluster.Blob(f)) })
 }
 
 // run repairs, collects and scrubs until ctx ends.
@@ -166,16 +185,18 @@ func (o *outputs) collect() {
 	for _, j := range o.c.fsm.allJobs() {
 		for _, b := range j.Blobs() {
 			needed[b.SHA256] = true
-			delete(o.leases, lease{j.ID, b.SHA256})
 			delete(o.leases, lease{hash: b.SHA256})
 		}
 	}
-	for l, since := range o.leases {
+	for l, files := range o.leases {
 		j, err := o.c.fsm.job(l.job)
-		if time.Since(since) > leaseTime || err == nil && j.Phase == cluster.Succeeded && j.WeightsSHA != l.hash {
+		if time.Since(files.since) > leaseTime || err == nil && (refersTo(j, files.parts) || j.Phase == cluster.Succeeded && j.WeightsSHA != l.hash) {
 			delete(o.leases, l)
-		} else {
-			needed[l.hash] = true
+			continue
+		}
+		needed[l.hash] = true
+		for _, f := range files.parts {
+			needed[f.SHA256] = true
 		}
 	}
 	for _, hash := range o.store.Pinned() {

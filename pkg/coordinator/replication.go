@@ -37,7 +37,7 @@ func (s *storage) Commit(ctx context.Context, r *pb.CommitRequest) (*pb.CommitRe
 	if err != nil {
 		return nil, s.c.toStatus(err)
 	}
-	op := &cluster.Stored{Job: j.ID, Key: j.Key, Blob: cluster.Blob(blobstore.FileOf(r.File))}
+	op := &cluster.Stored{Job: j.ID, Key: j.Key, Blob: cluster.Blob(blobstore.FileOf(r.File)), Parts: fromParts(r.Parts)}
 	if r.Cursor != nil {
 		op.Cursor = new(fromCursor(r.Cursor))
 	}
@@ -74,7 +74,7 @@ func (s *storage) Replicate(ctx context.Context, r *pb.ReplicateRequest) (_ *pb.
 	if r.DataRoot != "" {
 		err = s.c.data.store.Fetch(ctx, r.DataRoot, s.c.data.sources(nil), 0)
 	} else {
-		err = s.c.outputs.fetch(ctx, r.JobId, blobstore.FileOf(r.File))
+		err = s.c.outputs.fetch(ctx, r.JobId, blobstore.FileOf(r.File), blobstore.FilesOf(r.Parts)...)
 	}
 	if errors.Is(err, blobstore.ErrAbsent) {
 		return nil, status.Error(codes.NotFound, err.Error())
@@ -84,7 +84,7 @@ func (s *storage) Replicate(ctx context.Context, r *pb.ReplicateRequest) (_ *pb.
 
 // commitBlob replicates a file, and then records it in Raft.
 func (c *Coordinator) commitBlob(ctx context.Context, op *cluster.Stored) error {
-	if err := c.replicate(ctx, c.raft.Voters(), &pb.ReplicateRequest{JobId: op.Job, File: blobstore.File(op.Blob).Part()}); err != nil {
+	if err := c.replicate(ctx, c.raft.Voters(), &pb.ReplicateRequest{JobId: op.Job, File: blobstore.File(op.Blob).Part(), Parts: toParts(op.Parts)}); err != nil {
 		return err
 	}
 	_, err := c.propose(op)
@@ -170,9 +170,12 @@ func (c *Coordinator) evacuate(ctx context.Context, leaving string) error {
 	for _, n := range c.data.needs() {
 		all = append(all, &pb.ReplicateRequest{DataRoot: n.root})
 	}
+	seen := map[cluster.Blob]bool{}
 	for _, j := range c.fsm.allJobs() {
 		for _, b := range j.Blobs() {
-			all = append(all, &pb.ReplicateRequest{JobId: j.ID, File: blobstore.File(b).Part()})
+			if !seen[b] {
+				seen[b], all = true, append(all, &pb.ReplicateRequest{JobId: j.ID, File: blobstore.File(b).Part()})
+			}
 		}
 	}
 	for _, r := range all {
@@ -185,4 +188,18 @@ func (c *Coordinator) evacuate(ctx context.Context, leaving string) error {
 		}
 	}
 	return nil
+}
+
+func toParts(blobs []cluster.Blob) (parts []*pb.FilePart) {
+	for _, b := range blobs {
+		parts = append(parts, blobstore.File(b).Part())
+	}
+	return parts
+}
+
+func fromParts(parts []*pb.FilePart) (blobs []cluster.Blob) {
+	for _, p := range parts {
+		blobs = append(blobs, cluster.Blob(blobstore.FileOf(p)))
+	}
+	return blobs
 }

@@ -29,17 +29,31 @@ func modelBytes(parameters int64, c cost.Job) int64 {
 }
 
 // ensureRoom returns blobstore.ErrFull unless the store has room for the model of a job, besides those of the jobs
-// that have not ended.
+// that have not ended. A base counts once, and not at all if the store keeps it already.
 func (c *Coordinator) ensureRoom(op *cluster.Submit) error {
-	own, promised := modelBytes(op.Parameters, op.Cost), int64(0)
+	counted := map[string]bool{} // by Base.ID
+	for _, j := range c.fsm.allJobs() {
+		if len(j.BaseBlobs()) > 0 && !j.ModelLost || !j.Phase.Ended() && blobstore.IsID(j.DataRoot) {
+			counted[j.Base.ID] = true
+		}
+	}
+	need := func(parameters int64, job cost.Job, base cluster.Base) int64 {
+		shared := base.InPlace || counted[base.ID]
+		if counted[base.ID] = true; shared {
+			return modelBytes(parameters, job) - base.Bytes
+		}
+		return modelBytes(parameters, job)
+	}
+	var promised int64
 	for _, j := range c.fsm.jobs() {
 		if op.RequestID != "" && j.RequestID == op.RequestID {
 			return nil
 		}
 		if !j.Phase.Ended() { // its model may take the place of its checkpoints
-			promised += max(modelBytes(j.Parameters, j.Cost)-j.StoredBytes(), 0)
+			promised += max(need(j.Parameters, j.Cost, j.Base)-j.StoredBytes(), 0)
 		}
 	}
+	own := need(op.Parameters, op.Cost, op.Base)
 	short := c.freeRoom(own + promised)
 	if short <= 0 {
 		return nil
@@ -70,23 +84,30 @@ func (c *Coordinator) freeRoom(need int64) (short int64) {
 func (c *Coordinator) whatToDelete() string {
 	type item struct {
 		name, about string
-		bytes       int64
+		bytes, base int64
 	}
 	var jobs, datasets []item
 	state := c.fsm.clone()
 	for _, j := range state.Jobs() {
 		if j.Phase.Ended() && j.StoredBytes() > 0 {
-			jobs = append(jobs, item{j.ID, strings.TrimSuffix(string(j.Phase)+", "+j.Owner, ", "), j.StoredBytes()})
+			it := item{j.ID, strings.TrimSuffix(string(j.Phase)+", "+j.Owner, ", "), j.StoredBytes(), 0}
+			for _, b := range j.BaseBlobs() {
+				it.base += b.Size
+			}
+			if it.base > 0 {
+				it.about += fmt.Sprintf("; %s more with the last job on its base", blobstore.Bytes(it.base))
+			}
+			jobs = append(jobs, it)
 		}
 	}
 	for _, d := range state.DataSets() {
 		for _, v := range d.Versions {
-			datasets = append(datasets, item{cluster.DataRef(d.Name, v.Number), cmp.Or(v.By, "dataset"), v.Bytes})
+			datasets = append(datasets, item{cluster.DataRef(d.Name, v.Number), cmp.Or(v.By, "dataset"), v.Bytes, 0})
 		}
 	}
 	advice := "No model is deleted unasked: "
 	for i, items := range [][]item{jobs, datasets} {
-		slices.SortStableFunc(items, func(a, b item) int { return cmp.Compare(b.bytes, a.bytes) })
+		slices.SortStableFunc(items, func(a, b item) int { return cmp.Compare(b.bytes+b.base, a.bytes+a.base) })
 		var names []string
 		for _, it := range items[:min(len(items), maxSuggested)] {
 			names = append(names, fmt.Sprintf("%s (%s, %s)", it.name, blobstore.Bytes(it.bytes), it.about))

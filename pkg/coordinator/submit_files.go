@@ -51,6 +51,7 @@ func (c *Coordinator) check(ctx context.Context, r *pb.SubmitRequest, files inta
 		Cluster: c.available(required)})
 	if notes := workers.close(); err == nil {
 		checked.Submit.Notes = append(checked.Submit.Notes, notes...)
+		checked.Submit.Base.InPlace = c.conf.BaseInPlace && files.Local
 	}
 	return checked.Submit, err
 }

@@ -64,14 +64,18 @@ func readFile(path string, load func(string) ([]checkpoint.Tensor, map[string]st
 	if err != nil {
 		return nil, err
 	}
-	f := &File{Path: path, SHA256: entry.SHA256, metadata: metadata}
+	return newFile(path, entry.SHA256, tensors, metadata), nil
+}
+
+func newFile(path, sum string, tensors []checkpoint.Tensor, metadata map[string]string) *File {
+	f := &File{Path: path, SHA256: sum, metadata: metadata}
 	for _, t := range tensors {
 		f.Weights = append(f.Weights, nn.Tensor{Name: t.Name, Shape: t.Shape, F32: t.F32, BF16: t.BF16, Stream: t.Stream})
 		if source, ok := t.Stream.(io.Closer); ok {
 			f.source = source
 		}
 	}
-	return f, nil
+	return f
 }
 
 // Job returns the job in the file, with overrides as job.Reader.Decode takes them. It

@@ -2,13 +2,14 @@ package model
 
 import (
 	"bufio"
+	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
 	"io"
-	"os"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/delta"
 	"github.com/lockstep-ml/lockstep/internal/format/safetensors"
 	"github.com/lockstep-ml/lockstep/pkg/checkpoint"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
@@ -42,39 +43,37 @@ func (p Parts) planIn(precision string) (*nn.Plan, error) {
 // ReadFileFor is ReadFileBF16 for a Model with a value of Options.Precision. If that model computes in int8,
 // matrices have a Stream instead of elements, and the file stays open as long as they are in use.
 func ReadFileFor(path, precision string) (*File, error) {
-	if precision == Int8 || precision == "" && saysInt8(path) {
-		return readFile(path, loadStreamed)
+	f, err := delta.Open(path)
+	if err != nil {
+		return nil, fmt.Errorf("model: %w", err)
 	}
-	return ReadFileBF16(path)
+	return ReadOpenFile(f, precision)
 }
 
-// saysInt8 reports whether a file can be read, and has a job with precision: int8 or mixed.
-func saysInt8(path string) bool {
-	f, err := os.Open(path)
+// ReadOpenFile is ReadFileFor for a file whose base the caller has found. It takes over f.
+func ReadOpenFile(f *delta.File, precision string) (*File, error) {
+	hash := sha256.New()
+	r := io.TeeReader(bufio.NewReaderSize(f, 64<<10), hash)
+	read := func() ([]checkpoint.Tensor, map[string]string, error) { return safetensors.ReadBF16(r, f.Size()) }
+	if precision == Int8 || precision == "" && saysInt8(f) {
+		read = func() ([]checkpoint.Tensor, map[string]string, error) { return safetensors.ReadStreamed(r, f) }
+	}
+	tensors, metadata, err := read()
+	file := newFile(f.Name(), hex.EncodeToString(hash.Sum(nil)), tensors, metadata)
+	if err = cmp.Or(err, f.Verify(file.SHA256)); err != nil || file.source == nil {
+		f.Close() // read only: nothing can be lost
+	}
 	if err != nil {
-		return false
+		return nil, fmt.Errorf("model %s: %w", f.Name(), err)
 	}
-	defer f.Close() // read only: nothing can be lost
-	if info, err := f.Stat(); err != nil || !info.Mode().IsRegular() {
-		return false
-	}
-	_, metadata, _ := safetensors.ReadHead(f)
+	return file, nil
+}
+
+// saysInt8 reports whether a file has random access, and a job with precision: int8 or mixed.
+func saysInt8(f *delta.File) bool {
+	_, metadata, _ := safetensors.ReadHead(io.NewSectionReader(f, 0, f.Size()))
 	job := metadata[metaJob] // it is canonical
 	return strings.Contains(job, "\nprecision: int8\n") || strings.Contains(job, "\nprecision: mixed\n")
-}
-
-func loadStreamed(path string) ([]checkpoint.Tensor, map[string]string, checkpoint.Entry, error) {
-	f, err := os.Open(path)
-	if err != nil {
-		return nil, nil, checkpoint.Entry{}, fmt.Errorf("model: %w", err)
-	}
-	hash := sha256.New()
-	tensors, metadata, err := safetensors.ReadStreamed(io.TeeReader(bufio.NewReaderSize(f, 64<<10), hash), f)
-	if err != nil {
-		f.Close()
-		return nil, nil, checkpoint.Entry{}, fmt.Errorf("model %s: %w", path, err)
-	}
-	return tensors, metadata, checkpoint.Entry{Path: path, SHA256: hex.EncodeToString(hash.Sum(nil))}, nil
 }
 
 // originals returns the tensors of the model as its file has them, all in memory.

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/lockstep-ml/lockstep/internal/delta"
 	"github.com/lockstep-ml/lockstep/internal/storage/hub"
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
 	"github.com/lockstep-ml/lockstep/pkg/job"
@@ -15,10 +16,19 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
 )
 
-// ModelFiles returns the files of a pinned job's pretrained models that a cluster needs, for
+// ModelFiles returns the files of a pinned job's pretrained models that a cluster needs, and the base of its start weights, for
 // Client.SendFiles: a map from the path within the upload to the path on this machine.
 func ModelFiles(spec *job.Spec, root string) (map[string]string, error) {
 	all := map[string]string{}
+	if start := spec.Start; start.Weights != "" {
+		base, err := delta.Locate(start.Scope, start.Scope.Path(root, start.Weights))
+		if err != nil {
+			return nil, spec.Explain(fieldError{"start.weights", fmt.Errorf("%s: %w", start.Weights, err)})
+		}
+		for _, b := range base {
+			all[path.Join(delta.UploadDir, b.SHA256)] = b.Path
+		}
+	}
 	for field, model := range spec.Models() {
 		folder := hub.Locate(spec.Start.Scope, root, model)
 		base := ""

@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/lockstep-ml/lockstep/internal/delta"
 	"github.com/lockstep-ml/lockstep/internal/format/safetensors"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
@@ -37,6 +38,9 @@ func OriginOf(s *job.Start, root string) (*Origin, error) {
 	}
 	defer f.Close() // read only: nothing can be lost
 	names, metadata, err := safetensors.ReadHead(f)
+	if d, _ := delta.Peek(s.Scope, s.Scope.Path(root, s.Weights)); d != nil { // Load reports a damaged one
+		names = d.Names()
+	}
 	var o Origin
 	if err == nil {
 		o.Data, err = shard.CodingOf(metadata)

@@ -5,12 +5,14 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
+	"hash"
 	"io"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/delta"
 	"github.com/lockstep-ml/lockstep/internal/format/onnx"
 	"github.com/lockstep-ml/lockstep/internal/format/safetensors"
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
@@ -173,28 +175,33 @@ func open(s *job.Start, root string) (*os.File, error) {
 }
 
 // read returns the tensors of a file and its metadata. It copies the file to digest.
-func read(s *job.Start, root string, digest io.Writer, d depth) (tensors []safetensors.Tensor, metadata map[string]string, err error) {
-	f, err := open(s, root)
+func read(s *job.Start, root string, digest hash.Hash, d depth) (tensors []safetensors.Tensor, metadata map[string]string, err error) {
+	file, err := open(s, root)
 	if err != nil {
 		return nil, nil, err
+	}
+	f, err := delta.Join(file, delta.Search(s.Scope, s.Scope.Path(root, s.Weights)))
+	if err != nil {
+		return nil, nil, bad("start.weights", "%v", err)
 	}
 	if d != withStreams { // streams keep the file open
 		defer f.Close() // read only: nothing can be lost
 	}
 	hashed := func(r io.Reader) io.Reader { return io.TeeReader(bufio.NewReaderSize(r, 64<<10), digest) }
-	info, err := f.Stat()
 	switch {
-	case err != nil:
 	case filepath.Ext(s.Weights) == ".onnx":
 		tensors, err = ofONNX(s.Scope, s.Scope.Path(root, s.Weights), hashed(f), hashed)
 	case d == headersOnly:
-		tensors, metadata, err = safetensors.ReadShapes(f, info.Size())
+		tensors, metadata, err = safetensors.ReadShapes(f, f.Size())
 	case d == withStreams:
 		tensors, metadata, err = safetensors.ReadStreamed(hashed(f), f)
 	case d == withElements:
-		tensors, metadata, err = safetensors.ReadBF16(hashed(f), info.Size())
+		tensors, metadata, err = safetensors.ReadBF16(hashed(f), f.Size())
 	default:
 		tensors, metadata, err = safetensors.ReadOutline(hashed(f))
+	}
+	if err == nil && d != headersOnly {
+		err = f.Verify(hex.EncodeToString(digest.Sum(nil)))
 	}
 	if err != nil {
 		return nil, nil, bad("start.weights", "%s: %v", f.Name(), err)

@@ -67,7 +67,7 @@ func (w *worker) examine(ctx context.Context, r *pb.ExamineRequest) (text []byte
 		return nil, err
 	}
 	defer release()
-	file, err := w.readModel(ctx, r)
+	file, err := w.readModel(ctx, r, j)
 	if err != nil {
 		return nil, err
 	}

@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"time"
 
+	"github.com/lockstep-ml/lockstep/internal/delta"
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 	"github.com/lockstep-ml/lockstep/internal/storage/hub"
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
@@ -67,6 +68,9 @@ func (w *worker) uploaded(a *pb.Assignment, fetch func([]blobstore.Source) (id s
 func modelPaths(spec *job.Spec) (paths []string) {
 	for _, file := range spec.Start.Fields() {
 		paths = append(paths, file)
+	}
+	if spec.Start.Weights != "" {
+		paths = append(paths, delta.UploadDir)
 	}
 	for _, model := range spec.Models() {
 		if ref, err := hub.ParseRef(model); err == nil {

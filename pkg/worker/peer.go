@@ -5,7 +5,6 @@ import (
 	"errors"
 	"io"
 	"io/fs"
-	"os"
 	"time"
 
 	"google.golang.org/grpc"
@@ -32,7 +31,7 @@ type peerServer struct {
 	hub      *allreduce.Hub
 	exports  *exports
 	timeout  time.Duration // how long to wait until a state is offered
-	model    func(context.Context, *pb.FetchModelRequest) (path string, release func(), err error)
+	model    func(context.Context, *pb.FetchModelRequest) (_ io.ReadCloser, size int64, release func(), err error)
 	examiner *examiner
 	times    *timeline.Recorder
 }
@@ -65,24 +64,16 @@ func (p *peerServer) FetchState(r *pb.FetchStateRequest, stream pb.Peer_FetchSta
 
 // FetchModel sends the model file of a finished job.
 func (p *peerServer) FetchModel(r *pb.FetchModelRequest, stream pb.Peer_FetchModelServer) error {
-	path, release, err := p.model(stream.Context(), r)
+	f, size, release, err := p.model(stream.Context(), r)
 	defer release()
-	if err != nil {
-		return err
-	}
-	f, err := os.Open(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return status.Errorf(codes.NotFound, "this worker has no model of job %q", r.GetJobId())
 	}
 	if err != nil {
-		return status.Errorf(codes.Internal, "model of job %q: %v", r.GetJobId(), err)
+		return err
 	}
 	defer f.Close()
-	info, err := f.Stat()
-	if err != nil {
-		return status.Errorf(codes.Internal, "model of job %q: %v", r.GetJobId(), err)
-	}
-	return sendFile(f, info.Size(), stream)
+	return sendFile(f, size, stream)
 }
 
 // Trace returns what this worker did in the last steps of a job.

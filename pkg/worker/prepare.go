@@ -58,7 +58,7 @@ func (w *worker) prepareFrom(ctx context.Context, a *pb.Assignment, from *files)
 	if err != nil {
 		return nil, absent(a.DataRoot, err)
 	}
-	saveModel, err := w.modelSaver(a.JobId, j)
+	saveModel, err := w.modelSaver(a, j)
 	if err != nil {
 		return nil, errors.Join(err, data.close())
 	}

@@ -76,21 +76,36 @@ func (w *worker) atCoordinators(do func(blobstore.Source) error) error {
 	return first
 }
 
+// output is a file to send to the coordinators.
+type output struct {
+	blobstore.File
+	content blobstore.Content
+}
+
 // store returns once a quorum of the coordinators has a checkpoint, or with a nil cursor a model.
 func (w *worker) store(ctx context.Context, job string, at *pb.Cursor, f blobstore.File, content blobstore.Content) error {
+	return w.commit(ctx, &pb.CommitRequest{JobId: job, File: f.Part(), Cursor: at}, output{f, content})
+}
+
+// commit sends what a coordinator lacks of some files, and then the request.
+func (w *worker) commit(ctx context.Context, request *pb.CommitRequest, files ...output) error {
 	return w.atCoordinators(func(to blobstore.Source) error {
-		_, err := blobstore.Output(f, content).Send(ctx, to.Conn, func(int64, int64) { progress.Advance(ctx) })
-		ctx, cancel := context.WithTimeout(ctx, commitTimeout+10*blobstore.ReadTime(f.Size))
+		storage := pb.NewStorageClient(to.Conn)
+		for _, f := range files {
+			_, err := blobstore.Output(f.File, f.content).Send(ctx, to.Conn, func(int64, int64) { progress.Advance(ctx) })
+			if status.Code(err) == codes.ResourceExhausted {
+				ctx, cancel := context.WithTimeout(ctx, commitTimeout)
+				defer cancel()
+				_, _ = storage.MakeRoom(ctx, &pb.CommitRequest{JobId: request.JobId, File: f.Part(), Cursor: request.Cursor}) // for the next attempt
+			}
+			if err != nil {
+				return err
+			}
+		}
+		ctx, cancel := context.WithTimeout(ctx, commitTimeout+10*blobstore.ReadTime(request.File.Size))
 		defer cancel()
-		storage, request := pb.NewStorageClient(to.Conn), &pb.CommitRequest{JobId: job, File: f.Part(), Cursor: at}
-		if status.Code(err) == codes.ResourceExhausted {
-			_, _ = storage.MakeRoom(ctx, request) // for the next attempt, which asks again
-		}
-		if err != nil {
-			return err
-		}
-		_, err = storage.Commit(ctx, request)
-		if code := status.Code(err); at != nil && (code == codes.NotFound || code == codes.FailedPrecondition) {
+		_, err := storage.Commit(ctx, request)
+		if code := status.Code(err); request.Cursor != nil && (code == codes.NotFound || code == codes.FailedPrecondition) {
 			return nil // the job has no use for this checkpoint
 		}
 		return err

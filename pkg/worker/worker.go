@@ -187,7 +187,7 @@ func (w *worker) newAgent(others *peers, orders <-chan session.Order, audit *aud
 // register adds the services of a worker to its server.
 func (w *worker) register(server *grpc.Server, others *peers) {
 	pb.RegisterFilesServer(server, &filesServer{blobstore.Server{Store: w.sent}, blobstore.Server{Store: w.shards}})
-	(&peerServer{hub: others.hub, exports: others.exports, timeout: w.config.StepTimeout, model: w.modelFile, examiner: newExaminer(w), times: w.times}).register(server)
+	(&peerServer{hub: others.hub, exports: others.exports, timeout: w.config.StepTimeout, model: w.openModel, examiner: newExaminer(w), times: w.times}).register(server)
 	pb.RegisterEncodingServer(server, w.newEncodingServer())
 	pb.RegisterTunnelsServer(server, w.endpoint)
 	healthpb.RegisterHealthServer(server, healthServer{health.NewServer(), &w.connected})

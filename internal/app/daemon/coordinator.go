@@ -64,6 +64,7 @@ one. Start every coordinator of a group with the same --peers.`,
 	f.StringSliceVar(&conf.DataRoots, "data-roots", nil, "directories whose files jobs may name, with absolute paths: DIR,DIR,… (default: all but --data-dir and keys; none for the role submit)")
 	f.Var(gibibytes{&conf.SentData}, "sent-data", "size limit of the blob store for uploads, shards, checkpoints and models, in GiB; 0 keeps the default but refuses uploads")
 	addDataCacheFlag(f, &conf.ImageCache)
+	f.BoolVar(&conf.BaseInPlace, "base-in-place", false, "read frozen weights from the files that jobs name, and keep no copy; only for a temporary cluster on one machine")
 	f.BoolVar(&conf.SharedCache, "shared-cache", false, "all workers have the same --data-cache and read shards from there, so the blob store gets no copy")
 	f.IntVar(&conf.Threads, "threads", 0, "threads that prepare the data of a submitted job (default: all cores)")
 	addPrepareFlags(f, &conf, &prepareGiB)

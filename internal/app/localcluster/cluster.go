@@ -52,7 +52,7 @@ type Config struct {
 	// Program is the path of the binary, usually os.Executable.
 	Program string
 	// InProcess runs one coordinator and the workers as goroutines, which know Kinds and write the workers'
-	// errors to Log, if it is not nil. Of the other settings, only Workers, Threads, Dir, DataCache and Ready
+	// errors to Log, if it is not nil. Of the other settings, only Workers, Threads, Dir, DataCache, BaseInPlace and Ready
 	// apply. Its nodes cannot be killed, drained, restarted or added.
 	InProcess bool
 	Kinds     nn.Kinds
@@ -75,6 +75,8 @@ type Config struct {
 	Checkpoints, ContinueFrom string
 	// DataCache is the directory in which all processes share prepared datasets; empty means none.
 	DataCache string
+	// BaseInPlace is that of the coordinators.
+	BaseInPlace bool
 	// Env lists variables to add to this program's environment.
 	Env []string
 	// WorkerArgs lists further arguments for every worker.

@@ -24,7 +24,7 @@ func (c *Cluster) startInProcess(ctx context.Context) error {
 	conf := c.config
 	err := c.spawn("c1", func(ctx context.Context, l net.Listener, dir string) error {
 		return coordinator.Run(ctx, coordinator.Config{ID: "c1", Listener: l, DataDir: dir, Kinds: conf.Kinds,
-			ImageCache: conf.DataCache, Threads: conf.DecoderThreads(), WorkerTTL: inProcessTTL})
+			ImageCache: conf.DataCache, Threads: conf.DecoderThreads(), WorkerTTL: inProcessTTL, BaseInPlace: conf.BaseInPlace})
 	})
 	if err != nil {
 		return err

@@ -12,6 +12,9 @@ func (c Config) coordinatorArgs() []string {
 	if args != nil {
 		args = append(args, "--shared-cache")
 	}
+	if c.BaseInPlace {
+		args = append(args, "--base-in-place")
+	}
 	if c.Threads == 0 {
 		return args
 	}

@@ -9,14 +9,15 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
 	"github.com/lockstep-ml/lockstep/internal/storage/remote"
-	"github.com/lockstep-ml/lockstep/pkg/client"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 )
 
-// A backup is the gzipped state of the coordinators or, with models, a ZIP archive of these files.
+// A backup is the gzipped state of the coordinators or, with models, a ZIP archive of these files. Models that
+// are stored without their base are so in the backup too.
 const (
 	BackupState  = "state.json.gz"
 	BackupModels = "models/" // followed by the id of the job and modelSuffix
+	BackupBases  = "bases/"  // followed by the hex SHA-256 of a file of a base
 	ModelSuffix  = ".safetensors"
 )
 
@@ -46,21 +47,30 @@ func CheckModel(ctx context.Context, path string) error {
 	return nil
 }
 
+// Downloader has the models of jobs. *client.Client is one.
+type Downloader interface {
+	Download(ctx context.Context, id string, w io.Writer) error
+}
+
 // Download writes the model of a job to a file, or to an address of S3. If that fails, there is
 // no incomplete file.
-func Download(ctx context.Context, c *client.Client, id, path string) error {
+func Download(ctx context.Context, c Downloader, id, path string) error {
 	return DownloadAnd(ctx, c, id, path, func(io.Reader) {})
 }
 
 // DownloadAnd is Download. It then calls use with the model, if path is a regular file and still the one that it wrote.
-func DownloadAnd(ctx context.Context, c *client.Client, id, path string, use func(model io.Reader)) error {
+func DownloadAnd(ctx context.Context, c Downloader, id, path string, use func(model io.Reader)) error {
 	var written os.FileInfo
 	err := WriteModel(ctx, path, func(w io.Writer) error {
-		if f, ok := w.(*os.File); ok && !remote.Is(path) {
+		f, ok := w.(*os.File)
+		if ok && !remote.Is(path) {
 			written, _ = f.Stat() // without it, use is not called
 		}
 		if err := c.Download(ctx, id, w); err != nil {
 			return fmt.Errorf("model of job %s: %w", id, err)
+		}
+		if written != nil && written.Mode().IsRegular() {
+			return spareBase(f, path)
 		}
 		return nil
 	})

@@ -9,12 +9,12 @@ import (
 	"os"
 
 	"github.com/lockstep-ml/lockstep/internal/app/outfile"
-	"github.com/lockstep-ml/lockstep/pkg/client"
+	"github.com/lockstep-ml/lockstep/internal/delta"
 )
 
 // Download writes the model of a job to out, and a copy into the run's folder, even if out fails. It
 // returns the path of the copy, or "" if there is none.
-func (k *Log) Download(ctx context.Context, c *client.Client, id, out string) (kept string, err error) {
+func (k *Log) Download(ctx context.Context, c outfile.Downloader, id, out string) (kept string, err error) {
 	if k.Recorder == nil {
 		return "", outfile.Download(ctx, c, id, out)
 	}
@@ -34,7 +34,7 @@ func (k *Log) Download(ctx context.Context, c *client.Client, id, out string) (k
 }
 
 // downloadCopy downloads a model into the run's folder. It returns the file, or "" after a warning.
-func (k *Log) downloadCopy(ctx context.Context, c *client.Client, id string) string {
+func (k *Log) downloadCopy(ctx context.Context, c outfile.Downloader, id string) string {
 	if err := outfile.Download(ctx, c, id, k.Recorder.ModelPath()); err != nil {
 		fmt.Fprintf(k.warn, "lockstep: warning: this run has no copy of its model: %v\n", err)
 		return ""
@@ -42,10 +42,13 @@ func (k *Log) downloadCopy(ctx context.Context, c *client.Client, id string) str
 	return k.Recorder.ModelPath()
 }
 
-// HasDigest reports whether path is a regular file with this hex SHA-256 digest.
+// HasDigest reports whether path is a regular file with this hex SHA-256 digest, or that model without its base.
 func HasDigest(path, digest string) bool {
 	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() {
 		return false
+	}
+	if d, _ := delta.Peek(nil, path); d != nil {
+		return d.Model.SHA256 == digest
 	}
 	f, err := os.Open(path)
 	if err != nil {

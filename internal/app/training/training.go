@@ -19,20 +19,25 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/runlog"
 	"github.com/lockstep-ml/lockstep/internal/app/runner"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
+	"github.com/lockstep-ml/lockstep/internal/delta"
 	"github.com/lockstep-ml/lockstep/pkg/client"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/job"
+	"github.com/lockstep-ml/lockstep/pkg/prepare"
+	"github.com/lockstep-ml/lockstep/pkg/weights"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
 // Training trains one job and writes its model.
 type Training struct {
-	File    jobfile.File
-	On      runner.Target
-	Out     string // model file; "" means the job's name with .safetensors
-	Runs    runlog.Folder
-	Resume  Resumption // needs a temporary cluster of processes
-	Example bool       // the job file is a temporary copy
+	File jobfile.File
+	On   runner.Target
+	Out  string // model file; "" means the job's name with .safetensors
+	// WithoutBase leaves the frozen weights out of the model file, and out of the run's copy.
+	WithoutBase bool
+	Runs        runlog.Folder
+	Resume      Resumption // needs a temporary cluster of processes
+	Example     bool       // the job file is a temporary copy
 
 	Notes   io.Writer       // for what the coordinator says of the job
 	Observe runner.Observer // may be nil
@@ -69,7 +74,7 @@ func (t *Training) Run(ctx context.Context, spec *job.Spec, request *pb.SubmitRe
 	if resolved != nil && t.File.Completed {
 		baselines = resolved.Baselines()
 	}
-	if err := outfile.CheckModel(ctx, t.Out); err != nil {
+	if err := t.checkOut(ctx, spec, root, resolved); err != nil {
 		return nil, err
 	}
 	if err := t.Resume.open(ctx, &t.File, spec, root, t.On.Log); err != nil {
@@ -79,8 +84,12 @@ func (t *Training) Run(ctx context.Context, spec *job.Spec, request *pb.SubmitRe
 		debug.FreeOSMemory() // this process allocates little from now on, so the garbage of reading the data would stay
 	}
 	t.On.Local = t.Resume.configure(t.On.Local)
+	t.On.Local.BaseInPlace = true // the model is downloaded at once
 	j, err := t.train(ctx, spec, request)
 	succeeded := err == nil && j.GetState() == pb.JobState_JOB_STATE_SUCCEEDED
+	if succeeded && t.WithoutBase {
+		outfile.NoteBase(t.Out, t.On.Log)
+	}
 	advice := t.Resume.close(succeeded, t.On.Log)
 	r := &Result{runner.NewResult(j, t.On.Local.Workers, time.Since(t.began)), j}
 	r.ContinuedFrom = t.Resume.from
@@ -99,6 +108,19 @@ func (t *Training) Run(ctx context.Context, spec *job.Spec, request *pb.SubmitRe
 	return r, err
 }
 
+// checkOut says early that the model file cannot be written. resolved may be nil.
+func (t *Training) checkOut(ctx context.Context, spec *job.Spec, root string, resolved *prepare.Job) error {
+	if resolved != nil {
+		spec = resolved.Spec
+	}
+	if t.WithoutBase {
+		if err := outfile.CheckBase(t.Out, weights.Sources(spec, root)); err != nil {
+			return err
+		}
+	}
+	return outfile.CheckModel(ctx, t.Out)
+}
+
 // train runs the job, records the run, and writes the model if the job succeeds.
 func (t *Training) train(ctx context.Context, spec *job.Spec, request *pb.SubmitRequest) (j *pb.Job, err error) {
 	var kept string
@@ -112,7 +134,7 @@ func (t *Training) train(ctx context.Context, spec *job.Spec, request *pb.Submit
 			k.End(running, c.Client, j, "")
 			return err
 		}
-		model, err := k.Download(running, c.Client, j.GetId(), t.Out)
+		model, err := k.Download(running, outfile.From(c.Client, t.WithoutBase), j.GetId(), t.Out)
 		if err == nil {
 			model = cmp.Or(model, t.Out)
 		} else if ctx.Err() == nil && c.Local != nil {
@@ -171,15 +193,24 @@ func (t *Training) follow(interrupt, ctx context.Context, c *runner.Conn, spec *
 // If the run has no copy either, as on a full disk, it keeps the cluster's directory.
 func rescueModel(runCopy string, cluster *localcluster.Cluster, digest string) (where string) {
 	if runCopy != "" {
-		return fmt.Sprintf("the model is still in %s; copy it from there", runCopy)
+		return fmt.Sprintf("the model is still in %s; copy it from there%s", runCopy, needsBase(runCopy))
 	}
 	_ = filepath.WalkDir(cluster.Dir(), func(path string, _ fs.DirEntry, _ error) error { // skips what it cannot read
 		if !runlog.HasDigest(path, digest) {
 			return nil
 		}
 		cluster.Keep()
-		where = fmt.Sprintf("the model is still in %s; copy it to another place, then remove %s", path, cluster.Dir())
+		where = fmt.Sprintf("the model is still in %s; copy it to another place, then remove %s%s", path, cluster.Dir(), needsBase(path))
 		return fs.SkipAll
 	})
 	return where
+}
+
+// needsBase returns the rest of that hint for a model without its base, or "".
+func needsBase(path string) string {
+	d, _ := delta.Peek(nil, path)
+	if d == nil {
+		return ""
+	}
+	return fmt.Sprintf("\n  it lacks the frozen weights of %v; while those are there, `lockstep export FILE --safetensors NEW` writes a self-contained model", d.Base)
 }

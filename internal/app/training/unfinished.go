@@ -29,6 +29,9 @@ func (t *Training) WriteUnfinished(ctx context.Context, spec *job.Spec, root str
 	if t.Resume.Fresh || t.Resume.Dir == NoCheckpoints {
 		return nil, usererr.Usage(errors.New("--unfinished needs a checkpoint: leave out --fresh and --checkpoint-dir none"))
 	}
+	if t.WithoutBase {
+		return nil, usererr.Usage(errors.New("--unfinished writes a self-contained model: leave out --without-base"))
+	}
 	out := t.Out
 	if out == "" {
 		out = outfile.DefaultModel(spec.Name+"-unfinished", spec, root, t.On.Log)

@@ -46,19 +46,28 @@ func Header(tensors []Tensor, metadata map[string]string) ([]byte, []Tensor, err
 		return nil, nil, fmt.Errorf("two tensors are named %q", name)
 	}
 	sorted := arranged(tensors)
+	entries := make([]Entry, len(sorted))
+	for i, t := range sorted {
+		entries[i] = Entry{Name: t.Name, DType: t.DType(), Shape: t.Shape, Size: t.Bytes()}
+	}
+	return HeaderOf(entries, metadata), sorted, nil
+}
+
+// HeaderOf returns the header of a file with these tensors, in this order. It ignores their offsets.
+func HeaderOf(entries []Entry, metadata map[string]string) []byte {
 	b := bytes.NewBuffer(make([]byte, 8, 1024))
 	b.WriteByte('{')
 	if len(metadata) > 0 {
 		writeMetadata(b, metadata)
 	}
 	offset := int64(0)
-	for i, t := range sorted {
+	for i, t := range entries {
 		if i > 0 || len(metadata) > 0 {
 			b.WriteByte(',')
 		}
-		end := offset + t.Bytes()
+		end := offset + t.Size
 		writeString(b, t.Name)
-		fmt.Fprintf(b, `:{"dtype":%q,"shape":[`, string(t.DType()))
+		fmt.Fprintf(b, `:{"dtype":%q,"shape":[`, string(t.DType))
 		for j, d := range t.Shape {
 			if j > 0 {
 				b.WriteByte(',')
@@ -73,7 +82,7 @@ func Header(tensors []Tensor, metadata map[string]string) ([]byte, []Tensor, err
 		b.WriteByte(' ')
 	}
 	binary.LittleEndian.PutUint64(b.Bytes(), uint64(b.Len()-8))
-	return b.Bytes(), sorted, nil
+	return b.Bytes()
 }
 
 func writeMetadata(b *bytes.Buffer, metadata map[string]string) {

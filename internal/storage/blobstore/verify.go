@@ -74,6 +74,14 @@ func (s *Store) Read(f File) (io.ReadCloser, error) {
 	}}, nil
 }
 
+// OpenUnverified opens a file of the store for random access. The caller must verify what it reads.
+func (s *Store) OpenUnverified(f File) (*os.File, error) {
+	if !s.HasFile(f) {
+		return nil, fs.ErrNotExist
+	}
+	return os.Open(s.path("files", f.SHA256))
+}
+
 // discard removes a damaged file, unless a good copy has replaced it meanwhile.
 func (s *Store) discard(f File, damaged fs.FileInfo) {
 	s.mu.Lock()

@@ -1074,8 +1074,12 @@ func (x *NodesResponse) GetWorkers() []*Worker {
 }
 
 type DownloadRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	JobId         string                 `protobuf:"bytes,1,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	JobId string                 `protobuf:"bytes,1,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
+	// Send the model without the frozen weights that are in its base, if it is stored so.
+	WithoutBase bool `protobuf:"varint,2,opt,name=without_base,json=withoutBase,proto3" json:"without_base,omitempty"`
+	// Send instead the file of the model's base that has this hex SHA-256. Only for administrators.
+	BaseSha256    string `protobuf:"bytes,3,opt,name=base_sha256,json=baseSha256,proto3" json:"base_sha256,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1117,12 +1121,28 @@ func (x *DownloadRequest) GetJobId() string {
 	return ""
 }
 
+func (x *DownloadRequest) GetWithoutBase() bool {
+	if x != nil {
+		return x.WithoutBase
+	}
+	return false
+}
+
+func (x *DownloadRequest) GetBaseSha256() string {
+	if x != nil {
+		return x.BaseSha256
+	}
+	return ""
+}
+
 type DownloadResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Data  []byte                 `protobuf:"bytes,1,opt,name=data,proto3" json:"data,omitempty"`
 	// The length of the whole file in bytes; set only in the first message with data. Empty
 	// messages may precede it while the model is verified.
-	TotalBytes    int64 `protobuf:"varint,2,opt,name=total_bytes,json=totalBytes,proto3" json:"total_bytes,omitempty"`
+	TotalBytes int64 `protobuf:"varint,2,opt,name=total_bytes,json=totalBytes,proto3" json:"total_bytes,omitempty"`
+	// The hex SHA-256 of the file, unless it is the self-contained model; set with total_bytes.
+	Sha256        string `protobuf:"bytes,3,opt,name=sha256,proto3" json:"sha256,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1169,6 +1189,13 @@ func (x *DownloadResponse) GetTotalBytes() int64 {
 		return x.TotalBytes
 	}
 	return 0
+}
+
+func (x *DownloadResponse) GetSha256() string {
+	if x != nil {
+		return x.Sha256
+	}
+	return ""
 }
 
 type DescribeRequest struct {
@@ -2003,13 +2030,17 @@ const file_lockstep_v1_jobs_proto_rawDesc = "" +
 	"\fNodesRequest\"|\n" +
 	"\rNodesResponse\x12<\n" +
 	"\fcoordinators\x18\x01 \x03(\v2\x18.lockstep.v1.CoordinatorR\fcoordinators\x12-\n" +
-	"\aworkers\x18\x02 \x03(\v2\x13.lockstep.v1.WorkerR\aworkers\"(\n" +
+	"\aworkers\x18\x02 \x03(\v2\x13.lockstep.v1.WorkerR\aworkers\"l\n" +
 	"\x0fDownloadRequest\x12\x15\n" +
-	"\x06job_id\x18\x01 \x01(\tR\x05jobId\"G\n" +
+	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12!\n" +
+	"\fwithout_base\x18\x02 \x01(\bR\vwithoutBase\x12\x1f\n" +
+	"\vbase_sha256\x18\x03 \x01(\tR\n" +
+	"baseSha256\"_\n" +
 	"\x10DownloadResponse\x12\x12\n" +
 	"\x04data\x18\x01 \x01(\fR\x04data\x12\x1f\n" +
 	"\vtotal_bytes\x18\x02 \x01(\x03R\n" +
-	"totalBytes\"(\n" +
+	"totalBytes\x12\x16\n" +
+	"\x06sha256\x18\x03 \x01(\tR\x06sha256\"(\n" +
 	"\x0fDescribeRequest\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\"d\n" +
 	"\x10DescribeResponse\x12\x14\n" +

@@ -125,7 +125,9 @@ type FetchModelRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	JobId string                 `protobuf:"bytes,1,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
 	// Send the copy in S3 instead of the file on the worker's disk.
-	Copy          bool `protobuf:"varint,2,opt,name=copy,proto3" json:"copy,omitempty"`
+	Copy bool `protobuf:"varint,2,opt,name=copy,proto3" json:"copy,omitempty"`
+	// Send this part of the model instead: see CommitRequest.parts.
+	Part          *FilePart `protobuf:"bytes,3,opt,name=part,proto3" json:"part,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -174,6 +176,13 @@ func (x *FetchModelRequest) GetCopy() bool {
 	return false
 }
 
+func (x *FetchModelRequest) GetPart() *FilePart {
+	if x != nil {
+		return x.Part
+	}
+	return nil
+}
+
 type ExamineRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The job with its data; generation and members may be missing.
@@ -181,8 +190,10 @@ type ExamineRequest struct {
 	// The time to spend, besides opening the data, in milliseconds.
 	BudgetMs int64 `protobuf:"varint,2,opt,name=budget_ms,json=budgetMs,proto3" json:"budget_ms,omitempty"`
 	// Hex SHA-256 and length of the model file; the length is 0 if the coordinators lack it.
-	ModelSha256   string `protobuf:"bytes,3,opt,name=model_sha256,json=modelSha256,proto3" json:"model_sha256,omitempty"`
-	ModelBytes    int64  `protobuf:"varint,4,opt,name=model_bytes,json=modelBytes,proto3" json:"model_bytes,omitempty"`
+	ModelSha256 string `protobuf:"bytes,3,opt,name=model_sha256,json=modelSha256,proto3" json:"model_sha256,omitempty"`
+	ModelBytes  int64  `protobuf:"varint,4,opt,name=model_bytes,json=modelBytes,proto3" json:"model_bytes,omitempty"`
+	// The file that the coordinators have instead, if they store the model without its base.
+	Delta         *FilePart `protobuf:"bytes,5,opt,name=delta,proto3" json:"delta,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -243,6 +254,13 @@ func (x *ExamineRequest) GetModelBytes() int64 {
 		return x.ModelBytes
 	}
 	return 0
+}
+
+func (x *ExamineRequest) GetDelta() *FilePart {
+	if x != nil {
+		return x.Delta
+	}
+	return nil
 }
 
 type ExamineResponse struct {
@@ -348,23 +366,25 @@ var File_lockstep_v1_peer_proto protoreflect.FileDescriptor
 
 const file_lockstep_v1_peer_proto_rawDesc = "" +
 	"\n" +
-	"\x16lockstep/v1/peer.proto\x12\vlockstep.v1\x1a\x19lockstep/v1/session.proto\x1a\x17lockstep/v1/types.proto\"\a\n" +
+	"\x16lockstep/v1/peer.proto\x12\vlockstep.v1\x1a\x17lockstep/v1/files.proto\x1a\x19lockstep/v1/session.proto\x1a\x17lockstep/v1/types.proto\"\a\n" +
 	"\x05Frame\"w\n" +
 	"\x11FetchStateRequest\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x1e\n" +
 	"\n" +
 	"generation\x18\x02 \x01(\x04R\n" +
 	"generation\x12+\n" +
-	"\x06cursor\x18\x03 \x01(\v2\x13.lockstep.v1.CursorR\x06cursor\">\n" +
+	"\x06cursor\x18\x03 \x01(\v2\x13.lockstep.v1.CursorR\x06cursor\"i\n" +
 	"\x11FetchModelRequest\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x12\n" +
-	"\x04copy\x18\x02 \x01(\bR\x04copy\"\x9c\x01\n" +
+	"\x04copy\x18\x02 \x01(\bR\x04copy\x12)\n" +
+	"\x04part\x18\x03 \x01(\v2\x15.lockstep.v1.FilePartR\x04part\"\xc9\x01\n" +
 	"\x0eExamineRequest\x12)\n" +
 	"\x03job\x18\x01 \x01(\v2\x17.lockstep.v1.AssignmentR\x03job\x12\x1b\n" +
 	"\tbudget_ms\x18\x02 \x01(\x03R\bbudgetMs\x12!\n" +
 	"\fmodel_sha256\x18\x03 \x01(\tR\vmodelSha256\x12\x1f\n" +
 	"\vmodel_bytes\x18\x04 \x01(\x03R\n" +
-	"modelBytes\"3\n" +
+	"modelBytes\x12+\n" +
+	"\x05delta\x18\x05 \x01(\v2\x15.lockstep.v1.FilePartR\x05delta\"3\n" +
 	"\x0fExamineResponse\x12 \n" +
 	"\vexamination\x18\x01 \x01(\fR\vexamination\"A\n" +
 	"\n" +
@@ -404,28 +424,31 @@ var file_lockstep_v1_peer_proto_goTypes = []any{
 	(*ExamineResponse)(nil),   // 4: lockstep.v1.ExamineResponse
 	(*StateChunk)(nil),        // 5: lockstep.v1.StateChunk
 	(*Cursor)(nil),            // 6: lockstep.v1.Cursor
-	(*Assignment)(nil),        // 7: lockstep.v1.Assignment
-	(*TraceRequest)(nil),      // 8: lockstep.v1.TraceRequest
-	(*TraceResponse)(nil),     // 9: lockstep.v1.TraceResponse
+	(*FilePart)(nil),          // 7: lockstep.v1.FilePart
+	(*Assignment)(nil),        // 8: lockstep.v1.Assignment
+	(*TraceRequest)(nil),      // 9: lockstep.v1.TraceRequest
+	(*TraceResponse)(nil),     // 10: lockstep.v1.TraceResponse
 }
 var file_lockstep_v1_peer_proto_depIdxs = []int32{
-	6, // 0: lockstep.v1.FetchStateRequest.cursor:type_name -> lockstep.v1.Cursor
-	7, // 1: lockstep.v1.ExamineRequest.job:type_name -> lockstep.v1.Assignment
-	0, // 2: lockstep.v1.Peer.Ring:input_type -> lockstep.v1.Frame
-	1, // 3: lockstep.v1.Peer.FetchState:input_type -> lockstep.v1.FetchStateRequest
-	2, // 4: lockstep.v1.Peer.FetchModel:input_type -> lockstep.v1.FetchModelRequest
-	3, // 5: lockstep.v1.Inspection.Examine:input_type -> lockstep.v1.ExamineRequest
-	8, // 6: lockstep.v1.Inspection.Trace:input_type -> lockstep.v1.TraceRequest
-	0, // 7: lockstep.v1.Peer.Ring:output_type -> lockstep.v1.Frame
-	5, // 8: lockstep.v1.Peer.FetchState:output_type -> lockstep.v1.StateChunk
-	5, // 9: lockstep.v1.Peer.FetchModel:output_type -> lockstep.v1.StateChunk
-	4, // 10: lockstep.v1.Inspection.Examine:output_type -> lockstep.v1.ExamineResponse
-	9, // 11: lockstep.v1.Inspection.Trace:output_type -> lockstep.v1.TraceResponse
-	7, // [7:12] is the sub-list for method output_type
-	2, // [2:7] is the sub-list for method input_type
-	2, // [2:2] is the sub-list for extension type_name
-	2, // [2:2] is the sub-list for extension extendee
-	0, // [0:2] is the sub-list for field type_name
+	6,  // 0: lockstep.v1.FetchStateRequest.cursor:type_name -> lockstep.v1.Cursor
+	7,  // 1: lockstep.v1.FetchModelRequest.part:type_name -> lockstep.v1.FilePart
+	8,  // 2: lockstep.v1.ExamineRequest.job:type_name -> lockstep.v1.Assignment
+	7,  // 3: lockstep.v1.ExamineRequest.delta:type_name -> lockstep.v1.FilePart
+	0,  // 4: lockstep.v1.Peer.Ring:input_type -> lockstep.v1.Frame
+	1,  // 5: lockstep.v1.Peer.FetchState:input_type -> lockstep.v1.FetchStateRequest
+	2,  // 6: lockstep.v1.Peer.FetchModel:input_type -> lockstep.v1.FetchModelRequest
+	3,  // 7: lockstep.v1.Inspection.Examine:input_type -> lockstep.v1.ExamineRequest
+	9,  // 8: lockstep.v1.Inspection.Trace:input_type -> lockstep.v1.TraceRequest
+	0,  // 9: lockstep.v1.Peer.Ring:output_type -> lockstep.v1.Frame
+	5,  // 10: lockstep.v1.Peer.FetchState:output_type -> lockstep.v1.StateChunk
+	5,  // 11: lockstep.v1.Peer.FetchModel:output_type -> lockstep.v1.StateChunk
+	4,  // 12: lockstep.v1.Inspection.Examine:output_type -> lockstep.v1.ExamineResponse
+	10, // 13: lockstep.v1.Inspection.Trace:output_type -> lockstep.v1.TraceResponse
+	9,  // [9:14] is the sub-list for method output_type
+	4,  // [4:9] is the sub-list for method input_type
+	4,  // [4:4] is the sub-list for extension type_name
+	4,  // [4:4] is the sub-list for extension extendee
+	0,  // [0:4] is the sub-list for field type_name
 }
 
 func init() { file_lockstep_v1_peer_proto_init() }
@@ -433,6 +456,7 @@ func file_lockstep_v1_peer_proto_init() {
 	if File_lockstep_v1_peer_proto != nil {
 		return
 	}
+	file_lockstep_v1_files_proto_init()
 	file_lockstep_v1_session_proto_init()
 	file_lockstep_v1_types_proto_init()
 	type x struct{}

@@ -1647,7 +1647,9 @@ type Assignment struct {
 	Shards string `protobuf:"bytes,13,opt,name=shards,proto3" json:"shards,omitempty"`
 	// The version of the rules by which the data were read (data.rules). It is 0 if their format has
 	// no versions, or if a release before 0.5 queued the job.
-	Rules         int32 `protobuf:"varint,14,opt,name=rules,proto3" json:"rules,omitempty"`
+	Rules int32 `protobuf:"varint,14,opt,name=rules,proto3" json:"rules,omitempty"`
+	// The coordinators read the base of the model where the worker does, so it is not sent.
+	BaseInPlace   bool `protobuf:"varint,15,opt,name=base_in_place,json=baseInPlace,proto3" json:"base_in_place,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1778,6 +1780,13 @@ func (x *Assignment) GetRules() int32 {
 		return x.Rules
 	}
 	return 0
+}
+
+func (x *Assignment) GetBaseInPlace() bool {
+	if x != nil {
+		return x.BaseInPlace
+	}
+	return false
 }
 
 // Release takes the worker out of a job that has ended, was cancelled or continues without
@@ -2013,7 +2022,7 @@ const file_lockstep_v1_session_proto_rawDesc = "" +
 	"\aWelcome\x12%\n" +
 	"\x0ecoordinator_id\x18\x01 \x01(\tR\rcoordinatorId\x12!\n" +
 	"\fheartbeat_ms\x18\x02 \x01(\x03R\vheartbeatMs\x12\"\n" +
-	"\rworker_ttl_ms\x18\x03 \x01(\x03R\vworkerTtlMs\"\xde\x03\n" +
+	"\rworker_ttl_ms\x18\x03 \x01(\x03R\vworkerTtlMs\"\x82\x04\n" +
 	"\n" +
 	"Assignment\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x1e\n" +
@@ -2034,7 +2043,8 @@ const file_lockstep_v1_session_proto_rawDesc = "" +
 	"\ainvited\x18\v \x01(\bR\ainvited\x12\x18\n" +
 	"\aorderly\x18\f \x01(\bR\aorderly\x12\x16\n" +
 	"\x06shards\x18\r \x01(\tR\x06shards\x12\x14\n" +
-	"\x05rules\x18\x0e \x01(\x05R\x05rules\"\xbd\x01\n" +
+	"\x05rules\x18\x0e \x01(\x05R\x05rules\x12\"\n" +
+	"\rbase_in_place\x18\x0f \x01(\bR\vbaseInPlace\"\xbd\x01\n" +
 	"\aRelease\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x1e\n" +
 	"\n" +

@@ -29,7 +29,9 @@ type CommitRequest struct {
 	JobId string    `protobuf:"bytes,1,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
 	File  *FilePart `protobuf:"bytes,2,opt,name=file,proto3" json:"file,omitempty"`
 	// The cursor of a checkpoint; not set for a model.
-	Cursor        *Cursor `protobuf:"bytes,3,opt,name=cursor,proto3" json:"cursor,omitempty"`
+	Cursor *Cursor `protobuf:"bytes,3,opt,name=cursor,proto3" json:"cursor,omitempty"`
+	// The files that were sent instead of a model: its delta, and then its base.
+	Parts         []*FilePart `protobuf:"bytes,4,rep,name=parts,proto3" json:"parts,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -85,6 +87,13 @@ func (x *CommitRequest) GetCursor() *Cursor {
 	return nil
 }
 
+func (x *CommitRequest) GetParts() []*FilePart {
+	if x != nil {
+		return x.Parts
+	}
+	return nil
+}
+
 type CommitResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -126,8 +135,10 @@ type ReplicateRequest struct {
 	// The id of an upload; empty for a checkpoint or model.
 	DataRoot string `protobuf:"bytes,1,opt,name=data_root,json=dataRoot,proto3" json:"data_root,omitempty"`
 	// A checkpoint or model, and the id of its job.
-	File          *FilePart `protobuf:"bytes,2,opt,name=file,proto3" json:"file,omitempty"`
-	JobId         string    `protobuf:"bytes,3,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
+	File  *FilePart `protobuf:"bytes,2,opt,name=file,proto3" json:"file,omitempty"`
+	JobId string    `protobuf:"bytes,3,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
+	// The files to fetch instead, as in CommitRequest.
+	Parts         []*FilePart `protobuf:"bytes,4,rep,name=parts,proto3" json:"parts,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -181,6 +192,13 @@ func (x *ReplicateRequest) GetJobId() string {
 		return x.JobId
 	}
 	return ""
+}
+
+func (x *ReplicateRequest) GetParts() []*FilePart {
+	if x != nil {
+		return x.Parts
+	}
+	return nil
 }
 
 type ReplicateResponse struct {
@@ -320,16 +338,18 @@ var File_lockstep_v1_storage_proto protoreflect.FileDescriptor
 
 const file_lockstep_v1_storage_proto_rawDesc = "" +
 	"\n" +
-	"\x19lockstep/v1/storage.proto\x12\vlockstep.v1\x1a\x17lockstep/v1/files.proto\x1a\x17lockstep/v1/types.proto\"~\n" +
+	"\x19lockstep/v1/storage.proto\x12\vlockstep.v1\x1a\x17lockstep/v1/files.proto\x1a\x17lockstep/v1/types.proto\"\xab\x01\n" +
 	"\rCommitRequest\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12)\n" +
 	"\x04file\x18\x02 \x01(\v2\x15.lockstep.v1.FilePartR\x04file\x12+\n" +
-	"\x06cursor\x18\x03 \x01(\v2\x13.lockstep.v1.CursorR\x06cursor\"\x10\n" +
-	"\x0eCommitResponse\"q\n" +
+	"\x06cursor\x18\x03 \x01(\v2\x13.lockstep.v1.CursorR\x06cursor\x12+\n" +
+	"\x05parts\x18\x04 \x03(\v2\x15.lockstep.v1.FilePartR\x05parts\"\x10\n" +
+	"\x0eCommitResponse\"\x9e\x01\n" +
 	"\x10ReplicateRequest\x12\x1b\n" +
 	"\tdata_root\x18\x01 \x01(\tR\bdataRoot\x12)\n" +
 	"\x04file\x18\x02 \x01(\v2\x15.lockstep.v1.FilePartR\x04file\x12\x15\n" +
-	"\x06job_id\x18\x03 \x01(\tR\x05jobId\"\x13\n" +
+	"\x06job_id\x18\x03 \x01(\tR\x05jobId\x12+\n" +
+	"\x05parts\x18\x04 \x03(\v2\x15.lockstep.v1.FilePartR\x05parts\"\x13\n" +
 	"\x11ReplicateResponse\"S\n" +
 	"\x10NotSentByRequest\x12\x12\n" +
 	"\x04user\x18\x01 \x01(\tR\x04user\x12+\n" +
@@ -367,24 +387,26 @@ var file_lockstep_v1_storage_proto_goTypes = []any{
 	(*Cursor)(nil),            // 7: lockstep.v1.Cursor
 }
 var file_lockstep_v1_storage_proto_depIdxs = []int32{
-	6, // 0: lockstep.v1.CommitRequest.file:type_name -> lockstep.v1.FilePart
-	7, // 1: lockstep.v1.CommitRequest.cursor:type_name -> lockstep.v1.Cursor
-	6, // 2: lockstep.v1.ReplicateRequest.file:type_name -> lockstep.v1.FilePart
-	6, // 3: lockstep.v1.NotSentByRequest.files:type_name -> lockstep.v1.FilePart
-	6, // 4: lockstep.v1.NotSentByResponse.files:type_name -> lockstep.v1.FilePart
-	0, // 5: lockstep.v1.Storage.Commit:input_type -> lockstep.v1.CommitRequest
-	0, // 6: lockstep.v1.Storage.MakeRoom:input_type -> lockstep.v1.CommitRequest
-	2, // 7: lockstep.v1.Storage.Replicate:input_type -> lockstep.v1.ReplicateRequest
-	4, // 8: lockstep.v1.Senders.NotSentBy:input_type -> lockstep.v1.NotSentByRequest
-	1, // 9: lockstep.v1.Storage.Commit:output_type -> lockstep.v1.CommitResponse
-	1, // 10: lockstep.v1.Storage.MakeRoom:output_type -> lockstep.v1.CommitResponse
-	3, // 11: lockstep.v1.Storage.Replicate:output_type -> lockstep.v1.ReplicateResponse
-	5, // 12: lockstep.v1.Senders.NotSentBy:output_type -> lockstep.v1.NotSentByResponse
-	9, // [9:13] is the sub-list for method output_type
-	5, // [5:9] is the sub-list for method input_type
-	5, // [5:5] is the sub-list for extension type_name
-	5, // [5:5] is the sub-list for extension extendee
-	0, // [0:5] is the sub-list for field type_name
+	6,  // 0: lockstep.v1.CommitRequest.file:type_name -> lockstep.v1.FilePart
+	7,  // 1: lockstep.v1.CommitRequest.cursor:type_name -> lockstep.v1.Cursor
+	6,  // 2: lockstep.v1.CommitRequest.parts:type_name -> lockstep.v1.FilePart
+	6,  // 3: lockstep.v1.ReplicateRequest.file:type_name -> lockstep.v1.FilePart
+	6,  // 4: lockstep.v1.ReplicateRequest.parts:type_name -> lockstep.v1.FilePart
+	6,  // 5: lockstep.v1.NotSentByRequest.files:type_name -> lockstep.v1.FilePart
+	6,  // 6: lockstep.v1.NotSentByResponse.files:type_name -> lockstep.v1.FilePart
+	0,  // 7: lockstep.v1.Storage.Commit:input_type -> lockstep.v1.CommitRequest
+	0,  // 8: lockstep.v1.Storage.MakeRoom:input_type -> lockstep.v1.CommitRequest
+	2,  // 9: lockstep.v1.Storage.Replicate:input_type -> lockstep.v1.ReplicateRequest
+	4,  // 10: lockstep.v1.Senders.NotSentBy:input_type -> lockstep.v1.NotSentByRequest
+	1,  // 11: lockstep.v1.Storage.Commit:output_type -> lockstep.v1.CommitResponse
+	1,  // 12: lockstep.v1.Storage.MakeRoom:output_type -> lockstep.v1.CommitResponse
+	3,  // 13: lockstep.v1.Storage.Replicate:output_type -> lockstep.v1.ReplicateResponse
+	5,  // 14: lockstep.v1.Senders.NotSentBy:output_type -> lockstep.v1.NotSentByResponse
+	11, // [11:15] is the sub-list for method output_type
+	7,  // [7:11] is the sub-list for method input_type
+	7,  // [7:7] is the sub-list for extension type_name
+	7,  // [7:7] is the sub-list for extension extendee
+	0,  // [0:7] is the sub-list for field type_name
 }
 
 func init() { file_lockstep_v1_storage_proto_init() }

@@ -21,8 +21,10 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/outfile"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
 	"github.com/lockstep-ml/lockstep/internal/base/suggest"
+	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 	"github.com/lockstep-ml/lockstep/pkg/client"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
 func newBackup() *cobra.Command {
@@ -53,7 +55,7 @@ func backup(ctx context.Context, c *client.Client, out io.Writer, path string, m
 	if err != nil {
 		return err
 	}
-	a := &archive{client: c, state: state}
+	a := &archive{client: c, state: state, bases: map[cluster.Blob]bool{}}
 	write, what := func(w io.Writer) error { _, err := w.Write(state); return err }, display.Plural(int(jobs), "job")
 	if models {
 		write = func(w io.Writer) error { return a.write(ctx, w) }
@@ -85,16 +87,21 @@ func noteDatasets(ctx context.Context, c *client.Client, out io.Writer, remedy s
 type archive struct {
 	client  *client.Client
 	state   []byte
+	bases   map[cluster.Blob]bool // that it has
 	models  int
 	missing error
 }
 
-func (a *archive) write(ctx context.Context, w io.Writer) error {
-	text, err := gzip.NewReader(bytes.NewReader(a.state))
+func unpack(packed []byte) (*cluster.State, error) {
+	text, err := gzip.NewReader(bytes.NewReader(packed))
 	if err != nil {
-		return err
+		return nil, err
 	}
-	state, err := cluster.Restore(text)
+	return cluster.Restore(text)
+}
+
+func (a *archive) write(ctx context.Context, w io.Writer) error {
+	state, err := unpack(a.state)
 	if err != nil {
 		return err
 	}
@@ -106,8 +113,7 @@ func (a *archive) write(ctx context.Context, w io.Writer) error {
 		if j.Phase != cluster.Succeeded {
 			continue
 		}
-		entry := &archiveEntry{files: files, name: outfile.BackupModels + j.ID + outfile.ModelSuffix}
-		switch err := a.client.Download(ctx, j.ID, entry); {
+		switch entry, err := a.add(ctx, files, j); {
 		case err == nil:
 			a.models++
 		case entry.to == nil && refusedWith(err, codes.FailedPrecondition, codes.NotFound):
@@ -117,6 +123,22 @@ func (a *archive) write(ctx context.Context, w io.Writer) error {
 		}
 	}
 	return files.Close()
+}
+
+// add writes the model of a job as the coordinators store it, after the files of its base that the archive lacks. It returns the last entry.
+func (a *archive) add(ctx context.Context, files *zip.Writer, j *cluster.Job) (*archiveEntry, error) {
+	for _, b := range j.BaseBlobs() {
+		if a.bases[b] {
+			continue
+		}
+		entry := &archiveEntry{files: files, name: outfile.BackupBases + b.SHA256}
+		if err := a.client.DownloadBase(ctx, j.ID, b.SHA256, entry); err != nil {
+			return entry, err
+		}
+		a.bases[b] = true
+	}
+	entry := &archiveEntry{files: files, name: outfile.BackupModels + j.ID + outfile.ModelSuffix}
+	return entry, outfile.From(a.client, len(j.BaseBlobs()) > 0).Download(ctx, j.ID, entry)
 }
 
 // archiveEntry is a file in an archive that begins with its first byte.
@@ -162,22 +184,48 @@ func restore(ctx context.Context, c *client.Client, out io.Writer, args []string
 	default:
 		return refused
 	}
-	return restoreModels(ctx, c, out, models)
+	if len(models) == 0 {
+		return nil
+	}
+	saved, err := unpack(state)
+	if err != nil {
+		return err
+	}
+	return restoreModels(ctx, c, out, files, saved, models)
 }
 
-func restoreModels(ctx context.Context, c *client.Client, out io.Writer, models []*zip.File) error {
+// restoreModel sends a model of the archive, and what the cluster lacks of its base. j may be nil.
+func restoreModel(ctx context.Context, c *client.Client, files fs.FS, id string, j *cluster.Job, model *zip.File) error {
+	if j == nil || len(j.BaseBlobs()) == 0 || model.UncompressedSize64 != uint64(j.ModelParts[0].Size) {
+		return c.RestoreModel(ctx, id, model.Open)
+	}
+	request := &pb.CommitRequest{File: blobstore.File(j.Model).Part()}
+	for _, b := range j.ModelParts {
+		request.Parts = append(request.Parts, blobstore.File(b).Part())
+	}
+	return c.RestoreParts(ctx, id, request, func(sum string) (io.ReadCloser, error) {
+		if sum == j.ModelParts[0].SHA256 {
+			return model.Open()
+		}
+		return files.Open(outfile.BackupBases + sum)
+	})
+}
+
+func restoreModels(ctx context.Context, c *client.Client, out io.Writer, files fs.FS, saved *cluster.State, models []*zip.File) error {
+	jobs := map[string]*cluster.Job{}
+	for _, j := range saved.Jobs() {
+		jobs[j.ID] = j
+	}
 	var errs []error
 	for _, f := range models {
 		id := strings.TrimSuffix(strings.TrimPrefix(f.Name, outfile.BackupModels), outfile.ModelSuffix)
-		if err := c.RestoreModel(ctx, id, f.Open); errors.Is(err, client.ErrUnreachable) || ctx.Err() != nil {
+		if err := restoreModel(ctx, c, files, id, jobs[id], f); errors.Is(err, client.ErrUnreachable) || ctx.Err() != nil {
 			return err
 		} else if err != nil {
 			errs = append(errs, fmt.Errorf("the model of %s: %w", id, err))
 		}
 	}
-	if len(models) > 0 {
-		fmt.Fprintf(out, "restored %s\n", display.Plural(len(models)-len(errs), "model"))
-	}
+	fmt.Fprintf(out, "restored %s\n", display.Plural(len(models)-len(errs), "model"))
 	return errors.Join(errs...)
 }
 

@@ -122,10 +122,14 @@ func showEvent(out io.Writer, e *pb.Event, asJSON bool) error {
 	return err
 }
 
+// WithoutBaseUsage describes the flag --without-base.
+const WithoutBaseUsage = "write a small file without the frozen weights, which names the files that have them by their SHA-256"
+
 // NewDownload returns the command download.
 func NewDownload() *cobra.Command {
 	var s connect.Session
 	var path string
+	var withoutBase bool
 	cmd := &cobra.Command{
 		Use:   "download JOB",
 		Short: "Download the model of a job that has succeeded, or of the winner of a search",
@@ -135,8 +139,11 @@ func NewDownload() *cobra.Command {
 				path = args[0] + ".safetensors"
 			}
 			return s.Follow(cmd.Context(), func(ctx context.Context, c *client.Client) error {
-				if err := outfile.Download(ctx, c, args[0], path); err != nil {
+				if err := outfile.Download(ctx, outfile.From(c, withoutBase), args[0], path); err != nil {
 					return err
+				}
+				if withoutBase {
+					outfile.NoteBase(path, cmd.ErrOrStderr())
 				}
 				fmt.Fprintln(cmd.OutOrStdout(), path)
 				return nil
@@ -145,6 +152,7 @@ func NewDownload() *cobra.Command {
 	}
 	cliflag.Session(&s, cmd.Flags())
 	cmd.Flags().StringVarP(&path, "out", "o", "", "file to write (default JOB.safetensors)")
+	cmd.Flags().BoolVar(&withoutBase, "without-base", false, WithoutBaseUsage)
 	return cmd
 }
 

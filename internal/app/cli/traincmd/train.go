@@ -96,6 +96,7 @@ are printed too, and are in retrieval: on the test data, or on --corpus.` + clif
 		return cliflag.Usage(cmd, err)
 	})
 	cmd.Flags().StringVarP(&t.Out, "out", "o", "", "model file to write (default: the job's name.safetensors)")
+	cmd.Flags().BoolVar(&t.WithoutBase, "without-base", false, clustercmd.WithoutBaseUsage)
 	cmd.Flags().StringVar(&t.trace, "trace", "", "file to write with a timeline of the last steps (see lockstep trace)")
 	t.addResumeFlags(cmd.Flags())
 	t.corpus.Add(cmd.Flags())

@@ -69,18 +69,24 @@ class DescribeResponse(_message.Message):
     def __init__(self, about: _Optional[bytes] = ..., examination: _Optional[bytes] = ..., problem: _Optional[str] = ...) -> None: ...
 
 class DownloadRequest(_message.Message):
-    __slots__ = ["job_id"]
+    __slots__ = ["base_sha256", "job_id", "without_base"]
+    BASE_SHA256_FIELD_NUMBER: _ClassVar[int]
     JOB_ID_FIELD_NUMBER: _ClassVar[int]
+    WITHOUT_BASE_FIELD_NUMBER: _ClassVar[int]
+    base_sha256: str
     job_id: str
-    def __init__(self, job_id: _Optional[str] = ...) -> None: ...
+    without_base: bool
+    def __init__(self, job_id: _Optional[str] = ..., without_base: bool = ..., base_sha256: _Optional[str] = ...) -> None: ...
 
 class DownloadResponse(_message.Message):
-    __slots__ = ["data", "total_bytes"]
+    __slots__ = ["data", "sha256", "total_bytes"]
     DATA_FIELD_NUMBER: _ClassVar[int]
+    SHA256_FIELD_NUMBER: _ClassVar[int]
     TOTAL_BYTES_FIELD_NUMBER: _ClassVar[int]
     data: bytes
+    sha256: str
     total_bytes: int
-    def __init__(self, data: _Optional[bytes] = ..., total_bytes: _Optional[int] = ...) -> None: ...
+    def __init__(self, data: _Optional[bytes] = ..., total_bytes: _Optional[int] = ..., sha256: _Optional[str] = ...) -> None: ...
 
 class GetRequest(_message.Message):
     __slots__ = ["job_id"]

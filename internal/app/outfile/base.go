@@ -1,0 +1,76 @@
+package outfile
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"os"
+
+	"github.com/lockstep-ml/lockstep/internal/app/usererr"
+	"github.com/lockstep-ml/lockstep/internal/delta"
+	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
+	"github.com/lockstep-ml/lockstep/pkg/client"
+)
+
+// From returns the Downloader for a value of --without-base.
+func From(c *client.Client, withoutBase bool) Downloader {
+	if withoutBase {
+		return deltas{c}
+	}
+	return c
+}
+
+type deltas struct{ client *client.Client }
+
+func (d deltas) Download(ctx context.Context, id string, w io.Writer) error {
+	return d.client.DownloadWithoutBase(ctx, id, w)
+}
+
+func errOwnBase(path string) error {
+	return usererr.Usage(fmt.Errorf("%s is the base of the model, which cannot be used without it: name another file with --out, or leave out --without-base", path))
+}
+
+// CheckBase says early that a model without its base would replace a file of that base.
+func CheckBase(path string, sources delta.Sources) error {
+	out, err := os.Stat(path)
+	for _, b := range sources.Files {
+		if base, absent := os.Stat(b.Path); err == nil && absent == nil && os.SameFile(out, base) {
+			return errOwnBase(path)
+		}
+	}
+	return nil
+}
+
+// spareBase returns an error if the file at path belongs to the base of the model that is to replace it.
+func spareBase(model *os.File, path string) error {
+	info, err := model.Stat()
+	if err != nil {
+		return err
+	}
+	d, err := delta.Read(model, info.Size())
+	if d == nil {
+		return err
+	}
+	for _, b := range d.Base {
+		if f, err := b.Open(nil, path); err == nil {
+			_ = f.Close() // read only: nothing can be lost
+			return errOwnBase(path)
+		}
+	}
+	return nil
+}
+
+// NoteBase tells the user which files a model needs that was written with --without-base.
+func NoteBase(path string, to io.Writer) {
+	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() {
+		return
+	}
+	d, _ := delta.Peek(nil, path) // it was read a moment ago
+	if d == nil {
+		fmt.Fprintf(to, "lockstep: %s is self-contained: a model has a base only if at least half of it is unchanged from safetensors files that are still there\n", path)
+		return
+	}
+	for _, b := range d.Base {
+		fmt.Fprintf(to, "lockstep: %s needs its base %s (%s, sha256 %.12s)\n", path, b, blobstore.Bytes(b.Size), b.SHA256)
+	}
+}

@@ -1,0 +1,215 @@
+package delta
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"os"
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/internal/format/safetensors"
+	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
+	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
+)
+
+// minTensor is the size in bytes below which a tensor is no larger than its line in the manifest.
+const minTensor = 256
+
+// Parts is a model as a delta and its base.
+type Parts struct {
+	Base []Base // with their paths
+
+	own      []safetensors.Tensor
+	metadata map[string]string
+}
+
+// Write writes the delta.
+func (p *Parts) Write(w io.Writer) error { return safetensors.Write(w, p.own, p.metadata) }
+
+// Sources are the files that a model may have started from. Earlier ones are preferred.
+type Sources struct {
+	Scope *pathscope.Scope
+	Files []Base // Name and Path
+	// InPlace puts their paths into the delta. Without them it is the same on all machines.
+	InPlace bool
+}
+
+// Find is a Finder.
+func (from Sources) Find(b Base) (*os.File, error) {
+	for _, s := range from.Files {
+		if f, err := b.Open(from.Scope, s.Path); err == nil {
+			return f, nil
+		}
+	}
+	return nil, fmt.Errorf("%w: %s", ErrNoBase, b.Name)
+}
+
+// Split looks for the tensors of a model in the files, by their content. It skips those that it cannot read. model
+// describes what safetensors.Write makes of tensors and metadata. The result is nil unless at least half of the
+// model is in the files. A file counts only if the model has a quarter of it, because it will be kept for the model.
+func (from Sources) Split(model blobstore.File, tensors []safetensors.Tensor, metadata map[string]string) (*Parts, error) {
+	header, tensors, err := safetensors.Header(tensors, metadata)
+	if err != nil {
+		return nil, err
+	}
+	p, m := &Parts{}, manifest{Model: model}
+	taken, sharedBytes := map[int]bool{}, int64(0)
+	for _, b := range from.Files {
+		f, err := from.Scope.Open(b.Path)
+		if err != nil {
+			continue
+		}
+		var found []shared
+		found, b.File, err = source{f}.find(tensors, taken)
+		_ = f.Close() // read only: nothing can be lost
+		if err != nil || found == nil || slices.ContainsFunc(m.Base, func(other Base) bool { return other.File == b.File }) {
+			continue
+		}
+		for _, t := range found {
+			t.File, taken[t.Index] = len(m.Base), true
+			m.Tensors, sharedBytes = append(m.Tensors, t), sharedBytes+t.inModel().Size
+		}
+		if p.Base = append(p.Base, b); !from.InPlace {
+			b.Path = ""
+		}
+		m.Base = append(m.Base, b)
+	}
+	if 2*sharedBytes < model.Size-int64(len(header)) || sharedBytes == 0 {
+		return nil, nil
+	}
+	for i, t := range tensors {
+		if !taken[i] {
+			p.own = append(p.own, t)
+		}
+	}
+	if err := p.setMetadata(metadata, m, header); err != nil {
+		return nil, err
+	}
+	return p, nil
+}
+
+// setMetadata adds the manifest to the metadata of the model. It makes sure that the delta gives the model's header,
+// which text that is not UTF-8 would prevent.
+func (p *Parts) setMetadata(metadata map[string]string, m manifest, want []byte) error {
+	slices.SortFunc(m.Tensors, func(a, b shared) int { return a.Index - b.Index })
+	text, err := json.Marshal(m)
+	if err != nil {
+		return err
+	}
+	p.metadata = map[string]string{metaKey: string(text)}
+	maps.Copy(p.metadata, metadata)
+	header, own, err := safetensors.Header(p.own, p.metadata)
+	if err != nil {
+		return err
+	}
+	size := int64(len(header))
+	for _, t := range own {
+		size += t.Bytes()
+	}
+	d, err := Read(bytes.NewReader(header), size)
+	if err == nil && (d == nil || !bytes.Equal(d.header, want)) {
+		err = errors.New("the delta would not give the header of its model")
+	}
+	return err
+}
+
+// source is an open file of Sources.
+type source struct{ *os.File }
+
+// find returns the tensors that are in the file and not yet taken, and describes the file. It returns none if they are too few.
+func (s source) find(tensors []safetensors.Tensor, taken map[int]bool) (found []shared, file blobstore.File, err error) {
+	info, err := s.File.Stat()
+	if err != nil {
+		return nil, file, err
+	}
+	entries, _, err := safetensors.ReadLayout(s.File, info.Size())
+	if err != nil {
+		return nil, file, err
+	}
+	candidates, err := s.index(entries)
+	if err != nil {
+		return nil, file, err
+	}
+	uses, size := map[string]int{}, int64(0)
+	for i, t := range tensors {
+		if taken[i] || t.Bytes() < minTensor {
+			continue
+		}
+		for _, c := range candidates[keyOf(t)] {
+			if uses[c.Name] < maxUses && equal(t, c.reader(s.File)) {
+				uses[c.Name]++
+				c.Name, c.Index = t.Name, i
+				found, size = append(found, c), size+c.Size
+				break
+			}
+		}
+	}
+	if 4*size < info.Size() {
+		return nil, file, nil
+	}
+	file, err = describe(s.File, info.Size())
+	if now, unknown := s.Stat(); err == nil && (unknown != nil || now.Size() != info.Size() || file.Size != info.Size()) {
+		err = safetensors.ErrChanged
+	}
+	return found, file, err
+}
+
+// key is equal for equal tensors, and rarely for others.
+type key struct {
+	dtype safetensors.DType
+	shape string
+	start [minTensor]byte
+}
+
+// index returns the tensors of a file by their keys, in each type that a model may have them in.
+func (s source) index(entries []safetensors.Entry) (map[key][]shared, error) {
+	all := map[key][]shared{}
+	for _, e := range entries {
+		for _, t := range []shared{{Entry: e}, {Entry: e, Widened: true}} {
+			if t.inModel().Size < minTensor || t.Widened && !narrow(e.DType) {
+				continue
+			}
+			k := key{dtype: t.inModel().DType, shape: fmt.Sprint(e.Shape)}
+			if n, err := t.reader(s.File).ReadAt(k.start[:], 0); n < minTensor {
+				return nil, err
+			}
+			all[k] = append(all[k], t)
+		}
+	}
+	return all, nil
+}
+
+// errEnough stops the writing of a tensor.
+var errEnough = errors.New("the rest is not needed")
+
+type writerFunc func([]byte) (int, error)
+
+func (f writerFunc) Write(p []byte) (int, error) { return f(p) }
+
+func keyOf(t safetensors.Tensor) key {
+	k, n := key{dtype: t.DType(), shape: fmt.Sprint(t.Shape)}, 0
+	_ = safetensors.WriteData(writerFunc(func(p []byte) (int, error) { // a tensor that cannot be read is equal to none
+		if n += copy(k.start[n:], p); n == minTensor {
+			return 0, errEnough
+		}
+		return len(p), nil
+	}), t)
+	return k
+}
+
+// equal reports whether r has the bytes of t.
+func equal(t safetensors.Tensor, r io.ReaderAt) bool {
+	var buffer []byte
+	var offset int64
+	return safetensors.WriteData(writerFunc(func(p []byte) (int, error) {
+		buffer = slices.Grow(buffer[:0], len(p))[:len(p)]
+		if n, _ := r.ReadAt(buffer, offset); n < len(p) || !bytes.Equal(buffer, p) {
+			return 0, errEnough
+		}
+		offset += int64(len(p))
+		return len(p), nil
+	}), t) == nil
+}

@@ -1,0 +1,85 @@
+package worker
+
+import (
+	"context"
+	"errors"
+	"io"
+	"os"
+
+	"go.uber.org/zap"
+
+	"github.com/lockstep-ml/lockstep/internal/delta"
+	"github.com/lockstep-ml/lockstep/internal/format/safetensors"
+	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+// splitModel is a model that is stored as a delta and its base.
+type splitModel struct {
+	*delta.Parts
+	delta   blobstore.File
+	sources delta.Sources
+	// baseChanged means that a file of the base could not be read again, so the whole model must be stored.
+	baseChanged bool
+}
+
+// split returns nil if a model is to be stored whole.
+func (w *worker) split(job string, sources delta.Sources, model blobstore.File, tensors []safetensors.Tensor, metadata map[string]string) *splitModel {
+	if len(sources.Files) == 0 {
+		return nil
+	}
+	s := &splitModel{sources: sources}
+	var err error
+	if s.Parts, err = sources.Split(model, tensors, metadata); s.Parts != nil {
+		s.delta, err = blobstore.Describe(s.Write)
+	}
+	if err != nil {
+		w.config.Log.Warn("the model cannot share its base", zap.String("job", job), zap.Error(err))
+	}
+	if err != nil || s.Parts == nil {
+		return nil
+	}
+	return s
+}
+
+// storeSplit returns once a quorum of the coordinators has the parts of a model. They usually have the base already.
+func (w *worker) storeSplit(ctx context.Context, job string, model blobstore.File, s *splitModel) error {
+	files := []output{{s.delta, blobstore.Generated(s.Write)}}
+	for _, b := range s.Base {
+		if !s.sources.InPlace {
+			files = append(files, output{b.File, blobstore.Generated(func(to io.Writer) error { return s.copyBase(to, b) })})
+		}
+	}
+	request := &pb.CommitRequest{JobId: job, File: model.Part()}
+	for _, f := range files {
+		request.Parts = append(request.Parts, f.Part())
+	}
+	return w.commit(ctx, request, files...)
+}
+
+// copyBase writes a file of the base, and notes if that has changed.
+func (s *splitModel) copyBase(to io.Writer, b delta.Base) error {
+	f, err := s.sources.Scope.Open(b.Path)
+	if err == nil {
+		defer f.Close() // read only: nothing can be lost
+		_, err = io.Copy(to, b.Verify(f))
+	}
+	s.baseChanged = s.baseChanged || err != nil && !errors.Is(err, io.ErrClosedPipe)
+	return err
+}
+
+// openPart opens the delta of a job's model, or a file of its base that came with an upload. The coordinator verifies it.
+func (w *worker) openPart(r *pb.FetchModelRequest, part blobstore.File) (io.ReadCloser, error) {
+	if path, size, _ := w.disk.model(r.GetJobId()); size == part.Size && !r.GetCopy() && !w.sent.HasFile(part) {
+		return os.Open(path)
+	}
+	return w.sent.Read(part)
+}
+
+func joinModel(path string, find delta.Finder) (*delta.File, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	return delta.Join(f, find)
+}
