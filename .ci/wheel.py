@@ -23,7 +23,7 @@ CHECK = "assert prices['value'].corr(houses['price']) > 0.9, prices"
 
 
 def run(*args: object, cwd: Path, env: dict[str, str] | None = None) -> str:
-    done = subprocess.run([*map(str, args)], cwd=cwd, env=env, stdout=subprocess.PIPE, text=True, timeout=TIMEOUT, check=True)
+    done = subprocess.run([*map(str, args)], cwd=cwd, env=env, stdout=subprocess.PIPE, encoding="utf-8", timeout=TIMEOUT, check=True)
     return done.stdout
 
 

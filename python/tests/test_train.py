@@ -107,6 +107,33 @@ def test_a_forecast_takes_the_flags_of_the_command() -> None:
             pd.testing.assert_frame_equal(model.predict(sales.head(days)), lockstep.predict("sales.safetensors", sales.head(days)))
 
 
+@pytest.mark.filterwarnings("ignore:the model does not beat", "ignore:.*have the inputs of a training record", "ignore:.*has only 8 records")
+def test_images_are_relative_to_the_working_directory(client: lockstep.Client) -> None:
+    Path("photos").mkdir()
+    for i in range(40):
+        Path(f"photos/{i}.pgm").write_bytes(b"P5 2 2 255 " + bytes([200 * (i % 2), i, 0, 0]))
+    frame = pd.DataFrame({"photo": [f"photos/{i}.pgm" for i in range(40)], "twin": ["photos/0.pgm", "photos/1.pgm"] * 20})
+    frame.to_csv("train.csv", index=False)
+    frame.head(8).to_csv("test.csv", index=False)
+    want = train("train.csv", "--target=twin", "--test=test.csv", "--set=epochs=2", "--set=data.columns.twin=category", cwd=Path())
+    for given, on in ((frame, None), (pl.read_csv("train.csv"), client)):
+        with lockstep.train(given, "twin", test=given.head(8), overrides=SHORT | {"data.columns.twin": "category"}, cluster=on) as model:
+            assert model.weights_sha256 == want
+            got = model.predict(given.head(3), keep="photo")
+        assert list(got["photo"]) == list(frame["photo"].head(3))
+        assert set(got["class"]) <= set(frame["twin"])
+
+
+@pytest.mark.filterwarnings("ignore:.*may have been trained on")
+def test_nested_overrides_are_relative_to_the_working_directory(saved: Path) -> None:
+    Path("start.safetensors").write_bytes(saved.read_bytes())
+    houses(50, 1).to_csv("more.csv", index=False)
+    overrides = SHORT | {"start": {"weights": "start.safetensors"}, "data.validation": {"path": "more.csv"}}
+    assert "validation_loss" in lockstep.train(houses(200), "district", overrides=overrides).metrics
+    with pytest.raises(TypeError, match="data_root"):
+        lockstep.train(houses(50), "price", data_root="photos")
+
+
 def test_mistakes_are_named(saved: Path) -> None:
     with pytest.raises(lockstep.InvalidJob, match="prize"):
         lockstep.train(houses(50), "prize")

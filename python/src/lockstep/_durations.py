@@ -4,14 +4,13 @@ import json
 import re
 import sys
 from collections.abc import Mapping
-from pathlib import Path
 from typing import Any
 
 from lockstep._connection import StrPath
 from lockstep._frames import is_pandas
+from lockstep._metadata import column_types, read_metadata
 from lockstep._warnings import warn
 
-_MAX_HEADER = 100_000_000  # bytes, as safetensors defines
 _LAST_EDITION_OF_FIRST_RULES = 5
 _LAST_EDITION_OF_SECOND_RULES = 6
 
@@ -20,11 +19,10 @@ def stored_durations(frame: Any, model: StrPath, overrides: Mapping[str, Any]) -
     """Return the frame for a model. One with data.rules: 1 does not read seconds, but the integers or the texts that a file has."""
     pandas = is_pandas(frame)
     names = [name for name, dtype in frame.dtypes.items() if dtype.kind == "m"] if pandas else [c.name for c in frame if c.dtype == sys.modules["polars"].Duration]
-    metadata = _metadata(model) if names else {}
+    metadata = read_metadata(model) if names else {}
     if not metadata or overrides.get("data.rules", _rules(metadata)) != 1:
         return frame
-    fit = json.loads(metadata.get("lockstep.fit", "{}"))
-    types = {column["name"]: column["type"] for column in fit.get("columns", []) + fit.get("target", [])}
+    types = column_types(model)
     frame = frame.copy(deep=False) if pandas else frame
     for name in (name for name in names if name in types):
         column = frame[name]
@@ -40,15 +38,6 @@ def stored_durations(frame: Any, model: StrPath, overrides: Mapping[str, Any]) -
             "that must be the unit of the training data. A model that is trained anew converts them to seconds"
         )
     return frame
-
-
-def _metadata(model: StrPath) -> dict[str, str]:
-    """Return the metadata of a model file. It is empty for a pretrained model, and for a file whose damage the program reports."""
-    try:
-        with Path(model).open("rb") as file:
-            return dict(json.loads(file.read(min(int.from_bytes(file.read(8), "little"), _MAX_HEADER)))["__metadata__"])
-    except (OSError, ValueError, LookupError, TypeError):
-        return {}
 
 
 def _rules(metadata: Mapping[str, str]) -> int:

@@ -31,6 +31,11 @@ def is_frame(value: object) -> bool:
     return is_pandas(value) or _is(value, "polars", "DataFrame") or _is(value, "polars", "LazyFrame")
 
 
+def collected(frame: Any) -> Any:
+    """Return frame, or the rows of a LazyFrame."""
+    return frame if is_pandas(frame) else frame.lazy().collect()
+
+
 def write_csv(frame: Any, path: Path) -> list[str]:
     """Write a frame, and return the names of its categorical columns.
 
@@ -38,7 +43,7 @@ def write_csv(frame: Any, path: Path) -> list[str]:
     """
     if is_pandas(frame):
         return _write_pandas(frame, path)
-    return _write_polars(frame.lazy().collect(), path)
+    return _write_polars(collected(frame), path)
 
 
 def _write_pandas(frame: Any, path: Path) -> list[str]:

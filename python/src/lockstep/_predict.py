@@ -9,7 +9,9 @@ from typing import Any, TypeVar
 
 from lockstep._connection import StrPath
 from lockstep._durations import stored_durations
-from lockstep._frames import DataFrame, is_frame, is_pandas, write_csv
+from lockstep._frames import DataFrame, collected, is_frame, write_csv
+from lockstep._images import image_names, with_absolute_paths
+from lockstep._metadata import column_types
 from lockstep._predictions import frame_of
 from lockstep._program import as_flags, failure, find_program, warnings_in
 from lockstep._spec import Encoder
@@ -55,11 +57,11 @@ def apply(run: Run, model: StrPath, records: F, overrides: Mapping[str, Any] | N
     """Write records to a file, call run with it, pass on the warnings, and return the predictions."""
     if not is_frame(records):
         raise TypeError(f"records: expected a DataFrame of pandas or polars, got {type(records).__name__}")
-    given: Any = records
-    given = given if is_pandas(given) else given.lazy().collect()
+    given = collected(records)
+    images = [name for name in image_names(given) if column_types(model).get(name) == "image"]
     with tempfile.TemporaryDirectory(prefix="lockstep-") as scratch:
         file = Path(scratch, "records.csv")
-        write_csv(stored_durations(given, model, overrides or {}), file)
+        write_csv(stored_durations(with_absolute_paths(given, images), model, overrides or {}), file)
         code, output, said = run(file)
         said = said.replace(scratch + os.sep, "")
         if code != 0:
@@ -67,7 +69,7 @@ def apply(run: Run, model: StrPath, records: F, overrides: Mapping[str, Any] | N
         rows = _rows_by_line(file)
     for message in warnings_in(said):
         warn(message)
-    return frame_of(output, given, rows, keep)  # type: ignore[no-any-return]
+    return frame_of(output, given, rows, keep, images)  # type: ignore[no-any-return]
 
 
 def _rows_by_line(file: Path) -> dict[int, int]:

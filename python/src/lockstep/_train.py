@@ -4,22 +4,23 @@ import json
 import os
 import re
 import tempfile
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
 from lockstep._client import Client
 from lockstep._connection import StrPath
 from lockstep._errors import Error, JobCancelled, JobFailed
-from lockstep._frames import DataFrame, is_frame, write_csv
+from lockstep._frames import DataFrame, collected, is_frame, write_csv
+from lockstep._images import image_names, with_absolute_paths
 from lockstep._model import Model, temporary_model
 from lockstep._program import Child, as_flags, failure, warnings_in
 from lockstep._progress import bar
 from lockstep._spec import Encoder
 from lockstep._warnings import warn
 
-# The flags and the fields of a job that name a file or a folder.
-_PATHS = {"test", "model", "text_encoder", "image_encoder", "start.weights", "data.test", "data.validation"}
+# The flags that name a file or a folder, and the last parts of such fields of a job.
+_PATHS = {"test", "validation", "path", "model", "pretrained", "text_encoder", "image_encoder", "weights", "vocabulary"}
 
 # The last message of the program, with the lines that follow it.
 _LAST_MESSAGE = re.compile(r".*^lockstep: (.*)", re.MULTILINE | re.DOTALL)
@@ -78,26 +79,49 @@ def _command(cluster: Client | str | None) -> list[str]:
 
 def _job(data: Any, overrides: Mapping[str, Any], flags: Mapping[str, Any], scratch: Path) -> list[str]:
     """Write the DataFrames to scratch, and return the arguments that describe the job."""
-    encoder, categorical = Encoder(), []
+    encoder, categorical, images = Encoder(), [], []
     if is_frame(data):
+        if flags.get("data_root") is not None:
+            raise TypeError("data_root: with a DataFrame, relative paths start at the working directory; make them absolute instead")
         # The job names its files relative to scratch, so it is the same job in the next call, which finds its checkpoint.
-        overrides, flags = dict(_absolute(overrides)), {**dict(_absolute(flags)), "data_root": scratch}
-        categorical, data = write_csv(data, scratch / "train.csv"), "train.csv"
+        overrides, flags = _absolute(overrides), {**_absolute(flags), "data_root": scratch}
+        images = _image_columns(data := collected(data), overrides, flags)
+        categorical, data = write_csv(with_absolute_paths(data, images), scratch / "train.csv"), "train.csv"
     settings = encoder.overrides(overrides)
     if is_frame(flags.get("test")):
         encoder.frames["test.csv"], flags = flags["test"], {**flags, "test": "test.csv"}
     if encoder.frames and flags.get("data_root") != scratch:
         raise TypeError("the test and validation data can be DataFrames only if data is one")
     for name, frame in encoder.frames.items():
-        write_csv(frame, scratch / name)
-    flags = {name: ",".join(map(str, value)) if isinstance(value, list | tuple) else value for name, value in flags.items()}
+        frame = collected(frame)
+        write_csv(with_absolute_paths(frame, set(images) & set(frame.columns)), scratch / name)
+    flags = {name: _joined(value) for name, value in flags.items()}
     return [*as_flags({"set": settings, "categorical": categorical}), *as_flags(flags), "--", os.fspath(data)]
 
 
-def _absolute(values: Mapping[str, Any]) -> Iterator[tuple[str, Any]]:
-    for name, value in values.items():
-        is_path = isinstance(value, os.PathLike) or (name in _PATHS and isinstance(value, str) and os.path.exists(value))
-        yield name, os.path.abspath(value) if is_path else value
+def _absolute(value: Any, name: str = "") -> Any:
+    """Return the value of a flag or a field, with absolute paths."""
+    if isinstance(value, Mapping):
+        return {key: _absolute(item, str(key).rpartition(".")[2]) for key, item in value.items()}
+    if isinstance(value, list | tuple):
+        return [_absolute(item, name) for item in value]
+    is_path = isinstance(value, os.PathLike) or (name in _PATHS and isinstance(value, str) and os.path.exists(value))
+    return os.path.abspath(value) if is_path else value
+
+
+def _image_columns(frame: Any, overrides: Mapping[str, Any], flags: Mapping[str, Any]) -> list[str]:
+    """Return the columns that name existing images, unless the job reads them as classes, ids or texts."""
+    labels = ",".join(str(_joined(flags.get(flag) or "")) for flag in ("target", "user", "item", "by")).split(",")
+    types = overrides.get("data.columns") or {}
+    return [
+        name
+        for name, sample in image_names(frame).items()
+        if name not in labels and overrides.get(f"data.columns.{name}", types.get(name)) in (None, "image") and any(map(os.path.isfile, sample))
+    ]
+
+
+def _joined(value: Any) -> Any:
+    return ",".join(map(str, value)) if isinstance(value, list | tuple) else value
 
 
 def _run(args: list[str], scratch: str, progress: bool | None) -> dict[str, Any]:
