@@ -203,6 +203,46 @@ def test_ctrl_c_and_a_kill_leave_no_process_and_training_continues() -> None:
     assert list(Path("home").rglob("training.json")) == [before]
 
 
+@linux
+def test_a_second_ctrl_c_stops_a_worker_that_does_not_finish_its_step() -> None:
+    houses(200).to_csv("houses.csv", index=False)
+    with python(ENDLESS % ", workers=1", b", loss") as process:
+        (worker,) = (pid for pid in programs() if b"worker" in Path(f"/proc/{pid}/cmdline").read_bytes().split(b"\0"))
+        os.kill(worker, signal.SIGSTOP)
+        try:
+            os.killpg(process.pid, signal.SIGINT)
+            next(line for line in process.stdout if b"another Ctrl-C" in line)
+            wait_until(lambda: not has_writer(worker))  # the program waits for the checkpoint
+            os.killpg(process.pid, signal.SIGINT)
+            process.communicate(timeout=TIMEOUT)
+            assert not programs()
+            assert not os.listdir("tmp")
+        finally:
+            if worker in programs():
+                os.kill(worker, signal.SIGKILL)
+
+
+def has_writer(pid: int) -> bool:
+    """Report whether the standard input of a process is still open for more."""
+    pipe = os.open(f"/proc/{pid}/fd/0", os.O_RDONLY | os.O_NONBLOCK)
+    try:
+        return os.read(pipe, 1) != b""
+    except BlockingIOError:
+        return True
+    finally:
+        os.close(pipe)
+
+
+@linux
+def test_an_older_program_is_named(saved: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    Path("old").write_text('#!/bin/sh\nfor a; do case $a in --attached|--repeat) echo "lockstep: unknown flag: $a" >&2;; esac; done\nexit 2\n')
+    Path("old").chmod(0o700)
+    monkeypatch.setenv("LOCKSTEP_PROGRAM", os.path.abspath("old"))
+    for call in (lambda: lockstep.train(houses(50), "price"), lambda: lockstep.Model(saved).predict(houses(1))):
+        with pytest.raises(lockstep.Error, match="old is older than this package"):
+            call()
+
+
 def test_ctrl_c_cancels_the_job_on_a_cluster(plain_cluster: Cluster) -> None:
     houses(200).to_csv("houses.csv", index=False)
     with python(ENDLESS % f", cluster={plain_cluster.addresses['c1']!r}", b", loss") as process:

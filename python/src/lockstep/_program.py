@@ -4,6 +4,7 @@ import os
 import queue
 import re
 import shutil
+import signal
 import subprocess
 import sys
 import threading
@@ -19,6 +20,8 @@ USAGE = 2  # the exit code of the program for bad input
 
 _FILE = "lockstep.exe" if sys.platform == "win32" else "lockstep"
 _WARNING = re.compile(r"^(?:lockstep: note|(?:lockstep: )?warning): (.*(?:\n[ \t].*)*)", re.MULTILINE)  # with its indented lines
+_NEW_FLAG = re.compile(r"unknown flag: --(attached|repeat)\b")
+_ABORT_TIMEOUT = 30  # seconds for a child to kill its workers and remove its files
 _WAKE_EVERY = 0.5  # seconds; on Windows, Ctrl-C does not interrupt a wait
 
 
@@ -60,6 +63,8 @@ def warnings_in(stderr: str) -> list[str]:
 
 def failure(code: int, message: str) -> Error:
     """Return the exception for an exit code."""
+    if _NEW_FLAG.search(message):
+        return Error(f"{find_program()} is older than this package, which needs lockstep 0.5 or newer; upgrade it")
     return (InvalidJob if code == USAGE else Error)(message.strip() or f"the program lockstep ended with code {code}")
 
 
@@ -118,7 +123,7 @@ class Child:
                 yield b""
 
     def stop(self, *, kill: bool = False) -> None:
-        """Let the child finish in order, or kill it, and wait for it. Ctrl-C during the wait kills it."""
+        """Let the child finish in order, or kill it, and wait for it. Ctrl-C during the wait aborts it."""
         if self._parent != os.getpid():
             return
         assert self._process.stdin
@@ -129,6 +134,12 @@ class Child:
                 if sys.platform != "win32":  # a fork of this process may hold the pipe open
                     self._process.terminate()
                 self.wait()
+        except KeyboardInterrupt:
+            if sys.platform != "win32":  # after a kill, its workers would finish their step
+                self._process.send_signal(signal.SIGINT)
+                with suppress(subprocess.TimeoutExpired):
+                    self._process.wait(_ABORT_TIMEOUT)
+            raise
         finally:
             self._process.kill()
             self._process.wait()

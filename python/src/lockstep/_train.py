@@ -3,6 +3,7 @@
 import json
 import os
 import re
+import sys
 import tempfile
 from collections.abc import Mapping, Sequence
 from pathlib import Path
@@ -130,6 +131,10 @@ def _run(args: list[str], scratch: str, progress: bool | None) -> dict[str, Any]
     try:
         result, warnings = _follow(child, progress)
         code = child.wait()
+    except KeyboardInterrupt:
+        if args[0] == "train":
+            print("lockstep: finishing the current step and saving a checkpoint; another Ctrl-C stops at once", file=sys.stderr)
+        raise
     finally:
         child.stop()
     notes = "".join(child.stderr).replace(scratch + os.sep, "")
