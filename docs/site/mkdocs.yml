@@ -15,7 +15,9 @@ theme:
     - {media: "(prefers-color-scheme: dark)", scheme: slate}
 
 plugins:
-  - search: {separator: '[\s\-.,;:=/()\[\]]+'}
+  - search:
+      separator: '[\s\-.,;:=/()\[\]]+'
+      fields: {title: {boost: 2.0}} # by default, half of a flag's name in a heading outranks all of it in the text
 
 markdown_extensions:
   - pymdownx.highlight
