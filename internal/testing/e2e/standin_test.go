@@ -60,9 +60,9 @@ func newStandIn(t *testing.T, spec *job.Spec) string {
 			s.series = *o
 			s.table(f.Path, &o.CSV, standInRecords+o.Window+o.Horizon)
 		case *dataset.Interactions:
-			table := o.User + "," + o.Item + "\n"
-			for range standInRecords {
-				table += fmt.Sprintf("u%d,i%d\n", s.random.IntN(12), s.random.IntN(30))
+			table := o.User + "," + o.Item + ",rating,timestamp\n"
+			for i := range standInRecords {
+				table += fmt.Sprintf("u%d,i%d,%d,%d\n", s.random.IntN(12), s.random.IntN(30), 1+i%5, i)
 			}
 			s.write(f.Path, []byte(table))
 		case *dataset.Text:
