@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/lockstep-ml/lockstep/internal/format/onnx/exporter"
@@ -25,6 +26,9 @@ func TestExamplesInOnnxruntime(t *testing.T) {
 	runtime := onnxtest.New(t)
 	ours := map[string][]float32{}
 	for _, file := range offlineExamples(t) {
+		if strings.Contains(readFile(t, file), "\nmodel: auto\n") {
+			continue // the job file has no network
+		}
 		name := filepath.Base(filepath.Dir(file))
 		ours[name] = exportExample(t, runtime, name, file)
 	}
