@@ -1,5 +1,10 @@
 package heldout
 
+import (
+	"slices"
+	"sync"
+)
+
 // Answers compares what a language model generates with the answers of held-out conversations.
 type Answers struct {
 	// Answers is the number of answers that each model wrote.
@@ -26,4 +31,35 @@ type Change struct {
 	Expected string `json:"expected"`
 	Start    string `json:"start"`
 	Model    string `json:"model"`
+}
+
+// maxLogged is the number of jobs in a ChangeLog.
+const maxLogged = 100
+
+// ChangeLog keeps Result.Changed of a worker's latest jobs, which their model files lack. It is safe for concurrent use.
+type ChangeLog struct {
+	mu   sync.Mutex
+	jobs []loggedJob // the latest first
+}
+
+type loggedJob struct {
+	id      string
+	changed []Change
+}
+
+// Add keeps the changes of a job.
+func (l *ChangeLog) Add(job string, changed []Change) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.jobs = slices.Insert(l.jobs[:min(len(l.jobs), maxLogged-1)], 0, loggedJob{job, changed})
+}
+
+// Of returns the changes of a job, or nil.
+func (l *ChangeLog) Of(job string) []Change {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if i := slices.IndexFunc(l.jobs, func(j loggedJob) bool { return j.id == job }); i >= 0 {
+		return l.jobs[i].changed
+	}
+	return nil
 }

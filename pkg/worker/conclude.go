@@ -44,7 +44,7 @@ func (g *generation) conclude(ctx context.Context) (*conclusion, error) {
 }
 
 // studyOf returns task.study for a job.
-func studyOf(j *prepare.Job) func(heldout.Sum) (*heldout.Result, error) {
+func (w *worker) studyOf(id string, j *prepare.Job) func(heldout.Sum) (*heldout.Result, error) {
 	of := &heldout.Job{Spec: j.Spec, Plan: j.Plan, Train: j.Train.Manifest, Sampler: j.Train.Dealer, Calibrates: j.Calibrates(), Refits: j.Refit != nil}
 	of.Steps, _ = j.Length()
 	for name, s := range j.Splits() {
@@ -53,7 +53,13 @@ func studyOf(j *prepare.Job) func(heldout.Sum) (*heldout.Result, error) {
 		}
 	}
 	study := tasks.Study(of)
-	return func(sum heldout.Sum) (*heldout.Result, error) { return of.Conclude(study, sum) }
+	return func(sum heldout.Sum) (*heldout.Result, error) {
+		r, err := of.Conclude(study, sum)
+		if err == nil && r != nil && r.Changed != nil {
+			w.changed.Add(id, r.Changed)
+		}
+		return r, err
+	}
 }
 
 // modelsOf returns task.models for a job.

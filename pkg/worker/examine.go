@@ -78,6 +78,7 @@ func (w *worker) examine(ctx context.Context, r *pb.ExamineRequest) (text []byte
 // examineFile examines a model for at most about the given time.
 func (w *worker) examineFile(ctx context.Context, a *pb.Assignment, j *prepare.Job, file *model.File, budget time.Duration) ([]byte, error) {
 	if p, err := file.Provenance(); err == nil && p.HeldOut != nil && p.HeldOut.Answers != nil {
+		p.HeldOut.Answers.Changed = w.changed.Of(a.GetJobId())
 		return json.Marshal(model.Examination{Answers: p.HeldOut.Answers})
 	}
 	m, err := model.New(model.Parts{Name: j.Spec.Name, Job: j.Spec, Data: j.Train.Manifest, Plan: j.Plan, Weights: file.Weights, SHA256: file.SHA256, ShareWeights: true},

@@ -90,7 +90,7 @@ func (w *worker) prepareFrom(ctx context.Context, a *pb.Assignment, from *files)
 		t.epochEnd.validation = true
 	}
 	t.evaluatesStart, t.judgesStart = j.Start != nil && t.epochEnd != nil, j.FairStart
-	t.study, t.refit, t.span.RefitPass, t.saveModel = studyOf(j), data.refit.refitData(), j.RefitSteps(0), saveModel
+	t.study, t.refit, t.span.RefitPass, t.saveModel = w.studyOf(a.JobId, j), data.refit.refitData(), j.RefitSteps(0), saveModel
 	t.sample, t.models = data.train.measured().open, w.modelsOf(j)
 	return t, nil
 }

@@ -22,6 +22,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/cost"
 	"github.com/lockstep-ml/lockstep/internal/base/labels"
 	"github.com/lockstep-ml/lockstep/internal/base/timeline"
+	"github.com/lockstep-ml/lockstep/internal/heldout"
 	"github.com/lockstep-ml/lockstep/internal/speed"
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
@@ -59,6 +60,7 @@ type worker struct {
 	ttl         atomic.Int64           // the time for which that leader lets a worker be silent
 	dial        []grpc.DialOption      // to the coordinators
 	endpoint    *tunnel.Endpoint       // to other workers
+	changed     heldout.ChangeLog
 	reporter    *reporter
 	times       *timeline.Recorder
 	connected   atomic.Bool // there is a session with a coordinator

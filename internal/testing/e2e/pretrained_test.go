@@ -165,7 +165,7 @@ func (f fineTuning) run(c mixedCluster) {
 
 // checkAnswers requires that the workers have scored the answers of both models as eval does, and that the model quotes none.
 func (c mixedCluster) checkAnswers(job *pb.Job, file, model string) {
-	table := regexp.MustCompile(`(?s)\d+ answers +start +model\n.*\nchrf [^\n]*`)
+	table := regexp.MustCompile(`(?s)\d+ answers +start +model\n.*\nweights sha256`)
 	watched, err := c.lockstep("watch", job.GetId())
 	noError(c.t, err)
 	evaluated := lockstep(c.t, "eval", model, "--job", file, "--answers", "12")
