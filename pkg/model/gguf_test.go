@@ -259,6 +259,13 @@ func TestGGUFFromAFile(t *testing.T) {
 	}
 }
 
+func TestExportOfAFolderSaysThatOllamaNeedsGGUF(t *testing.T) {
+	note, err := CheckHuggingFace(tinyDecoder(t, ggufCases()["tinyllama"]).parts, HuggingFaceOptions{})
+	if err != nil || !strings.Contains(note, "Ollama converts this folder to other tokens") {
+		t.Errorf("%q, %v", note, err)
+	}
+}
+
 func TestGGUFRefuses(t *testing.T) {
 	for want, c := range map[string]ggufCase{
 		"rope_scaling":          {"qwen2", "qwen2", `"rope_scaling": {"rope_type": "yarn", "factor": 2}`, ""},

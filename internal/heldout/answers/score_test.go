@@ -71,3 +71,12 @@ func TestTheToolsOfAPromptTellStringsFromNumbers(t *testing.T) {
 		}
 	}
 }
+
+func FuzzListedTools(f *testing.F) {
+	f.Add("<tools></tools> <tools>\n{\"name\": \"f\"}\n{\"name\": \"<tools>\"} 1 [</tools>")
+	f.Fuzz(func(t *testing.T, prompt string) {
+		if tools := listedTools(prompt); !json.Valid([]byte(tools)) {
+			t.Errorf("%q lists %s", prompt, tools)
+		}
+	})
+}
