@@ -15,6 +15,8 @@ const (
 	maxTexts = 64
 	// maxPositions is the number of tokens in one of its passes.
 	maxPositions = 128
+	// spareTokens is the room by which a KV cache grows. Most answers end long before their limit.
+	spareTokens = 32
 )
 
 // Prompt is a text of at least one token, to be continued with 1 to Limit further tokens.
@@ -45,7 +47,7 @@ func DecodeAll(ctx context.Context, eng *tensor.Engine, params *Parameters, prom
 	room := int(max(min(memory/b.plan.cacheBytes()-1, maxTexts), 1))
 	for next := 0; err == nil && (next < len(prompts) || len(b.texts) > 0); {
 		for ; next < len(prompts) && len(b.texts) < room; next++ {
-			b.begin(next, prompts[next])
+			b.texts = append(b.texts, openText{number: next, limit: prompts[next].Limit, cache: b.prefix, unread: prompts[next].Tokens[b.prefix.Length:]})
 		}
 		if err = ctx.Err(); err == nil {
 			err = b.pass(ends)
@@ -73,8 +75,7 @@ type batchDecoder struct {
 	exec    *exec.Executor
 	sampler exec.Sampler
 	prefix  *exec.KVCache
-	spare   []*exec.KVCache // of finished texts
-	texts   []openText      // the oldest first
+	texts   []openText // the oldest first
 	parts   []exec.Part
 	results [][]int32
 }
@@ -82,7 +83,8 @@ type batchDecoder struct {
 // openText is a text that has not ended.
 type openText struct {
 	number, limit int
-	cache         *exec.KVCache
+	cache         *exec.KVCache // the shared prefix, until the text is first read
+	capacity      int           // of its own cache, in tokens
 	unread        []int32
 }
 
@@ -112,22 +114,15 @@ func newBatchDecoder(eng *tensor.Engine, params *Parameters, prompts []Prompt) (
 	return &batchDecoder{plan: params.of, exec: e.run, sampler: exec.NewSampler(params.of.g, Choice{}, nil), prefix: prefix, results: make([][]int32, len(prompts))}, nil
 }
 
-func (b *batchDecoder) begin(number int, p Prompt) {
-	t := openText{number: number, limit: p.Limit, unread: p.Tokens[b.prefix.Length:]}
-	if last := len(b.spare) - 1; last >= 0 {
-		t.cache, b.spare = b.spare[last], b.spare[:last]
-	} else {
-		t.cache, _ = exec.NewKVCache(b.plan.g) // as for the prefix
-	}
-	t.cache.CopyFrom(b.prefix)
-	b.texts = append(b.texts, t)
-}
-
 // pass reads as many unread tokens as fit, and chooses a token for each text that has none left.
 func (b *batchDecoder) pass(ends []int32) error {
 	b.parts = b.parts[:0]
 	for i, room := 0, b.exec.Mem.Chunk; i < len(b.texts) && room > 0; i++ {
 		t := &b.texts[i]
+		if needed := t.cache.Length + len(t.unread); needed > t.capacity {
+			t.capacity = needed + spareTokens
+			t.cache = t.cache.Resized(t.capacity)
+		}
 		n := min(len(t.unread), room, exec.PrefillChunk)
 		b.parts = append(b.parts, exec.Part{Cache: t.cache, Tokens: t.unread[:n], Last: n == len(t.unread)})
 		t.unread, room = t.unread[n:], room-n
@@ -143,9 +138,7 @@ func (b *batchDecoder) pass(ends []int32) error {
 		}
 		t := &b.texts[i]
 		result := append(b.results[t.number], token)
-		if b.results[t.number] = result; len(result) == t.limit || slices.Contains(ends, token) {
-			b.spare = append(b.spare, t.cache)
-		} else {
+		if b.results[t.number] = result; len(result) < t.limit && !slices.Contains(ends, token) {
 			t.unread = result[len(result)-1:]
 		}
 	}

@@ -47,7 +47,7 @@ func TestLoRAInInt8FollowsFloat32(t *testing.T) {
 	}
 }
 
-// Prompts of many lengths share a prefix, and the later ones get the caches of those that have ended.
+// Prompts of many lengths share a prefix, and the caches of the longer answers have to grow.
 func TestBatchesAnswerAsOneByOne(t *testing.T) {
 	engine := must(tensor.New(tensor.Config{Threads: 1}))
 	defer engine.Close()
@@ -55,7 +55,7 @@ func TestBatchesAnswerAsOneByOne(t *testing.T) {
 		g, plan := widened(t, name)
 		var prompts []nn.Prompt
 		for i := range 8 {
-			prompts = append(prompts, nn.Prompt{Tokens: slices.Concat(g.IDs[2][:3], g.IDs[2][i:][:1+8*i]), Limit: 2 + i%4})
+			prompts = append(prompts, nn.Prompt{Tokens: slices.Concat(g.IDs[2][:3], g.IDs[2][i:][:1+8*i]), Limit: 58 - 8*i})
 		}
 		for _, int8 := range []bool{false, true} {
 			p := must(plan.WithInt8(int8))

@@ -119,12 +119,18 @@ func (j *joined) forward(p *Pass) {
 	}
 }
 
-// CopyFrom makes the cache equal to another of the same plan.
-func (c *KVCache) CopyFrom(other *KVCache) {
-	c.Length = other.Length
-	for i, values := range other.layers {
-		copy(c.layers[i], values)
+// Resized returns a copy of the cache with room for a number of tokens, at least its Length. The caller of
+// ExtendAll must not exceed that.
+func (c *KVCache) Resized(tokens int) *KVCache {
+	resized := &KVCache{Plan: c.Plan, Length: c.Length, layers: make([][]float32, len(c.layers))}
+	for i, values := range c.layers {
+		if l, ok := c.Plan.Nodes[i].Layer.(layer.Resizer); ok && values != nil {
+			resized.layers[i] = l.Resized(values, tokens)
+		} else {
+			resized.layers[i] = slices.Clone(values)
+		}
 	}
+	return resized
 }
 
 // PrefillChunk is the largest number of tokens that Extend computes at once. It bounds the memory

@@ -47,9 +47,23 @@ func (l SDPA) Seen(fill float64) float64 {
 // The KV cache of a head holds the keys (W, ld) and then the values (ld, W) of the positions from
 // firstKey(past) on. It has room for one block of further positions.
 
+// Resized implements Resizer.
+func (l SDPA) Resized(cache []float32, positions int) []float32 {
+	w, old, ld := l.kvDim()/l.kvHeads, len(cache)/(2*l.kvDim()), paddedKeys(min(positions, l.blockKeys()))
+	resized := make([]float32, 2*ld*l.kvDim())
+	for head := range l.kvHeads {
+		from, to := cache[head*2*w*old:], resized[head*2*w*ld:]
+		for c := range w {
+			copy(to[c*ld:][:ld], from[c*old:][:old])
+		}
+		copy(to[w*ld:][:w*ld], from[w*old:][:w*old])
+	}
+	return resized
+}
+
 // cache returns the transposed keys and the values in the KV cache.
 func (h *sdpaHead) cache() (kT, v []float32) {
-	size := h.CacheSize() / h.kvHeads
+	size := len(h.p.v.Cache) / h.kvHeads
 	both := h.p.v.Cache[h.head*size:][:size]
 	return both[:size/2], both[size/2:]
 }

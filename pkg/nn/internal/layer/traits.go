@@ -48,6 +48,12 @@ type Incremental interface {
 	CacheSize() int
 }
 
+// Resizer is an Incremental layer that also works with a cache for fewer positions than the model can read.
+type Resizer interface {
+	// Resized returns a copy of a cache with room for a number of positions, which includes those that it holds.
+	Resized(cache []float32, positions int) []float32
+}
+
 // Follower is a layer over images that computes in either layout, the same for its inputs and its output.
 type Follower interface {
 	// ChannelsLast returns a copy of the layer for channels-last images, or nil if there is none.
