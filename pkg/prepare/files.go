@@ -22,7 +22,7 @@ func ModelFiles(spec *job.Spec, root string) (map[string]string, error) {
 	all := map[string]string{}
 	if start := spec.Start; start.Weights != "" {
 		base, err := delta.Locate(start.Scope, start.Scope.Path(root, start.Weights))
-		if err != nil {
+		if err != nil && !errors.Is(err, fs.ErrNotExist) { // only the cluster may have the start weights
 			return nil, spec.Explain(fieldError{"start.weights", fmt.Errorf("%s: %w", start.Weights, err)})
 		}
 		for _, b := range base {

@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -206,4 +207,23 @@ func TestModelWithABaseComesBackFromS3(t *testing.T) {
 	d.run("cluster restore state" + fresh.flag())
 	fresh.until("the copy is in S3", func() bool { return fresh.client.Download(fresh.context(), "tiny-1", sha256.New()) == nil })
 	d.downloads(fresh, "tiny-1")
+}
+
+// If the model cannot be written, the hint leads to the small file of the temporary cluster, and from there to a whole one.
+func TestRescueOfAModelWithABase(t *testing.T) {
+	if _, err := os.Stat("/dev/full"); err != nil {
+		t.Skip(err)
+	}
+	t.Parallel()
+	d := newLoRADesk(t)
+	cmd := exec.Command(program("lockstep"), "train", "job.yaml", "-o", "/dev/full", "--runs", "none")
+	cmd.Dir, cmd.Env = d.dir, append(os.Environ(), "TMPDIR="+d.dir)
+	out, _ := cmd.CombinedOutput() // the output tells
+	kept := regexp.MustCompile(`still in (\S+); (?s:.*)lacks the frozen weights`).FindSubmatch(out)
+	if kept == nil {
+		t.Fatalf("no hint:\n%s", out)
+	}
+	if d.run("export " + string(kept[1]) + " --safetensors whole.safetensors"); d.size("whole.safetensors") < d.baseSize {
+		t.Errorf("the exported model has %d bytes, and its base %d", d.size("whole.safetensors"), d.baseSize)
+	}
 }
