@@ -1,7 +1,7 @@
 """Predictions for DataFrames."""
 
 import json
-from datetime import date, datetime
+from datetime import date, datetime, timedelta
 from pathlib import Path
 from zoneinfo import ZoneInfo
 
@@ -56,10 +56,19 @@ def test_polars_gets_polars(model: Path) -> None:
 
 def test_kept_columns_keep_their_types(model: Path) -> None:
     kept = {"id": ["1", "2", "3"], "score": [1, 2, 3], "weight": [1.0, 2.0, 3.0], "at": [datetime(2024, month, 1, tzinfo=ZoneInfo("Europe/Paris")) for month in (1, 4, 7)]}
-    records = parts(3).assign(**kept)
-    pd.testing.assert_frame_equal(lockstep.predict(model, records, keep=list(kept))[list(kept)], records[list(kept)])
+    kept |= {"took": [timedelta(minutes=i) for i in range(3)], "empty": ["", None, "x"]}
+    others = {"bin": pd.cut([1, 5, 9], 2), "flag": pd.array([True, None, False]), "large": pd.array([2**60 + 1, None, 3])}
+    records, names = parts(3).assign(**kept, **others).set_axis([7, 7, 2]), [*kept, *others]
+    pd.testing.assert_frame_equal(lockstep.predict(model, records, keep=names)[names], records[names])
     polars = pl.DataFrame({**parts(3).to_dict("list"), **kept})
     assert_frame_equal(lockstep.predict(model, polars, keep=",".join(kept)).select(*kept), polars.select(*kept))
+
+
+def test_a_kept_column_may_have_the_name_of_a_prediction(model: Path) -> None:
+    records = parts(3).assign(**{"class": ["a", "b", "c"], "line": [7, 8, 9]})
+    for given in (records, pl.DataFrame(records.to_dict("list"))):
+        got = lockstep.predict(model, given, keep=["class", "line"])
+        assert [list(got[name]) for name in ("class_kept", "class", "line")] == [["a", "b", "c"], list(records["code"]), [7, 8, 9]]
 
 
 def test_a_bad_record_keeps_its_place(model: Path) -> None:

@@ -69,7 +69,7 @@ def apply(run: Run, model: StrPath, records: F, overrides: Mapping[str, Any] | N
         rows = _rows_by_line(file)
     for message in warnings_in(said):
         warn(message)
-    return frame_of(output, given, rows, keep, images)  # type: ignore[no-any-return]
+    return frame_of(output, given, rows, keep)  # type: ignore[no-any-return]
 
 
 def _rows_by_line(file: Path) -> dict[int, int]:

@@ -19,26 +19,29 @@ _TEXTS = re.compile(r"error|text|(column|expected)(_\d)?")
 _FLOATS = re.compile(r"(.*_)?(probability|value|quantile|mean|score|fraction)(_.*)?|(residual|distance)(_2)?")
 
 
-def frame_of(output: str, records: Any, rows: Mapping[int, int], keep: Sequence[str], images: Sequence[str] = ()) -> Any:
-    """Return the predictions for records. rows has the number of the record that begins in each line of their file.
-
-    images names the columns whose paths are absolute in that file. If they are kept, they get those of the records again.
-    """
+def frame_of(output: str, records: Any, rows: Mapping[int, int], keep: Sequence[str]) -> Any:
+    """Return the predictions for records. rows has the number of the record that begins in each line of their file."""
     names, *table = csv.reader(io.StringIO(output, newline=""))
+    kept = {name: name for name in keep}  # the column of the records for each kept column of the result
+    for name in keep:
+        if names[0] in ("line", "record") and names[1:].count(name) > 1:  # the prediction has a column of that name too
+            names[names.index(name, 1)] = f"{name}_kept"
+            kept[f"{name}_kept"] = kept.pop(name, name)
     cells = {name: [row[i] or None for row in table] for i, name in enumerate(names) if (i, name) != (0, "line")}
     places = [rows[int(row[0])] for row in table] if names[0] == "line" else None  # a forecast is of no record
     if names[0] == "record" and "finish_reason" in names:  # a language model numbers its answers
         places = [int(row[0]) for row in table]
         del cells["record"]
-    for name in set(keep) & set(images):
-        paths = records[name].to_list()
-        cells[name] = [cell and str(paths[place]) for cell, place in zip(cells[name], places or (), strict=True)]
     where = []  # the series and the time of a forecast
-    if "step" in names and "step" not in keep:
+    if "step" in names and "step" not in kept:
         where = names[0 if places is None else names.index("error") + 1 : names.index("step")]
-    sources = {name: _source(records, name) for name in (*keep, *where)}
+    sources = {name: _source(records, kept.get(name, name)) for name in (*kept, *where)}
     columns = {}
     for name, column in cells.items():
+        if places is not None and not where and name in kept and kept[name] in records.columns:
+            given = records[kept[name]]
+            columns[name] = given.iloc[places].reset_index(drop=True) if is_pandas(records) else given.gather(places)
+            continue
         source = sources.get(name)
         kind = _kind(name, {cell for cell in column if cell}, source, [name] == where[-1:])
         columns[name] = (_pandas if is_pandas(records) else _polars)(column, kind, source)

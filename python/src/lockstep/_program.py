@@ -65,6 +65,7 @@ def failure(code: int, message: str) -> Error:
     """Return the exception for an exit code."""
     if _NEW_FLAG.search(message):
         return Error(f"{find_program()} is older than this package, which needs lockstep 0.5 or newer; upgrade it")
+    message = re.sub(r"--set (\w+)=VALUE", r'overrides={"\1": VALUE}', message)
     return (InvalidJob if code == USAGE else Error)(message.strip() or f"the program lockstep ended with code {code}")
 
 

@@ -52,6 +52,9 @@ def train(
     """
     if not is_frame(data) and not isinstance(data, str | os.PathLike):
         raise TypeError(f"data: expected a DataFrame of pandas or polars, or a path, got {type(data).__name__}")
+    for name, value in {"target": target, **flags}.items():
+        if getattr(value, "shape", ()) and not (name == "test" and is_frame(value)):
+            raise TypeError(f"{name}: got a {type(value).__name__}; put the values into the DataFrame, and give the name of their column")
     result: dict[str, Any] = {}
 
     def write(model: StrPath) -> None:
