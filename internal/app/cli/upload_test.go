@@ -3,6 +3,7 @@ package cli
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -82,5 +83,43 @@ func TestRefusedBeforeSending(t *testing.T) {
 	}
 	if data.asked.Load() {
 		t.Error("data were fetched or sent")
+	}
+}
+
+// fileless is a cluster that may read no files of its machines.
+type fileless struct{ strict }
+
+func (*fileless) Submit(context.Context, *pb.SubmitRequest) (*pb.SubmitResponse, error) {
+	refusal, err := status.New(codes.InvalidArgument, "jobs may not read this").WithDetails(&pb.DataMissing{})
+	if err != nil {
+		return nil, err
+	}
+	return nil, refusal.Err()
+}
+
+// The error for a mistyped name begins with that, and not with the cluster's refusal or with job files.
+func TestMissingFileComesFirst(t *testing.T) {
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	server := grpc.NewServer()
+	pb.RegisterJobsServer(server, &fileless{})
+	ended := make(chan error, 1)
+	go func() { ended <- server.Serve(l) }()
+	defer func() {
+		server.Stop()
+		if err := <-ended; err != nil {
+			t.Error(err)
+		}
+	}()
+	t.Chdir(t.TempDir())
+	write(t, "job.yaml", "name: x\ndata: {format: csv, train: t.csv, target: y}\nmodel: [dense: 1]\nloss: mse\noptimizer: sgd\nepochs: 1\nglobal_batch: 8\n")
+	_, err = typed(t, "submit", "job.yaml", "-c", l.Addr().String())
+	if before, _, ok := strings.Cut(fmt.Sprint(err), "jobs may not read this"); !ok || !strings.Contains(before, "t.csv: no such file") {
+		t.Errorf("submit: %v", err)
+	}
+	if _, err := typed(t, "data", "absent.xlsx"); !strings.HasPrefix(fmt.Sprint(err), "open absent.xlsx") {
+		t.Errorf("data: %v", err)
 	}
 }

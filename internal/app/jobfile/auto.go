@@ -66,10 +66,10 @@ func (f *File) Text() ([]byte, error) {
 	}
 	if !f.IsData() {
 		text, err := os.ReadFile(f.Path)
-		if err != nil {
-			return nil, fmt.Errorf("job file: %w", err)
+		if err != nil && yamlName.MatchString(f.Path) { // another name may be that of a table
+			err = fmt.Errorf("job file: %w", err)
 		}
-		return text, nil
+		return text, err
 	}
 	if f.Auto.isLanguage() {
 		return f.languageJob()

@@ -95,7 +95,7 @@ func cannotUpload(ctx context.Context, spec *job.Spec, root string, refusal erro
 	case spec.Data.Name != "" || err.Error() == refusal.Error():
 		return usererr.Usage(err)
 	}
-	return usererr.Usage(fmt.Errorf("%v\nthe job's files cannot be uploaded from this machine:\n%w", refusal, err))
+	return usererr.Usage(fmt.Errorf("%w\nthe cluster cannot read the job's files either:\n%v", err, refusal))
 }
 
 // sendData sends the data of a job, and returns its data root on the cluster. It parses nothing: the

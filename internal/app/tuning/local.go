@@ -34,6 +34,9 @@ func (t *Tuning) runLocally(ctx context.Context) (*Result, error) {
 	if err != nil {
 		return nil, usererr.Usage(err)
 	}
+	if _, err := jobfile.LocalFiles(ctx, spec, request.GetDataRoot()); err != nil && len(t.otherFiles()) == 0 { // every trial would fail
+		return nil, usererr.Usage(err)
+	}
 	if spec.Start.Weights != "" {
 		j, err := prepare.Resolve(ctx, spec, request.GetDataRoot())
 		if err != nil {

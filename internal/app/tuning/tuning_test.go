@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/lockstep-ml/lockstep/internal/app/jobfile"
+	"github.com/lockstep-ml/lockstep/internal/app/usererr"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -28,6 +29,17 @@ func TestTuneMetric(t *testing.T) {
 		if _, err := s.job.Check(s.Plan); (err == nil) != ok || !ok && !strings.Contains(err.Error(), "loss, accuracy, recall_0, recall_1") {
 			t.Errorf("metric %s: %v", metric, err)
 		}
+	}
+}
+
+// A missing file is one error, and not one for each trial.
+func TestTuneRefusesAMissingFile(t *testing.T) {
+	var log strings.Builder
+	s := Tuning{File: jobfile.File{Path: filepath.Join(t.TempDir(), "job.yaml"), Content: []byte(`{name: t, data: {format: csv, train: absent.csv, target: y},
+  model: [{dense: 1}], loss: mse, optimizer: adam, epochs: 2, global_batch: 8, search: {fields: {optimizer.adam.lr: [0.1, 0.01]}}}`)}}
+	s.On.Local.Workers, s.On.Log = 1, &log
+	if _, err := s.Run(t.Context()); !usererr.IsUsage(err) || !strings.Contains(err.Error(), "absent.csv: no such file") || log.Len() > 0 {
+		t.Errorf("error %v after printing %q", err, &log)
 	}
 }
 

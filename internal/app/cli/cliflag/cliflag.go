@@ -18,6 +18,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/runlog"
 	"github.com/lockstep-ml/lockstep/internal/app/runner"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
+	"github.com/lockstep-ml/lockstep/pkg/job"
 )
 
 // JSON adds --json.
@@ -129,7 +130,15 @@ func LocalCluster(f *pflag.FlagSet, c *localcluster.Config, coordinators, worker
 	f.IntVar(&c.Threads, "threads", 0, "threads per worker (default: all cores, divided among the workers)")
 }
 
-// Usage marks err as an error in the command line, and points to the command's help.
+// Usage marks err as an error in the command line, and points to the command's help, or to --set if an
+// unknown flag is a field of the job.
 func Usage(cmd *cobra.Command, err error) error {
+	if name, ok := strings.CutPrefix(err.Error(), "unknown flag: --"); ok && cmd.Flags().Lookup("set") != nil {
+		for _, field := range job.Schema() {
+			if field.Name == strings.ReplaceAll(name, "-", "_") {
+				return usererr.Usage(usererr.Hint(err, fmt.Sprintf("%s is a field of the job: --set %[1]s=VALUE", field.Name)))
+			}
+		}
+	}
 	return usererr.Usage(usererr.Hint(err, "`"+cmd.CommandPath()+" --help` explains the command"))
 }
