@@ -4,9 +4,13 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"os"
 	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/base/panics"
+	"github.com/lockstep-ml/lockstep/internal/format/safetensors"
+	"github.com/lockstep-ml/lockstep/internal/heldout"
+	"github.com/lockstep-ml/lockstep/internal/startmodel"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/model"
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
@@ -53,6 +57,9 @@ func (w *worker) examine(ctx context.Context, r *pb.ExamineRequest) (text []byte
 	a := r.GetJob()
 	defer w.trimSoon()
 	defer w.disk.use(a.GetJobId())()
+	if p := w.provenanceOf(a.GetJobId()); p.HeldOut != nil && p.HeldOut.Answers != nil { // without loading gigabytes of weights
+		return w.scoredAnswers(a.GetJobId(), p.HeldOut.Answers)
+	}
 	from, err := w.filesOf(ctx, a)
 	if err != nil {
 		return nil, err
@@ -75,11 +82,30 @@ func (w *worker) examine(ctx context.Context, r *pb.ExamineRequest) (text []byte
 	return w.examineFile(ctx, a, j, file, time.Duration(r.GetBudgetMs())*time.Millisecond)
 }
 
+// provenanceOf reads the header of this worker's copy of a model, with or without its base. It returns zero if that fails.
+func (w *worker) provenanceOf(job string) (p model.Provenance) {
+	path, _, _ := w.disk.model(job)
+	f, err := os.Open(path)
+	if err != nil {
+		return p
+	}
+	defer f.Close() // read only: nothing can be lost
+	if _, metadata, err := safetensors.ReadHead(f); err != nil || json.Unmarshal([]byte(metadata[startmodel.MetaProvenance]), &p) != nil {
+		return model.Provenance{}
+	}
+	return p
+}
+
+// scoredAnswers returns the examination of a job with score_answers.
+func (w *worker) scoredAnswers(job string, scores *heldout.Answers) ([]byte, error) {
+	scores.Changed = w.changed.Of(job)
+	return json.Marshal(model.Examination{Answers: scores})
+}
+
 // examineFile examines a model for at most about the given time.
 func (w *worker) examineFile(ctx context.Context, a *pb.Assignment, j *prepare.Job, file *model.File, budget time.Duration) ([]byte, error) {
 	if p, err := file.Provenance(); err == nil && p.HeldOut != nil && p.HeldOut.Answers != nil {
-		p.HeldOut.Answers.Changed = w.changed.Of(a.GetJobId())
-		return json.Marshal(model.Examination{Answers: p.HeldOut.Answers})
+		return w.scoredAnswers(a.GetJobId(), p.HeldOut.Answers)
 	}
 	m, err := model.New(model.Parts{Name: j.Spec.Name, Job: j.Spec, Data: j.Train.Manifest, Plan: j.Plan, Weights: file.Weights, SHA256: file.SHA256, ShareWeights: true},
 		model.Options{Threads: w.config.Threads, ISA: w.config.ISA})

@@ -1,0 +1,30 @@
+package worker
+
+import (
+	"encoding/json"
+	"io"
+	"reflect"
+	"testing"
+
+	"github.com/lockstep-ml/lockstep/internal/format/safetensors"
+	"github.com/lockstep-ml/lockstep/internal/heldout"
+	"github.com/lockstep-ml/lockstep/internal/startmodel"
+	"github.com/lockstep-ml/lockstep/pkg/model"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+// The coordinator would give up long before a worker has hashed and read the weights of a large model.
+func TestScoredAnswersNeedNeitherWeightsNorData(t *testing.T) {
+	w := storingWorker(t, Config{DataDir: t.TempDir()})
+	path, _ := w.disk.modelPath("chats-1")
+	w.disk.keepModel("chats-1", path, 1, func(to io.Writer) error {
+		return safetensors.Write(to, nil, map[string]string{startmodel.MetaProvenance: `{"held_out": {"answers": {"answers": 12}}}`})
+	})
+	want := &heldout.Answers{Answers: 12, Changed: []heldout.Change{{Start: "no", Model: "yes"}}}
+	w.changed.Add("chats-1", want.Changed)
+	text, err := w.examine(t.Context(), &pb.ExamineRequest{Job: &pb.Assignment{JobId: "chats-1"}})
+	var got model.Examination
+	if err != nil || json.Unmarshal(text, &got) != nil || !reflect.DeepEqual(got.Answers, want) {
+		t.Errorf("examination %s, %v; want the answers %+v", text, err, want)
+	}
+}
