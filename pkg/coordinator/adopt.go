@@ -52,24 +52,25 @@ func (l *leader) adoptModels() {
 }
 
 // fetchModel makes sure that this node has an intact copy of the model of a succeeded job, or else of the parts that it returns.
-func (l *leader) fetchModel(ctx context.Context, j *cluster.Job) (model blobstore.File, parts []cluster.Blob, err error) {
-	if model = blobstore.File(j.Model); model.SHA256 != "" {
-		err = l.c.outputs.fetch(ctx, j.ID, model, blobstore.FilesOf(toParts(j.ModelParts))...)
-		if !errors.Is(err, blobstore.ErrAbsent) {
+func (l *leader) fetchModel(ctx context.Context, j *cluster.Job) (blobstore.File, []cluster.Blob, error) {
+	if model := blobstore.File(j.Model); model.SHA256 != "" {
+		if err := l.c.outputs.fetch(ctx, j.ID, model, blobstore.FilesOf(toParts(j.ModelParts))...); !errors.Is(err, blobstore.ErrAbsent) {
 			return model, j.ModelParts, err
 		}
 	}
+	return l.adoptModel(ctx, j)
+}
+
+// adoptModel is fetchModel from the workers, and through them from S3.
+func (l *leader) adoptModel(ctx context.Context, j *cluster.Job) (model blobstore.File, parts []cluster.Blob, err error) {
 	if len(j.ModelParts) > 0 && l.adoptParts(ctx, j) == nil {
-		return model, j.ModelParts, nil
+		return blobstore.File(j.Model), j.ModelParts, nil
 	}
-	failed := l.fromWorkers(ctx, j, nil, func(f blobstore.File, r io.Reader) error {
+	err = l.fromWorkers(ctx, j, nil, func(f blobstore.File, r io.Reader) error {
 		model = f
 		return l.c.data.store.Put(ctx, f, r)
 	})
-	if failed == nil {
-		return model, nil, nil
-	}
-	return model, nil, errors.Join(err, failed)
+	return model, nil, err
 }
 
 // adoptParts takes the parts of a model that this node lacks from workers.

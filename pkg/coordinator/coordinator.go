@@ -225,6 +225,7 @@ func (c *Coordinator) openServer() {
 	pb.RegisterFilesServer(c.server, &files{blobstore.Server{Store: c.data.store, Accepts: true, Sender: c.data.sender}, c})
 	pb.RegisterMaintenanceServer(c.server, &maintenance{jobs: jobs})
 	pb.RegisterStorageServer(c.server, &storage{c: c})
+	pb.RegisterStoredModelsServer(c.server, &storedModels{c: c})
 	pb.RegisterSendersServer(c.server, &senders{c: c})
 	pb.RegisterTunnelsServer(c.server, c.tunnels)
 	admission := &admission{c: c, naming: make(chan struct{}, 1)}

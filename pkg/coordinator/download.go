@@ -1,6 +1,7 @@
 package coordinator
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -27,6 +28,8 @@ const (
 	// downloadKeepalive is the time between the empty messages that keep a download alive while the model is
 	// verified or repaired.
 	downloadKeepalive = 5 * time.Second
+	// relayTimeout is how long the leader waits for a message that it relays. It is less than clients wait.
+	relayTimeout = 4 * downloadKeepalive
 )
 
 // Download sends the model of a job or of the winner of a search, after verifying it and, if necessary,
@@ -52,35 +55,77 @@ func (s *jobs) Download(r *pb.DownloadRequest, stream pb.Jobs_DownloadServer) er
 	var f blobstore.File
 	var content io.ReadCloser
 	keepAlive(stream, func() { f, content, err = l.openModel(stream.Context(), j, r) })
-	if errors.Is(err, blobstore.ErrFull) && r.BaseSha256 == "" {
-		return l.relayModel(j, stream)
+	if errors.Is(err, blobstore.ErrFull) {
+		return s.c.toStatus(l.relayModel(j, r, stream))
 	}
 	if err != nil {
-		return noModel(j, err)
+		return s.c.noModel(j, err)
 	}
 	defer content.Close()
 	return s.c.toStatus(sendModel(j, f, content, stream))
 }
 
-// openModel returns the file that a download asks for.
+// storedModels implements the StoredModels service.
+type storedModels struct {
+	pb.UnimplementedStoredModelsServer
+	c *Coordinator
+}
+
+// Download sends a model from this node's store, for the leader, which has checked the user.
+func (s *storedModels) Download(r *pb.DownloadRequest, stream pb.StoredModels_DownloadServer) error {
+	j, err := s.c.fsm.job(r.JobId)
+	if err != nil {
+		return s.c.toStatus(err)
+	}
+	var f blobstore.File
+	var content io.ReadCloser
+	if keepAlive(stream, func() { f, content, err = s.c.openStored(stream.Context(), j, r) }); err != nil {
+		return s.c.toStatus(err)
+	}
+	defer content.Close()
+	return s.c.toStatus(sendModel(j, f, content, stream))
+}
+
+// openModel is openStored, except that it asks the workers for what no coordinator has.
 func (l *leader) openModel(ctx context.Context, j *cluster.Job, r *pb.DownloadRequest) (blobstore.File, io.ReadCloser, error) {
-	f, parts, err := l.fetchModel(ctx, j)
-	switch {
-	case err != nil:
-		return f, nil, err
-	case r.BaseSha256 != "":
-		i := slices.IndexFunc(parts, func(b cluster.Blob) bool { return b.SHA256 == r.BaseSha256 })
-		if i < 1 {
-			return f, nil, fmt.Errorf("the coordinators have no file %.12s of its base", r.BaseSha256)
-		}
-		f = blobstore.File(parts[i])
-	case len(parts) > 0 && r.WithoutBase:
-		f = blobstore.File(parts[0])
-	case len(parts) > 0:
-		content, err := l.c.joinModel(j)
+	f, content, err := l.c.openStored(ctx, j, r)
+	if !errors.Is(err, blobstore.ErrAbsent) {
 		return f, content, err
 	}
-	content, err := l.c.data.store.Read(f)
+	model, parts, failed := l.adoptModel(ctx, j)
+	if failed == nil && parts == nil && r.BaseSha256 == "" {
+		content, err = l.c.data.store.Read(model)
+		return model, content, err
+	}
+	if f, content, err = l.c.openStored(ctx, j, r); err != nil { // the part that is asked for may have arrived
+		err = errors.Join(err, failed)
+	}
+	return f, content, err
+}
+
+// openStored returns the file that a download asks for. It verifies and repairs only the stored files that it needs.
+func (c *Coordinator) openStored(ctx context.Context, j *cluster.Job, r *pb.DownloadRequest) (blobstore.File, io.ReadCloser, error) {
+	files, whole := j.ModelBlobs(), false
+	switch {
+	case r.BaseSha256 != "":
+		files = slices.DeleteFunc(slices.Clone(j.BaseBlobs()), func(b cluster.Blob) bool { return b.SHA256 != r.BaseSha256 })
+	case r.WithoutBase:
+		files = files[:min(len(files), 1)]
+	default:
+		whole = true
+	}
+	if len(files) == 0 {
+		return blobstore.File{}, nil, blobstore.ErrAbsent
+	}
+	model, f := blobstore.File(j.Model), blobstore.File(files[0])
+	if err := c.outputs.fetch(ctx, j.ID, model, blobstore.FilesOf(toParts(files))...); err != nil {
+		return f, nil, err
+	}
+	if whole && len(j.ModelParts) > 0 {
+		content, err := c.joinModel(j)
+		return model, content, err
+	}
+	content, err := c.data.store.Read(f)
 	return f, content, err
 }
 
@@ -108,9 +153,12 @@ func (c *Coordinator) joinModel(j *cluster.Job) (io.ReadCloser, error) {
 	}{blobstore.File(j.Model).Verify(model), model}, nil
 }
 
-func noModel(j *cluster.Job, err error) error {
-	return status.Errorf(codes.FailedPrecondition, "no machine has an intact copy of the model of %s now (%s): start the machines that had it, or submit the job again, which gives the same model",
-		j.ID, strings.ReplaceAll(err.Error(), "\n", "; "))
+func (c *Coordinator) noModel(j *cluster.Job, err error) error {
+	remedy := "start the machines that had it, or submit the job again, which gives the same model"
+	if len(j.BaseBlobs()) > 0 && c.data.store.HasFile(blobstore.File(j.ModelParts[0])) {
+		remedy = "its base is missing; `lockstep download --without-base` gives the rest, which works with your own copy of the base"
+	}
+	return status.Errorf(codes.FailedPrecondition, "no machine has an intact copy of the model of %s now (%s): %s", j.ID, strings.ReplaceAll(err.Error(), "\n", "; "), remedy)
 }
 
 // keepAlive sends empty messages while work runs.
@@ -128,22 +176,47 @@ func keepAlive(stream pb.Jobs_DownloadServer, work func()) {
 }
 
 // relayModel sends the model from another machine, because this one has no room for it.
-func (l *leader) relayModel(j *cluster.Job, stream pb.Jobs_DownloadServer) error {
-	var sent error
-	send := func(f blobstore.File, r io.Reader) error {
-		sent = sendModel(j, f, r, stream)
-		return nil // no other machine can take over
-	}
+func (l *leader) relayModel(j *cluster.Job, r *pb.DownloadRequest, stream pb.Jobs_DownloadServer) error {
+	var errs []error
 	for _, from := range l.c.data.sources(nil) {
-		f := blobstore.File(j.Model)
-		if from.Read(stream.Context(), f, func(r io.Reader) error { return send(f, r) }) == nil {
-			return l.c.toStatus(sent)
+		began, err := relayFrom(from, &pb.DownloadRequest{JobId: j.ID, WithoutBase: r.WithoutBase, BaseSha256: r.BaseSha256}, stream)
+		if err == nil || began { // no other machine can take over
+			return err
+		}
+		errs = append(errs, fmt.Errorf("%s: %s", from.Address, status.Convert(err).Message()))
+	}
+	if r.BaseSha256 != "" {
+		return l.c.noModel(j, errors.Join(append(errs, blobstore.ErrFull)...))
+	}
+	var sent error
+	err := l.fromWorkers(stream.Context(), j, nil, func(f blobstore.File, r io.Reader) error {
+		sent = sendModel(j, f, r, stream)
+		return nil
+	})
+	if err != nil {
+		return l.c.noModel(j, errors.Join(append(errs, err)...))
+	}
+	return sent
+}
+
+// relayFrom passes on a download from another coordinator, and reports whether that has sent any data.
+func relayFrom(from blobstore.Source, r *pb.DownloadRequest, stream pb.Jobs_DownloadServer) (began bool, err error) {
+	ctx, cancel := context.WithCancelCause(stream.Context())
+	defer cancel(nil)
+	idle := time.AfterFunc(relayTimeout, func() { cancel(status.Errorf(codes.Unavailable, "received nothing for %s", relayTimeout)) })
+	defer idle.Stop()
+	download, err := pb.NewStoredModelsClient(from.Conn).Download(ctx, r)
+	for err == nil {
+		var m *pb.DownloadResponse
+		idle.Reset(relayTimeout)
+		m, err = download.Recv()
+		if idle.Stop(); err == io.EOF {
+			return began, nil
+		} else if err == nil {
+			began, err = began || len(m.Data) > 0, stream.Send(m)
 		}
 	}
-	if err := l.fromWorkers(stream.Context(), j, nil, send); err != nil {
-		return noModel(j, err)
-	}
-	return l.c.toStatus(sent)
+	return began, cmp.Or(context.Cause(ctx), err)
 }
 
 // sendModel sends the model of a job, or a part of it.

@@ -338,7 +338,7 @@ var File_lockstep_v1_storage_proto protoreflect.FileDescriptor
 
 const file_lockstep_v1_storage_proto_rawDesc = "" +
 	"\n" +
-	"\x19lockstep/v1/storage.proto\x12\vlockstep.v1\x1a\x17lockstep/v1/files.proto\x1a\x17lockstep/v1/types.proto\"\xab\x01\n" +
+	"\x19lockstep/v1/storage.proto\x12\vlockstep.v1\x1a\x17lockstep/v1/files.proto\x1a\x16lockstep/v1/jobs.proto\x1a\x17lockstep/v1/types.proto\"\xab\x01\n" +
 	"\rCommitRequest\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12)\n" +
 	"\x04file\x18\x02 \x01(\v2\x15.lockstep.v1.FilePartR\x04file\x12+\n" +
@@ -359,7 +359,9 @@ const file_lockstep_v1_storage_proto_rawDesc = "" +
 	"\aStorage\x12A\n" +
 	"\x06Commit\x12\x1a.lockstep.v1.CommitRequest\x1a\x1b.lockstep.v1.CommitResponse\x12C\n" +
 	"\bMakeRoom\x12\x1a.lockstep.v1.CommitRequest\x1a\x1b.lockstep.v1.CommitResponse\x12J\n" +
-	"\tReplicate\x12\x1d.lockstep.v1.ReplicateRequest\x1a\x1e.lockstep.v1.ReplicateResponse2U\n" +
+	"\tReplicate\x12\x1d.lockstep.v1.ReplicateRequest\x1a\x1e.lockstep.v1.ReplicateResponse2Y\n" +
+	"\fStoredModels\x12I\n" +
+	"\bDownload\x12\x1c.lockstep.v1.DownloadRequest\x1a\x1d.lockstep.v1.DownloadResponse0\x012U\n" +
 	"\aSenders\x12J\n" +
 	"\tNotSentBy\x12\x1d.lockstep.v1.NotSentByRequest\x1a\x1e.lockstep.v1.NotSentByResponseB>Z<github.com/lockstep-ml/lockstep/proto/lockstep/v1;lockstepv1b\x06proto3"
 
@@ -385,6 +387,8 @@ var file_lockstep_v1_storage_proto_goTypes = []any{
 	(*NotSentByResponse)(nil), // 5: lockstep.v1.NotSentByResponse
 	(*FilePart)(nil),          // 6: lockstep.v1.FilePart
 	(*Cursor)(nil),            // 7: lockstep.v1.Cursor
+	(*DownloadRequest)(nil),   // 8: lockstep.v1.DownloadRequest
+	(*DownloadResponse)(nil),  // 9: lockstep.v1.DownloadResponse
 }
 var file_lockstep_v1_storage_proto_depIdxs = []int32{
 	6,  // 0: lockstep.v1.CommitRequest.file:type_name -> lockstep.v1.FilePart
@@ -397,13 +401,15 @@ var file_lockstep_v1_storage_proto_depIdxs = []int32{
 	0,  // 7: lockstep.v1.Storage.Commit:input_type -> lockstep.v1.CommitRequest
 	0,  // 8: lockstep.v1.Storage.MakeRoom:input_type -> lockstep.v1.CommitRequest
 	2,  // 9: lockstep.v1.Storage.Replicate:input_type -> lockstep.v1.ReplicateRequest
-	4,  // 10: lockstep.v1.Senders.NotSentBy:input_type -> lockstep.v1.NotSentByRequest
-	1,  // 11: lockstep.v1.Storage.Commit:output_type -> lockstep.v1.CommitResponse
-	1,  // 12: lockstep.v1.Storage.MakeRoom:output_type -> lockstep.v1.CommitResponse
-	3,  // 13: lockstep.v1.Storage.Replicate:output_type -> lockstep.v1.ReplicateResponse
-	5,  // 14: lockstep.v1.Senders.NotSentBy:output_type -> lockstep.v1.NotSentByResponse
-	11, // [11:15] is the sub-list for method output_type
-	7,  // [7:11] is the sub-list for method input_type
+	8,  // 10: lockstep.v1.StoredModels.Download:input_type -> lockstep.v1.DownloadRequest
+	4,  // 11: lockstep.v1.Senders.NotSentBy:input_type -> lockstep.v1.NotSentByRequest
+	1,  // 12: lockstep.v1.Storage.Commit:output_type -> lockstep.v1.CommitResponse
+	1,  // 13: lockstep.v1.Storage.MakeRoom:output_type -> lockstep.v1.CommitResponse
+	3,  // 14: lockstep.v1.Storage.Replicate:output_type -> lockstep.v1.ReplicateResponse
+	9,  // 15: lockstep.v1.StoredModels.Download:output_type -> lockstep.v1.DownloadResponse
+	5,  // 16: lockstep.v1.Senders.NotSentBy:output_type -> lockstep.v1.NotSentByResponse
+	12, // [12:17] is the sub-list for method output_type
+	7,  // [7:12] is the sub-list for method input_type
 	7,  // [7:7] is the sub-list for extension type_name
 	7,  // [7:7] is the sub-list for extension extendee
 	0,  // [0:7] is the sub-list for field type_name
@@ -415,6 +421,7 @@ func file_lockstep_v1_storage_proto_init() {
 		return
 	}
 	file_lockstep_v1_files_proto_init()
+	file_lockstep_v1_jobs_proto_init()
 	file_lockstep_v1_types_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
@@ -424,7 +431,7 @@ func file_lockstep_v1_storage_proto_init() {
 			NumEnums:      0,
 			NumMessages:   6,
 			NumExtensions: 0,
-			NumServices:   2,
+			NumServices:   3,
 		},
 		GoTypes:           file_lockstep_v1_storage_proto_goTypes,
 		DependencyIndexes: file_lockstep_v1_storage_proto_depIdxs,

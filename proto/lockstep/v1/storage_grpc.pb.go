@@ -219,6 +219,117 @@ var Storage_ServiceDesc = grpc.ServiceDesc{
 }
 
 const (
+	StoredModels_Download_FullMethodName = "/lockstep.v1.StoredModels/Download"
+)
+
+// StoredModelsClient is the client API for StoredModels service.
+//
+// For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
+//
+// StoredModels serves a leader whose blob store has no room for a model.
+type StoredModelsClient interface {
+	// Download is Jobs.Download from the blob store of the coordinator that is called.
+	Download(ctx context.Context, in *DownloadRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[DownloadResponse], error)
+}
+
+type storedModelsClient struct {
+	cc grpc.ClientConnInterface
+}
+
+func NewStoredModelsClient(cc grpc.ClientConnInterface) StoredModelsClient {
+	return &storedModelsClient{cc}
+}
+
+func (c *storedModelsClient) Download(ctx context.Context, in *DownloadRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[DownloadResponse], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &StoredModels_ServiceDesc.Streams[0], StoredModels_Download_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[DownloadRequest, DownloadResponse]{ClientStream: stream}
+	if err := x.ClientStream.SendMsg(in); err != nil {
+		return nil, err
+	}
+	if err := x.ClientStream.CloseSend(); err != nil {
+		return nil, err
+	}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type StoredModels_DownloadClient = grpc.ServerStreamingClient[DownloadResponse]
+
+// StoredModelsServer is the server API for StoredModels service.
+// All implementations must embed UnimplementedStoredModelsServer
+// for forward compatibility.
+//
+// StoredModels serves a leader whose blob store has no room for a model.
+type StoredModelsServer interface {
+	// Download is Jobs.Download from the blob store of the coordinator that is called.
+	Download(*DownloadRequest, grpc.ServerStreamingServer[DownloadResponse]) error
+	mustEmbedUnimplementedStoredModelsServer()
+}
+
+// UnimplementedStoredModelsServer must be embedded to have
+// forward compatible implementations.
+//
+// NOTE: this should be embedded by value instead of pointer to avoid a nil
+// pointer dereference when methods are called.
+type UnimplementedStoredModelsServer struct{}
+
+func (UnimplementedStoredModelsServer) Download(*DownloadRequest, grpc.ServerStreamingServer[DownloadResponse]) error {
+	return status.Error(codes.Unimplemented, "method Download not implemented")
+}
+func (UnimplementedStoredModelsServer) mustEmbedUnimplementedStoredModelsServer() {}
+func (UnimplementedStoredModelsServer) testEmbeddedByValue()                      {}
+
+// UnsafeStoredModelsServer may be embedded to opt out of forward compatibility for this service.
+// Use of this interface is not recommended, as added methods to StoredModelsServer will
+// result in compilation errors.
+type UnsafeStoredModelsServer interface {
+	mustEmbedUnimplementedStoredModelsServer()
+}
+
+func RegisterStoredModelsServer(s grpc.ServiceRegistrar, srv StoredModelsServer) {
+	// If the following call panics, it indicates UnimplementedStoredModelsServer was
+	// embedded by pointer and is nil.  This will cause panics if an
+	// unimplemented method is ever invoked, so we test this at initialization
+	// time to prevent it from happening at runtime later due to I/O.
+	if t, ok := srv.(interface{ testEmbeddedByValue() }); ok {
+		t.testEmbeddedByValue()
+	}
+	s.RegisterService(&StoredModels_ServiceDesc, srv)
+}
+
+func _StoredModels_Download_Handler(srv interface{}, stream grpc.ServerStream) error {
+	m := new(DownloadRequest)
+	if err := stream.RecvMsg(m); err != nil {
+		return err
+	}
+	return srv.(StoredModelsServer).Download(m, &grpc.GenericServerStream[DownloadRequest, DownloadResponse]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type StoredModels_DownloadServer = grpc.ServerStreamingServer[DownloadResponse]
+
+// StoredModels_ServiceDesc is the grpc.ServiceDesc for StoredModels service.
+// It's only intended for direct use with grpc.RegisterService,
+// and not to be introspected or modified (even as a copy)
+var StoredModels_ServiceDesc = grpc.ServiceDesc{
+	ServiceName: "lockstep.v1.StoredModels",
+	HandlerType: (*StoredModelsServer)(nil),
+	Methods:     []grpc.MethodDesc{},
+	Streams: []grpc.StreamDesc{
+		{
+			StreamName:    "Download",
+			Handler:       _StoredModels_Download_Handler,
+			ServerStreams: true,
+		},
+	},
+	Metadata: "lockstep/v1/storage.proto",
+}
+
+const (
 	Senders_NotSentBy_FullMethodName = "/lockstep.v1.Senders/NotSentBy"
 )
 
