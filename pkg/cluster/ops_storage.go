@@ -87,20 +87,27 @@ type Stored struct {
 	// Key must be the job's key, which changes with a rollback.
 	Key  string `json:"key"`
 	Blob Blob   `json:"blob"`
-	// Parts become Job.ModelParts.
-	Parts []Blob `json:"parts,omitempty"`
+	// Parts, unless it is nil, becomes Job.ModelParts. It is a pointer so that Stored is comparable.
+	Parts *[]Blob `json:"parts,omitempty"`
 	// Cursor is nil for the model.
 	Cursor *Cursor `json:"cursor,omitempty"`
 }
 
 func (*Stored) kind() string { return "stored" }
 
+func (o *Stored) parts() []Blob {
+	if o.Parts == nil {
+		return nil
+	}
+	return *o.Parts
+}
+
 // Wanted returns an error if j has no use for the file.
 func (o *Stored) Wanted(j *Job) error {
 	switch k := j.stored(); {
 	case o.Blob.SHA256 == "":
 		return fmt.Errorf("%w: file without checksum", ErrInvalid)
-	case len(o.Parts) > 0 && (o.Cursor != nil || j.Phase == Succeeded && !slices.Equal(o.Parts, j.ModelParts)):
+	case o.Parts != nil && (o.Cursor != nil || j.Phase == Succeeded && !slices.Equal(o.parts(), j.ModelParts)):
 		return fmt.Errorf("%w: these are not the parts of the model", ErrInvalid)
 	case o.Key != j.Key:
 		return fmt.Errorf("%w: the job was rolled back", ErrStale)
@@ -118,7 +125,7 @@ func (o *Stored) apply(s *State, c Command) (string, error) {
 			return err
 		}
 		if o.Cursor == nil {
-			j.Model, j.ModelParts, j.ModelLost = o.Blob, o.Parts, false
+			j.Model, j.ModelParts, j.ModelLost = o.Blob, o.parts(), false
 			return nil
 		}
 		j.unstore()

@@ -9,7 +9,7 @@ import (
 func TestModelInParts(t *testing.T) {
 	s, id := running(t)
 	model, parts := Blob{"model", 101}, []Blob{{"delta", 1}, {"base", 100}}
-	stored := &Stored{Job: id, Key: s.find(id).Key, Blob: model, Parts: parts}
+	stored := &Stored{Job: id, Key: s.find(id).Key, Blob: model, Parts: &parts}
 	for _, op := range []Op{stored, &Done{Job: id, Generation: s.find(id).Generation, WeightsSHA: model.SHA256}, &Archive{Job: id}} {
 		must(t, s, op)
 	}
@@ -20,7 +20,7 @@ func TestModelInParts(t *testing.T) {
 	if must(t, s, &Lost{Job: id, Blob: parts[1]}); !s.find(id).LacksModel() {
 		t.Error("the model has survived its base")
 	}
-	if err := (&Stored{Job: id, Key: stored.Key, Blob: model, Parts: parts[:1]}).Wanted(s.find(id)); !errors.Is(err, ErrInvalid) {
+	if err := (&Stored{Job: id, Key: stored.Key, Blob: model, Parts: new(parts[:1])}).Wanted(s.find(id)); !errors.Is(err, ErrInvalid) {
 		t.Errorf("other parts: %v", err)
 	}
 	if must(t, s, stored); s.find(id).LacksModel() {

@@ -42,7 +42,7 @@ func (l *leader) adoptModels() {
 			}
 			model, parts, err := l.fetchModel(l.ctx, j)
 			if err == nil {
-				err = l.c.commitBlob(l.ctx, &cluster.Stored{Job: j.ID, Key: j.Key, Blob: cluster.Blob(model), Parts: parts})
+				err = l.c.commitBlob(l.ctx, stored(j, model, parts))
 			}
 			if retries[j.ID] = retries[j.ID].failed(); err == nil {
 				l.log.Info("model adopted", zap.String("job", j.ID))

@@ -37,7 +37,7 @@ func (s *storage) Commit(ctx context.Context, r *pb.CommitRequest) (*pb.CommitRe
 	if err != nil {
 		return nil, s.c.toStatus(err)
 	}
-	op := &cluster.Stored{Job: j.ID, Key: j.Key, Blob: cluster.Blob(blobstore.FileOf(r.File)), Parts: fromParts(r.Parts)}
+	op := stored(j, blobstore.FileOf(r.File), fromParts(r.Parts))
 	if r.Cursor != nil {
 		op.Cursor = new(fromCursor(r.Cursor))
 	}
@@ -82,9 +82,22 @@ func (s *storage) Replicate(ctx context.Context, r *pb.ReplicateRequest) (_ *pb.
 	return &pb.ReplicateResponse{}, s.c.toStatus(err)
 }
 
+// stored returns the operation that records a file of a job, which may be stored in parts.
+func stored(j *cluster.Job, f blobstore.File, parts []cluster.Blob) *cluster.Stored {
+	op := &cluster.Stored{Job: j.ID, Key: j.Key, Blob: cluster.Blob(f)}
+	if len(parts) > 0 {
+		op.Parts = &parts
+	}
+	return op
+}
+
 // commitBlob replicates a file, and then records it in Raft.
 func (c *Coordinator) commitBlob(ctx context.Context, op *cluster.Stored) error {
-	if err := c.replicate(ctx, c.raft.Voters(), &pb.ReplicateRequest{JobId: op.Job, File: blobstore.File(op.Blob).Part(), Parts: toParts(op.Parts)}); err != nil {
+	r := &pb.ReplicateRequest{JobId: op.Job, File: blobstore.File(op.Blob).Part()}
+	if op.Parts != nil {
+		r.Parts = toParts(*op.Parts)
+	}
+	if err := c.replicate(ctx, c.raft.Voters(), r); err != nil {
 		return err
 	}
 	_, err := c.propose(op)
