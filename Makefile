@@ -39,7 +39,7 @@ docs: ## build the manual as a site in dist/site, and check its links (python3-v
 	docs/site.sh
 
 check: ## find most faults in minutes, before a commit: the quick steps of .ci/run (protoc, python3-venv)
-	.ci/run format generated lint api docs test
+	.ci/run format generated lint api python docs test
 
 test: ## run all tests except those that start clusters of processes
 	go test ./...
@@ -220,7 +220,7 @@ bench-large: ## compare whole jobs of LENGTH=3m with PyTorch (PYTHON has torch, 
 bench-large bench-duration bench-quality-real bench-int8-memory bench-int8-accuracy: MACHINE = -machine "$$(sed -n 's/^model name[^:]*: //p' /proc/cpuinfo | head -1)"
 
 .PHONY: bench-int8-memory bench-int8-accuracy
-bench-int8-memory: ## measure the peak memory of LoRA in int8; SIZES="1.5b 7b" needs 62 GB of disk, 1.5b alone 13 GB (Linux)
+bench-int8-memory: ## measure the peak memory and disk use of LoRA in int8; SIZES="1.5b 7b" needs 17 GB of disk, 1.5b alone 4 GB (Linux)
 	go build -o dist/lockstep ./cmd/lockstep
 	go run ./bench/large int8-memory $(MACHINE) -out bench/results/int8-memory.md $(or $(SIZES),1.5b)
 
