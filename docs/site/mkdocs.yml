@@ -5,6 +5,7 @@ site_dir: ../../dist/site
 use_directory_urls: false
 hooks: [hooks.py]
 extra_css: [site.css]
+extra_javascript: [search.js]
 
 theme:
   name: material
