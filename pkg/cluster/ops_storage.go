@@ -95,20 +95,13 @@ type Stored struct {
 
 func (*Stored) kind() string { return "stored" }
 
-func (o *Stored) parts() []Blob {
-	if o.Parts == nil {
-		return nil
-	}
-	return *o.Parts
-}
-
 // Wanted returns an error if j has no use for the file.
 func (o *Stored) Wanted(j *Job) error {
 	switch k := j.stored(); {
 	case o.Blob.SHA256 == "":
 		return fmt.Errorf("%w: file without checksum", ErrInvalid)
-	case o.Parts != nil && (o.Cursor != nil || j.Phase == Succeeded && !slices.Equal(o.parts(), j.ModelParts)):
-		return fmt.Errorf("%w: these are not the parts of the model", ErrInvalid)
+	case o.Parts != nil && o.Cursor != nil:
+		return fmt.Errorf("%w: a checkpoint has no parts", ErrInvalid)
 	case o.Key != j.Key:
 		return fmt.Errorf("%w: the job was rolled back", ErrStale)
 	case j.Phase == Succeeded && (o.Cursor != nil || o.Blob.SHA256 != j.WeightsSHA):
@@ -125,7 +118,10 @@ func (o *Stored) apply(s *State, c Command) (string, error) {
 			return err
 		}
 		if o.Cursor == nil {
-			j.Model, j.ModelParts, j.ModelLost = o.Blob, o.parts(), false
+			j.Model, j.ModelParts, j.ModelLost = o.Blob, nil, false
+			if o.Parts != nil {
+				j.ModelParts = *o.Parts
+			}
 			return nil
 		}
 		j.unstore()

@@ -20,8 +20,8 @@ func TestModelInParts(t *testing.T) {
 	if must(t, s, &Lost{Job: id, Blob: parts[1]}); !s.find(id).LacksModel() {
 		t.Error("the model has survived its base")
 	}
-	if err := (&Stored{Job: id, Key: stored.Key, Blob: model, Parts: new(parts[:1])}).Wanted(s.find(id)); !errors.Is(err, ErrInvalid) {
-		t.Errorf("other parts: %v", err)
+	if err := (&Stored{Job: id, Key: stored.Key, Blob: model, Parts: &parts, Cursor: &Cursor{}}).Wanted(s.find(id)); !errors.Is(err, ErrInvalid) {
+		t.Errorf("parts of a checkpoint: %v", err)
 	}
 	if must(t, s, stored); s.find(id).LacksModel() {
 		t.Error("the model is lost although its parts are back")

@@ -41,6 +41,9 @@ func (l *leader) adoptModels() {
 				continue
 			}
 			model, parts, err := l.fetchModel(l.ctx, j)
+			if now, gone := l.c.fsm.job(j.ID); gone != nil || !now.LacksModel() { // a restore was faster
+				continue
+			}
 			if err == nil {
 				err = l.c.commitBlob(l.ctx, stored(j, model, parts))
 			}

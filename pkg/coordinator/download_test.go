@@ -66,13 +66,20 @@ func (j *loraJob) succeed(through string) {
 	w := j.connect(&pb.Hello{WorkerId: "w1"})
 	defer w.cancel()
 	a := w.assignment()
-	files := map[string][]byte{j.delta.SHA256: j.delta.content, j.base.SHA256: j.base.content}
-	if err := j.client.RestoreParts(j.ctx(), a.JobId, &pb.CommitRequest{File: j.model.Part(), Parts: []*pb.FilePart{j.delta.Part(), j.base.Part()}},
-		func(sum string) (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(files[sum])), nil }); err != nil {
+	if err := j.commit(a.JobId, j.delta, j.base); err != nil {
 		j.t.Fatal(err)
 	}
 	w.send(&pb.ConnectRequest{Message: &pb.ConnectRequest_JobDone{JobDone: &pb.JobDone{JobId: a.JobId, Generation: a.Generation, WeightsSha256: j.model.SHA256}}})
 	j.eventually("end of the job", func() bool { return j.get(j.leader(), j.id).State == pb.JobState_JOB_STATE_SUCCEEDED })
+}
+
+// commit sends the model as some parts, or else whole.
+func (j *loraJob) commit(id string, parts ...storedFile) error {
+	request, files := &pb.CommitRequest{File: j.model.Part()}, map[string][]byte{j.model.SHA256: j.model.content}
+	for _, f := range parts {
+		request.Parts, files[f.SHA256] = append(request.Parts, f.Part()), f.content
+	}
+	return j.client.RestoreParts(j.ctx(), id, request, func(sum string) (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(files[sum])), nil })
 }
 
 func (j *loraJob) downloads(what string, want storedFile, download func(io.Writer) error) {
@@ -103,6 +110,33 @@ func TestFullLeaderRelaysAModelWithABase(t *testing.T) {
 		if leader := g.leader(); leader != full.Load() || g.nodes[leader].c.data.store.HasFile(j.base.File) {
 			t.Errorf("the leader %s did not have to relay", leader)
 		}
+	})
+}
+
+// During a restore the leader may adopt the self-contained copy from S3 before the parts of the backup arrive.
+func TestOnlyItsOwnPartsReplaceAModel(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := newGroup(t, 1)
+		j := newLoRAJob(g)
+		j.succeed("c1")
+		small := func(w io.Writer) error { return j.client.DownloadWithoutBase(g.ctx(), j.id, w) }
+		if err := j.commit(j.id); err != nil {
+			t.Fatal(err)
+		}
+		retrained := storedFileOf(t, func(w io.Writer) error {
+			_, err := w.Write(append(bytes.Clone(j.delta.content[:j.delta.Size-1]), 1))
+			return err
+		})
+		for _, parts := range [][]storedFile{{j.delta}, {j.base}, {retrained, j.base}} {
+			if err := j.commit(j.id, parts...); err == nil || !strings.Contains(err.Error(), "not the parts of the model") {
+				t.Errorf("%d wrong parts: %v", len(parts), err)
+			}
+		}
+		j.downloads("the self-contained model", j.model, small)
+		if err := j.commit(j.id, j.delta, j.base); err != nil {
+			t.Fatal(err)
+		}
+		j.downloads("the delta", j.delta, small)
 	})
 }
 

@@ -3,6 +3,8 @@ package coordinator
 import (
 	"context"
 	"errors"
+	"fmt"
+	"io"
 	"maps"
 	"slices"
 	"strings"
@@ -41,10 +43,30 @@ func (s *storage) Commit(ctx context.Context, r *pb.CommitRequest) (*pb.CommitRe
 	if r.Cursor != nil {
 		op.Cursor = new(fromCursor(r.Cursor))
 	}
-	if err = op.Wanted(j); err == nil {
+	if err = op.Wanted(j); err == nil && op.Parts != nil && j.Phase == cluster.Succeeded && !slices.Equal(*op.Parts, j.ModelParts) {
+		err = s.c.verifyParts(ctx, op)
+	}
+	if err == nil {
 		err = s.c.commitBlob(ctx, op)
 	}
 	return &pb.CommitResponse{}, s.c.toStatus(err)
+}
+
+// verifyParts returns an error unless some parts give their model. Those of a backup replace a self-contained
+// copy, which the leader may have adopted during the restore.
+func (c *Coordinator) verifyParts(ctx context.Context, op *cluster.Stored) error {
+	if err := c.outputs.fetch(ctx, op.Job, blobstore.File(op.Blob), blobstore.FilesOf(toParts(*op.Parts))...); err != nil {
+		return err
+	}
+	model, err := c.joinModel(&cluster.Job{Model: op.Blob, ModelParts: *op.Parts})
+	if err == nil {
+		defer model.Close()
+		_, err = io.Copy(io.Discard, model)
+	}
+	if err != nil {
+		return fmt.Errorf("%w: these are not the parts of the model: %v", cluster.ErrInvalid, err)
+	}
+	return nil
 }
 
 // MakeRoom deletes losing trials, and gives up checkpoints of a job if that is enough for a newer file.
