@@ -137,6 +137,27 @@ func TestBaseIsFoundByItsContent(t *testing.T) {
 	}
 }
 
+func TestErrorNamesAllFilesOfAShardedBase(t *testing.T) {
+	var from Sources
+	var tensors []safetensors.Tensor
+	dir := t.TempDir()
+	for i, name := range []string{"shard-1", "shard-2"} {
+		tensors = append(tensors, safetensors.Tensor{Name: name, Shape: []int{100 + i}, F32: make([]float32, 100+i)})
+		var shard bytes.Buffer
+		must(t, safetensors.Write(&shard, tensors[i:], nil))
+		from.Files = append(from.Files, Base{Name: name, Path: write(t, filepath.Join(dir, name), shard.Bytes())})
+	}
+	model, err := blobstore.Describe(func(w io.Writer) error { return safetensors.Write(w, tensors, nil) })
+	must(t, err)
+	p, err := from.Split(model, tensors, nil)
+	must(t, err)
+	var delta bytes.Buffer
+	must(t, p.Write(&delta))
+	if _, err := Open(write(t, filepath.Join(t.TempDir(), "delta"), delta.Bytes())); !errors.Is(err, ErrNoBase) || !strings.Contains(err.Error(), "shard-1, shard-2") {
+		t.Errorf("without the base: %v", err)
+	}
+}
+
 // readDamaged reads any bytes as a delta. Those that are accepted must give as many bytes as they promise.
 func readDamaged(t *testing.T, base string, delta []byte) {
 	d, _ := Read(bytes.NewReader(delta), int64(len(delta)))

@@ -59,7 +59,7 @@ func Join(f *os.File, find Finder) (_ *File, err error) {
 	for _, b := range m.Delta.Base {
 		base, err := find(b)
 		if err != nil {
-			return nil, err
+			return nil, m.Delta.listBase(err)
 		}
 		m.files = append(m.files, base)
 	}

@@ -17,7 +17,7 @@ import (
 )
 
 // PathVariable is the environment variable that lists further files and folders in which to look for a base.
-const PathVariable = "LOCKSTEP_BASE"
+const PathVariable = "LOCKSTEP_BASE_PATH"
 
 // UploadDir is the folder of an upload that has the base of a delta, each file under its SHA-256.
 const UploadDir = "/@@base"
@@ -49,6 +49,18 @@ func Search(scope *pathscope.Scope, delta string) Finder {
 		}
 		return nil, fmt.Errorf("%w: %s (%s, sha256 %s)%s. %s", ErrNoBase, b, blobstore.Bytes(b.Size), b.SHA256, other, b.remedy())
 	}
+}
+
+// listBase adds the names of all files of a sharded base to the error of a missing one.
+func (d *Delta) listBase(err error) error {
+	if len(d.Base) == 1 || !errors.Is(err, ErrNoBase) {
+		return err
+	}
+	var names []string
+	for _, b := range d.Base {
+		names = append(names, b.Name)
+	}
+	return fmt.Errorf("%w. The base has %d files: %s", err, len(names), strings.Join(names, ", "))
 }
 
 // String returns the path of the file if that says more than its name.
@@ -153,7 +165,7 @@ func Locate(scope *pathscope.Scope, path string) ([]Base, error) {
 	for i, b := range d.Base {
 		f, err := Search(scope, path)(b)
 		if err != nil {
-			return nil, err
+			return nil, d.listBase(err)
 		}
 		d.Base[i].Path = f.Name()
 		_ = f.Close() // read only: nothing can be lost

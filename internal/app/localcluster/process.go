@@ -12,6 +12,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/lockstep-ml/lockstep/internal/delta"
 )
 
 // Process is one coordinator or worker.
@@ -87,11 +89,12 @@ func (c *Cluster) Restart(name string) error {
 }
 
 // inherited returns env without the settings meant for this program, which the
-// processes would take for their own flags. The limits on preparing jobs are meant for them.
+// processes would take for their own flags. The limits on preparing jobs, and where to find a base, are meant for them.
 func inherited(env []string) []string {
 	return slices.DeleteFunc(env, func(v string) bool {
 		name, _, _ := strings.Cut(v, "=")
-		return strings.HasPrefix(name, "LOCKSTEP_") && name != "LOCKSTEP_ISA" && name != "LOCKSTEP_LOG_LEVEL" && !strings.HasPrefix(name, "LOCKSTEP_PREPARE_")
+		return strings.HasPrefix(name, "LOCKSTEP_") && name != "LOCKSTEP_ISA" && name != "LOCKSTEP_LOG_LEVEL" &&
+			name != delta.PathVariable && !strings.HasPrefix(name, "LOCKSTEP_PREPARE_")
 	})
 }
 

@@ -174,7 +174,14 @@ func TestModelWithoutItsBase(t *testing.T) {
 	noError(t, os.Rename(d.path(baseFile), d.path("moved")))
 	noError(t, os.WriteFile(d.path(baseFile), content, 0o644))
 	for _, line := range []string{generate, "train more.yaml", "export start.safetensors --gguf x.gguf"} {
-		d.fails(line, "base is missing", d.baseSum, "has other content", "LOCKSTEP_BASE")
+		d.fails(line, "base is missing", d.baseSum, "has other content", "LOCKSTEP_BASE_PATH")
+	}
+	for _, line := range []string{"train more.yaml", "export start.safetensors --safetensors whole.safetensors"} {
+		cmd := exec.Command(program("lockstep"), strings.Fields(line)...)
+		cmd.Dir, cmd.Env = d.dir, append(os.Environ(), "LOCKSTEP_BASE_PATH=moved")
+		if out, err := cmd.CombinedOutput(); err != nil {
+			t.Errorf("lockstep %s, with the base in LOCKSTEP_BASE_PATH: %v\n%s", line, err, out)
+		}
 	}
 	noError(t, os.Rename(d.path("moved"), d.path("moved.safetensors")))
 	if got := d.run(generate); got != answer {
