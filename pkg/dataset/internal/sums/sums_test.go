@@ -98,6 +98,7 @@ func TestChanceIsNoSum(t *testing.T) {
 		"signed":      func(int) float64 { return math.Round(100*r.NormFloat64()) / 100 },
 		"long tail":   func(int) float64 { return math.Round(100*math.Exp(2*r.NormFloat64())) / 100 },
 	} {
+		*r, last = *rand.New(rand.NewPCG(3, 4)), 1.5 // the order of a map varies
 		for range 300 {
 			lines, labels := make([]string, 3+r.IntN(60)), []string{"a", "b", "c", "d", "e", ""}
 			for i := range lines {
@@ -117,6 +118,7 @@ func TestOrdersAreNoSums(t *testing.T) {
 	for name, lines := range map[string][]string{
 		"one price":     {one, one, one, three},
 		"a fraction":    {"a,129.99", "b,259.98", "c,259.98", "d,649.95"},
+		"a fee twice":   {",12345.67", ",0.35", "a,0.35", "e,12345.67", "d,1.2", "b,1.2"},
 		"lacking field": append([]string{one, one, one, three[1:]}, later...),
 		"proportional":  append([]string{"a,101.51,203.02,304.53", "b,220.25,440.5,660.75", "c,97.53,195.06,292.59", "d,419.29,838.58,1257.87"}, slices.Repeat([]string{"e,1,2,3"}, 5)...),
 		"sparse":        append([]string{"a,101.51", "b,0", "c,220.25", "d,97.53", "e,419.29"}, slices.Repeat([]string{"f,0"}, 5)...),

@@ -57,6 +57,7 @@ type track struct {
 	recent              [3]*link // the newest first; a chance match must not end the true chain
 	first, second, last float64
 	firstRow            int64
+	firstRecurs         bool // then its digits are no surprise
 }
 
 func near(v, sum float64) bool { return math.Abs(v-sum) <= float64(tolerance*math.Abs(v)) }
@@ -70,6 +71,7 @@ func (t *track) add(v float64, row int64) {
 	case t.count == 1:
 		t.second = v
 	}
+	t.firstRecurs = t.firstRecurs || t.count > 0 && v == t.first
 	t.prefix, t.last = t.with(v), v
 }
 
@@ -148,7 +150,7 @@ func (t *track) follow(parent *link, v float64, l link) (_ link, ok bool) {
 // scoreOfFirst returns the score of the first number as the sum of all others.
 func (t *track) scoreOfFirst(lacks bool) float64 {
 	terms := prefix{t.sum - t.first, t.size - math.Abs(t.first), t.count - 1}
-	if t.count < 2 || !near(t.first, terms.sum) {
+	if t.count < 2 || t.firstRecurs || !near(t.first, terms.sum) {
 		return 0
 	}
 	return score(t.first, t.second, terms, lacks)
