@@ -15,6 +15,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/format/safetensors"
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
+	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
 )
 
 func must(t testing.TB, err error) {
@@ -137,7 +138,7 @@ func TestBaseIsFoundByItsContent(t *testing.T) {
 	}
 }
 
-func TestErrorNamesAllFilesOfAShardedBase(t *testing.T) {
+func TestErrorsOfAMissingShardedBase(t *testing.T) {
 	var from Sources
 	var tensors []safetensors.Tensor
 	dir := t.TempDir()
@@ -155,6 +156,9 @@ func TestErrorNamesAllFilesOfAShardedBase(t *testing.T) {
 	must(t, p.Write(&delta))
 	if _, err := Open(write(t, filepath.Join(t.TempDir(), "delta"), delta.Bytes())); !errors.Is(err, ErrNoBase) || !strings.Contains(err.Error(), "shard-1, shard-2") {
 		t.Errorf("without the base: %v", err)
+	}
+	if _, err := Search(pathscope.Below(dir), "/delta")(p.Base[0]); !errors.Is(err, ErrNoBase) || !strings.Contains(err.Error(), "not uploaded") {
+		t.Errorf("in an upload: %v", err)
 	}
 }
 

@@ -47,7 +47,7 @@ func Search(scope *pathscope.Scope, delta string) Finder {
 				other = fmt.Sprintf("; %s has other content", place)
 			}
 		}
-		return nil, fmt.Errorf("%w: %s (%s, sha256 %s)%s. %s", ErrNoBase, b, blobstore.Bytes(b.Size), b.SHA256, other, b.remedy())
+		return nil, fmt.Errorf("%w: %s (%s, sha256 %s)%s. %s", ErrNoBase, b, blobstore.Bytes(b.Size), b.SHA256, other, b.remedy(scope))
 	}
 }
 
@@ -71,7 +71,10 @@ func (b Base) String() string {
 	return b.Path
 }
 
-func (b Base) remedy() string {
+func (b Base) remedy(scope *pathscope.Scope) string {
+	if scope.Sent() {
+		return "It was not uploaded: use `lockstep submit`, or start from the self-contained model that `lockstep export FILE --safetensors NEW` writes"
+	}
 	how := "Put that file beside the model"
 	if hub.IsRef(b.Name) {
 		how = "Download that file from Hugging Face, into its cache or beside the model"
