@@ -217,3 +217,61 @@ func TestKeysThatAreNotReadAreNamed(t *testing.T) {
 		t.Errorf("warnings %v, want %s", w, want)
 	}
 }
+
+// The functions of OpenAI's earlier API are tools, except for a model of release 0.4.
+func TestFunctionsAreTools(t *testing.T) {
+	const chat = `{"messages": [{"role": "user", "content": "a"}, {"role": "assistant", "function_call": {"name": "f", "arguments": "{}"}}]%s}`
+	read := func(more string, rules int) (string, int) {
+		d := newLanguageData(t, "a.jsonl", fmt.Sprintf(chat, more), 1024, "chatml")
+		d.spec.Options.(*Language).Rules = rules
+		records, _, seen := d.records(t)
+		return records[0], len(seen.Warnings)
+	}
+	without, _ := read("", 0)
+	with, _ := read(`, "tools": [{"type": "function", "function": {"name": "f"}}]`, 0)
+	if got, warnings := read(`, "functions": [{"name": "f"}]`, 0); got != with || got == without || warnings != 0 {
+		t.Errorf("got %q with %d warnings, want %q", got, warnings, with)
+	}
+	for more, rules := range map[string]int{`, "functions": [{"name": "f"}]`: 2, `, "functions": ["f"]`: 0} {
+		if got, warnings := read(more, rules); got != without || warnings != 1 {
+			t.Errorf("%s, rules %d: got %q with %d warnings, want %q", more, rules, got, warnings, without)
+		}
+	}
+}
+
+func TestPromptsInEveryFormat(t *testing.T) {
+	d := newLanguageData(t, "a.jsonl", `{"q": "a", "completion": "b"}`, 64, "")
+	d.spec.Options.(*Language).Prompt = "q"
+	_, m, _ := d.records(t)
+	prompts := func(s *Stream, err error) (all []string) {
+		if err == nil {
+			err = s.Each(t.Context(), func(r *Record) error {
+				if r.Err != nil {
+					return r.Err
+				}
+				all = append(all, m.Fit.Tokenizers[0].Loaded.Decode(r.Prompt, false))
+				return nil
+			})
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		return all
+	}
+	want := prompts(StreamInput(d.spec, strings.NewReader(`[{"q": "a, text"}, {"q": "b"}]`), "input", m))
+	for _, c := range [][2]string{
+		{"new.txt", "a, text\r\n\r\nb"},
+		{"new.csv", "\ufeffid,q\n1,\"a, text\"\n2,b\n"},
+		{"new.csv", "text\r\n\"a, text\"\r\nb\r\n"},
+		{"new.jsonl", `{"text": "a, text"}` + "\n" + `{"instruction": "b"}`},
+	} {
+		file := filepath.Join(d.root, c[0])
+		if err := os.WriteFile(file, []byte(c[1]), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		named, piped := prompts(StreamRecords(d.spec, file, m)), prompts(StreamInput(d.spec, strings.NewReader(c[1]), "input", m))
+		if len(want) != 2 || !cmp.Equal(named, want) || !cmp.Equal(piped, want) {
+			t.Errorf("%q: %q from a file and %q from a pipe, want %q", c[1], named, piped, want)
+		}
+	}
+}

@@ -84,3 +84,6 @@ func (v Version) UntrimmedTexts() bool { return v.since(3) }
 // ChatsAsInTransformers reports whether a chat template writes a null as None, applies map('upper') and sorts keys
 // without regard to case, and whether data in the Hermes style get their tools and tags once. Otherwise they get them twice.
 func (v Version) ChatsAsInTransformers() bool { return v.since(3) }
+
+// FunctionsAreTools reports whether the "functions" of a conversation are its tools. Otherwise they are not read.
+func (v Version) FunctionsAreTools() bool { return v.since(3) }

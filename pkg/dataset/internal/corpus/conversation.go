@@ -61,7 +61,7 @@ func withRemedy(err error) error {
 	case errors.Is(err, tokenizer.ErrTemplateLimit):
 		return fmt.Errorf("%w; set data.template of the job to another template", err)
 	case errors.Is(err, tokenizer.ErrToolsDropped):
-		return fmt.Errorf("%w; train with data.template: %s, the built-in template with tools", err, ChatML)
+		return fmt.Errorf("%w; train with data.template: %s, the built-in template with tools (--set data.template=%[2]s)", err, ChatML)
 	}
 	return err
 }

@@ -50,7 +50,9 @@ func (k Keys) Parse(record []byte) (e Example, err error) {
 	case named:
 		err = e.readCompletion(object, k.PromptsOnly)
 	case has("messages"):
-		err = e.addMessages(object, "messages", "")
+		if err = e.addMessages(object, "messages", ""); k.Rules.FunctionsAreTools() {
+			functionsAsTools(object)
+		}
 	case has("completion"):
 		err = e.readCompletion(object, k.PromptsOnly)
 	case has("text"):
@@ -115,6 +117,15 @@ func (e *Example) readShareGPT(object fields) error {
 		object["tools"] = asFunctions(tools)
 	}
 	return nil
+}
+
+// functionsAsTools renames the "functions" of OpenAI's earlier API, which go with "function_call", if they are schemas.
+func functionsAsTools(object fields) {
+	functions, _ := listOf(object["functions"])
+	if len(functions) > 0 && object.lacks("tools") && !slices.ContainsFunc(functions, func(f value) bool { return !objectOf(f).has("name") }) {
+		object.take("functions")
+		object["tools"] = asFunctions(functions)
+	}
 }
 
 // asFunctions wraps the bare schemas of a list of tools.

@@ -7,7 +7,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/lockstep-ml/lockstep/internal/base/suggest"
+	"github.com/lockstep-ml/lockstep/internal/base/rules"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
 )
 
@@ -17,6 +17,8 @@ type Keys struct {
 	Prompt, Answer string
 	// PromptsOnly means that a record needs no answer. One without is Unanswered.
 	PromptsOnly bool
+	// Rules say whether "functions" are read.
+	Rules rules.Version
 }
 
 const nameKeys = "or name the two with --prompt-column and --answer-column, in a job file data.prompt and data.answer"
@@ -25,15 +27,16 @@ const nameKeys = "or name the two with --prompt-column and --answer-column, in a
 // A conversation that has neither stays as it is, so that a model can be tested on files in the usual forms.
 func (k Keys) rename(object fields) (renamed bool, err error) {
 	prompt, answer := cmp.Or(k.Prompt, "prompt"), cmp.Or(k.Answer, "completion")
-	if k.Prompt+k.Answer == "" || object[k.Prompt] == nil && object[k.Answer] == nil && slices.ContainsFunc([]string{"messages", "conversations", "prompt"}, object.has) {
+	usual := slices.ContainsFunc([]string{"messages", "conversations", "prompt"}, object.has) || k.PromptsOnly && (object.has("text") || object.has("instruction"))
+	const missing = "has no %q; it has %s. Name the key of the %[3]s with --%[3]s-column, in a job file data.%[3]s"
+	switch {
+	case k.Prompt+k.Answer == "" || object[k.Prompt] == nil && object[k.Answer] == nil && usual:
 		return false, nil
-	}
-	for _, key := range []string{prompt, answer} {
-		if object[key] == nil && (key == prompt || !k.PromptsOnly) {
-			return false, fmt.Errorf("has no %q%s; it has %s", key, suggest.DidYouMean(key, slices.Sorted(maps.Keys(object))), object.keys())
-		}
-	}
-	if !object.has(prompt) {
+	case object[prompt] == nil:
+		return false, fmt.Errorf(missing, prompt, object.keys(), "prompt")
+	case object[answer] == nil && !k.PromptsOnly:
+		return false, fmt.Errorf(missing, answer, object.keys(), "answer")
+	case !object.has(prompt):
 		return false, fmt.Errorf("%q is empty; add the prompt, or remove the record", prompt)
 	}
 	question, reply := asText(object.take(prompt)), asText(object.take(answer))

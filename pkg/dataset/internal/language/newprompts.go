@@ -1,11 +1,15 @@
 package language
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"slices"
+	"strings"
+	"unicode/utf8"
 
+	"github.com/lockstep-ml/lockstep/internal/format/parquetfile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/corpus"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/datafile"
@@ -20,12 +24,21 @@ func (o *Language) eachPrompt(ctx context.Context, e *core.Env, s core.Split, m 
 		return err
 	}
 	if e.Copied != "" { // standard input has no name that tells its format
-		s.Files.Path += ".jsonl"
-	} else if !o.HasExamples(s.Files.Path) && !isCSV(s.Files.Path) {
-		return &core.Error{Path: s.Path, File: s.Files.Path, Msg: `is plain text; expected JSON Lines like {"prompt": "…"}, or a table, with the name of its format`}
+		src, err := e.Open(s.Path, s.Files.Path)
+		if err != nil {
+			return err
+		}
+		s.Files.Path += o.extensionOf(src.Head())
+		_ = src.Close() // opened for reading only
 	}
-	n, keys := int64(-1), corpus.Keys{Prompt: o.Prompt, Answer: o.Answer, PromptsOnly: true}
-	return o.splitRecords(ctx, e, s, func(src *datafile.File, record []byte, at place) error {
+	records := o.splitRecords
+	if hasExtension(s.Files.Path, ".txt") {
+		records = o.promptLines
+	} else if !o.HasExamples(s.Files.Path) && !isCSV(s.Files.Path) {
+		return &core.Error{Path: s.Path, File: s.Files.Path, Msg: "has no name of a format; expected .txt with a prompt in each line, .jsonl, .json, .csv, .tsv, .xlsx or .parquet"}
+	}
+	n, keys := int64(-1), o.keys(s)
+	return records(ctx, e, s, func(src *datafile.File, record []byte, at place) error {
 		n++
 		r := core.Record{Number: n, Line: at.line, Kept: kept(record, s.Keep)}
 		x, err := parse(src, keys, record, at)
@@ -36,6 +49,39 @@ func (o *Language) eachPrompt(ctx context.Context, e *core.Env, s core.Split, m 
 			r.Err = at.errorf(s.Path, "%v", err)
 		}
 		return f(&r)
+	})
+}
+
+// extensionOf returns the format of prompts that begin with head. They are CSV if the first line names a column of prompts.
+func (o *Language) extensionOf(head string) string {
+	head = strings.TrimLeft(head, "\ufeff \t\r\n")
+	first, _, _ := strings.Cut(head, "\n")
+	columns := strings.FieldsFunc(first, func(r rune) bool { return strings.ContainsRune(",;\t\"\r", r) })
+	switch {
+	case strings.HasPrefix(head, "{"), strings.HasPrefix(head, "["), strings.HasPrefix(head, parquetfile.Magic):
+		return ".jsonl"
+	case slices.ContainsFunc([]string{o.Prompt, "prompt", "text", "messages", "conversations", "instruction"}, func(name string) bool { return slices.Contains(columns, name) }):
+		return ".csv"
+	}
+	return ".txt"
+}
+
+// promptLines calls f with each line of a text file that is not blank, as a record with that prompt.
+func (o *Language) promptLines(ctx context.Context, e *core.Env, s core.Split, f func(*datafile.File, []byte, place) error) error {
+	src, err := e.Open(s.Path, s.Files.Path)
+	if err != nil {
+		return err
+	}
+	defer src.Close() // opened for reading only
+	text, err := src.Text(ctx, o.Encoding, false)
+	if err != nil {
+		return err
+	}
+	return lineRecords(src, text, func(line []byte, at place) error {
+		if utf8.Valid(line) { // otherwise parse reports it
+			line, _ = json.Marshal(map[string]string{cmp.Or(o.Prompt, "prompt"): string(line)}) // strings have a JSON form
+		}
+		return f(src, line, at)
 	})
 }
 

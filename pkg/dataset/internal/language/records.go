@@ -13,6 +13,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/lockstep-ml/lockstep/internal/base/rules"
 	"github.com/lockstep-ml/lockstep/internal/format/parquetfile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/corpus"
@@ -51,6 +52,10 @@ func (p place) errorf(field, format string, args ...any) *core.Error {
 	return &core.Error{Path: field, File: p.file, Line: p.line, Record: p.record, HasRecord: p.numbered, Msg: fmt.Sprintf(format, args...)}
 }
 
+func (o *Language) keys(s core.Split) corpus.Keys {
+	return corpus.Keys{Prompt: o.Prompt, Answer: o.Answer, PromptsOnly: s.Unlabelled, Rules: rules.Version(o.Rules)}
+}
+
 // examples calls f with the examples of a split, which is a file or a glob pattern.
 func (o *Language) examples(ctx context.Context, e *core.Env, s core.Split, f func(corpus.Example, place) error) error {
 	s, err := s.Assigned(func(plan *partition.Plan, all core.Split) error {
@@ -64,7 +69,7 @@ func (o *Language) examples(ctx context.Context, e *core.Env, s core.Split, f fu
 	if err != nil {
 		return err
 	}
-	n, keys := int64(-1), corpus.Keys{Prompt: o.Prompt, Answer: o.Answer, PromptsOnly: s.Unlabelled}
+	n, keys := int64(-1), o.keys(s)
 	return o.splitRecords(ctx, e, s, func(src *datafile.File, record []byte, at place) error {
 		if n++; !s.Part.Keep(n) {
 			return nil

@@ -37,7 +37,7 @@ func (o *Language) plainWarnings(s core.Split) []core.Warning {
 	case o.HasExamples(s.Files.Path):
 		return nil
 	case isCSV(s.Files.Path):
-		w.Message = plain + "with a loss on its header, separators and prompts; to read its rows, set data.table: true, or name the columns in data.prompt and data.answer"
+		w.Message = plain + "with a loss on its header, separators and prompts; to read its rows, set data.table: true, or name the columns with --prompt-column and --answer-column, in a job file data.prompt and data.answer"
 	case o.Prompt+o.Answer != "":
 		w.Message = plain + "which has no columns of prompts and answers; if it is a table, give it the name of its format, such as .csv or .jsonl"
 	default:
