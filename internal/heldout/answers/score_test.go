@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"math"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -79,4 +80,12 @@ func FuzzListedTools(f *testing.F) {
 			t.Errorf("%q lists %s", prompt, tools)
 		}
 	})
+}
+
+func TestLastTurn(t *testing.T) {
+	for _, c := range [][2][]int32{{{5, 6}, {5, 6}}, {{5, 0, 6}, {5, 0, 6}}, {{3, 0, 4, 1, 5, 0, 6}, {5, 0, 6}}} {
+		if got := lastTurn(c[0], []int32{0, 1}); !slices.Equal(got, c[1]) {
+			t.Errorf("%v: got %v, want %v", c[0], got, c[1])
+		}
+	}
 }

@@ -130,7 +130,7 @@ func (s *Scorer) noteChange(q question, expected, start, model string) {
 	if q.record >= candidates || start == model || s.changes[q.record*changeWords] != 0 {
 		return
 	}
-	prompt := []rune(cmp.Or(strings.TrimSpace(s.writer.tokenizer.Decode(q.prompt, true)), " "))
+	prompt := []rune(cmp.Or(strings.TrimSpace(s.writer.tokenizer.Decode(lastTurn(q.prompt, s.writer.ends), true)), " "))
 	if len(prompt) > excerpt {
 		prompt = append([]rune("…"), prompt[len(prompt)-excerpt+1:]...)
 	}
@@ -140,6 +140,20 @@ func (s *Scorer) noteChange(q question, expected, start, model string) {
 		}
 		copy(s.changes[q.record*changeWords+i*excerpt:], text)
 	}
+}
+
+// lastTurn returns a prompt from its last message on: what follows the last end token but one.
+func lastTurn(prompt, ends []int32) []int32 {
+	seen := false
+	for i, token := range slices.Backward(prompt) {
+		if slices.Contains(ends, token) {
+			if seen {
+				return prompt[i+1:]
+			}
+			seen = true
+		}
+	}
+	return prompt
 }
 
 // Result returns the scores, or nil if the records had no answers.
