@@ -261,12 +261,15 @@ func TestBrowserShowsTheModel(t *testing.T) {
 		About: []byte(`{"input":[2],"layers":[{"name":"0","kind":"dense","output":[2],"params":6}],"parameters":6,"trained":6,
 			"data":{"format":"csv","train":{"file":"mail.csv","records":9,"classes":[{"name":"ham","count":5},{"name":"` + evil + `","count":4}],"columns":[{"name":"text","type":"text","missing":0}]},"warnings":[]}}`),
 		Examination: []byte(`{"data":"test","records":3,"of":3,"classes":["ham","` + evil + `"],"confusion":[[1,1],[1,0]],"texts":["` + evil + `"],"points":[[1,2],[3,3]],
+			"answers":{"answers":3,"scores":[{"name":"stopped","of":3,"start":1,"model":3}],"changed":[{"prompt":"a","expected":"b","start":"c","model":"` + evil + `"}]},
 			"worst":[{"record":1,"target":"ham","predicted":"` + evil + `","probability":0.1,"fields":[{"name":"text","value":"` + evil + `"}]},
 				{"record":2,"target":"` + evil + `","predicted":"ham","probability":0.2,"fields":[{"name":"text","value":"hello"}]}]}`),
 	})
 	b := open(t, Config{Runs: s})
 	b.run(`location.hash = '#/run/a'`)
 	b.wait(`document.querySelectorAll('.case').length === 2 && document.querySelector('.dense').textContent.includes('dense')`)
+	b.wait(`document.querySelector('.answers td').textContent === '1 of 3' && parseFloat(getComputedStyle(document.querySelector('.answers td')).paddingRight) > 10`)
+	b.wait(`document.querySelector('.answers dd:last-child').textContent.includes('onerror')`)
 	b.run(`document.querySelector('.matrix button').click()`)
 	b.wait(`document.querySelectorAll('.case').length === 1 && document.querySelector('.case p').textContent.includes('onerror')`)
 	b.run(`document.querySelector('.matrix button').click()`)

@@ -31,10 +31,10 @@ export function examination(found) {
 function answers({ answers: count, scores, changed = [] }) {
   const value = (s, v) => (s.of ? `${number(v)} of ${number(s.of)}` : v.toFixed(1));
   const row = (s) => h('tr', {}, h('th', { scope: 'row' }, s.name), h('td', {}, value(s, s.start)), h('td', {}, value(s, s.model)));
-  const texts = (c) => ['prompt', 'expected', 'start', 'model'].map((name) => `${name.padEnd(10)}${c[name].replaceAll('\n', `\n${' '.repeat(10)}`)}`).join('\n');
+  const texts = (c) => ['prompt', 'expected', 'start', 'model'].flatMap((name) => [h('dt', {}, name), h('dd', {}, c[name])]);
   return h('section', { className: 'answers' }, h('h2', {}, 'Generated answers ', h('small', {}, `${number(count)} held-out answers`)),
     h('table', {}, h('thead', {}, h('tr', {}, ...['score', 'start', 'model'].map((name) => h('th', { scope: 'col' }, name)))), h('tbody', {}, ...scores.map(row))),
-    ...changed.map((c) => h('pre', { className: 'sample', tabIndex: 0 }, texts(c))));
+    ...changed.map((c) => h('dl', { className: 'sample' }, ...texts(c))));
 }
 
 // confusion shows the matrix: a row for each class, a column for each prediction. Cells whose
