@@ -12,6 +12,7 @@ import (
 	"maps"
 	"os"
 	"slices"
+	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/storage/hub"
 	"github.com/lockstep-ml/lockstep/internal/task/draft"
@@ -193,8 +194,10 @@ func (p *pinner) locate(ctx context.Context, model string) (*source, error) {
 		if err := p.findOnHub(ctx, s); err != nil {
 			return nil, err
 		}
-	} else if _, err := p.Start.Scope.Stat(p.Start.Scope.Path(p.Root, model)); errors.Is(err, fs.ErrNotExist) {
+	} else if info, err := p.Start.Scope.Stat(p.Start.Scope.Path(p.Root, model)); errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("there is no folder %s; a model on the Hugging Face Hub is written hf://owner/name", p.Start.Scope.Path(p.Root, model))
+	} else if err == nil && !info.IsDir() && strings.HasSuffix(model, ".gguf") {
+		return nil, fmt.Errorf("%s is GGUF, which lockstep does not read; name the model that it was made from, as hf://owner/name or a folder", model)
 	}
 	s.own = s.files
 	return s, nil

@@ -2,7 +2,9 @@ package modelcmd
 
 import (
 	"fmt"
+	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -35,13 +37,25 @@ func exportGGUF(cmd *cobra.Command, u modelUse, path, matrices string) error {
 	if err := outfile.Replace(path, g.Write); err != nil {
 		return err
 	}
-	modelfile := strings.TrimSuffix(path, ".gguf") + ".Modelfile"
-	if err := outfile.Replace(modelfile, atomicfile.Bytes([]byte(g.Modelfile("./"+filepath.Base(path))))); err != nil {
+	text := g.Modelfile("./" + filepath.Base(path))
+	modelfile, notes := modelfileName(strings.TrimSuffix(path, ".gguf"), text)
+	if err := outfile.Replace(modelfile, atomicfile.Bytes([]byte(text))); err != nil {
 		return err
 	}
-	lines := append([]string{fmt.Sprintf("%s: written; run it with `llama-server -m %[1]s`, or `ollama create NAME -f %s`", path, modelfile)}, g.Notes...)
-	_, err = fmt.Fprintln(cmd.OutOrStdout(), strings.Join(lines, "\nnote: "))
+	written := fmt.Sprintf("%s: written; run it with `llama-server -m %[1]s`, or `ollama create NAME -f %s`", path, modelfile)
+	_, err = fmt.Fprintln(cmd.OutOrStdout(), strings.Join(slices.Concat([]string{written}, notes, g.Notes), "\nnote: "))
 	return err
+}
+
+// modelfileName returns a name that is free or has this text already. Users edit Modelfiles, and did not name this one.
+func modelfileName(stem, text string) (name string, notes []string) {
+	name = stem + ".Modelfile"
+	for n := 2; ; n++ {
+		if old, err := os.ReadFile(name); err != nil || string(old) == text {
+			return name, notes
+		}
+		name, notes = fmt.Sprintf("%s-%d.Modelfile", stem, n), []string{stem + ".Modelfile has other content, and is left as it is"}
+	}
 }
 
 // streamedParts returns the parts of a model file, whose matrices stay on disk. Data is nil if the file is not all that describes the model.

@@ -24,7 +24,7 @@ func (e *export) addModelfile() (err error) {
 	}
 	var text string
 	text, e.ollamaNote = ollama.Modelfile(m, ".")
-	e.ollamaNote = strings.TrimPrefix(e.ollamaNote+"; Ollama converts this folder to other tokens than training had for most models, so use export --gguf for it", "; ")
+	e.ollamaNote = strings.TrimPrefix(e.ollamaNote+"; Ollama converts this folder to other tokens than training had for most models, so give it a GGUF file, from export --gguf for the families that have one", "; ")
 	e.addText("Modelfile", text)
 	e.respellRope()
 	return nil
