@@ -26,6 +26,14 @@ func checkAnswersOfFiles(t *testing.T) {
 	if got.Answers != 2 || got.Scores[0].Name != "exact_match" || got.Scores[0].Model != 1 || got.Scores[0].Start != nil {
 		t.Errorf("eval: %+v", got)
 	}
+	write(t, "named.csv", "the: question,1\na,yes\nb,no\n")
+	columns := []string{"--records", "named.csv", "--prompt-column", "the: question", "--answer-column", "1", "--set", "name=other"}
+	if got := typedJSON[struct{ Answers model.Answers }](t, append([]string{"eval", "tuned.safetensors"}, columns...)...).Answers; got.Answers != 2 || got.Scores[0].Model != 1 {
+		t.Errorf("eval with other columns: %+v", got)
+	}
+	if out, err := typed(t, append([]string{"predict", "tuned.safetensors"}, columns[:4]...)...); err != nil || !strings.Contains(out, "line 3  `no way`") {
+		t.Errorf("predict with another column: %s, %v", out, err)
+	}
 }
 
 // Prompts of all lengths, more than are written at once, get the answers of one by one.
@@ -56,5 +64,22 @@ func TestPredictAnswersAsGenerate(t *testing.T) {
 				t.Errorf("%d answers", n)
 			}
 		})
+	}
+}
+
+func TestMistakesWithGGUF(t *testing.T) {
+	tinyLanguageModel(t, "qwen2")
+	write(t, "tuned.safetensors", "a model")
+	write(t, "tuned.gguf", "GGUF\x03\x00\x00\x00 and more")
+	write(t, "qa.csv", "prompt,completion\na,yes\n")
+	for line, want := range map[string]string{
+		"export tuned.safetensors --gguf ./tuned.safetensors": "the export would replace",
+		"export tuned.safetensors --onnx tuned.safetensors":   "the export would replace",
+		"generate tuned.gguf --prompt a":                      "does not read",
+		"validate qa.csv --model tuned.gguf":                  "does not read",
+	} {
+		if _, err := typed(t, strings.Fields(line)...); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: %v, want %q", line, err, want)
+		}
 	}
 }

@@ -32,18 +32,22 @@ func TestOneLineChatJob(t *testing.T) {
 			t.Errorf("%s: %v\n%s", file, err, out)
 		}
 	}
+	if out, err := typed(t, append([]string{"eval", "base", "--records", "qa.csv", "--answers", "2"}, flags[3:]...)...); err != nil || !strings.Contains(out, "2 answers") {
+		t.Errorf("eval of the published model: %v\n%s", err, out)
+	}
 	for _, plain := range []string{"data.train=qa.csv", "data.table=false"} { // as in release 0.4
 		if out, err := typed(t, "data", "explicit.yaml", "--set", plain); err != nil || !strings.Contains(out, "one document of plain text") {
 			t.Errorf("%s: %v\n%s", plain, err, out)
 		}
 	}
 	for args, want := range map[string]string{
-		"qa.csv --model base":                "--prompt-column",
-		"qa.csv --answer-column reply":       "--model",
-		"qa.csv --model base --target reply": "instead of predicting a target",
-		"qa.csv --model base --horizon 2":    "remove the flags",
-		"base --model base":                  "is a folder",
-		"qa.csv --model smollm":              "expected hf://",
+		"qa.csv --model base":                          "--prompt-column",
+		"qa.csv --model base --prompt-column question": "answer with --answer-column",
+		"qa.csv --answer-column reply":                 "--model",
+		"qa.csv --model base --target reply":           "instead of predicting a target",
+		"qa.csv --model base --horizon 2":              "remove the flags",
+		"base --model base":                            "is a folder",
+		"qa.csv --model smollm":                        "expected hf://",
 	} {
 		if _, err := typed(t, append([]string{"validate"}, strings.Fields(args)...)...); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v, want %q", args, err, want)

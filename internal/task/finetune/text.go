@@ -46,7 +46,11 @@ func textData(p *Pinner, e *Entry) error {
 	}
 	table, ok := p.Data.Options.(*dataset.CSV)
 	if !ok {
-		return nn.Error{Path: "data.format", Msg: fmt.Sprintf("is %s, but %s reads the text columns of a table; use format csv", p.Data.Format, e.Model)}
+		msg := fmt.Sprintf("is %s, but %s reads the text columns of a table; use format csv", p.Data.Format, e.Model)
+		if p.Data.Format == "language" && e.Network.Kind != pretrained.LanguageModel {
+			msg += ", or --text-encoder with --target. It cannot write answers: that needs a language model, such as hf://HuggingFaceTB/SmolLM2-135M-Instruct"
+		}
+		return nn.Error{Path: "data.format", Msg: msg}
 	}
 	input, err := p.textInput(table, e)
 	if err != nil {

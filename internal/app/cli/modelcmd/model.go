@@ -45,6 +45,8 @@ type modelUse struct {
 
 	published prepare.Use // the columns, if path is a pretrained model
 	labeled   bool        // the records have targets
+
+	promptColumn, answerColumn string // of a language model's records; "" for those of its training
 }
 
 // addJob adds the flags that name the job.
@@ -121,7 +123,7 @@ type opened struct {
 // was encoded. It returns an error if the data is encoded differently from the training data:
 // with other classes, columns or statistics the predictions would be wrong.
 func (u *modelUse) open(ctx context.Context) (*opened, error) {
-	if u.isPublished() {
+	if u.job.Overrides = append(u.job.Overrides, u.columnOverrides()...); u.isPublished() {
 		return u.openPublished(ctx)
 	}
 	o := &opened{use: u}
@@ -198,7 +200,7 @@ func (u *modelUse) spec(f *model.File) (*job.Spec, error) {
 	if u.job.Path != "" {
 		spec, _, err := u.job.Decode()
 		if err == nil && f != nil && !spec.Pinned() && (u.split == "" || u.records != "") { // the file has it resolved
-			return f.Job(u.job.Reader, nil)
+			return f.Job(u.job.Reader, u.columnOverrides())
 		}
 		if f != nil {
 			spec = f.KeepRules(spec)
@@ -277,6 +279,8 @@ func (u *modelUse) jobName() string {
 func (u *modelUse) unreadable(err error) error {
 	if strings.EqualFold(filepath.Ext(u.path), ".onnx") && errors.Is(err, safetensors.ErrFormat) {
 		err = usererr.Hint(err, "`lockstep import` converts ONNX files")
+	} else if strings.EqualFold(filepath.Ext(u.path), ".gguf") && errors.Is(err, safetensors.ErrFormat) {
+		err = usererr.Hint(err, "lockstep writes GGUF, but does not read it; name the model that it was made from")
 	}
 	return usererr.Usage(err)
 }

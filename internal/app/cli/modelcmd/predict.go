@@ -46,8 +46,8 @@ the labels that it was published with; any other model gives embeddings. A langu
 does so only with --text.
 
 A language model answers the prompts or chats of --records, in batches, with the text of
-generate --temperature 0. Answers at the end of a record are ignored. JSON has text, tokens,
-finish_reason and tool_calls.
+generate --temperature 0. A .txt file has one prompt per line. Answers at the end of a record
+are ignored. JSON has text, tokens, finish_reason and tool_calls.
 
 A record that cannot be read gets an error in its place and does not stop the others.
 Lines begin with the place of the record: its line in a table, its file, or its number.

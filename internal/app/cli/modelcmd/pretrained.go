@@ -18,12 +18,25 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/pretrained"
 )
 
-// addColumns adds the flags that name the columns which a published model reads.
+// addColumns adds the flags that name the columns which a published model or a language model reads.
 func (u *modelUse) addColumns(cmd *cobra.Command, labeled bool) {
 	cmd.Flags().StringSliceVar(&u.published.Text, "text", nil, "for a pretrained MODEL or one of embeddings: the column with the text, or the two of a pair (default: text, or the column of the anchors)")
+	cmd.Flags().StringVar(&u.promptColumn, "prompt-column", "", "for a language model: the column or key of the prompts (default: as in training, or prompt)")
 	if u.labeled = labeled; labeled {
+		cmd.Flags().StringVar(&u.answerColumn, "answer-column", "", "for a language model: the column or key of the answers (default: as in training, or completion)")
 		cmd.Flags().StringVar(&u.published.Target, "target", "", "for a pretrained MODEL: the column with the label (default: label)")
 	}
+}
+
+// columnOverrides returns the fields of the job that --prompt-column and --answer-column stand for.
+func (u *modelUse) columnOverrides() (overrides []string) {
+	if u.promptColumn != "" {
+		overrides = append(overrides, fmt.Sprintf("data.prompt=%q", u.promptColumn))
+	}
+	if u.answerColumn != "" {
+		overrides = append(overrides, fmt.Sprintf("data.answer=%q", u.answerColumn))
+	}
+	return overrides
 }
 
 // isPublished reports whether the model is on the hub or the folder of a model or an adapter, and not a model file.
