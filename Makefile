@@ -39,7 +39,7 @@ docs: ## build the manual as a site in dist/site, and check its links (python3-v
 	docs/site.sh
 
 check: ## find most faults in minutes, before a commit: the quick steps of .ci/run (protoc, python3-venv)
-	.ci/run format generated lint api python docs test
+	GOFLAGS="$$GOFLAGS -short" .ci/run format generated lint api python docs test
 
 test: ## run all tests except those that start clusters of processes
 	go test ./...

@@ -80,6 +80,9 @@ func TestContinuedJobStartsAsItsModelEnded(t *testing.T) {
 				nextModes = append(nextModes, m[:1])
 			}
 		}
+		if testing.Short() {
+			firstModes = firstModes[i%len(firstModes):][:1]
+		}
 		data := task.data
 		if !strings.Contains(data, "format") && task.model != "auto" {
 			data += ", format: csv"

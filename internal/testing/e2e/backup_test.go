@@ -45,6 +45,7 @@ func TestBackupNamesTheDatasetsThatItLacks(t *testing.T) {
 
 // A restored search continues once its data are uploaded again, and has the trials of a local search.
 func TestSearchSurvivesRestore(t *testing.T) {
+	needsE2E(t)
 	file := searchedJob(t)
 	_, want := tuned(t, file, "--trials", "6", "--workers", "1", "--threads", "1", "--runs", "none")
 

@@ -215,6 +215,7 @@ func TestInterruptedTrainingContinues(t *testing.T) {
 }
 
 func TestChangedTrainingDoesNotContinue(t *testing.T) {
+	needsE2E(t)
 	d := newDesk(t)
 	d.train("--set", "epochs=1", "--out", "a").ends(0)
 	d.train("--set", "epochs=1", "--set", "seed=2", "--out", "b").ends(0)
@@ -254,6 +255,7 @@ func TestInterruptedInAPipeline(t *testing.T) {
 }
 
 func TestSimultaneousTrainings(t *testing.T) {
+	needsE2E(t)
 	d := newDesk(t)
 	table := []string{"train", "rows.csv", "--target", "y", "--workers", "1", "--set", "epochs=20", "--set", "checkpoint.every=20"}
 	d.start(table...).interrupted()
@@ -279,6 +281,7 @@ func TestTrainingWithoutAFolderForCheckpoints(t *testing.T) {
 // Changes that leave the finished steps alone continue. After another change,
 // the command of the message does.
 func TestChangedTrainingContinues(t *testing.T) {
+	needsE2E(t)
 	d := newDesk(t)
 	longer := []string{"--set", fmt.Sprint("epochs=", deskEpochs+2), "--set", "priority=1", "--set", "workers.min=3"}
 	d.train("--set", longer[1], "--runs", "none", "--out", "want").ends(0)

@@ -55,6 +55,7 @@ func newFaultyCluster(t *testing.T) *cluster {
 
 // Jobs that exhaust memory or time in preparation, or panic there, are refused by themselves.
 func TestNoJobEndsACoordinator(t *testing.T) {
+	needsE2E(t)
 	c, root := newFaultyCluster(t), hubtest.Folder(t, "llama")
 	var table strings.Builder
 	for i := range 800 {

@@ -86,6 +86,7 @@ steps: 5
 `
 
 func TestLocalCommandsParseOnce(t *testing.T) {
+	needsE2E(t)
 	r := newReadCounter(t)
 	noError(t, os.WriteFile(r.path("job.yaml"), []byte(readsJob+"search: {trials: 2, fields: {optimizer.adam.lr: {from: 0.01, to: 0.1}}}\n"), 0o600))
 	r.expect(1, "train", "table.csv", "--target", "y", "--set", "steps=5", "--workers", "2")
@@ -98,6 +99,7 @@ func TestLocalCommandsParseOnce(t *testing.T) {
 
 // The user, the coordinator and the workers share no cache, as on different machines.
 func TestClusterParsesOnce(t *testing.T) {
+	needsE2E(t)
 	r := newReadCounter(t)
 	c := &cluster{t: t, dir: t.TempDir(), addresses: freeAddresses(t, 1), procs: map[string]*exec.Cmd{}}
 	t.Cleanup(c.stop)

@@ -62,6 +62,7 @@ func tuned(t *testing.T, args ...string) (best tune.Trial, trials []string) {
 
 // A search of 20 trials is the same on one local worker, and on a cluster of three whose client and leader are killed.
 func TestSearchSurvivesClientAndLeader(t *testing.T) {
+	needsE2E(t)
 	file := searchedJob(t)
 	_, want := tuned(t, file, "--workers", "1", "--threads", "1", "--runs", "none")
 	if all := strings.Join(want, "\n"); len(want) != 22 || !strings.Contains(all, "stopped=true") || !strings.Contains(all, "failed=true") {

@@ -44,6 +44,9 @@ func TestSimulated(t *testing.T) {
 		try(t, *only, want)
 		return
 	}
+	if testing.Short() {
+		*seeds = min(*seeds, 4)
+	}
 	var done atomic.Uint64
 	for i := range runtime.GOMAXPROCS(0) {
 		t.Run(fmt.Sprintf("thread=%d", i), func(t *testing.T) {
