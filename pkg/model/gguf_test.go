@@ -27,28 +27,37 @@ import (
 // ggufCase is a tiny random model. config has the fields that differ from those of tinyDecoder.
 type ggufCase struct{ family, tokenizer, config, matrices string }
 
+const gemma4Layers = `"num_hidden_layers": 5, "layer_types": ["sliding_attention", "sliding_attention", "full_attention", "sliding_attention", "full_attention"], `
+
 func ggufCases() map[string]ggufCase {
 	const llama3 = `"rope_scaling": {"rope_type": "llama3", "factor": 8, "original_max_position_embeddings": 32}, "tie_word_embeddings": false`
+	const shared = gemma4Layers + `"num_kv_shared_layers": 2, "use_double_wide_mlp": true, "final_logit_softcapping": 5, "hidden_size_per_layer_input": 32, "vocab_size_per_layer_input": 896`
 	return map[string]ggufCase{
-		"smollm2":     {"llama", "smollm", ``, "f16"},
-		"llama3":      {"llama", "llama3", llama3, "f16"},
-		"q8_0":        {"llama", "llama3", llama3, "q8_0"},
-		"tinyllama":   {"llama", "llama2", `"attention_bias": true, "mlp_bias": true, "head_dim": 16`, "f16"},
-		"mistral":     {"mistral", "tekken", `"sliding_window": 200`, "f16"},
-		"qwen2":       {"qwen2", "qwen2", ``, "f16"},
-		"qwen3":       {"qwen3", "qwen2", ``, "f16"},
-		"smollm3":     {"smollm3", "llama3", `"num_hidden_layers": 4`, "f16"},
-		"gemma3":      {"gemma3_text", "gemma", `"num_hidden_layers": 6, "sliding_window": 5, "query_pre_attn_scalar": 32, "rope_scaling": {"rope_type": "linear", "factor": 8}`, "f16"},
-		"gemma3-wide": {"gemma3_text", "gemma", `"num_hidden_layers": 6, "sliding_window": 128, "query_pre_attn_scalar": 32, "rope_scaling": {"rope_type": "linear", "factor": 8}`, "f16"},
-		"phi4":        {"phi3", "llama3", `"partial_rotary_factor": 0.25, "original_max_position_embeddings": 200, "max_position_embeddings": 6400, "rope_scaling": {"type": "longrope", "short_factor": [1, 2, 3, 4], "long_factor": [5, 6, 7, 8]}`, "f16"},
-		"phi4-mini":   {"phi3", "o200k", ``, "f16"},
-		"gpt2":        {"gpt2", "gpt2", ``, "f16"},
+		"qwen3.5":        {"qwen3_5_text", "qwen3.5", `"num_hidden_layers": 4`, "f16"},
+		"qwen3.5-q8_0":   {"qwen3_5_text", "qwen3.5", `"num_hidden_layers": 4, "full_attention_interval": 2, "partial_rotary_factor": 0.5, "tie_word_embeddings": false`, "q8_0"},
+		"gemma4-e":       {"gemma4_text", "gemma4", shared + `, "sliding_window": 5`, "f16"},
+		"gemma4-q8_0":    {"gemma4_text", "gemma4", shared, "q8_0"},
+		"gemma4":         {"gemma4_text", "gemma4", gemma4Layers + `"hidden_size_per_layer_input": 0, "attention_k_eq_v": true, "num_global_key_value_heads": 1`, "f16"},
+		"gemma4-unified": {"gemma4_unified_text", "gemma4", gemma4Layers + `"final_logit_softcapping": 30, "rope_parameters": {"sliding_attention": {"rope_theta": 50}, "full_attention": {"rope_theta": 900}}`, "f16"},
+		"smollm2":        {"llama", "smollm", ``, "f16"},
+		"llama3":         {"llama", "llama3", llama3, "f16"},
+		"q8_0":           {"llama", "llama3", llama3, "q8_0"},
+		"tinyllama":      {"llama", "llama2", `"attention_bias": true, "mlp_bias": true, "head_dim": 16`, "f16"},
+		"mistral":        {"mistral", "tekken", `"sliding_window": 200`, "f16"},
+		"qwen2":          {"qwen2", "qwen2", ``, "f16"},
+		"qwen3":          {"qwen3", "qwen2", ``, "f16"},
+		"smollm3":        {"smollm3", "llama3", `"num_hidden_layers": 4`, "f16"},
+		"gemma3":         {"gemma3_text", "gemma", `"num_hidden_layers": 6, "sliding_window": 5, "query_pre_attn_scalar": 32, "rope_scaling": {"rope_type": "linear", "factor": 8}`, "f16"},
+		"gemma3-wide":    {"gemma3_text", "gemma", `"num_hidden_layers": 6, "sliding_window": 128, "query_pre_attn_scalar": 32, "rope_scaling": {"rope_type": "linear", "factor": 8}`, "f16"},
+		"phi4":           {"phi3", "llama3", `"partial_rotary_factor": 0.25, "original_max_position_embeddings": 200, "max_position_embeddings": 6400, "rope_scaling": {"type": "longrope", "short_factor": [1, 2, 3, 4], "long_factor": [5, 6, 7, 8]}`, "f16"},
+		"phi4-mini":      {"phi3", "o200k", ``, "f16"},
+		"gpt2":           {"gpt2", "gpt2", ``, "f16"},
 	}
 }
 
 // tinyTokenizer returns one of those of pkg/tokenizer, without the added tokens that test its options.
 func tinyTokenizer(t *testing.T, name string) fstest.MapFS {
-	file := map[string]string{"gemma": "llama2", "o200k": "tekken"}[name]
+	file := map[string]string{"gemma": "llama2", "gemma4": "llama2", "o200k": "tekken", "qwen3.5": "qwen2"}[name]
 	if file == "" {
 		file = name
 	}
@@ -58,20 +67,37 @@ func tinyTokenizer(t *testing.T, name string) fstest.MapFS {
 		const contraction = `(?i:'s|'t|'re|'ve|'m|'ll|'d)?|`
 		text = strings.NewReplacer(`{M}]+|`, `{M}]+`+contraction, `{M}]*|\\p{N}|`, `{M}]*`+contraction+`\\p{N}{1,3}|`).Replace(text)
 	}
+	if name == "qwen3.5" { // its words have combining marks
+		text = strings.NewReplacer(`?\\p{L}+`, `?[\\p{L}\\p{M}]+`, `[^\\s\\p{L}`, `[^\\s\\p{L}\\p{M}`).Replace(text)
+	}
+	if name == "gemma4" {
+		text = gemma4Tokens(text)
+	}
 	var spec map[string]any
 	noError(t, json.Unmarshal([]byte(text), &spec))
 	spec["added_tokens"] = spec["added_tokens"].([]any)[:8]
 	spec["model"].(map[string]any)["ignore_merges"] = name == "llama3" || name == "tekken"
 	start := "{{ bos_token or '' }}"
 	switch name {
-	case "gemma":
+	case "qwen3.5": // a token joins x and the first byte of a mark
+		bpe := spec["model"].(map[string]any)
+		bpe["vocab"].(map[string]any)["xÌ"], bpe["merges"], start = 600, append(bpe["merges"].([]any), []string{"x", "Ì"}), ""
+	case "gemma", "gemma4":
 		spec["normalizer"] = map[string]any{"type": "Replace", "pattern": map[string]any{"String": " "}, "content": "▁"}
 	case "llama2", "smollm", "qwen2", "gpt2": // TinyLlama's template has no start token, although its tokenizer adds one
 		start = ""
 	}
 	settings := map[string]string{"bos_token": "<s>", "eos_token": "</s>", "unk_token": "<unk>", "chat_template": start +
 		"{% for m in messages %}{{ '<|im_start|>' + m.role + '\\n' + m.content + '<|im_end|>\\n' }}{% endfor %}{% if add_generation_prompt %}{{ '<|im_start|>assistant\\n' }}{% endif %}"}
+	if name == "gemma4" {
+		settings["bos_token"], settings["chat_template"] = "<bos>", gemma4Tokens(settings["chat_template"])
+	}
 	return fstest.MapFS{"tokenizer.json": {Data: valueOf(json.Marshal(spec))(t)}, "tokenizer_config.json": {Data: valueOf(json.Marshal(settings))(t)}}
+}
+
+// gemma4Tokens gives a text the marks of Gemma 4, which Ollama uses whatever the template says.
+func gemma4Tokens(text string) string {
+	return strings.NewReplacer("<s>", "<bos>", "<|im_start|>assistant", "<|turn>model", "<|im_start|>", "<|turn>", "<|im_end|>", "<turn|>", "m.role", "(m.role if m.role != 'assistant' else 'model')").Replace(text)
 }
 
 // tinyShapes returns the tensors of a family: outside the layers, and in each of them.
@@ -92,6 +118,28 @@ func tinyShapes(family string, biased bool) (outer, inner map[string][]int) {
 	return map[string][]int{"embed_tokens": {896, 64}, "norm": {64}}, inner
 }
 
+// tinyLayer returns the tensors by which layer i differs from those of tinyShapes.
+func tinyLayer(config map[string]any, i int) map[string][]int {
+	switch config["model_type"] {
+	case "qwen3_5_text":
+		return map[string][]int{"self_attn.q_proj": {256, 64}, "linear_attn.in_proj_qkv": {320, 64}, "linear_attn.conv1d": {320, 1, 4}, "linear_attn.in_proj_z": {192, 64},
+			"linear_attn.in_proj_a": {6, 64}, "linear_attn.in_proj_b": {6, 64}, "linear_attn.A_log": {6}, "linear_attn.dt_bias": {6}, "linear_attn.norm": {32}, "linear_attn.out_proj": {64, 192}}
+	case "gemma4_text", "gemma4_unified_text":
+		shapes := map[string][]int{"layer_scalar": {1}, "per_layer_input_gate": {32, 64}, "per_layer_projection": {64, 32}, "post_per_layer_input_norm": {64}}
+		if keys := 128; i == 2 || i == 4 {
+			if config["attention_k_eq_v"] == true {
+				keys = 64
+			}
+			maps.Copy(shapes, map[string][]int{"self_attn.q_proj": {256, 64}, "self_attn.k_proj": {keys, 64}, "self_attn.v_proj": {keys, 64}, "self_attn.o_proj": {64, 256}, "self_attn.q_norm": {64}, "self_attn.k_norm": {64}})
+		}
+		if i > 2 && config["use_double_wide_mlp"] == true {
+			maps.Copy(shapes, map[string][]int{"mlp.gate_proj": {192, 64}, "mlp.up_proj": {192, 64}, "mlp.down_proj": {64, 192}})
+		}
+		return shapes
+	}
+	return nil
+}
+
 // tinyFolder writes a pretrained model with random weights, of which the family ignores some.
 func tinyFolder(t *testing.T, dir string, c ggufCase, random *rand.Rand) {
 	config := map[string]any{"model_type": c.family, "vocab_size": 896, "hidden_size": 64, "intermediate_size": 96, "num_hidden_layers": 2, "head_dim": 32,
@@ -103,13 +151,21 @@ func tinyFolder(t *testing.T, dir string, c ggufCase, random *rand.Rand) {
 		config, layers = map[string]any{"model_type": "gpt2", "vocab_size": 896, "n_embd": 64, "n_head": 2, "n_layer": 2, "n_positions": 256}, "h"
 	case "phi3", "qwen2":
 		config["num_attention_heads"], config["num_key_value_heads"] = 2, 1
+	case "qwen3_5_text":
+		maps.Copy(config, map[string]any{"linear_num_key_heads": 2, "linear_num_value_heads": 6, "linear_key_head_dim": 32, "linear_value_head_dim": 32})
+	case "gemma4_text", "gemma4_unified_text":
+		delete(config, "rope_theta")
+		config["global_head_dim"] = 64
+		maps.Copy(shapes, map[string][]int{"embed_tokens_per_layer": {896, 160}, "per_layer_model_projection": {160, 64}, "per_layer_projection_norm": {32}})
 	}
 	noError(t, json.Unmarshal([]byte("{"+c.config+"}"), &config))
 	if config["tie_word_embeddings"] == false {
 		shapes["lm_head"] = shapes["embed_tokens"]
 	}
 	for i := range 6 {
-		for name, shape := range inner {
+		layer := maps.Clone(inner)
+		maps.Copy(layer, tinyLayer(config, i))
+		for name, shape := range layer {
 			shapes[fmt.Sprintf("%s.%d.%s", layers, i, name)] = shape
 		}
 	}
@@ -117,10 +173,17 @@ func tinyFolder(t *testing.T, dir string, c ggufCase, random *rand.Rand) {
 	for _, name := range slices.Sorted(maps.Keys(shapes)) {
 		shape, outputs := shapes[name], shapes[name][0]
 		weights := randomValues(random, outputs, 3)
-		if len(shape) == 2 {
-			if weights = randomValues(random, shape[0]*shape[1], 0.5); c.family == "gpt2" {
+		if len(shape) > 1 {
+			if weights = randomValues(random, shape[0]*shape[len(shape)-1], 0.5); c.family == "gpt2" {
 				outputs = shape[1]
 			}
+		}
+		if own := name[strings.LastIndexByte(name, '.')+1:]; own == "A_log" || own == "dt_bias" || own == "layer_scalar" {
+			for i := range weights { // states decay slowly, and no layer is scaled to nothing
+				weights[i] -= 2
+			}
+			tensors = append(tensors, safetensors.Tensor{Name: name, Shape: shape, F32: weights})
+			continue
 		}
 		tensors = append(tensors, safetensors.Tensor{Name: name + ".weight", Shape: shape, F32: weights},
 			safetensors.Tensor{Name: name + ".bias", Shape: []int{outputs}, F32: randomValues(random, outputs, 0.5)})
@@ -179,8 +242,18 @@ type ggufResults struct {
 	}
 }
 
-func ggufTexts() []string {
-	return []string{"Where's my card? I'LL pay 1234567.", "  two  spaces \n\n\tand a tab ", "Café 中文 😀 a/b\r\n", "<|im_end|> the<|im_start|>the <|im", "topUp x=-1.5e3;\n\n\n- it"}
+// markedText has combining marks, at which Ollama splits the words of Qwen3.5, as the note says.
+const markedText = "x\u0301y हिन्दी"
+
+func ggufTexts(c ggufCase) []string {
+	texts := []string{"Where's my card? I'LL pay 1234567.", "  two  spaces \n\n\tand a tab ", "Café 中文 😀 a/b\r\n", "<|im_end|> the<|im_start|>the <|im", "topUp x=-1.5e3;\n\n\n- it"}
+	switch c.tokenizer {
+	case "qwen3.5":
+		texts = append(texts, markedText)
+	case "gemma4":
+		texts[3] = gemma4Tokens(texts[3])
+	}
+	return texts
 }
 
 // The files equal those that llama.cpp and Ollama have run, and these gave the tokens and the probabilities of the model.
@@ -196,28 +269,29 @@ func TestGGUF(t *testing.T) {
 			noError(t, g.Write(&file))
 			if *exportsDir != "" {
 				noError(t, os.CopyFS(filepath.Join(*exportsDir, name), fstest.MapFS{"m.gguf": {Data: file.Bytes()},
-					"Modelfile": {Data: []byte(g.Modelfile("./m.gguf"))}, "texts.json": {Data: valueOf(json.Marshal(ggufTexts()))(t)}}))
+					"Modelfile": {Data: []byte(g.Modelfile("./m.gguf"))}, "texts.json": {Data: valueOf(json.Marshal(ggufTexts(c)))(t)}}))
 			}
 			if sum := fmt.Sprintf("%x", sha256.Sum256(file.Bytes())); sum != got.SHA256 {
 				t.Fatalf("the file has the hash %s, but llama.cpp has run %s", sum, got.SHA256)
 			}
-			if want := map[string]string{"mistral": "window of 200", "qwen2": "NFC", "qwen3": "NFC", "gemma3": "Ollama 0.24", "gemma3-wide": "Ollama 0.24"}[name]; !strings.Contains(strings.Join(g.Notes, ""), want) || want == "" && g.Notes != nil {
+			if want := map[string]string{"mistral": "window of 200", "qwen2": "NFC", "qwen3": "NFC", "qwen3_5_text": "Hindi", "gemma4_text": "Ollama 0.24", "gemma4_unified_text": "--think=false",
+				"gemma3_text": "Ollama 0.24"}[c.family]; !strings.Contains(strings.Join(g.Notes, ""), want) || want == "" && g.Notes != nil {
 				t.Errorf("notes: %q, want %q", g.Notes, want)
 			}
-			got.compare(t, m, map[string]float64{"f16": 0.02, "q8_0": 0.2}[c.matrices])
+			got.compare(t, m, c)
 		})
 	}
 }
 
-func (got ggufResults) compare(t *testing.T, m *Model, tolerance float64) {
-	p := valueOf(m.prompter())(t)
-	for i, text := range ggufTexts() {
+func (got ggufResults) compare(t *testing.T, m *Model, c ggufCase) {
+	p, tolerance := valueOf(m.prompter())(t), map[string]float64{"f16": 0.02, "q8_0": 0.2}[c.matrices]
+	for i, text := range ggufTexts(c) {
 		want := p.Tokenizer().Encode(text, tokenizer.Options{NoSpecialTokens: true}).IDs
-		if !slices.Equal(got.Texts[i], want) || !slices.Equal(got.Ollama.Texts[i], want) {
+		if !slices.Equal(got.Texts[i], want) || slices.Equal(got.Ollama.Texts[i], want) == (text == markedText) {
 			t.Errorf("%q: llama.cpp has %v, Ollama %v; want %v", text, got.Texts[i], got.Ollama.Texts[i], want)
 		}
 	}
-	prompt := valueOf(p.Conversation([]Message{{Role: "system", Content: ggufSystem}, {Role: "user", Content: ggufTexts()[0]}}))(t)
+	prompt := valueOf(p.Conversation([]Message{{Role: "system", Content: ggufSystem}, {Role: "user", Content: ggufTexts(c)[0]}}))(t)
 	if !slices.Equal(got.Chat, prompt) || got.Ollama.Chat != len(prompt) {
 		t.Errorf("the prompt: llama.cpp has %v, Ollama %d tokens; want the %d of %v", got.Chat, got.Ollama.Chat, len(prompt), prompt)
 	}
@@ -268,13 +342,18 @@ func TestExportOfAFolderSaysThatOllamaNeedsGGUF(t *testing.T) {
 
 func TestGGUFRefuses(t *testing.T) {
 	for want, c := range map[string]ggufCase{
-		"rope_scaling":          {"qwen2", "qwen2", `"rope_scaling": {"rope_type": "yarn", "factor": 2}`, ""},
-		"activation relu":       {"llama", "smollm", `"hidden_act": "relu"`, ""},
-		"has no place":          {"qwen3", "qwen2", `"attention_bias": true`, ""},
-		"every fourth layer":    {"smollm3", "llama3", `"no_rope_layer_interval": 2`, ""},
-		"query_pre_attn_scalar": {"gemma3_text", "gemma", ``, ""},
-		"split texts otherwise": {"llama", "splits", ``, ""},
-		"expected f16 or q8_0":  {"llama", "smollm", ``, "q4_0"},
+		"rope_scaling of":         {"qwen3_5_text", "qwen3.5", `"num_hidden_layers": 4, "rope_scaling": {"rope_type": "yarn", "factor": 2}`, ""},
+		"fixed interval":          {"qwen3_5_text", "qwen3.5", `"layer_types": ["full_attention", "linear_attention"]`, ""},
+		"layer of full attention": {"qwen3_5_text", "qwen3.5", ``, ""},
+		"linear_key_head_dim":     {"qwen3_5_text", "qwen3.5", `"num_hidden_layers": 4, "linear_num_key_heads": 1, "linear_key_head_dim": 64`, ""},
+		"num_kv_shared_layers":    {"gemma4_unified_text", "gemma4", gemma4Layers + `"num_kv_shared_layers": 1`, ""},
+		"rope_scaling":            {"qwen2", "qwen2", `"rope_scaling": {"rope_type": "yarn", "factor": 2}`, ""},
+		"activation relu":         {"llama", "smollm", `"hidden_act": "relu"`, ""},
+		"has no place":            {"qwen3", "qwen2", `"attention_bias": true`, ""},
+		"every fourth layer":      {"smollm3", "llama3", `"no_rope_layer_interval": 2`, ""},
+		"query_pre_attn_scalar":   {"gemma3_text", "gemma", ``, ""},
+		"split texts otherwise":   {"llama", "splits", ``, ""},
+		"expected f16 or q8_0":    {"llama", "smollm", ``, "q4_0"},
 	} {
 		if _, err := tinyDecoder(t, c).GGUF(GGUFOptions{Type: c.matrices}); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v", want, err)

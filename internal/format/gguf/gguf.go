@@ -32,7 +32,7 @@ const Block = 32
 // alignment is the default of the format, in bytes, for the start of each tensor.
 const alignment = 32
 
-// Metadata has values of the types bool, int (stored as uint32), float64 (as float32), string, []string, []int32 and []float32.
+// Metadata has values of the types bool, int (stored as uint32), float64 (as float32), string, []bool, []string, []int32 and []float32.
 type Metadata map[string]any
 
 // Tensor is a vector, or a matrix (rows, columns).
@@ -147,6 +147,8 @@ func appendValue(data []byte, value any) ([]byte, error) {
 		return appendNumbers(data, boolean, v), nil
 	case string:
 		return appendString(appendNumbers(data, text), v), nil
+	case []bool:
+		return appendNumbers(data, array, boolean, uint64(len(v)), v), nil
 	case []int32:
 		return appendNumbers(data, array, i32, uint64(len(v)), v), nil
 	case []float32:

@@ -41,7 +41,7 @@ def ollama(folder: Path, texts: list[str], env: dict[str, str]) -> dict[str, Any
     create = ["ollama", "create", folder.name]
     subprocess.run(create, env=env, cwd=folder, check=True, capture_output=True)
     options = {"num_predict": 1, "num_thread": 1, "temperature": 0}
-    base = {"model": folder.name, "stream": False, "options": options}
+    base = {"model": folder.name, "stream": False, "think": False, "options": options}
     messages = [{"role": "user", "content": texts[0]}]
     body = base | {"messages": messages, "logprobs": True, "top_logprobs": 1}
     chat = post(f"{url}/chat", body)

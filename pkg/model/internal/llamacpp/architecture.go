@@ -16,26 +16,46 @@ import (
 // architecture is how llama.cpp computes a family.
 type architecture struct {
 	name, activation string
-	// interleaved means that rotary embeddings turn neighboring elements of a head, not its two halves.
-	interleaved bool
 	// biased lists the layers that may have a bias.
 	biased string
-	// positions adds the rotary embeddings and windows of the attention layers.
+	// centeredNorms means that the model's norms multiply by 1 + weight.
+	centeredNorms bool
+	// names adds to those of rename. visible lists special tokens that llama.cpp parses in answers.
+	names   map[string]string
+	visible []string
+	// positions adds the rotary embeddings and windows of the attention layers, and what else the architecture reads.
 	positions func(f *File, layers []attention) error
+	// order, if not nil, returns the row of the model's tensor that llama.cpp wants at a place. edit, if not nil, changes a row.
+	order func(f *File, layer string, row int) int
+	edit  func(f *File, layer string, row []float32)
 }
 
 func architectures() map[string]architecture {
-	llama := architecture{"llama", "silu", true, "attn_q attn_k attn_v attn_output ffn_gate ffn_up ffn_down", llamaPositions}
+	llama := architecture{name: "llama", activation: "silu", biased: "attn_q attn_k attn_v attn_output ffn_gate ffn_up ffn_down", positions: llamaPositions, order: interleave}
 	return map[string]architecture{
-		"llama":       llama,
-		"mistral":     llama,
-		"qwen2":       {"qwen2", "silu", false, "attn_q attn_k attn_v", plainPositions},
-		"qwen3":       {"qwen3", "silu", false, "", plainPositions},
-		"smollm3":     {"smollm3", "silu", true, "", smolLM3Positions},
-		"gemma3_text": {"gemma3", "gelu_tanh", false, "", gemma3Positions},
-		"phi3":        {"phi3", "silu", false, "", phi3Positions},
-		"gpt2":        {"gpt2", "gelu_tanh", false, "attn_norm attn_qkv attn_output ffn_norm ffn_up ffn_down output_norm", func(*File, []attention) error { return nil }},
+		"llama":        llama,
+		"mistral":      llama,
+		"qwen2":        {name: "qwen2", activation: "silu", biased: "attn_q attn_k attn_v", positions: plainPositions},
+		"qwen3":        {name: "qwen3", activation: "silu", positions: plainPositions},
+		"qwen3_5_text": qwen35Architecture(),
+		"smollm3":      {name: "smollm3", activation: "silu", positions: smolLM3Positions, order: interleave},
+		"gemma3_text": {name: "gemma3", activation: "gelu_tanh", centeredNorms: true, positions: gemma3Positions,
+			names: map[string]string{"post_attention_layernorm": "post_attention_norm"}},
+		"gemma4_text":         gemma4Architecture(),
+		"gemma4_unified_text": gemma4Architecture(),
+		"phi3":                {name: "phi3", activation: "silu", positions: phi3Positions},
+		"gpt2": {name: "gpt2", activation: "gelu_tanh", biased: "attn_norm attn_qkv attn_output ffn_norm ffn_up ffn_down output_norm",
+			positions: func(*File, []attention) error { return nil }},
 	}
+}
+
+// interleave is the order for rotary embeddings that turn neighboring elements of a head, not its two halves.
+func interleave(f *File, layer string, row int) int {
+	if layer != "attn_q" && layer != "attn_k" {
+		return row
+	}
+	width := f.size("attention.key_length")
+	return row - row%width + row%2*width/2 + row%width/2
 }
 
 // attention has the fields of an attention layer. Absent ones are zero.
@@ -43,12 +63,14 @@ type attention struct {
 	heads, kvHeads, window, rotated int
 	theta, scale, ropeScale         float64
 	divisors                        []float32
+	width                           int // of a key head
+	linear                          bool
 }
 
 func newAttention(fields map[string]any) attention {
 	get := func(key string) float64 { return number(fields[key]) }
 	a := attention{int(get("heads")), int(cmp.Or(get("kv_heads"), get("heads"))), int(get("window")), int(get("rope_width")),
-		get("rope_theta"), get("scale"), get("rope_scale"), nil}
+		get("rope_theta"), get("scale"), get("rope_scale"), nil, 0, false}
 	divisors, _ := fields["rope_divisors"].([]any)
 	for _, d := range divisors {
 		a.divisors = append(a.divisors, float32(number(d)))
@@ -81,7 +103,12 @@ func (f *File) addArchitecture() error {
 	for _, l := range net.Layers {
 		switch l.Kind {
 		case "dot_product_attention":
-			layers = append(layers, newAttention(l.Fields))
+			a := newAttention(l.Fields)
+			a.width = f.inputsOf(fmt.Sprintf("blk.%d.attn_output.weight", len(layers))) / a.heads
+			layers = append(layers, a)
+		case "gated_delta_rule":
+			get := func(key string) int { return int(number(l.Fields[key])) }
+			layers = append(layers, attention{heads: get("heads"), kvHeads: get("key_heads"), width: get("key_width"), linear: true})
 		case "rms_norm":
 			f.set("attention.layer_norm_rms_epsilon", number(l.Fields["epsilon"]))
 		case "layer_norm":
@@ -92,9 +119,13 @@ func (f *File) addArchitecture() error {
 			}
 		}
 	}
-	first, width := layers[0], f.inputsOf("blk.0.attn_output.weight")/layers[0].heads
+	at := slices.IndexFunc(layers, func(a attention) bool { return !a.linear })
+	if at < 0 {
+		return fmt.Errorf("llama.cpp's %s needs a layer of full attention, but layer_types of the model has none", f.arch.name)
+	}
+	first, width := layers[at], layers[at].width
 	biased := slices.ContainsFunc(f.model.Tensors, func(t nn.Tensor) bool { return strings.HasSuffix(t.Name, "q_proj.bias") })
-	if (biased && f.arch.biased != "" || f.arch.name == "phi3") && width*first.heads != net.Width {
+	if (biased && strings.Contains(f.arch.biased, "attn_q") || f.arch.name == "phi3") && width*first.heads != net.Width {
 		return fmt.Errorf("llama.cpp or Ollama would divide hidden_size among the heads of this %s, but its head_dim differs", f.arch.name)
 	}
 	f.metadata["general.architecture"] = f.arch.name
@@ -109,6 +140,8 @@ func (f *File) addArchitecture() error {
 	}
 	return f.arch.positions(f, layers)
 }
+
+const ollamaWindow = "beyond the sliding window of %d tokens, Ollama 0.24 computes other probabilities than training and llama.cpp"
 
 var errScaledRope = errors.New("GGUF is not implemented for the rope_scaling of this model")
 
@@ -168,7 +201,7 @@ func gemma3Positions(f *File, layers []attention) error {
 		scaledBy = f.size("embedding_length") / layers[0].heads
 	}
 	f.set("attention.sliding_window", layers[0].window)
-	f.note("beyond the sliding window of %d tokens, Ollama 0.24 computes other probabilities than training and llama.cpp", layers[0].window)
+	f.note(ollamaWindow, layers[0].window)
 	for i, a := range layers {
 		switch full := i%pattern == pattern-1; {
 		case full != (a.window == 0), !full && (a.theta != localTheta || a.divisors != nil):

@@ -2,6 +2,7 @@ package llamacpp
 
 import (
 	"fmt"
+	"maps"
 	"math"
 	"slices"
 	"strings"
@@ -19,13 +20,15 @@ func (f *File) rename(tensor string) (name, layer string) {
 		"pre_feedforward_layernorm": "ffn_norm", "post_feedforward_layernorm": "post_ffw_norm",
 		"wte": "token_embd", "wpe": "position_embd", "ln_f": "output_norm", "ln_1": "attn_norm", "ln_2": "ffn_norm",
 		"attn.c_attn": "attn_qkv", "attn.c_proj": "attn_output", "mlp.c_fc": "ffn_up", "mlp.c_proj": "ffn_down"}
-	if f.arch.name == "gemma3" {
-		names["post_attention_layernorm"] = "post_attention_norm"
-	}
+	maps.Copy(names, f.arch.names)
 	source, _ := f.model.Entry.Network.Source(tensor)
 	parts, block := strings.Split(source.Name, "."), ""
-	if len(parts) > 3 { // layers.7.mlp.up_proj.weight
+	if len(parts) > 2 { // layers.7.mlp.up_proj.weight
 		parts, block = parts[2:], "blk."+parts[1]+"."
+	}
+	if whole := names[strings.Join(parts, ".")]; whole != "" { // neither a weight nor a bias
+		layer, _, _ = strings.Cut(whole, ".")
+		return block + whole, layer
 	}
 	last := len(parts) - 1
 	if layer = names[strings.Join(parts[:last], ".")]; layer == "" {
@@ -34,12 +37,20 @@ func (f *File) rename(tensor string) (name, layer string) {
 	return block + layer + "." + parts[last], layer
 }
 
-// inputsOf returns the number of columns of a matrix, by its name in llama.cpp.
-func (f *File) inputsOf(matrix string) int {
+// shapeOf returns the shape of a tensor by its name in llama.cpp, or nil.
+func (f *File) shapeOf(tensor string) []int {
 	for _, t := range f.model.Tensors {
-		if name, _ := f.rename(t.Name); name == matrix {
-			return t.Shape[1]
+		if name, _ := f.rename(t.Name); name == tensor {
+			return t.Shape
 		}
+	}
+	return nil
+}
+
+// inputsOf returns the number of columns of a matrix, or 0.
+func (f *File) inputsOf(matrix string) int {
+	if shape := f.shapeOf(matrix); shape != nil {
+		return shape[len(shape)-1]
 	}
 	return 0
 }
@@ -55,7 +66,9 @@ func (f *File) addTensors() error {
 			return fmt.Errorf("the tensor %s has no place in llama.cpp's %s", t.Name, f.arch.name)
 		}
 		out := gguf.Tensor{Name: name, Shape: t.Shape, Type: f.model.Type, Rows: f.rows(t, layer)}
-		if len(t.Shape) == 1 || layer == "position_embd" {
+		if layer == "ssm_conv1d" { // (channels, 1, kernel)
+			out.Shape, out.Type = []int{t.Shape[0], t.Shape[2]}, gguf.F32
+		} else if len(t.Shape) == 1 || layer == "position_embd" {
 			out.Type = gguf.F32
 		} else if out.Type == gguf.Q8 && t.Shape[1]%gguf.Block != 0 {
 			out.Type = gguf.F16
@@ -82,15 +95,17 @@ func (f *File) rows(t nn.Tensor, layer string) func(each func([]float32) error) 
 		lora := nn.Args{"lora_rank": rank, "lora_alpha": f.model.Entry.Alpha}
 		for i := 0; i < t.Shape[0] && err == nil; i++ {
 			from := i
-			if f.arch.interleaved && (layer == "attn_q" || layer == "attn_k") {
-				width := f.size("attention.key_length")
-				from = i - i%width + i%2*width/2 + i%width/2
+			if f.arch.order != nil {
+				from = f.arch.order(f, layer, i)
 			}
 			copyRow(row, loaded, from)
 			if a != nil {
 				row = nn.MergeLoRA(lora, row, a, b[from*rank:][:rank])
-			} else if f.arch.name == "gemma3" && strings.HasSuffix(layer, "_norm") { // its norms multiply by 1 + weight
+			} else if f.arch.centeredNorms && strings.HasSuffix(layer, "_norm") && layer != "ssm_norm" {
 				row[0]++
+			}
+			if f.arch.edit != nil {
+				f.arch.edit(f, layer, row)
 			}
 			err = each(row)
 		}

@@ -88,6 +88,7 @@ const (
 	spaces       = `|\s*[\r\n]+|\s+(?!\S)|\s+`
 	rest         = `| ?[^\s\p{L}\p{N}]+[\r\n]*` + spaces
 	restSlash    = `| ?[^\s\p{L}\p{N}]+[\r\n/]*` + spaces
+	withMarks    = contractions + `|[^\r\n\p{L}\p{N}]?[\p{L}\p{M}]+|\p{N}| ?[^\s\p{L}\p{M}\p{N}]+[\r\n]*` + spaces
 	o200k        = lowerCase + contractions + "?|" + upperCase + contractions + `?|\p{N}{1,3}` + restSlash
 )
 
@@ -100,6 +101,7 @@ func preTokenizers() map[string]string {
 		letters + `|\p{N}{1,3}` + rest + " bytes":                           "smaug-bpe",
 		letters + `|\p{N}` + rest + " bytes":                                "qwen2",
 		lowerCase + "|" + upperCase + `|\p{N}` + restSlash + " bytes whole": "tekken",
+		withMarks + " bytes":                                                "qwen35",
 		o200k + " bytes":                                                    "gpt-4o",
 	}
 }
@@ -120,6 +122,13 @@ func (f *File) addTokenizer() error {
 	}
 	f.addVocabulary(&file)
 	f.addRoles()
+	if !file.Model.ByteFallback || f.arch.name == "gemma4" { // Ollama's gemma4 reads merges, not scores
+		merges := make([]string, len(file.Model.Merges))
+		for i, m := range file.Model.Merges {
+			merges[i] = m[0] + " " + m[1]
+		}
+		f.metadata[prefix+"merges"] = merges
+	}
 	if file.Model.ByteFallback {
 		return f.addSentencePiece(strings.Join(steps, " "), file.Model.Merges)
 	}
@@ -130,11 +139,10 @@ func (f *File) addTokenizer() error {
 	if !known {
 		return fmt.Errorf("llama.cpp would split texts otherwise than the tokenizer, whose steps are %q", steps)
 	}
-	merges := make([]string, len(file.Model.Merges))
-	for i, m := range file.Model.Merges {
-		merges[i] = m[0] + " " + m[1]
+	if name == "qwen35" {
+		f.note("Ollama 0.24 splits words at combining marks, as in Hindi or Thai, so such texts get other tokens there than in training and llama.cpp")
 	}
-	f.metadata[prefix+"model"], f.metadata[prefix+"pre"], f.metadata[prefix+"merges"] = "gpt2", name, merges
+	f.metadata[prefix+"model"], f.metadata[prefix+"pre"] = "gpt2", name
 	return nil
 }
 
@@ -184,7 +192,7 @@ func (f *File) addVocabulary(file *tokenizerFile) {
 			tokens[i], types[i] = fmt.Sprintf("[PAD%d]", i), unused
 		case file.Model.ByteFallback && len(token) == len("<0x00>") && strings.HasPrefix(token, "<0x"):
 			tokens[i], types[i] = token, oneByte
-		case t.IsSpecial(int32(i)) && content != "<tool_call>" && content != "</tool_call>": // answers do not show control tokens
+		case t.IsSpecial(int32(i)) && content != "<tool_call>" && content != "</tool_call>" && !slices.Contains(f.arch.visible, content): // answers do not show control tokens
 			tokens[i], types[i] = content, control
 		case isAdded && !(file.Model.ByteFallback && strings.Contains(content, "▁")): // only in normal tokens is that a space
 			tokens[i], types[i] = content, userDefined
@@ -213,6 +221,9 @@ func (f *File) addRoles() {
 	}
 	added := m.Tokenizer.Encode("", tokenizer.Options{}).IDs
 	f.metadata[prefix+"add_bos_token"] = len(added) > 0 && added[0] == special.BOS && len(m.Prompt) > 0 && m.Prompt[0] == special.BOS
+	if f.arch.name == "gemma4" && m.Chat != nil { // the template writes it, and Ollama would add a second
+		f.metadata[prefix+"add_bos_token"] = false
+	}
 	f.metadata[prefix+"add_eos_token"] = false
 	f.metadata[prefix+"eos_token_ids"] = m.EndTokens // for Ollama
 }

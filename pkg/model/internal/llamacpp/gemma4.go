@@ -1,0 +1,61 @@
+package llamacpp
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+)
+
+func gemma4Architecture() architecture {
+	return architecture{name: "gemma4", activation: "gelu_tanh", positions: gemma4Layers,
+		visible: []string{"<|channel>", "<channel|>", "<|tool_call>", "<tool_call|>", "<|tool_response>", "<tool_response|>", `<|"|>`},
+		names: map[string]string{"post_attention_layernorm": "post_attention_norm", "layer_scalar": "layer_output_scale.weight",
+			"embed_tokens_per_layer": "per_layer_token_embd", "per_layer_model_projection": "per_layer_model_proj", "per_layer_projection_norm": "per_layer_proj_norm",
+			"per_layer_input_gate": "inp_gate", "per_layer_projection": "proj", "post_per_layer_input_norm": "post_norm"}}
+}
+
+// gemma4Layers adds the sizes of the two types of layers, sliding and full, and says which layers reuse keys and values.
+func gemma4Layers(f *File, layers []attention) error {
+	local, full, own := layers[0], layers[len(layers)-1], 0 // own counts the layers that compute keys
+	var slides []bool
+	var kvHeads, inner []int32
+	for i, a := range layers {
+		like := map[bool]attention{true: local, false: full}[a.window > 0]
+		if local.window == 0 || a.width != like.width || a.kvHeads != like.kvHeads {
+			return errors.New("GGUF is implemented for a Gemma 4 whose first layer slides and whose layers of one type have equal heads, but layer_types or per_layer_config differs")
+		}
+		if f.shapeOf(fmt.Sprintf("blk.%d.attn_k.weight", i)) != nil {
+			own++
+		}
+		slides, kvHeads = append(slides, a.window > 0), append(kvHeads, int32(a.kvHeads))
+		inner = append(inner, int32(f.inputsOf(fmt.Sprintf("blk.%d.ffn_down.weight", i))))
+	}
+	switch table := f.shapeOf("per_layer_token_embd.weight"); {
+	case own < len(layers) && (own < 2 || !slides[own-2] || slides[own-1]):
+		return errors.New("llama.cpp's gemma4 reuses the keys of a sliding layer and the full one behind it, but num_kv_shared_layers of the model leaves others last")
+	case table != nil && table[0] != f.size("vocab_size"):
+		return errors.New("llama.cpp's gemma4 needs vocab_size_per_layer_input and vocab_size to be equal")
+	case local.divisors != nil, local.scale != 1, full.scale != 1:
+		return errScaledRope
+	}
+	head := f.model.Entry.Network.Layers[len(f.model.Entry.Network.Layers)-1]
+	for key, value := range map[string]any{"feed_forward_length": inner, "attention.head_count_kv": kvHeads, "attention.shared_kv_layers": len(layers) - own,
+		"attention.sliding_window": local.window, "attention.sliding_window_pattern": slides, "final_logit_softcapping": number(head.Fields["softcap"]),
+		"embedding_length_per_layer_input": f.inputsOf("blk.0.proj.weight"), "rope.freq_base": full.theta, "rope.freq_base_swa": local.theta} {
+		f.set(key, value)
+	}
+	for _, key := range []string{"attention.key_length", "attention.value_length", "rope.dimension_count"} {
+		f.set(key, full.width)
+		f.set(key+"_swa", local.width)
+	}
+	divisors := slices.Repeat([]float32{1}, full.width/2)
+	for i, d := range full.divisors {
+		divisors[i] = min(d, 1e30) // proportional RoPE stops the low frequencies; llama-quantize would refuse infinity
+	}
+	f.takeDivisors([]attention{{divisors: divisors}}, "rope_freqs.weight")
+	f.note(ollamaWindow, local.window)
+	if f.model.Chat != nil {
+		f.note("Ollama formats chats with Gemma 4 by its own code, not by the Modelfile's TEMPLATE, and turns thinking on; unless the model was trained to think, use --think=false")
+	}
+	return nil
+}
