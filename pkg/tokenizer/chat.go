@@ -60,7 +60,7 @@ type habits struct {
 func (c *Chat) Source() string { return c.source }
 
 // Legacy returns a Chat for a model that release 0.4 or an earlier one has trained. Unlike Jinja, these print nothing
-// for a null, ignore map('upper'), and regard case in dictsort.
+// for a null, ignore map('upper'), regard case in dictsort, and let a tag trim white space beyond the tags next to it.
 func (c *Chat) Legacy() *Chat {
 	legacy, compiled := *c, *c.template
 	legacy.template, compiled.Legacy = &compiled, true

@@ -17,6 +17,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"strings"
 
 	"github.com/ardanlabs/jinja"
 )
@@ -48,10 +49,16 @@ var ErrLimit = errors.New("exceeds its limits")
 
 // Template is a compiled template. It is safe for concurrent use.
 type Template struct {
+	current, legacy program
+	// Legacy renders as release 0.4 did: a null is not printed, map('upper') changes nothing, dictsort regards case,
+	// and a tag trims white space beyond the tags next to it.
+	Legacy bool
+}
+
+// program is a source as the library runs it.
+type program struct {
 	compiled *jinja.Template
 	callCost float64 // of the largest macro
-	// Legacy renders as release 0.4 did: a null is not printed, map('upper') changes nothing, and dictsort regards case.
-	Legacy bool
 }
 
 // Compile compiles a template. The library may panic, here and in Render.
@@ -59,15 +66,40 @@ func Compile(source string) (*Template, error) {
 	if len(source) > maxSourceBytes {
 		return nil, fmt.Errorf("has %d bytes; at most %d are supported", len(source), maxSourceBytes)
 	}
+	legacy, err := compile(source)
+	if err != nil {
+		return nil, err
+	}
+	current, err := compile(separateTags(source))
+	if err != nil {
+		return nil, err
+	}
+	return &Template{current: current, legacy: legacy}, nil
+}
+
+func compile(source string) (program, error) {
 	guarded, callCost, err := rewrite(source)
 	if err != nil {
-		return nil, err
+		return program{}, err
 	}
 	compiled, err := jinja.Compile(guarded)
-	if err != nil {
-		return nil, err
+	return program{compiled, float64(callCost)}, err
+}
+
+// separateTags puts a space before each tag that follows no text, and makes the tag trim it. The library trims
+// the nearest text even if other tags are between, and would drop the space of "a {{ b }}{%- if c %}".
+func separateTags(source string) string {
+	var out strings.Builder
+	done := 0
+	for _, at := range tagPattern.FindAllStringIndex(source, -1) {
+		if tag := source[at[0]:at[1]]; at[0] == done {
+			out.WriteString(" " + tag[:2] + "-" + strings.TrimPrefix(tag[2:], "-"))
+		} else {
+			out.WriteString(source[done:at[1]])
+		}
+		done = at[1]
 	}
-	return &Template{compiled: compiled, callCost: float64(callCost)}, nil
+	return out.String() + source[done:]
 }
 
 // Render returns the text for these values, which hold a number of messages.
@@ -76,11 +108,15 @@ func (t *Template) Render(values map[string]jinja.Value, messages int) (string, 
 	for _, v := range values {
 		input += size(v, maxQuadratic)
 	}
-	b := &budget{callCost: t.callCost, legacy: t.Legacy}
+	p := t.current
+	if t.Legacy {
+		p = t.legacy
+	}
+	b := &budget{callCost: p.callCost, legacy: t.Legacy}
 	b.left = baseBudget + float64(input*linearPasses) + min(input*float64(messages)*passesPerMessage, maxQuadratic)
 	all := b.functions()
 	maps.Copy(all, values)
-	text, err := t.compiled.RenderValues(all)
+	text, err := p.compiled.RenderValues(all)
 	switch limit := baseOutput + int(input)*outputPasses; {
 	case b.err != nil: // the library drops errors in the bounds of a slice
 		return "", b.err

@@ -41,7 +41,7 @@ func guarded(source string, n int, content string) (string, error) {
 
 func unguarded(source string, n int, content string) (string, error) {
 	return catch(func() (string, error) {
-		t, err := jinja.Compile(source)
+		t, err := jinja.Compile(separateTags(source))
 		if err != nil {
 			return "", err
 		}
@@ -148,6 +148,29 @@ func TestLimitsDoNotChangeTheText(t *testing.T) {
 		want, err := unguarded(source, 3, "Say a")
 		if got, guardErr := guarded(source, 3, "Say a"); err != nil || guardErr != nil || got != want {
 			t.Errorf("%s:\ngot  %q, %v\nwant %q, %v", source, got, guardErr, want, err)
+		}
+	}
+}
+
+// want is the text of Jinja 3.1 with trim_blocks and lstrip_blocks, as in transformers.
+func TestATagTrimsOnlyTheTextNextToIt(t *testing.T) {
+	for _, c := range []struct{ source, want, legacy string }{
+		{"{{ 1 }}{% if true %} {{ 2 }}{% endif %}", "1 2", "12"}, // as in Phi-4-mini-reasoning
+		{"User: {{ 1 }}{%- if true %}{% endif %}", "User: 1", "User:1"},
+		{"{% if true -%}{{ 1 }} a{% endif %}", "1 a", "1a"},
+		{"{% if true %}{{ 1 }}\n{% endif %}a", "1\na", "1a"},
+		{"a\n  {{ 1 }}{# b #}", "a\n  1", "a\n1"},
+		{"  {% if true %}{##}\n  {%- raw %}{{ a }}{{ b }}{% endraw %}{% endif %}\nc", "{{ a }}{{ b }}c", "{{ a }}{{ b }}c"},
+	} {
+		compiled, err := Compile(c.source)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for legacy, want := range map[bool]string{false: c.want, true: c.legacy} {
+			compiled.Legacy = legacy
+			if got, err := compiled.Render(nil, 0); got != want || err != nil {
+				t.Errorf("%q, legacy %v: %q, %v; want %q", c.source, legacy, got, err, want)
+			}
 		}
 	}
 }
