@@ -123,6 +123,9 @@ func (f *File) addArchitecture() error {
 	if at < 0 {
 		return fmt.Errorf("llama.cpp's %s needs a layer of full attention, but layer_types of the model has none", f.arch.name)
 	}
+	if f.arch.name != "gpt2" && f.arch.name != "smollm3" && slices.ContainsFunc(layers, func(a attention) bool { return !a.linear && a.theta == 0 }) {
+		return fmt.Errorf("llama.cpp's %s needs rotary embeddings, but rope_theta of the model is 0", f.arch.name)
+	}
 	first, width := layers[at], layers[at].width
 	biased := slices.ContainsFunc(f.model.Tensors, func(t nn.Tensor) bool { return strings.HasSuffix(t.Name, "q_proj.bias") })
 	if (biased && strings.Contains(f.arch.biased, "attn_q") || f.arch.name == "phi3") && width*first.heads != net.Width {
