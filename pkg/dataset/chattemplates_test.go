@@ -202,3 +202,18 @@ func TestParquetShardsAreSplitAsJSONLines(t *testing.T) {
 		t.Errorf("the files are %v, %v", files, err)
 	}
 }
+
+func TestReasoningThatIsNotTrainedIsNamed(t *testing.T) {
+	const chats = `{"prompt": "q", "completion": "a"}
+{"prompt": "q", "completion": [{"role": "assistant", "reasoning_content": "r", "content": "a"}]}
+{"prompt": "q", "completion": "<think>r</think>a"}`
+	d, o := readChatGolden(t).data(t, "qwen3", "a.jsonl", chats)
+	if _, _, seen := d.batch(t); len(seen.Warnings) > 0 {
+		t.Errorf("with thinking: %v", seen.Warnings)
+	}
+	o.TemplateArguments = map[string]any{"enable_thinking": false}
+	_, _, seen := d.batch(t)
+	if w := seen.Warnings; len(w) != 1 || w[0].Line != 2 || !strings.Contains(w[0].Message, "the reasoning of 2 conversations is not trained") {
+		t.Errorf("without thinking: %v", w)
+	}
+}

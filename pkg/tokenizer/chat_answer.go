@@ -93,6 +93,20 @@ func (m Message) thought(marks thinking) (reasoning, rest string) {
 	return strings.TrimSpace(strings.TrimPrefix(strings.TrimSpace(before), marks.start)), strings.TrimLeft(after, "\n")
 }
 
+// DropsReasoning reports whether the last message has reasoning that is not trained, because its prompt
+// closes the thinking block.
+func (c *Chat) DropsReasoning(messages []Message) bool {
+	last, marks := len(messages)-1, c.thinking()
+	if last < 1 || messages[last].Role != "assistant" {
+		return false
+	}
+	if reasoning, _ := messages[last].thought(marks); reasoning == "" {
+		return false
+	}
+	prompt, err := c.Render(messages[:last], true)
+	return err == nil && strings.HasSuffix(strings.TrimSpace(prompt), marks.end)
+}
+
 // assembleTurn returns what follows the prompt: a thinking block, and the rest of the answer as the
 // template writes it. DeepSeek-R1's template opens the block in the prompt, and drops it from all
 // answers. A prompt that closes the block turns thinking off, so the reasoning is left out.

@@ -37,6 +37,7 @@ type sequenceWriter struct {
 	text                            core.PartText
 	sample                          []core.Piece
 	cut, tooLong, empty, unanswered occurrences
+	unreasoned                      occurrences // conversations whose reasoning is left out
 	unread                          occurrences // examples with keys that are not read
 	unreadKeys                      []string
 	notes                           *[]tablefile.Note // of a table, or nil
@@ -113,12 +114,13 @@ func (w *sequenceWriter) unusedKeys(x corpus.Example) (keys []string) {
 // conversation queues a conversation. Its template is the user's program, so no other machine runs it.
 func (w *sequenceWriter) conversation(x corpus.Example, at place) error {
 	var records []tokenizer.Conversation
-	var cut bool
+	var cut, unreasoned bool
 	var err error
 	work := &offload.Local{TextBytes: len(x.Tools), Run: func() {
 		var encoder corpus.Encoder
 		if encoder, err = w.encoder.With(x.Tools, x.Arguments); err == nil {
 			records, cut, err = encoder.Records(x.Messages)
+			unreasoned = encoder.Chat != nil && encoder.Chat.DropsReasoning(x.Messages)
 		}
 	}}
 	for _, m := range x.Messages {
@@ -133,6 +135,9 @@ func (w *sequenceWriter) conversation(x corpus.Example, at place) error {
 			return at.errorf(w.split.Path, "%v", err)
 		case cut:
 			w.cut.add(at)
+		}
+		if unreasoned {
+			w.unreasoned.add(at)
 		}
 		for _, c := range records {
 			if err := w.sequence(c); err != nil {
@@ -198,6 +203,8 @@ func (w *sequenceWriter) report(t *core.Table) error {
 	w.tooLong.warn(t, "data.length", fmt.Sprintf(tooLong, conversations(w.tooLong), "skipped: the answer does not fit", w.encoder.Length))
 	w.cut.warn(t, "data.length", fmt.Sprintf(tooLong, conversations(w.cut), "lost later turns or the middle of the prompt, to fit", w.encoder.Length))
 	w.unanswered.warn(t, s.Path, conversations(w.unanswered)+" skipped: there is no answer to learn (this is the first); add one, or remove the conversation")
+	w.unreasoned.warn(t, "data.template_arguments", "the reasoning of "+conversations(w.unreasoned)+
+		" is not trained, because the prompt closes the thinking block (this is the first); to train it, set enable_thinking: true")
 	for _, n := range *cmp.Or(w.notes, new([]tablefile.Note)) {
 		t.Warnings = append(t.Warnings, core.Warning{Field: s.Path, File: n.File, Line: n.Line, Message: n.Message})
 	}
