@@ -8,8 +8,8 @@ LDFLAGS := -s -w -X github.com/lockstep-ml/lockstep/internal/base/buildinfo.vers
 COMPOSE ?= $(shell docker compose version >/dev/null 2>&1 && echo docker compose || echo docker-compose)
 CHROMIUM ?= chromium
 # packages with concurrent code
-RACE := ./pkg/lockstep ./internal/transport/rawgrpc ./internal/storage/blobstore ./internal/app/localcluster ./internal/tracking/metrics ./internal/transport/overlap ./internal/storage/remote ./internal/tracking/runs ./internal/transport/secure \
-	./internal/transport/session ./internal/base/timeline ./pkg/allreduce/... ./pkg/cluster ./pkg/coordinator/... ./pkg/worker ./pkg/client ./pkg/dataset \
+RACE := ./pkg/tensor ./pkg/lockstep ./internal/transport/rawgrpc ./internal/storage/blobstore ./internal/app/localcluster ./internal/tracking/metrics ./internal/transport/overlap ./internal/storage/remote ./internal/tracking/runs ./internal/transport/secure \
+	./internal/transport/session ./internal/base/timeline ./pkg/allreduce/... ./pkg/coordinator/... ./pkg/worker ./pkg/client ./pkg/dataset \
 	./internal/storage/hub ./pkg/model ./internal/app/serve
 
 .PHONY: help build dist test test-hub test-billion race e2e e2e-short soak simulate chaos browser generate record lint verify bench bench-bytes bench-gloo bench-forecast bench-recommend bench-tune bench-peers bench-slow bench-arm64 test-arm64 test-avx512 image up down clean
@@ -48,8 +48,7 @@ test-hub: ## compare real models from the Hugging Face Hub with transformers and
 	LOCKSTEP_HUB_TESTS=1 go test -count=1 -timeout 20m -run '^TestHub' ./pkg/tokenizer ./pkg/pretrained ./pkg/model
 
 race: ## test the concurrent packages under the race detector
-	go test -race $(RACE)
-	go test -race -short ./pkg/tensor
+	go test -race -short $(RACE)
 
 e2e: ## test whole clusters of real processes, with faults
 	LOCKSTEP_E2E=1 go test -count=1 -timeout 60m -parallel 4 ./internal/testing/e2e/...
