@@ -90,10 +90,8 @@ func (d loraDesk) large(c *cluster, node string) (names []string) {
 func (d loraDesk) hasOnlyTheBase(c *cluster, nodes ...string) {
 	d.t.Helper()
 	for _, node := range nodes {
-		c.until(node+" has the base", func() bool { return slices.Contains(d.large(c, node), d.baseSum) })
-		if all := d.large(c, node); len(all) != 1 {
-			d.t.Errorf("%s has %v, want only the base %s", node, all, d.baseSum)
-		}
+		// A worker removes the folder of a job's files after the job has succeeded.
+		c.until(node+" has only the base", func() bool { return slices.Equal(d.large(c, node), []string{d.baseSum}) })
 	}
 }
 
