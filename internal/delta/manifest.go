@@ -47,7 +47,7 @@ type Base struct {
 	Path string `json:"path,omitempty"`
 }
 
-// manifest is what a delta lacks.
+// manifest identifies the whole model, its base files, and the tensors that a delta takes from them.
 type manifest struct {
 	Model   blobstore.File `json:"model"`
 	Base    []Base         `json:"base"`

@@ -13,7 +13,7 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// barState is what another program needs to draw a progress bar.
+// barState is the progress of a job, as JSON for the progress bar of another program.
 type barState struct {
 	Step     float64  `json:"step"`  // with the finished part of the current one
 	Steps    int64    `json:"steps"` // 0 if not known yet
