@@ -1801,7 +1801,9 @@ type Worker struct {
 	// True if it is drained, and still has a job or the only copy of a checkpoint.
 	Draining bool `protobuf:"varint,17,opt,name=draining,proto3" json:"draining,omitempty"`
 	// True if its certificate was revoked.
-	Revoked       bool `protobuf:"varint,18,opt,name=revoked,proto3" json:"revoked,omitempty"`
+	Revoked bool `protobuf:"varint,18,opt,name=revoked,proto3" json:"revoked,omitempty"`
+	// Why the leader refuses its version; empty if it does not. Such a worker is not alive.
+	Incompatible  string `protobuf:"bytes,19,opt,name=incompatible,proto3" json:"incompatible,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1962,6 +1964,13 @@ func (x *Worker) GetRevoked() bool {
 	return false
 }
 
+func (x *Worker) GetIncompatible() string {
+	if x != nil {
+		return x.Incompatible
+	}
+	return ""
+}
+
 var File_lockstep_v1_jobs_proto protoreflect.FileDescriptor
 
 const file_lockstep_v1_jobs_proto_rawDesc = "" +
@@ -2108,7 +2117,7 @@ const file_lockstep_v1_jobs_proto_rawDesc = "" +
 	"\atrouble\x18\x06 \x01(\tR\atrouble\x12\x18\n" +
 	"\aversion\x18\a \x01(\tR\aversion\x12%\n" +
 	"\x04disk\x18\b \x01(\v2\x11.lockstep.v1.DiskR\x04disk\x122\n" +
-	"\x15store_available_bytes\x18\t \x01(\x03R\x13storeAvailableBytes\"\xb2\x04\n" +
+	"\x15store_available_bytes\x18\t \x01(\x03R\x13storeAvailableBytes\"\xd6\x04\n" +
 	"\x06Worker\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\tR\aaddress\x12\x14\n" +
@@ -2128,7 +2137,8 @@ const file_lockstep_v1_jobs_proto_rawDesc = "" +
 	"\x06labels\x18\x0f \x03(\tR\x06labels\x12\x18\n" +
 	"\adrained\x18\x10 \x01(\bR\adrained\x12\x1a\n" +
 	"\bdraining\x18\x11 \x01(\bR\bdraining\x12\x18\n" +
-	"\arevoked\x18\x12 \x01(\bR\arevoked2\xd2\x04\n" +
+	"\arevoked\x18\x12 \x01(\bR\arevoked\x12\"\n" +
+	"\fincompatible\x18\x13 \x01(\tR\fincompatible2\xd2\x04\n" +
 	"\x04Jobs\x12A\n" +
 	"\x06Submit\x12\x1a.lockstep.v1.SubmitRequest\x1a\x1b.lockstep.v1.SubmitResponse\x12;\n" +
 	"\x04List\x12\x18.lockstep.v1.ListRequest\x1a\x19.lockstep.v1.ListResponse\x128\n" +

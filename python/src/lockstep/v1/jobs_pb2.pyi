@@ -318,7 +318,7 @@ class WatchResponse(_message.Message):
     def __init__(self, job: _Optional[_Union[Job, _Mapping]] = ..., points: _Optional[_Iterable[_Union[_types_pb2.StepPoint, _Mapping]]] = ...) -> None: ...
 
 class Worker(_message.Message):
-    __slots__ = ["address", "alive", "certificate_ends", "drained", "draining", "faulty", "id", "isa", "job_id", "labels", "lanes", "last_seen", "load", "memory_limit_bytes", "revoked", "threads", "unreachable", "version"]
+    __slots__ = ["address", "alive", "certificate_ends", "drained", "draining", "faulty", "id", "incompatible", "isa", "job_id", "labels", "lanes", "last_seen", "load", "memory_limit_bytes", "revoked", "threads", "unreachable", "version"]
     ADDRESS_FIELD_NUMBER: _ClassVar[int]
     ALIVE_FIELD_NUMBER: _ClassVar[int]
     CERTIFICATE_ENDS_FIELD_NUMBER: _ClassVar[int]
@@ -326,6 +326,7 @@ class Worker(_message.Message):
     DRAINING_FIELD_NUMBER: _ClassVar[int]
     FAULTY_FIELD_NUMBER: _ClassVar[int]
     ID_FIELD_NUMBER: _ClassVar[int]
+    INCOMPATIBLE_FIELD_NUMBER: _ClassVar[int]
     ISA_FIELD_NUMBER: _ClassVar[int]
     JOB_ID_FIELD_NUMBER: _ClassVar[int]
     LABELS_FIELD_NUMBER: _ClassVar[int]
@@ -344,6 +345,7 @@ class Worker(_message.Message):
     draining: bool
     faulty: bool
     id: str
+    incompatible: str
     isa: str
     job_id: str
     labels: _containers.RepeatedScalarFieldContainer[str]
@@ -355,4 +357,4 @@ class Worker(_message.Message):
     threads: int
     unreachable: str
     version: str
-    def __init__(self, id: _Optional[str] = ..., address: _Optional[str] = ..., alive: bool = ..., job_id: _Optional[str] = ..., isa: _Optional[str] = ..., threads: _Optional[int] = ..., version: _Optional[str] = ..., last_seen: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., lanes: _Optional[_Iterable[int]] = ..., load: _Optional[_Union[_types_pb2.Load, _Mapping]] = ..., memory_limit_bytes: _Optional[int] = ..., certificate_ends: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., faulty: bool = ..., unreachable: _Optional[str] = ..., labels: _Optional[_Iterable[str]] = ..., drained: bool = ..., draining: bool = ..., revoked: bool = ...) -> None: ...
+    def __init__(self, id: _Optional[str] = ..., address: _Optional[str] = ..., alive: bool = ..., job_id: _Optional[str] = ..., isa: _Optional[str] = ..., threads: _Optional[int] = ..., version: _Optional[str] = ..., last_seen: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., lanes: _Optional[_Iterable[int]] = ..., load: _Optional[_Union[_types_pb2.Load, _Mapping]] = ..., memory_limit_bytes: _Optional[int] = ..., certificate_ends: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., faulty: bool = ..., unreachable: _Optional[str] = ..., labels: _Optional[_Iterable[str]] = ..., drained: bool = ..., draining: bool = ..., revoked: bool = ..., incompatible: _Optional[str] = ...) -> None: ...
