@@ -283,9 +283,12 @@ func (*RemoveResponse) Descriptor() ([]byte, []int) {
 }
 
 type BackupRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The caller ignores fields of the state that it does not know. Otherwise gzip unpacks only an
+	// index of the jobs, and the state is in its headers. Restore accepts both forms.
+	IgnoresUnknownFields bool `protobuf:"varint,1,opt,name=ignores_unknown_fields,json=ignoresUnknownFields,proto3" json:"ignores_unknown_fields,omitempty"`
+	unknownFields        protoimpl.UnknownFields
+	sizeCache            protoimpl.SizeCache
 }
 
 func (x *BackupRequest) Reset() {
@@ -316,6 +319,13 @@ func (x *BackupRequest) ProtoReflect() protoreflect.Message {
 // Deprecated: Use BackupRequest.ProtoReflect.Descriptor instead.
 func (*BackupRequest) Descriptor() ([]byte, []int) {
 	return file_lockstep_v1_group_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *BackupRequest) GetIgnoresUnknownFields() bool {
+	if x != nil {
+		return x.IgnoresUnknownFields
+	}
+	return false
 }
 
 type BackupResponse struct {
@@ -742,7 +752,9 @@ type StateResponse struct {
 	// The bytes that still fit into its blob store, after eviction.
 	StoreAvailableBytes int64 `protobuf:"varint,11,opt,name=store_available_bytes,json=storeAvailableBytes,proto3" json:"store_available_bytes,omitempty"`
 	// The version of the log entries that it writes; 0 stands for 1. All coordinators of a group need the same.
-	LogVersion    uint32 `protobuf:"varint,12,opt,name=log_version,json=logVersion,proto3" json:"log_version,omitempty"`
+	LogVersion uint32 `protobuf:"varint,12,opt,name=log_version,json=logVersion,proto3" json:"log_version,omitempty"`
+	// What its blob store lacks; not set if it has everything.
+	Backlog       *Backlog `protobuf:"bytes,13,opt,name=backlog,proto3" json:"backlog,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -861,6 +873,13 @@ func (x *StateResponse) GetLogVersion() uint32 {
 	return 0
 }
 
+func (x *StateResponse) GetBacklog() *Backlog {
+	if x != nil {
+		return x.Backlog
+	}
+	return nil
+}
+
 var File_lockstep_v1_group_proto protoreflect.FileDescriptor
 
 const file_lockstep_v1_group_proto_rawDesc = "" +
@@ -878,8 +897,9 @@ const file_lockstep_v1_group_proto_rawDesc = "" +
 	"\vAddResponse\"\x1f\n" +
 	"\rRemoveRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\"\x10\n" +
-	"\x0eRemoveResponse\"\x0f\n" +
-	"\rBackupRequest\":\n" +
+	"\x0eRemoveResponse\"E\n" +
+	"\rBackupRequest\x124\n" +
+	"\x16ignores_unknown_fields\x18\x01 \x01(\bR\x14ignoresUnknownFields\":\n" +
 	"\x0eBackupResponse\x12\x14\n" +
 	"\x05state\x18\x01 \x01(\fR\x05state\x12\x12\n" +
 	"\x04jobs\x18\x02 \x01(\x03R\x04jobs\"&\n" +
@@ -912,7 +932,7 @@ const file_lockstep_v1_group_proto_rawDesc = "" +
 	"\x05_jobsB\v\n" +
 	"\t_priority\"&\n" +
 	"\fStateRequest\x12\x16\n" +
-	"\x06digest\x18\x01 \x01(\bR\x06digest\"\x83\x04\n" +
+	"\x06digest\x18\x01 \x01(\bR\x06digest\"\xb3\x04\n" +
 	"\rStateResponse\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aedition\x18\x02 \x01(\rR\aedition\x12\x18\n" +
@@ -927,7 +947,8 @@ const file_lockstep_v1_group_proto_rawDesc = "" +
 	" \x01(\v2\x11.lockstep.v1.DiskR\x04disk\x122\n" +
 	"\x15store_available_bytes\x18\v \x01(\x03R\x13storeAvailableBytes\x12\x1f\n" +
 	"\vlog_version\x18\f \x01(\rR\n" +
-	"logVersion\x1a<\n" +
+	"logVersion\x12.\n" +
+	"\abacklog\x18\r \x01(\v2\x14.lockstep.v1.BacklogR\abacklog\x1a<\n" +
 	"\x0eAddressesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x012\x91\x03\n" +
@@ -973,31 +994,33 @@ var file_lockstep_v1_group_proto_goTypes = []any{
 	nil,                           // 15: lockstep.v1.StateResponse.AddressesEntry
 	(*timestamppb.Timestamp)(nil), // 16: google.protobuf.Timestamp
 	(*Disk)(nil),                  // 17: lockstep.v1.Disk
+	(*Backlog)(nil),               // 18: lockstep.v1.Backlog
 }
 var file_lockstep_v1_group_proto_depIdxs = []int32{
 	12, // 0: lockstep.v1.LimitResponse.users:type_name -> lockstep.v1.UserLimit
 	16, // 1: lockstep.v1.StateResponse.certificate_ends:type_name -> google.protobuf.Timestamp
 	15, // 2: lockstep.v1.StateResponse.addresses:type_name -> lockstep.v1.StateResponse.AddressesEntry
 	17, // 3: lockstep.v1.StateResponse.disk:type_name -> lockstep.v1.Disk
-	2,  // 4: lockstep.v1.Group.Add:input_type -> lockstep.v1.AddRequest
-	4,  // 5: lockstep.v1.Group.Remove:input_type -> lockstep.v1.RemoveRequest
-	6,  // 6: lockstep.v1.Group.Backup:input_type -> lockstep.v1.BackupRequest
-	8,  // 7: lockstep.v1.Group.Restore:input_type -> lockstep.v1.RestoreRequest
-	10, // 8: lockstep.v1.Group.Limit:input_type -> lockstep.v1.LimitRequest
-	13, // 9: lockstep.v1.Group.State:input_type -> lockstep.v1.StateRequest
-	0,  // 10: lockstep.v1.Maintenance.Drain:input_type -> lockstep.v1.DrainRequest
-	3,  // 11: lockstep.v1.Group.Add:output_type -> lockstep.v1.AddResponse
-	5,  // 12: lockstep.v1.Group.Remove:output_type -> lockstep.v1.RemoveResponse
-	7,  // 13: lockstep.v1.Group.Backup:output_type -> lockstep.v1.BackupResponse
-	9,  // 14: lockstep.v1.Group.Restore:output_type -> lockstep.v1.RestoreResponse
-	11, // 15: lockstep.v1.Group.Limit:output_type -> lockstep.v1.LimitResponse
-	14, // 16: lockstep.v1.Group.State:output_type -> lockstep.v1.StateResponse
-	1,  // 17: lockstep.v1.Maintenance.Drain:output_type -> lockstep.v1.DrainResponse
-	11, // [11:18] is the sub-list for method output_type
-	4,  // [4:11] is the sub-list for method input_type
-	4,  // [4:4] is the sub-list for extension type_name
-	4,  // [4:4] is the sub-list for extension extendee
-	0,  // [0:4] is the sub-list for field type_name
+	18, // 4: lockstep.v1.StateResponse.backlog:type_name -> lockstep.v1.Backlog
+	2,  // 5: lockstep.v1.Group.Add:input_type -> lockstep.v1.AddRequest
+	4,  // 6: lockstep.v1.Group.Remove:input_type -> lockstep.v1.RemoveRequest
+	6,  // 7: lockstep.v1.Group.Backup:input_type -> lockstep.v1.BackupRequest
+	8,  // 8: lockstep.v1.Group.Restore:input_type -> lockstep.v1.RestoreRequest
+	10, // 9: lockstep.v1.Group.Limit:input_type -> lockstep.v1.LimitRequest
+	13, // 10: lockstep.v1.Group.State:input_type -> lockstep.v1.StateRequest
+	0,  // 11: lockstep.v1.Maintenance.Drain:input_type -> lockstep.v1.DrainRequest
+	3,  // 12: lockstep.v1.Group.Add:output_type -> lockstep.v1.AddResponse
+	5,  // 13: lockstep.v1.Group.Remove:output_type -> lockstep.v1.RemoveResponse
+	7,  // 14: lockstep.v1.Group.Backup:output_type -> lockstep.v1.BackupResponse
+	9,  // 15: lockstep.v1.Group.Restore:output_type -> lockstep.v1.RestoreResponse
+	11, // 16: lockstep.v1.Group.Limit:output_type -> lockstep.v1.LimitResponse
+	14, // 17: lockstep.v1.Group.State:output_type -> lockstep.v1.StateResponse
+	1,  // 18: lockstep.v1.Maintenance.Drain:output_type -> lockstep.v1.DrainResponse
+	12, // [12:19] is the sub-list for method output_type
+	5,  // [5:12] is the sub-list for method input_type
+	5,  // [5:5] is the sub-list for extension type_name
+	5,  // [5:5] is the sub-list for extension extendee
+	0,  // [0:5] is the sub-list for field type_name
 }
 
 func init() { file_lockstep_v1_group_proto_init() }

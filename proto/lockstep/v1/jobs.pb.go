@@ -1673,8 +1673,10 @@ type Coordinator struct {
 	Disk    *Disk  `protobuf:"bytes,8,opt,name=disk,proto3" json:"disk,omitempty"`
 	// The bytes that still fit into its blob store, after eviction.
 	StoreAvailableBytes int64 `protobuf:"varint,9,opt,name=store_available_bytes,json=storeAvailableBytes,proto3" json:"store_available_bytes,omitempty"`
-	unknownFields       protoimpl.UnknownFields
-	sizeCache           protoimpl.SizeCache
+	// What its blob store lacks; not set if it has everything.
+	Backlog       *Backlog `protobuf:"bytes,10,opt,name=backlog,proto3" json:"backlog,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Coordinator) Reset() {
@@ -1768,6 +1770,13 @@ func (x *Coordinator) GetStoreAvailableBytes() int64 {
 		return x.StoreAvailableBytes
 	}
 	return 0
+}
+
+func (x *Coordinator) GetBacklog() *Backlog {
+	if x != nil {
+		return x.Backlog
+	}
+	return nil
 }
 
 // Worker is a worker that is connected, or was recently.
@@ -2107,7 +2116,7 @@ const file_lockstep_v1_jobs_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\x01R\x05value:\x028\x01\x1a;\n" +
 	"\rBaselineEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x01R\x05value:\x028\x01\"\xbb\x02\n" +
+	"\x05value\x18\x02 \x01(\x01R\x05value:\x028\x01\"\xeb\x02\n" +
 	"\vCoordinator\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\tR\aaddress\x12\x16\n" +
@@ -2117,7 +2126,9 @@ const file_lockstep_v1_jobs_proto_rawDesc = "" +
 	"\atrouble\x18\x06 \x01(\tR\atrouble\x12\x18\n" +
 	"\aversion\x18\a \x01(\tR\aversion\x12%\n" +
 	"\x04disk\x18\b \x01(\v2\x11.lockstep.v1.DiskR\x04disk\x122\n" +
-	"\x15store_available_bytes\x18\t \x01(\x03R\x13storeAvailableBytes\"\xd6\x04\n" +
+	"\x15store_available_bytes\x18\t \x01(\x03R\x13storeAvailableBytes\x12.\n" +
+	"\abacklog\x18\n" +
+	" \x01(\v2\x14.lockstep.v1.BacklogR\abacklog\"\xd6\x04\n" +
 	"\x06Worker\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\tR\aaddress\x12\x14\n" +
@@ -2210,9 +2221,10 @@ var file_lockstep_v1_jobs_proto_goTypes = []any{
 	(*EpochResult)(nil),                // 37: lockstep.v1.EpochResult
 	(*Checkpoint)(nil),                 // 38: lockstep.v1.Checkpoint
 	(*Disk)(nil),                       // 39: lockstep.v1.Disk
-	(*Load)(nil),                       // 40: lockstep.v1.Load
-	(*TraceRequest)(nil),               // 41: lockstep.v1.TraceRequest
-	(*TraceResponse)(nil),              // 42: lockstep.v1.TraceResponse
+	(*Backlog)(nil),                    // 40: lockstep.v1.Backlog
+	(*Load)(nil),                       // 41: lockstep.v1.Load
+	(*TraceRequest)(nil),               // 42: lockstep.v1.TraceRequest
+	(*TraceResponse)(nil),              // 43: lockstep.v1.TraceResponse
 }
 var file_lockstep_v1_jobs_proto_depIdxs = []int32{
 	27, // 0: lockstep.v1.SubmitRequest.file_digests:type_name -> lockstep.v1.SubmitRequest.FileDigestsEntry
@@ -2238,40 +2250,41 @@ var file_lockstep_v1_jobs_proto_depIdxs = []int32{
 	29, // 20: lockstep.v1.Job.baseline:type_name -> lockstep.v1.Job.BaselineEntry
 	34, // 21: lockstep.v1.Coordinator.certificate_ends:type_name -> google.protobuf.Timestamp
 	39, // 22: lockstep.v1.Coordinator.disk:type_name -> lockstep.v1.Disk
-	34, // 23: lockstep.v1.Worker.last_seen:type_name -> google.protobuf.Timestamp
-	40, // 24: lockstep.v1.Worker.load:type_name -> lockstep.v1.Load
-	34, // 25: lockstep.v1.Worker.certificate_ends:type_name -> google.protobuf.Timestamp
-	2,  // 26: lockstep.v1.Jobs.Submit:input_type -> lockstep.v1.SubmitRequest
-	4,  // 27: lockstep.v1.Jobs.List:input_type -> lockstep.v1.ListRequest
-	6,  // 28: lockstep.v1.Jobs.Get:input_type -> lockstep.v1.GetRequest
-	8,  // 29: lockstep.v1.Jobs.Cancel:input_type -> lockstep.v1.CancelRequest
-	10, // 30: lockstep.v1.Jobs.Resume:input_type -> lockstep.v1.ResumeRequest
-	14, // 31: lockstep.v1.Jobs.Watch:input_type -> lockstep.v1.WatchRequest
-	16, // 32: lockstep.v1.Jobs.Logs:input_type -> lockstep.v1.LogsRequest
-	18, // 33: lockstep.v1.Jobs.Nodes:input_type -> lockstep.v1.NodesRequest
-	20, // 34: lockstep.v1.Jobs.Download:input_type -> lockstep.v1.DownloadRequest
-	22, // 35: lockstep.v1.History.Describe:input_type -> lockstep.v1.DescribeRequest
-	41, // 36: lockstep.v1.History.Trace:input_type -> lockstep.v1.TraceRequest
-	12, // 37: lockstep.v1.History.Delete:input_type -> lockstep.v1.DeleteRequest
-	0,  // 38: lockstep.v1.Submissions.Progress:input_type -> lockstep.v1.SubmissionProgressRequest
-	3,  // 39: lockstep.v1.Jobs.Submit:output_type -> lockstep.v1.SubmitResponse
-	5,  // 40: lockstep.v1.Jobs.List:output_type -> lockstep.v1.ListResponse
-	7,  // 41: lockstep.v1.Jobs.Get:output_type -> lockstep.v1.GetResponse
-	9,  // 42: lockstep.v1.Jobs.Cancel:output_type -> lockstep.v1.CancelResponse
-	11, // 43: lockstep.v1.Jobs.Resume:output_type -> lockstep.v1.ResumeResponse
-	15, // 44: lockstep.v1.Jobs.Watch:output_type -> lockstep.v1.WatchResponse
-	17, // 45: lockstep.v1.Jobs.Logs:output_type -> lockstep.v1.LogsResponse
-	19, // 46: lockstep.v1.Jobs.Nodes:output_type -> lockstep.v1.NodesResponse
-	21, // 47: lockstep.v1.Jobs.Download:output_type -> lockstep.v1.DownloadResponse
-	23, // 48: lockstep.v1.History.Describe:output_type -> lockstep.v1.DescribeResponse
-	42, // 49: lockstep.v1.History.Trace:output_type -> lockstep.v1.TraceResponse
-	13, // 50: lockstep.v1.History.Delete:output_type -> lockstep.v1.DeleteResponse
-	1,  // 51: lockstep.v1.Submissions.Progress:output_type -> lockstep.v1.SubmissionProgressResponse
-	39, // [39:52] is the sub-list for method output_type
-	26, // [26:39] is the sub-list for method input_type
-	26, // [26:26] is the sub-list for extension type_name
-	26, // [26:26] is the sub-list for extension extendee
-	0,  // [0:26] is the sub-list for field type_name
+	40, // 23: lockstep.v1.Coordinator.backlog:type_name -> lockstep.v1.Backlog
+	34, // 24: lockstep.v1.Worker.last_seen:type_name -> google.protobuf.Timestamp
+	41, // 25: lockstep.v1.Worker.load:type_name -> lockstep.v1.Load
+	34, // 26: lockstep.v1.Worker.certificate_ends:type_name -> google.protobuf.Timestamp
+	2,  // 27: lockstep.v1.Jobs.Submit:input_type -> lockstep.v1.SubmitRequest
+	4,  // 28: lockstep.v1.Jobs.List:input_type -> lockstep.v1.ListRequest
+	6,  // 29: lockstep.v1.Jobs.Get:input_type -> lockstep.v1.GetRequest
+	8,  // 30: lockstep.v1.Jobs.Cancel:input_type -> lockstep.v1.CancelRequest
+	10, // 31: lockstep.v1.Jobs.Resume:input_type -> lockstep.v1.ResumeRequest
+	14, // 32: lockstep.v1.Jobs.Watch:input_type -> lockstep.v1.WatchRequest
+	16, // 33: lockstep.v1.Jobs.Logs:input_type -> lockstep.v1.LogsRequest
+	18, // 34: lockstep.v1.Jobs.Nodes:input_type -> lockstep.v1.NodesRequest
+	20, // 35: lockstep.v1.Jobs.Download:input_type -> lockstep.v1.DownloadRequest
+	22, // 36: lockstep.v1.History.Describe:input_type -> lockstep.v1.DescribeRequest
+	42, // 37: lockstep.v1.History.Trace:input_type -> lockstep.v1.TraceRequest
+	12, // 38: lockstep.v1.History.Delete:input_type -> lockstep.v1.DeleteRequest
+	0,  // 39: lockstep.v1.Submissions.Progress:input_type -> lockstep.v1.SubmissionProgressRequest
+	3,  // 40: lockstep.v1.Jobs.Submit:output_type -> lockstep.v1.SubmitResponse
+	5,  // 41: lockstep.v1.Jobs.List:output_type -> lockstep.v1.ListResponse
+	7,  // 42: lockstep.v1.Jobs.Get:output_type -> lockstep.v1.GetResponse
+	9,  // 43: lockstep.v1.Jobs.Cancel:output_type -> lockstep.v1.CancelResponse
+	11, // 44: lockstep.v1.Jobs.Resume:output_type -> lockstep.v1.ResumeResponse
+	15, // 45: lockstep.v1.Jobs.Watch:output_type -> lockstep.v1.WatchResponse
+	17, // 46: lockstep.v1.Jobs.Logs:output_type -> lockstep.v1.LogsResponse
+	19, // 47: lockstep.v1.Jobs.Nodes:output_type -> lockstep.v1.NodesResponse
+	21, // 48: lockstep.v1.Jobs.Download:output_type -> lockstep.v1.DownloadResponse
+	23, // 49: lockstep.v1.History.Describe:output_type -> lockstep.v1.DescribeResponse
+	43, // 50: lockstep.v1.History.Trace:output_type -> lockstep.v1.TraceResponse
+	13, // 51: lockstep.v1.History.Delete:output_type -> lockstep.v1.DeleteResponse
+	1,  // 52: lockstep.v1.Submissions.Progress:output_type -> lockstep.v1.SubmissionProgressResponse
+	40, // [40:53] is the sub-list for method output_type
+	27, // [27:40] is the sub-list for method input_type
+	27, // [27:27] is the sub-list for extension type_name
+	27, // [27:27] is the sub-list for extension extendee
+	0,  // [0:27] is the sub-list for field type_name
 }
 
 func init() { file_lockstep_v1_jobs_proto_init() }

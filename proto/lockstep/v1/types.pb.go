@@ -710,6 +710,88 @@ func (x *Disk) GetTotalBytes() int64 {
 	return 0
 }
 
+// Backlog is what a coordinator has yet to copy from the others: models, checkpoints, uploads and
+// named datasets. It leaves out what no coordinator has.
+type Backlog struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Files int64                  `protobuf:"varint,1,opt,name=files,proto3" json:"files,omitempty"`
+	// A lower bound, since the size of an upload is unknown until its list of files has arrived.
+	Bytes int64 `protobuf:"varint,2,opt,name=bytes,proto3" json:"bytes,omitempty"`
+	// The first few of the jobs and datasets that need the files.
+	Names []string `protobuf:"bytes,3,rep,name=names,proto3" json:"names,omitempty"`
+	// Why the last attempt to copy one of them failed; empty if none has.
+	Problem string `protobuf:"bytes,4,opt,name=problem,proto3" json:"problem,omitempty"`
+	// Grows while files arrive.
+	Progress      int64 `protobuf:"varint,5,opt,name=progress,proto3" json:"progress,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Backlog) Reset() {
+	*x = Backlog{}
+	mi := &file_lockstep_v1_types_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Backlog) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Backlog) ProtoMessage() {}
+
+func (x *Backlog) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_types_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Backlog.ProtoReflect.Descriptor instead.
+func (*Backlog) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_types_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *Backlog) GetFiles() int64 {
+	if x != nil {
+		return x.Files
+	}
+	return 0
+}
+
+func (x *Backlog) GetBytes() int64 {
+	if x != nil {
+		return x.Bytes
+	}
+	return 0
+}
+
+func (x *Backlog) GetNames() []string {
+	if x != nil {
+		return x.Names
+	}
+	return nil
+}
+
+func (x *Backlog) GetProblem() string {
+	if x != nil {
+		return x.Problem
+	}
+	return ""
+}
+
+func (x *Backlog) GetProgress() int64 {
+	if x != nil {
+		return x.Progress
+	}
+	return 0
+}
+
 type TraceRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	JobId string                 `protobuf:"bytes,1,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
@@ -721,7 +803,7 @@ type TraceRequest struct {
 
 func (x *TraceRequest) Reset() {
 	*x = TraceRequest{}
-	mi := &file_lockstep_v1_types_proto_msgTypes[7]
+	mi := &file_lockstep_v1_types_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -733,7 +815,7 @@ func (x *TraceRequest) String() string {
 func (*TraceRequest) ProtoMessage() {}
 
 func (x *TraceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_types_proto_msgTypes[7]
+	mi := &file_lockstep_v1_types_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -746,7 +828,7 @@ func (x *TraceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TraceRequest.ProtoReflect.Descriptor instead.
 func (*TraceRequest) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_types_proto_rawDescGZIP(), []int{7}
+	return file_lockstep_v1_types_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *TraceRequest) GetJobId() string {
@@ -775,7 +857,7 @@ type TraceResponse struct {
 
 func (x *TraceResponse) Reset() {
 	*x = TraceResponse{}
-	mi := &file_lockstep_v1_types_proto_msgTypes[8]
+	mi := &file_lockstep_v1_types_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -787,7 +869,7 @@ func (x *TraceResponse) String() string {
 func (*TraceResponse) ProtoMessage() {}
 
 func (x *TraceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_types_proto_msgTypes[8]
+	mi := &file_lockstep_v1_types_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -800,7 +882,7 @@ func (x *TraceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TraceResponse.ProtoReflect.Descriptor instead.
 func (*TraceResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_types_proto_rawDescGZIP(), []int{8}
+	return file_lockstep_v1_types_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *TraceResponse) GetClockStart() *timestamppb.Timestamp {
@@ -832,7 +914,7 @@ type Span struct {
 
 func (x *Span) Reset() {
 	*x = Span{}
-	mi := &file_lockstep_v1_types_proto_msgTypes[9]
+	mi := &file_lockstep_v1_types_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -844,7 +926,7 @@ func (x *Span) String() string {
 func (*Span) ProtoMessage() {}
 
 func (x *Span) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_types_proto_msgTypes[9]
+	mi := &file_lockstep_v1_types_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -857,7 +939,7 @@ func (x *Span) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Span.ProtoReflect.Descriptor instead.
 func (*Span) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_types_proto_rawDescGZIP(), []int{9}
+	return file_lockstep_v1_types_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Span) GetPhase() string {
@@ -901,7 +983,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_lockstep_v1_types_proto_msgTypes[10]
+	mi := &file_lockstep_v1_types_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -913,7 +995,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_types_proto_msgTypes[10]
+	mi := &file_lockstep_v1_types_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -926,7 +1008,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_types_proto_rawDescGZIP(), []int{10}
+	return file_lockstep_v1_types_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Event) GetAt() *timestamppb.Timestamp {
@@ -1028,7 +1110,13 @@ const file_lockstep_v1_types_proto_rawDesc = "" +
 	"\n" +
 	"free_bytes\x18\x01 \x01(\x03R\tfreeBytes\x12\x1f\n" +
 	"\vtotal_bytes\x18\x02 \x01(\x03R\n" +
-	"totalBytes\"B\n" +
+	"totalBytes\"\x81\x01\n" +
+	"\aBacklog\x12\x14\n" +
+	"\x05files\x18\x01 \x01(\x03R\x05files\x12\x14\n" +
+	"\x05bytes\x18\x02 \x01(\x03R\x05bytes\x12\x14\n" +
+	"\x05names\x18\x03 \x03(\tR\x05names\x12\x18\n" +
+	"\aproblem\x18\x04 \x01(\tR\aproblem\x12\x1a\n" +
+	"\bprogress\x18\x05 \x01(\x03R\bprogress\"B\n" +
 	"\fTraceRequest\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x1b\n" +
 	"\tworker_id\x18\x02 \x01(\tR\bworkerId\"u\n" +
@@ -1068,7 +1156,7 @@ func file_lockstep_v1_types_proto_rawDescGZIP() []byte {
 }
 
 var file_lockstep_v1_types_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_lockstep_v1_types_proto_msgTypes = make([]protoimpl.MessageInfo, 16)
+var file_lockstep_v1_types_proto_msgTypes = make([]protoimpl.MessageInfo, 17)
 var file_lockstep_v1_types_proto_goTypes = []any{
 	(JobState)(0),                 // 0: lockstep.v1.JobState
 	(*Cursor)(nil),                // 1: lockstep.v1.Cursor
@@ -1078,30 +1166,31 @@ var file_lockstep_v1_types_proto_goTypes = []any{
 	(*Checkpoint)(nil),            // 5: lockstep.v1.Checkpoint
 	(*Load)(nil),                  // 6: lockstep.v1.Load
 	(*Disk)(nil),                  // 7: lockstep.v1.Disk
-	(*TraceRequest)(nil),          // 8: lockstep.v1.TraceRequest
-	(*TraceResponse)(nil),         // 9: lockstep.v1.TraceResponse
-	(*Span)(nil),                  // 10: lockstep.v1.Span
-	(*Event)(nil),                 // 11: lockstep.v1.Event
-	nil,                           // 12: lockstep.v1.StepPoint.MetricsEntry
-	nil,                           // 13: lockstep.v1.EpochResult.TrainMetricsEntry
-	nil,                           // 14: lockstep.v1.EpochResult.TestMetricsEntry
-	nil,                           // 15: lockstep.v1.EpochResult.ValidationMetricsEntry
-	nil,                           // 16: lockstep.v1.Load.StepSecondsEntry
-	(*timestamppb.Timestamp)(nil), // 17: google.protobuf.Timestamp
+	(*Backlog)(nil),               // 8: lockstep.v1.Backlog
+	(*TraceRequest)(nil),          // 9: lockstep.v1.TraceRequest
+	(*TraceResponse)(nil),         // 10: lockstep.v1.TraceResponse
+	(*Span)(nil),                  // 11: lockstep.v1.Span
+	(*Event)(nil),                 // 12: lockstep.v1.Event
+	nil,                           // 13: lockstep.v1.StepPoint.MetricsEntry
+	nil,                           // 14: lockstep.v1.EpochResult.TrainMetricsEntry
+	nil,                           // 15: lockstep.v1.EpochResult.TestMetricsEntry
+	nil,                           // 16: lockstep.v1.EpochResult.ValidationMetricsEntry
+	nil,                           // 17: lockstep.v1.Load.StepSecondsEntry
+	(*timestamppb.Timestamp)(nil), // 18: google.protobuf.Timestamp
 }
 var file_lockstep_v1_types_proto_depIdxs = []int32{
 	1,  // 0: lockstep.v1.StepPoint.cursor:type_name -> lockstep.v1.Cursor
-	12, // 1: lockstep.v1.StepPoint.metrics:type_name -> lockstep.v1.StepPoint.MetricsEntry
-	13, // 2: lockstep.v1.EpochResult.train_metrics:type_name -> lockstep.v1.EpochResult.TrainMetricsEntry
-	14, // 3: lockstep.v1.EpochResult.test_metrics:type_name -> lockstep.v1.EpochResult.TestMetricsEntry
-	15, // 4: lockstep.v1.EpochResult.validation_metrics:type_name -> lockstep.v1.EpochResult.ValidationMetricsEntry
+	13, // 1: lockstep.v1.StepPoint.metrics:type_name -> lockstep.v1.StepPoint.MetricsEntry
+	14, // 2: lockstep.v1.EpochResult.train_metrics:type_name -> lockstep.v1.EpochResult.TrainMetricsEntry
+	15, // 3: lockstep.v1.EpochResult.test_metrics:type_name -> lockstep.v1.EpochResult.TestMetricsEntry
+	16, // 4: lockstep.v1.EpochResult.validation_metrics:type_name -> lockstep.v1.EpochResult.ValidationMetricsEntry
 	4,  // 5: lockstep.v1.EpochResult.start:type_name -> lockstep.v1.EpochResult
 	1,  // 6: lockstep.v1.Checkpoint.cursor:type_name -> lockstep.v1.Cursor
-	16, // 7: lockstep.v1.Load.step_seconds:type_name -> lockstep.v1.Load.StepSecondsEntry
+	17, // 7: lockstep.v1.Load.step_seconds:type_name -> lockstep.v1.Load.StepSecondsEntry
 	7,  // 8: lockstep.v1.Load.disk:type_name -> lockstep.v1.Disk
-	17, // 9: lockstep.v1.TraceResponse.clock_start:type_name -> google.protobuf.Timestamp
-	10, // 10: lockstep.v1.TraceResponse.spans:type_name -> lockstep.v1.Span
-	17, // 11: lockstep.v1.Event.at:type_name -> google.protobuf.Timestamp
+	18, // 9: lockstep.v1.TraceResponse.clock_start:type_name -> google.protobuf.Timestamp
+	11, // 10: lockstep.v1.TraceResponse.spans:type_name -> lockstep.v1.Span
+	18, // 11: lockstep.v1.Event.at:type_name -> google.protobuf.Timestamp
 	12, // [12:12] is the sub-list for method output_type
 	12, // [12:12] is the sub-list for method input_type
 	12, // [12:12] is the sub-list for extension type_name
@@ -1121,7 +1210,7 @@ func file_lockstep_v1_types_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_lockstep_v1_types_proto_rawDesc), len(file_lockstep_v1_types_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   16,
+			NumMessages:   17,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -21,9 +21,10 @@ class CancelResponse(_message.Message):
     def __init__(self, job: _Optional[_Union[Job, _Mapping]] = ...) -> None: ...
 
 class Coordinator(_message.Message):
-    __slots__ = ["address", "alive", "certificate_ends", "disk", "id", "leader", "store_available_bytes", "trouble", "version"]
+    __slots__ = ["address", "alive", "backlog", "certificate_ends", "disk", "id", "leader", "store_available_bytes", "trouble", "version"]
     ADDRESS_FIELD_NUMBER: _ClassVar[int]
     ALIVE_FIELD_NUMBER: _ClassVar[int]
+    BACKLOG_FIELD_NUMBER: _ClassVar[int]
     CERTIFICATE_ENDS_FIELD_NUMBER: _ClassVar[int]
     DISK_FIELD_NUMBER: _ClassVar[int]
     ID_FIELD_NUMBER: _ClassVar[int]
@@ -33,6 +34,7 @@ class Coordinator(_message.Message):
     VERSION_FIELD_NUMBER: _ClassVar[int]
     address: str
     alive: bool
+    backlog: _types_pb2.Backlog
     certificate_ends: _timestamp_pb2.Timestamp
     disk: _types_pb2.Disk
     id: str
@@ -40,7 +42,7 @@ class Coordinator(_message.Message):
     store_available_bytes: int
     trouble: str
     version: str
-    def __init__(self, id: _Optional[str] = ..., address: _Optional[str] = ..., leader: bool = ..., alive: bool = ..., certificate_ends: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., trouble: _Optional[str] = ..., version: _Optional[str] = ..., disk: _Optional[_Union[_types_pb2.Disk, _Mapping]] = ..., store_available_bytes: _Optional[int] = ...) -> None: ...
+    def __init__(self, id: _Optional[str] = ..., address: _Optional[str] = ..., leader: bool = ..., alive: bool = ..., certificate_ends: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., trouble: _Optional[str] = ..., version: _Optional[str] = ..., disk: _Optional[_Union[_types_pb2.Disk, _Mapping]] = ..., store_available_bytes: _Optional[int] = ..., backlog: _Optional[_Union[_types_pb2.Backlog, _Mapping]] = ...) -> None: ...
 
 class DeleteRequest(_message.Message):
     __slots__ = ["job_id"]

@@ -14,6 +14,20 @@ JOB_STATE_SUCCEEDED: JobState
 JOB_STATE_UNSPECIFIED: JobState
 JOB_STATE_WAITING: JobState
 
+class Backlog(_message.Message):
+    __slots__ = ["bytes", "files", "names", "problem", "progress"]
+    BYTES_FIELD_NUMBER: _ClassVar[int]
+    FILES_FIELD_NUMBER: _ClassVar[int]
+    NAMES_FIELD_NUMBER: _ClassVar[int]
+    PROBLEM_FIELD_NUMBER: _ClassVar[int]
+    PROGRESS_FIELD_NUMBER: _ClassVar[int]
+    bytes: int
+    files: int
+    names: _containers.RepeatedScalarFieldContainer[str]
+    problem: str
+    progress: int
+    def __init__(self, files: _Optional[int] = ..., bytes: _Optional[int] = ..., names: _Optional[_Iterable[str]] = ..., problem: _Optional[str] = ..., progress: _Optional[int] = ...) -> None: ...
+
 class Checkpoint(_message.Message):
     __slots__ = ["bytes", "copied", "cursor", "sha256", "stored", "worker_ids"]
     BYTES_FIELD_NUMBER: _ClassVar[int]
