@@ -2,8 +2,6 @@ package coordinator
 
 import (
 	"bytes"
-	"compress/gzip"
-	"fmt"
 	"io"
 	"slices"
 
@@ -13,36 +11,25 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/filestore"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
 // backupPart is the number of bytes in a message of a backup.
 const backupPart = 64 << 10
 
-// maxBackupBytes bounds the state that Restore unpacks, so that a damaged file cannot fill the memory.
-const maxBackupBytes = 4 << 30
-
-// Backup sends the state as a snapshot, packed by gzip, whose checksum reveals damage.
+// Backup sends the state.
 func (a *admin) Backup(_ *pb.BackupRequest, stream grpc.ServerStreamingServer[pb.BackupResponse]) error {
 	if _, err := a.jobs.leader(); err != nil {
 		return err
 	}
 	state := a.c.fsm.clone()
-	text, err := state.Snapshot()
+	packed, err := a.c.files.Backup(state)
 	if err != nil {
 		return a.c.toStatus(err)
 	}
-	var packed bytes.Buffer
-	w := gzip.NewWriter(&packed)
-	if _, err := w.Write(text); err != nil {
-		return a.c.toStatus(err)
-	}
-	if err := w.Close(); err != nil {
-		return a.c.toStatus(err)
-	}
 	m := &pb.BackupResponse{Jobs: int64(len(state.Jobs()))}
-	for part := range slices.Chunk(packed.Bytes(), backupPart) {
+	for part := range slices.Chunk(packed, backupPart) {
 		m.State = part
 		if err := stream.Send(m); err != nil {
 			return err
@@ -66,11 +53,11 @@ func (a *admin) Restore(stream grpc.ClientStreamingServer[pb.RestoreRequest, pb.
 		if err != nil {
 			return err
 		}
-		if packed = append(packed, m.State...); len(packed) > maxBackupBytes {
-			return status.Errorf(codes.InvalidArgument, "the backup is larger than %d bytes", int64(maxBackupBytes))
+		if packed = append(packed, m.State...); len(packed) > filestore.MaxBackupBytes {
+			return status.Errorf(codes.InvalidArgument, "the backup is larger than %d bytes", int64(filestore.MaxBackupBytes))
 		}
 	}
-	state, err := unpack(packed)
+	state, err := filestore.Unpack(packed)
 	if err != nil {
 		return status.Errorf(codes.InvalidArgument, "the backup cannot be read: %v", err)
 	}
@@ -96,19 +83,4 @@ func (a *admin) Restore(stream grpc.ClientStreamingServer[pb.RestoreRequest, pb.
 	}
 	a.jobs.wake()
 	return stream.SendAndClose(&pb.RestoreResponse{Jobs: int64(len(state.Jobs()))})
-}
-
-func unpack(packed []byte) (*cluster.State, error) {
-	r, err := gzip.NewReader(bytes.NewReader(packed))
-	if err != nil {
-		return nil, err
-	}
-	text, err := io.ReadAll(io.LimitReader(r, maxBackupBytes+1))
-	if err != nil {
-		return nil, err
-	}
-	if len(text) > maxBackupBytes {
-		return nil, fmt.Errorf("it is larger than %d bytes", int64(maxBackupBytes))
-	}
-	return cluster.Restore(bytes.NewReader(text))
 }

@@ -23,11 +23,11 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/base/slowlink"
 	"github.com/lockstep-ml/lockstep/internal/intake"
-	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 	"github.com/lockstep-ml/lockstep/internal/tracking/metrics"
 	"github.com/lockstep-ml/lockstep/internal/tracking/web"
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/filestore"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/mux"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/raftnode"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
@@ -69,8 +69,7 @@ type Coordinator struct {
 	intake      *intake.Intake
 
 	records *records
-	data    *data
-	outputs *outputs
+	files   *filestore.Store
 
 	stopping  context.Context // ends when the node begins to stop, so that long calls return
 	stop      context.CancelFunc
@@ -135,10 +134,9 @@ func open(conf Config) (*Coordinator, error) {
 		return nil, err
 	}
 	c.conf.ElectionTimeout = c.raft.ElectionTimeout()
-	if c.data, err = newData(c); err != nil {
+	if c.files, err = c.openFiles(); err != nil {
 		return nil, errors.Join(err, c.raft.Close())
 	}
-	c.outputs = newOutputs(c)
 	if c.scrape, err = metrics.Handler(conf.Security, c.metrics()); err != nil {
 		return nil, errors.Join(err, c.raft.Close())
 	}
@@ -219,14 +217,11 @@ func (c *Coordinator) openServer() {
 	pb.RegisterCertificatesServer(c.server, &certificates{c: c})
 	pb.RegisterIdentitiesServer(c.server, &identities{c: c})
 	pb.RegisterGroupServer(c.server, &admin{c: c, jobs: jobs})
-	pb.RegisterDataSetsServer(c.server, &datasets{c: c, jobs: jobs})
+	pb.RegisterDataSetsServer(c.server, &datasets{files: c.files, jobs: jobs})
 	pb.RegisterSearchesServer(c.server, &searches{c: c, jobs: jobs})
 	pb.RegisterSessionsServer(c.server, &sessions{c: c})
-	pb.RegisterFilesServer(c.server, &files{blobstore.Server{Store: c.data.store, Accepts: true, Sender: c.data.sender}, c})
 	pb.RegisterMaintenanceServer(c.server, &maintenance{jobs: jobs})
-	pb.RegisterStorageServer(c.server, &storage{c: c})
-	pb.RegisterStoredModelsServer(c.server, &storedModels{c: c})
-	pb.RegisterSendersServer(c.server, &senders{c: c})
+	c.files.Register(c.server)
 	pb.RegisterTunnelsServer(c.server, c.tunnels)
 	admission := &admission{c: c, naming: make(chan struct{}, 1)}
 	c.joiners = c.newJoinServer(admission)
@@ -265,7 +260,7 @@ func (c *Coordinator) run(ctx context.Context) error {
 		c.follow(leading)
 		return nil
 	})
-	for _, loop := range []func(context.Context){c.raft.AdaptElectionTimeout, c.records.run, c.data.run, c.outputs.run, c.reissue} {
+	for _, loop := range []func(context.Context){c.raft.AdaptElectionTimeout, c.records.run, c.files.Run, c.reissue} {
 		g.Go(func() error {
 			loop(ctx)
 			return nil

@@ -79,7 +79,7 @@ func (g *group) try(root string, set ...string) (text string, err error) {
 // holders counts the nodes that have all files of some data.
 func (g *group) holders(root string) (n int) {
 	for _, node := range g.nodes {
-		if node.c.data.store.Has(root) {
+		if node.c.files.Blobs.Has(root) {
 			n++
 		}
 	}
@@ -91,7 +91,7 @@ func (g *group) everywhere(versions ...*blobstore.Upload) bool {
 	for id, node := range g.nodes {
 		for i, p := range versions {
 			_, err := os.Stat(filepath.Join(g.dirs[id], "data-sets", cluster.DataRef("flats", i+1)))
-			if err != nil || !node.c.data.store.Has(p.ID) {
+			if err != nil || !node.c.files.Blobs.Has(p.ID) {
 				return false
 			}
 		}
@@ -221,7 +221,7 @@ func testLostDataSet(t *testing.T) {
 	leader := g.leader()
 	p := flatsUpload(t, "")
 	g.add(leader, leader, p)
-	if err := g.nodes[leader].c.data.store.Drop(p.ID); err != nil || g.holders(p.ID) != 1 {
+	if err := g.nodes[leader].c.files.Blobs.Drop(p.ID); err != nil || g.holders(p.ID) != 1 {
 		t.Fatalf("a registered dataset was dropped, %v", err)
 	}
 	files, err := filepath.Glob(filepath.Join(g.dirs[leader], "sent", "files", "*"))
@@ -292,7 +292,7 @@ func testInterruptedDataSet(t *testing.T) {
 	defer cancel()
 	stop := func(done, _ int64) {
 		if done >= 2<<20 { // some of which are still on their way
-			g.eventually("first part on the disk", func() bool { return g.nodes[leader].c.data.store.Used() >= 1<<20 })
+			g.eventually("first part on the disk", func() bool { return g.nodes[leader].c.files.Blobs.Used() >= 1<<20 })
 			cancel()
 		}
 	}

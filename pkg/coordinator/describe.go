@@ -10,6 +10,7 @@ import (
 
 	"google.golang.org/grpc/status"
 
+	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -53,7 +54,7 @@ func (l *leader) examine(ctx context.Context, j *cluster.Job) ([]byte, error) {
 	defer cancel()
 	request := &pb.ExamineRequest{Job: toAssignment(j), BudgetMs: budget.Milliseconds(), ModelSha256: j.WeightsSHA, ModelBytes: j.Model.Size}
 	if len(j.ModelParts) > 0 {
-		request.Delta = toParts(j.ModelParts)[0]
+		request.Delta = blobstore.File(j.ModelParts[0]).Part()
 	}
 	var errs []error
 	for _, m := range slices.Concat(l.serving(j.Members, j.Labels), l.sampleWorkers(1, j.Labels)) {

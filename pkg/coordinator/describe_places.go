@@ -55,10 +55,10 @@ func (c *Coordinator) locate(ctx context.Context, j *cluster.Job, examination []
 		}
 	}
 	if blobstore.IsID(j.DataRoot) {
-		if err := c.data.store.Fetch(ctx, j.DataRoot, c.data.sources(nil), 0); err != nil { // evicted files do not turn up
+		if err := c.files.Fetch(ctx, j.DataRoot, 0); err != nil { // evicted files do not turn up
 			return nil, err
 		}
-		tree, err := c.data.store.Open(j.DataRoot)
+		tree, err := c.files.Blobs.Open(j.DataRoot)
 		if err != nil {
 			return nil, err
 		}

@@ -107,7 +107,7 @@ func TestFullLeaderRelaysAModelWithABase(t *testing.T) {
 		j.downloads("the model", j.model, func(w io.Writer) error { return j.client.Download(g.ctx(), j.id, w) })
 		j.downloads("the delta", j.delta, func(w io.Writer) error { return j.client.DownloadWithoutBase(g.ctx(), j.id, w) })
 		j.downloads("the base", j.base, func(w io.Writer) error { return j.client.DownloadBase(g.ctx(), j.id, j.base.SHA256, w) })
-		if leader := g.leader(); leader != full.Load() || g.nodes[leader].c.data.store.HasFile(j.base.File) {
+		if leader := g.leader(); leader != full.Load() || g.nodes[leader].c.files.Blobs.HasFile(j.base.File) {
 			t.Errorf("the leader %s did not have to relay", leader)
 		}
 	})

@@ -61,6 +61,13 @@ func (f *fsm) Restore(r io.ReadCloser) error {
 	return nil
 }
 
+// read lends the state to use, which must not keep or change it.
+func (f *fsm) read(use func(*cluster.State)) {
+	f.mu.RLock()
+	defer f.mu.RUnlock()
+	use(f.state)
+}
+
 // job returns one job, which the caller may read without a lock.
 func (f *fsm) job(id string) (*cluster.Job, error) {
 	f.mu.RLock()

@@ -137,7 +137,7 @@ func (g *group) start(id string, l net.Listener) {
 		g.t.Fatal(err)
 	}
 	c.prepare = fakePrepare
-	c.data.every, c.data.timeout = 200*time.Millisecond, time.Second
+	c.files.CopyEvery, c.files.CopyTimeout = 200*time.Millisecond, time.Second
 	ctx, cancel := context.WithCancel(context.Background())
 	n := &node{c: c, stop: cancel, done: make(chan error, 1)}
 	go func() { n.done <- c.run(ctx) }()

@@ -98,15 +98,15 @@ func (s *jobs) Submit(ctx context.Context, r *pb.SubmitRequest) (*pb.SubmitRespo
 		return &pb.SubmitResponse{Notes: slices.Concat(op.Notes, advice)}, nil
 	}
 	op.RequestID, op.Settings = r.RequestId, pathscope.RedactAll(op.Settings)
-	if err := s.c.ensureRoom(op); err != nil {
+	if err := s.c.files.EnsureRoom(op); err != nil {
 		return nil, s.c.toStatus(err)
 	}
 	ctx, forget := s.c.submissions.track(ctx, r.RequestId)
 	defer forget()
-	if err := s.c.replicateUpload(ctx, op.DataRoot); err != nil {
+	if err := s.c.files.ReplicateUpload(ctx, op.DataRoot); err != nil {
 		return nil, err
 	}
-	release, err := s.c.storeShards(ctx, op)
+	release, err := s.c.files.StoreShards(ctx, op)
 	if err != nil {
 		return nil, err
 	}

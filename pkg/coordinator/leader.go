@@ -114,7 +114,7 @@ func newLeader(ctx context.Context, c *Coordinator) *leader {
 	go func() {
 		defer close(l.done)
 		var background sync.WaitGroup
-		background.Go(l.adoptModels)
+		background.Go(func() { l.models().Adopt(l.ctx) })
 		background.Go(l.runSearches)
 		l.loop()
 		background.Wait()

@@ -40,7 +40,7 @@ func (a *admin) State(_ context.Context, r *pb.StateRequest) (*pb.StateResponse,
 	out := &pb.StateResponse{
 		Id: a.c.conf.ID, Version: buildinfo.Version(), Edition: buildinfo.Edition,
 		Applied: a.c.raft.AppliedIndex(), CertificateEnds: toTime(a.c.conf.Security.Ends()), Addresses: a.c.raft.Members(),
-		LogVersion: buildinfo.LogVersion, Disk: a.c.disk(), StoreAvailableBytes: int64(a.c.data.room()),
+		LogVersion: buildinfo.LogVersion, Disk: a.c.conf.disk(), StoreAvailableBytes: int64(a.c.files.Room()),
 	}
 	if err := a.c.raft.WriteError(); err != nil {
 		out.Failure = err.Error()
@@ -182,7 +182,7 @@ func (a *admin) Remove(ctx context.Context, r *pb.RemoveRequest) (*pb.RemoveResp
 		}
 		return nil, a.c.notLeader(codes.Unavailable, r.Id+" handed over, to be removed by the new leader")
 	}
-	if err := a.c.evacuate(ctx, r.Id); err != nil {
+	if err := a.c.files.Evacuate(ctx, r.Id); err != nil {
 		return nil, err
 	}
 	if err := a.c.raft.RemoveServer(raft.ServerID(r.Id), 0, changeTimeout).Error(); err != nil {

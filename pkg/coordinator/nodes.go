@@ -43,7 +43,7 @@ func (c *Coordinator) coordinators(ctx context.Context) []*pb.Coordinator {
 		out = append(out, node)
 		if node.Alive {
 			node.Version, node.CertificateEnds = buildinfo.Version(), toTime(c.conf.Security.Ends())
-			node.Disk, node.StoreAvailableBytes = c.disk(), int64(c.data.room())
+			node.Disk, node.StoreAvailableBytes = c.conf.disk(), int64(c.files.Room())
 		} else {
 			wg.Go(func() { c.ask(ctx, node) })
 		}

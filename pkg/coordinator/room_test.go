@@ -20,7 +20,7 @@ func TestAdmissionCountsABaseOnce(t *testing.T) {
 		}{{cluster.Base{ID: "a"}, nil}, {cluster.Base{ID: "a"}, nil}, {cluster.Base{ID: "b"}, blobstore.ErrFull}, {cluster.Base{ID: "b", InPlace: true}, nil}} {
 			op := &cluster.Submit{Name: "lora", Lanes: 1, MinWorkers: 1, MaxWorkers: 1, Parameters: 1_000_000, Base: want.base}
 			op.Base.Bytes = 1_900_000
-			err := c.ensureRoom(op)
+			err := c.files.EnsureRoom(op)
 			if err == nil {
 				_, err = c.propose(op)
 			}

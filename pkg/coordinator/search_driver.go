@@ -218,9 +218,8 @@ func (d *searchDriver) backOff(ctx context.Context, t tune.Trial, why error) err
 
 // fetchData copies the uploads of the search from the other coordinators, unless this one has them.
 func (d *searchDriver) fetchData(ctx context.Context, timeout time.Duration) error {
-	data := d.l.c.data
 	for _, root := range d.search.Uploads {
-		if err := data.store.Fetch(ctx, root, data.sources(nil), timeout); err != nil {
+		if err := d.l.c.files.Fetch(ctx, root, timeout); err != nil {
 			return err
 		}
 	}
@@ -269,11 +268,11 @@ func (d *searchDriver) submit(ctx context.Context, t tune.Trial) (string, error)
 
 // queue stores the shards of a trial's job, and proposes it.
 func (d *searchDriver) queue(ctx context.Context, op *cluster.Submit) (job string, err error) {
-	if err := d.l.c.ensureRoom(op); err != nil {
+	if err := d.l.c.files.EnsureRoom(op); err != nil {
 		return "", err
 	}
 	stored := *op // a later attempt must not repeat a warning
-	release, err := d.l.c.storeShards(ctx, &stored)
+	release, err := d.l.c.files.StoreShards(ctx, &stored)
 	if err != nil {
 		return "", err
 	}
@@ -332,7 +331,7 @@ func (d *searchDriver) request(t tune.Trial) *pb.SubmitRequest {
 // check returns the command that queues the job of a trial.
 func (d *searchDriver) check(ctx context.Context, t tune.Trial) (*cluster.Submit, error) {
 	c, h := d.l.c, d.search
-	if err := d.fetchData(ctx, c.data.timeout); err != nil {
+	if err := d.fetchData(ctx, c.files.CopyTimeout); err != nil {
 		return nil, err
 	}
 	op, err := (&jobs{c: c}).checkJob(ctx, d.request(t))

@@ -57,11 +57,11 @@ func (s *searches) Submit(ctx context.Context, r *pb.SubmitSearchRequest) (*pb.S
 	if r.Job.ValidateOnly {
 		return answer, nil
 	}
-	if err := s.c.ensureRoom(baseline); err != nil {
+	if err := s.c.files.EnsureRoom(baseline); err != nil {
 		return nil, s.c.toStatus(err)
 	}
 	for _, root := range op.Uploads {
-		if err := s.c.replicateUpload(ctx, root); err != nil {
+		if err := s.c.files.ReplicateUpload(ctx, root); err != nil {
 			return nil, err
 		}
 	}

@@ -44,7 +44,7 @@ func TestShardsDoNotEvictTheirUpload(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newGroup(t, 1, func(c *Config) { c.SentData = 250_000 })
 		answer, j := submitTable(g)
-		if !g.nodes[g.leader()].c.data.store.Has(j.DataRoot) {
+		if !g.nodes[g.leader()].c.files.Blobs.Has(j.DataRoot) {
 			t.Error("the upload is gone")
 		}
 		if j.Shards != "" || !strings.Contains(fmt.Sprint(answer.Notes), "each worker reads all data files") {
@@ -68,7 +68,7 @@ func TestPreparedDataGiveWayOnAFullDisk(t *testing.T) {
 		if _, err := flatsUpload(t, "").Send(g.ctx(), g.dial(g.leader()), func(int64, int64) {}); err != nil {
 			t.Error(err)
 		}
-		if !g.nodes[g.leader()].c.data.store.Has(j.Shards) {
+		if !g.nodes[g.leader()].c.files.Blobs.Has(j.Shards) {
 			t.Errorf("the shards %q of a queued job are gone", j.Shards)
 		}
 	})

@@ -9,10 +9,9 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/lockstep-ml/lockstep/internal/intake"
-	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 	"github.com/lockstep-ml/lockstep/internal/storage/hub"
-	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/filestore"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -20,7 +19,7 @@ import (
 // version that it uses, and its data root is that of the version. If it starts from weights, the
 // file was sent with it, and its data root has the files of both.
 func (c *Coordinator) receiveNamed(ctx context.Context, r *pb.SubmitRequest, head intake.Head) (*cluster.Submit, error) {
-	set, root, err := c.lookUp(ctx, head.Dataset)
+	set, root, err := c.files.LookUp(ctx, head.Dataset)
 	if err != nil {
 		return nil, err
 	}
@@ -31,7 +30,7 @@ func (c *Coordinator) receiveNamed(ctx context.Context, r *pb.SubmitRequest, hea
 	pinned.DataRoot = root
 	pinned.Overrides = append(pinned.Overrides, "data.name="+set.Ref)
 	if len(head.Weights) > 0 {
-		if err := c.joinWeights(ctx, head.Weights, r.DataRoot, pinned); err != nil {
+		if err := joinWeights(ctx, c.files, head.Weights, r.DataRoot, pinned); err != nil {
 			return nil, err
 		}
 	}
@@ -44,43 +43,21 @@ func (c *Coordinator) receiveNamed(ctx context.Context, r *pb.SubmitRequest, hea
 	return op, nil
 }
 
-// lookUp fetches the dataset that data.name refers to, and returns its data root.
-func (c *Coordinator) lookUp(ctx context.Context, dataName string) (_ *intake.Dataset, root string, _ error) {
-	name, version, err := pathscope.ParseData(dataName)
-	if err != nil {
-		return nil, "", err
-	}
-	state := c.fsm.clone()
-	v, err := state.DataVersion(name, version)
-	if err != nil {
-		return &intake.Dataset{Unknown: unknownData(state, name, version)}, "", nil
-	}
-	ref := cluster.DataRef(name, v.Number)
-	if err := c.data.store.Fetch(ctx, v.Root, c.data.sources(nil), c.data.timeout); err != nil {
-		return nil, "", blobstore.Lost(ref, err)
-	}
-	has, err := c.data.store.Contents(name, v.Root)
-	if err != nil {
-		return nil, "", err
-	}
-	return &intake.Dataset{Ref: ref, Files: has.Names}, v.Root, nil
-}
-
 // joinWeights adds the weights that were sent with a job, below the data root sent, to its files.
-func (c *Coordinator) joinWeights(ctx context.Context, files map[string]string, sent string, r *pb.SubmitRequest) (err error) {
-	if err := c.data.fetchOwn(ctx, sent); err != nil {
+func joinWeights(ctx context.Context, store *filestore.Store, files map[string]string, sent string, r *pb.SubmitRequest) (err error) {
+	if err := store.FetchOwn(ctx, sent); err != nil {
 		return err
 	}
 	for _, field := range slices.Sorted(maps.Keys(files)) {
 		if hub.IsRef(files[field]) { // its place does not depend on the data root
 			continue
 		}
-		file, err := c.data.store.Place(sent, files[field])
+		file, err := store.Blobs.Place(sent, files[field])
 		if err != nil {
 			return err
 		}
 		r.Overrides = append(r.Overrides, field+"="+strconv.Quote(file))
 	}
-	r.DataRoot, err = c.data.store.Join(r.DataRoot, sent)
+	r.DataRoot, err = store.Blobs.Join(r.DataRoot, sent)
 	return err
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/filestore"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -20,7 +21,7 @@ import (
 // for a named dataset, or those of this machine that jobs may read.
 func (c *Coordinator) receive(ctx context.Context, r *pb.SubmitRequest) (*cluster.Submit, error) {
 	if r.DataRoot == blobstore.Unsent {
-		return nil, errUnsent
+		return nil, filestore.ErrUnsent
 	}
 	if r.Upload != nil {
 		return c.receiveUpload(ctx, r)
@@ -71,15 +72,15 @@ func (c *Coordinator) filesFor(role secure.Role) intake.Files {
 
 // receiveSent checks a job on files that were sent. It requires some labels, and may use the named dataset with a DataRef.
 func (c *Coordinator) receiveSent(ctx context.Context, r *pb.SubmitRequest, required, dataset string) (*cluster.Submit, error) {
-	if err := c.data.fetchOwn(ctx, r.DataRoot); err != nil {
+	if err := c.files.FetchOwn(ctx, r.DataRoot); err != nil {
 		return nil, err
 	}
-	copied, notes, err := c.copiedLabels(r.DataRoot, dataset)
+	copied, notes, err := c.files.CopiedLabels(r.DataRoot, dataset)
 	if err != nil {
 		return nil, err
 	}
 	required = labels.Union(required, copied)
-	tree, err := c.data.store.Open(r.DataRoot)
+	tree, err := c.files.Blobs.Open(r.DataRoot)
 	if err != nil {
 		return nil, err
 	}
@@ -92,9 +93,6 @@ func (c *Coordinator) receiveSent(ctx context.Context, r *pb.SubmitRequest, requ
 	}
 	return op, errors.Join(err, tree.Close())
 }
-
-// errUnsent answers requests with the data root blobstore.Unsent.
-var errUnsent = intake.Missing(errors.New("the data must be sent first"))
 
 // refusal returns the status of a job that cannot be queued.
 func refusal(err error) error {

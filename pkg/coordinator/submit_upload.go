@@ -24,7 +24,7 @@ func (c *Coordinator) receiveUpload(ctx context.Context, r *pb.SubmitRequest) (*
 	}
 	listed := proto.CloneOf(r)
 	listed.Upload, listed.JobYaml, listed.Overrides = nil, head.Text, head.Overrides
-	if listed.DataRoot, err = c.data.store.PutList(ctx, cmp.Or(r.Upload.Root, "/"), intake.Entries(r.Upload)); err != nil {
+	if listed.DataRoot, err = c.files.Blobs.PutList(ctx, cmp.Or(r.Upload.Root, "/"), intake.Entries(r.Upload)); err != nil {
 		return nil, err
 	}
 	op, err := c.receiveRead(ctx, listed, head)

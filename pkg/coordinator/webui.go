@@ -26,7 +26,7 @@ const tokenUser = "page"
 // and of the metrics.
 func newWebUI(c *Coordinator) *http.Server {
 	server := web.Server(web.Handler(web.Config{Runs: c.records.store, Index: c.records.index, Hosts: secure.HostNames(c.conf.Advertise, c.conf.HTTPHosts...), Access: c.access, Metrics: c.scrape,
-		Cluster: webBackend{c}, Model: webBackend{c}.model, Users: c.users, Data: (&datasets{c: c}).versions, Visible: visibleOnPage,
+		Cluster: webBackend{c}, Model: webBackend{c}.model, Users: c.users, Data: c.files.DataVersions, Visible: visibleOnPage,
 		DataRoot: webBackend{c}.dataRoot, Progress: webBackend{c}.progress}))
 	server.Handler = readOnly(server.Handler)
 	server.ConnContext = func(ctx context.Context, conn net.Conn) context.Context {

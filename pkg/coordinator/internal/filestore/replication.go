@@ -1,4 +1,4 @@
-package coordinator
+package filestore
 
 import (
 	"context"
@@ -27,38 +27,38 @@ const replicateTimeout = 6 * time.Hour
 // storage implements the Storage service. Commit and MakeRoom run only on the leader.
 type storage struct {
 	pb.UnimplementedStorageServer
-	c *Coordinator
+	*Store
 }
 
 // Commit makes a checkpoint or model durable.
 func (s *storage) Commit(ctx context.Context, r *pb.CommitRequest) (*pb.CommitResponse, error) {
-	j, err := s.c.fsm.job(r.JobId)
+	j, err := s.job(r.JobId)
 	if err != nil || j.Phase != cluster.Succeeded {
-		j, err = s.c.fsm.byKey(r.JobId)
+		j, err = s.state().ByKey(r.JobId)
 	}
 	if err != nil {
-		return nil, s.c.toStatus(err)
+		return nil, s.conf.Status(err)
 	}
 	op := stored(j, blobstore.FileOf(r.File), fromParts(r.Parts))
 	if r.Cursor != nil {
-		op.Cursor = new(fromCursor(r.Cursor))
+		op.Cursor = &cluster.Cursor{Epoch: r.Cursor.Epoch, Step: r.Cursor.Step}
 	}
 	if err = op.Wanted(j); err == nil && op.Parts != nil && j.Phase == cluster.Succeeded && !slices.Equal(*op.Parts, j.ModelParts) {
-		err = s.c.verifyParts(ctx, op)
+		err = s.verifyParts(ctx, op)
 	}
 	if err == nil {
-		err = s.c.commitBlob(ctx, op)
+		err = s.commitBlob(ctx, op)
 	}
-	return &pb.CommitResponse{}, s.c.toStatus(err)
+	return &pb.CommitResponse{}, s.conf.Status(err)
 }
 
 // verifyParts returns an error unless some parts give their model. Those of a backup replace a self-contained
 // copy, which the leader may have adopted during the restore.
-func (c *Coordinator) verifyParts(ctx context.Context, op *cluster.Stored) error {
-	if err := c.outputs.fetch(ctx, op.Job, blobstore.File(op.Blob), blobstore.FilesOf(toParts(*op.Parts))...); err != nil {
+func (s *Store) verifyParts(ctx context.Context, op *cluster.Stored) error {
+	if err := s.outputs.fetch(ctx, op.Job, blobstore.File(op.Blob), blobstore.FilesOf(toParts(*op.Parts))...); err != nil {
 		return err
 	}
-	model, err := c.joinModel(&cluster.Job{Model: op.Blob, ModelParts: *op.Parts})
+	model, err := s.joinModel(&cluster.Job{Model: op.Blob, ModelParts: *op.Parts})
 	if err == nil {
 		defer model.Close()
 		_, err = io.Copy(io.Discard, model)
@@ -71,12 +71,12 @@ func (c *Coordinator) verifyParts(ctx context.Context, op *cluster.Stored) error
 
 // MakeRoom deletes losing trials, and gives up checkpoints of a job if that is enough for a newer file.
 func (s *storage) MakeRoom(_ context.Context, r *pb.CommitRequest) (*pb.CommitResponse, error) {
-	j, err := s.c.fsm.byKey(r.JobId)
+	j, err := s.state().ByKey(r.JobId)
 	if err != nil {
-		return nil, s.c.toStatus(err)
+		return nil, s.conf.Status(err)
 	}
-	s.c.outputs.collect()
-	short := s.c.freeRoom(r.GetFile().GetSize())
+	s.outputs.collect()
+	short := s.freeRoom(r.GetFile().GetSize())
 	var evicted []cluster.Blob
 	for _, b := range j.Expendable(r.Cursor == nil) {
 		if short > 0 {
@@ -85,23 +85,23 @@ func (s *storage) MakeRoom(_ context.Context, r *pb.CommitRequest) (*pb.CommitRe
 	}
 	for _, b := range evicted {
 		if short <= 0 && err == nil {
-			_, err = s.c.propose(&cluster.Lost{Job: j.ID, Blob: b, Evicted: true})
+			_, err = s.conf.Propose(&cluster.Lost{Job: j.ID, Blob: b, Evicted: true})
 		}
 	}
-	return &pb.CommitResponse{}, s.c.toStatus(err)
+	return &pb.CommitResponse{}, s.conf.Status(err)
 }
 
 // Replicate fetches files from the other coordinators.
 func (s *storage) Replicate(ctx context.Context, r *pb.ReplicateRequest) (_ *pb.ReplicateResponse, err error) {
 	if r.DataRoot != "" {
-		err = s.c.data.store.Fetch(ctx, r.DataRoot, s.c.data.sources(nil), 0)
+		err = s.Fetch(ctx, r.DataRoot, 0)
 	} else {
-		err = s.c.outputs.fetch(ctx, r.JobId, blobstore.FileOf(r.File), blobstore.FilesOf(r.Parts)...)
+		err = s.outputs.fetch(ctx, r.JobId, blobstore.FileOf(r.File), blobstore.FilesOf(r.Parts)...)
 	}
 	if errors.Is(err, blobstore.ErrAbsent) {
 		return nil, status.Error(codes.NotFound, err.Error())
 	}
-	return &pb.ReplicateResponse{}, s.c.toStatus(err)
+	return &pb.ReplicateResponse{}, s.conf.Status(err)
 }
 
 // stored returns the operation that records a file of a job, which may be stored in parts.
@@ -114,38 +114,38 @@ func stored(j *cluster.Job, f blobstore.File, parts []cluster.Blob) *cluster.Sto
 }
 
 // commitBlob replicates a file, and then records it in Raft.
-func (c *Coordinator) commitBlob(ctx context.Context, op *cluster.Stored) error {
+func (s *Store) commitBlob(ctx context.Context, op *cluster.Stored) error {
 	r := &pb.ReplicateRequest{JobId: op.Job, File: blobstore.File(op.Blob).Part()}
 	if op.Parts != nil {
 		r.Parts = toParts(*op.Parts)
 	}
-	if err := c.replicate(ctx, c.raft.Voters(), r); err != nil {
+	if err := s.replicate(ctx, s.conf.Group.Voters(), r); err != nil {
 		return err
 	}
-	_, err := c.propose(op)
+	_, err := s.conf.Propose(op)
 	return err
 }
 
-// replicateUpload returns once a quorum has the files with this data root, if it is an upload.
-func (c *Coordinator) replicateUpload(ctx context.Context, root string) error {
+// ReplicateUpload returns once a quorum has the files with this data root, if it is an upload.
+func (s *Store) ReplicateUpload(ctx context.Context, root string) error {
 	if !blobstore.IsID(root) {
 		return nil
 	}
-	return c.replicateList(ctx, root)
+	return s.replicateList(ctx, root)
 }
 
 // replicateList returns once a quorum has the files of a list that is here.
-func (c *Coordinator) replicateList(ctx context.Context, id string) error {
-	group := c.raft.Voters()
+func (s *Store) replicateList(ctx context.Context, id string) error {
+	group := s.conf.Group.Voters()
 	if len(group) == 1 {
 		return nil
 	}
-	return c.replicate(ctx, group, &pb.ReplicateRequest{DataRoot: id})
+	return s.replicate(ctx, group, &pb.ReplicateRequest{DataRoot: id})
 }
 
 // replicate returns once a quorum of the group has verified and synced the files. The others copy
 // them later. The code of the error is DataLoss if a quorum found them nowhere.
-func (c *Coordinator) replicate(ctx context.Context, group raftnode.Peers, r *pb.ReplicateRequest) error {
+func (s *Store) replicate(ctx context.Context, group raftnode.Peers, r *pb.ReplicateRequest) error {
 	var calls sync.WaitGroup
 	defer calls.Wait()
 	ctx, cancel := context.WithTimeout(ctx, replicateTimeout)
@@ -156,7 +156,7 @@ func (c *Coordinator) replicate(ctx context.Context, group raftnode.Peers, r *pb
 	}
 	answers := make(chan answer, len(group))
 	for id, address := range group {
-		calls.Go(func() { answers <- answer{id, c.replicateAt(ctx, id, address, r)} })
+		calls.Go(func() { answers <- answer{id, s.replicateAt(ctx, id, address, r)} })
 	}
 	var problems []string
 	code, copies, absent := codes.Unavailable, 0, 0
@@ -179,34 +179,34 @@ func (c *Coordinator) replicate(ctx context.Context, group raftnode.Peers, r *pb
 		code = codes.DataLoss
 	}
 	if slices.Sort(problems); code == codes.ResourceExhausted { // this node may have had just enough room
-		problems[len(problems)-1] += ". " + c.whatToDelete()
+		problems[len(problems)-1] += ". " + s.whatToDelete()
 	}
 	return status.Errorf(code, "%d of %d coordinators have stored the files, which is not a quorum: %s", copies, len(group), strings.Join(problems, "; "))
 }
 
-func (c *Coordinator) replicateAt(ctx context.Context, id, address string, r *pb.ReplicateRequest) error {
-	if id == c.conf.ID {
-		_, err := (&storage{c: c}).Replicate(ctx, r)
+func (s *Store) replicateAt(ctx context.Context, id, address string, r *pb.ReplicateRequest) error {
+	if id == s.conf.ID {
+		_, err := (&storage{Store: s}).Replicate(ctx, r)
 		return err
 	}
-	conn, err := c.conns.get(address)
+	conn, err := s.conf.Dial(address)
 	if err == nil {
 		_, err = pb.NewStorageClient(conn).Replicate(ctx, r)
 	}
 	return err
 }
 
-// evacuate returns once a quorum of the coordinators that remain without one of them has all
+// Evacuate returns once a quorum of the coordinators that remain without one of them has all
 // files, except those that are lost anyway.
-func (c *Coordinator) evacuate(ctx context.Context, leaving string) error {
-	rest := maps.Clone(c.raft.Voters())
+func (s *Store) Evacuate(ctx context.Context, leaving string) error {
+	rest := maps.Clone(s.conf.Group.Voters())
 	delete(rest, leaving)
 	var all []*pb.ReplicateRequest
-	for _, n := range c.data.needs() {
+	for _, n := range s.data.needs() {
 		all = append(all, &pb.ReplicateRequest{DataRoot: n.root})
 	}
 	seen := map[cluster.Blob]bool{}
-	for _, j := range c.fsm.allJobs() {
+	for _, j := range s.allJobs() {
 		for _, b := range j.Blobs() {
 			if !seen[b] {
 				seen[b], all = true, append(all, &pb.ReplicateRequest{JobId: j.ID, File: blobstore.File(b).Part()})
@@ -214,8 +214,8 @@ func (c *Coordinator) evacuate(ctx context.Context, leaving string) error {
 		}
 	}
 	for _, r := range all {
-		err := c.replicate(ctx, rest, r)
-		if status.Code(err) == codes.DataLoss && c.replicateAt(ctx, leaving, c.raft.Members()[leaving], r) != nil {
+		err := s.replicate(ctx, rest, r)
+		if status.Code(err) == codes.DataLoss && s.replicateAt(ctx, leaving, s.conf.Group.Members()[leaving], r) != nil {
 			continue
 		}
 		if err != nil {

@@ -1,4 +1,4 @@
-package coordinator
+package filestore
 
 import (
 	"bytes"
@@ -26,61 +26,59 @@ import (
 // fetchTimeout bounds the wait for each chunk of a model from a worker, besides its time on a slow link.
 const fetchTimeout = 10 * time.Second
 
-// adoptModels makes the models of succeeded jobs durable that are not, until the leadership ends.
-func (l *leader) adoptModels() {
+// Adopt makes the models of succeeded jobs durable that are not, until ctx ends.
+func (s Models) Adopt(ctx context.Context) {
 	retries := map[string]backoffState{}
 	var arrived time.Time
-	for ctxtime.Sleep(l.ctx, copyEvery) == nil {
-		l.mu.Lock()
-		if l.arrivals.last[0] != arrived { // the new worker may have some
-			arrived, retries = l.arrivals.last[0], map[string]backoffState{}
+	for ctxtime.Sleep(ctx, copyEvery) == nil {
+		if last := s.Workers.LastArrival(); last != arrived { // the new worker may have some
+			arrived, retries = last, map[string]backoffState{}
 		}
-		l.mu.Unlock()
-		for _, j := range l.c.fsm.jobs() {
-			if !j.LacksModel() || !retries[j.ID].due() || l.ctx.Err() != nil {
+		for _, j := range s.recentJobs() {
+			if !j.LacksModel() || !retries[j.ID].due() || ctx.Err() != nil {
 				continue
 			}
-			model, parts, err := l.fetchModel(l.ctx, j)
-			if now, gone := l.c.fsm.job(j.ID); gone != nil || !now.LacksModel() { // a restore was faster
+			model, parts, err := s.fetchModel(ctx, j)
+			if now, gone := s.job(j.ID); gone != nil || !now.LacksModel() { // a restore was faster
 				continue
 			}
 			if err == nil {
-				err = l.c.commitBlob(l.ctx, stored(j, model, parts))
+				err = s.commitBlob(ctx, stored(j, model, parts))
 			}
 			if retries[j.ID] = retries[j.ID].failed(); err == nil {
-				l.log.Info("model adopted", zap.String("job", j.ID))
+				s.log.Info("model adopted", zap.String("job", j.ID))
 			}
 		}
 	}
 }
 
 // fetchModel makes sure that this node has an intact copy of the model of a succeeded job, or else of the parts that it returns.
-func (l *leader) fetchModel(ctx context.Context, j *cluster.Job) (blobstore.File, []cluster.Blob, error) {
+func (s Models) fetchModel(ctx context.Context, j *cluster.Job) (blobstore.File, []cluster.Blob, error) {
 	if model := blobstore.File(j.Model); model.SHA256 != "" {
-		if err := l.c.outputs.fetch(ctx, j.ID, model, blobstore.FilesOf(toParts(j.ModelParts))...); !errors.Is(err, blobstore.ErrAbsent) {
+		if err := s.outputs.fetch(ctx, j.ID, model, blobstore.FilesOf(toParts(j.ModelParts))...); !errors.Is(err, blobstore.ErrAbsent) {
 			return model, j.ModelParts, err
 		}
 	}
-	return l.adoptModel(ctx, j)
+	return s.adoptModel(ctx, j)
 }
 
 // adoptModel is fetchModel from the workers, and through them from S3.
-func (l *leader) adoptModel(ctx context.Context, j *cluster.Job) (model blobstore.File, parts []cluster.Blob, err error) {
-	if len(j.ModelParts) > 0 && l.adoptParts(ctx, j) == nil {
+func (s Models) adoptModel(ctx context.Context, j *cluster.Job) (model blobstore.File, parts []cluster.Blob, err error) {
+	if len(j.ModelParts) > 0 && s.adoptParts(ctx, j) == nil {
 		return blobstore.File(j.Model), j.ModelParts, nil
 	}
-	err = l.fromWorkers(ctx, j, nil, func(f blobstore.File, r io.Reader) error {
+	err = s.fromWorkers(ctx, j, nil, func(f blobstore.File, r io.Reader) error {
 		model = f
-		return l.c.data.store.Put(ctx, f, r)
+		return s.Blobs.Put(ctx, f, r)
 	})
 	return model, nil, err
 }
 
 // adoptParts takes the parts of a model that this node lacks from workers.
-func (l *leader) adoptParts(ctx context.Context, j *cluster.Job) error {
-	store := l.c.data.store
+func (s Models) adoptParts(ctx context.Context, j *cluster.Job) error {
+	store := s.Blobs
 	for _, part := range store.Missing(blobstore.FilesOf(toParts(j.ModelParts))) {
-		if err := l.fromWorkers(ctx, j, part.Part(), func(f blobstore.File, r io.Reader) error { return store.Put(ctx, f, r) }); err != nil {
+		if err := s.fromWorkers(ctx, j, part.Part(), func(f blobstore.File, r io.Reader) error { return store.Put(ctx, f, r) }); err != nil {
 			return err
 		}
 	}
@@ -89,16 +87,16 @@ func (l *leader) adoptParts(ctx context.Context, j *cluster.Job) error {
 
 // fromWorkers calls use with one copy of a job's model, or of a part of it, after the other, until it returns nil.
 // Reading a damaged copy ends with an error.
-func (l *leader) fromWorkers(ctx context.Context, j *cluster.Job, part *pb.FilePart, use func(blobstore.File, io.Reader) error) error {
-	if err := l.awaitAny(ctx, j.Members); err != nil {
+func (s Models) fromWorkers(ctx context.Context, j *cluster.Job, part *pb.FilePart, use func(blobstore.File, io.Reader) error) error {
+	holders, err := s.Workers.Holders(ctx, j)
+	if err != nil {
 		return err
 	}
 	var errs []error
-	holders := l.holders(j)
-	for i, m := range slices.Concat(holders, l.sampleWorkers(1, j.Labels)) {
+	for i, m := range slices.Concat(holders, s.Workers.Sample(1, j.Labels)) {
 		err, inS3 := errors.New("not alive"), i >= len(holders)
-		if address := l.addressOf(m.Worker); address != "" {
-			err = l.c.readModel(ctx, m.Worker, address, j, &pb.FetchModelRequest{JobId: j.Key, Copy: inS3, Part: part}, use)
+		if m.Address != "" {
+			err = s.readModel(ctx, m.Worker, m.Address, j, &pb.FetchModelRequest{JobId: j.Key, Copy: inS3, Part: part}, use)
 		}
 		switch {
 		case err == nil:
@@ -112,8 +110,8 @@ func (l *leader) fromWorkers(ctx context.Context, j *cluster.Job, part *pb.FileP
 	return cmp.Or(errors.Join(errs...), blobstore.ErrAbsent)
 }
 
-func (c *Coordinator) readModel(ctx context.Context, worker, address string, j *cluster.Job, r *pb.FetchModelRequest, use func(blobstore.File, io.Reader) error) error {
-	conn, err := c.connTo(worker, address)
+func (s Models) readModel(ctx context.Context, worker, address string, j *cluster.Job, r *pb.FetchModelRequest, use func(blobstore.File, io.Reader) error) error {
+	conn, err := s.conf.DialWorker(worker, address)
 	if err != nil {
 		return err
 	}
@@ -143,17 +141,4 @@ func (c *Coordinator) readModel(ctx context.Context, worker, address string, j *
 		return blobstore.ErrDiffers
 	}
 	return use(f, f.Verify(io.MultiReader(bytes.NewReader(first.Data), rest)))
-}
-
-// holders returns the last members of a job, and other workers that have files of it.
-func (l *leader) holders(j *cluster.Job) []cluster.Member {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	all := slices.Clone(j.Members)
-	for id, s := range l.sessions {
-		if _, ok := s.saved[j.Key]; ok && j.Member(id) == nil {
-			all = append(all, cluster.Member{Worker: id})
-		}
-	}
-	return all
 }

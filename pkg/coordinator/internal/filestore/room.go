@@ -1,4 +1,4 @@
-package coordinator
+package filestore
 
 import (
 	"cmp"
@@ -28,11 +28,11 @@ func modelBytes(parameters int64, c cost.Job) int64 {
 	return 2*parameters + min(2*parameters, int64(c.StateBytes/2))
 }
 
-// ensureRoom returns blobstore.ErrFull unless the store has room for the model of a job, besides those of the jobs
+// EnsureRoom returns blobstore.ErrFull unless the store has room for the model of a job, besides those of the jobs
 // that have not ended. A base counts once, and not at all if the store keeps it already.
-func (c *Coordinator) ensureRoom(op *cluster.Submit) error {
+func (s *Store) EnsureRoom(op *cluster.Submit) error {
 	counted := map[string]bool{} // by Base.ID
-	for _, j := range c.fsm.allJobs() {
+	for _, j := range s.allJobs() {
 		if len(j.BaseBlobs()) > 0 && !j.ModelLost || !j.Phase.Ended() && blobstore.IsID(j.DataRoot) {
 			counted[j.Base.ID] = true
 		}
@@ -45,7 +45,7 @@ func (c *Coordinator) ensureRoom(op *cluster.Submit) error {
 		return modelBytes(parameters, job)
 	}
 	var promised int64
-	for _, j := range c.fsm.jobs() {
+	for _, j := range s.recentJobs() {
 		if op.RequestID != "" && j.RequestID == op.RequestID {
 			return nil
 		}
@@ -54,40 +54,40 @@ func (c *Coordinator) ensureRoom(op *cluster.Submit) error {
 		}
 	}
 	own := need(op.Parameters, op.Cost, op.Base)
-	short := c.freeRoom(own + promised)
+	short := s.freeRoom(own + promised)
 	if short <= 0 {
 		return nil
 	}
 	return fmt.Errorf("%w: the model takes %s, and coordinator %s has %s left, of which jobs that have not ended need %s. %s",
-		blobstore.ErrFull, blobstore.Bytes(own), c.conf.ID, blobstore.Bytes(max(own+promised-short, 0)), blobstore.Bytes(promised), c.whatToDelete())
+		blobstore.ErrFull, blobstore.Bytes(own), s.conf.ID, blobstore.Bytes(max(own+promised-short, 0)), blobstore.Bytes(promised), s.whatToDelete())
 }
 
 // freeRoom deletes losing trials until a number of bytes fit into the store, and returns how many still do not.
-func (c *Coordinator) freeRoom(need int64) (short int64) {
-	if short = need - c.data.store.Room(); short <= 0 || c.leading.Load() == nil {
+func (s *Store) freeRoom(need int64) (short int64) {
+	if short = need - s.Blobs.Room(); short <= 0 || !s.leads() {
 		return short
 	}
-	for _, j := range c.fsm.clone().LosingTrials() {
+	for _, j := range s.state().LosingTrials() {
 		if short <= 0 {
 			break
 		}
-		if _, err := c.propose(&cluster.Delete{Job: j.ID}); err == nil {
-			c.log.Info("job deleted", zap.String("job", j.ID), zap.String("reason", "it has lost its search, and the blob store is full"))
+		if _, err := s.conf.Propose(&cluster.Delete{Job: j.ID}); err == nil {
+			s.log.Info("job deleted", zap.String("job", j.ID), zap.String("reason", "it has lost its search, and the blob store is full"))
 			short -= j.StoredBytes()
 		}
 	}
-	c.outputs.collect()
-	return need - c.data.store.Room()
+	s.outputs.collect()
+	return need - s.Blobs.Room()
 }
 
 // whatToDelete names the jobs and datasets that take the most space.
-func (c *Coordinator) whatToDelete() string {
+func (s *Store) whatToDelete() string {
 	type item struct {
 		name, about string
 		bytes, base int64
 	}
 	var jobs, datasets []item
-	state := c.fsm.clone()
+	state := s.state()
 	for _, j := range state.Jobs() {
 		if j.Phase.Ended() && j.StoredBytes() > 0 {
 			it := item{j.ID, strings.TrimSuffix(string(j.Phase)+", "+j.Owner, ", "), j.StoredBytes(), 0}
@@ -122,27 +122,21 @@ func (c *Coordinator) whatToDelete() string {
 // files is the Files service of a coordinator.
 type files struct {
 	blobstore.Server
-	c *Coordinator
+	s *Store
 }
 
 // Missing makes room for an upload, or says how users can.
 func (f *files) Missing(ctx context.Context, r *pb.MissingRequest) (*pb.MissingResponse, error) {
 	answer, err := f.Server.Missing(ctx, r)
-	if status.Code(err) != codes.ResourceExhausted || f.c.conf.SentData < 0 {
+	if status.Code(err) != codes.ResourceExhausted || f.s.conf.Limit < 0 {
 		return answer, err
 	}
 	var need int64
 	for _, file := range f.Store.Missing(blobstore.FilesOf(r.Files)) {
 		need += file.Size
 	}
-	if f.c.freeRoom(need) <= 0 {
+	if f.s.freeRoom(need) <= 0 {
 		return f.Server.Missing(ctx, r)
 	}
-	return nil, status.Errorf(codes.ResourceExhausted, "%s. %s", status.Convert(err).Message(), f.c.whatToDelete())
-}
-
-// disk describes the disk of this node.
-func (c *Coordinator) disk() *pb.Disk {
-	free, total := c.conf.Faults.DiskSpace(c.conf.DataDir)
-	return &pb.Disk{FreeBytes: free, TotalBytes: total}
+	return nil, status.Errorf(codes.ResourceExhausted, "%s. %s", status.Convert(err).Message(), f.s.whatToDelete())
 }

@@ -1,4 +1,4 @@
-package coordinator
+package filestore
 
 import (
 	"cmp"
@@ -34,8 +34,7 @@ const (
 // the replicated state names, and deletes the others. A file is pinned from before its commit
 // until no job and no lease refers to it.
 type outputs struct {
-	c     *Coordinator
-	store *blobstore.Store
+	*node
 
 	mu     sync.Mutex // guards leases, and orders pins and deletions
 	leases map[lease]leased
@@ -63,9 +62,9 @@ func (r backoffState) failed() backoffState {
 	return backoffState{time.Now().Add(pause), pause}
 }
 
-func newOutputs(c *Coordinator) *outputs {
-	o := &outputs{c: c, store: c.data.store, leases: map[lease]leased{}}
-	for _, hash := range o.store.Pinned() {
+func newOutputs(n *node) *outputs {
+	o := &outputs{node: n, leases: map[lease]leased{}}
+	for _, hash := range o.Blobs.Pinned() {
 		o.leases[lease{hash: hash}] = leased{since: time.Now()}
 	}
 	return o
@@ -79,13 +78,13 @@ func (o *outputs) fetch(ctx context.Context, job string, f blobstore.File, parts
 	if err := o.pin(job, f, parts); err != nil {
 		return err
 	}
-	return o.store.FetchFiles(ctx, parts, o.c.data.sources(nil))
+	return o.Blobs.FetchFiles(ctx, parts, o.sources(nil))
 }
 
 func (o *outputs) pin(job string, f blobstore.File, parts []blobstore.File) (err error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if j, err := o.c.fsm.job(job); err != nil || !refersTo(j, parts) {
+	if j, err := o.job(job); err != nil || !refersTo(j, parts) {
 		o.leases[lease{job, f.SHA256}] = leased{time.Now(), parts}
 	}
 	own := slices.DeleteFunc(slices.Collect(maps.Keys(o.leases)), func(l lease) bool { return l.job != job })
@@ -93,7 +92,7 @@ func (o *outputs) pin(job string, f blobstore.File, parts []blobstore.File) (err
 		delete(o.leases, slices.MinFunc(own, func(a, b lease) int { return o.leases[a].since.Compare(o.leases[b].since) }))
 	}
 	for _, part := range parts {
-		err = cmp.Or(err, o.store.Pin(part))
+		err = cmp.Or(err, o.Blobs.Pin(part))
 	}
 	return err
 }
@@ -108,35 +107,29 @@ func refersTo(j *cluster.Job, files []blobstore.File) bool {
 func (o *outputs) run(ctx context.Context) {
 	var loops sync.WaitGroup
 	defer loops.Wait()
-	loops.Go(func() { o.keepRepaired(ctx, copyEvery, o.c.fsm.jobs, o.store.Keeps) })
+	loops.Go(func() { o.keepRepaired(ctx, copyEvery, o.recentJobs, o.Blobs.Keeps) })
 	loops.Go(func() {
-		o.keepRepaired(ctx, inspectEvery, o.c.fsm.allJobs, func(f blobstore.File) bool { return o.store.Keeps(f) && o.store.HasFile(f) })
+		o.keepRepaired(ctx, inspectEvery, o.allJobs, func(f blobstore.File) bool { return o.Blobs.Keeps(f) && o.Blobs.HasFile(f) })
 	})
 	loops.Go(func() {
-		for ctxtime.Sleep(ctx, max(copyEvery, time.Duration(len(o.c.fsm.archived()))*collectPerJob)) == nil {
-			if o.c.current() {
+		for ctxtime.Sleep(ctx, max(copyEvery, time.Duration(len(read(o.node, (*cluster.State).Archived)))*collectPerJob)) == nil {
+			if o.current() {
 				o.collect()
 			}
 		}
 	})
 	for wait := scrubFirst; ctxtime.Sleep(ctx, wait) == nil; wait = scrubEvery {
-		if err := o.store.Scrub(ctx); err != nil && ctx.Err() == nil {
-			o.c.log.Warn("cannot verify the blob store", zap.Error(err))
+		if err := o.Blobs.Scrub(ctx); err != nil && ctx.Err() == nil {
+			o.log.Warn("cannot verify the blob store", zap.Error(err))
 		}
 	}
-}
-
-// current reports whether this node has a leader and has applied what it knows to be committed.
-func (c *Coordinator) current() bool {
-	committed := c.raft.CommitIndex()
-	return c.leaderAddress() != "" && committed > 0 && c.raft.AppliedIndex() >= committed && c.raft.WriteError() == nil
 }
 
 // keepRepaired calls repair regularly until ctx ends.
 func (o *outputs) keepRepaired(ctx context.Context, every time.Duration, jobs func() []*cluster.Job, has func(blobstore.File) bool) {
 	var retries map[cluster.Blob]backoffState
 	for ctxtime.Sleep(ctx, every) == nil {
-		if o.c.current() {
+		if o.current() {
 			retries = o.repair(ctx, jobs(), has, retries)
 		}
 	}
@@ -155,7 +148,7 @@ func (o *outputs) repair(ctx context.Context, jobs []*cluster.Job, has func(blob
 			default:
 				if err := o.copy(ctx, j, b); err != nil {
 					if retries[b] = last.failed(); last.pause == 0 && ctx.Err() == nil {
-						o.c.log.Warn("cannot copy a checkpoint or model", zap.String("job", j.ID), zap.Error(err))
+						o.log.Warn("cannot copy a checkpoint or model", zap.String("job", j.ID), zap.Error(err))
 					}
 				}
 			}
@@ -166,12 +159,12 @@ func (o *outputs) repair(ctx context.Context, jobs []*cluster.Job, has func(blob
 
 // copy fetches a file that a job refers to. The leader records it if no coordinator has one.
 func (o *outputs) copy(ctx context.Context, j *cluster.Job, b cluster.Blob) error {
-	if err := o.store.Pin(blobstore.File(b)); err != nil {
+	if err := o.Blobs.Pin(blobstore.File(b)); err != nil {
 		return err
 	}
-	err := o.store.FetchFile(ctx, blobstore.File(b), o.c.data.sources(nil))
-	if errors.Is(err, blobstore.ErrLost) && o.c.leading.Load() != nil && !j.LacksModel() {
-		_, refused := o.c.propose(&cluster.Lost{Job: j.ID, Blob: b})
+	err := o.Blobs.FetchFile(ctx, blobstore.File(b), o.sources(nil))
+	if errors.Is(err, blobstore.ErrLost) && o.leads() && !j.LacksModel() {
+		_, refused := o.conf.Propose(&cluster.Lost{Job: j.ID, Blob: b})
 		err = errors.Join(err, refused)
 	}
 	return err
@@ -182,14 +175,14 @@ func (o *outputs) collect() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	needed := map[string]bool{}
-	for _, j := range o.c.fsm.allJobs() {
+	for _, j := range o.allJobs() {
 		for _, b := range j.Blobs() {
 			needed[b.SHA256] = true
 			delete(o.leases, lease{hash: b.SHA256})
 		}
 	}
 	for l, files := range o.leases {
-		j, err := o.c.fsm.job(l.job)
+		j, err := o.job(l.job)
 		if time.Since(files.since) > leaseTime || err == nil && (refersTo(j, files.parts) || j.Phase == cluster.Succeeded && j.WeightsSHA != l.hash) {
 			delete(o.leases, l)
 			continue
@@ -199,12 +192,12 @@ func (o *outputs) collect() {
 			needed[f.SHA256] = true
 		}
 	}
-	for _, hash := range o.store.Pinned() {
+	for _, hash := range o.Blobs.Pinned() {
 		if needed[hash] {
 			continue
 		}
-		if err := o.store.Unpin(hash); err != nil {
-			o.c.log.Warn("cannot delete a checkpoint or model", zap.String("sha256", hash), zap.Error(err))
+		if err := o.Blobs.Unpin(hash); err != nil {
+			o.log.Warn("cannot delete a checkpoint or model", zap.String("sha256", hash), zap.Error(err))
 		}
 	}
 }

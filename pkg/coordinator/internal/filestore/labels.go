@@ -1,4 +1,4 @@
-package coordinator
+package filestore
 
 import (
 	"fmt"
@@ -9,22 +9,22 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 )
 
-// copiedLabels returns the labels of the named datasets that have a file of an upload, and a note for each. A user
+// CopiedLabels returns the labels of the named datasets that have a file of an upload, and a note for each. A user
 // who has a copy of a private file may send it without knowing, as `lockstep verify` does. The job's own dataset is left out.
-func (c *Coordinator) copiedLabels(upload, dataset string) (required string, notes []string, err error) {
+func (s *Store) CopiedLabels(upload, dataset string) (required string, notes []string, err error) {
 	var sent map[blobstore.File]bool
-	for _, d := range c.fsm.clone().DataSets() {
+	for _, d := range s.state().DataSets() {
 		own := slices.ContainsFunc(d.Versions, func(v cluster.DataVersion) bool { return cluster.DataRef(d.Name, v.Number) == dataset })
 		if d.Labels == "" || own {
 			continue
 		}
 		if sent == nil {
-			if sent, err = c.filesOf(upload); err != nil {
+			if sent, err = s.filesOf(upload); err != nil {
 				return "", nil, err
 			}
 		}
 		if slices.ContainsFunc(d.Versions, func(v cluster.DataVersion) bool {
-			files, _ := c.data.store.Files(v.Root) // none if the dataset is lost
+			files, _ := s.Blobs.Files(v.Root) // none if the dataset is lost
 			return slices.ContainsFunc(files, func(f blobstore.File) bool { return sent[f] })
 		}) {
 			required = labels.Union(required, d.Labels)
@@ -35,8 +35,8 @@ func (c *Coordinator) copiedLabels(upload, dataset string) (required string, not
 }
 
 // filesOf returns the set of the files in a list that are not empty.
-func (c *Coordinator) filesOf(list string) (map[blobstore.File]bool, error) {
-	files, err := c.data.store.Files(list)
+func (s *Store) filesOf(list string) (map[blobstore.File]bool, error) {
+	files, err := s.Blobs.Files(list)
 	set := make(map[blobstore.File]bool, len(files))
 	for _, f := range files {
 		set[f] = f.Size > 0

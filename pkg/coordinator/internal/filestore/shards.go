@@ -1,4 +1,4 @@
-package coordinator
+package filestore
 
 import (
 	"bytes"
@@ -7,7 +7,6 @@ import (
 	"encoding/json"
 	"errors"
 	"io/fs"
-	"path/filepath"
 
 	"go.uber.org/zap"
 	"google.golang.org/grpc/codes"
@@ -22,33 +21,28 @@ import (
 // blob stores of a quorum, and then Raft names their list. They stay until no job names them, or until no
 // unfinished job does and the space is needed. Shards can be made again from the data files, so a job runs without them too.
 
-// preparedDir returns the directory for prepared datasets.
-func (c Config) preparedDir() string {
-	return cmp.Or(c.ImageCache, filepath.Join(c.DataDir, "prepared"))
-}
-
-// clearPrepared empties the cache in DataDir, whose disk the blob store needs.
-func (c *Coordinator) clearPrepared() {
-	if c.conf.ImageCache != "" {
+// clearPrepared empties the cache of prepared datasets, whose disk the blob store needs.
+func (s *Store) clearPrepared() {
+	if s.conf.KeepPrepared {
 		return
 	}
-	if err := datacache.Dir(c.conf.preparedDir()).Clear(); err != nil {
-		c.log.Warn("cannot empty the cache of prepared datasets", zap.Error(err))
+	if err := datacache.Dir(s.conf.Prepared).Clear(); err != nil {
+		s.log.Warn("cannot empty the cache of prepared datasets", zap.Error(err))
 	}
 }
 
-// storeShards makes the shards of a checked job durable, and names them in its command. If the stores have
+// StoreShards makes the shards of a checked job durable, and names them in its command. If the stores have
 // no room, it adds a warning to the command instead. Call release after proposing it. The error is a gRPC status.
-func (c *Coordinator) storeShards(ctx context.Context, op *cluster.Submit) (release func(), err error) {
+func (s *Store) StoreShards(ctx context.Context, op *cluster.Submit) (release func(), err error) {
 	names := shardNames(op)
-	if c.conf.SharedCache || len(names) == 0 {
+	if s.conf.SharedCache || len(names) == 0 {
 		return func() {}, nil
 	}
 	progress.Report(ctx, "storing shards", 0, 0)
-	defer c.data.store.HoldList(op.DataRoot)() // no job names the upload yet, and its shards must not evict it
-	id, release, err := c.data.store.PutShards(ctx, names, datacache.Dir(c.conf.preparedDir()).ShardPath)
+	defer s.Blobs.HoldList(op.DataRoot)() // no job names the upload yet, and its shards must not evict it
+	id, release, err := s.Blobs.PutShards(ctx, names, datacache.Dir(s.conf.Prepared).ShardPath)
 	if err == nil {
-		if err = c.replicateList(ctx, id); err == nil {
+		if err = s.replicateList(ctx, id); err == nil {
 			op.Shards = id
 			return release, nil
 		}
@@ -57,12 +51,12 @@ func (c *Coordinator) storeShards(ctx context.Context, op *cluster.Submit) (rele
 		}
 	}
 	if ctx.Err() != nil {
-		return nil, c.toStatus(ctx.Err())
+		return nil, s.conf.Status(ctx.Err())
 	}
-	c.log.Warn("cannot store the shards of a job", zap.String("name", op.Name), zap.Error(err))
+	s.log.Warn("cannot store the shards of a job", zap.String("name", op.Name), zap.Error(err))
 	why := status.Convert(err).Message()
 	if errors.Is(err, fs.ErrNotExist) {
-		why = "the cache of prepared datasets of coordinator " + c.conf.ID + " is full or cannot be written"
+		why = "the cache of prepared datasets of coordinator " + s.conf.ID + " is full or cannot be written"
 	}
 	op.Notes = append(op.Notes, "warning: the coordinators cannot store the dataset's shards, so each worker reads all data files: "+why)
 	return func() {}, nil
@@ -96,7 +90,7 @@ func listedShards(text []byte) (shards []struct{ SHA256 string }) {
 // unfinished job shares stay.
 func (d *data) dropUnnamedShards() {
 	named := map[string]bool{}
-	for _, j := range d.c.fsm.jobs() {
+	for _, j := range d.recentJobs() {
 		if j.Shards != "" {
 			named[j.Shards] = true
 		}
@@ -105,8 +99,8 @@ func (d *data) dropUnnamedShards() {
 		if named[id] {
 			continue
 		}
-		if err := d.store.Drop(id); err != nil {
-			d.c.log.Warn("cannot delete the shards of a deleted job", zap.Error(err))
+		if err := d.Blobs.Drop(id); err != nil {
+			d.log.Warn("cannot delete the shards of a deleted job", zap.Error(err))
 		}
 	}
 	d.shardLists = named

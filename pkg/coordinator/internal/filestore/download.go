@@ -1,4 +1,4 @@
-package coordinator
+package filestore
 
 import (
 	"cmp"
@@ -18,7 +18,6 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
 	"github.com/lockstep-ml/lockstep/internal/delta"
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
-	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -32,79 +31,67 @@ const (
 	relayTimeout = 4 * downloadKeepalive
 )
 
-// Download sends the model of a job or of the winner of a search, after verifying it and, if necessary,
-// repairing it from another copy.
-func (s *jobs) Download(r *pb.DownloadRequest, stream pb.Jobs_DownloadServer) error {
-	l, err := s.leader()
-	if err != nil {
-		return err
-	}
-	j, err := s.c.modelJob(r.JobId)
-	if err != nil {
-		return s.c.toStatus(err)
-	}
-	if err := userOf(stream.Context()).checkModel(j); err != nil {
-		return err
-	}
-	if j.Phase != cluster.Succeeded {
-		return status.Errorf(codes.FailedPrecondition, "job %s is %s: its model will be available once it has succeeded", j.ID, j.Phase)
-	}
-	if r.BaseSha256 != "" && userOf(stream.Context()).Role < secure.Admin {
-		return status.Error(codes.PermissionDenied, "only administrators may download the files of a base")
-	}
+// Models serves the models of succeeded jobs on the leader, which can also get them from workers.
+type Models struct {
+	*Store
+	Workers Workers
+}
+
+// Download sends the model of a job, after verifying it and, if necessary, repairing it from another copy.
+func (s Models) Download(j *cluster.Job, r *pb.DownloadRequest, stream pb.Jobs_DownloadServer) (err error) {
 	var f blobstore.File
 	var content io.ReadCloser
-	keepAlive(stream, func() { f, content, err = l.openModel(stream.Context(), j, r) })
+	keepAlive(stream, func() { f, content, err = s.openModel(stream.Context(), j, r) })
 	if errors.Is(err, blobstore.ErrFull) {
-		return s.c.toStatus(l.relayModel(j, r, stream))
+		return s.conf.Status(s.relayModel(j, r, stream))
 	}
 	if err != nil {
-		return s.c.noModel(j, err)
+		return s.noModel(j, err)
 	}
 	defer content.Close()
-	return s.c.toStatus(sendModel(j, f, content, stream))
+	return s.conf.Status(sendModel(j, f, content, stream))
 }
 
 // storedModels implements the StoredModels service.
 type storedModels struct {
 	pb.UnimplementedStoredModelsServer
-	c *Coordinator
+	*Store
 }
 
 // Download sends a model from this node's store, for the leader, which has checked the user.
 func (s *storedModels) Download(r *pb.DownloadRequest, stream pb.StoredModels_DownloadServer) error {
-	j, err := s.c.fsm.job(r.JobId)
+	j, err := s.job(r.JobId)
 	if err != nil {
-		return s.c.toStatus(err)
+		return s.conf.Status(err)
 	}
 	var f blobstore.File
 	var content io.ReadCloser
-	if keepAlive(stream, func() { f, content, err = s.c.openStored(stream.Context(), j, r) }); err != nil {
-		return s.c.toStatus(err)
+	if keepAlive(stream, func() { f, content, err = s.openStored(stream.Context(), j, r) }); err != nil {
+		return s.conf.Status(err)
 	}
 	defer content.Close()
-	return s.c.toStatus(sendModel(j, f, content, stream))
+	return s.conf.Status(sendModel(j, f, content, stream))
 }
 
 // openModel is openStored, except that it asks the workers for what no coordinator has.
-func (l *leader) openModel(ctx context.Context, j *cluster.Job, r *pb.DownloadRequest) (blobstore.File, io.ReadCloser, error) {
-	f, content, err := l.c.openStored(ctx, j, r)
+func (s Models) openModel(ctx context.Context, j *cluster.Job, r *pb.DownloadRequest) (blobstore.File, io.ReadCloser, error) {
+	f, content, err := s.openStored(ctx, j, r)
 	if !errors.Is(err, blobstore.ErrAbsent) {
 		return f, content, err
 	}
-	model, parts, failed := l.adoptModel(ctx, j)
+	model, parts, failed := s.adoptModel(ctx, j)
 	if failed == nil && parts == nil && r.BaseSha256 == "" {
-		content, err = l.c.data.store.Read(model)
+		content, err = s.Blobs.Read(model)
 		return model, content, err
 	}
-	if f, content, err = l.c.openStored(ctx, j, r); err != nil { // the part that is asked for may have arrived
+	if f, content, err = s.openStored(ctx, j, r); err != nil { // the part that is asked for may have arrived
 		err = errors.Join(err, failed)
 	}
 	return f, content, err
 }
 
 // openStored returns the file that a download asks for. It verifies and repairs only the stored files that it needs.
-func (c *Coordinator) openStored(ctx context.Context, j *cluster.Job, r *pb.DownloadRequest) (blobstore.File, io.ReadCloser, error) {
+func (s *Store) openStored(ctx context.Context, j *cluster.Job, r *pb.DownloadRequest) (blobstore.File, io.ReadCloser, error) {
 	files, whole := j.ModelBlobs(), false
 	switch {
 	case r.BaseSha256 != "":
@@ -118,28 +105,28 @@ func (c *Coordinator) openStored(ctx context.Context, j *cluster.Job, r *pb.Down
 		return blobstore.File{}, nil, blobstore.ErrAbsent
 	}
 	model, f := blobstore.File(j.Model), blobstore.File(files[0])
-	if err := c.outputs.fetch(ctx, j.ID, model, blobstore.FilesOf(toParts(files))...); err != nil {
+	if err := s.outputs.fetch(ctx, j.ID, model, blobstore.FilesOf(toParts(files))...); err != nil {
 		return f, nil, err
 	}
 	if whole && len(j.ModelParts) > 0 {
-		content, err := c.joinModel(j)
+		content, err := s.joinModel(j)
 		return model, content, err
 	}
-	content, err := c.data.store.Read(f)
+	content, err := s.Blobs.Read(f)
 	return f, content, err
 }
 
 // joinModel returns the self-contained model of a job whose parts are here. Reading a wrong one ends with an error.
-func (c *Coordinator) joinModel(j *cluster.Job) (io.ReadCloser, error) {
-	file, err := c.data.store.OpenUnverified(blobstore.File(j.ModelParts[0]))
+func (s *Store) joinModel(j *cluster.Job) (io.ReadCloser, error) {
+	file, err := s.Blobs.OpenUnverified(blobstore.File(j.ModelParts[0]))
 	if err != nil {
 		return nil, err
 	}
 	model, err := delta.Join(file, func(b delta.Base) (*os.File, error) {
 		switch {
 		case slices.Contains(j.BaseBlobs(), cluster.Blob(b.File)):
-			return c.data.store.OpenUnverified(b.File)
-		case j.Base.InPlace && c.conf.BaseInPlace:
+			return s.Blobs.OpenUnverified(b.File)
+		case j.Base.InPlace && s.conf.BaseInPlace:
 			return b.Open(nil, b.Path)
 		}
 		return nil, delta.ErrNoBase
@@ -153,9 +140,9 @@ func (c *Coordinator) joinModel(j *cluster.Job) (io.ReadCloser, error) {
 	}{blobstore.File(j.Model).Verify(model), model}, nil
 }
 
-func (c *Coordinator) noModel(j *cluster.Job, err error) error {
+func (s *Store) noModel(j *cluster.Job, err error) error {
 	remedy := "start the machines that had it, or submit the job again, which gives the same model"
-	if len(j.BaseBlobs()) > 0 && c.data.store.HasFile(blobstore.File(j.ModelParts[0])) {
+	if len(j.BaseBlobs()) > 0 && s.Blobs.HasFile(blobstore.File(j.ModelParts[0])) {
 		remedy = "its base is missing; `lockstep download --without-base` gives the rest, which works with your own copy of the base"
 	}
 	return status.Errorf(codes.FailedPrecondition, "no machine has an intact copy of the model of %s now (%s): %s", j.ID, strings.ReplaceAll(err.Error(), "\n", "; "), remedy)
@@ -176,9 +163,9 @@ func keepAlive(stream pb.Jobs_DownloadServer, work func()) {
 }
 
 // relayModel sends the model from another machine, because this one has no room for it.
-func (l *leader) relayModel(j *cluster.Job, r *pb.DownloadRequest, stream pb.Jobs_DownloadServer) error {
+func (s Models) relayModel(j *cluster.Job, r *pb.DownloadRequest, stream pb.Jobs_DownloadServer) error {
 	var errs []error
-	for _, from := range l.c.data.sources(nil) {
+	for _, from := range s.sources(nil) {
 		began, err := relayFrom(from, &pb.DownloadRequest{JobId: j.ID, WithoutBase: r.WithoutBase, BaseSha256: r.BaseSha256}, stream)
 		if err == nil || began { // no other machine can take over
 			return err
@@ -186,15 +173,15 @@ func (l *leader) relayModel(j *cluster.Job, r *pb.DownloadRequest, stream pb.Job
 		errs = append(errs, fmt.Errorf("%s: %s", from.Address, status.Convert(err).Message()))
 	}
 	if r.BaseSha256 != "" {
-		return l.c.noModel(j, errors.Join(append(errs, blobstore.ErrFull)...))
+		return s.noModel(j, errors.Join(append(errs, blobstore.ErrFull)...))
 	}
 	var sent error
-	err := l.fromWorkers(stream.Context(), j, nil, func(f blobstore.File, r io.Reader) error {
+	err := s.fromWorkers(stream.Context(), j, nil, func(f blobstore.File, r io.Reader) error {
 		sent = sendModel(j, f, r, stream)
 		return nil
 	})
 	if err != nil {
-		return l.c.noModel(j, errors.Join(append(errs, err)...))
+		return s.noModel(j, errors.Join(append(errs, err)...))
 	}
 	return sent
 }

@@ -1,4 +1,4 @@
-package coordinator
+package filestore
 
 import (
 	"context"
@@ -7,6 +7,7 @@ import (
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/lockstep-ml/lockstep/internal/base/labels"
 	"github.com/lockstep-ml/lockstep/internal/base/suggest"
@@ -18,18 +19,11 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// datasets implements the DataSets service. Its handlers run only on the leader.
-type datasets struct {
-	pb.UnimplementedDataSetsServer
-	jobs *jobs
-	c    *Coordinator
-}
+// ErrUnsent answers requests with the data root blobstore.Unsent.
+var ErrUnsent = intake.Missing(errors.New("the data must be sent first"))
 
-// Add registers files that have arrived at any coordinator, once this one has them too.
-func (s *datasets) Add(ctx context.Context, r *pb.AddDataRequest) (*pb.AddDataResponse, error) {
-	if _, err := s.jobs.leader(); err != nil {
-		return nil, err
-	}
+// AddData registers files that have arrived at any coordinator, once this one has them too.
+func (s *Store) AddData(ctx context.Context, r *pb.AddDataRequest) (*pb.AddDataResponse, error) {
 	name, err := pathscope.ParseName(r.Name)
 	if err != nil {
 		return nil, status.Error(codes.InvalidArgument, err.Error())
@@ -38,14 +32,14 @@ func (s *datasets) Add(ctx context.Context, r *pb.AddDataRequest) (*pb.AddDataRe
 		if r.DataRoot != "" || r.Upload.Root != "" {
 			return nil, status.Error(codes.InvalidArgument, "data_root and upload.root must be empty: the paths in upload are those within the dataset")
 		}
-		root, err := s.c.data.store.PutList(ctx, pathscope.DataRoot(name), intake.Entries(r.Upload))
+		root, err := s.Blobs.PutList(ctx, pathscope.DataRoot(name), intake.Entries(r.Upload))
 		if err != nil {
-			return nil, s.refusal(err)
+			return nil, err
 		}
 		r = &pb.AddDataRequest{Name: r.Name, DataRoot: root, Labels: r.Labels} // forwardUnary may repeat the original
 	}
-	who := userOf(ctx)
-	op := &cluster.AddData{Name: name, Root: r.DataRoot, By: who.name, Own: who.Role <= secure.Submit}
+	who := s.conf.User(ctx)
+	op := &cluster.AddData{Name: name, Root: r.DataRoot, By: who.Name, Own: who.Role <= secure.Submit}
 	if r.Labels != nil {
 		required, err := labels.Parse(*r.Labels)
 		if op.Labels = &required; err != nil {
@@ -53,30 +47,29 @@ func (s *datasets) Add(ctx context.Context, r *pb.AddDataRequest) (*pb.AddDataRe
 		}
 	}
 	if r.DataRoot == blobstore.Unsent {
-		if err := op.Allowed(s.c.fsm.clone()); err != nil {
-			return nil, s.c.toStatus(err)
+		if err := op.Allowed(s.state()); err != nil {
+			return nil, err
 		}
-		return nil, refusal(errUnsent)
+		return nil, ErrUnsent
 	}
-	if err := s.c.data.fetchOwn(ctx, r.DataRoot); err != nil {
-		return nil, s.refusal(err)
+	if err := s.FetchOwn(ctx, r.DataRoot); err != nil {
+		return nil, err
 	}
-	has, err := s.c.data.store.Contents(name, r.DataRoot)
+	has, err := s.Blobs.Contents(name, r.DataRoot)
 	if err != nil {
 		return nil, status.Error(codes.InvalidArgument, err.Error())
 	}
-	old, err := s.c.fsm.clone().DataVersion(name, 0)
+	old, err := s.state().DataVersion(name, 0)
 	added := err != nil || old.Root != r.DataRoot
 	op.Files, op.Bytes = int64(len(has.Names)), has.Bytes
-	if err := s.c.replicateUpload(ctx, r.DataRoot); err != nil {
+	if err := s.ReplicateUpload(ctx, r.DataRoot); err != nil {
 		return nil, err
 	}
-	ref, err := s.c.propose(op)
+	ref, err := s.conf.Propose(op)
 	if err != nil {
-		return nil, s.c.toStatus(err)
+		return nil, err
 	}
-	s.jobs.wake()
-	for _, v := range s.versions() {
+	for _, v := range s.DataVersions() {
 		if cluster.DataRef(v.Name, int(v.Version)) == ref {
 			return &pb.AddDataResponse{Version: v, Added: added}, nil
 		}
@@ -84,24 +77,9 @@ func (s *datasets) Add(ctx context.Context, r *pb.AddDataRequest) (*pb.AddDataRe
 	return nil, status.Errorf(codes.Aborted, "%s was removed just now", ref)
 }
 
-// refusal returns the status of files that cannot be registered.
-func (s *datasets) refusal(err error) error {
-	if errors.As(err, new(*intake.MissingData)) {
-		return refusal(err)
-	}
-	return s.c.toStatus(err)
-}
-
-// List returns all datasets.
-func (s *datasets) List(context.Context, *pb.ListDataRequest) (*pb.ListDataResponse, error) {
-	if _, err := s.jobs.leader(); err != nil {
-		return nil, err
-	}
-	return &pb.ListDataResponse{Versions: s.versions()}, nil
-}
-
-func (s *datasets) versions() (all []*pb.DataVersion) {
-	state := s.c.fsm.clone()
+// DataVersions lists the versions of all named datasets.
+func (s *Store) DataVersions() (all []*pb.DataVersion) {
+	state := s.state()
 	users := map[string][]string{}
 	for _, j := range state.Recent() {
 		if !j.Phase.Ended() {
@@ -111,29 +89,29 @@ func (s *datasets) versions() (all []*pb.DataVersion) {
 	for _, d := range state.DataSets() {
 		for _, v := range d.Versions {
 			all = append(all, &pb.DataVersion{Name: d.Name, Version: int32(v.Number), Files: v.Files, Bytes: v.Bytes,
-				AddedAt: toTime(v.AddedAt), AddedBy: v.By, Labels: labels.List(d.Labels), Jobs: users[cluster.DataRef(d.Name, v.Number)]})
+				AddedAt: timestamppb.New(v.AddedAt), AddedBy: v.By, Labels: labels.List(d.Labels), Jobs: users[cluster.DataRef(d.Name, v.Number)]})
 		}
 	}
 	return all
 }
 
-// Remove forgets versions of a dataset. Their files are deleted soon.
-func (s *datasets) Remove(ctx context.Context, r *pb.RemoveDataRequest) (*pb.RemoveDataResponse, error) {
+// RemoveData forgets versions of a dataset. Their files are deleted soon.
+func (s *Store) RemoveData(ctx context.Context, r *pb.RemoveDataRequest) (*pb.RemoveDataResponse, error) {
 	if err := s.checkOwner(ctx, r); err != nil {
 		return nil, err
 	}
-	_, err := s.c.propose(&cluster.RemoveData{Name: r.Name, Version: int(r.Version)})
+	_, err := s.conf.Propose(&cluster.RemoveData{Name: r.Name, Version: int(r.Version)})
 	if errors.Is(err, cluster.ErrNoData) {
-		return nil, status.Error(codes.NotFound, unknownData(s.c.fsm.clone(), r.Name, int(r.Version)))
+		return nil, status.Error(codes.NotFound, unknownData(s.state(), r.Name, int(r.Version)))
 	}
-	return &pb.RemoveDataResponse{}, s.c.toStatus(err)
+	return &pb.RemoveDataResponse{}, err
 }
 
 // checkOwner returns an error if the user may remove only versions of their own, and one is another's.
-func (s *datasets) checkOwner(ctx context.Context, r *pb.RemoveDataRequest) error {
-	who := userOf(ctx)
-	for _, v := range s.versions() {
-		if v.Name == r.Name && (r.Version == 0 || v.Version == r.Version) && v.AddedBy != "" && v.AddedBy != who.name && who.Role <= secure.Submit {
+func (s *Store) checkOwner(ctx context.Context, r *pb.RemoveDataRequest) error {
+	who := s.conf.User(ctx)
+	for _, v := range s.DataVersions() {
+		if v.Name == r.Name && (r.Version == 0 || v.Version == r.Version) && v.AddedBy != "" && v.AddedBy != who.Name && who.Role <= secure.Submit {
 			return status.Errorf(codes.PermissionDenied, "%s was added by %s: ask them or an administrator to remove it", cluster.DataRef(v.Name, int(v.Version)), v.AddedBy)
 		}
 	}
@@ -157,4 +135,26 @@ func unknownData(state *cluster.State, name string, version int) string {
 		return fmt.Sprintf("the cluster has no dataset %q%s", name, near)
 	}
 	return fmt.Sprintf("the cluster has no dataset %q; it has %s", name, suggest.Shortened(names))
+}
+
+// LookUp fetches the dataset that data.name refers to, and returns its data root.
+func (s *Store) LookUp(ctx context.Context, dataName string) (_ *intake.Dataset, root string, _ error) {
+	name, version, err := pathscope.ParseData(dataName)
+	if err != nil {
+		return nil, "", err
+	}
+	state := s.state()
+	v, err := state.DataVersion(name, version)
+	if err != nil {
+		return &intake.Dataset{Unknown: unknownData(state, name, version)}, "", nil
+	}
+	ref := cluster.DataRef(name, v.Number)
+	if err := s.Fetch(ctx, v.Root, s.CopyTimeout); err != nil {
+		return nil, "", blobstore.Lost(ref, err)
+	}
+	has, err := s.Blobs.Contents(name, v.Root)
+	if err != nil {
+		return nil, "", err
+	}
+	return &intake.Dataset{Ref: ref, Files: has.Names}, v.Root, nil
 }

@@ -1,0 +1,137 @@
+package coordinator
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/lockstep-ml/lockstep/internal/intake"
+	"github.com/lockstep-ml/lockstep/internal/transport/secure"
+	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/filestore"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+// openFiles opens the stored files of this node.
+func (c *Coordinator) openFiles() (*filestore.Store, error) {
+	conf := c.conf
+	return filestore.Open(filestore.Config{
+		ID: conf.ID, Address: conf.Advertise, Dir: conf.DataDir, Limit: conf.SentData, Faults: conf.Faults, Log: c.log,
+		Prepared: conf.preparedDir(), KeepPrepared: conf.ImageCache != "", SharedCache: conf.SharedCache, BaseInPlace: conf.BaseInPlace,
+		Read: c.fsm.read, Propose: c.propose, Group: c.raft, Dial: c.conns.get, DialWorker: c.connTo, Status: c.toStatus,
+		Workers: func() filestore.Workers {
+			if l := c.leading.Load(); l != nil {
+				return fileHolders{l}
+			}
+			return nil
+		},
+		User: func(ctx context.Context) filestore.User {
+			who := userOf(ctx)
+			return filestore.User{Name: who.name, Role: who.Role}
+		},
+	})
+}
+
+// preparedDir returns the directory for prepared datasets.
+func (c Config) preparedDir() string {
+	return cmp.Or(c.ImageCache, filepath.Join(c.DataDir, "prepared"))
+}
+
+// disk describes the disk of this node.
+func (c Config) disk() *pb.Disk {
+	free, total := c.Faults.DiskSpace(c.DataDir)
+	return &pb.Disk{FreeBytes: free, TotalBytes: total}
+}
+
+// fileHolders implements filestore.Workers.
+type fileHolders struct{ *leader }
+
+func (l fileHolders) Sample(n int, labels string) []cluster.Member { return l.sampleWorkers(n, labels) }
+
+func (l fileHolders) LastArrival() time.Time {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.arrivals.last[0]
+}
+
+func (l fileHolders) Holders(ctx context.Context, j *cluster.Job) ([]cluster.Member, error) {
+	err := l.awaitAny(ctx, j.Members)
+	all := slices.Clone(j.Members)
+	l.mu.Lock()
+	for id, s := range l.sessions {
+		if _, ok := s.saved[j.Key]; ok && j.Member(id) == nil {
+			all = append(all, cluster.Member{Worker: id})
+		}
+	}
+	l.mu.Unlock()
+	for i, m := range all {
+		all[i].Address = l.addressOf(m.Worker)
+	}
+	return all, err
+}
+
+func (l *leader) models() filestore.Models {
+	return filestore.Models{Store: l.c.files, Workers: fileHolders{l}}
+}
+
+// Download sends the model of a job or of the winner of a search.
+func (s *jobs) Download(r *pb.DownloadRequest, stream pb.Jobs_DownloadServer) error {
+	l, err := s.leader()
+	if err != nil {
+		return err
+	}
+	j, err := s.c.modelJob(r.JobId)
+	if err != nil {
+		return s.c.toStatus(err)
+	}
+	if err := userOf(stream.Context()).checkModel(j); err != nil {
+		return err
+	}
+	if j.Phase != cluster.Succeeded {
+		return status.Errorf(codes.FailedPrecondition, "job %s is %s: its model will be available once it has succeeded", j.ID, j.Phase)
+	}
+	if r.BaseSha256 != "" && userOf(stream.Context()).Role < secure.Admin {
+		return status.Error(codes.PermissionDenied, "only administrators may download the files of a base")
+	}
+	return l.models().Download(j, r, stream)
+}
+
+// datasets implements the DataSets service. Its handlers run only on the leader.
+type datasets struct {
+	pb.UnimplementedDataSetsServer
+	jobs  *jobs
+	files *filestore.Store
+}
+
+// Add registers files as a version of a dataset.
+func (s *datasets) Add(ctx context.Context, r *pb.AddDataRequest) (*pb.AddDataResponse, error) {
+	if _, err := s.jobs.leader(); err != nil {
+		return nil, err
+	}
+	answer, err := s.files.AddData(ctx, r)
+	if errors.As(err, new(*intake.MissingData)) {
+		return nil, refusal(err)
+	}
+	s.jobs.wake()
+	return answer, s.jobs.c.toStatus(err)
+}
+
+// List returns all datasets.
+func (s *datasets) List(context.Context, *pb.ListDataRequest) (*pb.ListDataResponse, error) {
+	if _, err := s.jobs.leader(); err != nil {
+		return nil, err
+	}
+	return &pb.ListDataResponse{Versions: s.files.DataVersions()}, nil
+}
+
+// Remove forgets versions of a dataset.
+func (s *datasets) Remove(ctx context.Context, r *pb.RemoveDataRequest) (*pb.RemoveDataResponse, error) {
+	answer, err := s.files.RemoveData(ctx, r)
+	return answer, s.jobs.c.toStatus(err)
+}

@@ -1,0 +1,87 @@
+package filestore
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/lockstep-ml/lockstep/internal/intake"
+	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
+	"github.com/lockstep-ml/lockstep/internal/transport/secure"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+// sender returns the caller as the Files service needs to know them. Uploads are for their sender and for administrators.
+func (s *Store) sender(ctx context.Context) blobstore.Sender {
+	who := s.conf.User(ctx)
+	if who.Role >= secure.Admin || who.Role == secure.Worker { // in plain mode, everybody
+		return blobstore.Sender{}
+	}
+	state := s.state()
+	var lists []string
+	for _, j := range state.Recent() {
+		if j.Owner == who.Name && blobstore.IsID(j.DataRoot) {
+			lists = append(lists, j.DataRoot)
+		}
+	}
+	for _, h := range state.Searches() {
+		if h.Owner == who.Name {
+			lists = append(lists, h.Uploads...)
+		}
+	}
+	for _, d := range state.DataSets() {
+		for _, v := range d.Versions {
+			lists = append(lists, v.Root)
+		}
+	}
+	slices.Sort(lists)
+	return blobstore.Sender{Name: who.Name, Lists: slices.Compact(lists)}
+}
+
+// errNotSent makes clients send the files, as if nobody had.
+var errNotSent = intake.Missing(errors.New("the upload has files that you have not sent; send them, or use a named dataset"))
+
+// sendersTimeout is how long another coordinator may take to look up who has sent files.
+const sendersTimeout = 10 * time.Second
+
+// FetchOwn gets the files of an upload that the caller names, and checks that they are the caller's.
+func (s *Store) FetchOwn(ctx context.Context, root string) error {
+	sources := s.sources(nil)
+	if err := s.Blobs.Fetch(ctx, root, sources, s.CopyTimeout); errors.Is(err, blobstore.ErrAbsent) {
+		return intake.Missing(err)
+	} else if err != nil {
+		return err
+	}
+	who := s.sender(ctx)
+	if who.Name == "" || slices.Contains(who.Lists, root) {
+		return nil
+	}
+	files, err := s.Blobs.Files(root)
+	if err != nil {
+		return err
+	}
+	unsent := blobstore.Parts(s.Blobs.NotSentBy(who.Name, files, who.Lists))
+	for i := 0; i < len(sources) && len(unsent) > 0; i++ {
+		ask, cancel := context.WithTimeout(ctx, sendersTimeout)
+		if answer, err := pb.NewSendersClient(sources[i].Conn).NotSentBy(ask, &pb.NotSentByRequest{User: who.Name, Files: unsent}); err == nil {
+			unsent = answer.Files
+		}
+		cancel()
+	}
+	if len(unsent) > 0 {
+		return errNotSent
+	}
+	return nil
+}
+
+// senders implements the Senders service.
+type senders struct {
+	pb.UnimplementedSendersServer
+	*node
+}
+
+// NotSentBy returns the files that a user has not sent to this coordinator.
+func (s *senders) NotSentBy(_ context.Context, r *pb.NotSentByRequest) (*pb.NotSentByResponse, error) {
+	return &pb.NotSentByResponse{Files: blobstore.Parts(s.Blobs.NotSentBy(r.User, blobstore.FilesOf(r.Files), nil))}, nil
+}
