@@ -43,7 +43,7 @@ func newOp(kind string) Op {
 		&Revoke{}, &Submit{}, &Start{}, &Hold{}, &Progress{}, &Saved{}, &Broken{},
 		&Done{}, &Fail{}, &Cancel{}, &Resume{}, &Note{}, &Delete{}, &AddData{}, &RemoveData{}, &Restrict{}, &Verdict{}, &Pass{},
 		&Stored{}, &Lost{}, &Rewind{}, &Reclaim{}, &Mismatch{}, &StartSearch{}, &RecordTrial{}, &EndSearch{},
-		&Invite{}, &Calibrate{}, &Archive{}, &Preempt{}, &Vacate{}, &Drain{}, &PutToken{}, &UseToken{}, &PutIdentity{},
+		&Invite{}, &Calibrate{}, &Archive{}, &Preempt{}, &Vacate{}, &Drain{}, &PutToken{}, &UseToken{}, &PutIdentity{}, &SetID{},
 	} {
 		if op.kind() == kind {
 			return op

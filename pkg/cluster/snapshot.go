@@ -38,11 +38,12 @@ type snapshot struct {
 	Joined []JoinedWorker `json:"joined,omitempty"`
 	// Identities has the users and workers that have joined.
 	Identities []Identity `json:"identities,omitempty"`
+	IDs        IDs        `json:"ids,omitempty"`
 }
 
 // Snapshot returns the state as bytes: equal states give equal bytes.
 func (s *State) Snapshot() ([]byte, error) {
-	b, err := json.Marshal(snapshot{snapshotVersion, s.last, s.mark, s.Jobs(), s.deleted, s.limits, s.allData(), s.faulty, s.passed, s.revoked, s.Searches(), s.drained, s.tokens, s.joined, s.identities})
+	b, err := json.Marshal(snapshot{snapshotVersion, s.last, s.mark, s.Jobs(), s.deleted, s.limits, s.allData(), s.faulty, s.passed, s.revoked, s.Searches(), s.drained, s.tokens, s.joined, s.identities, s.ids})
 	if err != nil {
 		return nil, fmt.Errorf("snapshot: %w", err)
 	}
@@ -55,7 +56,7 @@ func (s *State) Clone() *State {
 	c := &State{jobs: maps.Clone(s.jobs), recent: s.Recent(), last: s.last, mark: s.mark, deleted: s.deleted, limits: s.limits, data: maps.Clone(s.data), passed: s.passed}
 	c.faulty, c.revoked, c.searches, c.reserved = s.faulty, s.revoked, maps.Clone(s.searches), maps.Clone(s.reserved)
 	c.tokens, c.joined, c.identities = s.tokens, s.joined, s.identities
-	c.archive, c.drained = s.Archived(), s.drained
+	c.archive, c.drained, c.ids = s.Archived(), s.drained, s.ids
 	return c
 }
 
@@ -81,7 +82,7 @@ func Restore(r io.Reader) (*State, error) {
 	s := NewState()
 	s.last, s.mark, s.deleted, s.limits, s.passed = snap.Last, snap.Mark, snap.Deleted, snap.Limits, snap.Passed
 	s.faulty, s.revoked, s.tokens, s.joined = snap.Faulty, snap.Revoked, snap.Tokens, snap.Joined
-	s.identities, s.drained = snap.Identities, snap.Drained
+	s.identities, s.drained, s.ids = snap.Identities, snap.Drained, snap.IDs
 	for _, j := range snap.Jobs {
 		j.Key = cmp.Or(j.Key, j.ID)
 		s.put(j)

@@ -223,6 +223,7 @@ type State struct {
 	searches map[string]*Search // by id
 
 	identities []Identity // the one changed longest ago first; never changed, only replaced
+	ids        IDs        // never changed, only replaced
 }
 
 // NewState returns the state before the first command.

@@ -109,8 +109,10 @@ func (s *State) hasReturned(id Identity, replaced *State) bool {
 }
 
 // KeepAccess adds to s, the state of a backup, the revocations, tokens and identities in the state that it
-// replaces. What either has revoked stays revoked. It also revokes the ReturnedWorkers.
+// replaces. What either has revoked stays revoked. It also revokes the ReturnedWorkers. The cluster keeps
+// its id, and admits the members of the backup's cluster.
 func (s *State) KeepAccess(replaced *State) {
+	s.ids = replaced.ids.inherit(s.ids)
 	all, returned := slices.Concat(s.revoked, replaced.revoked), s.ReturnedWorkers(replaced)
 	for _, id := range replaced.identities {
 		if s.hasReturned(id, replaced) {

@@ -36,6 +36,10 @@ var ErrUnreachable = errors.New("no coordinator answers")
 // ErrRefused means that the cluster no longer accepts the certificate: join again, with a new key.
 var ErrRefused = errors.New("the cluster refuses the certificate")
 
+// ErrOtherCluster accompanies ErrUnreachable if all coordinators belong to another cluster with the same authority:
+// wait until that is restored from a backup, or join it with a token. Their answer begins with its text.
+var ErrOtherCluster = errors.New("another cluster answers")
+
 // Request describes how to join a cluster.
 type Request struct {
 	// Dir receives the identity, in place of one that it has.
@@ -204,7 +208,11 @@ func callAny(ctx context.Context, addresses []string, call func(context.Context,
 	if refusal != nil {
 		return nil, refusal
 	}
-	return nil, fmt.Errorf("%w: %s", ErrUnreachable, strings.Join(silent, "; "))
+	all := strings.Join(silent, "; ")
+	if other := ErrOtherCluster.Error() + ": "; strings.Count(all, other) == len(addresses) {
+		return nil, fmt.Errorf("%w: %w: %s", ErrUnreachable, ErrOtherCluster, strings.ReplaceAll(all, other, ""))
+	}
+	return nil, fmt.Errorf("%w: %s", ErrUnreachable, all)
 }
 
 // CheckAddresses returns an error unless there are addresses, each host:port in ASCII.

@@ -29,6 +29,9 @@ const (
 // renewsUnit marks the certificates that renew themselves, as an organizational unit.
 const renewsUnit = "lockstep renews"
 
+// clusterPrefix marks Subject.Cluster in a certificate, as an organizational unit.
+const clusterPrefix = "lockstep cluster="
+
 // WorkerHost is the only host name in the certificates of the role Worker. No machine has it, so no
 // client takes such a worker for a coordinator, and a worker may change its address.
 const WorkerHost = "worker.lockstep.invalid"
@@ -92,6 +95,8 @@ type Subject struct {
 	Role  Role
 	Hosts []string // at which others reach a Machine
 	Key   crypto.PublicKey
+	// Cluster is the id of the cluster that a worker or user has joined. Empty means all clusters of the authority.
+	Cluster string
 }
 
 // Sign returns a certificate that renews itself. Revocations take it as issued at the time issued.
@@ -112,7 +117,7 @@ func (a *Authority) Sign(s Subject, issued, now time.Time) (*x509.Certificate, e
 		template.ExtKeyUsage = template.ExtKeyUsage[:1]
 	}
 	if s.Role != Machine {
-		template.Subject.OrganizationalUnit = append(template.Subject.OrganizationalUnit, rolePrefix+s.Role.String())
+		template.Subject.OrganizationalUnit = append(template.Subject.OrganizationalUnit, rolePrefix+s.Role.String(), clusterPrefix+s.Cluster)
 	}
 	der, err := x509.CreateCertificate(rand.Reader, template, a.cert, s.Key, a.key) // it draws a serial number
 	if err != nil {
@@ -124,6 +129,19 @@ func (a *Authority) Sign(s Subject, issued, now time.Time) (*x509.Certificate, e
 // Renews reports whether a certificate is one that renews itself.
 func Renews(c *x509.Certificate) bool {
 	return slices.Contains(c.Subject.OrganizationalUnit, renewsUnit)
+}
+
+// ClusterOf returns Subject.Cluster of a certificate. That is "unnamed" for those who have joined under release 0.5 or older.
+func ClusterOf(c *x509.Certificate) string {
+	for _, unit := range c.Subject.OrganizationalUnit {
+		if id, ok := strings.CutPrefix(unit, clusterPrefix); ok {
+			return id
+		}
+	}
+	if Renews(c) && CertifiedRole(c) != Machine {
+		return "unnamed"
+	}
+	return ""
 }
 
 // Due reports whether a certificate that renews itself is old enough for that, or has another issuer.
@@ -144,7 +162,7 @@ func (a *Authority) Renew(c *x509.Certificate, revoked []Revocation, now time.Ti
 			issued = r.At.Truncate(time.Second).Add(time.Second)
 		}
 	}
-	return a.Sign(Subject{Name: c.Subject.CommonName, Role: CertifiedRole(c), Key: c.PublicKey}, issued, now)
+	return a.Sign(Subject{Name: c.Subject.CommonName, Role: CertifiedRole(c), Key: c.PublicKey, Cluster: ClusterOf(c)}, issued, now)
 }
 
 // IssuedAt returns the time at which a certificate counts as issued. A renewal does not change it.

@@ -754,7 +754,9 @@ type StateResponse struct {
 	// The version of the log entries that it writes; 0 stands for 1. All coordinators of a group need the same.
 	LogVersion uint32 `protobuf:"varint,12,opt,name=log_version,json=logVersion,proto3" json:"log_version,omitempty"`
 	// What its blob store lacks; not set if it has everything.
-	Backlog       *Backlog `protobuf:"bytes,13,opt,name=backlog,proto3" json:"backlog,omitempty"`
+	Backlog *Backlog `protobuf:"bytes,13,opt,name=backlog,proto3" json:"backlog,omitempty"`
+	// The id of its cluster; empty until it has learned that.
+	ClusterId     string `protobuf:"bytes,14,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -880,6 +882,13 @@ func (x *StateResponse) GetBacklog() *Backlog {
 	return nil
 }
 
+func (x *StateResponse) GetClusterId() string {
+	if x != nil {
+		return x.ClusterId
+	}
+	return ""
+}
+
 var File_lockstep_v1_group_proto protoreflect.FileDescriptor
 
 const file_lockstep_v1_group_proto_rawDesc = "" +
@@ -932,7 +941,7 @@ const file_lockstep_v1_group_proto_rawDesc = "" +
 	"\x05_jobsB\v\n" +
 	"\t_priority\"&\n" +
 	"\fStateRequest\x12\x16\n" +
-	"\x06digest\x18\x01 \x01(\bR\x06digest\"\xb3\x04\n" +
+	"\x06digest\x18\x01 \x01(\bR\x06digest\"\xd2\x04\n" +
 	"\rStateResponse\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aedition\x18\x02 \x01(\rR\aedition\x12\x18\n" +
@@ -948,7 +957,9 @@ const file_lockstep_v1_group_proto_rawDesc = "" +
 	"\x15store_available_bytes\x18\v \x01(\x03R\x13storeAvailableBytes\x12\x1f\n" +
 	"\vlog_version\x18\f \x01(\rR\n" +
 	"logVersion\x12.\n" +
-	"\abacklog\x18\r \x01(\v2\x14.lockstep.v1.BacklogR\abacklog\x1a<\n" +
+	"\abacklog\x18\r \x01(\v2\x14.lockstep.v1.BacklogR\abacklog\x12\x1d\n" +
+	"\n" +
+	"cluster_id\x18\x0e \x01(\tR\tclusterId\x1a<\n" +
 	"\x0eAddressesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x012\x91\x03\n" +

@@ -1022,9 +1022,11 @@ func (*NodesRequest) Descriptor() ([]byte, []int) {
 }
 
 type NodesResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Coordinators  []*Coordinator         `protobuf:"bytes,1,rep,name=coordinators,proto3" json:"coordinators,omitempty"`
-	Workers       []*Worker              `protobuf:"bytes,2,rep,name=workers,proto3" json:"workers,omitempty"`
+	state        protoimpl.MessageState `protogen:"open.v1"`
+	Coordinators []*Coordinator         `protobuf:"bytes,1,rep,name=coordinators,proto3" json:"coordinators,omitempty"`
+	Workers      []*Worker              `protobuf:"bytes,2,rep,name=workers,proto3" json:"workers,omitempty"`
+	// The id of the cluster, which does not depend on names or addresses.
+	ClusterId     string `protobuf:"bytes,3,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1071,6 +1073,13 @@ func (x *NodesResponse) GetWorkers() []*Worker {
 		return x.Workers
 	}
 	return nil
+}
+
+func (x *NodesResponse) GetClusterId() string {
+	if x != nil {
+		return x.ClusterId
+	}
+	return ""
 }
 
 type DownloadRequest struct {
@@ -2045,10 +2054,12 @@ const file_lockstep_v1_jobs_proto_rawDesc = "" +
 	"\x06follow\x18\x02 \x01(\bR\x06follow\":\n" +
 	"\fLogsResponse\x12*\n" +
 	"\x06events\x18\x01 \x03(\v2\x12.lockstep.v1.EventR\x06events\"\x0e\n" +
-	"\fNodesRequest\"|\n" +
+	"\fNodesRequest\"\x9b\x01\n" +
 	"\rNodesResponse\x12<\n" +
 	"\fcoordinators\x18\x01 \x03(\v2\x18.lockstep.v1.CoordinatorR\fcoordinators\x12-\n" +
-	"\aworkers\x18\x02 \x03(\v2\x13.lockstep.v1.WorkerR\aworkers\"l\n" +
+	"\aworkers\x18\x02 \x03(\v2\x13.lockstep.v1.WorkerR\aworkers\x12\x1d\n" +
+	"\n" +
+	"cluster_id\x18\x03 \x01(\tR\tclusterId\"l\n" +
 	"\x0fDownloadRequest\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12!\n" +
 	"\fwithout_base\x18\x02 \x01(\bR\vwithoutBase\x12\x1f\n" +
