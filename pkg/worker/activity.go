@@ -141,7 +141,7 @@ func (w *watchdog) run(ctx context.Context) error {
 		if still >= timeout<<falseAlarms+time.Duration(work.slack.Load()) && !w.hung.Swap(true) {
 			text := fmt.Sprintf("its work has not advanced for %s, so it leaves the cluster until it does; check the machine and its disks, or raise --step-timeout", still)
 			w.log.Error(text, zap.String("job", job))
-			w.outbox.Note(note(job, text))
+			w.outbox.Note(session.Note(job, text))
 		}
 	}
 }

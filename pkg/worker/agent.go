@@ -15,6 +15,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 	"github.com/lockstep-ml/lockstep/internal/transport/session"
 	"github.com/lockstep-ml/lockstep/pkg/checkpoint"
+	"github.com/lockstep-ml/lockstep/pkg/worker/internal/disk"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -41,15 +42,15 @@ type agent struct {
 	id      string
 	orders  <-chan session.Order
 	prepare func(ctx context.Context, a *pb.Assignment) (*task, error)
-	newest  func(t *task, decode checkpoint.Decoder) (*checkpoint.State, error) // nil if there is none
-	save    func(t *task, s *checkpoint.State, written func()) (checkpoint.Entry, error)
+	newest  func(job string, decode checkpoint.Decoder) (*checkpoint.State, error) // nil if there is none
+	save    func(job string, keep int, s *checkpoint.State, written func()) (checkpoint.Entry, error)
 	remove  func(job string) // deletes the files of a job
 	// use protects the files of a job from eviction, and released is told of every release.
 	use      func(job string) (done func())
 	released func(*pb.Release)
 	upload   func(*pb.Release) // obeys hand_over
 	// stores replicates checkpoints to the coordinators and copies to S3; restore fetches one.
-	stores, copies *replicator
+	stores, copies *disk.Replicator
 	restore        func(ctx context.Context, job string, k *pb.Checkpoint, decode checkpoint.Decoder) (*checkpoint.State, error)
 	memory         *budget
 	outbox         *session.Outbox
@@ -101,7 +102,7 @@ func (a *agent) assign(ctx context.Context, want *pb.Assignment) {
 	if a.job == nil {
 		a.job = &assigned{id: want.JobId, unpin: a.use(want.JobId)}
 		a.throttle(want.JobId)
-		a.stores.forget(want.JobId) // the job has dropped the warning of a failed hand-over
+		a.stores.Forget(want.JobId) // the job has dropped the warning of a failed hand-over
 	} else {
 		a.job.stop()
 	}
@@ -143,7 +144,7 @@ func (a *agent) leave() {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), a.stopTimeout+blobstore.ReadTime(j.replica.bytes))
 	defer cancel()
-	if err := errors.Join(j.saver.start(ctx, j.task, j.replica), j.saver.wait(ctx), a.handOver(j)); err != nil {
+	if err := errors.Join(j.saver.start(ctx, j.task, j.replica), j.saver.Wait(ctx), a.handOver(j)); err != nil {
 		a.log.Warn("could not save the state before stopping", zap.String("job", j.id), zap.Error(err))
 	}
 }
@@ -204,9 +205,9 @@ func (a *agent) work(hardStop, softStop context.Context, j *assigned, want *pb.A
 			return err
 		}
 		j.task = t
-		j.saver = newSaver(j.id, func(s *checkpoint.State, written func()) (checkpoint.Entry, error) {
+		j.saver = &saver{Saver: disk.NewSaver(j.id, func(s *checkpoint.State, written func()) (checkpoint.Entry, error) {
 			return a.keep(j, t, s, written)
-		}, a.outbox, log)
+		}, a.outbox, log)}
 	}
 	if j.first.Store(rank == 0); want.Invited {
 		return a.standBy(softStop, j, log)
@@ -227,7 +228,7 @@ func (a *agent) work(hardStop, softStop context.Context, j *assigned, want *pb.A
 	}
 	err := g.run(hardStop, softStop)
 	if j.delivered = g.finished && g.speaks; g.finished {
-		a.stores.cancel(j.id)
+		a.stores.Cancel(j.id)
 	}
 	return err
 }
@@ -298,8 +299,8 @@ func (a *agent) release() {
 
 // throttle tells the replicators which job trains.
 func (a *agent) throttle(job string) {
-	a.stores.throttle(job)
-	a.copies.throttle(job)
+	a.stores.Throttle(job)
+	a.copies.Throttle(job)
 }
 
 // unload closes the job's data and its saver, but keeps its state in memory.
@@ -308,7 +309,7 @@ func (a *agent) unload(j *assigned) {
 		defer a.reporter.work.allow(blobstore.ReadTime(j.replica.bytes))()
 	}
 	if j.saver != nil {
-		j.saver.close()
+		j.saver.Close()
 	}
 	if j.task != nil {
 		if err := j.task.close(); err != nil {
@@ -317,3 +318,17 @@ func (a *agent) unload(j *assigned) {
 	}
 	j.saver, j.task, j.reload = nil, nil, false
 }
+
+// Topics of facts (see outbox).
+const (
+	factBroken     = "ring broken"
+	factFailed     = "failed"
+	factDone       = "done"
+	factThroughput = "pace"
+
+	factMismatch = "mismatch"
+	factNetwork  = "network"
+	factReady    = "ready"
+	factLeaving  = "leaving" // of no job
+	factVacated  = "vacated" // of no job, so that there is only one
+)

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/lockstep-ml/lockstep/pkg/checkpoint"
+	"github.com/lockstep-ml/lockstep/pkg/worker/internal/disk"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -144,6 +145,6 @@ func (g *generation) copyFrom(ctx context.Context, source int, at position, thro
 	if g.replica.at != at {
 		return &brokenError{suspect: who.WorkerId, err: fmt.Errorf("the state from worker %s (%s) is at %s, want %s", who.WorkerId, who.Address, g.replica.at, at)}
 	}
-	g.log.Info("state copied", zap.String("from", who.WorkerId), zap.Stringer("at", at), zap.Int64("bytes", bytesOf(state.Tensors)))
+	g.log.Info("state copied", zap.String("from", who.WorkerId), zap.Stringer("at", at), zap.Int64("bytes", disk.BytesOf(state.Tensors)))
 	return nil
 }

@@ -8,13 +8,13 @@ import (
 	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/base/panics"
-	"github.com/lockstep-ml/lockstep/internal/format/safetensors"
+	"github.com/lockstep-ml/lockstep/internal/delta"
 	"github.com/lockstep-ml/lockstep/internal/heldout"
-	"github.com/lockstep-ml/lockstep/internal/startmodel"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/model"
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
+	"github.com/lockstep-ml/lockstep/pkg/weights"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -55,9 +55,9 @@ func (e *examiner) of(ctx context.Context, r *pb.ExamineRequest) ([]byte, error)
 func (w *worker) examine(ctx context.Context, r *pb.ExamineRequest) (text []byte, err error) {
 	defer panics.Catch(&err)
 	a := r.GetJob()
-	defer w.trimSoon()
-	defer w.disk.use(a.GetJobId())()
-	if p := w.provenanceOf(a.GetJobId()); p.HeldOut != nil && p.HeldOut.Answers != nil { // without loading gigabytes of weights
+	defer w.disk.TrimSoon()
+	defer w.disk.Use(a.GetJobId())()
+	if p := w.disk.ProvenanceOf(a.GetJobId()); p.HeldOut != nil && p.HeldOut.Answers != nil { // without loading gigabytes of weights
 		return w.scoredAnswers(a.GetJobId(), p.HeldOut.Answers)
 	}
 	from, err := w.filesOf(ctx, a)
@@ -74,26 +74,12 @@ func (w *worker) examine(ctx context.Context, r *pb.ExamineRequest) (text []byte
 		return nil, err
 	}
 	defer release()
-	file, err := w.readModel(ctx, r, j)
+	file, err := w.disk.ReadModel(ctx, r, func(b delta.Base) (*os.File, error) { return weights.Sources(j.Spec, j.Root).Find(b) })
 	if err != nil {
 		return nil, err
 	}
 	defer file.Close() // read only: nothing can be lost
 	return w.examineFile(ctx, a, j, file, time.Duration(r.GetBudgetMs())*time.Millisecond)
-}
-
-// provenanceOf reads the header of this worker's copy of a model, with or without its base. It returns zero if that fails.
-func (w *worker) provenanceOf(job string) (p model.Provenance) {
-	path, _, _ := w.disk.model(job)
-	f, err := os.Open(path)
-	if err != nil {
-		return p
-	}
-	defer f.Close() // read only: nothing can be lost
-	if _, metadata, err := safetensors.ReadHead(f); err != nil || json.Unmarshal([]byte(metadata[startmodel.MetaProvenance]), &p) != nil {
-		return model.Provenance{}
-	}
-	return p
 }
 
 // scoredAnswers returns the examination of a job with score_answers.
@@ -143,11 +129,11 @@ func (w *worker) stream(a *pb.Assignment, j *prepare.Job, m *shard.Manifest) (_ 
 	shards := w.shardsOf(a, &activity{})
 	set, err := dataset.OpenShards(m, shards)
 	if err != nil {
-		shards.close()
+		shards.Close()
 		return nil, nil, err
 	}
 	return set.Stream(), func() {
 		_ = set.Close() // opened for reading only
-		shards.close()
+		shards.Close()
 	}, nil
 }

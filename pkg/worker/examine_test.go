@@ -2,11 +2,10 @@ package worker
 
 import (
 	"encoding/json"
-	"io"
 	"reflect"
 	"testing"
 
-	"github.com/lockstep-ml/lockstep/internal/format/safetensors"
+	"github.com/lockstep-ml/lockstep/internal/delta"
 	"github.com/lockstep-ml/lockstep/internal/heldout"
 	"github.com/lockstep-ml/lockstep/internal/startmodel"
 	"github.com/lockstep-ml/lockstep/pkg/model"
@@ -15,11 +14,10 @@ import (
 
 // The coordinator would give up long before a worker has hashed and read the weights of a large model.
 func TestScoredAnswersNeedNeitherWeightsNorData(t *testing.T) {
-	w := storingWorker(t, Config{DataDir: t.TempDir()})
-	path, _ := w.disk.modelPath("chats-1")
-	w.disk.keepModel("chats-1", path, 1, func(to io.Writer) error {
-		return safetensors.Write(to, nil, map[string]string{startmodel.MetaProvenance: `{"held_out": {"answers": {"answers": 12}}}`})
-	})
+	w := newWorker(t)
+	if _, _, err := w.disk.SaveModel("chats-1", map[string]string{startmodel.MetaProvenance: `{"held_out": {"answers": {"answers": 12}}}`}, nil, delta.Sources{}); err != nil {
+		t.Fatal(err)
+	}
 	want := &heldout.Answers{Answers: 12, Changed: []heldout.Change{{Start: "no", Model: "yes"}}}
 	w.changed.Add("chats-1", want.Changed)
 	text, err := w.examine(t.Context(), &pb.ExamineRequest{Job: &pb.Assignment{JobId: "chats-1"}})

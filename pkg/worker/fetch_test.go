@@ -5,21 +5,21 @@ import (
 	"errors"
 	"io"
 	"os"
-	"syscall"
+	"path/filepath"
 	"testing"
 	"testing/iotest"
 )
 
 // A replica keeps its state unless the whole of the new one has arrived.
 func TestSpoolProtectsTheReplica(t *testing.T) {
-	job, d := &task{digest: "d"}, newWorker(t).disk
+	job, w := &task{digest: "d"}, newWorker(t)
 	source, to := &replica{learner: newToy(2, func(string) {})}, &replica{learner: newToy(2, func(string) {})}
 	source.start()
 	source.commit()
 	data := encoded(t, job, source)
 	transfer := func(from io.Reader) error {
 		to.start()
-		return d.spool(from, func(r io.Reader) error {
+		return w.disk.Spool("j", from, func(r io.Reader) error {
 			state, err := to.decoder(job)(r)
 			if err != nil {
 				return err
@@ -34,47 +34,10 @@ func TestSpoolProtectsTheReplica(t *testing.T) {
 	if err := transfer(bytes.NewReader(data)); err != nil || to.at != source.at {
 		t.Errorf("a whole transfer: error %v, at %v", err, to.at)
 	}
-	if err := os.Mkdir(d.incoming(), 0o700); err != nil { // fails if the file was left; and now none can be made
+	if err := os.Mkdir(filepath.Join(w.config.DataDir, "incoming"), 0o700); err != nil { // fails if the file was left; and now none can be made
 		t.Fatal(err)
 	}
 	if err := transfer(bytes.NewReader(data)); err != nil || to.at != source.at {
 		t.Errorf("without a disk: error %v, at %v", err, to.at)
-	}
-}
-
-// smallFile is a file on a disk with room for some bytes.
-type smallFile struct {
-	*os.File
-	room int
-}
-
-func (f *smallFile) Write(p []byte) (int, error) {
-	n, err := f.File.Write(p[:min(len(p), f.room)])
-	if f.room -= n; n < len(p) {
-		err = syscall.ENOSPC
-	}
-	return n, err
-}
-
-// A state that cannot be fetched again arrives whole, wherever the disk runs full.
-func TestSpoolOutlastsAFullDisk(t *testing.T) {
-	d, source := newWorker(t).disk, &replica{learner: newToy(2, func(string) {})}
-	source.start()
-	data := encoded(t, &task{digest: "d"}, source)
-	for _, room := range []int{0, 5, len(data) / 2, len(data) - 1, len(data)} {
-		for _, from := range []io.Reader{bytes.NewReader(data), iotest.OneByteReader(bytes.NewReader(data))} {
-			file, err := os.Create(d.incoming())
-			if err != nil {
-				t.Fatal(err)
-			}
-			var got []byte
-			err = d.spoolTo(&smallFile{file, room}, from, func(r io.Reader) (err error) {
-				got, err = io.ReadAll(r)
-				return err
-			})
-			if err = errors.Join(err, file.Close()); err != nil || !bytes.Equal(got, data) {
-				t.Errorf("room for %d of %d bytes: got %d, error %v", room, len(data), len(got), err)
-			}
-		}
 	}
 }

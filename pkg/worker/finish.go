@@ -10,6 +10,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
+	"github.com/lockstep-ml/lockstep/internal/transport/session"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -69,22 +70,22 @@ func (g *generation) saveModel(c *conclusion) (finished, error) {
 // giving up would discard finished training.
 func (g *generation) deliver(ctx, softStop context.Context, model finished) error {
 	defer g.reporter.work.allow(forever)() // an upload has its own deadlines
-	problem := newWarning("storing the model", g.outbox)
+	problem := session.NewWarning("storing the model", g.outbox)
 	first, told := time.Now(), time.Now()
-	for pause := retryMin; ; pause = min(2*pause, storeRetryMax) {
+	for pause := time.Second; ; pause = min(2*pause, storeRetryMax) {
 		began := time.Now()
 		err := model.store(ctx)
 		if err == nil {
-			problem.withdraw(g.task.job)
+			problem.Withdraw(g.task.job)
 			return nil
 		}
 		if softStop.Err() == nil {
 			g.log.Warn("could not store the model", zap.Error(err), zap.Duration("after", time.Since(began)))
 			text := fmt.Sprintf("training has ended, but the model cannot be stored yet; the workers keep it and try again: %v", err)
 			// The cause may change, and so may what users should delete. The pauses double, to spare the job's log.
-			if problem.raise(g.task.job, text); time.Since(told) > min(told.Sub(first)+time.Second, time.Hour) {
+			if problem.Raise(g.task.job, text); time.Since(told) > min(told.Sub(first)+time.Second, time.Hour) {
 				told = time.Now()
-				problem.tell(g.task.job, text)
+				problem.Tell(g.task.job, text)
 			}
 		}
 		if ctxtime.Sleep(softStop, pause) != nil {

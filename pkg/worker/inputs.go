@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"io/fs"
-	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/delta"
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
@@ -13,9 +12,6 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
-
-// fetchTimeout is how long to look for data that no other machine has.
-const fetchTimeout = time.Minute
 
 // files says where the files of a job lie on this worker.
 type files struct {
@@ -27,39 +23,29 @@ type files struct {
 // filesOf returns the files that training needs: weights and tokenizers, and the data files if the job has no shards.
 func (w *worker) filesOf(ctx context.Context, a *pb.Assignment) (*files, error) {
 	if a.Shards == "" || !blobstore.IsID(a.DataRoot) {
-		return w.allFiles(ctx, a, fetchTimeout)
+		return w.allFiles(ctx, a)
 	}
 	paths := modelPaths(w.specOf(a))
 	if len(paths) == 0 {
 		return &files{"/", pathscope.None(), func() error { return nil }}, nil
 	}
-	return w.uploaded(a, func(from []blobstore.Source) (string, error) {
-		return w.sent.FetchPart(ctx, a.DataRoot, paths, from, fetchTimeout)
-	})
+	return w.uploaded(ctx, a, paths)
 }
 
-// allFiles returns all files of an assignment. It looks for an upload for the duration timeout.
-func (w *worker) allFiles(ctx context.Context, a *pb.Assignment, timeout time.Duration) (*files, error) {
+// allFiles returns all files of an assignment.
+func (w *worker) allFiles(ctx context.Context, a *pb.Assignment) (*files, error) {
 	if !blobstore.IsID(a.DataRoot) {
 		scope, err := pathscope.ForNode(w.config.DataRoots, append([]string{w.config.DataDir, w.config.ImageCache, w.config.Secure.Key}, w.config.Private...)...)
 		return &files{a.DataRoot, scope, func() error { return nil }}, err
 	}
-	return w.uploaded(a, func(from []blobstore.Source) (string, error) {
-		return a.DataRoot, w.sent.Fetch(ctx, a.DataRoot, from, timeout)
-	})
+	return w.uploaded(ctx, a, nil)
 }
 
-// uploaded opens the list of files that fetch gets from the coordinators and the other members.
-func (w *worker) uploaded(a *pb.Assignment, fetch func([]blobstore.Source) (id string, err error)) (*files, error) {
-	machines := w.machinesOf(a)
-	defer machines.close()
-	id, err := fetch(machines.sources())
+// uploaded opens the files of an upload at or below some paths, or without paths all.
+func (w *worker) uploaded(ctx context.Context, a *pb.Assignment, paths []string) (*files, error) {
+	tree, err := w.disk.OpenUpload(ctx, a, paths)
 	if err != nil {
 		return nil, local("data: %w", blobstore.Lost(w.specOf(a).Data.Name, err))
-	}
-	tree, err := w.sent.Open(id)
-	if err != nil {
-		return nil, local("data: %w", err)
 	}
 	return &files{tree.Root, tree.Scope, tree.Close}, nil
 }

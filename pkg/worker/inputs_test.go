@@ -31,12 +31,14 @@ func TestSilentSourceIsSkippedSoon(t *testing.T) {
 			<-ctx.Done()
 			return nil, ctx.Err()
 		})
-		w := &worker{config: Config{Coordinators: []string{"passthrough:c1"}},
-			dial: []grpc.DialOption{silent, grpc.WithTransportCredentials(insecure.NewCredentials())}}
-		machines := w.machinesOf(&pb.Assignment{})
-		defer machines.close()
+		d := &dialer{options: []grpc.DialOption{silent, grpc.WithTransportCredentials(insecure.NewCredentials())}}
+		conn, err := d.Dial(&pb.Member{Address: "passthrough:c1"})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer conn.Close()
 		began := time.Now()
-		err := machines.sources()[0].Read(t.Context(), blobstore.File{}, func(io.Reader) error { return nil })
+		err = blobstore.Source{Conn: conn}.Read(t.Context(), blobstore.File{}, func(io.Reader) error { return nil })
 		if took := time.Since(began); err == nil || took > welcomeTimeout {
 			t.Errorf("got %v after %s", err, took)
 		}

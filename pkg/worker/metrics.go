@@ -51,25 +51,25 @@ func (w *worker) metrics() []metrics.Family {
 		counted("lockstep_worker_ring_sent_bytes_total", "Bytes of gradients sent to the right neighbour in the ring.", func(t timeline.Totals) float64 { return float64(t.Sent) }),
 		one("lockstep_worker_lanes", "Lanes that the worker trains; 0 if it does not train.", func() float64 { return float64(w.reporter.training()) }),
 		one("lockstep_worker_memory_limit_bytes", "Memory that the worker may use, 0 if unknown.", func() float64 { return float64(w.memory.limit) }),
-		one("lockstep_worker_connected", "1 while the worker has a session with the leading coordinator.", func() float64 { return metrics.Flag(w.connected.Load()) }),
+		one("lockstep_worker_connected", "1 while the worker has a session with the leading coordinator.", func() float64 { return metrics.Flag(w.dialer.connected.Load()) }),
 		{Name: "lockstep_worker_checkpoints_total", Help: "Checkpoints that were written, or failed.", Labels: []string{"result"}, Read: func(add func(float64, ...string)) {
-			s := w.disk.savesSoFar()
-			add(float64(s.saved), "saved")
-			add(float64(s.failed), "failed")
+			s := w.disk.Saves()
+			add(float64(s.Saved), "saved")
+			add(float64(s.Failed), "failed")
 		}},
-		one("lockstep_worker_checkpoint_seconds_total", "Time spent on writing checkpoints, while training continued.", func() float64 { return w.disk.savesSoFar().took.Seconds() }),
-		one("lockstep_worker_checkpoint_bytes_total", "Bytes of checkpoints written.", func() float64 { return float64(w.disk.savesSoFar().bytes) }),
+		one("lockstep_worker_checkpoint_seconds_total", "Time spent on writing checkpoints, while training continued.", func() float64 { return w.disk.Saves().Took.Seconds() }),
+		one("lockstep_worker_checkpoint_bytes_total", "Bytes of checkpoints written.", func() float64 { return float64(w.disk.Saves().Bytes) }),
 		one("lockstep_worker_cache_bytes", "Disk space taken by all caches: checkpoints, models, shards, uploads and prepared datasets.", metrics.Seldom(func() int64 {
-			used, _ := w.disk.budget.Usage()
+			used, _ := w.disk.Usage()
 			return used
 		})),
 		one("lockstep_worker_cache_limit_bytes", "Disk space that the caches may take.", metrics.Seldom(func() int64 {
-			_, limit := w.disk.budget.Usage()
+			_, limit := w.disk.Usage()
 			return limit
 		})),
 		one("lockstep_disk_free_bytes", "Free space on the disk of the data directory.", func() float64 { return float64(w.diskSpace().FreeBytes) }),
 		one("lockstep_disk_size_bytes", "Size of the disk of the data directory.", func() float64 { return float64(w.diskSpace().TotalBytes) }),
-		one("lockstep_sent_data_bytes", "Disk space taken by data that users sent with jobs.", metrics.Seldom(w.sent.Used)),
+		one("lockstep_sent_data_bytes", "Disk space taken by data that users sent with jobs.", metrics.Seldom(w.disk.SentBytes)),
 	}
 }
 

@@ -88,7 +88,7 @@ func TestPanicIsReportedAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p, ctx := newSimulation(t, 1).workers[0].newProcess()
 		a := p.agent()
-		a.save = func(_ *task, _ *checkpoint.State, written func()) (checkpoint.Entry, error) {
+		a.save = func(_ string, _ int, _ *checkpoint.State, written func()) (checkpoint.Entry, error) {
 			written()
 			time.Sleep(time.Minute)
 			return checkpoint.Entry{}, nil

@@ -17,6 +17,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/timeline"
 	"github.com/lockstep-ml/lockstep/internal/transport/tunnel"
 	"github.com/lockstep-ml/lockstep/pkg/allreduce"
+	"github.com/lockstep-ml/lockstep/pkg/worker/internal/disk"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -125,7 +126,7 @@ type peers struct {
 	hub      *allreduce.Hub
 	creds    credentials.TransportCredentials
 	endpoint *tunnel.Endpoint
-	disk     *disk                // for states in transit
+	disk     *disk.Disk           // for states in transit
 	timeout  func() time.Duration // how long to wait for the next chunk of a state
 }
 

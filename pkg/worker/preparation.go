@@ -7,13 +7,14 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/base/panics"
 	"github.com/lockstep-ml/lockstep/internal/base/progress"
+	"github.com/lockstep-ml/lockstep/pkg/worker/internal/disk"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
 const (
 	// quietFetch is how much longer than other work the fetching of data or a checkpoint may stand still: sources
 	// that do not answer are tried one after the other.
-	quietFetch = 5 * fetchTimeout
+	quietFetch = 5 * disk.FetchTimeout
 	// readyTimeout is how long it may stand still before it is given up.
 	readyTimeout = time.Hour
 )

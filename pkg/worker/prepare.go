@@ -82,7 +82,7 @@ func (w *worker) prepareFrom(ctx context.Context, a *pb.Assignment, from *files)
 	t.replicas = func(l learner) replicas { return l.(*nn.Trainer).Replicas() }
 	t.underflow = func(l learner, b *nn.Batch) (string, error) { return l.(*nn.Trainer).Underflow(b) }
 	if data.train.feed(t, j); t.movable != nil && data.shards != nil {
-		t.movable.tooLarge = shardBytes(j) > w.shards.Limit()
+		t.movable.tooLarge = shardBytes(j) > data.shards.Limit
 	}
 	t.epochEnd, t.jobEnd = data.test.measured(), nil
 	if data.validation != nil {
@@ -203,7 +203,7 @@ func withRulesOfShards(j *prepare.Job, a *pb.Assignment) (_ *prepare.Job, err er
 func (w *worker) openFiles(ctx context.Context, j *prepare.Job) (*prepare.Job, *splits, error) {
 	read := func(j *prepare.Job) (*splits, error) {
 		return openSplits(j, nil, func(m *shard.Manifest) (*dataset.Set, error) {
-			return dataset.Open(ctx, j.Spec.Data, j.Root, m, w.disk.cache())
+			return dataset.Open(ctx, j.Spec.Data, j.Root, m, w.disk.DataCache(0))
 		})
 	}
 	all, err := read(j)
@@ -244,7 +244,7 @@ func openSplits(j *prepare.Job, shards *jobShards, open func(*shard.Manifest) (*
 
 func (s *splits) close() error {
 	if s.shards != nil {
-		defer s.shards.close()
+		defer s.shards.Close()
 	}
 	return errors.Join(s.train.close(), s.test.close(), s.validation.close(), s.refit.close())
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/format/safetensors"
 	"github.com/lockstep-ml/lockstep/internal/storage/datacache"
+	"github.com/lockstep-ml/lockstep/internal/transport/session"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
@@ -38,17 +39,19 @@ func startAssignment(t *testing.T, bias float32, sum string) *pb.Assignment {
 // newWorker returns a worker with the parts that prepare needs.
 func newWorker(t *testing.T) *worker {
 	t.Helper()
-	disk, err := openDisk(Config{DataDir: t.TempDir(), ID: "w0", Log: zap.NewNop()})
-	if err != nil {
+	w := &worker{config: Config{DataDir: t.TempDir(), ID: "w0", Log: zap.NewNop()}, outbox: session.NewOutbox()}
+	if err := w.openDisk(); err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { _ = disk.close() })
+	d := w.disk
+	t.Cleanup(func() { _ = d.Close() })
 	engine, err := tensor.New(tensor.Config{Threads: 1})
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(engine.Close)
-	return &worker{disk: disk, engine: engine}
+	w.engine = engine
+	return w
 }
 
 // A worker starts from the weights of the job's file. If its file has another checksum, it
@@ -102,7 +105,7 @@ func TestPrepareWithoutFiles(t *testing.T) {
 // The preparation of a job removes cached tables of other jobs beyond the limit.
 func TestPrepareTidiesTheCache(t *testing.T) {
 	w := newWorker(t)
-	old := filepath.Join(w.disk.cache(), "old-0.table")
+	old := filepath.Join(w.disk.DataCache(0), "old-0.table")
 	used := time.Now().Add(-2 * time.Hour)
 	if err := errors.Join(os.WriteFile(old, nil, 0o644), os.Truncate(old, datacache.Limit+1), os.Chtimes(old, used, used)); err != nil {
 		t.Skip(err) // this file system has no sparse files

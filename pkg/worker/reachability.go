@@ -12,8 +12,8 @@ import (
 // newEndpoint returns what makes all connections to other workers, and accepts tunnels from them.
 func (w *worker) newEndpoint(toWorkers []grpc.DialOption) *tunnel.Endpoint {
 	return tunnel.NewEndpoint(tunnel.Config{
-		ID: w.config.ID, Incarnation: w.incarnation, Direct: secure.Direct(w.config.Secure), ToWorkers: toWorkers, ToLeader: w.dial,
-		Leader: func() string { return w.coordinators()[0] }, Unreachable: func() bool { return w.reachability.Load().GetProblem() != "" },
+		ID: w.config.ID, Incarnation: w.incarnation, Direct: secure.Direct(w.config.Secure), ToWorkers: toWorkers, ToLeader: w.dialer.options,
+		Leader: func() string { return w.dialer.Coordinators()[0] }, Unreachable: func() bool { return w.reachability.Load().GetProblem() != "" },
 		Log: w.config.Log,
 	})
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
 	"github.com/lockstep-ml/lockstep/internal/base/downsample"
 	"github.com/lockstep-ml/lockstep/internal/base/machine"
+	"github.com/lockstep-ml/lockstep/pkg/worker/internal/disk"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -265,6 +266,6 @@ func (r *replica) describe() (string, error) {
 func (r *replica) forgetStart() {
 	if r.learner.ForgetStart() {
 		r.spent = true
-		machine.Reclaim(float64(bytesOf(tensorsOf(r.learner.ParamTensors()))))
+		machine.Reclaim(float64(disk.BytesOf(tensorsOf(r.learner.ParamTensors()))))
 	}
 }

@@ -5,16 +5,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
-	"os"
-	"path/filepath"
 	"slices"
 
 	"go.uber.org/zap"
 
 	"github.com/lockstep-ml/lockstep/internal/base/progress"
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
+	"github.com/lockstep-ml/lockstep/internal/transport/session"
 	"github.com/lockstep-ml/lockstep/pkg/checkpoint"
+	"github.com/lockstep-ml/lockstep/pkg/worker/internal/disk"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -39,14 +38,14 @@ func (a *agent) fitReplica(j *assigned, lanes, widest []int, log *zap.Logger) er
 			return fmt.Errorf("make a trainer for lanes %v: %w", lanes, err)
 		}
 		if r.learner == nil {
-			r.bytes = bytesOf(tensorsOf(l.Checkpoint()))
+			r.bytes = disk.BytesOf(tensorsOf(l.Checkpoint()))
 		}
 		r.lanes, r.width, r.learner = lanes, len(widest), l
 	}
 	if j.replica = r; r.held {
 		return nil
 	}
-	state, err := a.newest(j.task, r.decoder(j.task))
+	state, err := a.newest(j.id, r.decoder(j.task))
 	if err == nil && state != nil {
 		err = r.restore(j.task, state)
 	}
@@ -84,16 +83,16 @@ func (a *agent) restoreDurable(ctx context.Context, j *assigned, want *pb.Assign
 		return local("the copy of the checkpoint at %s: %w", floor, err)
 	}
 	a.log.Info("checkpoint fetched", zap.String("job", j.id), zap.Stringer("at", j.replica.at))
-	a.outbox.Note(note(j.id, "continues from the copy of the checkpoint at "+j.replica.at.String()))
+	a.outbox.Note(session.Note(j.id, "continues from the copy of the checkpoint at "+j.replica.at.String()))
 	return nil
 }
 
-// keep is the saveFunc of a job. It saves a checkpoint and, on rank 0, has it replicated. If the disk
+// keep saves a checkpoint and, on rank 0, has it replicated. If the disk
 // fails, a copy in memory is replicated instead, provided that there is room for one.
 func (a *agent) keep(j *assigned, t *task, s *checkpoint.State, written func()) (checkpoint.Entry, error) {
 	// Some file systems fail only when they sync. So after a failure training waits for that too.
 	released := false
-	entry, err := a.save(t, s, func() {
+	entry, err := a.save(j.id, t.checkpointKeep, s, func() {
 		if released = !j.saveFailed; released {
 			written()
 		}
@@ -102,17 +101,17 @@ func (a *agent) keep(j *assigned, t *task, s *checkpoint.State, written func()) 
 	if !j.first.Load() {
 		return entry, err
 	}
-	u := upload{entry: entry, keep: max(t.checkpointKeep, 1)}
+	u := disk.Upload{Entry: entry, Keep: max(t.checkpointKeep, 1)}
 	if err == nil {
-		a.copies.add(j.id, u)
+		a.copies.Add(j.id, u)
 	}
 	switch {
 	case t.span.over(position{Epoch: s.Cursor.Epoch}): // the model follows at once
 	case err == nil:
-		a.stores.add(j.id, u)
-	case !released && a.stores.idle() && a.memory.spare(bytesOf(s.Tensors)):
-		u.state = clone(s)
-		a.stores.add(j.id, u)
+		a.stores.Add(j.id, u)
+	case !released && a.stores.Idle() && a.memory.spare(disk.BytesOf(s.Tensors)):
+		u.State = clone(s)
+		a.stores.Add(j.id, u)
 	}
 	return entry, err
 }
@@ -121,35 +120,7 @@ func (a *agent) keep(j *assigned, t *task, s *checkpoint.State, written func()) 
 func (a *agent) handOver(j *assigned) error {
 	state, err := j.replica.view(j.task)
 	if err == nil {
-		a.stores.add(j.id, upload{state: state, keep: 1})
+		a.stores.Add(j.id, disk.Upload{State: state, Keep: 1})
 	}
 	return err
-}
-
-// restore fetches a durable checkpoint.
-func (w *worker) restore(ctx context.Context, job string, k *pb.Checkpoint, decode checkpoint.Decoder) (state *checkpoint.State, err error) {
-	if k.GetStored() {
-		err = w.load(ctx, blobstore.File{SHA256: k.GetSha256(), Size: k.GetBytes()}, func(r io.Reader) (err error) {
-			state, err = decode(r)
-			return err
-		})
-		return state, err
-	}
-	dir := filepath.Join(w.disk.copied(), job)
-	w.disk.budget.MakeRoom(k.GetBytes())
-	path, err := w.bucket.fetch(ctx, job, dir)
-	if err != nil {
-		return nil, err
-	}
-	state, err = checkpoint.LoadWith(path, decode)
-	return state, errors.Join(err, os.RemoveAll(dir))
-}
-
-// remove deletes the checkpoints and the model of a job, and their copies, and reports no more of them.
-func (w *worker) remove(job string) {
-	w.stores.cancel(job)
-	w.disk.remove(job)
-	if _, err := w.disk.modelPath(job); err == nil { // no name that leads elsewhere
-		w.copies.add(job, upload{})
-	}
 }

@@ -1,7 +1,6 @@
 package worker
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"sync/atomic"
@@ -9,34 +8,12 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/lockstep-ml/lockstep/internal/base/machine"
-	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 	"github.com/lockstep-ml/lockstep/internal/storage/datacache"
-	"github.com/lockstep-ml/lockstep/internal/storage/shardcache"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
+	"github.com/lockstep-ml/lockstep/pkg/worker/internal/disk"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
-
-// minShardCache is the least that the default of Config.ShardCache shrinks to on a small disk.
-const minShardCache = 1 << 30
-
-// openShardCache opens the store for the shards of all jobs.
-func (w *worker) openShardCache() (err error) {
-	limit := w.config.ShardCache
-	if limit == 0 {
-		limit = blobstore.DefaultLimit
-		if free, total := (machine.Faults{}).DiskSpace(w.disk.root); total > 0 {
-			limit = min(limit, max((free+bytesBelow(w.disk.shards()))/2, minShardCache))
-		}
-		limit = min(limit, cmp.Or(w.config.CacheSize, limit))
-	}
-	if w.shards, err = blobstore.NewStore(w.disk.shards(), limit, nil); err != nil {
-		return err
-	}
-	w.shards.Faults, w.shards.OnDamage = w.sent.Faults, w.sent.OnDamage
-	return nil
-}
 
 // shardBytes returns about the size of all shards of a job.
 func shardBytes(j *prepare.Job) (bytes int64) {
@@ -46,44 +23,25 @@ func shardBytes(j *prepare.Job) (bytes int64) {
 	return bytes
 }
 
-// filesServer serves uploads and shards to other machines.
-type filesServer struct {
-	blobstore.Server
-	shards blobstore.Server
-}
-
-// Fetch sends the requested files that either store has.
-func (s *filesServer) Fetch(r *pb.FetchRequest, stream pb.Files_FetchServer) error {
-	if err := s.shards.Fetch(r, stream); err != nil {
-		return err
-	}
-	return s.Server.Fetch(r, stream)
-}
-
-// jobShards is the source of the shards of one job.
+// jobShards ties the waits for the shards of a job to its generations and to the watchdog.
 type jobShards struct {
-	*shardcache.Source
-	machines   *machines
+	*disk.Shards
 	work       *activity
 	generation atomic.Pointer[context.Context] // ends all waits for shards
 }
 
 // shardsOf returns the shards of an assignment, which must be closed. Fetching counts as progress of work.
 func (w *worker) shardsOf(a *pb.Assignment, work *activity) *jobShards {
-	s := &jobShards{machines: w.machinesOf(a), work: work}
+	s := &jobShards{work: work}
 	s.generation.Store(new(context.Background()))
-	s.Source = shardcache.New(work.watching(context.Background()), shardcache.Config{
-		List: a.Shards, Store: w.shards, From: s.machines.sources, Online: w.connected.Load,
-		Local:   []datacache.Dir{datacache.Dir(w.config.ImageCache), datacache.Dir(w.disk.cache())},
-		Rebuild: func(ctx context.Context) error { return w.rebuildShards(ctx, a) },
-	})
+	s.Shards = w.disk.OpenShards(work.watching(context.Background()), a, func(ctx context.Context) error { return w.rebuildShards(ctx, a) })
 	return s
 }
 
 // begin prepares for a generation, which lasts as long as ctx.
 func (s *jobShards) begin(ctx context.Context, members []*pb.Member) {
 	s.generation.Store(&ctx)
-	s.machines.setMembers(members)
+	s.SetMembers(members)
 	s.Forget()
 }
 
@@ -103,15 +61,10 @@ func (s *jobShards) Open(ctx context.Context, name string) (datacache.File, erro
 	return s.Source.Open(ctx, name)
 }
 
-func (s *jobShards) close() {
-	s.Close()
-	s.machines.close()
-}
-
 // rebuildShards prepares the dataset of a job from its files, into this machine's cache of prepared datasets.
 func (w *worker) rebuildShards(ctx context.Context, a *pb.Assignment) (err error) {
-	w.disk.log.Warn("no machine has the shards of the job, so this worker reads its data files", zap.String("job", a.JobId))
-	from, err := w.allFiles(ctx, a, fetchTimeout)
+	w.config.Log.Warn("no machine has the shards of the job, so this worker reads its data files", zap.String("job", a.JobId))
+	from, err := w.allFiles(ctx, a)
 	if err != nil {
 		return err
 	}
@@ -120,12 +73,12 @@ func (w *worker) rebuildShards(ctx context.Context, a *pb.Assignment) (err error
 	if err != nil {
 		return err
 	}
-	w.disk.budget.MakeRoom(shardBytes(j))
+	cache := w.disk.DataCache(shardBytes(j))
 	for _, s := range []*prepare.Split{j.Train, j.Validation, j.Test, j.Refit} {
 		if s == nil {
 			continue
 		}
-		set, err := dataset.Open(ctx, j.Spec.Data, j.Root, s.Manifest, w.disk.cache())
+		set, err := dataset.Open(ctx, j.Spec.Data, j.Root, s.Manifest, cache)
 		if err != nil {
 			return absent(a.DataRoot, err)
 		}

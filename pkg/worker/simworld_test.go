@@ -367,7 +367,7 @@ func simDealers() (train, test *shard.Dealer) {
 	return simDealer(simRecords), test
 }
 
-func (w *simProcess) newest(_ *task, decode checkpoint.Decoder) (*checkpoint.State, error) {
+func (w *simProcess) newest(_ string, decode checkpoint.Decoder) (*checkpoint.State, error) {
 	var best *checkpoint.Cursor
 	for c := range w.disk {
 		if best == nil || best.Before(c) {
@@ -380,7 +380,7 @@ func (w *simProcess) newest(_ *task, decode checkpoint.Decoder) (*checkpoint.Sta
 	return decode(bytes.NewReader(w.disk[*best]))
 }
 
-func (w *simProcess) save(_ *task, s *checkpoint.State, written func()) (checkpoint.Entry, error) {
+func (w *simProcess) save(_ string, _ int, s *checkpoint.State, written func()) (checkpoint.Entry, error) {
 	if err := w.point("before save"); err != nil {
 		return checkpoint.Entry{}, err
 	}

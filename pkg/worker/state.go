@@ -38,13 +38,6 @@ func tensorsOf(views []nn.Tensor) []checkpoint.Tensor {
 	return out
 }
 
-func bytesOf(tensors []checkpoint.Tensor) (bytes int64) {
-	for _, t := range tensors {
-		bytes += t.Bytes()
-	}
-	return bytes
-}
-
 // clone returns a state with memory of its own.
 func clone(s *checkpoint.State) *checkpoint.State {
 	c := *s

@@ -24,12 +24,11 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/timeline"
 	"github.com/lockstep-ml/lockstep/internal/heldout"
 	"github.com/lockstep-ml/lockstep/internal/speed"
-	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 	"github.com/lockstep-ml/lockstep/internal/transport/session"
-	"github.com/lockstep-ml/lockstep/internal/transport/tunnel"
 	"github.com/lockstep-ml/lockstep/pkg/allreduce"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
+	"github.com/lockstep-ml/lockstep/pkg/worker/internal/disk"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -50,24 +49,13 @@ type worker struct {
 	engine      *tensor.Engine // only the agent may use it
 	speed       cost.Worker
 	memory      budget
-	disk        *disk
-	sent        *blobstore.Store // data that users sent with jobs
-	shards      *blobstore.Store // of prepared datasets
-	stores      *replicator      // to the coordinators
-	bucket      *bucket          // nil without Config.CopyCheckpoints, as is copies
-	copies      *replicator
-	leader      atomic.Pointer[string] // the address of the last session
-	ttl         atomic.Int64           // the time for which that leader lets a worker be silent
-	dial        []grpc.DialOption      // to the coordinators
-	endpoint    *tunnel.Endpoint       // to other workers
+	disk        *disk.Disk
+	dialer      *dialer
 	changed     heldout.ChangeLog
 	reporter    *reporter
 	times       *timeline.Recorder
-	connected   atomic.Bool // there is a session with a coordinator
 	outbox      *session.Outbox
-	trim        chan struct{} // wakes evicting; has room for one
 
-	learned      atomic.Pointer[[]string]        // the coordinators, once a leader has named them
 	reachability atomic.Pointer[pb.Reachability] // nil until a leader has checked it
 }
 
@@ -79,16 +67,14 @@ func Run(ctx context.Context, c Config) (err error) {
 	if err := c.Validate(); err != nil {
 		return err
 	}
-	w := &worker{config: c, reporter: &reporter{}, times: timeline.New(), outbox: session.NewOutbox(), trim: make(chan struct{}, 1),
+	w := &worker{config: c, reporter: &reporter{}, times: timeline.New(), outbox: session.NewOutbox(), dialer: &dialer{},
 		incarnation: newIncarnation(), memory: budget{limit: c.Faults.MemoryLimit()}}
-	if w.disk, err = openDisk(c); err != nil {
+	w.dialer.known.Store(&c.Coordinators)
+	if err := w.openDisk(); err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, w.disk.close()) }()
+	defer func() { err = errors.Join(err, w.disk.Close()) }()
 	if w.revoked, err = secure.OpenRevocations(&w.config.Secure, c.DataDir); err != nil {
-		return err
-	}
-	if err := w.openStores(); err != nil {
 		return err
 	}
 	if w.engine, err = tensor.New(tensor.Config{ISA: c.ISA, Threads: c.Threads}); err != nil {
@@ -117,6 +103,15 @@ func Run(ctx context.Context, c Config) (err error) {
 	return w.serve(ctx, listener, audit)
 }
 
+func (w *worker) openDisk() (err error) {
+	c := w.config
+	w.disk, err = disk.Open(disk.Config{
+		ID: c.ID, DataDir: c.DataDir, CheckpointDir: c.CheckpointDir, ContinueFrom: c.ContinueFrom, ImageCache: c.ImageCache, CopyCheckpoints: c.CopyCheckpoints,
+		CacheSize: c.CacheSize, SentData: c.SentData, ShardCache: c.ShardCache, Faults: c.Faults, Log: c.Log, Outbox: w.outbox, Cluster: w.dialer,
+	})
+	return err
+}
+
 // serve runs the goroutines of the worker.
 func (w *worker) serve(ctx context.Context, listener net.Listener, audit *audit) error {
 	c := w.config
@@ -136,10 +131,10 @@ func (w *worker) serve(ctx context.Context, listener net.Listener, audit *audit)
 	if err != nil {
 		return err
 	}
-	w.dial = dial
-	w.endpoint = w.newEndpoint(c.Secure.DialWith(clientCreds))
+	w.dialer.options = dial
+	w.dialer.endpoint = w.newEndpoint(c.Secure.DialWith(clientCreds))
 	hub := allreduce.NewHub(allreduce.HubOptions{ConnectTimeout: c.ConnectTimeout, BeginTimeout: forever})
-	others := &peers{exports: newExports(), hub: hub, creds: clientCreds, endpoint: w.endpoint, disk: w.disk, timeout: w.patience}
+	others := &peers{exports: newExports(), hub: hub, creds: clientCreds, endpoint: w.dialer.endpoint, disk: w.disk, timeout: w.patience}
 	w.reporter.work.counters = []func() uint64{w.engine.Progress(), hub.Segments}
 	watch := &watchdog{reporter: w.reporter, timeout: w.patience, outbox: w.outbox, log: c.Log}
 	server := newServer(hub, serverCreds)
@@ -153,21 +148,21 @@ func (w *worker) serve(ctx context.Context, listener net.Listener, audit *audit)
 	a := w.newAgent(others, orders, audit)
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return server.Serve(listener) })
-	g.Go(func() error { return server.Serve(w.endpoint.Listener()) })
+	g.Go(func() error { return server.Serve(w.dialer.endpoint.Listener()) })
 	g.Go(func() error { return s.Run(talking) })
 	g.Go(func() error { return serveMetrics(ctx) })
-	g.Go(func() error { return w.evicting(ctx) })
+	g.Go(func() error { return w.disk.Evict(ctx) })
 	watching, stopWatching := context.WithCancel(talking)
 	g.Go(func() error { return watch.run(watching) })
 	g.Go(func() error {
 		// Stop the server only after the agent has left its ring in an orderly way.
 		defer stopWatching()
-		defer w.endpoint.Stop(func() {
+		defer w.dialer.endpoint.Stop(func() {
 			server.Stop()
 			hub.Stop()
 		})
 		defer w.finish(finish, hangUp)
-		return w.replicating(func() error { return a.run(ctx) })
+		return w.disk.Replicate(func() error { return a.run(ctx) })
 	})
 	c.Log.Info("worker started", zap.String("id", c.ID), zap.String("address", w.address), zap.String("isa", w.config.ISA), zap.Int("threads", w.config.Threads))
 	if c.Ready != nil {
@@ -180,19 +175,19 @@ func (w *worker) serve(ctx context.Context, listener net.Listener, audit *audit)
 func (w *worker) newAgent(others *peers, orders <-chan session.Order, audit *audit) *agent {
 	c := w.config
 	return &agent{
-		stopTimeout: c.StopTimeout, use: w.disk.train, released: w.released, upload: w.handOver,
-		world: others, probe: others.probe, id: c.ID, orders: orders, prepare: w.prepareContinuing, newest: w.disk.newest, save: w.disk.save, remove: w.remove,
-		stores: w.stores, copies: w.copies, restore: w.restore, memory: &w.memory, outbox: w.outbox, reporter: w.reporter, times: w.times, audit: audit, log: c.Log,
+		stopTimeout: c.StopTimeout, use: w.disk.Train, released: w.disk.Released, upload: w.disk.HandOver,
+		world: others, probe: others.probe, id: c.ID, orders: orders, prepare: w.prepareContinuing, newest: w.disk.Newest, save: w.disk.Save, remove: w.disk.Remove,
+		stores: w.disk.Stores, copies: w.disk.Copies, restore: w.disk.Restore, memory: &w.memory, outbox: w.outbox, reporter: w.reporter, times: w.times, audit: audit, log: c.Log,
 	}
 }
 
 // register adds the services of a worker to its server.
 func (w *worker) register(server *grpc.Server, others *peers) {
-	pb.RegisterFilesServer(server, &filesServer{blobstore.Server{Store: w.sent}, blobstore.Server{Store: w.shards}})
-	(&peerServer{hub: others.hub, exports: others.exports, timeout: w.config.StepTimeout, model: w.openModel, examiner: newExaminer(w), times: w.times}).register(server)
+	pb.RegisterFilesServer(server, w.disk.Server())
+	(&peerServer{hub: others.hub, exports: others.exports, timeout: w.config.StepTimeout, model: w.disk.OpenModel, examiner: newExaminer(w), times: w.times}).register(server)
 	pb.RegisterEncodingServer(server, w.newEncodingServer())
-	pb.RegisterTunnelsServer(server, w.endpoint)
-	healthpb.RegisterHealthServer(server, healthServer{health.NewServer(), &w.connected})
+	pb.RegisterTunnelsServer(server, w.dialer.endpoint)
+	healthpb.RegisterHealthServer(server, healthServer{health.NewServer(), &w.dialer.connected})
 	reflection.Register(server)
 }
 
@@ -200,26 +195,26 @@ func (w *worker) register(server *grpc.Server, others *peers) {
 func (w *worker) newSession(hub *allreduce.Hub, watch *watchdog, orders chan<- session.Order, finish <-chan struct{}) *session.Session {
 	c := w.config
 	return &session.Session{
-		Coordinators: c.Coordinators, Dial: w.dial, Timeout: min(c.ConnectTimeout, welcomeTimeout), Hung: watch.hung.Load, Learn: w.learn,
+		Coordinators: c.Coordinators, Dial: w.dialer.options, Timeout: min(c.ConnectTimeout, welcomeTimeout), Hung: watch.hung.Load, Learn: w.learn,
 		Opened: func(address string, ttl time.Duration) {
-			w.leader.Store(&address)
-			w.ttl.Store(int64(ttl))
+			w.dialer.leader.Store(&address)
+			w.dialer.ttl.Store(int64(ttl))
 			hub.SetPatience(ttl)
 		},
-		Checked: w.checked, CallBack: w.endpoint.CallBack, Joined: c.Learn != nil,
-		Hello: w.hello, Heartbeat: w.heartbeat(), Progress: w.reporter.take, Outbox: w.outbox, Orders: orders, Connected: &w.connected, Finish: finish, Revoke: w.revoke, Log: c.Log,
+		Checked: w.checked, CallBack: w.dialer.endpoint.CallBack, Joined: c.Learn != nil,
+		Hello: w.hello, Heartbeat: w.heartbeat(), Progress: w.reporter.take, Outbox: w.outbox, Orders: orders, Connected: &w.dialer.connected, Finish: finish, Revoke: w.revoke, Log: c.Log,
 	}
 }
 
 // patience returns how long work or a transfer may stand still.
 func (w *worker) patience() time.Duration {
-	return max(w.config.StepTimeout, time.Duration(w.ttl.Load()))
+	return max(w.config.StepTimeout, time.Duration(w.dialer.ttl.Load()))
 }
 
 // finish ends the session after the last reports, or at once if there is none.
 func (w *worker) finish(session chan<- struct{}, hangUp func()) {
 	close(session)
-	if !w.connected.Load() {
+	if !w.dialer.connected.Load() {
 		hangUp()
 	}
 }
@@ -228,7 +223,7 @@ func (w *worker) finish(session chan<- struct{}, hangUp func()) {
 // on its disk, then the one in memory, which counts as long as the worker has the job.
 func (w *worker) hello() *pb.Hello {
 	own, _ := labels.Parse(w.config.Labels...) // Validate has checked them
-	held := w.disk.held()
+	held := w.disk.Held()
 	if job, at, generation := w.reporter.held(); job != "" {
 		held = append(held, &pb.Held{JobId: job, Cursor: at.cursor(), Generation: generation})
 	}
@@ -254,7 +249,7 @@ func (w *worker) heartbeat() func() *pb.Heartbeat {
 }
 
 func (w *worker) diskSpace() *pb.Disk {
-	free, total := w.config.Faults.DiskSpace(w.disk.root)
+	free, total := w.config.Faults.DiskSpace(w.config.DataDir)
 	return &pb.Disk{FreeBytes: free, TotalBytes: total}
 }
 
@@ -264,4 +259,13 @@ func newIncarnation() string {
 	b := make([]byte, 8)
 	rand.Read(b) // never fails
 	return hex.EncodeToString(b)
+}
+
+// learn takes note of the coordinators that the leader has named, and returns those to call from now on.
+func (w *worker) learn(members []string) []string {
+	if w.config.Learn != nil {
+		members = w.config.Learn(members)
+	}
+	w.dialer.known.Store(&members)
+	return members
 }

@@ -1,4 +1,4 @@
-package worker
+package disk
 
 import (
 	"context"
@@ -34,29 +34,29 @@ const (
 	drainRetries = 5 * time.Second
 )
 
-// upload is the work that is left for a job: sending a file and deleting all but keep of its older
-// ones or, with keep 0, deleting all.
-type upload struct {
-	entry checkpoint.Entry
-	state *checkpoint.State // if not nil, it is sent instead of the file
+// Upload is the work that is left for a job: sending a file and deleting all but Keep of its older
+// ones or, with Keep 0, deleting all.
+type Upload struct {
+	Entry checkpoint.Entry
+	State *checkpoint.State // if not nil, it is sent instead of the file
 	model bool              // the file is a model
-	keep  int
+	Keep  int
 	tries int // that failed
 	due   time.Time
 }
 
-// replicator sends checkpoints to one destination while training goes on, which never waits for it.
+// Replicator sends checkpoints to one destination while training goes on, which never waits for it.
 // Only the newest checkpoint of a job is sent. A nil replicator does nothing.
-type replicator struct {
-	// send returns fs.ErrNotExist if the file is gone: a newer one will follow.
-	send        func(ctx context.Context, job string, u upload) error
+type Replicator struct {
+	// Send uploads at once. It returns fs.ErrNotExist if the file is gone: a newer one will follow.
+	Send        func(ctx context.Context, job string, u Upload) error
 	destination string // for messages
-	warning     *warning
+	warning     *session.Warning
 	log         *zap.Logger
 	wake        chan struct{} // has room for one
 
 	mu             sync.Mutex        // guards what follows
-	left           map[string]upload // by job
+	left           map[string]Upload // by job
 	busy           string            // the job whose upload is under way, or ""
 	failed         bool              // the last upload did
 	throttled      string            // the job whose next upload waits until rested
@@ -64,13 +64,13 @@ type replicator struct {
 	advanced       time.Time // when an upload last did
 }
 
-func newReplicator(send func(context.Context, string, upload) error, destination string, out *session.Outbox, log *zap.Logger) *replicator {
-	return &replicator{send: send, destination: destination, warning: newWarning("copying to "+destination, out), log: log,
-		wake: make(chan struct{}, 1), left: map[string]upload{}}
+func newReplicator(send func(context.Context, string, Upload) error, destination string, out *session.Outbox, log *zap.Logger) *Replicator {
+	return &Replicator{Send: send, destination: destination, warning: session.NewWarning("copying to "+destination, out), log: log,
+		wake: make(chan struct{}, 1), left: map[string]Upload{}}
 }
 
 // change changes the queue.
-func (r *replicator) change(do func()) {
+func (r *Replicator) change(do func()) {
 	if r == nil {
 		return
 	}
@@ -83,14 +83,14 @@ func (r *replicator) change(do func()) {
 	}
 }
 
-// add queues an upload in place of the older one of the same job.
-func (r *replicator) add(job string, u upload) { r.change(func() { r.left[job] = u }) }
+// Add queues an upload in place of the older one of the same job.
+func (r *Replicator) Add(job string, u Upload) { r.change(func() { r.left[job] = u }) }
 
-// cancel takes the upload of a job out of the queue.
-func (r *replicator) cancel(job string) { r.change(func() { delete(r.left, job) }) }
+// Cancel takes the upload of a job out of the queue.
+func (r *Replicator) Cancel(job string) { r.change(func() { delete(r.left, job) }) }
 
 // pending reports whether an upload of a job is queued or under way.
-func (r *replicator) pending(job string) bool {
+func (r *Replicator) pending(job string) bool {
 	if r == nil {
 		return false
 	}
@@ -100,27 +100,27 @@ func (r *replicator) pending(job string) bool {
 	return queued || r.busy == job
 }
 
-// forget drops the warning of a job without withdrawing it.
-func (r *replicator) forget(job string) {
+// Forget drops the warning of a job without withdrawing it.
+func (r *Replicator) Forget(job string) {
 	if r != nil {
-		r.warning.forget(job)
+		r.warning.Forget(job)
 	}
 }
 
-// throttle spaces the uploads of the job that trains now; "" if none does. Those of others need not wait.
-func (r *replicator) throttle(job string) {
+// Throttle spaces the uploads of the job that trains now; "" if none does. Those of others need not wait.
+func (r *Replicator) Throttle(job string) {
 	r.change(func() { r.throttled, r.throttledUntil = job, time.Time{} })
 }
 
-// idle reports whether an upload would begin at once.
-func (r *replicator) idle() (idle bool) {
+// Idle reports whether an upload would begin at once.
+func (r *Replicator) Idle() (idle bool) {
 	r.change(func() { idle = r.busy == "" && !time.Now().Before(r.throttledUntil) })
 	return idle
 }
 
 // next takes the upload from the queue that has been due for longest. If none is due, job is "", and
 // wait says how long to wait for one.
-func (r *replicator) next() (job string, u upload, wait time.Duration) {
+func (r *Replicator) next() (job string, u Upload, wait time.Duration) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	u.due = time.Now().Add(retryMax)
@@ -133,7 +133,7 @@ func (r *replicator) next() (job string, u upload, wait time.Duration) {
 		}
 	}
 	if wait = time.Until(u.due); wait > 0 {
-		return "", upload{}, wait
+		return "", Upload{}, wait
 	}
 	delete(r.left, job)
 	r.busy = job
@@ -142,7 +142,7 @@ func (r *replicator) next() (job string, u upload, wait time.Duration) {
 
 // finished schedules what follows an upload. One that failed is queued again, unless there is a
 // newer one for the job or it failed too often.
-func (r *replicator) finished(job string, u upload, took time.Duration, failed bool) {
+func (r *Replicator) finished(job string, u Upload, took time.Duration, failed bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	rest := min(max(throttleFactor*took, minUploadGap), maxUploadGap)
@@ -160,7 +160,7 @@ func (r *replicator) finished(job string, u upload, took time.Duration, failed b
 }
 
 // run sends until ctx ends.
-func (r *replicator) run(ctx context.Context) {
+func (r *Replicator) run(ctx context.Context) {
 	ctx = progress.With(ctx, func(string, int64, int64) { r.change(func() { r.advanced = time.Now() }) })
 	for ctx.Err() == nil {
 		job, u, wait := r.next()
@@ -173,7 +173,7 @@ func (r *replicator) run(ctx context.Context) {
 			continue
 		}
 		began := time.Now()
-		err := r.send(ctx, job, u)
+		err := r.Send(ctx, job, u)
 		gone := errors.Is(err, fs.ErrNotExist)
 		if !gone && ctx.Err() == nil {
 			r.report(job, u, err)
@@ -182,21 +182,21 @@ func (r *replicator) run(ctx context.Context) {
 	}
 }
 
-func (r *replicator) report(job string, u upload, err error) {
+func (r *Replicator) report(job string, u Upload, err error) {
 	log := r.log.With(zap.String("job", job), zap.String("to", r.destination), zap.Int("try", u.tries+1), zap.Error(err))
 	switch {
 	case err == nil:
-		r.warning.withdraw(job)
-	case u.keep == 0:
+		r.warning.Withdraw(job)
+	case u.Keep == 0:
 		log.Warn("could not delete the copies of a deleted job; the keys for --copy-checkpoints must allow it")
 	default:
 		log.Warn("could not copy a file")
-		r.warning.raise(job, fmt.Sprintf("could not copy the job's state to %s; the upload is retried: %v", r.destination, err))
+		r.warning.Raise(job, fmt.Sprintf("could not copy the job's state to %s; the upload is retried: %v", r.destination, err))
 	}
 }
 
 // drain waits until everything is sent, or that has failed or stalled.
-func (r *replicator) drain() {
+func (r *Replicator) drain() {
 	r.change(func() {
 		r.throttled, r.failed, r.advanced = "", false, time.Now()
 		for job, u := range r.left {
@@ -219,11 +219,39 @@ func (r *replicator) drain() {
 	})
 }
 
-// at returns the position of a checkpoint.
-func at(e checkpoint.Entry) position { return position{Epoch: e.Cursor.Epoch, Step: e.Cursor.Step} }
+func cursorOf(c checkpoint.Cursor) *pb.Cursor {
+	return &pb.Cursor{Epoch: int32(c.Epoch), Step: int64(c.Step)}
+}
+
+// Topics of facts in the outbox.
+const factSaved, factCopied = "checkpoint", "copy of a checkpoint"
 
 func savedMessage(job string, e checkpoint.Entry, copied bool) *pb.ConnectRequest {
 	return &pb.ConnectRequest{Message: &pb.ConnectRequest_CheckpointSaved{CheckpointSaved: &pb.CheckpointSaved{
-		JobId: job, Cursor: at(e).cursor(), Sha256: e.SHA256, Bytes: e.Bytes, Copied: copied,
+		JobId: job, Cursor: cursorOf(e.Cursor), Sha256: e.SHA256, Bytes: e.Bytes, Copied: copied,
 	}}}
+}
+
+// Replicate runs the replicators while run runs, and then drains them.
+func (d *Disk) Replicate(run func() error) error {
+	ctx, cancel := context.WithCancel(context.Background())
+	var running, draining sync.WaitGroup
+	all := []*Replicator{d.Stores}
+	if d.bucket != nil {
+		all = append(all, d.Copies)
+		running.Go(func() { d.bucket.try(ctx, d.conf.ID) })
+	}
+	for _, r := range all {
+		running.Go(func() { r.run(ctx) })
+	}
+	err := run()
+	for _, r := range all {
+		if r != d.Stores || d.conf.CheckpointDir == "" { // otherwise that directory outlives the coordinators
+			draining.Go(r.drain)
+		}
+	}
+	draining.Wait()
+	cancel()
+	running.Wait()
+	return err
 }

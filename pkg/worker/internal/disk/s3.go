@@ -1,4 +1,4 @@
-package worker
+package disk
 
 import (
 	"context"
@@ -42,22 +42,22 @@ func (b *bucket) try(ctx context.Context, worker string) {
 }
 
 // send is that of a replicator.
-func (b *bucket) send(ctx context.Context, job string, u upload) error {
-	if u.keep == 0 {
+func (b *bucket) send(ctx context.Context, job string, u Upload) error {
+	if u.Keep == 0 {
 		b.outbox.Forget(job, factCopied) // of a copy that was under way
 		return errors.Join(b.to.Prune(ctx, job, 0), b.to.Prune(ctx, modelSeries(job), 0))
 	}
-	f, err := os.Open(u.entry.Path)
+	f, err := os.Open(u.Entry.Path)
 	if err != nil {
 		return err
 	}
 	defer f.Close() // opened for reading
-	if err := b.to.Put(ctx, job, filepath.Base(u.entry.Path), f); err != nil || u.model {
+	if err := b.to.Put(ctx, job, filepath.Base(u.Entry.Path), f); err != nil || u.model {
 		return err
 	}
-	b.log.Info("checkpoint copied", zap.String("job", job), zap.Stringer("at", u.entry.Cursor), zap.String("to", b.address))
-	b.outbox.Fact(job, factCopied, savedMessage(job, u.entry, true))
-	if err := b.to.Prune(ctx, job, u.keep); err != nil {
+	b.log.Info("checkpoint copied", zap.String("job", job), zap.Stringer("at", u.Entry.Cursor), zap.String("to", b.address))
+	b.outbox.Fact(job, factCopied, savedMessage(job, u.Entry, true))
+	if err := b.to.Prune(ctx, job, u.Keep); err != nil {
 		b.log.Warn("could not delete old copies of checkpoints", zap.String("job", job), zap.Error(err))
 	}
 	return nil
@@ -76,7 +76,7 @@ func (b *bucket) fetch(ctx context.Context, job, dir string) (path string, err e
 		}
 		if !told && ctx.Err() == nil {
 			told = true
-			b.outbox.Note(note(job, fmt.Sprintf("could not read the copy of the checkpoint in %s; the worker tries again: %v", b.address, err)))
+			b.outbox.Note(session.Note(job, fmt.Sprintf("could not read the copy of the checkpoint in %s; the worker tries again: %v", b.address, err)))
 		}
 		if ctxtime.Sleep(ctx, pause) != nil {
 			return "", err

@@ -1,4 +1,4 @@
-package worker
+package disk
 
 import (
 	"cmp"
@@ -31,11 +31,13 @@ import (
 // maxJobs bounds the jobs of which a worker keeps files and reports, besides those with pinned files.
 const maxJobs = 64
 
+const forever = 100 * 365 * 24 * time.Hour
+
 // copySuffix follows the path of a model in the name of an empty file, which says that the cluster does not depend
 // on this copy once the job has succeeded. Releases up to 0.2 kept models only on workers.
 const copySuffix = ".copy"
 
-// jobFiles tracks the worker's files of one job. disk.mu guards it.
+// jobFiles tracks the worker's files of one job. Disk.mu guards it.
 type jobFiles struct {
 	newest checkpoint.Entry // intact; without a path if there is none
 	used   time.Time        // when its first user began, or else when the last one ended
@@ -56,15 +58,15 @@ func (j *jobFiles) order(class cachebudget.Class) time.Time {
 	return j.used
 }
 
-func (d *disk) jobLocked(job string) *jobFiles {
+func (d *Disk) jobLocked(job string) *jobFiles {
 	if d.jobs[job] == nil {
 		d.jobs[job] = &jobFiles{used: time.Now()}
 	}
 	return d.jobs[job]
 }
 
-// use protects the files of a job, and all cached data that is used from now on, until done is called.
-func (d *disk) use(job string) (done func()) {
+// Use protects the files of a job, and all cached data that is used from now on, until done is called.
+func (d *Disk) Use(job string) (done func()) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	j := d.jobLocked(job)
@@ -80,17 +82,18 @@ func (d *disk) use(job string) (done func()) {
 	})
 }
 
-// train is use for a job that goes on.
-func (d *disk) train(job string) (done func()) {
+// Train is Use for a job that goes on.
+func (d *Disk) Train(job string) (done func()) {
 	d.mu.Lock()
 	j := d.jobLocked(job)
 	j.ended, j.succeeded = false, false
 	d.mu.Unlock()
-	return d.use(job)
+	return d.Use(job)
 }
 
-// released records the phase of a job, which a release gives as its reason. Not knowing it only delays eviction.
-func (d *disk) released(r *pb.Release) {
+// Released records the phase of a job, which a release gives as its reason. Not knowing it only delays eviction.
+func (d *Disk) Released(r *pb.Release) {
+	defer d.TrimSoon()
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if j := d.jobs[r.JobId]; j != nil {
@@ -101,7 +104,7 @@ func (d *disk) released(r *pb.Release) {
 }
 
 // inUseSince returns when the oldest running work began, or a time that never comes if there is none.
-func (d *disk) inUseSince() time.Time {
+func (d *Disk) inUseSince() time.Time {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	since := time.Now().Add(forever)
@@ -117,7 +120,7 @@ func (d *disk) inUseSince() time.Time {
 const mtimeResolution = time.Second
 
 // model returns the path and size of the model of a job, or "", and whether it may be the only copy.
-func (d *disk) model(job string) (path string, size int64, sole bool) {
+func (d *Disk) model(job string) (path string, size int64, sole bool) {
 	path, _ = d.modelPath(job)
 	info, err := os.Stat(path)
 	if err != nil {
@@ -128,21 +131,21 @@ func (d *disk) model(job string) (path string, size int64, sole bool) {
 }
 
 // classLocked returns the class of the model and the newest checkpoint of a job.
-func (d *disk) classLocked(job string, j *jobFiles) cachebudget.Class {
+func (d *Disk) classLocked(job string, j *jobFiles) cachebudget.Class {
 	model, _, sole := d.model(job)
 	unique := j.newest.Path != "" && !j.durable && !j.succeeded
 	switch {
-	case j.users > 0, sole, unique && (model != "" && !j.ended || d.saveTo != ""):
+	case j.users > 0, sole, unique && (model != "" && !j.ended || d.conf.CheckpointDir != ""):
 		return cachebudget.Pinned
-	case unique, d.sending(job):
+	case unique, d.Stores.pending(job), d.Copies.pending(job), d.Copies.pending(modelSeries(job)):
 		return cachebudget.Unique
 	}
 	return cachebudget.Spare
 }
 
 // checkpointsOf lists the checkpoints of a job that are a cache. Those in Config.CheckpointDir are not.
-func (d *disk) checkpointsOf(job string) []checkpoint.Entry {
-	if d.saveTo != "" {
+func (d *Disk) checkpointsOf(job string) []checkpoint.Entry {
+	if d.conf.CheckpointDir != "" {
 		return nil
 	}
 	entries, _ := checkpoint.List(d.checkpoints(), job) // what cannot be listed cannot be removed
@@ -150,17 +153,17 @@ func (d *disk) checkpointsOf(job string) []checkpoint.Entry {
 }
 
 // jobsCached lists the checkpoints and models for the budget.
-func (d *disk) jobsCached() (files []cachebudget.File) {
+func (d *Disk) jobsCached() (files []cachebudget.File) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for job, j := range d.jobs {
 		class, was := d.classLocked(job, j), *j
 		add := func(path string, size int64, class cachebudget.Class) {
-			files = append(files, cachebudget.File{Size: size, Used: j.order(class), Class: class, Evict: func() bool { return d.evict(job, was, path) }})
+			files = append(files, cachebudget.File{Size: size, Used: j.order(class), Class: class, Evict: func() bool { return d.evictFile(job, was, path) }})
 		}
 		for _, e := range slices.Backward(d.checkpointsOf(job)) {
 			switch {
-			case e.Path == j.newest.Path || j.users > 0 && at(e).compare(at(j.newest)) > 0:
+			case e.Path == j.newest.Path || j.users > 0 && j.newest.Cursor.Before(e.Cursor):
 				add(e.Path, e.Bytes, class)
 			case j.users > 0:
 				add(e.Path, e.Bytes, cachebudget.Active)
@@ -175,8 +178,8 @@ func (d *disk) jobsCached() (files []cachebudget.File) {
 	return files
 }
 
-// evict removes a file of a job, unless the job has come into use since it was listed.
-func (d *disk) evict(job string, was jobFiles, path string) bool {
+// evictFile removes a file of a job, unless the job has come into use since it was listed.
+func (d *Disk) evictFile(job string, was jobFiles, path string) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	j := d.jobs[job]
@@ -184,7 +187,7 @@ func (d *disk) evict(job string, was jobFiles, path string) bool {
 		return false
 	}
 	if path == j.newest.Path {
-		d.log.Info("evicted the newest checkpoint of a job", zap.String("job", job), zap.Stringer("at", j.newest.Cursor))
+		d.conf.Log.Info("evicted the newest checkpoint of a job", zap.String("job", job), zap.Stringer("at", j.newest.Cursor))
 		j.newest = checkpoint.Entry{}
 		d.forget(job)
 	}
@@ -192,7 +195,7 @@ func (d *disk) evict(job string, was jobFiles, path string) bool {
 }
 
 // tidy deletes the checkpoints of jobs that have succeeded, and the jobs beyond maxJobs.
-func (d *disk) tidy() {
+func (d *Disk) tidy() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	classes := map[string]cachebudget.Class{}
@@ -201,7 +204,7 @@ func (d *disk) tidy() {
 		if class != cachebudget.Pinned {
 			classes[job] = class
 		}
-		if class == cachebudget.Spare && j.succeeded && j.newest.Path != "" && d.saveTo == "" {
+		if class == cachebudget.Spare && j.succeeded && j.newest.Path != "" && d.conf.CheckpointDir == "" {
 			j.newest = checkpoint.Entry{}
 			d.forget(job)
 			d.warnUndeleted(job, os.RemoveAll(filepath.Join(d.checkpoints(), job)))
@@ -215,38 +218,50 @@ func (d *disk) tidy() {
 	}
 }
 
-// remove deletes the checkpoints and the model of a job.
-func (d *disk) remove(job string) {
+// Remove deletes the checkpoints and the model of a job, and their copies, and reports no more of them.
+func (d *Disk) Remove(job string) {
+	d.Stores.Cancel(job)
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.removeLocked(job)
+	if _, err := d.modelPath(job); err == nil { // no name that leads elsewhere
+		d.Copies.Add(job, Upload{})
+	}
 }
 
-func (d *disk) removeLocked(job string) {
+// forget drops the reports about a job.
+func (d *Disk) forget(job string) {
+	d.conf.Outbox.Forget(job)
+	d.Stores.Forget(job)
+	d.Copies.Forget(job)
+	d.Copies.Forget(modelSeries(job))
+}
+
+func (d *Disk) removeLocked(job string) {
 	delete(d.jobs, job)
 	d.forget(job)
 	model, err := d.modelPath(job) // refuses names that lead elsewhere
 	if err == nil {
-		err = errors.Join(os.RemoveAll(model), os.RemoveAll(model+copySuffix), os.RemoveAll(filepath.Join(d.checkpoints(), job)), os.RemoveAll(filepath.Join(d.copied(), job)))
+		err = errors.Join(os.RemoveAll(model), os.RemoveAll(model+copySuffix), os.RemoveAll(filepath.Join(d.checkpoints(), job)), os.RemoveAll(filepath.Join(d.path("copied"), job)))
 	}
 	d.warnUndeleted(job, err)
 }
 
-func (d *disk) warnUndeleted(job string, err error) {
+func (d *Disk) warnUndeleted(job string, err error) {
 	if err != nil {
-		d.log.Warn("could not delete the files of a job", zap.String("job", job), zap.Error(err))
+		d.conf.Log.Warn("could not delete the files of a job", zap.String("job", job), zap.Error(err))
 	}
 }
 
-// held lists the jobs that have a checkpoint here, with its cursor. Those that have only their model are listed
+// Held lists the jobs that have a checkpoint here, with its cursor. Those that have only their model are listed
 // at the beginning of training, so that the leader finds the model, and says when the job is deleted.
-func (d *disk) held() []*pb.Held {
+func (d *Disk) Held() []*pb.Held {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	var held []*pb.Held
 	for job, j := range d.jobs {
 		if model, _, _ := d.model(job); j.newest.Path != "" || model != "" {
-			held = append(held, &pb.Held{JobId: job, Cursor: at(j.newest).cursor()})
+			held = append(held, &pb.Held{JobId: job, Cursor: cursorOf(j.newest.Cursor)})
 		}
 	}
 	return held

@@ -1,4 +1,4 @@
-package worker
+package disk
 
 import (
 	"context"
@@ -24,7 +24,7 @@ type splitModel struct {
 }
 
 // split returns nil if a model is to be stored whole.
-func (w *worker) split(job string, sources delta.Sources, model blobstore.File, tensors []safetensors.Tensor, metadata map[string]string) *splitModel {
+func (d *Disk) split(job string, sources delta.Sources, model blobstore.File, tensors []safetensors.Tensor, metadata map[string]string) *splitModel {
 	if len(sources.Files) == 0 {
 		return nil
 	}
@@ -34,7 +34,7 @@ func (w *worker) split(job string, sources delta.Sources, model blobstore.File, 
 		s.delta, err = blobstore.Describe(s.Write)
 	}
 	if err != nil {
-		w.config.Log.Warn("the model cannot share its base", zap.String("job", job), zap.Error(err))
+		d.conf.Log.Warn("the model cannot share its base", zap.String("job", job), zap.Error(err))
 	}
 	if err != nil || s.Parts == nil {
 		return nil
@@ -43,7 +43,7 @@ func (w *worker) split(job string, sources delta.Sources, model blobstore.File, 
 }
 
 // storeSplit returns once a quorum of the coordinators has the parts of a model. They usually have the base already.
-func (w *worker) storeSplit(ctx context.Context, job string, model blobstore.File, s *splitModel) error {
+func (c coordinators) storeSplit(ctx context.Context, job string, model blobstore.File, s *splitModel) error {
 	files := []output{{s.delta, blobstore.Generated(s.Write)}}
 	for _, b := range s.Base {
 		if !s.sources.InPlace {
@@ -54,7 +54,7 @@ func (w *worker) storeSplit(ctx context.Context, job string, model blobstore.Fil
 	for _, f := range files {
 		request.Parts = append(request.Parts, f.Part())
 	}
-	return w.commit(ctx, request, files...)
+	return c.commit(ctx, request, files...)
 }
 
 // copyBase writes a file of the base, and notes if that has changed.
@@ -69,11 +69,11 @@ func (s *splitModel) copyBase(to io.Writer, b delta.Base) error {
 }
 
 // openPart opens the delta of a job's model, or a file of its base that came with an upload. The coordinator verifies it.
-func (w *worker) openPart(r *pb.FetchModelRequest, part blobstore.File) (io.ReadCloser, error) {
-	if path, size, _ := w.disk.model(r.GetJobId()); size == part.Size && !r.GetCopy() && !w.sent.HasFile(part) {
+func (d *Disk) openPart(r *pb.FetchModelRequest, part blobstore.File) (io.ReadCloser, error) {
+	if path, size, _ := d.model(r.GetJobId()); size == part.Size && !r.GetCopy() && !d.sent.HasFile(part) {
 		return os.Open(path)
 	}
-	return w.sent.Read(part)
+	return d.sent.Read(part)
 }
 
 func joinModel(path string, find delta.Finder) (*delta.File, error) {

@@ -1,4 +1,4 @@
-package worker
+package disk
 
 import (
 	"fmt"
@@ -17,47 +17,43 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// storingWorker returns a worker with nothing but its caches.
-func storingWorker(t *testing.T, c Config) *worker {
+// open returns a disk that lasts as long as the test.
+func open(t *testing.T, c Config) *Disk {
 	t.Helper()
-	c.ID, c.Log = "w1", zap.NewNop()
-	d, err := openDisk(c)
+	c.ID, c.Log, c.Outbox = "w1", zap.NewNop(), session.NewOutbox()
+	d, err := Open(c)
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { _ = d.close() })
-	w := &worker{config: c, disk: d, outbox: session.NewOutbox()}
-	if err := w.openStores(); err != nil {
-		t.Fatal(err)
-	}
-	return w
+	t.Cleanup(func() { _ = d.Close() })
+	return d
 }
 
 // trained gives a worker a checkpoint and the reports of a job, perhaps its model, and then releases it.
-func trained(t *testing.T, w *worker, job, phase string, finished bool) {
+func trained(t *testing.T, d *Disk, job, phase string, finished bool) {
 	t.Helper()
-	done := w.disk.train(job)
-	entry, err := w.disk.save(&task{job: job, checkpointKeep: 1}, &checkpoint.State{}, func() {})
+	done := d.Train(job)
+	entry, err := d.Save(job, 1, &checkpoint.State{}, func() {})
 	if err != nil {
 		t.Fatal(err)
 	}
-	w.outbox.Fact(job, factSaved, savedMessage(job, entry, false))
-	w.stores.warning.raise(job, "no room")
-	if path, _ := w.disk.modelPath(job); finished {
-		w.disk.keepModel(job, path, 1, func(to io.Writer) error {
+	d.conf.Outbox.Fact(job, factSaved, savedMessage(job, entry, false))
+	d.Stores.warning.Raise(job, "no room")
+	if path, _ := d.modelPath(job); finished {
+		d.keepModel(job, path, 1, func(to io.Writer) error {
 			_, err := to.Write([]byte{1})
 			return err
 		})
 	}
 	done()
-	w.released(&pb.Release{JobId: job, Reason: "the job is " + phase})
-	w.disk.tidy()
-	w.disk.budget.Trim()
+	d.Released(&pb.Release{JobId: job, Reason: "the job is " + phase})
+	d.tidy()
+	d.budget.Trim()
 	time.Sleep(time.Minute)
 }
 
-func heldJobs(d *disk) (jobs []string) {
-	for _, h := range d.held() {
+func heldJobs(d *Disk) (jobs []string) {
+	for _, h := range d.Held() {
 		jobs = append(jobs, h.JobId)
 	}
 	return slices.Sorted(slices.Values(jobs))
@@ -67,20 +63,26 @@ func heldJobs(d *disk) (jobs []string) {
 func TestJobsAreBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		root := t.TempDir()
-		w := storingWorker(t, Config{DataDir: root})
-		trained(t, w, "first", "waiting", false)
+		d := open(t, Config{DataDir: root})
+		trained(t, d, "first", "waiting", false)
 		for i := range 2 * maxJobs {
-			trained(t, w, fmt.Sprint("job-", i), []string{"succeeded", "failed", "cancelled", "succeeded"}[i%4], i%4 == 0)
+			trained(t, d, fmt.Sprint("job-", i), []string{"succeeded", "failed", "cancelled", "succeeded"}[i%4], i%4 == 0)
 		}
 		files, _ := filepath.Glob(filepath.Join(root, "*", "job-*"))
 		facts := 0
-		for w.outbox.Begin(); w.outbox.Next() != nil; {
+		for d.conf.Outbox.Begin(); d.conf.Outbox.Next() != nil; {
 			facts++
 		}
-		if n := len(w.disk.jobs); n != maxJobs || len(files) > 2*n || facts > 2*n || len(w.stores.warning.raised) > n {
-			t.Errorf("%d jobs, %d files, %d facts and %d warnings", n, len(files), facts, len(w.stores.warning.raised))
+		warnings := 0
+		for i := range 2 * maxJobs {
+			if d.Stores.warning.Withdraw(fmt.Sprint("job-", i)); d.conf.Outbox.Next() != nil {
+				warnings++
+			}
 		}
-		if !slices.Contains(heldJobs(w.disk), "first") {
+		if n := len(d.jobs); n != maxJobs || len(files) > 2*n || facts > 2*n || warnings > n {
+			t.Errorf("%d jobs, %d files, %d facts and %d warnings", n, len(files), facts, warnings)
+		}
+		if !slices.Contains(heldJobs(d), "first") {
 			t.Error("the checkpoint of a waiting job went before those of ended jobs")
 		}
 	})
@@ -88,25 +90,25 @@ func TestJobsAreBounded(t *testing.T) {
 
 func TestOrderOfEviction(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := storingWorker(t, Config{DataDir: t.TempDir()})
-		trained(t, w, "undelivered", "waiting", true)
-		trained(t, w, "waiting", "waiting", false)
-		trained(t, w, "failed", "failed", false)
-		trained(t, w, "replicated", "waiting", false)
-		if err := w.disk.confirmed(doubtful{job: "replicated", file: w.disk.jobs["replicated"].newest}); err != nil {
+		d := open(t, Config{DataDir: t.TempDir()})
+		trained(t, d, "undelivered", "waiting", true)
+		trained(t, d, "waiting", "waiting", false)
+		trained(t, d, "failed", "failed", false)
+		trained(t, d, "replicated", "waiting", false)
+		if err := d.confirmed(doubtful{job: "replicated", file: d.jobs["replicated"].newest}); err != nil {
 			t.Fatal(err)
 		}
 		for _, step := range []struct {
 			limit int64
 			left  []string
 		}{
-			{w.disk.stateBytes("waiting") + w.disk.stateBytes("failed"), []string{"failed", "undelivered", "waiting"}},
-			{w.disk.stateBytes("waiting"), []string{"undelivered", "waiting"}},
+			{d.entryOf("waiting").Bytes + d.entryOf("failed").Bytes, []string{"failed", "undelivered", "waiting"}},
+			{d.entryOf("waiting").Bytes, []string{"undelivered", "waiting"}},
 			{1, []string{"undelivered"}},
 		} {
-			w.disk.budget.Limit = step.limit
-			w.disk.budget.Trim()
-			if left := heldJobs(w.disk); !slices.Equal(left, step.left) {
+			d.budget.Limit = step.limit
+			d.budget.Trim()
+			if left := heldJobs(d); !slices.Equal(left, step.left) {
 				t.Errorf("within %d bytes: %v, want %v", step.limit, left, step.left)
 			}
 		}
@@ -124,8 +126,8 @@ func TestOtherFolders(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		w := storingWorker(t, c)
-		trained(t, w, "job", "succeeded", true)
+		d := open(t, c)
+		trained(t, d, "job", "succeeded", true)
 		left, _ := filepath.Glob(filepath.Join(c.ImageCache, "*"))
 		if !slices.Equal(left, []string{filepath.Join(c.ImageCache, "notes.txt"), filepath.Join(c.ImageCache, "recent.shard")}) {
 			t.Errorf("left in the data cache: %v", left)
@@ -133,7 +135,7 @@ func TestOtherFolders(t *testing.T) {
 		if saved, _ := checkpoint.List(c.CheckpointDir, "job"); len(saved) != 1 {
 			t.Errorf("checkpoints in the user's folder: %v", saved)
 		}
-		if used, limit := w.disk.budget.Usage(); used != 10 || limit != 1 {
+		if used, limit := d.budget.Usage(); used != 10 || limit != 1 {
 			t.Errorf("%d of %d bytes are used", used, limit)
 		}
 	})

@@ -1,4 +1,4 @@
-package worker
+package disk
 
 import (
 	"context"
@@ -90,12 +90,12 @@ func TestCopier(t *testing.T) {
 					if err := os.WriteFile(path, nil, 0o600); err != nil {
 						t.Fatal(err)
 					}
-					copies.add("j", upload{entry: checkpoint.Entry{Path: path, Cursor: checkpoint.Cursor{Step: step}}, keep: 2})
+					copies.Add("j", Upload{Entry: checkpoint.Entry{Path: path, Cursor: checkpoint.Cursor{Step: step}}, Keep: 2})
 					synctest.Wait()
 				}
 				time.Sleep(time.Hour)
-				copies.add("j", upload{entry: checkpoint.Entry{Path: filepath.Join(dir, "gone")}, keep: 2})
-				copies.add("k", upload{})
+				copies.Add("j", Upload{Entry: checkpoint.Entry{Path: filepath.Join(dir, "gone")}, Keep: 2})
+				copies.Add("k", Upload{})
 				began := time.Now()
 				copies.drain()
 				if took := time.Since(began); took > drainRetries+time.Second {
@@ -135,9 +135,9 @@ func TestCopierWithoutRightToDelete(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
 		go copies.run(ctx)
-		copies.add("deleted", upload{})
+		copies.Add("deleted", Upload{})
 		time.Sleep(time.Minute)
-		copies.add("j", upload{entry: checkpoint.Entry{Path: path}, keep: 2})
+		copies.Add("j", Upload{Entry: checkpoint.Entry{Path: path}, Keep: 2})
 		time.Sleep(2 * time.Second)
 		if _, copied := sent(out); copied != 1 {
 			t.Error("a job waits for the deletion of another")
@@ -193,7 +193,7 @@ func TestCopierTries(t *testing.T) {
 	}
 }
 
-func newCopier(to folder, address string, out *session.Outbox, log *zap.Logger) *replicator {
+func newCopier(to folder, address string, out *session.Outbox, log *zap.Logger) *Replicator {
 	return newReplicator((&bucket{to, address, out, log}).send, address, out, log)
 }
 
@@ -201,15 +201,15 @@ func newCopier(to folder, address string, out *session.Outbox, log *zap.Logger) 
 func TestReplicationIsPaced(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var steps []int
-		r := newReplicator(func(_ context.Context, _ string, u upload) error {
+		r := newReplicator(func(_ context.Context, _ string, u Upload) error {
 			time.Sleep(time.Second)
-			steps = append(steps, u.entry.Cursor.Step)
+			steps = append(steps, u.Entry.Cursor.Step)
 			return nil
 		}, "", session.NewOutbox(), zap.NewNop())
 		go r.run(t.Context())
-		r.throttle("j")
+		r.Throttle("j")
 		for step := range 1000 {
-			r.add("j", upload{entry: checkpoint.Entry{Cursor: checkpoint.Cursor{Step: step}}, keep: 1})
+			r.Add("j", Upload{Entry: checkpoint.Entry{Cursor: checkpoint.Cursor{Step: step}}, Keep: 1})
 			time.Sleep(time.Second)
 		}
 		began := time.Now()

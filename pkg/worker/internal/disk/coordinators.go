@@ -1,0 +1,144 @@
+package disk
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/lockstep-ml/lockstep/internal/base/progress"
+	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
+	"github.com/lockstep-ml/lockstep/internal/storage/datacache"
+	"github.com/lockstep-ml/lockstep/pkg/checkpoint"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+// coordinators is a client of the coordinators' blob stores.
+type coordinators struct{ Cluster }
+
+// commitTimeout bounds the wait for a quorum, besides the time that the size of the file needs.
+const commitTimeout = time.Minute
+
+// inTurn calls do with one coordinator after the other, until it returns nil.
+func (c coordinators) inTurn(do func(blobstore.Source) error) error {
+	var first error
+	for _, address := range c.Coordinators() {
+		conn, err := c.Dial(&pb.Member{Address: address})
+		if err == nil {
+			err = do(blobstore.Source{Address: address, Conn: conn})
+			conn.Close()
+		}
+		if err == nil || errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+		first = cmp.Or(first, fmt.Errorf("coordinator at %s: %s", address, status.Convert(err).Message()))
+	}
+	return first
+}
+
+// output is a file to send to the coordinators.
+type output struct {
+	blobstore.File
+	content blobstore.Content
+}
+
+// store returns once a quorum of the coordinators has a checkpoint, or with a nil cursor a model.
+func (c coordinators) store(ctx context.Context, job string, at *pb.Cursor, f blobstore.File, content blobstore.Content) error {
+	return c.commit(ctx, &pb.CommitRequest{JobId: job, File: f.Part(), Cursor: at}, output{f, content})
+}
+
+// commit sends what a coordinator lacks of some files, and then the request.
+func (c coordinators) commit(ctx context.Context, request *pb.CommitRequest, files ...output) error {
+	return c.inTurn(func(to blobstore.Source) error {
+		storage := pb.NewStorageClient(to.Conn)
+		for _, f := range files {
+			_, err := blobstore.Output(f.File, f.content).Send(ctx, to.Conn, func(int64, int64) { progress.Advance(ctx) })
+			if status.Code(err) == codes.ResourceExhausted {
+				ctx, cancel := context.WithTimeout(ctx, commitTimeout)
+				defer cancel()
+				_, _ = storage.MakeRoom(ctx, &pb.CommitRequest{JobId: request.JobId, File: f.Part(), Cursor: request.Cursor}) // for the next attempt
+			}
+			if err != nil {
+				return err
+			}
+		}
+		ctx, cancel := context.WithTimeout(ctx, commitTimeout+10*blobstore.ReadTime(request.File.Size))
+		defer cancel()
+		_, err := storage.Commit(ctx, request)
+		if code := status.Code(err); request.Cursor != nil && (code == codes.NotFound || code == codes.FailedPrecondition) {
+			return nil // the job has no use for this checkpoint
+		}
+		return err
+	})
+}
+
+// storeCheckpoint is the send of a replicator.
+func (c coordinators) storeCheckpoint(ctx context.Context, job string, u Upload) error {
+	if u.State == nil {
+		file, err := os.Open(u.Entry.Path) // now, because newer checkpoints may soon replace it
+		if err != nil {
+			return err
+		}
+		defer file.Close()
+		return c.store(ctx, job, cursorOf(u.Entry.Cursor), blobstore.File{SHA256: u.Entry.SHA256, Size: u.Entry.Bytes},
+			func() (io.ReadCloser, error) { return io.NopCloser(io.NewSectionReader(file, 0, u.Entry.Bytes)), nil })
+	}
+	content := blobstore.Generated(func(to io.Writer) error {
+		_, _, err := checkpoint.Encode(to, u.State)
+		return err
+	})
+	f, err := content.Describe()
+	if err != nil {
+		return err
+	}
+	return c.store(ctx, job, cursorOf(u.State.Cursor), f, content)
+}
+
+// load calls use with a file of the coordinators, and again with another copy if that fails.
+func (c coordinators) load(ctx context.Context, f blobstore.File, use func(io.Reader) error) error {
+	return c.inTurn(func(from blobstore.Source) error { return from.Read(ctx, f, use) })
+}
+
+// have returns nil if a quorum has a file, or its job has no use for it. It commits the file without
+// sending it. The model of an unknown job stays: the job may be in a backup that is not restored yet.
+func (c coordinators) have(ctx context.Context, d doubtful) (err error) {
+	f := blobstore.File{SHA256: d.file.SHA256, Size: d.file.Bytes}
+	if f.SHA256 == "" {
+		if f.SHA256, err = hashFile(ctx, d.file.Path); err != nil {
+			return err
+		}
+	}
+	request := &pb.CommitRequest{JobId: d.job, File: f.Part()}
+	if !d.model {
+		request.Cursor = cursorOf(d.file.Cursor)
+	}
+	var answer error
+	err = c.inTurn(func(to blobstore.Source) error {
+		ctx, cancel := context.WithTimeout(ctx, commitTimeout+10*blobstore.ReadTime(f.Size))
+		defer cancel()
+		if _, answer = pb.NewStorageClient(to.Conn).Commit(ctx, request); status.Code(answer) == codes.Unavailable {
+			return answer
+		}
+		return nil
+	})
+	if s := status.Convert(answer); s.Code() == codes.FailedPrecondition && len(s.Details()) == 0 || s.Code() == codes.NotFound && !d.model {
+		return nil
+	}
+	return cmp.Or(err, answer)
+}
+
+func hashFile(ctx context.Context, path string) (string, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return "", err
+	}
+	defer f.Close() // opened for reading only
+	return datacache.Hash(ctx, f)
+}

@@ -1,0 +1,177 @@
+package disk
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"time"
+
+	"go.uber.org/zap"
+	"google.golang.org/grpc"
+
+	"github.com/lockstep-ml/lockstep/internal/base/machine"
+	"github.com/lockstep-ml/lockstep/internal/storage/atomicfile"
+	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
+	"github.com/lockstep-ml/lockstep/internal/storage/cachebudget"
+	"github.com/lockstep-ml/lockstep/internal/storage/filelock"
+	"github.com/lockstep-ml/lockstep/internal/storage/remote"
+	"github.com/lockstep-ml/lockstep/internal/transport/session"
+	"github.com/lockstep-ml/lockstep/pkg/checkpoint"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+// Cluster is the way to other machines.
+type Cluster interface {
+	// Coordinators returns their addresses, the leader's first.
+	Coordinators() []string
+	// Dial returns a client of a worker, or of a coordinator if the member has no id.
+	Dial(to *pb.Member) (*grpc.ClientConn, error)
+	// Online reports whether the worker has a session with the leader.
+	Online() bool
+}
+
+// Config has the settings of worker.Config with the same names, and the ways to the cluster.
+type Config struct {
+	ID, DataDir, CheckpointDir, ContinueFrom, ImageCache, CopyCheckpoints string
+
+	CacheSize, SentData, ShardCache int64
+
+	Faults  machine.Faults
+	Log     *zap.Logger
+	Outbox  *session.Outbox
+	Cluster Cluster
+}
+
+// Disk is an open data directory. Its methods may be called from any goroutine.
+type Disk struct {
+	// Stores replicates checkpoints to the coordinators, and Copies to S3.
+	Stores, Copies *Replicator
+
+	conf         Config
+	lock         io.Closer
+	budget       *cachebudget.Budget
+	sent, shards *blobstore.Store
+	coordinators coordinators
+	bucket       *bucket       // nil without Config.CopyCheckpoints, as is Copies
+	trim         chan struct{} // wakes Evict; has room for one
+
+	mu    sync.Mutex // guards what follows
+	jobs  map[string]*jobFiles
+	saves Saves
+}
+
+// Saves counts checkpoints.
+type Saves struct {
+	Saved, Failed, Bytes int64
+	Took                 time.Duration
+}
+
+// Open creates the directory if necessary, locks it for this process, and looks for
+// checkpoints in it. The caller must close the disk.
+func Open(c Config) (_ *Disk, err error) {
+	d := &Disk{conf: c, coordinators: coordinators{c.Cluster}, trim: make(chan struct{}, 1), jobs: map[string]*jobFiles{}}
+	d.budget = &cachebudget.Budget{Dir: d.conf.DataDir, Limit: c.CacheSize, MinLimit: c.ShardCache + max(c.SentData, 0), Files: d.cached, Faults: c.Faults}
+	for _, dir := range []string{d.checkpoints(), d.path("models"), d.path("cache")} {
+		if err := os.MkdirAll(dir, 0o755); err != nil {
+			return nil, fmt.Errorf("--data-dir %s: %w", c.DataDir, err)
+		}
+	}
+	if d.lock, err = lockDir(d.conf.DataDir, c.ID); err != nil {
+		return nil, err
+	}
+	defer func() {
+		if err != nil {
+			err = errors.Join(err, d.Close())
+		}
+	}()
+	d.removeLeftovers()
+	if err := d.findJobs(); err != nil {
+		return nil, fmt.Errorf("--data-dir %s: %w", c.DataDir, err)
+	}
+	return d, d.openStores()
+}
+
+// openStores opens the blob stores, and makes the replicators.
+func (d *Disk) openStores() (err error) {
+	c := d.conf
+	if d.sent, err = blobstore.NewStore(d.path("sent"), c.SentData, nil); err != nil {
+		return err
+	}
+	d.sent.Faults, d.sent.BeforeGrowth = c.Faults, d.budget.MakeRoom
+	d.sent.OnDamage = func(f blobstore.File) {
+		c.Log.Error("dropped a damaged file, which will be fetched again; check the disk", zap.String("sha256", f.SHA256))
+	}
+	d.Stores = newReplicator(d.coordinators.storeCheckpoint, "the coordinators", d.conf.Outbox, c.Log)
+	if c.CopyCheckpoints != "" {
+		d.bucket = &bucket{remote.Folder(c.CopyCheckpoints), c.CopyCheckpoints, d.conf.Outbox, c.Log}
+		d.Copies = newReplicator(d.bucket.send, c.CopyCheckpoints, d.conf.Outbox, c.Log)
+	}
+	return d.openShardCache()
+}
+
+// removeLeftovers deletes the unfinished files of a process that was killed.
+func (d *Disk) removeLeftovers() {
+	for _, pattern := range []string{"incoming", "copied", "models/examined", "models/*" + atomicfile.TempSuffix, "checkpoints/*/*" + atomicfile.TempSuffix} {
+		names, _ := fs.Glob(os.DirFS(d.conf.DataDir), pattern) // the pattern is valid
+		for _, name := range names {
+			_ = os.RemoveAll(d.path(name)) // it only takes space
+		}
+	}
+}
+
+// findJobs looks for models and for the newest intact checkpoints.
+func (d *Disk) findJobs() error {
+	found := func(job, path string) *jobFiles {
+		j := d.jobLocked(job)
+		if info, err := os.Stat(path); err == nil && info.ModTime().Before(j.used) {
+			j.used = info.ModTime()
+		}
+		return j
+	}
+	models, _ := fs.Glob(os.DirFS(d.conf.DataDir), "models/*.safetensors*") // the pattern is valid
+	for _, name := range models {
+		found(strings.TrimSuffix(strings.TrimSuffix(filepath.Base(name), copySuffix), ".safetensors"), d.path(name))
+	}
+	jobs, err := checkpoint.Jobs(d.checkpoints())
+	for _, job := range jobs {
+		_, entry, skipped, err := checkpoint.LatestWith(d.checkpoints(), job, checkpoint.Verify)
+		if d.warn(job, skipped); err != nil {
+			return err
+		}
+		found(job, filepath.Join(d.checkpoints(), job)).newest = entry
+	}
+	return err
+}
+
+// Close unlocks the directory.
+func (d *Disk) Close() error { return d.lock.Close() }
+
+func (d *Disk) path(name string) string { return filepath.Join(d.conf.DataDir, name) }
+func (d *Disk) checkpoints() string     { return cmp.Or(d.conf.CheckpointDir, d.path("checkpoints")) }
+
+// Usage returns the bytes of all caches, and their limit.
+func (d *Disk) Usage() (used, limit int64) { return d.budget.Usage() }
+
+// SentBytes returns the size of the cached uploads.
+func (d *Disk) SentBytes() int64 { return d.sent.Used() }
+
+// lockDir locks a data directory for this process until the result is closed. Except on Windows,
+// the lock file names the process and the machine that hold it, for error messages.
+func lockDir(root, id string) (io.Closer, error) {
+	path := filepath.Join(root, "lock")
+	lock, err := filelock.TryLock(path)
+	switch {
+	case errors.Is(err, filelock.ErrLocked):
+		return nil, fmt.Errorf("--data-dir %s is in use by %s: stop that worker, or give this one its own directory", root, filelock.Holder(path, "another worker"))
+	case err != nil:
+		return nil, fmt.Errorf("--data-dir %s: %w", root, err)
+	}
+	filelock.SetHolder(path, "worker "+id)
+	return lock, nil
+}

@@ -1,0 +1,184 @@
+package disk
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+
+	"go.uber.org/zap"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/lockstep-ml/lockstep/internal/base/panics"
+	"github.com/lockstep-ml/lockstep/internal/delta"
+	"github.com/lockstep-ml/lockstep/internal/format/safetensors"
+	"github.com/lockstep-ml/lockstep/internal/startmodel"
+	"github.com/lockstep-ml/lockstep/internal/storage/atomicfile"
+	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
+	"github.com/lockstep-ml/lockstep/internal/storage/remote"
+	"github.com/lockstep-ml/lockstep/pkg/checkpoint"
+	"github.com/lockstep-ml/lockstep/pkg/model"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+// modelPath returns the path for the model of a job, whether it exists or not.
+func (d *Disk) modelPath(job string) (string, error) {
+	if job == "" || job == "." || job == ".." || strings.ContainsAny(job, `/\:`+"\x00") {
+		return "", fmt.Errorf("%q is not a valid job id", job)
+	}
+	return filepath.Join(d.conf.DataDir, "models", job+".safetensors"), nil
+}
+
+// keepModel writes this worker's copy of a model, and reports whether it could. The copy is not synced:
+// the durable one is on the coordinators, and every reader verifies this one.
+func (d *Disk) keepModel(job, path string, size int64, write func(io.Writer) error) bool {
+	d.budget.MakeRoom(size)
+	err := cmp.Or(d.conf.Faults.NoSpace(), os.MkdirAll(filepath.Dir(path), 0o755))
+	if err == nil {
+		err = os.WriteFile(path+copySuffix, nil, 0o644)
+	}
+	if err == nil {
+		err = atomicfile.WriteUnsynced(path, write)
+	}
+	if err != nil {
+		d.conf.Log.Warn("could not keep a copy of the model", zap.String("job", job), zap.Error(err))
+	}
+	return err == nil
+}
+
+// SaveModel returns the SHA-256 of a model, and a function that makes it durable. The tensors must not change while
+// that is in use. The copy on this worker's disk is optional.
+func (d *Disk) SaveModel(id string, metadata map[string]string, tensors []safetensors.Tensor, sources delta.Sources) (sum string, store func(context.Context) error, err error) {
+	path, err := d.modelPath(id)
+	if err != nil {
+		return "", nil, err
+	}
+	write := func(to io.Writer) error { return safetensors.Write(to, tensors, metadata) }
+	var f blobstore.File
+	var split *splitModel
+	var hashing sync.WaitGroup
+	defer hashing.Wait() // after a panic
+	hashing.Go(func() {
+		defer panics.Catch(&err)
+		if f, err = blobstore.Describe(write); err == nil {
+			split = d.split(id, sources, f, tensors, metadata)
+		}
+	})
+	size, writeCopy := BytesOf(tensors), write
+	if len(sources.Files) > 0 && d.bucket == nil { // the copies in S3 are self-contained
+		if hashing.Wait(); split != nil {
+			size, writeCopy = split.delta.Size, split.Write
+		}
+	}
+	kept := d.keepModel(id, path, size, writeCopy)
+	hashing.Wait()
+	var entry checkpoint.Entry
+	if kept {
+		entry = checkpoint.Entry{Path: path, SHA256: f.SHA256, Bytes: f.Size}
+	}
+	toS3 := sync.OnceFunc(func() { d.Copies.Add(modelSeries(id), Upload{Entry: entry, model: true, Keep: 1}) })
+	return f.SHA256, func(ctx context.Context) error {
+		if toS3(); split != nil && !split.baseChanged {
+			return d.coordinators.storeSplit(ctx, id, f, split)
+		}
+		return d.coordinators.store(ctx, id, nil, f, blobstore.Generated(write))
+	}, err
+}
+
+// OpenModel opens the model of a job, or the part of it that a coordinator asks for. The caller must call release when it has closed the file.
+func (d *Disk) OpenModel(ctx context.Context, r *pb.FetchModelRequest) (_ io.ReadCloser, size int64, release func(), err error) {
+	if part := blobstore.FileOf(r.GetPart()); r.GetPart() != nil {
+		f, err := d.openPart(r, part)
+		return f, part.Size, func() {}, err
+	}
+	path, release, err := d.modelFile(ctx, r)
+	if err != nil {
+		return nil, 0, release, err
+	}
+	f, err := joinModel(path, func(b delta.Base) (*os.File, error) { return d.sent.OpenUnverified(b.File) }) // the coordinator verifies the model
+	if err != nil {
+		return nil, 0, release, err
+	}
+	return f, f.Size(), release, nil
+}
+
+// modelFile returns the path of a job's model on this disk, or of its copy from S3. The caller must
+// call release when it has read the file.
+func (d *Disk) modelFile(ctx context.Context, r *pb.FetchModelRequest) (path string, release func(), err error) {
+	release = func() {}
+	if path, err = d.modelPath(r.GetJobId()); err != nil {
+		return "", release, status.Error(codes.InvalidArgument, err.Error())
+	}
+	if !r.GetCopy() {
+		return path, release, nil
+	}
+	if d.bucket == nil {
+		return "", release, status.Error(codes.NotFound, "this worker has no --copy-checkpoints")
+	}
+	dir := filepath.Join(d.path("copied"), rand.Text())
+	if path, err = d.bucket.to.Newest(ctx, modelSeries(r.GetJobId()), dir); errors.Is(err, remote.ErrAbsent) {
+		err = status.Error(codes.NotFound, err.Error())
+	}
+	return path, func() { _ = os.RemoveAll(dir) }, err
+}
+
+// ReadModel reads the model of a finished job. It fetches one that is missing here, or damaged.
+func (d *Disk) ReadModel(ctx context.Context, r *pb.ExamineRequest, base delta.Finder) (*model.File, error) {
+	path, err := d.modelPath(r.GetJob().GetJobId())
+	if err != nil {
+		return nil, err
+	}
+	read := func(path string) (*model.File, error) {
+		f, err := joinModel(path, base)
+		if err != nil {
+			return nil, err
+		}
+		return model.ReadOpenFile(f, "")
+	}
+	file, err := read(path)
+	if err == nil && (r.GetModelSha256() == "" || file.SHA256 == r.GetModelSha256()) {
+		return file, nil
+	}
+	file.Close()                                         // read only: nothing can be lost
+	path = filepath.Join(filepath.Dir(path), "examined") // one examination runs at a time
+	defer os.Remove(path)
+	stored := blobstore.File{SHA256: r.GetModelSha256(), Size: r.GetModelBytes()}
+	if r.GetDelta() != nil {
+		stored = blobstore.FileOf(r.GetDelta())
+	}
+	d.budget.MakeRoom(stored.Size)
+	err = d.coordinators.load(ctx, stored, func(from io.Reader) error {
+		to, err := os.Create(path)
+		if err != nil {
+			return err
+		}
+		_, err = io.Copy(to, from)
+		return errors.Join(err, to.Close())
+	})
+	if err != nil {
+		return nil, err
+	}
+	return read(path)
+}
+
+// ProvenanceOf reads the header of this worker's copy of a model, with or without its base. It returns zero if that fails.
+func (d *Disk) ProvenanceOf(job string) (p model.Provenance) {
+	path, _, _ := d.model(job)
+	f, err := os.Open(path)
+	if err != nil {
+		return p
+	}
+	defer f.Close() // read only: nothing can be lost
+	if _, metadata, err := safetensors.ReadHead(f); err != nil || json.Unmarshal([]byte(metadata[startmodel.MetaProvenance]), &p) != nil {
+		return model.Provenance{}
+	}
+	return p
+}
