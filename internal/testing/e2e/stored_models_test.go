@@ -67,16 +67,33 @@ func TestOldRulesSurviveContinuingAndExporting(t *testing.T) {
 	s.predictsLike(t, "continued.safetensors", "parquet-typed.parquet.json")
 }
 
-// The same job still gives the weights of the last release. The files differ, because they name the edition.
+// The same job still gives the weights of releases 0.4 and 0.5. The files may differ, because they name the edition.
 func TestJobsKeepTheWeightsOfTheLastRelease(t *testing.T) {
 	needsE2E(t)
-	s := unpackModels(t, "3f1003a")
-	s.repeat(t, strings.Fields("verify parquet.safetensors --data-only --set data.train=typed.parquet"))
-	s.repeat(t, strings.Fields("train parquet.yaml --workers 1 --out new.safetensors"))
-	then, _, _, err := checkpoint.LoadModel(s.path("parquet.safetensors"))
-	now, _, _, other := checkpoint.LoadModel(s.path("new.safetensors"))
-	if err := errors.Join(err, other); err != nil || len(then) == 0 || !reflect.DeepEqual(then, now) {
-		t.Errorf("the weights were %v, and now are %v: %v", then, now, err)
+	for _, commit := range []string{"3f1003a", "609a4b5"} {
+		s := unpackModels(t, commit)
+		s.repeat(t, strings.Fields("verify parquet.safetensors --data-only --set data.train=typed.parquet"))
+		s.repeat(t, strings.Fields("train parquet.yaml --workers 1 --out new.safetensors"))
+		then, _, _, err := checkpoint.LoadModel(s.path("parquet.safetensors"))
+		now, _, _, other := checkpoint.LoadModel(s.path("new.safetensors"))
+		if err := errors.Join(err, other); err != nil || len(then) == 0 || !reflect.DeepEqual(then, now) {
+			t.Errorf("the weights of %s were %v, and now are %v: %v", commit, then, now, err)
+		}
+	}
+}
+
+func TestReleasedDeltasDownloadWhole(t *testing.T) {
+	needsE2E(t)
+	s := stored{unpackModels(t, "609a4b5").path("frozen")}
+	for _, source := range []string{"c1", "backup"} {
+		t.Run(source, func(t *testing.T) {
+			c, model := s.cluster(t, source), filepath.Join(t.TempDir(), "model.safetensors")
+			c.kill("w1")
+			lockstep(t, "download", "lora-1", "--out", model, "-c", c.addresses[0])
+			if readFile(t, model) != readFile(t, s.path("model.safetensors")) {
+				t.Error("the downloaded model differs from the one that the release delivered")
+			}
+		})
 	}
 }
 

@@ -7,17 +7,17 @@
 #
 # Each file in want/ has the arguments of a command in its first line, and then the output. For serve the
 # arguments are the model, the route and the file with the body of the request. c1/ is a coordinator that has
-# queued parquet.yaml.
+# queued parquet.yaml. From 0.5 on, frozen/ has a cluster that stores a model as a delta, and its backup.
 #
 # typed.parquet has 40 rows, written by pandas with version 1 data pages: wait (timedelta64[ns]), day
 # (datetime64), open (bool), shop (category), size (float32, with nulls), tags (a list) and cost.
 set -euo pipefail
 commit=$1 lockstep=$(realpath "$2") here=$(realpath "$(dirname "$0")")
 root=$(git -C "$here" rev-parse --show-toplevel) address=127.0.0.1:$((${PORT:-7400} + 1))
-case $commit in c049d14) release=1 ;; d163333) release=2 ;; 0ec33f1) release=3 ;; *) release=4 ;; esac
+case $commit in c049d14) release=1 ;; d163333) release=2 ;; 0ec33f1) release=3 ;; 3f1003a) release=4 ;; *) release=5 ;; esac
 
 work=$(mktemp -d)
-trap 'jobs -p | xargs -r kill; rm -rf "$work"' EXIT
+trap 'jobs -pr | xargs -r kill; rm -rf "$work"' EXIT
 mkdir -p "$work/models/want"
 cd "$work/models"
 export HOME=$work LOCKSTEP_RUNS=none LOCKSTEP_IMAGE_CACHE="" LOCKSTEP_DATA_CACHE="" LOCKSTEP_CHECKPOINT_DIR=none
@@ -232,6 +232,25 @@ if ((release > 3)); then
 	jq -nc 'range(16) | {query: "see you at \(. % 4)", pos: ["win \(. % 4)"], neg: ["now !", "prizes"]}' >ranked.jsonl
 	train reranker "data: {format: csv, train: ranked.jsonl, $held, columns: {query: text, pos: text, neg: text}}" 'model: {pretrained: bert, output: head}' "${short[@]}"
 	with_job reranker
+fi
+
+if ((release > 4)); then
+	awk 'BEGIN { print "day;created_at;price;branch;cost"; split("janv. mars mai", month); for (i = 0; i < 60; i++)
+		printf "%02d-%s-24;%d;R$ %d,50;Br%02d;%d\n", 1 + i%28, month[1 + i%3], 1706708700 + i*37%60*86400, 5 + i*11%40, 1 + i%12, 10 + i*11%40 + i%5 }' >spellings.csv
+	train spellings 'data: {train: spellings.csv, target: cost}' 'model: auto' "${short[@]}"
+	use spellings spellings.csv
+	"$lockstep" train lora.yaml --workers 1 --threads 1 --without-base --out small.safetensors >/dev/null
+	cp bert/model.safetensors base.safetensors # the small file finds its base beside it
+	with_records small words.csv
+	record chat-answers.json predict chat.safetensors --records chats.jsonl --limit 2 --json
+
+	"$lockstep" coordinator --listen "$address" --data-dir frozen/c1 &
+	"$lockstep" worker --id w1 --listen 127.0.0.1:0 --coordinators "$address" --data-dir frozen/w1 --threads 1 &
+	"$lockstep" submit lora.yaml --upload always --watch -c "$address"
+	"$lockstep" download lora-1 --out frozen/model.safetensors -c "$address"
+	"$lockstep" cluster backup frozen/backup --models -c "$address"
+	kill %+ %-
+	wait
 fi
 
 rm -f "$here/$commit.zip"
