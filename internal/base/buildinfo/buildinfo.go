@@ -9,7 +9,7 @@ import (
 )
 
 // Number is the release that this source is, or will be. deploy/version.sh reads it.
-const Number = "0.5"
+const Number = "0.6"
 
 // Edition is the numerics version: from the same job and data, builds of the
 // same edition train the same model, bit for bit. It covers everything else that a model
@@ -27,7 +27,7 @@ const Edition = 7
 
 // LogVersion is the version of the entries in the Raft log. Raise it, at most once per release, when operations or
 // their effects change. A coordinator reads the entries of earlier versions, but forms a group only with its own.
-const LogVersion = 2
+const LogVersion = 3
 
 // version is set by the linker (see the Makefile).
 var version string
