@@ -1,0 +1,90 @@
+// Package tier decides which tests run, and at which size. Each tier includes those above it:
+//
+//	LOCKSTEP_TIER  command        adds
+//	quick          go test ./...  the tests of every package, with samples of the large matrices; the default
+//	ci             .ci/run        the core of the end-to-end tests, and the data of all releases
+//	all            .ci/run all    all other tests, and the whole matrices
+//
+// No test has a switch of its own, so the last tier leaves none out. A test calls Skip itself only on a
+// platform where it has no meaning.
+package tier
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"slices"
+	"testing"
+)
+
+// Tier is a value of LOCKSTEP_TIER.
+type Tier string
+
+// The tiers, from the smallest to the largest.
+const (
+	Quick Tier = "quick"
+	CI    Tier = "ci"
+	All   Tier = "all"
+)
+
+// reached reports whether the selected tier includes least. It ends the tests if the tier is misspelled.
+func reached(least Tier) bool {
+	order, selected := []Tier{Quick, CI, All}, Tier(os.Getenv("LOCKSTEP_TIER"))
+	if selected == "" {
+		selected = Quick
+	}
+	if !slices.Contains(order, selected) {
+		fmt.Fprintf(os.Stderr, "LOCKSTEP_TIER is %q; set it to one of %v\n", selected, order)
+		os.Exit(2)
+	}
+	return slices.Index(order, selected) >= slices.Index(order, least)
+}
+
+// From skips a test in the tiers that are smaller than least.
+func From(t testing.TB, least Tier) {
+	t.Helper()
+	if !reached(least) {
+		t.Skipf("runs with LOCKSTEP_TIER=%s", least)
+	}
+}
+
+// Sampling reports whether large matrices run only a sample, as they do in all tiers but the last.
+func Sampling() bool { return !reached(All) }
+
+// Pick returns sample, or whole in the last tier.
+func Pick[T any](sample, whole T) T {
+	if Sampling() {
+		return sample
+	}
+	return whole
+}
+
+// Every returns every nth case from the first on, or all cases in the last tier.
+func Every[T any](n int, cases []T) []T {
+	var sample []T
+	for i := 0; i < len(cases); i += Pick(n, 1) {
+		sample = append(sample, cases[i])
+	}
+	return sample
+}
+
+// Missing ends a test that lacks a program, a library or a privilege. It skips the test, but fails it
+// with LOCKSTEP_PEERS=required, which .ci/run sets.
+func Missing(t testing.TB, format string, args ...any) {
+	t.Helper()
+	if os.Getenv("LOCKSTEP_PEERS") == "required" {
+		t.Fatalf(format, args...)
+	} else {
+		t.Skipf(format, args...)
+	}
+}
+
+// Program returns the path of a program in PATH, or calls [Missing]. source says where to get it.
+func Program(t testing.TB, name, source string) string {
+	t.Helper()
+	path, err := exec.LookPath(name)
+	if err != nil {
+		Missing(t, "needs %s (%s): %v", name, source, err)
+	}
+	return path
+}
