@@ -110,7 +110,8 @@ def main() -> None:
     if args.seeds < 1:
         parser.error("expected at least one seed")
     program = os.path.abspath(args.lockstep) if os.sep in args.lockstep else args.lockstep
-    print(f"scikit-learn {sklearn.__version__}, seeds: {args.seeds}\n")
+    commit = subprocess.check_output(Path(__file__).parent / "table/commit.sh", text=True).strip()
+    print(f"Run at commit {commit}.\n\nscikit-learn {sklearn.__version__}, seeds: {args.seeds}\n")
     if args.test == "labelled":
         compare, tables = labelled, HELD_OUT
         print("| table | rows | columns | anomalies | lockstep | IsolationForest | difference |")

@@ -23,6 +23,8 @@ table=$(go run ./bench/neon -tests dist/tensor.test -listings dist/neon -llvm="$
 cat >$out <<END
 # Estimates for arm64
 
+Run at commit $(bench/table/commit.sh).
+
 **These results are estimates, not measurements.** llvm-mca of LLVM $found simulates the inner loops of the kernels, as if everything that
 they read were in the first-level cache. A result is the rate of multiply-adds as a fraction of the peak: the rate of a loop that does nothing
 else, in the same simulation. LLVM describes the Apple M1 as an older processor of Apple's, which has three vector units instead of four.

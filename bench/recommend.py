@@ -139,7 +139,8 @@ def main() -> None:
     if not set(args.sets) <= set(SETS):
         parser.error(f"expected sets among {', '.join(SETS)}")
     program = os.path.abspath(args.lockstep) if os.sep in args.lockstep else args.lockstep
-    lines = ["# The default recommender against ALS", "",
+    commit = subprocess.check_output(Path(__file__).parent / "table/commit.sh", text=True).strip()
+    lines = ["# The default recommender against ALS", "", f"Run at commit {commit}.", "",
              f"`python bench/recommend.py DATA`, with implicit {implicit.__version__}, on one thread, with one seed. Cells are nDCG / recall at 10 on each user's",
              "last liked items, among all items that the user does not have. lockstep has its defaults, which were chosen on the set marked as tuned.",
              f"ALS has the best of {len(GRID)} settings on the test items themselves. It does not use the order of a user's items, so each set is also",

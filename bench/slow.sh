@@ -51,6 +51,7 @@ for w in w1 w2 w3 w4; do
 done
 lockstep cluster ready --workers 4 >/dev/null
 
+printf 'Run at commit %s.\n\n' "$(bench/table/commit.sh)"
 echo '| steps, equal workers | lanes | steps, one slow | lanes | throughput retained |'
 echo '|---:|---|---:|---|---:|'
 for _ in 1 2 3 4 5; do

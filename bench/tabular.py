@@ -147,7 +147,8 @@ def main() -> None:
     if args.seeds < 1 or not set(args.tables) <= set(TABLES):
         parser.error(f"expected at least one seed, and tables among {', '.join(TABLES)}")
     program = os.path.abspath(args.lockstep) if os.sep in args.lockstep else args.lockstep
-    lines = ["# The default model against LightGBM", "",
+    commit = subprocess.check_output(Path(__file__).parent / "table/commit.sh", text=True).strip()
+    lines = ["# The default model against LightGBM", "", f"Run at commit {commit}.", "",
              f"`python bench/tabular.py DATA --seeds {args.seeds}`, with LightGBM {lightgbm.__version__}, on one thread of {processor()}.",
              "Test metrics are means over the seeds, with their standard deviation. A positive gain means that lockstep is better.",
              "The defaults were chosen on the tables marked as tuned.", "",

@@ -17,6 +17,8 @@ import (
 	"os/signal"
 	"runtime"
 	"time"
+
+	"github.com/lockstep-ml/lockstep/bench/table"
 )
 
 // comparison is a job file with settings to compare. The first is that of the file.
@@ -65,6 +67,8 @@ func main() {
 func compare(ctx context.Context, w io.Writer, t *trainer) error {
 	fmt.Fprintf(w, `# Communication volume and model quality
 
+Run at commit %s.
+
 %s, %s.
 
 Two workers train the job files of bench/bytes with the setting named. "sent" is what each worker sends to the other in the
@@ -75,7 +79,7 @@ With local steps there are two lanes and a learning rate of 0.0055, chosen after
 
 | job | setting | seeds | sent, MB | fewer bytes | loss | | loss against the first |
 |---|---|---:|---:|---:|---:|---:|---:|
-`, runtime.Version(), time.Now().UTC().Format(time.DateOnly))
+`, table.Commit(), runtime.Version(), time.Now().UTC().Format(time.DateOnly))
 	for _, c := range comparisons {
 		var first summary
 		for i, s := range c.settings {

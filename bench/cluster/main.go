@@ -12,6 +12,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/lockstep-ml/lockstep/bench/table"
 	"github.com/lockstep-ml/lockstep/internal/bench"
 )
 
@@ -71,9 +72,9 @@ func write(w io.Writer, from io.Reader) error {
 		return errors.New("expected records of at least two sizes, the smallest first")
 	}
 	last := all[len(all)-1]
-	fmt.Fprintf(w, "# Coordinators with many workers\n\n%d cores, %s, %s. %d coordinators on one machine, together with the workers, which are simulated.\n"+
+	fmt.Fprintf(w, "# Coordinators with many workers\n\nRun at commit %s.\n\n%d cores, %s, %s. %d coordinators on one machine, together with the workers, which are simulated.\n"+
 		"All connections use mutual TLS.\n\n| workers |",
-		last.CPUs, last.Go, time.Now().UTC().Format(time.DateOnly), last.Coordinators)
+		table.Commit(), last.CPUs, last.Go, time.Now().UTC().Format(time.DateOnly), last.Coordinators)
 	for _, r := range all {
 		fmt.Fprintf(w, " %d |", r.Workers)
 	}

@@ -110,8 +110,11 @@ def main() -> None:
         if not args.sets or s.name in args.sets.split(","):
             results[s] = measure(program, s, args.data.resolve())
             print(row(s, results[s]), flush=True)
+    commit = subprocess.check_output(Path(__file__).parents[1] / "table/commit.sh", text=True).strip()
     lines = [
         "# The default forecaster",
+        "",
+        f"Run at commit {commit}.",
         "",
         f"`python bench/forecast/compare.py DATA`, with statsforecast {version('statsforecast')}. Lockstep's results do not depend on the hardware.",
         "",

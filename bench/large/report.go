@@ -3,6 +3,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"math"
@@ -187,9 +188,9 @@ func reportConditions(w io.Writer, rows []row) {
 		}
 		names[r.Conditions] = append(names[r.Conditions], r.name)
 	}
-	fmt.Fprint(w, "\n## Commands\n\n| rows | command | CPU | date |\n|---|---|---|---|\n")
+	fmt.Fprint(w, "\n## Commands\n\n| rows | command | CPU | date | commit |\n|---|---|---|---|---|\n")
 	for _, c := range order {
-		fmt.Fprintf(w, "| %s | `%s` | %s | %s |\n", strings.Join(names[c], ", "), c.Command, c.CPU, c.Date)
+		fmt.Fprintf(w, "| %s | `%s` | %s | %s | %s |\n", strings.Join(names[c], ", "), c.Command, c.CPU, c.Date, cmp.Or(c.Commit, "not noted"))
 	}
 }
 

@@ -23,6 +23,7 @@ type result struct {
 type conditions struct {
 	CPU     string `json:"cpu"`
 	Date    string `json:"date"`
+	Commit  string `json:"commit"`
 	Command string `json:"command"`
 }
 

@@ -13,6 +13,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/lockstep-ml/lockstep/bench/table"
 )
 
 // side is a program with its settings.
@@ -92,6 +94,7 @@ func (c comparison) conditions(names []string) conditions {
 	return conditions{
 		CPU:     fmt.Sprintf("%s, %d cores", cpuInfo("model name"), runtime.NumCPU()),
 		Date:    time.Now().UTC().Format(time.DateOnly),
+		Commit:  table.Commit(),
 		Command: strings.Join(append([]string{command}, names...), " "),
 	}
 }

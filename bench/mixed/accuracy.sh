@@ -9,6 +9,7 @@ shift 2
 tmp=$(mktemp -d)
 trap 'rm -rf "$tmp"' EXIT
 
+printf 'Run at commit %s.\n\n' "$("$(dirname "$0")/../table/commit.sh")"
 echo '| job | seed | test loss, float32 | test loss, mixed | difference |'
 echo '| --- | ---: | ---: | ---: | ---: |'
 for job in "$(dirname "$0")"/*.yaml; do

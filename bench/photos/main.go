@@ -28,6 +28,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/lockstep-ml/lockstep/bench/table"
 )
 
 const classes = 10
@@ -51,6 +53,7 @@ func main() {
 	large := flag.Int("large", 5000, "number of images of 4000 x 3000; 0 skips them")
 	workers := flag.Int("workers", 2, "number of workers")
 	flag.Parse()
+	fmt.Printf("Run at commit %s.\n\n", table.Commit())
 	fmt.Println("| images | cache | seconds | CPU seconds | peak MB |\n|---|---|---:|---:|---|")
 	for _, s := range []set{{*small, 500, 375}, {*large, 4000, 3000}} {
 		if s.files == 0 {

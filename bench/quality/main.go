@@ -2,8 +2,8 @@
 // README.md has the method. Run it in the root of the repository:
 //
 //	quality train   trains the plans whose results are not kept yet
-//	quality report  writes the tables and the plot from the kept results
-//	quality real    compares two real workers with the estimates, and with DistributedDataParallel; needs root
+//	quality report  writes the tables from the kept results
+//	quality real    compares two real workers with the estimates; needs root
 package main
 
 import (
@@ -21,7 +21,7 @@ import (
 // options are the flags.
 type options struct {
 	data, program, kept  string
-	python, machine      string
+	machine              string
 	size, jobs, clusters string
 	seeds, threads       int
 }
@@ -36,7 +36,6 @@ func main() {
 	flag.StringVar(&o.clusters, "clusters", "0123", "train: only these clusters: 0 one machine, 1 and 2 eight and 32 at 1Gbit, 3 eight at 100Mbit")
 	flag.IntVar(&o.seeds, "seeds", maxSeeds, "train: the number of seeds")
 	flag.IntVar(&o.threads, "threads", 0, "train: threads of the worker (default: all cores)")
-	flag.StringVar(&o.python, "python", "python3", "real: an interpreter with torch")
 	flag.StringVar(&o.machine, "machine", "", "real: the processor, for the heading")
 	flag.Parse()
 	command, ok := map[string]func(context.Context) error{"train": o.train, "report": o.report, "real": o.real}[flag.Arg(0)]

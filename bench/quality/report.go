@@ -9,12 +9,15 @@ import (
 	"os"
 	"slices"
 
+	"github.com/lockstep-ml/lockstep/bench/table"
 	"github.com/lockstep-ml/lockstep/internal/app/estimate"
 	"github.com/lockstep-ml/lockstep/internal/base/cost"
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
 )
 
 const heading = `# Time to quality with the field scale
+
+Run at commit %s, with the trainings in [quality.jsonl](quality.jsonl).
 
 **Quality is measured by real training; all times are estimates** of the cost model, for cores of 90 GFLOP/s.
 [The method](../quality/README.md) explains the columns and how to train the rows that are missing.
@@ -57,7 +60,7 @@ func estimated(j *prepare.Job, c cluster, w cost.Worker) row {
 func (r row) sooner(one row) float64 { return (one.seconds - one.fixed) / (r.seconds - r.fixed) }
 
 // quality compares the means of a plan and the one-machine job, over the seeds that both have.
-func (r *results) quality(j, one *prepare.Job) (text string, seeds int, reached bool) {
+func (r *results) quality(j, one *prepare.Job) (text string, seeds int) {
 	var got, want result
 	for seed := 1; seed <= maxSeeds; seed++ {
 		a, trained := r.find(j, seed)
@@ -65,10 +68,10 @@ func (r *results) quality(j, one *prepare.Job) (text string, seeds int, reached 
 			got.Loss, got.Accuracy, want.Loss, want.Accuracy, seeds = got.Loss+a.Loss, got.Accuracy+a.Accuracy, want.Loss+b.Loss, want.Accuracy+b.Accuracy, seeds+1
 		}
 	}
-	n := float64(seeds)
+	n, reached := float64(seeds), false
 	switch {
 	case seeds == 0:
-		return "not trained", 0, false
+		return "not trained", 0
 	case want.Accuracy > 0:
 		points := 100 * (got.Accuracy - want.Accuracy) / n
 		text, reached = fmt.Sprintf("%.2f %% (%+.2f)", 100*got.Accuracy/n, points), points >= -0.5
@@ -79,67 +82,52 @@ func (r *results) quality(j, one *prepare.Job) (text string, seeds int, reached 
 	if !reached {
 		text += " **missed**"
 	}
-	return text, seeds, reached
+	return text, seeds
 }
 
-// report writes the tables of both sizes, and plots the largest size that has results.
+// report writes the tables of both sizes.
 func (o options) report(ctx context.Context) error {
 	kept, err := readResults(o.kept)
 	if err != nil {
 		return err
 	}
-	page, plot := bytes.NewBufferString(heading), chart{}
+	page := bytes.NewBufferString(fmt.Sprintf(heading, table.Commit()))
 	for _, s := range sizes() {
-		c, err := o.table(ctx, page, s, kept)
-		if err != nil {
+		if err := o.table(ctx, page, s, kept); err != nil {
 			return err
-		}
-		if len(c.lines) > 0 {
-			plot = c
 		}
 	}
 	if err := o.thirtyTwo(ctx, page, sizes()[1]); err != nil {
 		return err
 	}
-	if err := os.WriteFile("bench/results/quality.md", page.Bytes(), 0o644); err != nil || len(plot.lines) == 0 {
-		return err
-	}
-	return os.WriteFile("docs/images/time-to-quality.svg", []byte(plot.svg()), 0o644)
+	return os.WriteFile("bench/results/quality.md", page.Bytes(), 0o644)
 }
 
-// table writes the rows of a size, and returns the plot of those that were trained for 1 Gbit/s.
-func (o options) table(ctx context.Context, w io.Writer, s size, kept *results) (chart, error) {
-	plot := chart{title: fmt.Sprintf("Time to the quality of one machine: %s jobs, 1 Gbit/s", s.name), x: fmt.Sprintf("machines of %d cores", s.cores),
-		y: "estimated seconds of training; quality is measured, and a hollow point missed it"}
+// table writes the rows of a size.
+func (o options) table(ctx context.Context, w io.Writer, s size, kept *results) error {
 	fmt.Fprintf(w, "\n## Size %s, on machines of %d cores\n\n", s.name, s.cores)
 	fmt.Fprint(w, "| job | machines | used | plan | seeds | quality | seconds | sooner | with fixed time |\n|---|---|---:|---|---:|---|---:|---:|---:|\n")
 	for _, t := range s.tasks {
 		var one row
-		l := line{name: t.title}
+		name := t.title
 		if t.heldOut {
-			l.name += ", held out"
+			name += ", held out"
 		}
 		for i, c := range clusters() {
 			r, err := o.row(ctx, t, c, s.cores)
 			if err != nil {
-				return plot, err
+				return err
 			}
 			title := ""
 			if i == 0 {
-				one, title = r, l.name
+				one, title = r, name
 			}
-			quality, seeds, reached := kept.quality(r.job, one.job)
+			quality, seeds := kept.quality(r.job, one.job)
 			fmt.Fprintf(w, "| %s | %s | %d | %s | %d | %s | %.3g | %.1f | %.1f |\n",
 				title, c, r.job.Spec.Scale.Planned, settings(r.job), seeds, quality, r.seconds-r.fixed, r.sooner(one), one.seconds/r.seconds)
-			if seeds > 0 && c.rate == one.rate {
-				l.points = append(l.points, point{float64(c.machines), r.seconds - r.fixed, !reached})
-			}
-		}
-		if len(l.points) > 1 {
-			plot.lines = append(plot.lines, l)
 		}
 	}
-	return plot, nil
+	return nil
 }
 
 // thirtyTwo writes where the time of 32 machines goes, and how much longer a job must be for them to gain 16 times.

@@ -13,6 +13,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/lockstep-ml/lockstep/bench/table"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
 )
@@ -25,6 +26,7 @@ type result struct {
 	Loss     float64 `json:"loss"`
 	Accuracy float64 `json:"accuracy,omitempty"`
 	SHA256   string  `json:"weights_sha256"`
+	Commit   string  `json:"commit"`
 }
 
 // results are those in a file of JSON lines.
@@ -95,7 +97,7 @@ func (r *results) train(ctx context.Context, program string, threads int, j *pre
 	if err != nil {
 		return err
 	}
-	return r.add(result{Job: key, About: about, Loss: trained.Loss, Accuracy: trained.Metrics.Accuracy, SHA256: trained.SHA256})
+	return r.add(result{Job: key, About: about, Loss: trained.Loss, Accuracy: trained.Metrics.Accuracy, SHA256: trained.SHA256, Commit: table.Commit()})
 }
 
 func (r *results) add(one result) error {

@@ -15,6 +15,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/lockstep-ml/lockstep/bench/table"
 )
 
 // cpuName returns the model of this machine's CPU, or its architecture if Linux does not name one.
@@ -69,7 +71,7 @@ func (b *bench) run(ctx context.Context, only []string, out string) error {
 			return fmt.Errorf("%s: %w", w.title, err)
 		}
 	}
-	text := fmt.Sprintf(report, cpuName(), runtime.NumCPU(), runtime.Version(), time.Now().Format(time.DateOnly), b.phase, clients,
+	text := fmt.Sprintf(report, table.Commit(), cpuName(), runtime.NumCPU(), runtime.Version(), time.Now().Format(time.DateOnly), b.phase, clients,
 		&b.speed, overloadConnections, &b.overload)
 	if fmt.Print(text); out != "" {
 		return os.WriteFile(out, []byte(text), 0o666)
@@ -148,6 +150,8 @@ func (b *bench) flood(ctx context.Context, s *server, w workload) error {
 }
 
 const report = `# Serving
+
+Run at commit %s.
 
 %s, %d cores, %s, %s. Measured by ` + "`make bench-serve`" + `, with phases of %v. The load generator shares the cores with the server.
 

@@ -1,5 +1,5 @@
 // Package table has what the comparisons with other libraries share: the flags, the file
-// for the table, and its heading, which names the machine, its load and the versions. A
+// for the table, and its heading, which names the commit, the machine, its load and the versions. A
 // comparison adds its own flags and writes the rows as they are measured.
 package table
 
@@ -50,7 +50,7 @@ func run(ctx context.Context, title string, prepare func(*flag.FlagSet) func(con
 		defer func() { err = errors.Join(err, f.Close()) }()
 		w = io.MultiWriter(f, w)
 	}
-	fmt.Fprintf(w, "# %s\n\n%s, %d cores%s, %s, %s.\n", title, *machine, runtime.NumCPU(), load(), runtime.Version(), time.Now().UTC().Format(time.DateOnly))
+	fmt.Fprintf(w, "# %s\n\nRun at commit %s.\n\n%s, %d cores%s, %s, %s.\n", title, Commit(), *machine, runtime.NumCPU(), load(), runtime.Version(), time.Now().UTC().Format(time.DateOnly))
 	return write(ctx, w)
 }
 

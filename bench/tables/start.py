@@ -116,8 +116,10 @@ def main() -> None:
     sizes = [(*map(int, size.split("x")), args.repeat) for size in args.tables]
     if args.grow > 1:
         sizes.append((sizes[0][0] * args.grow, sizes[0][1], 1))
+    commit = subprocess.check_output(Path(__file__).parents[1] / "table/commit.sh", text=True).strip()
     print(
-        f"# Time to the first step on a table\n\n{os.cpu_count()} cores, load {os.getloadavg()[0]:.1f}, median of {args.repeat} runs "
+        f"# Time to the first step on a table\n\nRun at commit {commit}.\n\n"
+        f"{os.cpu_count()} cores, load {os.getloadavg()[0]:.1f}, median of {args.repeat} runs "
         "(one for the grown table). Both programs use all cores.\n"
         "The time of lockstep ends when it reports a job of one step, which includes the evaluation on the validation set.\n"
         "A first job has an empty cache. CPU time is that of all processes until they end, memory that of the largest.\n\n"

@@ -19,6 +19,8 @@ import (
 	"time"
 
 	"gonum.org/v1/gonum/stat"
+
+	page "github.com/lockstep-ml/lockstep/bench/table"
 )
 
 // budgets are the points of comparison, in full trainings.
@@ -58,7 +60,7 @@ func run(ctx context.Context, program, data, dir string, seeds int) (err error) 
 		}
 		defer os.RemoveAll(dir)
 	}
-	fmt.Printf(introduction, runtime.Version(), time.Now().Format(time.DateOnly), seeds)
+	fmt.Printf(introduction, page.Commit(), runtime.Version(), time.Now().Format(time.DateOnly), seeds)
 	for _, name := range []string{"wine", "housing"} {
 		t, err := record(ctx, program, data, dir, name)
 		if err != nil {
@@ -72,6 +74,8 @@ func run(ctx context.Context, program, data, dir string, seeds int) (err error) 
 }
 
 const introduction = `# Hyperparameter search: best result against budget
+
+Run at commit %s.
 
 %s, %s; ` + "`make bench-tune`" + `. The budget counts epochs, so the hardware does not matter.
 

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/lockstep-ml/lockstep/bench/table"
 	"github.com/lockstep-ml/lockstep/internal/base/cost"
 	"github.com/lockstep-ml/lockstep/internal/testing/hubtest"
 	"github.com/lockstep-ml/lockstep/pkg/job"
@@ -151,7 +152,7 @@ func describe(runs []outcome, j *prepare.Job) string {
 	var b strings.Builder
 	one, calm, churn := runs[0], runs[1], runs[2]
 	steps, epochs := j.Length()
-	fmt.Fprintf(&b, conditions, chatCount, medianTokens, sigma, maxTokens, j.Train.Manifest.Planes[0].Total*tokenScale/chatCount,
+	fmt.Fprintf(&b, conditions, table.Commit(), chatCount, medianTokens, sigma, maxTokens, j.Train.Manifest.Planes[0].Total*tokenScale/chatCount,
 		j.Spec.GlobalBatch, j.Spec.Lanes, epochs, steps, tokenOperations/1e9, machineSpeed/1e9, adapterBytes/1e6, bytesScale, tokenScale)
 	b.WriteString("\n| cluster | duration | speedup | computing | waiting | generations | repeated steps |\n|---|---:|---:|---:|---:|---:|---:|\n")
 	for _, o := range runs {
@@ -171,6 +172,8 @@ func describe(runs []outcome, j *prepare.Job) string {
 }
 
 const conditions = `# LoRA on 32 workers: a simulation
+
+Run at commit %s.
 
 **These are results of a simulation, not measurements.** ` + "`make bench-long-jobs`" + ` repeats it. The real coordinator, workers and ring run
 under fake time, on a simulated network. A tiny network stands in for Llama-3.2-1B with LoRA of rank 16, and pauses as long as that would compute.

@@ -16,6 +16,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/lockstep-ml/lockstep/bench/table"
 	machines "github.com/lockstep-ml/lockstep/internal/base/machine"
 	"github.com/lockstep-ml/lockstep/internal/bench/netns"
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
@@ -63,7 +64,7 @@ func TestNATGoal(t *testing.T) {
 		t.Skip("takes minutes; run make bench-nat")
 	}
 	var b strings.Builder
-	fmt.Fprintf(&b, natConditions, wanBytesScale)
+	fmt.Fprintf(&b, natConditions, table.Commit(), wanBytesScale)
 	t.Run("simulation", func(t *testing.T) { simulateGoal(t, &b) })
 	fmt.Fprintf(&b, checkConditions, checkSteps, checkTimeScale)
 	t.Run("check", func(t *testing.T) { checkGoal(t, &b) })
@@ -196,6 +197,8 @@ func TestNode(t *testing.T) {
 }
 
 const natConditions = `# LoRA on eight workers behind NAT
+
+Run at commit %s.
 
 ` + "`make bench-nat`" + ` repeats this. It needs Linux, root and iproute2. Efficiency is the computing time of one worker, divided by eight
 times the duration from submission to the stored model.

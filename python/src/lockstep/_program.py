@@ -32,8 +32,8 @@ def find_program() -> str:
         if found := shutil.which(name):
             return found
     raise Error(
-        f"this call needs the program {named or 'lockstep'} on this machine; install the wheel for your system from "
-        "https://github.com/lockstep-ml/lockstep/releases, which has it, or name its path in $LOCKSTEP_PROGRAM"
+        f"this call needs the program {named or 'lockstep'} on this machine; run `go install ./cmd/lockstep` in a clone of "
+        "https://github.com/lockstep-ml/lockstep and put it on the PATH, or name its path in $LOCKSTEP_PROGRAM"
     )
 
 

@@ -1,0 +1,21 @@
+package table
+
+import (
+	_ "embed"
+	"os/exec"
+	"strings"
+)
+
+// commitScript is shared with the benchmarks in Python and shell.
+//
+//go:embed commit.sh
+var commitScript string
+
+// Commit returns the commit of the clone around the working directory, or "unknown". Every page of results names it.
+func Commit() string {
+	out, err := exec.Command("sh", "-c", commitScript).Output()
+	if err != nil {
+		return "unknown"
+	}
+	return strings.TrimSpace(string(out))
+}
