@@ -20,6 +20,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/runlog"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
 	"github.com/lockstep-ml/lockstep/internal/tracking/web"
+	"github.com/lockstep-ml/lockstep/internal/transport/join"
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 )
 
@@ -55,8 +56,9 @@ does not need.`,
 			if err != nil {
 				return usererr.Usage(usererr.Hint(err, "--port 0 picks a free port"))
 			}
-			fmt.Fprintf(cmd.OutOrStdout(), "http://%s\nCtrl-C stops the web UI\n", l.Addr())
-			return serveUI(cmd.Context(), l, handler)
+			private := privateUI()
+			fmt.Fprintf(cmd.OutOrStdout(), "%s\nCtrl-C stops the web UI\n", private.URL(l))
+			return serveUI(cmd.Context(), l, private.Server(handler))
 		},
 	}
 	cmd.Flags().IntVar(&port, "port", port, "port on this machine; 0 picks a free one")
@@ -88,13 +90,18 @@ func (k *keptRuns) handler(cluster connect.Session) (http.Handler, error) {
 	return web.Handler(web.Config{Runs: s}), err
 }
 
+// privateUI returns the guard of a web UI on this machine, which shows this user's data or acts with their certificate.
+func privateUI() *web.Private {
+	file, _ := join.Home("ui-token") // without a home, the token is not kept
+	return web.NewPrivate(file)
+}
+
 func listenUI(port int) (net.Listener, error) {
 	return net.Listen("tcp", net.JoinHostPort("127.0.0.1", strconv.Itoa(port)))
 }
 
 // serveUI serves the web UI until ctx ends.
-func serveUI(ctx context.Context, l net.Listener, handler http.Handler) error {
-	server := web.Server(handler)
+func serveUI(ctx context.Context, l net.Listener, server *http.Server) error {
 	defer context.AfterFunc(ctx, func() { server.Close() })()
 	if err := server.Serve(l); !errors.Is(err, http.ErrServerClosed) {
 		return fmt.Errorf("web UI: %w", err)
@@ -108,7 +115,7 @@ func ServeWhileTraining(f runlog.Folder, out io.Writer) func(context.Context) (s
 	return func(ctx context.Context) func() {
 		ctx, cancel := context.WithCancel(ctx)
 		var serving sync.WaitGroup
-		serving.Go(serveRuns(f, ctx, out, "live curves: http://%s (later: lockstep ui)\n"))
+		serving.Go(serveRuns(f, ctx, out, "live curves: %s (later: lockstep ui)\n"))
 		return func() { cancel(); serving.Wait() }
 	}
 }
@@ -116,7 +123,7 @@ func ServeWhileTraining(f runlog.Folder, out io.Writer) func(context.Context) (s
 // ServeUntilInterrupt serves the web UI of these runs until Ctrl-C, if there is a person to look at it.
 func ServeUntilInterrupt(f runlog.Folder, ctx context.Context, out io.Writer) {
 	if file, ok := out.(*os.File); ok && term.IsTerminal(int(file.Fd())) {
-		serveRuns(f, ctx, out, "the web UI stays until Ctrl-C: http://%s\n")()
+		serveRuns(f, ctx, out, "the web UI stays until Ctrl-C: %s\n")()
 	}
 }
 
@@ -135,9 +142,10 @@ func serveRuns(f runlog.Folder, ctx context.Context, out io.Writer, text string)
 		fmt.Fprintln(out, "lockstep: warning: no web UI:", err)
 		return func() {}
 	}
-	fmt.Fprintf(out, text, l.Addr())
+	private := privateUI()
+	fmt.Fprintf(out, text, private.URL(l))
 	return func() {
-		if err := serveUI(ctx, l, web.Handler(web.Config{Runs: s})); err != nil {
+		if err := serveUI(ctx, l, private.Server(web.Handler(web.Config{Runs: s}))); err != nil {
 			fmt.Fprintln(out, "lockstep: warning:", err)
 		}
 	}

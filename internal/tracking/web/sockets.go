@@ -1,0 +1,51 @@
+package web
+
+import (
+	"bufio"
+	"encoding/binary"
+	"fmt"
+	"io/fs"
+	"net/netip"
+	"strconv"
+	"strings"
+)
+
+// socketUser returns the user who holds the TCP socket with these two ends, from Linux's tables in /proc/net.
+func socketUser(tables fs.FS, local, remote string) (uid int, ok bool) {
+	for _, name := range []string{"tcp", "tcp6"} { // a socket for IPv6 can call an IPv4 address
+		f, err := tables.Open(name)
+		if err != nil {
+			continue
+		}
+		defer f.Close()
+		ends := " " + tableAddress(local, name == "tcp6") + " " + tableAddress(remote, name == "tcp6") + " "
+		for rows := bufio.NewScanner(f); rows.Scan(); {
+			if !strings.Contains(rows.Text(), ends) {
+				continue
+			}
+			const user, inode = 7, 9
+			// A socket that was closed has no inode, and is listed as root's.
+			if row := strings.Fields(rows.Text()); len(row) > inode && row[inode] != "0" {
+				uid, err := strconv.Atoi(row[user])
+				return uid, err == nil
+			}
+		}
+	}
+	return 0, false
+}
+
+// tableAddress spells host:port as those tables do.
+func tableAddress(address string, v6 bool) (text string) {
+	a, err := netip.ParseAddrPort(address)
+	if err != nil {
+		return "invalid"
+	}
+	ip := a.Addr().AsSlice()
+	if mapped := a.Addr().As16(); v6 {
+		ip = mapped[:]
+	}
+	for ; len(ip) > 0; ip = ip[4:] {
+		text += fmt.Sprintf("%08X", binary.NativeEndian.Uint32(ip))
+	}
+	return fmt.Sprintf("%s:%04X", text, a.Port())
+}
