@@ -15,6 +15,8 @@ import (
 	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/app/localcluster"
+	"github.com/lockstep-ml/lockstep/internal/app/runner"
+	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 )
 
 // result holds the results of one training.
@@ -91,15 +93,13 @@ func (t *trainer) run(ctx context.Context, job string, set []string) (r result, 
 	defer os.RemoveAll(dir)
 	cluster, err := localcluster.Start(ctx, localcluster.Config{
 		Program: t.program, Coordinators: 1, Workers: 2, Threads: 1, Dir: dir,
-		Env: []string{"LOCKSTEP_WORKER_TTL=1m"}, // a pause of a busy machine is not a failure
-		Ready: func(ctx context.Context, coordinators []string, _ int) error {
-			return exec.CommandContext(ctx, t.program, "nodes", "--coordinators", coordinators[0]).Run()
-		},
+		Env:   []string{"LOCKSTEP_WORKER_TTL=1m"}, // a pause of a busy machine is not a failure
+		Ready: runner.Ready,
 	})
 	if err != nil {
 		return r, err
 	}
-	err = t.submit(ctx, cluster.Coordinators()[0], job, set, &r)
+	err = t.submit(ctx, cluster, job, set, &r)
 	if err := errors.Join(err, cluster.Stop()); err != nil {
 		return r, err
 	}
@@ -107,15 +107,15 @@ func (t *trainer) run(ctx context.Context, job string, set []string) (r result, 
 	return r, err
 }
 
-// submit trains a job on the cluster at address.
-func (t *trainer) submit(ctx context.Context, address, job string, set []string, r *result) error {
+// submit trains a job on a cluster.
+func (t *trainer) submit(ctx context.Context, cluster *localcluster.Cluster, job string, set []string, r *result) error {
 	args := []string{"submit", filepath.Join("bench", "bytes", job+".yaml"), "--data-root", filepath.Join(t.data, job),
-		"--coordinators", address, "--watch", "--json", "--set", "workers.min=2"}
+		"--coordinators", cluster.Coordinators()[0], "--watch", "--json", "--set", "workers.min=2"}
 	for _, s := range set {
 		args = append(args, "--set", s)
 	}
 	cmd := exec.CommandContext(ctx, t.program, args...)
-	cmd.Stderr = os.Stderr
+	cmd.Stderr, cmd.Env = os.Stderr, append(os.Environ(), secure.Environ(cluster.Security())...)
 	out, err := cmd.Output()
 	if err != nil {
 		return fmt.Errorf("%v: %w", cmd, err)

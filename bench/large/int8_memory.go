@@ -20,6 +20,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/runner"
 	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
 	"github.com/lockstep-ml/lockstep/internal/testing/randommodel"
+	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 )
 
 // memoryJob has the defaults of LoRA: rank 16 on every dense layer, and AdamW.
@@ -141,7 +142,9 @@ func (r randomRuns) submitTwice(ctx context.Context, dir string) (cells string, 
 	known := map[string]bool{}
 	newFiles(data, known)
 	for _, seed := range []string{"seed=1", "seed=2"} {
-		if err := r.command(ctx, dir, "submit", "--set", seed, "--upload", "always", "--watch", "--coordinators", cluster.Coordinators()[0]).Run(); err != nil {
+		submit := r.command(ctx, dir, "submit", "--set", seed, "--upload", "always", "--watch", "--coordinators", cluster.Coordinators()[0])
+		submit.Env = append(submit.Env, secure.Environ(cluster.Security())...)
+		if err := submit.Run(); err != nil {
 			return "", err
 		}
 		if err := ctxtime.Sleep(ctx, 5*time.Second); err != nil { // the checkpoints of a job that has succeeded are deleted

@@ -27,6 +27,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/localcluster"
 	"github.com/lockstep-ml/lockstep/internal/testing/browser"
 	"github.com/lockstep-ml/lockstep/internal/tracking/runs"
+	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 )
 
 func main() {
@@ -68,7 +69,11 @@ func measure(ctx context.Context, program, chromium, dir string, count, opens in
 	fmt.Printf("# The web UI with many runs\n\nRun at commit %s.\n\n%d cores, %s, %s. A coordinator with %d runs of %d steps each; Chromium on the same machine.\n\n", table.Commit(), runtime.NumCPU(), runtime.Version(),
 		time.Now().Format(time.DateOnly), count, len(steps))
 	fmt.Println("| | newest runs shown, ms | all runs in the table, ms |\n|---|---:|---:|")
-	conf := localcluster.Config{Program: program, Coordinators: 1, Dir: dir, Ready: answers}
+	if dir, err = filepath.Abs(dir); err != nil {
+		return err
+	}
+	// The browser has no certificate. Other users can connect too, so jobs may read only the synthetic runs.
+	conf := localcluster.Config{Program: program, Coordinators: 1, Dir: dir, Ready: answers, Security: &secure.Config{}, Env: []string{"LOCKSTEP_DATA_ROOTS=" + dir}}
 	unknown, err := visit(ctx, conf, chromium, count, 1)
 	if err != nil {
 		return err
@@ -159,8 +164,8 @@ func fill(ctx context.Context, program, dir, to string, count int) error {
 }
 
 // answers reports whether the coordinator accepts connections.
-func answers(ctx context.Context, coordinators []string, _ int) error {
-	conn, err := (&net.Dialer{}).DialContext(ctx, "tcp", coordinators[0])
+func answers(ctx context.Context, c *localcluster.Cluster, _ int) error {
+	conn, err := (&net.Dialer{}).DialContext(ctx, "tcp", c.Coordinators()[0])
 	if err != nil {
 		return err
 	}

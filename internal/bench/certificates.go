@@ -29,11 +29,6 @@ func newCertificates(dir string) (c *certificates, err error) {
 	return c, err
 }
 
-// env returns the variables that give a process the machine's certificate.
-func (c *certificates) env() []string {
-	return []string{"LOCKSTEP_TLS_CA=" + c.machine.CA, "LOCKSTEP_TLS_CERT=" + c.machine.Cert, "LOCKSTEP_TLS_KEY=" + c.machine.Key}
-}
-
 // worker issues the certificate that a worker gets when it joins with a token. It does not wait for the disk.
 func (c *certificates) worker(name string) (secure.Config, error) {
 	files := secure.Files(c.dir, name)

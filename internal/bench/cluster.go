@@ -7,7 +7,6 @@ import (
 	"os"
 	"os/exec"
 	"runtime"
-	"slices"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -94,11 +93,8 @@ func Cluster(ctx context.Context, o ClusterOptions, emit func(any)) error {
 	if err != nil {
 		return err
 	}
-	o.Cluster.Env = slices.Concat(o.Cluster.Env, certs.env())
-	o.Cluster.Ready = func(ctx context.Context, coordinators []string, _ int) error {
-		return hasLeader(ctx, coordinators, certs.machine)
-	}
-	return onCluster(ctx, o.Cluster, certs.machine, func(cluster *localcluster.Cluster, c *client.Client) error {
+	o.Cluster.Security, o.Cluster.Ready = &certs.machine, hasLeader
+	return onCluster(ctx, o.Cluster, func(cluster *localcluster.Cluster, c *client.Client) error {
 		r, err := (&crowd{options: o, cluster: cluster, client: c, certs: certs}).measure(ctx)
 		if err == nil {
 			emit(r)
@@ -108,8 +104,8 @@ func Cluster(ctx context.Context, o ClusterOptions, emit func(any)) error {
 }
 
 // hasLeader returns nil if the coordinators have a leader.
-func hasLeader(ctx context.Context, coordinators []string, security secure.Config) error {
-	c, err := client.New(client.Config{Coordinators: coordinators, Security: security})
+func hasLeader(ctx context.Context, cluster *localcluster.Cluster, _ int) error {
+	c, err := client.New(client.Config{Coordinators: cluster.Coordinators(), Security: cluster.Security()})
 	if err != nil {
 		return err
 	}
@@ -146,13 +142,13 @@ func (t *crowd) measure(ctx context.Context) (r ClusterResult, err error) {
 }
 
 // onCluster starts a cluster of processes for the time of do.
-func onCluster(ctx context.Context, conf localcluster.Config, security secure.Config, do func(*localcluster.Cluster, *client.Client) error) (err error) {
+func onCluster(ctx context.Context, conf localcluster.Config, do func(*localcluster.Cluster, *client.Client) error) (err error) {
 	cluster, err := localcluster.Start(ctx, conf)
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, cluster.Stop()) }()
-	c, err := client.New(client.Config{Coordinators: cluster.Coordinators(), Security: security})
+	c, err := client.New(client.Config{Coordinators: cluster.Coordinators(), Security: cluster.Security()})
 	if err != nil {
 		return err
 	}
@@ -265,7 +261,7 @@ func (t *crowd) list(ctx context.Context, r *ClusterResult) error {
 	for range 5 {
 		began := time.Now()
 		cmd := exec.CommandContext(ctx, t.options.Cluster.Program, "jobs", "--coordinators", t.cluster.Coordinators()[0])
-		cmd.Env = append(os.Environ(), t.certs.env()...)
+		cmd.Env = append(os.Environ(), secure.Environ(t.certs.machine)...)
 		if out, err := cmd.CombinedOutput(); err != nil {
 			return fmt.Errorf("lockstep jobs: %w\n%s", err, out)
 		}

@@ -93,7 +93,7 @@ func Recovery(ctx context.Context, o RecoveryOptions, emit func(any)) error {
 		o.Kills = 20
 	}
 	o.Cluster.Audit = true
-	return onCluster(ctx, o.Cluster, client.Security{}, func(cluster *localcluster.Cluster, c *client.Client) error {
+	return onCluster(ctx, o.Cluster, func(cluster *localcluster.Cluster, c *client.Client) error {
 		p := &patient{options: o, cluster: cluster, client: c, steps: &steps{cluster: cluster}, dice: rand.New(rand.NewPCG(1, 2))}
 		if err := p.submit(ctx); err != nil {
 			return err

@@ -95,7 +95,7 @@ func cluster(t *testing.T) (lockstep.Options, *client.Client) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	o := lockstep.Options{Cluster: client.Config{Coordinators: running.Coordinators()}}
+	o := lockstep.Options{Cluster: client.Config{Coordinators: running.Coordinators(), Security: running.Security()}}
 	c, err := client.New(o.Cluster)
 	t.Cleanup(func() {
 		if err := errors.Join(c.Close(), running.Stop()); err != nil {

@@ -49,6 +49,9 @@ one. Start every coordinator of a group with the same --peers.`,
 				if conf.Children.Program, err = childProgram(ctx); err != nil {
 					return err
 				}
+				if conf.Authority == "" {
+					warnIfExposed(log, conf.Security, conf.Listen)
+				}
 				return coordinator.Run(ctx, conf)
 			})
 		},

@@ -98,6 +98,13 @@ func (c *common) run(cmd *cobra.Command, security *secure.Config, node func(cont
 	return unlessStopped(ctx, node(ctx, log))
 }
 
+// warnIfExposed says who can reach a node without TLS.
+func warnIfExposed(log *zap.Logger, security secure.Config, listen string) {
+	if warning := secure.Exposure(security, listen); warning != "" {
+		log.Warn(warning)
+	}
+}
+
 // unlessStopped returns err, or nil if it only says that the node has stopped as requested.
 func unlessStopped(ctx context.Context, err error) error {
 	if ctx.Err() != nil && errors.Is(err, context.Canceled) {

@@ -69,6 +69,7 @@ func (w *workerNode) run(cmd *cobra.Command) error {
 		defer renewing.Wait()
 		defer stop()
 		renewing.Go(func() { w.keepRenewed(ctx) })
+		warnIfExposed(log, w.conf.Secure, w.conf.Listen)
 		return worker.Run(ctx, w.conf)
 	})
 }

@@ -2,6 +2,11 @@
 // a process that listens on loopback: this program again, with another subcommand.
 // For a library, which must not start its program again, they can be goroutines instead.
 //
+// # Access
+//
+// Every user of a machine can connect to loopback. So Start creates a key that only this user can read, and all
+// ports demand it, with mutual TLS. Neighbors in a ring still share memory, which has no name that others could open.
+//
 // # Life of a process
 //
 // The standard input of each process is a pipe, whose other end this program holds.
@@ -32,6 +37,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/lockstep-ml/lockstep/internal/base/machine"
+	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
@@ -52,7 +58,7 @@ type Config struct {
 	// Program is the path of the binary, usually os.Executable.
 	Program string
 	// InProcess runs one coordinator and the workers as goroutines, which know Kinds and write the workers'
-	// errors to Log, if it is not nil. Of the other settings, only Workers, Threads, Dir, DataCache, BaseInPlace and Ready
+	// errors to Log, if it is not nil. Of the other settings, only Workers, Threads, Dir, DataCache, BaseInPlace, Security and Ready
 	// apply. Its nodes cannot be killed, drained, restarted or added.
 	InProcess bool
 	Kinds     nn.Kinds
@@ -77,6 +83,8 @@ type Config struct {
 	DataCache string
 	// BaseInPlace is that of the coordinators.
 	BaseInPlace bool
+	// Security, if not nil, replaces the key that Start creates. The zero Config admits every user of the machine.
+	Security *secure.Config
 	// Env lists variables to add to this program's environment.
 	Env []string
 	// WorkerArgs lists further arguments for every worker.
@@ -91,7 +99,7 @@ type Config struct {
 	StopGrace time.Duration
 	// Ready returns nil once the coordinators have a leader and see all workers. Start
 	// calls it repeatedly, each time with a deadline of one second.
-	Ready func(ctx context.Context, coordinators []string, workers int) error
+	Ready func(ctx context.Context, c *Cluster, workers int) error
 }
 
 // Validate reports everything that is wrong with the numbers.
@@ -117,6 +125,7 @@ func (c Config) Validate() error {
 type Cluster struct {
 	config    Config
 	addresses []string // the coordinators'
+	security  secure.Config
 	exits     chan error
 
 	mu        sync.Mutex // guards what follows
@@ -152,7 +161,12 @@ func (c *Cluster) makeDir() (err error) {
 	return os.MkdirAll(filepath.Join(c.config.Dir, "logs"), 0o755)
 }
 
-func (c *Cluster) start(ctx context.Context) error {
+func (c *Cluster) start(ctx context.Context) (err error) {
+	if c.config.Security != nil {
+		c.security = *c.config.Security
+	} else if c.security, err = secure.Private(c.config.Dir, time.Now()); err != nil {
+		return fmt.Errorf("key of the cluster: %w", err)
+	}
 	if c.config.InProcess {
 		return c.startInProcess(ctx)
 	}
@@ -236,7 +250,7 @@ func (c *Cluster) WaitReady(ctx context.Context, workers int) error {
 	defer cancel()
 	for {
 		try, cancelTry := context.WithTimeout(ctx, time.Second)
-		err := c.config.Ready(try, c.addresses, workers)
+		err := c.config.Ready(try, c, workers)
 		cancelTry()
 		if err == nil {
 			return nil
@@ -256,6 +270,9 @@ func (c *Cluster) WaitReady(ctx context.Context, workers int) error {
 
 // Coordinators returns the addresses of the coordinators.
 func (c *Cluster) Coordinators() []string { return c.addresses }
+
+// Security returns what clients need to connect to a cluster from Start.
+func (c *Cluster) Security() secure.Config { return c.security }
 
 // Dir returns the directory of data and logs.
 func (c *Cluster) Dir() string { return c.config.Dir }

@@ -70,8 +70,8 @@ func config(workers int) Config {
 	if err != nil {
 		panic(err)
 	}
-	return Config{Program: program, Coordinators: 1, Workers: workers, Ready: func(_ context.Context, coordinators []string, _ int) error {
-		if !listens(coordinators[0]) {
+	return Config{Program: program, Coordinators: 1, Workers: workers, Ready: func(_ context.Context, c *Cluster, _ int) error {
+		if !listens(c.Coordinators()[0]) {
 			return errors.New("c1 does not listen")
 		}
 		return nil
@@ -173,7 +173,7 @@ func TestStopKillsStubbornProcesses(t *testing.T) {
 	t.Setenv(role, "stubborn")
 	conf := config(0)
 	conf.Dir, conf.StopGrace = t.TempDir(), 50*time.Millisecond
-	conf.Ready = func(context.Context, []string, int) error { return nil }
+	conf.Ready = func(context.Context, *Cluster, int) error { return nil }
 	c, err := Start(t.Context(), conf)
 	if err != nil {
 		t.Fatal(err)
@@ -191,7 +191,7 @@ func TestStartHonoursItsContext(t *testing.T) {
 	t.Setenv(role, "process")
 	ctx, cancel := context.WithCancel(t.Context())
 	conf := config(0)
-	conf.Ready = func(context.Context, []string, int) error { cancel(); return errors.New("not yet") }
+	conf.Ready = func(context.Context, *Cluster, int) error { cancel(); return errors.New("not yet") }
 	if _, err := Start(ctx, conf); !errors.Is(err, context.Canceled) {
 		t.Errorf("error %v", err)
 	}

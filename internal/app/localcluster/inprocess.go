@@ -23,7 +23,7 @@ const inProcessTTL = time.Minute
 func (c *Cluster) startInProcess(ctx context.Context) error {
 	conf := c.config
 	err := c.spawn("c1", func(ctx context.Context, l net.Listener, dir string) error {
-		return coordinator.Run(ctx, coordinator.Config{ID: "c1", Listener: l, DataDir: dir, Kinds: conf.Kinds,
+		return coordinator.Run(ctx, coordinator.Config{ID: "c1", Listener: l, Security: c.security, DataDir: dir, Kinds: conf.Kinds,
 			ImageCache: conf.DataCache, Threads: conf.DecoderThreads(), WorkerTTL: inProcessTTL, BaseInPlace: conf.BaseInPlace})
 	})
 	if err != nil {
@@ -33,7 +33,7 @@ func (c *Cluster) startInProcess(ctx context.Context) error {
 	for i := range conf.Workers {
 		name := fmt.Sprintf("w%d", i+1)
 		err := c.spawn(name, func(ctx context.Context, l net.Listener, dir string) error {
-			return worker.Run(ctx, worker.Config{ID: name, Listener: l, Listen: l.Addr().String(), DataDir: dir, Kinds: conf.Kinds,
+			return worker.Run(ctx, worker.Config{ID: name, Listener: l, Secure: c.security, Listen: l.Addr().String(), DataDir: dir, Kinds: conf.Kinds,
 				Coordinators: c.addresses, ImageCache: conf.DataCache, Threads: conf.workerThreads(), Log: errorLog(conf.Log, name),
 				StopTimeout: time.Millisecond}) // nobody continues from the step that it would finish
 		})

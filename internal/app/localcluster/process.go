@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/delta"
+	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 )
 
 // Process is one coordinator or worker.
@@ -41,7 +42,7 @@ func (c *Cluster) launch(name, address string, args, env []string) error {
 	p := &Process{Name: name, Address: address, Log: filepath.Join(c.config.Dir, "logs", name+".log"), args: args, env: env, began: time.Now(), done: make(chan struct{})}
 	args = slices.Concat(args, []string{"--until-eof", "--log-format", "text"}, c.config.settings(name))
 	p.cmd = exec.Command(c.config.Program, args...)
-	p.cmd.Env = slices.Concat(inherited(os.Environ()), c.config.Env, env)
+	p.cmd.Env = slices.Concat(inherited(os.Environ()), secure.Environ(c.security), c.config.Env, env)
 	p.cmd.SysProcAttr = ownGroup()
 	log, err := os.OpenFile(p.Log, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
 	if err != nil {

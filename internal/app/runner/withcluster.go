@@ -53,7 +53,7 @@ func WithOpenCluster(ctx context.Context, config localcluster.Config, warn io.Wr
 			err = stopErr
 		}
 	}()
-	s := connect.Session{Coordinators: cluster.Coordinators()}
+	s := connect.Session{Coordinators: cluster.Coordinators(), Security: cluster.Security()}
 	ctx, cancel := context.WithCancelCause(ctx)
 	var guarding sync.WaitGroup
 	guarding.Go(func() { guard(ctx, cluster, config, warn, cancel) })
@@ -66,8 +66,8 @@ func WithOpenCluster(ctx context.Context, config localcluster.Config, warn io.Wr
 }
 
 // Ready returns nil if there is a leader and it sees all workers (see localcluster.Config.Ready).
-func Ready(ctx context.Context, coordinators []string, workers int) error {
-	s := connect.Session{Coordinators: coordinators}
+func Ready(ctx context.Context, cluster *localcluster.Cluster, workers int) error {
+	s := connect.Session{Coordinators: cluster.Coordinators(), Security: cluster.Security()}
 	return s.Talk(ctx, func(ctx context.Context, c *client.Client) error {
 		nodes, err := c.Nodes(ctx)
 		if err != nil {

@@ -101,15 +101,23 @@ func (c command) signal(s syscall.Signal) command {
 
 // children sends a signal to the processes of the command whose arguments contain a word.
 func (c command) children(word string, s syscall.Signal) command {
+	for _, pid := range c.pids(word) {
+		noError(c.t, syscall.Kill(pid, s))
+	}
+	return c
+}
+
+// pids returns those processes.
+func (c command) pids(word string) (pids []int) {
 	files, _ := filepath.Glob("/proc/[0-9]*/status") // the pattern is well formed
 	for _, file := range files {
 		if status, _ := os.ReadFile(file); strings.Contains(string(status), fmt.Sprintf("\nPPid:\t%d\n", c.Process.Pid)) &&
 			strings.Contains(readFile(c.t, filepath.Join(filepath.Dir(file), "cmdline")), "\x00"+word+"\x00") {
 			pid, _ := strconv.Atoi(filepath.Base(filepath.Dir(file)))
-			noError(c.t, syscall.Kill(pid, s))
+			pids = append(pids, pid)
 		}
 	}
-	return c
+	return pids
 }
 
 // ends waits for the exit code, -1 after a kill, and returns the output, which must match the patterns.

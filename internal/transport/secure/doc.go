@@ -25,6 +25,8 @@
 // join). Those of workers have the role Worker and name no address, so they pass for a server only
 // with clients that ask for ToWorkers.
 //
+// A temporary cluster has no authority: its nodes and its owner share the one key of Private.
+//
 // # Revocation
 //
 // Coordinators and workers have a RevocationList. They refuse revoked certificates in

@@ -20,6 +20,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/runner"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
 	"github.com/lockstep-ml/lockstep/internal/storage/filelock"
+	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 )
 
@@ -128,11 +129,13 @@ func (u *sharedUp) runPlain(cmd *cobra.Command) (err error) {
 			return usererr.Usage(fmt.Errorf("%s has a cluster with TLS: start it with --listen HOST:PORT, as before, or give another --dir", dir))
 		}
 	}
+	u.config.Security = &secure.Config{}
 	cluster, err := localcluster.Start(cmd.Context(), u.config)
 	if err != nil {
 		return err
 	}
 	defer func() { err = cmp.Or(cluster.Stop(), err) }()
+	fmt.Fprintln(u.info, "lockstep:", secure.Exposure(cluster.Security(), cluster.Coordinators()[0]))
 	describe(cmd.OutOrStdout(), cluster)
 	return cluster.Supervise(cmd.Context(), u.info)
 }
