@@ -1,6 +1,7 @@
 package filelock
 
 import (
+	"bytes"
 	"crypto/rand"
 	"encoding/json"
 	"errors"
@@ -17,14 +18,14 @@ import (
 )
 
 // The lease of PATH is the directory PATH.lease with one file, which has a random name and describes the
-// holder. The holder rewrites that file every refreshEvery.
+// holder. The holder rewrites that file every refreshEvery, with another random last line.
 //
 //	acquire    fill a temporary directory, and rename it: that fails if a lease exists
 //	release    remove the file, then the directory
-//	take over  the same, once the holder has ended or has not refreshed the file for leaseTimeout
+//	take over  the same, once the holder has ended or the taker has watched the file stay unchanged for leaseTimeout
 //
 // Only an empty directory can be removed. So if two processes take over at once, the slower one cannot
-// remove the new lease. Ages are differences of modification times, so only the file server's clock counts.
+// remove the new lease. The age of the file proves nothing: the holder's clock may have stamped it, as on Lustre.
 const (
 	leaseSuffix  = ".lease"
 	refreshEvery = time.Second
@@ -38,7 +39,7 @@ var ErrLost = errors.New("the lock was taken over by another process, or deleted
 // Lease is a lock that needs no locks from the file system. It excludes only other leases.
 type Lease struct {
 	file   string // describes the holder
-	record []byte // the content of file
+	record []byte // the first line of file
 
 	stop       func() // ends the refreshing goroutine, and waits for it
 	lost       chan struct{}
@@ -78,24 +79,26 @@ func TryLease(path string) (*Lease, error) {
 
 // acquire writes record to the file own, and renames the directory of that file to dir.
 func acquire(dir, own string, record []byte) error {
+	if err := os.WriteFile(own, record, 0o644); err != nil {
+		return err
+	}
 	var first *claim
 	for began := time.Now(); ; {
-		now, err := stamp(own, record)
-		if err != nil {
-			return err
-		}
-		overdue := time.Since(began) > leaseTimeout // bounds the wait even if the server's clock was set back
+		overdue := time.Since(began) > leaseTimeout // by the monotonic clock
 		switch c, err := readClaim(dir); {
 		case err != nil:
 			return err
 		case c == nil:
 			_ = os.Remove(dir) // succeeds only if it is empty
-			if err := atomicfile.Rename(filepath.Dir(own), dir); !errors.Is(err, fs.ErrExist) || overdue {
+			err := atomicfile.Rename(filepath.Dir(own), dir)
+			if taken := errors.Is(err, fs.ErrExist); taken && first != nil { // by another process that has waited
+				return ErrLocked
+			} else if !taken || overdue {
 				return err
 			}
-		case first != nil && (c.file != first.file || !c.refreshed.Equal(first.refreshed)), c.holder.state() == running:
+		case first != nil && (c.file != first.file || c.text != first.text || !c.refreshed.Equal(first.refreshed)), c.holder.state() == running:
 			return ErrLocked
-		case c.abandoned(now) || overdue && first != nil:
+		case c.holder.state() == ended || overdue && first != nil:
 			if err := os.Remove(c.file); err != nil && !gone(err) {
 				return err
 			}
@@ -107,23 +110,12 @@ func acquire(dir, own string, record []byte) error {
 	}
 }
 
-// stamp writes a file, and returns the time by the clock of its file system.
-func stamp(path string, content []byte) (time.Time, error) {
-	if err := os.WriteFile(path, content, 0o644); err != nil {
-		return time.Time{}, err
-	}
-	info, err := os.Stat(path)
-	if err != nil {
-		return time.Time{}, err
-	}
-	return info.ModTime(), nil
-}
-
 // claim is a lease as other processes see it.
 type claim struct {
 	file      string
 	holder    process
-	refreshed time.Time
+	text      string
+	refreshed time.Time // the only sign of life of release 0.5
 }
 
 // readClaim returns the lease in dir, or nil if there is none.
@@ -144,23 +136,25 @@ func readClaim(dir string) (*claim, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &claim{file: f.Name(), refreshed: info.ModTime()}
-	if json.NewDecoder(io.LimitReader(f, 4096)).Decode(&c.holder) != nil { // as after a power failure
+	text, _ := io.ReadAll(io.LimitReader(f, 4096)) // the holder is then unknown
+	c := &claim{file: f.Name(), text: string(text), refreshed: info.ModTime()}
+	if json.NewDecoder(bytes.NewReader(text)).Decode(&c.holder) != nil { // as after a power failure
 		c.holder = process{}
 	}
 	return c, nil
 }
 
-// abandoned reports whether the lease may be taken over.
-func (c *claim) abandoned(now time.Time) bool {
-	state := c.holder.state()
-	return state == ended || state == unknown && now.Sub(c.refreshed) > leaseTimeout
-}
+// maxSkew is the difference between clocks that leased allows for.
+const maxSkew = time.Hour
 
-// leased reports whether somebody holds the lease of path, by the clock of this machine.
+// leased reports whether somebody may hold the lease of path. It cannot wait for a sign of life, and takes nothing over.
 func leased(path string) bool {
 	c, err := readClaim(path + leaseSuffix)
-	return err != nil || c != nil && !c.abandoned(time.Now())
+	if c == nil {
+		return err != nil
+	}
+	state := c.holder.state()
+	return state == running || state == unknown && time.Since(c.refreshed) < maxSkew
 }
 
 // gone reports whether an error means that a file was removed, by this machine or another.
@@ -184,7 +178,7 @@ func (l *Lease) keepFresh(quit <-chan struct{}) {
 func (l *Lease) Refresh() error {
 	f, err := os.OpenFile(l.file, os.O_WRONLY, 0)
 	if err == nil {
-		_, err = f.Write(l.record)
+		_, err = fmt.Fprintf(f, "%s\n%s\n", l.record, rand.Text())
 		err = errors.Join(err, f.Close())
 	}
 	if !gone(err) {

@@ -71,9 +71,10 @@ func TestLeaseOfAnotherMachine(t *testing.T) {
 		min, max  time.Duration
 	}{
 		"it runs":                {elsewhere(), now.Add(time.Hour), true, refreshEvery, 2 * refreshEvery},
-		"it failed long ago":     {elsewhere(), now.Add(-time.Hour), false, 0, 0},
+		"its clock is behind":    {elsewhere(), now.Add(-time.Hour), true, refreshEvery, 2 * refreshEvery},
+		"it failed long ago":     {elsewhere(), now.Add(-time.Hour), false, leaseTimeout, leaseTimeout + refreshEvery},
 		"it has just failed":     {elsewhere(), now.Add(time.Hour), false, leaseTimeout, leaseTimeout + refreshEvery},
-		"its record was damaged": {"\x00", now.Add(-time.Hour), false, 0, 0},
+		"its record was damaged": {"\x00", now.Add(-time.Hour), false, leaseTimeout, leaseTimeout + refreshEvery},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -116,7 +117,26 @@ func TestLeaseOfThisMachine(t *testing.T) {
 	})
 }
 
-func TestOnlyOneTakesALeaseOver(t *testing.T) {
+func TestHolderWhoseClockStandsStillKeepsItsLease(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		path, stamp := filepath.Join(t.TempDir(), "lock"), time.Now().Add(-45*time.Second)
+		holder := &Lease{file: plant(t, path, elsewhere(), stamp), record: []byte("{}"), reportLost: func() {}}
+		refresh := func() {
+			if err := errors.Join(holder.Refresh(), os.Chtimes(holder.file, stamp, stamp)); err != nil {
+				t.Error(err)
+			}
+		}
+		refresh()
+		time.AfterFunc(refreshEvery+time.Millisecond, refresh)
+		if _, err := TryLease(path); !errors.Is(err, ErrLocked) || !leased(path) {
+			t.Errorf("a second lease: %v; leased: %t", err, leased(path))
+		}
+	})
+}
+
+func TestOnlyOneTakesALeaseOver(t *testing.T) { synctest.Test(t, testOnlyOneTakesALeaseOver) }
+
+func testOnlyOneTakesALeaseOver(t *testing.T) {
 	for round := range 10 {
 		path := filepath.Join(t.TempDir(), "lock")
 		plant(t, path, elsewhere(), time.Now().Add(-time.Hour))
