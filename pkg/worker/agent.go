@@ -48,7 +48,8 @@ type agent struct {
 	// use protects the files of a job from eviction, and released is told of every release.
 	use      func(job string) (done func())
 	released func(*pb.Release)
-	upload   func(*pb.Release) // obeys hand_over
+	upload   func(*pb.Release)            // obeys hand_over
+	watch    func() (deleted func() bool) // see disk.Disk.Watch
 	// stores replicates checkpoints to the coordinators and copies to S3; restore fetches one.
 	stores, copies *disk.Replicator
 	restore        func(ctx context.Context, job string, k *pb.Checkpoint, decode checkpoint.Decoder) (*checkpoint.State, error)
@@ -76,6 +77,7 @@ type assigned struct {
 	unpin      func() // lets its files be evicted
 
 	preparing  *preparation // nil before it starts and after it ends
+	deleted    func() bool  // watches the caches since the preparation began
 	reload     bool         // the last generation failed on this worker's disk or data
 	first      atomic.Bool  // this worker has rank 0, which copies the checkpoints
 	mismatch   error        // once set, no state with this key can be trusted
@@ -161,7 +163,15 @@ func (a *agent) announce() {
 func (a *agent) attempt(hardStop, softStop context.Context, j *assigned, want *pb.Assignment, rank int) {
 	err := func() (err error) {
 		defer panics.Catch(&err)
-		return a.work(hardStop, softStop, j, want, rank)
+		for {
+			err := a.work(hardStop, softStop, j, want, rank)
+			if softStop.Err() != nil || !j.lostFiles(err) {
+				return err
+			}
+			if j.reload = true; !want.Invited { // the next generation prepares the job again
+				return &brokenError{err: fmt.Errorf("cached files were deleted, and will be fetched again: %w", err)}
+			}
+		}
 	}()
 	var panicked *panics.Error
 	if errors.As(err, &panicked) {
@@ -178,7 +188,7 @@ func (a *agent) attempt(hardStop, softStop context.Context, j *assigned, want *p
 		if want.Invited { // the report may arrive after the invitation has ended, and must not fail the job then
 			err = &localError{err: err}
 		}
-		j.reload = errors.As(err, new(*localError))
+		j.reload = j.reload || errors.As(err, new(*localError))
 		a.report(j, err)
 	}
 }

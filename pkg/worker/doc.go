@@ -44,6 +44,7 @@
 //	a neighbour is lost               RingBroken; the replica waits in memory
 //	this worker's work hangs          no heartbeats, so that it counts as lost
 //	this worker's data fail           JobFailed for this worker only
+//	its caches are deleted            RingBroken if that stops the job; the files are fetched again
 //	its disk is full                  a warning; checkpoints and model leave from memory
 //	replicas or verified lanes differ Mismatch; the coordinator rolls the job back
 //	a panic                           JobFailed; this worker drops the job's state

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/base/panics"
 	"github.com/lockstep-ml/lockstep/pkg/allreduce"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -62,4 +63,10 @@ func isMember(members []*pb.Member, id string) bool {
 // local returns a localError, for faults of this worker's disk or its copy of the data.
 func local(format string, args ...any) error {
 	return &localError{err: fmt.Errorf(format, args...)}
+}
+
+// lostFiles reports whether a generation may have failed only because somebody has deleted cached files.
+func (j *assigned) lostFiles(err error) bool {
+	other := errors.As(err, new(*brokenError)) || errors.As(err, new(*mismatchError)) || errors.As(err, new(*panics.Error))
+	return err != nil && !other && j.deleted()
 }

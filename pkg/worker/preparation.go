@@ -33,6 +33,7 @@ type preparation struct {
 // ready waits until the preparation of j has ended, and returns its task.
 func (a *agent) ready(ctx context.Context, j *assigned, want *pb.Assignment) (*task, error) {
 	if j.preparing == nil {
+		j.deleted = a.watch()
 		j.preparing = a.begin(ctx, want)
 	}
 	defer a.reporter.work.allow(quietFetch)()

@@ -219,6 +219,7 @@ func (w *simWorker) newProcess() (*simProcess, context.Context) {
 func (w *simProcess) agent() *agent {
 	return &agent{
 		use: func(string) func() { return func() {} }, released: func(*pb.Release) {},
+		watch: func() func() bool { return func() bool { return false } },
 		world: w, id: w.id, orders: w.orders, prepare: w.prepare, newest: w.newest, save: w.save,
 		outbox: w.outbox, reporter: w.reporter, times: timeline.New(), log: zap.NewNop(),
 	}

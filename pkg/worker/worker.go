@@ -175,7 +175,7 @@ func (w *worker) serve(ctx context.Context, listener net.Listener, audit *audit)
 func (w *worker) newAgent(others *peers, orders <-chan session.Order, audit *audit) *agent {
 	c := w.config
 	return &agent{
-		stopTimeout: c.StopTimeout, use: w.disk.Train, released: w.disk.Released, upload: w.disk.HandOver,
+		stopTimeout: c.StopTimeout, use: w.disk.Train, released: w.disk.Released, upload: w.disk.HandOver, watch: w.disk.Watch,
 		world: others, probe: others.probe, id: c.ID, orders: orders, prepare: w.prepareContinuing, newest: w.disk.Newest, save: w.disk.Save, remove: w.disk.Remove,
 		stores: w.disk.Stores, copies: w.disk.Copies, restore: w.disk.Restore, memory: &w.memory, outbox: w.outbox, reporter: w.reporter, times: w.times, audit: audit, log: c.Log,
 	}

@@ -33,6 +33,7 @@ func (s *Store) expect(ctx context.Context, files []File) ([]File, error) {
 	if len(missing) == 0 {
 		return nil, nil
 	}
+	s.repair(missing)
 	if s.BeforeGrowth != nil {
 		defer s.Hold(files...)()
 		s.BeforeGrowth(s.lacking(missing))
@@ -132,7 +133,7 @@ func (s *Store) partsLocked() ([]storedFile, error) {
 	return parts, nil
 }
 
-// unpinnedLocked lists the whole files without a pin.
+// unpinnedLocked lists the whole files without a pin, and drops deleted ones from the ledger.
 func (s *Store) unpinnedLocked() (files []storedFile) {
 	for hash := range s.sizes {
 		if s.pins[hash] {
@@ -142,6 +143,7 @@ func (s *Store) unpinnedLocked() (files []storedFile) {
 			files = append(files, storedFile{sub: "files", name: hash, size: info.Size(), used: info.ModTime()})
 		} else if errors.Is(err, fs.ErrNotExist) {
 			s.set(hash, 0)
+			s.deletions++
 		}
 	}
 	return files
@@ -207,8 +209,8 @@ func (s *Store) release(files []File) {
 // keep returns the hashes of the files that are in use, besides the pinned ones.
 func (s *Store) keep() map[string]bool {
 	ids := make([]string, 0, len(s.open))
-	for id := range s.open {
-		ids = append(ids, id)
+	for t := range s.open {
+		ids = append(ids, t.id)
 	}
 	if s.inUse != nil {
 		ids = append(ids, s.inUse()...)

@@ -51,7 +51,7 @@ const DefaultLimit = 100 << 30
 //
 // Its methods may be called from any goroutine. Only one process may use the directory.
 type Store struct {
-	// OnDamage, if not nil, is called after a damaged file was dropped. Set it and the next three
+	// OnDamage, if not nil, is called after a damaged file was dropped. Set it and the next four
 	// fields before the first use.
 	OnDamage func(File)
 	// Reclaim, if not nil, deletes other files of the disk when eviction cannot make room there. It must
@@ -60,6 +60,8 @@ type Store struct {
 	// BeforeGrowth, if not nil, is called before files of some size arrive. It may call the store.
 	BeforeGrowth func(size int64)
 	Faults       machine.Faults
+	// Disposable means that others may delete any part of the directory: see Deletions.
+	Disposable bool
 
 	noUploads bool
 	dir       string
@@ -71,10 +73,11 @@ type Store struct {
 
 	mu sync.Mutex // guards what follows, and which files are whole
 	ledger
-	reserved map[string]int64   // hash of a part -> the size of its file, so that concurrent transfers fit together
-	held     map[string]int     // hash -> the number of calls of Hold
-	open     map[string]int     // id -> the number of trees
-	writers  map[string]*writer // hash -> those who write this file now
+	reserved  map[string]int64 // hash of a part -> the size of its file, so that concurrent transfers fit together
+	held      map[string]int   // hash -> the number of calls of Hold
+	open      map[*Tree]bool
+	deletions int
+	writers   map[string]*writer // hash -> those who write this file now
 }
 
 // writer is held by whoever writes a file. The others wait for it.
@@ -88,13 +91,11 @@ type writer struct {
 // ids of lists whose files must be kept; it may be nil.
 func NewStore(dir string, limit int64, inUse func() []string) (*Store, error) {
 	s := &Store{dir: dir, limit: cmp.Or(max(limit, 0), DefaultLimit), noUploads: limit < 0, inUse: inUse, hash: hashFile,
-		ledger: ledger{pins: map[string]bool{}}, reserved: map[string]int64{}, held: map[string]int{}, open: map[string]int{}, writers: map[string]*writer{}}
+		ledger: ledger{pins: map[string]bool{}}, reserved: map[string]int64{}, held: map[string]int{}, open: map[*Tree]bool{}, writers: map[string]*writer{}}
 	err := os.RemoveAll(s.path("trees", "")) // of a process that was killed
-	for _, sub := range []string{"files", "parts", "pins", "senders", "trees"} {
-		err = errors.Join(err, os.MkdirAll(s.path(sub, ""), 0o700))
-	}
+	_, unmade := s.makeFolders()
 	_, uncounted := s.recount()
-	if err = errors.Join(err, uncounted, s.readPins(), atomicfile.SyncDir(dir)); err != nil {
+	if err = errors.Join(err, unmade, uncounted, s.readPins(), atomicfile.SyncDir(dir)); err != nil {
 		return nil, fmt.Errorf("blob store: %w", err)
 	}
 	return s, nil

@@ -18,15 +18,17 @@ type Tree struct {
 	store *Store
 	id    string
 	dir   string
+	links []string // guarded by Store.mu
 }
 
 // Open makes the files of a list readable. All must be here. The caller must close the tree;
 // until then the store keeps them.
 func (s *Store) Open(id string) (*Tree, error) {
-	s.mu.Lock()
-	s.open[id]++
-	s.mu.Unlock()
+	s.repair(nil)
 	t := &Tree{store: s, id: id}
+	s.mu.Lock()
+	s.open[t] = true
+	s.mu.Unlock()
 	if err := t.link(); err != nil {
 		t.Close()
 		return nil, fmt.Errorf("upload %s: %w", id, err)
@@ -55,6 +57,11 @@ func (t *Tree) link() (err error) {
 		if err := os.Link(t.store.path("files", e.SHA256), path); err != nil {
 			return err
 		}
+		if t.store.Disposable {
+			t.store.mu.Lock()
+			t.links = append(t.links, path)
+			t.store.mu.Unlock()
+		}
 	}
 	return nil
 }
@@ -68,9 +75,8 @@ func (t *Tree) Local(message string) string { return strings.ReplaceAll(message,
 // Close removes the names. It must be called once.
 func (t *Tree) Close() error {
 	t.store.mu.Lock()
-	if t.store.open[t.id]--; t.store.open[t.id] == 0 {
-		delete(t.store.open, t.id)
-	}
+	t.checkLocked()
+	delete(t.store.open, t)
 	t.store.mu.Unlock()
 	if t.dir == "" {
 		return nil

@@ -110,7 +110,18 @@ func (d *Disk) Restore(ctx context.Context, job string, k *pb.Checkpoint, decode
 func (d *Disk) entryOf(job string) checkpoint.Entry {
 	d.mu.Lock()
 	defer d.mu.Unlock()
+	d.dropDeletedLocked()
 	return cmp.Or(d.jobs[job], &jobFiles{}).newest
+}
+
+// dropDeletedLocked forgets the checkpoints that somebody else has deleted.
+func (d *Disk) dropDeletedLocked() {
+	for job, j := range d.jobs {
+		if gone(j.newest.Path) {
+			j.newest = checkpoint.Entry{}
+			d.conf.Outbox.Forget(job, factSaved)
+		}
+	}
 }
 
 // HandOver queues the upload of the newest checkpoint of a waiting job, or tells the leader that there is none.

@@ -100,12 +100,8 @@ func Open(c Config) (_ *Disk, err error) {
 // openStores opens the blob stores, and makes the replicators.
 func (d *Disk) openStores() (err error) {
 	c := d.conf
-	if d.sent, err = blobstore.NewStore(d.path("sent"), c.SentData, nil); err != nil {
+	if d.sent, err = d.openStore("sent", c.SentData); err != nil {
 		return err
-	}
-	d.sent.Faults, d.sent.BeforeGrowth = c.Faults, d.budget.MakeRoom
-	d.sent.OnDamage = func(f blobstore.File) {
-		c.Log.Error("dropped a damaged file, which will be fetched again; check the disk", zap.String("sha256", f.SHA256))
 	}
 	d.Stores = newReplicator(d.coordinators.storeCheckpoint, "the coordinators", d.conf.Outbox, c.Log)
 	if c.CopyCheckpoints != "" {
@@ -113,6 +109,31 @@ func (d *Disk) openStores() (err error) {
 		d.Copies = newReplicator(d.bucket.send, c.CopyCheckpoints, d.conf.Outbox, c.Log)
 	}
 	return d.openShardCache()
+}
+
+func (d *Disk) openStore(name string, limit int64) (*blobstore.Store, error) {
+	s, err := blobstore.NewStore(d.path(name), limit, nil)
+	if err != nil {
+		return nil, err
+	}
+	s.Disposable, s.Faults, s.BeforeGrowth = true, d.conf.Faults, d.budget.MakeRoom
+	s.OnDamage = func(f blobstore.File) {
+		d.conf.Log.Error("dropped a damaged file, which will be fetched again; check the disk", zap.String("sha256", f.SHA256))
+	}
+	return s, nil
+}
+
+// Watch returns a function that reports whether somebody has since deleted uploads or shards. Work that failed
+// meanwhile is worth repeating. Prepared datasets need no watching, because their readers keep them open.
+func (d *Disk) Watch() (deleted func() bool) {
+	count := func() int { return d.sent.Deletions() + d.shards.Deletions() }
+	before := count()
+	return func() bool { return count() != before }
+}
+
+func gone(path string) bool {
+	_, err := os.Stat(path)
+	return path != "" && errors.Is(err, fs.ErrNotExist)
 }
 
 // removeLeftovers deletes the unfinished files of a process that was killed.

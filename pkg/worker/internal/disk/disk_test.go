@@ -1,6 +1,7 @@
 package disk
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"slices"
@@ -11,6 +12,7 @@ import (
 	"go.uber.org/zap/zaptest/observer"
 
 	"github.com/lockstep-ml/lockstep/pkg/checkpoint"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
 func TestDirectoryIsLocked(t *testing.T) {
@@ -100,5 +102,36 @@ func TestRemoveForgetsReports(t *testing.T) {
 	d.conf.Outbox.Begin()
 	if m := d.conf.Outbox.Next(); m.GetCheckpointSaved().GetJobId() != "kept" || d.conf.Outbox.Next() != nil {
 		t.Errorf("the first report is %v, want only that of the other job", m)
+	}
+}
+
+func TestDeletedCheckpointIsSavedAgainAndNotOffered(t *testing.T) {
+	d := open(t, Config{DataDir: t.TempDir()})
+	out := d.conf.Outbox
+	s := NewSaver("j", func(s *checkpoint.State, written func()) (checkpoint.Entry, error) { return d.Save("j", 1, s, written) }, out, d.conf.Log)
+	defer s.Close()
+	for range 2 {
+		err := s.Start(t.Context(), checkpoint.Cursor{}, func() (*checkpoint.State, error) { return &checkpoint.State{}, nil })
+		if err = errors.Join(err, s.Wait(t.Context())); err != nil || len(d.Held()) != 1 {
+			t.Fatalf("holds %v after saving: %v", d.Held(), err)
+		}
+		if err := os.RemoveAll(d.checkpoints()); err != nil {
+			t.Fatal(err)
+		}
+		d.HandOver(&pb.Release{JobId: "j"})
+		out.Begin()
+		if m := out.Next(); m.GetRingBroken() == nil || len(d.Held()) != 0 {
+			t.Errorf("holds %v after the deletion, and reports %v", d.Held(), m)
+		}
+	}
+}
+
+func TestWatchNoticesEachDeletionOnce(t *testing.T) {
+	d := open(t, Config{DataDir: t.TempDir()})
+	for _, folder := range []string{"sent", "shards"} {
+		deleted := d.Watch()
+		if before, err := deleted(), os.RemoveAll(d.path(folder)); err != nil || before || !deleted() {
+			t.Errorf("%s: %t before its deletion, and %t after it: %v", folder, before, deleted(), err)
+		}
 	}
 }

@@ -13,7 +13,8 @@
 // # Invariants
 //
 //   - One process uses the directory at a time.
-//   - It is a cache: what must last is on a quorum of the coordinators.
+//   - It is a cache: what must last is on a quorum of the coordinators. Anybody may delete its folders at any time.
+//     They are created again, a deleted checkpoint is no longer offered, and Watch tells which work to repeat.
 //   - All caches share one budget, and make room before they grow. Eviction never takes what a job in use needs, or
 //     a model that the coordinators may lack; jobfiles.go has the order.
 //   - Files and reports are kept for at most maxJobs jobs besides those.

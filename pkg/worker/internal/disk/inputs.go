@@ -54,11 +54,8 @@ func (d *Disk) openShardCache() (err error) {
 		}
 		limit = min(limit, cmp.Or(d.conf.CacheSize, limit))
 	}
-	if d.shards, err = blobstore.NewStore(d.path("shards"), limit, nil); err != nil {
-		return err
-	}
-	d.shards.Faults, d.shards.OnDamage, d.shards.BeforeGrowth = d.sent.Faults, d.sent.OnDamage, d.sent.BeforeGrowth
-	return nil
+	d.shards, err = d.openStore("shards", limit)
+	return err
 }
 
 func bytesBelow(dir string) (bytes int64) {

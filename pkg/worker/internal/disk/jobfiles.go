@@ -198,6 +198,7 @@ func (d *Disk) evictFile(job string, was jobFiles, path string) bool {
 func (d *Disk) tidy() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
+	d.dropDeletedLocked()
 	classes := map[string]cachebudget.Class{}
 	for job, j := range d.jobs {
 		class := d.classLocked(job, j)
@@ -258,6 +259,7 @@ func (d *Disk) warnUndeleted(job string, err error) {
 func (d *Disk) Held() []*pb.Held {
 	d.mu.Lock()
 	defer d.mu.Unlock()
+	d.dropDeletedLocked()
 	var held []*pb.Held
 	for job, j := range d.jobs {
 		if model, _, _ := d.model(job); j.newest.Path != "" || model != "" {

@@ -156,6 +156,7 @@ func (d *Disk) ReadModel(ctx context.Context, r *pb.ExamineRequest, base delta.F
 	}
 	d.budget.MakeRoom(stored.Size)
 	err = d.coordinators.load(ctx, stored, func(from io.Reader) error {
+		_ = os.MkdirAll(filepath.Dir(path), 0o755) // Create reports the error
 		to, err := os.Create(path)
 		if err != nil {
 			return err

@@ -30,8 +30,9 @@ type Saver struct {
 	warning *session.Warning
 
 	idle chan struct{} // holds one token while nothing is being written
-	at   fmt.Stringer  // of the newest checkpoint, or nil; only the holder of the token may use this and err
-	err  error         // the result of the last write
+	at   fmt.Stringer  // of the newest checkpoint, or nil; only the holder of the token may use this, path and err
+	path string
+	err  error // the result of the last write
 
 	sealing atomic.Int64 // a time.Duration
 }
@@ -51,7 +52,7 @@ func (s *Saver) Start(ctx context.Context, at fmt.Stringer, view func() (*checkp
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
-	if s.at == at {
+	if s.at == at && !gone(s.path) {
 		s.idle <- struct{}{}
 		return nil
 	}
@@ -82,7 +83,7 @@ func (s *Saver) write(at fmt.Stringer, state *checkpoint.State, written func()) 
 		return
 	}
 	s.warning.Withdraw(s.job)
-	s.at = at
+	s.at, s.path = at, entry.Path
 	s.log.Info("checkpoint saved", zap.Stringer("at", at), zap.String("path", entry.Path))
 	s.outbox.Fact(s.job, factSaved, savedMessage(s.job, entry, false))
 }
