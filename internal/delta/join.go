@@ -3,12 +3,16 @@ package delta
 import (
 	"bytes"
 	"errors"
+	"fmt"
 	"io"
 	"io/fs"
+	"iter"
 	"os"
+	"path/filepath"
 	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/format/safetensors"
+	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
 )
 
 // File is an open model: a self-contained file, or a delta with its base.
@@ -25,17 +29,26 @@ type File struct {
 // A Finder opens a file of a base. It must have verified the content, unless the caller verifies the model.
 type Finder func(Base) (*os.File, error)
 
-// Open opens the model or delta at a path. It looks for a base as Search does.
+// Open opens the model or delta at a path. It looks for a base as JoinAt does.
 func Open(path string) (*File, error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return nil, err
 	}
-	return Join(f, Search(nil, path))
+	return JoinAt(f, nil, path)
+}
+
+// JoinAt is Join for the file at a path. It looks for the base as Search does, and for stand-ins for a missing Result.
+func JoinAt(f *os.File, scope *pathscope.Scope, path string) (*File, error) {
+	return join(f, func(d *Delta) ([]*os.File, error) { return d.openBase(Search(scope, path), standIns(scope, path)) })
 }
 
 // Join returns the model that a file holds, or of which it is the delta. It takes over f, also after an error.
-func Join(f *os.File, find Finder) (_ *File, err error) {
+func Join(f *os.File, find Finder) (*File, error) {
+	return join(f, func(d *Delta) ([]*os.File, error) { return d.openBase(find, nil) })
+}
+
+func join(f *os.File, openBase func(*Delta) ([]*os.File, error)) (_ *File, err error) {
 	m := &File{Reader: f, ReaderAt: f, files: []*os.File{f}}
 	defer func() {
 		if err != nil {
@@ -56,16 +69,53 @@ func Join(f *os.File, find Finder) (_ *File, err error) {
 	if m.Delta == nil {
 		return m, nil
 	}
-	for _, b := range m.Delta.Base {
-		base, err := find(b)
-		if err != nil {
-			return nil, m.Delta.listBase(err)
-		}
-		m.files = append(m.files, base)
+	base, err := openBase(m.Delta)
+	if m.files = append(m.files, base...); err != nil {
+		return nil, err
 	}
 	whole := m.Delta.join(m.files)
 	m.Reader, m.ReaderAt, m.size = whole, whole, whole.Size()
 	return m, nil
+}
+
+// openBase opens the files of the base, and makes Base and the tensors refer to those that it has found. others
+// may be nil. The caller must close the files, also after an error.
+func (d *Delta) openBase(find Finder, others func(Base) iter.Seq[*os.File]) (files []*os.File, _ error) {
+	var base []Base
+	byFile := map[int][]*shared{}
+	for i, t := range d.tensors {
+		byFile[t.File] = append(byFile[t.File], &d.tensors[i])
+	}
+	for i, b := range d.Base {
+		left := byFile[i]
+		f, err := find(b)
+		if err == nil {
+			for _, t := range left {
+				t.File = len(files)
+			}
+			files, base = append(files, f), append(base, b)
+			continue
+		}
+		if !b.Result || others == nil {
+			return files, d.listBase(err)
+		}
+		for f := range others(b) {
+			before := len(left)
+			if left = (source{f}).supply(left, len(files)); len(left) == before {
+				_ = f.Close() // read only: nothing can be lost
+				continue
+			}
+			name := filepath.Base(filepath.Dir(f.Name())) + "/" + filepath.Base(f.Name())
+			if files, base = append(files, f), append(base, Base{Name: name}); len(left) == 0 {
+				break
+			}
+		}
+		if len(left) > 0 {
+			return files, fmt.Errorf("%w. Other files with its frozen weights will do, such as the published model, but none has %s", d.listBase(err), left[0].Name)
+		}
+	}
+	d.Base = base
+	return files, nil
 }
 
 // Name returns the path of the model or delta.

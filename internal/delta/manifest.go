@@ -10,6 +10,9 @@
 // together thus give the model byte for byte, without writing it. Since the base consists of the original files, a
 // blob store that has them as an upload needs no second copy.
 //
+// A base that is itself a result of training is soon replaced by the next one. So the manifest also has the checksums
+// of the tensors in such a file, and any files with those tensors will do in its place, above all the published model.
+//
 // # Cost
 //
 // Split hashes the base and compares it with the model. Open hashes the base files that it finds. Both need
@@ -45,6 +48,8 @@ type Base struct {
 	Name string `json:"name"`
 	// Path is where it was, if the delta was made for the same machine.
 	Path string `json:"path,omitempty"`
+	// Result means that it is a model of lockstep, for which other files may stand in.
+	Result bool `json:"result,omitempty"`
 }
 
 // manifest identifies the whole model, its base files, and the tensors that a delta takes from them.
@@ -60,6 +65,9 @@ type shared struct {
 	Index   int  `json:"index"`             // among all tensors of the model
 	File    int  `json:"file"`              // in manifest.Base
 	Widened bool `json:"widened,omitempty"` // the model has it as F32
+	// Key and SHA256 identify the tensor as the model has it, if its file is a Result.
+	Key    uint32 `json:"key,omitempty"`
+	SHA256 string `json:"sha256,omitempty"`
 }
 
 // Delta is the header of a delta.

@@ -159,19 +159,24 @@ func Peek(scope *pathscope.Scope, path string) (*Delta, error) {
 	return Read(f, info.Size())
 }
 
-// Locate returns the base of the delta at a path, with the paths at which Search finds it. It returns nil for other files.
+// Locate returns the base of the delta at a path, with the paths at which JoinAt finds it. It returns nil for other files.
 func Locate(scope *pathscope.Scope, path string) ([]Base, error) {
 	d, err := Peek(scope, path)
 	if d == nil {
 		return nil, err
 	}
-	for i, b := range d.Base {
-		f, err := Search(scope, path)(b)
-		if err != nil {
-			return nil, d.listBase(err)
+	files, err := d.openBase(Search(scope, path), standIns(scope, path))
+	for _, f := range files {
+		defer f.Close() // read only: nothing can be lost
+	}
+	for i := 0; err == nil && i < len(files); i++ {
+		b := &d.Base[i]
+		if b.Path = files[i].Name(); b.SHA256 == "" { // a stand-in
+			b.File, err = describe(files[i], maxFileSize)
 		}
-		d.Base[i].Path = f.Name()
-		_ = f.Close() // read only: nothing can be lost
+	}
+	if err != nil {
+		return nil, err
 	}
 	return d.Base, nil
 }

@@ -63,7 +63,7 @@ func (from Sources) Split(model blobstore.File, tensors []safetensors.Tensor, me
 			continue
 		}
 		var found []shared
-		found, b.File, err = source{f}.find(tensors, taken)
+		found, err = source{f}.find(&b, tensors, taken)
 		_ = f.Close() // read only: nothing can be lost
 		if err != nil || found == nil || slices.ContainsFunc(m.Base, func(other Base) bool { return other.File == b.File }) {
 			continue
@@ -116,45 +116,48 @@ func (p *Parts) setMetadata(metadata map[string]string, m manifest, want []byte)
 	return err
 }
 
-// source is an open file of Sources.
+// source is an open file that may have tensors of a model.
 type source struct{ *os.File }
 
-// find returns the tensors that are in the file and not yet taken, and describes the file. It returns none if they are too few.
-func (s source) find(tensors []safetensors.Tensor, taken map[int]bool) (found []shared, file blobstore.File, err error) {
+// find returns the tensors that are in the file and not yet taken, and describes the file in b. It returns none if they are too few.
+func (s source) find(b *Base, tensors []safetensors.Tensor, taken map[int]bool) (found []shared, err error) {
 	info, err := s.File.Stat()
 	if err != nil {
-		return nil, file, err
+		return nil, err
 	}
-	entries, _, err := safetensors.ReadLayout(s.File, info.Size())
+	entries, metadata, err := safetensors.ReadLayout(s.File, info.Size())
 	if err != nil {
-		return nil, file, err
+		return nil, err
 	}
 	candidates, err := s.index(entries)
 	if err != nil {
-		return nil, file, err
+		return nil, err
 	}
+	b.Result = metadata[jobKey] != ""
 	uses, size := map[string]int{}, int64(0)
 	for i, t := range tensors {
-		if taken[i] || t.Bytes() < minTensor {
+		if taken[i] || t.Bytes() < minTensor || b.Result && isAdapter(t.Name) {
 			continue
 		}
 		for _, c := range candidates[keyOf(t)] {
 			if uses[c.Name] < maxUses && equal(t, c.reader(s.File)) {
 				uses[c.Name]++
-				c.Name, c.Index = t.Name, i
+				if c.Name, c.Index = t.Name, i; b.Result {
+					c.Key, c.SHA256 = keyOf(t).sum(), c.sum(s.File)
+				}
 				found, size = append(found, c), size+c.Size
 				break
 			}
 		}
 	}
 	if 4*size < info.Size() {
-		return nil, file, nil
+		return nil, nil
 	}
-	file, err = describe(s.File, info.Size())
-	if now, unknown := s.Stat(); err == nil && (unknown != nil || now.Size() != info.Size() || file.Size != info.Size()) {
+	b.File, err = describe(s.File, info.Size())
+	if now, unknown := s.Stat(); err == nil && (unknown != nil || now.Size() != info.Size() || b.Size != info.Size()) {
 		err = safetensors.ErrChanged
 	}
-	return found, file, err
+	return found, err
 }
 
 // key is equal for equal tensors, and rarely for others.

@@ -17,8 +17,8 @@ import (
 func Sources(spec *job.Spec, root string) delta.Sources {
 	s := delta.Sources{Scope: spec.Start.Scope}
 	for _, p := range spec.Pretrained {
-		if p.Tie == "" && !spec.Start.Standalone {
-			s.Files = append(s.Files, pretrainedFiles(s.Scope, root, cmp.Or(p.Base, p.Model))...)
+		if model := cmp.Or(p.Base, p.Model); p.Tie == "" && (!spec.Start.Standalone || hub.IsRef(model)) { // a result does not record folders
+			s.Files = append(s.Files, pretrainedFiles(s.Scope, root, model)...)
 		}
 	}
 	if filepath.Ext(spec.Start.Weights) != ".safetensors" {

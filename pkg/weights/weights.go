@@ -180,7 +180,7 @@ func read(s *job.Start, root string, digest hash.Hash, d depth) (tensors []safet
 	if err != nil {
 		return nil, nil, err
 	}
-	f, err := delta.Join(file, delta.Search(s.Scope, s.Scope.Path(root, s.Weights)))
+	f, err := delta.JoinAt(file, s.Scope, s.Scope.Path(root, s.Weights))
 	if err != nil {
 		return nil, nil, bad("start.weights", "%v", err)
 	}

@@ -72,5 +72,8 @@ func NoteBase(path string, to io.Writer) {
 	}
 	for _, b := range d.Base {
 		fmt.Fprintf(to, "lockstep: %s needs its base %s (%s, sha256 %.12s)\n", path, b, blobstore.Bytes(b.Size), b.SHA256)
+		if b.Result {
+			fmt.Fprintln(to, "  or other files with the same frozen weights, such as the published model")
+		}
 	}
 }
