@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
-	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -126,26 +125,16 @@ func submission(ctx context.Context, reader job.Reader, r *pb.SubmitRequest, ava
 	if j.Start != nil {
 		spec.PinWeights(j.Start.SHA256)
 	}
-	op.Spec, op.Base = spec.Canonical(), baseOf(j)
+	op.Spec = spec.Canonical()
+	if op.ModelBytes, op.Base, err = modelSize(j); err != nil {
+		return nil, err
+	}
 	if len(spec.Pretrained) > 0 { // resolving adds each config.json, which may exceed the size of a job
 		if _, err := reader.Decode("the job with the config.json of its pretrained models", op.Spec, nil); err != nil {
 			return nil, err
 		}
 	}
 	return op, nil
-}
-
-// baseOf returns what the model of a job will probably share with the files that it starts from.
-func baseOf(j *prepare.Job) cluster.Base {
-	frozen := j.Plan.Parameters() - j.Plan.Trained()
-	sums := j.Spec.Start.SHA256
-	for _, p := range j.Spec.Pretrained {
-		sums += p.SHA256
-	}
-	if sums == "" || frozen < j.Plan.Trained() {
-		return cluster.Base{}
-	}
-	return cluster.Base{ID: fmt.Sprintf("%.8x", sha256.Sum256([]byte(sums))), Bytes: 2 * int64(frozen)}
 }
 
 // sameFiles returns an error unless this machine has the files whose digests the user gave.

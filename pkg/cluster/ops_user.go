@@ -52,6 +52,8 @@ type Submit struct {
 	StepsPerEpoch int64 `json:"steps_per_epoch"`
 	Records       int64 `json:"records"`
 	Parameters    int64 `json:"parameters"`
+	// ModelBytes is the room that the model and its base will take in a blob store; 0 if it is unknown.
+	ModelBytes int64 `json:"model_bytes,omitempty"`
 	// Base is zero unless most parameters are frozen, and come from files.
 	Base Base `json:"base,omitzero"`
 	// Settings are the fields of the job file that were replaced, each "path=value".
@@ -124,7 +126,7 @@ func (o *Submit) queue(s *State, c Command) (string, error) {
 		Priority: o.Priority, RequestID: o.RequestID, Owner: o.Owner, Search: o.Search,
 		Spec: o.Spec, Settings: o.Settings, Data: o.Data, DataRoot: o.DataRoot, TrainManifest: o.TrainManifest, TestManifest: o.TestManifest, ValidationManifest: o.ValidationManifest, Naive: o.Naive, Baseline: o.Baseline, About: o.About,
 		Lanes: o.Lanes, MinWorkers: o.MinWorkers, MaxWorkers: o.MaxWorkers,
-		Epochs: o.Epochs, StepsPerEpoch: o.StepsPerEpoch, Records: o.Records, Parameters: o.Parameters, Base: o.Base,
+		Epochs: o.Epochs, StepsPerEpoch: o.StepsPerEpoch, Records: o.Records, Parameters: o.Parameters, ModelBytes: o.ModelBytes, Base: o.Base,
 		Shards: o.Shards, Rules: o.Rules, Cost: o.Cost, Verifies: o.Verifies, MemoryAdvice: o.MemoryAdvice, OwnLabels: o.Labels, Labels: labels.Union(o.Labels, s.DataLabels(o.Data)),
 		Phase: Queued, Reason: "queued", SubmittedAt: c.At, Provenance: Provenance{VerifyAll: o.VerifyAll},
 	}

@@ -93,7 +93,8 @@ type Job struct {
 	StepsPerEpoch int64 `json:"steps_per_epoch"`
 	Records       int64 `json:"records"`
 	Parameters    int64 `json:"parameters"`
-	// Base, Cost, Verifies and MemoryAdvice are as in Submit.
+	// ModelBytes, Base, Cost, Verifies and MemoryAdvice are as in Submit.
+	ModelBytes   int64    `json:"model_bytes,omitempty"`
 	Base         Base     `json:"base,omitzero"`
 	Cost         cost.Job `json:"cost,omitzero"`
 	Verifies     bool     `json:"verifies,omitempty"`

@@ -10,6 +10,8 @@ type Network struct {
 	Int8, Mixed float64
 	// PerLane is the operations per lane and step that do not depend on the number of records.
 	PerLane float64
+	// BF16 is the number of parameters that the model file has in bfloat16. All of them are frozen.
+	BF16 int64
 
 	// These are as in Job.
 	Update                    float64

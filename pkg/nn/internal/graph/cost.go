@@ -98,6 +98,11 @@ func (p costModel) weightProducts(n *Node, products int) float64 {
 
 // addParameterCost adds what depends on the parameters: gradients, all-reduce and update.
 func (p costModel) addParameterCost(c *cost.Network) {
+	for j := range p.Params {
+		if prm := &p.Params[j]; prm.Shared && p.Start[prm.FullName].BF16 != nil {
+			c.BF16 += int64(prm.Size())
+		}
+	}
 	var summed, update, slots float64
 	for _, j := range p.Order {
 		prm := &p.Params[j]

@@ -1,0 +1,61 @@
+package intake
+
+import (
+	"crypto/sha256"
+	"fmt"
+
+	"github.com/lockstep-ml/lockstep/internal/format/safetensors"
+	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	"github.com/lockstep-ml/lockstep/pkg/model"
+	"github.com/lockstep-ml/lockstep/pkg/prepare"
+	"github.com/lockstep-ml/lockstep/pkg/weights"
+)
+
+// modelSize returns the bytes in which the coordinators will store the model of a job, and the part of them that is
+// its base. The size is exact for a float32 model without a base or results on held-out records.
+func modelSize(j *prepare.Job) (size int64, base cluster.Base, err error) {
+	provenance, err := model.ProvenanceOf(j)
+	if err != nil {
+		return 0, base, err
+	}
+	metadata, err := provenance.Metadata(j.Spec, j.Train.Manifest)
+	if err != nil {
+		return 0, base, err
+	}
+	var entries []safetensors.Entry
+	for _, t := range j.Plan.Tensors() {
+		e := safetensors.Entry{Name: t.Name, DType: safetensors.F32, Shape: t.Shape, Size: 4}
+		for _, n := range t.Shape {
+			e.Size *= int64(n)
+		}
+		entries, size = append(entries, e), size+e.Size
+	}
+	header, saved := int64(len(safetensors.HeaderOf(entries, metadata))), 2*j.Plan.Cost(nil).BF16
+	frozen := 4*int64(j.Plan.Parameters()-j.Plan.Trained()) - saved
+	if size -= saved; 2*frozen >= size {
+		base = baseOf(j)
+	}
+	if base.Bytes > 0 { // its files may have more tensors than the job uses, or fewer
+		size += max(base.Bytes-frozen, 0)
+	}
+	if frozen > 0 || j.Validation != nil || j.Test != nil { // the manifest of a delta and held-out results grow as the header does
+		header *= 3
+	}
+	return header + size, base, nil
+}
+
+// baseOf describes the files with which the model of a job can share its frozen weights.
+func baseOf(j *prepare.Job) (base cluster.Base) {
+	sums, sources := j.Spec.Start.SHA256, weights.Sources(j.Spec, j.Root)
+	for _, p := range j.Spec.Pretrained {
+		sums += p.SHA256
+	}
+	seen := map[string]bool{}
+	for _, f := range sources.Files {
+		if info, err := sources.Scope.Stat(f.Path); err == nil && !seen[f.Path] {
+			seen[f.Path] = true
+			base = cluster.Base{ID: fmt.Sprintf("%.8x", sha256.Sum256([]byte(sums))), Bytes: base.Bytes + info.Size()}
+		}
+	}
+	return base
+}
