@@ -73,6 +73,13 @@ groups:
         annotations:
           summary: The blob store of {{ $labels.instance }} is almost full
           description: New jobs are refused once there is no room for their models. Delete old jobs, free disk space, or raise --sent-data.
+      - alert: LockstepCopiesMissing
+        expr: lockstep_blob_store_missing_files > 0
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: Coordinator {{ $labels.instance }} lacks {{ $value }} stored files
+          description: Losing another coordinator may lose them. lockstep nodes names the jobs and the cause.
       - alert: LockstepModelsMissing
         expr: max(lockstep_jobs_without_model) > 0
         for: 15m

@@ -40,7 +40,7 @@ func (a *admin) State(_ context.Context, r *pb.StateRequest) (*pb.StateResponse,
 	out := &pb.StateResponse{
 		Id: a.c.conf.ID, Version: buildinfo.Version(), Edition: buildinfo.Edition,
 		Applied: a.c.raft.AppliedIndex(), CertificateEnds: toTime(a.c.conf.Security.Ends()), Addresses: a.c.raft.Members(),
-		LogVersion: buildinfo.LogVersion, Disk: a.c.conf.disk(), StoreAvailableBytes: int64(a.c.files.Room()),
+		LogVersion: buildinfo.LogVersion, Disk: a.c.conf.disk(), StoreAvailableBytes: int64(a.c.files.Room()), Backlog: a.c.files.Backlog(),
 	}
 	if err := a.c.raft.WriteError(); err != nil {
 		out.Failure = err.Error()
@@ -60,7 +60,7 @@ func (a *admin) State(_ context.Context, r *pb.StateRequest) (*pb.StateResponse,
 }
 
 // Add makes a coordinator a member: at first without a vote, so that the group does not depend
-// on it while it copies the state.
+// on it while it copies the state and the stored files.
 func (a *admin) Add(ctx context.Context, r *pb.AddRequest) (*pb.AddResponse, error) {
 	if _, err := a.jobs.leader(); err != nil {
 		return nil, err
@@ -93,6 +93,9 @@ func (a *admin) Add(ctx context.Context, r *pb.AddRequest) (*pb.AddResponse, err
 			a.c.log.Warn("cannot remove a coordinator that did not join", zap.String("coordinator", r.Id), zap.Error(err))
 		}
 		return nil, status.Errorf(codes.DeadlineExceeded, "%s did not copy the state, so it is not a member: %v", r.Id, err)
+	}
+	if err := a.c.files.Supply(ctx, r.Id, r.Address); err != nil {
+		return nil, err
 	}
 	if err := a.c.raft.AddVoter(id, address, 0, changeTimeout).Error(); err != nil {
 		return nil, a.c.toStatus(fmt.Errorf("%w: %w", errNotLeading, err))

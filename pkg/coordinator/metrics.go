@@ -56,6 +56,7 @@ func (c *Coordinator) metrics() []metrics.Family {
 		one("lockstep_relay_bytes_total", "Bytes that this coordinator has relayed.", func() float64 { return float64(c.tunnels.relayed.Load()) }),
 		one("lockstep_sent_data_bytes", "Disk space taken by the blob store: uploads, checkpoints and models.", metrics.Seldom(c.files.Blobs.Used)),
 		one("lockstep_blob_store_available_bytes", "Bytes that still fit into the blob store and onto its disk, after eviction.", c.files.Room),
+		one("lockstep_blob_store_missing_files", "Files that this coordinator has yet to copy from the others.", func() float64 { return float64(c.files.Backlog().GetFiles()) }),
 		one("lockstep_disk_free_bytes", "Free space on the disk of the data directory.", func() float64 { return float64(c.conf.disk().FreeBytes) }),
 		one("lockstep_disk_size_bytes", "Size of the disk of the data directory.", func() float64 { return float64(c.conf.disk().TotalBytes) }),
 		one("lockstep_jobs_without_model", "Succeeded jobs whose model the coordinators do not have.", c.jobsWithoutModel),

@@ -43,7 +43,7 @@ func (c *Coordinator) coordinators(ctx context.Context) []*pb.Coordinator {
 		out = append(out, node)
 		if node.Alive {
 			node.Version, node.CertificateEnds = buildinfo.Version(), toTime(c.conf.Security.Ends())
-			node.Disk, node.StoreAvailableBytes = c.conf.disk(), int64(c.files.Room())
+			node.Disk, node.StoreAvailableBytes, node.Backlog = c.conf.disk(), int64(c.files.Room()), c.files.Backlog()
 		} else {
 			wg.Go(func() { c.ask(ctx, node) })
 		}
@@ -88,7 +88,7 @@ func (c *Coordinator) ask(ctx context.Context, node *pb.Coordinator) {
 		}
 		if err == nil {
 			node.Alive, node.Version, node.CertificateEnds = true, state.Version, state.CertificateEnds
-			node.Disk, node.StoreAvailableBytes = state.Disk, state.StoreAvailableBytes
+			node.Disk, node.StoreAvailableBytes, node.Backlog = state.Disk, state.StoreAvailableBytes, state.Backlog
 		}
 		if err != nil || node.Trouble == "" || ctxtime.Sleep(ctx, pollEvery) != nil {
 			return

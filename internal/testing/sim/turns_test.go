@@ -210,6 +210,5 @@ func fullStore(s *scenario) {
 	}
 	s.delivers(first)
 	s.check(s.client.Delete(s.t.Context(), first))
-	_, err = s.client.Submit(s.t.Context(), request)
-	s.check(err)
+	s.delivers(submit(s.t, s.client, s.dir, nil))
 }

@@ -26,6 +26,16 @@ type Coordinator struct {
 	Disk    *Disk  `json:"disk,omitempty"`
 	// StoreAvailable is the bytes that still fit into its blob store.
 	StoreAvailable int64 `json:"store_available_bytes"`
+	// Backlog is nil unless it has yet to copy files from the others.
+	Backlog *Backlog `json:"backlog,omitempty"`
+}
+
+// Backlog is the view of a pb.Backlog.
+type Backlog struct {
+	Files   int64    `json:"files"`
+	Bytes   int64    `json:"bytes"`
+	Names   []string `json:"names"`
+	Problem string   `json:"problem,omitempty"`
 }
 
 // Worker holds one worker.
@@ -76,6 +86,7 @@ func NodesOf(r *pb.NodesResponse) Nodes {
 	for _, c := range r.GetCoordinators() {
 		v.Coordinators = append(v.Coordinators, Coordinator{
 			c.GetId(), c.GetAddress(), c.GetLeader(), c.GetAlive(), TimeOf(c.GetCertificateEnds()), c.GetTrouble(), c.GetVersion(), diskOf(c.GetDisk()), c.GetStoreAvailableBytes(),
+			backlogOf(c.GetBacklog()),
 		})
 	}
 	for _, w := range r.GetWorkers() {
@@ -85,6 +96,13 @@ func NodesOf(r *pb.NodesResponse) Nodes {
 		})
 	}
 	return v
+}
+
+func backlogOf(b *pb.Backlog) *Backlog {
+	if b == nil {
+		return nil
+	}
+	return &Backlog{b.Files, b.Bytes, b.Names, b.Problem}
 }
 
 func loadOf(l *pb.Load) *Load {

@@ -138,7 +138,11 @@ type ReplicateRequest struct {
 	File  *FilePart `protobuf:"bytes,2,opt,name=file,proto3" json:"file,omitempty"`
 	JobId string    `protobuf:"bytes,3,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
 	// The files to fetch instead, as in CommitRequest.
-	Parts         []*FilePart `protobuf:"bytes,4,rep,name=parts,proto3" json:"parts,omitempty"`
+	Parts []*FilePart `protobuf:"bytes,4,rep,name=parts,proto3" json:"parts,omitempty"`
+	// If positive, fetch nothing, but fail unless so many more bytes fit into the store besides the
+	// files of held_lists.
+	RoomBytes     int64    `protobuf:"varint,5,opt,name=room_bytes,json=roomBytes,proto3" json:"room_bytes,omitempty"`
+	HeldLists     []string `protobuf:"bytes,6,rep,name=held_lists,json=heldLists,proto3" json:"held_lists,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -197,6 +201,20 @@ func (x *ReplicateRequest) GetJobId() string {
 func (x *ReplicateRequest) GetParts() []*FilePart {
 	if x != nil {
 		return x.Parts
+	}
+	return nil
+}
+
+func (x *ReplicateRequest) GetRoomBytes() int64 {
+	if x != nil {
+		return x.RoomBytes
+	}
+	return 0
+}
+
+func (x *ReplicateRequest) GetHeldLists() []string {
+	if x != nil {
+		return x.HeldLists
 	}
 	return nil
 }
@@ -344,12 +362,16 @@ const file_lockstep_v1_storage_proto_rawDesc = "" +
 	"\x04file\x18\x02 \x01(\v2\x15.lockstep.v1.FilePartR\x04file\x12+\n" +
 	"\x06cursor\x18\x03 \x01(\v2\x13.lockstep.v1.CursorR\x06cursor\x12+\n" +
 	"\x05parts\x18\x04 \x03(\v2\x15.lockstep.v1.FilePartR\x05parts\"\x10\n" +
-	"\x0eCommitResponse\"\x9e\x01\n" +
+	"\x0eCommitResponse\"\xdc\x01\n" +
 	"\x10ReplicateRequest\x12\x1b\n" +
 	"\tdata_root\x18\x01 \x01(\tR\bdataRoot\x12)\n" +
 	"\x04file\x18\x02 \x01(\v2\x15.lockstep.v1.FilePartR\x04file\x12\x15\n" +
 	"\x06job_id\x18\x03 \x01(\tR\x05jobId\x12+\n" +
-	"\x05parts\x18\x04 \x03(\v2\x15.lockstep.v1.FilePartR\x05parts\"\x13\n" +
+	"\x05parts\x18\x04 \x03(\v2\x15.lockstep.v1.FilePartR\x05parts\x12\x1d\n" +
+	"\n" +
+	"room_bytes\x18\x05 \x01(\x03R\troomBytes\x12\x1d\n" +
+	"\n" +
+	"held_lists\x18\x06 \x03(\tR\theldLists\"\x13\n" +
 	"\x11ReplicateResponse\"S\n" +
 	"\x10NotSentByRequest\x12\x12\n" +
 	"\x04user\x18\x01 \x01(\tR\x04user\x12+\n" +

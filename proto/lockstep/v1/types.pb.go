@@ -715,7 +715,7 @@ func (x *Disk) GetTotalBytes() int64 {
 type Backlog struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Files int64                  `protobuf:"varint,1,opt,name=files,proto3" json:"files,omitempty"`
-	// A lower bound, since the size of an upload is unknown until its list of files has arrived.
+	// An incomplete dataset counts with all its files, and an upload as one file without a size.
 	Bytes int64 `protobuf:"varint,2,opt,name=bytes,proto3" json:"bytes,omitempty"`
 	// The first few of the jobs and datasets that need the files.
 	Names []string `protobuf:"bytes,3,rep,name=names,proto3" json:"names,omitempty"`

@@ -13,12 +13,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/connect"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
 	"github.com/lockstep-ml/lockstep/pkg/client"
-	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
-
-// A cluster is ready when it has been whole for this time. A worker that was just stopped still
-// counts as alive for a shorter one.
-const steady = 1500 * time.Millisecond
 
 // tellAgain is the interval in which a command says what it waits for.
 const tellAgain = 10 * time.Second
@@ -96,72 +91,4 @@ func removeCoordinator(ctx context.Context, c *client.Client, out io.Writer, arg
 	}
 	_, err := fmt.Fprintf(out, "%s is no longer a coordinator of the cluster; stop it if it runs\n", args[0])
 	return err
-}
-
-func newReady() *cobra.Command {
-	var s connect.Session
-	var workers int
-	cmd := &cobra.Command{
-		Use:   "ready",
-		Short: "Wait until all coordinators and workers are alive, as between the steps of an upgrade",
-		Long: `Wait up to two minutes until there is a leader, all coordinators are alive, and at
-least --workers workers. Run it after each machine of an upgrade, before the next.`,
-		Args: cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			ctx, cancel := context.WithTimeout(cmd.Context(), manageTimeout)
-			defer cancel()
-			return s.With(ctx, manageTimeout, func(ctx context.Context, c *client.Client) error {
-				since, told := time.Now(), time.Time{}
-				for {
-					nodes, err := c.Nodes(ctx)
-					if err != nil {
-						return err
-					}
-					missing := absent(nodes, workers)
-					if missing != "" {
-						since = time.Now()
-					}
-					if missing != "" && time.Since(told) >= tellAgain {
-						told = time.Now()
-						fmt.Fprintln(cmd.ErrOrStderr(), "waiting:", missing)
-					}
-					if time.Since(since) >= steady {
-						_, err := fmt.Fprintln(cmd.OutOrStdout(), "ready")
-						return err
-					}
-					select {
-					case <-time.After(200 * time.Millisecond):
-					case <-ctx.Done():
-						return fmt.Errorf("not ready after %s: %s", manageTimeout, missing)
-					}
-				}
-			})
-		},
-	}
-	cliflag.Session(&s, cmd.Flags())
-	cmd.Flags().IntVar(&workers, "workers", 0, "number of workers to wait for")
-	return cmd
-}
-
-// absent says which coordinators and how many workers are not alive, or "" if all are.
-func absent(nodes *pb.NodesResponse, workers int) string {
-	var lost []string
-	for _, n := range nodes.GetCoordinators() {
-		switch {
-		case !n.GetAlive():
-			lost = append(lost, "coordinator "+n.GetId()+" is not alive")
-		case n.GetTrouble() != "":
-			lost = append(lost, "coordinator "+n.GetId()+" takes no part: "+n.GetTrouble())
-		}
-	}
-	alive := 0
-	for _, w := range nodes.GetWorkers() {
-		if w.GetAlive() && !w.GetFaulty() {
-			alive++
-		}
-	}
-	if alive < workers {
-		lost = append(lost, fmt.Sprintf("%d of %d workers are alive", alive, workers))
-	}
-	return strings.Join(lost, ", ")
 }

@@ -74,6 +74,11 @@ func listNodes(out io.Writer, nodes *pb.NodesResponse) error {
 		return err
 	}
 	for _, c := range nodes.GetCoordinators() {
+		if c.GetBacklog() != nil {
+			if _, err := fmt.Fprintln(out, backlog(c)); err != nil {
+				return err
+			}
+		}
 		if c.GetTrouble() != "" {
 			if _, err := fmt.Fprintf(out, "%s takes no part in decisions: %s\n", c.GetId(), c.GetTrouble()); err != nil {
 				return err

@@ -6,6 +6,12 @@ import { state } from './table.js';
 import { WorkerTable, health, totals } from './workers.js';
 
 const every = 2000; // milliseconds between two looks
+
+// copies says what a coordinator has yet to copy from the others.
+function copies({ alive, backlog }) {
+  if (!backlog) return alive ? 'complete' : '';
+  return h('span', { className: 'error', title: backlog.problem || '' }, `lacks ${backlog.files}: ${backlog.names.join(', ')}`);
+}
 const maxNames = 4; // of the workers of a job; more are only counted
 
 export class ClusterPage {
@@ -48,7 +54,7 @@ export class ClusterPage {
       this.totals.replaceChildren(totals(nodes.workers, this.runs.all.filter((r) => !ended(r))));
       this.workers.show(nodes.workers, next);
       this.machines.replaceChildren(...usage(users), h('h2', {}, 'Coordinators'),
-        table(['Coordinator', 'State', 'Role', 'Address', 'Version'], nodes.coordinators.map((c) => [c.id, health(c), c.leader ? 'leader' : 'follower', c.address, c.version])));
+        table(['Coordinator', 'State', 'Stored files', 'Role', 'Address', 'Version'], nodes.coordinators.map((c) => [c.id, health(c), copies(c), c.leader ? 'leader' : 'follower', c.address, c.version])));
     } catch (error) {
       this.totals.hidden = true;
       this.workers.element.hidden = true;

@@ -65,6 +65,11 @@ func (s *Store) AddData(ctx context.Context, r *pb.AddDataRequest) (*pb.AddDataR
 	if err := s.ReplicateUpload(ctx, r.DataRoot); err != nil {
 		return nil, err
 	}
+	if added {
+		if err := s.ensureQuorumRoom(ctx, &cluster.Submit{}, r.DataRoot); err != nil {
+			return nil, err
+		}
+	}
 	ref, err := s.conf.Propose(op)
 	if err != nil {
 		return nil, err

@@ -12,8 +12,9 @@ import (
 
 // node is what the parts of a Store share: the local blob store, and the way to the state and to other machines.
 type node struct {
-	conf Config
-	log  *zap.Logger
+	conf   Config
+	log    *zap.Logger
+	copies copies
 	// Blobs is the local blob store. Other packages use it only for the lists and files of uploads.
 	Blobs *blobstore.Store
 	// CopyEvery is copyEvery, and CopyTimeout is copyTimeout. Tests wait less.

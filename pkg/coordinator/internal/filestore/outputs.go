@@ -146,7 +146,7 @@ func (o *outputs) repair(ctx context.Context, jobs []*cluster.Job, has func(blob
 			case !last.due():
 				retries[b] = last
 			default:
-				if err := o.copy(ctx, j, b); err != nil {
+				if err := o.copies.attempt(ctx, b.SHA256, func(ctx context.Context) error { return o.copy(ctx, j, b) }); err != nil {
 					if retries[b] = last.failed(); last.pause == 0 && ctx.Err() == nil {
 						o.log.Warn("cannot copy a checkpoint or model", zap.String("job", j.ID), zap.Error(err))
 					}
@@ -192,6 +192,7 @@ func (o *outputs) collect() {
 			needed[f.SHA256] = true
 		}
 	}
+	o.copies.forget(func(key string) bool { return !blobstore.IsID(key) && !needed[key] })
 	for _, hash := range o.Blobs.Pinned() {
 		if needed[hash] {
 			continue

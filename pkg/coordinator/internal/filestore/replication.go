@@ -93,9 +93,14 @@ func (s *storage) MakeRoom(_ context.Context, r *pb.CommitRequest) (*pb.CommitRe
 
 // Replicate fetches files from the other coordinators.
 func (s *storage) Replicate(ctx context.Context, r *pb.ReplicateRequest) (_ *pb.ReplicateResponse, err error) {
-	if r.DataRoot != "" {
-		err = s.Fetch(ctx, r.DataRoot, 0)
-	} else {
+	switch ctx = s.copies.counting(ctx); {
+	case r.RoomBytes > 0:
+		err = s.checkRoom(ctx, r)
+	case r.DataRoot != "":
+		if err = s.Fetch(ctx, r.DataRoot, 0); err == nil {
+			s.copies.note(r.DataRoot, nil)
+		}
+	default:
 		err = s.outputs.fetch(ctx, r.JobId, blobstore.FileOf(r.File), blobstore.FilesOf(r.Parts)...)
 	}
 	if errors.Is(err, blobstore.ErrAbsent) {
@@ -119,8 +124,13 @@ func (s *Store) commitBlob(ctx context.Context, op *cluster.Stored) error {
 	if op.Parts != nil {
 		r.Parts = toParts(*op.Parts)
 	}
-	if err := s.replicate(ctx, s.conf.Group.Voters(), r); err != nil {
-		return err
+	for group := s.conf.Group.Voters(); ; group = s.conf.Group.Voters() {
+		if err := s.replicate(ctx, group, r); err != nil {
+			return err
+		}
+		if maps.Equal(group, s.conf.Group.Voters()) { // otherwise that was a quorum of a former group
+			break
+		}
 	}
 	_, err := s.conf.Propose(op)
 	return err
@@ -181,7 +191,11 @@ func (s *Store) replicate(ctx context.Context, group raftnode.Peers, r *pb.Repli
 	if slices.Sort(problems); code == codes.ResourceExhausted { // this node may have had just enough room
 		problems[len(problems)-1] += ". " + s.whatToDelete()
 	}
-	return status.Errorf(code, "%d of %d coordinators have stored the files, which is not a quorum: %s", copies, len(group), strings.Join(problems, "; "))
+	what := "stored the files"
+	if r.RoomBytes > 0 {
+		what = "room for the model"
+	}
+	return status.Errorf(code, "%d of %d coordinators have %s, which is not a quorum: %s", copies, len(group), what, strings.Join(problems, "; "))
 }
 
 func (s *Store) replicateAt(ctx context.Context, id, address string, r *pb.ReplicateRequest) error {
@@ -194,35 +208,6 @@ func (s *Store) replicateAt(ctx context.Context, id, address string, r *pb.Repli
 		_, err = pb.NewStorageClient(conn).Replicate(ctx, r)
 	}
 	return err
-}
-
-// Evacuate returns once a quorum of the coordinators that remain without one of them has all
-// files, except those that are lost anyway.
-func (s *Store) Evacuate(ctx context.Context, leaving string) error {
-	rest := maps.Clone(s.conf.Group.Voters())
-	delete(rest, leaving)
-	var all []*pb.ReplicateRequest
-	for _, n := range s.data.needs() {
-		all = append(all, &pb.ReplicateRequest{DataRoot: n.root})
-	}
-	seen := map[cluster.Blob]bool{}
-	for _, j := range s.allJobs() {
-		for _, b := range j.Blobs() {
-			if !seen[b] {
-				seen[b], all = true, append(all, &pb.ReplicateRequest{JobId: j.ID, File: blobstore.File(b).Part()})
-			}
-		}
-	}
-	for _, r := range all {
-		err := s.replicate(ctx, rest, r)
-		if status.Code(err) == codes.DataLoss && s.replicateAt(ctx, leaving, s.conf.Group.Members()[leaving], r) != nil {
-			continue
-		}
-		if err != nil {
-			return status.Errorf(codes.FailedPrecondition, "the others must have all files before %s leaves: %s", leaving, status.Convert(err).Message())
-		}
-	}
-	return nil
 }
 
 func toParts(blobs []cluster.Blob) (parts []*pb.FilePart) {

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/lockstep-ml/lockstep/internal/base/cost"
+	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
@@ -23,43 +24,77 @@ import (
 // maxSuggested is the number of jobs and datasets that such an error names.
 const maxSuggested = 5
 
-// modelBytes returns the least size of a job's model: 4 bytes for each parameter, or 2 if it is frozen.
+// modelBytes returns the least size of the model of a job that an earlier release has queued: 4 bytes for each parameter, or 2 if it is frozen.
 func modelBytes(parameters int64, c cost.Job) int64 {
 	return 2*parameters + min(2*parameters, int64(c.StateBytes/2))
 }
 
-// EnsureRoom returns blobstore.ErrFull unless the store has room for the model of a job, besides those of the jobs
-// that have not ended. A base counts once, and not at all if the store keeps it already.
-func (s *Store) EnsureRoom(op *cluster.Submit) error {
-	counted := map[string]bool{} // by Base.ID
+// reserved returns the bytes that the model of a new job needs, and those of the jobs that have not ended. A base counts
+// once, and not at all if the store keeps it already. A request that has its job already needs nothing.
+func (s *Store) reserved(op *cluster.Submit) (own, promised int64) {
+	counted := map[string]bool{op.Base.ID: blobstore.IsID(op.DataRoot)} // by Base.ID
 	for _, j := range s.allJobs() {
 		if len(j.BaseBlobs()) > 0 && !j.ModelLost || !j.Phase.Ended() && blobstore.IsID(j.DataRoot) {
 			counted[j.Base.ID] = true
 		}
 	}
-	need := func(parameters int64, job cost.Job, base cluster.Base) int64 {
-		shared := base.InPlace || counted[base.ID]
-		if counted[base.ID] = true; shared {
-			return modelBytes(parameters, job) - base.Bytes
+	need := func(size int64, base cluster.Base) int64 {
+		if base.InPlace || counted[base.ID] {
+			size -= base.Bytes
 		}
-		return modelBytes(parameters, job)
+		counted[base.ID] = true
+		return size
 	}
-	var promised int64
 	for _, j := range s.recentJobs() {
 		if op.RequestID != "" && j.RequestID == op.RequestID {
-			return nil
+			return 0, 0
 		}
 		if !j.Phase.Ended() { // its model may take the place of its checkpoints
-			promised += max(need(j.Parameters, j.Cost, j.Base)-j.StoredBytes(), 0)
+			promised += max(need(cmp.Or(j.ModelBytes, modelBytes(j.Parameters, j.Cost)), j.Base)-j.StoredBytes(), 0)
 		}
 	}
-	own := need(op.Parameters, op.Cost, op.Base)
+	return need(cmp.Or(op.ModelBytes, modelBytes(op.Parameters, op.Cost)), op.Base), promised
+}
+
+// EnsureRoom returns blobstore.ErrFull unless this node has room for the model of a job, besides its upload and
+// the models of the jobs that have not ended.
+func (s *Store) EnsureRoom(op *cluster.Submit) error {
+	defer s.Blobs.HoldList(op.DataRoot)()
+	own, promised := s.reserved(op)
+	if own+promised == 0 {
+		return nil
+	}
 	short := s.freeRoom(own + promised)
 	if short <= 0 {
 		return nil
 	}
 	return fmt.Errorf("%w: the model takes %s, and coordinator %s has %s left, of which jobs that have not ended need %s. %s",
 		blobstore.ErrFull, blobstore.Bytes(own), s.conf.ID, blobstore.Bytes(max(own+promised-short, 0)), blobstore.Bytes(promised), s.whatToDelete())
+}
+
+// ensureQuorumRoom is EnsureRoom for a quorum, which must also keep the files of another list. The error is a gRPC status.
+func (s *Store) ensureQuorumRoom(ctx context.Context, op *cluster.Submit, list string) error {
+	own, promised := s.reserved(op)
+	if own+promised <= 0 {
+		return nil
+	}
+	return s.replicate(ctx, s.conf.Group.Voters(), &pb.ReplicateRequest{RoomBytes: own + promised, HeldLists: []string{op.DataRoot, list}})
+}
+
+// checkRoom answers ensureQuorumRoom.
+func (s *Store) checkRoom(ctx context.Context, r *pb.ReplicateRequest) error {
+	for _, id := range r.HeldLists {
+		defer s.Blobs.HoldList(id)()
+	}
+	room := s.Blobs.Room()
+	if room < r.RoomBytes && (s.leads() || ctxtime.Sleep(ctx, copyEvery) == nil && s.current()) { // a follower may not have heard of a deletion yet
+		s.outputs.collect()
+		room = s.Blobs.Room()
+	}
+	if room < r.RoomBytes {
+		return fmt.Errorf("%w: that would leave %s for models that need %s", blobstore.ErrFull, blobstore.Bytes(max(room, 0)), blobstore.Bytes(r.RoomBytes))
+	}
+	return nil
 }
 
 // freeRoom deletes losing trials until a number of bytes fit into the store, and returns how many still do not.

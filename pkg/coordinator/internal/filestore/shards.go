@@ -32,17 +32,21 @@ func (s *Store) clearPrepared() {
 }
 
 // StoreShards makes the shards of a checked job durable, and names them in its command. If the stores have
-// no room, it adds a warning to the command instead. Call release after proposing it. The error is a gRPC status.
+// no room for them and the model, it adds a warning to the command instead. It fails unless a quorum has room for the model.
+// Call release after proposing it. The error is a gRPC status.
 func (s *Store) StoreShards(ctx context.Context, op *cluster.Submit) (release func(), err error) {
 	names := shardNames(op)
 	if s.conf.SharedCache || len(names) == 0 {
-		return func() {}, nil
+		return func() {}, s.ensureQuorumRoom(ctx, op, "")
 	}
 	progress.Report(ctx, "storing shards", 0, 0)
 	defer s.Blobs.HoldList(op.DataRoot)() // no job names the upload yet, and its shards must not evict it
 	id, release, err := s.Blobs.PutShards(ctx, names, datacache.Dir(s.conf.Prepared).ShardPath)
 	if err == nil {
 		if err = s.replicateList(ctx, id); err == nil {
+			err = s.ensureQuorumRoom(ctx, op, id)
+		}
+		if err == nil {
 			op.Shards = id
 			return release, nil
 		}
@@ -59,7 +63,7 @@ func (s *Store) StoreShards(ctx context.Context, op *cluster.Submit) (release fu
 		why = "the cache of prepared datasets of coordinator " + s.conf.ID + " is full or cannot be written"
 	}
 	op.Notes = append(op.Notes, "warning: the coordinators cannot store the dataset's shards, so each worker reads all data files: "+why)
-	return func() {}, nil
+	return func() {}, s.ensureQuorumRoom(ctx, op, "")
 }
 
 // shardNames returns the checksums of the shards in a job's manifests.

@@ -7,6 +7,9 @@
 //   - Every node copies all files that the state names, and again if its copy is damaged (outputs.go, uploads.go).
 //   - A checkpoint or model is pinned from before its commit until no job and no lease refers to it. A node deletes
 //     none while it knows its state to be behind.
+//   - A coordinator gets its vote only once it has the files, and leaves only once the others have them (members.go).
+//     Backlog says what a node still lacks.
+//   - A job is queued only if a quorum has room for its model, besides its data and the models of earlier jobs.
 //   - A full store refuses new work. The only models that it deletes are those of losing trials (room.go).
 //   - A download that ends without an error has the recorded hash (download.go).
 package filestore
@@ -121,6 +124,7 @@ func (s *Store) Register(server *grpc.Server) {
 
 // Run copies, verifies and collects files until ctx ends.
 func (s *Store) Run(ctx context.Context) {
+	ctx = s.copies.counting(ctx)
 	var loops sync.WaitGroup
 	loops.Go(func() { s.data.run(ctx) })
 	s.outputs.run(ctx)

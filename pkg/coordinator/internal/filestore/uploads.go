@@ -52,6 +52,8 @@ type need struct {
 	ref     string           // of the named dataset, or "" for other data
 	job     string           // that needs them, or "" if the name alone does
 	workers []cluster.Member // who may have them
+
+	files, bytes int64 // known if the name alone needs them
 }
 
 // needs lists the data of jobs and searches that have not ended, and then the named datasets.
@@ -74,7 +76,7 @@ func (d *data) needs() (all []need) {
 	}
 	for _, s := range state.DataSets() {
 		for _, v := range s.Versions {
-			all = append(all, need{root: v.Root, ref: cluster.DataRef(s.Name, v.Number)})
+			all = append(all, need{root: v.Root, ref: cluster.DataRef(s.Name, v.Number), files: v.Files, bytes: v.Bytes})
 		}
 	}
 	return all
@@ -105,6 +107,7 @@ func (d *data) run(ctx context.Context) {
 			tried[n.root] = last
 		}
 		d.tried = tried
+		d.copies.forget(func(key string) bool { return blobstore.IsID(key) && tried[key].of.root == "" })
 		if d.conf.Group.AppliedIndex() >= known {
 			d.dropRemoved()
 			d.dropUnnamedShards()
@@ -137,8 +140,8 @@ func (d *data) copy(ctx context.Context, last attempt) attempt {
 	if n.shards {
 		wait = 0
 	}
-	err := blobstore.Lost(n.ref, d.Blobs.Fetch(ctx, n.root, d.sources(n.workers), wait))
-	if err == nil {
+	err := d.copies.attempt(ctx, n.root, func(ctx context.Context) error { return d.Blobs.Fetch(ctx, n.root, d.sources(n.workers), wait) })
+	if err = blobstore.Lost(n.ref, err); err == nil {
 		return attempt{of: n, done: true}
 	}
 	if ctx.Err() == nil && last.pause == 0 {

@@ -1,0 +1,124 @@
+package clustercmd
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/lockstep-ml/lockstep/internal/app/cli/cliflag"
+	"github.com/lockstep-ml/lockstep/internal/app/connect"
+	"github.com/lockstep-ml/lockstep/internal/app/display"
+	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
+	"github.com/lockstep-ml/lockstep/internal/base/progress"
+	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
+	"github.com/lockstep-ml/lockstep/pkg/client"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+// A cluster is ready when it has been whole for this time. A worker that was just stopped still
+// counts as alive for a shorter one.
+const steady = 1500 * time.Millisecond
+
+func newReady() *cobra.Command {
+	var s connect.Session
+	var workers int
+	cmd := &cobra.Command{
+		Use:   "ready",
+		Short: "Wait until all coordinators and workers are alive, as between the steps of an upgrade",
+		Long: `Wait until there is a leader, all coordinators are alive and have all stored files, and
+at least --workers workers are alive. Of three coordinators, any one may then be lost.
+Run it after each machine of an upgrade. It fails after two minutes without progress.`,
+		Args: cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return s.With(cmd.Context(), manageTimeout, func(ctx context.Context, c *client.Client) error {
+				err := awaitReady(ctx, c.Nodes, workers, cmd.ErrOrStderr())
+				if err == nil {
+					_, err = fmt.Fprintln(cmd.OutOrStdout(), "ready")
+				}
+				return err
+			})
+		},
+	}
+	cliflag.Session(&s, cmd.Flags())
+	cmd.Flags().IntVar(&workers, "workers", 0, "number of workers to wait for")
+	return cmd
+}
+
+// awaitReady waits until the cluster has been whole for the time steady, during which each coordinator had no backlog at
+// least once. Files that are committed later are on a quorum.
+func awaitReady(ctx context.Context, list func(context.Context) (*pb.NodesResponse, error), workers int, info io.Writer) error {
+	ctx, cancel := progress.WithStallTimeout(ctx, manageTimeout)
+	defer cancel()
+	since, told, missing := time.Now(), time.Time{}, ""
+	complete, last := map[string]bool{}, map[string]*pb.Backlog{}
+	for ctx.Err() == nil {
+		nodes, err := list(ctx)
+		if ctx.Err() != nil {
+			break
+		} else if err != nil {
+			return err
+		}
+		if missing = absent(nodes, workers); missing != "" {
+			since = time.Now()
+			clear(complete)
+		}
+		for _, n := range nodes.GetCoordinators() {
+			b, before := n.Backlog, last[n.Id]
+			if complete[n.Id] = complete[n.Id] || b == nil && n.Alive && n.Trouble == ""; b == nil || complete[n.Id] {
+				continue
+			}
+			missing = strings.TrimPrefix(missing+", "+backlog(n), ", ")
+			if last[n.Id] = b; b.Progress > before.GetProgress() && b.Problem == "" {
+				progress.Advance(ctx)
+			}
+		}
+		if missing == "" && time.Since(since) >= steady {
+			return nil
+		}
+		if missing != "" && time.Since(told) >= tellAgain {
+			told = time.Now()
+			fmt.Fprintln(info, "waiting:", missing)
+		}
+		_ = ctxtime.Sleep(ctx, 200*time.Millisecond) // the loop notices the end
+	}
+	if !errors.Is(context.Cause(ctx), progress.ErrStalled) {
+		return ctx.Err()
+	}
+	return fmt.Errorf("not ready after %s: %s", manageTimeout, cmp.Or(missing, "no leader answers"))
+}
+
+// backlog says what a coordinator has yet to copy.
+func backlog(c *pb.Coordinator) string {
+	b := c.GetBacklog()
+	return strings.TrimSuffix(fmt.Sprintf("%s lacks copies of %s (%s), including those of %s: %s", c.GetId(), display.Plural(int(b.GetFiles()), "file"),
+		blobstore.Bytes(b.GetBytes()), strings.Join(b.GetNames(), ", "), b.GetProblem()), ": ")
+}
+
+// absent says which coordinators and how many workers are not alive, or "" if all are.
+func absent(nodes *pb.NodesResponse, workers int) string {
+	var lost []string
+	for _, n := range nodes.GetCoordinators() {
+		switch {
+		case !n.GetAlive():
+			lost = append(lost, "coordinator "+n.GetId()+" is not alive")
+		case n.GetTrouble() != "":
+			lost = append(lost, "coordinator "+n.GetId()+" takes no part: "+n.GetTrouble())
+		}
+	}
+	alive := 0
+	for _, w := range nodes.GetWorkers() {
+		if w.GetAlive() && !w.GetFaulty() {
+			alive++
+		}
+	}
+	if alive < workers {
+		lost = append(lost, fmt.Sprintf("%d of %d workers are alive", alive, workers))
+	}
+	return strings.Join(lost, ", ")
+}

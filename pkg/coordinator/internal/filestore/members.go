@@ -1,0 +1,76 @@
+package filestore
+
+import (
+	"context"
+	"maps"
+	"slices"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/lockstep-ml/lockstep/internal/base/suggest"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+// Supply returns once a new member has all files that a voter can send, including those that were committed
+// meanwhile. The error is a gRPC status.
+func (s *Store) Supply(ctx context.Context, id, address string) error {
+	done := map[string]bool{}
+	for before := -1; len(done) > before; {
+		before = len(done)
+		for _, w := range s.wanted() {
+			if done[w.key] || w.renewable {
+				continue
+			}
+			err := s.replicateAt(ctx, id, address, w.request)
+			if err != nil && (status.Code(err) != codes.NotFound || s.obtainable(ctx, w.request)) {
+				return status.Errorf(codes.Aborted, "%s cannot copy the files of %s: %s; fix that, and repeat the command", id, w.name, status.Convert(err).Message())
+			}
+			done[w.key] = true
+		}
+	}
+	return nil
+}
+
+// obtainable reports whether a voter that answers has some files.
+func (s *Store) obtainable(ctx context.Context, r *pb.ReplicateRequest) bool {
+	for id, address := range s.conf.Group.Voters() {
+		if s.replicateAt(ctx, id, address, r) == nil {
+			return true
+		}
+	}
+	return false
+}
+
+// Evacuate returns once a quorum of the coordinators that remain without one of them has all files, except
+// those that are lost anyway. It fails if that one does not answer and may have the only copy of a model or dataset.
+func (s *Store) Evacuate(ctx context.Context, leaving string) error {
+	rest := maps.Clone(s.conf.Group.Voters())
+	delete(rest, leaving)
+	var endangered []string
+	done := map[string]bool{}
+	for _, w := range s.wanted() {
+		if done[w.key] {
+			continue
+		}
+		err := s.replicate(ctx, rest, w.request)
+		if done[w.key] = err == nil; err == nil {
+			continue
+		}
+		var there error
+		if status.Code(err) == codes.DataLoss {
+			there = s.replicateAt(ctx, leaving, s.conf.Group.Members()[leaving], w.request)
+		}
+		if there == nil {
+			return status.Errorf(codes.FailedPrecondition, "the others must have all files before %s leaves: %s", leaving, status.Convert(err).Message())
+		}
+		if w.precious && status.Code(there) != codes.NotFound {
+			endangered = append(endangered, w.name)
+		}
+	}
+	if len(endangered) > 0 {
+		return status.Errorf(codes.FailedPrecondition, "%s does not answer, and may have the only copy of %s: start it. If it is lost for good, bring them back with "+
+			"`lockstep cluster restore` or `data add`, or give them up with `lockstep delete` or `data remove`", leaving, suggest.Shortened(slices.Compact(endangered)))
+	}
+	return nil
+}
