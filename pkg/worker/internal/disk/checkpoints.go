@@ -17,7 +17,7 @@ import (
 )
 
 // Newest returns the newest intact checkpoint of a job, or else the seed, or nil if there is neither.
-func (d *Disk) Newest(job string, decode checkpoint.Decoder) (*checkpoint.State, error) {
+func (d *outputs) Newest(job string, decode checkpoint.Decoder) (*checkpoint.State, error) {
 	state, _, skipped, err := checkpoint.LatestWith(d.checkpoints(), job, decode)
 	d.warn(job, skipped)
 	if state == nil && err == nil && d.conf.ContinueFrom != "" {
@@ -26,14 +26,14 @@ func (d *Disk) Newest(job string, decode checkpoint.Decoder) (*checkpoint.State,
 	return state, err
 }
 
-func (d *Disk) warn(job string, skipped []checkpoint.Skipped) {
+func (d *outputs) warn(job string, skipped []checkpoint.Skipped) {
 	for _, s := range skipped {
 		d.conf.Log.Warn("checkpoint skipped", zap.String("job", job), zap.String("path", s.Path), zap.Error(s.Reason))
 	}
 }
 
 // Save writes a checkpoint, and removes all but the newest keep of the job. It calls written as checkpoint.SaveLive does.
-func (d *Disk) Save(job string, keep int, s *checkpoint.State, written func()) (checkpoint.Entry, error) {
+func (d *outputs) Save(job string, keep int, s *checkpoint.State, written func()) (checkpoint.Entry, error) {
 	began := time.Now()
 	if d.conf.CheckpointDir == "" {
 		d.budget.MakeRoom(BytesOf(s.Tensors))
@@ -53,7 +53,7 @@ func (d *Disk) Save(job string, keep int, s *checkpoint.State, written func()) (
 }
 
 // slowed returns a state whose every piece takes the time of a simulated disk.
-func (d *Disk) slowed(s *checkpoint.State) *checkpoint.State {
+func (d *outputs) slowed(s *checkpoint.State) *checkpoint.State {
 	if d.conf.Faults.Disk == nil || s.Progress == nil {
 		return s
 	}
@@ -66,7 +66,7 @@ func (d *Disk) slowed(s *checkpoint.State) *checkpoint.State {
 }
 
 // saved records the result of a save.
-func (d *Disk) saved(job string, entry checkpoint.Entry, err error, took time.Duration) {
+func (d *outputs) saved(job string, entry checkpoint.Entry, err error, took time.Duration) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.saves.Took += took
@@ -81,7 +81,7 @@ func (d *Disk) saved(job string, entry checkpoint.Entry, err error, took time.Du
 }
 
 // Saves returns what this process has saved.
-func (d *Disk) Saves() Saves {
+func (d *outputs) Saves() Saves {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.saves
@@ -107,7 +107,7 @@ func (d *Disk) Restore(ctx context.Context, job string, k *pb.Checkpoint, decode
 }
 
 // entryOf returns the newest checkpoint of a job, without a path if there is none.
-func (d *Disk) entryOf(job string) checkpoint.Entry {
+func (d *outputs) entryOf(job string) checkpoint.Entry {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.dropDeletedLocked()
@@ -115,7 +115,7 @@ func (d *Disk) entryOf(job string) checkpoint.Entry {
 }
 
 // dropDeletedLocked forgets the checkpoints that somebody else has deleted.
-func (d *Disk) dropDeletedLocked() {
+func (d *outputs) dropDeletedLocked() {
 	for job, j := range d.jobs {
 		if gone(j.newest.Path) {
 			j.newest = checkpoint.Entry{}
@@ -125,7 +125,7 @@ func (d *Disk) dropDeletedLocked() {
 }
 
 // HandOver queues the upload of the newest checkpoint of a waiting job, or tells the leader that there is none.
-func (d *Disk) HandOver(r *pb.Release) {
+func (d *outputs) HandOver(r *pb.Release) {
 	entry := d.entryOf(r.JobId)
 	if entry.Path == "" {
 		d.conf.Outbox.Note(&pb.ConnectRequest{Message: &pb.ConnectRequest_RingBroken{RingBroken: &pb.RingBroken{

@@ -50,16 +50,21 @@ type Config struct {
 
 // Disk is an open data directory. Its methods may be called from any goroutine.
 type Disk struct {
+	*outputs
+	lock         io.Closer
+	sent, shards *blobstore.Store
+	coordinators coordinators
+	bucket       *bucket // nil without Config.CopyCheckpoints, as is Copies
+}
+
+// outputs keeps the checkpoints and models of jobs. It queues uploads, but never waits for another machine.
+type outputs struct {
 	// Stores replicates checkpoints to the coordinators, and Copies to S3.
 	Stores, Copies *Replicator
 
-	conf         Config
-	lock         io.Closer
-	budget       *cachebudget.Budget
-	sent, shards *blobstore.Store
-	coordinators coordinators
-	bucket       *bucket       // nil without Config.CopyCheckpoints, as is Copies
-	trim         chan struct{} // wakes Evict; has room for one
+	conf   Config
+	budget *cachebudget.Budget
+	trim   chan struct{} // wakes Evict; has room for one
 
 	mu    sync.Mutex // guards what follows
 	jobs  map[string]*jobFiles
@@ -75,7 +80,7 @@ type Saves struct {
 // Open creates the directory if necessary, locks it for this process, and looks for
 // checkpoints in it. The caller must close the disk.
 func Open(c Config) (_ *Disk, err error) {
-	d := &Disk{conf: c, coordinators: coordinators{c.Cluster}, trim: make(chan struct{}, 1), jobs: map[string]*jobFiles{}}
+	d := &Disk{coordinators: coordinators{c.Cluster}, outputs: &outputs{conf: c, trim: make(chan struct{}, 1), jobs: map[string]*jobFiles{}}}
 	d.budget = &cachebudget.Budget{Dir: d.conf.DataDir, Limit: c.CacheSize, MinLimit: c.ShardCache + max(c.SentData, 0), Files: d.cached, Faults: c.Faults}
 	for _, dir := range []string{d.checkpoints(), d.path("models"), d.path("cache")} {
 		if err := os.MkdirAll(dir, 0o755); err != nil {
@@ -137,7 +142,7 @@ func gone(path string) bool {
 }
 
 // removeLeftovers deletes the unfinished files of a process that was killed.
-func (d *Disk) removeLeftovers() {
+func (d *outputs) removeLeftovers() {
 	for _, pattern := range []string{"incoming", "copied", "models/examined", "models/*" + atomicfile.TempSuffix, "checkpoints/*/*" + atomicfile.TempSuffix} {
 		names, _ := fs.Glob(os.DirFS(d.conf.DataDir), pattern) // the pattern is valid
 		for _, name := range names {
@@ -147,7 +152,7 @@ func (d *Disk) removeLeftovers() {
 }
 
 // findJobs looks for models and for the newest intact checkpoints.
-func (d *Disk) findJobs() error {
+func (d *outputs) findJobs() error {
 	found := func(job, path string) *jobFiles {
 		j := d.jobLocked(job)
 		if info, err := os.Stat(path); err == nil && info.ModTime().Before(j.used) {
@@ -173,8 +178,8 @@ func (d *Disk) findJobs() error {
 // Close unlocks the directory.
 func (d *Disk) Close() error { return d.lock.Close() }
 
-func (d *Disk) path(name string) string { return filepath.Join(d.conf.DataDir, name) }
-func (d *Disk) checkpoints() string     { return cmp.Or(d.conf.CheckpointDir, d.path("checkpoints")) }
+func (d *outputs) path(name string) string { return filepath.Join(d.conf.DataDir, name) }
+func (d *outputs) checkpoints() string     { return cmp.Or(d.conf.CheckpointDir, d.path("checkpoints")) }
 
 // Usage returns the bytes of all caches, and their limit.
 func (d *Disk) Usage() (used, limit int64) { return d.budget.Usage() }

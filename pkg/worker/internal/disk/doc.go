@@ -19,5 +19,5 @@
 //     a model that the coordinators may lack; jobfiles.go has the order.
 //   - Files and reports are kept for at most maxJobs jobs besides those.
 //   - Training never waits for an upload, and a model reaches the coordinators even if the disk fails.
-//   - Locks are taken in this order: the budget, Disk.mu, a replicator, the outbox.
+//   - Locks are taken in this order: the budget, outputs.mu, a replicator, the outbox.
 package disk

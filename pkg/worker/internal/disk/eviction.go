@@ -47,7 +47,7 @@ func (d *Disk) sharedCached(since time.Time) []cachebudget.File {
 }
 
 // TrimSoon makes Evict check the budget now.
-func (d *Disk) TrimSoon() {
+func (d *outputs) TrimSoon() {
 	select {
 	case d.trim <- struct{}{}:
 	default:
@@ -79,7 +79,7 @@ type doubtful struct {
 }
 
 // doubts returns up to maxJobs files about which to ask the coordinators now.
-func (d *Disk) doubts() (files []doubtful) {
+func (d *outputs) doubts() (files []doubtful) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for job, j := range d.jobs {
@@ -98,7 +98,7 @@ func (d *Disk) doubts() (files []doubtful) {
 }
 
 // confirmed records that the coordinators do not depend on a file.
-func (d *Disk) confirmed(f doubtful) error {
+func (d *outputs) confirmed(f doubtful) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	switch j := d.jobs[f.job]; {

@@ -37,7 +37,7 @@ const forever = 100 * 365 * 24 * time.Hour
 // on this copy once the job has succeeded. Releases up to 0.2 kept models only on workers.
 const copySuffix = ".copy"
 
-// jobFiles tracks the worker's files of one job. Disk.mu guards it.
+// jobFiles tracks the worker's files of one job. outputs.mu guards it.
 type jobFiles struct {
 	newest checkpoint.Entry // intact; without a path if there is none
 	used   time.Time        // when its first user began, or else when the last one ended
@@ -58,7 +58,7 @@ func (j *jobFiles) order(class cachebudget.Class) time.Time {
 	return j.used
 }
 
-func (d *Disk) jobLocked(job string) *jobFiles {
+func (d *outputs) jobLocked(job string) *jobFiles {
 	if d.jobs[job] == nil {
 		d.jobs[job] = &jobFiles{used: time.Now()}
 	}
@@ -66,7 +66,7 @@ func (d *Disk) jobLocked(job string) *jobFiles {
 }
 
 // Use protects the files of a job, and all cached data that is used from now on, until done is called.
-func (d *Disk) Use(job string) (done func()) {
+func (d *outputs) Use(job string) (done func()) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	j := d.jobLocked(job)
@@ -83,7 +83,7 @@ func (d *Disk) Use(job string) (done func()) {
 }
 
 // Train is Use for a job that goes on.
-func (d *Disk) Train(job string) (done func()) {
+func (d *outputs) Train(job string) (done func()) {
 	d.mu.Lock()
 	j := d.jobLocked(job)
 	j.ended, j.succeeded = false, false
@@ -92,7 +92,7 @@ func (d *Disk) Train(job string) (done func()) {
 }
 
 // Released records the phase of a job, which a release gives as its reason. Not knowing it only delays eviction.
-func (d *Disk) Released(r *pb.Release) {
+func (d *outputs) Released(r *pb.Release) {
 	defer d.TrimSoon()
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -104,7 +104,7 @@ func (d *Disk) Released(r *pb.Release) {
 }
 
 // inUseSince returns when the oldest running work began, or a time that never comes if there is none.
-func (d *Disk) inUseSince() time.Time {
+func (d *outputs) inUseSince() time.Time {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	since := time.Now().Add(forever)
@@ -120,7 +120,7 @@ func (d *Disk) inUseSince() time.Time {
 const mtimeResolution = time.Second
 
 // model returns the path and size of the model of a job, or "", and whether it may be the only copy.
-func (d *Disk) model(job string) (path string, size int64, sole bool) {
+func (d *outputs) model(job string) (path string, size int64, sole bool) {
 	path, _ = d.modelPath(job)
 	info, err := os.Stat(path)
 	if err != nil {
@@ -131,7 +131,7 @@ func (d *Disk) model(job string) (path string, size int64, sole bool) {
 }
 
 // classLocked returns the class of the model and the newest checkpoint of a job.
-func (d *Disk) classLocked(job string, j *jobFiles) cachebudget.Class {
+func (d *outputs) classLocked(job string, j *jobFiles) cachebudget.Class {
 	model, _, sole := d.model(job)
 	unique := j.newest.Path != "" && !j.durable && !j.succeeded
 	switch {
@@ -144,7 +144,7 @@ func (d *Disk) classLocked(job string, j *jobFiles) cachebudget.Class {
 }
 
 // checkpointsOf lists the checkpoints of a job that are a cache. Those in Config.CheckpointDir are not.
-func (d *Disk) checkpointsOf(job string) []checkpoint.Entry {
+func (d *outputs) checkpointsOf(job string) []checkpoint.Entry {
 	if d.conf.CheckpointDir != "" {
 		return nil
 	}
@@ -153,7 +153,7 @@ func (d *Disk) checkpointsOf(job string) []checkpoint.Entry {
 }
 
 // jobsCached lists the checkpoints and models for the budget.
-func (d *Disk) jobsCached() (files []cachebudget.File) {
+func (d *outputs) jobsCached() (files []cachebudget.File) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for job, j := range d.jobs {
@@ -179,7 +179,7 @@ func (d *Disk) jobsCached() (files []cachebudget.File) {
 }
 
 // evictFile removes a file of a job, unless the job has come into use since it was listed.
-func (d *Disk) evictFile(job string, was jobFiles, path string) bool {
+func (d *outputs) evictFile(job string, was jobFiles, path string) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	j := d.jobs[job]
@@ -195,7 +195,7 @@ func (d *Disk) evictFile(job string, was jobFiles, path string) bool {
 }
 
 // tidy deletes the checkpoints of jobs that have succeeded, and the jobs beyond maxJobs.
-func (d *Disk) tidy() {
+func (d *outputs) tidy() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.dropDeletedLocked()
@@ -220,7 +220,7 @@ func (d *Disk) tidy() {
 }
 
 // Remove deletes the checkpoints and the model of a job, and their copies, and reports no more of them.
-func (d *Disk) Remove(job string) {
+func (d *outputs) Remove(job string) {
 	d.Stores.Cancel(job)
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -231,14 +231,14 @@ func (d *Disk) Remove(job string) {
 }
 
 // forget drops the reports about a job.
-func (d *Disk) forget(job string) {
+func (d *outputs) forget(job string) {
 	d.conf.Outbox.Forget(job)
 	d.Stores.Forget(job)
 	d.Copies.Forget(job)
 	d.Copies.Forget(modelSeries(job))
 }
 
-func (d *Disk) removeLocked(job string) {
+func (d *outputs) removeLocked(job string) {
 	delete(d.jobs, job)
 	d.forget(job)
 	model, err := d.modelPath(job) // refuses names that lead elsewhere
@@ -248,7 +248,7 @@ func (d *Disk) removeLocked(job string) {
 	d.warnUndeleted(job, err)
 }
 
-func (d *Disk) warnUndeleted(job string, err error) {
+func (d *outputs) warnUndeleted(job string, err error) {
 	if err != nil {
 		d.conf.Log.Warn("could not delete the files of a job", zap.String("job", job), zap.Error(err))
 	}
@@ -256,7 +256,7 @@ func (d *Disk) warnUndeleted(job string, err error) {
 
 // Held lists the jobs that have a checkpoint here, with its cursor. Those that have only their model are listed
 // at the beginning of training, so that the leader finds the model, and says when the job is deleted.
-func (d *Disk) Held() []*pb.Held {
+func (d *outputs) Held() []*pb.Held {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.dropDeletedLocked()

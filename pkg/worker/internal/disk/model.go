@@ -30,7 +30,7 @@ import (
 )
 
 // modelPath returns the path for the model of a job, whether it exists or not.
-func (d *Disk) modelPath(job string) (string, error) {
+func (d *outputs) modelPath(job string) (string, error) {
 	if job == "" || job == "." || job == ".." || strings.ContainsAny(job, `/\:`+"\x00") {
 		return "", fmt.Errorf("%q is not a valid job id", job)
 	}
@@ -39,7 +39,7 @@ func (d *Disk) modelPath(job string) (string, error) {
 
 // keepModel writes this worker's copy of a model, and reports whether it could. The copy is not synced:
 // the durable one is on the coordinators, and every reader verifies this one.
-func (d *Disk) keepModel(job, path string, size int64, write func(io.Writer) error) bool {
+func (d *outputs) keepModel(job, path string, size int64, write func(io.Writer) error) bool {
 	d.budget.MakeRoom(size)
 	err := cmp.Or(d.conf.Faults.NoSpace(), os.MkdirAll(filepath.Dir(path), 0o755))
 	if err == nil {
@@ -171,7 +171,7 @@ func (d *Disk) ReadModel(ctx context.Context, r *pb.ExamineRequest, base delta.F
 }
 
 // ProvenanceOf reads the header of this worker's copy of a model, with or without its base. It returns zero if that fails.
-func (d *Disk) ProvenanceOf(job string) (p model.Provenance) {
+func (d *outputs) ProvenanceOf(job string) (p model.Provenance) {
 	path, _, _ := d.model(job)
 	f, err := os.Open(path)
 	if err != nil {
