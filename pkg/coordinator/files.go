@@ -86,7 +86,7 @@ func (s *jobs) Download(r *pb.DownloadRequest, stream pb.Jobs_DownloadServer) er
 	if err != nil {
 		return err
 	}
-	j, err := s.c.modelJob(r.JobId)
+	j, err := s.c.fsm.forSearches().ModelJob(r.JobId)
 	if err != nil {
 		return s.c.toStatus(err)
 	}

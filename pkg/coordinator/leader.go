@@ -13,6 +13,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/hpsearch"
 )
 
 const (
@@ -35,11 +36,10 @@ type leader struct {
 	done  chan struct{} // closed when the loop has ended
 	kick  chan struct{} // wakes the loop; has room for one
 	// counted is when the loop last counted the time that passes.
-	counted time.Time
-	// blocked maps the id of a search to the reason why its next trial cannot be submitted.
-	blocked sync.Map
-	places  lastPlaces
-	paced   atomic.Pointer[pacing]
+	counted  time.Time
+	searches *hpsearch.Driver
+	places   lastPlaces
+	paced    atomic.Pointer[pacing]
 
 	mu       sync.Mutex // guards what follows
 	settling settling
@@ -109,13 +109,14 @@ func newLeader(ctx context.Context, c *Coordinator) *leader {
 	if deleted := c.fsm.deleted(); len(deleted) > 0 {
 		l.cleaned = deleted[len(deleted)-1]
 	}
+	l.searches = newSearchDriver(l)
 	l.pace()
 	l.ctx, l.end = context.WithCancel(ctx)
 	go func() {
 		defer close(l.done)
 		var background sync.WaitGroup
 		background.Go(func() { l.models().Adopt(l.ctx) })
-		background.Go(l.runSearches)
+		background.Go(func() { l.searches.Run(l.ctx) })
 		l.loop()
 		background.Wait()
 	}()

@@ -15,6 +15,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
 	"github.com/lockstep-ml/lockstep/internal/tracking/runs"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/hpsearch"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -34,7 +35,7 @@ type records struct {
 	store runs.Store
 	index *runs.Index // lists them on the web UI
 
-	trials map[string]*trialLabels // by search; only run uses it
+	trials hpsearch.Labeler
 	// complete has the jobs that had ended when their runs were found complete; only run uses it.
 	complete map[*cluster.Job]bool
 
@@ -46,7 +47,8 @@ type records struct {
 
 func newRecords(c *Coordinator) *records {
 	store := runs.Store{Dir: filepath.Join(c.conf.DataDir, runsDir)}
-	return &records{c: c, store: store, index: runs.NewIndex(store), busy: map[string]bool{}}
+	return &records{c: c, store: store, index: runs.NewIndex(store), busy: map[string]bool{},
+		trials: hpsearch.Labeler{State: c.fsm.forSearches(), Runs: store, Log: c.log}}
 }
 
 // run records jobs until ctx ends, and returns when all their files are written.
@@ -58,7 +60,7 @@ func (r *records) run(ctx context.Context) {
 			unpruned = 0
 			r.prune()
 		}
-		r.labelTrials()
+		r.trials.Update(r.recording)
 	}
 }
 
@@ -81,6 +83,12 @@ func (r *records) beginAll(ctx context.Context) (begun int) {
 	}
 	r.complete = complete
 	return begun
+}
+
+func (r *records) recording(job string) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.busy[job]
 }
 
 // prune deletes the runs beyond KeepRuns, except those of jobs that are not archived, which would be recorded again.
@@ -117,7 +125,7 @@ func (r *records) copy(ctx context.Context, run *runs.Recorder) error {
 		return err
 	}
 	if j, err := r.c.fsm.job(run.ID()); err == nil {
-		r.joinSearch(run, j)
+		r.trials.Join(run, j)
 		if err := run.Describe(&pb.DescribeResponse{About: j.About}); err != nil {
 			return err
 		}

@@ -1,36 +1,20 @@
 package coordinator
 
 import (
-	"cmp"
 	"context"
-	"fmt"
-	"slices"
+	"time"
 
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
-	"google.golang.org/protobuf/proto"
 
-	"github.com/lockstep-ml/lockstep/internal/intake"
-	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
-	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
-	"github.com/lockstep-ml/lockstep/internal/tracking/tune"
+	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/hpsearch"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// maxSearchEpochs bounds trials × epochs, because Raft keeps the result of each.
-const maxSearchEpochs = 500_000
-
-// checkSearchEpochs returns an error if this many trials of this length exceed maxSearchEpochs.
-func checkSearchEpochs(trials, epochs int) error {
-	if epochs <= maxSearchEpochs/trials {
-		return nil
-	}
-	return fmt.Errorf("%d trials of %d epochs are more than the %d epochs that a search on a cluster may have: lower search.trials or epochs", trials, epochs, maxSearchEpochs)
-}
-
-// searches implements the Searches service. Its handlers run only on the leader, which also runs
-// the trials (search_driver.go).
+// searches implements the Searches service. Its handlers run only on the leader.
 type searches struct {
 	pb.UnimplementedSearchesServer
 	c    *Coordinator
@@ -49,10 +33,11 @@ func (s *searches) Submit(ctx context.Context, r *pb.SubmitSearchRequest) (*pb.S
 	if err := s.c.fsm.clone().AllowsPriority(userOf(ctx).name, baseline.Priority); err != nil {
 		return nil, s.c.toStatus(err)
 	}
-	op, warnings, err := s.c.startSearch(ctx, r, baseline)
+	op, warnings, err := hpsearch.Start(ctx, s.c.intake, r, baseline)
 	if err != nil {
 		return nil, refusal(err)
 	}
+	op.Owner, op.Role = userOf(ctx).name, userOf(ctx).Role.String()
 	answer := &pb.SubmitSearchResponse{Warnings: warnings}
 	if r.Job.ValidateOnly {
 		return answer, nil
@@ -67,26 +52,6 @@ func (s *searches) Submit(ctx context.Context, r *pb.SubmitSearchRequest) (*pb.S
 	}
 	answer.SearchId, err = s.c.propose(op)
 	return answer, s.c.toStatus(err)
-}
-
-// startSearch returns the command that starts a search, given the checked job of its baseline.
-func (c *Coordinator) startSearch(ctx context.Context, r *pb.SubmitSearchRequest, baseline *cluster.Submit) (_ *cluster.StartSearch, warnings []string, _ error) {
-	read, err := c.intake.Search(ctx, intake.Request{Job: baselineOf(r, baseline.Data), Search: r, Resolved: baseline.Spec, Notes: baseline.Notes})
-	plan, o, user := read.Plan, read.Objective, userOf(ctx)
-	switch {
-	case err != nil:
-		return nil, nil, err
-	case plan.Trials > cluster.MaxTrials:
-		return nil, nil, fmt.Errorf("search.trials is %d; a cluster runs at most %d per search", plan.Trials, cluster.MaxTrials)
-	}
-	if err := checkSearchEpochs(plan.Trials, baseline.Epochs); err != nil {
-		return nil, nil, err
-	}
-	request, err := proto.MarshalOptions{Deterministic: true}.Marshal(r)
-	uploads := slices.DeleteFunc([]string{r.Job.DataRoot, baseline.DataRoot}, func(root string) bool { return !blobstore.IsID(root) })
-	return &cluster.StartSearch{RequestID: r.Job.RequestId, Name: baseline.Name, Owner: user.name, Role: user.Role.String(), Request: request,
-		Spec: baseline.Spec, MinWorkers: baseline.MinWorkers, Data: baseline.Data, Uploads: slices.Compact(uploads),
-		Planned: plan.Trials, Metric: o.Metric, Split: o.Split, Maximize: o.Maximize}, read.Warnings, err
 }
 
 // List returns all searches, oldest first, without their requests and trials.
@@ -141,7 +106,7 @@ func (s *searches) Watch(r *pb.WatchSearchRequest, stream pb.Searches_WatchServe
 		if err != nil {
 			return s.c.toStatus(err)
 		}
-		if h != sent || l.searchReason(h) != reason {
+		if h != sent || l.searches.Reason(h) != reason {
 			m, err := l.toSearch(h)
 			if err == nil {
 				err = stream.Send(&pb.WatchSearchResponse{Search: m})
@@ -173,66 +138,83 @@ func (s *searches) Cancel(ctx context.Context, r *pb.CancelSearchRequest) (*pb.C
 	return &pb.CancelSearchResponse{Search: m}, err
 }
 
-// searchReason says why a search has failed, why its next trial cannot be submitted, or why none of
-// its jobs is running.
-func (l *leader) searchReason(h *cluster.Search) (reason string) {
-	if h.Phase.Ended() {
-		return h.Error
-	}
-	if blocked, ok := l.blocked.Load(h.ID); ok {
-		return blocked.(string)
-	}
-	for i, t := range h.Trials {
-		if t.Done {
-			continue
-		}
-		switch j, err := l.c.fsm.job(t.Job); {
-		case err != nil:
-		case j.Phase == cluster.Running:
-			return ""
-		case reason == "" && !j.HeldAt.IsZero():
-			trial := tune.Trial{Number: i - 1}
-			reason = fmt.Sprintf("%s (job %s): %s", trial.Name(), j.ID, j.Reason)
-		}
-	}
-	return reason
-}
-
 // toSearch returns a search as users see it. Its error is a gRPC status.
 func (l *leader) toSearch(h *cluster.Search) (*pb.Search, error) {
-	m := &pb.Search{Id: h.ID, Name: h.Name, State: toState(h.Phase), Reason: l.searchReason(h), Owner: h.Owner, Request: &pb.SubmitSearchRequest{},
+	m := &pb.Search{Id: h.ID, Name: h.Name, State: toState(h.Phase), Reason: l.searches.Reason(h), Owner: h.Owner,
 		SubmittedAt: toTime(h.SubmittedAt), EndedAt: toTime(h.EndedAt), Metric: h.Metric, Split: h.Split, Maximize: h.Maximize, Planned: int32(h.Planned)}
-	report, err := reportOf(h)
-	if err := cmp.Or(err, proto.Unmarshal(h.Request, m.Request)); err != nil {
-		return nil, l.c.toStatus(err)
-	}
-	m.Request.Job.Overrides = pathscope.RedactAll(m.Request.Job.Overrides)
-	for _, t := range report.All() {
-		if m.Trials = append(m.Trials, objectiveOf(h).Proto(t)); t.Done && t.Number >= 0 {
-			m.Done++
-		}
-	}
-	if best := report.Best(); best != nil {
-		m.Best = objectiveOf(h).Proto(*best)
-	}
-	return m, nil
+	return m, l.c.toStatus(hpsearch.Describe(m, h))
 }
 
-// modelJob returns the job with this id or, for the id of a search, that of its winner.
-func (c *Coordinator) modelJob(id string) (*cluster.Job, error) {
-	h, err := c.fsm.search(id)
+// search returns one search, which the caller may read without a lock.
+func (f *fsm) search(id string) (*cluster.Search, error) {
+	f.mu.RLock()
+	defer f.mu.RUnlock()
+	return f.state.Search(id)
+}
+
+// searches returns all searches, oldest first.
+func (f *fsm) searches() []*cluster.Search {
+	f.mu.RLock()
+	defer f.mu.RUnlock()
+	return f.state.Searches()
+}
+
+func (f *fsm) forSearches() hpsearch.State {
+	return hpsearch.State{Job: f.job, Search: f.search, Searches: f.searches}
+}
+
+func newSearchDriver(l *leader) *hpsearch.Driver {
+	c, t := l.c, trialJobs{l}
+	return &hpsearch.Driver{State: c.fsm.forSearches(), Propose: t.propose, NotLeading: errNotLeading, Jobs: t, Intake: c.intake, Log: l.log,
+		Changed: c.fsm.changed.next, Await: l.awaitChange, Notify: c.fsm.changed.fire, Workers: t.workers, Settled: l.since.Add(c.conf.WorkerTTL),
+		ToJob: func(j *cluster.Job) *pb.Job { return toJob(j, nil) }}
+}
+
+// trialJobs implements hpsearch.Jobs.
+type trialJobs struct{ *leader }
+
+func (l trialJobs) Fetch(ctx context.Context, h *cluster.Search, timeout time.Duration) error {
+	for _, root := range h.Uploads {
+		if err := l.c.files.Fetch(ctx, root, timeout); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (l trialJobs) Check(ctx context.Context, h *cluster.Search, r *pb.SubmitRequest) (*cluster.Submit, error) {
+	if err := l.Fetch(ctx, h, l.c.files.CopyTimeout); err != nil {
+		return nil, err
+	}
+	return (&jobs{c: l.c}).checkJob(peer.NewContext(ctx, &peer.Peer{AuthInfo: caller{secure.ParseRole(h.Role), h.Owner}}), r)
+}
+
+func (l trialJobs) Queue(ctx context.Context, op cluster.Submit) (job string, err error) {
+	if err := l.c.files.EnsureRoom(&op); err != nil {
+		return "", err
+	}
+	release, err := l.c.files.StoreShards(ctx, &op)
 	if err != nil {
-		return c.fsm.job(id)
+		return "", err
 	}
-	if !h.Phase.Ended() {
-		return nil, fmt.Errorf("%w: search %s has no winner before it ends; `lockstep searches %[2]s` names the jobs of its trials", cluster.ErrPhase, id)
+	defer release()
+	return l.propose(&op)
+}
+
+func (l trialJobs) propose(op cluster.Op) (string, error) {
+	defer l.wake()
+	return l.c.propose(op)
+}
+
+// workers returns the number of workers that are alive.
+func (l trialJobs) workers() (n int) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	now := time.Now()
+	for _, s := range l.sessions {
+		if s.alive(now, l.c.conf) {
+			n++
+		}
 	}
-	if h.Best == "" {
-		return nil, fmt.Errorf("%w: no trial of search %s has delivered a model", cluster.ErrPhase, id)
-	}
-	j, err := c.fsm.job(h.Best)
-	if err != nil {
-		return nil, fmt.Errorf("the winner of search %s was deleted: %w; `lockstep tune --attach %[1]s` writes the job file that trains it again", id, err)
-	}
-	return j, nil
+	return n
 }

@@ -121,7 +121,7 @@ func testOnlySettingsFailATrial(t *testing.T, field, want string) {
 	if _, err := leader.propose(&cluster.Cancel{Job: "flats-2"}); err != nil {
 		t.Fatal(err)
 	}
-	time.Sleep(leader.conf.WorkerTTL + 3*searchRetry)
+	time.Sleep(leader.conf.WorkerTTL + 3*time.Second)
 	if s := get(); s.GetReason() != "trial 1 waits: input/output error" || s.Done != 0 {
 		t.Fatalf("while the disk fails: %v", s)
 	}

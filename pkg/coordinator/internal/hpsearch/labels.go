@@ -1,4 +1,4 @@
-package coordinator
+package hpsearch
 
 import (
 	"go.uber.org/zap"
@@ -8,7 +8,15 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 )
 
-// trialLabels writes the results of trials to this node's runs, for the web UI.
+// Labeler writes the results of trials to this node's runs, for the web UI.
+type Labeler struct {
+	State
+	Runs runs.Store
+	Log  *zap.Logger
+
+	trials map[string]*trialLabels // by search; only Update uses it
+}
+
 type trialLabels struct {
 	search *cluster.Search  // the state that labels are of
 	labels map[string]label // by job
@@ -20,9 +28,9 @@ type label struct {
 	written  bool
 }
 
-// joinSearch makes the run of a job a trial of its search, if it has one.
-func (r *records) joinSearch(run *runs.Recorder, j *cluster.Job) {
-	h, err := r.c.fsm.search(j.Search)
+// Join makes the run of a job a trial of its search, if it has one.
+func (r *Labeler) Join(run *runs.Recorder, j *cluster.Job) {
+	h, err := r.Search(j.Search)
 	if err != nil {
 		return
 	}
@@ -33,24 +41,24 @@ func (r *records) joinSearch(run *runs.Recorder, j *cluster.Job) {
 	}
 }
 
-// labelTrials brings the runs of all trials up to date, once they are recorded to their end.
-func (r *records) labelTrials() {
+// Update brings the runs of all trials up to date, once they are recorded to their end.
+func (r *Labeler) Update(recording func(job string) bool) {
 	all := map[string]*trialLabels{}
-	for _, h := range r.c.fsm.searches() {
+	for _, h := range r.Searches() {
 		l := r.trials[h.ID]
 		if l == nil || l.search != h {
 			l = labelsOf(h, l)
 		}
 		all[h.ID] = l
 		for job, label := range l.labels {
-			if label.written || r.recording(job) {
+			if label.written || recording(job) {
 				continue
 			}
-			if r.store.Has(job) {
-				if err := r.store.SetTrial(job, label.Trial, label.settings); err != nil {
-					r.c.log.Warn("could not keep the result of a trial", zap.String("job", job), zap.Error(err))
+			if r.Runs.Has(job) {
+				if err := r.Runs.SetTrial(job, label.Trial, label.settings); err != nil {
+					r.Log.Warn("could not keep the result of a trial", zap.String("job", job), zap.Error(err))
 				}
-			} else if _, err := r.c.fsm.job(job); err == nil {
+			} else if _, err := r.Job(job); err == nil {
 				continue // it will be recorded
 			}
 			label.written = true
@@ -58,12 +66,6 @@ func (r *records) labelTrials() {
 		}
 	}
 	r.trials = all
-}
-
-func (r *records) recording(job string) bool {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.busy[job]
 }
 
 // labelsOf returns the labels of a search's jobs. Those that equal the ones before, which may be

@@ -1,0 +1,127 @@
+package hpsearch
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/lockstep-ml/lockstep/internal/intake"
+	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
+	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
+	"github.com/lockstep-ml/lockstep/internal/tracking/tune"
+	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+// State reads the replicated state. What it returns never changes.
+type State struct {
+	Job      func(id string) (*cluster.Job, error)
+	Search   func(id string) (*cluster.Search, error)
+	Searches func() []*cluster.Search
+}
+
+// baselineOf returns the request that the trials of a search vary. If the job uses a named dataset,
+// data is the version that all trials use.
+func baselineOf(r *pb.SubmitSearchRequest, data string) *pb.SubmitRequest {
+	baseline := proto.CloneOf(r.Job)
+	if baseline.RequestId = ""; data != "" {
+		baseline.Overrides = append(baseline.Overrides, "data.name="+data)
+	}
+	return baseline
+}
+
+func objectiveOf(h *cluster.Search) tune.Objective {
+	return tune.Objective{Metric: h.Metric, Split: h.Split, Maximize: h.Maximize}
+}
+
+// recordOf returns the command that records a trial.
+func recordOf(search string, t tune.Trial) (*cluster.RecordTrial, error) {
+	record, err := json.Marshal(t)
+	return &cluster.RecordTrial{Search: search, Trial: t.Number + 1, Record: record, Done: t.Done}, err
+}
+
+// reportOf returns the recorded trials of a search.
+func reportOf(h *cluster.Search) (report tune.Report, err error) {
+	for i, recorded := range h.Trials {
+		var t tune.Trial
+		if err := json.Unmarshal(recorded.Record, &t); err != nil {
+			return report, fmt.Errorf("search %s: trial %d: %w", h.ID, i, err)
+		}
+		t.Job = cmp.Or(t.Job, recorded.Job)
+		report.Add(t)
+	}
+	return report, nil
+}
+
+// maxSearchEpochs bounds trials × epochs, because Raft keeps the result of each.
+const maxSearchEpochs = 500_000
+
+// checkSearchEpochs returns an error if this many trials of this length exceed maxSearchEpochs.
+func checkSearchEpochs(trials, epochs int) error {
+	if epochs <= maxSearchEpochs/trials {
+		return nil
+	}
+	return fmt.Errorf("%d trials of %d epochs are more than the %d epochs that a search on a cluster may have: lower search.trials or epochs", trials, epochs, maxSearchEpochs)
+}
+
+// Start returns the command that starts a search, without its owner, given the checked job of its baseline.
+func Start(ctx context.Context, in *intake.Intake, r *pb.SubmitSearchRequest, baseline *cluster.Submit) (_ *cluster.StartSearch, warnings []string, _ error) {
+	read, err := in.Search(ctx, intake.Request{Job: baselineOf(r, baseline.Data), Search: r, Resolved: baseline.Spec, Notes: baseline.Notes})
+	plan, o := read.Plan, read.Objective
+	switch {
+	case err != nil:
+		return nil, nil, err
+	case plan.Trials > cluster.MaxTrials:
+		return nil, nil, fmt.Errorf("search.trials is %d; a cluster runs at most %d per search", plan.Trials, cluster.MaxTrials)
+	}
+	if err := checkSearchEpochs(plan.Trials, baseline.Epochs); err != nil {
+		return nil, nil, err
+	}
+	request, err := proto.MarshalOptions{Deterministic: true}.Marshal(r)
+	uploads := slices.DeleteFunc([]string{r.Job.DataRoot, baseline.DataRoot}, func(root string) bool { return !blobstore.IsID(root) })
+	return &cluster.StartSearch{RequestID: r.Job.RequestId, Name: baseline.Name, Request: request,
+		Spec: baseline.Spec, MinWorkers: baseline.MinWorkers, Data: baseline.Data, Uploads: slices.Compact(uploads),
+		Planned: plan.Trials, Metric: o.Metric, Split: o.Split, Maximize: o.Maximize}, read.Warnings, err
+}
+
+// Describe fills in the request and the trials of a search, as users see them.
+func Describe(m *pb.Search, h *cluster.Search) error {
+	m.Request = &pb.SubmitSearchRequest{}
+	report, err := reportOf(h)
+	if err := cmp.Or(err, proto.Unmarshal(h.Request, m.Request)); err != nil {
+		return err
+	}
+	m.Request.Job.Overrides = pathscope.RedactAll(m.Request.Job.Overrides)
+	for _, t := range report.All() {
+		if m.Trials = append(m.Trials, objectiveOf(h).Proto(t)); t.Done && t.Number >= 0 {
+			m.Done++
+		}
+	}
+	if best := report.Best(); best != nil {
+		m.Best = objectiveOf(h).Proto(*best)
+	}
+	return nil
+}
+
+// ModelJob returns the job with this id or, for the id of a search, that of its winner.
+func (s State) ModelJob(id string) (*cluster.Job, error) {
+	h, err := s.Search(id)
+	if err != nil {
+		return s.Job(id)
+	}
+	if !h.Phase.Ended() {
+		return nil, fmt.Errorf("%w: search %s has no winner before it ends; `lockstep searches %[2]s` names the jobs of its trials", cluster.ErrPhase, id)
+	}
+	if h.Best == "" {
+		return nil, fmt.Errorf("%w: no trial of search %s has delivered a model", cluster.ErrPhase, id)
+	}
+	j, err := s.Job(h.Best)
+	if err != nil {
+		return nil, fmt.Errorf("the winner of search %s was deleted: %w; `lockstep tune --attach %[1]s` writes the job file that trains it again", id, err)
+	}
+	return j, nil
+}

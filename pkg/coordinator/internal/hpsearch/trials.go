@@ -1,0 +1,243 @@
+package hpsearch
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/lockstep-ml/lockstep/internal/base/child"
+	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
+	"github.com/lockstep-ml/lockstep/internal/base/panics"
+	"github.com/lockstep-ml/lockstep/internal/intake"
+	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
+	"github.com/lockstep-ml/lockstep/internal/tracking/tune"
+	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+// trials runs the trials of one search.
+type trials struct {
+	*Driver
+	leading  context.Context // ends with the leadership
+	search   *cluster.Search // as it was when the driver began
+	baseline *pb.SubmitRequest
+	study    *tune.Study
+	report   tune.Report // the recorded trials
+}
+
+// runStudy runs the trials that are not done. It returns nil if the search then has a winner.
+func (d *Driver) runStudy(leading, ctx context.Context, h *cluster.Search) (err error) {
+	defer panics.Catch(&err) // it would end each leader in turn
+	request := &pb.SubmitSearchRequest{}
+	if err := proto.Unmarshal(h.Request, request); err != nil {
+		return err
+	}
+	s := &trials{Driver: d, leading: leading, search: h, baseline: baselineOf(request, h.Data)}
+	read, err := d.Intake.Search(ctx, intake.Request{Job: s.baseline, Search: request, Resolved: h.Spec})
+	if err != nil {
+		return err
+	}
+	if s.report, err = reportOf(h); err != nil {
+		return err
+	}
+	s.study = &tune.Study{Search: read.Plan, Parallel: int(request.Parallel), Job: h.Spec, Epochs: read.Epochs, EarlyStop: read.EarlyStop}
+	s.study.IsBaseline = func(settings []string) bool {
+		same, _ := d.Intake.IsBaseline(ctx, intake.Request{Job: s.baseline, Settings: settings}) // otherwise the trial is checked and trained
+		return same
+	}
+	s.study.Run, s.study.Record, s.study.Workers = s.train, s.record, d.Workers
+	report, err := s.study.Continue(ctx, tune.Report{Baseline: s.report.Baseline, Trials: slices.Clone(s.report.Trials)})
+	if err == nil {
+		_, err = report.Winner(objectiveOf(h))
+	}
+	return err
+}
+
+// record implements tune.Study.Record.
+func (s *trials) record(t tune.Trial) error {
+	op, err := recordOf(s.search.ID, t)
+	if err != nil {
+		return err
+	}
+	s.report.Add(t)
+	if best := s.report.Best(); best != nil {
+		op.Best = best.Job
+	}
+	_, err = s.Propose(op)
+	return err
+}
+
+// train implements tune.Study.Run. Only successive halving cancels the job: when the leadership
+// ends, it goes on.
+func (s *trials) train(ctx context.Context, t tune.Trial, epoch func(float64)) (o tune.Outcome, err error) {
+	if o.Job, err = s.submit(ctx, t); err != nil {
+		return o, err
+	}
+	objective := objectiveOf(s.search)
+	follow := objective.Follow(epoch)
+	var seen *cluster.Job
+	for {
+		changed := s.Changed()
+		j, err := s.Job(o.Job)
+		if err != nil {
+			return o, err
+		}
+		if j != seen {
+			follow(s.ToJob(j))
+			seen = j
+		}
+		switch {
+		case j.Phase == cluster.Succeeded:
+			return objective.Outcome(s.ToJob(j)), nil
+		case j.Phase == cluster.Failed && s.Jobs.Fetch(ctx, s.search, 0) != nil: // as after a restore
+			if err := s.resume(ctx, t, j.ID); err != nil {
+				return o, err
+			}
+			continue
+		case j.Phase.Ended():
+			return o, fmt.Errorf("job %s %s", j.ID, j.Reason)
+		}
+		if err := s.Await(ctx, changed); err != nil {
+			if cause := context.Cause(ctx); errors.Is(cause, tune.ErrStopped) {
+				s.cancel(o.Job, cause)
+			}
+			<-ctx.Done() // it ends with the leadership; an error before that would fail the trial
+			return o, err
+		}
+	}
+}
+
+// resume queues a failed job again once the data of the search are back. It returns an error only
+// if ctx has ended.
+func (s *trials) resume(ctx context.Context, t tune.Trial, job string) error {
+	defer s.blocked.Delete(s.search.ID)
+	for {
+		err := s.Jobs.Fetch(ctx, s.search, 0)
+		if err == nil {
+			if _, err = s.Propose(&cluster.Resume{Job: job}); err == nil || errors.Is(err, cluster.ErrPhase) {
+				return nil
+			}
+		}
+		if err := s.backOff(ctx, t, err); err != nil {
+			return err
+		}
+	}
+}
+
+// backOff publishes why a trial waits, and pauses before the next attempt.
+func (s *trials) backOff(ctx context.Context, t tune.Trial, why error) error {
+	s.blocked.Store(s.search.ID, fmt.Sprintf("%s waits: %v", t.Name(), status.Convert(why).Message()))
+	s.Notify()
+	return ctxtime.Sleep(ctx, retryEvery)
+}
+
+// cancel ends the job of a trial that was stopped.
+func (s *trials) cancel(job string, why error) {
+	for {
+		_, err := s.Propose(&cluster.Cancel{Job: job, Reason: why.Error()})
+		if !errors.Is(err, s.NotLeading) || ctxtime.Sleep(s.leading, retryEvery) != nil {
+			return
+		}
+	}
+}
+
+// submit returns the job of a trial, and queues it if there is none. It returns an error only if
+// the trial's job is invalid, or ctx has ended. For anything else it waits, such as the owner's
+// limits or missing data, because the result of a search must not depend on that.
+func (s *trials) submit(ctx context.Context, t tune.Trial) (string, error) {
+	if job, err := s.awaitTurn(ctx, t.Number+1); job != "" || err != nil {
+		return job, err
+	}
+	defer s.blocked.Delete(s.search.ID)
+	var op *cluster.Submit
+	for {
+		var err error
+		if op == nil {
+			if op, err = s.check(ctx, t); s.invalid(ctx, t, err) {
+				return "", errors.New(status.Convert(err).Message())
+			}
+		}
+		if err == nil {
+			var job string
+			if job, err = s.Jobs.Queue(ctx, *op); err == nil || errors.Is(err, cluster.ErrNoData) || errors.Is(err, cluster.ErrInvalid) {
+				return job, err
+			}
+		}
+		if err := s.backOff(ctx, t, err); err != nil {
+			return "", err
+		}
+	}
+}
+
+// invalid reports whether check refused a trial because of its settings. The baseline passed when
+// the search was submitted. If it is refused too, the cause is a disk, a server or the data.
+func (s *trials) invalid(ctx context.Context, t tune.Trial, refusal error) bool {
+	if status.Code(refusal) != codes.InvalidArgument || t.Baseline {
+		return false
+	}
+	if _, err := s.Intake.Read(ctx, intake.Request{Job: s.request(t)}); err != nil {
+		return ctx.Err() == nil && !errors.Is(err, child.ErrStart)
+	}
+	if time.Now().Before(s.Settled) { // workers with more memory may still connect
+		return false
+	}
+	if _, err := s.check(ctx, tune.Trial{Number: tune.BaselineNumber, Baseline: true}); err != nil {
+		return false
+	}
+	_, err := s.check(ctx, t) // the fault may have ended in between
+	return status.Code(err) == codes.InvalidArgument
+}
+
+// awaitTurn waits until all earlier trials are queued, so that workers take trials in order. It
+// returns the job of the trial with this index if it has one already.
+func (s *trials) awaitTurn(ctx context.Context, index int) (string, error) {
+	for {
+		changed := s.Changed()
+		h, err := s.Search(s.search.ID)
+		if err != nil {
+			return "", err
+		}
+		if j, err := s.Job(h.Trials[index].Job); err == nil {
+			return j.ID, nil
+		}
+		if !slices.ContainsFunc(h.Trials[:index], func(t cluster.SearchTrial) bool { return t.Job == "" && !t.Done }) {
+			return "", nil
+		}
+		if err := s.Await(ctx, changed); err != nil {
+			<-ctx.Done() // as in train
+			return "", err
+		}
+	}
+}
+
+// request returns the job of a trial.
+func (s *trials) request(t tune.Trial) *pb.SubmitRequest {
+	r := proto.CloneOf(s.baseline)
+	r.Overrides = append(r.Overrides, t.Settings...)
+	return r
+}
+
+// check returns the command that queues the job of a trial.
+func (s *trials) check(ctx context.Context, t tune.Trial) (*cluster.Submit, error) {
+	h := s.search
+	op, err := s.Jobs.Check(ctx, h, s.request(t))
+	if err != nil {
+		return nil, err
+	}
+	if err := checkSearchEpochs(h.Planned, op.Epochs); err != nil {
+		return nil, status.Error(codes.InvalidArgument, err.Error())
+	}
+	op.Search, op.Trial, op.Owner, op.Settings = h.ID, t.Number+1, h.Owner, pathscope.RedactAll(op.Settings)
+	op.Notes = append(slices.Clip(op.Notes), t.Name()+" of search "+h.ID)
+	workers := s.Workers()
+	if n := s.study.WorkersFor(t, workers); n < workers { // otherwise it may also use those that join
+		op.MaxWorkers = max(op.MinWorkers, min(op.MaxWorkers, n))
+	}
+	return op, nil
+}
