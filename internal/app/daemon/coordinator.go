@@ -69,7 +69,6 @@ one. Start every coordinator of a group with the same --peers.`,
 	addDataCacheFlag(f, &conf.ImageCache)
 	f.BoolVar(&conf.BaseInPlace, "base-in-place", false, "read frozen weights from the files that jobs name, and keep no copy; only for a temporary cluster on one machine")
 	f.BoolVar(&conf.SharedCache, "shared-cache", false, "all workers have the same --data-cache and read shards from there, so the blob store gets no copy")
-	f.IntVar(&conf.Threads, "threads", 0, "threads that prepare the data of a submitted job (default: all cores)")
 	addPrepareFlags(f, &conf, &prepareGiB)
 	f.StringVar(&conf.PageToken, "page-token", "", "file with the token that lets browsers without a certificate use the web UI; created if missing")
 	f.StringSliceVar(&conf.HTTPHosts, "http-hosts", nil, "further host names by which browsers and Prometheus may reach this coordinator: NAME,NAME,…")
@@ -107,6 +106,7 @@ func addAuthorityFlags(f *pflag.FlagSet, conf *coordinator.Config, c *common) {
 }
 
 func addPrepareFlags(f *pflag.FlagSet, conf *coordinator.Config, gib *float64) {
+	f.IntVar(&conf.Threads, "threads", 0, "threads that prepare the data of a submitted job (default: all cores)")
 	f.Float64Var(gib, "prepare-memory", 0, "memory limit of the processes that prepare submitted jobs, in GiB (default: 3/4 of the memory on Linux, else 16)")
 	f.DurationVar(&conf.SubmitTimeout, "prepare-timeout", 10*time.Minute, "how long the preparation of a submitted job may go without progress")
 	f.IntVar(&conf.Children.Parallel, "prepare-jobs", child.DefaultParallel, "number of submitted jobs that are prepared at once; others wait")
