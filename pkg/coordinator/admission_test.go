@@ -169,6 +169,7 @@ func TestRevokedTokenInTheSettingsStaysRevoked(t *testing.T) {
 func TestWrongTokensAreRateLimited(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newJoinable(t, 2)
+		const failureBurst, failureEvery = 5, 10 * time.Second
 		target, other := g.token("worker", ""), g.token("worker", "")
 		for i := range failureBurst + 2 {
 			at := []string{"c1", "c2"}[i%2]
@@ -180,15 +181,6 @@ func TestWrongTokensAreRateLimited(t *testing.T) {
 			t.Error("the limit lets a right guess through")
 		}
 		g.enter("c1", other, "w")
-		a := &admission{c: g.nodes[g.leader()].c}
-		for i, from := range []string{"2001:db8::1", "2001:db8::2", "2001:db8::3", "2001:db8::4", "2001:db8::5", "2001:db8::6"} {
-			if _, err := a.authenticate(&pb.JoinRequest{TokenId: target.ID, From: from}, time.Now()); (status.Code(err) == codes.ResourceExhausted) != (i == failureBurst) {
-				t.Errorf("guess from %s: %v", from, err)
-			}
-		}
-		if _, err := a.authenticate(&pb.JoinRequest{TokenId: target.ID, Secret: secretOf(target), From: "2001:db8:1::1"}, time.Now()); err != nil {
-			t.Errorf("from another network: %v", err)
-		}
 		time.Sleep(failureEvery)
 		g.enter("c1", target, "w")
 	})

@@ -33,6 +33,7 @@ type Config struct {
 	// Peers maps the ids of all coordinators, including this one, to their
 	// advertised addresses; empty means a group of one. It must be the same on
 	// all nodes when the group is bootstrapped; later `lockstep cluster` changes the members.
+	// A node that starts with its data at a new address tells the others, whose Peers may stay.
 	Peers map[string]string
 	// Join makes a node without data wait until a group adds it, instead of bootstrapping one.
 	// Peers then names the members of that group and this node.
@@ -223,7 +224,7 @@ func (c Config) Validate() error {
 	if _, err := pathscope.Within(c.DataRoots); err != nil {
 		bad("--data-roots %w", err)
 	}
-	return errors.Join(append(errs, c.validateChildren(), c.validateToken(), c.Security.Validate())...)
+	return errors.Join(append(errs, c.validateChildren(), c.identity().Validate(), c.Security.Validate())...)
 }
 
 func (c Config) validateChildren() (err error) {

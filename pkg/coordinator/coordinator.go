@@ -28,6 +28,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/filestore"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/identity"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/mux"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/raftnode"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
@@ -68,8 +69,9 @@ type Coordinator struct {
 	submissions submissions
 	intake      *intake.Intake
 
-	records *records
-	files   *filestore.Store
+	records  *records
+	identity *identity.Service
+	files    *filestore.Store
 
 	stopping  context.Context // ends when the node begins to stop, so that long calls return
 	stop      context.CancelFunc
@@ -98,12 +100,12 @@ func Run(ctx context.Context, conf Config) error {
 }
 
 // open opens the storage and listens. The caller must then call run.
-func open(conf Config) (*Coordinator, error) {
+func open(conf Config) (_ *Coordinator, err error) {
 	if err := conf.Validate(); err != nil {
 		return nil, err
 	}
-	conf, err := conf.withDefaults().withAuthority()
-	if err != nil {
+	conf = conf.withDefaults()
+	if conf.Security, err = conf.identity().Certify(); err != nil {
 		return nil, err
 	}
 	revoked, err := secure.OpenRevocations(&conf.Security, conf.DataDir)
@@ -135,6 +137,9 @@ func open(conf Config) (*Coordinator, error) {
 	}
 	c.conf.ElectionTimeout = c.raft.ElectionTimeout()
 	if c.files, err = c.openFiles(); err != nil {
+		return nil, errors.Join(err, c.raft.Close())
+	}
+	if c.identity, err = c.openIdentity(); err != nil {
 		return nil, errors.Join(err, c.raft.Close())
 	}
 	if c.scrape, err = metrics.Handler(conf.Security, c.metrics()); err != nil {
@@ -171,7 +176,8 @@ func (c *Coordinator) startRaft() error {
 		return errors.Join(err, listener.Close())
 	}
 	c.mux = mux.New(listener, secure.ForJoiners(serverTLS, c.conf.Security.CA), c.revoked, c.raft.Admit, c.log)
-	network := raftnode.Network{Listener: c.mux.Raft(), TLS: clientTLS, Dialer: c.conf.Security.Dialer, Revoked: c.revoked, MembersAt: c.membersAt}
+	network := raftnode.Network{Listener: c.mux.Raft(), TLS: clientTLS, Dialer: c.conf.Security.Dialer, Revoked: c.revoked,
+		MembersAt: c.membersAt, Cluster: c.identity.ClusterID, Claimed: c.identity.Claimed}
 	if err = c.raft.Start(network); err != nil {
 		c.mux.Close()
 		c.conns.close()
@@ -205,8 +211,8 @@ func (c *Coordinator) openServer() {
 		grpc.KeepaliveParams(keepalive.ServerParameters{Time: keepaliveEvery, Timeout: max(slowlink.Time(window), c.conf.WorkerTTL)}),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: time.Second, PermitWithoutStream: true}),
 		grpc.Creds(newCallers()),
-		grpc.ChainUnaryInterceptor(allowUnary, c.forwardUnary),
-		grpc.ChainStreamInterceptor(allowStream, c.forwardStream),
+		grpc.ChainUnaryInterceptor(gate{c.identity}.unary, c.forwardUnary),
+		grpc.ChainStreamInterceptor(gate{c.identity}.stream, c.forwardStream),
 	)
 	c.health = health.NewServer()
 	grpc_health_v1.RegisterHealthServer(c.server, c.health)
@@ -214,8 +220,6 @@ func (c *Coordinator) openServer() {
 	pb.RegisterJobsServer(c.server, jobs)
 	pb.RegisterHistoryServer(c.server, jobs)
 	pb.RegisterSubmissionsServer(c.server, &c.submissions)
-	pb.RegisterCertificatesServer(c.server, &certificates{c: c})
-	pb.RegisterIdentitiesServer(c.server, &identities{c: c})
 	pb.RegisterGroupServer(c.server, &admin{c: c, jobs: jobs})
 	pb.RegisterDataSetsServer(c.server, &datasets{files: c.files, jobs: jobs})
 	pb.RegisterSearchesServer(c.server, &searches{c: c, jobs: jobs})
@@ -223,11 +227,8 @@ func (c *Coordinator) openServer() {
 	pb.RegisterMaintenanceServer(c.server, &maintenance{jobs: jobs})
 	c.files.Register(c.server)
 	pb.RegisterTunnelsServer(c.server, c.tunnels)
-	admission := &admission{c: c, naming: make(chan struct{}, 1)}
-	c.joiners = c.newJoinServer(admission)
-	pb.RegisterAdmissionServer(c.server, admission) // for calls that followers forward
-	pb.RegisterRenewalServer(c.server, &renewal{c: c})
-	pb.RegisterTokensServer(c.server, &tokens{c: c})
+	c.identity.Register(c.server)
+	c.joiners = c.identity.JoinServer(c.forwardUnary)
 	reflection.Register(c.server)
 	c.webUI = newWebUI(c)
 }
@@ -238,7 +239,7 @@ func (c *Coordinator) run(ctx context.Context) error {
 	g, ctx := errgroup.WithContext(ctx)
 	leading, resign := context.WithCancel(context.Background())
 	g.Go(c.mux.Serve)
-	g.Go(func() error { return c.enforceRevocations(ctx) })
+	g.Go(func() error { return c.identity.Run(ctx) })
 	g.Go(func() error { return c.raft.WatchLock(ctx) })
 	for server, l := range map[*grpc.Server]net.Listener{c.server: c.mux.GRPC(), c.joiners: c.mux.Joiners()} {
 		g.Go(func() error {
@@ -257,10 +258,13 @@ func (c *Coordinator) run(ctx context.Context) error {
 	followed := make(chan struct{})
 	g.Go(func() error {
 		defer close(followed)
+		var tracking sync.WaitGroup
+		tracking.Go(func() { c.raft.TrackAddresses(ctx) })
 		c.follow(leading)
+		tracking.Wait()
 		return nil
 	})
-	for _, loop := range []func(context.Context){c.raft.AdaptElectionTimeout, c.records.run, c.files.Run, c.reissue} {
+	for _, loop := range []func(context.Context){c.raft.AdaptElectionTimeout, c.records.run, c.files.Run} {
 		g.Go(func() error {
 			loop(ctx)
 			return nil

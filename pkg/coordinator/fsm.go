@@ -124,13 +124,6 @@ func (f *fsm) users() []cluster.Usage {
 	return f.state.Users()
 }
 
-// revocations returns the revocations of certificates, which the caller may read without a lock.
-func (f *fsm) revocations() []cluster.Revocation {
-	f.mu.RLock()
-	defer f.mu.RUnlock()
-	return f.state.Revocations()
-}
-
 // clone returns a copy of the state, which the caller may read without a lock.
 func (f *fsm) clone() *cluster.State {
 	f.mu.RLock()

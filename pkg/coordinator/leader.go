@@ -82,12 +82,15 @@ func (c *Coordinator) follow(ctx context.Context) {
 	}
 }
 
-// catchUp waits until this node has applied everything that former leaders committed.
+// catchUp waits until this node has applied everything that former leaders committed, and the cluster has an id.
 // Before that it must not answer anybody. catchUp returns false if the node no longer
 // leads.
 func (c *Coordinator) catchUp(ctx context.Context) bool {
 	for {
 		err := c.raft.Barrier(barrierTimeout).Error()
+		if err == nil {
+			err = c.identity.EnsureID()
+		}
 		if err == nil {
 			return true
 		}

@@ -33,6 +33,9 @@ func testReleasedDirectoryOpens(t *testing.T) {
 	for range 2 { // the second time from a snapshot of this version
 		g.start("c1", nil)
 		g.leader()
+		if ids := g.nodes["c1"].c.fsm.clone().IDs(); ids.Own() == "" || !ids.Admit("unnamed") {
+			t.Errorf("the ids after the upgrade: %q", ids)
+		}
 		phases := map[string]cluster.Phase{}
 		for _, j := range g.nodes["c1"].c.fsm.jobs() {
 			phases[j.ID] = j.Phase

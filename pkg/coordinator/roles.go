@@ -17,6 +17,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/identity"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/mux"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -149,24 +150,30 @@ func (s *jobs) checkOwner(ctx context.Context, id string) error {
 		id, owner, who.Role, owner)
 }
 
+// gate checks each call and each request to the web UI.
+type gate struct{ identity *identity.Service }
+
 // allow returns an error if the caller may not call the method.
-func allow(ctx context.Context, method string) error {
-	who := callerOf(ctx)
+func (g gate) allow(ctx context.Context, method string) error {
+	who := certifiedOf(ctx)
+	if err := g.identity.Admit(ctx, who.cert); err != nil {
+		return err
+	}
 	if need := requiredRole(method); who.Role < need && !(who.Role == secure.Worker && forWorkers(method)) {
 		return status.Errorf(codes.PermissionDenied, "your certificate has the role %s, but this needs the role %s: ask an administrator for another certificate", who.Role, need)
 	}
 	return nil
 }
 
-func allowUnary(ctx context.Context, req any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (any, error) {
-	if err := allow(ctx, info.FullMethod); err != nil {
+func (g gate) unary(ctx context.Context, req any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (any, error) {
+	if err := g.allow(ctx, info.FullMethod); err != nil {
 		return nil, err
 	}
 	return handler(ctx, req)
 }
 
-func allowStream(srv any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler) error {
-	if err := allow(stream.Context(), info.FullMethod); err != nil {
+func (g gate) stream(srv any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler) error {
+	if err := g.allow(stream.Context(), info.FullMethod); err != nil {
 		return err
 	}
 	return handler(srv, stream)
@@ -175,9 +182,18 @@ func allowStream(srv any, stream grpc.ServerStream, info *grpc.StreamServerInfo,
 // callerKey is the key under which the context of a request to the web UI has its caller.
 type callerKey struct{}
 
-// readOnly refuses what viewers ask for on the web UI, except to see something, and all that workers ask for.
-func readOnly(next http.Handler) http.Handler {
+// certificateKey is that of the caller's certificate.
+type certificateKey struct{}
+
+// page refuses what viewers ask for on the web UI, except to see something, and all that workers and
+// members of other clusters ask for.
+func (g gate) page(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		cert, _ := r.Context().Value(certificateKey{}).(*x509.Certificate)
+		if err := g.identity.Admit(r.Context(), cert); err != nil {
+			http.Error(w, status.Convert(err).Message(), http.StatusServiceUnavailable)
+			return
+		}
 		who, known := r.Context().Value(callerKey{}).(caller)
 		if known && who.Role == secure.Worker {
 			http.Error(w, "your certificate is that of a worker: ask an administrator for a token for a user", http.StatusForbidden)
@@ -189,4 +205,12 @@ func readOnly(next http.Handler) http.Handler {
 		}
 		next.ServeHTTP(w, r)
 	})
+}
+
+// checkName refuses a worker that has joined and calls itself by another name than its certificate does.
+func checkName(ctx context.Context, id string) error {
+	if who := callerOf(ctx); who.Role == secure.Worker && who.name != id {
+		return status.Errorf(codes.FailedPrecondition, "the certificate of worker %s was issued to %s: set --id to that", id, who.name)
+	}
+	return nil
 }

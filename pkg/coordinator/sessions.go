@@ -65,7 +65,7 @@ func (s *sessions) Connect(stream pb.Sessions_ConnectServer) error {
 	entered <- session
 	admitted()
 	s.c.receivers.Go(func() { l.watchReachability(session) })
-	err = s.send(l, session, &revocationStream{Sessions_ConnectServer: &membersStream{Sessions_ConnectServer: stream, c: s.c}, fsm: s.c.fsm}, broke)
+	err = s.send(l, session, s.c.identity.Session(stream), broke)
 	l.leave(session, err)
 	return err
 }

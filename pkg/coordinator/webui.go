@@ -15,12 +15,10 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 	"github.com/lockstep-ml/lockstep/internal/tracking/web"
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/identity"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/mux"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
-
-// tokenUser owns the jobs of those who use the web UI with its token instead of a certificate.
-const tokenUser = "page"
 
 // newWebUI returns the server of the web UI, which shows the runs that this node has recorded,
 // and of the metrics.
@@ -28,14 +26,15 @@ func newWebUI(c *Coordinator) *http.Server {
 	server := web.Server(web.Handler(web.Config{Runs: c.records.store, Index: c.records.index, Hosts: secure.HostNames(c.conf.Advertise, c.conf.HTTPHosts...), Access: c.access, Metrics: c.scrape,
 		Cluster: webBackend{c}, Model: webBackend{c}.model, Users: c.users, Data: c.files.DataVersions, Visible: visibleOnPage,
 		DataRoot: webBackend{c}.dataRoot, Progress: webBackend{c}.progress}))
-	server.Handler = readOnly(server.Handler)
+	server.Handler = gate{c.identity}.page(server.Handler)
 	server.ConnContext = func(ctx context.Context, conn net.Conn) context.Context {
 		switch {
 		case !c.conf.Security.Enabled():
 			return ctx
 		case !mux.Certified(conn):
-			return context.WithValue(ctx, callerKey{}, caller{secure.Machine, tokenUser})
+			return context.WithValue(ctx, callerKey{}, caller{secure.Machine, identity.PageUser})
 		}
+		ctx = context.WithValue(ctx, certificateKey{}, secure.CertificateOf(mux.Unwrap(conn)))
 		return web.Trusted(context.WithValue(ctx, callerKey{}, caller{roleOf(conn), secure.NameOf(mux.Unwrap(conn))}))
 	}
 	return server

@@ -20,52 +20,62 @@ import (
 )
 
 // How nodes open Raft connections to each other. The caller sends raftMagic, the length
-// of its name in one byte, and its name: id=address as in --peers, its edition and the version of its log. The
-// answer is raftMagic to accept it, raftStranger if the caller is not among the peers, or
-// raftEdition if edition or version differ.
+// of its greeting in one byte, and the greeting:
+//
+//	c1=10.0.0.1:7400 edition 7 log 3 cluster ID to c2
+//
+// That is its PeerName, the id of its cluster if it knows that, and the node that it calls. The answer is raftMagic
+// to accept it, or one of the refusals.
 const (
 	raftMagic    = mux.RaftMagic
 	raftStranger = 'X'
 	raftEdition  = 'E'
+	raftCluster  = 'C'
+	raftCallee   = 'N'
+	raftCopy     = 'D'
+
+	editionMark = " edition "
+	clusterMark = " cluster "
+	calleeMark  = " to "
 )
 
 // MaxName is the maximum length of a PeerName in bytes.
 const MaxName = 255
 
-// Reasons to refuse a caller.
-var (
-	errStranger = errors.New("not among --peers, which must be the same on all coordinators of a group, or removed from it")
-	// A leader admits only workers of its own edition, so a leader of another edition
-	// would send all workers away. A follower would stop at an entry of a later version.
-	errEdition = fmt.Errorf("not of edition %d with log version %d: install the same build on all machines of the cluster", buildinfo.Edition, buildinfo.LogVersion)
-)
-
-// Peers maps the ids of the group's nodes to their configured addresses. Raft asks it
-// for addresses, because they may have changed since the group was bootstrapped. A change
-// must reach all nodes: those with the new addresses and those with the old ones refuse
-// to talk to each other.
-type Peers map[string]string
-
-// ServerAddr implements raft.ServerAddressProvider.
-func (p Peers) ServerAddr(id raft.ServerID) (raft.ServerAddress, error) {
-	if a, ok := p[string(id)]; ok {
-		return raft.ServerAddress(a), nil
+// refusal explains an answer, for both sides. It returns nil for raftMagic.
+func refusal(answer byte) error {
+	switch answer {
+	case raftMagic:
+		return nil
+	case raftEdition:
+		// A leader admits only workers of its own edition, so a leader of another edition
+		// would send all workers away. A follower would stop at an entry of a later version.
+		return errors.New("its own edition or log version differs: install the same build on all machines of the cluster")
+	case raftCluster:
+		return errors.New("the two belong to different clusters: stop the one that was installed anew, and let it --join with an empty data directory")
+	case raftCallee:
+		return errors.New("the coordinator that is called no longer has this address: start it at its new one")
+	case raftCopy:
+		return errors.New("a coordinator of that name still runs at another address: stop the one with the older copy of the data")
 	}
-	return "", fmt.Errorf("coordinator %s is not in the configuration", id)
+	return errors.New("not among --peers or the members of the group: `lockstep nodes` lists them")
 }
 
-// check returns the reason to refuse the caller with this name, or nil to accept it.
-func (p Peers) check(name string) error {
-	for id, address := range p {
-		edition, ok := strings.CutPrefix(name, id+"="+address)
-		switch {
-		case name == PeerName(id, address):
-			return nil
-		case ok && (edition == "" || edition[0] == ' '):
-			return errEdition
-		}
+// Peers maps the ids of the group's nodes to their addresses.
+type Peers map[string]string
+
+// greeting is what a caller says of itself.
+type greeting struct{ name, id, address, cluster, callee string }
+
+func parseGreeting(text string) (g greeting) {
+	var rest string
+	g.name, rest, _ = strings.Cut(text, clusterMark)
+	g.cluster, g.callee, _ = strings.Cut(rest, calleeMark)
+	peer, _, _ := strings.Cut(g.name, editionMark)
+	if i := strings.LastIndexByte(peer, '='); i >= 0 {
+		g.id, g.address = peer[:i], peer[i+1:]
 	}
-	return errStranger
+	return g
 }
 
 // PeerName returns the name that a node of this edition sends in the handshake.
@@ -85,33 +95,49 @@ func (n *Node) Admit(conn net.Conn) (peer string, err error) {
 	if _, err := io.ReadFull(conn, name); err != nil {
 		return "", err
 	}
-	answer, refusal := byte(raftMagic), n.check(string(name))
-	switch refusal {
-	case errStranger:
-		answer = raftStranger
-	case errEdition:
-		answer = raftEdition
-	}
+	answer := n.check(parseGreeting(string(name)))
 	_, err = conn.Write([]byte{answer})
-	return string(name), errors.Join(refusal, err)
+	return string(name), errors.Join(refusal(answer), err)
 }
 
-// check returns the reason to refuse a caller, or nil. The leader may be newer than the members that this node knows:
+// check returns the answer to a caller. The leader may be newer than the members that this node knows:
 // a newcomer may have an old snapshot, and a member may have been down while others were added.
-func (n *Node) check(name string) error {
-	known := n.Members()
-	err := known.check(name)
-	if err == errStranger && n.conf.Join && known[n.conf.ID] == "" {
-		err = n.conf.Peers.check(name)
+func (n *Node) check(g greeting) byte {
+	known, own := n.Members(), n.network.Cluster()
+	identified, given := own != "" && g.cluster != "", n.conf.Peers[g.id] == g.address
+	switch {
+	case g.address == "":
+		return raftStranger
+	case identified && g.cluster != own:
+		n.network.Claimed(g.address)
+		return raftCluster
+	case g.name != PeerName(g.id, g.address):
+		return raftEdition
+	case g.callee != "" && g.callee != n.conf.ID:
+		return raftCallee
+	case known[g.id] == g.address:
+		return raftMagic
+	case known[g.id] != "" && g.id != n.conf.ID && (identified || given):
+		return n.checkMove(g, known[g.id])
+	case given && n.conf.Join && known[n.conf.ID] == "", n.vouched(known, g):
+		return raftMagic
 	}
-	if err == errStranger && n.vouched(known, name) {
-		return nil
+	return raftStranger
+}
+
+// checkMove accepts the new address of a member, unless another process answers for it at the old one.
+func (n *Node) checkMove(g greeting, old string) byte {
+	ctx, cancel := context.WithTimeout(context.Background(), RPCTimeout/2) // the caller waits for RPCTimeout
+	defer cancel()
+	if n.network.MembersAt(ctx, g.id, old)[g.id] == old {
+		return raftCopy
 	}
-	return err
+	n.members.heard(g.id, g.address)
+	return raftMagic
 }
 
 // vouched reports whether another member counts the caller among the members.
-func (n *Node) vouched(members Peers, name string) bool {
+func (n *Node) vouched(members Peers, g greeting) bool {
 	ctx, cancel := context.WithTimeout(context.Background(), RPCTimeout/2) // the caller waits for RPCTimeout
 	defer cancel()
 	var asking sync.WaitGroup
@@ -119,7 +145,7 @@ func (n *Node) vouched(members Peers, name string) bool {
 	for id, address := range members {
 		if id != n.conf.ID {
 			asking.Go(func() {
-				if n.membersAt(ctx, id, address).check(name) == nil {
+				if n.network.MembersAt(ctx, id, address)[g.id] == g.address {
 					yes.Store(true)
 					cancel()
 				}
@@ -134,6 +160,7 @@ func (n *Node) vouched(members Peers, name string) bool {
 type streamLayer struct {
 	net.Listener
 	id, advertise string
+	cluster       func() string
 	tls           func() *tls.Config // for the next connection; nil means no TLS
 	dialer        secure.Dialer      // nil means TCP
 	revoked       *secure.RevocationList
@@ -142,17 +169,23 @@ type streamLayer struct {
 // Addr returns the advertised address, by which the other nodes know this one.
 func (s *streamLayer) Addr() net.Addr { return address(s.advertise) }
 
-// Dial connects to the Raft of another node.
-func (s *streamLayer) Dial(to raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
+// Dial connects to the Raft of another node. The target is its address, optionally with calleeMark and its id.
+func (s *streamLayer) Dial(target raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
-	conn, err := s.dial(ctx, string(to))
+	to, id, _ := strings.Cut(string(target), calleeMark)
+	return s.call(ctx, id, strings.TrimSpace(to))
+}
+
+// call is Dial with the deadline of ctx.
+func (s *streamLayer) call(ctx context.Context, id, to string) (net.Conn, error) {
+	conn, err := s.dial(ctx, to)
 	if err != nil {
 		return nil, fmt.Errorf("coordinator at %s: %w", to, err)
 	}
 	deadline, _ := ctx.Deadline()
 	if err = conn.SetDeadline(deadline); err == nil {
-		err = s.handshake(conn)
+		err = s.handshake(conn, id)
 	}
 	if err == nil {
 		err = conn.SetDeadline(time.Time{})
@@ -185,23 +218,27 @@ func (s *streamLayer) dial(ctx context.Context, to string) (net.Conn, error) {
 	return nil, err
 }
 
-// handshake sends this node's name, and waits until the other node accepts it.
-func (s *streamLayer) handshake(conn net.Conn) error {
+// handshake sends the greeting, and waits until the other node accepts it.
+func (s *streamLayer) handshake(conn net.Conn, callee string) error {
 	name := PeerName(s.id, s.advertise)
-	if _, err := conn.Write(append([]byte{raftMagic, byte(len(name))}, name...)); err != nil {
+	text := name
+	for _, part := range []string{clusterMark + s.cluster(), calleeMark + callee} {
+		if len(text)+len(part) > MaxName { // a name may take all of it
+			break
+		}
+		text += part
+	}
+	if _, err := conn.Write(append([]byte{raftMagic, byte(len(text))}, text...)); err != nil {
 		return err
 	}
 	var answer [1]byte
 	if _, err := io.ReadFull(conn, answer[:]); err != nil {
 		return fmt.Errorf("no answer to the handshake: %w", err)
 	}
-	switch answer[0] {
-	case raftMagic:
-		return nil
-	case raftEdition:
-		return fmt.Errorf("it refuses %s: its own edition or log version differs: install the same build on all machines of the cluster", name)
+	if err := refusal(answer[0]); err != nil {
+		return fmt.Errorf("it refuses %s: %w", name, err)
 	}
-	return fmt.Errorf("it refuses %s: %w", name, errStranger)
+	return nil
 }
 
 // address is a host:port as a net.Addr.

@@ -1,50 +1,14 @@
 package raftnode
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
-	"sync/atomic"
 
 	"github.com/hashicorp/raft"
 )
-
-// membership tracks the coordinators of the group. Config.Peers bootstraps the group; afterwards the
-// replicated log says who belongs to it. An address in Config.Peers takes precedence, because it
-// may have changed since.
-type membership struct {
-	given Peers
-	raft  atomic.Pointer[raft.Raft] // nil until Raft has started
-}
-
-// all returns the members with their addresses. A node that waits to join knows only those of
-// Config.Peers.
-func (m *membership) all() Peers {
-	r := m.raft.Load()
-	if r == nil {
-		return m.given
-	}
-	group := Peers{}
-	for _, s := range r.GetConfiguration().Configuration().Servers {
-		group[string(s.ID)] = string(s.Address)
-		if a, ok := m.given[string(s.ID)]; ok {
-			group[string(s.ID)] = a
-		}
-	}
-	if len(group) == 0 {
-		return m.given
-	}
-	return group
-}
-
-// ServerAddr implements raft.ServerAddressProvider.
-func (m *membership) ServerAddr(id raft.ServerID) (raft.ServerAddress, error) {
-	if a, ok := m.given[string(id)]; ok { // Raft asks for every message
-		return raft.ServerAddress(a), nil
-	}
-	return m.all().ServerAddr(id)
-}
 
 // Members returns the members of the group with their addresses. Do not modify the result.
 func (n *Node) Members() Peers { return n.members.all() }
@@ -52,10 +16,7 @@ func (n *Node) Members() Peers { return n.members.all() }
 // LeaderAddress returns the address of the leader, or "" if this node knows of none.
 func (n *Node) LeaderAddress() string {
 	address, id := n.LeaderWithID()
-	if a, err := n.members.ServerAddr(id); err == nil {
-		return string(a)
-	}
-	return string(address)
+	return cmp.Or(n.Members()[string(id)], string(address))
 }
 
 // NotMember explains why this node belongs to no group, or returns "" if it does.
@@ -71,9 +32,9 @@ func (n *Node) NotMember() string {
 	return ""
 }
 
-// checkGroup returns an error if the data directory belongs to another group than --peers. After
+// openGroup reads the addresses. It returns an error if the data directory belongs to another group than --peers. After
 // a change of the members, --peers need not name them all.
-func (n *Node) checkGroup() error {
+func (n *Node) openGroup() error {
 	group := n.GetConfiguration()
 	if err := group.Error(); err != nil {
 		return fmt.Errorf("read the group from %s: %w", n.conf.DataDir, err)
@@ -84,6 +45,9 @@ func (n *Node) checkGroup() error {
 	}
 	slices.Sort(ids)
 	changed, err := n.store.changedGroup(n.snapshots)
+	if err == nil {
+		changed, err = n.members.open(n.Raft, n.store, changed)
+	}
 	if err != nil {
 		return fmt.Errorf("read the group from %s: %w", n.conf.DataDir, err)
 	}
@@ -95,7 +59,7 @@ func (n *Node) checkGroup() error {
 		n.conf.DataDir, strings.Join(ids, ", "), strings.Join(given, ", "))
 }
 
-// changedGroup reports whether the members have changed since the group was bootstrapped by the first
+// changedGroup reports whether the members or their addresses have changed since the group was bootstrapped by the first
 // entry of the log.
 func (s *logStore) changedGroup(snapshots raft.SnapshotStore) (changed bool, err error) {
 	recovered, err := s.Get([]byte(recoveredKey))

@@ -6,6 +6,7 @@
 //	handshake.go              admits only members of this group and edition
 //	transport.go              bounds messages, so that a slow follower catches up
 //	bootstrap.go, members.go  the first and the current members
+//	addresses.go, move.go     where the members are, and how they change their addresses
 //	electiontimeout.go        adapts the election timeout to the disk's latency
 //	recover.go                continues alone after the quorum is lost for good
 //
@@ -18,6 +19,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"sync"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -53,6 +55,10 @@ type Network struct {
 	Revoked  *secure.RevocationList
 	// MembersAt asks another node for the members that it knows. It returns nil if that node does not answer.
 	MembersAt func(ctx context.Context, id, address string) Peers
+	// Cluster returns the id of the cluster, or "" while this node does not know it.
+	Cluster func() string
+	// Claimed is told the address of a node of another cluster that expects one of its members at this one's.
+	Claimed func(by string)
 }
 
 // Node is one member of a Raft group.
@@ -63,8 +69,9 @@ type Node struct {
 	log       *zap.Logger
 	store     *logStore
 	snapshots *snapshotStore
-	members   membership
-	membersAt func(ctx context.Context, id, address string) Peers
+	members   addressBook
+	changing  sync.Mutex // keeps record from adding a member that is being removed
+	network   Network
 	streams   *streamLayer
 	transport transport
 }
@@ -72,7 +79,7 @@ type Node struct {
 // Open opens and checks the storage in conf.DataDir. Without a log there, it bootstraps a new group
 // unless conf.Join is set. The caller must Close the node.
 func Open(conf Config) (n *Node, err error) {
-	n = &Node{conf: conf, log: conf.Log, members: membership{given: conf.Peers}}
+	n = &Node{conf: conf, log: conf.Log, members: addressBook{self: conf.ID, advertise: conf.Advertise, given: conf.Peers}}
 	if n.snapshots, err = openSnapshots(conf.DataDir, n.log); err != nil {
 		return nil, err
 	}
@@ -89,8 +96,8 @@ func Open(conf Config) (n *Node, err error) {
 
 // Start starts Raft. If it succeeds, the caller must call Shutdown before Close.
 func (n *Node) Start(network Network) (err error) {
-	n.membersAt = network.MembersAt
-	n.streams = &streamLayer{Listener: network.Listener, id: n.conf.ID, advertise: n.conf.Advertise, tls: network.TLS, revoked: network.Revoked, dialer: network.Dialer}
+	n.network = network
+	n.streams = &streamLayer{Listener: network.Listener, id: n.conf.ID, advertise: n.conf.Advertise, tls: network.TLS, revoked: network.Revoked, dialer: network.Dialer, cluster: network.Cluster}
 	n.transport = transport{raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 		Stream:  n.streams,
 		MaxPool: 3, Timeout: RPCTimeout, Logger: raftLogger(n.log),
@@ -103,8 +110,7 @@ func (n *Node) Start(network Network) (err error) {
 	if n.Raft, err = raft.NewRaft(n.raftConfig(), n.conf.FSM, n.store, n.store, n.snapshots, n.transport); err != nil {
 		return fmt.Errorf("start Raft from %s: %w", n.conf.DataDir, err)
 	}
-	n.members.raft.Store(n.Raft)
-	if err := n.checkGroup(); err != nil {
+	if err := n.openGroup(); err != nil {
 		return errors.Join(err, n.Shutdown().Error())
 	}
 	n.store.waits.Store(true)
@@ -145,6 +151,9 @@ func (n *Node) Dial(ctx context.Context, address string) (net.Conn, error) {
 
 // Log returns the stored log.
 func (n *Node) Log() raft.LogStore { return n.store }
+
+// Variables returns a store for small values that last as long as the log.
+func (n *Node) Variables() raft.StableStore { return n.store }
 
 // WriteError returns the error of the last write to the log, or nil if it succeeded.
 func (n *Node) WriteError() error { return n.store.failure() }

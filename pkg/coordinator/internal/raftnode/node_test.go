@@ -20,6 +20,8 @@ import (
 // patient bounds every wait in the tests. It is far longer than any wait should take.
 const patient = 30 * time.Second
 
+func ours() string { return "ours" }
+
 // startNode starts a group of one, c1, on loopback.
 func startNode(t *testing.T) *Node {
 	t.Helper()
@@ -34,7 +36,7 @@ func startNode(t *testing.T) *Node {
 		t.Fatal(err)
 	}
 	m := mux.New(l, nil, nil, n.Admit, zap.NewNop())
-	if err := n.Start(Network{Listener: m.Raft(), TLS: func() *tls.Config { return nil }}); err != nil {
+	if err := n.Start(Network{Listener: m.Raft(), TLS: func() *tls.Config { return nil }, Cluster: ours, Claimed: func(string) {}}); err != nil {
 		t.Fatal(err)
 	}
 	served := make(chan error, 1)
@@ -58,13 +60,13 @@ func TestRaftOfAnotherGroup(t *testing.T) {
 	for _, caller := range []streamLayer{
 		{id: "c2", advertise: "127.0.0.1:1"}, {id: "c1", advertise: "127.0.0.1:1"}, {id: "c2", advertise: n.conf.Advertise}, {},
 	} {
-		caller.tls = unsecured
+		caller.tls, caller.cluster = unsecured, ours
 		_, err := caller.Dial(at, patient)
 		if err == nil || !strings.Contains(err.Error(), "it refuses "+PeerName(caller.id, caller.advertise)+": not among --peers") {
 			t.Errorf("coordinator %s at %s: %v", caller.id, caller.advertise, err)
 		}
 	}
-	conn, err := (&streamLayer{id: "c1", advertise: n.conf.Advertise, tls: unsecured}).Dial(at, patient)
+	conn, err := (&streamLayer{id: "c1", advertise: n.conf.Advertise, tls: unsecured, cluster: ours}).Dial(at, patient)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -81,6 +83,11 @@ func TestRaftOfAnotherEdition(t *testing.T) {
 		fmt.Sprintf("c1=%s edition %d log %d", n.conf.Advertise, buildinfo.Edition+1, buildinfo.LogVersion): raftEdition,
 		PeerName("c1", n.conf.Advertise):     raftMagic,
 		PeerName("c1", n.conf.Advertise+"0"): raftStranger,
+
+		PeerName("c1", n.conf.Advertise) + " cluster ours to c1":   raftMagic,
+		PeerName("c1", n.conf.Advertise) + " cluster  to c1":       raftMagic,
+		PeerName("c1", n.conf.Advertise) + " cluster ours to c2":   raftCallee,
+		PeerName("c1", n.conf.Advertise) + " cluster theirs to c1": raftCluster,
 	} {
 		conn, err := net.Dial("tcp", n.conf.Advertise)
 		if err != nil {
@@ -96,12 +103,12 @@ func TestRaftOfAnotherEdition(t *testing.T) {
 		}
 		conn.Close()
 	}
-	ours, theirs := net.Pipe()
+	near, theirs := net.Pipe()
 	go func() {
-		theirs.Read(make([]byte, 1+1+len(PeerName("c1", "a:1"))))
+		theirs.Read(make([]byte, 1+1+MaxName))
 		theirs.Write([]byte{raftEdition})
 	}()
-	if err := (&streamLayer{id: "c1", advertise: "a:1"}).handshake(ours); err == nil || !strings.Contains(err.Error(), "its own edition or log version differs") {
+	if err := (&streamLayer{id: "c1", advertise: "a:1", cluster: ours}).handshake(near, "c2"); err == nil || !strings.Contains(err.Error(), "its own edition or log version differs") {
 		t.Errorf("the caller reports %v", err)
 	}
 }

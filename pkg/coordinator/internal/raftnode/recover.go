@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -69,7 +70,7 @@ func checkAlone(group []raft.Server, id string) error {
 		if string(other.ID) == id {
 			continue
 		}
-		if conn, err := net.DialTimeout("tcp", string(other.Address), time.Second); err == nil {
+		if conn, err := net.DialTimeout("tcp", strings.TrimSpace(string(other.Address)), time.Second); err == nil {
 			conn.Close()
 			return fmt.Errorf("coordinator %s still answers at %s: stop it first, or use `lockstep cluster` if a quorum works", other.ID, other.Address)
 		}

@@ -26,6 +26,11 @@ func (t transport) AppendEntries(id raft.ServerID, to raft.ServerAddress, args *
 	return t.NetworkTransport.AppendEntries(id, to, args, resp)
 }
 
+// EncodePeer returns the plain address, where the NetworkTransport would ask addressBook.ServerAddr.
+func (transport) EncodePeer(_ raft.ServerID, address raft.ServerAddress) []byte {
+	return []byte(address)
+}
+
 // firstBatch returns the first entries that together have at most maxBatch bytes, but at least one.
 func firstBatch(entries []*raft.Log) []*raft.Log {
 	size := 0

@@ -1,4 +1,4 @@
-package coordinator
+package identity
 
 import (
 	"context"
@@ -34,28 +34,30 @@ const (
 	maxJoinMessage = 4 << 10 // bytes
 	maxJoinCalls   = 2       // at once
 	maxJoinAge     = 15 * time.Second
+	joinTimeout    = 5 * time.Second // for the first bytes
 )
 
-// newJoinServer returns the server for connections without a certificate. It has no service but Admission.
-func (c *Coordinator) newJoinServer(a *admission) *grpc.Server {
+// JoinServer returns the server for connections without a certificate. It has no service but Admission,
+// whose calls forward takes to the leader.
+func (s *Service) JoinServer(forward grpc.UnaryServerInterceptor) *grpc.Server {
 	server := grpc.NewServer(
 		grpc.MaxRecvMsgSize(maxJoinMessage), grpc.MaxHeaderListSize(maxJoinMessage), grpc.MaxConcurrentStreams(maxJoinCalls),
-		grpc.ConnectionTimeout(helloTimeout), grpc.WaitForHandlers(true),
+		grpc.ConnectionTimeout(joinTimeout), grpc.WaitForHandlers(true),
 		grpc.KeepaliveParams(keepalive.ServerParameters{MaxConnectionAge: maxJoinAge, MaxConnectionAgeGrace: maxJoinAge}),
 		grpc.UnaryInterceptor(func(ctx context.Context, req any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (any, error) {
 			p, _ := peer.FromContext(ctx)
 			req.(*pb.JoinRequest).From, _, _ = net.SplitHostPort(p.Addr.String())
-			return c.forwardUnary(metadata.NewIncomingContext(ctx, nil), req, info, handler)
+			return forward(metadata.NewIncomingContext(ctx, nil), req, info, handler)
 		}),
 	)
-	pb.RegisterAdmissionServer(server, a)
+	pb.RegisterAdmissionServer(server, s.admission)
 	return server
 }
 
 // admission implements the Admission service. Its handler runs only on the leader.
 type admission struct {
 	pb.UnimplementedAdmissionServer
-	c *Coordinator
+	*Service
 
 	mu       sync.Mutex // guards failures
 	failures failures
@@ -64,13 +66,12 @@ type admission struct {
 }
 
 // Join checks a token, and signs a certificate.
-func (a *admission) Join(ctx context.Context, r *pb.JoinRequest) (*pb.Credentials, error) {
-	c := a.c
-	t, err := a.authenticate(r, time.Now())
+func (s *admission) Join(ctx context.Context, r *pb.JoinRequest) (*pb.Credentials, error) {
+	t, err := s.authenticate(r, time.Now())
 	if err != nil {
 		return nil, err
 	}
-	if err := usable(t, r.Worker, c.conf.Faults.Now()); err != nil {
+	if err := usable(t, r.Worker, s.conf.Now()); err != nil {
 		return nil, err
 	}
 	parsed, _ := x509.ParsePKIXPublicKey(r.PublicKey)
@@ -78,41 +79,41 @@ func (a *admission) Join(ctx context.Context, r *pb.JoinRequest) (*pb.Credential
 	if !ok || key.Curve != elliptic.P256() {
 		return nil, status.Error(codes.InvalidArgument, "give a public key of ECDSA on P-256")
 	}
-	authority, err := c.authority()
+	authority, err := s.authority()
 	if err != nil {
 		return nil, err
 	}
-	issued := c.conf.Faults.Now() // before the commit, so that every later revocation covers the certificate
-	name, err := a.use(ctx, t, r)
+	issued := s.conf.Now() // before the commit, so that every later revocation covers the certificate
+	name, err := s.use(ctx, t, r)
 	if err != nil {
-		return nil, c.toStatus(err)
+		return nil, s.conf.Status(err)
 	}
-	cert, err := authority.Sign(secure.Subject{Name: name, Role: secure.ParseRole(t.Role), Key: key}, issued, issued)
+	cert, err := authority.Sign(secure.Subject{Name: name, Role: secure.ParseRole(t.Role), Key: key, Cluster: s.ClusterID()}, issued, issued)
 	if err == nil {
-		err = c.putIdentity(identityOf(cert, t.ID))
+		err = s.putIdentity(identityOf(cert, t.ID))
 	}
 	if err != nil {
-		return nil, c.toStatus(err)
+		return nil, s.conf.Status(err)
 	}
-	c.log.Info("joined with a token", zap.String("name", name), zap.String("role", t.Role), zap.String("token_id", t.ID), zap.String("from", r.From))
-	return c.credentials(secure.EncodeCertificate(cert))
+	s.log.Info("joined with a token", zap.String("name", name), zap.String("role", t.Role), zap.String("token_id", t.ID), zap.String("from", r.From))
+	return s.credentials(secure.EncodeCertificate(cert))
 }
 
 // authenticate returns the token whose secret the request has. Wrong secrets are counted by their source
 // and token, so a client that guesses delays only its own attempts, even if others share its address.
-func (a *admission) authenticate(r *pb.JoinRequest, now time.Time) (cluster.Token, error) {
-	t, known := a.c.token(r.TokenId)
+func (s *admission) authenticate(r *pb.JoinRequest, now time.Time) (cluster.Token, error) {
+	t, known := s.token(r.TokenId)
 	source := sourceOf(r.From) + " " + t.ID
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if wait := a.failures.wait(source, now); wait > 0 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if wait := s.failures.wait(source, now); wait > 0 {
 		return t, status.Errorf(codes.ResourceExhausted, "too many wrong tokens came from %s: check the token, and try again in %s", r.From, wait.Truncate(time.Second)+time.Second)
 	}
 	if known && subtle.ConstantTimeCompare([]byte(join.HashSecret(r.Secret)), []byte(t.Hash)) == 1 {
 		return t, nil
 	}
-	a.failures.add(source, now)
-	a.c.log.Warn("refused a wrong token", zap.String("from", r.From))
+	s.failures.add(source, now)
+	s.log.Warn("refused a wrong token", zap.String("from", r.From))
 	return t, status.Error(codes.PermissionDenied, "the cluster does not know this token: copy it again, or ask an administrator for a new one (`lockstep token create`)")
 }
 
@@ -137,39 +138,39 @@ func usable(t cluster.Token, worker bool, now time.Time) error {
 }
 
 // use commits that a token gives a certificate, and returns the name for it.
-func (a *admission) use(ctx context.Context, t cluster.Token, r *pb.JoinRequest) (name string, err error) {
+func (s *admission) use(ctx context.Context, t cluster.Token, r *pb.JoinRequest) (name string, err error) {
 	if t.Expires.IsZero() && t.Uses == 0 { // Config.Token
-		if err := a.c.putToken(t); err != nil {
+		if err := s.putToken(t); err != nil {
 			return "", err
 		}
 	}
 	if !r.Worker {
-		_, err := a.c.propose(&cluster.UseToken{ID: t.ID})
+		_, err := s.conf.Propose(&cluster.UseToken{ID: t.ID})
 		return t.User, err
 	}
 	if !join.ValidName(r.Name) {
 		return "", status.Errorf(codes.InvalidArgument, "the name of a worker has up to %d letters, digits and . _ @ -: give another --id", join.MaxName)
 	}
 	select {
-	case a.naming <- struct{}{}:
-		defer func() { <-a.naming }()
+	case s.naming <- struct{}{}:
+		defer func() { <-s.naming }()
 	case <-ctx.Done():
 		return "", ctx.Err()
 	}
-	worker := a.c.nameWorker(r.Name, fmt.Sprintf("%.16x", sha256.Sum256(r.PublicKey)))
-	if _, err = a.c.propose(&cluster.UseToken{ID: t.ID, Worker: worker}); errors.Is(err, cluster.ErrStale) {
-		err = fmt.Errorf("%w: %w", errNotLeading, err) // another leader gave the name away; the call is repeated
+	worker := s.nameWorker(r.Name, fmt.Sprintf("%.16x", sha256.Sum256(r.PublicKey)))
+	if _, err = s.conf.Propose(&cluster.UseToken{ID: t.ID, Worker: worker}); errors.Is(err, cluster.ErrStale) {
+		err = status.Error(codes.Unavailable, err.Error()) // another leader gave the name away; the call is repeated
 	}
 	return worker.Name, err
 }
 
 // nameWorker returns the name that the worker with this key has, or else the first free one of wish, wish-2, ….
-func (c *Coordinator) nameWorker(wish, key string) cluster.JoinedWorker {
-	state := c.fsm.clone()
+func (s *Service) nameWorker(wish, key string) cluster.JoinedWorker {
+	state := s.state()
 	if i := slices.IndexFunc(state.JoinedWorkers(), func(w cluster.JoinedWorker) bool { return w.Key == key }); i >= 0 {
 		return state.JoinedWorkers()[i]
 	}
-	taken := c.machineNames()
+	taken := s.machineNames()
 	for _, user := range userNames(state) {
 		taken[strings.ToLower(user)] = "a user"
 	}
@@ -182,21 +183,15 @@ func (c *Coordinator) nameWorker(wish, key string) cluster.JoinedWorker {
 }
 
 // machineNames maps the names of all known machines, in lower case, to what they are.
-func (c *Coordinator) machineNames() map[string]string {
+func (s *Service) machineNames() map[string]string {
 	names := map[string]string{}
-	for _, w := range c.fsm.clone().JoinedWorkers() {
+	for _, w := range s.state().JoinedWorkers() {
 		names[strings.ToLower(w.Name)] = "a worker"
 	}
-	if l := c.leading.Load(); l != nil {
-		l.mu.Lock()
-		for id, s := range l.sessions {
-			if s.connected {
-				names[strings.ToLower(id)] = "a worker"
-			}
-		}
-		l.mu.Unlock()
+	for _, id := range s.conf.Workers() {
+		names[strings.ToLower(id)] = "a worker"
 	}
-	for id := range c.raft.Members() {
+	for id := range s.conf.Group.Members() {
 		names[strings.ToLower(id)] = "a coordinator"
 	}
 	return names
@@ -204,7 +199,7 @@ func (c *Coordinator) machineNames() map[string]string {
 
 // userNames returns the names of the users that the state knows.
 func userNames(state *cluster.State) []string {
-	names := []string{tokenUser, secure.Admin.String()}
+	names := []string{PageUser, secure.Admin.String()}
 	for _, t := range state.Tokens() {
 		names = append(names, t.User, t.CreatedBy)
 	}
@@ -215,12 +210,4 @@ func userNames(state *cluster.State) []string {
 		names = append(names, u.User)
 	}
 	return names
-}
-
-// checkName refuses a worker that has joined and calls itself by another name than its certificate does.
-func checkName(ctx context.Context, id string) error {
-	if who := callerOf(ctx); who.Role == secure.Worker && who.name != id {
-		return status.Errorf(codes.FailedPrecondition, "the certificate of worker %s was issued to %s: set --id to that", id, who.name)
-	}
-	return nil
 }

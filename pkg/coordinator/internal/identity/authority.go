@@ -1,4 +1,4 @@
-package coordinator
+package identity
 
 import (
 	"context"
@@ -13,11 +13,18 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
 	"github.com/lockstep-ml/lockstep/internal/transport/join"
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
+
+// Settings are those of the same names in coordinator.Config, and its clock.
+type Settings struct {
+	ID, Advertise, DataDir, Authority, Token string
+	HTTPHosts                                []string
+	Security                                 secure.Config
+	Now                                      func() time.Time
+}
 
 // The key of the authority is a file that the operator gives to each coordinator. It is in no message,
 // log entry or backup. It is read for each use, so replacing its files needs no restart.
@@ -26,44 +33,47 @@ import (
 const reissueEvery = 24 * time.Hour
 
 // selfIssued reports whether the coordinator issues its own certificate.
-func (c Config) selfIssued() bool {
+func (c Settings) selfIssued() bool {
 	return c.Authority != "" && (!c.Security.Enabled() || c.Security.Cert == join.Files(join.NodeDir(c.DataDir), c.Security).Cert)
 }
 
-// issueOwn issues the coordinator's certificate, for all names by which others may call it.
-func (c Config) issueOwn() error {
+// issueOwn issues the coordinator's certificate, for all names by which others may call it, unless it was given one.
+func (c Settings) issueOwn() error {
+	if !c.selfIssued() {
+		return nil
+	}
 	s := secure.Subject{Name: c.ID, Role: secure.Machine, Hosts: secure.HostNames(c.Advertise, c.HTTPHosts...)}
-	_, err := join.Issue(join.NodeDir(c.DataDir), c.Authority, s, []string{c.Advertise}, c.Faults.Now())
+	_, err := join.Issue(join.NodeDir(c.DataDir), c.Authority, s, []string{c.Advertise}, c.Now())
 	return err
 }
 
-// withAuthority checks the authority and the token, and returns c with the coordinator's certificate.
-func (c Config) withAuthority() (Config, error) {
+// Certify checks the authority and the token, and returns Security with the coordinator's certificate.
+func (c Settings) Certify() (secure.Config, error) {
 	if c.Authority == "" {
-		return c, nil
+		return c.Security, nil
 	}
 	authority, err := secure.OpenAuthority(c.Authority)
 	if err != nil {
-		return c, fmt.Errorf("--authority: %w", err)
+		return c.Security, fmt.Errorf("--authority: %w", err)
 	}
 	if c.selfIssued() {
 		// On a full disk the former certificate will do.
 		c.Security = join.Files(join.NodeDir(c.DataDir), c.Security)
 		if err := c.issueOwn(); err != nil && !c.Security.Ends().After(time.Now()) {
-			return c, fmt.Errorf("issue the certificate of %s: %w", c.ID, err)
+			return c.Security, fmt.Errorf("issue the certificate of %s: %w", c.ID, err)
 		}
 	}
 	if !c.Security.Trusts(authority.Fingerprint()) {
-		return c, fmt.Errorf("--authority %s is not the authority in %s: give the directory in which `lockstep certs` created that", c.Authority, c.Security.CA)
+		return c.Security, fmt.Errorf("--authority %s is not the authority in %s: give the directory in which `lockstep certs` created that", c.Authority, c.Security.CA)
 	}
 	if token, err := join.ParseToken(c.Token); err == nil && !c.Security.Trusts(token.Authority) {
-		return c, fmt.Errorf("--token: %v names another authority: create one with `lockstep token create --authority %s`", token, c.Authority)
+		return c.Security, fmt.Errorf("--token: %v names another authority: create one with `lockstep token create --authority %s`", token, c.Authority)
 	}
-	return c, nil
+	return c.Security, nil
 }
 
-// validateToken checks the form of Token.
-func (c Config) validateToken() error {
+// Validate checks the form of Token.
+func (c Settings) Validate() error {
 	switch token, err := join.ParseToken(c.Token); {
 	case c.Token == "":
 		return nil
@@ -77,32 +87,23 @@ func (c Config) validateToken() error {
 	return nil
 }
 
-// reissue keeps a certificate that the coordinator has issued itself fresh, until ctx ends.
-func (c *Coordinator) reissue(ctx context.Context) {
-	for c.conf.selfIssued() && ctxtime.Sleep(ctx, reissueEvery) == nil {
-		if err := c.conf.issueOwn(); err != nil {
-			c.log.Warn("could not renew the certificate", zap.Error(err))
-		}
-	}
-}
-
 // authority returns the authority, or a status that says how to give it to this node.
-func (c *Coordinator) authority() (*secure.Authority, error) {
-	if c.conf.Authority == "" {
+func (s *Service) authority() (*secure.Authority, error) {
+	if s.conf.Authority == "" {
 		return nil, status.Errorf(codes.FailedPrecondition, "coordinator %s cannot sign certificates: start the cluster with `lockstep up --listen`, "+
-			"or every coordinator with --authority DIR, which has ca.pem and ca-key.pem", c.conf.ID)
+			"or every coordinator with --authority DIR, which has ca.pem and ca-key.pem", s.conf.ID)
 	}
-	authority, err := secure.OpenAuthority(c.conf.Authority)
+	authority, err := secure.OpenAuthority(s.conf.Authority)
 	if err != nil {
-		c.log.Error("cannot read the authority", zap.Error(err))
-		return nil, status.Errorf(codes.Internal, "coordinator %s cannot read its --authority; its log says why", c.conf.ID)
+		s.log.Error("cannot read the authority", zap.Error(err))
+		return nil, status.Errorf(codes.Internal, "coordinator %s cannot read its --authority; its log says why", s.conf.ID)
 	}
 	return authority, nil
 }
 
 // addresses returns the addresses of the coordinators in the order of their names.
-func (c *Coordinator) addresses() (all []string) {
-	members := c.raft.Members()
+func (s *Service) addresses() (all []string) {
+	members := s.conf.Group.Members()
 	for _, id := range slices.Sorted(maps.Keys(members)) {
 		all = append(all, members[id])
 	}
@@ -110,61 +111,42 @@ func (c *Coordinator) addresses() (all []string) {
 }
 
 // credentials returns the answer to a worker or user, with their new certificate in PEM if there is one.
-func (c *Coordinator) credentials(cert []byte) (*pb.Credentials, error) {
-	authorities, err := os.ReadFile(c.conf.Security.CA)
-	return &pb.Credentials{Certificate: cert, Authorities: authorities, Coordinators: c.addresses()}, c.toStatus(err)
+func (s *Service) credentials(cert []byte) (*pb.Credentials, error) {
+	authorities, err := os.ReadFile(s.conf.Security.CA)
+	return &pb.Credentials{Certificate: cert, Authorities: authorities, Coordinators: s.addresses()}, s.conf.Status(err)
 }
 
 // renewal implements the Renewal service. It needs no leader; see secure.Authority.Renew.
 type renewal struct {
 	pb.UnimplementedRenewalServer
-	c *Coordinator
+	*Service
 }
 
 // Renew names the coordinators, and renews the caller's certificate if that is due. It keeps the caller's identity up to date.
 func (s *renewal) Renew(ctx context.Context, r *pb.RenewRequest) (*pb.Credentials, error) {
-	c, old, now := s.c, certifiedOf(ctx).cert, s.c.conf.Faults.Now()
-	if old == nil || !secure.Renews(old) || callerOf(ctx).Role == secure.Machine {
+	_, old := s.conf.Caller(ctx)
+	now := s.conf.Now()
+	if old == nil || !secure.Renews(old) || secure.CertifiedRole(old) == secure.Machine {
 		return nil, status.Error(codes.FailedPrecondition, "only certificates from `lockstep join` renew themselves: create a new one with `lockstep certs`")
 	}
-	if why := c.raft.NotMember(); why != "" {
+	if why := s.conf.Group.NotMember(); why != "" {
 		return nil, status.Error(codes.Unavailable, why)
 	}
-	authority, err := c.authority()
+	authority, err := s.authority()
 	if err != nil {
 		return nil, status.Error(codes.Unavailable, status.Convert(err).Message()) // another coordinator may have it
 	}
 	if !authority.Due(old, now) {
-		c.reportIdentity(ctx, old, r)
-		return c.credentials(nil)
+		s.reportIdentity(ctx, old, r)
+		return s.credentials(nil)
 	}
-	cert, err := authority.Renew(old, c.revocations(), now)
+	cert, err := authority.Renew(old, s.revocations(), now)
 	if errors.Is(err, secure.ErrRevoked) {
 		return nil, status.Error(codes.Unauthenticated, err.Error())
 	} else if err != nil {
-		return nil, c.toStatus(err)
+		return nil, s.conf.Status(err)
 	}
-	c.reportIdentity(ctx, cert, r)
-	c.log.Info("certificate renewed", zap.String("name", old.Subject.CommonName), zap.Time("until", cert.NotAfter))
-	return c.credentials(secure.EncodeCertificate(cert))
-}
-
-// membersStream is the session of a worker that has joined. It names the coordinators after the first
-// message, and whenever they have changed.
-type membersStream struct {
-	pb.Sessions_ConnectServer
-	c    *Coordinator
-	sent []string
-}
-
-func (s *membersStream) Send(m *pb.ConnectResponse) error {
-	err := s.Sessions_ConnectServer.Send(m)
-	if err != nil || callerOf(s.Context()).Role != secure.Worker {
-		return err
-	}
-	if all := s.c.addresses(); !slices.Equal(all, s.sent) {
-		s.sent = all
-		return s.Sessions_ConnectServer.Send(&pb.ConnectResponse{Coordinators: all})
-	}
-	return nil
+	s.reportIdentity(ctx, cert, r)
+	s.log.Info("certificate renewed", zap.String("name", old.Subject.CommonName), zap.Time("until", cert.NotAfter))
+	return s.credentials(secure.EncodeCertificate(cert))
 }

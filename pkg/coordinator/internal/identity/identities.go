@@ -1,4 +1,4 @@
-package coordinator
+package identity
 
 import (
 	"context"
@@ -23,7 +23,7 @@ const identityTimeout = time.Second
 // identities serves the list of the users and workers that have joined.
 type identities struct {
 	pb.UnimplementedIdentitiesServer
-	c *Coordinator
+	*Service
 }
 
 // identityOf returns the owner of a certificate, who has joined with this token.
@@ -35,7 +35,7 @@ func identityOf(cert *x509.Certificate, tokenID string) cluster.Identity {
 }
 
 // reportIdentity tells the leader about the caller of Renew, unless the state has all of that.
-func (c *Coordinator) reportIdentity(ctx context.Context, cert *x509.Certificate, r *pb.RenewRequest) {
+func (s *Service) reportIdentity(ctx context.Context, cert *x509.Certificate, r *pb.RenewRequest) {
 	id := identityOf(cert, "")
 	if join.ValidID(r.TokenId) {
 		id.Token = r.TokenId
@@ -43,17 +43,17 @@ func (c *Coordinator) reportIdentity(ctx context.Context, cert *x509.Certificate
 	if join.ValidID(r.SpareTokenId) {
 		id.Spare = []string{r.SpareTokenId}
 	}
-	if c.fsm.knows(id) || c.leaderAddress() == "" {
+	if s.knows(id) || s.conf.Group.LeaderAddress() == "" {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, identityTimeout)
 	defer cancel()
-	conn, err := c.conns.get(c.leaderAddress())
+	conn, err := s.conf.Dial(s.conf.Group.LeaderAddress())
 	if err == nil {
 		_, err = pb.NewIdentitiesClient(conn).RecordIdentity(ctx, &pb.RecordIdentityRequest{Identity: toIdentity(cluster.Standing{Identity: id})})
 	}
 	if err != nil {
-		c.log.Debug("could not record an identity; the next renewal tries again", zap.String("name", id.Name), zap.Error(err))
+		s.log.Debug("could not record an identity; the next renewal tries again", zap.String("name", id.Name), zap.Error(err))
 	}
 }
 
@@ -64,22 +64,22 @@ func (s *identities) RecordIdentity(ctx context.Context, r *pb.RecordIdentityReq
 		Name: m.GetName(), Role: m.GetRole(), Token: m.GetTokenId(), Spare: m.GetSpareTokenIds(),
 		Joined: m.GetJoined().AsTime(), Expires: m.GetExpires().AsTime(),
 	}
-	return &pb.RecordIdentityResponse{}, s.c.toStatus(s.c.putIdentity(id))
+	return &pb.RecordIdentityResponse{}, s.conf.Status(s.putIdentity(id))
 }
 
 // putIdentity commits an identity, unless it is known.
-func (c *Coordinator) putIdentity(id cluster.Identity) error {
-	if c.fsm.knows(id) {
+func (s *Service) putIdentity(id cluster.Identity) error {
+	if s.knows(id) {
 		return nil
 	}
-	_, err := c.propose(&cluster.PutIdentity{Identity: id})
+	_, err := s.conf.Propose(&cluster.PutIdentity{Identity: id})
 	return err
 }
 
 // ListIdentities lists the users and workers that have joined.
 func (s *identities) ListIdentities(context.Context, *pb.ListIdentitiesRequest) (*pb.ListIdentitiesResponse, error) {
 	out := &pb.ListIdentitiesResponse{}
-	for _, id := range s.c.fsm.clone().Identities() {
+	for _, id := range s.state().Identities() {
 		out.Identities = append(out.Identities, toIdentity(id))
 	}
 	return out, nil
@@ -93,8 +93,6 @@ func toIdentity(id cluster.Standing) *pb.Identity {
 }
 
 // knows reports whether the state has all that id says.
-func (f *fsm) knows(id cluster.Identity) bool {
-	f.mu.RLock()
-	defer f.mu.RUnlock()
-	return f.state.Knows(id)
+func (s *Service) knows(id cluster.Identity) bool {
+	return read(s, func(state *cluster.State) bool { return state.Knows(id) })
 }

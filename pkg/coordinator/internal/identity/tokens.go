@@ -1,4 +1,4 @@
-package coordinator
+package identity
 
 import (
 	"context"
@@ -24,12 +24,12 @@ const maxTokenLifetime = 10 * 365 * 24 * time.Hour
 // tokens implements the Tokens service. Its handlers run only on the leader.
 type tokens struct {
 	pb.UnimplementedTokensServer
-	c *Coordinator
+	*Service
 }
 
 // Create commits the hash of a token.
 func (s *tokens) Create(ctx context.Context, r *pb.CreateTokenRequest) (*pb.CreateTokenResponse, error) {
-	authority, err := s.c.authority()
+	authority, err := s.authority()
 	if err != nil {
 		return nil, err
 	}
@@ -37,14 +37,14 @@ func (s *tokens) Create(ctx context.Context, r *pb.CreateTokenRequest) (*pb.Crea
 		return nil, err
 	}
 	t := cluster.Token{
-		ID: r.Id, Hash: r.SecretSha256, Role: r.Role, User: r.User, CreatedBy: userOf(ctx).name,
-		Expires: s.c.conf.Faults.Now().Add(time.Duration(r.ValidSeconds) * time.Second).UTC().Round(0),
+		ID: r.Id, Hash: r.SecretSha256, Role: r.Role, User: r.User, CreatedBy: s.user(ctx),
+		Expires: s.conf.Now().Add(time.Duration(r.ValidSeconds) * time.Second).UTC().Round(0),
 	}
-	if err := s.c.putToken(t); err != nil {
-		return nil, s.c.toStatus(err)
+	if err := s.putToken(t); err != nil {
+		return nil, s.conf.Status(err)
 	}
-	s.c.log.Info("token created", zap.String("token_id", t.ID), zap.String("role", t.Role), zap.String("user", t.User), zap.String("by", t.CreatedBy))
-	return &pb.CreateTokenResponse{Token: toToken(t), Authority: authority.Fingerprint(), Coordinators: s.c.addresses()}, nil
+	s.log.Info("token created", zap.String("token_id", t.ID), zap.String("role", t.Role), zap.String("user", t.User), zap.String("by", t.CreatedBy))
+	return &pb.CreateTokenResponse{Token: toToken(t), Authority: authority.Fingerprint(), Coordinators: s.addresses()}, nil
 }
 
 func (s *tokens) check(r *pb.CreateTokenRequest) error {
@@ -64,8 +64,8 @@ func (s *tokens) check(r *pb.CreateTokenRequest) error {
 	case !join.ValidName(r.User):
 		return status.Errorf(codes.InvalidArgument, "a token of the role %s needs the name of its user: up to %d letters, digits and . _ @ -", r.Role, join.MaxName)
 	}
-	owner := s.c.machineNames()[strings.ToLower(r.User)]
-	if strings.EqualFold(r.User, tokenUser) {
+	owner := s.machineNames()[strings.ToLower(r.User)]
+	if strings.EqualFold(r.User, PageUser) {
 		owner = "the web UI"
 	}
 	if owner != "" {
@@ -77,7 +77,7 @@ func (s *tokens) check(r *pb.CreateTokenRequest) error {
 // List lists the tokens, without their hashes.
 func (s *tokens) List(context.Context, *pb.ListTokensRequest) (*pb.ListTokensResponse, error) {
 	out := &pb.ListTokensResponse{}
-	for _, t := range s.c.tokens() {
+	for _, t := range s.tokens() {
 		out.Tokens = append(out.Tokens, toToken(t))
 	}
 	return out, nil
@@ -85,29 +85,29 @@ func (s *tokens) List(context.Context, *pb.ListTokensRequest) (*pb.ListTokensRes
 
 // Revoke commits that a token is revoked.
 func (s *tokens) Revoke(ctx context.Context, r *pb.RevokeTokenRequest) (*pb.RevokeTokenResponse, error) {
-	t, ok := s.c.token(r.Id)
+	t, ok := s.token(r.Id)
 	if !ok {
 		return nil, status.Error(codes.NotFound, "no token has this id: `lockstep token list` lists them")
 	}
 	t.Revoked = true
-	if err := s.c.putToken(t); err != nil {
-		return nil, s.c.toStatus(err)
+	if err := s.putToken(t); err != nil {
+		return nil, s.conf.Status(err)
 	}
-	s.c.log.Info("token revoked", zap.String("token_id", t.ID), zap.String("by", userOf(ctx).name))
+	s.log.Info("token revoked", zap.String("token_id", t.ID), zap.String("by", s.user(ctx)))
 	return &pb.RevokeTokenResponse{}, nil
 }
 
 // revokeTokens revokes the tokens for which held is true, and returns the IDs of those that have not expired.
 // It includes former values of Config.Token, because an operator may set one again.
-func (c *Coordinator) revokeTokens(held func(cluster.Token) bool) (ids []string, err error) {
-	for _, t := range slices.Concat(c.tokens(), c.fsm.tokens()) {
-		expired := !t.Expires.IsZero() && c.conf.Faults.Now().After(t.Expires)
+func (s *Service) revokeTokens(held func(cluster.Token) bool) (ids []string, err error) {
+	for _, t := range slices.Concat(s.tokens(), read(s, (*cluster.State).Tokens)) {
+		expired := !t.Expires.IsZero() && s.conf.Now().After(t.Expires)
 		if expired || !held(t) || slices.Contains(ids, t.ID) {
 			continue
 		}
 		if ids = append(ids, t.ID); !t.Revoked {
 			t.Revoked = true
-			if err := c.putToken(t); err != nil {
+			if err := s.putToken(t); err != nil {
 				return nil, err
 			}
 		}
@@ -116,17 +116,17 @@ func (c *Coordinator) revokeTokens(held func(cluster.Token) bool) (ids []string,
 }
 
 // putToken commits a token or its revocation.
-func (c *Coordinator) putToken(t cluster.Token) error {
-	given, _ := join.ParseToken(c.conf.Token) // there may be none
-	_, err := c.propose(&cluster.PutToken{Token: t, Keep: given.ID})
+func (s *Service) putToken(t cluster.Token) error {
+	given, _ := join.ParseToken(s.conf.Token) // there may be none
+	_, err := s.conf.Propose(&cluster.PutToken{Token: t, Keep: given.ID})
 	return err
 }
 
 // tokens returns the tokens that count. Config.Token does so for as long as it is set. It enters the
 // state only when it is used or revoked.
-func (c *Coordinator) tokens() []cluster.Token {
-	given, err := join.ParseToken(c.conf.Token)
-	all := slices.DeleteFunc(slices.Clone(c.fsm.tokens()), func(t cluster.Token) bool {
+func (s *Service) tokens() []cluster.Token {
+	given, err := join.ParseToken(s.conf.Token)
+	all := slices.DeleteFunc(slices.Clone(read(s, (*cluster.State).Tokens)), func(t cluster.Token) bool {
 		return t.Expires.IsZero() && t.ID != given.ID && !t.Revoked
 	})
 	if err == nil && !slices.ContainsFunc(all, func(t cluster.Token) bool { return t.ID == given.ID }) {
@@ -135,8 +135,8 @@ func (c *Coordinator) tokens() []cluster.Token {
 	return all
 }
 
-func (c *Coordinator) token(id string) (cluster.Token, bool) {
-	for _, t := range c.tokens() {
+func (s *Service) token(id string) (cluster.Token, bool) {
+	for _, t := range s.tokens() {
 		if t.ID == id {
 			return t, true
 		}
@@ -146,11 +146,4 @@ func (c *Coordinator) token(id string) (cluster.Token, bool) {
 
 func toToken(t cluster.Token) *pb.Token {
 	return &pb.Token{Id: t.ID, Role: t.Role, User: t.User, CreatedBy: t.CreatedBy, Expires: toTime(t.Expires), Revoked: t.Revoked, Uses: t.Uses}
-}
-
-// tokens returns the tokens in the state, which the caller may read without a lock.
-func (f *fsm) tokens() []cluster.Token {
-	f.mu.RLock()
-	defer f.mu.RUnlock()
-	return f.state.Tokens()
 }

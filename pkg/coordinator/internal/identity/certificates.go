@@ -1,9 +1,8 @@
-package coordinator
+package identity
 
 import (
 	"context"
 	"crypto/tls"
-	"slices"
 	"time"
 
 	"go.uber.org/zap"
@@ -23,36 +22,36 @@ import (
 // secure.RevocationList, and workers get them with the messages of their sessions.
 type certificates struct {
 	pb.UnimplementedCertificatesServer
-	c *Coordinator
+	*Service
 }
 
 // Revoke commits a revocation, unless it would cut off a coordinator. The tokens go first, so that the owner of
 // the name cannot join in between.
 func (s *certificates) Revoke(ctx context.Context, r *pb.RevokeRequest) (*pb.RevokeResponse, error) {
-	if !s.c.conf.Security.Enabled() {
+	if !s.conf.Security.Enabled() {
 		return nil, status.Error(codes.FailedPrecondition, "this cluster does not use TLS, so it has no certificates to revoke")
 	}
 	if r.Name == "" || len(r.Name)+len(r.KeepSerial) > raftnode.MaxName {
 		return nil, status.Error(codes.InvalidArgument, "give the name that the certificate was issued to")
 	}
-	for id, address := range s.c.raft.Members() {
-		if s.cutsOff(ctx, secure.Revocation{Name: r.Name, At: s.c.conf.Faults.Now(), KeepSerial: r.KeepSerial}, id, address) {
+	for id, address := range s.conf.Group.Members() {
+		if s.cutsOff(ctx, secure.Revocation{Name: r.Name, At: s.conf.Now(), KeepSerial: r.KeepSerial}, id, address) {
 			return nil, status.Errorf(codes.FailedPrecondition, "coordinator %s uses a certificate of %s: install a new one there and name it with --keep-cert, "+
 				"or run `lockstep cluster remove %s` first", id, r.Name, id)
 		}
 	}
-	held := s.c.fsm.clone().HeldBy(r.Name)
-	tokens, err := s.c.revokeTokens(held)
+	held := s.state().HeldBy(r.Name)
+	tokens, err := s.revokeTokens(held)
 	if err == nil {
-		_, err = s.c.propose(&cluster.Revoke{Name: r.Name, KeepSerial: r.KeepSerial})
+		_, err = s.conf.Propose(&cluster.Revoke{Name: r.Name, KeepSerial: r.KeepSerial})
 	}
 	if err == nil {
-		tokens, err = s.c.revokeTokens(held) // an administrator could create more until now
+		tokens, err = s.revokeTokens(held) // an administrator could create more until now
 	}
 	if err != nil {
-		return nil, s.c.toStatus(err)
+		return nil, s.conf.Status(err)
 	}
-	s.c.log.Info("certificates revoked", zap.String("name", r.Name), zap.String("kept", r.KeepSerial), zap.Strings("token_ids", tokens), zap.String("by", userOf(ctx).name))
+	s.log.Info("certificates revoked", zap.String("name", r.Name), zap.String("kept", r.KeepSerial), zap.Strings("token_ids", tokens), zap.String("by", s.user(ctx)))
 	// Certificates record whole seconds, and one that is issued after this call must be valid.
 	_ = ctxtime.Sleep(ctx, time.Second)
 	return &pb.RevokeResponse{TokenIds: tokens}, nil
@@ -63,7 +62,7 @@ func (s *certificates) Revoke(ctx context.Context, r *pb.RevokeRequest) (*pb.Rev
 func (s *certificates) cutsOff(ctx context.Context, r secure.Revocation, id, address string) bool {
 	ctx, cancel := context.WithTimeout(ctx, raftnode.RPCTimeout)
 	defer cancel()
-	conn, err := s.c.raft.Dial(ctx, address)
+	conn, err := s.conf.Group.Dial(ctx, address)
 	if err != nil {
 		return id == r.Name && r.KeepSerial == ""
 	}
@@ -73,7 +72,7 @@ func (s *certificates) cutsOff(ctx context.Context, r secure.Revocation, id, add
 
 // ListRevocations lists the committed revocations.
 func (s *certificates) ListRevocations(context.Context, *pb.ListRevocationsRequest) (*pb.ListRevocationsResponse, error) {
-	return &pb.ListRevocationsResponse{Revocations: toRevocations(s.c.fsm.revocations())}, nil
+	return &pb.ListRevocationsResponse{Revocations: toRevocations(read(s.Service, (*cluster.State).Revocations))}, nil
 }
 
 func toRevocations(all []cluster.Revocation) (out []*pb.Revocation) {
@@ -84,38 +83,9 @@ func toRevocations(all []cluster.Revocation) (out []*pb.Revocation) {
 }
 
 // revocations returns the revocations that this node has applied.
-func (c *Coordinator) revocations() (all []secure.Revocation) {
-	for _, r := range c.fsm.revocations() {
+func (s *Service) revocations() (all []secure.Revocation) {
+	for _, r := range read(s, (*cluster.State).Revocations) {
 		all = append(all, secure.Revocation(r))
 	}
 	return all
-}
-
-// enforceRevocations keeps this node's list up to date until ctx ends.
-func (c *Coordinator) enforceRevocations(ctx context.Context) error {
-	for c.revoked != nil && ctx.Err() == nil {
-		changed := c.fsm.changed.next()
-		if err := c.revoked.Add(c.revocations()); err != nil {
-			c.log.Warn("could not save the revoked certificates", zap.Error(err))
-		}
-		select {
-		case <-changed:
-		case <-ctx.Done():
-		}
-	}
-	return nil
-}
-
-// revocationStream is a worker's session that carries the revocations whenever they have changed.
-type revocationStream struct {
-	pb.Sessions_ConnectServer
-	fsm  *fsm
-	sent []cluster.Revocation
-}
-
-func (s *revocationStream) Send(m *pb.ConnectResponse) error {
-	if all := s.fsm.revocations(); !slices.Equal(all, s.sent) {
-		s.sent, m = all, &pb.ConnectResponse{Message: m.Message, Revocations: toRevocations(all)}
-	}
-	return s.Sessions_ConnectServer.Send(m)
 }

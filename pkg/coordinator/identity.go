@@ -1,0 +1,35 @@
+package coordinator
+
+import (
+	"context"
+	"crypto/x509"
+
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/identity"
+)
+
+// identity returns the settings for certificates and tokens. c must have its defaults.
+func (c Config) identity() identity.Settings {
+	return identity.Settings{ID: c.ID, Advertise: c.Advertise, DataDir: c.DataDir, HTTPHosts: c.HTTPHosts,
+		Authority: c.Authority, Token: c.Token, Security: c.Security, Now: c.Faults.Now}
+}
+
+// openIdentity opens the part of this node that knows who belongs to the cluster.
+func (c *Coordinator) openIdentity() (*identity.Service, error) {
+	return identity.Open(identity.Config{
+		Settings: c.conf.identity(), Log: c.log, Revoked: c.revoked, Group: c.raft, Saved: c.raft.Variables(),
+		Read: c.fsm.read, Changed: c.fsm.changed.next, Propose: c.propose, Status: c.toStatus, Dial: c.conns.get,
+		Caller: func(ctx context.Context) (string, *x509.Certificate) { return userOf(ctx).name, certifiedOf(ctx).cert },
+		Workers: func() (names []string) {
+			if l := c.leading.Load(); l != nil {
+				l.mu.Lock()
+				defer l.mu.Unlock()
+				for id, s := range l.sessions {
+					if s.connected {
+						names = append(names, id)
+					}
+				}
+			}
+			return names
+		},
+	})
+}

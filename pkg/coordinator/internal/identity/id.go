@@ -1,0 +1,96 @@
+package identity
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"crypto/x509"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/lockstep-ml/lockstep/internal/transport/join"
+	"github.com/lockstep-ml/lockstep/internal/transport/secure"
+	"github.com/lockstep-ml/lockstep/pkg/cluster"
+)
+
+const (
+	// idsKey names the variable with the ids. Without a leader, Raft does not apply the log that has them.
+	idsKey = "cluster"
+	// idLength is the number of base32 digits in an id.
+	idLength = 16
+	// idTimeout is how long a call waits for a new node to learn the id.
+	idTimeout = 5 * time.Second
+)
+
+func (s *Service) ids() cluster.IDs {
+	if ids := read(s, (*cluster.State).IDs); len(ids) > 0 {
+		return ids
+	}
+	return s.saved
+}
+
+// ClusterID returns the id of the cluster, or "" while this node does not know it.
+func (s *Service) ClusterID() string { return s.ids().Own() }
+
+// EnsureID gives the cluster an id unless it has one. A new leader calls it before it answers anybody.
+func (s *Service) EnsureID() (err error) {
+	if len(read(s, (*cluster.State).IDs)) == 0 {
+		_, err = s.conf.Propose(&cluster.SetID{ID: cmp.Or(s.saved.Own(), strings.ToLower(rand.Text()[:idLength]))})
+	}
+	return err
+}
+
+// Admit returns an error if the owner of a certificate, which may be nil, has joined another cluster. Its code is
+// Unavailable, so clients of all releases go on to their other coordinators.
+func (s *Service) Admit(ctx context.Context, cert *x509.Certificate) error {
+	if cert == nil || secure.ClusterOf(cert) == "" {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, idTimeout)
+	defer cancel()
+	for changed := s.conf.Changed(); s.ClusterID() == ""; changed = s.conf.Changed() {
+		if why := s.conf.Group.NotMember(); why != "" {
+			return status.Error(codes.Unavailable, why)
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return status.Errorf(codes.Unavailable, "no leader for %s: a quorum of the coordinators must be running, with the same release", idTimeout)
+		}
+	}
+	if joined := secure.ClusterOf(cert); !s.ids().Admit(joined) {
+		return status.Errorf(codes.Unavailable, "%v: %s has joined cluster %s, and this is %s; an administrator can restore a backup of the former here; "+
+			"otherwise run `lockstep leave`, and join with a token", join.ErrOtherCluster, cert.Subject.CommonName, joined, s.ClusterID())
+	}
+	// The restore that lets the cluster admit a certificate may also revoke it, before Run has closed its connection.
+	if slices.ContainsFunc(s.revocations(), func(r secure.Revocation) bool { return r.Covers(cert) }) {
+		return status.Error(codes.Unavailable, secure.ErrRevoked.Error())
+	}
+	return nil
+}
+
+// Claimed notes that the coordinator at an address, of another cluster, expects a member at that of this node. If it has the
+// same authority, and this node is alone and was never used, the node has lost its data and has bootstrapped a
+// cluster by mistake. Run then ends.
+func (s *Service) Claimed(by string) {
+	if !s.conf.Security.Enabled() || len(s.conf.Group.Members()) > 1 {
+		return
+	}
+	if state := s.state(); len(state.IDs()) == 1 && len(state.Jobs())+len(state.Searches())+len(state.DataSets()) == 0 {
+		select {
+		case s.claimed <- by:
+		default:
+		}
+	}
+}
+
+func (s *Service) reinstalled(by string) error {
+	return fmt.Errorf("the cluster at %s has a coordinator at %s, whose data are not in %s: remove that one there with `lockstep cluster remove`, "+
+		"and start this one with --join %[1]s (a daemon: --join, --peers and an empty --data-dir). To start a new cluster instead, stop the coordinators of that one",
+		by, s.conf.Advertise, s.conf.DataDir)
+}
