@@ -59,6 +59,7 @@ type Coordinator struct {
 	scrape  http.Handler // answers Prometheus
 	health  *health.Server
 	conns   *connPool
+	forward *forwarder
 	leading atomic.Pointer[leader] // nil while this node does not lead
 	leaders atomic.Int64           // see observe
 
@@ -201,6 +202,8 @@ func (c *Coordinator) connectToSelf(listener string) error {
 }
 
 func (c *Coordinator) openServer() {
+	c.forward = &forwarder{id: c.conf.ID, address: c.conf.Advertise, dataDir: c.conf.DataDir, raft: c.raft, conns: c.conns,
+		leads: func() bool { return c.leading.Load() != nil }, stopping: c.stopping}
 	c.server = grpc.NewServer(
 		grpc.MaxRecvMsgSize(maxMessage),
 		// With windows of fixed size, gRPC sends no ping after each heartbeat of a worker.
@@ -211,8 +214,8 @@ func (c *Coordinator) openServer() {
 		grpc.KeepaliveParams(keepalive.ServerParameters{Time: keepaliveEvery, Timeout: max(slowlink.Time(window), c.conf.WorkerTTL)}),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: time.Second, PermitWithoutStream: true}),
 		grpc.Creds(newCallers()),
-		grpc.ChainUnaryInterceptor(gate{c.identity}.unary, c.forwardUnary),
-		grpc.ChainStreamInterceptor(gate{c.identity}.stream, c.forwardStream),
+		grpc.ChainUnaryInterceptor(gate{c.identity}.unary, c.forward.unary),
+		grpc.ChainStreamInterceptor(gate{c.identity}.stream, c.forward.stream),
 	)
 	c.health = health.NewServer()
 	grpc_health_v1.RegisterHealthServer(c.server, c.health)
@@ -228,7 +231,7 @@ func (c *Coordinator) openServer() {
 	c.files.Register(c.server)
 	pb.RegisterTunnelsServer(c.server, c.tunnels)
 	c.identity.Register(c.server)
-	c.joiners = c.identity.JoinServer(c.forwardUnary)
+	c.joiners = c.identity.JoinServer(c.forward.unary)
 	reflection.Register(c.server)
 	c.webUI = newWebUI(c)
 }

@@ -47,7 +47,7 @@ func testForwardedCallEndsWithTheLeadership(t *testing.T) {
 	g.leader()
 	c := g.nodes["c1"].c
 	began := time.Now()
-	err := c.whileLeads(g.ctx(), "127.0.0.1:1", func(ctx context.Context) error {
+	err := c.forward.whileLeads(g.ctx(), "127.0.0.1:1", func(ctx context.Context) error {
 		<-ctx.Done()
 		return ctx.Err()
 	})
@@ -55,7 +55,7 @@ func testForwardedCallEndsWithTheLeadership(t *testing.T) {
 		t.Errorf("got %v after %s", err, time.Since(began))
 	}
 	failed := errors.New("failed")
-	if err := c.whileLeads(g.ctx(), g.peers["c1"], func(context.Context) error { return failed }); err != failed {
+	if err := c.forward.whileLeads(g.ctx(), g.peers["c1"], func(context.Context) error { return failed }); err != failed {
 		t.Errorf("got %v", err)
 	}
 }

@@ -18,9 +18,9 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/reflect/protoregistry"
 
-	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
-
 	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/raftnode"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
 const (
@@ -31,41 +31,55 @@ const (
 	forwardedKey = "lockstep-forwarded"
 )
 
+// forwarder takes calls to the leader.
+type forwarder struct {
+	id, address, dataDir string // of this node
+	raft                 *raftnode.Node
+	conns                *connPool
+	leads                func() bool // this node answers as the leader
+	stopping             context.Context
+}
+
+// unavailable returns a status with the leader's address in its details.
+func (f *forwarder) unavailable(message string) error {
+	return redirect(codes.Unavailable, message, &pb.NotLeader{LeaderAddress: f.raft.LeaderAddress()})
+}
+
 // route returns the connection to the leader, which must answer a call of Jobs, or nil
 // if this node leads. If there is no leader, it waits for one until the deadline.
-func (c *Coordinator) route(ctx context.Context, deadline time.Time) (*grpc.ClientConn, error) {
+func (f *forwarder) route(ctx context.Context, deadline time.Time) (*grpc.ClientConn, error) {
 	again := time.NewTicker(pollEvery)
 	defer again.Stop()
 	for {
-		if c.leading.Load() != nil {
+		if f.leads() {
 			return nil, nil
 		}
 		md, _ := metadata.FromIncomingContext(ctx)
 		if len(md.Get(forwardedKey)) > 0 {
-			return nil, c.notLeader(codes.Unavailable, "coordinator "+c.conf.ID+" no longer leads")
+			return nil, f.unavailable("coordinator " + f.id + " no longer leads")
 		}
-		if a := c.leaderAddress(); a != "" && a != c.conf.Advertise {
-			return c.conns.get(a)
+		if a := f.raft.LeaderAddress(); a != "" && a != f.address {
+			return f.conns.get(a)
 		}
 		if time.Now().After(deadline) {
-			return nil, redirect(codes.Unavailable, c.leaderless(), &pb.NotLeader{None: true})
+			return nil, redirect(codes.Unavailable, f.leaderless(), &pb.NotLeader{None: true})
 		}
 		select {
 		case <-again.C:
 		case <-ctx.Done():
 			return nil, status.FromContextError(ctx.Err()).Err()
-		case <-c.stopping.Done():
-			return nil, c.notLeader(codes.Unavailable, "coordinator "+c.conf.ID+" is stopping")
+		case <-f.stopping.Done():
+			return nil, f.unavailable("coordinator " + f.id + " is stopping")
 		}
 	}
 }
 
 // leaderless explains why there is no leader, as far as this node knows.
-func (c *Coordinator) leaderless() string {
-	if err := c.raft.WriteError(); err != nil {
-		return fmt.Sprintf("coordinator %s cannot write its log: free space in %s, and it will continue: %v", c.conf.ID, c.conf.DataDir, err)
+func (f *forwarder) leaderless() string {
+	if err := f.raft.WriteError(); err != nil {
+		return fmt.Sprintf("coordinator %s cannot write its log: free space in %s, and it will continue: %v", f.id, f.dataDir, err)
 	}
-	return fmt.Sprintf("no leader for %s: a quorum of the %d coordinators must be running, reach each other and have disk space", leaderTimeout, len(c.raft.Voters()))
+	return fmt.Sprintf("no leader for %s: a quorum of the %d coordinators must be running, reach each other and have disk space", leaderTimeout, len(f.raft.Voters()))
 }
 
 // forwards reports whether the leader must answer calls of this method.
@@ -82,15 +96,15 @@ func forwards(method string) bool {
 		strings.HasPrefix(method, "/"+pb.Group_ServiceDesc.ServiceName+"/") && method != pb.Group_State_FullMethodName
 }
 
-// forwardUnary answers a call or forwards it to the leader. Calls of Jobs may be
+// unary answers a call or forwards it to the leader. Calls of Jobs may be
 // repeated, so if the leader fails before it answers, the call goes to the next one.
 // After a call that lasted longer than leaderTimeout, a new wait for a leader begins.
-func (c *Coordinator) forwardUnary(ctx context.Context, req any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (any, error) {
+func (f *forwarder) unary(ctx context.Context, req any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (any, error) {
 	if !forwards(info.FullMethod) {
 		return handler(ctx, req)
 	}
-	if why := c.raft.NotMember(); why != "" {
-		return nil, c.notLeader(codes.Unavailable, why)
+	if why := f.raft.NotMember(); why != "" {
+		return nil, f.unavailable(why)
 	}
 	if r, ok := req.(*pb.SubmitRequest); ok && r.RequestId == "" {
 		r.RequestId = rand.Text()
@@ -101,11 +115,11 @@ func (c *Coordinator) forwardUnary(ctx context.Context, req any, info *grpc.Unar
 	deadline := time.Now().Add(leaderTimeout)
 	for {
 		began := time.Now()
-		answer, err := c.answer(ctx, req, info.FullMethod, handler, deadline)
+		answer, err := f.answer(ctx, req, info.FullMethod, handler, deadline)
 		if routed := time.Now(); routed.Sub(began) > leaderTimeout+time.Second { // longer than route waits
 			deadline = routed.Add(leaderTimeout)
 		}
-		if status.Code(err) != codes.Unavailable || time.Now().After(deadline) || ctx.Err() != nil || c.stopping.Err() != nil {
+		if status.Code(err) != codes.Unavailable || time.Now().After(deadline) || ctx.Err() != nil || f.stopping.Err() != nil {
 			return answer, err
 		}
 		if md, _ := metadata.FromIncomingContext(ctx); len(md.Get(forwardedKey)) > 0 {
@@ -117,8 +131,8 @@ func (c *Coordinator) forwardUnary(ctx context.Context, req any, info *grpc.Unar
 	}
 }
 
-func (c *Coordinator) answer(ctx context.Context, req any, method string, handler grpc.UnaryHandler, deadline time.Time) (any, error) {
-	conn, err := c.route(ctx, deadline)
+func (f *forwarder) answer(ctx context.Context, req any, method string, handler grpc.UnaryHandler, deadline time.Time) (any, error) {
+	conn, err := f.route(ctx, deadline)
 	if err != nil {
 		return nil, err
 	}
@@ -129,52 +143,52 @@ func (c *Coordinator) answer(ctx context.Context, req any, method string, handle
 	if err != nil {
 		return nil, err
 	}
-	return reply, c.whileLeads(ctx, conn.Target(), func(ctx context.Context) error { return conn.Invoke(outgoing(ctx), method, req, reply) })
+	return reply, f.whileLeads(ctx, conn.Target(), func(ctx context.Context) error { return conn.Invoke(outgoing(ctx), method, req, reply) })
 }
 
-// whileLeads calls f, and cancels it when another node than the one at address becomes
+// whileLeads runs call, and cancels it when another node than the one at address becomes
 // the leader. The old leader may hang, which would otherwise go unnoticed for long.
-func (c *Coordinator) whileLeads(ctx context.Context, address string, f func(context.Context) error) error {
+func (f *forwarder) whileLeads(ctx context.Context, address string, call func(context.Context) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	var watch sync.WaitGroup
 	watch.Go(func() {
 		for ctxtime.Sleep(ctx, watchEvery) == nil {
-			if a := c.leaderAddress(); a != "" && a != address {
+			if a := f.raft.LeaderAddress(); a != "" && a != address {
 				cancel(errNotLeading)
 			}
 		}
 	})
-	err := f(ctx)
+	err := call(ctx)
 	if err != nil && errors.Is(context.Cause(ctx), errNotLeading) {
-		err = c.notLeader(codes.Unavailable, "the leader changed")
+		err = f.unavailable("the leader changed")
 	}
 	cancel(nil)
 	watch.Wait()
 	return err
 }
 
-// forwardStream does the same for calls that answer with a stream. If a stream breaks
+// stream does the same for calls that answer with a stream. If a stream breaks
 // off, the caller must repeat the call, because only the caller knows how far it got.
-func (c *Coordinator) forwardStream(srv any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler) error {
+func (f *forwarder) stream(srv any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler) error {
 	if !forwards(info.FullMethod) {
 		return handler(srv, stream)
 	}
-	if why := c.raft.NotMember(); why != "" {
-		return c.notLeader(codes.Unavailable, why)
+	if why := f.raft.NotMember(); why != "" {
+		return f.unavailable(why)
 	}
 	ctx, cancel := context.WithCancel(stream.Context())
 	defer cancel()
-	defer context.AfterFunc(c.stopping, cancel)()
-	conn, err := c.route(ctx, time.Now().Add(leaderTimeout))
+	defer context.AfterFunc(f.stopping, cancel)()
+	conn, err := f.route(ctx, time.Now().Add(leaderTimeout))
 	if err != nil {
 		return err
 	}
 	if conn == nil {
 		return handler(srv, stream)
 	}
-	err = c.whileLeads(ctx, conn.Target(), func(ctx context.Context) error { return relay(ctx, stream, conn, info.FullMethod) })
-	if err != nil && c.stopping.Err() != nil {
-		return c.notLeader(codes.Unavailable, "coordinator "+c.conf.ID+" is stopping")
+	err = f.whileLeads(ctx, conn.Target(), func(ctx context.Context) error { return relay(ctx, stream, conn, info.FullMethod) })
+	if err != nil && f.stopping.Err() != nil {
+		return f.unavailable("coordinator " + f.id + " is stopping")
 	}
 	return err
 }
