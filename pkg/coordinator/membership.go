@@ -38,7 +38,7 @@ type admin struct {
 // State describes this node.
 func (a *admin) State(_ context.Context, r *pb.StateRequest) (*pb.StateResponse, error) {
 	out := &pb.StateResponse{
-		Id: a.c.conf.ID, Version: buildinfo.Version(), Edition: buildinfo.Edition,
+		Id: a.c.conf.ID, ClusterId: a.c.identity.ClusterID(), Version: buildinfo.Version(), Edition: buildinfo.Edition,
 		Applied: a.c.raft.AppliedIndex(), CertificateEnds: toTime(a.c.conf.Security.Ends()), Addresses: a.c.raft.Members(),
 		LogVersion: buildinfo.LogVersion, Disk: a.c.conf.disk(), StoreAvailableBytes: int64(a.c.files.Room()), Backlog: a.c.files.Backlog(),
 	}
@@ -69,9 +69,6 @@ func (a *admin) Add(ctx context.Context, r *pb.AddRequest) (*pb.AddResponse, err
 		return nil, status.Errorf(codes.InvalidArgument, "coordinator %q at %q: give a short name and host:port", r.Id, r.Address)
 	}
 	known := a.c.raft.Members()
-	if old, ok := a.c.conf.Peers[r.Id]; ok && old != r.Address {
-		return nil, status.Errorf(codes.FailedPrecondition, "%s is the name of a coordinator at %s: choose another name", r.Id, old)
-	}
 	if old, ok := known[r.Id]; ok && old != r.Address {
 		return nil, status.Errorf(codes.FailedPrecondition, "%s is already a coordinator, at %s: choose another name", r.Id, old)
 	}
@@ -89,7 +86,7 @@ func (a *admin) Add(ctx context.Context, r *pb.AddRequest) (*pb.AddResponse, err
 		if member {
 			return nil, status.Errorf(codes.DeadlineExceeded, "%s is a member, but did not copy the state: %v", r.Id, err)
 		}
-		if err := a.c.raft.RemoveServer(id, 0, changeTimeout).Error(); err != nil {
+		if err := a.c.raft.Remove(r.Id, changeTimeout); err != nil {
 			a.c.log.Warn("cannot remove a coordinator that did not join", zap.String("coordinator", r.Id), zap.Error(err))
 		}
 		return nil, status.Errorf(codes.DeadlineExceeded, "%s did not copy the state, so it is not a member: %v", r.Id, err)
@@ -116,7 +113,7 @@ func (a *admin) checkJoiner(ctx context.Context, r *pb.AddRequest, known raftnod
 		return status.Errorf(codes.FailedPrecondition, "the coordinator at %s is called %s, not %s", r.Address, state.Id, r.Id)
 	case state.Edition != buildinfo.Edition:
 		return status.Errorf(codes.FailedPrecondition, "%s has edition %d, this cluster has %d: install the same build", r.Id, state.Edition, buildinfo.Edition)
-	case len(state.Members) > 0 && known[r.Id] == "":
+	case len(state.Members) > 0 && known[r.Id] == "", a.c.identity.Foreign(state.ClusterId):
 		return status.Errorf(codes.FailedPrecondition, "%s belongs to a group of its own (%s): start it with --join and a new --data-dir", r.Id, strings.Join(state.Members, ", "))
 	}
 	return nil
@@ -134,7 +131,7 @@ func (c *Coordinator) stateOf(ctx context.Context, address string) (*pb.StateRes
 
 // membersAt is raftnode.Network.MembersAt.
 func (c *Coordinator) membersAt(ctx context.Context, id, address string) raftnode.Peers {
-	if state, err := c.stateOf(ctx, address); err == nil && state.Id == id && len(state.Members) > 0 {
+	if state, err := c.stateOf(ctx, address); err == nil && state.Id == id && len(state.Members) > 0 && !c.identity.Foreign(state.ClusterId) {
 		return state.Addresses
 	}
 	return nil
@@ -188,7 +185,7 @@ func (a *admin) Remove(ctx context.Context, r *pb.RemoveRequest) (*pb.RemoveResp
 	if err := a.c.files.Evacuate(ctx, r.Id); err != nil {
 		return nil, err
 	}
-	if err := a.c.raft.RemoveServer(raft.ServerID(r.Id), 0, changeTimeout).Error(); err != nil {
+	if err := a.c.raft.Remove(r.Id, changeTimeout); err != nil {
 		return nil, a.c.toStatus(fmt.Errorf("%w: %w", errNotLeading, err))
 	}
 	a.c.log.Info("coordinator removed", zap.String("coordinator", r.Id))

@@ -29,7 +29,7 @@ func (s *jobs) Nodes(ctx context.Context, _ *pb.NodesRequest) (*pb.NodesResponse
 	if err != nil {
 		return nil, err
 	}
-	return &pb.NodesResponse{Coordinators: s.c.coordinators(ctx), Workers: l.workers()}, nil
+	return &pb.NodesResponse{ClusterId: s.c.identity.ClusterID(), Coordinators: s.c.coordinators(ctx), Workers: l.workers()}, nil
 }
 
 // coordinators lists the nodes of the group. It checks concurrently which are alive.
@@ -73,13 +73,15 @@ func (c *Coordinator) ask(ctx context.Context, node *pb.Coordinator) {
 		case status.Code(err) == codes.Unimplemented:
 			node.Alive, node.Trouble = true, "it runs an older release"
 			return
+		case err == nil && state.Id != node.Id: // another one has its address now
+			return
 		case err == nil && state.Edition != buildinfo.Edition:
 			node.Trouble = fmt.Sprintf("it has edition %d, the leader has %d", state.Edition, buildinfo.Edition)
 		case err == nil && state.LogVersion != buildinfo.LogVersion:
 			node.Trouble = fmt.Sprintf("it runs release %s, which cannot form a group with %s: upgrade all coordinators", state.Version, buildinfo.Version())
 		case err == nil && state.Failure != "":
 			node.Trouble = "it cannot write its log: " + state.Failure
-		case err == nil && len(state.Members) > 0 && !slices.Contains(state.Members, c.conf.ID):
+		case err == nil && len(state.Members) > 0 && !slices.Contains(state.Members, c.conf.ID), c.identity.Foreign(state.GetClusterId()):
 			node.Trouble = "it belongs to another group: stop it, and add it again with a new --data-dir"
 		case err == nil && state.Applied < target:
 			node.Trouble = fmt.Sprintf("it lacks %d log entries; its own log says why", target-state.Applied)

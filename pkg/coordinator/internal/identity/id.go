@@ -37,6 +37,11 @@ func (s *Service) ids() cluster.IDs {
 // ClusterID returns the id of the cluster, or "" while this node does not know it.
 func (s *Service) ClusterID() string { return s.ids().Own() }
 
+// Foreign reports whether id is known to be that of another cluster.
+func (s *Service) Foreign(id string) bool {
+	return id != "" && s.ClusterID() != "" && id != s.ClusterID()
+}
+
 // EnsureID gives the cluster an id unless it has one. A new leader calls it before it answers anybody.
 func (s *Service) EnsureID() (err error) {
 	if len(read(s, (*cluster.State).IDs)) == 0 {
