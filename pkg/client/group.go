@@ -32,7 +32,7 @@ func (c *Client) RemoveCoordinator(ctx context.Context, id string) error {
 // Backup returns the state of the coordinators, for Restore, and the number of its jobs.
 func (c *Client) Backup(ctx context.Context) (state []byte, jobs int64, err error) {
 	err = c.manage(ctx, func(ctx context.Context, g pb.GroupClient) error {
-		stream, err := g.Backup(ctx, &pb.BackupRequest{})
+		stream, err := g.Backup(ctx, &pb.BackupRequest{IgnoresUnknownFields: true})
 		if err != nil {
 			return err
 		}

@@ -11,7 +11,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/filestore"
+	"github.com/lockstep-ml/lockstep/internal/storage/backupfile"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -19,12 +19,12 @@ import (
 const backupPart = 64 << 10
 
 // Backup sends the state.
-func (a *admin) Backup(_ *pb.BackupRequest, stream grpc.ServerStreamingServer[pb.BackupResponse]) error {
+func (a *admin) Backup(r *pb.BackupRequest, stream grpc.ServerStreamingServer[pb.BackupResponse]) error {
 	if _, err := a.jobs.leader(); err != nil {
 		return err
 	}
 	state := a.c.fsm.clone()
-	packed, err := a.c.files.Backup(state)
+	packed, err := a.c.files.Backup(stream.Context(), state, !r.IgnoresUnknownFields)
 	if err != nil {
 		return a.c.toStatus(err)
 	}
@@ -53,11 +53,11 @@ func (a *admin) Restore(stream grpc.ClientStreamingServer[pb.RestoreRequest, pb.
 		if err != nil {
 			return err
 		}
-		if packed = append(packed, m.State...); len(packed) > filestore.MaxBackupBytes {
-			return status.Errorf(codes.InvalidArgument, "the backup is larger than %d bytes", int64(filestore.MaxBackupBytes))
+		if packed = append(packed, m.State...); len(packed) > backupfile.MaxBytes {
+			return status.Errorf(codes.InvalidArgument, "the backup is larger than %d bytes", int64(backupfile.MaxBytes))
 		}
 	}
-	state, err := filestore.Unpack(packed)
+	state, err := a.c.files.Unpack(stream.Context(), packed)
 	if err != nil {
 		return status.Errorf(codes.InvalidArgument, "the backup cannot be read: %v", err)
 	}

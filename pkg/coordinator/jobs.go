@@ -242,6 +242,9 @@ func (s *jobs) Resume(ctx context.Context, r *pb.ResumeRequest) (*pb.ResumeRespo
 	if err != nil {
 		return nil, s.c.toStatus(err)
 	}
+	if err := s.c.files.EnsureRoomToResume(j); err != nil {
+		return nil, s.c.toStatus(err)
+	}
 	if _, err := s.c.propose(v.Resume(j)); err != nil {
 		return nil, s.c.toStatus(err)
 	}

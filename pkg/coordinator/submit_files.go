@@ -75,7 +75,7 @@ func (c *Coordinator) receiveSent(ctx context.Context, r *pb.SubmitRequest, requ
 	if err := c.files.FetchOwn(ctx, r.DataRoot); err != nil {
 		return nil, err
 	}
-	copied, notes, err := c.files.CopiedLabels(r.DataRoot, dataset)
+	copied, notes, err := c.files.CopiedLabels(ctx, r.DataRoot, dataset)
 	if err != nil {
 		return nil, err
 	}

@@ -12,14 +12,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/job"
 )
 
-// A backup is the gzipped state of the coordinators or, with models, a ZIP archive of these files. Models that
-// are stored without their base are so in the backup too.
-const (
-	BackupState  = "state.json.gz"
-	BackupModels = "models/" // followed by the id of the job and modelSuffix
-	BackupBases  = "bases/"  // followed by the hex SHA-256 of a file of a base
-	ModelSuffix  = ".safetensors"
-)
+// ModelSuffix ends the name of a model file.
+const ModelSuffix = ".safetensors"
 
 // DefaultModel returns NAME.safetensors, or another name if that is the file that the job starts from.
 func DefaultModel(name string, spec *job.Spec, root string, warn io.Writer) string {

@@ -2,42 +2,44 @@ package filestore
 
 import (
 	"bytes"
-	"compress/gzip"
+	"context"
 	"errors"
-	"fmt"
-	"io"
 
+	"go.uber.org/zap"
+
+	"github.com/lockstep-ml/lockstep/internal/storage/backupfile"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 )
 
-// MaxBackupBytes bounds the state that Restore unpacks, so that a damaged file cannot fill the memory.
-const MaxBackupBytes = 4 << 30
-
-// Backup returns a snapshot of the state, packed by gzip, whose checksum reveals damage.
-func (s *Store) Backup(state *cluster.State) ([]byte, error) {
-	text, err := state.Snapshot()
-	if err != nil {
+// Backup returns a state, with the lists of files of its datasets; see backupfile.State.Pack.
+func (s *Store) Backup(ctx context.Context, state *cluster.State, forStrictReader bool) (_ []byte, err error) {
+	var saved backupfile.State
+	if saved.Snapshot, err = state.Snapshot(); err != nil {
 		return nil, err
 	}
-	var packed bytes.Buffer
-	w := gzip.NewWriter(&packed)
-	_, err = w.Write(text)
-	err = errors.Join(err, w.Close())
-	return packed.Bytes(), err
+	for _, d := range state.DataSets() { // any may get labels later
+		for _, v := range d.Versions {
+			if list, err := s.Blobs.FetchList(ctx, v.Root, s.sources(nil), 0); err == nil { // CopiedLabels allows for a lost one
+				saved.Lists = append(saved.Lists, list)
+			}
+		}
+	}
+	return saved.Pack(forStrictReader)
 }
 
-// Unpack reads what Backup returned.
-func Unpack(packed []byte) (*cluster.State, error) {
-	r, err := gzip.NewReader(bytes.NewReader(packed))
+// Unpack returns the state of a backup, and stores its lists of files. They may be evicted until the state names them.
+func (s *Store) Unpack(ctx context.Context, file []byte) (*cluster.State, error) {
+	saved, err := backupfile.Unpack(file)
 	if err != nil {
 		return nil, err
 	}
-	text, err := io.ReadAll(io.LimitReader(r, MaxBackupBytes+1))
-	if err != nil {
-		return nil, err
+	for _, list := range saved.Lists {
+		if list == nil {
+			return nil, errors.New("a list of files is null")
+		}
+		if _, err := s.Blobs.PutList(ctx, list.Root, list.Files); err != nil {
+			s.log.Warn("cannot restore the list of files of a dataset", zap.String("root", list.Root), zap.Error(err))
+		}
 	}
-	if len(text) > MaxBackupBytes {
-		return nil, fmt.Errorf("it is larger than %d bytes", int64(MaxBackupBytes))
-	}
-	return cluster.Restore(bytes.NewReader(text))
+	return cluster.Restore(bytes.NewReader(saved.Snapshot))
 }

@@ -1,6 +1,7 @@
 package filestore
 
 import (
+	"context"
 	"fmt"
 	"slices"
 
@@ -11,7 +12,7 @@ import (
 
 // CopiedLabels returns the labels of the named datasets that have a file of an upload, and a note for each. A user
 // who has a copy of a private file may send it without knowing, as `lockstep verify` does. The job's own dataset is left out.
-func (s *Store) CopiedLabels(upload, dataset string) (required string, notes []string, err error) {
+func (s *Store) CopiedLabels(ctx context.Context, upload, dataset string) (required string, notes []string, err error) {
 	var sent map[blobstore.File]bool
 	for _, d := range s.state().DataSets() {
 		own := slices.ContainsFunc(d.Versions, func(v cluster.DataVersion) bool { return cluster.DataRef(d.Name, v.Number) == dataset })
@@ -23,15 +24,33 @@ func (s *Store) CopiedLabels(upload, dataset string) (required string, notes []s
 				return "", nil, err
 			}
 		}
-		if slices.ContainsFunc(d.Versions, func(v cluster.DataVersion) bool {
-			files, _ := s.Blobs.Files(v.Root) // none if the dataset is lost
-			return slices.ContainsFunc(files, func(f blobstore.File) bool { return sent[f] })
-		}) {
-			required = labels.Union(required, d.Labels)
-			notes = append(notes, fmt.Sprintf("the job has a file of the dataset %s, so only workers with --label %s get it", d.Name, d.Labels))
+		if note := s.copiedFrom(ctx, d, sent); note != "" {
+			required, notes = labels.Union(required, d.Labels), append(notes, note)
 		}
 	}
 	return required, notes, nil
+}
+
+// copiedFrom returns a note if one of some files is in a dataset. If the list of a version is lost, as after restoring
+// a backup of an earlier release, any file counts whose size allows it.
+func (s *Store) copiedFrom(ctx context.Context, d *cluster.DataSet, sent map[blobstore.File]bool) (note string) {
+	for _, v := range d.Versions {
+		list, err := s.Blobs.FetchList(ctx, v.Root, s.sources(nil), 0)
+		if err == nil {
+			if slices.ContainsFunc(list.Files, func(e blobstore.Entry) bool { return sent[e.File] }) {
+				return fmt.Sprintf("the job has a file of the dataset %s, so only workers with --label %s get it", d.Name, d.Labels)
+			}
+			continue
+		}
+		for f, counts := range sent {
+			if counts && (f.Size == v.Bytes || f.Size < v.Bytes && v.Files > 1) {
+				note = fmt.Sprintf("warning: the job may have a file of the dataset %s, whose files the cluster has lost, so only workers with --label %s get it; "+
+					"if it has none, submit it again after `lockstep data add %s PATH` or `lockstep data remove %[1]s`", cluster.DataRef(d.Name, v.Number), d.Labels, d.Name)
+				break
+			}
+		}
+	}
+	return note
 }
 
 // filesOf returns the set of the files in a list that are not empty.

@@ -72,6 +72,15 @@ func (s *Store) EnsureRoom(op *cluster.Submit) error {
 		blobstore.ErrFull, blobstore.Bytes(own), s.conf.ID, blobstore.Bytes(max(own+promised-short, 0)), blobstore.Bytes(promised), s.whatToDelete())
 }
 
+// EnsureRoomToResume is EnsureRoom for a job that gave up its room when it failed or was cancelled.
+func (s *Store) EnsureRoomToResume(j *cluster.Job) error {
+	rest := j.ModelBytes - j.StoredBytes()
+	if !j.Phase.Ended() || j.Phase == cluster.Succeeded || rest <= 0 {
+		return nil
+	}
+	return s.EnsureRoom(&cluster.Submit{DataRoot: j.DataRoot, ModelBytes: rest, Base: j.Base})
+}
+
 // ensureQuorumRoom is EnsureRoom for a quorum, which must also keep the files of another list. The error is a gRPC status.
 func (s *Store) ensureQuorumRoom(ctx context.Context, op *cluster.Submit, list string) error {
 	own, promised := s.reserved(op)

@@ -1,0 +1,173 @@
+// Package backup saves the jobs and models of a cluster to a file, and restores them.
+//
+// A backup is the state of the coordinators (package backupfile) or, with models, a ZIP archive that has it. Models that
+// are stored without their base are so in the archive too.
+//
+// An archive holds every part of a model that can be read, from the cluster or else from the archive that it replaces.
+// Replacing a backup loses only the models of jobs that were deleted: if the old file has others that the new one
+// lacks, it is kept under another name.
+package backup
+
+import (
+	"archive/zip"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"time"
+
+	"google.golang.org/grpc/codes"
+
+	"github.com/lockstep-ml/lockstep/internal/app/display"
+	"github.com/lockstep-ml/lockstep/internal/app/outfile"
+	"github.com/lockstep-ml/lockstep/internal/base/suggest"
+	"github.com/lockstep-ml/lockstep/internal/storage/backupfile"
+	"github.com/lockstep-ml/lockstep/pkg/client"
+	"github.com/lockstep-ml/lockstep/pkg/cluster"
+)
+
+const (
+	stateName = "state.json.gz"
+	modelsDir = "models/"
+	basesDir  = "bases/" // followed by the hex SHA-256 of a file
+)
+
+func modelName(j backupfile.Job) string { return modelsDir + j.ID + outfile.ModelSuffix }
+
+func indexOf(state []byte) (backupfile.Index, error) {
+	saved, err := backupfile.Unpack(state)
+	if err != nil {
+		return backupfile.Index{}, err
+	}
+	return saved.Index()
+}
+
+// Save writes a backup. If the cluster has lost models, it writes the file and then returns an error that names them.
+func Save(ctx context.Context, c *client.Client, out io.Writer, path string, models bool) error {
+	if err := outfile.Check(path); err != nil {
+		return err
+	}
+	state, jobs, err := c.Backup(ctx)
+	if err != nil {
+		return err
+	}
+	a := &archive{client: c, old: openPrevious(path), sizes: map[string]int64{}, complete: map[string]bool{}}
+	defer a.old.close()
+	if a.index, err = indexOf(state); err != nil {
+		return err
+	}
+	err = outfile.Replace(path, func(w io.Writer) (err error) {
+		if models {
+			err = a.write(ctx, w, state)
+		} else {
+			_, err = w.Write(state)
+		}
+		if err != nil {
+			return err
+		}
+		return a.old.giveWay(a, out)
+	})
+	if err != nil {
+		return err
+	}
+	what := display.Plural(int(jobs), "job")
+	if models {
+		what += " and " + display.Plural(a.models, "model")
+	}
+	_, err = fmt.Fprintf(out, "saved %s to %s\n", what, path)
+	noteDatasets(ctx, c, out, "keep their files")
+	return errors.Join(append(a.problems, err)...)
+}
+
+// noteDatasets names the datasets of the cluster, whose files no backup has.
+func noteDatasets(ctx context.Context, c *client.Client, out io.Writer, remedy string) {
+	versions, _ := c.DataSets(ctx) // the command has succeeded anyway
+	var names []string
+	for _, v := range versions {
+		names = append(names, v.Name)
+	}
+	if names = slices.Compact(names); len(names) > 0 {
+		fmt.Fprintf(out, "the backup has only the names of the datasets (%s): %s\n", suggest.Shortened(names), remedy)
+	}
+}
+
+// archive writes a backup with models. One that is lost does not cost the others their backup.
+type archive struct {
+	client *client.Client
+	index  backupfile.Index
+	old    *previous
+	files  *zip.Writer
+
+	sizes    map[string]int64 // of the entries so far, by name
+	complete map[string]bool  // the hashes of the models of which it has all parts
+	models   int
+	problems []error
+	failed   error // the archive is unusable
+}
+
+func (a *archive) write(ctx context.Context, w io.Writer, state []byte) error {
+	a.files = zip.NewWriter(w)
+	_, a.failed = (&entry{archive: a, name: stateName}).Write(state)
+	for _, j := range a.index.Jobs {
+		if j.Phase == string(cluster.Succeeded) && a.failed == nil {
+			a.addModel(ctx, j)
+		}
+	}
+	return cmp.Or(a.failed, a.files.Close())
+}
+
+// addModel writes the model of a job as the coordinators store it. Without its base it prefers a self-contained copy.
+func (a *archive) addModel(ctx context.Context, j backupfile.Job) {
+	var lost error // why the cluster has not sent a part
+	add := func(name, sum string, download func(io.Writer) error) bool {
+		if a.sizes[name] > 0 || a.failed != nil {
+			return true
+		}
+		to := &entry{archive: a, name: name}
+		err := download(to)
+		if a.sizes[name] == 0 && refusedWith(err, codes.FailedPrecondition, codes.NotFound) {
+			lost, err = cmp.Or(lost, err), a.old.copy(to, name, sum)
+		}
+		a.failed = err
+		return a.sizes[name] > 0
+	}
+	hasBase := len(j.Base()) > 0
+	for _, b := range j.Base() {
+		hasBase = add(basesDir+b.SHA256, b.SHA256, func(w io.Writer) error { return a.client.DownloadBase(ctx, j.ID, b.SHA256, w) }) && hasBase
+	}
+	addDelta := func() bool {
+		return len(j.Base()) > 0 && add(modelName(j), j.Parts[0].SHA256, func(w io.Writer) error { return a.client.DownloadWithoutBase(ctx, j.ID, w) })
+	}
+	problem := "the backup lacks the model of %s: %w"
+	if hasBase && addDelta() || add(modelName(j), j.WeightsSHA, func(w io.Writer) error { return a.client.Download(ctx, j.ID, w) }) {
+		a.models++
+		a.complete[j.WeightsSHA], problem = true, "the backup still has the model of %s, and `lockstep cluster restore` returns it to the cluster, which says: %w"
+	} else if !hasBase && addDelta() {
+		problem = "the backup has the model of %s only without its base: %w"
+	}
+	if lost != nil {
+		a.problems = append(a.problems, fmt.Errorf(problem, j.ID, lost))
+	}
+}
+
+// entry is a file in an archive that begins with its first byte.
+type entry struct {
+	*archive
+	name string
+	to   io.Writer
+}
+
+func (e *entry) Write(p []byte) (n int, err error) {
+	if len(p) == 0 {
+		return 0, nil
+	}
+	if e.to == nil {
+		if e.to, err = e.files.CreateHeader(&zip.FileHeader{Name: e.name, Modified: time.Now()}); err != nil {
+			return 0, err
+		}
+	}
+	e.sizes[e.name] += int64(len(p))
+	return e.to.Write(p)
+}

@@ -1,0 +1,140 @@
+// Package backupfile is the format of the coordinators' state in a backup.
+//
+// The file is a snapshot in gzip, whose checksum reveals damage. Empty gzip members may precede it. Their extra fields
+// together hold the attachment, which is gzipped JSON too, and which other readers of gzip skip.
+//
+// The backup commands of releases 0.3 to 0.5 parse the snapshot to find the models, and reject fields that they do not know.
+// For them a list of the jobs takes its place, and the snapshot is in the attachment.
+package backupfile
+
+import (
+	"bytes"
+	"compress/gzip"
+	"encoding/binary"
+	"encoding/json"
+	"fmt"
+	"io"
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
+)
+
+// MaxBytes bounds what is unpacked, so that a damaged file cannot fill the memory.
+const MaxBytes = 4 << 30
+
+const (
+	subfieldID    = "LS" // followed by the length of the data, in two bytes (RFC 1952)
+	subfieldBytes = 60_000
+	// unwritableTime can be decoded but not encoded. A coordinator of an earlier release encodes what it restores,
+	// so it refuses the list of jobs instead of taking it for a state without settings or revocations.
+	unwritableTime = "2000-01-01T00:00:00+24:00"
+)
+
+// State is what a backup holds besides models.
+type State struct {
+	Snapshot json.RawMessage `json:"snapshot,omitempty"`
+	// Lists has the lists of files of the named datasets, by which copies of private files are recognized.
+	Lists []*blobstore.List `json:"lists,omitempty"`
+}
+
+// Index is what commands need to know of a snapshot of any release.
+type Index struct {
+	Mark string // distinguishes clusters; empty for those of release 0.1
+	Last uint64 // the number of the last job
+	Jobs []Job
+}
+
+// Job is the part of a cluster.Job that describes its model.
+type Job struct {
+	ID, Phase  string
+	Number     uint64
+	WeightsSHA string `json:"weights_sha256"`
+	Model      blobstore.File
+	Parts      []blobstore.File `json:"model_parts"`
+}
+
+// Base returns the files that the model shares with others.
+func (j Job) Base() []blobstore.File { return j.Parts[min(len(j.Parts), 1):] }
+
+// Index reads the snapshot.
+func (s State) Index() (index Index, err error) {
+	err = json.Unmarshal(s.Snapshot, &index)
+	return index, err
+}
+
+// Pack returns the file. forStrictReader selects the form that the commands of earlier releases can parse.
+func (s State) Pack(forStrictReader bool) (file []byte, err error) {
+	content := []byte(s.Snapshot)
+	if !forStrictReader {
+		s.Snapshot = nil
+	} else if content, err = s.jobList(); err != nil {
+		return nil, err
+	}
+	if s.Snapshot != nil || s.Lists != nil {
+		attachment, err := json.Marshal(s)
+		if err != nil {
+			return nil, err
+		}
+		for part := range slices.Chunk(member(attachment, nil), subfieldBytes) {
+			file = append(file, member(nil, append(binary.LittleEndian.AppendUint16([]byte(subfieldID), uint16(len(part))), part...))...)
+		}
+	}
+	return append(file, member(content, nil)...), nil
+}
+
+func (s State) jobList() ([]byte, error) {
+	index, err := s.Index()
+	if err != nil {
+		return nil, err
+	}
+	jobs := []map[string]any{{"id": "needs-release-0.6", "phase": "failed", "submitted_at": unwritableTime}}
+	for _, j := range index.Jobs {
+		jobs = append(jobs, map[string]any{"id": j.ID, "number": j.Number, "phase": j.Phase})
+	}
+	return json.Marshal(map[string]any{"v": 1, "jobs": jobs})
+}
+
+func member(content, extra []byte) []byte {
+	var b bytes.Buffer
+	w := gzip.NewWriter(&b)
+	w.Extra = extra
+	_, _ = w.Write(content) // a buffer takes everything
+	_ = w.Close()
+	return b.Bytes()
+}
+
+// Unpack reads a file of any release.
+func Unpack(file []byte) (s State, err error) {
+	content, attachment, err := members(file)
+	if err == nil && attachment != nil {
+		if attachment, _, err = members(attachment); err == nil {
+			err = json.Unmarshal(attachment, &s)
+		}
+	}
+	if s.Snapshot == nil {
+		s.Snapshot = content
+	}
+	return s, err
+}
+
+// members returns the content of a gzip file, and the data in its extra fields.
+func members(file []byte) (content, extra []byte, err error) {
+	var text bytes.Buffer
+	for rest := bytes.NewReader(file); rest.Len() > 0 || text.Len() == 0; {
+		r, err := gzip.NewReader(rest)
+		if err != nil {
+			return nil, nil, err
+		}
+		r.Multistream(false)
+		if _, err := text.ReadFrom(io.LimitReader(r, MaxBytes+1-int64(text.Len()))); err != nil {
+			return nil, nil, err
+		}
+		if int64(text.Len()) > MaxBytes {
+			return nil, nil, fmt.Errorf("it is larger than %d bytes", int64(MaxBytes))
+		}
+		if data, ours := bytes.CutPrefix(r.Extra, []byte(subfieldID)); ours && len(data) > 2 {
+			extra = append(extra, data[2:]...)
+		}
+	}
+	return text.Bytes(), extra, nil
+}

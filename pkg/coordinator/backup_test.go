@@ -1,0 +1,87 @@
+package coordinator
+
+import (
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"testing/synctest"
+
+	backups "github.com/lockstep-ml/lockstep/internal/app/backup"
+	"github.com/lockstep-ml/lockstep/pkg/client"
+)
+
+func (g *group) backupClient() *client.Client {
+	c, err := client.New(client.Config{Coordinators: []string{g.peers[g.leader()]}, Security: client.Security{Dialer: g.port}})
+	if err != nil {
+		g.t.Fatal(err)
+	}
+	g.t.Cleanup(func() { c.Close() })
+	return c
+}
+
+// wantBackup saves a backup with models, and checks its error and the number of files in its folder.
+func wantBackup(t *testing.T, c *client.Client, path, problem string, files int) {
+	t.Helper()
+	err := backups.Save(t.Context(), c, io.Discard, path, true)
+	if all, _ := os.ReadDir(filepath.Dir(path)); len(all) != files || (err == nil) != (problem == "") || !strings.Contains(fmt.Sprint(err), problem) {
+		t.Fatalf("%v, %v; want %d files, %q", all, err, files, problem)
+	}
+}
+
+func TestBackupOfADamagedStore(t *testing.T) {
+	nightly, first := filepath.Join(t.TempDir(), "backup"), filepath.Join(t.TempDir(), "backup")
+	var j *loraJob
+	synctest.Test(t, func(t *testing.T) {
+		j = newLoRAJob(newGroup(t, 1))
+		j.succeed("c1")
+		wantBackup(t, j.client, nightly, "", 1)
+		for _, f := range []storedFile{j.base, j.delta} {
+			if err := os.WriteFile(filepath.Join(j.dirs["c1"], "sent", "files", f.SHA256), make([]byte, f.Size), 0o600); err != nil {
+				t.Fatal(err)
+			}
+			wantBackup(t, j.client, nightly, "still has the model", 1)
+			wantBackup(t, j.client, first, "only without its base", 1)
+		}
+	})
+	synctest.Test(t, func(t *testing.T) {
+		j.group = newGroup(t, 1)
+		c := j.backupClient()
+		if err := backups.Restore(t.Context(), c, io.Discard, first); err == nil || !strings.Contains(err.Error(), "lacks its base") {
+			t.Errorf("restoring without the base: %v", err)
+		}
+		j.downloads("the delta", j.delta, func(w io.Writer) error { return c.DownloadWithoutBase(t.Context(), j.id, w) })
+		if err := backups.Restore(t.Context(), c, io.Discard, nightly); err != nil {
+			t.Error(err)
+		}
+		j.downloads("the model", j.model, func(w io.Writer) error { return c.Download(t.Context(), j.id, w) })
+	})
+}
+
+func TestBackupLosesOnlyDeletedModels(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "backup")
+	var j *loraJob
+	synctest.Test(t, func(t *testing.T) {
+		j = newLoRAJob(newGroup(t, 1))
+		j.succeed("c1")
+		wantBackup(t, j.client, path, "", 1)
+	})
+	synctest.Test(t, func(t *testing.T) {
+		c := newGroup(t, 1).backupClient() // reinstalled, and not restored yet
+		wantBackup(t, c, path, "", 2)
+		if err := backups.Restore(t.Context(), c, io.Discard, path+".kept-1"); err != nil {
+			t.Fatal(err)
+		}
+		wantBackup(t, c, path, "", 2)
+		if err := backups.Save(t.Context(), c, io.Discard, path, false); err != nil {
+			t.Fatal(err)
+		}
+		wantBackup(t, c, path, "", 3)
+		if err := c.Delete(t.Context(), j.id); err != nil {
+			t.Fatal(err)
+		}
+		wantBackup(t, c, path, "", 3)
+	})
+}

@@ -1,0 +1,142 @@
+package filestore
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/lockstep-ml/lockstep/internal/storage/backupfile"
+	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
+	"github.com/lockstep-ml/lockstep/pkg/cluster"
+)
+
+func TestCommitNeedsAQuorum(t *testing.T) {
+	inGroup(t, func(t *testing.T, g *group) {
+		c1, c2, c3 := g.add("c1", 0, true), g.add("c2", 0, true), g.add("c3", 0, true)
+		c3.stop()
+		kept, err := c1.commit("first")
+		if err != nil || !c2.Blobs.Keeps(kept) {
+			t.Errorf("with two of three: %v", err)
+		}
+		c2.stop()
+		orphan, err := c1.commit("second")
+		if j, _ := c1.job("job-2"); err == nil || len(j.Blobs()) > 0 {
+			t.Errorf("with one of three: %v, and the state names %v", err, j.Blobs())
+		}
+		for _, leased := range []bool{true, false} {
+			if c1.outputs.collect(); c1.Blobs.HasFile(orphan) != leased || !c1.Blobs.HasFile(kept) {
+				t.Errorf("leased %v: the store has %v", leased, c1.Blobs.Pinned())
+			}
+			time.Sleep(leaseTime)
+		}
+	})
+}
+
+func TestNewMemberGetsAllFiles(t *testing.T) {
+	inGroup(t, func(t *testing.T, g *group) {
+		c1 := g.add("c1", 0, true)
+		model, err := c1.commit("weights")
+		g.must(errors.Join(err, c1.addPatients("anna")))
+		c2, small := g.add("c2", 0, false), g.add("c3", 5, false)
+		if b := c2.Backlog(); b.GetFiles() != 2 || b.Bytes != 11 || !slices.Equal(b.Names, []string{"job-1", "patients@1"}) {
+			t.Errorf("before: %v", b)
+		}
+		if err := c1.Supply(t.Context(), "c2", "c2:1"); err != nil || c2.Backlog() != nil || !c2.Blobs.HasFile(model) {
+			t.Errorf("after: %v, %v", c2.Backlog(), err)
+		}
+		small.runFor(3 * time.Second)
+		if err := c1.Supply(t.Context(), "c3", "c3:1"); err == nil || !strings.Contains(small.Backlog().GetProblem(), "--sent-data") {
+			t.Errorf("without room: %v, %v", small.Backlog(), err)
+		}
+	})
+}
+
+func TestLostFileDelaysNothing(t *testing.T) {
+	inGroup(t, func(t *testing.T, g *group) {
+		c1 := g.add("c1", 0, true)
+		model, err := c1.commit("weights")
+		g.must(errors.Join(err, c1.Blobs.Unpin(model.SHA256)))
+		c2 := g.add("c2", 0, false)
+		g.must(errors.Join(c1.Supply(t.Context(), "c2", "c2:1"), c1.Evacuate(t.Context(), "c2")))
+		if c2.runFor(1500 * time.Millisecond); c2.Backlog() != nil {
+			t.Error(c2.Backlog())
+		}
+	})
+}
+
+func TestOnlyCopyDoesNotLeave(t *testing.T) {
+	for _, down := range []bool{false, true} {
+		inGroup(t, func(t *testing.T, g *group) {
+			c3 := g.add("c3", 0, true)
+			model, err := c3.commit("weights")
+			g.must(err)
+			c1, c2 := g.add("c1", 0, true), g.add("c2", 0, true)
+			if down {
+				c3.stop()
+			}
+			err = c1.Evacuate(t.Context(), "c3")
+			if down && !strings.Contains(fmt.Sprint(err), "only copy of job-1") || !down && (err != nil || !c1.Blobs.Keeps(model) || !c2.Blobs.Keeps(model)) {
+				t.Errorf("down %v: %v", down, err)
+			}
+		})
+	}
+}
+
+func TestRoomForAModel(t *testing.T) {
+	inGroup(t, func(t *testing.T, g *group) {
+		c1, _, _ := g.add("c1", 9000, true), g.add("c2", 5000, true), g.add("c3", 1000, true)
+		for size, want := range map[int64]codes.Code{5000: codes.OK, 5001: codes.ResourceExhausted} {
+			if _, err := c1.StoreShards(t.Context(), submission(size)); status.Code(err) != want {
+				t.Errorf("%d bytes on a quorum: %v", size, err)
+			}
+		}
+		op := submission(5000)
+		if op.DataRoot = c1.upload(strings.Repeat("x", 4000)); !errors.Is(c1.EnsureRoom(op), blobstore.ErrFull) {
+			t.Error("a job's own upload counts as room")
+		}
+		_, err := g.propose(submission(5000))
+		g.must(err)
+		if err := c1.addPatients("anna"); status.Code(err) != codes.ResourceExhausted {
+			t.Errorf("a dataset in the room of a model: %v", err)
+		}
+		if err := c1.EnsureRoomToResume(&cluster.Job{Phase: cluster.Cancelled, ModelBytes: 4001}); !errors.Is(err, blobstore.ErrFull) {
+			t.Errorf("a resumed job in the room of a model: %v", err)
+		}
+	})
+}
+
+func TestLabelsSurviveARestore(t *testing.T) {
+	var files [3][]byte // for this release's command, for an earlier one, and of an earlier cluster
+	inGroup(t, func(t *testing.T, g *group) {
+		c1 := g.add("c1", 0, true)
+		g.must(c1.addPatients("anna"))
+		text, err := g.state.Snapshot()
+		g.must(err)
+		files[2], err = backupfile.State{Snapshot: text}.Pack(false)
+		for i := 0; i < 2 && err == nil; i++ {
+			files[i], err = c1.Backup(t.Context(), g.state, i == 1)
+		}
+		g.must(err)
+	})
+	for i, file := range files {
+		inGroup(t, func(t *testing.T, g *group) {
+			c1, next := g.add("c1", 0, true), g.add("c2", 0, true)
+			state, err := c1.Unpack(t.Context(), file)
+			g.must(err)
+			g.read(func(s *cluster.State) { *s = *state })
+			for content, private := range map[string]bool{"anna": true, "otto": i == 2, "public": false} {
+				root, err := next.Blobs.PutList(t.Context(), "/", []blobstore.Entry{{Path: "mine.csv", File: next.put(content)}})
+				g.must(err)
+				if got, notes, err := next.CopiedLabels(t.Context(), root, ""); err != nil || (got == "private") != private {
+					t.Errorf("backup %d, %s: %q, %q, %v", i, content, got, notes, err)
+				}
+			}
+		})
+	}
+}
