@@ -123,7 +123,7 @@ func (w *workerNode) identify(ctx context.Context, given []string, log *zap.Logg
 	}
 	defer lock.Close()
 	r := join.Request{Dir: join.NodeDir(w.conf.DataDir), Coordinators: given, Name: join.WorkerName(w.conf.ID), Way: w.conf.Secure}
-	noToken := errors.New("no token")
+	noToken, mayWait := errors.New("no token"), false
 	if w.token != "" {
 		if r.Token, noToken = readToken(w.token); noToken == nil && !r.Token.Worker {
 			return otherKind(r.Token)
@@ -136,6 +136,8 @@ func (w *workerNode) identify(ctx context.Context, given []string, log *zap.Logg
 			err = greet(ctx, id, r.Way, given)
 		}
 		switch {
+		case errors.Is(err, join.ErrOtherCluster) && noToken == nil:
+			r.KeepKey, mayWait = true, true
 		case err == nil || errors.Is(err, join.ErrUnreachable):
 			return nil
 		case noToken != nil:
@@ -147,9 +149,14 @@ func (w *workerNode) identify(ctx context.Context, given []string, log *zap.Logg
 		return noToken
 	}
 	r.Retry = retrying(w.patience, func(err error) { log.Warn("cannot join yet; will keep trying", zap.Error(err)) })
-	if w.identity, err = join.Join(ctx, r); err != nil {
+	joined, err := join.Join(ctx, r)
+	if err != nil && mayWait {
+		log.Warn("cannot join the cluster that answers; waiting for the former one, or the restore of its backup", zap.Error(err))
+		return nil
+	} else if err != nil {
 		return err
 	}
+	w.identity = joined
 	log.Info("joined the cluster", zap.String("name", w.identity.Record().Name), zap.Strings("coordinators", w.identity.Record().Coordinators))
 	return secure.ForgetRevocations(w.conf.DataDir)
 }

@@ -5,6 +5,7 @@
 //	worker@lab2/     that of any other machine
 //
 // The same holds for cluster/. A machine is known by its host name, because cloned disks share a machine ID.
+// One that was renamed can Reclaim its folder, whose file "machine" then has the new name.
 // Folders of release 0.4 name no machine; their certificates tell whose they are.
 package home
 
@@ -92,6 +93,11 @@ func (h Home) Find(kind string) string {
 	if _, err := os.Lstat(further); err == nil {
 		return further
 	}
+	for _, name := range h.folders(kind) {
+		if owner, named := h.owner(name); named && owner == h.Machine {
+			return filepath.Join(h.Dir, name)
+		}
+	}
 	if _, err := os.Readlink(first); err == nil {
 		if _, err := os.Stat(first); errors.Is(err, fs.ErrNotExist) { // a link to the disk of another machine
 			return further
@@ -101,6 +107,30 @@ func (h Home) Find(kind string) string {
 		return further
 	}
 	return first
+}
+
+// folders returns the names of all machines' folders of a kind.
+func (h Home) folders(kind string) (names []string) {
+	entries, _ := os.ReadDir(h.Dir) // it may not exist
+	for _, e := range entries {
+		if e.Name() == kind || strings.HasPrefix(e.Name(), kind+"@") {
+			names = append(names, e.Name())
+		}
+	}
+	return names
+}
+
+// Reclaim gives this machine, unless it has a folder of a kind, the first one for which own is true.
+func (h Home) Reclaim(kind string, own func(dir string) bool) error {
+	if _, err := os.Stat(h.Find(kind)); err == nil {
+		return nil
+	}
+	for _, name := range h.folders(kind) {
+		if dir := filepath.Join(h.Dir, name); own(dir) {
+			return atomicfile.Write(filepath.Join(dir, ownerFile), atomicfile.Bytes([]byte(h.Machine+"\n")))
+		}
+	}
+	return nil
 }
 
 // Joined returns the folder of the worker that has joined on this machine. That may be a folder of release 0.4
@@ -157,9 +187,9 @@ func (h Home) ForeignUser() bool {
 	return named && owner != h.Machine
 }
 
-// owner returns the machine that the first folder of a kind names.
-func (h Home) owner(kind string) (name string, named bool) {
-	text, err := os.ReadFile(filepath.Join(h.Dir, kind, ownerFile))
+// owner returns the machine that a folder names.
+func (h Home) owner(folder string) (name string, named bool) {
+	text, err := os.ReadFile(filepath.Join(h.Dir, folder, ownerFile))
 	return strings.TrimSpace(string(text)), err == nil
 }
 

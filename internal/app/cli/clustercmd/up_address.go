@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"path/filepath"
 	"strconv"
 
 	"github.com/lockstep-ml/lockstep/internal/app/address"
@@ -63,10 +62,7 @@ func (u *sharedUp) ownHost(ctx context.Context) (string, error) {
 // keepAddress advertises the address that the cluster knows, if up has chosen another one of this machine. The
 // others might not reach that.
 func (u *sharedUp) keepAddress(m member) {
-	known := m.Peers[m.ID]
-	if id, _ := join.Load(join.NodeDir(filepath.Join(u.config.Dir, m.ID))); known == "" && id != nil { // the coordinator replaces a damaged one
-		known = id.Record().Coordinators[0]
-	}
+	known := m.address(u.config.Dir)
 	_, port, _ := net.SplitHostPort(u.listen)
 	if _, knownPort, _ := net.SplitHostPort(known); u.chosen && knownPort == port && address.IsOwn(known) {
 		u.advertise = known

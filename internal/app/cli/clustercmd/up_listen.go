@@ -62,7 +62,7 @@ func (u *sharedUp) run(cmd *cobra.Command) (err error) {
 	if err != nil {
 		return usererr.Usage(err)
 	}
-	admin, err := u.admin(filepath.Join(u.config.Dir, "admin"), m.Authority, []string{u.advertise}, u.local)
+	admin, err := u.admin(filepath.Join(u.config.Dir, "admin"), m.Authority, "", []string{u.advertise}, u.local)
 	if err != nil {
 		return err
 	}
@@ -115,6 +115,9 @@ func (u *sharedUp) complete(cmd *cobra.Command) error {
 	if err := errors.Join(u.findAddresses(cmd.Context()), u.configure(true)); err != nil || u.config.Dir != "" {
 		return err
 	}
+	if err := u.reclaim(); err != nil {
+		return err
+	}
 	h, err := home.Open()
 	if err != nil {
 		return err
@@ -126,9 +129,9 @@ func (u *sharedUp) complete(cmd *cobra.Command) error {
 	return err
 }
 
-// admin issues the identity of the user admin, and returns a session with it.
-func (u *sharedUp) admin(dir, authority string, coordinators []string, aliases ...string) (*connect.Session, error) {
-	id, err := join.Issue(dir, authority, secure.Subject{Name: secure.Admin.String(), Role: secure.Admin}, coordinators, time.Now(), aliases...)
+// admin issues the identity of the user admin, and returns a session with it. An empty id stands for any cluster.
+func (u *sharedUp) admin(dir, authority, clusterID string, coordinators []string, aliases ...string) (*connect.Session, error) {
+	id, err := join.Issue(dir, authority, secure.Subject{Name: secure.Admin.String(), Role: secure.Admin, Cluster: clusterID}, coordinators, time.Now(), aliases...)
 	if err != nil {
 		return nil, err
 	}
@@ -137,7 +140,7 @@ func (u *sharedUp) admin(dir, authority string, coordinators []string, aliases .
 
 // start waits for the group, starts the workers, and says how others join.
 func (u *sharedUp) start(ctx context.Context, out io.Writer, cluster *localcluster.Cluster, m member, admin *connect.Session) error {
-	if err := u.enterGroup(ctx, m, *admin); err != nil {
+	if err := u.enterGroup(ctx, &m, *admin); err != nil {
 		return err
 	}
 	return admin.Talk(ctx, func(ctx context.Context, c *client.Client) error {
@@ -154,6 +157,8 @@ func (u *sharedUp) start(ctx context.Context, out io.Writer, cluster *localclust
 		if err != nil {
 			return err
 		}
+		m.Cluster = nodes.ClusterId
+		_ = u.save(m) // after a failure the next start tries again
 		listProcesses(out, cluster)
 		usage := u.usage(u.remember(m, nodes))
 		if u.unattended {
@@ -228,7 +233,7 @@ func (u *sharedUp) rememberIn(h home.Home, m member, nodes *pb.NodesResponse) er
 	for _, c := range nodes.Coordinators {
 		all = append(all, c.Address)
 	}
-	if _, err = u.admin(dir, m.Authority, all, u.local); err != nil {
+	if _, err = u.admin(dir, m.Authority, nodes.ClusterId, all, u.local); err != nil {
 		return err
 	}
 	return h.MarkUser()

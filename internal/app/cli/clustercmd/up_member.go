@@ -18,7 +18,9 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/app/connect"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
+	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
 	"github.com/lockstep-ml/lockstep/internal/storage/atomicfile"
+	"github.com/lockstep-ml/lockstep/internal/transport/join"
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 	"github.com/lockstep-ml/lockstep/pkg/client"
 )
@@ -26,14 +28,20 @@ import (
 // memberName is the file of a member. Only directories of `up --listen` have it.
 const memberName = "member.json"
 
+// claimWait is how long a new cluster with an existing authority waits before it is ready. A group that has a
+// member at its address calls within that time, and the coordinator then stops.
+const claimWait = 3 * time.Second
+
 // member is what `up --listen` remembers of its coordinator, so that it starts again with --listen alone.
 type member struct {
 	ID        string `json:"id"`
 	Authority string `json:"authority"` // its directory
-	// Peers has the group at the time when this coordinator joined it, and itself. The first one has none.
+	// Peers has the group as of the last --join, and this coordinator.
 	Peers map[string]string `json:"peers,omitempty"`
-	// Waiting means that the group has not added it yet.
+	// Waiting means that the group has not added it yet or, without Peers, that claimWait has not passed.
 	Waiting bool `json:"waiting,omitempty"`
+	// Cluster is the id of its cluster, once that has been ready.
+	Cluster string `json:"cluster,omitempty"`
 }
 
 // args returns the arguments of the coordinator.
@@ -58,14 +66,31 @@ func (u *sharedUp) save(m member) error {
 	return atomicfile.Write(u.memberFile(), atomicfile.Bytes(text))
 }
 
-// member returns the coordinator of the directory. A new one founds a cluster, or is to join that of --join.
-func (u *sharedUp) member(ctx context.Context) (m member, err error) {
-	text, err := os.ReadFile(u.memberFile())
+// readMember returns the member of a directory, or the zero value if there is none.
+func readMember(dir string) (m member, err error) {
+	path := filepath.Join(dir, memberName)
+	text, err := os.ReadFile(path)
 	if err == nil {
 		err = json.Unmarshal(text, &m)
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return m, fmt.Errorf("%s: %w", u.memberFile(), err)
+		return m, fmt.Errorf("%s: %w", path, err)
+	}
+	return m, nil
+}
+
+// address returns what the member of a directory has advertised last, or "".
+func (m member) address(dir string) string {
+	if id, _ := join.Load(join.NodeDir(filepath.Join(dir, m.ID))); m.Peers[m.ID] == "" && id != nil { // the coordinator replaces a damaged one
+		return id.Record().Coordinators[0]
+	}
+	return m.Peers[m.ID]
+}
+
+// member returns the coordinator of the directory. A new one bootstraps a cluster, or is to join that of --join.
+func (u *sharedUp) member(ctx context.Context) (m member, err error) {
+	if m, err = readMember(u.config.Dir); err != nil {
+		return m, err
 	}
 	u.keepAddress(m)
 	if m.Authority, err = filepath.Abs(cmp.Or(u.authority, m.Authority, filepath.Join(u.config.Dir, "authority"))); err != nil {
@@ -79,14 +104,16 @@ func (u *sharedUp) member(ctx context.Context) (m member, err error) {
 	case m.ID == "" && u.join == "": // it keeps the jobs of an up without --listen
 		m.ID = "c1"
 		if err = secure.GenerateCA(m.Authority, time.Now()); errors.Is(err, fs.ErrExist) {
-			err = nil
+			err, m.Waiting = nil, !exists(u.config.Dir, m.ID)
 		}
 	case m.ID == "":
 		err = u.findGroup(ctx, &m)
-	case u.join != "" && len(m.Peers) == 0:
-		err = usererr.Usage(fmt.Errorf("%s has the first coordinator of a cluster: leave out --join, or give another --dir", u.config.Dir))
-	case len(m.Peers) > 0 && m.Peers[m.ID] != u.advertise:
-		err = usererr.Usage(fmt.Errorf("the other coordinators know %s at %s: listen there, or run `lockstep cluster remove %[1]s` and join with another --dir", m.ID, m.Peers[m.ID]))
+	case u.join != "" && m.Waiting && len(m.Peers) == 0: // its own cluster was never ready
+		if err = u.findGroup(ctx, &m); err == nil {
+			err = os.RemoveAll(filepath.Join(u.config.Dir, "c1"))
+		}
+	default:
+		err = u.locateGroup(ctx, &m)
 	}
 	if err != nil {
 		return m, err
@@ -96,7 +123,7 @@ func (u *sharedUp) member(ctx context.Context) (m member, err error) {
 
 // findGroup asks the cluster of --join for its coordinators, and gives m the next name.
 func (u *sharedUp) findGroup(ctx context.Context, m *member) error {
-	admin, err := u.admin(filepath.Join(u.config.Dir, "admin"), m.Authority, strings.Split(u.join, ","))
+	admin, err := u.admin(filepath.Join(u.config.Dir, "admin"), m.Authority, "", strings.Split(u.join, ","))
 	if errors.Is(err, fs.ErrNotExist) {
 		return usererr.Usage(fmt.Errorf("a coordinator needs the key of the cluster's authority: copy the directory authority of any coordinator "+
 			"(its --authority, by default ~/.lockstep/cluster/authority) to %s, or name the copy with --authority", m.Authority))
@@ -129,9 +156,15 @@ func (u *sharedUp) findGroup(ctx context.Context, m *member) error {
 }
 
 // enterGroup has the group add a coordinator that waits for that.
-func (u *sharedUp) enterGroup(ctx context.Context, m member, admin connect.Session) error {
+func (u *sharedUp) enterGroup(ctx context.Context, m *member, admin connect.Session) error {
 	if !m.Waiting {
 		return nil
+	}
+	if m.Waiting = false; len(m.Peers) == 0 {
+		if err := ctxtime.Sleep(ctx, claimWait); err != nil {
+			return err
+		}
+		return u.save(*m)
 	}
 	admin.Coordinators = slices.DeleteFunc(slices.Sorted(maps.Values(m.Peers)), func(a string) bool { return a == u.advertise })
 	err := admin.Talk(ctx, func(ctx context.Context, c *client.Client) error { return c.AddCoordinator(ctx, m.ID, u.advertise) })
@@ -144,6 +177,5 @@ func (u *sharedUp) enterGroup(ctx context.Context, m member, admin connect.Sessi
 	if len(m.Peers)%2 == 0 {
 		fmt.Fprintf(u.info, "lockstep: warning: %d coordinators survive no more failures than %d: add one more\n", len(m.Peers), len(m.Peers)-1)
 	}
-	m.Waiting = false
-	return u.save(m)
+	return u.save(*m)
 }

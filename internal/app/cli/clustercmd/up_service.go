@@ -22,6 +22,9 @@ import (
 
 // install is `up --service`. It does here what may fail for a mistake of the user, and leaves the rest to the service.
 func (u *sharedUp) install(cmd *cobra.Command) error {
+	if err := u.reclaim(); err != nil {
+		return err
+	}
 	s, err := service.Open(cmd, service.Up)
 	if err != nil {
 		return err
@@ -96,7 +99,7 @@ func (u *sharedUp) greet(ctx context.Context, out io.Writer, s *service.Service,
 		return err
 	}
 	defer os.RemoveAll(dir)
-	admin, err := u.admin(dir, m.Authority, []string{u.advertise}, u.local)
+	admin, err := u.admin(dir, m.Authority, "", []string{u.advertise}, u.local)
 	if err != nil {
 		return err
 	}

@@ -1,0 +1,96 @@
+package clustercmd
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net"
+	"path/filepath"
+	"strconv"
+	"strings"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/status"
+
+	"github.com/lockstep-ml/lockstep/internal/app/address"
+	"github.com/lockstep-ml/lockstep/internal/app/connect"
+	"github.com/lockstep-ml/lockstep/internal/app/home"
+	"github.com/lockstep-ml/lockstep/internal/app/usererr"
+	"github.com/lockstep-ml/lockstep/internal/transport/join"
+	"github.com/lockstep-ml/lockstep/internal/transport/secure"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+// How up finds its cluster again after the machine has got another name or address.
+
+// reclaim gives a machine that was renamed its folder back: that of a stopped cluster with the address of --listen.
+func (u *sharedUp) reclaim() error {
+	if u.config.Dir != "" {
+		return nil
+	}
+	h, err := home.Open()
+	if err != nil {
+		return err
+	}
+	listen := address.WithPort(u.listen, strconv.Itoa(connect.BasePort))
+	_, port, _ := net.SplitHostPort(listen) // findAddresses reports a wrong one
+	return h.Reclaim(home.Cluster, func(dir string) bool {
+		m, _ := readMember(dir) // a damaged one has no address
+		known := m.address(dir)
+		same := known == address.WithPort(cmp.Or(u.advertise, listen), port) || address.IsOwn(known) && strings.HasSuffix(known, ":"+port)
+		if !same || secure.Loopback(known) { // every machine has that
+			return false
+		}
+		lock, err := lockDir(dir)
+		return err == nil && lock.Close() == nil
+	})
+}
+
+// locateGroup updates the addresses of m: its own, and those that a coordinator at --join knows, which needs no quorum.
+func (u *sharedUp) locateGroup(ctx context.Context, m *member) error {
+	if u.join != "" && !m.Waiting {
+		switch peers, err := u.askAddresses(ctx, *m); {
+		case err == nil:
+			m.Peers = peers
+		case len(m.Peers) == 0:
+			return usererr.Usage(fmt.Errorf("%s has the first coordinator of a cluster: leave out --join, or give another --dir (%w)", u.config.Dir, err))
+		default:
+			fmt.Fprintf(u.info, "lockstep: warning: --join %v; calling the coordinators at their known addresses\n", err)
+		}
+	}
+	if len(m.Peers) > 0 {
+		m.Peers[m.ID] = u.advertise
+	}
+	return nil
+}
+
+// askAddresses returns the addresses of m's group, from the first of its coordinators in --join that answers.
+func (u *sharedUp) askAddresses(ctx context.Context, m member) (map[string]string, error) {
+	options, err := secure.DialOptions(join.Files(join.NodeDir(filepath.Join(u.config.Dir, m.ID)), secure.Config{}))
+	if err != nil {
+		return nil, err
+	}
+	for at := range strings.SplitSeq(u.join, ",") {
+		state, failure := stateAt(ctx, at, options)
+		switch {
+		case failure != nil:
+			err = fmt.Errorf("%s does not answer: %s", at, status.Convert(failure).Message())
+		case state.Id == m.ID || state.Addresses[m.ID] == "" || state.ClusterId != m.Cluster && (m.Cluster != "" || len(m.Peers) == 0):
+			err = fmt.Errorf("%s is not in a group with %s", at, m.ID)
+		default:
+			return state.Addresses, nil
+		}
+	}
+	return nil, err
+}
+
+func stateAt(ctx context.Context, at string, options []grpc.DialOption) (*pb.StateResponse, error) {
+	ctx, cancel := context.WithTimeout(ctx, connect.AnswerPatience)
+	defer cancel()
+	conn, err := grpc.NewClient(at, options...)
+	if err != nil {
+		return nil, err
+	}
+	defer conn.Close()
+	return pb.NewGroupClient(conn).State(ctx, &pb.StateRequest{}, grpc.WaitForReady(true)) // it may be starting
+}
