@@ -51,7 +51,7 @@ func (p *planner) place(j *Job) {
 		if j.Turn.Began.IsZero() && !j.Turn.Ended.IsZero() {
 			reason = "suspended, " + reason
 		}
-		p.hold(j, fault, reason)
+		p.hold(j, fault, reason+p.refused)
 		p.makeRoom(j)
 	}
 }
@@ -122,4 +122,17 @@ func (p *planner) start(j *Job, chosen []Worker, suspend []string, reason string
 	}
 	p.started[j.ID], p.decisions = op, append(p.decisions, Decision{j.ID, op.Reason, op})
 	return op
+}
+
+// incompatibleNote names the first workers of View.Incompatible for the reason of a waiting job, or returns "".
+func incompatibleNote(ids []string) string {
+	const maxNames = 5
+	if len(ids) == 0 {
+		return ""
+	}
+	names := strings.Join(slices.Sorted(slices.Values(ids))[:min(len(ids), maxNames)], ", ")
+	if len(ids) > maxNames {
+		names += " and others"
+	}
+	return "; refused for their version: " + names + " (see lockstep nodes)"
 }

@@ -53,6 +53,8 @@ type View struct {
 	Workers []Worker
 	// Draining lists the workers that stop, and may still hand over a state.
 	Draining []string
+	// Incompatible lists the workers that were refused for their edition.
+	Incompatible []string
 	// KeepFor is how long jobs are kept after they have ended; 0 keeps those that have succeeded for ever.
 	KeepFor time.Duration
 	// TimeSlice is the length of a turn; 0 means DefaultTimeSlice.
@@ -199,6 +201,7 @@ type planner struct {
 	slice       time.Duration // see View.TimeSlice
 	edition     uint32
 	draining    []string // see View
+	refused     string   // see incompatibleNote
 	faulty      []string // quarantined workers, which do not count as alive
 	clusterLink float64  // see highestLink
 
@@ -230,7 +233,7 @@ type planner struct {
 
 func newPlanner(s *State, v View) *planner {
 	p := &planner{
-		state: s, jobs: s.Recent(), now: v.Now, slice: cmp.Or(v.TimeSlice, DefaultTimeSlice), edition: v.Edition, draining: v.Draining,
+		state: s, jobs: s.Recent(), now: v.Now, slice: cmp.Or(v.TimeSlice, DefaultTimeSlice), edition: v.Edition, draining: v.Draining, refused: incompatibleNote(v.Incompatible),
 		needs: map[string]int{}, requires: map[string]Cursor{}, sound: map[string]bool{}, promised: map[string]int{},
 		welcomed: map[string]int{}, standings: map[*Job]*standing{}, saving: map[string]bool{}, claimed: map[string]*Job{},
 		started: map[string]*Start{}, placed: map[string]bool{}, giving: map[string]int{}, leaving: map[string]time.Duration{},

@@ -44,6 +44,7 @@ type leader struct {
 	mu       sync.Mutex // guards what follows
 	settling settling
 	arrivals arrivals
+	refused  refusals
 	sessions map[string]*session
 	live     map[string]*live
 	cleaned  string // the key of the last deleted job that cleanLocked has seen
@@ -204,9 +205,9 @@ func (l *leader) expire(now time.Time) {
 	defer l.mu.Unlock()
 	for id, s := range l.sessions {
 		switch {
-		case s.connected && !s.busy && now.Sub(s.seen) >= l.c.conf.WorkerTTL:
+		case s.connected && !s.busy && now.Sub(s.seen) >= max(l.c.conf.WorkerTTL, s.minTTL):
 			l.log.Warn("worker is silent", zap.String("worker", id), zap.Duration("for", now.Sub(s.seen)))
-			s.leaveLocked(s.seen, fmt.Errorf("silent for %s", l.c.conf.WorkerTTL))
+			s.leaveLocked(s.seen, fmt.Errorf("silent for %s", max(l.c.conf.WorkerTTL, s.minTTL)))
 		case !s.connected && now.Sub(s.left) >= lostWorkerTTL:
 			delete(l.sessions, id)
 		}

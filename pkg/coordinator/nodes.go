@@ -121,6 +121,11 @@ func (l *leader) workers() []*pb.Worker {
 			w.Revoked = !state.RevokedAt(id).IsZero()
 		}
 	}
+	for _, r := range l.refused.recent(now) {
+		if w := all[r.id]; !w.GetAlive() {
+			all[r.id] = r.worker(w.GetDrained())
+		}
+	}
 	l.mu.Unlock()
 	for _, j := range state.Recent() {
 		addWork(all, j)

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
+	transport "github.com/lockstep-ml/lockstep/internal/transport/session"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -40,6 +41,7 @@ type session struct {
 	leaving      bool // the worker stops, and only reports what it finishes; set by the goroutine that receives
 	opened       time.Time
 	heartbeat    time.Duration // the interval that the worker was told
+	minTTL       time.Duration // replaces a shorter Config.WorkerTTL
 	seen         time.Time     // when its last message arrived
 	busy         bool          // that message is being committed, so later ones wait unread
 	left         time.Time
@@ -75,6 +77,9 @@ type session struct {
 // another edition, and a worker whose id belongs to another process that is still alive.
 func (l *leader) enter(ctx context.Context, hello *pb.Hello) (*session, error) {
 	if hello.Edition != buildinfo.Edition {
+		if checkName(ctx, hello.WorkerId) == nil {
+			l.refuse(hello)
+		}
 		return nil, status.Errorf(codes.FailedPrecondition, "worker %s (version %s) has edition %d, but coordinator %s (version %s) has edition %d: "+
 			"install the same build on all machines of the cluster", hello.WorkerId, hello.Version, hello.Edition, l.c.conf.ID, buildinfo.Version(), buildinfo.Edition)
 	}
@@ -83,7 +88,7 @@ func (l *leader) enter(ctx context.Context, hello *pb.Hello) (*session, error) {
 	}
 	s := &session{
 		hello: hello, out: make(chan *pb.ConnectResponse, queueLength),
-		connected: true, opened: time.Now(), heartbeat: l.paced.Load().heartbeat, seen: time.Now(),
+		connected: true, opened: time.Now(), heartbeat: l.paced.Load().heartbeat, seen: time.Now(), minTTL: transport.MinTTL(ctx),
 		held: map[string]cluster.Cursor{}, saved: map[string]cluster.Cursor{}, joined: map[string]uint64{}, assigned: map[string]uint64{},
 		finishing: map[string]bool{}, handOvers: map[string]handOver{},
 	}
@@ -109,6 +114,7 @@ func (l *leader) enter(ctx context.Context, hello *pb.Hello) (*session, error) {
 	}
 	s.reach = newReachability(ctx, hello, l.sessions[hello.WorkerId])
 	l.sessions[hello.WorkerId] = s
+	l.refused.drop(hello.WorkerId)
 	l.arrivals.add(time.Now())
 	l.mu.Unlock()
 	l.log.Info("worker connected", zap.String("worker", hello.WorkerId), zap.String("address", hello.Address),
@@ -142,7 +148,7 @@ func (s *session) alive(now time.Time, conf Config) bool {
 		return false
 	}
 	if s.connected {
-		return s.busy || now.Sub(s.seen) < conf.WorkerTTL
+		return s.busy || now.Sub(s.seen) < max(conf.WorkerTTL, s.minTTL)
 	}
 	return now.Sub(s.left) < conf.ReconnectGrace
 }

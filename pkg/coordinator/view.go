@@ -43,6 +43,11 @@ func (l *leader) view(now time.Time) cluster.View {
 		}
 		v.Workers = append(v.Workers, w)
 	}
+	for _, r := range l.refused.recent(now) {
+		if s := l.sessions[r.id]; s == nil || !s.alive(now, l.c.conf) {
+			v.Incompatible = append(v.Incompatible, r.id)
+		}
+	}
 	v.Settled = l.settledLocked(now, jobs)
 	return v
 }

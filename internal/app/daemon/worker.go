@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/pflag"
 	"go.uber.org/zap"
 
+	"github.com/lockstep-ml/lockstep/internal/app/daemon/priority"
 	"github.com/lockstep-ml/lockstep/internal/transport/join"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/worker"
@@ -48,8 +49,9 @@ and renews it. It then finds its own address, unless --listen names one.`,
 // workerNode holds the settings of the commands that run a worker.
 type workerNode struct {
 	common
-	conf  worker.Config
-	token string // or the path of its file
+	conf     worker.Config
+	token    string // or the path of its file
+	priority priority.Level
 	// patience is how long to look for a coordinator that takes the token; 0 means for ever.
 	patience time.Duration
 	interval time.Duration  // replaces renewEvery in tests
@@ -63,6 +65,12 @@ func (w *workerNode) run(cmd *cobra.Command) error {
 		w.conf.Log = log.With(zap.String("worker", w.conf.ID))
 		if w.conf.Children.Program, err = childProgram(ctx); err != nil {
 			return err
+		}
+		// Without a program of its own, the worker is a guest in this process.
+		if w.conf.LowPriority = w.priority.Yields(w.identity != nil); w.conf.LowPriority && w.conf.Children.Program != "" {
+			if err := priority.Lower(); err != nil {
+				log.Warn("could not lower the CPU priority; limit --threads to leave cores to other programs", zap.Error(err))
+			}
 		}
 		ctx, stop := context.WithCancel(ctx)
 		var renewing sync.WaitGroup
@@ -93,6 +101,7 @@ func (w *workerNode) addFlags(f *pflag.FlagSet) {
 	addDataCacheFlag(f, &conf.ImageCache)
 	f.StringVar(&conf.CopyCheckpoints, "copy-checkpoints", "", "folder in S3 for further copies of checkpoints and models, the same on all workers: s3://BUCKET/FOLDER")
 	f.IntVar(&conf.Threads, "threads", 0, "compute threads (default: all cores)")
+	f.Var(&w.priority, priority.Flag, "low, to yield the CPU to other programs, or normal (default: low if the worker has joined with a token)")
 	f.StringVar(&conf.ISA, "isa", "", "kernels to use: avx512, avx2, neon or portable (default: the fastest that this machine supports)")
 	f.StringVar(&conf.Audit, "audit", "", "file to which the worker appends the records of every step, as JSON lines")
 	f.DurationVar(&conf.StepTimeout, "step-timeout", 0, "how long the worker's work may stand still before it counts as lost (default 1m)")

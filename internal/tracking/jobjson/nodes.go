@@ -62,6 +62,8 @@ type Worker struct {
 	Drained  bool `json:"drained,omitempty"`
 	Draining bool `json:"draining,omitempty"`
 	Revoked  bool `json:"revoked,omitempty"`
+	// Incompatible says why the leader refuses its version.
+	Incompatible string `json:"incompatible,omitempty"`
 }
 
 // Load says what a worker does. Times and rates are means over its last steps.
@@ -93,6 +95,7 @@ func NodesOf(r *pb.NodesResponse) Nodes {
 		v.Workers = append(v.Workers, Worker{
 			w.GetId(), w.GetAddress(), w.GetAlive(), w.GetFaulty(), w.GetJobId(), w.GetIsa(), w.GetThreads(), w.GetVersion(), TimeOf(w.GetLastSeen()), TimeOf(w.GetCertificateEnds()),
 			w.GetLanes(), w.GetMemoryLimitBytes(), loadOf(w.GetLoad()), w.GetUnreachable(), diskOf(w.GetLoad().GetDisk()), w.GetLabels(), w.GetDrained(), w.GetDraining(), w.GetRevoked(),
+			w.GetIncompatible(),
 		})
 	}
 	return v

@@ -119,11 +119,10 @@ func (s *Session) attempt(ctx context.Context, conn *grpc.ClientConn, address st
 	silence := max(time.Duration(welcome.WorkerTtlMs)*time.Millisecond-reconnectTime, 2*heartbeat, minIdleTimeout)
 	received := make(chan error, 1)
 	go func() {
-		quiet := time.AfterFunc(silence, func() { cancel(fmt.Errorf("the coordinator sent nothing for %s", silence)) })
-		defer quiet.Stop()
+		heard := func() {}
 		err := s.receive(ctx, stream, func(listening bool) {
-			if quiet.Stop(); listening {
-				quiet.Reset(silence)
+			if heard(); listening {
+				heard = afterSilence(silence, func() { cancel(fmt.Errorf("the coordinator sent nothing for %s", silence)) })
 			}
 		})
 		cancel(err)

@@ -21,7 +21,7 @@ class Node:
     memory_bytes: int = 0
     """What a worker may use; 0 if it is unknown."""
     trouble: str = ""
-    """Why the node does no work although it is alive; empty if it does."""
+    """Why the node does no work although it is alive, or why its version is refused; otherwise empty."""
     unreachable: str = ""
     """Why the leader cannot call a worker, which then trains over outbound connections; empty if it can."""
     labels: tuple[str, ...] = ()
@@ -35,7 +35,7 @@ def nodes_of(answer: jobs_pb2.NodesResponse) -> list[Node]:
         for c in answer.coordinators
     ]
     for w in answer.workers:
-        trouble = "it has computed wrongly, and gets no jobs until it restarts" if w.faulty else "it is drained" if w.drained else ""
+        trouble = "it has computed wrongly, and gets no jobs until it restarts" if w.faulty else "it is drained" if w.drained else w.incompatible
         node = Node(w.id, "worker", w.address, w.alive, w.version, w.job_id, w.threads, w.memory_limit_bytes, trouble, w.unreachable)
         nodes.append(replace(node, labels=tuple(w.labels), disk_free_bytes=w.load.disk.free_bytes))
     return nodes

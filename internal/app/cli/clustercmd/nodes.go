@@ -86,6 +86,11 @@ func listNodes(out io.Writer, nodes *pb.NodesResponse) error {
 		}
 	}
 	for _, w := range nodes.GetWorkers() {
+		if w.GetIncompatible() != "" {
+			if _, err := fmt.Fprintf(out, "%s is refused: %s\n", w.GetId(), w.GetIncompatible()); err != nil {
+				return err
+			}
+		}
 		if w.GetAlive() && w.GetUnreachable() != "" {
 			if _, err := fmt.Fprintf(out, "%s is unreachable, and trains over outbound connections: %s\n", w.GetId(), w.GetUnreachable()); err != nil {
 				return err
@@ -133,6 +138,8 @@ func workerState(w *pb.Worker) string {
 	switch {
 	case w.GetRevoked():
 		return "revoked"
+	case w.GetIncompatible() != "":
+		return "incompatible"
 	case w.GetFaulty():
 		return "faulty"
 	case w.GetDraining():

@@ -15,6 +15,7 @@ import (
 	"text/template"
 	"time"
 
+	"github.com/lockstep-ml/lockstep/internal/app/daemon/priority"
 	"github.com/lockstep-ml/lockstep/internal/app/home"
 	"github.com/lockstep-ml/lockstep/internal/storage/atomicfile"
 )
@@ -28,6 +29,7 @@ const HandOver = 2 * time.Minute
 // unit has the fields of unit.tmpl.
 type unit struct {
 	System, Up        bool
+	NormalPriority    bool
 	Program, Settings string
 	// Writable lists the directories of root's service outside its usual ones.
 	Writable []string
@@ -63,6 +65,7 @@ func (s *Service) writeUnit() error {
 	step, _ := time.ParseDuration(s.value("stop-timeout")) // it may not be set
 	u := unit{System: s.system, Up: s.kind == Up, Program: program, Settings: strings.ReplaceAll(s.settings, "$", "$$"),
 		Host: hostCondition(s.home), Home: s.home.Dir, StopSeconds: int((HandOver + step).Seconds())}
+	u.NormalPriority = priority.Level(s.value(priority.Flag)) == priority.Normal
 	if u.Up {
 		u.StopSeconds += 30 // the coordinator stops after the workers
 	}

@@ -3,7 +3,7 @@ import { ask } from './data.js';
 import { datasets } from './datasets.js';
 import { duration, ended, h, left, progress, withinStep } from './dom.js';
 import { state } from './table.js';
-import { WorkerTable, health, totals } from './workers.js';
+import { WorkerTable, diskFree, health, totals } from './workers.js';
 
 const every = 2000; // milliseconds between two looks
 
@@ -54,7 +54,8 @@ export class ClusterPage {
       this.totals.replaceChildren(totals(nodes.workers, this.runs.all.filter((r) => !ended(r))));
       this.workers.show(nodes.workers, next);
       this.machines.replaceChildren(...usage(users), h('h2', {}, 'Coordinators'),
-        table(['Coordinator', 'State', 'Stored files', 'Role', 'Address', 'Version'], nodes.coordinators.map((c) => [c.id, health(c), copies(c), c.leader ? 'leader' : 'follower', c.address, c.version])));
+        table(['Coordinator', 'State', 'Stored files', 'Role', 'Disk free', 'Address', 'Version'],
+          nodes.coordinators.map((c) => [c.id, health(c), copies(c), c.leader ? 'leader' : 'follower', diskFree(c), c.address, c.version])));
     } catch (error) {
       this.totals.hidden = true;
       this.workers.element.hidden = true;

@@ -6,7 +6,7 @@ const stragglerFactor = 1.25; // a worker that computes so much longer than the 
 
 // phases is what a step spends its time on, in this order, each with its color.
 const phases = { data: '--c6', forward: '--c0', backward: '--c4', waiting: '--c1', update: '--c2', evaluation: '--c5', checkpoint: '--c8', verification: '--c3' };
-const titles = ['Worker', 'State', 'Lanes', 'Records', 'Time of a step', 'Ring', 'Memory', 'Threads', 'Kernels', 'Address', 'Version', 'Heard'];
+const titles = ['Worker', 'State', 'Lanes', 'Records', 'Time of a step', 'Ring', 'Memory', 'Threads', 'Disk free', 'Labels', 'Kernels', 'Address', 'Version', 'Heard'];
 
 const sum = (workers, value) => workers.reduce((all, w) => all + (value(w) ?? 0), 0);
 const rough = (v) => number(Number(v.toPrecision(3)));
@@ -16,8 +16,11 @@ const rate = (records) => (records > 0 ? `${records < 100 ? rough(records) : num
 const time = (seconds) => (seconds < 1 ? `${rough(1000 * seconds)} ms` : duration(seconds));
 
 // health shows the state of a worker or a coordinator.
-export const health = (n) => h('span', { className: `state ${usable(n) && !n.trouble ? 'succeeded' : 'failed'}`, title: n.trouble || '' },
-  n.revoked ? 'revoked' : n.faulty ? 'faulty' : n.draining ? 'draining' : n.drained ? 'drained' : n.trouble ? 'behind' : n.alive ? 'alive' : 'lost');
+export const health = (n) => h('span', { className: `state ${usable(n) && !n.trouble ? 'succeeded' : 'failed'}`, title: n.trouble || n.incompatible || '' },
+  n.revoked ? 'revoked' : n.incompatible ? 'incompatible' : n.faulty ? 'faulty' : n.draining ? 'draining' : n.drained ? 'drained' : n.trouble ? 'behind' : n.alive ? 'alive' : 'lost');
+
+// diskFree shows the free space on the disk of a worker or a coordinator.
+export const diskFree = (n) => (n.disk ? bytes(n.disk.free_bytes) : '–');
 
 // totals sums up the workers, and the jobs that have not ended.
 export function totals(workers, jobs) {
@@ -82,11 +85,12 @@ function groupRow(toggle, { title, members }) {
   return h('tr', { className: 'group' }, cells([toggle, title, sum(alive, (w) => w.lanes?.length) || '–', rate(sum(alive, (w) => w.load?.records_per_second)),
     step(Object.fromEntries(Object.keys(phases).map((name) => [name, mean((w) => w.load.step_seconds[name])]))),
     ring ? `${rough(ring / 1e6)} MB/s` : '–', memory(alive), count(sum(members, (w) => w.threads))]),
-  h('td', { colSpan: 4 }, slowest && computing(slowest) > stragglerFactor * mean(computing) ? `straggler: ${slowest.id}` : ''));
+  h('td', { colSpan: 6 }, slowest && computing(slowest) > stragglerFactor * mean(computing) ? `straggler: ${slowest.id}` : ''));
 }
 
 const workerRow = (w, next) => h('tr', {}, cells([w.id, health(w), h('span', { title: w.lanes?.join(' ') }, w.lanes?.length || '–'), rate(w.load?.records_per_second), step(w.load?.step_seconds),
-  next && w.load?.ring_bytes_per_second ? `${rough(w.load.ring_bytes_per_second / 1e6)} MB/s → ${next}` : '–', memory([w]), w.threads, w.isa, address(w), w.version, ago(w.last_seen)]));
+  next && w.load?.ring_bytes_per_second ? `${rough(w.load.ring_bytes_per_second / 1e6)} MB/s → ${next}` : '–', memory([w]), w.threads,
+  diskFree(w), w.labels?.join(', ') || '–', w.isa, address(w), w.version, ago(w.last_seen)]));
 
 // address says also if a worker accepts no connections there.
 const address = (w) => (w.unreachable ? h('span', { title: `It trains over outbound connections: ${w.unreachable}` }, `${w.address} (unreachable)`) : w.address);
