@@ -79,7 +79,7 @@ With local steps there are two lanes and a learning rate of 0.0055, chosen after
 
 | job | setting | seeds | sent, MB | fewer bytes | loss | | loss against the first |
 |---|---|---:|---:|---:|---:|---:|---:|
-`, table.Commit(), runtime.Version(), time.Now().UTC().Format(time.DateOnly))
+`, table.Revision(), runtime.Version(), time.Now().UTC().Format(time.DateOnly))
 	for _, c := range comparisons {
 		var first summary
 		for i, s := range c.settings {

@@ -74,7 +74,7 @@ func write(w io.Writer, from io.Reader) error {
 	last := all[len(all)-1]
 	fmt.Fprintf(w, "# Coordinators with many workers\n\nRun at commit %s.\n\n%d cores, %s, %s. %d coordinators on one machine, together with the workers, which are simulated.\n"+
 		"All connections use mutual TLS.\n\n| workers |",
-		table.Commit(), last.CPUs, last.Go, time.Now().UTC().Format(time.DateOnly), last.Coordinators)
+		table.Revision(), last.CPUs, last.Go, time.Now().UTC().Format(time.DateOnly), last.Coordinators)
 	for _, r := range all {
 		fmt.Fprintf(w, " %d |", r.Workers)
 	}

@@ -94,7 +94,7 @@ func (c comparison) conditions(names []string) conditions {
 	return conditions{
 		CPU:     fmt.Sprintf("%s, %d cores", cpuInfo("model name"), runtime.NumCPU()),
 		Date:    time.Now().UTC().Format(time.DateOnly),
-		Commit:  table.Commit(),
+		Commit:  table.Revision(),
 		Command: strings.Join(append([]string{command}, names...), " "),
 	}
 }

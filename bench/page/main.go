@@ -66,7 +66,7 @@ func measure(ctx context.Context, program, chromium, dir string, count, opens in
 	if err := os.RemoveAll(filepath.Join(store.Dir, ".index.db")); err != nil { // of an earlier measurement
 		return err
 	}
-	fmt.Printf("# The web UI with many runs\n\nRun at commit %s.\n\n%d cores, %s, %s. A coordinator with %d runs of %d steps each; Chromium on the same machine.\n\n", table.Commit(), runtime.NumCPU(), runtime.Version(),
+	fmt.Printf("# The web UI with many runs\n\nRun at commit %s.\n\n%d cores, %s, %s. A coordinator with %d runs of %d steps each; Chromium on the same machine.\n\n", table.Revision(), runtime.NumCPU(), runtime.Version(),
 		time.Now().Format(time.DateOnly), count, len(steps))
 	fmt.Println("| | newest runs shown, ms | all runs in the table, ms |\n|---|---:|---:|")
 	if dir, err = filepath.Abs(dir); err != nil {

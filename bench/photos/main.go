@@ -53,7 +53,7 @@ func main() {
 	large := flag.Int("large", 5000, "number of images of 4000 x 3000; 0 skips them")
 	workers := flag.Int("workers", 2, "number of workers")
 	flag.Parse()
-	fmt.Printf("Run at commit %s.\n\n", table.Commit())
+	fmt.Printf("Run at commit %s.\n\n", table.Revision())
 	fmt.Println("| images | cache | seconds | CPU seconds | peak MB |\n|---|---|---:|---:|---|")
 	for _, s := range []set{{*small, 500, 375}, {*large, 4000, 3000}} {
 		if s.files == 0 {

@@ -50,7 +50,7 @@ func (o options) real(ctx context.Context) (err error) {
 	}
 	var page bytes.Buffer
 	w := io.MultiWriter(&page, os.Stdout)
-	fmt.Fprintf(w, realHeading, table.Commit(), o.machine, time.Now().UTC().Format(time.DateOnly), core.Speed/1e9, rate)
+	fmt.Fprintf(w, realHeading, table.Revision(), o.machine, time.Now().UTC().Format(time.DateOnly), core.Speed/1e9, rate)
 	for _, t := range sizes()[0].tasks[:3] {
 		var last [2]timed
 		for i := range last {

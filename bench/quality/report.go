@@ -91,7 +91,7 @@ func (o options) report(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	page := bytes.NewBufferString(fmt.Sprintf(heading, table.Commit()))
+	page := bytes.NewBufferString(fmt.Sprintf(heading, table.Revision()))
 	for _, s := range sizes() {
 		if err := o.table(ctx, page, s, kept); err != nil {
 			return err

@@ -97,7 +97,7 @@ func (r *results) train(ctx context.Context, program string, threads int, j *pre
 	if err != nil {
 		return err
 	}
-	return r.add(result{Job: key, About: about, Loss: trained.Loss, Accuracy: trained.Metrics.Accuracy, SHA256: trained.SHA256, Commit: table.Commit()})
+	return r.add(result{Job: key, About: about, Loss: trained.Loss, Accuracy: trained.Metrics.Accuracy, SHA256: trained.SHA256, Commit: table.Revision()})
 }
 
 func (r *results) add(one result) error {

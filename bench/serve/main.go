@@ -71,7 +71,7 @@ func (b *bench) run(ctx context.Context, only []string, out string) error {
 			return fmt.Errorf("%s: %w", w.title, err)
 		}
 	}
-	text := fmt.Sprintf(report, table.Commit(), cpuName(), runtime.NumCPU(), runtime.Version(), time.Now().Format(time.DateOnly), b.phase, clients,
+	text := fmt.Sprintf(report, table.Revision(), cpuName(), runtime.NumCPU(), runtime.Version(), time.Now().Format(time.DateOnly), b.phase, clients,
 		&b.speed, overloadConnections, &b.overload)
 	if fmt.Print(text); out != "" {
 		return os.WriteFile(out, []byte(text), 0o666)

@@ -11,8 +11,8 @@ import (
 //go:embed commit.sh
 var commitScript string
 
-// Commit returns the commit of the clone around the working directory, or "unknown". Every page of results names it.
-func Commit() string {
+// Revision returns the commit of the clone around the working directory, or "unknown". Every page of results names it.
+func Revision() string {
 	out, err := exec.Command("sh", "-c", commitScript).Output()
 	if err != nil {
 		return "unknown"

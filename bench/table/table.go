@@ -50,7 +50,7 @@ func run(ctx context.Context, title string, prepare func(*flag.FlagSet) func(con
 		defer func() { err = errors.Join(err, f.Close()) }()
 		w = io.MultiWriter(f, w)
 	}
-	fmt.Fprintf(w, "# %s\n\nRun at commit %s.\n\n%s, %d cores%s, %s, %s.\n", title, Commit(), *machine, runtime.NumCPU(), load(), runtime.Version(), time.Now().UTC().Format(time.DateOnly))
+	fmt.Fprintf(w, "# %s\n\nRun at commit %s.\n\n%s, %d cores%s, %s, %s.\n", title, Revision(), *machine, runtime.NumCPU(), load(), runtime.Version(), time.Now().UTC().Format(time.DateOnly))
 	return write(ctx, w)
 }
 

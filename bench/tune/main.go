@@ -60,7 +60,7 @@ func run(ctx context.Context, program, data, dir string, seeds int) (err error) 
 		}
 		defer os.RemoveAll(dir)
 	}
-	fmt.Printf(introduction, page.Commit(), runtime.Version(), time.Now().Format(time.DateOnly), seeds)
+	fmt.Printf(introduction, page.Revision(), runtime.Version(), time.Now().Format(time.DateOnly), seeds)
 	for _, name := range []string{"wine", "housing"} {
 		t, err := record(ctx, program, data, dir, name)
 		if err != nil {

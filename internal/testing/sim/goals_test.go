@@ -152,7 +152,7 @@ func describe(runs []outcome, j *prepare.Job) string {
 	var b strings.Builder
 	one, calm, churn := runs[0], runs[1], runs[2]
 	steps, epochs := j.Length()
-	fmt.Fprintf(&b, conditions, table.Commit(), chatCount, medianTokens, sigma, maxTokens, j.Train.Manifest.Planes[0].Total*tokenScale/chatCount,
+	fmt.Fprintf(&b, conditions, table.Revision(), chatCount, medianTokens, sigma, maxTokens, j.Train.Manifest.Planes[0].Total*tokenScale/chatCount,
 		j.Spec.GlobalBatch, j.Spec.Lanes, epochs, steps, tokenOperations/1e9, machineSpeed/1e9, adapterBytes/1e6, bytesScale, tokenScale)
 	b.WriteString("\n| cluster | duration | speedup | computing | waiting | generations | repeated steps |\n|---|---:|---:|---:|---:|---:|---:|\n")
 	for _, o := range runs {

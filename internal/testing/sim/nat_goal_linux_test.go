@@ -64,7 +64,7 @@ func TestNATGoal(t *testing.T) {
 		t.Skip("takes minutes; run make bench-nat")
 	}
 	var b strings.Builder
-	fmt.Fprintf(&b, natConditions, table.Commit(), wanBytesScale)
+	fmt.Fprintf(&b, natConditions, table.Revision(), wanBytesScale)
 	t.Run("simulation", func(t *testing.T) { simulateGoal(t, &b) })
 	fmt.Fprintf(&b, checkConditions, checkSteps, checkTimeScale)
 	t.Run("check", func(t *testing.T) { checkGoal(t, &b) })
