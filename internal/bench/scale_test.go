@@ -1,6 +1,7 @@
 package bench_test
 
 import (
+	"cmp"
 	"context"
 	"os/exec"
 	"testing"
@@ -12,7 +13,7 @@ import (
 // scale returns the records of a measurement of the mlp.
 func scale(t *testing.T, o bench.ScaleOptions) (got []bench.ScaleResult) {
 	t.Helper()
-	o.Models, o.Runs, o.RunTime = []string{"mlp"}, 2, 10*time.Millisecond
+	o.Models, o.Runs, o.RunTime = []string{"mlp"}, 2, cmp.Or(o.RunTime, 10*time.Millisecond)
 	o.Rank = func(ctx context.Context, rank int) *exec.Cmd {
 		c := rankCommand(ctx, rank)
 		c.Env = append(c.Env, asRank+"=scale")
@@ -38,10 +39,12 @@ func TestScale(t *testing.T) {
 	}
 }
 
-// TestScaleSends compares the bytes that settings for slow networks send.
+// TestScaleSends compares the bytes that settings for slow networks send. Packed sums take what their values
+// need, so their bits are recorded, beside what the encoding allows. Half of the traffic is the rounded sum, with
+// the width and 1/4 bit of headers. The other half is the sum of a worker's eight lanes, with 1/8 bit of headers.
 func TestScaleSends(t *testing.T) {
 	sent := func(o bench.ScaleOptions) float64 {
-		o.Workers = []int{2}
+		o.Workers, o.RunTime = []int{2}, time.Nanosecond // one step in a run, so the bytes do not depend on the clock
 		r := scale(t, o)[0]
 		if r.RecordsPerSecond <= 0 || r.Gradients == "" || r.LocalSteps != o.LocalSteps {
 			t.Errorf("%+v: %+v", o, r)
@@ -53,17 +56,15 @@ func TestScaleSends(t *testing.T) {
 		o     bench.ScaleOptions
 		fewer float64
 	}{
-		"int8":          {bench.ScaleOptions{Gradients: "int8"}, 4},
-		"int16":         {bench.ScaleOptions{Gradients: "int16"}, 2},
+		// The unit aims at 9.5 bits for 16 lanes, so 8.5 for eight: 8.44 in all, less the blocks of zeros.
+		"int8": {bench.ScaleOptions{Gradients: "int8"}, 32 / 8.3},
+		// Likewise 16.44 at most: the largest gradient of a lane is kept below 2^15.
+		"int16":         {bench.ScaleOptions{Gradients: "int16"}, 32 / 15.7},
 		"5 local steps": {bench.ScaleOptions{LocalSteps: 5}, 2.5}, // the momentum is exchanged too
-		// Lanes move alike in a round, so the sum of the eight lanes of a worker takes up to 11 bits, and the result 8.
-		"5 local steps, int8": {bench.ScaleOptions{LocalSteps: 5, Gradients: "int8"}, 2.5 * 32 / 9.5},
+		// A lane has 8 bits, and eight that move alike up to 11: 9.69 at most.
+		"5 local steps, int8": {bench.ScaleOptions{LocalSteps: 5, Gradients: "int8"}, 2.5 * 32 / 9.15},
 	} {
-		low, high := 0.97, 1.01
-		if c.o.Gradients != "" { // packed sums take what their values need
-			low, high = 0.93, 1.1
-		}
-		if got := all / sent(c.o); got < low*c.fewer || got > high*c.fewer {
+		if got := all / sent(c.o); got < 0.97*c.fewer || got > 1.01*c.fewer {
 			t.Errorf("%s: %.2f times fewer bytes than %.0f, want nearly %v", name, got, all, c.fewer)
 		}
 	}

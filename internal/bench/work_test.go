@@ -3,6 +3,7 @@ package bench
 import (
 	"context"
 	"errors"
+	"math"
 	"slices"
 	"testing"
 
@@ -11,38 +12,68 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/transport/overlap"
 	"github.com/lockstep-ml/lockstep/pkg/allreduce"
 	"github.com/lockstep-ml/lockstep/pkg/allreduce/linktest"
+	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
 // TestPredictedTraffic: a prediction sends as many bytes, in as many messages, as a step of
-// real trainers on a real ring. Quantized sums take what their values need: see the tests of Scale.
+// real trainers on a real ring.
 func TestPredictedTraffic(t *testing.T) {
+	for _, n := range []network{mlp(), resnet20()} { // which also sums in the middle of a step
+		n.batch = 4
+		for workers := 2; workers <= 4; workers++ {
+			if got, want := predicted(t, n, "int32", workers), count(t, n, workers, 0, 1); got != want {
+				t.Errorf("%s, %d workers: %+v are predicted, %+v are sent", n.name, workers, got, want)
+			}
+		}
+	}
+}
+
+// Packed sums take what their values need, so they cannot be predicted to the byte. The unit is a power of two, which keeps
+// the typical block within half a bit of its aim. The network has no blocks of zeros, which would not be sent, and its
+// chunks fit into a message: the prediction does not know that longer ones travel in several pieces.
+func TestPredictedPackedTraffic(t *testing.T) {
+	var m model
+	m.add("dense", fields{"units": 64})
+	m.add("batch_norm", nil)
+	m.add("tanh", nil)
+	m.add("dense", fields{"units": 10})
+	n := newNetwork("dense", m, classified(nn.Value{Shape: []int{256}}, 10), 16)
+	n.spec.Optimizer = nn.Node{Kind: "sgd", Fields: fields{"lr": 0}}
+	for gradients, width := range map[string]float64{"int4": 4, "int8": 8} {
+		for _, workers := range []int{2, 3, 4} {
+			got, want := predicted(t, n, gradients, workers), count(t, n.exchanging(gradients, 0), workers, 10, 8)
+			off := width * (float64(got.bytes)/float64(want.bytes) - 1)
+			if math.Abs(off) > 0.5 || got.messages != want.messages {
+				t.Errorf("%s, %d workers: %+v are predicted, %+v are sent", gradients, workers, got, want)
+			}
+		}
+	}
+}
+
+// traffic is what a worker sends in a step.
+type traffic struct{ bytes, messages int }
+
+func predicted(t *testing.T, n network, gradients string, workers int) traffic {
+	t.Helper()
 	eng, err := tensor.New(tensor.Config{Threads: 1})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer eng.Close()
-	for _, n := range []network{mlp(), resnet20()} { // which also sums in the middle of a step
-		n.batch = 4
-		for workers := 2; workers <= 4; workers++ {
-			w, err := PredictOptions{Arithmetic: "exact", Lanes: workers}.newWork(eng, n, workers)
-			if err != nil {
-				t.Fatal(err)
-			}
-			work, _, err := w.measure(1)
-			if err != nil {
-				t.Fatal(err)
-			}
-			got, err := costmodel.Network{Workers: workers}.Predict(work, 0)
-			if err != nil {
-				t.Fatal(err)
-			}
-			if bytes, messages := count(t, n, workers); got.Sent != bytes || got.Messages != messages {
-				t.Errorf("%s, %d workers: %d bytes in %d messages are predicted, %d in %d are sent",
-					n.name, workers, got.Sent, got.Messages, bytes, messages)
-			}
-		}
+	w, err := PredictOptions{Arithmetic: "exact", Gradients: gradients, Lanes: workers}.newWork(eng, n, workers)
+	if err != nil {
+		t.Fatal(err)
 	}
+	work, _, err := w.measure(1)
+	if err != nil {
+		t.Fatal(err)
+	}
+	got, err := costmodel.Network{Workers: workers}.Predict(work, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return traffic{int(got.Sent), got.Messages}
 }
 
 func TestGrouped(t *testing.T) {
@@ -54,17 +85,25 @@ func TestGrouped(t *testing.T) {
 	}
 }
 
-// count lets real workers take a step and returns what rank 0 sends.
-func count(t *testing.T, n network, workers int) (bytes int64, messages int) {
+// count lets real workers take some steps after a warm-up, and returns the mean of what rank 0 sends in them.
+func count(t *testing.T, n network, workers, warmUp, steps int) traffic {
 	t.Helper()
+	var sent traffic
 	links, done := linktest.Ring(workers), make(chan error)
 	links[0].Fault = func(h allreduce.Header) error {
-		bytes += int64(h.Bytes)
-		messages++
+		sent.bytes += int(h.Bytes)
+		sent.messages++
 		return nil
 	}
 	for rank, link := range links {
-		go func() { done <- oneStep(t.Context(), n, rank, workers, link) }()
+		go func() {
+			done <- trainRank(t.Context(), n, rank, workers, link, func(step int) bool {
+				if rank == 0 && step == warmUp {
+					sent = traffic{}
+				}
+				return step < warmUp+steps
+			})
+		}()
 	}
 	var errs []error
 	for range links {
@@ -73,11 +112,11 @@ func count(t *testing.T, n network, workers int) (bytes int64, messages int) {
 	if err := errors.Join(errs...); err != nil {
 		t.Fatal(err)
 	}
-	return bytes, messages
+	return traffic{sent.bytes / steps, sent.messages / steps}
 }
 
-// oneStep computes and sums the gradient of one worker with one lane.
-func oneStep(ctx context.Context, n network, rank, workers int, link allreduce.Link) error {
+// trainRank trains as one worker with one lane, while more returns true.
+func trainRank(ctx context.Context, n network, rank, workers int, link allreduce.Link, more func(step int) bool) error {
 	eng, err := tensor.New(tensor.Config{Threads: 1})
 	if err != nil {
 		return err
@@ -98,8 +137,13 @@ func oneStep(ctx context.Context, n network, rank, workers int, link allreduce.L
 	if err != nil {
 		return err
 	}
-	p := overlap.New(ctx, ring, trainer, timeline.New(), func(err error) error { return err })
-	defer p.Close()
-	b.Lanes[0] = rank
-	return p.Gradient(b)
+	for b.Lanes[0] = rank; err == nil && more(b.Step); b.Step++ {
+		// A pipeline that is kept would try other groupings of the buckets.
+		p := overlap.New(ctx, ring, trainer, timeline.New(), func(err error) error { return err })
+		if err = p.Gradient(b); err == nil {
+			_, err = trainer.Commit()
+		}
+		p.Close()
+	}
+	return err
 }

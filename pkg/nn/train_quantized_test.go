@@ -87,6 +87,11 @@ func leastSquares(b *Batch, inputs, outputs int) []float64 {
 }
 
 // The sum is unbiased, has its width in the all-gather, and its error does not grow with the lanes.
+//
+// Stochastic rounding to a spacing s has a mean variance of s²/6. In 4 bits, the largest of 64 sums is about 2.6 σ,
+// and their spacing below 2/7 of that: an error of up to 0.30 σ. The unit of V lanes aims at a largest sum of 4√V, so their
+// error √(V/6) is 0.27 σ, or 0.32 σ while the unit alternates between two powers of two, and it widens the block
+// by 5 %. Together that is 0.45. 8 bits have a sixteenth of it. 16 bits are limited by quant.Limit and the margin of the exponent.
 func TestErrorOfQuantizedSums(t *testing.T) {
 	const inputs, outputs, draws = 64, 32, 64
 	in := inputOf(Value{Shape: []int{inputs}}, Target{Kind: TargetValue, Shape: []int{outputs}})
@@ -203,7 +208,8 @@ func TestQuantizedSumsAreChecked(t *testing.T) {
 	}
 }
 
-// The gradient of a rare token is as precise as that of a frequent one, if its row fills a block.
+// The gradient of a rare token is as precise as that of a frequent one, if its row has a block to itself.
+// TestRareTokensAreUnbiased covers rows that share blocks.
 func TestRareTokensKeepTheirPrecision(t *testing.T) {
 	in := inputOf(Value{Shape: []int{1}, Tokens: 300}, Target{Kind: TargetClass, Classes: 300})
 	spec := classSpec(4, layers(l("embedding", "dim", 64), l("flatten"), l("dense", "units", 300, "bias", false)))

@@ -1,12 +1,14 @@
 package nn
 
 import (
+	"errors"
 	"fmt"
 	"math"
 	"slices"
 	"strings"
 	"testing"
 
+	"github.com/lockstep-ml/lockstep/internal/base/bitpack"
 	"github.com/lockstep-ml/lockstep/internal/testing/alloctest"
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/graph"
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/layer"
@@ -58,7 +60,7 @@ func trainOnRanks(t *testing.T, plan *Plan, batch func(step int) *Batch, rows in
 }
 
 // Under a dense optimizer, a sparse gradient gives the state of a dense one, on any number of ranks
-// and threads.
+// and threads. Quantized gradients are bit-identical until their blocks are rounded.
 func TestSparseGradientsChangeNoBit(t *testing.T) {
 	for _, c := range []struct {
 		dim, bits int
@@ -69,6 +71,8 @@ func TestSparseGradientsChangeNoBit(t *testing.T) {
 		{24, 32, makeNode("sgd", "momentum", 0.9, "l1", 0.01, "clip_value", 0.01, "clip_norm", 0.05, "max_norm", 0.5)},
 		{24, 32, makeNode("adam", "weight_decay", 0.1)},
 		{40, 32, makeNode("adam", "max_norm", 0.5)},
+		{24, 16, makeNode("sgd", "momentum", 0.9, "l1", 0.01, "clip_value", 0.01, "clip_norm", 0.05, "max_norm", 0.5)},
+		{40, 8, makeNode("adam", "max_norm", 0.5)},
 		{12, 8, makeNode("sgd")},
 		{40, 4, makeNode("adam")},
 	} {
@@ -82,10 +86,11 @@ func TestSparseGradientsChangeNoBit(t *testing.T) {
 				t.Fatalf("dense gradients of %d and %d elements", sparse.g.Dense, dense.g.Dense)
 			}
 			if c.bits < 32 { // other rows share a block, and are rounded with each other
+				sameLaneSums(t, dense, sparse, batch)
 				if c.optimizer.Kind == "sgd" { // whose update is proportional to the gradient
 					nearMoves(t, newTrainer(t, dense, 18, 3), trainOnRanks(t, dense, batch, 18, []int{0, 1, 2}), trainOnRanks(t, sparse, batch, 18, []int{0, 1, 2}))
 				}
-				dense = sparse
+				dense = sparse // what remains is that the ranks do not matter
 			}
 			want := trainOnRanks(t, dense, batch, 18, []int{0, 1, 2})
 			sameState(t, want, trainOnRanks(t, sparse, batch, 6, []int{0, 1, 2})) // lane after lane
@@ -94,7 +99,28 @@ func TestSparseGradientsChangeNoBit(t *testing.T) {
 	}
 }
 
+// sameLaneSums checks that from the same state, in each of three steps, the quantized lanes of two plans have the same sums.
+func sameLaneSums(t *testing.T, dense, sparse *Plan, batch func(step int) *Batch) {
+	t.Helper()
+	want, got := newTrainer(t, dense, 18, 3), newTrainer(t, sparse, 18, 3)
+	for s := range 3 {
+		if _, _, err := step([]*Trainer{got}, []*Batch{batch(s)}); err != nil {
+			t.Fatal(err)
+		}
+		if err := errors.Join(want.SetState(got.State()), want.Gradient(batch(s+1), nil), got.Gradient(batch(s+1), nil)); err != nil {
+			t.Fatal(err)
+		}
+		wanted := meanGradients(want)
+		for j, g := range meanGradients(got) {
+			if !slices.Equal(g, wanted[j]) || got.grad.Eng.MaxAbs(g) == 0 {
+				t.Errorf("step %d: the sparse gradient of %s is zero, or differs from the dense one", s+1, sparse.g.Params[j].FullName)
+			}
+		}
+	}
+}
+
 // nearMoves checks that two trainers have moved every parameter from the start alike, within 5 % of the move's norm.
+// Each has an error of at most 3 % in int8 (TestErrorOfQuantizedSums), and two independent ones add up to 4.3 %.
 func nearMoves(t *testing.T, start, want, got *Trainer) {
 	t.Helper()
 	for _, j := range start.plan.g.Order {
@@ -184,12 +210,18 @@ func TestSparseCost(t *testing.T) {
 		}); allocs > 0 {
 			t.Errorf("%d bits: a step allocates %v times", bits, allocs)
 		}
-		words := 0
-		for _, bucket := range tr.Buckets() {
-			words += len(bucket.Int)
+		if err := tr.Gradient(b, nil); err != nil {
+			t.Fatal(err)
 		}
-		if most := 2*18*32 + 195; words > most || plan.Updated() != most {
-			t.Errorf("%d bits: %d words in the buckets, %d parameters updated", bits, words, plan.Updated())
+		words, sent := 0, 0
+		for _, bucket := range tr.Buckets() {
+			if words += len(bucket.Int); bits < 32 { // as the all-gather sends it
+				bitpack.Round(bucket.Int, bucket.Bits)
+				sent += len(bitpack.Append(nil, bucket.Int))
+			}
+		}
+		if most := 2*18*32 + 195; words > most || sent > most*bits/8 || plan.Updated() != most {
+			t.Errorf("%d bits: %d words in the buckets, %d bytes packed, %d parameters updated", bits, words, sent, plan.Updated())
 		}
 		if extra := plan.Memory(18, 3) / float64(4*plan.g.Size); extra > 1.1 {
 			t.Errorf("%d bits: the trainer takes %.2f times its parameters", bits, extra)

@@ -1,10 +1,9 @@
 package prepare
 
 import (
+	"math"
 	"strings"
 	"testing"
-
-	"github.com/lockstep-ml/lockstep/internal/base/cost"
 )
 
 func tableJob(t *testing.T, rows, columns, model, set string) *Job {
@@ -25,11 +24,13 @@ func TestCostOfTheAllReduce(t *testing.T) {
 		bytes, state float64
 	}{
 		{"optimizer=sgd", 4 * parameters, 4 * parameters},
-		{"optimizer=adam gradients=int8", cost.Bits(8, 8) / 8 * parameters, 12 * parameters},
-		{"optimizer=sgd gradients=int16 local_steps=2", cost.Bits(16, 8) / 8 * parameters, 4 * parameters},
+		// With 8 lanes, cost.Bits adds 3/4 - 0.3 bits to the width, of which int16 uses about 14. TestPredictedPackedTraffic
+		// in internal/bench compares int8 and int4 with a real ring.
+		{"optimizer=adam gradients=int8", 8.45 / 8 * parameters, 12 * parameters},
+		{"optimizer=sgd gradients=int16 local_steps=2", 14.45 / 8 * parameters, 4 * parameters},
 	} {
 		got := tableJob(t, strings.Repeat("1,a\n2,b\n", 800), "x: number", "[{dense: 1000}, {dense: 2}]", c.set).Cost()
-		if got.Bytes != c.bytes || got.StateBytes != c.state || got.Lanes != 8 || (got.LocalSteps == 2) != strings.Contains(c.set, "local") {
+		if math.Abs(got.Bytes-c.bytes) > 1e-6 || got.StateBytes != c.state || got.Lanes != 8 || (got.LocalSteps == 2) != strings.Contains(c.set, "local") {
 			t.Errorf("%+v: %+v", c, got)
 		}
 	}

@@ -20,6 +20,7 @@ type job struct {
 	Spec        nn.Spec
 	Input       nn.Input
 	State, Next []nn.Tensor
+	Exact       []nn.Tensor   `json:",omitempty"` // Next of a quantized job, if it continues in int32
 	Batches     [][]*nn.Batch // of the next steps; one list for each lane if the job has local steps
 }
 
@@ -49,6 +50,13 @@ func main() {
 			j.Batches = train(t, 3*round)
 		}
 		j.Next = t.ParamTensors()
+		if spec := j.Spec; c.bits < 32 {
+			spec.GradientBits = 32
+			t = must(nn.NewTrainer(eng, must(nn.NewPlan(spec, j.Input)), 8, 2))
+			check(t.SetState(slices.DeleteFunc(slices.Clone(j.State), func(t nn.Tensor) bool { return t.Name == "statistics.exponents" })))
+			train(t, j.Batches[0][0].Step)
+			j.Exact = t.ParamTensors()
+		}
 		check(json.NewEncoder(os.Stdout).Encode(j))
 	}
 }
