@@ -18,6 +18,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/child"
 	"github.com/lockstep-ml/lockstep/internal/format/safetensors"
 	"github.com/lockstep-ml/lockstep/internal/testing/hubtest"
+	"github.com/lockstep-ml/lockstep/internal/testing/oserr"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
@@ -155,7 +156,7 @@ func TestSubmissionRefusesRelativeRoots(t *testing.T) {
 		t.Errorf("got %v", err)
 	}
 	r.DataRoot = ""
-	if _, err := submission(context.Background(), job.Reader{}, r, nil); err == nil || !strings.Contains(err.Error(), "no such file: /data/train") {
+	if _, err := submission(context.Background(), job.Reader{}, r, nil); err == nil || !strings.Contains(err.Error(), oserr.MissingData+": "+filepath.FromSlash("/data/train")) {
 		t.Errorf("got %v", err)
 	}
 	if _, err := submission(context.Background(), job.Reader{}, &pb.SubmitRequest{}, nil); err == nil || !strings.HasPrefix(err.Error(), "job.yaml:1:1") {

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/status"
 
+	"github.com/lockstep-ml/lockstep/internal/testing/oserr"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/raftnode"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -334,7 +335,7 @@ func TestOpenFailsCleanly(t *testing.T) {
 	g := newSocketGroup(t, 1)
 	dir := t.TempDir()
 	conf := Config{ID: "c1", Listen: g.peers["c1"], DataDir: dir}
-	if err := Run(g.ctx(), conf); err == nil || !strings.Contains(err.Error(), "address already in use") {
+	if err := Run(g.ctx(), conf); err == nil || !strings.Contains(err.Error(), oserr.AddressInUse(t)) {
 		t.Errorf("port in use: %v", err)
 	}
 	n, err := raftnode.Open(conf.withDefaults().raftNode(newFSM()))

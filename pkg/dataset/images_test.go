@@ -16,6 +16,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/lockstep-ml/lockstep/internal/testing/oserr"
 	"github.com/lockstep-ml/lockstep/internal/testing/records"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
@@ -191,7 +192,7 @@ func TestImageLinks(t *testing.T) {
 		t.Fatal(err)
 	}
 	link("nowhere", "dog/c.png")
-	refused("dog/c.png: no such file")
+	refused("dog/c.png: " + oserr.NotExist())
 
 	var b bytes.Buffer
 	w := tar.NewWriter(&b)

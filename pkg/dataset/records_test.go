@@ -9,6 +9,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
 
+	"github.com/lockstep-ml/lockstep/internal/testing/oserr"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
@@ -144,7 +145,7 @@ func TestBadRecords(t *testing.T) {
 			if err == nil || !strings.Contains(err.Error(), c.want) {
 				t.Errorf("error %v, want %s", err, c.want)
 			}
-			if _, err = OpenRecords(t.Context(), spec, "none", fitOf(train)); name != "running text" && (err == nil || err.Error() != "none: no such file") {
+			if _, err = OpenRecords(t.Context(), spec, "none", fitOf(train)); name != "running text" && (err == nil || err.Error() != "none: "+oserr.MissingData) {
 				t.Errorf("no file: %v", err)
 			}
 		})

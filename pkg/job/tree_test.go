@@ -146,16 +146,16 @@ func TestExplain(t *testing.T) {
 		t.Errorf("nil became %v", got)
 	}
 	err := fmt.Errorf("data: %w", errors.Join(
-		fieldError{"data.test.labels", "none.gz: no such file"},
+		fieldError{"data.test.labels", "none.gz: is missing"},
 		plainErr,
-		fieldError{"data.train.images", "train-images.gz: no such file"}))
+		fieldError{"data.train.images", "train-images.gz: is missing"}))
 	want := `job.yaml:2:1: disk on fire
    2 | name: digits
      | ^
-job.yaml:7:19: data.train.images: train-images.gz: no such file
+job.yaml:7:19: data.train.images: train-images.gz: is missing
    7 |   train: {images: train-images.gz, labels: train-labels.gz}
      |                   ^
---set data.test.labels=none.gz: data.test.labels: none.gz: no such file`
+--set data.test.labels=none.gz: data.test.labels: none.gz: is missing`
 	if diff := cmp.Diff(want, spec.Explain(err).Error()); diff != "" {
 		t.Errorf("(-want +got):\n%s", diff)
 	}

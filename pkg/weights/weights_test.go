@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/lockstep-ml/lockstep/internal/format/safetensors"
+	"github.com/lockstep-ml/lockstep/internal/testing/oserr"
 	"github.com/lockstep-ml/lockstep/internal/testing/records"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
@@ -175,7 +176,7 @@ func TestBadFiles(t *testing.T) {
 		t.Fatal(err)
 	}
 	for file, want := range map[string]string{
-		"none.safetensors": "no such file", "torn.safetensors": "not a valid safetensors file", "model.pt": "model.pt is neither a .safetensors nor an .onnx file",
+		"none.safetensors": oserr.NotExist(), "torn.safetensors": "not a valid safetensors file", "model.pt": "model.pt is neither a .safetensors nor an .onnx file",
 	} {
 		if _, _, err := Start(&job.Start{Weights: file}, root, plan); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: error %v, want %q", file, err, want)

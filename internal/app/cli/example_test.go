@@ -12,6 +12,7 @@ import (
 	"github.com/lockstep-ml/lockstep/examples"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
 	"github.com/lockstep-ml/lockstep/internal/testing/hubtest"
+	"github.com/lockstep-ml/lockstep/internal/testing/oserr"
 )
 
 // An example that comes with its data is complete: its job passes the check. The others need
@@ -35,7 +36,7 @@ func TestExamplesAreWhole(t *testing.T) {
 			continue // the mock hub lacks the model
 		}
 		_, err := typed(t, "validate", filepath.Join("examples", e.Name, "job.yaml"))
-		if e.Data && err != nil || !e.Data && (err == nil || !strings.Contains(err.Error(), "no such file")) {
+		if e.Data && err != nil || !e.Data && (err == nil || !strings.Contains(err.Error(), oserr.MissingData)) {
 			t.Errorf("%s: validate says %v", e.Name, err)
 		}
 	}

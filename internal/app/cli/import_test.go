@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/lockstep-ml/lockstep/internal/testing/oserr"
 )
 
 // A network that is exported and imported again gives the same predictions.
@@ -63,7 +65,7 @@ func TestImportRefuses(t *testing.T) {
 	dir := t.TempDir()
 	bad := filepath.Join(dir, "bad.onnx")
 	write(t, bad, "no protobuf")
-	for file, want := range map[string]string{filepath.Join(dir, "none.onnx"): "no such file", bad: "not a usable ONNX file"} {
+	for file, want := range map[string]string{filepath.Join(dir, "none.onnx"): oserr.NotExist(), bad: "not a usable ONNX file"} {
 		if _, err := typed(t, "import", file, "--out", filepath.Join(dir, "x")); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: error %v, want %q", file, err, want)
 		}

@@ -11,6 +11,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/lockstep-ml/lockstep/internal/testing/oserr"
 )
 
 const foreignNetworks = "../../format/onnx/testdata"
@@ -200,7 +202,7 @@ func TestImportRefusesRecords(t *testing.T) {
 		{image, "--mean 0.4,0.5", "--mean and --std: expected one number, or one for each of 3 channels"},
 		{image, "--std 0", "--std [0]: expected numbers above 0"},
 		{image, "--scale big", "--scale big: expected unit"},
-		{image, "--scale unit --classes none.txt", "none.txt: no such file"},
+		{image, "--scale unit --classes none.txt", "none.txt: " + oserr.NotExist()},
 	} {
 		_, err := typed(t, append([]string{"import", c.file, "--out", to}, strings.Fields(c.flags)...)...)
 		if err == nil || !strings.Contains(err.Error(), c.want) {

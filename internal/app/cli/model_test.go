@@ -12,6 +12,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/jobfile"
 	"github.com/lockstep-ml/lockstep/internal/app/outfile"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
+	"github.com/lockstep-ml/lockstep/internal/testing/oserr"
 	"github.com/lockstep-ml/lockstep/pkg/checkpoint"
 	"github.com/lockstep-ml/lockstep/pkg/model"
 )
@@ -164,8 +165,8 @@ func TestBadModels(t *testing.T) {
 		{"text", bad("text", "name: prices\n"), job, "not a valid safetensors file"},
 		{"ONNX", bad("m.onnx", "an ONNX file"), job, "`lockstep import` converts ONNX files"},
 		{"longer", bad("longer", string(whole)+"x"), job, "bytes follow the last tensor"},
-		{"missing", filepath.Join(dir, "none"), job, "no such file"},
-		{"directory", dir, job, "is a directory"},
+		{"missing", filepath.Join(dir, "none"), job, oserr.NotExist()},
+		{"directory", dir, job, oserr.ReadDirectory(t)},
 		{"of another job", path, other, "is it the model of another job file?"},
 	}
 	for n := 0; n < len(whole); n += 7 {

@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/lockstep-ml/lockstep/internal/app/outfile"
@@ -14,7 +15,7 @@ import (
 // Training does not start without a worker, or if the model cannot be written.
 func TestTrainChecksFirst(t *testing.T) {
 	dir, job, _ := untrained(t)
-	for out, want := range map[string]string{dir: "it is a folder", filepath.Join(dir, "new") + "/": "it is a folder", filepath.Join(job, "m"): "not a directory"} {
+	for out, want := range map[string]string{dir: "it is a folder", filepath.Join(dir, "new") + "/": "it is a folder", filepath.Join(job, "m"): syscall.ENOTDIR.Error()} {
 		_, err := typed(t, "train", job, "--out", out)
 		if !usererr.IsUsage(err) || !strings.Contains(err.Error(), want) {
 			t.Errorf("--out %s: %v, want a usage error with %q", out, err, want)

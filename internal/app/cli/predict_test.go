@@ -16,6 +16,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
+	"github.com/lockstep-ml/lockstep/internal/testing/oserr"
 	"github.com/lockstep-ml/lockstep/pkg/checkpoint"
 )
 
@@ -128,9 +129,9 @@ func TestPredictNewRecords(t *testing.T) {
 	for args, want := range map[string]string{
 		"--records new.csv --data train": "both name records",
 		"--records=":                     "--records is empty",
-		"--records none.csv":             "none.csv: no such file",
+		"--records none.csv":             "none.csv: " + oserr.MissingData,
 		"--records bad.csv":              `no record could be predicted; the first error: bad.csv: line 2: column "area": "big" is not a number`,
-		"--data train":                   "prices.csv: no such file",
+		"--data train":                   "prices.csv: " + oserr.MissingData,
 	} {
 		_, err := typed(t, append([]string{"predict", path, "--job", job}, strings.Fields(args)...)...)
 		if !usererr.IsUsage(err) || !strings.Contains(err.Error(), want) {

@@ -17,6 +17,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/lockstep-ml/lockstep/internal/testing/oserr"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -116,7 +117,7 @@ func TestMissingFileComesFirst(t *testing.T) {
 	t.Chdir(t.TempDir())
 	write(t, "job.yaml", "name: x\ndata: {format: csv, train: t.csv, target: y}\nmodel: [dense: 1]\nloss: mse\noptimizer: sgd\nepochs: 1\nglobal_batch: 8\n")
 	_, err = typed(t, "submit", "job.yaml", "-c", l.Addr().String())
-	if before, _, ok := strings.Cut(fmt.Sprint(err), "jobs may not read this"); !ok || !strings.Contains(before, "t.csv: no such file") {
+	if before, _, ok := strings.Cut(fmt.Sprint(err), "jobs may not read this"); !ok || !strings.Contains(before, "t.csv: "+oserr.MissingData) {
 		t.Errorf("submit: %v", err)
 	}
 	if _, err := typed(t, "data", "absent.xlsx"); !strings.HasPrefix(fmt.Sprint(err), "open absent.xlsx") {

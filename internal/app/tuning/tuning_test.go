@@ -8,6 +8,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/app/jobfile"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
+	"github.com/lockstep-ml/lockstep/internal/testing/oserr"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -38,7 +39,7 @@ func TestTuneRefusesAMissingFile(t *testing.T) {
 	s := Tuning{File: jobfile.File{Path: filepath.Join(t.TempDir(), "job.yaml"), Content: []byte(`{name: t, data: {format: csv, train: absent.csv, target: y},
   model: [{dense: 1}], loss: mse, optimizer: adam, epochs: 2, global_batch: 8, search: {fields: {optimizer.adam.lr: [0.1, 0.01]}}}`)}}
 	s.On.Local.Workers, s.On.Log = 1, &log
-	if _, err := s.Run(t.Context()); !usererr.IsUsage(err) || !strings.Contains(err.Error(), "absent.csv: no such file") || log.Len() > 0 {
+	if _, err := s.Run(t.Context()); !usererr.IsUsage(err) || !strings.Contains(err.Error(), "absent.csv: "+oserr.MissingData) || log.Len() > 0 {
 		t.Errorf("error %v after printing %q", err, &log)
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
+	"syscall"
 	"testing"
 )
 
@@ -23,7 +24,7 @@ func TestTrainOntoAFullDisk(t *testing.T) {
 		cmd := exec.CommandContext(t.Context(), program("lockstep"), "train", jobFile, "--set", "steps=10", "--out", full, "--runs", runs)
 		cmd.Env = append(os.Environ(), "TMPDIR="+t.TempDir())
 		out, err := cmd.CombinedOutput()
-		named := regexp.MustCompile(`no space left on device\n  the model is still in (\S+); copy it`).FindSubmatch(out)
+		named := regexp.MustCompile(syscall.ENOSPC.Error() + `\n  the model is still in (\S+); copy it`).FindSubmatch(out)
 		if err == nil || named == nil {
 			t.Fatalf("%v:\n%s", err, out)
 		}

@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -147,7 +148,7 @@ func fullWorker(s *scenario) {
 	id := s.submit()
 	s.reaches(id, 1)
 	s.fill(true, "w1")
-	s.warns(id, "no space left")
+	s.warns(id, syscall.ENOSPC.Error())
 	s.until(id, "a stored checkpoint", func(j *pb.Job) bool { return slices.ContainsFunc(j.GetCheckpoints(), (*pb.Checkpoint).GetStored) })
 	s.delivers(id)
 	s.repeated(0, 0)

@@ -39,7 +39,7 @@ func TestTokenProperties(t *testing.T) {
 		if got, err := ParseToken(changed); err == nil && changed != text && got == token {
 			t.Fatalf("%s and %s are the same token", changed, text)
 		}
-		for _, shown := range []string{fmt.Sprintf("%v %s %+v %#v %q %d", token, token, token, token, &token, token), Redact("open " + text + ": no such file")} {
+		for _, shown := range []string{fmt.Sprintf("%v %s %+v %#v %q %d", token, token, token, token, &token, token), Redact("open " + text + ": failed")} {
 			if strings.Contains(shown, token.secret[:8]) {
 				t.Fatalf("%q has the secret", shown)
 			}

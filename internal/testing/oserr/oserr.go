@@ -1,0 +1,45 @@
+// Package oserr gives tests the texts of errors on the system that runs them. Windows words
+// them differently from Unix, and in the user's language.
+package oserr
+
+import (
+	"errors"
+	"net"
+	"os"
+	"syscall"
+	"testing"
+)
+
+// MissingData is what readers of datasets say of a missing file, on every system.
+const MissingData = "no such file"
+
+// NotExist returns the text for a file that is missing from an existing directory.
+func NotExist() string { return syscall.ENOENT.Error() }
+
+// ReadDirectory returns the text for reading a directory as a file.
+func ReadDirectory(t testing.TB) string {
+	t.Helper()
+	_, err := os.ReadFile(t.TempDir())
+	return cause(t, err)
+}
+
+// AddressInUse returns the text for listening on a port that is taken.
+func AddressInUse(t testing.TB) string {
+	t.Helper()
+	first, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer first.Close()
+	_, err = net.Listen("tcp", first.Addr().String())
+	return cause(t, err)
+}
+
+func cause(t testing.TB, err error) string {
+	t.Helper()
+	errno, ok := errors.AsType[syscall.Errno](err)
+	if !ok {
+		t.Fatalf("got %v, want an error of the system", err)
+	}
+	return errno.Error()
+}
