@@ -9,13 +9,12 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"reflect"
 	"slices"
 	"strconv"
 	"strings"
 	"testing"
 
-	"github.com/lockstep-ml/lockstep/pkg/checkpoint"
+	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
 )
 
 // TestStoredModelsPredictAsTheirRelease repeats the commands that testdata/released/models/record.sh ran with
@@ -67,17 +66,17 @@ func TestOldRulesSurviveContinuingAndExporting(t *testing.T) {
 	s.predictsLike(t, "continued.safetensors", "parquet-typed.parquet.json")
 }
 
-// The same job still gives the weights of releases 0.4 and 0.5. The files may differ, because they name the edition.
+// The same job still gives the files of releases 0.4 and 0.5, in every byte but the edition that they name.
 func TestJobsKeepTheWeightsOfTheLastRelease(t *testing.T) {
 	needsE2E(t)
-	for _, commit := range []string{"3f1003a", "609a4b5"} {
+	for commit, edition := range map[string]string{"3f1003a": "6", "609a4b5": "7"} {
 		s := unpackModels(t, commit)
 		s.repeat(t, strings.Fields("verify parquet.safetensors --data-only --set data.train=typed.parquet"))
 		s.repeat(t, strings.Fields("train parquet.yaml --workers 1 --out new.safetensors"))
-		then, _, _, err := checkpoint.LoadModel(s.path("parquet.safetensors"))
-		now, _, _, other := checkpoint.LoadModel(s.path("new.safetensors"))
-		if err := errors.Join(err, other); err != nil || len(then) == 0 || !reflect.DeepEqual(then, now) {
-			t.Errorf("the weights of %s were %v, and now are %v: %v", commit, then, now, err)
+		const key = `\"edition\":`
+		then, now := readFile(t, s.path("parquet.safetensors")), readFile(t, s.path("new.safetensors"))
+		if strings.Replace(then, key+edition, key+strconv.Itoa(buildinfo.Edition), 1) != now {
+			t.Errorf("the file of %s was\n%q\nand now is\n%q", commit, then, now)
 		}
 	}
 }
