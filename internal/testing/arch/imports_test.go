@@ -71,7 +71,7 @@ var libraries = map[string][]string{
 	"github.com/gofrs/flock":        {"internal/storage/filelock"},
 	"github.com/minio":              {"internal/storage/remote"},
 	"github.com/spf13/cobra":        {"cmd", "internal/app/cli", "internal/app/daemon", "internal/app/config", "internal/app/wrap"},
-	"testing":                       {"pkg/allreduce/linktest", "internal/bench", "internal/testing/e2e", "internal/format/onnx/onnxtest", "internal/testing/hubtest", "internal/testing/alloctest", "internal/testing/audittest", "internal/testing/disktest", "internal/storage/remote/s3test", "internal/testing/compat", "internal/transport/session/sessiontest"},
+	"testing":                       {"pkg/allreduce/linktest", "internal/bench", "internal/testing/e2e", "internal/format/onnx/onnxtest", "internal/testing/hubtest", "internal/testing/oserr", "internal/testing/alloctest", "internal/testing/audittest", "internal/testing/disktest", "internal/storage/remote/s3test", "internal/testing/compat", "internal/transport/session/sessiontest"},
 }
 
 func TestImportsInsideTheModule(t *testing.T) {
