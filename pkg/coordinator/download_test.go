@@ -6,6 +6,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -110,6 +111,15 @@ func TestFullLeaderRelaysAModelWithABase(t *testing.T) {
 		if leader := g.leader(); leader != full.Load() || g.nodes[leader].c.files.Blobs.HasFile(j.base.File) {
 			t.Errorf("the leader %s did not have to relay", leader)
 		}
+		nodes, err := j.client.Nodes(g.ctx())
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, n := range nodes.Coordinators {
+			if slices.Contains(n.Backlog.GetNames(), j.id) != n.Leader {
+				t.Errorf("only the leader lacks the model, but nodes has %v", n)
+			}
+		}
 	})
 }
 
@@ -154,5 +164,21 @@ func TestDeltaOutlivesItsBase(t *testing.T) {
 			t.Errorf("download with a damaged base: %v", err)
 		}
 		j.downloads("the delta", j.delta, func(w io.Writer) error { return j.client.DownloadWithoutBase(g.ctx(), j.id, w) })
+	})
+}
+
+func TestGrownGroupSurvivesItsFounder(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := newGroup(t, 1)
+		j := newLoRAJob(g)
+		j.succeed("c1")
+		for _, id := range []string{"c2", "c3"} {
+			g.joining(id)
+			if err := j.client.AddCoordinator(g.ctx(), id, g.peers[id]); err != nil || !g.nodes[id].c.files.Blobs.HasFile(j.base.File) {
+				t.Fatalf("%s was added without the model: %v", id, err)
+			}
+		}
+		g.stop("c1")
+		j.downloads("the model", j.model, func(w io.Writer) error { return g.backupClient().Download(g.ctx(), j.id, w) })
 	})
 }
