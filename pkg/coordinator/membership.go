@@ -78,7 +78,7 @@ func (a *admin) Add(ctx context.Context, r *pb.AddRequest) (*pb.AddResponse, err
 	id, address := raft.ServerID(r.Id), raft.ServerAddress(r.Address)
 	_, member := known[r.Id]
 	if !member {
-		if err := a.c.raft.AddNonvoter(id, address, 0, changeTimeout).Error(); err != nil {
+		if err := a.c.raft.Add(ctx, r.Id, r.Address, changeTimeout); err != nil {
 			return nil, a.c.toStatus(fmt.Errorf("%w: %w", errNotLeading, err))
 		}
 	}

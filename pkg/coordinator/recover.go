@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/raftnode"
 )
 
@@ -22,7 +23,7 @@ func ForgetOthers(conf Config) (Survivor, error) {
 	}
 	conf = conf.withDefaults()
 	state := newFSM()
-	last, err := raftnode.ForgetOthers(conf.raftNode(state))
+	last, err := raftnode.ForgetOthers(conf.raftNode(state), secure.Direct(conf.Security))
 	if err != nil {
 		return Survivor{}, fmt.Errorf("coordinator: %w", err)
 	}

@@ -1,8 +1,8 @@
 package raftnode
 
 import (
+	"context"
 	"fmt"
-	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 )
 
 // recoveredKey names the variable of the log store that is set once the group has lost its quorum,
@@ -18,7 +20,7 @@ const recoveredKey = "forgotten"
 
 // ForgetOthers makes a stopped node the only member of its group, and replays its log into conf.FSM.
 // It returns the time of the last log entry, or zero if that is unknown.
-func ForgetOthers(conf Config) (lastEntry time.Time, err error) {
+func ForgetOthers(conf Config, dialer secure.Dialer) (lastEntry time.Time, err error) {
 	file, err := os.Stat(filepath.Join(conf.DataDir, logFile))
 	if err != nil {
 		return lastEntry, fmt.Errorf("--data-dir %s has no data of a coordinator: %w", conf.DataDir, err)
@@ -31,19 +33,19 @@ func ForgetOthers(conf Config) (lastEntry time.Time, err error) {
 		return lastEntry, err
 	}
 	defer n.Close()
-	if lastEntry, err = n.forgetOthers(); err != nil {
+	if lastEntry, err = n.forgetOthers(dialer); err != nil {
 		return lastEntry, fmt.Errorf("%s: %w", conf.DataDir, err)
 	}
 	return lastEntry, nil
 }
 
-func (n *Node) forgetOthers() (lastEntry time.Time, err error) {
+func (n *Node) forgetOthers(dialer secure.Dialer) (lastEntry time.Time, err error) {
 	_, unused := raft.NewInmemTransport("")
 	group, err := raft.GetConfiguration(n.raftConfig(), n.conf.FSM, n.store, n.store, n.snapshots, unused)
 	if err != nil {
 		return lastEntry, err
 	}
-	if err := checkAlone(group.Servers, n.conf.ID); err != nil {
+	if err := checkAlone(group.Servers, n.conf.ID, dialer); err != nil {
 		return lastEntry, err
 	}
 	if last, err := n.store.LastIndex(); err == nil && last > 0 {
@@ -62,7 +64,7 @@ func (n *Node) forgetOthers() (lastEntry time.Time, err error) {
 }
 
 // checkAlone returns an error unless id is in the group and no other member answers.
-func checkAlone(group []raft.Server, id string) error {
+func checkAlone(group []raft.Server, id string, dialer secure.Dialer) error {
 	if !slices.ContainsFunc(group, func(s raft.Server) bool { return string(s.ID) == id }) {
 		return fmt.Errorf("%s is not in the group of these data: correct --id", id)
 	}
@@ -70,7 +72,9 @@ func checkAlone(group []raft.Server, id string) error {
 		if string(other.ID) == id {
 			continue
 		}
-		if conn, err := net.DialTimeout("tcp", strings.TrimSpace(string(other.Address)), time.Second); err == nil {
+		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
+		conn, err := dialer.DialContext(ctx, "tcp", strings.TrimSpace(string(other.Address)))
+		if cancel(); err == nil {
 			conn.Close()
 			return fmt.Errorf("coordinator %s still answers at %s: stop it first, or use `lockstep cluster` if a quorum works", other.ID, other.Address)
 		}
