@@ -10,6 +10,8 @@ import (
 type Nodes struct {
 	Coordinators []Coordinator `json:"coordinators"`
 	Workers      []Worker      `json:"workers"`
+	// ClusterID is empty for releases before 0.6.
+	ClusterID string `json:"cluster_id,omitempty"`
 }
 
 // Coordinator holds one coordinator.
@@ -84,7 +86,7 @@ type Disk struct {
 
 // NodesOf returns the view of the nodes.
 func NodesOf(r *pb.NodesResponse) Nodes {
-	v := Nodes{Coordinators: []Coordinator{}, Workers: []Worker{}}
+	v := Nodes{Coordinators: []Coordinator{}, Workers: []Worker{}, ClusterID: r.GetClusterId()}
 	for _, c := range r.GetCoordinators() {
 		v.Coordinators = append(v.Coordinators, Coordinator{
 			c.GetId(), c.GetAddress(), c.GetLeader(), c.GetAlive(), TimeOf(c.GetCertificateEnds()), c.GetTrouble(), c.GetVersion(), diskOf(c.GetDisk()), c.GetStoreAvailableBytes(),
