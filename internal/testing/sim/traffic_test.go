@@ -31,7 +31,8 @@ func TestOneHashWithFewerBytes(t *testing.T) {
 	}
 }
 
-// The cost model knows the time of packed sums on a slow link, within a tenth.
+// The cost model knows the time of packed sums on a slow link, within a tenth. It leaves out the probes of links, which come
+// in bursts: one takes this link for 1.9 s, and the ring waits. The mean over 44 s may be a fifth longer, which allows four.
 func TestHeavyTimeOfPackedSums(t *testing.T) {
 	heavyOnly(t)
 	const workers, parameters, steps = 8, 250_000, 16 // on a slower link, heartbeats and headers would count
@@ -45,14 +46,19 @@ func TestHeavyTimeOfPackedSums(t *testing.T) {
 			j := longJob{lanes: workers, steps: steps + 16, lane: time.Second, gradient: 4 * parameters, noise: true,
 				settings: []string{s.setting, "gradients=int4", "optimizer=sgd", "workers.min=8", "workers.verify=0", "checkpoint.every=100"}}
 			observe(t, site{workers: workers, rate: c.Bytes}, j.request(t, folder(t)), 100*time.Millisecond, func(r *trial) {
-				// A worker begins with three probes of each of seven links, which time out after 3 s. For those 63 s a step
+				// A worker begins with up to three probes of each of seven links, which time out after 3 s. For up to 63 s a step
 				// has about half of the link, and takes more than 5 s.
 				r.reaches(12, 5*time.Minute)
 				from, began := r.step(), time.Now()
-				r.reaches(from+steps, 5*time.Minute)
+				var parts []float64 // seconds per step, of four steps each
+				for r.step() < from+steps {
+					first, start := r.step(), time.Now()
+					r.reaches(first+4, 5*time.Minute)
+					parts = append(parts, time.Since(start).Seconds()/float64(r.step()-first))
+				}
 				c.LocalSteps = s.local
 				got, want := time.Since(began).Seconds()/float64(r.step()-from), c.Step(machines, link).Seconds()
-				if t.Logf("a step takes %.3f s, %.3f are predicted", got, want); got < 0.9*want || got > 1.1*want {
+				if t.Logf("a step takes %.3f s (%.2f), %.3f are predicted", got, parts, want); got < 0.9*want || slices.Min(parts) > 1.1*want || got > 1.2*want {
 					t.Errorf("a step takes %.2f s, want %.2f", got, want)
 				}
 			})
