@@ -76,22 +76,35 @@ func (d loraDesk) downloads(c *cluster, ids ...string) {
 
 func (c *cluster) flag() string { return " -c " + strings.Join(c.addresses, ",") }
 
-// large returns the names of the files of a node that have about the size of the base, or more.
-func (d loraDesk) large(c *cluster, node string) (names []string) {
+// large returns the files of a node that have about the size of the base, or more, by their names.
+func (d loraDesk) large(c *cluster, node string) map[string]os.FileInfo {
+	files := map[string]os.FileInfo{}
 	_ = filepath.Walk(filepath.Join(c.dir, node), func(path string, info os.FileInfo, err error) error {
-		if err == nil && info.Size() > d.baseSize*9/10 && !strings.Contains(path, "raft") && !slices.Contains(names, info.Name()) {
-			names = append(names, info.Name())
+		if err == nil && info.Size() > d.baseSize*9/10 && !strings.Contains(path, "raft") {
+			files[info.Name()] = info
 		}
 		return nil // files come and go
 	})
-	return names
+	return files
 }
 
 func (d loraDesk) hasOnlyTheBase(c *cluster, nodes ...string) {
 	d.t.Helper()
 	for _, node := range nodes {
-		// A worker removes the folder of a job's files after the job has succeeded.
-		c.until(node+" has only the base", func() bool { return slices.Equal(d.large(c, node), []string{d.baseSum}) })
+		var all map[string]os.FileInfo
+		c.until(node+" has the base", func() bool {
+			all = d.large(c, node)
+			return all[d.baseSum] != nil
+		})
+		for name, file := range all {
+			if !os.SameFile(file, all[d.baseSum]) {
+				d.t.Errorf("%s has %s, want only the base %s", node, name, d.baseSum)
+			}
+		}
+		// Only hard links to the base may be left, which take no space: a blobstore.Tree gives it the name that the job
+		// uses. A worker has a tree until the job's release, and another while it examines the model for the
+		// coordinators' runs. Both follow the commit of "succeeded", and `submit --watch` waits for neither.
+		c.until(node+" has closed its trees", func() bool { return len(d.large(c, node)) == 1 })
 	}
 }
 
@@ -155,7 +168,11 @@ func TestModelWithoutItsBase(t *testing.T) {
 	const generate = "generate start.safetensors --prompt w5 --length 4 --temperature 0"
 	answer := d.run(generate)
 
+	d.run("train more.yaml --without-base -o next.safetensors")
 	d.run("train job.yaml --without-base -o start.safetensors")
+	if d.run("export next.safetensors --safetensors whole.safetensors"); d.sum("whole.safetensors") != more || d.size("next.safetensors") > d.baseSize/10 {
+		t.Error("the small file of a continuation does not give its model once the first model is replaced")
+	}
 	if got := d.run(generate); got != answer || d.size("start.safetensors") > d.baseSize/10 {
 		t.Errorf("a file of %d bytes answers %q, want %q", d.size("start.safetensors"), got, answer)
 	}
