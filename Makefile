@@ -1,4 +1,4 @@
-# Targets for developers. Plain `make` lists them.
+# Targets for developers. Plain `make` lists those whose description begins with two hash signs.
 .DEFAULT_GOAL := help
 SHELL := /bin/sh
 
@@ -7,15 +7,18 @@ LDFLAGS := -s -w -X github.com/lockstep-ml/lockstep/internal/base/buildinfo.vers
 # docker compose v2 if installed, otherwise docker-compose
 COMPOSE ?= $(shell docker compose version >/dev/null 2>&1 && echo docker compose || echo docker-compose)
 CHROMIUM ?= chromium
-# packages with concurrent code
-RACE := ./pkg/tensor ./pkg/lockstep ./internal/transport/rawgrpc ./internal/storage/blobstore ./internal/app/localcluster ./internal/tracking/metrics ./internal/transport/overlap ./internal/storage/remote ./internal/tracking/runs ./internal/transport/secure \
-	./internal/transport/session ./internal/base/timeline ./pkg/allreduce/... ./pkg/coordinator/... ./pkg/worker ./pkg/client ./pkg/dataset \
-	./internal/storage/hub ./pkg/model ./internal/app/serve
+# the packages that start goroutines, and three that their callers use concurrently
+RACE = ./internal/base/timeline ./pkg/lockstep ./pkg/model \
+	$(shell git grep --untracked -lE '^\s*go [a-z]|\.Go[^A-Za-z0-9]|AfterFunc' '*.go' ':!*_test.go' ':!*/testdata/*' ':!internal/gen' | sed -E 's|^|./|; s|/[^/]*$$||' | sort -u)
+TEST_ALL := LOCKSTEP_TIER=all go test
 
-.PHONY: help build dist test test-hub test-billion race e2e e2e-short soak simulate chaos browser generate record lint verify bench bench-bytes bench-gloo bench-forecast bench-recommend bench-tune bench-peers bench-slow bench-arm64 test-arm64 test-avx512 image up down clean
+.PHONY: help help-all build dist test test-hub test-billion race e2e simulate chaos browser generate record lint bench bench-bytes bench-gloo bench-forecast bench-recommend bench-tune bench-peers bench-slow bench-arm64 test-arm64 test-avx512 image up down clean
 
-help: ## list the targets
-	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  make %-12s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+help:
+	@awk -F ':[^#]*## ' '/^[a-z0-9-]+:[^#]*## / { printf "  make %-9s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+
+help-all: ## list also the targets for benchmarks, long tests and releases
+	@awk -F ':[^#]*#+ ' '/^[a-z0-9-]+:[^#]*#+ / { printf "  make %-20s %s\n", $$1, $$2 }' $(MAKEFILE_LIST) | sort
 
 build: ## build static binaries of lockstep, coordinator and worker in bin/
 	CGO_ENABLED=0 go build -trimpath -ldflags '$(LDFLAGS)' -o bin/ ./cmd/...
@@ -24,14 +27,14 @@ dist: ## make archives, wheels and Debian packages for all platforms in dist/rel
 	deploy/dist.sh
 
 .PHONY: test-wheel same-hashes publish
-test-wheel: ## install this platform's wheel from dist/release, time it to the first model, and write the demo's hash to dist/hashes
+test-wheel: # install this platform's wheel from dist/release, time it to the first model, and write the demo's hash to dist/hashes
 	$(or $(PYTHON),python3) .ci/wheel.py dist/release --hashes dist/hashes
 
-same-hashes: ## check that dist/hashes has one hash from COUNT=2 platforms
+same-hashes: # check that dist/hashes has one hash from COUNT=2 platforms
 	@grep -r . dist/hashes
 	@test "$$(ls dist/hashes | wc -l)" -eq $(or $(COUNT),2) && test "$$(sort -u dist/hashes/* | wc -l)" -eq 1
 
-publish: ## publish dist/release and the image for the tag of this commit (gh, docker)
+publish: # publish dist/release and the image for the tag of this commit (gh, docker)
 	deploy/publish.sh
 
 .PHONY: docs check
@@ -39,83 +42,76 @@ docs: ## build the manual as a site in dist/site, and check its links (python3-v
 	docs/site.sh
 
 check: ## find most faults in minutes, before a commit: the quick steps of .ci/run (protoc, python3-venv)
-	GOFLAGS="$$GOFLAGS -short" .ci/run format generated lint api python docs test
-
-test: ## run all tests except those that start clusters of processes
+	.ci/run format generated lint api python docs
 	go test ./...
 
-test-hub: ## compare real models from the Hugging Face Hub with transformers and timm; downloads about 800 MB once
-	LOCKSTEP_HUB_TESTS=1 go test -count=1 -timeout 20m -run '^TestHub' ./pkg/tokenizer ./pkg/pretrained ./pkg/model
+test: ## run the quick tier of the tests
+	go test ./...
+
+test-hub: # compare real models from the Hugging Face Hub with transformers and timm; downloads about 800 MB once
+	$(TEST_ALL) -count=1 -timeout 20m -run '^TestHub' ./pkg/tokenizer ./pkg/pretrained ./pkg/model
 
 race: ## test the concurrent packages under the race detector
-	go test -race -short $(RACE)
+	CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 go test -race -gcflags=all=-dwarf=false -timeout 3h $(RACEFLAGS) $(RACE)
 
-e2e: ## test whole clusters of real processes, with faults
-	LOCKSTEP_E2E=1 go test -count=1 -timeout 60m -parallel 4 ./internal/testing/e2e/...
+e2e: ## run the core of the tests with clusters of real processes, and open the data of all releases
+	LOCKSTEP_TIER=ci go test -count=1 -timeout 60m -parallel 4 ./internal/testing/e2e/...
 
-e2e-short: ## the same with a sample of the long matrices and of the examples on real data
-	LOCKSTEP_E2E=1 go test -count=1 -timeout 60m -parallel 4 -short ./internal/testing/e2e/...
-
-test-billion: ## train LoRA on a Llama of a billion parameters within 6 GB, with a kill (Linux)
-	LOCKSTEP_BILLION=1 go test -count=1 -v -timeout 30m -run LoRAOnABillion ./internal/testing/e2e
+test-billion: # train LoRA on a Llama of a billion parameters within 6 GB, with a kill (Linux)
+	$(TEST_ALL) -count=1 -v -timeout 30m -run LoRAOnABillion ./internal/testing/e2e
 
 .PHONY: test-full-model
-test-full-model: ## fully fine-tune SmolLM2-135M in network namespaces, through a kill and a join (root; Debian: iproute2)
-	LOCKSTEP_FULL_MODEL=1 go test -count=1 -v -timeout 30m -run FullFineTuningOfSmolLM2 ./internal/testing/e2e
+test-full-model: # fully fine-tune SmolLM2-135M in network namespaces, through a kill and a join (root; Debian: iproute2)
+	$(TEST_ALL) -count=1 -v -timeout 30m -run FullFineTuningOfSmolLM2 ./internal/testing/e2e
 
 .PHONY: test-llama-cpp
-test-llama-cpp: ## fine-tune SmolLM2 on a cluster, and compare its answers in llama.cpp; llama-server must be in PATH
-	LOCKSTEP_LLAMA_CPP=1 go test -count=1 -v -timeout 30m -run FromChatsToLlamaCpp ./internal/testing/e2e
-
-soak: ## run in full what CI samples: e2e, simulate and chaos, one after the other (root)
-	$(MAKE) e2e
-	$(MAKE) simulate
-	$(MAKE) chaos
+test-llama-cpp: # fine-tune SmolLM2 on a cluster, and compare its answers in llama.cpp; llama-server must be in PATH
+	$(TEST_ALL) -count=1 -v -timeout 30m -run FromChatsToLlamaCpp ./internal/testing/e2e
 
 # A process per core is faster than one for all: no goroutine waits for another core to wake up.
-simulate: ## run clusters through the faults of SEEDS=2000 schedules, under fake time
+simulate: # run clusters through the faults of SEEDS=2000 schedules, under fake time
 	go test -c -o dist/sim.test ./internal/testing/sim
 	n=$$(getconf _NPROCESSORS_ONLN) && seq "$$n" | GOMAXPROCS=1 GOGC=800 GOMEMLIMIT=1GiB xargs -P "$$n" -I{} \
 		dist/sim.test -test.run Simulated -test.timeout 0 -seeds $(or $(SEEDS),2000) -part {} -parts "$$n"
-	GOMAXPROCS=1 GOGC=400 dist/sim.test -test.run Heavy -heavy
-	go test -count=1 -run Year ./pkg/cluster -jobs 20000
+	LOCKSTEP_TIER=all GOMAXPROCS=1 GOGC=400 dist/sim.test -test.run Heavy
+	$(TEST_ALL) -count=1 -run Year ./pkg/cluster -jobs 20000
 
 .PHONY: year
-year: ## simulate a year of JOBS=1500 jobs on real coordinators and workers, under fake time
-	GOMAXPROCS=1 GOGC=400 go test -count=1 -v -timeout 0 -run Year ./internal/testing/sim -jobs $(or $(JOBS),1500)
+year: # simulate a year of JOBS=1500 jobs on real coordinators and workers, under fake time
+	GOMAXPROCS=1 GOGC=400 $(TEST_ALL) -count=1 -v -timeout 0 -run Year ./internal/testing/sim -jobs $(or $(JOBS),1500)
 
-chaos: ## cause random faults in a cluster for CHAOS=10m, chosen by SEED=1 (root; Debian: iproute2, nftables)
-	go test -count=1 -timeout 0 -v -run '^TestChaos$$' ./internal/testing/e2e -chaos $(or $(CHAOS),10m) -seed $(or $(SEED),1)
+chaos: # cause random faults in a cluster for CHAOS=10m, chosen by SEED=1 (root; Debian: iproute2, nftables)
+	$(TEST_ALL) -count=1 -timeout 0 -v -run '^TestChaos$$' ./internal/testing/e2e -chaos $(or $(CHAOS),10m) -seed $(or $(SEED),1)
 
 .PHONY: test-readme
-test-readme: ## run the cluster transcript of README.md in network namespaces, behind NAT (root; Debian: iproute2, nftables)
-	go test -count=1 -run '^TestREADME$$' ./internal/testing/e2e -readme
+test-readme: # run the cluster transcript of README.md in network namespaces, behind NAT (root; Debian: iproute2, nftables)
+	$(TEST_ALL) -count=1 -run '^TestREADME$$' ./internal/testing/e2e
 
 .PHONY: fuzz
-fuzz: ## run each fuzz target for FUZZTIME=10s; FUZZ=REGEXP selects by package or name, FUZZFLAGS go to go test
+fuzz: # run each fuzz target for FUZZTIME=10s; FUZZ=REGEXP selects by package or name, FUZZFLAGS go to go test
 	.ci/fuzz $(FUZZFLAGS)
 
-browser: ## test the web UI in Chromium (Debian: chromium)
+browser: # test the web UI in Chromium (Debian: chromium)
 	@command -v $(CHROMIUM) >/dev/null || { echo 'install it: apt-get install chromium'; exit 1; }
-	LOCKSTEP_BROWSER=$$(command -v $(CHROMIUM)) go test -count=1 -run Browser ./internal/tracking/web ./internal/app/serve
+	LOCKSTEP_BROWSER=$$(command -v $(CHROMIUM)) $(TEST_ALL) -count=1 -run Browser ./internal/tracking/web ./internal/app/serve
 
 .PHONY: test-ollama
-test-ollama: ## take examples/tool-calls to Ollama and llama.cpp, which must be in PATH; trains it unless MODEL names its file
+test-ollama: # take examples/tool-calls to Ollama and llama.cpp, which must be in PATH; trains it unless MODEL names its file
 	go build -o dist/lockstep ./cmd/lockstep
 	$(if $(MODEL),,dist/lockstep train examples/tool-calls/job.yaml --fresh --out dist/tool-calls.safetensors)
 	python3 -B pkg/model/internal/ollama/testdata/check.py dist/lockstep $(or $(MODEL),dist/tool-calls.safetensors)
 
 .PHONY: test-serve bench-serve
-test-serve: ## test lockstep serve with tritonclient and openai, which it installs in VENV=dist/serve-venv
+test-serve: # test lockstep serve with tritonclient and openai, which it installs in VENV=dist/serve-venv
 	go build -o dist/lockstep ./cmd/lockstep
 	v=$(or $(VENV),dist/serve-venv) d=internal/app/serve/testdata/clients && { [ -x $$v/bin/pip ] || python3 -m venv $$v; } && \
 		$$v/bin/pip install -q --disable-pip-version-check -r $$d/requirements.txt && \
 		LOCKSTEP=dist/lockstep $$v/bin/python -B -m pytest -q -p no:cacheprovider $$d
 
-bench-answers: ## compare answering 100 prompts in batches and one by one; MODEL is the model file of examples/orders
+bench-answers: # compare answering 100 prompts in batches and one by one; MODEL is the model file of examples/orders
 	LOCKSTEP_BENCH_MODEL=$(abspath $(MODEL)) go test ./pkg/model -run - -bench Answers -benchtime 1x -timeout 0
 
-bench-serve: ## compare lockstep serve with FastAPI and onnxruntime; PYTHON has the packages of bench/serve/requirements.txt (Linux)
+bench-serve: # compare lockstep serve with FastAPI and onnxruntime; PYTHON has the packages of bench/serve/requirements.txt (Linux)
 	go build -o dist/lockstep ./cmd/lockstep
 	go run ./bench/serve --lockstep dist/lockstep --python "$${PYTHON:-python3}" --out bench/results/serve.md
 
@@ -123,94 +119,86 @@ generate: ## write all generated files: Go code of the .proto files, kernels, do
 	sh proto/generate.sh
 	go generate ./...
 
-record: build ## record what later releases must keep: Go API, messages, commands, fields, stored data (Debian: jq, curl)
+record: build # record what later releases must keep: Go API, messages, commands, fields, stored data (Debian: jq, curl)
 	internal/testing/e2e/testdata/released/make.sh $$(git rev-parse --short=7 HEAD) bin/lockstep
 	.ci/api --record $$(git rev-parse --short=7 HEAD)
-	LOCKSTEP_E2E=1 go test ./proto/lockstep/v1 ./pkg/job ./internal/app/cli ./internal/testing/e2e -run Released -record $$(git rev-parse --short=7 HEAD)
+	LOCKSTEP_TIER=ci go test ./proto/lockstep/v1 ./pkg/job ./internal/app/cli ./internal/testing/e2e -run Released -record $$(git rev-parse --short=7 HEAD)
 
 lint: ## run gofmt, go vet and staticcheck
-	@test -z "$$(gofmt -l cmd internal pkg proto examples)" || { echo 'gofmt -w these files:'; gofmt -l cmd internal pkg proto examples; exit 1; }
-	go vet ./...
-	@command -v staticcheck >/dev/null || { echo 'install it: go install honnef.co/go/tools/cmd/staticcheck@v0.8.2'; exit 1; }
-	staticcheck ./...
-
-verify: generate lint ## check that generated files, formatting and go.mod are as committed
-	go mod verify
-	go mod tidy -diff
-	@test -z "$$(git status --porcelain)" || { echo 'not as committed:'; git status --porcelain; exit 1; }
+	.ci/run format lint
 
 bench: ## measure matrix products, the ring and training, one JSON object per line
 	go run ./cmd/lockstep bench gemm --json
 	go run ./cmd/lockstep bench allreduce --json
 	go run ./cmd/lockstep bench train --json
 
-bench-peers: ## compare with OpenBLAS and oneDNN, if they are installed
+bench-peers: # compare with OpenBLAS and oneDNN, if they are installed
 	@if [ -x bench/peers.sh ]; then bench/peers.sh; else echo 'no comparison in this tree: bench/peers.sh is missing'; fi
 
-bench-forecast: ## compare the default forecaster with AutoETS and Theta; bench/forecast/sets.py lists the files of DATA
+bench-forecast: # compare the default forecaster with AutoETS and Theta; bench/forecast/sets.py lists the files of DATA
 	go build -o dist/lockstep ./cmd/lockstep
 	python3 bench/forecast/compare.py "$(DATA)" --lockstep dist/lockstep
 
-bench-recommend: ## compare the default recommender with ALS; bench/recommend.py lists the files of DATA
+bench-recommend: # compare the default recommender with ALS; bench/recommend.py lists the files of DATA
 	go build -o dist/lockstep ./cmd/lockstep
 	python3 bench/recommend.py "$(DATA)" --lockstep dist/lockstep
 
-bench-tune: ## compare the methods of hyperparameter search; DATA has the folders wine-quality and california-housing
+bench-tune: # compare the methods of hyperparameter search; DATA has the folders wine-quality and california-housing
 	go build -o dist/lockstep ./cmd/lockstep
 	go run ./bench/tune --lockstep dist/lockstep --data "$(DATA)"
 
-bench-bytes: ## compare what workers send with the settings for slow networks; DATA has the folders that bench/bytes names
+bench-bytes: # compare what workers send with the settings for slow networks; DATA has the folders that bench/bytes names
 	go build -o dist/lockstep ./cmd/lockstep
 	go run ./bench/bytes --lockstep dist/lockstep --data "$(DATA)"
 
 .PHONY: bench-table-start
-bench-table-start: ## compare the time to the first step on a table with LightGBM's first tree (Linux; PYTHON has pandas and lightgbm; 6 GB of free disk)
+bench-table-start: # compare the time to the first step on a table with LightGBM's first tree (Linux; PYTHON has pandas and lightgbm; 6 GB of free disk)
 	go build -o dist/lockstep ./cmd/lockstep
 	"$${PYTHON:-python3}" bench/tables/start.py --lockstep dist/lockstep | tee bench/results/table-start.md
 
 .PHONY: bench-photos
-bench-photos: ## measure time and memory of training on 50,000 small and 5,000 large JPEGs (Linux; 16 GB of free disk)
+bench-photos: # measure time and memory of training on 50,000 small and 5,000 large JPEGs (Linux; 16 GB of free disk)
 	go build -o dist/lockstep ./cmd/lockstep
 	go run ./bench/photos --lockstep dist/lockstep
 
 .PHONY: bench-duration bench-quality bench-quality-real plots
-bench-duration: ## compare the training time that validate predicts with real jobs; needs huggingface.co and an idle machine
+bench-duration: # compare the training time that validate predicts with real jobs; needs huggingface.co and an idle machine
 	go build -o dist/lockstep ./cmd/lockstep
 	go run ./bench/duration -lockstep dist/lockstep $(MACHINE) -out bench/results/duration.md
 
-bench-quality: ## train the plans of the field scale that have no result yet, for SIZE=small or full; DATA names a folder of datasets
+bench-quality: # train the plans of the field scale that have no result yet, for SIZE=small or full; DATA names a folder of datasets
 	go build -o dist/lockstep ./cmd/lockstep
 	go run ./bench/quality -data "$(DATA)" -size $(or $(SIZE),small) train
 
-bench-quality-real: ## compare two real workers with the estimates of scale, and with DDP (root; PYTHON has torch; DATA names a folder of datasets)
+bench-quality-real: # compare two real workers with the estimates of scale (root; DATA names a folder of datasets)
 	go build -o dist/lockstep ./cmd/lockstep
-	go run ./bench/quality $(MACHINE) -data "$(DATA)" -python "$${PYTHON:-python3}" real
+	go run ./bench/quality $(MACHINE) -data "$(DATA)" real
 
-plots: ## write the tables and the plot of the time to quality; DATA names a folder of datasets
+plots: # write the tables of the time to quality; DATA names a folder of datasets
 	go run ./bench/quality -data "$(DATA)" report
 
 .PHONY: test-slurm
-test-slurm: ## train on Slurm, through two requeues and a failed node (root; Debian: slurm-wlm, munge)
+test-slurm: # train on Slurm, through two requeues and a failed node (root; Debian: slurm-wlm, munge)
 	.ci/slurm
 
 .PHONY: bench-page
-bench-page: ## measure how quickly the web UI shows 10,000 runs (Debian: chromium)
+bench-page: # measure how quickly the web UI shows 10,000 runs (Debian: chromium)
 	go build -o dist/lockstep ./cmd/lockstep
 	go run ./bench/page --lockstep dist/lockstep
 
 .PHONY: bench-cluster bench-recovery
-bench-cluster: ## measure coordinators with WORKERS="250 500 1000 2000" simulated workers and TLS
+bench-cluster: # measure coordinators with WORKERS="250 500 1000 2000" simulated workers and TLS
 	go build -o dist/lockstep ./cmd/lockstep
 	for n in $(or $(WORKERS),250 500 1000 2000); do dist/lockstep bench cluster --workers $$n --jobs $$((n / 10)) --kills $(or $(KILLS),3) --json || exit 1; done > dist/cluster.json
 	go run ./bench/cluster < dist/cluster.json > bench/results/cluster.md
 
-bench-recovery: ## measure the recovery time after kills, and the same with torchrun, if it is installed
+bench-recovery: # measure the recovery time after kills, and the same with torchrun, if it is installed
 	go build -o dist/lockstep ./cmd/lockstep
 	dist/lockstep bench recovery --kills 100 --json
 	"$${PYTHON:-/usr/bin/python3}" bench/recovery.py 10
 
 .PHONY: bench-large
-bench-large: ## compare whole jobs of LENGTH=3m with PyTorch (PYTHON has torch, torchvision, transformers and peft; Debian: libtcmalloc-minimal4; root)
+bench-large: # compare whole jobs of LENGTH=3m with PyTorch (PYTHON has torch, torchvision, transformers and peft; Debian: libtcmalloc-minimal4; root)
 	go build -o dist/lockstep ./cmd/lockstep
 	rm -f bench/results/large-train.json
 	go run ./bench/large train $(MACHINE) -python "$${PYTHON:-python3}" -length $${LENGTH:-3m} -results bench/results/large-train.json -out bench/results/large-train.md
@@ -219,49 +207,48 @@ bench-large: ## compare whole jobs of LENGTH=3m with PyTorch (PYTHON has torch, 
 bench-large bench-duration bench-quality-real bench-int8-memory bench-int8-accuracy: MACHINE = -machine "$$(sed -n 's/^model name[^:]*: //p' /proc/cpuinfo | head -1)"
 
 .PHONY: bench-int8-memory bench-int8-accuracy
-bench-int8-memory: ## measure the peak memory and disk use of LoRA in int8; SIZES="1.5b 7b" needs 17 GB of disk, 1.5b alone 4 GB (Linux)
+bench-int8-memory: # measure the peak memory and disk use of LoRA in int8; SIZES="1.5b 7b" needs 17 GB of disk, 1.5b alone 4 GB (Linux)
 	go build -o dist/lockstep ./cmd/lockstep
 	go run ./bench/large int8-memory $(MACHINE) -out bench/results/int8-memory.md $(or $(SIZES),1.5b)
 
-bench-int8-accuracy: ## compare LoRA on SmolLM2 in int8 and float32, with three seeds; TEXT is a text file (Linux)
+bench-int8-accuracy: # compare LoRA on SmolLM2 in int8 and float32, with three seeds; TEXT is a text file (Linux)
 	go run ./bench/large int8-accuracy $(MACHINE) -text "$(TEXT)" -out bench/results/int8-accuracy.md
 
 .PHONY: bench-mixed-accuracy
-bench-mixed-accuracy: ## compare the test loss of three jobs in mixed precision and float32, with three seeds; DATA has the folders that bench/mixed names
+bench-mixed-accuracy: # compare the test loss of three jobs in mixed precision and float32, with three seeds; DATA has the folders that bench/mixed names
 	go build -o dist/lockstep ./cmd/lockstep
 	bench/mixed/accuracy.sh dist/lockstep "$(DATA)"
 
 .PHONY: bench-long-jobs
-bench-long-jobs: ## simulate LoRA on 1 and 32 workers at 1 Gbit/s, with and without replacements
-	GOGC=400 go test -count=1 -timeout 0 -run LongJobGoals ./internal/testing/sim -report $(CURDIR)/bench/results/long-jobs.md
+bench-long-jobs: # simulate LoRA on 1 and 32 workers at 1 Gbit/s, with and without replacements
+	GOGC=400 $(TEST_ALL) -count=1 -timeout 0 -run LongJobGoals ./internal/testing/sim -report $(CURDIR)/bench/results/long-jobs.md
 
 .PHONY: bench-nat
-bench-nat: ## simulate LoRA on 8 workers behind NAT at 100 Mbit/s, and check it with real processes; needs root
-	GOGC=400 go test -count=1 -timeout 0 -run NATGoal ./internal/testing/sim -report $(CURDIR)/bench/results/nat.md
+bench-nat: # simulate LoRA on 8 workers behind NAT at 100 Mbit/s, and check it with real processes; needs root
+	GOGC=400 $(TEST_ALL) -count=1 -timeout 0 -run NATGoal ./internal/testing/sim -report $(CURDIR)/bench/results/nat.md
 
-bench-gloo: ## compare the ring with Gloo of PyTorch, if it is installed; as root, across network namespaces
+bench-gloo: # compare the ring with Gloo of PyTorch, if it is installed; as root, across network namespaces
 	@bench/gloo.sh
 
-bench-slow: ## measure what one slow worker among four costs (root; Debian: jq)
+bench-slow: # measure what one slow worker among four costs (root; Debian: jq)
 	@bench/slow.sh
 
-bench-arm64: ## estimate the speed of the arm64 kernels with llvm-mca (Debian: llvm-22)
+bench-arm64: # estimate the speed of the arm64 kernels with llvm-mca (Debian: llvm-22)
 	@bench/neon.sh
 
-TEST_ARM64 := CGO_ENABLED=0 GOARCH=arm64 go test -count=1 -timeout 30m -exec qemu-aarch64
+TEST_ARM64 := LOCKSTEP_TIER=quick CGO_ENABLED=0 GOARCH=arm64 go test -count=1 -timeout 30m -exec qemu-aarch64
 
-test-arm64: ## check in an emulator that arm64 computes the same bits (Debian: qemu-user)
-	go test ./internal/testing/arch -run Fused -arm64
+test-arm64: # check in an emulator that arm64 computes the same bits (Debian: qemu-user)
 	@command -v qemu-aarch64 >/dev/null || { echo 'install it: apt-get install qemu-user'; exit 1; }
-	$(TEST_ARM64) ./pkg/tensor -short
+	$(TEST_ARM64) ./pkg/tensor
 	$(TEST_ARM64) ./pkg/nn -run BitsAre
 	$(TEST_ARM64) ./pkg/dataset -run 'Bits|Elementary|Pictures'
 	$(TEST_ARM64) ./internal/format/imagefile
 
-test-avx512: ## check in an emulator that AVX-512 computes the same bits (Debian: bochs)
+test-avx512: # check in an emulator that AVX-512 computes the same bits (Debian: bochs)
 	internal/gen/asmgen/emulate/run.sh
 
-image: ## build the container image lockstep:local
+image: # build the container image lockstep:local
 	mkdir -p dist/image
 	CGO_ENABLED=0 go build -trimpath -ldflags '$(LDFLAGS)' -o dist/image/lockstep ./cmd/lockstep
 	docker build -q -t lockstep:local -f deploy/Dockerfile.binary .
@@ -272,5 +259,5 @@ up: image ## start three coordinators and three workers in containers
 down: ## stop the containers and remove their volumes
 	$(COMPOSE) down -v --timeout 5
 
-clean: ## remove bin/ and dist/
+clean: # remove bin/ and dist/
 	rm -rf bin dist

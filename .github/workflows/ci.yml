@@ -1,4 +1,5 @@
 # Tests every change on Linux, ARM, macOS and Windows, and publishes the release of a tag.
+# Every night, and on request, it runs `.ci/run all`.
 # All work is in make and .ci/run, so that it can be repeated on any machine.
 name: ci
 on:
@@ -6,28 +7,49 @@ on:
     branches: [main]
     tags: ["v*"]
   pull_request:
+  schedule:
+    - cron: "17 2 * * *"
+  workflow_dispatch:
 permissions:
   contents: read
 concurrency:
-  group: ${{ github.ref }}
+  group: ${{ github.event_name }}-${{ github.ref }}
   cancel-in-progress: ${{ github.event_name == 'pull_request' }}
 defaults:
   run:
     shell: bash
 env:
   CGO_ENABLED: "0"
+  TIER: ${{ (github.event_name == 'schedule' || github.event_name == 'workflow_dispatch') && 'all' || '' }}
 
 jobs:
-  linux:
+  list:
     runs-on: ubuntu-24.04
-    timeout-minutes: 90
+    timeout-minutes: 5
+    outputs:
+      steps: ${{ steps.list.outputs.steps }}
+    steps:
+      - uses: actions/checkout@v5
+      - id: list
+        run: echo "steps=$(.ci/run ${TIER:+all} --list | jq -Rnc '[inputs]')" >>"$GITHUB_OUTPUT"
+
+  linux:
+    needs: list
+    strategy:
+      fail-fast: false
+      matrix:
+        step: ${{ fromJSON(needs.list.outputs.steps) }}
+    runs-on: ubuntu-24.04
+    timeout-minutes: 240
     steps:
       - uses: actions/checkout@v5
       - uses: actions/setup-go@v6
         with: { go-version: "1.26" }
       - uses: actions/setup-python@v6
         with: { python-version: "3.11" }
-      - run: sudo env "PATH=$PATH" .ci/run
+      - uses: mamba-org/setup-micromamba@v2
+      - run: sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0 # tests create user namespaces
+      - run: sudo env "PATH=$PATH" .ci/run ${TIER:+all} ${{ matrix.step }}
 
   test:
     strategy:

@@ -10,6 +10,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/bench"
 	"github.com/lockstep-ml/lockstep/internal/bench/netns"
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 )
 
 func TestAllReduceUsesTheChosenTransport(t *testing.T) {
@@ -32,9 +33,10 @@ func TestAllReduceUsesTheChosenTransport(t *testing.T) {
 }
 
 func TestAllReduceAcrossNamespaces(t *testing.T) {
+	tier.From(t, tier.All)
 	network, err := netns.New(2)
 	if err != nil {
-		t.Skip(err)
+		tier.Missing(t, "needs root and network namespaces: %v", err)
 	}
 	defer network.Close()
 	o := bench.AllReduceOptions{World: 2, Bytes: 4096, Runs: 1, Rank: func(ctx context.Context, i int) *exec.Cmd {

@@ -13,7 +13,7 @@ import (
 
 // entryVersion is the version of log entries that this program writes. An entry is the JSON object
 //
-//	{"v":2,"kind":"start","at":"2026-01-02T15:04:05.000Z","node":"c1","op":{…}}
+//	{"v":3,"kind":"start","at":"2026-01-02T15:04:05.000Z","node":"c1","op":{…}}
 //
 // in which kind names the operation and op is its struct. Entries are decoded
 // strictly: an unknown field means that a newer program wrote the log, and

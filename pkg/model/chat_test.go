@@ -9,6 +9,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
 )
@@ -23,9 +24,7 @@ type languageGolden struct {
 }
 
 func TestHubLanguageModelsFollowTransformers(t *testing.T) {
-	if os.Getenv("LOCKSTEP_HUB_TESTS") != "1" {
-		t.Skip("set LOCKSTEP_HUB_TESTS=1 to download models")
-	}
+	tier.From(t, tier.All) // downloads from the Hugging Face Hub
 	var all []languageGolden
 	text, err := os.ReadFile("testdata/language.json")
 	if err = errors.Join(err, json.Unmarshal(text, &all)); err != nil {

@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/lockstep-ml/lockstep/internal/testing/hubtest"
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/model"
@@ -212,9 +213,7 @@ func TestEmbeddingsHaveTheModelsPoolingAndLength(t *testing.T) {
 
 // testdata/minilm.py wrote the golden file.
 func TestHubMiniLMEmbedsAsSentenceTransformers(t *testing.T) {
-	if os.Getenv("LOCKSTEP_HUB_TESTS") == "" {
-		t.Skip("downloads a model; set LOCKSTEP_HUB_TESTS=1")
-	}
+	tier.From(t, tier.All) // downloads from the Hugging Face Hub
 	var golden struct {
 		Model      string
 		Texts      []any

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/lockstep-ml/lockstep/internal/base/shapes"
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/objective"
 )
 
@@ -289,7 +290,7 @@ func (g *golden) compare(t *testing.T, exact bool) {
 	tr := newTrainer(t, g.plan(t, exact), g.Batch, g.Lanes)
 	fillGolden(tr)
 	for s := range g.Steps {
-		if g.Curve && s == 2 && (testing.Short() || tr.grad.Eng.ISA() == "portable") {
+		if g.Curve && s == 2 && (tier.Sampling() || tr.grad.Eng.ISA() == "portable") {
 			return // the large networks take too long without SIMD
 		}
 		gradients, o, err := g.step(tr, s)

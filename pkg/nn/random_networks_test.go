@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/lockstep-ml/lockstep/internal/base/shapes"
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
@@ -26,7 +27,7 @@ func TestRandomNetworks(t *testing.T) {
 		engines = append(engines, newEngineOf(t, tensor.Config{ISA: isa, Threads: 1 + i}))
 	}
 	last := *firstSeed + 40
-	if testing.Short() {
+	if tier.Sampling() {
 		last = *firstSeed + 5
 	}
 	for seed := *firstSeed; seed < last || *endless && !t.Failed(); seed++ {

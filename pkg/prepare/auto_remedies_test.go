@@ -9,6 +9,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/task/draft"
 	"github.com/lockstep-ml/lockstep/internal/testing/hubtest"
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 )
 
@@ -23,9 +24,7 @@ func linesRoot(t *testing.T, header, format string) string {
 }
 
 func TestRemedyForColumnsAlignedBySpaces(t *testing.T) {
-	if _, err := exec.LookPath("sed"); err != nil {
-		t.Skip(err)
-	}
+	tier.Program(t, "sed", "Debian: sed")
 	for header, format := range map[string]string{
 		"    a    b churn \r\n":     "%5d %4d %5d\r\n",
 		"a b churn\n":               "%d %d %d\n",

@@ -15,6 +15,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/format/safetensors"
 	"github.com/lockstep-ml/lockstep/internal/testing/hubtest"
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/model"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
@@ -80,7 +81,7 @@ func TestContinuedJobStartsAsItsModelEnded(t *testing.T) {
 				nextModes = append(nextModes, m[:1])
 			}
 		}
-		if testing.Short() {
+		if tier.Sampling() {
 			firstModes = firstModes[i%len(firstModes):][:1]
 		}
 		data := task.data

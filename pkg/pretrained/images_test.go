@@ -14,6 +14,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/storage/hub"
 	"github.com/lockstep-ml/lockstep/internal/testing/alloctest"
 	"github.com/lockstep-ml/lockstep/internal/testing/records"
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
@@ -135,9 +136,7 @@ func TestImageModelsAgreeWithTheirLibraries(t *testing.T) {
 }
 
 func TestHubResNet18AgreesWithTimm(t *testing.T) {
-	if os.Getenv("LOCKSTEP_HUB_TESTS") == "" {
-		t.Skip("downloads from the Hugging Face Hub; set LOCKSTEP_HUB_TESTS=1")
-	}
+	tier.From(t, tier.All) // downloads from the Hugging Face Hub
 	snapshot := must(must(hub.New(hub.ConfigFromEnv(os.Getenv))).Resolve(t.Context(), must(hub.ParseRef("hf://timm/resnet18.a1_in1k"))))
 	for _, name := range []string{"config.json", "model.safetensors"} {
 		must(snapshot.Fetch(t.Context(), name))

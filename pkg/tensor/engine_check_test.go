@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/lockstep-ml/lockstep/internal/base/philox"
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 )
 
 // call is a valid call of an operation.
@@ -318,7 +319,7 @@ func TestShapesAreChecked(t *testing.T) {
 	r := rand.New(rand.NewPCG(3, 4))
 	for _, e := range engines(t, 2) {
 		trials := 8000
-		if testing.Short() {
+		if tier.Sampling() {
 			trials = 1000
 		}
 		for i := range trials {

@@ -6,6 +6,8 @@ import (
 	"reflect"
 	"testing"
 	"unsafe"
+
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 )
 
 // limitNames lists the fields of limits.
@@ -56,7 +58,7 @@ func TestLimits(t *testing.T) {
 			above, below := 0, 0
 			for i := range 80 {
 				switch {
-				case testing.Short() && i == 2, i >= 8 && above > 0 && below > 0:
+				case tier.Sampling() && i == 2, i >= 8 && above > 0 && below > 0:
 					return
 				case i >= 8 && len(s.engines) == 1:
 					t.Skip("plain Go lacks the kernels of some paths")

@@ -8,6 +8,8 @@ import (
 	"reflect"
 	"slices"
 	"testing"
+
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 )
 
 // sweep is a generator of calls of some operations.
@@ -62,7 +64,7 @@ func TestSweep(t *testing.T) {
 			t.Run(sweep.ops[0], func(t *testing.T) {
 				tested++
 				trials := sweep.trials
-				if testing.Short() {
+				if tier.Sampling() {
 					trials = trials/12 + 1
 				}
 				for i := range trials {
@@ -71,7 +73,7 @@ func TestSweep(t *testing.T) {
 			})
 		}
 	}
-	if testing.Short() || tested < len(sweeps()) {
+	if tier.Sampling() || tested < len(sweeps()) {
 		return
 	}
 	s.called.check(t)

@@ -4,6 +4,8 @@ import (
 	cmdline "flag"
 	"math"
 	"testing"
+
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 )
 
 var every = cmdline.Bool("every", false, "compare the functions on all float32, not on one in 1021: minutes")
@@ -58,7 +60,7 @@ func TestFunctionsAreAccurate(t *testing.T) {
 	switch {
 	case *every:
 		step = 1
-	case testing.Short():
+	case tier.Sampling():
 		step = 20011
 	}
 	for _, f := range functions(k) {

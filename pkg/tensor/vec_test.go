@@ -7,6 +7,8 @@ import (
 	"reflect"
 	"testing"
 	"unsafe"
+
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 )
 
 // opList are the kernels of an instruction set by name.
@@ -35,7 +37,7 @@ func TestKernelsAgree(t *testing.T) {
 	for name := range opList(all[0]) {
 		t.Run(name, func(t *testing.T) {
 			for n := range 70 {
-				if testing.Short() && n > 35 && n < 62 {
+				if tier.Sampling() && n > 35 && n < 62 {
 					continue
 				}
 				for seed := range uint64(2) {

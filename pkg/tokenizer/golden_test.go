@@ -14,6 +14,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/lockstep-ml/lockstep/internal/storage/hub"
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 )
 
 // golden is what testdata/golden.py recorded.
@@ -84,9 +85,7 @@ func TestTinyTokenizersMatchPython(t *testing.T) {
 }
 
 func TestHubPublishedTokenizersMatchPython(t *testing.T) {
-	if os.Getenv("LOCKSTEP_HUB_TESTS") == "" {
-		t.Skip("downloads from the Hugging Face Hub; set LOCKSTEP_HUB_TESTS=1")
-	}
+	tier.From(t, tier.All) // downloads from the Hugging Face Hub
 	client, err := hub.New(hub.ConfigFromEnv(os.Getenv))
 	check(t, err)
 	g := readGolden(t)

@@ -6,6 +6,8 @@ import (
 	"os/exec"
 	"strings"
 	"testing"
+
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 )
 
 func TestWithPort(t *testing.T) {
@@ -31,7 +33,7 @@ func TestOwn(t *testing.T) {
 		return exec.Command("unshare", "--user", "--map-root-user", "--net", "sh", "-ec", script, os.Args[0]).CombinedOutput()
 	}
 	if out, err := inside("ip link"); err != nil {
-		t.Skipf("needs Linux with user namespaces, and ip: %v %s", err, out)
+		tier.Missing(t, "needs Linux with user namespaces, and ip: %v %s", err, out)
 	}
 	const two = links + "ip addr add 172.17.0.1/16 dev eth1; ip addr add 10.9.0.5/24 dev eth0; ip addr add 10.0.0.5/24 dev eth0\n"
 	for _, c := range []struct{ name, setup, want string }{

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/base/machine"
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/worker"
 )
 
@@ -114,10 +115,7 @@ func TestMetricsAreDocumented(t *testing.T) {
 // promtool runs the tool that checks files for Prometheus (Debian: prometheus), if there is one.
 func promtool(t *testing.T, input string, args ...string) {
 	t.Helper()
-	tool, err := exec.LookPath("promtool")
-	if err != nil {
-		t.Skip(err)
-	}
+	tool := tier.Program(t, "promtool", "Debian: prometheus")
 	check := exec.CommandContext(t.Context(), tool, args...)
 	check.Dir = filepath.Join("..", "..", "..", "deploy")
 	check.Stdin = strings.NewReader(input)

@@ -5,20 +5,17 @@ import (
 	"encoding/base64"
 	"fmt"
 	"net/http/httptest"
-	"os"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/testing/browser"
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/model"
 )
 
 func TestBrowserTriesModels(t *testing.T) {
-	program := os.Getenv("LOCKSTEP_BROWSER")
-	if program == "" {
-		t.Skip("LOCKSTEP_BROWSER names no Chromium; `make browser` does")
-	}
+	program := tier.Browser(t)
 	ctx, cancel := context.WithTimeout(context.Background(), 3*time.Minute) // only ends a test that fails
 	defer cancel()
 	page, err := browser.Open(ctx, program)

@@ -9,6 +9,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/shapes"
 	"github.com/lockstep-ml/lockstep/internal/format/onnx/onnxtest"
 	"github.com/lockstep-ml/lockstep/internal/testing/records"
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
@@ -16,9 +17,10 @@ import (
 // what onnxruntime says. LOCKSTEP_ONNX_MODELS is a folder with such files, below
 // which all are tried; they are too large to be kept here.
 func TestPublicModels(t *testing.T) {
+	tier.From(t, tier.All)
 	dir := os.Getenv("LOCKSTEP_ONNX_MODELS")
 	if dir == "" {
-		t.Skip("LOCKSTEP_ONNX_MODELS is not set")
+		tier.Missing(t, "LOCKSTEP_ONNX_MODELS is not set")
 	}
 	files, err := filepath.Glob(filepath.Join(dir, "*", "*.onnx"))
 	if err != nil || len(files) == 0 {

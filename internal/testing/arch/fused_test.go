@@ -1,7 +1,6 @@
 package arch
 
 import (
-	"flag"
 	"fmt"
 	"go/ast"
 	"go/token"
@@ -13,17 +12,15 @@ import (
 	"strconv"
 	"strings"
 	"testing"
-)
 
-var onARM64 = flag.Bool("arm64", false, "compile the module for arm64 and look for products fused into sums")
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
+)
 
 // On arm64 the compiler may turn x*y + z into one instruction, which rounds once. amd64
 // rounds twice, so the last bit of the result can differ, and a cluster of both would
 // blame a healthy machine. An explicit conversion of the product prevents it.
 func TestNoProductIsFusedIntoASum(t *testing.T) {
-	if !*onARM64 {
-		t.Skip("compiles the whole module for arm64; run it with -arm64")
-	}
+	tier.From(t, tier.All) // compiles the whole module for arm64
 	for _, s := range fusedSums(t, "./...") {
 		t.Errorf("%s: arm64 fuses a product into a sum here and rounds only once: convert the product, "+
 			"as in float64(x*y) + z, or call math.FMA to round once on all machines", s)

@@ -71,7 +71,7 @@ var libraries = map[string][]string{
 	"github.com/gofrs/flock":        {"internal/storage/filelock"},
 	"github.com/minio":              {"internal/storage/remote"},
 	"github.com/spf13/cobra":        {"cmd", "internal/app/cli", "internal/app/daemon", "internal/app/config", "internal/app/wrap"},
-	"testing":                       {"pkg/allreduce/linktest", "internal/bench", "internal/testing/e2e", "internal/format/onnx/onnxtest", "internal/testing/hubtest", "internal/testing/oserr", "internal/testing/alloctest", "internal/testing/audittest", "internal/testing/disktest", "internal/storage/remote/s3test", "internal/testing/compat", "internal/transport/session/sessiontest"},
+	"testing":                       {"pkg/allreduce/linktest", "internal/bench", "internal/testing/e2e", "internal/format/onnx/onnxtest", "internal/testing/hubtest", "internal/testing/oserr", "internal/testing/tier", "internal/testing/alloctest", "internal/testing/audittest", "internal/testing/disktest", "internal/storage/remote/s3test", "internal/testing/compat", "internal/transport/session/sessiontest"},
 }
 
 func TestImportsInsideTheModule(t *testing.T) {
@@ -106,10 +106,11 @@ func TestImportsInsideTheModule(t *testing.T) {
 	}
 }
 
-// inner returns the packages of this module that a file imports; none for a test.
+// inner returns the packages of this module that a file imports; none for a test. Packages of test
+// helpers, such as s3test, may use the tiers.
 func (s source) inner() (paths []string) {
 	for _, path := range s.imports() {
-		if inner, ok := strings.CutPrefix(path, module); ok && !s.test {
+		if inner, ok := strings.CutPrefix(path, module); ok && !s.test && !(inner == "internal/testing/tier" && strings.HasSuffix(s.pkg, "test")) {
 			paths = append(paths, inner)
 		}
 	}

@@ -8,17 +8,18 @@ import (
 	"testing"
 
 	"github.com/lockstep-ml/lockstep/internal/testing/audittest"
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 )
 
 // TestOneHashWithARM64 trains on an emulated arm64 worker, on one of this machine, and on both
 // together.
 func TestOneHashWithARM64(t *testing.T) {
-	needsE2E(t)
+	tier.From(t, tier.All)
 	t.Parallel()
-	emulator, err := exec.LookPath("qemu-aarch64")
-	if err != nil || runtime.GOARCH == "arm64" {
-		t.Skip("needs another processor than arm64, and qemu-aarch64 (Debian: qemu-user)")
+	if runtime.GOARCH == "arm64" {
+		t.Skip("compares arm64 with another processor")
 	}
+	emulator := tier.Program(t, "qemu-aarch64", "Debian: qemu-user")
 	worker := filepath.Join(t.TempDir(), "worker")
 	build := exec.CommandContext(t.Context(), "go", "build", "-o", worker, "github.com/lockstep-ml/lockstep/cmd/worker")
 	build.Env = append(os.Environ(), "GOOS=linux", "GOARCH=arm64", "CGO_ENABLED=0")

@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 )
 
 // writeCustomers writes the table t.csv, with numbers, dates, categories, ids and a text, into a new folder.
@@ -23,7 +25,7 @@ func writeCustomers(t *testing.T) (dir string) {
 
 // TestOneHashOfAutomaticJobs covers the default model with each kind of target.
 func TestOneHashOfAutomaticJobs(t *testing.T) {
-	needsE2E(t)
+	tier.From(t, tier.All)
 	t.Parallel()
 	dir, c := writeCustomers(t), newMixedCluster(t, withoutFiles(t))
 	for name, text := range map[string]string{
@@ -42,7 +44,7 @@ func TestOneHashOfAutomaticJobs(t *testing.T) {
 
 // TestOneLineAndItsJobFile trains a table from one line and from the file that init writes, and uses the model.
 func TestOneLineAndItsJobFile(t *testing.T) {
-	needsE2E(t)
+	tier.From(t, tier.All)
 	t.Parallel()
 	dir, c := writeCustomers(t), newMixedCluster(t)
 	table, file, model := filepath.Join(dir, "t.csv"), filepath.Join(dir, "job.yaml"), filepath.Join(dir, "m.safetensors")

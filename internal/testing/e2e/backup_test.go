@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 )
 
 // A backup with models is all that a new cluster needs to deliver them.
@@ -45,7 +47,7 @@ func TestBackupNamesTheDatasetsThatItLacks(t *testing.T) {
 
 // A restored search continues once its data are uploaded again, and has the trials of a local search.
 func TestSearchSurvivesRestore(t *testing.T) {
-	needsE2E(t)
+	tier.From(t, tier.CI)
 	file := searchedJob(t)
 	_, want := tuned(t, file, "--trials", "6", "--workers", "1", "--threads", "1", "--runs", "none")
 

@@ -2,7 +2,6 @@ package e2e
 
 import (
 	"fmt"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"syscall"
@@ -11,14 +10,13 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/testing/hubtest"
 	"github.com/lockstep-ml/lockstep/internal/testing/randommodel"
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 )
 
 // LoRA on a Llama of 1.24 billion parameters takes steps of 512 tokens within 6 GB, summed over the peaks of the
 // coordinator, the worker and the CLI. The model is the same if the worker is killed after the first step.
 func TestLoRAOnABillionParameters(t *testing.T) {
-	if os.Getenv("LOCKSTEP_BILLION") == "" {
-		t.Skip("takes minutes, and 10 GB of disk; run make test-billion")
-	}
+	tier.From(t, tier.All)
 	dir := t.TempDir()
 	noError(t, randommodel.Llama{Vocabulary: 128256, Width: 2048, Inner: 8192, Layers: 16, Heads: 32, KVHeads: 8, Tied: true}.Write(dir)) // Llama-3.2-1B
 	hubtest.Write(t, dir, "text.txt", randommodel.Text(2*512))

@@ -18,7 +18,7 @@ import (
 )
 
 var (
-	chaosFor  = flag.Duration("chaos", 0, "how long TestChaos causes faults")
+	chaosFor  = flag.Duration("chaos", time.Minute, "how long TestChaos causes faults")
 	chaosSeed = flag.Uint64("seed", 1, "chooses the faults of TestChaos")
 )
 
@@ -33,9 +33,7 @@ const (
 // faults while jobs train. Every job must download with the hash of a calm run, and use every record once
 // per epoch. It needs root, ip and nft (Debian: iproute2, nftables).
 func TestChaos(t *testing.T) {
-	if *chaosFor == 0 {
-		t.Skip("run make chaos")
-	}
+	needsNamespaces(t)
 	settings := []string{fmt.Sprintf("steps=%d", chaosEpochs*157), "workers.verify=1", "checkpoint.every=100",
 		"model=[{conv2d: {filters: 8, kernel: 3}}, relu, max_pool, flatten, {dense: 32}, unreliable, batch_norm, relu, {dropout: 0.1}, {dense: 10}]"}
 	c := newChaos(t)

@@ -40,7 +40,7 @@ func run(m *testing.M) int {
 			return 1
 		}
 	}
-	build := exec.Command("go", "build", "-o", dir+string(filepath.Separator),
+	build := exec.Command("go", "build", "-ldflags=-s", "-o", dir+string(filepath.Separator),
 		"github.com/lockstep-ml/lockstep/cmd/lockstep", "github.com/lockstep-ml/lockstep/cmd/coordinator", "github.com/lockstep-ml/lockstep/cmd/worker")
 	build.Stderr = os.Stderr
 	if err := build.Run(); err != nil {
@@ -55,30 +55,6 @@ func program(name string) string {
 		name += ".exe"
 	}
 	return filepath.Join(bin, name)
-}
-
-// needsE2E skips a long test unless LOCKSTEP_E2E is set.
-func needsE2E(t *testing.T) {
-	t.Helper()
-	if os.Getenv("LOCKSTEP_E2E") == "" {
-		t.Skip("takes minutes; set LOCKSTEP_E2E=1 or run make e2e")
-	}
-}
-
-// soakOnly skips a case that is not in the sample that -short runs.
-func soakOnly(t *testing.T) {
-	t.Helper()
-	if testing.Short() {
-		t.Skip("not in the sample of -short; run make e2e")
-	}
-}
-
-// sample returns all cases, or with -short only those given after them.
-func sample[T any](all []T, short ...T) []T {
-	if testing.Short() {
-		return short
-	}
-	return all
 }
 
 // cluster is a set of separately started processes, as on several machines.

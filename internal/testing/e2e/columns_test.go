@@ -8,12 +8,14 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 )
 
 // TestOneHashWithColumnTypes covers dates, lists, images, imputation, robust and quantile scaling,
 // numbers beside texts, and a multi-label target. The images reach the workers with `lockstep submit`.
 func TestOneHashWithColumnTypes(t *testing.T) {
-	needsE2E(t)
+	tier.From(t, tier.All)
 	t.Parallel()
 	dir := t.TempDir()
 	noError(t, os.MkdirAll(filepath.Join(dir, "data", "photos"), 0o700))

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/lockstep-ml/lockstep/internal/format/onnx/onnxtest"
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/checkpoint"
 	"github.com/lockstep-ml/lockstep/pkg/model"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
@@ -20,7 +21,7 @@ import (
 // The layer and the loss of examples/custom-layer train to one hash on one to three stock workers,
 // and the stock commands use the model.
 func TestCustomLayerOnStockWorkers(t *testing.T) {
-	needsE2E(t)
+	tier.From(t, tier.All)
 	const example = "../../../examples/custom-layer"
 	if out, err := exec.Command("go", "build", "-o", program("custom-layer"), example).CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)

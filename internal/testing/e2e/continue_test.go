@@ -10,6 +10,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/testing/audittest"
 	"github.com/lockstep-ml/lockstep/internal/testing/hubtest"
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 )
 
 // continued is the output of train --json for a job with start weights.
@@ -39,7 +40,7 @@ func trainIn(t *testing.T, dir string, args ...string) (result continued, text s
 
 // A job whose learning rate is too high delivers its start, and leaves the file that it started from.
 func TestContinuedJobKeepsABetterStart(t *testing.T) {
-	needsE2E(t)
+	tier.From(t, tier.All)
 	dir := filepath.Dir(fineTuningJob(t))
 	set := []string{"job.yaml", "--set", "data.validation={fraction: 0.25}", "--set", "data.columns.other=ignore"}
 	first, _ := trainIn(t, dir, append(set, "--set", "model.mode=frozen", "--set", "epochs=20", "--workers", "1")...)
@@ -63,7 +64,7 @@ func TestContinuedJobKeepsABetterStart(t *testing.T) {
 // A cluster that has neither the user's files nor the base model continues a model as train does, also through a kill,
 // and in a search on a named dataset.
 func TestContinuedJobOnACluster(t *testing.T) {
-	needsE2E(t)
+	tier.From(t, tier.All)
 	t.Setenv("LOCKSTEP_DATA_ROOTS", t.TempDir())
 	dir := filepath.Dir(fineTuningJob(t))
 	trainIn(t, dir, "job.yaml", "--set", "model.mode=lora", "--workers", "1")

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/lockstep-ml/lockstep/internal/testing/hubtest"
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 )
 
 const contrastiveJob = `name: pairs
@@ -26,7 +27,7 @@ workers: {verify: 0.5}
 
 // The last batch of an epoch and of an evaluation has one record, so some workers have none.
 func TestOneHashWithNegativesFromAllWorkers(t *testing.T) {
-	needsE2E(t)
+	tier.From(t, tier.All)
 	t.Parallel()
 	dir, table := t.TempDir(), "a,b,c\n"
 	for i := range 61 {
@@ -40,7 +41,7 @@ func TestOneHashWithNegativesFromAllWorkers(t *testing.T) {
 
 // Rows have 1 or 2 positives and 0 to 3 negatives.
 func TestOneHashWithListsOfNegatives(t *testing.T) {
-	needsE2E(t)
+	tier.From(t, tier.All)
 	t.Parallel()
 	rows := ""
 	for i := range 31 {
@@ -63,7 +64,7 @@ lanes: 3
 
 // What train reports before and after is what eval gives for the start weights and for the model.
 func TestTrainMeasuresRetrieval(t *testing.T) {
-	needsE2E(t)
+	tier.From(t, tier.All)
 	t.Parallel()
 	dir, rows := hubtest.Folder(t, "bert"), ""
 	for i := range 16 {

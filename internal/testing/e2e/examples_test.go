@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	library "github.com/lockstep-ml/lockstep/pkg/lockstep"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
@@ -18,7 +19,7 @@ import (
 // network, loss, recipe and optimizer are those of the example; the data and any initial
 // weights are random, and the batches small.
 func TestExamples(t *testing.T) {
-	needsE2E(t)
+	tier.From(t, tier.All)
 	t.Parallel()
 	for _, file := range offlineExamples(t) {
 		t.Run(filepath.Base(filepath.Dir(file)), func(t *testing.T) {
@@ -40,18 +41,13 @@ func offlineExamples(t *testing.T) []string {
 	})
 }
 
-// exampleSteps returns the number of steps that each example trains.
-func exampleSteps() int {
-	if testing.Short() {
-		return 4
-	}
-	return 20
-}
+// exampleSteps is the number of steps that each example trains.
+const exampleSteps = 20
 
 // shortened returns an example with small batches, and the overrides for that. In plain
 // Go, long texts, large images and test data would take minutes.
 func shortened(t *testing.T, file string, text []byte) (*job.Spec, []string) {
-	overrides := []string{"epochs=20", fmt.Sprint("steps=", exampleSteps()), "lanes=3", "global_batch=6", "workers={min: 1, max: 3}"}
+	overrides := []string{"epochs=20", fmt.Sprint("steps=", exampleSteps), "lanes=3", "global_batch=6", "workers={min: 1, max: 3}"}
 	spec, err := job.Decode(file, text, overrides)
 	if err != nil {
 		t.Fatal(err)
@@ -89,19 +85,11 @@ func oneHashOf(t *testing.T, file string) {
 	j := library.Job{File: file, DataRoot: dir, Set: overrides}
 	isas := tensor.ISAs()
 	want := ""
-	clusters := max(3, len(isas))
-	thorough := !testing.Short() || slices.Contains([]string{"digits", "wind", "spam", "clothes", "fashion-dcgan"}, filepath.Base(filepath.Dir(file)))
-	if testing.Short() {
-		isas, clusters = []string{isas[0], isas[len(isas)-1]}, 2
-	}
-	if !thorough {
-		isas = isas[1:]
-	}
-	for i := range clusters {
+	for i := range max(3, len(isas)) {
 		isa, workers := isas[i%len(isas)], 3-i%3 // the slowest instruction set has the most workers
 		got := trainFile(t, file, []string{"LOCKSTEP_ISA=" + isa}, append(flagsOf(j), "--workers", fmt.Sprint(workers))...)
-		if got.Steps != exampleSteps() {
-			t.Fatalf("%d steps, want %d", got.Steps, exampleSteps())
+		if got.Steps != exampleSteps {
+			t.Fatalf("%d steps, want %d", got.Steps, exampleSteps)
 		}
 		if want == "" {
 			want = got.WeightsSHA256
@@ -110,7 +98,5 @@ func oneHashOf(t *testing.T, file string) {
 			t.Errorf("%d workers with %s: weights %s, want %s", workers, isa, got.WeightsSHA256, want)
 		}
 	}
-	if thorough {
-		checkLibrary(t, j, want)
-	}
+	checkLibrary(t, j, want)
 }

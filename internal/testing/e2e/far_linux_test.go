@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
@@ -11,11 +12,11 @@ import (
 // own, which share no memory. They try all groupings, halving and stripes, and one of them is
 // killed half way.
 func TestOneHashBetweenMachines(t *testing.T) {
-	needsE2E(t)
+	tier.From(t, tier.All)
 	const length = "steps=80"
 	const model = "model=[{conv2d: 2}, batch_norm, {conv2d: {filters: 1, padding: 2}}, flatten, {dense: 800}, batch_norm, relu, {dense: 10}]"
 	want := train(t, nil, "--workers", "1", "--set", model, "--set", length).WeightsSHA256
-	for _, workers := range sample([]int{3, 5}, 5) {
+	for _, workers := range []int{3, 5} {
 		t.Run(fmt.Sprint("workers=", workers), func(t *testing.T) {
 			c := newCluster(t, 1, 0)
 			for i := range workers {

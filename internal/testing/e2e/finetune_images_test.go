@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
@@ -29,10 +30,10 @@ func imageFineTuningJob(t *testing.T, model, mode string) string {
 }
 
 func TestImageFineTuningHasOneHash(t *testing.T) {
-	needsE2E(t)
+	tier.From(t, tier.All)
 	isas := tensor.ISAs()
 	cases := [][2]string{{"resnet", "full"}, {"timm-resnet", "frozen"}, {"vit", "lora"}, {"timm-resnext", "full"}, {"vit", "full"}, {"vit", "frozen"}}
-	for _, c := range sample(cases, cases[:3]...) {
+	for _, c := range cases {
 		t.Run(c[0]+" "+c[1], func(t *testing.T) {
 			file, hashes := imageFineTuningJob(t, c[0], c[1]), map[string]bool{}
 			for i := range 3 {
@@ -47,9 +48,9 @@ func TestImageFineTuningHasOneHash(t *testing.T) {
 }
 
 func TestImageFineTuningThroughAKill(t *testing.T) {
-	needsE2E(t)
+	tier.From(t, tier.All)
 	all := [][2]string{{"resnet", "frozen"}, {"resnet", "full"}, {"vit", "full"}, {"vit", "lora"}, {"vit", "frozen"}}
-	for _, c := range sample(all, all[0]) {
+	for _, c := range all {
 		t.Run(c[0]+" "+c[1], func(t *testing.T) { throughFaults(t, imageFineTuningJob(t, c[0], c[1]), killSteps, "worker killed") })
 	}
 }

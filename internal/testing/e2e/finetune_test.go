@@ -9,6 +9,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/testing/audittest"
 	"github.com/lockstep-ml/lockstep/internal/testing/hubtest"
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
@@ -26,7 +27,7 @@ epochs: 3
 }
 
 func TestFineTuningHasOneHash(t *testing.T) {
-	needsE2E(t)
+	tier.From(t, tier.All)
 	job, isas := fineTuningJob(t), tensor.ISAs()
 	for _, mode := range []string{"full", "lora", "frozen"} {
 		hashes := map[string]bool{}
@@ -42,7 +43,7 @@ func TestFineTuningHasOneHash(t *testing.T) {
 
 // The cluster can read neither the user's files nor the cache, and has no hub.
 func TestPretrainedModelIsSent(t *testing.T) {
-	needsE2E(t)
+	tier.From(t, tier.CI)
 	t.Setenv("LOCKSTEP_DATA_ROOTS", t.TempDir())
 	t.Setenv("HF_HUB_OFFLINE", "1")
 	c := newCluster(t, 1, 2)
@@ -70,10 +71,10 @@ func TestPretrainedModelIsSent(t *testing.T) {
 }
 
 func TestFineTuningSurvivesAKill(t *testing.T) {
-	needsE2E(t)
+	tier.From(t, tier.All)
 	job := fineTuningJob(t)
 	c := newCluster(t, 1, 2)
-	for i, mode := range sample([]string{"frozen", "lora", "full"}, "frozen") {
+	for i, mode := range []string{"frozen", "lora", "full"} {
 		set := []string{"--set", "model.mode=" + mode, "--set", "epochs=300", "--set", "checkpoint.every=300"}
 		want := trainFile(t, job, nil, append(set, "--workers", "1")...).WeightsSHA256
 		victim := fmt.Sprint("w", i+1)

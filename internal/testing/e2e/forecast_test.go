@@ -6,12 +6,14 @@ import (
 	"path/filepath"
 	"testing"
 	"time"
+
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 )
 
 // TestOneHashOfForecasts covers several series, steps and target columns, missing targets, known and
 // calendar inputs, scaling by window, calibrated quantiles, smoothing, a refit, and validation windows that reach back.
 func TestOneHashOfForecasts(t *testing.T) {
-	needsE2E(t)
+	tier.From(t, tier.All)
 	t.Parallel()
 	dir := t.TempDir()
 	table := "day,shop,promotion,weather,sales,visits\n"

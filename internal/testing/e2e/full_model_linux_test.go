@@ -3,7 +3,6 @@ package e2e
 import (
 	"crypto/sha256"
 	"fmt"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
@@ -13,19 +12,17 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/bench/netns"
 	"github.com/lockstep-ml/lockstep/internal/testing/audittest"
 	"github.com/lockstep-ml/lockstep/internal/testing/hubtest"
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 )
 
 // SmolLM2-135M is fully fine-tuned on links of 1 Gbit/s, with default timeouts. Its gradient has 540 MB, and its state 1.6 GB.
 func TestFullFineTuningOfSmolLM2(t *testing.T) {
-	if os.Getenv("LOCKSTEP_FULL_MODEL") == "" {
-		t.Skip("takes minutes, 7 GB of memory and 15 GB of disk; run make test-full-model")
-	}
+	tier.From(t, tier.All)
 	fineTuneThroughFaults(t, "hf://HuggingFaceTB/SmolLM2-135M-Instruct", 6)
 }
 
 func TestFullFineTuningOfATinyModel(t *testing.T) {
 	needsNamespaces(t)
-	soakOnly(t)
 	dir := filepath.Join(t.TempDir(), "tiny")
 	fineTuning{model: "llama3"}.writeModel(t, dir)
 	hubtest.Serve(t, map[string]string{"test/tiny": dir}) // train fills the cache, which submit reads

@@ -7,15 +7,15 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
 // TestGANMakesEveryClass lets a classifier that was trained on real images count the
 // classes of generated ones.
 func TestGANMakesEveryClass(t *testing.T) {
-	needsE2E(t)
+	tier.From(t, tier.All)
 	t.Parallel()
-	soakOnly(t)
 	root := gather(t, "fashion-mnist", filesBelow(t))
 	part := []string{"epochs=1", "data.train.take=10000"}
 	classifier := trainShort(t, root, "fashion-mnist", nil, part...)
@@ -46,7 +46,7 @@ func TestGANMakesEveryClass(t *testing.T) {
 // TestLanguageModelWrites lets a model continue a text after a little training. The words
 // must have a plausible length and be the same on every instruction set.
 func TestLanguageModelWrites(t *testing.T) {
-	needsE2E(t)
+	tier.From(t, tier.All)
 	root := gather(t, "shakespeare-lstm", filesBelow(t))
 	const window = "data.length=32"
 	model := trainShort(t, root, "shakespeare-lstm", nil, "steps=200", window)

@@ -14,6 +14,7 @@ import (
 	"testing"
 
 	"github.com/lockstep-ml/lockstep/internal/testing/audittest"
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
@@ -83,20 +84,22 @@ func TestSmoke(t *testing.T) {
 	}
 }
 
+// TestLostWorkerChangesNoBit kills one of three worker processes while they train.
+func TestLostWorkerChangesNoBit(t *testing.T) {
+	throughFaults(t, jobFile, killSteps, "worker killed")
+}
+
 // TestOneHash trains one job on clusters that differ in every possible way.
 func TestOneHash(t *testing.T) {
-	needsE2E(t)
+	tier.From(t, tier.CI)
 	t.Parallel()
-	steps := 300
-	if testing.Short() {
-		steps = 40 // without SIMD a step takes 25 times as long
-	}
+	steps := tier.Pick(20, 300) // without SIMD a step takes 25 times as long
 	length := fmt.Sprint("steps=", steps)
 	reference := train(t, nil, "--set", length, "--workers", "1")
 	if reference.Steps != steps {
 		t.Fatalf("%d steps, want %d", reference.Steps, steps)
 	}
-	for _, n := range sample([]int{2, 3, 5}, 5) {
+	for _, n := range tier.Pick([]int{5}, []int{2, 3, 5}) {
 		t.Run(fmt.Sprintf("workers=%d", n), func(t *testing.T) {
 			if got := train(t, nil, "--set", length, "--workers", strconv.Itoa(n)); got != reference {
 				t.Errorf("%+v, want %+v", got, reference)
@@ -127,27 +130,27 @@ func TestOneHash(t *testing.T) {
 
 // TestOneHashThroughFaults causes faults in clusters that train one job.
 func TestOneHashThroughFaults(t *testing.T) {
-	needsE2E(t)
+	tier.From(t, tier.CI)
 	throughFaults(t, jobFile, longSteps, "worker killed", "worker added", "leader killed", "all killed")
 }
 
 // TestGANThroughFaults does the same with two networks that take turns.
 func TestGANThroughFaults(t *testing.T) {
-	needsE2E(t)
-	throughFaults(t, "testdata/gan.yaml", killSteps, sample([]string{"worker killed", "all killed"}, "all killed")...)
+	tier.From(t, tier.All)
+	throughFaults(t, "testdata/gan.yaml", killSteps, "worker killed", "all killed")
 }
 
 // TestOneHashWithFewerBytes does all of this with the settings for slow networks. Each number
 // of workers uses another instruction set of this machine.
 func TestOneHashWithFewerBytes(t *testing.T) {
-	needsE2E(t)
-	for file, sampled := range map[string]string{"testdata/int8.yaml": "worker killed", "testdata/local.yaml": "all killed", "testdata/int4.yaml": "all killed"} {
+	tier.From(t, tier.All)
+	for _, file := range []string{"testdata/int8.yaml", "testdata/local.yaml", "testdata/int4.yaml"} {
 		t.Run(filepath.Base(file), func(t *testing.T) {
 			short := func(workers int, env ...string) trained {
 				return trainFile(t, file, env, "--set", "steps=50", "--workers", strconv.Itoa(workers))
 			}
 			reference := short(1)
-			for i, n := range sample([]int{2, 3, 5}, 2, 5) {
+			for i, n := range []int{2, 3, 5} {
 				isa := tensor.ISAs()[i%len(tensor.ISAs())]
 				t.Run(fmt.Sprintf("workers=%d isa=%s", n, isa), func(t *testing.T) {
 					if got := short(n, "LOCKSTEP_ISA="+isa); got != reference {
@@ -155,7 +158,7 @@ func TestOneHashWithFewerBytes(t *testing.T) {
 					}
 				})
 			}
-			throughFaults(t, file, killSteps, sample([]string{"worker killed", "all killed"}, sampled)...)
+			throughFaults(t, file, killSteps, "worker killed", "all killed")
 		})
 	}
 }
@@ -296,7 +299,7 @@ func allKilled(t *testing.T, file string, length int) string {
 // TestExactlyOnce accounts for every record when batches do not divide the epoch and a
 // worker is killed in the middle.
 func TestExactlyOnce(t *testing.T) {
-	needsE2E(t)
+	tier.From(t, tier.CI)
 	const records = 10000 // in examples/digits
 	for _, c := range []struct{ batch, lanes int }{{250, 7}, {240, 7}} {
 		t.Run(fmt.Sprintf("batch=%d lanes=%d", c.batch, c.lanes), func(t *testing.T) {

@@ -5,11 +5,13 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 )
 
 // The first of three coordinators gets a new disk. Then all get new addresses.
 func TestCoordinatorsChangeMachines(t *testing.T) {
-	needsE2E(t)
+	tier.From(t, tier.CI)
 	h := newHomes(t, 6)
 	at := h.addresses
 	up := func(i int, more ...string) []string {
@@ -44,7 +46,7 @@ func TestCoordinatorsChangeMachines(t *testing.T) {
 
 // A cluster is lost without a backup, and the next has its authority and its token for workers.
 func TestMembersJoinTheNextCluster(t *testing.T) {
-	needsE2E(t)
+	tier.From(t, tier.CI)
 	h := newHomes(t, 1)
 	at, authority := h.addresses[0], filepath.Join(h.dir, "authority")
 	token := h.run("operator", "", "token", "create", "--authority", authority)

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/lockstep-ml/lockstep/internal/testing/audittest"
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -17,7 +18,7 @@ const pytorchJobs = "../../../pkg/prepare/testdata/pytorch"
 
 // TestOneHashWithNamedInputs covers several inputs and targets, variable lengths and tied weights.
 func TestOneHashWithNamedInputs(t *testing.T) {
-	needsE2E(t)
+	tier.From(t, tier.All)
 	t.Parallel()
 	c := newMixedCluster(t, withoutFiles(t))
 	for _, name := range []string{"reviews", "gpt", "classifier"} {

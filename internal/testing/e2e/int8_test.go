@@ -17,6 +17,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/testing/hubtest"
 	"github.com/lockstep-ml/lockstep/internal/testing/randommodel"
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/checkpoint"
 )
 
@@ -33,7 +34,7 @@ func writeInt8Job(t *testing.T) string {
 }
 
 func TestOneHashInInt8(t *testing.T) {
-	needsE2E(t)
+	tier.From(t, tier.All)
 	t.Parallel()
 	newMixedCluster(t, withoutFiles(t)).oneHash(filepath.Join(writeInt8Job(t), "job.yaml"), "global_batch=16", "lanes=4")
 }
@@ -54,7 +55,7 @@ func commandsIn(t *testing.T, dir string) func(line string) string {
 }
 
 func TestUsingAnInt8Model(t *testing.T) {
-	needsE2E(t)
+	tier.From(t, tier.All)
 	t.Parallel()
 	dir := writeInt8Job(t)
 	lockstep := commandsIn(t, dir)
@@ -123,7 +124,7 @@ optimizer: {sgd: {lr: 0.01}}
 }
 
 func TestPredictServeAndExplainInInt8(t *testing.T) {
-	needsE2E(t)
+	tier.From(t, tier.All)
 	t.Parallel()
 	dir := writeInt8ImageJob(t)
 	lockstep := commandsIn(t, dir)

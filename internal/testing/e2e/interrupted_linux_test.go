@@ -13,6 +13,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/internal/tracking/runs"
 )
 
@@ -28,7 +29,7 @@ const (
 )
 
 func newDesk(t *testing.T) desk {
-	needsE2E(t)
+	tier.From(t, tier.All)
 	d := desk{t, t.TempDir()}
 	var rows strings.Builder
 	rows.WriteString("a,b,y\n")
@@ -223,7 +224,7 @@ func TestInterruptedTrainingContinues(t *testing.T) {
 }
 
 func TestChangedTrainingDoesNotContinue(t *testing.T) {
-	needsE2E(t)
+	tier.From(t, tier.All)
 	d := newDesk(t)
 	d.train("--set", "epochs=1", "--out", "a").ends(0)
 	d.train("--set", "epochs=1", "--set", "seed=2", "--out", "b").ends(0)
@@ -263,7 +264,7 @@ func TestInterruptedInAPipeline(t *testing.T) {
 }
 
 func TestSimultaneousTrainings(t *testing.T) {
-	needsE2E(t)
+	tier.From(t, tier.All)
 	d := newDesk(t)
 	table := []string{"train", "rows.csv", "--target", "y", "--workers", "1", "--set", "epochs=20", "--set", "checkpoint.every=20"}
 	d.start(table...).interrupted()
@@ -289,7 +290,7 @@ func TestTrainingWithoutAFolderForCheckpoints(t *testing.T) {
 // Changes that leave the finished steps alone continue. After another change,
 // the command of the message does.
 func TestChangedTrainingContinues(t *testing.T) {
-	needsE2E(t)
+	tier.From(t, tier.All)
 	d := newDesk(t)
 	longer := []string{"--set", fmt.Sprint("epochs=", deskEpochs+2), "--set", "priority=1", "--set", "workers.min=3"}
 	d.train("--set", longer[1], "--runs", "none", "--out", "want").ends(0)

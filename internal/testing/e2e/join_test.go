@@ -9,6 +9,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 )
 
 // homes is a cluster whose machines and users each have their own LOCKSTEP_HOME.
@@ -81,7 +83,7 @@ var tokenText = regexp.MustCompile(`lks_\w{20,}`)
 
 // From `up` to three coordinators, and on without the first.
 func TestJoin(t *testing.T) {
-	needsE2E(t)
+	tier.From(t, tier.CI)
 	h := newHomes(t, 3)
 	at := h.addresses
 	line := regexp.MustCompile(`lockstep (join .*)`).FindStringSubmatch(h.serve("first", "Ctrl-C", "up", "--listen", at[0], "--threads", "1"))[1]
@@ -145,7 +147,7 @@ func TestJoin(t *testing.T) {
 
 // A cluster without TLS gets it, and then a new address. Its jobs stay, and nobody needs a new token.
 func TestClusterMoves(t *testing.T) {
-	needsE2E(t)
+	tier.From(t, tier.All)
 	h := newHomes(t, 2)
 	at, dir := h.addresses, filepath.Join(h.dir, "kept")
 	plain := regexp.MustCompile(`http://(\S+)`).FindStringSubmatch(h.serve("first", "Ctrl-C", "up", "--dir", dir, "--port", "0", "--workers", "0"))[1]
@@ -193,7 +195,7 @@ func TestClusterMoves(t *testing.T) {
 
 // An operator makes the authority and a token first, and gives them to the daemons, which start in any order.
 func TestTokenAheadOfTime(t *testing.T) {
-	needsE2E(t)
+	tier.From(t, tier.All)
 	h := newHomes(t, 1)
 	authority, file, config := filepath.Join(h.dir, "certs"), filepath.Join(h.dir, "token"), filepath.Join(h.dir, "worker.yaml")
 	token := h.run("operator", "", "token", "create", "--authority", authority)
@@ -211,7 +213,7 @@ func TestTokenAheadOfTime(t *testing.T) {
 
 // The first machine cannot reach its own advertised address, as behind many routers that forward a port.
 func TestUpBehindAPortForward(t *testing.T) {
-	needsE2E(t)
+	tier.From(t, tier.All)
 	h := newHomes(t, 2)
 	if out := h.serve("first", "Ctrl-C", "up", "--listen", h.addresses[0], "--advertise", h.addresses[1], "--threads", "1"); !strings.Contains(out, "join "+h.addresses[1]) {
 		t.Error(out)

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/goccy/go-yaml"
+
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 )
 
 // pods has the fields of a StatefulSet or Deployment that this test reads.
@@ -82,7 +84,7 @@ func (p pods) exec(name, ip string, args []string) string {
 // The commands and variables of the Kubernetes manifests make a cluster, where each pod has an address
 // and each coordinator a name.
 func TestKubernetesPods(t *testing.T) {
-	needsE2E(t)
+	tier.From(t, tier.All)
 	t.Run("IPv4", func(t *testing.T) { runPods(t, "10.1.0.") })
 	t.Run("IPv6", func(t *testing.T) {
 		if _, err := os.Stat("/proc/net/if_inet6"); err != nil {
@@ -96,7 +98,7 @@ func TestKubernetesPods(t *testing.T) {
 func runPods(t *testing.T, prefix string) {
 	namespaces := []string{"--user", "--map-root-user", "--net", "--mount", "--pid", "--fork", "--kill-child"}
 	if err := exec.Command("unshare", append(namespaces, "true")...).Run(); err != nil {
-		t.Skip("needs Linux with user namespaces:", err)
+		tier.Missing(t, "needs Linux with user namespaces: %v", err)
 	}
 	job, err := filepath.Abs(filepath.Join("..", "..", "..", "examples", "digits", "job.yaml"))
 	if err != nil {

@@ -14,13 +14,13 @@ import (
 	"testing"
 
 	"github.com/lockstep-ml/lockstep/internal/testing/hubtest"
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 )
 
 // SmolLM2 learns the orders of examples/orders on two workers, and llama.cpp then answers as lockstep does.
 func TestFromChatsToLlamaCpp(t *testing.T) {
-	if os.Getenv("LOCKSTEP_LLAMA_CPP") == "" {
-		t.Skip("takes minutes, and needs huggingface.co and llama-server; run make test-llama-cpp")
-	}
+	tier.From(t, tier.All)
+	tier.Program(t, "llama-server", "conda-forge: llama.cpp")
 	const orders = "../../../examples/orders/data/"
 	dir, tested := t.TempDir(), strings.SplitAfter(readFile(t, orders+"test.jsonl"), "\n")[:8]
 	hubtest.Write(t, dir, "chats.jsonl", readFile(t, orders+"train.jsonl"))

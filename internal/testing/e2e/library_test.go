@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/lockstep-ml/lockstep/internal/testing/hubtest"
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	library "github.com/lockstep-ml/lockstep/pkg/lockstep"
 )
@@ -36,7 +37,7 @@ func flagsOf(j library.Job) []string {
 }
 
 func TestLibraryTakesLocalSteps(t *testing.T) {
-	needsE2E(t)
+	tier.From(t, tier.All)
 	t.Parallel()
 	j := library.Job{File: jobOf("digits"), DataRoot: filepath.Dir(jobOf("digits")), Set: []string{"steps=12", "local_steps=5"}}
 	local := checkLibrary(t, j, trainFile(t, j.File, nil, append(flagsOf(j), "--workers", "2")...).WeightsSHA256)
@@ -48,7 +49,7 @@ func TestLibraryTakesLocalSteps(t *testing.T) {
 
 // TestExamples compares the other examples. Here, tiny models of the same families stand in for those on the hub.
 func TestLibraryTrainsThePretrainedExamples(t *testing.T) {
-	needsE2E(t)
+	tier.From(t, tier.All)
 	llama := t.TempDir()
 	for _, from := range []string{"pretrained/testdata/llama", "dataset/testdata/letters"} {
 		noError(t, os.CopyFS(llama, os.DirFS("../../../pkg/"+from)))
@@ -63,9 +64,6 @@ func TestLibraryTrainsThePretrainedExamples(t *testing.T) {
 	offline := offlineExamples(t)
 	for _, file := range slices.DeleteFunc(files, func(file string) bool { return slices.Contains(offline, file) }) {
 		t.Run(filepath.Base(filepath.Dir(file)), func(t *testing.T) {
-			if file != jobOf("intents") {
-				soakOnly(t)
-			}
 			j := library.Job{File: file, Set: []string{"steps=4", "global_batch=8"}}
 			spec, err := job.Decode(file, []byte(readFile(t, file)), j.Set)
 			noError(t, err)

@@ -1,28 +1,23 @@
 package e2e
 
 import (
-	"flag"
 	"fmt"
-	"os/exec"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/bench/netns"
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 )
 
-var idle = flag.Bool("idle", false, "also run tests that need a machine on which nothing else runs")
-
-// needsNamespaces skips a test that may not create network namespaces.
+// needsNamespaces puts a test that creates network namespaces into the last tier.
 func needsNamespaces(t *testing.T) {
 	t.Helper()
-	needsE2E(t)
-	if _, err := exec.LookPath("nft"); err != nil {
-		t.Skip("needs nft (Debian: nftables)")
-	}
+	tier.From(t, tier.All)
+	tier.Program(t, "nft", "Debian: nftables")
 	probe, err := netns.New(1)
 	if err != nil {
-		t.Skip(err)
+		tier.Missing(t, "needs root and network namespaces: %v", err)
 	}
 	if err := probe.Close(); err != nil {
 		t.Fatal(err)
@@ -62,9 +57,6 @@ func TestLossyWorkerLeaves(t *testing.T) {
 // the places carries least. Workers only look for one while they mostly wait for the network, so it
 // needs a machine on which nothing else runs.
 func TestRingFollowsLinks(t *testing.T) {
-	if !*idle {
-		t.Skip("run it with -idle if nothing else runs on this machine")
-	}
 	needsNamespaces(t)
 	c := newChaos(t)
 	bridge := c.network.Switch.Namespace

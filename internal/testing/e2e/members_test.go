@@ -7,11 +7,13 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 )
 
 // A worker that shares the token of the coordinator's settings, and a user, are revoked. Then the cluster is lost and restored.
 func TestRevokedStayOutAfterARestore(t *testing.T) {
-	needsE2E(t)
+	tier.From(t, tier.CI)
 	h := newHomes(t, 1)
 	at, path := h.addresses[0], func(name string) string { return filepath.Join(h.dir, name) }
 	noError(t, os.WriteFile(path("token"), []byte(h.run("operator", "", "token", "create", "--authority", path("certs"))), 0o600))

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
@@ -27,7 +28,7 @@ global_batch: 8
 // A worker in a control group whose limit is just above the estimate trains two jobs in a row. In the
 // second, another worker joins and is lost, so it also sends its state and changes its lanes twice.
 func TestWorkerStaysWithinItsLimit(t *testing.T) {
-	needsE2E(t)
+	tier.From(t, tier.All)
 	dir := t.TempDir()
 	file := filepath.Join(dir, "job.yaml")
 	noError(t, os.WriteFile(file, []byte(wideJob), 0o600))
@@ -120,7 +121,7 @@ func memoryGroup(t *testing.T, limit int64) string {
 
 // Under ulimit -v, the address space that Go reserves when it starts, over 1 GB, is not available to jobs.
 func TestAddressSpaceLimit(t *testing.T) {
-	needsE2E(t)
+	tier.From(t, tier.All)
 	dir := t.TempDir()
 	file := filepath.Join(dir, "job.yaml")
 	noError(t, os.WriteFile(file, []byte(strings.ReplaceAll(wideJob, "4000", "10000")), 0o600)) // 2 GB

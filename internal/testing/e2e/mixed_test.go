@@ -9,6 +9,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/testing/hubtest"
 	"github.com/lockstep-ml/lockstep/internal/testing/randommodel"
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 )
 
 // writeMixedJob writes a job that trains a whole language model in mixed precision, and returns its folder.
@@ -24,13 +25,13 @@ func writeMixedJob(t *testing.T) string {
 }
 
 func TestOneHashInMixedPrecision(t *testing.T) {
-	needsE2E(t)
+	tier.From(t, tier.All)
 	t.Parallel()
 	newMixedCluster(t, withoutFiles(t)).oneHash(filepath.Join(writeMixedJob(t), "job.yaml"))
 }
 
 func TestUsingAModelOfMixedPrecision(t *testing.T) {
-	needsE2E(t)
+	tier.From(t, tier.All)
 	t.Parallel()
 	lockstep := commandsIn(t, writeMixedJob(t))
 	loss := func(command string) float64 {

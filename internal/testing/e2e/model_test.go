@@ -9,12 +9,14 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 )
 
 // A program in a separate module recognizes a digit with the model of the demo. The model has
 // the hash that the example's page states for all processors.
 func TestProgramElsewhereReadsADigit(t *testing.T) {
-	needsE2E(t)
+	tier.From(t, tier.All)
 	t.Parallel()
 	model := filepath.Join(t.TempDir(), "digits.safetensors")
 	lockstep(t, "demo", "--out", model)
@@ -50,7 +52,7 @@ func TestProgramElsewhereReadsADigit(t *testing.T) {
 
 // A program that trains in its own process writes the same file as a cluster.
 func TestProgramTrainsTheSameModel(t *testing.T) {
-	needsE2E(t)
+	tier.From(t, tier.All)
 	model := filepath.Join(t.TempDir(), "model.safetensors")
 	out, err := exec.CommandContext(t.Context(), "go", "run", "../../../examples/train-in-go", jobFile, model).CombinedOutput()
 	if err != nil {

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 	"github.com/lockstep-ml/lockstep/pkg/client"
 )
@@ -18,7 +19,7 @@ func (c *cluster) startUnreachable(id, closed string) {
 
 // One of three workers accepts no connections. The first ring trains the job.
 func TestUnreachableWorkerTrains(t *testing.T) {
-	needsE2E(t)
+	tier.From(t, tier.CI)
 	const length = "steps=4"
 	want := train(t, nil, "--workers", "1", "--set", length).WeightsSHA256
 	c := newCluster(t, 1, 2)
@@ -40,7 +41,7 @@ func TestUnreachableWorkerTrains(t *testing.T) {
 
 // All links of the ring are relayed, with TLS. A worker is killed, and then the coordinator that relays.
 func TestOneHashThroughTheRelay(t *testing.T) {
-	needsE2E(t)
+	tier.From(t, tier.All)
 	const length = "steps=60"
 	want := train(t, nil, "--workers", "1", "--set", length).WeightsSHA256
 	at := freeAddresses(t, 4)

@@ -9,14 +9,14 @@ import (
 	"testing"
 
 	"github.com/lockstep-ml/lockstep/internal/testing/hubtest"
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 )
 
 // withoutLocks returns the arguments with which strace runs lockstep, as the child of the test, so that flock(2)
 // fails with errno in all of its processes.
 func withoutLocks(t *testing.T, errno string, args ...string) []string {
-	needsE2E(t)
 	if out, err := exec.Command("strace", "-o", os.DevNull, "true").CombinedOutput(); err != nil {
-		t.Skipf("needs strace: %v %s", err, out)
+		tier.Missing(t, "needs strace: %v %s", err, out)
 	}
 	return append([]string{"-D", "-f", "--seccomp-bpf", "-o", os.DevNull, "-e", "trace=flock", "-e", "inject=flock:error=" + errno, program("lockstep")}, args...)
 }
@@ -27,7 +27,7 @@ func runWithoutLocks(t *testing.T, errno string, args ...string) (string, error)
 }
 
 func TestCommandsWithoutLocks(t *testing.T) {
-	needsE2E(t)
+	tier.From(t, tier.All)
 	dir := t.TempDir()
 	t.Setenv("LOCKSTEP_RUNS", filepath.Join(dir, "runs"))
 	hubtest.Serve(t, map[string]string{"org/tiny": hubtest.Folder(t, "bert")})
@@ -47,7 +47,7 @@ func TestCommandsWithoutLocks(t *testing.T) {
 }
 
 func TestClusterWithoutLocks(t *testing.T) {
-	needsE2E(t)
+	tier.From(t, tier.All)
 	h := newHomes(t, 2)
 	host, _ := os.Hostname()
 	at := h.addresses[0]

@@ -10,6 +10,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/format/onnx/exporter"
 	"github.com/lockstep-ml/lockstep/internal/format/onnx/onnxtest"
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/checkpoint"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/job"
@@ -21,7 +22,7 @@ import (
 // TestExamplesInOnnxruntime exports the network of every example to ONNX and compares its
 // output for a batch of random records with that of onnxruntime.
 func TestExamplesInOnnxruntime(t *testing.T) {
-	needsE2E(t)
+	tier.From(t, tier.All)
 	t.Parallel()
 	runtime := onnxtest.New(t)
 	ours := map[string][]float32{}

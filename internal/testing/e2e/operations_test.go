@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 )
 
 // prompt matches the machine on which a command of the documentation is typed.
@@ -52,9 +54,9 @@ func typedIn(t *testing.T, page, heading string) string {
 // in a network of their own, while a job runs. Only ssh and scp are stand-ins: ssh
 // restarts a machine's process, as installing the package does.
 func TestOperationsAsDocumented(t *testing.T) {
-	needsE2E(t)
+	tier.From(t, tier.CI)
 	if err := exec.Command("unshare", "--user", "--map-root-user", "--net", "true").Run(); err != nil {
-		t.Skip("needs Linux with user namespaces:", err)
+		tier.Missing(t, "needs Linux with user namespaces: %v", err)
 	}
 	dir := t.TempDir()
 	digits, err := filepath.Abs(filepath.Join("..", "..", "..", "examples", "digits"))

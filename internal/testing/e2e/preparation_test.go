@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc/codes"
 
 	"github.com/lockstep-ml/lockstep/internal/testing/hubtest"
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/client"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -55,7 +56,7 @@ func newFaultyCluster(t *testing.T) *cluster {
 
 // Jobs that exhaust memory or time in preparation, or panic there, are refused by themselves.
 func TestNoJobEndsACoordinator(t *testing.T) {
-	needsE2E(t)
+	tier.From(t, tier.All)
 	c, root := newFaultyCluster(t), hubtest.Folder(t, "llama")
 	var table strings.Builder
 	for i := range 800 {

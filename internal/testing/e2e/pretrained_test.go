@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/lockstep-ml/lockstep/internal/format/safetensors"
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/checkpoint"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -32,8 +33,8 @@ const (
 // fineTuning is a job with a tiny model of pkg/pretrained/testdata.
 type fineTuning struct {
 	model, mode, data string
-	// bfloat16 converts the model's weights first. sampled includes the job in -short.
-	bfloat16, sampled bool
+	// bfloat16 converts the model's weights first.
+	bfloat16 bool
 	// adapter names a PEFT adapter of the model, which the job continues.
 	adapter string
 }
@@ -43,65 +44,65 @@ type fineTuning struct {
 func fineTunings() map[string][]fineTuning {
 	return map[string][]fineTuning{
 		"bert": {
-			{model: "bert", mode: "full", data: labeledPairs, sampled: true},
+			{model: "bert", mode: "full", data: labeledPairs},
 			{model: "bert", mode: "lora", data: matchingPairs},
 			{model: "bert", mode: "frozen", data: labeledTexts},
-			{model: "bert", mode: "full", data: taggedWords, sampled: true},
+			{model: "bert", mode: "full", data: taggedWords},
 			{model: "distilbert", mode: "frozen", data: taggedWords},
 			{model: "distilbert", mode: "full", data: labeledTexts},
-			{model: "distilbert", mode: "lora", data: labeledTexts, sampled: true},
+			{model: "distilbert", mode: "lora", data: labeledTexts},
 			{model: "distilbert", mode: "frozen", data: labeledTexts, bfloat16: true},
 		},
 		"roberta": {
 			{model: "roberta", mode: "full", data: labeledTexts},
 			{model: "roberta", mode: "lora", data: labeledPairs},
-			{model: "roberta", mode: "frozen", data: labeledTexts, sampled: true},
+			{model: "roberta", mode: "frozen", data: labeledTexts},
 			{model: "roberta", mode: "lora", data: taggedWords},
-			{model: "xlm-roberta", mode: "full", data: matchingPairs, sampled: true},
+			{model: "xlm-roberta", mode: "full", data: matchingPairs},
 			{model: "xlm-roberta", mode: "lora", data: labeledTexts},
 			{model: "xlm-roberta", mode: "frozen", data: labeledPairs},
 		},
 		"encoders": {
-			{model: "mpnet", mode: "full", data: labeledTexts, sampled: true},
+			{model: "mpnet", mode: "full", data: labeledTexts},
 			{model: "mpnet", mode: "lora", data: matchingPairs},
 			{model: "mpnet", mode: "frozen", data: labeledTexts},
 			{model: "embeddinggemma", mode: "full", data: matchingPairs},
 			{model: "modernbert", mode: "full", data: labeledPairs},
-			{model: "modernbert", mode: "lora", data: labeledTexts, sampled: true},
+			{model: "modernbert", mode: "lora", data: labeledTexts},
 			{model: "modernbert", mode: "frozen", data: labeledTexts},
 		},
 		"images": {
-			{model: "dinov2", mode: "full", data: labeledImages, sampled: true},
+			{model: "dinov2", mode: "full", data: labeledImages},
 			{model: "dinov2", mode: "lora", data: labeledImages},
 			{model: "dinov2", mode: "frozen", data: labeledImages},
-			{model: "resnet", mode: "full", data: labeledImages, sampled: true},
+			{model: "resnet", mode: "full", data: labeledImages},
 			{model: "resnet", mode: "frozen", data: labeledImages},
 			{model: "timm-resnet", mode: "full", data: labeledImages},
-			{model: "timm-resnet", mode: "frozen", data: labeledImages, sampled: true},
+			{model: "timm-resnet", mode: "frozen", data: labeledImages},
 			{model: "vit", mode: "full", data: labeledImages},
-			{model: "vit", mode: "lora", data: labeledImages, sampled: true},
+			{model: "vit", mode: "lora", data: labeledImages},
 			{model: "vit", mode: "frozen", data: labeledImages},
 		},
 		"decoders": {
-			{model: "gpt2", mode: "full", data: plainText, sampled: true},
+			{model: "gpt2", mode: "full", data: plainText},
 			{model: "gpt2", mode: "lora", data: plainText},
 			{model: "gpt2", mode: "frozen", data: labeledTexts},
 			{model: "llama", mode: "full", data: conversations, bfloat16: true},
-			{model: "llama", mode: "lora", data: scoredChats, bfloat16: true, sampled: true},
-			{model: "llama", mode: "lora", data: plainText, adapter: "attention", sampled: true},
+			{model: "llama", mode: "lora", data: scoredChats, bfloat16: true},
+			{model: "llama", mode: "lora", data: plainText, adapter: "attention"},
 			{model: "llama", mode: "frozen", data: labeledTexts, bfloat16: true},
 			{model: "qwen2", mode: "full", data: conversations},
 			{model: "qwen3", mode: "lora", data: plainText},
 			{model: "mistral", mode: "full", data: plainText},
 			{model: "smollm3", mode: "lora", data: conversations},
-			{model: "gemma3", mode: "full", data: scoredChats, sampled: true},
+			{model: "gemma3", mode: "full", data: scoredChats},
 			{model: "gemma3-multimodal", mode: "lora", data: conversations},
 			{model: "gemma4", mode: "full", data: plainText},
 			{model: "gemma4-e", mode: "lora", data: conversations, bfloat16: true},
-			{model: "qwen3.5", mode: "lora", data: conversations, bfloat16: true, sampled: true},
+			{model: "qwen3.5", mode: "lora", data: conversations, bfloat16: true},
 			{model: "qwen3.5-text", mode: "full", data: plainText},
 			{model: "phi4-mini", mode: "lora", data: conversations},
-			{model: "qwen2", mode: "frozen", data: labeledTexts, sampled: true},
+			{model: "qwen2", mode: "frozen", data: labeledTexts},
 		},
 	}
 }
@@ -109,7 +110,7 @@ func fineTunings() map[string][]fineTuning {
 // TestOneHashWithPretrainedModels fine-tunes, with dropout, on clusters that cannot read the
 // model's folder.
 func TestOneHashWithPretrainedModels(t *testing.T) {
-	needsE2E(t)
+	tier.From(t, tier.All)
 	t.Parallel()
 	for name, jobs := range fineTunings() {
 		t.Run(name, func(t *testing.T) {
@@ -124,9 +125,6 @@ func TestOneHashWithPretrainedModels(t *testing.T) {
 
 func (f fineTuning) run(c mixedCluster) {
 	t := c.t
-	if !f.sampled {
-		soakOnly(t)
-	}
 	dir := t.TempDir()
 	writeFineTuningData(t, dir)
 	f.writeModel(t, filepath.Join(dir, "model"))

@@ -9,12 +9,13 @@ import (
 	"testing"
 
 	"github.com/lockstep-ml/lockstep/internal/testing/hubtest"
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 )
 
 // TestQuickstart runs the commands of docs/quickstart.md, and compares their output. Both machines are folders
 // on this one. The table is generated, and a tiny random model stands in for SmolLM2. It needs curl.
 func TestQuickstart(t *testing.T) {
-	needsE2E(t)
+	tier.From(t, tier.All)
 	w := &world{homes: newHomes(t, 2)}
 	quickstartStandIns(t, w.dir)
 	page := readFile(t, filepath.Join("..", "..", "..", "docs", "quickstart.md"))

@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
-	"flag"
 	"fmt"
 	"io"
 	"net"
@@ -20,8 +19,6 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 )
 
-var readme = flag.Bool("readme", false, "run the transcript of README.md in network namespaces")
-
 // TestREADME runs the section "A cluster in two commands" as it is written, and compares the output. The line
 // that joins a worker runs on three machines, of which two are behind NAT. So is the user's laptop:
 //
@@ -32,9 +29,7 @@ var readme = flag.Bool("readme", false, "run the transcript of README.md in netw
 //
 // It needs root, ip and nft (Debian: iproute2, nftables).
 func TestREADME(t *testing.T) {
-	if !*readme {
-		t.Skip("run make test-readme")
-	}
+	needsNamespaces(t)
 	w := newWorld(t)
 	var relayed float64 // before the kill
 	_, text, _ := strings.Cut(readFile(t, filepath.Join("..", "..", "..", "README.md")), "\n## A cluster in two commands\n")

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/client"
 	"github.com/lockstep-ml/lockstep/pkg/model"
 )
@@ -31,9 +32,8 @@ type readCounter struct {
 }
 
 func newReadCounter(t *testing.T) *readCounter {
-	needsE2E(t)
 	if out, err := exec.Command("strace", "-o", os.DevNull, "true").CombinedOutput(); err != nil {
-		t.Skipf("needs strace: %v %s", err, out)
+		tier.Missing(t, "needs strace: %v %s", err, out)
 	}
 	rows, random := []byte("a,b,y\n"), rand.New(rand.NewPCG(1, 2))
 	for range 100_000 {
@@ -86,7 +86,7 @@ steps: 5
 `
 
 func TestLocalCommandsParseOnce(t *testing.T) {
-	needsE2E(t)
+	tier.From(t, tier.All)
 	r := newReadCounter(t)
 	noError(t, os.WriteFile(r.path("job.yaml"), []byte(readsJob+"search: {trials: 2, fields: {optimizer.adam.lr: {from: 0.01, to: 0.1}}}\n"), 0o600))
 	r.expect(1, "train", "table.csv", "--target", "y", "--set", "steps=5", "--workers", "2")
@@ -99,7 +99,7 @@ func TestLocalCommandsParseOnce(t *testing.T) {
 
 // The user, the coordinator and the workers share no cache, as on different machines.
 func TestClusterParsesOnce(t *testing.T) {
-	needsE2E(t)
+	tier.From(t, tier.All)
 	r := newReadCounter(t)
 	c := &cluster{t: t, dir: t.TempDir(), addresses: freeAddresses(t, 1), procs: map[string]*exec.Cmd{}}
 	t.Cleanup(c.stop)

@@ -7,11 +7,12 @@ import (
 	"testing"
 
 	"github.com/lockstep-ml/lockstep/internal/bench"
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 )
 
 // TestRecoveryIsMeasured runs the measurement of recovery with one kill of each kind.
 func TestRecoveryIsMeasured(t *testing.T) {
-	needsE2E(t)
+	tier.From(t, tier.All)
 	out, err := exec.CommandContext(t.Context(), program("lockstep"), "bench", "recovery", "--kills", "1", "--json").Output()
 	if err != nil {
 		t.Fatal(err)
@@ -34,7 +35,7 @@ func TestRecoveryIsMeasured(t *testing.T) {
 
 // TestClusterIsMeasured runs the measurement of coordinators with few workers.
 func TestClusterIsMeasured(t *testing.T) {
-	needsE2E(t)
+	tier.From(t, tier.All)
 	out, err := exec.CommandContext(t.Context(), program("lockstep"), "bench", "cluster", "--workers", "20", "--jobs", "4", "--measure", "2s", "--kills", "1", "--json").Output()
 	if err != nil {
 		t.Fatal(err)

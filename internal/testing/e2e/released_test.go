@@ -12,13 +12,14 @@ import (
 	"testing"
 
 	"github.com/lockstep-ml/lockstep/internal/testing/compat"
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
 // TestReleasedJSONStays runs every command with --json, in all cases with different
 // fields, calls every HTTP route, and compares the names of the fields, because programs read them.
 func TestReleasedJSONStays(t *testing.T) {
-	needsE2E(t)
+	tier.From(t, tier.CI)
 	var p printed
 	runs := t.TempDir()
 	t.Setenv("LOCKSTEP_RUNS", runs)

@@ -18,6 +18,7 @@ import (
 	health "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/status"
 
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 )
 
@@ -118,7 +119,7 @@ func (c tlsCluster) stream(name, address string) (awaitClose func()) {
 }
 
 func TestRevoke(t *testing.T) {
-	needsE2E(t)
+	tier.From(t, tier.CI)
 	c := newTLSCluster(t)
 	c.expect(c.certs, "ben", "needs the role admin", "cluster", "revoke", "ada")
 	c.expect(c.certs, "ada", "your own certificate", "cluster", "revoke", "ada")

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/lockstep-ml/lockstep/internal/testing/audittest"
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 )
 
 const scaledJob = `name: scaled
@@ -23,7 +24,7 @@ scale: {machines: 8, network: 1Gbit, latency: 0s, cores: 1}
 // TestOneHashWithScale trains a job that is planned for eight machines on one worker, and on three and eight
 // of which one is killed and replaced. Then it verifies the model.
 func TestOneHashWithScale(t *testing.T) {
-	needsE2E(t)
+	tier.From(t, tier.All)
 	t.Parallel()
 	dir := t.TempDir()
 	file, model := filepath.Join(dir, "job.yaml"), filepath.Join(dir, "model.safetensors")

@@ -16,6 +16,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/lockstep-ml/lockstep/internal/testing/hubtest"
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/internal/tracking/runs"
 	"github.com/lockstep-ml/lockstep/internal/tracking/tune"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
@@ -62,7 +63,7 @@ func tuned(t *testing.T, args ...string) (best tune.Trial, trials []string) {
 
 // A search of 20 trials is the same on one local worker, and on a cluster of three whose client and leader are killed.
 func TestSearchSurvivesClientAndLeader(t *testing.T) {
-	needsE2E(t)
+	tier.From(t, tier.All)
 	file := searchedJob(t)
 	_, want := tuned(t, file, "--workers", "1", "--threads", "1", "--runs", "none")
 	if all := strings.Join(want, "\n"); len(want) != 22 || !strings.Contains(all, "stopped=true") || !strings.Contains(all, "failed=true") {
@@ -151,7 +152,7 @@ func TestSearchCommands(t *testing.T) {
 // The winner's job file trains the winner's model, also if the job's defaults follow from its data and
 // a pretrained model that the cluster cannot download.
 func TestSearchOfIncompleteJobs(t *testing.T) {
-	needsE2E(t)
+	tier.From(t, tier.All)
 	t.Setenv("LOCKSTEP_DATA_ROOTS", t.TempDir())
 	t.Setenv("HF_HUB_OFFLINE", "1")
 	at := "--coordinators=" + newCluster(t, 1, 1).addresses[0]
@@ -163,7 +164,7 @@ func TestSearchOfIncompleteJobs(t *testing.T) {
 	}
 	lockstep(t, "data", "add", "texts", filepath.Join(dir, "texts.csv"), at)
 	jobs := [][2]string{{"hf://tiny/bert", "null"}, {"bert", "texts"}, {"auto", "null"}, {"{auto: {text_encoder: hf://tiny/bert}}", "null"}}
-	for _, j := range sample(jobs, jobs[0]) {
+	for _, j := range jobs {
 		model, out := j[0], filepath.Join(dir, "best.yaml")
 		best, trials := tuned(t, file, at, "--search", filepath.Join(dir, "search.yaml"), "--set", "model="+model, "--set", "data.name="+j[1], "--out", out)
 		if all := strings.Join(trials, "\n"); strings.Contains(all, "failed=true") {

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -67,7 +68,7 @@ func TestDataAreSent(t *testing.T) {
 // Sent data survive the loss of the leader and of a worker: a worker that joins later gets them
 // from the other machines, and the model has the bits of an undisturbed training.
 func TestSentDataSurviveLosses(t *testing.T) {
-	needsE2E(t)
+	tier.From(t, tier.CI)
 	dir := laptop(t)
 	job, calm, model := filepath.Join(dir, "job.yaml"), filepath.Join(dir, "calm.safetensors"), filepath.Join(dir, "m.safetensors")
 	set := []string{"--set", "epochs=50", "--set", "workers.min=2"}
@@ -111,7 +112,7 @@ func TestSentDataSurviveLosses(t *testing.T) {
 // A dataset is sent once and gets a name. Jobs in a folder without its files train with it, also
 // after all coordinators have restarted.
 func TestNamedDataSet(t *testing.T) {
-	needsE2E(t)
+	tier.From(t, tier.All)
 	dir := laptop(t)
 	c := newCluster(t, 3, 2)
 	must := func(args ...string) string {

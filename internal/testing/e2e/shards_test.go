@@ -15,6 +15,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -76,7 +77,7 @@ func (c *cluster) cachedBytes(id string) (size int64) {
 }
 
 func TestDatasetLargerThanTheCache(t *testing.T) {
-	needsE2E(t)
+	tier.From(t, tier.All)
 	const cache = largeBytes / 5
 	file := writeLargeJob(t)
 	want := trainFile(t, file, []string{"LOCKSTEP_IMAGE_CACHE=" + t.TempDir()}, "--workers", "1")
@@ -156,7 +157,7 @@ func writeImagesJob(t *testing.T) (file string) {
 
 // Free workers decode images for the leader. One is killed once it has tasks, and the model is still that of train.
 func TestWorkersPrepareThroughAKill(t *testing.T) {
-	needsE2E(t)
+	tier.From(t, tier.All)
 	file := writeImagesJob(t)
 	want := trainFile(t, file, []string{"LOCKSTEP_IMAGE_CACHE=" + t.TempDir()}, "--workers", "1")
 	c := newCluster(t, 1, 2)

@@ -9,10 +9,10 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"testing"
 
 	"github.com/lockstep-ml/lockstep/internal/app/exampledata"
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 )
@@ -59,15 +59,11 @@ func shortForms() []short {
 // TestShortenedExamples trains the examples on their own data for a few seconds each, and
 // checks a figure that only a network that learns can reach by then.
 func TestShortenedExamples(t *testing.T) {
-	needsE2E(t)
+	tier.From(t, tier.All)
 	t.Parallel()
 	found := filesBelow(t)
-	sampled := []string{"wind", "housing", "ratings", "spam", "fashion-vae", "mnist", "shakespeare-gpt"} // one for each kind of task
 	for _, s := range shortForms() {
 		t.Run(s.example, func(t *testing.T) {
-			if !slices.Contains(sampled, s.example) {
-				soakOnly(t)
-			}
 			t.Parallel()
 			s.run(t, gather(t, s.example, found))
 		})
@@ -117,8 +113,10 @@ func gather(t *testing.T, example string, found map[string][]string) string {
 	root, known := t.TempDir(), checksums(t, example)
 	for name := range names {
 		from := withChecksum(t, found[name], known)
-		if from == "" {
-			t.Skipf("below %s is no %s with the checksum of the example %s", os.Getenv(e2eData), name, example)
+		if from == "" && len(exampledata.Of(example)) == 0 {
+			t.Skipf("the data of the example %s cannot be downloaded; see its README", example)
+		} else if from == "" {
+			tier.Missing(t, "below %s is no %s with the checksum of the example %s", os.Getenv(e2eData), name, example)
 		}
 		if err := os.Symlink(from, filepath.Join(root, name)); err != nil {
 			t.Fatal(err)
@@ -149,7 +147,7 @@ func filesBelow(t *testing.T) map[string][]string {
 	t.Helper()
 	root := os.Getenv(e2eData)
 	if root == "" {
-		t.Skipf("%s is not set: a directory below which `lockstep example` has written the examples", e2eData)
+		tier.Missing(t, "%s is not set: a directory below which `lockstep example` has written the examples", e2eData)
 	}
 	root, err := filepath.Abs(root)
 	if err != nil {

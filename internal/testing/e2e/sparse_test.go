@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/lockstep-ml/lockstep/internal/testing/audittest"
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/checkpoint"
 )
 
@@ -26,7 +27,7 @@ func writeRecommender(t *testing.T, text string) string {
 // TestOneHashWithSparseGradients trains a recommender whose tables are large enough for sparse
 // gradients. A neighbor verifies every second step.
 func TestOneHashWithSparseGradients(t *testing.T) {
-	needsE2E(t)
+	tier.From(t, tier.All)
 	t.Parallel()
 	file := writeRecommender(t, `name: recommender
 data: {format: csv, train: ratings.csv, target: rating, columns: {user: id, item: id}}
@@ -43,7 +44,7 @@ workers: {verify: 0.5}
 `)
 	c := newMixedCluster(t, withoutFiles(t))
 	const lazy = "optimizer={adamw: {lr: 0.01, clip_norm: 1, lazy: true}}"
-	for _, override := range sample([]string{lazy, "gradients=int32", "gradients=int8"}, lazy) {
+	for _, override := range []string{lazy, "gradients=int32", "gradients=int8"} {
 		t.Run(override, func(t *testing.T) { c.in(t).oneHash(file, override) })
 	}
 }
@@ -51,7 +52,7 @@ workers: {verify: 0.5}
 // TestResumeFromDefaultCheckpointOfLargeModel kills all processes of a job whose model is so large,
 // and whose epochs so short, that it saves by time.
 func TestResumeFromDefaultCheckpointOfLargeModel(t *testing.T) {
-	needsE2E(t)
+	tier.From(t, tier.All)
 	t.Parallel()
 	file := writeRecommender(t, `name: recommender
 data: {format: csv, train: ratings.csv, target: rating, columns: {user: id, item: id}}

@@ -15,12 +15,13 @@ import (
 	"testing"
 
 	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 )
 
 // TestStoredModelsPredictAsTheirRelease repeats the commands that testdata/released/models/record.sh ran with
 // each release. The output may have more fields and columns, but none may be missing or changed.
 func TestStoredModelsPredictAsTheirRelease(t *testing.T) {
-	needsE2E(t)
+	tier.From(t, tier.CI)
 	for _, baseline := range glob(t, "testdata/released/*.txt") {
 		commit := strings.TrimSuffix(filepath.Base(baseline), ".txt")
 		t.Run(commit, func(t *testing.T) {
@@ -41,7 +42,7 @@ func TestStoredModelsPredictAsTheirRelease(t *testing.T) {
 
 // The job has a column of durations, which later releases read differently.
 func TestAQueuedJobKeepsTheRulesOfItsRelease(t *testing.T) {
-	needsE2E(t)
+	tier.From(t, tier.CI)
 	s := unpackModels(t, "0ec33f1")
 	s.repeat(t, strings.Fields("train parquet.yaml --workers 1 --out new.safetensors")) // caches the same shards, from seconds
 	c := s.cluster(t, "c1")
@@ -52,7 +53,7 @@ func TestAQueuedJobKeepsTheRulesOfItsRelease(t *testing.T) {
 }
 
 func TestOldRulesSurviveContinuingAndExporting(t *testing.T) {
-	needsE2E(t)
+	tier.From(t, tier.CI)
 	s := unpackModels(t, "0ec33f1")
 	for _, command := range []string{
 		"export parquet.safetensors --safetensors exported.safetensors",
@@ -68,7 +69,7 @@ func TestOldRulesSurviveContinuingAndExporting(t *testing.T) {
 
 // The same job still gives the files of releases 0.4 and 0.5, in every byte but the edition that they name.
 func TestJobsKeepTheWeightsOfTheLastRelease(t *testing.T) {
-	needsE2E(t)
+	tier.From(t, tier.CI)
 	for commit, edition := range map[string]string{"3f1003a": "6", "609a4b5": "7"} {
 		s := unpackModels(t, commit)
 		s.repeat(t, strings.Fields("verify parquet.safetensors --data-only --set data.train=typed.parquet"))
@@ -82,7 +83,7 @@ func TestJobsKeepTheWeightsOfTheLastRelease(t *testing.T) {
 }
 
 func TestReleasedDeltasDownloadWhole(t *testing.T) {
-	needsE2E(t)
+	tier.From(t, tier.CI)
 	s := stored{unpackModels(t, "609a4b5").path("frozen")}
 	for _, source := range []string{"c1", "backup"} {
 		t.Run(source, func(t *testing.T) {

@@ -16,6 +16,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/storage/filelock"
 	"github.com/lockstep-ml/lockstep/internal/testing/audittest"
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 )
 
@@ -25,7 +26,7 @@ type stored struct {
 }
 
 func TestReleasedDataOpens(t *testing.T) {
-	needsE2E(t)
+	tier.From(t, tier.CI)
 	for _, baseline := range glob(t, "testdata/released/*.txt") {
 		commit := strings.TrimSuffix(filepath.Base(baseline), ".txt")
 		t.Run(commit, func(t *testing.T) {

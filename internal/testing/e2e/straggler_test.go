@@ -4,13 +4,14 @@ import (
 	"testing"
 
 	"github.com/lockstep-ml/lockstep/internal/testing/audittest"
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
 // TestSlowWorkerLeaves checks that a worker that slows the others down is taken out of
 // the job, and that the result stays the same.
 func TestSlowWorkerLeaves(t *testing.T) {
-	needsE2E(t)
+	tier.From(t, tier.All)
 	if len(tensor.ISAs()) < 2 {
 		t.Skip("this machine has no fast kernels")
 	}

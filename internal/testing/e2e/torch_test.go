@@ -11,6 +11,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/format/onnx/onnxtest"
 	"github.com/lockstep-ml/lockstep/internal/format/safetensors"
 	"github.com/lockstep-ml/lockstep/internal/testing/records"
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
@@ -34,12 +35,12 @@ lanes: 1
 `
 
 // TestPyTorchReadsModels loads model files into modules of PyTorch by the names of their
-// tensors, and compares the outputs. It is skipped if PyTorch is not installed (Debian:
-// python3-torch).
+// tensors, and compares the outputs.
 func TestPyTorchReadsModels(t *testing.T) {
-	const python = "/usr/bin/python3"
+	tier.From(t, tier.All)
+	const python = "python3"
 	if err := exec.CommandContext(t.Context(), python, "-c", "import torch, numpy").Run(); err != nil {
-		t.Skip("PyTorch is not installed")
+		tier.Missing(t, "needs python3 with torch and numpy: %v", err)
 	}
 	spec, err := job.Decode("torch.yaml", []byte(torchJob), nil)
 	if err != nil {

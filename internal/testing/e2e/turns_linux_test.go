@@ -10,12 +10,14 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 )
 
 // Users take turns on one worker. A job that is suspended three times, for a priority, a quota and a drained worker,
 // ends with the hash of train.
 func TestSuspendedJob(t *testing.T) {
-	needsE2E(t)
+	tier.From(t, tier.All)
 	h := newHomes(t, 1)
 	h.serve("admin", "Ctrl-C", "up", "--listen", h.addresses[0], "--workers", "0")
 	const worker = "w1"

@@ -11,11 +11,13 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 )
 
 // The settings of up apply, also to the processes that it restarts, and its token lasts until it is revoked.
 func TestUpKeepsRunning(t *testing.T) {
-	needsE2E(t)
+	tier.From(t, tier.All)
 	h := newHomes(t, 1)
 	settings := filepath.Join(h.dir, "up.yaml")
 	noError(t, os.WriteFile(settings, []byte("keep-for: 1s\nid: gpu\nthreads: 1\nup-listen: "+h.addresses[0]+"\n"), 0o600))
@@ -60,9 +62,9 @@ func TestUpKeepsRunning(t *testing.T) {
 
 // Three machines have one home. The first listens on all addresses, of which the first is not that of its route.
 func TestSharedHomeAndDefaultRoute(t *testing.T) {
-	needsE2E(t)
+	tier.From(t, tier.All)
 	if err := exec.Command("unshare", "--user", "--map-root-user", "--net", "true").Run(); err != nil {
-		t.Skip("needs user namespaces:", err)
+		tier.Missing(t, "needs user namespaces: %v", err)
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()

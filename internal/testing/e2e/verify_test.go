@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/checkpoint"
 )
 
@@ -35,7 +36,7 @@ steps: 20
 // TestVerify verifies a model of three workers with mixed instruction sets on one worker with
 // the portable one, after its files were renamed, and then changes a label and a weight.
 func TestVerify(t *testing.T) {
-	needsE2E(t)
+	tier.From(t, tier.All)
 	t.Parallel()
 	from, dir := t.TempDir(), t.TempDir()
 	write := func(path string, content []byte) { noError(t, os.WriteFile(path, content, 0o644)) }
@@ -90,7 +91,7 @@ func TestVerify(t *testing.T) {
 
 // TestVerifyFromLocalWeights checks the base model of a job by its recorded checksum.
 func TestVerifyFromLocalWeights(t *testing.T) {
-	needsE2E(t)
+	tier.From(t, tier.All)
 	c, dir := newCluster(t, 1, 1), t.TempDir()
 	in := func(name string) string { return filepath.Join(dir, name) }
 	for name, content := range map[string][]byte{"job.yaml": []byte(verifiedJob), "train.csv": labelled(0, 200, -1), "test.csv": labelled(200, 300, -1)} {

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/lockstep-ml/lockstep/internal/testing/records"
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
@@ -50,9 +51,7 @@ func TestTheToolKnowsTheLayer(t *testing.T) {
 // The coordinators and workers run this program, too. One worker and two produce the same
 // bits, with the program's recipe and with the usual one, and the two recipes differ.
 func TestTraining(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts processes")
-	}
+	tier.From(t, tier.All)
 	usual, noisy := oneHash(t, "recipe=supervised"), oneHash(t, "recipe={noisy: 0.2}")
 	if usual == noisy {
 		t.Error("noise changes nothing")

@@ -14,12 +14,13 @@ import (
 	"github.com/lockstep-ml/lockstep/bench/table"
 	"github.com/lockstep-ml/lockstep/internal/base/cost"
 	"github.com/lockstep-ml/lockstep/internal/testing/hubtest"
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-var report = flag.String("report", "", "runs TestLongJobGoals or TestNATGoal, which write their results to this file")
+var report = flag.String("report", os.DevNull, "the file for the results of TestLongJobGoals or TestNATGoal")
 
 // The real job: LoRA of rank 16 on all dense layers of Llama-3.2-1B, on machines with 16 cores.
 const (
@@ -48,9 +49,7 @@ type outcome struct {
 // TestLongJobGoals simulates LoRA on chats of unequal lengths on one worker and on 32, without faults and with
 // replacements. It fails only if a run does.
 func TestLongJobGoals(t *testing.T) {
-	if *report == "" {
-		t.Skip("takes minutes; run make bench-long-jobs")
-	}
+	tier.From(t, tier.All)
 	request, resolved := chatJob(t, chatCount, bytesScale, 1)
 	runs := []outcome{{name: "1 worker"}, {name: "32 workers"}, {name: "32 workers, one replaced every 10 minutes"}}
 	t.Run("runs", func(t *testing.T) {

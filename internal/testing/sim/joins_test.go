@@ -3,6 +3,8 @@ package sim
 import (
 	"testing"
 	"time"
+
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 )
 
 // stormJob returns a job with a state of some bytes, and a worker whose link needs a given time for them.
@@ -19,7 +21,7 @@ func TestJoinStorm(t *testing.T) {
 
 // A copy takes longer than all timeouts.
 func TestHeavyJoinStorm(t *testing.T) {
-	heavyOnly(t)
+	tier.From(t, tier.All)
 	joinStorm(t, 16e6, 130*time.Second)
 }
 

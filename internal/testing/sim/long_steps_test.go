@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 )
 
 // The defaults of --stall-timeout and --step-timeout.
@@ -25,7 +27,7 @@ func TestStepsOfTenMinutes(t *testing.T) {
 
 // One worker waits for the other for minutes in every step.
 func TestHeavyWaitForANeighbour(t *testing.T) {
-	heavyOnly(t)
+	tier.From(t, tier.All)
 	j := longJob{lanes: 3, steps: 1, lane: 150 * time.Second, settings: []string{"workers.min=2", "workers.verify=0"}}
 	j.run(t, site{workers: 2}, func(r *trial) {
 		r.succeeds(firstStep*2*j.lane + time.Minute)
@@ -58,7 +60,7 @@ func TestSlowCheckpoint(t *testing.T) {
 
 // The all-reduce of a step and the upload of the model take minutes.
 func TestHeavySlowLinks(t *testing.T) {
-	heavyOnly(t)
+	tier.From(t, tier.All)
 	j := longJob{lanes: 2, steps: 1, lane: time.Second, gradient: 8e6, settings: []string{"workers.min=2", "optimizer=sgd"}}
 	j.run(t, site{workers: 2, rate: 60e3}, func(r *trial) {
 		r.succeeds(20 * time.Minute)
@@ -73,7 +75,7 @@ func TestHungWorker(t *testing.T) {
 
 // The first rank is the one that reports progress.
 func TestHeavyHungFirstRank(t *testing.T) {
-	heavyOnly(t)
+	tier.From(t, tier.All)
 	hungWorker(t, "w1")
 }
 

@@ -19,6 +19,7 @@ import (
 	"github.com/lockstep-ml/lockstep/bench/table"
 	machines "github.com/lockstep-ml/lockstep/internal/base/machine"
 	"github.com/lockstep-ml/lockstep/internal/bench/netns"
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 	"github.com/lockstep-ml/lockstep/internal/transport/tunnel"
 	"github.com/lockstep-ml/lockstep/pkg/client"
@@ -60,9 +61,7 @@ func layouts() []layout {
 // TestNATGoal simulates LoRA on eight workers behind NAT, and compares a smaller job with real processes. It fails
 // only if a run does.
 func TestNATGoal(t *testing.T) {
-	if *report == "" {
-		t.Skip("takes minutes; run make bench-nat")
-	}
+	tier.From(t, tier.All)
 	var b strings.Builder
 	fmt.Fprintf(&b, natConditions, table.Revision(), wanBytesScale)
 	t.Run("simulation", func(t *testing.T) { simulateGoal(t, &b) })

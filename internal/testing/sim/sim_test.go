@@ -19,12 +19,13 @@ import (
 	"go.uber.org/zap/zaptest"
 
 	"github.com/lockstep-ml/lockstep/internal/testing/audittest"
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/client"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
 var (
-	seeds = flag.Uint64("seeds", 16, "number of schedules for TestSimulated")
+	seeds = flag.Uint64("seeds", tier.Pick[uint64](2, 200), "number of schedules for TestSimulated")
 	part  = flag.Uint64("part", 1, "runs only this part of the schedules, from 1 to parts")
 	parts = flag.Uint64("parts", 1, "number of processes that share the schedules")
 	only  = flag.Uint64("seed", 0, "runs only the schedule of this seed, and shows the logs")
@@ -43,9 +44,6 @@ func TestSimulated(t *testing.T) {
 		*verbose = true
 		try(t, *only, want)
 		return
-	}
-	if testing.Short() {
-		*seeds = min(*seeds, 4)
 	}
 	var done atomic.Uint64
 	for i := range runtime.GOMAXPROCS(0) {

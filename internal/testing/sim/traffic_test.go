@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/base/cost"
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 )
 
 const shortRounds = "local_steps={steps: 4, optimizer_state: restart}"
@@ -34,7 +35,7 @@ func TestOneHashWithFewerBytes(t *testing.T) {
 // The cost model knows the time of packed sums on a slow link, within a tenth. It leaves out the probes of links, which come
 // in bursts: one takes this link for 1.9 s, and the ring waits. The mean over 44 s may be a fifth longer, which allows four.
 func TestHeavyTimeOfPackedSums(t *testing.T) {
-	heavyOnly(t)
+	tier.From(t, tier.All)
 	const workers, parameters, steps = 8, 250_000, 16 // on a slower link, heartbeats and headers would count
 	c := cost.Job{Lanes: workers, Forward: workers * cost.TypicalSpeed, Packed: parameters, Bytes: parameters * cost.Bits(4, workers) / 8}
 	link, machines := cost.Link{BitsPerSecond: 8 * c.Bytes, Latency: time.Millisecond}, slices.Repeat([]cost.Worker{{}}, workers)

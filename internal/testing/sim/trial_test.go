@@ -20,17 +20,7 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-var (
-	verbose = flag.Bool("logs", false, "shows the logs of all processes in the tests of long jobs")
-	heavy   = flag.Bool("heavy", false, "also runs the scenarios whose names begin with TestHeavy")
-)
-
-// heavyOnly skips a scenario that takes seconds of CPU time, unless make simulate runs it.
-func heavyOnly(t *testing.T) {
-	if !*heavy {
-		t.Skip("run make simulate")
-	}
-}
+var verbose = flag.Bool("logs", false, "shows the logs of all processes in the tests of long jobs")
 
 // longJob is a job of one epoch, with one record per lane, that takes the time and the bytes of a large one.
 type longJob struct {

@@ -10,7 +10,9 @@
 package tier
 
 import (
+	"cmp"
 	"fmt"
+	"maps"
 	"os"
 	"os/exec"
 	"slices"
@@ -29,10 +31,7 @@ const (
 
 // reached reports whether the selected tier includes least. It ends the tests if the tier is misspelled.
 func reached(least Tier) bool {
-	order, selected := []Tier{Quick, CI, All}, Tier(os.Getenv("LOCKSTEP_TIER"))
-	if selected == "" {
-		selected = Quick
-	}
+	order, selected := []Tier{Quick, CI, All}, cmp.Or(Tier(os.Getenv("LOCKSTEP_TIER")), Quick)
 	if !slices.Contains(order, selected) {
 		fmt.Fprintf(os.Stderr, "LOCKSTEP_TIER is %q; set it to one of %v\n", selected, order)
 		os.Exit(2)
@@ -68,6 +67,15 @@ func Every[T any](n int, cases []T) []T {
 	return sample
 }
 
+// EveryKey is [Every] for named cases, in the order of their names.
+func EveryKey[T any](n int, cases map[string]T) map[string]T {
+	sample := map[string]T{}
+	for _, name := range Every(n, slices.Sorted(maps.Keys(cases))) {
+		sample[name] = cases[name]
+	}
+	return sample
+}
+
 // Missing ends a test that lacks a program, a library or a privilege. It skips the test, but fails it
 // with LOCKSTEP_PEERS=required, which .ci/run sets.
 func Missing(t testing.TB, format string, args ...any) {
@@ -87,4 +95,11 @@ func Program(t testing.TB, name, source string) string {
 		Missing(t, "needs %s (%s): %v", name, source, err)
 	}
 	return path
+}
+
+// Browser puts a test into the last tier, and returns the path of Chromium, or of the program that LOCKSTEP_BROWSER names.
+func Browser(t testing.TB) string {
+	t.Helper()
+	From(t, All)
+	return Program(t, cmp.Or(os.Getenv("LOCKSTEP_BROWSER"), "chromium"), "Debian: chromium")
 }

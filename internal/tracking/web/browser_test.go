@@ -18,6 +18,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/lockstep-ml/lockstep/internal/testing/browser"
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/internal/tracking/jobjson"
 	"github.com/lockstep-ml/lockstep/internal/tracking/runs"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
@@ -30,14 +31,11 @@ type tab struct {
 	ctx context.Context
 }
 
-// open shows the web UI in the browser that LOCKSTEP_BROWSER names. At the end of the test the web UI
+// open shows the web UI in a browser. At the end of the test the web UI
 // must have reported no error.
 func open(t *testing.T, conf Config) *tab {
 	t.Helper()
-	program := os.Getenv("LOCKSTEP_BROWSER")
-	if program == "" {
-		t.Skip("LOCKSTEP_BROWSER names no Chromium; `make browser` does")
-	}
+	program := tier.Browser(t)
 	server := httptest.NewServer(Handler(conf))
 	t.Cleanup(server.Close)
 	// The deadline only ends a test that fails. t.Context would end before the browser is closed.
@@ -107,10 +105,7 @@ func TestBrowserComparesRuns(t *testing.T) {
 
 // What the console shows reaches the tests, which would otherwise miss errors of the web UI.
 func TestBrowserReportsErrors(t *testing.T) {
-	program := os.Getenv("LOCKSTEP_BROWSER")
-	if program == "" {
-		t.Skip("needs a browser")
-	}
+	program := tier.Browser(t)
 	page, err := browser.Open(t.Context(), program)
 	if err != nil {
 		t.Fatal(err)
@@ -299,9 +294,7 @@ func TestBrowserShowsTextAsText(t *testing.T) {
 
 // A table of many runs has elements only for the rows in view.
 func TestBrowserShowsManyRuns(t *testing.T) {
-	if os.Getenv("LOCKSTEP_BROWSER") == "" {
-		t.Skip("needs a browser")
-	}
+	tier.From(t, tier.All)
 	s := runs.Store{Dir: t.TempDir()}
 	begun := time.Date(2026, 12, 19, 0, 0, 0, 0, time.UTC)
 	for i := range 1000 {

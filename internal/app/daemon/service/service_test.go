@@ -18,6 +18,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/config"
 	"github.com/lockstep-ml/lockstep/internal/app/home"
 	"github.com/lockstep-ml/lockstep/internal/storage/filelock"
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 )
 
 // fakeHost is a machine in a directory. It records commands instead of running them.
@@ -103,9 +104,7 @@ func put(t *testing.T, path, text string) {
 }
 
 func TestSystemdAcceptsTheInstalledUnits(t *testing.T) {
-	if _, err := exec.LookPath("systemd-analyze"); err != nil {
-		t.Skip(err)
-	}
+	tier.Program(t, "systemd-analyze", "Debian: systemd")
 	for _, system := range []bool{true, false} {
 		h := newHost(t, system)
 		up := h.mustInstall(Up, "--data-cache", h.path("big disk/100%"), "--stop-timeout", "10m")

@@ -17,6 +17,8 @@ import (
 	"os/exec"
 	"path/filepath"
 	"testing"
+
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 )
 
 // Tolerance is the largest allowed difference between another program's output and ours.
@@ -42,8 +44,7 @@ type Input struct {
 	I64  []int32   `json:"int64"`
 }
 
-// New skips the test where onnxruntime is not installed. Where LOCKSTEP_E2E asks
-// for all tests, it must be.
+// New returns a runtime without networks, or calls [tier.Missing].
 func New(t *testing.T) *Runtime {
 	t.Helper()
 	root := ".."
@@ -55,11 +56,7 @@ func New(t *testing.T) *Runtime {
 	}
 	home := filepath.Join(root, "internal", "format", "onnx", "onnxtest")
 	if _, err := os.Stat(filepath.Join(home, "node_modules", "onnxruntime-node")); err != nil {
-		const install = "onnxruntime is missing: npm install --prefix internal/format/onnx/onnxtest --ignore-scripts --no-package-lock"
-		if os.Getenv("LOCKSTEP_E2E") != "" {
-			t.Fatal(install)
-		}
-		t.Skip(install)
+		tier.Missing(t, "onnxruntime is missing: npm install --prefix internal/format/onnx/onnxtest --ignore-scripts --no-package-lock")
 	}
 	return &Runtime{script: filepath.Join(home, "run.js"), dir: t.TempDir()}
 }

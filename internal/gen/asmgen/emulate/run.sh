@@ -7,7 +7,7 @@
 # "avx_vnni" to the line cpu below, and set hasVNNI in int8_amd64.go: CPUID may not report it.
 # Takes about ten minutes. Debian packages: bochs bochsbios
 # vgabios grub-pc-bin grub-common xorriso mtools cpio; the kernel is Debian's
-# linux-image-cloud-amd64, downloaded and unpacked, not installed.
+# linux-image-cloud-amd64 or Ubuntu's linux-image-virtual, downloaded and unpacked, not installed.
 set -euo pipefail
 for tool in bochs grub-mkrescue xorriso mformat cpio; do
 	command -v "$tool" >/dev/null || { echo "skipped: $tool is missing (apt-get install bochs bochsbios vgabios grub-pc-bin grub-common xorriso mtools cpio)"; exit 0; }
@@ -17,7 +17,7 @@ work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 cd "$work"
 
-image=$(apt-cache depends linux-image-cloud-amd64 | awk '/Depends: linux-image/ { print $2; exit }')
+image=$(apt-cache depends linux-image-cloud-amd64 linux-image-virtual | awk '/Depends: linux-image/ { print $2; exit }')
 apt-get download -qq "$image" 2>/dev/null && dpkg -x "$image"_*.deb kernel
 
 mkdir -p machine disk/boot/grub

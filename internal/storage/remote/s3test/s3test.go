@@ -9,16 +9,16 @@ import (
 	"path/filepath"
 	"testing"
 	"time"
+
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 )
 
 // Start starts an S3 server with the bucket "sets", and sets the environment for it. It returns the
 // folder with the files of the bucket.
 func Start(t *testing.T) (bucket string) {
 	t.Helper()
-	program, err := exec.LookPath("versitygw")
-	if err != nil {
-		t.Skip("versitygw is not installed: go install github.com/versity/versitygw/cmd/versitygw@v1.8.0")
-	}
+	tier.From(t, tier.All)
+	program := tier.Program(t, "versitygw", "go install github.com/versity/versitygw/cmd/versitygw@v1.8.0")
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
