@@ -85,7 +85,7 @@ func TestLargeFilesMustArriveIntact(t *testing.T) {
 		t.Fatal(err)
 	}
 	flipByte(t, s.path("parts", f.SHA256), 5)
-	if _, err := send(t, Output(f, content), conn); err == nil || s.HasFile(f) {
+	if _, _, err := Output(f, content).attempt(t.Context(), conn, func(int64, int64) {}); err == nil || s.HasFile(f) {
 		t.Errorf("a damaged part: error %v", err)
 	}
 }

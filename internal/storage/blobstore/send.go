@@ -97,6 +97,16 @@ func packFiles(ctx context.Context, root string, files map[string]string, progre
 // bytes that are there and that of all. worked reports whether it sent anything before an
 // error; another call continues.
 func (p *Upload) Send(ctx context.Context, to grpc.ClientConnInterface, progress func(done, all int64)) (worked bool, err error) {
+	worked, continued, err := p.attempt(ctx, to, progress)
+	// The beginning of a file may have come from a damaged copy. The coordinator has dropped it now.
+	for ; continued > 0 && status.Code(err) == codes.Aborted; continued-- {
+		_, _, err = p.attempt(ctx, to, progress)
+	}
+	return worked, err
+}
+
+// attempt is one try of Send. It also returns the number of files whose beginning the coordinator had.
+func (p *Upload) attempt(ctx context.Context, to grpc.ClientConnInterface, progress func(done, all int64)) (worked bool, continued int, err error) {
 	files := make([]*pb.FilePart, len(p.files))
 	all := int64(0)
 	for i, f := range p.files {
@@ -111,17 +121,20 @@ func (p *Upload) Send(ctx context.Context, to grpc.ClientConnInterface, progress
 	defer quiet.Stop()
 	missing, err := pb.NewFilesClient(to).Missing(ctx, &pb.MissingRequest{Files: files, Output: p.output})
 	if err != nil {
-		return false, cause(ctx, err)
+		return false, 0, cause(ctx, err)
 	}
 	done := all
 	for _, m := range missing.GetFiles() {
 		done -= m.GetSize() - m.GetHave()
+		if m.GetHave() > 0 {
+			continued++
+		}
 	}
 	err = p.sendAll(ctx, to, missing.GetFiles(), quiet, func(bytes int) {
 		worked, done = true, done+int64(bytes)
 		progress(done, all)
 	})
-	return worked, cause(ctx, err)
+	return worked, continued, cause(ctx, err)
 }
 
 // sendAll sends the rest of some files. After each chunk it resets quiet, and calls sent.
