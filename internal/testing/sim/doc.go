@@ -26,6 +26,15 @@
 // the election timeouts of Raft. Repeat a seed, with -count 100, if it does not fail at once.
 // make simulate gives each process a single core, which is faster; go test uses all for one.
 //
+// # An operator
+//
+// TestOperator draws the actions of an operator on a cluster with TLS: train, revoke, back up, restore, grow, shrink, replace
+// a disk, move, rename, damage a file. After each, every model must download with its hash unless all promised copies of one
+// of its files were destroyed, and no coordinator may admit a revoked user or worker. Actions do not overlap with each other
+// or with jobs. A seed takes two to three seconds of CPU time:
+//
+//	go test ./internal/testing/sim -run Operator -operators 100
+//
 // # A year
 //
 // TestYear runs three coordinators and four workers with TLS for 372 days: bursts of jobs and searches of four users, with
