@@ -215,7 +215,7 @@ func scrub(s *scenario) {
 	s.delivers(id)
 }
 
-// The last coordinator with the models cannot leave before the new one has them.
+// A coordinator gets no vote before it has the models, and the last ones with them cannot leave while it lacks them.
 func replacedCoordinators(s *scenario) {
 	id, ctx := s.submit(), s.t.Context()
 	s.delivers(id)
@@ -223,7 +223,13 @@ func replacedCoordinators(s *scenario) {
 	s.spare.out = false
 	s.fill(true, "c4")
 	s.restartAll()
+	if err := s.client.AddCoordinator(ctx, "c4", s.spare.address); err == nil || !strings.Contains(err.Error(), "cannot copy the files of "+id) {
+		s.t.Errorf("adding c4 while it has no room: %v", err)
+	}
+	s.fill(false, "c4")
 	s.check(s.client.AddCoordinator(ctx, "c4", s.spare.address))
+	s.fill(true, "c4")
+	s.damage("c4")
 	s.check(s.client.RemoveCoordinator(ctx, "c1"))
 	if err := s.client.RemoveCoordinator(ctx, "c2"); err == nil || !strings.Contains(err.Error(), "must have all files") {
 		s.t.Errorf("removing c2 while c4 has no room: %v", err)
