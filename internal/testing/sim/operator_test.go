@@ -45,7 +45,7 @@ func TestOperator(t *testing.T) {
 func TestOperatorSequences(t *testing.T) {
 	for name, plan := range map[string]func(*operator) []func(){
 		"a lone coordinator moves, and the group grows": func(o *operator) []func() { return []func(){o.train, o.move, o.grow} },
-		"one of two is lost":                         func(o *operator) []func() { return []func(){o.train, o.replaceDisk} },
+		"one of two is lost":                            func(o *operator) []func() { return []func(){o.train, o.replaceDisk} },
 	} {
 		t.Run(name, func(t *testing.T) { operate(t, 1, 1, plan) })
 	}
