@@ -178,6 +178,11 @@ func (l *lab) switchOffAll() {
 // switchOnAll starts every process. Workers and users renew their certificates, as their commands do at the start.
 func (l *lab) switchOnAll() {
 	l.restartAll()
+	l.renewAll()
+}
+
+// renewAll renews all certificates, and connects the users.
+func (l *lab) renewAll() {
 	for _, u := range l.everybody() {
 		l.renew(u.identity)
 		l.connect(u)
@@ -228,8 +233,13 @@ func (l *lab) restoreBackup() {
 			}
 		}
 	}
-	l.switchOnAll()
+	l.restartAll()
+	l.connect(l.admin)
+	if _, err := l.users[0].identity.Renew(l.t.Context(), l.desk()); !errors.Is(err, join.ErrOtherCluster) {
+		l.t.Errorf("before the restore, a user gets %v", err)
+	}
 	_, err = l.admin.Restore(l.t.Context(), backup)
-	l.must(err)
+	l.must(errors.Join(err, l.admin.Close()))
+	l.renewAll()
 	time.Sleep(5 * time.Second) // in which files that no job names would be deleted
 }
