@@ -137,7 +137,10 @@ func (o *operator) shrink() {
 	if len(o.group) == 1 {
 		o.grow()
 	}
-	s := draw(o.dice, o.group)
+	o.removeServer(draw(o.dice, o.group))
+}
+
+func (o *operator) removeServer(s *server) {
 	o.t.Log("remove", s.id)
 	o.must(o.admin.RemoveCoordinator(o.ctx(), s.id))
 	o.halt(s)

@@ -17,6 +17,7 @@ import (
 	"go.uber.org/zap/zaptest"
 
 	"github.com/lockstep-ml/lockstep/internal/app/home"
+	"github.com/lockstep-ml/lockstep/internal/testing/disktest"
 	"github.com/lockstep-ml/lockstep/internal/testing/simnet"
 	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/internal/transport/join"
@@ -41,11 +42,17 @@ func TestOperator(t *testing.T) {
 	}
 }
 
-// TestOperatorSequences has the shortest forms of what seeds have found.
+// TestOperatorSequences has the shortest forms of what seeds have found, and what they seldom draw.
 func TestOperatorSequences(t *testing.T) {
 	for name, plan := range map[string]func(*operator) []func(){
 		"a lone coordinator moves, and the group grows": func(o *operator) []func() { return []func(){o.train, o.move, o.grow} },
 		"one of two is lost":                            func(o *operator) []func() { return []func(){o.train, o.replaceDisk} },
+		"the coordinator with the only intact copy leaves": func(o *operator) []func() {
+			return []func(){o.train, o.grow, func() {
+				disktest.Corrupt(o.t, o.dataDir(o.group[1]))
+				o.removeServer(o.group[0])
+			}}
+		},
 	} {
 		t.Run(name, func(t *testing.T) { operate(t, 1, 1, plan) })
 	}
