@@ -97,6 +97,16 @@ func (a *admin) Add(ctx context.Context, r *pb.AddRequest) (*pb.AddResponse, err
 	if err := a.c.raft.AddVoter(id, address, 0, changeTimeout).Error(); err != nil {
 		return nil, a.c.toStatus(fmt.Errorf("%w: %w", errNotLeading, err))
 	}
+	// A member that has not heard of the new vote refuses to elect the newcomer, whose log may be the longest.
+	// So the group could not yet survive the loss of this node.
+	for _, n := range a.c.coordinators(ctx) {
+		if !n.Alive || n.Trouble != "" {
+			continue
+		}
+		if err := a.caughtUp(ctx, n.Address); err != nil {
+			return nil, status.Errorf(codes.DeadlineExceeded, "%s is a member, but %s does not know that yet: %v", r.Id, n.Id, err)
+		}
+	}
 	a.c.log.Info("coordinator joined", zap.String("coordinator", r.Id), zap.String("address", r.Address))
 	return &pb.AddResponse{}, nil
 }
@@ -137,11 +147,11 @@ func (c *Coordinator) membersAt(ctx context.Context, id, address string) raftnod
 	return nil
 }
 
-// caughtUp waits until the coordinator at the address has applied what this one has now.
+// caughtUp waits until the coordinator at the address has applied what is committed now.
 func (a *admin) caughtUp(ctx context.Context, address string) error {
 	ctx, cancel := context.WithTimeout(ctx, joinTimeout)
 	defer cancel()
-	target := a.c.raft.AppliedIndex()
+	target := a.c.raft.CommitIndex()
 	for {
 		state, err := a.c.stateOf(ctx, address)
 		if err == nil && state.Applied >= target {

@@ -225,6 +225,7 @@ func (o *operator) move() {
 	o.boot(s)
 	o.setGroup(o.group)
 	o.awaitReady()
+	time.Sleep(1500 * time.Millisecond) // as `cluster ready` does; the others save the address within half a second
 }
 
 // rename restarts a coordinator under a new host name.

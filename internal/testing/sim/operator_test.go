@@ -53,6 +53,14 @@ func TestOperatorSequences(t *testing.T) {
 				o.removeServer(o.group[0])
 			}}
 		},
+		"the leader is lost right after adding a third, while the second lags": func(o *operator) []func() {
+			return []func(){o.grow, func() {
+				o.slow(fault{who: o.group[0].id, whom: o.group[1].id})
+				o.grow()
+				o.isolate(fault{who: o.group[0].id})
+				o.loseServer(o.group[0], func() {})
+			}}
+		},
 	} {
 		t.Run(name, func(t *testing.T) { operate(t, 1, 1, plan) })
 	}
