@@ -85,3 +85,27 @@ func TestBackupLosesOnlyDeletedModels(t *testing.T) {
 		wantBackup(t, c, path, "", 3)
 	})
 }
+
+// After a restore, a new job takes the number of one that only the newer backup has.
+func TestBackupAfterRestoringAnOlderOne(t *testing.T) {
+	older, nightly := filepath.Join(t.TempDir(), "backup"), filepath.Join(t.TempDir(), "backup")
+	synctest.Test(t, func(t *testing.T) {
+		g := newGroup(t, 1)
+		c := g.backupClient()
+		if _, err := c.Cancel(t.Context(), g.submit("c1", "first")); err != nil {
+			t.Fatal(err)
+		}
+		wantBackup(t, c, older, "", 1)
+		newLoRAJob(g).succeed("c1")
+		wantBackup(t, c, nightly, "", 1)
+	})
+	synctest.Test(t, func(t *testing.T) {
+		g := newGroup(t, 1)
+		c := g.backupClient()
+		if err := backups.Restore(t.Context(), c, io.Discard, older); err != nil {
+			t.Fatal(err)
+		}
+		g.submit("c1", "other")
+		wantBackup(t, c, nightly, "", 2)
+	})
+}

@@ -2,6 +2,7 @@ package backup
 
 import (
 	"archive/zip"
+	"cmp"
 	"fmt"
 	"io"
 	"io/fs"
@@ -86,6 +87,7 @@ func (p *previous) copy(to io.Writer, name, sum string) error {
 }
 
 // exceeds reports whether the file has a part of a model that its successor lacks, unless the job was deleted.
+// The absence of a job does not prove that: the cluster may have been restored from an older backup.
 func (p *previous) exceeds(next *archive) bool {
 	models := map[string]string{}
 	for _, j := range next.index.Jobs {
@@ -93,7 +95,7 @@ func (p *previous) exceeds(next *archive) bool {
 	}
 	return slices.ContainsFunc(p.index.Jobs, func(j backupfile.Job) bool {
 		sum, exists := models[j.ID]
-		deleted := !exists && p.index.Mark == next.index.Mark && j.Number <= next.index.Last
+		deleted := !exists && slices.Contains(next.index.Deleted, cmp.Or(j.Key, j.ID))
 		if deleted || next.complete[j.WeightsSHA] {
 			return false
 		}

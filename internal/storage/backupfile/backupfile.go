@@ -39,14 +39,14 @@ type State struct {
 
 // Index is what commands need to know of a snapshot of any release.
 type Index struct {
-	Mark string // distinguishes clusters; empty for those of release 0.1
-	Last uint64 // the number of the last job
-	Jobs []Job
+	Deleted []string // the keys of the jobs that were deleted last
+	Jobs    []Job
 }
 
 // Job is the part of a cluster.Job that describes its model.
 type Job struct {
 	ID, Phase  string
+	Key        string // empty in release 0.1, where it is the id
 	Number     uint64
 	WeightsSHA string `json:"weights_sha256"`
 	Model      blobstore.File
