@@ -84,7 +84,7 @@ func (d *Disk) SaveModel(id string, metadata map[string]string, tensors []safete
 	if kept {
 		entry = checkpoint.Entry{Path: path, SHA256: f.SHA256, Bytes: f.Size}
 	}
-	toS3 := sync.OnceFunc(func() { d.Copies.Add(modelSeries(id), Upload{Entry: entry, model: true, Keep: 1}) })
+	toS3 := sync.OnceFunc(func() { d.Copies.Add(modelSeries(id), Upload{Entry: entry, modelOf: id, Keep: 1}) })
 	return f.SHA256, func(ctx context.Context) error {
 		if toS3(); split != nil && !split.baseChanged {
 			return d.coordinators.storeSplit(ctx, id, f, split)

@@ -37,12 +37,12 @@ const (
 // Upload is the work that is left for a job: sending a file and deleting all but Keep of its older
 // ones or, with Keep 0, deleting all.
 type Upload struct {
-	Entry checkpoint.Entry
-	State *checkpoint.State // if not nil, it is sent instead of the file
-	model bool              // the file is a model
-	Keep  int
-	tries int // that failed
-	due   time.Time
+	Entry   checkpoint.Entry
+	State   *checkpoint.State // if not nil, it is sent instead of the file
+	modelOf string            // the job whose model the file is, or ""
+	Keep    int
+	tries   int // that failed
+	due     time.Time
 }
 
 // Replicator sends checkpoints to one destination while training goes on, which never waits for it.

@@ -219,3 +219,12 @@ func TestReplicationIsPaced(t *testing.T) {
 		}
 	})
 }
+
+func TestModelWithoutACopyIsReported(t *testing.T) {
+	out := session.NewOutbox()
+	err := newCopier(&fakeFolder{}, "s3://b", out, zap.NewNop()).Send(t.Context(), modelSeries("j"), Upload{modelOf: "j", Keep: 1})
+	out.Begin()
+	if note := out.Next().GetNote(); !errors.Is(err, os.ErrNotExist) || note.GetJobId() != "j" || !strings.Contains(note.GetMessage(), "no copy in s3://b") {
+		t.Errorf("%v, %v", note, err)
+	}
+}

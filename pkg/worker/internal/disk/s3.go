@@ -48,11 +48,16 @@ func (b *bucket) send(ctx context.Context, job string, u Upload) error {
 		return errors.Join(b.to.Prune(ctx, job, 0), b.to.Prune(ctx, modelSeries(job), 0))
 	}
 	f, err := os.Open(u.Entry.Path)
+	if u.modelOf != "" && errors.Is(err, os.ErrNotExist) { // unlike a checkpoint, it has no successor
+		text := fmt.Sprintf("warning: the model has no copy in %s, because the worker's file was deleted or could not be written; `lockstep download` gives it", b.address)
+		b.log.Warn(text, zap.String("job", u.modelOf))
+		b.outbox.Note(session.Note(u.modelOf, text))
+	}
 	if err != nil {
 		return err
 	}
 	defer f.Close() // opened for reading
-	if err := b.to.Put(ctx, job, filepath.Base(u.Entry.Path), f); err != nil || u.model {
+	if err := b.to.Put(ctx, job, filepath.Base(u.Entry.Path), f); err != nil || u.modelOf != "" {
 		return err
 	}
 	b.log.Info("checkpoint copied", zap.String("job", job), zap.Stringer("at", u.Entry.Cursor), zap.String("to", b.address))
