@@ -75,8 +75,6 @@ type Config struct {
 	CopyCheckpoints string
 	// Threads is the number of threads for arithmetic and for decoding images; 0 means GOMAXPROCS.
 	Threads int
-	// LowPriority says that the process runs at a low CPU priority, so that the leader waits at least 15 s for a heartbeat.
-	LowPriority bool
 	// ISA selects the kernels: "avx512", "avx2" or "portable". Empty means the fastest
 	// that this machine supports.
 	ISA string

@@ -145,9 +145,6 @@ func (w *worker) serve(ctx context.Context, listener net.Listener, audit *audit)
 	// The session outlives ctx until the agent has left its ring and the last copies are reported.
 	talking, hangUp := context.WithCancel(context.WithoutCancel(ctx))
 	defer hangUp()
-	if c.LowPriority {
-		talking = session.WithLowPriority(talking)
-	}
 	a := w.newAgent(others, orders, audit)
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return server.Serve(listener) })

@@ -12,6 +12,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/app/daemon/priority"
 	"github.com/lockstep-ml/lockstep/internal/transport/join"
+	"github.com/lockstep-ml/lockstep/internal/transport/session"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/worker"
 )
@@ -66,8 +67,12 @@ func (w *workerNode) run(cmd *cobra.Command) error {
 		if w.conf.Children.Program, err = childProgram(ctx); err != nil {
 			return err
 		}
+		yields := w.priority.Yields(w.identity != nil)
+		if yields {
+			ctx = session.WithLowPriority(ctx)
+		}
 		// Without a program of its own, the worker is a guest in this process.
-		if w.conf.LowPriority = w.priority.Yields(w.identity != nil); w.conf.LowPriority && w.conf.Children.Program != "" {
+		if yields && w.conf.Children.Program != "" {
 			if err := priority.Lower(); err != nil {
 				log.Warn("could not lower the CPU priority; limit --threads to leave cores to other programs", zap.Error(err))
 			}
