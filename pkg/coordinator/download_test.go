@@ -119,6 +119,15 @@ func TestFullLeaderRelaysAModelWithABase(t *testing.T) {
 			if slices.Contains(n.Backlog.GetNames(), j.id) != n.Leader {
 				t.Errorf("only the leader lacks the model, but nodes has %v", n)
 			}
+			missing := -1.0
+			for _, m := range g.nodes[n.Id].c.metrics() {
+				if m.Name == "lockstep_blob_store_missing_files" {
+					m.Read(func(value float64, _ ...string) { missing = value })
+				}
+			}
+			if want := map[bool]float64{true: 2}[n.Leader]; missing != want {
+				t.Errorf("the metric of %s has %v missing files, want %v", n.Id, missing, want)
+			}
 		}
 	})
 }

@@ -242,9 +242,11 @@ func (s *jobs) Resume(ctx context.Context, r *pb.ResumeRequest) (*pb.ResumeRespo
 	if err != nil {
 		return nil, s.c.toStatus(err)
 	}
-	if err := s.c.files.EnsureRoomToResume(j); err != nil {
-		return nil, s.c.toStatus(err)
+	release, err := s.c.files.ReserveToResume(ctx, j)
+	if err != nil {
+		return nil, err
 	}
+	defer release()
 	if _, err := s.c.propose(v.Resume(j)); err != nil {
 		return nil, s.c.toStatus(err)
 	}

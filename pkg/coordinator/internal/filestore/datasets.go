@@ -66,9 +66,11 @@ func (s *Store) AddData(ctx context.Context, r *pb.AddDataRequest) (*pb.AddDataR
 		return nil, err
 	}
 	if added {
-		if err := s.ensureQuorumRoom(ctx, &cluster.Submit{}, r.DataRoot); err != nil {
+		release, err := s.reserve(ctx, &cluster.Submit{}, r.DataRoot)
+		if err != nil {
 			return nil, err
 		}
+		defer release()
 	}
 	ref, err := s.conf.Propose(op)
 	if err != nil {

@@ -46,7 +46,9 @@ func (s *storage) Commit(ctx context.Context, r *pb.CommitRequest) (*pb.CommitRe
 	if err = op.Wanted(j); err == nil && op.Parts != nil && j.Phase == cluster.Succeeded && !slices.Equal(*op.Parts, j.ModelParts) {
 		err = s.verifyParts(ctx, op)
 	}
-	if err == nil {
+	if err == nil && op.Cursor != nil {
+		err = s.commitCheckpoint(ctx, j, op)
+	} else if err == nil {
 		err = s.commitBlob(ctx, op)
 	}
 	return &pb.CommitResponse{}, s.conf.Status(err)

@@ -29,9 +29,14 @@ func modelBytes(parameters int64, c cost.Job) int64 {
 	return 2*parameters + min(2*parameters, int64(c.StateBytes/2))
 }
 
+// unstoredBytes returns the room that the model of a job needs besides that of its checkpoints, whose place it may take.
+func unstoredBytes(j *cluster.Job) int64 {
+	return max(cmp.Or(j.ModelBytes, modelBytes(j.Parameters, j.Cost))-j.StoredBytes(), 0)
+}
+
 // reserved returns the bytes that the model of a new job needs, and those of the jobs that have not ended. A base counts
 // once, and not at all if the store keeps it already. A request that has its job already needs nothing.
-func (s *Store) reserved(op *cluster.Submit) (own, promised int64) {
+func (s *Store) reserved(op *cluster.Submit, exceptJob string) (own, promised int64) {
 	counted := map[string]bool{op.Base.ID: blobstore.IsID(op.DataRoot)} // by Base.ID
 	for _, j := range s.allJobs() {
 		if len(j.BaseBlobs()) > 0 && !j.ModelLost || !j.Phase.Ended() && blobstore.IsID(j.DataRoot) {
@@ -43,14 +48,14 @@ func (s *Store) reserved(op *cluster.Submit) (own, promised int64) {
 			size -= base.Bytes
 		}
 		counted[base.ID] = true
-		return size
+		return max(size, 0)
 	}
 	for _, j := range s.recentJobs() {
 		if op.RequestID != "" && j.RequestID == op.RequestID {
 			return 0, 0
 		}
-		if !j.Phase.Ended() { // its model may take the place of its checkpoints
-			promised += max(need(cmp.Or(j.ModelBytes, modelBytes(j.Parameters, j.Cost)), j.Base)-j.StoredBytes(), 0)
+		if !j.Phase.Ended() && j.ID != exceptJob {
+			promised += need(unstoredBytes(j), j.Base)
 		}
 	}
 	return need(cmp.Or(op.ModelBytes, modelBytes(op.Parameters, op.Cost)), op.Base), promised
@@ -60,7 +65,7 @@ func (s *Store) reserved(op *cluster.Submit) (own, promised int64) {
 // the models of the jobs that have not ended.
 func (s *Store) EnsureRoom(op *cluster.Submit) error {
 	defer s.Blobs.HoldList(op.DataRoot)()
-	own, promised := s.reserved(op)
+	own, promised := s.reserved(op, "")
 	if own+promised == 0 {
 		return nil
 	}
@@ -72,22 +77,67 @@ func (s *Store) EnsureRoom(op *cluster.Submit) error {
 		blobstore.ErrFull, blobstore.Bytes(own), s.conf.ID, blobstore.Bytes(max(own+promised-short, 0)), blobstore.Bytes(promised), s.whatToDelete())
 }
 
-// EnsureRoomToResume is EnsureRoom for a job that gave up its room when it failed or was cancelled.
-func (s *Store) EnsureRoomToResume(j *cluster.Job) error {
-	rest := j.ModelBytes - j.StoredBytes()
-	if !j.Phase.Ended() || j.Phase == cluster.Succeeded || rest <= 0 {
-		return nil
+// ReserveToResume reserves room for a job that gave it up when it failed or was cancelled; see reserve.
+func (s *Store) ReserveToResume(ctx context.Context, j *cluster.Job) (release func(), err error) {
+	op := &cluster.Submit{DataRoot: j.DataRoot, ModelBytes: unstoredBytes(j), Base: j.Base}
+	if !j.Phase.Ended() || j.Phase == cluster.Succeeded || op.ModelBytes == 0 {
+		return func() {}, nil
 	}
-	return s.EnsureRoom(&cluster.Submit{DataRoot: j.DataRoot, ModelBytes: rest, Base: j.Base})
+	if err := s.EnsureRoom(op); err != nil {
+		return nil, s.conf.Status(err)
+	}
+	return s.reserve(ctx, op, j.Shards)
 }
 
-// ensureQuorumRoom is EnsureRoom for a quorum, which must also keep the files of another list. The error is a gRPC status.
-func (s *Store) ensureQuorumRoom(ctx context.Context, op *cluster.Submit, list string) error {
-	own, promised := s.reserved(op)
-	if own+promised <= 0 {
+// reserve is EnsureRoom for a quorum, which must also keep the files of another list. Call release after proposing
+// what needs the room: other calls wait until then, so that they count it. The error is a gRPC status.
+func (s *Store) reserve(ctx context.Context, op *cluster.Submit, list string) (release func(), err error) {
+	select {
+	case s.reserving <- struct{}{}:
+	case <-ctx.Done():
+		return nil, s.conf.Status(ctx.Err())
+	}
+	release = func() { <-s.reserving }
+	own, promised := s.reserved(op, "")
+	if err := s.ensureQuorumRoom(ctx, own+promised, op.DataRoot, list); err != nil {
+		release()
+		return nil, err
+	}
+	return release, nil
+}
+
+// commitCheckpoint is commitBlob, except that it leaves room for the models of other jobs. If necessary the job
+// gives up its rollback checkpoints; if that is not enough, the new checkpoint is refused.
+func (s *Store) commitCheckpoint(ctx context.Context, j *cluster.Job, op *cluster.Stored) error {
+	_, need := s.reserved(&cluster.Submit{}, j.ID)
+	if need == 0 || s.Blobs.Keeps(blobstore.File(op.Blob)) { // an earlier attempt has taken the room
+		return s.commitBlob(ctx, op)
+	}
+	need += op.Blob.Size
+	s.freeRoom(need)
+	if status.Code(s.ensureQuorumRoom(ctx, need)) != codes.ResourceExhausted {
+		return s.commitBlob(ctx, op)
+	}
+	if op.Blob.Size > j.StoredBytes() {
+		if err := s.ensureQuorumRoom(ctx, need-j.StoredBytes()); err != nil {
+			return status.Errorf(status.Code(err), "the checkpoint would take the room of another job's model: %s", status.Convert(err).Message())
+		}
+	}
+	if err := s.commitBlob(ctx, op); err != nil {
+		return err
+	}
+	for _, f := range j.Provenance.Fallbacks {
+		_, _ = s.conf.Propose(&cluster.Lost{Job: j.ID, Blob: cluster.Blob{SHA256: f.Checkpoint.SHA256, Size: f.Checkpoint.Bytes}, Evicted: true}) // or with the next checkpoint
+	}
+	return nil
+}
+
+// ensureQuorumRoom returns a gRPC status unless a number of bytes fit on a quorum, besides the files of some lists.
+func (s *Store) ensureQuorumRoom(ctx context.Context, bytes int64, lists ...string) error {
+	if bytes <= 0 {
 		return nil
 	}
-	return s.replicate(ctx, s.conf.Group.Voters(), &pb.ReplicateRequest{RoomBytes: own + promised, HeldLists: []string{op.DataRoot, list}})
+	return s.replicate(ctx, s.conf.Group.Voters(), &pb.ReplicateRequest{RoomBytes: bytes, HeldLists: lists})
 }
 
 // checkRoom answers ensureQuorumRoom.
@@ -101,7 +151,7 @@ func (s *Store) checkRoom(ctx context.Context, r *pb.ReplicateRequest) error {
 		room = s.Blobs.Room()
 	}
 	if room < r.RoomBytes {
-		return fmt.Errorf("%w: that would leave %s for models that need %s", blobstore.ErrFull, blobstore.Bytes(max(room, 0)), blobstore.Bytes(r.RoomBytes))
+		return fmt.Errorf("%w: %s are left, and %s are needed", blobstore.ErrFull, blobstore.Bytes(max(room, 0)), blobstore.Bytes(r.RoomBytes))
 	}
 	return nil
 }

@@ -37,20 +37,21 @@ func (s *Store) clearPrepared() {
 func (s *Store) StoreShards(ctx context.Context, op *cluster.Submit) (release func(), err error) {
 	names := shardNames(op)
 	if s.conf.SharedCache || len(names) == 0 {
-		return func() {}, s.ensureQuorumRoom(ctx, op, "")
+		return s.reserve(ctx, op, "")
 	}
 	progress.Report(ctx, "storing shards", 0, 0)
 	defer s.Blobs.HoldList(op.DataRoot)() // no job names the upload yet, and its shards must not evict it
-	id, release, err := s.Blobs.PutShards(ctx, names, datacache.Dir(s.conf.Prepared).ShardPath)
+	id, releaseShards, err := s.Blobs.PutShards(ctx, names, datacache.Dir(s.conf.Prepared).ShardPath)
 	if err == nil {
+		var releaseRoom func()
 		if err = s.replicateList(ctx, id); err == nil {
-			err = s.ensureQuorumRoom(ctx, op, id)
+			releaseRoom, err = s.reserve(ctx, op, id)
 		}
 		if err == nil {
 			op.Shards = id
-			return release, nil
+			return func() { releaseRoom(); releaseShards() }, nil
 		}
-		if release(); status.Code(err) != codes.ResourceExhausted {
+		if releaseShards(); status.Code(err) != codes.ResourceExhausted {
 			return nil, err
 		}
 	}
@@ -63,7 +64,7 @@ func (s *Store) StoreShards(ctx context.Context, op *cluster.Submit) (release fu
 		why = "the cache of prepared datasets of coordinator " + s.conf.ID + " is full or cannot be written"
 	}
 	op.Notes = append(op.Notes, "warning: the coordinators cannot store the dataset's shards, so each worker reads all data files: "+why)
-	return func() {}, s.ensureQuorumRoom(ctx, op, "")
+	return s.reserve(ctx, op, "")
 }
 
 // shardNames returns the checksums of the shards in a job's manifests.

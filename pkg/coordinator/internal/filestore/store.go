@@ -10,6 +10,7 @@
 //   - A coordinator gets its vote only once it has the files, and leaves only once the others have them (members.go).
 //     Backlog says what a node still lacks.
 //   - A job is queued only if a quorum has room for its model, besides its data and the models of earlier jobs.
+//     Shards, datasets and the checkpoints of other jobs leave that room free.
 //   - A full store refuses new work. The only models that it deletes are those of losing trials (room.go).
 //   - A download that ends without an error has the recorded hash (download.go).
 package filestore
@@ -87,6 +88,8 @@ type Store struct {
 	Room    func() float64 // the bytes that still fitted at most a minute ago
 	data    *data
 	outputs *outputs
+
+	reserving chan struct{} // holds a token from reserve until its release
 }
 
 // Open opens the store in the data directory.
@@ -105,7 +108,7 @@ func Open(conf Config) (_ *Store, err error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &Store{node: n, Room: metrics.Seldom(n.Blobs.Room), data: d, outputs: newOutputs(n)}
+	s := &Store{node: n, Room: metrics.Seldom(n.Blobs.Room), data: d, outputs: newOutputs(n), reserving: make(chan struct{}, 1)}
 	n.Blobs.Faults, n.Blobs.Reclaim = conf.Faults, s.clearPrepared
 	n.Blobs.OnDamage = func(f blobstore.File) {
 		n.log.Error("dropped a damaged file, which will be copied again; check the disk", zap.String("sha256", f.SHA256))

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -14,6 +15,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/storage/backupfile"
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
 func TestCommitNeedsAQuorum(t *testing.T) {
@@ -92,7 +94,11 @@ func TestRoomForAModel(t *testing.T) {
 	inGroup(t, func(t *testing.T, g *group) {
 		c1, _, _ := g.add("c1", 9000, true), g.add("c2", 5000, true), g.add("c3", 1000, true)
 		for size, want := range map[int64]codes.Code{5000: codes.OK, 5001: codes.ResourceExhausted} {
-			if _, err := c1.StoreShards(t.Context(), submission(size)); status.Code(err) != want {
+			release, err := c1.StoreShards(t.Context(), submission(size))
+			if err == nil {
+				release()
+			}
+			if status.Code(err) != want {
 				t.Errorf("%d bytes on a quorum: %v", size, err)
 			}
 		}
@@ -105,8 +111,10 @@ func TestRoomForAModel(t *testing.T) {
 		if err := c1.addPatients("anna"); status.Code(err) != codes.ResourceExhausted {
 			t.Errorf("a dataset in the room of a model: %v", err)
 		}
-		if err := c1.EnsureRoomToResume(&cluster.Job{Phase: cluster.Cancelled, ModelBytes: 4001}); !errors.Is(err, blobstore.ErrFull) {
-			t.Errorf("a resumed job in the room of a model: %v", err)
+		for _, size := range []int64{1, 4001} { // too large for a quorum, and for the leader
+			if _, err := c1.ReserveToResume(t.Context(), &cluster.Job{Phase: cluster.Cancelled, ModelBytes: size}); status.Code(err) != codes.ResourceExhausted {
+				t.Errorf("a resumed job of %d bytes in the room of a model: %v", size, err)
+			}
 		}
 	})
 }
@@ -139,4 +147,45 @@ func TestLabelsSurviveARestore(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestConcurrentJobsDoNotShareTheirRoom(t *testing.T) {
+	inGroup(t, func(t *testing.T, g *group) {
+		c1 := g.add("c1", 5000, true)
+		var users sync.WaitGroup
+		for range 3 {
+			users.Go(func() {
+				if release, err := c1.StoreShards(t.Context(), submission(2000)); err == nil {
+					defer release()
+					time.Sleep(time.Millisecond) // as Raft would take
+					_, _ = g.propose(submission(2000))
+				}
+			})
+		}
+		if users.Wait(); len(c1.allJobs()) != 2 {
+			t.Errorf("%d jobs are queued, with room for 2", len(c1.allJobs()))
+		}
+	})
+}
+
+func TestCheckpointsLeaveRoomForOtherModels(t *testing.T) {
+	inGroup(t, func(t *testing.T, g *group) {
+		c1 := g.add("c1", 1000, true)
+		for _, size := range []int64{100, 700} {
+			_, err := g.propose(submission(size))
+			g.must(err)
+		}
+		for i, c := range []struct{ size, stored int64 }{{301, 0}, {100, 100}, {200, 300}, {300, 300}, {301, 300}, {250, 250}} {
+			f := c1.put(strings.Repeat(fmt.Sprint(i), int(c.size)))
+			_, err := (&storage{Store: c1.Store}).Commit(t.Context(), &pb.CommitRequest{JobId: "job-1", File: f.Part(), Cursor: &pb.Cursor{Step: int64(i)}})
+			c1.outputs.collect()
+			j, _ := c1.job("job-1")
+			if (err != nil) != (c.size > 300) || j.StoredBytes() != c.stored || c1.Blobs.Room() < 700 {
+				t.Fatalf("checkpoint %d: %d bytes are stored and %d left: %v", i, j.StoredBytes(), c1.Blobs.Room(), err)
+			}
+			if c.size == 100 { // as when a worker joins
+				j.Provenance.Fallbacks = []cluster.Fallback{{Checkpoint: j.Checkpoints[0]}}
+			}
+		}
+	})
 }
