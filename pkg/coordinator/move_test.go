@@ -114,6 +114,44 @@ func TestCopyDoesNotReplaceARunningCoordinator(t *testing.T) {
 	})
 }
 
+// The machine of c3 fails and is replaced under the same name. It comes back while its successor restarts.
+func TestRemovedCoordinatorDoesNotPassForItsSuccessor(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := newGroup(t, 3)
+		g.settled()
+		g.stop("c3")
+		old, oldDir := g.peers, g.dirs["c3"]
+		admin, _ := g.admin(g.leader())
+		if _, err := admin.Remove(g.ctx(), &pb.RemoveRequest{Id: "c3"}); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(time.Second)
+		g.peers = maps.Clone(old)
+		delete(g.peers, "c3")
+		g.joining("c3")
+		if _, err := admin.Add(g.ctx(), &pb.AddRequest{Id: "c3", Address: g.peers["c3"]}); err != nil {
+			t.Fatal(err)
+		}
+		g.settled()
+		g.stop("c3")
+		g.stop("c1")
+		g.moveTo("c1", old["c1"], old)
+		present, dir := g.peers, g.dirs["c3"]
+		g.dirs["c3"] = oldDir
+		g.moveTo("c3", old["c3"], old)
+		time.Sleep(5 * time.Second)
+		for _, id := range []string{"c1", "c2"} {
+			if got := g.nodes[id].c.raft.Members(); !maps.Equal(got, present) {
+				t.Fatalf("%s has the members %v, want %v", id, got, present)
+			}
+		}
+		g.stop("c3")
+		g.dirs["c3"] = dir // the successor may take over the address
+		g.moveTo("c3", old["c3"], present)
+		g.settled()
+	})
+}
+
 // reinstall starts c1 without data, as a group of one.
 func (g joinable) reinstall() {
 	g.dirs["c1"] = g.t.TempDir()

@@ -34,6 +34,8 @@ type addressBook struct {
 	Entries map[string]addressEntry `json:"entries"`
 	// Initial has the sorted ids with which the group was bootstrapped, until its members change.
 	Initial []string `json:"initial,omitempty"`
+	// Removed has id=address of former members, whose names others may have by now.
+	Removed map[string]bool `json:"removed,omitempty"`
 }
 
 // addressEntry has the address of a member, and the last ones in Config.Peers and in the log.
@@ -57,7 +59,7 @@ func logged(r *raft.Raft) Peers {
 func (b *addressBook) open(r *raft.Raft, store raft.StableStore, reconfigured bool) (changed bool, err error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.Entries = map[string]addressEntry{}
+	b.Entries, b.Removed = map[string]addressEntry{}, map[string]bool{}
 	if b.saved, err = store.Get([]byte(addressesKey)); err == nil && len(b.saved) > 0 {
 		err = json.Unmarshal(b.saved, b)
 	}
@@ -93,9 +95,15 @@ func (b *addressBook) refreshLocked(r *raft.Raft) Peers {
 	if len(group) != len(b.Initial) || slices.ContainsFunc(b.Initial, func(id string) bool { return group[id] == "" }) {
 		b.Initial = nil
 	}
+	for id, e := range b.Entries {
+		if e.Logged != "" && group[id] == "" {
+			b.Entries[id], b.Removed[id+"="+e.Address] = addressEntry{Given: e.Given}, true
+		}
+	}
 	for id, address := range group {
 		if e := b.Entries[id]; e.Logged != address {
 			b.Entries[id] = addressEntry{address, e.Given, address}
+			delete(b.Removed, id+"="+address)
 		}
 		if group[id] = b.Entries[id].Address; id == b.self {
 			group[id] = b.advertise
@@ -122,6 +130,13 @@ func (b *addressBook) heard(id, address string) {
 	defer b.mu.Unlock()
 	e := b.Entries[id]
 	b.Entries[id] = addressEntry{address, e.Given, e.Logged}
+}
+
+// removed reports whether a member was removed while it had this address.
+func (b *addressBook) removed(id, address string) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.Removed[id+"="+address]
 }
 
 // ServerAddr implements raft.ServerAddressProvider. It returns a target for streamLayer.Dial.

@@ -24,8 +24,8 @@ import (
 //
 //	c1=10.0.0.1:7400 edition 7 log 3 cluster ID to c2
 //
-// That is its PeerName, the id of its cluster if it knows that, and the node that it calls. The answer is raftMagic
-// to accept it, or one of the refusals.
+// That is its PeerName, the id of its cluster if it knows that, and the node that it calls. A node that announces
+// a new address adds movedMark. The answer is raftMagic to accept it, or one of the refusals.
 const (
 	raftMagic    = mux.RaftMagic
 	raftStranger = 'X'
@@ -37,6 +37,7 @@ const (
 	editionMark = " edition "
 	clusterMark = " cluster "
 	calleeMark  = " to "
+	movedMark   = " moved"
 )
 
 // MaxName is the maximum length of a PeerName in bytes.
@@ -65,10 +66,14 @@ func refusal(answer byte) error {
 type Peers map[string]string
 
 // greeting is what a caller says of itself.
-type greeting struct{ name, id, address, cluster, callee string }
+type greeting struct {
+	name, id, address, cluster, callee string
+	moved                              bool
+}
 
 func parseGreeting(text string) (g greeting) {
 	var rest string
+	text, g.moved = strings.CutSuffix(text, movedMark)
 	g.name, rest, _ = strings.Cut(text, clusterMark)
 	g.cluster, g.callee, _ = strings.Cut(rest, calleeMark)
 	peer, _, _ := strings.Cut(g.name, editionMark)
@@ -105,6 +110,8 @@ func (n *Node) Admit(conn net.Conn) (peer string, err error) {
 func (n *Node) check(g greeting) byte {
 	known, own := n.Members(), n.network.Cluster()
 	identified, given := own != "" && g.cluster != "", n.conf.Peers[g.id] == g.address
+	// A member that was down when it was removed still calls. It must not get the vote of a successor with its name.
+	former := !g.moved && n.members.removed(g.id, g.address)
 	switch {
 	case g.address == "":
 		return raftStranger
@@ -117,7 +124,7 @@ func (n *Node) check(g greeting) byte {
 		return raftCallee
 	case known[g.id] == g.address:
 		return raftMagic
-	case known[g.id] != "" && g.id != n.conf.ID && (identified || given):
+	case known[g.id] != "" && g.id != n.conf.ID && (identified || given) && !former:
 		return n.checkMove(g, known[g.id])
 	case given && n.conf.Join && known[n.conf.ID] == "", n.vouched(known, g):
 		return raftMagic

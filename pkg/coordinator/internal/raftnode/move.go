@@ -45,7 +45,7 @@ func (n *Node) announce(ctx context.Context, members Peers) {
 	var calls sync.WaitGroup
 	defer calls.Wait()
 	call := func(id, address string) {
-		if conn, err := n.streams.call(ctx, id, address); err == nil { // Raft logs the failures of its own calls
+		if conn, err := n.streams.call(ctx, id+movedMark, address); err == nil { // Raft logs the failures of its own calls
 			conn.Close()
 		}
 	}

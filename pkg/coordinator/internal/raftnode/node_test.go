@@ -166,3 +166,25 @@ func TestOnlyMemberLeadsWithoutWaitingForTheTimeout(t *testing.T) {
 		t.Fatal("the node does not lead")
 	}
 }
+
+func TestOneVotePerTermAfterAddressesSwap(t *testing.T) {
+	conf, store := raft.DefaultConfig(), raft.NewInmemStore()
+	conf.LocalID, conf.Logger = "c1", raftLogger(zap.NewNop())
+	at, voter := raft.NewInmemTransportWithTimeout("", patient)
+	voter.Connect(at, voter)
+	r, err := raft.NewRaft(conf, &raft.MockFSM{}, store, store, raft.NewInmemSnapshotStore(), voter)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { r.Shutdown().Error() }()
+	for _, id := range []raft.ServerID{"c2", "c3", "c2"} {
+		header := raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(id), Addr: transport{}.EncodePeer(id, "a:1")}
+		var vote raft.RequestVoteResponse
+		if err := voter.RequestVote("c1", at, &raft.RequestVoteRequest{RPCHeader: header, Term: 5}, &vote); err != nil || vote.Granted != (id == "c2") {
+			t.Errorf("%s gets the vote: %t, %v", id, vote.Granted, err)
+		}
+		if got := (transport{}).DecodePeer(header.Addr); got != "a:1" {
+			t.Errorf("the address of %s is %q", id, got)
+		}
+	}
+}

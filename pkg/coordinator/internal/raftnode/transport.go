@@ -2,6 +2,7 @@ package raftnode
 
 import (
 	"net"
+	"strings"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -26,9 +27,16 @@ func (t transport) AppendEntries(id raft.ServerID, to raft.ServerAddress, args *
 	return t.NetworkTransport.AppendEntries(id, to, args, resp)
 }
 
-// EncodePeer returns the plain address, where the NetworkTransport would ask addressBook.ServerAddr.
-func (transport) EncodePeer(_ raft.ServerID, address raft.ServerAddress) []byte {
-	return []byte(address)
+// EncodePeer returns the bytes by which Raft remembers whom it has voted for. They include the id: otherwise a
+// member that takes over the address of a candidate would get a second vote in the same term.
+func (transport) EncodePeer(id raft.ServerID, address raft.ServerAddress) []byte {
+	return []byte(string(address) + calleeMark + string(id))
+}
+
+// DecodePeer returns the address in a result of EncodePeer.
+func (transport) DecodePeer(peer []byte) raft.ServerAddress {
+	address, _, _ := strings.Cut(string(peer), calleeMark)
+	return raft.ServerAddress(address)
 }
 
 // firstBatch returns the first entries that together have at most maxBatch bytes, but at least one.
