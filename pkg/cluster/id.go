@@ -5,8 +5,13 @@ import (
 	"slices"
 )
 
-// anyID among the former ids stands for all: the state comes from a release without ids.
-const anyID = "*"
+// Former ids that no cluster has drawn.
+const (
+	// unnamedID is the cluster of those who have joined under a release without ids; see secure.ClusterOf.
+	unnamedID = "unnamed"
+	// anyID stands for all. A backup without ids may be of a cluster that has one: old commands leave it out.
+	anyID = "*"
+)
 
 // SetID gives the cluster its id, unless it has one. It is the first command of a new cluster, so a state
 // that is not empty comes from an earlier release.
@@ -22,7 +27,7 @@ func (o *SetID) apply(s *State, _ Command) (string, error) {
 		return "", fmt.Errorf("%w: %q is not an id for a cluster", ErrInvalid, o.ID)
 	case len(s.ids) > 0:
 	case s.last > 0 || len(s.tokens)+len(s.identities)+len(s.data) > 0:
-		s.ids = IDs{o.ID, anyID}
+		s.ids = IDs{o.ID, unnamedID}
 	default:
 		s.ids = IDs{o.ID}
 	}

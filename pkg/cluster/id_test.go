@@ -25,9 +25,9 @@ func TestIDs(t *testing.T) {
 		admits string
 	}{
 		"new":                  {after(&SetID{"a"}, token, &SetID{"b"}), "a"},
-		"upgraded":             {after(token, &SetID{"a"}), "abcd"},
+		"upgraded":             {after(token, &SetID{"a"}), "a" + unnamedID},
 		"restored twice":       {restored(restored(after(&SetID{"c"}), "b"), "a"), "abc"},
-		"backup without an id": {restored(after(token), "a"), "abcd"},
+		"backup without an id": {restored(after(token), "a"), "abcd" + unnamedID},
 	} {
 		text, err := c.state.Clone().Snapshot()
 		if err != nil {
@@ -38,7 +38,7 @@ func TestIDs(t *testing.T) {
 			t.Fatal(err)
 		}
 		admits := ""
-		for _, id := range []string{"a", "b", "c", "d"} {
+		for _, id := range []string{"a", "b", "c", "d", unnamedID} {
 			if s.IDs().Admit(id) {
 				admits += id
 			}

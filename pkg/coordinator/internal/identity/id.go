@@ -69,8 +69,8 @@ func (s *Service) Admit(ctx context.Context, cert *x509.Certificate) error {
 		}
 	}
 	if joined := secure.ClusterOf(cert); !s.ids().Admit(joined) {
-		return status.Errorf(codes.Unavailable, "%v: %s has joined cluster %s, and this is %s; an administrator can restore a backup of the former here; "+
-			"otherwise run `lockstep leave`, and join with a token", join.ErrOtherCluster, cert.Subject.CommonName, joined, s.ClusterID())
+		return status.Errorf(codes.Unavailable, "%v: %s has joined cluster %s, and this is %s; an administrator of the latter can restore a backup of the former, "+
+			"on the machine of `lockstep up` or with a certificate from `lockstep certs`; otherwise run `lockstep leave`, and join with a token", join.ErrOtherCluster, cert.Subject.CommonName, joined, s.ClusterID())
 	}
 	// The restore that lets the cluster admit a certificate may also revoke it, before Run has closed its connection.
 	if slices.ContainsFunc(s.revocations(), func(r secure.Revocation) bool { return r.Covers(cert) }) {
@@ -83,7 +83,7 @@ func (s *Service) Admit(ctx context.Context, cert *x509.Certificate) error {
 // same authority, and this node is alone and was never used, the node has lost its data and has bootstrapped a
 // cluster by mistake. Run then ends.
 func (s *Service) Claimed(by string) {
-	if !s.conf.Security.Enabled() || len(s.conf.Group.Members()) > 1 {
+	if !s.conf.Security.Enabled() || len(s.conf.Group.Members()) > 1 || !s.conf.Leads() {
 		return
 	}
 	if state := s.state(); len(state.IDs()) == 1 && len(state.Jobs())+len(state.Searches())+len(state.DataSets()) == 0 {

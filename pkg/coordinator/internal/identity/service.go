@@ -5,7 +5,7 @@
 //
 //   - A cluster has its id before it answers anybody, and never changes it.
 //   - A certificate from a token names the cluster that gave it. Only that cluster and those restored from its backups
-//     admit it, because no other knows its revocations. One that comes from a release without ids admits all.
+//     admit it, because no other knows its revocations. One restored from a backup without ids admits all.
 //   - A revocation covers all certificates that were issued to a name before it, and their renewals.
 //   - Ids and revocations hold from the start of the process, without a leader.
 //   - The key of the authority and the secrets of tokens are in no log entry or backup.
@@ -51,6 +51,8 @@ type Config struct {
 	Dial func(address string) (*grpc.ClientConn, error)
 	// Caller returns the user for whom a call is made, and the certificate of its connection, if any.
 	Caller func(context.Context) (user string, cert *x509.Certificate)
+	// Leads reports whether this node is the leader, and has applied its log.
+	Leads func() bool
 	// Workers returns the names of the connected workers.
 	Workers func() []string
 }

@@ -55,6 +55,7 @@ func newService(t *testing.T, ops ...cluster.Op) (*Service, *pb.JoinRequest) {
 		Propose: func(op cluster.Op) (string, error) { return state.Apply(cluster.Command{At: time.Now(), Op: op}) },
 		Status:  func(err error) error { return err },
 		Caller:  func(context.Context) (string, *x509.Certificate) { return "ada", nil },
+		Leads:   func() bool { return true },
 		Workers: func() []string { return nil },
 	}))
 	for _, op := range ops {
@@ -84,8 +85,8 @@ func TestWhoIsAdmitted(t *testing.T) {
 		cert *x509.Certificate
 		want [3]bool
 	}{
-		"joined":             {joined, [3]bool{true, false, true}},
-		"joined and renewed": {renewed(joined), [3]bool{true, false, true}},
+		"joined":             {joined, [3]bool{true, false, false}},
+		"joined and renewed": {renewed(joined), [3]bool{true, false, false}},
 		"of 0.5":             {released, [3]bool{false, false, true}},
 		"of 0.5 and renewed": {renewed(released), [3]bool{false, false, true}},
 		"by hand":            {&x509.Certificate{}, [3]bool{true, true, true}},
@@ -130,6 +131,15 @@ func TestOnlyAnUnusedClusterGivesWay(t *testing.T) {
 			cancel()
 		}
 	})
+}
+
+// Raft applies the id before the jobs, so a used cluster looks unused while it starts.
+func TestClusterDoesNotGiveWayWhileItStarts(t *testing.T) {
+	s, _ := newService(t)
+	s.conf.Leads = func() bool { return false }
+	if s.Claimed("c2:1"); len(s.claimed) > 0 {
+		t.Error("it stops")
+	}
 }
 
 func TestRevokeCoversCertificateAndToken(t *testing.T) {
