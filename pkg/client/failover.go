@@ -2,12 +2,16 @@ package client
 
 import (
 	"context"
+	"strings"
 	"sync"
 	"time"
+
+	"google.golang.org/grpc/status"
 
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 
 	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
+	"github.com/lockstep-ml/lockstep/internal/transport/join"
 )
 
 // choose returns the index of the connection for the next call: that of the previous call, unless
@@ -60,11 +64,22 @@ func (c *Client) probeAll(ctx context.Context, first int, deadline time.Time) (_
 		if r.err == nil {
 			return r.n, nil
 		}
-		if !leaderless(err) { // a missing quorum explains more than a refused connection
+		if relevance(r.err) >= relevance(err) {
 			err = r.err
 		}
 	}
 	return first, err
+}
+
+// relevance ranks the failures of probes: a missing quorum explains the most, a refused connection the least.
+func relevance(err error) int {
+	switch {
+	case leaderless(err):
+		return 2
+	case strings.HasPrefix(status.Convert(err).Message(), join.ErrOtherCluster.Error()):
+		return 1
+	}
+	return 0
 }
 
 // probe waits for delay, then calls a coordinator until it is available or the deadline has passed.

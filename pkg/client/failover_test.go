@@ -3,10 +3,13 @@ package client
 import (
 	"context"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 )
 
 func TestPartitionedCoordinatorsDoNotBlock(t *testing.T) {
@@ -35,5 +38,23 @@ func TestOthersAreTriedAfterThePatience(t *testing.T) {
 		if _, err := c.Job(testContext(t), "a-1"); err != nil {
 			t.Fatal(err)
 		}
+	}
+}
+
+func TestAnotherClusterIsReported(t *testing.T) {
+	const want = "another cluster answers: ask for a token"
+	var addresses []string
+	for _, answer := range []string{want, "down"} {
+		addresses = append(addresses, serve(t, nil, grpc.UnaryInterceptor(func(context.Context, any, *grpc.UnaryServerInfo, grpc.UnaryHandler) (any, error) {
+			return nil, status.Error(codes.Unavailable, answer)
+		})))
+	}
+	c, err := New(Config{Coordinators: addresses, Patience: time.Nanosecond})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	if _, err := c.Job(testContext(t), "a-1"); err == nil || !strings.Contains(err.Error(), want) {
+		t.Error(err)
 	}
 }
