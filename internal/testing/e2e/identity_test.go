@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"net"
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -61,5 +62,22 @@ func TestMembersJoinTheNextCluster(t *testing.T) {
 		h.run("anna", "", "jobs")
 		h.interrupt("worker")
 		h.interrupt(who)
+	}
+}
+
+// Only the coordinator's folder is lost, so the worker of up still has a certificate of the former cluster.
+func TestUpStartsAfterLosingItsCoordinator(t *testing.T) {
+	tier.From(t, tier.CI)
+	h := newHomes(t, 1)
+	dir := filepath.Join(h.dir, "data")
+	for _, who := range []string{"first", "next"} {
+		h.serve(who, "Ctrl-C", "up", "--listen", h.addresses[0], "--dir", dir, "--threads", "1")
+		if out := h.run(who, "", "nodes"); strings.Count(out, "alive") != 2 {
+			t.Errorf("the nodes of the %s cluster:\n%s", who, out)
+		}
+		h.interrupt(who)
+		if err := os.RemoveAll(filepath.Join(dir, "c1")); err != nil {
+			t.Fatal(err)
+		}
 	}
 }

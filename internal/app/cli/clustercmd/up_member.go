@@ -96,6 +96,9 @@ func (u *sharedUp) member(ctx context.Context) (m member, err error) {
 	if m.Authority, err = filepath.Abs(cmp.Or(u.authority, m.Authority, filepath.Join(u.config.Dir, "authority"))); err != nil {
 		return m, err
 	}
+	if m.Cluster != "" && len(m.Peers) == 0 && !exists(u.config.Dir, m.ID) { // it has lost its data, and would bootstrap again
+		m.Cluster, m.Waiting = "", true
+	}
 	switch {
 	case m.ID == "" && u.join == "" && exists(u.config.Dir, "c3"):
 		err = usererr.Usage(fmt.Errorf("%s has several coordinators, and --listen runs one: leave out --listen, or give another --dir", u.config.Dir))
@@ -109,8 +112,9 @@ func (u *sharedUp) member(ctx context.Context) (m member, err error) {
 	case m.ID == "":
 		err = u.findGroup(ctx, &m)
 	case u.join != "" && m.Waiting && len(m.Peers) == 0: // its own cluster was never ready
-		if err = u.findGroup(ctx, &m); err == nil {
-			err = os.RemoveAll(filepath.Join(u.config.Dir, "c1"))
+		if err = u.findGroup(ctx, &m); err == nil && exists(u.config.Dir, "c1") {
+			dir := filepath.Join(u.config.Dir, "c1") // it is kept, because somebody may have copied data there since
+			err = atomicfile.Rename(dir, filepath.Join(u.config.Dir, fmt.Sprint("former-c1-", time.Now().Unix())))
 		}
 	default:
 		err = u.locateGroup(ctx, &m)
@@ -155,16 +159,26 @@ func (u *sharedUp) findGroup(ctx context.Context, m *member) error {
 	})
 }
 
+// awaitClaims lets claimWait pass from the moment that a new cluster has a leader, however slowly it starts.
+func (u *sharedUp) awaitClaims(ctx context.Context, m member, admin connect.Session) error {
+	return admin.Talk(ctx, func(ctx context.Context, c *client.Client) error {
+		if err := u.await(ctx, func() error { _, err := c.Nodes(ctx); return err }); err != nil {
+			return err
+		}
+		if err := ctxtime.Sleep(ctx, claimWait); err != nil {
+			return err
+		}
+		return u.save(m)
+	})
+}
+
 // enterGroup has the group add a coordinator that waits for that.
 func (u *sharedUp) enterGroup(ctx context.Context, m *member, admin connect.Session) error {
 	if !m.Waiting {
 		return nil
 	}
 	if m.Waiting = false; len(m.Peers) == 0 {
-		if err := ctxtime.Sleep(ctx, claimWait); err != nil {
-			return err
-		}
-		return u.save(*m)
+		return u.awaitClaims(ctx, *m, admin)
 	}
 	admin.Coordinators = slices.DeleteFunc(slices.Sorted(maps.Values(m.Peers)), func(a string) bool { return a == u.advertise })
 	err := admin.Talk(ctx, func(ctx context.Context, c *client.Client) error { return c.AddCoordinator(ctx, m.ID, u.advertise) })

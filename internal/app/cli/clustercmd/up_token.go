@@ -79,6 +79,13 @@ func (u *sharedUp) startWorkers(ctx context.Context, c *client.Client, cluster *
 		} else if _, err := id.Renew(ctx, secure.Config{}, u.local); errors.Is(err, join.ErrRefused) {
 			fmt.Fprintf(u.info, "lockstep: warning: worker %s was revoked, and is not started; to let it join again, delete %s and restart up\n", id.Record().Name, dir)
 			continue
+		} else if errors.Is(err, join.ErrOtherCluster) { // the coordinator has lost its data, and its workers follow it
+			if token, err = u.keptToken(ctx, c, m); err == nil {
+				err = join.Forget(dir)
+			}
+			if err != nil {
+				return err
+			}
 		}
 		if err := cluster.StartWorker(name, u.workerAddress(i), token.Token); err != nil {
 			return err
