@@ -27,6 +27,7 @@ type Private struct {
 	token   func() string
 	uid     int
 	sockets fs.FS // see socketUser; nil on other systems
+	open    bool  // see WaiveToken
 }
 
 // NewPrivate returns a Private whose token is in a file, which is created when it is first needed. If that
@@ -46,9 +47,18 @@ func NewPrivate(file string) *Private {
 	return p
 }
 
+// WaiveToken admits every user of the machine if this user would otherwise need the token, and reports whether it
+// does. Scripts for `lockstep ui` know of no token. Call it before URL and Server.
+func (p *Private) WaiveToken(l net.Listener) bool {
+	p.open = p.needsToken(l)
+	return p.open
+}
+
+func (p *Private) needsToken(l net.Listener) bool { return !p.owns(l.Addr().String(), "0.0.0.0:0") }
+
 // URL returns the link that lets this user in. It has the token only if the system does not name the users of sockets.
 func (p *Private) URL(l net.Listener) string {
-	if p.owns(l.Addr().String(), "0.0.0.0:0") {
+	if p.open || !p.needsToken(l) {
 		return fmt.Sprint("http://", l.Addr())
 	}
 	return fmt.Sprintf("http://%s/?token=%s", l.Addr(), url.QueryEscape(p.token()))
@@ -82,7 +92,7 @@ func (p *Private) admit(next http.Handler) http.Handler {
 	return own(nil, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		cookie, err := r.Cookie(privateCookie)
 		switch {
-		case r.Context().Value(trusted{}) != nil:
+		case p.open, r.Context().Value(trusted{}) != nil:
 		case same(r.URL.Query().Get("token"), p.token()):
 			http.SetCookie(w, &http.Cookie{Name: privateCookie, Value: p.token(), Path: "/", MaxAge: int(cookieLife.Seconds()),
 				HttpOnly: true, SameSite: http.SameSiteLaxMode})
