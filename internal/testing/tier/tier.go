@@ -77,10 +77,10 @@ func EveryKey[T any](n int, cases map[string]T) map[string]T {
 }
 
 // Missing ends a test that lacks a program, a library or a privilege. It skips the test, but fails it
-// with LOCKSTEP_PEERS=required, which .ci/run sets.
+// with LOCKSTEP_TEST_PEERS=required, which .ci/run sets.
 func Missing(t testing.TB, format string, args ...any) {
 	t.Helper()
-	if os.Getenv("LOCKSTEP_PEERS") == "required" {
+	if os.Getenv("LOCKSTEP_TEST_PEERS") == "required" {
 		t.Fatalf(format, args...)
 	} else {
 		t.Skipf(format, args...)

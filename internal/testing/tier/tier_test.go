@@ -37,10 +37,10 @@ func TestOnlyTheLastTierRunsAllCases(t *testing.T) {
 
 func TestAMissingPeerFailsWhereItIsRequired(t *testing.T) {
 	for peers, fails := range map[string]bool{"": false, "required": true} {
-		t.Setenv("LOCKSTEP_PEERS", peers)
+		t.Setenv("LOCKSTEP_TEST_PEERS", peers)
 		o := &outcome{TB: t}
 		if Program(o, "lockstep-absent-peer", "nowhere"); o.failed != fails || o.skipped == fails {
-			t.Errorf("LOCKSTEP_PEERS=%s: failed %v, skipped %v", peers, o.failed, o.skipped)
+			t.Errorf("LOCKSTEP_TEST_PEERS=%s: failed %v, skipped %v", peers, o.failed, o.skipped)
 		}
 	}
 }
