@@ -56,8 +56,8 @@ func createBeside(path string) (*os.File, error) {
 	return nil, usererr.Usage(fmt.Errorf("write %s: %w", path, err))
 }
 
-// Replace replaces the file at path by the output of write. If that fails, the old file is
-// unchanged.
+// Replace replaces the file at path by the output of write, and keeps its owner and permissions. If that
+// fails, the old file is unchanged.
 func Replace(path string, write func(io.Writer) error) error {
 	path, inPlace, err := destination(path)
 	if err != nil {
@@ -74,10 +74,15 @@ func Replace(path string, write func(io.Writer) error) error {
 	if err != nil {
 		return err
 	}
+	old, absent := os.Stat(path) // write may rename it
 	return atomicfile.WriteVia(f, path, func(w io.Writer) error {
 		if err := write(w); err != nil {
 			return err
 		}
-		return f.Chmod(0o644)
+		if absent != nil {
+			return f.Chmod(0o644)
+		}
+		keepOwner(f, old)
+		return f.Chmod(old.Mode().Perm())
 	})
 }
