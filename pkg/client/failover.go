@@ -76,10 +76,23 @@ func relevance(err error) int {
 	switch {
 	case leaderless(err):
 		return 2
-	case strings.HasPrefix(status.Convert(err).Message(), join.ErrOtherCluster.Error()):
+	case otherCluster(err):
 		return 1
 	}
 	return 0
+}
+
+func otherCluster(err error) bool {
+	return strings.HasPrefix(status.Convert(err).Message(), join.ErrOtherCluster.Error())
+}
+
+// acceptOtherCluster skips the next probe if only another cluster answers: it refuses probes, but not a restore.
+func (c *Client) acceptOtherCluster(ctx context.Context) {
+	if _, _, err := c.choose(ctx, time.Now()); otherCluster(err) {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.probed = true
+	}
 }
 
 // probe waits for delay, then calls a coordinator until it is available or the deadline has passed.

@@ -49,6 +49,7 @@ func (c *Client) Backup(ctx context.Context) (state []byte, jobs int64, err erro
 // Restore gives a cluster without jobs the state that Backup returned, and returns the number
 // of its jobs.
 func (c *Client) Restore(ctx context.Context, state []byte) (jobs int64, err error) {
+	c.acceptOtherCluster(ctx)
 	err = c.manage(ctx, func(ctx context.Context, g pb.GroupClient) error {
 		stream, err := g.Restore(ctx)
 		if err != nil {

@@ -62,10 +62,10 @@ func (a *admin) Restore(stream grpc.ClientStreamingServer[pb.RestoreRequest, pb.
 		return status.Errorf(codes.InvalidArgument, "the backup cannot be read: %v", err)
 	}
 	if n := len(a.c.fsm.allJobs()) + len(a.c.fsm.searches()); n > 0 {
-		return status.Errorf(codes.FailedPrecondition, "this cluster has %d jobs, which the backup would replace: restore it into a new cluster", n)
+		return status.Errorf(codes.FailedPrecondition, "this cluster has %d jobs, which the backup would replace: remove them with `lockstep delete`, or restore it into a new cluster", n)
 	}
 	if n := len(a.c.fsm.clone().DataSets()); n > 0 {
-		return status.Errorf(codes.FailedPrecondition, "this cluster has %d named datasets, which the backup would replace: restore it into a new cluster", n)
+		return status.Errorf(codes.FailedPrecondition, "this cluster has %d named datasets, which the backup would replace: remove them with `lockstep data remove`, or restore it into a new cluster", n)
 	}
 	replaced := a.c.fsm.clone()
 	returned := state.ReturnedWorkers(replaced)

@@ -155,8 +155,11 @@ type gate struct{ identity *identity.Service }
 
 // allow returns an error if the caller may not call the method.
 func (g gate) allow(ctx context.Context, method string) error {
-	who := certifiedOf(ctx)
-	if err := g.identity.Admit(ctx, who.cert); err != nil {
+	who, admit := certifiedOf(ctx), g.identity.Admit
+	if method == pb.Group_Restore_FullMethodName {
+		admit = g.identity.AdmitToRestore
+	}
+	if err := admit(ctx, who.cert); err != nil {
 		return err
 	}
 	if need := requiredRole(method); who.Role < need && !(who.Role == secure.Worker && forWorkers(method)) {

@@ -2,6 +2,7 @@ package backup
 
 import (
 	"archive/zip"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -22,7 +23,7 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// Restore gives a cluster the jobs of a backup, unless it has some, and then the models.
+// Restore gives a cluster the jobs of a backup, unless it has them, and then the models.
 func Restore(ctx context.Context, c *client.Client, out io.Writer, path string) error {
 	var state []byte
 	var models []*zip.File
@@ -31,11 +32,18 @@ func Restore(ctx context.Context, c *client.Client, out io.Writer, path string) 
 		defer files.Close()
 		models = slices.DeleteFunc(slices.Clone(files.File), func(f *zip.File) bool { return !strings.HasSuffix(f.Name, outfile.ModelSuffix) })
 		state, err = fs.ReadFile(files, stateName)
-	} else {
+	} else if !mayBeArchive(path) {
 		state, err = os.ReadFile(path)
 	}
-	if err != nil {
+	if _, unopened := errors.AsType[*fs.PathError](err); unopened && files == nil {
 		return usererr.Usage(err)
+	}
+	var saved backupfile.Index
+	if err == nil {
+		saved, err = indexOf(state)
+	}
+	if err != nil {
+		return usererr.Usage(fmt.Errorf("%s is cut short, damaged or not a backup (%w): use another copy; if it has models, `zip -FF %[1]s --out NEW.zip` saves the intact ones", path, err))
 	}
 	jobs, refused := c.Restore(ctx, state)
 	switch {
@@ -43,6 +51,9 @@ func Restore(ctx context.Context, c *client.Client, out io.Writer, path string) 
 		fmt.Fprintf(out, "the cluster has %s of %s\n", display.Plural(int(jobs), "job"), path)
 		noteDatasets(ctx, c, out, "add their files again with `lockstep data add NAME PATH`")
 	case refusedWith(refused, codes.FailedPrecondition) && len(models) > 0:
+		if known, err := knowsJobs(ctx, c, saved); !known {
+			return cmp.Or(err, refused) // the models alone would leave the revocations and datasets out
+		}
 		fmt.Fprintln(out, "the cluster keeps the jobs that it has; restoring only models")
 	default:
 		return refused
@@ -50,11 +61,21 @@ func Restore(ctx context.Context, c *client.Client, out io.Writer, path string) 
 	if len(models) == 0 {
 		return nil
 	}
-	saved, err := indexOf(state)
-	if err != nil {
-		return err
-	}
 	return restoreModels(ctx, c, out, files, saved, models)
+}
+
+// knowsJobs reports whether the cluster has a job of a backup, and not just one with the same id.
+func knowsJobs(ctx context.Context, c *client.Client, saved backupfile.Index) (bool, error) {
+	state, _, err := c.Backup(ctx)
+	if err != nil {
+		return false, err
+	}
+	now, err := indexOf(state)
+	keys := map[string]bool{}
+	for _, j := range now.Jobs {
+		keys[cmp.Or(j.Key, j.ID)] = true
+	}
+	return slices.ContainsFunc(saved.Jobs, func(j backupfile.Job) bool { return keys[cmp.Or(j.Key, j.ID)] }), err
 }
 
 // restoreModel sends a model of the archive, and what the cluster lacks of its base. j may be zero.

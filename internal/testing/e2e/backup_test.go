@@ -3,6 +3,7 @@ package e2e
 import (
 	"crypto/sha256"
 	"encoding/hex"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
@@ -15,6 +16,7 @@ import (
 
 // A backup with models is all that a new cluster needs to deliver them.
 func TestBackupWithModels(t *testing.T) {
+	tier.From(t, tier.CI)
 	old, fresh := newCluster(t, 1, 1), newCluster(t, 1, 0)
 	job := old.finish(old.submit(jobFile, "steps=2", "data.test.take=64"))
 	old.kill("w1")
@@ -33,6 +35,34 @@ func TestBackupWithModels(t *testing.T) {
 	if err := fresh.client.Download(fresh.context(), job.GetId(), h); err != nil || hex.EncodeToString(h.Sum(nil)) != job.GetWeightsSha256() {
 		t.Errorf("downloaded %x, want %s: %v", h.Sum(nil), job.GetWeightsSha256(), err)
 	}
+}
+
+// An administrator of a lost cluster restores it, after the same job was tried on the new one.
+func TestRestoreFromALaptop(t *testing.T) {
+	tier.From(t, tier.CI)
+	h := newHomes(t, 2)
+	at, file := h.addresses[0], filepath.Join(h.dir, "backup")
+	train := func(who string) (job string) {
+		h.serve(who, "Ctrl-C", "up", "--listen", at, "--authority", filepath.Join(h.dir, "authority"), "--threads", "1")
+		job = h.run(who, "", "submit", jobFile, "--set", "steps=2", "--set", "data.test.take=64")
+		h.run(who, "", "watch", job)
+		return job
+	}
+	job := train("lost")
+	h.run("ada", "", "join", at, "--token", h.run("lost", "", "token", "create", "--user", "ada", "--role", "admin"))
+	h.run("anna", "", "join", at, "--token", h.run("lost", "", "token", "create", "--user", "anna"))
+	h.run("ada", "", "cluster", "backup", file, "--models")
+	h.interrupt("lost")
+
+	trial := train("next")
+	h.run("next", "lockstep delete", "cluster", "restore", file)
+	h.run("next", "", "delete", trial)
+	h.run("anna", "needs the role admin", "cluster", "restore", file)
+	h.run("ada", "", "cluster", "restore", file, "-c", strings.Join(h.addresses, ",")) // several addresses are probed first
+	h.run("anna", "", "download", job, "--out", filepath.Join(h.dir, "model.safetensors"))
+
+	noError(t, os.Truncate(file, 2000))
+	h.run("ada", "is cut short", "cluster", "restore", file)
 }
 
 func TestBackupNamesTheDatasetsThatItLacks(t *testing.T) {

@@ -68,12 +68,17 @@ func (s *Service) Admit(ctx context.Context, cert *x509.Certificate) error {
 			return status.Errorf(codes.Unavailable, "no leader for %s: a quorum of the coordinators must be running, with the same release", idTimeout)
 		}
 	}
-	if joined := secure.ClusterOf(cert); !s.ids().Admit(joined) {
-		return status.Errorf(codes.Unavailable, "%v: %s has joined cluster %s, and this is %s; an administrator of the latter can restore a backup of the former, "+
-			"on the machine of `lockstep up` or with a certificate from `lockstep certs`; otherwise run `lockstep leave`, and join with a token", join.ErrOtherCluster, cert.Subject.CommonName, joined, s.ClusterID())
+	if !s.ids().Admit(secure.ClusterOf(cert)) {
+		return status.Errorf(codes.Unavailable, "%v: this is cluster %s, which %s has not joined; an administrator can restore a backup of the former cluster here; "+
+			"otherwise run `lockstep leave`, and join with a token", join.ErrOtherCluster, s.ClusterID(), cert.Subject.CommonName)
 	}
+	return s.AdmitToRestore(ctx, cert)
+}
+
+// AdmitToRestore is Admit for a restore, which an administrator of the lost cluster must be able to make.
+func (s *Service) AdmitToRestore(_ context.Context, cert *x509.Certificate) error {
 	// The restore that lets the cluster admit a certificate may also revoke it, before Run has closed its connection.
-	if slices.ContainsFunc(s.revocations(), func(r secure.Revocation) bool { return r.Covers(cert) }) {
+	if cert != nil && slices.ContainsFunc(s.revocations(), func(r secure.Revocation) bool { return r.Covers(cert) }) {
 		return status.Error(codes.Unavailable, secure.ErrRevoked.Error())
 	}
 	return nil
