@@ -7,9 +7,11 @@ LDFLAGS := -s -w -X github.com/lockstep-ml/lockstep/internal/base/buildinfo.vers
 # docker compose v2 if installed, otherwise docker-compose
 COMPOSE ?= $(shell docker compose version >/dev/null 2>&1 && echo docker compose || echo docker-compose)
 CHROMIUM ?= chromium
+# turns names of files into their packages
+PACKAGES = sed -E 's|^|./|; s|/[^/]*$$||' | sort -u
 # the packages that start goroutines, and three that their callers use concurrently
 RACE = ./internal/base/timeline ./pkg/lockstep ./pkg/model \
-	$(shell git grep --untracked -lE '^\s*go [a-z]|\.Go[^A-Za-z0-9]|AfterFunc' '*.go' ':!*_test.go' ':!*/testdata/*' ':!internal/gen' | sed -E 's|^|./|; s|/[^/]*$$||' | sort -u)
+	$(shell git grep --untracked -lE '^\s*go [a-z]|\.Go[^A-Za-z0-9]|AfterFunc' '*.go' ':!*_test.go' ':!*/testdata/*' ':!internal/gen' | $(PACKAGES))
 TEST_ALL := LOCKSTEP_TIER=all go test
 
 .PHONY: help help-all build dist test test-hub test-billion race e2e simulate chaos browser generate record lint bench bench-bytes bench-gloo bench-forecast bench-recommend bench-tune bench-peers bench-slow bench-arm64 test-arm64 test-avx512 image up down clean
@@ -54,8 +56,8 @@ test-hub: # compare real models from the Hugging Face Hub with transformers and 
 race: ## test the concurrent packages under the race detector
 	CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 go test -race -gcflags=all=-dwarf=false -timeout 3h $(RACEFLAGS) $(RACE)
 
-e2e: ## run the core of the tests with clusters of real processes, and open the data of all releases
-	LOCKSTEP_TIER=ci go test -count=1 -timeout 60m -parallel 4 ./internal/testing/e2e/...
+e2e: ## run the core of the tests with real and simulated clusters, and open the data of all releases
+	LOCKSTEP_TIER=ci go test -count=1 -timeout 60m -parallel 4 $$(git grep --untracked -lF tier.CI '*_test.go' | $(PACKAGES))
 
 test-billion: # train LoRA on a Llama of a billion parameters within 6 GB, with a kill (Linux)
 	$(TEST_ALL) -count=1 -v -timeout 30m -run LoRAOnABillion ./internal/testing/e2e
@@ -69,10 +71,10 @@ test-llama-cpp: # fine-tune SmolLM2 on a cluster, and compare its answers in lla
 	$(TEST_ALL) -count=1 -v -timeout 30m -run FromChatsToLlamaCpp ./internal/testing/e2e
 
 # A process per core is faster than one for all: no goroutine waits for another core to wake up.
-simulate: # run clusters through the faults of SEEDS=2000 schedules, under fake time
+simulate: # run clusters through the faults of SEEDS=2000 schedules and the actions of OPERATORS=100, under fake time
 	go test -c -o dist/sim.test ./internal/testing/sim
 	n=$$(getconf _NPROCESSORS_ONLN) && seq "$$n" | GOMAXPROCS=1 GOGC=800 GOMEMLIMIT=1GiB xargs -P "$$n" -I{} \
-		dist/sim.test -test.run Simulated -test.timeout 0 -seeds $(or $(SEEDS),2000) -part {} -parts "$$n"
+		dist/sim.test -test.run 'Simulated|Operator$$' -test.timeout 0 -operators $(or $(OPERATORS),100) -seeds $(or $(SEEDS),2000) -part {} -parts "$$n"
 	LOCKSTEP_TIER=all GOMAXPROCS=1 GOGC=400 dist/sim.test -test.run Heavy
 	$(TEST_ALL) -count=1 -run Year ./pkg/cluster -jobs 20000
 

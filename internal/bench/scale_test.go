@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/bench"
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 )
 
 // scale returns the records of a measurement of the mlp.
@@ -43,6 +44,7 @@ func TestScale(t *testing.T) {
 // need, so their bits are recorded, beside what the encoding allows. Half of the traffic is the rounded sum, with
 // the width and 1/4 bit of headers. The other half is the sum of a worker's eight lanes, with 1/8 bit of headers.
 func TestScaleSends(t *testing.T) {
+	tier.From(t, tier.CI)
 	sent := func(o bench.ScaleOptions) float64 {
 		o.Workers, o.RunTime = []int{2}, time.Nanosecond // one step in a run, so the bytes do not depend on the clock
 		r := scale(t, o)[0]

@@ -12,6 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/allreduce"
 	"github.com/lockstep-ml/lockstep/pkg/allreduce/linktest"
 )
@@ -241,7 +242,7 @@ func TestSumAllocatesNothing(t *testing.T) {
 	})
 	stop()
 	wg.Wait()
-	if allocs > 0 && !raceEnabled {
+	if allocs > 0 && !tier.Race() {
 		t.Errorf("a sum allocates %g times, want 0", allocs)
 	}
 }

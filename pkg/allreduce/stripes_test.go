@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/testing/alloctest"
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/allreduce"
 )
 
@@ -179,7 +180,7 @@ func testNoStripesCloseToTheTimeout(t *testing.T) {
 }
 
 func TestStripesAllocateNothing(t *testing.T) {
-	if raceEnabled {
+	if tier.Race() {
 		t.Skip("the race detector allocates")
 	}
 	rs, ctx := striped(t, 2, allreduce.HubOptions{}), t.Context()

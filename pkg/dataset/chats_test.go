@@ -14,6 +14,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
 )
@@ -109,7 +110,7 @@ func asArray(t testing.TB, lines string) string {
 
 func TestChatsEqualTRL(t *testing.T) {
 	g := readChatGolden(t)
-	for template, golden := range g.Templates {
+	for template, golden := range tier.EveryKey(3, g.Templates) {
 		for name, records := range golden.Files {
 			lines := chatFile(t, name+".jsonl")
 			for ending, content := range map[string]string{".jsonl": lines, ".json": asArray(t, lines), ".parquet": chatFile(t, name+".parquet")} {

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/format/cell"
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
@@ -149,7 +150,7 @@ func streamedRecords(t *testing.T, s *Stream, err error) (records []string) {
 func TestEveryTaskReadsALedgerAlike(t *testing.T) {
 	t.Parallel()
 	days, amounts := daySpellings(), amountSpellings()
-	for seed := range len(days) {
+	for seed := range tier.Pick(3, len(days)) {
 		random := rand.New(rand.NewPCG(1, uint64(seed)))
 		ledger := randomLedger(random)
 		plain := spelling{func(t time.Time) string { return t.Format(time.DateOnly) }, amounts[0], func(s string) string { return s }}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
@@ -273,7 +274,7 @@ func compareGradient(t *testing.T, tr *Trainer, b *Batch) {
 	for _, j := range tr.plan.g.Order {
 		p := tr.plan.g.Params[j]
 		net := tr.plan.g.Nodes[p.Node].Net
-		for i := 0; i < p.Size(); i += 1 + p.Size()/48 {
+		for i := 0; i < p.Size(); i += 1 + p.Size()/tier.Pick(5, 48) {
 			got := float64(tr.grad.Floats[p.Offset+i])
 			w := &twin.w[p.Offset+i]
 			at := func(x float64) float64 { *w = x; return twin.loss(net) }
@@ -320,7 +321,7 @@ func TestMachinesDoNotMatter(t *testing.T) {
 	for _, isa := range tensor.ISAs() {
 		machines = append(machines, tensor.Config{ISA: isa, Threads: 1}, tensor.Config{ISA: isa, Threads: 3})
 	}
-	for name, n := range networks() {
+	for name, n := range tier.EveryKey(4, networks()) {
 		for _, n.spec.Exact = range []bool{true, false} {
 			plan := mustPlan(t, n.spec, n.in)
 			var trainers []*Trainer

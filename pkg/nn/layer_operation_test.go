@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/lockstep-ml/lockstep/internal/testing/alloctest"
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/objective"
 )
 
@@ -127,7 +128,7 @@ func TestRandomCompositions(t *testing.T) {
 	in := classInput(3, 2, 4)
 	sequences := Input{Features: []Feature{{Name: "x", Value: Value{Shape: []int{longest, 2, 4}, Variable: true}}},
 		Targets: []Target{{Name: "y", Kind: TargetClass, Classes: 3, Shape: []int{longest}, Along: "x"}}}
-	for seed := range uint64(60) {
+	for seed := range tier.Pick[uint64](30, 60) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			fixed, b := newTrainer(t, mustPlan(t, randomComposition(seed, 0), in), 7, 2), makeBatch(in, int(seed), 4, 3)
 			compareGradient(t, fixed, b)

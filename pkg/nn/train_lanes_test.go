@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/lockstep-ml/lockstep/internal/testing/alloctest"
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 )
 
 // smallCNN has every kind of layer that treats lanes in its own way.
@@ -255,7 +256,7 @@ func TestStepAllocatesNothing(t *testing.T) {
 // A trainer with memory for few records computes its lanes in turns and gets the same
 // bits as one with memory for all.
 func TestTurnsDoNotMatter(t *testing.T) {
-	for name, n := range networks() {
+	for name, n := range tier.EveryKey(3, networks()) {
 		n.spec.Lanes, n.spec.InTurns = 5, true
 		plan := mustPlan(t, n.spec, n.in)
 		whole := newTrainer(t, plan, 11, 5)

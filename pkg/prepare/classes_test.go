@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/lockstep-ml/lockstep/internal/testing/hubtest"
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
@@ -29,6 +30,7 @@ func writeClasses(t *testing.T, root, name string, classes ...string) {
 
 // The old classes keep their weights, and the new one starts as their mean. Its name sorts first.
 func TestEveryTaskContinuesWithANewClass(t *testing.T) {
+	tier.From(t, tier.CI)
 	const texts, numbers = "format: csv, target: kind, columns: {text: text, kind: category}", "columns: {text: ignore, town: ignore, size: ignore, "
 	const softmax = "[{dense: 4}, tanh, {dense: 2}, softmax]\nloss: cross_entropy\nmetrics: [roc_auc]\nearly_stop: {metric: roc_auc}"
 	for name, c := range map[string]struct{ file, data, model string }{

@@ -71,7 +71,7 @@ func inMode(model string, fields []string) (overrides []string) {
 // For every task, mode and change of mode, a job that continues with a learning rate near 0 has the
 // loss of its start model and gives its predictions, whether it names it in start.weights or in model.
 func TestContinuedJobStartsAsItsModelEnded(t *testing.T) {
-	for i, task := range continuedTasks {
+	for i, task := range tier.Every(3, continuedTasks) {
 		firstModes, nextModes := [][]string{nil}, [][]string{nil}
 		if task.base != "" {
 			firstModes = slices.DeleteFunc(slices.Clone(modes), func(m []string) bool {
@@ -133,6 +133,7 @@ func TestContinuedJobStartsAsItsModelEnded(t *testing.T) {
 
 // The models of all releases continue as they ended, on the split that they had.
 func TestReleasedModelsContinue(t *testing.T) {
+	tier.From(t, tier.CI)
 	archives, err := filepath.Glob("../../internal/testing/e2e/testdata/released/*.zip")
 	if err != nil || len(archives) < 2 {
 		t.Fatal(archives, err)

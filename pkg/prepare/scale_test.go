@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/lockstep-ml/lockstep/internal/testing/hubtest"
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 )
 
@@ -76,6 +77,7 @@ func TestScalePlansEveryKindOfJob(t *testing.T) {
 }
 
 func TestScaleKeepsWhatTheJobNames(t *testing.T) {
+	tier.From(t, tier.CI)
 	root := scaleRoot(t)
 	fields := map[string]string{"global_batch": "global_batch", "lanes": "lanes", "lr": "optimizer", "warmup": "schedule", "epochs": "epochs"}
 	given := decodeScaled(t, tunedLayers)

@@ -34,9 +34,11 @@ func product64(a, b []float32, g Gemm) []float64 {
 		row, col = 1, g.K
 	}
 	for i := range c {
-		for k := range g.K {
-			c[i] += float64(a[i/g.N*g.K+k]) * float64(b[k*row+i%g.N*col])
+		sum, column := 0.0, i%g.N*col
+		for k, v := range a[i/g.N*g.K:][:g.K] {
+			sum += float64(v) * float64(b[k*row+column])
 		}
+		c[i] = sum
 	}
 	return c
 }

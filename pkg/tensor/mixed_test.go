@@ -11,6 +11,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/base/philox"
 	"github.com/lockstep-ml/lockstep/internal/testing/alloctest"
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 )
 
 // TestMixedBitsArePinned calls every kernel, and compares the bits with those of another machine.
@@ -48,7 +49,7 @@ func TestMixedBitsArePinned(t *testing.T) {
 func TestMixedIsNearFloat64(t *testing.T) {
 	const rows, out, in = 200, 256, 384
 	e := int8Engine(t, "", nil, 2)
-	for name, change := range hardToQuantize() {
+	for name, change := range tier.EveryKey(3, hardToQuantize()) {
 		for operand := range 3 {
 			data, widths := [][]float32{normals(1, rows*in), normals(2, rows*out), normals(3, out*in)}, []int{in, out, in}
 			for i, v := range data[operand] {

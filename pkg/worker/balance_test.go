@@ -15,6 +15,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/base/timeline"
 	"github.com/lockstep-ml/lockstep/internal/testing/audittest"
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -63,7 +64,7 @@ func TestUnequalRecordsGiveOneHash(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			one, _, _ := realCluster(t, assignmentOf(t, c.job, root), []string{""})
-			for workers := 2; workers <= 3; workers++ {
+			for workers := tier.Pick(3, 2); workers <= 3; workers++ {
 				done, _, dirs := realCluster(t, assignmentOf(t, c.job, root), make([]string, workers))
 				check(t, resultOf(one), resultOf(done))
 				var audits []string

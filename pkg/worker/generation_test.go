@@ -10,6 +10,8 @@ import (
 	"google.golang.org/protobuf/testing/protocmp"
 
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 )
 
 // result holds the results of a job that must not depend on the cluster.
@@ -70,7 +72,7 @@ func TestAnyNumberOfWorkers(t *testing.T) {
 // Every worker in turn is killed at every point of its run, and the others continue.
 func TestKilledAtEveryPoint(t *testing.T) {
 	want := alone(t)
-	for _, workers := range []int{2, 3} {
+	for _, workers := range tier.Pick([]int{2}, []int{2, 3}) {
 		for victim := range workers {
 			killAtEveryPoint(t, workers, victim, func(s *simulation) {}, want)
 		}
@@ -109,7 +111,7 @@ func TestStoppedEarly(t *testing.T) {
 
 // A refit changes the weights but no result, whether the job stops early or not, and whenever a worker is killed.
 func TestRefit(t *testing.T) {
-	for _, c := range []struct{ stopAfter, localSteps int }{{0, 0}, {1, 0}, {0, 2}} {
+	for _, c := range tier.Every(3, []struct{ stopAfter, localSteps int }{{0, 0}, {1, 0}, {0, 2}}) {
 		plain := func(s *simulation) { s.net.stopAfter, s.net.localSteps = c.stopAfter, c.localSteps }
 		refit := func(s *simulation) { plain(s); s.net.refits = true }
 		without, _ := simulate(t, 1, plain)
@@ -189,7 +191,7 @@ func TestLateJoiner(t *testing.T) {
 // Workers die and restart repeatedly, each at different points.
 func TestManyKills(t *testing.T) {
 	want := alone(t)
-	for seed := range int64(60) {
+	for seed := range tier.Pick[int64](15, 60) {
 		lives := 0
 		got, s := simulate(t, 3, func(s *simulation) {
 			s.revive, s.waitFor = true, 1+int(seed%3)

@@ -3,6 +3,7 @@ package worker
 import (
 	"testing"
 
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/internal/trainloop"
 )
 
@@ -19,6 +20,9 @@ func TestRoundsOnAnyCluster(t *testing.T) {
 		check(t, want, got)
 	}
 	killAtEveryPoint(t, 2, 1, rounds, want)
+	if tier.Sampling() {
+		return
+	}
 	killAtEveryPoint(t, 3, 0, func(s *simulation) { rounds(s); s.revive = true }, want)
 	killAtEveryPoint(t, 1, 0, func(s *simulation) { rounds(s); s.revive = true }, want)
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/app/jobfile"
 	"github.com/lockstep-ml/lockstep/internal/app/outfile"
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/model"
 )
 
@@ -81,6 +82,7 @@ func TestEvalOnACorpus(t *testing.T) {
 }
 
 func TestEmbeddingsFromPairs(t *testing.T) {
+	tier.From(t, tier.CI)
 	for name, layers := range map[string]string{
 		"full":   "{pretrained: ., normalize: true, dropout: false}",
 		"lora":   "{pretrained: ., normalize: true, dropout: false, mode: lora}",

@@ -10,6 +10,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/app/jobfile"
 	"github.com/lockstep-ml/lockstep/internal/app/outfile"
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/pretrained"
 )
 
@@ -45,6 +46,7 @@ func trainTo(t *testing.T, f *jobfile.File) []string {
 }
 
 func TestOneLineOnHuggingFaceDatasets(t *testing.T) {
+	tier.From(t, tier.CI)
 	for name, auto := range map[string]jobfile.Auto{"images": {}, "texts": {}, "images encoded": {ImageEncoder: "base"}, "texts encoded": {TextEncoder: "base"}} {
 		t.Run(name, func(t *testing.T) {
 			kind, encoded := strings.CutSuffix(name, " encoded")

@@ -16,6 +16,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/app/jobfile"
 	"github.com/lockstep-ml/lockstep/internal/app/outfile"
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 )
 
 // shopDays returns rows "day,shop,promotion,sales" from 2023-01-02 on. Sales follow the weekday, grow, and
@@ -160,6 +161,7 @@ func TestDefaultForecaster(t *testing.T) {
 
 // Spare parts sell in a fifth of the days, 2.5 at a time: the median is 0 and the mean 0.5.
 func TestForecastOfIntermittentDemand(t *testing.T) {
+	tier.From(t, tier.CI)
 	random, table := rand.New(rand.NewPCG(1, 1)), ""
 	for part := range 40 {
 		for d := range 60 {

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 )
 
 // salesExport returns rows "day,shop,promotion,sales" for the sales of 12 shops in 240 days: on 40 % of
@@ -27,6 +29,7 @@ func salesExport() (rows string) {
 // Days without sales count as 0, so the forecast has dates and sums to about 14 units a week. A new job
 // with the same flags continues from the model.
 func TestDaysWithoutSales(t *testing.T) {
+	tier.From(t, tier.CI)
 	job, path := forecaster(t, "target: sales, columns: {promotion: ignore}, period: day, horizon: 7, smoothing: true", "loss: mse\nepochs: 8\n", salesExport())
 	rows, week := predictedTable(t, path, "--records", filepath.Join(filepath.Dir(job), "t.csv"))[1:], 0.0
 	for i, row := range rows {
@@ -44,6 +47,7 @@ func TestDaysWithoutSales(t *testing.T) {
 }
 
 func TestPeriodFlags(t *testing.T) {
+	tier.From(t, tier.CI)
 	dir := t.TempDir()
 	write(t, filepath.Join(dir, "days.csv"), shopHeader+salesExport())
 	write(t, filepath.Join(dir, "twice.csv"), shopHeader+salesExport()+salesExport())

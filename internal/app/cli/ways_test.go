@@ -23,6 +23,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/outfile"
 	"github.com/lockstep-ml/lockstep/internal/format/onnx/exporter"
 	"github.com/lockstep-ml/lockstep/internal/format/onnx/onnxtest"
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/model"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
@@ -31,6 +32,7 @@ import (
 // The table "What works with what" of docs/export.md has a row for each task and model. Each way out
 // gives the results of predict, or is refused before training.
 func TestEveryTaskModelAndWayOut(t *testing.T) {
+	tier.From(t, tier.CI)
 	_, text, _ := strings.Cut(string(contentOf(t, "../../../docs/export.md")), "| task | model | `predict` | `serve` | `export --hf` | ONNX | continuing |\n")
 	graphs := map[string]onnxCase{}
 	for _, task := range []string{"classes", "multi-label", "number", "pair", "embedding", "word tags", "language"} {

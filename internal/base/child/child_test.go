@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/base/progress"
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 )
 
 // act is a task that does what its request says.
@@ -131,7 +132,11 @@ func TestOnlyWorkWithoutProgressTimesOut(t *testing.T) {
 
 // Each of two children fits the limit, but not both.
 func TestChildrenShareTheLimit(t *testing.T) {
-	first := runner(Config{Memory: 200 << 20}, time.Minute)
+	conf := Config{Memory: 200 << 20}
+	if tier.Race() { // which shadows each byte with two more
+		conf.Memory += 300 << 20
+	}
+	first := runner(conf, time.Minute)
 	crowded := make(chan struct{})
 	release := sync.OnceFunc(func() { close(crowded) })
 	ctx := progress.With(t.Context(), func(doing string, _, _ int64) {

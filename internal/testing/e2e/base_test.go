@@ -14,6 +14,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/storage/remote/s3test"
 	"github.com/lockstep-ml/lockstep/internal/testing/hubtest"
 	"github.com/lockstep-ml/lockstep/internal/testing/randommodel"
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 )
 
 // loraDesk is a folder with a base model and jobs that train adapters for it.
@@ -109,6 +110,7 @@ func (d loraDesk) hasOnlyTheBase(c *cluster, nodes ...string) {
 }
 
 func TestJobsShareTheirBase(t *testing.T) {
+	tier.From(t, tier.CI)
 	t.Parallel()
 	d, c := newLoRADesk(t), newCluster(t, 3, 1)
 	d.run("train job.yaml -o whole.safetensors")
@@ -159,6 +161,7 @@ func TestJobsShareTheirBase(t *testing.T) {
 }
 
 func TestModelWithoutItsBase(t *testing.T) {
+	tier.From(t, tier.CI)
 	t.Parallel()
 	d := newLoRADesk(t)
 	d.fails("train job.yaml --without-base -o "+baseFile, "is the base of the model")
@@ -206,6 +209,7 @@ func TestModelWithoutItsBase(t *testing.T) {
 
 // The frozen weights are in the worker's memory or open files, so the model is then stored whole.
 func TestBaseMovesDuringTraining(t *testing.T) {
+	tier.From(t, tier.CI)
 	t.Parallel()
 	d, c := newLoRADesk(t), newCluster(t, 1, 1)
 	id := strings.TrimSpace(d.run("submit job.yaml --upload never --set steps=300" + c.flag()))
@@ -219,6 +223,7 @@ func TestBaseMovesDuringTraining(t *testing.T) {
 }
 
 func TestModelWithABaseComesBackFromS3(t *testing.T) {
+	tier.From(t, tier.CI)
 	s3test.Start(t)
 	const copies = "LOCKSTEP_COPY_CHECKPOINTS=s3://sets/copies"
 	d, old := newLoRADesk(t), newCluster(t, 1, 1, copies)
@@ -233,6 +238,7 @@ func TestModelWithABaseComesBackFromS3(t *testing.T) {
 
 // If the model cannot be written, the hint leads to the small file of the temporary cluster, and from there to a whole one.
 func TestRescueOfAModelWithABase(t *testing.T) {
+	tier.From(t, tier.CI)
 	if _, err := os.Stat("/dev/full"); err != nil {
 		t.Skip(err)
 	}

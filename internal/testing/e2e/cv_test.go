@@ -10,6 +10,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 )
 
 const foldedJob = `name: folded
@@ -26,6 +28,7 @@ lanes: 3
 // TestCrossValidation checks that every row is predicted once, by the model that was not trained on
 // it, and that a fold is an ordinary job with one hash on 1 to 3 workers.
 func TestCrossValidation(t *testing.T) {
+	tier.From(t, tier.CI)
 	dir := t.TempDir()
 	rows := "id,a,y\n"
 	for i := range 60 {

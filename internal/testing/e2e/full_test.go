@@ -10,11 +10,14 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 )
 
 // If the disk is full when the model is written, the model is kept elsewhere, and the
 // message says where.
 func TestTrainOntoAFullDisk(t *testing.T) {
+	tier.From(t, tier.CI)
 	const full = "/dev/full" // every write to it fails with ENOSPC
 	if _, err := os.Stat(full); err != nil {
 		t.Skip(err)
@@ -36,6 +39,7 @@ func TestTrainOntoAFullDisk(t *testing.T) {
 }
 
 func TestRunKeepsItsModel(t *testing.T) {
+	tier.From(t, tier.CI)
 	runs, out := t.TempDir(), filepath.Join(t.TempDir(), "model.safetensors")
 	run := func(name, steps string) string {
 		lockstep(t, "train", jobFile, "--workers", "1", "--set", "name="+name, "--set", "steps="+steps, "--runs", runs, "--out", out)

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
@@ -74,6 +75,7 @@ func smallJobs() [][2]string {
 // the catalogue, in exact and in fast arithmetic. docs/tasks.md covers the recipes and
 // formats.
 func TestEveryKindFromAJobFile(t *testing.T) {
+	tier.From(t, tier.CI)
 	named := map[string]bool{"gaussian_sample": true} // belongs to a recipe
 	for _, metric := range []string{"entity_f1", "entity_precision", "entity_recall"} {
 		named[metric] = true // they need a pretrained model: see TestOneHashWithPretrainedModels

@@ -133,6 +133,7 @@ func (c *cluster) checkTrialJobs(id, dead string) {
 
 // A search without workers can be listed, cancelled and deleted, with its jobs.
 func TestSearchCommands(t *testing.T) {
+	tier.From(t, tier.CI)
 	c := newCluster(t, 1, 0)
 	t.Setenv("LOCKSTEP_COORDINATORS", c.addresses[0])
 	if out := lockstep(t, "tune", searchedJob(t), "--detach"); !strings.Contains(out, "tiny-search-1\n") {

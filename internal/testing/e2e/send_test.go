@@ -48,6 +48,7 @@ func checkModel(t *testing.T, file string, j *pb.Job) {
 // A job whose data only the user's machine has is trained by a cluster without them, and one
 // command gives the model back.
 func TestDataAreSent(t *testing.T) {
+	tier.From(t, tier.CI)
 	dir := laptop(t)
 	c := newCluster(t, 1, 2)
 	job, model := filepath.Join(dir, "job.yaml"), filepath.Join(dir, "m.safetensors")

@@ -12,10 +12,13 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 )
 
 // serve takes the id of a job, answers as predict does with its model, and then needs the cluster no more.
 func TestServeJobOfCluster(t *testing.T) {
+	tier.From(t, tier.CI)
 	c, file := newCluster(t, 1, 1), searchedJob(t)
 	at, dir := "--coordinators="+c.addresses[0], filepath.Dir(file)
 	job := c.finish(c.submit(file, "epochs=1"))

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
@@ -17,6 +18,7 @@ import (
 // TestRecipesOfTheDocument trains every job with layers in docs/tasks.md, tables.md and forecasting.md
 // for three steps, on random data of the right form, in exact and in fast arithmetic.
 func TestRecipesOfTheDocument(t *testing.T) {
+	tier.From(t, tier.CI)
 	text, err := os.ReadFile("../../../docs/tasks.md")
 	if err != nil {
 		t.Fatal(err)

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/internal/tracking/runs"
 	"github.com/lockstep-ml/lockstep/internal/tracking/tune"
 )
@@ -19,6 +20,7 @@ const search = "search: {metric: accuracy, trials: 3, fields: {optimizer.adam.lr
 // TestTune: training the job file that a search writes gives exactly the result that it printed,
 // which is no worse than the baseline's.
 func TestTune(t *testing.T) {
+	tier.From(t, tier.CI)
 	var rows strings.Builder
 	rows.WriteString("a,b,y\n")
 	for i := range 120 { // the label is mostly noise, so the last epoch is not the best

@@ -10,6 +10,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 )
 
 // noisyJob overfits within a few epochs, so the best epoch is not the last.
@@ -38,6 +40,7 @@ type measures struct {
 // TestValidation checks that early stopping follows the validation data, and that the
 // test data are evaluated once, with the final model.
 func TestValidation(t *testing.T) {
+	tier.From(t, tier.CI)
 	dir := t.TempDir()
 	var rows strings.Builder
 	rows.WriteString("a,b,c,d,y\n")

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 )
 
 var seed = flag.Uint64("seed", 1, "chooses the jobs and their initial weights")
@@ -184,7 +186,7 @@ func TestEveryPairOfFeaturesLearns(t *testing.T) {
 	for i := range factors[optimizer] { // how far a moving average is from the weights depends on the optimizer
 		jobs = append(jobs, choice{model: slices.Index(factors[model], "batch norm"), ema: 1, optimizer: i})
 	}
-	for i, c := range jobs {
+	for i, c := range tier.Every(4, jobs) {
 		t.Run(fmt.Sprint(i, " ", c.value(model)), func(t *testing.T) {
 			defer func() {
 				if t.Failed() {
@@ -217,7 +219,7 @@ func TestEveryFeatureLearnsInMixedPrecision(t *testing.T) {
 func learnInPrecision(t *testing.T, precision, layers string) {
 	const last = "{dense: {units: 2, name: out}}]"
 	root, seen := writeTasks(t), map[[2]int]bool{}
-	for i, c := range allPairs(rand.New(rand.NewPCG(*seed, 0))) {
+	for i, c := range tier.Every(20, allPairs(rand.New(rand.NewPCG(*seed, 0)))) {
 		before := len(seen)
 		for f := 0; f < len(c) && c.refusal() == ""; f++ {
 			seen[[2]int{f, c[f]}] = true

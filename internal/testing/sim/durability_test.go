@@ -16,6 +16,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/testing/audittest"
 	"github.com/lockstep-ml/lockstep/internal/testing/disktest"
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -84,6 +85,7 @@ func (s *scenario) fill(full bool, ids ...string) {
 }
 
 func TestDurability(t *testing.T) {
+	tier.From(t, tier.CI)
 	calm := run(t, &schedule{workers: 1})
 	for _, c := range []struct {
 		name    string

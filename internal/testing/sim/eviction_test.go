@@ -13,9 +13,12 @@ import (
 	"go.uber.org/zap"
 
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 )
 
 func TestEviction(t *testing.T) {
+	tier.From(t, tier.CI)
 	calm := run(t, &schedule{workers: 1})
 	for name, c := range map[string]struct {
 		workers int

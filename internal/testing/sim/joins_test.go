@@ -44,6 +44,7 @@ func joinStorm(t *testing.T, state int, copying time.Duration) {
 
 // Newcomers die while they pass the state on. Its only holder stays, so the job never returns to step 0.
 func TestNewcomersDieInAJoinStorm(t *testing.T) {
+	tier.From(t, tier.CI)
 	t.Parallel()
 	const copying = 12 * time.Second
 	j, s := stormJob(4e6, copying)

@@ -17,6 +17,7 @@ const stallTimeout, stepTimeout = 2 * time.Minute, time.Minute
 const firstStep = 3
 
 func TestStepsOfTenMinutes(t *testing.T) {
+	tier.From(t, tier.CI)
 	t.Parallel()
 	j := longJob{lanes: 2, steps: 1, lane: 10 * time.Minute, settings: []string{"workers.verify=0"}}
 	j.run(t, site{workers: 2}, func(r *trial) {
@@ -36,6 +37,7 @@ func TestHeavyWaitForANeighbour(t *testing.T) {
 }
 
 func TestLongEvaluation(t *testing.T) {
+	tier.From(t, tier.CI)
 	t.Parallel()
 	j := longJob{lanes: 2, steps: 1, lane: 10 * time.Second, tests: 2 * 72} // 6 minutes
 	j.run(t, site{workers: 2}, func(r *trial) {
@@ -45,6 +47,7 @@ func TestLongEvaluation(t *testing.T) {
 }
 
 func TestSlowCheckpoint(t *testing.T) {
+	tier.From(t, tier.CI)
 	t.Parallel()
 	j := longJob{lanes: 2, steps: 3, lane: 10 * time.Second, settings: []string{"checkpoint.every=2"}}
 	j.run(t, site{workers: 2}, func(r *trial) {
@@ -69,6 +72,7 @@ func TestHeavySlowLinks(t *testing.T) {
 }
 
 func TestHungWorker(t *testing.T) {
+	tier.From(t, tier.CI)
 	t.Parallel()
 	hungWorker(t, "w2")
 }
@@ -112,6 +116,7 @@ func TestNetworkPauseWithinTTL(t *testing.T) {
 
 // A job of one long epoch saves by time: little work is at risk, and saving costs little.
 func TestCheckpointsByTime(t *testing.T) {
+	tier.From(t, tier.CI)
 	t.Parallel()
 	const atRisk = 10 * time.Minute
 	j := longJob{lanes: 1, steps: 70, lane: 20 * time.Second}

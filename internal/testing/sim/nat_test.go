@@ -12,6 +12,8 @@ import (
 	"time"
 
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 )
 
 // natJob has steps of about a second on as many workers as lanes.
@@ -154,6 +156,7 @@ func TestRelayedWorkerDiesAndReturns(t *testing.T) {
 
 // The loss of the coordinator that relays costs one generation, and no worker is suspected.
 func TestRelayIsLost(t *testing.T) {
+	tier.From(t, tier.CI)
 	t.Parallel()
 	for name, c := range map[string]struct {
 		lose  func(*cluster, fault)

@@ -44,6 +44,7 @@ func TestOperator(t *testing.T) {
 
 // TestOperatorSequences has the shortest forms of what seeds have found, and what they seldom draw.
 func TestOperatorSequences(t *testing.T) {
+	tier.From(t, tier.CI)
 	for name, plan := range map[string]func(*operator) []func(){
 		"a lone coordinator moves, and the group grows": func(o *operator) []func() { return []func(){o.train, o.move, o.grow} },
 		"one of two is lost":                            func(o *operator) []func() { return []func(){o.train, o.replaceDisk} },

@@ -16,6 +16,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/lockstep-ml/lockstep/internal/format/safetensors"
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -106,6 +107,7 @@ func TestWorkerFetchesOnlyWeights(t *testing.T) {
 }
 
 func TestShards(t *testing.T) {
+	tier.From(t, tier.CI)
 	var calm string
 	for _, c := range []struct {
 		name    string

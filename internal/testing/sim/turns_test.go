@@ -13,10 +13,12 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/lockstep-ml/lockstep/internal/testing/audittest"
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
 func TestTurns(t *testing.T) {
+	tier.From(t, tier.CI)
 	calm := run(t, &schedule{workers: 1})
 	for name, c := range map[string]struct {
 		workers int

@@ -17,6 +17,7 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest"
 
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/internal/transport/join"
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 	"github.com/lockstep-ml/lockstep/pkg/client"
@@ -63,6 +64,7 @@ type user struct {
 // TestYear runs a cluster for a year. In each burst it works through a part of the jobs, while one machine crashes;
 // in between it is switched off, because heartbeats would cost CPU time.
 func TestYear(t *testing.T) {
+	tier.From(t, tier.CI)
 	calm, dir := run(t, &schedule{workers: 1}), folder(t)
 	writeData(t, dir)
 	synctest.Test(t, func(t *testing.T) {

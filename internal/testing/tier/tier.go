@@ -2,7 +2,7 @@
 //
 //	LOCKSTEP_TIER  command        adds
 //	quick          go test ./...  the tests of every package, with samples of the large matrices; the default
-//	ci             .ci/run        the core of the end-to-end tests, and the data of all releases
+//	ci             .ci/run        the core of the end-to-end tests, the longer simulations, and the data of all releases
 //	all            .ci/run all    all other tests, and the whole matrices
 //
 // No test has a switch of its own, so the last tier leaves none out. A test calls Skip itself only on a
@@ -15,6 +15,7 @@ import (
 	"maps"
 	"os"
 	"os/exec"
+	"runtime/debug"
 	"slices"
 	"testing"
 )
@@ -74,6 +75,12 @@ func EveryKey[T any](n int, cases map[string]T) map[string]T {
 		sample[name] = cases[name]
 	}
 	return sample
+}
+
+// Race reports whether the race detector is on, which allocates and multiplies the memory of a process.
+func Race() bool {
+	info, ok := debug.ReadBuildInfo()
+	return ok && slices.Contains(info.Settings, debug.BuildSetting{Key: "-race", Value: "true"})
 }
 
 // Missing ends a test that lacks a program, a library or a privilege. It skips the test, but fails it

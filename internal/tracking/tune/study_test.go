@@ -150,10 +150,18 @@ func TestChangedData(t *testing.T) {
 	s.Digests = func(context.Context) (map[string]string, error) {
 		return map[string]string{"t.csv": digest, "v.csv": "same"}, nil
 	}
+	changed, run := make(chan struct{}), s.Run
 	s.Finished = func(trial Trial) {
 		if trial.Number == 0 {
 			digest = "new"
+			close(changed)
 		}
+	}
+	s.Run = func(ctx context.Context, trial Trial, epoch func(float64)) (Outcome, error) {
+		if trial.Number == 1 { // it may start before the first is reported
+			<-changed
+		}
+		return run(ctx, trial, epoch)
 	}
 	if _, err := s.Do(t.Context()); err == nil || !strings.Contains(err.Error(), "changed during the search (t.csv)") {
 		t.Errorf("changed during the search: %v", err)
