@@ -9,8 +9,9 @@ COMPOSE ?= $(shell docker compose version >/dev/null 2>&1 && echo docker compose
 CHROMIUM ?= chromium
 # turns names of files into their packages
 PACKAGES = sed -E 's|^|./|; s|/[^/]*$$||' | sort -u
-# the packages that start goroutines, and three that their callers use concurrently
-RACE = ./internal/base/timeline ./pkg/lockstep ./pkg/model \
+# the packages that start goroutines, and some that their callers use concurrently
+RACE = ./internal/base/timeline ./internal/app/home ./internal/app/resume ./internal/app/runlog ./internal/tracking/web \
+	./pkg/allreduce/... ./pkg/coordinator/... ./pkg/lockstep ./pkg/model ./pkg/tokenizer \
 	$(shell git grep --untracked -lE '^\s*go [a-z]|\.Go[^A-Za-z0-9]|AfterFunc' '*.go' ':!*_test.go' ':!*/testdata/*' ':!internal/gen' | $(PACKAGES))
 TEST_ALL := LOCKSTEP_TIER=all go test
 
@@ -163,7 +164,7 @@ bench-photos: # measure time and memory of training on 50,000 small and 5,000 la
 	go build -o dist/lockstep ./cmd/lockstep
 	go run ./bench/photos --lockstep dist/lockstep
 
-.PHONY: bench-duration bench-quality bench-quality-real plots
+.PHONY: bench-duration bench-quality bench-quality-real quality-tables
 bench-duration: # compare the training time that validate predicts with real jobs; needs huggingface.co and an idle machine
 	go build -o dist/lockstep ./cmd/lockstep
 	go run ./bench/duration -lockstep dist/lockstep $(MACHINE) -out bench/results/duration.md
@@ -176,7 +177,7 @@ bench-quality-real: # compare two real workers with the estimates of scale (root
 	go build -o dist/lockstep ./cmd/lockstep
 	go run ./bench/quality $(MACHINE) -data "$(DATA)" real
 
-plots: # write the tables of the time to quality; DATA names a folder of datasets
+quality-tables: # write the tables of the time to quality; DATA names a folder of datasets
 	go run ./bench/quality -data "$(DATA)" report
 
 .PHONY: test-slurm

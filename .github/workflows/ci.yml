@@ -20,7 +20,7 @@ defaults:
     shell: bash
 env:
   CGO_ENABLED: "0"
-  TIER: ${{ (github.event_name == 'schedule' || github.event_name == 'workflow_dispatch') && 'all' || '' }}
+  TIER: ${{ (github.event_name == 'schedule' || github.event_name == 'workflow_dispatch' || github.ref_type == 'tag') && 'all' || '' }}
 
 jobs:
   list:

@@ -223,7 +223,6 @@ func TestBaseMovesDuringTraining(t *testing.T) {
 }
 
 func TestModelWithABaseComesBackFromS3(t *testing.T) {
-	tier.From(t, tier.CI)
 	s3test.Start(t)
 	const copies = "LOCKSTEP_COPY_CHECKPOINTS=s3://sets/copies"
 	d, old := newLoRADesk(t), newCluster(t, 1, 1, copies)

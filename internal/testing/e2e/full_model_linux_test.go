@@ -22,7 +22,6 @@ func TestFullFineTuningOfSmolLM2(t *testing.T) {
 }
 
 func TestFullFineTuningOfATinyModel(t *testing.T) {
-	tier.From(t, tier.CI)
 	needsNamespaces(t)
 	dir := filepath.Join(t.TempDir(), "tiny")
 	fineTuning{model: "llama3"}.writeModel(t, dir)

@@ -89,12 +89,12 @@ func (c *cluster) peak(id string) int64 {
 }
 
 // memoryGroup returns the directory of a new control group with a memory limit, below that of this
-// process. It skips the test if it cannot make one.
+// process. In version 2 it is beside that one, because a group with processes cannot limit its children.
 func memoryGroup(t *testing.T, limit int64) string {
 	t.Helper()
 	groups, err := os.ReadFile("/proc/self/cgroup")
 	if err != nil {
-		t.Skipf("no control groups: %v", err)
+		tier.Missing(t, "no control groups: %v", err)
 	}
 	var parent, file string
 	for line := range strings.Lines(string(groups)) {
@@ -102,19 +102,19 @@ func memoryGroup(t *testing.T, limit int64) string {
 		case f[1] == "memory": // version 1
 			parent, file = filepath.Join("/sys/fs/cgroup/memory", f[2]), "memory.limit_in_bytes"
 		case f[1] == "" && parent == "":
-			parent, file = filepath.Join("/sys/fs/cgroup", f[2]), "memory.max"
+			parent, file = filepath.Join("/sys/fs/cgroup", filepath.Dir(f[2])), "memory.max"
 		}
 	}
 	if _, err := os.Stat(filepath.Join(parent, "cgroup.procs")); err != nil {
-		t.Skipf("the control group of this process is not mounted: %v", err)
+		tier.Missing(t, "the control group of this process is not mounted: %v", err)
 	}
 	group, err := os.MkdirTemp(parent, "lockstep-test-")
 	if err != nil {
-		t.Skipf("may not create a control group: %v", err)
+		tier.Missing(t, "may not create a control group: %v", err)
 	}
 	t.Cleanup(func() { _ = os.Remove(group) })
 	if err := os.WriteFile(filepath.Join(group, file), []byte(strconv.FormatInt(limit, 10)), 0o600); err != nil {
-		t.Skipf("the memory controller is not delegated to this process: %v", err)
+		tier.Missing(t, "the memory controller is not delegated to this process: %v", err)
 	}
 	return group
 }

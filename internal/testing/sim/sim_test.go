@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -25,7 +26,7 @@ import (
 )
 
 var (
-	seeds = flag.Uint64("seeds", tier.Pick[uint64](2, 200), "number of schedules for TestSimulated")
+	seeds = flag.Uint64("seeds", 0, "number of schedules for TestSimulated; 0 leaves it to the tier")
 	part  = flag.Uint64("part", 1, "runs only this part of the schedules, from 1 to parts")
 	parts = flag.Uint64("parts", 1, "number of processes that share the schedules")
 	only  = flag.Uint64("seed", 0, "runs only the schedule of this seed, and shows the logs")
@@ -50,7 +51,7 @@ func TestSimulated(t *testing.T) {
 		t.Run(fmt.Sprintf("thread=%d", i), func(t *testing.T) {
 			t.Parallel()
 			next := func() uint64 { return *part + *parts*(done.Add(1)-1) }
-			for seed := next(); seed <= *seeds; seed = next() {
+			for seed := next(); seed <= cmp.Or(*seeds, tier.Pick[uint64](2, 200)); seed = next() {
 				t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) { try(t, seed, want) })
 			}
 		})

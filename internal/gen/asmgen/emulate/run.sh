@@ -28,7 +28,7 @@ while [ $# -gt 1 ]; do
 	mkdir -p "$to"
 	(cd "$root" && CGO_ENABLED=0 go test -c -ldflags '-s -w' -o "$work/$to/tests" "$1")
 	[ ! -d "$root/$1/testdata" ] || cp -r "$root/$1/testdata" "$to"
-	echo "-test.v -test.short -test.timeout=2h -test.run $2" >"$to/arguments"
+	echo "-test.v -test.timeout=2h -test.run $2" >"$to/arguments"
 	shift 2
 done
 (cd machine && find . | cpio -o -H newc 2>/dev/null | gzip -1) >disk/boot/initrd
