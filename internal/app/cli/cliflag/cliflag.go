@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -44,15 +45,20 @@ with their answers, or text, on which that language model is fine-tuned.
 
 // scale adds the flags that abbreviate --set for the parts of the field scale.
 func scale(flags *pflag.FlagSet) {
-	add := func(name, field, usage string) {
-		flags.Func(name, usage, func(value string) error {
-			set := flags.Lookup("set").Value
-			if err := set.Set("scale." + field + "=" + value); err != nil {
-				return err
-			}
-			return set.Set("scale.planned=null") // a resolved job is planned again
-		})
+	set := func(field, value string) error {
+		all := flags.Lookup("set").Value
+		return errors.Join(all.Set("scale."+field+"="+value), all.Set("scale.planned=null")) // a resolved job is planned again
 	}
+	add := func(name, field, usage string) {
+		flags.Func(name, usage, func(value string) error { return set(field, value) })
+	}
+	adjustable := strings.Join(job.AdjustableSettings(), ", ")
+	flags.BoolFunc("adjust", "with --machines: let the plan change these settings even if the job names them: "+adjustable, func(value string) error {
+		if on, err := strconv.ParseBool(value); !on {
+			return err
+		}
+		return set("adjust", "["+adjustable+"]")
+	})
 	add("machines", "machines", "plan the job for this number of machines: choose the batch, lanes and communication that finish soonest")
 	add("network", "network", "with --machines: the rate of their links, such as 100Mbit (default: 1Gbit)")
 	add("network-latency", "latency", "with --machines: the one-way delay of their links, such as 50ms (default: 0.2ms)")
