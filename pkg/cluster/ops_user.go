@@ -48,6 +48,7 @@ type Submit struct {
 	Lanes         int   `json:"lanes"`
 	MinWorkers    int   `json:"min_workers"`
 	MaxWorkers    int   `json:"max_workers"`
+	PreferWorkers int   `json:"prefer_workers,omitempty"` // taken if free, even if fewer are faster
 	Epochs        int   `json:"epochs"`
 	StepsPerEpoch int64 `json:"steps_per_epoch"`
 	Records       int64 `json:"records"`
@@ -125,7 +126,7 @@ func (o *Submit) queue(s *State, c Command) (string, error) {
 		ID: fmt.Sprintf("%s-%d", o.Name, s.last), Name: o.Name, Number: s.last,
 		Priority: o.Priority, RequestID: o.RequestID, Owner: o.Owner, Search: o.Search,
 		Spec: o.Spec, Settings: o.Settings, Data: o.Data, DataRoot: o.DataRoot, TrainManifest: o.TrainManifest, TestManifest: o.TestManifest, ValidationManifest: o.ValidationManifest, Naive: o.Naive, Baseline: o.Baseline, About: o.About,
-		Lanes: o.Lanes, MinWorkers: o.MinWorkers, MaxWorkers: o.MaxWorkers,
+		Lanes: o.Lanes, MinWorkers: o.MinWorkers, MaxWorkers: o.MaxWorkers, PreferWorkers: o.PreferWorkers,
 		Epochs: o.Epochs, StepsPerEpoch: o.StepsPerEpoch, Records: o.Records, Parameters: o.Parameters, ModelBytes: o.ModelBytes, Base: o.Base,
 		Shards: o.Shards, Rules: o.Rules, Cost: o.Cost, Verifies: o.Verifies, MemoryAdvice: o.MemoryAdvice, OwnLabels: o.Labels, Labels: labels.Union(o.Labels, s.DataLabels(o.Data)),
 		Phase: Queued, Reason: "queued", SubmittedAt: c.At, Provenance: Provenance{VerifyAll: o.VerifyAll},

@@ -22,9 +22,6 @@ const (
 	fastLink    = 100e9
 	slowestLink = 1e4
 	linkLatency = 100 * time.Microsecond
-	// shortStep is the time of a step, in seconds, below which a job takes all workers that it may have. Estimates
-	// are poor there. It gives workers up only if steps take twice as long.
-	shortStep = 0.25
 	// minScaling is the exponent by which the speed must grow with the number of workers: 7 % for twice as many.
 	minScaling = 0.1
 	// minShrinkSpeedup is the speed-up that is worth giving workers up for.
@@ -49,6 +46,8 @@ type Calibration struct {
 	// BitsPerSecond is the link rate that explains how long they waited at LinkAt; 0 if unknown.
 	BitsPerSecond float64   `json:"bits_per_second,omitempty"`
 	LinkAt        time.Time `json:"link_at,omitzero"`
+	// AloneAt is when the members were last found slower than one of them alone.
+	AloneAt time.Time `json:"alone_at,omitzero"`
 	// At is the time of the last change.
 	At time.Time `json:"at,omitzero"`
 }
@@ -140,15 +139,19 @@ func (p *planner) seconds(j *Job, workers []Worker) float64 {
 	return estimate(j, workers, j.Calibration.Compute, rate).Seconds()
 }
 
-// useful returns how many of the first workers j should use: at least a number, and enough for its memory.
-// It is all of them if they are
-// on one machine, if steps are short with all, or if the cost is unknown.
-func (p *planner) useful(j *Job, workers []Worker, least int) int {
-	local := together(workers)
+// asked returns the number of workers that j takes whatever their speed, if they are free.
+func (p *planner) asked(j *Job) int {
 	if rate, _ := p.link(j); rate >= minPlannedRate*j.Cost.Plan.BitsPerSecond {
-		least = max(least, j.Cost.Plan.Machines)
+		return max(j.PreferWorkers, j.Cost.Plan.Machines)
 	}
-	if len(workers) <= least || local == len(workers) || p.seconds(j, workers) < shortStep {
+	return j.PreferWorkers
+}
+
+// useful returns how many of the first workers j should use: at least a number, and enough for its memory.
+// It is all of them if they are on one machine, or if the cost is unknown.
+func (p *planner) useful(j *Job, workers []Worker, least int) int {
+	local, least := together(workers), max(least, p.asked(j))
+	if len(workers) <= least || local == len(workers) || j.Cost.Forward == 0 {
 		return len(workers)
 	}
 	best, lowest := len(workers), math.Inf(1)
@@ -156,6 +159,9 @@ func (p *planner) useful(j *Job, workers []Worker, least int) int {
 	for n := 1; n <= len(workers); n++ {
 		if r = r.with(capacity(j, workers[n-1])); n < least || !r.holds(j) {
 			continue
+		}
+		if p.staysAlone(j) {
+			return max(n, local)
 		}
 		relieves := n == 1 || (j.Lanes+n-1)/n < (j.Lanes+n-2)/(n-1) // the busiest worker has fewer lanes than with one less
 		if !relieves && n != least && n != local && n != len(workers) {
@@ -241,15 +247,24 @@ func (p *planner) resize(j *Job) {
 		return
 	}
 	members, _ := p.membersAndGuests(j)
-	if p.calibrate(j, members) || !p.knowsLink(j) || j.Calibration.LinkAt.Before(j.GenerationAt) {
-		return
+	if !p.calibrate(j, members) && !p.downsize(j, members) {
+		p.goAlone(j)
 	}
-	kept := members[:p.useful(j, members, p.need(j))]
-	with, without := p.seconds(j, members), p.seconds(j, kept)
-	if with >= max(2*shortStep, minShrinkSpeedup*without) && p.suffice(j, kept) {
-		p.start(j, kept, nil, fmt.Sprintf("the job is faster without %s: %s", names(members[len(kept):]), p.compare(j, members, kept)))
-		p.keep(j, nil)
+}
+
+// downsize lets members leave if the link rate that they have measured makes fewer faster. It reports whether it did.
+func (p *planner) downsize(j *Job, members []Worker) bool {
+	if !p.knowsLink(j) || j.Calibration.LinkAt.Before(j.GenerationAt) {
+		return false
 	}
+	kept := p.orAlone(j, members[:p.useful(j, members, p.need(j))], members)
+	if p.seconds(j, members) < minShrinkSpeedup*p.seconds(j, kept) || !p.suffice(j, kept) {
+		return false
+	}
+	_, left := split(members, func(w Worker) bool { return slices.ContainsFunc(kept, func(k Worker) bool { return k.ID == w.ID }) })
+	p.start(j, kept, nil, fmt.Sprintf("the job is faster without %s: %s", names(left), p.compare(j, members, kept)))
+	p.keep(j, nil)
+	return true
 }
 
 // compare says how long a step of j takes on two sets of workers.

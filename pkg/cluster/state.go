@@ -89,6 +89,7 @@ type Job struct {
 	Lanes         int   `json:"lanes"`
 	MinWorkers    int   `json:"min_workers"`
 	MaxWorkers    int   `json:"max_workers"`
+	PreferWorkers int   `json:"prefer_workers,omitempty"` // taken if free, even if fewer are faster
 	Epochs        int   `json:"epochs"`
 	StepsPerEpoch int64 `json:"steps_per_epoch"`
 	Records       int64 `json:"records"`

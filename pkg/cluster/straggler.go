@@ -88,7 +88,11 @@ func (p *planner) balance(j *Job) {
 	if measured := p.measured(j); measured != nil {
 		waiting, _ = trained(measured)
 	}
-	if speedUp(waiting, 1, computing) < minRebalanceSpeedup {
+	worthwhile := minRebalanceSpeedup
+	if _, alone := p.fasterAlone(j); alone > 0 {
+		worthwhile = min(worthwhile, alone)
+	}
+	if speedUp(waiting, 1, computing) < worthwhile {
 		return
 	}
 	p.start(j, chosen, nil, unbalanced(j, members, chosen)).Balance = true

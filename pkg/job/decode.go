@@ -145,7 +145,7 @@ func (d *decoder) spec() *Spec {
 		Exact:         d.Text("arithmetic") != "fast",
 		ScoreAnswers:  d.Int("score_answers"),
 		Calibrate:     d.Bool("calibrate"),
-		Workers: Workers{Min: workers.Int("min"), Max: workers.Int("max"), Records: workers.Int("records"),
+		Workers: Workers{Min: workers.Int("min"), Max: workers.Int("max"), Prefer: workers.Int("prefer"), Records: workers.Int("records"),
 			Features: workers.Int("features"), Verify: workers.Float("verify"), Labels: d.labels(workers)},
 		Checkpoint: Checkpoint{Every: checkpoint.Int("every"), Keep: checkpoint.Int("keep")},
 	}
@@ -165,6 +165,9 @@ func (d *decoder) spec() *Spec {
 	}
 	if local := d.Mapping("local_steps"); local != nil {
 		s.Net.LocalSteps = &nn.Node{Kind: "local_steps", Path: "local_steps", Fields: local}
+	}
+	if s.Workers.Prefer == 0 && s.Workers.Verify > defaultVerify { // which needs a second worker
+		s.Workers.Prefer = 2
 	}
 	if s.Workers.Max == 0 {
 		s.Workers.Max = max(s.Lanes, s.Workers.Min)

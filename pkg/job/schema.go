@@ -75,19 +75,23 @@ func outputFields() []nn.Field {
 	}
 }
 
+const defaultVerify = 0.01
+
 func workersFields() []nn.Field {
 	return []nn.Field{
 		{Name: "min", Type: nn.TypeInteger, Default: 1, Min: bound(1), Max: bound(1024),
 			Summary: "the job waits until this many workers are free"},
 		{Name: "max", Type: nn.TypeInteger, Min: bound(1), Max: bound(1024),
 			Summary: "the job uses at most this many workers; by default one per lane"},
+		{Name: "prefer", Type: nn.TypeInteger, Min: bound(1), Max: bound(1024),
+			Summary: "the job takes this many workers if they are free, even if fewer are faster; by default 1, or 2 if verify is raised"},
 		{Name: "labels", Type: nn.TypeTexts,
 			Summary: "on a cluster, only workers with all these labels get the job and its data"},
 		{Name: "records", Type: nn.TypeInteger, Default: 0, Min: bound(0), Max: bound(1 << 20),
 			Summary: "gradient accumulation: a worker computes at most this many records at once, some of its lanes after the others; 0 lets the worker choose by the size of the activations and its memory"},
 		{Name: "features", Type: nn.TypeInteger, Default: 256, Min: bound(0), Max: bound(1 << 20),
 			Summary: "MiB in which a worker caches the output of frozen layers, to compute it once and not in every epoch; 0 caches nothing"},
-		{Name: "verify", Type: nn.TypeNumber, Default: 0.01, Min: bound(0), Max: bound(1),
+		{Name: "verify", Type: nn.TypeNumber, Default: defaultVerify, Min: bound(0), Max: bound(1),
 			Summary: "fraction of the steps whose lanes a second worker recomputes, to catch a machine that computes wrongly; 1 verifies every lane and doubles the work"},
 	}
 }

@@ -63,6 +63,8 @@ func (s *Spec) StartsAsPublished() bool {
 // uses at most Max.
 type Workers struct {
 	Min, Max int
+	// Prefer is the number of workers that the job takes if they are free, even if fewer are faster. It may be 0.
+	Prefer int
 	// Records is the largest number of records that a worker computes at once, which
 	// bounds its memory; 0 computes all of its lanes at once. It is at least a lane's
 	// share of the global batch, and does not change the result.

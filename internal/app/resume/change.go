@@ -17,7 +17,7 @@ import (
 
 // placement lists the fields that say where and when a job runs.
 func placement() []string {
-	return []string{"name", "priority", "workers.min", "workers.max", "workers.labels", "workers.records", "workers.features", "workers.verify",
+	return []string{"name", "priority", "workers.min", "workers.max", "workers.prefer", "workers.labels", "workers.records", "workers.features", "workers.verify",
 		"checkpoint.every", "checkpoint.keep"}
 }
 

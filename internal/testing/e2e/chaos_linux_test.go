@@ -34,7 +34,7 @@ const (
 // per epoch. It needs root, ip and nft (Debian: iproute2, nftables).
 func TestChaos(t *testing.T) {
 	needsNamespaces(t)
-	settings := []string{fmt.Sprintf("steps=%d", chaosEpochs*157), "workers.verify=1", "checkpoint.every=100",
+	settings := []string{fmt.Sprintf("steps=%d", chaosEpochs*157), "workers.verify=1", "workers.prefer=4", "checkpoint.every=100",
 		"model=[{conv2d: {filters: 8, kernel: 3}}, relu, max_pool, flatten, {dense: 32}, unreliable, batch_norm, relu, {dropout: 0.1}, {dense: 10}]"}
 	c := newChaos(t)
 	calm := c.submit(append(settings, "workers.max=1", "workers.verify=0")...)

@@ -44,7 +44,7 @@ func (c *chaos) log(id, text string) (found string) {
 func TestLossyWorkerLeaves(t *testing.T) {
 	needsNamespaces(t)
 	c := newChaos(t)
-	id := c.submit("steps=1000000")
+	id := c.submit("steps=1000000", "workers.prefer=8")
 	c.log(id, "w1 w2 w3 w4")
 	c.lossy("w2", time.Hour)
 	c.log(id, "w2 leaves for a trial")
@@ -70,6 +70,6 @@ func TestRingFollowsLinks(t *testing.T) {
 	for _, w := range []string{"w3", "w4"} {
 		c.ip("-n", bridge, "link", "set", c.host(w).Port, "master", "far")
 	}
-	id := c.submit("steps=1000000")
+	id := c.submit("steps=1000000", "workers.prefer=8")
 	t.Logf("%s (%v records per second)", c.log(id, "w1 w3 w2 w4: the workers change places"), c.job(id).Speed)
 }

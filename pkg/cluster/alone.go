@@ -1,0 +1,72 @@
+package cluster
+
+import (
+	"fmt"
+	"math"
+	"slices"
+)
+
+// A job is never much slower than on its best single worker.
+//
+// That need not be the first in the pool's order: a small job gains more from fast cores than from many. And the
+// estimates of size.go assume evenly divided work, so the measured step is compared with that worker too.
+
+// minAloneSpeedup is the speed-up for which a job takes one worker instead of others.
+const minAloneSpeedup = 1.04
+
+// bestAlone returns the worker on which j would be fastest alone, and the seconds of its step. They are infinite
+// if j asks for more workers, or if no single one will do.
+func (p *planner) bestAlone(j *Job, workers []Worker, step func(Worker) float64) (best Worker, seconds float64) {
+	seconds = math.Inf(1)
+	if p.machines <= 1 || j.Cost.Forward == 0 || max(p.need(j), p.asked(j)) > 1 {
+		return best, seconds
+	}
+	for _, w := range workers {
+		if s := step(w); s < seconds && p.usable(j, w) && p.suffice(j, []Worker{w}) {
+			best, seconds = w, s
+		}
+	}
+	return best, seconds
+}
+
+// orAlone returns the chosen workers, or one of the others if that is estimated to be faster alone.
+func (p *planner) orAlone(j *Job, chosen, others []Worker) []Worker {
+	best, seconds := p.bestAlone(j, others, func(w Worker) float64 { return p.seconds(j, []Worker{w}) })
+	if minAloneSpeedup*seconds < p.seconds(j, chosen) {
+		return []Worker{best}
+	}
+	return chosen
+}
+
+// fasterAlone returns the member that would be faster alone than all are together, by their measurements, and the
+// speed-up. That is 0 if there is none, or if they share a machine.
+func (p *planner) fasterAlone(j *Job) (best Worker, speedup float64) {
+	members := p.measured(j)
+	if together(members) == len(members) || slices.ContainsFunc(members, func(w Worker) bool { return w.Network.Steps <= 0 }) {
+		return best, 0
+	}
+	best, seconds := p.bestAlone(j, members, func(w Worker) float64 {
+		all, own := estimate(j, []Worker{w}, 1, 0), float64(len(j.Member(w.ID).Lanes))/float64(j.Lanes)
+		return (w.Network.Time - w.Network.Waiting).Seconds() / float64(w.Network.Steps) * all.Seconds() / (float64(own*all.Compute) + all.Update)
+	})
+	if speedup = best.Network.Time.Seconds() / float64(max(best.Network.Steps, 1)) / seconds; !(seconds > 0) || speedup < minAloneSpeedup {
+		return best, 0
+	}
+	return best, speedup
+}
+
+// goAlone leaves j with its best member if that is faster, after its lanes have had the time to move.
+func (p *planner) goAlone(j *Job) {
+	if best, speedup := p.fasterAlone(j); speedup > 0 && p.rested(j, j.rebalanceWait()) {
+		c := j.Calibration
+		c.AloneAt = p.now.UTC().Round(0)
+		p.decisions = append(p.decisions, Decision{j.ID, "it is slower than on one worker", &Calibrate{j.ID, c}})
+		p.start(j, []Worker{best}, nil, fmt.Sprintf("%s alone is %.2g times as fast as %s", best.ID, speedup, count(len(j.Members), "worker")))
+		p.keep(j, nil)
+	}
+}
+
+// staysAlone reports whether j has lately measured that more workers slow it.
+func (p *planner) staysAlone(j *Job) bool {
+	return !j.Calibration.AloneAt.IsZero() && p.since(j.Calibration.AloneAt) < j.atLeast(linkTTL, 50)
+}

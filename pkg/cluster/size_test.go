@@ -1,0 +1,108 @@
+package cluster
+
+import (
+	"fmt"
+	"maps"
+	"math"
+	"math/rand/v2"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/lockstep-ml/lockstep/internal/base/cost"
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
+)
+
+// hardware determines how long the steps of a job take. The scheduler knows neither the link nor the slowdown.
+type hardware struct {
+	job      cost.Job
+	link     cost.Link
+	slowdown float64 // the computing time over its estimate
+	machines map[string]cost.Worker
+}
+
+func randomHardware(r *rand.Rand) hardware {
+	between := func(low, high float64) float64 { return low * math.Pow(high/low, r.Float64()) }
+	parameters := between(1e3, 3e7)
+	work := 6 * parameters * between(8, 4000) // records or tokens per step
+	h := hardware{
+		job: cost.Job{Lanes: 2 << r.IntN(4), Steps: 1e9, Forward: work / 3, Backward: 2 * work / 3, Update: 40 * parameters, Kernels: 20,
+			Bytes: 4 * parameters, StateBytes: 12 * parameters, Exchanges: 20 * (r.IntN(4) / 3)},
+		link:     cost.Link{BitsPerSecond: between(1e8, 25e9), Latency: time.Duration(between(20e3, 20e6))},
+		slowdown: between(0.5, 3),
+		machines: map[string]cost.Worker{},
+	}
+	// In steps of about a millisecond or less, the slowdown decides whether many cores or fast ones are best.
+	// It is not known when the job starts, and a job does not move to another single machine.
+	if work < 1e8 {
+		h.slowdown = 1
+	}
+	spread := r.IntN(4) // 0 gives all the same number of cores
+	for i := range 2 + r.IntN(7) {
+		h.machines[fmt.Sprint("w", i)] = cost.Worker{Speed: between(40e9, 45e9*float64(1+spread)), Threads: 2 << r.IntN(1+spread)}
+	}
+	return h
+}
+
+func (h hardware) machine(id string) cost.Worker {
+	w := h.machines[id]
+	w.Speed /= h.slowdown
+	return w
+}
+
+// alone returns the step of one machine that computes some lanes.
+func (h hardware) alone(id string, lanes int) cost.Step {
+	j, fraction := h.job, float64(lanes)/float64(h.job.Lanes)
+	j.Forward, j.Backward = fraction*j.Forward, fraction*j.Backward
+	return j.Step([]cost.Worker{h.machine(id)}, cost.Link{})
+}
+
+// train lets the members of j train for five seconds or more, and report what they have measured.
+func (h hardware) train(s *script, j *Job) (steps int, took time.Duration) {
+	var ring []cost.Worker
+	var step float64
+	for _, m := range j.Members {
+		ring, step = append(ring, h.machine(m.Worker)), max(step, h.alone(m.Worker, len(m.Lanes)).Seconds())
+	}
+	step += h.job.Step(ring, h.link).Wait
+	steps = int(math.Ceil(5 / step))
+	all := func(each float64) time.Duration { return time.Duration(each * float64(steps) * float64(time.Second)) }
+	for _, m := range j.Members {
+		w, own := s.workers[m.Worker], h.alone(m.Worker, len(m.Lanes))
+		w.Pace = Pace{Job: j.ID, Generation: j.Generation, Records: float64(len(m.Lanes)) / own.Compute}
+		w.Network = Network{Job: j.ID, Generation: j.Generation, Steps: steps, Time: all(step), Waiting: all(step - own.Seconds())}
+		s.workers[m.Worker] = w
+	}
+	s.do([]string{"wait", all(step).String()})
+	return steps, all(step)
+}
+
+// Over a quarter of an hour, which includes its trials of more workers, a job is within 10 % of its best single machine.
+// If all machines together could be 1.5 times as fast as that one, it gains at least 10 %.
+func TestNeverSlowerThanOneMachine(t *testing.T) {
+	for seed := range tier.Pick(40, 1000) {
+		h, s, best := randomHardware(rand.New(rand.NewPCG(uint64(seed), 0))), newScript(t), math.Inf(1)
+		var all []cost.Worker
+		for _, id := range slices.Sorted(maps.Keys(h.machines)) {
+			m := h.machines[id]
+			all = append(all, h.machine(id))
+			s.up([]string{"up", id})
+			w := s.workers[id]
+			w.Speed, w.Threads = m.Speed, m.Threads
+			s.workers[id], best = w, min(best, h.alone(id, h.job.Lanes).Seconds())
+		}
+		id, err := s.apply(&Submit{Name: "a", Cost: h.job, Lanes: h.job.Lanes, MinWorkers: 1, MaxWorkers: h.job.Lanes, Epochs: 1, StepsPerEpoch: 1e9})
+		if err != nil {
+			t.Fatal(err)
+		}
+		steps, elapsed := 0, time.Duration(0)
+		for elapsed < 15*time.Minute {
+			s.plan()
+			n, took := h.train(s, s.state.jobs[id])
+			steps, elapsed = steps+n, elapsed+took
+		}
+		if ratio := elapsed.Seconds() / float64(steps) / best; ratio > 1.1 || ratio > 0.9 && 1.5*h.job.Step(all, h.link).Seconds() < best {
+			t.Errorf("seed %d takes %.2f times as long as its best machine, whose step takes %.3g s\n%+v\n%s", seed, ratio, best, h, &s.out)
+		}
+	}
+}
