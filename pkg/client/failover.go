@@ -43,7 +43,7 @@ func (c *Client) next(failed int) {
 // probeAll returns the index of a coordinator that reaches a leader. The probes start retryPause
 // apart, beginning with first, and overlap: a coordinator that hangs or is partitioned from the
 // quorum takes seconds to fail, and must not delay the others.
-func (c *Client) probeAll(ctx context.Context, first int, deadline time.Time) (_ int, err error) {
+func (c *Client) probeAll(ctx context.Context, first int, deadline time.Time) (failed int, err error) {
 	type result struct {
 		n   int
 		err error
@@ -65,10 +65,10 @@ func (c *Client) probeAll(ctx context.Context, first int, deadline time.Time) (_
 			return r.n, nil
 		}
 		if relevance(r.err) >= relevance(err) {
-			err = r.err
+			failed, err = r.n, r.err
 		}
 	}
-	return first, err
+	return failed, err
 }
 
 // relevance ranks the failures of probes: a missing quorum explains the most, a refused connection the least.
@@ -88,10 +88,10 @@ func otherCluster(err error) bool {
 
 // acceptOtherCluster skips the next probe if only another cluster answers: it refuses probes, but not a restore.
 func (c *Client) acceptOtherCluster(ctx context.Context) {
-	if _, _, err := c.choose(ctx, time.Now()); otherCluster(err) {
+	if n, _, err := c.choose(ctx, time.Now()); otherCluster(err) {
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		c.probed = true
+		c.use, c.probed = n, true
 	}
 }
 

@@ -52,7 +52,7 @@ func Restore(ctx context.Context, c *client.Client, out io.Writer, path string) 
 		noteDatasets(ctx, c, out, "add their files again with `lockstep data add NAME PATH`")
 	case refusedWith(refused, codes.FailedPrecondition) && len(models) > 0:
 		if known, err := knowsJobs(ctx, c, saved); !known {
-			return cmp.Or(err, refused) // the models alone would leave the revocations and datasets out
+			return errors.Join(refused, err) // the models alone would leave the revocations and datasets out
 		}
 		fmt.Fprintln(out, "the cluster keeps the jobs that it has; restoring only models")
 	default:

@@ -58,7 +58,7 @@ func TestRestoreFromALaptop(t *testing.T) {
 	h.run("next", "lockstep delete", "cluster", "restore", file)
 	h.run("next", "", "delete", trial)
 	h.run("anna", "needs the role admin", "cluster", "restore", file)
-	h.run("ada", "", "cluster", "restore", file, "-c", strings.Join(h.addresses, ",")) // several addresses are probed first
+	h.run("ada", "", "cluster", "restore", file, "-c", h.addresses[1]+","+at) // the first is down
 	h.run("anna", "", "download", job, "--out", filepath.Join(h.dir, "model.safetensors"))
 
 	noError(t, os.Truncate(file, 2000))
