@@ -5,7 +5,7 @@
 #
 # then, from this machine:
 #
-#   go run ./cmd/lockstep submit examples/digits/job.yaml --data-root /data/digits --watch
+#   go run ./cmd/lockstep submit examples/digits/job.yaml --data-root /data/digits --set workers.prefer=3 --watch
 #
 # The directory examples is /data inside; LOCKSTEP_DATA replaces it. The
 # containers talk without TLS on a network of their own, and only this machine

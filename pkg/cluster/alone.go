@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"time"
 )
 
 // A job is never much slower than on its best single worker.
@@ -11,14 +12,37 @@ import (
 // That need not be the first in the pool's order: a small job gains more from fast cores than from many. And the
 // estimates of size.go assume evenly divided work, so the measured step is compared with that worker too.
 
-// minAloneSpeedup is the speed-up for which a job takes one worker instead of others.
-const minAloneSpeedup = 1.04
+const (
+	// minAloneSpeedup is the speed-up for which a job takes one worker instead of others.
+	minAloneSpeedup = 1.04
+	// minAlone is the time for which a job then stays alone. The cause may have been brief, so the time grows to linkTTL only if that recurs.
+	minAlone = 2 * time.Minute
+)
+
+// mayBeAlone reports whether the speed decides if j gets more than one worker.
+func (p *planner) mayBeAlone(j *Job) bool {
+	return p.machines > 1 && j.Cost.Forward > 0 && max(p.need(j), p.asked(j)) <= 1
+}
+
+// contenders returns the free workers that could train j alone, without those that an earlier one matches in every respect.
+func (p *planner) contenders(j *Job) (out []Worker) {
+	for _, rank := range p.owned[""] {
+		w := &p.ranked[rank]
+		matches := func(o Worker) bool {
+			return o.Threads >= w.Threads && o.Speed >= w.Speed && o.Int8Speedup >= w.Int8Speedup && o.MixedSpeedup >= w.MixedSpeedup
+		}
+		if !slices.ContainsFunc(out, matches) && p.usable(j, *w) && p.suffice(j, []Worker{*w}) {
+			out = append(out, *w)
+		}
+	}
+	return out
+}
 
 // bestAlone returns the worker on which j would be fastest alone, and the seconds of its step. They are infinite
 // if j asks for more workers, or if no single one will do.
 func (p *planner) bestAlone(j *Job, workers []Worker, step func(Worker) float64) (best Worker, seconds float64) {
 	seconds = math.Inf(1)
-	if p.machines <= 1 || j.Cost.Forward == 0 || max(p.need(j), p.asked(j)) > 1 {
+	if !p.mayBeAlone(j) {
 		return best, seconds
 	}
 	for _, w := range workers {
@@ -45,6 +69,9 @@ func (p *planner) fasterAlone(j *Job) (best Worker, speedup float64) {
 	if together(members) == len(members) || slices.ContainsFunc(members, func(w Worker) bool { return w.Network.Steps <= 0 }) {
 		return best, 0
 	}
+	// With texts, slow members compute fewer lanes than they were given, and would seem fast.
+	fastest := slices.Max(throughputs(j, members))
+	members = slices.DeleteFunc(members, func(w Worker) bool { return w.Pace.Records < similarSpeed*fastest })
 	best, seconds := p.bestAlone(j, members, func(w Worker) float64 {
 		all, own := estimate(j, []Worker{w}, 1, 0), float64(len(j.Member(w.ID).Lanes))/float64(j.Lanes)
 		return (w.Network.Time - w.Network.Waiting).Seconds() / float64(w.Network.Steps) * all.Seconds() / (float64(own*all.Compute) + all.Update)
@@ -59,6 +86,9 @@ func (p *planner) fasterAlone(j *Job) (best Worker, speedup float64) {
 func (p *planner) goAlone(j *Job) {
 	if best, speedup := p.fasterAlone(j); speedup > 0 && p.rested(j, j.rebalanceWait()) {
 		c := j.Calibration
+		if c.AloneFor = min(max(4*c.AloneFor, minAlone), linkTTL); p.since(c.AloneAt) > 2*linkTTL {
+			c.AloneFor = minAlone
+		}
 		c.AloneAt = p.now.UTC().Round(0)
 		p.decisions = append(p.decisions, Decision{j.ID, "it is slower than on one worker", &Calibrate{j.ID, c}})
 		p.start(j, []Worker{best}, nil, fmt.Sprintf("%s alone is %.2g times as fast as %s", best.ID, speedup, count(len(j.Members), "worker")))
@@ -68,5 +98,5 @@ func (p *planner) goAlone(j *Job) {
 
 // staysAlone reports whether j has lately measured that more workers slow it.
 func (p *planner) staysAlone(j *Job) bool {
-	return !j.Calibration.AloneAt.IsZero() && p.since(j.Calibration.AloneAt) < j.atLeast(linkTTL, 50)
+	return !j.Calibration.AloneAt.IsZero() && p.since(j.Calibration.AloneAt) < j.atLeast(j.Calibration.AloneFor, 20)
 }

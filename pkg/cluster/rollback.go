@@ -137,7 +137,7 @@ func (o *Mismatch) apply(s *State, c Command) (string, error) {
 		case o.Outvoted:
 			j.Phase, j.Reason = Waiting, "rolled back"
 		default:
-			j.Error = j.Provenance.Cause
+			j.Error, j.PreferWorkers = j.Provenance.Cause, max(j.PreferWorkers, toOutvote) // if it is resumed
 			j.end(c, Failed, "failed: "+j.Error)
 		}
 		return nil

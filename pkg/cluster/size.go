@@ -22,6 +22,8 @@ const (
 	fastLink    = 100e9
 	slowestLink = 1e4
 	linkLatency = 100 * time.Microsecond
+	// toOutvote is the number of workers that can tell which of them computes wrongly.
+	toOutvote = 3
 	// minScaling is the exponent by which the speed must grow with the number of workers: 7 % for twice as many.
 	minScaling = 0.1
 	// minShrinkSpeedup is the speed-up that is worth giving workers up for.
@@ -46,8 +48,9 @@ type Calibration struct {
 	// BitsPerSecond is the link rate that explains how long they waited at LinkAt; 0 if unknown.
 	BitsPerSecond float64   `json:"bits_per_second,omitempty"`
 	LinkAt        time.Time `json:"link_at,omitzero"`
-	// AloneAt is when the members were last found slower than one of them alone.
-	AloneAt time.Time `json:"alone_at,omitzero"`
+	// AloneAt is when the members were last found slower than one of them alone, and AloneFor how long that counts.
+	AloneAt  time.Time     `json:"alone_at,omitzero"`
+	AloneFor time.Duration `json:"alone_for,omitempty"`
 	// At is the time of the last change.
 	At time.Time `json:"at,omitzero"`
 }
@@ -141,10 +144,14 @@ func (p *planner) seconds(j *Job, workers []Worker) float64 {
 
 // asked returns the number of workers that j takes whatever their speed, if they are free.
 func (p *planner) asked(j *Job) int {
-	if rate, _ := p.link(j); rate >= minPlannedRate*j.Cost.Plan.BitsPerSecond {
-		return max(j.PreferWorkers, j.Cost.Plan.Machines)
+	n := j.PreferWorkers
+	if n == 0 && j.Provenance.VerifyAll { // a job of release 0.5 or older
+		n = toOutvote
 	}
-	return j.PreferWorkers
+	if rate, _ := p.link(j); rate >= minPlannedRate*j.Cost.Plan.BitsPerSecond {
+		return max(n, j.Cost.Plan.Machines)
+	}
+	return n
 }
 
 // useful returns how many of the first workers j should use: at least a number, and enough for its memory.

@@ -40,7 +40,7 @@ func (p *planner) unused(j *Job) string {
 	case len(all) > len(own) && p.useful(j, all, len(own)) > len(own):
 		return ""
 	case len(all) > len(own) && p.staysAlone(j):
-		return "the job was measured to be slower on more workers, and tries them again after an hour"
+		return "the job was measured to be slower on more workers, and tries them again later"
 	case len(all) > len(own):
 		return "communication would take the time that more workers save: " + p.compare(j, own, all)
 	case len(fast) > 0 || slices.ContainsFunc(p.owned[""], small):

@@ -47,7 +47,7 @@ func (l *leader) idleWarning(op *cluster.Submit) []string {
 	if free <= op.Lanes {
 		return nil
 	}
-	return []string{fmt.Sprintf("warning: lanes: the job can use only %d of %d free workers, one per lane; to use all, set lanes: %d "+
+	return []string{fmt.Sprintf("warning: lanes: the job can use only %d of %d free workers, one per lane; to allow all, set lanes: %d "+
 		"and a global_batch of at least that, which changes the result", op.Lanes, free, free)}
 }
 

@@ -166,8 +166,8 @@ func (d *decoder) spec() *Spec {
 	if local := d.Mapping("local_steps"); local != nil {
 		s.Net.LocalSteps = &nn.Node{Kind: "local_steps", Path: "local_steps", Fields: local}
 	}
-	if s.Workers.Prefer == 0 && s.Workers.Verify > defaultVerify { // which needs a second worker
-		s.Workers.Prefer = 2
+	if s.Workers.Prefer == 0 && s.Workers.Verify > defaultVerify { // two find an error, and a third says whose it is
+		s.Workers.Prefer = 3
 	}
 	if s.Workers.Max == 0 {
 		s.Workers.Max = max(s.Lanes, s.Workers.Min)

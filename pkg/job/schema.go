@@ -84,7 +84,7 @@ func workersFields() []nn.Field {
 		{Name: "max", Type: nn.TypeInteger, Min: bound(1), Max: bound(1024),
 			Summary: "the job uses at most this many workers; by default one per lane"},
 		{Name: "prefer", Type: nn.TypeInteger, Min: bound(1), Max: bound(1024),
-			Summary: "the job takes this many workers if they are free, even if fewer are faster; by default 1, or 2 if verify is raised"},
+			Summary: "the job takes this many workers if they are free, even if their communication slows it; by default 1, or 3 if verify is raised"},
 		{Name: "labels", Type: nn.TypeTexts,
 			Summary: "on a cluster, only workers with all these labels get the job and its data"},
 		{Name: "records", Type: nn.TypeInteger, Default: 0, Min: bound(0), Max: bound(1 << 20),

@@ -123,7 +123,7 @@ func (m Machine) local(c cost.Job, workers int) Estimate {
 func (m Machine) cluster(spec *job.Spec, c cost.Job, machines int, link cost.Link) Estimate {
 	all := slices.Repeat([]cost.Worker{m.Worker(1)}, min(machines, spec.Workers.Max))
 	best := Estimate{Machines: machines, LinkGbit: link.BitsPerSecond / 1e9}
-	for n := min(spec.Workers.Min, len(all)); n <= len(all); n++ {
+	for n := min(max(spec.Workers.Min, spec.Workers.Prefer), len(all)); n <= len(all); n++ {
 		if e := estimate(c, machines, all[:n], link); m.holds(c, n) && (best.Workers == 0 || e.StepSeconds < best.StepSeconds) {
 			best = e
 		}
