@@ -148,13 +148,14 @@ func (s *Study) trainAlone(ctx context.Context, t *Trial) error {
 
 // trainTrials runs trials until there are enough, or no combination is left.
 func (s *Study) trainTrials(ctx context.Context) error {
-	s.changed, s.cancel = sync.NewCond(&s.mu), map[int]context.CancelCauseFunc{}
+	changed := sync.NewCond(&s.mu) // the function below may outlive this call
+	s.changed, s.cancel = changed, map[int]context.CancelCauseFunc{}
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
 	defer context.AfterFunc(ctx, func() {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		s.changed.Broadcast()
+		changed.Broadcast()
 	})()
 	var running sync.WaitGroup
 	start := func(t Trial) {
