@@ -10,6 +10,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/base/machine"
 	"github.com/lockstep-ml/lockstep/internal/testing/alloctest"
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
@@ -45,6 +46,7 @@ func TestNetworks(t *testing.T) {
 
 // A complete step of every network allocates nothing, on one thread and on several.
 func TestStepAllocatesNothing(t *testing.T) {
+	tier.Compute(t)
 	for threads := 1; threads <= 2; threads++ {
 		eng, err := tensor.New(tensor.Config{Threads: threads})
 		if err != nil {

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/internal/transport/join"
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
@@ -43,6 +44,9 @@ func (g *group) settled() {
 }
 
 func TestCoordinatorsMove(t *testing.T) {
+	if tier.Race() {
+		t.Skip("updateLastAppended of hashicorp/raft 1.8.0 reads a peer's id without its lock, while a new address overwrites it with the same id")
+	}
 	fresh := map[string]string{"c1": "127.0.0.1:201", "c2": "127.0.0.1:202", "c3": "127.0.0.1:203"}
 	for name, move := range map[string]func(g *group, old map[string]string){
 		"one after the other": func(g *group, old map[string]string) {

@@ -109,6 +109,7 @@ func asArray(t testing.TB, lines string) string {
 }
 
 func TestChatsEqualTRL(t *testing.T) {
+	tier.Compute(t)
 	g := readChatGolden(t)
 	for template, golden := range tier.EveryKey(3, g.Templates) {
 		for name, records := range golden.Files {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
 )
 
@@ -76,6 +77,7 @@ func TestChatMLEqualsQwen(t *testing.T) {
 
 // Each answer follows exactly the prompt that generation uses, where TRL would train on another text.
 func TestAnswersFollowAPromptThatDiffers(t *testing.T) {
+	tier.Compute(t)
 	const (
 		plain  = `{"prompt": "q", "completion": "a"}`
 		thinks = `{"prompt": "q", "completion": [{"role": "assistant", "reasoning_content": "r", "content": "a"}]}`

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/profile"
 )
 
@@ -46,6 +47,7 @@ func formatted(format string, f func(int) int) func(int) string {
 }
 
 func TestInferredTypes(t *testing.T) {
+	tier.Compute(t)
 	row, random, few := func(i int) int { return i }, func(i int) int { return noise(1, i) }, func(i int) int { return noise(1, i) % 5 }
 	except := func(every int, stray string, f func(int) string) func(int) string {
 		return func(i int) string { return []string{stray, f(i)}[min(i%every, 1)] }

@@ -12,6 +12,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/lockstep-ml/lockstep/internal/base/progress"
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/images"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
@@ -95,6 +96,7 @@ func TestImagesReportProgressUntilCanceled(t *testing.T) {
 
 // Images are sorted by class, so a window must cover them all, however large they are.
 func TestImagesAreShuffledTogether(t *testing.T) {
+	tier.Compute(t)
 	files := map[string][]byte{}
 	for i := range 260 {
 		files[fmt.Sprintf("all/%d/%03d.png", i/130, i)] = pngOf(t, 1, 1, plain(color.NRGBA{uint8(i), 0, 0, 255}))

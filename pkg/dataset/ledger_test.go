@@ -148,6 +148,7 @@ func streamedRecords(t *testing.T, s *Stream, err error) (records []string) {
 
 // Every task trains on the same records however a ledger is written, and a model reads the same new records.
 func TestEveryTaskReadsALedgerAlike(t *testing.T) {
+	tier.Compute(t)
 	t.Parallel()
 	days, amounts := daySpellings(), amountSpellings()
 	for seed := range tier.Pick(3, len(days)) {

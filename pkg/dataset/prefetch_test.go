@@ -8,6 +8,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/profile"
 )
 
@@ -81,6 +82,7 @@ func TestProfileDoesNotDependOnCores(t *testing.T) {
 // Rows of other splits are skipped without a look at their fields if they begin with a number, and
 // quantile columns are encoded a batch behind the rows.
 func TestSplitsOfManyBatches(t *testing.T) {
+	tier.Compute(t)
 	const header, rows = "id,x,z,y", 80_000
 	table := func(id string) string {
 		return rowsOf(header, rows, func(i int) string {

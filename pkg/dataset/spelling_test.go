@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
@@ -129,6 +130,7 @@ func TestNewDatesShowTheirOrder(t *testing.T) {
 
 // Whichever rows are held out, and wherever the others stand, a column has the unit of most of its values.
 func TestRandomColumnsKeepTheirUnit(t *testing.T) {
+	tier.Compute(t)
 	random := rand.New(rand.NewPCG(7, 8))
 	for seed := range 20 {
 		kilos, fields := 0, make([]string, 40+random.IntN(1200))

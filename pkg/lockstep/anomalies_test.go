@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/lockstep"
 	"github.com/lockstep-ml/lockstep/pkg/model"
 )
@@ -88,6 +89,7 @@ func TestAnomalies(t *testing.T) {
 
 // Of 1,000 invoices 12 break the formula of their amount. The tax rate, the currency and the day of the export never vary.
 func TestAnomaliesBreakAFormulaOrChangeAConstant(t *testing.T) {
+	tier.Compute(t)
 	r, text, rows := rand.New(rand.NewPCG(1, 2)), "hours,amount,km,parts,tax,currency,exported\n", []any{}
 	for i := range 1000 {
 		hours, factor := float64(30+r.IntN(90))/10, 1.0

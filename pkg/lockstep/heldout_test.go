@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/lockstep"
 	"github.com/lockstep-ml/lockstep/pkg/model"
@@ -69,6 +70,7 @@ func checkPromotions(t *testing.T, began int, tolerance float64, set ...string) 
 }
 
 func TestForecastLearnsRecentPromotions(t *testing.T) {
+	tier.Compute(t)
 	t.Parallel()
 	checkPromotions(t, 300, 4)
 	checkPromotions(t, 370, 4)
@@ -76,6 +78,7 @@ func TestForecastLearnsRecentPromotions(t *testing.T) {
 
 // Without smoothing, only the refit can learn the promotions.
 func TestRefitLearnsTheNewestRows(t *testing.T) {
+	tier.Compute(t)
 	t.Parallel()
 	r, m := checkPromotions(t, 300, 8, "data.smoothing=false", "data.scaling=global")
 	if before := m.HeldOut().Series[""]; r.Metrics["rmse"] < 20 || len(before) != 1 || math.Abs(float64(before[0].RMSE)/r.Metrics["rmse"]-1) > 1e-3 {
@@ -121,6 +124,7 @@ func forecastQuarters(t *testing.T, growsFrom int) (m *model.Model, covered, rel
 }
 
 func TestShortSeasonalSeriesBeatTheNaiveForecast(t *testing.T) {
+	tier.Compute(t)
 	t.Parallel()
 	for _, growsFrom := range []int{0, 48} { // always, and never
 		if _, _, e := forecastQuarters(t, growsFrom); e > 0.9 {
@@ -133,6 +137,7 @@ func TestShortSeasonalSeriesBeatTheNaiveForecast(t *testing.T) {
 // enough of the future. The check of those fails by enough for a warning, and the model is refitted. Its forecasts
 // lag behind so recent a trend, and are a little worse than the seasonal naive ones, as docs/forecasting.md says.
 func TestShortSeasonalSeries(t *testing.T) {
+	tier.Compute(t)
 	t.Parallel()
 	m, covered, e := forecastQuarters(t, 28)
 	if c := m.HeldOut().Intervals; covered < 0.72 || covered > 0.9 || c.Checked == nil || *c.Checked >= 0.7 || c.Uncalibrated > 0.72 || !m.HeldOut().Refitted {

@@ -18,6 +18,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/base/philox"
 	"github.com/lockstep-ml/lockstep/internal/format/onnx/exporter"
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
@@ -272,6 +273,7 @@ func readObject(t *testing.T, path ...string) (object map[string]any) {
 // A folder has the head, the labels in their order, the units of the target, and the job's
 // maximum length and preprocessing: lockstep predicts the same with it as with the model file.
 func TestExportedFolders(t *testing.T) {
+	tier.Compute(t)
 	for i, c := range exportCases() {
 		t.Run(fmt.Sprint(c), func(t *testing.T) {
 			root := t.TempDir()

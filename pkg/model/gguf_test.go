@@ -18,6 +18,7 @@ import (
 	"testing/fstest"
 
 	"github.com/lockstep-ml/lockstep/internal/format/safetensors"
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
@@ -262,6 +263,7 @@ func ggufTexts(c ggufCase) []string {
 // The files equal those that llama.cpp and Ollama have run, and these gave the tokens and the probabilities of the model.
 // To record them again, run the test with -exports DIR, and then testdata/gguf.py DIR.
 func TestGGUF(t *testing.T) {
+	tier.Compute(t)
 	var recorded map[string]ggufResults
 	noError(t, json.Unmarshal(valueOf(os.ReadFile("testdata/gguf.json"))(t), &recorded))
 	for name, c := range ggufCases() {
@@ -344,6 +346,7 @@ func TestExportOfAFolderSaysThatOllamaNeedsGGUF(t *testing.T) {
 }
 
 func TestGGUFRefuses(t *testing.T) {
+	tier.Compute(t)
 	for want, c := range map[string]ggufCase{
 		"rope_scaling of":              {"qwen3_5_text", "qwen3.5", `"num_hidden_layers": 4, "rope_scaling": {"rope_type": "yarn", "factor": 2}`, ""},
 		"fixed interval":               {"qwen3_5_text", "qwen3.5", `"layer_types": ["full_attention", "linear_attention"]`, ""},

@@ -14,6 +14,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
@@ -23,6 +24,7 @@ var rewrite = flag.Bool("update", false, "write testdata/bits.txt anew")
 // sets. A compiler for arm64, for example, may fuse x*y + z where one for amd64 does not. Only
 // a file that both read can show that.
 func TestBitsAreThoseOfEveryProcessor(t *testing.T) {
+	tier.Compute(t)
 	const file = "testdata/bits.txt"
 	isas := tensor.ISAs()
 	t.Log("instruction sets:", isas)

@@ -229,6 +229,7 @@ func (g *golden) chain(b *Batch, coins []float32) {
 // grow with the curvature, about tenfold. Adam turns differences of small gradients into
 // differences of steps.
 func TestGolden(t *testing.T) {
+	tier.Compute(t)
 	files, err := filepath.Glob("testdata/golden/*.json")
 	if err != nil || len(files) == 0 {
 		t.Fatal("no golden files", err)

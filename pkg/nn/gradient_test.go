@@ -233,6 +233,7 @@ func lossOf(t *testing.T, tr *Trainer, b *Batch, net int) float64 {
 // the float32 gradient: sums of fewer than 2^10 terms, along fewer than 2^5 layers and
 // steps, are wrong by less than 2^-16 of the network's largest gradient.
 func TestGradients(t *testing.T) {
+	tier.Compute(t)
 	for name, n := range networks() {
 		t.Run(name, func(t *testing.T) {
 			n.spec.Exact = false
@@ -293,6 +294,7 @@ func compareGradient(t *testing.T, tr *Trainer, b *Batch) {
 
 // Every network computes the same bits on one rank and on two.
 func TestEveryNetworkInLanes(t *testing.T) {
+	tier.Compute(t)
 	for name, n := range networks() {
 		t.Run(name, func(t *testing.T) {
 			plan := mustPlan(t, n.spec, n.in)

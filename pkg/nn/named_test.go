@@ -8,6 +8,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/base/philox"
 	"github.com/lockstep-ml/lockstep/internal/testing/alloctest"
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
@@ -83,6 +84,7 @@ func taggerBatch(step int, lanes ...int) *Batch {
 
 // The update of plain SGD is the gradient of the reported loss, by finite differences.
 func TestOutputsFollowTheGradientOfTheirWeightedLoss(t *testing.T) {
+	tier.Compute(t)
 	for name, spec := range taggerSpecs(3) {
 		t.Run(name, func(t *testing.T) { followsGradient(t, spec) })
 	}

@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 )
 
 func initialParameters(t *testing.T, plan *Plan) *Parameters {
@@ -98,6 +100,7 @@ func TestFrozenBF16TrainsAsFloat32(t *testing.T) {
 
 // Other frozen weights reach the trainer that loads them, and neither its plan nor another trainer.
 func TestSharedParametersAreNeverWritten(t *testing.T) {
+	tier.Compute(t)
 	half, wide := pretrainedPlans(t)
 	for _, plan := range []*Plan{half, wide} {
 		tr, bystander := newTrainer(t, plan, 5, 2), newTrainer(t, plan, 5, 2)

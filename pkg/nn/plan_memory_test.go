@@ -5,6 +5,8 @@ import (
 	"math"
 	"slices"
 	"testing"
+
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 )
 
 // withMemory returns a trainer with another memory plan. Unless it shares, every block has memory
@@ -41,6 +43,7 @@ func memoryTestNetworks(t *testing.T) map[string]checkedNetwork {
 }
 
 func TestMemoryPlanChangesNoBit(t *testing.T) {
+	tier.Compute(t)
 	recomputed := map[string]bool{}
 	for name, n := range memoryTestNetworks(t) {
 		plan := mustPlan(t, n.spec, n.in)

@@ -7,11 +7,14 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 )
 
 // Random graphs with several outputs, ties and frozen layers follow the gradient of their loss,
 // and give the same bits when one rank has no records.
 func TestRandomGraphsWithSeveralOutputs(t *testing.T) {
+	tier.Compute(t)
 	in := inputOf(Value{Shape: []int{3}}, Target{Kind: TargetValue, Shape: []int{3}})
 	for seed := range uint64(60) {
 		spec := randomGraph(rand.New(rand.NewPCG(seed, 2)))

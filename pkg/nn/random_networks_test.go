@@ -22,6 +22,7 @@ var (
 // TestRandomNetworks trains small random networks with odd shapes for ten steps. The bits
 // must be the same on every instruction set and with any number of threads.
 func TestRandomNetworks(t *testing.T) {
+	tier.Compute(t)
 	var engines []*tensor.Engine
 	for i, isa := range slices.Backward(tensor.ISAs()) {
 		engines = append(engines, newEngineOf(t, tensor.Config{ISA: isa, Threads: 1 + i}))

@@ -229,6 +229,7 @@ func TestEvaluationDoesNotDependOnBatches(t *testing.T) {
 
 // A step of any network allocates nothing and announces every bucket once.
 func TestStepAllocatesNothing(t *testing.T) {
+	tier.Compute(t)
 	for name, n := range networks() {
 		n.spec.Schedule = makeNode("cosine", "warmup", 3)
 		tr := newTrainer(t, mustPlan(t, n.spec, n.in), 12, 2)

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/lockstep-ml/lockstep/internal/testing/alloctest"
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/graph"
 )
 
@@ -15,6 +16,7 @@ func restartingSpec(s Spec) Spec { return localSpec(s, "optimizer_state", "resta
 // A checkpoint, a move of lanes and a discarded round change no bit and no statistic, although the state
 // leaves out what restarts.
 func TestRestartingRoundsSurviveFailures(t *testing.T) {
+	tier.Compute(t)
 	for name, n := range networks() {
 		if slices.ContainsFunc(mustPlan(t, n.spec, n.in).g.Nets, func(n graph.Network) bool { return n.Training.EMA > 0 }) {
 			continue // refused

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/graph"
 )
 
@@ -70,6 +71,7 @@ func trainRound(t *testing.T, in Input, ranks []*Trainer, lanes [][]int, steps [
 // The result of a round does not depend on which rank trains which lane, or in what order,
 // however many bits its sums have.
 func TestReplicasDoNotDependOnRanks(t *testing.T) {
+	tier.Compute(t)
 	for name, n := range networks() {
 		if slices.ContainsFunc(mustPlan(t, n.spec, n.in).g.Nets, func(n graph.Network) bool { return n.Training.EMA > 0 }) {
 			continue // refused
@@ -255,6 +257,7 @@ func TestWhatLocalStepsRefuse(t *testing.T) {
 // No optimizer makes a weight jump, in any width, although the gradients within a tensor span more
 // orders of magnitude than its sums can hold.
 func TestRoundsBoundTheUpdates(t *testing.T) {
+	tier.Compute(t)
 	const lr, columns = 0.001, 40
 	in := inputOf(Value{Shape: []int{columns}}, Target{Kind: TargetValue, Shape: []int{8}})
 	spec := classSpec(2, layers(l("dense", "units", 8)))

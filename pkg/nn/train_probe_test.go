@@ -6,6 +6,8 @@ import (
 	"math"
 	"slices"
 	"testing"
+
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 )
 
 // probe commits the probe of a batch if one is due, so that the next Gradient computes all records.
@@ -43,6 +45,7 @@ func repeatJobs() map[string]checkedNetwork {
 // A job of 100 steps repeats none, or one in 8 bits, which have no range to spare. Its probes compute less than half
 // a step. It sees few batches, so it learns them by heart and its gradients vary widely.
 func TestStepsAreNotRepeated(t *testing.T) {
+	tier.Compute(t)
 	for name, n := range repeatJobs() {
 		for _, c := range []struct{ lanes, bits int }{{1, 32}, {4, 32}, {8, 32}, {8, 16}, {8, 8}} {
 			t.Run(fmt.Sprint(name, c), func(t *testing.T) {

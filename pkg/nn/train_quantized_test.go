@@ -10,12 +10,14 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/base/bitpack"
 	"github.com/lockstep-ml/lockstep/internal/testing/alloctest"
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
 // Quantized sums have the same bits for one rank, for several, in turns and on every
 // instruction set, in every network. A step allocates nothing.
 func TestRanksDoNotMatterToQuantizedSums(t *testing.T) {
+	tier.Compute(t)
 	slowest := newEngineOf(t, tensor.Config{ISA: tensor.ISAs()[0], Threads: 2})
 	all := networks()
 	words := all["gpt"]
@@ -93,6 +95,7 @@ func leastSquares(b *Batch, inputs, outputs int) []float64 {
 // error √(V/6) is 0.27 σ, or 0.32 σ while the unit alternates between two powers of two, and it widens the block
 // by 5 %. Together that is 0.45. 8 bits have a sixteenth of it. 16 bits are limited by quant.Limit and the margin of the exponent.
 func TestErrorOfQuantizedSums(t *testing.T) {
+	tier.Compute(t)
 	const inputs, outputs, draws = 64, 32, 64
 	in := inputOf(Value{Shape: []int{inputs}}, Target{Kind: TargetValue, Shape: []int{outputs}})
 	for bits, most := range map[int]float64{4: 0.45, 8: 0.03, 16: 0.0005} {

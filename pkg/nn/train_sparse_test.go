@@ -10,6 +10,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/base/bitpack"
 	"github.com/lockstep-ml/lockstep/internal/testing/alloctest"
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/graph"
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/layer"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
@@ -62,6 +63,7 @@ func trainOnRanks(t *testing.T, plan *Plan, batch func(step int) *Batch, rows in
 // Under a dense optimizer, a sparse gradient gives the state of a dense one, on any number of ranks
 // and threads. Quantized gradients are bit-identical until their blocks are rounded.
 func TestSparseGradientsChangeNoBit(t *testing.T) {
+	tier.Compute(t)
 	for _, c := range []struct {
 		dim, bits int
 		optimizer Node

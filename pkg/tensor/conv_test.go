@@ -5,6 +5,8 @@ import (
 	"math"
 	"math/rand/v2"
 	"testing"
+
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 )
 
 // TestTapForm shows which form the cost rule chooses on AVX-512, and that other
@@ -56,6 +58,7 @@ func TestStrips(t *testing.T) {
 // nothing make a sum -0. Two lines of 7 are one tile, two of 20 share one, those of 45
 // have some that touch no end.
 func TestTapsInPadding(t *testing.T) {
+	tier.Compute(t)
 	inf := float32(math.Inf(1))
 	for _, width := range []int{7, 20, 45} {
 		for line := range 5 {

@@ -49,6 +49,7 @@ func drawLimits(r *rand.Rand) (l limits) {
 // Both changes must lead to another path for some operation, or there is none on one side of
 // the limit.
 func TestLimits(t *testing.T) {
+	tier.Compute(t)
 	s := newSweeper(t)
 	for field, name := range limitNames {
 		t.Run(name, func(t *testing.T) {

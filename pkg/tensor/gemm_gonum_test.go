@@ -8,12 +8,14 @@ import (
 	"gonum.org/v1/gonum/blas/blas64"
 
 	"github.com/lockstep-ml/lockstep/internal/base/philox"
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 )
 
 // Products are those of another library in float64, up to the error of a chain of
 // k roundings: k·u/(1-k·u) times the sum of the absolute products (Higham 2002,
 // lemma 3.1), with u = 2^-24.
 func TestProductsAreThoseOfGonum(t *testing.T) {
+	tier.Compute(t)
 	const u = 0x1p-24
 	for _, e := range engines(t, 2) {
 		for _, g := range []Gemm{{M: 1, N: 33, K: 70}, {M: 33, N: 10, K: 512}, {M: 64, N: 65, K: 130}, {M: 200, N: 130, K: 1100}} {

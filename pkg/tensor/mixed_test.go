@@ -47,6 +47,7 @@ func TestMixedBitsArePinned(t *testing.T) {
 
 // TestMixedIsNearFloat64 bounds the RMS error of the three products, on data that is hard to quantize.
 func TestMixedIsNearFloat64(t *testing.T) {
+	tier.Compute(t)
 	const rows, out, in = 200, 256, 384
 	e := int8Engine(t, "", nil, 2)
 	for name, change := range tier.EveryKey(3, hardToQuantize()) {

@@ -33,6 +33,7 @@ func strange(r *rand.Rand) float32 {
 // TestKernelsAgree runs every element by element kernel with every length and
 // offset on each instruction set, with guards round outputs, and compares bits.
 func TestKernelsAgree(t *testing.T) {
+	tier.Compute(t)
 	all := available()
 	for name := range opList(all[0]) {
 		t.Run(name, func(t *testing.T) {

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/lockstep-ml/lockstep/internal/base/cost"
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
 	"github.com/lockstep-ml/lockstep/pkg/pretrained"
@@ -74,6 +75,7 @@ func digits(t *testing.T, set ...string) *prepare.Job {
 }
 
 func TestStepsAreTimed(t *testing.T) {
+	tier.Compute(t)
 	for name, set := range map[string][]string{
 		"a sample of the data": nil,
 		"all data":             {"data.train.take=500"},

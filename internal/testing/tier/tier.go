@@ -83,6 +83,15 @@ func Race() bool {
 	return ok && slices.Contains(info.Settings, debug.BuildSetting{Key: "-race", Value: "true"})
 }
 
+// Compute marks a long computation whose concurrent code other tests cover. The race detector makes it ten
+// times as slow, and runs it only in the last tier.
+func Compute(t testing.TB) {
+	t.Helper()
+	if Race() {
+		From(t, All)
+	}
+}
+
 // Missing ends a test that lacks a program, a library or a privilege. It skips the test, but fails it
 // with LOCKSTEP_TEST_PEERS=required, which .ci/run sets.
 func Missing(t testing.TB, format string, args ...any) {

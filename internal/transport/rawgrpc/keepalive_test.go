@@ -54,10 +54,14 @@ type bufferedPipe struct {
 
 func newMailbox(t *testing.T, conn net.Conn) *bufferedPipe {
 	m := &bufferedPipe{conn, make(chan []byte, 100)}
-	t.Cleanup(func() { close(m.written) })
 	go func() {
-		for b := range m.written {
-			_, _ = m.Conn.Write(b)
+		for {
+			select {
+			case b := <-m.written:
+				_, _ = m.Conn.Write(b)
+			case <-t.Context().Done():
+				return
+			}
 		}
 	}()
 	return m
