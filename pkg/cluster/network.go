@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"slices"
@@ -10,6 +11,8 @@ import (
 // How a running job avoids slow links.
 
 const (
+	// probeBytes is the size of the transfers in Network.Probes, as package worker sends them.
+	probeBytes = 256 << 10
 	// slowLink is how many times longer probes must take to a worker than between the others
 	// before the job is tried without it.
 	slowLink = 4
@@ -61,8 +64,9 @@ func (p *planner) avoid(j *Job) (trying bool) {
 	if now == nil {
 		return false
 	}
-	if waiting/steps < now.longest(now.ranks())*minProbeTime.Seconds()/slowLink {
-		return false // steps wait for less time than a probe takes: the links are not to blame
+	fraction := min(cmp.Or(j.Cost.Bytes, probeBytes)/probeBytes, 1) // of a probe that a step sends
+	if waiting/steps < fraction*now.longest(now.ranks())*minProbeTime.Seconds()/slowLink {
+		return false // steps wait for far less time than their bytes take in a probe: the links are not to blame
 	}
 	order := ringOrder(members)
 	best := linksOf(order)
