@@ -12,6 +12,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/cli/runscmd"
 	"github.com/lockstep-ml/lockstep/internal/app/display"
 	"github.com/lockstep-ml/lockstep/internal/app/jobfile"
+	"github.com/lockstep-ml/lockstep/internal/app/outfile"
 	"github.com/lockstep-ml/lockstep/internal/app/runner"
 	"github.com/lockstep-ml/lockstep/internal/app/training"
 	"github.com/lockstep-ml/lockstep/pkg/job"
@@ -46,6 +47,9 @@ Run it again with --workers 1 or --workers 3: the hash is the same.`,
 			t.File.Path = filepath.Join(dir, "job.yaml")
 			if t.Out == "" {
 				t.Out = filepath.Join(os.TempDir(), "lockstep-demo", "digits.safetensors")
+				if outfile.Check(t.Out) != nil { // the folder is another user's
+					t.Out = dir + ".safetensors"
+				}
 			}
 			fmt.Fprintf(cmd.ErrOrStderr(), "training a network that reads handwritten digits, with %s and %s; Ctrl-C stops everything\n",
 				display.Plural(t.On.Local.Coordinators, "coordinator"), display.Plural(t.On.Local.Workers, "worker"))
