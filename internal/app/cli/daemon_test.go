@@ -2,6 +2,7 @@ package cli
 
 import (
 	"os"
+	"path/filepath"
 	"testing"
 
 	"github.com/lockstep-ml/lockstep/internal/app/training"
@@ -13,14 +14,17 @@ func TestMain(m *testing.M) {
 	if child.Is() || len(os.Args) > 1 && (os.Args[1] == "coordinator" || os.Args[1] == "worker") {
 		os.Exit(Program{}.Main())
 	}
-	if err := os.Setenv("LOCKSTEP_DATA_CACHE", ""); err != nil { // keeps tests out of the user's cache
+	dir, err := os.MkdirTemp("", "lockstep-cli-")
+	if err != nil {
 		panic(err)
 	}
-	if err := os.Setenv("LOCKSTEP_CHECKPOINT_DIR", training.NoCheckpoints); err != nil {
-		panic(err)
+	defer os.RemoveAll(dir)
+	// These keep tests out of the user's caches and runs, and away from the cluster that they have joined.
+	for name, value := range map[string]string{"LOCKSTEP_DATA_CACHE": "", "LOCKSTEP_CHECKPOINT_DIR": training.NoCheckpoints, "LOCKSTEP_HOME": os.DevNull,
+		"LOCKSTEP_RUNS": filepath.Join(dir, "runs"), "LOCKSTEP_IMAGE_CACHE": filepath.Join(dir, "images")} {
+		if err := os.Setenv(name, value); err != nil {
+			panic(err)
+		}
 	}
-	if err := os.Setenv("LOCKSTEP_HOME", os.DevNull); err != nil { // and away from the cluster that they have joined
-		panic(err)
-	}
-	os.Exit(m.Run())
+	m.Run()
 }
