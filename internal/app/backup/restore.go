@@ -43,7 +43,7 @@ func Restore(ctx context.Context, c *client.Client, out io.Writer, path string) 
 		saved, err = indexOf(state)
 	}
 	if err != nil {
-		return usererr.Usage(fmt.Errorf("%s is cut short, damaged or not a backup (%w): use another copy; if it has models, `zip -FF %[1]s --out NEW.zip` saves the intact ones", path, err))
+		return usererr.Usage(fmt.Errorf("%s is cut short, damaged or not a backup (%w): use another copy, or see docs/operations.md#backup", path, err))
 	}
 	jobs, refused := c.Restore(ctx, state)
 	switch {
