@@ -15,6 +15,8 @@ import (
 const (
 	// minAloneSpeedup is the speed-up for which a job takes one worker instead of others.
 	minAloneSpeedup = 1.04
+	// steadySteps is the age of a generation from which measurements count. Its first step has probes and verification.
+	steadySteps = 5
 	// minAlone is the time for which a job then stays alone. The cause may have been brief, so the time grows to linkTTL only if that recurs.
 	minAlone = 2 * time.Minute
 )
@@ -66,7 +68,10 @@ func (p *planner) orAlone(j *Job, chosen, others []Worker) []Worker {
 // speed-up. That is 0 if there is none, or if they share a machine.
 func (p *planner) fasterAlone(j *Job) (best Worker, speedup float64) {
 	members := p.measured(j)
-	if together(members) == len(members) || slices.ContainsFunc(members, func(w Worker) bool { return w.Network.Steps <= 0 }) {
+	early := func(w Worker) bool {
+		return w.Network.Steps <= 0 || p.since(j.GenerationAt) < steadySteps*w.Network.Time/time.Duration(w.Network.Steps)
+	}
+	if together(members) == len(members) || slices.ContainsFunc(members, early) {
 		return best, 0
 	}
 	// With texts, slow members compute fewer lanes than they were given, and would seem fast.
