@@ -69,7 +69,7 @@ func TestDataAreSent(t *testing.T) {
 // Sent data survive the loss of the leader and of a worker: a worker that joins later gets them
 // from the other machines, and the model has the bits of an undisturbed training.
 func TestSentDataSurviveLosses(t *testing.T) {
-	tier.From(t, tier.CI)
+	tier.From(t, tier.All)
 	dir := laptop(t)
 	job, calm, model := filepath.Join(dir, "job.yaml"), filepath.Join(dir, "calm.safetensors"), filepath.Join(dir, "m.safetensors")
 	set := []string{"--set", "epochs=50", "--set", "workers.min=2"}
