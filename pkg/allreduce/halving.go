@@ -30,11 +30,14 @@ func folds(rank, size int) []fold {
 	return all
 }
 
-// Halving returns how many bytes a rank sends in each round of a sum of n numbers by halving. It
-// returns nil if such a sum always goes round the ring.
+// Halving returns how many bytes a rank sends in each round of a sum of n numbers by halving, or by
+// doubling if they take at most 8 KiB. It returns nil if such a sum always goes round the ring.
 func Halving(rank, size, n int) []int {
 	if size < minHalvingRanks || n < 1 || n > maxHalvingLen || rank < 0 || rank >= size {
 		return nil
+	}
+	if n <= maxDoublingLen {
+		return doubling(size, n)
 	}
 	var sent []int
 	for _, f := range folds(rank, size) {
@@ -51,8 +54,11 @@ func Halving(rank, size, n int) []int {
 // maxHalvingLen is the longest vector that is summed by halving: a run of chunks is one message.
 const maxHalvingLen = MaxSegmentBytes / 4
 
-// halve is SumInt32 by halving.
+// halve is SumInt32 by halving, or by doubling if v is short enough.
 func (s *route) halve(ctx context.Context, r *Ring, v []int32) error {
+	if len(v) <= maxDoublingLen {
+		return s.double(ctx, r, v)
+	}
 	for i, f := range s.folds {
 		if err := s.exchange(ctx, r, v, i, f); err != nil {
 			return err

@@ -89,7 +89,7 @@ func choose(ctx context.Context, r *Ring, byLength map[int]*trial, n int, sum fu
 		byLength[n] = t
 	}
 	if t.sums == trials && !t.over {
-		if err := t.decide(ctx, r); err != nil {
+		if err := t.decide(ctx, r, n); err != nil {
 			return err
 		}
 	}
@@ -127,15 +127,16 @@ func (a *alternative) by(ctx context.Context, r *Ring, v []int32, algorithm int)
 	return r.broken
 }
 
-// decide adds up the times of all ranks, so that all come to the same result.
-func (t *trial) decide(ctx context.Context, r *Ring) error {
+// decide adds up the times of all ranks, so that all come to the same result for vectors of n numbers.
+// The times of the shortest vectors are mostly waiting for the last rank, so for those the ring must win clearly.
+func (t *trial) decide(ctx context.Context, r *Ring, n int) error {
 	times := make([]int32, len(t.best))
 	for i, d := range t.best {
 		times[i] = int32(min(d.Microseconds(), int64(math.MaxInt32/r.size)))
 	}
 	err := sum(ctx, r, times, Int32)
 	t.over, t.algorithm = true, byRing
-	if times[byAlternative] < times[byRing]-times[byRing]/20 {
+	if times[byAlternative] < times[byRing]-times[byRing]/20 || n <= maxDoublingLen && times[byAlternative]/2 < times[byRing] {
 		t.algorithm = byAlternative
 	}
 	return err

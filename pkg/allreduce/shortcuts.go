@@ -9,6 +9,8 @@ import (
 type route struct {
 	links []Link // at the distances 1, 2, 4 …
 	folds []fold
+
+	remainder []int32 // see leap
 }
 
 // minHalvingRanks is the smallest ring in which halving takes fewer rounds.

@@ -42,12 +42,12 @@ func sumKnown(t *testing.T, r *allreduce.Ring, n int) error {
 	return nil
 }
 
-// TestHalving: vectors shorter and longer than the ranks, for powers of two and other sizes.
+// TestHalving: vectors that are doubled and vectors that are halved, for powers of two and other sizes.
 func TestHalving(t *testing.T) {
-	for _, size := range []int{4, 5, 7, 8} {
+	for _, size := range []int{4, 5, 6, 7, 8, 11} {
 		conns, rs := far(t, size)
 		err := errors.Join(all(rs, func(r *allreduce.Ring) error {
-			for _, n := range []int{1, 3, size, 1001} {
+			for _, n := range []int{1, 3, size, 1001, 2048, 2049, 3001} {
 				if err := sumKnown(t, r, n); err != nil { // connects the shortcuts
 					return err
 				}
@@ -99,18 +99,22 @@ func TestChoiceOfTheWay(t *testing.T) {
 
 // TestLossWhileHalving: whichever rank vanishes, the sums of all others end at once with an
 // error that names a neighbour.
-func TestLossWhileHalving(t *testing.T) {
+func TestLossWhileHalving(t *testing.T) { testLossOnShortcuts(t, 2100) }
+
+func TestLossWhileDoubling(t *testing.T) { testLossOnShortcuts(t, 10) }
+
+func testLossOnShortcuts(t *testing.T, n int) {
 	const size = 5
 	for victim := range size {
 		conns, rs := far(t, size)
 		errs := all(rs, func(r *allreduce.Ring) error {
-			if err := errors.Join(sumKnown(t, r, 10), r.UseAlternative(10)); err != nil {
+			if err := errors.Join(sumKnown(t, r, n), r.UseAlternative(n)); err != nil {
 				return err
 			}
 			if r.Rank() == victim {
 				return conns[victim].Close()
 			}
-			err := sumKnown(t, r, 10)
+			err := sumKnown(t, r, n)
 			return errors.Join(err, conns[r.Rank()].Close())
 		})
 		for rank, err := range errs {
