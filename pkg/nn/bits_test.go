@@ -71,6 +71,9 @@ func digests(t *testing.T, isa string) string {
 		n.spec = localSpec(n.spec, "optimizer_state", "restart")
 		all[name+" restart int4"] = n
 	}
+	summed := all["normalised"]
+	summed.spec.Lanes = 8 // of which six are empty
+	all["normalised 8 lanes"] = summed
 	for name, network := range map[string]func(bool) (Spec, Input){"dense": mixedNetwork, "conv": mixedConvNetwork} {
 		spec, in := network(true)
 		all["precision mixed "+name] = checkedNetwork{spec, in}

@@ -5,6 +5,7 @@ import (
 	"math"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -126,8 +127,8 @@ func fillGolden(tr *Trainer) {
 
 func (g *golden) batch(step int) *Batch {
 	b := &Batch{Step: step, Lanes: []int{0}, Rows: []int{0, g.Batch}, Inputs: []Column{{}}, Targets: []Column{{}}}
-	if g.Lanes == 2 {
-		b.Lanes, b.Rows = []int{0, 1}, []int{0, (g.Batch + 1) / 2, g.Batch}
+	for lane := 1; lane < g.Lanes; lane++ {
+		b.Lanes, b.Rows = append(b.Lanes, lane), slices.Insert(b.Rows, lane, (lane*g.Batch+g.Lanes-1)/g.Lanes)
 	}
 	if g.Chain {
 		g.chain(b, noise(2*step, g.Batch*(g.Input[0]+1)))
@@ -251,6 +252,10 @@ func TestGolden(t *testing.T) {
 				t.Log(g.layout)
 				g.compare(t, true)
 				g.compare(t, false)
+			}
+			if name := filepath.Base(file); name == "batch_norm.json" || name == "resnet20.json" {
+				g.Lanes = 5 // their statistics are summed in fixed point
+				g.compare(t, true)
 			}
 		})
 	}

@@ -114,10 +114,7 @@ func TestStatisticsOfEachPass(t *testing.T) {
 		if n.Kind != "batch_norm" {
 			continue
 		}
-		mean := func(nth int) float32 {
-			words, _ := tr.stats.LayerWords(&n, nth)
-			return math.Float32frombits(uint32(words[0]))
-		}
+		mean := func(nth int) float64 { return tr.stats.LayerPooled(&n, nth)[0] }
 		if n.Net == 0 {
 			continue
 		}

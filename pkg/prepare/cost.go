@@ -18,7 +18,8 @@ func (j *Job) Cost() cost.Job {
 		Lanes: j.Spec.Lanes, Steps: steps + j.RefitSteps(steps), LocalSteps: min(j.Plan.LocalSteps(), j.StepsPerEpoch()),
 		Forward: float64(records*net.Forward) + cached, Cached: cached,
 		Backward: float64(records*net.Backward) + float64(float64(j.Spec.Lanes)*net.PerLane),
-		Update:   net.Update, Kernels: net.Kernels, Bytes: net.Bytes, Packed: net.Packed, Exchanges: net.Exchanges, StateBytes: net.StateBytes,
+		Update:   net.Update, Kernels: net.Kernels, Bytes: net.Bytes, Packed: net.Packed, StateBytes: net.StateBytes,
+		Exchanges: net.Exchanges, ExchangeBytes: net.ExchangeBytes,
 		Memory: cost.NewMemory(j.Spec.Lanes, func(lanes int) float64 { return j.MinMemory(lanes) + j.ThreadMemory(1) }, j.ThreadMemory(2)-j.ThreadMemory(1)),
 	}
 	if all := net.Cached + net.Forward + net.Backward; all > 0 && c.Forward+c.Backward > 0 {

@@ -66,6 +66,8 @@ type Job struct {
 	Packed float64 `json:"packed,omitempty"`
 	// Exchanges is the number of short all-reduces that a step waits for besides, as for batch_norm.
 	Exchanges int `json:"exchanges,omitempty"`
+	// ExchangeBytes is the size of their vectors together.
+	ExchangeBytes float64 `json:"exchange_bytes,omitempty"`
 	// StateBytes is the size of the trainable state: what a joining worker copies, and a checkpoint holds.
 	StateBytes float64 `json:"state_bytes"`
 

@@ -17,6 +17,7 @@ type Network struct {
 	Update                    float64
 	Kernels, Exchanges        int
 	Bytes, Packed, StateBytes float64
+	ExchangeBytes             float64
 }
 
 // The operations that the parts of a network count as. They are fitted to timed steps of the examples and of

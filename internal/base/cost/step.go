@@ -146,7 +146,7 @@ func (j Job) wait(n int, link Link, backward float64) float64 {
 		}
 		whole = max(whole-backward, link.allReduce(n, min(j.Bytes, bucketBytes)))
 	}
-	return whole + float64(float64(j.Exchanges)*link.allReduce(n, 0))
+	return whole + j.exchanges(n, link)
 }
 
 // allReduce returns the seconds in which n workers sum a vector.

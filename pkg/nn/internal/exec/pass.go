@@ -50,12 +50,13 @@ func (p *Pass) Enter(i int, unsaved layer.Saved) {
 	v.Tokens, v.Offsets = p.Batch.Inputs[first.Feature].I32, first.Offsets(p.Batch, e.Mem.Room.Offsets)
 	v.Training, v.Words, v.Stride = p.Train && n.Factor > 0, e.Mem.words, 0
 	v.Mixed = v.Training && n.Mixed && !e.Step.Calibrating // which serves predictions in float32
-	if v.Training && n.Words > 0 {
+	if v.Training && n.Words+layer.Pooled(&n.Fitted) > 0 {
 		nth := p.Nth
 		if e.Step.Calibrating {
 			nth += p.Net.Plan().Runs()
 		}
 		v.Words, v.Stride = e.Back.stats.LayerWords(n, nth)
+		v.Pooled = e.Back.stats.LayerPooled(n, nth)
 	}
 	if v.Back = p.back; p.back {
 		p.enterBackward()

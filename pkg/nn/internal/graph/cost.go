@@ -39,6 +39,7 @@ func (p costModel) total() cost.Network {
 		}
 		if layer.Exchanges(&n.Fitted) > 0 && n.Factor > 0 {
 			c.Exchanges += 2
+			c.ExchangeBytes += float64(2 * 4 * layer.ExchangedWords(&n.Fitted, p.Spec.Lanes))
 		}
 	}
 	p.addParameterCost(&c)

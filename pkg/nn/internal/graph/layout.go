@@ -21,6 +21,10 @@ type layout struct {
 	Layer   []int // index of each node's first word
 	Ranked  int   // index of the first ranked record
 	Words   int
+
+	// The pooled statistics of layers belong to no lane, and are not exchanged with the words.
+	Pooled     []int // index of each node's first
+	PooledSize int
 }
 
 // rankingSlot is the place of the samples of a roc_auc in the words of a lane.
@@ -45,9 +49,10 @@ func (p compiler) newLayout() layout {
 	}
 	l.Words = 2*l.Totals + len(p.Params)
 	for _, n := range p.Nodes {
-		l.Layer = append(l.Layer, l.Words)
+		l.Layer, l.Pooled = append(l.Layer, l.Words), append(l.Pooled, l.PooledSize)
 		if n.Factor > 0 { // a frozen layer commits nothing
-			l.Words += n.Words * p.Nets[n.Net].Runs() * p.parameterSets()
+			passes := p.Nets[n.Net].Runs() * p.parameterSets()
+			l.Words, l.PooledSize = l.Words+passes*n.Words, l.PooledSize+passes*layer.Pooled(&n.Fitted)
 		}
 	}
 	l.Ranked = l.Words

@@ -13,11 +13,8 @@ import (
 //
 //	x, y, dx, dy  (B, C, plane)      weight, bias, running_…  (C)
 //
-// The statistics cover the whole batch, on all workers. Every lane computes its own; the
-// ranks exchange them, forward and backward, and each merges them in the order of the
-// lanes. So the result does not depend on who computes which lane. An exchange costs one
-// small sum over the ring. With perLane the statistics are those of the lane's records,
-// and nothing is exchanged.
+// The statistics cover the whole batch, on all workers: see batchnorm_batch.go. With perLane they
+// are those of the lane's records, and nothing is exchanged within the step.
 //
 // The running statistics, used outside training, follow those of the whole batch either way.
 type batchNorm struct {
@@ -68,10 +65,12 @@ func fitBatchNorm(s *Site) Fitted {
 		Buffers:   []Buffer{{Name: "running_mean", Shape: c}, {Name: "running_var", Shape: c, Value: 1}},
 		KeepLanes: []int{l.channels, l.channels, 1}, // mean, variance, elements behind them
 		Work:      4 * l.channels,
-		Words:     l.words(),
 	}
-	if !l.perLane {
-		f.shared = l.words()
+	if l.perLane {
+		f.Words = l.words()
+	} else {
+		f.KeepLanes = append(f.KeepLanes, 2*l.channels) // see terms
+		f.shared, f.summed, f.pooled = l.words(), 2*l.channels, l.words()
 	}
 	return f
 }
@@ -144,29 +143,6 @@ func (l batchNorm) describe(words []int32, mean, variance []float32, records int
 		words[c], words[l.channels+c] = int32(math.Float32bits(mean[c])), int32(math.Float32bits(v))
 	}
 	words[2*l.channels] = int32(records * l.plane)
-}
-
-// forwardBatch normalizes by the statistics of the whole batch, which it keeps in place
-// of those of the first lane. It begins with the last lane, which is the one in the cache.
-func (l batchNorm) forwardBatch(p *Pass) {
-	shared := p.sharedWords()
-	for i := p.LaneCount() - 1; i >= 0; i-- {
-		if from, to := p.Lane(i); from < to {
-			mean, variance := p.KeepLane(0, i), p.KeepLane(1, i)
-			p.Engine().ChannelMoments(mean, variance, l.rows(p.X(0), from, to), l.shape(to-from))
-			l.describe(shared.local(p, i), mean, variance, to-from)
-			copy(p.Words(i), shared.local(p, i))
-		}
-	}
-	p.v.Exchange(shared.words)
-	n := l.norm(p, 0, 0, p.Rows())
-	var count float64
-	for c := range n.Mean {
-		mean, variance, elements := poolMoments(shared, l.channels, c)
-		n.Mean[c], n.Variance[c], count = float32(mean), float32(variance), elements
-	}
-	p.KeepLane(2, 0)[0] = float32(count)
-	p.Engine().ChannelNormApply(p.Y(), n)
 }
 
 // poolMoments returns the mean and variance of channel c over all lanes, and the number
@@ -250,43 +226,6 @@ func (l batchNorm) backwardLanes(p *Pass) {
 	}
 }
 
-// backwardBatch adds up the parameter gradients of all lanes, because the gradient with
-// respect to x depends on them.
-func (l batchNorm) backwardBatch(p *Pass) {
-	shared := p.sharedWords()
-	dw, db := l.work(p, 0), l.work(p, 1)
-	for i := p.LaneCount() - 1; i >= 0; i-- { // the last lane is in the cache
-		from, to := p.Lane(i)
-		if from == to {
-			continue
-		}
-		n := l.norm(p, i, from, to)
-		n.Mean, n.Variance = p.KeepLane(0, 0), p.KeepLane(1, 0)
-		p.Engine().ChannelNormSums(dw, db, l.rows(p.DY(), from, to), l.rows(p.Y(), from, to), n)
-		p.Engine().AddLane(p.Grad(0), i, dw)
-		p.Engine().AddLane(p.Grad(1), i, db)
-		l.describe(shared.local(p, i), dw, db, to-from)
-	}
-	if p.DX(0) == nil {
-		return
-	}
-	p.v.Exchange(shared.words) // postponed work may overwrite dw and db
-	for c := range dw {
-		dw[c], db[c] = float32(laneSum(shared, c)), float32(laneSum(shared, l.channels+c))
-	}
-	n := l.norm(p, 0, 0, p.Rows())
-	n.N = int(p.KeepLane(2, 0)[0])
-	p.Engine().ChannelNormInput(p.DX(0), dw, db, p.DY(), p.Y(), n)
-}
-
-// laneSum adds up word i of all lanes.
-func laneSum(s sharedWords, i int) (sum float64) {
-	for lane := range s.Lanes() {
-		sum += Word32(s.Words(lane)[i])
-	}
-	return sum
-}
-
 // backwardApplied computes the gradient when the statistics are fixed.
 func (l batchNorm) backwardApplied(p *Pass) {
 	l.act.backwardInPlace(p, p.DY())
@@ -310,7 +249,7 @@ func (l batchNorm) backwardApplied(p *Pass) {
 func (l batchNorm) Commit(c *CommitPass) {
 	mean, variance, momentum := c.Buffer(0), c.Buffer(1), c.momentum(l.momentum)
 	for ch := range mean {
-		m, v, count := poolMoments(c, l.channels, ch)
+		m, v, count := l.committed(c, ch)
 		if count == 0 {
 			return
 		}
@@ -318,6 +257,14 @@ func (l batchNorm) Commit(c *CommitPass) {
 		mean[ch] += float32(momentum * (m - float64(mean[ch])))
 		variance[ch] += float32(momentum * (v - float64(variance[ch])))
 	}
+}
+
+// committed returns the mean and variance of a channel in the batch of a step, and the number of elements.
+func (l batchNorm) committed(c *CommitPass, channel int) (mean, variance, count float64) {
+	if l.perLane {
+		return poolMoments(c, l.channels, channel)
+	}
+	return c.v.Pooled[channel], c.v.Pooled[l.channels+channel], c.v.Pooled[2*l.channels]
 }
 
 // rows returns records from to to, exclusive, of x, or nil if x is nil.

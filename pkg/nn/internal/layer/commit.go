@@ -8,7 +8,8 @@ type CommitView struct {
 	Records []int   // per lane
 	Words   []int32 // as in view
 	Stride  int
-	Size    int // of the layer's words
+	Size    int       // of the layer's words
+	Pooled  []float64 // as in view
 	Buffers [][]float32
 	Own     []int // the layer's indices of buffers
 	// MaxMomentum limits the weight of this step in running statistics; 0 does not.

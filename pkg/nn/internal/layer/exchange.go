@@ -1,5 +1,16 @@
 package layer
 
+// Exchanges returns the largest number of words per lane that ranks exchange while they go through a layer.
+func Exchanges(f *Fitted) int { return f.shared }
+
+// ExchangedWords returns the usual length of one such exchange.
+func ExchangedWords(f *Fitted, lanes int) int {
+	return min(fixedSumWords(f.summed, lanes), lanes*f.shared)
+}
+
+// Pooled returns the length of View.Pooled.
+func Pooled(f *Fitted) int { return f.pooled }
+
 // sharedWords holds a layer's words for every lane of a step, on all ranks.
 type sharedWords struct {
 	words []int32

@@ -42,9 +42,11 @@ type Fitted struct {
 	// Words is the number of words that the layer has in the stats of every lane:
 	// Pass.Words. A layer with words is a Committer.
 	Words int
-	// shared is the number of words per lane that ranks exchange while they go through
-	// the layer: Pass.sharedWords.
-	shared int
+	// shared is the number of words per lane that ranks may gather while they go through
+	// the layer: Pass.sharedWords. They first try to add up summed numbers: Pass.fixedSums.
+	shared, summed int
+	// pooled is the number of results that all ranks compute alike from those exchanges, and keep for Commit.
+	pooled int
 	// Loss means that the layer adds to the loss: Pass.AddLoss.
 	Loss bool
 	// Random means that in training the output depends on more than the record, for
@@ -198,9 +200,6 @@ func (s *Site) pair(name string) (h, w int) {
 		return 1, 1
 	}
 }
-
-// Exchanges returns the number of words per lane that ranks exchange while they go through a layer.
-func Exchanges(f *Fitted) int { return f.shared }
 
 // ReadsBF16 reports whether the layer of a parameter can read it as bfloat16.
 func ReadsBF16(p Param) bool { return p.bf16 }

@@ -32,8 +32,9 @@ type View struct {
 	Packed          []*tensor.Packed
 	Grads           []tensor.Grad
 
-	Words  []int32 // those of the layer in lane 0, and what follows
-	Stride int     // from one lane's words to the next
+	Words  []int32   // those of the layer in lane 0, and what follows
+	Stride int       // from one lane's words to the next
+	Pooled []float64 // see Fitted.pooled; only in training
 
 	Past  int       // positions before the first, which are in the cache
 	Cache []float32 // nil without a KVCache

@@ -31,7 +31,9 @@ func (c *Committer) Run(maxMomentum float64) {
 		if l, ok := n.Layer.(layer.Committer); ok && n.Factor > 0 {
 			v.Size, v.Own, v.MaxMomentum = n.Words, n.BufferIndices, maxMomentum
 			for nth := range p.Nets[n.Net].Runs() {
-				v.Words, v.Stride = c.stats.LayerWords(n, c.set*p.Nets[n.Net].Runs()+nth)
+				pass := c.set*p.Nets[n.Net].Runs() + nth
+				v.Words, v.Stride = c.stats.LayerWords(n, pass)
+				v.Pooled = c.stats.LayerPooled(n, pass)
 				l.Commit(c.pass)
 			}
 		}

@@ -6,6 +6,7 @@ import (
 	"math"
 
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/graph"
+	"github.com/lockstep-ml/lockstep/pkg/nn/internal/layer"
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/record"
 )
 
@@ -14,13 +15,15 @@ import (
 type Stats struct {
 	graph.Accumulator
 	Words       []int32     // (V, Layout.Words)
+	pooled      []float64   // see LayerPooled
 	Brief       *briefStats // nil if ranks exchange the words in full
 	Epoch, Step int
 }
 
 // NewStats allocates the words of all lanes.
 func NewStats(p *graph.Plan) *Stats {
-	return &Stats{Accumulator: graph.NewAccumulator(p), Words: make([]int32, p.Spec.Lanes*p.Layout.Words), Brief: newBriefStats(p)}
+	return &Stats{Accumulator: graph.NewAccumulator(p), Words: make([]int32, p.Spec.Lanes*p.Layout.Words),
+		pooled: make([]float64, p.Layout.PooledSize), Brief: newBriefStats(p)}
 }
 
 // Begin starts the step of a batch.
@@ -29,6 +32,7 @@ func (s *Stats) Begin(b *record.Batch) {
 	s.Clear()
 	s.Count(b)
 	clear(s.Words)
+	clear(s.pooled)
 }
 
 // LaneWords returns the words of a lane.
@@ -40,6 +44,13 @@ func (s *Stats) LaneWords(lane int) []int32 {
 // that follow them, and the distance to those of the next lane.
 func (s *Stats) LayerWords(n *graph.Node, nth int) (words []int32, stride int) {
 	return s.Words[s.Plan.Layout.Layer[n.Number]+nth*n.Words:], s.Plan.Layout.Words
+}
+
+// LayerPooled returns the statistics of the whole batch that node n has in pass nth of its network. Every
+// rank computes them within the step.
+func (s *Stats) LayerPooled(n *graph.Node, nth int) []float64 {
+	size := layer.Pooled(&n.Fitted)
+	return s.pooled[s.Plan.Layout.Pooled[n.Number]+nth*size:][:size]
 }
 
 // Write fills in the words of the local lanes.

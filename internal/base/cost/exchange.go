@@ -1,0 +1,34 @@
+package cost
+
+import "math/bits"
+
+const (
+	// maxDoublingBytes is the size of the longest vector that is reduced by recursive doubling.
+	maxDoublingBytes = 8 << 10
+	// minDoublingWorkers is the smallest ring that has the links for it.
+	minDoublingWorkers = 4
+)
+
+// exchanges returns the seconds that n workers wait for the short all-reduces of a step, which are taken to be of one size.
+func (j Job) exchanges(n int, link Link) float64 {
+	if j.Exchanges == 0 {
+		return 0
+	}
+	bytes := j.ExchangeBytes / float64(j.Exchanges)
+	each := link.allReduce(n, bytes)
+	if n >= minDoublingWorkers && bytes <= maxDoublingBytes {
+		each = min(each, link.doubling(n, bytes))
+	}
+	return float64(float64(j.Exchanges) * each)
+}
+
+// doubling returns the seconds in which n workers sum a vector by recursive doubling. Every round moves
+// the whole vector, and some move two unless n is a power of two.
+func (l Link) doubling(n int, bytes float64) float64 {
+	rounds, rate := bits.Len(uint(n-1)), float64(maxRingRate)
+	if l.BitsPerSecond > 0 {
+		rate = min(rate, l.BitsPerSecond/8)
+	}
+	vectors := rounds + max(bits.OnesCount(uint(n))-2, 0)
+	return float64(vectors)*bytes/rate + float64(float64(rounds)*(l.Latency.Seconds()+messageSeconds))
+}
