@@ -16,6 +16,7 @@ func TestSchedules(t *testing.T) {
 		{makeNode("step", "every", 2.0, "gamma", 0.5), 40, map[int]float64{0: 1, 19: 1, 20: 0.5, 40: 0.25}},
 		{makeNode("exponential", "gamma", 0.9), 40, map[int]float64{9: 1, 10: 0.9, 30: 0.729}},
 		{makeNode("cosine"), 40, map[int]float64{0: 1, 10: (1 + math.Sqrt2/2) / 2, 20: 0.5, 40: 0}},
+		{makeNode("cosine", "hold", 0.5, "warmup", 10), 50, map[int]float64{0: 0.1, 10: 1, 30: 1, 40: 0.5, 50: 0}},
 		{makeNode("cosine", "end", 0.1, "warmup", 10), 50, map[int]float64{0: 0.1, 10: 1, 30: 0.55, 50: 0.1}},
 	} {
 		spec := classSpec(1, layers(l("dense", "units", 2)))

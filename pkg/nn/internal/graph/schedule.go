@@ -77,11 +77,13 @@ func exponentialKind() scheduleKind {
 func cosineKind() scheduleKind {
 	return scheduleKind{
 		Entry: scheduleEntry("cosine", "the rate falls along half a cosine until the last update",
-			schema.Number("end", 0, "factor at the end").AtLeast(0).AtMost(1)),
+			schema.Number("end", 0, "factor at the end").AtLeast(0).AtMost(1),
+			schema.Number("hold", 0, "fraction of the updates after the warm-up for which the rate first stays the same").AtLeast(0).Under(1)),
 		fit: func(a schema.Args, _ int) schedule {
-			end := a.Float("end")
+			end, hold := a.Float("end"), a.Float("hold")
 			return scheduleFunc(func(t, total int) float64 {
-				return between(1, end, min(float64(t)/float64(max(total, 1)), 1))
+				done := float64(t) / float64(max(total, 1))
+				return between(1, end, min(max(done-hold, 0)/(1-hold), 1))
 			})
 		},
 	}
