@@ -169,6 +169,8 @@ func TextTraining(p job.Pretrained, train *shard.Manifest, o draft.Objective) dr
 	switch width := p.Network.Width; {
 	case p.Mode == pretrained.LoRA:
 		t.LR = 3e-4
+	case width <= 128 && p.Mode == pretrained.Full && p.Output == pretrained.Head:
+		t.LR, t.HeadLR = 5e-4, 5e-3
 	case width <= 512:
 		t.LR = 1e-4
 	case width <= 768:
