@@ -26,7 +26,9 @@ type result struct {
 	Loss     float64 `json:"loss"`
 	Accuracy float64 `json:"accuracy,omitempty"`
 	SHA256   string  `json:"weights_sha256"`
-	Commit   string  `json:"commit"`
+	// Seconds is the elapsed time of the training, which shows the size of the job; the machine may have been busy.
+	Seconds int    `json:"seconds"`
+	Commit  string `json:"commit"`
 }
 
 // results are those in a file of JSON lines.
@@ -85,6 +87,7 @@ func (r *results) train(ctx context.Context, program string, threads int, j *pre
 		return err
 	}
 	fmt.Fprintln(os.Stderr, time.Now().Format(time.TimeOnly), about)
+	start := time.Now()
 	out, err := output(exec.CommandContext(ctx, program, "train", file, "--data-root", j.Root, "--workers", "1", "--threads", fmt.Sprint(threads),
 		"--set", "workers.verify=0", "--runs", "none", "--json", "--out", filepath.Join(dir, "model.safetensors")))
 	var trained struct {
@@ -97,7 +100,8 @@ func (r *results) train(ctx context.Context, program string, threads int, j *pre
 	if err != nil {
 		return err
 	}
-	return r.add(result{Job: key, About: about, Loss: trained.Loss, Accuracy: trained.Metrics.Accuracy, SHA256: trained.SHA256, Commit: table.Revision()})
+	return r.add(result{Job: key, About: about, Loss: trained.Loss, Accuracy: trained.Metrics.Accuracy, SHA256: trained.SHA256,
+		Seconds: int(time.Since(start).Seconds()), Commit: table.Revision()})
 }
 
 func (r *results) add(one result) error {

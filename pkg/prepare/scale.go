@@ -65,7 +65,7 @@ func (p *planner) settings(v variant) (d *draft.Draft, ok bool) {
 		d.Replace("workers.max", v.lanes)
 	}
 	growth := max(float64(batch)/float64(base.GlobalBatch), 1)
-	steps, ok := p.setLength(d, batch, p.stretch(growth, v.gradients))
+	steps, ok := p.setLength(d, batch, p.stretch(growth))
 	if growth > 1 {
 		p.setOptimizer(d, growth, steps)
 	}

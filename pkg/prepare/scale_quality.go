@@ -8,41 +8,63 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/pretrained"
 )
 
-// What a variant needs to reach the quality of the one-machine job. bench/results/quality.md has the evidence:
-// train its rows again after a change. No plan has local steps, because they missed that quality.
+// What a variant needs to reach the quality of the one-machine job. bench/results/scaling.md has the evidence:
+// train its rows again after a change. No plan has local steps, because they missed that quality, or gradients
+// of 4 bits, in which the small gradients of a parameter underflow.
 const (
 	// A job of S steps needs at least √S times one of these at any batch.
-	criticalScratch, criticalFineTuning = 9, 2
+	criticalScratch, criticalSGD, criticalAdam, criticalFineTuning = 9, 7, 4, 2
+	// Adam's betas and the held part of a cosine schedule, for a batch that has grown. criticalAdam needs them.
+	scaledBeta1, scaledBeta2, scaledHold = 0.8, 0.95, 0.6
 	// freeStretch is the stretch up to which a job loses too little to need more records.
 	freeStretch = 1.05
 	// maxGrowth bounds the factor of the batch.
 	maxGrowth = 64
-	// maxScaledRateGrowth is maxRateGrowth for the plan, which also lengthens the warm-up.
-	maxScaledRateGrowth = 8
 	// minScaledWarmup times the root of the batch's factor is the least fraction of the steps that the warm-up takes.
 	minScaledWarmup = 0.025
 	// normRecords is the number of records in a lane that suffice for the statistics of batch_norm.
 	normRecords = 32
-	// int4Variance is the factor by which gradients of 4 bits raise the variance of a step.
-	int4Variance = 1.12
 )
 
 // stretch is size.stretch for a variant whose batch has grown by a factor. Steps and records trade against each
 // other as in McCandlish et al. (2018): steps = fewest + (those of the small batch - fewest) / growth. The critical
 // batch, at which the records double, grows with the root of the job's length, as in Zhang et al. (2024).
-func (p *planner) stretch(growth float64, gradients string) float64 {
+func (p *planner) stretch(growth float64) float64 {
 	steps, _ := p.base.Length()
 	critical := float64(criticalScratch)
-	if p.fineTunes() {
+	switch {
+	case p.fineTunes():
 		critical = criticalFineTuning
+	case p.suitsLargeBatches():
+		critical = criticalAdam
+	case p.base.Spec.Net.Optimizer.Kind == "sgd":
+		critical = criticalSGD
 	}
 	if !p.open("lr") { // without a higher rate, fewer steps learn less
 		critical *= 4
 	}
-	if gradients == "int4" {
-		growth = float64(growth * int4Variance)
-	}
 	return 1 + float64((growth-1)*min(critical/math.Sqrt(float64(steps)), 1))
+}
+
+// maxRateGrowth returns the factor of the batch up to which the learning rate follows it. A held rate is higher
+// on average, and a job from scratch is often tuned to nearly the highest rate that is stable.
+func (p *planner) maxRateGrowth() float64 {
+	if p.suitsLargeBatches() && !p.fineTunes() {
+		return 4
+	}
+	return 8
+}
+
+// suitsLargeBatches reports whether the job has Adam with a cosine schedule, and lets the plan give them lower
+// betas and a held rate. Values that the job names stay, so they must be as good.
+func (p *planner) suitsLargeBatches() bool {
+	optimizer, schedule := p.base.Spec.Net.Optimizer, p.base.Spec.Net.Schedule
+	atMost := func(beta string, limit float64) bool {
+		return optimizer.Fields[beta] == nil || number("optimizer", optimizer, beta) <= limit
+	}
+	return (optimizer.Kind == "adam" || optimizer.Kind == "adamw") && schedule.Kind == "cosine" && p.open("lr") && p.open("warmup") &&
+		atMost("beta1", scaledBeta1) && atMost("beta2", scaledBeta2) &&
+		(schedule.Fields["hold"] == nil || number("schedule", schedule, "hold") >= scaledHold)
 }
 
 // fineTunes reports whether the job changes a pretrained model.

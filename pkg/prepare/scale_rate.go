@@ -11,11 +11,15 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// setOptimizer raises the learning rate for a batch that has grown. A moving average keeps its fraction of the steps.
+// setOptimizer raises the learning rate for a batch that has grown, and shortens Adam's running means. A moving
+// average of the parameters keeps its fraction of the steps.
 func (p *planner) setOptimizer(d *draft.Draft, growth float64, steps int) {
 	optimizer, changed := d.Net.Optimizer, object{}
 	if p.open("lr") {
-		changed["lr"] = draft.ScaleRate(learningRate(optimizer), draft.RateFactor(optimizer.Kind, min(growth, maxScaledRateGrowth)))
+		changed["lr"] = draft.ScaleRate(learningRate(optimizer), draft.RateFactor(optimizer.Kind, min(growth, p.maxRateGrowth())))
+	}
+	if p.suitsLargeBatches() {
+		changed["beta1"], changed["beta2"] = cmp.Or(optimizer.Fields["beta1"], any(scaledBeta1)), cmp.Or(optimizer.Fields["beta2"], any(scaledBeta2))
 	}
 	if ema, _ := optimizer.Fields["ema"].(float64); ema > 0 {
 		old, _ := p.base.Length()
@@ -46,6 +50,9 @@ func (p *planner) setSchedule(d *draft.Draft, growth float64, batch, steps int) 
 	case schedule.Kind != "one_cycle": // which rises by itself
 		fraction := max(warmup/float64(old), minScaledWarmup*math.Sqrt(growth))
 		changed["warmup"] = int(min(fraction, draft.MaxWarmup) * float64(steps))
+	}
+	if growth > 1 && p.suitsLargeBatches() {
+		changed["hold"] = cmp.Or(schedule.Fields["hold"], any(scaledHold))
 	}
 	replaceFields(d, "schedule", schedule, changed)
 	return ok

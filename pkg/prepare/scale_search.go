@@ -19,8 +19,6 @@ const (
 	minScaling = 0.1
 	// minGain is the factor by which a variant must beat a simpler one.
 	minGain = 1.03
-	// int4Gain is the further factor for gradients of 4 bits, whose quality is less certain.
-	int4Gain = 1.1
 	// muchSooner is the speed-up that is worth telling the user of, if the job takes minSuggestedSeconds.
 	muchSooner, minSuggestedSeconds = 1.5, 60
 	// A variant must still run on one machine: in 1.1 times the memory of the one-machine job, or in smallMemory bytes.
@@ -48,11 +46,7 @@ type choice struct {
 // beats reports whether c is better than a simpler choice, or than none.
 func (c choice) beats(simpler choice) bool {
 	score := func(c choice) float64 {
-		seconds := c.seconds * detmath.Exp(float64(minScaling*detmath.Log(float64(c.machines))))
-		if c.gradients == "int4" {
-			return seconds * int4Gain
-		}
-		return seconds
+		return c.seconds * detmath.Exp(float64(minScaling*detmath.Log(float64(c.machines))))
 	}
 	return simpler.job == nil || minGain*score(c) < score(simpler)
 }
@@ -121,7 +115,7 @@ func (p *planner) lanes(machines int) []int {
 
 // bestWidth returns the best choice with the machines and lanes of a variant. It has no job if there is none.
 func (p *planner) bestWidth(v variant) (best choice) {
-	widths := []string{"", "int8", "int4"}
+	widths := []string{"", "int8"}
 	if base := p.base.Spec; base.Has("gradients") || !base.Exact {
 		widths = widths[:1]
 	}

@@ -90,8 +90,8 @@ func TestScaleKeepsWhatTheJobNames(t *testing.T) {
 		}
 	}
 	slow := []string{eight, adjustAll, "scale.network=100Mbit"}
-	if s := resolveScaled(t, root, decodeScaled(t, tunedLayers, slow...)).Spec; s.Net.GradientBits == 0 {
-		t.Errorf("no quantized gradients on a slow link:\n%s", s.Canonical())
+	if s := resolveScaled(t, root, decodeScaled(t, tunedLayers, slow...)).Spec; s.Net.GradientBits != 8 {
+		t.Errorf("no gradients of 8 bits on a slow link:\n%s", s.Canonical())
 	}
 	for _, set := range []string{"gradients=int32", "arithmetic=fast"} {
 		if s := resolveScaled(t, root, decodeScaled(t, tunedLayers, append(slow, set)...)).Spec; s.Net.GradientBits != 0 {
@@ -175,5 +175,39 @@ func TestScaleWarnsOfWorkersMax(t *testing.T) {
 	j := resolveScaled(t, scaleRoot(t), decodeScaled(t, tunedLayers, eight, adjustAll, "workers.max=2"))
 	if notes := strings.Join(j.Notes(), "\n"); j.Spec.Scale.Planned != 8 || !strings.Contains(notes, "is 2, but the plan is for 8 machines") {
 		t.Errorf("%d machines:\n%s", j.Spec.Scale.Planned, notes)
+	}
+}
+
+// Lower betas and a held rate save epochs, unless the job names values that rule them out.
+func TestScaleTunesAdamForLargeBatches(t *testing.T) {
+	root := scaleRoot(t)
+	plan := func(set ...string) (tuning [3]float64, epochs float64) {
+		j := resolveScaled(t, root, decodeScaled(t, tunedLayers, append([]string{"epochs=20", "optimizer={adamw: {lr: 0.001}}"}, set...)...))
+		p := newPlanner(j, job.Scale{Adjust: job.AdjustableSettings()})
+		planned, ok := p.fit(variant{machines: 8, lanes: 8, growth: 8})
+		if !ok {
+			t.Fatalf("%v: no variant", set)
+		}
+		net := planned.Spec.Net
+		steps, _ := planned.Length()
+		return [3]float64{number("optimizer", net.Optimizer, "beta1"), number("optimizer", net.Optimizer, "beta2"), number("schedule", net.Schedule, "hold")},
+			float64(steps) / float64(planned.StepsPerEpoch())
+	}
+	tuning, fewest := plan()
+	if tuning != [3]float64{0.8, 0.95, 0.6} {
+		t.Errorf("betas and hold are %v", tuning)
+	}
+	for set, want := range map[string]struct {
+		tuning [3]float64
+		longer bool
+	}{
+		"optimizer.adamw.beta2=0.9":   {[3]float64{0.8, 0.9, 0.6}, false},
+		"schedule.cosine.hold=0.7":    {[3]float64{0.8, 0.95, 0.7}, false},
+		"optimizer.adamw.beta2=0.999": {[3]float64{0.9, 0.999, 0}, true},
+		"schedule.cosine.hold=0":      {[3]float64{0.9, 0.999, 0}, true},
+	} {
+		if tuning, epochs := plan(set); tuning != want.tuning || (epochs > fewest) != want.longer {
+			t.Errorf("%s: betas and hold are %v, for %g instead of %g epochs", set, tuning, epochs, fewest)
+		}
 	}
 }
