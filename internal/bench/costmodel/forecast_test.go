@@ -33,8 +33,9 @@ func TestOneSum(t *testing.T) {
 		want    time.Duration
 	}{
 		"round the ring":  {costmodel.Network{Workers: 3, Latency: 10 * ms}, 4, 4 * 10 * ms},
-		"by halving":      {costmodel.Network{Latency: 10 * ms}, 4, 4 * 10 * ms},
-		"delay":           {costmodel.Network{Message: ms, Latency: ms}, 4, 4 * 2 * ms},
+		"by halving":      {costmodel.Network{Latency: 10 * ms}, 4096, 4 * 10 * ms},
+		"by doubling":     {costmodel.Network{Latency: 10 * ms}, 4, 2 * 10 * ms},
+		"delay":           {costmodel.Network{Message: ms, Latency: ms}, 4096, 4 * 2 * ms},
 		"rate":            {costmodel.Network{BytesPerSecond: 1.5 * (1 << 20)}, numbers, time.Second},
 		"handling":        {costmodel.Network{Handling: 1 / 1.5 / (1 << 20)}, numbers, time.Second},
 		"a worker alone":  {costmodel.Network{Workers: 1, Latency: time.Hour}, numbers, 0},
@@ -51,7 +52,7 @@ func TestOneSum(t *testing.T) {
 
 // TestOverlap: what the ring does while the worker computes takes no time.
 func TestOverlap(t *testing.T) {
-	net := costmodel.Network{Latency: 10 * ms} // 40 ms for a short sum
+	net := costmodel.Network{Latency: 20 * ms} // 40 ms for a short sum
 	bucket := costmodel.Operation{After: 100 * ms, Numbers: 8}
 	asked := bucket
 	asked.Wait = true
