@@ -1,6 +1,7 @@
 package coordinator
 
 import (
+	"cmp"
 	"maps"
 	"math"
 	"slices"
@@ -47,7 +48,7 @@ func (l *leader) sendOrders() {
 			continue
 		}
 		s.interruptLocked(want, byKey)
-		s.orderLocked(want, byKey)
+		l.orderLocked(s, want, byKey)
 		l.deleteLocked(s, byKey, deleted)
 	}
 	for _, j := range jobs {
@@ -126,7 +127,7 @@ func (s *session) interruptLocked(want place, jobs map[string]*cluster.Job) {
 }
 
 // orderLocked assigns or invites the worker to the job of its place, and releases it from other jobs.
-func (s *session) orderLocked(want place, jobs map[string]*cluster.Job) {
+func (l *leader) orderLocked(s *session, want place, jobs map[string]*cluster.Job) {
 	for _, key := range slices.Sorted(maps.Keys(s.assigned)) {
 		j := jobs[key]
 		if j != nil && (j == want.job || want.job == nil && s.keepsLocked(j)) || len(s.out) > queueLength/2 {
@@ -145,11 +146,26 @@ func (s *session) orderLocked(want place, jobs map[string]*cluster.Job) {
 	}
 	a := toAssignment(j)
 	if s.assigned[j.Key] = j.Generation; want.invited {
-		s.invited, a.Invited, a.Restore = j.Key, true, false
+		s.invited, a.Invited, a.Restore, a.Newcomers = j.Key, true, false, l.newcomersLocked(j, s.hello.WorkerId)
 	} else {
 		s.invited, s.ready = "", ""
 	}
 	s.sendLocked(&pb.ConnectResponse{Message: &pb.ConnectResponse_Assignment{Assignment: a}})
+}
+
+// newcomersLocked returns the connected workers that j has invited, in the order of their invitations, up to one of them.
+func (l *leader) newcomersLocked(j *cluster.Job, last string) (all []*pb.Member) {
+	for _, i := range slices.SortedFunc(slices.Values(j.Invited), func(a, b cluster.Invitation) int {
+		return cmp.Or(a.At.Compare(b.At), cmp.Compare(a.Worker, b.Worker))
+	}) {
+		if s := l.sessions[i.Worker]; s != nil && s.connected && !s.leaving {
+			all = append(all, &pb.Member{WorkerId: i.Worker, Address: s.hello.Address, Origin: s.reach.origin()})
+		}
+		if i.Worker == last {
+			break
+		}
+	}
+	return all
 }
 
 // keepsLocked reports whether an idle worker stays with j. A waiting job may need the state that the worker

@@ -104,7 +104,7 @@ func ExtraSeconds(j *prepare.Job, c cost.Job, e Estimate) float64 {
 	weights := max(j.Plan.Memory(0, 0)-c.StateBytes, 0) // the gradient stands for the trained ones; frozen ones may have 16 bits
 	weights += float64(j.Plan.Int8Weights())            // and have them in the files
 	seconds := startSeconds + float64(float64(epochs)*epochSeconds) + float64(steps*e.StepSeconds) + weights/modelRate + c.StateBytes/stateRate
-	if e.LinkGbit > 0 {
+	if e.LinkGbit > 0 { // once for any number of workers, which pass the weights on
 		seconds += 8 * (weights + c.StateBytes) / (1e9 * e.LinkGbit)
 	}
 	return seconds

@@ -27,8 +27,9 @@
 // A file is verified and synced before it gets its name, and verified again whenever it is read: a large
 // one against the CRC-32C of the bytes that had the right SHA-256.
 // A damaged file is dropped, and is then fetched like any missing one. A transfer that breaks off continues
-// where it was, also after a restart. Each receiver asks for files in an order of its own, so
-// that workers soon have different ones and fetch them from each other.
+// where it was, also after a restart. The workers of a job pass large files on while they arrive
+// (follow.go). Each asks for the other files in an order of its own, so that workers soon have different ones and
+// fetch them from each other.
 //
 // Knowing a hash is not enough to use a file: a user must have sent it once (Server.Sender, Store.NotSentBy).
 //

@@ -56,28 +56,35 @@ func (s *Store) FetchList(ctx context.Context, id string, from []Source, timeout
 	return s.list(id)
 }
 
-// FetchPart is Fetch for the files at or below some paths, which may be relative to the root. It
-// returns the id of their list.
-func (s *Store) FetchPart(ctx context.Context, id string, paths []string, from []Source, timeout time.Duration) (string, error) {
+// FetchPart is Fetch for the files at or below some paths, which may be relative to the root, or without paths
+// for all. It returns the id of their list. Large files come from upstream: the machines before this one in a
+// chain that fetches them, the nearest first.
+func (s *Store) FetchPart(ctx context.Context, id string, paths []string, upstream, from []Source, timeout time.Duration) (string, error) {
 	l, err := s.FetchList(ctx, id, from, timeout)
 	if err != nil {
 		return "", err
 	}
 	l.Files = slices.DeleteFunc(l.Files, func(e Entry) bool {
-		return !slices.ContainsFunc(paths, func(p string) bool {
+		return len(paths) > 0 && !slices.ContainsFunc(paths, func(p string) bool {
 			return strings.HasPrefix(e.Path+"/", strings.TrimSuffix(pathscope.UploadPath(l.Root, p), "/")+"/")
 		})
 	})
-	if err := s.fetchOf(ctx, id, l.files(), from, timeout); err != nil {
-		return "", err
-	}
 	defer s.Hold(l.files()...)()
+	f := &fetcher{store: s, upstream: upstream, from: from, timeout: timeout}
+	if err := f.chained(ctx, l.files()); err != nil {
+		return "", inList(id, err)
+	}
 	return s.putList(ctx, l)
 }
 
 // fetchOf gets files of the list with this id.
 func (s *Store) fetchOf(ctx context.Context, id string, files []File, from []Source, timeout time.Duration) error {
-	switch err := (&fetcher{store: s, from: from, timeout: timeout}).all(ctx, files); {
+	return inList(id, (&fetcher{store: s, from: from, timeout: timeout}).all(ctx, files))
+}
+
+// inList adds the id of a list to an error about its files.
+func inList(id string, err error) error {
+	switch {
 	case err == nil:
 		return nil
 	case IsID(id):
@@ -99,19 +106,25 @@ func (s *Store) FetchFiles(ctx context.Context, files []File, from []Source) err
 
 // fetcher gets files from several machines in turn.
 type fetcher struct {
-	store   *Store
-	from    []Source
-	timeout time.Duration
-	last    error // the newest error of a machine
+	store    *Store
+	upstream []Source // see FetchPart
+	from     []Source
+	timeout  time.Duration
+	last     error // the newest error of a machine
 }
 
-// all gets those of some files that are missing, a batch from each machine in turn.
+// all gets those of some files that are missing.
 func (f *fetcher) all(ctx context.Context, files []File) error {
 	missing, err := f.store.expect(ctx, files)
 	if err != nil {
 		return err
 	}
 	defer f.store.release(files)
+	return f.inTurn(ctx, missing)
+}
+
+// inTurn gets files that the store expects, a batch from each machine in turn.
+func (f *fetcher) inTurn(ctx context.Context, missing []File) (err error) {
 	rand.Shuffle(len(missing), func(i, j int) { missing[i], missing[j] = missing[j], missing[i] })
 	worked := time.Now()
 	for len(missing) > 0 {
@@ -189,15 +202,23 @@ func resend(err error) error {
 
 // fetch asks the machine for files, and lets use read its chunks.
 func (s Source) fetch(ctx context.Context, files []*pb.FilePart, use func(next func() (*pb.FileChunk, error)) error) error {
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
 	timeout := idleTimeout
 	for _, f := range files { // the sender verifies what it skips
 		timeout += ReadTime(f.GetHave())
 	}
-	quiet := time.AfterFunc(timeout, func() { cancel(fmt.Errorf("received nothing for %s", timeout)) })
+	return s.request(ctx, &pb.FetchRequest{Files: files}, timeout, use)
+}
+
+// errIdle ends a transfer that stands still.
+var errIdle = errors.New("received nothing")
+
+// request lets use read the chunks that answer a request. Each may take the duration timeout.
+func (s Source) request(ctx context.Context, r *pb.FetchRequest, timeout time.Duration, use func(next func() (*pb.FileChunk, error)) error) error {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	quiet := time.AfterFunc(timeout, func() { cancel(fmt.Errorf("%w for %s", errIdle, timeout)) })
 	defer quiet.Stop()
-	stream, err := pb.NewFilesClient(s.Conn).Fetch(ctx, &pb.FetchRequest{Files: files})
+	stream, err := pb.NewFilesClient(s.Conn).Fetch(ctx, r)
 	if err != nil {
 		return cause(ctx, err)
 	}

@@ -191,10 +191,16 @@ func (s *Store) writeFor(ctx context.Context, user string, f File, c *pb.FileChu
 	return s.prove(proofKey{user, f}, c.GetOffset(), c.GetData())
 }
 
-// Fetch sends the requested files that are here. It leaves a damaged one incomplete.
+// Fetch sends the requested files that are here, or with Follow also those that arrive. It leaves a damaged one incomplete.
 func (s *Server) Fetch(r *pb.FetchRequest, stream pb.Files_FetchServer) error {
 	link := slowlink.NewMeter()
 	for _, p := range r.GetFiles() {
+		if r.GetFollow() {
+			if err := s.Store.forward(p, stream); err != nil {
+				return toStatus(err)
+			}
+			continue
+		}
 		file, err := s.Store.Read(FileOf(p))
 		if err == nil {
 			err = errors.Join(sendFile(file, FileOf(p), p, link, stream.Send), file.Close())

@@ -70,6 +70,7 @@ type Store struct {
 	hash      func(ctx context.Context, path string, read func(n int)) (sum string, size int64, err error)
 	proofs    proofs
 	sums      checksums
+	written   signal // a part has changed
 
 	mu sync.Mutex // guards what follows, and which files are whole
 	ledger
@@ -179,6 +180,7 @@ func (s *Store) write(ctx context.Context, f File, offset int64, data []byte) er
 	if offset < 0 || offset > f.Size || int64(len(data)) > f.Size-offset {
 		return fmt.Errorf("%w: %d bytes at offset %d do not fit into a file of %d", ErrInvalid, len(data), offset, f.Size)
 	}
+	defer s.written.fire()
 	defer s.lockFile(f)()
 	if s.HasFile(f) {
 		return nil
@@ -198,6 +200,13 @@ func (s *Store) write(ctx context.Context, f File, offset int64, data []byte) er
 		return err
 	}
 	return s.finish(ctx, f, running)
+}
+
+// restart empties the part of a file.
+func (s *Store) restart(f File) {
+	defer s.written.fire()
+	defer s.lockFile(f)()
+	_ = os.Truncate(s.path("parts", f.SHA256), 0) // write notices if it is gone
 }
 
 // add appends bytes to a part of which have bytes are here.

@@ -6,7 +6,6 @@ import (
 	"encoding/hex"
 	"errors"
 	"io"
-	"os"
 	"sync"
 
 	"github.com/lockstep-ml/lockstep/internal/base/slowlink"
@@ -107,9 +106,7 @@ func (s *Store) Put(ctx context.Context, f File, r io.Reader) error {
 	if missing, err := s.expect(ctx, []File{f}); len(missing) == 0 || err != nil {
 		return err
 	}
-	release := s.lockFile(f)
-	_ = os.Truncate(s.path("parts", f.SHA256), 0) // what a damaged copy has left; write notices if it is gone
-	release()
+	s.restart(f) // a damaged copy may have left bytes
 	defer s.sums.received(f)
 	err := sendFile(r, f, f.Part(), slowlink.NewMeter(), func(c *pb.FileChunk) error { return s.write(ctx, f, c.GetOffset(), c.GetData()) })
 	return errors.Join(err, s.syncNames())

@@ -42,6 +42,7 @@ type site struct {
 	cache   string        // a cache of prepared datasets that all machines read; "" means that workers fetch their shards
 	slice   time.Duration // --time-slice; 0 means the default
 	store   int64         // the first limit of the coordinators' blob stores; 0 is the default
+	upload  []string      // the files that the user sends before submitting; without any, all machines read the job's folder
 	// authority, if not empty, is the folder of the authority. The cluster then uses TLS, and workers need an identity.
 	authority string
 	// equip, if not nil, changes each worker's machine before its first start.

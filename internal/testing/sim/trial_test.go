@@ -88,6 +88,12 @@ func observe(t *testing.T, s site, job *pb.SubmitRequest, poll time.Duration, pl
 		r := &trial{cluster: newCluster(t, log, dir, s), poll: poll}
 		defer r.close()
 		time.Sleep(5 * time.Second) // all workers are there
+		if s.upload != nil {
+			var err error
+			if job.DataRoot, err = r.client.SendData(t.Context(), job.DataRoot, s.upload, nil); err != nil {
+				t.Fatal(err)
+			}
+		}
 		r.began, r.id = time.Now(), r.submit(job)
 		play(r)
 	})

@@ -21,8 +21,9 @@ type adapter struct {
 
 // queue is one direction of an adapter.
 type queue struct {
-	rate float64   // bytes per second; infinite by default
-	free time.Time // when all that is queued has passed
+	rate  float64   // bytes per second; infinite by default
+	free  time.Time // when all that is queued has passed
+	bytes int64     // so far
 }
 
 func (n *Network) adapterLocked(host string) *adapter {
@@ -41,6 +42,20 @@ func (n *Network) Rate(host string, bytes float64) {
 	a.up.rate, a.down.rate = bytes, bytes
 }
 
+// Upload limits only the bytes per second that a machine sends.
+func (n *Network) Upload(host string, bytes float64) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.adapterLocked(host).up.rate = bytes
+}
+
+// Sent returns the bytes that a machine has sent so far.
+func (n *Network) Sent(host string) int64 {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.adapterLocked(host).up.bytes
+}
+
 // transmit queues the first packet of a number of bytes, and returns its size and the time when it has passed
 // both adapters. A connection must not queue another one before then.
 func (l *link) transmit(bytes int) (size int, passed time.Time) {
@@ -50,6 +65,7 @@ func (l *link) transmit(bytes int) (size int, passed time.Time) {
 
 // add queues a packet, and returns when it has passed.
 func (q *queue) add(size int) time.Time {
+	q.bytes += int64(size)
 	now, takes := time.Now(), time.Duration(float64(size)/q.rate*float64(time.Second))
 	if q.free = later(now, q.free).Add(takes); size <= smallPacket {
 		return now.Add(takes)

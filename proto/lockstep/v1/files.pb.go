@@ -294,7 +294,10 @@ func (*SendResponse) Descriptor() ([]byte, []int) {
 type FetchRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The files to send, each from its byte number have on.
-	Files         []*FilePart `protobuf:"bytes,1,rep,name=files,proto3" json:"files,omitempty"`
+	Files []*FilePart `protobuf:"bytes,1,rep,name=files,proto3" json:"files,omitempty"`
+	// Also send files that are still arriving, and wait for their bytes. The receiver must verify them. ABORTED
+	// means that the bytes so far were wrong, and that the file arrives again.
+	Follow        bool `protobuf:"varint,2,opt,name=follow,proto3" json:"follow,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -334,6 +337,13 @@ func (x *FetchRequest) GetFiles() []*FilePart {
 		return x.Files
 	}
 	return nil
+}
+
+func (x *FetchRequest) GetFollow() bool {
+	if x != nil {
+		return x.Follow
+	}
+	return false
 }
 
 // Upload lists the files of a job or a dataset. Their content is sent first, to any coordinator,
@@ -538,9 +548,10 @@ const file_lockstep_v1_files_proto_rawDesc = "" +
 	"\x06output\x18\x02 \x01(\bR\x06output\">\n" +
 	"\x0fMissingResponse\x12+\n" +
 	"\x05files\x18\x01 \x03(\v2\x15.lockstep.v1.FilePartR\x05files\"\x0e\n" +
-	"\fSendResponse\";\n" +
+	"\fSendResponse\"S\n" +
 	"\fFetchRequest\x12+\n" +
-	"\x05files\x18\x01 \x03(\v2\x15.lockstep.v1.FilePartR\x05files\"K\n" +
+	"\x05files\x18\x01 \x03(\v2\x15.lockstep.v1.FilePartR\x05files\x12\x16\n" +
+	"\x06follow\x18\x02 \x01(\bR\x06follow\"K\n" +
 	"\x06Upload\x12-\n" +
 	"\x05files\x18\x01 \x03(\v2\x17.lockstep.v1.UploadFileR\x05files\x12\x12\n" +
 	"\x04root\x18\x02 \x01(\tR\x04root\"l\n" +

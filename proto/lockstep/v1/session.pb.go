@@ -1649,7 +1649,9 @@ type Assignment struct {
 	// no versions, or if a release before 0.5 queued the job.
 	Rules int32 `protobuf:"varint,14,opt,name=rules,proto3" json:"rules,omitempty"`
 	// The coordinators read the base of the model where the worker does, so it is not sent.
-	BaseInPlace   bool `protobuf:"varint,15,opt,name=base_in_place,json=baseInPlace,proto3" json:"base_in_place,omitempty"`
+	BaseInPlace bool `protobuf:"varint,15,opt,name=base_in_place,json=baseInPlace,proto3" json:"base_in_place,omitempty"`
+	// In an invitation: the invited workers up to the receiver, in the order in which they pass the job's files on.
+	Newcomers     []*Member `protobuf:"bytes,16,rep,name=newcomers,proto3" json:"newcomers,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1787,6 +1789,13 @@ func (x *Assignment) GetBaseInPlace() bool {
 		return x.BaseInPlace
 	}
 	return false
+}
+
+func (x *Assignment) GetNewcomers() []*Member {
+	if x != nil {
+		return x.Newcomers
+	}
+	return nil
 }
 
 // Release takes the worker out of a job that has ended, was cancelled or continues without
@@ -2022,7 +2031,7 @@ const file_lockstep_v1_session_proto_rawDesc = "" +
 	"\aWelcome\x12%\n" +
 	"\x0ecoordinator_id\x18\x01 \x01(\tR\rcoordinatorId\x12!\n" +
 	"\fheartbeat_ms\x18\x02 \x01(\x03R\vheartbeatMs\x12\"\n" +
-	"\rworker_ttl_ms\x18\x03 \x01(\x03R\vworkerTtlMs\"\x82\x04\n" +
+	"\rworker_ttl_ms\x18\x03 \x01(\x03R\vworkerTtlMs\"\xb5\x04\n" +
 	"\n" +
 	"Assignment\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x1e\n" +
@@ -2044,7 +2053,8 @@ const file_lockstep_v1_session_proto_rawDesc = "" +
 	"\aorderly\x18\f \x01(\bR\aorderly\x12\x16\n" +
 	"\x06shards\x18\r \x01(\tR\x06shards\x12\x14\n" +
 	"\x05rules\x18\x0e \x01(\x05R\x05rules\x12\"\n" +
-	"\rbase_in_place\x18\x0f \x01(\bR\vbaseInPlace\"\xbd\x01\n" +
+	"\rbase_in_place\x18\x0f \x01(\bR\vbaseInPlace\x121\n" +
+	"\tnewcomers\x18\x10 \x03(\v2\x13.lockstep.v1.MemberR\tnewcomers\"\xbd\x01\n" +
 	"\aRelease\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x1e\n" +
 	"\n" +
@@ -2139,13 +2149,14 @@ var file_lockstep_v1_session_proto_depIdxs = []int32{
 	28, // 31: lockstep.v1.ConnectResponse.revocations:type_name -> lockstep.v1.Revocation
 	29, // 32: lockstep.v1.Assignment.members:type_name -> lockstep.v1.Member
 	30, // 33: lockstep.v1.Assignment.checkpoint:type_name -> lockstep.v1.Checkpoint
-	1,  // 34: lockstep.v1.Sessions.Connect:input_type -> lockstep.v1.ConnectRequest
-	16, // 35: lockstep.v1.Sessions.Connect:output_type -> lockstep.v1.ConnectResponse
-	35, // [35:36] is the sub-list for method output_type
-	34, // [34:35] is the sub-list for method input_type
-	34, // [34:34] is the sub-list for extension type_name
-	34, // [34:34] is the sub-list for extension extendee
-	0,  // [0:34] is the sub-list for field type_name
+	29, // 34: lockstep.v1.Assignment.newcomers:type_name -> lockstep.v1.Member
+	1,  // 35: lockstep.v1.Sessions.Connect:input_type -> lockstep.v1.ConnectRequest
+	16, // 36: lockstep.v1.Sessions.Connect:output_type -> lockstep.v1.ConnectResponse
+	36, // [36:37] is the sub-list for method output_type
+	35, // [35:36] is the sub-list for method input_type
+	35, // [35:35] is the sub-list for extension type_name
+	35, // [35:35] is the sub-list for extension extendee
+	0,  // [0:35] is the sub-list for field type_name
 }
 
 func init() { file_lockstep_v1_session_proto_init() }

@@ -17,16 +17,12 @@ import (
 // FetchTimeout is how long to look for data that no other machine has.
 const FetchTimeout = time.Minute
 
-// OpenUpload gets the upload of an assignment from the coordinators and the other members: the files at or below
+// OpenUpload gets the upload of an assignment from the coordinators and the other workers: the files at or below
 // some paths, or without paths all. The caller must close the tree.
-func (d *Disk) OpenUpload(ctx context.Context, a *pb.Assignment, paths []string) (_ *blobstore.Tree, err error) {
-	machines, id := d.machinesOf(a), a.DataRoot
-	defer machines.close()
-	if len(paths) == 0 {
-		err = d.sent.Fetch(ctx, id, machines.sources(), FetchTimeout)
-	} else {
-		id, err = d.sent.FetchPart(ctx, id, paths, machines.sources(), FetchTimeout)
-	}
+func (d *Disk) OpenUpload(ctx context.Context, a *pb.Assignment, paths []string) (*blobstore.Tree, error) {
+	m := d.machinesOf(a)
+	defer m.close()
+	id, err := d.sent.FetchPart(ctx, a.DataRoot, paths, m.dial(upstream(a, d.conf.ID)), m.sources(0), FetchTimeout)
 	if err != nil {
 		return nil, err
 	}
@@ -82,7 +78,7 @@ type Shards struct {
 func (d *Disk) OpenShards(ctx context.Context, a *pb.Assignment, rebuild func(context.Context) error) *Shards {
 	m := d.machinesOf(a)
 	return &Shards{shardcache.New(ctx, shardcache.Config{
-		List: a.Shards, Store: d.shards, From: m.sources, Online: d.conf.Cluster.Online, Rebuild: rebuild,
+		List: a.Shards, Store: d.shards, From: func() []blobstore.Source { return m.sources(firstPeers) }, Online: d.conf.Cluster.Online, Rebuild: rebuild,
 		Local: []datacache.Dir{datacache.Dir(d.conf.ImageCache), datacache.Dir(d.path("cache"))},
 	}), m, d.shards.Limit()}
 }
@@ -103,8 +99,11 @@ type filesServer struct {
 	shards blobstore.Server
 }
 
-// Fetch sends the requested files that either store has.
+// Fetch sends the requested files that either store has. Only uploads are followed.
 func (s *filesServer) Fetch(r *pb.FetchRequest, stream pb.Files_FetchServer) error {
+	if r.GetFollow() {
+		return s.Server.Fetch(r, stream)
+	}
 	if err := s.shards.Fetch(r, stream); err != nil {
 		return err
 	}

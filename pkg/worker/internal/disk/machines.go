@@ -12,7 +12,7 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// firstPeers is the number of members that are asked for a file before the coordinators.
+// firstPeers is the number of members that are asked for a shard before the coordinators.
 const firstPeers = 3
 
 // machines holds the connections to those who may have the files of a job: its members and the coordinators.
@@ -69,9 +69,9 @@ func (m *machines) hangUp(on func(machineKey) bool) {
 	tunnel.CloseClients(closing)
 }
 
-// sources returns the machines in the order in which to ask them. Unreachable members come after the
-// coordinators, which might have to relay for them.
-func (m *machines) sources() (all []blobstore.Source) {
+// sources returns the machines in the order in which to ask them, with up to first members before the
+// coordinators. Unreachable members come after the coordinators, which might have to relay for them.
+func (m *machines) sources(first int) []blobstore.Source {
 	var coordinators []*pb.Member
 	for _, address := range m.cluster.Coordinators() {
 		coordinators = append(coordinators, &pb.Member{Address: address})
@@ -80,10 +80,21 @@ func (m *machines) sources() (all []blobstore.Source) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	n := 0
-	for n < min(firstPeers, len(m.peers)) && m.peers[n].Origin == "" {
+	for n < min(first, len(m.peers)) && m.peers[n].Origin == "" {
 		n++
 	}
-	for _, p := range slices.Concat(m.peers[:n], coordinators, m.peers[n:]) {
+	return m.dialLocked(slices.Concat(m.peers[:n], coordinators, m.peers[n:]))
+}
+
+// dial returns some machines as sources.
+func (m *machines) dial(some []*pb.Member) []blobstore.Source {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.dialLocked(some)
+}
+
+func (m *machines) dialLocked(some []*pb.Member) (all []blobstore.Source) {
+	for _, p := range some {
 		key := machineKey{p.WorkerId, p.Address}
 		if m.conns[key] == nil {
 			conn, err := m.cluster.Dial(p)

@@ -12,10 +12,12 @@ class DataMissing(_message.Message):
     def __init__(self, paths: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class FetchRequest(_message.Message):
-    __slots__ = ["files"]
+    __slots__ = ["files", "follow"]
     FILES_FIELD_NUMBER: _ClassVar[int]
+    FOLLOW_FIELD_NUMBER: _ClassVar[int]
     files: _containers.RepeatedCompositeFieldContainer[FilePart]
-    def __init__(self, files: _Optional[_Iterable[_Union[FilePart, _Mapping]]] = ...) -> None: ...
+    follow: bool
+    def __init__(self, files: _Optional[_Iterable[_Union[FilePart, _Mapping]]] = ..., follow: bool = ...) -> None: ...
 
 class FileChunk(_message.Message):
     __slots__ = ["data", "offset", "sha256", "size"]
