@@ -164,12 +164,12 @@ func TestChain(t *testing.T) {
 	})
 }
 
-// Each worker adds the time of one chunk, which is a quarter of a second on these links.
+// Each worker adds the time of one chunk, which is about a tenth of a second on these links.
 func TestHeavyChainOfAHundred(t *testing.T) {
 	tier.From(t, tier.All)
 	inChain(t, 100, func(c *chain) {
 		c.start(0)
-		c.ends(0, 2, 1.1)
+		c.ends(0, 1.5, 1.1)
 	})
 }
 

@@ -11,8 +11,8 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// maxForwarded is the largest chunk in a chain, where each machine delays the file by one chunk.
-const maxForwarded = 256 << 10
+// chunkDivisor makes the chunks of a chain smaller than others, because each machine delays the file by one chunk.
+const chunkDivisor = 4
 
 // forward sends a file while it arrives, to a machine that follows this one (follow.go). It waits for a file
 // that has not begun to arrive, and returns ErrDiffers if the file begins again. The bytes come from the disk,
@@ -24,7 +24,7 @@ func (s *Store) forward(p *pb.FilePart, stream pb.Files_FetchServer) error {
 	}
 	for offset, had := max(p.GetHave(), 0), int64(0); offset < f.Size; {
 		written := s.written.next()
-		data, have, err := s.readAt(f, offset, min(link.Chunk(), maxForwarded))
+		data, have, err := s.readAt(f, offset, link.Chunk()/chunkDivisor)
 		switch {
 		case err != nil && (had > 0 || !errors.Is(err, fs.ErrNotExist)):
 			return err
