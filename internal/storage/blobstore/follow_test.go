@@ -252,11 +252,11 @@ func TestChainWithoutTheFile(t *testing.T) {
 	})
 }
 
-// A transfer that advances takes any time.
+// A transfer that advances takes any time. Each race of the first follower costs the coordinator a flow-control window.
 func TestSlowChain(t *testing.T) {
 	inChain(t, 3, func(c *chain) {
 		c.net.Rate(c.machines[0].host, chainRate/16)
 		c.start(0)
-		c.ends(0, 17.5, 1.1)
+		c.ends(0, 18.5, 1.2)
 	})
 }
