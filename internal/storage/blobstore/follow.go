@@ -40,6 +40,8 @@ const (
 	raceEvery = 5 * time.Second
 	// raceTime is how long the next source may send in a race.
 	raceTime = time.Second
+	// A file stands still once stallBytes are overdue. On a slow link, single chunks and races cause shorter pauses.
+	stallBytes = 256 << 10
 )
 
 // errOutrun ends the transfer from a source that has lost a race.
@@ -108,14 +110,19 @@ func (f *fetcher) followFirst(ctx context.Context, file File) error {
 // often, unless the file stands still.
 func (f *fetcher) race(ctx context.Context, file File, rival Source) error {
 	var next time.Time
-	for began := time.Now(); ; {
+	began, moved, first := time.Now(), time.Now(), f.store.arrived(file)
+	for {
 		before := f.store.arrived(file)
 		if err := ctxtime.Sleep(ctx, raceEvery); err != nil {
 			return err
 		}
 		have := f.store.arrived(file)
+		if have != before {
+			moved = time.Now()
+		}
 		ahead := have + 2*(have-before)
-		if have < before || ahead >= file.Size || have > before && time.Now().Before(next) {
+		still := have == before && (have <= first || float64(have-first)*time.Since(moved).Seconds() >= stallBytes*moved.Sub(began).Seconds())
+		if have < before || ahead >= file.Size || !still && time.Now().Before(next) {
 			continue
 		}
 		ends := time.Now().Add(2 * raceTime)
@@ -126,7 +133,7 @@ func (f *fetcher) race(ctx context.Context, file File, rival Source) error {
 		if now := f.store.arrived(file); now >= have && now-have < sent {
 			return errOutrun
 		}
-		if have > before {
+		if !still {
 			next = time.Now().Add(2 * time.Since(began))
 		}
 	}

@@ -257,6 +257,6 @@ func TestSlowChain(t *testing.T) {
 	inChain(t, 3, func(c *chain) {
 		c.net.Rate(c.machines[0].host, chainRate/16)
 		c.start(0)
-		c.ends(0, 18.5, 1.2)
+		c.ends(0, 17.5, 1.1)
 	})
 }
