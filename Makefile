@@ -164,7 +164,7 @@ bench-photos: # measure time and memory of training on 50,000 small and 5,000 la
 	go build -o dist/lockstep ./cmd/lockstep
 	go run ./bench/photos --lockstep dist/lockstep
 
-.PHONY: bench-duration bench-quality bench-quality-real quality-tables
+.PHONY: bench-duration bench-quality bench-scaling quality-tables
 bench-duration: # compare the training time that validate predicts with real jobs; needs huggingface.co and an idle machine
 	go build -o dist/lockstep ./cmd/lockstep
 	go run ./bench/duration -lockstep dist/lockstep $(MACHINE) -out bench/results/duration.md
@@ -173,11 +173,11 @@ bench-quality: # train the plans of the field scale that have no result yet, for
 	go build -o dist/lockstep ./cmd/lockstep
 	go run ./bench/quality -data "$(DATA)" -size $(or $(SIZE),small) train
 
-bench-quality-real: # compare two real workers with the estimates of scale (root; DATA names a folder of datasets)
+bench-scaling: # time those plans on 1 to 16 emulated machines, beside DDP (root; Debian: iproute2, libtcmalloc-minimal4; PYTHON has torch, transformers and peft)
 	go build -o dist/lockstep ./cmd/lockstep
-	go run ./bench/quality $(MACHINE) -data "$(DATA)" real
+	go run ./bench/quality -data "$(DATA)" -python "$${PYTHON:-python3}" time
 
-quality-tables: # write the tables of the time to quality; DATA names a folder of datasets
+quality-tables: # write the tables and the plot of both; DATA names a folder of datasets
 	go run ./bench/quality -data "$(DATA)" report
 
 .PHONY: test-slurm
@@ -201,13 +201,12 @@ bench-recovery: # measure the recovery time after kills, and the same with torch
 	"$${PYTHON:-/usr/bin/python3}" bench/recovery.py 10
 
 .PHONY: bench-large
-bench-large: # compare whole jobs of LENGTH=3m with PyTorch (PYTHON has torch, torchvision, transformers and peft; Debian: libtcmalloc-minimal4; root)
+bench-large: # compare whole jobs of LENGTH=3m with PyTorch (PYTHON has torch, torchvision, transformers and peft; Debian: libtcmalloc-minimal4)
 	go build -o dist/lockstep ./cmd/lockstep
 	rm -f bench/results/large-train.json
 	go run ./bench/large train $(MACHINE) -python "$${PYTHON:-python3}" -length $${LENGTH:-3m} -results bench/results/large-train.json -out bench/results/large-train.md
-	for b in generate scale; do go run ./bench/large $$b $(MACHINE) -python "$${PYTHON:-python3}" -out bench/results/large-$$b.md || exit 1; done
-	go run ./bench/large cores $(MACHINE) -out bench/results/large-cores.md
-bench-large bench-duration bench-quality-real bench-int8-memory bench-int8-accuracy: MACHINE = -machine "$$(sed -n 's/^model name[^:]*: //p' /proc/cpuinfo | head -1)"
+	go run ./bench/large generate $(MACHINE) -python "$${PYTHON:-python3}" -out bench/results/large-generate.md
+bench-large bench-duration bench-int8-memory bench-int8-accuracy: MACHINE = -machine "$$(sed -n 's/^model name[^:]*: //p' /proc/cpuinfo | head -1)"
 
 .PHONY: bench-int8-memory bench-int8-accuracy
 bench-int8-memory: # measure the peak memory and disk use of LoRA in int8; SIZES="1.5b 7b" needs 17 GB of disk, 1.5b alone 4 GB (Linux)

@@ -6,8 +6,6 @@
 //	go run ./bench/large train [NETWORK…]     whole jobs against PyTorch: time, step rate and memory
 //	go run ./bench/large time [NETWORK…]      lockstep alone, to compare builds
 //	go run ./bench/large generate             text generation against transformers
-//	go run ./bench/large scale [NETWORK…]     two workers against one and against DDP; needs root
-//	go run ./bench/large cores [NETWORK…]     an estimate of the speed on many cores
 //	go run ./bench/large profile NETWORK      a CPU profile of some steps
 //	go run ./bench/large int8-memory SIZE…    the peak memory and disk use of LoRA on 1.5b or 7b parameters in int8
 //	go run ./bench/large int8-accuracy        the test loss of LoRA in int8 against float32
@@ -37,10 +35,6 @@ func main() {
 		table.Main("Training speed of builds", compareBuilds)
 	case "generate":
 		table.Main("Text generation against transformers", compareGeneration)
-	case "scale":
-		table.Main("Two workers with the same global batch", compareScaling)
-	case "cores":
-		table.Main("Speed on many cores: an estimate", estimateCores)
 	case "profile":
 		table.Main("Profile", profile)
 	case "int8-memory":
@@ -48,7 +42,7 @@ func main() {
 	case "int8-accuracy":
 		table.Main("Accuracy of int8", compareAccuracy)
 	default:
-		fmt.Fprintln(os.Stderr, "usage: go run ./bench/large train|time|generate|scale|cores|profile|int8-memory|int8-accuracy [FLAGS] [NETWORK…]")
+		fmt.Fprintln(os.Stderr, "usage: go run ./bench/large train|time|generate|profile|int8-memory|int8-accuracy [FLAGS] [NETWORK…]")
 		os.Exit(2)
 	}
 }

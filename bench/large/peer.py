@@ -1,8 +1,7 @@
 """Runs one job of the benchmark in PyTorch, on the files that lockstep gets.
 
 It trains, evaluates after each epoch, writes the model as safetensors, and prints a line of JSON
-with the work that it did and the seconds of each step. With WORLD_SIZE, RANK and MASTER_ADDR in
-the environment, the ranks divide each batch and train with DistributedDataParallel.
+with the work that it did and the seconds of each step.
 """
 
 import argparse
@@ -15,7 +14,6 @@ from typing import Any
 import peer_settings
 import safetensors.torch
 import torch
-from peer_data import RANK, WORLD
 from peer_networks import TASKS, Task
 from torch import Tensor, nn
 
@@ -58,9 +56,6 @@ def train(task: Task, args: argparse.Namespace) -> dict[str, Any]:
     optimizer = optimizer_of(task)
     schedule = torch.optim.lr_scheduler.LambdaLR(optimizer, lambda step: cosine(step, args.steps)) if task.pretrained else None
     autocast = peer_settings.use(args.setting)
-    if WORLD > 1:
-        torch.distributed.init_process_group("gloo")
-        model = nn.parallel.DistributedDataParallel(model, gradient_as_bucket_view=True)
     seconds: list[float] = []
     losses: list[float] = []
     while len(seconds) < args.steps:
@@ -116,7 +111,7 @@ def main() -> None:
             module.compile()
         task.loss = torch.compile(task.loss)
     report = train(task, args)
-    if args.out and RANK == 0:
+    if args.out:
         save(task.model, args.out)
     print(json.dumps(report))
 

@@ -1,7 +1,6 @@
 """Reads the benchmark's data files for PyTorch. As in lockstep, each file is decoded or tokenized once."""
 
 import csv
-import os
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
@@ -11,7 +10,6 @@ import torch
 from torch import Tensor, nn
 
 Batch = tuple[Tensor, ...]  # inputs, and the target last
-RANK, WORLD = int(os.environ.get("RANK", "0")), int(os.environ.get("WORLD_SIZE", "1"))
 
 
 @dataclass
@@ -21,13 +19,13 @@ class Split:
     lengths: Tensor | None = None  # of texts, in tokens
 
     def batches(self, size: int, shuffle: bool) -> Iterator[Batch]:
-        """Yields this rank's part of each batch. Texts are grouped by length, so that they need little padding."""
+        """Yields the batches. Texts are grouped by length, so that they need little padding."""
         order = torch.randperm(self.records, generator=SHUFFLE) if shuffle else torch.arange(self.records)
         if self.lengths is not None:  # like group_by_length of transformers
             order = torch.cat([group[self.lengths[group].argsort()] for group in order.split(50 * size)])
         batches = order.split(size)
         for i in torch.randperm(len(batches), generator=SHUFFLE).tolist():
-            yield self.collate(batches[i][RANK::WORLD] if shuffle else batches[i])
+            yield self.collate(batches[i])
 
 
 @dataclass
@@ -37,7 +35,7 @@ class Data:
     sizes: list[int]  # what the model must know: the number of classes, tokens or ids
 
 
-SHUFFLE = torch.Generator().manual_seed(1)  # its own, so that dropout cannot make the ranks' orders differ
+SHUFFLE = torch.Generator().manual_seed(1)  # its own, so that dropout does not change the order
 
 
 def paths(root: Path, name: str) -> tuple[Path, Path]:

@@ -1,9 +1,9 @@
-// Command quality measures the time to the quality of the one-machine job, for jobs with the field scale.
-// README.md has the method. Run it in the root of the repository:
+// Command quality measures how much sooner a cluster reaches the quality of the one-machine job, for jobs with
+// the field scale. README.md has the method. Run it in the root of the repository:
 //
-//	quality train   trains the plans whose results are not kept yet
-//	quality report  writes the tables from the kept results
-//	quality real    compares two real workers with the estimates; needs root
+//	quality train   trains the plans whose quality is not known yet
+//	quality time    times what has no timing yet on the test bed, beside DistributedDataParallel; needs root
+//	quality report  writes the tables and the plot from those results
 package main
 
 import (
@@ -15,34 +15,67 @@ import (
 	"os"
 	"os/signal"
 	"slices"
+	"strconv"
 	"strings"
+	"syscall"
+	"time"
 )
 
 // options are the flags.
 type options struct {
-	data, program, kept  string
-	machine              string
-	size, jobs, clusters string
-	seeds, threads       int
+	data, program, python string
+	kept, timings         string
+	page, plot            string
+	size, jobs, clusters  string
+	seeds, threads        int
+
+	programs string
+	workers  []int
+	seconds  float64
+	timeout  time.Duration
+	again    bool
+}
+
+func (o *options) addFlags() {
+	flag.StringVar(&o.data, "data", "data", "folder with the folders banking77, fashion-mnist and tinyshakespeare")
+	flag.StringVar(&o.program, "lockstep", "dist/lockstep", "the program")
+	flag.StringVar(&o.kept, "results", "bench/results/quality.jsonl", "file in which the results of trainings are kept")
+	flag.StringVar(&o.timings, "timings", "bench/results/scaling.jsonl", "file in which the timings are kept")
+	flag.StringVar(&o.size, "size", "full", "full, or small for jobs of about one CPU minute; report takes only its times from this size")
+	flag.StringVar(&o.jobs, "jobs", "", "only these jobs, such as gpt,resnet")
+	flag.StringVar(&o.clusters, "clusters", "012", "train: only the plans for these clusters: 0 one machine, 1 eight, 2 sixteen")
+	flag.IntVar(&o.seeds, "seeds", maxSeeds, "train: the number of seeds")
+	flag.IntVar(&o.threads, "threads", 0, "train: threads of the worker (default: all cores)")
+	flag.StringVar(&o.python, "python", "python3", "time: a Python with torch, transformers and peft")
+	flag.StringVar(&o.programs, "programs", "", "time: only lockstep, or only ddp")
+	flag.Float64Var(&o.seconds, "seconds", 10, "time: about the CPU seconds of the steady steps of a cell")
+	flag.DurationVar(&o.timeout, "timeout", 4*time.Minute, "time: a cell fails after this long")
+	flag.BoolVar(&o.again, "again", false, "time: also measure the cells that have a timing")
+	flag.StringVar(&o.page, "page", "bench/results/scaling.md", "report: the file for the tables")
+	flag.StringVar(&o.plot, "plot", "docs/images/scaling.svg", "report: the file for the plot")
+	o.workers = []int{planned, 1, 16, 4, 2}
+	flag.Func("workers", "time: the numbers of workers, in this order (default 8,1,16,4,2)", func(list string) error {
+		o.workers = nil
+		for text := range strings.SplitSeq(list, ",") {
+			n, err := strconv.Atoi(text)
+			if err != nil || n < 1 {
+				return fmt.Errorf("%q is not a number of workers", text)
+			}
+			o.workers = append(o.workers, n)
+		}
+		return nil
+	})
 }
 
 func main() {
 	var o options
-	flag.StringVar(&o.data, "data", "data", "folder with the folders banking77, fashion-mnist and tinyshakespeare")
-	flag.StringVar(&o.program, "lockstep", "dist/lockstep", "the program")
-	flag.StringVar(&o.kept, "results", "bench/results/quality.jsonl", "file in which the results of trainings are kept")
-	flag.StringVar(&o.size, "size", "full", "train: full, or small for jobs of about one CPU minute")
-	flag.StringVar(&o.jobs, "jobs", "", "train: only these jobs, such as gpt,resnet")
-	flag.StringVar(&o.clusters, "clusters", "0123", "train: only these clusters: 0 one machine, 1 and 2 eight and 32 at 1Gbit, 3 eight at 100Mbit")
-	flag.IntVar(&o.seeds, "seeds", maxSeeds, "train: the number of seeds")
-	flag.IntVar(&o.threads, "threads", 0, "train: threads of the worker (default: all cores)")
-	flag.StringVar(&o.machine, "machine", "", "real: the processor, for the heading")
+	o.addFlags()
 	flag.Parse()
-	command, ok := map[string]func(context.Context) error{"train": o.train, "report": o.report, "real": o.real}[flag.Arg(0)]
+	command, ok := map[string]func(context.Context) error{"train": o.train, "time": o.time, "report": o.report}[flag.Arg(0)]
 	if !ok || flag.NArg() != 1 {
-		log.Fatal("usage: quality [flags] train | report | real")
+		log.Fatal("usage: quality [flags] train | time | report")
 	}
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
 	err := command(ctx)
 	if stop(); err != nil {
 		log.Fatal(err)
@@ -51,18 +84,29 @@ func main() {
 
 const maxSeeds = 3
 
+// selected reports whether a list of a flag has a name. An empty list has all.
+func selected(list, name string) bool {
+	return list == "" || slices.Contains(strings.Split(list, ","), name)
+}
+
+func (o options) chosenSize() (size, error) {
+	if i := slices.IndexFunc(sizes(), func(s size) bool { return s.name == o.size }); i >= 0 {
+		return sizes()[i], nil
+	}
+	return size{}, fmt.Errorf("-size %s: expected small or full", o.size)
+}
+
 // train trains one seed of all plans before the next, so that it can be interrupted at any time.
 func (o options) train(ctx context.Context) error {
-	i := slices.IndexFunc(sizes(), func(s size) bool { return s.name == o.size })
-	kept, err := readResults(o.kept)
-	if i < 0 || err != nil {
-		return errors.Join(err, fmt.Errorf("-size %s: expected small or full, and readable results", o.size))
+	s, err := o.chosenSize()
+	kept, other := readResults(o.kept)
+	if err = errors.Join(err, other); err != nil {
+		return err
 	}
-	s := sizes()[i]
 	for seed := 1; seed <= min(o.seeds, maxSeeds); seed++ {
 		for n, c := range clusters() {
 			for _, t := range s.tasks {
-				if !strings.Contains(o.clusters, fmt.Sprint(n)) || o.jobs != "" && !slices.Contains(strings.Split(o.jobs, ","), t.name) {
+				if !strings.Contains(o.clusters, fmt.Sprint(n)) || !selected(o.jobs, t.name) {
 					continue
 				}
 				j, err := t.plan(ctx, o.data, c, s.cores)

@@ -6,8 +6,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log"
 	"os"
 	"slices"
+	"strings"
 
 	"github.com/lockstep-ml/lockstep/bench/table"
 	"github.com/lockstep-ml/lockstep/internal/app/estimate"
@@ -15,49 +17,62 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
 )
 
-const heading = `# Time to quality with the field scale
+const heading = `# More machines: time to quality and throughput
 
-Run at commit %s, with the trainings in [quality.jsonl](quality.jsonl).
+Run at commit %s, with the trainings in [quality.jsonl](quality.jsonl) and the timings in [scaling.jsonl](scaling.jsonl).
 
-**Quality is measured by real training; all times are estimates** of the cost model, for cores of 90 GFLOP/s.
-[The method](../quality/README.md) explains the columns and how to train the rows that are missing.
+The machines have %d cores and links of 1 Gbit/s. **They are emulated on one host, by time dilation**: real workers with TLS run a few steps, each on a
+fraction of a core and on a link that is slower by the same factor. The quality is that of the whole job. See [the method and its limits](../quality/README.md).
+
+Timed at commit %s on %s.
 `
 
-// row is a plan with its estimated time.
+// row is a plan on some workers, measured and estimated.
 type row struct {
-	cluster
-	job *prepare.Job
-	// step is the mean step. Of the seconds of the whole job, fixed are for starting, loading and delivering.
-	step           cost.Step
-	seconds, fixed float64
+	timing
+	plan      string
+	batch     int
+	total     float64 // seconds from submitting to success
+	estimated prediction
+	peer      timing // zero if there is none
+	quality   string
+	seeds     int
 }
 
-func (o options) row(ctx context.Context, t task, c cluster, cores int, set ...string) (row, error) {
-	j, err := t.plan(ctx, o.data, c, cores, set...)
-	if err != nil {
-		return row{}, fmt.Errorf("%s on %s: %w", t.title, c, err)
+// series has the rows of a task: the one-machine job, and then the plans by their workers.
+type series struct {
+	title string
+	cores int
+	rows  []row
+}
+
+// rate returns the records per second of a row, with the serial code.
+func (s series) rate(r row) float64 { return float64(r.batch) / r.step(s.cores) }
+
+// speedup returns the rate of a row over the highest rate of one worker.
+func (s series) speedup(r row) float64 {
+	var one float64
+	for _, other := range s.rows {
+		if other.Workers == 1 {
+			one = max(one, s.rate(other))
+		}
 	}
-	return estimated(j, c, cost.Worker{Speed: coreSpeed, Threads: cores}), nil
+	return s.rate(r) / one
 }
 
-// coreSpeed is the operations per second of a core in the tables.
-const coreSpeed = 90e9
+// sooner returns the time of the one-machine job over that of a row.
+func (s series) sooner(r row) float64 { return s.rows[0].total / r.total }
 
-// estimated returns the row of a plan on machines like w.
-func estimated(j *prepare.Job, c cluster, w cost.Worker) row {
-	workers, model := slices.Repeat([]cost.Worker{w}, j.Spec.Scale.Planned), j.Cost()
-	r := row{cluster: c, job: j, step: model.Step(workers, c.link())}
-	e := estimate.Estimate{Workers: len(workers), StepSeconds: r.step.Seconds()}
-	if len(workers) > 1 {
-		e.LinkGbit = float64(c.rate) / 1e9
-	}
-	r.fixed = estimate.ExtraSeconds(j, model, e)
-	r.seconds = model.Seconds(workers, c.link()) + r.fixed
-	return r
+// prediction is what the cost model expects, in seconds.
+type prediction struct{ step, total float64 }
+
+// predict estimates a job on some machines, whose cores do some operations per second.
+func predict(j *prepare.Job, workers, cores int, speed float64) prediction {
+	all, model := slices.Repeat([]cost.Worker{{Speed: speed, Threads: cores}}, workers), j.Cost()
+	link := machines(workers).link()
+	e := estimate.Estimate{Workers: workers, StepSeconds: model.Step(all, link).Seconds(), LinkGbit: linkRate / 1e9}
+	return prediction{e.StepSeconds, model.Seconds(all, link) + estimate.ExtraSeconds(j, model, e)}
 }
-
-// sooner returns how many times sooner r finishes than one machine, without the fixed time.
-func (r row) sooner(one row) float64 { return (one.seconds - one.fixed) / (r.seconds - r.fixed) }
 
 // quality compares the means of a plan and the one-machine job, over the seeds that both have.
 func (r *results) quality(j, one *prepare.Job) (text string, seeds int) {
@@ -71,7 +86,7 @@ func (r *results) quality(j, one *prepare.Job) (text string, seeds int) {
 	n, reached := float64(seeds), false
 	switch {
 	case seeds == 0:
-		return "not trained", 0
+		return "–", 0
 	case want.Accuracy > 0:
 		points := 100 * (got.Accuracy - want.Accuracy) / n
 		text, reached = fmt.Sprintf("%.2f %% (%+.2f)", 100*got.Accuracy/n, points), points >= -0.5
@@ -85,91 +100,128 @@ func (r *results) quality(j, one *prepare.Job) (text string, seeds int) {
 	return text, seeds
 }
 
-// report writes the tables of both sizes.
+// series returns the rows that have a timing. The one-machine job must have one.
+func (p plans) series(kept *timings, trained *results) (s series, err error) {
+	s = series{title: p.title, cores: p.cores}
+	for i, workers := range []int{1, 1, 2, 4, 8, 16} {
+		j := p.on(workers)
+		if i == 0 {
+			j = p.one
+		}
+		t, found := kept.best(j, lockstep, workers)
+		if !found && i == 0 {
+			return s, fmt.Errorf("%s: the one-machine job has no timing; run quality time", p.title)
+		}
+		if !found {
+			log.Printf("%s, %s: no timing on %d workers", p.title, settings(j), workers)
+			continue
+		}
+		steps, _ := j.Length()
+		r := row{timing: t, plan: settings(j), batch: j.Spec.GlobalBatch, total: t.seconds(steps, j.Spec.Workers.Verify, p.cores), estimated: predict(j, workers, p.cores, t.Speed)}
+		if i > 0 {
+			r.peer, _ = kept.best(j, ddp, workers)
+		}
+		if r.quality, r.seeds = trained.quality(j, p.one); r.seeds == 0 {
+			err = errors.Join(err, fmt.Errorf("%s, %s: its quality is not known; run quality train", p.title, r.plan))
+		}
+		s.rows, err = append(s.rows, r), errors.Join(err, kept.checkHash(t))
+	}
+	return s, err
+}
+
+// report writes the page and the plot with the results that there are. It then fails if some are missing.
 func (o options) report(ctx context.Context) error {
-	kept, err := readResults(o.kept)
+	s, err := o.chosenSize()
+	trained, resultsErr := readResults(o.kept)
+	kept, timingsErr := readTimings(o.timings)
+	if err = errors.Join(err, resultsErr, timingsErr); err != nil {
+		return err
+	}
+	tasks, err := o.plansOf(ctx, s)
 	if err != nil {
 		return err
 	}
-	page := bytes.NewBufferString(fmt.Sprintf(heading, table.Revision()))
-	for _, s := range sizes() {
-		if err := o.table(ctx, page, s, kept); err != nil {
-			return err
+	var all []series
+	var estimates bytes.Buffer
+	for _, p := range tasks {
+		one, missing := p.series(kept, trained)
+		if err = errors.Join(err, missing); len(one.rows) > 0 {
+			all, err = append(all, one), errors.Join(err, o.extrapolate(ctx, &estimates, p, one.rows[0].Speed))
 		}
 	}
-	if err := o.thirtyTwo(ctx, page, sizes()[1]); err != nil {
-		return err
+	if len(all) == 0 {
+		return errors.Join(err, errors.New("no job has a timing"))
 	}
-	return os.WriteFile("bench/results/quality.md", page.Bytes(), 0o644)
+	var page bytes.Buffer
+	fmt.Fprintf(&page, heading, table.Revision(), s.cores, distinct(all, func(t timing) string { return t.Commit }), distinct(all, func(t timing) string { return t.CPU }))
+	writeTables(&page, all)
+	fmt.Fprintf(&page, estimatesHeading+"%s", longHours, &estimates)
+	err = errors.Join(err, o.writeSeeds(ctx, &page, sizes()[0], trained))
+	return errors.Join(err, os.WriteFile(o.page, page.Bytes(), 0o644), os.WriteFile(o.plot, plot(all), 0o644))
 }
 
-// table writes the rows of a size.
-func (o options) table(ctx context.Context, w io.Writer, s size, kept *results) error {
-	fmt.Fprintf(w, "\n## Size %s, on machines of %d cores\n\n", s.name, s.cores)
-	fmt.Fprint(w, "| job | machines | used | plan | seeds | quality | seconds | sooner | with fixed time |\n|---|---|---:|---|---:|---|---:|---:|---:|\n")
-	for _, t := range s.tasks {
-		var one row
-		name := t.title
-		if t.heldOut {
-			name += ", held out"
+// distinct lists the values that a field has in the timings of both programs.
+func distinct(all []series, field func(timing) string) string {
+	var values []string
+	for _, s := range all {
+		for _, r := range s.rows {
+			values = append(values, field(r.timing), field(r.peer))
 		}
-		for i, c := range clusters() {
-			r, err := o.row(ctx, t, c, s.cores)
+	}
+	slices.Sort(values)
+	return strings.Join(slices.DeleteFunc(slices.Compact(values), func(v string) bool { return v == "" }), ", ")
+}
+
+const estimatesHeading = `
+## Estimates for more machines and longer jobs
+
+**These are estimates of the cost model, not measurements, and the quality of these plans is extrapolated.** The cores are as fast as above.
+The longer job has so many more epochs that one machine takes about %d hours. Each number is how many times sooner than one machine the plan finishes.
+
+| job | length | one machine | 8 machines | 16 machines | 32 machines |
+|---|---|---:|---:|---:|---:|
+`
+
+// longHours is the time of the longer jobs on one machine.
+const longHours = 4
+
+// extrapolate writes the estimates of a task as it is, and of a longer one.
+func (o options) extrapolate(ctx context.Context, w io.Writer, p plans, speed float64) error {
+	_, epochs := p.one.Length()
+	for _, factor := range []int{1, max(2, int(longHours*3600/p.one.Cost().Seconds([]cost.Worker{{Speed: speed, Threads: p.cores}}, cost.Link{})))} {
+		var one float64
+		line := fmt.Sprintf("| %s | %d epochs |", p.title, factor*epochs)
+		for _, n := range []int{1, 8, 16, 32} {
+			j, err := p.plan(ctx, o.data, machines(n), p.cores, fmt.Sprint("epochs=", factor*epochs))
 			if err != nil {
-				return err
+				return fmt.Errorf("%s on %d machines: %w", p.title, n, err)
 			}
-			title := ""
-			if i == 0 {
-				one, title = r, name
+			total := predict(j, j.Spec.Scale.Planned, p.cores, speed).total
+			if n == 1 {
+				one, line = total, line+fmt.Sprintf(" %.0f min |", total/60)
+			} else {
+				line += fmt.Sprintf(" %.1f |", one/total)
 			}
-			quality, seeds := kept.quality(r.job, one.job)
-			fmt.Fprintf(w, "| %s | %s | %d | %s | %d | %s | %.3g | %.1f | %.1f |\n",
-				title, c, r.job.Spec.Scale.Planned, settings(r.job), seeds, quality, r.seconds-r.fixed, r.sooner(one), one.seconds/r.seconds)
 		}
+		fmt.Fprintln(w, line)
 	}
 	return nil
 }
 
-// thirtyTwo writes where the time of 32 machines goes, and how much longer a job must be for them to gain 16 times.
-func (o options) thirtyTwo(ctx context.Context, w io.Writer, s size) error {
-	fmt.Fprintf(w, "\n## 32 machines of %d cores at 1 Gbit/s\n\nSeconds of the %s jobs, by their parts. The last column is extrapolated by the rules of `scale`:\n"+
-		"the training records, over all epochs, from which the plan is 16 times sooner without the fixed time.\n\n", s.cores, s.name)
-	fmt.Fprint(w, "| job | compute | all-reduce | update | evaluation | fixed | records now | for 16 times |\n|---|---:|---:|---:|---:|---:|---:|---:|\n")
-	for _, t := range slices.DeleteFunc(s.tasks, func(t task) bool { return t.heldOut }) {
-		one, err := o.row(ctx, t, clusters()[0], s.cores)
-		r, other := o.row(ctx, t, clusters()[2], s.cores)
-		if err = errors.Join(err, other); err != nil {
-			return err
+// writeSeeds writes the quality of those plans of a size that were trained.
+func (o options) writeSeeds(ctx context.Context, w io.Writer, s size, trained *results) error {
+	fmt.Fprintf(w, "\n## Quality of the %s jobs\n\nThey are planned for machines of %d cores, and not timed.\n\n", s.name, s.cores)
+	fmt.Fprint(w, "| job | machines | used | plan | quality | seeds |\n|---|---:|---:|---|---|---:|\n")
+	tasks, err := o.plansOf(ctx, s)
+	for _, p := range tasks {
+		if p.heldOut {
+			p.title += ", held out"
 		}
-		enough, err := o.recordsFor(ctx, 16, t, one, s.cores)
-		if err != nil {
-			return err
-		}
-		steps := float64(r.job.Cost().Steps)
-		fmt.Fprintf(w, "| %s | %.2f | %.2f | %.2f | %.2f | %.2f | %s | %s |\n", t.title, steps*r.step.Compute, steps*r.step.Wait, steps*r.step.Update,
-			r.seconds-r.fixed-float64(steps*r.step.Seconds()), r.fixed, records(one.job), enough)
-	}
-	return nil
-}
-
-// recordsFor lengthens a job fourfold until 32 machines are some times sooner.
-func (o options) recordsFor(ctx context.Context, sooner float64, t task, short row, cores int) (string, error) {
-	_, epochs := short.job.Length()
-	for factor := 1; factor <= 4096; factor *= 4 {
-		set := fmt.Sprint("epochs=", factor*epochs)
-		one, err := o.row(ctx, t, clusters()[0], cores, set)
-		r, other := o.row(ctx, t, clusters()[2], cores, set)
-		if err = errors.Join(err, other); err != nil || r.sooner(one) >= sooner {
-			return records(one.job), err
+		for _, j := range slices.Compact([]*prepare.Job{p.one, p.eight, p.sixteen}) {
+			if quality, seeds := trained.quality(j, p.one); seeds > 0 {
+				fmt.Fprintf(w, "| %s | %d | %d | %s | %s | %d |\n", p.title, j.Spec.Scale.Machines, j.Spec.Scale.Planned, settings(j), quality, seeds)
+			}
 		}
 	}
-	return "not reached", nil
-}
-
-func records(j *prepare.Job) string {
-	if j == nil {
-		return ""
-	}
-	steps, _ := j.Length()
-	return fmt.Sprintf("%.2g million", float64(steps*j.Spec.GlobalBatch)/1e6)
+	return err
 }

@@ -62,10 +62,8 @@ func Duration(ctx context.Context, j *prepare.Job, workers int) (*Report, error)
 	if err != nil {
 		return nil, err
 	}
-	c, r := j.Cost(), &Report{AtMost: j.Spec.Net.EarlyStop != nil}
-	if f, err := timeSteps(ctx, j, m); err == nil { // otherwise the counts stand; training reports what is wrong
-		c, r.Timed = f.correct(j.Cost()), true
-	}
+	c, timed := m.Cost(ctx, j)
+	r := &Report{Timed: timed, AtMost: j.Spec.Net.EarlyStop != nil}
 	r.Estimates = []Estimate{m.local(c, workers)}
 	for _, machines := range []int{8, 32} {
 		for _, link := range Links() {
@@ -84,6 +82,15 @@ func Duration(ctx context.Context, j *prepare.Job, workers int) (*Report, error)
 		r.Mixed = advice
 	}
 	return r, ctx.Err()
+}
+
+// Cost returns the cost of a job on this machine, and whether timed steps have corrected its counts.
+func (m Machine) Cost(ctx context.Context, j *prepare.Job) (c cost.Job, timed bool) {
+	f, err := timeSteps(ctx, j, m)
+	if err != nil { // the counts stand; training reports what is wrong
+		return j.Cost(), false
+	}
+	return f.correct(j.Cost()), true
 }
 
 // ExtraSeconds returns what a job takes besides its steps and evaluations.

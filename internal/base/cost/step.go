@@ -37,7 +37,7 @@ func (s Step) Seconds() float64 { return s.Compute + s.Wait + s.Update }
 
 const (
 	// serialFraction of a worker's work is not divided among its threads, and it takes forkSeconds to start
-	// and join them: see bench/results/large-cores.md.
+	// and join them: compare the column "threads" of bench/results/scaling.md.
 	serialFraction = 0.02
 	forkSeconds    = 5e-6
 	// maxRingRate is the bytes per second that a worker sends, receives and adds on the fastest link.

@@ -1,0 +1,97 @@
+package main
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"slices"
+	"time"
+
+	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
+)
+
+// daemons are a coordinator and the workers on a test bed, with TLS. Only the coordinator's machine has the pretrained models.
+type daemons struct {
+	*bed
+	program string
+	pids    []int // by host
+}
+
+const port = ":7400"
+
+// startDaemons returns once all workers have registered. They end with ctx.
+func startDaemons(ctx context.Context, b *bed, program string) (*daemons, error) {
+	d, head := &daemons{bed: b, program: program, pids: make([]int, len(b.groups))}, b.workers()
+	names := []string{"certs", "--dir", b.dir, "me"}
+	for i, h := range b.net.Hosts {
+		names = append(names, id(i)+"="+h.Address)
+	}
+	if _, err := output(exec.CommandContext(ctx, program, names...)); err != nil {
+		return nil, err
+	}
+	if err := d.start(ctx, head, "coordinator", "--worker-ttl=3m", "--stall-timeout=1h"); err != nil {
+		return nil, err
+	}
+	for i := range head {
+		err := d.start(ctx, i, "worker", "--threads=1", "--step-timeout=1h", "--audit", d.audit(i), "--coordinators", b.net.Hosts[head].Address+port)
+		// One after the other, because each measures its core, and lanes follow those speeds.
+		if err = errors.Join(err, ctxtime.Sleep(ctx, 150*time.Millisecond)); err != nil {
+			return nil, err
+		}
+	}
+	for {
+		nodes, err := output(d.client(ctx, "nodes", "--json"))
+		registered := 0
+		for registered < head && bytes.Contains(nodes, fmt.Appendf(nil, "%q", id(registered))) {
+			registered++
+		}
+		if registered == head {
+			return d, nil
+		}
+		if ended := ctxtime.Sleep(ctx, 200*time.Millisecond); ended != nil {
+			return nil, errors.Join(fmt.Errorf("worker %s has not registered: %w", id(registered), ended), err)
+		}
+	}
+}
+
+func id(host int) string { return fmt.Sprint("m", host) }
+
+func (d *daemons) audit(worker int) string { return d.path(id(worker) + ".audit") }
+
+// command returns a command of lockstep on a host, with an empty home and the certificate of a name.
+func (d *daemons) command(ctx context.Context, host int, name string, args ...string) *exec.Cmd {
+	tls := []string{"--tls-ca", d.path("ca.pem"), "--tls-cert", d.path(name + ".pem"), "--tls-key", d.path(name + "-key.pem")}
+	cmd, home := d.net.Hosts[host].Command(ctx, d.program, slices.Concat(args, tls)...), d.path("home-"+id(host))
+	cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "HOME=" + home, "TMPDIR=" + d.dir, "HF_HUB_OFFLINE=1", "GOMAXPROCS=2"}
+	if host == d.workers() {
+		cmd.Env = append(cmd.Env, "HF_HOME="+hubCache())
+	}
+	return cmd
+}
+
+// hubCache returns the folder into which this program downloads pretrained models.
+func hubCache() string {
+	if dir := os.Getenv("HF_HOME"); dir != "" {
+		return dir
+	}
+	return os.ExpandEnv("$HOME/.cache/huggingface")
+}
+
+func (d *daemons) start(ctx context.Context, host int, args ...string) error {
+	cmd := d.command(ctx, host, id(host), append(args, "--id", id(host), "--listen", d.net.Hosts[host].Address+port, "--data-dir", d.path(id(host)), "--log-level=error")...)
+	cmd.Stderr = os.Stderr
+	if err := cmd.Start(); err != nil {
+		return err
+	}
+	go func() { _ = cmd.Wait() }() // it ends by being killed
+	d.pids[host] = cmd.Process.Pid
+	return d.groups[host].Add(cmd.Process.Pid)
+}
+
+// client returns the command of a user on the coordinator's machine.
+func (d *daemons) client(ctx context.Context, args ...string) *exec.Cmd {
+	return d.command(ctx, d.workers(), "me", append(args, "--coordinators", d.net.Hosts[d.workers()].Address+port)...)
+}

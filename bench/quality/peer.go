@@ -1,0 +1,111 @@
+package main
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"math"
+	"os"
+	"os/exec"
+	"strings"
+	"time"
+
+	"github.com/lockstep-ml/lockstep/internal/base/cost"
+	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
+	"github.com/lockstep-ml/lockstep/internal/bench"
+	"github.com/lockstep-ml/lockstep/internal/bench/netns"
+	"github.com/lockstep-ml/lockstep/pkg/nn"
+	"github.com/lockstep-ml/lockstep/pkg/prepare"
+	"github.com/lockstep-ml/lockstep/pkg/pretrained"
+)
+
+// hooks lists the settings of DistributedDataParallel's communication, as peer.py names them.
+// It leaves out none if sending float32 takes longer than the machines compute, because half the bytes are then faster.
+func hooks(j *prepare.Job, cores int) []string {
+	all := []string{"fp16", "fp16, 2 MB buckets", "none"}
+	if sending := 2 * 32 * float64(j.Plan.Trained()) / linkRate; sending > j.Cost().Step([]cost.Worker{{Threads: cores}}, cost.Link{}).Compute/planned {
+		return all[:2]
+	}
+	return all
+}
+
+// peerJob is the input of peer.py.
+type peerJob struct {
+	Ranks []peerRank
+	// Store is the file of the rendezvous. Rank 0 creates the file Warm after the first step, and waits until it is removed.
+	Store, Warm, Hook     string
+	Steps, Batch, Trained int
+	Optimizer             nn.Node
+	// Shape is that of a record, with the mean length for texts. Tokens is the size of their vocabulary, or 0 for numbers.
+	Shape           []int
+	Tokens, Classes int
+	// The model is either Layers, or Pretrained with LoRA of some rank or else a classifier.
+	Layers     []nn.Node
+	Pretrained string
+	LoRA       int
+	Dropout    bool
+}
+
+// peerRank is the machine of a rank: its network namespace, and the file that adds a process to its control group.
+type peerRank struct{ Namespace, Procs string }
+
+func (s *sample) peerJob() (p peerJob, err error) {
+	j := s.short
+	in, target := j.Plan.Input().AllFeatures()[0], j.Plan.Input().AllTargets()[0]
+	p = peerJob{Steps: min(len(s.work), max(1+minSteps, len(s.work)/2)), Batch: j.Spec.GlobalBatch, Trained: j.Plan.Trained(),
+		Optimizer: j.Spec.Net.Optimizer, Shape: in.Shape, Tokens: in.Tokens, Classes: target.Classes}
+	if in.Variable {
+		p.Shape = []int{int(math.Round(s.length))}
+	}
+	for _, m := range j.Spec.Pretrained {
+		if p.Pretrained, p.Dropout = strings.TrimPrefix(m.Model, "hf://"), m.Dropout; m.Mode == pretrained.LoRA {
+			p.LoRA = m.Rank
+		}
+		return p, nil
+	}
+	p.Layers, err = nn.Expand(j.Spec.Net.Model)
+	return p, err
+}
+
+// timeDDP trains the network of a sample with DistributedDataParallel, one rank on each worker's machine.
+func (s *sample) timeDDP(ctx context.Context, b *bed, python string, t *timing) error {
+	p, err := s.peerJob()
+	p.Store, p.Warm, p.Hook = b.path("store"), b.path("warm"), t.Hook
+	for i := range b.workers() {
+		p.Ranks = append(p.Ranks, peerRank{b.net.Hosts[i].Namespace, b.groups[i].Procs()})
+	}
+	text, other := json.Marshal(p)
+	if err = errors.Join(err, other); err != nil {
+		return err
+	}
+	cmd := exec.CommandContext(ctx, python, "-Wignore", "bench/quality/peer.py")
+	cmd.Stdin = bytes.NewReader(text)
+	cmd.Env = append(os.Environ(), "GLOO_SOCKET_IFNAME="+netns.Interface, "OMP_NUM_THREADS=1", "HF_HUB_OFFLINE=1", "HF_HUB_DISABLE_PROGRESS_BARS=1",
+		"TRANSFORMERS_VERBOSITY=error", "LD_PRELOAD=libtcmalloc_minimal.so.4", "PYTHONDONTWRITEBYTECODE=") // without bytecode, each cell imports for 20 s
+	running, ended := context.WithCancel(ctx)
+	slowed := make(chan error)
+	go func() { slowed <- b.slowAfter(running, p.Warm, s.cores) }()
+	out, err := output(cmd)
+	ended()
+	if err = errors.Join(err, <-slowed); err != nil {
+		return err
+	}
+	var report struct {
+		Version string
+		Seconds []float64 // of the steps after the first
+	}
+	err = json.Unmarshal(out, &report)
+	t.Step, t.Version = bench.Median(report.Seconds)/b.dilation(s.cores), report.Version
+	return err
+}
+
+// slowAfter waits for a file, slows the machines and the links, and then removes the file.
+func (b *bed) slowAfter(ctx context.Context, file string, cores int) error {
+	for ctxtime.Sleep(ctx, 50*time.Millisecond) == nil {
+		if _, err := os.Stat(file); err == nil {
+			return errors.Join(b.slowLinks(cores), b.throttle(), os.Remove(file))
+		}
+	}
+	return errors.New("the peer has not finished its first step")
+}

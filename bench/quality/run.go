@@ -1,0 +1,139 @@
+package main
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"time"
+
+	"github.com/lockstep-ml/lockstep/internal/bench"
+	"github.com/lockstep-ml/lockstep/internal/bench/netns"
+)
+
+// A run has three dilations, so that no serial code outside the steps passes for parallel:
+//
+//	| submit | start, as on one core | steps, as on all cores | delivery, as on one core |
+//	  none    ^ queued                ^ every worker computes  ^ every worker has committed the last step
+
+// run is what the clock and the counters show of a short job on the test bed.
+type run struct {
+	submitted, queued, computing, committed, succeeded time.Time
+
+	sent   [][]float64 // by worker and step: the bytes sent until it was committed, or 0 if polling missed that
+	sha256 string
+}
+
+// timeLockstep trains a sample on the workers of a test bed.
+func (s *sample) timeLockstep(ctx context.Context, b *bed, program string, t *timing) error {
+	d, err := startDaemons(ctx, b, program)
+	if err == nil {
+		err = errors.Join(os.WriteFile(b.path("job.yaml"), s.short.Spec.Canonical(), 0o644), b.slowLinks(1))
+	}
+	if err != nil {
+		return err
+	}
+	r := &run{submitted: time.Now()}
+	out, err := output(d.client(ctx, "submit", b.path("job.yaml"), "--data-root", s.short.Root, "--json", "--set", fmt.Sprint("workers.min=", b.workers())))
+	if r.queued = time.Now(); err != nil {
+		return err
+	}
+	var submitted struct{ Job string }
+	if err := errors.Join(b.throttle(), json.Unmarshal(out, &submitted)); err != nil {
+		return err
+	}
+	if err := r.watch(ctx, d, submitted.Job, s); err != nil {
+		return err
+	}
+	if _, err := output(d.client(ctx, "trace", submitted.Job, "--out", b.path("trace.json"))); err != nil {
+		return err
+	}
+	text, err := os.ReadFile(b.path("trace.json"))
+	if err != nil {
+		return err
+	}
+	tr, err := readTrace(text)
+	if err != nil {
+		return err
+	}
+	return r.measure(tr, s, b.dilation(1), t)
+}
+
+// watch follows a job to its end.
+func (r *run) watch(ctx context.Context, d *daemons, job string, s *sample) error {
+	watching, ended := context.WithCancel(ctx)
+	polled := make(chan error)
+	go func() { polled <- r.poll(watching, d, len(s.work), s.cores) }()
+	out, err := output(d.client(ctx, "watch", job, "--json"))
+	r.succeeded = time.Now()
+	ended()
+	if err = errors.Join(err, <-polled); err != nil {
+		return err
+	}
+	var last struct {
+		Job struct {
+			SHA256 string `json:"weights_sha256"`
+		}
+	}
+	out = bytes.TrimSpace(out)
+	err = json.Unmarshal(out[bytes.LastIndexByte(out, '\n')+1:], &last)
+	r.sha256 = last.Job.SHA256
+	return err
+}
+
+// poll reads the workers' audit files until all have committed some steps, and changes the links for those steps.
+func (r *run) poll(ctx context.Context, d *daemons, steps, cores int) (err error) {
+	sizes, done := make([]int64, d.workers()), make([]int, d.workers())
+	for range sizes {
+		r.sent = append(r.sent, make([]float64, steps+1))
+	}
+	for last := false; err == nil && !last; time.Sleep(10 * time.Millisecond) {
+		last = ctx.Err() != nil
+		computing, committed := true, true
+		for w := range sizes {
+			if info, missing := os.Stat(d.audit(w)); missing == nil && info.Size() > sizes[w] {
+				text, _ := os.ReadFile(d.audit(w)) // it exists
+				if n := min(bytes.Count(text, []byte(`"committed"`)), steps); n > done[w] {
+					done[w] = n
+					r.sent[w][n], err = netns.Sent(d.pids[w])
+				}
+				sizes[w] = info.Size()
+			}
+			computing, committed = computing && sizes[w] > 0, committed && done[w] == steps
+		}
+		if computing && r.computing.IsZero() {
+			r.computing, err = time.Now(), errors.Join(err, d.slowLinks(cores))
+		}
+		if committed {
+			r.committed = time.Now()
+			return errors.Join(err, d.slowLinks(1))
+		}
+	}
+	return errors.Join(err, fmt.Errorf("the workers have committed %v of %d steps", done, steps))
+}
+
+// measure fills in the times of t, as on the real machines. oneCore is the dilation of the start and the delivery.
+func (r *run) measure(tr trace, s *sample, oneCore float64, t *timing) error {
+	allCores := oneCore * float64(s.cores)
+	var steps, waiting, ring, sent []float64
+	for n := max(2, tr.oldest+1); n <= len(s.work); n++ {
+		step, unit := tr.steps[n], allCores*s.work[n-1]
+		steps, waiting, ring = append(steps, step.all/unit), append(waiting, step.waiting/unit), append(ring, step.ring/allCores)
+		for _, w := range r.sent {
+			if w[n-1] > 0 && w[n] > 0 {
+				sent = append(sent, w[n]-w[n-1])
+			}
+		}
+	}
+	if len(steps) == 0 || tr.workers != t.Workers || t.Workers > 1 && bench.Median(ring) == 0 || r.sha256 == "" {
+		return fmt.Errorf("the trace has %d steady steps of %d workers, and the model the hash %q", len(steps), tr.workers, r.sha256)
+	}
+	t.Step, t.Waiting, t.Ring, t.Bytes, t.SHA256 = bench.Median(steps), bench.Median(waiting), bench.Median(ring), bench.Median(sent), r.sha256
+	t.WarmUp = max(0, tr.steps[1].all/allCores-t.Step*s.work[0])
+	t.Evaluation = tr.lastEvaluation / allCores * s.evaluations(tr.firstEvaluation > 0)
+	t.Start = r.queued.Sub(r.submitted).Seconds() + max(0, r.computing.Sub(r.queued).Seconds()-tr.firstEvaluation)/oneCore
+	t.Delivery = max(0, r.succeeded.Sub(r.committed).Seconds()-tr.lastEvaluation) / oneCore
+	return nil
+}

@@ -1,0 +1,122 @@
+package main
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/lockstep-ml/lockstep/internal/app/estimate"
+	"github.com/lockstep-ml/lockstep/internal/base/cost"
+	"github.com/lockstep-ml/lockstep/pkg/dataset"
+	"github.com/lockstep-ml/lockstep/pkg/job"
+	"github.com/lockstep-ml/lockstep/pkg/prepare"
+)
+
+// A sample has a step to warm up, and between minSteps and maxSteps steady ones.
+const minSteps, maxSteps = 2, 24
+
+// sample is a plan, cut to its first steps and a short evaluation.
+type sample struct {
+	full, short *prepare.Job
+	cores       int
+	// work has the tokens of each step over those of a mean step, or 1 if records do not differ in length.
+	work []float64
+	// length is the mean number of tokens of such records.
+	length float64
+	// speed is the operations per second of a core, as validate finds it for this job.
+	speed float64
+}
+
+// sampleSteps returns the steps of a sample whose steady ones take about some CPU seconds. It does not depend on the machine.
+func sampleSteps(j *prepare.Job, seconds float64) int {
+	step := j.Cost().Step([]cost.Worker{{}}, cost.Link{}).Seconds()
+	return min(1+min(max(int(seconds/step), minSteps), maxSteps), j.StepsPerEpoch()-1)
+}
+
+// newSample cuts a plan. It verifies no step: see timing.seconds.
+func newSample(ctx context.Context, j *prepare.Job, cores, steps int) (*sample, error) {
+	if j.Test == nil || j.Validation != nil || steps <= minSteps {
+		return nil, fmt.Errorf("the job needs test data, no validation data, and more than %d steps per epoch", minSteps+1)
+	}
+	records := min(j.Test.Manifest.Records, int64(max(1, steps/4)*j.Spec.GlobalBatch))
+	test := job.Setting{Path: "data.test.take", Value: int(records)}
+	if f := j.Spec.Data.Test.Fraction; f > 0 {
+		test = job.Setting{Path: "data.test.fraction", Value: f * float64(records) / float64(j.Test.Manifest.Records)}
+	}
+	spec, err := j.Spec.With(test, job.Setting{Path: "steps", Value: steps}, job.Setting{Path: "workers.verify", Value: 0})
+	if err != nil {
+		return nil, err
+	}
+	s := &sample{full: j, cores: cores}
+	if s.short, err = prepare.Resolve(ctx, spec, j.Root); err != nil {
+		return nil, err
+	}
+	if s.speed, err = coreSpeed(ctx, j); err != nil {
+		return nil, err
+	}
+	return s, s.countTokens(ctx, steps)
+}
+
+// coreSpeed returns the speed at which the counted operations of a step take as long as validate expects on this machine.
+func coreSpeed(ctx context.Context, j *prepare.Job) (float64, error) {
+	m, err := estimate.ThisMachine()
+	if err != nil {
+		return 0, err
+	}
+	timed, _ := m.Cost(ctx, j)
+	core := cost.Worker{Speed: m.Speed, Int8Speedup: m.Int8Speedup, MixedSpeedup: m.MixedSpeedup}
+	return cost.TypicalSpeed * j.Cost().Step([]cost.Worker{{}}, cost.Link{}).Seconds() / timed.Step([]cost.Worker{core}, cost.Link{}).Seconds(), ctx.Err()
+}
+
+// open returns the training records. The caller must close them.
+func (s *sample) open(ctx context.Context) (*dataset.Set, error) {
+	return dataset.Open(ctx, s.short.Spec.Data, s.short.Root, s.short.Train.Manifest, "")
+}
+
+// countTokens sets work and length.
+func (s *sample) countTokens(ctx context.Context, steps int) error {
+	m := s.short.Train.Manifest
+	for range steps {
+		s.work = append(s.work, 1)
+	}
+	if !s.short.Plan.Input().AllFeatures()[0].Variable {
+		return nil
+	}
+	set, err := s.open(ctx)
+	if err != nil {
+		return err
+	}
+	defer set.Close()
+	batches, tokens := set.BatchReader(s.short.Train.Dealer), 0.0
+	for step := range s.short.StepsPerEpoch() {
+		b, err := batches.Read(firstLanes(s.short.Spec.Lanes), 0, step)
+		if err != nil {
+			return err
+		}
+		n := float64(b.Inputs[0].Offsets[b.Len()])
+		if tokens += n; step < steps {
+			s.work[step] = n
+		}
+	}
+	s.length = tokens / float64(m.Records)
+	for i := range s.work {
+		s.work[i] /= s.length * float64(s.short.Spec.GlobalBatch)
+	}
+	return nil
+}
+
+func firstLanes(n int) (lanes []int) {
+	for lane := range n {
+		lanes = append(lanes, lane)
+	}
+	return lanes
+}
+
+// evaluations returns the work of all evaluations of the plan, over that of the sample's last one.
+func (s *sample) evaluations(alsoAtStart bool) float64 {
+	_, epochs := s.full.Length()
+	ratio := s.full.Cost().Evaluation / s.short.Cost().Evaluation
+	if alsoAtStart {
+		ratio += ratio / float64(epochs)
+	}
+	return ratio
+}

@@ -1,0 +1,81 @@
+package main
+
+import (
+	"encoding/json"
+	"fmt"
+	"math"
+	"slices"
+)
+
+// trace is the summary of a file of `lockstep trace`, in seconds. They are means over the workers.
+type trace struct {
+	workers int
+	steps   map[int]stepTime // by their number, from 1
+	// oldest is the number of the last step that may be incomplete, because workers keep only their last spans.
+	oldest int
+	// The evaluations before the first step, if there is one, and after the last.
+	firstEvaluation, lastEvaluation float64
+}
+
+// stepTime is a step, the part of it that waits for the ring, and the time for which the ring is busy.
+type stepTime struct{ all, waiting, ring float64 }
+
+// span is an event of a trace.
+type span struct {
+	Name, Ph string
+	Ts, Dur  float64 // microseconds
+	Pid      int     // the worker, from 1
+	Args     struct{ Step int }
+}
+
+func readTrace(text []byte) (trace, error) {
+	var file struct{ TraceEvents []span }
+	if err := json.Unmarshal(text, &file); err != nil {
+		return trace{}, fmt.Errorf("the trace: %w", err)
+	}
+	byWorker := map[int][]span{}
+	for _, s := range file.TraceEvents {
+		if s.Ph == "X" {
+			byWorker[s.Pid] = append(byWorker[s.Pid], s)
+		}
+	}
+	t := trace{workers: len(byWorker), steps: map[int]stepTime{}}
+	for _, spans := range byWorker {
+		t.add(spans)
+	}
+	return t, nil
+}
+
+// add adds the spans of one worker. Those of each track are in order.
+func (t *trace) add(spans []span) {
+	begin, end, busy := math.Inf(1), 0.0, 0.0 // of all steps; until when the ring was busy
+	for _, s := range spans {
+		if s.Name == "forward" || s.Name == "update" {
+			begin, end = min(begin, s.Ts), max(end, s.Ts+s.Dur)
+		}
+	}
+	t.oldest = max(t.oldest, spans[0].Args.Step)
+	if i := slices.IndexFunc(spans, func(s span) bool { return s.Name == "ring" }); i >= 0 {
+		t.oldest = max(t.oldest, spans[i].Args.Step)
+	}
+	unit := 1e6 * float64(t.workers)
+	for _, s := range spans {
+		step := t.steps[s.Args.Step]
+		switch {
+		case s.Name == "evaluation" && s.Ts < begin:
+			t.firstEvaluation += s.Dur / unit
+		case s.Name == "evaluation":
+			t.lastEvaluation += s.Dur / unit
+		case s.Ts < begin || s.Ts >= end:
+		case s.Name == "ring":
+			step.ring += max(0, s.Ts+s.Dur-max(s.Ts, busy)) / unit
+			busy = max(busy, s.Ts+s.Dur)
+		case s.Name == "waiting" || s.Name == "checkpoint": // between steps, the latter is the ranks' poll
+			step.waiting += s.Dur / unit
+			fallthrough
+		default:
+			step.all += s.Dur / unit
+		}
+		t.steps[s.Args.Step] = step
+	}
+}

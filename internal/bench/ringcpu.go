@@ -1,0 +1,94 @@
+package bench
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"math/rand/v2"
+	"net"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+	"google.golang.org/grpc"
+
+	"github.com/lockstep-ml/lockstep/internal/base/machine"
+	"github.com/lockstep-ml/lockstep/internal/transport/secure"
+	"github.com/lockstep-ml/lockstep/pkg/allreduce"
+	lockstepv1 "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+// RingSecondsPerByte returns the CPU time that a worker takes for each byte that it sends in an all-reduce of gradients
+// with some bits, or 0 for 32: for packing, TLS and TCP in both directions. It times a ring of two on loopback,
+// whose key it writes below dir.
+func RingSecondsPerByte(ctx context.Context, dir string, bits int) (float64, error) {
+	const elements, warmUp, sums = 1 << 20, 10, 20
+	rings, closeRings, err := ringOfTwo(ctx, dir)
+	defer closeRings()
+	if err != nil {
+		return 0, err
+	}
+	gradient, vectors := make([]int32, elements), [2][]int32{}
+	for i := range gradient {
+		gradient[i] = int32(rand.NormFloat64() * math.Ldexp(1, min(bits, 14)-3))
+	}
+	var cpu time.Duration
+	var sent int64
+	for i := 0; i < warmUp+sums && err == nil; i++ {
+		if i == warmUp {
+			cpu, sent = machine.CPUTime(), rings[0].Sent()
+		}
+		var ranks errgroup.Group
+		for rank, ring := range rings {
+			ranks.Go(func() error {
+				if vectors[rank] = append(vectors[rank][:0], gradient...); bits == 0 {
+					return ring.SumInt32(ctx, vectors[rank])
+				}
+				return ring.SumPacked(ctx, vectors[rank], bits)
+			})
+		}
+		err = ranks.Wait()
+	}
+	return (machine.CPUTime() - cpu).Seconds() / 2 / float64(rings[0].Sent()-sent), err
+}
+
+// ringOfTwo connects two ranks over TLS, with a key in dir. The caller must call stop, also after an error.
+func ringOfTwo(ctx context.Context, dir string) (rings [2]*allreduce.Ring, stop func(), err error) {
+	var stops []func()
+	stop = func() {
+		for _, f := range stops {
+			f()
+		}
+	}
+	key, err := secure.Private(dir, time.Now())
+	serverCreds, serverErr := secure.ServerCredentials(key, loopback+":0")
+	clientCreds, clientErr := secure.ClientCredentials(key)
+	if err = errors.Join(err, serverErr, clientErr); err != nil {
+		return rings, stop, err
+	}
+	var hubs []*allreduce.Hub
+	var members []allreduce.Member
+	for rank := range rings {
+		l, err := net.Listen("tcp", loopback+":0")
+		if err != nil {
+			return rings, stop, err
+		}
+		hub := allreduce.NewHub(allreduce.HubOptions{NoSharedMemory: true})
+		server := grpc.NewServer(append(allreduce.ServerOptions(), grpc.Creds(hub.ServerCredentials(serverCreds)))...)
+		lockstepv1.RegisterPeerServer(server, &member{hub: hub})
+		go func() { _ = server.Serve(l) }() // until Stop
+		hubs, members, stops = append(hubs, hub), append(members, allreduce.Member{ID: fmt.Sprint("rank ", rank), Address: l.Addr().String()}), append(stops, server.Stop, hub.Stop)
+	}
+	var ranks errgroup.Group
+	for rank, hub := range hubs {
+		ranks.Go(func() error {
+			conn, err := hub.Join(ctx, allreduce.Membership{Job: "bench", Generation: 1, Rank: rank, Members: members}, clientCreds)
+			if err == nil {
+				rings[rank], err = conn.Ring(ringOptions(transport{tcp: true}, 0))
+			}
+			return err
+		})
+	}
+	err = ranks.Wait()
+	return rings, stop, err
+}
