@@ -26,14 +26,14 @@ func (p *planner) mayBeAlone(j *Job) bool {
 	return p.machines > 1 && j.Cost.Forward > 0 && max(p.need(j), p.asked(j)) <= 1
 }
 
-// contenders returns the free workers that could train j alone, without those that an earlier one matches in every respect.
-func (p *planner) contenders(j *Job) (out []Worker) {
+// contenders returns the free workers that j can use and that fit, without those that an earlier one matches in every respect.
+func (p *planner) contenders(j *Job, fits func(Worker) bool) (out []Worker) {
 	for _, rank := range p.owned[""] {
 		w := &p.ranked[rank]
 		matches := func(o Worker) bool {
 			return o.Threads >= w.Threads && o.Speed >= w.Speed && o.Int8Speedup >= w.Int8Speedup && o.MixedSpeedup >= w.MixedSpeedup
 		}
-		if !slices.ContainsFunc(out, matches) && p.usable(j, *w) && p.suffice(j, []Worker{*w}) {
+		if !slices.ContainsFunc(out, matches) && p.usable(j, *w) && fits(*w) {
 			out = append(out, *w)
 		}
 	}
@@ -71,21 +71,34 @@ func (p *planner) fasterAlone(j *Job) (best Worker, speedup float64) {
 	early := func(w Worker) bool {
 		return w.Network.Steps <= 0 || p.since(j.GenerationAt) < steadySteps*w.Network.Time/time.Duration(w.Network.Steps)
 	}
-	if together(members) == len(members) || slices.ContainsFunc(members, early) {
+	if !p.mayBeAlone(j) || together(members) == len(members) || slices.ContainsFunc(members, early) {
 		return best, 0
 	}
 	// With texts, slow members compute fewer lanes than they were given, and would seem fast.
-	fastest := slices.Max(throughputs(j, members))
-	members = slices.DeleteFunc(members, func(w Worker) bool { return w.Pace.Records < similarSpeed*fastest })
+	fastest := 0.0
+	for _, w := range members {
+		fastest = max(fastest, paceAlone(j, w))
+	}
+	members = slices.DeleteFunc(members, func(w Worker) bool { return paceAlone(j, w) < similarSpeed*fastest })
 	best, seconds := p.bestAlone(j, members, func(w Worker) float64 {
 		all, own := estimate(j, []Worker{w}, 1, 0), float64(len(j.Member(w.ID).Lanes))/float64(j.Lanes)
-		return (w.Network.Time - w.Network.Waiting).Seconds() / float64(w.Network.Steps) * all.Seconds() / (float64(own*all.Compute) + all.Update)
+		return (w.Network.Time - w.Network.Waiting).Seconds() / float64(w.Network.Steps) * all.Seconds() / (float64(own*batchGain(j, w)*all.Compute) + all.Update)
 	})
 	if speedup = best.Network.Time.Seconds() / float64(max(best.Network.Steps, 1)) / seconds; !(seconds > 0) || speedup < minAloneSpeedup {
 		return best, 0
 	}
 	return best, speedup
 }
+
+// batchGain estimates how many times faster a member would compute a lane if it had all of them. Few lanes keep fewer of its threads busy.
+func batchGain(j *Job, w Worker) float64 {
+	part, own := *j, float64(len(j.Member(w.ID).Lanes))/float64(j.Lanes)
+	part.Cost.Forward, part.Cost.Backward = own*j.Cost.Forward, own*j.Cost.Backward
+	return estimate(&part, []Worker{w}, 1, 0).Compute / own / estimate(j, []Worker{w}, 1, 0).Compute
+}
+
+// paceAlone returns the records per second of a member if it had all lanes, or 0 if unknown.
+func paceAlone(j *Job, w Worker) float64 { return throughputs(j, []Worker{w})[0] * batchGain(j, w) }
 
 // goAlone leaves j with its best member if that is faster, after its lanes have had the time to move.
 func (p *planner) goAlone(j *Job) {

@@ -172,12 +172,12 @@ func (p *planner) expectsMore(j *Job) bool {
 func (p *planner) worthJoining(j *Job, workers []Worker) bool {
 	rate, _ := p.link(j)
 	pause := 8 * j.Cost.StateBytes / rate
-	left := float64(int64(j.Cost.Steps)-j.stepsBetween(Cursor{}, j.Reached)) * j.Timing.Step().Seconds()
+	left := j.stepsLeft() * j.Timing.Step().Seconds()
 	return pause <= 1 || j.Timing.Step() == 0 || together(workers) == len(workers) || left*(1-float64(len(j.Members))/float64(len(workers))) > pause
 }
 
 // grow invites workers to a running job: up to its share if fair is set, which other jobs may have to
-// give up, and otherwise all that are free and make it faster. It withdraws invitations that it no longer needs.
+// give up, and otherwise all that are free and make it faster, its destination first. It withdraws invitations that it no longer needs.
 func (p *planner) grow(j *Job, fair bool) {
 	have := len(p.owned[j.ID])
 	most := min(j.maxMembers(), p.allowed(j))
@@ -188,14 +188,16 @@ func (p *planner) grow(j *Job, fair bool) {
 		return
 	}
 	members, guests := p.membersAndGuests(j)
-	from := slices.Concat(members, slices.DeleteFunc(guests, func(w Worker) bool { return w.Connected && !p.usable(j, w) }), p.free(j))
+	to := p.destination(j, members, guests)
+	from := slices.Concat(slices.DeleteFunc(guests, func(w Worker) bool { return w.Connected && !p.usable(j, w) }), p.free(j))
+	from = slices.Concat(members, to, slices.DeleteFunc(from, func(w Worker) bool { return to != nil && w.ID == to[0].ID }))
 	from = from[:min(len(from), max(p.allowed(j), len(members)))]
 	if fair {
 		from = append(from, p.preemptible(j, len(from))...)
 	}
 	others := slices.DeleteFunc(from[len(members):], func(w Worker) bool { return p.straggles(j, members, w) })
 	chosen := p.fit(j, members, others, max(most, len(members)))
-	chosen = chosen[:p.useful(j, chosen, have)]
+	chosen = chosen[:p.useful(j, chosen, max(have, len(members)+len(to)))]
 	p.take(j, chosen)
 	p.keep(j, chosen)
 }

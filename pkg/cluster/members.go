@@ -48,7 +48,7 @@ func (p *planner) choose(j *Job, from []Worker) (chosen []Worker, reason string)
 	members, _ := split(chosen, func(w Worker) bool { return serves(j, w) })
 	chosen = p.withoutStragglers(j, chosen[:p.useful(j, chosen, max(need, len(members)))])
 	if len(members) == 0 && p.mayBeAlone(j) && p.allowed(j) > 0 && (len(chosen) == 1 || together(chosen) < len(chosen)) {
-		chosen = p.orAlone(j, chosen, p.contenders(j))
+		chosen = p.orAlone(j, chosen, p.contenders(j, func(w Worker) bool { return p.suffice(j, []Worker{w}) }))
 	}
 	return chosen, fmt.Sprintf("ready: %d free, %d needed", len(chosen), need)
 }

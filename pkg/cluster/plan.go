@@ -92,7 +92,7 @@ func (d Decision) String() string {
 //  3. Users with jobs of the same priority share the workers equally, and jobs of higher priority get all that they
 //     can use (see shares). Running jobs give workers up for them, or are suspended (see makeRoom).
 //     Workers that are still free go to jobs without a share, or are invited to running jobs that they
-//     make faster (see useful), and join when they are ready.
+//     make faster (see useful and destination), and join when they are ready.
 //  4. The lanes of a running job move from slow workers to fast ones. Workers leave the job
 //     if the others are faster without them, because they compute slowly or links are slow.
 //  5. The members of a job are in the order in which slow links carry least.

@@ -19,7 +19,7 @@ import (
 // block plans, applies the decisions and plans again until nothing is left to decide.
 //
 //	submit NAME [min=1] [max=8] [prefer=0] [lanes=8] [priority=0] [owner=USER] [verify=1] [labels=A,B] [COST]
-//	                 COST is work=GFLOP per step, bytes=MB per all-reduce, lane=MB of memory per lane
+//	                 COST is work=GFLOP per step, bytes=MB or kb=KB per all-reduce, lane=MB of memory per lane
 //	limit [USER] [workers=N] [jobs=N] [priority=N] [remove]
 //	up W[@INCARNATION] [at=HOST] [memory=MB] [threads=N] [speed=GFLOPS] [labels=A,B] [JOB=EPOCH/STEP[@GENERATION] …]
 //	                 worker is alive and holds these states

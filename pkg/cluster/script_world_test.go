@@ -75,6 +75,7 @@ func scriptCost(f []string) (c cost.Job) {
 	}
 	work, lane := float64(option(f, "work", 0))*1e9, float64(option(f, "lane", 0))*1e6
 	c = cost.Job{Lanes: option(f, "lanes", 8), Steps: 300, Forward: work / 3, Backward: work * 2 / 3, Bytes: float64(option(f, "bytes", 0)) * 1e6}
+	c.Bytes += float64(option(f, "kb", 0)) * 1e3
 	c.StateBytes = 3 * c.Bytes
 	if n := option(f, "planned", 0); n > 0 {
 		c.Plan = cost.Plan{Machines: n, BitsPerSecond: 1e9}

@@ -256,6 +256,7 @@ func (p *planner) resize(j *Job) {
 	members, _ := p.membersAndGuests(j)
 	if !p.calibrate(j, members) && !p.downsize(j, members) {
 		p.goAlone(j)
+		p.makeRoomToMove(j)
 	}
 }
 
@@ -267,6 +268,9 @@ func (p *planner) downsize(j *Job, members []Worker) bool {
 	kept := p.orAlone(j, members[:p.useful(j, members, p.need(j))], members)
 	if p.seconds(j, members) < minShrinkSpeedup*p.seconds(j, kept) || !p.suffice(j, kept) {
 		return false
+	}
+	if best, speedup := p.fasterAlone(j); len(kept) == 1 && speedup > 0 && paceAlone(j, kept[0]) < similarSpeed*paceAlone(j, best) {
+		return false // that worker is slower than estimated; see goAlone
 	}
 	_, left := split(members, func(w Worker) bool { return slices.ContainsFunc(kept, func(k Worker) bool { return k.ID == w.ID }) })
 	p.start(j, kept, nil, fmt.Sprintf("the job is faster without %s: %s", names(left), p.compare(j, members, kept)))

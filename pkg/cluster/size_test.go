@@ -33,7 +33,7 @@ func randomHardware(r *rand.Rand) hardware {
 		machines: map[string]cost.Worker{},
 	}
 	// In steps of about a millisecond or less, the slowdown decides whether many cores or fast ones are best.
-	// It is not known when the job starts, and a job does not move to another single machine.
+	// It is not known when the job starts.
 	if work < 1e8 {
 		h.slowdown = 1
 	}
@@ -77,32 +77,74 @@ func (h hardware) train(s *script, j *Job) (steps int, took time.Duration) {
 	return steps, all(step)
 }
 
+// up starts a machine.
+func (h hardware) up(s *script, id string) {
+	s.up([]string{"up", id})
+	w := s.workers[id]
+	w.Speed, w.Threads = h.machines[id].Speed, h.machines[id].Threads
+	s.workers[id] = w
+}
+
 // Over a quarter of an hour, which includes its trials of more workers, a job is within 10 % of its best single machine.
 // If all machines together could be 1.5 times as fast as that one, it gains at least 10 %.
 func TestNeverSlowerThanOneMachine(t *testing.T) {
 	for seed := range tier.Pick(40, 1000) {
-		h, s, best := randomHardware(rand.New(rand.NewPCG(uint64(seed), 0))), newScript(t), math.Inf(1)
+		h, s := randomHardware(rand.New(rand.NewPCG(uint64(seed), 0))), newScript(t)
 		var all []cost.Worker
 		for _, id := range slices.Sorted(maps.Keys(h.machines)) {
-			m := h.machines[id]
 			all = append(all, h.machine(id))
-			s.up([]string{"up", id})
-			w := s.workers[id]
-			w.Speed, w.Threads = m.Speed, m.Threads
-			s.workers[id], best = w, min(best, h.alone(id, h.job.Lanes).Seconds())
+			h.up(s, id)
 		}
-		id, err := s.apply(&Submit{Name: "a", Cost: h.job, Lanes: h.job.Lanes, MinWorkers: 1, MaxWorkers: h.job.Lanes, Epochs: 1, StepsPerEpoch: 1e9})
-		if err != nil {
-			t.Fatal(err)
-		}
-		steps, elapsed := 0, time.Duration(0)
-		for elapsed < 15*time.Minute {
-			s.plan()
-			n, took := h.train(s, s.state.jobs[id])
-			steps, elapsed = steps+n, elapsed+took
-		}
-		if ratio := elapsed.Seconds() / float64(steps) / best; ratio > 1.1 || ratio > 0.9 && 1.5*h.job.Step(all, h.link).Seconds() < best {
+		best := h.best()
+		if ratio := h.run(s, h.submit(s), 15*time.Minute) / best; ratio > 1.1 || ratio > 0.9 && 1.5*h.job.Step(all, h.link).Seconds() < best {
 			t.Errorf("seed %d takes %.2f times as long as its best machine, whose step takes %.3g s\n%+v\n%s", seed, ratio, best, h, &s.out)
 		}
 	}
+}
+
+// A job that starts on one machine, which the others join at once or one by one, finds the best within five minutes, and stays.
+// The bound is the product of the gains below which it neither goes alone nor moves.
+func TestNeverSlowerAfterLateJoins(t *testing.T) {
+	for seed := range tier.Pick(40, 1000) {
+		h, s := randomHardware(rand.New(rand.NewPCG(uint64(seed), 0))), newScript(t)
+		job := h.submit(s)
+		for _, id := range slices.Sorted(maps.Keys(h.machines)) {
+			if h.up(s, id); id == "w0" || seed%2 == 1 {
+				h.run(s, job, time.Duration(1+seed%3*30)*time.Second)
+			}
+		}
+		h.run(s, job, 5*time.Minute)
+		before := s.generation(job)
+		if ratio, changes := h.run(s, job, 15*time.Minute)/h.best(), s.generation(job)-before; ratio > 1.04*1.07 || changes > 12 {
+			t.Errorf("seed %d takes %.2f times as long as its best machine, in %d generations\n%+v\n%s", seed, ratio, changes, h, &s.out)
+		}
+	}
+}
+
+// best returns the seconds of a step on the best single machine.
+func (h hardware) best() float64 {
+	best := math.Inf(1)
+	for id := range h.machines {
+		best = min(best, h.alone(id, h.job.Lanes).Seconds())
+	}
+	return best
+}
+
+func (h hardware) submit(s *script) string {
+	id, err := s.apply(&Submit{Name: "a", Cost: h.job, Lanes: h.job.Lanes, MinWorkers: 1, MaxWorkers: h.job.Lanes, Epochs: 1, StepsPerEpoch: 1e9})
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	return id
+}
+
+// run schedules and trains a job for some time, and returns the mean seconds of its steps.
+func (h hardware) run(s *script, id string, d time.Duration) float64 {
+	steps, elapsed := 0, time.Duration(0)
+	for elapsed < d {
+		s.plan()
+		n, took := h.train(s, s.state.jobs[id])
+		steps, elapsed = steps+n, elapsed+took
+	}
+	return elapsed.Seconds() / float64(steps)
 }

@@ -68,6 +68,11 @@ func (j *Job) stepsBetween(from, to Cursor) int64 {
 	return int64(to.Epoch-from.Epoch)*j.StepsPerEpoch + to.Step - from.Step
 }
 
+// stepsLeft returns the number of steps that the job has yet to make.
+func (j *Job) stepsLeft() float64 {
+	return float64(int64(j.Cost.Steps) - j.stepsBetween(Cursor{}, j.Reached))
+}
+
 // atLeast returns a time, or that of a number of the job's steps if that is longer.
 func (j *Job) atLeast(d time.Duration, steps int) time.Duration {
 	return max(d, (time.Duration(steps) * j.Timing.Step()).Round(time.Second))
