@@ -11,6 +11,7 @@ import (
 
 	backups "github.com/lockstep-ml/lockstep/internal/app/backup"
 	"github.com/lockstep-ml/lockstep/pkg/client"
+	"github.com/lockstep-ml/lockstep/pkg/cluster"
 )
 
 func (g *group) backupClient() *client.Client {
@@ -107,5 +108,42 @@ func TestBackupAfterRestoringAnOlderOne(t *testing.T) {
 		}
 		g.submit("c1", "other")
 		wantBackup(t, c, nightly, "", 2)
+	})
+}
+
+// A backup without models is the only record of jobs and revocations.
+func TestBackupKeepsWhatTheClusterHasLost(t *testing.T) {
+	dir := t.TempDir()
+	nightly := func(g *group, when string, files int) {
+		err := backups.Save(g.ctx(), g.backupClient(), io.Discard, filepath.Join(dir, "backup"), false)
+		if all, _ := os.ReadDir(dir); err != nil || len(all) != files {
+			g.t.Fatalf("%s: %v, %v; want %d files", when, all, err, files)
+		}
+	}
+	propose := func(g *group, op cluster.Op) {
+		if _, err := g.nodes[g.leader()].c.propose(op); err != nil {
+			g.t.Fatal(err)
+		}
+	}
+	revoke := func(g *group) { propose(g, &cluster.Revoke{Name: "anna"}) }
+	synctest.Test(t, func(t *testing.T) {
+		g := newGroup(t, 1)
+		nightly(g, "new", 1)
+		id := g.submit("c1", "first")
+		revoke(g)
+		nightly(g, "with a job", 1)
+		propose(g, &cluster.Cancel{Job: id})
+		propose(g, &cluster.Delete{Job: id})
+		revoke(g)
+		nightly(g, "after a deletion", 1)
+	})
+	synctest.Test(t, func(t *testing.T) {
+		g := newGroup(t, 1)
+		nightly(g, "reinstalled", 2)
+		nightly(g, "the next night", 2)
+		if err := os.Truncate(filepath.Join(dir, "backup"), 20); err != nil {
+			t.Fatal(err)
+		}
+		nightly(g, "damaged", 3)
 	})
 }

@@ -20,7 +20,7 @@ type previous struct {
 	path  string
 	files *zip.ReadCloser // nil unless it is an archive
 	index backupfile.Index
-	// unreadable means that it may have models, but cannot be read.
+	// unreadable means that it may be a backup, but cannot be read.
 	unreadable bool
 }
 
@@ -34,22 +34,27 @@ func openPrevious(path string) *previous {
 	var err error
 	if p.files, err = zip.OpenReader(p.path); err == nil {
 		state, err = fs.ReadFile(p.files, stateName)
+	} else if mayBeginWith(p.path, gzipMagic) {
+		state, err = os.ReadFile(p.path)
 	}
 	if err == nil {
 		p.index, err = indexOf(state)
 	}
-	p.unreadable = err != nil && mayBeArchive(p.path)
+	p.unreadable = err != nil && (mayBeginWith(p.path, zipMagic) || mayBeginWith(p.path, gzipMagic))
 	return p
 }
 
-func mayBeArchive(path string) bool {
+const zipMagic, gzipMagic = "PK", "\x1f\x8b"
+
+// mayBeginWith reports whether a file begins with some bytes, or cannot be read.
+func mayBeginWith(path, want string) bool {
 	f, err := os.Open(path)
 	if err != nil {
 		return true
 	}
 	defer f.Close()
-	magic, err := io.ReadAll(io.LimitReader(f, 2))
-	return err != nil || string(magic) == "PK"
+	magic, err := io.ReadAll(io.LimitReader(f, int64(len(want))))
+	return err != nil || string(magic) == want
 }
 
 func (p *previous) close() {
@@ -105,9 +110,9 @@ func (p *previous) exceeds(next *archive) bool {
 	})
 }
 
-// giveWay closes the file, and renames it if replacing it could lose a model.
+// giveWay closes the file, and renames it if replacing it could lose a model or the record of a cluster.
 func (p *previous) giveWay(next *archive, out io.Writer) error {
-	keep := p.unreadable || p.exceeds(next)
+	keep := p.unreadable || !next.index.Continues(p.index) || p.exceeds(next)
 	if p.close(); !keep {
 		return nil
 	}
@@ -117,9 +122,9 @@ func (p *previous) giveWay(next *archive, out io.Writer) error {
 			continue
 		}
 		if err := atomicfile.Rename(p.path, kept); err != nil {
-			return fmt.Errorf("the old backup may have models that the new one lacks, so name another file: %w", err)
+			return fmt.Errorf("the old backup may have models, jobs or revocations that the new one lacks, so name another file: %w", err)
 		}
-		fmt.Fprintf(out, "the old backup may have models that the new one lacks, so it is kept as %s\n", kept)
+		fmt.Fprintf(out, "the old backup may have models, jobs or revocations that the new one lacks, so it is kept as %s\n", kept)
 		return nil
 	}
 }

@@ -32,7 +32,7 @@ func Restore(ctx context.Context, c *client.Client, out io.Writer, path string) 
 		defer files.Close()
 		models = slices.DeleteFunc(slices.Clone(files.File), func(f *zip.File) bool { return !strings.HasSuffix(f.Name, outfile.ModelSuffix) })
 		state, err = fs.ReadFile(files, stateName)
-	} else if !mayBeArchive(path) {
+	} else if !mayBeginWith(path, zipMagic) {
 		state, err = os.ReadFile(path)
 	}
 	if _, unopened := errors.AsType[*fs.PathError](err); unopened && files == nil {

@@ -4,8 +4,8 @@
 // are stored without their base are so in the archive too.
 //
 // An archive holds every part of a model that can be read, from the cluster or else from the archive that it replaces.
-// Replacing a backup loses only the models of jobs that were deleted: if the old file has others that the new one
-// lacks, it is kept under another name.
+// Replacing a backup loses only the jobs that were deleted: if the old file has other jobs, models or revocations that the
+// new one lacks, or is of another cluster, it is kept under another name.
 package backup
 
 import (

@@ -9,12 +9,14 @@ package backupfile
 
 import (
 	"bytes"
+	"cmp"
 	"compress/gzip"
 	"encoding/binary"
 	"encoding/json"
 	"fmt"
 	"io"
 	"slices"
+	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 )
@@ -41,6 +43,32 @@ type State struct {
 type Index struct {
 	Deleted []string // the keys of the jobs that were deleted last
 	Jobs    []Job
+	IDs     []string // of the cluster, and of those from which it was restored; none before release 0.6
+	Revoked []Revocation
+}
+
+// Revocation is the part of a cluster.Revocation that identifies it.
+type Revocation struct {
+	Name string
+	At   time.Time
+}
+
+// Continues reports whether x may be a later state of the cluster of old: it has its id and its revocations, and
+// each of its jobs or the record of their deletion.
+func (x Index) Continues(old Index) bool {
+	known, revoked := map[string]bool{}, map[string]time.Time{}
+	for _, key := range x.Deleted { // also the keys that rollbacks have replaced
+		known[key] = true
+	}
+	for _, j := range x.Jobs {
+		known[cmp.Or(j.Key, j.ID)] = true
+	}
+	for _, r := range x.Revoked {
+		revoked[r.Name] = r.At
+	}
+	return (len(old.IDs) == 0 || slices.Contains(x.IDs, old.IDs[0])) &&
+		!slices.ContainsFunc(old.Jobs, func(j Job) bool { return !known[cmp.Or(j.Key, j.ID)] }) &&
+		!slices.ContainsFunc(old.Revoked, func(r Revocation) bool { return r.At.After(revoked[r.Name]) })
 }
 
 // Job is the part of a cluster.Job that describes its model.

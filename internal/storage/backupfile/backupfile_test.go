@@ -62,3 +62,26 @@ func TestReleasedCommandsReadTheListOfJobs(t *testing.T) {
 		t.Error("the list can be encoded again")
 	}
 }
+
+func TestContinues(t *testing.T) {
+	const ids, jobs, revoked = `"ids":["a"]`, `"jobs":[{"id":"j-1","key":"j-1.x"}]`, `"revoked":[{"name":"anna","at":"2026-01-02T00:00:00Z"}]`
+	index := func(fields [3]string) Index {
+		x, err := State{Snapshot: []byte("{" + fields[0] + "," + fields[1] + "," + fields[2] + "}")}.Index()
+		if err != nil {
+			t.Fatal(err)
+		}
+		return x
+	}
+	for next, want := range map[[3]string]bool{
+		{ids, jobs, revoked}:                                                   true,
+		{`"ids":["b","a"]`, jobs, revoked}:                                     true,
+		{ids, `"deleted":["j-1.x"]`, revoked}:                                  true,
+		{`"ids":["b"]`, jobs, revoked}:                                         false,
+		{ids, `"jobs":[{"id":"j-1","key":"j-1.y"}]`, revoked}:                  false,
+		{ids, jobs, `"revoked":[{"name":"anna","at":"2026-01-01T00:00:00Z"}]`}: false,
+	} {
+		if got := index(next).Continues(index([3]string{ids, jobs, revoked})); got != want {
+			t.Errorf("%s: %t", next, got)
+		}
+	}
+}
