@@ -7,8 +7,10 @@
 //   - Every node copies all files that the state names, and again if its copy is damaged (outputs.go, uploads.go).
 //   - A checkpoint or model is pinned from before its commit until no job and no lease refers to it. A node deletes
 //     none while it knows its state to be behind.
-//   - A coordinator gets its vote only once it has the files, and leaves only once the others have them (members.go).
-//     Backlog says what a node still lacks.
+//   - A coordinator that is added gets its vote only once it has the files, and one leaves only once the others have them
+//     (members.go). A member that returns with an empty disk votes once it has the log, and copies the files afterwards.
+//   - Backlog says what a node still lacks. It and Supply leave out shards and the checkpoints of running jobs, whose
+//     loss costs only time.
 //   - A job is queued only if a quorum has room for its model, besides its data and the models of earlier jobs.
 //     Shards, datasets and the checkpoints of other jobs leave that room free.
 //   - A full store refuses new work. The only models that it deletes are those of losing trials (room.go).

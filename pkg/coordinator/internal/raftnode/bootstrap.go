@@ -11,6 +11,11 @@ import (
 // bootstrap writes the first entry of a new group's log, which names its members. A node that joins
 // a group copies that entry.
 func (n *Node) bootstrap(s *logStore) error {
+	if len(n.conf.Peers) > 1 || n.conf.Join {
+		if err := s.Set([]byte(newLogKey), []byte{1}); err != nil {
+			return err
+		}
+	}
 	known, err := raft.HasExistingState(s, s, n.snapshots)
 	if err != nil || known || n.conf.Join { // known: snapshots without a log, whose file was moved away
 		return err

@@ -5,6 +5,7 @@
 //	snapshots.go              two snapshots, so that one may be damaged
 //	handshake.go              admits only members of this group and edition
 //	transport.go              bounds messages, so that a slow follower catches up
+//	ballot.go                 keeps a node that has lost its log out of elections
 //	bootstrap.go, members.go  the first and the current members
 //	addresses.go, move.go     where the members are, and how they change their addresses
 //	electiontimeout.go        adapts the election timeout to the disk's latency
@@ -98,14 +99,14 @@ func Open(conf Config) (n *Node, err error) {
 func (n *Node) Start(network Network) (err error) {
 	n.network = network
 	n.streams = &streamLayer{Listener: network.Listener, id: n.conf.ID, advertise: n.conf.Advertise, tls: network.TLS, revoked: network.Revoked, dialer: network.Dialer, cluster: network.Cluster}
-	n.transport = transport{raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
+	n.transport = newTransport(raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 		Stream:  n.streams,
 		MaxPool: 3, Timeout: RPCTimeout, Logger: raftLogger(n.log),
 		// Send one request at a time. With several in flight, a leader that learns of a newer
 		// term may wait for ever to send the next one, and raft.Shutdown waits for the leader.
 		MaxRPCsInFlight:       1,
 		ServerAddressProvider: &n.members,
-	})}
+	}), n.store, len(n.conf.Peers))
 	n.store.compactable = n.snapshots.compactable
 	if n.Raft, err = raft.NewRaft(n.raftConfig(), n.conf.FSM, n.store, n.store, n.snapshots, n.transport); err != nil {
 		return fmt.Errorf("start Raft from %s: %w", n.conf.DataDir, err)

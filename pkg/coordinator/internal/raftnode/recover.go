@@ -2,6 +2,7 @@ package raftnode
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -55,7 +56,7 @@ func (n *Node) forgetOthers(dialer secure.Dialer) (lastEntry time.Time, err erro
 		}
 		lastEntry = l.AppendedAt
 	}
-	if err := n.store.Set([]byte(recoveredKey), []byte{1}); err != nil {
+	if err := errors.Join(n.store.Set([]byte(recoveredKey), []byte{1}), n.store.Set([]byte(newLogKey), nil)); err != nil {
 		return lastEntry, err
 	}
 	only := raft.Configuration{Servers: []raft.Server{{ID: raft.ServerID(n.conf.ID), Address: raft.ServerAddress(n.conf.Advertise)}}}

@@ -3,6 +3,7 @@ package raftnode
 import (
 	"net"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -18,7 +19,43 @@ const (
 
 // transport sends the log in messages of limited size. Otherwise a node that was away could need
 // more than RPCTimeout to receive the first of them, and would never catch up.
-type transport struct{ *raft.NetworkTransport }
+type transport struct {
+	*raft.NetworkTransport
+	ballot   *ballot
+	requests <-chan raft.RPC
+	close    func() // ends the ballot's filter, and waits for it
+}
+
+// newTransport returns a transport that takes part in elections as the ballot of a group of some members allows.
+func newTransport(network *raft.NetworkTransport, store raft.StableStore, members int) transport {
+	t := transport{network, &ballot{store: store, members: members}, network.Consumer(), func() {}}
+	if isNew, err := store.Get([]byte(newLogKey)); err != nil || len(isNew) > 0 {
+		filtered, done := make(chan raft.RPC), make(chan struct{})
+		var filter sync.WaitGroup
+		t.ballot.logs, t.requests = map[string]position{}, filtered
+		t.close = sync.OnceFunc(func() { close(done); filter.Wait() })
+		filter.Go(func() { t.ballot.filter(network.Consumer(), filtered, done) })
+	}
+	return t
+}
+
+// Consumer implements raft.Transport.
+func (t transport) Consumer() <-chan raft.RPC { return t.requests }
+
+// Close implements raft.WithClose.
+func (t transport) Close() error {
+	t.close()
+	return t.NetworkTransport.Close()
+}
+
+// RequestVote asks for a vote only if this node may vote for itself. Its log is then as complete as any.
+func (t transport) RequestVote(id raft.ServerID, to raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
+	if !t.ballot.supports("", position{args.LastLogTerm, args.LastLogIndex}) {
+		return errAbstains
+	}
+	t.ballot.caughtUp()
+	return t.NetworkTransport.RequestVote(id, to, args, resp)
+}
 
 // AppendEntries sends a prefix of the entries, and leaves only that in args. So Raft continues
 // after what was sent.

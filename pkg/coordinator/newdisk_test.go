@@ -1,0 +1,65 @@
+package coordinator
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// wipe restarts a coordinator with an empty disk.
+func (g *group) wipe(id string) {
+	if g.nodes[id] != nil {
+		g.stop(id)
+	}
+	g.dirs[id] = g.t.TempDir()
+	g.start(id, nil)
+}
+
+// Only c1 and c2 have a job, and c2 loses its disk. It must not elect c3, but votes again once it has the log.
+func TestNewDiskDoesNotElectALaggingMember(t *testing.T) {
+	for _, join := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			g := newGroup(t, 3)
+			g.submit("c3", "first")
+			time.Sleep(time.Second)
+			g.stop("c3")
+			time.Sleep(time.Second)
+			id := g.submit(g.leader(), "second")
+			g.stop("c1")
+			g.join = join
+			g.wipe("c2")
+			g.stop("c2") // a restart does not make it forget
+			g.start("c2", nil)
+			g.start("c3", nil)
+			if time.Sleep(10 * time.Second); g.nodes["c3"].c.leaderAddress() != "" {
+				t.Fatalf("join %t: a leader without the job", join)
+			}
+			g.start("c1", nil)
+			g.get(g.leader(), id)
+			time.Sleep(patient)
+			g.crash("c1")
+			g.get(g.leader(), id)
+		})
+	}
+}
+
+// If all others run, a coordinator with an empty disk returns by itself, also where they need its vote.
+func TestNewDiskReturns(t *testing.T) {
+	for size := 2; size <= 3; size++ {
+		synctest.Test(t, func(t *testing.T) {
+			g := newGroup(t, size)
+			id := g.submit("c1", "first")
+			time.Sleep(time.Second)
+			g.wipe(g.leader())
+			g.get(g.leader(), id)
+			g.eventually("the job on all", func() bool {
+				for _, n := range g.nodes {
+					if _, err := n.c.fsm.job(id); err != nil {
+						return false
+					}
+				}
+				return true
+			})
+		})
+	}
+}
