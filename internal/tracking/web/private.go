@@ -47,10 +47,10 @@ func NewPrivate(file string) *Private {
 	return p
 }
 
-// WaiveToken admits every user of the machine if this user would otherwise need the token, and reports whether it
+// WaiveToken admits every user of the machine on systems other than Linux, and reports whether it
 // does. Scripts for `lockstep ui` know of no token. Call it before URL and Server.
-func (p *Private) WaiveToken(l net.Listener) bool {
-	p.open = p.needsToken(l)
+func (p *Private) WaiveToken() bool {
+	p.open = p.sockets == nil
 	return p.open
 }
 

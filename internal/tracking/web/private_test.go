@@ -52,16 +52,19 @@ func TestPrivateAdmitsOnlyItsUser(t *testing.T) {
 	expect(http.StatusOK, first.URL(s.Listener), nil)
 	expect(http.StatusOK, servePrivate(t, next).URL+"/api/runs", nil) // an open tab follows the next training
 
-	for _, known := range []bool{true, false} { // whether the system names the users of sockets
+	for _, system := range []string{"Linux", "Linux without the socket", "other"} {
 		p, table := NewPrivate(file), &fstest.MapFile{}
-		if p.sockets = (fstest.MapFS{"tcp": table}); known {
+		switch p.sockets = (fstest.MapFS{"tcp": table}); system {
+		case "Linux":
 			table.Data = fmt.Appendf(nil, "0: %s 00000000:0000 0A 0:0 0:0 0 %d 0 7 1\n", tableAddress(s.Listener.Addr().String(), false), p.uid)
+		case "other":
+			p.sockets = nil
 		}
-		if p.WaiveToken(s.Listener) == known || p.URL(s.Listener) != s.URL {
-			t.Errorf("known %t: open %t at %s", known, p.open, p.URL(s.Listener))
+		if p.WaiveToken() != (system == "other") || (p.URL(s.Listener) != s.URL) != (system == "Linux without the socket") {
+			t.Errorf("%s: open %t at %s", system, p.open, p.URL(s.Listener))
 		}
 		jar, _ = cookiejar.New(nil)
-		expect(map[bool]int{true: http.StatusForbidden, false: http.StatusOK}[known], servePrivate(t, p).URL+"/api/runs", nil)
+		expect(map[bool]int{false: http.StatusForbidden, true: http.StatusOK}[system == "other"], servePrivate(t, p).URL+"/api/runs", nil)
 	}
 }
 
