@@ -6,8 +6,8 @@ import (
 )
 
 func TestAdjustFreesThePlan(t *testing.T) {
-	for flag, want := range map[string]string{"--adjust=false": "`--machines 8 --adjust`", "--adjust": "scale: on 8 machines"} {
-		out, err := typed(t, "validate", "../../../examples/digits/job.yaml", "--set", "epochs=200", "--set", "scale.cores=1", "--machines", "8", flag)
+	for flag, want := range map[string]string{"--adjust=false": "run `lockstep validate ../../../examples/digits/job.yaml --set epochs=200 --set 'scale={cores: 1}' --machines 8 --adjust=false --adjust`", "--adjust": "scale: on 8 machines"} {
+		out, err := typed(t, "validate", "../../../examples/digits/job.yaml", "--set", "epochs=200", "--set", "scale={cores: 1}", "--machines", "8", flag)
 		if err != nil || !strings.Contains(out, want) {
 			t.Errorf("%s: %v, and no %q in:\n%s", flag, err, want, out)
 		}

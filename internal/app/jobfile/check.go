@@ -3,6 +3,7 @@ package jobfile
 import (
 	"context"
 
+	"github.com/lockstep-ml/lockstep/internal/app/display"
 	"github.com/lockstep-ml/lockstep/internal/app/estimate"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
@@ -51,6 +52,9 @@ func CheckData(ctx context.Context, spec *job.Spec, root string) (*Checked, erro
 		return nil, usererr.Usage(err)
 	}
 	c := &Checked{Job: j, Spec: j.Spec, Root: j.Root, Train: j.Train.Manifest, Plan: j.Plan, Start: j.Start, Steps: j.StepsPerEpoch(), Warnings: j.Warnings()}
+	for i, w := range c.Warnings {
+		c.Warnings[i].Message = display.SpellOut(ctx, w.Message)
+	}
 	if j.Test != nil {
 		c.Test = j.Test.Manifest
 	}
