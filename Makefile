@@ -242,7 +242,7 @@ TEST_ARM64 := LOCKSTEP_TIER=quick CGO_ENABLED=0 GOARCH=arm64 go test -count=1 -t
 
 test-arm64: # check in an emulator that arm64 computes the same bits (Debian: qemu-user)
 	@command -v qemu-aarch64 >/dev/null || { echo 'install it: apt-get install qemu-user'; exit 1; }
-	$(TEST_ARM64) ./pkg/tensor
+	$(TEST_ARM64) ./pkg/tensor ./internal/base/bitpack
 	$(TEST_ARM64) ./pkg/nn -run BitsAre
 	$(TEST_ARM64) ./pkg/dataset -run 'Bits|Elementary|Pictures'
 	$(TEST_ARM64) ./internal/format/imagefile

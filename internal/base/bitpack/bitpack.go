@@ -8,6 +8,9 @@
 //
 // The encoding is lossless, so partial sums can be packed on their way through an all-reduce without a
 // change to the result. Only [Round] loses bits.
+//
+// The kernels for SIMD (kernels.go) give the same bytes and numbers as the portable Go (planes.go).
+// BenchmarkCodec measures them.
 package bitpack
 
 import (
@@ -25,25 +28,35 @@ const shifted = 128
 var ErrCorrupt = errors.New("not a vector of packed integers")
 
 // Append appends the encoding of v to dst. That takes at most 2+4*Block bytes for each block.
+// It may overwrite the spare capacity of dst.
 func Append(dst []byte, v []int32) []byte {
 	var padded [Block]int32
 	zeros := uint64(0)
-	for ; len(v) > 0; v = v[min(Block, len(v)):] {
+	for len(v) > 0 {
 		b := first(v, &padded)
-		top, shift := span(b)
-		if top == 0 {
+		switch top, shift := span(b); {
+		case top == 0:
 			zeros++
+		case simd() && len(v) >= Block:
+			dst, v = appendRun(appendZeros(dst, zeros), v)
+			zeros = 0
 			continue
+		default:
+			dst, zeros = appendBlock(appendZeros(dst, zeros), b, top, shift), 0
 		}
-		dst, zeros = appendZeros(dst, zeros), 0
-		if shift == 0 {
-			dst = append(dst, byte(top))
-		} else {
-			dst = append(dst, byte(shifted+top-shift), byte(shift))
-		}
-		dst = appendPlanes(dst, b, top, shift)
+		v = v[min(Block, len(v)):]
 	}
 	return appendZeros(dst, zeros)
+}
+
+// appendBlock appends a block that is not zero.
+func appendBlock(dst []byte, b *[Block]int32, top, shift int) []byte {
+	if shift == 0 {
+		dst = append(dst, byte(top))
+	} else {
+		dst = append(dst, byte(shifted+top-shift), byte(shift))
+	}
+	return appendPlanes(dst, b, top, shift)
 }
 
 func appendZeros(dst []byte, blocks uint64) []byte {
@@ -55,29 +68,33 @@ func appendZeros(dst []byte, blocks uint64) []byte {
 
 // Decode fills v from the encoding at the start of src, and returns the bytes after it. Its only error is ErrCorrupt.
 func Decode(v []int32, src []byte) (rest []byte, err error) {
-	var padded [Block]int32
-	for len(v) > 0 {
+	clear(v)
+	return Add(v, src)
+}
+
+// Add is Decode, but adds the numbers to those in v. Sums wrap around.
+func Add(v []int32, src []byte) (rest []byte, err error) {
+	var terms [Block]int32
+	for v, src = addRun(v, src); len(v) > 0; v, src = addRun(v, src) {
 		if len(src) < 2 {
 			return nil, ErrCorrupt
 		}
-		n := min(Block, len(v))
-		switch {
-		case src[0] == 0:
+		if src[0] == 0 {
 			blocks, size := binary.Uvarint(src[1:])
 			if size <= 0 || blocks == 0 || blocks > uint64((len(v)+Block-1)/Block) {
 				return nil, ErrCorrupt
 			}
-			n, src = min(int(blocks)*Block, len(v)), src[1+size:]
-			clear(v[:n])
-		case n == Block:
-			src, err = decodeBlock((*[Block]int32)(v), src)
-		default:
-			src, err = decodeBlock(&padded, src)
-			copy(v, padded[:])
+			v, src = v[min(int(blocks)*Block, len(v)):], src[1+size:]
+			continue
 		}
-		if v = v[n:]; err != nil {
+		if src, err = decodeBlock(&terms, src); err != nil {
 			return nil, err
 		}
+		n := min(Block, len(v))
+		for i, x := range terms[:n] {
+			v[i] += x
+		}
+		v = v[n:]
 	}
 	return src, nil
 }

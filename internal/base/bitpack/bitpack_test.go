@@ -120,6 +120,7 @@ func BenchmarkCodec(b *testing.B) {
 	for name, f := range map[string]func(){
 		"append": func() { Append(packed[:0], v) },
 		"decode": func() { _, _ = Decode(scratch, packed) },
+		"add":    func() { _, _ = Add(scratch, packed) },
 		"round":  func() { copy(scratch, v); Round(scratch, 4) },
 	} {
 		b.Run(name, func(b *testing.B) {

@@ -2,7 +2,6 @@ package bitpack
 
 import (
 	"encoding/binary"
-	"math/bits"
 	"unsafe"
 )
 
@@ -14,16 +13,15 @@ const both = 1<<32 + 1
 
 func pairs(b *[Block]int32) *[Block / 2]uint64 { return (*[Block / 2]uint64)(unsafe.Pointer(b)) }
 
-// span returns the bits of a block that hold information: from shift to top, exclusive.
-func span(b *[Block]int32) (top, shift int) {
-	var changes, set uint64 // bits that differ from the one below, and bits that are 1
+// spanPortable returns the bits that differ from the one below in any pair, and those that are 1 in any.
+func spanPortable(b *[Block]int32) (changes, set uint64) {
 	p := pairs(b)
 	for i := range 8 {
 		w, x, y, z := p[i], p[8+i], p[16+i], p[24+i]
 		changes |= (w ^ w<<1) | (x ^ x<<1) | (y ^ y<<1) | (z ^ z<<1)
 		set |= w | x | y | z
 	}
-	return bits.Len32(uint32(changes | changes>>32)), bits.TrailingZeros32(uint32(set | set>>32))
+	return changes, set
 }
 
 // appendPlanes appends the planes from shift to top, exclusive, in groups of eight from the top.

@@ -33,6 +33,15 @@ func roundBlock(b []int32, drop, width int) {
 		drop++
 	}
 	low := int32(1)<<drop - 1
+	if simd() && len(b) == Block {
+		roundKernel(&kernel{block: (*[Block]int32)(b), random: random, low: uint64(low)})
+	} else {
+		roundPortable(b, random, low)
+	}
+}
+
+// roundPortable adds random bits under a mask, and then clears those bits.
+func roundPortable(b []int32, random uint64, low int32) {
 	for i, x := range b {
 		random += increment
 		high, mixed := bits.Mul64(random, random^key)

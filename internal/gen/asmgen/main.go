@@ -6,6 +6,8 @@
 //
 //	cd internal/gen/asmgen && go run . -out ../../../pkg/tensor
 //
+// With -bitpack it writes the kernels of internal/base/bitpack instead (bitpack.go).
+//
 // # How
 //
 // One description serves every instruction set:
@@ -58,10 +60,15 @@ import (
 func main() {
 	flags := flag.NewFlagSet("asmgen", flag.ExitOnError) // avo has put its own on the global one
 	out := flags.String("out", "", "directory of package tensor, read and written")
+	packing := flags.String("bitpack", "", "directory of package bitpack, read and written")
 	if err := flags.Parse(os.Args[1:]); err != nil {
 		os.Exit(2)
 	}
-	if err := run(*out); err != nil {
+	generate, dir := run, *out
+	if *packing != "" {
+		generate, dir = bitpack, *packing
+	}
+	if err := generate(dir); err != nil {
 		fmt.Fprintln(os.Stderr, "asmgen:", err)
 		os.Exit(1)
 	}
@@ -223,7 +230,10 @@ func structFields(file string) (map[string]layout, error) {
 type layout map[string]int
 
 // write writes the assembly and the Go declarations, with more Go at their end.
-func write(c *build.Context, base, more string) error {
+func write(c *build.Context, base, more string) error { return writePackage(c, "tensor", base, more) }
+
+// writePackage is write for any package.
+func writePackage(c *build.Context, pkg, base, more string) error {
 	f, err := c.Result()
 	if err != nil {
 		return fmt.Errorf("%s: %w", base, err)
@@ -231,7 +241,7 @@ func write(c *build.Context, base, more string) error {
 	if err := pass.Compile.Execute(f); err != nil {
 		return fmt.Errorf("%s: %w", base, err)
 	}
-	cfg := printer.Config{Name: "asmgen", Pkg: "tensor"}
+	cfg := printer.Config{Name: "asmgen", Pkg: pkg}
 	for ext, p := range map[string]printer.Printer{".s": printer.NewGoAsm(cfg), ".go": printer.NewStubs(cfg)} {
 		text, err := p.Print(f)
 		if err != nil {

@@ -9,6 +9,7 @@
 //	int8.go    rotation and quantization for int8 products; int8tile.go and mixedtile.go the products
 //	pack.go    copies into panels
 //	sums.go    sums in float64 and of columns; philox.go random words
+//	bitpack.go the kernels of internal/base/bitpack
 //
 // A register holds four float32. Package tensor is told that vectors have eight, as those of
 // AVX2, and every vector of a kernel is a pair of registers here: panels, tiles and copies are
@@ -40,6 +41,9 @@ type Layout map[string]int
 
 // Asm collects the functions of one file. Registers are taken and given back by hand.
 type Asm struct {
+	// Package is the name of the Go package, by default tensor.
+	Package string
+
 	name   string // of the file, in the names of its constants
 	text   strings.Builder
 	stubs  strings.Builder
@@ -54,7 +58,7 @@ type Asm struct {
 }
 
 // New returns an empty file. Its name tells its constants from those of others.
-func New(name string) *Asm { return &Asm{name: name, places: map[string]int{}} }
+func New(name string) *Asm { return &Asm{Package: "tensor", name: name, places: map[string]int{}} }
 
 // Func begins func name(p *kind), where the fields of the struct kind are known. It frees all
 // registers but the one that holds p.
@@ -198,4 +202,4 @@ func (a *Asm) Text() string {
 }
 
 // Stubs returns the Go declarations.
-func (a *Asm) Stubs() string { return header + "package tensor\n" + a.stubs.String() }
+func (a *Asm) Stubs() string { return header + "package " + a.Package + "\n" + a.stubs.String() }

@@ -25,6 +25,8 @@ var threes = map[string]form{
 	"smax":    {0x4ea06400, "4s", ""},
 	"add":     {0x4ea08400, "4s", "VADD"},
 	"sub":     {0x6ea08400, "4s", "VSUB"},
+	"sshl":    {0x4ea04400, "4s", ""}, // to the right if m is negative
+	"ushl":    {0x6ea04400, "4s", ""},
 	"cmeq":    {0x6ea08c00, "4s", "VCMEQ"},
 	"and":     {0x4e201c00, "16b", "VAND"},
 	"bic":     {0x4e601c00, "16b", ""},
