@@ -55,6 +55,15 @@
 // sums are rounded once, to a fixed width for the all-gather. Vectors of any length can use halving, in
 // which most of the partial sums that travel have few terms.
 //
+// A packed vector travels in waves of up to four segments, each of which goes on as soon as it has arrived. The
+// reduce-scatter of a wave shares the links with the all-gather of the one before, which with
+// [Ring.StartPacked] may belong to the previous vector. In halving, the long messages of one wave then cover the
+// latency of the other's short ones:
+//
+//	wave 0   8 4 2 1 1 2 4 8                   chunks in each round, for 16 ranks
+//	wave 1           8 4 2 1 1 2 4 8
+//	wave 2                   8 4 2 1 1 2 4 8
+//
 // # Transport
 //
 // A [Link] carries segments to the right and from the left. [Hub] and [Conn]

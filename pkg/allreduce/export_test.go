@@ -22,5 +22,8 @@ func (r *Ring) PackByHalving(n int) error {
 	return nil
 }
 
+// PackByRing is PackByHalving for the plain ring.
+func (r *Ring) PackByRing(n int) { r.selector.packedTrials[n] = &trial{over: true, algorithm: byRing} }
+
 // Broken is closed when the connection breaks.
 func (c *Conn) Broken() <-chan struct{} { return c.broken }

@@ -56,14 +56,17 @@ const patient = time.Minute
 // memoryNetwork is a Dialer whose peers also listen in memory.
 type memoryNetwork struct {
 	*simnet.Port
+	host  string
 	ports int
+	// ethernet, unless it is nil, carries what the callers of connections write.
+	ethernet *ethernet
 }
 
 // inMemory returns options for peers on an in-memory network. Tests in which timeouts matter use it inside
 // synctest.Test, where a busy machine causes none.
 func inMemory(t *testing.T, opts allreduce.HubOptions) allreduce.HubOptions {
 	t.Cleanup(func() { time.Sleep(patient) }) // fake time stops with the test, so let pending timeouts expire
-	opts.Dialer, opts.NoSharedMemory = &memoryNetwork{Port: simnet.New(100 * time.Microsecond).Port("host")}, true
+	opts.Dialer, opts.NoSharedMemory = &memoryNetwork{Port: simnet.New(100 * time.Microsecond).Port("host"), host: "host"}, true
 	return opts
 }
 
@@ -72,7 +75,7 @@ func listen(t testing.TB, dialer allreduce.Dialer) net.Listener {
 	t.Helper()
 	if d, ok := dialer.(*memoryNetwork); ok {
 		d.ports++
-		return d.Listen(fmt.Sprint("host:", d.ports))
+		return d.Listen(fmt.Sprint(d.host, ":", d.ports))
 	}
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

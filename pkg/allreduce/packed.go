@@ -1,10 +1,10 @@
 package allreduce
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"math/bits"
-	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/base/bitpack"
 )
@@ -15,6 +15,16 @@ import (
 // function of the exact sum alone: it does not depend on the number of ranks or on who contributed what.
 // A width of 32 keeps the exact sum. With less, its magnitude must be at most 2^30.
 func (r *Ring) SumPacked(ctx context.Context, v []int32, width int) error {
+	if err := r.StartPacked(ctx, v, width); err != nil {
+		return err
+	}
+	return r.finishPacked(ctx)
+}
+
+// StartPacked is SumPacked, but may return before the all-gather. The caller must not touch v until the next
+// sum of any kind has returned, which completes this one. If that is StartPacked too, both travel at once.
+// All ranks must make the same choice between the two methods.
+func (r *Ring) StartPacked(ctx context.Context, v []int32, width int) error {
 	switch {
 	case width < 2 || width > 32:
 		return fmt.Errorf("allreduce: a packed sum of %d bits: must be 2 to 32", width)
@@ -22,127 +32,177 @@ func (r *Ring) SumPacked(ctx context.Context, v []int32, width int) error {
 		return fmt.Errorf("the ring broke earlier: %w", r.broken)
 	case r.size == 1 || len(v) == 0:
 		bitpack.Round(v, width)
-		return ctx.Err()
+		return cmp.Or(r.finishPacked(ctx), ctx.Err())
 	case r.selector != nil:
-		return r.selector.sumPacked(ctx, r, v, width)
+		return r.selector.startPacked(ctx, r, v, width)
 	}
-	return r.sumPacked(ctx, &r.plain, v, width)
+	return r.startPacked(ctx, &r.plain, v, width)
 }
 
 const (
 	// minPiece is the length below which a message costs more than it overlaps.
 	minPiece = 1 << 14
 	// maxPacked is the number of integers that fit into a message even if they need all of their bits.
-	maxPacked = MaxSegmentBytes / (2 + 4*bitpack.Block) * bitpack.Block
+	// It leaves room for rounding the length of pieces up.
+	maxPacked = MaxSegmentBytes / (2 + 4*bitpack.Block) * (bitpack.Block - 1)
 )
 
-// packedSum is one SumPacked under way. The vector is cut into pieces of whole blocks, which belong
-// to the chunks in turn, so that all chunks get their part of a run of zeros:
+// wave is a part of a packed sum that goes through the rounds together, in a few segments. A segment is rows of
+// pieces. The pieces of a row belong to the chunks in turn, so that all chunks get their part of a run of zeros:
 //
-//	piece   0 1 2 3 4 5 6 7 8
-//	chunk   0 1 2 0 1 2 0 1 2
+//	segment  0           1
+//	piece    0 1 2 3 4 5 6 7 8 9 10 11
+//	chunk    0 1 2 0 1 2 0 1 2 0 1  2
 //
-// A message holds some of the pieces of a round.
-type packedSum struct {
-	*Ring
-	v      []int32
-	width  int
-	pieces int // of a chunk
-	length int // of a piece; the last ones may be shorter or empty
+// A message holds the pieces of one segment that a round sends. The zero wave has no rounds.
+type wave struct {
+	route
+	header   Header // without Round, Segment and Bytes; Block is the number of the wave
+	v        []int32
+	width    int
+	segments int
+	rows     int // of a segment
+	length   int // of a piece, in whole blocks; the last pieces may be shorter or empty
+	round    int // whose messages this rank has sent, and receives next
 }
 
-// packedBuffers is the memory of packed sums. It grows to what they need.
-type packedBuffers struct {
-	message []byte
-	piece   []int32
+// cut sets the shape of the waves of the vector, and returns their number. Two waves fill a window.
+func (w *wave) cut(size, window int) (waves int) {
+	const block = bitpack.Block
+	chunks, widest := 0, 0 // in all rounds, and in one
+	for _, f := range w.folds {
+		chunks, widest = chunks+f.chunks, max(widest, f.chunks)
+	}
+	blocks := ceilDiv(ceilDiv(len(w.v), block), size) // of a chunk
+	w.segments = max(min(blocks*block*chunks/len(w.folds)/minPiece, window/2), 1)
+	waves = ceilDiv(blocks, w.segments*max(maxPacked/block/widest, 1))
+	blocks = ceilDiv(blocks, waves*w.segments)
+	w.rows = max(blocks*block/minPiece, 1)
+	w.length = ceilDiv(blocks, w.rows) * block
+	return waves
 }
 
-// sumPacked is SumPacked over a route.
-func (r *Ring) sumPacked(ctx context.Context, by *route, v []int32, width int) error {
-	s := packedSum{Ring: r, v: v, width: width, pieces: max(len(v)/(r.size*minPiece), 1)}
-	s.length = ceilDiv(ceilDiv(len(v), bitpack.Block), s.pieces*r.size) * bitpack.Block
-	for round, f := range by.folds {
-		if round == len(by.folds)/2 { // the all-gather begins with the chunk that this rank has finished
-			for i := range s.pieces {
-				bitpack.Round(s.piece(f.send, 1, i), width)
-			}
+// piece returns piece i of a segment, among those of some chunks from the first on.
+func (w *wave) piece(size, segment, first, chunks, i int) []int32 {
+	row := (int(w.header.Block)*w.segments+segment)*w.rows + i/chunks
+	from := (row*size + mod(first+i%chunks, size)) * w.length
+	return w.v[min(from, len(w.v)):min(from+w.length, len(w.v))]
+}
+
+// message returns the header, the link and the work of a round.
+func (w *wave) message(round, segment int) (Header, Link, fold) {
+	h, f := w.header, w.folds[round]
+	h.Round, h.Segment = uint32(round), uint32(segment)
+	return h, w.links[bits.TrailingZeros(uint(f.distance))], f
+}
+
+// startPacked is StartPacked over a route.
+func (r *Ring) startPacked(ctx context.Context, by *route, v []int32, width int) error {
+	w := wave{route: *by, v: v, width: width,
+		header: Header{Generation: r.opts.Generation, Operation: r.done, Elements: uint64(len(v)), Kind: Packed}}
+	for i := range w.cut(r.size, r.opts.Window) {
+		w.header.Block = uint32(i)
+		if err := r.follow(ctx, w); err != nil {
+			return err
 		}
-		if r.broken = s.exchange(ctx, by.links[bits.TrailingZeros(uint(f.distance))], round, f); r.broken != nil {
-			return r.broken
+		if r.opts.Window == 1 { // there is no room for a second wave
+			if err := r.finishPacked(ctx); err != nil {
+				return err
+			}
 		}
 	}
 	r.done++
 	return nil
 }
 
-// piece returns piece i of some chunks, from the first on.
-func (s *packedSum) piece(first, chunks, i int) []int32 {
-	from := (i/chunks*s.size + mod(first+i%chunks, s.size)) * s.length
-	return s.v[min(from, len(s.v)):min(from+s.length, len(s.v))]
-}
+// finishPacked completes the packed sum that has been started, if there is one.
+func (r *Ring) finishPacked(ctx context.Context) error { return r.follow(ctx, wave{}) }
 
-// exchange does one round. As in the ring, a rank sends at most a window of messages ahead of those that it receives.
-func (s *packedSum) exchange(ctx context.Context, link Link, round int, f fold) error {
-	pieces, window := s.pieces*f.chunks, s.opts.Window
-	each := min(max(ceilDiv(pieces, window), ceilDiv(minPiece, s.length)), maxPacked/s.length)
-	h := Header{Generation: s.opts.Generation, Operation: s.done, Elements: uint64(len(s.v)), Kind: Packed, Round: uint32(round)}
-	for t, messages := 0, ceilDiv(pieces, each); t < messages+window; t++ {
-		if due := t - window; due >= 0 {
-			h.Segment = uint32(due)
-			if err := s.recv(ctx, link, h, f, due*each, min((due+1)*each, pieces)); err != nil {
-				return s.blame(s.rank-f.distance, round, err)
-			}
+// follow runs the all-gather of the last wave and the reduce-scatter of the next one, a round of each in turn.
+// Ranks receive in the order in which they send, and are at most a window ahead, so none is stuck for ever.
+func (r *Ring) follow(ctx context.Context, next wave) (err error) {
+	last, half := r.gathering, len(next.folds)/2
+	r.gathering = wave{}
+	for segment := 0; segment < next.segments && err == nil; segment++ {
+		err = r.sendPacked(ctx, &next, 0, segment)
+	}
+	for err == nil && (last.round < len(last.folds) || next.round < half) {
+		if last.round < len(last.folds) {
+			err = r.advance(ctx, &last)
 		}
-		if h.Segment = uint32(t); t < messages {
-			if err := s.send(ctx, link, h, f, t*each, min((t+1)*each, pieces)); err != nil {
-				return s.blame(s.rank+f.distance, round, err)
-			}
+		if err == nil && next.round < half {
+			err = r.advance(ctx, &next)
 		}
 	}
-	return nil
-}
-
-// send sends pieces from to to, exclusive, of a round.
-func (s *packedSum) send(ctx context.Context, link Link, h Header, f fold, from, to int) error {
-	b := &s.buffers
-	b.message = b.message[:0]
-	for i := from; i < to; i++ {
-		b.message = bitpack.Append(b.message, s.piece(f.send, f.chunks, i))
-	}
-	h.Bytes = uint32(len(b.message))
-	if err := link.Send(ctx, s.opts.StepTimeout, h, b.message); err != nil {
+	if err != nil {
+		r.broken = err
 		return err
 	}
-	s.sent += int64(h.Bytes)
+	r.gathering = next
 	return nil
 }
 
-// recv receives pieces from to to, exclusive, of a round.
-func (s *packedSum) recv(ctx context.Context, link Link, want Header, f fold, from, to int) error {
-	rest, err := s.message(ctx, link, want)
-	for i := from; i < to && err == nil; i++ {
-		piece := s.piece(f.recv, f.chunks, i)
-		into := piece
-		if f.reduce {
-			s.buffers.piece = slices.Grow(s.buffers.piece[:0], len(piece))
-			into = s.buffers.piece[:len(piece)]
+// advance receives a round of a wave, and sends each segment on as soon as it has arrived.
+func (r *Ring) advance(ctx context.Context, w *wave) error {
+	for segment := range w.segments {
+		if err := r.recvPacked(ctx, w, segment); err != nil {
+			return r.blame(r.rank-w.folds[w.round].distance, w.round, err)
 		}
-		if rest, err = bitpack.Decode(into, rest); err != nil {
-			return fmt.Errorf("%w: %w", ErrFrame, err)
+		if w.round+1 == len(w.folds) {
+			continue
 		}
-		if f.reduce {
-			s.engine.AddInt(piece, into)
+		if err := r.sendPacked(ctx, w, w.round+1, segment); err != nil {
+			return err
 		}
 	}
-	if err == nil && len(rest) > 0 {
-		return fmt.Errorf("%w: %d bytes after the packed integers", ErrFrame, len(rest))
-	}
-	return err
+	w.round++
+	return nil
 }
 
-// message returns the payload of the next segment, which may have any length.
-func (s *packedSum) message(ctx context.Context, link Link, want Header) ([]byte, error) {
-	got, err := link.Recv(ctx, s.opts.StepTimeout)
+// sendPacked sends a segment in a round.
+func (r *Ring) sendPacked(ctx context.Context, w *wave, round, segment int) error {
+	h, link, f := w.message(round, segment)
+	r.packed = r.packed[:0]
+	for i := range w.rows * f.chunks {
+		piece := w.piece(r.size, segment, f.send, f.chunks, i)
+		if round == len(w.folds)/2 { // the all-gather begins with the chunk that this rank has finished
+			bitpack.Round(piece, w.width)
+		}
+		r.packed = bitpack.Append(r.packed, piece)
+	}
+	h.Bytes = uint32(len(r.packed))
+	if err := link.Send(ctx, r.opts.StepTimeout, h, r.packed); err != nil {
+		return r.blame(r.rank+f.distance, round, err)
+	}
+	r.sent += int64(h.Bytes)
+	return nil
+}
+
+// recvPacked receives a segment in the wave's round.
+func (r *Ring) recvPacked(ctx context.Context, w *wave, segment int) error {
+	want, link, f := w.message(w.round, segment)
+	rest, err := r.payload(ctx, link, want)
+	if err != nil {
+		return err
+	}
+	unpack := bitpack.Decode
+	if f.reduce {
+		unpack = bitpack.Add
+	}
+	for i := range w.rows * f.chunks {
+		if rest, err = unpack(w.piece(r.size, segment, f.recv, f.chunks, i), rest); err != nil {
+			return fmt.Errorf("%w: %w", ErrFrame, err)
+		}
+	}
+	if len(rest) > 0 {
+		return fmt.Errorf("%w: %d bytes after the packed integers", ErrFrame, len(rest))
+	}
+	return nil
+}
+
+// payload returns the payload of the next segment, which may have any length.
+func (r *Ring) payload(ctx context.Context, link Link, want Header) ([]byte, error) {
+	got, err := link.Recv(ctx, r.opts.StepTimeout)
 	if err != nil {
 		return nil, err
 	}
@@ -151,10 +211,9 @@ func (s *packedSum) message(ctx context.Context, link Link, want Header) ([]byte
 	if err := check(got, want); err != nil {
 		return nil, err
 	}
-	b := &s.buffers
-	b.message = b.message[:0]
+	r.packed = r.packed[:0]
 	for _, p := range got.Payload {
-		b.message = append(b.message, p...)
+		r.packed = append(r.packed, p...)
 	}
-	return b.message, nil
+	return r.packed, nil
 }

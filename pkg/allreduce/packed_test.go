@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 
 	"github.com/lockstep-ml/lockstep/internal/base/bitpack"
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/allreduce"
 	"github.com/lockstep-ml/lockstep/pkg/allreduce/linktest"
 )
@@ -71,6 +72,70 @@ func TestPackedSumsByHalving(t *testing.T) {
 	}
 }
 
+// Any sum completes the one that was started before it, whatever the lengths and the algorithms of the two.
+func TestStartedSums(t *testing.T) {
+	const size = 5
+	lengths := []int{1000, 200_001, 70_000, 0, 1000, 70_000}
+	conns, rs := far(t, size)
+	defer closeConns(t, conns)
+	sumTerms(t, rs, 1, 6, 4)
+	for i, complete := range []func(*allreduce.Ring) error{
+		func(r *allreduce.Ring) error { return sumKnown(t, r, 10) },
+		func(r *allreduce.Ring) error { return r.SumFloat32(t.Context(), make([]float32, 3)) },
+		func(r *allreduce.Ring) error { return r.SumPacked(t.Context(), make([]int32, 5), 8) },
+	} {
+		v, want := make([][][]int32, len(lengths)), make([][]int32, len(lengths))
+		for j, n := range lengths {
+			v[j], want[j] = terms(size, n, 6, 4)
+		}
+		if err := errors.Join(all(rs, func(r *allreduce.Ring) error {
+			r.PackByRing(70_000)
+			err := errors.Join(r.PackByHalving(1000), r.PackByHalving(200_001))
+			for j := 0; j <= len(v) && err == nil; j++ {
+				if j < len(v) {
+					err = r.StartPacked(t.Context(), v[j][r.Rank()], 4)
+				} else {
+					err = complete(r)
+				}
+				if j > 0 && !slices.Equal(v[j-1][r.Rank()], want[j-1]) {
+					t.Errorf("case %d: rank %d has another sum of vector %d", i, r.Rank(), j-1)
+				}
+			}
+			return err
+		})...); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+func TestPackedSumsAllocateNothing(t *testing.T) {
+	const size, n, runs = 3, 100_000, 5
+	rs := rings(t, linktest.Ring(size), allreduce.Options{})
+	v := make([]int32, 2*n*size)
+	step := func(r *allreduce.Ring) {
+		own := v[2*n*r.Rank():][:2*n]
+		for i := range own {
+			own[i] = int32(i % 100)
+		}
+		if err := errors.Join(r.StartPacked(t.Context(), own[:n], 4), r.SumPacked(t.Context(), own[n:], 4)); err != nil {
+			t.Error(err)
+		}
+	}
+	all(rs, func(r *allreduce.Ring) error {
+		for range 20 { // the buffers of the links grow
+			step(r)
+		}
+		if r.Rank() > 0 {
+			for range 1 + runs {
+				step(r)
+			}
+		} else if got := testing.AllocsPerRun(runs, func() { step(r) }); got > 0 && !tier.Race() {
+			t.Errorf("%v allocations", got)
+		}
+		return nil
+	})
+}
+
 // Zeros do not travel, and all ranks profit alike.
 func TestPackedBytes(t *testing.T) {
 	const size, n = 4, 1 << 19
@@ -90,23 +155,30 @@ func TestKillDuringPackedSum(t *testing.T) {
 	for victim := range size {
 		for round := range 2 * (size - 1) {
 			t.Run(fmt.Sprintf("rank=%d/round=%d", victim, round), func(t *testing.T) {
-				synctest.Test(t, func(t *testing.T) { killPacked(t, size, victim, round) })
+				for operation := range uint64(2) {
+					synctest.Test(t, func(t *testing.T) { killPacked(t, size, victim, round, operation) })
+				}
 			})
 		}
 	}
 }
 
-func killPacked(t *testing.T, size, victim, round int) {
+// killPacked kills a rank in one of two sums that travel at once.
+func killPacked(t *testing.T, size, victim, round int, operation uint64) {
 	links := linktest.Ring(size)
 	links[victim].Fault = func(h allreduce.Header) error {
-		if int(h.Round) == round && h.Segment == 1 {
+		if h.Operation == operation && int(h.Round) == round && h.Segment == 1 {
 			return errKilled
 		}
 		return nil
 	}
-	v, want := terms(size, 100_000, 6, 4)
+	v, want := terms(size, 200_000, 6, 4)
 	errs := all(rings(t, links, allreduce.Options{}), func(r *allreduce.Ring) error {
-		err := r.SumPacked(t.Context(), v[r.Rank()], 4)
+		const half = 1562 * bitpack.Block
+		err := r.StartPacked(t.Context(), v[r.Rank()][:half], 4)
+		if err == nil {
+			err = r.SumPacked(t.Context(), v[r.Rank()][half:], 4)
+		}
 		if err != nil {
 			_ = links[r.Rank()].Close()
 		}

@@ -87,7 +87,8 @@ type Ring struct {
 	broken     error          // why the ring can not be used any more
 	selector   *selector      // nil in a ring of one and without a Conn
 	plain      route          // the hops, for packed sums
-	buffers    packedBuffers
+	gathering  wave           // of the packed sum that is not complete yet
+	packed     []byte         // a message of a packed sum
 }
 
 // New makes the ring of one rank. A ring of one needs no link.
@@ -138,6 +139,9 @@ func (r *Ring) Near() bool {
 // this rank has the sum does not say that every other has: one may have died in
 // the last round.
 func (r *Ring) SumInt32(ctx context.Context, v []int32) error {
+	if err := r.finishPacked(ctx); err != nil {
+		return err
+	}
 	if r.selector != nil && r.broken == nil && len(v) > 0 {
 		return r.selector.sum(ctx, r, v)
 	}
@@ -147,6 +151,9 @@ func (r *Ring) SumInt32(ctx context.Context, v []int32) error {
 // SumFloat32 is SumInt32 for float32. The order of the additions depends on the
 // size of the ring, but all ranks get the same bits.
 func (r *Ring) SumFloat32(ctx context.Context, v []float32) error {
+	if err := r.finishPacked(ctx); err != nil {
+		return err
+	}
 	return sum(ctx, r, v, Float32)
 }
 

@@ -62,8 +62,8 @@ func (w *selector) sum(ctx context.Context, r *Ring, v []int32) error {
 	return choose(ctx, r, w.trials, len(v), func(algorithm int) error { return a.by(ctx, r, v, algorithm) })
 }
 
-// sumPacked is Ring.SumPacked. Its alternative is halving, whatever the length.
-func (w *selector) sumPacked(ctx context.Context, r *Ring, v []int32, width int) error {
+// startPacked is Ring.StartPacked. Its alternative is halving, whatever the length. Sums that are timed travel alone.
+func (w *selector) startPacked(ctx context.Context, r *Ring, v []int32, width int) error {
 	if !w.short.asked {
 		w.short.asked = true
 		if r.broken = w.connectShortcuts(ctx, r); r.broken != nil {
@@ -71,13 +71,20 @@ func (w *selector) sumPacked(ctx context.Context, r *Ring, v []int32, width int)
 		}
 	}
 	if w.shortcuts == nil {
-		return r.sumPacked(ctx, &r.plain, v, width)
+		return r.startPacked(ctx, &r.plain, v, width)
+	}
+	routes := [2]*route{byRing: &r.plain, byAlternative: w.shortcuts}
+	if t := w.packedTrials[len(v)]; t != nil && t.over {
+		return r.startPacked(ctx, routes[t.algorithm], v, width)
+	}
+	if err := r.finishPacked(ctx); err != nil {
+		return err
 	}
 	return choose(ctx, r, w.packedTrials, len(v), func(algorithm int) error {
-		if algorithm == byRing {
-			return r.sumPacked(ctx, &r.plain, v, width)
+		if err := r.startPacked(ctx, routes[algorithm], v, width); err != nil {
+			return err
 		}
-		return r.sumPacked(ctx, w.shortcuts, v, width)
+		return r.finishPacked(ctx)
 	})
 }
 

@@ -98,6 +98,12 @@ func (r awaitedRing) SumPacked(ctx context.Context, v []int32, width int) error 
 	return r.ring.SumPacked(ctx, v, width)
 }
 
+func (r awaitedRing) StartPacked(ctx context.Context, v []int32, width int) error {
+	r.activity.pause()
+	defer r.activity.resume()
+	return r.ring.StartPacked(ctx, v, width)
+}
+
 // watchdogChecks is the number of checks within the timeout of a watchdog.
 const watchdogChecks = 20
 

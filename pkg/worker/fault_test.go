@@ -19,6 +19,8 @@ func (silentRing) SumFloat32(context.Context, []float32) error { return nil }
 
 func (silentRing) SumPacked(context.Context, []int32, int) error { return nil }
 
+func (silentRing) StartPacked(context.Context, []int32, int) error { return nil }
+
 func (silentRing) Sent() int64 { return 0 }
 
 func (silentRing) Near() bool { return false }

@@ -151,6 +151,8 @@ func (s *simSeat) SumInt32(ctx context.Context, v []int32) error {
 
 func (s *simSeat) SumPacked(ctx context.Context, v []int32, _ int) error { return s.SumInt32(ctx, v) }
 
+func (s *simSeat) StartPacked(ctx context.Context, v []int32, _ int) error { return s.SumInt32(ctx, v) }
+
 func (s *simSeat) Sent() int64 { return 0 }
 
 func (s *simSeat) SumFloat32(context.Context, []float32) error { return errors.New("not simulated") }

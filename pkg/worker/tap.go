@@ -36,10 +36,18 @@ type tappedRing struct {
 }
 
 func (r tappedRing) SumPacked(ctx context.Context, v []int32, width int) error {
+	return r.ring.SumPacked(ctx, v, r.width(width))
+}
+
+func (r tappedRing) StartPacked(ctx context.Context, v []int32, width int) error {
+	return r.ring.StartPacked(ctx, v, r.width(width))
+}
+
+func (r tappedRing) width(wanted int) int {
 	if r.tap.opened {
-		width = 32
+		return 32
 	}
-	return r.ring.SumPacked(ctx, v, width)
+	return wanted
 }
 
 // around makes the tap stand for a learner.

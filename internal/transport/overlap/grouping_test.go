@@ -142,6 +142,19 @@ func TestGroupingFollowsTheLinks(t *testing.T) {
 	}
 }
 
+func TestTrialEndsWhenGroupsGetSlower(t *testing.T) {
+	waits := []time.Duration{100, 110, 80, 95, 120, 1} // in milliseconds; the last is never tried
+	trial := newTrial(make([]Grouping, len(waits)), 0, 1)
+	for !trial.over {
+		if trial.record(waits[trial.current] * time.Millisecond) {
+			trial.decide()
+		}
+	}
+	if want := warmUp + 5*trialSteps; trial.current != 2 || trial.steps != want {
+		t.Errorf("grouping %d after %d steps, want 2 after %d", trial.current, trial.steps, want)
+	}
+}
+
 // settle trains beyond the end of the trial, checks all sums, and returns the chosen grouping.
 func settle(t *testing.T, r Ring, l *counter) string {
 	p := New(t.Context(), r, l, timeline.New(), func(err error) error { return err })

@@ -7,8 +7,11 @@
 //
 // Every sum pays the latency of the links again. Small sums therefore hide best behind computing,
 // but large ones use distant links best. In the first steps the ranks try groups of 1, 2, 4 …
-// buckets, and then keep the [Grouping] with which they waited least. The order needs no trial:
-// the plan of the network lays the gradient out in the order in which it becomes final.
+// buckets, until that gets clearly slower, and then keep the [Grouping] with which they waited least. The order
+// needs no trial: the plan of the network lays the gradient out in the order in which it becomes final.
+//
+// Packed sums have short messages, so two of them travel at once: the all-gather of one, and the
+// reduce-scatter of the next.
 //
 // Layers such as batch_norm also exchange words in the middle of a step, and cannot continue without
 // the result. Meanwhile the learner catches up on work that it has postponed for this purpose.
@@ -33,6 +36,8 @@ type Ring interface {
 	SumInt32(ctx context.Context, v []int32) error
 	SumFloat32(ctx context.Context, v []float32) error
 	SumPacked(ctx context.Context, v []int32, width int) error
+	// StartPacked is SumPacked, but only the next sum of any kind completes it.
+	StartPacked(ctx context.Context, v []int32, width int) error
 	// Sent returns the number of bytes that this rank has sent so far.
 	Sent() int64
 	Near() bool
@@ -83,6 +88,9 @@ type Pipeline struct {
 	parts       []part        // see Grouping
 	summedParts int           // of the current step
 	copied      []int32       // a group whose parts are not adjacent
+	// interrupted is set once an exchange has come between two groups. It would have to wait for a packed
+	// sum that was only started, so from then on each is completed at once.
+	interrupted bool
 
 	near bool
 	ctx  context.Context
@@ -199,6 +207,7 @@ func (p *Pipeline) handle(i int) {
 func (p *Pipeline) sum(ctx context.Context, i int) (err error) {
 	defer panics.Catch(&err)
 	if i == exchange {
+		p.interrupted = p.interrupted || p.summedParts > 0
 		if err := p.ring.SumInt32(ctx, p.words); err != nil {
 			return p.failed(fmt.Errorf("sum statistics: %w", err))
 		}
@@ -224,10 +233,13 @@ func (p *Pipeline) sum(ctx context.Context, i int) (err error) {
 
 // sumInts sums a vector, which is packed unless bits is 0.
 func (p *Pipeline) sumInts(ctx context.Context, v []int32, bits int) error {
-	if bits > 0 {
+	switch {
+	case bits == 0:
+		return p.ring.SumInt32(ctx, v)
+	case p.interrupted:
 		return p.ring.SumPacked(ctx, v, bits)
 	}
-	return p.ring.SumInt32(ctx, v)
+	return p.ring.StartPacked(ctx, v, bits) // the stats complete the last one of a step
 }
 
 // sumGroup sums several parts in one operation of the ring.

@@ -43,6 +43,8 @@ func (r *ringLog) SumFloat32(_ context.Context, v []float32) error { return r.su
 
 func (r *ringLog) SumPacked(_ context.Context, v []int32, width int) error { return r.sum("packed") }
 
+func (r *ringLog) StartPacked(context.Context, []int32, int) error { return r.sum("start") }
+
 // plainLearner has an integer and a float bucket. Between them it computes for two seconds.
 type plainLearner struct{ err error }
 
@@ -85,6 +87,24 @@ func TestSumsInOrder(t *testing.T) {
 			}
 			if all := times.Totals(); all.Time[timeline.Ring] != 6*time.Second || all.Time[timeline.Waiting] != 2*waits || all.Sent != 6*10 {
 				t.Errorf("near %v: recorded %+v, want to wait for %s in each step", near, all, waits)
+			}
+		})
+	}
+}
+
+// A packed sum stays in flight until the next one, unless exchanges would have to wait for it.
+func TestPackedSumsInFlight(t *testing.T) {
+	for exchanges, want := range map[bool][]string{
+		false: {"start", "start", "int"},
+		true:  {"start", "int", "packed", "int", "int"},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			r, l := &ringLog{}, &counter{buckets: flat(2, 64), stats: make([]int32, 1), exchanges: exchanges}
+			l.buckets[0].Bits, l.buckets[1].Bits = 4, 4
+			p := New(t.Context(), r, l, timeline.New(), nil)
+			defer p.Close()
+			if err := p.Gradient(step); err != nil || !slices.Equal(r.sums, want) {
+				t.Errorf("exchanges %v: sums %v, want %v: %v", exchanges, r.sums, want, err)
 			}
 		})
 	}

@@ -37,6 +37,13 @@ func (t *timed) SumPacked(ctx context.Context, v []int32, width int) error {
 	return t.Ring.SumPacked(ctx, v, width)
 }
 
+// StartPacked implements Ring. What the next sum completes counts for that sum.
+func (t *timed) StartPacked(ctx context.Context, v []int32, width int) error {
+	began := t.times.Now()
+	defer t.summed(began, t.Sent())
+	return t.Ring.StartPacked(ctx, v, width)
+}
+
 // summed records a sum. The rank had sent some bytes before it.
 func (t *timed) summed(began time.Duration, before int64) {
 	t.times.Summed(began, int(t.Sent()-before))
