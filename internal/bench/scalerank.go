@@ -72,7 +72,7 @@ func (r *scaleRank) obey(ctx context.Context, conn *allreduce.Conn, lines *bufio
 	if err != nil {
 		return err
 	}
-	eng, err := tensor.New(tensor.Config{Threads: r.threads})
+	eng, err := tensor.New(tensor.Config{Threads: machine.ServeNetwork(r.threads)})
 	if err != nil {
 		return err
 	}

@@ -83,7 +83,7 @@ func newConn(m Membership, linger time.Duration) *Conn {
 		closing:   make(chan struct{}),
 		recvTimer: time.NewTimer(time.Hour),
 	}
-	if len(m.Members) <= runtime.GOMAXPROCS(0) { // which the limit of a container counts for
+	if len(m.Members) <= min(runtime.GOMAXPROCS(0), runtime.NumCPU()) { // the first follows the limit of a container
 		c.spin = 5 * time.Millisecond
 	}
 	c.recvTimer.Stop()

@@ -11,6 +11,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/lockstep-ml/lockstep/internal/app/daemon/priority"
+	"github.com/lockstep-ml/lockstep/internal/base/machine"
 	"github.com/lockstep-ml/lockstep/internal/transport/join"
 	"github.com/lockstep-ml/lockstep/internal/transport/session"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
@@ -71,8 +72,11 @@ func (w *workerNode) run(cmd *cobra.Command) error {
 		if yields {
 			ctx = session.WithLowPriority(ctx)
 		}
-		// Without a program of its own, the worker is a guest in this process.
-		if yields && w.conf.Children.Program != "" {
+		guest := w.conf.Children.Program == "" // without a program of its own, the worker does not own this process
+		if !guest {
+			w.conf.Threads = machine.ServeNetwork(w.conf.Threads)
+		}
+		if yields && !guest {
 			if err := priority.Lower(); err != nil {
 				log.Warn("could not lower the CPU priority; limit --threads to leave cores to other programs", zap.Error(err))
 			}

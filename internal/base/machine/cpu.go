@@ -1,6 +1,7 @@
 package machine
 
 import (
+	"cmp"
 	"os"
 	"runtime"
 	"strings"
@@ -14,6 +15,22 @@ func LimitThreads() {
 	if quota > 0 && threads < runtime.GOMAXPROCS(0) && os.Getenv("GOMAXPROCS") == "" {
 		runtime.GOMAXPROCS(threads)
 	}
+}
+
+// spareProcs is the number of Go's processors that never compute: one for the ring, and one for whatever
+// else runs beside a step, such as the loader.
+const spareProcs = 2
+
+// ServeNetwork raises GOMAXPROCS if that many threads are going to compute, and returns their number; 0 stands for
+// one per core. The variable GOMAXPROCS takes precedence.
+//
+// Go waits for the network only on an idle processor. Without one, each message of the ring lies unread for up to 20 ms.
+func ServeNetwork(threads int) int {
+	procs := runtime.GOMAXPROCS(0)
+	if threads = cmp.Or(threads, procs); threads == procs && os.Getenv("GOMAXPROCS") == "" {
+		runtime.GOMAXPROCS(procs + spareProcs)
+	}
+	return threads
 }
 
 // coresBelow returns the lowest CPU quota in the files of Linux below root, in cores and rounded up, or 0
