@@ -64,7 +64,7 @@ func TestPostponingChangesNoBit(t *testing.T) {
 	}
 }
 
-// The second convolution fills bucket 0, which is therefore final only after the next exchange.
+// The second convolution fills buckets 0 to 7, which are therefore final only after the next exchange.
 // All ranks must agree on that, even one without records. Another sequence needs a new edition.
 func TestPostponedBucketFollowsTheExchange(t *testing.T) {
 	in, conv := classInput(3, 1, 2, 2), l("conv2d", "filters", 176, "same", true)
@@ -77,7 +77,7 @@ func TestPostponedBucketFollowsTheExchange(t *testing.T) {
 			return nil
 		})
 		err := tr.Gradient(b, func(i int) { sums = append(sums, fmt.Sprint(i)) })
-		if got, want := strings.Join(sums, " "), "exchange exchange 0 1"; err != nil || got != want {
+		if got, want := strings.Join(sums, " "), "exchange exchange 0 1 2 3 4 5 6 7 8"; err != nil || got != want {
 			t.Errorf("%d records: sums %q, %v; want %q", b.Len(), got, err, want)
 		}
 	}

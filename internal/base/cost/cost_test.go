@@ -136,3 +136,11 @@ func TestInt8ProductsCountByTheWorkersSpeedup(t *testing.T) {
 		}
 	}
 }
+
+func TestBucketSize(t *testing.T) {
+	for elements, want := range map[int]int{0: 1 << 15, 270_000: 1 << 15, 1 << 20: 1 << 17, 1<<20 - 8: 1 << 16, 11_000_000: 1 << 18, 4_000_000_000: 1 << 18} {
+		if got := BucketSize(elements); got != want {
+			t.Errorf("%d elements: buckets of %d, want %d", elements, got, want)
+		}
+	}
+}

@@ -44,8 +44,6 @@ const (
 	maxRingRate = 2e9
 	// messageSeconds is a worker's own delay for each message that it waits for.
 	messageSeconds = 30e-6
-	// bucketBytes is the size of the last bucket, whose all-reduce cannot overlap with the backward pass.
-	bucketBytes = 1 << 20
 	// hiddenWithExchanges is the fraction of the all-reduce that overlaps in a network with batch_norm: `hidden` of `lockstep bench scale --model resnet20 --workers 2 --rate 1Gbit --latency 1ms` on two cores of an AMD EPYC.
 	hiddenWithExchanges = 0.4
 	// maxHalvingBytes is the size of the longest vector that is reduced by recursive halving.
@@ -144,7 +142,7 @@ func (j Job) wait(n int, link Link, backward float64) float64 {
 		if j.Exchanges > 2 { // batch_norm waits for the buckets before it, and only postponed work fills that time
 			backward = min(float64(backward/2), float64(hiddenWithExchanges*whole))
 		}
-		whole = max(whole-backward, link.allReduce(n, min(j.Bytes, bucketBytes)))
+		whole = max(whole-backward, link.allReduce(n, j.lastBucket()))
 	}
 	return whole + j.exchanges(n, link)
 }

@@ -1,6 +1,9 @@
 package cost
 
-import "math/bits"
+import (
+	"cmp"
+	"math/bits"
+)
 
 // Bits returns how many bits an element of a gradient takes in the ring, on average, in a job with some lanes
 // whose gradients have a width of 32, 16, 8 or 4. In the reduce-scatter, which is half of the traffic, a quantized sum
@@ -12,8 +15,20 @@ func Bits(width, lanes int) float64 {
 	return float64(min(width, 14)) - 0.3 + float64(float64(bits.Len(uint(lanes-1)))/4)
 }
 
-// packSeconds is the time to pack an element, and to unpack one, on one core.
-const packSeconds = 3.5e-9
+// BucketSize returns the number of elements in a bucket of a gradient of integers: the largest power of two that
+// gives eight buckets. Below 2^15 a sum is mostly latency, and above 2^18 too much would wait for the backward pass.
+func BucketSize(elements int) int {
+	return 1 << (bits.Len(uint(min(max(elements/8, 1<<15), 1<<18))) - 1)
+}
+
+// lastBucket returns the bytes of the last bucket, whose all-reduce cannot overlap with the backward pass.
+func (j Job) lastBucket() float64 {
+	elements := cmp.Or(j.Packed, j.Bytes/4, 1)
+	return j.Bytes * min(float64(BucketSize(int(elements)))/elements, 1)
+}
+
+// packSeconds is the time to pack an element, and to unpack one, on one core: see BenchmarkCodec of package bitpack.
+const packSeconds = 0.8e-9
 
 // allReduce returns the seconds in which n workers sum the gradient. Packed vectors of any length can use halving.
 func (j Job) allReduce(n int, link Link) float64 {

@@ -8,8 +8,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
-// TestOneHashBetweenMachines trains a network of three buckets on workers with addresses of their
-// own, which share no memory. They try all groupings, halving and stripes, and one of them is
+// TestOneHashBetweenMachines trains a network of several buckets on workers with addresses of their
+// own, which share no memory. They try groupings, halving and stripes, and one of them is
 // killed half way.
 func TestOneHashBetweenMachines(t *testing.T) {
 	tier.From(t, tier.All)

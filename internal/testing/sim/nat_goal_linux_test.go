@@ -35,8 +35,8 @@ const (
 	wanRate, wanLatency = 100e6 / 8, 25 * time.Millisecond
 	wanWorkers          = 8
 	wanBytesScale       = 16 // the gradient stays too long for halving
-	// The real gradient has 43 buckets, the scaled one 3. To try all groupings (see package overlap) takes 616 all-reduces instead of 48.
-	hiddenAllReduces = 616 - 48
+	// The real gradient has 43 buckets, the scaled one 11. To try all groupings (see package overlap) takes 616 all-reduces instead of 164.
+	hiddenAllReduces = 616 - 164
 	tcpWindow        = 4 << 20 // the default limit of Linux
 	// The check with real processes divides the computing time by checkTimeScale.
 	checkTimeScale, checkSteps = 32, 5

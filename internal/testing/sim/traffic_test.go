@@ -45,12 +45,12 @@ func TestHeavyTimeOfPackedSums(t *testing.T) {
 		local   int
 	}{"steps": {"seed=1", 0}, "rounds": {shortRounds, 4}} {
 		t.Run(name, func(t *testing.T) {
-			j := longJob{lanes: workers, steps: steps + 16, lane: time.Second, gradient: 4 * parameters, noise: true,
+			j := longJob{lanes: workers, steps: steps + 28, lane: time.Second, gradient: 4 * parameters, noise: true,
 				settings: []string{s.setting, "gradients=int4", "optimizer=sgd", "workers.min=8", "workers.verify=0", "checkpoint.every=100"}}
 			observe(t, site{workers: workers, rate: c.Bytes}, j.request(t, folder(t)), 100*time.Millisecond, func(r *trial) {
 				// A worker begins with up to three probes of each of seven links, which time out after 3 s. For up to 63 s a step
-				// has about half of the link, and takes more than 5 s.
-				r.reaches(12, 5*time.Minute)
+				// has about half of the link, and takes more than 5 s. Until step 22 the ranks try groupings of the eight buckets.
+				r.reaches(24, 5*time.Minute)
 				from, began := r.step(), time.Now()
 				var parts []float64 // seconds per step, of four steps each
 				for r.step() < from+steps {

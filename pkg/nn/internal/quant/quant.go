@@ -20,7 +20,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
-// BucketSize is the number of elements in a bucket, which then has 1 MiB at 32 bits.
+// BucketSize is the largest number of elements in a bucket, which then has 1 MiB at 32 bits.
 const BucketSize = 1 << 18
 
 // Limit is the largest term of a sum with stochastic rounding, which needs the other bits for the fraction.

@@ -4,6 +4,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/lockstep-ml/lockstep/internal/base/cost"
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/graph"
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/quant"
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/record"
@@ -77,8 +78,8 @@ func NewGradient(eng *tensor.Engine, p *graph.Plan, mem *tensor.Arena, maxLanes 
 	if p.QuantizedSteps() {
 		g.Quantizer = newQuantizer(g)
 	}
-	for from := 0; from < p.Dense; from += quant.BucketSize {
-		to := min(from+quant.BucketSize, p.Dense)
+	for from, size := 0, bucketSize(p); from < p.Dense; from += size {
+		to := min(from+size, p.Dense)
 		if g.Ends = append(g.Ends, to); p.Spec.Exact {
 			g.Buckets = append(g.Buckets, Bucket{Int: g.Ints[from:to], Bits: bucketBits(p)})
 		} else {
@@ -89,6 +90,16 @@ func NewGradient(eng *tensor.Engine, p *graph.Plan, mem *tensor.Arena, maxLanes 
 		g.Buckets, g.Ends = append(g.Buckets, g.Sparse.bucket()), append(g.Ends, p.Trained)
 	}
 	return g
+}
+
+// bucketSize returns the number of elements in a bucket. Small networks get smaller ones, so that their all-reduce
+// can overlap with the backward pass too. That changes no sum of integers, which are rounded in blocks of 64. Sums
+// of floats depend on where buckets end.
+func bucketSize(p *graph.Plan) int {
+	if !p.Spec.Exact {
+		return quant.BucketSize
+	}
+	return cost.BucketSize(p.Dense)
 }
 
 // bucketBits returns Bucket.Bits.
