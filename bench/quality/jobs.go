@@ -7,10 +7,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/base/bitrate"
-	"github.com/lockstep-ml/lockstep/internal/base/cost"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
 )
@@ -27,6 +25,7 @@ type task struct {
 type size struct {
 	name  string
 	cores int
+	lanes int // the least that the plan for 8 machines gets, so that more workers can run it
 	tasks []task
 }
 
@@ -35,16 +34,16 @@ const tunedAdam = "optimizer.adamw.beta1=0.8 optimizer.adamw.beta2=0.95 schedule
 
 func sizes() []size {
 	return []size{
-		{"small", 2, []task{
+		{"small", 2, 0, []task{
 			{"encoder", "BERT-Tiny", "banking77", "examples/intents/job.yaml", "model=hf://google/bert_uncased_L-2_H-128_A-2", false},
 			{"resnet", "ResNet, 6 layers", "fashion-mnist", "bench/quality/small-resnet.yaml", "", false},
 			{"gpt", "GPT, 2 blocks", "tinyshakespeare", "bench/quality/small-gpt.yaml", tunedAdam + " optimizer.adamw.lr=0.01", false},
-			{"lora", "SmolLM2-135M, LoRA, 16 tokens", "tinyshakespeare", "bench/quality/lora.yaml", "data.length=16 data.train.take=26000 data.test.fraction=0.2", false},
+			{"lora", "SmolLM2-135M, LoRA, 16 tokens", "tinyshakespeare", "bench/quality/lora.yaml", "data.length=16 data.train.take=20000 data.test.fraction=0.2", false},
 			{"gru", "GRU, 64 units", "tinyshakespeare", "examples/shakespeare-gru/job.yaml", "model[0].embedding=32 model[1].gru=64 data.length=32 epochs=2 global_batch=32 lanes=1", true},
 			{"cnn", "CNN, 8 and 16 filters", "fashion-mnist", "examples/fashion-mnist/job.yaml",
 				"model[0].conv2d.filters=8 model[3].conv2d.filters=16 model[8].dense.units=32 optimizer.adam.lr=0.003 epochs=2 lanes=1 workers=null", true},
 		}},
-		{"full", 8, []task{
+		{"full", 8, 16, []task{
 			{"gpt", "GPT, 4 blocks", "tinyshakespeare", "examples/shakespeare-gpt/job.yaml", "epochs=5 " + tunedAdam + " optimizer.adamw.lr=0.003", false},
 			{"resnet", "ResNet, 7 layers", "fashion-mnist", "examples/fashion-resnet/job.yaml", "epochs=4", false},
 			{"encoder", "MiniLM", "banking77", "examples/intents/job.yaml", "epochs=3", false},
@@ -53,40 +52,14 @@ func sizes() []size {
 	}
 }
 
-// cluster is a number of machines with their links.
-type cluster struct {
-	machines int
-	rate     bitrate.Rate
-	latency  time.Duration
-}
-
-// clusters lists those of the goals, after one machine.
-func clusters() []cluster {
-	return []cluster{{1, 1e9, job.DefaultLatency}, {8, 1e9, job.DefaultLatency}, {16, 1e9, job.DefaultLatency}}
-}
-
-func (c cluster) String() string {
-	switch {
-	case c.machines == 1:
-		return "1"
-	case c.latency == job.DefaultLatency:
-		return fmt.Sprintf("%d at %s", c.machines, c.rate)
-	}
-	return fmt.Sprintf("%d at %s, %s", c.machines, c.rate, c.latency)
-}
-
-func (c cluster) link() cost.Link {
-	return cost.Link{BitsPerSecond: float64(c.rate), Latency: c.latency}
-}
-
-// plan resolves a task for a cluster of machines with some cores. The plan may adjust all that the job names.
-func (t task) plan(ctx context.Context, data string, c cluster, cores int, set ...string) (*prepare.Job, error) {
+// plan resolves a task for a number of machines with some cores. The plan may adjust all that the job names.
+func (t task) plan(ctx context.Context, data string, machines, cores int, set ...string) (*prepare.Job, error) {
 	text, err := os.ReadFile(t.file)
 	if err != nil {
 		return nil, err
 	}
-	scale := fmt.Sprintf("scale={machines: %d, network: %s, latency: %s, cores: %d, adjust: [%s]}",
-		c.machines, c.rate, c.latency, cores, strings.Join(job.AdjustableSettings(), ", "))
+	scale := fmt.Sprintf("scale={machines: %d, network: %s, cores: %d, adjust: [%s]}",
+		machines, bitrate.Rate(linkRate), cores, strings.Join(job.AdjustableSettings(), ", "))
 	spec, err := job.Decode(t.file, text, slices.Concat(strings.Fields(t.set), []string{scale}, set))
 	if err != nil {
 		return nil, err

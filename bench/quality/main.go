@@ -19,6 +19,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"github.com/lockstep-ml/lockstep/pkg/prepare"
 )
 
 // options are the flags.
@@ -26,7 +28,7 @@ type options struct {
 	data, program, python string
 	kept, timings         string
 	page, plot            string
-	size, jobs, clusters  string
+	size, jobs            string
 	seeds, threads        int
 
 	programs string
@@ -43,7 +45,6 @@ func (o *options) addFlags() {
 	flag.StringVar(&o.timings, "timings", "bench/results/scaling.jsonl", "file in which the timings are kept")
 	flag.StringVar(&o.size, "size", "full", "full, or small for jobs of about one CPU minute; report takes only its times from this size")
 	flag.StringVar(&o.jobs, "jobs", "", "only these jobs, such as gpt,resnet")
-	flag.StringVar(&o.clusters, "clusters", "012", "train: only the plans for these clusters: 0 one machine, 1 eight, 2 sixteen")
 	flag.IntVar(&o.seeds, "seeds", maxSeeds, "train: the number of seeds")
 	flag.IntVar(&o.threads, "threads", 0, "train: threads of the worker (default: all cores)")
 	flag.StringVar(&o.python, "python", "python3", "time: a Python with torch, transformers and peft")
@@ -103,18 +104,15 @@ func (o options) train(ctx context.Context) error {
 	if err = errors.Join(err, other); err != nil {
 		return err
 	}
+	all, err := o.plansOf(ctx, s)
+	if err != nil {
+		return err
+	}
 	for seed := 1; seed <= min(o.seeds, maxSeeds); seed++ {
-		for n, c := range clusters() {
-			for _, t := range s.tasks {
-				if !strings.Contains(o.clusters, fmt.Sprint(n)) || !selected(o.jobs, t.name) {
-					continue
-				}
-				j, err := t.plan(ctx, o.data, c, s.cores)
-				if err == nil {
-					err = kept.train(ctx, o.program, o.threads, j, t.title, seed)
-				}
-				if err != nil {
-					return fmt.Errorf("%s on %s: %w", t.title, c, err)
+		for _, p := range all {
+			for _, j := range []*prepare.Job{p.one, p.eight} {
+				if err := kept.train(ctx, o.program, o.threads, j, p.title, seed); err != nil {
+					return fmt.Errorf("%s, %s: %w", p.title, settings(j), err)
 				}
 			}
 		}

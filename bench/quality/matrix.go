@@ -27,10 +27,7 @@ type plans struct {
 	task
 	cores      int
 	one, eight *prepare.Job
-	sixteen    *prepare.Job // eight, if the size has no plan for 16 machines
 }
-
-func machines(n int) cluster { return cluster{n, linkRate, job.DefaultLatency} }
 
 // plansOf resolves the tasks of a size that -jobs selects.
 func (o options) plansOf(ctx context.Context, s size) (all []plans, err error) {
@@ -39,11 +36,11 @@ func (o options) plansOf(ctx context.Context, s size) (all []plans, err error) {
 			continue
 		}
 		p := plans{task: t, cores: s.cores}
-		if p.one, err = t.plan(ctx, o.data, machines(1), s.cores); err == nil {
-			p.eight, err = t.plan(ctx, o.data, machines(planned), s.cores)
+		if p.one, err = t.plan(ctx, o.data, 1, s.cores); err == nil {
+			p.eight, err = t.plan(ctx, o.data, planned, s.cores)
 		}
-		if p.sixteen = p.eight; err == nil && slices.Contains(clusters(), machines(16)) {
-			p.sixteen, err = t.plan(ctx, o.data, machines(16), s.cores)
+		if err == nil && p.eight.Spec.Lanes < s.lanes {
+			p.eight, err = withLanes(ctx, p.eight, s.lanes)
 		}
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", t.title, err)
@@ -53,12 +50,13 @@ func (o options) plansOf(ctx context.Context, s size) (all []plans, err error) {
 	return all, nil
 }
 
-// on returns the plan that runs on some workers.
-func (p plans) on(workers int) *prepare.Job {
-	if workers > planned {
-		return p.sixteen
+// withLanes returns a plan with more lanes, and the same batch.
+func withLanes(ctx context.Context, j *prepare.Job, lanes int) (*prepare.Job, error) {
+	spec, err := j.Spec.With(job.Setting{Path: "lanes", Value: lanes})
+	if err != nil {
+		return nil, err
 	}
-	return p.eight
+	return prepare.Resolve(ctx, spec, j.Root)
 }
 
 // matrix measures the cells of the benchmark.
@@ -87,11 +85,11 @@ func (o options) time(ctx context.Context) error {
 	}
 	for _, workers := range o.workers {
 		for _, p := range all {
-			m.measure(ctx, p, p.on(workers), cell{Program: lockstep, Workers: workers})
+			m.measure(ctx, p, p.eight, cell{Program: lockstep, Workers: workers})
 		}
 		for _, p := range all {
 			for _, hook := range m.hooksFor(p, workers) {
-				m.measure(ctx, p, p.on(workers), cell{Program: ddp, Workers: workers, Hook: hook})
+				m.measure(ctx, p, p.eight, cell{Program: ddp, Workers: workers, Hook: hook})
 			}
 		}
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/lockstep-ml/lockstep/bench/table"
 	"github.com/lockstep-ml/lockstep/internal/app/estimate"
 	"github.com/lockstep-ml/lockstep/internal/base/cost"
+	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
 )
 
@@ -69,7 +70,7 @@ type prediction struct{ step, total float64 }
 // predict estimates a job on some machines, whose cores do some operations per second.
 func predict(j *prepare.Job, workers, cores int, speed float64) prediction {
 	all, model := slices.Repeat([]cost.Worker{{Speed: speed, Threads: cores}}, workers), j.Cost()
-	link := machines(workers).link()
+	link := cost.Link{BitsPerSecond: linkRate, Latency: job.DefaultLatency}
 	e := estimate.Estimate{Workers: workers, StepSeconds: model.Step(all, link).Seconds(), LinkGbit: linkRate / 1e9}
 	return prediction{e.StepSeconds, model.Seconds(all, link) + estimate.ExtraSeconds(j, model, e)}
 }
@@ -104,7 +105,7 @@ func (r *results) quality(j, one *prepare.Job) (text string, seeds int) {
 func (p plans) series(kept *timings, trained *results) (s series, err error) {
 	s = series{title: p.title, cores: p.cores}
 	for i, workers := range []int{1, 1, 2, 4, 8, 16} {
-		j := p.on(workers)
+		j := p.eight
 		if i == 0 {
 			j = p.one
 		}
@@ -192,7 +193,7 @@ func (o options) extrapolate(ctx context.Context, w io.Writer, p plans, speed fl
 		var one float64
 		line := fmt.Sprintf("| %s | %d epochs |", p.title, factor*epochs)
 		for _, n := range []int{1, 8, 16, 32} {
-			j, err := p.plan(ctx, o.data, machines(n), p.cores, fmt.Sprint("epochs=", factor*epochs))
+			j, err := p.plan(ctx, o.data, n, p.cores, fmt.Sprint("epochs=", factor*epochs))
 			if err != nil {
 				return fmt.Errorf("%s on %d machines: %w", p.title, n, err)
 			}
@@ -217,7 +218,7 @@ func (o options) writeSeeds(ctx context.Context, w io.Writer, s size, trained *r
 		if p.heldOut {
 			p.title += ", held out"
 		}
-		for _, j := range slices.Compact([]*prepare.Job{p.one, p.eight, p.sixteen}) {
+		for _, j := range []*prepare.Job{p.one, p.eight} {
 			if quality, seeds := trained.quality(j, p.one); seeds > 0 {
 				fmt.Fprintf(w, "| %s | %d | %d | %s | %s | %d |\n", p.title, j.Spec.Scale.Machines, j.Spec.Scale.Planned, settings(j), quality, seeds)
 			}
