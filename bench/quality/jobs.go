@@ -35,7 +35,7 @@ const tunedAdam = "optimizer.adamw.beta1=0.8 optimizer.adamw.beta2=0.95 schedule
 func sizes() []size {
 	return []size{
 		{"small", 2, 0, []task{
-			{"encoder", "BERT-Tiny", "banking77", "examples/intents/job.yaml", "model=hf://google/bert_uncased_L-2_H-128_A-2", false},
+			{"encoder", "BERT-Tiny", "banking77", "examples/intents/job.yaml", "model=hf://google/bert_uncased_L-2_H-128_A-2 epochs=3", false},
 			{"resnet", "ResNet, 6 layers", "fashion-mnist", "bench/quality/small-resnet.yaml", "", false},
 			{"gpt", "GPT, 2 blocks", "tinyshakespeare", "bench/quality/small-gpt.yaml", tunedAdam + " optimizer.adamw.lr=0.01", false},
 			{"lora", "SmolLM2-135M, LoRA, 16 tokens", "tinyshakespeare", "bench/quality/lora.yaml", "data.length=16 data.train.take=20000 data.test.fraction=0.2", false},
