@@ -98,6 +98,12 @@ func (w *wave) message(round, segment int) (Header, Link, fold) {
 
 // startPacked is StartPacked over a route.
 func (r *Ring) startPacked(ctx context.Context, by *route, v []int32, width int) error {
+	// On a link that both use, the rest of a longer all-gather would arrive behind the start of this one.
+	if len(r.gathering.folds) > len(by.folds) {
+		if err := r.finishPacked(ctx); err != nil {
+			return err
+		}
+	}
 	w := wave{route: *by, v: v, width: width,
 		header: Header{Generation: r.opts.Generation, Operation: r.done, Elements: uint64(len(v)), Kind: Packed}}
 	for i := range w.cut(r.size, r.opts.Window) {

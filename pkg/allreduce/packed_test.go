@@ -74,8 +74,13 @@ func TestPackedSumsByHalving(t *testing.T) {
 
 // Any sum completes the one that was started before it, whatever the lengths and the algorithms of the two.
 func TestStartedSums(t *testing.T) {
-	const size = 5
-	lengths := []int{1000, 200_001, 70_000, 0, 1000, 70_000}
+	for _, size := range []int{5, 6, 8} { // from 6 on, the ring has more rounds than halving can overlap
+		t.Run(fmt.Sprint(size), func(t *testing.T) { testStartedSums(t, size) })
+	}
+}
+
+func testStartedSums(t *testing.T, size int) {
+	lengths := []int{1000, 200_001, 70_000, 0, 1000, 70_000, 1000, 70_000}
 	conns, rs := far(t, size)
 	defer closeConns(t, conns)
 	sumTerms(t, rs, 1, 6, 4)
