@@ -33,7 +33,7 @@ func hooks(j *prepare.Job, cores int) []string {
 // peerJob is the input of peer.py.
 type peerJob struct {
 	Ranks []peerRank
-	// Store is the file of the rendezvous. Rank 0 creates the file Warm after the first step, and waits until it is removed.
+	// Store is the file of the rendezvous. Rank 0 creates the file Warm after the steps that warm up, and waits until it is removed.
 	Store, Warm, Hook     string
 	Steps, Batch, Trained int
 	Optimizer             nn.Node
@@ -53,7 +53,7 @@ type peerRank struct{ Namespace, Procs string }
 func (s *sample) peerJob() (p peerJob, err error) {
 	j := s.short
 	in, target := j.Plan.Input().AllFeatures()[0], j.Plan.Input().AllTargets()[0]
-	p = peerJob{Steps: min(len(s.work), max(1+minSteps, len(s.work)/2)), Batch: j.Spec.GlobalBatch, Trained: j.Plan.Trained(),
+	p = peerJob{Steps: max(minSteps, len(s.work)/2-1), Batch: j.Spec.GlobalBatch, Trained: j.Plan.Trained(),
 		Optimizer: j.Spec.Net.Optimizer, Shape: in.Shape, Tokens: in.Tokens, Classes: target.Classes}
 	if in.Variable {
 		p.Shape = []int{int(math.Round(s.length))}
@@ -93,7 +93,7 @@ func (s *sample) timeDDP(ctx context.Context, b *bed, python string, t *timing) 
 	}
 	var report struct {
 		Version string
-		Seconds []float64 // of the steps after the first
+		Seconds []float64 // of the steady steps
 	}
 	err = json.Unmarshal(out, &report)
 	t.Step, t.Version = bench.Median(report.Seconds)/b.dilation(s.cores), report.Version
@@ -107,5 +107,5 @@ func (b *bed) slowAfter(ctx context.Context, file string, cores int) error {
 			return errors.Join(b.slowLinks(cores), b.throttle(), os.Remove(file))
 		}
 	}
-	return errors.New("the peer has not finished its first step")
+	return errors.New("the peer has not finished its first steps")
 }

@@ -20,6 +20,7 @@ from torch.nn import functional
 
 Json = dict[str, Any]
 CLONE_NEWNET = 0x40000000
+WARM_STEPS = 2  # DDP rebuilds its buckets in the second
 MAX_SECONDS = 12  # no further step begins when the steady ones have taken this long
 HOOKS = {"none": (None, None), "fp16": (fp16_compress_hook, None), "fp16, 2 MB buckets": (fp16_compress_hook, 2)}
 
@@ -126,13 +127,13 @@ def enter(machine: Json) -> None:
 
 
 def proceed(rank: int, job: Json, seconds: list[float]) -> bool:
-    """Tells all ranks whether another step follows. After the first, it waits until the test bed is slowed."""
-    if rank == 0 and len(seconds) == 1:
+    """Tells all ranks whether another step follows. After those that warm up, it waits until the test bed is slowed."""
+    if rank == 0 and len(seconds) == WARM_STEPS:
         warm = Path(job["Warm"])
         warm.touch()
         while warm.exists():
             time.sleep(0.05)
-    more = torch.tensor([int(rank == 0 and len(seconds) < job["Steps"] and sum(seconds[1:]) < MAX_SECONDS)])
+    more = torch.tensor([int(rank == 0 and len(seconds) < WARM_STEPS + job["Steps"] and sum(seconds[WARM_STEPS:]) < MAX_SECONDS)])
     if len(job["Ranks"]) > 1:
         torch.distributed.all_reduce(more)
     return bool(more)
@@ -160,7 +161,7 @@ def train(rank: int, job: Json, model: nn.Module) -> None:
         optimizer.zero_grad()
         seconds.append(time.perf_counter() - began)
     if rank == 0:
-        print(json.dumps({"version": torch.__version__, "seconds": seconds[1:]}), flush=True)
+        print(json.dumps({"version": torch.__version__, "seconds": seconds[WARM_STEPS:]}), flush=True)
     if world > 1:
         torch.distributed.barrier()
     os._exit(0)  # shutting the interpreter down takes long under a quota

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"html"
 	"io"
+	"strings"
 )
 
 // The plot, in pixels. Both axes of a panel go from 0 to maxMachines.
@@ -25,7 +26,11 @@ func plot(all []series) []byte {
 	panel(455).draw(&b, "Records per second, over those of one machine", all, series.speedup)
 	for i, s := range all {
 		x := 50 + i*(plotWidth-60)/len(all)
-		fmt.Fprintf(&b, `<circle cx="%d" cy="%d" r="5" fill="%s"/><text x="%d" y="%d">%s</text>`+"\n", x, plotHeight-20, color(i), x+11, plotHeight-15, html.EscapeString(s.title))
+		title := s.title
+		if strings.HasSuffix(s.rows[len(s.rows)-1].quality, missed) {
+			title += ": quality missed"
+		}
+		fmt.Fprintf(&b, `<circle cx="%d" cy="%d" r="5" fill="%s"/><text x="%d" y="%d">%s</text>`+"\n", x, plotHeight-20, color(i), x+11, plotHeight-15, html.EscapeString(title))
 	}
 	return append(b.Bytes(), "</svg>\n"...)
 }
@@ -62,7 +67,11 @@ func (p panel) draw(w io.Writer, title string, all []series, gain func(series, r
 		for _, r := range s.rows {
 			if x, y := p.x(r.Workers), p.y(gain(s, r)); r.Workers > 1 {
 				points += fmt.Sprintf(" %.1f,%.1f", x, y)
-				fmt.Fprintf(w, `<circle cx="%.1f" cy="%.1f" r="3.5" fill="%s"/>`, x, y, color(i))
+				fill := color(i)
+				if strings.HasSuffix(r.quality, missed) {
+					fill = "#fff"
+				}
+				fmt.Fprintf(w, `<circle cx="%.1f" cy="%.1f" r="3.5" fill="%s" stroke="%s"/>`, x, y, fill, color(i))
 			}
 		}
 		fmt.Fprintf(w, `<polyline points="%s" fill="none" stroke="%s" stroke-width="2"/>`+"\n", points, color(i))

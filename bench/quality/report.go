@@ -75,6 +75,9 @@ func predict(j *prepare.Job, workers, cores int, speed float64) prediction {
 	return prediction{e.StepSeconds, model.Seconds(all, link) + estimate.ExtraSeconds(j, model, e)}
 }
 
+// missed ends the quality of a plan that is worse than the one-machine job.
+const missed = " **missed**"
+
 // quality compares the means of a plan and the one-machine job, over the seeds that both have.
 func (r *results) quality(j, one *prepare.Job) (text string, seeds int) {
 	var got, want result
@@ -96,7 +99,7 @@ func (r *results) quality(j, one *prepare.Job) (text string, seeds int) {
 		text, reached = fmt.Sprintf("loss %.3f (%+.1f %%)", got.Loss/n, percent), percent <= 1
 	}
 	if !reached {
-		text += " **missed**"
+		text += missed
 	}
 	return text, seeds
 }
@@ -209,7 +212,7 @@ func (o options) extrapolate(ctx context.Context, w io.Writer, p plans, speed fl
 	return nil
 }
 
-// writeSeeds writes the quality of those plans of a size that were trained.
+// writeSeeds writes the quality of the plans of a size. It reports those that lack a seed.
 func (o options) writeSeeds(ctx context.Context, w io.Writer, s size, trained *results) error {
 	fmt.Fprintf(w, "\n## Quality of the %s jobs\n\nThey are planned for machines of %d cores, and not timed.\n\n", s.name, s.cores)
 	fmt.Fprint(w, "| job | machines | used | plan | quality | seeds |\n|---|---:|---:|---|---|---:|\n")
@@ -219,9 +222,11 @@ func (o options) writeSeeds(ctx context.Context, w io.Writer, s size, trained *r
 			p.title += ", held out"
 		}
 		for _, j := range []*prepare.Job{p.one, p.eight} {
-			if quality, seeds := trained.quality(j, p.one); seeds > 0 {
-				fmt.Fprintf(w, "| %s | %d | %d | %s | %s | %d |\n", p.title, j.Spec.Scale.Machines, j.Spec.Scale.Planned, settings(j), quality, seeds)
+			quality, seeds := trained.quality(j, p.one)
+			if seeds < maxSeeds {
+				err = errors.Join(err, fmt.Errorf("%s, %s: %d of %d seeds are trained; run quality -size %s train", p.title, settings(j), seeds, maxSeeds, s.name))
 			}
+			fmt.Fprintf(w, "| %s | %d | %d | %s | %s | %d |\n", p.title, j.Spec.Scale.Machines, j.Spec.Scale.Planned, settings(j), quality, seeds)
 		}
 	}
 	return err

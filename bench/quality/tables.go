@@ -21,7 +21,7 @@ const stepHeading = `
 ## Steps
 
 A steady step in milliseconds, as the test bed shows it and with the serial code, which dilation hides. Threads is the factor by which that lengthens computing.
-The speedup is over the faster of the rows with one machine. Link is the fraction of 1 Gbit/s that a worker sends while its ring is busy.
+The speedup is over the faster of the rows with one machine. Link is the fraction of 1 Gbit/s that a worker sends while its ring is busy; it is an upper bound, because a message may still travel between two sums.
 
 | job | machines | test bed | threads | with serial code | records/s | **speedup** | waiting | MB sent | link | estimate | estimate / measured |
 |---|---:|---:|---:|---:|---:|---:|---:|---:|---:|---:|---:|
