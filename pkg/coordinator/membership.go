@@ -3,13 +3,13 @@ package coordinator
 import (
 	"context"
 	"crypto/sha256"
+	"errors"
 	"fmt"
 	"net"
 	"slices"
 	"strings"
 	"time"
 
-	"github.com/hashicorp/raft"
 	"go.uber.org/zap"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
@@ -75,18 +75,15 @@ func (a *admin) Add(ctx context.Context, r *pb.AddRequest) (*pb.AddResponse, err
 	if err := a.checkJoiner(ctx, r, known); err != nil {
 		return nil, err
 	}
-	id, address := raft.ServerID(r.Id), raft.ServerAddress(r.Address)
-	_, member := known[r.Id]
-	if !member {
-		if err := a.c.raft.Add(ctx, r.Id, r.Address, changeTimeout); err != nil {
-			return nil, a.c.toStatus(fmt.Errorf("%w: %w", errNotLeading, err))
-		}
+	added, err := a.c.raft.Add(ctx, r.Id, r.Address, changeTimeout)
+	if err != nil {
+		return nil, a.changeStatus(err)
 	}
 	if err := a.caughtUp(ctx, r.Address); err != nil {
-		if member {
+		if !added {
 			return nil, status.Errorf(codes.DeadlineExceeded, "%s is a member, but did not copy the state: %v", r.Id, err)
 		}
-		if err := a.c.raft.Remove(r.Id, changeTimeout); err != nil {
+		if err := a.c.raft.Retract(r.Id, r.Address, changeTimeout); err != nil {
 			a.c.log.Warn("cannot remove a coordinator that did not join", zap.String("coordinator", r.Id), zap.Error(err))
 		}
 		return nil, status.Errorf(codes.DeadlineExceeded, "%s did not copy the state, so it is not a member: %v", r.Id, err)
@@ -94,8 +91,8 @@ func (a *admin) Add(ctx context.Context, r *pb.AddRequest) (*pb.AddResponse, err
 	if err := a.c.files.Supply(ctx, r.Id, r.Address); err != nil {
 		return nil, err
 	}
-	if err := a.c.raft.AddVoter(id, address, 0, changeTimeout).Error(); err != nil {
-		return nil, a.c.toStatus(fmt.Errorf("%w: %w", errNotLeading, err))
+	if err := a.c.raft.Promote(r.Id, r.Address, changeTimeout); err != nil {
+		return nil, a.changeStatus(err)
 	}
 	// A member that has not heard of the new vote refuses to elect the newcomer, whose log may be the longest.
 	// So the group could not yet survive the loss of this node.
@@ -109,6 +106,14 @@ func (a *admin) Add(ctx context.Context, r *pb.AddRequest) (*pb.AddResponse, err
 	}
 	a.c.log.Info("coordinator joined", zap.String("coordinator", r.Id), zap.String("address", r.Address))
 	return &pb.AddResponse{}, nil
+}
+
+// changeStatus returns the status of a change of the members that has failed.
+func (a *admin) changeStatus(err error) error {
+	if errors.Is(err, raftnode.ErrConflict) {
+		return status.Error(codes.FailedPrecondition, err.Error())
+	}
+	return a.c.toStatus(fmt.Errorf("%w: %w", errNotLeading, err))
 }
 
 // checkJoiner checks that the process at the address is the one to add.
@@ -196,7 +201,7 @@ func (a *admin) Remove(ctx context.Context, r *pb.RemoveRequest) (*pb.RemoveResp
 		return nil, err
 	}
 	if err := a.c.raft.Remove(r.Id, changeTimeout); err != nil {
-		return nil, a.c.toStatus(fmt.Errorf("%w: %w", errNotLeading, err))
+		return nil, a.changeStatus(err)
 	}
 	a.c.log.Info("coordinator removed", zap.String("coordinator", r.Id))
 	return &pb.RemoveResponse{}, nil

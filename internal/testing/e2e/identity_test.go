@@ -81,3 +81,23 @@ func TestUpStartsAfterLosingItsCoordinator(t *testing.T) {
 		}
 	}
 }
+
+// Two machines join at once, and both ask for the name c2.
+func TestCoordinatorsJoinAtOnce(t *testing.T) {
+	tier.From(t, tier.CI)
+	h := newHomes(t, 3)
+	at := h.addresses
+	up := func(i int, more ...string) []string {
+		return append([]string{"up", "--listen", at[i], "--authority", filepath.Join(h.dir, "authority"), "--workers", "0"}, more...)
+	}
+	h.serve("a", "Ctrl-C", up(0)...)
+	for i, who := range []string{"b", "c"} {
+		h.start(who, program("lockstep"), []string{h.home(who)}, up(i+1, "--join", at[0])...)
+	}
+	h.until("both are ready", func() bool {
+		return strings.Count(readFile(t, filepath.Join(h.dir, "b.log"))+readFile(t, filepath.Join(h.dir, "c.log")), "Ctrl-C") == 2
+	})
+	if out := h.run("a", "", "nodes"); strings.Count(out, " coordinator") != 3 {
+		t.Fatalf("want three coordinators:\n%s", out)
+	}
+}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -45,7 +46,7 @@ type sharedUp struct {
 }
 
 // run runs the processes until ctx ends or the coordinator keeps failing.
-func (u *sharedUp) run(cmd *cobra.Command) (err error) {
+func (u *sharedUp) run(cmd *cobra.Command) error {
 	if err := u.complete(cmd); err != nil {
 		return usererr.Usage(err)
 	}
@@ -55,9 +56,21 @@ func (u *sharedUp) run(cmd *cobra.Command) (err error) {
 	}
 	defer lock.Close()
 	m, err := u.member(cmd.Context())
-	if err != nil {
-		return err
+	for err == nil {
+		fresh := !exists(u.config.Dir, m.ID)
+		if err = u.runAs(cmd, m); !errors.Is(err, errNameTaken) {
+			break
+		}
+		if !fresh { // it may have been a member at another address, so its data stay
+			return errors.Join(usererr.Hint(err, "run this command again, with --join"), os.Remove(u.memberFile()))
+		}
+		err = u.rename(cmd.Context(), &m)
 	}
+	return err
+}
+
+// runAs is run for a member. It stops its processes before it returns.
+func (u *sharedUp) runAs(cmd *cobra.Command, m member) (err error) {
 	token, err := u.standingToken(m)
 	if err != nil {
 		return usererr.Usage(err)

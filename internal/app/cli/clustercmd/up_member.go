@@ -110,9 +110,9 @@ func (u *sharedUp) member(ctx context.Context) (m member, err error) {
 			err, m.Waiting = nil, !exists(u.config.Dir, m.ID)
 		}
 	case m.ID == "":
-		err = u.findGroup(ctx, &m)
+		err = u.findGroup(ctx, &m, u.joinAt())
 	case u.join != "" && m.Waiting && len(m.Peers) == 0: // its own cluster was never ready
-		if err = u.findGroup(ctx, &m); err == nil && exists(u.config.Dir, "c1") {
+		if err = u.findGroup(ctx, &m, u.joinAt()); err == nil && exists(u.config.Dir, "c1") {
 			dir := filepath.Join(u.config.Dir, "c1") // it is kept, because somebody may have copied data there since
 			err = atomicfile.Rename(dir, filepath.Join(u.config.Dir, fmt.Sprint("former-c1-", time.Now().Unix())))
 		}
@@ -125,9 +125,11 @@ func (u *sharedUp) member(ctx context.Context) (m member, err error) {
 	return m, u.save(m)
 }
 
-// findGroup asks the cluster of --join for its coordinators, and gives m the next name.
-func (u *sharedUp) findGroup(ctx context.Context, m *member) error {
-	admin, err := u.admin(filepath.Join(u.config.Dir, "admin"), m.Authority, "", strings.Split(u.join, ","))
+func (u *sharedUp) joinAt() []string { return strings.Split(u.join, ",") }
+
+// findGroup asks the cluster at some addresses for its coordinators, and gives m the next name.
+func (u *sharedUp) findGroup(ctx context.Context, m *member, at []string) error {
+	admin, err := u.admin(filepath.Join(u.config.Dir, "admin"), m.Authority, "", at)
 	if errors.Is(err, fs.ErrNotExist) {
 		return usererr.Usage(fmt.Errorf("a coordinator needs the key of the cluster's authority: copy the directory authority of any coordinator "+
 			"(its --authority, by default ~/.lockstep/cluster/authority) to %s, or name the copy with --authority", m.Authority))
@@ -172,6 +174,39 @@ func (u *sharedUp) awaitClaims(ctx context.Context, m member, admin connect.Sess
 	})
 }
 
+// others returns the addresses of the other coordinators that m knows.
+func (u *sharedUp) others(m member) []string {
+	return slices.DeleteFunc(slices.Sorted(maps.Values(m.Peers)), func(a string) bool { return a == u.advertise })
+}
+
+// errNameTaken means that another coordinator has joined under the name first: choose the next one.
+var errNameTaken = errors.New("another coordinator has this name")
+
+// add has the group add this machine's coordinator.
+func (u *sharedUp) add(ctx context.Context, c *client.Client, id string) error {
+	err := c.AddCoordinator(ctx, id, u.advertise)
+	if refusal, ok := errors.AsType[*client.Error](err); ok && refusal.Code == codes.FailedPrecondition {
+		nodes, _ := c.Nodes(ctx) // without an answer the refusal stands
+		for _, n := range nodes.GetCoordinators() {
+			if n.Id == id && n.Address != u.advertise {
+				return fmt.Errorf("%s: %w, at %s", id, errNameTaken, n.Address)
+			}
+		}
+	}
+	return err
+}
+
+// rename gives the next name to a coordinator that the group has never added, and deletes its data directory.
+func (u *sharedUp) rename(ctx context.Context, m *member) error {
+	if err := os.RemoveAll(filepath.Join(u.config.Dir, m.ID)); err != nil {
+		return err
+	}
+	if err := u.findGroup(ctx, m, u.others(*m)); err != nil {
+		return err
+	}
+	return u.save(*m)
+}
+
 // enterGroup has the group add a coordinator that waits for that.
 func (u *sharedUp) enterGroup(ctx context.Context, m *member, admin connect.Session) error {
 	if !m.Waiting {
@@ -180,10 +215,10 @@ func (u *sharedUp) enterGroup(ctx context.Context, m *member, admin connect.Sess
 	if m.Waiting = false; len(m.Peers) == 0 {
 		return u.awaitClaims(ctx, *m, admin)
 	}
-	admin.Coordinators = slices.DeleteFunc(slices.Sorted(maps.Values(m.Peers)), func(a string) bool { return a == u.advertise })
-	err := admin.Talk(ctx, func(ctx context.Context, c *client.Client) error { return c.AddCoordinator(ctx, m.ID, u.advertise) })
+	admin.Coordinators = u.others(*m)
+	err := admin.Talk(ctx, func(ctx context.Context, c *client.Client) error { return u.add(ctx, c, m.ID) })
 	if refusal, ok := errors.AsType[*client.Error](err); ok && refusal.Code == codes.FailedPrecondition {
-		// Another may have taken the name. The coordinator has got nothing from the group, and starts afresh.
+		// The coordinator has got nothing from the group, and starts afresh.
 		return errors.Join(usererr.Hint(err, "the coordinators must reach "+u.advertise+"; if they can, run this command again"), os.Remove(u.memberFile()))
 	} else if err != nil {
 		return err

@@ -85,19 +85,3 @@ func (n *Node) record(ctx context.Context, id, address string) {
 		n.log.Info("coordinator has a new address", zap.String("coordinator", id), zap.String("address", address))
 	}
 }
-
-// Add makes a node a member without a vote. The newcomer finds this node in the log, where a group of one does not
-// keep its address up to date, so Add does that first.
-func (n *Node) Add(ctx context.Context, id, address string, timeout time.Duration) error {
-	if logged(n.Raft)[n.conf.ID] != n.conf.Advertise {
-		n.record(ctx, n.conf.ID, n.conf.Advertise)
-	}
-	return n.AddNonvoter(raft.ServerID(id), raft.ServerAddress(address), 0, timeout).Error()
-}
-
-// Remove ends the membership of a node. Raft must accept the change within the timeout.
-func (n *Node) Remove(id string, timeout time.Duration) error {
-	n.changing.Lock()
-	defer n.changing.Unlock()
-	return n.RemoveServer(raft.ServerID(id), 0, timeout).Error()
-}
