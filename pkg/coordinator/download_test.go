@@ -172,6 +172,10 @@ func TestDeltaOutlivesItsBase(t *testing.T) {
 		if err := j.client.Download(g.ctx(), j.id, io.Discard); err == nil || !strings.Contains(err.Error(), "--without-base") {
 			t.Errorf("download with a damaged base: %v", err)
 		}
+		g.eventually("word of the loss in the list of nodes", func() bool {
+			nodes, _ := j.client.Nodes(g.ctx())
+			return slices.Equal(nodes.GetJobsWithoutModel(), []string{j.id})
+		})
 		j.downloads("the delta", j.delta, func(w io.Writer) error { return j.client.DownloadWithoutBase(g.ctx(), j.id, w) })
 	})
 }

@@ -59,7 +59,7 @@ func (c *Coordinator) metrics() []metrics.Family {
 		one("lockstep_blob_store_missing_files", "Files that this coordinator has yet to copy from the others.", func() float64 { return float64(c.files.Backlog().GetFiles()) }),
 		one("lockstep_disk_free_bytes", "Free space on the disk of the data directory.", func() float64 { return float64(c.conf.disk().FreeBytes) }),
 		one("lockstep_disk_size_bytes", "Size of the disk of the data directory.", func() float64 { return float64(c.conf.disk().TotalBytes) }),
-		one("lockstep_jobs_without_model", "Succeeded jobs whose model the coordinators do not have.", c.jobsWithoutModel),
+		one("lockstep_jobs_without_model", "Succeeded jobs whose model the coordinators do not have.", func() float64 { return float64(len(c.jobsWithoutModel())) }),
 	}
 }
 
@@ -78,13 +78,6 @@ func (c *Coordinator) jobStates(add func(float64, ...string)) {
 	for _, p := range []cluster.Phase{cluster.Queued, cluster.Running, cluster.Waiting, cluster.Succeeded, cluster.Failed, cluster.Cancelled} {
 		add(float64(count[p]), string(p))
 	}
-}
-
-func (c *Coordinator) jobsWithoutModel() (n float64) {
-	for _, j := range c.fsm.allJobs() {
-		n += metrics.Flag(j.LacksModel())
-	}
-	return n
 }
 
 func (c *Coordinator) workerStates(add func(float64, ...string)) {

@@ -29,7 +29,16 @@ func (s *jobs) Nodes(ctx context.Context, _ *pb.NodesRequest) (*pb.NodesResponse
 	if err != nil {
 		return nil, err
 	}
-	return &pb.NodesResponse{ClusterId: s.c.identity.ClusterID(), Coordinators: s.c.coordinators(ctx), Workers: l.workers()}, nil
+	return &pb.NodesResponse{ClusterId: s.c.identity.ClusterID(), Coordinators: s.c.coordinators(ctx), Workers: l.workers(), JobsWithoutModel: s.c.jobsWithoutModel()}, nil
+}
+
+func (c *Coordinator) jobsWithoutModel() (ids []string) {
+	for _, j := range c.fsm.allJobs() {
+		if j.LacksModel() {
+			ids = append(ids, j.ID)
+		}
+	}
+	return ids
 }
 
 // coordinators lists the nodes of the group. It checks concurrently which are alive.

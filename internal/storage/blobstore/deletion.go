@@ -7,8 +7,8 @@ import (
 	"slices"
 )
 
-// Deletions repairs a Disposable store, and returns a number that grows whenever somebody else has deleted a part
-// of it. Work that failed while the number grew is worth repeating. It looks at every file.
+// Deletions repairs the store, and returns a number that grows whenever somebody else has deleted a part
+// of it. Work that failed while the number grew is worth repeating. It looks at every file without a pin.
 func (s *Store) Deletions() int {
 	s.repair(nil)
 	s.mu.Lock()
@@ -20,20 +20,48 @@ func (s *Store) Deletions() int {
 	return s.deletions
 }
 
-// repair creates the deleted folders of a Disposable store, and corrects the ledger if that counts a missing file.
-func (s *Store) repair(missing []File) {
-	if !s.Disposable {
-		return
+// Inspect is Deletions for all whole files, but not for trees. It only lists their folder, which is quick.
+func (s *Store) Inspect() int {
+	var names []string
+	if dir, err := os.Open(s.path("files", "")); err == nil {
+		names, _ = dir.Readdirnames(0) // the others are looked up one by one
+		dir.Close()
+	}
+	listed := make(map[string]bool, len(names))
+	for _, name := range names {
+		listed[name] = true
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.restoreFoldersLocked()
+	for hash := range s.sizes {
+		if !listed[hash] && gone(s.path("files", hash)) {
+			s.set(hash, 0)
+			s.deletions++
+		}
+	}
+	return s.deletions
+}
+
+// repair creates the deleted folders, and corrects the ledger if that counts a missing file.
+func (s *Store) repair(missing []File) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.restoreFoldersLocked() || slices.ContainsFunc(missing, func(f File) bool { return s.sizes[f.SHA256] > 0 }) {
+		s.unpinnedLocked()
+	}
+}
+
+// restoreFoldersLocked creates the deleted folders with the pins, and reports whether there were any.
+func (s *Store) restoreFoldersLocked() bool {
 	made, _ := s.makeFolders() // the next write reports the error
 	if made {
 		s.deletions++
+		for hash := range s.pins {
+			_ = os.WriteFile(s.path("pins", hash), nil, 0o600) // after a restart, the owner pins what it needs
+		}
 	}
-	if made || slices.ContainsFunc(missing, func(f File) bool { return s.sizes[f.SHA256] > 0 }) {
-		s.unpinnedLocked()
-	}
+	return made
 }
 
 // makeFolders reports whether it has created a folder.

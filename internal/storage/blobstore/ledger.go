@@ -7,7 +7,7 @@ import (
 )
 
 // ledger has the sizes of the whole files and the pins, so that an upload costs the same however many files the store
-// has. Store.mu guards it. It is read from the disk at the start, and again by Scrub.
+// has. Store.mu guards it. It is read from the disk at the start, and corrected by Inspect and Scrub.
 type ledger struct {
 	sizes map[string]int64 // by hash
 	pins  map[string]bool  // likewise; the file need not be here

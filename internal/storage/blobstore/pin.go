@@ -24,6 +24,7 @@ func (s *Store) Pin(f File) error {
 	if s.pins[f.SHA256] {
 		return nil
 	}
+	s.restoreFoldersLocked()
 	if err := errors.Join(os.WriteFile(s.path("pins", f.SHA256), nil, 0o600), atomicfile.SyncDir(s.path("pins", ""))); err != nil {
 		return fmt.Errorf("%w: %w", ErrFull, err)
 	}

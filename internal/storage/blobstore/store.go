@@ -60,7 +60,7 @@ type Store struct {
 	// BeforeGrowth, if not nil, is called before files of some size arrive. It may call the store.
 	BeforeGrowth func(size int64)
 	Faults       machine.Faults
-	// Disposable means that others may delete any part of the directory: see Deletions.
+	// Disposable means that others may delete even the trees that are in use, which Deletions then checks.
 	Disposable bool
 
 	noUploads bool

@@ -12,6 +12,8 @@ type Nodes struct {
 	Workers      []Worker      `json:"workers"`
 	// ClusterID is empty for releases before 0.6.
 	ClusterID string `json:"cluster_id,omitempty"`
+	// JobsWithoutModel has the succeeded jobs of whose model no coordinator has an intact copy.
+	JobsWithoutModel []string `json:"jobs_without_model,omitempty"`
 }
 
 // Coordinator holds one coordinator.
@@ -86,7 +88,7 @@ type Disk struct {
 
 // NodesOf returns the view of the nodes.
 func NodesOf(r *pb.NodesResponse) Nodes {
-	v := Nodes{Coordinators: []Coordinator{}, Workers: []Worker{}, ClusterID: r.GetClusterId()}
+	v := Nodes{Coordinators: []Coordinator{}, Workers: []Worker{}, ClusterID: r.GetClusterId(), JobsWithoutModel: r.GetJobsWithoutModel()}
 	for _, c := range r.GetCoordinators() {
 		v.Coordinators = append(v.Coordinators, Coordinator{
 			c.GetId(), c.GetAddress(), c.GetLeader(), c.GetAlive(), TimeOf(c.GetCertificateEnds()), c.GetTrouble(), c.GetVersion(), diskOf(c.GetDisk()), c.GetStoreAvailableBytes(),

@@ -1026,9 +1026,11 @@ type NodesResponse struct {
 	Coordinators []*Coordinator         `protobuf:"bytes,1,rep,name=coordinators,proto3" json:"coordinators,omitempty"`
 	Workers      []*Worker              `protobuf:"bytes,2,rep,name=workers,proto3" json:"workers,omitempty"`
 	// The id of the cluster, which does not depend on names or addresses.
-	ClusterId     string `protobuf:"bytes,3,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	ClusterId string `protobuf:"bytes,3,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
+	// The ids of the succeeded jobs of whose model no coordinator has an intact copy, as far as that is known.
+	JobsWithoutModel []string `protobuf:"bytes,4,rep,name=jobs_without_model,json=jobsWithoutModel,proto3" json:"jobs_without_model,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *NodesResponse) Reset() {
@@ -1080,6 +1082,13 @@ func (x *NodesResponse) GetClusterId() string {
 		return x.ClusterId
 	}
 	return ""
+}
+
+func (x *NodesResponse) GetJobsWithoutModel() []string {
+	if x != nil {
+		return x.JobsWithoutModel
+	}
+	return nil
 }
 
 type DownloadRequest struct {
@@ -2054,12 +2063,13 @@ const file_lockstep_v1_jobs_proto_rawDesc = "" +
 	"\x06follow\x18\x02 \x01(\bR\x06follow\":\n" +
 	"\fLogsResponse\x12*\n" +
 	"\x06events\x18\x01 \x03(\v2\x12.lockstep.v1.EventR\x06events\"\x0e\n" +
-	"\fNodesRequest\"\x9b\x01\n" +
+	"\fNodesRequest\"\xc9\x01\n" +
 	"\rNodesResponse\x12<\n" +
 	"\fcoordinators\x18\x01 \x03(\v2\x18.lockstep.v1.CoordinatorR\fcoordinators\x12-\n" +
 	"\aworkers\x18\x02 \x03(\v2\x13.lockstep.v1.WorkerR\aworkers\x12\x1d\n" +
 	"\n" +
-	"cluster_id\x18\x03 \x01(\tR\tclusterId\"l\n" +
+	"cluster_id\x18\x03 \x01(\tR\tclusterId\x12,\n" +
+	"\x12jobs_without_model\x18\x04 \x03(\tR\x10jobsWithoutModel\"l\n" +
 	"\x0fDownloadRequest\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12!\n" +
 	"\fwithout_base\x18\x02 \x01(\bR\vwithoutBase\x12\x1f\n" +

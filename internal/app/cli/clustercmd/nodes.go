@@ -14,6 +14,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/cli/cliflag"
 	"github.com/lockstep-ml/lockstep/internal/app/connect"
 	"github.com/lockstep-ml/lockstep/internal/app/display"
+	"github.com/lockstep-ml/lockstep/internal/base/suggest"
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 	"github.com/lockstep-ml/lockstep/internal/tracking/jobjson"
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
@@ -97,7 +98,21 @@ func listNodes(out io.Writer, nodes *pb.NodesResponse) error {
 			}
 		}
 	}
+	if lost := lostModels(nodes); lost != "" {
+		if _, err := fmt.Fprintln(out, lost); err != nil {
+			return err
+		}
+	}
 	return renew(out, nodes)
+}
+
+// lostModels names the models that no coordinator has, or returns "".
+func lostModels(nodes *pb.NodesResponse) string {
+	if len(nodes.GetJobsWithoutModel()) == 0 {
+		return ""
+	}
+	return "no coordinator has an intact copy of the model of " + suggest.Shortened(nodes.JobsWithoutModel) +
+		": start the workers that had it, bring it back with `lockstep cluster restore`, or give it up with `lockstep delete`"
 }
 
 // renew names the machines whose certificates end soon.

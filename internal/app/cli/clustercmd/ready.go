@@ -33,7 +33,8 @@ func newReady() *cobra.Command {
 		Short: "Wait until all coordinators and workers are alive, as between the steps of an upgrade",
 		Long: `Wait until there is a leader, all coordinators are alive and have all stored files, and
 at least --workers workers are alive. Of three coordinators, any one may then be lost.
-Run it after each machine of an upgrade. It fails after two minutes without progress.`,
+Run it after each machine of an upgrade. It fails after two minutes without progress.
+A model that no coordinator has gets a warning, and delays nothing.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return s.With(cmd.Context(), manageTimeout, func(ctx context.Context, c *client.Client) error {
@@ -79,6 +80,9 @@ func awaitReady(ctx context.Context, list func(context.Context) (*pb.NodesRespon
 			}
 		}
 		if missing == "" && time.Since(since) >= steady {
+			if lost := lostModels(nodes); lost != "" { // waiting would not help
+				fmt.Fprintln(info, "lockstep: warning:", lost)
+			}
 			return nil
 		}
 		if missing != "" && time.Since(told) >= tellAgain {

@@ -36,3 +36,14 @@ func TestReadyWaitsForCopies(t *testing.T) {
 		})
 	}
 }
+
+func TestLostModelsAreNamed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		nodes := &pb.NodesResponse{JobsWithoutModel: []string{"net-4"}}
+		var out strings.Builder
+		err := awaitReady(t.Context(), func(context.Context) (*pb.NodesResponse, error) { return nodes, nil }, 0, &out)
+		if err != nil || listNodes(&out, nodes) != nil || strings.Count(out.String(), "intact copy of the model of net-4") != 2 {
+			t.Errorf("%v\n%s", err, &out)
+		}
+	})
+}

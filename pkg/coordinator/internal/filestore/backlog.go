@@ -90,9 +90,10 @@ func (s *Store) wanted() (all []wanted) {
 	return all
 }
 
-// Backlog returns what this node has yet to copy from the other coordinators, or nil. It does not read the disk.
+// Backlog returns what this node has yet to copy from the other coordinators, or nil. It lists the files on the disk, but
+// does not read them.
 func (s *Store) Backlog() *pb.Backlog {
-	if len(s.conf.Group.Members()) < 2 {
+	if s.data.inspect(); len(s.conf.Group.Members()) < 2 {
 		return nil
 	}
 	b, counted := &pb.Backlog{Progress: s.copies.advances.Load()}, map[string]bool{}

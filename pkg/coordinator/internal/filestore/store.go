@@ -4,7 +4,7 @@
 // # Invariants
 //
 //   - The replicated state names a file only after a quorum has verified and synced it (replication.go).
-//   - Every node copies all files that the state names, and again if its copy is damaged (outputs.go, uploads.go).
+//   - Every node copies all files that the state names, and again if its copy is damaged or deleted (outputs.go, uploads.go).
 //   - A checkpoint or model is pinned from before its commit until no job and no lease refers to it. A node deletes
 //     none while it knows its state to be behind.
 //   - A coordinator that is added gets its vote only once it has the files, and one leaves only once the others have them
@@ -26,6 +26,7 @@ import (
 	"go.uber.org/zap"
 	"google.golang.org/grpc"
 
+	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
 	"github.com/lockstep-ml/lockstep/internal/base/machine"
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 	"github.com/lockstep-ml/lockstep/internal/tracking/metrics"
@@ -114,7 +115,7 @@ func Open(conf Config) (_ *Store, err error) {
 	n.Blobs.Faults, n.Blobs.Reclaim = conf.Faults, s.clearPrepared
 	n.Blobs.OnDamage = func(f blobstore.File) {
 		n.log.Error("dropped a damaged file, which will be copied again; check the disk", zap.String("sha256", f.SHA256))
-		d.damaged.Store(true)
+		d.recheck()
 	}
 	return s, nil
 }
@@ -132,6 +133,11 @@ func (s *Store) Run(ctx context.Context) {
 	ctx = s.copies.counting(ctx)
 	var loops sync.WaitGroup
 	loops.Go(func() { s.data.run(ctx) })
+	loops.Go(func() {
+		for ctxtime.Sleep(ctx, inspectEvery) == nil {
+			s.data.inspect()
+		}
+	})
 	s.outputs.run(ctx)
 	loops.Wait()
 }

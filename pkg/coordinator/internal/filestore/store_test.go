@@ -3,6 +3,8 @@ package filestore
 import (
 	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -57,6 +59,35 @@ func TestNewMemberGetsAllFiles(t *testing.T) {
 			t.Errorf("without room: %v, %v", small.Backlog(), err)
 		}
 	})
+}
+
+func TestDeletedFilesAreMissedAtOnce(t *testing.T) {
+	for _, pattern := range []string{"sent/files/*", "sent"} {
+		inGroup(t, func(t *testing.T, g *group) {
+			c1, c2 := g.add("c1", 0, true), g.add("c2", 0, true)
+			model, err := c1.commit("weights")
+			g.must(errors.Join(err, c1.addPatients("anna")))
+			if c2.runFor(3 * time.Second); c2.Backlog() != nil {
+				t.Fatal(c2.Backlog())
+			}
+			paths, _ := filepath.Glob(filepath.Join(c2.conf.Dir, pattern)) // the pattern is valid
+			for _, path := range paths {
+				g.must(os.RemoveAll(path))
+			}
+			if b := c2.Backlog(); !slices.Equal(b.GetNames(), []string{"job-1", "patients@1"}) {
+				t.Errorf("without %s: %v", pattern, b)
+			}
+			c2.runFor(3 * time.Second)
+			_, unpinned := os.Stat(filepath.Join(c2.conf.Dir, "sent", "pins", model.SHA256))
+			if c2.Backlog() != nil || !c2.Blobs.HasFile(model) || !c2.Blobs.Has(c2.data.needs()[0].root) || unpinned != nil {
+				t.Errorf("after the repair of %s: %v, %v", pattern, c2.Backlog(), unpinned)
+			}
+			g.must(os.RemoveAll(filepath.Join(c2.conf.Dir, "sent")))
+			if _, err := c1.commit("next"); err != nil {
+				t.Errorf("a commit before c2 has noticed: %v", err)
+			}
+		})
+	}
 }
 
 func TestLostFileDelaysNothing(t *testing.T) {

@@ -3,6 +3,7 @@ package filestore
 import (
 	"context"
 	"errors"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -30,7 +31,10 @@ const (
 // one of the nodes is lost.
 type data struct {
 	*node
-	damaged atomic.Bool // the store has dropped a file since run last looked
+	damaged atomic.Bool // the store has lost a file since run last looked
+
+	inspecting sync.Mutex // guards deletions
+	deletions  int        // the last result of blobstore.Store.Inspect
 
 	// Only run uses these.
 	tried      map[string]attempt // by data root
@@ -113,6 +117,23 @@ func (d *data) run(ctx context.Context) {
 			d.dropUnnamedShards()
 		}
 	}
+}
+
+// inspect notices the files that somebody else has deleted, so that they count as missing and are copied again.
+func (d *data) inspect() {
+	d.inspecting.Lock()
+	defer d.inspecting.Unlock()
+	if now := d.Blobs.Inspect(); now != d.deletions {
+		d.deletions = now
+		d.log.Error("stored files were deleted from the disk, and will be copied again")
+		d.recheck()
+	}
+}
+
+// recheck makes all uploads count as missing until run has verified them again.
+func (d *data) recheck() {
+	d.copies.forget(blobstore.IsID)
+	d.damaged.Store(true)
 }
 
 // dropRemoved deletes the files of datasets that were removed.
