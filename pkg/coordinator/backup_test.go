@@ -1,6 +1,7 @@
 package coordinator
 
 import (
+	"bytes"
 	"fmt"
 	"io"
 	"os"
@@ -10,6 +11,7 @@ import (
 	"testing/synctest"
 
 	backups "github.com/lockstep-ml/lockstep/internal/app/backup"
+	"github.com/lockstep-ml/lockstep/internal/storage/backupfile"
 	"github.com/lockstep-ml/lockstep/pkg/client"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 )
@@ -145,5 +147,28 @@ func TestBackupKeepsWhatTheClusterHasLost(t *testing.T) {
 			t.Fatal(err)
 		}
 		nightly(g, "damaged", 3)
+	})
+}
+
+func TestBackupKeepsWhatItDoesNotUnderstand(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, intact := newGroup(t, 1).backupClient(), filepath.Join(t.TempDir(), "backup")
+		wantBackup(t, c, intact, "", 1)
+		damaged, err := os.ReadFile(intact)
+		otherJSON, unpacked := backupfile.State{Snapshot: []byte(`{"a":1}`)}.Pack(false)
+		if err != nil || unpacked != nil {
+			t.Fatal(err, unpacked)
+		}
+		clear(damaged[:40])
+		for _, old := range [][]byte{damaged, []byte("a,b\n1,2\n"), otherJSON, nil} {
+			path := filepath.Join(t.TempDir(), "backup")
+			if err := os.WriteFile(path, old, 0o600); err != nil {
+				t.Fatal(err)
+			}
+			wantBackup(t, c, path, "", 1+min(len(old), 1))
+			if kept, _ := os.ReadFile(path + ".kept-1"); !bytes.Equal(kept, old) {
+				t.Errorf("of %.20q it keeps %.20q", old, kept)
+			}
+		}
 	})
 }

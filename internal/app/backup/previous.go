@@ -20,14 +20,14 @@ type previous struct {
 	path  string
 	files *zip.ReadCloser // nil unless it is an archive
 	index backupfile.Index
-	// unreadable means that it may be a backup, but cannot be read.
+	// unreadable means that it has content, which is a damaged backup or something else.
 	unreadable bool
 }
 
 func openPrevious(path string) *previous {
 	p := &previous{}
 	p.path, _ = filepath.EvalSymlinks(path) // Stat fails then
-	if info, err := os.Stat(p.path); err != nil || !info.Mode().IsRegular() {
+	if info, err := os.Stat(p.path); err != nil || !info.Mode().IsRegular() || info.Size() == 0 {
 		return p
 	}
 	var state []byte
@@ -40,7 +40,7 @@ func openPrevious(path string) *previous {
 	if err == nil {
 		p.index, err = indexOf(state)
 	}
-	p.unreadable = err != nil && (mayBeginWith(p.path, zipMagic) || mayBeginWith(p.path, gzipMagic))
+	p.unreadable = err != nil || p.index.Version == 0
 	return p
 }
 
@@ -110,11 +110,15 @@ func (p *previous) exceeds(next *archive) bool {
 	})
 }
 
-// giveWay closes the file, and renames it if replacing it could lose a model or the record of a cluster.
+// giveWay closes the file, and renames it if replacing it could lose a model, the record of a cluster, or other content.
 func (p *previous) giveWay(next *archive, out io.Writer) error {
 	keep := p.unreadable || !next.index.Continues(p.index) || p.exceeds(next)
 	if p.close(); !keep {
 		return nil
+	}
+	why := "the old backup may have models, jobs or revocations that the new one lacks"
+	if p.unreadable {
+		why = "the old file is damaged or not a backup"
 	}
 	for n := 1; ; n++ {
 		kept := fmt.Sprintf("%s.kept-%d", p.path, n)
@@ -122,9 +126,9 @@ func (p *previous) giveWay(next *archive, out io.Writer) error {
 			continue
 		}
 		if err := atomicfile.Rename(p.path, kept); err != nil {
-			return fmt.Errorf("the old backup may have models, jobs or revocations that the new one lacks, so name another file: %w", err)
+			return fmt.Errorf("%s, so name another file: %w", why, err)
 		}
-		fmt.Fprintf(out, "the old backup may have models, jobs or revocations that the new one lacks, so it is kept as %s\n", kept)
+		fmt.Fprintf(out, "%s, so it is kept as %s\n", why, kept)
 		return nil
 	}
 }

@@ -5,7 +5,7 @@
 //
 // An archive holds every part of a model that can be read, from the cluster or else from the archive that it replaces.
 // Replacing a backup loses only the jobs that were deleted: if the old file has other jobs, models or revocations that the
-// new one lacks, or is of another cluster, it is kept under another name.
+// new one lacks, is of another cluster, or cannot be read as a backup, it is kept under another name.
 package backup
 
 import (

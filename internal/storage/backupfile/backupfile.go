@@ -41,6 +41,7 @@ type State struct {
 
 // Index is what commands need to know of a snapshot of any release.
 type Index struct {
+	Version int      `json:"v"` // 0 for other JSON than a snapshot
 	Deleted []string // the keys of the jobs that were deleted last
 	Jobs    []Job
 	IDs     []string // of the cluster, and of those from which it was restored; none before release 0.6
