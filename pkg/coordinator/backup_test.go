@@ -172,3 +172,20 @@ func TestBackupKeepsWhatItDoesNotUnderstand(t *testing.T) {
 		}
 	})
 }
+
+func TestRestoreNamesTheJobsThatItCannotAdd(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g, path := newGroup(t, 1), filepath.Join(t.TempDir(), "backup")
+		j := newLoRAJob(g)
+		j.succeed("c1")
+		g.submit("c1", "other")
+		wantBackup(t, j.client, path, "", 1)
+		if err := j.client.Delete(t.Context(), j.id); err != nil {
+			t.Fatal(err)
+		}
+		want := "unzip " + path + " models/" + j.id + ".safetensors"
+		if err := backups.Restore(t.Context(), j.client, io.Discard, path); !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("%v, want: %s", err, want)
+		}
+	})
+}

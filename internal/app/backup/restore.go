@@ -17,6 +17,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/display"
 	"github.com/lockstep-ml/lockstep/internal/app/outfile"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
+	"github.com/lockstep-ml/lockstep/internal/base/suggest"
 	"github.com/lockstep-ml/lockstep/internal/storage/backupfile"
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 	"github.com/lockstep-ml/lockstep/pkg/client"
@@ -45,13 +46,15 @@ func Restore(ctx context.Context, c *client.Client, out io.Writer, path string) 
 	if err != nil {
 		return usererr.Usage(fmt.Errorf("%s is cut short, damaged or not a backup (%w): use another copy, or see docs/operations.md#backup", path, err))
 	}
+	var absent map[string]bool
 	jobs, refused := c.Restore(ctx, state)
 	switch {
 	case refused == nil:
 		fmt.Fprintf(out, "the cluster has %s of %s\n", display.Plural(int(jobs), "job"), path)
 		noteDatasets(ctx, c, out, "add their files again with `lockstep data add NAME PATH`")
 	case refusedWith(refused, codes.FailedPrecondition) && len(models) > 0:
-		if known, err := knowsJobs(ctx, c, saved); !known {
+		var known bool
+		if absent, known, err = absentJobs(ctx, c, saved); !known {
 			return errors.Join(refused, err) // the models alone would leave the revocations and datasets out
 		}
 		fmt.Fprintln(out, "the cluster keeps the jobs that it has; restoring only models")
@@ -61,21 +64,53 @@ func Restore(ctx context.Context, c *client.Client, out io.Writer, path string) 
 	if len(models) == 0 {
 		return nil
 	}
-	return restoreModels(ctx, c, out, files, saved, models)
+	var skipped []string
+	models = slices.DeleteFunc(models, func(f *zip.File) bool {
+		if absent[jobOf(f)] {
+			skipped = append(skipped, jobOf(f))
+		}
+		return absent[jobOf(f)]
+	})
+	return errors.Join(restoreModels(ctx, c, out, files, saved, models), leftOut(path, skipped))
 }
 
-// knowsJobs reports whether the cluster has a job of a backup, and not just one with the same id.
-func knowsJobs(ctx context.Context, c *client.Client, saved backupfile.Index) (bool, error) {
+// jobOf returns the id of the job of a model in an archive.
+func jobOf(model *zip.File) string {
+	return strings.TrimSuffix(strings.TrimPrefix(model.Name, modelsDir), outfile.ModelSuffix)
+}
+
+// absentJobs returns the ids of the jobs of a backup that the cluster lacks. Another job may have such an id.
+// known reports whether it has any of them.
+func absentJobs(ctx context.Context, c *client.Client, saved backupfile.Index) (absent map[string]bool, known bool, err error) {
 	state, _, err := c.Backup(ctx)
 	if err != nil {
-		return false, err
+		return nil, false, err
 	}
 	now, err := indexOf(state)
-	keys := map[string]bool{}
-	for _, j := range now.Jobs {
-		keys[cmp.Or(j.Key, j.ID)] = true
+	jobs, absent := byID(now), map[string]bool{}
+	for _, j := range saved.Jobs {
+		own := jobs[j.ID]
+		same := cmp.Or(own.Key, own.ID) == cmp.Or(j.Key, j.ID)
+		known, absent[j.ID] = known || same, !same && own.WeightsSHA != j.WeightsSHA
 	}
-	return slices.ContainsFunc(saved.Jobs, func(j backupfile.Job) bool { return keys[cmp.Or(j.Key, j.ID)] }), err
+	return absent, known, err
+}
+
+func byID(index backupfile.Index) map[string]backupfile.Job {
+	jobs := map[string]backupfile.Job{}
+	for _, j := range index.Jobs {
+		jobs[j.ID] = j
+	}
+	return jobs
+}
+
+// leftOut says how to get the models of a backup whose jobs the cluster lacks. It returns nil if there are none.
+func leftOut(path string, ids []string) error {
+	if len(ids) == 0 {
+		return nil
+	}
+	return usererr.Hint(fmt.Errorf("the cluster lacks %s of the backup (%s), and a restore adds no jobs to a cluster that has some", display.Plural(len(ids), "job"), suggest.Shortened(ids)),
+		fmt.Sprintf("`unzip %s %s` gives a model; to get the jobs back too, restore into a new cluster", path, modelName(backupfile.Job{ID: ids[0]})))
 }
 
 // restoreModel sends a model of the archive, and what the cluster lacks of its base. j may be zero.
@@ -97,13 +132,10 @@ func restoreModel(ctx context.Context, c *client.Client, files fs.FS, id string,
 }
 
 func restoreModels(ctx context.Context, c *client.Client, out io.Writer, files fs.FS, saved backupfile.Index, models []*zip.File) error {
-	jobs := map[string]backupfile.Job{}
-	for _, j := range saved.Jobs {
-		jobs[j.ID] = j
-	}
+	jobs := byID(saved)
 	var errs []error
 	for _, f := range models {
-		id := strings.TrimSuffix(strings.TrimPrefix(f.Name, modelsDir), outfile.ModelSuffix)
+		id := jobOf(f)
 		if err := restoreModel(ctx, c, files, id, jobs[id], f); errors.Is(err, client.ErrUnreachable) || ctx.Err() != nil {
 			return err
 		} else if err != nil {
