@@ -244,6 +244,7 @@ func (c *Coordinator) run(ctx context.Context) error {
 	g.Go(c.mux.Serve)
 	g.Go(func() error { return c.identity.Run(ctx) })
 	g.Go(func() error { return c.raft.WatchLock(ctx) })
+	g.Go(func() error { return c.raft.WatchGroup(ctx) })
 	for server, l := range map[*grpc.Server]net.Listener{c.server: c.mux.GRPC(), c.joiners: c.mux.Joiners()} {
 		g.Go(func() error {
 			if err := server.Serve(l); !errors.Is(err, grpc.ErrServerStopped) { // it was stopped before it started to serve

@@ -91,7 +91,7 @@ func (c *Coordinator) ask(ctx context.Context, node *pb.Coordinator) {
 		case err == nil && state.Failure != "":
 			node.Trouble = "it cannot write its log: " + state.Failure
 		case err == nil && len(state.Members) > 0 && !slices.Contains(state.Members, c.conf.ID), c.identity.Foreign(state.GetClusterId()):
-			node.Trouble = "it belongs to another group: stop it, and add it again with a new --data-dir"
+			node.Trouble = "it belongs to another group: if it was recovered with --forget-others, stop the other coordinators; otherwise stop it, and add it again with a new --data-dir"
 		case err == nil && state.Applied < target:
 			node.Trouble = fmt.Sprintf("it lacks %d log entries; its own log says why", target-state.Applied)
 		case err == nil:

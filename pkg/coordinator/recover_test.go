@@ -1,10 +1,13 @@
 package coordinator
 
 import (
+	"fmt"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
+	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -53,4 +56,76 @@ func TestSurvivorContinues(t *testing.T) {
 		t.Error(err)
 	}
 	refused(Config{ID: "c1", Listen: conf.Listen, DataDir: t.TempDir()}, "no data of a coordinator")
+}
+
+// refusal returns the error with which a stopped node refuses to start.
+func (g *group) refusal(id string) string {
+	l := g.listen(g.peers[id])
+	defer l.Close()
+	return fmt.Sprint(Run(g.ctx(), Config{ID: id, Listener: l, Peers: g.peers, DataDir: g.dirs[id], Security: g.through(secure.Config{}), noSync: true}))
+}
+
+// c1 and c2 are a quorum of the former group. A successor may have the name of one.
+func TestForgottenCoordinatorsStop(t *testing.T) {
+	for _, successor := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			g := newGroup(t, 3)
+			g.settled()
+			for id := range g.peers {
+				g.stop(id)
+			}
+			old, dir := g.peers, g.dirs["c1"]
+			if _, err := ForgetOthers(Config{ID: "c3", Listen: old["c3"], DataDir: g.dirs["c3"], Security: g.through(secure.Config{}), noSync: true}); err != nil {
+				t.Fatal(err)
+			}
+			g.start("c3", nil)
+			if admin, _ := g.admin(g.leader()); successor {
+				g.peers = map[string]string{"c3": old["c3"]}
+				g.joining("c1")
+				if _, err := admin.Add(g.ctx(), &pb.AddRequest{Id: "c1", Address: g.peers["c1"]}); err != nil {
+					t.Fatal(err)
+				}
+				g.nodes["successor"], g.peers, g.dirs["c1"] = g.nodes["c1"], old, dir
+			}
+			g.start("c1", nil)
+			g.start("c2", nil)
+			for _, id := range []string{"c1", "c2"} {
+				select {
+				case err := <-g.nodes[id].done:
+					if delete(g.nodes, id); !strings.Contains(fmt.Sprint(err), "delete "+g.dirs[id]+", and start with --join "+old["c3"]) {
+						t.Errorf("%s ends with %v", id, err)
+					}
+				case <-time.After(patient):
+					t.Fatalf("successor %t: %s keeps running", successor, id)
+				}
+			}
+			g.submit("c3", "next")
+			g.stop("c3")
+			if why := g.refusal("c2"); !strings.Contains(why, "--forget-others") {
+				t.Errorf("while the survivor is down, c2 ends with %s", why)
+			}
+		})
+	}
+}
+
+func TestRemovedCoordinatorSaysSo(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := newGroup(t, 3)
+		g.settled()
+		gone := g.follower()
+		admin, _ := g.admin(g.leader())
+		if _, err := admin.Remove(g.ctx(), &pb.RemoveRequest{Id: gone}); err != nil {
+			t.Fatal(err)
+		}
+		g.eventually("word of the removal", func() bool { return g.nodes[gone].c.raft.NotMember() != "" })
+		g.stop(gone)
+		if why := g.refusal(gone); !strings.Contains(why, gone+" was removed") || !strings.Contains(why, "delete "+g.dirs[gone]) {
+			t.Error(why)
+		}
+		member := g.leader()
+		g.stop(member)
+		if g.dirs[gone] = g.dirs[member]; !strings.Contains(g.refusal(gone), "--id") || strings.Contains(g.refusal(gone), "delete") {
+			t.Errorf("with the data of a member: %s", g.refusal(gone))
+		}
+	})
 }

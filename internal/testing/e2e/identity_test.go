@@ -82,7 +82,7 @@ func TestUpStartsAfterLosingItsCoordinator(t *testing.T) {
 	}
 }
 
-// Two machines join at once, and both ask for the name c2.
+// Two machines join at once, and both ask for the name c2. Then one is removed, and returns.
 func TestCoordinatorsJoinAtOnce(t *testing.T) {
 	tier.From(t, tier.CI)
 	h := newHomes(t, 3)
@@ -100,4 +100,14 @@ func TestCoordinatorsJoinAtOnce(t *testing.T) {
 	if out := h.run("a", "", "nodes"); strings.Count(out, " coordinator") != 3 {
 		t.Fatalf("want three coordinators:\n%s", out)
 	}
+	data, _ := filepath.Glob(filepath.Join(h.dir, "b", "cluster", "c[0-9]")) // the pattern is valid
+	if len(data) != 1 {
+		t.Fatalf("b has the data directories %v", data)
+	}
+	h.run("a", "", "cluster", "remove", filepath.Base(data[0]))
+	h.interrupt("b")
+	if err := os.RemoveAll(data[0]); err != nil {
+		t.Fatal(err)
+	}
+	h.serve("b", "Ctrl-C", up(1, "--join", at[0])...)
 }

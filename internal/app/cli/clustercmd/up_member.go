@@ -116,6 +116,7 @@ func (u *sharedUp) member(ctx context.Context) (m member, err error) {
 			dir := filepath.Join(u.config.Dir, "c1") // it is kept, because somebody may have copied data there since
 			err = atomicfile.Rename(dir, filepath.Join(u.config.Dir, fmt.Sprint("former-c1-", time.Now().Unix())))
 		}
+	case u.join != "" && !m.Waiting && !exists(u.config.Dir, m.ID) && u.startAfresh(ctx, &m):
 	default:
 		err = u.locateGroup(ctx, &m)
 	}
@@ -123,6 +124,16 @@ func (u *sharedUp) member(ctx context.Context) (m member, err error) {
 		return m, err
 	}
 	return m, u.save(m)
+}
+
+// startAfresh makes a coordinator without data a newcomer, if the group answers and no longer has a member at its address.
+func (u *sharedUp) startAfresh(ctx context.Context, m *member) bool {
+	next := member{Authority: m.Authority}
+	if u.findGroup(ctx, &next, u.joinAt()) != nil {
+		return false
+	}
+	*m = next
+	return true
 }
 
 func (u *sharedUp) joinAt() []string { return strings.Split(u.join, ",") }

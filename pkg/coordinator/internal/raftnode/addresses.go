@@ -34,6 +34,8 @@ type addressBook struct {
 	Entries map[string]addressEntry `json:"entries"`
 	// Initial has the sorted ids with which the group was bootstrapped, until its members change.
 	Initial []string `json:"initial,omitempty"`
+	// Owner is the id of the node that has saved the book.
+	Owner string `json:"owner,omitempty"`
 	// Removed has id=address of former members, whose names others may have by now.
 	Removed map[string]bool `json:"removed,omitempty"`
 }
@@ -82,6 +84,7 @@ func (b *addressBook) open(r *raft.Raft, store raft.StableStore, reconfigured bo
 // save writes the book if it has changed. Only one goroutine may call it.
 func (b *addressBook) save(store raft.StableStore) {
 	b.mu.Lock()
+	b.Owner = b.self
 	text, err := json.Marshal(b)
 	b.mu.Unlock()
 	if err == nil && !bytes.Equal(text, b.saved) && store.Set([]byte(addressesKey), text) == nil { // else the next call tries again

@@ -27,12 +27,13 @@ import (
 // That is its PeerName, the id of its cluster if it knows that, and the node that it calls. A node that announces
 // a new address adds movedMark. The answer is raftMagic to accept it, or one of the refusals.
 const (
-	raftMagic    = mux.RaftMagic
-	raftStranger = 'X'
-	raftEdition  = 'E'
-	raftCluster  = 'C'
-	raftCallee   = 'N'
-	raftCopy     = 'D'
+	raftMagic     = mux.RaftMagic
+	raftStranger  = 'X'
+	raftEdition   = 'E'
+	raftCluster   = 'C'
+	raftCallee    = 'N'
+	raftCopy      = 'D'
+	raftForgotten = 'F'
 
 	editionMark = " edition "
 	clusterMark = " cluster "
@@ -58,6 +59,8 @@ func refusal(answer byte) error {
 		return errors.New("the coordinator that is called no longer has this address: start it at its new one")
 	case raftCopy:
 		return errors.New("a coordinator of that name still runs at another address: stop the one with the older copy of the data")
+	case raftForgotten:
+		return errForgotten
 	}
 	return errors.New("not among --peers or the members of the group: `lockstep nodes` lists them")
 }
@@ -100,7 +103,11 @@ func (n *Node) Admit(conn net.Conn) (peer string, err error) {
 	if _, err := io.ReadFull(conn, name); err != nil {
 		return "", err
 	}
-	answer := n.check(parseGreeting(string(name)))
+	g := parseGreeting(string(name))
+	answer := n.check(g)
+	if (answer == raftStranger || answer == raftCopy) && n.forgot(g) {
+		answer = raftForgotten
+	}
 	_, err = conn.Write([]byte{answer})
 	return string(name), errors.Join(refusal(answer), err)
 }
@@ -134,13 +141,18 @@ func (n *Node) check(g greeting) byte {
 
 // checkMove accepts the new address of a member, unless another process answers for it at the old one.
 func (n *Node) checkMove(g greeting, old string) byte {
-	ctx, cancel := context.WithTimeout(context.Background(), RPCTimeout/2) // the caller waits for RPCTimeout
-	defer cancel()
-	if n.network.MembersAt(ctx, g.id, old)[g.id] == old {
+	if n.runsAt(g.id, old) {
 		return raftCopy
 	}
 	n.members.heard(g.id, g.address)
 	return raftMagic
+}
+
+// runsAt reports whether a member answers at an address.
+func (n *Node) runsAt(id, address string) bool {
+	ctx, cancel := context.WithTimeout(context.Background(), RPCTimeout/2) // the caller waits for RPCTimeout
+	defer cancel()
+	return n.network.MembersAt(ctx, id, address)[id] == address
 }
 
 // vouched reports whether another member counts the caller among the members.
@@ -171,6 +183,7 @@ type streamLayer struct {
 	tls           func() *tls.Config // for the next connection; nil means no TLS
 	dialer        secure.Dialer      // nil means TCP
 	revoked       *secure.RevocationList
+	superseded    chan string // gets the address of a node that answers raftForgotten; has room for one
 }
 
 // Addr returns the advertised address, by which the other nodes know this one.
@@ -193,6 +206,12 @@ func (s *streamLayer) call(ctx context.Context, id, to string) (net.Conn, error)
 	deadline, _ := ctx.Deadline()
 	if err = conn.SetDeadline(deadline); err == nil {
 		err = s.handshake(conn, id)
+	}
+	if errors.Is(err, errForgotten) {
+		select {
+		case s.superseded <- to:
+		default:
+		}
 	}
 	if err == nil {
 		err = conn.SetDeadline(time.Time{})

@@ -55,6 +55,9 @@ func (n *Node) openGroup() error {
 	if len(ids) == 0 && n.conf.Join || slices.Equal(ids, given) || changed && slices.Contains(ids, n.conf.ID) {
 		return nil
 	}
+	if changed && len(ids) > 0 && n.members.Owner == n.conf.ID {
+		return fmt.Errorf("%s was removed from its group, which then had %s: %s", n.conf.ID, strings.Join(ids, ", "), n.rejoin(n.Members()[ids[0]]))
+	}
 	return fmt.Errorf("--data-dir %s belongs to the coordinators %s, but --peers and --id name %s: correct them, or use a new directory for a new cluster",
 		n.conf.DataDir, strings.Join(ids, ", "), strings.Join(given, ", "))
 }

@@ -7,9 +7,11 @@
 //	transport.go              bounds messages, so that a slow follower catches up
 //	ballot.go                 keeps a node that has lost its log out of elections
 //	bootstrap.go, members.go  the first and the current members
+//	change.go                 adds and removes members
 //	addresses.go, move.go     where the members are, and how they change their addresses
 //	electiontimeout.go        adapts the election timeout to the disk's latency
 //	recover.go                continues alone after the quorum is lost for good
+//	former.go                 stops the others if they return after that
 //
 // A Node is opened, started, shut down and closed, in that order.
 package raftnode
@@ -71,7 +73,7 @@ type Node struct {
 	store     *logStore
 	snapshots *snapshotStore
 	members   addressBook
-	changing  sync.Mutex // keeps record from adding a member that is being removed
+	changing  sync.Mutex // orders the changes of the members and their addresses
 	network   Network
 	streams   *streamLayer
 	transport transport
@@ -97,8 +99,12 @@ func Open(conf Config) (n *Node, err error) {
 
 // Start starts Raft. If it succeeds, the caller must call Shutdown before Close.
 func (n *Node) Start(network Network) (err error) {
+	if err := n.checkSuperseded(); err != nil {
+		return err
+	}
 	n.network = network
-	n.streams = &streamLayer{Listener: network.Listener, id: n.conf.ID, advertise: n.conf.Advertise, tls: network.TLS, revoked: network.Revoked, dialer: network.Dialer, cluster: network.Cluster}
+	n.streams = &streamLayer{Listener: network.Listener, id: n.conf.ID, advertise: n.conf.Advertise, tls: network.TLS, revoked: network.Revoked, dialer: network.Dialer, cluster: network.Cluster,
+		superseded: make(chan string, 1)}
 	n.transport = newTransport(raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 		Stream:  n.streams,
 		MaxPool: 3, Timeout: RPCTimeout, Logger: raftLogger(n.log),
