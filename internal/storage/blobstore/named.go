@@ -122,12 +122,15 @@ func Lost(ref string, err error) error {
 		return err
 	}
 	name, _, _ := strings.Cut(ref, "@")
-	return lost{fmt.Sprintf("no machine has the files of the dataset %s any more: add them again with `lockstep data add %s PATH`", ref, name)}
+	return lost{fmt.Sprintf("no machine has the files of the dataset %s any more: add them again with `lockstep data add %s PATH`", ref, name), errors.Is(err, ErrLost)}
 }
 
-type lost struct{ message string }
+type lost struct {
+	message string
+	certain bool // every machine has answered
+}
 
 func (e lost) Error() string { return e.message }
 
-// Is makes it an ErrAbsent.
-func (lost) Is(target error) bool { return target == ErrAbsent }
+// Is makes it an ErrAbsent, and an ErrLost if its cause was one.
+func (e lost) Is(target error) bool { return target == ErrAbsent || target == ErrLost && e.certain }

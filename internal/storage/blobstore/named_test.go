@@ -102,7 +102,7 @@ func TestDrop(t *testing.T) {
 func TestLost(t *testing.T) {
 	s := newStore(t, 0)
 	err := s.Fetch(t.Context(), packNamed(t, "pets", map[string]string{"a": "1"}).ID, []Source{{"c1", serve(t, newStore(t, 0), true)}}, time.Millisecond)
-	if got := Lost("pets@2", err); !errors.Is(got, ErrAbsent) || !strings.Contains(got.Error(), "pets@2") || !strings.Contains(got.Error(), "data add pets PATH") {
+	if got := Lost("pets@2", err); !errors.Is(got, ErrAbsent) || !errors.Is(got, ErrLost) || !strings.Contains(got.Error(), "pets@2") || !strings.Contains(got.Error(), "data add pets PATH") {
 		t.Error(got)
 	}
 	if Lost("", err) != err || Lost("pets@2", ErrFull) != ErrFull {

@@ -24,6 +24,18 @@ func TestListenRefusesOtherGroups(t *testing.T) {
 	}
 }
 
+// A new authority would lock out all members, and a mistyped one must not be remembered.
+func TestClusterNeedsItsOwnAuthority(t *testing.T) {
+	u := sharedUp{authority: filepath.Join(t.TempDir(), "typo"), config: localcluster.Config{Dir: t.TempDir()}}
+	if err := u.save(member{ID: "c1", Authority: "right"}); err != nil {
+		t.Fatal(err)
+	}
+	_, err := u.member(t.Context())
+	if m, _ := readMember(u.config.Dir); err == nil || !strings.Contains(err.Error(), "needs its authority") || m.Authority != "right" {
+		t.Errorf("%v, and it remembers %+v", err, m)
+	}
+}
+
 // The name stands for a host name that /etc/hosts maps to loopback.
 func TestListenRefusesANameOfLoopback(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")

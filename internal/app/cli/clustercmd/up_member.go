@@ -96,6 +96,10 @@ func (u *sharedUp) member(ctx context.Context) (m member, err error) {
 	if m.Authority, err = filepath.Abs(cmp.Or(u.authority, m.Authority, filepath.Join(u.config.Dir, "authority"))); err != nil {
 		return m, err
 	}
+	if _, err := secure.OpenAuthority(m.Authority); m.ID != "" && errors.Is(err, fs.ErrNotExist) {
+		return m, usererr.Usage(fmt.Errorf("the cluster in %s needs its authority, which is not in %s: name its place with --authority, "+
+			"or copy ca.pem and ca-key.pem there, from another coordinator or your own copy", u.config.Dir, m.Authority))
+	}
 	if m.Cluster != "" && len(m.Peers) == 0 && !exists(u.config.Dir, m.ID) { // it has lost its data, and would bootstrap again
 		m.Cluster, m.Waiting = "", true
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"strings"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -47,7 +48,7 @@ func (s *Store) obtainable(ctx context.Context, r *pb.ReplicateRequest) bool {
 func (s *Store) Evacuate(ctx context.Context, leaving string) error {
 	rest := maps.Clone(s.conf.Group.Voters())
 	delete(rest, leaving)
-	var endangered []string
+	var models, datasets []string // that are in danger
 	done := map[string]bool{}
 	for _, w := range s.wanted() {
 		if done[w.key] {
@@ -64,13 +65,29 @@ func (s *Store) Evacuate(ctx context.Context, leaving string) error {
 		if there == nil {
 			return status.Errorf(codes.FailedPrecondition, "the others must have all files before %s leaves: %s", leaving, status.Convert(err).Message())
 		}
-		if w.precious && status.Code(there) != codes.NotFound {
-			endangered = append(endangered, w.name)
+		switch {
+		case !w.precious || status.Code(there) == codes.NotFound:
+		case w.request.File != nil:
+			models = append(models, w.name)
+		default:
+			datasets = append(datasets, w.name)
 		}
 	}
-	if len(endangered) > 0 {
-		return status.Errorf(codes.FailedPrecondition, "%s does not answer, and may have the only copy of %s: start it. If it is lost for good, bring them back with "+
-			"`lockstep cluster restore` or `data add`, or give them up with `lockstep delete` or `data remove`", leaving, suggest.Shortened(slices.Compact(endangered)))
+	return onlyCopy(leaving, slices.Compact(models), datasets)
+}
+
+// onlyCopy returns the error for a coordinator that may have the only copy of some models and datasets, or nil if there are none.
+func onlyCopy(leaving string, models, datasets []string) error {
+	var remedies []string
+	if len(models) > 0 {
+		remedies = append(remedies, "bring models back with `lockstep cluster restore`, or give them up with `lockstep delete`")
 	}
-	return nil
+	if len(datasets) > 0 {
+		remedies = append(remedies, "add datasets again with `lockstep data add NAME PATH`, or give them up with `lockstep data remove`")
+	}
+	if len(remedies) == 0 {
+		return nil
+	}
+	return status.Errorf(codes.FailedPrecondition, "%s does not answer, and may have the only copy of %s: start it. If it is lost for good, %s",
+		leaving, suggest.Shortened(slices.Concat(models, datasets)), strings.Join(remedies, "; "))
 }

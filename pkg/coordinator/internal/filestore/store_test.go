@@ -121,6 +121,21 @@ func TestOnlyCopyDoesNotLeave(t *testing.T) {
 	}
 }
 
+func TestAdviceForADatasetWithoutFiles(t *testing.T) {
+	inGroup(t, func(t *testing.T, g *group) {
+		c3 := g.add("c3", 0, true)
+		g.must(c3.addPatients("anna"))
+		c1 := g.add("c1", 0, true)
+		c3.stop()
+		c1.runFor(1500 * time.Millisecond)
+		for _, advice := range []string{c1.Backlog().GetProblem(), fmt.Sprint(c1.Evacuate(t.Context(), "c3"))} {
+			if !strings.Contains(advice, "lockstep data add") || strings.Contains(advice, "submit") || strings.Contains(advice, "restore") {
+				t.Error(advice)
+			}
+		}
+	})
+}
+
 func TestRoomForAModel(t *testing.T) {
 	inGroup(t, func(t *testing.T, g *group) {
 		c1, _, _ := g.add("c1", 9000, true), g.add("c2", 5000, true), g.add("c3", 1000, true)

@@ -161,8 +161,10 @@ func (d *data) copy(ctx context.Context, last attempt) attempt {
 	if n.shards {
 		wait = 0
 	}
-	err := d.copies.attempt(ctx, n.root, func(ctx context.Context) error { return d.Blobs.Fetch(ctx, n.root, d.sources(n.workers), wait) })
-	if err = blobstore.Lost(n.ref, err); err == nil {
+	err := d.copies.attempt(ctx, n.root, func(ctx context.Context) error {
+		return blobstore.Lost(n.ref, d.Blobs.Fetch(ctx, n.root, d.sources(n.workers), wait))
+	})
+	if err == nil {
 		return attempt{of: n, done: true}
 	}
 	if ctx.Err() == nil && last.pause == 0 {
