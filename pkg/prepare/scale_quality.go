@@ -35,7 +35,7 @@ func (p *planner) stretch(growth float64) float64 {
 	switch {
 	case p.fineTunes():
 		critical = criticalFineTuning
-	case p.suitsLargeBatches():
+	case p.suitsLargeBatches() && p.base.Spec.Net.Schedule.Fields["hold"] == nil: // a job that holds its rate has that gain already
 		critical = criticalAdam
 	case p.base.Spec.Net.Optimizer.Kind == "sgd":
 		critical = criticalSGD

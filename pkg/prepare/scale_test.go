@@ -178,7 +178,7 @@ func TestScaleWarnsOfWorkersMax(t *testing.T) {
 	}
 }
 
-// Lower betas and a held rate save epochs, unless the job names values that rule them out.
+// Lower betas and a held rate save epochs, unless the job rules them out or holds its rate already.
 func TestScaleTunesAdamForLargeBatches(t *testing.T) {
 	root := scaleRoot(t)
 	plan := func(set ...string) (tuning [3]float64, epochs float64) {
@@ -202,7 +202,7 @@ func TestScaleTunesAdamForLargeBatches(t *testing.T) {
 		longer bool
 	}{
 		"optimizer.adamw.beta2=0.9":   {[3]float64{0.8, 0.9, 0.6}, false},
-		"schedule.cosine.hold=0.7":    {[3]float64{0.8, 0.95, 0.7}, false},
+		"schedule.cosine.hold=0.7":    {[3]float64{0.8, 0.95, 0.7}, true},
 		"optimizer.adamw.beta2=0.999": {[3]float64{0.9, 0.999, 0}, true},
 		"schedule.cosine.hold=0":      {[3]float64{0.9, 0.999, 0}, true},
 	} {
