@@ -146,11 +146,23 @@ func (j *Job) ScaleNote() string {
 	chosen := []string{fmt.Sprint("global_batch ", s.GlobalBatch), fmt.Sprint("lanes ", s.Lanes), fmt.Sprint("lr ", learningRate(s.Net.Optimizer)),
 		fmt.Sprintf("%d steps (%.3g epochs)", steps, float64(steps)/float64(j.StepsPerEpoch())), fmt.Sprint("warmup ", int(number("schedule", s.Net.Schedule, "warmup"))),
 		fmt.Sprintf("gradients int%d", cmp.Or(s.Net.GradientBits, 32))}
+	chosen = append(chosen, changedFields(c.base.Spec.Net.Optimizer, s.Net.Optimizer, "beta1", "beta2", "ema")...)
+	chosen = append(chosen, changedFields(c.base.Spec.Net.Schedule, s.Net.Schedule, "hold", "every", "gamma")...)
 	if c.base.normalizesBatch() && !j.normalizesBatch() {
 		chosen = append(chosen, "batch_norm over each lane")
 	}
 	return fmt.Sprintf("scale: on %d machines (scale.cores: %d, %s), an estimated %.1f times as fast as the one-machine job, with %s",
 		c.machines, s.Scale.Cores, bitrate.Rate(s.Scale.BitsPerSecond), c.speedup, strings.Join(chosen, ", "))
+}
+
+// changedFields returns those of some fields that a plan has changed, each with its new value.
+func changedFields(old, planned nn.Node, names ...string) (changed []string) {
+	for _, name := range names {
+		if value := planned.Fields[name]; value != old.Fields[name] {
+			changed = append(changed, fmt.Sprint(name, " ", value))
+		}
+	}
+	return changed
 }
 
 // scaleWarnings says why a plan uses fewer machines than the job names, and which named settings hold it back.

@@ -34,7 +34,8 @@ func (p *planner) setSchedule(d *draft.Draft, growth float64, batch, steps int) 
 	schedule, changed, ok := d.Net.Schedule, object{}, true
 	schedule.Kind = cmp.Or(schedule.Kind, "constant")
 	old, _ := p.base.Length()
-	if stretch := float64(steps) * float64(batch) / (float64(old) * float64(d.GlobalBatch)); stretch > freeStretch {
+	perEpoch := (int(p.base.Train.Manifest.Records) + batch - 1) / batch
+	if stretch := float64(steps) * float64(p.base.StepsPerEpoch()) / (float64(old) * float64(perEpoch)); stretch > freeStretch {
 		switch schedule.Kind {
 		case "step":
 			changed["every"] = math.Round(100*stretch*number("schedule", schedule, "every")) / 100

@@ -161,6 +161,26 @@ func TestScaleStretchesTheSchedule(t *testing.T) {
 	}
 }
 
+// The last batch of an epoch may be nearly empty.
+func TestScaleCountsTheScheduleInEpochs(t *testing.T) {
+	j := resolveScaled(t, scaleRoot(t), decodeScaled(t, tunedLayers, "data.train={path: numbers.csv, take: 4100}", "epochs=40", "schedule={step: {every: 10}}"))
+	planned, ok := newPlanner(j, job.Scale{Adjust: job.AdjustableSettings()}).fit(variant{machines: 8, lanes: 8, growth: 8})
+	if !ok {
+		t.Fatal("no variant")
+	}
+	steps, _ := planned.Length()
+	if drops := float64(steps) / float64(planned.StepsPerEpoch()) / number("schedule", planned.Spec.Net.Schedule, "every"); math.Abs(drops-4) > 0.01 {
+		t.Errorf("the rate drops %g times, want 4", drops)
+	}
+}
+
+func TestScaleNoteNamesAllChanges(t *testing.T) {
+	j := resolveScaled(t, scaleRoot(t), decodeScaled(t, tunedLayers, eight, adjustAll, "epochs=200", "optimizer={adamw: {beta2: 0.9, ema: 0.999}}"))
+	if note := j.ScaleNote(); !regexp.MustCompile(`, beta1 0.8, ema 0.98\d+, hold 0.6`).MatchString(note) {
+		t.Error(note)
+	}
+}
+
 func TestScaleKeepsEnoughRecordsForBatchNorm(t *testing.T) {
 	j := resolveScaled(t, scaleRoot(t), decodeScaled(t, tunedLayers, "model[1].batch_norm.over=lane"))
 	p := newPlanner(j, job.Scale{Adjust: []string{"lanes"}})
