@@ -58,7 +58,8 @@ func (s *sample) peerJob() (p peerJob, err error) {
 	if in.Variable {
 		p.Shape = []int{int(math.Round(s.length))}
 	}
-	for _, m := range j.Spec.Pretrained {
+	if len(j.Spec.Pretrained) > 0 {
+		m := j.Spec.Pretrained[0]
 		if p.Pretrained, p.Dropout = strings.TrimPrefix(m.Model, "hf://"), m.Dropout; m.Mode == pretrained.LoRA {
 			p.LoRA = m.Rank
 		}
