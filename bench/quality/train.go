@@ -27,7 +27,7 @@ type result struct {
 	Accuracy float64 `json:"accuracy,omitempty"`
 	SHA256   string  `json:"weights_sha256"`
 	// Seconds is the elapsed time of the training, which shows the size of the job; the machine may have been busy.
-	Seconds int    `json:"seconds"`
+	Seconds int    `json:"seconds,omitempty"`
 	Commit  string `json:"commit"`
 }
 
