@@ -179,7 +179,7 @@ func distinct(all []series, field func(timing) string) string {
 const estimatesHeading = `
 ## Estimates for more machines and longer jobs
 
-**These are estimates of the cost model, not measurements, and the quality of these plans is extrapolated.** The cores are as fast as above.
+**These are estimates of the cost model, not measurements, and the quality of these plans is extrapolated.** Its errors in the tables above apply to them too. The cores are as fast as above.
 The longer job has so many more epochs that one machine takes about %d hours. Each number is how many times sooner than one machine the plan finishes.
 
 | job | length | one machine | 8 machines | 16 machines | 32 machines |
