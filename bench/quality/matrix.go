@@ -22,7 +22,7 @@ import (
 // planned is the number of machines whose plan runs on all numbers of workers. The hooks are compared on as many.
 const planned = 8
 
-// plans are those of a task.
+// plans holds the one-machine job of a task, and its plan for 8 machines.
 type plans struct {
 	task
 	cores      int

@@ -37,7 +37,7 @@ type peerJob struct {
 	Store, Warm, Hook     string
 	Steps, Batch, Trained int
 	Optimizer             nn.Node
-	// Shape is that of a record, with the mean length for texts. Tokens is the size of their vocabulary, or 0 for numbers.
+	// Shape gives the dimensions of a record, with the mean length for texts. Tokens is the size of their vocabulary, or 0 for numbers.
 	Shape           []int
 	Tokens, Classes int
 	// The model is either Layers, or Pretrained with LoRA of some rank or else a classifier.

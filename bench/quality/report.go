@@ -64,7 +64,7 @@ func (s series) speedup(r row) float64 {
 // sooner returns the time of the one-machine job over that of a row.
 func (s series) sooner(r row) float64 { return s.rows[0].total / r.total }
 
-// prediction is what the cost model expects, in seconds.
+// prediction holds the estimates of the cost model, in seconds.
 type prediction struct{ step, total float64 }
 
 // predict estimates a job on some machines, whose cores do some operations per second.

@@ -18,7 +18,7 @@ import (
 //	| submit | start, as on one core | steps, as on all cores | delivery, as on one core |
 //	  none    ^ queued                ^ every worker computes  ^ every worker has committed the last step
 
-// run is what the clock and the counters show of a short job on the test bed.
+// run holds the times and counters of a short job on the test bed.
 type run struct {
 	submitted, queued, computing, committed, succeeded time.Time
 
