@@ -57,12 +57,13 @@ func TestBitsAreThoseOfEveryProcessor(t *testing.T) {
 // the state of each.
 func digests(t *testing.T, isa string) string {
 	all := networks()
-	for _, name := range []string{"conv", "gan", "gpt", "lstm"} {
+	all["muon"] = muonNetwork(2, 10, "clip_value", 0.1)
+	for _, name := range []string{"conv", "gan", "gpt", "lstm", "muon"} {
 		n := all[name]
 		n.spec.GradientBits = 8
 		all[name+" int8"] = n
 	}
-	for _, name := range []string{"conv", "gpt"} {
+	for _, name := range []string{"conv", "gpt", "muon"} {
 		n := all[name]
 		n.spec = localSpec(n.spec)
 		all[name+" local"] = n
@@ -71,6 +72,7 @@ func digests(t *testing.T, isa string) string {
 		n.spec = localSpec(n.spec, "optimizer_state", "restart")
 		all[name+" restart int4"] = n
 	}
+	all["muon in stripes"] = muonNetwork(2, 130)
 	summed := all["normalised"]
 	summed.spec.Lanes = 8 // of which six are empty
 	all["normalised 8 lanes"] = summed

@@ -17,6 +17,7 @@ func notGolden() map[string]string {
 		"spatial_dropout": "is random, like dropout",
 		"gaussian_noise":  "is random, and passes gradients as they are",
 		"contrastive":     "reads several inputs: TestContrastiveFollowsPyTorch has its own golden file",
+		"muon":            "rounds its updates: TestMuonFollowsPyTorch has its own golden file",
 		"plateau":         "follows evaluations: TestPlateau",
 	}
 }

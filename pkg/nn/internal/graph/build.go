@@ -62,6 +62,7 @@ func build(spec Spec, recipe Recipe, in record.Input, trainedInInt8 bool) (*Plan
 	if len(errs) > 0 {
 		return nil, errs
 	}
+	training.markMatrices()
 	compiler{p}.compile(trainedInInt8)
 	return p, nil
 }

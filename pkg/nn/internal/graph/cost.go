@@ -107,7 +107,7 @@ func (p costModel) addParameterCost(c *cost.Network) {
 	var summed, update, slots float64
 	for _, j := range p.Order {
 		prm := &p.Params[j]
-		size, kept := float64(prm.Size()), float64(len(p.Network(j).Rule.Slots()))
+		size, kept := float64(prm.Size()), float64(len(p.Rule(j).Slots()))
 		touched := p.touched(j, 1)
 		if !prm.Sparse() {
 			c.PerLane += float64(cost.PerLaneGradient * size)

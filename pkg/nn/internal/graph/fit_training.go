@@ -7,6 +7,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/detmath"
 	"github.com/lockstep-ml/lockstep/internal/base/suggest"
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/objective"
+	"github.com/lockstep-ml/lockstep/pkg/nn/internal/optim"
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/schema"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
@@ -31,6 +32,9 @@ func (n *Network) fitOptimizer(errs *schema.Errors) {
 	a := schema.CheckArgs(kind.Entry, n.Optimizer, errs)
 	if len(*errs) == before {
 		n.Rule = kind.fit(a)
+		if m, ok := n.Rule.(optim.Muon); ok {
+			n.Rule, n.Muon = m.Others, &m
+		}
 		n.Training = training{LR: a.Float("lr"), L1: float32(a.Float("l1")),
 			ClipNorm: a.Float("clip_norm"), ClipValue: a.Float("clip_value"), EMA: a.Float("ema"), MaxNorm: a.Float("max_norm"), lazy: a.Bool("lazy")}
 	}

@@ -73,8 +73,10 @@ func (p Footprint) stateValues() float64 {
 		total += size + float64(p.BufferSize)
 	}
 	averaged, slots := false, 0.0
+	for _, j := range p.Order {
+		slots += float64(float64(len(p.Rule(j).Slots())) * float64(p.Params[j].Size()))
+	}
 	for _, net := range p.Nets {
-		slots += float64(float64(len(net.Rule.Slots())) * float64(net.End-net.Begin))
 		averaged = averaged || net.Training.EMA > 0
 	}
 	if total += slots; averaged {

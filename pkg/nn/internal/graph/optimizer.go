@@ -81,6 +81,20 @@ func adamWKind() optimizerKind {
 	}
 }
 
+func muonKind() optimizerKind {
+	fields := append([]schema.Field{
+		schema.Number("momentum", 0.9, "decay of the Nesterov momentum of the matrices").AtLeast(0).Under(1),
+		schema.Number("weight_decay", 0.01, "decoupled: every update subtracts lr*weight_decay*w").AtLeast(0),
+		schema.Number("adamw_lr_factor", 1, "factor of lr for the parameters that adamw updates; the next four fields apply only to those").Over(0),
+	}, adamFields(lazyField())...)
+	return optimizerKind{
+		Entry: optimizerEntry("muon", "orthogonalizes the updates of hidden matrices and convolutions, and uses adamw for all other parameters", 0.004, fields...),
+		fit: func(a schema.Args) optim.Rule {
+			return optim.Muon{Momentum: a.Float("momentum"), Decay: a.Float("weight_decay"), Others: newAdam(a, true), OthersFactor: a.Float("adamw_lr_factor")}
+		},
+	}
+}
+
 func lambKind() optimizerKind {
 	decay := schema.Number("weight_decay", 0.01, "adds weight_decay*w to the update before it is scaled").AtLeast(0)
 	return optimizerKind{
@@ -134,5 +148,5 @@ func adagradKind() optimizerKind {
 
 // Optimizers lists the optimizers.
 func Optimizers() []optimizerKind {
-	return []optimizerKind{sgdKind(), adamKind(), adamWKind(), lambKind(), lionKind(), rmspropKind(), adagradKind()}
+	return []optimizerKind{sgdKind(), adamKind(), adamWKind(), muonKind(), lambKind(), lionKind(), rmspropKind(), adagradKind()}
 }

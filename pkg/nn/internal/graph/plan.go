@@ -147,6 +147,8 @@ type Param struct {
 	DenseAt int  // offset in the dense gradient, unless it is sparse
 	Lookups int  // of a table with a sparse gradient: the most rows that a lane looks up; otherwise 0
 	Lazy    bool // a step updates only the rows that it looks up
+
+	Matrices int // the number of stacked matrices that Muon orthogonalizes; 0 if another rule updates it
 }
 
 // Tensor returns the parameter as a tensor with the first elements of data.

@@ -94,10 +94,13 @@ func (p Updates) PieceSize(j int) int {
 }
 
 // ScratchSize returns the number of floats in which a thread updates parameter j: a piece of the
-// gradient, and for a lazy table one of the weights and of every slot.
+// gradient, for a lazy table one of the weights and of every slot, and for Muon two to unpack the direction.
 func (p Updates) ScratchSize(j int) int {
-	if p.Params[j].Lazy {
+	switch {
+	case p.Params[j].Lazy:
 		return (2 + len(p.Rule(j).Slots())) * p.PieceSize(j)
+	case p.Params[j].Matrices > 0:
+		return 3 * p.PieceSize(j)
 	}
 	return p.PieceSize(j)
 }

@@ -41,9 +41,9 @@ func fitAttention(s *Site) Fitted {
 	n := l.steps * l.dim
 	return Fitted{Layer: l, Out: in, Sequence: KeepsLength,
 		Params: []Param{
-			{Name: "in_proj_weight", Shape: []int{3 * l.dim, l.dim}, Init: Init{Kind: "glorot_uniform", FanIn: l.dim, FanOut: 3 * l.dim}, bf16: true, rows: l.steps},
+			{Name: "in_proj_weight", Shape: []int{3 * l.dim, l.dim}, Init: Init{Kind: "glorot_uniform", FanIn: l.dim, FanOut: 3 * l.dim}, bf16: true, rows: l.steps, matrices: 3},
 			{Name: "in_proj_bias", Shape: []int{3 * l.dim}, Init: zeros},
-			{Name: "out_proj.weight", Shape: []int{l.dim, l.dim}, Init: Init{Kind: "uniform_fan_in", FanIn: l.dim, FanOut: l.dim}, bf16: true, rows: l.steps},
+			{Name: "out_proj.weight", Shape: []int{l.dim, l.dim}, Init: Init{Kind: "uniform_fan_in", FanIn: l.dim, FanOut: l.dim}, bf16: true, rows: l.steps, matrices: 1},
 			{Name: "out_proj.bias", Shape: []int{l.dim}, Init: zeros},
 		},
 		Keep:    []int{3 * n, n}, // qkv, heads side by side

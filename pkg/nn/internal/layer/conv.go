@@ -78,7 +78,7 @@ func (s *Site) fitConv(c tensor.Conv) Fitted {
 	taps := c.KH * c.KW
 	w := Init{Kind: s.Text("init"), FanIn: c.InC / c.Groups * taps, FanOut: c.OutC / c.Groups * taps}
 	l := Conv{c: c, bias: s.Bool("bias")}
-	params := []Param{{Name: "weight", Shape: []int{c.OutC, c.InC / c.Groups, c.KH, c.KW}, Init: w}}
+	params := []Param{{Name: "weight", Shape: []int{c.OutC, c.InC / c.Groups, c.KH, c.KW}, Init: w, matrices: c.Groups}}
 	if l.bias {
 		params = append(params, Param{Name: "bias", Shape: []int{c.OutC}, Init: biasInit(w)})
 	}

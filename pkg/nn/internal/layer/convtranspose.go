@@ -63,7 +63,7 @@ func fitConvTranspose(s *Site) Fitted {
 	taps := c.KH * c.KW
 	w := Init{Kind: s.Text("init"), FanIn: c.InC / c.Groups * taps, FanOut: c.OutC / c.Groups * taps}
 	l := convTranspose{c: c, bias: s.Bool("bias")}
-	params := []Param{{Name: "weight", Shape: []int{c.OutC, c.InC / c.Groups, c.KH, c.KW}, Init: w}}
+	params := []Param{{Name: "weight", Shape: []int{c.OutC, c.InC / c.Groups, c.KH, c.KW}, Init: w, matrices: c.Groups}}
 	if l.bias {
 		params = append(params, Param{Name: "bias", Shape: []int{c.InC}, Init: biasInit(w)})
 	}

@@ -55,7 +55,7 @@ func fitDense(s *Site) Fitted {
 		d.Out = s.inferUnits(d.Each)
 	}
 	w := Init{Kind: s.Text("init"), FanIn: d.In, FanOut: d.Out}
-	params := []Param{{Name: "weight", Shape: []int{d.Out, d.In}, Init: w, bf16: true, rows: d.Each}}
+	params := []Param{{Name: "weight", Shape: []int{d.Out, d.In}, Init: w, bf16: true, rows: d.Each, matrices: 1}}
 	if d.Bias {
 		params = append(params, Param{Name: "bias", Shape: []int{d.Out}, Init: biasInit(w)})
 	}

@@ -88,6 +88,8 @@ type Param struct {
 	// The layer can read the filters (OutC, InC, KH, KW) as an int8 matrix (OutC, KH*KW*InC).
 	filters bool
 	rows    int // per record that the layer multiplies by the matrix, if it can do that in mixed precision
+	// The layer multiplies its input by this many matrices of one shape, which are stacked along the first axis.
+	matrices int
 }
 
 // Buffer is a tensor of a network that has no gradient.
@@ -209,6 +211,10 @@ func Multiplies(p Param) bool { return p.bf16 && !p.lookup }
 
 // ReadsInt8Filters reports whether the layer of a parameter is a convolution that can read it as int8.
 func ReadsInt8Filters(p Param) bool { return p.filters }
+
+// Matrices returns the number of stacked matrices in a parameter, such as the gates of an LSTM or the groups of a
+// convolution. It is 0 for other parameters, and for adapters.
+func Matrices(p Param) int { return p.matrices }
 
 // MixedRows returns the number of rows per record that the layer of a parameter multiplies by it, or 0 if the
 // layer cannot do that in mixed precision.

@@ -104,8 +104,8 @@ func fitRecurrent(s *Site, name string, c cell) Fitted {
 	for d := range l.dirs {
 		suffix := []string{"_l0", "_l0_reverse"}[d]
 		f.Params = append(f.Params,
-			Param{Name: "weight_ih" + suffix, Shape: []int{n, l.in}, Init: ofInput},
-			Param{Name: "weight_hh" + suffix, Shape: []int{n, h}, Init: ofState},
+			Param{Name: "weight_ih" + suffix, Shape: []int{n, l.in}, Init: ofInput, matrices: l.gates},
+			Param{Name: "weight_hh" + suffix, Shape: []int{n, h}, Init: ofState, matrices: l.gates},
 			Param{Name: "bias_ih" + suffix, Shape: []int{n}, Init: biasInit(ofInput)},
 			Param{Name: "bias_hh" + suffix, Shape: []int{n}, Init: biasInit(ofState)})
 		f.Keep = append(f.Keep, steps*n, apart, steps*h*l.states, last)

@@ -32,6 +32,8 @@ type Update struct {
 	LR     float32
 	Decay  float64 // factor of the weight decay
 	Lazy   bool    // W holds the rows of a table that this step looks up
+
+	Direction []float32 // for Muon: the orthogonalized update, times Matrix.Gain
 }
 
 // decay returns the weight decay for this tensor.

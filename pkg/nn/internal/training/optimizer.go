@@ -15,15 +15,20 @@ type Optimizer struct {
 	Plan    *graph.Plan
 	Params  *graph.Store
 	EMA     *graph.Store  // exponential moving average of params; may be nil
-	Slots   [][][]float32 // per network, those of its rule, each as large as its trained parameters
+	Slots   [][][]float32 // per network, those of its rule, for all parameters that have them
 	Updates []int32       // one element: the number of updates so far
 	passes  *updater
 	clip    []float32 // per network: the factor of clip_norm in the current step
+
+	slotsOf     [][][]float32 // per parameter, its parts of Slots
+	directions  []*directions // per network; nil without Muon
+	directionOf []*direction  // per parameter; likewise
 }
 
 // NewOptimizer allocates the state for the trained parameters of a store.
 func NewOptimizer(eng *tensor.Engine, params *graph.Store, mem *tensor.Arena) *Optimizer {
 	o := &Optimizer{Eng: eng, Plan: params.Plan, Params: params, Updates: make([]int32, 1), Slots: make([][][]float32, len(params.Plan.Nets))}
+	o.slotsOf, o.directionOf = make([][][]float32, len(o.Plan.Params)), make([]*direction, len(o.Plan.Params))
 	for i, net := range o.Plan.Nets {
 		if net.Training.EMA > 0 && o.EMA == nil {
 			buffers := params.FlatBuffers
@@ -32,12 +37,28 @@ func NewOptimizer(eng *tensor.Engine, params *graph.Store, mem *tensor.Arena) *O
 			}
 			o.EMA = params.Variant(mem, buffers)
 		}
-		for range net.Rule.Slots() {
-			o.Slots[i] = append(o.Slots[i], mem.Float32(net.End-net.Begin))
+		for k := range net.Rule.Slots() {
+			o.Slots[i] = append(o.Slots[i], o.allocateSlot(i, k, mem))
 		}
+		o.directions = append(o.directions, newDirections(o, i, mem))
 	}
 	o.passes, o.clip = newUpdater(o), make([]float32, len(o.Plan.Nets))
 	return o
+}
+
+// allocateSlot returns slot k of network n, and divides it among the parameters whose rule has that slot.
+func (o *Optimizer) allocateSlot(n, k int, mem *tensor.Arena) []float32 {
+	p, size := o.Plan, 0
+	params := slices.DeleteFunc(slices.Clone(p.Order), func(j int) bool { return p.Network(j) != &p.Nets[n] || k >= len(p.Rule(j).Slots()) })
+	for _, j := range params {
+		size += p.Params[j].Size()
+	}
+	slot := mem.Float32(size)
+	rest := slot
+	for _, j := range params {
+		o.slotsOf[j], rest = append(o.slotsOf[j], rest[:p.Params[j].Size()]), rest[p.Params[j].Size():]
+	}
+	return slot
 }
 
 // Reset returns to the state before the first update.
@@ -109,6 +130,9 @@ func (o *Optimizer) Step(g *Gradient, s *Stats, factor float64) (norm float64, e
 		if report && n == 0 {
 			norm = measured
 		}
+		if d := o.directions[n]; d != nil {
+			d.compute(g, d.all)
+		}
 	}
 	for n := range o.Plan.Nets {
 		if o.Due(n) {
@@ -156,21 +180,16 @@ func (o *Optimizer) AverageTensors(frozen bool) (all []graph.Tensor) {
 
 // SlotsOf appends the state that the rule keeps for parameter j to slots.
 func (o *Optimizer) SlotsOf(slots [][]float32, j int) [][]float32 {
-	prm := &o.Plan.Params[j]
-	n := o.Plan.Nodes[prm.Node].Net
-	for _, s := range o.Slots[n] {
-		slots = append(slots, s[prm.Offset-o.Plan.Nets[n].Begin:][:prm.Size()])
-	}
-	return slots
+	return append(slots, o.slotsOf[j]...)
 }
 
 // SlotTensors returns the state of the rules.
 func (o *Optimizer) SlotTensors() (all []graph.Tensor) {
 	for n, net := range o.Plan.Nets {
 		for i, name := range net.Rule.Slots() {
-			for _, p := range o.Plan.Params {
-				if p.Factor > 0 && o.Plan.Nodes[p.Node].Net == n {
-					all = append(all, p.Tensor("optimizer."+name+".", o.Slots[n][i][p.Offset-net.Begin:]))
+			for j, p := range o.Plan.Params {
+				if i < len(o.slotsOf[j]) && o.Plan.Nodes[p.Node].Net == n {
+					all = append(all, p.Tensor("optimizer."+name+".", o.slotsOf[j][i]))
 				}
 			}
 		}

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"math"
 	"slices"
-	"unsafe"
 
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/graph"
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/optim"
@@ -26,7 +25,7 @@ type updater struct {
 	measuring bool // it computes piece.squares and changes nothing
 	grad      *Gradient
 	net       *graph.Network
-	clipValue float32 // 0 disables it
+	clipValue float32 // of the norm; 0 disables it
 	clipScale float32 // the factor of clip_norm
 	lrFactor  float64
 	number    int // of the update, from 1
@@ -44,10 +43,13 @@ type updateTask struct {
 	*updater
 	own    []piece
 	eng    *tensor.Engine
+	index  int // of param
 	param  *graph.Param
 	arrays [][]float32 // the weights of param, then its slots
 	parts  [][]float32 // the current piece of each
 	args   optim.Update
+
+	direction []float32 // of the current piece, if Muon updates it
 }
 
 const (
@@ -84,7 +86,7 @@ func (u *updater) norm(g *Gradient, net *graph.Network, clipValue float64) float
 // update makes update number of a network, and leaves its dense sums at 0.
 func (u *updater) update(g *Gradient, net *graph.Network, number int, lrFactor float64, clipScale float32) {
 	u.measuring, u.grad, u.net, u.number, u.lrFactor = false, g, net, number, lrFactor
-	u.clipValue, u.clipScale = float32(net.Training.ClipValue), clipScale
+	u.clipScale = clipScale
 	u.pass()
 }
 
@@ -120,7 +122,7 @@ func (u *updater) pass() {
 func (u *updater) Run(eng *tensor.Engine, task int) {
 	t, o := &u.tasks[task], u.opt
 	for i, p := range t.own {
-		t.eng, t.param = eng, &o.Plan.Params[p.param]
+		t.eng, t.index, t.param = eng, p.param, &o.Plan.Params[p.param]
 		scratch := eng.Scratch(o.Plan.Updates().ScratchSize(p.param))
 		g, spare := scratch[:p.to-p.from], scratch[p.to-p.from:]
 		if u.measuring {
@@ -130,6 +132,9 @@ func (u *updater) Run(eng *tensor.Engine, task int) {
 			continue
 		}
 		t.arrays, t.parts = o.SlotsOf(append(t.arrays[:0], o.Params.Values[p.param]), p.param), t.parts[:0]
+		if d := o.directionOf[p.param]; d != nil {
+			t.direction = d.unpack(eng, o.Plan, p, spare)
+		}
 		if t.param.Lazy {
 			t.updateRows(p, g, spare)
 		} else {
@@ -195,26 +200,31 @@ func (t *updateTask) rest(p piece) bool {
 // arguments returns those of the rule for t.parts.
 func (t *updateTask) arguments(g []float32) *optim.Update {
 	t.args = optim.Update{Engine: t.eng, W: t.parts[0], G: g, Slots: t.parts[1:], T: t.number,
-		LR: float32(t.net.Training.LR * t.lrFactor * t.param.Factor), Decay: t.param.Decay, Lazy: t.param.Lazy}
+		LR: float32(t.opt.Plan.Rate(t.index, t.lrFactor)), Decay: t.param.Decay, Lazy: t.param.Lazy, Direction: t.direction}
 	return &t.args
 }
 
 // apply updates t.parts from their mean gradient g, which it overwrites.
 func (t *updateTask) apply(g []float32) {
-	s, prm, w := &t.net.Training, t.param, t.parts[0]
-	if clipValues(g, t.clipValue); t.clipScale != 1 {
-		t.eng.Scale(g, t.clipScale)
+	regularize(t.eng, g, t.parts[0], t.param, t.net, t.clipScale)
+	t.opt.Plan.Rule(t.index).Update(t.arguments(g))
+	LimitNorms(t.eng, t.parts[0], t.param, t.net.Training.MaxNorm)
+}
+
+// regularize clips the mean gradient g of some weights w of a parameter, and adds L1.
+func regularize(eng *tensor.Engine, g, w []float32, prm *graph.Param, net *graph.Network, clipScale float32) {
+	s := &net.Training
+	if clipValues(g, float32(s.ClipValue)); clipScale != 1 {
+		eng.Scale(g, clipScale)
 	}
 	if s.L1 > 0 && len(prm.Shape) > 1 {
 		addL1(g, w, float32(float64(s.L1)*prm.Decay))
 	}
-	t.net.Rule.Update(t.arguments(g))
-	LimitNorms(t.eng, w, prm, s.MaxNorm)
 }
 
 // allZero reports whether all bits of x are 0. It stops at the first that is not.
 func allZero(x []float32) bool {
-	b := unsafe.Slice((*byte)(unsafe.Pointer(unsafe.SliceData(x))), 4*len(x))
+	b := as[byte](x)
 	var zeros [1 << 10]byte
 	for chunk := range slices.Chunk(b, len(zeros)) {
 		if !bytes.Equal(chunk, zeros[:len(chunk)]) {

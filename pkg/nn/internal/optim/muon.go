@@ -1,0 +1,37 @@
+package optim
+
+// Muon updates matrices along their orthogonalized Nesterov momentum:
+//
+//	m  = momentum*m + (1-momentum)*g
+//	o  = orthogonalize(momentum*m + (1-momentum)*g)        see Matrix
+//	w -= lr*(o*0.2*sqrt(max(rows, columns)) + decay*w)     the root mean square of a typical AdamW update
+//
+// That is torch.optim.Muon with match_rms_adamw. The caller computes o from Nesterov before it calls Update, which
+// is the first to change anything.
+type Muon struct {
+	Momentum, Decay float64
+	// Others is the rule of all other parameters, and OthersFactor the factor of their learning rate.
+	Others       Adam
+	OthersFactor float64
+}
+
+// Slots implements Rule.
+func (Muon) Slots() []string { return []string{"mean"} }
+
+// Moments implements Rule.
+func (Muon) Moments() Moments { return Moments{First: -1, Second: -1} }
+
+// Nesterov replaces u.G by what must be orthogonalized.
+func (o Muon) Nesterov(u *Update) {
+	old := float64(o.Momentum * o.Momentum)
+	u.Engine.Scale(u.G, float32(1-old))
+	u.Engine.Axpy(u.G, float32(old), u.Slots[0])
+}
+
+// Update implements Rule.
+func (o Muon) Update(u *Update) {
+	u.Engine.Scale(u.Slots[0], float32(o.Momentum))
+	u.Engine.Axpy(u.Slots[0], float32(1-o.Momentum), u.G)
+	u.Engine.Scale(u.W, 1-float32(u.LR*float32(o.Decay*u.Decay)))
+	u.Engine.Axpy(u.W, -u.LR, u.Direction)
+}
