@@ -105,7 +105,7 @@ func (c *Conn) Ring(opts Options) (*Ring, error) {
 	}
 	r, err := New(c.m.Rank, len(c.m.Members), c, opts)
 	if err == nil && r.size > 1 {
-		r.selector = &selector{conn: c, trials: map[int]*trial{}, packedTrials: map[int]*trial{}}
+		r.selector = &selector{conn: c, trials: map[int]*trial{}, packedTrials: map[int]*trial{}, gatherTrials: map[int]*trial{}}
 	}
 	return r, err
 }

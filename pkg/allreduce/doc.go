@@ -9,7 +9,7 @@
 //	segment     the piece of a chunk in one message
 //	block       the part of a vector that is cut into chunks at once; a long vector is
 //	            several blocks, which follow each other round the ring without a pause
-//	operation   one Sum; every rank of a generation does the same ones in the same order
+//	operation   one Sum or Gather; every rank of a generation does the same ones in the same order
 //	generation  one fixed set of ring members; a segment of another one is refused
 //
 // # Algorithm
@@ -63,6 +63,11 @@
 //	wave 0   8 4 2 1 1 2 4 8                   chunks in each round, for 16 ranks
 //	wave 1           8 4 2 1 1 2 4 8
 //	wave 2                   8 4 2 1 1 2 4 8
+//
+// # All-gather
+//
+// [Ring.Gather] runs only the second half of the rounds, on parts that the ranks have computed (gather.go): size-1
+// round the ring, or log2(size) over the shortcuts. The ranks measure which is faster.
 //
 // # Transport
 //

@@ -16,9 +16,10 @@ type Kind uint32
 
 // The kinds of numbers.
 const (
-	Int32   Kind = 1
-	Float32 Kind = 2
-	Packed  Kind = 3 // int32, in as few bits as each block needs
+	Int32    Kind = 1
+	Float32  Kind = 2
+	Packed   Kind = 3 // int32, in as few bits as each block needs
+	Gathered Kind = 4 // int32 that are copied, not summed
 )
 
 // String returns the name of the Go type.
@@ -30,6 +31,8 @@ func (k Kind) String() string {
 		return "float32"
 	case Packed:
 		return "packed int32"
+	case Gathered:
+		return "gathered int32"
 	}
 	return fmt.Sprintf("kind %d", uint32(k))
 }

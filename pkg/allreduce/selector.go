@@ -15,6 +15,7 @@ type selector struct {
 	short, long          alternative
 	shortcuts            *route         // nil unless all ranks are connected
 	trials, packedTrials map[int]*trial // by the length of the vector
+	gatherTrials         map[int]*trial
 }
 
 // alternative is an algorithm that needs further connections.
