@@ -50,7 +50,7 @@ func (p *Plan) Memory(maxRows, maxLanes int) float64 {
 // PredictMemory is Memory for an executor on one thread, with its batch and without the parameters.
 func (p *Plan) PredictMemory(maxRows int) float64 { return p.g.Footprint().PredictMemory(maxRows) }
 
-// ThreadMemory returns how many bytes each thread needs, at most, for attention. Memory leaves them out.
+// ThreadMemory returns how many bytes each thread needs, at most, for attention and muon. Memory leaves them out.
 func (p *Plan) ThreadMemory() float64 { return p.g.Footprint().ThreadMemory() }
 
 // WholeBatch names the part of the network that needs the records of all local lanes at once. If it

@@ -20,6 +20,7 @@ func (j *Job) Cost() cost.Job {
 		Backward: float64(records*net.Backward) + float64(float64(j.Spec.Lanes)*net.PerLane),
 		Update:   net.Update, Kernels: net.Kernels, Bytes: net.Bytes, Packed: net.Packed, StateBytes: net.StateBytes,
 		Exchanges: net.Exchanges, ExchangeBytes: net.ExchangeBytes,
+		Divided: net.Divided, Indivisible: net.Indivisible, GatherBytes: net.GatherBytes,
 		Memory: cost.NewMemory(j.Spec.Lanes, func(lanes int) float64 { return j.MinMemory(lanes) + j.ThreadMemory(1) }, j.ThreadMemory(2)-j.ThreadMemory(1)),
 	}
 	if all := net.Cached + net.Forward + net.Backward; all > 0 && c.Forward+c.Backward > 0 {

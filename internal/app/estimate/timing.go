@@ -44,6 +44,7 @@ func (f factors) correct(c cost.Job) cost.Job {
 	c.Forward = float64((c.Forward-c.Cached)*f.gradient) + cached
 	c.Evaluation = float64((c.Evaluation-c.CachedEvaluation)*f.evaluation) + cachedEvaluation
 	c.Backward, c.Update, c.Cached, c.CachedEvaluation = c.Backward*f.gradient, c.Update*f.update, cached, cachedEvaluation
+	c.Divided, c.Indivisible = c.Divided*f.update, c.Indivisible*f.update
 	c.Int8, c.Mixed = 0, 0 // the times include their gain
 	return c
 }
@@ -175,7 +176,7 @@ func (t *timer) step(step int) {
 	}
 	rows, count := float64(b.Len()), t.plan.Cost(meanLengths(t.plan, b))
 	computing, update := t.train(b, rows*count.Cached)
-	t.update.add(update, count.Update)
+	t.update.add(update, count.Update+count.Divided)
 	counted := float64(rows*(count.Forward+count.Backward)) + float64(float64(len(t.lanes))*count.PerLane)
 	t.gradient.add(reading+computing, counted)
 	t.trainer.ResetEval()

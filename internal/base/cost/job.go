@@ -53,6 +53,12 @@ type Job struct {
 	LongestLane float64 `json:"longest_lane,omitempty"`
 	// Update is the operations that every worker repeats after an all-reduce.
 	Update float64 `json:"update"`
+	// Divided is the operations of an update that workers can divide among them, besides Update: the iterations of Muon.
+	// Indivisible is the largest piece of it. Workers that divide it then all-gather GatherBytes; if that takes longer
+	// than it saves, each computes all. With local steps the three are 0, and the iterations are part of Backward.
+	Divided     float64 `json:"divided,omitempty"`
+	Indivisible float64 `json:"indivisible,omitempty"`
+	GatherBytes float64 `json:"gather_bytes,omitempty"`
 	// Evaluation is the operations of all evaluations of the job.
 	Evaluation float64 `json:"evaluation,omitempty"`
 	// CachedEvaluation is the part of Evaluation that is in those frozen layers.

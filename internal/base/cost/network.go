@@ -14,10 +14,11 @@ type Network struct {
 	BF16 int64
 
 	// These are as in Job.
-	Update                    float64
-	Kernels, Exchanges        int
-	Bytes, Packed, StateBytes float64
-	ExchangeBytes             float64
+	Update                            float64
+	Kernels, Exchanges                int
+	Bytes, Packed, StateBytes         float64
+	ExchangeBytes                     float64
+	Divided, Indivisible, GatherBytes float64
 }
 
 // The operations that the parts of a network count as. They are fitted to timed steps of the examples and of
@@ -31,6 +32,8 @@ const (
 	PerLaneGradient = 12
 	// PerUpdate is the cost of updating a parameter, and again that of each number that the optimizer keeps for it.
 	PerUpdate = 40
+	// PerDirection is the cost of an element of Muon's update, besides the products: normalizing, rounding and packing.
+	PerDirection = 150
 	// PerMixedWeight is the cost of quantizing a weight for the forward and the backward pass. Like the
 	// update, every worker does that for all weights.
 	PerMixedWeight = 250

@@ -124,10 +124,33 @@ func (p costModel) addParameterCost(c *cost.Network) {
 	each := cost.Bits(p.Spec.SumBits(), p.Spec.Lanes) / 8
 	c.Update, c.Bytes = update+float64(cost.PerMixedWeight*float64(p.Precision().MixedWeights())), summed*each
 	c.StateBytes = 4 * (float64(p.Trained+p.BufferSize) + slots)
+	p.addDirectionCost(c)
 	if p.Local.Steps > 0 {
 		p.addRoundCost(c)
 	} else if p.Spec.Quantized() {
 		c.Packed = summed
+	}
+}
+
+// addDirectionCost adds the Newton-Schulz iterations of Muon. Networks that take turns count for their fraction of the steps.
+func (p costModel) addDirectionCost(c *cost.Network) {
+	d, turns := p.Directions(), p.Recipe.Alternation
+	for n := range p.Nets {
+		often := 1.0
+		if len(turns) > 0 {
+			often = float64(len(slices.DeleteFunc(slices.Clone(turns), func(of int) bool { return of != n }))) / float64(len(turns))
+		}
+		for _, j := range d.Of(n) {
+			size := float64(often * float64(p.Params[j].Size()))
+			work := float64(often*cost.PerMultiplyAdd*d.Work(j)) + float64(cost.PerDirection*size)
+			c.Update += float64(cost.PerUpdate * size) // unpacking
+			if p.Local.Steps > 0 {
+				c.PerLane += work
+				continue
+			}
+			c.Divided, c.Indivisible = c.Divided+work, max(c.Indivisible, work)
+			c.GatherBytes += float64(often * float64(4*d.Words(j)))
+		}
 	}
 }
 

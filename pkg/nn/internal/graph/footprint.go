@@ -54,6 +54,8 @@ func (p Footprint) ThreadMemory() float64 {
 		largest = max(largest, all)
 	}
 	_, _, mixed := p.mixedScratch()
+	_, _, direction := p.directionValues()
+	largest = max(largest, direction)
 	return 1.25 * 4 * (float64(largest) + mixed) // tensor.Engine.Scratch grows by a quarter
 }
 
@@ -89,7 +91,8 @@ func (p Footprint) stateValues() float64 {
 	return total
 }
 
-// gradientScratch counts the floats in which the updater works on one thread, and in which a lane is quantized.
+// gradientScratch counts the floats in which the updater works on one thread, in which a lane is quantized, and
+// Muon's directions.
 func (p Footprint) gradientScratch() float64 {
 	update, lane := 0, 0
 	for _, j := range p.Order {
@@ -98,7 +101,22 @@ func (p Footprint) gradientScratch() float64 {
 		}
 	}
 	mixed, _, _ := p.mixedScratch()
-	return float64(update) + max(float64(lane), mixed)
+	packed, shared, _ := p.directionValues()
+	return max(float64(update), 1.25*float64(shared)) + max(float64(lane), mixed) + float64(packed)
+}
+
+// directionValues counts the words of Muon's packed directions, and its scratch: that which all threads share, and that of each.
+func (p Footprint) directionValues() (packed, shared, perThread int) {
+	d := p.Directions()
+	for _, j := range p.Order {
+		if p.Params[j].Matrices == 0 {
+			continue
+		}
+		if packed, shared = packed+d.Words(j), max(shared, d.ScratchSize(j)); !d.Large(j) {
+			perThread = max(perThread, d.ScratchSize(j))
+		}
+	}
+	return packed, shared, perThread
 }
 
 // batchValues counts the numbers per record and per lane of a batch.
