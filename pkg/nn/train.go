@@ -60,6 +60,8 @@ func NewTrainer(eng *tensor.Engine, plan *Plan, maxRows, maxLanes int) (*Trainer
 func (t *Trainer) Resize(maxRows, maxLanes int) error {
 	state := t.state(false)
 	t.exec, t.grad, t.eval, t.calibration, t.replicas = nil, nil, nil, nil, nil
+	t.opt.Progress = nil
+	t.DivideUpdates(1, nil)
 	t.opt.Eng.Release()
 	machine.Reclaim(t.plan.Memory(maxRows, maxLanes))
 	if err := t.allocate(new(tensor.Arena), maxRows, maxLanes); err != nil {
@@ -167,8 +169,11 @@ func (t *Trainer) WatchBackward(watch func(running bool)) { t.exec.run.Back.Watc
 
 // WatchProgress sets a function that the trainer calls before each layer, in training and evaluation,
 // with a rough fraction of the batch's work that is done. If it returns an error, the remaining
-// layers are skipped, and the computation fails with that error. Resize removes the function.
-func (t *Trainer) WatchProgress(watch func(done float64) error) { t.exec.run.Back.Progress = watch }
+// layers are skipped, and the computation fails with that error. Commit calls it too, with 1, before
+// muon orthogonalizes a large matrix. Resize removes the function.
+func (t *Trainer) WatchProgress(watch func(done float64) error) {
+	t.exec.run.Back.Progress, t.opt.Progress = watch, watch
+}
 
 // Outcome is the result of a commit.
 type Outcome struct {

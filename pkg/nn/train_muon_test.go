@@ -1,7 +1,9 @@
 package nn
 
 import (
+	"context"
 	"encoding/json"
+	"errors"
 	"math"
 	"os"
 	"slices"
@@ -127,5 +129,81 @@ func TestMuonOnThreads(t *testing.T) {
 			}
 		}
 		sameState(t, first, tr)
+	}
+}
+
+// A failed exchange leaves the state as it was, also for the second network of a recipe. Parts that are computed one by
+// one, over stale words, give the state of a trainer that does not divide.
+func TestMuonDivided(t *testing.T) {
+	gan := checkedNetwork{classSpec(2, layers(l("dense", "units", 9), l("dense", "units", 9), l("dense", "units", 4))), classInput(2, 4)}
+	gan.spec.Recipe = makeNode("gan", "discriminator_steps", 0, "discriminator", layers(l("dense", "units", 8), l("dense", "units", 8), l("dense", "units", 1)))
+	gan.spec.Loss, gan.spec.Metrics, gan.spec.Optimizer = makeNode("mse"), nil, makeNode("muon")
+	quantized, errBroken := muonNetwork(2, 12, "ema", 0.5), errors.New("broken")
+	quantized.spec.GradientBits = 8
+	for _, n := range []checkedNetwork{gan, quantized} {
+		for _, ranks := range []int{1, 3, 8} {
+			plan := mustPlan(t, n.spec, n.in)
+			alone, divided, exchanges := newTrainer(t, plan, 8, 2), newTrainer(t, plan, 8, 2), 0
+			divided.DivideUpdates(ranks, func(d Directions) error {
+				for rank, part := range d.Parts() {
+					copy(part, slices.Repeat([]int32{-1}, len(part)))
+					if err := d.Compute(rank); err != nil {
+						return err
+					}
+				}
+				if exchanges++; exchanges == 2*len(plan.g.Nets) {
+					return errBroken
+				}
+				return nil
+			})
+			for s := range 3 {
+				b := []*Batch{makeBatch(n.in, s, 5, 3)}
+				if s == 1 {
+					if _, _, err := step([]*Trainer{divided}, b); !errors.Is(err, errBroken) {
+						t.Fatal(err)
+					}
+					sameState(t, alone, divided)
+				}
+				for _, tr := range []*Trainer{alone, divided} {
+					if _, _, err := step([]*Trainer{tr}, b); err != nil {
+						t.Fatal(err)
+					}
+				}
+				sameState(t, alone, divided)
+			}
+		}
+	}
+}
+
+// The cost model and the estimate of memory know the iterations, the packed updates and the missing second moments.
+// An interruption ends a step with a large matrix.
+func TestMuonCost(t *testing.T) {
+	const dim = 512
+	n := muonNetwork(2, dim)
+	plan, matrices := mustPlan(t, n.spec, n.in), float64(10*dim*dim)
+	n.spec.Optimizer = makeNode("adamw")
+	adam := mustPlan(t, n.spec, n.in)
+	c, a := plan.Cost(nil), adam.Cost(nil)
+	if c.GatherBytes != matrices*66/64 || a.StateBytes-c.StateBytes != 4*matrices || a.Divided != 0 {
+		t.Errorf("cost %+v, with adamw %+v", c, a)
+	}
+	if cubes := c.Divided / 2.3 / (dim * dim * dim); cubes < 4*10+2*16 || cubes > 4*15+2*26 || c.Indivisible < c.Divided/4 || c.Indivisible > c.Divided/2 {
+		t.Errorf("%.0f cubes of multiply-adds, of which %.2f are one piece", cubes, c.Indivisible/c.Divided)
+	}
+	tr := newTrainer(t, plan, 2, 2)
+	tr.DivideUpdates(2, func(d Directions) error {
+		if parts := d.Parts(); 4*float64(len(parts[0])+len(parts[1])) != c.GatherBytes || len(parts[0]) > 2*len(parts[1]) || len(parts[1]) > 2*len(parts[0]) {
+			t.Errorf("parts of %d and %d words", len(parts[0]), len(parts[1]))
+		}
+		err := d.Compute(0)
+		tr.WatchProgress(func(float64) error { return context.Canceled })
+		return errors.Join(err, d.Compute(1))
+	})
+	if _, _, err := step([]*Trainer{tr}, []*Batch{makeBatch(n.in, 0, 1, 1)}); !errors.Is(err, context.Canceled) {
+		t.Errorf("an interrupted step: %v", err)
+	}
+	took := float64(tr.exec.run.Mem.Arena.Used() + 4*cap(tr.opt.Eng.Scratch(0)))
+	if got := plan.Memory(2, 2); got < 0.95*took || got > 1.1*took {
+		t.Errorf("estimated %.0f bytes, took %.0f", got, took)
 	}
 }

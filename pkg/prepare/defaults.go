@@ -85,10 +85,10 @@ func withLayerDefaults(spec *job.Spec, records int) (*job.Spec, error) {
 }
 
 // setOptimizer completes the optimizer, and returns the factor of the learning rate of new layers.
-// Only Adam's rates are known, so another optimizer stays as it is.
+// Only Adam's rates are known, to which Muon scales its updates. Another optimizer stays as it is.
 func setOptimizer(d *draft.Draft, t draft.Training) (headFactor float64) {
 	kind := cmp.Or(d.Net.Optimizer.Kind, "adamw")
-	if kind != "adam" && kind != "adamw" {
+	if kind != "adam" && kind != "adamw" && kind != "muon" {
 		return 1
 	}
 	fields := map[string]any{"lr": t.LR, "clip_norm": 1.0}

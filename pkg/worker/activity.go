@@ -104,6 +104,12 @@ func (r awaitedRing) StartPacked(ctx context.Context, v []int32, width int) erro
 	return r.ring.StartPacked(ctx, v, width)
 }
 
+func (r awaitedRing) Gather(ctx context.Context, parts [][]int32) error {
+	r.activity.pause()
+	defer r.activity.resume()
+	return r.ring.Gather(ctx, parts)
+}
+
 // watchdogChecks is the number of checks within the timeout of a watchdog.
 const watchdogChecks = 20
 

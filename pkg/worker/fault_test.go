@@ -17,6 +17,8 @@ func (silentRing) SumInt32(context.Context, []int32) error { return nil }
 
 func (silentRing) SumFloat32(context.Context, []float32) error { return nil }
 
+func (silentRing) Gather(context.Context, [][]int32) error { return nil }
+
 func (silentRing) SumPacked(context.Context, []int32, int) error { return nil }
 
 func (silentRing) StartPacked(context.Context, []int32, int) error { return nil }

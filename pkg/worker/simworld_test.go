@@ -153,6 +153,19 @@ func (s *simSeat) SumPacked(ctx context.Context, v []int32, _ int) error { retur
 
 func (s *simSeat) StartPacked(ctx context.Context, v []int32, _ int) error { return s.SumInt32(ctx, v) }
 
+// Gather sums the parts, each with zeros from the other ranks.
+func (s *simSeat) Gather(ctx context.Context, parts [][]int32) error {
+	for rank, part := range parts {
+		if rank != s.rank {
+			clear(part)
+		}
+		if err := s.SumInt32(ctx, part); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 func (s *simSeat) Sent() int64 { return 0 }
 
 func (s *simSeat) SumFloat32(context.Context, []float32) error { return errors.New("not simulated") }

@@ -133,6 +133,12 @@ func (t *tap) contribute(words []int32) {
 	}
 }
 
+// gathered takes note of the result of an all-gather, to which a rank has contributed its part.
+func (t *tap) gathered(parts [][]int32, rank int) {
+	t.hash(parts[rank])
+	t.parts, t.sent = append(t.parts, parts...), t.sent+checksum(parts[rank])
+}
+
 func (t *tap) hash(words []int32) {
 	h := t.digest
 	for ; len(words) > 1; words = words[2:] {

@@ -16,6 +16,8 @@ import (
 //	offset 0   own lanes          digest, all-reduce, checksum of the all-reduce
 //	offset 2   lanes of rank+2    only after a mismatch: the third result decides
 //
+// The parts of an update that ranks divide among them are then verified in the same way: see checkedLearner.
+//
 // With fewer than three ranks there is no third result. Each rank then repeats its work, and only
 // one that contradicts itself is identified.
 

@@ -16,6 +16,9 @@
 // Layers such as batch_norm also exchange words in the middle of a step, and cannot continue without
 // the result. Meanwhile the learner catches up on work that it has postponed for this purpose.
 //
+// With the optimizer muon, each rank computes a part of the update, and the ranks gather the parts before they commit.
+// They stop dividing if the first steps show that the all-gather takes longer than it saves.
+//
 // Ranks that are near each other share the processors: then the ring would only take time from
 // the backward pass, and each sum waits until the caller needs a result.
 package overlap
@@ -38,6 +41,8 @@ type Ring interface {
 	SumPacked(ctx context.Context, v []int32, width int) error
 	// StartPacked is SumPacked, but only the next sum of any kind completes it.
 	StartPacked(ctx context.Context, v []int32, width int) error
+	// Gather fills in the parts of the other ranks.
+	Gather(ctx context.Context, parts [][]int32) error
 	// Sent returns the number of bytes that this rank has sent so far.
 	Sent() int64
 	Near() bool
@@ -84,6 +89,7 @@ type Pipeline struct {
 	cancel  context.CancelFunc
 
 	trial       *trial
+	division    division
 	waited      time.Duration // in the current step
 	parts       []part        // see Grouping
 	summedParts int           // of the current step
@@ -108,17 +114,19 @@ func New(ctx context.Context, r Ring, l Learner, times *timeline.Recorder, faile
 	p := &Pipeline{
 		ring: r, learner: l, times: times, failed: failed, buckets: buckets,
 		// There is room for a whole step, so backward waits for the ring only in an exchange.
-		queue:  make(chan int, len(buckets)+2),
-		summed: make(chan error, 1),
-		ended:  make(chan struct{}),
-		cancel: cancel,
-		trial:  newTrial(Groupings(l), r.Rank(), r.Size()),
-		parts:  partsOf(l),
-		near:   r.Near(),
-		ctx:    ctx,
+		queue:    make(chan int, len(buckets)+2),
+		summed:   make(chan error, 1),
+		ended:    make(chan struct{}),
+		cancel:   cancel,
+		trial:    newTrial(Groupings(l), r.Rank(), r.Size()),
+		parts:    partsOf(l),
+		division: division{times: make([]int32, 2*r.Size())},
+		near:     r.Near(),
+		ctx:      ctx,
 	}
 	p.post = func(bucket int) { p.queue <- bucket }
 	l.ShareWith(p.share)
+	p.divide(true)
 	if p.near {
 		close(p.ended)
 	} else {
@@ -136,6 +144,9 @@ func (p *Pipeline) Gradient(b *nn.Batch) error {
 		}
 		return p.share(p.learner.Stats())
 	}
+	if err := p.reviewDivision(); err != nil {
+		return err
+	}
 	p.waited = 0
 	if err := p.learner.Gradient(b, p.post); err != nil {
 		return err
@@ -150,8 +161,8 @@ func (p *Pipeline) Gradient(b *nn.Batch) error {
 	return nil
 }
 
-// Settled reports whether the ranks have chosen their grouping. Steps before that may be slower.
-func (p *Pipeline) Settled() bool { return p.trial.over }
+// Settled reports whether the ranks have chosen their grouping, and whether to divide updates. Steps before that may be slower.
+func (p *Pipeline) Settled() bool { return p.trial.over && (p.division.over || p.division.steps == 0) }
 
 // await puts the last operation of a step or an exchange into the queue and waits for it.
 func (p *Pipeline) await(operation int) error {
@@ -265,4 +276,5 @@ func (p *Pipeline) sumGroup(ctx context.Context, parts []part) error {
 func (p *Pipeline) Close() {
 	p.cancel()
 	<-p.ended
+	p.divide(false)
 }

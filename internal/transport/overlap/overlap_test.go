@@ -45,6 +45,8 @@ func (r *ringLog) SumPacked(_ context.Context, v []int32, width int) error { ret
 
 func (r *ringLog) StartPacked(context.Context, []int32, int) error { return r.sum("start") }
 
+func (r *ringLog) Gather(context.Context, [][]int32) error { return r.sum("gather") }
+
 // plainLearner has an integer and a float bucket. Between them it computes for two seconds.
 type plainLearner struct{ err error }
 

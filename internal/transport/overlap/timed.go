@@ -44,6 +44,13 @@ func (t *timed) StartPacked(ctx context.Context, v []int32, width int) error {
 	return t.Ring.StartPacked(ctx, v, width)
 }
 
+// Gather implements Ring.
+func (t *timed) Gather(ctx context.Context, parts [][]int32) error {
+	began := t.times.Now()
+	defer t.summed(began, t.Sent())
+	return t.Ring.Gather(ctx, parts)
+}
+
 // summed records a sum. The rank had sent some bytes before it.
 func (t *timed) summed(began time.Duration, before int64) {
 	t.times.Summed(began, int(t.Sent()-before))

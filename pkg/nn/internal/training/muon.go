@@ -2,6 +2,7 @@ package training
 
 import (
 	"math"
+	"slices"
 	"unsafe"
 
 	"github.com/lockstep-ml/lockstep/internal/base/bitpack"
@@ -10,15 +11,19 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
-// directions computes the orthogonalized updates of Muon for one network, before the updater changes anything:
+// Directions computes the orthogonalized updates of Muon for one network, before the updater changes anything:
 //
 //	sums -> mean -> clip -> L1 -> Nesterov momentum -> Newton-Schulz -> round -> pack
-type directions struct {
+//
+// The parameters are divided among the ranks. Those of a rank are adjacent in the packed words.
+type Directions struct {
 	opt    *Optimizer
 	plan   graph.Directions
 	net    int
 	all    []*direction // those with the most work first
 	packed []int32
+	own    [][]*direction // by rank, in the same order
+	parts  [][]int32      // of packed, by rank
 
 	// The current pass.
 	grad  *Gradient
@@ -29,7 +34,7 @@ type directions struct {
 type direction struct {
 	param  int
 	work   float64
-	packed []int32 // its part of directions.packed
+	packed []int32 // its part of Directions.packed
 
 	// These are here so that they are not allocated.
 	args optim.Update
@@ -45,8 +50,8 @@ const (
 )
 
 // newDirections returns nil if network n has no matrices for Muon. It enters each direction in o.directionOf.
-func newDirections(o *Optimizer, n int, mem *tensor.Arena) *directions {
-	d, words := &directions{opt: o, plan: o.Plan.Directions(), net: n}, 0
+func newDirections(o *Optimizer, n int, mem *tensor.Arena) *Directions {
+	d, words := &Directions{opt: o, plan: o.Plan.Directions(), net: n}, 0
 	for _, j := range d.plan.Of(n) {
 		o.directionOf[j] = &direction{param: j, work: d.plan.Work(j)}
 		d.all, words = append(d.all, o.directionOf[j]), words+d.plan.Words(j)
@@ -55,37 +60,86 @@ func newDirections(o *Optimizer, n int, mem *tensor.Arena) *directions {
 		return nil
 	}
 	d.packed, d.tasks = mem.Int32(words), make([]*direction, 0, len(d.all))
-	rest := d.packed
-	for _, one := range d.all {
-		one.packed, rest = rest[:d.plan.Words(one.param)], rest[d.plan.Words(one.param):]
-	}
+	d.divide(1)
 	return d
 }
 
-// compute computes some of the directions, which are in the order of d.all. Each thread takes whole parameters, which
-// stay in its cache. Threads share a parameter only if it is large, or would keep the others waiting.
-func (d *directions) compute(g *Gradient, some []*direction) {
-	eng, left := d.opt.Eng, 0.0
+// Divide divides the directions among some ranks. Step then calls exchange to fill their parts. That is nil for one rank.
+func (o *Optimizer) Divide(ranks int, exchange func(*Directions) error) {
+	o.exchange = exchange
+	for _, d := range o.directions {
+		if d != nil {
+			d.divide(ranks)
+		}
+	}
+}
+
+// divide gives each parameter in turn to the rank that has the least work so far.
+func (d *Directions) divide(ranks int) {
+	d.own, d.parts = make([][]*direction, ranks), make([][]int32, ranks)
+	work := make([]float64, ranks)
+	for _, one := range d.all {
+		rank := slices.Index(work, slices.Min(work))
+		d.own[rank], work[rank] = append(d.own[rank], one), work[rank]+one.work
+	}
+	end := 0
+	for rank, own := range d.own {
+		begin := end
+		for _, one := range own {
+			one.packed = d.packed[end:][:d.plan.Words(one.param)]
+			end += len(one.packed)
+		}
+		d.parts[rank] = d.packed[begin:end]
+	}
+}
+
+// findDirections fills the directions of network n, if it has any.
+func (o *Optimizer) findDirections(g *Gradient, n int) error {
+	d := o.directions[n]
+	if d == nil {
+		return nil
+	}
+	defer func() { d.grad = nil }() // Trainer.Resize frees it
+	if d.grad = g; o.exchange == nil {
+		return d.Compute(0)
+	}
+	return o.exchange(d)
+}
+
+// Parts implements nn.Directions.
+func (d *Directions) Parts() [][]int32 { return d.parts }
+
+// Compute implements nn.Directions. Each thread takes whole parameters, which stay in its cache. Threads share
+// a parameter only if it is large, or would keep the others waiting.
+func (d *Directions) Compute(rank int) error {
+	eng, some, left := d.opt.Eng, d.own[rank], 0.0
 	for _, one := range some {
 		left += one.work
 	}
-	d.grad, d.tasks = g, d.tasks[:0]
+	d.tasks = d.tasks[:0]
 	for _, one := range some {
-		if d.plan.Large(one.param) || one.work >= minSharedWork && float64(one.work*float64(eng.Threads())) > left && len(d.tasks) == 0 {
-			d.orthogonalize(eng, one)
-			left -= one.work
-		} else {
+		dominates := len(d.tasks) == 0 && one.work >= minSharedWork && one.work*float64(eng.Threads()) > left
+		if !dominates && !d.plan.Large(one.param) {
 			d.tasks = append(d.tasks, one)
+			continue
 		}
+		if d.opt.Progress != nil {
+			if err := d.opt.Progress(1); err != nil {
+				return err
+			}
+		}
+		d.orthogonalize(eng, one)
+		left -= one.work
 	}
 	eng.Parallel(d, len(d.tasks), int(min(left, math.MaxInt32)))
+	return nil
 }
 
 // Run implements tensor.Tasks.
-func (d *directions) Run(eng *tensor.Engine, i int) { d.orthogonalize(eng, d.tasks[i]) }
+func (d *Directions) Run(eng *tensor.Engine, i int) { d.orthogonalize(eng, d.tasks[i]) }
 
 // orthogonalize computes one direction.
-func (d *directions) orthogonalize(eng *tensor.Engine, one *direction) {
+func (d *Directions) orthogonalize(eng *tensor.Engine, one *direction) {
 	o, j := d.opt, one.param
 	prm, net, scratch := &o.Plan.Params[j], &o.Plan.Nets[d.net], eng.Scratch(d.plan.ScratchSize(j))
 	x, scratch := scratch[:prm.Size()], scratch[prm.Size():]

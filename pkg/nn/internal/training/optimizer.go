@@ -20,9 +20,12 @@ type Optimizer struct {
 	passes  *updater
 	clip    []float32 // per network: the factor of clip_norm in the current step
 
-	slotsOf     [][][]float32 // per parameter, its parts of Slots
-	directions  []*directions // per network; nil without Muon
-	directionOf []*direction  // per parameter; likewise
+	slotsOf     [][][]float32           // per parameter, its parts of Slots
+	directions  []*Directions           // per network; nil without Muon
+	directionOf []*direction            // per parameter; likewise
+	exchange    func(*Directions) error // see Divide
+	// Progress, unless it is nil, is called with 1 before the direction of a large matrix. Its error ends the step.
+	Progress func(done float64) error
 }
 
 // NewOptimizer allocates the state for the trained parameters of a store.
@@ -130,8 +133,8 @@ func (o *Optimizer) Step(g *Gradient, s *Stats, factor float64) (norm float64, e
 		if report && n == 0 {
 			norm = measured
 		}
-		if d := o.directions[n]; d != nil {
-			d.compute(g, d.all)
+		if err := o.findDirections(g, n); err != nil {
+			return 0, err
 		}
 	}
 	for n := range o.Plan.Nets {
