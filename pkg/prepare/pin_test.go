@@ -62,6 +62,7 @@ func TestDefaultsYieldToTheJob(t *testing.T) {
 		{[]string{"model.mode=frozen"}, []string{"pooling: mean", "lr: 0.01", "epochs: 100", "shuffle: lane"}},
 		{[]string{"data.target=score", "data.columns={text: text}"}, []string{"loss: mse", "- rmse"}},
 		{[]string{"optimizer={adam: 0.0025}", "steps=50", "global_batch=2"}, []string{"{adam: {clip_norm: 1.0, lr: 0.0025}}", "lr_factor: 2.0", "warmup: 5", "lanes: 2"}},
+		{[]string{"optimizer={muon: 0.0025}"}, []string{"{muon: {clip_norm: 1.0, lr: 0.0025}}", "lr_factor: 2.0"}},
 		{[]string{"optimizer=sgd", "schedule=constant", "groups=[]", "lanes=64", "data.length=9"}, []string{"optimizer: sgd", "schedule: constant", "groups: []", "global_batch: 64", "length: 9, model"}},
 		{[]string{"workers.max=2"}, []string{"lanes: 4"}},
 	} {

@@ -204,6 +204,23 @@ func TestEveryPairOfFeaturesLearns(t *testing.T) {
 	}
 }
 
+// The jobs with adamw have every value of the other factors. Here muon takes its place.
+func TestEveryFeatureLearnsWithMuon(t *testing.T) {
+	root := writeTasks(t)
+	jobs := slices.DeleteFunc(allPairs(rand.New(rand.NewPCG(*seed, 0))), func(c choice) bool {
+		return !strings.HasPrefix(c.value(optimizer), "adamw") || c.refusal() != ""
+	})
+	for i, c := range tier.Every(2, jobs) {
+		t.Run(fmt.Sprint(i, " ", c.value(model)), func(t *testing.T) {
+			text := strings.Replace(c.jobFile(), c.value(optimizer), "muon: {lr: 0.04, adamw_lr_factor: 0.5", 1)
+			t.Log(text)
+			job, err := prepareJob(t, root, text)
+			check(t, err)
+			c.check(t, train(t, job))
+		})
+	}
+}
+
 // precision: int8 needs a wide frozen layer, which these jobs get.
 func TestEveryFeatureLearnsInInt8(t *testing.T) {
 	learnInPrecision(t, "int8", "{dense: 64}, {dense: {units: 64, bias: false, init: orthogonal, lr_factor: 0, name: quantized}}, tanh, ")
