@@ -102,19 +102,23 @@ type Rounder struct {
 	width int
 }
 
-// roundWork is the number of multiply-adds that take as long as the check of an element.
-const roundWork = 32
+const (
+	// roundWork is the number of multiply-adds that take as long as the check of an element.
+	roundWork = 32
+	// roundPiece is the number of elements in a task: whole blocks, and few enough that a small network has tasks for all threads.
+	roundPiece = 1 << 13
+)
 
 // Round rounds the blocks of a sum over all lanes to a width. It changes nothing if the ring has done so.
 func (r *Rounder) Round(eng *tensor.Engine, sum []int32, width int) {
 	if r.sum, r.width = sum, width; width < 32 {
-		eng.Parallel(r, (len(sum)+BucketSize-1)/BucketSize, roundWork*len(sum))
+		eng.Parallel(r, (len(sum)+roundPiece-1)/roundPiece, roundWork*len(sum))
 	}
 }
 
 // Run implements tensor.Tasks.
 func (r *Rounder) Run(_ *tensor.Engine, i int) {
-	bitpack.Round(r.sum[i*BucketSize:min((i+1)*BucketSize, len(r.sum))], r.width)
+	bitpack.Round(r.sum[i*roundPiece:min((i+1)*roundPiece, len(r.sum))], r.width)
 }
 
 // Underflow returns the fraction of the nonzero elements of x whose magnitude is below a threshold.

@@ -54,9 +54,16 @@ func (q *quantizer) Finish() {
 	if g.Sparse != nil {
 		q.sums.Round(g.Eng, g.Sparse.ints, spec.GradientBits)
 	}
-	for _, j := range g.Plan.Order {
-		q.excess[j] = quant.Excess(g.Views[j].Int, spec.GradientBits, spec.Lanes)
-	}
+	g.Eng.Parallel(q, len(g.Plan.Order), excessWork*len(g.Plan.Order))
+}
+
+// excessWork is the number of multiply-adds that take as long as quant.Excess of a typical parameter.
+const excessWork = 1 << 19
+
+// Run implements tensor.Tasks: it measures the sums of one parameter.
+func (q *quantizer) Run(_ *tensor.Engine, i int) {
+	p := q.g.Plan
+	q.excess[p.Order[i]] = quant.Excess(q.g.Views[p.Order[i]].Int, p.Spec.GradientBits, p.Spec.Lanes)
 }
 
 // correction returns what the last sum adds to the exponent of parameter j after an update: half of its excess.
