@@ -143,8 +143,8 @@ func (m *matrix) fill(ctx context.Context, p plans, j *prepare.Job, t *timing) (
 		}
 		m.samples[t.Job] = s
 	}
-	if t.Speed = s.speed; t.Program == lockstep {
-		if t.ThreadLoss, err = s.threadLoss(ctx, t.Workers); err != nil {
+	if t.Program == lockstep {
+		if t.ThreadLoss, t.Alone, err = s.threadLoss(ctx, t.Workers); err != nil {
 			return err
 		}
 	}

@@ -53,7 +53,7 @@ type peerRank struct{ Namespace, Procs string }
 func (s *sample) peerJob() (p peerJob, err error) {
 	j := s.short
 	in, target := j.Plan.Input().AllFeatures()[0], j.Plan.Input().AllTargets()[0]
-	p = peerJob{Steps: max(minSteps, len(s.work)/2-1), Batch: j.Spec.GlobalBatch, Trained: j.Plan.Trained(),
+	p = peerJob{Steps: len(s.work) - s.warmUp(), Batch: j.Spec.GlobalBatch, Trained: j.Plan.Trained(),
 		Optimizer: j.Spec.Net.Optimizer, Shape: in.Shape, Tokens: in.Tokens, Classes: target.Classes}
 	if in.Variable {
 		p.Shape = []int{int(math.Round(s.length))}

@@ -12,9 +12,6 @@ import (
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/bench/table"
-	"github.com/lockstep-ml/lockstep/internal/app/estimate"
-	"github.com/lockstep-ml/lockstep/internal/base/cost"
-	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
 )
 
@@ -34,6 +31,7 @@ type row struct {
 	plan      string
 	batch     int
 	total     float64 // seconds from submitting to success
+	job       *prepare.Job
 	estimated prediction
 	peer      timing // zero if there is none
 	quality   string
@@ -63,17 +61,6 @@ func (s series) speedup(r row) float64 {
 
 // sooner returns the time of the one-machine job over that of a row.
 func (s series) sooner(r row) float64 { return s.rows[0].total / r.total }
-
-// prediction holds the estimates of the cost model, in seconds.
-type prediction struct{ step, total float64 }
-
-// predict estimates a job on some machines, whose cores do some operations per second.
-func predict(j *prepare.Job, workers, cores int, speed float64) prediction {
-	all, model := slices.Repeat([]cost.Worker{{Speed: speed, Threads: cores}}, workers), j.Cost()
-	link := cost.Link{BitsPerSecond: linkRate, Latency: job.DefaultLatency}
-	e := estimate.Estimate{Workers: workers, StepSeconds: model.Step(all, link).Seconds(), LinkGbit: linkRate / 1e9}
-	return prediction{e.StepSeconds, model.Seconds(all, link) + estimate.ExtraSeconds(j, model, e)}
-}
 
 // missed ends the quality of a plan that is worse than the one-machine job.
 const missed = " **missed**"
@@ -121,7 +108,7 @@ func (p plans) series(kept *timings, trained *results) (s series, err error) {
 			continue
 		}
 		steps, _ := j.Length()
-		r := row{timing: t, plan: settings(j), batch: j.Spec.GlobalBatch, total: t.seconds(steps, j.Spec.Workers.Verify, p.cores), estimated: predict(j, workers, p.cores, t.Speed)}
+		r := row{timing: t, plan: settings(j), batch: j.Spec.GlobalBatch, total: t.seconds(steps, j.Spec.Workers.Verify, p.cores), job: j}
 		if i > 0 {
 			r.peer, _ = kept.best(j, ddp, workers)
 		}
@@ -150,12 +137,13 @@ func (o options) report(ctx context.Context) error {
 	for _, p := range tasks {
 		one, missing := p.series(kept, trained)
 		if err = errors.Join(err, missing); len(one.rows) > 0 {
-			all, err = append(all, one), errors.Join(err, o.extrapolate(ctx, &estimates, p, one.rows[0].Speed))
+			all, err = append(all, one), errors.Join(err, o.extrapolate(ctx, &estimates, p, one.speed()))
 		}
 	}
 	if len(all) == 0 {
 		return errors.Join(err, errors.New("no job has a timing"))
 	}
+	addEstimates(all)
 	var page bytes.Buffer
 	fmt.Fprintf(&page, heading, table.Revision(), s.cores, distinct(all, func(t timing) string { return t.Commit }), distinct(all, func(t timing) string { return t.CPU }))
 	writeTables(&page, all)
@@ -174,42 +162,6 @@ func distinct(all []series, field func(timing) string) string {
 	}
 	slices.Sort(values)
 	return strings.Join(slices.DeleteFunc(slices.Compact(values), func(v string) bool { return v == "" }), ", ")
-}
-
-const estimatesHeading = `
-## Estimates for more machines and longer jobs
-
-**These are estimates of the cost model, not measurements, and the quality of these plans is extrapolated.** Its errors in the tables above apply to them too. The cores are as fast as above.
-The longer job has so many more epochs that one machine takes about %d hours. Each number is how many times sooner than one machine the plan finishes.
-
-| job | length | one machine | 8 machines | 16 machines | 32 machines |
-|---|---|---:|---:|---:|---:|
-`
-
-// longHours is the time of the longer jobs on one machine.
-const longHours = 4
-
-// extrapolate writes the estimates of a task as it is, and of a longer one.
-func (o options) extrapolate(ctx context.Context, w io.Writer, p plans, speed float64) error {
-	_, epochs := p.one.Length()
-	for _, factor := range []int{1, max(2, int(longHours*3600/p.one.Cost().Seconds([]cost.Worker{{Speed: speed, Threads: p.cores}}, cost.Link{})))} {
-		var one float64
-		line := fmt.Sprintf("| %s | %d epochs |", p.title, factor*epochs)
-		for _, n := range []int{1, 8, 16, 32} {
-			j, err := p.plan(ctx, o.data, n, p.cores, fmt.Sprint("epochs=", factor*epochs))
-			if err != nil {
-				return fmt.Errorf("%s on %d machines: %w", p.title, n, err)
-			}
-			total := predict(j, j.Spec.Scale.Planned, p.cores, speed).total
-			if n == 1 {
-				one, line = total, line+fmt.Sprintf(" %.0f min |", total/60)
-			} else {
-				line += fmt.Sprintf(" %.1f |", one/total)
-			}
-		}
-		fmt.Fprintln(w, line)
-	}
-	return nil
 }
 
 // writeSeeds writes the quality of the plans of a size. It reports those that lack a seed.

@@ -118,7 +118,7 @@ func (r *run) poll(ctx context.Context, d *daemons, steps, cores int) (err error
 func (r *run) measure(tr trace, s *sample, oneCore float64, t *timing) error {
 	allCores := oneCore * float64(s.cores)
 	var steps, waiting, ring, sent []float64
-	for n := max(2, tr.oldest+1); n <= len(s.work); n++ {
+	for n := max(s.warmUp(), tr.oldest) + 1; n <= len(s.work); n++ {
 		step, unit := tr.steps[n], allCores*s.work[n-1]
 		steps, waiting, ring = append(steps, step.all/unit), append(waiting, step.waiting/unit), append(ring, step.ring/allCores)
 		for _, w := range r.sent {
@@ -131,7 +131,11 @@ func (r *run) measure(tr trace, s *sample, oneCore float64, t *timing) error {
 		return fmt.Errorf("the trace has %d steady steps of %d workers, and the model the hash %q", len(steps), tr.workers, r.sha256)
 	}
 	t.Step, t.Waiting, t.Ring, t.Bytes, t.SHA256 = bench.Median(steps), bench.Median(waiting), bench.Median(ring), bench.Median(sent), r.sha256
-	t.WarmUp = max(0, tr.steps[1].all/allCores-t.Step*s.work[0])
+	for n := 1; n <= len(s.work); n++ {
+		if t.WarmUp += tr.steps[n].discarded / allCores; n <= s.warmUp() {
+			t.WarmUp += max(0, tr.steps[n].all/allCores-t.Step*s.work[n-1])
+		}
+	}
 	t.Evaluation = tr.lastEvaluation / allCores * s.evaluations(tr.firstEvaluation > 0)
 	t.Start = r.queued.Sub(r.submitted).Seconds() + max(0, r.computing.Sub(r.queued).Seconds()-tr.firstEvaluation)/oneCore
 	t.Delivery = max(0, r.succeeded.Sub(r.committed).Seconds()-tr.lastEvaluation) / oneCore

@@ -4,15 +4,14 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/lockstep-ml/lockstep/internal/app/estimate"
 	"github.com/lockstep-ml/lockstep/internal/base/cost"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
 )
 
-// A sample has a step to warm up, and between minSteps and maxSteps steady ones.
-const minSteps, maxSteps = 2, 24
+// A sample has between minSteps and maxSteps steps.
+const minSteps, maxSteps = 5, 25
 
 // sample is a plan, cut to its first steps and a short evaluation.
 type sample struct {
@@ -22,20 +21,21 @@ type sample struct {
 	work []float64
 	// length is the mean number of tokens of such records.
 	length float64
-	// speed is the operations per second of a core, as validate finds it for this job.
-	speed float64
 }
 
-// sampleSteps returns the steps of a sample whose steady ones take about some CPU seconds. It does not depend on the machine.
+// warmUp returns the number of steps before the steady ones. In them the width of quantized gradients settles, and the ring tries its algorithms.
+func (s *sample) warmUp() int { return (len(s.work) + 1) / 2 }
+
+// sampleSteps returns the steps of a sample that takes about some CPU seconds. It does not depend on the machine.
 func sampleSteps(j *prepare.Job, seconds float64) int {
 	step := j.Cost().Step([]cost.Worker{{}}, cost.Link{}).Seconds()
-	return min(1+min(max(int(seconds/step), minSteps), maxSteps), j.StepsPerEpoch()-1)
+	return min(max(int(seconds/step), minSteps), maxSteps, j.StepsPerEpoch()-1)
 }
 
 // newSample cuts a plan. It verifies no step: see timing.seconds.
 func newSample(ctx context.Context, j *prepare.Job, cores, steps int) (*sample, error) {
-	if j.Test == nil || j.Validation != nil || steps <= minSteps {
-		return nil, fmt.Errorf("the job needs test data, no validation data, and more than %d steps per epoch", minSteps+1)
+	if j.Test == nil || j.Validation != nil || steps < minSteps {
+		return nil, fmt.Errorf("the job needs test data, no validation data, and more than %d steps per epoch", minSteps)
 	}
 	records := min(j.Test.Manifest.Records, int64(max(1, steps/4)*j.Spec.GlobalBatch))
 	test := job.Setting{Path: "data.test.take", Value: int(records)}
@@ -50,21 +50,7 @@ func newSample(ctx context.Context, j *prepare.Job, cores, steps int) (*sample, 
 	if s.short, err = prepare.Resolve(ctx, spec, j.Root); err != nil {
 		return nil, err
 	}
-	if s.speed, err = coreSpeed(ctx, j); err != nil {
-		return nil, err
-	}
 	return s, s.countTokens(ctx, steps)
-}
-
-// coreSpeed returns the speed at which the counted operations of a step take as long as validate expects on this machine.
-func coreSpeed(ctx context.Context, j *prepare.Job) (float64, error) {
-	m, err := estimate.ThisMachine()
-	if err != nil {
-		return 0, err
-	}
-	timed, _ := m.Cost(ctx, j)
-	core := cost.Worker{Speed: m.Speed, Int8Speedup: m.Int8Speedup, MixedSpeedup: m.MixedSpeedup}
-	return cost.TypicalSpeed * j.Cost().Step([]cost.Worker{{}}, cost.Link{}).Seconds() / timed.Step([]cost.Worker{core}, cost.Link{}).Seconds(), ctx.Err()
 }
 
 // open returns the training records. The caller must close them.

@@ -20,41 +20,48 @@ import (
 const handover = 5 * time.Microsecond
 
 // threadLoss returns the time that one of some workers computes in a step on all its cores, over an even division of that work.
-func (s *sample) threadLoss(ctx context.Context, workers int) (float64, error) {
+// alone is the time of that even division: what the test bed would show if throttling cost nothing.
+func (s *sample) threadLoss(ctx context.Context, workers int) (loss, alone float64, err error) {
 	defer debug.FreeOSMemory()
 	j, err := s.short.WithWeights()
 	if err != nil {
-		return 0, err
+		return 0, 0, err
 	}
 	set, err := s.open(ctx)
 	if err != nil {
-		return 0, err
+		return 0, 0, err
 	}
 	defer set.Close()
 	eng, err := tensor.New(tensor.Config{Threads: s.cores})
 	if err != nil {
-		return 0, err
+		return 0, 0, err
 	}
 	defer eng.Close()
 	lanes, threads := firstLanes((j.Spec.Lanes+workers-1)/workers), &schedule{busy: make([]time.Duration, s.cores)}
 	eng.Serialize(threads.run)
 	trainer, err := nn.NewTrainer(eng, j.Plan, j.Rows(len(lanes)), len(lanes))
 	if err != nil {
-		return 0, err
+		return 0, 0, err
 	}
 	trainer.Init()
 	batch, err := set.BatchReader(j.Train.Dealer).Read(lanes, 0, 0)
+	if err != nil {
+		return 0, 0, err
+	}
 	loop := trainloop.Loop{Learner: trainloop.Of(trainer), Lanes: lanes, Read: func([]int, int) (*nn.Batch, error) {
 		threads.reset() // only the last attempt of a step counts
 		return batch, nil
 	}}
-	loss := math.Inf(1) // of the best step: the first maps memory
+	loss, alone = math.Inf(1), math.Inf(1) // of the best step: the first maps memory
 	for i, began := 0, time.Now(); err == nil && (i < 2 || i < len(s.work) && time.Since(began) < time.Second); i++ {
 		if _, err = loop.Update(1); i > 0 {
-			loss = min(loss, threads.loss())
+			loss, alone = min(loss, threads.loss()), min(alone, (machine.CPUTime()-threads.began).Seconds())
 		}
 	}
-	return loss, err
+	if in := batch.Inputs[0]; s.length > 0 { // as for records of the mean length
+		alone *= s.length * float64(batch.Len()) / float64(in.Offsets[batch.Len()])
+	}
+	return loss, alone / float64(s.cores), err
 }
 
 // schedule times the parts of operations on one thread, and gives each, in their order, to the first free one of several.

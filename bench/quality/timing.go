@@ -36,18 +36,18 @@ type timing struct {
 	Waiting float64 `json:"waiting,omitempty"`
 	Ring    float64 `json:"ring,omitempty"`
 	Bytes   float64 `json:"bytes,omitempty"`
-	// Start is from submitting to the first step, WarmUp what that step takes longer than others, Evaluation
+	// Start is from submitting to the first step, WarmUp what the first steps take longer than others, Evaluation
 	// all evaluations of the whole job, and Delivery from the last of them to the job's success.
 	Start      float64 `json:"start,omitempty"`
 	WarmUp     float64 `json:"warm_up,omitempty"`
 	Evaluation float64 `json:"evaluation,omitempty"`
 	Delivery   float64 `json:"delivery,omitempty"`
-	// ThreadLoss and RingCPU, the CPU time of a step's all-reduce, are measured apart: see serial.go and bench.RingSecondsPerByte.
+	// ThreadLoss, Alone and RingCPU, the CPU time of a step's all-reduce, are measured apart: see serial.go and bench.RingSecondsPerByte.
 	ThreadLoss float64 `json:"thread_loss,omitempty"`
+	Alone      float64 `json:"alone,omitempty"`
 	RingCPU    float64 `json:"ring_cpu,omitempty"`
 
 	SHA256  string  `json:"weights_sha256,omitempty"` // of the sample
-	Speed   float64 `json:"speed"`                    // as in sample
 	Quota   float64 `json:"quota"`
 	Version string  `json:"version,omitempty"` // of PyTorch
 	CPU     string  `json:"cpu"`
@@ -56,6 +56,9 @@ type timing struct {
 
 // compute returns the time for which a worker computes in a step, with the serial code.
 func (t timing) compute() float64 { return (t.Step - t.Waiting) * t.ThreadLoss }
+
+// slowdown returns how many times as long a worker computes on the test bed as on a whole core without a ring.
+func (t timing) slowdown() float64 { return (t.Step - t.Waiting) / t.Alone }
 
 // step returns the time of a step, with the serial code. The ring counts as one thread: its CPU time is added as
 // far as the ring does not overlap with computing, and at least as far as that thread is slower than the link.

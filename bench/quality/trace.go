@@ -17,8 +17,9 @@ type trace struct {
 	firstEvaluation, lastEvaluation float64
 }
 
-// stepTime is a step, the part of it that waits for the ring, and the time for which the ring is busy.
-type stepTime struct{ all, waiting, ring float64 }
+// stepTime is a step, the part of it that waits for the ring, and the time for which the ring is busy. They are those
+// of its last attempt; discarded is the time of the others, which are probes or have overflowed.
+type stepTime struct{ all, waiting, ring, discarded float64 }
 
 // span is an event of a trace.
 type span struct {
@@ -58,7 +59,7 @@ func (t *trace) add(spans []span) {
 	if i := slices.IndexFunc(spans, func(s span) bool { return s.Name == "ring" }); i >= 0 {
 		t.oldest = max(t.oldest, spans[i].Args.Step)
 	}
-	unit := 1e6 * float64(t.workers)
+	unit, last := 1e6*float64(t.workers), lastAttempts(spans)
 	for _, s := range spans {
 		step := t.steps[s.Args.Step]
 		switch {
@@ -67,6 +68,10 @@ func (t *trace) add(spans []span) {
 		case s.Name == "evaluation":
 			t.lastEvaluation += s.Dur / unit
 		case s.Ts < begin || s.Ts >= end:
+		case s.Ts < last[s.Args.Step]:
+			if s.Name != "ring" {
+				step.discarded += s.Dur / unit
+			}
 		case s.Name == "ring":
 			step.ring += max(0, s.Ts+s.Dur-max(s.Ts, busy)) / unit
 			busy = max(busy, s.Ts+s.Dur)
@@ -78,4 +83,19 @@ func (t *trace) add(spans []span) {
 		}
 		t.steps[s.Args.Step] = step
 	}
+}
+
+// lastAttempts returns when the last attempt began, for the steps that have several. Only there does a forward pass follow an update.
+func lastAttempts(spans []span) map[int]float64 {
+	began := map[int]float64{}
+	var before span
+	for _, s := range spans {
+		if s.Name == "forward" && before.Name == "update" && before.Args.Step == s.Args.Step {
+			began[s.Args.Step] = s.Ts
+		}
+		if s.Name != "ring" {
+			before = s
+		}
+	}
+	return began
 }

@@ -1,0 +1,86 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/internal/app/estimate"
+	"github.com/lockstep-ml/lockstep/internal/base/cost"
+	"github.com/lockstep-ml/lockstep/internal/bench"
+	"github.com/lockstep-ml/lockstep/pkg/job"
+	"github.com/lockstep-ml/lockstep/pkg/prepare"
+)
+
+// prediction holds the estimates of the cost model, in seconds.
+type prediction struct{ step, total float64 }
+
+// predict estimates a job on some machines, whose cores do some operations per second.
+func predict(j *prepare.Job, workers, cores int, speed float64) prediction {
+	all, model := slices.Repeat([]cost.Worker{{Speed: speed, Threads: cores}}, workers), j.Cost()
+	link := cost.Link{BitsPerSecond: linkRate, Latency: job.DefaultLatency}
+	e := estimate.Estimate{Workers: workers, StepSeconds: model.Step(all, link).Seconds(), LinkGbit: linkRate / 1e9}
+	return prediction{e.StepSeconds, model.Seconds(all, link) + estimate.ExtraSeconds(j, model, e)}
+}
+
+// speed returns the speed of a core with which the cost model gives the step of the one-machine job.
+func (s series) speed() float64 {
+	speed, one := cost.TypicalSpeed, s.rows[0]
+	for range 10 { // a part of a step does not depend on the speed
+		speed *= predict(one.job, 1, s.cores, speed).step / one.step(s.cores)
+	}
+	return speed
+}
+
+// addEstimates sets the estimates of all rows. Cores are slower by the median slowdown of the jobs on as many workers.
+func addEstimates(all []series) {
+	slowdowns := map[int][]float64{}
+	for _, s := range all {
+		for _, r := range s.rows {
+			slowdowns[r.Workers] = append(slowdowns[r.Workers], r.slowdown())
+		}
+	}
+	for _, s := range all {
+		speed := s.speed() * bench.Median(slowdowns[1])
+		for i, r := range s.rows {
+			s.rows[i].estimated = predict(r.job, r.Workers, s.cores, speed/bench.Median(slowdowns[r.Workers]))
+		}
+	}
+}
+
+const estimatesHeading = `
+## Estimates for more machines and longer jobs
+
+**These are estimates of the cost model, not measurements, and the quality of these plans is extrapolated.** Its errors in the tables above apply to them too. The cores are as fast as above.
+The longer job has so many more epochs that one machine takes about %d hours. Each number is how many times sooner than one machine the plan finishes.
+
+| job | length | one machine | 8 machines | 16 machines | 32 machines |
+|---|---|---:|---:|---:|---:|
+`
+
+// longHours is the time of the longer jobs on one machine.
+const longHours = 4
+
+// extrapolate writes the estimates of a task as it is, and of a longer one.
+func (o options) extrapolate(ctx context.Context, w io.Writer, p plans, speed float64) error {
+	_, epochs := p.one.Length()
+	for _, factor := range []int{1, max(2, int(longHours*3600/p.one.Cost().Seconds([]cost.Worker{{Speed: speed, Threads: p.cores}}, cost.Link{})))} {
+		var one float64
+		line := fmt.Sprintf("| %s | %d epochs |", p.title, factor*epochs)
+		for _, n := range []int{1, 8, 16, 32} {
+			j, err := p.plan(ctx, o.data, n, p.cores, fmt.Sprint("epochs=", factor*epochs))
+			if err != nil {
+				return fmt.Errorf("%s on %d machines: %w", p.title, n, err)
+			}
+			total := predict(j, j.Spec.Scale.Planned, p.cores, speed).total
+			if n == 1 {
+				one, line = total, line+fmt.Sprintf(" %.0f min |", total/60)
+			} else {
+				line += fmt.Sprintf(" %.1f |", one/total)
+			}
+		}
+		fmt.Fprintln(w, line)
+	}
+	return nil
+}
