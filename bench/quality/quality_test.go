@@ -27,14 +27,17 @@ func TestTrace(t *testing.T) {
 		}
 		wait := float64(2 * worker)
 		add("evaluation", 0, 0, 5)
-		add("data", 1, 5, 5) // part of the start
-		add("forward", 1, 10, 9)
+		add("data", 1, 5, 5)       // part of the start
+		add("forward", 1, 10, 1.5) // a probe
+		add("update", 1, 11.5, 0.5)
+		add("forward", 1, 12, 7)
 		add("update", 1, 19, 1)
 		add("forward", 2, 20, 9-wait)
 		add("waiting", 2, 29-wait, wait)
 		add("update", 2, 29, 1)
 		add("evaluation", 2, 30, 7)
 		add("checkpoint", 2, 37, 50) // part of the delivery
+		add("update", 2, 87, 50)     // this too
 		add("ring", 0, 4, 1)
 		add("ring", 2, 22, 4)
 		add("ring", 2, 24, 5) // overlaps
@@ -43,7 +46,7 @@ func TestTrace(t *testing.T) {
 	text, _ := json.Marshal(map[string]any{"traceEvents": spans})
 	got, err := readTrace(text)
 	if err != nil || got.workers != 2 || got.oldest != 0 || got.firstEvaluation != 5 || got.lastEvaluation != 7 ||
-		got.steps[1] != (stepTime{all: 10}) || got.steps[2] != (stepTime{all: 10, waiting: 3, ring: 7}) {
+		got.steps[1] != (stepTime{all: 8, discarded: 2}) || got.steps[2] != (stepTime{all: 10, waiting: 3, ring: 7}) {
 		t.Errorf("%+v, %v", got, err)
 	}
 }

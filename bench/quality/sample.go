@@ -42,7 +42,8 @@ func newSample(ctx context.Context, j *prepare.Job, cores, steps int) (*sample, 
 	if f := j.Spec.Data.Test.Fraction; f > 0 {
 		test = job.Setting{Path: "data.test.fraction", Value: f * float64(records) / float64(j.Test.Manifest.Records)}
 	}
-	spec, err := j.Spec.With(test, job.Setting{Path: "steps", Value: steps}, job.Setting{Path: "workers.verify", Value: 0})
+	spec, err := j.Spec.With(test, job.Setting{Path: "steps", Value: steps}, job.Setting{Path: "workers.verify", Value: 0},
+		job.Setting{Path: "checkpoint.every", Value: 1000}) // not by time, which is not dilated
 	if err != nil {
 		return nil, err
 	}

@@ -51,8 +51,11 @@ func readTrace(text []byte) (trace, error) {
 func (t *trace) add(spans []span) {
 	begin, end, busy := math.Inf(1), 0.0, 0.0 // of all steps; until when the ring was busy
 	for _, s := range spans {
-		if s.Name == "forward" || s.Name == "update" {
-			begin, end = min(begin, s.Ts), max(end, s.Ts+s.Dur)
+		switch s.Name {
+		case "forward":
+			begin = min(begin, s.Ts)
+		case "evaluation": // what follows the last one is the delivery
+			end = s.Ts
 		}
 	}
 	t.oldest = max(t.oldest, spans[0].Args.Step)
