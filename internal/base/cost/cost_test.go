@@ -20,7 +20,11 @@ func TestStep(t *testing.T) {
 	base := Job{Lanes: 8, Steps: 10, Forward: 8e9, Backward: 16e9, Update: 1e9, Bytes: 500e6}
 	local, normalized := base, base
 	local.LocalSteps, normalized.Exchanges = 10, 100
+	packed, muon := base, base
+	packed.Bytes, packed.Packed = 200e6, 200e6
+	muon.Divided, muon.Indivisible, muon.GatherBytes = 16e9, 3e9, 100e6
 	gbit := Link{BitsPerSecond: 1e9}
+	// Machines also wait for the slowest: 3 % of their computing for each doubling.
 	for _, c := range []struct {
 		name    string
 		job     Job
@@ -29,13 +33,17 @@ func TestStep(t *testing.T) {
 		want    Step
 	}{
 		{"one worker", base, alike(1), gbit, Step{24, 0, 1}},
-		{"the backward pass hides all but the last bucket", base, alike(2), gbit, Step{12, 0.00845, 1}},
-		{"7 s on the link, 2 s of them hidden", base, alike(8), gbit, Step{3, 5, 1}},
-		{"more workers than lanes", base, alike(20), gbit, Step{3, 5, 1}},
-		{"one of seven workers has two lanes", base, alike(7), gbit, Step{6, 2.857, 1}},
-		{"a faster worker takes more lanes", base, []Worker{{Speed: 3e9}, {Speed: 1e9}}, gbit, Step{6, 0.00845, 1}},
-		{"batch_norm leaves most of 4 s on the link exposed", normalized, alike(2), gbit, Step{12, 2.406, 1}},
-		{"local steps", local, alike(8), gbit, Step{3, 0.7, 0.1}},
+		{"the backward pass hides all but the last bucket", base, alike(2), gbit, Step{12, 0.00845 + 0.36, 1}},
+		{"7 s on the link, 2 s of them hidden", base, alike(8), gbit, Step{3, 5 + 0.27, 1}},
+		{"more workers than lanes", base, alike(20), gbit, Step{3, 5 + 0.27, 1}},
+		{"one of seven workers has two lanes", base, alike(7), gbit, Step{6, 2.857 + 0.54, 1}},
+		{"a faster worker takes more lanes", base, []Worker{{Speed: 3e9}, {Speed: 1e9}}, gbit, Step{6, 0.00845 + 0.18, 1}},
+		{"batch_norm leaves most of 4 s on the link exposed", normalized, alike(2), gbit, Step{12, 2.406 + 0.36, 1}},
+		{"local steps", local, alike(8), gbit, Step{3, 0.7 + 0.027, 0.1}},
+		{"packed: 3.23 s for the bytes and 0.14 s for the messages, of which 2 s are hidden", packed, alike(8), gbit, Step{3, 1.37 + 0.27, 1}},
+		{"muon on one worker", muon, alike(1), gbit, Step{24, 0, 1 + 16}},
+		{"muon: the largest matrix, and 0.7 s for the all-gather", muon, alike(8), gbit, Step{3, 5 + 0.27, 1 + 3 + 0.7}},
+		{"muon: every worker computes all if the all-gather takes longer", muon, alike(8), Link{BitsPerSecond: 1e7}, Step{3, 698 + 0.27, 1 + 16}},
 		{"threads", base, []Worker{{Speed: 1e9, Threads: 8}}, gbit, Step{3.42, 0, 0.1425}},
 		{"unknown job", Job{}, alike(2), gbit, Step{}},
 		{"no workers", base, nil, gbit, Step{}},

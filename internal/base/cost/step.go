@@ -37,9 +37,11 @@ func (s Step) Seconds() float64 { return s.Compute + s.Wait + s.Update }
 
 const (
 	// serialFraction of a worker's work is not divided among its threads, and it takes forkSeconds to start
-	// and join them: compare the column "threads" of bench/results/scaling.md.
-	serialFraction = 0.02
-	forkSeconds    = 5e-6
+	// and join them: compare the column "threads" of bench/results/scaling.md. Quantized lanes are smaller operations.
+	serialFraction, quantizedSerialFraction = 0.02, 0.035
+	// jitter is the fraction by which the slowest of equal machines is late, for each doubling of their number.
+	jitter      = 0.03
+	forkSeconds = 5e-6
 	// maxRingRate is the bytes per second that a worker sends, receives and adds on the fastest link.
 	maxRingRate = 2e9
 	// messageSeconds is a worker's own delay for each message that it waits for.
@@ -57,20 +59,36 @@ func (j Job) Step(workers []Worker, link Link) Step {
 	if n == 0 || work <= 0 {
 		return Step{}
 	}
-	var s Step
+	s, serial := Step{}, serialFraction
+	if j.Packed > 0 && j.LocalSteps == 0 {
+		serial = quantizedSerialFraction
+	}
 	perLane := make([]float64, n)
 	for i, w := range workers {
-		perLane[i] = w.seconds(work*w.relativeTime(j.Int8, j.Mixed)/float64(n), j.Kernels) * float64(n) / float64(j.Lanes)
-		s.Update = max(s.Update, w.seconds(j.Update, 1))
+		perLane[i] = w.seconds(work*w.relativeTime(j.Int8, j.Mixed)/float64(n), serial, j.Kernels) * float64(n) / float64(j.Lanes)
+		s.Update = max(s.Update, w.seconds(j.Update, serialFraction, 1))
 	}
 	s.Compute = makespan(j.Lanes, perLane)
 	if n > 1 {
 		s.Compute = j.balanced(s.Compute, perLane)
 		s.Wait = j.wait(n, link, s.Compute*j.Backward/work)
+		if link.BitsPerSecond > 0 {
+			s.Wait += float64(s.Compute * jitter * float64(bits.Len(uint(n-1))))
+		}
 	}
+	s.Update += j.divided(workers, link)
 	round := float64(max(j.LocalSteps, 1))
 	s.Wait, s.Update = s.Wait/round, s.Update/round
 	return s
+}
+
+// divided returns the time of the operations that workers divide among them if that is faster, with their all-gather.
+func (j Job) divided(workers []Worker, link Link) float64 {
+	var all, own float64
+	for _, w := range workers {
+		all, own = max(all, w.seconds(j.Divided, serialFraction, 1)), max(own, w.seconds(max(j.Divided/float64(len(workers)), j.Indivisible), serialFraction, 1))
+	}
+	return min(all, own+link.allReduce(len(workers), j.GatherBytes)/2)
 }
 
 // Seconds returns the time of the whole job: its steps and its evaluations.
@@ -94,14 +112,14 @@ func (w Worker) relativeTime(int8, mixed float64) float64 {
 	return 1 - float64(int8*saved(w.Int8Speedup)) - float64(mixed*saved(w.MixedSpeedup))
 }
 
-// seconds returns the time of some operations, which come in a number of kernels.
-func (w Worker) seconds(operations float64, kernels int) float64 {
+// seconds returns the time of some operations, which come in a number of kernels. A fraction of them is serial.
+func (w Worker) seconds(operations, serial float64, kernels int) float64 {
 	speed, threads := w.Speed, float64(max(w.Threads, 1))
 	if !(speed > 0) || math.IsInf(speed, 0) {
 		speed = TypicalSpeed
 	}
 	alone := operations / speed
-	divided := float64(alone*(serialFraction+(1-serialFraction)/threads)) + float64(float64(kernels)*forkSeconds)
+	divided := float64(alone*(serial+(1-serial)/threads)) + float64(float64(kernels)*forkSeconds)
 	return min(alone, divided)
 }
 
@@ -142,7 +160,7 @@ func (j Job) wait(n int, link Link, backward float64) float64 {
 		if j.Exchanges > 2 { // batch_norm waits for the buckets before it, and only postponed work fills that time
 			backward = min(float64(backward/2), float64(hiddenWithExchanges*whole))
 		}
-		whole = max(whole-backward, link.allReduce(n, j.lastBucket()))
+		whole = max(whole-float64(backward*(1-1/j.buckets())), link.allReduce(n, j.Bytes/j.buckets()))
 	}
 	return whole + j.exchanges(n, link)
 }

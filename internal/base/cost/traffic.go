@@ -21,23 +21,29 @@ func BucketSize(elements int) int {
 	return 1 << (bits.Len(uint(min(max(elements/8, 1<<15), 1<<18))) - 1)
 }
 
-// lastBucket returns the bytes of the last bucket, whose all-reduce cannot overlap with the backward pass.
-func (j Job) lastBucket() float64 {
+// buckets returns the number of buckets of the gradient. The all-reduce of the last cannot overlap with the backward pass.
+func (j Job) buckets() float64 {
 	elements := cmp.Or(j.Packed, j.Bytes/4, 1)
-	return j.Bytes * min(float64(BucketSize(int(elements)))/elements, 1)
+	return max(elements/float64(BucketSize(int(elements))), 1)
 }
 
-// packSeconds is the time to pack an element, and to unpack one, on one core: see BenchmarkCodec of package bitpack.
-const packSeconds = 0.8e-9
+const (
+	// packSeconds is the time to pack an element, and to unpack one, on one core: see BenchmarkCodec of package bitpack.
+	packSeconds = 0.8e-9
+	// goodput is the fraction of an Ethernet link that TCP can use.
+	goodput = 0.95
+)
 
-// allReduce returns the seconds in which n workers sum the gradient. Packed vectors of any length can use halving.
+// allReduce returns the seconds in which n workers sum the gradient. Packed vectors of any length can use halving. One
+// thread packs them, and waits for each round of each bucket.
 func (j Job) allReduce(n int, link Link) float64 {
 	if j.Packed == 0 {
 		return link.allReduce(n, j.Bytes)
 	}
-	seconds := j.Packed * packSeconds
+	seconds, messages := float64(j.Packed*packSeconds), 0.0
 	if link.BitsPerSecond > 0 {
-		seconds = max(seconds, 8*j.Bytes/link.BitsPerSecond)
+		seconds += 8 * j.Bytes / (goodput * link.BitsPerSecond)
+		messages = float64(j.buckets() * float64(2*bits.Len(uint(n-1))))
 	}
-	return 2*seconds*float64(n-1)/float64(n) + link.allReduce(n, 0)
+	return 2*seconds*float64(n-1)/float64(n) + float64(messages*messageSeconds) + link.allReduce(n, 0)
 }
