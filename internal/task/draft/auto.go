@@ -127,10 +127,14 @@ func (a *AutoJob) SetSplits(records int, classes bool) int {
 // MaxWarmup shortens the warm-up if somebody lowers the epochs of a completed job.
 const MaxWarmup = 0.2
 
+// Hold is the part of a cosine schedule at the full rate that suits Muon and large batches.
+const Hold = 0.6
+
 // AutoTraining holds the defaults of an automatic job's training.
 type AutoTraining struct {
-	// Optimizer has the fields of AdamW.
+	// Optimizer has the fields of AdamW, or of Muon.
 	Optimizer map[string]any
+	Muon      bool
 	// Average makes the model a moving average of the parameters.
 	Average bool
 	Sizing
@@ -153,11 +157,15 @@ func (a *AutoJob) SetTraining(t AutoTraining, records int) {
 	if t.Average && steps > 20 && a.Net.LocalSteps == nil { // over a tenth of the steps, and at most 100
 		t.Optimizer["ema"] = float64(99-999/steps) / 100
 	}
-	if kind := cmp.Or(a.Net.Optimizer.Kind, "adamw"); kind == "adamw" {
+	kind, schedule := "adamw", object{"warmup": steps / 20, "max_warmup": MaxWarmup}
+	if t.Muon {
+		kind, schedule["hold"] = "muon", Hold
+	}
+	if cmp.Or(a.Net.Optimizer.Kind, kind) == kind {
 		maps.Copy(t.Optimizer, a.Net.Optimizer.Fields)
 		a.Replace("optimizer", object{kind: t.Optimizer})
 	}
-	a.Set("schedule", object{"cosine": object{"warmup": steps / 20, "max_warmup": MaxWarmup}})
+	a.Set("schedule", object{"cosine": schedule})
 	if a.Sets("data.validation") {
 		a.Set("early_stop", object{"patience": max(epochs/3, 3)})
 	}

@@ -3,6 +3,7 @@
 package images
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 
@@ -56,8 +57,13 @@ func complete(ctx context.Context, a *draft.AutoJob) error {
 	a.Replace("model", append(ConvNet("", "features"), object{"dropout": 0.1}, "dense"))
 	a.Set("loss", "cross_entropy")
 	a.Set("metrics", list{"accuracy"})
-	size := draft.Sizing{Batch: 64, MaxBatch: 512, EnoughSteps: 3000, Lane: 16}
-	a.SetTraining(draft.AutoTraining{Optimizer: object{"lr": 0.003, "weight_decay": 0.05}, Sizing: size, Steps: 3000, MinEpochs: 5, MaxEpochs: 60}, images)
+	t := draft.AutoTraining{Optimizer: object{"lr": 0.003, "weight_decay": 0.05}, Steps: 3000, MinEpochs: 5, MaxEpochs: 60,
+		Sizing: draft.Sizing{Batch: 64, MaxBatch: 512, EnoughSteps: 3000, Lane: 16}}
+	if t.Muon = cmp.Or(a.Net.Optimizer.Kind, "muon") == "muon"; t.Muon { // it needs about 0.6 of the steps
+		t.Optimizer = object{"lr": 0.012, "momentum": 0.8, "beta1": 0.8, "beta2": 0.95, "weight_decay": 0.05}
+		t.Steps, t.MinEpochs, t.MaxEpochs, t.EnoughSteps = 1800, 3, 36, 1800
+	}
+	a.SetTraining(t, images)
 	return nil
 }
 
