@@ -28,7 +28,7 @@ const DefaultLatency = 200 * time.Microsecond
 
 // AdjustableSettings returns the words that scale.adjust may list.
 func AdjustableSettings() []string {
-	return []string{"global_batch", "lanes", "lr", "warmup", "epochs"}
+	return []string{"global_batch", "lanes", "lr", "warmup", "epochs", "optimizer"}
 }
 
 // NeedsPlan reports whether the job has the field scale, and its settings have not been chosen yet.

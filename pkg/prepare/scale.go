@@ -15,13 +15,13 @@ import (
 )
 
 // The field scale. The job is resolved as for one machine; scale_search.go compares variants of it with larger
-// batches and less communication, scale_quality.go says what they need to learn as well, and this file turns a
-// variant into settings. docs/scaling.md states the rules.
+// batches and less communication, scale_quality.go and scale_muon.go say what they need to learn as well, and
+// this file turns a variant into settings. docs/scaling.md states the rules.
 
 // openSettings returns those of job.AdjustableSettings that a job does not name, or lists in scale.adjust.
 func openSettings(spec *job.Spec) []string {
 	named := map[string]bool{"global_batch": spec.Has("global_batch"), "lanes": spec.Has("lanes"), "epochs": spec.Has("epochs") || spec.Has("steps"),
-		"lr": spec.Net.Optimizer.Fields["lr"] != nil, "warmup": spec.Net.Schedule.Fields["warmup"] != nil}
+		"lr": spec.Net.Optimizer.Fields["lr"] != nil, "warmup": spec.Net.Schedule.Fields["warmup"] != nil, "optimizer": spec.Has("optimizer")}
 	return slices.DeleteFunc(job.AdjustableSettings(), func(name string) bool {
 		return named[name] && (spec.Scale == nil || !slices.Contains(spec.Scale.Adjust, name))
 	})
@@ -46,6 +46,8 @@ type variant struct {
 	growth int
 	// gradients is the value of that field; "" keeps that of the one-machine job.
 	gradients string
+	// local adds local steps.
+	local bool
 }
 
 // settings returns what changes the one-machine job into a variant, or false if its open settings do not allow that.
@@ -65,15 +67,19 @@ func (p *planner) settings(v variant) (d *draft.Draft, ok bool) {
 		d.Replace("workers.max", v.lanes)
 	}
 	growth := max(float64(batch)/float64(base.GlobalBatch), 1)
-	steps, ok := p.setLength(d, batch, p.stretch(growth))
-	if growth > 1 {
-		p.setOptimizer(d, growth, steps)
+	stretch, rateGrowth, lane := p.stretch(growth), growth, (batch+v.lanes-1)/v.lanes
+	if v.local { // each lane updates with its own records
+		stretch, rateGrowth = stretch*(1+float64(v.lanes)/lanesPerStretch), 1
 	}
-	ok = p.setSchedule(d, growth, batch, steps) && ok
+	steps, ok := p.setLength(d, batch, stretch)
+	if growth > 1 || p.records < 1 {
+		p.setOptimizer(d, rateGrowth, steps)
+	}
+	ok = p.setSchedule(d, growth, batch, steps) && ok && (!v.local || p.setLocalSteps(d, steps, lane))
 	if v.gradients != "" {
 		d.Set("gradients", v.gradients)
 	}
-	return d, p.setNorm(d, (batch+v.lanes-1)/v.lanes) && ok
+	return d, p.setNorm(d, lane) && ok
 }
 
 // setNorm lets batch_norm use the records of a lane if they are enough. It returns false if it must, and they are not.
@@ -89,13 +95,13 @@ func (p *planner) setNorm(d *draft.Draft, lane int) bool {
 	return true
 }
 
-// setLength makes the training longer by a factor, in records, and returns its steps.
+// setLength changes the length of the training by a factor, in records, and returns its steps.
 func (p *planner) setLength(d *draft.Draft, batch int, stretch float64) (steps int, ok bool) {
 	records := int(p.base.Train.Manifest.Records)
 	perEpoch := (records + batch - 1) / batch
-	if !p.open("epochs") || stretch <= freeStretch && !d.Has("steps") {
+	if !p.open("epochs") || max(stretch, 1/stretch) <= freeStretch && !d.Has("steps") {
 		steps, _ = d.Length(perEpoch)
-		return steps, stretch <= freeStretch && (!d.Has("steps") || batch == d.GlobalBatch)
+		return steps, stretch <= freeStretch && (!d.Has("steps") || batch == p.base.Spec.GlobalBatch)
 	}
 	old, _ := p.base.Length()
 	epochs := stretch * float64(old) / float64(p.base.StepsPerEpoch())
@@ -139,20 +145,26 @@ func (j *Job) planned(data dataset.Manifests) (*Job, error) {
 // ScaleNote says what the field scale has chosen; "" if the job has none, or was planned before.
 func (j *Job) ScaleNote() string {
 	c, s := j.choice, j.Spec
-	if c == nil || c.machines == 1 {
+	if c == nil || c.job == c.base {
 		return ""
 	}
 	steps, _ := j.Length()
 	chosen := []string{fmt.Sprint("global_batch ", s.GlobalBatch), fmt.Sprint("lanes ", s.Lanes), fmt.Sprint("lr ", learningRate(s.Net.Optimizer)),
 		fmt.Sprintf("%d steps (%.3g epochs)", steps, float64(steps)/float64(j.StepsPerEpoch())), fmt.Sprint("warmup ", int(number("schedule", s.Net.Schedule, "warmup"))),
 		fmt.Sprintf("gradients int%d", cmp.Or(s.Net.GradientBits, 32))}
+	if kind := s.Net.Optimizer.Kind; kind != c.base.Spec.Net.Optimizer.Kind {
+		chosen = slices.Insert(chosen, 0, "optimizer "+kind)
+	}
+	if c.local {
+		chosen = append(chosen, fmt.Sprint("local_steps ", localSteps))
+	}
 	chosen = append(chosen, changedFields(c.base.Spec.Net.Optimizer, s.Net.Optimizer, "beta1", "beta2", "ema")...)
 	chosen = append(chosen, changedFields(c.base.Spec.Net.Schedule, s.Net.Schedule, "hold", "every", "gamma")...)
 	if c.base.normalizesBatch() && !j.normalizesBatch() {
 		chosen = append(chosen, "batch_norm over each lane")
 	}
-	return fmt.Sprintf("scale: on %d machines (scale.cores: %d, %s), an estimated %.1f times as fast as the one-machine job, with %s",
-		c.machines, s.Scale.Cores, bitrate.Rate(s.Scale.BitsPerSecond), c.speedup, strings.Join(chosen, ", "))
+	return fmt.Sprintf("scale: on %s (scale.cores: %d, %s), an estimated %.1f times as fast as the one-machine job, with %s",
+		machines(c.machines), s.Scale.Cores, bitrate.Rate(s.Scale.BitsPerSecond), c.speedup, strings.Join(chosen, ", "))
 }
 
 // changedFields returns those of some fields that a plan has changed, each with its new value.

@@ -4,18 +4,19 @@ import (
 	"math"
 	"slices"
 
+	"github.com/lockstep-ml/lockstep/internal/task/draft"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/pretrained"
 )
 
 // What a variant needs to reach the quality of the one-machine job. bench/results/scaling.md has the evidence:
-// train its rows again after a change. No plan has local steps, because they missed that quality, or gradients
-// of 4 bits, in which the small gradients of a parameter underflow.
+// train its rows again after a change. Only Muon gets local steps, because Adam and SGD missed that quality with them. Only
+// their rounds get 4 bits, in which the small gradients of a single step underflow.
 const (
 	// A job of S steps needs at least √S times one of these at any batch.
-	criticalScratch, criticalSGD, criticalAdam, criticalFineTuning = 9, 7, 4, 2
+	criticalScratch, criticalSGD, criticalAdam, criticalMuon, criticalFineTuning = 9, 7, 4, 3, 2
 	// Adam's betas and the held part of a cosine schedule, for a batch that has grown. criticalAdam needs them.
-	scaledBeta1, scaledBeta2, scaledHold = 0.8, 0.95, 0.6
+	scaledBeta1, scaledBeta2, scaledHold = 0.8, 0.95, draft.Hold
 	// freeStretch is the stretch up to which a job loses too little to need more records.
 	freeStretch = 1.05
 	// maxGrowth bounds the factor of the batch.
@@ -35,6 +36,8 @@ func (p *planner) stretch(growth float64) float64 {
 	switch {
 	case p.fineTunes():
 		critical = criticalFineTuning
+	case p.hasMuon():
+		critical = criticalMuon
 	case p.suitsLargeBatches() && p.base.Spec.Net.Schedule.Fields["hold"] == nil: // a job that holds its rate has that gain already
 		critical = criticalAdam
 	case p.base.Spec.Net.Optimizer.Kind == "sgd":
@@ -43,26 +46,26 @@ func (p *planner) stretch(growth float64) float64 {
 	if !p.open("lr") { // without a higher rate, fewer steps learn less
 		critical *= 4
 	}
-	return 1 + float64((growth-1)*min(critical/math.Sqrt(float64(steps)), 1))
+	return p.records * (1 + float64((growth-1)*min(critical/math.Sqrt(p.records*float64(steps)), 1)))
 }
 
 // maxRateGrowth returns the factor of the batch up to which the learning rate follows it. A held rate is higher
 // on average, and a job from scratch is often tuned to nearly the highest rate that is stable.
 func (p *planner) maxRateGrowth() float64 {
-	if p.suitsLargeBatches() && !p.fineTunes() {
+	if (p.suitsLargeBatches() || p.hasMuon()) && !p.fineTunes() {
 		return 4
 	}
 	return 8
 }
 
-// suitsLargeBatches reports whether the job has Adam with a cosine schedule, and lets the plan give them lower
+// suitsLargeBatches reports whether the job has Adam or Muon with a cosine schedule, and lets the plan give them lower
 // betas and a held rate. Values that the job names stay, so they must be as good.
 func (p *planner) suitsLargeBatches() bool {
 	optimizer, schedule := p.base.Spec.Net.Optimizer, p.base.Spec.Net.Schedule
 	atMost := func(beta string, limit float64) bool {
 		return optimizer.Fields[beta] == nil || number("optimizer", optimizer, beta) <= limit
 	}
-	return (optimizer.Kind == "adam" || optimizer.Kind == "adamw") && schedule.Kind == "cosine" && p.open("lr") && p.open("warmup") &&
+	return (optimizer.Kind == "adam" || optimizer.Kind == "adamw" || p.hasMuon()) && schedule.Kind == "cosine" && p.open("lr") && p.open("warmup") &&
 		atMost("beta1", scaledBeta1) && atMost("beta2", scaledBeta2) &&
 		(schedule.Fields["hold"] == nil || number("schedule", schedule, "hold") >= scaledHold)
 }

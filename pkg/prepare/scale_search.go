@@ -19,6 +19,8 @@ const (
 	minScaling = 0.1
 	// minGain is the factor by which a variant must beat a simpler one.
 	minGain = 1.03
+	// minLocalGain is that for local steps, whose quality is less certain.
+	minLocalGain = 1.25
 	// muchSooner is the speed-up that is worth telling the user of, if the job takes minSuggestedSeconds.
 	muchSooner, minSuggestedSeconds = 1.5, 60
 	// A variant must still run on one machine: in 1.1 times the memory of the one-machine job, or in smallMemory bytes.
@@ -31,6 +33,8 @@ type planner struct {
 	base  *Job
 	data  dataset.Manifests
 	scale job.Scale
+	// records is the fraction of the base's records that reaches the quality; below 1 if the plan has changed the optimizer.
+	records float64
 }
 
 // choice is a variant with its estimated time.
@@ -46,13 +50,16 @@ type choice struct {
 // beats reports whether c is better than a simpler choice, or than none.
 func (c choice) beats(simpler choice) bool {
 	score := func(c choice) float64 {
+		if c.local {
+			c.seconds *= minLocalGain
+		}
 		return c.seconds * detmath.Exp(float64(minScaling*detmath.Log(float64(c.machines))))
 	}
 	return simpler.job == nil || minGain*score(c) < score(simpler)
 }
 
 func newPlanner(base *Job, s job.Scale) *planner {
-	p := &planner{base: base, scale: s, data: dataset.Manifests{Train: base.Train.Manifest}}
+	p := &planner{base: base, scale: s, records: 1, data: dataset.Manifests{Train: base.Train.Manifest}}
 	if base.Test != nil {
 		p.data.Test = base.Test.Manifest
 	}
@@ -74,7 +81,7 @@ func (p *planner) seconds(c cost.Job, machines int) float64 {
 func (p *planner) search() choice {
 	c, free := p.best(), *p
 	free.scale.Adjust = job.AdjustableSettings()
-	if c.named = slices.DeleteFunc(job.AdjustableSettings(), p.open); len(c.named) > 0 && muchSooner*c.speedup <= float64(p.scale.Machines) {
+	if c.named = slices.DeleteFunc(job.AdjustableSettings(), p.open); len(c.named) > 0 && muchSooner*muonRecords*c.speedup <= float64(p.scale.Machines) {
 		if adjusted := free.best(); muchSooner*adjusted.seconds <= c.seconds {
 			c.adjusted = &adjusted
 		}
@@ -82,14 +89,27 @@ func (p *planner) search() choice {
 	return c
 }
 
-// best tries all machines, then half of them and so on, as long as so few could be better.
+// best returns the best choice with the job's optimizer or with Muon.
 func (p *planner) best() choice {
-	one := choice{variant: variant{machines: 1}, job: p.base, base: p.base, seconds: p.seconds(p.base.Cost(), 1), speedup: 1}
+	one := choice{variant: variant{machines: 1}, job: p.base, seconds: p.seconds(p.base.Cost(), 1)}
+	best := p.bestMachines(one)
+	if muon, ok := p.withMuon(); ok {
+		alone := muon.bestGrowth(variant{machines: 1, lanes: p.base.Spec.Lanes})
+		if c := muon.bestMachines(alone); c.job != nil && c.beats(best) {
+			best = c
+		}
+	}
+	best.base, best.speedup = p.base, one.seconds/best.seconds
+	return best
+}
+
+// bestMachines tries all machines, then half of them and so on, as long as so few could be better than the choice for one.
+func (p *planner) bestMachines(one choice) choice {
 	best := one
-	for n := p.scale.Machines; n > 1 && float64(n) > best.speedup; n /= 2 {
+	for n := p.scale.Machines; n > 1 && (one.job == nil || float64(n)*best.seconds > one.seconds); n /= 2 {
 		for _, lanes := range p.lanes(n) {
-			if c := p.bestWidth(variant{machines: min(n, lanes), lanes: lanes}); c.job != nil && c.beats(best) {
-				best, best.speedup = c, one.seconds/c.seconds
+			if c := p.bestTraffic(variant{machines: min(n, lanes), lanes: lanes}); c.job != nil && c.beats(best) {
+				best = c
 			}
 		}
 	}
@@ -113,15 +133,18 @@ func (p *planner) lanes(machines int) []int {
 	return all
 }
 
-// bestWidth returns the best choice with the machines and lanes of a variant. It has no job if there is none.
-func (p *planner) bestWidth(v variant) (best choice) {
-	widths := []string{"", "int8"}
-	if base := p.base.Spec; base.Has("gradients") || !base.Exact {
-		widths = widths[:1]
-	}
-	for _, v.gradients = range widths {
+// bestTraffic returns the best choice with the machines and lanes of a variant. It has no job if there is none.
+func (p *planner) bestTraffic(v variant) (best choice) {
+	try := func(gradients string, local bool) {
+		v.gradients, v.local = gradients, local
 		if c := p.bestGrowth(v); c.job != nil && c.beats(best) {
 			best = c
+		}
+	}
+	try("", false)
+	if base := p.base.Spec; !base.Has("gradients") && base.Exact {
+		if try("int8", false); p.hasMuon() && p.suitsMuon() && v.lanes == v.machines {
+			try("int4", true)
 		}
 	}
 	return best
@@ -139,7 +162,7 @@ func (p *planner) bestGrowth(v variant) (best choice) {
 		if !ok {
 			continue
 		}
-		c := choice{variant: v, job: j, base: p.base, seconds: p.seconds(j.Cost(), v.machines)}
+		c := choice{variant: v, job: j, seconds: p.seconds(j.Cost(), v.machines)}
 		if best.job != nil && c.seconds > 1.25*best.seconds { // a little slower may precede a batch_norm without communication
 			break
 		}
@@ -156,10 +179,16 @@ func (p *planner) fit(v variant) (*Job, bool) {
 	if !ok {
 		return nil, false
 	}
+	j, ok := p.apply(d)
+	return j, ok && j.MinMemory(v.lanes) <= max(1.1*p.base.MinMemory(p.base.Spec.Lanes), smallMemory)
+}
+
+// apply returns the job of a draft, or false if it is not valid.
+func (p *planner) apply(d *draft.Draft) (*Job, bool) {
 	spec, err := d.Apply()
 	if err != nil {
 		return nil, false
 	}
 	j, err := fit(spec, p.base.Root, p.data)
-	return j, err == nil && j.MinMemory(v.lanes) <= max(1.1*p.base.MinMemory(p.base.Spec.Lanes), smallMemory)
+	return j, err == nil
 }
