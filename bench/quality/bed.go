@@ -11,7 +11,8 @@ import (
 )
 
 const (
-	linkRate = 1e9 // bits per second of the machines that the test bed stands for
+	linkRate = 1e9   // bits per second of the machines that the test bed stands for
+	slowRate = 100e6 // and of those between sites
 	// maxLoad is the fraction of the host's cores that the workers get together. The kernel and the coordinator need the rest.
 	maxLoad = 0.7
 )
@@ -22,6 +23,8 @@ type bed struct {
 	groups []netns.Group  // by host
 	dir    string
 	quota  float64 // cores of each machine
+	// wan connects the machines instead if their links are slow. Nothing is throttled or dilated then: see rounds.go.
+	wan *netns.WAN
 }
 
 // newBed returns a test bed for some workers, not yet slowed. The caller must close it.
@@ -47,6 +50,13 @@ func newBed(workers int) (b *bed, err error) {
 
 func (b *bed) workers() int { return len(b.net.Hosts) - 1 }
 
+func (b *bed) address(host int) string {
+	if b.wan != nil {
+		return netns.WANAddress(host)
+	}
+	return b.net.Hosts[host].Address
+}
+
 func (b *bed) path(name string) string { return filepath.Join(b.dir, name) }
 
 // dilation returns how many times longer everything takes than on machines with some cores.
@@ -58,7 +68,9 @@ func (b *bed) slowLinks(cores int) error { return b.net.Limit(linkRate / b.dilat
 // throttle gives every machine its quota.
 func (b *bed) throttle() (err error) {
 	for _, g := range b.groups {
-		err = errors.Join(err, g.Throttle(b.quota))
+		if b.wan == nil {
+			err = errors.Join(err, g.Throttle(b.quota))
+		}
 	}
 	return err
 }
@@ -67,6 +79,9 @@ func (b *bed) throttle() (err error) {
 func (b *bed) close() (err error) {
 	for _, g := range b.groups {
 		err = errors.Join(err, g.Close())
+	}
+	if b.wan != nil {
+		err = errors.Join(err, b.wan.Close())
 	}
 	return errors.Join(err, b.net.Close(), os.RemoveAll(b.dir))
 }

@@ -26,8 +26,8 @@ const port = ":7400"
 func startDaemons(ctx context.Context, b *bed, program string) (*daemons, error) {
 	d, head := &daemons{bed: b, program: program, pids: make([]int, len(b.groups))}, b.workers()
 	names := []string{"certs", "--dir", b.dir, "me"}
-	for i, h := range b.net.Hosts {
-		names = append(names, id(i)+"="+h.Address)
+	for i := range b.net.Hosts {
+		names = append(names, id(i)+"="+b.address(i))
 	}
 	if _, err := output(exec.CommandContext(ctx, program, names...)); err != nil {
 		return nil, err
@@ -36,7 +36,7 @@ func startDaemons(ctx context.Context, b *bed, program string) (*daemons, error)
 		return nil, err
 	}
 	for i := range head {
-		err := d.start(ctx, i, "worker", "--threads=1", "--step-timeout=1h", "--audit", d.audit(i), "--coordinators", b.net.Hosts[head].Address+port)
+		err := d.start(ctx, i, "worker", "--threads=1", "--step-timeout=1h", "--audit", d.audit(i), "--coordinators", b.address(head)+port)
 		// One after the other, because each measures its core, and lanes follow those speeds.
 		if err = errors.Join(err, ctxtime.Sleep(ctx, 150*time.Millisecond)); err != nil {
 			return nil, err
@@ -81,7 +81,7 @@ func hubCache() string {
 }
 
 func (d *daemons) start(ctx context.Context, host int, args ...string) error {
-	cmd := d.command(ctx, host, id(host), append(args, "--id", id(host), "--listen", d.net.Hosts[host].Address+port, "--data-dir", d.path(id(host)), "--log-level=error")...)
+	cmd := d.command(ctx, host, id(host), append(args, "--id", id(host), "--listen", d.address(host)+port, "--data-dir", d.path(id(host)), "--log-level=error")...)
 	cmd.Stderr = os.Stderr
 	if err := cmd.Start(); err != nil {
 		return err
@@ -93,5 +93,5 @@ func (d *daemons) start(ctx context.Context, host int, args ...string) error {
 
 // client returns the command of a user on the coordinator's machine.
 func (d *daemons) client(ctx context.Context, args ...string) *exec.Cmd {
-	return d.command(ctx, d.workers(), "me", append(args, "--coordinators", d.net.Hosts[d.workers()].Address+port)...)
+	return d.command(ctx, d.workers(), "me", append(args, "--coordinators", d.address(d.workers())+port)...)
 }

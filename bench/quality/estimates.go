@@ -9,7 +9,6 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/estimate"
 	"github.com/lockstep-ml/lockstep/internal/base/cost"
 	"github.com/lockstep-ml/lockstep/internal/bench"
-	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
 )
 
@@ -19,8 +18,8 @@ type prediction struct{ step, total float64 }
 // predict estimates a job on some machines, whose cores do some operations per second.
 func predict(j *prepare.Job, workers, cores int, speed float64) prediction {
 	all, model := slices.Repeat([]cost.Worker{{Speed: speed, Threads: cores}}, workers), j.Cost()
-	link := cost.Link{BitsPerSecond: linkRate, Latency: job.DefaultLatency}
-	e := estimate.Estimate{Workers: workers, StepSeconds: model.Step(all, link).Seconds(), LinkGbit: linkRate / 1e9}
+	link := cost.Link{BitsPerSecond: float64(j.Spec.Scale.BitsPerSecond), Latency: j.Spec.Scale.Latency}
+	e := estimate.Estimate{Workers: workers, StepSeconds: model.Step(all, link).Seconds(), LinkGbit: link.BitsPerSecond / 1e9}
 	return prediction{e.StepSeconds, model.Seconds(all, link) + estimate.ExtraSeconds(j, model, e)}
 }
 
@@ -43,8 +42,14 @@ func addEstimates(all []series) {
 	}
 	for _, s := range all {
 		speed := s.speed() * bench.Median(slowdowns[1])
-		for i, r := range s.rows {
-			s.rows[i].estimated = predict(r.job, r.Workers, s.cores, speed/bench.Median(slowdowns[r.Workers]))
+		for _, rows := range [][]row{s.rows, s.muon} {
+			for i, r := range rows {
+				slowdown := bench.Median(slowdowns[r.Workers])
+				if r.job.Plan.LocalSteps() > 0 { // it is not throttled
+					slowdown = 1
+				}
+				rows[i].estimated = predict(r.job, r.Workers, s.cores, speed/slowdown)
+			}
 		}
 	}
 }
@@ -53,10 +58,10 @@ const estimatesHeading = `
 ## Estimates for more machines and longer jobs
 
 **These are estimates of the cost model, not measurements, and the quality of these plans is extrapolated.** Its errors in the tables above apply to them too. The cores are as fast as above.
-The longer job has so many more epochs that one machine takes about %d hours. Each number is how many times sooner than one machine the plan finishes.
+The longer job has so many more epochs that one machine takes about %d hours. Each number is how many times sooner than one machine the plan finishes, which may choose Muon.
 
-| job | length | one machine | 8 machines | 16 machines | 32 machines |
-|---|---|---:|---:|---:|---:|
+| job | length | one machine | 8 machines | 16 machines | 32 machines | 8 at 100 Mbit/s |
+|---|---|---:|---:|---:|---:|---:|
 `
 
 // longHours is the time of the longer jobs on one machine.
@@ -68,13 +73,13 @@ func (o options) extrapolate(ctx context.Context, w io.Writer, p plans, speed fl
 	for _, factor := range []int{1, max(2, int(longHours*3600/p.one.Cost().Seconds([]cost.Worker{{Speed: speed, Threads: p.cores}}, cost.Link{})))} {
 		var one float64
 		line := fmt.Sprintf("| %s | %d epochs |", p.title, factor*epochs)
-		for _, n := range []int{1, 8, 16, 32} {
-			j, err := p.plan(ctx, o.data, n, p.cores, fmt.Sprint("epochs=", factor*epochs))
+		for i, to := range []target{{machines: 1}, {8, true, false}, {16, true, false}, {32, true, false}, {8, true, true}} {
+			j, err := p.plan(ctx, o.data, p.size, to, fmt.Sprint("epochs=", factor*epochs))
 			if err != nil {
-				return fmt.Errorf("%s on %d machines: %w", p.title, n, err)
+				return fmt.Errorf("%s on %d machines: %w", p.title, to.machines, err)
 			}
 			total := predict(j, j.Spec.Scale.Planned, p.cores, speed).total
-			if n == 1 {
+			if i == 0 {
 				one, line = total, line+fmt.Sprintf(" %.0f min |", total/60)
 			} else {
 				line += fmt.Sprintf(" %.1f |", one/total)

@@ -7,8 +7,10 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/base/bitrate"
+	"github.com/lockstep-ml/lockstep/internal/base/cost"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
 )
@@ -26,7 +28,9 @@ type size struct {
 	name  string
 	cores int
 	lanes int // the least that the plan for 8 machines gets, so that more workers can run it
-	tasks []task
+	// slowLatency is the one-way delay of slow links.
+	slowLatency time.Duration
+	tasks       []task
 }
 
 // tunedAdam gives a one-machine job the settings that a plan would add, which also help it.
@@ -34,16 +38,16 @@ const tunedAdam = "optimizer.adamw.beta1=0.8 optimizer.adamw.beta2=0.95 schedule
 
 func sizes() []size {
 	return []size{
-		{"small", 2, 0, []task{
+		{"small", 2, 0, time.Millisecond, []task{
 			{"encoder", "BERT-Tiny", "banking77", "examples/intents/job.yaml", "model=hf://google/bert_uncased_L-2_H-128_A-2 epochs=3", false},
 			{"resnet", "ResNet, 6 layers", "fashion-mnist", "bench/quality/small-resnet.yaml", "", false},
-			{"gpt", "GPT, 2 blocks", "tinyshakespeare", "bench/quality/small-gpt.yaml", tunedAdam + " optimizer.adamw.lr=0.01", false},
+			{"gpt", "GPT, 2 blocks", "tinyshakespeare", "bench/quality/small-gpt.yaml", tunedAdam, false},
 			{"lora", "SmolLM2-135M, LoRA, 16 tokens", "tinyshakespeare", "bench/quality/lora.yaml", "data.length=16 data.train.take=20000 data.test.fraction=0.2", false},
 			{"gru", "GRU, 64 units", "tinyshakespeare", "examples/shakespeare-gru/job.yaml", "model[0].embedding=32 model[1].gru=64 data.length=32 epochs=2 global_batch=32 lanes=1", true},
 			{"cnn", "CNN, 8 and 16 filters", "fashion-mnist", "examples/fashion-mnist/job.yaml",
 				"model[0].conv2d.filters=8 model[3].conv2d.filters=16 model[8].dense.units=32 optimizer.adam.lr=0.003 epochs=2 lanes=1 workers=null", true},
 		}},
-		{"full", 8, 16, []task{
+		{"full", 8, 16, 25 * time.Millisecond, []task{
 			{"gpt", "GPT, 4 blocks", "tinyshakespeare", "examples/shakespeare-gpt/job.yaml", "epochs=5 " + tunedAdam + " optimizer.adamw.lr=0.003", false},
 			{"resnet", "ResNet, 7 layers", "fashion-mnist", "examples/fashion-resnet/job.yaml", "epochs=4", false},
 			{"encoder", "MiniLM", "banking77", "examples/intents/job.yaml", "epochs=3", false},
@@ -52,14 +56,32 @@ func sizes() []size {
 	}
 }
 
-// plan resolves a task for a number of machines with some cores. The plan may adjust all that the job names.
-func (t task) plan(ctx context.Context, data string, machines, cores int, set ...string) (*prepare.Job, error) {
+// target is what a job is planned for.
+type target struct {
+	machines int
+	// muon lets the plan change the optimizer. It may always adjust all else that the job names.
+	muon bool
+	// slow stands for the links between sites, instead of those of a local network.
+	slow bool
+}
+
+// link returns the links of a target, for a size.
+func (t target) link(s size) cost.Link {
+	if t.slow {
+		return cost.Link{BitsPerSecond: slowRate, Latency: s.slowLatency}
+	}
+	return cost.Link{BitsPerSecond: linkRate, Latency: job.DefaultLatency}
+}
+
+// plan resolves a task of a size.
+func (t task) plan(ctx context.Context, data string, s size, to target, set ...string) (*prepare.Job, error) {
 	text, err := os.ReadFile(t.file)
 	if err != nil {
 		return nil, err
 	}
-	scale := fmt.Sprintf("scale={machines: %d, network: %s, cores: %d, adjust: [%s]}",
-		machines, bitrate.Rate(linkRate), cores, strings.Join(job.AdjustableSettings(), ", "))
+	link, adjust := to.link(s), slices.DeleteFunc(job.AdjustableSettings(), func(name string) bool { return name == "optimizer" && !to.muon })
+	scale := fmt.Sprintf("scale={machines: %d, network: %s, latency: %s, cores: %d, adjust: [%s]}",
+		to.machines, bitrate.Rate(link.BitsPerSecond), link.Latency, s.cores, strings.Join(adjust, ", "))
 	spec, err := job.Decode(t.file, text, slices.Concat(strings.Fields(t.set), []string{scale}, set))
 	if err != nil {
 		return nil, err
@@ -78,5 +100,24 @@ func settings(j *prepare.Job) string {
 	if bits := j.Spec.Net.GradientBits; bits > 0 {
 		s += fmt.Sprint(", int", bits)
 	}
+	if local := j.Plan.LocalSteps(); local > 0 {
+		s += fmt.Sprintf(", %d local steps", local)
+	}
+	if j.Spec.Net.Optimizer.Kind == "muon" {
+		s = "Muon, " + s
+	}
 	return s
+}
+
+// cluster describes the machines that a plan uses, and their links if those are slow.
+func cluster(j *prepare.Job) string {
+	if s := j.Spec.Scale; s.BitsPerSecond < linkRate {
+		return fmt.Sprintf("%d of %d at %s, %s", s.Planned, s.Machines, bitrate.Rate(s.BitsPerSecond), s.Latency)
+	}
+	return fmt.Sprint(j.Spec.Scale.Planned)
+}
+
+func epochsOf(j *prepare.Job) float64 {
+	steps, _ := j.Length()
+	return float64(steps) / float64(j.StepsPerEpoch())
 }

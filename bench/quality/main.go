@@ -19,8 +19,6 @@ import (
 	"strings"
 	"syscall"
 	"time"
-
-	"github.com/lockstep-ml/lockstep/pkg/prepare"
 )
 
 // options are the flags.
@@ -110,7 +108,7 @@ func (o options) train(ctx context.Context) error {
 	}
 	for seed := 1; seed <= min(o.seeds, maxSeeds); seed++ {
 		for _, p := range all {
-			for _, j := range []*prepare.Job{p.one, p.eight} {
+			for _, j := range p.all() {
 				if err := kept.train(ctx, o.program, o.threads, j, p.title, seed); err != nil {
 					return fmt.Errorf("%s, %s: %w", p.title, settings(j), err)
 				}

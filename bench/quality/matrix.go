@@ -25,29 +25,51 @@ const planned = 8
 // plans holds the one-machine job of a task, and its plan for 8 machines.
 type plans struct {
 	task
-	cores      int
+	size
 	one, eight *prepare.Job
+	// If that plan chooses Muon, muon is the plan for one machine, slow that for 8 on slow links, and own that
+	// for 8 with the job's optimizer. slow is nil unless it has local steps, and only small jobs have own.
+	muon, slow, own *prepare.Job
+}
+
+func (p plans) all() []*prepare.Job {
+	return slices.DeleteFunc([]*prepare.Job{p.one, p.own, p.muon, p.eight, p.slow}, func(j *prepare.Job) bool { return j == nil })
 }
 
 // plansOf resolves the tasks of a size that -jobs selects.
 func (o options) plansOf(ctx context.Context, s size) (all []plans, err error) {
 	for _, t := range s.tasks {
-		if !selected(o.jobs, t.name) {
-			continue
+		if selected(o.jobs, t.name) {
+			p := plans{task: t, size: s}
+			if err := p.resolve(ctx, o.data); err != nil {
+				return nil, fmt.Errorf("%s: %w", t.title, err)
+			}
+			all = append(all, p)
 		}
-		p := plans{task: t, cores: s.cores}
-		if p.one, err = t.plan(ctx, o.data, 1, s.cores); err == nil {
-			p.eight, err = t.plan(ctx, o.data, planned, s.cores)
-		}
-		if err == nil && p.eight.Spec.Lanes < s.lanes {
-			p.eight, err = withLanes(ctx, p.eight, s.lanes)
-		}
-		if err != nil {
-			return nil, fmt.Errorf("%s: %w", t.title, err)
-		}
-		all = append(all, p)
 	}
 	return all, nil
+}
+
+func (p *plans) resolve(ctx context.Context, data string) (err error) {
+	plan := func(to target) (j *prepare.Job) {
+		if err == nil {
+			j, err = p.plan(ctx, data, p.size, to)
+		}
+		return j
+	}
+	if p.one, p.eight = plan(target{machines: 1}), plan(target{machines: planned, muon: true}); err == nil && p.eight.Spec.Lanes < p.lanes {
+		p.eight, err = withLanes(ctx, p.eight, p.lanes)
+	}
+	if err != nil || p.eight.Spec.Net.Optimizer.Kind != "muon" {
+		return err
+	}
+	if p.muon, p.slow = plan(target{machines: 1, muon: true}), plan(target{planned, true, true}); err == nil && p.slow.Plan.LocalSteps() == 0 {
+		p.slow = nil
+	}
+	if p.size.name == "small" {
+		p.own = plan(target{machines: planned})
+	}
+	return err
 }
 
 // withLanes returns a plan with more lanes, and the same batch.
@@ -82,6 +104,11 @@ func (o options) time(ctx context.Context) error {
 	m := &matrix{options: o, kept: kept, samples: map[string]*sample{}}
 	for _, p := range all {
 		m.measure(ctx, p, p.one, cell{Program: lockstep, Workers: 1})
+		for _, j := range []*prepare.Job{p.muon, p.slow} {
+			if j != nil {
+				m.measure(ctx, p, j, cell{Program: lockstep, Workers: j.Spec.Scale.Planned})
+			}
+		}
 	}
 	for _, workers := range o.workers {
 		for _, p := range all {
@@ -149,10 +176,15 @@ func (m *matrix) fill(ctx context.Context, p plans, j *prepare.Job, t *timing) (
 		}
 	}
 	return onBed(ctx, t.Workers, func(ctx context.Context, b *bed) error {
+		if j.Plan.LocalSteps() > 0 {
+			if err := b.useWAN(j.Spec.Scale); err != nil {
+				return err
+			}
+		}
 		if t.Quota = b.quota; t.Program == ddp {
 			return s.timeDDP(ctx, b, m.python, t)
 		}
-		if err := s.timeLockstep(ctx, b, m.program, t); err != nil || t.Workers == 1 {
+		if err := s.timeLockstep(ctx, b, m.program, t); err != nil || t.Workers == 1 || b.wan != nil {
 			return err
 		}
 		perByte, err := bench.RingSecondsPerByte(ctx, b.dir, j.Spec.Net.GradientBits)

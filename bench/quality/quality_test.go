@@ -6,6 +6,7 @@ import (
 	"encoding/xml"
 	"math"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -46,7 +47,7 @@ func TestTrace(t *testing.T) {
 	text, _ := json.Marshal(map[string]any{"traceEvents": spans})
 	got, err := readTrace(text)
 	if err != nil || got.workers != 2 || got.oldest != 0 || got.firstEvaluation != 5 || got.lastEvaluation != 7 ||
-		got.steps[1] != (stepTime{all: 8, discarded: 2}) || got.steps[2] != (stepTime{all: 10, waiting: 3, ring: 7}) {
+		got.steps[1] != (stepTime{all: 8, discarded: 2}) || got.steps[2] != (stepTime{all: 10, waiting: 3, ring: 7}) || len(got.waits[2]) != 2 || slices.Min(got.waits[2]) != 2 {
 		t.Errorf("%+v, %v", got, err)
 	}
 }
@@ -84,7 +85,7 @@ func TestTablesAndPlot(t *testing.T) {
 		return row{timing: timing{cell: cell{Workers: workers}, Step: step, ThreadLoss: 1, Ring: 0.1, Bytes: 10e6, Start: 2, Delivery: 1},
 			plan: "plan", quality: "good", seeds: 1, batch: batch, total: total, estimated: prediction{step: 1.1 * step, total: 0.9 * total}}
 	}
-	s := series{"Q&A", 8, []row{measured(1, 32, 0.1, 100), measured(1, 256, 0.64, 130), measured(8, 256, 0.1, 20)}}
+	s := series{title: "Q&A", cores: 8, rows: []row{measured(1, 32, 0.1, 100), measured(1, 256, 0.64, 130), measured(8, 256, 0.1, 20)}}
 	s.rows[2].peer = timing{cell: cell{Hook: "fp16"}, Step: 0.25, Version: "2"}
 	var page bytes.Buffer
 	writeTables(&page, []series{s})

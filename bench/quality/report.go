@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"log"
 	"os"
 	"slices"
 	"strings"
@@ -43,6 +42,7 @@ type series struct {
 	title string
 	cores int
 	rows  []row
+	muon  []row // the plans with Muon, first that for one machine
 }
 
 // rate returns the records per second of a row, with the serial code.
@@ -94,28 +94,30 @@ func (r *results) quality(j, one *prepare.Job) (text string, seeds int) {
 // series returns the rows that have a timing. The one-machine job must have one.
 func (p plans) series(kept *timings, trained *results) (s series, err error) {
 	s = series{title: p.title, cores: p.cores}
-	for i, workers := range []int{1, 1, 2, 4, 8, 16} {
-		j := p.eight
-		if i == 0 {
-			j = p.one
-		}
+	add := func(rows *[]row, j *prepare.Job, workers int) {
 		t, found := kept.best(j, lockstep, workers)
-		if !found && i == 0 {
-			return s, fmt.Errorf("%s: the one-machine job has no timing; run quality time", p.title)
-		}
 		if !found {
-			log.Printf("%s, %s: no timing on %d workers", p.title, settings(j), workers)
-			continue
+			err = errors.Join(err, fmt.Errorf("%s, %s: no timing on %d workers; run quality time", p.title, settings(j), workers))
+			return
 		}
 		steps, _ := j.Length()
 		r := row{timing: t, plan: settings(j), batch: j.Spec.GlobalBatch, total: t.seconds(steps, j.Spec.Workers.Verify, p.cores), job: j}
-		if i > 0 {
-			r.peer, _ = kept.best(j, ddp, workers)
-		}
+		r.peer, _ = kept.best(j, ddp, workers)
 		if r.quality, r.seeds = trained.quality(j, p.one); r.seeds == 0 {
 			err = errors.Join(err, fmt.Errorf("%s, %s: its quality is not known; run quality train", p.title, r.plan))
 		}
-		s.rows, err = append(s.rows, r), errors.Join(err, kept.checkHash(t))
+		*rows, err = append(*rows, r), errors.Join(err, kept.checkHash(t))
+	}
+	if add(&s.rows, p.one, 1); len(s.rows) == 0 {
+		return s, err
+	}
+	for _, workers := range []int{1, 2, 4, 8, 16} {
+		add(&s.rows, p.eight, workers)
+	}
+	for _, j := range []*prepare.Job{p.muon, p.eight, p.slow} {
+		if p.muon != nil && j != nil {
+			add(&s.muon, j, j.Spec.Scale.Planned)
+		}
 	}
 	return s, err
 }
@@ -147,6 +149,7 @@ func (o options) report(ctx context.Context) error {
 	var page bytes.Buffer
 	fmt.Fprintf(&page, heading, table.Revision(), s.cores, distinct(all, func(t timing) string { return t.Commit }), distinct(all, func(t timing) string { return t.CPU }))
 	writeTables(&page, all)
+	writeMuon(&page, all)
 	fmt.Fprintf(&page, estimatesHeading+"%s", longHours, &estimates)
 	err = errors.Join(err, o.writeSeeds(ctx, &page, sizes()[0], trained))
 	return errors.Join(err, os.WriteFile(o.page, page.Bytes(), 0o644), os.WriteFile(o.plot, plot(all), 0o644))
@@ -156,7 +159,7 @@ func (o options) report(ctx context.Context) error {
 func distinct(all []series, field func(timing) string) string {
 	var values []string
 	for _, s := range all {
-		for _, r := range s.rows {
+		for _, r := range slices.Concat(s.rows, s.muon) {
 			values = append(values, field(r.timing), field(r.peer))
 		}
 	}
@@ -166,19 +169,19 @@ func distinct(all []series, field func(timing) string) string {
 
 // writeSeeds writes the quality of the plans of a size. It reports those that lack a seed.
 func (o options) writeSeeds(ctx context.Context, w io.Writer, s size, trained *results) error {
-	fmt.Fprintf(w, "\n## Quality of the %s jobs\n\nThey are planned for machines of %d cores, and not timed.\n\n", s.name, s.cores)
-	fmt.Fprint(w, "| job | machines | used | plan | quality | seeds |\n|---|---:|---:|---|---|---:|\n")
+	fmt.Fprintf(w, "\n## Quality of the %s jobs\n\nThey are planned for machines of %d cores, and not timed. Records are relative to the one-machine job.\n\n", s.name, s.cores)
+	fmt.Fprint(w, "| job | machines | plan | records | quality | seeds |\n|---|---|---|---:|---|---:|\n")
 	tasks, err := o.plansOf(ctx, s)
 	for _, p := range tasks {
 		if p.heldOut {
 			p.title += ", held out"
 		}
-		for _, j := range []*prepare.Job{p.one, p.eight} {
+		for _, j := range p.all() {
 			quality, seeds := trained.quality(j, p.one)
 			if seeds < maxSeeds {
 				err = errors.Join(err, fmt.Errorf("%s, %s: %d of %d seeds are trained; run quality -size %s train", p.title, settings(j), seeds, maxSeeds, s.name))
 			}
-			fmt.Fprintf(w, "| %s | %d | %d | %s | %s | %d |\n", p.title, j.Spec.Scale.Machines, j.Spec.Scale.Planned, settings(j), quality, seeds)
+			fmt.Fprintf(w, "| %s | %s | %s | %.2f | %s | %d |\n", p.title, cluster(j), settings(j), epochsOf(j)/epochsOf(p.one), quality, seeds)
 		}
 	}
 	return err

@@ -58,6 +58,9 @@ func (s *sample) timeLockstep(ctx context.Context, b *bed, program string, t *ti
 	if err != nil {
 		return err
 	}
+	if b.wan != nil {
+		return r.measureRounds(tr, s, b, t)
+	}
 	return r.measure(tr, s, b.dilation(1), t)
 }
 

@@ -28,6 +28,9 @@ func (s *sample) warmUp() int { return (len(s.work) + 1) / 2 }
 
 // sampleSteps returns the steps of a sample that takes about some CPU seconds. It does not depend on the machine.
 func sampleSteps(j *prepare.Job, seconds float64) int {
+	if j.Plan.LocalSteps() > 0 {
+		return sampleRounds * sampleRoundSteps
+	}
 	step := j.Cost().Step([]cost.Worker{{}}, cost.Link{}).Seconds()
 	return min(max(int(seconds/step), minSteps), maxSteps, j.StepsPerEpoch()-1)
 }
@@ -44,6 +47,9 @@ func newSample(ctx context.Context, j *prepare.Job, cores, steps int) (*sample, 
 	}
 	spec, err := j.Spec.With(test, job.Setting{Path: "steps", Value: steps}, job.Setting{Path: "workers.verify", Value: 0},
 		job.Setting{Path: "checkpoint.every", Value: 1000}) // not by time, which is not dilated
+	if err == nil && j.Plan.LocalSteps() > 0 {
+		spec, err = spec.With(job.Setting{Path: "local_steps.steps", Value: sampleRoundSteps})
+	}
 	if err != nil {
 		return nil, err
 	}

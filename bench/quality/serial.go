@@ -23,7 +23,7 @@ const handover = 5 * time.Microsecond
 // alone is the time of that even division: what the test bed would show if throttling cost nothing.
 func (s *sample) threadLoss(ctx context.Context, workers int) (loss, alone float64, err error) {
 	defer debug.FreeOSMemory()
-	j, err := s.short.WithWeights()
+	j, err := s.full.WithWeights()
 	if err != nil {
 		return 0, 0, err
 	}
@@ -48,20 +48,23 @@ func (s *sample) threadLoss(ctx context.Context, workers int) (loss, alone float
 	if err != nil {
 		return 0, 0, err
 	}
-	loop := trainloop.Loop{Learner: trainloop.Of(trainer), Lanes: lanes, Read: func([]int, int) (*nn.Batch, error) {
-		threads.reset() // only the last attempt of a step counts
+	loop := trainloop.Loop{Learner: trainloop.Of(trainer), Lanes: lanes, Read: func(_ []int, step int) (*nn.Batch, error) {
+		if step == 0 {
+			threads.reset() // only the last attempt of an update counts
+		}
 		return batch, nil
 	}}
+	steps := max(s.full.Plan.LocalSteps(), 1)
 	loss, alone = math.Inf(1), math.Inf(1) // of the best step: the first maps memory
 	for i, began := 0, time.Now(); err == nil && (i < 2 || i < len(s.work) && time.Since(began) < time.Second); i++ {
-		if _, err = loop.Update(1); i > 0 {
+		if _, err = loop.Update(steps); i > 0 {
 			loss, alone = min(loss, threads.loss()), min(alone, (machine.CPUTime()-threads.began).Seconds())
 		}
 	}
 	if in := batch.Inputs[0]; s.length > 0 { // as for records of the mean length
 		alone *= s.length * float64(batch.Len()) / float64(in.Offsets[batch.Len()])
 	}
-	return loss, alone / float64(s.cores), err
+	return loss, alone / float64(s.cores*steps), err
 }
 
 // schedule times the parts of operations on one thread, and gives each, in their order, to the first free one of several.

@@ -23,8 +23,8 @@ model:
   - global_avg_pool
   - dense: 10
 loss: cross_entropy
-optimizer: {sgd: {lr: 0.1, momentum: 0.9, nesterov: true, weight_decay: 0.0005}}
-schedule: {cosine: {warmup: 100}}
+optimizer: {sgd: {lr: 0.2, momentum: 0.9, nesterov: true, weight_decay: 0.0005}}
+schedule: {cosine: {warmup: 100, hold: 0.3}}
 epochs: 2
 global_batch: 64
 lanes: 1

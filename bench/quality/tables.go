@@ -36,6 +36,25 @@ Records per second in steady steps of the plans, both without the serial code. P
 |---|---:|---:|---:|---|---:|
 `
 
+const muonHeading = `
+## Muon
+
+The plans that choose Muon, against the one-machine job with its own optimizer, and against the plan for one machine.
+
+| job | machines | plan | quality | step, ms | waiting | in all | **times sooner** | than Muon on one | estimate / measured |
+|---|---|---|---|---:|---:|---:|---:|---:|---:|
+`
+
+func writeMuon(w io.Writer, all []series) {
+	fmt.Fprint(w, muonHeading)
+	for _, s := range all {
+		for _, r := range s.muon {
+			fmt.Fprintf(w, "| %s |\n", strings.Join([]string{s.title, cluster(r.job), r.plan, r.quality, digits(1e3 * r.step(s.cores)), percent(r.Waiting / r.Step),
+				digits(r.total), bold(ratio(s.sooner(r))), ratio(s.muon[0].total / r.total), ratio(r.estimated.total / r.total)}, " | "))
+		}
+	}
+}
+
 // writeTables writes the measured tables.
 func writeTables(w io.Writer, all []series) {
 	table := func(heading string, cells func(series, row) []string) {

@@ -10,7 +10,8 @@ import (
 // trace is the summary of a file of `lockstep trace`, in seconds. They are means over the workers.
 type trace struct {
 	workers int
-	steps   map[int]stepTime // by their number, from 1
+	steps   map[int]stepTime  // by their number, from 1
+	waits   map[int][]float64 // of each worker in those steps
 	// oldest is the number of the last step that may be incomplete, because workers keep only their last spans.
 	oldest int
 	// The evaluations before the first step, if there is one, and after the last.
@@ -40,7 +41,7 @@ func readTrace(text []byte) (trace, error) {
 			byWorker[s.Pid] = append(byWorker[s.Pid], s)
 		}
 	}
-	t := trace{workers: len(byWorker), steps: map[int]stepTime{}}
+	t := trace{workers: len(byWorker), steps: map[int]stepTime{}, waits: map[int][]float64{}}
 	for _, spans := range byWorker {
 		t.add(spans)
 	}
@@ -63,6 +64,7 @@ func (t *trace) add(spans []span) {
 		t.oldest = max(t.oldest, spans[i].Args.Step)
 	}
 	unit, last := 1e6*float64(t.workers), lastAttempts(spans)
+	waits := map[int]float64{}
 	for _, s := range spans {
 		step := t.steps[s.Args.Step]
 		switch {
@@ -80,11 +82,15 @@ func (t *trace) add(spans []span) {
 			busy = max(busy, s.Ts+s.Dur)
 		case s.Name == "waiting" || s.Name == "checkpoint": // between steps, the latter is the ranks' poll
 			step.waiting += s.Dur / unit
+			waits[s.Args.Step] += s.Dur / 1e6
 			fallthrough
 		default:
 			step.all += s.Dur / unit
 		}
 		t.steps[s.Args.Step] = step
+	}
+	for step, wait := range waits {
+		t.waits[step] = append(t.waits[step], wait)
 	}
 }
 
