@@ -23,7 +23,7 @@ const handover = 5 * time.Microsecond
 // alone is the time of that even division: what the test bed would show if throttling cost nothing.
 func (s *sample) threadLoss(ctx context.Context, workers int) (loss, alone float64, err error) {
 	defer debug.FreeOSMemory()
-	j, err := s.full.WithWeights()
+	j, err := s.short.WithWeights()
 	if err != nil {
 		return 0, 0, err
 	}
