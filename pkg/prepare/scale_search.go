@@ -19,7 +19,7 @@ const (
 	minScaling = 0.1
 	// minGain is the factor by which a variant must beat a simpler one.
 	minGain = 1.03
-	// minLocalGain is that for local steps, whose quality is less certain.
+	// minLocalGain is that for local steps on as many machines, whose quality is less certain.
 	minLocalGain = 1.25
 	// muchSooner is the speed-up that is worth telling the user of, if the job takes minSuggestedSeconds.
 	muchSooner, minSuggestedSeconds = 1.5, 60
@@ -50,9 +50,6 @@ type choice struct {
 // beats reports whether c is better than a simpler choice, or than none.
 func (c choice) beats(simpler choice) bool {
 	score := func(c choice) float64 {
-		if c.local {
-			c.seconds *= minLocalGain
-		}
 		return c.seconds * detmath.Exp(float64(minScaling*detmath.Log(float64(c.machines))))
 	}
 	return simpler.job == nil || minGain*score(c) < score(simpler)
@@ -137,7 +134,7 @@ func (p *planner) lanes(machines int) []int {
 func (p *planner) bestTraffic(v variant) (best choice) {
 	try := func(gradients string, local bool) {
 		v.gradients, v.local = gradients, local
-		if c := p.bestGrowth(v); c.job != nil && c.beats(best) {
+		if c := p.bestGrowth(v); c.job != nil && c.beats(best) && (!local || best.job == nil || minLocalGain*c.seconds < best.seconds) {
 			best = c
 		}
 	}
