@@ -1,0 +1,83 @@
+package prepare
+
+import (
+	"bytes"
+	"strings"
+	"testing"
+
+	"github.com/lockstep-ml/lockstep/internal/testing/hubtest"
+	"github.com/lockstep-ml/lockstep/pkg/job"
+)
+
+const (
+	nextCharacter = "data: {format: text, train: input.txt, length: 32}\nloss: cross_entropy\nglobal_batch: 32\nlanes: 1\nepochs: 40\n" +
+		"model: [{embedding: 64}, {dense: 256}, relu, {dense: 64}, dense]\n"
+	tunedAdamW  = "optimizer={adamw: {lr: 0.002, weight_decay: 0.2, clip_norm: 1}}"
+	adjustMuon  = "scale.adjust=[global_batch, lanes, lr, warmup, epochs, optimizer]"
+	oneMachine  = "scale={machines: 1, cores: 1}"
+	distantSite = "scale={machines: 8, cores: 1, network: 100Mbit, latency: 2ms}"
+)
+
+func textRoot(t *testing.T) string {
+	root := scaleRoot(t)
+	hubtest.Write(t, root, "input.txt", strings.Repeat("the quick brown fox jumps over the lazy dog\n", 2400))
+	return root
+}
+
+func TestScaleChoosesMuonOnlyWhereAllowed(t *testing.T) {
+	root := textRoot(t)
+	for _, c := range []struct {
+		want, text string
+		set        []string
+	}{
+		{"muon", nextCharacter, []string{oneMachine, adjustAll}},
+		{"muon", nextCharacter, []string{oneMachine, adjustMuon, tunedAdamW}},
+		{"muon", nextCharacter, []string{oneMachine, adjustMuon, "optimizer=sgd", "schedule=one_cycle"}},
+		{"adamw", nextCharacter, []string{oneMachine, adjustAll, tunedAdamW}},
+		{"adamw", nextCharacter, []string{oneMachine, "scale.adjust=[epochs, optimizer]", tunedAdamW}},
+		{"adamw", nextCharacter, []string{oneMachine}}, // with the named epochs it is not sooner
+		{"adamw", nextCharacter, []string{oneMachine, adjustMuon, "schedule=constant"}},
+		{"adamw", nextCharacter, []string{oneMachine, adjustMuon, "model=[{embedding: 64}, dense]"}},
+		{"lion", nextCharacter, []string{oneMachine, adjustMuon, "optimizer=lion"}},
+		{"sgd", tunedLayers, []string{oneMachine, adjustMuon}},
+	} {
+		if s := resolveScaled(t, root, decodeScaled(t, c.text, c.set...)).Spec; s.Net.Optimizer.Kind != c.want {
+			t.Errorf("%v: expected %s:\n%s", c.set, c.want, s.Canonical())
+		}
+	}
+}
+
+func TestScaleCarriesSettingsOverToMuon(t *testing.T) {
+	j := resolveScaled(t, textRoot(t), decodeScaled(t, nextCharacter, oneMachine, adjustMuon, tunedAdamW, "optimizer.adamw.ema=0.999", "schedule={cosine: {warmup: 200, end: 0.1}}"))
+	net := j.Spec.Net
+	got := [...]float64{learningRate(net.Optimizer), number("optimizer", net.Optimizer, "weight_decay"), number("optimizer", net.Optimizer, "clip_norm"),
+		number("optimizer", net.Optimizer, "ema"), number("schedule", net.Schedule, "warmup"), number("schedule", net.Schedule, "end"), float64(j.Spec.Epochs)}
+	if want := [...]float64{0.008, 0.2, 1, roundedPower(0.999, 1/0.6), 120, 0.1, 24}; got != want {
+		t.Errorf("lr, weight_decay, clip_norm, ema, warmup, end and epochs are %v, want %v", got, want)
+	}
+	if note := j.ScaleNote(); !strings.Contains(note, "on 1 machine ") || !strings.Contains(note, "optimizer muon") {
+		t.Error(note)
+	}
+}
+
+func TestScaleAddsLocalStepsOnlyToMuon(t *testing.T) {
+	root := textRoot(t)
+	j := resolveScaled(t, root, decodeScaled(t, nextCharacter, distantSite, adjustMuon, tunedAdamW))
+	steps, _ := j.Length()
+	if s := j.Spec; j.Plan.LocalSteps() != localSteps || steps < minRounds*localSteps || s.Net.GradientBits != 4 || s.Lanes != s.Scale.Planned ||
+		learningRate(s.Net.Optimizer) != 0.008 || !strings.Contains(j.ScaleNote(), "local_steps 16") {
+		t.Errorf("%s\n%s", j.ScaleNote(), s.Canonical())
+	}
+	stored, err := job.Decode("stored.yaml", j.Spec.Canonical(), nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if again := resolveScaled(t, root, stored).Spec.Canonical(); !bytes.Equal(again, j.Spec.Canonical()) {
+		t.Errorf("the resolved job changes when it is resolved again:\n%s\n%s", j.Spec.Canonical(), again)
+	}
+	for _, set := range [][]string{{adjustAll}, {adjustMuon, "gradients=int8"}, {adjustMuon, "epochs=2"}} {
+		if j := resolveScaled(t, root, decodeScaled(t, nextCharacter, append([]string{distantSite, tunedAdamW}, set...)...)); j.Plan.LocalSteps() > 0 {
+			t.Errorf("%v: local steps in\n%s", set, j.Spec.Canonical())
+		}
+	}
+}
