@@ -46,7 +46,7 @@ func addEstimates(all []series) {
 			for i, r := range rows {
 				slowdown := bench.Median(slowdowns[r.Workers])
 				if r.job.Plan.LocalSteps() > 0 { // it is not throttled
-					slowdown = 1
+					slowdown = bench.Median(slowdowns[1])
 				}
 				rows[i].estimated = predict(r.job, r.Workers, s.cores, speed/slowdown)
 			}

@@ -100,6 +100,9 @@ func (p plans) series(kept *timings, trained *results) (s series, err error) {
 			err = errors.Join(err, fmt.Errorf("%s, %s: no timing on %d workers; run quality time", p.title, settings(j), workers))
 			return
 		}
+		if j.Plan.LocalSteps() > 0 { // its computing was timed without a real worker
+			t.Step = t.Waiting + t.Alone*max(s.rows[0].slowdown(), 1)
+		}
 		steps, _ := j.Length()
 		r := row{timing: t, plan: settings(j), batch: j.Spec.GlobalBatch, total: t.seconds(steps, j.Spec.Workers.Verify, p.cores), job: j}
 		r.peer, _ = kept.best(j, ddp, workers)

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"math"
 	"runtime/debug"
 	"slices"
@@ -44,6 +45,7 @@ func (s *sample) threadLoss(ctx context.Context, workers int) (loss, alone float
 		return 0, 0, err
 	}
 	trainer.Init()
+	trainer.DivideUpdates(workers, firstRank(workers))
 	batch, err := set.BatchReader(j.Train.Dealer).Read(lanes, 0, 0)
 	if err != nil {
 		return 0, 0, err
@@ -65,6 +67,16 @@ func (s *sample) threadLoss(ctx context.Context, workers int) (loss, alone float
 		alone *= s.length * float64(batch.Len()) / float64(in.Offsets[batch.Len()])
 	}
 	return loss, alone / float64(s.cores*steps), err
+}
+
+// firstRank stands in for the all-gather of Muon's updates. The parts of the other ranks stay those of the first step.
+func firstRank(ranks int) func(nn.Directions) error {
+	return func(d nn.Directions) (err error) {
+		for ; ranks > 1; ranks-- {
+			err = errors.Join(err, d.Compute(ranks-1))
+		}
+		return errors.Join(err, d.Compute(0))
+	}
 }
 
 // schedule times the parts of operations on one thread, and gives each, in their order, to the first free one of several.

@@ -187,9 +187,11 @@ func (j *Job) scaleWarnings() []dataset.Warning {
 	switch most := j.Spec.Workers.Max; {
 	case most < c.machines:
 		return []dataset.Warning{{Field: "workers.max", Message: fmt.Sprintf("is %d, but the plan is for %s; remove it, or plan for %d", most, machines(c.machines), most)}}
+	case c.adjusted != nil && s.Machines == 1:
+		return nil
 	case c.adjusted != nil:
 		why = fmt.Sprintf("the settings that the job names limit it; with adjust: [%s] in scale, %s would be an estimated %.1f times as fast as one: repeat the command with `--machines %d --adjust`",
-			strings.Join(c.named, ", "), machines(c.adjusted.machines), c.adjusted.speedup, s.Machines)
+			strings.Join(job.AdjustableSettings(), ", "), machines(c.adjusted.machines), c.adjusted.speedup, s.Machines)
 	case c.machines < s.Machines:
 		steps, _ := c.base.Length()
 		why = fmt.Sprintf("for more, the links (%s, latency %s) are too slow or the data are too few: the one-machine job has %d steps of %s, and a larger batch would need more epochs than it saves time",

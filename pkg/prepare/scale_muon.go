@@ -28,8 +28,7 @@ func (p *planner) withMuon() (*planner, bool) {
 	base := p.base.Spec
 	old, schedule := base.Net.Optimizer, base.Net.Schedule
 	factor, known := map[string]float64{"adam": muonOverAdam, "adamw": muonOverAdam, "sgd": muonOverSGD}[old.Kind]
-	decays := !base.Has("schedule") || schedule.Kind == "cosine" || schedule.Kind == "one_cycle" // or will; the higher rate needs it
-	if !known || !decays || !p.open("optimizer") || !p.open("lr") || !p.open("warmup") || !p.suitsMuon() {
+	if !known || !p.open("optimizer") || !p.open("lr") || !p.open("warmup") || !p.suitsMuon() {
 		return nil, false
 	}
 	fields := object{"lr": min(draft.ScaleRate(learningRate(old), factor), maxMuonRate), "beta1": scaledBeta1, "beta2": scaledBeta2}
@@ -54,10 +53,10 @@ func (p *planner) withMuon() (*planner, bool) {
 }
 
 // suitsMuon reports whether the job is of a kind on which Muon has been measured: it learns from images or predicts
-// the next token, from scratch. Muon can harm fine-tuning.
+// the next token, from scratch.
 func (p *planner) suitsMuon() bool {
 	s := p.base.Spec
-	return slices.Contains([]string{"images", "idx", "text", "language"}, s.Data.Format) && len(s.Pretrained) == 0 && p.base.Start == nil &&
+	return slices.Contains([]string{"images", "idx", "text", "language"}, s.Data.Format) && draft.SuitsMuon(s) &&
 		!s.Has("recipe") && !s.Has("local_steps")
 }
 
@@ -66,5 +65,6 @@ func (p *planner) hasMuon() bool { return p.base.Spec.Net.Optimizer.Kind == "muo
 // setLocalSteps gives local steps to a variant with some steps, and records in each lane. It returns false if those are too few.
 func (p *planner) setLocalSteps(d *draft.Draft, steps, lane int) bool {
 	d.Set("local_steps", object{"steps": localSteps, "optimizer_state": "restart", "outer_momentum": outerMomentum})
-	return steps >= minRounds*localSteps && (!p.base.normalizesBatch() || lane >= min(normRecords, p.base.Spec.GlobalBatch))
+	batch := p.base.Spec.GlobalBatch // the learning rate is that for it
+	return steps >= minRounds*localSteps && 2*lane >= batch && (!p.base.normalizesBatch() || lane >= min(normRecords, batch))
 }

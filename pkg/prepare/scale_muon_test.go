@@ -47,6 +47,16 @@ func TestScaleChoosesMuonOnlyWhereAllowed(t *testing.T) {
 	}
 }
 
+func TestScaleKeepsMuonFromFineTuning(t *testing.T) {
+	j := resolveScaled(t, textRoot(t), decodeScaled(t, nextCharacter, tunedAdamW))
+	p := newPlanner(j, job.Scale{Adjust: job.AdjustableSettings()})
+	_, fromScratch := p.withMuon()
+	j.Spec.Start.Weights = "old.safetensors"
+	if _, continued := p.withMuon(); !fromScratch || continued {
+		t.Errorf("Muon from scratch: %t; from start.weights: %t", fromScratch, continued)
+	}
+}
+
 func TestScaleCarriesSettingsOverToMuon(t *testing.T) {
 	j := resolveScaled(t, textRoot(t), decodeScaled(t, nextCharacter, oneMachine, adjustMuon, tunedAdamW, "optimizer.adamw.ema=0.999", "schedule={cosine: {warmup: 200, end: 0.1}}"))
 	net := j.Spec.Net

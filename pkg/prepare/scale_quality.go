@@ -36,7 +36,7 @@ func (p *planner) stretch(growth float64) float64 {
 	switch {
 	case p.fineTunes():
 		critical = criticalFineTuning
-	case p.hasMuon():
+	case p.hasMuon() && p.suitsMuon():
 		critical = criticalMuon
 	case p.suitsLargeBatches() && p.base.Spec.Net.Schedule.Fields["hold"] == nil: // a job that holds its rate has that gain already
 		critical = criticalAdam

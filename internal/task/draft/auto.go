@@ -12,6 +12,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/profile"
+	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
@@ -129,6 +130,13 @@ const MaxWarmup = 0.2
 
 // Hold is the part of a cosine schedule at the full rate that suits Muon and large batches.
 const Hold = 0.6
+
+// SuitsMuon reports whether Muon may be the default optimizer of a job. It can harm fine-tuning, and its higher rate must
+// fall towards the end; a job without a schedule gets one.
+func SuitsMuon(s *job.Spec) bool {
+	kind := s.Net.Schedule.Kind
+	return len(s.Pretrained) == 0 && s.Start.Weights == "" && (!s.Has("schedule") || kind == "cosine" || kind == "one_cycle")
+}
 
 // AutoTraining holds the defaults of an automatic job's training.
 type AutoTraining struct {

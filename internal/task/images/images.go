@@ -59,7 +59,7 @@ func complete(ctx context.Context, a *draft.AutoJob) error {
 	a.Set("metrics", list{"accuracy"})
 	t := draft.AutoTraining{Optimizer: object{"lr": 0.003, "weight_decay": 0.05}, Steps: 3000, MinEpochs: 5, MaxEpochs: 60,
 		Sizing: draft.Sizing{Batch: 64, MaxBatch: 512, EnoughSteps: 3000, Lane: 16}}
-	if t.Muon = cmp.Or(a.Net.Optimizer.Kind, "muon") == "muon"; t.Muon { // it needs about 0.6 of the steps
+	if t.Muon = cmp.Or(a.Net.Optimizer.Kind, "muon") == "muon" && draft.SuitsMuon(a.Spec); t.Muon { // it needs about 0.6 of the steps
 		t.Optimizer = object{"lr": 0.012, "momentum": 0.8, "beta1": 0.8, "beta2": 0.95, "weight_decay": 0.05}
 		t.Steps, t.MinEpochs, t.MaxEpochs, t.EnoughSteps = 1800, 3, 36, 1800
 	}
