@@ -58,7 +58,7 @@ func TestScaleKeepsMuonFromFineTuning(t *testing.T) {
 }
 
 func TestScaleCarriesSettingsOverToMuon(t *testing.T) {
-	j := resolveScaled(t, textRoot(t), decodeScaled(t, nextCharacter, oneMachine, adjustMuon, tunedAdamW, "optimizer.adamw.ema=0.999", "schedule={cosine: {warmup: 200, end: 0.1}}"))
+	j := resolveScaled(t, textRoot(t), decodeScaled(t, nextCharacter, oneMachine, "scale.adjust=[lr, warmup, epochs, optimizer]", tunedAdamW, "optimizer.adamw.ema=0.999", "schedule={cosine: {warmup: 200, end: 0.1}}"))
 	net := j.Spec.Net
 	got := [...]float64{learningRate(net.Optimizer), number("optimizer", net.Optimizer, "weight_decay"), number("optimizer", net.Optimizer, "clip_norm"),
 		number("optimizer", net.Optimizer, "ema"), number("schedule", net.Schedule, "warmup"), number("schedule", net.Schedule, "end"), float64(j.Spec.Epochs)}

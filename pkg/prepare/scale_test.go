@@ -60,8 +60,8 @@ func TestScalePlansEveryKindOfJob(t *testing.T) {
 		const cluster = "scale={machines: 8, cores: 1, network: 10Gbit, latency: 0s}"
 		j := resolveScaled(t, root, decodeScaled(t, text, cluster, "scale.adjust=[epochs]", "workers.max=64"))
 		s := j.Spec
-		if s.Scale.Planned != 8 || s.Lanes%8 != 0 || s.Workers.Max != s.Lanes || s.Has("scale.adjust") || j.choice.speedup < 3 {
-			t.Errorf("%s: expected 8 machines that are at least 3 times as fast, got %.1f:\n%s", kind, j.choice.speedup, s.Canonical())
+		if s.Scale.Planned != 8 || s.Lanes%8 != 0 || s.Workers.Max != s.Lanes || s.Has("scale.adjust") || j.choice.speedup < 3/1.09 {
+			t.Errorf("%s: expected 8 machines that are at least 3 times as fast, less 9 %% for the slowest of them, got %.1f:\n%s", kind, j.choice.speedup, s.Canonical())
 		}
 		if plan := j.Cost().Plan; plan.Machines != 8 || plan.BitsPerSecond != 10e9 || !strings.Contains(strings.Join(j.Notes(), "\n"), "scale: on 8 machines") {
 			t.Errorf("%s: plan %+v, notes %q", kind, plan, j.Notes())
