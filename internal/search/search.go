@@ -6,6 +6,7 @@ package search
 import (
 	"bytes"
 	"cmp"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -94,8 +95,13 @@ func (j *Job) Check(s *tune.Search) (warnings []string, err error) {
 	for _, f := range s.Fields {
 		settings = append(settings, f.Middle())
 	}
-	if _, err := j.Trial(settings); err != nil {
+	trial, err := j.Trial(settings)
+	if err != nil {
 		return nil, fmt.Errorf("search.fields: %w", err)
+	}
+	if trial.Scale != nil && slices.Contains(trial.Scale.Adjust, "optimizer") &&
+		slices.ContainsFunc(settings, func(s string) bool { return strings.HasPrefix(s, "optimizer") }) {
+		return nil, errors.New("the search varies the optimizer, which the plan may replace; remove optimizer from scale.adjust, or search without scale")
 	}
 	return warnings, nil
 }

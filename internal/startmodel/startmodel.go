@@ -48,6 +48,7 @@ type Model struct {
 
 // Split is the part of model.DataDigest that tells which records a model was trained on.
 type Split struct {
+	Records  int64  `json:"records"`
 	SHA256   string `json:"sha256"`
 	Isolated bool   `json:"isolated"`
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/pretrained"
+	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
 // adopt returns the job with the whole network of its start model, for "model: FILE". It takes its
@@ -238,12 +239,24 @@ func (h *heir) adoptTraining(from *job.Spec) {
 	if from != nil {
 		h.adoptOptimizer(from)
 		if h.copy(from, "schedule", "groups"); !h.Has("epochs") && !h.Has("steps") {
-			h.copy(from, "epochs", "steps")
+			h.adoptLength(from)
 		}
 	}
 	if h.Set("optimizer", "adam"); !h.Sets("steps") { // the file has no provenance
 		h.Set("epochs", 10)
 	}
+}
+
+// adoptLength copies epochs and steps. The steps of a plan stand for a fraction of epochs, so they become epochs of the new data.
+func (h *heir) adoptLength(from *job.Spec) {
+	records := h.old.Splits[shard.Train].Records
+	if from != h.old.Training || from.Scale == nil || from.Has("epochs") || records == 0 {
+		h.copy(from, "epochs", "steps")
+		return
+	}
+	perEpoch := int((records-1)/int64(from.GlobalBatch) + 1)
+	_, epochs := from.Length(perEpoch)
+	h.Set("epochs", epochs)
 }
 
 // adoptBatch copies global_batch and lanes.

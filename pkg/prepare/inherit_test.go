@@ -393,3 +393,19 @@ func TestEmptyAugmentReplacesTheInherited(t *testing.T) {
 		}
 	}
 }
+
+func TestStepsOfAPlanAreInheritedAsEpochs(t *testing.T) {
+	root := t.TempDir()
+	writeRecords(t, root)
+	const text = "name: job\ndata: {format: images, train: images, test: {fraction: 0.25}, size: 8}\nmodel: [flatten, dense]\nloss: cross_entropy\noptimizer: sgd\nglobal_batch: 4\nlanes: 1\n"
+	for set, planned := range map[string]bool{"seed=1": false, "scale={machines: 1, planned: 1}": true} {
+		_, first := submit(t, root, text, set, "epochs=1")
+		steps := 2*first.StepsPerEpoch() + 1
+		_, first = submit(t, root, text, set, fmt.Sprint("steps=", steps))
+		trainTo(t, first, 1, "first.safetensors")
+		_, j := submit(t, root, "name: job\ndata: {train: images}\nmodel: first.safetensors\n")
+		if s := j.Spec; planned && (s.Epochs != 3 || s.Steps != 0) || !planned && s.Steps != steps {
+			t.Errorf("%s: %d epochs and %d steps after %d steps", set, s.Epochs, s.Steps, steps)
+		}
+	}
+}

@@ -3,6 +3,7 @@ package estimate
 import (
 	"errors"
 	"os"
+	"strings"
 	"testing"
 
 	"github.com/lockstep-ml/lockstep/internal/base/cost"
@@ -44,6 +45,14 @@ func TestLimit(t *testing.T) {
 		if e := sixteenCores.cluster(spec, costs, 32, Links()[0]); e.Limit != c.limit || e.Workers != c.workers || (e.Advice == "") != (c.limit == "") {
 			t.Errorf("want %d workers and the limit %q, got %+v", c.workers, c.limit, e)
 		}
+	}
+}
+
+func TestPlannedJobsAreAdvisedToPlanAnew(t *testing.T) {
+	spec := &job.Spec{Exact: true, GlobalBatch: 256, Workers: job.Workers{Min: 1, Max: 8}, Scale: &job.Scale{Machines: 8, BitsPerSecond: 1e9}}
+	e := sixteenCores.cluster(spec, cost.Job{Lanes: 8, Steps: 10, Forward: 8e12, Backward: 16e12, Bytes: 1e6}, 32, Links()[0])
+	if e.Limit != "lanes" || !strings.Contains(e.Advice, "--machines") {
+		t.Errorf("%+v", e)
 	}
 }
 

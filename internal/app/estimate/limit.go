@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/lockstep-ml/lockstep/internal/base/bitrate"
 	"github.com/lockstep-ml/lockstep/internal/base/cost"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/pretrained"
@@ -16,6 +17,15 @@ const tolerable = 1.3
 // limit returns the setting that costs a job the most time on a number of machines, and what to do about it.
 // workers are those of the machines that the job may use. Both results are empty if it uses the machines well.
 func limit(spec *job.Spec, c cost.Job, machines int, workers []cost.Worker, link cost.Link) (setting, advice string) {
+	setting, advice = unplannedLimit(spec, c, machines, workers, link)
+	if s := spec.Scale; s != nil && slices.Contains([]string{"lanes", "global_batch", "gradients", "local_steps"}, setting) {
+		advice = fmt.Sprintf("the job is planned for scale.machines: %d at %s; --machines, --network and --adjust plan it anew", s.Machines, bitrate.Rate(s.BitsPerSecond))
+	}
+	return setting, advice
+}
+
+// unplannedLimit is limit for a job whose settings no plan has chosen.
+func unplannedLimit(spec *job.Spec, c cost.Job, machines int, workers []cost.Worker, link cost.Link) (setting, advice string) {
 	s := c.Step(workers, link)
 	busiest := (c.Lanes + len(workers) - 1) / len(workers)
 	even := c

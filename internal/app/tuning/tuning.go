@@ -11,7 +11,6 @@ import (
 	"maps"
 	"os"
 	"slices"
-	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/app/jobfile"
 	"github.com/lockstep-ml/lockstep/internal/app/outfile"
@@ -92,13 +91,9 @@ func (t *Tuning) prepare(ctx context.Context) (spec *job.Spec, request *pb.Submi
 		}
 	}
 	if t.Rate {
-		set, kind := []string{fmt.Sprintf("steps=%d", rateSteps)}, cmp.Or(spec.Net.Optimizer.Kind, t.job.Resolved.Net.Optimizer.Kind)
-		if s := spec.Scale; s != nil && slices.Contains(s.Adjust, "optimizer") { // a plan would replace the optimizer whose rates are tried
-			kept := slices.DeleteFunc(slices.Clone(s.Adjust), func(name string) bool { return name == "optimizer" })
-			set = append(set, "scale.adjust=["+strings.Join(kept, ", ")+"]")
-		}
-		t.File.Overrides, request.Overrides = append(t.File.Overrides, set...), append(request.Overrides, set...)
-		t.section, t.StudyFile, t.Out = []byte(rateSearch(kind)), "", ""
+		steps := fmt.Sprintf("steps=%d", rateSteps)
+		t.File.Overrides, request.Overrides = append(t.File.Overrides, steps), append(request.Overrides, steps)
+		t.section, t.StudyFile, t.Out = []byte(rateSearch(cmp.Or(spec.Net.Optimizer.Kind, t.job.Resolved.Net.Optimizer.Kind))), "", ""
 	}
 	if t.Out != "" {
 		if err := outfile.Check(t.Out); err != nil {
