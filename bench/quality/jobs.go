@@ -43,12 +43,14 @@ func sizes() []size {
 			{"resnet", "ResNet, 6 layers", "fashion-mnist", "bench/quality/small-resnet.yaml", "", false},
 			{"gpt", "GPT, 2 blocks", "tinyshakespeare", "bench/quality/small-gpt.yaml", tunedAdam, false},
 			{"lora", "SmolLM2-135M, LoRA, 16 tokens", "tinyshakespeare", "bench/quality/lora.yaml", "data.length=16 data.train.take=20000 data.test.fraction=0.2", false},
-			{"gru", "GRU, 64 units", "tinyshakespeare", "examples/shakespeare-gru/job.yaml", "model[0].embedding=32 model[1].gru=64 data.length=32 epochs=2 global_batch=32 lanes=1", true},
+			{"gru", "GRU, 64 units", "tinyshakespeare", "examples/shakespeare-gru/job.yaml", "model[0].embedding=32 model[1].gru=64 data.length=32 epochs=2 global_batch=32 lanes=1 " +
+				"optimizer=adam optimizer.adam.lr=0.005 optimizer.adam.clip_norm=1 schedule=cosine schedule.cosine.warmup=50", true},
 			{"cnn", "CNN, 8 and 16 filters", "fashion-mnist", "examples/fashion-mnist/job.yaml",
 				"model[0].conv2d.filters=8 model[3].conv2d.filters=16 model[8].dense.units=32 optimizer.adam.lr=0.003 epochs=2 lanes=1 workers=null", true},
 		}},
 		{"full", 8, 16, 25 * time.Millisecond, []task{
-			{"gpt", "GPT, 4 blocks", "tinyshakespeare", "examples/shakespeare-gpt/job.yaml", "epochs=5 " + tunedAdam + " optimizer.adamw.lr=0.003", false},
+			{"gpt", "GPT, 4 blocks", "tinyshakespeare", "examples/shakespeare-gpt/job.yaml", "epochs=5 optimizer=adamw optimizer.adamw.lr=0.003 " +
+				"optimizer.adamw.weight_decay=0.1 optimizer.adamw.clip_norm=1 schedule=cosine schedule.cosine.warmup=100 schedule.cosine.end=0.1 " + tunedAdam, false},
 			{"resnet", "ResNet, 7 layers", "fashion-mnist", "examples/fashion-resnet/job.yaml", "epochs=4", false},
 			{"encoder", "MiniLM", "banking77", "examples/intents/job.yaml", "epochs=3", false},
 			{"lora", "SmolLM2-135M, LoRA", "tinyshakespeare", "bench/quality/lora.yaml", "", false},

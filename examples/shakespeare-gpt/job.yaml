@@ -18,9 +18,9 @@ model:
   - layer_norm
   - dense: {units: 67, name: next}
 loss: cross_entropy
-optimizer: {adamw: {lr: 0.002, weight_decay: 0.1, clip_norm: 1}}
-schedule: {cosine: {warmup: 100, end: 0.1}}
-epochs: 6
+optimizer: {muon: {lr: 0.012, momentum: 0.8, beta1: 0.8, beta2: 0.95, weight_decay: 0.1, clip_norm: 1}}
+schedule: {cosine: {warmup: 60, hold: 0.6, end: 0.1}}
+epochs: 3
 global_batch: 16
 lanes: 8
 metrics: [perplexity]

@@ -11,9 +11,9 @@ model:
   - gru: 256
   - dense: {units: 67, name: next}
 loss: cross_entropy
-optimizer: {adam: {lr: 0.005, clip_norm: 1}}
-schedule: {cosine: {warmup: 50}}
-epochs: 4
+optimizer: {muon: {lr: 0.02, momentum: 0.8, beta1: 0.8, beta2: 0.95, clip_norm: 1}}
+schedule: {cosine: {warmup: 30, hold: 0.6}}
+epochs: 2
 global_batch: 16
 lanes: 8
 metrics: [perplexity]
