@@ -69,7 +69,7 @@ func (p *planner) settings(v variant) (d *draft.Draft, ok bool) {
 	growth := max(float64(batch)/float64(base.GlobalBatch), 1)
 	stretch, rateGrowth, lane := p.stretch(growth), growth, (batch+v.lanes-1)/v.lanes
 	if v.local { // each lane updates with its own records
-		stretch, rateGrowth = stretch*(1+float64(v.lanes)/lanesPerStretch), 1
+		stretch, rateGrowth = stretch*(1+float64(float64(v.lanes)/lanesPerStretch)), 1
 	}
 	steps, ok := p.setLength(d, batch, stretch)
 	if growth > 1 || p.records < 1 {

@@ -88,7 +88,7 @@ func (j Job) divided(workers []Worker, link Link) float64 {
 	for _, w := range workers {
 		all, own = max(all, w.seconds(j.Divided, serialFraction, 1)), max(own, w.seconds(max(j.Divided/float64(len(workers)), j.Indivisible), serialFraction, 1))
 	}
-	return min(all, own+link.allReduce(len(workers), j.GatherBytes)/2)
+	return min(all, own+float64(link.allReduce(len(workers), j.GatherBytes)/2))
 }
 
 // Seconds returns the time of the whole job: its steps and its evaluations.
