@@ -30,9 +30,12 @@ from lockstep._job import Job
 from lockstep._model import Model
 from lockstep._nodes import Node
 from lockstep._predict import predict
+from lockstep._program import package_version as _package_version
 from lockstep._search import Search, SearchStatus
 from lockstep._status import Event, State, Status, Update
 from lockstep._train import train
+
+__version__ = _package_version()
 
 __all__ = [
     "Client",

@@ -6,23 +6,21 @@ import sys
 from collections.abc import Mapping
 from typing import Any
 
-from lockstep._connection import StrPath
 from lockstep._frames import is_pandas
-from lockstep._metadata import column_types, read_metadata
+from lockstep._metadata import column_types
 from lockstep._warnings import warn
 
 _LAST_EDITION_OF_FIRST_RULES = 5
 _LAST_EDITION_OF_SECOND_RULES = 6
 
 
-def stored_durations(frame: Any, model: StrPath, overrides: Mapping[str, Any]) -> Any:
+def stored_durations(frame: Any, metadata: Mapping[str, str], overrides: Mapping[str, Any]) -> Any:
     """Return the frame for a model. One with data.rules: 1 does not read seconds, but the integers or the texts that a file has."""
     pandas = is_pandas(frame)
     names = [name for name, dtype in frame.dtypes.items() if dtype.kind == "m"] if pandas else [c.name for c in frame if c.dtype == sys.modules["polars"].Duration]
-    metadata = read_metadata(model) if names else {}
-    if not metadata or overrides.get("data.rules", _rules(metadata)) != 1:
+    if not names or not metadata or overrides.get("data.rules", _rules(metadata)) != 1:
         return frame
-    types = column_types(model)
+    types = column_types(metadata)
     frame = frame.copy(deep=False) if pandas else frame
     for name in (name for name in names if name in types):
         column = frame[name]

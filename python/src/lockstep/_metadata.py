@@ -1,23 +1,58 @@
 """Reads the header of a model file."""
 
 import json
+import re
+from collections.abc import Mapping
 from pathlib import Path
+from typing import IO, Any
 
 from lockstep._connection import StrPath
 
 _MAX_HEADER = 100_000_000  # bytes, as safetensors defines
+_NAME = r'("(?:[^"\\]|\\.)*"|[^,}]+)'
+_OUTPUT = re.compile(rf"\{{from: {_NAME}, target: {_NAME}")  # in the canonical form of a job
 
 
 def read_metadata(model: StrPath) -> dict[str, str]:
     """Return the metadata of a model file. It is empty for a pretrained model, and for a file whose damage the program reports."""
     try:
         with Path(model).open("rb") as file:
-            return dict(json.loads(file.read(min(int.from_bytes(file.read(8), "little"), _MAX_HEADER)))["__metadata__"])
-    except (OSError, ValueError, LookupError, TypeError):
+            return metadata_in(file)
+    except OSError:
         return {}
 
 
-def column_types(model: StrPath) -> dict[str, str]:
+def metadata_in(file: IO[bytes]) -> dict[str, str]:
+    """Return the metadata of an open model file, without its tokenizers, which are large."""
+    try:
+        metadata = dict(json.loads(file.read(min(int.from_bytes(file.read(8), "little"), _MAX_HEADER)))["__metadata__"])
+    except (ValueError, LookupError, TypeError):
+        return {}
+    return {key: text for key, text in metadata.items() if not key.startswith("lockstep.tokenizer.")}
+
+
+def _decoded(metadata: Mapping[str, str], key: str) -> dict[str, Any]:
+    try:
+        return dict(json.loads(metadata[key]))
+    except (ValueError, LookupError, TypeError):  # the program reports damage
+        return {}
+
+
+def whole_sha256(metadata: Mapping[str, str]) -> str:
+    """Return the hash of the whole model if the file was written without its base, and otherwise ""."""
+    return str(_decoded(metadata, "lockstep.base").get("model", {}).get("sha256", ""))
+
+
+def column_types(metadata: Mapping[str, str]) -> dict[str, str]:
     """Return the type of each column that a model reads or predicts."""
-    fit = json.loads(read_metadata(model).get("lockstep.fit", "{}"))
+    fit = _decoded(metadata, "lockstep.fit")
     return {column["name"]: column["type"] for column in fit.get("columns", []) + fit.get("target", [])}
+
+
+def classes_of(metadata: Mapping[str, str]) -> dict[str, list[str]]:
+    """Return the classes, tags or items of each named output, and under "" those of all outputs."""
+    fit = _decoded(metadata, "lockstep.fit")
+    targets = {column["name"]: column.get("categories", []) for column in fit.get("target", []) if column["type"] == "category"}
+    outputs = {output.strip('"'): target.strip('"') for output, target in _OUTPUT.findall(metadata.get("lockstep.job", ""))}
+    named = {output: targets[target] for output, target in outputs.items() if target in targets}
+    return {**named, "": fit.get("classes") or [name for names in targets.values() for name in names]}

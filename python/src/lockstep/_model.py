@@ -8,35 +8,42 @@ import threading
 import uuid
 import weakref
 from collections.abc import Callable, Mapping, Sequence
+from contextlib import nullcontext
 from pathlib import Path
 from typing import Any
 
 from lockstep._connection import StrPath
+from lockstep._errors import Error
 from lockstep._predict import F, apply, command, kept_columns
 from lockstep._program import USAGE, Child
+from lockstep._snapshot import Snapshot
 
 
 class Model:
     """A model on this machine, from lockstep.train or a file. Threads may share it, and it can be pickled.
 
     The first prediction starts a process that holds the model, and talks to it through pipes. That process ends with
-    close, a with block, this object or Python.
+    close, a with block, this object or Python. The model and its pickles keep the weights that the file had when it was opened.
 
     Args:
         path: a model file; or a pretrained model, as hf://owner/name or a folder.
     """
 
     def __init__(self, path: StrPath) -> None:
-        self._path = os.fspath(path)
-        if not self._path.startswith("hf://"):
-            self._path = str(Path(path).resolve(strict=True))
+        if os.fspath(path).startswith("hf://"):
+            self._open(os.fspath(path), None)
+        else:
+            path = Path(path).resolve(strict=True)
+            self._open(str(path), Snapshot(path) if path.is_file() else None)
+
+    def _open(self, path: str, snapshot: Snapshot | None) -> None:
+        self._path, self._snapshot = path, snapshot  # a pretrained model has no snapshot
         self.metrics: dict[str, float] = {}
         """From lockstep.train: the results, such as test_accuracy, as in Status.metrics."""
         self.weights_sha256 = ""
         """From lockstep.train: the hash that the command prints, which is that of the file."""
         self.notes = ""
         """From lockstep.train: what the command said about the job and its data, such as the types of the columns."""
-        self._temporary = False  # the file ends with this object
         self._lock = threading.Lock()  # guards the following
         self._child: Child | None = None
         self._command: list[str] = []
@@ -53,7 +60,13 @@ class Model:
 
     def __reduce__(self) -> tuple[Any, ...]:
         results = {"metrics": self.metrics, "weights_sha256": self.weights_sha256, "notes": self.notes}
-        return (_from_bytes, (Path(self._path).read_bytes(),), results) if self._temporary else (Model, (self._path,), results)
+        return (_restore, (self._path, self._snapshot.content(), results)) if self._snapshot else (Model, (self._path,), results)
+
+    def __setstate__(self, results: dict[str, Any]) -> None:
+        """Complete a pickle that may hold only a path, as those of release 0.5 do."""
+        vars(self).update(results)
+        if self._snapshot and self.weights_sha256 and self._snapshot.sha256() != self.weights_sha256:
+            raise Error(f"the pickle holds only the path {self._path}, which now has another model; restore the file with the hash {self.weights_sha256}")
 
     def predict(
         self,
@@ -75,37 +88,33 @@ class Model:
             with self._lock:
                 return self._ask(args, request)
 
-        return apply(run, self._path, records, overrides, kept)
+        return apply(run, self._snapshot.metadata if self._snapshot else {}, records, overrides, kept)
 
     def _ask(self, args: list[str], request: str) -> tuple[int, str, str]:
-        if self._child is None or self._command != args or not self._child.usable():
-            self._stop()
-            self._child, self._command = Child(args), args
-            self._stop = weakref.finalize(self, self._child.stop, kill=True)
-        child = self._child
         try:
-            child.send(request)
-            line = next(filter(None, child.output()), b"")
-            if not line.endswith(b"\n"):
-                return child.wait() or 1, "", "".join(child.stderr)
+            if self._child and self._command == args and self._child.usable():
+                return _reply(self._child, request)
+            self._stop()
+            with self._snapshot.readable() if self._snapshot else nullcontext(self._path) as path:
+                self._child, self._command = Child([*args[:-1], str(path)]), args
+                self._stop = weakref.finalize(self, self._child.stop, kill=True)
+                return _reply(self._child, request)  # by then it has read the file
         except BaseException:  # after Ctrl-C, the reply would pass for that to the next request
             self._stop()
             raise
-        reply = json.loads(line)
-        if "error" in reply:
-            return USAGE if reply.get("usage") else 1, "", reply["error"]
-        loading = [child.stderr.pop(0) for _ in range(len(child.stderr))]
-        return 0, reply["stdout"], "".join(loading) + reply["stderr"]
 
     def save(self, path: StrPath) -> Path:
         """Write the model to a file, which lockstep.Model and the commands read. It is replaced only once it is complete."""
         path = Path(path)
         if path.is_dir():
             raise IsADirectoryError(f"{path} is a directory; name a file, such as {path / 'model.safetensors'}")
+        if not self._snapshot:
+            raise Error(f"{self._path} is not a model file, so there is nothing to save")
         partial = path.with_name(f"{path.name}.{uuid.uuid4().hex[:8]}.part")
         try:
-            shutil.copyfile(self._path, partial)
-            with partial.open("r+b") as file:
+            with partial.open("wb") as file:
+                file.writelines(self._snapshot.chunks())
+                file.flush()
                 os.fsync(file.fileno())
             return partial.replace(path)
         finally:
@@ -117,6 +126,18 @@ class Model:
             self._stop()
 
 
+def _reply(child: Child, request: str) -> tuple[int, str, str]:
+    child.send(request)
+    line = next(filter(None, child.output()), b"")
+    if not line.endswith(b"\n"):
+        return child.wait() or 1, "", "".join(child.stderr)
+    reply = json.loads(line)
+    if "error" in reply:
+        return USAGE if reply.get("usage") else 1, "", reply["error"]
+    loading = [child.stderr.pop(0) for _ in range(len(child.stderr))]
+    return 0, reply["stdout"], "".join(loading) + reply["stderr"]
+
+
 def temporary_model(write: Callable[[Path], object]) -> Model:
     """Return the model that write puts into a file, which is removed with the model."""
     folder = tempfile.mkdtemp(prefix="lockstep-model-")
@@ -126,7 +147,6 @@ def temporary_model(write: Callable[[Path], object]) -> Model:
     except BaseException:
         shutil.rmtree(folder, ignore_errors=True)
         raise
-    model._temporary = True
     weakref.finalize(model, _remove, folder, os.getpid())
     return model
 
@@ -136,6 +156,14 @@ def _remove(folder: str, owner: int) -> None:
         shutil.rmtree(folder, ignore_errors=True)
 
 
-def _from_bytes(content: bytes) -> Model:
+def _restore(path: str, content: bytes, results: dict[str, Any]) -> Model:
     """Pickles name this function."""
+    model = Model.__new__(Model)
+    model._open(path, Snapshot(Path(path), content))
+    vars(model).update(results)
+    return model
+
+
+def _from_bytes(content: bytes) -> Model:
+    """Pickles of release 0.5 name this function."""
     return temporary_model(lambda path: path.write_bytes(content))

@@ -11,7 +11,7 @@ from lockstep._connection import StrPath
 from lockstep._durations import stored_durations
 from lockstep._frames import DataFrame, collected, is_frame, write_csv
 from lockstep._images import image_names, with_absolute_paths
-from lockstep._metadata import column_types
+from lockstep._metadata import classes_of, column_types, read_metadata
 from lockstep._predictions import frame_of
 from lockstep._program import as_flags, failure, find_program, warnings_in
 from lockstep._spec import Encoder
@@ -40,7 +40,7 @@ def predict(model: StrPath, records: F, *, overrides: Mapping[str, Any] | None =
         done = subprocess.run(args, stdin=subprocess.DEVNULL, capture_output=True, check=False)
         return done.returncode, done.stdout.decode(errors="replace"), done.stderr.decode(errors="replace")
 
-    return apply(run, model, records, overrides, kept_columns(flags.get("keep")))
+    return apply(run, read_metadata(model), records, overrides, kept_columns(flags.get("keep")))
 
 
 def command(model: StrPath, records: StrPath, overrides: Mapping[str, Any] | None, flags: Mapping[str, Any]) -> list[str]:
@@ -53,15 +53,15 @@ def kept_columns(keep: Any) -> list[str]:
     return keep.split(",") if keep and isinstance(keep, str) else list(keep or [])
 
 
-def apply(run: Run, model: StrPath, records: F, overrides: Mapping[str, Any] | None, keep: list[str]) -> F:
+def apply(run: Run, metadata: Mapping[str, str], records: F, overrides: Mapping[str, Any] | None, keep: list[str]) -> F:
     """Write records to a file, call run with it, pass on the warnings, and return the predictions."""
     if not is_frame(records):
         raise TypeError(f"records: expected a DataFrame of pandas or polars, got {type(records).__name__}")
     given = collected(records)
-    images = [name for name in image_names(given) if column_types(model).get(name) == "image"]
+    images = [name for name in image_names(given) if column_types(metadata).get(name) == "image"]
     with tempfile.TemporaryDirectory(prefix="lockstep-") as scratch:
         file = Path(scratch, "records.csv")
-        write_csv(stored_durations(with_absolute_paths(given, images), model, overrides or {}), file)
+        write_csv(stored_durations(with_absolute_paths(given, images), metadata, overrides or {}), file)
         code, output, said = run(file)
         said = said.replace(scratch + os.sep, "")
         if code != 0:
@@ -69,7 +69,7 @@ def apply(run: Run, model: StrPath, records: F, overrides: Mapping[str, Any] | N
         rows = _rows_by_line(file)
     for message in warnings_in(said):
         warn(message)
-    return frame_of(output, given, rows, keep)  # type: ignore[no-any-return]
+    return frame_of(output, given, rows, keep, classes_of(metadata))  # type: ignore[no-any-return]
 
 
 def _rows_by_line(file: Path) -> dict[int, int]:

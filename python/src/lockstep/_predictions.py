@@ -15,12 +15,16 @@ _FLOAT = re.compile(r"-?((0|[1-9]\d{0,17})(\.\d+)?(e[-+]?\d+)?)|NaN|[-+]Inf")
 _TIME = re.compile(r"\d{4}-\d\d-\d\d([ T][\d:.]+(?P<zone>Z|[-+][\d:]+)?)?")
 
 # Names of the columns whose type does not depend on their cells.
-_TEXTS = re.compile(r"error|text|(column|expected)(_\d)?")
+_TEXTS = re.compile(r"error|text|(.*_)?labels|(column|expected)(_\d)?")
 _FLOATS = re.compile(r"(.*_)?(probability|value|quantile|mean|score|fraction)(_.*)?|(residual|distance)(_2)?")
+_CLASSES = re.compile(r"((?P<output>.*)_)?class(_\d+)?|tag|item")
 
 
-def frame_of(output: str, records: Any, rows: Mapping[int, int], keep: Sequence[str]) -> Any:
-    """Return the predictions for records. rows has the number of the record that begins in each line of their file."""
+def frame_of(output: str, records: Any, rows: Mapping[int, int], keep: Sequence[str], classes: Mapping[str, list[str]] | None = None) -> Any:
+    """Return the predictions for records.
+
+    rows has the number of the record that begins in each line of their file, and classes those of the model, as from classes_of.
+    """
     names, *table = csv.reader(io.StringIO(output, newline=""))
     kept = {name: name for name in keep}  # the column of the records for each kept column of the result
     for name in keep:
@@ -41,6 +45,9 @@ def frame_of(output: str, records: Any, rows: Mapping[int, int], keep: Sequence[
         if places is not None and not where and name in kept and kept[name] in records.columns:
             given = records[kept[name]]
             columns[name] = given.iloc[places].reset_index(drop=True) if is_pandas(records) else given.gather(places)
+            continue
+        if classes and name not in sources and (match := _CLASSES.fullmatch(name)) and (known := classes.get(match["output"], classes[""])):
+            columns[name] = _class_column(column, known, is_pandas(records))
             continue
         source = sources.get(name)
         kind = _kind(name, {cell for cell in column if cell}, source, [name] == where[-1:])
@@ -77,6 +84,17 @@ def _kind(name: str, given: set[str], source: Any, is_time: bool) -> type:
     if given <= {"True", "False"} or given <= {"true", "false"}:
         return bool
     return int if all(map(_INTEGER.fullmatch, given)) else float if all(map(_FLOAT.fullmatch, given)) else str
+
+
+def _class_column(cells: list[str | None], classes: list[str], pandas: bool) -> Any:
+    """Return a column of the type that holds all classes of the model. Numbers such as 401.10 are codes, and stay texts."""
+    names = {*classes, *filter(None, cells)}
+    kind = _kind("class", names, None, False)
+    if kind is float and (len(set(map(float, names))) < len(names) or not all(_INTEGER.fullmatch(n) or repr(float(n)) == n for n in names)):
+        kind = str
+    if pandas and None in cells and kind in (int, bool):  # or a record with an error would turn the integers into floats
+        return sys.modules["pandas"].Series(_values(cells, kind), dtype="Int64" if kind is int else "boolean")
+    return (_pandas if pandas else _polars)(cells, kind, None)
 
 
 def _values(cells: list[str | None], kind: type) -> list[Any]:

@@ -45,6 +45,14 @@ def _installed() -> Iterator[str]:
     yield str(packages / "bin" / _FILE)  # pip install --target records another path
 
 
+def package_version() -> str:
+    """Return the version under which this package was installed."""
+    try:
+        return metadata.version("lockstep")
+    except metadata.PackageNotFoundError:  # the source, on the path of Python
+        return "0+unknown"
+
+
 def as_flags(flags: Mapping[str, Any]) -> Iterator[str]:
     """Yield keywords as flags of the program. A list repeats its flag."""
     for name, value in flags.items():
