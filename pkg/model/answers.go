@@ -80,7 +80,10 @@ func (m *Model) withoutLoRA() *nn.Parameters {
 	return m.pool.params.WithoutLoRA()
 }
 
-// answerEach is each for the prompts of a model that Writes.
+// errNoPrompts means that a stream has records of the job, which are tokens with their targets.
+var errNoPrompts = errors.New("the records are not prompts")
+
+// answerEach is each for the prompts of a model that Writes. It returns errNoPrompts before it calls f.
 func (m *Model) answerEach(ctx context.Context, s *dataset.Stream, f func(Prediction, error) bool) error {
 	w, err := answers.NewWriter(m.parts.Job, m.parts.Data)
 	if err != nil {
@@ -88,8 +91,8 @@ func (m *Model) answerEach(ctx context.Context, s *dataset.Stream, f func(Predic
 	}
 	var waiting []dataset.Record
 	err = s.Each(ctx, func(r *dataset.Record) error {
-		if r.Prompt == nil && r.Err == nil { // a record of the job
-			return dataset.ErrGenerates
+		if r.Prompt == nil && r.Err == nil {
+			return errNoPrompts
 		}
 		if n := m.contextLength(); len(r.Prompt) > n {
 			r.Err = &dataset.Error{Msg: fmt.Sprintf("the prompt has %d tokens, but %s reads at most %d; shorten it", len(r.Prompt), m.Name(), n)}

@@ -101,14 +101,15 @@ func (m *Model) PredictInput(ctx context.Context, r io.Reader, name string, keep
 	}
 }
 
-// PredictStream is PredictFile for any records that are encoded as the training data were.
+// PredictStream is PredictFile for any records that are encoded as the training data were. For records of its job,
+// a model that Writes gives the logits as Values.
 func (m *Model) PredictStream(ctx context.Context, s *dataset.Stream) iter.Seq2[Prediction, error] {
 	return func(yield func(Prediction, error) bool) {
 		var err error
-		if m.Writes() {
-			err = m.answerEach(ctx, s, yield)
-		} else {
+		if !m.Writes() {
 			err = m.each(ctx, s, maxRows, yield)
+		} else if err = m.answerEach(ctx, s, yield); errors.Is(err, errNoPrompts) {
+			err = m.each(ctx, s, 1, yield) // their outputs differ in length
 		}
 		if err != nil {
 			yield(Prediction{}, err)

@@ -1,7 +1,12 @@
 package cli
 
 import (
+	"archive/zip"
+	"encoding/json"
+	"errors"
 	"fmt"
+	"os"
+	"slices"
 	"strings"
 	"testing"
 
@@ -81,5 +86,46 @@ func TestMistakesWithGGUF(t *testing.T) {
 		if _, err := typed(t, strings.Fields(line)...); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v, want %q", line, err, want)
 		}
+	}
+}
+
+// enterModelsOf makes a new working directory with the stored models of a release.
+func enterModelsOf(t *testing.T, commit string) {
+	t.Helper()
+	archive, err := zip.OpenReader("../../testing/e2e/testdata/released/models/" + commit + ".zip")
+	if err != nil {
+		t.Fatal(err)
+	}
+	dir := t.TempDir()
+	if err := errors.Join(os.CopyFS(dir, archive), archive.Close()); err != nil {
+		t.Fatal(err)
+	}
+	t.Chdir(dir)
+}
+
+// Release 0.4 printed the same logits, but divided those of a batch evenly among its records.
+func TestALanguageModelPredictsTheRecordsOfItsJob(t *testing.T) {
+	enterModelsOf(t, "3f1003a")
+	out, err := typed(t, "predict", "chat.safetensors", "--job", "chat.yaml", "--json")
+	if err != nil {
+		t.Fatal(err)
+	}
+	const vocabulary = 40
+	var all []float64
+	for i, line := range slices.Collect(strings.Lines(out)) {
+		var got struct {
+			Record int
+			Values []float64
+		}
+		if err := json.Unmarshal([]byte(line), &got); err != nil || got.Record != i || len(got.Values) == 0 || len(got.Values)%vocabulary != 0 {
+			t.Fatalf("line %d has record %d with %d values: %v", i, got.Record, len(got.Values), err)
+		}
+		all = append(all, got.Values...)
+	}
+	if len(all) != 1400 || all[0] != 0.31167587637901306 || all[350] != 0.6339787244796753 || all[1399] != 0.6914729475975037 {
+		t.Errorf("%d logits, which are not those of release 0.4", len(all))
+	}
+	if _, err := typed(t, "predict", "chat.safetensors", "--job", "chat.yaml"); err == nil || !strings.Contains(err.Error(), "lockstep generate") {
+		t.Errorf("as text: %v", err)
 	}
 }

@@ -196,6 +196,8 @@ func (p *predicting) run(ctx context.Context, out, warn io.Writer, m *opened) er
 		return usererr.Usage(usererr.Hint(fmt.Errorf("%s %w", m.Name(), model.ErrReadsNothing), "`lockstep sample` generates records with it"))
 	case p.columns > 0:
 		return reconstruct(ctx, warn, m, p.out, p.columns, p.rows)
+	case w.lacksLogits():
+		return usererr.Usage(dataset.ErrGenerates)
 	case w.request.Top > 0 && w.layout.MaxTop == 0:
 		return usererr.Usage(fmt.Errorf("--top prints classes, but %s does not predict one per record", m.Name()))
 	case w.request.Top > w.layout.MaxTop:

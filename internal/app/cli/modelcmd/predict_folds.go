@@ -86,6 +86,10 @@ func (o *FoldPredictions) Write(ctx context.Context, out io.Writer, v *crossval.
 		if w == nil {
 			w = columns.predictionWriter(out, m)
 		}
+		if w.lacksLogits() {
+			m.Close()
+			return usererr.Usage(dataset.ErrGenerates)
+		}
 		failed, err := o.predict.each(ctx, m, func(p model.Prediction, err error) error {
 			p.Kept = append([]string{strconv.Itoa(f.Number)}, p.Kept...)
 			return w.write(p, err)

@@ -48,6 +48,11 @@ type predictionWriter struct {
 	rows, escaped int // the number of rows, and of cells that were escaped
 }
 
+// lacksLogits reports whether the predictions are the logits of a language model, and the format is not JSON, which alone has them.
+func (w *predictionWriter) lacksLogits() bool {
+	return w.model.Writes() && !w.request.New && w.format != formatLines && w.format != formatJSON
+}
+
 // begin chooses the fields for the first prediction, and writes the names of a table's columns.
 func (w *predictionWriter) begin(first *model.Prediction) (err error) {
 	if w.fields != nil {
