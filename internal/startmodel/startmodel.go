@@ -12,6 +12,7 @@
 package startmodel
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
@@ -74,7 +75,10 @@ func Read(spec *job.Spec, root string) (*Model, error) {
 	}
 	defer f.Close() // read only: nothing can be lost
 	_, metadata, err := safetensors.ReadHead(f)
-	return Parse(spec, metadata), err
+	if err = cmp.Or(err, CheckReader(metadata)); err != nil {
+		return &Model{}, err
+	}
+	return Parse(spec, metadata), nil
 }
 
 // Parse is Read for the metadata of the file.

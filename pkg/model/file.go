@@ -64,6 +64,9 @@ func readFile(path string, load func(string) ([]checkpoint.Tensor, map[string]st
 	if err != nil {
 		return nil, err
 	}
+	if err := startmodel.CheckReader(metadata); err != nil {
+		return nil, fmt.Errorf("model %s: %w", path, err)
+	}
 	return newFile(path, entry.SHA256, tensors, metadata), nil
 }
 
@@ -133,11 +136,22 @@ func (f *File) Padded() bool {
 // without the job file and the training data. It depends on nothing but what the weights
 // depend on, so that equal trainings give equal files.
 func Metadata(spec *job.Spec, data *shard.Manifest) (map[string]string, error) {
-	return metadataOf(spec, data, 0)
+	return metadataOf(spec, data, &Provenance{})
 }
 
-// metadataOf is Metadata for a file whose provenance has an edition, or 0.
-func metadataOf(spec *job.Spec, data *shard.Manifest, edition int) (map[string]string, error) {
+// oldestReader returns the value of startmodel.MetaReader for a model, or "" if every release either reads it
+// correctly or refuses it.
+func oldestReader(fit *shard.Fit, learned *HeldOut) string {
+	switch {
+	case learned != nil && learned.Anomalies != nil && learned.Anomalies.Sample != nil, // 0.4 scores without the sample
+		fit.Time != nil && fit.Time.Part != "": // 0.4 takes quarters and weeks for months
+		return "0.5"
+	}
+	return ""
+}
+
+// metadataOf is Metadata for a file with a provenance, which it does not add.
+func metadataOf(spec *job.Spec, data *shard.Manifest, p *Provenance) (map[string]string, error) {
 	input, err := json.Marshal(data.Input)
 	if err != nil {
 		return nil, fmt.Errorf("model metadata: %w", err)
@@ -146,11 +160,18 @@ func metadataOf(spec *job.Spec, data *shard.Manifest, edition int) (map[string]s
 	if err != nil {
 		return nil, fmt.Errorf("model metadata: %w", err)
 	}
+	reader, edition := oldestReader(&data.Fit, p.HeldOut), p.Edition
+	if reader != "" {
+		edition = 0 // the job then states data.rules, for which 0.4 refuses it; that release does not check the reader
+	}
 	text, err := describe(spec, edition)
 	if err != nil {
 		return nil, fmt.Errorf("model metadata: %w", err)
 	}
 	metadata := map[string]string{metaJob: string(text), shard.MetaInput: string(input), shard.MetaFit: string(fit)}
+	if reader != "" {
+		metadata[startmodel.MetaReader] = reader
+	}
 	return metadata, data.Fit.StoreTokenizers(metadata)
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/delta"
 	"github.com/lockstep-ml/lockstep/internal/format/safetensors"
+	"github.com/lockstep-ml/lockstep/internal/startmodel"
 	"github.com/lockstep-ml/lockstep/pkg/checkpoint"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
@@ -60,7 +61,7 @@ func ReadOpenFile(f *delta.File, precision string) (*File, error) {
 	}
 	tensors, metadata, err := read()
 	file := newFile(f.Name(), hex.EncodeToString(hash.Sum(nil)), tensors, metadata)
-	if err = cmp.Or(err, f.Verify(file.SHA256)); err != nil || file.source == nil {
+	if err = cmp.Or(err, f.Verify(file.SHA256), startmodel.CheckReader(metadata)); err != nil || file.source == nil {
 		f.Close() // read only: nothing can be lost
 	}
 	if err != nil {

@@ -81,7 +81,7 @@ func (p *Provenance) Metadata(spec *job.Spec, data *shard.Manifest) (map[string]
 	if p == nil {
 		return Metadata(spec, data)
 	}
-	metadata, err := metadataOf(spec, data, p.Edition)
+	metadata, err := metadataOf(spec, data, p)
 	if err != nil {
 		return nil, err
 	}

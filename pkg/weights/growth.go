@@ -1,12 +1,14 @@
 package weights
 
 import (
+	"cmp"
 	"io"
 	"path/filepath"
 	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/delta"
 	"github.com/lockstep-ml/lockstep/internal/format/safetensors"
+	"github.com/lockstep-ml/lockstep/internal/startmodel"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
@@ -42,7 +44,7 @@ func OriginOf(s *job.Start, root string) (*Origin, error) {
 		names = d.Names()
 	}
 	var o Origin
-	if err == nil {
+	if err = cmp.Or(err, startmodel.CheckReader(metadata)); err == nil {
 		o.Data, err = shard.CodingOf(metadata)
 	}
 	if err != nil {

@@ -2,6 +2,7 @@ package weights
 
 import (
 	"bufio"
+	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
@@ -15,6 +16,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/delta"
 	"github.com/lockstep-ml/lockstep/internal/format/onnx"
 	"github.com/lockstep-ml/lockstep/internal/format/safetensors"
+	"github.com/lockstep-ml/lockstep/internal/startmodel"
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
@@ -203,7 +205,7 @@ func read(s *job.Start, root string, digest hash.Hash, d depth) (tensors []safet
 	if err == nil && d != headersOnly {
 		err = f.Verify(hex.EncodeToString(digest.Sum(nil)))
 	}
-	if err != nil {
+	if err = cmp.Or(err, startmodel.CheckReader(metadata)); err != nil {
 		return nil, nil, bad("start.weights", "%s: %v", f.Name(), err)
 	}
 	for i, t := range tensors {

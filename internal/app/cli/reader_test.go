@@ -1,0 +1,95 @@
+package cli
+
+import (
+	"fmt"
+	"io"
+	"strings"
+	"testing"
+
+	"github.com/lockstep-ml/lockstep/internal/app/jobfile"
+	"github.com/lockstep-ml/lockstep/internal/app/outfile"
+	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
+	"github.com/lockstep-ml/lockstep/internal/startmodel"
+	"github.com/lockstep-ml/lockstep/pkg/checkpoint"
+	"github.com/lockstep-ml/lockstep/pkg/model"
+)
+
+func loadModelFile(t *testing.T, path string) ([]checkpoint.Tensor, map[string]string) {
+	t.Helper()
+	tensors, metadata, _, err := checkpoint.LoadModel(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return tensors, metadata
+}
+
+// Release 0.4 refuses a job with data.rules.
+func TestOnlyFilesThatAnOlderReleaseMisreadsNameTheirReader(t *testing.T) {
+	for _, c := range []struct{ commit, model, reader string }{
+		{"609a4b5", "anomalies", "0.5"}, {"3f1003a", "anomalies", ""}, {"609a4b5", "classes", ""}, {"609a4b5", "forecast", ""},
+	} {
+		t.Run(c.commit+"/"+c.model, func(t *testing.T) {
+			enterModelsOf(t, c.commit)
+			if _, err := typed(t, "export", c.model+".safetensors", "--safetensors", "new.safetensors"); err != nil {
+				t.Fatal(err)
+			}
+			_, metadata := loadModelFile(t, "new.safetensors")
+			if job := metadata[startmodel.MetaJob]; metadata[startmodel.MetaReader] != c.reader || strings.Contains(job, "rules:") != (c.reader != "") {
+				t.Errorf("the reader is %q, want %q; the job is\n%s", metadata[startmodel.MetaReader], c.reader, job)
+			}
+			records := map[bool]string{true: "sales.csv", false: "flats.csv"}[c.model == "forecast"]
+			want, _ := typed(t, "predict", c.model+".safetensors", "--records", records, "--json")
+			if got, err := typed(t, "predict", "new.safetensors", "--records", records, "--json"); got != want || err != nil {
+				t.Errorf("got %s, %v\nwant %s", got, err, want)
+			}
+		})
+	}
+}
+
+func TestASeriesOfQuartersNamesItsReader(t *testing.T) {
+	t.Chdir(t.TempDir())
+	rows := "year,quarter,y\n"
+	for i := range 24 {
+		rows += fmt.Sprintln(fmt.Sprint(2020+i/4, ",", 1+i%4, ",", i%5))
+	}
+	write(t, "t.csv", rows)
+	write(t, "job.yaml", "name: q\ndata: {format: series, train: t.csv, target: y, time: [year, quarter], window: 4}\n"+
+		"model: [flatten, dense]\nloss: mse\noptimizer: sgd\nepochs: 1\nglobal_batch: 4\nlanes: 1\n")
+	c, err := jobfile.Check(t.Context(), &jobfile.File{Path: "job.yaml"})
+	if err == nil {
+		err = outfile.Replace("q.safetensors", func(w io.Writer) error { return trained(t, c, 1).WriteSafetensors(w) })
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, metadata := loadModelFile(t, "q.safetensors"); metadata[startmodel.MetaReader] != "0.5" {
+		t.Errorf("the metadata are %v", metadata)
+	}
+}
+
+func TestAFileForANewerReleaseIsRefused(t *testing.T) {
+	enterModelsOf(t, "609a4b5")
+	tensors, metadata := loadModelFile(t, "classes.safetensors")
+	for reader, refused := range map[string]bool{"0.5": false, buildinfo.Number: false, buildinfo.Number + "0": true, "0.100": true, "7.0": true, "next": true} {
+		metadata[startmodel.MetaReader] = reader
+		if _, err := checkpoint.SaveModel("new.safetensors", tensors, metadata); err != nil {
+			t.Fatal(err)
+		}
+		check := func(use string, err error) {
+			if (err != nil) != refused || refused && !strings.Contains(err.Error(), fmt.Sprintf("needs release %q or newer", reader)) {
+				t.Errorf("%s with the reader %s: %v", use, reader, err)
+			}
+		}
+		_, err := model.ReadFile("new.safetensors")
+		check("ReadFile", err)
+		for _, line := range []string{
+			"predict new.safetensors --records flats.csv",
+			"eval new.safetensors --job classes.yaml",
+			"export new.safetensors --safetensors copy.safetensors",
+			"predict --job classes.yaml --set start.weights=new.safetensors",
+		} {
+			_, err := typed(t, strings.Fields(line)...)
+			check(line, err)
+		}
+	}
+}
