@@ -58,7 +58,7 @@ const estimatesHeading = `
 ## Estimates for more machines and longer jobs
 
 **These are estimates of the cost model, not measurements, and the quality of these plans is extrapolated.** Its errors in the tables above apply to them too. The cores are as fast as above.
-The longer job has so many more epochs that one machine takes about %d hours. Each number is how many times sooner than one machine the plan finishes, which may choose Muon.
+The longer job has enough epochs to take about %d hours on one machine. Each number is the speedup of the plan over that machine. Plans may choose Muon.
 
 | job | length | one machine | 8 machines | 16 machines | 32 machines | 8 at 100 Mbit/s |
 |---|---|---:|---:|---:|---:|---:|

@@ -58,7 +58,7 @@ func sizes() []size {
 	}
 }
 
-// target is what a job is planned for.
+// target describes the cluster for a plan, and whether the plan may choose Muon.
 type target struct {
 	machines int
 	// muon lets the plan change the optimizer. It may always adjust all else that the job names.

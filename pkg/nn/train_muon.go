@@ -5,8 +5,8 @@ import "github.com/lockstep-ml/lockstep/pkg/nn/internal/training"
 // Directions are the orthogonalized updates of the optimizer muon in one step, rounded and packed. They are divided
 // into one part for each rank, of about equal work.
 type Directions interface {
-	// Compute computes the part of a rank. Any rank gets the same words for it. Its only error is that of the
-	// function given to WatchProgress.
+	// Compute computes the updates that are assigned to a rank. The result is bit-identical on every rank. It fails
+	// only if the function given to WatchProgress does.
 	Compute(rank int) error
 	// Parts returns the memory of the parts, by rank. Some may be empty.
 	Parts() [][]int32

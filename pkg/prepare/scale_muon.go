@@ -12,7 +12,7 @@ import (
 const (
 	// muonRecords is the fraction of the records with which Muon reaches the quality of Adam or SGD, at their batch.
 	muonRecords = 0.6
-	// Muon's learning rate is that of Adam or SGD times one of these, but at most maxMuonRate.
+	// muonOverAdam and muonOverSGD convert a job's learning rate to Muon's, which maxMuonRate caps.
 	muonOverAdam, muonOverSGD, maxMuonRate = 4, 0.1, 0.02
 	// A job of fewer than shortRun steps gets shortMomentum.
 	shortRun, shortMomentum = 5000, 0.8
