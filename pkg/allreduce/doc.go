@@ -53,7 +53,8 @@
 // [Ring.SumPacked] sends small integers in as few bits as they need (packed.go). The reduce-scatter is
 // lossless, so a sum of k independent terms takes about log2(k)/2 bits more than one term. The finished
 // sums are rounded once, to a fixed width for the all-gather. Vectors of any length can use halving, in
-// which most of the partial sums that travel have few terms.
+// which most of the partial sums that travel have few terms. [Ring.SumPackedWith] adds words that stay exact to the
+// same messages.
 //
 // A packed vector travels in waves of up to four segments, each of which goes on as soon as it has arrived. The
 // reduce-scatter of a wave shares the links with the all-gather of the one before, which with

@@ -15,7 +15,13 @@ import (
 // function of the exact sum alone: it does not depend on the number of ranks or on who contributed what.
 // A width of 32 keeps the exact sum. With less, its magnitude must be at most 2^30.
 func (r *Ring) SumPacked(ctx context.Context, v []int32, width int) error {
-	if err := r.StartPacked(ctx, v, width); err != nil {
+	return r.SumPackedWith(ctx, v, width, nil)
+}
+
+// SumPackedWith is SumPacked, and also sums a second vector without rounding it. Both travel in the same
+// messages, so they wait for the links only once.
+func (r *Ring) SumPackedWith(ctx context.Context, v []int32, width int, exact []int32) error {
+	if err := r.start(ctx, operands{v, width, exact}); err != nil {
 		return err
 	}
 	return r.finishPacked(ctx)
@@ -25,18 +31,42 @@ func (r *Ring) SumPacked(ctx context.Context, v []int32, width int) error {
 // sum of any kind has returned, which completes this one. If that is StartPacked too, both travel at once.
 // All ranks must make the same choice between the two methods.
 func (r *Ring) StartPacked(ctx context.Context, v []int32, width int) error {
+	return r.start(ctx, operands{v: v, width: width})
+}
+
+// operands are the vectors of a packed sum. They travel as one, in which exact begins with a new block.
+type operands struct {
+	v     []int32
+	width int
+	exact []int32
+}
+
+func (o operands) len() int {
+	if len(o.exact) == 0 {
+		return len(o.v)
+	}
+	return ceilDiv(len(o.v), bitpack.Block)*bitpack.Block + len(o.exact)
+}
+
+// slice returns the parts of v and exact among n elements of the whole.
+func (o operands) slice(from, n int) [2][]int32 {
+	clip := func(v []int32, from int) []int32 { return v[min(max(from, 0), len(v)):min(max(from+n, 0), len(v))] }
+	return [2][]int32{clip(o.v, from), clip(o.exact, from-(o.len()-len(o.exact)))}
+}
+
+func (r *Ring) start(ctx context.Context, o operands) error {
 	switch {
-	case width < 2 || width > 32:
-		return fmt.Errorf("allreduce: a packed sum of %d bits: must be 2 to 32", width)
+	case o.width < 2 || o.width > 32:
+		return fmt.Errorf("allreduce: a packed sum of %d bits: must be 2 to 32", o.width)
 	case r.broken != nil:
 		return fmt.Errorf("the ring broke earlier: %w", r.broken)
-	case r.size == 1 || len(v) == 0:
-		bitpack.Round(v, width)
+	case r.size == 1 || o.len() == 0:
+		bitpack.Round(o.v, o.width)
 		return cmp.Or(r.finishPacked(ctx), ctx.Err())
 	case r.selector != nil:
-		return r.selector.startPacked(ctx, r, v, width)
+		return r.selector.startPacked(ctx, r, o)
 	}
-	return r.startPacked(ctx, &r.plain, v, width)
+	return r.startPacked(ctx, &r.plain, o)
 }
 
 const (
@@ -57,9 +87,8 @@ const (
 // A message holds the pieces of one segment that a round sends. The zero wave has no rounds.
 type wave struct {
 	route
+	operands
 	header   Header // without Round, Segment and Bytes; Block is the number of the wave
-	v        []int32
-	width    int
 	segments int
 	rows     int // of a segment
 	length   int // of a piece, in whole blocks; the last pieces may be shorter or empty
@@ -73,7 +102,7 @@ func (w *wave) cut(size, window int) (waves int) {
 	for _, f := range w.folds {
 		chunks, widest = chunks+f.chunks, max(widest, f.chunks)
 	}
-	blocks := ceilDiv(ceilDiv(len(w.v), block), size) // of a chunk
+	blocks := ceilDiv(ceilDiv(w.len(), block), size) // of a chunk
 	w.segments = max(min(blocks*block*chunks/len(w.folds)/minPiece, window/2), 1)
 	waves = ceilDiv(blocks, w.segments*max(maxPacked/block/widest, 1))
 	blocks = ceilDiv(blocks, waves*w.segments)
@@ -83,10 +112,9 @@ func (w *wave) cut(size, window int) (waves int) {
 }
 
 // piece returns piece i of a segment, among those of some chunks from the first on.
-func (w *wave) piece(size, segment, first, chunks, i int) []int32 {
+func (w *wave) piece(size, segment, first, chunks, i int) [2][]int32 {
 	row := (int(w.header.Block)*w.segments+segment)*w.rows + i/chunks
-	from := (row*size + mod(first+i%chunks, size)) * w.length
-	return w.v[min(from, len(w.v)):min(from+w.length, len(w.v))]
+	return w.slice((row*size+mod(first+i%chunks, size))*w.length, w.length)
 }
 
 // message returns the header, the link and the work of a round.
@@ -97,15 +125,15 @@ func (w *wave) message(round, segment int) (Header, Link, fold) {
 }
 
 // startPacked is StartPacked over a route.
-func (r *Ring) startPacked(ctx context.Context, by *route, v []int32, width int) error {
+func (r *Ring) startPacked(ctx context.Context, by *route, o operands) error {
 	// On a link that both use, the rest of a longer all-gather would arrive behind the start of this one.
 	if len(r.gathering.folds) > len(by.folds) {
 		if err := r.finishPacked(ctx); err != nil {
 			return err
 		}
 	}
-	w := wave{route: *by, v: v, width: width,
-		header: Header{Generation: r.opts.Generation, Operation: r.done, Elements: uint64(len(v)), Kind: Packed}}
+	w := wave{route: *by, operands: o,
+		header: Header{Generation: r.opts.Generation, Operation: r.done, Elements: uint64(o.len()), Kind: Packed}}
 	for i := range w.cut(r.size, r.opts.Window) {
 		w.header.Block = uint32(i)
 		if err := r.follow(ctx, w); err != nil {
@@ -172,9 +200,9 @@ func (r *Ring) sendPacked(ctx context.Context, w *wave, round, segment int) erro
 	for i := range w.rows * f.chunks {
 		piece := w.piece(r.size, segment, f.send, f.chunks, i)
 		if round == len(w.folds)/2 { // the all-gather begins with the chunk that this rank has finished
-			bitpack.Round(piece, w.width)
+			bitpack.Round(piece[0], w.width)
 		}
-		r.packed = bitpack.Append(r.packed, piece)
+		r.packed = bitpack.Append(bitpack.Append(r.packed, piece[0]), piece[1])
 	}
 	h.Bytes = uint32(len(r.packed))
 	if err := link.Send(ctx, r.opts.StepTimeout, h, r.packed); err != nil {
@@ -196,8 +224,10 @@ func (r *Ring) recvPacked(ctx context.Context, w *wave, segment int) error {
 		unpack = bitpack.Add
 	}
 	for i := range w.rows * f.chunks {
-		if rest, err = unpack(w.piece(r.size, segment, f.recv, f.chunks, i), rest); err != nil {
-			return fmt.Errorf("%w: %w", ErrFrame, err)
+		for _, part := range w.piece(r.size, segment, f.recv, f.chunks, i) {
+			if rest, err = unpack(part, rest); err != nil {
+				return fmt.Errorf("%w: %w", ErrFrame, err)
+			}
 		}
 	}
 	if len(rest) > 0 {

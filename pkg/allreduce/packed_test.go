@@ -72,6 +72,26 @@ func TestPackedSumsByHalving(t *testing.T) {
 	}
 }
 
+// The second vector stays exact, wherever the first one ends.
+func TestPackedSumsWithExactWords(t *testing.T) {
+	for _, size := range []int{2, 5, 8} {
+		conns, rs := far(t, size)
+		for _, n := range [][2]int{{0, 5}, {1, 1}, {64, 64}, {1000, 3000}, {200_003, 70}} {
+			for range 2 { // both algorithms are tried
+				v, rounded := terms(size, n[0], 6, 4)
+				exact, sum := terms(size, n[1], 32, 32)
+				errs := all(rs, func(r *allreduce.Ring) error { return r.SumPackedWith(t.Context(), v[r.Rank()], 4, exact[r.Rank()]) })
+				for rank, err := range errs {
+					if err != nil || !slices.Equal(v[rank], rounded) || !slices.Equal(exact[rank], sum) {
+						t.Fatalf("rank %d of %d has other sums of %v numbers: %v", rank, size, n, err)
+					}
+				}
+			}
+		}
+		closeConns(t, conns)
+	}
+}
+
 // Any sum completes the one that was started before it, whatever the lengths and the algorithms of the two.
 func TestStartedSums(t *testing.T) {
 	for _, size := range []int{5, 6, 8} { // from 6 on, the ring has more rounds than halving can overlap

@@ -14,7 +14,7 @@ type selector struct {
 	conn                 *Conn // of the ring
 	short, long          alternative
 	shortcuts            *route         // nil unless all ranks are connected
-	trials, packedTrials map[int]*trial // by the length of the vector
+	trials, packedTrials map[int]*trial // by the length of the vector; all sums that could use doubling share one
 	gatherTrials         map[int]*trial
 }
 
@@ -60,11 +60,11 @@ func (w *selector) sum(ctx context.Context, r *Ring, v []int32) error {
 	if a.sum == nil {
 		return sum(ctx, r, v, Int32)
 	}
-	return choose(ctx, r, w.trials, len(v), func(algorithm int) error { return a.by(ctx, r, v, algorithm) })
+	return choose(ctx, r, w.trials, max(len(v), maxDoublingLen), func(algorithm int) error { return a.by(ctx, r, v, algorithm) })
 }
 
 // startPacked is Ring.StartPacked. Its alternative is halving, whatever the length. Sums that are timed travel alone.
-func (w *selector) startPacked(ctx context.Context, r *Ring, v []int32, width int) error {
+func (w *selector) startPacked(ctx context.Context, r *Ring, o operands) error {
 	if !w.short.asked {
 		w.short.asked = true
 		if r.broken = w.connectShortcuts(ctx, r); r.broken != nil {
@@ -72,17 +72,17 @@ func (w *selector) startPacked(ctx context.Context, r *Ring, v []int32, width in
 		}
 	}
 	if w.shortcuts == nil {
-		return r.startPacked(ctx, &r.plain, v, width)
+		return r.startPacked(ctx, &r.plain, o)
 	}
 	routes := [2]*route{byRing: &r.plain, byAlternative: w.shortcuts}
-	if t := w.packedTrials[len(v)]; t != nil && t.over {
-		return r.startPacked(ctx, routes[t.algorithm], v, width)
+	if t := w.packedTrials[o.len()]; t != nil && t.over {
+		return r.startPacked(ctx, routes[t.algorithm], o)
 	}
 	if err := r.finishPacked(ctx); err != nil {
 		return err
 	}
-	return choose(ctx, r, w.packedTrials, len(v), func(algorithm int) error {
-		if err := r.startPacked(ctx, routes[algorithm], v, width); err != nil {
+	return choose(ctx, r, w.packedTrials, o.len(), func(algorithm int) error {
+		if err := r.startPacked(ctx, routes[algorithm], o); err != nil {
 			return err
 		}
 		return r.finishPacked(ctx)
@@ -142,7 +142,11 @@ func (t *trial) decide(ctx context.Context, r *Ring, n int) error {
 	for i, d := range t.best {
 		times[i] = int32(min(d.Microseconds(), int64(math.MaxInt32/r.size)))
 	}
-	err := sum(ctx, r, times, Int32)
+	short, algorithm := &r.selector.short, byAlternative
+	if short.sum == nil {
+		algorithm = byRing
+	}
+	err := short.by(ctx, r, times, algorithm)
 	t.over, t.algorithm = true, byRing
 	if times[byAlternative] < times[byRing]-times[byRing]/20 || n <= maxDoublingLen && times[byAlternative]/2 < times[byRing] {
 		t.algorithm = byAlternative

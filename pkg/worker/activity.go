@@ -92,10 +92,10 @@ func (r awaitedRing) SumFloat32(ctx context.Context, v []float32) error {
 	return r.ring.SumFloat32(ctx, v)
 }
 
-func (r awaitedRing) SumPacked(ctx context.Context, v []int32, width int) error {
+func (r awaitedRing) SumPackedWith(ctx context.Context, v []int32, width int, exact []int32) error {
 	r.activity.pause()
 	defer r.activity.resume()
-	return r.ring.SumPacked(ctx, v, width)
+	return r.ring.SumPackedWith(ctx, v, width, exact)
 }
 
 func (r awaitedRing) StartPacked(ctx context.Context, v []int32, width int) error {

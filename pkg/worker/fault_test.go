@@ -19,7 +19,7 @@ func (silentRing) SumFloat32(context.Context, []float32) error { return nil }
 
 func (silentRing) Gather(context.Context, [][]int32) error { return nil }
 
-func (silentRing) SumPacked(context.Context, []int32, int) error { return nil }
+func (silentRing) SumPackedWith(context.Context, []int32, int, []int32) error { return nil }
 
 func (silentRing) StartPacked(context.Context, []int32, int) error { return nil }
 

@@ -149,7 +149,12 @@ func (s *simSeat) SumInt32(ctx context.Context, v []int32) error {
 	return s.worker.point("after sum")
 }
 
-func (s *simSeat) SumPacked(ctx context.Context, v []int32, _ int) error { return s.SumInt32(ctx, v) }
+func (s *simSeat) SumPackedWith(ctx context.Context, v []int32, _ int, exact []int32) error {
+	both := slices.Concat(v, exact)
+	err := s.SumInt32(ctx, both)
+	copy(exact, both[copy(v, both):])
+	return err
+}
 
 func (s *simSeat) StartPacked(ctx context.Context, v []int32, _ int) error { return s.SumInt32(ctx, v) }
 

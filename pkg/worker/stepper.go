@@ -54,6 +54,9 @@ func (g *generation) newStepper(ctx context.Context) (*stepper, error) {
 	})
 	if tapped := g.verifier.tap.around(s.loop.Learner); len(g.members) > 1 {
 		s.pipeline = overlap.New(ctx, tappedRing{g.ring, tapped}, checkedLearner{tapped, s}, g.times, func(err error) error { return broken(g.members, err) })
+		if s.rounds {
+			s.pipeline.SumAtOnce()
+		}
 	}
 	return s, nil
 }

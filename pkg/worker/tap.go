@@ -35,8 +35,8 @@ type tappedRing struct {
 	tap *tap
 }
 
-func (r tappedRing) SumPacked(ctx context.Context, v []int32, width int) error {
-	return r.ring.SumPacked(ctx, v, r.width(width))
+func (r tappedRing) SumPackedWith(ctx context.Context, v []int32, width int, exact []int32) error {
+	return r.ring.SumPackedWith(ctx, v, r.width(width), exact)
 }
 
 func (r tappedRing) StartPacked(ctx context.Context, v []int32, width int) error {

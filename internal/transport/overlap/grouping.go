@@ -15,7 +15,7 @@ const maxCopiedWords = 2 << 20
 //
 // Buckets of floats are never grouped, because their sums would then depend on the choice. Nor is a
 // sparse bucket, whose length changes. Packed buckets are rounded in blocks, so they form groups only with
-// their neighbours in memory.
+// their neighbours in memory. Parts that are not packed can follow them in a group.
 func Groupings(l Learner) []Grouping {
 	parts := partsOf(l)
 	all := []Grouping{slices.Repeat(Grouping{true}, len(parts))}
@@ -58,20 +58,35 @@ func groupsOf(size int, parts []part) Grouping {
 }
 
 // canGroup reports whether parts can be summed at once.
-func canGroup(parts []part) bool {
+func canGroup(group []part) bool {
+	packed, parts := splitPacked(group)
+	if _, ok := adjacent(packed); !ok || slices.ContainsFunc(group, func(p part) bool { return len(p.words) == 0 }) {
+		return false
+	}
 	words := 0
 	for _, p := range parts {
-		if len(p.words) == 0 || p.bits != parts[0].bits {
+		if words += len(p.words); p.bits != 0 {
 			return false
 		}
-		words += len(p.words)
 	}
 	_, ok := adjacent(parts)
-	return ok || words <= maxCopiedWords && parts[0].bits == 0
+	return ok || words <= maxCopiedWords
+}
+
+// splitPacked returns the first parts of a group as far as they are packed to the same width, and the rest.
+func splitPacked(group []part) (packed, rest []part) {
+	n := 0
+	for n < len(group) && group[n].bits != 0 && group[n].bits == group[0].bits {
+		n++
+	}
+	return group[:n], group[n:]
 }
 
 // adjacent returns the parts as one slice, if they follow each other in memory.
 func adjacent(parts []part) (all []int32, ok bool) {
+	if len(parts) == 0 {
+		return nil, true
+	}
 	all = parts[0].words
 	for _, p := range parts[1:] {
 		behind := all[len(all):cap(all)]

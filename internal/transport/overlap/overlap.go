@@ -38,8 +38,9 @@ import (
 type Ring interface {
 	SumInt32(ctx context.Context, v []int32) error
 	SumFloat32(ctx context.Context, v []float32) error
-	SumPacked(ctx context.Context, v []int32, width int) error
-	// StartPacked is SumPacked, but only the next sum of any kind completes it.
+	// SumPackedWith sums v, rounded to a width, and exact.
+	SumPackedWith(ctx context.Context, v []int32, width int, exact []int32) error
+	// StartPacked sums only v, and the next sum of any kind completes it.
 	StartPacked(ctx context.Context, v []int32, width int) error
 	// Gather fills in the parts of the other ranks.
 	Gather(ctx context.Context, parts [][]int32) error
@@ -161,6 +162,10 @@ func (p *Pipeline) Gradient(b *nn.Batch) error {
 	return nil
 }
 
+// SumAtOnce ends the trial before the first step, and chooses the largest groups. They suit a learner that computes
+// nothing between its buckets.
+func (p *Pipeline) SumAtOnce() { p.trial.current, p.trial.over = len(p.trial.groupings)-1, true }
+
 // Settled reports whether the ranks have chosen their grouping, and whether to divide updates. Steps before that may be slower.
 func (p *Pipeline) Settled() bool { return p.trial.over && (p.division.over || p.division.steps == 0) }
 
@@ -231,7 +236,7 @@ func (p *Pipeline) sum(ctx context.Context, i int) (err error) {
 	case i < len(p.buckets) && p.buckets[i].Int == nil:
 		err = p.ring.SumFloat32(ctx, p.buckets[i].Float)
 	case i < len(p.buckets) && p.buckets[i].Sparse:
-		err = p.sumInts(ctx, p.buckets[i].Int, p.buckets[i].Bits)
+		err = p.sumInts(ctx, p.buckets[i].Int, p.buckets[i].Bits, nil)
 	default:
 		err = p.sumGroup(ctx, p.parts[p.summedParts:i+1])
 	}
@@ -242,27 +247,35 @@ func (p *Pipeline) sum(ctx context.Context, i int) (err error) {
 	return nil
 }
 
-// sumInts sums a vector, which is packed unless bits is 0.
-func (p *Pipeline) sumInts(ctx context.Context, v []int32, bits int) error {
+// sumInts sums a vector, which is packed unless bits is 0. Only a packed one can have exact words with it.
+func (p *Pipeline) sumInts(ctx context.Context, v []int32, bits int, exact []int32) error {
 	switch {
 	case bits == 0:
 		return p.ring.SumInt32(ctx, v)
-	case p.interrupted:
-		return p.ring.SumPacked(ctx, v, bits)
+	case p.interrupted || len(exact) > 0:
+		return p.ring.SumPackedWith(ctx, v, bits, exact)
 	}
 	return p.ring.StartPacked(ctx, v, bits) // the stats complete the last one of a step
 }
 
 // sumGroup sums several parts in one operation of the ring.
-func (p *Pipeline) sumGroup(ctx context.Context, parts []part) error {
+func (p *Pipeline) sumGroup(ctx context.Context, group []part) error {
+	packed, parts := splitPacked(group)
+	sum := func(exact []int32) error {
+		if len(packed) == 0 {
+			return p.ring.SumInt32(ctx, exact)
+		}
+		v, _ := adjacent(packed)
+		return p.sumInts(ctx, v, packed[0].bits, exact)
+	}
 	if all, ok := adjacent(parts); ok {
-		return p.sumInts(ctx, all, parts[0].bits)
+		return sum(all)
 	}
 	p.copied = p.copied[:0]
 	for _, part := range parts {
 		p.copied = append(p.copied, part.words...)
 	}
-	if err := p.ring.SumInt32(ctx, p.copied); err != nil {
+	if err := sum(p.copied); err != nil {
 		return err
 	}
 	sums := p.copied

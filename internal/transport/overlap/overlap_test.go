@@ -41,7 +41,7 @@ func (r *ringLog) SumInt32(_ context.Context, v []int32) error { return r.sum("i
 
 func (r *ringLog) SumFloat32(_ context.Context, v []float32) error { return r.sum("float") }
 
-func (r *ringLog) SumPacked(_ context.Context, v []int32, width int) error { return r.sum("packed") }
+func (r *ringLog) SumPackedWith(context.Context, []int32, int, []int32) error { return r.sum("packed") }
 
 func (r *ringLog) StartPacked(context.Context, []int32, int) error { return r.sum("start") }
 
@@ -110,6 +110,20 @@ func TestPackedSumsInFlight(t *testing.T) {
 			}
 		})
 	}
+}
+
+// The parts of a round of local steps take one operation of the ring, from the first round on.
+func TestSumAtOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, l := &ringLog{}, &counter{buckets: append(flat(1, 70), flat(1, 5)...), stats: make([]int32, 1)}
+		l.buckets[0].Bits = 4
+		p := New(t.Context(), r, l, timeline.New(), nil)
+		defer p.Close()
+		p.SumAtOnce()
+		if err := p.Gradient(step); err != nil || !slices.Equal(r.sums, []string{"packed"}) || !p.Settled() {
+			t.Errorf("sums %v, want one packed sum: %v", r.sums, err)
+		}
+	})
 }
 
 // exchanger begins a step with an exchange, for which it has postponed some work.

@@ -30,11 +30,11 @@ func (t *timed) SumFloat32(ctx context.Context, v []float32) error {
 	return t.Ring.SumFloat32(ctx, v)
 }
 
-// SumPacked implements Ring.
-func (t *timed) SumPacked(ctx context.Context, v []int32, width int) error {
+// SumPackedWith implements Ring.
+func (t *timed) SumPackedWith(ctx context.Context, v []int32, width int, exact []int32) error {
 	began := t.times.Now()
 	defer t.summed(began, t.Sent())
-	return t.Ring.SumPacked(ctx, v, width)
+	return t.Ring.SumPackedWith(ctx, v, width, exact)
 }
 
 // StartPacked implements Ring. What the next sum completes counts for that sum.
