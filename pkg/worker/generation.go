@@ -69,8 +69,10 @@ type generation struct {
 // finishes the current step. When the job is done or results differ, run stays in the ring until softStop ends, so that
 // slower neighbours can finish.
 func (g *generation) run(hardStop, softStop context.Context) error {
+	stopReading := g.readAhead(softStop)
 	g.reporter.work.pause()
 	r, leave, err := g.connect(softStop, g.assignment, g.rank)
+	stopReading()
 	if g.reporter.work.resume(); err != nil {
 		return broken(g.members, err)
 	}
@@ -89,6 +91,19 @@ func (g *generation) run(hardStop, softStop context.Context) error {
 		return err
 	}
 	return cmp.Or(err, g.reporter.work.await(softStop))
+}
+
+// readAhead asks for the first shards of a new job, so that they arrive while the ranks connect and agree. The
+// transfers outlast stop.
+func (g *generation) readAhead(ctx context.Context) (stop func()) {
+	if g.task.begin == nil || g.assignment.Generation > 1 || g.assignment.Checkpoint != nil || len(g.members) == 1 {
+		return func() {}
+	}
+	first, err := g.task.train(ctx, g.lanes(), position{})
+	if err != nil {
+		return func() {} // training reports it
+	}
+	return first.Close
 }
 
 func (g *generation) work(hardStop, softStop context.Context) error {
