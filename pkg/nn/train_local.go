@@ -32,10 +32,11 @@ type Replicas struct {
 	steps          int // that the current lane has taken with records
 	idle           idleRows
 
-	velocity   []float32   // of the outer optimizer
-	lanes      []int       // that have trained in this round
-	moves      [][]float32 // for each of them, how far its parameters went from the start
-	outer      Bucket      // the sum of the moves
+	velocity   []float32     // of the outer optimizer
+	lanes      []int         // that have trained in this round
+	moves      [][]float32   // for each of them, how far its parameters went from the start
+	outer      Bucket        // the sum of the moves
+	outerSums  []tensor.Grad // its parts, by parameter
 	state      *meanState
 	streams    []philox.Stream // of the local lanes, for rounding
 	largest    []int32         // (V, params and parts of state): the range of every lane, as bits
@@ -57,11 +58,7 @@ func newReplicas(t *Trainer, mem *tensor.Arena) *Replicas {
 		ints:   [][]int32{t.opt.Updates, t.grad.Exponents},
 	}
 	r.start = r.current.allocate(mem)
-	if p.Spec.Exact {
-		r.outer = Bucket{Int: mem.Int32(p.Trained)[:p.Trained:p.Trained], Bits: p.Rounds().RoundBits()}
-	} else {
-		r.outer = Bucket{Float: mem.Float32(p.Trained)}
-	}
+	r.allocateOuter(mem)
 	for range t.grad.MaxLanes {
 		r.moves = append(r.moves, mem.Float32(p.Trained))
 	}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math"
 
+	"github.com/lockstep-ml/lockstep/internal/base/bitpack"
 	"github.com/lockstep-ml/lockstep/internal/base/philox"
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/graph"
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/layer"
@@ -72,12 +73,47 @@ func (r *Replicas) Buckets() []Bucket { return append([]Bucket{r.outer}, r.state
 // Stats returns the words of the round, as in a Trainer.
 func (r *Replicas) Stats() []int32 { return r.stats }
 
-// outerOf returns the place of a parameter in the outer gradient.
-func (r *Replicas) outerOf(prm *graph.Param) tensor.Grad {
-	if r.outer.Int != nil {
-		return tensor.Grad{Int: r.outer.Int[prm.Offset:][:prm.Size()]}
+// newSums returns a bucket with parts of some sizes. If its sums are rounded, each part begins with a new block.
+// Parts have units of their own, so the large integers of one would drown the others in a common block.
+func newSums(mem *tensor.Arena, sizes []int, bits int) (b Bucket, parts [][]int32) {
+	room := func(size int) int {
+		if bits == 0 || bits == 32 {
+			return size
+		}
+		return (size + bitpack.Block - 1) / bitpack.Block * bitpack.Block
 	}
-	return tensor.Grad{Float: r.outer.Float[prm.Offset:][:prm.Size()]}
+	total := 0
+	for _, size := range sizes {
+		total += room(size)
+	}
+	b = Bucket{Int: mem.Int32(total)[:total:total], Bits: bits}
+	rest := b.Int
+	for _, size := range sizes {
+		parts, rest = append(parts, rest[:size]), rest[room(size):]
+	}
+	return b, parts
+}
+
+// allocateOuter allocates the outer gradient.
+func (r *Replicas) allocateOuter(mem *tensor.Arena) {
+	p := r.t.plan.g
+	r.outerSums = make([]tensor.Grad, len(p.Params))
+	if !p.Spec.Exact {
+		r.outer = Bucket{Float: mem.Float32(p.Trained)}
+		for _, j := range p.Order {
+			r.outerSums[j].Float = r.outer.Float[p.Params[j].Offset:][:p.Params[j].Size()]
+		}
+		return
+	}
+	var sizes []int
+	for _, j := range p.Order {
+		sizes = append(sizes, p.Params[j].Size())
+	}
+	var parts [][]int32
+	r.outer, parts = newSums(mem, sizes, p.Rounds().RoundBits())
+	for i, j := range p.Order {
+		r.outerSums[j].Int = parts[i]
+	}
 }
 
 // Gradient computes the outer gradient from the round of the local lanes: the sum of their
@@ -113,7 +149,7 @@ func (r *Replicas) addMoves() error {
 		r.streams[i] = philox.New(p.Spec.Seed, philox.Round, 0, r.start.updates(), lane)
 	}
 	for _, j := range p.Order {
-		if err := r.add(r.outerOf(&p.Params[j]), j, p.Spec.SumBits(), r.moves, p.Params[j].Offset); err != nil {
+		if err := r.add(r.outerSums[j], j, p.Spec.SumBits(), r.moves, p.Params[j].Offset); err != nil {
 			return err
 		}
 	}
@@ -152,10 +188,10 @@ func (r *Replicas) update() error {
 	step := tensor.SGDStep{LR: float32(p.g.Local.LR), Momentum: float32(p.g.Local.Momentum), Nesterov: p.g.Local.Momentum > 0}
 	for _, j := range p.g.Order {
 		prm := &p.g.Params[j]
-		g, w := r.outerOf(prm).Float, t.params.Flat[prm.Offset:][:prm.Size()]
+		g, w := r.outerSums[j].Float, t.params.Flat[prm.Offset:][:prm.Size()]
 		if p.g.Spec.Exact {
 			g = r.moves[0][:prm.Size()] // no longer needed
-			if err := r.mean(g, r.outerOf(prm).Int, j, p.g.Spec.SumBits()); err != nil {
+			if err := r.mean(g, r.outerSums[j].Int, j, p.g.Spec.SumBits()); err != nil {
 				return err
 			}
 		} else {

@@ -33,12 +33,17 @@ func newMeanState(t *Trainer, mem *tensor.Arena) *meanState {
 	m, p, total := &meanState{t: t}, t.plan.g, 0
 	for _, second := range []bool{false, true} {
 		parts, size := p.Rounds().ExchangedParts(second)
-		b, width := Bucket{Int: mem.Int32(size)[:size:size], Bits: p.Rounds().RoundBits()}, p.Spec.SumBits()
+		bits, width := p.Rounds().RoundBits(), p.Spec.SumBits()
 		if second && p.Rounds().Factored() {
-			b.Bits, width = 0, 32
+			bits, width = 0, 32
 		}
+		var sizes []int
 		for _, part := range parts {
-			part.Sums, part.Width, part.At = b.Int[part.At:][:part.Factors.Size()], width, total+part.At
+			sizes = append(sizes, part.Factors.Size())
+		}
+		b, sums := newSums(mem, sizes, bits)
+		for i, part := range parts {
+			part.Sums, part.Width, part.At = sums[i], width, total+part.At
 			m.parts = append(m.parts, part)
 		}
 		if total += size; size > 0 {

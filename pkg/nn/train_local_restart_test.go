@@ -69,11 +69,15 @@ func TestTrafficOfRestartingRounds(t *testing.T) {
 	}); allocs > 0 || err != nil {
 		t.Fatalf("a round allocates %v times: %v", allocs, err)
 	}
-	if b := r.Buckets(); len(b) != 2 || len(b[0].Int) != tr.plan.g.Trained || b[0].Bits != 8 || len(b[1].Int) > tr.plan.g.Trained/50 {
+	blocks := 0 // each parameter has its own
+	for _, j := range tr.plan.g.Order {
+		blocks += (tr.plan.g.Params[j].Size() + 63) / 64
+	}
+	if b := r.Buckets(); len(b) != 2 || len(b[0].Int) != 64*blocks || b[0].Bits != 8 || len(b[1].Int) > tr.plan.g.Trained/50 {
 		t.Fatalf("%d buckets of %d and %d numbers, for %d parameters", len(b), len(b[0].Int), len(b[1].Int), tr.plan.g.Trained)
 	}
 	for column := range 2 {
-		sums := r.outerOf(&tr.plan.g.Params[column]).Int
+		sums := r.outerSums[column].Int
 		for row := range rows {
 			used := slices.ContainsFunc(steps, func(b *Batch) bool { return looksUp(b, column, row) })
 			if sent := slices.ContainsFunc(sums[row*columns:][:columns], func(q int32) bool { return q != 0 }); sent != used {

@@ -49,7 +49,8 @@ var factors = [...][]string{
 	length: {"4", "48"}, // of padded texts, which have 2 to 4 words
 	optimizer: {"sgd: {lr: 0.3", "sgd: {lr: 0.05, momentum: 0.9, weight_decay: 0.0001", "sgd: {lr: 0.05, momentum: 0.9, nesterov: true",
 		"adam: {lr: 0.02", "adam: {lr: 0.02, beta1: 0.8, beta2: 0.95, weight_decay: 0.0001", "adamw: {lr: 0.02", "lamb: {lr: 0.03", "lion: {lr: 0.006, weight_decay: 0.1",
-		"rmsprop: {lr: 0.01", "rmsprop: {lr: 0.01, centred: true", "rmsprop: {lr: 0.004, momentum: 0.7", "adagrad: {lr: 0.2, initial: 0.001, lr_decay: 0.001"},
+		"rmsprop: {lr: 0.01", "rmsprop: {lr: 0.01, centred: true", "rmsprop: {lr: 0.004, momentum: 0.7", "adagrad: {lr: 0.2, initial: 0.001, lr_decay: 0.001",
+		"muon: {lr: 0.04, adamw_lr_factor: 0.5"},
 	option:    {"", ", clip_norm: 1", ", clip_value: 0.2", ", l1: 0.00001", ", max_norm: 3"},
 	ema:       {"", ", ema: 0.99"},
 	lazy:      {"", ", lazy: true"},
@@ -204,20 +205,20 @@ func TestEveryPairOfFeaturesLearns(t *testing.T) {
 	}
 }
 
-// The jobs with adamw have every value of the other factors. Here muon takes its place.
-func TestEveryFeatureLearnsWithMuon(t *testing.T) {
+// Positions beyond the texts move only by their decay, so the unit of their table is tiny, and its integers are large.
+// Those must not coarsen the sums of the embedding before it.
+func TestRoundedSumsOfOneTensorSpareTheNext(t *testing.T) {
 	root := writeTasks(t)
-	jobs := slices.DeleteFunc(allPairs(rand.New(rand.NewPCG(*seed, 0))), func(c choice) bool {
-		return !strings.HasPrefix(c.value(optimizer), "adamw") || c.refusal() != ""
-	})
-	for i, c := range tier.Every(2, jobs) {
-		t.Run(fmt.Sprint(i, " ", c.value(model)), func(t *testing.T) {
-			text := strings.Replace(c.jobFile(), c.value(optimizer), "muon: {lr: 0.04, adamw_lr_factor: 0.5", 1)
-			t.Log(text)
-			job, err := prepareJob(t, root, text)
+	for width, rates := range map[string][]string{"int8": {"0.05", "0.057"}, "int4": {"0.051", "0.056"}} {
+		for _, rate := range rates {
+			c := choice{model: slices.Index(factors[model], "attention"), length: 1, optimizer: 1, option: 3, lazy: 1, localSteps: 1,
+				gradients: slices.Index(factors[gradients], width)}
+			job, err := prepareJob(t, root, strings.Replace(c.jobFile(), "lr: 0.05", "lr: "+rate, 1))
 			check(t, err)
-			c.check(t, train(t, job))
-		})
+			if r := train(t, job); r.largest > 3 {
+				t.Errorf("%s with a rate of %s: a weight reached %.3g; with int32 the largest is 2.3", width, rate, r.largest)
+			}
+		}
 	}
 }
 
