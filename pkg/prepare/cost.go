@@ -10,9 +10,10 @@ import (
 // Cost describes what the job costs, for estimates of its time and memory. It reads no data. The result is
 // for use within this module, and may change.
 func (j *Job) Cost() cost.Job {
-	net := j.Plan.Cost(meanLengths(j.Train.Manifest))
+	m := j.Train.Manifest
+	net := j.Plan.Cost(meanLengths(m))
 	steps, epochs := j.Length()
-	records := float64(j.Train.Manifest.Records) / float64(j.StepsPerEpoch()) // per step
+	records := float64(m.Records) / float64(j.StepsPerEpoch()) // per step
 	cached := float64(records * net.Cached * j.uncached(len(j.Spec.Augment) == 0 && j.Refit == nil, float64(steps)/float64(j.StepsPerEpoch())))
 	c := cost.Job{
 		Lanes: j.Spec.Lanes, Steps: steps + j.RefitSteps(steps), LocalSteps: min(j.Plan.LocalSteps(), j.StepsPerEpoch()),
@@ -20,7 +21,8 @@ func (j *Job) Cost() cost.Job {
 		Backward: float64(records*net.Backward) + float64(float64(j.Spec.Lanes)*net.PerLane),
 		Update:   net.Update, Kernels: net.Kernels, Bytes: net.Bytes, Packed: net.Packed, StateBytes: net.StateBytes,
 		Exchanges: net.Exchanges, ExchangeBytes: net.ExchangeBytes,
-		Divided: net.Divided, Indivisible: net.Indivisible, GatherBytes: net.GatherBytes,
+		FirstBytes: float64(min(m.Records, int64(j.Spec.Lanes)*m.Window) * m.RecordBytes()),
+		Divided:    net.Divided, Indivisible: net.Indivisible, GatherBytes: net.GatherBytes,
 		Memory: cost.NewMemory(j.Spec.Lanes, func(lanes int) float64 { return j.MinMemory(lanes) + j.ThreadMemory(1) }, j.ThreadMemory(2)-j.ThreadMemory(1)),
 	}
 	if all := net.Cached + net.Forward + net.Backward; all > 0 && c.Forward+c.Backward > 0 {
@@ -28,7 +30,7 @@ func (j *Job) Cost() cost.Job {
 		c.Int8, c.Mixed = net.Int8/all*work/(c.Forward+c.Backward), records*net.Mixed/(c.Forward+c.Backward)
 	}
 	if c.LocalSteps == 0 && c.Cached == 0 {
-		c.LongestLane = cost.LongestLane(longestOverMean(j.Train.Manifest), j.Train.Manifest.Records, c.Lanes, records/float64(c.Lanes))
+		c.LongestLane = cost.LongestLane(longestOverMean(m), m.Records, c.Lanes, records/float64(c.Lanes))
 	}
 	if s := j.Spec.Scale; s != nil {
 		c.Plan = cost.Plan{Machines: s.Planned, BitsPerSecond: float64(s.BitsPerSecond), Latency: s.Latency}

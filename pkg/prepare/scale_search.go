@@ -70,8 +70,12 @@ func (p *planner) open(setting string) bool { return slices.Contains(p.scale.Adj
 
 // seconds returns the time of a job on a number of the machines.
 func (p *planner) seconds(c cost.Job, machines int) float64 {
-	return c.Seconds(slices.Repeat([]cost.Worker{{Speed: coreSpeed, Threads: p.scale.Cores, MixedSpeedup: mixedSpeedup}}, machines),
-		cost.Link{BitsPerSecond: float64(p.scale.BitsPerSecond), Latency: p.scale.Latency})
+	link := cost.Link{BitsPerSecond: float64(p.scale.BitsPerSecond), Latency: p.scale.Latency}
+	seconds := c.Seconds(slices.Repeat([]cost.Worker{{Speed: coreSpeed, Threads: p.scale.Cores, MixedSpeedup: mixedSpeedup}}, machines), link)
+	if p.scale.Machines > 1 { // even one of them fetches the records
+		seconds += c.Start(machines, link)
+	}
+	return seconds
 }
 
 // search returns the best choice, and what the settings that the job names cost it.

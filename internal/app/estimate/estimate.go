@@ -148,5 +148,5 @@ func (m Machine) holds(c cost.Job, machines int) bool {
 
 func estimate(c cost.Job, machines int, workers []cost.Worker, link cost.Link) Estimate {
 	return Estimate{Machines: machines, LinkGbit: link.BitsPerSecond / 1e9, Workers: len(workers),
-		Seconds: c.Seconds(workers, link), StepSeconds: c.Step(workers, link).Seconds()}
+		Seconds: c.Seconds(workers, link) + c.Start(len(workers), link), StepSeconds: c.Step(workers, link).Seconds()}
 }

@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
 
@@ -150,5 +151,16 @@ func TestBucketSize(t *testing.T) {
 		if got := BucketSize(elements); got != want {
 			t.Errorf("%d elements: buckets of %d, want %d", elements, got, want)
 		}
+	}
+}
+
+func TestStart(t *testing.T) {
+	j := Job{FirstBytes: 95e6}
+	if got := j.Start(8, Link{}); got != 0 {
+		t.Errorf("%v s on one machine", got)
+	}
+	// The records take 8 s, and 212 messages 25 ms each.
+	if got := j.Start(8, Link{BitsPerSecond: 100e6, Latency: 25 * time.Millisecond}); math.Abs(got-13.3) > 1e-9 {
+		t.Errorf("%v s, want 13.3", got)
 	}
 }

@@ -70,10 +70,12 @@ type Job struct {
 	Bytes float64 `json:"bytes"`
 	// Packed is the number of elements in it that are packed, which takes CPU time.
 	Packed float64 `json:"packed,omitempty"`
-	// Exchanges is the number of short all-reduces that a step waits for besides, as for batch_norm.
+	// Exchanges is the number of short all-reduces that a step waits for besides, as for batch_norm; with local steps, a round.
 	Exchanges int `json:"exchanges,omitempty"`
 	// ExchangeBytes is the size of their vectors together.
 	ExchangeBytes float64 `json:"exchange_bytes,omitempty"`
+	// FirstBytes is the size of the records that the workers together fetch before the first step.
+	FirstBytes float64 `json:"first_bytes,omitempty"`
 	// StateBytes is the size of the trainable state: what a joining worker copies, and a checkpoint holds.
 	StateBytes float64 `json:"state_bytes"`
 

@@ -48,6 +48,9 @@ const (
 	messageSeconds = 30e-6
 	// hiddenWithExchanges is the fraction of the all-reduce that overlaps in a network with batch_norm: `hidden` of `lockstep bench scale --model resnet20 --workers 2 --rate 1Gbit --latency 1ms` on two cores of an AMD EPYC.
 	hiddenWithExchanges = 0.4
+	// A job waits for startMessages in a row outside its steady steps, and for startMessagesEach more with each further
+	// worker: compare the rows with slow links in bench/results/scaling.jsonl.
+	startMessages, startMessagesEach = 100, 16
 	// maxHalvingBytes is the size of the longest vector that is reduced by recursive halving.
 	maxHalvingBytes = 2 << 20
 )
@@ -99,6 +102,15 @@ func (j Job) Seconds(workers []Worker, link Link) float64 {
 	}
 	evaluation := j.Evaluation * workers[0].relativeTime(j.Int8, 0) / workers[0].relativeTime(j.Int8, j.Mixed) // it is never mixed
 	return float64(float64(j.Steps)*s.Seconds()) + evaluation*s.Compute/(j.Forward+j.Backward)
+}
+
+// Start returns the seconds that links add to a job on n workers, besides its steps and its weights: for the first
+// records, which come over the link of a coordinator, and for the messages that connect the ring, try its algorithms and end the job.
+func (j Job) Start(n int, link Link) float64 {
+	if link.BitsPerSecond == 0 {
+		return 0
+	}
+	return 8*j.FirstBytes/(goodput*link.BitsPerSecond) + float64(float64(startMessages+startMessagesEach*(n-1))*link.Latency.Seconds())
 }
 
 // relativeTime returns the time of work with these fractions of int8 and mixed products, over its time in float32.

@@ -168,7 +168,8 @@ func (p costModel) touched(j, steps int) float64 {
 func (p costModel) addRoundCost(c *cost.Network) {
 	moments, roots := p.Rounds().exchangedState()
 	sent, l := float64(p.Trained+moments), p.Local
-	c.PerLane, c.Exchanges = c.PerLane+c.Update, 2
+	c.PerLane += c.Update
+	c.Exchanges, c.ExchangeBytes = 1, float64(4*p.Spec.Lanes*2*len(p.Params)) // the ranges of each lane's moves and roots
 	if l.Restart {
 		sent, c.StateBytes = 0, float64(4*(2*p.Trained+p.BufferSize+roots)) // with the momentum of the outer optimizer
 		for _, j := range p.Order {
