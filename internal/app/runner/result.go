@@ -107,9 +107,21 @@ func Outcome(j *pb.Job) error {
 	case pb.JobState_JOB_STATE_SUCCEEDED:
 		return nil
 	case pb.JobState_JOB_STATE_FAILED:
-		return usererr.Hint(fmt.Errorf("job %s failed: %s", j.GetId(), j.GetError()), "`lockstep logs "+j.GetId()+"` shows more")
+		return fmt.Errorf("job %s failed: %s", j.GetId(), j.GetError())
 	}
-	return usererr.Hint(fmt.Errorf("job %s is %s: %s", j.GetId(), jobjson.State(j.GetState()), j.GetReason()), "`lockstep resume "+j.GetId()+"` continues it")
+	return fmt.Errorf("job %s is %s: %s", j.GetId(), jobjson.State(j.GetState()), j.GetReason())
+}
+
+// ClusterOutcome is Outcome with what to do next, for a job on a cluster that goes on running.
+func ClusterOutcome(j *pb.Job) error {
+	err := Outcome(j)
+	switch {
+	case err == nil:
+		return nil
+	case j.GetState() == pb.JobState_JOB_STATE_FAILED:
+		return usererr.Hint(err, "`lockstep logs "+j.GetId()+"` shows more")
+	}
+	return usererr.Hint(err, "`lockstep resume "+j.GetId()+"` continues it")
 }
 
 // FinishedSteps returns the number of steps before the job's cursor.

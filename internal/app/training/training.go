@@ -100,6 +100,8 @@ func (t *Training) Run(ctx context.Context, spec *job.Spec, request *pb.SubmitRe
 		return r, usererr.Interruption{Cause: errors.New(cmp.Or(advice, "no step is saved yet, so the same command starts from the beginning"))}
 	case err != nil:
 		r = nil
+	case t.On.Remote:
+		r.Baselines, err = baselines, runner.ClusterOutcome(j)
 	default:
 		r.Baselines, err = baselines, runner.Outcome(j)
 	}

@@ -31,7 +31,7 @@ func printDuration(out io.Writer, r *estimate.Report) error {
 		if e.Workers == 0 {
 			row[2], row[3] = "-", "too little memory"
 		}
-		if line := e.Limit + ": " + e.Advice; e.Limit != "" && !slices.Contains(advice, line) {
+		if line := e.Limit + ": " + e.Advice; e.Limit != "" && !slices.ContainsFunc(advice, func(s string) bool { return strings.HasSuffix(s, e.Advice) }) {
 			advice = append(advice, line)
 		}
 		rows = append(rows, row)

@@ -45,13 +45,13 @@ func WatchJSON(ctx context.Context, c *client.Client, id string, out io.Writer) 
 	if err != nil {
 		return err
 	}
-	return runner.Outcome(last)
+	return runner.ClusterOutcome(last)
 }
 
 // Conclude prints the validation and test results of a job's model, or returns an error if the job did not succeed.
 // learned is from the model file, or nil if that is not at hand.
 func Conclude(j *pb.Job, out io.Writer, learned *model.HeldOut, baselines ...*dataset.Baseline) error {
-	if err := runner.Outcome(j); err != nil {
+	if err := runner.ClusterOutcome(j); err != nil {
 		return err
 	}
 	var lines []string
