@@ -15,19 +15,25 @@ import (
 // prediction holds the estimates of the cost model, in seconds.
 type prediction struct{ step, total float64 }
 
-// predict estimates a job on some machines, whose cores do some operations per second.
-func predict(j *prepare.Job, workers, cores int, speed float64) prediction {
-	all, model := slices.Repeat([]cost.Worker{{Speed: speed, Threads: cores}}, workers), j.Cost()
+// readRate is the bytes of records per second that submitting a job reads. Estimates of lockstep leave that out.
+const readRate = 50e6
+
+// predict estimates a job on some machines, whose cores do some operations per second, and are throttled by a factor.
+func predict(j *prepare.Job, workers, cores int, speed, throttled float64) prediction {
+	all, model := slices.Repeat([]cost.Worker{{Speed: speed / throttled, Threads: cores}}, workers), j.Cost()
 	link := cost.Link{BitsPerSecond: float64(j.Spec.Scale.BitsPerSecond), Latency: j.Spec.Scale.Latency}
-	e := estimate.Estimate{Workers: workers, StepSeconds: model.Step(all, link).Seconds(), LinkGbit: link.BitsPerSecond / 1e9}
-	return prediction{e.StepSeconds, model.Seconds(all, link) + estimate.ExtraSeconds(j, model, e)}
+	e := estimate.Estimate{Workers: workers, LinkGbit: link.BitsPerSecond / 1e9}
+	files := estimate.ExtraSeconds(j, model, e)
+	e.StepSeconds = model.Step(all, link).Seconds()
+	reading := float64(j.Train.Manifest.Records*j.Train.Manifest.RecordBytes()) / readRate
+	return prediction{e.StepSeconds, reading + model.Start(workers, link) + model.Seconds(all, link) + estimate.ExtraSeconds(j, model, e) + (throttled-1)*files}
 }
 
 // speed returns the speed of a core with which the cost model gives the step of the one-machine job.
 func (s series) speed() float64 {
 	speed, one := cost.TypicalSpeed, s.rows[0]
 	for range 10 { // a part of a step does not depend on the speed
-		speed *= predict(one.job, 1, s.cores, speed).step / one.step(s.cores)
+		speed *= predict(one.job, 1, s.cores, speed, 1).step / one.step(s.cores)
 	}
 	return speed
 }
@@ -41,14 +47,14 @@ func addEstimates(all []series) {
 		}
 	}
 	for _, s := range all {
-		speed := s.speed() * bench.Median(slowdowns[1])
+		speed := s.speed()
 		for _, rows := range [][]row{s.rows, s.muon} {
 			for i, r := range rows {
-				slowdown := bench.Median(slowdowns[r.Workers])
-				if r.job.Plan.LocalSteps() > 0 { // it is not throttled
-					slowdown = bench.Median(slowdowns[1])
+				throttled := bench.Median(slowdowns[r.Workers]) / bench.Median(slowdowns[1])
+				if r.job.Plan.LocalSteps() > 0 {
+					throttled = 1
 				}
-				rows[i].estimated = predict(r.job, r.Workers, s.cores, speed/slowdown)
+				rows[i].estimated = predict(r.job, r.Workers, s.cores, speed, throttled)
 			}
 		}
 	}
@@ -78,7 +84,7 @@ func (o options) extrapolate(ctx context.Context, w io.Writer, p plans, speed fl
 			if err != nil {
 				return fmt.Errorf("%s on %d machines: %w", p.title, to.machines, err)
 			}
-			total := predict(j, j.Spec.Scale.Planned, p.cores, speed).total
+			total := predict(j, j.Spec.Scale.Planned, p.cores, speed, 1).total
 			if i == 0 {
 				one, line = total, line+fmt.Sprintf(" %.0f min |", total/60)
 			} else {

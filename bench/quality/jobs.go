@@ -40,6 +40,7 @@ func sizes() []size {
 	return []size{
 		{"small", 2, 0, time.Millisecond, []task{
 			{"encoder", "BERT-Tiny", "banking77", "examples/intents/job.yaml", "model=hf://google/bert_uncased_L-2_H-128_A-2 epochs=3", false},
+			{"tagging", "BERT-Tiny, F1 of entities", "wnut17", "examples/entities/job.yaml", "model=hf://google/bert_uncased_L-2_H-128_A-2", true},
 			{"resnet", "ResNet, 6 layers", "fashion-mnist", "bench/quality/small-resnet.yaml", "", false},
 			{"gpt", "GPT, 2 blocks", "tinyshakespeare", "bench/quality/small-gpt.yaml", tunedAdam, false},
 			{"lora", "SmolLM2-135M, LoRA, 16 tokens", "tinyshakespeare", "bench/quality/lora.yaml", "data.length=16 data.train.take=20000 data.test.fraction=0.2", false},
@@ -92,7 +93,7 @@ func (t task) plan(ctx context.Context, data string, s size, to target, set ...s
 	if err != nil {
 		return nil, err
 	}
-	return prepare.Resolve(ctx, spec, root)
+	return prepare.Outline(ctx, spec, root)
 }
 
 // settings describes how a job trains.

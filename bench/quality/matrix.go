@@ -78,7 +78,7 @@ func withLanes(ctx context.Context, j *prepare.Job, lanes int) (*prepare.Job, er
 	if err != nil {
 		return nil, err
 	}
-	return prepare.Resolve(ctx, spec, j.Root)
+	return prepare.Outline(ctx, spec, j.Root)
 }
 
 // matrix measures the cells of the benchmark.

@@ -92,7 +92,7 @@ func TestTablesAndPlot(t *testing.T) {
 	for _, want := range []string{
 		"| Q&A | 1 | plan | good | 1 | 2 | 1 | **100** | **1.00** | 90 | 0.90 |",
 		"|  | 8 | plan | good | 1 | 2 | 1 | **20** | **5.00** | 18 | 0.90 |",
-		"|  | 8 | 100 | 1.00 | 100 | 2560 | **6.40** | 0 % | 10 | 80 % | 110 | 1.10 |", // over the plan on one worker, which is faster
+		"|  | 8 | 100 | 1.00 | 100 | 2560 | **6.40** | 0 % | 10 | 80 % | 0 % | 110 | 1.10 |", // over the plan on one worker, which is faster
 		"| Q&A | 8 | 2560 | 1020 | fp16 | **2.50** |",
 	} {
 		if !strings.Contains(page.String(), want+"\n") {

@@ -71,7 +71,7 @@ func (r *results) quality(j, one *prepare.Job) (text string, seeds int) {
 	for seed := 1; seed <= maxSeeds; seed++ {
 		a, trained := r.find(j, seed)
 		if b, compared := r.find(one, seed); trained && compared {
-			got.Loss, got.Accuracy, want.Loss, want.Accuracy, seeds = got.Loss+a.Loss, got.Accuracy+a.Accuracy, want.Loss+b.Loss, want.Accuracy+b.Accuracy, seeds+1
+			got.Loss, got.Accuracy, want.Loss, want.Accuracy, seeds = got.Loss+a.Loss, got.Accuracy+a.score(), want.Loss+b.Loss, want.Accuracy+b.score(), seeds+1
 		}
 	}
 	n, reached := float64(seeds), false

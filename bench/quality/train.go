@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/json"
@@ -25,11 +26,15 @@ type result struct {
 	About    string  `json:"about"`
 	Loss     float64 `json:"loss"`
 	Accuracy float64 `json:"accuracy,omitempty"`
+	F1       float64 `json:"entity_f1,omitempty"`
 	SHA256   string  `json:"weights_sha256"`
 	// Seconds is the elapsed time of the training, which shows the size of the job; the machine may have been busy.
 	Seconds int    `json:"seconds,omitempty"`
 	Commit  string `json:"commit"`
 }
+
+// score returns the F1 of a tagger, the accuracy of a classifier, or 0.
+func (r result) score() float64 { return cmp.Or(r.F1, r.Accuracy) }
 
 // results are those in a file of JSON lines.
 type results struct {
@@ -92,7 +97,7 @@ func (r *results) train(ctx context.Context, program string, threads int, j *pre
 		"--set", "workers.verify=0", "--runs", "none", "--json", "--out", filepath.Join(dir, "model.safetensors")))
 	var trained struct {
 		result
-		Metrics struct{ Accuracy float64 }
+		Metrics result
 	}
 	if err == nil {
 		err = json.Unmarshal(out, &trained)
@@ -100,8 +105,8 @@ func (r *results) train(ctx context.Context, program string, threads int, j *pre
 	if err != nil {
 		return err
 	}
-	return r.add(result{Job: key, About: about, Loss: trained.Loss, Accuracy: trained.Metrics.Accuracy, SHA256: trained.SHA256,
-		Seconds: int(time.Since(start).Seconds()), Commit: table.Revision()})
+	return r.add(result{Job: key, About: about, Loss: trained.Loss, Accuracy: trained.Metrics.Accuracy, F1: trained.Metrics.F1,
+		SHA256: trained.SHA256, Seconds: int(time.Since(start).Seconds()), Commit: table.Revision()})
 }
 
 func (r *results) add(one result) error {
