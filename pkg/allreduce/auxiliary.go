@@ -8,17 +8,20 @@ import (
 	"time"
 )
 
-// auxiliaryTimeout bounds the wait for auxiliary rings: without them, sums only take longer.
-const auxiliaryTimeout = 3 * time.Second
+// auxiliaryTimeout bounds the wait for auxiliary rings: without them, sums only take longer. It
+// grows by auxiliaryTrips round trips, which take long on links that are full.
+const auxiliaryTimeout, auxiliaryTrips = 3 * time.Second, 8
 
 // joinAuxiliary joins further rings, while all other ranks of r do the same. These auxiliary rings break and
 // close with c. Either all ranks get them or none does: there are none if all ranks
 // share the memory of one machine, or if some cannot reach each other.
 func (c *Conn) joinAuxiliary(ctx context.Context, r *Ring, rings []Membership) ([]*Conn, error) {
+	began := time.Now()
 	if far, err := r.anyRank(ctx, !r.Near()); err != nil || !far {
 		return nil, err
 	}
-	conns, ok := c.joinAll(ctx, rings)
+	trip := time.Since(began) / time.Duration(r.size-1)
+	conns, ok := c.joinAll(ctx, rings, auxiliaryTimeout+auxiliaryTrips*trip)
 	if failed, err := r.anyRank(ctx, !ok); err != nil || failed {
 		return nil, errors.Join(err, closeAll(conns))
 	}
@@ -37,8 +40,8 @@ func (r *Ring) anyRank(ctx context.Context, yes bool) (bool, error) {
 
 // joinAll joins several rings at once. It returns the connections that were made, and reports
 // whether all were and c is still open.
-func (c *Conn) joinAll(ctx context.Context, rings []Membership) (conns []*Conn, ok bool) {
-	ctx, cancel := context.WithTimeout(ctx, auxiliaryTimeout)
+func (c *Conn) joinAll(ctx context.Context, rings []Membership, timeout time.Duration) (conns []*Conn, ok bool) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	conns = make([]*Conn, len(rings))
 	var work sync.WaitGroup

@@ -42,7 +42,7 @@
 //
 // Short vectors of integers can use recursive halving: in 2*log2(size) rounds, with as many
 // bytes, over further links between the ranks (shortcuts.go). The ranks measure whether that is
-// faster. Up to 8 KiB they use recursive doubling instead (doubling.go): whole vectors take the same links,
+// faster. Up to 8 KiB they always use recursive doubling instead (doubling.go): whole vectors take the same links,
 // in log2(size) rounds. Eight ranks then wait for 3 rounds instead of the ring's 14.
 //
 // Vectors of integers above 2 MiB can go in four stripes at once, each over connections of its

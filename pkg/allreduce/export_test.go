@@ -8,7 +8,7 @@ func (r *Ring) UseAlternative(n int) error {
 	if r.selector.alternativeFor(n).sum == nil {
 		return errors.New("the ring has no further connections")
 	}
-	r.selector.trials[max(n, maxDoublingLen)] = &trial{over: true, algorithm: byAlternative}
+	r.selector.trials[n] = &trial{over: true, algorithm: byAlternative}
 	return nil
 }
 

@@ -14,7 +14,7 @@ type selector struct {
 	conn                 *Conn // of the ring
 	short, long          alternative
 	shortcuts            *route         // nil unless all ranks are connected
-	trials, packedTrials map[int]*trial // by the length of the vector; all sums that could use doubling share one
+	trials, packedTrials map[int]*trial // by the length of the vector
 	gatherTrials         map[int]*trial
 }
 
@@ -60,7 +60,10 @@ func (w *selector) sum(ctx context.Context, r *Ring, v []int32) error {
 	if a.sum == nil {
 		return sum(ctx, r, v, Int32)
 	}
-	return choose(ctx, r, w.trials, max(len(v), maxDoublingLen), func(algorithm int) error { return a.by(ctx, r, v, algorithm) })
+	if len(v) <= maxDoublingLen { // a trial would mostly time the wait for the last rank
+		return a.by(ctx, r, v, byAlternative)
+	}
+	return choose(ctx, r, w.trials, len(v), func(algorithm int) error { return a.by(ctx, r, v, algorithm) })
 }
 
 // startPacked is Ring.StartPacked. Its alternative is halving, whatever the length. Sums that are timed travel alone.
@@ -142,11 +145,7 @@ func (t *trial) decide(ctx context.Context, r *Ring, n int) error {
 	for i, d := range t.best {
 		times[i] = int32(min(d.Microseconds(), int64(math.MaxInt32/r.size)))
 	}
-	short, algorithm := &r.selector.short, byAlternative
-	if short.sum == nil {
-		algorithm = byRing
-	}
-	err := short.by(ctx, r, times, algorithm)
+	err := r.selector.sum(ctx, r, times)
 	t.over, t.algorithm = true, byRing
 	if times[byAlternative] < times[byRing]-times[byRing]/20 || n <= maxDoublingLen && times[byAlternative]/2 < times[byRing] {
 		t.algorithm = byAlternative

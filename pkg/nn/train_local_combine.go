@@ -36,7 +36,7 @@ func (r *Replicas) unit(i, bits int) (float64, error) {
 	return quant.Unit(max(float64(top), math.Ldexp(1, training.LowestExponent)), bits, r.t.plan.g.Spec.Lanes), nil
 }
 
-// add sets `to` to the sum of the local lanes' vectors from element `from` on. i is the index of
+// add adds to `to` the local lanes' vectors from element `from` on. i is the index of
 // their range in largestOf.
 func (r *Replicas) add(to tensor.Grad, i, bits int, lanes [][]float32, from int) error {
 	unit, err := r.unit(i, bits)
@@ -50,8 +50,6 @@ func (r *Replicas) add(to tensor.Grad, i, bits int, lanes [][]float32, from int)
 		sum.Scale *= 1 << tensor.RoundingBits
 		sum.Round, r.rounding = &r.rounding, tensor.Rounding{Limit: quant.Limit, Streams: r.streams, Base: uint64(i) << 32}
 	}
-	r.t.grad.Eng.Fill(sum.Float, 0)
-	r.t.grad.Eng.ClearInt(sum.Int)
 	for lane := range r.lanes {
 		r.t.grad.Eng.AddLane(sum, lane, lanes[lane][from:][:len(sum.Float)+len(sum.Int)])
 	}
@@ -124,6 +122,11 @@ func (r *Replicas) Gradient(_ *Batch, ready func(bucket int)) error {
 		ready = func(int) {}
 	}
 	r.finish()
+	r.t.grad.Eng.Fill(r.outer.Float, 0)
+	r.t.grad.Eng.ClearInt(r.outer.Int) // also between the parts, where a faulty rank may have left something
+	for _, b := range r.state.buckets {
+		r.t.grad.Eng.ClearInt(b.Int)
+	}
 	if err := r.addMoves(); err != nil {
 		return err
 	}

@@ -76,6 +76,17 @@ func TestTrafficOfRestartingRounds(t *testing.T) {
 	if b := r.Buckets(); len(b) != 2 || len(b[0].Int) != 64*blocks || b[0].Bits != 8 || len(b[1].Int) > tr.plan.g.Trained/50 {
 		t.Fatalf("%d buckets of %d and %d numbers, for %d parameters", len(b), len(b[0].Int), len(b[1].Int), tr.plan.g.Trained)
 	}
+	outer := r.Buckets()[0].Int
+	if err := errors.Join(r.Step(steps[0]), r.Step(steps[1]), r.Step(steps[2]), r.Gradient(nil, nil)); err != nil {
+		t.Fatal(err)
+	}
+	clean := slices.Clone(outer)
+	for i := range outer {
+		outer[i] = 1 << 20
+	}
+	if err := r.Gradient(nil, nil); err != nil || !slices.Equal(outer, clean) {
+		t.Fatalf("a round depends on what the sums held before: %v", err)
+	}
 	for column := range 2 {
 		sums := r.outerSums[column].Int
 		for row := range rows {
