@@ -204,7 +204,8 @@ func (s *Stream) Put(b *nn.Batch, row int, r *Record) {
 // OpenRecords makes new records readable, to apply a model to them. Their file has the
 // format of spec, and they are encoded as the records that the input and the fit of fitted
 // describe. Targets need not be in the file and are not read. The path is relative to the
-// working directory. The Set must be closed.
+// working directory. A bad record is an error, but an empty row that cannot be encoded is left out
+// with a warning; StreamRecords keeps the place of both. The Set must be closed.
 func OpenRecords(ctx context.Context, spec Spec, file string, fitted *shard.Manifest) (*Set, error) {
 	return openNew(ctx, spec, unlabelled(spec, file), fitted)
 }

@@ -129,7 +129,7 @@ func (m *Model) answer(ctx context.Context, w *answers.Writer, records []dataset
 		return fmt.Errorf("%s: %w", m.Name(), err)
 	}
 	for _, r := range records {
-		p, bad := Prediction{Record: r.Number, Line: r.Line, Kept: r.Kept}, error(nil)
+		p, bad := Prediction{Record: r.Number, Line: r.Line, Kept: r.Kept, Warnings: r.Warnings}, error(nil)
 		if r.Err != nil {
 			bad = &RecordError{r.Err}
 		} else {

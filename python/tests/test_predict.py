@@ -1,6 +1,7 @@
 """Predictions for DataFrames."""
 
 import json
+import random
 from datetime import date, datetime, timedelta
 from pathlib import Path
 from zoneinfo import ZoneInfo
@@ -77,6 +78,28 @@ def test_a_bad_record_keeps_its_place(model: Path) -> None:
         got = lockstep.predict(model, records)
     assert list(got["error"].notna()) == [False, True, False]
     assert list(got["class"].dropna()) == ["007", "08"]
+
+
+@pytest.mark.filterwarnings("ignore::UserWarning")
+@pytest.mark.parametrize("columns", [["size"], ["note", "size"]])
+def test_every_row_is_answered_in_its_place(model: Path, columns: list[str]) -> None:
+    """Among the rows are those that a file would lose: empty ones, its header, and a total."""
+    cells = [("c", "1"), ("two\nlines", "8"), ('"c', "5"), ("c\rc", "2"), (None, None), (None, None), ("-", "-"), ("note", "size"), ("Total", None)]
+    if len(columns) == 1:
+        run("train", model.with_name("parts.csv"), "--target=code", "--set=data.columns.note=ignore", "--workers=1", "--out=size.safetensors")
+        model = Path("size.safetensors")
+    with lockstep.Model(model) as loaded:
+
+        def answers(rows: list[int], library: type) -> list[str]:
+            table = {name: [cells[row][name == "size"] for row in [0, 1, *rows]] for name in columns}
+            got = loaded.predict(library(table))
+            assert list(got.index if library is pd.DataFrame else got["row"]) == list(range(2 + len(rows)))
+            return [f"{p:.4f}" if p is not None and p > 0 else "error" for p in list(got["probability"])[2:]]
+
+        alone = [answers([row, 0], pd.DataFrame)[0] for row in range(len(cells))]
+        for seed in range(40):
+            rows = random.Random(seed).choices(range(len(cells)), k=1 + seed % 7)
+            assert answers(rows, (pd.DataFrame, pl.DataFrame)[seed % 2]) == [alone[row] for row in rows], seed
 
 
 def test_mistakes_are_named(model: Path, monkeypatch: pytest.MonkeyPatch) -> None:

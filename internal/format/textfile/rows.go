@@ -44,15 +44,17 @@ type Format struct {
 	Quotes    bool // a field may be put in quotes; a quote inside is doubled
 }
 
-// Rows cuts text into the rows of a table. Lines end in LF, CR LF or, if the file has no
-// other, CR; empty lines are skipped. Space before and after quotes does not count. A
+// Rows cuts text into the rows of a table. Lines end in LF or CR LF, and in CR if
+// the first ones do. Empty lines are skipped. Space before and after quotes does not count. A
 // quote that neither opens nor closes a field is text, as in spreadsheets. Where \" has to
-// mean a quote inside quotes, it does so from there on.
+// mean a quote inside quotes, it does so from there on. A quote that is not closed spoils only its own line.
 type Rows struct {
+	// EmptyLines makes each empty line a row without fields.
+	EmptyLines bool
+
 	r       *bufio.Reader
 	format  Format
 	escapes bool // a quote inside quotes has a backslash before it
-	end     byte // of a line
 	lines   int  // read so far
 	size    int  // bytes of the row
 	long    []byte
@@ -60,17 +62,16 @@ type Rows struct {
 
 	fields []string
 	line   int
+	joined []string // the lines of a row that has quotes
+	stray  strayQuotes
 }
 
 // NewRows returns the rows of a text.
 func NewRows(r *bufio.Reader, f Format) *Rows {
-	s := &Rows{r: r, format: f, end: '\n'}
-	head, _ := r.Peek(r.Size()) // a shorter text is not an error
-	first := bytes.IndexByte(head, '\r')
-	if bytes.IndexByte(head, '\n') < 0 && 0 <= first && first < len(head)-1 {
-		s.end = '\r'
+	if head, _ := r.Peek(r.Size()); endsInCR(head) { // a shorter text is not an error
+		r = bufio.NewReaderSize(Lines(r), r.Size())
 	}
-	return s
+	return &Rows{r: r, format: f}
 }
 
 // Line returns the line where the last row begins, counted from 1.
@@ -88,16 +89,25 @@ func (s *Rows) Next() ([]string, error) {
 		if err != nil {
 			return nil, err
 		}
-		if text == "" {
+		if text == "" && !s.EmptyLines {
 			continue
 		}
 		s.line = s.lines
-		s.fields = s.fields[:0]
-		if !s.format.Quotes || strings.IndexByte(text, '"') < 0 {
-			s.fields = split(s.fields, text, s.format.Separator)
+		if s.fields = s.fields[:0]; text == "" {
 			return s.fields, nil
 		}
-		return s.fields, s.quoted(text)
+		if !s.format.Quotes || strings.IndexByte(text, '"') < 0 {
+			s.fields = split(s.fields, text, s.format.Separator)
+			s.stray.width = len(s.fields)
+			return s.fields, nil
+		}
+		s.joined = append(s.joined[:0], text)
+		if err = s.quoted(text); len(s.joined) > 1 {
+			s.stray.see(s.joined, s.line, s.format.Separator)
+		} else if err == nil {
+			s.stray.width = len(s.fields)
+		}
+		return s.fields, err
 	}
 }
 
@@ -105,10 +115,10 @@ func (s *Rows) Next() ([]string, error) {
 func (s *Rows) readLine() (string, error) {
 	if s.block == "" {
 		buffered, _ := s.r.Peek(min(s.r.Buffered(), blockSize)) // they are there
-		s.block = string(buffered[:bytes.LastIndexByte(buffered, s.end)+1])
+		s.block = string(buffered[:bytes.LastIndexByte(buffered, '\n')+1])
 		_, _ = s.r.Discard(len(s.block))
 	}
-	end := strings.IndexByte(s.block, s.end)
+	end := strings.IndexByte(s.block, '\n')
 	if end < 0 {
 		return s.readUnbuffered()
 	}
@@ -122,12 +132,12 @@ func (s *Rows) readLine() (string, error) {
 
 // readUnbuffered is readLine for a line that does not end within a block.
 func (s *Rows) readUnbuffered() (string, error) {
-	line, err := s.r.ReadSlice(s.end)
+	line, err := s.r.ReadSlice('\n')
 	if err == bufio.ErrBufferFull {
 		s.long = s.long[:0]
 		for err == bufio.ErrBufferFull && s.size+len(s.long) <= MaxRow {
 			s.long = append(s.long, line...)
-			line, err = s.r.ReadSlice(s.end)
+			line, err = s.r.ReadSlice('\n')
 		}
 		s.long = append(s.long, line...)
 		line = s.long
@@ -142,7 +152,7 @@ func (s *Rows) readUnbuffered() (string, error) {
 	case err != nil && err != io.EOF:
 		return "", err
 	}
-	line = bytes.TrimSuffix(line, []byte{s.end})
+	line = bytes.TrimSuffix(line, []byte{'\n'})
 	return string(bytes.TrimSuffix(line, []byte{'\r'})), nil
 }
 
@@ -245,11 +255,11 @@ func (s *Rows) inQuotes(text string) (field, rest string, ok bool, err error) {
 			b.WriteString(text)
 			b.WriteByte('\n')
 			if text, err = s.readLine(); err == io.EOF {
-				return "", "", false, &RowError{opened, ErrOpenQuote}
+				return "", "", false, s.notClosed(opened)
 			} else if err != nil {
 				return "", "", false, err
 			}
-			from = 0
+			from, s.joined = 0, append(s.joined, text)
 			continue
 		}
 		i += from
@@ -265,13 +275,23 @@ func (s *Rows) inQuotes(text string) (field, rest string, ok bool, err error) {
 		case escaped:
 			s.escapes, from = true, i+1
 		case opened != s.lines:
-			return "", "", false, &RowError{opened, ErrOpenQuote}
+			return "", "", false, s.notClosed(opened)
 		case !s.closedLater(next):
 			return "", "", false, nil
 		default: // a quote inside the field
 			from = i + 1
 		}
 	}
+}
+
+// notClosed returns the error of a quote in line opened, and gives the lines after that one back.
+func (s *Rows) notClosed(opened int) error {
+	own := opened - s.line + 1
+	if after := s.joined[own:]; len(after) > 0 {
+		s.block = strings.Join(after, "\n") + "\n" + s.block
+	}
+	s.joined, s.lines = s.joined[:own], opened
+	return &RowError{opened, ErrOpenQuote}
 }
 
 // isEscaped reports whether text ends in a backslash that is not itself escaped.

@@ -19,6 +19,8 @@
 //	category  anything else
 package profile
 
+import "github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
+
 // The types of columns, as data.columns of a job names them.
 const (
 	Number   = "number"
@@ -53,6 +55,8 @@ type Table struct {
 	// as nothing in the file tells, or "". A job must set them.
 	Decimal string `json:"decimal,omitempty"`
 	Dates   string `json:"dates,omitempty"`
+	// Skipped counts the lines that are not among Rows, as dataset.Skipped.
+	Skipped []core.Skipped `json:"skipped,omitempty"`
 	// Columns are in the order of the file.
 	Columns  []Column  `json:"columns"`
 	Warnings []Warning `json:"warnings"`

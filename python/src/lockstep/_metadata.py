@@ -43,6 +43,11 @@ def whole_sha256(metadata: Mapping[str, str]) -> str:
     return str(_decoded(metadata, "lockstep.base").get("model", {}).get("sha256", ""))
 
 
+def forecasts(metadata: Mapping[str, str]) -> bool:
+    """Report whether a model reads the rows of a table as the history of series."""
+    return bool(re.search(r"^data: \{format: series\b", metadata.get("lockstep.job", ""), re.MULTILINE))
+
+
 def column_types(metadata: Mapping[str, str]) -> dict[str, str]:
     """Return the type of each column that a model reads or predicts."""
     fit = _decoded(metadata, "lockstep.fit")

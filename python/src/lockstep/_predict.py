@@ -11,7 +11,7 @@ from lockstep._connection import StrPath
 from lockstep._durations import stored_durations
 from lockstep._frames import DataFrame, collected, is_frame, write_csv
 from lockstep._images import image_names, with_absolute_paths
-from lockstep._metadata import classes_of, column_types, read_metadata
+from lockstep._metadata import classes_of, column_types, forecasts, read_metadata
 from lockstep._predictions import frame_of
 from lockstep._program import as_flags, failure, find_program, warnings_in
 from lockstep._spec import Encoder
@@ -61,23 +61,30 @@ def apply(run: Run, metadata: Mapping[str, str], records: F, overrides: Mapping[
     images = [name for name in image_names(given) if column_types(metadata).get(name) == "image"]
     with tempfile.TemporaryDirectory(prefix="lockstep-") as scratch:
         file = Path(scratch, "records.csv")
-        write_csv(stored_durations(with_absolute_paths(given, images), metadata, overrides or {}), file)
+        write_csv(stored_durations(with_absolute_paths(given, images), metadata, overrides or {}), plain := Path(scratch, "frame.csv"))
+        rows = _copy_rows(plain, file, numbered=not forecasts(metadata))
         code, output, said = run(file)
         said = said.replace(scratch + os.sep, "")
         if code != 0:
             raise failure(code, said)
-        rows = _rows_by_line(file)
     for message in warnings_in(said):
         warn(message)
     return frame_of(output, given, rows, keep, classes_of(metadata))  # type: ignore[no-any-return]
 
 
-def _rows_by_line(file: Path) -> dict[int, int]:
-    """Return the number of the row that begins in each line; a quoted cell may have several lines."""
-    starts, quoted = [], False
-    with file.open("rb") as lines:
+def _copy_rows(source: Path, file: Path, *, numbered: bool) -> dict[int, int]:
+    """Copy a CSV file, and return the number of the row that begins in each line; a quoted cell may have several lines.
+
+    If numbered, the copy has these numbers in a first column without a name. No row then passes for an empty one, a header or a total.
+    """
+    starts: list[int] = []
+    quoted = False
+    with source.open("rb") as lines, file.open("wb") as copy:
         for number, line in enumerate(lines, 1):
             if not quoted:
+                if numbered:
+                    copy.write(b"%d," % (len(starts) - 1) if starts else b",")
                 starts.append(number)
+            copy.write(line)
             quoted ^= line.count(b'"') % 2 == 1
     return {line: row for row, line in enumerate(starts[1:])}

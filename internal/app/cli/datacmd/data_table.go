@@ -108,6 +108,9 @@ func printProfile(out io.Writer, t *profile.Table) error {
 	if !t.Header {
 		head += ", no header"
 	}
+	for _, s := range t.Skipped {
+		head += fmt.Sprint("\nleft out: ", s)
+	}
 	lines := slices.Concat([]string{t.File, head, ""}, columnLines(t.Columns))
 	var notes []string
 	for _, c := range t.Columns {

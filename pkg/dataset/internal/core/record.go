@@ -37,6 +37,7 @@ type Record struct {
 type recordData struct {
 	Planes [][]byte   // encoded, in the order of the manifest
 	Window [][]string // Kept of each row of a window; nil for a gap
+	Blank  bool       // it is a row of a table without any value
 }
 
 // DataOf returns the data of a record. A method would show in the released API.

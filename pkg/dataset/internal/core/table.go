@@ -35,6 +35,9 @@ func TableOf(ctx context.Context, o Options, e *Env, s Split, m *shard.Manifest,
 			switch {
 			case r.Err != nil && bad != nil:
 				return bad(r)
+			case r.Err != nil && s.Unlabelled && DataOf(r).Blank: // a table has no place for an error
+				log.Add(append(r.Warnings, Warning{Field: s.Path, File: r.Err.File, Line: r.Line, Message: "the row is empty, and is left out"})...)
+				return nil
 			case r.Err != nil:
 				return r.Err
 			}

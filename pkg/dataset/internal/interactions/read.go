@@ -219,7 +219,7 @@ func (l *log) reportRepeats(p *core.Part) {
 // describe says what was read.
 func (r *reader) describe(l *log, split core.Split) core.Part {
 	file := split.Files.Path
-	p := core.Part{File: file, Encoding: r.Encoding(), Separator: r.Separator(), Columns: []core.PartColumn{
+	p := core.Part{File: file, Encoding: r.Encoding(), Separator: r.Separator(), Skipped: core.SkippedRows(r.Rows), Columns: []core.PartColumn{
 		{Name: r.Names[r.at[userColumn]], Type: core.ColID, Different: len(l.users)},
 		{Name: r.Names[r.at[itemColumn]], Type: core.ColID, Different: len(l.items), Words: core.MostFrequent(l.items, l.likes)},
 	}}

@@ -63,7 +63,8 @@ func (o *Interactions) eachUser(ctx context.Context, e *core.Env, s core.Split, 
 	x := o.newExtender(m)
 	x.begin(rows, at)
 	emit := func(r core.Record) (err error) {
-		if r.Err == nil {
+		notes := r.Warnings
+		if r.Warnings = nil; r.Err == nil {
 			r, err = x.complete(r)
 		}
 		if row, other := core.OfRow(err); other != nil {
@@ -74,11 +75,12 @@ func (o *Interactions) eachUser(ctx context.Context, e *core.Env, s core.Split, 
 		for i := range r.Warnings {
 			r.Warnings[i].File, r.Warnings[i].Line = rows.Source.Name, r.Line
 		}
+		r.Warnings = append(notes, r.Warnings...)
 		return f(&r)
 	}
 	var waiting []core.Record
 	for err = rows.Next(); err != io.EOF; err = rows.Next() {
-		r := core.Record{Number: rows.Number, Line: rows.Line, File: rows.FileName()}
+		r := core.Record{Number: rows.Number, Line: rows.Line, File: rows.FileName(), Warnings: core.NewNotes(rows)}
 		if r.Err, err = core.OfRow(err); err != nil {
 			return err
 		}
@@ -91,6 +93,9 @@ func (o *Interactions) eachUser(ctx context.Context, e *core.Env, s core.Split, 
 			}
 		} else if r.Err != nil || x.add() {
 			waiting = append(waiting, r)
+		} else {
+			last := &waiting[len(waiting)-1]
+			last.Warnings = append(last.Warnings, r.Warnings...)
 		}
 	}
 	x.end()

@@ -40,7 +40,7 @@ func (o *Language) eachPrompt(ctx context.Context, e *core.Env, s core.Split, m 
 	n, keys := int64(-1), o.keys(s)
 	return records(ctx, e, s, func(src *datafile.File, record []byte, at place) error {
 		n++
-		r := core.Record{Number: n, Line: at.line, Kept: kept(record, s.Keep)}
+		r := core.Record{Number: n, Line: at.line, Kept: kept(record, s.Keep), Warnings: core.NewNotes(at.table)}
 		x, err := parse(src, keys, record, at)
 		if err == nil {
 			r.Prompt, err = p.example(x, &m.Fit)

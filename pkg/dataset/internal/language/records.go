@@ -45,7 +45,8 @@ type place struct {
 	line     int
 	record   int64
 	numbered bool
-	notes    *[]tablefile.Note // of the reader of a table, which may add more until it ends; or nil
+	table    *tablefile.Rows // that has the record, or nil
+	bad      error           // why its row cannot be read, or nil
 }
 
 func (p place) errorf(field, format string, args ...any) *core.Error {
@@ -105,6 +106,9 @@ func (o *Language) splitRecords(ctx context.Context, e *core.Env, s core.Split, 
 }
 
 func parse(src *datafile.File, keys corpus.Keys, record []byte, at place) (corpus.Example, error) {
+	if at.bad != nil {
+		return corpus.Example{}, at.bad
+	}
 	if !utf8.Valid(record) {
 		return corpus.Example{}, src.NotUTF8(at.line, "", string(record))
 	}

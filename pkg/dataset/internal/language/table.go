@@ -48,7 +48,8 @@ func (o *Language) plainWarnings(s core.Split) []core.Warning {
 
 // tableRecords calls f with the rows of CSV or Excel files, as JSON objects.
 func (o *Language) tableRecords(ctx context.Context, e *core.Env, s core.Split, f func(*datafile.File, []byte, place) error) error {
-	options := &tablefile.Options{Header: true, Quotes: true, Sniff: true, Separator: ',', Encoding: o.Encoding, MissingWords: []string{""}, Numeric: func(string) bool { return false }}
+	options := &tablefile.Options{Header: true, Quotes: true, Sniff: true, Separator: ',', Encoding: o.Encoding, Unlabeled: s.Unlabelled,
+		MissingWords: []string{""}, Numeric: func(string) bool { return false }}
 	wanted := []shard.Column{{Name: cmp.Or(o.Prompt, "prompt")}} // they help to find the header
 	if !s.Unlabelled {
 		wanted = append(wanted, shard.Column{Name: cmp.Or(o.Answer, "completion")})
@@ -59,16 +60,21 @@ func (o *Language) tableRecords(ctx context.Context, e *core.Env, s core.Split, 
 	}
 	defer rows.Close()
 	for {
-		if err := rows.Next(); err == io.EOF {
+		var record []byte
+		err := rows.Next()
+		if err == nil {
+			record, err = rowObject(&rows.Row)
+		}
+		at := place{file: rows.Source.Name, line: rows.Line, table: rows}
+		switch bad := tablefile.RowError(err); {
+		case err == io.EOF:
 			return nil
-		} else if err != nil {
+		case bad != nil && s.Unlabelled:
+			at.bad = (*core.Error)(bad)
+		case err != nil:
 			return err
 		}
-		record, err := rowObject(&rows.Row)
-		if err == nil {
-			err = f(rows.Source, record, place{file: rows.Source.Name, line: rows.Line, notes: &rows.Notes})
-		}
-		if err != nil {
+		if err := f(rows.Source, record, at); err != nil {
 			return err
 		}
 	}

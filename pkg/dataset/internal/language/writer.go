@@ -1,7 +1,6 @@
 package language
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -40,7 +39,7 @@ type sequenceWriter struct {
 	unreasoned                      occurrences // conversations whose reasoning is left out
 	unread                          occurrences // examples with keys that are not read
 	unreadKeys                      []string
-	notes                           *[]tablefile.Note // of a table, or nil
+	table                           *tablefile.Rows // that has the examples, or nil
 }
 
 // occurrences counts examples, and remembers where the first is.
@@ -76,7 +75,7 @@ func newSequenceWriter(ctx context.Context, c corpus.Encoder, s core.Split, m *s
 
 // example queues the records of an example.
 func (w *sequenceWriter) example(x corpus.Example, at place) error {
-	w.notes = at.notes
+	w.table = at.table
 	w.noteUnread(append(x.Unread, w.unusedKeys(x)...), at)
 	switch {
 	case x.Unanswered:
@@ -205,9 +204,7 @@ func (w *sequenceWriter) report(t *core.Table) error {
 	w.unanswered.warn(t, s.Path, conversations(w.unanswered)+" skipped: there is no answer to learn (this is the first); add one, or remove the conversation")
 	w.unreasoned.warn(t, "data.template_arguments", "the reasoning of "+conversations(w.unreasoned)+
 		" is not trained, because the prompt closes the thinking block (this is the first); to train it, set enable_thinking: true")
-	for _, n := range *cmp.Or(w.notes, new([]tablefile.Note)) {
-		t.Warnings = append(t.Warnings, core.Warning{Field: s.Path, File: n.File, Line: n.Line, Message: n.Message})
-	}
+	t.Warnings = append(t.Warnings, core.NewNotes(w.table)...)
 	unit := "line"
 	if w.unread.first.numbered {
 		unit = "record"
@@ -230,6 +227,6 @@ func (w *sequenceWriter) report(t *core.Table) error {
 	s.Seen.Text, core.NotesOf(s.Seen).Warnings = &w.text, t.Warnings
 	core.NotesOf(s.Seen).Sample = w.sample
 	skipped := []core.Skipped{w.tooLong.skipped("with an answer that does not fit data.length"), w.empty.skipped("with an empty text"), w.unanswered.skipped("without an answer")}
-	s.Seen.Skipped = slices.DeleteFunc(skipped, func(s core.Skipped) bool { return s.Count == 0 })
+	s.Seen.Skipped = slices.DeleteFunc(append(core.SkippedRows(w.table), skipped...), func(s core.Skipped) bool { return s.Count == 0 })
 	return nil
 }

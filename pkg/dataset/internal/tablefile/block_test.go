@@ -33,7 +33,7 @@ func transcript(ctx context.Context, dir string, header bool) string {
 			fmt.Fprintf(&out, "%q %v %v %v %v\n", rows.Field(at), ok, ok && plain == v, v, err)
 		}
 	}
-	return out.String() + fmt.Sprint(rows.Names, rows.Notes, rows.Headers, rows.Empties, rows.Encoding(), rows.Separator())
+	return out.String() + fmt.Sprint(rows.Names, rows.Notes, rows.Skipped(), rows.Encoding(), rows.Separator())
 }
 
 // compareWithBlocks reads a table straight from its file, then through new blocks, and then through cached ones.

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/base/progress"
+	"github.com/lockstep-ml/lockstep/internal/format/textfile"
 	"github.com/lockstep-ml/lockstep/internal/storage/parsecache"
 )
 
@@ -32,6 +33,8 @@ type cursor struct {
 type facts struct {
 	Rows     int64
 	Encoding string
+	// Of a text: a row that stray quotes may have made of several.
+	Swallowed textfile.Span
 	// Of JSON: the names of its objects, and whether they are lines.
 	Names []string
 	Lines bool
@@ -43,6 +46,15 @@ type facts struct {
 type knownEncoding string
 
 func (e knownEncoding) Encoding() string { return string(e) }
+
+// readFilled is read for a text, without its empty lines.
+func (c *cursor) readFilled() *readRow {
+	for {
+		if row := c.read(); row.err != nil || len(row.fields) > 0 {
+			return row
+		}
+	}
+}
 
 // read returns the next row. It is valid until the next call.
 func (c *cursor) read() *readRow {

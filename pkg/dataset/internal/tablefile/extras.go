@@ -154,11 +154,13 @@ func (f *file) isTotalRow(row *readRow) bool {
 	}
 	row.cells.unpack(row.fields)
 	row.fields, row.cells = slices.Clone(row.fields), cells{}
-	for {
-		next := f.readFile()
-		empty := next.err == nil && blank(next.fields)
-		if next.cells.unpack(next.fields); len(f.ahead) < parseAheadAfter || !empty {
-			f.ahead = append(f.ahead, readRow{fields: slices.Clone(next.fields), line: next.line, err: next.err})
+	for dropped := 0; ; {
+		next := f.readFile().clone()
+		isBlank := next.err == nil && blank(next.fields)
+		if next.emptyLines += dropped; len(f.ahead) < parseAheadAfter || !isBlank {
+			f.ahead = append(f.ahead, next)
+		} else {
+			dropped = next.emptyLines + 1
 		}
 		if next.err == io.EOF && !f.maySum(row, at) {
 			f.note("no total", row.line, "the last row begins with %q but is not the sum of the others, so it is a record; remove it if it is not", word)
@@ -167,7 +169,7 @@ func (f *file) isTotalRow(row *readRow) bool {
 		if next.err == io.EOF {
 			f.note("total", row.line, "the last row begins with %q, and is left out as the sum of the others", word)
 		}
-		if !empty {
+		if !isBlank {
 			return next.err == io.EOF
 		}
 	}

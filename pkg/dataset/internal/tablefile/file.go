@@ -15,7 +15,9 @@ type file struct {
 	skips   bool // the job skips its first rows, which may be how it passes over a header
 	notes   *[]Note
 
-	Above        int      // rows above the names of the columns
+	Above        int // rows above the names of the columns
+	leading      int // empty lines above them
+	firstLeading int
 	headerFields []string // as the file has them
 	headerWord   int      // one of them that is not a number
 	names        []string // of its own columns

@@ -137,6 +137,8 @@ func (r *Rows) openNext() error {
 	if err := f.openWithSums(&r.file, part, &r.Notes); err != nil {
 		return err
 	}
+	r.skip(aboveHeader, 1, r.Above)
+	r.skip(empty, r.firstLeading, r.leading)
 	if f.next++; r.json != nil && !r.json.Lines {
 		r.Source.Record = &r.Number
 	}

@@ -35,7 +35,7 @@ func (f *file) begin(wanted []shard.Column) error {
 	if textfile.IsJSON(head) || len(head) > 0 && namedJSON(f.Source.Name) { // if it is not valid, the error says why
 		return f.beginJSON(wanted)
 	}
-	if end := bytes.LastIndexByte(head, '\n'); end >= 0 && !f.whole {
+	if end := bytes.LastIndexAny(head, "\r\n"); end >= 0 && !f.whole {
 		head = head[:end+1]
 	}
 	format := textfile.Format{Separator: f.Options.Separator, Quotes: f.Options.Quotes}
@@ -45,14 +45,16 @@ func (f *file) begin(wanted []shard.Column) error {
 	}
 	head = bytes.Clone(head) // reading moves the buffer
 	early, again := headRows(head, format), headRows(head, format)
-	f.Reader = textfile.NewRows(f.text.Reader, format)
+	f.Reader = textRows(f.text, format)
 	f.useCache("text", f.encodingSettings(), format)
 	for range f.Above {
 		_, _ = early.Next() // as the next line
 		_, _ = again.Next()
-		if err := f.readFile().err; err != nil {
-			return f.Source.Unreadable(err)
+		row := f.readFile()
+		if row.err != nil {
+			return f.Source.Unreadable(row.err)
 		}
+		f.seeLeading(row)
 	}
 	if err := f.header(rowNames); err != nil {
 		return err
@@ -87,6 +89,21 @@ func (f *file) openText() (*textfile.Text, error) {
 	return f.Source.Text(f.ctx, f.Options.Encoding, f.fitted)
 }
 
+// textRows returns the rows of a whole text, with its empty lines.
+func textRows(text *textfile.Text, f textfile.Format) *textfile.Rows {
+	rows := textfile.NewRows(text.Reader, f)
+	rows.EmptyLines = true
+	return rows
+}
+
+// seeLeading counts the empty lines before a row that is read with the header.
+func (f *file) seeLeading(row *readRow) {
+	if f.leading == 0 {
+		f.firstLeading = row.line - row.emptyLines
+	}
+	f.leading += row.emptyLines
+}
+
 // headRows returns the rows of the beginning of a table.
 func headRows(head []byte, f textfile.Format) *textfile.Rows {
 	return textfile.NewRows(bufio.NewReaderSize(bytes.NewReader(head), len(head)+1), f)
@@ -110,6 +127,7 @@ func (f *file) header(rowNames bool) error {
 	} else if err != nil {
 		return err
 	}
+	f.seeLeading(&row)
 	if row.cells.unpack(row.fields); rowNames {
 		row.fields = append([]string{""}, row.fields...)
 	}

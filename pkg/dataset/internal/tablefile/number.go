@@ -183,16 +183,17 @@ func (r *Row) surveyAll() error {
 		if err != nil {
 			return err
 		}
-		rows = r.parse(textfile.NewRows(text.Reader, r.Reader.Format()), r.settings, func() facts { return facts{Encoding: text.Encoding()} })
+		reader := textRows(text, r.Reader.Format())
+		rows = r.parse(reader, r.settings, func() facts { return facts{Encoding: text.Encoding(), Swallowed: reader.Swallowed()} })
 	}
 	defer rows.close()
 	for range r.Above {
-		if err := rows.read().err; err != nil {
+		if err := rows.readFilled().err; err != nil {
 			return r.Source.Unreadable(err)
 		}
 	}
 	r.whole = true
-	return r.survey(rows.read, true)
+	return r.survey(rows.readFilled, true)
 }
 
 // Plain is the fast path of Missing and Parse: it returns field at of the row if that is a number as

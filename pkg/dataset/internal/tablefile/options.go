@@ -52,10 +52,13 @@ type Options struct {
 
 	Sniff        bool // the header and the separator are detected even if no wanted column is found
 	UsualMissing bool // numeric columns accept more markers than MissingWords
-	Unlabeled    bool // the targets need not be there
+	Unlabeled    bool // the rows are new records, whose targets need not be there
 	Series       bool // rows are the points of a time series
 	Timed        bool // they have times, so an empty row is not a gap
 }
+
+// answersRows reports whether each row is a new record that gets an answer.
+func (o *Options) answersRows() bool { return o.Unlabeled && !o.Series }
 
 func (o *Options) isTarget(name string) bool { return slices.Contains(o.Targets, name) }
 

@@ -1,11 +1,8 @@
 package tablefile
 
 import (
-	"errors"
 	"runtime"
 	"sync"
-
-	"github.com/lockstep-ml/lockstep/internal/format/textfile"
 )
 
 const (
@@ -63,7 +60,7 @@ func (b *batch) fill(reader rowReader) {
 	b.fields, b.rows = b.fields[:0], b.rows[:0]
 	for size := 0; len(b.fields)+len(b.rows) < blockFields && size < blockBytes; {
 		fields, err := reader.Next()
-		if err != nil && (!errors.As(err, new(*textfile.RowError)) || errors.Is(err, textfile.ErrLongRow)) {
+		if endsFile(err) {
 			b.final = err
 			return
 		}

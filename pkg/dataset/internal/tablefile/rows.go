@@ -3,7 +3,6 @@ package tablefile
 import (
 	"errors"
 	"io"
-	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/datafile"
@@ -13,20 +12,16 @@ import (
 
 // Rows reads the rows of a table that belong to a split.
 type Rows struct {
-	Row      // the current one
-	files    files
-	arranged []string // the buffer of the fields of Row
-	Part     partition.Part
-	groups   *groups // of the split, or nil if it is not split by a column
-	// Empties counts the empty rows, which are on these lines; 0 without any.
-	Empties               int64
-	FirstEmpty, lastEmpty int
-	// Headers counts the rows that repeat the header; the first is on line FirstHeader.
-	Headers     int64
-	FirstHeader int
-	// Sums counts the rows that are sums of others, with the remarks below the last; the first is on line FirstSum.
-	Sums           int64
-	FirstSum       int
+	Row            // the current one
+	files          files
+	arranged       []string // the buffer of the fields of Row
+	Part           partition.Part
+	groups         *groups // of the split, or nil if it is not split by a column
+	skipped        map[Reason]Skip
+	lastEmpty      int        // the line of the last empty row
+	blanks         []blankRow // of new records: the empty rows since the last record
+	queue          []readRow  // of new records: those that were read in advance
+	noted          int        // the notes that NewNotes has returned
 	Notes          []Note
 	markers        []cell.Decimal // those of them that could be packed
 	target         int            // the column of the target, or -1
@@ -39,23 +34,24 @@ type Rows struct {
 // nextRow is Next without repetitions.
 func (r *Rows) nextRow() error {
 	for {
-		r.skipOtherSplits()
-		if err := r.read(&r.readRow); err == io.EOF {
-			if err := r.endFile(); err != nil {
+		if r.Options.answersRows() {
+			r.nextNew()
+		} else {
+			r.findRecord()
+		}
+		if r.err == io.EOF {
+			if err := r.nextFile(); err != nil {
 				return err
 			}
 			continue
-		} else if err != nil {
+		} else if r.err != nil {
+			err := r.readError(r.err)
 			if row := RowError(err); row != nil {
 				r.Number, r.Line, r.fields, r.cells = r.Number+1, row.Line, nil, cells{}
 			}
 			return err
 		}
-		r.Line = r.line
-		if r.cells.unpackMarkers(r.fields, r.markers); r.passOver() {
-			continue
-		}
-		r.Number, r.records = r.Number+1, r.records+1
+		r.Number, r.Line = r.Number+1, r.line
 		if r.gap && r.Options.Series && !r.Options.Timed {
 			return r.Source.LineErrorf(r.lastEmpty, "is empty, but a series has a value in every row; fill it in, or remove it")
 		}
@@ -66,6 +62,24 @@ func (r *Rows) nextRow() error {
 		}
 		if r.Kept = r.inSplit(); r.Kept || r.IncludeHeldOut && r.Part.Has(r.Number) {
 			return nil
+		}
+	}
+}
+
+// findRecord reads on to the next row of the file that is a record or has an error, which may be io.EOF.
+func (r *Rows) findRecord() {
+	for {
+		r.skipOtherSplits()
+		r.take(&r.readRow)
+		if r.seeEmptyLines(); r.err == io.EOF {
+			r.noteFacts()
+		}
+		if r.err != nil {
+			return
+		}
+		if r.cells.unpackMarkers(r.fields, r.markers); !r.passOver() {
+			r.records++
+			return
 		}
 	}
 }
@@ -84,47 +98,24 @@ func (r *Rows) skipOtherSplits() {
 		if !ok {
 			return
 		}
+		if n := r.linesBefore(line); n > 0 {
+			r.skip(empty, line-n, n)
+		}
 		r.Number, r.reads, r.records, r.Line, c.done = r.Number+1, r.reads+1, r.records+1, line, c.done+1
 	}
 }
 
-func (r *Rows) endFile() error {
-	if n := r.facts().Uncalculated; n > 0 {
+// noteFacts notes what is known of a file only at its end.
+func (r *Rows) noteFacts() {
+	facts := r.facts()
+	if n := facts.Uncalculated; n > 0 {
 		r.note("formulas", 0, "%s may not have been calculated; open the workbook in a spreadsheet program and save it",
 			wording.Plural(n, "formula"))
 	}
-	return r.nextFile()
-}
-
-// passOver reports whether the row is not a record, and counts it.
-func (r *Rows) passOver() bool {
-	switch {
-	case len(r.names) > 1 && blank(r.fields): // an only column is missing instead
-		if r.lastEmpty, r.gap = r.Line, true; r.Empties == 0 {
-			r.FirstEmpty = r.Line
-		}
-		r.Empties++
-		if r.Options.Missing == "drop" {
-			r.Number++ // as every row that is dropped: a fraction goes by the number
-		}
-		return true
-	case r.isSum():
-		if r.Sums++; r.Sums == 1 {
-			r.FirstSum = r.Line
-		}
-		if !r.isOnlyTotal(&r.readRow) {
-			r.Number++ // as under rules that keep it, so that skip, take and a fraction select the same other rows
-		}
-		return true
-	case len(r.fields) == 1 && len(r.names) > 1 && queryFrame.MatchString(r.fields[0]):
-		return true
-	case r.repeatsHeader(&r.readRow):
-		if r.Headers++; r.Headers == 1 {
-			r.FirstHeader = r.Line
-		}
-		return true
+	if s := facts.Swallowed; s.First > 0 {
+		r.note("quote", s.First, "a quote makes one row of the %d lines up to line %d, although they look like records; remove it, or set quotes: false if quotes are text",
+			s.Last-s.First+1, s.Last)
 	}
-	return r.isTotalRow(&r.readRow)
 }
 
 // inSplit reports whether the row belongs to the split.
@@ -137,17 +128,6 @@ func (r *Rows) inSplit() bool {
 		class = r.Class()
 	}
 	return r.Part.KeepOf(r.Number, class)
-}
-
-// blank reports whether no field has a value: all are empty, or dashes, or the row ends a
-// table within a Markdown text.
-func blank(fields []string) bool {
-	for _, f := range fields {
-		if f != "" && ('0' <= f[0] && f[0] < '`' || 'a' <= f[0] && f[0] <= 'z' || strings.Trim(f, " \t\u00a0-–—`") != "") {
-			return false
-		}
-	}
-	return true
 }
 
 // RowError returns err if it concerns only one row, so that the next can be read; otherwise nil.

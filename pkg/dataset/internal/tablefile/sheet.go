@@ -149,6 +149,7 @@ func (f *file) beginWorkbook(data io.ReaderAt, size int64, wanted []shard.Column
 		}
 	}
 	s.skip(f.Above)
+	f.lastLine = f.Above // the other lines above the header are empty
 	early, texts := &replay{s.head}, s.texts
 	if err := f.header(false); err != nil {
 		return err

@@ -7,6 +7,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/internal/format/textfile"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
 )
 
 // sniffRows is the number of rows that tell the dialect of a table whose columns are unknown.
@@ -29,10 +30,30 @@ func (f *file) sniff(candidates []textfile.Format, head []byte) (best textfile.F
 	if above < 0 || above >= maxTitleRows {
 		above = 0
 	}
+	if above > 0 {
+		above = shorterHeader(table, above)
+	}
+	if above > 0 && (isRecord(table[above], table[above+1:]) || filled(table[above-1]) >= max(bestWidth-1, 2)) {
+		f.note("above", 0, "the row that begins with %q is read as the names of the columns, and %s above it left out; if that is wrong, give the table a header with a name for each field",
+			wording.Clip(table[above][0]), wording.Plural(above, "row"))
+	}
 	if above == 0 && len(table) > 1 && isRecord(table[0], table[1:]) {
 		f.setHeader(false)
 	}
 	return best, above
+}
+
+// shorterHeader returns the place of the header, given the first row of the usual width. If that is a record which
+// ends in separators or remarks, the header is shorter, and so are the records between them.
+func shorterHeader(table [][]string, full int) (at int) {
+	first, below := table[full], table[full+1:]
+	for at = full; at > 0 && !namesNumbers(table[at], below); at-- {
+		n := len(table[at-1])
+		if n < 2 || 2*n < len(first) || n >= len(first) || slices.ContainsFunc(first[n:], isNumber) || filled(first[n:]) > 0 && !isRecord(first[:n], below) {
+			break
+		}
+	}
+	return at
 }
 
 func firstRows(head []byte, f textfile.Format) (all [][]string) {
@@ -66,22 +87,31 @@ func usualWidth(rows [][]string) (width, count int) {
 func isRecord(first []string, below [][]string) bool {
 	alike := 0
 	for at, field := range first {
-		numbers, recurs := 0, false
+		recurs := field != "" && slices.ContainsFunc(below, func(row []string) bool { return at < len(row) && row[at] == field })
+		if year := len(field) == 4 && "1800" <= field && field <= "2200"; recurs || isNumber(field) && !year {
+			alike++
+		}
+	}
+	return alike > 0 && 2*alike >= len(first) && !namesNumbers(first, below)
+}
+
+// namesNumbers reports whether a row has a word above a column of numbers.
+func namesNumbers(first []string, below [][]string) bool {
+	for at, field := range first {
+		if isNumber(field) || cell.MissingNumber(field) {
+			continue
+		}
+		numbers := 0
 		for _, row := range below {
 			if at < len(row) && isNumber(row[at]) {
 				numbers++
 			}
-			recurs = recurs || at < len(row) && field != "" && row[at] == field
 		}
-		year := len(field) == 4 && "1800" <= field && field <= "2200"
-		switch number := isNumber(field); {
-		case !number && !cell.MissingNumber(field) && 2*numbers > len(below):
-			return false
-		case recurs || number && !year:
-			alike++
+		if 2*numbers > len(below) {
+			return true
 		}
 	}
-	return alike > 0 && 2*alike >= len(first)
+	return false
 }
 
 func isNumber(field string) bool {

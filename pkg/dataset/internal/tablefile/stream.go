@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/format/textfile"
 	"github.com/lockstep-ml/lockstep/internal/storage/parsecache"
@@ -29,19 +30,24 @@ type stream struct {
 	ahead    []readRow        // rows that were read in advance
 	reads    int64            // calls of read, which identify a row in every pass
 	records  int64
+	lastLine int // of the last row that came from a sheet or from JSON Lines
 }
 
 // read reads the next row.
 func (s *stream) read(row *readRow) error {
+	if s.take(row); row.err != nil {
+		return s.readError(row.err)
+	}
+	return nil
+}
+
+// take is read, but leaves an error in the row as its reader gave it.
+func (s *stream) take(row *readRow) {
 	if s.reads++; len(s.ahead) > 0 {
 		*row, s.ahead = s.ahead[0], s.ahead[1:]
 	} else {
 		*row = *s.readFile()
 	}
-	if row.err != nil {
-		return s.readError(row.err)
-	}
-	return nil
 }
 
 // readRow is a result of rowReader.
@@ -50,6 +56,20 @@ type readRow struct {
 	cells  cells // none if the fields are not parsed yet
 	line   int
 	err    error
+	// emptyLines counts the lines without a field before it.
+	emptyLines int
+}
+
+// clone returns a copy that stays valid while further rows are read.
+func (r *readRow) clone() readRow {
+	c := *r
+	c.fields, c.cells.data = slices.Clone(r.fields), slices.Clone(r.cells.data)
+	return c
+}
+
+// endsFile reports whether no row can be read after an error of a rowReader.
+func endsFile(err error) bool {
+	return err != nil && (!errors.As(err, new(*textfile.RowError)) || errors.Is(err, textfile.ErrLongRow))
 }
 
 // rowReader gives the rows of a table, whatever the file is.
@@ -82,7 +102,27 @@ func (s *stream) Separator() string {
 	return string(s.Reader.Format().Separator)
 }
 
+// readFile returns the next row of the file that is not an empty line. It is valid until the next call.
 func (s *stream) readFile() *readRow {
+	row, n := s.readLine(), 0
+	for ; row.err == nil && len(row.fields) == 0 && !s.typed && s.json == nil; n++ {
+		row = s.readLine()
+	}
+	if row.emptyLines = 0; row.err != io.EOF {
+		row.emptyLines = n + s.linesBefore(row.line)
+	}
+	return row
+}
+
+// linesBefore counts the empty lines that the reader of a sheet or of JSON Lines has passed on its way to a row.
+func (s *stream) linesBefore(line int) (n int) {
+	if (s.sheet != nil || s.json != nil) && line > s.lastLine {
+		n, s.lastLine = line-s.lastLine-1, line
+	}
+	return n
+}
+
+func (s *stream) readLine() *readRow {
 	if s.cursor == nil && s.records >= parseAheadAfter {
 		s.cursor = s.parse(s.Reader, nil, nil)
 		s.cursor.done = s.records
@@ -157,6 +197,9 @@ func (s *stream) facts() (f facts) {
 	}
 	if f.Encoding = s.Encoding(); s.json != nil {
 		f.Names, f.Lines = s.json.Names, s.json.Lines
+	}
+	if rows, ok := s.Reader.(*textfile.Rows); ok {
+		f.Swallowed = rows.Swallowed()
 	}
 	if s.sheet != nil {
 		f.Uncalculated, f.Durations = s.sheet.rows.Uncalculated, s.sheet.rows.Durations()

@@ -25,8 +25,8 @@ type repetitions struct {
 }
 
 // Next reads the next row of the split. It returns io.EOF after the last. Empty rows, as
-// spreadsheets leave them, are left out; in a series only those at the end of a file, as a gap
-// within it is one in time. The repetitions of a row have its Number, so a split keeps them together.
+// spreadsheets leave them, are left out; in a series and in new records only those at the end of a file, as
+// the others hold a place. The repetitions of a row have its Number, so a split keeps them together.
 func (r *Rows) Next() error {
 	p := &r.repetitions
 	for r.Repeated = len(p.texts) > 0; len(p.texts) == 0; {

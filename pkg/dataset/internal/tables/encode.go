@@ -37,7 +37,6 @@ type RowEncoder struct {
 	Planes      [][]byte       // of one record, encoded: inputs, targets, weight
 
 	training    bool           // the rows are those of the training set
-	noted       int            // the notes of rows that newNotes has returned
 	RowWarnings []core.Warning // of the current row
 	dateOrders  map[int]string // of the columns that have had an ambiguous date
 	records     iter.Seq[any]  // of a stream of values, or nil
@@ -75,8 +74,11 @@ func (c *RowEncoder) emitAll(kept []int) error {
 		}
 		empty = false
 		r.Number, r.File, r.Line, r.Kept = rows.Number, rows.FileName(), rows.Line, c.take(kept)
-		if r.Warnings = nil; r.Err == nil {
-			r.Warnings = append(c.newNotes(), c.RowWarnings...)
+		if r.Warnings = nil; c.Opts.unlabelled { // other records have a summary
+			r.Warnings = core.NewNotes(rows)
+		}
+		if core.DataOf(r).Blank = r.Err != nil && rows.IsBlank(); r.Err == nil {
+			r.Warnings = append(r.Warnings, c.RowWarnings...)
 		}
 		if err := c.queue.add(r); err != nil {
 			return err

@@ -56,6 +56,7 @@ func (s csvSource) profile(ctx context.Context, series bool) (_ *profile.Table, 
 		return nil, false, rows.Source.Errorf("has a header but no records")
 	}
 	t.File, t.Encoding, t.Separator, t.Header = s.Files.Path, rows.Encoding(), rows.Separator(), rows.Options.Header
+	t.Skipped = core.SkippedRows(rows)
 	for _, n := range rows.Notes {
 		t.Warnings = append(t.Warnings, profile.Warning{Message: (&core.Error{File: n.File, Line: n.Line, Msg: n.Message}).Error()})
 	}

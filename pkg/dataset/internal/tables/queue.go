@@ -78,9 +78,6 @@ func (q *rowQueue) complete(row *core.Record, puts []putResult, results []offloa
 			return err
 		}
 	}
-	if row.Err != nil {
-		row.Warnings = nil
-	}
 	q.emitted++
 	progress.Report(q.encoder.ctx, q.doing, q.emitted, 0)
 	return q.emit(row)

@@ -9,7 +9,6 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
-	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tablefile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/text"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
 )
@@ -39,7 +38,7 @@ func (c *RowEncoder) compare(t *csvColumn, class int32) {
 func (c *RowEncoder) Describe(p *core.Part) {
 	r := c.Rows
 	p.Encoding, p.Separator = r.Encoding(), r.Separator()
-	p.Skipped = skippedRows(r)
+	p.Skipped = core.SkippedRows(r)
 	if c.read.Texts > 0 {
 		c.read.Words = core.MostFrequent(c.vocabulary[min(text.FirstText, len(c.vocabulary)):], c.tokens[text.FirstText:])
 		p.Text = &c.read
@@ -118,24 +117,6 @@ func (c *RowEncoder) describeColumn(col *csvColumn) core.PartColumn {
 		d.Unit, d.Decimal = written.Unit, written.Decimal()
 	}
 	return d
-}
-
-// skippedRows lists the rows that are not records.
-func skippedRows(r *tablefile.Rows) []core.Skipped {
-	var out []core.Skipped
-	if r.Above > 0 {
-		out = append(out, core.Skipped{Reason: "above the names of the columns", Count: int64(r.Above), Line: 1})
-	}
-	if r.Headers > 0 {
-		out = append(out, core.Skipped{Reason: "repeating the header", Count: r.Headers, Line: r.FirstHeader})
-	}
-	if r.Sums > 0 {
-		out = append(out, core.Skipped{Reason: "summing up others", Count: r.Sums, Line: r.FirstSum})
-	}
-	if r.Empties > 0 {
-		out = append(out, core.Skipped{Reason: "empty", Count: r.Empties, Line: r.FirstEmpty})
-	}
-	return out
 }
 
 // dropClass counts the current row, which is dropped, for its class.

@@ -74,18 +74,6 @@ func (c *RowEncoder) warnings(p *core.Part, columns []csvColumn) []core.Warning 
 	return w.out
 }
 
-// newNotes takes what the reader has noted about new records so far. Other records have a summary for that.
-func (c *RowEncoder) newNotes() (notes []core.Warning) {
-	if !c.Opts.unlabelled {
-		return nil
-	}
-	for _, n := range c.Rows.Notes[c.noted:] {
-		notes = append(notes, core.Warning{Field: c.Rows.Source.Field, File: n.File, Line: n.Line, Message: n.Message})
-	}
-	c.noted = len(c.Rows.Notes)
-	return notes
-}
-
 // warnConstant warns of columns with one value, in one line if there are many, as in tables
 // of pixels.
 func (w *warner) warnConstant() {

@@ -16,6 +16,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/progress"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tablefile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/text"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
@@ -114,7 +115,9 @@ func (o *Tagged) each(ctx context.Context, e *core.Env, s core.Split, m *shard.M
 		if in.err == nil {
 			r, in.err = c.record(in.sentence)
 		}
-		r.Number, r.Line, r.Kept = in.number, in.line, in.kept
+		if r.Number, r.Line, r.Kept = in.number, in.line, in.kept; s.Unlabelled {
+			r.Warnings = append(core.NewNotes(in.table), r.Warnings...)
+		}
 		errors.As(in.failure(), &r.Err)
 		return f(&r)
 	})
@@ -157,9 +160,10 @@ func (o *Tagged) sentenceOf(value any) (s sentence, err error) {
 func (o *Tagged) load(ctx context.Context, e *core.Env, s core.Split, m *shard.Manifest) (*core.Table, error) {
 	c := newEncoder(m)
 	seen := tally{tags: make([]int64, len(c.names))}
+	var table *tablefile.Rows
 	stored, err := e.Fill(s.Files.Path, m, func(put func(planes ...[]byte) error) error {
 		return o.read(ctx, e, s, func(r *row) error {
-			if r.err != nil {
+			if table = r.table; r.err != nil {
 				return r.failure()
 			}
 			sentence, classes, err := c.encode(r.sentence)
@@ -179,12 +183,13 @@ func (o *Tagged) load(ctx context.Context, e *core.Env, s core.Split, m *shard.M
 	if err != nil {
 		return nil, err
 	}
-	t := &core.Table{Table: stored, Warnings: seen.warnings(s, c)}
+	t := &core.Table{Table: stored, Warnings: append(seen.warnings(s, c), core.NewNotes(table)...)}
 	if s.Seen != nil {
 		seen.text.Words = core.MostFrequent(c.names, seen.tags)
 		s.Seen.Text, core.NotesOf(s.Seen).Warnings = &seen.text, t.Warnings
+		s.Seen.Skipped = core.SkippedRows(table)
 		if seen.empty.Reason = "without words"; seen.empty.Count > 0 {
-			s.Seen.Skipped = []core.Skipped{seen.empty}
+			s.Seen.Skipped = append(s.Seen.Skipped, seen.empty)
 		}
 	}
 	return t, nil

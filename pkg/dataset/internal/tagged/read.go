@@ -17,6 +17,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/datafile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/partition"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tablefile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
 )
 
@@ -33,6 +34,7 @@ type sentence struct {
 type row struct {
 	sentence
 	src    *datafile.File
+	table  *tablefile.Rows // nil if the file is not a table
 	number int64
 	line   int
 	kept   []string

@@ -37,7 +37,8 @@ func (o *Tagged) wordColumns(orText bool) []string {
 
 // openTable opens all rows of a split's files.
 func (o *Tagged) openTable(ctx context.Context, e *core.Env, s core.Split) (*tablefile.Rows, error) {
-	options := &tablefile.Options{Header: true, Quotes: true, Sniff: true, Separator: ',', Encoding: o.Encoding, MissingWords: []string{""}, Numeric: func(string) bool { return false }}
+	options := &tablefile.Options{Header: true, Quotes: true, Sniff: true, Separator: ',', Encoding: o.Encoding, Unlabeled: s.Unlabelled,
+		MissingWords: []string{""}, Numeric: func(string) bool { return false }}
 	wanted := []shard.Column{{Name: o.wordColumns(false)[0]}} // it helps to find the header
 	return tablefile.Open(ctx, e.Dir, tablefile.File{Field: s.Path, Name: s.Files.Path, Training: s.Fitted}, options, wanted)
 }
@@ -82,7 +83,7 @@ func (o *Tagged) readTable(ctx context.Context, e *core.Env, s core.Split, f fun
 			r.sentence, r.err = taggedSentence(rows, words[0], tags)
 			r.names = rows.Columns[tags].Classes
 		}
-		r.src, r.line, r.kept = rows.Source, rows.Line, rows.Take(keep)
+		r.src, r.table, r.line, r.kept = rows.Source, rows, rows.Line, rows.Take(keep)
 		err = f(r)
 	}
 	return err

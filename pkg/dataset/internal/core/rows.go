@@ -1,0 +1,25 @@
+package core
+
+import "github.com/lockstep-ml/lockstep/pkg/dataset/internal/tablefile"
+
+// SkippedRows lists the lines of a table that are not records. rows may be nil.
+func SkippedRows(rows *tablefile.Rows) (all []Skipped) {
+	if rows == nil {
+		return nil
+	}
+	for _, s := range rows.Skipped() {
+		all = append(all, Skipped{Reason: string(s.Reason), Count: s.Count, Line: s.Line})
+	}
+	return all
+}
+
+// NewNotes returns what the reader has noted since the last call, as warnings for the current record. rows may be nil.
+func NewNotes(rows *tablefile.Rows) (all []Warning) {
+	if rows == nil {
+		return nil
+	}
+	for _, n := range rows.NewNotes() {
+		all = append(all, Warning{Field: rows.Source.Field, File: n.File, Line: n.Line, Message: n.Message})
+	}
+	return all
+}
