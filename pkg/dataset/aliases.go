@@ -550,6 +550,9 @@ type Prompter = language.Prompter
 //		// Dates is the order of day and month in dates that could have two meanings: "dmy" or
 //		// "mdy".
 //		Dates string
+//		// PerYear, unless it is 0, is the number of parts of a year that a column of Time counts beside that of the year.
+//		// 12 also says that a time such as 24-Jan is a month.
+//		PerYear int
 //		// Irregular takes rows as neighbours whatever the time between them.
 //		Irregular bool
 //		// By names the columns that tell the series of a file apart.
@@ -630,9 +633,9 @@ type SeriesTargets = series.SeriesTargets
 //		// Inputs names the inputs and their columns: one text, one image, ids, or the other types. Texts
 //		// are not padded, and columns that are not listed are ignored. Without it, all columns form one input.
 //		Inputs map[string][]string
-//		// Columns gives columns their type: number (the default), category, date, list, id, text, image
-//		// or ignore. Without Inputs they form one input: the features of numbers, categories, dates and
-//		// lists; or a token for each id; or Text.Length tokens for each text, and one for each other column.
+//		// Columns gives columns their type: number (the default), category, date, list, vector, id, text, image
+//		// or ignore. Without Inputs they form one input: the features of numbers, categories, dates, lists and
+//		// vectors; or a token for each id; or Text.Length tokens for each text, and one for each other column.
 //		Columns map[string]string
 //		// Header says that the first line names the columns. Names names them if not;
 //		// empty names are c1, c2, …

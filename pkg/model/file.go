@@ -7,6 +7,8 @@ import (
 	"io"
 	"slices"
 
+	"github.com/lockstep-ml/lockstep/internal/base/rules"
+	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/internal/startmodel"
 	"github.com/lockstep-ml/lockstep/internal/storage/hub"
 	"github.com/lockstep-ml/lockstep/pkg/checkpoint"
@@ -141,10 +143,16 @@ func Metadata(spec *job.Spec, data *shard.Manifest) (map[string]string, error) {
 
 // oldestReader returns the value of startmodel.MetaReader for a model, or "" if every release either reads it
 // correctly or refuses it.
-func oldestReader(fit *shard.Fit, learned *HeldOut) string {
+func oldestReader(spec *job.Spec, fit *shard.Fit, learned *HeldOut) string {
 	switch {
+	case slices.ContainsFunc(fit.Columns, func(c shard.Column) bool { return c.Type == "vector" }),
+		fit.Time != nil && cell.EqualParts(fit.Time.Part) > 0: // 0.5 takes them for weeks or months
+		return "0.6"
 	case learned != nil && learned.Anomalies != nil && learned.Anomalies.Sample != nil, // 0.4 scores without the sample
 		fit.Time != nil && fit.Time.Part != "": // 0.4 takes quarters and weeks for months
+		if rules.Version(spec.Data.Rules()).ChecksGuesses() { // the file states rules that 0.5 refuses
+			return "0.6"
+		}
 		return "0.5"
 	}
 	return ""
@@ -160,7 +168,7 @@ func metadataOf(spec *job.Spec, data *shard.Manifest, p *Provenance) (map[string
 	if err != nil {
 		return nil, fmt.Errorf("model metadata: %w", err)
 	}
-	reader, edition := oldestReader(&data.Fit, p.HeldOut), p.Edition
+	reader, edition := oldestReader(spec, &data.Fit, p.HeldOut), p.Edition
 	if reader != "" {
 		edition = 0 // the job then states data.rules, for which 0.4 refuses it; that release does not check the reader
 	}

@@ -240,3 +240,21 @@ func TestTargetOfOneOrBlank(t *testing.T) {
 		t.Errorf("classes %q, inputs %+v", fit.Classes, fit.Columns)
 	}
 }
+
+func TestVectorsAreAnInputOfTheirOwn(t *testing.T) {
+	table := ""
+	for i := range 50 {
+		table += fmt.Sprintf(`{"embedding": [%d.5, %d, 0.25], "age": %d, "churn": %d}`+"\n", i%7, i%3, 20+i*i%31, i%2)
+	}
+	root := t.TempDir()
+	if err := os.WriteFile(filepath.Join(root, "t.csv"), []byte(table), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	j, err := autoJob(t, root)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := j.Train.Manifest.Input.Features; len(got) != 2 || got[1].Name != "vectors" || !slices.Equal(got[1].Shape, []int{3}) {
+		t.Errorf("the inputs are %+v", got)
+	}
+}

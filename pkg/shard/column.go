@@ -1,12 +1,15 @@
 package shard
 
-import "slices"
+import (
+	"slices"
+	"strconv"
+)
 
 // Column describes how a column of a table, or a channel of an image, is encoded. A number v of the
 // file enters the network as (v - Shift) / Scale, unless Clip or Quantiles say otherwise.
 type Column struct {
 	Name  string  `json:"name"`
-	Type  string  `json:"type"` // "number", "category", "text", "id", "date", "list" or "image"
+	Type  string  `json:"type"` // "number", "category", "text", "id", "date", "list", "vector" or "image"
 	Shift float64 `json:"shift,omitempty"`
 	Scale float64 `json:"scale,omitempty"`
 	// Clip, unless it is 0, bounds a scaled number x smoothly: x / sqrt(1 + (x/Clip)²).
@@ -43,7 +46,7 @@ type Column struct {
 	// training file, "dmy" or "mdy", or "" if it does not matter.
 	Calendar []string `json:"calendar,omitempty"`
 	Order    string   `json:"order,omitempty"`
-	// Shape is (channels, height, width) of an image, and Channels scale its bytes.
+	// Shape is (channels, height, width) of an image, and Channels scale its bytes. A vector has one of them for each element.
 	Shape    []int    `json:"shape,omitempty"`
 	Channels []Column `json:"channels,omitempty"`
 }
@@ -61,7 +64,11 @@ func (c *Column) Width() int {
 
 // featureNames names the features of a column, or the tokens of an id.
 func (c *Column) featureNames() (names []string) {
-	if !slices.Contains([]string{"category", "id", "list", "date"}, c.Type) {
+	if c.Type == "vector" {
+		for i := range c.Channels {
+			names = append(names, c.Name+"\x00"+strconv.Itoa(i))
+		}
+	} else if !slices.Contains([]string{"category", "id", "list", "date"}, c.Type) {
 		names = append(names, c.Name)
 	}
 	for _, w := range slices.Concat(c.Categories, c.Calendar) {

@@ -99,6 +99,7 @@ type Time struct {
 	// not matter.
 	Order string `json:"order,omitempty"`
 	// Part is "quarter" or "week" if the time has two columns, the year and the number of such a part of it.
+	// For other equal parts than these and months it is their number, such as "13".
 	Part string `json:"part,omitempty"`
 	// Numbers means that the times are plain numbers, even if those of a later file could be serial dates or Unix times.
 	Numbers bool `json:"numbers,omitempty"`

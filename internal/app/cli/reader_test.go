@@ -46,24 +46,33 @@ func TestOnlyFilesThatAnOlderReleaseMisreadsNameTheirReader(t *testing.T) {
 	}
 }
 
-func TestASeriesOfQuartersNamesItsReader(t *testing.T) {
+func TestNewModelsNameTheirReader(t *testing.T) {
 	t.Chdir(t.TempDir())
-	rows := "year,quarter,y\n"
+	rows := "year,quarter,period,v,y\n"
 	for i := range 24 {
-		rows += fmt.Sprintln(fmt.Sprint(2020+i/4, ",", 1+i%4, ",", i%5))
+		rows += fmt.Sprintf("%d,%d,%d,\"[%d.5, 1]\",%d\n", 2020+i/4, 1+i%4, 1+i%4, i%3, i%5)
 	}
 	write(t, "t.csv", rows)
-	write(t, "job.yaml", "name: q\ndata: {format: series, train: t.csv, target: y, time: [year, quarter], window: 4}\n"+
-		"model: [flatten, dense]\nloss: mse\noptimizer: sgd\nepochs: 1\nglobal_batch: 4\nlanes: 1\n")
-	c, err := jobfile.Check(t.Context(), &jobfile.File{Path: "job.yaml"})
-	if err == nil {
-		err = outfile.Replace("q.safetensors", func(w io.Writer) error { return trained(t, c, 1).WriteSafetensors(w) })
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, metadata := loadModelFile(t, "q.safetensors"); metadata[startmodel.MetaReader] != "0.5" {
-		t.Errorf("the metadata are %v", metadata)
+	const series = "format: series, window: 4, columns: {v: ignore}, "
+	for data, reader := range map[string]string{
+		series + "time: [year, quarter], rules: 3":                            "0.5",
+		series + "time: [year, quarter]":                                      "0.6", // 0.5 refuses the rules that it states
+		series + "time: [year, period], per_year: 5, missing: last, rules: 3": "0.6",
+		"format: table, columns: {v: vector}":                                 "0.6",
+		"format: table, columns: {v: list}":                                   "",
+	} {
+		write(t, "job.yaml", "name: q\ndata: {train: t.csv, target: y, "+data+"}\n"+
+			"model: [flatten, dense]\nloss: mse\noptimizer: sgd\nepochs: 1\nglobal_batch: 4\nlanes: 1\n")
+		c, err := jobfile.Check(t.Context(), &jobfile.File{Path: "job.yaml"})
+		if err == nil {
+			err = outfile.Replace("q.safetensors", func(w io.Writer) error { return trained(t, c, 1).WriteSafetensors(w) })
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, metadata := loadModelFile(t, "q.safetensors"); metadata[startmodel.MetaReader] != reader {
+			t.Errorf("%s: the metadata are %v", data, metadata)
+		}
 	}
 }
 

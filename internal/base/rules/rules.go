@@ -4,7 +4,8 @@
 //	version  releases
 //	1        up to 0.3
 //	2        0.4
-//	3        from 0.5 on
+//	3        0.5
+//	4        from 0.6 on
 //
 // A job has the newest version unless data.rules names another. The job in a model file names its version,
 // unless the edition in its provenance implies it: all releases of an edition write the same file.
@@ -23,7 +24,7 @@ const (
 	// First is the oldest version.
 	First Version = 1
 	// Newest is the version of new jobs.
-	Newest Version = 3
+	Newest Version = 4
 	// Unstated is the version of a model file that names none, and has no edition.
 	Unstated Version = 2
 )
@@ -31,14 +32,16 @@ const (
 // Stored returns the version of a model file. stated is data.rules of its job, and edition that of its
 // provenance; each is 0 if the file lacks it.
 func Stored(stated Version, edition int) Version {
-	const lastOfFirst, lastOfSecond = 5, 6
+	const lastOfFirst, lastOfSecond, lastOfThird = 5, 6, 7
 	switch {
 	case stated != 0:
 		return stated
 	case 0 < edition && edition <= lastOfFirst:
 		return First
-	case edition > lastOfSecond:
+	case edition > lastOfThird:
 		return Newest
+	case edition > lastOfSecond:
+		return 3
 	}
 	return Unstated
 }
@@ -87,3 +90,7 @@ func (v Version) ChatsAsInTransformers() bool { return v.since(3) }
 
 // FunctionsAreTools reports whether the "functions" of a conversation are its tools. Otherwise they are not read.
 func (v Version) FunctionsAreTools() bool { return v.since(3) }
+
+// ChecksGuesses reports whether a guess must be plausible for its whole column. Otherwise Br01 is money, 24-Jan is in 2024, a name such as
+// date makes dates of any numbers in their range, and vectors are tags.
+func (v Version) ChecksGuesses() bool { return v.since(4) }

@@ -10,6 +10,8 @@ const (
 	// MayBeYearFirst is about dates.
 	MayBeYearFirst = "dates such as 23/01/31 are read with the year last, but these lie much closer together with the year first; " +
 		"if it is first, write them like 2023-01-31"
+	// MayBeDays is about dates that a job has declared.
+	MayBeDays = "in dates such as 24-Jan the number is read as the year, but these look like days that lack a year; if so, write them like 2025-01-24"
 	// MayBeMonths is about the times of a series.
 	MayBeMonths = "times such as 2015.01 are read as decimal numbers, so 2015.13 follows 2015.12; if they are months, write them like 2015-01"
 )
@@ -21,14 +23,19 @@ type Lookalike struct {
 	padded                bool     // some month has two digits
 	first, last           [2]int   // the ranges of these numbers of dates such as 23/01/31
 	days                  [2]int64 // their range with the year first
+	years                 shortYears
 }
 
 // See takes a field of the column that is not missing.
 func (l *Lookalike) See(field string) {
 	l.notDots = l.notDots || !l.seeMonth(field)
 	l.notYearFirst = l.notYearFirst || !l.seeDate(field)
+	l.years.see(field)
 	l.count++
 }
+
+// CheckYears tests the guess that the numbers of dates such as 24-Jan are years.
+func (l *Lookalike) CheckYears() Verdict { return l.years.check() }
 
 // seeMonth reports whether a field is like 2015.01, or 2015.1, which a spreadsheet makes of October.
 func (l *Lookalike) seeMonth(field string) bool {
@@ -62,13 +69,15 @@ func (l *Lookalike) seeDate(field string) bool {
 	return year >= 0 && int(at.Month()) == month && at.Day() == day
 }
 
-// Warning returns MayBeYearFirst, MayBeMonths or "".
+// Warning returns MayBeYearFirst, MayBeDays, MayBeMonths or "".
 func (l *Lookalike) Warning() string {
 	years := int64(l.last[1] - l.last[0])
 	monthly := l.first[1] <= 4 || l.first[0] >= 26 && l.first[1] >= 30 // the first or last working days of months
 	switch {
 	case !l.notDots && l.padded:
 		return MayBeMonths
+	case l.CheckYears().Rejected:
+		return MayBeDays
 	case !l.notYearFirst && l.count >= 10 && !monthly && years > 1 && 365*years >= 3*(l.days[1]-l.days[0]):
 		return MayBeYearFirst
 	}

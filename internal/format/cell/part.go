@@ -1,9 +1,11 @@
 package cell
 
 import (
+	"math"
 	"regexp"
 	"strconv"
 	"strings"
+	"time"
 )
 
 // What the number in a column beside that of the year may count, other than months.
@@ -11,6 +13,41 @@ const (
 	Quarter = "quarter"
 	Week    = "week"
 )
+
+// MaxParts is the largest number of parts of a year.
+const MaxParts = 53
+
+// PartOf returns the Times.Part of a year of n parts: "" for months, Quarter, Week, or else n as a text.
+func PartOf(n int) string {
+	switch n {
+	case 4:
+		return Quarter
+	case 12:
+		return ""
+	case 52, 53:
+		return Week
+	}
+	return strconv.Itoa(n)
+}
+
+// EqualParts returns the number of parts of a Times.Part that is not months, quarters or weeks; otherwise 0.
+func EqualParts(part string) int {
+	if part == "" || part[0] > '9' {
+		return 0
+	}
+	n, _ := strconv.Atoi(part) // 0 if it is damaged
+	return max(n, 0)
+}
+
+// PartStart returns the day on which a part of a year of n parts begins. Parts count from 0, and continue in
+// other years. They consist of months if they can.
+func PartStart(year, part, n int) time.Time {
+	years := int(math.Floor(float64(part) / float64(n)))
+	if year, part = year+years, part-years*n; 12%n == 0 {
+		return time.Date(year, time.Month(1+part*12/n), 1, 0, 0, 0, 0, time.UTC)
+	}
+	return time.Date(year, time.January, 1+part*365/n, 0, 0, 0, 0, time.UTC)
+}
 
 // The names of such columns.
 var (
@@ -32,15 +69,22 @@ func yearAndPart(field string) (year string, part, at int, ok bool) {
 	return year, part, at, err == nil
 }
 
-// withPart writes a year and the number of its quarter or week as 2024-Q3. Other fields stay as they are.
+// withPart writes a year and the number of its part as 2024-Q3, or as a date. Other fields stay as they are.
 func withPart(field, part string) string {
 	if part == "" {
 		return field
 	}
-	if year, n, _, ok := yearAndPart(field); ok {
-		return year + "-" + strings.ToUpper(part[:1]) + strconv.Itoa(n)
+	year, i, _, ok := yearAndPart(field)
+	switch n := EqualParts(part); {
+	case !ok:
+		return field
+	case n == 0:
+		return year + "-" + strings.ToUpper(part[:1]) + strconv.Itoa(i)
+	case i < 1 || i > n:
+		return "" // not a time
+	default:
+		return PartStart(piece{text: year}.number(), i-1, n).Format(time.DateOnly)
 	}
-	return field
 }
 
 // Parts finds what is counted beside the year in a time of two columns.

@@ -49,7 +49,7 @@ type Times struct {
 	// Serials reads numbers as the serial dates of spreadsheets, such as 45322.5, and Unix as seconds, or
 	// milli-, micro- or nanoseconds, since 1970; but only if all numbers of the column can be.
 	Serials, Unix bool
-	// Part is Quarter or Week if "2024 3" is one, and not a month: see Parts.
+	// Part says what the 3 of "2024 3" counts, unless that is months: see PartOf.
 	Part string
 	// NoCompactClock reads 2024013113 as a number, as earlier versions did, and not as an hour.
 	NoCompactClock bool
@@ -60,6 +60,7 @@ type Times struct {
 	digits         int     // of all numbers, 0 if that differs
 	odd            bool    // some number is not a date such as 20240131
 	low, high      float64 // of the numbers
+	uneven         bool    // some number is not round, as amounts often are
 	compacts       int     // how many more of them are such dates than are not
 	named          uint16  // a bit for each month that a field like ene-24 has named, and bit 0 for other dates
 	// Of the dates with two meanings, which first and second numbers were seen.
@@ -127,6 +128,7 @@ func (t *Times) readNumber(field string, v float64) (Time, error) {
 		t.digits, t.low, t.high = len(field), v, v
 	}
 	t.numbers, t.low, t.high = true, min(t.low, v), max(t.high, v)
+	t.uneven = t.uneven || !isRound(v)
 	unix := len(field) == 10 && v < 19e8 && t.perDay(v, v) > 0 // 1801011200 is in 2027 rather than 1801
 	if _, ok := compact(v, len(field)); !ok || len(field) != t.digits || t.NoCompactClock && t.digits > 8 || unix {
 		t.odd, t.compacts = true, t.compacts-1
@@ -136,7 +138,15 @@ func (t *Times) readNumber(field string, v float64) (Time, error) {
 	if t.dates && !t.Counts() {
 		return Time{}, ErrMixedTimes
 	}
-	return Time{byDay: v, byMonth: math.NaN()}, nil
+	return numberTime(v), nil
+}
+
+func numberTime(v float64) Time { return Time{byDay: v, byMonth: math.NaN()} }
+
+// isRound reports whether a number of the size of a serial date is a multiple of 50, or one of the size of
+// Unix seconds a multiple of 10,000. Finer Unix times are often round.
+func isRound(v float64) bool {
+	return v < endSerial && math.Mod(v, 50) == 0 || v < 1e11 && math.Mod(v, 1e4) == 0
 }
 
 // The serial dates of 1970 and 2100. Smaller numbers may be years, or days since 1960 or 1970.

@@ -126,7 +126,7 @@ func (a *auto) inputs() map[string][]string {
 		if c.Task != "" || c.Type == profile.Ignore || c.Name == given.Weight || masks {
 			continue
 		}
-		name := map[string]string{profile.Number: "numbers", profile.Date: "numbers", profile.Category: "categories", profile.List: "categories", draft.TypeID: "ids"}[c.Type]
+		name := map[string]string{profile.Number: "numbers", profile.Date: "numbers", profile.Category: "categories", profile.List: "categories", profile.Vector: "vectors", draft.TypeID: "ids"}[c.Type]
 		if name == "" {
 			name = freeName(c.Type, slices.Collect(maps.Keys(inputs)))
 		}

@@ -99,21 +99,22 @@ func (n *tableNet) addInput(input string, columns []string) string {
 		}
 		n.add("embedding", fields)
 		n.add("flatten", object{"name": name})
-	case !slices.ContainsFunc(columns, n.isDiscrete):
+	case !slices.ContainsFunc(columns, n.isUnbinned):
 		dim := min(max(256/len(columns), 2), 8)
 		n.features += dim * len(columns)
 		n.add("piecewise_linear", object{"dim": dim, "bins": min(max(n.records/64, 4), 48), "from": input, "name": name})
 	default:
 		for _, column := range columns {
-			n.features += int(min(n.Table.Column(column).Distinct, profile.MaxOneHot))
+			c := n.Table.Column(column)
+			n.features += cmp.Or(c.Length, int(min(c.Distinct, profile.MaxOneHot)))
 		}
 		return input
 	}
 	return name
 }
 
-// isDiscrete reports whether a column is neither a number nor a date.
-func (n *tableNet) isDiscrete(column string) bool {
+// isUnbinned reports whether a column is neither a number nor a date.
+func (n *tableNet) isUnbinned(column string) bool {
 	kind := n.Table.Column(column).Type
 	return kind != profile.Number && kind != profile.Date
 }

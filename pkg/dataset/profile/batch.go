@@ -12,6 +12,7 @@ type collector struct {
 	notNumbers   strays
 	code         bool  // isCode holds for a number
 	quantities   int64 // of the numbers, those with a unit such as kg
+	amounts      cell.Amounts
 }
 
 // batch holds the fields of a column in some rows.
@@ -70,6 +71,7 @@ func (c *collector) classify(field string) entry {
 				e.kind, c.code = codeEntry, true
 			} else if cell.IsQuantity(field) && (c.quantities > 0 || c.units().Unit() != "") {
 				e.kind, c.quantities = codeEntry, c.quantities+1
+				c.amounts.See(field)
 			}
 			c.parsed++
 		} else {

@@ -43,6 +43,9 @@ type column struct {
 	order    order
 	dates    dates
 	notDates strays
+	vectors  cell.Vectors
+
+	doubt string // see choose
 }
 
 // value is a distinct value of a column.
@@ -115,6 +118,9 @@ func (c *column) summarize(row int64) {
 		case numberEntry, codeEntry:
 			c.numbers.AddNumber(e.number, row+int64(i))
 			c.order.add(e.number)
+		}
+		if e.kind != markerEntry {
+			c.vectors.See(e.field)
 		}
 		if e.kind != markerEntry && c.triesDates() {
 			if field := e.text(); !c.dates.add(field) {

@@ -35,7 +35,7 @@ func (c *column) describe() Column {
 	out := Column{Name: c.name, Missing: c.missing}
 	distinct, exact := c.distinct.Count(c.present)
 	out.Distinct, out.Approximate = distinct, !exact
-	if out.Type, out.Reason = c.infer(distinct); c.config.Types[c.name] != "" {
+	if out.Type, out.Reason, c.doubt = c.choose(distinct); c.config.Types[c.name] != "" {
 		out.Type, out.Reason = c.config.Types[c.name], "set by the job"
 	}
 	typed := out.Type == Number || out.Type == Date
@@ -59,6 +59,8 @@ func (c *column) describe() Column {
 	case List:
 		examples, _ = c.tags()
 		out.Missing, out.Distinct, out.Approximate = c.missing-c.empty, int64(len(examples)), distinct > maxValues
+	case Vector:
+		out.Missing, out.Length = c.missing+c.markers, max(c.vectors.Length, 0)
 	case Text:
 		out.Words = c.mean(words)
 	}
@@ -111,8 +113,8 @@ func taskOf(c Column) Task {
 	return Multiclass
 }
 
-// infer returns the type of the column and the reason.
-func (c *column) infer(distinct int64) (kind, reason string) {
+// infer returns the first type that the fields of the column allow, and the reason. It passes over a guess, unless that is "".
+func (c *column) infer(distinct int64, except string) (kind, reason string) {
 	switch {
 	case c.name == "":
 		return Ignore, "no name"
@@ -124,12 +126,14 @@ func (c *column) infer(distinct int64) (kind, reason string) {
 		return Category, "one value or none"
 	case c.isImage():
 		return Image, "paths of image files"
-	case c.isDate():
+	case except != Date && c.isDate():
 		return Date, "dates"
-	case c.isQuantities(distinct) && (!c.target || distinct > MaxOneHot || c.isUnique(distinct)):
+	case except != Number && c.isQuantities(distinct) && (!c.target || distinct > MaxOneHot || c.isUnique(distinct)):
 		return Number, "numbers in " + cell.UnitName(c.units().Unit())
 	case c.quantities == 0 && c.notNumbers.few(c.numbers.Present) && (c.notNumbers.count == 0 && !c.hasWholeDays() || distinct > fewValues):
 		return c.inferNumbers(distinct)
+	case except != Vector && c.vectors.Length > 0 && c.numbers.Present == 0:
+		return Vector, "vectors of " + wording.Plural(c.vectors.Length, "number")
 	case c.isList(distinct):
 		return List, "lists of tags"
 	case c.isText(distinct):
@@ -161,7 +165,7 @@ func (c *column) isDate() bool {
 		return c.dates.count >= c.numbers.Present && c.notDates.few(c.dates.count) && !c.target
 	}
 	if !c.dates.compact {
-		return c.notDates.few(c.dates.count) && !c.dates.times.MayBeCodes()
+		return c.notDates.few(c.dates.count)
 	}
 	return c.dates.count == c.numbers.Present && c.notDates.few(c.dates.count) && !c.target &&
 		(dateName.MatchString(c.name) || c.numbers.Min > 1e7 && c.present >= minRows && !idName.MatchString(c.name))

@@ -13,10 +13,14 @@
 //	number    numbers, with at most 5 % other values, or a third if these are a few markers; but row
 //	          numbers are ignored, and those with leading zeros or the name of an id are codes, as below;
 //	          times of day, durations and numbers with one unit, if there are more than 10 different ones
-//	list      JSON lists, or tags that recur between "|", ";" or ","
+//	vector    JSON lists of numbers that all have one length
+//	list      other JSON lists, or tags that recur between "|", ";" or ","
 //	text      several words, in many different values
 //	ignore    nearly all values differ
 //	category  anything else
+//
+// Some of these are guesses: that Br01 is money, 45322 or 24-Jan a date, or [3, 7] a vector. One step tests them against the
+// whole column, and goes on to the next rule if they are implausible. What stays ambiguous gets a warning.
 package profile
 
 import "github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
@@ -27,6 +31,7 @@ const (
 	Category = "category"
 	Date     = "date"
 	List     = "list"
+	Vector   = "vector"
 	Text     = "text"
 	Image    = "image"
 	Ignore   = "ignore"
@@ -92,6 +97,8 @@ type Column struct {
 	Unit string `json:"unit,omitempty"`
 	// Words is the mean number of words of a text.
 	Words float64 `json:"words,omitempty"`
+	// Length is the number of elements of a vector.
+	Length int `json:"length,omitempty"`
 	// Leak says how the column gives a target away, or is "". Its Type does not depend on it.
 	Leak string `json:"leak,omitempty"`
 }

@@ -36,6 +36,8 @@ type Config struct {
 	Units func(column int) *cell.Units
 	// KeepSorted keeps integers that follow the order of the rows, as they may well do in a series.
 	KeepSorted bool
+	// Series says that the rows are points in time.
+	Series bool
 	// Exists reports whether a path names a file.
 	Exists func(path string) bool
 }

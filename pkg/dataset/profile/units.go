@@ -26,7 +26,7 @@ func isCodeLetter(unit string) bool {
 // At most 5 % of its numbers lack the unit: among 1.5k and 2k, 800 is not in thousands.
 func (c *column) isQuantities(distinct int64) bool {
 	return 20*c.quantities >= 19*c.numbers.Present && c.notNumbers.few(c.quantities) && distinct-int64(len(c.notNumbers.examples)) > fewValues &&
-		(c.numbers.Fraction || !isCodeLetter(c.units().Unit())) && !c.units().MayBeCodes(idName.MatchString(c.name))
+		(c.numbers.Fraction || !isCodeLetter(c.units().Unit()))
 }
 
 // warnUnits warns of quantities that are not read as numbers, and of times that may be misread.
@@ -36,7 +36,7 @@ func (c *column) warnUnits(t *Table, out Column) {
 	case c.target && out.Unit == cell.HoursMinutes && c.fraction(func(v string) bool { return len(v) <= len("18:53") }) > 0:
 		t.warn(c.name, "times such as 3:45 are read as hours and minutes; write 0:03:45 for minutes and seconds")
 	case !inferred || c.name == "" || out.Distinct <= fewValues:
-	case c.target && c.isQuantities(out.Distinct):
+	case c.target && c.isQuantities(out.Distinct) && !c.check(Number, out.Distinct).Rejected:
 		t.warn(c.name, "its %d values count as classes; set columns.%s: number to predict a number in %s", out.Distinct, c.name, cell.UnitName(c.units().Unit()))
 	case len(names) > 1 && len(names) <= maxMixed && !slices.ContainsFunc(names, isCodeLetter):
 		for i, name := range names {

@@ -17,6 +17,9 @@ func (c *column) warnUnread(t *Table, out Column) {
 		t.warn(c.name, "%s", message)
 	}
 	before := len(t.Warnings)
+	if c.warnGuess(t, out) {
+		return
+	}
 	if c.warnUnits(t, out); out.Type == Number {
 		c.warnDash(t)
 	}

@@ -14,6 +14,7 @@ const (
 	ColText     = "text"
 	ColDate     = "date"
 	ColList     = "list"
+	ColVector   = "vector"
 	ColImage    = "image"
 	ColIgnore   = "ignore"
 )

@@ -6,6 +6,7 @@
 //	category  CategoryFitter  OneHot    a float32 for each category
 //	id        CategoryFitter  Index     one int32; classes are encoded the same way
 //	list      ListFitter      MultiHot  a float32 for each tag
+//	vector    VectorFitter    Vector    a scaled float32 for each element
 //	date      DateFitter      Date      a float32 for each calendar feature
 //	text      TextFitter      Text      the int32 ids of a Tokenizer
 //	image     FitChannels     Image     bytes (channels, height, width); Pixels scales them
@@ -32,7 +33,7 @@ type Value struct {
 
 // Fitter learns how to encode a column from its training values.
 type Fitter interface {
-	// Add takes a value. It returns ErrTooMany, or what is wrong with a date.
+	// Add takes a value. It returns ErrTooMany, or what is wrong with a date or a vector.
 	Add(v Value) error
 	// Fit writes what was learned to the column, or to fit if columns share it.
 	Fit(c *shard.Column, fit *shard.Fit)
@@ -47,7 +48,7 @@ type Encoder interface {
 	Encode(dst []byte, v Value) ([]byte, Result)
 }
 
-// New returns the encoder of a number, category, list or date, with its missing indicator.
+// New returns the encoder of a number, category, list, vector or date, with its missing indicator.
 func New(c shard.Column) Encoder {
 	var e Encoder = NewNumber(c)
 	switch oneHot := (OneHot{NewCategories(c.Categories), c.Other}); {
@@ -55,6 +56,8 @@ func New(c shard.Column) Encoder {
 		e = oneHot
 	case c.Type == "list":
 		e = MultiHot{oneHot, c.Separator}
+	case c.Type == "vector":
+		e = &Vector{Elements: c.Channels}
 	case c.Type == "date":
 		e = NewDate(c)
 	case c.Tails:
@@ -84,6 +87,8 @@ func (e indicated) Encode(dst []byte, v Value) ([]byte, Result) {
 type Result struct {
 	// Invalid marks an unknown category or id, or a number that overflows. It is encoded as zeros.
 	Invalid bool
+	// Err says what is wrong with a vector.
+	Err error
 	// Index is the position of a category or id among those of its column; their number for a rare one.
 	Index int32
 	// Tokens are the ids of a text, valid until the next call. Length counts them before truncation.

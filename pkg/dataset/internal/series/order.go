@@ -69,7 +69,7 @@ func (o *Series) context(fit *shard.Fit) int {
 }
 
 func (o *Series) timeOptions(fit *shard.Fit) timeaxis.Options {
-	options := timeaxis.Options{Time: o.Time, By: o.By, Dates: o.Dates, Irregular: o.Irregular, Period: timeaxis.Period(o.Period),
+	options := timeaxis.Options{Time: o.Time, By: o.By, Dates: o.Dates, PerYear: o.PerYear, Irregular: o.Irregular, Period: timeaxis.Period(o.Period),
 		Legacy: o.legacy || fit != nil && fit.Forecast == nil}
 	options.Times = o.times(fit)
 	options.Times.NoCompactClock = options.Legacy
@@ -121,7 +121,7 @@ func (o *Series) warnings(ctx context.Context, e *core.Env, s core.Split, rows *
 		return w
 	}
 	out := periodWarnings(s)
-	if message := t.Lookalike.Warning(); message != "" && s.Fitted {
+	if message := t.Doubt(); message != "" && s.Fitted {
 		out = append(out, warn(nil, "%s", message))
 	}
 	if t.Advised != "" {

@@ -32,6 +32,9 @@ type Series struct {
 	// Dates is the order of day and month in dates that could have two meanings: "dmy" or
 	// "mdy".
 	Dates string
+	// PerYear, unless it is 0, is the number of parts of a year that a column of Time counts beside that of the year.
+	// 12 also says that a time such as 24-Jan is a month.
+	PerYear int
 	// Irregular takes rows as neighbours whatever the time between them.
 	Irregular bool
 	// By names the columns that tell the series of a file apart.
@@ -97,6 +100,8 @@ func Format() core.Format {
 					Summary: "the column of time, or several such as [date, hour]: rows are sorted by it, and gaps are found. By default rows are taken as they stand"},
 				nn.Field{Name: "dates", Type: nn.TypeText, Values: []string{cell.DayFirst, cell.MonthFirst},
 					Summary: "order of day and month in ambiguous dates such as 01/02/2024"},
+				nn.Field{Name: "per_year", Type: nn.TypeInteger, Min: core.Bound(2), Max: core.Bound(cell.MaxParts),
+					Summary: "how many parts a year has, if `time` is a year and a number: 12 months, 4 quarters, 52 ISO weeks, or equal parts such as 13; by default inferred. 12 also says that 24-Jan is a month"},
 				nn.Field{Name: "regular", Type: nn.TypeBoolean, Default: true,
 					Summary: "rows are evenly spaced in time, but for gaps; false takes rows as neighbours whatever the time between them"},
 				nn.Field{Name: "by", Type: nn.TypeTexts, Summary: "the columns that identify each of several series in one file; no window spans two series"},
@@ -119,7 +124,7 @@ func Format() core.Format {
 
 func decodeSeries(a nn.Args, bad core.Reporter) core.Options {
 	o := &Series{CSV: *tables.Decode(a, bad), Window: a.Int("window"), Stride: a.Int("stride"),
-		Time: a.Texts("time"), Dates: a.Text("dates"), Irregular: !a.Bool("regular"), By: a.Texts("by"),
+		Time: a.Texts("time"), Dates: a.Text("dates"), PerYear: a.Int("per_year"), Irregular: !a.Bool("regular"), By: a.Texts("by"),
 		Known: a.Texts("known"), Calendar: a.Texts("calendar"), Scaling: a.Text("scaling"), Season: a.Int("season"), Smoothing: a.Bool("smoothing")}
 	switch h := a.Ints("horizon"); {
 	case len(h) == 1:
@@ -177,6 +182,9 @@ func (o *Series) checkForecast(bad core.Reporter) {
 		bad("scaling", "is window, but the target %q is a category; remove scaling", class)
 	case o.Smoothing:
 		bad("smoothing", "needs numbers, but the target %q is a category; remove smoothing", class)
+	}
+	if o.PerYear != 0 && o.PerYear != 12 && len(o.Time) != 2 {
+		bad("per_year", "needs two columns of time, such as time: [year, period]; name them, or remove per_year")
 	}
 	if len(o.Calendar) > 0 && (len(o.Time) == 0 || o.Irregular) {
 		bad("calendar", "needs evenly spaced times; name their column in time, or remove calendar")

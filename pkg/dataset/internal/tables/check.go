@@ -75,7 +75,7 @@ func (o *CSV) checkInputs(bad core.Reporter) {
 		if input == "" || len(o.Inputs[input]) == 0 {
 			bad(path, "an input needs a name and at least one column")
 		} else if mix := mixedTypes(columns); mix != "" && !o.IsText(input) { // features refuses a pair without a tokenizer
-			bad(path, "has %s; expected one text, one image, only ids, or numbers, categories, dates and lists: make several inputs of them", mix)
+			bad(path, "has %s; expected one text, one image, only ids, or numbers, categories, dates, lists and vectors: make several inputs of them", mix)
 		}
 	}
 }
@@ -90,7 +90,7 @@ func (o *CSV) checkUntargeted(bad core.Reporter) {
 		switch kind := ColumnType(o, name); {
 		case kind == core.ColCategory || kind == core.ColID || kind == core.ColDate || kind == core.ColList:
 			bad("columns."+name, "is of type %s, but without a target one model reads every input, and they must be text or numbers; set it to text, or name a target", kind)
-		case kind == core.ColNumber && o.Normalise != "none":
+		case (kind == core.ColNumber || kind == core.ColVector) && o.Normalise != "none":
 			bad("inputs", "column %q is a number, but without a target one model reads every input, and all need the same scale; set its type to text, or normalise: none", name)
 		}
 	}

@@ -28,9 +28,9 @@ type CSV struct {
 	// Inputs names the inputs and their columns: one text, one image, ids, or the other types. Texts
 	// are not padded, and columns that are not listed are ignored. Without it, all columns form one input.
 	Inputs map[string][]string
-	// Columns gives columns their type: number (the default), category, date, list, id, text, image
-	// or ignore. Without Inputs they form one input: the features of numbers, categories, dates and
-	// lists; or a token for each id; or Text.Length tokens for each text, and one for each other column.
+	// Columns gives columns their type: number (the default), category, date, list, vector, id, text, image
+	// or ignore. Without Inputs they form one input: the features of numbers, categories, dates, lists and
+	// vectors; or a token for each id; or Text.Length tokens for each text, and one for each other column.
 	Columns map[string]string
 	// Header says that the first line names the columns. Names names them if not;
 	// empty names are c1, c2, …
@@ -112,7 +112,7 @@ func (o *CSV) Reader() core.Reader {
 
 // Format returns the catalogue's entry.
 func Format() core.Format {
-	fields := append(core.FilesFields("path", "stratify", "group", "time", "folds", "fold"), Fields(core.ColNumber, core.ColCategory, core.ColDate, core.ColList, core.ColID, core.ColText, core.ColImage, core.ColIgnore)...)
+	fields := append(core.FilesFields("path", "stratify", "group", "time", "folds", "fold"), Fields(core.ColNumber, core.ColCategory, core.ColDate, core.ColList, core.ColVector, core.ColID, core.ColText, core.ColImage, core.ColIgnore)...)
 	extendTableFields(fields)
 	target := slices.IndexFunc(fields, func(f nn.Field) bool { return f.Name == "target" })
 	fields[target].Type, fields[target].Required = nn.TypeTexts, false
@@ -133,7 +133,7 @@ func Format() core.Format {
 	return core.Format{
 		Entry: nn.Entry{
 			Name:    "csv",
-			Summary: "a CSV, JSON, Parquet, Excel or NumPy table with one record per row: numbers, categories, dates, lists, ids, texts and images",
+			Summary: "a CSV, JSON, Parquet, Excel or NumPy table with one record per row: numbers, categories, dates, lists, vectors, ids, texts and images",
 			Fields:  append(append(fields, core.TokenFields("word", 64)...), core.TokenizersField()),
 		},
 		Decode: func(a nn.Args, bad core.Reporter) core.Options {
@@ -156,7 +156,7 @@ func extendTableFields(fields []nn.Field) {
 		case "target":
 			f.Summary = "the column to predict: classes if its type is category, several labels if it is list, else a number"
 		case "columns":
-			f.Summary = "types of columns; unlisted ones are numbers. category: one-hot; date: calendar features; list: multi-hot; " +
+			f.Summary = "types of columns; unlisted ones are numbers. category: one-hot; date: calendar features; list: multi-hot; vector: lists of numbers of one length; " +
 				"id: one token, for an embedding; text: tokenized; image: a path relative to the table; ignore: not read"
 		case "missing":
 			f.Values = []string{"error", "drop", "mean", "median", "zero"}

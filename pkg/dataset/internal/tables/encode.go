@@ -166,12 +166,14 @@ func (c *RowEncoder) EncodeInput(col *csvColumn) error {
 	switch {
 	case col.Type == core.ColImage:
 		return c.encodeImage(col, field, missing)
-	case missing && (col.Type == core.ColDate || col.Type == core.ColList):
+	case missing && (col.Type == core.ColDate || col.Type == core.ColList || col.Type == core.ColVector):
 		c.encode(col, encoder.Value{Missing: true})
 	case col.Type == core.ColDate:
 		return c.encodeDate(col, field)
 	case col.Type == core.ColList:
 		return c.encodeList(col, field)
+	case col.Type == core.ColVector:
+		return c.encodeVector(col, field)
 	case col.Encoder == nil:
 		return c.Rows.CheckText(col.Name, field)
 	case col.Type == core.ColText && missing && col.slot == nil:

@@ -16,7 +16,7 @@ import (
 
 // isDense reports whether a type of column is encoded as features that can stand side by side.
 func isDense(kind string) bool {
-	return kind == core.ColNumber || kind == core.ColCategory || kind == core.ColDate || kind == core.ColList
+	return kind == core.ColNumber || kind == core.ColCategory || kind == core.ColDate || kind == core.ColList || kind == core.ColVector
 }
 
 // mixedTypes describes columns that cannot form one input. It returns "" if they can.

@@ -54,6 +54,8 @@ func newLearners(o *CSV, rows *tablefile.Rows) []*learner {
 			l.Fitter = encoder.NewListFitter(encoder.CategoryFitter{Max: maxCategories, Exact: exact})
 		case l.kind == core.ColList:
 			l.Fitter = encoder.NewListFitter(encoder.CategoryFitter{Max: maxCategories, Limit: o.MaxCategories, Exact: exact})
+		case l.kind == core.ColVector:
+			l.Fitter = encoder.NewVectorFitter(o.Normalise, o.Missing)
 		case l.kind == core.ColDate:
 			l.Fitter = &encoder.DateFitter{Order: o.Dates, Times: cell.Dates(o.rules())}
 		default:

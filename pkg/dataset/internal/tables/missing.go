@@ -17,7 +17,7 @@ func isMissing(rows *tablefile.Rows, at int, kind string) bool {
 		return false
 	}
 	field := rows.Field(at)
-	if kind == core.ColDate && rows.Options.UsualMissing && cell.MissingNumber(field) {
+	if (kind == core.ColDate || kind == core.ColVector) && rows.Options.UsualMissing && cell.MissingNumber(field) {
 		return true
 	}
 	return rows.Missing(at, field) && (field != "" || kind != core.ColList)
@@ -101,5 +101,5 @@ func checkMissing(o *CSV, rows *tablefile.Rows, name, field string) error {
 
 // MeansMissing reports whether a field of a column of a type is a word for a missing value.
 func MeansMissing(o *CSV, typ, field string) bool {
-	return slices.Contains(o.MissingWords, field) || (typ == core.ColNumber || typ == core.ColDate) && o.usualMissing && cell.MissingNumber(field)
+	return slices.Contains(o.MissingWords, field) || (typ == core.ColNumber || typ == core.ColDate || typ == core.ColVector) && o.usualMissing && cell.MissingNumber(field)
 }

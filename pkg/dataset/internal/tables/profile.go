@@ -37,7 +37,7 @@ func (s csvSource) profile(ctx context.Context, series bool) (_ *profile.Table, 
 	types := featureTypes(rows)
 	maps.Copy(types, o.Columns)
 	p := profile.New(profile.Config{Names: rows.Names, Targets: TargetNames(o), Types: types, Dates: o.Dates, Rules: int(o.rules()), Parse: numbers.parse, Packed: rows.TakeDecimal,
-		MissingWords: o.MissingWords, KeepSorted: series || len(o.Inputs) > 0,
+		MissingWords: o.MissingWords, KeepSorted: series || len(o.Inputs) > 0, Series: series,
 		Units:         func(at int) *cell.Units { return &rows.Columns[at].Units },
 		MissingNumber: func(field string) bool { return o.usualMissing && cell.MissingNumber(field) },
 		Exists: func(path string) bool {

@@ -10,7 +10,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
 )
 
-// This file reads the categories and dates of records that are not written like the training set.
+// This file reads the categories, dates and vectors of records that are not written like the training set.
 
 // encodeWord encodes a category, an id or a class. Outside the training set, an unknown word is the
 // only known one that differs from it just by case and spaces.
@@ -31,6 +31,15 @@ func (c *RowEncoder) encodeWord(col *csvColumn, v encoder.Value) encoder.Result 
 	}
 	c.warnRow(col, "%q is read as %q", wording.Clip(v.Text), wording.Clip(col.Categories[at]))
 	return c.encode(col, encoder.Value{Text: col.Categories[at]})
+}
+
+// encodeVector encodes a vector that is not missing.
+func (c *RowEncoder) encodeVector(col *csvColumn, field string) error {
+	if err := c.encode(col, encoder.Value{Text: field}).Err; err != nil {
+		return c.Rows.Source.LineErrorf(c.Rows.Line, "column %q: %q %v; correct it", col.Name, wording.Clip(field), err)
+	}
+	col.Present++
+	return nil
 }
 
 // parseDate returns a date in seconds since 1970. The dates of its column tell the order of day and

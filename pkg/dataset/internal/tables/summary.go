@@ -165,7 +165,7 @@ func (c *RowEncoder) distinctInputs() float64 {
 	n := 1.0
 	for _, col := range c.Inputs {
 		switch {
-		case col.Type == core.ColText || col.Type == core.ColDate || col.Type == core.ColList || col.Type == core.ColImage || col.Other:
+		case col.Type == core.ColText || col.Type == core.ColDate || col.Type == core.ColList || col.Type == core.ColVector || col.Type == core.ColImage || col.Other:
 			return math.Inf(1)
 		case col.Type != core.ColNumber:
 			n *= float64(len(col.Categories))

@@ -110,8 +110,10 @@ func (c *RowEncoder) warnAmbiguous(col *csvColumn, text string, v float64) {
 // fitsType reports whether a column of a type takes a value; all take numbers, texts and bools.
 func fitsType(v any, kind string) bool {
 	switch v.(type) {
-	case []string, []any:
+	case []string:
 		return kind == core.ColList
+	case []any, []float32, []float64:
+		return kind == core.ColList || kind == core.ColVector
 	case []byte, image.Image:
 		return kind == core.ColImage
 	}
@@ -141,6 +143,8 @@ func FieldOf(o *CSV, v any) (string, error) {
 	case []string, []any:
 		list, err := json.Marshal(v)
 		return string(list), err
+	case []float32, []float64: // JSON has no NaN
+		return strings.ReplaceAll(fmt.Sprint(v), " ", ","), nil
 	case []byte:
 		return InlineImage(v), nil
 	case image.Image:
@@ -171,7 +175,7 @@ func KeepValues(r *core.Record, record any, keep []string) {
 			case nil:
 			case []byte, image.Image:
 				r.Kept[i] = DataURL
-			case []string, []any, map[string]any:
+			case []string, []any, []float32, []float64, map[string]any:
 				text, _ := json.Marshal(v) // what JSON cannot hold is kept as ""
 				r.Kept[i] = string(text)
 			default:

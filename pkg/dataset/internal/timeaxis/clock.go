@@ -60,7 +60,7 @@ func (c Clock) interval() float64 {
 
 // After returns the time that is some rows after t, or before it if steps is negative.
 func (c Clock) After(t Instant, steps int) Instant {
-	switch n := c.months(); {
+	switch n, parts := c.months(), cell.EqualParts(c.Part); {
 	case c.Step == 0 || math.IsNaN(t.At):
 		return Unknown()
 	case n > 0:
@@ -70,6 +70,9 @@ func (c Clock) After(t Instant, steps int) Instant {
 			to = to.AddDate(0, 0, from.Day()-to.Day())
 		}
 		t.At += float64(to.Unix() - from.Unix())
+	case parts > 0 && c.Dates && math.Abs(c.Step-365*day/float64(parts)) < day/2:
+		from := time.Unix(int64(t.At), 0).UTC()
+		t.At = float64(cell.PartStart(from.Year(), int(math.Round(float64((from.YearDay()-1)*parts)/365))+steps, parts).Unix())
 	case c.Workdays:
 		to := min(weekday(t.At), 4) + steps
 		weeks := int(math.Floor(float64(to) / 5))

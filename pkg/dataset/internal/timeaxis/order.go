@@ -18,6 +18,7 @@ import (
 type Options struct {
 	Time, By  []string
 	Dates     string
+	PerYear   int
 	Irregular bool
 	Period    Period // of the rows, or "" if their times tell
 	// Targets names the columns by which rows of the future are recognized; nil if there are none.
@@ -62,8 +63,9 @@ type Order struct {
 	Gap    *Point      // after the first of them
 	// Advised is for the result of Advice, which splitting the rows would change.
 	Advised string
-	// Lookalike has seen the first column of time.
-	Lookalike cell.Lookalike
+
+	lookalike cell.Lookalike // has seen the first column of time
+	doubt     string
 }
 
 // Read reads all rows and puts those of a series together.
@@ -81,7 +83,7 @@ func (t *Order) Read(o Options, rows *tablefile.Rows) error {
 		return err
 	}
 	t.Times = o.Times
-	t.Times.Part = rows.PartOfYear(time, o.Times.Part)
+	t.guessPart(o, rows, time)
 	known := map[string]int32{}
 	for {
 		err := rows.Next()
@@ -109,12 +111,12 @@ func (t *Order) Read(o Options, rows *tablefile.Rows) error {
 			if p.Parsed, err = rows.Time(&t.Times, time...); err != nil {
 				return err
 			}
-			t.Lookalike.See(rows.Field(time[0]))
+			t.lookalike.See(rows.Field(time[0]))
 		}
 		t.Points = append(t.Points, p)
 	}
 	slices.SortStableFunc(t.Points, func(a, b Point) int { return cmp.Compare(a.Series, b.Series) })
-	return nil
+	return t.checkYears(o, rows)
 }
 
 // addSeries returns the number of the series with a key in a new spelling, and adds that to known.

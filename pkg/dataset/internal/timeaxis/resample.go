@@ -69,7 +69,7 @@ type resampler struct {
 func (t *Order) Resample(o Resampling, rows *tablefile.Rows) (*tablefile.Derived, error) {
 	r := &resampler{Resampling: o, order: t, table: tablefile.Derived{From: rows}}
 	r.table.Pass = r.pass
-	if message := t.Lookalike.Warning(); message != "" {
+	if message := t.Doubt(); message != "" {
 		r.note("%s", message)
 	}
 	for at, name := range rows.Names {

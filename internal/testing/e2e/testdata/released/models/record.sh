@@ -253,5 +253,14 @@ if ((release > 4)); then
 	wait
 fi
 
+if ((release > 5)); then
+	jq -nc 'range(40) | {embedding: [. % 7 / 4, . % 5 / 2], cost: (. % 7)}' >vectors.jsonl
+	train vectors 'data: {format: table, train: vectors.jsonl, target: cost}' 'model: auto' "${short[@]}"
+	use vectors vectors.jsonl
+	awk 'BEGIN { print "year,period,units"; for (i = 0; i < 78; i++) print 2019 + int(i/13) "," 1 + i%13 "," 100 + i%13*10 + i%4 }' >periods.csv
+	train periods 'data: {format: series, train: periods.csv, target: units, time: [year, period], per_year: 13, horizon: 3}' 'model: auto' "${short[@]}"
+	use periods periods.csv
+fi
+
 rm -f "$here/$commit.zip"
 zip -qrX9 "$here/$commit.zip" .

@@ -1,0 +1,66 @@
+package cell
+
+import (
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// AppendVector appends the numbers of a list as JSON or Python write it. A null is NaN. It fails for any other field,
+// and for an empty list.
+func AppendVector(dst []float64, field string) (_ []float64, ok bool) {
+	if !bracketed(field) {
+		return dst, false
+	}
+	for item := range strings.SplitSeq(field[1:len(field)-1], ",") {
+		if item = strings.TrimSpace(item); item == "null" || item == "None" {
+			item = "NaN"
+		}
+		v, err := strconv.ParseFloat(item, 64)
+		if err != nil || math.Abs(v) > math.MaxFloat32 {
+			return dst, false
+		}
+		dst = append(dst, v)
+	}
+	return dst, true
+}
+
+// Vectors tests the guess that lists of numbers are vectors, and not sets of tags.
+type Vectors struct {
+	// Length is that of all lists so far. It is negative after a field that is not such a list.
+	Length int
+	// Fractions reports that some number is not whole.
+	Fractions bool
+
+	repeats bool // some list has a number twice
+	scratch []float64
+}
+
+// See takes a field that is not missing.
+func (v *Vectors) See(field string) {
+	if v.Length < 0 {
+		return
+	}
+	numbers, ok := AppendVector(v.scratch[:0], field)
+	if v.scratch = numbers; !ok || v.Length != 0 && v.Length != len(numbers) {
+		v.Length = -1
+		return
+	}
+	v.Length = len(numbers)
+	if v.Fractions = v.Fractions || slices.ContainsFunc(numbers, func(x float64) bool { return math.Abs(x-math.Trunc(x)) > 0 }); !v.Fractions && !v.repeats {
+		slices.Sort(numbers)
+		v.repeats = len(slices.Compact(numbers)) < v.Length
+	}
+}
+
+// Check returns the verdict on a column whose Length is positive.
+func (v *Vectors) Check() Verdict {
+	switch {
+	case v.Fractions || v.repeats:
+		return Verdict{}
+	case v.Length == 1:
+		return Verdict{true, "its lists of one integer are read as tags", "they are measurements"}
+	}
+	return Verdict{false, "its lists of integers are read as vectors", "they are sets of tags"}
+}

@@ -1,0 +1,187 @@
+package dataset
+
+import (
+	"fmt"
+	"math"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+)
+
+// dayOf writes the days from New Year on, at a distance.
+func dayOf(layout string, step int) func(int) string {
+	return func(i int) string { return time.Date(2024, 1, 1+i*step%360, 0, 0, 0, 0, time.UTC).Format(layout) }
+}
+
+// monthOf writes months from a January on, at a distance.
+func monthOf(layout string, year, step, n int) func(int) string {
+	return func(i int) string {
+		return time.Date(year, time.Month(1+i%n*step), 1, 0, 0, 0, 0, time.UTC).Format(layout)
+	}
+}
+
+func TestGuessesAreCheckedAgainstTheColumn(t *testing.T) {
+	t.Parallel()
+	of := func(format string, first, step, n int) func(int) string {
+		return func(i int) string { return fmt.Sprintf(format, first+i*7%n*step) }
+	}
+	list := func(format string) func(int) string {
+		return func(i int) string { return `"` + fmt.Sprintf(format, i%3, 3+i%40) + `"` }
+	}
+	for _, c := range []struct {
+		name             string
+		field            func(int) string
+		old, kind, doubt string // old is the type by the rules of 0.5
+	}{
+		{"branch", of("Br%02d", 1, 1, 90), "number", "category", ""},
+		{"branch", of("Nu %d", 1, 1, 120), "number", "category", "set columns.branch: number if they are amounts"},
+		{"finding", of("K %d.2", 10, 3, 30), "number", "category", "set columns.finding: number"},
+		{"room", of("RM %d", 100, 1, 30), "category", "category", "set columns.room: number"},
+		{"x", of("Rs %d", 100, 37, 300), "number", "number", "set columns.x: category if they are codes"},
+		{"x", of("Br%d.50", 1, 1, 30), "number", "number", ""},
+		{"x", of("%02d min", 1, 1, 30), "number", "number", ""},
+		{"price", of("kr %d", 10, 1, 30), "number", "number", ""},
+
+		{"pay_at_hire_date", of("%d", 28000, 141, 300), "date", "number", ""},
+		{"pay_at_hire_date", of("%d", 30000, 53, 300), "date", "number", "set columns.pay_at_hire_date: date if they are the dates 1982-02-18 to 2025-07-09"},
+		{"pay_at_hire_date", of("%d", 40000, 100, 50), "date", "number", "set columns.pay_at_hire_date: date"},
+		{"salary_at_hire_date", of("%d", 40000, 13, 300), "date", "number", "set columns.salary_at_hire_date: date"},
+		{"turnover_at", of("%d", 200_000_000, 1_000_003, 300), "date", "number", "set columns.turnover_at: date"},
+		{"hire_date", of("%d", 40000, 13, 300), "date", "date", ""},
+		{"created_at", of("%d", 1704067200, 86400, 300), "date", "date", ""},
+		{"created_at", of("%d000", 1704067200, 3600, 300), "date", "date", ""},
+
+		{"x", dayOf("2-Jan", 1), "date", "ignore", "lack a year"},
+		{"x", dayOf("02-Jan", 8), "date", "category", "set columns.x: date if 24 is the year"},
+		{"x", dayOf("Jan-02", 1), "date", "ignore", "lack a year"},
+		{"x", dayOf("Jan-02 15:04", 8), "date", "category", "lack a year"},
+		{"x", dayOf("Jan-02", 8), "date", "date", "set columns.x: category if it is the day"},
+		{"x", monthOf("06-Jan", 2019, 1, 60), "date", "date", ""},
+		{"x", monthOf("Jan-06", 2015, 3, 40), "date", "date", ""},
+		{"x", monthOf("Jan-06", 2001, 1, 290), "date", "date", ""},
+		{"x", monthOf("Jan-06", 1995, 5, 60), "date", "date", ""},
+
+		{"x", list("[%d.5, -%de-3]"), "list", "vector", ""},
+		{"x", list("[%d, %d, 0]"), "list", "vector", ""},
+		{"x", list("[%d, %d]"), "list", "vector", "set columns.x: list if they are sets of tags"},
+		{"x", list("[%d%d]"), "list", "list", "set columns.x: vector"},
+		{"x", list("['%d', '%d']"), "list", "list", ""},
+		{"x", func(i int) string { return `"[1.5` + strings.Repeat(", 2", i%3) + `]"` }, "list", "list", "is not read as vectors"},
+	} {
+		root := writeFiles(t, map[string][]byte{"t.csv": []byte(rowsOf(c.name+",y", 300, func(i int) string { return fmt.Sprint(c.field(i), ",", noise(1, i)) }))})
+		read := func(changes object) (kind, warnings string) {
+			table, err := Profile(t.Context(), decodeSpec(t, with(object{"format": "table", "train": "t.csv"}, changes)), root)
+			if err != nil {
+				t.Fatal(err)
+			}
+			for _, w := range table.Warnings {
+				warnings += w.Message
+			}
+			return table.Columns[0].Type, warnings
+		}
+		kind, warnings := read(nil)
+		if old, _ := read(object{"rules": 3}); kind != c.kind || old != c.old || !strings.Contains(warnings, c.doubt) || c.doubt == "" && warnings != "" {
+			t.Errorf("%s like %s is a %s, and was a %s; the warnings are %q", c.name, c.field(1), kind, old, warnings)
+		}
+		if _, setting, ok := strings.Cut(c.doubt, ": "); ok {
+			other := strings.Fields(setting)[0]
+			if kind, warnings := read(object{"columns": object{c.name: other}}); kind != other || strings.Contains(warnings, "set columns") {
+				t.Errorf("%s like %s, set to %s, is a %s with the warnings %q", c.name, c.field(1), other, kind, warnings)
+			}
+		}
+	}
+}
+
+func TestDeclaredDatesThatLackAYearAreNamed(t *testing.T) {
+	text := rowsOf("x,y", 100, func(i int) string { return fmt.Sprint(dayOf("2-Jan", 1)(i), ",", noise(1, i)) })
+	wantWarnings(t, tableSection(object{"columns": object{"x": "date"}}), writeTree(t, map[string]string{"t.csv": text}), "look like days that lack a year")
+}
+
+// forecastTimes trains on all rows of a series, and returns the times of the forecast from its last three, or the error.
+func forecastTimes(t *testing.T, columns string, n int, at func(int) string, changes object) (times, warnings string) {
+	t.Helper()
+	rows := func(first int) []byte {
+		return []byte(rowsOf(columns+",y", n-first, func(i int) string { return fmt.Sprint(at(first+i), ",", noise(1, i)) }))
+	}
+	root := writeFiles(t, map[string][]byte{"t.csv": rows(0), "new.csv": rows(n - 3)})
+	var names []any
+	for name := range strings.SplitSeq(columns, ",") {
+		names = append(names, name)
+	}
+	spec := decodeSpec(t, with(object{"format": "series", "train": "t.csv", "target": "y", "time": names, "window": 2, "horizon": []any{1, 2}, "missing": "last"}, changes))
+	all, seen, err := Inspect(t.Context(), spec, root)
+	if err != nil {
+		return err.Error(), ""
+	}
+	s, err := StreamRecords(spec, filepath.Join(root, "new.csv"), all.Train)
+	if err == nil {
+		err = s.Each(t.Context(), func(r *Record) error { times += r.Forecast.Time(0) + " " + r.Forecast.Time(1); return nil })
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return times, fmt.Sprint(seen.Warnings)
+}
+
+func TestGuessesAboutTheTimesOfASeries(t *testing.T) {
+	t.Parallel()
+	parts := func(first, n int) func(int) string {
+		return func(i int) string { return fmt.Sprint(2020+i/n, ",", first+i%n) }
+	}
+	for _, c := range []struct {
+		columns     string
+		rows        int
+		at          func(int) string
+		changes     object
+		want, doubt string
+	}{
+		{"year,period", 64, parts(1, 13), object{"per_year": 13}, "2024-12-02 2025-01-01", ""},
+		{"year,period", 65, parts(1, 13), object{"per_year": 52}, "2024-04-01 2024-04-08", ""},
+		{"year,period", 65, parts(1, 13), object{"rules": 3}, "2024-04-01 2024-04-08", ""},
+		{"year,period", 65, parts(1, 13), object{"per_year": 6}, `"2020 7" is not a time`, ""},
+		{"year,week", 65, parts(1, 13), nil, "2024-04-01 2024-04-08", ""},
+		{"a,b", 26, parts(1, 12), nil, "2022-03-01 2022-04-01", ""},
+		{"day", 60, dayOf("2-Jan", 1), nil, "lack a year, and are not read as dates; write them like 2025-01-24; set per_year: 12", ""},
+		{"day", 20, monthOf("06-Jan", 2004, 12, 20), nil, "set per_year: 12", ""},
+		{"day", 20, monthOf("06-Jan", 2004, 12, 20), object{"per_year": 12}, "2024-01-01 2025-01-01", ""},
+		{"day", 60, monthOf("06-Jan", 2019, 1, 60), nil, "2024-01-01 2024-02-01", ""},
+		{"day", 60, monthOf("06-Jan", 2019, 1, 60), object{"period": "quarter"}, "2024-01-01 2024-04-01", ""},
+	} {
+		if c.changes["period"] != nil { // three rows are too short a history
+			c.changes = with(c.changes, object{"window": 1})
+		}
+		got, warnings := forecastTimes(t, c.columns, c.rows, c.at, c.changes)
+		if !strings.Contains(got, c.want) || !strings.Contains(warnings, c.doubt) || c.doubt == "" && strings.Contains(warnings, "year;") {
+			t.Errorf("%s like %s with %v: got %s with the warnings %s\nwant %s and %s", c.columns, c.at(1), c.changes, got, warnings, c.want, c.doubt)
+		}
+	}
+}
+
+func TestVectors(t *testing.T) {
+	vector := object{"columns": object{"Unit Price": "vector"}, "normalise": "quantile", "missing": "mean", "missing_indicator": true}
+	spec, m := trainColumn(t, vector, "[1, 10]", "[3, 30]", "[null, null]", "")
+	got, _ := readColumn(t, spec, m, "Unit Price", "[3,0]", "[2.5e0, null]", "", "[1]", "a")
+	if want := []string{"[1 -2 0]", "[0.5 0 0]", "[0 0 1]", "has the length 1, but the vectors of the training set have 2", "is not a list of numbers"}; !slices.EqualFunc(got, want, strings.Contains) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+	for _, value := range []any{[]float32{3, float32(math.NaN())}, []float64{3, 20}, []any{3, nil}} {
+		if b, r := encodedValue(t, spec, m, object{"Unit Price": value}); r.Err != nil || !slices.Equal(b.Inputs[0].F32, []float32{1, 0, 0}) {
+			t.Errorf("%v is %v; %v", value, b.Inputs, r.Err)
+		}
+	}
+	spec, m = trainColumn(t, object{"columns": object{"Unit Price": "vector"}}, "[1, 10]", "[3, 30]")
+	if got, _ := readColumn(t, spec, m, "Unit Price", "[4, 5]", "[4, NaN]"); !slices.EqualFunc(got, []string{"[4 5]", "has a missing number"}, strings.Contains) {
+		t.Errorf("without scaling and imputation: %q", got)
+	}
+}
+
+func TestATargetOfIntegerListsStaysLabels(t *testing.T) {
+	for format, want := range map[string]string{`"[%d, 7]"`: "list", `"[%d.5, 7]"`: "vector"} {
+		table := profileOf(t, rowsOf("x,y", 40, func(i int) string { return fmt.Sprintf("%d,"+format, noise(1, i), i%5) }), "y")
+		if y := table.Column("y"); y.Type != want || (y.Task == "") != (want == "vector") {
+			t.Errorf("a target like %s is %+v", format, y)
+		}
+	}
+}

@@ -1,0 +1,33 @@
+package timeaxis
+
+import (
+	"cmp"
+
+	"github.com/lockstep-ml/lockstep/internal/format/cell"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/datafile"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tablefile"
+)
+
+// guessPart decides, before the times are read, what a number beside the year counts.
+func (t *Order) guessPart(o Options, rows *tablefile.Rows, time []int) {
+	if t.Times.Part = cell.PartOf(o.PerYear); o.PerYear == 0 {
+		t.Times.Part = rows.PartOfYear(time, o.Times.Part)
+	}
+}
+
+// checkYears tests, after the times are read, whether those such as 24-Jan have a year.
+func (t *Order) checkYears(o Options, rows *tablefile.Rows) error {
+	switch verdict := t.lookalike.CheckYears(); {
+	case o.PerYear != 0:
+		t.lookalike = cell.Lookalike{}
+	case !rows.IsTrainingFile() || !o.Times.Rules.ChecksGuesses():
+	case verdict.Rejected:
+		return &datafile.Error{Path: "data.time", File: rows.Source.Name, Msg: verdict.Warning("per_year: 12")}
+	case verdict.Doubt != "":
+		t.doubt = verdict.Doubt + "; set per_year: 12 to confirm that, or write days like 2025-01-24"
+	}
+	return nil
+}
+
+// Doubt returns the warning about times that may mean something else, or "".
+func (t *Order) Doubt() string { return cmp.Or(t.doubt, t.lookalike.Warning()) }

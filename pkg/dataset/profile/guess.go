@@ -1,0 +1,85 @@
+package profile
+
+import (
+	"regexp"
+
+	"github.com/lockstep-ml/lockstep/internal/base/rules"
+	"github.com/lockstep-ml/lockstep/internal/format/cell"
+)
+
+// amountName matches the name of a column of money.
+var amountName = regexp.MustCompile(`(?i)price|preis|amount|betrag|cost|salary|wage|income|revenue|sales|duty|(^|[^a-z])(fee|rent|tax)s?($|[^a-z])`)
+
+// choose infers the type of the column, and tests it against the whole column. If it is rejected, the next type
+// that fits is taken. doubt is the warning about a column that stays ambiguous, or "".
+func (c *column) choose(distinct int64) (kind, reason, doubt string) {
+	guess, reason := c.infer(distinct, "")
+	verdict := c.check(guess, distinct)
+	next, nextReason := guess, reason
+	if verdict != (cell.Verdict{}) {
+		next, nextReason = c.infer(distinct, guess)
+	}
+	kind, other := guess, next
+	if verdict.Rejected {
+		kind, reason, other = next, nextReason, guess
+	}
+	if other == Ignore {
+		other = Category
+	}
+	if c.config.Series && guess != Number { // its times are tested where they are ordered, and it reads no vectors
+		return kind, reason, ""
+	}
+	return kind, reason, verdict.Warning("columns." + c.name + ": " + other)
+}
+
+// check returns the verdict on a type that the fields of the column allow.
+func (c *column) check(guess string, distinct int64) cell.Verdict {
+	checks := rules.Version(c.config.Rules).ChecksGuesses()
+	switch {
+	case guess == Vector && (!checks || c.target && !c.vectors.Fractions): // labels, or the tags of words
+		return cell.Verdict{Rejected: true}
+	case guess == Vector:
+		return c.vectors.Check()
+	case guess == Number && c.quantities > 0:
+		return c.checkAmounts(distinct, checks)
+	case guess != Date:
+	case !c.dates.times.Counts() && c.dates.times.MayBeCodes():
+		return cell.Verdict{Rejected: true}
+	case checks && c.dates.times.Counts():
+		return c.dates.times.CheckCounts(amountName.MatchString(c.name))
+	case checks:
+		return c.dates.lookalike.CheckYears()
+	}
+	return cell.Verdict{}
+}
+
+// checkAmounts is check for numbers with a unit. Codes repeat, and are few, or consecutive, or have a subcode as in K 29.2.
+func (c *column) checkAmounts(distinct int64, checks bool) cell.Verdict {
+	n, named := &c.numbers, idName.MatchString(c.name)
+	spelled := c.units().MayBeCodes(named)
+	if !checks || spelled && named {
+		return cell.Verdict{Rejected: spelled}
+	}
+	repeated := 2*distinct <= c.present && (distinct <= MaxOneHot || n.Max-n.Min < 2*float64(distinct) || n.Fraction)
+	verdict := c.amounts.Check(c.units().Unit(), !spelled && amountName.MatchString(c.name), spelled || repeated)
+	verdict.Rejected = verdict.Rejected || spelled
+	return verdict
+}
+
+// decimalsShape matches the beginning of a list of numbers, some of which have decimals.
+var decimalsShape = regexp.MustCompile(`^\[[-+\d\s,\[\]]*\d\.\d*[1-9][-+\deE.\s,\[\]]*$`)
+
+// warnGuess names what stays ambiguous in a column whose type is inferred, and reports whether there is something.
+func (c *column) warnGuess(t *Table, out Column) bool {
+	switch {
+	case c.config.Types[c.name] != "":
+		return false
+	case c.doubt != "":
+		t.warn(c.name, "%s", c.doubt)
+	case out.Type != Vector && c.vectors.Length < 0 && !c.config.Series && c.fraction(decimalsShape.MatchString) >= 0.5:
+		t.warn(c.name, "is not read as vectors; write all like [0.5, 1.25] and with one length, or set columns.%s: ignore", c.name)
+	default:
+		return false
+	}
+	return true
+}
