@@ -10,6 +10,7 @@ import (
 func qwen35Family() family {
 	return family{name: "qwen3_5_text", multimodal: "qwen3_5", class: "Qwen3_5Text", kind: LanguageModel, prefix: "model.", head: decoderHead, backbone: func(b *builder) {
 		b.only("attn_output_gate", true)
+		b.neutral("output_gate_type", "swish", "silu")
 		b.neutral("mlp_only_layers", []any{})
 		b.harmless("mamba_ssm_dtype mtp_num_hidden_layers mtp_use_dedicated_embeddings") // transformers leaves out multi-token prediction too
 		l, interval, activation := llama{centeredNorms: true, maxLength: 32768}, b.sizeOr("full_attention_interval", 4), b.activation("hidden_act", "silu")

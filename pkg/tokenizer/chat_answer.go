@@ -13,12 +13,27 @@ type thinking struct {
 	gap        string // between end and the answer
 }
 
-// thinking returns the marks of Gemma 4 if the template has them, and otherwise the usual ones.
-func (c *Chat) thinking() thinking {
-	if gemma := (thinking{"<|channel>thought", "<channel|>", ""}); strings.Contains(c.source, gemma.end) {
+// thinkingIn returns the marks of Gemma 4 if a text has one of them, and otherwise the usual ones.
+func thinkingIn(text string) thinking {
+	if gemma := (thinking{"<|channel>thought", "<channel|>", ""}); strings.Contains(text, gemma.start) || strings.Contains(text, gemma.end) {
 		return gemma
 	}
 	return thinking{"<think>", "</think>", "\n\n"}
+}
+
+func (c *Chat) thinking() thinking { return thinkingIn(c.source) }
+
+// WithoutReasoning returns what follows the thinking block of a generated answer; nothing if the block never ends.
+// prompt is the end of the text before the answer, which may have opened the block, or "".
+func WithoutReasoning(prompt, answer string) string {
+	if prompt = strings.TrimSpace(prompt); strings.HasSuffix(prompt, thinkingIn(prompt).start) {
+		answer = thinkingIn(prompt).start + answer
+	}
+	marks := thinkingIn(answer)
+	if _, rest, ended := strings.Cut(answer, marks.end); ended || strings.HasPrefix(strings.TrimSpace(answer), marks.start) {
+		return strings.TrimLeft(rest, "\n")
+	}
+	return answer
 }
 
 var (

@@ -14,7 +14,7 @@ const (
 		add_bos_token add_eos_token do_basic_tokenize never_split legacy sp_model_kwargs keep_accents use_default_system_prompt from_slow
 		backend is_local local_files_only name_or_path special_tokens_map_file tokenizer_file full_tokenizer_file init_inputs use_fast fast vocab_size
 		model_input_names processor_class model_specific_special_tokens trim_offsets errors clean_up_tokenization_spaces spaces_between_special_tokens
-		padding_side pad_to_multiple_of pad_token_type_id max_length stride truncation_strategy`
+		padding_side pad_to_multiple_of pad_token_type_id max_length stride truncation_strategy response_schema response_template`
 	// The caller chooses length and sampling.
 	knownGeneration = `eos_token_id bos_token_id pad_token_id transformers_version use_cache cache_implementation output_attentions output_hidden_states
 		max_length max_new_tokens do_sample temperature top_k top_p`
@@ -96,6 +96,13 @@ func (t *Tokenizer) agrees(key string, value any) bool {
 	case "add_prefix_space":
 		words := t.preTokenize(nil, t.normalize(newText("a")))
 		return value == (len(words) > 0 && words[0].s != "a")
+	case "pretokenize_regex":
+		var file struct {
+			PreTokenizer any `json:"pre_tokenizer"`
+		}
+		_ = json.Unmarshal([]byte(t.config.files[File]), &file) // Parse has read it
+		pattern, ok := value.(string)
+		return ok && hasPattern(file.PreTokenizer, pattern)
 	case "split_special_tokens", "fix_mistral_regex":
 		return value == false
 	case "repetition_penalty", "num_beams":
@@ -104,6 +111,14 @@ func (t *Tokenizer) agrees(key string, value any) bool {
 		return t.hasTokens(value)
 	}
 	return strings.HasSuffix(key, "_token") && t.hasTokens(value)
+}
+
+// hasPattern reports whether a pre-tokenizer, or one in its sequence, splits by a regular expression.
+func hasPattern(preTokenizer any, regex string) bool {
+	fields, _ := preTokenizer.(object)
+	pattern, _ := fields["pattern"].(object)
+	inner, _ := fields["pretokenizers"].([]any)
+	return pattern["Regex"] == regex || slices.ContainsFunc(inner, func(p any) bool { return hasPattern(p, regex) })
 }
 
 // hasTokens reports whether the vocabulary has a token, or all of a list or an object. transformers would add the others.

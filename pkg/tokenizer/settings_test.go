@@ -48,6 +48,16 @@ func TestConfigOverridesTheFileAsInTransformers(t *testing.T) {
 	}
 }
 
+func TestSettingsThatChangeNoToken(t *testing.T) {
+	const file = `{"pre_tokenizer": {"type": "Sequence", "pretokenizers": [{"type": "Split", "pattern": {"Regex": "[a-z]+"}, "behavior": "Isolated"}]},
+		"model": {"type": "BPE", "vocab": {"e": 0}, "merges": []}}`
+	for config, unapplied := range map[string]int{`{"response_schema": {"type": "object"}, "pretokenize_regex": "[a-z]+"}`: 0, `{"pretokenize_regex": "[a-z]"}`: 1} {
+		if loaded, err := loadWith(file, config); err != nil || len(loaded.Unapplied()) != unapplied {
+			t.Errorf("%s: %v; want %d settings that are not applied", config, err, unapplied)
+		}
+	}
+}
+
 // A model file holds the files that its model was trained with.
 func TestStoredFilesAreNotOverridden(t *testing.T) {
 	stored, err := tokenizer.FromFiles(map[string]string{tokenizer.File: uncasedFile, "tokenizer_config.json": `{"do_lower_case": false}`})
