@@ -33,9 +33,9 @@ func HasExamples(name string) bool { return new(Language).HasExamples(name) }
 func Frequent(words []Count, exist int) string { return core.Frequent(words, exist) }
 
 // HoldsChats reports whether the training file of format language is CSV with the columns of conversations, such as
-// prompt and completion. Language.Table reads them.
+// prompt and completion; if it is not CSV, whether a held-out file is. Language.Table reads them.
 func (s Spec) HoldsChats(ctx context.Context, root string) bool {
 	o, ok := s.Options.(*Language)
 	train, _, _ := s.splits()
-	return ok && language.HoldsChats(ctx, o, s.env(root), train)
+	return ok && language.HoldsChats(ctx, o, s.env(root), train, s.sets()[1:])
 }

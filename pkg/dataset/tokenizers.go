@@ -73,12 +73,24 @@ func checkTokenizer(t Tokenizer) error {
 	switch special := len(t.Loaded.EncodePair("", "", tokenizer.Options{}).IDs); {
 	case t.SHA256 != "" && t.SHA256 != t.Loaded.Digest():
 		return fmt.Errorf("the tokenizer has the checksum %s, but the job requires %s; restore its files, or remove sha256", t.Loaded.Digest(), t.SHA256)
-	case t.Loaded.VocabSize() > t.Size:
+	case !hasEmbeddings(t):
 		return fmt.Errorf("the tokenizer has %d tokens, but the model has embeddings for %d; use the tokenizer that it was trained with", t.Loaded.VocabSize(), t.Size)
 	case t.Length <= special:
 		return fmt.Errorf("a length of %d leaves no room for text beside the special tokens; raise it", t.Length)
 	}
 	return nil
+}
+
+// hasEmbeddings reports whether the model has an embedding for each token that any text may need. The small Gemma 3
+// lacks one for a special token, which stands for images.
+func hasEmbeddings(t Tokenizer) bool {
+	always := append(t.Loaded.EncodePair("", "", tokenizer.Options{}).IDs, t.Loaded.Special().EOS)
+	for id := int32(t.Size); int(id) < t.Loaded.VocabSize(); id++ {
+		if !t.Loaded.IsSpecial(id) || slices.Contains(always, id) {
+			return false
+		}
+	}
+	return true
 }
 
 // positionSize returns the numbers per position of a stored column of variable length.

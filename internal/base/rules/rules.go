@@ -94,3 +94,8 @@ func (v Version) FunctionsAreTools() bool { return v.since(3) }
 // ChecksGuesses reports whether a guess must be plausible for its whole column. Otherwise Br01 is money, 24-Jan is in 2024, a name such as
 // date makes dates of any numbers in their range, and vectors are tags.
 func (v Version) ChecksGuesses() bool { return v.since(4) }
+
+// ChatsAsInGeneration reports whether a text or prompt that is in the chat template already is a chat, and whether a
+// held-out conversation gets the system message and the template arguments of training. Otherwise the first gets a
+// second end token or template, and the second has only its own.
+func (v Version) ChatsAsInGeneration() bool { return v.since(4) }

@@ -15,7 +15,10 @@ var ErrTooLong = errors.New("the answer does not fit the maximum length")
 // ChatML is the value of data.template that selects the built-in template.
 const ChatML = "chatml"
 
-var errToolsNeedTemplate = errors.New("tools need a chat template; set data.template to " + ChatML)
+var (
+	errToolsNeedTemplate = errors.New("tools need a chat template; set data.template to " + ChatML)
+	errNoAnswer          = errors.New(`the conversation has no answer to learn: end it with a message with the role "assistant"`)
+)
 
 // minPrompt is the number of tokens that truncation leaves of a message.
 const minPrompt = 16
@@ -156,12 +159,14 @@ func (e Encoder) encode(messages []tokenizer.Message) (tokenizer.Conversation, e
 		return tokenizer.Conversation{}, errToolsNeedTemplate
 	}
 	if !isLearned(messages[last]) {
-		return tokenizer.Conversation{}, errors.New(`the conversation has no answer to learn: end it with a message with the role "assistant"`)
+		return tokenizer.Conversation{}, errNoAnswer
 	}
 	prompt, err := e.Prompt(messages[:last])
-	answer := e.ended(offload.Continuation(e.Tokenizer, messages[last].Content))
-	return tokenizer.Conversation{IDs: slices.Concat(prompt, answer),
-		Answer: slices.Concat(make([]bool, len(prompt)), slices.Repeat([]bool{true}, len(answer)))}, err
+	return answered(prompt, e.ended(offload.Continuation(e.Tokenizer, messages[last].Content))), err
+}
+
+func answered(prompt, answer []int32) tokenizer.Conversation {
+	return tokenizer.Conversation{IDs: slices.Concat(prompt, answer), Answer: slices.Concat(make([]bool, len(prompt)), slices.Repeat([]bool{true}, len(answer)))}
 }
 
 // ended appends the end token, unless it is there.

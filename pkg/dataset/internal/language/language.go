@@ -102,6 +102,14 @@ func (o *Language) encoder(m *shard.Manifest) (c corpus.Encoder, err error) {
 	return c, err
 }
 
+// markup recognizes the examples that are formatted already.
+func (o *Language) markup(c corpus.Encoder) (m corpus.Markup) {
+	if rules.Version(o.Rules).ChatsAsInGeneration() {
+		m = c.Markup()
+	}
+	return m
+}
+
 func languageInput(fit shard.Fit) shard.Input {
 	t := fit.TokenizerOf(LanguageInput)
 	return shard.Input{
@@ -129,8 +137,9 @@ func (o *Language) fit(ctx context.Context, e *core.Env, s core.Split, m *shard.
 	if m.Planes, err = o.planes(m, true); err != nil || !o.HasExamples(s.Files.Path) {
 		return nil, err
 	}
+	markup := o.markup(c)
 	return nil, o.examples(ctx, e, s, func(x corpus.Example, _ place) error {
-		if x.Messages == nil || x.Unanswered || c.Chat == nil {
+		if x.Messages == nil && !markup.Has(x) || x.Unanswered || c.Chat == nil {
 			return nil
 		}
 		if !m.Fit.Chat {
@@ -175,12 +184,16 @@ func (o *Language) load(ctx context.Context, e *core.Env, s core.Split, m *shard
 	if s.Unlabelled {
 		return nil, ErrGenerates
 	}
-	c, err := o.encoder(m)
+	p, err := o.Prompter(m)
 	if err != nil {
 		return nil, err
 	}
-	w := newSequenceWriter(ctx, c, s, m)
-	w.queue = offload.NewQueue(ctx, e.Threads, c.Tokenizer)
+	if !rules.Version(o.Rules).ChatsAsInGeneration() {
+		p.system, p.arguments = "", ""
+	}
+	o = o.forSplit(ctx, e, s)
+	w := newSequenceWriter(ctx, p, s, m)
+	w.markup, w.queue = o.markup(p.encoder), offload.NewQueue(ctx, e.Threads, p.Tokenizer())
 	defer w.queue.Close()
 	stored, err := e.Fill(s.Files.Path, m, func(put func(planes ...[]byte) error) error {
 		w.put = put
@@ -202,7 +215,7 @@ func (o *Language) write(ctx context.Context, e *core.Env, s core.Split, w *sequ
 	if o.HasExamples(s.Files.Path) {
 		return o.examples(ctx, e, s, w.example)
 	}
-	document := w.encoder.NewDocument(w.queue, w.sequence)
+	document := w.document(place{file: s.Files.Path})
 	err := text.Scan(ctx, e, s, o.Encoding, core.Tokens{Version: encoder.FirstSplitter}, func(run string, _ *datafile.File) error { return document.Write(run) })
 	if err != nil {
 		return err

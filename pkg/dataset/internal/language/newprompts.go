@@ -11,10 +11,8 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/format/parquetfile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
-	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/corpus"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/datafile"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
-	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
 )
 
 // eachPrompt calls f with the Prompt of each new record.
@@ -34,17 +32,18 @@ func (o *Language) eachPrompt(ctx context.Context, e *core.Env, s core.Split, m 
 	records := o.splitRecords
 	if hasExtension(s.Files.Path, ".txt") {
 		records = o.promptLines
-	} else if !o.HasExamples(s.Files.Path) && !isCSV(s.Files.Path) {
+	} else if !o.forSplit(ctx, e, s).HasExamples(s.Files.Path) {
 		return &core.Error{Path: s.Path, File: s.Files.Path, Msg: "has no name of a format; expected .txt with a prompt in each line, .jsonl, .json, .csv, .tsv, .xlsx or .parquet"}
 	}
-	n, keys := int64(-1), o.keys(s)
+	n, keys, markup := int64(-1), o.keys(s), o.markup(p.encoder)
 	return records(ctx, e, s, func(src *datafile.File, record []byte, at place) error {
 		n++
 		r := core.Record{Number: n, Line: at.line, Kept: kept(record, s.Keep), Warnings: core.NewNotes(at.table)}
 		x, err := parse(src, keys, record, at)
 		if err == nil {
-			r.Prompt, err = p.example(x, &m.Fit)
+			r.Prompt, err = p.prompt(x, markup, m.Fit.Chat)
 		}
+		err = cmp.Or(err, p.check(r.Prompt))
 		if err != nil && !errors.As(err, &r.Err) {
 			r.Err = at.errorf(s.Path, "%v", err)
 		}
@@ -97,29 +96,4 @@ func kept(record []byte, keys []string) (values []string) {
 		values = append(values, text)
 	}
 	return values
-}
-
-// example returns the tokens before the last answer of an example, which may lack it.
-func (p *Prompter) example(x corpus.Example, fit *shard.Fit) ([]int32, error) {
-	messages := x.Messages
-	if messages == nil && x.Text != "" {
-		if !fit.Chat {
-			return p.Text(x.Text), nil
-		}
-		messages = []tokenizer.Message{{Role: "user", Content: x.Text}}
-	}
-	for len(messages) > 0 && messages[len(messages)-1].Role == "assistant" {
-		messages = messages[:len(messages)-1]
-	}
-	if len(messages) == 0 {
-		return nil, errors.New("has no prompt; add a message of the user")
-	}
-	if fit.System != "" && messages[0].Role != "system" {
-		messages = slices.Concat([]tokenizer.Message{{Role: "system", Content: fit.System}}, messages)
-	}
-	p, err := p.With(x.Tools, x.Arguments)
-	if err != nil {
-		return nil, err
-	}
-	return p.Conversation(messages)
 }

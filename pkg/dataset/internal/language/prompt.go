@@ -2,17 +2,22 @@ package language
 
 import (
 	"cmp"
+	"errors"
+	"fmt"
+	"slices"
 
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/corpus"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
 )
 
-// Prompter encodes prompts for generation with the encoder of the training data. It is safe for
-// concurrent use.
+// Prompter encodes prompts for generation as it encodes the training data. It is safe for concurrent use.
 type Prompter struct {
-	encoder   corpus.Encoder
-	arguments tokenizer.JSON // that all training conversations had
+	encoder corpus.Encoder
+	size    int // the number of embeddings
+	// What all training conversations had, and what others get by default:
+	system    string
+	arguments tokenizer.JSON
 }
 
 // Prompter returns the Prompter for a manifest, of which it reads Input and Fit.
@@ -24,7 +29,7 @@ func (o *Language) Prompter(m *shard.Manifest) (*Prompter, error) {
 	if err != nil {
 		return nil, err
 	}
-	return (&Prompter{c, tokenizer.JSON(m.Fit.TemplateArguments)}).With("", "")
+	return (&Prompter{c, m.Fit.TokenizerOf(LanguageInput).Size, m.Fit.System, tokenizer.JSON(m.Fit.TemplateArguments)}).With("", "")
 }
 
 // With returns a Prompter that offers tools and gives the template arguments, as tokenizer.Chat.With does.
@@ -34,15 +39,68 @@ func (p *Prompter) With(tools, arguments tokenizer.JSON) (*Prompter, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Prompter{c, p.arguments}, nil
+	return &Prompter{c, p.size, p.system, p.arguments}, nil
 }
 
 // HasTemplate reports whether there is a chat template.
 func (p *Prompter) HasTemplate() bool { return p.encoder.Chat != nil }
 
-// Conversation returns the tokens after which the model generates its next answer.
+// Conversation returns the tokens after which the model generates its next answer. Without a system message, it
+// gets that of training.
 func (p *Prompter) Conversation(messages []tokenizer.Message) ([]int32, error) {
-	return p.encoder.Prompt(messages)
+	return p.encoder.Prompt(p.withSystem(messages))
+}
+
+func (p *Prompter) withSystem(messages []tokenizer.Message) []tokenizer.Message {
+	if p.system == "" || len(messages) == 0 || messages[0].Role == "system" {
+		return messages
+	}
+	return slices.Concat([]tokenizer.Message{{Role: "system", Content: p.system}}, messages)
+}
+
+// records encodes a conversation for its loss. Each answer follows the tokens that prompt returns for it.
+// unreasoned is that of tokenizer.Chat.DropsReasoning.
+func (p *Prompter) records(x corpus.Example) (records []tokenizer.Conversation, cut, unreasoned bool, err error) {
+	if p, err = p.With(x.Tools, x.Arguments); err != nil {
+		return nil, false, false, err
+	}
+	messages := p.withSystem(x.Messages)
+	records, cut, err = p.encoder.Records(messages)
+	return records, cut, p.HasTemplate() && p.encoder.Chat.DropsReasoning(messages), err
+}
+
+// prompt returns the tokens before the last answer of an example, which may lack it. chats makes a text a user's message.
+func (p *Prompter) prompt(x corpus.Example, markup corpus.Markup, chats bool) ([]int32, error) {
+	messages := x.Messages
+	switch isText := messages == nil && x.Text != ""; {
+	case markup.Has(x):
+		return markup.Prompt(x), nil
+	case isText && !chats:
+		return p.Text(x.Text), nil
+	case isText:
+		messages = []tokenizer.Message{{Role: "user", Content: x.Text}}
+	}
+	for len(messages) > 0 && messages[len(messages)-1].Role == "assistant" {
+		messages = messages[:len(messages)-1]
+	}
+	if len(messages) == 0 {
+		return nil, errors.New("has no prompt; add a message of the user")
+	}
+	p, err := p.With(x.Tools, x.Arguments)
+	if err != nil {
+		return nil, err
+	}
+	return p.Conversation(messages)
+}
+
+// check refuses the special tokens that the model has no embedding for.
+func (p *Prompter) check(ids []int32) error {
+	i := slices.IndexFunc(ids, func(id int32) bool { return int(id) >= p.size })
+	if i < 0 {
+		return nil
+	}
+	token, _ := p.Tokenizer().Token(ids[i])
+	return fmt.Errorf("has the special token %s, for which the model has no embedding; remove it", token)
 }
 
 // Text returns the tokens of a raw text, at least one.

@@ -17,8 +17,27 @@ import (
 
 func isCSV(name string) bool { return hasExtension(strings.ToLower(name), ".csv", ".tsv") }
 
-// HoldsChats reports whether a file is CSV, and its first row is a prompt with its answer or a conversation.
-func HoldsChats(ctx context.Context, o *Language, e *core.Env, s core.Split) (holds bool) {
+// HoldsChats reports whether the CSV files of a job have conversations. If the training file is one, it decides.
+func HoldsChats(ctx context.Context, o *Language, e *core.Env, train core.Split, heldOut []core.Split) bool {
+	if isCSV(train.Files.Path) {
+		return o.holdsChats(ctx, e, train)
+	}
+	return slices.ContainsFunc(heldOut, func(s core.Split) bool { return o.holdsChats(ctx, e, s) })
+}
+
+// forSplit returns the options for a split. New records in CSV are a table whatever the training data were, if they
+// are prompts or have the columns of conversations.
+func (o *Language) forSplit(ctx context.Context, e *core.Env, s core.Split) *Language {
+	if s.Path != datafile.NewRecords || o.HasExamples(s.Files.Path) || !s.Unlabelled && !o.holdsChats(ctx, e, s) {
+		return o
+	}
+	table := *o
+	table.Table = true
+	return &table
+}
+
+// holdsChats reports whether a file is CSV, and its first row is a prompt with its answer or a conversation.
+func (o *Language) holdsChats(ctx context.Context, e *core.Env, s core.Split) (holds bool) {
 	if isCSV(s.Files.Path) {
 		_ = o.tableRecords(ctx, e, s, func(_ *datafile.File, record []byte, _ place) error { // what is not a table is plain text
 			x, err := corpus.Keys{}.Parse(record)

@@ -23,10 +23,11 @@ import (
 
 // sequenceWriter stores the records of format language, and counts what it cuts and skips.
 type sequenceWriter struct {
-	ctx       context.Context // gets the progress
-	split     core.Split
-	doing     string
-	encoder   corpus.Encoder
+	ctx   context.Context // gets the progress
+	split core.Split
+	doing string
+	*Prompter
+	markup    corpus.Markup
 	queue     *offload.Queue
 	put       func(planes ...[]byte) error
 	size      int // bytes per token
@@ -37,6 +38,7 @@ type sequenceWriter struct {
 	sample                          []core.Piece
 	cut, tooLong, empty, unanswered occurrences
 	unreasoned                      occurrences // conversations whose reasoning is left out
+	unmasked                        occurrences // texts that are formatted chats
 	unread                          occurrences // examples with keys that are not read
 	unreadKeys                      []string
 	table                           *tablefile.Rows // that has the examples, or nil
@@ -68,9 +70,9 @@ func (o occurrences) skipped(reason string) core.Skipped {
 	return core.Skipped{Reason: reason, Count: o.count, Line: o.first.line}
 }
 
-func newSequenceWriter(ctx context.Context, c corpus.Encoder, s core.Split, m *shard.Manifest) *sequenceWriter {
-	return &sequenceWriter{ctx: ctx, split: s, doing: "tokenizing " + s.Files.Path, encoder: c,
-		size: m.Planes[0].Type.Size(), counts: make([]int64, c.Tokenizer.VocabSize())}
+func newSequenceWriter(ctx context.Context, p *Prompter, s core.Split, m *shard.Manifest) *sequenceWriter {
+	return &sequenceWriter{ctx: ctx, split: s, doing: "tokenizing " + s.Files.Path, Prompter: p,
+		size: m.Planes[0].Type.Size(), counts: make([]int64, p.size)}
 }
 
 // example queues the records of an example.
@@ -80,14 +82,18 @@ func (w *sequenceWriter) example(x corpus.Example, at place) error {
 	switch {
 	case x.Unanswered:
 		w.unanswered.add(at)
-	case x.Messages != nil:
+	case x.Messages != nil, w.markup.Has(x):
 		return w.conversation(x, at)
 	case strings.TrimSpace(x.Text) == "":
 		w.empty.add(at)
 	default:
-		return w.encoder.NewDocument(w.queue, w.sequence).End(x.Text)
+		return w.document(at).End(x.Text)
 	}
 	return nil
+}
+
+func (w *sequenceWriter) document(at place) *corpus.Document {
+	return w.encoder.NewDocument(w.queue, func(c tokenizer.Conversation) error { return w.sequence(c, at) })
 }
 
 // unusedKeys names what an example has, but the template has no place for.
@@ -115,13 +121,16 @@ func (w *sequenceWriter) conversation(x corpus.Example, at place) error {
 	var records []tokenizer.Conversation
 	var cut, unreasoned bool
 	var err error
-	work := &offload.Local{TextBytes: len(x.Tools), Run: func() {
-		var encoder corpus.Encoder
-		if encoder, err = w.encoder.With(x.Tools, x.Arguments); err == nil {
-			records, cut, err = encoder.Records(x.Messages)
-			unreasoned = encoder.Chat != nil && encoder.Chat.DropsReasoning(x.Messages)
+	work := &offload.Local{TextBytes: len(x.Text) + len(x.Tools), Run: func() {
+		if w.markup.Has(x) {
+			records, err = w.markup.Records(x)
+		} else {
+			records, cut, unreasoned, err = w.records(x)
 		}
 	}}
+	if x.Messages == nil {
+		w.unmasked.add(at)
+	}
 	for _, m := range x.Messages {
 		work.TextBytes += len(m.Content) + len(m.Reasoning) + len(m.ToolCalls)
 	}
@@ -139,7 +148,7 @@ func (w *sequenceWriter) conversation(x corpus.Example, at place) error {
 			w.unreasoned.add(at)
 		}
 		for _, c := range records {
-			if err := w.sequence(c); err != nil {
+			if err := w.sequence(c, at); err != nil {
 				return err
 			}
 		}
@@ -162,7 +171,10 @@ func (w *sequenceWriter) noteUnread(keys []string, at place) {
 }
 
 // sequence stores a record: all tokens but the last, and as their targets all but the first.
-func (w *sequenceWriter) sequence(c tokenizer.Conversation) error {
+func (w *sequenceWriter) sequence(c tokenizer.Conversation, at place) error {
+	if err := w.check(c.IDs); err != nil {
+		return at.errorf(w.split.Path, "%v", err)
+	}
 	w.ids, w.mask = w.ids[:0], w.mask[:0]
 	for i, id := range c.IDs {
 		if w.ids, w.mask = text.AppendToken(w.ids, w.size, id), append(w.mask, 0); c.Answer[i] && i > 0 {
@@ -202,6 +214,8 @@ func (w *sequenceWriter) report(t *core.Table) error {
 	w.tooLong.warn(t, "data.length", fmt.Sprintf(tooLong, conversations(w.tooLong), "skipped: the answer does not fit", w.encoder.Length))
 	w.cut.warn(t, "data.length", fmt.Sprintf(tooLong, conversations(w.cut), "lost later turns or the middle of the prompt, to fit", w.encoder.Length))
 	w.unanswered.warn(t, s.Path, conversations(w.unanswered)+" skipped: there is no answer to learn (this is the first); add one, or remove the conversation")
+	w.unmasked.warn(t, s.Path, wording.Plural(int(w.unmasked.count), "text")+" in the model's chat template (this is the first): such texts train without answer masks, "+
+		`so their prompts have a loss too, and their answers are not scored; to train on the answers alone, write them as "messages"`)
 	w.unreasoned.warn(t, "data.template_arguments", "the reasoning of "+conversations(w.unreasoned)+
 		" is not trained, because the prompt closes the thinking block (this is the first); to train it, set enable_thinking: true")
 	t.Warnings = append(t.Warnings, core.NewNotes(w.table)...)
