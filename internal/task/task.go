@@ -44,6 +44,8 @@ type Task struct {
 
 	// Study returns what a job concludes once it has trained; nil leaves it to heldout.Numbers.
 	Study func(*heldout.Job) heldout.Study
+	// Report returns the lines that show what Study has concluded.
+	Report func(heldout.Result) []string
 
 	// Describe corrects the description of an output.
 	Describe func(*answer.Output, nn.ModelOutput)

@@ -54,7 +54,7 @@ func Schema() []nn.Field {
 		{Name: "calibrate", Type: nn.TypeBoolean, Default: false,
 			Summary: "conformal calibration of the `quantile` loss: widens or narrows the intervals until they cover the held-out records as their levels say"},
 		{Name: "score_answers", Type: nn.TypeInteger, Min: bound(0), Max: bound(1e5),
-			Summary: "for a language model: after training, the start model and the tuned one answer this many of the test or else the validation records, " +
+			Summary: "for a language model: after training, the start model and the tuned one answer a random sample of this many of the test or else the validation records, " +
 				"and the answers are scored; the model file keeps the scores, but none of the answers"},
 		{Name: "metrics", Type: nn.TypeMetrics, Summary: "metrics to report beside the loss"},
 		{Name: "workers", Type: nn.TypeMapping, Fields: workersFields(), Default: map[string]any{},

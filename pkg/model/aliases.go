@@ -3,7 +3,6 @@
 package model
 
 import (
-	"github.com/lockstep-ml/lockstep/internal/heldout/answers"
 	"github.com/lockstep-ml/lockstep/internal/task/answer"
 )
 
@@ -215,4 +214,4 @@ type UnusualColumn = answer.UnusualColumn
 //		// Arguments is an object.
 //		Arguments tokenizer.JSON `json:"arguments"`
 //	}
-type ToolCall = answers.ToolCall
+type ToolCall = answer.ToolCall

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/lockstep-ml/lockstep/internal/heldout/answers"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
 )
@@ -17,6 +16,14 @@ type Message = tokenizer.Message
 
 // ErrNoChat means that the model has no chat template. Give it raw text.
 var ErrNoChat = errors.New("has no chat template, so it takes no system message or conversation")
+
+// ChatOptions give a chat template more than the messages.
+type ChatOptions struct {
+	// Tools lists the functions that the model may call, as in OpenAI's API.
+	Tools tokenizer.JSON
+	// TemplateArguments is an object such as {"enable_thinking": false}; by default that of training.
+	TemplateArguments tokenizer.JSON
+}
 
 // Chats reports whether the model expects its prompts in a chat template: if it was trained on
 // conversations, or was published with a template and not trained since.
@@ -41,9 +48,6 @@ func (m *Model) ChatWith(messages []Message, o ChatOptions, c Choice) (*Continua
 	// The cost of a template is quadratic in the messages, and each takes two tokens or more.
 	if limit := max(1024, m.contextLength()/2); len(messages) > limit {
 		return nil, fmt.Errorf("the conversation has %d messages, but %s reads at most %d; shorten it", len(messages), m.parts.Name, limit)
-	}
-	if system := m.parts.Data.Fit.System; system != "" && len(messages) > 0 && messages[0].Role != "system" {
-		messages = slices.Concat([]Message{{Role: "system", Content: system}}, messages)
 	}
 	texts := []string{string(o.Tools), string(o.TemplateArguments)}
 	for _, message := range messages {
@@ -90,9 +94,6 @@ func (m *Model) prompter() (*dataset.Prompter, error) {
 	return p, nil
 }
 
-// contextLength returns the number of tokens that a pretrained language model can read.
-func (m *Model) contextLength() int { return answers.ContextLength(m.parts.Job, m.parts.Data) }
-
 // checkRoughly refuses a prompt that is far too long, at the cost of its beginning: tokenizing a text
 // takes 70 times its size. It counts piece by piece, with a margin for the tokens that cuts add and
 // for what a template drops.
@@ -125,7 +126,7 @@ func (m *Model) decodeAfter(prompt []int32, c Choice, stream *tokenizer.Stream, 
 		if err != nil || slices.Contains(ends, token) {
 			return "", err == nil, err
 		}
-		return answers.NextText(p.Tokenizer(), stream, token), false, nil
+		return nextText(p.Tokenizer(), stream, token), false, nil
 	}
 	return &Continuation{name: m.parts.Name, source: &tokenSource{next: next, flush: stream.Flush}, limit: limit, prompt: len(prompt)}, nil
 }

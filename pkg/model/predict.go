@@ -106,10 +106,10 @@ func (m *Model) PredictInput(ctx context.Context, r io.Reader, name string, keep
 func (m *Model) PredictStream(ctx context.Context, s *dataset.Stream) iter.Seq2[Prediction, error] {
 	return func(yield func(Prediction, error) bool) {
 		var err error
-		if !m.Writes() {
+		if m.Writes() {
+			err = m.answerEach(ctx, s, yield)
+		} else {
 			err = m.each(ctx, s, maxRows, yield)
-		} else if err = m.answerEach(ctx, s, yield); errors.Is(err, errNoPrompts) {
-			err = m.each(ctx, s, 1, yield) // their outputs differ in length
 		}
 		if err != nil {
 			yield(Prediction{}, err)

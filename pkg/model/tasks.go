@@ -1,16 +1,21 @@
 package model
 
 import (
+	"cmp"
 	"context"
+	"errors"
 
 	"github.com/lockstep-ml/lockstep/internal/task"
 	"github.com/lockstep-ml/lockstep/internal/task/answer"
 	"github.com/lockstep-ml/lockstep/internal/task/forecast"
+	"github.com/lockstep-ml/lockstep/internal/task/language"
 	"github.com/lockstep-ml/lockstep/internal/task/recommend"
+	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
+	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
 )
 
-//go:generate go run ../../internal/gen/aliasgen ../../internal/task/answer:Anomaly,Class,ForecastStep,ForecastValue,Output,OutputPrediction,Prediction,Span,UnusualColumn ../../internal/heldout/answers:ToolCall
+//go:generate go run ../../internal/gen/aliasgen ../../internal/task/answer:Anomaly,Class,ForecastStep,ForecastValue,Output,OutputPrediction,Prediction,Span,ToolCall,UnusualColumn
 
 // MaxItems is the largest number of items that a Prediction has.
 const MaxItems = recommend.MaxItems
@@ -29,6 +34,63 @@ func (m *Model) FindsAnomalies() bool {
 
 // ForecastsNumbers reports whether the model predicts numeric columns of series.
 func (m *Model) ForecastsNumbers() bool { return forecast.OfNumbers(m) }
+
+// ToolCallStart opens a tool call in the Hermes form, which Qwen, SmolLM3 and the template chatml have.
+const ToolCallStart = language.ToolCallStart
+
+// ParseToolCalls separates the calls from the rest of an answer. It knows the Hermes form,
+// <tool_call>{"name": …, "arguments": {…}}</tool_call>, and those of Qwen3.5, Gemma 4 and Phi-4-mini. A call that is
+// cut off or malformed stays in the text. Names and arguments are not checked against the tools.
+func ParseToolCalls(answer string) (text string, calls []ToolCall) {
+	return ParseToolCallsOf(answer, "")
+}
+
+// ParseToolCallsOf is ParseToolCalls for an answer to ChatOptions.Tools. Qwen3.5 writes strings without quotes, so only
+// the tools tell the string "12" from the number.
+func ParseToolCallsOf(answer string, tools tokenizer.JSON) (text string, calls []ToolCall) {
+	return language.ParseToolCallsOf(answer, tools)
+}
+
+// BeforeToolCall returns the length of the text before the first tag that starts a call, or before a part of such a tag at its end.
+func BeforeToolCall(text string) int {
+	return language.BeforeToolCall(text)
+}
+
+// contextLength returns the number of tokens that a pretrained language model can read.
+func (m *Model) contextLength() int { return language.ContextLength(m.parts.Job, m.parts.Data) }
+
+func (m *Model) writer() (*language.Writer, error) {
+	return language.NewWriter(m.Name(), m.parts.Job, m.parts.Data)
+}
+
+func nextText(t *tokenizer.Tokenizer, s *tokenizer.Stream, token int32) string {
+	return language.NextText(t, s, token)
+}
+
+// answerEach is each for a model that Writes.
+func (m *Model) answerEach(ctx context.Context, s *dataset.Stream, f func(Prediction, error) bool) error {
+	w, err := m.writer()
+	if err != nil {
+		return err
+	}
+	err = w.Predict(ctx, s, m.lender(nil), cmp.Or(m.options.MaxTokens, DefaultMaxTokens), func(p Prediction, bad *dataset.Error) error {
+		var err error
+		if bad != nil {
+			err = &RecordError{bad}
+		}
+		if !f(p, err) {
+			return errEnough
+		}
+		return nil
+	})
+	switch {
+	case errors.Is(err, language.ErrNoPrompts):
+		return m.each(ctx, s, 1, f) // their outputs differ in length
+	case errors.Is(err, errEnough):
+		return nil
+	}
+	return err
+}
 
 // network is the model as the decoder of its task sees it.
 type network struct{ m *Model }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -31,6 +32,7 @@ func checkAnswersOfFiles(t *testing.T) {
 	if got.Answers != 2 || got.Scores[0].Name != "exact_match" || got.Scores[0].Model != 1 || got.Scores[0].Start != nil {
 		t.Errorf("eval: %+v", got)
 	}
+	checkScoredRecords(t)
 	write(t, "named.csv", "the: question,1\na,yes\nb,no\n")
 	columns := []string{"--records", "named.csv", "--prompt-column", "the: question", "--answer-column", "1", "--set", "name=other"}
 	if got := typedJSON[struct{ Answers model.Answers }](t, append([]string{"eval", "tuned.safetensors"}, columns...)...).Answers; got.Answers != 2 || got.Scores[0].Model != 1 {
@@ -38,6 +40,27 @@ func checkAnswersOfFiles(t *testing.T) {
 	}
 	if out, err := typed(t, append([]string{"predict", "tuned.safetensors"}, columns[:4]...)...); err != nil || !strings.Contains(out, "line 3  `no way`") {
 		t.Errorf("predict with another column: %s, %v", out, err)
+	}
+}
+
+// checkScoredRecords expects a model that has the system message of conversation, and answers a with yes.
+func checkScoredRecords(t *testing.T) {
+	type result struct {
+		Loss    float64
+		Answers model.Answers
+	}
+	write(t, "test.csv", "prompt,completion\na,yes\nb,no\n")
+	table, chats := typedJSON[result](t, "eval", "tuned.safetensors", "--records", "test.csv"), typedJSON[result](t, "eval", "tuned.safetensors", "--records", "test.jsonl")
+	if !reflect.DeepEqual(table, chats) {
+		t.Errorf("a table without the system message gives %+v, and the conversations %+v", table, chats)
+	}
+	write(t, "sorted.jsonl", strings.Repeat(conversation("a", "yes"), 60)+strings.Repeat(conversation("a", "no"), 120))
+	args := []string{"eval", "tuned.safetensors", "--records", "sorted.jsonl", "--answers", "60"}
+	if got := typedJSON[result](t, args...).Answers; got.Answers != 60 || got.Sampled != 60 || got.Records != 180 || got.Scores[0].Model < 10 || got.Scores[0].Model > 30 {
+		t.Errorf("a third of all records can be right: %+v", got)
+	}
+	if out, err := typed(t, args...); err != nil || !strings.Contains(out, "a random sample of 60 of the 180 records") {
+		t.Errorf("%v\n%s", err, out)
 	}
 }
 

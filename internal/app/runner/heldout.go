@@ -42,9 +42,9 @@ func HeldOutLines(j *pb.Job, learned *heldout.Result) (lines []string) {
 		lines = intervalLines(learned.Intervals)
 	case learned != nil && learned.Threshold != nil:
 		lines = thresholdLines(learned.Threshold)
-	case learned != nil && learned.Answers != nil:
-		lines = AnswerLines(learned.Answers)
-	case learned == nil && calibrates(spec):
+	case learned != nil:
+		lines = tasks.Report(*learned)
+	case calibrates(spec):
 		lines = []string{"coverage is that of the network's quantiles; predict applies their calibration"}
 	}
 	series := tasks.Of(spec).Reads == task.Series

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
+	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
 )
 
 // Prediction holds the output of a model for a record. A classifier gives Class, Probability and
@@ -228,4 +229,11 @@ func (p *Prediction) Steps() []ForecastStep {
 		steps[i].Columns = values[i*columns:][:columns]
 	}
 	return steps
+}
+
+// ToolCall is a call of a function in an answer.
+type ToolCall struct {
+	Name string `json:"name"`
+	// Arguments is an object.
+	Arguments tokenizer.JSON `json:"arguments"`
 }

@@ -1,5 +1,6 @@
 // Package language is the task of predicting the next token of documents and chats. It holds the defaults for
-// pretrained language models; pkg/model generates text with the result.
+// pretrained language models, lets such a model answer many prompts at once, reads the reasoning and the tool calls in
+// its answers, and scores them against expected ones. Workers, predict and eval share that code.
 package language
 
 import (
@@ -7,7 +8,6 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/lockstep-ml/lockstep/internal/heldout/answers"
 	"github.com/lockstep-ml/lockstep/internal/task"
 	"github.com/lockstep-ml/lockstep/internal/task/draft"
 	"github.com/lockstep-ml/lockstep/internal/task/finetune"
@@ -20,9 +20,9 @@ import (
 
 // Task returns the task of the formats language and text.
 func Task() task.Task {
-	return task.Task{Is: finetune.PredictsTokens, Finetune: rules, Published: published, Study: answers.Study, Layout: layout, Reads: task.Language, Comments: map[string]string{
+	return task.Task{Is: finetune.PredictsTokens, Finetune: rules, Published: published, Study: study, Report: report, Layout: layout, Reads: task.Language, Comments: map[string]string{
 		"data.table":    "each row is a record",
-		"score_answers": "At the end, the start model and the tuned one answer this many test records.",
+		"score_answers": "At the end, the start model and the tuned one answer a random sample of this many test records.",
 		"model":         "Trained with LoRA; {pretrained: NAME, mode: full} trains all weights. `lockstep validate FILE` prints the\ndefaults of training, which fields such as epochs and optimizer replace.",
 	}}
 }

@@ -104,3 +104,13 @@ func Layout(m task.Model, q answer.Request) answer.Layout {
 	}
 	return q.Frame(q.Outputs(m.Outputs()))
 }
+
+// Report returns the lines in which the tasks show their parts of a result.
+func Report(r heldout.Result) (lines []string) {
+	for _, t := range all() {
+		if t.Report != nil {
+			lines = append(lines, t.Report(r)...)
+		}
+	}
+	return lines
+}

@@ -16,6 +16,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/jobfile"
 	"github.com/lockstep-ml/lockstep/internal/app/runner"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
+	"github.com/lockstep-ml/lockstep/internal/task/tasks"
 	"github.com/lockstep-ml/lockstep/internal/tracking/jobjson"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/job"
@@ -40,12 +41,12 @@ Text embeddings and rerankers also get nDCG, MRR and recall: on the records, or 
 
 MODEL may also be a published classifier, hf://owner/name or a folder. The records name
 its labels, or give their numbers. A language model gets its perplexity on a text file, or
-on the documents or answers of a JSON Lines file.
+on the documents or answers of records as for training.
 
-A language model also answers the first conversations (--answers), greedily. Its answers
-are scored against theirs: exact match, valid and equal JSON, the right tool and arguments,
-and chrF as sacrebleu computes it. The model that training started from stands beside it,
-with some answers that changed.`
+A language model also answers a random sample of the conversations (--answers), greedily.
+Its answers are scored against theirs: exact match, valid and equal JSON, the right tool
+and arguments, and chrF as sacrebleu computes it. The model that training started from
+stands beside it, with some answers that changed.`
 
 // NewEval returns the command eval.
 func NewEval(r job.Reader) *cobra.Command {
@@ -170,7 +171,7 @@ func (o *opened) printEvaluation(out io.Writer, e *model.Evaluation, series *run
 	if err := errors.Join(series.Print(out), ranks.Print(out), printClasses(out, e.Confusion, o.Classes())); err != nil {
 		return err
 	}
-	return display.Lines(out, append(runner.AnswerLines(answers), "weights sha256:"+o.SHA256()))
+	return display.Lines(out, append(tasks.Report(model.HeldOut{Answers: answers}), "weights sha256:"+o.SHA256()))
 }
 
 // evaluationView is the output of eval --json.

@@ -12,7 +12,7 @@ import (
 
 // addScoring adds the flags of eval for the answers of a language model.
 func addScoring(cmd *cobra.Command, s *model.Scoring) {
-	cmd.Flags().IntVar(&s.Records, "answers", 100, "let a language model answer this many of the records, and score the answers; 0 for none")
+	cmd.Flags().IntVar(&s.Records, "answers", 100, "let a language model answer a random sample of this many records, and score the answers; 0 for none")
 	cmd.Flags().IntVar(&s.MaxTokens, "length", 0, "maximum number of tokens of such an answer (default: twice the expected answer's, and 32 more)")
 }
 

@@ -28,11 +28,12 @@ export function examination(found) {
 }
 
 // answers shows the scores of a language model's answers before and after training, and some that changed.
-function answers({ answers: count, scores, changed = [] }) {
+function answers({ answers: count, sampled, records, scores, changed = [] }) {
   const value = (s, v) => (s.of ? `${number(v)} of ${number(s.of)}` : v.toFixed(1));
   const row = (s) => h('tr', {}, h('th', { scope: 'row' }, s.name), h('td', {}, value(s, s.start)), h('td', {}, value(s, s.model)));
+  const sample = sampled < records ? `, of a random sample of ${number(sampled)} of the ${number(records)} records` : '';
   const texts = (c) => ['prompt', 'expected', 'start', 'model'].flatMap((name) => [h('dt', {}, name), h('dd', {}, c[name])]);
-  return h('section', { className: 'answers' }, h('h2', {}, 'Generated answers ', h('small', {}, `${number(count)} held-out answers`)),
+  return h('section', { className: 'answers' }, h('h2', {}, 'Generated answers ', h('small', {}, `${number(count)} held-out answers${sample}`)),
     h('table', {}, h('thead', {}, h('tr', {}, ...['score', 'start', 'model'].map((name) => h('th', { scope: 'col' }, name)))), h('tbody', {}, ...scores.map(row))),
     ...changed.map((c) => h('dl', { className: 'sample' }, ...texts(c))));
 }

@@ -1,4 +1,4 @@
-package answers
+package language
 
 import (
 	"encoding/json"
@@ -12,7 +12,7 @@ import (
 type callForm struct {
 	start, end string
 	// parse reads what follows start, and returns the text behind it. It returns no calls if that is malformed.
-	parse func(text string, tools tokenizer.JSON) (calls []ToolCall, rest string)
+	parse func(text string, tools tokenizer.JSON) (calls []toolCall, rest string)
 }
 
 func callForms() []callForm {
@@ -21,14 +21,14 @@ func callForms() []callForm {
 }
 
 // parseJSONCall reads a call in the Hermes form: {"name": …, "arguments": {…}}.
-func parseJSONCall(text string, _ tokenizer.JSON) ([]ToolCall, string) {
-	calls := make([]ToolCall, 1)
+func parseJSONCall(text string, _ tokenizer.JSON) ([]toolCall, string) {
+	calls := make([]toolCall, 1)
 	rest := decodeStrictly(text, &calls[0])
 	return calls, rest
 }
 
 // parseCallList reads a list of such calls, as Phi-4-mini writes it.
-func parseCallList(text string, _ tokenizer.JSON) (calls []ToolCall, rest string) {
+func parseCallList(text string, _ tokenizer.JSON) (calls []toolCall, rest string) {
 	rest = decodeStrictly(text, &calls)
 	return calls, rest
 }
@@ -48,7 +48,7 @@ var (
 )
 
 // parseXMLCall reads a call of Qwen3.5: <function=NAME><parameter=KEY>VALUE</parameter></function>.
-func parseXMLCall(text string, tools tokenizer.JSON) ([]ToolCall, string) {
+func parseXMLCall(text string, tools tokenizer.JSON) ([]toolCall, string) {
 	function := xmlFunction.FindStringSubmatch(text)
 	if function == nil {
 		return nil, ""
@@ -69,7 +69,7 @@ func parseXMLCall(text string, tools tokenizer.JSON) ([]ToolCall, string) {
 	if !closed {
 		return nil, ""
 	}
-	return []ToolCall{{function[1], tokenizer.JSON("{" + strings.Join(members, ", ") + "}")}}, rest
+	return []toolCall{{Name: function[1], Arguments: tokenizer.JSON("{" + strings.Join(members, ", ") + "}")}}, rest
 }
 
 // listedTools returns the tools that a prompt of Qwen3.5 lists after <tools>. Workers have only the tokens of a record.
@@ -115,7 +115,7 @@ var (
 )
 
 // parseGemmaCall reads a call of Gemma 4: call:NAME{KEY:VALUE,…}. That is JSON with bare keys and other quotes.
-func parseGemmaCall(text string, _ tokenizer.JSON) ([]ToolCall, string) {
+func parseGemmaCall(text string, _ tokenizer.JSON) ([]toolCall, string) {
 	function := gemmaFunction.FindStringSubmatch(text)
 	if function == nil {
 		return nil, ""
@@ -135,7 +135,7 @@ func parseGemmaCall(text string, _ tokenizer.JSON) ([]ToolCall, string) {
 		}
 		text = text[len(m[0]):]
 	}
-	return []ToolCall{{function[1], tokenizer.JSON(arguments.String())}}, text
+	return []toolCall{{Name: function[1], Arguments: tokenizer.JSON(arguments.String())}}, text
 }
 
 func quoteJSON(s string) string {

@@ -1,4 +1,4 @@
-package answers
+package language
 
 import (
 	"strings"

@@ -1,10 +1,9 @@
-// Package answers lets a language model answer many prompts at once, and scores the answers against expected ones.
-// The commands and the workers share it.
-package answers
+package language
 
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -25,35 +24,42 @@ func ContextLength(spec *job.Spec, data *shard.Manifest) int {
 	return data.Input.Features[0].Shape[0]
 }
 
+// round is the number of prompts that are worth collecting for one call of Writer.write.
+const round = 256
+
 // Writer answers many prompts at once, greedily.
 type Writer struct {
+	name      string // of the model
 	tokenizer *tokenizer.Tokenizer
 	ends      []int32
 	context   int
 	chats     bool
+	seed      uint64
 }
 
-// NewWriter returns the writer of a job of format language.
-func NewWriter(spec *job.Spec, data *shard.Manifest) (*Writer, error) {
+// NewWriter returns the writer of a model whose job has the format language.
+func NewWriter(name string, spec *job.Spec, data *shard.Manifest) (*Writer, error) {
 	p, err := spec.Data.Options.(*dataset.Language).Prompter(data)
 	if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("%s: %w", name, err)
 	}
-	return &Writer{p.Tokenizer(), p.EndTokens(), ContextLength(spec, data), data.Fit.Chat}, nil
+	return &Writer{name, p.Tokenizer(), p.EndTokens(), ContextLength(spec, data), data.Fit.Chat, spec.Seed}, nil
 }
 
-// Written is a generated text.
-type Written struct {
-	Text string
-	// Tokens includes the end token, if the model has Stopped with one.
-	Tokens  int
-	Stopped bool
-	// Tools are those of the prompt, if ParseToolCallsOf needs them for the text.
-	Tools tokenizer.JSON
+// written is a generated text.
+type written struct {
+	text string
+	// before is the end of the prompt, which may have opened a thinking block.
+	before string
+	// tokens includes the end token, if the model has stopped with one.
+	tokens  int
+	stopped bool
+	// tools are those of the prompt, if ParseToolCallsOf needs them for the text.
+	tools tokenizer.JSON
 }
 
-// Write returns the answer to each prompt. It lowers their limits to what the context has room for.
-func (w *Writer) Write(ctx context.Context, eng *tensor.Engine, params *nn.Parameters, prompts []nn.Prompt) ([]Written, error) {
+// write returns the answer to each prompt. It lowers their limits to what the context has room for.
+func (w *Writer) write(ctx context.Context, eng *tensor.Engine, params *nn.Parameters, prompts []nn.Prompt) ([]written, error) {
 	for i, p := range prompts {
 		prompts[i].Limit = min(p.Limit, w.context-len(p.Tokens)+1)
 	}
@@ -63,17 +69,19 @@ func (w *Writer) Write(ctx context.Context, eng *tensor.Engine, params *nn.Param
 	if err != nil {
 		return nil, err
 	}
-	written := make([]Written, len(prompts))
+	texts := make([]written, len(prompts))
 	for i, p := range prompts {
-		written[i] = w.decode(p.Tokens, tokens[i])
+		texts[i] = w.decode(p.Tokens, tokens[i])
 	}
-	return written, nil
+	return texts, nil
 }
 
 // decode returns the text of the tokens that follow a prompt.
-func (w *Writer) decode(prompt, tokens []int32) Written {
-	out, stream := Written{Tokens: len(tokens), Stopped: slices.Contains(w.ends, tokens[len(tokens)-1])}, w.tokenizer.NewStream(true)
-	if out.Stopped {
+func (w *Writer) decode(prompt, tokens []int32) written {
+	out, stream := written{tokens: len(tokens), stopped: slices.Contains(w.ends, tokens[len(tokens)-1])}, w.tokenizer.NewStream(true)
+	const tail = 24 // tokens, enough for the mark of a thinking block
+	out.before = w.tokenizer.Decode(prompt[max(len(prompt)-tail, 0):], false)
+	if out.stopped {
 		tokens = tokens[:len(tokens)-1]
 	}
 	for i := 0; i < len(prompt) && !w.chats; i++ { // a decoder may drop the space before its first token
@@ -83,8 +91,8 @@ func (w *Writer) decode(prompt, tokens []int32) Written {
 	for _, token := range tokens {
 		text.WriteString(NextText(w.tokenizer, stream, token))
 	}
-	if out.Text = text.String() + stream.Flush(); strings.Contains(out.Text, "<function=") {
-		out.Tools = listedTools(w.tokenizer.Decode(prompt, false))
+	if out.text = text.String() + stream.Flush(); strings.Contains(out.text, "<function=") {
+		out.tools = listedTools(w.tokenizer.Decode(prompt, false))
 	}
 	return out
 }

@@ -1,10 +1,7 @@
 package language
 
 import (
-	"fmt"
-
 	"github.com/lockstep-ml/lockstep/internal/format/parquetfile"
-	"github.com/lockstep-ml/lockstep/internal/heldout/answers"
 	"github.com/lockstep-ml/lockstep/internal/task"
 	"github.com/lockstep-ml/lockstep/internal/task/answer"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
@@ -25,15 +22,15 @@ func layout(m task.Model, q answer.Request) answer.Layout {
 			{Name: "tokens", In: answer.JSON, Value: func(r answer.Row) any { return r.Tokens }},
 			{Name: "finish_reason", Type: parquetfile.Text, Value: func(r answer.Row) any { return map[bool]string{true: "stop", false: "length"}[r.Stopped] }},
 			{Name: "tool_calls", In: answer.JSON, Value: func(r answer.Row) any {
-				_, calls := answers.ParseToolCallsOf(r.Text, tokenizer.JSON(r.Tools))
+				calls := replyOf(written{text: r.Text, tools: tokenizer.JSON(r.Tools)}).calls
 				return answer.If(calls != nil, calls)
 			}},
 		},
 		Text: func(r answer.Row) []string {
 			if !r.Stopped {
-				return []string{fmt.Sprintf("%#q", r.Text), "cut off"}
+				return []string{quoted(r.Text), "cut off"}
 			}
-			return []string{fmt.Sprintf("%#q", r.Text)}
+			return []string{quoted(r.Text)}
 		},
 	})
 }

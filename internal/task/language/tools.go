@@ -1,4 +1,4 @@
-package answers
+package language
 
 import (
 	"encoding/json"
@@ -6,6 +6,7 @@ import (
 	"strings"
 	"unicode"
 
+	"github.com/lockstep-ml/lockstep/internal/task/answer"
 	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
 )
 
@@ -15,20 +16,10 @@ const (
 	toolCallEnd   = "</tool_call>"
 )
 
-// ToolCall is a call of a function in an answer.
-type ToolCall struct {
-	Name string `json:"name"`
-	// Arguments is an object.
-	Arguments tokenizer.JSON `json:"arguments"`
-}
+type toolCall = answer.ToolCall
 
-// ParseToolCalls is that of package model.
-func ParseToolCalls(answer string) (text string, calls []ToolCall) {
-	return ParseToolCallsOf(answer, "")
-}
-
-// ParseToolCallsOf is that of package model.
-func ParseToolCallsOf(answer string, tools tokenizer.JSON) (text string, calls []ToolCall) {
+// ParseToolCallsOf implements model.ParseToolCallsOf.
+func ParseToolCallsOf(answer string, tools tokenizer.JSON) (text string, calls []toolCall) {
 	var rest strings.Builder
 	for answer != "" {
 		at := BeforeToolCall(answer)
@@ -46,7 +37,7 @@ func ParseToolCallsOf(answer string, tools tokenizer.JSON) (text string, calls [
 	return strings.TrimRightFunc(rest.String(), unicode.IsSpace), calls
 }
 
-// BeforeToolCall is that of package model.
+// BeforeToolCall implements model.BeforeToolCall.
 func BeforeToolCall(text string) int {
 	forms := callForms()
 	for at := range len(text) {
@@ -60,7 +51,7 @@ func BeforeToolCall(text string) int {
 }
 
 // parseToolCall reads the calls between two tags that begin a text, or none. Their strings may contain the tags too.
-func parseToolCall(text string, tools tokenizer.JSON) (calls []ToolCall, rest string) {
+func parseToolCall(text string, tools tokenizer.JSON) (calls []toolCall, rest string) {
 	for _, form := range callForms() {
 		body, starts := strings.CutPrefix(text, form.start)
 		if !starts {
@@ -79,6 +70,11 @@ func parseToolCall(text string, tools tokenizer.JSON) (calls []ToolCall, rest st
 		}
 	}
 	return nil, ""
+}
+
+// beginsCall reports whether a text has the tag that starts a call.
+func beginsCall(text string) bool {
+	return slices.ContainsFunc(callForms(), func(f callForm) bool { return strings.Contains(text, f.start) })
 }
 
 // isMarkup reports whether a special token belongs in the text of an answer, because it delimits a call or the reasoning.

@@ -1,9 +1,10 @@
-package answers
+package language
 
 import (
 	"encoding/json"
 	"math/big"
 	"reflect"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -16,26 +17,31 @@ type reply struct {
 	text    string
 	stopped bool
 	json    any // nil unless the text is a JSON object or array
-	calls   []ToolCall
+	calls   []toolCall
+	// broken means that it has begun another call, which is cut off or malformed.
+	broken bool
 }
 
-func replyOf(w Written) reply {
-	r := reply{text: w.Text, stopped: w.Stopped}
-	if _, after, thinks := strings.Cut(r.text, "</think>"); thinks {
-		r.text = after
-	}
-	r.text = strings.TrimSpace(r.text)
+// bareCall matches the beginning of a call in the form of Llama 3.
+var bareCall = regexp.MustCompile(`^\{\s*"name"\s*:\s*"[^"]+"\s*,\s*"parameters"`)
+
+// replyOf reads an answer, whether a model has written it or a record has it.
+func replyOf(w written) reply {
+	r := reply{text: strings.TrimSpace(tokenizer.WithoutReasoning(w.before, w.text)), stopped: w.stopped}
 	r.json = structured(r.text)
-	_, r.calls = ParseToolCallsOf(r.text, w.Tools)
-	var bare struct { // the form of Llama 3
+	rest, calls := ParseToolCallsOf(r.text, w.tools)
+	var bare struct {
 		Name       string
 		Parameters tokenizer.JSON
 	}
-	if r.calls == nil && json.Unmarshal([]byte(r.text), &bare) == nil && bare.Name != "" && bare.Parameters != "" {
-		r.calls = []ToolCall{{bare.Name, bare.Parameters}}
+	if calls == nil && json.Unmarshal([]byte(r.text), &bare) == nil && bare.Name != "" && bare.Parameters != "" {
+		rest, calls = "", []toolCall{{Name: bare.Name, Arguments: bare.Parameters}}
 	}
+	r.calls, r.broken = calls, beginsCall(rest) || bareCall.MatchString(rest)
 	return r
 }
+
+func (r reply) hasCalled() bool { return r.calls != nil || r.broken }
 
 // structured returns the value of a JSON object or array, and nil for any other text.
 func structured(text string) (value any) {
@@ -68,10 +74,10 @@ func withEqualNumbers(value any) any {
 }
 
 // sameCalls reports whether two answers make the same calls, in any order.
-func sameCalls(got, want []ToolCall, arguments bool) bool {
+func sameCalls(got, want []toolCall, arguments bool) bool {
 	left := slices.Clone(want)
 	for _, call := range got {
-		i := slices.IndexFunc(left, func(c ToolCall) bool {
+		i := slices.IndexFunc(left, func(c toolCall) bool {
 			return c.Name == call.Name && (!arguments || reflect.DeepEqual(structured(string(c.Arguments)), structured(string(call.Arguments))))
 		})
 		if i < 0 {
@@ -102,9 +108,9 @@ func checks(got, want reply) [checkCount]check {
 		{"exact_match", true, got.text == want.text},
 		{"valid_json", want.json != nil, got.json != nil},
 		{"equal_json", want.json != nil, reflect.DeepEqual(got.json, want.json)},
-		{"right_tool", want.calls != nil, sameCalls(got.calls, want.calls, false)},
-		{"right_arguments", want.calls != nil, sameCalls(got.calls, want.calls, true)},
-		{noCall, want.calls == nil, got.calls == nil},
+		{"right_tool", want.calls != nil, got.broken == want.broken && sameCalls(got.calls, want.calls, false)},
+		{"right_arguments", want.calls != nil, got.broken == want.broken && sameCalls(got.calls, want.calls, true)},
+		{noCall, !want.hasCalled(), !got.hasCalled()},
 		{"stopped", true, got.stopped},
 	}
 }

@@ -1,4 +1,4 @@
-package answers
+package language
 
 import (
 	"encoding/json"
@@ -46,9 +46,15 @@ func TestChecks(t *testing.T) {
 		{call("f", "{}") + call("f", "{}"), call("f", "{}"), ""},
 		{"no", call("f", "{}"), ""},
 		{call("f", "{}"), "no", ""},
+		{"<|channel>thought\nhm\n<channel|>yes", "<|channel>thought\nwell\n<channel|>yes", "exact_match no_needless_call"},
+		{"<think>" + call("f", "{}") + "</think>no", "no", "exact_match no_needless_call"},
+		{`<tool_call>{"name": "f", "argu`, "no", ""},
+		{"<|tool_call>call:f{", "no", ""},
+		{`{"name": "f", "parameters": {"x`, "no", ""},
+		{call("f", "{}") + `<tool_call>{"na`, call("f", "{}"), ""},
 	} {
 		var passed []string
-		for _, check := range checks(replyOf(Written{Text: c.got}), replyOf(Written{Text: c.want})) {
+		for _, check := range checks(replyOf(written{text: c.got}), replyOf(written{text: c.want})) {
 			if check.applies && check.passed {
 				passed = append(passed, check.name)
 			}
@@ -64,7 +70,7 @@ func TestTheToolsOfAPromptTellStringsFromNumbers(t *testing.T) {
 	tools := listedTools("Use <tools></tools>:\n<tools>\n{\"function\": {\"name\": \"g\"}}\n" +
 		`{"function": {"name": "f", "parameters": {"properties": {"id": {"type": "string"}, "n": {"type": "number"}}}}}` + "\n</tools>")
 	call := func(key, value string) reply {
-		return replyOf(Written{Text: "<tool_call><function=f><parameter=" + key + ">" + value + "</parameter></function></tool_call>", Tools: tools})
+		return replyOf(written{text: "<tool_call><function=f><parameter=" + key + ">" + value + "</parameter></function></tool_call>", tools: tools})
 	}
 	for key, want := range map[string]bool{"id": false, "n": true} {
 		if got := sameCalls(call(key, "1.10").calls, call(key, "1.1").calls, true); got != want {
@@ -80,6 +86,24 @@ func FuzzListedTools(f *testing.F) {
 			t.Errorf("%q lists %s", prompt, tools)
 		}
 	})
+}
+
+func TestSample(t *testing.T) {
+	if got := sample(1, 5, 3); !slices.Equal(got, []int64{0, 1, 2}) {
+		t.Errorf("5 of 3: %v", got)
+	}
+	if got := sample(1, 3, 1<<40); len(got) != 3 || got[0] < 1<<32 || !slices.Equal(got, sample(1, 3, 1<<40)) {
+		t.Errorf("3 of many: %v", got)
+	}
+	var counts [10]int
+	for seed := range uint64(3000) {
+		for _, record := range sample(seed, 3, 10) {
+			counts[record]++
+		}
+	}
+	if slices.Min(counts[:]) < 800 || slices.Max(counts[:]) > 1000 {
+		t.Errorf("each record should be drawn about 900 times: %v", counts)
+	}
 }
 
 func TestLastTurn(t *testing.T) {

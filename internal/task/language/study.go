@@ -1,0 +1,72 @@
+package language
+
+import (
+	"context"
+	"maps"
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/internal/base/philox"
+	"github.com/lockstep-ml/lockstep/internal/heldout"
+	"github.com/lockstep-ml/lockstep/pkg/dataset"
+	"github.com/lockstep-ml/lockstep/pkg/nn"
+)
+
+// study scores the answers of the start model and the tuned one, if the job asks for it.
+func study(j *heldout.Job) heldout.Study {
+	if _, ok := j.Spec.Data.Options.(*dataset.Language); !ok || j.Spec.ScoreAnswers == 0 || len(j.HeldOut) == 0 {
+		return nil
+	}
+	return func(r *heldout.Result, sum heldout.Sum) error {
+		w, err := NewWriter(j.Spec.Name, j.Spec, j.Train)
+		if err != nil {
+			return err
+		}
+		data := j.HeldOut[len(j.HeldOut)-1]
+		s := newScorer(w, j.Spec.ScoreAnswers, data.Records, 0)
+		err = sum(&heldout.Accumulator{Split: data.Split, Words: s.words, Finish: s.answer, Add: func(b *nn.Batch, _ heldout.Predict) error {
+			for row, record := range b.Records[:b.Len()] {
+				s.add(b, row, record)
+			}
+			return nil
+		}})
+		if r.Answers = s.result(); r.Answers != nil {
+			r.Changed, r.Answers.Changed = r.Answers.Changed, nil
+		}
+		return err
+	}
+}
+
+// Score is the study of a job for n of the labelled records of a stream, which it reads twice. An answer has at most
+// maxTokens; with 0, the expected answer sets the limit. The result is nil if the records have no answers.
+func (w *Writer) Score(ctx context.Context, records *dataset.Stream, lend Lend, n, maxTokens int) (*heldout.Answers, error) {
+	var total, record int64
+	if err := records.Each(ctx, func(*dataset.Record) error { total++; return nil }); err != nil {
+		return nil, err
+	}
+	s, b := newScorer(w, n, total, maxTokens), records.NewBatch(1)
+	err := records.Each(ctx, func(r *dataset.Record) error {
+		records.Put(b, 0, r)
+		s.add(b, 0, record)
+		record++
+		return nil
+	})
+	if err == nil {
+		err = lend(func(m heldout.Models) error { return s.answer(ctx, m) })
+	}
+	return s.result(), err
+}
+
+// sample returns n of the numbers below total, or all, in ascending order. Every such set is equally likely (Floyd's algorithm).
+func sample(seed uint64, n int, total int64) []int64 {
+	const purpose = philox.Window | 1 // an order of records that training does not use
+	random, chosen := philox.New(seed, purpose, 0, 0, 0), map[int64]bool{}
+	for last := max(total-int64(n), 0); last < total; last++ {
+		block := random.Block(uint64(last))
+		i := int64((uint64(block[0])<<32 | uint64(block[1])) % uint64(last+1))
+		if chosen[i] {
+			i = last
+		}
+		chosen[i] = true
+	}
+	return slices.Sorted(maps.Keys(chosen))
+}
