@@ -228,7 +228,7 @@ func withoutFiles(format string) []string {
 			switch {
 			case f.Name == "name":
 				set = append(set, "data.name=null")
-			case len(f.Fields) == 0, f.Name == "image": // options, not files
+			case len(f.Fields) == 0, f.Name == "image", f.Name == "template_arguments": // options, not files
 			case f.Name != "train":
 				set = append(set, "data."+f.Name+"=null")
 			case named("path"):
