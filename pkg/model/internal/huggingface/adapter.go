@@ -67,11 +67,8 @@ func (e *export) addAdapter(rest []nn.Tensor, head []safetensors.Tensor) error {
 	return nil
 }
 
-// multimodalBase reports whether transformers loads an adapter's base as a multimodal model, rather than as its text model.
-func (e *export) multimodalBase() bool {
-	whole := e.entry.Config[pretrained.MultimodalKey]
-	return whole != nil && (whole != "qwen3_5" || e.task != "ForCausalLM")
-}
+// multimodalBase reports whether an adapter's base is a multimodal model, of which the job has trained the text model.
+func (e *export) multimodalBase() bool { return e.entry.Config[pretrained.MultimodalKey] != nil }
 
 // nestInMultimodal gives an adapter's tensors the names that they have in the multimodal model.
 // It returns the target_modules, as a pattern that leaves out the vision and audio parts.

@@ -131,6 +131,9 @@ func (e *export) usage() string {
 		config += fmt.Sprintf("text, config = config, transformers.AutoConfig.from_pretrained(%q%s)\n", base, pin) +
 			"config.update({\"text_config\": text, \"id2label\": text.id2label, \"label2id\": text.label2id, \"problem_type\": text.problem_type})\n"
 	}
+	if e.entry.Config[pretrained.MultimodalKey] == "qwen3_5" && e.task == "ForCausalLM" { // that would load the text model alone
+		load = "transformers.AutoModelForImageTextToText.from_pretrained"
+	}
 	if e.hasHead() {
 		args += ", ignore_mismatched_sizes=True"
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/model/internal/ollama"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
+	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
 )
 
 // Model is what a file is made of.
@@ -22,6 +23,8 @@ type Model struct {
 	Tensors []nn.Tensor
 	// Type is that of the matrices.
 	Type gguf.Type
+	// Template is the chat template, even if the model was trained on documents. It is nil if there is none.
+	Template *tokenizer.Chat
 	// Prompt has the ids of any prompt, as in training. AnswerEnd is the token that ends an answer.
 	Prompt    []int32
 	AnswerEnd int32

@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
@@ -148,6 +147,10 @@ func (f *File) addTokenizer() error {
 
 // addSentencePiece turns the ranks of the merges into scores: llama.cpp joins the pair whose result has the highest.
 func (f *File) addSentencePiece(steps string, merges []merge) error {
+	if m := f.model; steps == "Metaspace(first)" && m.Chat != nil && len(m.Prompt) > 0 && m.Tokenizer.IsSpecial(m.Prompt[0]) { // no text of a chat is the first
+		steps = "Metaspace(never)"
+		f.note("llama.cpp and Ollama give chats the tokens of training, but a raw prompt only if you begin it with a space")
+	}
 	switch steps {
 	case "Prepend(▁) Replace( ▁)", "Metaspace(always)", "Metaspace(first)":
 		f.metadata[prefix+"add_space_prefix"] = true
@@ -169,15 +172,34 @@ func (f *File) addSentencePiece(steps string, merges []merge) error {
 	return nil
 }
 
+// addStripping makes llama.cpp drop the white space behind added tokens, if the tokenizer does as that of Phi-3. It
+// returns which tokens then do. llama.cpp has that rule only for models of this name, and fails if they lack one of four tokens.
+func (f *File) addStripping(file *tokenizerFile) (strips func(token string) bool) {
+	needed, roles := []string{"</s>", "<unk>", "<s>", "<|endoftext|>"}, 0
+	isPhi3 := !slices.ContainsFunc(needed, func(token string) bool {
+		id, ok := f.model.Tokenizer.ID(token)
+		return !ok || int(id) >= f.model.Entry.Network.Vocabulary
+	})
+	for _, a := range file.Added {
+		if !slices.Contains(needed, a.Content) {
+			isPhi3, roles = isPhi3 && a.RStrip, roles+1
+		}
+	}
+	if isPhi3 = isPhi3 && roles > 0; isPhi3 {
+		f.metadata["general.name"] = "phi3"
+	}
+	return func(token string) bool { return isPhi3 && !slices.Contains(needed[1:], token) }
+}
+
 // addVocabulary lists a token for each row of the embeddings.
 func (f *File) addVocabulary(file *tokenizerFile) {
 	const normal, control, userDefined, unused, oneByte = 1, 3, 4, 5, 6
 	t, added := f.model.Tokenizer, map[int32]string{}
-	var inexact []string
+	strips, inexact := f.addStripping(file), []string(nil)
 	for _, a := range file.Added {
 		id, _ := t.ID(a.Content)
 		spelled, _ := t.Token(id)
-		if added[id] = a.Content; a.LStrip || a.RStrip || a.SingleWord || spelled != a.Content {
+		if added[id] = a.Content; a.LStrip || a.RStrip != strips(a.Content) || a.SingleWord || spelled != a.Content {
 			inexact = append(inexact, a.Content)
 		}
 	}
@@ -226,29 +248,4 @@ func (f *File) addRoles() {
 	}
 	f.metadata[prefix+"add_eos_token"] = false
 	f.metadata[prefix+"eos_token_ids"] = m.EndTokens // for Ollama
-}
-
-// addTemplate adds the chat template, behind statements that give it the system message and the arguments of training.
-func (f *File) addTemplate() error {
-	m := f.model
-	if m.Chat == nil {
-		return nil
-	}
-	var b strings.Builder
-	var arguments map[string]json.RawMessage
-	if err := json.Unmarshal([]byte(m.Arguments), &arguments); err != nil && m.Arguments != "" {
-		return fmt.Errorf("the arguments of the chat template: %w", err)
-	}
-	for _, name := range slices.Sorted(maps.Keys(arguments)) {
-		fmt.Fprintf(&b, "{%% set %s = %s %%}", name, arguments[name])
-	}
-	if m.System != "" {
-		quoted := strings.NewReplacer(`\`, `\\`, `'`, `\'`, "\n", `\n`, "\r", `\r`).Replace(m.System)
-		fmt.Fprintf(&b, "{%% if messages and messages[0]['role'] != 'system' %%}{%% set messages = [{'role': 'system', 'content': '%s'}] + messages %%}{%% endif %%}", quoted)
-	}
-	if b.Len() > 0 {
-		b.WriteString("{{ '' }}") // a line break behind a statement would be dropped
-	}
-	f.metadata["tokenizer.chat_template"] = b.String() + m.Chat.Source()
-	return nil
 }
