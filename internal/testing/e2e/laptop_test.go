@@ -7,11 +7,11 @@ import (
 	"net/http"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"regexp"
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/testing/hubtest"
 	"github.com/lockstep-ml/lockstep/internal/testing/tier"
@@ -47,47 +47,92 @@ func TestFromChatsToLlamaCpp(t *testing.T) {
 	run("download chats-1 --out chats.safetensors")
 	run("export chats.safetensors --gguf chats.gguf")
 	answers := json.NewDecoder(strings.NewReader(run("predict chats.safetensors --records test.jsonl --json")))
-	ask := c.serveWithLlamaCpp(filepath.Join(dir, "chats.gguf"))
+	server := startLlamaServer(t, dir, "llama-server -m chats.gguf --ctx-size 1024 --parallel 1")
 	for _, line := range tested {
 		var chat struct{ Messages []map[string]string }
 		var want struct{ Text string }
 		noError(t, json.Unmarshal([]byte(line), &chat))
 		noError(t, answers.Decode(&want))
-		if prompt := chat.Messages[1]; ask(prompt) != want.Text { // the file has the system message
-			t.Errorf("%q: llama.cpp answers %q, and lockstep %q", prompt["content"], ask(prompt), want.Text)
+		prompt := chat.Messages[1]["content"] // the file has the system message
+		if got, _ := server.chat(prompt); got != want.Text {
+			t.Errorf("%q: llama.cpp answers %q, and lockstep %q", prompt, got, want.Text)
 		}
 	}
 }
 
-// serveWithLlamaCpp starts llama-server, and returns a function that gets its greedy answer to a message.
-func (c *cluster) serveWithLlamaCpp(file string) func(message map[string]string) string {
-	t, address := c.t, freeAddresses(c.t, 1)[0]
+// llamaServer is a process of llama-server, which ends with its test.
+type llamaServer struct {
+	t   *testing.T
+	url string
+}
+
+// startLlamaServer runs a command of llama-server in a folder, on a free port.
+func startLlamaServer(t *testing.T, dir, command string) llamaServer {
+	address := freeAddresses(t, 1)[0]
 	host, port, _ := net.SplitHostPort(address)
-	server := exec.CommandContext(t.Context(), "llama-server", "--model", file, "--host", host, "--port", port, "--threads", "1", "--ctx-size", "1024", "--parallel", "1")
+	words := append(strings.Fields(command), "--host", host, "--port", port, "--threads", "1")
+	server := exec.CommandContext(t.Context(), words[0], words[1:]...)
 	var log bytes.Buffer
-	server.Stderr = &log
+	server.Dir, server.Stderr = dir, &log
 	noError(t, server.Start())
+	ended := make(chan struct{})
+	go func() {
+		defer close(ended)
+		_ = server.Wait() // the end of the test kills it
+	}()
 	t.Cleanup(func() {
-		if _ = server.Wait(); t.Failed() { // the end of the test kills it
+		if <-ended; t.Failed() {
 			t.Log(&log)
 		}
 	})
-	c.until("llama-server", func() bool {
-		r, err := http.Get("http://" + address + "/health")
-		return err == nil && r.Body.Close() == nil && r.StatusCode == http.StatusOK
-	})
-	return func(message map[string]string) string {
-		body, err := json.Marshal(map[string]any{"messages": []any{message}, "temperature": 0, "max_tokens": 100})
-		noError(t, err)
-		r, err := http.Post("http://"+address+"/v1/chat/completions", "application/json", bytes.NewReader(body))
-		noError(t, err)
-		defer r.Body.Close()
-		var answer struct {
-			Choices []struct{ Message struct{ Content string } }
+	for deadline := time.After(5 * time.Minute); ; {
+		if r, err := http.Get("http://" + address + "/health"); err == nil && r.Body.Close() == nil && r.StatusCode == http.StatusOK {
+			return llamaServer{t, "http://" + address}
 		}
-		if err := json.NewDecoder(r.Body).Decode(&answer); err != nil || len(answer.Choices) != 1 {
-			t.Fatalf("llama-server: %s, %v", r.Status, err)
+		select {
+		case <-ended:
+			t.Fatal("llama-server has ended")
+		case <-deadline:
+			t.Fatal("llama-server does not become ready")
+		case <-time.After(50 * time.Millisecond):
 		}
-		return answer.Choices[0].Message.Content
 	}
+}
+
+func (s llamaServer) post(path string, request map[string]any, response any) {
+	body, err := json.Marshal(request)
+	noError(s.t, err)
+	r, err := http.Post(s.url+path, "application/json", bytes.NewReader(body))
+	noError(s.t, err)
+	defer r.Body.Close()
+	if err := json.NewDecoder(r.Body).Decode(response); err != nil || r.StatusCode != http.StatusOK {
+		s.t.Fatalf("llama-server %s: %s, %v", path, r.Status, err)
+	}
+}
+
+func chatRequest(message string) map[string]any {
+	return map[string]any{"messages": []any{map[string]string{"role": "user", "content": message}}, "temperature": 0, "max_tokens": 100}
+}
+
+// chat returns the greedy answer to a message, and the number of tokens of its prompt.
+func (s llamaServer) chat(message string) (string, int) {
+	var r struct {
+		Choices [1]struct{ Message struct{ Content string } }
+		Usage   struct {
+			Prompt int `json:"prompt_tokens"`
+		}
+	}
+	s.post("/v1/chat/completions", chatRequest(message), &r)
+	return r.Choices[0].Message.Content, r.Usage.Prompt
+}
+
+// prompt returns the tokens of the prompt for a message.
+func (s llamaServer) prompt(message string) []int32 {
+	var r struct {
+		Prompt string
+		Tokens []int32
+	}
+	s.post("/apply-template", chatRequest(message), &r)
+	s.post("/tokenize", map[string]any{"content": r.Prompt, "add_special": true}, &r)
+	return r.Tokens
 }

@@ -1,5 +1,5 @@
-// Package randommodel writes Hugging Face folders of language models of any size, with random bfloat16
-// weights, for tests and measurements of memory. Writing needs only a buffer.
+// Package randommodel writes Hugging Face folders of language models with random weights: a Llama of any size, for
+// tests and measurements of memory, and tiny Families with the peculiarities of published models.
 package randommodel
 
 import (

@@ -1,0 +1,130 @@
+package model
+
+import (
+	"bytes"
+	"encoding/binary"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/lockstep-ml/lockstep/internal/testing/randommodel"
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
+	"github.com/lockstep-ml/lockstep/pkg/job"
+	"github.com/lockstep-ml/lockstep/pkg/prepare"
+)
+
+// startOf returns the model that a job on a family starts from, with the job. data has further fields of its data.
+func startOf(t *testing.T, f randommodel.Family, record, data string) (*Model, *prepare.Job) {
+	root := t.TempDir()
+	noError(t, f.Write(filepath.Join(root, "base")))
+	noError(t, os.WriteFile(filepath.Join(root, "t.jsonl"), []byte(strings.Repeat(record+"\n", 8)), 0o644))
+	spec := valueOf(job.Decode("job.yaml", []byte("name: tuned\ndata: {format: language, train: t.jsonl"+data+"}\nmodel: base\n"), nil))(t)
+	j := valueOf(prepare.New(t.Context(), spec, root))(t)
+	m := valueOf(New(Parts{Name: "tuned", Job: j.Spec, Data: j.Train.Manifest, Plan: j.Inference}, Options{Threads: 1}))(t)
+	t.Cleanup(func() { m.Close() })
+	return m, j
+}
+
+// ggufText returns a string of the metadata of a model's GGUF file, or "".
+func ggufText(t *testing.T, m *Model, key string) string {
+	var file bytes.Buffer
+	noError(t, valueOf(m.GGUF(GGUFOptions{}))(t).Write(&file))
+	_, value, found := bytes.Cut(file.Bytes(), []byte(key))
+	if !found {
+		return ""
+	}
+	return string(value[12:][:binary.LittleEndian.Uint64(value[4:])]) // after its type and length
+}
+
+// checkServedPrompt renders the file's template with the variables that llama-server sets.
+// TestFamiliesInLlamaCpp in internal/testing/e2e asks the server itself.
+func checkServedPrompt(t *testing.T, m *Model) {
+	p, source, ask := valueOf(m.prompter())(t), ggufText(t, m, "tokenizer.chat_template"), []Message{{Role: "user", Content: "Hi"}}
+	chat := valueOf(valueOf(p.Tokenizer().NewChat(source))(t).With("", `{"enable_thinking": true, "date_string": "1 Jan 2030"}`))(t)
+	got, want := valueOf(chat.EncodePrompt(ask))(t), valueOf(p.Conversation(ask))(t)
+	if !slices.Equal(got, want) || strings.Contains(source, "strftime_now(") {
+		t.Errorf("the server's prompt is %q, or has today's date; want %q", p.Tokenizer().Decode(got, false), p.Tokenizer().Decode(want, false))
+	}
+}
+
+func TestFamiliesAsPublished(t *testing.T) {
+	tier.Compute(t)
+	for _, f := range randommodel.Families() {
+		t.Run(f.Name, func(t *testing.T) {
+			record := `{"prompt": "Hi", "completion": "No"}`
+			if f.Chats() {
+				record = `{"system": "Don't chat.", ` + record[1:]
+			}
+			m, j := startOf(t, f, record, "")
+			for _, w := range j.Warnings() {
+				if !strings.Contains(w.Message, "is multimodal") {
+					t.Errorf("a false warning: %v", w)
+				}
+			}
+			checkServedPrompt(t, m)
+			if name := ggufText(t, m, "general.name"); (name == "phi3") != (f.Name == "phi3.5") {
+				t.Errorf("llama.cpp strips white space behind the tokens of a model named phi3, and this one is %q", name)
+			}
+			noError(t, m.WriteHuggingFace(filepath.Join(t.TempDir(), "out"), HuggingFaceOptions{}))
+			if f.Name == "qwen3" && strings.Contains(ggufText(t, m, "tokenizer.chat_template"), "set enable_thinking") {
+				t.Error("training had thinking on, but a request cannot turn it off")
+			}
+		})
+	}
+}
+
+func family(name string) randommodel.Family {
+	all := randommodel.Families()
+	return all[slices.IndexFunc(all, func(f randommodel.Family) bool { return f.Name == name })]
+}
+
+func TestGGUFKeepsTheTemplateAfterTexts(t *testing.T) {
+	for text, chats := range map[string]bool{`<start_of_turn>user\na<end_of_turn>\n<start_of_turn>model\nb<end_of_turn>\n`: true, "A document.": false} {
+		m, _ := startOf(t, family("gemma3"), `{"text": "`+text+`"}`, "")
+		checkServedPrompt(t, m)
+		if raw := strings.Contains(valueOf(m.GGUF(GGUFOptions{}))(t).Modelfile("m"), "{{ .Prompt }}"); m.Chats() != chats || raw == chats {
+			t.Errorf("%s: the model chats: %v; the Modelfile has no template: %v", text, m.Chats(), raw)
+		}
+	}
+}
+
+func TestAFileKeepsTheTemplateArguments(t *testing.T) {
+	m, _ := startOf(t, family("qwen3"), `{"prompt": "Hi", "completion": "No"}`, ", template_arguments: {enable_thinking: false}")
+	var saved bytes.Buffer
+	path := filepath.Join(t.TempDir(), "m.safetensors")
+	noError(t, m.WriteSafetensors(&saved))
+	noError(t, os.WriteFile(path, saved.Bytes(), 0o644))
+	stored := valueOf(Open(path, Options{Threads: 1}))(t)
+	defer stored.Close()
+	p := valueOf(stored.prompter())(t)
+	if prompt := p.Tokenizer().Decode(valueOf(p.Conversation([]Message{{Role: "user", Content: "Hi"}}))(t), false); !strings.HasSuffix(prompt, "</think>\n\n") {
+		t.Errorf("thinking is on: %q", prompt)
+	}
+	checkServedPrompt(t, stored)
+}
+
+// Mistral's tokenizer puts a space only before the very first text, and llama.cpp behind each special token or never.
+func TestGGUFAddsNoSpaceToTheChatsOfMistral(t *testing.T) {
+	m, _ := startOf(t, family("mistral"), `{"prompt": "Hi", "completion": "No"}`, "")
+	var file bytes.Buffer
+	noError(t, valueOf(m.GGUF(GGUFOptions{}))(t).Write(&file))
+	if _, value, _ := bytes.Cut(file.Bytes(), []byte("add_space_prefix")); value[4] != 0 {
+		t.Error("llama.cpp would add a space")
+	}
+}
+
+// The adapter names the modules of the class that the base was published for.
+func TestAdapterOfAMultimodalBase(t *testing.T) {
+	for _, name := range []string{"qwen3.5-small", "gemma4-e"} {
+		m, j := startOf(t, family(name), `{"prompt": "Hi", "completion": "No"}`, "")
+		out := filepath.Join(t.TempDir(), "out")
+		noError(t, m.WriteHuggingFace(out, HuggingFaceOptions{Adapter: true, Base: filepath.Join(j.Root, "base")}))
+		for _, tensor := range tensorNames(t, out, "adapter_model.safetensors") {
+			if !strings.HasPrefix(tensor, "base_model.model.model.language_model.") {
+				t.Fatalf("%s: the multimodal class has no %s", name, tensor)
+			}
+		}
+	}
+}
