@@ -697,6 +697,8 @@ type SeriesTargets = series.SeriesTargets
 //		// Negatives names columns of texts that do not match the first text of a pair. A row then becomes
 //		// several pairs, whose Target is 0 for these, and 1 for the texts of the pair's second column.
 //		Negatives []string
+//		// Totals says what becomes of rows that are sums of others: "keep" or "drop" them. With "" they are dropped unless they look like records.
+//		Totals string
 //		// Rules is the version of the rules by which the table is read; 0 is the newest.
 //		Rules int
 //		// contains filtered or unexported fields

@@ -231,11 +231,11 @@ func TestTypedFilesKeepPercentages(t *testing.T) {
 func TestRemarksAndTotals(t *testing.T) {
 	o := CSV{Target: "y", Columns: map[string]string{"k": "category"}}
 	for text, want := range map[string]string{
-		"k,y\na,1\nb,2\nTotal,3\n,\n":          `k|y a|1 b|2 t.csv:4: the last row begins with "Total", and is left out as the sum of the others`,
+		"k,y\na,1\nb,2\nTotal,3\n,\n":          `k|y a|1 b|2 t.csv:4: the last row begins with "Total", and is left out as the sum of the others; set totals: keep if it is a record`,
 		"k,y\na,1\nb,2\nTotal,3\n,\nc,4\n":     "k|y a|1 b|2 Total|3 c|4",
 		"k,y\na,1\nb,2\nTotal,7\n":             `k|y a|1 b|2 Total|7 t.csv:4: the last row begins with "Total" but is not the sum of the others, so it is a record; remove it if it is not`,
-		"k,y,z\na,1,1\nb,2,1\nTotal,7,\n":      `k|y|z a|1|1 b|2|1 t.csv:4: the last row begins with "Total", and is left out as the sum of the others`,
-		"k;y\na;1,5\nb;1.000,5\nSumme;1.002\n": `k|y a|1,5 b|1.000,5 t.csv:4: the last row begins with "Summe", and is left out as the sum of the others`,
+		"k,y,z\na,1,1\nb,2,1\nTotal,7,\n":      `k|y|z a|1|1 b|2|1 t.csv:4: the last row begins with "Total", and is left out as the sum of the others; set totals: keep if it is a record`,
+		"k;y\na;1,5\nb;1.000,5\nSumme;1.002\n": `k|y a|1,5 b|1.000,5 t.csv:4: the last row begins with "Summe", and is left out as the sum of the others; set totals: keep if it is a record`,
 		"k,y\nsum,1\nb,2\nsum,3\n":             "k|y sum|1 b|2 sum|3",
 		"k,y\na,1\nb,2,check this\n":           `k|y a|1 b|2 t.csv:3: "check this" is ignored, as is all beyond the last column`,
 		"k,y,Notes\na,1\nb,2,late\n":           `k|y|Notes a|1| b|2|late t.csv:0: column "Notes" is ignored as remarks; set columns.Notes to text to learn from it, or to ignore`,

@@ -137,11 +137,15 @@ func TestGuessesAboutTheTimesOfASeries(t *testing.T) {
 		changes     object
 		want, doubt string
 	}{
+		{"year,period", 65, parts(1, 13), nil, "2025-01-01 2025-01-29", "13 equal parts of the year; set per_year"},
 		{"year,period", 64, parts(1, 13), object{"per_year": 13}, "2024-12-02 2025-01-01", ""},
 		{"year,period", 65, parts(1, 13), object{"per_year": 52}, "2024-04-01 2024-04-08", ""},
 		{"year,period", 65, parts(1, 13), object{"rules": 3}, "2024-04-01 2024-04-08", ""},
 		{"year,period", 65, parts(1, 13), object{"per_year": 6}, `"2020 7" is not a time`, ""},
+		{"year,period", 65, parts(1, 13), object{"period": "year"}, "2025-01-01 2026-01-01", "13 equal parts"},
 		{"year,week", 65, parts(1, 13), nil, "2024-04-01 2024-04-08", ""},
+		{"year,half", 20, parts(1, 2), nil, "2030-01-01 2030-07-01", "2 equal parts"},
+		{"a,b", 25, parts(5, 5), nil, "2024-10-01 2024-11-01", "is read as months; set per_year"},
 		{"a,b", 26, parts(1, 12), nil, "2022-03-01 2022-04-01", ""},
 		{"day", 60, dayOf("2-Jan", 1), nil, "lack a year, and are not read as dates; write them like 2025-01-24; set per_year: 12", ""},
 		{"day", 20, monthOf("06-Jan", 2004, 12, 20), nil, "set per_year: 12", ""},
@@ -156,6 +160,51 @@ func TestGuessesAboutTheTimesOfASeries(t *testing.T) {
 		if !strings.Contains(got, c.want) || !strings.Contains(warnings, c.doubt) || c.doubt == "" && strings.Contains(warnings, "year;") {
 			t.Errorf("%s like %s with %v: got %s with the warnings %s\nwant %s and %s", c.columns, c.at(1), c.changes, got, warnings, c.want, c.doubt)
 		}
+	}
+}
+
+func TestSumsWithAnIDOrADateOfTheirOwnAreRecords(t *testing.T) {
+	t.Parallel()
+	statement := func(key func(row int, isSum bool) string) string {
+		cents := 0
+		return rowsOf("key,kind,merchant,amount", 100, func(i int) string {
+			kind, amount := "purchase,food", 2000+37*noise(1, i)
+			if cents += amount; i%5 == 4 {
+				kind, amount, cents = "repayment,", cents-amount, 0
+			}
+			return fmt.Sprintf("%s,%s,%.2f", key(i, i%5 == 4), kind, float64(amount)/100)
+		})
+	}
+	dated := func(i int, _ bool) string { return dayOf("2 Jan 2006", 1)(i) }
+	for name, c := range map[string]struct {
+		key     func(int, bool) string
+		changes object
+		rows    int64
+		setting string
+	}{
+		"dates":           {dated, nil, 100, "totals: drop"},
+		"ids":             {func(i int, _ bool) string { return fmt.Sprint(1000 + i) }, nil, 100, "totals: drop"},
+		"ids of letters":  {func(i int, _ bool) string { return fmt.Sprint("TX", noise(2, i)) }, nil, 100, "totals: drop"},
+		"dropped":         {dated, object{"totals": "drop"}, 80, "totals: keep"},
+		"rules of 0.5":    {dated, object{"rules": 3}, 80, "totals: keep"},
+		"row numbers":     {func(i int, _ bool) string { return fmt.Sprint(1 + i) }, nil, 80, "totals: keep"},
+		"date of a group": {func(i int, _ bool) string { return dated(i/5, false) }, nil, 80, "totals: keep"},
+		"month": {func(i int, isSum bool) string {
+			return dayOf(map[bool]string{false: time.DateOnly, true: "2006-01"}[isSum], 1)(i)
+		}, nil, 80, "totals: keep"},
+		"kept": {func(int, bool) string { return "a" }, object{"totals": "keep"}, 100, ""},
+	} {
+		root := writeTree(t, map[string]string{"t.csv": statement(c.key)})
+		table, err := Profile(t.Context(), decodeSpec(t, with(object{"format": "table", "train": "t.csv"}, c.changes)), root)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if warnings := fmt.Sprint(table.Warnings); table.Rows != c.rows || !strings.Contains(warnings, c.setting) || c.setting == "" && strings.Contains(warnings, "totals") {
+			t.Errorf("%s: %d rows, with the warnings %s", name, table.Rows, warnings)
+		}
+	}
+	if _, m, _ := encodedTable(t, "k,y\na,1\nb,2\nTotal,3\n", object{"columns": object{"k": "category"}, "totals": "keep"}); m.Records != 3 {
+		t.Errorf("totals: keep leaves %d of 3 rows with the label Total", m.Records)
 	}
 }
 

@@ -92,7 +92,7 @@ func (v Version) ChatsAsInTransformers() bool { return v.since(3) }
 func (v Version) FunctionsAreTools() bool { return v.since(3) }
 
 // ChecksGuesses reports whether a guess must be plausible for its whole column. Otherwise Br01 is money, 24-Jan is in 2024, a name such as
-// date makes dates of any numbers in their range, and vectors are tags.
+// date makes dates of any numbers in their range, 13 periods are weeks, vectors are tags, and a sum is left out even if it has its own id or date.
 func (v Version) ChecksGuesses() bool { return v.since(4) }
 
 // ChatsAsInGeneration reports whether a text or prompt that is in the chat template already is a chat, and whether a

@@ -8,7 +8,7 @@ import (
 )
 
 // This file tests guesses: readings that each field of a column allows, but that only the whole column makes
-// plausible. Vectors tests its guess in the same way.
+// plausible. Parts and Vectors test theirs in the same way.
 
 // Verdict is what a whole column says of a guess. The zero value confirms it.
 type Verdict struct {

@@ -1,11 +1,14 @@
 package cell
 
 import (
+	"fmt"
 	"math"
 	"regexp"
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/lockstep-ml/lockstep/internal/base/rules"
 )
 
 // What the number in a column beside that of the year may count, other than months.
@@ -89,35 +92,71 @@ func withPart(field, part string) string {
 
 // Parts finds what is counted beside the year in a time of two columns.
 type Parts struct {
-	year    string
-	several bool // years
-	last    int  // the largest number
-	at      int  // its column
+	Names [2]string // of the columns
+
+	ends        map[int]int // the largest number of each year
+	first, last int         // the range of the numbers
+	at          int         // their column
 }
 
 // See takes the two fields with a space between them, and reports whether they are a year and a number.
 func (p *Parts) See(field string) bool {
-	year, part, at, ok := yearAndPart(field)
-	if ok {
-		*p = Parts{strings.Clone(year), p.several || p.year != "" && year != p.year, max(p.last, part), at}
+	text, part, at, ok := yearAndPart(field)
+	if !ok {
+		return false
 	}
-	return ok
+	if p.ends == nil {
+		p.ends, p.first = map[int]int{}, part
+	}
+	year := piece{text: text}.number()
+	p.ends[year], p.first, p.last, p.at = max(p.ends[year], part), min(p.first, part), max(p.last, part), at
+	return true
 }
 
-// Settle returns Quarter, Week, or "" for months. The name of the column tells, or else its numbers, or
-// else expected, the result for another file.
-func (p *Parts) Settle(names [2]string, expected string) string {
-	switch name := names[p.at]; {
-	case p.year == "":
-		return expected
+// Settle returns the Times.Part. The name of the column tells, or else its numbers, or else expected, the result
+// for another file.
+func (p *Parts) Settle(v rules.Version, expected string) (string, Verdict) {
+	switch name := p.Names[p.at]; {
+	case p.ends == nil:
+		return expected, Verdict{}
 	case monthName.MatchString(name):
-		return ""
+		return "", Verdict{}
 	case quarterName.MatchString(name):
-		return Quarter
-	case weekName.MatchString(name), p.last > 12:
-		return Week
-	case p.several && p.last == 4:
-		return Quarter
+		return Quarter, Verdict{}
+	case weekName.MatchString(name):
+		return Week, Verdict{}
+	case v.ChecksGuesses():
+		return p.check()
+	case p.last > 12:
+		return Week, Verdict{}
+	case len(p.ends) > 1 && p.last == 4:
+		return Quarter, Verdict{}
 	}
-	return expected
+	return expected, Verdict{}
+}
+
+// check divides the year into N if the numbers run from 1 to N in the years that are over. Otherwise they are months or weeks.
+func (p *Parts) check() (string, Verdict) {
+	const nearlyWeeks = 49 // a business may close at the end of the year
+	complete, n := 0, p.last
+	for _, end := range p.ends {
+		if end == n {
+			complete++
+		}
+	}
+	cyclic := p.first == 1 && n > 1 && len(p.ends) > 1 && 2*complete >= len(p.ends)-1
+	reading := func(parts string) Verdict {
+		return Verdict{Doubt: fmt.Sprintf("%q runs from %d to %d, and is read as %s", p.Names[p.at], p.first, n, parts), Unless: "a year has N of them, such as 12 months or 52 weeks"}
+	}
+	switch {
+	case n >= nearlyWeeks:
+		return Week, Verdict{}
+	case n == 12 || n == 4 && cyclic:
+		return PartOf(n), Verdict{}
+	case cyclic:
+		return PartOf(n), reading(fmt.Sprint(n, " equal parts of the year"))
+	case n > 12:
+		return Week, reading("weeks")
+	}
+	return "", reading("months")
 }

@@ -23,7 +23,7 @@ func FuzzGuesses(f *testing.F) {
 		lookalike.See(field)
 		lookalike.Warning()
 		parts.See(field)
-		part := parts.Settle([2]string{}, "13")
+		part, _ := parts.Settle(0, "13")
 		_, _ = (&Times{Part: part}).Read(field) // it may be no time
 		new(Amounts).See(field)
 		new(Vectors).See(field)

@@ -39,12 +39,15 @@ type Result struct {
 	Footer bool
 	// Category reports that the rows are complete and share a label, so they may be meant as records.
 	Category bool
+	// Own reports that most of the rows have an id or a date of their own.
+	Own bool
 }
 
 // Finder finds the sums among the rows that are added to it.
 type Finder struct {
 	tracks   [][]track // for each column: one, or two once its numbers depend on the decimal sign
 	empties  []int64   // for each column, in rows that are in no chain
+	ids      []counter // for each column
 	rows     int64
 	first    row
 	previous []string
@@ -60,7 +63,7 @@ type row struct {
 
 // NewFinder returns a Finder for a table of that many columns.
 func NewFinder(columns int) *Finder {
-	f := &Finder{tracks: make([][]track, columns), empties: make([]int64, columns)}
+	f := &Finder{tracks: make([][]track, columns), empties: make([]int64, columns), ids: make([]counter, columns)}
 	for at := range f.tracks {
 		f.tracks[at] = []track{{best: &link{}}}
 	}
@@ -70,7 +73,10 @@ func NewFinder(columns int) *Finder {
 // Add adds a row that is not empty. number rises from row to row. fields and values have one entry per column;
 // the field of a number only has to be other than "".
 func (f *Finder) Add(number int64, line int, fields []string, values []Number) {
-	filled, linked := 0, false
+	filled, linked, hasID := 0, false, false
+	for at, v := range values {
+		hasID = f.ids[at].add(v[0]) || hasID
+	}
 	var here *link // made for the first match
 	for at, v := range values {
 		if fields[at] != "" {
@@ -87,6 +93,7 @@ func (f *Finder) Add(number int64, line int, fields []string, values []Number) {
 			if t.matches(v[i]) {
 				if here == nil {
 					here = &link{row: number, line: line, wide: f.wide + 1, lacks: f.lacks(fields), labels: f.labels(fields, values)}
+					here.hasID, here.hasOwnText = hasID, f.hasOwnText(here.labels)
 				}
 				linked = t.extend(v[i], *here) || linked
 			}
@@ -169,11 +176,19 @@ func (f *Finder) Result() (r Result) {
 	if best == nil {
 		return Result{}
 	}
-	r.Footer, r.Category = best.row == f.lastWide, 2*best.recurring >= best.length
-	for l := best; l.length > 0; l = l.parent {
-		r.Rows, r.Line = append(r.Rows, l.row), l.line
+	return best.result(r.Column, best.row == f.lastWide)
+}
+
+// result describes the chain that ends with the link.
+func (l *link) result(column int, footer bool) Result {
+	r, own := Result{Column: column, Footer: footer, Category: 2*l.recurring >= l.length}, 0
+	for several := l.length > 1; l.length > 0; l = l.parent { // an export may give a single total the next number
+		if r.Rows, r.Line = append(r.Rows, l.row), l.line; l.hasOwnText || l.hasID && several {
+			own++
+		}
 	}
 	slices.Reverse(r.Rows)
+	r.Own = 2*own > len(r.Rows)
 	return r
 }
 

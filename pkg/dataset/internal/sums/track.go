@@ -36,18 +36,20 @@ type prefix struct {
 
 // link is a sum in a chain, or the start of the table if its length is 0.
 type link struct {
-	prefix    // its own number included
-	parent    *link
-	row       int64
-	line      int
-	lacks     bool       // the row lacks a field
-	labels    []label    // see Finder.labels
-	wide      int64      // the rows up to here that are not remarks
-	ratio     float64    // of its number to the one before
-	open      [3]float64 // what a total of each higher level would be, if it came next
-	length    int        // of the chain up to here, as are the following
-	recurring int        // complete rows with the label of their parent
-	score     float64
+	prefix     // its own number included
+	parent     *link
+	row        int64
+	line       int
+	lacks      bool       // the row lacks a field
+	hasID      bool       // see counter
+	hasOwnText bool       // see Finder.hasOwnText
+	labels     []label    // see Finder.labels
+	wide       int64      // the rows up to here that are not remarks
+	ratio      float64    // of its number to the one before
+	open       [3]float64 // what a total of each higher level would be, if it came next
+	length     int        // of the chain up to here, as are the following
+	recurring  int        // complete rows with the label of their parent
+	score      float64
 }
 
 // track follows the chains of one column.

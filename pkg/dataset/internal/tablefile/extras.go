@@ -140,7 +140,7 @@ func totalField(fields []string) int {
 // isTotalRow reports whether the row is the last of its file, and the only one that begins with a
 // word such as Total, and may be a sum. It reads on to the next row that is not empty.
 func (f *file) isTotalRow(row *readRow) bool {
-	if f.hadTotal || len(f.names) < 2 {
+	if f.hadTotal || len(f.names) < 2 || f.Options.Totals == KeepTotals {
 		return false
 	}
 	at := totalField(row.fields)
@@ -167,7 +167,7 @@ func (f *file) isTotalRow(row *readRow) bool {
 			return false
 		}
 		if next.err == io.EOF {
-			f.note("total", row.line, "the last row begins with %q, and is left out as the sum of the others", word)
+			f.note("total", row.line, "the last row begins with %q, and is left out as the sum of the others; set totals: keep if it is a record", word)
 		}
 		if !isBlank {
 			return next.err == io.EOF

@@ -31,6 +31,7 @@ type Options struct {
 	Missing           string
 	MissingWords      []string
 	HFFeatures        bool
+	Totals            string
 	Rules             rules.Version
 
 	// Numeric reports whether a column holds numbers.

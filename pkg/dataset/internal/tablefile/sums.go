@@ -21,11 +21,17 @@ const (
 	maxPlainFiles = 32
 )
 
+// The values of Options.Totals, besides "".
+const (
+	KeepTotals = "keep"
+	DropTotals = "drop"
+)
+
 // mayHaveSums reports whether the file is searched for sums. New records are not, as each gets its
 // prediction; but the history of a forecast is.
 func (f *file) mayHaveSums() bool {
 	o := f.Options
-	return o.Rules.SumsByArithmetic() && (!o.Unlabeled || o.Series) && f.Source.Size <= maxSearchedBytes &&
+	return (o.Rules.SumsByArithmetic() || o.Totals == DropTotals) && o.Totals != KeepTotals && (!o.Unlabeled || o.Series) && f.Source.Size <= maxSearchedBytes &&
 		slices.ContainsFunc(f.columns, func(c Column) bool { return c.isNumber })
 }
 
@@ -113,15 +119,22 @@ func (f *file) setSums(found sums.Result) {
 	if n == 0 || found.Column >= len(f.names) {
 		return
 	}
+	var verdict cell.Verdict
+	if f.Options.Totals != DropTotals {
+		verdict = found.Check(f.Options.Rules)
+	}
 	switch column := f.names[found.Column]; {
-	case found.Category:
-		f.note("category of sums", found.Line, "this row and %s hold sums of the rows above them in column %q; they are complete, so they stay records; remove them if they are not",
-			wording.Plural(n-1, "later one"), column)
+	case verdict.Rejected:
+		rows := "the row holds the sum"
+		if n > 1 {
+			rows = "this row and " + wording.Plural(n-1, "later one") + " hold sums"
+		}
+		f.note("category of sums", found.Line, "%s of the rows above in column %q; %s", rows, column, verdict.Warning("totals: drop"))
 		return
 	case n == 1:
-		f.note("sums", found.Line, "the row is left out as a total: its %q is the sum of other rows", column)
+		f.note("sums", found.Line, "the row is left out as a total: its %q is the sum of other rows; set totals: keep if it is a record", column)
 	default:
-		f.note("sums", found.Line, "this row and %s are left out as totals: their %q is the sum of other rows", wording.Plural(n-1, "later one"), column)
+		f.note("sums", found.Line, "this row and %s are left out as totals: their %q is the sum of other rows; set totals: keep if they are records", wording.Plural(n-1, "later one"), column)
 	}
 	f.sums, f.footer = found.Rows, found.Footer
 }

@@ -86,12 +86,12 @@ func (r *Row) DateOrder(at int, expected string) string {
 	return order.Settle(expected)
 }
 
-// PartOfYear returns the cell.Times.Part of a time of several columns; expected is that of the training file.
-func (r *Row) PartOfYear(at []int, expected string) string {
-	if len(at) != 2 || !r.Options.Rules.LocalSpellings() {
-		return ""
+// PartsOfYear returns what a time of two columns has beside the year. Other times have nothing.
+func (r *Row) PartsOfYear(at []int) *cell.Parts {
+	parts := new(cell.Parts)
+	if len(at) == 2 && r.Options.Rules.LocalSpellings() {
+		parts.Names = [2]string{r.Names[at[0]], r.Names[at[1]]}
+		r.scan(func(row *Row) bool { return parts.See(row.Join(at)) })
 	}
-	var parts cell.Parts
-	r.scan(func(row *Row) bool { return parts.See(row.Join(at)) })
-	return parts.Settle([2]string{r.Names[at[0]], r.Names[at[1]]}, expected)
+	return parts
 }

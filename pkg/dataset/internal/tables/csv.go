@@ -92,6 +92,8 @@ type CSV struct {
 	// Negatives names columns of texts that do not match the first text of a pair. A row then becomes
 	// several pairs, whose Target is 0 for these, and 1 for the texts of the pair's second column.
 	Negatives []string
+	// Totals says what becomes of rows that are sums of others: "keep" or "drop" them. With "" they are dropped unless they look like records.
+	Totals string
 	// Rules is the version of the rules by which the table is read; 0 is the newest.
 	Rules int
 
@@ -197,6 +199,8 @@ func Fields(types ...string) []nn.Field {
 			Summary: "scales numeric columns to mean 0 and standard deviation 1, or to the range 0 to 1, as fitted on the training set"},
 		{Name: "positive", Type: nn.TypeText, Summary: "the positive class for binary_cross_entropy and roc_auc; by default the last in alphabetical order"},
 		{Name: "normalise_target", Type: nn.TypeText, Default: "standard", Values: normal, Summary: "the same for a numeric target"},
+		{Name: "totals", Type: nn.TypeText, Values: []string{tablefile.KeepTotals, tablefile.DropTotals},
+			Summary: "how to handle rows that are sums of other rows; by default they are dropped unless they look like records"},
 		core.RulesField(),
 	}
 }
@@ -231,6 +235,7 @@ func Decode(a nn.Args, bad core.Reporter) *CSV {
 		Prompts:          decodePrompts(a),
 		MaxNegatives:     a.Int("max_negatives"),
 		Negatives:        a.Texts("negatives"),
+		Totals:           a.Text("totals"),
 		Rules:            a.Int("rules"),
 	}
 	if targets := a.Texts("target"); len(targets) > 0 {
@@ -296,7 +301,7 @@ func ReadOptions(o *CSV) *tablefile.Options {
 		Ignored: func(name string) bool { return ColumnType(o, name) == core.ColIgnore },
 		Listed:  func(name string) bool { return o.Columns[name] != "" },
 		Missing: o.Missing, MissingWords: o.MissingWords, Numeric: o.isNumeric, Targets: TargetNames(o), ClassTarget: ClassTarget(o),
-		UsualMissing: o.usualMissing, Unlabeled: o.unlabelled, Series: o.echo, Timed: o.timed, Sniff: o.sniff, HFFeatures: o.HFFeatures, Rules: o.rules(), Unnest: o.unnest()}
+		UsualMissing: o.usualMissing, Unlabeled: o.unlabelled, Series: o.echo, Timed: o.timed, Sniff: o.sniff, HFFeatures: o.HFFeatures, Rules: o.rules(), Totals: o.Totals, Unnest: o.unnest()}
 	if len(o.Coerce) > 0 || o.Missing != "error" {
 		r.Invalid = func(name, field string) bool { return IsInvalid(o, name, field) }
 	}

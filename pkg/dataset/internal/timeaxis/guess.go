@@ -8,10 +8,16 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tablefile"
 )
 
-// guessPart decides, before the times are read, what a number beside the year counts.
+// guessPart decides, before the times are read, what a number beside the year counts. Only the training file is
+// asked, as a short history shows too little.
 func (t *Order) guessPart(o Options, rows *tablefile.Rows, time []int) {
-	if t.Times.Part = cell.PartOf(o.PerYear); o.PerYear == 0 {
-		t.Times.Part = rows.PartOfYear(time, o.Times.Part)
+	switch rules := o.Times.Rules; {
+	case o.PerYear != 0:
+		t.Times.Part = cell.PartOf(o.PerYear)
+	case rows.IsTrainingFile() || !rules.ChecksGuesses():
+		var verdict cell.Verdict
+		t.Times.Part, verdict = rows.PartsOfYear(time).Settle(rules, o.Times.Part)
+		t.doubt = verdict.Warning("per_year: N")
 	}
 }
 

@@ -258,7 +258,7 @@ if ((release > 5)); then
 	train vectors 'data: {format: table, train: vectors.jsonl, target: cost}' 'model: auto' "${short[@]}"
 	use vectors vectors.jsonl
 	awk 'BEGIN { print "year,period,units"; for (i = 0; i < 78; i++) print 2019 + int(i/13) "," 1 + i%13 "," 100 + i%13*10 + i%4 }' >periods.csv
-	train periods 'data: {format: series, train: periods.csv, target: units, time: [year, period], per_year: 13, horizon: 3}' 'model: auto' "${short[@]}"
+	train periods 'data: {format: series, train: periods.csv, target: units, time: [year, period], horizon: 3}' 'model: auto' "${short[@]}"
 	use periods periods.csv
 fi
 
