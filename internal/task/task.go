@@ -107,8 +107,9 @@ type Pending struct {
 	// Row is its row in Batch.Data, unless the record has an error.
 	Row int
 	Err error
-	// Sentence is that of dataset.Record.
+	// Sentence and Changes are those of dataset.Record.
 	Sentence *dataset.Sentence
+	Changes  []dataset.Change
 }
 
 // Network computes for a Decode.

@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -128,6 +129,68 @@ func TestAnomaliesBreakAFormulaOrChangeAConstant(t *testing.T) {
 	for i, c := range changes {
 		if a := all[1000+i].Anomaly; a.Score < 30 || a.Columns[0].Name != c.column || a.Columns[0].Expected != c.expected {
 			t.Errorf("%s = %v has %+v", c.column, c.value, a)
+		}
+	}
+}
+
+// Each column in turn changes in 100 new invoices, of which the first has a wrong amount and the second a wrong year.
+func TestAChangeInAllRowsIsReportedOnce(t *testing.T) {
+	tier.Compute(t)
+	r, names := rand.New(rand.NewPCG(1, 2)), []string{"year", "day", "currency", "region", "km", "hours", "amount"}
+	invoices := func(n int, change func(row map[string]any)) (file string, rows []any) {
+		text := strings.Join(names, ",") + "\n"
+		for i := range n {
+			hours := float64(30+r.IntN(90)) / 10
+			row := map[string]any{"year": 2024, "day": time.Date(2024, 1, 1+r.IntN(366), 0, 0, 0, 0, time.UTC).Format(time.DateOnly),
+				"currency": "EUR", "region": "NSE"[i%3:][:1], "km": 20 + r.IntN(80), "hours": hours, "amount": math.Round(80 * hours)}
+			if change != nil {
+				if change(row); i < 2 {
+					row[[]string{"amount", "year"}[i]] = []int{-500, 2052}[i]
+				}
+			}
+			for _, name := range names {
+				text += fmt.Sprint(row[name], ",")
+			}
+			text, rows = strings.TrimSuffix(text, ",")+"\n", append(rows, row)
+		}
+		file = filepath.Join(t.TempDir(), "invoices.csv")
+		write(t, file, text)
+		return file, rows
+	}
+	file, _ := invoices(600, nil)
+	_, trained := train(t, lockstep.Job{File: file, Anomalies: true}, lockstep.Options{})
+	m, err := model.Open(trained, model.Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer m.Close()
+	for want, change := range map[string]func(map[string]any){
+		`"year" is unlike the training data, such as "2025", in 99 of 100`: func(row map[string]any) { row["year"] = 2025 },
+		`"currency" is unlike the training data, such as "USD", in 100`:    func(row map[string]any) { row["currency"] = "USD" },
+		`"day" is unlike`:     func(row map[string]any) { row["day"] = "2052" + row["day"].(string)[4:] }, // with the same weekdays
+		`"km" is unlike`:      func(row map[string]any) { row["km"] = 1000 * row["km"].(int) },
+		`"region" is missing`: func(row map[string]any) { row["region"] = "" },
+	} {
+		file, rows := invoices(100, change)
+		values, err := m.Predict(rows...)
+		if err != nil {
+			t.Fatal(err)
+		}
+		var warnings []string
+		unusual := 0
+		for p, err := range m.PredictFile(t.Context(), file) {
+			if err != nil || p.Anomaly.Score != values[p.Record].Anomaly.Score {
+				t.Fatalf("%s: the file gives %+v, %v, and the values %+v", want, p.Anomaly, err, values[p.Record].Anomaly)
+			}
+			if p.Anomaly.Score > 1 {
+				unusual++
+			}
+			for _, w := range p.Warnings {
+				warnings = append(warnings, w.Message)
+			}
+		}
+		if len(warnings) != 1 || !strings.Contains(warnings[0], want) || unusual > 20 || values[0].Anomaly.Score < 5 || values[1].Anomaly.Score < 30 {
+			t.Errorf("%s: %d rows are unusual, the wrong ones have %+v and %+v, and the warnings are %q", want, unusual, values[0].Anomaly, values[1].Anomaly, warnings)
 		}
 	}
 }

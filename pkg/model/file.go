@@ -146,7 +146,8 @@ func Metadata(spec *job.Spec, data *shard.Manifest) (map[string]string, error) {
 func oldestReader(spec *job.Spec, fit *shard.Fit, learned *HeldOut) string {
 	switch {
 	case slices.ContainsFunc(fit.Columns, func(c shard.Column) bool { return c.Type == "vector" }),
-		fit.Time != nil && cell.EqualParts(fit.Time.Part) > 0: // 0.5 takes them for weeks or months
+		learned != nil && learned.Anomalies != nil && learned.Anomalies.Sample.SumsErrors(), // 0.5 refuses the sample
+		fit.Time != nil && cell.EqualParts(fit.Time.Part) > 0:                               // 0.5 takes them for weeks or months
 		return "0.6"
 	case learned != nil && learned.Anomalies != nil && learned.Anomalies.Sample != nil, // 0.4 scores without the sample
 		fit.Time != nil && fit.Time.Part != "": // 0.4 takes quarters and weeks for months

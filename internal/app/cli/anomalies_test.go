@@ -113,3 +113,16 @@ func TestInitWritesTheJobOfAnomalies(t *testing.T) {
 		}
 	}
 }
+
+func TestARowWithoutValuesIsAnsweredInItsPlace(t *testing.T) {
+	const records = "day,x,y,kind,tags\n2024-02-01,3,4,a,q\n,,,,\n2024-02-02,3,4,a,q\n"
+	model, file := tableModel(t, anomalyJob), filepath.Join(t.TempDir(), "new.csv")
+	write(t, file, records)
+	out, err := typed(t, "predict", model, "--records", file, "--json")
+	if lines := strings.Split(out, "\n"); err != nil || len(lines) < 3 || !strings.Contains(lines[1], `"error"`) || !strings.Contains(lines[2], `"score"`) {
+		t.Errorf("predict: %v\n%s", err, out)
+	}
+	if rows := postRecords(t, served(t, model)+"/predict", []byte(records)).Predictions; len(rows) != 3 || rows[1]["error"] == nil || rows[2]["score"] == nil {
+		t.Errorf("serve: %v", rows)
+	}
+}

@@ -2,10 +2,13 @@ package anomaly
 
 import (
 	"context"
+	"fmt"
+	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/task"
 	"github.com/lockstep-ml/lockstep/internal/task/anomaly/detector"
 	"github.com/lockstep-ml/lockstep/internal/task/answer"
+	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
@@ -25,10 +28,12 @@ func decoder(m task.Model) (task.Decode, error) {
 // score gives each row its score.
 func score(d *detector.Detector, net task.Network, b *task.Batch) error {
 	width := d.Width()
-	x := b.Data.Inputs[0].F32[:b.Rows*width]
+	x, changed := b.Data.Inputs[0].F32[:b.Rows*width], changedColumns(d, b)
 	var y []float32
 	err := net.Run(b.Rows, func(e *nn.Executor) (err error) {
-		y, err = d.Reconstruct(x, e.Predict)
+		if x, err = d.Impute(x, changed, e.Predict); err == nil {
+			y, err = d.Reconstruct(x, e.Predict)
+		}
 		return err
 	})
 	if err != nil {
@@ -44,4 +49,37 @@ func score(d *detector.Detector, net task.Network, b *task.Batch) error {
 		}
 	}
 	return nil
+}
+
+// changedColumns returns the cells of a batch that are not scored, because their column has changed in most records.
+// The first record of each change gets a warning, in place of those that all would get of that column.
+func changedColumns(d *detector.Detector, b *task.Batch) (cells []detector.Cell) {
+	for i := range b.Answers {
+		a := &b.Answers[i]
+		for _, c := range a.Changes {
+			if a.Err != nil || c.Example == "" && d.IsOftenMissing(c.Column) {
+				continue
+			}
+			field := "data.columns." + c.Column
+			a.Warnings = slices.DeleteFunc(slices.Clone(a.Warnings), func(w dataset.Warning) bool { return w.Field == field })
+			if c.First {
+				a.Warnings = append(a.Warnings, dataset.Warning{Field: field, Message: describeChange(c, d.Imputes())})
+			}
+			if d.Imputes() {
+				cells = append(cells, detector.Cell{Row: a.Row, Column: c.Column})
+			}
+		}
+	}
+	return cells
+}
+
+func describeChange(c dataset.Change, imputed bool) string {
+	what, effect := fmt.Sprintf("is unlike the training data, such as %q,", c.Example), "which makes each of them unusual"
+	if c.Example == "" {
+		what = "is missing"
+	}
+	if imputed {
+		effect = "so this change is not scored"
+	}
+	return fmt.Sprintf("column %q %s in %d of %d rows, %s; train again on such rows, or with data.columns.%[1]s=ignore", c.Column, what, c.Rows, c.Of, effect)
 }

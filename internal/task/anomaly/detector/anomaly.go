@@ -5,14 +5,15 @@
 // each column from the others, so it cannot copy an unusual value. That takes a forward pass per column, and at
 // most maxPasses; any other autoencoder takes one pass. The error of a column is in the units of a squared
 // z-score: for a number its squared residual in deviations, and for a category 2 ln(p of the likeliest value /
-// p of the value). Only the excess over a threshold counts, so many columns do not drown one that is wrong.
+// p of the value). Only the excess over a limit counts, so many columns do not drown one that is wrong.
 //
-// Its distance is large if few rows are like it. This finds anomalies that are frequent enough for the model to
-// have learned them. It is the mean Manhattan distance to the nearest tenth of at most maxCenters centers, each
-// the mean of a few similar training rows.
+// Its distance is large if it lies apart from most rows. That is the sum of all errors and of the squared distances of
+// the numbers from their medians. The medians find anomalies that the model has learned, even if these are so many
+// and alike that they are each other's neighbors. A smaller term is the mean Manhattan distance to the nearest
+// tenth of at most maxCenters centers, each the mean of a few similar training rows.
 //
-// Scales without a Sample, which release 0.4 wrote, give the sum of the errors instead. The error of a number
-// then has a second term, its distance from the median.
+// Earlier releases have some of these terms. Scales without a Sample, of release 0.4, give the sum of the errors and
+// of the distances from the medians. A Sample with a Threshold, of release 0.5, gives the excess and the distance to the centers.
 package detector
 
 import (
@@ -34,8 +35,12 @@ const (
 	// ownWeight is the weight of a value's distance from the median. contextWeight is that of a discrete value's
 	// probability beside its frequency, as the outputs of the model understate how rare a combination is.
 	ownWeight, contextWeight = 2, 2
-	// excessWeight is the weight of the errors beside the distance.
-	excessWeight = 2
+	// The limit of a column's error is limitFactor times the largest of a usual row. An excess of that largest
+	// error adds excessWeight to the error of the row, which is about 1 for a usual one.
+	limitFactor, excessWeight = 2, 2
+	// The distance to the centers is a fraction of that 1: the least if all columns have a distance from their
+	// median, and the most if none has.
+	minCentersWeight, maxCentersWeight = 0.1, 0.5
 	// changedError is added for a change in a constant column. It gives a score of about 30.
 	changedError = 1000
 	// smoothing is the weight of a value's frequency in its probability, beside the model's output.
@@ -145,17 +150,18 @@ type judged struct {
 
 // judge returns the columns of a row, and the two terms of its error.
 func (d *Detector) judge(x, y []float32) (all []judged, residual, distance float64) {
-	s := d.scales.Sample
+	s, weight := d.scales.Sample, d.centersWeight()
 	all = make([]judged, len(d.columns))
 	for i := range all {
 		c := &d.columns[i]
 		worst, e := d.columnError(c, x, y)
+		own := 0.0
 		if s != nil {
-			if e = float64(excessWeight * max(e/s.Threshold-1, 0)); c.isConstant() && !c.isMissing(x) && s.isBeyond(x, c.from) {
+			if e, own = s.weigh(e, c.fromMedian(x), 1-weight); c.isConstant() && !c.isMissing(x) && s.isBeyond(x, c.from) {
 				e += float64(changedError * d.scales.Error)
 			}
 		}
-		all[i], residual = judged{c, worst, e}, residual+e
+		all[i], residual, distance = judged{c, worst, e + own}, residual+e, distance+own
 	}
 	if s == nil {
 		return all, residual, 0
@@ -163,9 +169,31 @@ func (d *Detector) judge(x, y []float32) (all []judged, residual, distance float
 	gaps := s.gaps(x[:d.width])
 	total := sumOf(gaps)
 	for i, c := range all {
-		all[i].error += float64(sumOf(gaps[c.from:c.to])*total) / squared(s.Distance)
+		all[i].error += float64(weight * (float64(sumOf(gaps[c.from:c.to])*total) / squared(s.Distance)))
 	}
-	return all, residual, squared(total / s.Distance)
+	return all, residual, distance + float64(weight*squared(total/s.Distance))
+}
+
+// centersWeight returns the weight of the distance to the centers.
+func (d *Detector) centersWeight() float64 {
+	if !d.scales.Sample.SumsErrors() {
+		return 1
+	}
+	others := 0
+	for i := range d.columns {
+		if !d.columns[i].Tails {
+			others++
+		}
+	}
+	return minCentersWeight + (maxCentersWeight-minCentersWeight)*float64(others)/float64(len(d.columns))
+}
+
+// fromMedian returns the weighted squared distance of a number from its median, if its encoding tells it.
+func (c *column) fromMedian(x []float32) float64 {
+	if !c.Tails {
+		return 0
+	}
+	return float64(ownWeight * squared(float64(x[c.from])))
 }
 
 // columnError returns the part of a column that has the largest error, and that error. Of a missing

@@ -78,6 +78,31 @@ func TestDistanceFindsWhatTheModelHasLearned(t *testing.T) {
 	}
 }
 
+// A tenth of the rows are each other's neighbors, and the model has learned them.
+func TestManySimilarAnomaliesDoNotHideEachOther(t *testing.T) {
+	d, x := measured(t, func(r *rand.Rand, i int) (x, y []float32) {
+		if x = []float32{normal(r), normal(r), normal(r)}; i%8 == 0 {
+			x = []float32{3 + x[0]/10, 3 + x[1]/10, 3 + x[2]/10}
+		}
+		return x, x
+	})
+	for i := range d.columns {
+		d.columns[i].Tails = true
+	}
+	d.scales = d.Measure(x, x)
+	lowest, highest := math.Inf(1), 0.0
+	for i := range 400 {
+		if score := d.Score(x[3*i:], x[3*i:]).Score; i%8 == 0 {
+			lowest = min(lowest, score)
+		} else {
+			highest = max(highest, score)
+		}
+	}
+	if lowest <= highest {
+		t.Errorf("the group scores from %v, and other rows up to %v", lowest, highest)
+	}
+}
+
 func TestEqualRowsAndDivergedModelsHaveScales(t *testing.T) {
 	d, x := measured(t, func(*rand.Rand, int) (x, y []float32) { return []float32{1, 1}, []float32{1, float32(math.NaN())} })
 	if r := d.Score(x, x); r.Score != 0 {
@@ -89,7 +114,8 @@ func TestDamagedSamplesAreRefused(t *testing.T) {
 	d, _ := measured(t, func(r *rand.Rand, _ int) (x, y []float32) { return []float32{normal(r), 0}, []float32{0, 0} })
 	for i, damage := range []func(*Sample){
 		func(s *Sample) { s.Low = nil }, func(s *Sample) { s.High = nil }, func(s *Sample) { s.Deviations = nil }, func(s *Sample) { s.Deviations = [][]Knot{{{}}, nil} },
-		func(s *Sample) { s.Centers = nil }, func(s *Sample) { s.Centers = s.Centers[1:] }, func(s *Sample) { s.Threshold = 0 }, func(s *Sample) { s.Distance = 0 },
+		func(s *Sample) { s.Centers = nil }, func(s *Sample) { s.Centers = s.Centers[1:] }, func(s *Sample) { s.Largest = 0 }, func(s *Sample) { s.Total = 0 },
+		func(s *Sample) { s.Distance = 0 },
 	} {
 		s := d.scales
 		s.Sample = new(*s.Sample)

@@ -26,9 +26,25 @@ type Sample struct {
 	Deviations [][]Knot `json:"deviations"`
 	// Centers is (centers, features).
 	Centers []float32 `json:"centers"`
-	// One in twenty rows has a column with an error above Threshold, and one in twenty a distance above Distance.
-	Threshold float64 `json:"threshold"`
-	Distance  float64 `json:"distance"`
+	// One in twenty rows has a column with an error above Largest, one in twenty a sum of errors and distances from
+	// the medians above Total, and one in twenty a distance to the centers above Distance.
+	Largest  float64 `json:"largest,omitempty"`
+	Total    float64 `json:"total,omitempty"`
+	Distance float64 `json:"distance"`
+	// Threshold is Largest in models of release 0.5, which lack Total. That release refuses a sample without it.
+	Threshold float64 `json:"threshold,omitempty"`
+}
+
+// SumsErrors reports whether there is a sample, and it is of release 0.6 or later.
+func (s *Sample) SumsErrors() bool { return s != nil && s.Total > 0 }
+
+// weigh returns what the error of a column, and its distance from the median, add to the error of a row.
+// weight is that of their sum over a usual row.
+func (s *Sample) weigh(e, own, weight float64) (residual, distance float64) {
+	if !s.SumsErrors() {
+		return float64(excessWeight * max(e/s.Threshold-1, 0)), 0
+	}
+	return float64(excessWeight * max(e/s.Largest-limitFactor, 0)), weight * (e + own) / s.Total
 }
 
 // newSample returns the ranges and the centers of the rows x (rows, width), which are in a random order.
@@ -56,7 +72,7 @@ func (s *Sample) fits(width int) bool {
 		return slices.ContainsFunc(knots, func(k Knot) bool { return k.Deviation <= 0 })
 	}
 	return len(s.Low) == width && len(s.High) == width && len(s.Deviations) == width && !slices.ContainsFunc(s.Deviations, bad) &&
-		len(s.Centers) > 0 && len(s.Centers)%width == 0 && s.Threshold > 0 && s.Distance > 0
+		len(s.Centers) > 0 && len(s.Centers)%width == 0 && s.Distance > 0 && (s.SumsErrors() && s.Largest > 0 || !s.SumsErrors() && s.Threshold > 0)
 }
 
 // clamp returns rows within the range of the sample, if there is one. The network then does not extrapolate,

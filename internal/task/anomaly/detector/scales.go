@@ -20,8 +20,8 @@ type Scales struct {
 const (
 	// usualRows is the fraction of the measured rows that have a score of at most 1.
 	usualRows = 0.95
-	// minThreshold and minError bound Sample.Threshold and Scales.Error from below, for tables of equal rows.
-	minThreshold, minError = 1, 0.5
+	// minLargest bounds Sample.Largest and Sample.Total from below, and minError Scales.Error, for tables of equal rows.
+	minLargest, minError = 1, 0.5
 )
 
 // unseen returns the frequency of a value that no row has.
@@ -71,7 +71,7 @@ func (d Detector) Measure(x, y []float32) Scales {
 		}
 		return quantile(values, usualRows)
 	}
-	s.Threshold = max(usual(rows, d.largestError), minThreshold)
+	s.Largest, s.Total = max(usual(rows, d.largestError), minLargest), max(usual(rows, d.totalError), minLargest)
 	s.Distance = max(usual(min(rows, maxPool), func(x, _ []float32) float64 { return sumOf(s.gaps(x)) }), minDeviation)
 	d.scales.Error = max(usual(rows, func(x, y []float32) float64 {
 		_, residual, distance := d.judge(x, y)
@@ -86,6 +86,14 @@ func (d *Detector) largestError(x, y []float32) (largest float64) {
 		largest = max(largest, e)
 	}
 	return largest
+}
+
+func (d *Detector) totalError(x, y []float32) (sum float64) {
+	for i := range d.columns {
+		_, e := d.columnError(&d.columns[i], x, y)
+		sum += e + d.columns[i].fromMedian(x)
+	}
+	return sum
 }
 
 // residuals returns the finite residuals of a feature, in the rows that have its column.

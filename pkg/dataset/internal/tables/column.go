@@ -19,13 +19,14 @@ import (
 type csvColumn struct {
 	shard.Column
 	encoder.Encoder
-	At      int           // field of a row
-	Numbers int           // numbers that encode it
-	plane   int           // the stored column that has them
-	slot    []byte        // their place in it; nil if their number is variable
-	mask    int           // the field that masks a named target, or -1
-	queued  int           // its place in the quantileQueue, or -1
-	similar *cell.Similar // its categories, or nil until a word is not among them
+	At        int           // field of a row
+	Numbers   int           // numbers that encode it
+	plane     int           // the stored column that has them
+	slot      []byte        // their place in it; nil if their number is variable
+	mask      int           // the field that masks a named target, or -1
+	queued    int           // its place in the quantileQueue, or -1
+	similar   *cell.Similar // its categories, or nil until a word is not among them
+	isUnknown bool          // the category of the current row is not in the training set
 	stats.Accumulator
 	lookalike cell.Lookalike // of dates
 

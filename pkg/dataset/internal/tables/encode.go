@@ -41,6 +41,7 @@ type RowEncoder struct {
 	dateOrders  map[int]string // of the columns that have had an ambiguous date
 	records     iter.Seq[any]  // of a stream of values, or nil
 	given       map[string]any // the current row, if it is a Go value
+	changes     []change       // of the new records as a whole
 	durations   []string       // the columns that WarnOfDurations has seen
 
 	Seen           *core.Part // what is read is described there at the end, or nil
@@ -74,11 +75,11 @@ func (c *RowEncoder) emitAll(kept []int) error {
 		}
 		empty = false
 		r.Number, r.File, r.Line, r.Kept = rows.Number, rows.FileName(), rows.Line, c.take(kept)
-		if r.Warnings = nil; c.Opts.unlabelled { // other records have a summary
+		if r.Warnings, r.Changes = nil, nil; c.Opts.unlabelled { // other records have a summary
 			r.Warnings = core.NewNotes(rows)
 		}
 		if core.DataOf(r).Blank = r.Err != nil && rows.IsBlank(); r.Err == nil {
-			r.Warnings = append(r.Warnings, c.RowWarnings...)
+			r.Warnings, r.Changes = append(r.Warnings, c.RowWarnings...), c.rowChanges()
 		}
 		if err := c.queue.add(r); err != nil {
 			return err
@@ -228,7 +229,7 @@ func (c *RowEncoder) encodeText(col *csvColumn, text string) {
 // encodeCategory encodes a category or an id.
 func (c *RowEncoder) encodeCategory(col *csvColumn, field string, missing bool) error {
 	r := c.encodeWord(col, encoder.Value{Text: field, Missing: missing})
-	col.Current = -1
+	col.Current, col.isUnknown = -1, r.Invalid
 	switch {
 	case !r.Invalid:
 		col.Accumulator.AddCategory(r.Index)

@@ -124,6 +124,7 @@ func (o *CSV) each(ctx context.Context, e *core.Env, from core.Split, m *shard.M
 		return err
 	}
 	c.ctx, c.Seen, c.images = ctx, s.Seen, newImageReader(e, from)
+	c.changes = s.changesInFile(ctx, m)
 	kept, err := rows.Find(s.Keep)
 	if err != nil {
 		return err

@@ -29,15 +29,22 @@ func (o *CSV) values(m *shard.Manifest) (core.ValueEncoder, error) {
 		return nil, err
 	}
 	text := len(m.Fit.Columns) == 1 && m.Fit.Columns[0].Type == core.ColText
-	return c.Restarting(func(record any) (core.Record, error) {
+	begin := c.Restarting(func(record any) (core.Record, error) {
 		if s, ok := record.(string); ok && text {
 			record = map[string]any{c.Rows.Names[0]: s}
 		}
 		err := c.value(record)
 		r := core.NewRecord(c.Planes...)
-		r.Warnings = c.RowWarnings
+		if r.Warnings = c.RowWarnings; err == nil {
+			r.Changes = c.rowChanges()
+		}
 		return r, err
-	}), nil
+	})
+	return func(ctx context.Context, records iter.Seq[any]) core.EncodeValue {
+		begin(ctx, records)
+		c.changes = c.changesInValues(records)
+		return begin(ctx, records)
+	}, nil
 }
 
 // Restarting returns a ValueEncoder that makes c forget the units and notations of earlier streams.
