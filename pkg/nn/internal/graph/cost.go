@@ -170,7 +170,7 @@ func (p costModel) addRoundCost(c *cost.Network) {
 	sent, l := float64(p.Trained+moments), p.Local
 	c.PerLane += c.Update
 	c.Exchanges, c.ExchangeBytes = 1, float64(4*p.Spec.Lanes*2*len(p.Params)) // the ranges of each lane's moves and roots
-	if !l.Restart || p.Rounds().RoundBits() == 0 { // the state may not travel with the moves
+	if !l.Restart || p.Rounds().RoundBits() == 0 {                            // the state may not travel with the moves
 		c.Exchanges++
 	}
 	if l.Restart {
