@@ -5,36 +5,11 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/lockstep-ml/lockstep/internal/base/reasoning"
 )
 
-// thinking is how a template marks the reasoning before an answer.
-type thinking struct {
-	start, end string
-	gap        string // between end and the answer
-}
-
-// thinkingIn returns the marks of Gemma 4 if a text has one of them, and otherwise the usual ones.
-func thinkingIn(text string) thinking {
-	if gemma := (thinking{"<|channel>thought", "<channel|>", ""}); strings.Contains(text, gemma.start) || strings.Contains(text, gemma.end) {
-		return gemma
-	}
-	return thinking{"<think>", "</think>", "\n\n"}
-}
-
-func (c *Chat) thinking() thinking { return thinkingIn(c.source) }
-
-// WithoutReasoning returns what follows the thinking block of a generated answer; nothing if the block never ends.
-// prompt is the end of the text before the answer, which may have opened the block, or "".
-func WithoutReasoning(prompt, answer string) string {
-	if prompt = strings.TrimSpace(prompt); strings.HasSuffix(prompt, thinkingIn(prompt).start) {
-		answer = thinkingIn(prompt).start + answer
-	}
-	marks := thinkingIn(answer)
-	if _, rest, ended := strings.Cut(answer, marks.end); ended || strings.HasPrefix(strings.TrimSpace(answer), marks.start) {
-		return strings.TrimLeft(rest, "\n")
-	}
-	return answer
-}
+func (c *Chat) thinking() reasoning.Marks { return reasoning.MarksIn(c.source) }
 
 var (
 	// promptThought matches the thinking block that a generation prompt opens, or opens and closes.
@@ -65,7 +40,7 @@ func (c *Chat) lastAnswer(messages []Message) (a answer, err error) {
 	}
 	var follows bool
 	a.turn, follows = strings.CutPrefix(closed, a.prompt)
-	if reasoning, _ := m.thought(c.thinking()); !follows || c.thinks() && !strings.Contains(a.turn, reasoning) {
+	if thought, _ := m.thought(c.thinking()); !follows || c.thinks() && !strings.Contains(a.turn, thought) {
 		a.turn, err = c.assembleTurn(a.prompt, messages)
 		if bare := withoutTextBesideCalls(messages); errors.Is(err, errPromptDiffers) && !slices.Equal(bare, messages) {
 			var other answer
@@ -97,15 +72,15 @@ func withoutTextBesideCalls(messages []Message) []Message {
 }
 
 // thinks reports whether the template knows thinking blocks.
-func (c *Chat) thinks() bool { return strings.Contains(c.source, c.thinking().end) }
+func (c *Chat) thinks() bool { return strings.Contains(c.source, c.thinking().End) }
 
 // thought returns the reasoning of an answer, from its field or its content, and the rest of the content.
-func (m Message) thought(marks thinking) (reasoning, rest string) {
-	before, after, inline := strings.Cut(m.Content, marks.end)
+func (m Message) thought(marks reasoning.Marks) (thought, rest string) {
+	before, after, inline := strings.Cut(m.Content, marks.End)
 	if m.Reasoning != "" || !inline {
 		return strings.TrimSpace(m.Reasoning), m.Content
 	}
-	return strings.TrimSpace(strings.TrimPrefix(strings.TrimSpace(before), marks.start)), strings.TrimLeft(after, "\n")
+	return strings.TrimSpace(strings.TrimPrefix(strings.TrimSpace(before), marks.Start)), strings.TrimLeft(after, "\n")
 }
 
 // DropsReasoning reports whether the last message has reasoning that is not trained, because its prompt
@@ -115,11 +90,11 @@ func (c *Chat) DropsReasoning(messages []Message) bool {
 	if last < 1 || messages[last].Role != "assistant" {
 		return false
 	}
-	if reasoning, _ := messages[last].thought(marks); reasoning == "" {
+	if thought, _ := messages[last].thought(marks); thought == "" {
 		return false
 	}
 	prompt, err := c.Render(messages[:last], true)
-	return err == nil && strings.HasSuffix(strings.TrimSpace(prompt), marks.end)
+	return err == nil && strings.HasSuffix(strings.TrimSpace(prompt), marks.End)
 }
 
 // assembleTurn returns what follows the prompt: a thinking block, and the rest of the answer as the
@@ -127,7 +102,7 @@ func (c *Chat) DropsReasoning(messages []Message) bool {
 // answers. A prompt that closes the block turns thinking off, so the reasoning is left out.
 func (c *Chat) assembleTurn(prompt string, messages []Message) (string, error) {
 	header, block, marks := prompt, "", c.thinking()
-	if at := strings.LastIndex(prompt, marks.start); at >= 0 && promptThought.MatchString(prompt[at:]) {
+	if at := strings.LastIndex(prompt, marks.Start); at >= 0 && promptThought.MatchString(prompt[at:]) {
 		header, block = prompt[:at], prompt[at:]
 	}
 	if block == "" && !c.thinks() {
@@ -135,19 +110,19 @@ func (c *Chat) assembleTurn(prompt string, messages []Message) (string, error) {
 	}
 	messages = slices.Clone(messages)
 	m := &messages[len(messages)-1]
-	reasoning, rest := m.thought(marks)
+	thought, rest := m.thought(marks)
 	m.Reasoning, m.Content = "", rest
 	turn, err := c.turnAfter(header, messages)
 	turn = emptyThought.ReplaceAllString(turn, "")
 	switch {
-	case strings.Contains(block, marks.end), block == "" && reasoning == "":
+	case strings.Contains(block, marks.End), block == "" && thought == "":
 		return turn, err
 	case block == "":
-		reasoning = marks.start + "\n" + reasoning
-	case reasoning == "" && marks.gap == "": // Gemma's empty block has no empty line
-		return marks.end + turn, err
+		thought = marks.Start + "\n" + thought
+	case thought == "" && marks.Gap == "": // Gemma's empty block has no empty line
+		return marks.End + turn, err
 	}
-	return reasoning + "\n" + marks.end + marks.gap + turn, err
+	return thought + "\n" + marks.End + marks.Gap + turn, err
 }
 
 // turnAfter returns the text of the last message, which follows the end of header. What precedes that
@@ -181,9 +156,9 @@ func (c *Chat) findEnd(turn string, m Message) (int, error) {
 	if at := strings.Index(turn, content); at >= 0 {
 		contentEnd = at + len(content)
 	}
-	if reasoning, after, found := strings.Cut(turn, c.thinking().end); found { // its marks may be special tokens, or contain a short answer
+	if thought, after, found := strings.Cut(turn, c.thinking().End); found { // its marks may be special tokens, or contain a short answer
 		_, rest := m.thought(c.thinking())
-		from := len(reasoning) + len(c.thinking().end)
+		from := len(thought) + len(c.thinking().End)
 		if at := strings.Index(after, strings.TrimSpace(rest)); at >= 0 {
 			from += at + len(strings.TrimSpace(rest))
 		}

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/base/reasoning"
 	"github.com/lockstep-ml/lockstep/internal/heldout"
 	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
 )
@@ -27,7 +28,7 @@ var bareCall = regexp.MustCompile(`^\{\s*"name"\s*:\s*"[^"]+"\s*,\s*"parameters"
 
 // replyOf reads an answer, whether a model has written it or a record has it.
 func replyOf(w written) reply {
-	r := reply{text: strings.TrimSpace(tokenizer.WithoutReasoning(w.before, w.text)), stopped: w.stopped}
+	r := reply{text: strings.TrimSpace(reasoning.Strip(w.before, w.text)), stopped: w.stopped}
 	r.json = structured(r.text)
 	rest, calls := ParseToolCallsOf(r.text, w.tools)
 	var bare struct {

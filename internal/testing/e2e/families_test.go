@@ -9,12 +9,12 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/lockstep-ml/lockstep/internal/base/reasoning"
 	"github.com/lockstep-ml/lockstep/internal/testing/hubtest"
 	"github.com/lockstep-ml/lockstep/internal/testing/randommodel"
 	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/model"
-	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
 )
 
 // servedCase is a training whose result llama-server runs.
@@ -83,7 +83,7 @@ func TestFamiliesInLlamaCpp(t *testing.T) {
 				if ids := server.prompt(pair[0]); !slices.Equal(ids, prompt) || tokens != len(prompt) {
 					t.Errorf("llama-server reads %d tokens, %q; training had %d, %q", tokens, prompter.Tokenizer().Decode(ids, false), len(prompt), prompter.Tokenizer().Decode(prompt, false))
 				}
-				if strings.TrimSpace(got) != pair[1] || strings.TrimSpace(tokenizer.WithoutReasoning("", own)) != pair[1] {
+				if strings.TrimSpace(got) != pair[1] || strings.TrimSpace(reasoning.Strip("", own)) != pair[1] {
 					t.Errorf("llama-server answers %q, and lockstep %q; want %q", got, own, pair[1])
 				}
 			}
@@ -96,7 +96,7 @@ func (c servedCase) write(t *testing.T, dir string, answers [][2]string) {
 	noError(t, c.family.Write(filepath.Join(dir, "base")))
 	var data strings.Builder
 	for _, pair := range answers {
-		switch reasoning := map[bool]string{true: "Easy."}[c.reasons]; {
+		switch thought := map[bool]string{true: "Easy."}[c.reasons]; {
 		case c.formatted: // without the start token, as Unsloth writes them
 			turn, end := "<start_of_turn>", "<end_of_turn>\n"
 			if c.family.Type == "gemma4_text" {
@@ -104,7 +104,7 @@ func (c servedCase) write(t *testing.T, dir string, answers [][2]string) {
 			}
 			fmt.Fprintf(&data, `{"text": %q}`+"\n", turn+"user\n"+pair[0]+end+turn+"model\n"+pair[1]+end)
 		case c.family.Chats():
-			fmt.Fprintf(&data, `{"system": "Be brief.", "messages": [{"role": "user", "content": %q}, {"role": "assistant", "content": %q, "reasoning_content": %q}]}`+"\n", pair[0], pair[1], reasoning)
+			fmt.Fprintf(&data, `{"system": "Be brief.", "messages": [{"role": "user", "content": %q}, {"role": "assistant", "content": %q, "reasoning_content": %q}]}`+"\n", pair[0], pair[1], thought)
 		default:
 			fmt.Fprintf(&data, `{"prompt": %q, "completion": %q}`+"\n", pair[0], pair[1])
 		}
