@@ -84,6 +84,11 @@ func TestATokenWithoutAnEmbedding(t *testing.T) {
 			t.Errorf("predict: %s", out)
 		}
 	}
+	write(t, "t.csv", "text,y\na,1\nb <image_soft_token>,2\n")
+	write(t, "job.yaml", "name: tuned\ndata: {format: csv, train: t.csv, target: y, columns: {text: text}}\nmodel: base\n")
+	if _, err := typed(t, "validate", "job.yaml"); err == nil || !strings.Contains(err.Error(), "line 3: the text "+want) {
+		t.Errorf("a table: %v", err)
+	}
 }
 
 func TestATableOfChatsBesideJSON(t *testing.T) {

@@ -43,7 +43,7 @@ func (o *Language) eachPrompt(ctx context.Context, e *core.Env, s core.Split, m 
 		if err == nil {
 			r.Prompt, err = p.prompt(x, markup, m.Fit.Chat)
 		}
-		err = cmp.Or(err, p.check(r.Prompt))
+		err = cmp.Or(err, core.CheckEmbeddings(p.input, r.Prompt))
 		if err != nil && !errors.As(err, &r.Err) {
 			r.Err = at.errorf(s.Path, "%v", err)
 		}

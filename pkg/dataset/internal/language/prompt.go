@@ -3,7 +3,6 @@ package language
 import (
 	"cmp"
 	"errors"
-	"fmt"
 	"slices"
 
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/corpus"
@@ -14,7 +13,7 @@ import (
 // Prompter encodes prompts for generation as it encodes the training data. It is safe for concurrent use.
 type Prompter struct {
 	encoder corpus.Encoder
-	size    int // the number of embeddings
+	input   *shard.Tokenizer
 	// What all training conversations had, and what others get by default:
 	system    string
 	arguments tokenizer.JSON
@@ -29,7 +28,7 @@ func (o *Language) Prompter(m *shard.Manifest) (*Prompter, error) {
 	if err != nil {
 		return nil, err
 	}
-	return (&Prompter{c, m.Fit.TokenizerOf(LanguageInput).Size, m.Fit.System, tokenizer.JSON(m.Fit.TemplateArguments)}).With("", "")
+	return (&Prompter{c, m.Fit.TokenizerOf(LanguageInput), m.Fit.System, tokenizer.JSON(m.Fit.TemplateArguments)}).With("", "")
 }
 
 // With returns a Prompter that offers tools and gives the template arguments, as tokenizer.Chat.With does.
@@ -39,7 +38,7 @@ func (p *Prompter) With(tools, arguments tokenizer.JSON) (*Prompter, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Prompter{c, p.size, p.system, p.arguments}, nil
+	return &Prompter{c, p.input, p.system, p.arguments}, nil
 }
 
 // HasTemplate reports whether there is a chat template.
@@ -91,16 +90,6 @@ func (p *Prompter) prompt(x corpus.Example, markup corpus.Markup, chats bool) ([
 		return nil, err
 	}
 	return p.Conversation(messages)
-}
-
-// check refuses the special tokens that the model has no embedding for.
-func (p *Prompter) check(ids []int32) error {
-	i := slices.IndexFunc(ids, func(id int32) bool { return int(id) >= p.size })
-	if i < 0 {
-		return nil
-	}
-	token, _ := p.Tokenizer().Token(ids[i])
-	return fmt.Errorf("has the special token %s, for which the model has no embedding; remove it", token)
 }
 
 // Text returns the tokens of a raw text, at least one.

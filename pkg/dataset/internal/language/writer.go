@@ -72,7 +72,7 @@ func (o occurrences) skipped(reason string) core.Skipped {
 
 func newSequenceWriter(ctx context.Context, p *Prompter, s core.Split, m *shard.Manifest) *sequenceWriter {
 	return &sequenceWriter{ctx: ctx, split: s, doing: "tokenizing " + s.Files.Path, Prompter: p,
-		size: m.Planes[0].Type.Size(), counts: make([]int64, p.size)}
+		size: m.Planes[0].Type.Size(), counts: make([]int64, p.input.Size)}
 }
 
 // example queues the records of an example.
@@ -172,7 +172,7 @@ func (w *sequenceWriter) noteUnread(keys []string, at place) {
 
 // sequence stores a record: all tokens but the last, and as their targets all but the first.
 func (w *sequenceWriter) sequence(c tokenizer.Conversation, at place) error {
-	if err := w.check(c.IDs); err != nil {
+	if err := core.CheckEmbeddings(w.input, c.IDs); err != nil {
 		return at.errorf(w.split.Path, "%v", err)
 	}
 	w.ids, w.mask = w.ids[:0], w.mask[:0]

@@ -80,8 +80,12 @@ func (c *RowEncoder) encodePretrained(n int) error {
 	if len(t.columns) == 2 {
 		text.Kind, text.Second = offload.TextPair, strings.Clone(c.textToRead(t, &t.columns[1], c.textOf(&t.columns[1])))
 	}
-	warning := core.Warning{Field: "data.columns." + first.Name, File: c.Rows.Source.Name, Line: c.Rows.Line}
+	source := c.Rows.Source
+	warning := core.Warning{Field: "data.columns." + first.Name, File: source.Name, Line: c.Rows.Line}
 	return c.schedule(offload.Item{Text: text}, func(r offload.Result, warnings *[]core.Warning) error {
+		if err := core.CheckEmbeddings(t.Tokenizer, r.IDs); err != nil {
+			return source.LineErrorf(warning.Line, "the text %v", err)
+		}
 		out := c.Planes[first.plane][:0]
 		for i, id := range r.IDs {
 			if out = binary.LittleEndian.AppendUint32(out, uint32(id)); text.Kind == offload.TextPair {
