@@ -68,7 +68,7 @@ func qwens() []Family {
 	small := qwen2 // it thinks only on request, and has no generation_config.json
 	small.Name, small.Type, small.template, small.ownFile, small.ends = "qwen3.5-small", "qwen3_5_text", "qwen3_5_nothink", true, ""
 	small.pipeline.preTokenizer = byteLevel(qwen35Words, false).preTokenizer
-	small.settings += `, "extra_special_tokens": {"image_token": "<|image_pad|>"}, "pretokenize_regex": ` + jsonOf(qwen35Words)
+	small.settings += `, "extra_special_tokens": {"image_token": "<|image_pad|>"}, "processor_class": "Qwen3VLProcessor", "pretokenize_regex": ` + jsonOf(qwen35Words)
 	small.multimodal = `"model_type": "qwen3_5", "architectures": ["Qwen3_5ForConditionalGeneration"], "image_token_id": 3, "vision_config": {"depth": 1}`
 	small.config = `"num_hidden_layers": 4, "full_attention_interval": 4, "attn_output_gate": true, "mlp_only_layers": [], "mamba_ssm_dtype": "float32",
 		"mtp_num_hidden_layers": 1, "mtp_use_dedicated_embeddings": false, "rope_theta": null,
@@ -84,7 +84,7 @@ func gemmas() []Family {
 	pieces := sentencePiece(replace(" ", "▁"), object{"type": "Split", "pattern": object{"String": " "}, "behavior": "MergedWithPrevious", "invert": false}, false)
 	small := Family{Name: "gemma4-e", Type: "gemma4_text", pipeline: pieces, template: "gemma4_v5", ownFile: true, ends: "<eos> <turn|> <|tool_response>",
 		multimodal: `"model_type": "gemma4", "architectures": ["Gemma4ForConditionalGeneration"], "eos_token_id": [1, 5], "vision_config": {"hidden_size": 4}, "audio_config": {"hidden_size": 4}`,
-		config: Gemma4Layers + `"sliding_window": 16, "final_logit_softcapping": 30, "enable_moe_block": false, "num_experts": null, "expert_intermediate_size": null,
+		config: Gemma4Layers + `"sliding_window": 16, "final_logit_softcapping": 30, "enable_moe_block": false, "num_experts": null, "top_k_experts": null, "expert_intermediate_size": null, "moe_intermediate_size": null,
 			"rope_parameters": {"full_attention": {"rope_type": "proportional", "rope_theta": 1000000, "partial_rotary_factor": 0.25}, "sliding_attention": {"rope_type": "default", "rope_theta": 10000}}`,
 		special:  `<pad> <eos> <bos> <unk> <|turn> <turn|> <|think|> <|channel> <channel|> <|tool> <tool|> <|tool_call> <tool_call|> <|tool_response> <tool_response|> <|"|> <|video|>`,
 		settings: roles + `"backend": "tokenizers", "padding_side": "left", "processor_class": "Gemma4Processor", "eot_token": "<turn|>", "extra_special_tokens": ["<|video|>"], "response_schema": {"type": "object"}`}
@@ -97,8 +97,8 @@ func gemmas() []Family {
 	small.config += `, "num_kv_shared_layers": 2, "use_double_wide_mlp": true, "hidden_size_per_layer_input": 32, "vocab_size_per_layer_input": 896`
 	return []Family{small, large, unified,
 		{Name: "gemma3", Type: "gemma3_text", pipeline: pieces, template: "gemma3", start: "<bos>", ends: "<eos> <end_of_turn>",
-			config: `"num_hidden_layers": 6, "sliding_window": 16, "sliding_window_pattern": 6, "query_pre_attn_scalar": 32, "rope_local_base_freq": 10000, "rope_scaling": null,
-				"cache_implementation": "hybrid", "attn_logit_softcapping": null, "final_logit_softcapping": null, "hidden_activation": "gelu_pytorch_tanh"`,
+			config: `"num_hidden_layers": 6, "sliding_window": 16, "sliding_window_pattern": 6, "_sliding_window_pattern": 6, "query_pre_attn_scalar": 32, "rope_local_base_freq": 10000, "rope_scaling": null,
+				"cache_implementation": "hybrid", "attn_logit_softcapping": null, "final_logit_softcapping": null, "hidden_activation": "gelu_pytorch_tanh", "use_bidirectional_attention": false`,
 			special: "<pad> <eos> <bos> <unk> <start_of_turn> <end_of_turn>", spare: "<image_soft_token>",
 			settings: roles + `"add_bos_token": true, "image_token": "<image_soft_token>", "extra_special_tokens": {"image_token": "<image_soft_token>"}, "processor_class": "Gemma3Processor"`}}
 }
@@ -114,7 +114,7 @@ func phis() []Family {
 			stripping: "<|endoftext|> <|im_start|> <|im_end|> <|im_sep|>", ends: "<|endoftext|> <|im_end|>",
 			settings: `"bos_token": "<|endoftext|>", "eos_token": "<|im_end|>", "add_prefix_space": false, "tokenizer_class": "GPT2Tokenizer"`},
 		{Name: "phi4-mini", Type: "phi3", template: "phi4_mini", pipeline: byteLevel(o200kWords, false), ends: "<|end|> <|endoftext|>",
-			config: phi + `"sliding_window": 262144, "full_attn_mod": 1, "interpolate_factor": 1, "lm_head_bias": false, "partial_rotary_factor": 0.25, "max_position_embeddings": 8192,
+			config: phi + `"sliding_window": 262144, "full_attn_mod": 1, "interpolate_factor": 1, "lm_head_bias": false, "mlp_bias": false, "partial_rotary_factor": 0.25, "max_position_embeddings": 8192,
 				"original_max_position_embeddings": 256, "rope_scaling": {"type": "longrope", "short_factor": [1, 1, 1, 1], "long_factor": [1, 2, 4, 8]}`,
 			special: "<|endoftext|>", stripping: "<|assistant|> <|end|> <|user|> <|system|>", plain: "<|tool|> <|/tool|> <|tool_call|> <|/tool_call|>",
 			settings: `"bos_token": "<|endoftext|>", "eos_token": "<|endoftext|>", "pad_token": "<|endoftext|>", "add_bos_token": false, "add_prefix_space": false, "tokenizer_class": "GPT2Tokenizer"`}}
