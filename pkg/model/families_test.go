@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/lockstep-ml/lockstep/internal/startmodel"
 	"github.com/lockstep-ml/lockstep/internal/testing/randommodel"
 	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/job"
@@ -86,6 +87,17 @@ func TestGGUFKeepsTheTemplateAfterTexts(t *testing.T) {
 		checkServedPrompt(t, m)
 		if raw := strings.Contains(valueOf(m.GGUF(GGUFOptions{}))(t).Modelfile("m"), "{{ .Prompt }}"); m.Chats() != chats || raw == chats {
 			t.Errorf("%s: the model chats: %v; the Modelfile has no template: %v", text, m.Chats(), raw)
+		}
+	}
+}
+
+// Release 0.5 refuses a job with the newest data.rules.
+func TestAModelOfFormattedChatsNamesItsReader(t *testing.T) {
+	for prompt, reader := range map[string]string{`<start_of_turn>user\na<end_of_turn>\n<start_of_turn>model\n`: "0.6", "a": ""} {
+		m, _ := startOf(t, family("gemma3"), `{"prompt": "`+prompt+`", "completion": "b"}`, "")
+		metadata := valueOf((&Provenance{Edition: 8}).Metadata(m.Job(), m.Data()))(t)
+		if got := metadata[startmodel.MetaReader]; got != reader || strings.Contains(metadata[metaJob], "rules: 4") != (reader != "") {
+			t.Errorf("%s: the reader is %q, want %q; the job is\n%s", prompt, got, reader, metadata[metaJob])
 		}
 	}
 }

@@ -145,7 +145,8 @@ func Metadata(spec *job.Spec, data *shard.Manifest) (map[string]string, error) {
 // correctly or refuses it.
 func oldestReader(spec *job.Spec, fit *shard.Fit, learned *HeldOut) string {
 	switch {
-	case slices.ContainsFunc(fit.Columns, func(c shard.Column) bool { return c.Type == "vector" }),
+	case fit.Formatted, // 0.5 puts a formatted prompt into the template again
+		slices.ContainsFunc(fit.Columns, func(c shard.Column) bool { return c.Type == "vector" }),
 		learned != nil && learned.Anomalies != nil && learned.Anomalies.Sample.SumsErrors(), // 0.5 refuses the sample
 		fit.Time != nil && cell.EqualParts(fit.Time.Part) > 0:                               // 0.5 takes them for weeks or months
 		return "0.6"

@@ -42,6 +42,8 @@ type Fit struct {
 	System string `json:"system,omitempty"`
 	// TemplateArguments is the JSON object chat_template_kwargs if all conversations have the same.
 	TemplateArguments string `json:"template_arguments,omitempty"`
+	// Formatted means that some of these conversations were in the template already.
+	Formatted bool `json:"formatted,omitempty"`
 	// Time describes the times of a series; nil if none are read.
 	Time *Time `json:"time,omitempty"`
 	// Forecast says how the windows of a series are made. Fits of older versions lack it: their
@@ -129,7 +131,7 @@ func (f Fit) coded() Fit {
 		return columns
 	}
 	f.Columns, f.Target, f.Time, f.Separator = plain(f.Columns), plain(f.Target), nil, ""
-	f.Padded, f.Splitter = false, 0
+	f.Padded, f.Splitter, f.Formatted = false, 0, false
 	if c := f.Forecast; c != nil && (c.WindowScaling || len(c.Ahead) > 0 || c.SmoothedSeason > 0) {
 		f.Forecast = &Forecast{Ahead: plain(c.Ahead), WindowScaling: c.WindowScaling, Deviations: c.Deviations, SmoothedSeason: c.SmoothedSeason}
 	} else {

@@ -139,9 +139,11 @@ func (o *Language) fit(ctx context.Context, e *core.Env, s core.Split, m *shard.
 	}
 	markup := o.markup(c)
 	return nil, o.examples(ctx, e, s, func(x corpus.Example, _ place) error {
-		if x.Messages == nil && !markup.Has(x) || x.Unanswered || c.Chat == nil {
+		formatted := markup.Has(x)
+		if x.Messages == nil && !formatted || x.Unanswered || c.Chat == nil {
 			return nil
 		}
+		m.Fit.Formatted = m.Fit.Formatted || formatted
 		if !m.Fit.Chat {
 			m.Fit.Chat, m.Fit.System, m.Fit.TemplateArguments = true, x.System(), string(x.Arguments)
 		}
