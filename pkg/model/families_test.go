@@ -3,12 +3,17 @@ package model
 import (
 	"bytes"
 	"encoding/binary"
+	"errors"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 
+	"github.com/google/go-cmp/cmp"
+	"github.com/google/go-cmp/cmp/cmpopts"
+
+	"github.com/lockstep-ml/lockstep/internal/format/safetensors"
 	"github.com/lockstep-ml/lockstep/internal/startmodel"
 	"github.com/lockstep-ml/lockstep/internal/testing/randommodel"
 	"github.com/lockstep-ml/lockstep/internal/testing/tier"
@@ -127,16 +132,35 @@ func TestGGUFAddsNoSpaceToTheChatsOfMistral(t *testing.T) {
 	}
 }
 
-// The adapter names the modules of the class that the base was published for.
+// An adapter names the modules of each class that transformers loads its base as. Release 0.5 wrote only the text model's names for Qwen3.5.
 func TestAdapterOfAMultimodalBase(t *testing.T) {
-	for _, name := range []string{"qwen3.5-small", "gemma4-e"} {
-		m, j := startOf(t, family(name), `{"prompt": "Hi", "completion": "No"}`, "")
-		out := filepath.Join(t.TempDir(), "out")
-		noError(t, m.WriteHuggingFace(out, HuggingFaceOptions{Adapter: true, Base: filepath.Join(j.Root, "base")}))
-		for _, tensor := range tensorNames(t, out, "adapter_model.safetensors") {
-			if !strings.HasPrefix(tensor, "base_model.model.model.language_model.") {
-				t.Fatalf("%s: the multimodal class has no %s", name, tensor)
+	const text, nested = "base_model.model.model.layers.", "base_model.model.model.language_model."
+	for name, prefixes := range map[string][]string{"qwen3.5": {text, nested}, "gemma4-e": {nested}} {
+		root := t.TempDir()
+		m, base, out := fineTuned(t, root, name, "language", "mode: lora", ""), filepath.Join(root, "base"), filepath.Join(root, "out")
+		noError(t, m.WriteHuggingFace(out, HuggingFaceOptions{Adapter: true, Base: base}))
+		if _, listed := readObject(t, out, "adapter_config.json")["target_modules"].([]any); listed != (name == "qwen3.5") {
+			t.Errorf("%s: target_modules is a list, which matches in any class: %v", name, listed)
+		}
+		path := filepath.Join(out, "adapter_model.safetensors")
+		all := valueOf(ReadFile(path))(t).Weights
+		for i, prefix := range append([]string{""}, prefixes...) {
+			var kept []safetensors.Tensor
+			for _, w := range all {
+				if strings.HasPrefix(w.Name, prefix) {
+					kept = append(kept, safetensors.Tensor{Name: w.Name, Shape: w.Shape, F32: w.F32})
+				}
 			}
+			if i > 0 && len(kept)*len(prefixes) != len(all) {
+				t.Fatalf("%s: %d of %d tensors begin with %s", name, len(kept), len(all), prefix)
+			}
+			var file bytes.Buffer
+			noError(t, errors.Join(safetensors.Write(&file, kept, nil), os.WriteFile(path, file.Bytes(), 0o644)))
+			loaded := valueOf(OpenPretrained(t.Context(), prepare.Use{Model: out, Overrides: []string{"model.base=" + base}}, Options{Threads: 1}))(t)
+			if diff := cmp.Diff(outputsOf(t, m, root, "language"), outputsOf(t, loaded, root, "language"), cmpopts.EquateApprox(1e-5, 1e-5)); diff != "" {
+				t.Errorf("%s with the tensors %s* (-model +adapter)\n%s", name, prefix, diff)
+			}
+			loaded.Close()
 		}
 	}
 }

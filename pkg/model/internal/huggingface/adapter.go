@@ -61,14 +61,26 @@ func (e *export) addAdapter(rest []nn.Tensor, head []safetensors.Tensor) error {
 	}
 	if e.multimodalBase() {
 		config["target_modules"] = e.nestInMultimodal(tensors)
+	} else if e.twoClasses() { // no module of the vision part has the name of a target
+		nested := slices.Clone(tensors)
+		e.nestInMultimodal(nested)
+		tensors = append(tensors, nested...)
 	}
 	e.addJSON(pretrained.AdapterConfig, config)
 	e.addTensors("adapter_model.safetensors", named("base_model.model.", tensors))
 	return nil
 }
 
-// multimodalBase reports whether an adapter's base is a multimodal model, of which the job has trained the text model.
-func (e *export) multimodalBase() bool { return e.entry.Config[pretrained.MultimodalKey] != nil }
+// multimodalBase reports whether transformers loads an adapter's base as a multimodal model, rather than as its text model.
+func (e *export) multimodalBase() bool {
+	return e.entry.Config[pretrained.MultimodalKey] != nil && !e.twoClasses()
+}
+
+// twoClasses reports whether AutoModelForCausalLM loads only the text model of a multimodal base. That and the
+// multimodal class name their modules differently, so an adapter has each tensor under both names.
+func (e *export) twoClasses() bool {
+	return e.entry.Config[pretrained.MultimodalKey] == "qwen3_5" && e.task == "ForCausalLM"
+}
 
 // nestInMultimodal gives an adapter's tensors the names that they have in the multimodal model.
 // It returns the target_modules, as a pattern that leaves out the vision and audio parts.

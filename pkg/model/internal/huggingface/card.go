@@ -131,12 +131,12 @@ func (e *export) usage() string {
 		config += fmt.Sprintf("text, config = config, transformers.AutoConfig.from_pretrained(%q%s)\n", base, pin) +
 			"config.update({\"text_config\": text, \"id2label\": text.id2label, \"label2id\": text.label2id, \"problem_type\": text.problem_type})\n"
 	}
-	if e.entry.Config[pretrained.MultimodalKey] == "qwen3_5" && e.task == "ForCausalLM" { // that would load the text model alone
-		load = "transformers.AutoModelForImageTextToText.from_pretrained"
-	}
+	end := ")"
 	if e.hasHead() {
-		args += ", ignore_mismatched_sizes=True"
+		args, end = args+", ignore_mismatched_sizes=True", ")  # replaces the head"
+	} else if e.twoClasses() {
+		end = `, strict_adapter_check="ignore")  # the other tensors are for AutoModelForImageTextToText`
 	}
 	return "import peft\nimport transformers\n\n" + inputs + config +
-		"base = " + load + "(" + args + ")\nmodel = peft.PeftModel.from_pretrained(base, path)" + choose(e.hasHead(), "  # replaces the head", "") + "\n"
+		"base = " + load + "(" + args + ")\nmodel = peft.PeftModel.from_pretrained(base, path" + end + "\n"
 }
