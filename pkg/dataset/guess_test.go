@@ -234,3 +234,10 @@ func TestATargetOfIntegerListsStaysLabels(t *testing.T) {
 		}
 	}
 }
+
+func TestAVectorNeedsATrainingValue(t *testing.T) {
+	spec := decodeSpec(t, tableSection(object{"columns": object{"x": "vector"}, "missing": "mean", "missing_indicator": true}))
+	if _, _, err := Inspect(t.Context(), spec, writeTree(t, map[string]string{"t.csv": "x,y\n,1\n,2\n"})); !strings.Contains(fmt.Sprint(err), `"x" has no values`) {
+		t.Errorf("got %v", err)
+	}
+}

@@ -23,7 +23,7 @@ func complete(ctx context.Context, a *draft.AutoJob) error {
 	}
 	columns := chooseScored(a)
 	if columns == 0 {
-		msg := "no column is left to score: all are constant, identifiers, texts or images; give one the type number, category, date or list"
+		msg := "no column is left to score: all are constant, identifiers, texts or images; give one the type number, category, date, list or vector"
 		for _, w := range a.Table.Warnings {
 			if w.Column == "" { // of the whole file, which may be misread
 				msg += "\n" + w.Message

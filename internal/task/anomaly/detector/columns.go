@@ -45,10 +45,16 @@ func newColumn(fit shard.Column, from int) column {
 	}
 	switch fit.Type {
 	case "category":
-		add(oneHot, len(names), names...)
+		if len(names) > 0 {
+			add(oneHot, len(names), names...)
+		}
 	case "list":
 		for range names {
 			add(flag, 1)
+		}
+	case "vector":
+		for range fit.Channels {
+			add(number, 1)
 		}
 	case "date":
 		for i, name := range fit.Calendar {
@@ -63,6 +69,9 @@ func newColumn(fit shard.Column, from int) column {
 		}
 	default:
 		add(number, 1)
+	}
+	if len(c.parts) == 0 { // no training row has a value, so its missing indicator is all there is to judge
+		add(flag, 1)
 	}
 	c.to = from + fit.Width()
 	return c
@@ -81,7 +90,9 @@ func (c *column) describe(p part, y []float32) any {
 	}
 	switch p.kind {
 	case number:
-		return decode()
+		if c.Type != "vector" {
+			return decode()
+		}
 	case trend:
 		return time.Unix(int64(decode()), 0).UTC().Format(time.DateOnly)
 	case oneHot:

@@ -124,3 +124,12 @@ func TestDamagedSamplesAreRefused(t *testing.T) {
 		}
 	}
 }
+
+func TestACategoryWithoutTrainingValuesIsUnusualIfItHasOne(t *testing.T) {
+	d := &Detector{width: 1, columns: []column{newColumn(shard.Column{Name: "a", Type: "category", Indicator: true}, 0)}}
+	missing := slices.Repeat([]float32{1}, 100)
+	d.scales = d.Measure(missing, missing)
+	if usual, r := d.Score(missing, missing), d.Score([]float32{0}, missing); usual.Score > 1 || r.Score < 3 {
+		t.Errorf("a missing value gives %+v, and another %+v", usual, r)
+	}
+}

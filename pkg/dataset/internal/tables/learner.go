@@ -165,7 +165,7 @@ func (l *learner) complete(c shard.Column, rows *tablefile.Rows, fit *shard.Fit)
 		return c, rows.Source.Errorf("target %q is missing or masked in every training row; fill it in, or remove its output", l.name)
 	case l.values == 0 && IsTarget(o, l.name) && !o.echo:
 		return c, rows.Source.Errorf("target %q has no values in the training set; fill it in", l.name)
-	case l.values == 0 && !c.Indicator:
+	case l.values == 0 && (!c.Indicator || l.kind == core.ColVector): // nothing tells the length of a vector
 		return c, rows.Source.Errorf("column %q has no values in the training set; set columns.%s: ignore", l.name, l.name)
 	case dates != nil && dates.Settle() != nil:
 		return c, rows.Source.Errorf("column %q: dates such as 01/02/2024 may begin with the day or the month; set dates: %s or dates: %s",
