@@ -195,6 +195,9 @@ func TestWhatIsSaidOfInteractions(t *testing.T) {
 		"only 3 of 8 ratings count as liked":                               {ratings + "7,c,2024-01-05,1\n", map[string]any{"min_rating": 4.5}},
 		"4 of 12 rows repeat an item of their user":                        {ratings + "9,a,2024-01-05,5\n9,a,2024-01-06,5\n", nil},
 		"in the order of their ids":                                        {sorted, nil},
+		"look like days that lack a year":                                  {"who,what,day,stars\n1,a,24-Jan,5\n1,b,3-Feb,5\n1,c,4-Feb,5\n", nil},
+		"if it is the day, write them":                                     {"who,what,day,stars\n1,a,Jan-24,5\n1,b,Feb-03,5\n1,c,Feb-14,5\n", nil},
+		"as the sum of the others]":                                        {"who,what,day,stars\n1,a,1,5\n1,b,2,5\n1,c,3,5\nTotal,,,\n", nil}, // without a field that the format lacks
 		`has no column "wht"`:                                              {ratings, map[string]any{"item": "wht"}},
 		`column "who" is also the user`:                                    {ratings, map[string]any{"item": "who"}},
 		"needs the column of ratings":                                      {ratings, map[string]any{"rating": nil, "min_rating": 1}},

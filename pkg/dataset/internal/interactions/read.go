@@ -110,6 +110,7 @@ type reader struct {
 	at           []int // by role
 	users, items ids
 	times        cell.Times
+	lookalike    cell.Lookalike // has seen the times
 	all          []row
 	low, high    float64 // of the ratings
 	missing      [ratingColumn]core.Skipped
@@ -173,6 +174,7 @@ func (r *reader) add() (err error) {
 		if w.time, err = r.Time(&r.times, at); err != nil {
 			return err
 		}
+		r.lookalike.See(r.Field(at))
 	}
 	if at := r.at[ratingColumn]; at >= 0 && !r.Missing(at, r.Field(at)) {
 		if w.rating, err = r.Parse(at, r.Field(at)); err != nil {
@@ -216,6 +218,17 @@ func (l *log) reportRepeats(p *core.Part) {
 	}
 }
 
+// timeDoubt returns the warning about dates that may mean something else, and so have another order; or "".
+func (r *reader) timeDoubt() string {
+	if !r.times.Dates() {
+		return ""
+	}
+	if v := r.lookalike.CheckYears(); !v.Rejected && v.Doubt != "" {
+		return v.Doubt + "; if " + v.Unless + ", write them like 2025-01-24"
+	}
+	return r.lookalike.Warning()
+}
+
 // describe says what was read.
 func (r *reader) describe(l *log, split core.Split) core.Part {
 	file := split.Files.Path
@@ -248,6 +261,9 @@ func (r *reader) describe(l *log, split core.Split) core.Part {
 	skip(core.Skipped{Count: all - liked}, "with a rating below %v, which only count as owned", l.minRating)
 	if 2*liked < all {
 		warn("data.min_rating", "is %v, so only %d of %d ratings count as liked; lower it, or leave out the rating if it is an amount", l.minRating, liked, all)
+	}
+	if doubt := r.timeDoubt(); doubt != "" {
+		warn("data.time", "%s", doubt)
 	}
 	if l.sortedByItem() {
 		warn("data.time", "each user's items are in the order of their ids, so the model learns that order, and the result will look too good; name the column of time, or shuffle the rows")

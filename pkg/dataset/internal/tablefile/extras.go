@@ -167,7 +167,7 @@ func (f *file) isTotalRow(row *readRow) bool {
 			return false
 		}
 		if next.err == io.EOF {
-			f.note("total", row.line, "the last row begins with %q, and is left out as the sum of the others; set totals: keep if it is a record", word)
+			f.note("total", row.line, "the last row begins with %q, and is left out as the sum of the others%s", word, f.Options.advice("; set totals: keep if it is a record"))
 		}
 		if !isBlank {
 			return next.err == io.EOF

@@ -56,10 +56,19 @@ type Options struct {
 	Unlabeled    bool // the rows are new records, whose targets need not be there
 	Series       bool // rows are the points of a time series
 	Timed        bool // they have times, so an empty row is not a gap
+	HasSettings  bool // the job has the fields totals and quotes
 }
 
 // answersRows reports whether each row is a new record that gets an answer.
 func (o *Options) answersRows() bool { return o.Unlabeled && !o.Series }
+
+// advice returns a text about the field totals or quotes, or "" if the job has no such field.
+func (o *Options) advice(text string) string {
+	if !o.HasSettings {
+		return ""
+	}
+	return text
+}
 
 func (o *Options) isTarget(name string) bool { return slices.Contains(o.Targets, name) }
 

@@ -113,8 +113,8 @@ func (r *Rows) noteFacts() {
 			wording.Plural(n, "formula"))
 	}
 	if s := facts.Swallowed; s.First > 0 {
-		r.note("quote", s.First, "a quote makes one row of the %d lines up to line %d, although they look like records; remove it, or set quotes: false if quotes are text",
-			s.Last-s.First+1, s.Last)
+		r.note("quote", s.First, "a quote makes one row of the %d lines up to line %d, although they look like records; remove it%s",
+			s.Last-s.First+1, s.Last, r.Options.advice(", or set quotes: false if quotes are text"))
 	}
 }
 

@@ -301,7 +301,7 @@ func ReadOptions(o *CSV) *tablefile.Options {
 		Ignored: func(name string) bool { return ColumnType(o, name) == core.ColIgnore },
 		Listed:  func(name string) bool { return o.Columns[name] != "" },
 		Missing: o.Missing, MissingWords: o.MissingWords, Numeric: o.isNumeric, Targets: TargetNames(o), ClassTarget: ClassTarget(o),
-		UsualMissing: o.usualMissing, Unlabeled: o.unlabelled, Series: o.echo, Timed: o.timed, Sniff: o.sniff, HFFeatures: o.HFFeatures, Rules: o.rules(), Totals: o.Totals, Unnest: o.unnest()}
+		UsualMissing: o.usualMissing, Unlabeled: o.unlabelled, Series: o.echo, Timed: o.timed, Sniff: o.sniff, HFFeatures: o.HFFeatures, Rules: o.rules(), Totals: o.Totals, HasSettings: true, Unnest: o.unnest()}
 	if len(o.Coerce) > 0 || o.Missing != "error" {
 		r.Invalid = func(name, field string) bool { return IsInvalid(o, name, field) }
 	}
