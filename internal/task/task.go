@@ -12,6 +12,7 @@ package task
 import (
 	"context"
 
+	"github.com/lockstep-ml/lockstep/internal/base/drift"
 	"github.com/lockstep-ml/lockstep/internal/heldout"
 	"github.com/lockstep-ml/lockstep/internal/task/answer"
 	"github.com/lockstep-ml/lockstep/internal/task/draft"
@@ -107,9 +108,10 @@ type Pending struct {
 	// Row is its row in Batch.Data, unless the record has an error.
 	Row int
 	Err error
-	// Sentence and Changes are those of dataset.Record.
+	// Sentence is that of dataset.Record.
 	Sentence *dataset.Sentence
-	Changes  []dataset.Change
+	// Shared are the changes of its stream that the record has, and Reported those that it warns of.
+	Shared, Reported []drift.Change
 }
 
 // Network computes for a Decode.

@@ -14,19 +14,6 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/text"
 )
 
-// Change is a column that is unlike the training set in most new records, such as the year after New Year.
-//
-//	type Change struct {
-//		Column string
-//		// Example is a new value; "" if the values are missing.
-//		Example string
-//		// Rows counts the records that have changed, and Of all that could be read.
-//		Rows, Of int64
-//		// First is set in the first record that has the change.
-//		First bool
-//	}
-type Change = core.Change
-
 // Count is the number of occurrences of a value.
 //
 //	type Count struct {
@@ -266,8 +253,6 @@ type Piece = core.Piece
 //		// Warnings name values that the training set has nothing like: numbers far outside its
 //		// range, unknown categories, texts of mostly unknown tokens.
 //		Warnings []Warning
-//		// Changes name the columns of a new record for anomaly scores that have changed in most records of its stream.
-//		Changes []Change
 //		// Forecast says what a window of a series predicts; nil for other records.
 //		Forecast *Forecast
 //		// Sentence has the words and the windows of a record of format tagged; nil for other records.

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/testing/tier"
+	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/lockstep"
 	"github.com/lockstep-ml/lockstep/pkg/model"
 )
@@ -192,5 +193,52 @@ func TestAChangeInAllRowsIsReportedOnce(t *testing.T) {
 		if len(warnings) != 1 || !strings.Contains(warnings[0], want) || unusual > 20 || values[0].Anomaly.Score < 5 || values[1].Anomaly.Score < 30 {
 			t.Errorf("%s: %d rows are unusual, the wrong ones have %+v and %+v, and the warnings are %q", want, unusual, values[0].Anomaly, values[1].Anomaly, warnings)
 		}
+	}
+
+	// The change begins after more warnings than a log keeps.
+	_, rows := invoices(100, nil)
+	for i, row := range rows {
+		if row := row.(map[string]any); i < 40 {
+			row["currency"] = fmt.Sprint("X", i)
+		} else {
+			row["currency"] = "USD"
+		}
+	}
+	all, err := m.Predict(rows...)
+	var log dataset.WarningLog
+	for _, p := range all {
+		log.Add(p.Warnings...)
+	}
+	if got := fmt.Sprint(log.Warnings()); err != nil || !strings.Contains(got, `"USD", in 60 of 100 rows`) {
+		t.Errorf("the warnings are %s; %v", got, err)
+	}
+}
+
+func TestEveryElementOfAVectorIsScored(t *testing.T) {
+	tier.Compute(t)
+	r, text := rand.New(rand.NewPCG(1, 2)), "x,v\n"
+	for range 300 {
+		x := r.Float64()
+		text += fmt.Sprintf("%.3f,\"[%.3f, %.3f, %.3f]\"\n", x, r.Float64(), r.Float64(), x)
+	}
+	file := filepath.Join(t.TempDir(), "t.csv")
+	write(t, file, text)
+	_, trained := train(t, lockstep.Job{File: file, Anomalies: true}, lockstep.Options{})
+	m, err := model.Open(trained, model.Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer m.Close()
+	all, err := m.Predict(map[string]any{"x": 0.1, "v": []float64{0.5, 0.5, 0.1}}, map[string]any{"x": 0.1, "v": []float64{0.5, 0.5, 0.9}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	usual, a := all[0].Anomaly, all[1].Anomaly
+	named := false
+	for _, c := range a.Columns {
+		named = named || c.Name == "v" && c.Expected == nil && c.Fraction > 0.2
+	}
+	if usual.Score > 1.5 || a.Score < 5 || !named {
+		t.Errorf("a usual row has %+v, and one whose last element contradicts x %+v", usual, a)
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/lockstep-ml/lockstep/internal/base/drift"
 	"github.com/lockstep-ml/lockstep/internal/task"
 	"github.com/lockstep-ml/lockstep/internal/task/anomaly/detector"
 	"github.com/lockstep-ml/lockstep/internal/task/answer"
@@ -52,28 +53,34 @@ func score(d *detector.Detector, net task.Network, b *task.Batch) error {
 }
 
 // changedColumns returns the cells of a batch that are not scored, because their column has changed in most records.
-// The first record of each change gets a warning, in place of those that all would get of that column.
+// One warning for each change replaces those of its new values.
 func changedColumns(d *detector.Detector, b *task.Batch) (cells []detector.Cell) {
+	isUsual := func(c drift.Change) bool { return c.Example == "" && d.IsOftenMissing(c.Column) }
 	for i := range b.Answers {
 		a := &b.Answers[i]
-		for _, c := range a.Changes {
-			if a.Err != nil || c.Example == "" && d.IsOftenMissing(c.Column) {
-				continue
+		if a.Err != nil {
+			continue
+		}
+		for _, c := range a.Shared {
+			if c.Example != "" { // the warning of a missing value says why it could not be read
+				a.Warnings = slices.DeleteFunc(slices.Clone(a.Warnings), func(w dataset.Warning) bool { return w.Field == columnField+c.Column })
 			}
-			field := "data.columns." + c.Column
-			a.Warnings = slices.DeleteFunc(slices.Clone(a.Warnings), func(w dataset.Warning) bool { return w.Field == field })
-			if c.First {
-				a.Warnings = append(a.Warnings, dataset.Warning{Field: field, Message: describeChange(c, d.Imputes())})
-			}
-			if d.Imputes() {
+			if d.Imputes() && !isUsual(c) {
 				cells = append(cells, detector.Cell{Row: a.Row, Column: c.Column})
+			}
+		}
+		for _, c := range slices.Backward(a.Reported) {
+			if !isUsual(c) {
+				a.Warnings = append([]dataset.Warning{{Field: columnField + c.Column, Message: describeChange(c, d.Imputes())}}, a.Warnings...)
 			}
 		}
 	}
 	return cells
 }
 
-func describeChange(c dataset.Change, imputed bool) string {
+const columnField = "data.columns."
+
+func describeChange(c drift.Change, imputed bool) string {
 	what, effect := fmt.Sprintf("is unlike the training data, such as %q,", c.Example), "which makes each of them unusual"
 	if c.Example == "" {
 		what = "is missing"

@@ -2,6 +2,8 @@ package core
 
 import (
 	"slices"
+
+	"github.com/lockstep-ml/lockstep/internal/base/drift"
 )
 
 // Record is one record on its way from a file into a batch, with its place in the file.
@@ -21,8 +23,6 @@ type Record struct {
 	// Warnings name values that the training set has nothing like: numbers far outside its
 	// range, unknown categories, texts of mostly unknown tokens.
 	Warnings []Warning
-	// Changes name the columns of a new record for anomaly scores that have changed in most records of its stream.
-	Changes []Change
 	// Forecast says what a window of a series predicts; nil for other records.
 	Forecast *Forecast
 	// Sentence has the words and the windows of a record of format tagged; nil for other records.
@@ -33,18 +33,14 @@ type Record struct {
 	Prompt []int32
 
 	data recordData
+	changes
 }
 
-// Change is a column that is unlike the training set in most new records, such as the year after New Year.
-type Change struct {
-	Column string
-	// Example is a new value; "" if the values are missing.
-	Example string
-	// Rows counts the records that have changed, and Of all that could be read.
-	Rows, Of int64
-	// First is set in the first record that has the change.
-	First bool
-}
+// changes is embedded in a Record under this name, so that programs do not see it. drift.Of reads it.
+type changes = drift.Changes
+
+// SetChanges sets the changes of a record.
+func SetChanges(r *Record, c drift.Changes) { r.changes = c }
 
 // recordData is the part of a Record that programs do not see.
 type recordData struct {

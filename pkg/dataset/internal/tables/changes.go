@@ -6,6 +6,7 @@ import (
 	"iter"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/base/drift"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tablefile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
@@ -33,9 +34,10 @@ type newValues struct {
 
 // change is the Change of an input. Unless value is "", only the rows with that value share it.
 type change struct {
-	core.Change
-	input int
-	value string
+	drift.Change
+	input      int
+	value      string
+	isReported bool
 }
 
 // isNew reports whether an input of the row that was just encoded has a new value, which is not missing.
@@ -74,7 +76,7 @@ func (c *RowEncoder) findChanges(next func() error) (changes []change) {
 	}
 	for i := 0; i < len(seen) && rows >= minChangeRows; i++ {
 		if found := seen[i].change(rows); found.Rows > 0 {
-			found.input, found.Column, found.Of, found.First = i, c.Inputs[i].Name, rows, true
+			found.input, found.Column, found.Of = i, c.Inputs[i].Name, rows
 			changes = append(changes, found)
 		}
 	}
@@ -94,28 +96,33 @@ func (n *newValues) add(field string) {
 func (n *newValues) change(rows int64) change {
 	for value, count := range n.counts {
 		if 2*count > rows { // true of at most one
-			return change{Change: core.Change{Rows: count, Example: wording.Clip(value)}, value: value}
+			return change{Change: drift.Change{Rows: count, Example: wording.Clip(value)}, value: value}
 		}
 	}
 	switch {
 	case float64(n.missing) >= nearlyAll*float64(rows):
-		return change{Change: core.Change{Rows: n.missing}}
+		return change{Change: drift.Change{Rows: n.missing}}
 	case float64(n.rows) >= nearlyAll*float64(rows-n.missing) && 2*n.rows > rows:
-		return change{Change: core.Change{Rows: n.rows, Example: wording.Clip(n.first)}}
+		return change{Change: drift.Change{Rows: n.rows, Example: wording.Clip(n.first)}}
 	}
 	return change{}
 }
 
-// rowChanges returns the changes that the row which was just encoded shares.
-func (c *RowEncoder) rowChanges() (shared []core.Change) {
+// rowChanges returns the changes of the row that was just encoded. The first row reports all, as
+// only the first warnings of a stream are shown.
+func (c *RowEncoder) rowChanges() drift.Changes {
+	var shared, reported []drift.Change
 	for i := range c.changes {
 		change := &c.changes[i]
+		if !change.isReported {
+			reported, change.isReported = append(reported, change.Change), true
+		}
 		col := &c.Inputs[change.input]
 		if missing := isMissing(c.Rows, col.At, col.Type); missing == (change.Example == "") && (change.value == "" || change.value == c.Rows.Field(col.At)) {
-			shared, change.First = append(shared, change.Change), false
+			shared = append(shared, change.Change)
 		}
 	}
-	return shared
+	return drift.New(shared, reported)
 }
 
 // changesInFile returns the changes of new records that get anomaly scores. Errors are left to the pass that encodes them.

@@ -8,6 +8,7 @@ import (
 	"iter"
 	"math"
 
+	"github.com/lockstep-ml/lockstep/internal/base/drift"
 	"github.com/lockstep-ml/lockstep/internal/base/suggest"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
@@ -75,11 +76,13 @@ func (c *RowEncoder) emitAll(kept []int) error {
 		}
 		empty = false
 		r.Number, r.File, r.Line, r.Kept = rows.Number, rows.FileName(), rows.Line, c.take(kept)
-		if r.Warnings, r.Changes = nil, nil; c.Opts.unlabelled { // other records have a summary
+		if r.Warnings = nil; c.Opts.unlabelled { // other records have a summary
 			r.Warnings = core.NewNotes(rows)
 		}
+		core.SetChanges(r, drift.Changes{})
 		if core.DataOf(r).Blank = r.Err != nil && rows.IsBlank(); r.Err == nil {
-			r.Warnings, r.Changes = append(r.Warnings, c.RowWarnings...), c.rowChanges()
+			r.Warnings = append(r.Warnings, c.RowWarnings...)
+			core.SetChanges(r, c.rowChanges())
 		}
 		if err := c.queue.add(r); err != nil {
 			return err

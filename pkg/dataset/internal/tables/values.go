@@ -36,7 +36,7 @@ func (o *CSV) values(m *shard.Manifest) (core.ValueEncoder, error) {
 		err := c.value(record)
 		r := core.NewRecord(c.Planes...)
 		if r.Warnings = c.RowWarnings; err == nil {
-			r.Changes = c.rowChanges()
+			core.SetChanges(&r, c.rowChanges())
 		}
 		return r, err
 	})
