@@ -175,7 +175,7 @@ func profileValues(c profile.Column) string {
 		return fmt.Sprintf("%s to %s, mean %s", rounded(n.Low, 6), strings.TrimSpace(rounded(n.High, 6)+" "+cell.UnitName(c.Unit)), rounded(n.Mean, 3))
 	case c.First != "":
 		return strings.Fields(c.First)[0] + " to " + strings.Fields(c.Last)[0]
-	case c.Length > 0:
+	case c.Length > 0 && c.Type != profile.Ignore:
 		return display.Plural(c.Length, "number")
 	case c.Type == profile.Ignore:
 		return c.Reason
