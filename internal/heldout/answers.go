@@ -9,7 +9,7 @@ import (
 type Answers struct {
 	// Answers is the number of answers that each model wrote.
 	Answers int `json:"answers"`
-	// They belong to a random sample of Sampled of the Records. Both are 0 in the files of release 0.5, which took the first ones.
+	// They belong to a random sample of Sampled of the Records that have answers. Both are 0 in the files of release 0.5, which took the first ones.
 	Sampled int   `json:"sampled,omitempty"`
 	Records int64 `json:"records,omitempty"`
 	// Scores has those that apply to the expected answers.

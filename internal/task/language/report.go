@@ -13,7 +13,7 @@ func report(r heldout.Result) (lines []string) {
 		return nil
 	}
 	if int64(a.Sampled) < a.Records {
-		lines = append(lines, fmt.Sprintf("answers to a random sample of %d of the %d records, drawn with the job's seed:", a.Sampled, a.Records))
+		lines = append(lines, fmt.Sprintf("answers to a random sample of %d of the %d records that have answers, drawn with the job's seed:", a.Sampled, a.Records))
 	}
 	row := func(name, start, model string) {
 		if a.Scores[0].Start != nil {

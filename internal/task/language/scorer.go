@@ -39,11 +39,27 @@ type question struct {
 	prompt, expected []int32
 }
 
-// newScorer returns a scorer for n of a number of records. An answer has at most maxTokens; with 0, the expected one sets the limit.
-func newScorer(w *Writer, n int, records int64, maxTokens int) *scorer {
+// newScorer returns a scorer for n of the records, which have answers and ascend. An answer has at most maxTokens; with 0,
+// the expected one sets the limit.
+func newScorer(w *Writer, n int, records []int64, maxTokens int) *scorer {
+	chosen := sample(w.seed, n, int64(len(records)))
+	for i, at := range chosen {
+		chosen[i] = records[at]
+	}
 	words := make([]int32, 2*scoreWords+candidates*changeWords)
-	return &scorer{writer: w, sample: sample(w.seed, n, records), records: records, maxTokens: maxTokens,
+	return &scorer{writer: w, sample: chosen, records: int64(len(records)), maxTokens: maxTokens,
 		words: words, model: words[:scoreWords], start: words[scoreWords:][:scoreWords], changes: words[2*scoreWords:]}
+}
+
+// hasAnswer reports whether add would find an answer in a row of a batch.
+func hasAnswer(b *nn.Batch, row int) bool {
+	mask := b.Target(0).Mask[b.Input(0).Offsets[row]:b.Input(0).Offsets[row+1]]
+	for i := 1; i < len(mask); i++ {
+		if mask[i] != 0 && mask[i-1] == 0 {
+			return true
+		}
+	}
+	return false
 }
 
 // add adds the answers in a row of a batch, if its record is in the sample. They are the runs of tokens with a loss.

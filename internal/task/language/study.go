@@ -9,6 +9,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/heldout"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
+	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
 // study scores the answers of the start model and the tuned one, if the job asks for it.
@@ -22,7 +23,11 @@ func study(j *heldout.Job) heldout.Study {
 			return err
 		}
 		data := j.HeldOut[len(j.HeldOut)-1]
-		s := newScorer(w, j.Spec.ScoreAnswers, data.Records, 0)
+		answered, err := answeredRecords(data.Split, data.Records, sum)
+		if err != nil {
+			return err
+		}
+		s := newScorer(w, j.Spec.ScoreAnswers, answered, 0)
 		err = sum(&heldout.Accumulator{Split: data.Split, Words: s.words, Finish: s.answer, Add: func(b *nn.Batch, _ heldout.Predict) error {
 			for row, record := range b.Records[:b.Len()] {
 				s.add(b, row, record)
@@ -36,20 +41,50 @@ func study(j *heldout.Job) heldout.Study {
 	}
 }
 
+// answeredRecords returns the records of a split that have answers. The ranks sum a bitmap of them.
+func answeredRecords(split shard.Split, total int64, sum heldout.Sum) (records []int64, err error) {
+	const bits = 31
+	words := make([]int32, total/bits+1)
+	err = sum(&heldout.Accumulator{Split: split, Words: words, Add: func(b *nn.Batch, _ heldout.Predict) error {
+		for row, record := range b.Records[:b.Len()] {
+			if hasAnswer(b, row) {
+				words[record/bits] |= 1 << (record % bits)
+			}
+		}
+		return nil
+	}})
+	for record := range total {
+		if words[record/bits]>>(record%bits)&1 != 0 {
+			records = append(records, record)
+		}
+	}
+	return records, err
+}
+
 // Score is the study of a job for n of the labelled records of a stream, which it reads twice. An answer has at most
 // maxTokens; with 0, the expected answer sets the limit. The result is nil if the records have no answers.
 func (w *Writer) Score(ctx context.Context, records *dataset.Stream, lend Lend, n, maxTokens int) (*heldout.Answers, error) {
-	var total, record int64
-	if err := records.Each(ctx, func(*dataset.Record) error { total++; return nil }); err != nil {
+	b := records.NewBatch(1)
+	each := func(f func(record int64)) error {
+		record := int64(0)
+		return records.Each(ctx, func(r *dataset.Record) error {
+			records.Put(b, 0, r)
+			f(record)
+			record++
+			return nil
+		})
+	}
+	var answered []int64
+	err := each(func(record int64) {
+		if hasAnswer(b, 0) {
+			answered = append(answered, record)
+		}
+	})
+	if err != nil {
 		return nil, err
 	}
-	s, b := newScorer(w, n, total, maxTokens), records.NewBatch(1)
-	err := records.Each(ctx, func(r *dataset.Record) error {
-		records.Put(b, 0, r)
-		s.add(b, 0, record)
-		record++
-		return nil
-	})
+	s := newScorer(w, n, answered, maxTokens)
+	err = each(func(record int64) { s.add(b, 0, record) })
 	if err == nil {
 		err = lend(func(m heldout.Models) error { return s.answer(ctx, m) })
 	}
