@@ -488,6 +488,9 @@ type Interactions = interactions.Interactions
 //	// is none. TemplateArguments are defaults in its source, so they go wherever the template goes.
 //	func (o *Language) Chat(t *tokenizer.Tokenizer) (chat *tokenizer.Chat, err error)
 //
+//	// FittedChat is Chat for a trained model: without the default system turn if its formatted chats had none.
+//	func (o *Language) FittedChat(t *tokenizer.Tokenizer, fit shard.Fit) (*tokenizer.Chat, error)
+//
 //	// HasExamples reports whether a file is read as documents and conversations, not as plain text.
 //	func (o *Language) HasExamples(name string) bool
 //
@@ -498,8 +501,7 @@ type Interactions = interactions.Interactions
 //	func (o *Language) Reader() core.Reader
 type Language = language.Language
 
-// Prompter encodes prompts for generation with the encoder of the training data. It is safe for
-// concurrent use.
+// Prompter encodes prompts for generation as it encodes the training data. It is safe for concurrent use.
 //
 //	type Prompter struct {
 //		// contains filtered or unexported fields
@@ -508,7 +510,8 @@ type Language = language.Language
 //	// AnswerEnd returns the token that ends an answer in training.
 //	func (p *Prompter) AnswerEnd() int32
 //
-//	// Conversation returns the tokens after which the model generates its next answer.
+//	// Conversation returns the tokens after which the model generates its next answer. Without a system message, it
+//	// gets that of training.
 //	func (p *Prompter) Conversation(messages []tokenizer.Message) ([]int32, error)
 //
 //	// EndTokens returns the tokens at which generation stops.

@@ -116,6 +116,9 @@ func (m *Model) decodeAfter(prompt []int32, c Choice, stream *tokenizer.Stream, 
 	if len(prompt) > length {
 		return nil, fmt.Errorf("the prompt has %d tokens, but %s reads at most %d; shorten it", len(prompt), m.parts.Name, length)
 	}
+	if err := m.parts.Data.Fit.TokenizerOf(dataset.LanguageInput).CheckEmbeddings(prompt); err != nil {
+		return nil, fmt.Errorf("the prompt %w", err)
+	}
 	limit := min(cmp.Or(c.MaxTokens, DefaultMaxTokens), length-len(prompt)+1)
 	decode, err := m.newDecoder(c.from(0), prompt, limit)
 	if err != nil {

@@ -164,3 +164,17 @@ func TestAdapterOfAMultimodalBase(t *testing.T) {
 		}
 	}
 }
+
+func TestPromptsHaveTheSystemTurnOfFormattedChats(t *testing.T) {
+	const asked = "<|im_start|>user\na<|im_end|>\n<|im_start|>assistant\n"
+	for _, name := range []string{"smollm2", "qwen2.5"} {
+		for _, want := range []string{asked, "<|im_start|>system\ns<|im_end|>\n" + asked} {
+			m, _ := startOf(t, family(name), `{"text": "`+strings.ReplaceAll(want, "\n", `\n`)+`b"}`, "")
+			p := valueOf(m.prompter())(t)
+			if got := p.Tokenizer().Decode(valueOf(p.Conversation([]Message{{Role: "user", Content: "a"}}))(t), false); got != want {
+				t.Errorf("%s: the prompt is %q, want %q", name, got, want)
+			}
+			checkServedPrompt(t, m)
+		}
+	}
+}

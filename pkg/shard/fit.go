@@ -44,6 +44,8 @@ type Fit struct {
 	TemplateArguments string `json:"template_arguments,omitempty"`
 	// Formatted means that some of these conversations were in the template already.
 	Formatted bool `json:"formatted,omitempty"`
+	// Omitted is the template's default system turn if such conversations lack it. Prompts then lack it too.
+	Omitted string `json:"omitted,omitempty"`
 	// Time describes the times of a series; nil if none are read.
 	Time *Time `json:"time,omitempty"`
 	// Forecast says how the windows of a series are made. Fits of older versions lack it: their

@@ -40,6 +40,17 @@ func (t Tokenizer) WithPrompt(prompt string) Tokenizer {
 	return t
 }
 
+// CheckEmbeddings refuses the special tokens of a text that the model has no embedding for.
+func (t Tokenizer) CheckEmbeddings(ids []int32) error {
+	for _, id := range ids {
+		if int(id) >= t.Size {
+			token, _ := t.Loaded.Token(id)
+			return fmt.Errorf("has the special token %s, for which the model has no embedding; remove it", token)
+		}
+	}
+	return nil
+}
+
 // TokenizerOf returns the pretrained tokenizer of a named input, or nil.
 func (f Fit) TokenizerOf(input string) *Tokenizer {
 	if i := slices.IndexFunc(f.Tokenizers, func(t Tokenizer) bool { return t.Input == input }); i >= 0 {

@@ -20,13 +20,22 @@ func enterFamily(t *testing.T, name string) {
 	write(t, "job.yaml", "name: tuned\ndata: train.jsonl\nmodel: base\n")
 }
 
+const askedInChatML = "<|im_start|>user\na<|im_end|>\n<|im_start|>assistant\n"
+
+func textRecord(s string) string { return fmt.Sprintf(`{"text": %q}`, s) }
+
 func TestFormattedChats(t *testing.T) {
 	const (
 		gemma3 = "<start_of_turn>user\na<end_of_turn>\n<start_of_turn>model\n"
 		gemma4 = "<|turn>user\na<turn|>\n<|turn>model\n"
-		qwen   = "<|im_start|>user\na<|im_end|>\n<|im_start|>assistant\n"
+		phi4   = "<|im_start|>user<|im_sep|>a<|im_end|><|im_start|>assistant<|im_sep|>"
+		qwen   = askedInChatML
+		asked  = "<|im_start|>user\na<|im_end|>\n"
 	)
-	text := func(s string) string { return fmt.Sprintf(`{"text": %q}`, s) }
+	text := textRecord
+	pair := func(prompt, completion string) string {
+		return fmt.Sprintf(`{"prompt": %q, "completion": %q}`, prompt, completion)
+	}
 	for _, c := range []struct {
 		family, record, rules, want string
 		warns                       bool
@@ -38,6 +47,13 @@ func TestFormattedChats(t *testing.T) {
 		{"gemma4", text(gemma4 + "b<turn|>\n"), "", "<bos>⟦" + gemma4 + "b<turn|>⟧", true}, // its tokenizer adds no start token
 		{"qwen3", text(qwen + "b<|im_end|>\n"), "", "<|im_start|>⟦" + qwen[len("<|im_start|>"):] + "b<|im_end|>⟧", true},
 		{"qwen3", fmt.Sprintf(`{"prompt": %q, "completion": "b<|im_end|>\n"}`, qwen), "", qwen + "⟦b<|im_end|>⟧", false},
+		{"qwen3", pair(asked, "<|im_start|>assistant\nb<|im_end|>\n"), "", qwen + "⟦b<|im_end|>⟧", false},
+		{"qwen3", pair(asked, "b"), "", qwen + "⟦b<|im_end|>⟧", false},
+		{"phi4", pair("a", "b<|im_end|>\n<|endoftext|>"), "", phi4 + "⟦b<|im_end|>⟧", false},
+		{"phi4", pair("a", "b<|im_end|>"), "3", phi4 + "⟦b<|im_end|><|im_end|>⟧", false},
+		{"gemma3", text(gemma3 + "b<end_of_turn>\n<eos>"), "", "<bos>⟦" + gemma3 + "b<end_of_turn>⟧", true},
+		{"gemma3", text(gemma3 + "b<end_of_turn>\n<start_of_turn>model\n"), "", "<bos>⟦" + gemma3 + "b<end_of_turn>⟧", true},
+		{"smollm2", text(qwen + "b<|im_end|>\n<|endoftext|>"), "", "<|im_start|>⟦" + qwen[len("<|im_start|>"):] + "b<|im_end|>⟧", true},
 	} {
 		enterFamily(t, c.family)
 		write(t, "train.jsonl", c.record+"\n")
@@ -51,6 +67,29 @@ func TestFormattedChats(t *testing.T) {
 		}
 		if out, _ := typed(t, args...); got != c.want || strings.Contains(out, "without answer masks") != c.warns {
 			t.Errorf("%s: trains on %q, want %q, and a warning: %v\n%s", c.record, got, c.want, c.warns, out)
+		}
+	}
+}
+
+func TestFormattedChatsThatPromptsWillNotMatch(t *testing.T) {
+	const other, closed = "with other markup", "set enable_thinking: true"
+	for _, c := range []struct{ family, text, want string }{
+		{"qwen3", askedInChatML + "b", ""},
+		{"smollm2", askedInChatML + "b", ""},
+		{"qwen2.5", "<|im_start|>system\ns<|im_end|>\n" + askedInChatML + "b", ""},
+		{"qwen3", strings.ReplaceAll(askedInChatML, "\n", "\r\n") + "b", other},
+		{"qwen3", strings.ReplaceAll(askedInChatML, ">\n", ">") + "b", other},
+		{"llama3.1", "<|start_header_id|>user<|end_header_id|>\n\na<|eot_id|><|start_header_id|>assistant<|end_header_id|>\n\nb", other},
+		{"qwen3.5-small", askedInChatML + "b", other},
+		{"qwen3.5-small", askedInChatML + "<think>\n\n</think>\n\nb", ""},
+		{"qwen3.5-small", askedInChatML + "<think>\nhm\n</think>\n\nb", closed},
+		{"qwen3.5", askedInChatML + "<think>\nhm\n</think>\n\nb", ""},
+	} {
+		enterFamily(t, c.family)
+		write(t, "train.jsonl", textRecord(c.text)+"\n")
+		out, err := typed(t, "data", "job.yaml")
+		if err != nil || !strings.Contains(out, "without answer masks") || strings.Contains(out, other) != (c.want == other) || strings.Contains(out, closed) != (c.want == closed) {
+			t.Errorf("%s, %q: want the warning %q: %v\n%s", c.family, c.text, c.want, err, out)
 		}
 	}
 }
@@ -84,10 +123,33 @@ func TestATokenWithoutAnEmbedding(t *testing.T) {
 			t.Errorf("predict: %s", out)
 		}
 	}
+	if _, err := typed(t, "generate", "base", "--prompt", "<image_soft_token>"); err == nil || !strings.Contains(err.Error(), want) {
+		t.Errorf("generate: %v", err)
+	}
 	write(t, "t.csv", "text,y\na,1\nb <image_soft_token>,2\n")
 	write(t, "job.yaml", "name: tuned\ndata: {format: csv, train: t.csv, target: y, columns: {text: text}}\nmodel: base\n")
 	if _, err := typed(t, "validate", "job.yaml"); err == nil || !strings.Contains(err.Error(), "line 3: the text "+want) {
 		t.Errorf("a table: %v", err)
+	}
+}
+
+func TestNewRecordsOfALanguageModel(t *testing.T) {
+	enterFamily(t, "qwen3")
+	write(t, "p.txt", "a\n\nb\n\nc\n")
+	if out, err := typed(t, "predict", "base", "--records", "p.txt", "--length", "1"); err != nil || strings.Count(out, "an empty line gets no answer") != 1 {
+		t.Errorf("an empty line: %v\n%s", err, out)
+	}
+	write(t, "texts.csv", "text\na b\nc d\n")
+	if out, err := typed(t, "eval", "base", "--records", "texts.csv"); err != nil || !strings.Contains(out, "2 new records") {
+		t.Errorf("texts: %v\n%s", err, out)
+	}
+	write(t, "prompts.csv", "prompt\na\nb\n")
+	if _, err := typed(t, "eval", "base", "--records", "prompts.csv"); err == nil || !strings.Contains(err.Error(), "lockstep predict") {
+		t.Errorf("prompts: %v", err)
+	}
+	write(t, "mixed.jsonl", strings.Repeat(textRecord("a b")+"\n", 40)+strings.Repeat(conversation("a", "b"), 3))
+	if out, err := typed(t, "eval", "base", "--records", "mixed.jsonl", "--answers", "2", "--length", "1"); err != nil || !strings.Contains(out, "2 of the 3 records") || !strings.Contains(out, "2 answers") {
+		t.Errorf("texts among conversations: %v\n%s", err, out)
 	}
 }
 

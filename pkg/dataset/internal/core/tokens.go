@@ -1,8 +1,6 @@
 package core
 
 import (
-	"fmt"
-
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
@@ -121,17 +119,6 @@ func DecodeTokenizers(a nn.Args) (all []Tokenizer) {
 			Prompt: t.Text("prompt"), SkipPrompt: t.Bool("skip_prompt"), TruncateLeft: t.Bool("truncate_left")}})
 	}
 	return all
-}
-
-// CheckEmbeddings refuses the special tokens of a text that the model has no embedding for.
-func CheckEmbeddings(t *shard.Tokenizer, ids []int32) error {
-	for _, id := range ids {
-		if int(id) >= t.Size {
-			token, _ := t.Loaded.Token(id)
-			return fmt.Errorf("has the special token %s, for which the model has no embedding; remove it", token)
-		}
-	}
-	return nil
 }
 
 // PretrainedFeature describes the input of a tokenizer: ids (T), or (T, 2) of id and type for a pair.

@@ -100,6 +100,9 @@ func (e *Example) readCompletion(object fields, optional bool) error {
 	if e.Unanswered = !object.has("completion") && (optional || object["completion"] != nil); e.Unanswered {
 		return err
 	}
+	if err == nil && !object.has("completion") {
+		return errors.New(`"completion" is missing, or is not a string; add the answer, or name it with --answer-column, in a job file data.answer; lockstep predict takes prompts alone`)
+	}
 	return cmp.Or(err, e.addMessages(object, "completion", "assistant"))
 }
 

@@ -9,46 +9,77 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
 )
 
-// Markup recognizes and encodes chats that are in the model's template already, as scripts for TRL and Unsloth write
-// them: a whole chat as a text, or its beginning as a prompt. The zero value recognizes none.
-type Markup struct {
-	encoder Encoder
-	header  string  // between a user's message and its answer
-	tail    string  // after the last message of a prompt
-	start   []int32 // the start token, if the template writes it
-	ends    []int32
-}
-
-// Markup returns what the template writes around messages.
-func (e Encoder) Markup() (m Markup) {
-	if e.Chat == nil {
-		return m
-	}
-	const question, answer = "\ue000", "\ue001"
-	messages := []tokenizer.Message{{Role: "user", Content: question}, {Role: "assistant", Content: answer}, {Role: "user", Content: "a"}}
-	prompt, _ := e.Chat.Render(messages[:1], true) // an error leaves no text
-	chat, _ := e.Chat.Render(messages, false)      // only the last answer would have a thinking block
-	_, tail, prompts := strings.Cut(prompt, question)
-	_, chat, _ = strings.Cut(chat, question)
-	header, _, answers := strings.Cut(chat, answer)
-	ids := e.Tokenizer.Encode(header, tokenizer.Options{NoSpecialTokens: true}).IDs
-	if !prompts || !answers || !slices.ContainsFunc(ids, e.Tokenizer.IsSpecial) && !strings.ContainsAny(header, "<[") { // prose could have it
-		return m
-	}
-	m = Markup{encoder: e, header: strings.TrimSpace(header), tail: strings.TrimLeftFunc(tail, unicode.IsSpace), ends: e.EndTokens()}
-	if ids := m.tokens(prompt); len(ids) > 0 && ids[0] == e.Tokenizer.Special().BOS {
-		m.start = ids[:1]
-	}
-	return m
-}
-
 // Has reports whether an example is formatted.
 func (m Markup) Has(x Example) bool {
-	if m.header == "" || x.Messages == nil {
-		return m.header != "" && strings.Contains(x.Text, m.header)
+	if m.header == nil || x.Messages == nil {
+		return m.header != nil && m.header.MatchString(x.Text)
 	}
-	return len(x.Messages) > 0 && x.Messages[0].Role == "user" && strings.Contains(x.Messages[0].Content, m.header) && x.Tools == "" &&
-		(len(x.Messages) == 1 || len(x.Messages) == 2 && isLearned(x.Messages[1]) && x.Messages[1].ToolCalls == "")
+	if len(x.Messages) == 0 || x.Messages[0].Role != "user" || x.Tools != "" ||
+		len(x.Messages) > 2 || len(x.Messages) == 2 && (!isLearned(x.Messages[1]) || x.Messages[1].ToolCalls != "") {
+		return false
+	}
+	prompt, _ := m.split(x)
+	return m.header.MatchString(prompt)
+}
+
+// split returns a prompt up to the end of the answer's header, and the answer. That header may stand in the completion, or be missing.
+func (m Markup) split(x Example) (prompt, answer string) {
+	if prompt = x.Messages[0].Content; len(x.Messages) > 1 {
+		answer = x.Messages[1].Content
+	}
+	whole := prompt + answer
+	for _, at := range m.header.FindAllStringIndex(whole, -1) {
+		if at[0] <= len(prompt) && len(prompt) < len(trimEnd(whole[:at[1]])) {
+			return whole[:at[1]], whole[at[1]:]
+		}
+	}
+	if turns, closed := strings.CutSuffix(trimEnd(prompt), m.closer); closed && m.closer != "" && strings.HasPrefix(prompt, "<") {
+		return turns + m.tail, answer
+	}
+	return prompt, answer
+}
+
+// lastAnswer cuts the last header out of a text. Without one, all of the text is before.
+func (m Markup) lastAnswer(text string) (before, answer string) {
+	all := m.header.FindAllStringIndex(text, -1)
+	if all == nil {
+		return text, ""
+	}
+	return text[:all[len(all)-1][0]], text[all[len(all)-1][1]:]
+}
+
+// withoutNextPrompt removes the generation prompt from the end of a text.
+func (m Markup) withoutNextPrompt(text string) string {
+	_, block := m.lastAnswer(m.tail)
+	if before, answer := m.lastAnswer(text); answer == "" || trimEnd(answer) == trimEnd(block) {
+		return before
+	}
+	return text
+}
+
+// cutEnds removes the end tokens and the white space between them from the end of a text. end is the first of them, or -1.
+func (m Markup) cutEnds(text string) (_ string, end int32) {
+	for _, id := range m.suffix {
+		token, _ := m.encoder.Tokenizer.Token(id)
+		if rest, ok := strings.CutSuffix(trimEnd(text), token); ok && token != "" {
+			if text, end = m.cutEnds(rest); end < 0 {
+				end = id
+			}
+			return text, end
+		}
+	}
+	return text, -1
+}
+
+// WithoutEnds returns a conversation without the end tokens behind its answers, which the template would repeat.
+func (m Markup) WithoutEnds(x Example) Example {
+	x.Messages = slices.Clone(x.Messages)
+	for i, message := range x.Messages {
+		if message.Role == "assistant" {
+			x.Messages[i].Content, _ = m.cutEnds(message.Content)
+		}
+	}
+	return x
 }
 
 // tokens begins a text as the template does, whether or not the tokenizer adds a start token.
@@ -60,27 +91,28 @@ func (m Markup) tokens(text string) []int32 {
 	return slices.Concat(m.start, ids)
 }
 
-func (m Markup) isEnded(ids []int32) bool {
-	return len(ids) > 0 && slices.Contains(m.ends, ids[len(ids)-1])
-}
-
-// ended appends the token that ends an answer, unless any end token is there.
-func (m Markup) ended(ids []int32) []int32 {
-	if m.isEnded(ids) {
-		return ids
+// ended encodes a text with exactly one end token: its own first one if that stops generation, and else that of answers.
+func (m Markup) ended(text string, encode func(string) []int32) []int32 {
+	text, end := m.cutEnds(trimEnd(text))
+	if !slices.Contains(m.ends, end) {
+		end = m.encoder.AnswerEnd()
 	}
-	return append(ids, m.encoder.AnswerEnd())
+	return append(encode(text), end)
 }
 
 func trimEnd(text string) string { return strings.TrimRightFunc(text, unicode.IsSpace) }
 
 // Prompt returns the tokens before the last answer of a formatted example, which may lack it.
 func (m Markup) Prompt(x Example) []int32 {
-	switch {
-	case x.Messages != nil:
-		return m.tokens(x.Messages[0].Content)
-	case m.isEnded(m.tokens(trimEnd(x.Text))):
-		return m.tokens(x.Text[:strings.LastIndex(x.Text, m.header)] + m.tail)
+	if x.Messages != nil {
+		prompt, _ := m.split(x)
+		return m.tokens(prompt)
+	}
+	text := m.withoutNextPrompt(x.Text)
+	before, answer := m.lastAnswer(text)
+	_, end := m.cutEnds(text)
+	if followsAnswer := text != x.Text && answer != "" && !strings.Contains(answer, m.closer); end >= 0 && text == x.Text || followsAnswer {
+		return m.tokens(before + m.tail)
 	}
 	return m.tokens(x.Text)
 }
@@ -92,14 +124,15 @@ func (m Markup) Records(x Example) (records []tokenizer.Conversation, err error)
 			records = append(records, c)
 			return nil
 		})
-		d.ids = m.ended(m.tokens(trimEnd(x.Text)))
+		d.ids = m.ended(m.withoutNextPrompt(x.Text), m.tokens)
 		err = d.flush(2)
 		return records, err
 	}
 	if len(x.Messages) == 1 {
 		return nil, errNoAnswer
 	}
-	c := answered(m.Prompt(x), m.ended(offload.Continuation(m.encoder.Tokenizer, trimEnd(x.Messages[1].Content))))
+	prompt, answer := m.split(x)
+	c := answered(m.tokens(prompt), m.ended(answer, func(text string) []int32 { return offload.Continuation(m.encoder.Tokenizer, text) }))
 	if len(c.IDs) > m.encoder.Length+1 {
 		return nil, ErrTooLong
 	}

@@ -95,7 +95,7 @@ func (o *Language) encoder(m *shard.Manifest) (c corpus.Encoder, err error) {
 	if c.Tokenizer, c.Length = t.Loaded, t.Length; c.Tokenizer.Special().EOS < 0 {
 		return c, &core.Error{Path: "model", Msg: "the tokenizer has no end token, so the model could not learn to stop; set eos_token in tokenizer_config.json"}
 	}
-	c.Chat, err = o.Chat(c.Tokenizer)
+	c.Chat, err = o.FittedChat(c.Tokenizer, m.Fit)
 	if c.Chat != nil && !rules.Version(o.Rules).ChatsAsInTransformers() {
 		c.Chat, c.Verbatim = c.Chat.Legacy(), true
 	}
@@ -143,11 +143,15 @@ func (o *Language) fit(ctx context.Context, e *core.Env, s core.Split, m *shard.
 		if x.Messages == nil && !formatted || x.Unanswered || c.Chat == nil {
 			return nil
 		}
-		m.Fit.Formatted = m.Fit.Formatted || formatted
-		if !m.Fit.Chat {
-			m.Fit.Chat, m.Fit.System, m.Fit.TemplateArguments = true, x.System(), string(x.Arguments)
+		system := x.System()
+		if formatted {
+			m.Fit.Formatted, system = true, markup.System(x)
+			m.Fit.Omitted = cmp.Or(m.Fit.Omitted, markup.Omitted(x))
 		}
-		if m.Fit.System != x.System() {
+		if !m.Fit.Chat {
+			m.Fit.Chat, m.Fit.System, m.Fit.TemplateArguments = true, system, string(x.Arguments)
+		}
+		if m.Fit.System != system {
 			m.Fit.System = ""
 		}
 		if m.Fit.TemplateArguments != string(x.Arguments) {

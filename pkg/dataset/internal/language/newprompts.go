@@ -36,14 +36,19 @@ func (o *Language) eachPrompt(ctx context.Context, e *core.Env, s core.Split, m 
 		return &core.Error{Path: s.Path, File: s.Files.Path, Msg: "has no name of a format; expected .txt with a prompt in each line, .jsonl, .json, .csv, .tsv, .xlsx or .parquet"}
 	}
 	n, keys, markup := int64(-1), o.keys(s), o.markup(p.encoder)
+	warned := "" // the file
 	return records(ctx, e, s, func(src *datafile.File, record []byte, at place) error {
 		n++
 		r := core.Record{Number: n, Line: at.line, Kept: kept(record, s.Keep), Warnings: core.NewNotes(at.table)}
+		if at.blank > 0 && warned != at.file {
+			warned = at.file
+			r.Warnings = append(r.Warnings, core.Warning{Field: s.Path, File: at.file, Line: at.blank, Message: "an empty line gets no answer; this is the first"})
+		}
 		x, err := parse(src, keys, record, at)
 		if err == nil {
 			r.Prompt, err = p.prompt(x, markup, m.Fit.Chat)
 		}
-		err = cmp.Or(err, core.CheckEmbeddings(p.input, r.Prompt))
+		err = cmp.Or(err, p.input.CheckEmbeddings(r.Prompt))
 		if err != nil && !errors.As(err, &r.Err) {
 			r.Err = at.errorf(s.Path, "%v", err)
 		}

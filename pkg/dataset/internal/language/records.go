@@ -43,6 +43,7 @@ func hasExtension(name string, extensions ...string) bool {
 type place struct {
 	file     string
 	line     int
+	blank    int // the first empty line before it, or 0
 	record   int64
 	numbered bool
 	table    *tablefile.Rows // that has the record, or nil
@@ -154,6 +155,7 @@ func lineRecords(src *datafile.File, r io.Reader, f recordFunc) error {
 	at := place{file: src.Name, line: 1}
 	for ; lines.Scan() && lines.Err() == nil; at.line++ { // after an error the line is incomplete
 		if len(bytes.TrimSpace(lines.Bytes())) == 0 {
+			at.blank = cmp.Or(at.blank, at.line)
 			continue
 		}
 		if err := f(lines.Bytes(), at); err != nil {

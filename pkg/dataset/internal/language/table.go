@@ -26,9 +26,9 @@ func HoldsChats(ctx context.Context, o *Language, e *core.Env, train core.Split,
 }
 
 // forSplit returns the options for a split. New records in CSV are a table whatever the training data were, if they
-// are prompts or have the columns of conversations.
+// are prompts or have the columns of texts or conversations.
 func (o *Language) forSplit(ctx context.Context, e *core.Env, s core.Split) *Language {
-	if s.Path != datafile.NewRecords || o.HasExamples(s.Files.Path) || !s.Unlabelled && !o.holdsChats(ctx, e, s) {
+	if s.Path != datafile.NewRecords || o.HasExamples(s.Files.Path) || !s.Unlabelled && o.firstRow(ctx, e, s, corpus.Keys{PromptsOnly: true}) == nil {
 		return o
 	}
 	table := *o
@@ -37,15 +37,22 @@ func (o *Language) forSplit(ctx context.Context, e *core.Env, s core.Split) *Lan
 }
 
 // holdsChats reports whether a file is CSV, and its first row is a prompt with its answer or a conversation.
-func (o *Language) holdsChats(ctx context.Context, e *core.Env, s core.Split) (holds bool) {
+func (o *Language) holdsChats(ctx context.Context, e *core.Env, s core.Split) bool {
+	x := o.firstRow(ctx, e, s, corpus.Keys{})
+	return x != nil && (x.Messages != nil || x.Unanswered)
+}
+
+// firstRow returns the first row of a CSV file, or nil if that is not an example.
+func (o *Language) firstRow(ctx context.Context, e *core.Env, s core.Split, keys corpus.Keys) (first *corpus.Example) {
 	if isCSV(s.Files.Path) {
 		_ = o.tableRecords(ctx, e, s, func(_ *datafile.File, record []byte, _ place) error { // what is not a table is plain text
-			x, err := corpus.Keys{}.Parse(record)
-			holds = err == nil && (x.Messages != nil || x.Unanswered)
+			if x, err := keys.Parse(record); err == nil {
+				first = &x
+			}
 			return io.EOF
 		})
 	}
-	return holds
+	return first
 }
 
 // plainWarnings warns of a split that is read as plain text, although it seems to have records.

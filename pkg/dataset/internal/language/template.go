@@ -1,6 +1,7 @@
 package language
 
 import (
+	"cmp"
 	_ "embed"
 	"errors"
 	"fmt"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/corpus"
+	"github.com/lockstep-ml/lockstep/pkg/shard"
 	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
 )
 
@@ -33,6 +35,15 @@ func chatMLFor(t *tokenizer.Tokenizer) string {
 		source = "{{- bos_token }}\n" + source
 	}
 	return source
+}
+
+// FittedChat is Chat for a trained model: without the default system turn if its formatted chats had none.
+func (o *Language) FittedChat(t *tokenizer.Tokenizer, fit shard.Fit) (*tokenizer.Chat, error) {
+	chat, err := o.Chat(t)
+	if chat != nil && fit.Omitted != "" {
+		chat = cmp.Or(corpus.Without(t, chat, fit.Omitted), chat)
+	}
+	return chat, err
 }
 
 // Chat returns the chat template that formats the conversations for a model's tokenizer, or nil if there

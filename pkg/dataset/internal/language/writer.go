@@ -39,6 +39,7 @@ type sequenceWriter struct {
 	cut, tooLong, empty, unanswered occurrences
 	unreasoned                      occurrences // conversations whose reasoning is left out
 	unmasked                        occurrences // texts that are formatted chats
+	mismatched, closed              occurrences // formatted chats whose prompts the template writes otherwise, or with a closed thinking block
 	unread                          occurrences // examples with keys that are not read
 	unreadKeys                      []string
 	table                           *tablefile.Rows // that has the examples, or nil
@@ -53,6 +54,12 @@ type occurrences struct {
 func (o *occurrences) add(at place) {
 	if o.count++; o.count == 1 {
 		o.first = at
+	}
+}
+
+func (o *occurrences) addIf(occurs bool, at place) {
+	if occurs {
+		o.add(at)
 	}
 }
 
@@ -119,13 +126,14 @@ func (w *sequenceWriter) unusedKeys(x corpus.Example) (keys []string) {
 // conversation queues a conversation. Its template is the user's program, so no other machine runs it.
 func (w *sequenceWriter) conversation(x corpus.Example, at place) error {
 	var records []tokenizer.Conversation
-	var cut, unreasoned bool
+	var cut, unreasoned, closed, mismatched bool
 	var err error
 	work := &offload.Local{TextBytes: len(x.Text) + len(x.Tools), Run: func() {
 		if w.markup.Has(x) {
 			records, err = w.markup.Records(x)
+			closed, mismatched = w.markup.Mismatch(x)
 		} else {
-			records, cut, unreasoned, err = w.records(x)
+			records, cut, unreasoned, err = w.records(w.markup.WithoutEnds(x))
 		}
 	}}
 	if x.Messages == nil {
@@ -144,9 +152,9 @@ func (w *sequenceWriter) conversation(x corpus.Example, at place) error {
 		case cut:
 			w.cut.add(at)
 		}
-		if unreasoned {
-			w.unreasoned.add(at)
-		}
+		w.unreasoned.addIf(unreasoned, at)
+		w.closed.addIf(closed, at)
+		w.mismatched.addIf(mismatched, at)
 		for _, c := range records {
 			if err := w.sequence(c, at); err != nil {
 				return err
@@ -172,7 +180,7 @@ func (w *sequenceWriter) noteUnread(keys []string, at place) {
 
 // sequence stores a record: all tokens but the last, and as their targets all but the first.
 func (w *sequenceWriter) sequence(c tokenizer.Conversation, at place) error {
-	if err := core.CheckEmbeddings(w.input, c.IDs); err != nil {
+	if err := w.input.CheckEmbeddings(c.IDs); err != nil {
 		return at.errorf(w.split.Path, "%v", err)
 	}
 	w.ids, w.mask = w.ids[:0], w.mask[:0]
@@ -206,6 +214,15 @@ func pieces(t *tokenizer.Tokenizer, c tokenizer.Conversation) (all []core.Piece)
 	return all
 }
 
+func (w *sequenceWriter) warnOfFormatted(t *core.Table) {
+	w.unmasked.warn(t, w.split.Path, wording.Plural(int(w.unmasked.count), "text")+" in the model's chat template (this is the first): such texts train without answer masks, "+
+		`so their prompts have a loss too, and their answers are not scored; to train on the answers alone, write them as "messages"`)
+	w.mismatched.warn(t, w.split.Path, fmt.Sprintf("%s with other markup than the model's prompts will have (this is the first), so its answers may be poor: the template writes %q; "+
+		`format the chats exactly so, write them as "messages", or set data.template to the template that wrote them`, wording.Plural(int(w.mismatched.count), "formatted chat"), w.markup.Example()))
+	w.closed.warn(t, "data.template_arguments", wording.Plural(int(w.closed.count), "formatted chat")+
+		" with reasoning (this is the first), but the model's prompts will close the thinking block; to let it reason, set enable_thinking: true")
+}
+
 // report describes what was stored, and warns of what was cut, did not fit or was not read.
 func (w *sequenceWriter) report(t *core.Table) error {
 	s := w.split
@@ -214,8 +231,7 @@ func (w *sequenceWriter) report(t *core.Table) error {
 	w.tooLong.warn(t, "data.length", fmt.Sprintf(tooLong, conversations(w.tooLong), "skipped: the answer does not fit", w.encoder.Length))
 	w.cut.warn(t, "data.length", fmt.Sprintf(tooLong, conversations(w.cut), "lost later turns or the middle of the prompt, to fit", w.encoder.Length))
 	w.unanswered.warn(t, s.Path, conversations(w.unanswered)+" skipped: there is no answer to learn (this is the first); add one, or remove the conversation")
-	w.unmasked.warn(t, s.Path, wording.Plural(int(w.unmasked.count), "text")+" in the model's chat template (this is the first): such texts train without answer masks, "+
-		`so their prompts have a loss too, and their answers are not scored; to train on the answers alone, write them as "messages"`)
+	w.warnOfFormatted(t)
 	w.unreasoned.warn(t, "data.template_arguments", "the reasoning of "+conversations(w.unreasoned)+
 		" is not trained, because the prompt closes the thinking block (this is the first); to train it, set enable_thinking: true")
 	t.Warnings = append(t.Warnings, core.NewNotes(w.table)...)

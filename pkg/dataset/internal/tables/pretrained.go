@@ -83,7 +83,7 @@ func (c *RowEncoder) encodePretrained(n int) error {
 	source := c.Rows.Source
 	warning := core.Warning{Field: "data.columns." + first.Name, File: source.Name, Line: c.Rows.Line}
 	return c.schedule(offload.Item{Text: text}, func(r offload.Result, warnings *[]core.Warning) error {
-		if err := core.CheckEmbeddings(t.Tokenizer, r.IDs); err != nil {
+		if err := t.Tokenizer.CheckEmbeddings(r.IDs); err != nil {
 			return source.LineErrorf(warning.Line, "the text %v", err)
 		}
 		out := c.Planes[first.plane][:0]

@@ -55,6 +55,9 @@ func (c *sentenceEncoder) encode(in sentence) (*core.Sentence, []int32, error) {
 		classes[i], s.Words[i].Tag = class, c.names[class]
 	}
 	ids, origins := c.tokenizer.Loaded.EncodeWords(words)
+	if err := c.tokenizer.CheckEmbeddings(ids); err != nil {
+		return nil, nil, err
+	}
 	s.Windows = windows(ids, origins, c.tokenizer.Length, func(i int) bool {
 		return c.spans != nil && min(classes[i-1], classes[i]) >= 0 && c.spans[classes[i]].Continues(c.spans[classes[i-1]])
 	})

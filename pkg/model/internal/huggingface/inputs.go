@@ -65,10 +65,10 @@ func (e *export) addGeneration(t *tokenizer.Tokenizer, settings object) error {
 		delete(generation, "_from_model_config") // or transformers may prefer config.json
 	}
 	data, ok := e.Job.Data.Options.(*dataset.Language)
-	if _, ownFile := t.Files()[chatTemplate]; !ok || data.Template == "" && len(data.TemplateArguments) == 0 && !ownFile {
+	if _, ownFile := t.Files()[chatTemplate]; !ok || data.Template == "" && len(data.TemplateArguments) == 0 && e.Fit.Omitted == "" && !ownFile {
 		return nil
 	}
-	chat, err := data.Chat(t)
+	chat, err := data.FittedChat(t, e.Fit)
 	if e.removeTemplate(settings); chat != nil {
 		e.addText(chatTemplate, chat.Source())
 		settings["chat_template"] = chat.Source() // Ollama's converter reads only this

@@ -18,7 +18,7 @@ func (e *export) addModelfile() (err error) {
 	}
 	m := ollama.Model{Tokenizer: e.Fit.Tokenizers[0].Loaded, System: e.Fit.System, Arguments: tokenizer.JSON(e.Fit.TemplateArguments), EndTokens: e.EndTokens}
 	if e.Fit.Chat {
-		if m.Chat, err = data.Chat(m.Tokenizer); err != nil {
+		if m.Chat, err = data.FittedChat(m.Tokenizer, e.Fit); err != nil {
 			return err
 		}
 	}
