@@ -13,6 +13,9 @@ func endsInCR(head []byte) bool {
 	if text := bytes.TrimRight(head, "\r\n"); bytes.IndexByte(text, '\n') < 0 {
 		return bytes.IndexByte(text, '\r') >= 0
 	}
+	if beginsWithRows(head) {
+		return true
+	}
 	quoted, lead := false, 0 // how many more lines have ended in CR than in LF
 	for i, c := range head[:len(head)-1] {
 		switch {
@@ -28,6 +31,19 @@ func endsInCR(head []byte) bool {
 		}
 	}
 	return lead > 0
+}
+
+// beginsWithRows reports whether the first line ends in CR, and the second has as many of some separator.
+// The later lines may then end in any way.
+func beginsWithRows(head []byte) bool {
+	line, _, _ := bytes.Cut(head, []byte("\n"))
+	first, rest, _ := bytes.Cut(line, []byte("\r"))
+	second, _, _ := bytes.Cut(rest, []byte("\r"))
+	return bytes.Count(first, []byte(`"`))%2 == 0 && bytes.ContainsFunc([]byte(",;\t|"), func(r rune) bool {
+		separator := []byte{byte(r)}
+		n := bytes.Count(first, separator)
+		return n > 0 && n == bytes.Count(second, separator) && second[0] != separator[0]
+	})
 }
 
 // Span is a run of lines, counted from 1. The zero value has none.

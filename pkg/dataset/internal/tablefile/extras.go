@@ -1,6 +1,7 @@
 package tablefile
 
 import (
+	"fmt"
 	"io"
 	"math"
 	"regexp"
@@ -82,10 +83,22 @@ func (f *file) checkFields(row *readRow) error {
 	case given < width && (f.typed || !slices.ContainsFunc(f.names[given:], func(name string) bool { return name != "" && !remarksName.MatchString(name) })):
 		row.fields = append(row.fields, make([]string, width-given)...)
 	default:
-		return f.Source.LineErrorf(row.line, "has %s, but the table has %s; complete the line, or quote fields that contain %q",
-			wording.Plural(given, "field"), wording.Plural(width, "column"), f.Reader.Format().Separator)
+		return f.Source.LineErrorf(row.line, "has %s, but the table has %s; %s", wording.Plural(given, "field"), wording.Plural(width, "column"), f.widthRemedy(row.fields))
 	}
 	return nil
+}
+
+// widthRemedy says what to do about a row with too many or too few fields.
+func (f *file) widthRemedy(fields []string) string {
+	remedy := fmt.Sprintf("complete the line, or quote fields that contain %q", f.Reader.Format().Separator)
+	switch {
+	case len(fields) < len(f.names):
+	case slices.ContainsFunc(fields, func(s string) bool { return strings.Contains(strings.TrimSpace(s), "\r") }):
+		return "the file mixes line ends, and this line has a CR within it; save the file with one kind"
+	case f.records == 1 && f.Options.Header:
+		return remedy + ". If all rows are longer than the header, add the name that it lacks, such as that of row names"
+	}
+	return remedy
 }
 
 // endsInRemark tells a remark after the last column from a row that a stray separator has shifted:

@@ -101,8 +101,10 @@ func (r *Rows) passOverNew() bool {
 	switch {
 	case r.json != nil || r.typed && r.sheet == nil:
 		return false
-	case r.sheet == nil && slices.ContainsFunc(r.fields, func(f string) bool { return strings.Contains(f, "--") || strings.Contains(f, "`") }):
-		r.skip(frame, r.line, 1)
+	case r.sheet == nil && r.isRule():
+		if r.skip(frame, r.line, 1); r.Separator() != "|" {
+			r.note("rule", r.line, "a line that frames the table gets no answer; this is the first")
+		}
 	case r.sheet == nil && len(r.fields) == 1:
 		r.skipEmptyLines(r.line, 1)
 	case filled(r.fields) > 0:
@@ -111,6 +113,12 @@ func (r *Rows) passOverNew() bool {
 		r.blanks = append(r.blanks, blankRow{line: r.line})
 	}
 	return true
+}
+
+// isRule reports whether a blank row is a fence or a rule. Below the first record, dashes in every column are a record.
+func (r *Rows) isRule() bool {
+	text := strings.Join(r.fields, " ")
+	return strings.Contains(text, "`") || strings.Contains(text, "--") && (r.records == 0 || len(r.fields) != len(r.names))
 }
 
 // blankRow is a row of new records without a value. It has fields only if they are dashes.

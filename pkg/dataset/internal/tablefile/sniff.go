@@ -44,7 +44,8 @@ func (f *file) sniff(candidates []textfile.Format, head []byte) (best textfile.F
 }
 
 // shorterHeader returns the place of the header, given the first row of the usual width. If that is a record which
-// ends in separators or remarks, the header is shorter, and so are the records between them.
+// ends in separators or remarks, the header is shorter, and so are the records between them. Above any other
+// record, a row that lacks one field is the header too. Nothing tells which name it lacks, so its rows get an error.
 func shorterHeader(table [][]string, full int) (at int) {
 	first, below := table[full], table[full+1:]
 	for at = full; at > 0 && !namesNumbers(table[at], below); at-- {
@@ -52,6 +53,9 @@ func shorterHeader(table [][]string, full int) (at int) {
 		if n < 2 || 2*n < len(first) || n >= len(first) || slices.ContainsFunc(first[n:], isNumber) || filled(first[n:]) > 0 && !isRecord(first[:n], below) {
 			break
 		}
+	}
+	if n := len(table[full-1]); at == full && n >= 2 && n == len(first)-1 && 2*filled(table[full-1]) > n && isRecord(first, below) {
+		return full - 1
 	}
 	return at
 }
