@@ -30,6 +30,9 @@ func TestGuessesAreCheckedAgainstTheColumn(t *testing.T) {
 	list := func(format string) func(int) string {
 		return func(i int) string { return `"` + fmt.Sprintf(format, i%3, 3+i%40) + `"` }
 	}
+	orEmpty := func(field func(int) string) func(int) string {
+		return func(i int) string { return map[bool]string{true: "[]", false: field(i)}[i == 100] }
+	}
 	for _, c := range []struct {
 		name             string
 		field            func(int) string
@@ -68,7 +71,14 @@ func TestGuessesAreCheckedAgainstTheColumn(t *testing.T) {
 		{"x", list("[%d, %d]"), "list", "vector", "set columns.x: list if they are sets of tags"},
 		{"x", list("[%d%d]"), "list", "list", "set columns.x: vector"},
 		{"x", list("['%d', '%d']"), "list", "list", ""},
-		{"x", func(i int) string { return `"[1.5` + strings.Repeat(", 2", i%3) + `]"` }, "list", "list", "is not read as vectors"},
+		{"x", func(i int) string { return `"[1.5` + strings.Repeat(", 2", i%3) + `]"` }, "list", "list", `is not read as vectors, as record 2 has "[1.5, 2]" after lists of 1 number`},
+		{"x", orEmpty(list("[%d.5, %d]")), "list", "vector", ""},
+		{"x", orEmpty(list("[%d, %d]")), "list", "list", "set columns.x: vector"},
+
+		{"price", of("R%d", 100, 3, 120), "category", "category", "without letters if they are amounts, or else set columns.price: category"},
+		{"x", of("R%d", 100, 3, 120), "category", "category", "are read as codes"},
+		{"route", of("S%d", 100, 3, 120), "category", "category", ""},
+		{"x", of("21-01-%d", 10, 1, 18), "category", "category", "set columns.x: category if they are not dates"},
 	} {
 		root := writeFiles(t, map[string][]byte{"t.csv": []byte(rowsOf(c.name+",y", 300, func(i int) string { return fmt.Sprint(c.field(i), ",", noise(1, i)) }))})
 		read := func(changes object) (kind, warnings string) {
@@ -97,6 +107,27 @@ func TestGuessesAreCheckedAgainstTheColumn(t *testing.T) {
 func TestDeclaredDatesThatLackAYearAreNamed(t *testing.T) {
 	text := rowsOf("x,y", 100, func(i int) string { return fmt.Sprint(dayOf("2-Jan", 1)(i), ",", noise(1, i)) })
 	wantWarnings(t, tableSection(object{"columns": object{"x": "date"}}), writeTree(t, map[string]string{"t.csv": text}), "look like days that lack a year")
+}
+
+func TestASplitByDaysThatLackAYearIsNamed(t *testing.T) {
+	text := rowsOf("day,x,y", 100, func(i int) string { return fmt.Sprint(dayOf("2-Jan", 1)(i), ",", noise(2, i), ",", noise(1, i)) })
+	section := tableSection(object{"columns": object{"day": "ignore"}, "test": object{"fraction": 0.2, "time": "day"}})
+	_, seen, err := Inspect(t.Context(), decodeSpec(t, section), writeTree(t, map[string]string{"t.csv": text}))
+	if err != nil || !strings.Contains(fmt.Sprint(seen.Warnings), "look like days that lack a year") {
+		t.Errorf("got %v, %v", seen, err)
+	}
+}
+
+func TestAColumnThatCoerceWouldEmptyIsNamed(t *testing.T) {
+	root := writeTree(t, map[string]string{"t.csv": rowsOf("x,y", 100, func(i int) string { return fmt.Sprint("21-01-", 10+i%18, ",", noise(1, i)) })})
+	for _, kind := range []string{"number", "date"} {
+		section := tableSection(object{"columns": object{"x": kind}, "coerce": []any{"x"}, "missing": "mean", "missing_indicator": true})
+		wantWarnings(t, section, root, "has no "+kind+" in any training row")
+		table, err := Profile(t.Context(), decodeSpec(t, tableSection(object{"columns": object{"x": kind}})), root)
+		if err != nil || !strings.Contains(fmt.Sprint(table.Warnings), "or give the column another type") {
+			t.Errorf("as a %s: %v, %v", kind, table, err)
+		}
+	}
 }
 
 // forecastTimes trains on all rows of a series, and returns the times of the forecast from its last three, or the error.
@@ -214,6 +245,12 @@ func TestVectors(t *testing.T) {
 	got, _ := readColumn(t, spec, m, "Unit Price", "[3,0]", "[2.5e0, null]", "", "[1]", "a")
 	if want := []string{"[1 -2 0]", "[0.5 0 0]", "[0 0 1]", "has the length 1, but the vectors of the training set have 2", "is not a list of numbers"}; !slices.EqualFunc(got, want, strings.Contains) {
 		t.Errorf("got %q, want %q", got, want)
+	}
+	if got, warnings := readColumn(t, spec, m, "Unit Price", "[]", "[30, 1]"); got[0] != "[0 0 1]" || strings.Contains(warnings, "range") {
+		t.Errorf("got %q with the warnings %q", got, warnings)
+	}
+	if _, warnings := readColumn(t, spec, m, "Unit Price", "[-900, 31]"); !strings.Contains(warnings, "-900 is outside the training range, 1 to 30") {
+		t.Errorf("the warnings are %q", warnings)
 	}
 	for _, value := range []any{[]float32{3, float32(math.NaN())}, []float64{3, 20}, []any{3, nil}} {
 		if b, r := encodedValue(t, spec, m, object{"Unit Price": value}); r.Err != nil || !slices.Equal(b.Inputs[0].F32, []float32{1, 0, 0}) {

@@ -214,6 +214,41 @@ func TestAChangeInAllRowsIsReportedOnce(t *testing.T) {
 	}
 }
 
+// The first of the new rows has a wrong year, and all have vectors in another unit.
+func TestNewYearIsNotUnusualBesideAMonth(t *testing.T) {
+	tier.Compute(t)
+	for _, years := range []int{1, 8} {
+		r, text, rows := rand.New(rand.NewPCG(1, 2)), "day,year,month,v\n", []any{}
+		for range 400 {
+			day := time.Date(2025-years, 1, 1+r.IntN(365*years), 0, 0, 0, 0, time.UTC)
+			text += fmt.Sprintf("%s,%d,%d,\"[%.3f, %.3f]\"\n", day.Format(time.DateOnly), day.Year(), day.Month(), r.Float64(), r.Float64())
+		}
+		for i := range 60 {
+			day := time.Date(2025, 1, 1+i, 0, 0, 0, 0, time.UTC)
+			rows = append(rows, map[string]any{"day": day.Format(time.DateOnly), "year": 2025, "month": int(day.Month()), "v": []float64{50 + r.Float64(), 50}})
+		}
+		rows[0].(map[string]any)["day"] = "2052-01-01"
+		file := filepath.Join(t.TempDir(), "t.csv")
+		write(t, file, text)
+		_, trained := train(t, lockstep.Job{File: file, Anomalies: true}, lockstep.Options{})
+		m, err := model.Open(trained, model.Options{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer m.Close()
+		all, err := m.Predict(rows...)
+		if err != nil {
+			t.Fatal(err)
+		}
+		unusual := len(slices.DeleteFunc(slices.Clone(all), func(p model.Prediction) bool { return p.Anomaly.Score <= 1 }))
+		warnings := fmt.Sprint(all[0].Warnings)
+		if unusual > 15 || all[0].Anomaly.Score < 3 || !strings.Contains(warnings, `"day" is later than the training data in 59 of 60`) ||
+			!strings.Contains(warnings, `"year" is unlike`) || !strings.Contains(warnings, `"v" is unlike`) {
+			t.Errorf("after %d years %d rows are unusual, the wrong one has %+v, and the warnings are %s", years, unusual, all[0].Anomaly, warnings)
+		}
+	}
+}
+
 func TestEveryElementOfAVectorIsScored(t *testing.T) {
 	tier.Compute(t)
 	r, text := rand.New(rand.NewPCG(1, 2)), "x,v\n"

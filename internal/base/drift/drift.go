@@ -5,11 +5,16 @@ package drift
 // Change is a column that is unlike the training set in most records of a stream.
 type Change struct {
 	Column string
-	// Example is a new value; "" if the values are missing.
+	// Example is a new value; "" if the values are missing or Later.
 	Example string
 	// Rows counts the records that have changed, and Of all that could be read.
 	Rows, Of int64
+	// Later says that the column has dates, which only go on after those of the training set.
+	Later bool
 }
+
+// IsMissing reports whether the change is that the values are missing.
+func (c Change) IsMissing() bool { return c.Example == "" && !c.Later }
 
 // Changes are those of one record, which embeds them.
 type Changes struct{ shared, reported []Change }

@@ -26,12 +26,19 @@ func AppendVector(dst []float64, field string) (_ []float64, ok bool) {
 	return dst, true
 }
 
+// IsEmptyList reports whether a field is [], which among vectors is a missing one.
+func IsEmptyList(field string) bool {
+	return bracketed(field) && strings.TrimSpace(field[1:len(field)-1]) == ""
+}
+
 // Vectors tests the guess that lists of numbers are vectors, and not sets of tags.
 type Vectors struct {
 	// Length is that of all lists so far. It is negative after a field that is not such a list.
 	Length int
 	// Fractions reports that some number is not whole.
 	Fractions bool
+	// Empty counts the empty lists, which have no part in Length.
+	Empty int64
 
 	repeats bool // some list has a number twice
 	scratch []float64
@@ -39,6 +46,10 @@ type Vectors struct {
 
 // See takes a field that is not missing.
 func (v *Vectors) See(field string) {
+	if IsEmptyList(field) {
+		v.Empty++
+		return
+	}
 	if v.Length < 0 {
 		return
 	}
@@ -59,8 +70,8 @@ func (v *Vectors) Check() Verdict {
 	switch {
 	case v.Fractions || v.repeats:
 		return Verdict{}
-	case v.Length == 1:
-		return Verdict{true, "its lists of one integer are read as tags", "they are measurements"}
+	case v.Length == 1 || v.Empty > 0:
+		return Verdict{true, "its lists of integers are read as tags", "they are measurements"}
 	}
 	return Verdict{false, "its lists of integers are read as vectors", "they are sets of tags"}
 }

@@ -102,3 +102,11 @@ func (r *Row) Fields() []string {
 	r.Text, r.ends = r.Text[:0], r.ends[:0]
 	return r.fields
 }
+
+// Example shows in a message how to write a value of the type "number" or "date".
+func Example(kind string) string {
+	if kind == "date" {
+		return "2024-01-31"
+	}
+	return "-1234.5"
+}

@@ -55,7 +55,9 @@ func score(d *detector.Detector, net task.Network, b *task.Batch) error {
 // changedColumns returns the cells of a batch that are not scored, because their column has changed in most records.
 // One warning for each change replaces those of its new values.
 func changedColumns(d *detector.Detector, b *task.Batch) (cells []detector.Cell) {
-	isUsual := func(c drift.Change) bool { return c.Example == "" && d.IsOftenMissing(c.Column) }
+	isUsual := func(c drift.Change) bool {
+		return c.IsMissing() && d.IsOftenMissing(c.Column) || c.Later && !d.Imputes()
+	}
 	for i := range b.Answers {
 		a := &b.Answers[i]
 		if a.Err != nil {
@@ -81,8 +83,11 @@ func changedColumns(d *detector.Detector, b *task.Batch) (cells []detector.Cell)
 const columnField = "data.columns."
 
 func describeChange(c drift.Change, imputed bool) string {
+	if c.Later {
+		return fmt.Sprintf("column %q is later than the training data in %d of %d rows, so their time is not scored; their weekday and month still are", c.Column, c.Rows, c.Of)
+	}
 	what, effect := fmt.Sprintf("is unlike the training data, such as %q,", c.Example), "which makes each of them unusual"
-	if c.Example == "" {
+	if c.IsMissing() {
 		what = "is missing"
 	}
 	if imputed {

@@ -39,11 +39,12 @@ type column struct {
 	indexed          [filterWords]uint64   // a bit for each of them: most other values need no lookup
 	distinct         stats.Distinct
 
-	numbers  stats.Accumulator
-	order    order
-	dates    dates
-	notDates strays
-	vectors  cell.Vectors
+	numbers   stats.Accumulator
+	order     order
+	dates     dates
+	notDates  strays
+	vectors   cell.Vectors
+	notVector string // names the first field that is not a vector like those before it
 
 	doubt string // see choose
 }
@@ -120,7 +121,7 @@ func (c *column) summarize(row int64) {
 			c.order.add(e.number)
 		}
 		if e.kind != markerEntry {
-			c.vectors.See(e.field)
+			c.seeVector(e.field, row+int64(i))
 		}
 		if e.kind != markerEntry && c.triesDates() {
 			if field := e.text(); !c.dates.add(field) {

@@ -1,10 +1,12 @@
 package profile
 
 import (
+	"fmt"
 	"regexp"
 
 	"github.com/lockstep-ml/lockstep/internal/base/rules"
 	"github.com/lockstep-ml/lockstep/internal/format/cell"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
 )
 
 // amountName matches the name of a column of money.
@@ -69,6 +71,28 @@ func (c *column) checkAmounts(distinct int64, checks bool) cell.Verdict {
 // decimalsShape matches the beginning of a list of numbers, some of which have decimals.
 var decimalsShape = regexp.MustCompile(`^\[[-+\d\s,\[\]]*\d\.\d*[1-9][-+\deE.\s,\[\]]*$`)
 
+// seeVector tries the field of a row as a vector.
+func (c *column) seeVector(field string, row int64) {
+	length := c.vectors.Length
+	if c.vectors.See(field); length >= 0 && c.vectors.Length < 0 {
+		if c.notVector = fmt.Sprintf("record %d has %q", row+1, wording.Clip(field)); length > 0 {
+			c.notVector += " after lists of " + wording.Plural(length, "number")
+		}
+	}
+}
+
+// The shapes of amounts whose currency may not be read: any letters beside a number, and the rand, whose R is in many codes.
+var (
+	letteredShape = regexp.MustCompile(`^\pL{1,3}\.? ?[1-9]\d*$`)
+	randShape     = regexp.MustCompile(`^R ?[1-9]\d*$`)
+)
+
+// mayBeAmounts reports whether a column of codes such as R709 may be money.
+func (c *column) mayBeAmounts(out Column) bool {
+	return (out.Type == Category || out.Type == Ignore) && out.Distinct > fewValues && c.notNumbers.count > c.numbers.Present && !idName.MatchString(c.name) &&
+		(out.Distinct > MaxOneHot && c.fraction(randShape.MatchString) >= 0.9 || amountName.MatchString(c.name) && c.fraction(letteredShape.MatchString) >= 0.9)
+}
+
 // warnGuess names what stays ambiguous in a column whose type is inferred, and reports whether there is something.
 func (c *column) warnGuess(t *Table, out Column) bool {
 	switch {
@@ -77,7 +101,9 @@ func (c *column) warnGuess(t *Table, out Column) bool {
 	case c.doubt != "":
 		t.warn(c.name, "%s", c.doubt)
 	case out.Type != Vector && c.vectors.Length < 0 && !c.config.Series && c.fraction(decimalsShape.MatchString) >= 0.5:
-		t.warn(c.name, "is not read as vectors; write all like [0.5, 1.25] and with one length, or set columns.%s: ignore", c.name)
+		t.warn(c.name, "is not read as vectors, as %s; write all like [0.5, 1.25] and with one length, or set columns.%s: ignore", c.notVector, c.name)
+	case c.mayBeAmounts(out):
+		t.warn(c.name, "values such as %q are read as codes; write them without letters if they are amounts, or else set columns.%s: %s", c.notNumbers.examples[0], c.name, out.Type)
 	default:
 		return false
 	}

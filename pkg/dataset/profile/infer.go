@@ -60,7 +60,7 @@ func (c *column) describe() Column {
 		examples, _ = c.tags()
 		out.Missing, out.Distinct, out.Approximate = c.missing-c.empty, int64(len(examples)), distinct > maxValues
 	case Vector:
-		out.Missing, out.Length = c.missing+c.markers, max(c.vectors.Length, 0)
+		out.Missing, out.Length = c.missing+c.markers+c.vectors.Empty, max(c.vectors.Length, 0)
 	case Text:
 		out.Words = c.mean(words)
 	}

@@ -140,7 +140,11 @@ func (p *Profiler) Table() *Table {
 			if c.Unit != "" {
 				kind += " in " + cell.UnitName(c.Unit)
 			}
-			t.warn(c.Name, "%s not a %s, such as %q; "+CoerceRemedy, wording.Are(int(c.Invalid), "value", "values"), kind, c.InvalidExample)
+			remedy := CoerceRemedy
+			if c.Invalid > t.Rows-c.Missing { // most of the column would be lost
+				remedy = fmt.Sprintf("write them like %s, or give the column another type", cell.Example(c.Type))
+			}
+			t.warn(c.Name, "%s not a %s, such as %q; %s", wording.Are(int(c.Invalid), "value", "values"), kind, c.InvalidExample, remedy)
 		}
 		p.columns[at].warnUnread(t, c)
 		p.columns[at].warnOrder(t, c)

@@ -1,6 +1,7 @@
 package profile
 
 import (
+	"fmt"
 	"regexp"
 	"slices"
 )
@@ -34,10 +35,18 @@ func (c *column) warnUnread(t *Table, out Column) {
 	case d.mixed != "" && c.fraction(dateShape.MatchString) >= 0.5:
 		t.warn(c.name, "is not read as dates, as some begin with the day and some with the month, such as %q; write all like 2024-01-31", d.mixed)
 	case many && c.notDates.count > 0 && (c.fraction(dateShape.MatchString) >= 0.5 || !d.compact && 2*d.count >= c.present):
-		t.warn(c.name, "is not read as dates, because of values such as %q; write all like 2024-01-31, or set columns.%s: date and list it in coerce", c.notDates.examples[0], c.name)
+		t.warn(c.name, "is not read as dates, because of values such as %q; write all like 2024-01-31, or %s", c.notDates.examples[0], c.setting(out, Date, d.count))
 	case many && c.notNumbers.count > 0 && !c.code && (c.fraction(numberShape.MatchString) >= 0.5 || 2*c.numbers.Present >= c.present):
-		t.warn(c.name, "is not read as numbers, because of values such as %q; write all like -1234.5 in one unit, or set columns.%s: number and list it in coerce", c.notNumbers.examples[0], c.name)
+		t.warn(c.name, "is not read as numbers, because of values such as %q; write all like -1234.5 in one unit, or %s", c.notNumbers.examples[0], c.setting(out, Number, c.numbers.Present))
 	}
+}
+
+// setting is the advice for a column of which only some values are valid as a kind. To coerce it must keep at least half of them.
+func (c *column) setting(out Column, kind string, valid int64) string {
+	if 2*valid >= c.present-c.markers {
+		return fmt.Sprintf("set columns.%s: %s and list it in coerce", c.name, kind)
+	}
+	return fmt.Sprintf("set columns.%s: %s if they are not %ss", c.name, out.Type, kind)
 }
 
 // warnDash warns of a dash among numbers that are never 0.

@@ -57,7 +57,7 @@ func New(c shard.Column) Encoder {
 	case c.Type == "list":
 		e = MultiHot{oneHot, c.Separator}
 	case c.Type == "vector":
-		e = &Vector{Elements: c.Channels}
+		e = &Vector{Elements: c.Channels, Middle: (c.Low + c.High) / 2}
 	case c.Type == "date":
 		e = NewDate(c)
 	case c.Tails:
@@ -85,6 +85,8 @@ func (e indicated) Encode(dst []byte, v Value) ([]byte, Result) {
 
 // Result describes an encoded value, for statistics and warnings.
 type Result struct {
+	// Extreme is the element of a vector that is farthest from Vector.Middle.
+	Extreme float64
 	// Invalid marks an unknown category or id, or a number that overflows. It is encoded as zeros.
 	Invalid bool
 	// Err says what is wrong with a vector.

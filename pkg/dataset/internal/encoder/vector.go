@@ -31,6 +31,7 @@ var errNull = errors.New("has a missing number")
 // Vector encodes a list of numbers, each as its element of shard.Column.Channels says. A missing vector is zeros.
 type Vector struct {
 	Elements []shard.Column
+	Middle   float64 // of the range of all elements in the training set
 	numbers  []float64
 }
 
@@ -40,8 +41,12 @@ func (e *Vector) Encode(dst []byte, v Value) (out []byte, r Result) {
 		return out, r
 	}
 	e.numbers, r.Err = parseVector(e.numbers, v.Text, len(e.Elements))
+	r.Extreme = e.Middle
 	for i := 0; r.Err == nil && i < len(e.Elements); i++ {
 		c, x := &e.Elements[i], e.numbers[i]
+		if math.Abs(x-e.Middle) > math.Abs(r.Extreme-e.Middle) {
+			r.Extreme = x
+		}
 		if math.IsNaN(x) && c.Fill != nil {
 			x = *c.Fill
 		}
@@ -86,11 +91,14 @@ func (f *VectorFitter) Add(v Value) (err error) {
 	return nil
 }
 
-// Fit implements Fitter.
+// Fit implements Fitter. All elements share one range: among hundreds, some would often leave a range of their own.
 func (f *VectorFitter) Fit(c *shard.Column, fit *shard.Fit) {
 	for i := range f.elements {
 		var e shard.Column
-		f.elements[i].Fit(&e, fit)
+		if f.elements[i].Fit(&e, fit); i == 0 {
+			c.Low, c.High = e.Low, e.High
+		}
+		c.Low, c.High = min(c.Low, e.Low), max(c.High, e.High)
 		c.Channels = append(c.Channels, shard.Column{Shift: e.Shift, Scale: e.Scale, Clip: e.Clip, Fill: e.Fill})
 	}
 }

@@ -4,7 +4,10 @@ import (
 	"context"
 	"io"
 	"iter"
+	"math"
+	"slices"
 	"strings"
+	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/base/drift"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
@@ -15,7 +18,8 @@ import (
 
 // This file finds the columns that have changed in new records as a whole, such as the year after New Year. A
 // value is new if the training set has nothing like it. A column has changed if one new value fills most
-// rows, or else if new or missing values fill nearly all.
+// rows, or else if new or missing values fill nearly all. Dates have also changed if most are later than the training
+// set, however little: a model that has seen one year takes the time for the month.
 
 const (
 	// minChangeRows is the number of rows from which what they share is not chance.
@@ -23,39 +27,47 @@ const (
 	nearlyAll     = 0.9
 	// maxNewValues bounds the values of a column that are counted.
 	maxNewValues = 64
+	yearSeconds  = 366 * 86400
 )
 
 // newValues counts the rows of a column that have a new value, and those that have none.
 type newValues struct {
-	rows, missing int64
-	first         string
-	counts        map[string]int64
+	rows, missing   int64
+	first           string
+	counts          map[string]int64
+	later, nextYear int64 // the dates after the training set, and those within a year of its end
 }
 
 // change is the Change of an input. Unless value is "", only the rows with that value share it.
+// If it is Later, only the dates after the training set and up to until do.
 type change struct {
 	drift.Change
 	input      int
 	value      string
+	until      float64
 	isReported bool
 }
 
 // isNew reports whether an input of the row that was just encoded has a new value, which is not missing.
 func (c *RowEncoder) isNew(col *csvColumn) bool {
-	var v float64
-	var err error
-	switch field := c.Rows.Field(col.At); col.Type {
+	switch col.Type {
 	case core.ColCategory:
 		return col.isUnknown
 	case core.ColNumber:
-		v, err = c.Rows.Parse(col.At, field)
-	case core.ColDate:
-		v, err = c.parseDate(col, field)
-	default:
-		return false
+		v, err := c.Rows.Parse(col.At, c.Rows.Field(col.At))
+		return err == nil && (col.isOutside(v) || v == col.High+1 && c.hasDateIn(v))
+	case core.ColDate, core.ColVector:
+		return col.isOutside(col.latest)
 	}
-	margin := float64(rangeMargin * (col.High - col.Low))
-	return err == nil && (v < col.Low-margin || v > col.High+margin)
+	return false
+}
+
+// hasDateIn reports whether a date of the row that was just encoded is in a year. The year after a long training set
+// is within the margin of its range, but is new all the same.
+func (c *RowEncoder) hasDateIn(year float64) bool {
+	return slices.ContainsFunc(c.Inputs, func(col csvColumn) bool {
+		return col.Type == core.ColDate && float64(time.Unix(int64(col.latest), 0).UTC().Year()) == year
+	})
 }
 
 // findChanges reads all rows; next makes the next one current and encodes it.
@@ -67,20 +79,32 @@ func (c *RowEncoder) findChanges(next func() error) (changes []change) {
 		}
 		rows++
 		for i := range c.Inputs {
-			if col := &c.Inputs[i]; isMissing(c.Rows, col.At, col.Type) {
-				seen[i].missing++
-			} else if c.isNew(col) {
-				seen[i].add(c.Rows.Field(col.At))
-			}
+			seen[i].see(c, &c.Inputs[i])
 		}
 	}
 	for i := 0; i < len(seen) && rows >= minChangeRows; i++ {
-		if found := seen[i].change(rows); found.Rows > 0 {
+		if found := seen[i].change(rows, c.Inputs[i].High); found.Rows > 0 {
 			found.input, found.Column, found.Of = i, c.Inputs[i].Name, rows
 			changes = append(changes, found)
 		}
 	}
 	return changes
+}
+
+// see counts an input of the row that was just encoded.
+func (n *newValues) see(c *RowEncoder, col *csvColumn) {
+	if isMissing(c.Rows, col.At, col.Type) {
+		n.missing++
+		return
+	}
+	if c.isNew(col) {
+		n.add(c.Rows.Field(col.At))
+	}
+	if col.Type == core.ColDate && col.latest > col.High {
+		if n.later++; col.latest <= col.High+yearSeconds {
+			n.nextYear++
+		}
+	}
 }
 
 func (n *newValues) add(field string) {
@@ -92,8 +116,8 @@ func (n *newValues) add(field string) {
 	}
 }
 
-// change returns the change of a column of that many rows. It has no Rows if there is none.
-func (n *newValues) change(rows int64) change {
+// change returns the change of a column of that many rows, whose training values end at high. It has no Rows if there is none.
+func (n *newValues) change(rows int64, high float64) change {
 	for value, count := range n.counts {
 		if 2*count > rows { // true of at most one
 			return change{Change: drift.Change{Rows: count, Example: wording.Clip(value)}, value: value}
@@ -104,6 +128,10 @@ func (n *newValues) change(rows int64) change {
 		return change{Change: drift.Change{Rows: n.missing}}
 	case float64(n.rows) >= nearlyAll*float64(rows-n.missing) && 2*n.rows > rows:
 		return change{Change: drift.Change{Rows: n.rows, Example: wording.Clip(n.first)}}
+	case 2*n.nextYear > rows && float64(n.nextYear) >= nearlyAll*float64(n.later): // the few others may have a wrong year
+		return change{Change: drift.Change{Rows: n.nextYear, Later: true}, until: high + yearSeconds}
+	case 2*n.later > rows:
+		return change{Change: drift.Change{Rows: n.later, Later: true}, until: math.Inf(1)}
 	}
 	return change{}
 }
@@ -117,12 +145,21 @@ func (c *RowEncoder) rowChanges() drift.Changes {
 		if !change.isReported {
 			reported, change.isReported = append(reported, change.Change), true
 		}
-		col := &c.Inputs[change.input]
-		if missing := isMissing(c.Rows, col.At, col.Type); missing == (change.Example == "") && (change.value == "" || change.value == c.Rows.Field(col.At)) {
+		if c.shares(change) {
 			shared = append(shared, change.Change)
 		}
 	}
 	return drift.New(shared, reported)
+}
+
+// shares reports whether the row that was just encoded has a change.
+func (c *RowEncoder) shares(change *change) bool {
+	col := &c.Inputs[change.input]
+	missing := isMissing(c.Rows, col.At, col.Type)
+	if change.Later {
+		return !missing && col.High < col.latest && col.latest <= change.until
+	}
+	return missing == change.IsMissing() && (change.value == "" || change.value == c.Rows.Field(col.At))
 }
 
 // changesInFile returns the changes of new records that get anomaly scores. Errors are left to the pass that encodes them.

@@ -27,6 +27,7 @@ type csvColumn struct {
 	queued    int           // its place in the quantileQueue, or -1
 	similar   *cell.Similar // its categories, or nil until a word is not among them
 	isUnknown bool          // the category of the current row is not in the training set
+	latest    float64       // the last date that was encoded, or the most extreme element of the last vector
 	stats.Accumulator
 	lookalike cell.Lookalike // of dates
 

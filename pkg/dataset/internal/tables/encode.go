@@ -10,6 +10,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/base/drift"
 	"github.com/lockstep-ml/lockstep/internal/base/suggest"
+	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tablefile"
@@ -47,6 +48,8 @@ type RowEncoder struct {
 
 	Seen           *core.Part // what is read is described there at the end, or nil
 	read           core.PartText
+	holdout        *core.Holdout  // that has split the rows, or nil
+	splitTimes     cell.Lookalike // has seen its column of time
 	collisions     collisions
 	vocabulary     []string
 	tokens         []int64          // how often each was read
@@ -105,6 +108,7 @@ func (c *RowEncoder) next() (keep bool, err error) {
 	}
 	if keep, err = c.EncodeRow(); keep && err == nil {
 		c.WarnOfDurations()
+		c.seeSplitTime()
 	}
 	return keep, err
 }
@@ -265,6 +269,7 @@ func (c *RowEncoder) encodeDate(col *csvColumn, field string) error {
 	}
 	col.AddNumber(seconds, c.Rows.Number)
 	col.lookalike.See(field)
+	col.latest = seconds
 	c.encode(col, encoder.Value{Number: seconds})
 	return nil
 }

@@ -11,13 +11,13 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tablefile"
 )
 
-// isMissing reports whether field at of the row has no value. An empty list is a value.
+// isMissing reports whether field at of the row has no value. An empty list is a value, except among vectors.
 func isMissing(rows *tablefile.Rows, at int, kind string) bool {
 	if kind == core.ColNumber && rows.HasNumber(at) {
 		return false
 	}
 	field := rows.Field(at)
-	if (kind == core.ColDate || kind == core.ColVector) && rows.Options.UsualMissing && cell.MissingNumber(field) {
+	if (kind == core.ColDate || kind == core.ColVector) && rows.Options.UsualMissing && cell.MissingNumber(field) || kind == core.ColVector && cell.IsEmptyList(field) {
 		return true
 	}
 	return rows.Missing(at, field) && (field != "" || kind != core.ColList)
@@ -101,5 +101,6 @@ func checkMissing(o *CSV, rows *tablefile.Rows, name, field string) error {
 
 // MeansMissing reports whether a field of a column of a type is a word for a missing value.
 func MeansMissing(o *CSV, typ, field string) bool {
-	return slices.Contains(o.MissingWords, field) || (typ == core.ColNumber || typ == core.ColDate || typ == core.ColVector) && o.usualMissing && cell.MissingNumber(field)
+	return slices.Contains(o.MissingWords, field) || (typ == core.ColNumber || typ == core.ColDate || typ == core.ColVector) && o.usualMissing && cell.MissingNumber(field) ||
+		typ == core.ColVector && cell.IsEmptyList(field)
 }

@@ -124,7 +124,7 @@ func (o *CSV) each(ctx context.Context, e *core.Env, from core.Split, m *shard.M
 		return err
 	}
 	c.ctx, c.Seen, c.images = ctx, s.Seen, newImageReader(e, from)
-	c.changes = s.changesInFile(ctx, m)
+	c.changes, c.holdout = s.changesInFile(ctx, m), s.Holdout
 	kept, err := rows.Find(s.Keep)
 	if err != nil {
 		return err

@@ -35,10 +35,12 @@ func (c *RowEncoder) encodeWord(col *csvColumn, v encoder.Value) encoder.Result 
 
 // encodeVector encodes a vector that is not missing.
 func (c *RowEncoder) encodeVector(col *csvColumn, field string) error {
-	if err := c.encode(col, encoder.Value{Text: field}).Err; err != nil {
-		return c.Rows.Source.LineErrorf(c.Rows.Line, "column %q: %q %v; correct it", col.Name, wording.Clip(field), err)
+	r := c.encode(col, encoder.Value{Text: field})
+	if r.Err != nil {
+		return c.Rows.Source.LineErrorf(c.Rows.Line, "column %q: %q %v; correct it", col.Name, wording.Clip(field), r.Err)
 	}
-	col.Present++
+	col.Present, col.latest = col.Present+1, r.Extreme
+	c.checkRange(col, r.Extreme)
 	return nil
 }
 

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
@@ -116,4 +117,20 @@ func (s csvSource) eachCounted(ctx context.Context, f func(*tablefile.Rows) erro
 		return nil
 	}
 	return err
+}
+
+// seeSplitTime takes the time by which the current row was split, unless that is a column of dates, which has its own warning.
+func (c *RowEncoder) seeSplitTime() {
+	if h := c.holdout; h != nil && h.Time != "" && c.training && ColumnType(c.Opts, h.Time) != core.ColDate {
+		if at, ok := c.index[h.Time]; ok && !isMissing(c.Rows, at, core.ColDate) {
+			c.splitTimes.See(c.Rows.Field(at))
+		}
+	}
+}
+
+// warnSplitTime warns of a split by times that seem to lack a year.
+func (w *warner) warnSplitTime() {
+	if w.splitTimes.CheckYears().Rejected {
+		w.warn(strings.TrimPrefix(w.holdout.Field("time"), "data."), "%s", cell.MayBeDays)
+	}
 }

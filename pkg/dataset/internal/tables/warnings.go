@@ -66,6 +66,7 @@ func (c *RowEncoder) warnings(p *core.Part, columns []csvColumn) []core.Warning 
 			w.warnInput(col)
 		}
 	}
+	w.warnSplitTime()
 	w.warnLists()
 	w.warnCollisions()
 	if w.warnConstant(); core.NotesOf(p).Trained {
@@ -173,6 +174,10 @@ func (w *warner) warnInput(col *csvColumn) {
 	number := col.Type == core.ColNumber
 	switch {
 	case w.Opts.echo && col.Name == w.Opts.Target:
+	case col.Present == 0 && (number || col.Type == core.ColDate):
+		w.warn(field, "has no %s in any training row, so the model learns nothing from it; write its values like %s, or set %s: ignore",
+			col.Type, cell.Example(col.Type), field)
+		return
 	case !col.Indicator && !col.Other && (number && col.Min == col.Max || col.Type == core.ColCategory && words == 1):
 		w.constant = append(w.constant, col.Name)
 	case len(w.targets) == 0:
@@ -180,7 +185,7 @@ func (w *warner) warnInput(col *csvColumn) {
 		w.warn(field, "is the target %q in every row; set %s: ignore", w.Opts.Target, field)
 	case w.targets[0].Type == core.ColCategory && len(w.targets[0].Categories) > 1 && col.Type == core.ColCategory && col.ClassOf != nil && col.Present >= int64(core.MinRows*max(words, 2)):
 		w.warn(field, "tells the target %q in every row; set %s: ignore if it is not known before", w.Opts.Target, field)
-	case number && !col.Uneven:
+	case number && !col.Uneven && col.Present >= core.MinRows:
 		w.warn(field, "counts the rows, which tells nothing about new ones; set %s: ignore", field)
 	case number && !col.Fraction && idName.MatchString(col.Name):
 		w.warn(field, "looks like an id, of which the size means nothing; set %s: ignore", field)
@@ -228,8 +233,12 @@ func (c *RowEncoder) checkNumber(col *csvColumn, v float64) {
 	if text, ok := c.given[col.Name].(string); ok {
 		c.warnAmbiguous(col, text, v)
 	}
-	margin := float64(rangeMargin * (col.High - col.Low))
-	if !c.Opts.isScored() && (col.Low != 0 || col.High != 0) && (v < col.Low-margin || v > col.High+margin) {
+	c.checkRange(col, v)
+}
+
+// checkRange warns of a number, or an element of a vector, that is far from those of the training set.
+func (c *RowEncoder) checkRange(col *csvColumn, v float64) {
+	if !c.Opts.isScored() && (col.Low != 0 || col.High != 0) && col.isOutside(v) {
 		c.warnRow(col, "%s is outside the training range, %s to %s; check its unit and number format", plainNumber(v), plainNumber(col.Low), plainNumber(col.High))
 	}
 }
@@ -245,6 +254,11 @@ func plainNumber(v float64) string { return fmt.Sprintf("%.12g", v) }
 // rangeMargin is how far a number may lie outside the training range without a warning, as a
 // fraction of that range: new data exceed the extremes of any sample a little.
 const rangeMargin = 0.25
+
+func (col *csvColumn) isOutside(v float64) bool {
+	margin := float64(rangeMargin * (col.High - col.Low))
+	return v < col.Low-margin || v > col.High+margin
+}
 
 // WarnOfDurations adds a warning to the current row, once for each column of durations that are not converted to seconds.
 func (c *RowEncoder) WarnOfDurations() {
