@@ -195,6 +195,15 @@ type Prediction = answer.Prediction
 //	}
 type Span = answer.Span
 
+// ToolCall is a call of a function in an answer.
+//
+//	type ToolCall struct {
+//		Name string `json:"name"`
+//		// Arguments is an object.
+//		Arguments tokenizer.JSON `json:"arguments"`
+//	}
+type ToolCall = answer.ToolCall
+
 // UnusualColumn is a column that contributes to the score of a row.
 //
 //	type UnusualColumn struct {
@@ -206,12 +215,3 @@ type Span = answer.Span
 //		Expected any
 //	}
 type UnusualColumn = answer.UnusualColumn
-
-// ToolCall is a call of a function in an answer.
-//
-//	type ToolCall struct {
-//		Name string `json:"name"`
-//		// Arguments is an object.
-//		Arguments tokenizer.JSON `json:"arguments"`
-//	}
-type ToolCall = answer.ToolCall
