@@ -2,6 +2,7 @@ package ollama
 
 import (
 	"os"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -90,5 +91,11 @@ func TestWhatCannotBeTranslatedIsNamed(t *testing.T) {
 	m.Chat = nil
 	if modelfile, _ := Modelfile(m, "."); command(modelfile, "TEMPLATE") != "{{ .Prompt }}" {
 		t.Error(modelfile)
+	}
+}
+
+func TestOllamaFindsTheTagOfCalls(t *testing.T) {
+	if !regexp.MustCompile(`{{ if \.ToolCalls }}({{ (if|range) [^}]*}}|\s)*<tool_call>`).MatchString(hermesCalls) {
+		t.Errorf("more than the start of blocks comes before the tag:\n%s", hermesCalls)
 	}
 }

@@ -29,8 +29,10 @@ const (
 	toolJSON = `{{ with .Function }}{"type": "function", "function": {"name": {{ json .Name }}{{ with .Description }}, "description": {{ json . }}{{ end }}
     {{- with .Parameters }}, "parameters": {"type": {{ json .Type }}, "properties": {{ template "spaced" .Properties }}
     {{- with .Required }}, "required": {{ template "spaced" . }}{{ end }}{{ end }}}}}{{ end }}`
-	// Ollama recognizes calls in answers by the first text behind "if .ToolCalls".
-	hermesCalls = `  {{- $text := .Content }}{{ if .ToolCalls }}{{ range $i, $_ := .ToolCalls }}{{ if or $i $text }}{{ "\n" }}{{ end }}<tool_call>
+	// Ollama recognizes calls in answers by the first text behind "if .ToolCalls". It finds none if an
+	// action or the end of a block comes first.
+	hermesCalls = `  {{- $text := .Content }}{{ if .ToolCalls }}{{ range $i, $_ := .ToolCalls }}{{ if or $i $text }}
+<tool_call>{{ else }}<tool_call>{{ end }}
 {"name": "{{ .Function.Name }}", "arguments": {{ template "spaced" .Function.Arguments }}}
 </tool_call>{{ end }}{{ end }}
 `
