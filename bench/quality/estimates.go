@@ -26,7 +26,7 @@ func predict(j *prepare.Job, workers, cores int, speed, throttled float64) predi
 	files := estimate.ExtraSeconds(j, model, e)
 	e.StepSeconds = model.Step(all, link).Seconds()
 	reading := float64(j.Train.Manifest.Records*j.Train.Manifest.RecordBytes()) / readRate
-	return prediction{e.StepSeconds, reading + model.Start(workers, link) + model.Seconds(all, link) + estimate.ExtraSeconds(j, model, e) + (throttled-1)*files}
+	return prediction{e.StepSeconds, reading + model.Start(workers, link) + model.Seconds(all, link) + estimate.ExtraSeconds(j, model, e) + float64((throttled-1)*files)}
 }
 
 // speed returns the speed of a core with which the cost model gives the step of the one-machine job.

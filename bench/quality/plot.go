@@ -44,8 +44,12 @@ func color(i int) string {
 // panel is the left edge of a chart.
 type panel float64
 
-func (p panel) x(machines int) float64 { return float64(p) + panelWidth*float64(machines)/maxMachines }
-func (panel) y(gain float64) float64   { return panelTop + panelHeight*(1-gain/maxMachines) }
+func (p panel) x(machines int) float64 {
+	return float64(p) + float64(panelWidth*float64(machines)/maxMachines)
+}
+func (panel) y(gain float64) float64 {
+	return panelTop + float64(panelHeight*(1-float64(gain/maxMachines)))
+}
 
 func (p panel) draw(w io.Writer, title string, all []series, gain func(series, row) float64) {
 	text := func(x, y float64, attributes string, text any) {

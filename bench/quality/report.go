@@ -101,7 +101,7 @@ func (p plans) series(kept *timings, trained *results) (s series, err error) {
 			return
 		}
 		if j.Plan.LocalSteps() > 0 { // its computing was timed without a real worker
-			t.Step = t.Waiting + t.Alone*max(s.rows[0].slowdown(), 1)
+			t.Step = t.Waiting + float64(t.Alone*max(s.rows[0].slowdown(), 1))
 		}
 		steps, _ := j.Length()
 		r := row{timing: t, plan: settings(j), batch: j.Spec.GlobalBatch, total: t.seconds(steps, j.Spec.Workers.Verify, p.cores), job: j}

@@ -44,7 +44,7 @@ func (r *run) measureRounds(tr trace, s *sample, b *bed, t *timing) error {
 	t.Waiting = round * float64(rounds) / float64(steps)
 	t.Step, t.Ring, t.SHA256 = t.Alone+t.Waiting, t.Waiting, r.sha256
 	// An evaluation waits for the links about as long as a round.
-	t.Evaluation = tr.lastEvaluation/b.dilation(s.cores)*s.evaluations(false) + float64(epochs)*round/t.ThreadLoss
+	t.Evaluation = float64(tr.lastEvaluation/b.dilation(s.cores)*s.evaluations(false)) + float64(epochs)*round/t.ThreadLoss
 	t.Start = r.computing.Sub(r.submitted).Seconds()
 	t.Delivery = max(0, r.succeeded.Sub(r.committed).Seconds()-tr.lastEvaluation)
 	return nil

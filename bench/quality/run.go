@@ -136,7 +136,7 @@ func (r *run) measure(tr trace, s *sample, oneCore float64, t *timing) error {
 	t.Step, t.Waiting, t.Ring, t.Bytes, t.SHA256 = bench.Median(steps), bench.Median(waiting), bench.Median(ring), bench.Median(sent), r.sha256
 	for n := 1; n <= len(s.work); n++ {
 		if t.WarmUp += tr.steps[n].discarded / allCores; n <= s.warmUp() {
-			t.WarmUp += max(0, tr.steps[n].all/allCores-t.Step*s.work[n-1])
+			t.WarmUp += max(0, tr.steps[n].all/allCores-float64(t.Step*s.work[n-1]))
 		}
 	}
 	t.Evaluation = tr.lastEvaluation / allCores * s.evaluations(tr.firstEvaluation > 0)

@@ -55,7 +55,7 @@ type timing struct {
 }
 
 // compute returns the time for which a worker computes in a step, with the serial code.
-func (t timing) compute() float64 { return (t.Step - t.Waiting) * t.ThreadLoss }
+func (t timing) compute() float64 { return float64((t.Step - t.Waiting) * t.ThreadLoss) }
 
 // slowdown returns how many times as long a worker computes on the test bed as on a whole core without a ring.
 func (t timing) slowdown() float64 { return (t.Step - t.Waiting) / t.Alone }
@@ -73,11 +73,11 @@ func (t timing) step(cores int) float64 {
 // seconds returns the time of a whole job of some steps, from submitting to success. A fraction of the steps is
 // verified, and on several workers the first and the last; those are computed twice.
 func (t timing) seconds(steps int, verify float64, cores int) float64 {
-	verified := float64(steps) * verify
+	verified := float64(float64(steps) * verify)
 	if t.Workers > 1 && verify > 0 {
 		verified += 2
 	}
-	return t.Start + t.WarmUp + float64(steps)*t.step(cores) + verified*t.compute() + t.Evaluation*t.ThreadLoss + t.Delivery
+	return t.Start + t.WarmUp + float64(float64(steps)*t.step(cores)) + float64(verified*t.compute()) + float64(t.Evaluation*t.ThreadLoss) + t.Delivery
 }
 
 // utilization returns the fraction of the link that a worker fills while its ring is busy.

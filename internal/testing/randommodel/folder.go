@@ -73,7 +73,7 @@ func makeTrainable(tensors []safetensors.Tensor) {
 			case len(t.Shape) > 1, strings.HasSuffix(t.Name, ".bias"):
 				t.F32[i] = x / 4
 			case strings.HasSuffix(t.Name, ".weight"), strings.HasSuffix(t.Name, "layer_scalar"):
-				t.F32[i] = 1 + x/32
+				t.F32[i] = 1 + float32(x/32)
 			}
 		}
 	}

@@ -121,7 +121,7 @@ func tinyLayer(config map[string]any, i int) map[string][]int {
 func Values(random *rand.Rand, n int, width float32) []float32 {
 	values := make([]float32, n)
 	for i := range values {
-		values[i] = width * (random.Float32() - 0.5)
+		values[i] = width * (float32(random.Float32()) - 0.5)
 	}
 	return values
 }
