@@ -55,7 +55,7 @@ func (m *Model) ScoreAnswers(ctx context.Context, s *dataset.Stream, o Scoring) 
 	return scores, err
 }
 
-// lender returns a function that lends the weights with an engine. start is that of heldout.Models.
+// lender returns a function that lends the weights with an engine. start is passed on to heldout.Models.
 func (m *Model) lender(start func() (*nn.Parameters, error)) func(func(heldout.Models) error) error {
 	return func(f func(heldout.Models) error) error {
 		return m.pool.lend(func(r *runner) error {

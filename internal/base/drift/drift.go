@@ -16,7 +16,7 @@ type Change struct {
 // IsMissing reports whether the change is that the values are missing.
 func (c Change) IsMissing() bool { return c.Example == "" && !c.Later }
 
-// Changes are those of one record, which embeds them.
+// Changes holds the changes of one record, and is embedded in it.
 type Changes struct{ shared, reported []Change }
 
 // New returns the changes of a record. It has those of shared. The first valid record of a stream

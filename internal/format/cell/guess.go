@@ -10,7 +10,7 @@ import (
 // This file tests guesses: readings that each field of a column allows, but that only the whole column makes
 // plausible. Parts and Vectors test theirs in the same way.
 
-// Verdict is what a whole column says of a guess. The zero value confirms it.
+// Verdict is the result of testing a guess against a whole column. The zero value confirms the guess.
 type Verdict struct {
 	Rejected bool
 	// Doubt says how a column is read that stays ambiguous, and Unless when that is wrong. Both are "" for other columns.

@@ -33,7 +33,7 @@ func IsEmptyList(field string) bool {
 
 // Vectors tests the guess that lists of numbers are vectors, and not sets of tags.
 type Vectors struct {
-	// Length is that of all lists so far. It is negative after a field that is not such a list.
+	// Length is the common length of the lists so far. It is negative after a field that is not such a list.
 	Length int
 	// Fractions reports that some number is not whole.
 	Fractions bool

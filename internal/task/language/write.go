@@ -54,7 +54,7 @@ type written struct {
 	// tokens includes the end token, if the model has stopped with one.
 	tokens  int
 	stopped bool
-	// tools are those of the prompt, if ParseToolCallsOf needs them for the text.
+	// tools holds the prompt's tools, if ParseToolCallsOf needs them to parse the text.
 	tools tokenizer.JSON
 }
 

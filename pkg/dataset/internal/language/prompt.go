@@ -58,7 +58,7 @@ func (p *Prompter) withSystem(messages []tokenizer.Message) []tokenizer.Message 
 }
 
 // records encodes a conversation for its loss. Each answer follows the tokens that prompt returns for it.
-// unreasoned is that of tokenizer.Chat.DropsReasoning.
+// unreasoned is the result of tokenizer.Chat.DropsReasoning.
 func (p *Prompter) records(x corpus.Example) (records []tokenizer.Conversation, cut, unreasoned bool, err error) {
 	if p, err = p.With(x.Tools, x.Arguments); err != nil {
 		return nil, false, false, err
