@@ -3,6 +3,7 @@
 package dataset
 
 import (
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/arrays"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/idx"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/images"
@@ -13,6 +14,25 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tagged"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/text"
 )
+
+// Arrays is the format of named arrays of any rank, whose first axis counts the records.
+//
+//	type Arrays struct {
+//		// Inputs names the arrays that layers read; nil means all but the target, sorted by name.
+//		Inputs []string
+//		// Tokens has the size of the vocabulary for each input that holds token ids.
+//		Tokens map[string]int
+//		// Target names the array to predict; "" means that there is none.
+//		Target string
+//		// Classes is the number of classes of the target; 0 means that it holds numbers.
+//		Classes int
+//		// Ignore, unless it is nil, is the value of the classes that count neither in the loss nor in metrics.
+//		Ignore *int
+//	}
+//
+//	// Reader implements Options. It is for package dataset; programs do not call it.
+//	func (o *Arrays) Reader() core.Reader
+type Arrays = arrays.Arrays
 
 // Count is the number of occurrences of a value.
 //

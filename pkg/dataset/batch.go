@@ -5,6 +5,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/arrays"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
@@ -38,6 +39,8 @@ func newDecode(m *shard.Manifest, p shard.Plane) decode {
 		return func(b *nn.Batch, row int, raw []byte) { ints((*s.i32(b))[row*n:(row+1)*n], raw) }
 	case p.Type == shard.F32:
 		return func(b *nn.Batch, row int, raw []byte) { floats((*s.f32(b))[row*n:(row+1)*n], raw) }
+	case m.Format == arrays.Name:
+		return func(b *nn.Batch, row int, raw []byte) { widen((*s.f32(b))[row*n:(row+1)*n], raw) }
 	}
 	channels := core.ChannelsOf(m, p)
 	if p.Role != shard.RoleX || len(channels) == 0 || n%len(channels) != 0 {
@@ -96,6 +99,9 @@ func slotOf(m *shard.Manifest, p shard.Plane) (s slot, ok bool) {
 		s.f32 = func(b *nn.Batch) *[]float32 { return &b.Targets[i].F32 }
 	case shard.RoleMask:
 		s.f32 = func(b *nn.Batch) *[]float32 { return &b.Targets[i].Mask }
+		if t := m.Input.Target; t.Kind == shard.Class && t.Incomplete && len(t.Shape) > 0 { // see nn.Target.Incomplete
+			s.f32 = func(b *nn.Batch) *[]float32 { return &b.Targets[i].F32 }
+		}
 	case shard.RoleScaling:
 		return slot{f32: func(b *nn.Batch) *[]float32 { return &b.Scaling }}, p.Count == 2*m.Input.Target.Scaled
 	case shard.RoleWeight:
@@ -109,6 +115,13 @@ func slotOf(m *shard.Manifest, p shard.Plane) (s slot, ok bool) {
 func floats(dst []float32, raw []byte) {
 	for i := range dst {
 		dst[i] = math.Float32frombits(binary.LittleEndian.Uint32(raw[4*i:]))
+	}
+}
+
+// widen decodes bytes that are not scaled.
+func widen(dst []float32, raw []byte) {
+	for i := range dst {
+		dst[i] = float32(raw[i])
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/base/progress"
 	"github.com/lockstep-ml/lockstep/internal/storage/parsecache"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/arrays"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/idx"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/imagecache"
@@ -21,8 +22,8 @@ import (
 // names no such set.
 type Manifests struct{ Train, Test, Validation *shard.Manifest }
 
-// maxImageWindow bounds the images that are shuffled together. Their files are sorted by class, so
-// the few shards of an ordinary window would give a lane the same classes for many steps.
+// maxImageWindow bounds the images, or records of arrays, that are shuffled together. They are often
+// sorted by class, so the few shards of an ordinary window would give a lane the same classes for many steps.
 const maxImageWindow = 1 << 20
 
 // Build is BuildAll without the validation set.
@@ -195,7 +196,7 @@ func seal(ctx context.Context, s core.Split, t *core.Table, m *shard.Manifest) (
 		}
 	}
 	m.Shards = shard.Cut(m.Records, m.RecordBytes())
-	if m.Window = shard.WindowFor(m.RecordBytes()); m.Format == images.Format().Name {
+	if m.Window = shard.WindowFor(m.RecordBytes()); m.Format == images.Format().Name || m.Format == arrays.Name {
 		m.Window = max(m.Window, min(m.Records, maxImageWindow))
 	}
 	var scratch []byte
@@ -242,7 +243,7 @@ func watch(p *Part, t *core.Table, m *shard.Manifest) {
 		p.Pictures = &PartPictures{Heights: [2]int{d[1], d[1]}, Widths: [2]int{d[2], d[2]}} // all are alike
 	}
 	class := slices.IndexFunc(m.Planes, func(p shard.Plane) bool { return p.Role == shard.RoleClass && p.Count == 1 && p.Name == "" })
-	if class >= 0 && len(m.Input.Target.Shape) == 0 {
+	if class >= 0 && len(m.Input.Target.Shape) == 0 && !m.Input.Target.Incomplete {
 		p.Classes = make([]Count, m.Input.Target.Classes)
 		for c := range p.Classes {
 			if p.Classes[c].Name = fmt.Sprint(c); c < len(m.Fit.Classes) {

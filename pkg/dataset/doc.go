@@ -3,7 +3,7 @@
 // # Terms
 //
 //	format   how files hold records: csv, table, series, interactions, images,
-//	         idx, text, language, tagged
+//	         idx, text, language, tagged, arrays
 //	split    the training, validation or test records
 //	fit      what is learned from the training split before training: means,
 //	         deviations, categories, classes. It is applied unchanged to the rest
@@ -15,7 +15,7 @@
 //
 // A reader turns files into named values; an encoder for each type of feature turns the values
 // into numbers. Each kind of data connects them in a package of its own in internal: tables, series,
-// images, idx, text, language, tagged and interactions. Their options, such as CSV, have aliases here; `go doc` shows the
+// images, idx, text, language, tagged, interactions and arrays. Their options, such as CSV, have aliases here; `go doc` shows the
 // fields under the aliased name, as in `go doc ./pkg/dataset/internal/tables CSV`. The kinds share:
 //
 //	core        errors, splits, records, and the interface and hooks of a kind

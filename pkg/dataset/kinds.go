@@ -8,7 +8,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/text"
 )
 
-//go:generate go run ../../internal/gen/aliasgen internal/core:Count,Error,Errors,Files,Forecast,Options,Part,PartColumn,PartPictures,PartText,Piece,Record,Sentence,Skipped,Tokenizer,Tokens,Warning,WarningLog,Window,Word internal/idx:IDX internal/images:ImageFile,Images,Pixels internal/interactions:Interactions internal/language:Language,Prompter internal/series:Series,SeriesProfile,SeriesTargets internal/tables:CSV,Output internal/tagged:Tagged internal/text:Coder,Text
+//go:generate go run ../../internal/gen/aliasgen internal/arrays:Arrays internal/core:Count,Error,Errors,Files,Forecast,Options,Part,PartColumn,PartPictures,PartText,Piece,Record,Sentence,Skipped,Tokenizer,Tokens,Warning,WarningLog,Window,Word internal/idx:IDX internal/images:ImageFile,Images,Pixels internal/interactions:Interactions internal/language:Language,Prompter internal/series:Series,SeriesProfile,SeriesTargets internal/tables:CSV,Output internal/tagged:Tagged internal/text:Coder,Text
 
 const (
 	// FirstText is the first token of a Coder that stands for text.

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/arrays"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/idx"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/images"
@@ -59,7 +60,7 @@ const classFormat = "format"
 // formats returns the table of formats, by name. A new format is a package in internal
 // and an entry here.
 func formats() []core.Format {
-	return []core.Format{tables.Format(), idx.Format(), images.Format(), interactions.Format(), language.Format(), series.Format(), tables.TableFormat(), tagged.Format(), text.Format()}
+	return []core.Format{arrays.Format(), tables.Format(), idx.Format(), images.Format(), interactions.Format(), language.Format(), series.Format(), tables.TableFormat(), tagged.Format(), text.Format()}
 }
 
 // Catalogue lists the formats and the augmentations that a job file can name, in

@@ -31,6 +31,8 @@ type Values struct {
 //	             items to the user's history, for all records of the Stream
 //	images, idx  an ImageFile, an image.Image, or a []byte of its pixels: channel after
 //	             channel, row after row
+//	arrays       a map[string]any with the numbers of each input, or those of the only one: slices
+//	             that are nested as its shape says, or one slice in row-major order
 func NewValues(spec Spec, fitted *shard.Manifest) (*Values, error) {
 	m, err := newRecords(spec, fitted, false)
 	if err != nil {

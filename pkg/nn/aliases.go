@@ -173,7 +173,8 @@ type Padding = record.Padding
 //		// Batch.Scaling. Number i of a record is in column i % Scaled.
 //		Scaled int
 //		// Incomplete means that numbers may be NaN, which is missing: they add nothing to the loss, and
-//		// metrics leave them out.
+//		// metrics leave them out. Classes may be missing only with cross_entropy. Column.Mask marks them or,
+//		// if the target has a Shape, Column.F32: it holds 0 for each missing class, and 1 for the others.
 //		Incomplete bool
 //
 //		// Name identifies one of Input.Targets.

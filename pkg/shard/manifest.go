@@ -190,7 +190,8 @@ type Target struct {
 	// Scaled, unless it is 0, is the number of columns of a target that each record scales in its own
 	// way: y*scale + shift has the units of the file. The columns are the last axis.
 	Scaled int `json:"scaled,omitempty"`
-	// Incomplete means that some numbers of a record's target may be missing, and are then NaN.
+	// Incomplete means that some numbers of a record's target may be missing, and are then NaN. Missing
+	// classes are marked by a plane of RoleMask, which has a 0 for each.
 	Incomplete bool `json:"incomplete,omitempty"`
 }
 

@@ -1,6 +1,8 @@
 // Package npy reads a NumPy .npy file as the rows of a table: an array of one or two dimensions in
 // either order, or a structured array, whose fields name the columns. Arrays of Python objects are
 // refused: they are pickled, and unpickling runs code. Rows are read in blocks of about 4 MiB.
+//
+// For arrays of any rank it reads and writes only the Header.
 package npy
 
 import (
@@ -47,7 +49,7 @@ type column struct {
 
 // Open reads the header, and checks it against the size of the file.
 func Open(file io.ReaderAt, size int64) (*Reader, error) {
-	header, start, err := readHeader(file)
+	header, start, err := readHeader(io.NewSectionReader(file, 0, size))
 	if err != nil {
 		return nil, err
 	}
@@ -71,20 +73,22 @@ func Open(file io.ReaderAt, size int64) (*Reader, error) {
 }
 
 // readHeader returns the dictionary that describes the array, and where the data begin.
-func readHeader(file io.ReaderAt) (header map[string]any, start int64, err error) {
+func readHeader(r io.Reader) (header map[string]any, start int64, err error) {
 	var head [12]byte
-	if _, err := file.ReadAt(head[:], 0); err != nil || string(head[:len(Magic)]) != Magic {
+	if _, err := io.ReadFull(r, head[:8]); err != nil || string(head[:len(Magic)]) != Magic {
 		return nil, 0, errHeader
 	}
-	version, length, start := head[6], int64(binary.LittleEndian.Uint32(head[8:])), int64(12)
+	version, start := head[6], int64(12)
 	if version == 1 {
-		length, start = length&0xffff, 10
+		start = 10
 	}
-	if version < 1 || version > 3 || length > maxHeader {
+	_, err = io.ReadFull(r, head[8:start])
+	length := int64(binary.LittleEndian.Uint32(head[8:]))
+	if err != nil || version < 1 || version > 3 || length > maxHeader {
 		return nil, 0, errHeader
 	}
 	text := make([]byte, length)
-	if n, _ := file.ReadAt(text, start); n < len(text) {
+	if _, err := io.ReadFull(r, text); err != nil {
 		return nil, 0, errHeader
 	}
 	p := literal{rest: string(text)}

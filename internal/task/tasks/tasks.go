@@ -10,6 +10,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/task"
 	"github.com/lockstep-ml/lockstep/internal/task/anomaly"
 	"github.com/lockstep-ml/lockstep/internal/task/answer"
+	"github.com/lockstep-ml/lockstep/internal/task/arrays"
 	"github.com/lockstep-ml/lockstep/internal/task/draft"
 	"github.com/lockstep-ml/lockstep/internal/task/finetune"
 	"github.com/lockstep-ml/lockstep/internal/task/forecast"
@@ -37,6 +38,7 @@ func all() []task.Task {
 		language.Task(),
 		images.Task(),
 		images.IDXTask(),
+		arrays.Task(),
 	}
 }
 

@@ -53,9 +53,10 @@ type augmenter interface {
 // augmentSite describes the records that an augmentation is to work on.
 type augmentSite struct {
 	nn.Args
-	in   nn.Value
-	path string
-	errs nn.Errors
+	in      nn.Value
+	targets []nn.Target
+	path    string
+	errs    nn.Errors
 }
 
 func (s *augmentSite) fail(field, format string, args ...any) {
@@ -71,6 +72,18 @@ func (s *augmentSite) image(kind string) bool {
 	if len(s.in.Shape) != 3 || s.in.Tokens > 0 {
 		s.fail("", "%s works on images (channels, height, width), but the records are %s", kind, recordName(s.in))
 		return false
+	}
+	return true
+}
+
+// moves is image for an augmentation that moves pixels. It also reports a target that would have to move with them.
+func (s *augmentSite) moves(kind string) bool {
+	if !s.image(kind) {
+		return false
+	}
+	if i := slices.IndexFunc(s.targets, func(t nn.Target) bool { return len(t.Shape) > 1 }); i >= 0 {
+		s.fail("", "%s moves the pixels of the input, but not those of the target, which has the shape %s; remove it, and add the changed copies to the data",
+			kind, wording.Shape(s.targets[i].Shape))
 	}
 	return true
 }
@@ -112,7 +125,7 @@ func fitAugment(nodes []nn.Node, in nn.Input) ([]augmenter, error) {
 	var fitted []augmenter
 	features := in.AllFeatures()
 	for _, n := range nodes {
-		site := &augmentSite{in: features[0].Value, path: n.Path}
+		site := &augmentSite{in: features[0].Value, targets: in.AllTargets(), path: n.Path}
 		i := slices.Index(names, n.Kind)
 		if i < 0 {
 			site.fail("", "there is no augmentation %q%s; expected one of %s", n.Kind, suggest.DidYouMean(n.Kind, names), strings.Join(names, ", "))

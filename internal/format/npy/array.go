@@ -1,0 +1,45 @@
+package npy
+
+import (
+	"errors"
+	"fmt"
+	"io"
+)
+
+// Header describes an array of numbers of any rank.
+type Header struct {
+	// Kind is b (bool), i, u or f, and Size the number of bytes in an element.
+	Kind      byte
+	Size      int
+	BigEndian bool
+	// Fortran means that the first index varies fastest.
+	Fortran bool
+	Shape   []int64
+	// Bytes is the length of the header, which the elements follow.
+	Bytes int64
+}
+
+// ErrNotNumbers means that an array holds texts, times, structures or objects. Leave it out, or convert it.
+var ErrNotNumbers = errors.New("does not hold real numbers")
+
+// ReadHeader reads a file up to its first element.
+func ReadHeader(r io.Reader) (h Header, err error) {
+	header, start, err := readHeader(r)
+	if err != nil {
+		return h, err
+	}
+	shape, ok := dimensions(header["shape"])
+	fortran, known := header["fortran_order"].(bool)
+	if !ok || !known || header["descr"] == nil {
+		return h, errHeader
+	}
+	code, plain := header["descr"].(string)
+	if !plain {
+		return h, fmt.Errorf("%w, but structures; save each field as an array of its own", ErrNotNumbers)
+	}
+	t, err := parseType(code)
+	if err != nil || t.kind != 'b' && t.kind != 'i' && t.kind != 'u' && t.kind != 'f' {
+		return h, fmt.Errorf("%w, but the dtype %.40q; convert it with astype", ErrNotNumbers, code)
+	}
+	return Header{Kind: t.kind, Size: t.size, BigEndian: code[0] == '>', Fortran: fortran, Shape: shape, Bytes: start}, nil
+}

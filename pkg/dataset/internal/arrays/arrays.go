@@ -1,0 +1,108 @@
+package arrays
+
+import (
+	"context"
+	"math"
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
+	"github.com/lockstep-ml/lockstep/pkg/nn"
+	"github.com/lockstep-ml/lockstep/pkg/shard"
+)
+
+// Name is the name of the format.
+const Name = "arrays"
+
+// maxExact is the integer up to which float32 holds all. It also bounds the number of classes.
+const maxExact = 1 << 24
+
+// Arrays is the format of named arrays of any rank, whose first axis counts the records.
+type Arrays struct {
+	// Inputs names the arrays that layers read; nil means all but the target, sorted by name.
+	Inputs []string
+	// Tokens has the size of the vocabulary for each input that holds token ids.
+	Tokens map[string]int
+	// Target names the array to predict; "" means that there is none.
+	Target string
+	// Classes is the number of classes of the target; 0 means that it holds numbers.
+	Classes int
+	// Ignore, unless it is nil, is the value of the classes that count neither in the loss nor in metrics.
+	Ignore *int
+}
+
+// Reader implements Options. It is for package dataset; programs do not call it.
+func (o *Arrays) Reader() core.Reader {
+	return core.Reader{Fit: o.fit, Planes: planes, Load: o.load, Each: o.each, Values: values,
+		Hooks: core.Hooks{
+			Ignored:  func(string) func(string) bool { return isIgnored },
+			Splitter: func(string, int) int { return core.ExactSplitter }, // it has only one
+		}}
+}
+
+// Format returns the catalogue's entry.
+func Format() core.Format {
+	return core.Format{
+		Entry: nn.Entry{
+			Name:    Name,
+			Summary: "named arrays of any rank, whose first axis counts the records: a safetensors or .npz file, or a folder of NAME.npy files. Nothing is rescaled",
+			Fields: append(core.FilesFields("path", "stratify", "folds", "fold"),
+				nn.Field{Name: "inputs", Type: nn.TypeTexts, Summary: "the arrays that layers read with `from`; by default all but the target"},
+				nn.Field{Name: "target", Type: nn.TypeText, Summary: "the array to predict"},
+				nn.Field{Name: "tokens", Type: nn.TypeWeights, Min: core.Bound(0), Max: core.Bound(math.MaxInt32),
+					Summary: "the size of the vocabulary of each input that holds token ids: `{ids: 5000}`, or a list in the order of inputs, with 0 for numbers. Other inputs become float32"},
+				nn.Field{Name: "classes", Type: nn.TypeInteger, Min: core.Bound(2), Max: core.Bound(maxExact),
+					Summary: "the number of classes: the target holds them from 0, for each record, position or pixel. Without it, the target holds numbers"},
+				nn.Field{Name: "ignore", Type: nn.TypeInteger,
+					Summary: "classes of this value count neither in the loss nor in metrics, like ignore_index of PyTorch"}),
+		},
+		Decode: decode,
+	}
+}
+
+func decode(a nn.Args, bad core.Reporter) core.Options {
+	o := &Arrays{Inputs: a.Texts("inputs"), Target: a.Text("target"), Classes: a.Int("classes")}
+	for i, name := range o.Inputs {
+		if name == "" || slices.Contains(o.Inputs[:i], name) {
+			bad("inputs", "%q is empty or listed twice; remove it", name)
+		}
+	}
+	if a.Has("ignore") {
+		o.Ignore = new(a.Int("ignore"))
+	}
+	switch {
+	case o.Classes > 0 && o.Target == "":
+		bad("classes", "needs target, the array that holds the classes")
+	case o.Ignore != nil && o.Classes == 0:
+		bad("ignore", "needs classes, the number of classes")
+	}
+	o.Tokens = decodeTokens(a, bad)
+	return o
+}
+
+func decodeTokens(a nn.Args, bad core.Reporter) (tokens map[string]int) {
+	sizes, inputs := a.Weights("tokens"), a.Texts("inputs")
+	if list := a.Floats("tokens"); len(list) > 0 {
+		if len(list) != len(inputs) {
+			bad("tokens", "does not name its inputs; write it as {ids: %.0f}, or give a number for each name in inputs", list[0])
+			return nil
+		}
+		sizes = map[string]float64{}
+		for i, size := range list {
+			sizes[inputs[i]] = size
+		}
+	}
+	for _, name := range core.SortedKeys(sizes) {
+		if sizes[name] != math.Trunc(sizes[name]) {
+			bad("tokens", "%s has %v tokens; expected an integer", name, sizes[name])
+		}
+		if tokens == nil {
+			tokens = map[string]int{}
+		}
+		tokens[name] = int(sizes[name])
+	}
+	return tokens
+}
+
+func (o *Arrays) load(ctx context.Context, e *core.Env, s core.Split, m *shard.Manifest) (*core.Table, error) {
+	return core.TableOf(ctx, o, e, s, m, nil)
+}

@@ -1,0 +1,233 @@
+package arrays
+
+import (
+	"archive/zip"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"math"
+	"path"
+	"strings"
+
+	"github.com/lockstep-ml/lockstep/internal/format/npy"
+	"github.com/lockstep-ml/lockstep/internal/format/safetensors"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/datafile"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
+)
+
+const (
+	// maxElements bounds the numbers of one record of an array.
+	maxElements = 1 << 27
+	// maxRatio is the most that deflate packs.
+	maxRatio = 1032
+	// bfloat is the kind of bfloat16, beside those of npy.Header.
+	bfloat = 'B'
+)
+
+// array is one array of a file.
+type array struct {
+	npy.Header
+	name string
+	file *datafile.File
+	// Its elements are in data, or follow the header in entry.
+	data  *io.SectionReader
+	entry *zip.File
+	// err says why it cannot be read, which matters only if it is used.
+	err error
+
+	records int64
+	shape   []int // of a record
+	count   int   // elements of a record
+}
+
+// archive holds the arrays of a split.
+type archive struct {
+	at     *datafile.File // for errors; it may name a folder
+	arrays map[string]*array
+	lone   *array // of a single .npy file, which has no name
+	files  []*datafile.File
+}
+
+// isIgnored reports whether an entry of a folder is passed over: all but the visible .npy files are.
+func isIgnored(name string) bool {
+	return name != "." && (!strings.HasSuffix(name, ".npy") || strings.HasPrefix(name, ".") || strings.Contains(name, "/"))
+}
+
+// open reads the headers of the arrays of a split. The archive must be closed.
+func open(ctx context.Context, e *core.Env, s core.Split) (*archive, error) {
+	a := &archive{at: &datafile.File{Field: s.Path, Name: s.Files.Path}, arrays: map[string]*array{}}
+	var err error
+	if info, missing := e.Scope.Stat(e.Resolve(s.Files.Path)); missing == nil && info.IsDir() {
+		err = a.addFolder(ctx, e, s)
+	} else {
+		err = a.addFile(ctx, e, s.Files.Path, "")
+	}
+	if err == nil && len(a.arrays) == 0 && a.lone == nil {
+		err = a.at.Errorf("has no arrays; give a safetensors or .npz file, or a folder of NAME.npy files")
+	}
+	if err != nil {
+		return nil, errors.Join(cmp.Or(ctx.Err(), err), a.close())
+	}
+	return a, nil
+}
+
+func (a *archive) close() (err error) {
+	for _, f := range a.files {
+		err = errors.Join(err, f.Close())
+	}
+	return err
+}
+
+func (a *archive) addFolder(ctx context.Context, e *core.Env, s core.Split) error {
+	folder, done, err := e.Scope.Folder(e.Resolve(s.Files.Path))
+	if err != nil {
+		return a.at.Unreadable(err)
+	}
+	err = datafile.WalkFolder(ctx, s.Folder(), folder, isIgnored, func(f datafile.Entry) error {
+		return a.addFile(ctx, e, path.Join(s.Files.Path, f.Name), strings.TrimSuffix(f.Name, ".npy"))
+	})
+	return errors.Join(err, done())
+}
+
+// addFile adds the arrays of a file. name is that of its array if the file is in a folder.
+func (a *archive) addFile(ctx context.Context, e *core.Env, file, name string) error {
+	f, err := e.Open(a.at.Field, file)
+	if err != nil {
+		return err
+	}
+	a.files = append(a.files, f)
+	r, size, err := f.ReaderAt(ctx)
+	if err != nil {
+		return err
+	}
+	switch head := f.Head(); {
+	case name != "":
+		a.arrays[name] = npyArray(f, name, r, size)
+	case strings.HasPrefix(head, npy.Magic):
+		a.lone = npyArray(f, "", r, size)
+	case len(head) > 8 && head[8] == '{': // in a zip file, this byte is the method of compression
+		return a.addSafetensors(f, r, size)
+	case strings.HasPrefix(head, "PK"):
+		return a.addZip(f, r, size)
+	default:
+		return f.Errorf("is not a safetensors, .npz or .npy file; save the arrays with safetensors or numpy.savez")
+	}
+	return nil
+}
+
+func npyArray(f *datafile.File, name string, r io.ReaderAt, size int64) *array {
+	x := &array{name: name, file: f}
+	if x.Header, x.err = npy.ReadHeader(io.NewSectionReader(r, 0, size)); x.err == nil {
+		x.data, x.err = io.NewSectionReader(r, x.Bytes, size-x.Bytes), x.measure(size-x.Bytes)
+	}
+	return x
+}
+
+func (a *archive) addZip(f *datafile.File, r io.ReaderAt, size int64) error {
+	z, err := zip.NewReader(r, size)
+	if err != nil {
+		return f.Errorf("is not a whole .npz file (%v); copy it again", err)
+	}
+	for _, entry := range z.File {
+		name, ok := strings.CutSuffix(entry.Name, ".npy")
+		switch {
+		case strings.HasSuffix(entry.Name, "/data.pkl"):
+			return f.Errorf("was written by torch.save; save the tensors with safetensors.torch.save_file")
+		case !ok || name == "":
+			continue
+		case a.arrays[name] != nil:
+			return f.Errorf("has the array %q twice; save it again", name)
+		}
+		x := &array{name: name, file: f, entry: entry}
+		a.arrays[name], x.err = x, x.readEntryHeader(size)
+	}
+	return nil
+}
+
+// readEntryHeader describes an array in a zip file of that size.
+func (x *array) readEntryHeader(size int64) error {
+	if x.entry.UncompressedSize64/maxRatio > uint64(size) {
+		return errors.New("is larger than its file can hold; copy the file again")
+	}
+	r, err := x.entry.Open()
+	if err != nil {
+		return fmt.Errorf("cannot be unpacked (%w); save it again with numpy.savez", err)
+	}
+	defer r.Close() // it was only read
+	if x.Header, err = npy.ReadHeader(r); err != nil {
+		return err
+	}
+	return x.measure(int64(x.entry.UncompressedSize64) - x.Bytes)
+}
+
+// tensorTypes has the types of safetensors that are read.
+var tensorTypes = map[safetensors.DType]npy.Header{
+	"BOOL": {Kind: 'b', Size: 1}, "BF16": {Kind: bfloat, Size: 2},
+	"F16": {Kind: 'f', Size: 2}, "F32": {Kind: 'f', Size: 4}, "F64": {Kind: 'f', Size: 8},
+	"I8": {Kind: 'i', Size: 1}, "I16": {Kind: 'i', Size: 2}, "I32": {Kind: 'i', Size: 4}, "I64": {Kind: 'i', Size: 8},
+	"U8": {Kind: 'u', Size: 1}, "U16": {Kind: 'u', Size: 2}, "U32": {Kind: 'u', Size: 4}, "U64": {Kind: 'u', Size: 8},
+}
+
+func (a *archive) addSafetensors(f *datafile.File, r io.ReaderAt, size int64) error {
+	entries, _, err := safetensors.ReadLayout(r, size)
+	if errors.Is(err, safetensors.ErrFormat) {
+		return f.Errorf("is %v; copy it again", err)
+	} else if err != nil {
+		return f.Unreadable(err)
+	}
+	for _, t := range entries {
+		x := &array{Header: tensorTypes[t.DType], name: t.Name, file: f, data: io.NewSectionReader(r, t.Offset, t.Size)}
+		for _, n := range t.Shape {
+			x.Shape = append(x.Shape, int64(n))
+		}
+		if a.arrays[t.Name] = x; x.Size == 0 {
+			x.err = fmt.Errorf("has the dtype %.40q, which is not supported; convert it to float32", t.DType)
+		} else {
+			x.err = x.measure(t.Size)
+		}
+	}
+	return nil
+}
+
+// measure sets the number and the shape of the records, and compares them with the bytes of all elements.
+func (x *array) measure(bytes int64) error {
+	if len(x.Shape) == 0 {
+		return errors.New("is a single number, but axis 0 must count the records; repeat it for each record")
+	}
+	x.records, x.count = x.Shape[0], 1
+	for _, n := range x.Shape[1:] {
+		if n == 0 || n > maxElements/int64(x.count) {
+			return fmt.Errorf("has the shape %s, but a record must have 1 to %d numbers; axis 0 must count the records", x.shapeText(), maxElements)
+		}
+		x.shape, x.count = append(x.shape, int(n)), x.count*int(n)
+	}
+	if x.records == 0 || x.records > math.MaxInt32 {
+		return fmt.Errorf("has %d records; expected 1 to %d", x.records, math.MaxInt32)
+	}
+	if want := x.records * x.stride(); want != bytes {
+		return fmt.Errorf("has the shape %s, which takes %d bytes, but it has %d; copy the file again", x.shapeText(), want, bytes)
+	}
+	return nil
+}
+
+// stride returns the bytes of a record.
+func (x *array) stride() int64 { return int64(x.count) * int64(x.Size) }
+
+func (x *array) shapeText() string {
+	dims := make([]int, len(x.Shape))
+	for i, n := range x.Shape {
+		dims[i] = int(n)
+	}
+	return wording.Shape(dims)
+}
+
+// String names the array in a message.
+func (x *array) String() string {
+	if x.name == "" {
+		return "the array"
+	}
+	return fmt.Sprintf("array %q", wording.Clip(x.name))
+}

@@ -1,0 +1,228 @@
+package arrays
+
+import (
+	"bufio"
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"io"
+	"math"
+	"os"
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/internal/format/safetensors"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
+	"github.com/lockstep-ml/lockstep/pkg/shard"
+)
+
+// blockBytes is how much of an array in Fortran order is transposed at once.
+const blockBytes = 32 << 20
+
+// reader reads the records of an array in ascending order.
+type reader struct {
+	*array
+	in     *bufio.Reader
+	closer io.Closer // or nil
+	next   int64     // the record that in gives next
+	raw    []byte
+	values []float64
+}
+
+// newReader returns a reader for the records from first on. It must be closed.
+func (x *array) newReader(e *core.Env, first int64) (r *reader, err error) {
+	r = &reader{array: x, next: first, raw: make([]byte, x.stride()), values: make([]float64, x.count)}
+	var from io.Reader
+	switch transposed := x.Fortran && x.count > 1; {
+	case x.entry == nil && transposed:
+		from = newTransposer(x, x.data, first)
+	case x.entry == nil:
+		from = io.NewSectionReader(x.data, first*x.stride(), (x.records-first)*x.stride())
+	case transposed:
+		var data io.ReaderAt
+		data, r.closer, err = x.unpack(e)
+		from = newTransposer(x, data, first)
+	default:
+		var entry io.ReadCloser
+		entry, err = x.openEntry()
+		from, r.closer, r.next = entry, entry, 0
+	}
+	if err != nil {
+		return nil, x.unreadable(err)
+	}
+	r.in = bufio.NewReaderSize(from, int(min(x.records*x.stride(), 1<<18)))
+	return r, nil
+}
+
+// openEntry returns the elements of an array in a zip file.
+func (x *array) openEntry() (io.ReadCloser, error) {
+	r, err := x.entry.Open()
+	if err != nil {
+		return nil, err
+	}
+	if _, err := io.CopyN(io.Discard, r, x.Bytes); err != nil {
+		return nil, errors.Join(err, r.Close())
+	}
+	return r, nil
+}
+
+// unpack makes the elements of an array in a zip file readable at random. The closer may be nil.
+func (x *array) unpack(e *core.Env) (io.ReaderAt, io.Closer, error) {
+	r, err := x.openEntry()
+	if err != nil {
+		return nil, nil, err
+	}
+	defer r.Close()  // it was only read
+	store := e.Store // its memory does not count against the table
+	store.Limit = blockBytes
+	w := store.NewWriter(x.file.Name, 0, shard.Plane{Type: shard.U8, Count: 1})
+	defer w.Discard()
+	if _, err := io.Copy(w, r); err != nil {
+		return nil, nil, err
+	}
+	c, err := w.Finish()
+	if c.File == nil {
+		return bytes.NewReader(c.Mem), nil, err
+	}
+	return c.File, c.File, err
+}
+
+// unreadable makes an error of a failed read.
+func (x *array) unreadable(err error) error {
+	if disk := (*os.PathError)(nil); errors.As(err, &disk) {
+		return x.file.Unreadable(err)
+	}
+	e := x.file.Errorf("%v cannot be read: %v; copy the file again", x, err)
+	e.Err = err
+	return e
+}
+
+// read returns the values of a record after those that were read. They hold until the next call.
+func (r *reader) read(record int64) ([]float64, error) {
+	_, err := r.in.Discard(int((record - r.next) * r.stride()))
+	if err == nil {
+		_, err = io.ReadFull(r.in, r.raw)
+	}
+	if r.next = record + 1; err != nil {
+		return nil, r.unreadable(err)
+	}
+	if r.BigEndian {
+		for element := range slices.Chunk(r.raw, r.Size) {
+			slices.Reverse(element)
+		}
+	}
+	if r.isFloat() {
+		decodeFloats(r.values, r.raw, r.Kind, r.Size)
+	} else {
+		decodeIntegers(r.values, r.raw, r.Kind, r.Size)
+	}
+	return r.values, nil
+}
+
+// verify reads the rest of an array in a zip file, which compares its checksum.
+func (r *reader) verify() error {
+	if r.entry == nil || r.Fortran && r.count > 1 {
+		return nil
+	}
+	if _, err := io.Copy(io.Discard, r.in); err != nil {
+		return r.unreadable(err)
+	}
+	return nil
+}
+
+func (r *reader) close() error {
+	if r.closer == nil {
+		return nil
+	}
+	return r.closer.Close()
+}
+
+func (x *array) isFloat() bool { return x.Kind == 'f' || x.Kind == bfloat }
+
+func decodeFloats(dst []float64, raw []byte, kind byte, size int) {
+	le := binary.LittleEndian
+	for i := range dst {
+		switch {
+		case size == 4:
+			dst[i] = float64(math.Float32frombits(le.Uint32(raw[4*i:])))
+		case size == 8:
+			dst[i] = math.Float64frombits(le.Uint64(raw[8*i:]))
+		case kind == bfloat:
+			dst[i] = float64(math.Float32frombits(uint32(le.Uint16(raw[2*i:])) << 16))
+		default:
+			dst[i] = float64(safetensors.Half(le.Uint16(raw[2*i:])))
+		}
+	}
+}
+
+// decodeIntegers rounds those beyond 2^53, which no role accepts.
+func decodeIntegers(dst []float64, raw []byte, kind byte, size int) {
+	le, unused := binary.LittleEndian, 64-8*size
+	for i := range dst {
+		var bits uint64
+		switch size {
+		case 1:
+			bits = uint64(raw[i])
+		case 2:
+			bits = uint64(le.Uint16(raw[2*i:]))
+		case 4:
+			bits = uint64(le.Uint32(raw[4*i:]))
+		default:
+			bits = le.Uint64(raw[8*i:])
+		}
+		switch kind {
+		case 'i':
+			dst[i] = float64(int64(bits) << unused >> unused)
+		case 'u':
+			dst[i] = float64(bits)
+		default:
+			dst[i] = float64(min(bits, 1))
+		}
+	}
+}
+
+// transposer reads an array in Fortran order as if it were in C order.
+type transposer struct {
+	*array
+	data   io.ReaderAt
+	next   int64  // the first record of the next block
+	column []byte // one element of the records of a block
+	block  []byte
+	unread []byte
+}
+
+func newTransposer(x *array, data io.ReaderAt, first int64) *transposer {
+	records := min(max(blockBytes/x.stride(), 1), x.records)
+	return &transposer{array: x, data: data, next: first, column: make([]byte, records*int64(x.Size)), block: make([]byte, records*x.stride())}
+}
+
+func (t *transposer) Read(p []byte) (n int, err error) {
+	if len(t.unread) == 0 {
+		err = t.fill()
+	}
+	n = copy(p, t.unread)
+	t.unread = t.unread[n:]
+	return n, err
+}
+
+// fill transposes the next block.
+func (t *transposer) fill() error {
+	records, stride := int(min(int64(len(t.column)/t.Size), t.records-t.next)), int(t.stride())
+	if records == 0 {
+		return io.EOF
+	}
+	column := t.column[:records*t.Size]
+	for element := range t.count { // in the order of the file
+		if n, err := t.data.ReadAt(column, (int64(element)*t.records+t.next)*int64(t.Size)); n < len(column) {
+			return err
+		}
+		at, rest := 0, element
+		for _, n := range t.shape {
+			at, rest = at*n+rest%n, rest/n
+		}
+		for r := range records {
+			copy(t.block[r*stride+at*t.Size:], column[r*t.Size:][:t.Size])
+		}
+	}
+	t.next, t.unread = t.next+int64(records), t.block[:records*stride]
+	return nil
+}
