@@ -206,7 +206,7 @@ func (a Value) Equal(b Value) Value {
 
 // Where returns yes where a is not 0, and no elsewhere.
 func (a Value) Where(yes, no Value) Value {
-	return elementwise("Where", rule{readsX: true, fixed: 1,
+	return elementwise("Where", rule{readsFixed: true, fixed: 1,
 		forward: func(c *call) {
 			for k, v := range c.x[0] {
 				if c.y[k] = c.x[2][k]; v != 0 {

@@ -7,8 +7,8 @@
 //	program := x.Sub(x.LogSumExp(1)).Compile() // log_softmax
 //
 // Each primitive is a method of [Value] that states its shape, its forward computation and its
-// derivative together: see elementwise.go, reduce.go and move.go. Shapes are those of one record.
-// The caller checks them first; the methods do not.
+// derivative together: see elementwise.go, functions.go, reduce.go, move.go and gather.go. Shapes are
+// those of one record. The caller checks them first; the methods do not.
 //
 // A [Program] computes a few records at a time, so that its intermediate values stay in the cache
 // and its memory does not grow with the batch. Its backward pass recomputes those that derivatives
@@ -59,6 +59,7 @@ const (
 	OpConstant     = "Constant"   // Numbers: the elements
 	OpBroadcast    = "Broadcast"  // repeats an operand of an elementwise operation
 	OpActivation   = "Activation" // Ints: the tensor.Act. Numbers: the slope
+	OpGather       = "Pick"       // reads an index (rows, m), then the elements (rows, n)
 	OpStopGradient = "StopGradient"
 )
 
@@ -67,11 +68,11 @@ type rule struct {
 	forward func(c *call)
 	// backward sets dx to the gradient with respect to input i. It is nil if there is none.
 	backward func(c *call, i int, dx []float32)
-	// readsX and readsY say whether backward reads the inputs and the output.
-	readsX, readsY bool
-	fixed          int // the number of leading inputs without a gradient
-	temp           int // elements per record of call.temp
-	macs           int // multiply-adds per record in matrix products
+	// These say whether backward reads all inputs, only the fixed ones, and the output.
+	readsX, readsFixed, readsY bool
+	fixed                      int // the number of leading inputs without a gradient
+	temp                       int // elements per record of call.temp
+	macs                       int // multiply-adds per record in matrix products
 }
 
 // call holds the operands of a rule for some records.

@@ -18,6 +18,7 @@ type view struct {
 	// positions of all elements of a run.
 	outer  int
 	places []int
+	matrix bool // a run is the transpose of a contiguous matrix
 }
 
 const (
@@ -118,6 +119,8 @@ func (v *view) last() (n, stride int) { return v.dims[len(v.dims)-1], v.strides[
 
 func (v *view) readRun(c *call, dense, strided []float32) {
 	switch n, stride := v.last(); {
+	case v.matrix:
+		c.Transpose(dense, strided[:len(dense)], n, stride)
 	case v.places != nil:
 		for i, at := range v.places {
 			dense[i] = strided[at]
@@ -169,12 +172,6 @@ func (v *view) addRun(c *call, dense, strided []float32) {
 
 // read sets dense to the view of x.
 func (v *view) read(c *call, dense, x []float32) {
-	if len(v.dims) == 2 && v.strides[0] == 1 && v.strides[1] == v.dims[0] && len(dense) == len(x) {
-		for at := 0; at < len(x); at += v.size {
-			c.Transpose(dense[at:][:v.size], x[at:][:v.size], v.dims[1], v.dims[0])
-		}
-		return
-	}
 	v.each(c, dense, x, (*view).readRun)
 }
 
@@ -242,7 +239,13 @@ func transposing(shape, order []int) view {
 	for _, axis := range order {
 		dims, strides = append(dims, shape[axis]), append(strides, stridesOf(shape)[axis])
 	}
-	return newView(dims, strides, 0, shapes.Size(shape))
+	v := newView(dims, strides, 0, shapes.Size(shape))
+	if n, stride := v.last(); len(v.dims) >= 2 && (len(v.dims) == 2 || n*stride >= minPlaces) {
+		if rows := len(v.dims) - 2; v.strides[rows] == 1 && v.dims[rows] == stride {
+			v.outer, v.places, v.matrix = rows, nil, true
+		}
+	}
+	return v
 }
 
 // Concat joins values whose shapes differ only along an axis. Ints: the axis.

@@ -41,8 +41,8 @@ func (a Value) Compile() *Program {
 			at.value, at.gradient, p.work = p.work, p.work+at.size, p.work+2*at.size
 		}
 		at.read = at.read || s.readsY
-		for _, v := range s.In {
-			p.places[v.Step].read = p.places[v.Step].read || s.readsX || at.read && !isLast
+		for j, v := range s.In {
+			p.places[v.Step].read = p.places[v.Step].read || s.readsX || s.readsFixed && j < s.fixed || at.read && !isLast
 			if used[v.Step] {
 				sum = max(sum, v.Size())
 			}

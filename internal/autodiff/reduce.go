@@ -82,12 +82,6 @@ func (a Value) OneHot(n int) Value {
 	return a.Equal(a.Const(indices...))
 }
 
-// Gather picks the element at an index (…, 1) from the last axis. An index beyond it gives 0.
-func (a Value) Gather(index Value) Value {
-	picked := index.OneHot(a.Shape[len(a.Shape)-1]).Where(a, a.Const(0))
-	return picked.Sum(len(picked.Shape) - 1)
-}
-
 // MatMul multiplies matrices (…, m, k) and (…, k, n) with equal leading axes.
 func (a Value) MatMul(b Value) Value {
 	last := len(a.Shape) - 1

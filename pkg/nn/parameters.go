@@ -2,7 +2,6 @@ package nn
 
 import (
 	"slices"
-	"strings"
 
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/graph"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
@@ -60,9 +59,9 @@ func (s *Parameters) WithoutLoRA() *Parameters {
 	store.Values, store.BF16, store.Packed = slices.Clone(store.Values), slices.Clone(store.BF16), slices.Clone(store.Packed)
 	for j, p := range s.of.g.Params {
 		switch {
-		case strings.HasSuffix(p.FullName, ".lora_B.weight"):
+		case p.Name == "lora_B.weight":
 			store.Values[j], store.BF16[j], store.Packed[j], found = make([]float32, p.Size()), nil, nil, true
-		case p.Factor > 0 && !strings.HasSuffix(p.FullName, ".lora_A.weight"):
+		case p.Factor > 0 && p.Name != "lora_A.weight":
 			return nil
 		}
 	}

@@ -90,7 +90,7 @@ func (p *Plan) Features() int { return p.g.FeatureSize }
 
 // GraphNode is one layer of a plan with its edges, for programs that convert networks.
 type GraphNode struct {
-	// Name is the name in the job, or the layer's number. The names of the layer's
+	// Name is the name in the job, or the layer's number. By default the names of the layer's
 	// tensors begin with it: "3.weight".
 	Name string
 	Kind string
@@ -104,9 +104,8 @@ type GraphNode struct {
 	// Params and Buffers are the layer's tensors.
 	Params  []Param
 	Buffers []Buffer
-	// ParamNames are the names of Params in a model file. Those of tied parameters begin with
-	// the name of an earlier layer.
-	ParamNames []string
+	// ParamNames and BufferNames are their names in a model file. A shared parameter has the same in all its layers.
+	ParamNames, BufferNames []string
 }
 
 // Graph returns the values and the layers of the model, in order of computation. The
@@ -123,6 +122,9 @@ func (p *Plan) Graph() ([]Value, []GraphNode) {
 		nodes[i] = GraphNode{Name: n.OwnName(), Kind: n.Kind, Args: n.Args, Layer: n.Layer, In: slices.Clone(n.In[:len(n.In)-n.Extra]), Out: n.OutValue, Params: n.Params, Buffers: n.Buffers}
 		for _, j := range n.ParamIndices {
 			nodes[i].ParamNames = append(nodes[i].ParamNames, p.g.Params[j].FullName)
+		}
+		for _, j := range n.BufferIndices {
+			nodes[i].BufferNames = append(nodes[i].BufferNames, p.g.Buffers[j].FullName)
 		}
 	}
 	return values, nodes

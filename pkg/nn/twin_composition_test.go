@@ -99,6 +99,13 @@ func (s step64) element(index []int) float64 {
 		return math.Exp(s.x(0, index) - logSumExp(s.line(0, index, last)))
 	case "MatMul":
 		return dot64(s.line(0, index, last), s.line(1, index, last-1))
+	case autodiff.OpGather:
+		for i, x := range s.line(1, index, last) {
+			if float64(i) == s.x(0, index) {
+				return x
+			}
+		}
+		return 0
 	case "Slice":
 		return s.line(0, index, s.Ints[0])[s.Ints[1]+index[s.Ints[0]]]
 	case "Pad":
@@ -147,14 +154,9 @@ func (s step64) elementwise(a, b float64) float64 {
 			return 1
 		}
 		return 0
-	case "Exp":
-		return math.Exp(a)
-	case "Log":
-		return math.Log(a)
-	case "Sqrt":
-		return math.Sqrt(a)
-	case "Abs":
-		return math.Abs(a)
+	case "Exp", "Log", "Sqrt", "Abs", "Sin", "Cos", "Erf", "Floor":
+		return map[string]func(float64) float64{"Exp": math.Exp, "Log": math.Log, "Sqrt": math.Sqrt, "Abs": math.Abs,
+			"Sin": math.Sin, "Cos": math.Cos, "Erf": math.Erf, "Floor": math.Floor}[s.Op](a)
 	case "Pow":
 		return math.Pow(a, float64(s.Numbers[0]))
 	case "Clip":

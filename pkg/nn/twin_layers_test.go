@@ -290,6 +290,9 @@ func standardise(y, x []float64, at []int, epsilon float64) {
 }
 
 func (l *layer64) affine(channels, plane int) {
+	if len(l.p) == 0 {
+		return
+	}
 	for i := range l.y {
 		c := i / plane % channels
 		l.y[i] *= l.p[0][c]
@@ -385,6 +388,14 @@ func (l *layer64) move(f any) {
 				token = l.b.Inputs[0].I32[i*f.columns+f.column]
 			}
 			copy(l.y[i*f.dim:][:f.dim], l.p[0][int(token)*f.dim:])
+		}
+	case computedEmbedding:
+		for i := range l.b.Len() * f.each {
+			copy(l.y[i*f.dim:][:f.dim], l.p[0][int(l.x[0][i*f.columns/f.each+max(f.column, 0)])*f.dim:])
+		}
+	case toNumbers:
+		for i := range l.y {
+			l.y[i] = float64(l.b.Inputs[0].I32[i])
 		}
 	case positions:
 		table := doubles(f.fixed)

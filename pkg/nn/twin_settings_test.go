@@ -85,9 +85,11 @@ type (
 		scale float32
 		drop  dropout
 	}
-	embedding  struct{ dim, each, column, columns int }
-	tokenTypes struct{ embedding }
-	piecewise  struct {
+	embedding         struct{ dim, each, column, columns int }
+	tokenTypes        struct{ embedding }
+	computedEmbedding struct{ embedding }
+	toNumbers         struct{}
+	piecewise         struct {
 		n, bins, dim int
 		low, scale   float32
 	}
@@ -135,7 +137,7 @@ func settings(of any) any {
 	}
 	for _, s := range []any{activation{}, composition{}, softmax{}, add{}, dense{}, conv{}, conv1d{}, convTranspose{}, pool{}, sequencePool{}, dropout{},
 		gaussianNoise{}, sample{}, batchNorm{}, layerNorm{}, rmsNorm{}, l2Norm{}, groupNorm{}, sdpa{}, relativeBias{}, lora{}, embedding{}, tokenTypes{}, piecewise{},
-		causalConv{}, deltaRule{}, ensembleHead{}, attention{}, recurrent{}, positions{}, crossEntropy{}, composedLoss{}, divergence{}, pinball{}, ctc{}, multinomial{}} {
+		computedEmbedding{}, toNumbers{}, causalConv{}, deltaRule{}, ensembleHead{}, attention{}, recurrent{}, positions{}, crossEntropy{}, composedLoss{}, divergence{}, pinball{}, ctc{}, multinomial{}} {
 		if to := reflect.New(reflect.TypeOf(s)).Elem(); strings.EqualFold(to.Type().Name(), from.Type().Name()) {
 			copyFields(to, from)
 			return to.Interface()

@@ -50,7 +50,10 @@ func (l *layer64) transformer(layer any) {
 	case rmsNorm:
 		for i, v := range l.x[0] {
 			row := l.x[0][i-i%f.cols:][:f.cols]
-			scale := l.p[0][i%f.cols]
+			scale := 1.0
+			if len(l.p) > 0 {
+				scale = l.p[0][i%f.cols]
+			}
 			if f.centered {
 				scale++
 			}

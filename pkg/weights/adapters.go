@@ -58,9 +58,11 @@ func (r *Report) mergeAdapters(spec *job.Spec, file []safetensors.Tensor, metada
 		layer, isAdapter := strings.CutSuffix(t.Name, loraA)
 		w, a, b := byName[layer+".weight"], byName[layer+loraA], byName[layer+loraB]
 		name, _ := spec.Start.Name(layer + ".weight")
+		adapter, _ := spec.Start.Name(t.Name)
 		old, own := then[layer], now[strings.TrimSuffix(name, ".weight")]
 		switch {
 		case !isAdapter || w == nil || a == nil || b == nil || !inNetwork[name]:
+		case own == nil && inNetwork[adapter]: // an ordinary layer has that name
 		case own != nil && (old == nil || sameAdapter(old, own)):
 		case old == nil || !fitAdapter(w, a, b, old.Int("lora_rank")):
 			return nil, bad("start.weights", "%s has a LoRA adapter for %s, which cannot be merged because the file does not describe it; "+

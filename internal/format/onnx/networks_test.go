@@ -74,6 +74,11 @@ func exportOnlyNetworks() []network {
 		{"softcap", numbers(4), []nn.Node{l("dense", "units", 4, "softcap", 0.5), l("relu")}},
 		{"tabm", numbers(5), []nn.Node{l("piecewise_linear", "dim", 2, "bins", 4, "limit", 0.7), l("ensemble", "members", 3), l("dense", "units", 4), l("ensemble_head", "units", 2)}},
 		{"operations", numbers(2, 2), operations(0)},
+		{"ids", tokens(5, 2, 3), []nn.Node{l("reshape", "shape", []any{3, 2}), l("embedding", "dim", 2, "column", 3, "name", "one", "tensors", map[string]any{"weight": "input"}),
+			l("to_numbers", "from", []string{"input"}), l("divide", "value", 2), l("floor"), l("embedding", "dim", 2, "tokens", 5, "name", "all", "tensors", map[string]any{"weight": "input"}),
+			l("parameter", "shape", 2, "from", []string{"input"}, "name", "w"), l("multiply", "from", []string{"one", "w"}, "name", "p"), l("subtract", "from", []string{"all", "p"})}},
+		{"plain norms", numbers(4, 3), []nn.Node{l("batch_norm", "affine", false, "tensors", map[string]any{"running_mean": "m[0:4]"}), l("group_norm", "groups", 2, "affine", false),
+			l("layer_norm", "affine", false), l("tanh"), l("rms_norm", "affine", false, "zero_centered", true)}},
 		{"token types", tokens(5, 4, 2), []nn.Node{l("token_types", "dim", 3, "types", 3)}},
 		{"one token type", tokens(5, 4), []nn.Node{l("token_types", "dim", 3)}},
 		{"lora", numbers(4), []nn.Node{l("dense", "units", 4, "lora_rank", 2, "lora_alpha", 6.0, "name", "a"), l("dense", "units", 4, "tie", "a"),
@@ -91,7 +96,10 @@ func operations(axis int) []nn.Node {
 		op("matmul", "products", "m x", "transposed", true), l("pow", "exponent", 3), op("stop_gradient", "scores", ""), op("matmul", "y", "scores m"),
 		op("greater", "above", "x", "value", 0.1), op("where", "z", "above y d"), op("reduce", "top", "", "kind", "max"), op("equal", "tops", "top z"), op("reduce", "one", ""),
 		op("gather", "second", "z one"), op("values", "v", "", "of", []any{1, -2}), op("values", "half", "", "of", 0.5), op("multiply", "u", "v half"),
-		op("add", "s", "second u", "broadcast", true), op("multiply", "scaled", "s z"), l("pad", "axis", -1, "before", 1), l("reduce", "kind", "logsumexp", "axis", axis)}
+		op("add", "s", "second u", "broadcast", true), op("multiply", "scaled", "s z"),
+		l("sin"), l("erf"), l("reshape", "shape", []int{0, 2, 1, 2}[1-axis:]), l("expand", "shape", []int{0, 2, 3, 2}[1-axis:]),
+		l("permute", "order", []int{0, axis + 1, axis + 2, axis}[1-axis:], "name", "moved"), op("values", "places", "", "of", []any{1, 2, 0, 0.5, -1}),
+		op("gather", "picked", "moved places"), l("cos"), l("pad", "axis", -1, "before", 1), l("reduce", "kind", "logsumexp", "axis", axis)}
 }
 
 func plainNetworks() []network {

@@ -47,6 +47,8 @@ func smallJobs() [][2]string {
 		{onImages, "model=[flatten, {dense: 8}, {reshape: {shape: [2, 4], name: x}}, {parameter: {name: w}}, {subtract: {from: [x, w]}}, abs, {add: 1}, sqrt, log, {pow: 2}, {divide: 2}," +
 			" {maximum: 0.1}, {minimum: {value: 2, name: m}}, {greater: {value: 0, from: x}}, {equal: 1}, {stop_gradient: {name: c}}, {where: {from: [c, m, x], name: y}}," +
 			" {matmul: {from: [x, y], transposed: true}}, {reduce: mean}, flatten, {dense: 10}]"},
+		{onWords, "model=[{to_numbers: {name: ids}}, {divide: 2}, floor, {minimum: {value: 3, name: i}}, {embedding: {dim: 4, tokens: 4, tensors: {weight: 'table[0:4]'}}}, {permute: [1, 0]}," +
+			" {batch_norm: {affine: false, name: x}}, {gather: {from: [x, i]}}, sin, cos, erf, {reduce: mean}, {expand: [4, 4]}, {dense: {units: 4, tensors: {weight: 'table[0:4]'}}}, flatten, {dense: 4}]"},
 		{onTwo, "loss={composed: {name: brier, like: cross_entropy, layers: [log_softmax, {exp: {name: p}}, {gather: {from: [p, target], name: q}}, {values: {of: 1, name: one}}, {subtract: {from: [one, q]}}, {pow: 2}]}}"},
 		{onWords, "model=[{embedding: 8}, {sequence_pool: max}, {dense: 4}]"},
 		{onImages, "loss={cross_entropy: {label_smoothing: 0.1}}"}, {onTwo, "loss={cross_entropy: {class_weights: [1, 3], ignore: 1}}"}, {onImages, "loss={hinge: 0.5}"},

@@ -90,6 +90,8 @@ func TestOperations(t *testing.T) {
 		"reduce":    {op.Concat(0, op.Sum(x, -1), op.Max(x, 1), op.Transpose(op.Mean(x, 0))), []float64{5, 7, 4, 9, -0.5, 6.5}},
 		"softmax":   {op.Concat(1, op.Softmax(top), op.LogSumExp(top, 1)), []float64{sigmoid(-3), sigmoid(3), math.Log(e + math.Exp(4))}},
 		"gather":    {op.Gather(x, op.Reshape(op.Constant(x, 1, 0), 2, 1)), []float64{4, -2}},
+		"rare":      {op.Concat(1, op.Sin(top), op.Cos(top), op.Erf(top), op.Floor(op.Div(op.ToNumbers(top), -3))), []float64{math.Sin(1), math.Sin(4), math.Cos(1), math.Cos(4), math.Erf(1), math.Erf(4), -1, -2}},
+		"axes":      {op.Permute(op.Expand(top, 3, 0), 1, 0), []float64{1, 1, 1, 4, 4, 4}},
 		"matmul":    {op.Flatten(op.MatMul(top, x, op.Set("transposed", true))), []float64{17, 34}},
 		"parameter": {op.Mul(top, op.Parameter(x, op.Set("initial", 3))), []float64{3, 12}},
 		"functions": {op.Slice(op.Concat(0, op.Sigmoid(top), op.SiLU(top), op.Tanh(top), op.Softplus(top), op.GELU(top), op.LogSoftmax(top)), 1, 0, 1),

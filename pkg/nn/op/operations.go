@@ -82,6 +82,21 @@ func Log(x Value) Value { return apply("log", x) }
 // Sqrt returns the square root.
 func Sqrt(x Value) Value { return apply("sqrt", x) }
 
+// Sin returns the sine.
+func Sin(x Value) Value { return apply("sin", x) }
+
+// Cos returns the cosine.
+func Cos(x Value) Value { return apply("cos", x) }
+
+// Erf returns the error function.
+func Erf(x Value) Value { return apply("erf", x) }
+
+// Floor rounds down to an integer.
+func Floor(x Value) Value { return apply("floor", x) }
+
+// ToNumbers returns the ids of tokens as numbers.
+func ToNumbers(tokens Value) Value { return apply("to_numbers", tokens) }
+
 // Pow raises x to a power between -64 and 64.
 func Pow(x Value, exponent float64) Value { return apply("pow", x, Set("exponent", exponent)) }
 
@@ -109,7 +124,7 @@ func Max(x Value, axis int) Value { return reduce("max", x, axis) }
 // LogSumExp returns log(sum(exp(x))) along an axis, without overflow.
 func LogSumExp(x Value, axis int) Value { return reduce("logsumexp", x, axis) }
 
-// Gather picks the element at an index (…, 1) from the last axis of x.
+// Gather picks the elements at an index (…, m) from the last axis of x.
 func Gather(x, index Value) Value { return Layer("gather", []Value{x, index}) }
 
 // MatMul multiplies matrices (…, m, k) and (…, k, n); with Set("transposed", true), b is (…, n, k).
@@ -125,6 +140,16 @@ func Flatten(x Value) Value { return apply("flatten", x) }
 
 // Transpose swaps the two axes of x.
 func Transpose(x Value) Value { return apply("transpose", x) }
+
+// Permute reorders the axes: axis i of the result is axis order[i] of x.
+func Permute(x Value, order ...int) Value {
+	return apply("permute", x, Set("order", slices.Clone(order)))
+}
+
+// Expand repeats the axes of length 1 to give a shape of the same rank, in which 0 keeps an axis.
+func Expand(x Value, shape ...int) Value {
+	return apply("expand", x, Set("shape", slices.Clone(shape)))
+}
 
 // Slice takes the elements from start to end, exclusive, along an axis. An end of 0 takes the rest.
 func Slice(x Value, axis, start, end int) Value {

@@ -383,6 +383,36 @@ def conv_transpose2d():
                          nn.Flatten(), nn.Linear(14 * 12, 3)), F.mse_loss, sgd()
 
 
+class Indices(nn.Module):
+    def __init__(self) -> None:
+        super().__init__()
+        self.words, self.groups, self.head = nn.Embedding(5, 4), nn.Embedding(3, 4), nn.Linear(4, 5)
+        self.head.weight = self.words.weight
+
+    def forward(self, ids: torch.Tensor) -> torch.Tensor:
+        half = ids // 2
+        x = (self.words(ids) + self.groups(half)).permute(0, 3, 1, 2)
+        y = x.gather(3, half[:, None].expand(-1, 4, -1, -1)).sin() * x.sum(2, keepdim=True).cos().expand(-1, -1, 2, -1)
+        return self.head((2 * y).erf().reshape(-1, 6, 4)).mean(1)
+
+
+@case("indices", [named("embedding", "words", dim=4, tensors={"weight": "words.weight"}), named("to_numbers", "ids", "input"), ["divide", {"value": 2}], named("floor", "half"),
+                  named("embedding", "groups", dim=4, tokens=3), named("add", "sum", "words", "groups"), named("permute", "x", order=[2, 0, 1]),
+                  named("gather", "picked", "x", "half"), named("sin", "s"), named("reduce", "rows", "x", axis=1), ["cos", {}], named("expand", "c", shape=[4, 2, 3]),
+                  named("multiply", "y", "s", "c"), ["multiply", {"value": 2}], ["erf", {}], ["reshape", {"shape": [6, 4]}], dense(5, tensors={"weight": "words.weight"}),
+                  ["reduce", {"kind": "mean", "axis": 0}], ["flatten", {}]], (2, 3), classes(5), CE, SGD, tokens=5)
+def indices() -> tuple:
+    return Indices(), F.cross_entropy, sgd()
+
+
+@case("plain_norms", [["conv2d", {"filters": 4, "kernel": 1, "bias": False}], ["batch_norm", {"affine": False}], ["tanh", {}], ["group_norm", {"groups": 2, "affine": False}],
+                      ["tanh", {}], ["flatten", {}], ["layer_norm", {"affine": False}], dense(6), ["rms_norm", {"affine": False}], dense(5)], (3, 2, 3), classes(5), CE, SGD)
+def plain_norms() -> tuple:
+    return nn.Sequential(nn.Conv2d(3, 4, 1, bias=False), nn.BatchNorm2d(4, affine=False), nn.Tanh(), nn.GroupNorm(2, 4, affine=False), nn.Tanh(), nn.Flatten(),
+                         nn.LayerNorm(24, elementwise_affine=False), nn.Linear(24, 6), Lambda(lambda x: x * (x.square().mean(-1, keepdim=True) + 1e-6).rsqrt()),
+                         nn.Linear(6, 5)), F.cross_entropy, sgd()
+
+
 def positionwise(n):
     return lambda x, y: F.cross_entropy(x.reshape(-1, n), y.reshape(-1))
 

@@ -79,12 +79,23 @@ func (c *composition) write(s autodiff.Step) operand {
 		y.name = c.weight(c.params[s.Ints[0]].Name)
 	case autodiff.OpConstant:
 		y.name = c.numbers(c.local("constant"), append([]int{}, s.Shape...), s.Numbers)
+	case autodiff.OpGather:
+		y.name = c.gather(in[1], in[0], s.In[1].Shape[1])
 	case autodiff.OpBroadcast: // the operators of ONNX do that themselves
 		y.name = in[0]
 	default:
 		y.name = c.operator(s, in, c.lead*flag(!y.shared))
 	}
 	return y
+}
+
+// gather picks from the last axis of x, which has n elements. GatherElements fails for an index beyond them.
+func (c *composition) gather(x, index string, n int) string {
+	zero := c.number(c.local("zero"), 0)
+	within := c.step("Clip", c.local("within"), []string{c.step("Floor", c.local("whole"), []string{index}), zero, c.number(c.local("highest"), float32(n-1))})
+	ids := c.step("Cast", c.local("ids"), []string{within}, onnx.AttrInt("to", int(pb.TensorProto_INT64)))
+	picked := c.step("GatherElements", c.local("picked"), []string{x, ids}, onnx.AttrInt("axis", -1))
+	return c.step("Where", c.local("gathered"), []string{c.step("Equal", c.local("valid"), []string{within, index}), picked, zero})
 }
 
 // operator writes the operator of a step and returns its output. Its inputs have lead axes before those of a record.
@@ -101,6 +112,8 @@ func (c *composition) operator(s autodiff.Step, in []string, lead int) string {
 		return cast(c.step(s.Op, c.local(s.Op), in), pb.TensorProto_FLOAT)
 	case "Where":
 		in[0] = cast(in[0], pb.TensorProto_BOOL)
+	case "Expand":
+		list("shape", s.Shape...)
 	case "Softmax":
 		attributes = append(attributes, onnx.AttrInt("axis", -1))
 	case "Concat":

@@ -34,7 +34,7 @@ func operators() map[string]func(*layer) {
 		"gaussian_noise":  func(l *layer) { l.last("Identity", l.in) },
 		"gaussian_sample": (*layer).sample,
 
-		"add": (*layer).add,
+		"add": (*layer).add, "to_numbers": func(l *layer) { l.last("Cast", l.in, onnx.AttrInt("to", int(pb.TensorProto_FLOAT))) },
 
 		"batch_norm": (*layer).batchNorm, "layer_norm": (*layer).layerNorm, "group_norm": (*layer).groupNorm,
 		"embedding": (*layer).embedding, "positions": (*layer).positions, "attention": (*layer).attention,
@@ -201,13 +201,13 @@ func (l *layer) add() {
 }
 
 func (l *layer) batchNorm() {
-	l.last("BatchNormalization", []string{l.in[0], l.weight("weight"), l.weight("bias"), l.weight("running_mean"), l.weight("running_var")},
+	l.last("BatchNormalization", []string{l.in[0], l.affine("weight", l.shape[0], 1), l.affine("bias", l.shape[0], 0), l.weight("running_mean"), l.weight("running_var")},
 		onnx.AttrFloat("epsilon", l.Float("epsilon")))
 }
 
 func (l *layer) layerNorm() {
-	in := []string{l.in[0], l.weight("weight")}
-	if l.Bool("bias") {
+	in := []string{l.in[0], l.affine("weight", l.shape[len(l.shape)-1], 1)}
+	if l.Bool("bias") && l.Bool("affine") {
 		in = append(in, l.weight("bias"))
 	}
 	l.last("LayerNormalization", in, onnx.AttrInt("axis", -1), onnx.AttrFloat("epsilon", l.Float("epsilon")))
@@ -228,8 +228,8 @@ func (l *layer) groupNorm() {
 	each := slices.Repeat([]int{1}, len(l.shape)) // (C, 1, 1)
 	each[0] = channels
 	by := l.ints("each", each...)
-	x = l.step("Mul", "scaled", []string{x, l.step("Reshape", "scale", []string{l.weight("weight"), by})})
-	l.last("Add", []string{x, l.step("Reshape", "shift", []string{l.weight("bias"), by})})
+	x = l.step("Mul", "scaled", []string{x, l.step("Reshape", "scale", []string{l.affine("weight", channels, 1), by})})
+	l.last("Add", []string{x, l.step("Reshape", "shift", []string{l.affine("bias", channels, 0), by})})
 }
 
 // gelu writes x/2 (1 + erf(x/sqrt 2)).

@@ -13,7 +13,14 @@ import (
 
 func (l *layer) embedding() {
 	tokens, axis := l.in[0], 1+flag(l.sequence != nil)
-	if c := l.Int("column"); c >= 0 && len(l.inValues[0].Shape) >= axis {
+	in := l.inValues[0]
+	if in.Tokens == 0 {
+		tokens = l.step("Cast", "ids", l.in, onnx.AttrInt("to", int(pb.TensorProto_INT64)))
+	}
+	if c := l.Int("column"); c >= 0 && len(in.Shape) >= axis {
+		if len(in.Shape) > axis {
+			tokens = l.step("Reshape", "columns", []string{tokens, l.ints("flat", append(make([]int, axis), -1)...)})
+		}
 		tokens = l.step("Gather", "tokens", []string{tokens, l.scalar("column", c)}, onnx.AttrInt("axis", axis))
 	}
 	l.last("Gather", []string{l.weight("weight"), tokens}, onnx.AttrInt("axis", 0))
@@ -137,8 +144,8 @@ func (l *layer) split(name, x string, sizes ...int) (parts []string) {
 
 func (l *layer) rmsNorm() {
 	mean := l.step("ReduceMean", "mean", []string{l.square()}, onnx.AttrInts("axes", -1), onnx.AttrInt("keepdims", 1))
-	hat, scale := l.step("Div", "hat", []string{l.in[0], l.root(mean, l.Float("epsilon"))}), l.weight("weight")
-	if l.Bool("zero_centered") {
+	hat, scale := l.step("Div", "hat", []string{l.in[0], l.root(mean, l.Float("epsilon"))}), l.affine("weight", l.shape[len(l.shape)-1], 1)
+	if l.Bool("zero_centered") && l.Bool("affine") {
 		scale = l.step("Add", "scale", []string{scale, l.number("one", 1)})
 	}
 	l.last("Mul", []string{hat, scale})

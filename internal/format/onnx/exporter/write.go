@@ -132,13 +132,15 @@ func (l *layer) write() bool {
 	return ok || l.program != nil
 }
 
-// tensorName returns the name that a tensor of the layer has in a model file. A tied parameter
-// has the name of its owner's.
+// tensorName returns the name that a tensor of the layer has in a model file. It is empty if the layer lacks the tensor.
 func tensorName(n nn.GraphNode, name string) string {
 	if i := slices.IndexFunc(n.Params, func(p nn.Param) bool { return p.Name == name }); i >= 0 {
 		return n.ParamNames[i]
 	}
-	return n.Name + "." + name
+	if i := slices.IndexFunc(n.Buffers, func(b nn.Buffer) bool { return b.Name == name }); i >= 0 {
+		return n.BufferNames[i]
+	}
+	return ""
 }
 
 // check returns the tensors by name, if they are those that the plan needs.
@@ -146,6 +148,13 @@ func check(plan *nn.Plan, tensors []onnx.Tensor) (map[string]onnx.Tensor, error)
 	byName := make(map[string]onnx.Tensor, len(tensors))
 	for _, t := range tensors {
 		byName[t.Name] = t
+	}
+	inputs, outputs := Ports(plan)
+	for _, p := range slices.Concat(inputs, outputs) { // they share a namespace with the constants
+		if t, ok := byName[p.Name]; ok {
+			t.Name += "/tensor"
+			byName[p.Name] = t
+		}
 	}
 	_, nodes := plan.Graph()
 	need := func(name string, shape []int) error {
@@ -169,7 +178,7 @@ func check(plan *nn.Plan, tensors []onnx.Tensor) (map[string]onnx.Tensor, error)
 			}
 		}
 		for _, b := range n.Buffers {
-			if err := need(n.Name+"."+b.Name, b.Shape); err != nil {
+			if err := need(tensorName(n, b.Name), b.Shape); err != nil {
 				return nil, err
 			}
 		}
@@ -212,6 +221,14 @@ func (l *layer) last(kind string, inputs []string, attributes ...*pb.AttributePr
 // weight writes a tensor of the layer unchanged.
 func (l *layer) weight(name string) string {
 	return l.g.constant(l.tensor(name))
+}
+
+// affine writes the weight or the bias of a normalization, or n times a value if the layer has no parameters.
+func (l *layer) affine(name string, n int, value float32) string {
+	if l.Bool("affine") {
+		return l.weight(name)
+	}
+	return l.numbers(name, []int{n}, slices.Repeat([]float32{value}, n))
 }
 
 // ints writes a list of integers, such as a shape; scalar writes a single one.

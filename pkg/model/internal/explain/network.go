@@ -52,6 +52,10 @@ func newNetwork(spec nn.Spec, in nn.Input) (*network, error) {
 			n.Kind, n.Fields = "identity", nil
 		case "dot_product_attention":
 			set("dropout", 0.0)
+		case "batch_norm":
+			if n.Fields["affine"] == false { // no group can freeze it
+				set("lr_factor", 0.0)
+			}
 		case "dense", "ensemble_head":
 			set("units", shape[len(shape)-1])
 		}
@@ -80,10 +84,13 @@ func (net *network) inputTaps() (taps []*tap) {
 			continue
 		}
 		source := n.From[0]
-		for net.layer(source) != nil {
-			source = net.layer(source).From[0]
+		for l := net.layer(source); l != nil && slices.Contains([]string{"identity", "reshape", "flatten"}, l.Kind); l = net.layer(source) {
+			source = l.From[0]
 		}
 		t := &tap{after: n.Name, column: -1, feature: slices.IndexFunc(features, func(f nn.Feature) bool { return f.Name == source })}
+		if t.feature < 0 || features[t.feature].Tokens == 0 { // the ids are computed
+			continue
+		}
 		if column, ok := n.Fields["column"].(int64); ok && !features[t.feature].Variable {
 			t.column = int(column)
 		}

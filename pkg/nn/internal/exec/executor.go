@@ -55,7 +55,7 @@ func (e *Executor) Predict(b *record.Batch, rows int) ([]float32, error) {
 	e.Part.whole(rows)
 	e.Part.cutInputs(e.Plan, b, 0, rows)
 	e.bind(&e.Part.Batch)
-	return e.infer(0, nil), nil
+	return e.infer(0, nil)
 }
 
 // Output is that of nn.Executor.
@@ -66,8 +66,9 @@ func (e *Executor) Output(i int) record.Column {
 
 // infer runs the model from a node on, without randomness, and returns its first output. texts
 // is nil without KV caches.
-func (e *Executor) infer(from int, texts *joined) []float32 {
+func (e *Executor) infer(from int, texts *joined) ([]float32, error) {
 	model := &e.Step.Nets[0]
+	e.Step.Err = nil
 	model.Pass = Pass{E: e, Net: model, Batch: &e.Part.Batch, Params: e.Params, texts: texts, predicts: true}
 	if c := e.Plan.Chunked; c != nil && e.Mem.Acts[c.Node.OutValue] == nil { // trainers seldom predict
 		e.Mem.Acts[c.Node.OutValue] = e.Mem.Arena.Float32(e.Mem.maxRows * e.Plan.Values[c.Node.OutValue].Size)
@@ -77,7 +78,7 @@ func (e *Executor) infer(from int, texts *joined) []float32 {
 	}
 	clear(model.LayerLoss)
 	model.apply(from, true, allLayers)
-	return e.Activation(e.Plan.Nets[0].Output, &e.Part.Batch)
+	return e.Activation(e.Plan.Nets[0].Output, &e.Part.Batch), e.Step.Err
 }
 
 // bind makes the inputs of a batch those of the model.

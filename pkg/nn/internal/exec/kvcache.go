@@ -89,7 +89,7 @@ func (e *Executor) ExtendAll(parts []Part) {
 	}
 	e.Part.whole(1)
 	e.Part.Inputs[0] = record.Column{I32: j.tokens, Offsets: append(e.Part.offsets[0][:0], 0, end)}
-	y := e.infer(0, j)
+	y, _ := e.infer(0, j) // a layer that fails outputs NaN
 	width := len(y) / end
 	for i := range parts {
 		n := len(parts[i].Tokens)

@@ -92,6 +92,9 @@ func (n *Network) Backward(params bool) {
 		if node := &p.Nodes[i]; !node.Alias && p.Backward(i) {
 			n.recompute(i)
 			if n.Pass.Enter(i, layer.SavesAll&^n.S.E.Mem.Units[i].Saved); !n.idle() {
+				if n.Pass.unit.ZeroDY {
+					clear(n.Pass.DY())
+				}
 				n.Pass.backward()
 				n.Spent = n.Spent || node.Spends
 				k.addInputs(&n.Pass)

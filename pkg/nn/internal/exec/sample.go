@@ -36,7 +36,7 @@ func (e *Executor) Decode(z []float32, rows int) ([]float32, error) {
 	} else {
 		copy(e.Activation(v, &e.Part.Batch), z)
 	}
-	return e.infer(e.Plan.Values[v].Node+1, nil), nil
+	return e.infer(e.Plan.Values[v].Node+1, nil)
 }
 
 // Reconstruct is that of nn.Executor.

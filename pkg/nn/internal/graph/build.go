@@ -17,7 +17,11 @@ type fitter struct {
 
 type (
 	// layerFitter adds the networks, with their nodes, values and parameters.
-	layerFitter fitter
+	layerFitter struct {
+		fitter
+		valueNames  map[string]int // of the last network
+		tensorNames map[string]int // the index in Params, or aBuffer
+	}
 	// headFitter pairs the outputs with their targets, losses and metrics.
 	headFitter fitter
 	// trainingFitter resolves how the parameters are updated, and when training ends.
@@ -45,7 +49,7 @@ func New(spec Spec, recipe Recipe, in record.Input) (*Plan, error) {
 func build(spec Spec, recipe Recipe, in record.Input, trainedInInt8 bool) (*Plan, error) {
 	p := &Plan{Spec: spec, Recipe: recipe, In: WithTarget(in), Features: in.AllFeatures(), Targets: in.AllTargets()}
 	var errs schema.Errors
-	layers, heads, training := layerFitter{p, &errs}, headFitter{p, &errs}, trainingFitter{p, &errs}
+	layers, heads, training := layerFitter{fitter{p, &errs}, map[string]int{}, map[string]int{}}, headFitter{p, &errs}, trainingFitter{p, &errs}
 	heads.findTowers()
 	heads.findTargets()
 	if len(errs) > 0 {
@@ -59,6 +63,7 @@ func build(spec Spec, recipe Recipe, in record.Input, trainedInInt8 bool) (*Plan
 	training.fitTraining()
 	heads.fitMetrics()
 	training.checkQuantized()
+	training.checkStateNames()
 	if len(errs) > 0 {
 		return nil, errs
 	}

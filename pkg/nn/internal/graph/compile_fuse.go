@@ -76,9 +76,9 @@ func (p compiler) join(n, producer *Node) {
 
 // moveRoot lets a value and its aliases use the memory of another.
 func (p compiler) moveRoot(from, to int) {
-	for j := range p.Values {
-		if p.Values[j].Root == from {
-			p.Values[j].Root = to
-		}
+	moved := append(p.Values[from].aliases, from)
+	for _, v := range moved {
+		p.Values[v].Root = to
 	}
+	p.Values[from].aliases, p.Values[to].aliases = nil, append(p.Values[to].aliases, moved...)
 }

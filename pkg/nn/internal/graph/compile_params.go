@@ -12,15 +12,20 @@ func (p compiler) markGradients() {
 	for _, net := range p.Nets {
 		p.Values[net.InputValue].Grad = net.InputGradient
 	}
-	for _, n := range p.Nodes {
+	for i := range p.Nodes {
+		n := &p.Nodes[i]
 		needs := len(n.ParamIndices) > 0 && n.Factor > 0
 		for _, v := range n.In {
-			needs = needs || p.Values[p.Values[v].Root].Grad
+			needs = needs || p.Values[p.Values[v].Root].Grad && !p.detaches(n)
 		}
 		root := p.Values[n.OutValue].Root
 		p.Values[root].Grad = p.Values[root].Grad || needs
 	}
 }
+
+// detaches reports whether the backward pass leaves out the inputs of a node, whose gradients are 0. Other recipes than
+// those of a single pass may read and write the gradient of any input or output.
+func (p *Plan) detaches(n *Node) bool { return p.Recipe.SinglePass && layer.Detached(&n.Fitted) }
 
 // placeParams lays out the parameters in the order in which the backward pass completes
 // their gradients: the last layer first. Frozen parameters follow all others.

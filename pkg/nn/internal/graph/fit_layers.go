@@ -43,7 +43,9 @@ func (p layerFitter) fitNetwork(spec NetworkSpec) {
 	if len(p.Nets) == 0 {
 		inputs, net.Input = p.modelInputs()
 	}
+	clear(p.valueNames)
 	for i, f := range inputs {
+		p.valueNames[f.Name] = len(p.Values)
 		p.Values = append(p.Values, Value{Value: f.Value, Size: shapes.Size(f.Shape), Root: len(p.Values), Node: -1, named: f.Name, Feature: i})
 	}
 	p.Nets = append(p.Nets, net)
@@ -105,11 +107,13 @@ func (p layerFitter) fitNode(i int, n schema.Node, kinds []layer.LayerKind) bool
 		return false
 	}
 	p.checkSequence(site, n.Kind, ins, &fitted)
-	tied := p.tiedParams(site, n, fitted)
+	names := p.nameTensors(site, net.Prefix()+(&Node{name: n.Name, index: i}).OwnName(), fitted)
+	tied := p.sharedParams(site, n, fitted, names)
 	if len(*p.errs) > before {
 		return false
 	}
-	p.addNode(i, n, ins, site.Args, fitted, tied)
+	p.addNode(i, n, ins, site.Args, fitted)
+	p.addTensors(&p.Nodes[len(p.Nodes)-1], names, tied)
 	p.Values[len(p.Values)-1].Transposed = transposed
 	return true
 }
@@ -148,7 +152,7 @@ func lengthsAfter(f *layer.Fitted, in *Value) []int {
 
 // inputs finds the values that a node reads.
 func (p layerFitter) inputs(net *Network, n schema.Node) []int {
-	checkName(p.Values[net.InputValue:], n, p.errs)
+	p.checkName(n)
 	if len(n.From) == 0 {
 		if len(p.Nodes) == net.From && len(p.Values) > net.InputValue+1 {
 			p.errs.Addf(n.Path, "the records have the inputs %s; choose one with from", strings.Join(p.names(net), ", "))
@@ -176,32 +180,28 @@ func (p layerFitter) names(net *Network) (names []string) {
 
 // named finds a value of the last network by its name, or reports a mistake and returns -1.
 func (p layerFitter) named(net *Network, name, path string) int {
-	i := slices.IndexFunc(p.Values[net.InputValue:], func(v Value) bool { return v.named == name && name != "" })
-	if i < 0 {
+	v, ok := p.valueNames[name]
+	if !ok {
 		p.errs.Addf(path, "there is no input or earlier layer named %q%s", name, suggest.DidYouMean(name, p.names(net)))
 		return -1
 	}
-	return net.InputValue + i
+	return v
 }
 
-func checkName(values []Value, n schema.Node, errs *schema.Errors) {
+func (p layerFitter) checkName(n schema.Node) {
 	if n.Name == "" {
 		return
 	}
 	if _, err := strconv.Atoi(n.Name); err == nil {
-		errs.Addf(n.Path+".name", "is %q; a name must not be a number", n.Name)
+		p.errs.Addf(n.Path+".name", "is %q; a name must not be a number", n.Name)
 	}
-	for _, v := range values {
-		if v.named == n.Name {
-			errs.Addf(n.Path+".name", "%q is taken; choose another name", n.Name)
-			return
-		}
+	if _, taken := p.valueNames[n.Name]; taken {
+		p.errs.Addf(n.Path+".name", "%q is taken; choose another name", n.Name)
 	}
 }
 
 // addNode adds layer index to the last network.
-func (p layerFitter) addNode(index int, n schema.Node, ins []int, args schema.Args, f layer.Fitted, tied []int) {
-	net := &p.Nets[len(p.Nets)-1]
+func (p layerFitter) addNode(index int, n schema.Node, ins []int, args schema.Args, f layer.Fitted) {
 	number := len(p.Nodes)
 	out := Value{Value: record.Value{Shape: f.Out, Padding: f.Padding}, Size: shapes.Size(f.Out), Root: len(p.Values), Node: number, named: n.Name}
 	if f.Sequence == layer.PerPosition || f.Sequence == layer.KeepsLength {
@@ -215,6 +215,7 @@ func (p layerFitter) addNode(index int, n schema.Node, ins []int, args schema.Ar
 		out.Feature = p.Values[ins[0]].Feature
 		out.Root = p.Values[ins[0]].Root
 		out.Tokens = p.Values[ins[0]].Tokens
+		p.Values[out.Root].aliases = append(p.Values[out.Root].aliases, len(p.Values))
 	}
 	nd := Node{Fitted: f, Number: number, Net: len(p.Nets) - 1, index: index, name: n.Name, Kind: n.Kind, path: n.Path,
 		In: ins, OutValue: len(p.Values), Args: args, Factor: factor, Each: 1}
@@ -222,28 +223,8 @@ func (p layerFitter) addNode(index int, n schema.Node, ins []int, args schema.Ar
 	if f.Sequence == layer.PerPosition {
 		nd.Each = out.MaxRows()
 	}
-	prefix := net.Prefix() + nd.OwnName()
-	for i, prm := range f.Params {
-		prm.Uses = max(prm.Uses, 1) * net.Runs()
-		if j := tied[i]; j >= 0 {
-			nd.ParamIndices = append(nd.ParamIndices, j)
-			p.Params[j].Uses += prm.Uses
-			p.Params[j].bf16 = p.Params[j].bf16 && layer.ReadsBF16(prm)
-			p.Params[j].filters = p.Params[j].filters && layer.ReadsInt8Filters(prm)
-			p.Params[j].multiplied = p.Params[j].multiplied || layer.Multiplies(prm)
-			continue
-		}
-		nd.ParamIndices = append(nd.ParamIndices, len(p.Params))
-		p.Params = append(p.Params, Param{Param: prm, FullName: prefix + "." + prm.Name, Node: number, Factor: factor, Decay: 1,
-			bf16: layer.ReadsBF16(prm), multiplied: layer.Multiplies(prm), filters: layer.ReadsInt8Filters(prm)})
-		if prm.Frozen {
-			p.Params[len(p.Params)-1].Factor = 0
-		}
-	}
-	for _, b := range f.Buffers {
-		nd.BufferIndices = append(nd.BufferIndices, len(p.Buffers))
-		p.Buffers = append(p.Buffers, planBuffer{Buffer: b, FullName: prefix + "." + b.Name, offset: p.BufferSize, node: number})
-		p.BufferSize += shapes.Size(b.Shape)
+	if n.Name != "" {
+		p.valueNames[n.Name] = len(p.Values)
 	}
 	if !f.Alias {
 		for _, v := range ins {
@@ -265,6 +246,9 @@ func (p layerFitter) checkUsed(net *Network) {
 	for _, n := range nodes {
 		if read[n.OutValue] && p.Values[n.OutValue].Transposed {
 			p.errs.Addf(n.path, "the output is a transposed sequence of variable length; transpose it back, or pool it with global_max_pool")
+		}
+		if read[n.OutValue] && p.Values[n.OutValue].Tokens > 0 {
+			p.errs.Addf(n.path, "the output is tokens, which no loss can read; add an embedding")
 		}
 		for _, v := range n.In {
 			read[v] = true

@@ -10,11 +10,8 @@ import (
 )
 
 // tiedParams returns, for each parameter of a layer, the parameter of an earlier layer that it
-// uses instead of its own, or -1.
+// uses because of the field tie, or -1.
 func (p layerFitter) tiedParams(s *layer.Site, n schema.Node, f layer.Fitted) []int {
-	if original := p.original(); original != nil && len(f.Params) > 0 {
-		return original.shareWith(s, f)
-	}
 	tied := slices.Repeat([]int{-1}, len(f.Params))
 	name := s.Text(layer.TieField)
 	if name == "" {

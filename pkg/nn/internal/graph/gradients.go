@@ -32,6 +32,9 @@ func (m *MemoryPlan) addLossGradients(net *Network) {
 func (m *MemoryPlan) addGradients(i int) (until int) {
 	p, n, blocks, now := m.Plan, &m.Plan.Nodes[i], &m.Nodes[i], m.backwardTime(i)
 	blocks.How, blocks.Sums = make([]writing, len(n.In)), make([]*Block, len(n.In))
+	if blocks.ZeroDY = m.Gradients[n.OutValue] == nil && !p.IsChunked(n); blocks.ZeroDY {
+		m.hold(n.OutValue, m.add(p.Values[n.OutValue].Size, now))
+	}
 	for j, v := range n.In {
 		root := p.Values[v].Root
 		if blocks.How[j] = m.write(n, j); blocks.How[j] == WriteSum {
@@ -65,7 +68,7 @@ func (m *MemoryPlan) hold(root int, b *Block) {
 func (m *MemoryPlan) write(n *Node, input int) writing {
 	root := m.Plan.Values[n.In[input]].Root
 	switch v := &m.Plan.Values[root]; {
-	case !v.Grad:
+	case !v.Grad || m.Plan.detaches(n):
 		return writeNone
 	case m.Gradients[root] == nil && m.mayPass(n, input):
 		m.hold(root, m.Gradients[n.OutValue])

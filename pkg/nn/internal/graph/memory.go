@@ -3,7 +3,6 @@ package graph
 import (
 	"cmp"
 	"math"
-	"slices"
 
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/layer"
 )
@@ -51,6 +50,7 @@ type NodeBlocks struct {
 	How     []writing // per input
 	Sums    []*Block  // per input: the buffer for WriteSum
 	Pending bool      // postponed work may remain after its backward pass
+	ZeroDY  bool      // no reader of its output writes a gradient
 }
 
 // blockAlignment is a cache line, in elements.
@@ -206,7 +206,8 @@ func (m *MemoryPlan) addForward(i int, train bool, chunk int) {
 			size = 0
 		}
 	}
-	m.Values[n.OutValue], blocks.Scratch[0] = m.add(size, i), m.add(each*n.Scratch, i)
+	scratch, _ := layer.ScratchSizes(&n.Fitted, n.Factor > 0)
+	m.Values[n.OutValue], blocks.Scratch[0] = m.add(size, i), m.add(each*scratch, i)
 	for _, size := range n.Keep {
 		blocks.Keep = append(blocks.Keep, m.add(each*size, i))
 	}
@@ -222,7 +223,8 @@ func (m *MemoryPlan) addBackward(net *Network) {
 			continue
 		}
 		until := m.backwardTime(m.addGradients(i))
-		blocks.Saved, blocks.Scratch[1] = n.saved(), m.add(n.Each*n.Scratch, m.backwardTime(i))
+		_, scratch := layer.ScratchSizes(&n.Fitted, n.Factor > 0)
+		blocks.Saved, blocks.Scratch[1] = n.saved(), m.add(n.Each*scratch, m.backwardTime(i))
 		if m.save(i, blocks.Saved, i, until); p.IsChunked(n) { // also if it is frozen
 			blocks.Saved = layer.SavesX
 			m.restore(n.In[0], i, until)
@@ -275,27 +277,4 @@ func (m *MemoryPlan) recomputes(n *Node, size int) bool {
 	}
 	m.budget -= size
 	return true
-}
-
-// Place gives every block the lowest offset that is free throughout its lifetime, the largest
-// block first.
-//
-// Source: Y. Pisarchyk, J. Lee, "Efficient Memory Management for Deep Neural Net Inference", 2020
-// (greedy by size).
-func (m *MemoryPlan) Place() {
-	slices.SortStableFunc(m.Blocks, func(a, b *Block) int { return cmp.Compare(b.Size, a.Size) })
-	var placed []*Block // by offset
-	for _, b := range m.Blocks {
-		for _, other := range placed {
-			if other.Offset >= b.Offset+b.Size {
-				break
-			}
-			if other.first <= b.last && b.first <= other.last {
-				b.Offset = max(b.Offset, other.Offset+other.Size)
-			}
-		}
-		at, _ := slices.BinarySearchFunc(placed, b.Offset, func(o *Block, offset int) int { return cmp.Compare(o.Offset, offset) })
-		placed = slices.Insert(placed, at, b)
-		m.Size = max(m.Size, b.Offset+b.Size)
-	}
 }

@@ -55,6 +55,8 @@ type Value struct {
 	Grad  bool
 	users int // if it is a root: the number of nodes that read it or an alias
 	named string
+	// aliases are the other values that have this one as their root.
+	aliases []int
 	// Feature is the input of the record that has the tokens or the lengths of this value.
 	Feature int
 	// Lengths[n] is the length of this value if the feature has n positions. It is nil if that is n.

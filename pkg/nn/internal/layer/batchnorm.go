@@ -36,6 +36,7 @@ func batchNormKind() LayerKind {
 				schema.Number("momentum", 0.1, "weight of a step in the running statistics, which are used in inference").Over(0).AtMost(1),
 				{Name: "over", Type: schema.TypeText, Values: []string{"batch", "lane"}, Summary: "the records that the statistics cover: `batch` is the whole global batch, synchronized by a small " +
 					"all-reduce per layer and step; `lane` is each lane by itself and needs none. The default is `batch`, or `lane` with `workers.records` or `local_steps`"},
+				affineField(),
 			}},
 		Fit: fitBatchNorm,
 	}
@@ -61,11 +62,12 @@ func fitBatchNorm(s *Site) Fitted {
 	l := batchNorm{channels: in[0], plane: shapes.Size(in[1:]), epsilon: float32(s.Float("epsilon")), momentum: s.Float("momentum"),
 		perLane: over == "lane" || s.at.InTurns || s.at.Local}
 	f := Fitted{Layer: l, Out: in,
-		Params:    []Param{{Name: "weight", Shape: c, Init: Init{Kind: "ones"}}, {Name: "bias", Shape: c, Init: Init{Kind: "zeros"}}},
+		Params:    s.normParams(l.channels),
 		Buffers:   []Buffer{{Name: "running_mean", Shape: c}, {Name: "running_var", Shape: c, Value: 1}},
 		KeepLanes: []int{l.channels, l.channels, 1}, // mean, variance, elements behind them
-		Work:      4 * l.channels,
+		Work:      6 * l.channels,
 	}
+	f.Random = f.Params == nil && s.Float(LRFactor) > 0
 	if l.perLane {
 		f.Words = l.words()
 	} else {
@@ -102,7 +104,7 @@ func (l batchNorm) KeepsDY() bool         { return l.act.Act == tensor.ActNone }
 // kept for local lane i.
 func (l batchNorm) norm(p *Pass, i, from, to int) tensor.ChannelNorm {
 	n := tensor.ChannelNorm{Channels: l.shape(to - from), Epsilon: l.epsilon, Act: l.act.Act,
-		Weight: p.Param(0), Bias: p.Param(1),
+		Weight: l.weight(p), Bias: p.normBias(l.work(p, 5)),
 		Mean: p.KeepLane(0, i), Variance: p.KeepLane(1, i), X: l.rows(p.X(0), from, to)}
 	switch {
 	case l.plusInput && p.X(1) == nil: // in Backward only the presence of the input matters
@@ -113,8 +115,10 @@ func (l batchNorm) norm(p *Pass, i, from, to int) tensor.ChannelNorm {
 	return n
 }
 
-// work returns vector i of 4 in Pass.Work, with an element per channel.
+// work returns vector i of 6 in Pass.Work, with an element per channel.
 func (l batchNorm) work(p *Pass, i int) []float32 { return p.Work()[i*l.channels:][:l.channels] }
+
+func (l batchNorm) weight(p *Pass) []float32 { return p.normWeight(l.work(p, 4)) }
 
 func (l batchNorm) shape(rows int) tensor.Channels {
 	return tensor.Channels{Rows: rows, Count: l.channels, Plane: l.plane, Last: l.last}
@@ -171,8 +175,8 @@ func Word32(w int32) float64 { return float64(math.Float32frombits(uint32(w))) }
 
 // apply normalizes by the running statistics, which it folds into the weight and the bias.
 func (l batchNorm) apply(p *Pass) {
-	weight, bias, mean, variance := p.Param(0), p.Param(1), p.Buffer(0), p.Buffer(1)
 	n := l.norm(p, 0, 0, p.Rows())
+	weight, bias, mean, variance := n.Weight, n.Bias, p.Buffer(0), p.Buffer(1)
 	n.Weight, n.Bias, n.Mean, n.Variance, n.Epsilon = l.work(p, 0), l.work(p, 1), l.work(p, 2), l.work(p, 3), 0
 	for c := range weight {
 		scale := weight[c] / float32(math.Sqrt(float64(variance[c]+l.epsilon)))
@@ -221,8 +225,8 @@ func (l batchNorm) backwardLanes(p *Pass) {
 			into = l.rows(dx, from, to)
 		}
 		p.Engine().ChannelNormBackward(into, dw, db, l.rows(p.DY(), from, to), l.rows(p.Y(), from, to), l.norm(p, i, from, to))
-		p.Engine().AddLane(p.Grad(0), i, dw)
-		p.Engine().AddLane(p.Grad(1), i, db)
+		p.Engine().AddLane(p.normGrad(0), i, dw)
+		p.Engine().AddLane(p.normGrad(1), i, db)
 	}
 }
 
@@ -236,10 +240,10 @@ func (l batchNorm) backwardApplied(p *Pass) {
 	if dx == nil {
 		return
 	}
-	scale, zeros := l.work(p, 0), l.work(p, 1)
+	weight, scale, zeros := l.weight(p), l.work(p, 0), l.work(p, 1)
 	clear(zeros)
 	for c, v := range p.Buffer(1) {
-		scale[c] = p.Param(0)[c] / float32(math.Sqrt(float64(v+l.epsilon)))
+		scale[c] = weight[c] / float32(math.Sqrt(float64(v+l.epsilon)))
 	}
 	p.Engine().ChannelAffine(dx, p.DY(), scale, zeros, l.shape(p.Rows()))
 }

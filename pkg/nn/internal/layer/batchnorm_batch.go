@@ -114,8 +114,8 @@ func (l batchNorm) backwardBatch(p *Pass) {
 		n.Mean, n.Variance = p.KeepLane(0, 0), p.KeepLane(1, 0)
 		dw, db := l.terms(p, i)
 		p.Engine().ChannelNormSums(dw, db, l.rows(p.DY(), from, to), l.rows(p.Y(), from, to), n)
-		p.Engine().AddLane(p.Grad(0), i, dw)
-		p.Engine().AddLane(p.Grad(1), i, db)
+		p.Engine().AddLane(p.normGrad(0), i, dw)
+		p.Engine().AddLane(p.normGrad(1), i, db)
 	}
 	if p.DX(0) == nil {
 		return

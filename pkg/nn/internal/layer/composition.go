@@ -41,7 +41,7 @@ func (s *Site) compose(y autodiff.Value, params ...Param) Fitted {
 	if l.program.ReadsOutput() {
 		l.saved |= SavesY
 	}
-	f := Fitted{Layer: l, Out: y.Shape, Params: params, Work: l.program.Work(), MACs: l.program.MACs()}
+	f := Fitted{Layer: l, Out: y.Shape, Params: params, Work: l.program.Work(), MACs: l.program.MACs(), detached: l.detached, gradientScratch: true}
 	for _, prm := range params {
 		f.Scratch += prm.Size()
 	}
@@ -76,19 +76,24 @@ func (l composition) bind(p *Pass) *autodiff.Frame {
 func (l composition) Forward(p *Pass) { l.program.Forward(l.bind(p)) }
 
 func (l composition) Backward(p *Pass) {
-	f, free := l.bind(p), p.Scratch()
+	f := l.bind(p)
 	f.DY = p.DY()
 	for i := range p.Inputs() {
 		if f.DX = append(f.DX, p.DX(i)); p.adds(i) {
 			f.DX[i] = nil
 		}
 	}
-	for _, w := range f.W {
-		f.DW, free = append(f.DW, free[:f.Rows*len(w)]), free[f.Rows*len(w):]
+	at := 0
+	for j, w := range f.W {
+		if f.DW = append(f.DW, nil); p.Training() {
+			f.DW[j], at = p.Scratch()[at:][:f.Rows*len(w)], at+f.Rows*len(w)
+		}
 	}
 	l.program.Backward(f)
 	for j, dw := range f.DW {
-		p.Engine().ColSumLanes(p.Grad(j), dw, len(f.W[j]), p.LaneRows(1))
+		if dw != nil {
+			p.Engine().ColSumLanes(p.Grad(j), dw, len(f.W[j]), p.LaneRows(1))
+		}
 	}
 }
 

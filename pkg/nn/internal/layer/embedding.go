@@ -27,7 +27,8 @@ func embeddingKind() LayerKind {
 			Fields: []schema.Field{
 				schema.Integer("dim", 0, "length of the vectors").Needed().AtLeast(1).AtMost(1 << 20).Nameless(),
 				schema.Integer("column", -1, "reads one column of the tokens, such as the user of (user, film); -1 reads all").AtLeast(-1),
-				schema.Integer("tokens", 0, "number of vectors, if that is more than the vocabulary has tokens").AtLeast(0).AtMost(1 << 26),
+				schema.Integer("tokens", 0, "number of vectors, if that is more than the vocabulary has tokens. "+
+					"With this field the input may also be numbers that other layers computed; one that is not an id is an error").AtLeast(0).AtMost(1 << 26),
 				schema.Field{Name: "deviation", Type: schema.TypeNumber, Summary: "standard deviation of the initial vectors; the default is 1 for up to 256 tokens, such as characters, " +
 					"and 0.1 for more, such as words, most of which are rare"}.Over(0),
 			}},
@@ -36,8 +37,8 @@ func embeddingKind() LayerKind {
 }
 
 func fitEmbedding(s *Site) Fitted {
-	if len(s.In) != 1 || s.In[0].Tokens == 0 {
-		s.Fail("", "embedding reads tokens, but its input is numbers; make it the first layer, and use data with text or ids")
+	if len(s.In) != 1 || s.In[0].Tokens == 0 && s.Int("tokens") == 0 {
+		s.Fail("", "embedding reads tokens, but its input is numbers; make it the first layer, and use data with text or ids, or set the field tokens if the numbers are ids")
 		return Fitted{}
 	}
 	in := s.In[0]
@@ -68,6 +69,9 @@ func fitEmbedding(s *Site) Fitted {
 	}
 	f.Layer, f.KeepInts = l, []int{l.Each}
 	f.Params = []Param{{Name: "weight", Shape: []int{in.Tokens, l.dim}, Init: Init{Kind: "normal", Deviation: deviation}, bf16: true, lookup: true}}
+	if s.In[0].Tokens == 0 {
+		return s.readComputed(l, f)
+	}
 	return f
 }
 

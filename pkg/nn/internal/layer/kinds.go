@@ -23,9 +23,10 @@ func Kinds() []LayerKind {
 		trained(Positionwise(denseKind()), conv2dKind(), skipsPadding(1, zeroed, conv1dKind()), convTransposeKind()),
 		[]LayerKind{maxPoolKind(), avgPoolKind(), skipsPadding(1, packed, globalAvgPoolKind()), skipsPadding(1, packed, globalMaxPoolKind())},
 		[]LayerKind{skipsPadding(0, packed, sequencePoolKind()), upsampleKind()},
-		[]LayerKind{flattenKind(), reshapeKind(), transposeKind(), Positionwise(padKind()), Positionwise(sliceKind()), shuffleKind()},
+		[]LayerKind{flattenKind(), reshapeKind(), transposeKind(), Positionwise(permuteKind()), Positionwise(expandKind())},
+		[]LayerKind{Positionwise(padKind()), Positionwise(sliceKind()), shuffleKind()},
 		[]LayerKind{Positionwise(dropoutKind()), spatialDropoutKind(), Positionwise(noiseKind()), sampleKind()},
-		positionwise(addKind(), concatKind()),
+		positionwise(addKind(), concatKind(), toNumbersKind()),
 		positionwise(operationKinds()...),
 		trained(Positionwise(parameterKind())),
 		trained(batchNormKind(), Positionwise(layerNormKind()), Positionwise(rmsNormKind()), groupNormKind(), Positionwise(scaleKind())),
@@ -45,12 +46,16 @@ const LRFactor = "lr_factor"
 // TieField is a field of every layer that has parameters.
 const TieField = "tie"
 
+// TensorsField is a field of every layer that has parameters.
+const TensorsField = "tensors"
+
 // trained adds the fields that all layers with parameters have.
 func trained(kinds ...LayerKind) []LayerKind {
 	for i := range kinds {
 		kinds[i].Fields = append(kinds[i].Fields, schema.Number(LRFactor, 1,
 			"factor of the learning rate; 0 freezes the layer, which then works as in inference").AtLeast(0),
-			schema.Field{Name: TieField, Type: schema.TypeText, Summary: "weight tying: the name of an earlier layer whose parameters this layer uses"})
+			schema.Field{Name: TieField, Type: schema.TypeText, Summary: "weight tying: the name of an earlier layer whose parameters this layer uses"},
+			schema.Field{Name: TensorsField, Type: schema.TypeMap, Summary: "the full names of the layer's tensors, such as {weight: encoder.w}; layers that give the same name share that parameter"})
 	}
 	return kinds
 }

@@ -69,6 +69,9 @@ type Fitted struct {
 	Padding *record.Padding
 	// Work is the size of Pass.Work, which lasts for one call and does not grow with the batch.
 	Work int
+
+	detached        bool // the gradient with respect to every input is 0
+	gradientScratch bool // only the gradients of the parameters need Scratch
 }
 
 // Param is one tensor that is trained.
@@ -152,11 +155,17 @@ func (s *Site) Fail(field, format string, args ...any) {
 // one checks that the layer has a single input of numbers and returns its shape.
 // Otherwise it reports the mistake and returns false.
 func (s *Site) one(kind string) ([]int, bool) {
+	in, ok := s.single(kind)
+	return in, ok && s.floats(kind)
+}
+
+// single is one for a layer that also accepts tokens.
+func (s *Site) single(kind string) ([]int, bool) {
 	if len(s.In) != 1 {
 		s.Fail("", "%s reads one input, but from lists %d", kind, len(s.In))
 		return nil, false
 	}
-	return s.In[0].Shape, s.floats(kind)
+	return s.In[0].Shape, true
 }
 
 // floats checks that all inputs are numbers, not tokens.
@@ -201,6 +210,20 @@ func (s *Site) pair(name string) (h, w int) {
 		s.Fail(name, "has %d numbers; give one, or [height, width]", len(v))
 		return 1, 1
 	}
+}
+
+// Detached reports whether a layer passes no gradient to its inputs.
+func Detached(f *Fitted) bool { return f.detached }
+
+// ScratchSizes returns the part of Fitted.Scratch that a layer needs in the forward and in the backward pass.
+func ScratchSizes(f *Fitted, trained bool) (forward, backward int) {
+	switch {
+	case !f.gradientScratch:
+		return f.Scratch, f.Scratch
+	case trained:
+		return 0, f.Scratch
+	}
+	return 0, 0
 }
 
 // ReadsBF16 reports whether the layer of a parameter can read it as bfloat16.

@@ -14,14 +14,13 @@ import (
 type layerNorm struct {
 	each, cols int // rows per record, elements per row
 	epsilon    float32
-	biased     bool
 }
 
 func layerNormKind() LayerKind {
 	return LayerKind{
 		Entry: schema.Entry{Name: "layer_norm", Class: schema.ClassLayer, Shapes: "(…, n) -> (…, n)",
 			Summary: "layer normalization: the last axis gets mean 0 and variance 1, then a trained scale and shift",
-			Fields:  []schema.Field{schema.Number("epsilon", 1e-5, "added to the variance").Over(0), schema.Boolean("bias", true, "false leaves out the shift")}},
+			Fields:  []schema.Field{schema.Number("epsilon", 1e-5, "added to the variance").Over(0), schema.Boolean("bias", true, "false leaves out the shift"), affineField()}},
 		Fit: fitLayerNorm,
 	}
 }
@@ -36,57 +35,82 @@ func fitLayerNorm(s *Site) Fitted {
 		return Fitted{}
 	}
 	cols := in[len(in)-1]
-	l := layerNorm{each: shapes.Size(in) / cols, cols: cols, epsilon: float32(s.Float("epsilon")), biased: s.Bool("bias")}
-	params := normParams(cols)
-	if !l.biased {
-		params = params[:1]
+	l := layerNorm{each: shapes.Size(in) / cols, cols: cols, epsilon: float32(s.Float("epsilon"))}
+	params := s.normParams(cols)
+	if !s.Bool("bias") {
+		params = params[:min(len(params), 1)]
 	}
 	return Fitted{Layer: l, Out: in, Params: params,
 		Keep: []int{shapes.Size(in), l.each}, // xhat, 1/deviation
-		Work: cols,
+		Work: 2 * cols,                       // bias, weight
 	}
 }
 
-// normParams returns the scale and the shift that follow a normalization.
-func normParams(n int) []Param {
+func affineField() schema.Field {
+	return schema.Boolean("affine", true, "false only normalizes, without parameters")
+}
+
+// normParams returns the scale and the shift that follow a normalization, if it has them.
+func (s *Site) normParams(n int) []Param {
+	if !s.Bool("affine") {
+		return nil
+	}
 	return []Param{
 		{Name: "weight", Shape: []int{n}, Init: Init{Kind: "ones"}},
 		{Name: "bias", Shape: []int{n}, Init: Init{Kind: "zeros"}},
 	}
 }
 
-// bias returns the shift, or zeros in Pass.Work.
-func (l layerNorm) bias(p *Pass) []float32 {
-	if l.biased {
-		return p.Param(1)
+// normWeight returns the scale of a normalization. If the layer has none, it returns room, filled with ones.
+func (p *Pass) normWeight(room []float32) []float32 {
+	if len(p.v.Node.Params) > 0 {
+		return p.Param(0)
 	}
-	clear(p.Work())
-	return p.Work()
+	p.Engine().Fill(room, 1)
+	return room
 }
 
+// normBias is like normWeight, for the shift.
+func (p *Pass) normBias(room []float32) []float32 {
+	if len(p.v.Node.Params) > 1 {
+		return p.Param(1)
+	}
+	clear(room)
+	return room
+}
+
+// normGrad is Grad for a parameter that the layer may lack.
+func (p *Pass) normGrad(j int) *tensor.Grad {
+	if j < len(p.v.Node.Params) {
+		return p.Grad(j)
+	}
+	return &p.v.Room.none
+}
+
+func (l layerNorm) bias(p *Pass) []float32   { return p.normBias(p.Work()[:l.cols]) }
+func (l layerNorm) weight(p *Pass) []float32 { return p.normWeight(p.Work()[l.cols:]) }
+
 func (l layerNorm) Forward(p *Pass) {
-	p.Engine().RowNorm(p.Y(), p.Keep(0), p.Keep(1), p.X(0), p.Param(0), l.bias(p), p.Rows()*l.each, l.cols, l.epsilon)
+	p.Engine().RowNorm(p.Y(), p.Keep(0), p.Keep(1), p.X(0), l.weight(p), l.bias(p), p.Rows()*l.each, l.cols, l.epsilon)
 }
 
 func (l layerNorm) Backward(p *Pass) {
 	eng, dy, hat, rows := p.Engine(), p.DY(), p.Keep(0), p.LaneRows(l.each)
-	eng.ColDotLanes(p.Grad(0), dy, hat, l.cols, rows)
-	if l.biased {
-		eng.ColSumLanes(p.Grad(1), dy, l.cols, rows)
-	}
+	eng.ColDotLanes(p.normGrad(0), dy, hat, l.cols, rows)
+	eng.ColSumLanes(p.normGrad(1), dy, l.cols, rows)
 	if dx := p.DX(0); dx != nil {
-		eng.RowNormBackward(dx, dy, hat, p.Keep(1), p.Param(0), p.Rows()*l.each, l.cols, p.adds(0))
+		eng.RowNormBackward(dx, dy, hat, p.Keep(1), l.weight(p), p.Rows()*l.each, l.cols, p.adds(0))
 	}
 }
 
 func (layerNorm) Recomputes(bool) bool { return true }
 
 func (l layerNorm) Recompute(p *Pass) {
-	shift := p.Work()
+	shift := p.Work()[:l.cols]
 	for c, b := range l.bias(p) {
 		shift[c] = -b
 	}
-	p.Engine().ChannelAffine(p.Y(), p.Keep(0), p.Param(0), shift, tensor.Channels{Rows: p.Rows() * l.each, Count: l.cols, Plane: 1})
+	p.Engine().ChannelAffine(p.Y(), p.Keep(0), l.weight(p), shift, tensor.Channels{Rows: p.Rows() * l.each, Count: l.cols, Plane: 1})
 }
 
 func (layerNorm) KeepsDY() bool { return true }
@@ -111,6 +135,7 @@ func groupNormKind() LayerKind {
 			Fields: []schema.Field{
 				schema.Integer("groups", 8, "number of groups; 1 takes all channels together").AtLeast(1).Nameless(),
 				schema.Number("epsilon", 1e-5, "added to the variance").Over(0),
+				affineField(),
 			}},
 		Fit: fitGroupNorm,
 	}
@@ -127,7 +152,7 @@ func fitGroupNorm(s *Site) Fitted {
 		return Fitted{}
 	}
 	l := groupNorm{channels: in[0], groups: groups, plane: shapes.Size(in[1:]), epsilon: float32(s.Float("epsilon"))}
-	return Fitted{Layer: l, Out: in, Params: normParams(l.channels),
+	return Fitted{Layer: l, Out: in, Params: s.normParams(l.channels), Work: l.channels,
 		Keep: []int{groups, groups}, // mean, variance
 		// Per channel of a record the gradients of weight and bias, per group those that
 		// ChannelNormBackward returns besides dx, and once per channel -bias or 0.
@@ -146,15 +171,17 @@ func (l groupNorm) shape(p *Pass) tensor.Channels {
 
 func (l groupNorm) Forward(p *Pass) {
 	shift := p.Scratch()[:l.channels]
-	for c, b := range p.Param(1) {
+	for c, b := range p.normBias(shift) {
 		shift[c] = -b
 	}
 	p.Engine().ChannelNormForward(p.Y(), l.norm(p))
-	p.Engine().ChannelAffine(p.Y(), p.Y(), p.Param(0), shift, l.shape(p))
+	p.Engine().ChannelAffine(p.Y(), p.Y(), p.normWeight(p.Work()), shift, l.shape(p))
 }
 
 func (l groupNorm) Backward(p *Pass) {
-	l.backwardParams(p)
+	if len(p.v.Node.Params) > 0 {
+		l.backwardParams(p)
+	}
 	dx := p.DX(0)
 	if dx == nil {
 		return
@@ -162,7 +189,7 @@ func (l groupNorm) Backward(p *Pass) {
 	n := p.Rows() * l.groups
 	zeros, dw, db := p.Scratch()[:l.channels], p.Scratch()[l.channels:][:n], p.Scratch()[l.channels+n:][:n]
 	clear(zeros)
-	p.Engine().ChannelAffine(dx, p.DY(), p.Param(0), zeros, l.shape(p))
+	p.Engine().ChannelAffine(dx, p.DY(), p.normWeight(p.Work()), zeros, l.shape(p))
 	p.Engine().ChannelNormBackward(dx, dw, db, dx, nil, l.norm(p))
 }
 

@@ -24,6 +24,10 @@ func operationKinds() []LayerKind {
 		unaryOperation("log", "the natural logarithm", value.Log),
 		unaryOperation("sqrt", "the square root", value.Sqrt),
 		unaryOperation("abs", "the absolute value", value.Abs),
+		unaryOperation("sin", "the sine", value.Sin),
+		unaryOperation("cos", "the cosine", value.Cos),
+		unaryOperation("erf", "the error function", value.Erf),
+		unaryOperation("floor", "rounds down to an integer; its gradient is 0", value.Floor),
 		powKind(),
 		unaryOperation("stop_gradient", "returns its input, and passes no gradient back, like detach in PyTorch", value.StopGradient),
 		reduceKind(), gatherKind(), dotKind(), matMulKind(), constantValueKind(),
@@ -120,24 +124,27 @@ const maxIndices = 1 << 24
 
 func gatherKind() LayerKind {
 	return LayerKind{
-		Entry: schema.Entry{Name: "gather", Class: schema.ClassLayer, Shapes: "(…, n), (…, 1) -> (…, 1)",
-			Summary: "picks one element of the last axis, such as that of the target class in a loss: from: [x, index]; an index beyond the axis gives 0"},
-		Fit: func(s *Site) Fitted {
-			x := s.operands()
-			if !s.several("gather", 2, "two inputs: from: [x, index]") || !s.broadcasts("gather", x...) {
-				return Fitted{}
-			}
-			if index := x[1].Shape; len(x[0].Shape) == 0 || len(index) > 0 && index[len(index)-1] != 1 {
-				s.Fail("from", "gather needs rows (…, n) and one index for each, (…, 1); its inputs are %s", shapesString(x))
-				return Fitted{}
-			}
-			if n := x[0].Shape[len(x[0].Shape)-1]; n > maxIndices {
-				s.Fail("from", "gather can pick from at most %d elements, but the last axis has %d", maxIndices, n)
-				return Fitted{}
-			}
-			return s.compose(x[0].Gather(x[1]))
-		},
+		Entry: schema.Entry{Name: "gather", Class: schema.ClassLayer, Shapes: "(…, n), (…, m) -> (…, m)",
+			Summary: "picks elements of the last axis, such as that of the target class in a loss: from: [x, index]; the other axes broadcast, and an index beyond the axis gives 0"},
+		Fit: fitGather,
 	}
+}
+
+func fitGather(s *Site) Fitted {
+	if !s.several("gather", 2, "two inputs: from: [x, index]") {
+		return Fitted{}
+	}
+	x := s.operands()
+	result, source, ok := autodiff.GatherShapes(x[0], x[1])
+	switch {
+	case !ok:
+		s.Fail("from", "gather needs rows (…, n) and indices (…, m) whose other axes are equal or of length 1; its inputs are %s", shapesString(x))
+	case source[len(source)-1] > maxIndices:
+		s.Fail("from", "gather can pick from at most %d elements, but the last axis has %d", maxIndices, source[len(source)-1])
+	case s.fits("gather", result, maxBroadcast) && s.fits("gather", source, maxBroadcast):
+		return s.compose(x[0].Gather(x[1]))
+	}
+	return Fitted{}
 }
 
 func dotKind() LayerKind {
@@ -196,7 +203,7 @@ func constantValueKind() LayerKind {
 			Fields: []schema.Field{schema.Field{Name: "of", Type: schema.TypeNumbers, Summary: "the elements"}.Needed().Nameless()}},
 		Fit: func(s *Site) Fitted {
 			values := s.Floats("of")
-			if s.one("values"); len(values) == 0 {
+			if s.single("values"); len(values) == 0 {
 				s.Fail("of", "is empty; give at least one number")
 			}
 			return s.compose(s.operand().Const(values...).Reshape(len(values)))
@@ -218,7 +225,7 @@ func parameterKind() LayerKind {
 }
 
 func fitParameter(s *Site) Fitted {
-	in, _ := s.one("parameter")
+	in, _ := s.single("parameter")
 	w := Param{Name: "weight", Shape: s.Ints("shape"), Init: Init{Kind: "constant", Value: s.Float("initial"), Deviation: s.Float("deviation")}}
 	if len(w.Shape) == 0 {
 		w.Shape = []int{shapes.Size(in[max(len(in)-1, 0):])}

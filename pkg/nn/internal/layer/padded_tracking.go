@@ -39,6 +39,8 @@ func (s *Site) paddingAfter(kind string, f Fitted) *record.Padding {
 	switch kind {
 	case "transpose":
 		return &record.Padding{Axis: 1 - axis, Lengths: in.Padding.Lengths}
+	case "permute":
+		return &record.Padding{Axis: slices.Index(s.Ints("order"), axis), Lengths: in.Padding.Lengths}
 	case "matmul":
 		if s.In[1].Padding != nil && s.Bool("transposed") {
 			return mixed
@@ -52,7 +54,7 @@ func (s *Site) paddingAfter(kind string, f Fitted) *record.Padding {
 			s.warn(kind + " takes the positions of the text for features, so results depend on data.length; put transpose before it")
 			return &record.Padding{Axis: -1}
 		}
-	case "dense", "layer_norm", "rms_norm", "l2_norm", "softmax", "log_softmax":
+	case "dense", "layer_norm", "rms_norm", "l2_norm", "softmax", "log_softmax", "gather":
 		if axis == 1 {
 			return mixed
 		}

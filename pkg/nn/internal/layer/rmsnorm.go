@@ -21,15 +21,16 @@ func rmsNormKind() LayerKind {
 			Fields: []schema.Field{
 				schema.Number("epsilon", 1e-6, "added to the mean square").Over(0),
 				schema.Boolean("zero_centered", false, "the scale is 1 + weight, and the weight starts at 0, as in Gemma"),
+				affineField(),
 			}},
 		Fit: func(s *Site) Fitted {
 			in, cols, each := s.lastAxis("rms_norm")
-			l := rmsNorm{each: each, cols: cols, epsilon: float32(s.Float("epsilon")), centered: s.Bool("zero_centered")}
-			params := normParams(cols)
+			l := rmsNorm{each: each, cols: cols, epsilon: float32(s.Float("epsilon")), centered: s.Bool("zero_centered") && s.Bool("affine")}
+			params := s.normParams(cols)
 			if l.centered {
 				params[0].Init = params[1].Init // that of a bias
 			}
-			return Fitted{Layer: l, Out: in, Params: params[:1], Keep: []int{each * cols, each}, // normalized x, 1/root
+			return Fitted{Layer: l, Out: in, Params: params[:min(len(params), 1)], Keep: []int{each * cols, each}, // normalized x, 1/root
 				Work: 2 * cols} // zeros, scale
 		},
 	}
@@ -41,10 +42,10 @@ func (l rmsNorm) shape(p *Pass) tensor.RootNorm {
 
 // scale returns the factors of the normalized columns.
 func (l rmsNorm) scale(p *Pass) []float32 {
-	if !l.centered {
-		return p.Param(0)
-	}
 	scale := p.Work()[l.cols:][:l.cols]
+	if !l.centered {
+		return p.normWeight(scale)
+	}
 	p.Engine().Fill(scale, 1)
 	p.Engine().Add(scale, scale, p.Param(0))
 	return scale
@@ -55,7 +56,7 @@ func (l rmsNorm) Forward(p *Pass) {
 }
 
 func (l rmsNorm) Backward(p *Pass) {
-	p.Engine().ColDotLanes(p.Grad(0), p.DY(), p.Keep(0), l.cols, p.LaneRows(l.each))
+	p.Engine().ColDotLanes(p.normGrad(0), p.DY(), p.Keep(0), l.cols, p.LaneRows(l.each))
 	if dx := p.DX(0); dx != nil {
 		p.Engine().RowRootNormBackward(dx, p.DY(), p.Keep(0), p.Keep(1), l.scale(p), l.shape(p), p.adds(0))
 	}

@@ -9,7 +9,7 @@ func flattenKind() LayerKind {
 	return LayerKind{
 		Entry: schema.Entry{Name: "flatten", Class: schema.ClassLayer, Shapes: "(a, b, …) -> (a b …)", Summary: "joins all axes of a record into one vector"},
 		Fit: func(s *Site) Fitted {
-			in, ok := s.one("flatten")
+			in, ok := s.single("flatten")
 			if !ok {
 				return Fitted{}
 			}
@@ -30,7 +30,7 @@ func reshapeKind() LayerKind {
 }
 
 func fitReshape(s *Site) Fitted {
-	in, ok := s.one("reshape")
+	in, ok := s.single("reshape")
 	if !ok {
 		return Fitted{}
 	}
