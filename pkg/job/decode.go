@@ -183,7 +183,7 @@ func (d *decoder) data() dataset.Spec {
 	}
 	const field = "normalise_target"
 	automatic := section.Fields[field] == nil && dataset.Has(section.Kind, field)
-	if automatic && needsProbabilities(d.Node("loss")) {
+	if automatic && needsUnscaled(d.Node("loss")) {
 		section.Fields = maps.Clone(section.Fields)
 		section.Fields[field] = "none"
 	}
@@ -191,7 +191,7 @@ func (d *decoder) data() dataset.Spec {
 	if err == nil && (d.auto == nil || d.Has("outputs")) && !takesStartModel(d.root) {
 		var outputs []dataset.Output
 		for _, o := range d.Mappings("outputs") {
-			outputs = append(outputs, dataset.Output{Target: o.Text("target"), Mask: o.Text("mask"), Unscaled: automatic && needsProbabilities(o.Node("loss"))})
+			outputs = append(outputs, dataset.Output{Target: o.Text("target"), Mask: o.Text("mask"), Unscaled: automatic && needsUnscaled(o.Node("loss"))})
 		}
 		spec, err = spec.WithOutputs(outputs)
 	}
@@ -199,9 +199,9 @@ func (d *decoder) data() dataset.Spec {
 	return spec
 }
 
-// needsProbabilities reports whether the numeric targets of a loss must not be normalized.
-func needsProbabilities(loss nn.Node) bool {
-	return nn.BaseLoss(loss) == "binary_cross_entropy" || loss.Kind == "kl_divergence"
+// needsUnscaled reports whether the numeric targets of a loss must not be normalized.
+func needsUnscaled(loss nn.Node) bool {
+	return nn.BaseLoss(loss) == "binary_cross_entropy" || nn.BaseLoss(loss) == "raw" || loss.Kind == "kl_divergence"
 }
 
 func (d *decoder) outputs() []nn.Output {

@@ -21,6 +21,7 @@ type head struct {
 	ending, loss string // the kinds of its layer and its loss
 	target       int    // index in Batch.Targets
 	scaled       int    // as shard.Target.Scaled
+	numbers      int    // of the target of a record
 	rules        rules.Version
 	predicts     []string // as nn.ModelOutput.Predicts
 
@@ -47,7 +48,7 @@ func newHeads(p Parts) []head {
 		}
 		var t nn.Target
 		if i := slices.IndexFunc(targets, func(t nn.Target) bool { return t.Name == o.Target.Name }); i >= 0 {
-			h.target, t = i, targets[i]
+			h.target, t, h.numbers = i, targets[i], targets[i].Size()
 		}
 		if o.Target = t; describe != nil {
 			describe(&h.Output, o)
@@ -132,7 +133,7 @@ func (m *Model) decode(h *head, y []float32, b *nn.Batch, row int) OutputPredict
 		}
 		p.Values, p.Quantiles = h.predictions(y, b, row), h.Quantiles
 		p.Labels = h.labels(p.Values)
-		if n := len(y) / max(len(h.Quantiles), len(h.predicts), 1); !m.parts.Plan.OwnTarget() && len(target.F32) >= (row+1)*n {
+		if n := h.targetSize(y); !m.parts.Plan.OwnTarget() && len(target.F32) >= (row+1)*n {
 			p.TargetValues = h.values(target.F32[row*n:][:n], b, row)
 		}
 		return p
@@ -148,6 +149,14 @@ func (m *Model) decode(h *head, y []float32, b *nn.Batch, row int) OutputPredict
 		p.TargetClass = h.decoder.Class(int(target.I32[row]))
 	}
 	return p
+}
+
+// targetSize returns the number of elements in the target of a record with the output y.
+func (h *head) targetSize(y []float32) int {
+	if h.loss == "raw" {
+		return h.numbers
+	}
+	return len(y) / max(len(h.Quantiles), len(h.predicts), 1)
 }
 
 // splitMeans separates the quantiles of each number from the mean that follows them.
@@ -171,9 +180,12 @@ func (h *head) values(y []float32, b *nn.Batch, row int) []float64 {
 // predictions is values for an output. The quantiles of each number are sorted, so that they never cross.
 func (h *head) predictions(y []float32, b *nn.Batch, row int) []float64 {
 	n := len(h.Quantiles)
-	if h.predicts != nil {
+	switch {
+	case h.loss == "raw": // the output need not be in the units of the target
+		return dataset.TargetDecoder{}.Values(y)
+	case h.predicts != nil:
 		return h.converted(y, b, row)
-	} else if n == 0 {
+	case n == 0:
 		return h.values(y, b, row)
 	}
 	values, level := make([]float64, len(y)), make([]float32, len(y)/n)

@@ -852,6 +852,7 @@ type Loss = objective.Loss
 //		// the loss asks. Both are valid during Compute.
 //		Scratch []float32
 //		Work    []float64
+//		// contains filtered or unexported fields
 //	}
 type LossPass = objective.LossPass
 

@@ -29,8 +29,12 @@ type golden struct {
 	}
 	Loss, Optimizer, Schedule [2]any
 	Recipe                    *[2]any
-	Batch, Steps, Lanes       int
-	Epoch                     int // steps of an epoch, 0 is all
+	Groups                    []struct {
+		Match     string
+		LR, Decay float64
+	}
+	Batch, Steps, Lanes int
+	Epoch               int // steps of an epoch, 0 is all
 	// Ragged lists the layouts in which the test gives sequences of different lengths: padded, packed.
 	Ragged       []string
 	layout       string
@@ -90,6 +94,9 @@ func (g *golden) plan(t *testing.T, exact bool) *Plan {
 		Lanes: g.Lanes, Exact: exact, Epochs: 1, StepsPerEpoch: g.Steps}
 	if g.Recipe != nil {
 		spec.Recipe = goldenNode(*g.Recipe)
+	}
+	for _, m := range g.Groups {
+		spec.Groups = append(spec.Groups, group(m.Match, m.LR, m.Decay))
 	}
 	if g.Epoch > 0 {
 		spec.Epochs, spec.StepsPerEpoch = g.Steps/g.Epoch, g.Epoch
@@ -302,6 +309,9 @@ func (g *golden) compare(t *testing.T, exact bool) {
 		gradients, o, err := g.step(tr, s)
 		if err != nil {
 			t.Fatal(err)
+		}
+		if tr.plan.g.SumsLoss() { // it is reported per record
+			o.Loss *= float64(g.Batch)
 		}
 		tolerance := 1e-5 * (1 + math.Abs(g.Losses[s]))
 		if g.Curve {

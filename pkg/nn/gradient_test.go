@@ -137,7 +137,8 @@ func networks() map[string]checkedNetwork {
 	for _, act := range []string{"log_softmax", "relu", "sigmoid", "tanh", "leaky_relu", "elu", "gelu", "silu", "softplus"} {
 		all[act] = network{regression(layers(l("dense", "units", 8), l(act), l("dense", "units", 3))), value(5)}
 	}
-	for _, more := range []map[string]network{optimizerNetworks(), pooledNetworks(), sumNetworks(), transformerNetworks(), mobileNetworks(), operationNetworks(), indexNetworks()} {
+	for _, more := range []map[string]network{optimizerNetworks(), pooledNetworks(), sumNetworks(), transformerNetworks(), mobileNetworks(), operationNetworks(),
+		indexNetworks(), maskNetworks(), rawNetworks()} {
 		maps.Copy(all, more)
 	}
 	return all

@@ -66,11 +66,11 @@ type (
 		epsilon                 float32
 	}
 	sdpa struct {
-		heads, kvHeads, width, steps int
-		window                       int
-		causal, fused                bool
-		keep, factor                 float32
-		rope                         struct {
+		heads, kvHeads, width, steps  int
+		window, keys, masks, maskRows int
+		causal, fused                 bool
+		keep, factor                  float32
+		rope                          struct {
 			frequencies []float32
 			scale       float64
 		}
@@ -116,6 +116,10 @@ type (
 		y       int
 		class   bool
 	}
+	raw struct {
+		program *autodiff.Program
+		y       int
+	}
 	multinomial struct{ length int }
 	divergence  struct{}
 	pinball     struct{ levels []float64 }
@@ -137,7 +141,7 @@ func settings(of any) any {
 	}
 	for _, s := range []any{activation{}, composition{}, softmax{}, add{}, dense{}, conv{}, conv1d{}, convTranspose{}, pool{}, sequencePool{}, dropout{},
 		gaussianNoise{}, sample{}, batchNorm{}, layerNorm{}, rmsNorm{}, l2Norm{}, groupNorm{}, sdpa{}, relativeBias{}, lora{}, embedding{}, tokenTypes{}, piecewise{},
-		computedEmbedding{}, toNumbers{}, causalConv{}, deltaRule{}, ensembleHead{}, attention{}, recurrent{}, positions{}, crossEntropy{}, composedLoss{}, divergence{}, pinball{}, ctc{}, multinomial{}} {
+		computedEmbedding{}, toNumbers{}, causalConv{}, deltaRule{}, ensembleHead{}, attention{}, recurrent{}, positions{}, crossEntropy{}, composedLoss{}, raw{}, divergence{}, pinball{}, ctc{}, multinomial{}} {
 		if to := reflect.New(reflect.TypeOf(s)).Elem(); strings.EqualFold(to.Type().Name(), from.Type().Name()) {
 			copyFields(to, from)
 			return to.Interface()

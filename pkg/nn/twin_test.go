@@ -149,6 +149,10 @@ func (t *twin) sum(x, y []float64) float64 {
 			total += w * t.crossEntropy(l, row, r)
 		case composedLoss:
 			total += w * t.composedLoss(l, row, y, r)
+		case raw:
+			if result := t.program(l.program, [][]float64{row, y[r*l.y:][:l.y]}, nil); result[1] != 0 {
+				total += w * result[0]
+			}
 		case divergence:
 			for i, v := range y[r*cols:][:cols] {
 				total += w * v * (math.Log(v) - (row[i] - logSumExp(row)))

@@ -3,6 +3,7 @@ package nn
 import (
 	"cmp"
 	"math"
+	"slices"
 
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/layer"
 )
@@ -79,11 +80,11 @@ func (l *layer64) transformer(layer any) {
 
 // sdpa supports dropout only without groups and within one block of queries.
 func (l *layer64) sdpa(f sdpa) {
-	t, w := f.steps, f.width
-	mask := l.draws(f.heads*t*t, func(p *Pass, lane int, to []float32) { p.Engine().DropoutMask(to, f.keep, p.Stream(lane), 0) })
+	t, s, w := f.steps, f.keys, f.width
+	mask := l.draws(f.heads*t*s, func(p *Pass, lane int, to []float32) { p.Engine().DropoutMask(to, f.keep, p.Stream(lane), 0) })
 	head := func(part, record, step, h int) []float64 {
 		input, stride, column := f.operand(part)
-		x := append([]float64(nil), l.x[input][(record*t+step)*stride+column+h*w:][:w]...)
+		x := append([]float64(nil), l.x[input][(record*[]int{t, s, s}[part]+step)*stride+column+h*w:][:w]...)
 		for i, n := 0, len(f.rope.frequencies); i < n && part < 2; i++ {
 			sin, cos := math.Sincos(float64(step) * float64(f.rope.frequencies[i]))
 			x[i], x[n+i] = (x[i]*cos-x[n+i]*sin)*f.rope.scale, (x[n+i]*cos+x[i]*sin)*f.rope.scale
@@ -93,23 +94,28 @@ func (l *layer64) sdpa(f sdpa) {
 	for r := range l.b.Len() {
 		for h := range f.heads {
 			var keys, values [][]float64
-			for j := range t {
+			for j := range s {
 				keys, values = append(keys, head(1, r, j, h/f.group())), append(values, head(2, r, j, h/f.group()))
 			}
 			for i := range t {
 				var scores []float64
-				for j, q := 0, head(0, r, i, h); j < t && (j <= i || !f.causal); j++ {
+				for j, q := 0, head(0, r, i, h); j < s && (j <= i || !f.causal); j++ {
 					scores = append(scores, dot64(q, keys[j])*cmp.Or(float64(f.factor), 1/math.Sqrt(float64(w))))
-					if len(l.x) > 3 {
+					if f.masks > 0 {
+						scores[j] += l.x[len(l.x)-1][((r*f.masks+h%f.masks)*f.maskRows+i%f.maskRows)*s+j]
+					} else if len(l.x) > 3 {
 						scores[j] += l.x[3][((r*t+max(i-j, j-i))*2+min(max(j-i, 0), 1))*f.heads+h]
 					}
 					if f.window > 0 && max(i-j, j-i) >= f.window {
 						scores[j] = math.Inf(-1)
 					}
 				}
+				if math.IsInf(slices.Max(scores), -1) {
+					continue
+				}
 				lse := logSumExp(scores)
-				for j, s := range scores {
-					weight := math.Exp(s-lse) * mask[((r*f.heads+h)*t+i)*t+j]
+				for j, score := range scores {
+					weight := math.Exp(score-lse) * mask[((r*f.heads+h)*t+i)*s+j]
 					for k, v := range values[j] {
 						l.y[(r*t+i)*f.dim()+h*w+k] += weight * v
 					}

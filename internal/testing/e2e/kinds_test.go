@@ -50,6 +50,7 @@ func smallJobs() [][2]string {
 		{onWords, "model=[{to_numbers: {name: ids}}, {divide: 2}, floor, {minimum: {value: 3, name: i}}, {embedding: {dim: 4, tokens: 4, tensors: {weight: 'table[0:4]'}}}, {permute: [1, 0]}," +
 			" {batch_norm: {affine: false, name: x}}, {gather: {from: [x, i]}}, sin, cos, erf, {reduce: mean}, {expand: [4, 4]}, {dense: {units: 4, tensors: {weight: 'table[0:4]'}}}, flatten, {dense: 4}]"},
 		{onTwo, "loss={composed: {name: brier, like: cross_entropy, layers: [log_softmax, {exp: {name: p}}, {gather: {from: [p, target], name: q}}, {values: {of: 1, name: one}}, {subtract: {from: [one, q]}}, {pow: 2}]}}"},
+		{onValues, "loss={composed: {name: relative, like: raw, divisor: size, layers: [{abs: {from: target, name: size}}, {subtract: {from: [output, target]}}, abs]}}"},
 		{onWords, "model=[{embedding: 8}, {sequence_pool: max}, {dense: 4}]"},
 		{onImages, "loss={cross_entropy: {label_smoothing: 0.1}}"}, {onTwo, "loss={cross_entropy: {class_weights: [1, 3], ignore: 1}}"}, {onImages, "loss={hinge: 0.5}"},
 		{onValues, "loss=binary_cross_entropy"}, {onValues, "loss=mae"}, {onValues, "loss={huber: 0.5}"}, {onVector, "loss=kl_divergence"}, {onText, "loss=ctc"},

@@ -533,6 +533,33 @@ def decoder() -> tuple:
     return Decoder(), positionwise(7), sgd()
 
 
+class Masks(nn.Module):
+    """A causal layer with hidden keys, so that some queries see none; then cross-attention with trained masks."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.qkv, self.each, self.shared, self.out = nn.Linear(4, 16), nn.Linear(8, 6), nn.Linear(8, 5), nn.Linear(24, 3)
+
+    def forward(self, x: torch.Tensor) -> torch.Tensor:
+        def attend(q: torch.Tensor, k: torch.Tensor, v: torch.Tensor, mask: torch.Tensor) -> torch.Tensor:
+            heads = [t.unflatten(2, (-1, 4)).transpose(1, 2) for t in (q, k, v)]
+            return F.scaled_dot_product_attention(*heads, mask, enable_gqa=True).transpose(1, 2).flatten(2)
+
+        y = attend(*self.qkv(x).split([8, 4, 4], 2), (x[:, None, None, :, 0] > 0) & torch.ones(5, 5, dtype=torch.bool).tril())
+        z = attend(y, y[:, :3], y[:, :3], self.each(y).view(-1, 2, 5, 3))
+        return self.out(attend(y[:, :3], z, z, self.shared(y[:, :3])[:, None]).flatten(1))
+
+
+@case("masks", [dense(16, name="qkv"), named("slice", "first", "input", axis=1, end=1), ["greater", {"value": 0}], ["log", {}],
+                named("reshape", "hidden", shape=[1, 1, 5]), named("dot_product_attention", "y", "qkv", "hidden", heads=2, kv_heads=1, causal=True, mask=True),
+                dense(6), named("reshape", "each", shape=[2, 5, 3]), named("slice", "few", "y", end=3),
+                named("dot_product_attention", "z", "y", "few", "few", "each", heads=2, mask=True), named("dense", "rows", "few", units=5),
+                named("reshape", "shared", shape=[1, 3, 5]), named("dot_product_attention", "last", "few", "z", "z", "shared", heads=2, mask=True),
+                ["flatten", {}], dense(3)], (5, 4), classes(3), CE, SGD)
+def masks() -> tuple:
+    return Masks(), F.cross_entropy, sgd()
+
+
 class ClassToken(nn.Module):
     def __init__(self, dim: int) -> None:
         super().__init__()
@@ -684,6 +711,26 @@ loss("hinge", ["hinge", {"margin": 0.7}], lambda x, y: F.multi_margin_loss(x, y,
 loss("divergence", ["kl_divergence", {}], lambda x, y: F.kl_div(F.log_softmax(x, 1), y, reduction="batchmean"), {**values(4), "simplex": True}, 4)
 
 
+def raw(name: str, reduction: str, **fields: str) -> None:
+    """Cross-entropy with class weights at two positions. The class counts the positive numbers in a row of the target, and 0 is ignored."""
+    ours = [named("greater", "positive", "target", value=0), named("reduce", "class"), named("values", "row", of=[0, 2, 0.5]),
+            named("gather", "weight", "row", "class"), named("reduce", "weights", axis=0), named("transpose", "logits", "output"),
+            named("log_softmax", "all"), named("gather", "log", "all", "class"), named("multiply", "terms", "log", "weight"),
+            ["reduce", {"axis": 0}], ["multiply", {"value": -1}]]
+    ours = [layer for layer in ours if layer[1].get("name") != "weights" or "divisor" in fields]
+
+    @case(name, [dense(6), ["reshape", {"shape": [3, 2]}]], (4,), values(2, 2),
+          ["composed", {"name": name, "like": "raw", "layers": ours, "reduction": reduction, **fields}], ["sgd", {"lr": 0.02, "momentum": 0.9}])
+    def f() -> tuple:
+        def theirs(x: torch.Tensor, y: torch.Tensor) -> torch.Tensor:
+            return F.cross_entropy(x.view(-1, 3, 2), (y > 0).sum(2), torch.tensor([1, 2, 0.5]), ignore_index=0, reduction=reduction)
+        return nn.Linear(4, 6), theirs, sgd(0.02)
+
+
+raw("raw_divisor", "mean", divisor="weights")
+raw("raw_sum", "sum")
+
+
 class Ratings(nn.Module):
     """Matrix factorisation: vectors of two columns of tokens, their products and the sum of these."""
     def __init__(self):
@@ -726,6 +773,21 @@ small("adagrad_options", ["adagrad", {"lr": 0.05, "initial": 0.1, "lr_decay": 0.
 small("adagrad", ["adagrad", {"lr": 0.05}], lambda ps: torch.optim.Adagrad(ps, 0.05))
 small("one_cycle", ["sgd", {"lr": 0.5}], sgd(0.5, momentum=0), ["one_cycle", {"start": 0.04, "end": 4e-6}],
       lambda o: torch.optim.lr_scheduler.OneCycleLR(o, 0.5, 10, cycle_momentum=False))
+
+
+def groups(kind: str, theirs: type, **fields: float) -> None:
+    """Parameter groups with rates and decays of their own."""
+    def optimizer(ps: list[torch.Tensor]) -> torch.optim.Optimizer:
+        return theirs([{"params": ps[1::2], "lr": 0.03, "weight_decay": 0}, {"params": ps[:1], "lr": 0.005, "weight_decay": 0.4}, {"params": ps[2:3]}],
+                      lr=0.01, weight_decay=0.1, **fields)
+    small(kind + "_groups", [kind, {"lr": 0.01, "weight_decay": 0.1, **fields}], optimizer)
+    CASES[kind + "_groups"][0]["groups"] = [{"match": ".*bias", "lr": 3, "decay": 0}, {"match": "0.weight", "lr": 0.5, "decay": 4}]
+
+
+groups("sgd", torch.optim.SGD, momentum=0.9)
+groups("adam", torch.optim.Adam)
+groups("adamw", torch.optim.AdamW)
+groups("rmsprop", torch.optim.RMSprop, momentum=0.5)
 
 
 class Together:

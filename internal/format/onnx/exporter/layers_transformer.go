@@ -77,14 +77,16 @@ func (l *layer) denseWeight() string {
 // dotProductAttention computes with (N, key heads, query heads per key head, T, width), so that
 // MatMul repeats the keys and values for the heads of a group.
 func (l *layer) dotProductAttention() {
-	steps, heads := l.shape[0], l.Int("heads")
+	heads := l.Int("heads")
 	kvHeads, width := cmp.Or(l.Int("kv_heads"), heads), l.shape[1]/heads
-	x := slices.Clone(l.in)
+	x, keys := slices.Clone(l.in[:len(l.in)-flag(l.Bool("mask"))]), l.shape[0]
 	if len(x) == 1 {
 		x = l.split("qkv", x[0], heads*width, kvHeads*width, kvHeads*width)
+	} else {
+		keys = l.inValues[1].Shape[0]
 	}
-	for i, group := range []int{heads / kvHeads, 1, 1} {
-		x[i] = l.reshapePositions(x[i], l.inner("qkv"[i:i+1]), []int{steps, kvHeads, group, width})
+	for i, shape := range [][]int{{l.shape[0], kvHeads, heads / kvHeads, width}, {keys, kvHeads, 1, width}, {keys, kvHeads, 1, width}} {
+		x[i] = l.reshapePositions(x[i], l.inner("qkv"[i:i+1]), shape)
 	}
 	if frequencies := nn.RoPEFrequencies(l.Args, width); frequencies != nil {
 		l.rotate(x[:2], frequencies, width)
@@ -97,9 +99,24 @@ func (l *layer) dotProductAttention() {
 	if len(x) > 3 {
 		scores = l.addBias(scores, x[3], heads)
 	}
-	weights := l.step("Softmax", "weights", []string{l.hide(scores, l.Int("window"), 1, 2)}, onnx.AttrInt("axis", -1))
+	weights := l.attentionWeights(l.hide(scores, l.Int("window"), 1, 2), kvHeads)
 	y := l.step("Transpose", "joined", []string{l.step("MatMul", "mixed", []string{weights, v})}, onnx.AttrInts("perm", 0, 3, 1, 2, 4))
 	l.reshapePositions(y, l.out, l.shape)
+}
+
+// attentionWeights writes the softmax of the scores plus the mask, if there is one. The weights of a
+// query that sees no key are 0.
+func (l *layer) attentionWeights(scores string, kvHeads int) string {
+	if !l.Bool("mask") {
+		return l.step("Softmax", "weights", []string{scores}, onnx.AttrInt("axis", -1))
+	}
+	last := len(l.in) - 1
+	shape := l.inValues[last].Shape
+	groups := min(shape[0], kvHeads)
+	scores = l.step("Add", "masked", []string{scores, l.reshape(l.in[last], l.inner("mask"), []int{groups, shape[0] / groups, shape[1], shape[2]})})
+	top := l.step("ReduceMax", "top", []string{scores}, onnx.AttrInts("axes", -1), onnx.AttrInt("keepdims", 1))
+	blind := l.step("Greater", "is blind", []string{l.number("lowest finite", -math.MaxFloat32), top})
+	return l.step("Where", "visible", []string{blind, l.number("zero", 0), l.step("Softmax", "weights", []string{scores}, onnx.AttrInt("axis", -1))})
 }
 
 // rotate replaces values (N, T, key heads, group, width) by their rotary embeddings: the halves

@@ -73,12 +73,16 @@ func (l *layer) reshapePositions(x, out string, record []int) string {
 
 // hide excludes padding, positions outside a window other than 0 and, if the layer is causal, later ones
 // from the softmax of scores (N, heads…, T, T). They get the lowest number: infinity would make NaN
-// where nothing is left.
+// where nothing is left. With a mask, which may hold that number, they get -inf: see attentionWeights.
 func (l *layer) hide(scores string, window int, headAxes ...int) string {
 	queries := len(headAxes) + 1
 	spread := func(name, x string, axis int) string { return l.unsqueeze(name, x, append(headAxes, axis)...) }
+	lowest := float32(-math.MaxFloat32)
+	if l.Bool("mask") {
+		lowest = float32(math.Inf(-1))
+	}
 	hide := func(name, where string) {
-		scores = l.step("Where", name, []string{where, l.number("lowest", -math.MaxFloat32), scores})
+		scores = l.step("Where", name, []string{where, l.number("lowest", lowest), scores})
 	}
 	if l.sequence != nil {
 		hide("real", spread("key is padding", l.isPadding(l.lengths(0), 0, l.shape[:1]), queries))

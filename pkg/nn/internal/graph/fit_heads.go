@@ -138,7 +138,8 @@ func (p headFitter) checkLengths(h *Head, path string) {
 func (p headFitter) lossSite(h *Head, a schema.Args, path string) *objective.LossSite {
 	v := &p.Values[h.Value]
 	s := objective.NewLossSite(a, v.Shape, h.Truth,
-		objective.LossPlace{Path: path, Last: p.Nodes[v.Node].path, Errs: p.errs, Features: p.Features, Towers: p.TowerInputs, LaneRecords: p.LaneRecords()})
+		objective.LossPlace{Path: path, Last: p.Nodes[v.Node].path, Errs: p.errs, Features: p.Features, Towers: p.TowerInputs, LaneRecords: p.LaneRecords(),
+			Single: p.Recipe.Supervised && !p.MultiOutput()})
 	if v.Variable && len(s.Target.Shape) > 0 {
 		s.Out, s.Target.Shape = s.Out[1:], s.Target.Shape[1:]
 	}

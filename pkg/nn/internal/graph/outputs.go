@@ -34,6 +34,12 @@ type planMetric struct {
 // of terms before the backward pass; a single loss is divided afterwards.
 func (p *Plan) MultiOutput() bool { return len(p.Spec.Outputs) > 0 }
 
+// SumsLoss reports whether training minimizes the sum of the loss over a batch, and not its mean.
+func (p *Plan) SumsLoss() bool {
+	l, ok := p.Heads[0].Objective.(objective.Raw)
+	return ok && l.Sum
+}
+
 // Losses returns the number of losses that are accumulated apart.
 func (p *Plan) Losses() int { return max(len(p.Nets), len(p.Heads)) }
 

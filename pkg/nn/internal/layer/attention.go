@@ -54,7 +54,7 @@ func fitAttention(s *Site) Fitted {
 
 // Inner returns the attention between the projections.
 func (l Attention) Inner() SDPA {
-	return SDPA{heads: l.heads, kvHeads: l.heads, width: l.dim / l.heads, Steps: l.steps, Causal: l.causal, fused: true, keep: 1}
+	return SDPA{heads: l.heads, kvHeads: l.heads, width: l.dim / l.heads, Steps: l.steps, keys: l.steps, Causal: l.causal, fused: true, keep: 1}
 }
 
 // Forward implements Layer.

@@ -75,7 +75,7 @@ func (s *Site) warnOfPadding(kind string, shortened bool) {
 			s.warn("slice takes fixed positions, which are padding in short texts; for the last word, use sequence_pool: last")
 		}
 	case "dot_product_attention":
-		if !s.Bool("causal") {
+		if !s.Bool("causal") && !s.Bool("mask") {
 			s.warn("dot_product_attention attends to the padding of texts; name the text in data.inputs, which has no padding")
 		}
 	}

@@ -6,13 +6,14 @@ import (
 	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/base/shapes"
+	"github.com/lockstep-ml/lockstep/pkg/nn/internal/record"
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/schema"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
 // SDPA computes scaled dot-product attention, softmax(q kᵀ / sqrt(W)) v, for every head:
 //
-//	q, y  (L, heads*W)      k, v  (L, kvHeads*W)      L positions of a record
+//	q, y  (L, heads*W)      k, v  (S, kvHeads*W)      L positions of a record; S = L except in cross-attention
 //
 // Consecutive query heads share a key and value head (grouped-query attention). Each such group
 // of a record is a task for one thread, sdpaHead. It takes QueryBlock queries at a time, and the
@@ -21,24 +22,27 @@ import (
 type SDPA struct {
 	heads, kvHeads, width int
 	Steps                 int // the maximum length
+	keys                  int // that of the keys and values; if it differs, both are fixed
 	Causal                bool
 	window                int     // a query sees keys at a distance below it; 0 means all
 	factor                float32 // of the scores; 0 means 1/sqrt(W)
 	fused                 bool    // a single input holds q, k and v side by side
 	biased                bool    // a fourth input is added to the scores
+	masks, maskRows       int     // the first two axes of the mask, which is the last input; 0 without one
 	keep                  float32 // 1 - dropout
 	rope                  rope
 }
 
 func sdpaKind() LayerKind {
 	return LayerKind{
-		Entry: schema.Entry{Name: "dot_product_attention", Class: schema.ClassLayer, Shapes: "(t, n), (t, m), (t, m) -> (t, n)",
+		Entry: schema.Entry{Name: "dot_product_attention", Class: schema.ClassLayer, Shapes: "(t, n), (s, m), (s, m) -> (t, n)",
 			Summary: "scaled dot-product attention without projections: from: [queries, keys, values], or one input with all three side by side. " +
-				"A fourth input, from relative_bias, is added to the scores",
+				"A fourth input, from relative_bias, is added to the scores. For cross-attention, s may differ from t",
 			Fields: []schema.Field{
 				schema.Integer("heads", 1, "number of query heads").AtLeast(1).AtMost(1 << 12).Nameless(),
 				schema.Integer("kv_heads", 0, "number of key and value heads, for grouped-query attention; 0 means as many as heads").AtLeast(0),
 				schema.Boolean("causal", false, "a position attends only to itself and to earlier ones"),
+				schema.Boolean("mask", false, "one more input, the last, is added to the scores: (1 or heads, 1 or t, s), with -inf for hidden keys. A query that sees no key gives zeros"),
 				schema.Integer("window", 0, "sliding window: a position attends only to those less than this far away; 0 means all").AtLeast(0),
 				schema.Number("scale", 0, "factor of the scores before the softmax; 0 means 1/sqrt(width of a head)").AtLeast(0),
 				schema.Number("dropout", 0, "probability that an attention weight is dropped in training").AtLeast(0).Under(1),
@@ -52,43 +56,68 @@ func sdpaKind() LayerKind {
 }
 
 func fitSDPA(s *Site) Fitted {
-	l := SDPA{heads: s.Int("heads"), kvHeads: s.Int("kv_heads"), Causal: s.Bool("causal"), keep: float32(1 - s.Float("dropout")), fused: len(s.In) == 1, biased: len(s.In) == biasInput+1}
-	if l.kvHeads == 0 {
-		l.kvHeads = l.heads
-	}
+	l := SDPA{heads: s.Int("heads"), kvHeads: cmp.Or(s.Int("kv_heads"), s.Int("heads")), Causal: s.Bool("causal"), keep: float32(1 - s.Float("dropout"))}
 	if !s.floats("dot_product_attention") {
 		return Fitted{}
 	}
-	first := s.In[0]
-	if len(first.Shape) != 2 || !l.fused && !l.biased && len(s.In) != 3 || l.heads%l.kvHeads != 0 {
-		s.Fail("", "dot_product_attention needs one or three sequences (positions, features), and kv_heads that divide heads")
+	in := s.In
+	if s.Bool("mask") {
+		if in = in[:len(in)-1]; len(in) != 1 && len(in) != 3 {
+			s.Fail("from", "with mask, dot_product_attention needs from: [queries, keys, values, mask], or the first three side by side and the mask")
+			return Fitted{}
+		}
+	}
+	if l.fused, l.biased = len(in) == 1, len(in) == biasInput+1; !l.fitOperands(s, in) {
 		return Fitted{}
+	}
+	l.rope, l.window, l.factor = fitRope(s, l.width), min(s.Int("window"), l.Steps), float32(s.Float("scale"))
+	if l.keys != l.Steps && (l.Causal || l.window > 0 || l.biased || s.Float("rope_theta") > 0 || s.variable()) {
+		s.Fail("from", "there are %d queries and %d keys; such cross-attention needs fixed lengths, and cannot have causal, window, rope_theta or a relative_bias", l.Steps, l.keys)
+		return Fitted{}
+	}
+	if s.Bool("mask") && !l.fitMask(s) {
+		return Fitted{}
+	}
+	return Fitted{Layer: l, Out: []int{l.Steps, l.dim()}, Sequence: KeepsLength, Random: l.keep < 1, MACs: 2 * l.Steps * l.span(1) * l.dim()}
+}
+
+// fitOperands takes the lengths and the width from the inputs besides the mask, and checks those.
+func (l *SDPA) fitOperands(s *Site, in []record.Value) bool {
+	first := in[0]
+	if len(first.Shape) != 2 || !l.fused && !l.biased && len(in) != 3 || l.heads%l.kvHeads != 0 {
+		s.Fail("", "dot_product_attention needs one or three sequences (positions, features), and kv_heads that divide heads")
+		return false
 	}
 	heads := []int{l.heads, l.kvHeads, l.kvHeads}
 	if l.fused {
 		heads = []int{l.heads + 2*l.kvHeads}
 	}
-	l.Steps, l.width = first.Shape[0], max(first.Shape[1]/heads[0], 1)
-	for i, v := range s.In {
+	l.Steps, l.keys, l.width = first.Shape[0], first.Shape[0], max(first.Shape[1]/heads[0], 1)
+	for i, v := range in {
 		if i == biasInput {
 			if want := []int{l.Steps, 2 * l.heads}; !slices.Equal(v.Shape, want) || v.Variable != first.Variable {
 				s.Fail("from", "the bias is %s; expected %s, from a relative_bias of the same sequence and heads", shapes.String(v.Shape), shapes.String(want))
-				return Fitted{}
+				return false
 			}
 			break
 		}
-		if len(v.Shape) != 2 || v.Shape[0] != l.Steps || v.Shape[1] != heads[i]*l.width || v.Variable != first.Variable {
-			s.Fail("heads", "input %d is %s, but it must have %d positions of %d heads of equal width", i, shapes.String(v.Shape), l.Steps, heads[i])
-			return Fitted{}
+		if i == operandK && len(v.Shape) == 2 {
+			l.keys = v.Shape[0]
+		}
+		if len(v.Shape) != 2 || v.Shape[0] != l.keys || v.Shape[1] != heads[i]*l.width || v.Variable != first.Variable {
+			s.Fail("heads", "input %d is %s, but it must have %d positions of %d heads of equal width", i, shapes.String(v.Shape), l.keys, heads[i])
+			return false
 		}
 	}
-	l.rope, l.window, l.factor = fitRope(s, l.width), min(s.Int("window"), l.Steps), float32(s.Float("scale"))
-	return Fitted{Layer: l, Out: []int{l.Steps, l.dim()}, Sequence: KeepsLength, Random: l.keep < 1, MACs: 2 * l.Steps * l.span(1) * l.dim()}
+	return true
 }
 
 func (l SDPA) dim() int   { return l.heads * l.width }
 func (l SDPA) kvDim() int { return l.kvHeads * l.width }
 func (l SDPA) group() int { return l.heads / l.kvHeads }
+
+// keysFor returns the number of keys in a record with n queries.
+func (l SDPA) keysFor(n int) int { return n + l.keys - l.Steps }
 
 // KeepsDY implements Keeper.
 func (SDPA) KeepsDY() bool { return true }
@@ -96,7 +125,7 @@ func (SDPA) KeepsDY() bool { return true }
 func (l SDPA) scale() float32 { return cmp.Or(l.factor, float32(1/math.Sqrt(float64(l.width)))) }
 
 // Continues implements Incremental.
-func (l SDPA) Continues() bool { return l.Causal && !l.biased }
+func (l SDPA) Continues() bool { return l.Causal && !l.biased && l.masks == 0 }
 
 // CacheSize implements Incremental.
 func (l SDPA) CacheSize() int { return 2 * paddedKeys(l.blockKeys()) * l.kvDim() }
@@ -154,6 +183,7 @@ type sdpaBatch struct {
 	past    int        // positions in the cache, before those of the batch
 	table   *ropeTable // nil without RoPE
 	tables  ropeTables
+	each    int // key and value heads per task
 }
 
 // run computes t.y or, if t.dy is set, t.dx.
@@ -163,10 +193,13 @@ func (l SDPA) run(p *Pass, t sdpaTensors) {
 	longest, scores := 0, 0
 	for r := range p.Rows() {
 		n := b.start(r+1) - b.start(r)
-		longest, scores = max(longest, n), scores+max(n, 8)*min(b.past+n, l.blockKeys()) // few queries wait for memory
+		longest, scores = max(longest, n), scores+max(n, 8)*min(b.past+l.keysFor(n), l.blockKeys()) // few queries wait for memory
 	}
 	b.table = b.tables.table(l.rope, b.past+longest)
-	p.Engine().Parallel(b, p.Rows()*l.kvHeads, 2*scores*l.dim())
+	if b.each = 1; l.masks == 1 && t.dx[l.maskInput()] != nil { // all heads add to one gradient, in their order
+		b.each = l.kvHeads
+	}
+	p.Engine().Parallel(b, p.Rows()*l.kvHeads/b.each, 2*scores*l.dim())
 }
 
 // start returns the first position of a record in the batch.
@@ -178,10 +211,12 @@ func (b *sdpaBatch) start(row int) int {
 }
 
 // Run implements tensor.Tasks.
-func (b *sdpaBatch) Run(eng *tensor.Engine, i int) {
-	h := sdpaHead{sdpaBatch: b, eng: eng, row: i / b.kvHeads, head: i % b.kvHeads}
-	h.first = b.start(h.row)
-	if h.n = b.start(h.row+1) - h.first; h.n > 0 {
-		h.run()
+func (b *sdpaBatch) Run(eng *tensor.Engine, task int) {
+	for i := task * b.each; i < (task+1)*b.each; i++ {
+		h := sdpaHead{sdpaBatch: b, eng: eng, row: i / b.kvHeads, head: i % b.kvHeads}
+		h.first = b.start(h.row)
+		if h.n = b.start(h.row+1) - h.first; h.n > 0 {
+			h.run()
+		}
 	}
 }

@@ -39,14 +39,14 @@ func paddedKeys(n int) int { return ((n+15)/16 | 1) * 16 }
 // Scratch returns the sizes of the three kinds of buffers for n positions after some past ones, and
 // that of all buffers.
 func (l SDPA) Scratch(n, past int) (keys, block, scores, all int) {
-	queries := min(QueryBlock, n)
-	keys, block, scores = paddedKeys(n)*l.width, (queries*l.width+15)/16*16, queries*paddedKeys(min(past+n, l.blockKeys()))
+	queries, s := min(QueryBlock, n), l.keysFor(n)
+	keys, block, scores = paddedKeys(s)*l.width, (queries*l.width+15)/16*16, queries*paddedKeys(min(past+s, l.blockKeys()))
 	return keys, block, scores, 7*keys + 2*block + 3*scores
 }
 
 // allocate divides the engine's scratch memory.
 func (h *sdpaHead) allocate() {
-	h.ld = paddedKeys(h.n)
+	h.ld = paddedKeys(h.keysFor(h.n))
 	keys, block, scores, all := h.Scratch(h.n, h.past)
 	free := h.eng.Scratch(all)
 	take := func(n int) (part []float32) {
@@ -57,10 +57,18 @@ func (h *sdpaHead) allocate() {
 	h.mask, h.dprobs, h.dq, h.vT, h.dk, h.dv = take(scores), take(scores), take(block), take(keys), take(keys), take(keys)
 }
 
+// origin returns the first position of the record in an operand.
+func (h *sdpaHead) origin(operand int) int {
+	if operand == operandQ || h.keys == h.Steps {
+		return h.first
+	}
+	return h.row * h.keys
+}
+
 // load copies m positions of a head of an operand to dst (m, W), and applies RoPE.
 func (h *sdpaHead) load(dst []float32, operand, head, from, m int) {
 	input, stride, column := h.operand(operand)
-	x, w := h.x[input][(h.first+from)*stride+column+head*h.width:], h.width
+	x, w := h.x[input][(h.origin(operand)+from)*stride+column+head*h.width:], h.width
 	h.eng.CopyStrided(tensor.Strided{X: dst, Step: w}, tensor.Strided{X: x, Step: stride}, m, w)
 	if operand != operandV {
 		h.table.rotate(h.eng, dst[:m*w], h.spare, h.past+from, false)
@@ -73,7 +81,7 @@ func (h *sdpaHead) store(d []float32, operand, head, from, m int) {
 	if h.dx[input] == nil {
 		return
 	}
-	dx, w := h.dx[input][(h.first+from)*stride+column+head*h.width:], h.width
+	dx, w := h.dx[input][(h.origin(operand)+from)*stride+column+head*h.width:], h.width
 	if operand != operandV {
 		h.table.rotate(h.eng, d[:m*w], h.spare, from, true)
 	}
@@ -83,8 +91,8 @@ func (h *sdpaHead) store(d []float32, operand, head, from, m int) {
 // loadKeys loads the keys and values. With a KVCache it appends them to those of earlier
 // positions, and attends to all.
 func (h *sdpaHead) loadKeys() {
-	h.load(h.k, operandK, h.head, 0, h.n)
-	h.load(h.v, operandV, h.head, 0, h.n)
+	h.load(h.k, operandK, h.head, 0, h.keysFor(h.n))
+	h.load(h.v, operandV, h.head, 0, h.keysFor(h.n))
 	if h.p.v.Cache == nil {
 		h.transpose(h.kT, h.k)
 		return
@@ -92,9 +100,9 @@ func (h *sdpaHead) loadKeys() {
 	h.remember()
 }
 
-// transpose sets dst (W, ld) to the transposed x (n, W), padded with zeros.
+// transpose sets dst (W, ld) to the transposed x (keys, W), padded with zeros.
 func (h *sdpaHead) transpose(dst, x []float32) {
-	clear(x[h.n*h.width:])
+	clear(x[h.keysFor(h.n)*h.width:])
 	h.eng.Transpose(dst, x, h.ld, h.width)
 }
 
@@ -103,7 +111,7 @@ func (h *sdpaHead) transpose(dst, x []float32) {
 func (h *sdpaHead) weights(head, from, m int) (key, seen int, probs, mask []float32) {
 	query := h.past + from
 	first := h.firstKey(query)
-	key, seen = first-h.base, min(h.endKey(query+m-1), h.past+h.n)-first
+	key, seen = first-h.base, min(h.endKey(query+m-1), h.past+h.keysFor(h.n))-first
 	h.load(h.q, operandQ, head, from, m)
 	h.eng.Scale(h.q[:m*h.width], h.scale())
 	probs = h.probs[:m*seen]
@@ -114,11 +122,15 @@ func (h *sdpaHead) weights(head, from, m int) (key, seen int, probs, mask []floa
 	for i := 0; i < m && (h.window > 0 || len(h.flags) > 0); i++ {
 		h.hide(probs[i*seen:][:seen], first, query+i)
 	}
-	h.eng.RowSoftmaxPrefix(probs, probs, m, seen, h.endKey(query)-first)
+	if h.masks > 0 {
+		h.maskedSoftmax(probs, head, query, first, m)
+	} else {
+		h.eng.RowSoftmaxPrefix(probs, probs, m, seen, h.endKey(query)-first)
+	}
 	if h.keep < 1 && h.p.Training() {
 		lane, before := h.draws()
 		mask = h.mask[:len(probs)]
-		h.eng.DropoutMask(mask, h.keep, h.p.Stream(lane), before+uint64((head*h.n+from)*h.n))
+		h.eng.DropoutMask(mask, h.keep, h.p.Stream(lane), before+uint64((head*h.n+from)*h.keysFor(h.n)))
 	}
 	return key, seen, probs, mask
 }
@@ -129,7 +141,7 @@ func (h *sdpaHead) draws() (lane int, before uint64) {
 	lane = sort.SearchInts(h.p.v.Bounds, h.row+1) - 1
 	for r := h.p.v.Bounds[lane]; r < h.row; r++ {
 		n := h.start(r+1) - h.start(r)
-		before += uint64(h.heads * n * n)
+		before += uint64(h.heads * n * h.keysFor(n))
 	}
 	return lane, before
 }
@@ -176,8 +188,11 @@ func (h *sdpaHead) backward(head, from, m int) {
 	}
 	h.eng.Gemm(h.dv[key*w:], dropped, dy, tensor.Gemm{M: seen, N: w, K: m, TransA: true, Accumulate: true, Ldb: d})
 	h.eng.RowSoftmaxBackward(dp, dp, probs, m, seen)
-	if h.dx[biasInput] != nil {
+	if h.biased && h.dx[biasInput] != nil {
 		h.addBiasGradient(dp, head, from, key, m)
+	}
+	if h.masks > 0 && h.dx[h.maskInput()] != nil {
+		h.addMaskGradient(dp, head, from, key, m)
 	}
 	h.eng.Gemm(h.dk[key*w:], dp, h.q, tensor.Gemm{M: seen, N: w, K: m, TransA: true, Accumulate: true})
 	h.eng.Gemm(h.dq, dp, h.k[key*w:], tensor.Gemm{M: m, N: w, K: seen})
@@ -194,8 +209,11 @@ func (h *sdpaHead) run() {
 		clear(h.dk)
 		clear(h.dv)
 	}
-	if h.dx[biasInput] != nil {
+	if h.biased && h.dx[biasInput] != nil {
 		h.clearBiasGradient()
+	}
+	if h.masks > 0 && h.dx[h.maskInput()] != nil {
+		h.clearMaskGradient()
 	}
 	for from := 0; from < h.n; from += QueryBlock {
 		for head := h.head * h.group(); head < (h.head+1)*h.group(); head++ {
@@ -207,8 +225,8 @@ func (h *sdpaHead) run() {
 		}
 	}
 	if h.dy != nil {
-		h.store(h.dk, operandK, h.head, 0, h.n)
-		h.store(h.dv, operandV, h.head, 0, h.n)
+		h.store(h.dk, operandK, h.head, 0, h.keysFor(h.n))
+		h.store(h.dv, operandV, h.head, 0, h.keysFor(h.n))
 	}
 	if h.p.v.Cache != nil {
 		h.evict()

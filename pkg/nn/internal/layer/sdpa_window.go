@@ -7,14 +7,14 @@ import "cmp"
 const keyAlignment = 16
 
 // reach returns the largest distance between a query and a key that it sees.
-func (l SDPA) reach() int { return cmp.Or(l.window, l.Steps) - 1 }
+func (l SDPA) reach() int { return cmp.Or(l.window, max(l.Steps, l.keys)) - 1 }
 
 // span returns how many keys some consecutive queries see at most.
 func (l SDPA) span(queries int) int {
 	if l.Causal {
-		return min(queries+l.reach(), l.Steps)
+		return min(queries+l.reach(), l.keys)
 	}
-	return min(queries+2*l.reach(), l.Steps)
+	return min(queries+2*l.reach(), l.keys)
 }
 
 // blockKeys returns the largest number of keys that a block of queries is multiplied by.
@@ -36,7 +36,7 @@ func (l SDPA) endKey(query int) int {
 // Seen returns about how many keys a query sees on average, in a record that fills a fraction of the
 // maximum length. The result is a fraction of the number that Fitted.MACs counts.
 func (l SDPA) Seen(fill float64) float64 {
-	length, most := float64(fill*float64(l.Steps)), float64(l.span(1))
+	length, most := float64(fill*float64(l.keys)), float64(l.span(1))
 	keys := min(length, most)
 	if l.Causal && length > 0 {
 		keys -= keys * keys / (2 * length) // the first queries see fewer

@@ -38,6 +38,8 @@ type LossPass struct {
 	// the loss asks. Both are valid during Compute.
 	Scratch []float32
 	Work    []float64
+
+	divisors []float32 // (n), factors of Count; nil unless the loss is Raw
 }
 
 // ClassWeigher is a loss that multiplies the weight of a row by that of its class.
@@ -84,6 +86,7 @@ type LossPlace struct {
 	Features    []record.Feature
 	Towers      []int // with the contrastive loss: the feature that each tower reads
 	LaneRecords int   // the most that a lane has in a step
+	Single      bool  // it is the only loss of a supervised job, so its gradient is divided after the all-reduce
 }
 
 // NewLossSite returns the site of a loss or a metric.
@@ -112,6 +115,9 @@ func AddLosses(p *LossPass, sums []float64, from, to int, terms float64) {
 	for r := from; r < to; r++ {
 		w := float64(p.Weight[r])
 		sums[0] += float64(w * float64(p.Loss[r]))
+		if p.divisors != nil {
+			w *= float64(p.divisors[r])
+		}
 		sums[1] += float64(w * terms)
 	}
 }

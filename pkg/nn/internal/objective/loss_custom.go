@@ -16,14 +16,15 @@ const CustomLoss = "composed"
 func customLossKind() lossKind {
 	return lossKind{
 		Entry: schema.Entry{Name: CustomLoss, Class: schema.ClassLoss, Summary: "a loss of your own, composed of operations; training minimizes the mean of what the last one returns",
-			Fields: []schema.Field{
+			Fields: append([]schema.Field{
 				schema.Field{Name: "name", Type: schema.TypeText, Summary: "the name under which the loss is reported"}.Needed(),
-				schema.Word("like", "", []string{"cross_entropy", "binary_cross_entropy", "mse"}, "the loss that it takes the place of. That decides what the target is, "+
-					"how many outputs the model has, and how they become predictions; the first two read logits").Needed(),
+				schema.Word("like", "", []string{"cross_entropy", "binary_cross_entropy", "mse", raw}, "the loss that it takes the place of. That decides what the target is, "+
+					"how many outputs the model has, and how they become predictions; the first two read logits. `raw` reads a whole record's output and its unscaled numeric target, in any shapes, "+
+					"and gives one number").Needed(),
 				schema.Field{Name: "layers", Type: schema.TypeLayers, Summary: "operations without parameters. They read `output`, which is the input of the first, and `target`, " +
 					"for one record or position; a class is a number of shape (1)"}.Needed(),
 				predictsSchema(),
-			}},
+			}, rawFields()...)},
 		Mixes: true,
 		Fit:   fitCustomLoss,
 	}
@@ -52,8 +53,14 @@ func fitCustomLoss(s *LossSite) Loss {
 		s.Fail("the name %q is empty or that of a built-in loss; choose another", name)
 		return nil
 	}
-	if s.isWide() {
+	switch isRaw := s.Text("like") == raw; {
+	case !isRaw && s.Text(divisorField)+s.Text(reductionField) != "":
+		s.Fail("divisor and reduction are for a loss like raw; remove them")
+		return nil
+	case s.isWide():
 		return fitWide(s)
+	case isRaw:
+		return fitRaw(s)
 	}
 	if x, y, ok := s.shapesLike(s.Text("like"), name); ok {
 		if l, ok := s.composeLayers(x, y); ok {
@@ -97,6 +104,20 @@ type operation interface {
 
 // compile returns the program of some layers that read an output and a target, or nil after a mistake.
 func (s *LossSite) compile(layers []schema.Node, x, y []int) *autodiff.Program {
+	last, _, ok := s.applyLayers(layers, x, y)
+	if !ok {
+		return nil
+	}
+	program := last.Compile()
+	if !program.Differentiable(0) {
+		s.Fail("%s has no gradient with respect to the output, so nothing would be learned; let its layers read output", s.Text("name"))
+		return nil
+	}
+	return program
+}
+
+// expand returns the layers of a loss without blocks, or nil after a mistake.
+func (s *LossSite) expand(layers []schema.Node) []schema.Node {
 	for _, n := range layers {
 		if slices.Contains(n.From, record.InputName) {
 			s.at.Errs.Addf(n.Path+".from", "a loss cannot read the input of the model, only output and target")
@@ -109,38 +130,48 @@ func (s *LossSite) compile(layers []schema.Node, x, y []int) *autodiff.Program {
 	}
 	if len(layers) == 0 {
 		s.Fail("%s has no layers; give at least one", s.Text("name"))
-		return nil
+	}
+	return layers
+}
+
+// applyLayers builds a new graph of some layers. It returns the result of the last one, and that of the
+// divisor, which is 1 by default.
+func (s *LossSite) applyLayers(layers []schema.Node, x, y []int) (last, divisor autodiff.Value, ok bool) {
+	if layers = s.expand(layers); len(layers) == 0 {
+		return last, divisor, false
 	}
 	g := autodiff.NewGraph()
 	// A block that comes first calls its input "input".
 	names, values := []string{"output", "target", record.InputName}, []autodiff.Value{g.Input(x...), g.Input(y...)}
-	values = append(values, values[0])
-	read := make([]bool, len(names)+len(layers))
+	values, read := append(values, values[0]), make([]bool, len(names)+len(layers))
+	if s.Text("like") == raw {
+		divisor = values[0].Const(1)
+	}
 	for _, n := range layers {
-		in := s.findInputs(n, names)
-		if in == nil {
-			return nil
-		}
 		var operands []autodiff.Value
-		for _, i := range in {
+		for _, i := range s.findInputs(n, names) {
 			operands, read[i] = append(operands, values[i]), true
 		}
-		out, ok := s.applyLayer(n, operands)
-		if !ok {
-			return nil
+		if operands == nil {
+			return last, divisor, false
 		}
-		names, values = append(names, n.Name), append(values, out)
+		if last, ok = s.applyLayer(n, operands); !ok {
+			return last, divisor, false
+		}
+		names, values = append(names, n.Name), append(values, last)
 	}
-	if i := slices.Index(read[3:], false); i < len(layers)-1 {
+	if s.Text(divisorField) != "" {
+		i := s.findDivisor(names)
+		if i < 0 {
+			return last, divisor, false
+		}
+		divisor, read[i] = values[i], true
+	}
+	if i := slices.Index(read[3:], false); i >= 0 && i < len(layers)-1 {
 		s.at.Errs.Addf(layers[i].Path, "nothing reads the output of this layer; name it in the from of a later one, or remove it")
-		return nil
+		return last, divisor, false
 	}
-	program := values[len(values)-1].Compile()
-	if !program.Differentiable(0) {
-		s.Fail("%s has no gradient with respect to the output, so nothing would be learned; let its layers read output", s.Text("name"))
-		return nil
-	}
-	return program
+	return last, divisor, true
 }
 
 // findInputs returns the indices in names of what a layer of a loss reads, or nil after a mistake.
@@ -152,8 +183,7 @@ func (s *LossSite) findInputs(n schema.Node, names []string) (in []int) {
 	for _, from := range n.From {
 		i := slices.Index(names, from)
 		if i < 0 || from == "" {
-			known := slices.DeleteFunc(slices.Clone(names), func(name string) bool { return name == "" || name == record.InputName })
-			s.at.Errs.Addf(n.Path+".from", "the loss has no input or earlier layer named %q%s", from, suggest.Hint(from, known))
+			s.at.Errs.Addf(n.Path+".from", "the loss has no input or earlier layer named %q%s", from, suggest.Hint(from, readable(names)))
 			return nil
 		}
 		in = append(in, i)
@@ -162,6 +192,11 @@ func (s *LossSite) findInputs(n schema.Node, names []string) (in []int) {
 		return []int{len(names) - 1}
 	}
 	return in
+}
+
+// readable returns those of the names of a loss's values that a job may use.
+func readable(names []string) []string {
+	return slices.DeleteFunc(slices.Clone(names), func(name string) bool { return name == "" || name == record.InputName })
 }
 
 // applyLayer adds a built-in layer to the graph of its inputs.

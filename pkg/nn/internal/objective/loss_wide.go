@@ -81,6 +81,9 @@ func (l Wide) Estimates(b *metric.Batch, scratch []float32) {
 // needEstimate checks that a metric has one output to compare with each number of the target.
 func (s *LossSite) needEstimate(name string, loss Loss) {
 	s.needNumbers(name)
+	if l, ok := loss.(Raw); ok && l.x != l.y {
+		s.Fail("%s compares the output with the target number by number, but they are %s and %s; remove the metric", name, shapes.String(s.Out), shapes.String(s.Target.Shape))
+	}
 	if l, ok := loss.(Wide); ok {
 		if i := slices.Index(l.Predicts, estimate); i < 0 || slices.Contains(l.Predicts[i+1:], estimate) {
 			s.Fail("%s compares one output with the target, but the loss reads %d; name one in the loss, as in predicts: [estimate, log_scale], or remove the metric", name, len(l.Predicts))

@@ -166,6 +166,8 @@ func (g *Gradient) Average(n int, s *Stats) {
 	switch {
 	case g.Plan.MultiOutput(): // the backward pass has divided each loss
 		g.each[n] = 1
+	case g.Plan.SumsLoss():
+		g.each[n] = 1
 	case s.Terms(n) > 0:
 		g.each[n] = 1 / s.Terms(n)
 	default:

@@ -1,0 +1,134 @@
+package objective
+
+import (
+	"math"
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/internal/autodiff"
+	"github.com/lockstep-ml/lockstep/internal/base/shapes"
+	"github.com/lockstep-ml/lockstep/internal/base/suggest"
+	"github.com/lockstep-ml/lockstep/pkg/nn/internal/layer"
+	"github.com/lockstep-ml/lockstep/pkg/nn/internal/record"
+	"github.com/lockstep-ml/lockstep/pkg/nn/internal/schema"
+)
+
+// Raw is a composed loss of a whole record, whose output and target have unrelated shapes. The loss of a batch is
+//
+//	sum(weight * loss) / sum(weight * divisor)
+//
+// Both sums are known only after the all-reduce, so the optimizer divides, as for every single loss.
+type Raw struct {
+	program *autodiff.Program // returns the loss and the divisor of a record
+	x, y    int               // elements per record of the output and of the target
+	// Sum means that the gradient is not divided. The reported loss still is, so that it compares between datasets.
+	Sum bool
+}
+
+const (
+	divisorField   = "divisor"
+	reductionField = "reduction"
+)
+
+func rawFields() []schema.Field {
+	return []schema.Field{
+		{Name: divisorField, Type: schema.TypeText, Summary: "with `like: raw`: the name of a layer that gives one number of at least 0, without a gradient. " +
+			"The loss of a batch is the sum of the last layer over the sum of this one; by default every record counts 1"},
+		{Name: reductionField, Type: schema.TypeText, Values: []string{"mean", "sum"},
+			Summary: "with `like: raw`: `sum` minimizes the sum over the global batch instead of the mean; the loss is still reported per record"},
+	}
+}
+
+func fitRaw(s *LossSite) Loss {
+	l := Raw{x: shapes.Size(s.Out), y: s.Target.Size(), Sum: s.Text(reductionField) == "sum"}
+	switch name, divides := s.Text("name"), s.Text(divisorField) != ""; {
+	case s.Target.Kind != record.TargetValue:
+		s.Fail("%s needs numbers as target, but the dataset has %s; a loss like raw reads classes as numbers too", name, targetName(s.Target))
+	case s.Target.Incomplete:
+		s.Fail("some numbers of the target are missing, which a loss like raw cannot leave out; use like: mse")
+	case l.Sum && divides:
+		s.Fail("reduction: sum divides by nothing; remove it or divisor")
+	case (l.Sum || divides) && !s.at.Single:
+		s.Fail("divisor and reduction: sum are for the only loss of a supervised job; remove them, or use loss without outputs and recipe")
+	default:
+		if l.program = s.compileRaw(); l.program != nil {
+			return l
+		}
+	}
+	return nil
+}
+
+// compileRaw returns Raw.program, or nil after a mistake. Compiling uses up a graph, so each program gets its own.
+func (s *LossSite) compileRaw() *autodiff.Program {
+	layers, x, y, name := s.Nodes("layers"), atLeastVector(s.Out), atLeastVector(s.Target.Shape), s.Text(divisorField)
+	program := s.compile(layers, x, y)
+	if program == nil {
+		return nil
+	}
+	if shapes.Size(program.Shape) != 1 {
+		s.Fail("the last layer of %s gives %s, but a loss like raw needs one number for the record; end it with flatten and reduce", s.Text("name"), shapes.String(program.Shape))
+		return nil
+	}
+	switch _, divisor, _ := s.applyLayers(layers, x, y); {
+	case divisor.Size() != 1:
+		s.at.Errs.Addf(s.at.Path+"."+divisorField, "%s gives %s; expected one number for the record", name, shapes.String(divisor.Shape))
+		return nil
+	case divisor.Compile().Differentiable(0):
+		s.at.Errs.Addf(s.at.Path+"."+divisorField, "%s depends on the output, but a divisor gets no gradient; if that is meant, name a stop_gradient of it", name)
+		return nil
+	}
+	last, divisor, _ := s.applyLayers(layers, x, y)
+	return autodiff.Concat(0, last.Reshape(1), divisor.Reshape(1)).Compile()
+}
+
+func atLeastVector(shape []int) []int {
+	if len(shape) == 0 {
+		return []int{1}
+	}
+	return shape
+}
+
+// findDivisor returns the index in names of the layer that the field divisor names, or -1 after a mistake.
+func (s *LossSite) findDivisor(names []string) int {
+	name := s.Text(divisorField)
+	i := slices.Index(names, name)
+	if i < 0 {
+		s.at.Errs.Addf(s.at.Path+"."+divisorField, "the loss has no layer named %q%s", name, suggest.Hint(name, readable(names)))
+	}
+	return i
+}
+
+// Rows implements Loss.
+func (Raw) Rows() int { return 1 }
+
+// Count implements Loss.
+func (Raw) Count() int { return 1 }
+
+// FrameWork returns the size of Pass.Work: the results of a chunk, their gradients, and what the program needs.
+func (l Raw) FrameWork() int { return 4*LossChunk + l.program.Work() }
+
+// Compute implements Loss.
+func (l Raw) Compute(p *LossPass) {
+	p.divisors = p.Scratch[:len(p.Loss)]
+	for from := 0; from < len(p.Loss); from += LossChunk {
+		n, f := min(LossChunk, len(p.Loss)-from), layer.ViewOf(p.Pass).NewFrame()
+		f.Rows, f.X, f.Y, f.DY, f.Work = n, append(f.X, p.X[from*l.x:], p.Y[from*l.y:]), f.Work[:2*n], f.Work[2*n:4*n], f.Work[4*n:]
+		l.program.Forward(f)
+		for i := range n {
+			p.Loss[from+i], p.divisors[from+i], f.DY[2*i], f.DY[2*i+1] = f.Y[2*i], f.Y[2*i+1], 1, 0
+		}
+		if p.DX != nil {
+			f.DX = append(f.DX, p.DX[from*l.x:], nil)
+			l.program.Backward(f)
+		}
+	}
+	for r, divisor := range p.divisors {
+		switch {
+		case divisor == 0 || p.Weight[r] == 0: // the formula may be undefined there
+			if p.Loss[r], p.divisors[r] = 0, 0; p.DX != nil {
+				clear(p.DX[r*l.x:][:l.x])
+			}
+		case !(divisor > 0 && divisor <= math.MaxFloat32): // the step fails, instead of passing without a gradient
+			p.Loss[r] = float32(math.NaN())
+		}
+	}
+}
