@@ -212,6 +212,14 @@ func (t *Trainer) Commit() (Outcome, error) {
 
 // commit is Commit, also for the step of one replica.
 func (t *Trainer) commit() (Outcome, error) {
+	if o, err := t.settle(); err != nil || o.Repeat {
+		return o, err
+	}
+	return t.update()
+}
+
+// settle completes the sums of a step and its statistics, unless the step must be repeated.
+func (t *Trainer) settle() (Outcome, error) {
 	if t.Probing() {
 		return t.commitProbe(), nil
 	}
@@ -227,6 +235,12 @@ func (t *Trainer) commit() (Outcome, error) {
 		t.grad.Quantizer.Finish()
 	}
 	s.Combine(s.Words, p.g.Layout.Words)
+	return Outcome{}, nil
+}
+
+// update changes the state by a settled step.
+func (t *Trainer) update() (Outcome, error) {
+	p, s := t.plan, t.stats
 	factor := t.rateFactor(int(t.opt.Updates[0])) * t.monitor.Slowdown()
 	norm, err := t.opt.Step(t.grad, s, factor)
 	if err != nil {

@@ -25,14 +25,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/weights"
 )
 
-// NewValidate returns the command validate.
-func NewValidate(r job.Reader) *cobra.Command {
-	f := jobfile.File{Reader: r}
-	var asJSON, layers, resolved bool
-	cmd := &cobra.Command{
-		Use:   "validate FILE",
-		Short: "Check a job file and its data, and print the layers",
-		Long: `Check a job file and its data as submit does, but start nothing, and print each
+const validateHelp = `Check a job file and its data as submit does, but start nothing, and print each
 layer, with blocks expanded: its name, output shape and number of parameters. All
 problems are listed with line, column and what was expected, up to the first layer
 that does not fit. The exit code is then 2.
@@ -45,16 +38,34 @@ The duration of training is estimated for this machine, and for 8 and 32 like it
 with links of 1 and 10 Gbit/s, with the setting that limits the speedup. For that,
 a few steps are timed, which takes up to some seconds.
 
+With --gradients, nothing is timed. One step is computed in this process instead, on
+the first global_batch training records, without shuffling or augmentation. The
+safetensors file gets the gradient of every trained parameter, before clipping and
+weight decay, and the buffers after the step. Its metadata are loss, and
+inference_loss for the same records and start weights in inference mode.
+
 With --json, one object is printed. If there are problems, its only field is
 problems, a list of objects with file and message. They also have line, column and
-source (the text of the line) for a problem in the file, or set for one in --set.` + cliflag.AutoHelp,
-		Args: cobra.ExactArgs(1),
+source (the text of the line) for a problem in the file, or set for one in --set.`
+
+// NewValidate returns the command validate.
+func NewValidate(r job.Reader) *cobra.Command {
+	f := jobfile.File{Reader: r}
+	var asJSON, layers, resolved bool
+	var gradients string
+	cmd := &cobra.Command{
+		Use:   "validate FILE",
+		Short: "Check a job file and its data, and print the layers",
+		Long:  validateHelp + cliflag.AutoHelp,
+		Args:  cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			f.Path = args[0]
 			out := cmd.OutOrStdout()
 			ctx, end := display.ReadingOnTerminal(cmd.Context(), cmd.ErrOrStderr())
 			c, err := jobfile.Check(ctx, &f)
-			if err == nil && (asJSON || !resolved) {
+			if err == nil && gradients != "" {
+				err = writeGradients(ctx, c.Job, gradients)
+			} else if err == nil && (asJSON || !resolved) {
 				c.Duration, err = estimate.Duration(ctx, c.Job, runner.FastestWorkers(ctx, c.Spec, c.Root, 0, c.Job))
 			}
 			end()
@@ -77,6 +88,7 @@ source (the text of the line) for a problem in the file, or set for one in --set
 	cliflag.AutoJob(&f, cmd.Flags())
 	cmd.Flags().BoolVar(&layers, "layers", false, "list every layer of a pretrained model")
 	cmd.Flags().BoolVar(&resolved, "resolved", false, "print only the job as it will run, with the commits and checksums of pretrained models")
+	cmd.Flags().StringVar(&gradients, "gradients", "", "write the loss and the gradients of the first batch to this safetensors file")
 	cliflag.JSON(cmd, &asJSON)
 	return cmd
 }
