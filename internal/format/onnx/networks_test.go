@@ -271,7 +271,9 @@ func buildPlan(t testing.TB, isa string, rows int, in nn.Input, model []nn.Node)
 		if err != nil {
 			t.Fatal(err)
 		}
-		last = nn.Value{Shape: f.Out}
+		if last = (nn.Value{Shape: f.Out}); f.Alias {
+			last.Tokens = ins[0].Tokens
+		}
 		shapes[n.Name] = last
 	}
 	in.Targets = []nn.Target{{Kind: nn.TargetValue, Shape: last.Shape}}
