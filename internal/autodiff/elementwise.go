@@ -51,11 +51,16 @@ func zip(y, a, b []float32, f func(a, b float32) float32) {
 	}
 }
 
-func flag(on bool) float32 {
+// flag returns 1 or 0.
+func flag(on bool) float32 { return choose(on, 1, 0) }
+
+// choose selects between integers, which compiles without a branch: masks are hard to predict.
+func choose(on bool, yes, no float32) float32 {
+	bits, other := math.Float32bits(no), math.Float32bits(yes)
 	if on {
-		return 1
+		bits = other
 	}
-	return 0
+	return math.Float32frombits(bits)
 }
 
 func copyX(c *call)                       { c.Copy(c.y, c.x[0]) }
@@ -176,20 +181,19 @@ func (a Value) Div(b Value) Value {
 
 // Max returns the larger of a and b. Where they are equal, each gets half of the gradient.
 func (a Value) Max(b Value) Value {
-	return extreme("Max", func(a, b float32) float32 { return max(a, b) }, a, b)
+	return extreme("Max", 1, func(c *call) { zip(c.y, c.x[0], c.x[1], func(a, b float32) float32 { return max(a, b) }) }, a, b)
 }
 
 // Min is like Max, for the smaller.
 func (a Value) Min(b Value) Value {
-	return extreme("Min", func(a, b float32) float32 { return min(a, b) }, a, b)
+	return extreme("Min", -1, func(c *call) { zip(c.y, c.x[0], c.x[1], func(a, b float32) float32 { return min(a, b) }) }, a, b)
 }
 
-func extreme(op string, choose func(a, b float32) float32, a, b Value) Value {
-	share := func(own, other float32) float32 { return flag(choose(own, other) == own) / (1 + flag(own == other)) }
-	return elementwise(op, rule{readsX: true,
-		forward: func(c *call) { zip(c.y, c.x[0], c.x[1], choose) },
+// extreme adds an operation that returns the operand whose product with sign is larger.
+func extreme(op string, sign float32, forward func(*call), a, b Value) Value {
+	return elementwise(op, rule{readsX: true, forward: forward,
 		backward: func(c *call, i int, dx []float32) {
-			zip(dx, c.x[i], c.x[1-i], share)
+			zip(dx, c.x[i], c.x[1-i], func(own, other float32) float32 { return choose(own == other, 0.5, flag(sign*own > sign*other)) })
 			c.Mul(dx, dx, c.dy)
 		}}, a, b)
 }
@@ -208,17 +212,16 @@ func (a Value) Equal(b Value) Value {
 func (a Value) Where(yes, no Value) Value {
 	return elementwise("Where", rule{readsFixed: true, fixed: 1,
 		forward: func(c *call) {
+			y, yes, no := c.y, c.x[1], c.x[2]
 			for k, v := range c.x[0] {
-				if c.y[k] = c.x[2][k]; v != 0 {
-					c.y[k] = c.x[1][k]
-				}
+				y[k] = choose(v != 0, yes[k], no[k])
 			}
 		},
 		backward: func(c *call, i int, dx []float32) {
-			for k, v := range c.x[0] {
-				if dx[k] = 0; (v != 0) == (i == 1) {
-					dx[k] = c.dy[k]
-				}
+			if i == 1 {
+				zip(dx, c.x[0], c.dy, func(v, dy float32) float32 { return choose(v != 0, dy, 0) })
+			} else {
+				zip(dx, c.x[0], c.dy, func(v, dy float32) float32 { return choose(v != 0, 0, dy) })
 			}
 		}}, a, yes, no)
 }
