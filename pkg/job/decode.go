@@ -36,7 +36,7 @@ func Decode(file string, text []byte, overrides []string) (*Spec, error) {
 func (r Reader) Decode(file string, text []byte, overrides []string) (*Spec, error) {
 	text = yamltext.Clean(text)
 	ps := newProblems(file, text)
-	root := parse(text, "", ps)
+	root := parseJob(text, ps)
 	if root == nil {
 		return nil, ps.err()
 	}

@@ -15,7 +15,8 @@ import (
 )
 
 // Job files beyond these bounds are refused before parsing, because the time that the
-// YAML parser takes grows with the square of the depth and of the number of lines.
+// YAML parser takes grows with the square of the depth and of the number of lines. A long list
+// of layers does not count: see parseJob.
 const (
 	maxBytes = 128 << 10
 	maxLines = 4000
@@ -34,7 +35,11 @@ func CheckSyntax(file string, text []byte) error {
 // parse reads one YAML document into a tree. If it cannot, it reports why to ps and
 // returns nil. set is the override that the text belongs to, or empty for the job file.
 func parse(text []byte, set string, ps *problems) *node {
-	p := &yamlParser{set: set, problems: ps}
+	return (&yamlParser{set: set, problems: ps}).parse(text)
+}
+
+func (p *yamlParser) parse(text []byte) *node {
+	ps, set := p.problems, p.set
 	if len(text) > maxBytes {
 		ps.add(place{line: 1, column: 1, set: set, whole: true}, "the file has %d bytes; a job file has at most %d", len(text), maxBytes)
 		return nil
@@ -43,17 +48,27 @@ func parse(text []byte, set string, ps *problems) *node {
 		ps.add(place{line: 1, column: 1, set: set, whole: true}, "the file has %d lines; a job file has at most %d", lines, maxLines)
 		return nil
 	}
-	if at, ok := p.invalidText(text); !ok {
-		ps.add(at, "a character that is not UTF-8 text; save the file as UTF-8")
+	if !p.isText(text) {
 		return nil
 	}
 	return p.document(text)
+}
+
+// isText reports the first character that a job file cannot have.
+func (p *yamlParser) isText(text []byte) bool {
+	at, ok := p.invalidText(text)
+	if !ok {
+		p.problems.add(at, "a character that is not UTF-8 text; save the file as UTF-8")
+	}
+	return ok
 }
 
 type yamlParser struct {
 	set      string
 	problems *problems
 	refused  bool // the document has a part that the tree cannot hold
+	// Behind line cutAt, the text lacks cut lines of the file.
+	cutAt, cut int
 }
 
 // refuse reports a feature of YAML that job files cannot use.
@@ -171,7 +186,11 @@ func (p *yamlParser) at(tk *token.Token) place {
 	if tk == nil || tk.Position == nil {
 		return place{line: 1, column: 1, set: p.set}
 	}
-	return place{line: max(tk.Position.Line, 1), column: max(tk.Position.Column, 1), set: p.set}
+	line := max(tk.Position.Line, 1)
+	if line > p.cutAt {
+		line += p.cut
+	}
+	return place{line: line, column: max(tk.Position.Column, 1), set: p.set}
 }
 
 // first returns the token where a value begins. For a block mapping that is its first
