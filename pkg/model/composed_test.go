@@ -2,8 +2,10 @@ package model_test
 
 import (
 	"math"
+	"path/filepath"
 	"testing"
 
+	"github.com/lockstep-ml/lockstep/internal/task/forecast"
 	"github.com/lockstep-ml/lockstep/internal/testing/hubtest"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/model"
@@ -27,4 +29,25 @@ func TestOutputsOfAComposedLossHaveTheUnitsOfTheData(t *testing.T) {
 		defer m.Close()
 		wantClose(t, set, checked(m.Predict(map[string]any{"x": 1}))(t)[0].Values, want)
 	}
+}
+
+// The outputs of a loss like raw are not values of steps, and take no scale from the series.
+func TestRawLossOnASeriesPredictsItsOutput(t *testing.T) {
+	root := t.TempDir()
+	hubtest.Write(t, root, "t.csv", "y\n10\n30\n20\n50\n40\n70\n60\n90\n")
+	const text = "name: j\ndata: {format: series, train: t.csv, target: y, window: 2, horizon: 2, normalise_target: standard}\nmodel: [flatten, dense: 3]\n" +
+		"optimizer: sgd\nepochs: 1\nglobal_batch: 2\nlanes: 1\nloss: {composed: {name: all, like: raw, layers: [abs, reduce]}}\n"
+	j := checked(prepare.New(t.Context(), checked(job.Decode("job.yaml", []byte(text), nil))(t), root))(t)
+	inputs := j.Plan.Table()[0].Output[0]
+	weights := []nn.Tensor{{Name: "1.weight", Shape: []int{3, inputs}, F32: make([]float32, 3*inputs)}, {Name: "1.bias", Shape: []int{3}, F32: []float32{1, 2, 3}}}
+	m := checked(model.New(model.Parts{Job: j.Spec, Data: j.Train.Manifest, Plan: j.Inference, Weights: weights}, model.Options{Threads: 1}))(t)
+	defer m.Close()
+	if forecast.OfNumbers(m) {
+		t.Error("the outputs are taken for a forecast")
+	}
+	var last []float64
+	for p, err := range m.PredictFile(t.Context(), filepath.Join(root, "t.csv")) {
+		last = checked(p, err)(t).Values
+	}
+	wantClose(t, "values", last, []float64{1, 2, 3})
 }

@@ -79,8 +79,8 @@ func (h *head) meaning(data *shard.Manifest) huggingface.Head {
 	}
 	n := len(names)
 	shift, scale := h.decoder.Values(make([]float32, n)), h.decoder.Values(slices.Repeat([]float32{1}, n))
-	if h.predicts != nil {
-		shift, scale, names = h.converted(make([]float32, h.Size), nil, 0), h.converted(slices.Repeat([]float32{1}, h.Size), nil, 0), nil
+	if h.predicts != nil || h.loss == "raw" {
+		shift, scale, names = h.predictions(make([]float32, h.Size), nil, 0), h.predictions(slices.Repeat([]float32{1}, h.Size), nil, 0), nil
 		for i := range h.Size {
 			names = append(names, fmt.Sprint("value_", i+1))
 		}

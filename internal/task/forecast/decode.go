@@ -6,13 +6,16 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/task"
 	"github.com/lockstep-ml/lockstep/internal/task/answer"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
+	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
 // OfNumbers reports whether a model predicts numeric columns of series.
 func OfNumbers(m task.Model) bool {
-	return is(m.Job()) && len(m.Outputs()[0].Columns) > 0 && !m.Plan().Drawn() &&
-		m.Plan().Outputs()[0].Predicts == nil // the outputs of such a loss are no values of steps
+	return is(m.Job()) && len(m.Outputs()[0].Columns) > 0 && !m.Plan().Drawn() && givesSteps(m.Plan().Outputs()[0])
 }
+
+// givesSteps reports whether an output holds values of steps. That of a composed loss may hold anything.
+func givesSteps(o nn.ModelOutput) bool { return o.Predicts == nil && o.BaseLoss != "raw" }
 
 func decoder(m task.Model) (task.Decode, error) {
 	if !OfNumbers(m) || m.Plan().OwnTarget() {

@@ -13,7 +13,7 @@ import (
 // study measures the errors by series of a model that a refit then replaces.
 func study(j *heldout.Job) heldout.Study {
 	o, fit := j.Output(), &j.Train.Fit
-	if o == nil || !j.Refits || fit.Forecast == nil || o.Target.Kind != nn.TargetValue || o.Predicts != nil || shapes.Size(o.Shape)%o.Size != 0 {
+	if o == nil || !j.Refits || fit.Forecast == nil || o.Target.Kind != nn.TargetValue || !givesSteps(o.ModelOutput) || shapes.Size(o.Shape)%o.Size != 0 {
 		return nil
 	}
 	middle := nearestToMedian(o.Quantiles)
