@@ -79,6 +79,7 @@ const (
 	Series   Input = "series" // rows in the order of time, of which the newest are held out
 	Image    Input = "image"
 	Language Input = "language"
+	Arrays   Input = "arrays"
 )
 
 // Model is the part of model.Model that describes it.

@@ -124,6 +124,18 @@ func TestArraysAreSplitAtRandom(t *testing.T) {
 	}
 }
 
+func TestSummaryOfArrays(t *testing.T) {
+	_, seen, err := Inspect(t.Context(), decodeSpec(t, with(arraysSection, map[string]any{"inputs": []any{"ids", "flag"}})), arraysRoot)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if diff := cmp.Diff([]PartColumn{{Name: "ids", Type: "id", Shape: []int{3}},
+		{Name: "flag", Type: "number", Shape: []int{1}, Low: new(0.0), High: new(1.0), Mean: new(0.5), Deviation: new(0.5)},
+		{Name: "tags", Type: "category", Role: "target", Shape: []int{3}, Missing: 6}}, seen.Train.Columns); diff != "" {
+		t.Error(diff)
+	}
+}
+
 func TestArraysOfAFolderAreItsNpyFiles(t *testing.T) {
 	x := npyFile("|u1", "2,", []byte{1, 2})
 	root := writeFiles(t, map[string][]byte{"x.npy": x, "._x.npy": {0}, "notes.txt": {0}})

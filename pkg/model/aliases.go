@@ -75,6 +75,8 @@ type ForecastValue = answer.ForecastValue
 //		Tags []string
 //		// Recommends means that it ranks items for a user; Size is then 0.
 //		Recommends bool
+//		// Positions is the shape of the target if it predicts a class for each position or pixel, or nil. Size counts them.
+//		Positions []int
 //	}
 type Output = answer.Output
 
@@ -126,6 +128,9 @@ type OutputPrediction = answer.OutputPrediction
 //		Classes []Class
 //		// Values are numbers in the units of the data, or an embedding.
 //		Values []float64
+//		// Probabilities is nil unless the output has Positions. Values then has the number of the likeliest class at
+//		// each, in row-major order, and Probabilities what the model gives it. Ignored TargetValues are NaN.
+//		Probabilities []float64
 //		// Labels are those of a multi-label target with a probability above one half, the likeliest
 //		// first; nil for other targets. Values has all probabilities, in the order of Output.Labels or,
 //		// if each label is a target column, of Output.Columns.

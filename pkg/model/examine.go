@@ -89,7 +89,7 @@ type Field struct {
 func (m *Model) Examine(ctx context.Context, s *dataset.Stream, records int64, until time.Time) (*Examination, error) {
 	x := &examiner{m: m, s: s, until: until, stride: max(1, (records+maxExamined-1)/maxExamined)}
 	x.found.Of, x.found.Output = records, m.heads[0].Name
-	if text, err := x.generate(ctx); text || err != nil || m.parts.Plan.Drawn() || m.Embeds() || m.heads[0].Size == 0 { // as for tags and items
+	if text, err := x.generate(ctx); text || err != nil || m.parts.Plan.Drawn() || m.Embeds() || m.heads[0].Size == 0 || m.heads[0].Positions != nil { // as for tags and items
 		return &x.found, err
 	}
 	if m.parts.Plan.OwnTarget() {
@@ -170,8 +170,8 @@ func (x *examiner) flush(ctx context.Context) error {
 
 // judge takes in one prediction.
 func (x *examiner) judge(a *task.Pending) {
-	if a.TargetClass == "" && a.TargetValues == nil && len(a.Outputs) > 0 {
-		return // masked
+	if a.TargetClass == "" && (a.TargetValues == nil || x.m.heads[0].loss == "raw" && len(a.TargetValues) != len(a.Values)) {
+		return // masked, or not comparable with the output
 	}
 	x.found.Records++
 	c := Case{Record: a.Record, Line: a.Line, File: a.File}

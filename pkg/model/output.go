@@ -98,7 +98,7 @@ func classNames(d dataset.TargetDecoder, n int) []string {
 func (m *Model) Outputs() []Output {
 	all := make([]Output, len(m.heads))
 	for i, h := range m.heads {
-		all[i] = Output{Name: h.Name, Columns: slices.Clone(h.Columns), Classes: slices.Clone(h.Classes), Size: h.Size, Labels: slices.Clone(h.Labels), Quantiles: slices.Clone(h.Quantiles), Means: h.Means, Tags: slices.Clone(h.Tags), Recommends: h.Recommends}
+		all[i] = Output{Name: h.Name, Columns: slices.Clone(h.Columns), Classes: slices.Clone(h.Classes), Size: h.Size, Labels: slices.Clone(h.Labels), Quantiles: slices.Clone(h.Quantiles), Means: h.Means, Tags: slices.Clone(h.Tags), Recommends: h.Recommends, Positions: slices.Clone(h.Positions)}
 	}
 	return all
 }

@@ -88,10 +88,12 @@ func foldFields(data dataset.Spec, folds int) (map[string]any, error) {
 	classes := true
 	switch o := data.Options.(type) {
 	case *dataset.Images:
+	case *dataset.Arrays:
+		classes = false // they may be those of positions
 	case *dataset.CSV:
 		classes = o.Columns[o.Target] == "category"
 	default:
-		return nil, usererr.Usage(fmt.Errorf("cv needs a table or a folder of images, but the data has format %s; hold out a test set and use `lockstep train`", data.Format))
+		return nil, usererr.Usage(fmt.Errorf("cv needs a table, arrays or a folder of images, but the data has format %s; hold out a test set and use `lockstep train`", data.Format))
 	}
 	split := jobfile.SplitBy(cmp.Or(data.Test.Group, data.Validation.Group), cmp.Or(data.Test.Time, data.Validation.Time))
 	if len(split) == 0 && (classes || data.Test.Stratify) {

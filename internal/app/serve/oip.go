@@ -74,9 +74,11 @@ func modelReady(c *call) error {
 func modelMetadata(c *call) error {
 	inputs, outputs := []tensor{}, []tensor{}
 	for _, column := range c.model.columns {
-		t := tensor{Name: column.Name, Datatype: typeBytes, Shape: []int{-1}}
+		t := tensor{Name: column.Name, Datatype: typeBytes, Shape: append([]int{-1}, column.Shape...)}
 		if column.Type == "number" {
 			t.Datatype = typeFloat
+		} else if column.Shape != nil {
+			t.Datatype = "INT64"
 		}
 		inputs = append(inputs, t)
 	}
@@ -216,7 +218,7 @@ func (in *instance) records(inputs []inputTensor, raw []byte) (records []any, er
 			return nil, badField(field, "is unknown or repeated; the model reads %s", in.names())
 		case data != nil && countValues(t.Data, 1) > 0 && string(t.Data) != "[]":
 			return nil, badField(field, "has both data and binary_data_size; leave one out")
-		case len(t.Shape) > maxRank:
+		case len(t.Shape) > maxRank && (in.kind != task.Arrays || len(t.Shape) > 1+len(in.column(t.Name).Shape)):
 			return nil, badField(field, "has %d dimensions; expected at most %d", len(t.Shape), maxRank)
 		case len(t.Shape) > 0 && t.Shape[0] > in.conf.Records:
 			return nil, in.tooMany()
@@ -250,6 +252,9 @@ func (in *instance) records(inputs []inputTensor, raw []byte) (records []any, er
 
 // columnValues returns the value that a tensor has for each record.
 func (in *instance) columnValues(t *inputTensor, raw []byte) (values []any, err error) {
+	if in.kind == task.Arrays {
+		return t.arrays(raw, in.column(t.Name).Shape)
+	}
 	if shape := in.Data().Input.Shape; in.kind == task.Image && t.Datatype != typeBytes {
 		if t.Datatype != "UINT8" || len(t.Shape) == 0 || !slices.Equal(t.Shape[1:], shape) {
 			return nil, fmt.Errorf("is %s %v; expected image files as BYTES, or pixels as UINT8 with the shape %v per record", t.Datatype, t.Shape, shape)

@@ -125,6 +125,8 @@ func (in *instance) parse(contentType string, body []byte) (input, error) {
 		return input{}, refuse(http.StatusUnsupportedMediaType, "Content-Type", "is a multipart form; send the file itself as the body, as curl --data-binary @FILE does")
 	case strings.HasPrefix(contentType, "application/json"), !isCSV && (text[0] == '[' || text[0] == '{'):
 		return in.parseJSON(body, bytes.HasPrefix(text, []byte("[")))
+	case in.kind == task.Arrays:
+		return input{}, refuse(http.StatusUnsupportedMediaType, "body", "is not JSON, but the model reads arrays; send a JSON array of objects with nested lists for %s", in.names())
 	case in.kind == task.Image:
 		return input{values: []any{dataset.ImageFile(body)}}, nil
 	case in.readsOnly("image") && imagefile.Readable(body):
@@ -166,8 +168,11 @@ func (in *instance) parseJSON(body []byte, isArray bool) (_ input, err error) {
 
 // record checks a record that is valid JSON, and returns it as dataset.Values takes it.
 func (in *instance) record(field string, text json.RawMessage) (any, error) {
-	if err := checkValues(field, text, anyDepth, maxValues+len(in.columns)); err != nil {
+	if err := checkValues(field, text, anyDepth, maxValues+len(in.columns)+in.arrayValues()); err != nil {
 		return nil, err
+	}
+	if in.kind == task.Arrays {
+		return text, nil
 	}
 	if in.kind != task.Image {
 		if text[0] != '{' && (text[0] != '"' || !in.readsOnly("text")) && (text[0] != '[' || !in.tagsWords()) {

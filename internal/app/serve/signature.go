@@ -29,6 +29,7 @@ type column struct {
 	Type       string    `json:"type"`
 	Categories []string  `json:"categories,omitempty"`
 	Range      []float64 `json:"range,omitempty"` // of the training set
+	Shape      []int     `json:"shape,omitempty"` // of an array
 }
 
 func signatureOf(m *model.Model) signature {
@@ -47,6 +48,9 @@ func signatureOf(m *model.Model) signature {
 		in := column{Name: c.Name, Type: c.Type, Categories: c.Categories[:min(len(c.Categories), maxChoices)]}
 		if c.Type == "number" && c.Low < c.High {
 			in.Range = []float64{c.Low, c.High}
+		}
+		if t.Reads == task.Arrays {
+			in.Shape = c.Shape
 		}
 		s.columns = append(s.columns, in)
 	}

@@ -161,7 +161,7 @@ func splitBytes(raw []byte, n int) (values []any, err error) {
 // pixels returns the elements of a UINT8 input.
 func (t *inputTensor) pixels(raw []byte) ([]byte, error) {
 	if raw == nil {
-		for number := range bytes.FieldsFuncSeq(t.Data, func(r rune) bool { return r <= ' ' || r == ',' || r == '[' || r == ']' }) {
+		for number := range bytes.FieldsFuncSeq(t.Data, isPunctuation) {
 			pixel, err := strconv.ParseUint(string(number), 10, 8)
 			if err != nil {
 				return nil, errors.New("has an element that is not an integer from 0 to 255")
@@ -175,6 +175,9 @@ func (t *inputTensor) pixels(raw []byte) ([]byte, error) {
 	}
 	return raw, err
 }
+
+// isPunctuation reports whether a character separates the numbers of nested JSON arrays.
+func isPunctuation(r rune) bool { return r <= ' ' || r == ',' || r == '[' || r == ']' }
 
 // moveData appends the data of an output to raw, and leaves only their size in the JSON.
 func (t *tensor) moveData(raw []byte) []byte {

@@ -1,6 +1,7 @@
 package npy
 
 import (
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
@@ -42,4 +43,18 @@ func ReadHeader(r io.Reader) (h Header, err error) {
 		return h, fmt.Errorf("%w, but the dtype %.40q; convert it with astype", ErrNotNumbers, code)
 	}
 	return Header{Kind: t.kind, Size: t.size, BigEndian: code[0] == '>', Fortran: fortran, Shape: shape, Bytes: start}, nil
+}
+
+// AppendHeader appends what precedes the elements of an array in C order. dtype is a code such as <f4.
+func AppendHeader(dst []byte, dtype string, shape []int) []byte {
+	const before, alignment = len(Magic) + 4, 64
+	text := fmt.Appendf(nil, "{'descr': '%s', 'fortran_order': False, 'shape': (", dtype)
+	for _, n := range shape {
+		text = fmt.Appendf(text, "%d, ", n)
+	}
+	for text = append(text, ")}"...); (before+len(text)+1)%alignment != 0; {
+		text = append(text, ' ')
+	}
+	dst = binary.LittleEndian.AppendUint16(append(dst, Magic+"\x01\x00"...), uint16(len(text)+1))
+	return append(append(dst, text...), '\n')
 }

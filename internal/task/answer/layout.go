@@ -66,6 +66,17 @@ type Layout struct {
 	Noun   string
 	// Rank, unless it is nil, makes Request.Top select the records for which it is highest.
 	Rank func(*Prediction) float64
+	// Array, unless it is nil, lets the predictions be written as one array.
+	Array *Array
+}
+
+// Array describes the part of an array that each record fills.
+type Array struct {
+	Shape []int
+	// Classes means that the values are the numbers of classes.
+	Classes bool
+	// Values returns those of a row without an error, in row-major order.
+	Values func(Row) []float64
 }
 
 // Rows returns the rows of a prediction in a form; text has those of JSON.

@@ -31,6 +31,8 @@ type Output struct {
 	Tags []string
 	// Recommends means that it ranks items for a user; Size is then 0.
 	Recommends bool
+	// Positions is the shape of the target if it predicts a class for each position or pixel, or nil. Size counts them.
+	Positions []int
 }
 
 // Outputs returns the layout of classes and numbers, without the Frame. Named outputs are members of the

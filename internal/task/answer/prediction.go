@@ -35,6 +35,9 @@ type Prediction struct {
 	Classes []Class
 	// Values are numbers in the units of the data, or an embedding.
 	Values []float64
+	// Probabilities is nil unless the output has Positions. Values then has the number of the likeliest class at
+	// each, in row-major order, and Probabilities what the model gives it. Ignored TargetValues are NaN.
+	Probabilities []float64
 	// Labels are those of a multi-label target with a probability above one half, the likeliest
 	// first; nil for other targets. Values has all probabilities, in the order of Output.Labels or,
 	// if each label is a target column, of Output.Columns.

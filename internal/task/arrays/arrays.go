@@ -1,5 +1,6 @@
 // Package arrays is the task of data in format arrays: any network on named arrays, which are not rescaled. It has
-// no default model, so the job lists its layers. It refuses the settings that would misread arrays.
+// no default model, so the job lists its layers. It refuses the settings that would misread arrays. If the target has a
+// class for each position or pixel, so has a prediction.
 package arrays
 
 import (
@@ -9,11 +10,25 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
+	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
 // Task returns the task of format arrays.
 func Task() task.Task {
-	return task.Task{Is: is, Claim: check}
+	return task.Task{Is: is, Claim: check, Describe: describe, Decoder: decoder, Layout: layout, Reads: task.Arrays, Columns: columns,
+		Unexplained: "reads arrays, whose predictions cannot be explained"}
+}
+
+// columns returns the inputs with their shapes.
+func columns(m task.Model) (all []shard.Column) {
+	for _, f := range m.Data().Input.Features {
+		c := shard.Column{Name: f.Name, Type: "number", Shape: f.Shape}
+		if f.Tokens > 0 {
+			c.Type = "id"
+		}
+		all = append(all, c)
+	}
+	return all
 }
 
 func is(s *job.Spec) bool { return s.Data.Format == "arrays" }

@@ -155,6 +155,8 @@ func printPart(out io.Writer, name string, p *dataset.Part) error {
 // typeOf returns the type of a column, with the named input that has it.
 func typeOf(c dataset.PartColumn) string {
 	switch {
+	case c.Shape != nil:
+		return c.Type + " " + display.Shape(c.Shape)
 	case c.Input != "":
 		return c.Type + " in " + c.Input
 	case c.Role == "mask", c.Role == "negatives":

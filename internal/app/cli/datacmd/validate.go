@@ -182,7 +182,7 @@ func (v checkedView) printNamed(out io.Writer) {
 		fmt.Fprintln(out)
 	}
 	for _, in := range v.Inputs {
-		line := fmt.Sprintf("input %s: %s", in.Name, strings.Join(in.Columns, ", "))
+		line := fmt.Sprintf("input %s: %s", in.Name, cmp.Or(strings.Join(in.Columns, ", "), "an array"))
 		if in.Tokens > 0 {
 			line += fmt.Sprintf("; a vocabulary of %s tokens", display.Thousands(int64(in.Tokens)))
 		}

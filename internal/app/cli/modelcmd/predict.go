@@ -28,10 +28,10 @@ import (
 const predictHelp = `Apply a model to records and print one line for each: the likeliest class with its
 probability, or the predicted values in the units of the data.
 
---records FILE names new records, in the format of the training data: a table, an IDX
-file, an image, or a folder or archive of images; - reads standard input. Targets are
-not needed, and columns that the model does not know are ignored. The model file holds
-all that is needed to encode the records.
+--records FILE names new records, in the format of the training data: a table, arrays,
+an IDX file, an image, or a folder or archive of images; - reads standard input. Targets
+are not needed, and columns that the model does not know are ignored. The model file
+holds all that is needed to encode the records.
 
 For a forecaster, FILE is the history, and each step of each series' future gets a line:
 series, time, step, and the forecast of each column with its quantiles. Rows with empty
@@ -81,6 +81,11 @@ A model of --anomalies prints a score for each row, and up to three columns that
 unusual, each with its fraction of the score and the expected value; in JSON, score and
 columns. The score has two parts: residual, if a value contradicts the rest of its row, and
 distance, from similar training rows. --top N prints only the N most unusual rows, the most unusual first.
+
+For a model of arrays, --out FILE.npy writes one array: the outputs as float32, or the class
+of each record, position or pixel as int64. With --top all, one class per record becomes the
+probabilities of all. A record with an error gets NaN, or the class -1. JSON has values in
+row-major order, their shape, and for the classes of positions their probabilities.
 
 For an autoencoder of images, --out FILE.png draws the records in rows, and below each row
 what the model made of them.`
@@ -141,10 +146,10 @@ func NewPredict(r job.Reader) *cobra.Command {
 	flags.IntVar(&u.maxTokens, "length", model.DefaultMaxTokens, "maximum number of tokens of a language model's answer")
 	flags.StringVar(&p.top, "top", "", "print this many of the likeliest classes with their probabilities, or of the most unusual rows; or all")
 	flags.StringSliceVar(&p.keep, "keep", nil, "columns of the records to print beside the predictions: --keep id,name")
-	flags.StringVar(&p.format, "format", "", "text, csv, json, jsonl or parquet (default: text, or the ending of --out)")
+	flags.StringVar(&p.format, "format", "", "text, csv, json, jsonl, parquet or npy (default: text, or the ending of --out)")
 	flags.BoolVar(&p.verbatim, "verbatim", false, "in CSV, do not put ' before text that a spreadsheet would evaluate as a formula")
 	flags.BoolVar(&p.tally, "tally", false, "print only how many records were assigned to each class")
-	flags.StringVarP(&p.out, "out", "o", "", "file to write instead of printing: .csv, .json, .jsonl, .parquet, or .png for the images of an autoencoder")
+	flags.StringVarP(&p.out, "out", "o", "", "file to write instead of printing: .csv, .json, .jsonl, .parquet, .npy, or .png for the images of an autoencoder")
 	flags.StringVar(&p.grid, "grid", "8x6", "columns and rows of the .png")
 	flags.BoolVar(&p.repeat, "repeat", false, "keep the model open, and answer the requests of the Python package on standard input")
 	flags.Lookup("repeat").Hidden = true
@@ -202,8 +207,10 @@ func (p *predicting) run(ctx context.Context, out, warn io.Writer, m *opened) er
 		return usererr.Usage(fmt.Errorf("--top prints classes, but %s does not predict one per record", m.Name()))
 	case w.request.Top > w.layout.MaxTop:
 		return usererr.Usage(fmt.Errorf("--top %s: %s gives at most %d items; expected 1 to %[3]d", p.top, w.layout.Noun, w.layout.MaxTop))
-	case p.out == "" && p.format == formatParquet && display.IsTerminal(out):
-		return usererr.Usage(errors.New("--format parquet is binary; add --out FILE"))
+	case p.format == formatArray && w.layout.Array == nil:
+		return usererr.Usage(errors.New("npy needs a model of format arrays with one output; write .csv, .jsonl or .parquet"))
+	case p.out == "" && (p.format == formatParquet || p.format == formatArray) && display.IsTerminal(out):
+		return usererr.Usage(fmt.Errorf("--format %s is binary; add --out FILE", p.format))
 	case p.out != "":
 		return outfile.Replace(p.out, func(w io.Writer) error { return p.print(ctx, w, warn, m) })
 	}
@@ -224,6 +231,9 @@ func (p *predicting) print(ctx context.Context, out, warn io.Writer, m *opened) 
 		return c.report(warn, err)
 	}
 	w := p.predictionWriter(out, m)
+	if p.format == formatArray {
+		return p.writeArray(ctx, out, warn, m, w.layout.Array)
+	}
 	if w.layout.Rank == nil || w.request.Top == 0 {
 		c, err := p.each(ctx, m, w.write)
 		return c.report(warn, errors.Join(err, w.close(warn)))

@@ -25,10 +25,11 @@ const (
 	formatJSON    = "json"    // one array
 	formatLines   = "jsonl"   // JSON Lines: one object per record
 	formatParquet = "parquet" // the table of formatCSV, with types
+	formatArray   = "npy"     // one NumPy array
 )
 
 func formats() []string {
-	return []string{formatText, formatCSV, formatJSON, formatLines, formatParquet}
+	return []string{formatText, formatCSV, formatJSON, formatLines, formatParquet, formatArray}
 }
 
 // predictionWriter writes predictions in one of the formats.

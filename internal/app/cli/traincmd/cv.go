@@ -24,7 +24,7 @@ import (
 const cvHelp = `Run a k-fold cross-validation: train the job once per fold, and print each fold's
 test results, and their mean and standard deviation beside the baseline.
 
-The folds divide the training data of a table or a folder of images, and replace
+The folds divide the training data of a table, arrays or a folder of images, and replace
 the job's test set. Every record is tested exactly once. Folds are stratified for
 classes, and keep groups together if the job splits by group. If it splits by
 time, each fold tests a later period and trains on all earlier rows.

@@ -40,7 +40,11 @@ const dataURL = (file) => new Promise((resolve, reject) => {
 });
 
 // field returns the label of an input column, and a function that reads its value.
-function field({ name, type, categories, range }, index) {
+function field({ name, type, categories, range, shape }, index) {
+  if (shape) {
+    const input = h('textarea', { name, rows: 3, required: true, placeholder: `a JSON list of ${shape.join(' × ')} numbers` });
+    return { name, read: () => JSON.parse(input.value), label: h('label', {}, name, input) };
+  }
   if (type === 'image') {
     const preview = h('img', { alt: '', hidden: true });
     const read = async () => (input.files[0] ? dataURL(input.files[0]) : null);

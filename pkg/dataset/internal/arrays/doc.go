@@ -6,6 +6,7 @@
 //	layout.go   the inputs, the target and the planes that the arrays become
 //	encode.go   checks the values of a record, and stores them
 //	records.go  a pass over the records of a split
+//	summary.go  the range and the mean of each array
 //	values.go   records that are Go values
 //
 // A pass holds one record and a read buffer per array, so files may exceed the memory. An array in Fortran order

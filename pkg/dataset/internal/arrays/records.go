@@ -9,7 +9,6 @@ import (
 
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/partition"
-	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/stats"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
@@ -33,6 +32,11 @@ func (o *Arrays) each(ctx context.Context, e *core.Env, s core.Split, m *shard.M
 	for i, x := range all {
 		encoders[i].integers = !x.isFloat()
 	}
+	var seen *summary
+	if s.Seen != nil {
+		seen = newSummary(s.Seen, encoders, o.Target)
+		defer seen.finish()
+	}
 	r := core.NewRecord(planes...)
 	return scan(ctx, e, s, all, func(number int64, values [][]float64) error {
 		r.Number, r.Err = number, nil
@@ -41,19 +45,11 @@ func (o *Arrays) each(ctx context.Context, e *core.Env, s core.Split, m *shard.M
 				r.Err = (*core.Error)(all[i].file.RecordErrorf(number, "%v %v", all[i], err))
 			}
 		}
-		if s.Seen != nil && r.Err == nil {
-			core.NotesOf(s.Seen).Inputs.Add(fingerprint(planes[:len(m.Input.Features)]))
+		if seen != nil && r.Err == nil {
+			seen.add(values)
 		}
 		return f(&r)
 	})
-}
-
-// fingerprint identifies the inputs of a record.
-func fingerprint(inputs [][]byte) (print uint64) {
-	for _, b := range inputs {
-		print = print*31 + stats.Fingerprint(b)
-	}
-	return print
 }
 
 // scan calls f with the values that each array has for each record of a split.

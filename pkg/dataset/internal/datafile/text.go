@@ -71,7 +71,7 @@ func (s *File) checkIsText() error {
 		case ".xlsb", ".ods", ".numbers":
 			return s.Errorf("is a spreadsheet of another format; save it as .xlsx or CSV")
 		case ".npz":
-			return s.Errorf("is an archive of NumPy arrays; save the table alone with numpy.save")
+			return s.Errorf("is an archive of NumPy arrays; save the table alone with numpy.save, or write a job with format arrays")
 		case ".docx", ".odt":
 			return s.Errorf("is a text document; save it as plain text in UTF-8")
 		}

@@ -1,0 +1,101 @@
+package cli
+
+import (
+	"bytes"
+	"encoding/binary"
+	"fmt"
+	"math"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/lockstep-ml/lockstep/internal/app/jobfile"
+	"github.com/lockstep-ml/lockstep/internal/app/outfile"
+	"github.com/lockstep-ml/lockstep/internal/format/npy"
+)
+
+const arraysJob = `name: tags
+data: {format: arrays, train: train, test: train, target: y, tokens: {ids: 3}, classes: 3, ignore: -100}
+model: [{embedding: {dim: 4, from: ids}}, reshape: [4, 4], dense: 3, reshape: [2, 2, 3]]
+loss: cross_entropy
+metrics: [accuracy]
+optimizer: {adam: {lr: 0.1}}
+epochs: 1
+global_batch: 2
+lanes: 2
+`
+
+func integerArray(shape []int, values ...int64) string {
+	b, _ := binary.Append(npy.AppendHeader(nil, "<i8", shape), binary.LittleEndian, values) // integers always encode
+	return string(b)
+}
+
+// trainedOnArrays trains arraysJob in a new working directory, and writes m.safetensors.
+func trainedOnArrays(t *testing.T, ids, y string, set ...string) {
+	t.Chdir(t.TempDir())
+	if err := os.Mkdir("train", 0o755); err != nil {
+		t.Fatal(err)
+	}
+	for name, content := range map[string]string{"job.yaml": arraysJob, "train/ids.npy": ids, "train/y.npy": y} {
+		write(t, filepath.FromSlash(name), content)
+	}
+	c, err := jobfile.Check(t.Context(), &jobfile.File{Path: "job.yaml", Overrides: set})
+	if err == nil {
+		err = outfile.Replace("m.safetensors", trained(t, c, 60).WriteSafetensors)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// predictedArray returns the file that predict writes for new.npy.
+func predictedArray(t *testing.T, flags ...string) string {
+	t.Helper()
+	if _, err := typed(t, append([]string{"predict", "m.safetensors", "--records", "new.npy", "--out", "y.npy"}, flags...)...); err != nil {
+		t.Fatal(err)
+	}
+	return readText(t, "y.npy")
+}
+
+// Most targets of token 1 are ignored. If they counted as class 0, that would be its prediction.
+func TestClassesOfPositions(t *testing.T) {
+	trainedOnArrays(t, integerArray([]int{2, 2, 2}, 0, 1, 1, 1, 2, 1, 1, 0), integerArray([]int{2, 2, 2}, 1, 2, -100, -100, 0, -100, -100, 1))
+	type prediction struct {
+		Values, Probabilities []float64
+		Shape                 []int
+		Target                []any
+	}
+	first := typedJSON[prediction](t, "predict", "m.safetensors", "--job", "job.yaml", "--json", "--limit", "1")
+	if got := fmt.Sprint(first.Values, first.Shape, first.Target); got != "[1 2 2 2] [2 2] [1 2 <nil> <nil>]" || slices.Min(first.Probabilities) < 0.9 {
+		t.Errorf("predicted %+v", first)
+	}
+	write(t, "new.npy", integerArray([]int{2, 2, 2}, 0, 0, 3, 0, 2, 1, 0, 2))
+	if got, want := predictedArray(t), integerArray([]int{2, 2, 2}, -1, -1, -1, -1, 0, 2, 1, 0); got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+
+	write(t, "train/y.npy", integerArray([]int{2, 2, 2}, 1, -100, -100, -100, -100, -100, -100, 2))
+	e := typedJSON[struct{ Metrics map[string]float64 }](t, "eval", "m.safetensors", "--records", "train", "--json")
+	if e.Metrics["accuracy"] != 0.5 {
+		t.Errorf("one of two targets is right, but the metrics are %v", e.Metrics)
+	}
+	for set, want := range map[string]string{"loss=hinge": "data.ignore: needs cross_entropy", "augment=[colour]": "black and white"} {
+		if _, err := typed(t, "validate", "job.yaml", "--set", set); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: %v", set, err)
+		}
+	}
+}
+
+func TestClassesOfRecordsAsAnArray(t *testing.T) {
+	trainedOnArrays(t, integerArray([]int{4}, 0, 1, 1, 1), integerArray([]int{4}, 1, -100, 2, -100), "model=[embedding: 4, flatten, dense: 3]", "global_batch=4")
+	write(t, "new.npy", integerArray([]int{2}, 1, 0))
+	if got, want := predictedArray(t), integerArray([]int{2}, 2, 1); got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+	body, ok := bytes.CutPrefix([]byte(predictedArray(t, "--top", "all")), npy.AppendHeader(nil, "<f4", []int{2, 3}))
+	if !ok || len(body) != 24 || math.Float32frombits(binary.LittleEndian.Uint32(body[8:])) < 0.9 {
+		t.Errorf("the probabilities are %q", body)
+	}
+}

@@ -1,0 +1,64 @@
+package modelcmd
+
+import (
+	"bufio"
+	"context"
+	"encoding/binary"
+	"errors"
+	"io"
+	"math"
+	"os"
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/internal/base/shapes"
+	"github.com/lockstep-ml/lockstep/internal/format/npy"
+	"github.com/lockstep-ml/lockstep/internal/task/answer"
+	"github.com/lockstep-ml/lockstep/pkg/model"
+)
+
+// writeArray writes the predictions as a .npy file. Its header has their number, so they go to a temporary file first.
+func (p *predicting) writeArray(ctx context.Context, out, warn io.Writer, m *opened, a *answer.Array) (err error) {
+	spool, err := os.CreateTemp("", "lockstep-*.predictions")
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, spool.Close(), os.Remove(spool.Name())) }()
+	w := bufio.NewWriter(spool)
+	c, err := p.each(ctx, m, func(prediction model.Prediction, bad error) error {
+		_, err := w.Write(appendRecord(w.AvailableBuffer(), a, answer.Row{Prediction: &prediction, Err: bad}))
+		return err
+	})
+	if err = c.report(warn, errors.Join(err, w.Flush())); err != nil {
+		return err
+	}
+	dtype := "<f4"
+	if a.Classes {
+		dtype = "<i8"
+	}
+	if _, err := out.Write(npy.AppendHeader(nil, dtype, slices.Concat([]int{int(c.records)}, a.Shape))); err != nil {
+		return err
+	}
+	_, err = io.Copy(out, io.NewSectionReader(spool, 0, math.MaxInt64))
+	return err
+}
+
+// appendRecord appends the elements of a prediction. A record with an error gets NaN, or the class -1.
+func appendRecord(b []byte, a *answer.Array, r answer.Row) []byte {
+	var values []float64
+	switch {
+	case r.Err == nil:
+		values = a.Values(r)
+	case a.Classes:
+		values = slices.Repeat([]float64{-1}, shapes.Size(a.Shape))
+	default:
+		values = slices.Repeat([]float64{math.NaN()}, shapes.Size(a.Shape))
+	}
+	for _, v := range values {
+		if a.Classes {
+			b = binary.LittleEndian.AppendUint64(b, uint64(int64(v)))
+		} else {
+			b = binary.LittleEndian.AppendUint32(b, math.Float32bits(float32(v)))
+		}
+	}
+	return b
+}

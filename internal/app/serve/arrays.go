@@ -1,0 +1,77 @@
+package serve
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"math"
+	"reflect"
+	"slices"
+	"strconv"
+
+	"github.com/lockstep-ml/lockstep/internal/base/shapes"
+)
+
+// arrayValues returns the number of JSON values that the nested lists of a record have at most.
+func (s *signature) arrayValues() (n int) {
+	for _, c := range s.columns {
+		n += len(c.Shape) * shapes.Size(c.Shape)
+	}
+	return n
+}
+
+// arrays returns the numbers that a tensor has for each record of an input with a shape.
+func (t *inputTensor) arrays(raw []byte, shape []int) (values []any, err error) {
+	size := shapes.Size(shape)
+	if len(t.Shape) == 0 || !slices.Equal(t.Shape[1:], shape) && (len(t.Shape) > 1 || size > 1) {
+		return nil, fmt.Errorf("has the shape %v; expected the number of records, and then %v", t.Shape, shape)
+	}
+	numbers, err := t.numbers(raw)
+	for record := range slices.Chunk(numbers, size) {
+		values = append(values, record)
+	}
+	return values, err
+}
+
+// numbers is elements for a numeric tensor, without an interface value for each.
+func (t *inputTensor) numbers(raw []byte) (all []float64, err error) {
+	n, err := t.length()
+	size, read := elementReader(t.Datatype)
+	switch {
+	case err != nil:
+		return nil, err
+	case read == nil:
+		return nil, fmt.Errorf("has the datatype %q; expected BOOL, or one such as INT64 or FP32", t.Datatype)
+	case len(raw)%size != 0:
+		return nil, fmt.Errorf("has %d bytes, but the shape %v of %s has %d", len(raw), t.Shape, t.Datatype, n*size)
+	}
+	for element := range slices.Chunk(raw, size) {
+		all = append(all, toFloat(read(element)))
+	}
+	for word := range bytes.FieldsFuncSeq(t.Data, isPunctuation) {
+		v, err := strconv.ParseFloat(string(word), 64)
+		if text := string(word); text == "true" || text == "false" {
+			v = toFloat(text == "true")
+		} else if err != nil {
+			return nil, errors.New("has an element that is not a number")
+		}
+		all = append(all, v)
+	}
+	if len(all) != n {
+		return nil, fmt.Errorf("has %d elements, but the shape %v has %d", len(all), t.Shape, n)
+	}
+	return all, nil
+}
+
+// toFloat converts a result of an elementReader.
+func toFloat(v any) float64 {
+	switch v {
+	case nil:
+		return math.NaN()
+	case true:
+		return 1
+	case false:
+		return 0
+	}
+	return reflect.ValueOf(v).Convert(reflect.TypeFor[float64]()).Float()
+}
