@@ -25,7 +25,7 @@ type CrossValidation struct {
 
 // CrossValidate trains a job once for each of the folds of its training data, at least 2.
 func CrossValidate(ctx context.Context, j Job, folds int, o Options) (*CrossValidation, error) {
-	return call(ctx, o, func(on runner.Target, observe runner.Observer) (_ *CrossValidation, err error) {
+	return callJob(ctx, j, o, func(j Job, on runner.Target, observe runner.Observer) (_ *CrossValidation, err error) {
 		v := crossval.CrossValidation{File: j.file(on), On: on, Runs: runlog.None, Count: folds, Observe: observe}
 		defer func() { err = j.locate(&v.File, err) }()
 		spec, root, err := v.Read(ctx)
@@ -71,9 +71,9 @@ type Trial struct {
 // Tune runs the hyperparameter search in the search section of a job. On Options.Cluster the coordinators
 // run the search, and Options.Progress is not called.
 func Tune(ctx context.Context, j Job, o Options) (*Search, error) {
-	return call(ctx, o, func(on runner.Target, observe runner.Observer) (*Search, error) {
+	return callJob(ctx, j, o, func(staged Job, on runner.Target, observe runner.Observer) (*Search, error) {
 		on.Local.Workers = cmp.Or(o.Workers, tuning.DefaultWorkers)
-		t := tuning.Tuning{File: j.file(on), On: on, Runs: runlog.None, Observe: observe, Attended: true}
+		t := tuning.Tuning{File: staged.file(on), On: on, Runs: runlog.None, Observe: observe, Attended: true}
 		r, err := t.Run(ctx)
 		if err != nil {
 			return nil, j.locate(&t.File, err)
@@ -85,7 +85,7 @@ func Tune(ctx context.Context, j Job, o Options) (*Search, error) {
 			return Trial{Set: trial.Settings, Result: float64(t.Objective.Signed(trial.Result)), Stopped: trial.Stopped}
 		}
 		s := &Search{Metric: r.Metric, Split: r.Split, Trials: []Trial{trialOf(r.Baseline)}, Best: trialOf(*r.Best),
-			Job: Job{File: j.File, Text: string(r.Text), DataRoot: j.DataRoot}}
+			Job: Job{File: j.File, Text: string(r.Text), DataRoot: j.DataRoot, Train: j.Train, Test: j.Test}}
 		for _, trial := range r.Trials {
 			s.Trials = append(s.Trials, trialOf(trial))
 		}

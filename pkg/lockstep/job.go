@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 
+	"gonum.org/v1/gonum/mat"
+
 	"github.com/lockstep-ml/lockstep/internal/app/jobfile"
 	"github.com/lockstep-ml/lockstep/internal/app/runner"
 	"github.com/lockstep-ml/lockstep/pkg/job"
@@ -29,6 +31,9 @@ type Job struct {
 	// DataRoot is the directory or URL for relative data paths. The default is the directory of a
 	// job file, and otherwise the working directory.
 	DataRoot string
+	// Train and Test, if they are set, are the data in format arrays: a row for each record, and the names that data.inputs
+	// and data.target use. A matrix of one column has one number or class for each record. They replace DataRoot.
+	Train, Test map[string]mat.Matrix
 }
 
 // file returns the job as the commands hold it.

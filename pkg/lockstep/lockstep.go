@@ -47,7 +47,7 @@ func Train(ctx context.Context, j Job, modelFile string, o Options) (*Result, er
 	if modelFile == "" {
 		return nil, errors.New("lockstep: Train needs the name of a file for the model")
 	}
-	return call(ctx, o, func(on runner.Target, observe runner.Observer) (*Result, error) {
+	return callJob(ctx, j, o, func(j Job, on runner.Target, observe runner.Observer) (*Result, error) {
 		t := training.Training{File: j.file(on), On: on, Out: modelFile, Runs: runlog.None, Notes: on.Log, Observe: observe,
 			Resume: training.Resumption{Dir: training.NoCheckpoints}}
 		spec, request, err := t.Read(ctx)
@@ -68,7 +68,7 @@ func Submit(ctx context.Context, j Job, o Options) (id string, err error) {
 	if len(o.Cluster.Coordinators) == 0 {
 		return "", errors.New("lockstep: Submit needs Options.Cluster.Coordinators; Train also works without a cluster")
 	}
-	return call(ctx, o, func(on runner.Target, _ runner.Observer) (string, error) {
+	return callJob(ctx, j, o, func(j Job, on runner.Target, _ runner.Observer) (string, error) {
 		file := j.file(on)
 		spec, request, err := on.ReadToTrain(ctx, &file)
 		if err != nil {

@@ -18,6 +18,7 @@
 // # What a model can do
 //
 //	classifier, regression   Predict, PredictFile, EvaluateFiles, Explain, Importances
+//	model of arrays          Predict, PredictMatrix, PredictFile, EvaluateFiles
 //	forecaster               PredictFile, EvaluateFiles, SeriesErrors
 //	embeddings               Predict, PredictFile
 //	GAN                      Sample

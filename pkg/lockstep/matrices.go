@@ -1,0 +1,82 @@
+package lockstep
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"maps"
+	"math"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"gonum.org/v1/gonum/mat"
+
+	"github.com/lockstep-ml/lockstep/internal/app/runner"
+	"github.com/lockstep-ml/lockstep/internal/format/safetensors"
+)
+
+// callJob is call for a job. It gives do a job whose matrices are in temporary files. Their names are always
+// the same, and so is the model file.
+func callJob[T any](ctx context.Context, j Job, o Options, do func(Job, runner.Target, runner.Observer) (T, error)) (T, error) {
+	return call(ctx, o, func(on runner.Target, observe runner.Observer) (result T, err error) {
+		switch {
+		case j.Train == nil && j.Test == nil:
+			return do(j, on, observe)
+		case j.Train == nil || j.Text == "" && j.File == "":
+			return result, errors.New("matrices need Job.Train, and a job in Job.Text or Job.File")
+		case j.DataRoot != "":
+			return result, errors.New("Job.Train replaces Job.DataRoot; remove that, and name other files by absolute paths")
+		}
+		if j.DataRoot, err = os.MkdirTemp("", "lockstep-matrices-"); err != nil {
+			return result, fmt.Errorf("directory for the matrices: %w", err)
+		}
+		defer os.RemoveAll(j.DataRoot)
+		set := []string{"data.format=arrays", "data.train=Job.Train"}
+		if err = writeMatrices(ctx, j.DataRoot, "Job.Train", j.Train); err == nil && j.Test != nil {
+			set, err = append(set, "data.test=Job.Test"), writeMatrices(ctx, j.DataRoot, "Job.Test", j.Test)
+		}
+		if err != nil {
+			return result, err
+		}
+		j.Set, on.Send = append(set, j.Set...), "always" // a cluster must not depend on these files
+		return do(j, on, observe)
+	})
+}
+
+// writeMatrices writes a safetensors file of float64. It is named after the field of the Job, which errors then mention.
+func writeMatrices(ctx context.Context, dir, field string, all map[string]mat.Matrix) (err error) {
+	var entries []safetensors.Entry
+	for _, name := range slices.Sorted(maps.Keys(all)) {
+		if all[name] == nil || name == "" {
+			return fmt.Errorf("%s: matrix %q is nil, or has no name", field, name)
+		}
+		rows, columns := all[name].Dims()
+		entry := safetensors.Entry{Name: name, DType: safetensors.F64, Shape: []int{rows, columns}, Size: 8 * int64(rows) * int64(columns)}
+		if columns == 1 {
+			entry.Shape = []int{rows}
+		}
+		entries = append(entries, entry)
+	}
+	f, err := os.Create(filepath.Join(dir, field))
+	if err != nil {
+		return err
+	}
+	w := bufio.NewWriter(f)
+	_, err = w.Write(safetensors.HeaderOf(entries, nil))
+	for _, entry := range entries {
+		m := all[entry.Name]
+		rows, columns := m.Dims()
+		for i := 0; i < rows && err == nil && ctx.Err() == nil; i++ {
+			b := w.AvailableBuffer()
+			for j := range columns {
+				b = binary.LittleEndian.AppendUint64(b, math.Float64bits(m.At(i, j)))
+			}
+			_, err = w.Write(b)
+		}
+	}
+	return errors.Join(cmp.Or(err, ctx.Err(), w.Flush()), f.Close())
+}
