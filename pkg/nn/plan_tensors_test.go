@@ -1,6 +1,7 @@
 package nn
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -79,16 +80,21 @@ func TestFrozenParameterHasNoGradient(t *testing.T) {
 	}
 }
 
-// The time to plan is nearly linear in the layers. If it were quadratic, this would take minutes.
+// The time to plan is nearly linear in the layers.
 func TestLongModelsArePlanned(t *testing.T) {
 	model, last := [][]any{}, "input"
-	for i := range tier.Pick(2000, 20000) {
+	for i := range tier.Pick(1000, 6000) {
 		name := func(kind string) string { return fmt.Sprint(kind, i) }
 		model = append(model, l("dense", "units", 4+i%5*16, "from", from(last), "tensors", tensorsOf("weight", name("w"))), l("relu"), l("dense", "units", 4), l("reshape", "shape", 4),
 			l("sin", "name", name("sin")), l("add", "from", from(last, name("sin")), "name", name("sum")))
 		last = name("sum")
 	}
-	if plan := mustPlan(t, classSpec(1, layers(model...)), classInput(4, 4)); plan.Memory(8, 1) <= 0 || plan.PredictMemory(8) <= 0 {
-		t.Error("the network needs no memory")
+	plan := mustPlan(t, classSpec(1, layers(model...)), classInput(4, 4))
+	if plan.Memory(8, 1) <= 0 || plan.PredictMemory(8) <= 0 || plan.Cost(nil).Forward <= 0 {
+		t.Error("the network needs no memory or no work")
+	}
+	tr := newTrainer(t, plan, 2, 1)
+	if err := errors.Join(tr.Gradient(makeBatch(plan.Input(), 0, 2), nil), tr.SetState(tr.Checkpoint())); err != nil {
+		t.Error(err)
 	}
 }

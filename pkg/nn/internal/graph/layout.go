@@ -48,10 +48,11 @@ func (p compiler) newLayout() layout {
 		}
 	}
 	l.Words = 2*l.Totals + len(p.Params)
+	sets := p.parameterSets()
 	for _, n := range p.Nodes {
 		l.Layer, l.Pooled = append(l.Layer, l.Words), append(l.Pooled, l.PooledSize)
 		if n.Factor > 0 { // a frozen layer commits nothing
-			passes := p.Nets[n.Net].Runs() * p.parameterSets()
+			passes := p.Nets[n.Net].Runs() * sets
 			l.Words, l.PooledSize = l.Words+passes*n.Words, l.PooledSize+passes*layer.Pooled(&n.Fitted)
 		}
 	}

@@ -173,8 +173,8 @@ func (o *Optimizer) AverageTensors(frozen bool) (all []graph.Tensor) {
 			all = append(all, o.EMA.Tensor("mean.", j))
 		}
 	}
-	for j, b := range o.Plan.Buffers {
-		if o.Plan.Calibrates() {
+	if o.Plan.Calibrates() {
+		for j, b := range o.Plan.Buffers {
 			all = append(all, graph.Tensor{Name: "mean." + b.FullName, Shape: slices.Clone(b.Shape), F32: o.EMA.Buffers[j]})
 		}
 	}
