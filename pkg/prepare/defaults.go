@@ -106,10 +106,15 @@ func setOptimizer(d *draft.Draft, t draft.Training) (headFactor float64) {
 func groups(spec *job.Spec, plan *nn.Plan, headFactor float64) []any {
 	var newVectors, newMatrices, vectors, frozen []string
 	numbers, norms := regexp.MustCompile(`\b\d+\b`), frozenNorms(spec, plan)
+	var buffers []string
+	_, layers := plan.Graph()
+	for _, l := range layers {
+		buffers = append(buffers, l.BufferNames...)
+	}
 	for _, t := range plan.Tensors() {
 		pattern, vector := regexp.QuoteMeta(t.Name), len(t.Shape) == 1
 		switch mode, isNew := origin(spec, t.Name); {
-		case strings.Contains(t.Name, ".running_"): // statistics, not parameters
+		case slices.Contains(buffers, t.Name): // statistics, not parameters
 		case isNew && vector:
 			newVectors = append(newVectors, pattern)
 		case isNew:

@@ -277,8 +277,11 @@ func (r *Report) match(s *job.Start, file []safetensors.Tensor, network []nn.Ten
 	if len(wrong) > 0 {
 		return nil, bad("start.weights", "%s does not fit the network: %s; rename or skip these tensors", s.Weights, abbreviate(wrong))
 	}
+	for _, t := range used {
+		delete(shapes, t.Name)
+	}
 	for _, t := range network {
-		if slices.ContainsFunc(used, func(u nn.Tensor) bool { return u.Name == t.Name }) {
+		if _, left := shapes[t.Name]; !left {
 			r.Started = append(r.Started, t.Name)
 		} else {
 			r.Drawn = append(r.Drawn, t.Name)

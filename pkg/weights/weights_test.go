@@ -220,3 +220,21 @@ func TestReportTellsNewAdaptersFromRandomWeights(t *testing.T) {
 		t.Error(diff)
 	}
 }
+
+// A network may have the names of an adapter for ordinary parameters.
+func TestNamesOfAdaptersAreNotReserved(t *testing.T) {
+	spec, _ := network(t, "")
+	spec, err := job.Decode("job.yaml", spec.Canonical(), []string{"model=[{dense: {units: 4, bias: false, name: fc}}, " +
+		"{dense: {units: 1, bias: false, tensors: {weight: fc.lora_A.weight}}}, {dense: {units: 4, bias: false, tensors: {weight: fc.lora_B.weight}}}]"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	plan, err := spec.CheckInput(records.Input(nn.Value{Shape: []int{4}}, nn.Target{Kind: nn.TargetClass, Classes: 4}), 1)
+	if err != nil {
+		t.Fatal(err)
+	}
+	root := writeFile(t, ramp("fc.weight", 0, 4, 4), ramp("fc.lora_A.weight", 0, 1, 4), ramp("fc.lora_B.weight", 0, 4, 1))
+	if _, r, err := Start(&spec.Start, root, plan); err != nil || len(r.Started) != 3 {
+		t.Errorf("report %+v, error %v", r, err)
+	}
+}

@@ -14,6 +14,15 @@ func TestErrors(t *testing.T) {
 		if got, want := Exp(x), math.Exp(x); math.Abs(got-want) > 2e-15*want {
 			t.Errorf("Exp(%v) = %v, want %v", x, got, want)
 		}
+		for _, x := range []float64{x, 1e3 * x, 1e9 * x} {
+			limit := 1e-15
+			if math.Abs(x) > 1e6 {
+				limit = 1e-16 * math.Abs(x)
+			}
+			if math.Abs(Sin(x)-math.Sin(x)) > limit || math.Abs(Cos(x)-math.Cos(x)) > limit {
+				t.Errorf("Sin and Cos of %v are %v and %v, want %v and %v", x, Sin(x), Cos(x), math.Sin(x), math.Cos(x))
+			}
+		}
 		x = math.Ldexp(1+float64(i%97)/97, i%183-91)
 		if got, want := Log(x), math.Log(x); math.Abs(got-want) > 1e-15*max(1, math.Abs(want)) {
 			t.Errorf("Log(%v) = %v, want %v", x, got, want)
@@ -48,6 +57,8 @@ func TestBits(t *testing.T) {
 		"Exp":   {func(x float64) float64 { return Exp(float64(1400*x) - 700) }, 0x15855fb6233a40fe},
 		"Log":   {func(x float64) float64 { return Log(float64(100*x) + 1e-9) }, 0x3fd3981fd853328e},
 		"CosPi": {CosPi, 0xffcf268616ad38b5},
+		"Sin":   {func(x float64) float64 { return Sin(float64(4e6*x) - 2e6) }, 0x915dcecb3a1298e5},
+		"Cos":   {func(x float64) float64 { return Cos(20 * x) }, 0x70c4b8276bda5da0},
 		"Power": {func(x float64) float64 { return Power(x, 7) }, 0xfd158f159f67ccb6},
 	} {
 		h := fnv.New64a()

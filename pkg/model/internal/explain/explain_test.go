@@ -188,3 +188,18 @@ func TestAnEnsembleIsExplainedByItsMean(t *testing.T) {
 	got, err := effects(t, e, []float32{1, 1}, nil)
 	compare(t, "effects", []float64{6.5, 0}, got, err)
 }
+
+// The running variance doubles the first input. The embedding of computed ids has no effect, and is not taken for one of tokens.
+func TestPlainNormsAndComputedIds(t *testing.T) {
+	s := spec(node("greater", map[string]any{"value": 5.0}), node("embedding", map[string]any{"dim": 2, "tokens": 2, "column": 0}), node("identity", nil),
+		node("batch_norm", map[string]any{"affine": false, "epsilon": 1e-12}), node("dense", map[string]any{"units": 2, "bias": false}))
+	s.Model[1].Name, s.Model[2] = "e", nn.Node{Kind: "add", From: []string{"input", "e"}}
+	weights := []nn.Tensor{{Shape: []int{2, 2}, F32: make([]float32, 4)}, {Shape: []int{2}, F32: []float32{0, 0}}, {Shape: []int{2}, F32: []float32{0.25, 1}},
+		{Shape: []int{2, 2}, F32: []float32{0, 0, 3, 0}}}
+	e, err := New(engine(t), s, records.Input(nn.Value{Shape: []int{2}}, nn.Target{Kind: nn.TargetClass, Classes: 2}), weights, Input, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	got, err := effects(t, e, []float32{1, 1}, nil)
+	compare(t, "effects", []float64{6, 0}, got, err)
+}
