@@ -15,6 +15,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
@@ -210,7 +211,7 @@ func TestNewArrays(t *testing.T) {
 	if err != nil || valuesErr != nil {
 		t.Fatal(err, valuesErr)
 	}
-	const good, shape = "[1 2 3 0.5]", `input "x" is not an array of shape (2, 2); give nested lists of that shape, or one list of 4 numbers`
+	const good, shape = "[1 2 3 0.5]", `input "x" is not an array of numbers of shape (2, 2); give nested lists of that shape, or one list of 4 numbers`
 	var got []string
 	for _, s := range []*Stream{file, values.Stream([]float64{1, 2, 3, 0.5}, [2][]float32{{1, 2}, {3, 0.5}}, json.RawMessage(`{"x": [[true, 2], [3, 5e-1]]}`),
 		[]int{1, 2}, [][]int{{1, 2, 3}, {4}}, []any{1, 2, 3, "4"}, []any{1, 2, 3, nil}, map[string]any{"z": 1})} {
@@ -241,6 +242,37 @@ func TestPixelsDoNotMoveWithoutTheirTarget(t *testing.T) {
 			node := nn.Node{Kind: kind, Fields: map[string]map[string]any{"crop": {"padding": 1}, "rotation": {"degrees": 5}}[kind]}
 			if _, err := CheckAugment([]nn.Node{node}, in); (err != nil) != (moves && shape != nil) {
 				t.Errorf("%s with a target of shape %v: %v", kind, shape, err)
+			}
+		}
+	}
+}
+
+// A file that ends early is refused. With a changed byte, an .npz file is refused or has the same records.
+func TestDamagedArrays(t *testing.T) {
+	root, spec := t.TempDir(), decodeSpec(t, arraysSection)
+	_, want, _ := build(t, arraysSection, arraysRoot)
+	read := func(file []byte) *shard.Manifest {
+		if err := os.WriteFile(filepath.Join(root, "stored.npz"), file, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if m, _, err := Build(t.Context(), spec, root); err == nil {
+			return m
+		}
+		return nil
+	}
+	for _, name := range []string{"stored.npz", "fortran.npz", "plain.safetensors"} {
+		good, err := os.ReadFile(filepath.Join(arraysRoot, name))
+		if err != nil {
+			t.Fatal(err)
+		}
+		for at := 0; at < len(good); at += tier.Pick(37, 1) {
+			changed := slices.Clone(good)
+			changed[at] ^= 1 << (at % 8)
+			if m := read(changed); m != nil && name != "plain.safetensors" && m.Digest() != want.Digest() {
+				t.Errorf("%s has other records after a change of byte %d", name, at)
+			}
+			if m := read(good[:at]); m != nil {
+				t.Errorf("the first %d bytes of %s are accepted", at, name)
 			}
 		}
 	}

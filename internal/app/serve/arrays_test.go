@@ -51,7 +51,7 @@ func TestArraysAsListsAndTensors(t *testing.T) {
 		path, body, want string
 		status           int
 	}{
-		{"/predict", `[[1, 2, 3]]`, "not an array of shape (1, 1, 2, 2)", http.StatusUnprocessableEntity},
+		{"/predict", `[[1, 2, 3]]`, "not an array of numbers of shape (1, 1, 2, 2)", http.StatusUnprocessableEntity},
 		{"/predict", "x\n1\n", "send a JSON array", http.StatusUnsupportedMediaType},
 		{infer, fmt.Sprintf(input, `"data": [1, 2, 3]`), "has 3 elements", http.StatusBadRequest},
 		{infer, fmt.Sprintf(input, `"data": [1, 2, 3, "4"]`), "not a number", http.StatusBadRequest},

@@ -31,7 +31,7 @@ func values(m *shard.Manifest) (core.ValueEncoder, error) {
 			}
 			var fits bool
 			if flat, fits = flatten(flat[:0], reflect.ValueOf(value), e.shape, e.Count); !fits {
-				return core.Record{}, fmt.Errorf("input %q is not an array of shape %s; give nested lists of that shape, or one list of %s",
+				return core.Record{}, fmt.Errorf("input %q is not an array of numbers of shape %s; give nested lists of that shape, or one list of %s",
 					e.Name, wording.Shape(e.shape), wording.Plural(e.Count, "number"))
 			}
 			if err := e.encode(flat); err != nil {

@@ -15,7 +15,7 @@ DTYPES = ["u1", "u2", "u4", "u8", "i1", "i2", "i4", "i8", "f2", "f4", "f8"]
 
 def main() -> None:
     x = np.arange(6 * 24).reshape(6, 2, 3, 4)
-    tags = np.arange(6 * 3).reshape(6, 3) % 4
+    tags: np.ndarray = np.arange(6 * 3).reshape(6, 3) % 4
     tags[:, 2] = -100
     arrays = {"x": x.astype("f4") / 4, "ids": np.arange(6 * 3).reshape(6, 3) * 20, "flag": np.arange(6) % 2 == 1, "tags": tags, "label": np.arange(6) % 2}
     np.savez(HERE / "stored.npz", allow_pickle=True, names=np.array(list("abcdef")), **arrays)
