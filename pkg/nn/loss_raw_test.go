@@ -3,6 +3,7 @@ package nn
 import (
 	"errors"
 	"math"
+	"slices"
 	"strings"
 	"testing"
 
@@ -94,5 +95,24 @@ func TestMistakesInRawLosses(t *testing.T) {
 	}
 	if _, err := NewPlan(rawSpec(allErrors()), classInput(3, 4)); err == nil || !strings.Contains(err.Error(), "needs numbers as target") {
 		t.Errorf("classes: %v", err)
+	}
+}
+
+// Records count although their divisors are 0, as those without objects do in the loss of a detector.
+func TestDivisorOfZeroKeepsTheLoss(t *testing.T) {
+	in, b := tripleInput(4), makeBatch(tripleInput(4), 0, 5, 3)
+	gradient := func(fields ...string) []float32 {
+		loss := allErrors()
+		if fields[0] == "divisor" {
+			loss = append([][]any{l("values", "of", []any{0}, "name", "none")}, loss...)
+		}
+		got, err := newTrainer(t, mustPlan(t, rawSpec(loss, fields...), in), 8, 2).Inspect(b)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return got.Gradients[0].F32
+	}
+	if got, want := gradient("divisor", "none"), gradient("reduction", "sum"); !slices.Equal(got, want) {
+		t.Errorf("gradient %v, want that of the sum, %v", got, want)
 	}
 }

@@ -150,7 +150,7 @@ func (t *twin) sum(x, y []float64) float64 {
 		case composedLoss:
 			total += w * t.composedLoss(l, row, y, r)
 		case raw:
-			if result := t.program(l.program, [][]float64{row, y[r*l.y:][:l.y]}, nil); result[1] != 0 {
+			if result := t.program(l.program, [][]float64{row, y[r*l.y:][:l.y]}, nil); result[1] != 0 || !math.IsNaN(result[0]) {
 				total += w * result[0]
 			}
 		case divergence:

@@ -40,6 +40,12 @@ func (p *Plan) SumsLoss() bool {
 	return ok && l.Sum
 }
 
+// HasRawLoss reports whether the only loss is one of whole records.
+func (p *Plan) HasRawLoss() bool {
+	_, ok := p.Heads[0].Objective.(objective.Raw)
+	return ok && p.Losses() == 1
+}
+
 // Losses returns the number of losses that are accumulated apart.
 func (p *Plan) Losses() int { return max(len(p.Nets), len(p.Heads)) }
 

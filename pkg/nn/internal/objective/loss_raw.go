@@ -122,12 +122,12 @@ func (l Raw) Compute(p *LossPass) {
 		}
 	}
 	for r, divisor := range p.divisors {
-		switch {
-		case divisor == 0 || p.Weight[r] == 0: // the formula may be undefined there
+		switch loss := float64(p.Loss[r]); {
+		case p.Weight[r] == 0 || divisor == 0 && (math.IsNaN(loss) || math.IsInf(loss, 0)): // the formula may be undefined there
 			if p.Loss[r], p.divisors[r] = 0, 0; p.DX != nil {
 				clear(p.DX[r*l.x:][:l.x])
 			}
-		case !(divisor > 0 && divisor <= math.MaxFloat32): // the step fails, instead of passing without a gradient
+		case !(divisor >= 0 && divisor <= math.MaxFloat32): // the step fails, instead of passing without a gradient
 			p.Loss[r] = float32(math.NaN())
 		}
 	}

@@ -170,6 +170,8 @@ func (g *Gradient) Average(n int, s *Stats) {
 		g.each[n] = 1
 	case s.Terms(n) > 0:
 		g.each[n] = 1 / s.Terms(n)
+	case g.Plan.HasRawLoss(): // records may have a loss although their divisors are 0
+		g.each[n] = 1
 	default:
 		g.each[n] = 0
 	}
