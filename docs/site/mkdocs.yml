@@ -46,7 +46,7 @@ nav:
       - Improving a model: [docs/runs.md, docs/tune.md, docs/continuing.md]
   - Using models: [docs/models.md, docs/serve.md, docs/export.md, docs/onnx.md]
   - Clusters: [docs/operations.md, docs/cluster-jobs.md, docs/access.md, docs/scaling.md, docs/storage.md, docs/locks.md, docs/guarantees.md]
-  - APIs: [docs/python.md, docs/go.md, docs/api.md]
+  - APIs: [docs/python.md, docs/pytorch.md, docs/go.md, docs/api.md]
   - Reference:
       - docs/commands.md
       - Job files: [docs/job-spec.md, docs/job/*.md]

@@ -8,7 +8,7 @@ import threading
 import uuid
 import weakref
 from collections.abc import Callable, Mapping, Sequence
-from contextlib import nullcontext
+from contextlib import AbstractContextManager, nullcontext
 from pathlib import Path
 from typing import Any
 
@@ -44,6 +44,7 @@ class Model:
         """From lockstep.train: the hash that the command prints, which is that of the file."""
         self.notes = ""
         """From lockstep.train: what the command said about the job and its data, such as the types of the columns."""
+        self._steps = 0  # from lockstep.train
         self._lock = threading.Lock()  # guards the following
         self._child: Child | None = None
         self._command: list[str] = []
@@ -90,12 +91,15 @@ class Model:
 
         return apply(run, self._snapshot.metadata if self._snapshot else {}, records, overrides, kept)
 
+    def _readable(self) -> AbstractContextManager[StrPath]:
+        return self._snapshot.readable() if self._snapshot else nullcontext(self._path)
+
     def _ask(self, args: list[str], request: str) -> tuple[int, str, str]:
         try:
             if self._child and self._command == args and self._child.usable():
                 return _reply(self._child, request)
             self._stop()
-            with self._snapshot.readable() if self._snapshot else nullcontext(self._path) as path:
+            with self._readable() as path:
                 self._child, self._command = Child([*args[:-1], str(path)]), args
                 self._stop = weakref.finalize(self, self._child.stop, kill=True)
                 return _reply(self._child, request)  # by then it has read the file

@@ -68,6 +68,7 @@ def train(
         write(out)
         model = Model(out)
     model.metrics, model.weights_sha256, model.notes = _metrics(result), result["weights_sha256"], result["notes"]
+    model._steps = result["steps"]
     for warning in result["warnings"]:
         warn(warning)
     return model

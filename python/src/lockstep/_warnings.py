@@ -7,6 +7,6 @@ import warnings
 def warn(message: str) -> None:
     """Warn at the line that called this package, so that filters by module and line apply to the user's code."""
     level, frame = 1, inspect.currentframe()
-    while frame is not None and frame.f_globals.get("__package__") == __package__:
+    while frame is not None and (frame.f_globals.get("__package__") or "").partition(".")[0] == __package__:
         level, frame = level + 1, frame.f_back
     warnings.warn(message, stacklevel=level)

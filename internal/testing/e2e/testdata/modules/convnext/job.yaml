@@ -1,0 +1,91 @@
+name: "convnext"
+epochs: 10
+global_batch: 12
+data: {"format": "arrays", "train": "train", "target": "y", "inputs": ["x"], "classes": 4}
+start: {"weights": "start.safetensors"}
+optimizer: {"sgd": {"lr": 0.01, "weight_decay": 0.01, "momentum": 0.9, "nesterov": false}}
+model:
+  - {"conv2d": {"from": ["x"], "filters": 4, "groups": 1, "bias": true, "kernel": 4, "stride": 4, "padding": 0, "dilation": 1, "tensors": {"weight": "stem.0.weight", "bias": "stem.0.bias"}}}
+  - {"reshape": {"shape": [4, 64]}}
+  - {"transpose": {}}
+  - {"layer_norm": {"name": "layer_norm_1", "epsilon": 1e-06, "bias": true, "tensors": {"weight": "stem.1.weight", "bias": "stem.1.bias"}}}
+  - {"transpose": {}}
+  - {"reshape": {"shape": [4, 8, 8]}}
+  - {"conv2d": {"filters": 4, "groups": 4, "bias": true, "kernel": 7, "stride": 1, "padding": 3, "dilation": 1, "tensors": {"weight": "stages.0.blocks.0.conv_dw.weight", "bias": "stages.0.blocks.0.conv_dw.bias"}}}
+  - {"reshape": {"shape": [4, 64]}}
+  - {"transpose": {}}
+  - {"layer_norm": {"epsilon": 1e-06, "bias": true, "tensors": {"weight": "stages.0.blocks.0.norm.weight", "bias": "stages.0.blocks.0.norm.bias"}}}
+  - {"dense": {"units": 16, "bias": true, "tensors": {"weight": "stages.0.blocks.0.mlp.fc1.weight", "bias": "stages.0.blocks.0.mlp.fc1.bias"}}}
+  - {"gelu": {}}
+  - {"dense": {"name": "dense_2", "units": 4, "bias": true, "tensors": {"weight": "stages.0.blocks.0.mlp.fc2.weight", "bias": "stages.0.blocks.0.mlp.fc2.bias"}}}
+  - {"parameter": {"from": ["x"], "shape": [4], "tensors": {"weight": "stages.0.blocks.0.gamma"}}}
+  - {"reshape": {"name": "reshape_4", "shape": [1, 4]}}
+  - {"multiply": {"name": "multiply_1", "from": ["dense_2", "reshape_4"]}}
+  - {"add": {"from": ["multiply_1", "layer_norm_1"]}}
+  - {"layer_norm": {"epsilon": 1e-06, "bias": true, "tensors": {"weight": "stages.1.downsample.0.weight", "bias": "stages.1.downsample.0.bias"}}}
+  - {"transpose": {}}
+  - {"reshape": {"shape": [4, 8, 8]}}
+  - {"conv2d": {"name": "conv2d_3", "filters": 8, "groups": 1, "bias": true, "kernel": 2, "stride": 2, "padding": 0, "dilation": 1, "tensors": {"weight": "stages.1.downsample.1.weight", "bias": "stages.1.downsample.1.bias"}}}
+  - {"conv2d": {"filters": 8, "groups": 8, "bias": true, "kernel": 7, "stride": 1, "padding": 3, "dilation": 1, "tensors": {"weight": "stages.1.blocks.0.conv_dw.weight", "bias": "stages.1.blocks.0.conv_dw.bias"}}}
+  - {"reshape": {"shape": [8, 16]}}
+  - {"transpose": {}}
+  - {"layer_norm": {"epsilon": 1e-06, "bias": true, "tensors": {"weight": "stages.1.blocks.0.norm.weight", "bias": "stages.1.blocks.0.norm.bias"}}}
+  - {"dense": {"units": 32, "bias": true, "tensors": {"weight": "stages.1.blocks.0.mlp.fc1.weight", "bias": "stages.1.blocks.0.mlp.fc1.bias"}}}
+  - {"gelu": {}}
+  - {"dense": {"name": "dense_4", "units": 8, "bias": true, "tensors": {"weight": "stages.1.blocks.0.mlp.fc2.weight", "bias": "stages.1.blocks.0.mlp.fc2.bias"}}}
+  - {"parameter": {"from": ["x"], "shape": [8], "tensors": {"weight": "stages.1.blocks.0.gamma"}}}
+  - {"reshape": {"name": "reshape_7", "shape": [1, 8]}}
+  - {"multiply": {"from": ["dense_4", "reshape_7"]}}
+  - {"transpose": {"name": "transpose_6"}}
+  - {"reshape": {"name": "reshape_8", "from": ["conv2d_3"], "shape": [8, 16]}}
+  - {"add": {"from": ["transpose_6", "reshape_8"]}}
+  - {"transpose": {}}
+  - {"layer_norm": {"epsilon": 1e-06, "bias": true, "tensors": {"weight": "stages.2.downsample.0.weight", "bias": "stages.2.downsample.0.bias"}}}
+  - {"transpose": {}}
+  - {"reshape": {"shape": [8, 4, 4]}}
+  - {"conv2d": {"name": "conv2d_5", "filters": 8, "groups": 1, "bias": true, "kernel": 2, "stride": 2, "padding": 0, "dilation": 1, "tensors": {"weight": "stages.2.downsample.1.weight", "bias": "stages.2.downsample.1.bias"}}}
+  - {"conv2d": {"filters": 8, "groups": 8, "bias": true, "kernel": 7, "stride": 1, "padding": 3, "dilation": 1, "tensors": {"weight": "stages.2.blocks.0.conv_dw.weight", "bias": "stages.2.blocks.0.conv_dw.bias"}}}
+  - {"reshape": {"shape": [8, 4]}}
+  - {"transpose": {}}
+  - {"layer_norm": {"epsilon": 1e-06, "bias": true, "tensors": {"weight": "stages.2.blocks.0.norm.weight", "bias": "stages.2.blocks.0.norm.bias"}}}
+  - {"dense": {"units": 32, "bias": true, "tensors": {"weight": "stages.2.blocks.0.mlp.fc1.weight", "bias": "stages.2.blocks.0.mlp.fc1.bias"}}}
+  - {"gelu": {}}
+  - {"dense": {"name": "dense_6", "units": 8, "bias": true, "tensors": {"weight": "stages.2.blocks.0.mlp.fc2.weight", "bias": "stages.2.blocks.0.mlp.fc2.bias"}}}
+  - {"parameter": {"from": ["x"], "shape": [8], "tensors": {"weight": "stages.2.blocks.0.gamma"}}}
+  - {"reshape": {"name": "reshape_11", "shape": [1, 8]}}
+  - {"multiply": {"from": ["dense_6", "reshape_11"]}}
+  - {"transpose": {"name": "transpose_10"}}
+  - {"reshape": {"name": "reshape_12", "from": ["conv2d_5"], "shape": [8, 4]}}
+  - {"add": {"name": "add_3", "from": ["transpose_10", "reshape_12"]}}
+  - {"reshape": {"shape": [8, 2, 2]}}
+  - {"conv2d": {"filters": 8, "groups": 8, "bias": true, "kernel": 7, "stride": 1, "padding": 3, "dilation": 1, "tensors": {"weight": "stages.2.blocks.1.conv_dw.weight", "bias": "stages.2.blocks.1.conv_dw.bias"}}}
+  - {"reshape": {"shape": [8, 4]}}
+  - {"transpose": {}}
+  - {"layer_norm": {"epsilon": 1e-06, "bias": true, "tensors": {"weight": "stages.2.blocks.1.norm.weight", "bias": "stages.2.blocks.1.norm.bias"}}}
+  - {"dense": {"units": 32, "bias": true, "tensors": {"weight": "stages.2.blocks.1.mlp.fc1.weight", "bias": "stages.2.blocks.1.mlp.fc1.bias"}}}
+  - {"gelu": {}}
+  - {"dense": {"name": "dense_8", "units": 8, "bias": true, "tensors": {"weight": "stages.2.blocks.1.mlp.fc2.weight", "bias": "stages.2.blocks.1.mlp.fc2.bias"}}}
+  - {"parameter": {"from": ["x"], "shape": [8], "tensors": {"weight": "stages.2.blocks.1.gamma"}}}
+  - {"reshape": {"name": "reshape_15", "shape": [1, 8]}}
+  - {"multiply": {"from": ["dense_8", "reshape_15"]}}
+  - {"transpose": {"name": "transpose_12"}}
+  - {"add": {"from": ["transpose_12", "add_3"]}}
+  - {"transpose": {}}
+  - {"layer_norm": {"epsilon": 1e-06, "bias": true, "tensors": {"weight": "stages.3.downsample.0.weight", "bias": "stages.3.downsample.0.bias"}}}
+  - {"transpose": {}}
+  - {"reshape": {"shape": [8, 2, 2]}}
+  - {"conv2d": {"name": "conv2d_8", "filters": 8, "groups": 1, "bias": true, "kernel": 2, "stride": 2, "padding": 0, "dilation": 1, "tensors": {"weight": "stages.3.downsample.1.weight", "bias": "stages.3.downsample.1.bias"}}}
+  - {"conv2d": {"filters": 8, "groups": 8, "bias": true, "kernel": 7, "stride": 1, "padding": 3, "dilation": 1, "tensors": {"weight": "stages.3.blocks.0.conv_dw.weight", "bias": "stages.3.blocks.0.conv_dw.bias"}}}
+  - {"reshape": {"shape": [8]}}
+  - {"layer_norm": {"epsilon": 1e-06, "bias": true, "tensors": {"weight": "stages.3.blocks.0.norm.weight", "bias": "stages.3.blocks.0.norm.bias"}}}
+  - {"dense": {"units": 32, "bias": true, "tensors": {"weight": "stages.3.blocks.0.mlp.fc1.weight", "bias": "stages.3.blocks.0.mlp.fc1.bias"}}}
+  - {"gelu": {}}
+  - {"dense": {"name": "dense_10", "units": 8, "bias": true, "tensors": {"weight": "stages.3.blocks.0.mlp.fc2.weight", "bias": "stages.3.blocks.0.mlp.fc2.bias"}}}
+  - {"parameter": {"name": "parameter_5", "from": ["x"], "shape": [8], "tensors": {"weight": "stages.3.blocks.0.gamma"}}}
+  - {"multiply": {"name": "multiply_5", "from": ["dense_10", "parameter_5"]}}
+  - {"reshape": {"name": "reshape_18", "from": ["conv2d_8"], "shape": [8]}}
+  - {"add": {"from": ["multiply_5", "reshape_18"]}}
+  - {"layer_norm": {"epsilon": 1e-06, "bias": true, "tensors": {"weight": "head.norm.weight", "bias": "head.norm.bias"}}}
+  - {"dense": {"units": 4, "bias": true, "tensors": {"weight": "head.fc.weight", "bias": "head.fc.bias"}}}
+loss: {"cross_entropy": {}}
+metrics: ["accuracy"]

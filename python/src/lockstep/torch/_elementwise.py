@@ -1,0 +1,296 @@
+"""Rules for elementwise operators, reductions and random numbers. Their callers correct the shape and the type of a result."""
+
+import math
+from collections.abc import Callable, Sequence
+from functools import partial
+from itertools import groupby
+from math import prod
+from typing import Any, TypeAlias
+
+import torch
+from torch import Tensor
+
+from lockstep.torch._graph import Layer, Shape, Traced, Unsupported, in_rows, inverse, stored, traced
+
+Operand: TypeAlias = Tensor | float
+Axes = int | Sequence[int] | None
+
+_TAKE_VALUE = {"add", "subtract", "multiply", "divide", "maximum", "minimum", "greater", "equal"}
+
+
+def apply(kind: str, *operands: Operand, **fields: Any) -> Traced:
+    """Apply an elementwise layer with broadcasting. The result keeps the order in memory that its operands agree on."""
+    shape = torch.broadcast_shapes(*(x.shape for x in operands if isinstance(x, Tensor)))
+    if kind in ("add", "multiply") and not isinstance(operands[0], Traced):
+        operands = operands[::-1]
+    if kind in _TAKE_VALUE and (value := _number(operands[1])) is not None:
+        operands, fields = operands[:1], {"value": value}
+    xs = [without_repeats(traced(x).expand(shape)) for x in operands]
+    full = torch.broadcast_shapes(*(x.shape for x in xs))
+    orders = {tuple(x.memory_order()) for x in xs if x.shape == full}
+    order = orders.pop() if len(orders) == 1 else range(len(full))
+    xs, lengths = [x.permute(tuple(order)) for x in xs], [full[axis] for axis in order]
+    if all(x.numel() == prod(full) for x in xs):
+        out = stored(xs[0]).shape
+        inputs = [stored(x, out) for x in xs]
+    else:
+        runs = [
+            list(run) for _, run in groupby((a for a, n in enumerate(lengths) if n > 1), lambda a: [x.shape[a] > 1 for x in xs])
+        ]
+        out = tuple(prod(lengths[a] for a in run) for run in runs)
+        inputs = [stored(x, [prod(x.shape[a] for a in run) for run in runs]) for x in xs]
+        fields |= {"broadcast": True} if kind == "add" else {}
+    return Traced(Layer(kind, inputs, out, **fields), lengths).permute(inverse(order)).expand(shape)
+
+
+def _number(x: Operand) -> float | None:
+    """Return the value of a constant that has only one, if it is finite."""
+    if isinstance(x, Traced) or (isinstance(x, Tensor) and not (x == x.flatten()[0]).all()):
+        return None
+    value = float(x.flatten()[0] if isinstance(x, Tensor) else x)
+    return value if math.isfinite(value) else None
+
+
+def without_repeats(x: Traced) -> Traced:
+    """Return x with the length 1 for its expanded axes."""
+    return Traced(
+        x.layer, [n if stride else 1 for n, stride in zip(x.shape, x.strides, strict=True)], x.dtype, x.strides, x.offset
+    )
+
+
+def _scaled(x: Operand, factor: Operand) -> Tensor:
+    if not isinstance(x, Traced):
+        return x * factor
+    return x if _number(factor) == 1 else apply("multiply", x, factor)
+
+
+def _not(x: Operand) -> Traced:
+    return apply("equal", x, 0)
+
+
+def _add(a: Operand, b: Operand, alpha: float = 1) -> Traced:
+    total = apply("add", a, _scaled(b, alpha))
+    return _not(_not(total)) if torch.result_type(a, b) == torch.bool else total
+
+
+def _truncate(x: Tensor) -> Traced:
+    return apply("where", apply("greater", x, 0), apply("floor", x), -apply("floor", -x))
+
+
+def _divide(a: Operand, b: Operand, rounding_mode: str | None = None) -> Traced:
+    quotient = apply("divide", a, b)
+    return quotient if rounding_mode is None else apply("floor", quotient) if rounding_mode == "floor" else _truncate(quotient)
+
+
+def _round(x: Tensor, decimals: int = 0) -> Tensor:
+    """Round halves to the even number."""
+    x = x * 10.0**decimals
+    up = apply("floor", x + 0.5)
+    return (up - apply("equal", up - x, 0.5) * (up % 2)) / 10.0**decimals
+
+
+def _power(x: Operand, exponent: Operand) -> Traced:
+    if (value := _number(exponent)) is not None:
+        return apply("pow", x, exponent=value)
+    return apply("exp", exponent * (x.log() if isinstance(x, Tensor) else math.log(x)))
+
+
+def _clamp(x: Tensor, low: Operand | None = None, high: Operand | None = None) -> Tensor:
+    """Unlike the layer clip, it passes the gradient on at its bounds."""
+    x = x if low is None else apply("where", apply("greater", low, x), low, x)
+    return x if high is None else apply("where", apply("greater", x, high), high, x)
+
+
+def _cast(x: Traced, dtype: torch.dtype | None = None, **_: Any) -> Tensor:
+    if dtype in (torch.float16, torch.bfloat16) or (dtype and dtype.is_complex):
+        raise Unsupported(f"converts to {dtype}, but jobs compute in float32")
+    if dtype == torch.bool and x.dtype != torch.bool:
+        return _not(_not(x))
+    return _truncate(x) if dtype and x.is_floating_point() and not dtype.is_floating_point else x
+
+
+def _logical(rule: Callable[..., Tensor]) -> Callable[..., Tensor]:
+    def checked(*operands: Tensor) -> Tensor:
+        if any(isinstance(x, Tensor) and x.dtype != torch.bool for x in operands):
+            raise Unsupported("is supported only for booleans")
+        return rule(*operands)
+
+    return checked
+
+
+def _where_positive(f: Callable[[Tensor], Tensor], x: Tensor, otherwise: float) -> Tensor:
+    """Return f(x) where x is above 0. Elsewhere the gradient is 0, as in PyTorch, and not NaN."""
+    return torch.where(x > 0, f(torch.where(x > 0, x, 1.0)), otherwise)
+
+
+def _binary_cross_entropy(p: Tensor, y: Tensor, weight: Tensor | None = None, reduction: int = 1) -> Tensor:
+    loss = (y - 1) * _where_positive(torch.log, 1 - p, -100) - y * _where_positive(torch.log, p, -100)
+    loss = loss if weight is None else loss * weight
+    return [loss, loss.mean(), loss.sum()][reduction]
+
+
+def _axes(x: Tensor, dim: Axes) -> list[int]:
+    return [a % max(x.dim(), 1) for a in ([dim] if isinstance(dim, int) else dim or range(x.dim()))]
+
+
+def reduce(kind: str, x: Traced, dim: Axes = None, *_: Any, **__: Any) -> Traced:
+    """Reduce some axes to the length 1."""
+    axes = [a for a in _axes(x, dim) if x.dim() and x.shape[a] > 1]
+    if not axes:
+        return x
+    order = x.memory_order()
+    kept, places = [a for a in order if a not in axes], [order.index(a) for a in axes]
+    adjacent = all(a in axes or x.shape[a] == 1 for a in order[min(places) : max(places)])
+    split = min(places) if adjacent else len(kept)
+    order = [*kept[:split], *(a for a in order if a in axes), *kept[split:]]
+    outer, inner = (prod(x.shape[a] for a in part) for part in (kept[:split], kept[split:]))
+    source = stored(x.permute(order))
+    if kind == "mean" and inner == 1 and len(source.shape) == 3 and source.shape[0] == outer and not source.in_loss:
+        layer = Layer("global_avg_pool", [source], [outer])
+    else:
+        layer = Layer(
+            "reduce", [source.reshaped([outer, source.size // outer // inner, inner])], [outer, 1, inner], kind=kind, axis=1
+        )
+    return Traced(layer, [1 if a in axes else x.shape[a] for a in order]).permute(inverse(order))
+
+
+def _argmax(x: Traced, dim: int | None = None, *_: Any) -> Tensor:
+    """Return the first place of the largest element."""
+    x, dim = (x.flatten(), 0) if dim is None else (x, dim % x.dim())
+    from_end = torch.arange(x.shape[dim] - 1.0, -1, -1).view(-1, *[1] * (x.dim() - dim - 1))
+    return x.shape[dim] - 1 - reduce("max", apply("equal", x, reduce("max", x, dim)) * from_end, dim)
+
+
+def _extreme(sign: int, x: Traced, dim: Tensor | int | None = None, *_: Any) -> Tensor | tuple[Tensor, Tensor]:
+    """Return torch.max or torch.min. Along an axis only the first extreme gets the gradient."""
+    if isinstance(dim, Tensor):
+        return apply("maximum" if sign > 0 else "minimum", x, dim)
+    if dim is None:
+        return _scaled(reduce("max", _scaled(x, sign)), sign)
+    place = traced(_argmax(_scaled(x, sign), dim)).retyped(torch.int64)
+    return x.gather(dim, place), place
+
+
+def _variance(x: Traced, dim: Axes = None, unbiased: bool = True, *_: Any, correction: float | None = None, **__: Any) -> Tensor:
+    dim, unbiased = (None, dim) if isinstance(dim, bool) else (dim, unbiased)
+    count = prod(x.shape[a] for a in _axes(x, dim)) - (unbiased if correction is None else correction)
+    return reduce("sum", (x - reduce("mean", x, dim)) ** 2, dim) / count
+
+
+def _norm(x: Traced, order: float = 2, dim: Axes = None, *_: Any, **__: Any) -> Tensor:
+    if order == math.inf:
+        return reduce("max", x.abs(), dim)
+    if order <= 0:
+        raise Unsupported("is supported only for orders above 0")
+    return _where_positive(lambda total: total ** (1 / order), reduce("sum", x * x if order == 2 else x.abs() ** order, dim), 0)
+
+
+def _softmax(kind: str, x: Tensor, dim: int, *_: Any) -> Tensor:
+    rows = x.movedim(dim, -1)
+    return Traced(Layer(kind, [source := in_rows(rows)], source.shape), rows.shape).movedim(-1, dim)
+
+
+def _cumsum(x: Traced, dim: int, **_: Any) -> Tensor:
+    return (x.retyped(torch.float32).movedim(dim, -1) @ torch.ones(x.shape[dim], x.shape[dim]).triu()).movedim(-1, dim)
+
+
+def _random(kind: str, x: Tensor, **fields: Any) -> Traced:
+    return Traced(Layer(kind, [source := stored(x)], source.shape, **fields), x.shape)
+
+
+def dropout(x: Tensor, rate: float, train: bool | None) -> Tensor:
+    if train is False or rate == 0:
+        return x
+    return x * 0 if rate == 1 else _random("dropout", x, rate=rate)
+
+
+def normal(shape: Shape) -> Tensor:
+    """Return standard normal numbers. In inference they are 0."""
+    return _random("gaussian_noise", torch.zeros(shape), deviation=1)
+
+
+def uniform(shape: Shape) -> Tensor:
+    """Return numbers between 0 and 1. In inference they are 1/2."""
+    return (normal(shape) * math.sqrt(0.5)).erf() * (0.5 - 2**-24) + 0.5
+
+
+def _bernoulli(x: Tensor, p: Operand | None = None, **_: Any) -> Tensor:
+    """In inference the result is p if that is a number, so that a mask that is divided by p has no effect."""
+    if isinstance(p, float):
+        return dropout(torch.ones(x.shape), 1 - p, True) * p
+    return apply("greater", x if p is None else p, uniform(x.shape))
+
+
+_SAME_NAME = ("exp", "log", "sqrt", "abs", "sin", "cos", "erf", "floor", "relu", "sigmoid", "tanh", "silu", "maximum", "minimum")
+
+RULES: dict[str, Callable[..., Any]] = {
+    **{name: partial(apply, name) for name in _SAME_NAME},
+    "add": _add,
+    "sub": lambda a, b, alpha=1: apply("subtract", a, _scaled(b, alpha)),
+    "rsub": lambda a, b, alpha=1: apply("add", _scaled(a, -alpha), b),
+    "mul": lambda a, b: _scaled(a, b) if isinstance(a, Traced) and not isinstance(b, Tensor) else apply("multiply", a, b),
+    "div": _divide,
+    "floor_divide": partial(_divide, rounding_mode="floor"),
+    "remainder": lambda a, b: a - b * _divide(a, b, "floor"),
+    "fmod": lambda a, b: a - b * _divide(a, b, "trunc"),
+    "neg": lambda x: _scaled(x, -1),
+    "reciprocal": partial(apply, "divide", 1),
+    "rsqrt": lambda x: 1 / apply("sqrt", x),
+    "pow": _power,
+    "log1p": lambda x: apply("log", x + 1),
+    "log2": lambda x: apply("log", x) / math.log(2),
+    "log10": lambda x: apply("log", x) / math.log(10),
+    "expm1": lambda x: apply("exp", x) - 1,
+    "ceil": lambda x: -apply("floor", -x),
+    "trunc": _truncate,
+    "round": _round,
+    "sign": lambda x: apply("greater", x, 0) - apply("greater", 0, x),
+    "clamp": _clamp,
+    "clamp_min": _clamp,
+    "clamp_max": lambda x, high: _clamp(x, None, high),
+    "where": partial(apply, "where"),
+    "masked_fill": lambda x, mask, value: apply("where", mask, value, x),
+    "gt": partial(apply, "greater"),
+    "lt": lambda a, b: apply("greater", b, a),
+    "ge": lambda a, b: _not(apply("greater", b, a)),
+    "le": lambda a, b: _not(apply("greater", a, b)),
+    "eq": partial(apply, "equal"),
+    "ne": lambda a, b: _not(apply("equal", a, b)),
+    "logical_not": _not,
+    "bitwise_not": _logical(_not),
+    "bitwise_and": _logical(partial(apply, "multiply")),
+    "bitwise_or": _logical(partial(apply, "maximum")),
+    "bitwise_xor": _logical(lambda a, b: a != b),
+    "_to_copy": _cast,
+    "detach": partial(apply, "stop_gradient"),
+    "gelu": lambda x, approximate="none": apply("gelu_tanh" if approximate == "tanh" else "gelu", x),
+    "leaky_relu": lambda x, slope=0.01: apply("leaky_relu", x, slope=slope) if slope >= 0 else NotImplemented,
+    "elu": lambda x, alpha=1, scale=1, inner=1: _scaled(apply("elu", x, alpha=alpha), scale) if inner == 1 else NotImplemented,
+    "hardtanh": lambda x, low=-1, high=1: apply("clip", x, min=low, max=high),
+    "hardsigmoid": partial(apply, "hard_sigmoid"),
+    "hardswish": partial(apply, "hard_swish"),
+    "softplus": lambda x, beta=1, threshold=20: (
+        _scaled(apply("softplus", _scaled(x, beta)), 1 / beta) if threshold >= 15 else NotImplemented
+    ),
+    "log_sigmoid": lambda x: -apply("softplus", -x),
+    "binary_cross_entropy": _binary_cross_entropy,
+    "sum": partial(reduce, "sum"),
+    "mean": partial(reduce, "mean"),
+    "amax": partial(reduce, "max"),
+    "amin": lambda x, *rest: -reduce("max", -x, *rest),
+    "logsumexp": partial(reduce, "logsumexp"),
+    "any": lambda x, *rest: reduce("max", _not(_not(x)), *rest),
+    "all": lambda x, *rest: _not(reduce("max", _not(x), *rest)),
+    "max": partial(_extreme, 1),
+    "min": partial(_extreme, -1),
+    "argmax": _argmax,
+    "argmin": lambda x, *rest: _argmax(-x, *rest),
+    "var": _variance,
+    "std": lambda *args, **options: _where_positive(torch.sqrt, _variance(*args, **options), 0),
+    "linalg_vector_norm": _norm,
+    "_softmax": partial(_softmax, "softmax"),
+    "_log_softmax": partial(_softmax, "log_softmax"),
+    "cumsum": _cumsum,
+    "dropout": dropout,
+    "bernoulli": _bernoulli,
+}

@@ -1,0 +1,133 @@
+"""The table of operators. One that it lacks, or whose rule returns NotImplemented, is decomposed by PyTorch."""
+
+from collections.abc import Callable
+from typing import Any
+
+import torch
+from torch import Tensor
+from torch._decomp import decomposition_table
+from torch._ops import OpOverload
+from torch.utils._python_dispatch import TorchDispatchMode
+from torch.utils._pytree import tree_leaves, tree_map, tree_map_only
+
+from lockstep.torch import _elementwise, _layers, _moves, _sequences
+from lockstep.torch._graph import Shape, Traced, Unsupported
+
+Rule = Callable[..., Any]  # of the operator and its arguments
+
+_VIEWS = "permute transpose t select slice expand squeeze unsqueeze split split_with_sizes unsafe_split unbind unfold diagonal"
+_MOVES = "flip im2col reflection_pad1d reflection_pad2d reflection_pad3d replication_pad1d replication_pad2d replication_pad3d"
+_NEAREST = "upsample_nearest1d upsample_nearest2d upsample_nearest3d _upsample_nearest_exact1d _upsample_nearest_exact2d"
+_LINEAR = (
+    "upsample_linear1d upsample_bilinear2d upsample_bicubic2d upsample_trilinear3d _upsample_bilinear2d_aa _upsample_bicubic2d_aa"
+)
+_CREATORS = "zeros_like ones_like full_like empty_like new_zeros new_ones new_full new_empty new_empty_strided"
+
+
+def _on_meta(operator: OpOverload, *args: Any, **options: Any) -> Any:
+    """Return tensors with the shapes and types of an operator's results."""
+    args = tree_map_only(Tensor, lambda x: torch.empty(x.shape, dtype=x.dtype, device="meta"), args)
+    return operator(*args, **(options | {"device": "meta"} if "device" in options else options))
+
+
+def _conformed(rule: Callable[..., Any]) -> Rule:
+    """Give the results of a rule the shapes and types that the operator has."""
+
+    def conform(x: Tensor, like: Tensor) -> Tensor:
+        x = x.retyped(like.dtype) if isinstance(x, Traced) else x.to(like.dtype)
+        return x if x.shape == like.shape else x.reshape(like.shape)
+
+    def conformed(operator: OpOverload, *args: Any, **options: Any) -> Any:
+        result = rule(*args, **options)
+        return result if result is NotImplemented else tree_map(conform, result, _on_meta(operator, *args, **options))
+
+    return conformed
+
+
+def _plain(rule: Callable[..., Any]) -> Rule:
+    return lambda _, *args, **options: rule(*args, **options)
+
+
+def _drawn(draw: Callable[[Shape], Tensor]) -> Rule:
+    """The first argument of such an operator is a shape, or a tensor that has it."""
+    return lambda _, like, *__, **___: draw(like.shape if isinstance(like, Tensor) else like)
+
+
+RULES: dict[str, Rule] = {
+    **{name: _conformed(rule) for name, rule in _elementwise.RULES.items()},
+    **{name: _plain(rule) for module in (_moves, _layers, _sequences) for name, rule in module.RULES.items()},
+    **dict.fromkeys(_VIEWS.split(), _moves.view),
+    **dict.fromkeys(_MOVES.split(), _moves.move),
+    **dict.fromkeys(_NEAREST.split(), _moves.upsample),
+    **dict.fromkeys(_LINEAR.split(), _moves.interpolate),
+    **dict.fromkeys(_CREATORS.split(), _moves.create),
+    **dict.fromkeys(("randn", "randn_like"), _drawn(_elementwise.normal)),
+    **dict.fromkeys(("rand", "rand_like"), _drawn(_elementwise.uniform)),
+    "normal_functional": _plain(lambda x, mean=0.0, deviation=1.0, **_: _elementwise.normal(x.shape) * deviation + mean),
+    "uniform": _plain(lambda x, low=0.0, high=1.0, **_: _elementwise.uniform(x.shape) * (high - low) + low),
+    "pad": lambda op, x, pads, mode="constant", *_: _moves.move(op, x, pads, mode) if mode != "constant" else NotImplemented,
+    "native_dropout": _plain(lambda *args: (_elementwise.dropout(*args), None)),
+}
+
+
+def name_of(operator: object) -> str:
+    """Return the name of an operator, without its namespace and its overload."""
+    return operator.overloadpacket.__name__ if isinstance(operator, OpOverload) else getattr(operator, "__name__", str(operator))
+
+
+def is_random(operator: object) -> bool:
+    return torch.Tag.nondeterministic_seeded in getattr(operator, "tags", ())
+
+
+class Lowering(TorchDispatchMode):
+    """Turns operators on traced tensors into layers, and computes all others. It needs torch.inference_mode."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self._decomposing: list[OpOverload] = []
+
+    def __torch_dispatch__(
+        self, operator: OpOverload, _: object, args: tuple[Any, ...] = (), options: dict[str, Any] | None = None
+    ) -> Any:
+        options = options or {}
+        tensors = [x for x in tree_leaves((args, options)) if isinstance(x, Tensor)]
+        if not any(isinstance(x, Traced) for x in tensors) and (not is_random(operator) or any(x.is_meta for x in tensors)):
+            result = operator(*args, **options)
+            return result.zero_() if "empty" in name_of(operator) else result
+        with self:
+            return self._lower(operator, args, options)
+
+    def _lower(self, operator: OpOverload, args: tuple[Any, ...], options: dict[str, Any]) -> Any:
+        name = name_of(operator)
+        if operator.namespace == "aten" and name.endswith("_") and not name.endswith("__"):
+            return self._in_place(name, args, options)
+        rule = RULES.get(name) if operator.namespace == "aten" else None
+        if rule and (result := rule(operator, *args, **options)) is not NotImplemented:
+            return result
+        if operator in self._decomposing:
+            raise Unsupported("has no counterpart in lockstep")
+        self._decomposing.append(operator)
+        try:
+            result = operator.decompose(*args, **options)
+            if result is NotImplemented and (
+                decomposition := decomposition_table.get(operator) or getattr(operator, "impl_aten", None)
+            ):
+                result = decomposition(*args, **options)
+        finally:
+            self._decomposing.pop()
+        if result is NotImplemented:
+            raise Unsupported(
+                f"needs {operator.overloadpacket}, which has no counterpart in lockstep"
+                if self._decomposing
+                else "has no counterpart in lockstep"
+            )
+        return result
+
+    @staticmethod
+    def _in_place(name: str, args: tuple[Any, ...], options: dict[str, Any]) -> Traced:
+        """Overwrite an intermediate result of a decomposition. The captured graph itself has no such operators."""
+        x, new = args[0], getattr(torch.ops.aten, name[:-1])(*args, **options)
+        if not isinstance(x, Traced) or not isinstance(new, Traced) or new.shape != x.shape:
+            raise Unsupported("has no counterpart in lockstep")
+        x.layer, x.strides, x.offset = new.layer, new.strides, new.offset
+        return x
