@@ -425,12 +425,14 @@ func (x *OperatorSetIdProto) GetVersion() int64 {
 
 // GraphProto is a network: nodes in an order in which they can be computed.
 type GraphProto struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Node          []*NodeProto           `protobuf:"bytes,1,rep,name=node,proto3" json:"node,omitempty"`
-	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
-	Initializer   []*TensorProto         `protobuf:"bytes,5,rep,name=initializer,proto3" json:"initializer,omitempty"`
-	Input         []*ValueInfoProto      `protobuf:"bytes,11,rep,name=input,proto3" json:"input,omitempty"`
-	Output        []*ValueInfoProto      `protobuf:"bytes,12,rep,name=output,proto3" json:"output,omitempty"`
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	Node        []*NodeProto           `protobuf:"bytes,1,rep,name=node,proto3" json:"node,omitempty"`
+	Name        string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	Initializer []*TensorProto         `protobuf:"bytes,5,rep,name=initializer,proto3" json:"initializer,omitempty"`
+	Input       []*ValueInfoProto      `protobuf:"bytes,11,rep,name=input,proto3" json:"input,omitempty"`
+	Output      []*ValueInfoProto      `protobuf:"bytes,12,rep,name=output,proto3" json:"output,omitempty"`
+	// Of IR version 10; only read.
+	MetadataProps []*StringStringEntryProto `protobuf:"bytes,16,rep,name=metadata_props,json=metadataProps,proto3" json:"metadata_props,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -500,16 +502,25 @@ func (x *GraphProto) GetOutput() []*ValueInfoProto {
 	return nil
 }
 
+func (x *GraphProto) GetMetadataProps() []*StringStringEntryProto {
+	if x != nil {
+		return x.MetadataProps
+	}
+	return nil
+}
+
 // NodeProto is one operation. Its inputs name graph inputs, initializers and
 // outputs of earlier nodes; an empty name is an input that is left out.
 type NodeProto struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Input         []string               `protobuf:"bytes,1,rep,name=input,proto3" json:"input,omitempty"`
-	Output        []string               `protobuf:"bytes,2,rep,name=output,proto3" json:"output,omitempty"`
-	Name          string                 `protobuf:"bytes,3,opt,name=name,proto3" json:"name,omitempty"`
-	OpType        string                 `protobuf:"bytes,4,opt,name=op_type,json=opType,proto3" json:"op_type,omitempty"`
-	Attribute     []*AttributeProto      `protobuf:"bytes,5,rep,name=attribute,proto3" json:"attribute,omitempty"`
-	Domain        string                 `protobuf:"bytes,7,opt,name=domain,proto3" json:"domain,omitempty"`
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Input     []string               `protobuf:"bytes,1,rep,name=input,proto3" json:"input,omitempty"`
+	Output    []string               `protobuf:"bytes,2,rep,name=output,proto3" json:"output,omitempty"`
+	Name      string                 `protobuf:"bytes,3,opt,name=name,proto3" json:"name,omitempty"`
+	OpType    string                 `protobuf:"bytes,4,opt,name=op_type,json=opType,proto3" json:"op_type,omitempty"`
+	Attribute []*AttributeProto      `protobuf:"bytes,5,rep,name=attribute,proto3" json:"attribute,omitempty"`
+	Domain    string                 `protobuf:"bytes,7,opt,name=domain,proto3" json:"domain,omitempty"`
+	// Of IR version 10; only read.
+	MetadataProps []*StringStringEntryProto `protobuf:"bytes,9,rep,name=metadata_props,json=metadataProps,proto3" json:"metadata_props,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -584,6 +595,13 @@ func (x *NodeProto) GetDomain() string {
 		return x.Domain
 	}
 	return ""
+}
+
+func (x *NodeProto) GetMetadataProps() []*StringStringEntryProto {
+	if x != nil {
+		return x.MetadataProps
+	}
+	return nil
 }
 
 // AttributeProto is a setting of a node, known before anything is computed.
@@ -1120,21 +1138,23 @@ const file_onnx_onnx_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\tR\x05value\"F\n" +
 	"\x12OperatorSetIdProto\x12\x16\n" +
 	"\x06domain\x18\x01 \x01(\tR\x06domain\x12\x18\n" +
-	"\aversion\x18\x02 \x01(\x03R\aversion\"\xd4\x01\n" +
+	"\aversion\x18\x02 \x01(\x03R\aversion\"\x99\x02\n" +
 	"\n" +
 	"GraphProto\x12#\n" +
 	"\x04node\x18\x01 \x03(\v2\x0f.onnx.NodeProtoR\x04node\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x123\n" +
 	"\vinitializer\x18\x05 \x03(\v2\x11.onnx.TensorProtoR\vinitializer\x12*\n" +
 	"\x05input\x18\v \x03(\v2\x14.onnx.ValueInfoProtoR\x05input\x12,\n" +
-	"\x06output\x18\f \x03(\v2\x14.onnx.ValueInfoProtoR\x06output\"\xb2\x01\n" +
+	"\x06output\x18\f \x03(\v2\x14.onnx.ValueInfoProtoR\x06output\x12C\n" +
+	"\x0emetadata_props\x18\x10 \x03(\v2\x1c.onnx.StringStringEntryProtoR\rmetadataProps\"\xf7\x01\n" +
 	"\tNodeProto\x12\x14\n" +
 	"\x05input\x18\x01 \x03(\tR\x05input\x12\x16\n" +
 	"\x06output\x18\x02 \x03(\tR\x06output\x12\x12\n" +
 	"\x04name\x18\x03 \x01(\tR\x04name\x12\x17\n" +
 	"\aop_type\x18\x04 \x01(\tR\x06opType\x122\n" +
 	"\tattribute\x18\x05 \x03(\v2\x14.onnx.AttributeProtoR\tattribute\x12\x16\n" +
-	"\x06domain\x18\a \x01(\tR\x06domain\"\xe7\x02\n" +
+	"\x06domain\x18\a \x01(\tR\x06domain\x12C\n" +
+	"\x0emetadata_props\x18\t \x03(\v2\x1c.onnx.StringStringEntryProtoR\rmetadataProps\"\xe7\x02\n" +
 	"\x0eAttributeProto\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\f\n" +
 	"\x01f\x18\x02 \x01(\x02R\x01f\x12\f\n" +
@@ -1256,20 +1276,22 @@ var file_onnx_onnx_proto_depIdxs = []int32{
 	9,  // 4: onnx.GraphProto.initializer:type_name -> onnx.TensorProto
 	10, // 5: onnx.GraphProto.input:type_name -> onnx.ValueInfoProto
 	10, // 6: onnx.GraphProto.output:type_name -> onnx.ValueInfoProto
-	8,  // 7: onnx.NodeProto.attribute:type_name -> onnx.AttributeProto
-	9,  // 8: onnx.AttributeProto.t:type_name -> onnx.TensorProto
-	0,  // 9: onnx.AttributeProto.type:type_name -> onnx.AttributeProto.AttributeType
-	4,  // 10: onnx.TensorProto.external_data:type_name -> onnx.StringStringEntryProto
-	2,  // 11: onnx.TensorProto.data_location:type_name -> onnx.TensorProto.DataLocation
-	11, // 12: onnx.ValueInfoProto.type:type_name -> onnx.TypeProto
-	13, // 13: onnx.TypeProto.tensor_type:type_name -> onnx.TypeProto.Tensor
-	14, // 14: onnx.TensorShapeProto.dim:type_name -> onnx.TensorShapeProto.Dimension
-	12, // 15: onnx.TypeProto.Tensor.shape:type_name -> onnx.TensorShapeProto
-	16, // [16:16] is the sub-list for method output_type
-	16, // [16:16] is the sub-list for method input_type
-	16, // [16:16] is the sub-list for extension type_name
-	16, // [16:16] is the sub-list for extension extendee
-	0,  // [0:16] is the sub-list for field type_name
+	4,  // 7: onnx.GraphProto.metadata_props:type_name -> onnx.StringStringEntryProto
+	8,  // 8: onnx.NodeProto.attribute:type_name -> onnx.AttributeProto
+	4,  // 9: onnx.NodeProto.metadata_props:type_name -> onnx.StringStringEntryProto
+	9,  // 10: onnx.AttributeProto.t:type_name -> onnx.TensorProto
+	0,  // 11: onnx.AttributeProto.type:type_name -> onnx.AttributeProto.AttributeType
+	4,  // 12: onnx.TensorProto.external_data:type_name -> onnx.StringStringEntryProto
+	2,  // 13: onnx.TensorProto.data_location:type_name -> onnx.TensorProto.DataLocation
+	11, // 14: onnx.ValueInfoProto.type:type_name -> onnx.TypeProto
+	13, // 15: onnx.TypeProto.tensor_type:type_name -> onnx.TypeProto.Tensor
+	14, // 16: onnx.TensorShapeProto.dim:type_name -> onnx.TensorShapeProto.Dimension
+	12, // 17: onnx.TypeProto.Tensor.shape:type_name -> onnx.TensorShapeProto
+	18, // [18:18] is the sub-list for method output_type
+	18, // [18:18] is the sub-list for method input_type
+	18, // [18:18] is the sub-list for extension type_name
+	18, // [18:18] is the sub-list for extension extendee
+	0,  // [0:18] is the sub-list for field type_name
 }
 
 func init() { file_onnx_onnx_proto_init() }

@@ -71,3 +71,29 @@ func TestImportRefuses(t *testing.T) {
 		}
 	}
 }
+
+// import says what an export has lost, and when a job would rescale the data.
+func TestImportNotes(t *testing.T) {
+	to := filepath.Join(t.TempDir(), "net")
+	for args, want := range map[string]string{
+		"dropout-dynamo":                         "no dropout, normalise: none, lockstep.torch.fit",
+		"dropout-dynamo-train":                   "normalise: none",
+		"dropout-dynamo-train --columns a,b,c,d": "",
+		"batch_norm-dynamo":                      "no dropout, folded batch normalization, by 255, lockstep.torch.fit",
+		"batch_norm-unoptimized-train":           "by 255",
+		"tied-script":                            "no dropout, no longer tied, lockstep.torch.fit",
+		"transposed-dynamo":                      "no dropout, lack w of, state_dict lacks, normalise: none, lockstep.torch.fit",
+	} {
+		words := strings.Fields(args)
+		out, err := typed(t, append([]string{"import", filepath.Join(foreignNetworks, "modules", words[0]+".onnx"), "--out", to}, words[1:]...)...)
+		var found []string
+		for _, note := range []string{"no dropout", "folded batch normalization", "no longer tied", "lack w of", "state_dict lacks", "normalise: none", "by 255", "lockstep.torch.fit"} {
+			if strings.Contains(out, note) {
+				found = append(found, note)
+			}
+		}
+		if got := strings.Join(found, ", "); err != nil || got != want {
+			t.Errorf("%s: %v, notes on %q, want %q:\n%s", args, err, got, want, out)
+		}
+	}
+}

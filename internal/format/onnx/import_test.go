@@ -298,7 +298,7 @@ func FuzzNetwork(f *testing.F) {
 	for _, n := range foreignGraphs() {
 		f.Add(n.file(f))
 	}
-	programs, err := filepath.Glob("testdata/programs/*.onnx")
+	programs, err := filepath.Glob("testdata/[pm]*/*.onnx") // programs and modules
 	if err != nil || len(programs) == 0 {
 		f.Fatalf("no programs: %v", err)
 	}

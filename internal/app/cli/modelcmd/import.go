@@ -129,10 +129,15 @@ func (i *importing) run(out io.Writer, path string) error {
 	if n.Input.Padding != nil { // tokens are never described
 		metadata = map[string]string{model.MetaPadded: "true"}
 	}
+	var scaling, comment string
+	if n.Foreign && !described { // a job inherits the scaling that the weights file describes
+		scaling = "note: " + scalingNote(n.Input) + "\n"
+		comment = "# Note: " + scalingNote(n.Input) + ".\n"
+	}
 	text, weights := filepath.FromSlash(i.to)+".yaml", filepath.FromSlash(i.to)+".safetensors"
 	if err := outfile.Replace(text, func(w io.Writer) error {
-		_, err := fmt.Fprintf(w, "# The network of %s. Each record is %s%s.\n# The job still needs data, loss, optimizer, epochs and global_batch.\nname: %s\n%sstart: {weights: %s}\n",
-			filepath.Base(path), display.Shape(n.Input.Shape), tokensOf(n.Input.Tokens), jobName(i.to), job.Model(n.Model), filepath.Base(weights))
+		_, err := fmt.Fprintf(w, "# The network of %s. Each record is %s%s.\n# The job still needs data, loss, optimizer, epochs and global_batch.\n%sname: %s\n%sstart: {weights: %s}\n",
+			filepath.Base(path), display.Shape(n.Input.Shape), tokensOf(n.Input.Tokens), comment, jobName(i.to), job.Model(n.Model), filepath.Base(weights))
 		return err
 	}); err != nil {
 		return err
@@ -147,26 +152,9 @@ func (i *importing) run(out io.Writer, path string) error {
 	_, err = fmt.Fprintf(out, "%s: %s, input %s%s\n%s: %s\n", text, display.Plural(len(n.Model), "layer"), batchShape(n.Input.Shape), tokensOf(n.Input.Tokens),
 		weights, display.Plural(len(tensors), "tensor"))
 	if err == nil {
-		_, err = fmt.Fprint(out, trainingNotes(n), i.advice(n, weights, described))
+		_, err = fmt.Fprint(out, trainingNotes(n), exportNotes(n.Differences), scaling, i.advice(n, weights, described))
 	}
 	return err
-}
-
-// trainingNotes says where training the imported network may differ from training the original.
-func trainingNotes(n *importer.Network) string {
-	var b strings.Builder
-	if len(n.Frozen) > 0 {
-		const maxNames = 5
-		names := strings.Join(n.Frozen[:min(len(n.Frozen), maxNames)], ", ")
-		if len(n.Frozen) > maxNames {
-			names += fmt.Sprintf(" and %d more", len(n.Frozen)-maxNames)
-		}
-		fmt.Fprintf(&b, "note: the constants of %s are frozen; to train a layer, remove its lr_factor: 0\n", names)
-	}
-	for _, u := range n.Untied {
-		fmt.Fprintf(&b, "warning: layers %s and %s share %q in the file but cannot be tied; training updates two separate copies\n", u.Layers[0], u.Layers[1], u.Tensor)
-	}
-	return b.String()
 }
 
 // tokensOf describes the input of a network that reads tokens. It returns "" for others.

@@ -40,17 +40,36 @@ func (im *importer) assemble(output int) {
 		}
 		index[i], layers = len(layers), append(layers, l)
 	}
-	im.tieSharedWeights(layers)
+	if im.module != nil {
+		im.nameAfterModule(layers)
+	} else {
+		im.nameAfterLayers(layers)
+	}
+	doubtful := func(t onnx.Tensor) bool { return im.mayBeTrained(t) && (len(t.F32) > 1 || im.module.Stores(t.Name)) }
 	for i, l := range layers {
 		im.net.Model = append(im.net.Model, l.Node)
+		if l.frozen() && slices.ContainsFunc(l.sources, doubtful) {
+			im.net.Frozen = append(im.net.Frozen, l.label(i))
+		}
+	}
+}
+
+// nameAfterLayers adds the tensors of the layers to the network, under their default names.
+func (im *importer) nameAfterLayers(layers []*importedLayer) {
+	im.tieSharedWeights(layers)
+	for i, l := range layers {
 		for _, t := range l.tensors {
 			t.Name = l.label(i) + "." + t.Name
 			im.net.Tensors = append(im.net.Tensors, t)
 		}
-		if l.frozen() && slices.ContainsFunc(l.sources, func(t onnx.Tensor) bool { return len(t.F32) > 1 }) {
-			im.net.Frozen = append(im.net.Frozen, l.label(i))
-		}
 	}
+}
+
+func (l *importedLayer) set(field string, value any) {
+	if l.Fields == nil {
+		l.Fields = map[string]any{}
+	}
+	l.Fields[field] = value
 }
 
 // label returns the prefix of the layer's tensors, if it is layer i.

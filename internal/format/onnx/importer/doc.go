@@ -9,6 +9,8 @@
 //	convert   a node that is a layer (op_*.go)
 //	assemble  drop unused layers, tie shared weights, name the tensors (assemble.go, parameters.go)
 //
+// In a file of PyTorch, the constants are first traced back to the module's state_dict (module.go).
+//
 // Operators that only move axes add no layer until one is needed (layout.go, op_shape.go).
 //
 // Every rewrite must hold for all inputs, for all batch sizes that the file accepts, and for

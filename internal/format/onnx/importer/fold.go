@@ -62,6 +62,8 @@ func (o *operator) fold() {
 	}
 	if !o.keepsIdentity() {
 		t.Name = o.node.GetOutput()[0]
+	} else if o.node.GetOpType() == "Transpose" {
+		t.Name = o.im.transposedName(t)
 	}
 	o.im.constant[o.node.GetOutput()[0]] = t
 	o.propagateDynamic(t)
@@ -90,6 +92,9 @@ func (o *operator) foldConstant() onnx.Tensor {
 	}
 	if a := o.attribute("value_ints", pb.AttributeProto_INTS); a != nil {
 		return onnx.Tensor{Shape: []int{len(a.GetInts())}, I64: append([]int64{}, a.GetInts()...)}
+	}
+	if v := o.floats("value_floats"); len(v) > 0 {
+		return onnx.Tensor{Shape: []int{len(v)}, F32: v}
 	}
 	o.failf("it has no tensor")
 	return onnx.Tensor{}

@@ -72,10 +72,10 @@ func (im *importer) static(name string) onnx.Tensor {
 }
 
 // scalar returns the value of a float constant with one element, provided that broadcasting it
-// adds no axes to a tensor of the given rank.
+// adds no axes to a tensor of the given rank, and that it is not a tensor of the module.
 func (im *importer) scalar(name string, rank int) (v float64, ok bool) {
 	t := im.static(name)
-	if len(t.F32) != 1 || len(t.Shape) > rank {
+	if len(t.F32) != 1 || len(t.Shape) > rank || im.module.Stores(t.Name) {
 		return 0, false
 	}
 	return float64(t.F32[0]), true

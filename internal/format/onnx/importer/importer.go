@@ -9,6 +9,8 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/base/shapes"
 	"github.com/lockstep-ml/lockstep/internal/format/onnx"
+	"github.com/lockstep-ml/lockstep/internal/format/onnx/exporter"
+	"github.com/lockstep-ml/lockstep/internal/format/onnx/importer/statedict"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	pb "github.com/lockstep-ml/lockstep/proto/onnx"
 )
@@ -32,6 +34,10 @@ type Network struct {
 	Frozen []string
 	// Untied lists the shared weights of which each layer has its own copy.
 	Untied []Untied
+	// Differences is empty unless PyTorch wrote the file.
+	Differences Differences
+	// Foreign is set if another program than lockstep wrote the file.
+	Foreign bool
 }
 
 // Untied is a tensor that two layers of a file share in a way that a job cannot express.
@@ -61,6 +67,7 @@ type variable struct {
 // importer turns the operators of a graph into layers, one after the other.
 type importer struct {
 	m            *onnx.Model
+	module       *statedict.Module // nil unless the file describes a PyTorch module
 	nodes        []*pb.NodeProto
 	constant     map[string]onnx.Tensor
 	variables    map[string]variable
@@ -84,10 +91,11 @@ type importer struct {
 func Import(m *onnx.Model, record []int) (*Network, error) {
 	im := &importer{m: m, nodes: slices.Clone(m.Graph.GetNode()), dynamic: map[string][]bool{}, constant: map[string]onnx.Tensor{}, variables: map[string]variable{}, sequences: map[string]pieces{},
 		reshaped: map[string]variable{}, named: map[string]bool{"input": true}}
+	im.net.Foreign = m.Producer != exporter.Producer
 	for _, t := range m.Tensors() {
 		im.constant[t.Name] = t
 	}
-	for _, step := range []func() error{im.refuseOtherModels, im.checkOutputs, im.constants, im.findOutput, func() error { return im.findInput(record) }} {
+	for _, step := range []func() error{im.refuseOtherModels, im.checkOutputs, im.constants, im.restoreModule, im.findOutput, func() error { return im.findInput(record) }} {
 		if err := step(); err != nil {
 			return nil, err
 		}
@@ -304,7 +312,7 @@ func (im *importer) uniqueName(title string) string {
 			return r
 		}
 		return '_'
-	}, strings.Trim(scope(title), "/"))
+	}, strings.Trim(statedict.Scope(title), "/"))
 	if _, err := strconv.Atoi(title); err == nil || title == "" || len(title) > 64 {
 		return ""
 	}

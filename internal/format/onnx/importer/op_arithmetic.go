@@ -7,6 +7,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/base/shapes"
 	"github.com/lockstep-ml/lockstep/internal/format/onnx"
+	"github.com/lockstep-ml/lockstep/internal/format/onnx/importer/statedict"
 )
 
 // constantInput returns which of the two inputs is a constant, or -1.
@@ -45,12 +46,12 @@ func (o *operator) add() {
 		return
 	}
 	x, t := o.operands(1-known, known)
-	if o.err != nil || o.addBias(x, t) {
+	if o.err != nil || o.isVector(known) && o.addBias(x, t) || o.operation("add", known) {
 		return
 	}
 	if shape := x.value.Shape; len(shape) == 2 && len(t.Shape) >= 2 && slices.Equal(t.Shape[len(t.Shape)-2:], shape) && shapes.Size(t.Shape) == shapes.Size(shape) {
 		fields := map[string]any{}
-		if !isParameter(t) {
+		if !o.im.isParameter(t) {
 			freeze(fields)
 		}
 		t.Name, t.Shape = "weight", shape
@@ -65,6 +66,9 @@ func (o *operator) sum() { o.emit("add", nil, nil, fill(len(o.node.GetInput()), 
 // sub subtracts a constant, or subtracts from one.
 func (o *operator) sub() {
 	known := o.constantInput()
+	if o.operation("subtract", known) {
+		return
+	}
 	if o.err == nil && known == 0 {
 		x, t := o.operands(1, 0)
 		o.setOutput(o.scale(x, false, scalarTensor(-1), t))
@@ -80,13 +84,18 @@ func (o *operator) mul() {
 		o.emit("multiply", nil, nil, o.variable(0), o.variable(1))
 		return
 	}
+	if !o.isVector(known) && o.operation("multiply", known) {
+		return
+	}
 	x, t := o.operands(1-known, known)
-	o.setOutput(o.scale(x, isParameter(t), t))
+	o.setOutput(o.scale(x, o.im.isParameter(t), t))
 }
 
 // div divides by a constant.
 func (o *operator) div() {
-	o.constantInput()
+	if o.constantInput() == 1 && o.operation("divide", 1) {
+		return
+	}
 	x, t := o.operands(0, 1)
 	if slices.ContainsFunc(t.F32, func(v float32) bool { return math.IsInf(float64(1/v), 0) }) {
 		o.failf("it divides by zero, or by a number too small to have a reciprocal")
@@ -114,7 +123,7 @@ func (o *operator) addBias(x variable, t onnx.Tensor) bool {
 		return false
 	}
 	// Only PyTorch names the bias of a dense layer or a convolution reliably.
-	if trained := isParameter(t) || before.Kind != "scale" && !o.im.fromPyTorch(); trained == before.frozen() {
+	if trained := o.im.isParameter(t) || before.Kind != "scale" && !o.im.fromPyTorch(); trained == before.frozen() {
 		return false
 	}
 	axis, ok := channels(x.value.Shape, t.Shape)
@@ -214,30 +223,11 @@ func (o *operator) scale(x variable, trained bool, weight onnx.Tensor, bias ...o
 	return f
 }
 
-// scope returns the PyTorch name of the layer that a node belongs to: layer1.0.conv1 for the
-// node /layer1/layer1.0/conv1/Conv, because PyTorch repeats the name of a list in those of its
-// layers. It returns other names unchanged.
-func scope(node string) string {
-	steps := strings.Split(node, "/")
-	if steps[0] != "" || len(steps) < 3 {
-		return node
-	}
-	var names []string
-	for _, step := range steps[1 : len(steps)-1] {
-		if n := len(names); n > 0 && strings.HasPrefix(step, names[n-1]+".") {
-			names[n-1] = step
-		} else {
-			names = append(names, step)
-		}
-	}
-	return strings.Join(names, ".")
-}
-
 // module returns the PyTorch name of the layer that a weight or bias belongs to, or "" for
 // other constants.
 func module(constant string) string {
 	for _, of := range []string{".weight", ".bias"} {
-		if name, ok := strings.CutSuffix(constant, of); ok {
+		if name, ok := strings.CutSuffix(statedict.Original(constant), of); ok {
 			return name
 		}
 	}

@@ -46,7 +46,10 @@ func readers() map[string]func(*operator) {
 // elementwise adds a layer that works with any shape and order of axes. It reads the output
 // of the layer before as it is; the next operator still sees the shape of the file.
 func (o *operator) elementwise(kind string, fields map[string]any) {
-	x := o.input(0)
+	o.elementwiseOf(o.input(0), kind, fields)
+}
+
+func (o *operator) elementwiseOf(x variable, kind string, fields map[string]any) {
 	y := x
 	x.value.Shape, x.channelsLast = x.layerShape, false
 	if f := o.layer(kind, fields, nil, x); o.err == nil {
@@ -145,21 +148,6 @@ func (o *operator) wantLastAxis(x variable, fallback int) {
 	}
 }
 
-// layerNorm normalizes over the last axis.
-func (o *operator) layerNorm() {
-	x := o.variable(0)
-	o.wantLastAxis(x, -1)
-	o.want("stash_type", 1)
-	weight := o.weight(1, "weight")
-	bias := onnx.Tensor{Name: "bias", Shape: weight.Shape, F32: make([]float32, len(weight.F32))}
-	if o.has(2) {
-		bias = o.weight(2, "bias")
-	}
-	if f := o.layer("layer_norm", o.epsilon(), []onnx.Tensor{weight, bias}, o.rows(x)); o.err == nil {
-		o.setOutputShape(f, x.value.Shape)
-	}
-}
-
 // gemm reads a dense layer for vectors.
 func (o *operator) gemm() {
 	o.want("transA", 0)
@@ -190,31 +178,6 @@ func (o *operator) vector(i int, w onnx.Tensor) onnx.Tensor {
 
 func (o *operator) matMul() { o.dense(o.transposed(o.weight(1, "weight"))) }
 
-func (o *operator) batchNorm() {
-	o.float("momentum", 0) // of a training that is over
-	o.want("spatial", 1)
-	o.want("training_mode", 0)
-	o.int("is_test", 1) // of version 6
-	o.emit("batch_norm", o.epsilon(), []onnx.Tensor{o.weight(1, "weight"), o.weight(2, "bias"), o.weight(3, "running_mean"), o.weight(4, "running_var")}, o.variable(0))
-}
-
-// epsilon returns the field epsilon, as the shortest decimal that gives the file's float32.
-func (o *operator) epsilon() map[string]any {
-	fields := map[string]any{}
-	if e := o.float("epsilon", 1e-5); e != float32(1e-5) {
-		fields["epsilon"] = decimal(e)
-	}
-	return fields
-}
-
-// instanceNorm becomes group_norm with one group per channel.
-func (o *operator) instanceNorm() {
-	fields := o.epsilon()
-	w := o.weight(1, "weight")
-	fields["groups"] = int64(shapes.Size(w.Shape))
-	o.emit("group_norm", fields, []onnx.Tensor{w, o.weight(2, "bias")}, o.variable(0))
-}
-
 func (o *operator) dropout() {
 	rate := o.float("ratio", 0.5)
 	if o.has(1) {
@@ -223,8 +186,8 @@ func (o *operator) dropout() {
 		}
 	}
 	o.int("seed", 0) // of a training that is over
-	if o.has(2) && !slices.Equal(o.constant(2).U8, []byte{0}) {
-		o.failf("it works in training mode")
+	if o.has(2) {
+		o.constant(2) // training_mode: the layer drops elements in training, and only then
 	}
 	o.elementwise("dropout", map[string]any{"rate": decimal(rate)})
 }

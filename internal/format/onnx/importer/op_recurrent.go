@@ -2,6 +2,7 @@ package importer
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/base/shapes"
 	"github.com/lockstep-ml/lockstep/internal/format/onnx"
@@ -126,5 +127,15 @@ func (o *operator) gateTensors(kind string) []onnx.Tensor {
 		}
 		b = given
 	}
-	return splitGates(exporter.Cells()[kind], []onnx.Tensor{w, r, b})
+	tensors := splitGates(exporter.Cells()[kind], []onnx.Tensor{w, r, b})
+	if m := o.im.module; m != nil {
+		cell, known := m.Cells[o.node]
+		o.module, o.sources = strings.TrimSuffix(cell.Prefix, "."), nil
+		for _, t := range tensors {
+			if t.Name = cell.Name(t.Name); known {
+				o.sources = append(o.sources, t)
+			}
+		}
+	}
+	return tensors
 }

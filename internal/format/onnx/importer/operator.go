@@ -238,8 +238,10 @@ func setUnless(fields map[string]any, name string, value, fallback any) {
 	}
 }
 
-// transposed swaps the axes of a matrix.
+// transposed swaps the axes of t, the weight that was read last.
 func (o *operator) transposed(t onnx.Tensor) onnx.Tensor {
+	source := &o.sources[len(o.sources)-1]
+	source.Name = o.im.transposedName(*source)
 	if len(t.Shape) != 2 || len(t.F32) != shapes.Size(t.Shape) {
 		o.failf("its weights have shape %v; expected a matrix", t.Shape)
 		return t

@@ -5,14 +5,18 @@ import (
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/format/onnx"
+	"github.com/lockstep-ml/lockstep/internal/format/onnx/importer/statedict"
 )
 
-// ONNX does not distinguish trained parameters from fixed buffers. The weights of operators such
-// as Conv and Gemm are taken for parameters. An operand of Add, Sub or Mul is one only if its
-// name says so: training a buffer, such as the mean of the data, can ruin a network.
+// ONNX does not distinguish trained parameters from fixed buffers; only PyTorch's metadata does. Without it, the
+// weights of operators such as Conv and Gemm are taken for parameters. An operand of Add, Sub or Mul is one only
+// if its name says so: training a buffer, such as the mean of the data, can ruin a network.
 
-// isParameter reports whether the name of a constant is that of a trained parameter.
-func isParameter(t onnx.Tensor) bool {
+// isParameter reports whether an operand is a trained parameter.
+func (im *importer) isParameter(t onnx.Tensor) bool {
+	if e, _ := im.entry(t); e.Kind != statedict.Unknown {
+		return e.Kind == statedict.Parameter
+	}
 	name := t.Name[strings.LastIndex(t.Name, ".")+1:]
 	return slices.Contains([]string{"weight", "bias", "gamma", "beta", "layer_scale", "pos_embed", "pos_embedding", "positional_embedding"}, name)
 }
@@ -73,10 +77,7 @@ func (l *importedLayer) canTie(owner *importedLayer) bool {
 
 // tie makes the layer use the parameters of owner, which has the given name.
 func (l *importedLayer) tie(owner *importedLayer, name string) {
-	if l.Fields == nil {
-		l.Fields = map[string]any{}
-	}
-	l.Fields["tie"] = name
+	l.set("tie", name)
 	l.tensors = slices.DeleteFunc(l.tensors, func(t onnx.Tensor) bool { _, ok := find(owner.tensors, t.Name); return ok })
 }
 

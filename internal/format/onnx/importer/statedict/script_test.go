@@ -1,4 +1,4 @@
-package importer
+package statedict
 
 import "testing"
 
@@ -8,7 +8,7 @@ func TestNamesOfPyTorch(t *testing.T) {
 		"/conv1/Conv": "conv1", "/layer1/layer1.0/conv1/Conv": "layer1.0.conv1", "/features/features.3/block/block.0/block.0.0/Conv": "features.3.block.0.0",
 		"/features/features.1/features.1.0/Mul": "features.1.0", "node_Conv_7": "node_Conv_7", "/Mul": "/Mul", "": "",
 	} {
-		if got := scope(node); got != want {
+		if got := Scope(node); got != want {
 			t.Errorf("node %q belongs to %q, want %q", node, got, want)
 		}
 	}

@@ -1,0 +1,66 @@
+package modelcmd
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/lockstep-ml/lockstep/internal/format/onnx/importer"
+	"github.com/lockstep-ml/lockstep/pkg/nn"
+)
+
+// trainingNotes says where training the imported network may differ from training the original.
+func trainingNotes(n *importer.Network) string {
+	var b strings.Builder
+	if len(n.Frozen) > 0 {
+		fmt.Fprintf(&b, "note: the constants of %s are frozen; to train a layer, remove its lr_factor: 0\n", firstNames(n.Frozen))
+	}
+	for _, u := range n.Untied {
+		fmt.Fprintf(&b, "warning: layers %s and %s share %q in the file but cannot be tied; training updates two separate copies\n", u.Layers[0], u.Layers[1], u.Tensor)
+	}
+	return b.String()
+}
+
+// exportNotes says what PyTorch's exporter has lost of a module, and how to keep it.
+func exportNotes(d importer.Differences) string {
+	var notes []string
+	if d.NoDropout {
+		notes = append(notes, "note: the file has no dropout; if the module has some, an export for inference has removed it, and the job trains without it")
+	}
+	switch {
+	case d.FoldedBatchNorm:
+		notes = append(notes, "warning: the export has folded batch normalization into the weights; the job trains without it, and its weights do not fit the module")
+	case d.GuessedNames:
+		notes = append(notes, "note: the export has folded constants; some weights are named after their layers, and are no longer tied if they were")
+	}
+	if len(d.Missing) > 0 && !d.FoldedBatchNorm {
+		notes = append(notes, fmt.Sprintf("warning: the weights lack %s of the module's state_dict: tied to another name, unused, or changed by the export", firstNames(d.Missing)))
+	}
+	if len(d.Extra) > 0 && !d.FoldedBatchNorm {
+		notes = append(notes, fmt.Sprintf("warning: the weights have %s, which the module's state_dict lacks", firstNames(d.Extra)))
+	}
+	if notes == nil {
+		return ""
+	}
+	return strings.Join(notes, "\n") + "\n  to train a PyTorch module, use lockstep.torch.fit, or export it in training mode and unoptimized: see docs/onnx.md\n"
+}
+
+// scalingNote says how a job rescales the data of a network by default, and how to turn that off.
+func scalingNote(in nn.Value) string {
+	switch {
+	case in.Tokens > 0:
+		return "a job standardizes a numeric target; if the network predicts raw numbers, set normalise_target: none in data"
+	case isImage(in):
+		return "a job divides pixels by 255; if the network expects other numbers, set scale, mean and std in data"
+	}
+	return "a job standardizes the columns and the numeric target of a table; if the network works with raw numbers, set normalise: none and normalise_target: none in data"
+}
+
+// firstNames lists a few names, and counts the others.
+func firstNames(names []string) string {
+	const maxNames = 5
+	list := strings.Join(names[:min(len(names), maxNames)], ", ")
+	if len(names) > maxNames {
+		list += fmt.Sprintf(" and %d more", len(names)-maxNames)
+	}
+	return list
+}

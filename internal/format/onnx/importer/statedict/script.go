@@ -1,0 +1,118 @@
+package statedict
+
+import (
+	"strconv"
+	"strings"
+
+	pb "github.com/lockstep-ml/lockstep/proto/onnx"
+)
+
+// With dynamo=False, a tensor of the module is a constant of its name; equal ones are read through Identity.
+// Constant folding replaces some weights with constants such as onnx::MatMul_26. The name of the node that
+// reads one, such as /fc/MatMul, says to which module it belongs.
+
+// Scope returns the PyTorch name of the layer that a node belongs to: layer1.0.conv1 for the
+// node /layer1/layer1.0/conv1/Conv, because PyTorch repeats the name of a list in those of its
+// layers. It returns other names unchanged.
+func Scope(node string) string {
+	steps := strings.Split(node, "/")
+	if steps[0] != "" || len(steps) < 3 {
+		return node
+	}
+	var names []string
+	for _, step := range steps[1 : len(steps)-1] {
+		if n := len(names); n > 0 && strings.HasPrefix(step, names[n-1]+".") {
+			names[n-1] = step
+		} else {
+			names = append(names, step)
+		}
+	}
+	return strings.Join(names, ".")
+}
+
+// prefix returns what the names of the tensors of a node's module begin with.
+func prefix(n *pb.NodeProto) string {
+	if scope := Scope(n.GetName()); scope != n.GetName() {
+		return scope + "."
+	}
+	return ""
+}
+
+// restoreScopes takes the named constants for the entries, and names folded weights after their nodes.
+func (m *Module) restoreScopes(nodes []*pb.NodeProto) {
+	for name, t := range m.constants {
+		if _, err := strconv.Atoi(name); err != nil && t.F32 != nil && !strings.Contains(name, "::") && !strings.HasPrefix(name, "/") {
+			m.Entries[name] = Entry{Value: t}
+		}
+	}
+	layers, groupNorms := map[string]int{}, map[string]bool{}
+	for i, n := range nodes {
+		p := prefix(n)
+		switch op := n.GetOpType(); op {
+		case "Conv", "ConvTranspose":
+			weight, bias := m.guess(n, 1, p+"weight"), m.guess(n, 2, p+"bias")
+			m.FoldedBatchNorm = m.FoldedBatchNorm || weight && bias
+		case "MatMul":
+			m.guess(n, 1, Transposed(m.linearPrefix(nodes[i:])+"weight"))
+		case "BatchNormalization", "LayerNormalization", "InstanceNormalization":
+			m.Training = m.Training || intAttribute(n, "training_mode", 0) == 1
+			groupNorms[p] = op == "InstanceNormalization" && p != ""
+			m.omitFiller(n, 1)
+			m.omitFiller(n, 2)
+		case "Mul", "Add":
+			if groupNorms[p] {
+				m.guess(n, 1, p+map[string]string{"Mul": "weight", "Add": "bias"}[op])
+			}
+		case "RNN", "LSTM", "GRU":
+			m.addCell(n, Cell{Prefix: p, Layer: layers[p]})
+			layers[p]++
+		}
+	}
+}
+
+// guess names input i of n, and reports true, if it is a folded constant.
+func (m *Module) guess(n *pb.NodeProto, i int, name string) bool {
+	t, ok := m.floats(n, i)
+	if ok = ok && strings.HasPrefix(t.Name, "onnx::"); ok {
+		m.bind(n, i, t, name)
+		m.Entries[Original(name)], m.Guessed = m.Entries[Original(name)], true
+	}
+	return ok
+}
+
+// linearPrefix returns the prefix of the Linear that the nodes begin with. Its bias knows best:
+// the second call of a module fc has the scope fc_1.
+func (m *Module) linearPrefix(nodes []*pb.NodeProto) string {
+	if len(nodes) > 1 && nodes[1].GetOpType() == "Add" && prefix(nodes[1]) == prefix(nodes[0]) {
+		if t, _ := m.floats(nodes[1], 0); strings.HasSuffix(t.Name, ".bias") {
+			return strings.TrimSuffix(t.Name, "bias")
+		}
+	}
+	return prefix(nodes[0])
+}
+
+// omitFiller omits input i of a normalization if it has no effect and is not an entry.
+func (m *Module) omitFiller(n *pb.NodeProto, i int) {
+	if t, _ := m.floats(n, i); m.isNeutral(n, i) && !m.Stores(t.Name) {
+		n.Input[i] = ""
+	}
+}
+
+// addCell records a recurrent node, and the entries that it reads.
+func (m *Module) addCell(n *pb.NodeProto, c Cell) {
+	m.Cells[n] = c
+	w, folded := m.floats(n, 1)
+	if !folded || len(w.Shape) != 3 {
+		return
+	}
+	tensors := []string{"weight_ih_l0", "weight_hh_l0"}
+	if _, ok := m.floats(n, 3); ok {
+		tensors = append(tensors, "bias_ih_l0", "bias_hh_l0")
+	}
+	for _, t := range tensors {
+		m.Entries[c.Name(t)] = Entry{}
+		if w.Shape[0] == 2 {
+			m.Entries[c.Name(t+"_reverse")] = Entry{}
+		}
+	}
+}
