@@ -125,3 +125,33 @@ def test_examples_of_the_guide(capsys: pytest.CaptureFixture[str]) -> None:
     exec("".join(re.findall(r"```python\n(.*?)```", guide, re.DOTALL)), {})  # noqa: S102
     assert float(capsys.readouterr().out.split()[0]) > 0.85
     assert Path("more.safetensors").exists()
+
+
+class Moments(nn.Module):
+    """Its parameters learn the mean and the mean square of some random numbers, in one step of SGD."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.moments = nn.Parameter(torch.zeros(2, 7))
+
+    def forward(self, x: Tensor) -> Tensor:
+        draws = [
+            nn.functional.dropout(x, 0.2),
+            torch.empty_like(x).bernoulli_(0.85).long(),
+            torch.bernoulli(x * 0.3),
+            torch.rand_like(x),
+            torch.randn_like(x) * 0.5 + 1,
+            torch.empty_like(x).exponential_(2),
+            torch.randn_like(x) * torch.randn_like(x),
+        ]
+        noise = torch.stack(draws, -1)
+        return (noise * self.moments[0] + noise.square() * self.moments[1]).sum(-1)
+
+
+@pytest.mark.filterwarnings("ignore")
+def test_distributions() -> None:
+    module, data = Moments(), TensorDataset(torch.ones(100, 2000), torch.zeros(100))
+    optimizer = torch.optim.SGD(module.parameters(), 1)
+    lockstep.torch.fit(module, data, loss=lambda out, _: -out.mean(), optimizer=optimizer, epochs=1, batch_size=100)
+    want = torch.tensor([[1, 0.85, 0.3, 0.5, 1, 0.5, 0], [1.25, 0.85, 0.3, 1 / 3, 1.25, 0.5, 1]])
+    assert torch.allclose(module.moments, want, atol=0.02)

@@ -75,6 +75,11 @@ class Double(torch.autograd.Function):
         return gradient * 2
 
 
+def on_grid(x: Tensor) -> Tensor:
+    """Return whole numbers, which hit bounds and ties, with the gradient of x."""
+    return x.detach().round() + (x - x.detach())
+
+
 def windows(x: Tensor) -> Tensor:
     tiles = x.roll((-1, 2), (2, 3)).view(-1, 4, 2, 3, 2, 3).permute(0, 2, 4, 3, 5, 1).reshape(-1, 9, 4)
     return (tiles @ tiles.mT).softmax(-1).matmul(tiles).view(x.shape[0], -1)
@@ -136,7 +141,12 @@ FUNCTIONS: dict[str, Callable[[Tensor], Tensor]] = {
     "one hot": lambda x: x * F.one_hot(x.argmax(-1), 6) + torch.zeros_like(x).scatter(1, x.argmin(1, True), 2.0),
     "overwritten": overwritten,
     "without gradient": without_gradient,
-    "custom function with its true derivative": Double.apply,
+    "bounds": lambda x: joined(
+        on_grid(x).clamp(0, 1), on_grid(x).clamp(min=0), on_grid(x).clamp(on_grid(x).mT), on_grid(x).abs()
+    ),
+    "extreme inputs": lambda x: joined(F.celu(x * 99, 2), F.softplus(x * 99, 1, 10), x.relu() ** (x.data.abs() + 1)) / 99,
+    "new tensors": lambda x: x + x.new_ones(6, 6).tril(),
+    "not a number": lambda x: x * (x.detach().sqrt() >= 1),
     "checkpoint": lambda x: checkpoint(torch.tanh, x, use_reentrant=False),
     "windows": windows,
     "products": lambda x: joined(
@@ -171,6 +181,11 @@ FUNCTIONS: dict[str, Callable[[Tensor], Tensor]] = {
 @pytest.mark.parametrize("name", FUNCTIONS)
 def test_function(name: str) -> None:
     assert "model:" in saved(Probe(FUNCTIONS[name]))
+
+
+def test_custom_function_with_its_true_derivative() -> None:
+    with pytest.warns(UserWarning, match="(?s)others may not.*autograd.Function.*return x [*] 2"):
+        saved(Probe(Double.apply))
 
 
 def call(x: Tensor, module: nn.Module) -> Tensor:
@@ -212,6 +227,8 @@ MODULES: dict[str, Callable[[], tuple[Any, ...]]] = {
         nn.Embedding(7, 3, padding_idx=1),
     ),
     "embedding by indexing": lambda: (lambda x, w: x * w[torch.tensor([0, -1, 2, 0, 1, 1])], matrix(3, 6)),
+    "dropout at the default rate": lambda: (call, nn.Dropout()),
+    "dot_product_attention of parameters": lambda: (lambda x, w: x + F.scaled_dot_product_attention(w, w, w), matrix(1, 6, 6)),
     "where for PReLU": lambda: (call, nn.PReLU(4)),
     "batch_norm of positions": lambda: (lambda x, m: m(x.reshape(-1, 6)).view(x.shape), nn.BatchNorm1d(6)),
     "batch_norm without weights": lambda: (call, nn.BatchNorm2d(4, affine=False)),
@@ -238,6 +255,11 @@ MODULES: dict[str, Callable[[], tuple[Any, ...]]] = {
 @pytest.mark.parametrize("name", MODULES)
 def test_module(name: str) -> None:
     assert f'{{"{name.split()[0]}": ' in saved(Probe(*MODULES[name]()))
+
+
+def test_batch_norm_without_running_statistics() -> None:
+    with pytest.warns(UserWarning, match="in eval mode"):
+        saved(Probe(call, nn.BatchNorm2d(4, track_running_stats=False)))
 
 
 def test_batch_norm_in_eval_mode_keeps_its_statistics() -> None:
@@ -300,7 +322,7 @@ LOSSES: dict[str, tuple[Callable[..., Tensor], Callable[[], Tensor]]] = {
     "composed of probabilities": (nn.CrossEntropyLoss(), lambda: fractions().softmax(1)),
     "composed of log_softmax": (lambda out, y: F.nll_loss(out.log_softmax(1), y, reduction="sum"), classes),
     "composed dice": (dice, classes),
-    "composed of saturated outputs": (lambda out, y: F.binary_cross_entropy((out * 3).sigmoid(), y), fractions),
+    "composed of saturated outputs": (lambda out, y: F.binary_cross_entropy((out * 40).sigmoid(), y), fractions),
     "composed with a positive weight": (nn.BCEWithLogitsLoss(pos_weight=torch.arange(1.0, 7)), fractions),
     "composed of robust losses": (
         lambda out, y: F.huber_loss(out, y) + F.smooth_l1_loss(out, y, beta=0.3) - F.poisson_nll_loss(out / 9, y),

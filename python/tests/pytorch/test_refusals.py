@@ -1,7 +1,9 @@
 """What a job cannot keep is refused before anything runs, with the operator and the line."""
 
 import random
+import shutil
 from collections.abc import Callable
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -39,6 +41,10 @@ MODULES: dict[str, tuple[Callable[..., Tensor], str]] = {
     "loop": (lambda x: torch.stack([record * 2 for record in x]), "only for one size of the batch"),
     "shared noise": (lambda x: x * torch.rand(6), "aten.rand draws the same"),
     "unknown": (lambda x: x.sort()[0], "aten.sort has no counterpart"),
+    "ghost batches": (lambda x: x[:3].mean(0) + x, "aten.slice mixes the records"),
+    "place in the batch": (lambda x: x[torch.arange(x.shape[0]) % 16], "aten.remainder depends on the place"),
+    "bytes": (lambda x: x * ((x > 0).byte() - 128), "aten.sub computes in torch.uint8"),
+    "hook": (lambda x: (x.register_hook(lambda g: g.clamp(-99, 99)), x)[1], "registers a hook"),
     "half": (lambda x: x.half().float(), "float16"),
 }
 
@@ -65,6 +71,8 @@ def test_forgotten_batch_first() -> None:
         (lambda out, y: F.mse_loss(out, y).sqrt(), "aten.mse_loss mixes the records.*sqrt follows"),
         (lambda out, y: (out * y).sum() / (out + y).sum(), "aten.sum mixes the records.*div follows"),
         (lambda out, y: F.mse_loss(out, y) + out.abs().sum(), "different counts"),
+        (lambda out, y: (out * y).sum() / y.sum().clamp(min=1), "only for counts"),
+        (lambda out, y: out.sum() / torch.sym_max(y.shape[0], 4), "not proportional"),
         (nn.MSELoss(reduction="none"), "must return one number"),
     ],
 )
@@ -103,6 +111,10 @@ class Counting(nn.Module):
         ),
         ((lambda x: x / x.shape[0],), "the loss differs.*size of the batch"),
         ((lambda x: x * random.choice([1, 1]),), "draws from random"),
+        ((partial(lambda draw, x: x * draw(), random.Random(0).random),), "two calls with the same records"),
+        ((lambda x, m: m(x), nn.BatchNorm2d(4, momentum=None)), "momentum=None"),
+        ((lambda x, m: x * m(torch.arange(6)), nn.Embedding(6, 6, max_norm=0.1)), "changes parts.0.weight"),
+        ((lambda x, a, b: x * a + b, *map(nn.Parameter, torch.ones(7).unfold(0, 6, 1))), "two parameters in the same memory"),
         ((lambda x, m: m(x), Counting(0)), "changes module.parts.0.count"),
         ((lambda x, m: m(x), Counting(nn.Buffer(torch.zeros(())))), "changes parts.0.count"),
     ],
@@ -111,7 +123,7 @@ def test_what_the_graph_does_not_show(parts: tuple[Any, ...], message: str) -> N
     module = Probe(*parts)
     before = [p.clone() for p in module.parameters()]
     with pytest.raises(lockstep.InvalidJob, match=message):
-        saved(module)
+        saved(module, target=fractions())
     assert all(map(torch.equal, before, module.parameters()))
 
 
@@ -157,6 +169,45 @@ def test_optimizers(create: Callable[[nn.Module], torch.optim.Optimizer], messag
 def test_data(data: Any, message: str) -> None:
     with pytest.raises((TypeError, lockstep.InvalidJob), match=message):
         save(nn.Linear(3, 1), data=data)
+
+
+def test_branch_that_only_the_whole_batch_takes() -> None:
+    data = TensorDataset(torch.randn(40, 3), torch.randn(40, 1))
+    with pytest.raises(lockstep.InvalidJob, match="the loss differs"):
+        save(nn.Linear(3, 1), data=data, batch_size=20, loss=lambda out, y: F.mse_loss(out, y) * (3 if y.shape[0] > 16 else 1))
+
+
+def test_numbers_that_a_job_rounds_get_a_warning() -> None:
+    raw = torch.randn(8, 3) * torch.tensor([1e6, 1, 1e-6])
+    with pytest.warns(UserWarning, match="33% of the gradient of weight is too small"):
+        save(nn.Linear(3, 1), data=TensorDataset(raw, torch.randn(8, 1)))
+    shutil.rmtree("job")
+    times = torch.arange(8, dtype=torch.float64) + 1.7e9
+    with pytest.warns(UserWarning, match="float64 numbers above"):
+        save(
+            nn.Linear(3, 1),
+            data=TensorDataset(torch.randn(8, 3), times),
+            loss=lambda out, y: F.mse_loss(out[:, 0], y.float() / 1e9),
+        )
+
+
+def test_hooks() -> None:
+    optimizer = torch.optim.SGD((first := nn.Linear(3, 1)).parameters())
+    optimizer.register_step_post_hook(print)
+    (second := nn.Linear(3, 1)).weight.register_hook(print)
+    (third := nn.Linear(3, 1)).register_full_backward_hook(print)
+    for module, arguments in ((first, {"optimizer": optimizer}), (second, {}), (third, {})):
+        with pytest.raises(lockstep.InvalidJob, match="has a hook"):
+            save(module, **arguments)
+
+
+def test_class_beyond_the_sample() -> None:
+    data = TensorDataset(torch.randn(40, 3), torch.tensor([0, 2] + [1] * 38))
+    with pytest.raises(lockstep.InvalidJob, match="classes 0 to 1, but the targets include 2"):
+        save(nn.Linear(3, 2), data=data, loss=lambda out, y: F.cross_entropy(out / 2, y))
+    job = save(nn.Linear(3, 2), data=data, loss=lambda out, y: out.gather(1, y[:, None]).mean())
+    with pytest.raises(lockstep.JobFailed, match="loss is NaN"):
+        lockstep.train(job)
 
 
 class Noisy(Dataset):

@@ -1,5 +1,6 @@
 """Captures a module and its loss with torch.export, and says where in the user's code an operator is."""
 
+import contextlib
 import inspect
 import linecache
 import logging
@@ -7,7 +8,6 @@ import os
 import traceback
 import warnings
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from contextlib import contextmanager, redirect_stderr
 from io import StringIO
 from itertools import takewhile
 from pathlib import Path
@@ -28,7 +28,9 @@ Loss = Callable[[Any, Tensor], Tensor]
 
 DEPENDS_ON_DATA = "makes control flow or a shape depend on the data; use torch.where or a mask instead"
 
-_LIBRARIES = tuple(str(Path(file).parent) + os.sep for file in (torch.__file__, __file__))
+HOOK = "a hook for gradients, which workers cannot run; remove it. The job's optimizer has fields for clipping"
+
+_LIBRARIES = tuple(str(Path(file).parent) + os.sep for file in (torch.__file__, __file__)) + (contextlib.__file__,)
 
 
 class Origin(NamedTuple):
@@ -70,17 +72,22 @@ class _Annotating(TorchFunctionMode):
             with torch._C.DisableTorchFunction():
                 return function(*args)
         line = _line(traceback.walk_stack(inspect.currentframe()))
+        if function is Tensor.register_hook:
+            raise InvalidJob(f"the forward pass registers {HOOK}{line}")
+        if function == Tensor.data.__get__:  # which torch.export cannot follow
+            function = Tensor.detach
         if isinstance(self._records, int) or self._records.node.expr.is_number:
             raise InvalidJob(
-                f"the module or the loss works only for one size of the batch, or loops over its records{self._line or line}"
+                f"the module or the loss works only for one size of the batch, as with len(x) in place of x.size(0), or with a loop over the records{self._line or line}"
             )
         self._line, custom = line, not torch._C._is_fwd_grad_enabled() and not torch.is_inference_mode_enabled()
         with annotate({"origin": Origin(line, self._in_module, not torch.is_grad_enabled() and not custom, custom)}):
             return function(*args, **options or {})
 
 
-def capture(step: Step, batch: Sequence[Tensor]) -> ExportedProgram:
-    """Return a graph without mutations, in which the size of the batch is a symbol."""
+def capture(step: Step, like: Sequence[Tensor], records: int) -> ExportedProgram:
+    """Return a graph without mutations. The size of the batch is a symbol, but branches on it are those for this many records."""
+    batch = [torch.empty(records, *x.shape[1:], dtype=x.dtype) for x in like]
     try:
         with _quiet(), preserve_node_meta(), torch.enable_grad():
             program = torch.export.export(step, tuple(batch), dynamic_shapes=(tuple({0: Dim.DYNAMIC} for _ in batch),))
@@ -94,24 +101,23 @@ def capture(step: Step, batch: Sequence[Tensor]) -> ExportedProgram:
         raise InvalidJob(f"torch.export cannot capture the module: {str(error).strip().splitlines()[0]}{line}") from error
 
 
-@contextmanager
+@contextlib.contextmanager
 def _quiet() -> Iterator[None]:
     """Hide what torch.export prints about its internals."""
     level = logging.root.manager.disable
     logging.disable(logging.ERROR)
     try:
-        with warnings.catch_warnings(), redirect_stderr(StringIO()):
+        with warnings.catch_warnings(), contextlib.redirect_stderr(StringIO()):
             warnings.simplefilter("ignore")
             yield
     finally:
         logging.disable(level)
 
 
-def _instance_norm(x: Tensor, weight: Tensor | None, bias: Tensor | None, mean: Tensor | None, *rest: Any) -> Tensor:
+def _instance_norm(x: Tensor, weight: Tensor | None, bias: Tensor | None, *settings: Any) -> Tensor:
     """Keep the records apart, which PyTorch's decomposition joins into one."""
-    if mean is not None:
-        raise InvalidJob("aten.instance_norm is supported only without track_running_stats")
-    return torch.group_norm(x, x.shape[1], weight, bias, rest[3])
+    mean, _, _, _, epsilon, _ = settings
+    return torch.group_norm(x, x.shape[1], weight, bias, epsilon) if mean is None else NotImplemented
 
 
 def origin(node: Node) -> Origin:

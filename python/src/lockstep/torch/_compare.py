@@ -1,7 +1,8 @@
 """Compares one step of a job with PyTorch."""
 
 import math
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from pathlib import Path
 
 import torch
@@ -11,22 +12,27 @@ from lockstep._errors import InvalidJob
 from lockstep._program import Child, failure
 from lockstep._warnings import warn
 from lockstep.torch._capture import Step
-from lockstep.torch._reference import Reference, reference
+from lockstep.torch._reference import Reference, reference, restored
 from lockstep.torch._weights import File
 
+_LOSS = "the loss"
 _TOLERANCE = 1e-3  # of the norm of a tensor
 _FLOOR = 1e-5  # of the largest norm: a gradient that should be 0, as of a bias before a batch norm, is rounding noise
+_NEGLIGIBLE = 1e-7  # a gradient that even Adam, with its usual epsilon, hardly follows
+_MAX_LOST = 0.01  # the fraction of a gradient that may underflow without a warning
 _NUDGE = 3e-6  # a relative change of the weights that has more effect than rounding
 
 
-def reveal(tensors: Mapping[str, Tensor]) -> None:
-    """Change the trained tensors whose elements are all equal. Zeros would hide the layers before them from the comparison."""
+@contextmanager
+def revealed(tensors: Mapping[str, Tensor]) -> Iterator[None]:
+    """Vary the trained tensors whose elements are all equal. Zeros would hide the layers before them from the comparison."""
     generator = torch.Generator().manual_seed(0)
-    for tensor in tensors.values():
-        if tensor.requires_grad and tensor.numel() and tensor.min() == tensor.max():
-            tensor.detach().add_(
-                torch.rand(tensor.shape, generator=generator), alpha=0.1 / math.sqrt(tensor[0].numel() if tensor.dim() else 1)
-            )
+    flat = {name: x for name, x in tensors.items() if x.requires_grad and x.numel() and x.min() == x.max()}
+    with restored(flat):
+        for x in flat.values():
+            fan_in = x[0].numel() if x.dim() else 1
+            x.detach().add_(torch.rand(x.shape, generator=generator), alpha=0.1 / math.sqrt(fan_in))
+        yield
 
 
 def gradients(job: Path) -> File:
@@ -42,62 +48,61 @@ def gradients(job: Path) -> File:
     return File(out)
 
 
-def compare(
-    got: File, step: Step, batch: Sequence[Tensor], tensors: Mapping[str, Tensor], trained: Sequence[str], custom: str
-) -> None:
-    """Refuse a job whose loss, gradients or buffers differ from PyTorch's by more than rounding explains. It changes the parameters."""
+def compare(got: File, step: Step, batch: Sequence[Tensor], tensors: Mapping[str, Tensor], trained: Sequence[str]) -> str | None:
+    """Describe a difference from PyTorch's loss, gradients or buffers that rounding does not explain, if there is one."""
     want = reference(step, batch, tensors)
-    if not math.isfinite(want.loss) or not all(want.tensors[name].isfinite().all() for name in trained):
-        raise InvalidJob(
-            f"PyTorch's loss or gradients of the first {len(batch[0])} records are not finite; check the data and the module"
-        )
-    _compare_inference(float(got.metadata["inference_loss"]), step, batch)
-    ours = Reference(
-        float(got.metadata["loss"]),
-        dict.fromkeys(trained, torch.zeros(())) | {name: value for name, value, _ in got.joined(tensors)},
-    )
-    errors, largest = _distances(ours, want), max(want.tensors[name].norm().item() for name in trained)
-    sizes = {name: want.tensors[name].norm().item() for name in ours.tensors} | {"the loss": abs(want.loss)}
-    allowed = {name: _TOLERANCE * size + _FLOOR * largest for name, size in sizes.items()}
+    sizes = {name: x.norm().item() for name, x in want.tensors.items() if x.is_floating_point()} | {_LOSS: abs(want.loss)}
+    if not all(math.isfinite(sizes[name]) for name in (_LOSS, *trained)):
+        raise InvalidJob(f"PyTorch's loss or gradients for {len(batch[0])} of the records are not finite; check data and module")
+    if not (largest := max(sizes[name] for name in trained)):
+        warn(f"the job could not be compared with PyTorch, because the gradient for a sample of {len(batch[0])} records is 0")
+        return None
+    errors = {name: sizes[name] for name in trained}  # for those that the file lacks
+    errors |= _distances(float(got.metadata["loss"]), ((name, x) for name, x, _ in got.joined(tensors)), want)
+    allowed = {name: _TOLERANCE * sizes[name] + _FLOOR * largest for name in errors}
     # Rounding can flip a ReLU or a maximum, and deep networks amplify it. PyTorch's own sensitivity says by how much.
-    for sign in (1, -2):
-        if all(errors[name] <= allowed[name] for name in errors):
+    for sign in (1, -1):
+        if not all(errors[name] <= allowed[name] for name in errors):
+            nudged = _nudged(step, batch, tensors, trained, sign)
+            moved = _distances(nudged.loss, nudged.tensors.items(), want)
+            allowed = {name: max(bound, 3 * moved[name]) for name, bound in allowed.items()}
+    if wrong := [name for name in errors if not errors[name] <= allowed[name]]:
+        name = wrong[-1]  # the nearest to the loss
+        return f"{'the gradient of ' if name in trained else ''}{name} differs by {errors[name] / max(sizes[name], 1e-30):.1%}"
+    _warn_of_underflow(got, step, batch, tensors, want)
+    _compare_inference(float(got.metadata["inference_loss"]), step, batch)
+    return None
+
+
+def _warn_of_underflow(got: File, step: Step, batch: Sequence[Tensor], tensors: Mapping[str, Tensor], want: Reference) -> None:
+    """Warn if gradients are too small for the exact sums, but large enough for an adaptive optimizer, and not just rounding noise."""
+    trained = {name: tensors[name] for name in want.tensors if tensors[name].requires_grad}
+    lost = {}
+    for name, x, _ in got.joined(tensors):
+        if name in trained and (mask := (x == 0) & (want.tensors[name].abs() > _NEGLIGIBLE)).float().mean() >= _MAX_LOST:
+            lost[name] = mask
+    nudged = _nudged(step, batch, tensors, list(trained), 1).tensors if lost else {}
+    for name, mask in lost.items():
+        if (fraction := (mask & torch.isclose(nudged[name], want.tensors[name], 0.01, 0)).float().mean()) >= _MAX_LOST:
+            warn(
+                f"{fraction:.0%} of the gradient of {name} is too small beside the rest for the exact sums, so those weights would not learn; "
+                'normalize the inputs, or give up the reproducible hash with overrides={"arithmetic": "fast"}'
+            )
             return
-        generator = torch.Generator().manual_seed(0)
+
+
+def _nudged(step: Step, batch: Sequence[Tensor], tensors: Mapping[str, Tensor], trained: Sequence[str], sign: int) -> Reference:
+    generator = torch.Generator().manual_seed(0)
+    with restored({name: tensors[name] for name in trained}):
         for name in trained:
             tensors[name].detach().mul_(1 + sign * _NUDGE * torch.randn(tensors[name].shape, generator=generator))
-        moved = _distances(reference(step, batch, tensors), want)
-        allowed = {name: max(bound, 3 * moved[name]) for name, bound in allowed.items()}
-    if wrong := [name for name in errors if not errors[name] <= allowed[name]]:
-        raise InvalidJob(
-            _explained(wrong[-1], errors[wrong[-1]] / max(sizes[wrong[-1]], 1e-30), wrong[-1] in trained)
-            + (custom if wrong[-1] in trained else "")
-        )
+        return reference(step, batch, tensors)
 
 
-def _distances(got: Reference, want: Reference) -> dict[str, float]:
-    """Return the norms of the differences, in the order of the module and with the loss last."""
-    names = [name for name in want.tensors if name in got.tensors and want.tensors[name].is_floating_point()]
-    return {name: (got.tensors[name] - want.tensors[name]).norm().item() for name in names} | {
-        "the loss": abs(got.loss - want.loss)
-    }
-
-
-def _explained(name: str, error: float, is_gradient: bool) -> str:
-    if is_gradient:
-        what, cause = (
-            f"the gradient of {name}",
-            "a hook or a custom autograd.Function behind that parameter, whose backward pass workers cannot run",
-        )
-    else:
-        what, cause = (
-            name,
-            "an operation that mixes records or reads the size of the batch, or state that the module keeps between calls",
-        )
-    return (
-        f"the job would not train as PyTorch does: for the first records, {what} differs by {error:.1%}. "
-        f"The usual cause is {cause}. If the module has none, please report it"
-    )
+def _distances(loss: float, tensors: Iterable[tuple[str, Tensor]], want: Reference) -> dict[str, float]:
+    """Return the norms of the differences, with the loss last."""
+    distances = {name: (x - want.tensors[name]).norm().item() for name, x in tensors if x.is_floating_point()}
+    return distances | {_LOSS: abs(loss - want.loss)}
 
 
 def _compare_inference(got: float, step: Step, batch: Sequence[Tensor]) -> None:
@@ -112,6 +117,6 @@ def _compare_inference(got: float, step: Step, batch: Sequence[Tensor]) -> None:
             module.training = training
     if not math.isclose(got, want, rel_tol=10 * _TOLERANCE, abs_tol=_FLOOR):
         warn(
-            "in eval mode the module computes something else than in training without dropout and with the running statistics; training is "
-            "not affected, but the test metrics and the predictions of the job are those of the training graph, so evaluate the module itself"
+            "in eval mode the module does more than turn off dropout and use running statistics; training is not affected, "
+            "but the job's test metrics and predictions are those of the training graph, so evaluate the module itself"
         )

@@ -17,8 +17,9 @@ from torch.utils.data import DataLoader, Dataset, IterableDataset, TensorDataset
 
 from lockstep._errors import InvalidJob
 from lockstep._warnings import warn
+from lockstep.torch._graph import MAX_INDEX
 
-_FIRST = 8  # records that are kept for the capture and the comparison
+_FIRST = 8  # records that are read twice
 _CHUNK_BYTES = 1 << 26
 _HEADER_BYTES = 256  # of a .npy file, with room for any number of records
 
@@ -27,9 +28,16 @@ _HEADER_BYTES = 256  # of a .npy file, with room for any number of records
 class Arrays:
     """What is known of the written records."""
 
-    names: list[str]  # of the inputs, and last of the target
+    files: dict[str, Path]  # by the names of the inputs, and last of the target
+    records: int
     first: list[Tensor]  # the first records
-    targets: range  # from the smallest value of an integer target to the largest
+    targets: set[int]  # the values of an integer target
+
+    def sample(self, count: int) -> list[Tensor]:
+        """Return records from all parts of the data, which may be sorted."""
+        picked = np.linspace(0, self.records - 1, min(count, self.records)).astype(int)
+        arrays = [np.load(file, mmap_mode="r")[picked] for file in self.files.values()]
+        return [torch.from_numpy(array).to(like.dtype) for array, like in zip(arrays, self.first, strict=True)]
 
 
 def random_state() -> bytes:
@@ -101,12 +109,15 @@ def write_batches(folder: Path, batches: Iterator[Sequence[Tensor]], what: str) 
             if batch is None
             else f"{what}: a record needs an input and a target; an autoencoder gives x twice"
         )
+    if any(x.layout != torch.strided or x.is_complex() for x in batch):
+        raise InvalidJob(f"{what}: has sparse or complex tensors; convert them with to_dense or view_as_real")
     names = [*(["x"] if len(batch) == 2 else (f"x{i}" for i in range(1, len(batch)))), "y"]
     first, records = [x[:_FIRST].detach().cpu().clone() for x in batch], 0
-    bounds: list[int] = []
+    paths, targets = {name: folder / f"{name}.npy" for name in names}, set[int]()
+    inexact = False
     folder.mkdir()
     with ExitStack() as stack:
-        files = [stack.enter_context((folder / f"{name}.npy").open("wb")) for name in names]
+        files = [stack.enter_context(path.open("wb")) for path in paths.values()]
         while batch is not None:
             if [(x.shape[1:], x.dtype) for x in batch] != [(x.shape[1:], x.dtype) for x in first]:
                 raise InvalidJob(
@@ -115,10 +126,13 @@ def write_batches(folder: Path, batches: Iterator[Sequence[Tensor]], what: str) 
             records += len(batch[0])
             for file, x in zip(files, batch, strict=True):
                 _append(file, x, records)
+            inexact = inexact or any(x.dtype == torch.float64 and ((x.abs() > MAX_INDEX) & (x != x.float())).any() for x in batch)
             if not batch[-1].is_floating_point():
-                bounds = [min(bounds[:1] + [int(batch[-1].min())]), max(bounds[1:] + [int(batch[-1].max())])]
+                targets.update(np.unique(batch[-1].cpu().numpy()).tolist())
             batch = next(batches, None)
-    return Arrays(names, first, range(bounds[0], bounds[1] + 1) if bounds else range(0))
+    if inexact:
+        warn(f"{what} has float64 numbers above {MAX_INDEX}, which lose their last digits in float32; subtract an offset first")
+    return Arrays(paths, records, first, targets)
 
 
 def _append(file: BinaryIO, x: Tensor, records: int) -> None:

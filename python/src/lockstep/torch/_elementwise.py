@@ -92,13 +92,38 @@ def _round(x: Tensor, decimals: int = 0) -> Tensor:
 def _power(x: Operand, exponent: Operand) -> Traced:
     if (value := _number(exponent)) is not None:
         return apply("pow", x, exponent=value)
-    return apply("exp", exponent * (x.log() if isinstance(x, Tensor) else math.log(x)))
+    if not isinstance(x, Tensor):
+        return apply("exp", exponent * math.log(x))
+    return torch.where(x == 0, exponent == 0, apply("exp", exponent * torch.where(x == 0, 1.0, x).log()))
 
 
 def _clamp(x: Tensor, low: Operand | None = None, high: Operand | None = None) -> Tensor:
-    """Unlike the layer clip, it passes the gradient on at its bounds."""
-    x = x if low is None else apply("where", apply("greater", low, x), low, x)
-    return x if high is None else apply("where", apply("greater", x, high), high, x)
+    if not isinstance(low, Tensor) and not isinstance(high, Tensor):
+        largest = torch.finfo(torch.float32).max
+        low, high = max(-largest if low is None else low, -largest), min(largest if high is None else high, largest)
+        if low < high:
+            return apply("clip", x, min=low, max=high)
+    x = x if low is None else apply("maximum", x, low)
+    return x if high is None else apply("minimum", x, high)
+
+
+def _at_least(a: Operand, b: Operand) -> Traced:
+    return apply("add", apply("greater", a, b), apply("equal", a, b))
+
+
+def _elu(x: Tensor, alpha: float = 1, scale: float = 1, inner: float = 1) -> Tensor:
+    below = apply("elu", _scaled(x, inner), alpha=alpha)
+    return _scaled(below if inner == 1 else torch.where(x > 0, x, below), scale)
+
+
+def _softplus(x: Tensor, beta: float = 1, threshold: float = 20) -> Tensor:
+    smooth = _scaled(apply("softplus", _scaled(x, beta)), 1 / beta)
+    return smooth if threshold >= 20 else torch.where(x * beta > threshold, x, smooth)
+
+
+def defined_if(valid: Tensor, x: Tensor) -> Traced:
+    """Return x, and NaN where PyTorch would raise an error or float32 would be inexact. That fails the job."""
+    return apply("add", x, apply("where", valid, 0, math.nan)).retyped(x.dtype)
 
 
 def _cast(x: Traced, dtype: torch.dtype | None = None, **_: Any) -> Tensor:
@@ -124,7 +149,9 @@ def _where_positive(f: Callable[[Tensor], Tensor], x: Tensor, otherwise: float) 
 
 
 def _binary_cross_entropy(p: Tensor, y: Tensor, weight: Tensor | None = None, reduction: int = 1) -> Tensor:
-    loss = (y - 1) * _where_positive(torch.log, 1 - p, -100) - y * _where_positive(torch.log, p, -100)
+    fixed = p.detach()  # PyTorch limits the logarithms, and separately the denominator of the derivative
+    loss = (y - 1) * (1 - fixed).log().clamp(min=-100) - y * fixed.log().clamp(min=-100)
+    loss = loss + (p - fixed) * ((fixed - y.detach()) / (fixed * (1 - fixed)).clamp(min=1e-12))
     loss = loss if weight is None else loss * weight
     return [loss, loss.mean(), loss.sum()][reduction]
 
@@ -217,7 +244,8 @@ def uniform(shape: Shape) -> Tensor:
 def _bernoulli(x: Tensor, p: Operand | None = None, **_: Any) -> Tensor:
     """In inference the result is p if that is a number, so that a mask that is divided by p has no effect."""
     if isinstance(p, float):
-        return dropout(torch.ones(x.shape), 1 - p, True) * p
+        kept = dropout(torch.ones(x.shape), 1 - p, True)  # 0 or 1/p, and 1 in inference
+        return torch.where(kept > 1, 1.0, kept * p)
     return apply("greater", x if p is None else p, uniform(x.shape))
 
 
@@ -252,8 +280,8 @@ RULES: dict[str, Callable[..., Any]] = {
     "masked_fill": lambda x, mask, value: apply("where", mask, value, x),
     "gt": partial(apply, "greater"),
     "lt": lambda a, b: apply("greater", b, a),
-    "ge": lambda a, b: _not(apply("greater", b, a)),
-    "le": lambda a, b: _not(apply("greater", a, b)),
+    "ge": _at_least,
+    "le": lambda a, b: _at_least(b, a),
     "eq": partial(apply, "equal"),
     "ne": lambda a, b: _not(apply("equal", a, b)),
     "logical_not": _not,
@@ -265,13 +293,12 @@ RULES: dict[str, Callable[..., Any]] = {
     "detach": partial(apply, "stop_gradient"),
     "gelu": lambda x, approximate="none": apply("gelu_tanh" if approximate == "tanh" else "gelu", x),
     "leaky_relu": lambda x, slope=0.01: apply("leaky_relu", x, slope=slope) if slope >= 0 else NotImplemented,
-    "elu": lambda x, alpha=1, scale=1, inner=1: _scaled(apply("elu", x, alpha=alpha), scale) if inner == 1 else NotImplemented,
+    "elu": _elu,
+    "celu": lambda x, alpha=1: _elu(x, alpha, 1, 1 / alpha),
     "hardtanh": lambda x, low=-1, high=1: apply("clip", x, min=low, max=high),
     "hardsigmoid": partial(apply, "hard_sigmoid"),
     "hardswish": partial(apply, "hard_swish"),
-    "softplus": lambda x, beta=1, threshold=20: (
-        _scaled(apply("softplus", _scaled(x, beta)), 1 / beta) if threshold >= 15 else NotImplemented
-    ),
+    "softplus": _softplus,
     "log_sigmoid": lambda x: -apply("softplus", -x),
     "binary_cross_entropy": _binary_cross_entropy,
     "sum": partial(reduce, "sum"),

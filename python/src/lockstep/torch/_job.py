@@ -3,28 +3,31 @@
 import json
 import re
 import tempfile
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
+from numbers import Integral
 from pathlib import Path
 from typing import Any
 
 import torch
 from torch import Tensor, nn
+from torch.export import ExportedProgram
 from torch.utils.data import Dataset
 
 from lockstep._errors import InvalidJob
 from lockstep._warnings import warn
-from lockstep.torch import _compare, _data, _weights
+from lockstep.torch import _compare, _data, _inspection, _weights
 from lockstep.torch._capture import Loss, Step, capture, origin
 from lockstep.torch._lower import lower
 from lockstep.torch._network import Network
 from lockstep.torch._optimizer import Optimizer
-from lockstep.torch._reference import check_stateless, reference, restored
+from lockstep.torch._reference import reference, restored
 from lockstep.torch._weights import Weight
 
 JOB_FILE = "job.yaml"
 
+_SAMPLE = 8  # records of the comparison
 _LANES = 8  # the default of a job
 
 
@@ -43,59 +46,65 @@ class Training:
 
 def write_job(folder: Path, training: Training) -> None:
     """Write JOB_FILE and the files that it names. The module stays as it is."""
-    tensors = _checked_tensors(training)
+    _check_arguments(training)
+    step, tensors = Step(training.module, training.loss), _weights.named_tensors(training.module, training.loss)
+    _inspection.check_tensors(tensors)
     optimizer = Optimizer(training.optimizer, tensors, training.scheduled)
     data = _write_splits(folder, training.splits)
-    step = Step(training.module, training.loss)
+    sample = data.sample(max(2, min(training.batch_size, _SAMPLE)))
     with _in_training(training.module), torch.random.fork_rng(devices=[]):
-        network, custom = _network(step, data, tensors, optimizer)
-        with tempfile.TemporaryDirectory(prefix="lockstep-") as scratch, restored(tensors):
-            _compare.reveal(tensors)
-            _data.write_batches(Path(scratch, "train"), iter([data.first]), "data")
-            _write(Path(scratch), _fields(training, network, optimizer, ["train"], len(data.first[0]), random=False), network)
-            trained = list(dict.fromkeys(part.weight.name for part in network.parts.values() if part.weight.trained))
-            _compare.compare(_compare.gradients(Path(scratch, JOB_FILE)), step, data.first, tensors, trained, custom)
+        _inspection.check_modules(step)
+        weights = _weights_of(step, sample, tensors, optimizer)  # first, so that a mistake gets PyTorch's own error
+        program = capture(step, sample, max(2, min(training.batch_size, data.records)))
+        network = _network(program, step, weights, data)
+        _inspection.check_stateless(step, sample, tensors)
+        with tempfile.TemporaryDirectory(prefix="lockstep-") as scratch, _compare.revealed(tensors):
+            _data.write_batches(Path(scratch, "train"), iter([sample]), "data")
+            _write(Path(scratch), _fields(training, network, optimizer, ["train"], len(sample[0]), random=False), network)
+            got = _compare.gradients(Path(scratch, JOB_FILE))
+            trained = [weight.name for weight in weights.values() if weight.trained]
+            _report(_compare.compare(got, step, sample, tensors, trained), program)
     if network.shared_norms:
-        warn(
-            f"{network.shared_norms[0].rpartition('.')[0]} is called several times; in the job's evaluations each call has its own running statistics"
-        )
+        name = network.shared_norms[0].rpartition(".")[0]
+        warn(f"{name} is called several times; in the job's evaluations each call has its own running statistics")
     splits = [name for name, split in training.splits.items() if split is not None]
     _write(folder, _fields(training, network, optimizer, splits, training.batch_size, random=True), network)
 
 
-def _checked_tensors(training: Training) -> dict[str, Tensor]:
+def _check_arguments(training: Training) -> None:
     if not isinstance(training.module, nn.Module) or not callable(training.loss) or isinstance(training.loss, type):
-        raise TypeError(
-            "expected an nn.Module, and as loss an object such as nn.CrossEntropyLoss() or a function of output and target"
-        )
+        raise TypeError("expected an nn.Module, and as loss an object such as nn.MSELoss() or a function of output and target")
     for name in ("epochs", "batch_size"):
-        if not isinstance(value := getattr(training, name), int) or value < 1:
+        if not isinstance(value := getattr(training, name), int | Integral) or value < 1:
             raise InvalidJob(f"{name}: expected an integer of at least 1, got {value!r}")
-    tensors = _weights.named_tensors(training.module, training.loss)
-    for name, tensor in tensors.items():
-        if nn.parameter.is_lazy(tensor):
-            raise InvalidJob(f"{name} has no shape yet; call the module once before")
-        if tensor.device.type != "cpu" or (isinstance(tensor, nn.Parameter) and tensor.dtype != torch.float32):
-            raise InvalidJob(
-                f"{name} is {tensor.dtype} on {tensor.device}; call module.cpu().float() before you create the optimizer"
-            )
-    return tensors
+        setattr(training, name, int(value))
+
+
+def _report(difference: str | None, program: ExportedProgram) -> None:
+    """Refuse a job that differs from PyTorch, and warn of backward passes that the graph has lost."""
+    custom = next((origin(node) for node in program.graph.nodes if origin(node).custom), None)
+    lost = f"workers cannot run the backward method of an autograd.Function, and differentiate its forward method{custom and custom.line}"
+    if difference:
+        cause = lost if custom else "unless the module mixes records or reads the size of the batch, please report this"
+        raise InvalidJob(f"the job would not train as PyTorch does: for a sample of the records, {difference}; {cause}")
+    if custom:
+        warn(f"the gradients for a sample of the records agree, but others may not: {lost}")
 
 
 def _write_splits(folder: Path, splits: Mapping[str, Dataset[Any] | None]) -> _data.Arrays:
-    """Return the training data, with the range of the targets of all splits."""
+    """Return the training data, with the targets of all splits."""
     written = {
         name: _data.write(folder / name, split, "data" if name == "train" else name)
         for name, split in splits.items()
         if split is not None
     }
     data = written["train"]
-    if len(data.first[0]) < 2:
+    if data.records < 2:
         raise InvalidJob("data: has only one record; at least two are needed")
     for name, arrays in written.items():
         if [x.shape[1:] for x in arrays.first] != [x.shape[1:] for x in data.first]:
             raise InvalidJob(f"{name}: its records have other shapes than those of data")
-        data.targets = range(min(data.targets.start, arrays.targets.start), max(data.targets.stop, arrays.targets.stop))
+        data.targets |= arrays.targets
     return data
 
 
@@ -112,30 +121,24 @@ def _in_training(module: nn.Module) -> Iterator[None]:
             m.training = training
 
 
-def _network(step: Step, data: _data.Arrays, tensors: Mapping[str, Tensor], optimizer: Optimizer) -> tuple[Network, str]:
-    """Also return the line of the first custom autograd.Function, if there is one."""
-    # PyTorch's optimizers skip a parameter without a gradient, and do not decay it.
-    reached = reference(step, data.first, tensors).tensors
-    check_stateless(step, data.first, tensors)
-    weights = {
+def _weights_of(step: Step, sample: Sequence[Tensor], tensors: Mapping[str, Tensor], optimizer: Optimizer) -> dict[int, Weight]:
+    """Return the parameters and running statistics, by the id of their tensor."""
+    with restored(tensors):
+        reached = set(reference(step, sample, tensors).tensors)  # optimizers skip the others, and do not decay them
+    return {
         id(tensor): Weight(name, tensor, name in reached and optimizer.trains(tensor))
         for name, tensor in tensors.items()
         if (isinstance(tensor, nn.Parameter) or name.endswith(("running_mean", "running_var"))) and tensor.numel()
     }
-    program = capture(step, data.first)
+
+
+def _network(program: ExportedProgram, step: Step, weights: Mapping[int, Weight], data: _data.Arrays) -> Network:
     while irregular := (network := Network(lower(program, step, weights, data))).irregular():
         for weight in weights.values():
             weight.whole, weight.calls = weight.whole or weight in irregular, 0
     if not network.inputs:
         raise InvalidJob("the output of the module does not depend on its inputs")
-    kept = {part.weight for part in network.parts.values()}
-    if lost := [
-        weight.name for weight in weights.values() if weight.trained and weight not in kept and reached[weight.name].any()
-    ]:
-        raise InvalidJob(
-            f"torch.export has lost the use of {lost[0]}; read it as an attribute of its module, not from a list or a variable"
-        )
-    return network, next((origin(node).line for node in program.graph.nodes if origin(node).custom), "")
+    return network
 
 
 def _fields(

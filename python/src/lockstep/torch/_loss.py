@@ -7,12 +7,11 @@ reduction over the batch, and one division.
 from dataclasses import dataclass, field, replace
 from typing import Any, cast
 
-import torch
 from torch import Tensor
 from torch.fx import Node
 from torch.utils._pytree import tree_leaves
 
-from lockstep.torch._batch import MIXES, arguments, at
+from lockstep.torch._batch import MIXES, arguments, degree
 from lockstep.torch._capture import refusal
 from lockstep.torch._graph import Layer, Traced, stored, traced
 from lockstep.torch._operators import name_of
@@ -66,7 +65,7 @@ class Total:
     built_in: BuiltIn | None = None
 
 
-def total(node: Node, args: tuple[Any, ...], options: dict[str, Any], targets: range) -> Total:
+def total(node: Node, args: tuple[Any, ...], options: dict[str, Any], targets: set[int]) -> Total:
     """Apply an operator that reduces over the batch. targets are the values of an integer target."""
     name, named = name_of(node.target), arguments(node)
     named |= dict(zip(named, args, strict=False)) | options
@@ -74,15 +73,17 @@ def total(node: Node, args: tuple[Any, ...], options: dict[str, Any], targets: r
     if reduction not in (_MEAN, _SUM) or name == "ctc_loss":
         raise refusal(node, MIXES)
     built_in = _built_in(name, named, targets) if reduction == _MEAN else None
-    if name in _CLASSIFIERS and reduction == _MEAN and not (y := named["target"]).is_floating_point():
-        ignored, weight = named["ignore_index"], named["weight"]
-        if weight is not None or traced(y).layer.kind != "target" or ignored in targets:
+    if name in _CLASSIFIERS and not (y := traced(named["target"])).is_floating_point():
+        ignored, weight, classes = named["ignore_index"], named["weight"], named["self"].shape[1]
+        if y.layer.kind == "target" and y.is_whole() and (wrong := targets - {ignored, *range(classes)}):
+            raise refusal(node, f"has the classes 0 to {classes - 1}, but the targets include {min(wrong)}")
+        if reduction == _MEAN and (weight is not None or y.layer.kind != "target" or ignored in targets):
             counts = (y != ignored) * (1.0 if weight is None else weight[y.masked_fill(y == ignored, 0)])
             return Total(node, node.target(**named | {"reduction": _SUM}), 0, counts.sum(), built_in)
     return Total(node, node.target(*args, **options), int(reduction == _SUM), None, built_in)
 
 
-def _built_in(name: str, named: dict[str, Any], targets: range) -> BuiltIn | None:
+def _built_in(name: str, named: dict[str, Any], targets: set[int]) -> BuiltIn | None:
     """Return the loss of lockstep that equals an operator, if that compares the whole output with the whole target."""
     x, y = named.get("self"), named.get("target")
     if not (
@@ -124,11 +125,10 @@ def combine(node: Node, args: tuple[Any, ...], options: dict[str, Any]) -> Total
             return replace(
                 a, term=node.target(a.term, *args[1:], **options), built_in=a.built_in if name in ("to", "_to_copy") else None
             )
-        is_count = a.power == 1 and a.divisor is None and not traced(a.term).layer.differentiable and isinstance(b, int | float)
-        if is_count and (
-            (name in ("clamp", "clamp_min") and b <= 1 and len(args) == 2) or (name == "add" and abs(b) <= _NEGLIGIBLE)
-        ):
+        if _only_guards(node, a, b):
             return a
+        if name in ("clamp", "clamp_min") and b == 1:
+            raise refusal(node, "limits a sum over the batch, which is supported only for counts, such as (mask > 0).sum()")
     if name == "div" and isinstance(a, Total) and isinstance(b, Total) and a.divisor is b.divisor is None and not options:
         if b.term.numel() == 1 and not traced(b.term).layer.differentiable:
             return Total(a.origin, a.term, a.power - b.power, b.term)
@@ -160,11 +160,26 @@ def _alike(a: Total, b: Total) -> bool:
 
 def _degree(argument: object) -> int:
     """Return k if an argument is a multiple of records**k."""
-    value = argument.meta["val"] if isinstance(argument, Node) else None
-    if not isinstance(value, torch.SymInt | torch.SymFloat):
+    if not isinstance(argument, Node):
         return 0
-    for k in (0, 1, -1):
-        if all(abs(at(value, n) / at(value, 1) - n**k) < 1e-9 for n in (2, 3)):
-            return k
-    assert isinstance(argument, Node)
-    raise refusal(argument, "computes a factor of the loss that is not proportional to the size of the batch")
+    if (k := degree(argument.meta["val"])) is None:
+        raise refusal(argument, "computes a factor of the loss that is not proportional to the size of the batch")
+    return k
+
+
+def _only_guards(node: Node, total: Total, bound: object) -> bool:
+    """Report whether an operator merely keeps a count from being 0. A job then divides by 1."""
+    name = name_of(node.target)
+    if (
+        total.power != 1
+        or total.divisor is not None
+        or traced(total.term).layer.differentiable
+        or not isinstance(bound, int | float)
+    ):
+        return False
+    if name not in ("clamp", "clamp_min", "add") or len(node.args) != 2:
+        return False
+    source = node.args[0]
+    while source.meta["val"].is_floating_point() and name_of(source.target) in _LINEAR - {"mean"}:
+        source = source.args[0]
+    return abs(bound) <= _NEGLIGIBLE or (name != "add" and bound <= 1 and not source.meta["val"].is_floating_point())

@@ -14,7 +14,7 @@ from torch.utils._pytree import tree_leaves, tree_map, tree_map_only
 
 from lockstep._errors import InvalidJob
 from lockstep.torch import _loss
-from lockstep.torch._batch import MIXES, Records, at
+from lockstep.torch._batch import MIXES, Records, Symbolic, at
 from lockstep.torch._capture import DEPENDS_ON_DATA, Step, origin, refusal
 from lockstep.torch._data import Arrays
 from lockstep.torch._graph import Layer, Traced, Unsupported, of_weight, stored, traced
@@ -89,7 +89,7 @@ def _stored_values(program: ExportedProgram, step: Step, weights: Mapping[int, W
 
 def _input_values(inputs: Sequence[Node], data: Arrays) -> dict[Node, Any]:
     values = {}
-    for node, name, example in zip(inputs, data.names, data.first, strict=True):
+    for node, name, example in zip(inputs, data.files, data.first, strict=True):
         shape = list(example.shape[1:])
         layer = Layer("target" if node is inputs[-1] else "input", [], shape, name=name, shape=shape)
         values[node] = Traced(layer, [1, *shape], example.dtype)
@@ -99,7 +99,7 @@ def _input_values(inputs: Sequence[Node], data: Arrays) -> dict[Node, Any]:
 @dataclass
 class _Run:
     records: Records
-    targets: range
+    targets: set[int]
     values: dict[Node, Any]
 
     def evaluate(self, nodes: Sequence[Node]) -> None:
@@ -124,7 +124,7 @@ class _Run:
                 raise refusal(next(x.origin for x in map(self.values.get, node.all_input_nodes) if isinstance(x, Total)), MIXES)
             return _loss.combine(node, *map_arg((node.args, dict(node.kwargs)), self.values.get))
         reduces = self.records.visit(node)
-        if isinstance(like, int | float | torch.SymInt | torch.SymFloat | torch.SymBool):
+        if isinstance(like, int | float | Symbolic):
             return at(like, 1)
         args, options = map_arg((node.args, dict(node.kwargs)), self.values.get)
         if reduces:

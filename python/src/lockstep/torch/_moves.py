@@ -8,6 +8,7 @@ import torch
 from torch import Tensor
 from torch.utils._pytree import tree_map_only
 
+from lockstep.torch._elementwise import defined_if
 from lockstep.torch._graph import Layer, Shape, Traced, Unsupported, dense_strides, gathered, stored
 
 Operator = Callable[..., Any]
@@ -118,7 +119,11 @@ def _gather(x: Tensor, dim: int, index: Tensor, **_: Any) -> Tensor:
     x = x[tuple(slice(length) for length in index.shape[:-1])]
     rows = prod(index.shape[:-1])
     layer = Layer("gather", [stored(x, [rows, x.shape[-1]]), stored(index, [rows, index.shape[-1]])], [rows, index.shape[-1]])
-    return Traced(layer, index.shape, x.dtype).movedim(-1, dim)
+    return _checked(Traced(layer, index.shape, x.dtype), index, x.shape[-1]).movedim(-1, dim)
+
+
+def _checked(x: Tensor, index: Tensor, length: int, lowest: int = 0) -> Tensor:
+    return defined_if((index > lowest - 1) & (index < length), x) if isinstance(index, Traced) else x
 
 
 def _places(shape: Shape, indices: Indices) -> Tensor:
@@ -129,7 +134,8 @@ def _places(shape: Shape, indices: Indices) -> Tensor:
     behind = len(shape) - 1 - axes[-1] if axes == list(range(axes[0], axes[-1] + 1)) else len(shape) - len(axes)
     for axis, i in enumerate(indices):
         if isinstance(i, Traced):
-            places = places + torch.where(i < 0, i + shape[axis], i).view([*i.shape, *[1] * behind]) * dense_strides(shape)[axis]
+            i = _checked(torch.where(i < 0, i + shape[axis], i), i, shape[axis], -shape[axis]).float()
+            places = places + i.view([*i.shape, *[1] * behind]) * dense_strides(shape)[axis]
     return places
 
 
@@ -141,7 +147,8 @@ def _index(x: Tensor, indices: Indices) -> Tensor:
 
 
 def pick(x: Tensor, indices: Indices) -> Tensor:
-    return gathered(x, _places(x.shape, indices))
+    places = _places(x.shape, indices)
+    return _checked(gathered(x, places), places, x.numel())
 
 
 def _index_put(x: Tensor, indices: Indices, new: Tensor, accumulate: bool = False) -> Tensor:
@@ -183,5 +190,5 @@ RULES: dict[str, Callable[..., Any]] = {
     "index_select": lambda x, dim, index: pick(x, [None] * (dim % x.dim()) + [index.reshape(-1)]),
     "index_put": _index_put,
     "scatter": _scatter,
-    "one_hot": lambda x, classes: (x.unsqueeze(-1) == torch.arange(classes)).long(),
+    "one_hot": lambda x, classes: _checked((x.unsqueeze(-1) == torch.arange(classes)).long(), x.unsqueeze(-1), classes),
 }

@@ -7,6 +7,8 @@ from itertools import pairwise
 from math import prod
 from typing import Any
 
+import torch
+
 from lockstep.torch._graph import Layer
 from lockstep.torch._loss import BuiltIn
 from lockstep.torch._lower import Composed
@@ -25,6 +27,7 @@ class Network:
         self._loss = loss
         self._layers = _ordered([loss.output])
         self.inputs = sorted((layer for layer in self._layers if layer.kind == "input"), key=lambda layer: layer.fields["name"])
+        self._name_statistics()
         self.shared_norms = self._separate_statistics()
         """The buffers of batch norms that are called several times."""
         self.parts = {part.name: part for layer in self._layers if not _is_listed(layer) for part in layer.tensors.values()}
@@ -40,6 +43,15 @@ class Network:
                 if not part.suffix.startswith("*"):
                     forms[part.weight].add(part)
         return [weight for weight, parts in forms.items() if not _tile(weight, parts)]
+
+    def _name_statistics(self) -> None:
+        """Give names that loading skips to the running statistics that the module does not keep."""
+        for number, layer in enumerate(self._layers):
+            if layer.kind == "batch_norm" and "running_mean" not in layer.tensors:
+                for role, start in (("running_mean", 0.0), ("running_var", 1.0)):
+                    layer.tensors[role] = Part(
+                        Weight(f"{CONSTANT}{role}.{number}", torch.full(layer.shape[:1], start)), layer.shape[:1]
+                    )
 
     def _separate_statistics(self) -> list[str]:
         """Give each call of a shared batch norm its own running statistics, whose weighted sum equals PyTorch's."""

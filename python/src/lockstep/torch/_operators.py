@@ -11,7 +11,7 @@ from torch.utils._python_dispatch import TorchDispatchMode
 from torch.utils._pytree import tree_leaves, tree_map, tree_map_only
 
 from lockstep.torch import _elementwise, _layers, _moves, _sequences
-from lockstep.torch._graph import Shape, Traced, Unsupported
+from lockstep.torch._graph import MAX_INDEX, Shape, Traced, Unsupported
 
 Rule = Callable[..., Any]  # of the operator and its arguments
 
@@ -39,9 +39,18 @@ def _conformed(rule: Callable[..., Any]) -> Rule:
 
     def conformed(operator: OpOverload, *args: Any, **options: Any) -> Any:
         result = rule(*args, **options)
-        return result if result is NotImplemented else tree_map(conform, result, _on_meta(operator, *args, **options))
+        if result is NotImplemented:
+            return result
+        result = tree_map(conform, result, _on_meta(operator, *args, **options))
+        return _without_overflow(result) if name_of(operator) in ("add", "sub", "rsub", "neg", "mul", "pow") else result
 
     return conformed
+
+
+def _without_overflow(x: Tensor) -> Tensor:
+    if x.dtype in (torch.uint8, torch.int8, torch.int16):
+        raise Unsupported(f"computes in {x.dtype}, which wraps around, but jobs compute in float32; call float() first")
+    return x if x.is_floating_point() or x.dtype == torch.bool else _elementwise.defined_if(x.abs() < MAX_INDEX, x)
 
 
 def _plain(rule: Callable[..., Any]) -> Rule:
@@ -64,6 +73,7 @@ RULES: dict[str, Rule] = {
     **dict.fromkeys(("randn", "randn_like"), _drawn(_elementwise.normal)),
     **dict.fromkeys(("rand", "rand_like"), _drawn(_elementwise.uniform)),
     "normal_functional": _plain(lambda x, mean=0.0, deviation=1.0, **_: _elementwise.normal(x.shape) * deviation + mean),
+    "exponential": _plain(lambda x, rate=1.0, **_: _elementwise.uniform(x.shape).log() / -rate),
     "uniform": _plain(lambda x, low=0.0, high=1.0, **_: _elementwise.uniform(x.shape) * (high - low) + low),
     "pad": lambda op, x, pads, mode="constant", *_: _moves.move(op, x, pads, mode) if mode != "constant" else NotImplemented,
     "native_dropout": _plain(lambda *args: (_elementwise.dropout(*args), None)),

@@ -9,7 +9,7 @@ from torch import Tensor, optim
 
 from lockstep._errors import InvalidJob
 from lockstep._warnings import warn
-from lockstep.torch._weights import Part
+from lockstep.torch._weights import CONSTANT, Part
 
 # The settings of each optimizer, with their names in a job.
 _ADAM = {"betas": ("beta1", "beta2"), "eps": ("epsilon",)}
@@ -33,6 +33,8 @@ class Optimizer:
                 f"optimizer: {type(optimizer).__name__} is not supported; use SGD, Adam, AdamW or RMSprop of torch.optim, "
                 'and for another optimizer of lockstep add overrides={"optimizer": …}'
             )
+        if optimizer._optimizer_step_pre_hooks or optimizer._optimizer_step_post_hooks:
+            raise InvalidJob("optimizer: it has a hook, which workers cannot run; remove it")
         groups, known = optimizer.param_groups, {id(tensor) for tensor in tensors.values()}
         if any(id(parameter) not in known for group in groups for parameter in group["params"]):
             raise InvalidJob(
@@ -58,15 +60,24 @@ class Optimizer:
         """Return the fields for the parameters among parts. The job has the largest rates; groups have fractions of them."""
         rates = {part.name: self._rates[id(part.weight.value)] if part.weight.trained else (0, 0) for part in parts}
         lr, decay = (max(values) for values in zip(*rates.values(), strict=True))
-        names: dict[tuple[float, float], list[str]] = defaultdict(list)
-        for name, (own_lr, own_decay) in rates.items():
-            names[own_lr / lr, own_decay / decay if decay and own_lr else 1].append(
-                re.sub(r"[\\.+*?()|\[\]{}^$]", r"\\\g<0>", name)
-            )
-        groups = [{"match": match, "lr_factor": a, "decay_factor": b} for (a, b), match in names.items() if (a, b) != (1, 1)]
-        return {"optimizer": {self._kind: {"lr": lr, "weight_decay": decay} | self._fields}} | (
-            {"groups": groups} if groups else {}
-        )
+        factors = {name: (a / lr, b / decay if decay and a else 1) for name, (a, b) in rates.items()}
+        groups = [{"match": match, "lr_factor": a, "decay_factor": b} for (a, b), match in _patterns(factors).items()]
+        fields = {"optimizer": {self._kind: {"lr": lr, "weight_decay": decay} | self._fields}}
+        return fields | ({"groups": groups} if groups else {})
+
+
+def _patterns(factors: Mapping[str, tuple[float, float]]) -> dict[tuple[float, float], list[str]]:
+    """Return regular expressions for the names whose factors are not 1. One stands for all repetitions of a block, if they agree."""
+    alike: dict[str, dict[str, tuple[float, float]]] = defaultdict(dict)
+    for name, own in factors.items():
+        exact = re.sub(r"[\\.+*?()|\[\]{}^$]", r"\\\g<0>", name)
+        alike[CONSTANT + ".*" if name.startswith(CONSTANT) else re.sub(r"\d+", r"\\d+", exact)][exact] = own
+    patterns = defaultdict(list)
+    for general, members in alike.items():
+        for pattern, own in members.items():
+            if own != (1, 1):
+                patterns[own].append(general if len(members) > 1 and len(set(members.values())) == 1 else pattern)
+    return {own: list(dict.fromkeys(found)) for own, found in patterns.items()}
 
 
 def _settings(optimizer: type, group: Mapping[str, Any], scheduled: bool) -> tuple[str, dict[str, Any]]:
@@ -74,7 +85,7 @@ def _settings(optimizer: type, group: Mapping[str, Any], scheduled: bool) -> tup
     kind, names = _OPTIMIZERS[optimizer]
     if "initial_lr" in group and not scheduled:
         raise InvalidJob(
-            'optimizer: it has an LRScheduler, which workers cannot run; give the job one instead, such as overrides={"schedule": "cosine"}'
+            "optimizer: it has an LRScheduler, which workers cannot run; remove it, and give the job a field such as schedule: cosine"
         )
     fields: dict[str, Any] = {}
     for key, value in group.items():

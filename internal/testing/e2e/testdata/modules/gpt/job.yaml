@@ -5,7 +5,7 @@ data: {"format": "arrays", "train": "train", "target": "y", "inputs": ["x"], "to
 start: {"weights": "start.safetensors"}
 optimizer: {"adamw": {"lr": 0.003, "weight_decay": 0.1, "beta1": 0.9, "beta2": 0.95, "epsilon": 1e-08}}
 groups:
-  - {"match": ["blocks\\.0\\.norm\\.weight", "blocks\\.0\\.norm\\.bias", "blocks\\.0\\.out\\.bias", "blocks\\.0\\.mlp\\.0\\.weight", "blocks\\.0\\.mlp\\.0\\.bias", "blocks\\.0\\.mlp\\.1\\.bias", "blocks\\.0\\.mlp\\.3\\.bias", "blocks\\.1\\.norm\\.weight", "blocks\\.1\\.norm\\.bias", "blocks\\.1\\.out\\.bias", "blocks\\.1\\.mlp\\.0\\.weight", "blocks\\.1\\.mlp\\.0\\.bias", "blocks\\.1\\.mlp\\.1\\.bias", "blocks\\.1\\.mlp\\.3\\.bias", "norm\\.weight", "norm\\.bias"], "lr_factor": 1.0, "decay_factor": 0.0}
+  - {"match": ["blocks\\.\\d+\\.norm\\.weight", "blocks\\.\\d+\\.norm\\.bias", "blocks\\.\\d+\\.out\\.bias", "blocks\\.0\\.mlp\\.0\\.weight", "blocks\\.1\\.mlp\\.0\\.weight", "blocks\\.\\d+\\.mlp\\.\\d+\\.bias", "norm\\.weight", "norm\\.bias"], "lr_factor": 1.0, "decay_factor": 0.0}
 model:
   - {"embedding": {"name": "embedding_1", "from": ["x"], "dim": 16, "tokens": 20, "tensors": {"weight": "tokens.weight"}}}
   - {"values": {"from": ["x"], "of": [0.0, 1.0, 2.0, 3.0, 4.0, 5.0, 6.0, 7.0]}}

@@ -7,7 +7,7 @@ optimizer: {"rmsprop": {"lr": 0.02, "weight_decay": 0.01, "momentum": 0.5, "rho"
 groups:
   - {"match": ["frozen\\.weight", "frozen\\.bias"], "lr_factor": 0.0, "decay_factor": 1}
   - {"match": ["shops\\.weight"], "lr_factor": 1.0, "decay_factor": 0.0}
-  - {"match": ["body\\.0\\.weight", "body\\.1\\.weight", "body\\.1\\.bias", "body\\.4\\.weight", "body\\.4\\.bias"], "lr_factor": 0.25, "decay_factor": 1.0}
+  - {"match": ["body\\.\\d+\\.weight", "body\\.\\d+\\.bias"], "lr_factor": 0.25, "decay_factor": 1.0}
 model:
   - {"dense": {"name": "dense_1", "from": ["x1"], "units": 8, "bias": true, "tensors": {"weight": "frozen.weight", "bias": "frozen.bias"}}}
   - {"embedding": {"from": ["x2"], "dim": 4, "tokens": 7, "tensors": {"weight": "shops.weight"}}}

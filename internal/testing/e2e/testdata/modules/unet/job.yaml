@@ -5,7 +5,7 @@ data: {"format": "arrays", "train": "train", "target": "y", "inputs": ["x"], "cl
 start: {"weights": "start.safetensors"}
 optimizer: {"sgd": {"lr": 0.05, "weight_decay": 0.0, "momentum": 0.9, "nesterov": false}}
 groups:
-  - {"match": ["constant:51597466478f618d", "constant:7e18b505b42ba3f0", "constant:89c813fd214dec22", "constant:6f72e222d26ce380"], "lr_factor": 0.0, "decay_factor": 1}
+  - {"match": ["constant:.*"], "lr_factor": 0.0, "decay_factor": 1}
 model:
   - {"conv2d": {"from": ["x"], "filters": 4, "groups": 1, "bias": false, "kernel": 3, "stride": 1, "padding": 1, "dilation": 1, "tensors": {"weight": "down.0.0.weight"}}}
   - {"batch_norm": {"epsilon": 1e-05, "momentum": 0.1, "over": "batch", "tensors": {"running_mean": "down.0.1.running_mean", "running_var": "down.0.1.running_var", "weight": "down.0.1.weight", "bias": "down.0.1.bias"}}}

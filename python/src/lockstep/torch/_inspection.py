@@ -1,0 +1,68 @@
+"""Refuses what neither a captured graph nor the comparison of one batch would reliably show."""
+
+from collections.abc import Mapping, Sequence
+from itertools import pairwise
+
+import torch
+from torch import Tensor, nn
+
+from lockstep._errors import InvalidJob
+from lockstep.torch._capture import HOOK, Step
+from lockstep.torch._data import random_state
+from lockstep.torch._reference import forward, restored
+
+
+def check_tensors(tensors: Mapping[str, Tensor]) -> None:
+    spans = []
+    for name, tensor in tensors.items():
+        if nn.parameter.is_lazy(tensor):
+            raise InvalidJob(f"{name} has no shape yet; call the module once before")
+        if tensor.device.type != "cpu" or (isinstance(tensor, nn.Parameter) and tensor.dtype != torch.float32):
+            raise InvalidJob(f"{name} is {tensor.dtype} on {tensor.device}; call module.cpu().float() first")
+        if tensor._backward_hooks or tensor._post_accumulate_grad_hooks:
+            raise InvalidJob(f"{name} has {HOOK}")
+        if isinstance(tensor, nn.Parameter) and tensor.numel():
+            extent = 1 + sum((length - 1) * stride for length, stride in zip(tensor.shape, tensor.stride(), strict=True))
+            spans.append((tensor.data_ptr(), tensor.data_ptr() + extent * tensor.element_size(), name))
+    for (_, end, first), (start, _, second) in pairwise(sorted(spans)):
+        if start < end:
+            raise InvalidJob(
+                f"{first} and {second} are two parameters in the same memory; to tie them, use one parameter in both places, "
+                "as in b.weight = a.weight or F.linear(x, a.weight.T)"
+            )
+
+
+def check_modules(step: Step) -> None:
+    for path, m in step.named_modules():
+        if isinstance(m, nn.parallel.DistributedDataParallel | nn.DataParallel) or hasattr(m, "_orig_mod"):
+            raise InvalidJob(f"{path} is a {type(m).__name__}; give the module that it wraps")
+        if m._backward_hooks or m._backward_pre_hooks:
+            raise InvalidJob(f"{path} has {HOOK}")
+        if isinstance(m, nn.modules.instancenorm._InstanceNorm) and m.track_running_stats:
+            raise InvalidJob(f"{path} is an instance norm with running statistics; remove track_running_stats")
+        if isinstance(m, nn.modules.batchnorm._BatchNorm) and m.momentum is None and m.training and m.track_running_stats:
+            raise InvalidJob(f"{path} has momentum=None, but jobs keep a moving average; give it a momentum, such as 0.1")
+
+
+def check_stateless(step: Step, batch: Sequence[Tensor], tensors: Mapping[str, Tensor]) -> None:
+    """Refuse a module or a loss that changes in Python from call to call. Their first call may fill caches."""
+
+    def numbers() -> dict[str, str]:
+        owners = [*step.named_modules(), ("loss", step.loss)]
+        found = [(f"{path}.{name}", x) for path, owner in owners for name, x in getattr(owner, "__dict__", {}).items()]
+        return {name: repr(x) for name, x in found if isinstance(x, int | float)}
+
+    def loss() -> str:
+        with restored(tensors):
+            return repr(forward(step, batch).item())
+
+    first, before, state, second = loss(), numbers(), random_state(), loss()
+    if changed := [name for name, value in numbers().items() if before.get(name) != value]:
+        raise InvalidJob(f"each call changes {changed[0]}, but workers run no Python, so it would keep one value; remove that")
+    if state != random_state():
+        raise InvalidJob("the module or the loss draws from random or numpy.random, which workers cannot do; use torch.rand")
+    if first != second:
+        raise InvalidJob(
+            f"two calls with the same records and without dropout give the losses {first} and {second}, so the module or the loss "
+            "keeps state, or draws other random numbers than those of torch.rand, randn and bernoulli; workers can do neither"
+        )
