@@ -66,6 +66,7 @@ func (r Reader) Decode(file string, text []byte, overrides []string) (*Spec, err
 	listModel(root)
 	defaultFormat(root)
 	autoFormat(root)
+	checkStoredSize(root, len(text), ps)
 	return source{file: file, text: text, root: root, reader: r}.decode(ps)
 }
 

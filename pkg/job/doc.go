@@ -29,5 +29,5 @@
 //
 // Decoding takes about a millisecond. A file may have up to 128 KiB, 4000 lines and 32
 // levels of nesting, or 4 MiB if the rest is a list of layers in flow style. Up to 100
-// problems are listed; further ones are counted.
+// problems are listed; further ones are counted, up to about 2000.
 package job

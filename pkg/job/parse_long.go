@@ -58,6 +58,16 @@ func parseJob(text []byte, ps *problems) *node {
 	return root
 }
 
+// checkStoredSize reports a long job that workers and model files could not read again, because its canonical form is longer.
+func checkStoredSize(root *node, size int, ps *problems) {
+	if size <= maxBytes {
+		return
+	}
+	if n := len(render(root)); n > maxLongBytes {
+		ps.add(wholeFile(), "the job takes %d bytes as it is stored, with blanks behind commas; a job with a long list of layers has at most %d", n, maxLongBytes)
+	}
+}
+
 // flowReader reads values in flow style that end in their line. Its methods return nil at anything else.
 type flowReader struct {
 	rest string

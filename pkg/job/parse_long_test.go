@@ -1,6 +1,7 @@
 package job
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
@@ -50,10 +51,23 @@ func TestLongListsOfLayers(t *testing.T) {
 		"job.yaml:2:40: in a file of more than":                 " " + strings.Repeat("[", maxBytes),
 		"job.yaml:20003:5: a character that is not UTF-8":       lines + "\n  - \xe9",
 		"a long list of layers has at most 4194304":             strings.Repeat(lines, 6),
+		"bytes as it is stored":                                 " [{values: [" + strings.Repeat("1,", maxLongBytes/3) + "1]}]",
 		"a job file has at most 131072":                         " [relu]\nseed: " + strings.Repeat("1", maxBytes),
 	} {
 		if _, err := Decode("job.yaml", []byte(longJob(list)), nil); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("error %.300v, want %q", err, want)
+		}
+	}
+}
+
+func TestLongListsOfMistakesEndEarly(t *testing.T) {
+	var keys strings.Builder
+	for i := range 20000 {
+		fmt.Fprintf(&keys, ", key%d: 1", i)
+	}
+	for _, list := range []string{strings.Repeat("rleu, ", 30000) + "relu", "{dense: {units: 1" + keys.String() + "}}", "{values: [" + strings.Repeat("x, ", 50000) + "1]}"} {
+		if _, err := Decode("job.yaml", []byte(longJob(" ["+list+"]")), nil); err == nil || !strings.HasSuffix(err.Error(), "and 1900 more problems") {
+			t.Errorf("%.30s: %.300v", list, err)
 		}
 	}
 }

@@ -80,6 +80,14 @@ func TestFrozenParameterHasNoGradient(t *testing.T) {
 	}
 }
 
+// A hint costs a comparison with all names, so a layer reports only the first that is unknown.
+func TestOneUnknownInputIsReported(t *testing.T) {
+	_, err := NewPlan(classSpec(1, layers(l("add", "from", from("input", "a", "b")))), classInput(4, 4))
+	if err == nil || strings.Count(err.Error(), "no input or earlier layer") != 1 {
+		t.Errorf("got %v", err)
+	}
+}
+
 // The time to plan is nearly linear in the layers.
 func TestLongModelsArePlanned(t *testing.T) {
 	model, last := [][]any{}, "input"

@@ -12,7 +12,11 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"unicode"
 )
+
+// maxTyped is the length in bytes beyond which a word is not compared letter by letter.
+const maxTyped = 256
 
 // DidYouMean is `; did you mean "x"?` for the nearest of the known words, or
 // nothing if none is near.
@@ -30,7 +34,7 @@ func Word(word string, known []string) string {
 	best, least := "", max(len(word)/3, 1)+1
 	for _, k := range known {
 		f := fold(k)
-		if max(len(word)-len(f), len(f)-len(word)) >= least { // a lower bound on the edit distance, which is slow for long texts
+		if len(word) > maxTyped || max(len(word)-len(f), len(f)-len(word)) >= least { // a lower bound on the edit distance, which is slow for long texts
 			continue
 		}
 		if d := distance(word, f); d < least && d < len(word) {
@@ -50,7 +54,12 @@ func Word(word string, known []string) string {
 
 // fold takes away what people write differently.
 func fold(s string) string {
-	return strings.NewReplacer("_", "", "-", "", " ", "").Replace(strings.ToLower(s))
+	return strings.Map(func(r rune) rune {
+		if r == '_' || r == '-' || r == ' ' {
+			return -1
+		}
+		return unicode.ToLower(r)
+	}, s)
 }
 
 // abbreviates reports whether short has at least two letters, begins like

@@ -161,9 +161,11 @@ func (p layerFitter) inputs(net *Network, n schema.Node) []int {
 	}
 	var ins []int
 	for _, from := range n.From {
-		if v := p.named(net, from, n.Path+".from"); v >= 0 {
-			ins = append(ins, v)
+		v := p.named(net, from, n.Path+".from")
+		if v < 0 { // each hint compares all names
+			break
 		}
+		ins = append(ins, v)
 	}
 	return ins
 }

@@ -44,6 +44,12 @@ type checker struct {
 	tooLarge  bool                // the blocks exceed their bounds, which is reported once
 }
 
+// maxErrors bounds the mistakes that a check looks for. A generated job may have millions, and each costs a search for a hint.
+const maxErrors = 2000
+
+// full reports whether the check has found enough mistakes.
+func (c *checker) full() bool { return len(c.errs) >= maxErrors }
+
 func (c *checker) mapping(path string, given map[string]any, fields []Field) Args {
 	keys := c.match(path, given, fields)
 	args := Args{}
@@ -71,7 +77,7 @@ func (c *checker) match(path string, given map[string]any, fields []Field) map[s
 		}
 	}
 	for _, key := range slices.Sorted(maps.Keys(given)) {
-		if _, known := keys[key]; known {
+		if _, known := keys[key]; known || c.full() {
 			continue
 		}
 		c.errs.addKey(path, key, "unknown field %q%s", key, suggest.Hint(key, names))
@@ -142,6 +148,9 @@ func (c *checker) value(path string, v any, f Field) any {
 // mismatch reports a value that f does not accept. expected is Field.expected, or
 // Field.expectedOne for an element of a list or a map.
 func (c *checker) mismatch(path string, v any, f Field, expected func(Field) string) any {
+	if c.full() {
+		return nil
+	}
 	remedy := ""
 	if s, ok := v.(string); ok {
 		remedy = suggest.DidYouMean(s, f.Values)

@@ -35,8 +35,8 @@ func (c *checker) layers(path string, items []any) []Node {
 	before := len(c.errs)
 	nodes := make([]Node, len(items))
 	c.depth++
-	for i, item := range items {
-		nodes[i], _ = c.component(fmt.Sprintf("%s[%d]", path, i), item, ClassLayer).(Node)
+	for i := 0; i < len(items) && !c.full(); i++ {
+		nodes[i], _ = c.component(fmt.Sprintf("%s[%d]", path, i), items[i], ClassLayer).(Node)
 	}
 	if c.depth--; c.depth > 0 || len(c.errs) > before {
 		return nodes
