@@ -101,7 +101,7 @@ func TestMistakesInRawLosses(t *testing.T) {
 // Records count although their divisors are 0, as those without objects do in the loss of a detector.
 func TestDivisorOfZeroKeepsTheLoss(t *testing.T) {
 	in, b := tripleInput(4), makeBatch(tripleInput(4), 0, 5, 3)
-	gradient := func(fields ...string) []float32 {
+	inspect := func(fields ...string) Inspection {
 		loss := allErrors()
 		if fields[0] == "divisor" {
 			loss = append([][]any{l("values", "of", []any{0}, "name", "none")}, loss...)
@@ -110,9 +110,9 @@ func TestDivisorOfZeroKeepsTheLoss(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		return got.Gradients[0].F32
+		return got
 	}
-	if got, want := gradient("divisor", "none"), gradient("reduction", "sum"); !slices.Equal(got, want) {
-		t.Errorf("gradient %v, want that of the sum, %v", got, want)
+	if got, want := inspect("divisor", "none"), inspect("reduction", "sum"); got.Loss != want.Loss || !slices.Equal(got.Gradients[0].F32, want.Gradients[0].F32) {
+		t.Errorf("got %+v, want the loss and the gradient of the sum, %+v", got, want)
 	}
 }

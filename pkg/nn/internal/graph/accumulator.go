@@ -140,7 +140,12 @@ func (a *Accumulator) Results() (loss float64, metrics []float64) {
 // Results computes the metrics from totals and returns their mean loss. auc returns the value of
 // entry i of Layout.Ranking.
 func (p *Plan) Results(metrics, totals []float64, auc func(i int) float64) (loss float64) {
-	meanLoss := func(n int) float64 { return totals[1+2*n] / totals[2+2*n] }
+	meanLoss := func(n int) float64 {
+		if sum := totals[1+2*n]; sum != 0 && totals[2+2*n] == 0 && p.HasRawLoss() { // as its gradient, it is not divided
+			return sum
+		}
+		return totals[1+2*n] / totals[2+2*n]
+	}
 	for n := range p.Losses() {
 		if !p.MultiOutput() {
 			loss += meanLoss(n)

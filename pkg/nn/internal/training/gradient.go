@@ -164,9 +164,7 @@ func (g *Gradient) net(j int) int { return g.Plan.Nodes[g.Plan.Params[j].Node].N
 // of terms in its loss.
 func (g *Gradient) Average(n int, s *Stats) {
 	switch {
-	case g.Plan.MultiOutput(): // the backward pass has divided each loss
-		g.each[n] = 1
-	case g.Plan.SumsLoss():
+	case g.Plan.MultiOutput(), g.Plan.SumsLoss(): // the backward pass has divided each of several losses
 		g.each[n] = 1
 	case s.Terms(n) > 0:
 		g.each[n] = 1 / s.Terms(n)
