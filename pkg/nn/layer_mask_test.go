@@ -91,6 +91,11 @@ func TestMistakesInMasks(t *testing.T) {
 			t.Errorf("got %v, want %q", err, want)
 		}
 	}
+	several := Input{Features: []Feature{{Name: "ids", Value: Value{Shape: []int{4}, Tokens: 5}}, {Name: "x", Value: Value{Shape: []int{4, 2}}}}, Targets: classInput(3, 1).Targets}
+	padded := layers(l("embedding", "dim", 2, "from", from("ids"), "name", "e"), l("add", "from", from("e", "x")), l("gru", "units", 3, "padding", 0, "output", "last"))
+	if _, err := NewPlan(classSpec(1, padded), several); err == nil || !strings.Contains(err.Error(), "needs tokens as the only input") {
+		t.Errorf("padding with several inputs: %v", err)
+	}
 	text := layers(l("embedding", "dim", 3, "name", "x"), l("dot_product_attention", "mask", true, "from", from("x", "x")), l("sequence_pool"))
 	if _, err := NewPlan(classSpec(1, text), named(paddedInput(9), true)); err == nil || !strings.Contains(err.Error(), "needs sequences of fixed length") {
 		t.Errorf("variable length: %v", err)

@@ -62,6 +62,8 @@ func skipsPadding(axis int, translate translation, k LayerKind) LayerKind {
 // checkToken checks that the input of the network has a token for every position.
 func (s *Site) checkToken(m mask) {
 	switch in := s.at.Input; {
+	case in.Shape == nil && !s.variable():
+		s.Fail("padding", "needs tokens as the only input of the network; with several inputs, hide the padding by the mask of dot_product_attention, or multiply by a mask")
 	case in.Shape == nil:
 		s.Fail("padding", "is not needed: named inputs carry their lengths; remove it")
 	case in.Tokens <= m.token || shapes.Size(in.Shape) != m.steps:
