@@ -73,9 +73,9 @@ func (j Job) locate(f *jobfile.File, err error) error {
 	return locatedError{message, err}
 }
 
-// layerProblem matches a problem of a layer: where it is, the layer, the rest of the message, and the
+// layerProblem matches a problem of a field or of a layer: where it is, the path, the rest of the message, and the
 // quoted line of the job, if a fold or a trial has written the override into its text.
-var layerProblem = regexp.MustCompile(`(?m)^(?:Job\.\w+|.+?:\d+:\d+): ([\w.]+\[\d+\]\.\w+)(.*)(?:\n *\d+ \| .*\n +\| [ \t]*\^)?`)
+var layerProblem = regexp.MustCompile(`(?m)^(?:Job\.\w+|.+?:\d+:\d+): ([\w.]+(?:\[\d+\]\.\w+)?)(.*)(?:\n *\d+ \| .*\n +\| [ \t]*\^)?`)
 
 // locateLayers replaces the override that a message quotes by the field of the Job, and the places of
 // layers by their Path, in which package op has put the line of Go.
@@ -85,6 +85,9 @@ func locateLayers(message, set, field string, layers []nn.Node) string {
 		parts := layerProblem.FindStringSubmatch(problem)
 		if i := slices.IndexFunc(layers, func(l nn.Node) bool { return strings.HasSuffix(l.Path, ": "+parts[1]) }); i >= 0 {
 			return layers[i].Path + parts[2]
+		}
+		if root := parts[1][:strings.IndexAny(parts[1]+".", ".[")]; strings.HasPrefix(set, root+"=") {
+			return field + ": " + parts[1] + parts[2]
 		}
 		return problem
 	})

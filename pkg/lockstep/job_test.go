@@ -18,17 +18,21 @@ func TestMistakesNameTheirLineOfGo(t *testing.T) {
 	dir, x := table(t), op.Input("input")
 	_, _, line, _ := runtime.Caller(0)
 	model, err1 := op.Model(op.Dense(op.Add(op.Dense(x, 5), x), 2))
-	loss, err2 := op.Loss("mine", op.Classes, func(y, class op.Value) op.Value { return op.Neg(op.Gather(class, y)) })
+	loss, err2 := op.Loss("mine", op.Classes, func(y, _ op.Value) op.Value {
+		return op.Gather(op.Reshape(y, 2, 1), op.Reshape(op.Constant(y, 0, 0, 0), 3, 1))
+	})
 	reader, err3 := op.Loss("mine", op.Classes, func(y, _ op.Value) op.Value { return op.Mul(y, x) })
-	if err := errors.Join(err1, err2, err3); err != nil {
+	swapped, err4 := op.Loss("mine", op.Classes, func(y, class op.Value) op.Value { return op.Neg(op.Gather(class, y)) })
+	if err := errors.Join(err1, err2, err3, err4); err != nil {
 		t.Fatal(err)
 	}
 	for want, j := range map[string]lockstep.Job{
 		fmt.Sprintf("job_test.go:%d: model[1].add.from: add needs", line+1):                              {Text: sides, Model: model},
-		fmt.Sprintf("job_test.go:%d: loss.composed.layers[0].gather.from: gather needs", line+2):         {Text: sides, Loss: loss},
-		fmt.Sprintf("job_test.go:%d: loss.composed.layers[0].multiply.from: a loss cannot read", line+3): {Text: sides, Loss: reader},
-		"Job.Loss: loss: unknown loss": {Text: sides, Loss: nn.Node{Kind: "mine"}},
-		"Job.Model needs a job":        {File: filepath.Join(dir, "t.csv"), Target: "side", Model: model},
+		fmt.Sprintf("job_test.go:%d: loss.composed.layers[3].gather.from: gather needs", line+3):         {Text: sides, Loss: loss},
+		fmt.Sprintf("job_test.go:%d: loss.composed.layers[0].multiply.from: a loss cannot read", line+5): {Text: sides, Loss: reader},
+		"Job.Loss: loss.composed: mine has no gradient":                                                  {Text: sides, Loss: swapped},
+		"Job.Loss: loss: unknown loss":                                                                   {Text: sides, Loss: nn.Node{Kind: "mine"}},
+		"Job.Model needs a job":                                                                          {File: filepath.Join(dir, "t.csv"), Target: "side", Model: model},
 	} {
 		j.DataRoot = dir
 		_, trained := lockstep.Train(t.Context(), j, filepath.Join(dir, "m.safetensors"), lockstep.Options{})

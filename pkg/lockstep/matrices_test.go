@@ -87,7 +87,7 @@ func TestMatrices(t *testing.T) {
 		`record 290: input "x" has NaN at [1]`:            m.PredictMatrix(&p, map[string]mat.Matrix{"x": x}),
 		`reads the input "x"`:                             m.PredictMatrix(&p, map[string]mat.Matrix{"z": x}),
 		`matrix "x" is empty`:                             m.PredictMatrix(&p, map[string]mat.Matrix{"x": &mat.Dense{}}),
-		`not an array of numbers of shape (2)`:                       m.PredictMatrix(&p, map[string]mat.Matrix{"x": y}),
+		`not an array of numbers of shape (2)`:            m.PredictMatrix(&p, map[string]mat.Matrix{"x": y}),
 		`the predictions are 300 x 3`:                     m.PredictMatrix(x, map[string]mat.Matrix{"x": x}),
 	} {
 		if err == nil || !strings.Contains(err.Error(), want) {

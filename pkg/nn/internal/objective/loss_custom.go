@@ -110,7 +110,7 @@ func (s *LossSite) compile(layers []schema.Node, x, y []int) *autodiff.Program {
 	}
 	program := last.Compile()
 	if !program.Differentiable(0) {
-		s.Fail("%s has no gradient with respect to the output, so nothing would be learned; let its layers read output", s.Text("name"))
+		s.Fail("%s has no gradient with respect to the output, so nothing would be learned; let its layers read output, and not only as an index or in a comparison", s.Text("name"))
 		return nil
 	}
 	return program
