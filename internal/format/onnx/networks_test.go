@@ -81,6 +81,7 @@ func exportOnlyNetworks() []network {
 		{"ids", tokens(5, 2, 3), []nn.Node{l("reshape", "shape", []any{3, 2}), l("embedding", "dim", 2, "column", 3, "name", "one", "tensors", map[string]any{"weight": "input"}),
 			l("to_numbers", "from", []string{"input"}), l("divide", "value", 2), l("floor"), l("embedding", "dim", 2, "tokens", 5, "name", "all", "tensors", map[string]any{"weight": "input"}),
 			l("parameter", "shape", 2, "from", []string{"input"}, "name", "w"), l("multiply", "from", []string{"one", "w"}, "name", "p"), l("subtract", "from", []string{"all", "p"})}},
+		{"padding in reshaped tokens", tokens(5, 2, 3), []nn.Node{l("flatten"), l("embedding", "dim", 4), l("gru", "units", 4, "padding", 0), l("attention", "padding", 0)}},
 		{"plain norms", numbers(4, 3), []nn.Node{l("batch_norm", "affine", false, "tensors", map[string]any{"running_mean": "m[0:4]"}), l("group_norm", "groups", 2, "affine", false),
 			l("layer_norm", "affine", false), l("tanh"), l("rms_norm", "affine", false, "zero_centered", true)}},
 		{"token types", tokens(5, 4, 2), []nn.Node{l("token_types", "dim", 3, "types", 3)}},

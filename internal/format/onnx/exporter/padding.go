@@ -25,7 +25,11 @@ func (l *layer) skips() bool { return l.Int("padding") >= 0 || l.padded(0) }
 // paddingMask computes whether such a layer skips each position (N, T).
 func (l *layer) paddingMask() string {
 	if token := l.Int("padding"); token >= 0 {
-		return l.step("Equal", "filling", []string{l.tokens, l.scalar("padding", token)})
+		isPadding := l.step("Equal", "filling", []string{l.tokens, l.scalar("padding", token)})
+		if l.tokenAxes > 1 {
+			return l.reshape(isPadding, l.inner("filling of positions"), l.inValues[0].Shape[:1])
+		}
+		return isPadding
 	}
 	return l.isPadding(l.lengths(0), 0, l.inValues[0].Shape[:1])
 }

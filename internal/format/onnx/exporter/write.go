@@ -65,17 +65,18 @@ func newGraph() *graph { return &graph{known: map[string]bool{}, packed: map[str
 // and a slash.
 type layer struct {
 	nn.Args
-	g        *graph
-	name     string
-	kind     string
-	in       []string // inputs
-	inValues []nn.Value
-	out      string
-	shape    []int     // of a record's output
-	tokens   string    // the network's input, which layers with padding read
-	sequence *sequence // of the first input, if its length is variable
-	params   []nn.Param
-	program  *autodiff.Program // nil unless the layer is a composition
+	g         *graph
+	name      string
+	kind      string
+	in        []string // inputs
+	inValues  []nn.Value
+	out       string
+	shape     []int     // of a record's output
+	tokens    string    // the network's input, which layers with padding read
+	tokenAxes int       // of a record of that input
+	sequence  *sequence // of the first input, if its length is variable
+	params    []nn.Param
+	program   *autodiff.Program // nil unless the layer is a composition
 	// tensor returns a tensor of the layer by its name.
 	tensor func(name string) onnx.Tensor
 }
@@ -96,7 +97,7 @@ func export(plan *nn.Plan, tensors []onnx.Tensor) (*pb.ModelProto, error) {
 	}
 	for _, n := range nodes {
 		names[n.Out] = cmp.Or(names[n.Out], n.Name+"/y")
-		l := &layer{Args: n.Args, g: g, name: n.Name, kind: n.Kind, out: names[n.Out], shape: values[n.Out].Shape, tokens: inputName,
+		l := &layer{Args: n.Args, g: g, name: n.Name, kind: n.Kind, out: names[n.Out], shape: values[n.Out].Shape, tokens: inputName, tokenAxes: len(values[0].Shape),
 			sequence: sequences[n.In[0]], params: n.Params, program: programOf(n.Layer),
 			tensor: func(name string) onnx.Tensor { return byName[tensorName(n, name)] }}
 		for _, v := range n.In {
