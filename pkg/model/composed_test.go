@@ -1,12 +1,15 @@
 package model_test
 
 import (
+	"fmt"
 	"math"
 	"path/filepath"
 	"testing"
+	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/task/forecast"
 	"github.com/lockstep-ml/lockstep/internal/testing/hubtest"
+	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/model"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
@@ -50,4 +53,21 @@ func TestRawLossOnASeriesPredictsItsOutput(t *testing.T) {
 		last = checked(p, err)(t).Values
 	}
 	wantClose(t, "values", last, []float64{1, 2, 3})
+}
+
+// The worst predictions of a loss like raw are found only if its output has as many numbers as the target.
+func TestExamineComparesOnlyOutputsLikeTheTarget(t *testing.T) {
+	root := t.TempDir()
+	hubtest.Write(t, root, "t.csv", "x,y,z\n1,90,3\n2,110,4\n")
+	const text = "name: j\ndata: {format: csv, train: t.csv, target: [y, z]}\nmodel: [dense: %d]\noptimizer: sgd\nepochs: 1\nglobal_batch: 2\nlanes: 1\n" +
+		"loss: {composed: {name: all, like: raw, layers: [abs, reduce]}}\n"
+	for outputs, want := range map[int]int{1: 0, 2: 2, 3: 0} {
+		j := checked(prepare.New(t.Context(), checked(job.Decode("job.yaml", fmt.Appendf(nil, text, outputs), nil))(t), root))(t)
+		m := checked(model.New(model.Parts{Job: j.Spec, Data: j.Train.Manifest, Plan: j.Inference}, model.Options{Threads: 1}))(t)
+		defer m.Close()
+		records := checked(dataset.StreamSplit(j.Spec.Data, root, j.Train.Manifest))(t)
+		if e := checked(m.Examine(t.Context(), records, 2, time.Time{}))(t); e.Records != int64(want) || len(e.Worst) != want {
+			t.Errorf("%d outputs: %+v, want %d records", outputs, e, want)
+		}
+	}
 }

@@ -59,13 +59,15 @@ func exportTasks() map[string]string {
 		return fmt.Sprintf("data: {format: csv, train: t.csv, length: 8, target: %s, columns: {text: text, %s}}\n", target, more)
 	}
 	return map[string]string{
-		"classes":         table("label", "label: category"),
-		"pairs":           table("label", "other: text, label: category"),
-		"scored pairs":    table("two", "other: text, two: category") + "loss: binary_cross_entropy\n",
-		"graded pairs":    table("size", "other: text, size: number"),
-		"list":            table("tags", "tags: list"),
-		"binary":          table("two", "two: category") + "loss: binary_cross_entropy\n",
-		"numbers":         table("[price, size]", "price: number, size: number"),
+		"classes":      table("label", "label: category"),
+		"pairs":        table("label", "other: text, label: category"),
+		"scored pairs": table("two", "other: text, two: category") + "loss: binary_cross_entropy\n",
+		"graded pairs": table("size", "other: text, size: number"),
+		"list":         table("tags", "tags: list"),
+		"binary":       table("two", "two: category") + "loss: binary_cross_entropy\n",
+		"numbers":      table("[price, size]", "price: number, size: number"),
+		"raw": strings.Replace(table("[price, size]", "price: number, size: number"), "length", "normalise_target: standard, length", 1) +
+			"loss: {composed: {name: all, like: raw, layers: [{subtract: {from: [output, target]}}, abs, reduce]}}\n",
 		"labels":          strings.Replace(table("[red, big]", "red: number, big: number"), "length", "normalise_target: none, length", 1) + "loss: binary_cross_entropy\n",
 		"similar":         "data: {format: csv, train: t.csv, length: 8, columns: {text: text, other: text}}\n",
 		"images":          "data: {format: images, train: images}\n",
@@ -207,6 +209,7 @@ func exportCases() []exportCase {
 		{"bert", "classes", "mode: frozen", "BertModel"},
 		{"bert", "numbers", "mode: lora, pooling: mean", "BertModel"},
 		{"distilbert", "numbers", "mode: lora", "DistilBertForSequenceClassification"},
+		{"distilbert", "raw", "mode: full", "DistilBertForSequenceClassification"},
 		{"distilbert", "classes", "mode: full, pooling: max", "DistilBertModel"},
 		{"roberta", "labels", "mode: lora", "RobertaForSequenceClassification"},
 		{"roberta", "classes", "mode: full, pooling: first", "RobertaModel"},
