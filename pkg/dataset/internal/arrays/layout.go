@@ -82,8 +82,9 @@ func (a *archive) find(inputs []string, target string) (all []*array, err error)
 		if a.lone != nil {
 			x = a.lone
 		}
-		switch known := core.SortedKeys(a.arrays); {
+		switch {
 		case x == nil:
+			known := core.SortedKeys(a.arrays)
 			return nil, a.at.Errorf("has no array %q, only %s%s", name, wording.ClipList(known), suggest.DidYouMean(name, known))
 		case x.err != nil:
 			return nil, x.file.Errorf("%v %v", x, x.err)
