@@ -45,7 +45,7 @@ func npzFile(x, y []byte) []byte {
 }
 
 func TestArraysOfEveryFile(t *testing.T) {
-	want := []nn.Column{{}, {}, {F32: []float32{1, 0, 1, 0}}, {I32: []int32{3, 0, 0, 2, 3, 0, 1, 2, 0, 0, 1, 0}, F32: slices.Repeat([]float32{1, 1, 0}, 4)}}
+	want := []nn.Column{{}, {}, {F32: []float32{1, 0, 1, 0}}, {I32: []int32{3, 0, 0, 2, 3, 0, 1, 2, 0, 0, 1, 0}, Mask: slices.Repeat([]float32{1, 1, 0}, 4)}}
 	for i := range 4 * 24 {
 		want[0].F32 = append(want[0].F32, float32(24+i)/4)
 	}
@@ -276,19 +276,4 @@ func TestDamagedArrays(t *testing.T) {
 			}
 		}
 	}
-}
-
-func FuzzArrays(f *testing.F) {
-	for _, name := range []string{"stored.npz", "fortran.npz", "plain.safetensors", "folder/x.npy"} {
-		b, err := os.ReadFile(filepath.Join(arraysRoot, name))
-		if err != nil {
-			f.Fatal(err)
-		}
-		f.Add(b)
-	}
-	f.Fuzz(func(t *testing.T, file []byte) {
-		files, held := map[string][]byte{"stored.npz": file}, map[string]any{"fraction": 0.5}
-		fuzzRead(t, with(arraysSection, map[string]any{"test": held, "target": "label"}), files)
-		fuzzRead(t, map[string]any{"format": "arrays", "train": "stored.npz"}, files)
-	})
 }

@@ -99,9 +99,6 @@ func slotOf(m *shard.Manifest, p shard.Plane) (s slot, ok bool) {
 		s.f32 = func(b *nn.Batch) *[]float32 { return &b.Targets[i].F32 }
 	case shard.RoleMask:
 		s.f32 = func(b *nn.Batch) *[]float32 { return &b.Targets[i].Mask }
-		if t := m.Input.Target; t.Kind == shard.Class && t.Incomplete && len(t.Shape) > 0 { // see nn.Target.Incomplete
-			s.f32 = func(b *nn.Batch) *[]float32 { return &b.Targets[i].F32 }
-		}
 	case shard.RoleScaling:
 		return slot{f32: func(b *nn.Batch) *[]float32 { return &b.Scaling }}, p.Count == 2*m.Input.Target.Scaled
 	case shard.RoleWeight:

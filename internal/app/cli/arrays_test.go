@@ -81,10 +81,8 @@ func TestClassesOfPositions(t *testing.T) {
 	if e.Metrics["accuracy"] != 0.5 {
 		t.Errorf("one of two targets is right, but the metrics are %v", e.Metrics)
 	}
-	for set, want := range map[string]string{"loss=hinge": "data.ignore: needs cross_entropy", "augment=[colour]": "black and white"} {
-		if _, err := typed(t, "validate", "job.yaml", "--set", set); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%s: %v", set, err)
-		}
+	if _, err := typed(t, "validate", "job.yaml", "--set", "augment=[colour]"); err == nil || !strings.Contains(err.Error(), "black and white") {
+		t.Errorf("colour: %v", err)
 	}
 }
 

@@ -7,7 +7,6 @@ import (
 	"context"
 
 	"github.com/lockstep-ml/lockstep/internal/task"
-	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
@@ -35,13 +34,6 @@ func is(s *job.Spec) bool { return s.Data.Format == "arrays" }
 
 // check refuses the settings that would misread arrays.
 func check(_ context.Context, spec *job.Spec, _ string) (*job.Spec, error) {
-	o, ok := spec.Data.Options.(*dataset.Arrays)
-	if !ok {
-		return spec, nil
-	}
-	if o.Ignore != nil && (spec.Has("outputs") || spec.Net.Loss.Kind != "cross_entropy") {
-		return nil, spec.Explain(nn.Error{Path: "data.ignore", Msg: "needs cross_entropy as the only loss; use that, or remove ignore"})
-	}
 	for _, n := range spec.Augment {
 		if n.Kind == "colour" {
 			return nil, spec.Explain(nn.Error{Path: n.Path, Msg: "colour needs the values of black and white, which arrays do not state; remove it, or use format images"})

@@ -60,7 +60,7 @@ func targets(c nn.Column, row, n int) []float64 {
 	}
 	all := make([]float64, n)
 	for i := range all {
-		if all[i] = float64(c.I32[row*n+i]); len(c.F32) > 0 && c.F32[row*n+i] == 0 {
+		if all[i] = float64(c.I32[row*n+i]); c.Mask != nil && c.Mask[row*n+i] == 0 {
 			all[i] = math.NaN()
 		}
 	}

@@ -48,8 +48,16 @@ func (w *window) cut(p *graph.Plan, b *record.Batch, from, to int) {
 		if f := p.LengthsOf(i); f >= 0 {
 			row, width = b.Input(f).Offsets[first], shapes.Size(p.Targets[i].Shape[1:])
 		}
-		w.Targets[i] = record.Column{F32: after(c.F32, row*width), I32: after(c.I32, row*width), Mask: after(c.Mask, row)}
+		w.Targets[i] = record.Column{F32: after(c.F32, row*width), I32: after(c.I32, row*width), Mask: after(c.Mask, row*maskWidth(p.Targets[i], width))}
 	}
+}
+
+// maskWidth returns the number of weights in Column.Mask for a record or position with width targets.
+func maskWidth(t record.Target, width int) int {
+	if record.MasksClasses(t) {
+		return width
+	}
+	return 1
 }
 
 // Head returns a batch of lane i of b with as many of its records as a probe has, or with none if empty
@@ -126,7 +134,7 @@ func (e *Executor) Check(b *record.Batch) error {
 			units, width = b.Input(f).Offsets[rows], shapes.Size(t.Shape[1:])
 		}
 		if n := units * width; t.Kind == record.TargetClass && len(c.I32) < n || t.Kind == record.TargetValue && len(c.F32) < n ||
-			c.Mask != nil && len(c.Mask) < units || b.Weights != nil && len(b.Weights) < rows || len(b.Scaling) < 2*rows*t.Scaled {
+			c.Mask != nil && len(c.Mask) < units*maskWidth(t, width) || b.Weights != nil && len(b.Weights) < rows || len(b.Scaling) < 2*rows*t.Scaled {
 			return fmt.Errorf("nn: a batch of %d rows has too few targets or weights", rows)
 		}
 		if class, ok := graph.Outside(c.I32, t.Classes); ok {

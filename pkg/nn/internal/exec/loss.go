@@ -111,6 +111,8 @@ func (n *Network) applyLoss(head int, y Targets, x, dx []float32) {
 // times the mask, which may be nil.
 func (e *Executor) rowWeights(h *graph.Head, mask []float32) []float32 {
 	b, v, weights := &e.Part.Batch, &e.Plan.Values[h.Logits], e.Mem.loss.weight[:0]
+	rows := h.Objective.Rows()
+	masks := maskWidth(h.Truth, rows)
 	for r := range b.Len() {
 		from, to, weight := r, r+1, float32(1)
 		if v.Variable {
@@ -120,11 +122,11 @@ func (e *Executor) rowWeights(h *graph.Head, mask []float32) []float32 {
 			weight = b.Weights[r]
 		}
 		for i := from; i < to; i++ {
-			w := weight
-			if mask != nil {
-				w *= mask[i]
-			}
-			for range h.Objective.Rows() {
+			for k := range rows {
+				w := weight
+				if mask != nil {
+					w *= mask[i*masks+min(k, masks-1)]
+				}
 				weights = append(weights, w)
 			}
 		}

@@ -110,9 +110,21 @@ func (p headFitter) fitLoss(h *Head) {
 	if site := p.lossSite(h, schema.CheckArgs(kind.Entry, n, p.errs), n.Path); len(*p.errs) == before {
 		h.Objective = kind.Fit(site)
 	}
+	p.checkIgnored(h)
 	if objective.Unconverted(h.Objective, n, h.Truth) {
 		p.Warnings.Addf(n.Path, "reads several outputs for a normalized target, and predictions give them as they are; "+
 			"to get the units of the data, say what they are, as in predicts: [estimate, log_scale], or set data.normalise_target: none")
+	}
+}
+
+// checkIgnored checks that a loss can leave out single classes, if the target has missing ones.
+func (p headFitter) checkIgnored(h *Head) {
+	switch t := h.Truth; {
+	case h.Objective == nil || !record.MasksClasses(t):
+	case t.Mixed:
+		p.errs.Addf(h.Loss.Path, "mixup would mix ignored targets with others; remove mixup or data.ignore")
+	case p.Values[h.Logits].MaxRows()*h.Objective.Rows() != t.Size():
+		p.errs.Addf(h.Loss.Path, "%s has no term for each class of the target, so it cannot leave out single ones; remove data.ignore", h.Loss.Kind)
 	}
 }
 

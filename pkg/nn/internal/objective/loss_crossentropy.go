@@ -48,28 +48,13 @@ func fitCrossEntropy(s *LossSite) Loss {
 	if l.weights != nil && slices.Max(l.weights) == 0 {
 		s.Fail("class_weights are all 0: nothing would be learned")
 	}
-	if s.Target.Mixed && (l.weights != nil || l.ignore >= 0 || s.Target.Incomplete) {
+	if s.Target.Mixed && (l.weights != nil || l.ignore >= 0) {
 		s.Fail("class_weights and ignore cannot be combined with mixup; choose one")
 	}
 	if l.weights != nil && l.smoothing > 0 {
 		s.Fail("class_weights and label_smoothing cannot be combined; choose one")
 	}
-	if s.Target.Incomplete && len(s.Target.Shape) > 0 {
-		return incompleteCrossEntropy{l}
-	}
 	return l
-}
-
-// incompleteCrossEntropy leaves out the missing classes of a target with several: see Target.Incomplete.
-type incompleteCrossEntropy struct{ CrossEntropy }
-
-// Compute implements Loss.
-func (l incompleteCrossEntropy) Compute(p *LossPass) {
-	for r, present := range p.Y[:len(p.Loss)] {
-		p.Weight[r] *= present
-		p.Counts[r] *= present
-	}
-	l.CrossEntropy.Compute(p)
 }
 
 // classWeights returns one weight for every class, or nil if the field is not given.

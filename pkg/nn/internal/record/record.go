@@ -48,8 +48,8 @@ type Column struct {
 	// Offsets[r] to Offsets[r+1], exclusive. Offsets[0] is 0.
 	Offsets []int
 	// Mask holds the weights of a target in its loss and metrics, one for each record or, with
-	// Target.Along, for each position. 0 leaves a target out; it must still be finite and a valid
-	// class. nil means 1 for each.
+	// Target.Along, for each position, or for each class of an Incomplete target. 0 leaves a target
+	// out; it must still be finite and a valid class. nil means 1 for each.
 	Mask []float32
 }
 
@@ -85,8 +85,7 @@ type Target struct {
 	// Batch.Scaling. Number i of a record is in column i % Scaled.
 	Scaled int
 	// Incomplete means that numbers may be NaN, which is missing: they add nothing to the loss, and
-	// metrics leave them out. Classes may be missing only with cross_entropy. Column.Mask marks them or,
-	// if the target has a Shape, Column.F32: it holds 0 for each missing class, and 1 for the others.
+	// metrics leave them out. For classes it means that Column.Mask has a weight for each, which is 0 if it is missing.
 	Incomplete bool
 
 	// Name identifies one of Input.Targets.
@@ -103,6 +102,9 @@ func (t Target) Size() int {
 	}
 	return shapes.Size(t.Shape)
 }
+
+// MasksClasses reports whether Column.Mask has a weight for each class of a target.
+func MasksClasses(t Target) bool { return t.Kind == TargetClass && t.Incomplete }
 
 // Batch holds the micro-batches of some lanes for one step, merged.
 type Batch struct {
