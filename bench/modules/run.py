@@ -3,7 +3,7 @@
     python bench/modules/run.py [NETWORK…] > bench/results/modules.md
 
 It needs torch, timm, the package in python/ and the command lockstep. All three train in float32 on all cores, with AdamW on
-random records. PyTorch's figure is that of its faster memory format, after two steps of warm-up; lockstep's include the first steps.
+random records. Two steps of warm-up are not timed. PyTorch uses its fused optimizer, and the faster of its memory formats.
 """
 
 import json
@@ -31,6 +31,7 @@ sys.path.append(str(ROOT / "python/tests/pytorch"))
 from modules import GPT
 
 ROUNDS = 3
+WARM_UP = 2
 TOKENS = 256
 
 
@@ -39,7 +40,7 @@ class Network(NamedTuple):
     own: str  # the field model, in lockstep's layers
     record: tuple[int, ...]  # the shape of an image, or the length of a text
     batch: int
-    steps: int
+    steps: int  # that are timed
 
 
 class Tagger(nn.Module):
@@ -68,12 +69,12 @@ def of_timm(name: str, job: str, batch: int, steps: int) -> Network:
 ENCODER = "[{residual: [{attention: 4}]}, layer_norm, {residual: [{dense: 1024}, relu, {dense: 256}]}, layer_norm]"
 LSTM = "{lstm: {units: 256, bidirectional: true}}"
 NETWORKS = {
-    "GPT, 4 x 768": Network(lambda: GPT(TOKENS, 128, 768, 12, 4), own_layers("gpt128"), (128,), 8, 5),
-    "TransformerEncoder, 4 x 256": Network(encoder, f"[{{embedding: 256}}, {{repeat: {{times: 4, layers: {ENCODER}}}}}, dense]", (64,), 32, 12),
-    "LSTM tagger, 2 x 256": Network(Tagger, f"[{{embedding: 128}}, {LSTM}, {LSTM}, dense]", (32,), 32, 24),
-    "ResNet-18": of_timm("resnet18", "resnet18", 16, 5),
-    "ViT-Ti/16": of_timm("vit_tiny_patch16_224", "vit-tiny", 16, 5),
-    "ConvNeXt-T": of_timm("convnext_tiny", "convnext", 4, 5),
+    "GPT, 4 x 768": Network(lambda: GPT(TOKENS, 128, 768, 12, 4), own_layers("gpt128"), (128,), 8, 3),
+    "TransformerEncoder, 4 x 256": Network(encoder, f"[{{embedding: 256}}, {{repeat: {{times: 4, layers: {ENCODER}}}}}, dense]", (64,), 32, 9),
+    "LSTM tagger, 2 x 256": Network(Tagger, f"[{{embedding: 128}}, {LSTM}, {LSTM}, dense]", (32,), 32, 20),
+    "ResNet-18": of_timm("resnet18", "resnet18", 16, 3),
+    "ViT-Ti/16": of_timm("vit_tiny_patch16_224", "vit-tiny", 16, 3),
+    "ConvNeXt-T": of_timm("convnext_tiny", "convnext", 4, 3),
 }
 
 
@@ -82,19 +83,22 @@ def loss(logits: Tensor, target: Tensor) -> Tensor:
 
 
 def records(network: Network) -> TensorDataset:
-    shape = (network.batch * network.steps, *network.record)
+    shape = (network.batch * (WARM_UP + network.steps + 1), *network.record)
     if len(network.record) == 1:
         return TensorDataset(torch.randint(TOKENS, shape), torch.randint(TOKENS, shape))
     return TensorDataset(torch.randn(shape), torch.arange(shape[0]) % 10)
 
 
-def time_job(job: Path) -> float:
-    """Return the records per second."""
-    flags = ["--workers=1", "--json", "--runs=none", "--checkpoint-dir=none", f"--out={job.with_name('model.safetensors')}"]
+def time_job(network: Network, job: Path) -> float:
+    """Return the records per second, from the start of the first timed step to the start of the step after the last."""
+    trace, model = job.with_name("trace.json"), job.with_name("model.safetensors")
+    flags = ["--workers=1", "--runs=none", "--checkpoint-dir=none", f"--out={model}", f"--trace={trace}"]
     done = subprocess.run([os.getenv("LOCKSTEP_PROGRAM", "lockstep"), "train", job, *flags], capture_output=True, text=True, check=False)
     if done.returncode:
         sys.exit(done.stderr)
-    return float(json.loads(done.stdout.splitlines()[-1])["records_per_second"])
+    starts = sorted(event["ts"] for event in json.loads(trace.read_text())["traceEvents"] if event["name"] == "data")
+    assert len(starts) == WARM_UP + network.steps + 1, starts
+    return float(network.batch * network.steps / (starts[-1] - starts[WARM_UP]) * 1e6)
 
 
 def time_eager(network: Network, data: TensorDataset, layout: torch.memory_format, steps: int) -> float:
@@ -102,13 +106,13 @@ def time_eager(network: Network, data: TensorDataset, layout: torch.memory_forma
     optimizer = torch.optim.AdamW(module.parameters(), 1e-4, fused=True)
     x, y = data[: network.batch]
     x, seconds = x.contiguous(memory_format=layout), []
-    for _ in range(2 + steps):
+    for _ in range(WARM_UP + steps):
         start = time.perf_counter()
         optimizer.zero_grad()
         loss(module(x), y).backward()
         optimizer.step()
         seconds.append(time.perf_counter() - start)
-    return network.batch / statistics.mean(seconds[2:])
+    return network.batch / statistics.mean(seconds[WARM_UP:])
 
 
 def row(name: str, network: Network, folder: Path) -> str:
@@ -121,7 +125,7 @@ def row(name: str, network: Network, folder: Path) -> str:
     (own := folder / "own.yaml").write_text("\n".join([*kept, f"model: {network.own}\n"]))
     layouts = [torch.contiguous_format, torch.channels_last][: 1 + (len(network.record) == 3)]
     layout = layouts[0] if len(layouts) == 1 else max(layouts, key=lambda layout: time_eager(network, data, layout, 1))
-    rounds = [(time_job(job), time_job(own), time_eager(network, data, layout, network.steps - 2)) for _ in range(ROUNDS)]
+    rounds = [(time_job(network, job), time_job(network, own), time_eager(network, data, layout, network.steps)) for _ in range(ROUNDS)]
     ratios = [[speeds[0] / speeds[other] for speeds in rounds] for other in (1, 2)]
     cells = [f"**{statistics.median(r):.2f}** ({min(r):.2f} to {max(r):.2f})" for r in ratios]
     return f"| {name} | {network.batch} | {statistics.median(r[0] for r in rounds):.3g} | {' | '.join(cells)} | {conversion:.0f} |"

@@ -84,7 +84,8 @@ func (s *LossSite) classWeights(field string) (weights []float32) {
 // numbers for each target.
 func (s *LossSite) classes(kind string, width int) bool {
 	if s.Target.Kind != record.TargetClass {
-		s.Fail("%s needs a class as target, but the dataset has %s; if the numbers are classes, give the target the type category in data.columns; otherwise use mse", kind, targetName(s.Target))
+		s.Fail("%s needs a class as target, but the dataset has %s; if the numbers are classes, give the target the type category in data.columns, "+
+			"or set data.classes for arrays; otherwise use mse", kind, targetName(s.Target))
 		return false
 	}
 	if s.Target.Classes == 1 {
