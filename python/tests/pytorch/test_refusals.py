@@ -178,7 +178,7 @@ def test_branch_that_only_the_whole_batch_takes() -> None:
 
 
 def test_numbers_that_a_job_rounds_get_a_warning() -> None:
-    raw = torch.randn(8, 3) * torch.tensor([1e6, 1, 1e-6])
+    raw = torch.randn(8, 3) * torch.tensor([1e5, 1, 1e-2])
     with pytest.warns(UserWarning, match="33% of the gradient of weight is too small"):
         save(nn.Linear(3, 1), data=TensorDataset(raw, torch.randn(8, 1)))
     shutil.rmtree("job")

@@ -18,7 +18,8 @@ from lockstep.torch._weights import File
 _LOSS = "the loss"
 _TOLERANCE = 1e-3  # of the norm of a tensor
 _FLOOR = 1e-5  # of the largest norm: a gradient that should be 0, as of a bias before a batch norm, is rounding noise
-_NEGLIGIBLE = 1e-7  # a gradient that even Adam, with its usual epsilon, hardly follows
+_COARSE = 1e-6  # of the largest element of a gradient; smaller ones are near the resolution of the exact sums
+_NEGLIGIBLE = 1e-6  # losing such a gradient, as of an improbable token, does no harm
 _MAX_LOST = 0.01  # the fraction of a gradient that may underflow without a warning
 _NUDGE = 3e-6  # a relative change of the weights that has more effect than rounding
 
@@ -69,24 +70,25 @@ def compare(got: File, step: Step, batch: Sequence[Tensor], tensors: Mapping[str
     if wrong := [name for name in errors if not errors[name] <= allowed[name]]:
         name = wrong[-1]  # the nearest to the loss
         return f"{'the gradient of ' if name in trained else ''}{name} differs by {errors[name] / max(sizes[name], 1e-30):.1%}"
-    _warn_of_underflow(got, step, batch, tensors, want)
+    _warn_of_underflow(step, batch, tensors, want)
     _compare_inference(float(got.metadata["inference_loss"]), step, batch)
     return None
 
 
-def _warn_of_underflow(got: File, step: Step, batch: Sequence[Tensor], tensors: Mapping[str, Tensor], want: Reference) -> None:
+def _warn_of_underflow(step: Step, batch: Sequence[Tensor], tensors: Mapping[str, Tensor], want: Reference) -> None:
     """Warn if gradients are too small for the exact sums, but large enough for an adaptive optimizer, and not just rounding noise."""
-    trained = {name: tensors[name] for name in want.tensors if tensors[name].requires_grad}
+    trained = [name for name in want.tensors if tensors[name].requires_grad and tensors[name].numel()]
     lost = {}
-    for name, x, _ in got.joined(tensors):
-        if name in trained and (mask := (x == 0) & (want.tensors[name].abs() > _NEGLIGIBLE)).float().mean() >= _MAX_LOST:
+    for name in trained:
+        size = want.tensors[name].abs()
+        if (mask := (size > _NEGLIGIBLE) & (size < _COARSE * size.max())).float().mean() >= _MAX_LOST:
             lost[name] = mask
-    nudged = _nudged(step, batch, tensors, list(trained), 1).tensors if lost else {}
+    nudged = _nudged(step, batch, tensors, trained, 1).tensors if lost else {}
     for name, mask in lost.items():
         if (fraction := (mask & torch.isclose(nudged[name], want.tensors[name], 0.01, 0)).float().mean()) >= _MAX_LOST:
             warn(
-                f"{fraction:.0%} of the gradient of {name} is too small beside the rest for the exact sums, so those weights would not learn; "
-                'normalize the inputs, or give up the reproducible hash with overrides={"arithmetic": "fast"}'
+                f"{fraction:.0%} of the gradient of {name} is too small beside the rest for the exact sums, so those weights may not learn; "
+                "normalize the inputs. A job with arithmetic: fast has no such limit, but its hash depends on the workers"
             )
             return
 
