@@ -22,7 +22,7 @@ type TrainOptions struct {
 	Arithmetic string
 	// Lanes is the number of lanes in a batch; 0 means 8.
 	Lanes int
-	// Threads is the number of threads of the tensor engine; 0 means GOMAXPROCS.
+	// Threads is the number of threads of the tensor engine; 0 means one per core.
 	Threads int
 	// ISA is the instruction set; "" means the best.
 	ISA string

@@ -26,7 +26,7 @@ type Options struct {
 	// Kinds are the layers and recipes of the program that trained the model, if it had
 	// some of its own.
 	Kinds nn.Kinds
-	// Threads is the number of threads that compute; 0 means one per CPU.
+	// Threads is the number of threads that compute; 0 means one per core.
 	Threads int
 	// ISA is the instruction set to compute with, one of tensor.ISAs; "" means the best
 	// of this machine. All give the same results.

@@ -4,13 +4,16 @@ import (
 	"fmt"
 	"runtime"
 	"strings"
+
+	"github.com/lockstep-ml/lockstep/internal/base/machine"
 )
 
 // Config chooses how an Engine computes. It never changes a result.
 type Config struct {
 	// ISA is the instruction set: one of ISAs, or "" for the best one.
 	ISA string
-	// Threads is the number of goroutines that one operation may use; 0 means GOMAXPROCS.
+	// Threads is the number of goroutines that one operation may use. 0 means one per core, within
+	// GOMAXPROCS and CPU quotas; SMT siblings and efficiency cores that would not help are left out.
 	Threads int
 }
 
@@ -62,10 +65,10 @@ func ISAs() []string {
 // New returns an engine. It fails if the machine lacks the instruction set.
 func New(c Config) (*Engine, error) {
 	if c.Threads < 0 {
-		return nil, fmt.Errorf("tensor: %d threads; use 0 for one per CPU", c.Threads)
+		return nil, fmt.Errorf("tensor: %d threads; use 0 for one per core", c.Threads)
 	}
 	if c.Threads == 0 {
-		c.Threads = runtime.GOMAXPROCS(0)
+		c.Threads = machine.Threads()
 	}
 	all := available()
 	k := all[len(all)-1]
@@ -83,7 +86,9 @@ func New(c Config) (*Engine, error) {
 	if k.limits == (limits{}) {
 		k.limits = usualLimits()
 	}
-	return &Engine{plans: map[Conv]*convPlan{}, k: k, threads: c.Threads, pool: newPool(k, c.Threads)}, nil
+	// Operations are cut for all threads, but goroutines that cannot run at once would only take turns.
+	running := min(c.Threads, runtime.GOMAXPROCS(0), runtime.NumCPU())
+	return &Engine{plans: map[Conv]*convPlan{}, k: k, threads: c.Threads, pool: newPool(k, running)}, nil
 }
 
 // Close stops the goroutines of the engine and waits for them. The engine must not be used

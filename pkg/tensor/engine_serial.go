@@ -4,7 +4,11 @@ package tensor
 // operation into parts for all of its threads. It passes the parts of each operation to run, which
 // must call part once for each i below n. A benchmark can so time the parts, and estimate the
 // speed of more cores than it has. Results do not change.
-func (e *Engine) Serialize(run func(n int, part func(i int))) { e.pool.serial = run }
+func (e *Engine) Serialize(run func(n int, part func(i int))) {
+	if e.threads > 1 {
+		e.pool.serial = run
+	}
+}
 
 func (p *pool) runSerially(j job, n int) {
 	p.serial(n, func(i int) { j.part(p.workers[0], i) })

@@ -1,10 +1,10 @@
 package tensor
 
 import (
-	"runtime"
 	"sync"
 	"sync/atomic"
 
+	"github.com/lockstep-ml/lockstep/internal/base/machine"
 	"github.com/lockstep-ml/lockstep/internal/base/panics"
 )
 
@@ -54,19 +54,25 @@ type worker struct {
 
 // pool runs the parts of one job at a time, on the calling goroutine and on helpers that
 // wait between jobs. The engine owns it.
+//
+// A job ends when its parts are done. It never waits for a helper that has claimed no part, so the caller
+// computes everything itself if the helpers get no CPU. A late helper finds no part, or one of the next job.
 type pool struct {
 	workers []*worker // workers[0] is the caller's
 	start   []gate    // of each helper
-	done    gate      // the helpers are through the present job
+	done    gate      // a helper has finished the last part
+	closed  atomic.Bool
 	alive   sync.WaitGroup
 	serial  func(n int, part func(i int)) // see Engine.Serialize; usually nil
 
-	job   job // nil: helpers end
+	// A helper reads these only while it holds a part, which keeps the job from ending.
+	job   job
 	parts int64
-	next  atomic.Int64
-	ended atomic.Uint64         // see Engine.Progress
-	busy  atomic.Int64          // helpers in the present job
-	fault atomic.Pointer[error] // of a part that panicked
+	goal  uint64 // the value of ended at the end of the job
+
+	unclaimed atomic.Int64          // parts; 0 or less between jobs
+	ended     atomic.Uint64         // parts of all jobs; see Engine.Progress
+	fault     atomic.Pointer[error] // of a part that panicked
 }
 
 func newPool(k *kernels, threads int) *pool {
@@ -82,21 +88,22 @@ func newPool(k *kernels, threads int) *pool {
 	return p
 }
 
-// help works on one job after the other until it gets a nil job.
+// help works on one job after the other until the pool is closed. Between jobs it offers its CPU to other
+// threads. On a busy machine it then waits for its turn without a part, and delays no job.
 func (p *pool) help(start *gate, w *worker) {
 	for {
-		start.pass()
-		if p.job == nil {
+		start.pass(machine.Yield)
+		if p.closed.Load() {
 			return
 		}
-		p.attempt(w)
-		if p.busy.Add(-1) == 0 {
+		if p.work(w) {
 			p.done.open()
 		}
 	}
 }
 
 func (p *pool) close() {
+	p.closed.Store(true)
 	for i := range p.start {
 		p.start[i].open()
 	}
@@ -113,8 +120,12 @@ func partsOf(size, least, most int) int {
 }
 
 // run runs parts 0 to n-1 of j and returns when all are done. If a part panics, run panics
-// on the calling goroutine, after all helpers have left the job.
+// on the calling goroutine, after the parts that had begun have ended.
 func (p *pool) run(j job, n int) {
+	if p.serial != nil && n > 1 {
+		p.runSerially(j, n)
+		return
+	}
 	helpers := min(n, len(p.workers)) - 1
 	if helpers <= 0 {
 		for i := range n {
@@ -123,93 +134,43 @@ func (p *pool) run(j job, n int) {
 		}
 		return
 	}
-	if p.serial != nil {
-		p.runSerially(j, n)
-		return
-	}
-	p.job, p.parts = j, int64(n)
-	p.next.Store(0)
-	p.busy.Store(int64(helpers))
+	p.job, p.parts, p.goal = j, int64(n), p.ended.Load()+uint64(n)
+	p.unclaimed.Store(p.parts)
 	for i := range helpers {
 		p.start[i].open()
 	}
-	p.attempt(p.workers[0])
-	p.done.pass()
+	if !p.work(p.workers[0]) {
+		p.done.pass(func() {}) // another program would keep the CPU for longer than the last part takes
+	}
 	p.job = nil
-	if fault := p.fault.Swap(nil); fault != nil {
-		panic(*fault)
+	if p.fault.Load() != nil {
+		panic(*p.fault.Swap(nil))
 	}
 }
 
-// attempt works on parts and records a panic for run to pass on. No further parts begin
-// after one.
-func (p *pool) attempt(w *worker) {
-	if err := p.caught(w); err != nil {
-		p.next.Store(p.parts)
-		fault := err // err itself would be allocated each time
-		p.fault.CompareAndSwap(nil, &fault)
-	}
-}
-
-func (p *pool) caught(w *worker) (err error) {
-	defer panics.Catch(&err)
-	p.work(w)
-	return nil
-}
-
-func (p *pool) work(w *worker) {
+// work claims and runs parts until none is left. It reports whether it has ended the job.
+func (p *pool) work(w *worker) bool {
 	for {
-		i := p.next.Add(1) - 1
-		if i >= p.parts {
-			return
+		left := p.unclaimed.Add(-1)
+		if left < 0 {
+			return false
 		}
-		p.job.part(w, int(i))
-		p.ended.Add(1)
-	}
-}
-
-// gate lets one goroutine through each time that another opens it. A goroutine that finds
-// it closed polls for a while before it sleeps, because waking up takes longer than most
-// jobs, and the next job usually comes soon.
-type gate struct {
-	state atomic.Int32
-	wake  chan struct{}
-}
-
-const (
-	gateClosed int32 = iota
-	gateOpen
-	gateAsleep // closed, and someone sleeps before it
-)
-
-// patience is the number of times that a goroutine yields before it sleeps at a gate, and
-// looks the number of times that it checks the gate in between. Together they take about
-// 100 microseconds.
-const (
-	patience = 100
-	looks    = 1000
-)
-
-func newGate() gate { return gate{wake: make(chan struct{}, 1)} }
-
-func (g *gate) open() {
-	if g.state.Swap(gateOpen) == gateAsleep {
-		g.wake <- struct{}{}
-	}
-}
-
-func (g *gate) pass() {
-	for range patience {
-		for range looks {
-			if g.state.Load() == gateOpen {
-				g.state.Store(gateClosed)
-				return
-			}
+		goal := p.goal
+		if err := p.attempt(w, int(p.parts-1-left)); err != nil {
+			fault := err // err itself would be allocated each time
+			p.fault.CompareAndSwap(nil, &fault)
 		}
-		runtime.Gosched()
+		if p.ended.Add(1) == goal {
+			return true
+		}
 	}
-	if g.state.CompareAndSwap(gateClosed, gateAsleep) {
-		<-g.wake
+}
+
+// attempt runs part i, unless another has panicked. It returns a panic as an error.
+func (p *pool) attempt(w *worker, i int) (err error) {
+	defer panics.Catch(&err)
+	if p.fault.Load() == nil {
+		p.job.part(w, i)
 	}
-	g.state.Store(gateClosed)
+	return nil
 }

@@ -1,9 +1,11 @@
 package tensor
 
 import (
+	"runtime"
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 
 	"github.com/lockstep-ml/lockstep/internal/base/panics"
 )
@@ -46,5 +48,88 @@ func TestPanicOfAPart(t *testing.T) {
 			t.Errorf("%d threads: a job allocates %v times", threads, n)
 		}
 		p.close()
+	}
+}
+
+// funcJob calls a function for each part.
+type funcJob func(w *worker, i int)
+
+func (j funcJob) part(w *worker, i int) { j(w, i) }
+
+// A job does not wait for helpers that get no CPU. When they come at last, they find no part of it.
+func TestJobEndsWithoutItsHelpers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := &pool{workers: []*worker{{}, {}}, start: []gate{newGate()}, done: newGate()}
+		j := &faultyJob{at: -1}
+		p.run(j, 5)
+		p.run(j, 2)
+		p.alive.Go(func() { p.help(&p.start[0], p.workers[1]) })
+		synctest.Wait()
+		p.close()
+		if j.done.Load() != 7 || p.ended.Load() != 7 {
+			t.Errorf("%d parts ran and %d were counted, want 7", j.done.Load(), p.ended.Load())
+		}
+	})
+}
+
+// Sleeping helpers wake up for a job, and the caller waits for the slowest part, whoever has it.
+func TestJobWaitsForEveryPart(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const threads = 3
+		p := newPool(nil, threads)
+		defer p.close()
+		for last := range threads {
+			synctest.Wait()
+			release := map[*worker]chan struct{}{}
+			for _, w := range p.workers {
+				release[w] = make(chan struct{})
+			}
+			var ended atomic.Bool
+			go func() {
+				p.run(funcJob(func(w *worker, _ int) { <-release[w] }), threads)
+				ended.Store(true)
+			}()
+			for i := range threads {
+				if synctest.Wait(); ended.Load() {
+					t.Fatalf("the job ended after %d of %d parts", i, threads)
+				}
+				release[p.workers[(last+1+i)%threads]] <- struct{}{}
+			}
+			if synctest.Wait(); !ended.Load() {
+				t.Fatal("the job did not end")
+			}
+		}
+	})
+}
+
+// Helpers that are late for one short job meet the next ones. The race detector checks the plain counters.
+func TestEveryPartRunsOnce(t *testing.T) {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(4))
+	p := newPool(nil, 6)
+	defer p.close()
+	for round := range 5000 {
+		runs := make([]int, round%9)
+		p.run(funcJob(func(_ *worker, i int) {
+			if runs[i]++; (round+i)%5 == 0 {
+				runtime.Gosched()
+			}
+		}), len(runs))
+		for i, n := range runs {
+			if n != 1 {
+				t.Fatalf("job %d: part %d ran %d times", round, i, n)
+			}
+		}
+	}
+}
+
+func TestNoMoreGoroutinesThanCPUs(t *testing.T) {
+	threads := 8 * runtime.NumCPU()
+	e, err := New(Config{Threads: threads})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer e.Close()
+	if e.Threads() != threads || len(e.pool.workers) != min(runtime.NumCPU(), runtime.GOMAXPROCS(0)) {
+		t.Errorf("%d threads on %d goroutines, with %d CPUs", e.Threads(), len(e.pool.workers), runtime.NumCPU())
 	}
 }

@@ -73,7 +73,7 @@ type Config struct {
 	// models are copied, besides the copies on the coordinators. It must be the same on all
 	// workers. Empty means none.
 	CopyCheckpoints string
-	// Threads is the number of threads for arithmetic and for decoding images; 0 means GOMAXPROCS.
+	// Threads is the number of threads for arithmetic and for decoding images; 0 means one per core.
 	Threads int
 	// ISA selects the kernels: "avx512", "avx2" or "portable". Empty means the fastest
 	// that this machine supports.

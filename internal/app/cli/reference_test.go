@@ -7,9 +7,7 @@ import (
 	"flag"
 	"fmt"
 	"os"
-	"runtime"
 	"slices"
-	"strconv"
 	"strings"
 	"testing"
 
@@ -58,12 +56,8 @@ func TestReferenceIsTheSameOnEveryMachine(t *testing.T) {
 	}
 }
 
-// manyCores is the number of cores while the reference is made. No other default has this value.
-const manyCores = 97
-
 // reference returns the text of docs/commands.md.
 func reference() string {
-	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(manyCores))
 	root := Program{}.root()
 	var index, sections strings.Builder
 	for _, group := range append(root.Groups(), &cobra.Group{Title: "Single daemons:"}) {
@@ -132,8 +126,6 @@ func flagRow(f *pflag.Flag) string {
 		value = ""
 	case f.Name == "id" && strings.HasPrefix(usage, "name of this worker"):
 		value = "the host name"
-	case f.DefValue == strconv.Itoa(manyCores):
-		value = "the number of cores"
 	case strings.HasPrefix(f.DefValue, "[") && strings.HasSuffix(f.DefValue, "]"):
 		value = "`" + f.DefValue[1:len(f.DefValue)-1] + "`"
 	}

@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"runtime"
 	"strings"
 	"testing"
 
@@ -66,17 +65,16 @@ func TestVariablesHaveOneMeaning(t *testing.T) {
 	visit(Program{}.root())
 }
 
-// In a container with a limit on its processors, Go's own limit counts, not the cores of the machine.
-func TestThreadsKeepToTheLimit(t *testing.T) {
-	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(3))
+// Commands leave the number of threads to the engine, which knows the limits of a container.
+func TestThreadsAreLeftToTheEngine(t *testing.T) {
 	root := Program{}.root()
 	for _, name := range []string{"eval", "predict", "explain", "generate"} {
 		cmd, _, err := root.Find([]string{name})
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := cmd.Flags().Lookup("threads").DefValue; got != "3" {
-			t.Errorf("%s starts %s threads, the limit is 3", name, got)
+		if got := cmd.Flags().Lookup("threads").DefValue; got != "0" {
+			t.Errorf("%s starts %s threads on any machine", name, got)
 		}
 	}
 }

@@ -27,7 +27,7 @@ type Machine struct {
 
 // ThisMachine measures this machine, in about 0.1 s.
 func ThisMachine() (Machine, error) {
-	m := Machine{Threads: runtime.GOMAXPROCS(0), Memory: machine.Memory()}
+	m := Machine{Threads: machine.Threads(), Memory: machine.Memory()}
 	engines := make([]*tensor.Engine, m.Threads)
 	for i := range engines {
 		var err error

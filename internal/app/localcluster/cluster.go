@@ -27,7 +27,6 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"runtime"
 	"slices"
 	"strconv"
 	"strings"
@@ -227,7 +226,7 @@ func (c *Cluster) metered() bool { return c.config.Port != 0 && c.config.Workers
 
 // workerThreads returns the number of threads of each worker.
 func (c Config) workerThreads() int {
-	return cmp.Or(c.Threads, max(1, runtime.GOMAXPROCS(0)/max(1, c.Workers)))
+	return cmp.Or(c.Threads, max(1, machine.Threads()/max(1, c.Workers)))
 }
 
 func (c *Cluster) startWorker(name, address string, env []string, more ...string) error {

@@ -88,7 +88,8 @@ func listens(address string) bool {
 
 func TestStartStop(t *testing.T) {
 	t.Setenv(role, "process")
-	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(6)) // as in a container with a limit
+	t.Setenv("GOMAXPROCS", "6") // so that the cores of this machine do not count
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(6))
 	c, err := Start(t.Context(), config(2))
 	if err != nil {
 		t.Fatal(err)

@@ -7,7 +7,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"runtime"
 
 	"github.com/lockstep-ml/lockstep/internal/app/connect"
 	"github.com/lockstep-ml/lockstep/internal/app/display"
@@ -15,6 +14,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/jobfile"
 	"github.com/lockstep-ml/lockstep/internal/app/localcluster"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
+	"github.com/lockstep-ml/lockstep/internal/base/machine"
 	"github.com/lockstep-ml/lockstep/internal/tracking/tune"
 	"github.com/lockstep-ml/lockstep/pkg/client"
 	"github.com/lockstep-ml/lockstep/pkg/job"
@@ -106,7 +106,7 @@ func (t *Target) CountWorkers(ctx context.Context, spec *job.Spec, root string, 
 		fmt.Fprintf(t.Log, "lockstep: workers.min is %d; training on %s, which gives the same model\n", spec.Workers.Min, display.Plural(t.Local.Workers, "worker"))
 	}
 	if active := min(spec.Lanes, spec.Workers.Max); t.Local.Workers > active && t.Local.Threads == 0 { // idle workers need no cores
-		t.Local.Threads = max(runtime.GOMAXPROCS(0)/active, 1)
+		t.Local.Threads = max(machine.Threads()/active, 1)
 	}
 	return nil
 }

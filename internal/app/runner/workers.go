@@ -5,7 +5,6 @@ import (
 	"context"
 	"math"
 	"os"
-	"runtime"
 
 	"github.com/lockstep-ml/lockstep/internal/app/jobfile"
 	"github.com/lockstep-ml/lockstep/internal/base/machine"
@@ -51,7 +50,7 @@ func FastestWorkers(ctx context.Context, spec *job.Spec, root string, threads in
 	if j != nil {
 		pays = func(workers int) bool { return workersPay(j, workers, machine.Memory()) }
 	}
-	cores := runtime.GOMAXPROCS(0)
+	cores := machine.Threads()
 	large := len(spec.Pretrained) > 0 || j != nil && float64(j.Plan.Flops())*float64(spec.GlobalBatch) >= largeStepFlops*float64(cores)
 	return divideCores(spec, cores, threads, func(workers int) bool {
 		return pays(workers) && (!large || threads > 0 || cores/workers >= largeStepThreads)

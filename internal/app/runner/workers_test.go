@@ -3,6 +3,7 @@ package runner
 import (
 	"os"
 	"runtime"
+	"strconv"
 	"testing"
 
 	"github.com/lockstep-ml/lockstep/pkg/job"
@@ -36,8 +37,14 @@ func TestFastArithmeticHasTwoWorkersOnEveryMachine(t *testing.T) {
 	}
 }
 
+// setCores sets the default number of threads for a test.
+func setCores(t *testing.T, cores int) {
+	t.Setenv("GOMAXPROCS", strconv.Itoa(cores))
+	before := runtime.GOMAXPROCS(cores)
+	t.Cleanup(func() { runtime.GOMAXPROCS(before) })
+}
+
 func TestLargeStepsShareOneCopyOfTheWeights(t *testing.T) {
-	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(0))
 	const dir = "../../../examples/digits"
 	text, err := os.ReadFile(dir + "/job.yaml")
 	if err != nil {
@@ -52,7 +59,7 @@ func TestLargeStepsShareOneCopyOfTheWeights(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, c := range []struct{ cores, threads, want int }{{4, 0, 1}, {16, 0, 2}, {2, 1, 2}} {
-		runtime.GOMAXPROCS(c.cores)
+		setCores(t, c.cores)
 		if got := FastestWorkers(t.Context(), spec, dir, c.threads, j); got != c.want {
 			t.Errorf("%+v: %d workers", c, got)
 		}
@@ -94,7 +101,7 @@ func TestWorkersPay(t *testing.T) {
 }
 
 func TestIdleWorkersGetNoCores(t *testing.T) {
-	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(8))
+	setCores(t, 8)
 	for _, c := range []struct{ workers, threads, want int }{{8, 0, 4}, {8, 1, 1}, {2, 0, 0}} {
 		var run Target
 		run.Local.Workers, run.Local.Threads = c.workers, c.threads

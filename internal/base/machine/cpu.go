@@ -1,7 +1,6 @@
 package machine
 
 import (
-	"cmp"
 	"os"
 	"runtime"
 	"strings"
@@ -22,12 +21,14 @@ func LimitThreads() {
 const spareProcs = 2
 
 // ServeNetwork raises GOMAXPROCS if that many threads are going to compute, and returns their number; 0 stands for
-// one per core. The variable GOMAXPROCS takes precedence.
+// [Threads]. The variable GOMAXPROCS takes precedence.
 //
 // Go waits for the network only on an idle processor. Without one, each message of the ring lies unread for up to 20 ms.
 func ServeNetwork(threads int) int {
-	procs := runtime.GOMAXPROCS(0)
-	if threads = cmp.Or(threads, procs); threads == procs && os.Getenv("GOMAXPROCS") == "" {
+	if threads == 0 {
+		threads = Threads()
+	}
+	if procs := runtime.GOMAXPROCS(0); threads == procs && os.Getenv("GOMAXPROCS") == "" {
 		runtime.GOMAXPROCS(procs + spareProcs)
 	}
 	return threads

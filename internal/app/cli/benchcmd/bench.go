@@ -8,7 +8,6 @@ import (
 	"io"
 	"os"
 	"os/exec"
-	"runtime"
 	"strconv"
 	"strings"
 
@@ -217,7 +216,7 @@ func newBenchTrain() *cobra.Command {
 	f.StringSliceVar(&o.Models, "model", nil, "networks: "+strings.Join(bench.TrainModels(), ", ")+" (default: all)")
 	f.StringVar(&o.Arithmetic, "arithmetic", "", "exact or fast (default: exact)")
 	f.IntVar(&o.Lanes, "lanes", 8, "number of lanes")
-	f.IntVar(&o.Threads, "threads", runtime.GOMAXPROCS(0), "compute threads")
+	f.IntVar(&o.Threads, "threads", 0, "compute threads (default: all cores)")
 	f.StringVar(&o.ISA, "isa", "", "kernels to use: avx512, avx2, neon or portable (default: the fastest that this machine supports)")
 	addBenchRuns(f, &o.Runs, 7)
 	return cmd

@@ -9,7 +9,6 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"runtime"
 	"slices"
 	"strings"
 
@@ -82,7 +81,7 @@ func (s *split) Set(name string) error {
 
 // addCompute adds the flags that say how the model computes.
 func (u *modelUse) addCompute(cmd *cobra.Command) {
-	cmd.Flags().IntVar(&u.threads, "threads", runtime.GOMAXPROCS(0), "compute threads")
+	cmd.Flags().IntVar(&u.threads, "threads", 0, "compute threads (default: all cores)")
 	cmd.Flags().Var((*precision)(&u.precision), "precision", "float32, or int8 for less memory; by default as the model was trained")
 }
 

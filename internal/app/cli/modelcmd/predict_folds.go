@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"runtime"
 	"slices"
 	"strconv"
 
@@ -74,7 +73,7 @@ func (o *FoldPredictions) Write(ctx context.Context, out io.Writer, v *crossval.
 	columns.keep = append([]string{foldColumn}, o.predict.keep...)
 	var w *predictionWriter
 	for _, f := range folds {
-		use := modelUse{path: f.File(v.Models, ".safetensors"), split: "test", threads: runtime.GOMAXPROCS(0), stderr: func() io.Writer { return warn },
+		use := modelUse{path: f.File(v.Models, ".safetensors"), split: "test", stderr: func() io.Writer { return warn },
 			job: jobfile.File{Reader: v.File.Reader, Path: f.File(v.Models, ".yaml"), DataRoot: root}}
 		if err := os.WriteFile(use.job.Path, f.Spec.Canonical(), 0o600); err != nil {
 			return err

@@ -107,6 +107,7 @@ func (s *serving) configure() error {
 	c := &s.conf
 	base, _, _ := strings.Cut(filepath.Base(s.use.path), "@")
 	c.Name = cmp.Or(c.Name, strings.TrimSuffix(base, ".safetensors"))
+	s.use.threads = cmp.Or(s.use.threads, machine.Threads())
 	c.Threads, c.Body = s.use.threads, int64(s.bodyMiB)<<20
 	_, _, badAddress := net.SplitHostPort(s.listen)
 	switch {

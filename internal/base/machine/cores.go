@@ -1,0 +1,83 @@
+package machine
+
+import (
+	"cmp"
+	"os"
+	"runtime"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// Threads returns the default number of compute threads: one per physical core that the process may use, within
+// GOMAXPROCS and CPU quotas. Efficiency cores count only if they make an operation faster. The variable GOMAXPROCS
+// takes precedence.
+func Threads() int {
+	if os.Getenv("GOMAXPROCS") != "" {
+		return runtime.GOMAXPROCS(0)
+	}
+	return threadsFor(runtime.GOMAXPROCS(0), coresBelow("/"), coreSpeeds())
+}
+
+// threadsFor returns the threads for procs processors of Go, a quota in cores (0 if none), and cores of these
+// speeds (none if unknown). Operations are cut into equal parts, so k threads are k times as fast as the slowest
+// of their cores. A single core keeps its SMT sibling.
+func threadsFor(procs int, quota int64, speeds []int64) int {
+	limit := int(least(int64(procs), quota))
+	if len(speeds) == 0 {
+		return limit
+	}
+	slices.Sort(speeds)
+	slices.Reverse(speeds)
+	best := 1
+	for k := 2; k <= min(len(speeds), limit); k++ {
+		if int64(k)*speeds[k-1] > int64(best)*speeds[best-1] {
+			best = k
+		}
+	}
+	return min(max(best, 2), limit)
+}
+
+// The speeds of cores, in the unit of Linux's cpu_capacity. That of an efficiency core is an estimate for
+// matrix products: half of the vector units, at two thirds of the clock rate.
+const (
+	performanceCore = 1024
+	efficiencyCore  = performanceCore / 3
+)
+
+// speedsBelow returns the speed of each physical core that the process may use, from the files of Linux below
+// root. It returns nil if they do not tell.
+func speedsBelow(root string) (speeds []int64) {
+	_, allowed, _ := strings.Cut(read(root, "proc/self/status"), "Cpus_allowed_list:")
+	allowed, _, _ = strings.Cut(allowed, "\n")
+	usable, atoms, seen := cpuList(allowed), cpuList(read(root, "sys/devices/cpu_atom/cpus")), map[string]bool{}
+	for _, cpu := range cpuList(read(root, "sys/devices/system/cpu/online")) {
+		if !slices.Contains(usable, cpu) {
+			continue
+		}
+		dir := "sys/devices/system/cpu/cpu" + strconv.FormatInt(cpu, 10)
+		siblings := read(root, dir, "topology/thread_siblings_list")
+		switch {
+		case siblings == "":
+			return nil
+		case seen[siblings]:
+		case slices.Contains(atoms, cpu):
+			speeds = append(speeds, efficiencyCore)
+		default:
+			speeds = append(speeds, cmp.Or(number(read(root, dir, "cpu_capacity")), performanceCore))
+		}
+		seen[siblings] = true
+	}
+	return speeds
+}
+
+// cpuList expands a list such as "0-3,8".
+func cpuList(text string) (cpus []int64) {
+	for _, span := range strings.FieldsFunc(strings.TrimSpace(text), func(r rune) bool { return r == ',' }) {
+		first, last, _ := strings.Cut(span, "-")
+		for cpu, end := number(first), number(cmp.Or(last, first)); cpu <= end; cpu++ {
+			cpus = append(cpus, cpu)
+		}
+	}
+	return cpus
+}
