@@ -201,12 +201,17 @@ bench-recovery: # measure the recovery time after kills, and the same with torch
 	"$${PYTHON:-/usr/bin/python3}" bench/recovery.py 10
 
 .PHONY: bench-large
-bench-large: # compare whole jobs of LENGTH=3m with PyTorch (PYTHON has torch, torchvision, transformers and peft; Debian: libtcmalloc-minimal4)
+bench-large: # compare whole jobs of LENGTH=3m with PyTorch, for all or some NETWORKS (PYTHON has torch, torchvision, transformers and peft; Debian: libtcmalloc-minimal4)
 	go build -o dist/lockstep ./cmd/lockstep
-	rm -f bench/results/large-train.json
-	go run ./bench/large train $(MACHINE) -python "$${PYTHON:-python3}" -length $${LENGTH:-3m} -results bench/results/large-train.json -out bench/results/large-train.md
-	go run ./bench/large generate $(MACHINE) -python "$${PYTHON:-python3}" -out bench/results/large-generate.md
-bench-large bench-duration bench-int8-memory bench-int8-accuracy: MACHINE = -machine "$$(sed -n 's/^model name[^:]*: //p' /proc/cpuinfo | head -1)"
+	f=bench/results/large-train/$$(go run ./bench/large cpu) && $(if $(NETWORKS),,rm -f $$f.json &&) \
+		go run ./bench/large train $(MACHINE) -python "$${PYTHON:-python3}" -length $${LENGTH:-3m} -pairs $${PAIRS:-3} -results $$f.json -out $$f.md $(NETWORKS)
+	$(if $(NETWORKS),,go run ./bench/large generate $(MACHINE) -python "$${PYTHON:-python3}" -out bench/results/large-generate.md)
+bench-large bench-threads bench-duration bench-int8-memory bench-int8-accuracy: MACHINE = -machine "$$(sed -n 's/^model name[^:]*: //p' /proc/cpuinfo | head -1)"
+
+.PHONY: bench-threads
+bench-threads: # time jobs with 16 threads on two cores, and with 1 and 2 threads beside a busy process (Linux)
+	go build -o dist/lockstep ./cmd/lockstep
+	taskset -c 0,1 go run ./bench/large threads $(MACHINE) -out bench/results/threads.md
 
 .PHONY: bench-int8-memory bench-int8-accuracy
 bench-int8-memory: # measure the peak memory and disk use of LoRA in int8; SIZES="1.5b 7b" needs 17 GB of disk, 1.5b alone 4 GB (Linux)

@@ -25,7 +25,8 @@ type work struct {
 type task struct {
 	network
 	work
-	root string // of the data
+	root  string // of the data
+	start start  // only in comparisons with PyTorch
 }
 
 // plan returns a job that takes about this long on two cores, but has at least two steps. It has
@@ -64,6 +65,6 @@ func (t task) jobArgs(sets ...string) []string {
 
 // peerArgs returns the arguments of Python.
 func (t task) peerArgs(threads int, flags ...string) []string {
-	return append([]string{"bench/large/peer.py", t.name, t.root,
+	return append([]string{"bench/large/peer.py", t.name, t.root, t.start.dir,
 		fmt.Sprint("--threads=", threads), fmt.Sprint("--steps=", t.Steps), fmt.Sprint("--batch=", t.batch)}, flags...)
 }

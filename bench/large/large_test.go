@@ -129,3 +129,30 @@ func TestTablesNameTheFastestSettings(t *testing.T) {
 		}
 	}
 }
+
+func TestLossesMustAgree(t *testing.T) {
+	for _, c := range []struct {
+		dropout bool
+		peer    float64
+		agrees  bool
+	}{{false, 2.301, true}, {false, 2.32, false}, {true, 2.32, true}, {true, 2.6, false}, {true, 0, false}, {true, math.NaN(), false}} {
+		if err := (task{network: network{dropout: c.dropout}, start: start{loss: 2.3}}).checkFirstLoss(c.peer); (err == nil) != c.agrees {
+			t.Errorf("%+v: %v", c, err)
+		}
+	}
+	if got := testLosses(4.706, 2.562) + ", " + testLosses(2.301, 2.319); got != "**4.706 / 2.562**, 2.301 / 2.319" {
+		t.Errorf("got %s", got)
+	}
+}
+
+func TestCPUName(t *testing.T) {
+	for want, cpu := range map[string][2]string{
+		"amd-epyc-avx2":             {"AMD EPYC", "fma avx2"},
+		"amd-epyc-avx512-vnni-bf16": {"AMD EPYC", "avx2 avx512f avx512_bf16 avx512_vnni"},
+		"intel-xeon-2.00ghz-avx512": {"Intel(R) Xeon(R) Processor @ 2.00GHz", "avx2 avx512f"},
+	} {
+		if got := cpuName(cpu[0], cpu[1]); got != want {
+			t.Errorf("got %s, want %s", got, want)
+		}
+	}
+}

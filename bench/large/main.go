@@ -5,7 +5,10 @@
 //
 //	go run ./bench/large train [NETWORK…]     whole jobs against PyTorch: time, step rate and memory
 //	go run ./bench/large time [NETWORK…]      lockstep alone, to compare builds
+//	go run ./bench/large threads [NETWORK…]   lockstep with more threads than free cores
+//	go run ./bench/large cpu                  the name of this CPU's files of results
 //	go run ./bench/large generate             text generation against transformers
+//	go run ./bench/large layers [NETWORK…]    the time of a step by kind of layer, beside its roofline
 //	go run ./bench/large profile NETWORK      a CPU profile of some steps
 //	go run ./bench/large int8-memory SIZE…    the peak memory and disk use of LoRA on 1.5b or 7b parameters in int8
 //	go run ./bench/large int8-accuracy        the test loss of LoRA in int8 against float32
@@ -33,8 +36,14 @@ func main() {
 		table.Main("Whole jobs against PyTorch", compareTraining)
 	case "time":
 		table.Main("Training speed of builds", compareBuilds)
+	case "threads":
+		table.Main("Threads on shared cores", compareThreads)
+	case "cpu":
+		fmt.Println(cpuName(cpuInfo("model name"), cpuInfo("flags")))
 	case "generate":
 		table.Main("Text generation against transformers", compareGeneration)
+	case "layers":
+		table.Main("Time by kind of layer", timeLayers)
 	case "profile":
 		table.Main("Profile", profile)
 	case "int8-memory":
@@ -42,7 +51,7 @@ func main() {
 	case "int8-accuracy":
 		table.Main("Accuracy of int8", compareAccuracy)
 	default:
-		fmt.Fprintln(os.Stderr, "usage: go run ./bench/large train|time|generate|profile|int8-memory|int8-accuracy [FLAGS] [NETWORK…]")
+		fmt.Fprintln(os.Stderr, "usage: go run ./bench/large train|time|threads|cpu|generate|layers|profile|int8-memory|int8-accuracy [FLAGS] [NETWORK…]")
 		os.Exit(2)
 	}
 }

@@ -16,6 +16,7 @@ type network struct {
 	sets               []string // changes to the job file
 	data               source
 	batch              int // as in the job file
+	dropout            bool
 	// step is about the time of a step on two cores. It turns the length of a job into a number of
 	// steps that is the same on all machines.
 	step time.Duration
@@ -35,15 +36,15 @@ func networks() []network {
 	return []network{
 		{name: "resnet18", title: "ResNet-18", group: mainGroup, data: photos, batch: 16, step: 1100 * ms},
 		{name: "resnet50", title: "ResNet-50", group: mainGroup, data: photos, batch: 16, step: 3100 * ms},
-		{name: "mobilenetv2", title: "MobileNetV2", group: mainGroup, data: photos, batch: 16, step: 700 * ms},
+		{name: "mobilenetv2", title: "MobileNetV2", group: mainGroup, data: photos, batch: 16, step: 700 * ms, dropout: true},
 		{name: "convnext", title: "ConvNeXt-T", group: mainGroup, data: photos, batch: 16, step: 4200 * ms},
 		{name: "gpt128", title: "GPT 4 x 768, 128 tokens", group: mainGroup, data: characterSource(128), batch: 8, step: 1700 * ms},
 		{name: "gpt1024", title: "GPT 4 x 768, 1,024 tokens", group: mainGroup, data: characterSource(1024), batch: 8, step: 14600 * ms},
-		{name: "minilm", title: "MiniLM, full", group: mainGroup, data: intents, batch: 32, step: 320 * ms},
+		{name: "minilm", title: "MiniLM, full", group: mainGroup, data: intents, batch: 32, step: 320 * ms, dropout: true},
 		{name: "smollm2", title: "SmolLM2-135M, LoRA", group: mainGroup, data: tokenSource(languageModel), batch: 8, step: 5700 * ms},
 
 		{name: "resnet34", title: "ResNet-34", group: secondGroup, data: photos, batch: 16, step: 2000 * ms},
-		{name: "efficientnet", title: "EfficientNet-B0", group: secondGroup, data: photos, batch: 16, step: 1000 * ms},
+		{name: "efficientnet", title: "EfficientNet-B0", group: secondGroup, data: photos, batch: 16, step: 1000 * ms, dropout: true},
 		{name: "densenet121", title: "DenseNet-121", group: secondGroup, data: photos, batch: 16, step: 2800 * ms},
 		{name: "gpt256", title: "GPT 4 x 768, 256 tokens", group: secondGroup, data: characterSource(256), batch: 8, step: 3400 * ms},
 		{name: "vit-tiny", title: "ViT-Ti/16", group: secondGroup, data: photos, batch: 16, step: 1400 * ms},
@@ -51,8 +52,8 @@ func networks() []network {
 
 		{name: "resnext50", title: "ResNeXt-50", group: similarGroup, data: photos, batch: 16, step: 4000 * ms},
 		{name: "vit", title: "ViT-B/16, full", group: similarGroup, data: photos, batch: 8, step: 8500 * ms},
-		{name: "distilbert", title: "DistilBERT, full", group: similarGroup, data: intents, batch: 32, step: 1600 * ms},
-		{name: "distilgpt2", title: "distilgpt2, full", group: similarGroup, data: tokenSource("distilbert/distilgpt2"), batch: 8, step: 6200 * ms},
+		{name: "distilbert", title: "DistilBERT, full", group: similarGroup, data: intents, batch: 32, step: 1600 * ms, dropout: true},
+		{name: "distilgpt2", title: "distilgpt2, full", group: similarGroup, data: tokenSource("distilbert/distilgpt2"), batch: 8, step: 6200 * ms, dropout: true},
 
 		{name: "recommender", title: "recommender, AdamW", group: tablesGroup, data: ratings, batch: 1024, step: 20 * ms},
 		{name: "recommender-lazy", title: "recommender, lazy Adam", group: tablesGroup, data: ratings, batch: 1024, step: 3 * ms,

@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import Any
 
 import peer_settings
+import peer_start
 import safetensors.torch
 import torch
 from peer_networks import TASKS, Task
@@ -43,7 +44,7 @@ def evaluate(task: Task, batch: int, autocast: torch.autocast) -> float:
     """Returns the mean loss of the test records."""
     task.model.eval()
     total = 0.0
-    for *inputs, target in task.data.test.batches(batch, shuffle=False):
+    for *inputs, target in task.data.test.batches(batch):
         with autocast:
             total += task.loss(task.model(*inputs), target).item() * len(inputs[0])
     task.model.train()
@@ -58,11 +59,16 @@ def train(task: Task, args: argparse.Namespace) -> dict[str, Any]:
     autocast = peer_settings.use(args.setting)
     seconds: list[float] = []
     losses: list[float] = []
-    while len(seconds) < args.steps:
+    first_loss = 0.0
+    for order in peer_start.epochs(args.start, task.data.train.records):
         began = time.perf_counter()
-        for *inputs, target in task.data.train.batches(args.batch, shuffle=True):
+        for *inputs, target in task.data.train.batches(args.batch, order):
+            if not seconds:
+                inputs[0] = peer_start.first_input(args.start, inputs[0])
             with autocast:
                 loss = task.loss(model(*inputs), target)
+            if not seconds:
+                first_loss = loss.item()
             loss.backward()
             if task.clip:
                 nn.utils.clip_grad_norm_(trained, 1.0, foreach=True)
@@ -80,7 +86,7 @@ def train(task: Task, args: argparse.Namespace) -> dict[str, Any]:
         "test_records": task.data.test.records,
         "trained": sum(p.numel() for p in trained),
     }
-    return {"work": work, "loss": losses[-1], "step_seconds": seconds}
+    return {"work": work, "first_loss": first_loss, "loss": losses[-1], "step_seconds": seconds}
 
 
 def save(model: nn.Module, path: Path) -> None:
@@ -93,6 +99,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("network", choices=TASKS)
     parser.add_argument("data", type=Path)
+    parser.add_argument("start", type=Path, help="the folder with the initial weights and the order of the records")
     for name in ("--steps", "--batch", "--threads"):
         parser.add_argument(name, type=int, required=True)
     parser.add_argument("--out", type=Path, help="the model file")
@@ -103,6 +110,7 @@ def main() -> None:
     torch.set_num_threads(args.threads)
     torch.manual_seed(1)
     task = TASKS[args.network](args.data)
+    peer_start.load_weights(task, args.start)
     if args.trial:
         print(json.dumps(peer_settings.trial(task, args.batch)))
         return

@@ -1,6 +1,7 @@
 """Reads the benchmark's data files for PyTorch. As in lockstep, each file is decoded or tokenized once."""
 
 import csv
+from collections import Counter
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
@@ -18,14 +19,15 @@ class Split:
     collate: Callable[[Tensor], Batch]  # makes a batch of the records with these indices
     lengths: Tensor | None = None  # of texts, in tokens
 
-    def batches(self, size: int, shuffle: bool) -> Iterator[Batch]:
-        """Yields the batches. Texts are grouped by length, so that they need little padding."""
-        order = torch.randperm(self.records, generator=SHUFFLE) if shuffle else torch.arange(self.records)
-        if self.lengths is not None:  # like group_by_length of transformers
-            order = torch.cat([group[self.lengths[group].argsort()] for group in order.split(50 * size)])
-        batches = order.split(size)
-        for i in torch.randperm(len(batches), generator=SHUFFLE).tolist():
-            yield self.collate(batches[i])
+    def batches(self, size: int, order: Tensor | None = None) -> Iterator[Batch]:
+        """Yields the batches. Texts are grouped by length, so that they need little padding; the first batch of an order stays as it is."""
+        kept = 0 if order is None else size
+        order = torch.arange(self.records) if order is None else order
+        batches = list(order.split(size))
+        if self.lengths is not None and len(order) > kept:  # like group_by_length of transformers
+            grouped = torch.cat([group[self.lengths[group].argsort()] for group in order[kept:].split(50 * size)]).split(size)
+            batches[kept // size :] = [grouped[i] for i in torch.randperm(len(grouped), generator=SHUFFLE).tolist()]
+        return map(self.collate, batches)
 
 
 @dataclass
@@ -46,12 +48,13 @@ def paths(root: Path, name: str) -> tuple[Path, Path]:
 def photos(root: Path, stretch: bool = False) -> Data:
     """Decodes on all threads, and keeps the pixels as bytes. With stretch, it preprocesses as ViT of transformers does."""
     import numpy as np
-    from PIL import Image, ImageOps
+    from PIL import Image
 
     def decode(path: Path) -> Tensor:
         with Image.open(path) as photo:
-            bilinear = Image.Resampling.BILINEAR
-            small = photo.resize((224, 224), bilinear) if stretch else ImageOps.fit(photo, (224, 224), bilinear)
+            side = min(photo.size)
+            left, top = (photo.width - side) // 2, (photo.height - side) // 2
+            small = (photo if stretch else photo.crop((left, top, left + side, top + side))).resize((224, 224), Image.Resampling.BILINEAR)
         return torch.from_numpy(np.array(small))
 
     def split(folder: Path) -> Split:
@@ -79,7 +82,8 @@ def windows(tokens: list[int], length: int) -> Split:
 
 def characters(root: Path, length: int) -> Data:
     train, test = (path.read_text(encoding="utf-8") for path in paths(root, "text.txt"))
-    index = {c: i for i, c in enumerate(sorted(set(train)), 2)}  # 0 is padding, and 1 any other character
+    counts = Counter(train)
+    index = {c: i for i, c in enumerate(sorted(counts, key=lambda c: (-counts[c], c)), 2)}  # 0 is padding, and 1 any other character
     return Data(windows([index[c] for c in train], length), windows([index.get(c, 1) for c in test], length), [len(index) + 2])
 
 

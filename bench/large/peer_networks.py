@@ -34,6 +34,9 @@ def convolutional(name: str, root: Path) -> Task:
     data = peer_data.photos(root)
     options = {"stochastic_depth_prob": 0.0} if name in ("convnext_tiny", "efficientnet_b0") else {}
     model = torchvision.models.get_model(name, num_classes=data.sizes[0], **options)
+    for module in model.modules():
+        if isinstance(module, nn.LayerNorm):
+            module.eps = 1e-5  # as in the job file
     return Task(model.to(memory_format=torch.channels_last), data)
 
 
@@ -55,8 +58,7 @@ class Block(nn.Module):
 class GPT(nn.Module):
     def __init__(self, tokens: int, length: int) -> None:
         super().__init__()
-        self.embedding, self.positions = nn.Embedding(tokens, 768), nn.Parameter(0.02 * torch.randn(length, 768))
-        nn.init.normal_(self.embedding.weight, std=0.02)
+        self.embedding, self.positions = nn.Embedding(tokens, 768), nn.Parameter(torch.empty(length, 768))
         self.layers = nn.Sequential(*(Block(768, 12, causal=True) for _ in range(4)), nn.LayerNorm(768), nn.Linear(768, tokens))
 
     def forward(self, x: Tensor) -> Tensor:
@@ -72,11 +74,11 @@ class TinyViT(nn.Module):
     def __init__(self, classes: int) -> None:
         super().__init__()
         self.patches, self.head = nn.Conv2d(3, 192, 16, 16), nn.Linear(192, classes)
-        self.token, self.positions = nn.Parameter(0.02 * torch.randn(1, 1, 192)), nn.Parameter(0.02 * torch.randn(197, 192))
+        self.class_token, self.positions = nn.Parameter(torch.empty(1, 1, 192)), nn.Parameter(torch.empty(197, 192))
         self.layers = nn.Sequential(*(Block(192, 3, causal=False) for _ in range(12)), nn.LayerNorm(192))
 
     def forward(self, x: Tensor) -> Tensor:
-        x = torch.cat([self.token.expand(len(x), -1, -1), self.patches(x).flatten(2).transpose(1, 2)], 1)
+        x = torch.cat([self.class_token.expand(len(x), -1, -1), self.patches(x).flatten(2).transpose(1, 2)], 1)
         return self.head(self.layers(x + self.positions)[:, 0])
 
 
@@ -153,8 +155,6 @@ class Factorization(nn.Module):
     def __init__(self, sizes: list[int], sparse: bool) -> None:
         super().__init__()
         self.users, self.items = (nn.Embedding(size, 64, sparse=sparse) for size in sizes)
-        for table in (self.users, self.items):
-            nn.init.normal_(table.weight, std=0.1)
 
     def forward(self, ids: Tensor) -> Tensor:
         return (self.users(ids[:, 0]) * self.items(ids[:, 1])).sum(1)

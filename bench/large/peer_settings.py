@@ -41,7 +41,7 @@ def trial(task: Task, batch: int) -> dict[str, float]:
     if len(seconds) == 1:
         return {DEFAULT: 0.0}
     task.model.train()
-    for *inputs, target in itertools.chain.from_iterable(task.data.train.batches(batch, shuffle=True) for _ in itertools.count()):
+    for *inputs, target in itertools.chain.from_iterable(task.data.train.batches(batch) for _ in itertools.count()):
         for setting, times in seconds.items():
             began = time.perf_counter()
             with use(setting):

@@ -27,7 +27,10 @@ func profile(flags *flag.FlagSet) func(context.Context, io.Writer) error {
 		if err != nil || len(chosen) != 1 {
 			return errors.Join(err, errors.New("name one network"))
 		}
-		n := chosen[0].withBatch(*batch)
+		n, err := newTask(ctx, chosen[0].withBatch(*batch), shortJob)
+		if err != nil {
+			return err
+		}
 		t, err := newTrainer(ctx, n, *threads, "precision="+*precision)
 		if err != nil {
 			return err

@@ -37,12 +37,13 @@ func (all results) report(w io.Writer) {
 	}
 }
 
-func seconds(r run) float64   { return r.Seconds }
-func stepRate(r run) float64  { return r.Rate }
-func megabytes(r run) float64 { return r.Memory / 1e6 }
-func testLoss(r run) float64  { return r.Loss }
-func toExit(r run) float64    { return r.Exit }
-func otherLoad(r run) float64 { return r.Others }
+func seconds(r run) float64    { return r.Seconds }
+func stepRate(r run) float64   { return r.Rate }
+func megabytes(r run) float64  { return r.Memory / 1e6 }
+func testLoss(r run) float64   { return r.Loss }
+func toExit(r run) float64     { return r.Exit }
+func cpuSeconds(r run) float64 { return r.cpu.Seconds() }
+func otherLoad(r run) float64  { return r.Others }
 
 func (r result) values(side string, of func(run) float64) (values []float64) {
 	for _, measured := range r.Runs[side] {
@@ -98,7 +99,7 @@ func reportSpeed(w io.Writer, rows []row) {
 The time from the command to the model on disk, of `+"`lockstep train`"+` and of an eager PyTorch script that does the same work, both in float32.
 PyTorch runs in the setting that was fastest in a trial. A speedup above 1 means that lockstep is faster; it includes the start-up of both programs.
 The step ratio compares the records per second of the same runs, after a warm-up and without evaluation.
-Ratios are medians over pairs of runs, with their range. [The method](../large/README.md) has the details.
+Ratios are medians over pairs of runs, with their range. [The method](../../large/README.md) has the details.
 
 | network | PyTorch's setting | lockstep, s | PyTorch, s | **speedup** | lockstep, records/s | PyTorch, records/s | **step ratio** | lockstep, MB | PyTorch, MB | **memory ratio** |
 |---|---|---:|---:|---:|---:|---:|---:|---:|---:|---:|
@@ -161,22 +162,29 @@ func reportWork(w io.Writer, rows []row) {
 	fmt.Fprint(w, `
 ## The work
 
-The steps, epochs, records and parameters were checked to be equal in both programs. Their random numbers differ, and so do their losses,
-most of all after few steps. The other load is the number of cores that other programs used, in the worst run.
+Both programs start from the same weights, and take the records in the same order. Their steps, epochs, records, parameters and the loss of
+the first step were checked to agree. Test losses that differ by more than 5 % are bold. The other load is the number of cores that other programs used, in the worst run.
 Cells with two numbers are lockstep / PyTorch.
 
-| network | batch | steps | epochs | training records | test records | trained parameters | test loss | model file, MB | steps that lockstep repeated | s until the process ends | other load |
-|---|---:|---:|---:|---:|---:|---:|---:|---:|---:|---:|---:|
+| network | batch | steps | epochs | training records | test records | trained parameters | first loss | test loss | model file, MB | steps that lockstep repeated | s until the process ends | other load |
+|---|---:|---:|---:|---:|---:|---:|---:|---:|---:|---:|---:|---:|
 `)
 	for _, r := range rows {
 		a, b, repeats := r.Runs[ours][0], r.Runs[theirs][0], "–"
 		if a.Repeats != nil {
 			repeats = fmt.Sprint(*a.Repeats)
 		}
-		fmt.Fprintf(w, "| %s | %d | %d | %d | %d | %d | %d | %.3f / %.3f | %.0f / %.0f | %s | %.1f / %.1f | %.2f / %.2f |\n", r.title, r.Batch, r.Work.Steps, r.Work.Epochs,
-			r.Work.Records, r.Work.TestRecords, r.Work.Trained, a.Loss, b.Loss, float64(a.Model)/1e6, float64(b.Model)/1e6, repeats,
+		fmt.Fprintf(w, "| %s | %d | %d | %d | %d | %d | %d | %.4f / %.4f | %s | %.0f / %.0f | %s | %.1f / %.1f | %.2f / %.2f |\n", r.title, r.Batch, r.Work.Steps, r.Work.Epochs,
+			r.Work.Records, r.Work.TestRecords, r.Work.Trained, r.FirstLoss, b.FirstLoss, testLosses(a.Loss, b.Loss), float64(a.Model)/1e6, float64(b.Model)/1e6, repeats,
 			r.median(ours, toExit), r.median(theirs, toExit), slices.Max(r.values(ours, otherLoad)), slices.Max(r.values(theirs, otherLoad)))
 	}
+}
+
+func testLosses(a, b float64) string {
+	if agree(a, b, testLossTolerance) {
+		return fmt.Sprintf("%.3f / %.3f", a, b)
+	}
+	return fmt.Sprintf("**%.3f / %.3f**", a, b)
 }
 
 func reportConditions(w io.Writer, rows []row) {

@@ -16,6 +16,7 @@ type result struct {
 	Conditions conditions       `json:"conditions"`
 	Work       work             `json:"work"`
 	Batch      int              `json:"batch"`
+	FirstLoss  float64          `json:"first_loss,omitempty"` // lockstep's, of the first training step
 	Trial      trial            `json:"trial"`
 	Runs       map[string][]run `json:"runs"` // by side; one for each pair
 }

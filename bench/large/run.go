@@ -46,16 +46,18 @@ func (s *setup) peerThreads() int { return cmp.Or(s.threads, runtime.NumCPU()) }
 
 // run is the measurement of one whole job.
 type run struct {
-	Seconds float64 `json:"seconds"` // from the start of the process to the complete model file
-	Exit    float64 `json:"seconds_to_exit"`
-	Rate    float64 `json:"records_per_second"`
-	Memory  float64 `json:"peak_bytes"`
-	Loss    float64 `json:"test_loss"`
-	Model   int64   `json:"model_bytes"`
-	Others  float64 `json:"other_load"`               // the mean number of cores that other programs used
-	Repeats *int    `json:"repeated_steps,omitempty"` // if the program reports them
+	Seconds   float64 `json:"seconds"` // from the start of the process to the complete model file
+	Exit      float64 `json:"seconds_to_exit"`
+	Rate      float64 `json:"records_per_second"`
+	Memory    float64 `json:"peak_bytes"`
+	Loss      float64 `json:"test_loss"`
+	FirstLoss float64 `json:"first_loss,omitempty"` // PyTorch's, of the first training step
+	Model     int64   `json:"model_bytes"`
+	Others    float64 `json:"other_load"`               // the mean number of cores that other programs used
+	Repeats   *int    `json:"repeated_steps,omitempty"` // if the program reports them
 
 	began       time.Time
+	cpu         time.Duration
 	timed       window    // of lockstep: the steps in its Rate
 	stepSeconds []float64 // of PyTorch
 }
@@ -115,6 +117,7 @@ func (s *setup) runLockstep(ctx context.Context, t task, sets ...string) (run, e
 type peerReport struct {
 	Work        work
 	Loss        float64
+	FirstLoss   float64   `json:"first_loss"`
 	StepSeconds []float64 `json:"step_seconds"`
 }
 
@@ -133,7 +136,7 @@ func (s *setup) runPeer(ctx context.Context, t task, flags ...string) (run, erro
 	if err != nil {
 		return r, err
 	}
-	r.Loss, r.stepSeconds = report.Loss, report.StepSeconds
+	r.Loss, r.FirstLoss, r.stepSeconds = report.Loss, report.FirstLoss, report.StepSeconds
 	return r, errors.Join(t.check("PyTorch", report.Work), r.findModel(model, t.Trained))
 }
 
@@ -146,8 +149,8 @@ func measure(cmd *exec.Cmd, output any) (r run, err error) {
 	r.Memory, err = runWatched(cmd)
 	r.Exit = time.Since(r.began).Seconds()
 	if err == nil {
-		own := cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()
-		r.Others = max(0, busySeconds()-busy-own.Seconds()) / r.Exit
+		r.cpu = cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()
+		r.Others = max(0, busySeconds()-busy-r.cpu.Seconds()) / r.Exit
 		err = json.Unmarshal(stdout.Bytes(), output)
 	}
 	if err != nil {

@@ -3,12 +3,14 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"flag"
 	"fmt"
 	"io"
 	"os"
+	"regexp"
 	"runtime"
 	"slices"
 	"strings"
@@ -115,21 +117,35 @@ func (c comparison) sides(n network, t trial) []side {
 // compiles reports whether torch.compile supports n. It does not support sparse gradients.
 func (n network) compiles() bool { return n.name != "recommender-lazy" }
 
-// compare runs the sides in turn, and in the opposite order in every other pair. If a side fails
-// that is not ours or theirs, the others continue.
-func (c comparison) compare(ctx context.Context, n network) (r result, failed error) {
+// compare prepares the job of n for both programs, and runs it.
+func (c comparison) compare(ctx context.Context, n network) (r result, err error) {
 	t, err := newTask(ctx, n, c.length)
 	if err != nil {
 		return r, err
 	}
+	dir, err := tempDir()
+	if err != nil {
+		return r, err
+	}
+	defer os.RemoveAll(dir)
 	if err := c.validate(ctx, &t); err != nil {
 		return r, err
 	}
-	r = result{Work: t.work, Batch: n.batch, Runs: map[string][]run{}}
-	if r.Trial, err = c.runTrial(ctx, t, c.peerThreads()); err != nil {
+	if t.start, err = newStart(ctx, t, dir); err != nil {
 		return r, err
 	}
-	sides := c.sides(n, r.Trial)
+	trial, err := c.runTrial(ctx, t, c.peerThreads())
+	if err != nil {
+		return r, err
+	}
+	return c.alternate(ctx, t, trial)
+}
+
+// alternate runs the sides in turn, and in the opposite order in every other pair. If a side fails
+// that is not ours or theirs, the others continue.
+func (c comparison) alternate(ctx context.Context, t task, trial trial) (r result, failed error) {
+	r = result{Work: t.work, Batch: t.batch, FirstLoss: t.start.loss, Trial: trial, Runs: map[string][]run{}}
+	sides := c.sides(t.network, trial)
 	for pair := range c.pairs {
 		for _, s := range sides {
 			if len(r.Runs[s.name]) < pair { // it failed
@@ -139,7 +155,7 @@ func (c comparison) compare(ctx context.Context, n network) (r result, failed er
 			switch {
 			case err == nil:
 				r.Runs[s.name] = append(r.Runs[s.name], measured)
-				fmt.Fprintf(os.Stderr, "%s, %d steps, %s: %.1f s, other load %.2f\n", n.name, t.Steps, s.name, measured.Seconds, measured.Others)
+				fmt.Fprintf(os.Stderr, "%s, %d steps, %s: %.1f s, other load %.2f\n", t.name, t.Steps, s.name, measured.Seconds, measured.Others)
 			case s.name == ours || s.name == theirs:
 				return result{}, err
 			default:
@@ -149,7 +165,7 @@ func (c comparison) compare(ctx context.Context, n network) (r result, failed er
 		}
 		for _, runs := range r.Runs {
 			if peer := &runs[pair]; peer.stepSeconds != nil {
-				peer.Rate = r.Runs[ours][pair].timed.rate(n.batch, peer.stepSeconds)
+				peer.Rate = r.Runs[ours][pair].timed.rate(t.batch, peer.stepSeconds)
 			}
 		}
 		slices.Reverse(sides)
@@ -158,10 +174,27 @@ func (c comparison) compare(ctx context.Context, n network) (r result, failed er
 }
 
 func (s *setup) runSide(ctx context.Context, t task, side side) (run, error) {
-	if side.peer {
-		return s.runPeer(ctx, t, side.args...)
+	if !side.peer {
+		return s.runLockstep(ctx, t, side.args...)
 	}
-	return s.runLockstep(ctx, t, side.args...)
+	r, err := s.runPeer(ctx, t, side.args...)
+	if err == nil && side.name == theirs {
+		err = t.checkFirstLoss(r.FirstLoss)
+	}
+	return r, err
+}
+
+// cpuName returns a name for the results of this CPU, such as amd-epyc-avx2. Virtual machines give
+// several generations one model name, so it ends with the instruction sets.
+func cpuName(model, flags string) string {
+	model = regexp.MustCompile(`\((r|tm)\)|\b(cpu|processor)\b`).ReplaceAllString(strings.ToLower(model), "")
+	words := regexp.MustCompile(`[a-z0-9.]+`).FindAllString(model, -1)
+	for _, set := range [][2]string{{"avx2", "avx2"}, {"avx512f", "avx512"}, {"avx512_vnni", "vnni"}, {"avx512_bf16", "bf16"}, {"amx_tile", "amx"}} {
+		if slices.Contains(strings.Fields(flags), set[0]) {
+			words = append(words, set[1])
+		}
+	}
+	return cmp.Or(strings.Replace(strings.Join(words, "-"), "avx2-avx512", "avx512", 1), runtime.GOARCH)
 }
 
 // cpuInfo returns a field of the first processor in /proc/cpuinfo, or "".

@@ -21,33 +21,32 @@ import (
 
 // trainer trains a job in this process, as a single worker does.
 type trainer struct {
+	job     *prepare.Job
 	engine  *tensor.Engine
+	learner *nn.Trainer
 	loop    trainloop.Loop
 	set     *dataset.Set
 	batches *dataset.BatchReader
 	cache   string
 
 	step, stepsPerEpoch, localSteps int
+	loss                            float64 // of the last update
 }
 
-func newTrainer(ctx context.Context, n network, threads int, overrides ...string) (*trainer, error) {
-	short, err := newTask(ctx, n, shortJob)
-	if err != nil {
-		return nil, err
-	}
+func newTrainer(ctx context.Context, n task, threads int, overrides ...string) (*trainer, error) {
 	text, err := os.ReadFile(n.path())
 	if err != nil {
 		return nil, err
 	}
-	spec, err := job.Reader{}.Decode(n.path(), text, append(short.overrides(), overrides...))
+	spec, err := job.Reader{}.Decode(n.path(), text, append(n.overrides(), overrides...))
 	if err != nil {
 		return nil, err
 	}
-	j, err := prepare.New(ctx, spec, short.root)
+	j, err := prepare.New(ctx, spec, n.root)
 	if err != nil {
 		return nil, err
 	}
-	t := &trainer{stepsPerEpoch: j.StepsPerEpoch(), localSteps: j.Plan.LocalSteps()}
+	t := &trainer{job: j, stepsPerEpoch: j.StepsPerEpoch(), localSteps: j.Plan.LocalSteps()}
 	for lane := range j.Spec.Lanes {
 		t.loop.Lanes = append(t.loop.Lanes, lane)
 	}
@@ -62,12 +61,11 @@ func newTrainer(ctx context.Context, n network, threads int, overrides ...string
 	}
 	t.batches = t.set.BatchReader(j.Train.Dealer)
 	debug.FreeOSMemory() // a worker does not keep the garbage of reading the data either
-	learner, err := nn.NewTrainer(t.engine, j.Plan, j.Rows(j.Spec.Lanes), j.Spec.Lanes)
-	if err != nil {
+	if t.learner, err = nn.NewTrainer(t.engine, j.Plan, j.Rows(j.Spec.Lanes), j.Spec.Lanes); err != nil {
 		return nil, errors.Join(err, t.close())
 	}
-	learner.Init()
-	t.loop.Learner = trainloop.Of(learner)
+	t.learner.Init()
+	t.loop.Learner = trainloop.Of(t.learner)
 	return t, nil
 }
 
@@ -85,10 +83,11 @@ func (t *trainer) train(updates int, reading func(read func())) error {
 	}
 	for range updates {
 		steps := trainloop.Steps(t.step%t.stepsPerEpoch, t.stepsPerEpoch, t.localSteps)
-		if _, err := t.loop.Update(steps); err != nil {
+		outcome, err := t.loop.Update(steps)
+		if err != nil {
 			return err
 		}
-		t.step += steps
+		t.step, t.loss = t.step+steps, outcome.Loss
 	}
 	return nil
 }

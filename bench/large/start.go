@@ -1,0 +1,118 @@
+//go:build linux
+
+package main
+
+import (
+	"bufio"
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"math"
+	"os"
+	"path/filepath"
+	"runtime/debug"
+	"slices"
+	"strings"
+
+	"github.com/lockstep-ml/lockstep/internal/format/safetensors"
+	"github.com/lockstep-ml/lockstep/pkg/nn"
+)
+
+// start is how lockstep begins a job. PyTorch begins alike: see peer_start.py.
+type start struct {
+	dir  string  // has the initial weights, the order of the records, and the first images
+	loss float64 // of the first step
+}
+
+// newStart writes the start of a job into dir, and takes the first step in this process.
+func newStart(ctx context.Context, t task, dir string) (s start, err error) {
+	defer debug.FreeOSMemory()
+	trainer, err := newTrainer(ctx, t, 0)
+	if err != nil {
+		return s, err
+	}
+	defer func() { err = errors.Join(err, trainer.close()) }()
+	err = errors.Join(writeFile(filepath.Join(dir, "weights.safetensors"), trainer.writeWeights),
+		writeFile(filepath.Join(dir, "order.int32"), func(w *bufio.Writer) error { return trainer.writeOrder(w, t.Steps) }),
+		trainer.train(1, call))
+	if err == nil && t.data.name == photoSource().name {
+		err = writeFile(filepath.Join(dir, "pixels.float32"), trainer.writePixels)
+	}
+	return start{dir, trainer.loss}, err
+}
+
+func writeFile(path string, write func(*bufio.Writer) error) error {
+	file, err := os.Create(path)
+	if err != nil {
+		return err
+	}
+	w := bufio.NewWriter(file)
+	return errors.Join(write(w), w.Flush(), file.Close())
+}
+
+// writeWeights writes the parameters in the order of the model. Of a pretrained model it writes only the new ones.
+func (t *trainer) writeWeights(w *bufio.Writer) error {
+	var tensors []safetensors.Tensor
+	for _, p := range t.learner.ParamTensors() {
+		if isRandom(p, len(t.job.Spec.Pretrained) > 0) {
+			tensors = append(tensors, safetensors.Tensor{Name: p.Name, Shape: p.Shape, F32: p.F32})
+		}
+	}
+	return safetensors.Write(w, tensors, nil)
+}
+
+func isRandom(p nn.Tensor, pretrained bool) bool {
+	if pretrained {
+		return slices.ContainsFunc([]string{"classifier", "lora_"}, func(part string) bool { return strings.Contains(p.Name, part) })
+	}
+	return !strings.Contains(p.Name, "running_")
+}
+
+// writeOrder writes the numbers of the records of some steps, as little-endian int32.
+func (t *trainer) writeOrder(w *bufio.Writer, steps int) error {
+	var records []int64
+	for step := range steps {
+		for _, lane := range t.loop.Lanes {
+			records = t.job.Train.Dealer.MicroBatch(records, step/t.stepsPerEpoch, step%t.stepsPerEpoch, lane)
+			for _, record := range records {
+				if _, err := w.Write(binary.LittleEndian.AppendUint32(w.AvailableBuffer(), uint32(record))); err != nil {
+					return err
+				}
+			}
+		}
+	}
+	return nil
+}
+
+// writePixels writes the images of the first step. JPEG decoders differ slightly, which deep networks with
+// batch normalization amplify to several percent of their first loss.
+func (t *trainer) writePixels(w *bufio.Writer) error {
+	b, err := t.batches.Read(t.loop.Lanes, 0, 0)
+	if err != nil {
+		return err
+	}
+	return binary.Write(w, binary.LittleEndian, b.Inputs[0].F32)
+}
+
+// The fractions by which the losses of the two programs may differ. They round differently, and dropout draws
+// other numbers.
+const (
+	firstLossTolerance = 0.001
+	dropoutTolerance   = 0.05
+	testLossTolerance  = 0.05
+)
+
+func agree(a, b, tolerance float64) bool { return math.Abs(a-b) <= tolerance*max(a, b) }
+
+// checkFirstLoss returns an error unless PyTorch's first step has the loss of lockstep's.
+func (t task) checkFirstLoss(peer float64) error {
+	tolerance := firstLossTolerance
+	if t.dropout {
+		tolerance = dropoutTolerance
+	}
+	if !agree(t.start.loss, peer, tolerance) {
+		return fmt.Errorf("the first step of %s has the loss %.5f in lockstep and %.5f in PyTorch: their networks, weights or records differ", t.name, t.start.loss, peer)
+	}
+	return nil
+}
