@@ -90,9 +90,11 @@ def characters(root: Path, length: int) -> Data:
 def language(root: Path, model: str) -> Data:
     import transformers
 
-    tokenizer = transformers.AutoTokenizer.from_pretrained(model)
+    # This class reads tokenizer.json as it is, like lockstep. AutoTokenizer gives SmolLM2 another pre-tokenizer, which shifts the windows.
+    tokenizer = transformers.PreTrainedTokenizerFast.from_pretrained(model)
+    ends = [transformers.AutoConfig.from_pretrained(model).eos_token_id]
     texts = [path.read_text(encoding="utf-8") for path in paths(root, "text.txt")]
-    train, test = (windows([*ids, tokenizer.eos_token_id], 128) for ids in tokenizer(texts)["input_ids"])
+    train, test = (windows(ids + ends, 128) for ids in tokenizer(texts)["input_ids"])
     return Data(train, test, [])
 
 
