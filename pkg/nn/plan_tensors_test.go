@@ -106,3 +106,23 @@ func TestLongModelsArePlanned(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+// The name "input" stands for the only input, unless a layer has that name.
+func TestInputNamesTheOnlyFeature(t *testing.T) {
+	x, y := Feature{Name: "x", Value: Value{Shape: []int{4}}}, Feature{Name: "y", Value: Value{Shape: []int{4}}}
+	for name, c := range map[string]struct {
+		features []Feature
+		model    [][]any
+		valid    bool
+	}{
+		"one input":     {[]Feature{x}, [][]any{l("add", "from", from("input", "x"))}, true},
+		"two inputs":    {[]Feature{x, y}, [][]any{l("add", "from", from("input", "x", "y"))}, false},
+		"earlier layer": {[]Feature{x}, [][]any{l("relu", "name", "input"), l("add", "from", from("input", "x"))}, true},
+		"later layer":   {[]Feature{x}, [][]any{l("relu", "from", from("input")), l("relu", "name", "input")}, false},
+	} {
+		in := Input{Features: c.features, Targets: []Target{{Kind: TargetClass, Classes: 4}}}
+		if _, err := NewPlan(classSpec(1, layers(c.model...)), in); (err == nil) != c.valid {
+			t.Errorf("%s: error %v", name, err)
+		}
+	}
+}

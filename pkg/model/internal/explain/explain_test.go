@@ -203,3 +203,16 @@ func TestPlainNormsAndComputedIds(t *testing.T) {
 	got, err := effects(t, e, []float32{1, 1}, nil)
 	compare(t, "effects", []float64{6, 0}, got, err)
 }
+
+// A layer that reads the only input as "input" counts too, whatever the data calls it.
+func TestInputUnderBothNames(t *testing.T) {
+	s := spec(nn.Node{Kind: "add", From: []string{"input", "x"}}, node("dense", map[string]any{"units": 2, "bias": false}))
+	in := records.Input(nn.Value{Shape: []int{2}}, nn.Target{Kind: nn.TargetClass, Classes: 2})
+	in.Features[0].Name = "x"
+	e, err := New(engine(t), s, in, []nn.Tensor{{Shape: []int{2, 2}, F32: []float32{0, 0, 3, 0}}}, Input, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	got, err := effects(t, e, []float32{1, 1}, nil)
+	compare(t, "effects", []float64{6, 0}, got, err)
+}

@@ -41,6 +41,11 @@ func newNetwork(spec nn.Spec, in nn.Input) (*network, error) {
 		if n.Name, n.From = cmp.Or(n.Name, "layer:"+strconv.Itoa(i)), slices.Clone(n.From); len(n.From) == 0 {
 			n.From = []string{previous}
 		}
+		for j, from := range n.From {
+			if from == nn.InputName && len(in.AllFeatures()) == 1 && net.layer(from) == nil {
+				n.From[j] = in.AllFeatures()[0].Name
+			}
+		}
 		previous = n.Name
 		set := func(field string, value any) {
 			fields := map[string]any{}

@@ -48,6 +48,9 @@ func (p layerFitter) fitNetwork(spec NetworkSpec) {
 		p.valueNames[f.Name] = len(p.Values)
 		p.Values = append(p.Values, Value{Value: f.Value, Size: shapes.Size(f.Shape), Root: len(p.Values), Node: -1, named: f.Name, Feature: i})
 	}
+	if len(inputs) == 1 && !slices.ContainsFunc(spec.Model, func(n schema.Node) bool { return n.Name == record.InputName }) {
+		p.valueNames[record.InputName] = net.InputValue // whatever the data calls it
+	}
 	p.Nets = append(p.Nets, net)
 	kinds := slices.Concat(p.Spec.Custom, layer.Kinds())
 	for i, n := range spec.Model {
