@@ -82,12 +82,13 @@ func TestImportNotes(t *testing.T) {
 		"batch_norm-dynamo":                      "no dropout, folded batch normalization, by 255, lockstep.torch.fit",
 		"batch_norm-unoptimized-train":           "by 255",
 		"tied-script":                            "no dropout, no longer tied, lockstep.torch.fit",
+		"projection-dynamo":                      "no dropout, trains w, which, normalise: none, lockstep.torch.fit",
 		"transposed-dynamo":                      "no dropout, lack w of, state_dict lacks, normalise: none, lockstep.torch.fit",
 	} {
 		words := strings.Fields(args)
 		out, err := typed(t, append([]string{"import", filepath.Join(foreignNetworks, "modules", words[0]+".onnx"), "--out", to}, words[1:]...)...)
 		var found []string
-		for _, note := range []string{"no dropout", "folded batch normalization", "no longer tied", "lack w of", "state_dict lacks", "normalise: none", "by 255", "lockstep.torch.fit"} {
+		for _, note := range []string{"no dropout", "folded batch normalization", "no longer tied", "lack w of", "state_dict lacks", "trains w, which", "normalise: none", "by 255", "lockstep.torch.fit"} {
 			if strings.Contains(out, note) {
 				found = append(found, note)
 			}

@@ -53,7 +53,7 @@ func TestModules(t *testing.T) {
 	list, bn := strings.Fields, strings.Fields("1.bias 1.running_mean 1.running_var 1.weight")
 	for name, c := range map[string]struct {
 		want    importer.Differences
-		alias   string // a tied tensor that the file does not mention
+		alias   string // a tensor that the file does not mention
 		changed string // the tensors that the export has changed
 	}{
 		"dropout-dynamo":               {want: importer.Differences{NoDropout: true}},
@@ -75,7 +75,12 @@ func TestModules(t *testing.T) {
 		"norms-unoptimized":            {want: importer.Differences{NoDropout: true}},
 		"norms-script":                 {want: importer.Differences{NoDropout: true, GuessedNames: true}},
 		"recurrent-dynamo":             {want: importer.Differences{NoDropout: true}},
-		"recurrent-script":             {want: importer.Differences{NoDropout: true}},
+		"recurrent-script":             {want: importer.Differences{NoDropout: true, GuessedNames: true}},
+		"plain-dynamo":                 {want: importer.Differences{NoDropout: true}},
+		"plain-unoptimized":            {want: importer.Differences{NoDropout: true}},
+		"plain-script":                 {want: importer.Differences{NoDropout: true}},
+		"gain-script":                  {want: importer.Differences{NoDropout: true, GuessedNames: true}, alias: "gamma"},
+		"projection-dynamo":            {want: importer.Differences{NoDropout: true, Trained: list("w")}},
 		"transposed-dynamo":            {want: importer.Differences{NoDropout: true, Missing: list("w"), Extra: []string{"encode.weight (transposed)", "w (transposed)"}}},
 		"transposed-unfolded":          {want: importer.Differences{NoDropout: true, Missing: list("w"), Extra: []string{"encode.weight (transposed)", "w (transposed)"}}},
 	} {
@@ -176,6 +181,21 @@ func TestModuleBuffersAreFrozen(t *testing.T) {
 		}
 		if got := strings.Join(frozen, " "); got != want.frozen || len(n.Frozen) != want.listed {
 			t.Errorf("%s: %q are frozen and %v listed, want %+v", name, got, n.Frozen, want)
+		}
+	}
+}
+
+// Layers get separate tensors if the file does not show that they share one, or if only one of them is trained.
+func TestModuleTensorsThatAreNotShared(t *testing.T) {
+	for name, want := range map[string]struct{ tensors, untied int }{"folded-script": {2, 0}, "projection-script": {3, 1}} {
+		module, _, _ := strings.Cut(name, "-")
+		n := importModule(t, name)
+		_, outputs := stateDict(t, module)
+		if d := relative([][]float32{outputs.predict(t, n)}, [][]float32{outputs.Output}); !(d <= 1e-5) {
+			t.Errorf("%s differs by %.2g of the largest output", name, d)
+		}
+		if len(n.Tensors) != want.tensors || len(n.Untied) != want.untied || len(n.Differences.Extra) != 1 {
+			t.Errorf("%s has %d tensors, want %+v; not tied: %v; %+v", name, len(n.Tensors), want, n.Untied, n.Differences)
 		}
 	}
 }

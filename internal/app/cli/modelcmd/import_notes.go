@@ -30,13 +30,16 @@ func exportNotes(d importer.Differences) string {
 	case d.FoldedBatchNorm:
 		notes = append(notes, "warning: the export has folded batch normalization into the weights; the job trains without it, and its weights do not fit the module")
 	case d.GuessedNames:
-		notes = append(notes, "note: the export has folded constants; some weights are named after their layers, and are no longer tied if they were")
+		notes = append(notes, "note: the export has folded constants; some parameters are now fixed or named after their layers, and are no longer tied if they were")
 	}
 	if len(d.Missing) > 0 && !d.FoldedBatchNorm {
 		notes = append(notes, fmt.Sprintf("warning: the weights lack %s of the module's state_dict: tied to another name, unused, or changed by the export", firstNames(d.Missing)))
 	}
 	if len(d.Extra) > 0 && !d.FoldedBatchNorm {
 		notes = append(notes, fmt.Sprintf("warning: the weights have %s, which the module's state_dict lacks", firstNames(d.Extra)))
+	}
+	if len(d.Trained) > 0 {
+		notes = append(notes, fmt.Sprintf("warning: the job trains %s, which the module does not; to prevent that, add a group with lr_factor: 0", firstNames(d.Trained)))
 	}
 	if notes == nil {
 		return ""

@@ -129,6 +129,7 @@ func (im *importer) readNode(n *pb.NodeProto) error {
 	if domain := n.GetDomain(); domain != "" && domain != "ai.onnx" && domain != mlDomain {
 		return im.fail(n, "it is an operator of %s", domain)
 	}
+	im.module.OmitFillers(n)
 	o := &operator{im: im, node: n}
 	if o.readAttributes(); o.err != nil {
 		return o.err

@@ -4,6 +4,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"unicode"
 
 	"github.com/lockstep-ml/lockstep/internal/format/onnx"
 	"github.com/lockstep-ml/lockstep/internal/format/onnx/importer/statedict"
@@ -19,10 +20,12 @@ type Differences struct {
 	NoDropout bool
 	// FoldedBatchNorm is set if the exporter merged a batch normalization into the layer before it.
 	FoldedBatchNorm bool
-	// GuessedNames is set if the file has lost the names of weights, and with them any tie between them.
+	// GuessedNames is set if constant folding has lost the names of tensors, and with them any tie between them.
 	GuessedNames bool
 	// Missing lists the tensors that only the state_dict has, and Extra those that only the network has.
 	Missing, Extra []string
+	// Trained lists the buffers that are trained, because their layer also has parameters or running statistics.
+	Trained []string
 }
 
 // restoreModule makes the nodes read the tensors of the module, if the file describes one.
@@ -65,7 +68,7 @@ func (im *importer) entryName(l *importedLayer, i int) string {
 	name, t := l.sources[i].Name, l.tensors[i]
 	e, ok := im.entry(l.sources[i])
 	comparable := e.Value.F32 != nil && name == statedict.Original(name)
-	if !ok || comparable && !equal(t, onnx.Tensor{Shape: storedShape(e.Value), F32: e.Value.F32}) {
+	if !ok || strings.ContainsFunc(name, func(r rune) bool { return !unicode.IsPrint(r) }) || comparable && !equal(t, onnx.Tensor{Shape: storedShape(e.Value), F32: e.Value.F32}) {
 		return ""
 	}
 	return name
@@ -80,6 +83,12 @@ type owner struct {
 	layer     string
 	tensor    onnx.Tensor
 	statistic bool
+	frozen    bool
+}
+
+// canShare reports whether a job can give the tensor of o to a later reader too.
+func (o owner) canShare(later owner) bool {
+	return equal(o.tensor, later.tensor) && o.layer != later.layer && o.frozen == later.frozen && !o.statistic && !later.statistic
 }
 
 // nameAfterModule adds the tensors of the layers to the network, under their names in the module.
@@ -93,7 +102,11 @@ func (im *importer) nameAfterModule(layers []*importedLayer) {
 		for j, t := range l.tensors {
 			usual := l.label(i) + "." + t.Name
 			count := len(owners)
-			name := im.claim(owners, im.entryName(l, j), usual, owner{l.label(i), t, strings.HasPrefix(t.Name, "running_")})
+			o := owner{l.label(i), t, strings.HasPrefix(t.Name, "running_"), l.frozen()}
+			name := im.claim(owners, im.entryName(l, j), usual, o)
+			if !o.frozen && !o.statistic && !im.mayBeTrained(onnx.Tensor{Name: name}) && !slices.Contains(d.Trained, name) {
+				d.Trained = append(d.Trained, name)
+			}
 			if shared := len(owners) == count; shared || name != usual {
 				names[t.Name] = name
 			}
@@ -115,7 +128,7 @@ func (im *importer) nameAfterModule(layers []*importedLayer) {
 // name is that in the module, or "" if it has none. Then the tensor gets an unused name that resembles usual.
 func (im *importer) claim(owners map[string]owner, name, usual string, o owner) string {
 	first, read := owners[name]
-	if read && equal(first.tensor, o.tensor) && !first.statistic && !o.statistic {
+	if read && first.canShare(o) {
 		return name
 	}
 	if read {

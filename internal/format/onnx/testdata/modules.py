@@ -79,6 +79,39 @@ class Recurrent(nn.Module):
         return self.head(self.rnn(x)[0][:, -1])
 
 
+class Folded(nn.Module):
+    """Constant folding loses all names. The two matrices are equal, and separate."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.a, self.b = nn.Parameter(torch.eye(3) + 0.1), nn.Parameter(torch.eye(3) + 0.1)
+
+    def forward(self, x: Tensor) -> Tensor:
+        return nn.functional.linear(nn.functional.linear(x, self.a).tanh(), self.b)
+
+
+class Gain(nn.Module):
+    """Constant folding turns gamma into a constant."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.conv, self.gamma = nn.Conv1d(2, 4, 1), nn.Parameter(torch.rand(4))
+
+    def forward(self, x: Tensor) -> Any:
+        return self.conv(x).tanh() * self.gamma.view(1, -1, 1)
+
+
+class Projection(nn.Module):
+    """One layer has a buffer and a parameter. The parameter is also an operand."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.w, self.b = nn.Buffer(torch.rand(3, 3)), nn.Parameter(torch.rand(3))
+
+    def forward(self, x: Tensor) -> Tensor:
+        return nn.functional.linear(x, self.w, self.b).tanh() + self.b
+
+
 def dropout() -> nn.Module:
     return nn.Sequential(nn.Linear(4, 8), nn.ReLU(), nn.Dropout(0.25), nn.Linear(8, 1))
 
@@ -90,6 +123,10 @@ def batch_norm() -> nn.Module:
 def norms() -> nn.Module:
     return nn.Sequential(nn.Conv1d(2, 4, 1), nn.InstanceNorm1d(4), nn.BatchNorm1d(4, affine=False), nn.GroupNorm(2, 4),
                          nn.LayerNorm(5, bias=False), nn.LayerNorm(5, elementwise_affine=False))
+
+
+def plain() -> nn.Module:
+    return nn.Sequential(nn.Conv1d(2, 20, 1, bias=False), nn.GroupNorm(2, 20, affine=False))
 
 
 def convnext() -> nn.Module:
@@ -104,8 +141,12 @@ MODULES: dict[str, tuple[Callable[[], nn.Module], list[int], str]] = {
     "tied": (Tied, [3], "dynamo unoptimized script unfolded"),
     "operands": (Operands, [3, 4], "dynamo script"),
     "norms": (norms, [2, 5], "dynamo unoptimized script"),
+    "plain": (plain, [2, 3], "dynamo unoptimized script"),
     "transposed": (Transposed, [4], "dynamo unfolded"),
     "recurrent": (Recurrent, [5, 3], "dynamo script"),
+    "folded": (Folded, [2, 3], "script"),
+    "gain": (Gain, [2, 3], "script"),
+    "projection": (Projection, [3], "dynamo script"),
 }
 
 

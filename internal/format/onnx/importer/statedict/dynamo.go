@@ -125,12 +125,8 @@ func (c call) positions(op string) []int {
 // restoreCalls names the constants of each node after the arguments of its call.
 func (m *Module) restoreCalls(nodes []*pb.NodeProto, placeholders map[string]string) {
 	calls, claimed, layers := make([]call, len(nodes)), map[string]bool{}, map[string]int{}
-	madeBy := map[string]string{} // the call that computes each value
 	for i, n := range nodes {
 		calls[i] = parseCall(n, placeholders)
-		for _, out := range n.GetOutput() {
-			madeBy[out] = calls[i].result
-		}
 		for _, name := range calls[i].entries {
 			claimed[name] = true
 		}
@@ -141,12 +137,14 @@ func (m *Module) restoreCalls(nodes []*pb.NodeProto, placeholders map[string]str
 			m.Training = m.Training || strings.HasSuffix(c.op, "_functional")
 			m.FoldedBatchNorm = m.FoldedBatchNorm || is(n.GetOpType(), "Conv", "ConvTranspose", "Gemm")
 		}
-		if is(n.GetOpType(), "RNN", "LSTM", "GRU") && len(c.entries) > 0 {
-			m.Cells[n] = Cell{Prefix: strings.TrimSuffix(c.entries[0], "weight_ih_l0"), Layer: layers[c.result]}
-			layers[c.result]++
+		for _, name := range c.entries {
+			if p, first := strings.CutSuffix(name, "weight_ih_l0"); first && is(n.GetOpType(), "RNN", "LSTM", "GRU") {
+				m.Cells[n] = Cell{Prefix: p, Layer: layers[c.result]}
+				layers[c.result]++
+			}
 		}
 		m.checkNames(n, c, claimed)
-		m.bindArguments(n, c, madeBy)
+		m.bindArguments(n, c)
 	}
 }
 
@@ -172,7 +170,7 @@ func (m *Module) setValue(name string, t onnx.Tensor) {
 }
 
 // bindArguments makes n read exactly the weights of its call.
-func (m *Module) bindArguments(n *pb.NodeProto, c call, madeBy map[string]string) {
+func (m *Module) bindArguments(n *pb.NodeProto, c call) {
 	op := n.GetOpType()
 	for i, at := range c.positions(op) {
 		if at == other {
@@ -187,11 +185,9 @@ func (m *Module) bindArguments(n *pb.NodeProto, c call, madeBy map[string]string
 		case name == "":
 		case i >= len(n.GetInput()):
 			m.restoreBias(n, i, name)
-		case name == none && !m.isNeutral(n, i) && (constant || madeBy[n.GetInput()[i]] != c.result): // another program has changed the node
-		case name == none && is(op, "Mul", "Add"):
-			n.OpType, n.Input = "Identity", n.Input[:1]
+		case name == none && i == 0: // damaged metadata
 		case name == none:
-			n.Input[i] = ""
+			m.fillers[n] = append(m.fillers[n], i)
 		case !constant: // other nodes of the call compute it
 		case c.op == "linear" && i == 1 && op != "Add" && intAttribute(n, "transB", 0) == 0:
 			m.bind(n, i, t, Transposed(name))

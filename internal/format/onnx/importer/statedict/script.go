@@ -1,9 +1,11 @@
 package statedict
 
 import (
+	"slices"
 	"strconv"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/format/onnx"
 	pb "github.com/lockstep-ml/lockstep/proto/onnx"
 )
 
@@ -45,7 +47,7 @@ func (m *Module) restoreScopes(nodes []*pb.NodeProto) {
 			m.Entries[name] = Entry{Value: t}
 		}
 	}
-	layers, groupNorms := map[string]int{}, map[string]bool{}
+	layers, groupNorms, products := map[string]int{}, map[string]bool{}, map[string]bool{}
 	for i, n := range nodes {
 		p := prefix(n)
 		switch op := n.GetOpType(); op {
@@ -53,12 +55,13 @@ func (m *Module) restoreScopes(nodes []*pb.NodeProto) {
 			weight, bias := m.guess(n, 1, p+"weight"), m.guess(n, 2, p+"bias")
 			m.FoldedBatchNorm = m.FoldedBatchNorm || weight && bias
 		case "MatMul":
-			m.guess(n, 1, Transposed(m.linearPrefix(nodes[i:])+"weight"))
+			if !products[p] { // a module that multiplies twice is not a Linear
+				products[p] = m.guess(n, 1, Transposed(m.linearPrefix(nodes[i:])+"weight"))
+			}
 		case "BatchNormalization", "LayerNormalization", "InstanceNormalization":
 			m.Training = m.Training || intAttribute(n, "training_mode", 0) == 1
 			groupNorms[p] = op == "InstanceNormalization" && p != ""
-			m.omitFiller(n, 1)
-			m.omitFiller(n, 2)
+			m.fillers[n] = slices.DeleteFunc([]int{1, 2}, func(i int) bool { t, ok := m.floats(n, i); return !ok || m.Stores(t.Name) })
 		case "Mul", "Add":
 			if groupNorms[p] {
 				m.guess(n, 1, p+map[string]string{"Mul": "weight", "Add": "bias"}[op])
@@ -72,13 +75,16 @@ func (m *Module) restoreScopes(nodes []*pb.NodeProto) {
 
 // guess names input i of n, and reports true, if it is a folded constant.
 func (m *Module) guess(n *pb.NodeProto, i int, name string) bool {
-	t, ok := m.floats(n, i)
-	if ok = ok && strings.HasPrefix(t.Name, "onnx::"); ok {
+	t, _ := m.floats(n, i)
+	if isFolded(t) {
 		m.bind(n, i, t, name)
-		m.Entries[Original(name)], m.Guessed = m.Entries[Original(name)], true
+		m.setValue(Original(name), m.Entries[Original(name)].Value) // adds the entry if it is new
 	}
-	return ok
+	return isFolded(t)
 }
+
+// isFolded reports whether the exporter has computed a constant of floats in advance.
+func isFolded(t onnx.Tensor) bool { return t.F32 != nil && strings.HasPrefix(t.Name, "onnx::") }
 
 // linearPrefix returns the prefix of the Linear that the nodes begin with. Its bias knows best:
 // the second call of a module fc has the scope fc_1.
@@ -89,13 +95,6 @@ func (m *Module) linearPrefix(nodes []*pb.NodeProto) string {
 		}
 	}
 	return prefix(nodes[0])
-}
-
-// omitFiller omits input i of a normalization if it has no effect and is not an entry.
-func (m *Module) omitFiller(n *pb.NodeProto, i int) {
-	if t, _ := m.floats(n, i); m.isNeutral(n, i) && !m.Stores(t.Name) {
-		n.Input[i] = ""
-	}
 }
 
 // addCell records a recurrent node, and the entries that it reads.

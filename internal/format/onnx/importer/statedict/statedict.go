@@ -45,10 +45,11 @@ type Module struct {
 	Training bool
 	// FoldedBatchNorm is set if the exporter merged a batch normalization into the layer before it.
 	FoldedBatchNorm bool
-	// Guessed is set if the file has lost the names of weights, and with them any tie between them.
+	// Guessed is set if constant folding has lost the names of tensors, and with them any tie between them.
 	Guessed bool
 
 	constants map[string]onnx.Tensor
+	fillers   map[*pb.NodeProto][]int // the inputs for which the module has no tensor
 }
 
 // Cell is one layer of a recurrent module.
@@ -68,7 +69,7 @@ func (c Cell) Name(tensor string) string {
 //
 // Restore returns nil, and changes nothing, if the file does not describe a module.
 func Restore(file *onnx.Model, nodes []*pb.NodeProto, constants map[string]onnx.Tensor) *Module {
-	m := &Module{Entries: map[string]Entry{}, Cells: map[*pb.NodeProto]Cell{}, constants: constants}
+	m := &Module{Entries: map[string]Entry{}, Cells: map[*pb.NodeProto]Cell{}, constants: constants, fillers: map[*pb.NodeProto][]int{}}
 	var placeholders map[string]string
 	if slices.ContainsFunc(nodes, func(n *pb.NodeProto) bool { return property(n.GetMetadataProps(), callKey) != "" }) {
 		placeholders = m.readSignature(file.Graph)
@@ -85,8 +86,29 @@ func Restore(file *onnx.Model, nodes []*pb.NodeProto, constants map[string]onnx.
 		m.restoreCalls(nodes, placeholders)
 	} else {
 		m.restoreScopes(nodes)
+		m.Guessed = slices.ContainsFunc(file.Tensors(), isFolded)
+	}
+	for _, n := range nodes {
+		m.OmitFillers(n)
 	}
 	return m
+}
+
+// OmitFillers removes from n each weight of ones and bias of zeros that the module does not have. It never trusts
+// the metadata alone, so call it again once the inputs that other nodes compute are constants. m may be nil.
+func (m *Module) OmitFillers(n *pb.NodeProto) {
+	if m == nil {
+		return
+	}
+	for _, i := range m.fillers[n] {
+		switch {
+		case !m.isNeutral(n, i):
+		case is(n.GetOpType(), "Mul", "Add"):
+			n.OpType, n.Input = "Identity", n.Input[:1]
+		default:
+			n.Input[i] = ""
+		}
+	}
 }
 
 // Stores reports whether the state_dict has a tensor. m may be nil.
