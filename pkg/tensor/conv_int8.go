@@ -125,7 +125,7 @@ func (e *Engine) multiplyPatches(dst, src []float32, n int) {
 func (e *Engine) multiplyPixels(dst, src []float32, pixels int) {
 	j := &e.patches
 	if j.g.M = pixels; j.w != nil {
-		e.multiplyInt8(dst, src, j.w, &j.g)
+		e.multiplyInt8(dst, src, j.w, &e.k.int8.plain, &j.g)
 	} else {
 		e.multiplyMixed(dst, src, j.filters, &j.g)
 	}

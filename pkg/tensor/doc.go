@@ -76,6 +76,9 @@
 // below 1e-30 lose precision, and those above 1e36 may overflow. A NaN or Inf in A makes its row of
 // C NaN. One in the weights does so to its column of C with TransB, and to all of C without.
 //
+// GemmInt8Mixed differs in the scale of an input block: 127 stands for the greatest sum of the magnitudes
+// of elements 2i and 2i+1, like in the A of a mixed product. Its error is about 1.2 %.
+//
 // # Mixed products
 //
 // GemmMixed and GemmLanesMixed take float32 operands and quantize both, each row of A and each column

@@ -40,6 +40,7 @@ func calls(e *Engine) map[string]call {
 		"GatherBF16":                   {args: []any{f32(6), u16(9), i32(2), 3}, free: "12"},
 		"QuantizeInt8":                 {args: []any{NewInt8Matrix(4, 3), f32(12), 0, 4}},
 		"GemmInt8":                     {args: []any{f32(6), f32(8), NewInt8Matrix(4, 3), product}},
+		"GemmInt8Mixed":                {args: []any{f32(6), f32(8), NewInt8Matrix(4, 3), product}},
 		"GatherInt8":                   {args: []any{f32(6), NewInt8Matrix(4, 3), i32(2)}, free: "1"},
 		"GemmMixed":                    {args: []any{f32(6), f32(8), f32(12), product}},
 		"GemmLanesMixed":               {args: []any{exact, f32(12), f32(18), 6, 9, rows}},

@@ -132,19 +132,19 @@ func (w *worker) quantizeTile(dst []byte, colFactors []float32) float32 {
 	w.turn(s.block, n, s.other, n, n, n)
 
 	// The first pass finds the greatest scale of all rows, the second one uses it for all.
-	records, size := bytesOf(s.other), k.record()
+	records, size := bytesOf(s.other), k.plain.record()
 	s.rows = int8Rows{dst: start(records), dstStep: uintptr(size), src: start(s.block), srcStep: 4 * n, factors: start(colFactors), n: n, least: bits(int8Least)}
-	k.quantize(&s.rows)
+	k.plain.quantize(&s.rows)
 	for i := range n {
 		s.rows.least = max(s.rows.least, uint64(wordsOf(records[i*size:][:size])[size/4-2]))
 	}
-	k.quantize(&s.rows)
+	k.plain.quantize(&s.rows)
 
 	tile := (*[n / 4][n]uint32)(start(dst))
 	for i := range n {
 		record := wordsOf(records[i*size:][:size])
 		for g, four := range record[:n/4] {
-			if k.wide {
+			if k.plain.wide {
 				four = four&0x00ff00ff | record[n/4+g]&0x00ff00ff<<8
 			}
 			tile[g][i] = four ^ int8Bias*0x01010101
@@ -176,6 +176,6 @@ func (e *Engine) GatherInt8(dst []float32, table *Int8Matrix, ids []int32) {
 		}
 		clear(oneHot[:])
 		oneHot[row] = 1
-		e.multiplyInt8(dst[i*table.cols:], oneHot[:], &strip, &Gemm{M: 1, N: table.cols, K: Int8Block})
+		e.multiplyInt8(dst[i*table.cols:], oneHot[:], &strip, &e.k.int8.plain, &Gemm{M: 1, N: table.cols, K: Int8Block})
 	}
 }

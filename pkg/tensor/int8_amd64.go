@@ -9,18 +9,20 @@ const int8Bias = 128
 
 // int8Variants lists the kernels that this machine can run with an instruction set, slowest first.
 func int8Variants(isa string) []*int8Kernels {
-	plain := int8Kernels{name: isa, wide: true, transpose: int8Transpose_avx2, int8Limits: usualInt8Limits()}
+	plain := int8Kernels{name: isa, transpose: int8Transpose_avx2, int8Limits: usualInt8Limits()}
 	vnni, hasVNNI := plain, false
-	vnni.name, vnni.wide, vnni.dot = isa+"+vnni", false, true
+	vnni.name, vnni.dot = isa+"+vnni", true
 	switch isa {
 	case "avx2":
-		plain.quantize, plain.rotate, plain.multiply = int8Quantize_avx2, int8Rotate_avx2, int8Multiply_avx2()
-		vnni.quantize, vnni.rotate, vnni.multiply = int8Quantize_avx2vnni, int8Rotate_avx2, int8Multiply_avx2vnni()
-		plain.mixed, vnni.mixed, hasVNNI = mixed_avx2(), mixed_avx2vnni(), cpu.X86.HasAVXVNNI
+		plain.plain, plain.paired = int8Form{true, int8Quantize_avx2, int8Multiply_avx2()}, int8Form{false, int8Quantize_avx2paired, int8Multiply_avx2paired()}
+		vnni.plain, vnni.paired = int8Form{false, int8Quantize_avx2vnni, int8Multiply_avx2vnni()}, int8Form{false, int8Quantize_avx2paired, int8Multiply_avx2vnni()}
+		plain.rotate, vnni.rotate = int8Rotate_avx2, int8Rotate_avx2
+		plain.mixed, vnni.mixed, hasVNNI = mixed_avx2paired(), mixed_avx2vnni(), cpu.X86.HasAVXVNNI
 	case "avx512":
-		plain.quantize, plain.rotate, plain.multiply = int8Quantize_avx512, int8Rotate_avx512, int8Multiply_avx512()
-		vnni.quantize, vnni.rotate, vnni.multiply = int8Quantize_avx512vnni, int8Rotate_avx512, int8Multiply_avx512vnni()
-		plain.mixed, vnni.mixed, hasVNNI = mixed_avx512(), mixed_avx512vnni(), cpu.X86.HasAVX512VNNI
+		plain.plain, plain.paired = int8Form{true, int8Quantize_avx512, int8Multiply_avx512()}, int8Form{false, int8Quantize_avx512paired, int8Multiply_avx512paired()}
+		vnni.plain, vnni.paired = int8Form{false, int8Quantize_avx512vnni, int8Multiply_avx512vnni()}, int8Form{false, int8Quantize_avx512paired, int8Multiply_avx512vnni()}
+		plain.rotate, vnni.rotate = int8Rotate_avx512, int8Rotate_avx512
+		plain.mixed, vnni.mixed, hasVNNI = mixed_avx512paired(), mixed_avx512vnni(), cpu.X86.HasAVX512VNNI
 	default:
 		return []*int8Kernels{portableInt8()}
 	}

@@ -12,13 +12,14 @@ func int8Variants(isa string) []*int8Kernels {
 	if isa != "neon" {
 		return []*int8Kernels{portableInt8()}
 	}
-	plain := int8Kernels{name: isa, quantize: int8Quantize_neon, rotate: int8Rotate_neon, transpose: int8Transpose_neon,
-		multiply: int8Multiply_neon(), mixed: mixed_neon(), int8Limits: usualInt8Limits()}
+	plain := int8Kernels{name: isa, rotate: int8Rotate_neon, transpose: int8Transpose_neon, mixed: mixed_neon(), int8Limits: usualInt8Limits()}
+	plain.plain, plain.paired = int8Form{false, int8Quantize_neon, int8Multiply_neon()}, int8Form{false, int8Quantize_neonpaired, int8Multiply_neon()}
 	if !cpu.ARM64.HasASIMDDP {
 		return []*int8Kernels{&plain}
 	}
 	sdot := plain
-	sdot.name, sdot.dot, sdot.multiply, sdot.mixed = isa+"+sdot", true, int8Multiply_sdot(), mixed_sdot()
+	sdot.name, sdot.dot, sdot.mixed = isa+"+sdot", true, mixed_sdot()
+	sdot.plain.multiply, sdot.paired.multiply = int8Multiply_sdot(), int8Multiply_sdot()
 	if !cpu.ARM64.HasI8MM {
 		return []*int8Kernels{&plain, &sdot}
 	}

@@ -32,9 +32,6 @@ func int8Multiply5_avx2(p *int8Tile)
 func int8Multiply6_avx2(p *int8Tile)
 
 //go:noescape
-func mixedMultiply_avx2(p *mixedTile)
-
-//go:noescape
 func int8Quantize_avx2vnni(p *int8Rows)
 
 //go:noescape
@@ -56,6 +53,30 @@ func int8Multiply5_avx2vnni(p *int8Tile)
 func int8Multiply6_avx2vnni(p *int8Tile)
 
 //go:noescape
+func int8Quantize_avx2paired(p *int8Rows)
+
+//go:noescape
+func int8Multiply1_avx2paired(p *int8Tile)
+
+//go:noescape
+func int8Multiply2_avx2paired(p *int8Tile)
+
+//go:noescape
+func int8Multiply3_avx2paired(p *int8Tile)
+
+//go:noescape
+func int8Multiply4_avx2paired(p *int8Tile)
+
+//go:noescape
+func int8Multiply5_avx2paired(p *int8Tile)
+
+//go:noescape
+func int8Multiply6_avx2paired(p *int8Tile)
+
+//go:noescape
+func mixedMultiply_avx2paired(p *mixedTile)
+
+//go:noescape
 func mixedMultiply_avx2vnni(p *mixedTile)
 
 // int8Multiply_avx2 lists the kernels by rows.
@@ -70,10 +91,6 @@ func int8Multiply_avx2() []func(*int8Tile) {
 	}
 }
 
-func mixed_avx2() mixedKernel {
-	return mixedKernel{rows: 6, cols: 16, depth: 2, multiply: mixedMultiply_avx2}
-}
-
 // int8Multiply_avx2vnni lists the kernels by rows.
 func int8Multiply_avx2vnni() []func(*int8Tile) {
 	return []func(*int8Tile){
@@ -84,6 +101,22 @@ func int8Multiply_avx2vnni() []func(*int8Tile) {
 		int8Multiply5_avx2vnni,
 		int8Multiply6_avx2vnni,
 	}
+}
+
+// int8Multiply_avx2paired lists the kernels by rows.
+func int8Multiply_avx2paired() []func(*int8Tile) {
+	return []func(*int8Tile){
+		int8Multiply1_avx2paired,
+		int8Multiply2_avx2paired,
+		int8Multiply3_avx2paired,
+		int8Multiply4_avx2paired,
+		int8Multiply5_avx2paired,
+		int8Multiply6_avx2paired,
+	}
+}
+
+func mixed_avx2paired() mixedKernel {
+	return mixedKernel{rows: 6, cols: 16, depth: 2, multiply: mixedMultiply_avx2paired}
 }
 
 func mixed_avx2vnni() mixedKernel {

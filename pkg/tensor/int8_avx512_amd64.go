@@ -47,9 +47,6 @@ func int8Multiply11_avx512(p *int8Tile)
 func int8Multiply12_avx512(p *int8Tile)
 
 //go:noescape
-func mixedMultiply_avx512(p *mixedTile)
-
-//go:noescape
 func int8Quantize_avx512vnni(p *int8Rows)
 
 //go:noescape
@@ -69,6 +66,30 @@ func int8Multiply5_avx512vnni(p *int8Tile)
 
 //go:noescape
 func int8Multiply6_avx512vnni(p *int8Tile)
+
+//go:noescape
+func int8Quantize_avx512paired(p *int8Rows)
+
+//go:noescape
+func int8Multiply1_avx512paired(p *int8Tile)
+
+//go:noescape
+func int8Multiply2_avx512paired(p *int8Tile)
+
+//go:noescape
+func int8Multiply3_avx512paired(p *int8Tile)
+
+//go:noescape
+func int8Multiply4_avx512paired(p *int8Tile)
+
+//go:noescape
+func int8Multiply5_avx512paired(p *int8Tile)
+
+//go:noescape
+func int8Multiply6_avx512paired(p *int8Tile)
+
+//go:noescape
+func mixedMultiply_avx512paired(p *mixedTile)
 
 //go:noescape
 func mixedMultiply_avx512vnni(p *mixedTile)
@@ -91,10 +112,6 @@ func int8Multiply_avx512() []func(*int8Tile) {
 	}
 }
 
-func mixed_avx512() mixedKernel {
-	return mixedKernel{rows: 12, cols: 32, depth: 2, multiply: mixedMultiply_avx512}
-}
-
 // int8Multiply_avx512vnni lists the kernels by rows.
 func int8Multiply_avx512vnni() []func(*int8Tile) {
 	return []func(*int8Tile){
@@ -105,6 +122,22 @@ func int8Multiply_avx512vnni() []func(*int8Tile) {
 		int8Multiply5_avx512vnni,
 		int8Multiply6_avx512vnni,
 	}
+}
+
+// int8Multiply_avx512paired lists the kernels by rows.
+func int8Multiply_avx512paired() []func(*int8Tile) {
+	return []func(*int8Tile){
+		int8Multiply1_avx512paired,
+		int8Multiply2_avx512paired,
+		int8Multiply3_avx512paired,
+		int8Multiply4_avx512paired,
+		int8Multiply5_avx512paired,
+		int8Multiply6_avx512paired,
+	}
+}
+
+func mixed_avx512paired() mixedKernel {
+	return mixedKernel{rows: 12, cols: 32, depth: 2, multiply: mixedMultiply_avx512paired}
 }
 
 func mixed_avx512vnni() mixedKernel {

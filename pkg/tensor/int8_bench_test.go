@@ -45,6 +45,7 @@ func benchmarkLayer(b *testing.B, out, in int) {
 		for _, k := range int8Variants(e.ISA()) {
 			e.k.int8 = k
 			run("int8-"+k.name, func(i int) { e.GemmInt8(c, a, small[i], g) })
+			run("mixed-"+k.name, func(i int) { e.GemmInt8Mixed(c, a, small[i], g) })
 		}
 	}
 }

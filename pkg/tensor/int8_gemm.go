@@ -8,7 +8,16 @@ package tensor
 // The engine keeps the quantized a in at most 16 MiB, or 103 bytes for each step of K if that is
 // more, and less than 128 KiB for each thread.
 func (e *Engine) GemmInt8(c, a []float32, b *Int8Matrix, g Gemm) {
-	const op = "GemmInt8"
+	e.gemmInt8("GemmInt8", c, a, b, &e.k.int8.plain, g)
+}
+
+// GemmInt8Mixed is GemmInt8 for training in mixed precision. It quantizes a half a bit more coarsely, which
+// makes it faster on x86 without VNNI: see the package comment.
+func (e *Engine) GemmInt8Mixed(c, a []float32, b *Int8Matrix, g Gemm) {
+	e.gemmInt8("GemmInt8Mixed", c, a, b, &e.k.int8.paired, g)
+}
+
+func (e *Engine) gemmInt8(op string, c, a []float32, b *Int8Matrix, form *int8Form, g Gemm) {
 	g.complete()
 	rows, cols := g.K, g.N
 	if g.TransB {
@@ -22,7 +31,7 @@ func (e *Engine) GemmInt8(c, a []float32, b *Int8Matrix, g Gemm) {
 	}
 	sizeC, sizeA, _ := g.check(op, len(c), len(a), rows*cols)
 	apart(op, c[:sizeC], a[:sizeA], g.Bias)
-	e.multiplyInt8(c, a, b, &g)
+	e.multiplyInt8(c, a, b, form, &g)
 }
 
 // int8Jobs is the state of the current int8 operation of an engine.
@@ -39,6 +48,7 @@ type int8Product struct {
 	Gemm
 	a, c []float32
 	b    Int8Matrix
+	form *int8Form
 	// records has the quantized A: the first block of all rows, then the second, and so on.
 	records       []byte
 	in, out       []float32 // the factors of b along K and N
@@ -51,14 +61,14 @@ type int8Product struct {
 type int8Input int8Product
 
 // multiplyInt8 computes a product in slabs of as many rows as the scratch memory holds.
-func (e *Engine) multiplyInt8(c, a []float32, b *Int8Matrix, g *Gemm) {
+func (e *Engine) multiplyInt8(c, a []float32, b *Int8Matrix, form *int8Form, g *Gemm) {
 	g.complete()
 	k, p := e.k.int8, &e.int8.product
-	*p = int8Product{Gemm: *g, b: *b, in: b.rowFactors, out: b.colFactors, depth: int8Blocks(g.K), across: int8Blocks(g.N)}
+	*p = int8Product{Gemm: *g, b: *b, form: form, in: b.rowFactors, out: b.colFactors, depth: int8Blocks(g.K), across: int8Blocks(g.N)}
 	if g.TransB {
 		p.in, p.out = p.out, p.in
 	}
-	rowBytes := p.depth * k.record()
+	rowBytes := p.depth * form.record()
 	slabs := blocksOf(g.M, max(k.slabBytes/rowBytes, k.minRows))
 	slab := blocksOf(g.M, slabs)
 	e.int8.records = grow(e.int8.records, slab*rowBytes/4)
@@ -80,14 +90,14 @@ func (p *int8Product) split(k *kernels, threads int) {
 	for down*p.across%parts != 0 && down*p.across < 8*parts && p.M/(down+1) >= k.int8.minRows/2 {
 		down++
 	}
-	panel := len(k.int8.multiply)
+	panel := len(p.form.multiply)
 	p.unitRows = blocksOf(blocksOf(p.M, down), panel) * panel
 	p.units = blocksOf(p.M, p.unitRows) * p.across
 	p.parts = min(parts, p.units)
 }
 
 func (p *int8Input) part(w *worker, part int) {
-	s, k := w.int8Scratch(), w.k.int8
+	s, k := w.int8Scratch(), p.form
 	size, whole := k.record(), p.K/Int8Block
 	for i := p.M * part / p.parts; i < p.M*(part+1)/p.parts; i++ {
 		row := p.a[i*p.Lda:][:p.K]
@@ -129,7 +139,7 @@ func (p *int8Product) selectTiles(w *worker, j, k, rows int) {
 		at := j*p.depth + k
 		t.b, t.scales = pointer(p.b.tiles, at*int8TileSize), pointer(p.b.scales, at)
 		t.ahead, t.aheadStep = uintptr(t.b)+uintptr(t.blocks*int8TileSize), int8TileSize
-		if rows <= len(w.k.int8.multiply) { // each tile is read once, so none has to stay in L1
+		if rows <= len(p.form.multiply) { // each tile is read once, so none has to stay in L1
 			t.blocks, t.ahead = p.depth-k, uintptr(t.b)+int8TileSize
 		}
 		return
@@ -151,8 +161,8 @@ func (p *int8Product) selectTiles(w *worker, j, k, rows int) {
 // multiplyRows adds the products of the selected tiles and rows of A, from row i and block k on,
 // to the sums.
 func (p *int8Product) multiplyRows(w *worker, i, k, rows int) {
-	s, t, kernels := &w.int8, &w.int8.tile, w.k.int8.multiply
-	size := w.k.int8.record()
+	s, t, kernels := &w.int8, &w.int8.tile, p.form.multiply
+	size := p.form.record()
 	t.aBlock = uintptr(p.M * size)
 	for done := 0; done < rows; {
 		height := min(len(kernels), rows-done)

@@ -10,29 +10,37 @@ const (
 )
 
 // int8Kernels is one implementation of the inner loops of int8 products.
-//
-// A record is a quantized block of A: 64 values, their scale as a float32, and -int8Bias times their
-// sum as an int32, which cancels the bias of the tiles. Values are int8. In wide records they are
-// int16: first the 32 with even index, then the others.
 type int8Kernels struct {
 	name string
-	wide bool
 	dot  bool // multiply uses dot product instructions
 
-	// quantize multiplies n blocks by factors, rotates them and writes their records. The scale is
-	// the greatest magnitude or least, whichever is more, and NaN if it is not finite.
-	quantize func(*int8Rows)
+	// In paired, the magnitudes of neighbors are added before the greatest becomes the scale. Two
+	// products then fit an int16, as in mixedKernel.
+	plain, paired int8Form
+
 	// rotate rotates n blocks and multiplies them by the same factors. It then adds dst if load is
 	// set, and bias. dst may be src.
 	rotate func(*int8Rows)
 	// transpose transposes the tile at src.
 	transpose func(*int8Rows)
-	// multiply[r-1] continues the sums of panels of r rows.
-	multiply []func(*int8Tile)
 
 	mixed mixedKernel
 
 	int8Limits
+}
+
+// int8Form has the kernels that write and read one form of records.
+//
+// A record is a quantized block of A: 64 values, their scale as a float32, and -int8Bias times their
+// sum as an int32, which cancels the bias of the tiles. Values are int8. In wide records they are
+// int16: first the 32 with even index, then the others.
+type int8Form struct {
+	wide bool
+	// quantize multiplies n blocks by factors, rotates them and writes their records. The scale is
+	// the greatest magnitude or least, whichever is more, and NaN if it is not finite.
+	quantize func(*int8Rows)
+	// multiply[r-1] continues the sums of panels of r rows.
+	multiply []func(*int8Tile)
 }
 
 // int8Limits decide the speed and never a bit of a result. Tests make them small.
@@ -51,7 +59,7 @@ func usualInt8Limits() int8Limits {
 }
 
 // record returns the size of a record in bytes.
-func (k *int8Kernels) record() int { return Int8Block<<flag(k.wide) + 8 }
+func (f *int8Form) record() int { return Int8Block<<flag(f.wide) + 8 }
 
 // int8Rows holds the arguments of kernels that work on blocks. Distances are in bytes, from block
 // to block. Assembly finds the fields by their order; each has 8 bytes.

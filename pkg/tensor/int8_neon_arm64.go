@@ -11,6 +11,9 @@ func int8Rotate_neon(p *int8Rows)
 func int8Quantize_neon(p *int8Rows)
 
 //go:noescape
+func int8Quantize_neonpaired(p *int8Rows)
+
+//go:noescape
 func int8Transpose_neon(p *int8Rows)
 
 //go:noescape

@@ -522,6 +522,295 @@ block:
 	BNE block
 	RET
 
+// func int8Quantize_neonpaired(p *int8Rows)
+TEXT ·int8Quantize_neonpaired(SB), NOSPLIT, $0-8
+	MOVD p+0(FP), R0
+	MOVD 0(R0), R1
+	MOVD 16(R0), R2
+	MOVD 32(R0), R3
+	MOVD 48(R0), R4
+	MOVD $constants_int8<>(SB), R5
+	FMOVQ 0(R5), F0
+	MOVD $constants_int8<>(SB), R5
+	FMOVQ 16(R5), F1
+	MOVD $constants_int8<>(SB), R5
+	FMOVQ 32(R5), F2
+
+block:
+	FLDPQ 0(R2), (F3, F4)
+	FLDPQ 32(R2), (F5, F6)
+	FLDPQ 64(R2), (F7, F8)
+	FLDPQ 96(R2), (F9, F10)
+	FLDPQ 128(R2), (F11, F12)
+	FLDPQ 160(R2), (F13, F14)
+	FLDPQ 192(R2), (F15, F16)
+	FLDPQ 224(R2), (F17, F18)
+	FLDPQ 0(R3), (F19, F20)
+	WORD $0x6e33dc63 // fmul v3.4s, v3.4s, v19.4s
+	WORD $0x6e34dc84 // fmul v4.4s, v4.4s, v20.4s
+	FLDPQ 32(R3), (F19, F20)
+	WORD $0x6e33dca5 // fmul v5.4s, v5.4s, v19.4s
+	WORD $0x6e34dcc6 // fmul v6.4s, v6.4s, v20.4s
+	FLDPQ 64(R3), (F19, F20)
+	WORD $0x6e33dce7 // fmul v7.4s, v7.4s, v19.4s
+	WORD $0x6e34dd08 // fmul v8.4s, v8.4s, v20.4s
+	FLDPQ 96(R3), (F19, F20)
+	WORD $0x6e33dd29 // fmul v9.4s, v9.4s, v19.4s
+	WORD $0x6e34dd4a // fmul v10.4s, v10.4s, v20.4s
+	FLDPQ 128(R3), (F19, F20)
+	WORD $0x6e33dd6b // fmul v11.4s, v11.4s, v19.4s
+	WORD $0x6e34dd8c // fmul v12.4s, v12.4s, v20.4s
+	FLDPQ 160(R3), (F19, F20)
+	WORD $0x6e33ddad // fmul v13.4s, v13.4s, v19.4s
+	WORD $0x6e34ddce // fmul v14.4s, v14.4s, v20.4s
+	FLDPQ 192(R3), (F19, F20)
+	WORD $0x6e33ddef // fmul v15.4s, v15.4s, v19.4s
+	WORD $0x6e34de10 // fmul v16.4s, v16.4s, v20.4s
+	FLDPQ 224(R3), (F19, F20)
+	WORD $0x6e33de31 // fmul v17.4s, v17.4s, v19.4s
+	WORD $0x6e34de52 // fmul v18.4s, v18.4s, v20.4s
+	VREV64 V3.S4, V20.S4
+	VFMLA V0.S4, V3.S4, V20.S4
+	VREV64 V4.S4, V3.S4
+	VFMLA V0.S4, V4.S4, V3.S4
+	VREV64 V5.S4, V4.S4
+	VFMLA V0.S4, V5.S4, V4.S4
+	VREV64 V6.S4, V5.S4
+	VFMLA V0.S4, V6.S4, V5.S4
+	VREV64 V7.S4, V6.S4
+	VFMLA V0.S4, V7.S4, V6.S4
+	VREV64 V8.S4, V7.S4
+	VFMLA V0.S4, V8.S4, V7.S4
+	VREV64 V9.S4, V8.S4
+	VFMLA V0.S4, V9.S4, V8.S4
+	VREV64 V10.S4, V9.S4
+	VFMLA V0.S4, V10.S4, V9.S4
+	VREV64 V11.S4, V10.S4
+	VFMLA V0.S4, V11.S4, V10.S4
+	VREV64 V12.S4, V11.S4
+	VFMLA V0.S4, V12.S4, V11.S4
+	VREV64 V13.S4, V12.S4
+	VFMLA V0.S4, V13.S4, V12.S4
+	VREV64 V14.S4, V13.S4
+	VFMLA V0.S4, V14.S4, V13.S4
+	VREV64 V15.S4, V14.S4
+	VFMLA V0.S4, V15.S4, V14.S4
+	VREV64 V16.S4, V15.S4
+	VFMLA V0.S4, V16.S4, V15.S4
+	VREV64 V17.S4, V16.S4
+	VFMLA V0.S4, V17.S4, V16.S4
+	VREV64 V18.S4, V17.S4
+	VFMLA V0.S4, V18.S4, V17.S4
+	VEXT $8, V20.B16, V20.B16, V18.B16
+	VFMLA V1.S4, V20.S4, V18.S4
+	VEXT $8, V3.B16, V3.B16, V20.B16
+	VFMLA V1.S4, V3.S4, V20.S4
+	VEXT $8, V4.B16, V4.B16, V3.B16
+	VFMLA V1.S4, V4.S4, V3.S4
+	VEXT $8, V5.B16, V5.B16, V4.B16
+	VFMLA V1.S4, V5.S4, V4.S4
+	VEXT $8, V6.B16, V6.B16, V5.B16
+	VFMLA V1.S4, V6.S4, V5.S4
+	VEXT $8, V7.B16, V7.B16, V6.B16
+	VFMLA V1.S4, V7.S4, V6.S4
+	VEXT $8, V8.B16, V8.B16, V7.B16
+	VFMLA V1.S4, V8.S4, V7.S4
+	VEXT $8, V9.B16, V9.B16, V8.B16
+	VFMLA V1.S4, V9.S4, V8.S4
+	VEXT $8, V10.B16, V10.B16, V9.B16
+	VFMLA V1.S4, V10.S4, V9.S4
+	VEXT $8, V11.B16, V11.B16, V10.B16
+	VFMLA V1.S4, V11.S4, V10.S4
+	VEXT $8, V12.B16, V12.B16, V11.B16
+	VFMLA V1.S4, V12.S4, V11.S4
+	VEXT $8, V13.B16, V13.B16, V12.B16
+	VFMLA V1.S4, V13.S4, V12.S4
+	VEXT $8, V14.B16, V14.B16, V13.B16
+	VFMLA V1.S4, V14.S4, V13.S4
+	VEXT $8, V15.B16, V15.B16, V14.B16
+	VFMLA V1.S4, V15.S4, V14.S4
+	VEXT $8, V16.B16, V16.B16, V15.B16
+	VFMLA V1.S4, V16.S4, V15.S4
+	VEXT $8, V17.B16, V17.B16, V16.B16
+	VFMLA V1.S4, V17.S4, V16.S4
+	WORD $0x4e34d651 // fadd v17.4s, v18.4s, v20.4s
+	WORD $0x4eb4d654 // fsub v20.4s, v18.4s, v20.4s
+	WORD $0x4e24d472 // fadd v18.4s, v3.4s, v4.4s
+	WORD $0x4ea4d464 // fsub v4.4s, v3.4s, v4.4s
+	WORD $0x4e26d4a3 // fadd v3.4s, v5.4s, v6.4s
+	WORD $0x4ea6d4a6 // fsub v6.4s, v5.4s, v6.4s
+	WORD $0x4e28d4e5 // fadd v5.4s, v7.4s, v8.4s
+	WORD $0x4ea8d4e8 // fsub v8.4s, v7.4s, v8.4s
+	WORD $0x4e2ad527 // fadd v7.4s, v9.4s, v10.4s
+	WORD $0x4eaad52a // fsub v10.4s, v9.4s, v10.4s
+	WORD $0x4e2cd569 // fadd v9.4s, v11.4s, v12.4s
+	WORD $0x4eacd56c // fsub v12.4s, v11.4s, v12.4s
+	WORD $0x4e2ed5ab // fadd v11.4s, v13.4s, v14.4s
+	WORD $0x4eaed5ae // fsub v14.4s, v13.4s, v14.4s
+	WORD $0x4e30d5ed // fadd v13.4s, v15.4s, v16.4s
+	WORD $0x4eb0d5f0 // fsub v16.4s, v15.4s, v16.4s
+	WORD $0x4e32d62f // fadd v15.4s, v17.4s, v18.4s
+	WORD $0x4eb2d632 // fsub v18.4s, v17.4s, v18.4s
+	WORD $0x4e24d691 // fadd v17.4s, v20.4s, v4.4s
+	WORD $0x4ea4d684 // fsub v4.4s, v20.4s, v4.4s
+	WORD $0x4e25d474 // fadd v20.4s, v3.4s, v5.4s
+	WORD $0x4ea5d465 // fsub v5.4s, v3.4s, v5.4s
+	WORD $0x4e28d4c3 // fadd v3.4s, v6.4s, v8.4s
+	WORD $0x4ea8d4c8 // fsub v8.4s, v6.4s, v8.4s
+	WORD $0x4e29d4e6 // fadd v6.4s, v7.4s, v9.4s
+	WORD $0x4ea9d4e9 // fsub v9.4s, v7.4s, v9.4s
+	WORD $0x4e2cd547 // fadd v7.4s, v10.4s, v12.4s
+	WORD $0x4eacd54c // fsub v12.4s, v10.4s, v12.4s
+	WORD $0x4e2dd56a // fadd v10.4s, v11.4s, v13.4s
+	WORD $0x4eadd56d // fsub v13.4s, v11.4s, v13.4s
+	WORD $0x4e30d5cb // fadd v11.4s, v14.4s, v16.4s
+	WORD $0x4eb0d5d0 // fsub v16.4s, v14.4s, v16.4s
+	WORD $0x4e34d5ee // fadd v14.4s, v15.4s, v20.4s
+	WORD $0x4eb4d5f4 // fsub v20.4s, v15.4s, v20.4s
+	WORD $0x4e23d62f // fadd v15.4s, v17.4s, v3.4s
+	WORD $0x4ea3d623 // fsub v3.4s, v17.4s, v3.4s
+	WORD $0x4e25d651 // fadd v17.4s, v18.4s, v5.4s
+	WORD $0x4ea5d645 // fsub v5.4s, v18.4s, v5.4s
+	WORD $0x4e28d492 // fadd v18.4s, v4.4s, v8.4s
+	WORD $0x4ea8d488 // fsub v8.4s, v4.4s, v8.4s
+	WORD $0x4e2ad4c4 // fadd v4.4s, v6.4s, v10.4s
+	WORD $0x4eaad4ca // fsub v10.4s, v6.4s, v10.4s
+	WORD $0x4e2bd4e6 // fadd v6.4s, v7.4s, v11.4s
+	WORD $0x4eabd4eb // fsub v11.4s, v7.4s, v11.4s
+	WORD $0x4e2dd527 // fadd v7.4s, v9.4s, v13.4s
+	WORD $0x4eadd52d // fsub v13.4s, v9.4s, v13.4s
+	WORD $0x4e30d589 // fadd v9.4s, v12.4s, v16.4s
+	WORD $0x4eb0d590 // fsub v16.4s, v12.4s, v16.4s
+	WORD $0x4e24d5cc // fadd v12.4s, v14.4s, v4.4s
+	WORD $0x4ea4d5c4 // fsub v4.4s, v14.4s, v4.4s
+	WORD $0x4e26d5ee // fadd v14.4s, v15.4s, v6.4s
+	WORD $0x4ea6d5e6 // fsub v6.4s, v15.4s, v6.4s
+	WORD $0x4e27d62f // fadd v15.4s, v17.4s, v7.4s
+	WORD $0x4ea7d627 // fsub v7.4s, v17.4s, v7.4s
+	WORD $0x4e29d651 // fadd v17.4s, v18.4s, v9.4s
+	WORD $0x4ea9d649 // fsub v9.4s, v18.4s, v9.4s
+	WORD $0x4e2ad692 // fadd v18.4s, v20.4s, v10.4s
+	WORD $0x4eaad68a // fsub v10.4s, v20.4s, v10.4s
+	WORD $0x4e2bd474 // fadd v20.4s, v3.4s, v11.4s
+	WORD $0x4eabd46b // fsub v11.4s, v3.4s, v11.4s
+	WORD $0x4e2dd4a3 // fadd v3.4s, v5.4s, v13.4s
+	WORD $0x4eadd4ad // fsub v13.4s, v5.4s, v13.4s
+	WORD $0x4e30d505 // fadd v5.4s, v8.4s, v16.4s
+	WORD $0x4eb0d510 // fsub v16.4s, v8.4s, v16.4s
+	FMOVS 56(R0), F8
+	VDUP V8.S[0], V8.S4
+	WORD $0x4ea0f993 // fabs v19.4s, v12.4s
+	WORD $0x6e33d673 // faddp v19.4s, v19.4s, v19.4s
+	WORD $0x4ea0f9d5 // fabs v21.4s, v14.4s
+	WORD $0x6e35d6b5 // faddp v21.4s, v21.4s, v21.4s
+	WORD $0x4eb56508 // smax v8.4s, v8.4s, v21.4s
+	WORD $0x4ea0f9f5 // fabs v21.4s, v15.4s
+	WORD $0x6e35d6b5 // faddp v21.4s, v21.4s, v21.4s
+	WORD $0x4eb56673 // smax v19.4s, v19.4s, v21.4s
+	WORD $0x4ea0fa35 // fabs v21.4s, v17.4s
+	WORD $0x6e35d6b5 // faddp v21.4s, v21.4s, v21.4s
+	WORD $0x4eb56508 // smax v8.4s, v8.4s, v21.4s
+	WORD $0x4ea0fa55 // fabs v21.4s, v18.4s
+	WORD $0x6e35d6b5 // faddp v21.4s, v21.4s, v21.4s
+	WORD $0x4eb56673 // smax v19.4s, v19.4s, v21.4s
+	WORD $0x4ea0fa95 // fabs v21.4s, v20.4s
+	WORD $0x6e35d6b5 // faddp v21.4s, v21.4s, v21.4s
+	WORD $0x4eb56508 // smax v8.4s, v8.4s, v21.4s
+	WORD $0x4ea0f875 // fabs v21.4s, v3.4s
+	WORD $0x6e35d6b5 // faddp v21.4s, v21.4s, v21.4s
+	WORD $0x4eb56673 // smax v19.4s, v19.4s, v21.4s
+	WORD $0x4ea0f8b5 // fabs v21.4s, v5.4s
+	WORD $0x6e35d6b5 // faddp v21.4s, v21.4s, v21.4s
+	WORD $0x4eb56508 // smax v8.4s, v8.4s, v21.4s
+	WORD $0x4ea0f895 // fabs v21.4s, v4.4s
+	WORD $0x6e35d6b5 // faddp v21.4s, v21.4s, v21.4s
+	WORD $0x4eb56673 // smax v19.4s, v19.4s, v21.4s
+	WORD $0x4ea0f8d5 // fabs v21.4s, v6.4s
+	WORD $0x6e35d6b5 // faddp v21.4s, v21.4s, v21.4s
+	WORD $0x4eb56508 // smax v8.4s, v8.4s, v21.4s
+	WORD $0x4ea0f8f5 // fabs v21.4s, v7.4s
+	WORD $0x6e35d6b5 // faddp v21.4s, v21.4s, v21.4s
+	WORD $0x4eb56673 // smax v19.4s, v19.4s, v21.4s
+	WORD $0x4ea0f935 // fabs v21.4s, v9.4s
+	WORD $0x6e35d6b5 // faddp v21.4s, v21.4s, v21.4s
+	WORD $0x4eb56508 // smax v8.4s, v8.4s, v21.4s
+	WORD $0x4ea0f955 // fabs v21.4s, v10.4s
+	WORD $0x6e35d6b5 // faddp v21.4s, v21.4s, v21.4s
+	WORD $0x4eb56673 // smax v19.4s, v19.4s, v21.4s
+	WORD $0x4ea0f975 // fabs v21.4s, v11.4s
+	WORD $0x6e35d6b5 // faddp v21.4s, v21.4s, v21.4s
+	WORD $0x4eb56508 // smax v8.4s, v8.4s, v21.4s
+	WORD $0x4ea0f9b5 // fabs v21.4s, v13.4s
+	WORD $0x6e35d6b5 // faddp v21.4s, v21.4s, v21.4s
+	WORD $0x4eb56673 // smax v19.4s, v19.4s, v21.4s
+	WORD $0x4ea0fa15 // fabs v21.4s, v16.4s
+	WORD $0x6e35d6b5 // faddp v21.4s, v21.4s, v21.4s
+	WORD $0x4eb56508 // smax v8.4s, v8.4s, v21.4s
+	WORD $0x4eb36515 // smax v21.4s, v8.4s, v19.4s
+	WORD $0x4eb0aab5 // smaxv s21, v21.4s
+	FSUBS F21, F21, F19
+	FADDS F21, F19
+	FMOVS F19, 64(R1)
+	FDIVS F21, F2, F19
+	VDUP V19.S[0], V19.S4
+	WORD $0x6e33dd8c // fmul v12.4s, v12.4s, v19.4s
+	WORD $0x4e21a98c // fcvtns v12.4s, v12.4s
+	WORD $0x6e33ddce // fmul v14.4s, v14.4s, v19.4s
+	WORD $0x4e21a9ce // fcvtns v14.4s, v14.4s
+	WORD $0x6e33ddef // fmul v15.4s, v15.4s, v19.4s
+	WORD $0x4e21a9ef // fcvtns v15.4s, v15.4s
+	WORD $0x6e33de31 // fmul v17.4s, v17.4s, v19.4s
+	WORD $0x4e21aa31 // fcvtns v17.4s, v17.4s
+	WORD $0x6e33de52 // fmul v18.4s, v18.4s, v19.4s
+	WORD $0x4e21aa52 // fcvtns v18.4s, v18.4s
+	WORD $0x6e33de94 // fmul v20.4s, v20.4s, v19.4s
+	WORD $0x4e21aa94 // fcvtns v20.4s, v20.4s
+	WORD $0x6e33dc63 // fmul v3.4s, v3.4s, v19.4s
+	WORD $0x4e21a863 // fcvtns v3.4s, v3.4s
+	WORD $0x6e33dca5 // fmul v5.4s, v5.4s, v19.4s
+	WORD $0x4e21a8a5 // fcvtns v5.4s, v5.4s
+	WORD $0x6e33dc84 // fmul v4.4s, v4.4s, v19.4s
+	WORD $0x4e21a884 // fcvtns v4.4s, v4.4s
+	WORD $0x6e33dcc6 // fmul v6.4s, v6.4s, v19.4s
+	WORD $0x4e21a8c6 // fcvtns v6.4s, v6.4s
+	WORD $0x6e33dce7 // fmul v7.4s, v7.4s, v19.4s
+	WORD $0x4e21a8e7 // fcvtns v7.4s, v7.4s
+	WORD $0x6e33dd29 // fmul v9.4s, v9.4s, v19.4s
+	WORD $0x4e21a929 // fcvtns v9.4s, v9.4s
+	WORD $0x6e33dd4a // fmul v10.4s, v10.4s, v19.4s
+	WORD $0x4e21a94a // fcvtns v10.4s, v10.4s
+	WORD $0x6e33dd6b // fmul v11.4s, v11.4s, v19.4s
+	WORD $0x4e21a96b // fcvtns v11.4s, v11.4s
+	WORD $0x6e33ddad // fmul v13.4s, v13.4s, v19.4s
+	WORD $0x4e21a9ad // fcvtns v13.4s, v13.4s
+	WORD $0x6e33de10 // fmul v16.4s, v16.4s, v19.4s
+	WORD $0x4e21aa10 // fcvtns v16.4s, v16.4s
+	VUZP1 V14.H8, V12.H8, V12.H8
+	VUZP1 V17.H8, V15.H8, V15.H8
+	VUZP1 V15.B16, V12.B16, V12.B16
+	FMOVQ F12, 0(R1)
+	VUZP1 V20.H8, V18.H8, V18.H8
+	VUZP1 V5.H8, V3.H8, V3.H8
+	VUZP1 V3.B16, V18.B16, V18.B16
+	FMOVQ F18, 16(R1)
+	VUZP1 V6.H8, V4.H8, V4.H8
+	VUZP1 V9.H8, V7.H8, V7.H8
+	VUZP1 V7.B16, V4.B16, V4.B16
+	FMOVQ F4, 32(R1)
+	VUZP1 V11.H8, V10.H8, V10.H8
+	VUZP1 V16.H8, V13.H8, V13.H8
+	VUZP1 V13.B16, V10.B16, V10.B16
+	FMOVQ F10, 48(R1)
+	MOVD 24(R0), R5
+	ADD R5, R2
+	MOVD 8(R0), R5
+	ADD R5, R1
+	MOVD 40(R0), R5
+	ADD R5, R3
+	SUBS $1, R4
+	BNE block
+	RET
+
 // func int8Transpose_neon(p *int8Rows)
 TEXT ·int8Transpose_neon(SB), NOSPLIT, $0-8
 	MOVD p+0(FP), R0

@@ -7,8 +7,9 @@ import (
 
 func portableInt8() *int8Kernels {
 	k := &int8Kernels{name: "portable", mixed: portableMixed(), int8Limits: usualInt8Limits()}
-	k.quantize, k.rotate, k.transpose = (*int8Rows).quantize, (*int8Rows).rotate, (*int8Rows).transpose
-	k.multiply = []func(*int8Tile){(*int8Tile).multiply}
+	k.rotate, k.transpose = (*int8Rows).rotate, (*int8Rows).transpose
+	k.plain = int8Form{quantize: func(r *int8Rows) { r.quantize(false) }, multiply: []func(*int8Tile){(*int8Tile).multiply}}
+	k.paired = int8Form{quantize: func(r *int8Rows) { r.quantize(true) }, multiply: k.plain.multiply}
 	return k
 }
 
@@ -33,14 +34,17 @@ func hadamard(v *[Int8Block]float32) {
 	}
 }
 
-func (r *int8Rows) quantize() {
+func (r *int8Rows) quantize(paired bool) {
 	for i := range r.n {
 		v, top := *blockAt(r.src, i, r.srcStep), uint32(r.least)
 		for j, f := range blockAt(r.factors, i, r.factorStep) {
 			v[j] = float32(v[j] * f)
 		}
 		hadamard(&v)
-		for _, x := range v {
+		for j, x := range v {
+			if paired {
+				x = float32(math.Abs(float64(x))) + float32(math.Abs(float64(v[j^1])))
+			}
 			top = max(top, math.Float32bits(x)&^(1<<31))
 		}
 		record := (*int8Record)(unsafe.Add(r.dst, uintptr(i)*r.dstStep))

@@ -105,6 +105,46 @@ func TestMixedSumsDoNotSaturate(t *testing.T) {
 	})
 }
 
+// TestInt8MixedKernelsAgree calls the kernel of every height. Row 0 is flat after the rotation, and so is the first
+// tile, so that their pairs of products are as large as they can be.
+func TestInt8MixedKernelsAgree(t *testing.T) {
+	const most, rows, cols = 13, 130, 300
+	plain, a, src := int8Engine(t, "portable", nil, 1), normals(1, most*cols), normals(2, rows*cols)
+	clear(a[:Int8Block])
+	clear(src[:Int8Block*cols])
+	a[0], src[0] = 1, 1
+	w := quantized(plain, src, rows, cols)
+	eachInt8Variant(t, func(t *testing.T, e *Engine) {
+		for m := 1; m <= most; m++ {
+			for _, g := range bothProducts(m, rows, cols) {
+				got, want := f32(m*g.N), f32(m*g.N)
+				e.GemmInt8Mixed(got, a, w, g)
+				plain.GemmInt8Mixed(want, a, w, g)
+				mustEqual(t, fmt.Sprintf("%+v", g), got, want)
+			}
+		}
+	})
+}
+
+// TestInt8MixedIsNearFloat64 bounds the RMS error, on inputs that are hard to quantize.
+func TestInt8MixedIsNearFloat64(t *testing.T) {
+	const m, rows, cols = 20, 500, 256
+	e, src := int8Engine(t, "", nil, 2), normals(1, rows*cols)
+	w := quantized(e, src, rows, cols)
+	for name, change := range hardToQuantize() {
+		for _, g := range bothProducts(m, rows, cols) {
+			a, c := normals(2, m*g.K), f32(m*g.N)
+			for i, v := range a {
+				a[i] = change(v, i/g.K, i%g.K)
+			}
+			e.GemmInt8Mixed(c, a, w, g)
+			if err := relativeError(c, product64(a, src, g), len(c), 1); !(err < 0.014) {
+				t.Errorf("%s, %+v: relative error %.4f", name, g, err)
+			}
+		}
+	}
+}
+
 func TestMixedPropagatesNaNAndInf(t *testing.T) {
 	isNaN := func(v float32) bool { return math.IsNaN(float64(v)) }
 	eachInt8Variant(t, func(t *testing.T, e *Engine) {

@@ -4,7 +4,8 @@ import "math"
 
 func int8Sweeps() []sweep {
 	return []sweep{
-		{[]string{"GemmInt8", "QuantizeInt8"}, 80, sweepGemmInt8},
+		{[]string{"GemmInt8", "QuantizeInt8"}, 80, func(c *trial) { sweepGemmInt8(c, c.e.GemmInt8, false) }},
+		{[]string{"GemmInt8Mixed"}, 48, func(c *trial) { sweepGemmInt8(c, c.e.GemmInt8Mixed, true) }},
 		{[]string{"GatherInt8"}, 16, sweepGatherInt8},
 		{[]string{"ConvForwardInt8", "ConvBackwardInputInt8"}, 48, sweepConvInt8},
 	}
@@ -42,7 +43,7 @@ func (c *trial) keepFewExtremes(x []float32) {
 	copy(c.was(x), x)
 }
 
-func sweepGemmInt8(c *trial) {
+func sweepGemmInt8(c *trial, gemm func(c, a []float32, b *Int8Matrix, g Gemm), paired bool) {
 	g := Gemm{M: c.i % 27, N: c.upTo(140), K: c.upTo(140), TransB: c.r.IntN(2) == 0, Accumulate: c.r.IntN(2) == 0, Act: Act(c.r.IntN(int(ActTanh) + 1))}
 	if c.i%8 == 1 {
 		g.N, g.K = c.upTo(70), int8Depth*Int8Block+c.upTo(100)
@@ -57,7 +58,7 @@ func sweepGemmInt8(c *trial) {
 	w, src := c.int8Matrix(rows, cols)
 	c.batch(g.M, func(first, end int) {
 		part, y, a := g.rowsOf(y, a, first, end)
-		c.e.GemmInt8(y, a, w, part)
+		gemm(y, a, w, part)
 	})
 	if !c.define {
 		return
@@ -69,7 +70,7 @@ func sweepGemmInt8(c *trial) {
 			return exact(was[i])
 		}
 		if products[row] == nil {
-			products[row] = d.multiply(a[row*g.Lda:][:g.K], g.TransB)
+			products[row] = d.multiply(a[row*g.Lda:][:g.K], g.TransB, paired)
 		}
 		s := exact(products[row][col])
 		if g.Accumulate {
@@ -93,7 +94,7 @@ func sweepGatherInt8(c *trial) {
 	for i, id := range ids {
 		first, oneHot := int(id)/Int8Block*Int8Block, f32(Int8Block)
 		oneHot[int(id)-first] = 1
-		row := defineInt8(c.e, src[first*dim:], min(Int8Block, words-first), dim).multiply(oneHot, false)
+		row := defineInt8(c.e, src[first*dim:], min(Int8Block, words-first), dim).multiply(oneHot, false, false)
 		c.check("row", y[i*dim:][:dim], 1, func(j int) num { return exact(row[j]) })
 	}
 }
@@ -236,7 +237,7 @@ func roundTo127(x []float32, top float32) {
 }
 
 // multiply returns the product of one row, padded to whole blocks.
-func (d *int8Definition) multiply(a []float32, transposed bool) []float32 {
+func (d *int8Definition) multiply(a []float32, transposed, paired bool) []float32 {
 	const n = Int8Block
 	in, out := d.rowFactors, d.sign
 	if transposed {
@@ -251,6 +252,9 @@ func (d *int8Definition) multiply(a []float32, transposed bool) []float32 {
 		}
 		hadamard(&x)
 		top := greatestMagnitude(0x1p-100, x[:])
+		for i := 0; paired && i < n; i += 2 {
+			top = greatestMagnitude(top, []float32{abs32(x[i]) + abs32(x[i+1])})
+		}
 		roundTo127(x[:], top)
 		for j := range c {
 			dot, scale := d.dot(&x, k/n, j, transposed)

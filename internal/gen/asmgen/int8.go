@@ -32,10 +32,11 @@ func int8Products(dir string) error {
 			g.transpose(rows)
 		}
 		text := ""
-		for _, vnni := range []bool{false, true} {
-			g.quantize(rows, vnni)
-			text += g.multiplyKernels(tile, vnni) + g.mixedKernel(mixed["mixedTile"], vnni)
+		for _, form := range []int8Form{formWide, formVNNI, formPaired} {
+			g.quantize(rows, form)
+			text += g.multiplyKernels(tile, form)
 		}
+		text += g.mixedKernel(mixed["mixedTile"], formPaired) + g.mixedKernel(mixed["mixedTile"], formVNNI)
 		if err := write(g.Context, filepath.Join(dir, "int8_"+s.name+"_amd64"), text); err != nil {
 			return err
 		}
@@ -50,20 +51,24 @@ type int8Writer struct {
 	tables map[string]operand.Mem
 }
 
-// suffix returns the end of the names of kernels.
-func (g *int8Writer) suffix(vnni bool) string {
-	if vnni {
-		return "_" + g.isa.name + "vnni"
-	}
-	return "_" + g.isa.name
-}
+// int8Form says what the records of A hold, and how a kernel multiplies them. It ends the names of kernels.
+type int8Form string
 
-// int8Values returns the size of the values of a record in bytes. Without VNNI they are int16.
-func int8Values(vnni bool) int {
-	if vnni {
-		return 64
+const (
+	formWide   int8Form = ""       // int16, by VPMADDWD
+	formVNNI   int8Form = "vnni"   // bytes, by VPDPBUSD
+	formPaired int8Form = "paired" // bytes whose pairs add up to at most 128, by VPMADDUBSW
+)
+
+// suffix returns the end of the names of kernels.
+func (g *int8Writer) suffix(form int8Form) string { return "_" + g.isa.name + string(form) }
+
+// values returns the size of the values of a record in bytes.
+func (f int8Form) values() int {
+	if f == formWide {
+		return 128
 	}
-	return 128
+	return 64
 }
 
 // table returns a constant vector with the words word(0), word(1), and so on.

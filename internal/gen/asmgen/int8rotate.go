@@ -92,21 +92,21 @@ func (g *int8Writer) rotate(f layout) {
 	g.end()
 }
 
-func (g *int8Writer) quantize(f layout, vnni bool) {
-	arg := g.begin("int8Quantize"+g.suffix(vnni), "int8Rows", f)
+func (g *int8Writer) quantize(f layout, form int8Form) {
+	arg := g.begin("int8Quantize"+g.suffix(form), "int8Rows", f)
 	dst, src, factors, n := g.field(arg("dst")), g.field(arg("src")), g.field(arg("factors")), g.field(arg("n"))
 	g.Label("block")
 	v := g.block(src)
 	g.combine(g.VMULPS, v, factors)
 	g.hadamard(v)
-	inverse := g.scale(v, arg("least"), operand.Mem{Base: dst, Disp: int8Values(vnni)})
+	inverse := g.scale(v, arg("least"), operand.Mem{Base: dst, Disp: form.values()}, form)
 	for _, x := range v {
 		g.VMULPS(inverse, x, x)
 		g.VCVTPS2DQ(x, x)
 	}
-	g.offset(v, operand.Mem{Base: dst, Disp: int8Values(vnni) + 4})
+	g.offset(v, operand.Mem{Base: dst, Disp: form.values() + 4})
 	for i := 0; i < len(v); i += 4 {
-		g.storeValues(v[i:i+4], operand.Mem{Base: dst, Disp: i * g.isa.lanes}, vnni)
+		g.storeValues(v[i:i+4], operand.Mem{Base: dst, Disp: i * g.isa.lanes}, form)
 	}
 	g.ADDQ(arg("srcStep"), src)
 	g.ADDQ(arg("dstStep"), dst)
@@ -117,12 +117,15 @@ func (g *int8Writer) quantize(f layout, vnni bool) {
 
 // scale stores the scale of a block and returns 127 divided by it. Magnitudes are compared as
 // integers, so that NaN is the greatest.
-func (g *int8Writer) scale(v []reg.VecVirtual, least, to operand.Mem) reg.VecVirtual {
+func (g *int8Writer) scale(v []reg.VecVirtual, least, to operand.Mem, form int8Form) reg.VecVirtual {
 	tops, inverse, t := g.isa.vec(g.Context), g.isa.vec(g.Context), g.XMM()
 	g.VBROADCASTSS(least, tops)
 	for _, x := range v {
 		magnitude := g.isa.vec(g.Context)
 		g.VANDPS(g.splat(1<<31-1), x, magnitude)
+		if form == formPaired {
+			g.VADDPS(g.swap(magnitude, 1), magnitude, magnitude)
+		}
 		g.VPMAXUD(magnitude, tops, tops)
 	}
 	top := g.reduce(g.VPMAXUD, tops)
@@ -150,14 +153,14 @@ func (g *int8Writer) offset(v []reg.VecVirtual, to operand.Mem) {
 
 // storeValues narrows four vectors of integers and stores them in a record. They lie between -127
 // and 127, so packing never saturates.
-func (g *int8Writer) storeValues(v []reg.VecVirtual, to operand.Mem, vnni bool) {
+func (g *int8Writer) storeValues(v []reg.VecVirtual, to operand.Mem, form int8Form) {
 	quarters := g.isa.lanes / 4 // packing works on each 128 bits by themselves
 	order := g.load(g.table("packed", func(i int) uint32 { return uint32(4*(i%quarters) + i/quarters) }))
 	g.VPACKSSDW(v[1], v[0], v[0])
 	g.VPACKSSDW(v[3], v[2], v[2])
 	g.VPACKSSWB(v[2], v[0], v[0])
 	g.VPERMD(v[0], order, v[0])
-	if !vnni {
+	if form == formWide {
 		g.VPSRAW(operand.Imm(8), v[0], v[1])
 		g.VMOVUPS(v[1], to.Offset(64))
 		g.VPSLLW(operand.Imm(8), v[0], v[0])

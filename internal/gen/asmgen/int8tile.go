@@ -9,15 +9,15 @@ import (
 )
 
 // multiplyKernels writes the kernels that multiply, for each number of rows, and returns Go that lists them.
-func (g *int8Writer) multiplyKernels(f layout, vnni bool) string {
+func (g *int8Writer) multiplyKernels(f layout, form int8Form) string {
 	most := 6
-	if g.isa.wide() && !vnni { // more rows share the widening of a vector of weights
+	if g.isa.wide() && form == formWide { // more rows share the widening of a vector of weights
 		most = 12
 	}
-	text := fmt.Sprintf("\n// int8Multiply%s lists the kernels by rows.\nfunc int8Multiply%[1]s() []func(*int8Tile) {\nreturn []func(*int8Tile){\n", g.suffix(vnni))
+	text := fmt.Sprintf("\n// int8Multiply%s lists the kernels by rows.\nfunc int8Multiply%[1]s() []func(*int8Tile) {\nreturn []func(*int8Tile){\n", g.suffix(form))
 	for rows := 1; rows <= most; rows++ {
-		name := fmt.Sprint("int8Multiply", rows, g.suffix(vnni))
-		t := &int8Tile{int8Writer: g, vnni: vnni, rows: rows, vecs: 2, tallest: rows == most}
+		name := fmt.Sprint("int8Multiply", rows, g.suffix(form))
+		t := &int8Tile{int8Writer: g, form: form, rows: rows, vecs: 2, tallest: rows == most}
 		if rows <= g.isa.rows/2 && (g.isa.wide() || rows < 3) {
 			t.vecs = 4
 		}
@@ -29,12 +29,12 @@ func (g *int8Writer) multiplyKernels(f layout, vnni bool) string {
 
 // int8Tile writes a kernel that keeps rows x vecs vectors of integer sums in registers for the 64
 // steps of a tile. The float32 sums stay in L1: scaling costs a conversion and a multiply-add per
-// vector, beside 16 VPDPBUSD, or 32 VPMADDWD with their additions.
+// vector, beside 16 VPDPBUSD, or 32 multiplications with their additions.
 //
 // It assigns vector registers itself, because it must encode AVX-VNNI, which Go's assembler lacks.
 type int8Tile struct {
 	*int8Writer
-	vnni       bool
+	form       int8Form
 	rows, vecs int
 	tallest    bool // other kernels only ever get one panel
 }
@@ -56,11 +56,12 @@ func (t *int8Tile) product(v int) reg.Physical { return t.weights(2*t.vecs - 1 -
 
 // record returns byte at of the record of row r.
 func (t *int8Tile) record(a reg.GPVirtual, r, at int) operand.Mem {
-	return operand.Mem{Base: a, Disp: r*(int8Values(t.vnni)+8) + at}
+	return operand.Mem{Base: a, Disp: r*(t.form.values()+8) + at}
 }
 
 func (t *int8Tile) write(arg func(string) operand.Mem) {
 	first, c, panels, line := t.field(arg("a")), t.field(arg("c")), t.field(arg("panels")), t.count(0)
+	t.loadOnes()
 	t.Label("panel")
 	a, b, scales, blocks, ahead := t.GP64(), t.field(arg("b")), t.field(arg("scales")), t.field(arg("blocks")), t.field(arg("ahead"))
 	t.MOVQ(first, a)
@@ -93,7 +94,7 @@ func (t *int8Tile) tile(a, b, c, scales, ahead reg.GPVirtual) (lines int) {
 	t.Label("columns")
 	for r := range t.rows {
 		for v := range t.vecs {
-			t.VBROADCASTSS(t.record(a, r, int8Values(t.vnni)+4), t.sum(r, v))
+			t.VBROADCASTSS(t.record(a, r, t.form.values()+4), t.sum(r, v))
 		}
 	}
 	groups := t.count(16 / int8Unroll)
@@ -118,15 +119,15 @@ func (t *int8Tile) tile(a, b, c, scales, ahead reg.GPVirtual) (lines int) {
 	return each * rounds
 }
 
-// group adds the products of four steps. Without VNNI it widens the even bytes of the weights,
+// group adds the products of four steps. For wide records it widens the even bytes of the weights,
 // then the odd ones.
 func (t *int8Tile) group(a, b reg.GPVirtual, i int) {
-	for half := range int8Values(t.vnni) / 64 {
+	for half := range t.form.values() / 64 {
 		for v := range t.vecs {
 			w := t.weights(v)
 			t.VMOVUPS(operand.Mem{Base: b, Disp: 256*i + v*t.isa.bytes()}, w)
 			switch {
-			case t.vnni:
+			case t.form != formWide:
 			case half == 1:
 				t.VPSRLW(operand.Imm(8), w, w)
 			case t.isa.wide():
@@ -144,17 +145,39 @@ func (t *int8Tile) group(a, b reg.GPVirtual, i int) {
 
 // row adds the products of the weights and the broadcast word to the sums of row r.
 func (t *int8Tile) row(r int) {
-	if t.vnni {
+	if t.form == formVNNI {
 		for v := range t.vecs {
 			t.dot(t.sum(r, v), t.weights(v), t.word())
 		}
 		return
 	}
-	for v := range t.vecs {
-		t.VPMADDWD(t.word(), t.weights(v), t.product(v))
+	multiply := t.VPMADDWD
+	if t.form == formPaired {
+		multiply = t.VPMADDUBSW
 	}
 	for v := range t.vecs {
+		multiply(t.word(), t.weights(v), t.product(v))
+	}
+	for v := range t.vecs {
+		if t.form == formPaired {
+			t.VPMADDWD(t.ones(), t.product(v), t.product(v))
+		}
 		t.VPADDD(t.product(v), t.sum(r, v), t.sum(r, v))
+	}
+}
+
+// ones returns a vector of int16 that are 1: the last register if the tile leaves it free, or else memory.
+func (t *int8Tile) ones() operand.Op {
+	if t.isa.wide() && (t.rows+2)*t.vecs < 32 {
+		return t.vec(31)
+	}
+	return t.splat(0x00010001)
+}
+
+// loadOnes must precede the first row.
+func (t *int8Tile) loadOnes() {
+	if ones := t.ones(); t.form == formPaired && operand.IsRegister(ones) {
+		t.VMOVUPS(t.splat(0x00010001), ones)
 	}
 }
 
@@ -178,7 +201,7 @@ func (t *int8Tile) rescale(a, c, scales reg.GPVirtual) {
 	ofTile, scale := t.weights(0), t.weights(1)
 	t.VBROADCASTSS(operand.Mem{Base: scales}, ofTile)
 	for r := range t.rows {
-		t.VBROADCASTSS(t.record(a, r, int8Values(t.vnni)), scale)
+		t.VBROADCASTSS(t.record(a, r, t.form.values()), scale)
 		t.VMULPS(ofTile, scale, scale)
 		for v := range t.vecs {
 			sum, at := t.sum(r, v), operand.Mem{Base: c, Disp: 256*r + v*t.isa.bytes()}

@@ -19,18 +19,18 @@ type mixedTile struct {
 const mixedUnroll = 2
 
 // mixedKernel writes the kernel and returns Go that describes it.
-func (g *int8Writer) mixedKernel(f layout, vnni bool) string {
-	t := &mixedTile{int8Tile: int8Tile{int8Writer: g, vnni: vnni, rows: g.isa.rows, vecs: 2}}
-	name := "mixedMultiply" + g.suffix(vnni)
+func (g *int8Writer) mixedKernel(f layout, form int8Form) string {
+	t := &mixedTile{int8Tile: int8Tile{int8Writer: g, form: form, rows: g.isa.rows, vecs: 2}}
+	name := "mixedMultiply" + g.suffix(form)
 	t.write(g.begin(name, "mixedTile", f))
 	return fmt.Sprintf("\nfunc mixed%s() mixedKernel {\nreturn mixedKernel{rows: %d, cols: %d, depth: %d, multiply: %s}\n}\n",
-		g.suffix(vnni), t.rows, t.vecs*g.isa.lanes, mixedUnroll, name)
+		g.suffix(form), t.rows, t.vecs*g.isa.lanes, mixedUnroll, name)
 }
 
 func (t *mixedTile) write(arg func(string) operand.Mem) {
 	b, panels, column, width := t.field(arg("b")), t.field(arg("panels")), t.count(0), t.vecs*t.isa.bytes()
 	t.aRow = t.field(arg("aRow"))
-	ones := t.ones()
+	t.loadOnes()
 	t.Label("panel")
 	t.eachRow(arg("ahead"), arg("aheadRow"), column, func(_ int, row operand.Mem) {
 		for at := 0; at < width; at += 64 {
@@ -41,7 +41,7 @@ func (t *mixedTile) write(arg func(string) operand.Mem) {
 	words := t.field(arg("words"))
 	t.Label("words")
 	for i := range mixedUnroll {
-		t.step(operand.Mem{Base: b, Disp: i * width}, 4*i, ones)
+		t.step(operand.Mem{Base: b, Disp: i * width}, 4*i)
 	}
 	for _, a := range t.a {
 		t.ADDQ(operand.Imm(4*mixedUnroll), a)
@@ -57,18 +57,6 @@ func (t *mixedTile) write(arg func(string) operand.Mem) {
 	t.ADDQ(operand.U32(width), column)
 	t.repeat("panel", panels)
 	t.end()
-}
-
-// ones returns a vector of int16 that are 1. AVX2 has no register left for it.
-func (t *mixedTile) ones() operand.Op {
-	if t.vnni {
-		return nil
-	}
-	if !t.isa.wide() {
-		return t.splat(0x00010001)
-	}
-	t.VMOVUPS(t.splat(0x00010001), t.vec(31))
-	return t.vec(31)
 }
 
 // eachRow calls f with the place of a column in each row of a matrix.
@@ -96,7 +84,7 @@ func (t *mixedTile) start(first operand.Mem) {
 }
 
 // step adds the products of the words of B at b and those at byte at of the rows.
-func (t *mixedTile) step(b operand.Mem, at int, ones operand.Op) {
+func (t *mixedTile) step(b operand.Mem, at int) {
 	for v := range t.vecs {
 		if t.VMOVUPS(b.Offset(v*t.isa.bytes()), t.weights(v)); v*t.isa.bytes()%64 == 0 {
 			t.PREFETCHT0(b.Offset(v*t.isa.bytes() + 1024))
@@ -107,16 +95,7 @@ func (t *mixedTile) step(b operand.Mem, at int, ones operand.Op) {
 		if r%3 > 0 {
 			word.Index, word.Scale = t.aRow, uint8(r%3)
 		}
-		if t.VBROADCASTSS(word, t.word()); t.vnni {
-			t.row(r)
-			continue
-		}
-		for v := range t.vecs {
-			t.VPMADDUBSW(t.word(), t.weights(v), t.product(v))
-		}
-		for v := range t.vecs {
-			t.VPMADDWD(ones, t.product(v), t.product(v))
-			t.VPADDD(t.product(v), t.sum(r, v), t.sum(r, v))
-		}
+		t.VBROADCASTSS(word, t.word())
+		t.row(r)
 	}
 }

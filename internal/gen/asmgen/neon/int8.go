@@ -12,7 +12,8 @@ const int8Record = 72
 func Int8(rows, tile, mixed Layout) *Asm {
 	a := New("int8")
 	a.int8Rotate(rows)
-	a.int8Quantize(rows)
+	a.int8Quantize(rows, "int8Quantize_neon", false)
+	a.int8Quantize(rows, "int8Quantize_neonpaired", true)
 	a.int8Transpose(rows)
 	for _, suffix := range []string{"_neon", "_sdot"} {
 		list := ""
@@ -115,15 +116,15 @@ func (a *Asm) int8Rotate(f Layout) {
 }
 
 // int8Quantize leaves out the offset of a record, because tiles have no bias on arm64.
-func (a *Asm) int8Quantize(f Layout) {
-	a.Func("int8Quantize_neon", "int8Rows", f, 0)
+func (a *Asm) int8Quantize(f Layout, name string, paired bool) {
+	a.Func(name, "int8Rows", f, 0)
 	dst, src, factors, n := a.Load("dst"), a.Load("src"), a.Load("factors"), a.Load("n")
 	signs, limit := a.butterflySigns(), a.vector(math.Float32bits(127), 0, 0, 0)
 	a.Label("block")
 	v := a.int8Block(src)
 	a.combine("fmul", v, factors)
 	a.hadamard(v, signs)
-	top, t := a.greatestMagnitude(v), a.V()
+	top, t := a.greatestMagnitude(v, paired), a.V()
 	a.I("FSUBS %s, %[1]s, %s", top.F(), t.F()) // NaN if it is Inf
 	a.I("FADDS %s, %s", top.F(), t.F())
 	a.I("FMOVS %s, 64(%v)", t.F(), dst)
@@ -147,13 +148,19 @@ func (a *Asm) int8Quantize(f Layout) {
 }
 
 // greatestMagnitude returns the greatest magnitude in v or the field least, in the first word of a
-// new register. Magnitudes are compared as integers, so that NaN is the greatest.
-func (a *Asm) greatestMagnitude(v []Vec) Vec {
+// new register. Magnitudes are compared as integers, so that NaN is the greatest. With paired, those of
+// neighbors are added first.
+func (a *Asm) greatestMagnitude(v []Vec, paired bool) Vec {
+	magnitudes := func(to, x Vec) {
+		if a.Two("fabs", to, x); paired {
+			a.Three("faddp", to, to, to)
+		}
+	}
 	tops, t := a.Vs(2), a.V()
 	a.Spread(a.Field("least"), tops[0])
-	a.Two("fabs", tops[1], v[0])
+	magnitudes(tops[1], v[0])
 	for i, x := range v[1:] {
-		a.Two("fabs", t, x)
+		magnitudes(t, x)
 		a.Three("smax", tops[i%2], tops[i%2], t)
 	}
 	a.Three("smax", t, tops[0], tops[1])
