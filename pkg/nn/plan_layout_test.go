@@ -86,3 +86,14 @@ func TestLogicalOrderIsKept(t *testing.T) {
 		}
 	}
 }
+
+// A strided shortcut does not pass the layout on, so the narrow stages of a network keep their planes.
+func TestChannelsLastEndsAtAStride(t *testing.T) {
+	for stride, want := range map[int][]string{1: {"false true", "true true", "true false"}, 2: {"false false", "false true", "true false"}} {
+		plan := mustPlan(t, classSpec(2, layers(l("conv2d", "filters", 16, "same", true), l("conv2d", "filters", 16, "kernel", 1, "stride", stride),
+			l("conv2d", "filters", 16, "groups", 16, "same", true), l("flatten"), l("dense", "units", 5))), classInput(5, 3, 8, 8))
+		if diff := cmp.Diff(want, layouts(plan)); diff != "" {
+			t.Errorf("stride %d (-want +got):\n%s", stride, diff)
+		}
+	}
+}

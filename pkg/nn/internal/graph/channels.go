@@ -12,7 +12,7 @@ import (
 //
 // Followers, such as batch_norm and pooling, keep the layout, so they join values into regions. The
 // borders of a region are convolutions, which read and write both layouts, and transposes. A region is
-// channels-last if it borders on a depthwise, int8 or mixed convolution, directly or through pointwise ones, and
+// channels-last if it borders on a depthwise, int8 or mixed convolution, directly or through pointwise ones of stride 1, and
 // nothing needs its logical order: neither another kind of layer, nor an input or an output of a network.
 // Other convolutions are as fast with planes, or faster.
 //

@@ -97,7 +97,7 @@ func (l Conv) Prefers() Preference {
 	switch c := l.c; {
 	case c.Groups >= 16 && c.InC == c.Groups && c.OutC == c.Groups && c.H > 1: // depthwise, with whole vectors of channels
 		return PrefersLast
-	case c.KH*c.KW == 1 && c.Groups == 1:
+	case c.KH*c.KW == 1 && c.Groups == 1 && c.StrideH*c.StrideW == 1: // with a stride it computes on planes
 		return PrefersSame
 	}
 	return PrefersPlanes
