@@ -26,9 +26,17 @@ func mixedConvNetwork(mixed bool) (Spec, Input) {
 	return spec, classInput(3, 2, 6, 7)
 }
 
+// mixedLoRANetwork trains no wide layer, but its gradient passes through frozen ones.
+func mixedLoRANetwork(mixed bool) (Spec, Input) {
+	spec, in := int8Network(false)
+	spec.Mixed = mixed
+	return spec, in
+}
+
 func eachMixedNetwork(t *testing.T, test func(t *testing.T, network func(mixed bool) (Spec, Input))) {
 	t.Run("dense", func(t *testing.T) { test(t, mixedNetwork) })
 	t.Run("conv2d", func(t *testing.T) { test(t, mixedConvNetwork) })
+	t.Run("lora", func(t *testing.T) { test(t, mixedLoRANetwork) })
 }
 
 func TestMixedChoosesLayersByShape(t *testing.T) {
@@ -57,22 +65,48 @@ func TestMixedHasOneResult(t *testing.T) { eachMixedNetwork(t, int8HasOneResult)
 
 // The weights of a model are float32, and so are its predictions.
 func TestMixedPredictsInFloat32(t *testing.T) {
+	mustPredictAlike(t, mustPlanOf(t, mixedConvNetwork, false), mustPlanOf(t, mixedConvNetwork, true))
+}
+
+// Only training has the coarser product with frozen weights.
+func TestMixedLoRAPredictsInInt8(t *testing.T) {
+	plans := []*Plan{int8Plan(t, true), mustPlanOf(t, mixedLoRANetwork, true)}
+	mustPredictAlike(t, plans[0], plans[1])
+	var losses [2]float64
+	for i, plan := range plans {
+		o, _, err := step([]*Trainer{newTrainer(t, plan, 8, 2)}, []*Batch{makeBatch(plan.Input(), 0, 3, 2)})
+		if err != nil {
+			t.Fatal(err)
+		}
+		losses[i] = o.Loss
+	}
+	if losses[0] == losses[1] {
+		t.Errorf("mixed trains with the products of int8: the loss is %g in both", losses[0])
+	}
+}
+
+func mustPlanOf(t *testing.T, network func(mixed bool) (Spec, Input), mixed bool) *Plan {
+	spec, in := network(mixed)
+	return mustPlan(t, spec, in)
+}
+
+func mustPredictAlike(t *testing.T, plain, mixed *Plan) {
+	t.Helper()
 	var outputs [2][]float32
-	for i := range outputs {
-		spec, in := mixedConvNetwork(i == 1)
-		params, err := InitialParameters(newEngine(t), mustPlan(t, spec, in))
+	for i, plan := range []*Plan{plain, mixed} {
+		params, err := InitialParameters(newEngine(t), plan)
 		if err != nil {
 			t.Fatal(err)
 		}
 		e, err := NewExecutor(newEngine(t), params, 8, 2)
 		if err == nil {
-			outputs[i], err = e.Predict(makeBatch(in, 0, 3, 2), 5)
+			outputs[i], err = e.Predict(makeBatch(plan.Input(), 0, 3, 2), 5)
 		}
 		if err != nil {
 			t.Fatal(err)
 		}
 	}
 	if !slices.Equal(outputs[0], outputs[1]) || math.IsNaN(float64(outputs[0][0])) {
-		t.Errorf("%v in float32, %v with Mixed", outputs[0], outputs[1])
+		t.Errorf("%v without Mixed, %v with it", outputs[0], outputs[1])
 	}
 }

@@ -59,7 +59,8 @@ type Spec struct {
 	// Tensors keep the original weights. It is an error if the network has no such weights.
 	Int8 bool
 	// Mixed computes the products of wide trained layers in int8 while they train: the forward pass and both
-	// gradients. Weights, optimizer, evaluation and inference stay in float32. It implies Int8 for any frozen weights.
+	// gradients. Weights, optimizer, evaluation and inference stay in float32. It implies Int8 for any frozen weights,
+	// with a faster and slightly coarser product where the gradient passes through them.
 	Mixed bool
 }
 

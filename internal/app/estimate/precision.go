@@ -24,7 +24,7 @@ func Precision(j *prepare.Job, workers int) string {
 	return m.suggest(j, other, name, workers, m.local(j.Cost(), workers).Seconds)
 }
 
-// lowerPrecision returns the job with precision: mixed, or with int8 if that quantizes as much. It returns nil
+// lowerPrecision returns the job with precision: mixed, or with int8 if that computes the same. It returns nil
 // if neither would change the job.
 func lowerPrecision(j *prepare.Job) (name string, other *prepare.Job) {
 	plan, err := j.Plan.WithMixed()
@@ -32,7 +32,7 @@ func lowerPrecision(j *prepare.Job) (name string, other *prepare.Job) {
 		return "", nil
 	}
 	changed := *j
-	if changed.Plan = plan; plan.MixedWeights() == 0 {
+	if changed.Plan = plan; plan.Cost(nil).Mixed == 0 {
 		return "int8", &changed
 	}
 	return "mixed", &changed

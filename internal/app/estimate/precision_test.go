@@ -5,9 +5,12 @@ import (
 	"testing"
 )
 
-func TestInt8IsSuggested(t *testing.T) {
+func TestFrozenWeightsInInt8AreSuggested(t *testing.T) {
 	if name, _ := lowerPrecision(digits(t, "model=[flatten, {dense: 32}, dense]")); name != "" {
 		t.Errorf("%s is considered for a narrow network with nothing frozen", name)
+	}
+	if name, _ := lowerPrecision(digits(t, "model=[flatten, {dense: {units: 64, lr_factor: 0}}, dense]")); name != "int8" {
+		t.Errorf("%q is considered for a frozen backbone", name)
 	}
 	const model = "model=[flatten, {dense: {units: 8192, lora_rank: 2}}, {dense: {units: 8192, lora_rank: 2}}, dense]"
 	j := digits(t, model)
@@ -17,7 +20,7 @@ func TestInt8IsSuggested(t *testing.T) {
 		t.Fatal(err)
 	}
 	name, quantized := lowerPrecision(j)
-	if name != "int8" {
+	if name != "mixed" {
 		t.Fatalf("%q is considered for LoRA", name)
 	}
 	if name, _ := lowerPrecision(quantized); name != "" {
@@ -36,7 +39,7 @@ func TestInt8IsSuggested(t *testing.T) {
 		{64e9, 3, 5, ""},
 		{64e9, 1.2, 1000, ""},
 	} {
-		m := Machine{Speed: 60e9, Threads: 1, Cores: 1, Memory: c.memory, Int8Speedup: c.speedup}
+		m := Machine{Speed: 60e9, Threads: 1, Cores: 1, Memory: c.memory, MixedSpeedup: c.speedup}
 		if got := m.suggest(j, quantized, name, 1, c.seconds); !strings.Contains(got, c.want) || (got == "") != (c.want == "") {
 			t.Errorf("%+v: %q", c, got)
 		}

@@ -24,9 +24,12 @@ func (p costModel) total() cost.Network {
 			continue
 		}
 		forward, backward := p.nodeCost(n)
-		if p.Precision().inInt8(n) {
+		switch frozen := p.Precision().inInt8(n); {
+		case frozen && p.Precision().MixesInt8(n) && !p.Params[n.ParamIndices[0]].filters:
+			c.Mixed += p.weightProducts(n, 1)
+		case frozen:
 			c.Int8 += p.weightProducts(n, 1)
-		} else if n.Mixed {
+		case n.Mixed:
 			c.Mixed += p.weightProducts(n, 2)
 		}
 		if p.FeatureSize > 0 && i < len(p.Fixed) && p.Fixed[i] {

@@ -39,6 +39,10 @@ func (p compiler) markMixed() {
 	}
 }
 
+// MixesInt8 reports whether training multiplies the int8 matrices of node n by GemmInt8Mixed. Layers that the
+// gradient does not reach compute as in evaluation, so that both can share cached features.
+func (p Precision) MixesInt8(n *Node) bool { return p.Spec.Mixed && p.Backward(n.Number) }
+
 // suitsMixed reports whether parameter j is a trained matrix that node n multiplies by enough rows.
 func (p Precision) suitsMixed(n *Node, j int) bool {
 	prm, records := &p.Params[j], cmp.Or(p.Spec.GlobalBatch, 64*p.Spec.Lanes)

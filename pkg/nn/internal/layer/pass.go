@@ -96,9 +96,11 @@ func (p *Pass) Param(j int) []float32 { return p.v.Values[p.v.Node.Params[j]] }
 func (p *Pass) quantized(j int) *tensor.Int8Matrix { return p.v.Int8[p.v.Node.Params[j]] }
 
 // gemm is Engine.Gemm with parameter j as B, which may be stored as bfloat16 or int8, or packed.
-// It is GemmMixed while the layer trains in mixed precision.
+// It is GemmMixed or GemmInt8Mixed during training in mixed precision.
 func (p *Pass) gemm(c, a []float32, j int, g tensor.Gemm) {
-	if b := p.quantized(j); b != nil {
+	if b := p.quantized(j); b != nil && p.v.MixedInt8 {
+		p.Engine().GemmInt8Mixed(c, a, b, g)
+	} else if b != nil {
 		p.Engine().GemmInt8(c, a, b, g)
 	} else if b := p.v.BF16[p.v.Node.Params[j]]; b != nil {
 		p.Engine().GemmBF16(c, a, b, g)
