@@ -16,11 +16,7 @@ func (r rampTasks) Run(e *Engine, i int) {
 
 func TestParallelRunsEveryTaskOnce(t *testing.T) {
 	for _, threads := range []int{1, 3} {
-		e, err := New(Config{Threads: threads})
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer e.Close()
+		e := fullEngine(t, "", threads)
 		for _, n := range []int{0, 1, 2, 700} {
 			for _, work := range []int{0, 5 * e.k.workPart, 1 << 40} {
 				got, want := make(rampTasks, n), make(rampTasks, n)

@@ -11,14 +11,21 @@ import (
 func engines(t testing.TB, threads int) []*Engine {
 	var all []*Engine
 	for _, isa := range ISAs() {
-		e, err := New(Config{ISA: isa, Threads: threads})
-		if err != nil {
-			t.Fatal(err)
-		}
-		t.Cleanup(e.Close)
-		all = append(all, e)
+		all = append(all, fullEngine(t, isa, threads))
 	}
 	return all
+}
+
+// fullEngine returns an engine with a goroutine for each thread, even on a machine with fewer CPUs.
+func fullEngine(t testing.TB, isa string, threads int) *Engine {
+	e, err := New(Config{ISA: isa, Threads: threads})
+	if err != nil {
+		t.Fatal(err)
+	}
+	e.pool.close()
+	e.pool = newPool(e.k, e.threads)
+	t.Cleanup(e.Close)
+	return e
 }
 
 // guard is a number that nothing computes, put round every slice.

@@ -55,11 +55,7 @@ func relativeError(got []float32, want []float64, n, step int) float64 {
 
 // int8Engine returns an engine with these int8 kernels, or with the best ones if k is nil.
 func int8Engine(t testing.TB, isa string, k *int8Kernels, threads int) *Engine {
-	e, err := New(Config{ISA: isa, Threads: threads})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(e.Close)
+	e := fullEngine(t, isa, threads)
 	if k != nil {
 		e.k.int8 = k
 	}
