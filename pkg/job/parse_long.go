@@ -48,6 +48,9 @@ func parseJob(text []byte, ps *problems) *node {
 		return p.refuse(r.at, "in a file of more than %d bytes or %d lines, each layer needs one line in flow style, "+
 			`with text in double quotes and without comments: - {dense: {units: 10, name: "a b"}}`, maxBytes, maxLines)
 	}
+	if r.longest > maxBytes { // as the config of a pretrained model, which must not grow the replicated state
+		return p.refuse(wholeFile(), "a text of the model has %d bytes; apart from its list of layers, a job file has at most %d", r.longest, maxBytes)
+	}
 	p.cut = r.at.line - p.cutAt
 	root := p.parse([]byte(string(before) + " []" + r.rest))
 	if model := root.field("model"); model != nil && model.at.line == p.cutAt {
@@ -70,8 +73,9 @@ func checkStoredSize(root *node, size int, ps *problems) {
 
 // flowReader reads values in flow style that end in their line. Its methods return nil at anything else.
 type flowReader struct {
-	rest string
-	at   place
+	rest    string
+	at      place
+	longest int // the bytes of the longest text so far
 }
 
 // layers reads the list behind "model:", up to the end of its last line.
@@ -139,7 +143,9 @@ func (r *flowReader) value(depth int) *node {
 		seen := map[string]bool{}
 		n.kind, ok = mappingKind, r.elements("}", func() bool { return r.entry(n, depth, seen) })
 	case r.take(`"`):
+		before := len(r.rest)
 		n.value, ok = r.quoted()
+		r.longest = max(r.longest, before-len(r.rest))
 	default:
 		word := r.word()
 		n.value, ok = resolve(word), word != ""
