@@ -38,12 +38,12 @@ func TestMuonThroughFaults(t *testing.T) {
 // A worker dies at one time of a step after the other, until that has broken an all-gather of the updates.
 func TestKillWhileUpdatesAreGathered(t *testing.T) {
 	t.Parallel()
-	const latency = 100 * time.Millisecond
-	j := muonJob(40, "workers.verify=0", "workers.min=3")
+	const latency, sweep = 100 * time.Millisecond, 1500 * time.Millisecond // each sweep over a step tries other times
+	j := muonJob(160, "workers.verify=0", "workers.min=3")
 	j.lane = latency
 	j.run(t, site{workers: 3, latency: latency}, func(r *trial) {
 		r.poll = latency
-		for delay := time.Duration(0); !strings.Contains(r.events(), "gather the updates"); delay += 2 * latency {
+		for delay := time.Duration(0); !strings.Contains(r.events(), "gather the updates"); delay = (delay + 170*time.Millisecond) % sweep {
 			if r.reaches(r.step()+1, time.Minute); r.over() {
 				r.t.Fatal("no kill has met an all-gather")
 			}
