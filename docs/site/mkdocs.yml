@@ -53,6 +53,6 @@ nav:
       - Clusters and models: [docs/reference/*.md]
   - Examples: [examples/README.md, examples/*/README.md]
   - Benchmarks:
-      - Results: [bench/results/*.md]
+      - Results: [bench/results/*.md, bench/results/large-train/*.md]
       - Methods: [bench/*/README.md]
   - Development: [ARCHITECTURE.md, CONTRIBUTING.md]
