@@ -24,7 +24,7 @@ import (
 // effort is the CPU time of some work, and the least that the CPU's peak and memory bandwidth allow, in seconds.
 type effort struct{ took, least float64 }
 
-// roofline is what one core can do per second.
+// roofline holds the peak FLOP/s and the memory bandwidth of one core.
 type roofline struct{ flops, bytes float64 }
 
 func threadSeconds() float64 { return cpuTime(unix.CLOCK_THREAD_CPUTIME_ID).Seconds() }

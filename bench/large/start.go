@@ -19,7 +19,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// start is how lockstep begins a job. PyTorch begins alike: see peer_start.py.
+// start describes the initial state of a job, which PyTorch copies: see peer_start.py.
 type start struct {
 	dir  string  // has the initial weights, the order of the records, and the first images
 	loss float64 // of the first step

@@ -193,7 +193,7 @@ type Part = core.Part
 //		Role    string `json:"role,omitempty"`
 //		Input   string `json:"input,omitempty"`
 //		Missing int64  `json:"missing"`
-//		// Shape is that of a record if the column is an array. Missing then counts the classes that are ignored.
+//		// Shape is the shape of one record if the column is an array. Missing then counts the ignored targets.
 //		Shape []int `json:"shape,omitempty"`
 //		// Low, High, Mean and Deviation are those of the numbers, nil without any. Unit is what
 //		// stands beside them, Decimal what is before their decimals: ".", "," or "none".

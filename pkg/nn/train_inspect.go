@@ -7,7 +7,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/graph"
 )
 
-// Inspection is what one step computes, for a comparison with another framework.
+// Inspection holds the losses, gradients and buffers of one step, for a comparison with another framework.
 type Inspection struct {
 	// Gradients has the gradient of Loss for every parameter that the step trains, under the parameter's name,
 	// before clipping and weight decay.

@@ -114,7 +114,7 @@ func TestModules(t *testing.T) {
 	}
 }
 
-// The settings that matter only in training are those of the module.
+// Import keeps the module's settings that matter only in training.
 func TestModulesInTraining(t *testing.T) {
 	for name, want := range map[string]struct {
 		layer       int

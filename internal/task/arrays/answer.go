@@ -15,7 +15,7 @@ import (
 // maxShown bounds the numbers in a line of text.
 const maxShown = 32
 
-// layout is that of classes and numbers, with their shape. An only output can also be written as an array.
+// layout lists the fields of classes and numbers, with their shape. A single output can also be written as an array.
 func layout(m task.Model, q answer.Request) answer.Layout {
 	outputs := m.Outputs()
 	l, o := q.Outputs(outputs), outputs[0]

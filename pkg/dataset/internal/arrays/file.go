@@ -92,7 +92,7 @@ func (a *archive) addFolder(ctx context.Context, e *core.Env, s core.Split) erro
 	return errors.Join(err, done())
 }
 
-// addFile adds the arrays of a file. name is that of its array if the file is in a folder.
+// addFile adds the arrays of a file. If the file is in a folder, name names its array.
 func (a *archive) addFile(ctx context.Context, e *core.Env, file, name string) error {
 	f, err := e.Open(a.at.Field, file)
 	if err != nil {

@@ -15,7 +15,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// blockBytes is how much of an array in Fortran order is transposed at once.
+// blockBytes is the size of the blocks in which an array in Fortran order is transposed.
 const blockBytes = 32 << 20
 
 // reader reads the records of an array in ascending order.

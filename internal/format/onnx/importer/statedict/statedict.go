@@ -64,7 +64,7 @@ func (c Cell) Name(tensor string) string {
 }
 
 // Restore replaces the nodes with copies that read the tensors of the module, and adds those to the
-// constants. The Name of such a constant is that of its entry, or Transposed of it. A weight or bias
+// constants. Such a constant is named after its entry, directly or through Transposed. A weight or bias
 // that the module does not have becomes an omitted input. The nodes compute the same as before.
 //
 // Restore returns nil, and changes nothing, if the file does not describe a module.
