@@ -12,12 +12,21 @@ import (
 // Threads returns the default number of compute threads: one per physical core that the process may use, within
 // GOMAXPROCS and CPU quotas. Efficiency cores count only if they make an operation faster. The variable GOMAXPROCS
 // takes precedence.
-func Threads() int {
+func Threads() int { return threadsOn(coreSpeeds()) }
+
+// CPUs returns the default number of threads for independent tasks, such as decoding images: one per logical CPU,
+// within GOMAXPROCS and CPU quotas. No task waits for another, so SMT siblings and efficiency cores all help.
+func CPUs() int { return threadsOn(nil) }
+
+func threadsOn(speeds []int64) int {
 	if os.Getenv("GOMAXPROCS") != "" {
 		return runtime.GOMAXPROCS(0)
 	}
-	return threadsFor(runtime.GOMAXPROCS(0), coresBelow("/"), coreSpeeds())
+	return threadsFor(min(runtime.GOMAXPROCS(0), runtime.NumCPU()), coresBelow("/"), speeds)
 }
+
+// Running returns how many of an engine's threads have a goroutine. Those beyond the CPUs would only take turns.
+func Running(threads int) int { return min(threads, runtime.GOMAXPROCS(0), runtime.NumCPU()) }
 
 // threadsFor returns the threads for procs processors of Go, a quota in cores (0 if none), and cores of these
 // speeds (none if unknown). Operations are cut into equal parts, so k threads are k times as fast as the slowest

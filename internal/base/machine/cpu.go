@@ -20,18 +20,33 @@ func LimitThreads() {
 // else runs beside a step, such as the loader.
 const spareProcs = 2
 
-// ServeNetwork raises GOMAXPROCS if that many threads are going to compute, and returns their number; 0 stands for
-// [Threads]. The variable GOMAXPROCS takes precedence.
+// ServeNetwork raises GOMAXPROCS if at least that many threads are going to compute, and returns their number; 0 stands
+// for [Threads]. The variable GOMAXPROCS takes precedence.
 //
 // Go waits for the network only on an idle processor. Without one, each message of the ring lies unread for up to 20 ms.
 func ServeNetwork(threads int) int {
 	if threads == 0 {
 		threads = Threads()
 	}
-	if procs := runtime.GOMAXPROCS(0); threads == procs && os.Getenv("GOMAXPROCS") == "" {
-		runtime.GOMAXPROCS(procs + spareProcs)
+	if os.Getenv("GOMAXPROCS") != "" {
+		return threads
+	}
+	threads, spare := withSpare(threads, runtime.GOMAXPROCS(0), runtime.NumCPU())
+	if spare > 0 {
+		runtime.GOMAXPROCS(runtime.GOMAXPROCS(0) + spare)
 	}
 	return threads
+}
+
+// withSpare returns the threads for procs processors of Go on a number of CPUs, and the processors to add.
+func withSpare(asked, procs, cpus int) (threads, spare int) {
+	switch {
+	case asked < procs || procs > cpus: // some are spare already
+		return asked, 0
+	case procs < cpus: // under a quota, further threads would run on the spare processors
+		return procs, spareProcs
+	}
+	return asked, spareProcs
 }
 
 // coresBelow returns the lowest CPU quota in the files of Linux below root, in cores and rounded up, or 0
