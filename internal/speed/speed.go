@@ -7,16 +7,17 @@ import (
 	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/base/cost"
+	"github.com/lockstep-ml/lockstep/internal/base/machine"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
 // size is N and K of the timed products.
 const size = 384
 
-// Measure returns the worker that computes with eng. It takes about 50 ms. The speeds are 0 if the clock stands
-// still, as under testing/synctest.
+// Measure returns the worker that computes with eng, with those of its threads that run. It takes about 60 ms.
+// The speeds are 0 if the clock stands still, as under testing/synctest.
 func Measure(eng *tensor.Engine) cost.Worker {
-	threads := eng.Threads()
+	threads := machine.Running(eng.Threads())
 	a, b, c := make([]float32, threads*size*size), make([]float32, size*size), make([]float32, threads*size*size)
 	for _, x := range [][]float32{a, b} {
 		for i := range x {
@@ -28,9 +29,10 @@ func Measure(eng *tensor.Engine) cost.Worker {
 	few := tensor.Gemm{M: threads * size / 4, N: size, K: size}
 	w := cost.Worker{Threads: threads, Speed: fastest(size/4, 30*time.Millisecond, func() { eng.Gemm(c, a, b, few) })}
 	if w.Speed > 0 {
-		rows := int(min(max(w.Speed*0.003/(2*size*size), 4), size)) // 3 ms in float32, so that slow kernels do not delay a worker
-		many := tensor.Gemm{M: threads * rows, N: size, K: size}
+		rows := int(min(max(w.Speed*0.003/(2*size*size), 4), size))            // 3 ms in float32, so that slow kernels do not delay a worker
+		many := tensor.Gemm{M: threads * rows, N: size, K: size, TransB: true} // as in a forward pass
 		w.Int8Speedup = fastest(rows, 10*time.Millisecond, func() { eng.GemmInt8(c, a, frozen, many) }) / w.Speed
+		w.Int8MixedSpeedup = fastest(rows, 10*time.Millisecond, func() { eng.GemmInt8Mixed(c, a, frozen, many) }) / w.Speed
 		w.MixedSpeedup = fastest(rows, 10*time.Millisecond, func() { eng.GemmMixed(c, a, b, many) }) / w.Speed
 	}
 	return w

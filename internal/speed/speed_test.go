@@ -2,6 +2,7 @@ package speed
 
 import (
 	"math"
+	"runtime"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -34,4 +35,30 @@ func TestSpeedsAreUnknownIfTheClockStandsStill(t *testing.T) {
 			t.Errorf("%+v", got)
 		}
 	})
+}
+
+func TestOnlyRunningThreadsCount(t *testing.T) {
+	t.Setenv("GOMAXPROCS", "")
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
+	synctest.Test(t, func(t *testing.T) {
+		eng, err := tensor.New(tensor.Config{Threads: 8})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer eng.Close()
+		if got := Measure(eng).Threads; got != 1 {
+			t.Errorf("%d threads on one processor", got)
+		}
+	})
+}
+
+func TestEveryProductIsMeasured(t *testing.T) {
+	eng, err := tensor.New(tensor.Config{Threads: 1})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer eng.Close()
+	if w := Measure(eng); min(w.Speed, w.Int8Speedup, w.Int8MixedSpeedup, w.MixedSpeedup) <= 0 && runtime.GOOS != "windows" { // whose clock is too coarse
+		t.Errorf("%+v", w)
+	}
 }

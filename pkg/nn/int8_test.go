@@ -172,3 +172,19 @@ func TestAnotherLengthSharesTheQuantizedWeights(t *testing.T) {
 		t.Errorf("the int8 matrices are not shared: %v", err)
 	}
 }
+
+// With activations of more than 1 GiB for a record, int8 computes layers with LoRA twice.
+func TestCostCountsRecomputedProducts(t *testing.T) {
+	lora := l("dense", "units", 1024, "lora_rank", 2)
+	for positions, want := range map[int]bool{16: false, 1 << 17: true} {
+		spec := classSpec(1, layers(lora, l("silu"), lora, l("silu"), lora, l("silu"), lora, l("silu"), l("sequence_pool"), l("dense", "units", 3)))
+		plain := mustPlan(t, spec, classInput(3, positions, 1024))
+		quantized, err := plain.WithInt8(true)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if ratio := quantized.Cost(nil).Backward / plain.Cost(nil).Backward; (ratio > 1.5) != want {
+			t.Errorf("%d positions: int8 has %.2f times the operations in the backward pass", positions, ratio)
+		}
+	}
+}

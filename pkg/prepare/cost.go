@@ -28,6 +28,7 @@ func (j *Job) Cost() cost.Job {
 	if all := net.Cached + net.Forward + net.Backward; all > 0 && c.Forward+c.Backward > 0 {
 		work := float64(records*(net.Forward+net.Backward)) + cached // what PerLane adds is never faster
 		c.Int8, c.Mixed = net.Int8/all*work/(c.Forward+c.Backward), records*net.Mixed/(c.Forward+c.Backward)
+		c.Int8Mixed = records * net.Int8Mixed / (c.Forward + c.Backward)
 	}
 	if c.LocalSteps == 0 && c.Cached == 0 {
 		c.LongestLane = cost.LongestLane(longestOverMean(m), m.Records, c.Lanes, records/float64(c.Lanes))

@@ -71,7 +71,8 @@ func (p *planner) open(setting string) bool { return slices.Contains(p.scale.Adj
 // seconds returns the time of a job on a number of the machines.
 func (p *planner) seconds(c cost.Job, machines int) float64 {
 	link := cost.Link{BitsPerSecond: float64(p.scale.BitsPerSecond), Latency: p.scale.Latency}
-	seconds := c.Seconds(slices.Repeat([]cost.Worker{{Speed: coreSpeed, Threads: p.scale.Cores, MixedSpeedup: mixedSpeedup}}, machines), link)
+	each := cost.Worker{Speed: coreSpeed, Threads: p.scale.Cores, Int8MixedSpeedup: mixedSpeedup, MixedSpeedup: mixedSpeedup}
+	seconds := c.Seconds(slices.Repeat([]cost.Worker{each}, machines), link)
 	if p.scale.Machines > 1 { // even one of them fetches the records
 		seconds += c.Start(machines, link)
 	}

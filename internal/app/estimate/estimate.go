@@ -75,8 +75,7 @@ func Duration(ctx context.Context, j *prepare.Job, workers int) (*Report, error)
 			e.Seconds += ExtraSeconds(j, c, *e)
 		}
 	}
-	name, other := lowerPrecision(j)
-	if advice := m.suggest(j, other, name, workers, r.Estimates[0].Seconds); name == "int8" {
+	if name, advice := m.suggest(j, workers, r.Estimates[0].Seconds); name == "int8" {
 		r.Int8 = advice
 	} else {
 		r.Mixed = advice

@@ -21,8 +21,8 @@ type Machine struct {
 	Cores float64
 	// Memory is in bytes; 0 if it is unknown.
 	Memory int64
-	// Int8Speedup and MixedSpeedup are as in cost.Worker.
-	Int8Speedup, MixedSpeedup float64
+	// The speedups are as in cost.Worker.
+	Int8Speedup, Int8MixedSpeedup, MixedSpeedup float64
 }
 
 // ThisMachine measures this machine, in about 0.1 s.
@@ -37,7 +37,7 @@ func ThisMachine() (Machine, error) {
 		defer engines[i].Close()
 	}
 	w := speed.Measure(engines[0])
-	m.Speed, m.Int8Speedup, m.MixedSpeedup = w.Speed, w.Int8Speedup, w.MixedSpeedup
+	m.Speed, m.Int8Speedup, m.Int8MixedSpeedup, m.MixedSpeedup = w.Speed, w.Int8Speedup, w.Int8MixedSpeedup, w.MixedSpeedup
 	if m.Speed == 0 { // the clock is too coarse
 		m.Speed = cost.TypicalSpeed
 	}
@@ -84,5 +84,6 @@ func (m Machine) Worker(workers int) cost.Worker {
 		cores = min(cores, float64(m.Threads/workers))
 	}
 	threads := math.Ceil(cores)
-	return cost.Worker{Speed: m.Speed * cores / threads, Threads: int(threads), Int8Speedup: m.Int8Speedup, MixedSpeedup: m.MixedSpeedup}
+	return cost.Worker{Speed: m.Speed * cores / threads, Threads: int(threads),
+		Int8Speedup: m.Int8Speedup, Int8MixedSpeedup: m.Int8MixedSpeedup, MixedSpeedup: m.MixedSpeedup}
 }

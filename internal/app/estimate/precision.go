@@ -4,56 +4,73 @@ import (
 	"fmt"
 
 	"github.com/lockstep-ml/lockstep/internal/base/cost"
+	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
 )
 
-// A precision is suggested for its speed if it makes a job of at least minSeconds minSpeedup times as fast.
-const minSpeedup, minSeconds = 1.25, 60
+const (
+	// A precision is suggested for its speed if it makes a job of at least minSeconds minSpeedup times as fast.
+	minSpeedup, minSeconds = 1.25, 60
+	// int8 is more exact than mixed, which therefore has to be minMixedSpeedup times as fast.
+	minMixedSpeedup = 1.1
+)
 
 // Precision says which precision a job should set for a number of workers on this machine, and why. It returns "" if
 // the job's own is fine, or the job is short. Otherwise it measures the machine.
 func Precision(j *prepare.Job, workers int) string {
-	if j.Cost().Seconds([]cost.Worker{{}}, cost.Link{}) < minSeconds/2 {
+	c := j.Cost()
+	if c.Seconds([]cost.Worker{{}}, cost.Link{}) < minSeconds/2 {
 		return ""
 	}
 	m, err := ThisMachine()
 	if err != nil {
 		return ""
 	}
-	name, other := lowerPrecision(j)
-	return m.suggest(j, other, name, workers, m.local(j.Cost(), workers).Seconds)
+	e := m.local(c, workers)
+	_, advice := m.suggest(j, workers, e.Seconds+ExtraSeconds(j, c, e))
+	return advice
 }
 
-// lowerPrecision returns the job with precision: mixed, or with int8 if that computes the same. It returns nil
-// if neither would change the job.
-func lowerPrecision(j *prepare.Job) (name string, other *prepare.Job) {
-	plan, err := j.Plan.WithMixed()
-	if err != nil || plan.MixedWeights() == j.Plan.MixedWeights() && plan.Int8Weights() == j.Plan.Int8Weights() {
-		return "", nil
+// suggest returns the precision that a job should set and why, or nothing. The job has a number of workers on
+// this machine, where it takes some seconds in all.
+func (m Machine) suggest(j *prepare.Job, workers int, seconds float64) (name, advice string) {
+	name, then := m.lowerPrecision(j, workers)
+	if name == "" || !m.holds(then, 1) {
+		return "", ""
 	}
-	changed := *j
-	if changed.Plan = plan; plan.Cost(nil).Mixed == 0 {
-		return "int8", &changed
-	}
-	return "mixed", &changed
-}
-
-// suggest says why a job should set a precision, which makes it the other job, or returns "". It has a number
-// of workers on this machine, where it takes some seconds.
-func (m Machine) suggest(j, other *prepare.Job, name string, workers int, seconds float64) string {
-	if other == nil {
-		return ""
-	}
-	now, then := j.Cost(), other.Cost()
-	if !m.holds(then, 1) {
-		return ""
-	}
+	now := j.Cost()
 	if !m.holds(now, 1) {
-		return fmt.Sprintf("precision: %s makes the job fit this machine: it then needs about %.1f GB instead of %.1f GB",
+		return name, fmt.Sprintf("precision: %s makes the job fit this machine: it then needs about %.1f GB instead of %.1f GB",
 			name, then.Memory.Need(then.Lanes, m.Threads)/1e9, now.Memory.Need(now.Lanes, m.Threads)/1e9)
 	}
-	if speedup := m.local(now, workers).Seconds / m.local(then, workers).Seconds; speedup >= minSpeedup && seconds >= minSeconds {
-		return fmt.Sprintf("precision: %s makes the job about %.1f times as fast on this CPU, with slightly different results", name, speedup)
+	// What the counts leave out does not get faster: loading the weights, and what timed steps took besides.
+	counted := m.local(now, workers).Seconds
+	rest := max(seconds-counted, 0)
+	if speedup := (counted + rest) / (m.local(then, workers).Seconds + rest); speedup >= minSpeedup && seconds >= minSeconds {
+		return name, fmt.Sprintf("precision: %s makes the job about %.1f times as fast on this CPU, with slightly different results", name, speedup)
 	}
-	return ""
+	return "", ""
+}
+
+// lowerPrecision returns the best lower precision for a job on this machine, and the job's cost with it. The name
+// is "" if none would change the job.
+func (m Machine) lowerPrecision(j *prepare.Job, workers int) (name string, c cost.Job) {
+	with := func(plan *nn.Plan) cost.Job {
+		changed := *j
+		changed.Plan = plan
+		return changed.Cost()
+	}
+	if plan, err := j.Plan.WithInt8(true); err == nil && plan.Int8Weights() > j.Plan.Int8Weights() {
+		name, c = "int8", with(plan)
+	}
+	plan, err := j.Plan.WithMixed()
+	if err != nil || j.Spec.Net.Mixed {
+		return name, c
+	}
+	mixed := with(plan)
+	if mixed.Mixed+mixed.Int8Mixed == 0 || !m.holds(mixed, 1) ||
+		name != "" && m.local(c, workers).Seconds < minMixedSpeedup*m.local(mixed, workers).Seconds {
+		return name, c
+	}
+	return "mixed", mixed
 }

@@ -45,7 +45,7 @@ func (f factors) correct(c cost.Job) cost.Job {
 	c.Evaluation = float64((c.Evaluation-c.CachedEvaluation)*f.evaluation) + cachedEvaluation
 	c.Backward, c.Update, c.Cached, c.CachedEvaluation = c.Backward*f.gradient, c.Update*f.update, cached, cachedEvaluation
 	c.Divided, c.Indivisible = c.Divided*f.update, c.Indivisible*f.update
-	c.Int8, c.Mixed = 0, 0 // the times include their gain
+	c.Int8, c.Int8Mixed, c.Mixed = 0, 0, 0 // the times include their gain
 	return c
 }
 

@@ -45,10 +45,11 @@ type Job struct {
 	Backward float64 `json:"backward"`
 	// Cached is the part of Forward that is in frozen layers whose output workers cache.
 	Cached float64 `json:"cached,omitempty"`
-	// Int8 and Mixed are the fractions of Forward and Backward that are in products with frozen int8 weights, and in
-	// mixed precision. Those count as if they were float32.
-	Int8  float64 `json:"int8,omitempty"`
-	Mixed float64 `json:"mixed,omitempty"`
+	// Int8, Int8Mixed and Mixed are the fractions of Forward and Backward that are in tensor's GemmInt8, GemmInt8Mixed
+	// and GemmMixed. Those count as if they were float32. Evaluation computes the first two by GemmInt8, and the third in float32.
+	Int8      float64 `json:"int8,omitempty"`
+	Int8Mixed float64 `json:"int8_mixed,omitempty"`
+	Mixed     float64 `json:"mixed,omitempty"`
 	// LongestLane is the work of a step's longest lane over that of its mean lane, if records differ in length; 0 means 1.
 	LongestLane float64 `json:"longest_lane,omitempty"`
 	// Update is the operations that every worker repeats after an all-reduce.

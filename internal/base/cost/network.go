@@ -6,8 +6,8 @@ type Network struct {
 	// Operations per record. Cached is the part of the forward pass whose result workers can cache, and
 	// Forward is the rest.
 	Cached, Forward, Backward float64
-	// Int8 and Mixed are the parts of those three that are in such products: see Job.
-	Int8, Mixed float64
+	// Int8, Int8Mixed and Mixed are the parts of those three that are in such products: see Job.
+	Int8, Int8Mixed, Mixed float64
 	// PerLane is the operations per lane and step that do not depend on the number of records.
 	PerLane float64
 	// BF16 is the number of parameters that the model file has in bfloat16. All of them are frozen.
@@ -26,6 +26,8 @@ type Network struct {
 const (
 	// PerMultiplyAdd is more than 2, because the operands of real layers are not in the cache.
 	PerMultiplyAdd = 2.3
+	// PerQuantizable is the part of it that the speedups of a Worker apply to: they are measured in the cache.
+	PerQuantizable = 2
 	// PerElement is the cost of an element of a layer's output, in the forward or the backward pass.
 	PerElement = 50
 	// PerLaneGradient is the cost of adding an element of one lane's gradient to the sum.

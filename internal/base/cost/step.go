@@ -12,8 +12,8 @@ type Worker struct {
 	Speed float64
 	// Threads is the number of its threads; 0 means 1.
 	Threads int
-	// Int8Speedup and MixedSpeedup are the speeds of such products over that of float32 ones; 0 means 1.
-	Int8Speedup, MixedSpeedup float64
+	// The speeds of the products of Job.Int8, Job.Int8Mixed and Job.Mixed, over that of float32 ones; 0 means 1.
+	Int8Speedup, Int8MixedSpeedup, MixedSpeedup float64
 }
 
 // TypicalSpeed stands for a speed that is unknown: about that of a core with AVX2.
@@ -68,7 +68,7 @@ func (j Job) Step(workers []Worker, link Link) Step {
 	}
 	perLane := make([]float64, n)
 	for i, w := range workers {
-		perLane[i] = w.seconds(work*w.relativeTime(j.Int8, j.Mixed)/float64(n), serial, j.Kernels) * float64(n) / float64(j.Lanes)
+		perLane[i] = w.seconds(work*w.relativeTime(j.Int8, j.Int8Mixed, j.Mixed)/float64(n), serial, j.Kernels) * float64(n) / float64(j.Lanes)
 		s.Update = max(s.Update, w.seconds(j.Update, serialFraction, 1))
 	}
 	s.Compute = makespan(j.Lanes, perLane)
@@ -100,7 +100,7 @@ func (j Job) Seconds(workers []Worker, link Link) float64 {
 	if s.Compute == 0 {
 		return 0
 	}
-	evaluation := j.Evaluation * workers[0].relativeTime(j.Int8, 0) / workers[0].relativeTime(j.Int8, j.Mixed) // it is never mixed
+	evaluation := j.Evaluation * workers[0].relativeTime(j.Int8+j.Int8Mixed, 0, 0) / workers[0].relativeTime(j.Int8, j.Int8Mixed, j.Mixed)
 	return float64(float64(j.Steps)*s.Seconds()) + evaluation*s.Compute/(j.Forward+j.Backward)
 }
 
@@ -113,15 +113,15 @@ func (j Job) Start(n int, link Link) float64 {
 	return 8*j.FirstBytes/(goodput*link.BitsPerSecond) + float64(float64(startMessages+startMessagesEach*(n-1))*link.Latency.Seconds())
 }
 
-// relativeTime returns the time of work with these fractions of int8 and mixed products, over its time in float32.
-func (w Worker) relativeTime(int8, mixed float64) float64 {
+// relativeTime returns the time of work with these fractions of quantized products, over its time in float32.
+func (w Worker) relativeTime(int8, int8Mixed, mixed float64) float64 {
 	saved := func(speedup float64) float64 {
 		if !(speedup > 0) {
 			return 0
 		}
 		return 1 - 1/min(max(speedup, 0.01), 100)
 	}
-	return 1 - float64(int8*saved(w.Int8Speedup)) - float64(mixed*saved(w.MixedSpeedup))
+	return 1 - float64(int8*saved(w.Int8Speedup)) - float64(int8Mixed*saved(w.Int8MixedSpeedup)) - float64(mixed*saved(w.MixedSpeedup))
 }
 
 // seconds returns the time of some operations, which come in a number of kernels. A fraction of them is serial.

@@ -18,17 +18,22 @@ func (p *Plan) Cost(lengths map[string]float64) cost.Network { return costModel{
 
 func (p costModel) total() cost.Network {
 	var c cost.Network
+	recomputed := p.recomputedProducts()
 	for i := range p.Nodes {
 		n := &p.Nodes[i]
 		if n.Alias {
 			continue
 		}
 		forward, backward := p.nodeCost(n)
+		passes := 1 // forward
+		if recomputed[i] {
+			passes, backward = 2, backward+forward
+		}
 		switch frozen := p.Precision().inInt8(n); {
 		case frozen && p.Precision().MixesInt8(n) && !p.Params[n.ParamIndices[0]].filters:
-			c.Mixed += p.weightProducts(n, 1)
+			c.Int8Mixed += p.weightProducts(n, passes)
 		case frozen:
-			c.Int8 += p.weightProducts(n, 1)
+			c.Int8 += p.weightProducts(n, passes)
 		case n.Mixed:
 			c.Mixed += p.weightProducts(n, 2)
 		}
@@ -47,6 +52,20 @@ func (p costModel) total() cost.Network {
 	}
 	p.addParameterCost(&c)
 	return c
+}
+
+// recomputedProducts returns the nodes with LoRA that the backward pass computes again.
+func (p costModel) recomputedProducts() map[int]bool {
+	if !p.Spec.Int8 {
+		return nil
+	}
+	nodes := map[int]bool{}
+	for _, reader := range p.PlanMemory(true, 0).Nodes {
+		for _, i := range reader.Recompute {
+			_, nodes[i] = p.Nodes[i].Layer.(layer.LoRA)
+		}
+	}
+	return nodes
 }
 
 // fill returns the mean length of a value as a fraction of its maximum.
@@ -87,17 +106,24 @@ func (p costModel) nodeCost(n *Node) (forward, backward float64) {
 	return float64(passes * (product + elements)), float64(passes * (float64(gradients*product) + elements))
 }
 
-// weightProducts returns the part of nodeCost that is in a number of products with the weights, and in
+// weightProducts returns the part of nodeCost that int8 makes faster, in a number of products with the weights, and in
 // another one if the input needs a gradient.
 func (p costModel) weightProducts(n *Node, products int) float64 {
 	if p.Values[p.Values[n.In[0]].Root].Grad {
 		products++
 	}
-	macs := n.MACs
-	if l, ok := n.Layer.(interface{ Inner() layer.SDPA }); ok { // the products between the projections are float32
-		macs -= 2 * l.Inner().Steps * p.Values[n.OutValue].Size
+	macs := float64(n.MACs)
+	switch l := n.Layer.(type) {
+	case interface{ Inner() layer.SDPA }: // the products between the projections are float32
+		macs -= float64(2 * l.Inner().Steps * p.Values[n.OutValue].Size)
+	case layer.LoRA: // so is the adapter, which has three products for two of the weight, and no count of its own
+		adapter := 0
+		for _, j := range n.ParamIndices[len(n.ParamIndices)-2:] {
+			adapter += p.Params[j].Size()
+		}
+		macs = float64(macs * macs / (macs + float64(1.5*float64(adapter))))
 	}
-	return float64(cost.PerMultiplyAdd * float64(products*p.Nets[n.Net].Runs()) * float64(n.Each) * float64(macs) * p.fill(n.In[0]))
+	return float64(cost.PerQuantizable * float64(products*p.Nets[n.Net].Runs()) * float64(n.Each) * macs * p.fill(n.In[0]))
 }
 
 // addParameterCost adds what depends on the parameters: gradients, all-reduce and update.
