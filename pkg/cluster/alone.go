@@ -31,7 +31,8 @@ func (p *planner) contenders(j *Job, fits func(Worker) bool) (out []Worker) {
 	for _, rank := range p.owned[""] {
 		w := &p.ranked[rank]
 		matches := func(o Worker) bool {
-			return o.Threads >= w.Threads && o.Speed >= w.Speed && o.Int8Speedup >= w.Int8Speedup && o.MixedSpeedup >= w.MixedSpeedup
+			return o.Threads >= w.Threads && o.Speed >= w.Speed &&
+				o.Int8Speedup >= w.Int8Speedup && o.Int8MixedSpeedup >= w.Int8MixedSpeedup && o.MixedSpeedup >= w.MixedSpeedup
 		}
 		if !slices.ContainsFunc(out, matches) && p.usable(j, *w) && fits(*w) {
 			out = append(out, *w)

@@ -37,8 +37,8 @@ type Worker struct {
 	Memory  int64
 	Speed   float64
 	Threads int
-	// Int8Speedup and MixedSpeedup are the speeds of such products over Speed; 0 if unknown.
-	Int8Speedup, MixedSpeedup float64
+	// The speedups are those of tensor's GemmInt8, GemmInt8Mixed and GemmMixed over Speed; 0 if unknown.
+	Int8Speedup, Int8MixedSpeedup, MixedSpeedup float64
 }
 
 // View holds what the leader knows besides the state.

@@ -128,7 +128,8 @@ func estimate(j *Job, workers []Worker, slowdown, bitsPerSecond float64) cost.St
 	model, each := j.Cost, make([]cost.Worker, len(workers))
 	model.Lanes = (j.Lanes + len(workers) - 1) / len(workers) * len(workers)
 	for i, w := range workers {
-		each[i] = cost.Worker{Speed: w.Speed / cmp.Or(slowdown, 1), Threads: w.Threads, Int8Speedup: w.Int8Speedup, MixedSpeedup: w.MixedSpeedup}
+		each[i] = cost.Worker{Speed: w.Speed / cmp.Or(slowdown, 1), Threads: w.Threads,
+			Int8Speedup: w.Int8Speedup, Int8MixedSpeedup: w.Int8MixedSpeedup, MixedSpeedup: w.MixedSpeedup}
 	}
 	if together(workers) == len(workers) {
 		return model.Step(each, cost.Link{})

@@ -100,7 +100,7 @@ func (w *encoder) slots() int {
 	if time.Since(w.failed) < encodeBackoff {
 		return 0
 	}
-	return tasksPerThread * max(int(w.hello.Threads), 1)
+	return tasksPerThread * int(max(w.hello.EncodingThreads, w.hello.Threads, 1))
 }
 
 func (w *encoder) hangUp() {

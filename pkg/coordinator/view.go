@@ -58,7 +58,7 @@ func (s *session) workerLocked() cluster.Worker {
 		ID: s.hello.WorkerId, Address: s.hello.Address, Origin: s.reach.origin(), Incarnation: s.hello.Incarnation,
 		Connected: s.usableLocked(), Held: maps.Clone(s.held), Joined: maps.Clone(s.joined), Ready: s.ready, ReadyAt: s.readyAt,
 		Memory: s.hello.MemoryBytes, Threads: int(s.hello.Threads), Speed: s.hello.Speed, Labels: s.hello.Labels,
-		Int8Speedup: s.hello.Int8Speedup, MixedSpeedup: s.hello.MixedSpeedup,
+		Int8Speedup: s.hello.Int8Speedup, Int8MixedSpeedup: s.hello.Int8MixedSpeedup, MixedSpeedup: s.hello.MixedSpeedup,
 		Vacated: s.vacated.key, VacatedGeneration: s.vacated.number,
 	}
 }

@@ -73,7 +73,8 @@ type Config struct {
 	// models are copied, besides the copies on the coordinators. It must be the same on all
 	// workers. Empty means none.
 	CopyCheckpoints string
-	// Threads is the number of threads for arithmetic and for decoding images; 0 means one per core.
+	// Threads is the number of threads for arithmetic and for decoding data. 0 means one per core for
+	// arithmetic, and one per logical CPU for data.
 	Threads int
 	// ISA selects the kernels: "avx512", "avx2" or "portable". Empty means the fastest
 	// that this machine supports.

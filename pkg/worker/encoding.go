@@ -29,7 +29,7 @@ type encodingServer struct {
 func (w *worker) newEncodingServer() *encodingServer {
 	children := w.config.Children
 	children.Memory = cmp.Or(children.Memory, w.memory.limit/4)
-	return &encodingServer{host: offload.NewHost(children, w.config.Threads), log: w.config.Log}
+	return &encodingServer{host: offload.NewHost(children, w.dataThreads), log: w.config.Log}
 }
 
 // Encode runs tasks of the leader until that hangs up.

@@ -97,7 +97,7 @@ func (w *worker) prepareFrom(ctx context.Context, a *pb.Assignment, from *files)
 
 // fit fits the network of an assignment to its data, as the coordinator did. The result is an outline, without weights.
 func (w *worker) fit(a *pb.Assignment, from *files) (*prepare.Job, error) {
-	decoding := dataset.Decoding{Cache: w.config.ImageCache, Threads: w.config.Threads}
+	decoding := dataset.Decoding{Cache: w.config.ImageCache, Threads: w.dataThreads}
 	spec, err := job.Reader{Kinds: w.config.Kinds, Scope: from.scope, Decoding: decoding}.Decode(a.JobId, a.SpecYaml, nil)
 	if err != nil {
 		return nil, local("job file: %w", err)
@@ -115,7 +115,7 @@ func (w *worker) fit(a *pb.Assignment, from *files) (*prepare.Job, error) {
 
 // newTrainer is the newLearner of a job. It reads the weights only once it knows that they fit.
 func (w *worker) newTrainer(id string, j *prepare.Job, lanes int, old learner) (learner, error) {
-	rows, scratch := j.Rows(lanes), j.ThreadMemory(w.engine.Threads())
+	rows, scratch := j.Rows(lanes), j.ThreadMemory(w.config.Threads)
 	if w.memory.limit > 0 {
 		rows = j.RowsWithin(lanes, float64(w.memory.limit)-scratch)
 	}

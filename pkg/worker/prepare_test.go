@@ -39,7 +39,7 @@ func startAssignment(t *testing.T, bias float32, sum string) *pb.Assignment {
 // newWorker returns a worker with the parts that prepare needs.
 func newWorker(t *testing.T) *worker {
 	t.Helper()
-	w := &worker{config: Config{DataDir: t.TempDir(), ID: "w0", Log: zap.NewNop()}, outbox: session.NewOutbox()}
+	w := &worker{config: Config{DataDir: t.TempDir(), ID: "w0", Threads: 1, Log: zap.NewNop()}, outbox: session.NewOutbox()}
 	if err := w.openDisk(); err != nil {
 		t.Fatal(err)
 	}
@@ -193,10 +193,7 @@ func TestPrepareCountsThreads(t *testing.T) {
 	if _, err := ready.newLearner([]int{0}, nil); err != nil {
 		t.Errorf("one thread: %v", err)
 	}
-	if w.engine, err = tensor.New(tensor.Config{Threads: 8}); err != nil {
-		t.Fatal(err)
-	}
-	defer w.engine.Close()
+	w.config.Threads = 8
 	if _, err := ready.newLearner([]int{0}, nil); err == nil || !strings.Contains(err.Error(), "fewer --threads") {
 		t.Errorf("eight threads: got %v, want advice to use fewer", err)
 	}

@@ -21,9 +21,9 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
 	"github.com/lockstep-ml/lockstep/internal/base/cost"
 	"github.com/lockstep-ml/lockstep/internal/base/labels"
+	"github.com/lockstep-ml/lockstep/internal/base/machine"
 	"github.com/lockstep-ml/lockstep/internal/base/timeline"
 	"github.com/lockstep-ml/lockstep/internal/heldout"
-	"github.com/lockstep-ml/lockstep/internal/speed"
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 	"github.com/lockstep-ml/lockstep/internal/transport/session"
 	"github.com/lockstep-ml/lockstep/pkg/allreduce"
@@ -47,6 +47,7 @@ type worker struct {
 	incarnation string
 	revoked     *secure.RevocationList
 	engine      *tensor.Engine // only the agent may use it
+	dataThreads int            // for decoding and encoding data
 	speed       cost.Worker
 	memory      budget
 	disk        *disk.Disk
@@ -77,14 +78,10 @@ func Run(ctx context.Context, c Config) (err error) {
 	if w.revoked, err = secure.OpenRevocations(&w.config.Secure, c.DataDir); err != nil {
 		return err
 	}
-	if w.engine, err = tensor.New(tensor.Config{ISA: c.ISA, Threads: c.Threads}); err != nil {
-		return fmt.Errorf("tensor engine: %w", err)
+	if err := w.startEngine(machine.Threads(), machine.CPUs()); err != nil {
+		return err
 	}
 	defer w.engine.Close()
-	w.memory.engine, w.config.ISA, w.config.Threads = w.engine, w.engine.ISA(), w.engine.Threads()
-	if w.speed.Speed = c.Faults.Speed; w.speed.Speed == 0 {
-		w.speed = speed.Measure(w.engine)
-	}
 	audit, err := openAudit(c.Audit)
 	if err != nil {
 		return err
@@ -230,8 +227,8 @@ func (w *worker) hello() *pb.Hello {
 	return &pb.Hello{
 		WorkerId: w.config.ID, Address: w.address, Incarnation: w.incarnation,
 		Isa: w.config.ISA, Threads: int32(w.config.Threads), Version: buildinfo.Version(), Edition: buildinfo.Edition, Held: held, MemoryBytes: w.memory.limit,
-		Speed: w.speed.Speed, Int8Speedup: w.speed.Int8Speedup, MixedSpeedup: w.speed.MixedSpeedup,
-		Tunnels: true, Reachability: w.reachability.Load(), Labels: own,
+		Speed: w.speed.Speed, Int8Speedup: w.speed.Int8Speedup, Int8MixedSpeedup: w.speed.Int8MixedSpeedup, MixedSpeedup: w.speed.MixedSpeedup,
+		Tunnels: true, Reachability: w.reachability.Load(), Labels: own, EncodingThreads: int32(w.dataThreads),
 	}
 }
 

@@ -73,8 +73,8 @@ func (w *workerNode) run(cmd *cobra.Command) error {
 			ctx = session.WithLowPriority(ctx)
 		}
 		guest := w.conf.Children.Program == "" // without a program of its own, the worker does not own this process
-		if !guest {
-			w.conf.Threads = machine.ServeNetwork(w.conf.Threads)
+		if !guest {                            // a default stays 0, since data have another one than arithmetic
+			w.conf.Threads = min(w.conf.Threads, machine.ServeNetwork(w.conf.Threads))
 		}
 		if yields && !guest {
 			if err := priority.Lower(); err != nil {

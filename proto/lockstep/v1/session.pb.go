@@ -500,8 +500,9 @@ type Hello struct {
 	// Identifies the worker's process. It changes with each restart.
 	Incarnation string `protobuf:"bytes,3,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
 	Isa         string `protobuf:"bytes,4,opt,name=isa,proto3" json:"isa,omitempty"`
-	Threads     int32  `protobuf:"varint,5,opt,name=threads,proto3" json:"threads,omitempty"`
-	Version     string `protobuf:"bytes,6,opt,name=version,proto3" json:"version,omitempty"`
+	// The threads that compute at the same time.
+	Threads int32  `protobuf:"varint,5,opt,name=threads,proto3" json:"threads,omitempty"`
+	Version string `protobuf:"bytes,6,opt,name=version,proto3" json:"version,omitempty"`
 	// The jobs whose state it has. One that is in memory follows the checkpoint of the same job.
 	Held []*Held `protobuf:"bytes,7,rep,name=held,proto3" json:"held,omitempty"`
 	// The edition of its build (see internal/base/buildinfo). Coordinators refuse workers of another
@@ -518,10 +519,14 @@ type Hello struct {
 	// Its labels in ascending order, separated by commas.
 	Labels string `protobuf:"bytes,13,opt,name=labels,proto3" json:"labels,omitempty"`
 	// The speeds of products with frozen int8 weights and in mixed precision, over speed; 0 if unknown.
-	Int8Speedup   float64 `protobuf:"fixed64,15,opt,name=int8_speedup,json=int8Speedup,proto3" json:"int8_speedup,omitempty"`
-	MixedSpeedup  float64 `protobuf:"fixed64,16,opt,name=mixed_speedup,json=mixedSpeedup,proto3" json:"mixed_speedup,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Int8Speedup  float64 `protobuf:"fixed64,15,opt,name=int8_speedup,json=int8Speedup,proto3" json:"int8_speedup,omitempty"`
+	MixedSpeedup float64 `protobuf:"fixed64,16,opt,name=mixed_speedup,json=mixedSpeedup,proto3" json:"mixed_speedup,omitempty"`
+	// Likewise for products with frozen int8 weights that train in mixed precision.
+	Int8MixedSpeedup float64 `protobuf:"fixed64,17,opt,name=int8_mixed_speedup,json=int8MixedSpeedup,proto3" json:"int8_mixed_speedup,omitempty"`
+	// The threads that encode data for the leader; 0 means threads.
+	EncodingThreads int32 `protobuf:"varint,18,opt,name=encoding_threads,json=encodingThreads,proto3" json:"encoding_threads,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *Hello) Reset() {
@@ -655,6 +660,20 @@ func (x *Hello) GetInt8Speedup() float64 {
 func (x *Hello) GetMixedSpeedup() float64 {
 	if x != nil {
 		return x.MixedSpeedup
+	}
+	return 0
+}
+
+func (x *Hello) GetInt8MixedSpeedup() float64 {
+	if x != nil {
+		return x.Int8MixedSpeedup
+	}
+	return 0
+}
+
+func (x *Hello) GetEncodingThreads() int32 {
+	if x != nil {
+		return x.EncodingThreads
 	}
 	return 0
 }
@@ -1931,7 +1950,7 @@ const file_lockstep_v1_session_proto_rawDesc = "" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x1e\n" +
 	"\n" +
 	"generation\x18\x02 \x01(\x04R\n" +
-	"generation\"\xd9\x03\n" +
+	"generation\"\xb2\x04\n" +
 	"\x05Hello\x12\x1b\n" +
 	"\tworker_id\x18\x01 \x01(\tR\bworkerId\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\tR\aaddress\x12 \n" +
@@ -1948,7 +1967,9 @@ const file_lockstep_v1_session_proto_rawDesc = "" +
 	"\freachability\x18\f \x01(\v2\x19.lockstep.v1.ReachabilityR\freachability\x12\x16\n" +
 	"\x06labels\x18\r \x01(\tR\x06labels\x12!\n" +
 	"\fint8_speedup\x18\x0f \x01(\x01R\vint8Speedup\x12#\n" +
-	"\rmixed_speedup\x18\x10 \x01(\x01R\fmixedSpeedup\"j\n" +
+	"\rmixed_speedup\x18\x10 \x01(\x01R\fmixedSpeedup\x12,\n" +
+	"\x12int8_mixed_speedup\x18\x11 \x01(\x01R\x10int8MixedSpeedup\x12)\n" +
+	"\x10encoding_threads\x18\x12 \x01(\x05R\x0fencodingThreads\"j\n" +
 	"\x04Held\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12+\n" +
 	"\x06cursor\x18\x02 \x01(\v2\x13.lockstep.v1.CursorR\x06cursor\x12\x1e\n" +

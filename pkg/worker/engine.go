@@ -1,0 +1,26 @@
+package worker
+
+import (
+	"cmp"
+	"fmt"
+
+	"github.com/lockstep-ml/lockstep/internal/base/machine"
+	"github.com/lockstep-ml/lockstep/internal/speed"
+	"github.com/lockstep-ml/lockstep/pkg/tensor"
+)
+
+// startEngine starts the tensor engine and measures it. By default it has a thread for each of the cores, and
+// data have one for each of the logical CPUs. Afterwards the configuration has the instruction set in use, and
+// the threads that run: only those need memory.
+func (w *worker) startEngine(cores, cpus int) (err error) {
+	c := &w.config
+	if w.engine, err = tensor.New(tensor.Config{ISA: c.ISA, Threads: cmp.Or(c.Threads, cores)}); err != nil {
+		return fmt.Errorf("tensor engine: %w", err)
+	}
+	w.dataThreads = cmp.Or(machine.Running(c.Threads), cpus)
+	w.memory.engine, c.ISA, c.Threads = w.engine, w.engine.ISA(), machine.Running(w.engine.Threads())
+	if w.speed.Speed = c.Faults.Speed; w.speed.Speed == 0 {
+		w.speed = speed.Measure(w.engine)
+	}
+	return nil
+}
