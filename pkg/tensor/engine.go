@@ -2,7 +2,6 @@ package tensor
 
 import (
 	"fmt"
-	"runtime"
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/base/machine"
@@ -87,7 +86,7 @@ func New(c Config) (*Engine, error) {
 		k.limits = usualLimits()
 	}
 	// Operations are cut for all threads, but goroutines that cannot run at once would only take turns.
-	running := min(c.Threads, runtime.GOMAXPROCS(0), runtime.NumCPU())
+	running := machine.Running(c.Threads)
 	return &Engine{plans: map[Conv]*convPlan{}, k: k, threads: c.Threads, pool: newPool(k, running)}, nil
 }
 

@@ -26,7 +26,13 @@ func threadsOn(speeds []int64) int {
 }
 
 // Running returns how many of an engine's threads have a goroutine. Those beyond the CPUs would only take turns.
-func Running(threads int) int { return min(threads, runtime.GOMAXPROCS(0), runtime.NumCPU()) }
+// The variable GOMAXPROCS takes precedence.
+func Running(threads int) int {
+	if os.Getenv("GOMAXPROCS") == "" {
+		threads = min(threads, runtime.NumCPU())
+	}
+	return min(threads, runtime.GOMAXPROCS(0))
+}
 
 // threadsFor returns the threads for procs processors of Go, a quota in cores (0 if none), and cores of these
 // speeds (none if unknown). Operations are cut into equal parts, so k threads are k times as fast as the slowest
