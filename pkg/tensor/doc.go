@@ -76,8 +76,9 @@
 // below 1e-30 lose precision, and those above 1e36 may overflow. A NaN or Inf in A makes its row of
 // C NaN. One in the weights does so to its column of C with TransB, and to all of C without.
 //
-// GemmInt8Mixed differs in the scale of an input block: 127 stands for the greatest sum of the magnitudes
-// of elements 2i and 2i+1, like in the A of a mixed product. Its error is about 1.2 %.
+// GemmInt8Mixed differs in the scale of an input block, which bounds pairs and groups like in the A of a mixed
+// product. Elements 2i and 2i+1 are a pair, every fourth pair is in one group, and its norm is at most 134.
+// The error is about 1.3 %.
 //
 // # Mixed products
 //
@@ -89,12 +90,14 @@
 //	          are equal. It cuts a lane into the fewest equal runs of at most 1,024 rows
 //	B         is rounded to integers, with 127 for its greatest magnitude; ties round to even
 //	A         likewise, with 127 for the greatest sum of the magnitudes of a pair. Pairs lie a quarter of the
-//	          padded k apart in GemmMixed, and are neighbors in GemmLanesMixed. This costs half a bit, and keeps
-//	          the int16 sums of VPMADDUBSW exact, which doubles the speed of CPUs without VNNI
+//	          padded k apart in GemmMixed, and are neighbors in GemmLanesMixed
+//	groups    eight pairs, spread evenly over k, are a group. A scale is raised until no group has a Euclidean
+//	          norm above 150 in A, or 213 in B. Pairs and groups cost half a bit. They let CPUs without VNNI
+//	          multiply by VPMADDUBSW, and sum a whole group as int16
 //	output    fma(sum * scale of B, scale of A, z), where z is C, the bias or +0; with both, the bias
 //	          is added afterwards. The runs of a lane form one such chain
 //
-// The relative RMS error of a product of random matrices is about 1.2 %, also with outlier channels. A NaN or Inf
+// The relative RMS error of a product of random matrices is about 1.3 %, also with outlier channels. A NaN or Inf
 // makes its row or column of C NaN in GemmMixed, and the gradient of its lane in GemmLanesMixed.
 //
 // # Arguments

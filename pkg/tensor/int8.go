@@ -136,7 +136,7 @@ func (w *worker) quantizeTile(dst []byte, colFactors []float32) float32 {
 	s.rows = int8Rows{dst: start(records), dstStep: uintptr(size), src: start(s.block), srcStep: 4 * n, factors: start(colFactors), n: n, least: bits(int8Least)}
 	k.plain.quantize(&s.rows)
 	for i := range n {
-		s.rows.least = max(s.rows.least, uint64(wordsOf(records[i*size:][:size])[size/4-2]))
+		s.rows.least = max(s.rows.least, uint64(wordsOf(records[i*size:][:size])[size/4-4]))
 	}
 	k.plain.quantize(&s.rows)
 

@@ -14,13 +14,11 @@ func int8Variants(isa string) []*int8Kernels {
 	vnni.name, vnni.dot = isa+"+vnni", true
 	switch isa {
 	case "avx2":
-		plain.plain, plain.paired = int8Form{true, int8Quantize_avx2, int8Multiply_avx2()}, int8Form{false, int8Quantize_avx2paired, int8Multiply_avx2paired()}
-		vnni.plain, vnni.paired = int8Form{false, int8Quantize_avx2vnni, int8Multiply_avx2vnni()}, int8Form{false, int8Quantize_avx2paired, int8Multiply_avx2vnni()}
+		plain.plain, plain.paired, vnni.plain, vnni.paired = int8Forms_avx2()
 		plain.rotate, vnni.rotate = int8Rotate_avx2, int8Rotate_avx2
 		plain.mixed, vnni.mixed, hasVNNI = mixed_avx2paired(), mixed_avx2vnni(), cpu.X86.HasAVXVNNI
 	case "avx512":
-		plain.plain, plain.paired = int8Form{true, int8Quantize_avx512, int8Multiply_avx512()}, int8Form{false, int8Quantize_avx512paired, int8Multiply_avx512paired()}
-		vnni.plain, vnni.paired = int8Form{false, int8Quantize_avx512vnni, int8Multiply_avx512vnni()}, int8Form{false, int8Quantize_avx512paired, int8Multiply_avx512vnni()}
+		plain.plain, plain.paired, vnni.plain, vnni.paired = int8Forms_avx512()
 		plain.rotate, vnni.rotate = int8Rotate_avx512, int8Rotate_avx512
 		plain.mixed, vnni.mixed, hasVNNI = mixed_avx512paired(), mixed_avx512vnni(), cpu.X86.HasAVX512VNNI
 	default:

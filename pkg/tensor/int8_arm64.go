@@ -13,7 +13,8 @@ func int8Variants(isa string) []*int8Kernels {
 		return []*int8Kernels{portableInt8()}
 	}
 	plain := int8Kernels{name: isa, rotate: int8Rotate_neon, transpose: int8Transpose_neon, mixed: mixed_neon(), int8Limits: usualInt8Limits()}
-	plain.plain, plain.paired = int8Form{false, int8Quantize_neon, int8Multiply_neon()}, int8Form{false, int8Quantize_neonpaired, int8Multiply_neon()}
+	plain.plain = int8Form{quantize: int8Quantize_neon, multiply: int8Multiply_neon()}
+	plain.paired = int8Form{quantize: int8Quantize_neonpaired, multiply: int8Multiply_neon()}
 	if !cpu.ARM64.HasASIMDDP {
 		return []*int8Kernels{&plain}
 	}

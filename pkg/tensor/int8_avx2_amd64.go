@@ -74,6 +74,15 @@ func int8Multiply5_avx2paired(p *int8Tile)
 func int8Multiply6_avx2paired(p *int8Tile)
 
 //go:noescape
+func int8Grouped_avx2(p *int8Tile)
+
+//go:noescape
+func int8Excess_avx2(p *int8Rows)
+
+//go:noescape
+func mixedOffsets_avx2paired(p *mixedTile)
+
+//go:noescape
 func mixedMultiply_avx2paired(p *mixedTile)
 
 //go:noescape
@@ -115,10 +124,17 @@ func int8Multiply_avx2paired() []func(*int8Tile) {
 	}
 }
 
+func int8Forms_avx2() (plain, paired, plainVNNI, pairedVNNI int8Form) {
+	return int8Form{wide: true, quantize: int8Quantize_avx2, multiply: int8Multiply_avx2()},
+		int8Form{quantize: int8Quantize_avx2paired, multiply: int8Multiply_avx2paired(), grouped: int8Grouped_avx2, excess: int8Excess_avx2},
+		int8Form{quantize: int8Quantize_avx2vnni, multiply: int8Multiply_avx2vnni()},
+		int8Form{quantize: int8Quantize_avx2paired, multiply: int8Multiply_avx2vnni()}
+}
+
 func mixed_avx2paired() mixedKernel {
-	return mixedKernel{rows: 6, cols: 16, depth: 2, multiply: mixedMultiply_avx2paired}
+	return mixedKernel{rows: 6, cols: 16, depth: 1, multiply: mixedMultiply_avx2paired, offsets: mixedOffsets_avx2paired}
 }
 
 func mixed_avx2vnni() mixedKernel {
-	return mixedKernel{rows: 6, cols: 16, depth: 2, multiply: mixedMultiply_avx2vnni}
+	return mixedKernel{rows: 6, cols: 16, depth: 2, multiply: mixedMultiply_avx2vnni, offsets: nil}
 }

@@ -89,6 +89,15 @@ func int8Multiply5_avx512paired(p *int8Tile)
 func int8Multiply6_avx512paired(p *int8Tile)
 
 //go:noescape
+func int8Grouped_avx512(p *int8Tile)
+
+//go:noescape
+func int8Excess_avx512(p *int8Rows)
+
+//go:noescape
+func mixedOffsets_avx512paired(p *mixedTile)
+
+//go:noescape
 func mixedMultiply_avx512paired(p *mixedTile)
 
 //go:noescape
@@ -136,10 +145,17 @@ func int8Multiply_avx512paired() []func(*int8Tile) {
 	}
 }
 
+func int8Forms_avx512() (plain, paired, plainVNNI, pairedVNNI int8Form) {
+	return int8Form{wide: true, quantize: int8Quantize_avx512, multiply: int8Multiply_avx512()},
+		int8Form{quantize: int8Quantize_avx512paired, multiply: int8Multiply_avx512paired(), grouped: int8Grouped_avx512, excess: int8Excess_avx512},
+		int8Form{quantize: int8Quantize_avx512vnni, multiply: int8Multiply_avx512vnni()},
+		int8Form{quantize: int8Quantize_avx512paired, multiply: int8Multiply_avx512vnni()}
+}
+
 func mixed_avx512paired() mixedKernel {
-	return mixedKernel{rows: 12, cols: 32, depth: 2, multiply: mixedMultiply_avx512paired}
+	return mixedKernel{rows: 12, cols: 32, depth: 1, multiply: mixedMultiply_avx512paired, offsets: mixedOffsets_avx512paired}
 }
 
 func mixed_avx512vnni() mixedKernel {
-	return mixedKernel{rows: 12, cols: 32, depth: 2, multiply: mixedMultiply_avx512vnni}
+	return mixedKernel{rows: 12, cols: 32, depth: 2, multiply: mixedMultiply_avx512vnni, offsets: nil}
 }

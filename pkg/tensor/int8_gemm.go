@@ -1,11 +1,13 @@
 package tensor
 
+import "unsafe"
+
 // GemmInt8 does what Gemm does with a b of int8, up to the error of quantizing a and b: see the
 // package comment. b is (N, K) with TransB and (K, N) without, so one matrix serves a layer and the
 // gradient of its input. A must not be transposed, and Ldb is 0 or the number of columns of b.
 // With Accumulate, C is added to the finished product. A row of c depends only on its row of a.
 //
-// The engine keeps the quantized a in at most 16 MiB, or 103 bytes for each step of K if that is
+// The engine keeps the quantized a in at most 16 MiB, or 108 bytes for each step of K if that is
 // more, and less than 128 KiB for each thread.
 func (e *Engine) GemmInt8(c, a []float32, b *Int8Matrix, g Gemm) {
 	e.gemmInt8("GemmInt8", c, a, b, &e.k.int8.plain, g)
@@ -162,14 +164,32 @@ func (p *int8Product) selectTiles(w *worker, j, k, rows int) {
 // to the sums.
 func (p *int8Product) multiplyRows(w *worker, i, k, rows int) {
 	s, t, kernels := &w.int8, &w.int8.tile, p.form.multiply
-	size := p.form.record()
-	t.aBlock = uintptr(p.M * size)
+	size, grouped := p.form.record(), p.form.grouped != nil && rows >= 2*len(kernels) && s.narrowToAlike(p.form)
+	t.aBlock, t.spare = uintptr(p.M*size), start(s.other)
 	for done := 0; done < rows; {
 		height := min(len(kernels), rows-done)
 		t.a, t.c, t.panels = pointer(p.records, (k*p.M+i+done)*size), pointer(s.sums, done*Int8Block), (rows-done)/height
-		kernels[height-1](t)
+		if grouped && height == len(kernels) {
+			p.form.grouped(t)
+		} else {
+			kernels[height-1](t)
+		}
 		done += t.panels * height
 	}
+}
+
+// narrowToAlike returns whether the first selected tile suits the grouped kernel. It ends the selection
+// before a tile for which the answer differs.
+func (s *int8Scratch) narrowToAlike(f *int8Form) (suits bool) {
+	for i := range s.tile.blocks {
+		s.rows.dst, s.rows.src = unsafe.Pointer(&s.excess), unsafe.Add(s.tile.b, i*int8TileSize)
+		if f.excess(&s.rows); i > 0 && suits != (s.excess == 0) {
+			s.tile.blocks = i
+			break
+		}
+		suits = s.excess == 0
+	}
+	return suits
 }
 
 // finish rotates the sums back and writes them to C, from row i and column j on.

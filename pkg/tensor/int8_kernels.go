@@ -7,6 +7,9 @@ const (
 	int8Least = 0x1p-100
 	// int8Depth is the number of tiles that stay in L1 while rows of A pass by.
 	int8Depth = 4
+	// int8NormOfA bounds the groups of a paired record: see mixedNormOfA. Tiles have no such bound, but in
+	// nearly all of them it would be 240. The generator has both numbers too.
+	int8NormOfA = 134
 )
 
 // int8Kernels is one implementation of the inner loops of int8 products.
@@ -14,8 +17,8 @@ type int8Kernels struct {
 	name string
 	dot  bool // multiply uses dot product instructions
 
-	// In paired, the magnitudes of neighbors are added before the greatest becomes the scale. Two
-	// products then fit an int16, as in mixedKernel.
+	// The scale of paired bounds pairs and groups, as in the A of mixedKernel. A group has one half of
+	// the even or of the odd words.
 	plain, paired int8Form
 
 	// rotate rotates n blocks and multiplies them by the same factors. It then adds dst if load is
@@ -32,8 +35,9 @@ type int8Kernels struct {
 // int8Form has the kernels that write and read one form of records.
 //
 // A record is a quantized block of A: 64 values, their scale as a float32, and -int8Bias times their
-// sum as an int32, which cancels the bias of the tiles. Values are int8. In wide records they are
-// int16: first the 32 with even index, then the others.
+// sum as an int32, which cancels the bias of the tiles. Four int16 follow: the same for each group, if
+// there is a grouped kernel. Values are int8. In wide records they are int16: first the 32 with even index, then
+// the others.
 type int8Form struct {
 	wide bool
 	// quantize multiplies n blocks by factors, rotates them and writes their records. The scale is
@@ -41,6 +45,10 @@ type int8Form struct {
 	quantize func(*int8Rows)
 	// multiply[r-1] continues the sums of panels of r rows.
 	multiply []func(*int8Tile)
+	// Unless nil, grouped is a faster form of the last of multiply, which sums groups as int16. It needs
+	// tiles that have no excess: that kernel writes 0 to dst if no group of the tile at src has a norm above 240.
+	grouped func(*int8Tile)
+	excess  func(*int8Rows)
 }
 
 // int8Limits decide the speed and never a bit of a result. Tests make them small.
@@ -59,7 +67,7 @@ func usualInt8Limits() int8Limits {
 }
 
 // record returns the size of a record in bytes.
-func (f *int8Form) record() int { return Int8Block<<flag(f.wide) + 8 }
+func (f *int8Form) record() int { return Int8Block<<flag(f.wide) + 16 }
 
 // int8Rows holds the arguments of kernels that work on blocks. Distances are in bytes, from block
 // to block. Assembly finds the fields by their order; each has 8 bytes.
@@ -86,6 +94,7 @@ type int8Tile struct {
 	blocks int
 	c      unsafe.Pointer // rows of 64 sums
 	panels int
+	spare  unsafe.Pointer // room for the integer sums of a panel
 	// The tiles that the next call reads, for prefetching. They need not exist.
 	ahead, aheadStep uintptr
 }
@@ -98,6 +107,7 @@ type int8Scratch struct {
 	sums         []float32
 	scales       [int8Depth]float32
 	ones         [Int8Block]float32
+	excess       uint32
 }
 
 func (w *worker) int8Scratch() *int8Scratch {

@@ -748,6 +748,38 @@ block:
 	WORD $0x4eb56508 // smax v8.4s, v8.4s, v21.4s
 	WORD $0x4eb36515 // smax v21.4s, v8.4s, v19.4s
 	WORD $0x4eb0aab5 // smaxv s21, v21.4s
+	WORD $0x6e2cdd88 // fmul v8.4s, v12.4s, v12.4s
+	WORD $0x6e2eddd6 // fmul v22.4s, v14.4s, v14.4s
+	WORD $0x6e2fddf7 // fmul v23.4s, v15.4s, v15.4s
+	WORD $0x6e31de38 // fmul v24.4s, v17.4s, v17.4s
+	VFMLA V18.S4, V18.S4, V8.S4
+	VFMLA V20.S4, V20.S4, V22.S4
+	VFMLA V3.S4, V3.S4, V23.S4
+	VFMLA V5.S4, V5.S4, V24.S4
+	VFMLA V4.S4, V4.S4, V8.S4
+	VFMLA V6.S4, V6.S4, V22.S4
+	VFMLA V7.S4, V7.S4, V23.S4
+	VFMLA V9.S4, V9.S4, V24.S4
+	VFMLA V10.S4, V10.S4, V8.S4
+	VFMLA V11.S4, V11.S4, V22.S4
+	VFMLA V13.S4, V13.S4, V23.S4
+	VFMLA V16.S4, V16.S4, V24.S4
+	WORD $0x4e37d508 // fadd v8.4s, v8.4s, v23.4s
+	WORD $0x4e38d6d6 // fadd v22.4s, v22.4s, v24.4s
+	WORD $0x6e36d508 // faddp v8.4s, v8.4s, v22.4s
+	WORD $0x4eb0a908 // smaxv s8, v8.4s
+	MOVD $constants_int8<>(SB), R5
+	FMOVQ 48(R5), F25
+	FADDS F25, F8, F8
+	FSQRTS F8, F8
+	MOVD $constants_int8<>(SB), R5
+	FMOVQ 64(R5), F25
+	FMULS F25, F8, F8
+	MOVD $constants_int8<>(SB), R5
+	FMOVQ 80(R5), F25
+	FMULS F25, F21, F22
+	FMINS F22, F8
+	FMAXS F8, F21
 	FSUBS F21, F21, F19
 	FADDS F21, F19
 	FMOVS F19, 64(R1)
@@ -817,7 +849,7 @@ TEXT ·int8Transpose_neon(SB), NOSPLIT, $0-8
 	MOVD 0(R0), R1
 	MOVD 16(R0), R2
 	MOVD $constants_int8<>(SB), R4
-	FMOVQ 48(R4), F0
+	FMOVQ 96(R4), F0
 	MOVD $16, R3
 
 group:
@@ -878,7 +910,7 @@ TEXT ·int8Multiply1_neon(SB), NOSPLIT, $0-8
 panel:
 	MOVD 24(R0), R8
 	MOVD 32(R0), R9
-	MOVD 56(R0), R10
+	MOVD 64(R0), R10
 	MOVD R1, R4
 	MOVD 16(R0), R5
 
@@ -967,12 +999,12 @@ groups:
 	SUB $256, R6
 	MOVD 8(R0), R13
 	ADD R13, R4
-	MOVD 64(R0), R13
+	MOVD 72(R0), R13
 	ADD R13, R10
 	ADD $4, R8
 	SUBS $1, R9
 	BNE block
-	ADD $72, R1
+	ADD $80, R1
 	ADD $256, R6
 	ADD $4096, R3
 	AND $4095, R3
@@ -991,7 +1023,7 @@ TEXT ·int8Multiply2_neon(SB), NOSPLIT, $0-8
 panel:
 	MOVD 24(R0), R8
 	MOVD 32(R0), R9
-	MOVD 56(R0), R10
+	MOVD 64(R0), R10
 	MOVD R1, R4
 	MOVD 16(R0), R5
 
@@ -1028,7 +1060,7 @@ columns:
 
 groups:
 	FMOVQ 0(R4), F8
-	FMOVQ 72(R4), F9
+	FMOVQ 80(R4), F9
 	FLDPQ 0(R5), (F10, F11)
 	FLDPQ 256(R5), (F12, F13)
 	VDUP V8.S[0], V14.S4
@@ -1105,7 +1137,7 @@ groups:
 	WORD $0x4e21d821 // scvtf v1.4s, v1.4s
 	WORD $0x4f8c102a // fmla v10.4s, v1.4s, v12.s[0]
 	FSTPQ (F11, F10), 0(R6)
-	FMOVS 136(R4), F12
+	FMOVS 144(R4), F12
 	FMULS F13, F12
 	VADDP V5.S4, V4.S4, V4.S4
 	VADDP V7.S4, V6.S4, V5.S4
@@ -1123,12 +1155,12 @@ groups:
 	SUB $256, R6
 	MOVD 8(R0), R13
 	ADD R13, R4
-	MOVD 64(R0), R13
+	MOVD 72(R0), R13
 	ADD R13, R10
 	ADD $4, R8
 	SUBS $1, R9
 	BNE block
-	ADD $144, R1
+	ADD $160, R1
 	ADD $512, R6
 	ADD $4096, R3
 	AND $4095, R3
@@ -1147,7 +1179,7 @@ TEXT ·int8Multiply3_neon(SB), NOSPLIT, $0-8
 panel:
 	MOVD 24(R0), R8
 	MOVD 32(R0), R9
-	MOVD 56(R0), R10
+	MOVD 64(R0), R10
 	MOVD R1, R4
 	MOVD 16(R0), R5
 
@@ -1188,8 +1220,8 @@ columns:
 
 groups:
 	FMOVQ 0(R4), F12
-	FMOVQ 72(R4), F13
-	FMOVQ 144(R4), F14
+	FMOVQ 80(R4), F13
+	FMOVQ 160(R4), F14
 	FLDPQ 0(R5), (F15, F16)
 	FLDPQ 256(R5), (F17, F18)
 	VDUP V12.S[0], V19.S4
@@ -1294,7 +1326,7 @@ groups:
 	WORD $0x4e21d821 // scvtf v1.4s, v1.4s
 	WORD $0x4f91102f // fmla v15.4s, v1.4s, v17.s[0]
 	FSTPQ (F16, F15), 0(R6)
-	FMOVS 136(R4), F17
+	FMOVS 144(R4), F17
 	FMULS F18, F17
 	VADDP V5.S4, V4.S4, V4.S4
 	VADDP V7.S4, V6.S4, V5.S4
@@ -1304,7 +1336,7 @@ groups:
 	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
 	WORD $0x4f9110af // fmla v15.4s, v5.4s, v17.s[0]
 	FSTPQ (F16, F15), 256(R6)
-	FMOVS 208(R4), F17
+	FMOVS 224(R4), F17
 	FMULS F18, F17
 	VADDP V9.S4, V8.S4, V8.S4
 	VADDP V11.S4, V10.S4, V9.S4
@@ -1322,12 +1354,12 @@ groups:
 	SUB $256, R6
 	MOVD 8(R0), R13
 	ADD R13, R4
-	MOVD 64(R0), R13
+	MOVD 72(R0), R13
 	ADD R13, R10
 	ADD $4, R8
 	SUBS $1, R9
 	BNE block
-	ADD $216, R1
+	ADD $240, R1
 	ADD $768, R6
 	ADD $4096, R3
 	AND $4095, R3
@@ -1346,7 +1378,7 @@ TEXT ·int8Multiply4_neon(SB), NOSPLIT, $0-8
 panel:
 	MOVD 24(R0), R8
 	MOVD 32(R0), R9
-	MOVD 56(R0), R10
+	MOVD 64(R0), R10
 	MOVD R1, R4
 	MOVD 16(R0), R5
 
@@ -1377,9 +1409,9 @@ columns:
 
 groups:
 	FMOVQ 0(R4), F16
-	FMOVQ 72(R4), F17
-	FMOVQ 144(R4), F18
-	FMOVQ 216(R4), F19
+	FMOVQ 80(R4), F17
+	FMOVQ 160(R4), F18
+	FMOVQ 240(R4), F19
 	FLDPQ 0(R5), (F20, F21)
 	FLDPQ 256(R5), (F22, F23)
 	VDUP V16.S[0], V24.S4
@@ -1512,7 +1544,7 @@ groups:
 	WORD $0x4e21d821 // scvtf v1.4s, v1.4s
 	WORD $0x4f961034 // fmla v20.4s, v1.4s, v22.s[0]
 	FSTPQ (F21, F20), 0(R6)
-	FMOVS 136(R4), F22
+	FMOVS 144(R4), F22
 	FMULS F23, F22
 	VADDP V5.S4, V4.S4, V4.S4
 	VADDP V7.S4, V6.S4, V5.S4
@@ -1522,7 +1554,7 @@ groups:
 	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
 	WORD $0x4f9610b4 // fmla v20.4s, v5.4s, v22.s[0]
 	FSTPQ (F21, F20), 256(R6)
-	FMOVS 208(R4), F22
+	FMOVS 224(R4), F22
 	FMULS F23, F22
 	VADDP V9.S4, V8.S4, V8.S4
 	VADDP V11.S4, V10.S4, V9.S4
@@ -1532,7 +1564,7 @@ groups:
 	WORD $0x4e21d929 // scvtf v9.4s, v9.4s
 	WORD $0x4f961134 // fmla v20.4s, v9.4s, v22.s[0]
 	FSTPQ (F21, F20), 512(R6)
-	FMOVS 280(R4), F22
+	FMOVS 304(R4), F22
 	FMULS F23, F22
 	VADDP V13.S4, V12.S4, V12.S4
 	VADDP V15.S4, V14.S4, V13.S4
@@ -1550,12 +1582,12 @@ groups:
 	SUB $256, R6
 	MOVD 8(R0), R13
 	ADD R13, R4
-	MOVD 64(R0), R13
+	MOVD 72(R0), R13
 	ADD R13, R10
 	ADD $4, R8
 	SUBS $1, R9
 	BNE block
-	ADD $288, R1
+	ADD $320, R1
 	ADD $1024, R6
 	ADD $512, R3
 	AND $4095, R3
@@ -1574,7 +1606,7 @@ TEXT ·int8Multiply1_sdot(SB), NOSPLIT, $0-8
 panel:
 	MOVD 24(R0), R8
 	MOVD 32(R0), R9
-	MOVD 56(R0), R10
+	MOVD 64(R0), R10
 	MOVD R1, R4
 	MOVD 16(R0), R5
 
@@ -1675,12 +1707,12 @@ groups:
 	SUB $256, R6
 	MOVD 8(R0), R13
 	ADD R13, R4
-	MOVD 64(R0), R13
+	MOVD 72(R0), R13
 	ADD R13, R10
 	ADD $4, R8
 	SUBS $1, R9
 	BNE block
-	ADD $72, R1
+	ADD $80, R1
 	ADD $256, R6
 	ADD $4096, R3
 	AND $4095, R3
@@ -1699,7 +1731,7 @@ TEXT ·int8Multiply2_sdot(SB), NOSPLIT, $0-8
 panel:
 	MOVD 24(R0), R8
 	MOVD 32(R0), R9
-	MOVD 56(R0), R10
+	MOVD 64(R0), R10
 	MOVD R1, R4
 	MOVD 16(R0), R5
 
@@ -1752,7 +1784,7 @@ columns:
 
 groups:
 	FMOVQ 0(R4), F8
-	FMOVQ 72(R4), F9
+	FMOVQ 80(R4), F9
 	FLDPQ 0(R5), (F10, F11)
 	FLDPQ 32(R5), (F12, F13)
 	WORD $0x4f88e140 // sdot v0.4s, v10.16b, v8.4b[0]
@@ -1813,7 +1845,7 @@ groups:
 	WORD $0x4e21d863 // scvtf v3.4s, v3.4s
 	WORD $0x4f90106e // fmla v14.4s, v3.4s, v16.s[0]
 	FSTPQ (F15, F14), 32(R6)
-	FMOVS 136(R4), F16
+	FMOVS 144(R4), F16
 	FMULS F17, F16
 	FLDPQ 256(R6), (F15, F14)
 	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
@@ -1835,12 +1867,12 @@ groups:
 	SUB $256, R6
 	MOVD 8(R0), R13
 	ADD R13, R4
-	MOVD 64(R0), R13
+	MOVD 72(R0), R13
 	ADD R13, R10
 	ADD $4, R8
 	SUBS $1, R9
 	BNE block
-	ADD $144, R1
+	ADD $160, R1
 	ADD $512, R6
 	ADD $4096, R3
 	AND $4095, R3
@@ -1859,7 +1891,7 @@ TEXT ·int8Multiply3_sdot(SB), NOSPLIT, $0-8
 panel:
 	MOVD 24(R0), R8
 	MOVD 32(R0), R9
-	MOVD 56(R0), R10
+	MOVD 64(R0), R10
 	MOVD R1, R4
 	MOVD 16(R0), R5
 
@@ -1916,8 +1948,8 @@ columns:
 
 groups:
 	FMOVQ 0(R4), F12
-	FMOVQ 72(R4), F13
-	FMOVQ 144(R4), F14
+	FMOVQ 80(R4), F13
+	FMOVQ 160(R4), F14
 	FLDPQ 0(R5), (F15, F16)
 	FLDPQ 32(R5), (F17, F18)
 	WORD $0x4f8ce1e0 // sdot v0.4s, v15.16b, v12.4b[0]
@@ -1994,7 +2026,7 @@ groups:
 	WORD $0x4e21d863 // scvtf v3.4s, v3.4s
 	WORD $0x4f951073 // fmla v19.4s, v3.4s, v21.s[0]
 	FSTPQ (F20, F19), 32(R6)
-	FMOVS 136(R4), F21
+	FMOVS 144(R4), F21
 	FMULS F22, F21
 	FLDPQ 256(R6), (F20, F19)
 	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
@@ -2008,7 +2040,7 @@ groups:
 	WORD $0x4e21d8e7 // scvtf v7.4s, v7.4s
 	WORD $0x4f9510f3 // fmla v19.4s, v7.4s, v21.s[0]
 	FSTPQ (F20, F19), 288(R6)
-	FMOVS 208(R4), F21
+	FMOVS 224(R4), F21
 	FMULS F22, F21
 	FLDPQ 512(R6), (F20, F19)
 	WORD $0x4e21d908 // scvtf v8.4s, v8.4s
@@ -2030,12 +2062,12 @@ groups:
 	SUB $256, R6
 	MOVD 8(R0), R13
 	ADD R13, R4
-	MOVD 64(R0), R13
+	MOVD 72(R0), R13
 	ADD R13, R10
 	ADD $4, R8
 	SUBS $1, R9
 	BNE block
-	ADD $216, R1
+	ADD $240, R1
 	ADD $768, R6
 	ADD $4096, R3
 	AND $4095, R3
@@ -2054,7 +2086,7 @@ TEXT ·int8Multiply4_sdot(SB), NOSPLIT, $0-8
 panel:
 	MOVD 24(R0), R8
 	MOVD 32(R0), R9
-	MOVD 56(R0), R10
+	MOVD 64(R0), R10
 	MOVD R1, R4
 	MOVD 16(R0), R5
 
@@ -2087,9 +2119,9 @@ columns:
 
 groups:
 	FMOVQ 0(R4), F16
-	FMOVQ 72(R4), F17
-	FMOVQ 144(R4), F18
-	FMOVQ 216(R4), F19
+	FMOVQ 80(R4), F17
+	FMOVQ 160(R4), F18
+	FMOVQ 240(R4), F19
 	FLDPQ 0(R5), (F20, F21)
 	FLDPQ 32(R5), (F22, F23)
 	WORD $0x4f90e280 // sdot v0.4s, v20.16b, v16.4b[0]
@@ -2182,7 +2214,7 @@ groups:
 	WORD $0x4e21d863 // scvtf v3.4s, v3.4s
 	WORD $0x4f9a1078 // fmla v24.4s, v3.4s, v26.s[0]
 	FSTPQ (F25, F24), 32(R6)
-	FMOVS 136(R4), F26
+	FMOVS 144(R4), F26
 	FMULS F27, F26
 	FLDPQ 256(R6), (F25, F24)
 	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
@@ -2196,7 +2228,7 @@ groups:
 	WORD $0x4e21d8e7 // scvtf v7.4s, v7.4s
 	WORD $0x4f9a10f8 // fmla v24.4s, v7.4s, v26.s[0]
 	FSTPQ (F25, F24), 288(R6)
-	FMOVS 208(R4), F26
+	FMOVS 224(R4), F26
 	FMULS F27, F26
 	FLDPQ 512(R6), (F25, F24)
 	WORD $0x4e21d908 // scvtf v8.4s, v8.4s
@@ -2210,7 +2242,7 @@ groups:
 	WORD $0x4e21d96b // scvtf v11.4s, v11.4s
 	WORD $0x4f9a1178 // fmla v24.4s, v11.4s, v26.s[0]
 	FSTPQ (F25, F24), 544(R6)
-	FMOVS 280(R4), F26
+	FMOVS 304(R4), F26
 	FMULS F27, F26
 	FLDPQ 768(R6), (F25, F24)
 	WORD $0x4e21d98c // scvtf v12.4s, v12.4s
@@ -2232,12 +2264,12 @@ groups:
 	SUB $256, R6
 	MOVD 8(R0), R13
 	ADD R13, R4
-	MOVD 64(R0), R13
+	MOVD 72(R0), R13
 	ADD R13, R10
 	ADD $4, R8
 	SUBS $1, R9
 	BNE block
-	ADD $288, R1
+	ADD $320, R1
 	ADD $1024, R6
 	ADD $512, R3
 	AND $4095, R3
@@ -2277,12 +2309,12 @@ words:
 TEXT ·mixedMultiply_neon(SB), NOSPLIT, $0-8
 	MOVD p+0(FP), R0
 	MOVD 16(R0), R5
-	MOVD 32(R0), R6
+	MOVD 40(R0), R6
 	MOVD ZR, R7
 
 panel:
-	MOVD 56(R0), R8
-	MOVD 64(R0), R9
+	MOVD 64(R0), R8
+	MOVD 72(R0), R9
 	ADD R7, R8
 	PRFM (R8), PLDL2KEEP
 	ADD R9, R8
@@ -2384,8 +2416,8 @@ words:
 	ADD $64, R5
 	SUBS $2, R8
 	BNE words
-	MOVD 40(R0), R9
-	MOVD 48(R0), R10
+	MOVD 48(R0), R9
+	MOVD 56(R0), R10
 	ADD R7, R9
 	VADDP V1.S4, V0.S4, V0.S4
 	VADDP V3.S4, V2.S4, V1.S4
@@ -2411,12 +2443,12 @@ words:
 TEXT ·mixedMultiply_sdot(SB), NOSPLIT, $0-8
 	MOVD p+0(FP), R0
 	MOVD 16(R0), R7
-	MOVD 32(R0), R8
+	MOVD 40(R0), R8
 	MOVD ZR, R9
 
 panel:
-	MOVD 56(R0), R10
-	MOVD 64(R0), R11
+	MOVD 64(R0), R10
+	MOVD 72(R0), R11
 	ADD R9, R10
 	PRFM (R10), PLDL2KEEP
 	ADD R11, R10
@@ -2530,8 +2562,8 @@ words:
 	ADD $128, R7
 	SUBS $2, R10
 	BNE words
-	MOVD 40(R0), R11
-	MOVD 48(R0), R12
+	MOVD 48(R0), R11
+	MOVD 56(R0), R12
 	ADD R9, R11
 	FSTPQ (F0, F1), 0(R11)
 	FSTPQ (F2, F3), 32(R11)
@@ -2559,12 +2591,12 @@ words:
 TEXT ·mixedMultiply_i8mm(SB), NOSPLIT, $0-8
 	MOVD p+0(FP), R0
 	MOVD 16(R0), R7
-	MOVD 32(R0), R8
+	MOVD 40(R0), R8
 	MOVD ZR, R9
 
 panel:
-	MOVD 56(R0), R10
-	MOVD 64(R0), R11
+	MOVD 64(R0), R10
+	MOVD 72(R0), R11
 	ADD R9, R10
 	PRFM (R10), PLDL2KEEP
 	ADD R11, R10
@@ -2657,8 +2689,8 @@ words:
 	ADD $128, R7
 	SUBS $2, R10
 	BNE words
-	MOVD 40(R0), R11
-	MOVD 48(R0), R12
+	MOVD 48(R0), R11
+	MOVD 56(R0), R12
 	ADD R9, R11
 	VZIP1 V1.D2, V0.D2, V30.D2
 	VZIP1 V3.D2, V2.D2, V29.D2
@@ -2712,6 +2744,12 @@ DATA constants_int8<>+16(SB)/8, $0x3f8000003f800000
 DATA constants_int8<>+24(SB)/8, $0xbf800000bf800000
 DATA constants_int8<>+32(SB)/8, $0x0000000042fe0000
 DATA constants_int8<>+40(SB)/8, $0x0000000000000000
-DATA constants_int8<>+48(SB)/8, $0x0d0905010c080400
-DATA constants_int8<>+56(SB)/8, $0x0f0b07030e0a0602
-GLOBL constants_int8<>(SB), RODATA|NOPTR, $64
+DATA constants_int8<>+48(SB)/8, $0x0000000000800000
+DATA constants_int8<>+56(SB)/8, $0x0000000000000000
+DATA constants_int8<>+64(SB)/8, $0x000000003f72a07a
+DATA constants_int8<>+72(SB)/8, $0x0000000000000000
+DATA constants_int8<>+80(SB)/8, $0x0000000040400000
+DATA constants_int8<>+88(SB)/8, $0x0000000000000000
+DATA constants_int8<>+96(SB)/8, $0x0d0905010c080400
+DATA constants_int8<>+104(SB)/8, $0x0f0b07030e0a0602
+GLOBL constants_int8<>(SB), RODATA|NOPTR, $112

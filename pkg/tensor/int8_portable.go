@@ -17,6 +17,7 @@ type int8Record struct {
 	values [Int8Block]int8
 	scale  float32
 	offset int32
+	_      [4]int16
 }
 
 func blockAt(p unsafe.Pointer, i int, step uintptr) *[Int8Block]float32 {
@@ -47,6 +48,9 @@ func (r *int8Rows) quantize(paired bool) {
 			}
 			top = max(top, math.Float32bits(x)&^(1<<31))
 		}
+		if paired {
+			top = math.Float32bits(boundNorm(math.Float32frombits(top), groupSquares(&v), int8NormOfA))
+		}
 		record := (*int8Record)(unsafe.Add(r.dst, uintptr(i)*r.dstStep))
 		*record = int8Record{scale: math.Float32frombits(top)}
 		if !(record.scale <= math.MaxFloat32) {
@@ -60,6 +64,18 @@ func (r *int8Rows) quantize(paired bool) {
 			record.offset -= int8Bias * int32(record.values[j])
 		}
 	}
+}
+
+// groupSquares returns the greatest sum of the squares of a group. Elements 8i+2g and 8i+2g+1 are group g.
+func groupSquares(v *[Int8Block]float32) (greatest float32) {
+	var s [16]float32
+	for i, x := range v {
+		s[i%16] = fma32(x, x, s[i%16])
+	}
+	for i := 0; i < 8; i += 2 {
+		greatest = max(greatest, (s[i]+s[i+8])+(s[i+1]+s[i+9]))
+	}
+	return greatest
 }
 
 func (r *int8Rows) rotate() {

@@ -8,7 +8,7 @@ const MaxMixedDepth = 1 << 18
 // GemmMixed does what Gemm does, but quantizes a and b to int8 first: see the package comment. A must
 // not be transposed, and K lies between 1 and MaxMixedDepth. A row of c depends only on its row of a.
 //
-// The engine keeps at most 16 MiB of the quantized b. For each thread it keeps 512 KiB of the quantized
+// The engine keeps at most 16 MiB of the quantized b. For each thread it keeps 600 KiB of the quantized
 // a, and 200 bytes for each step of K.
 func (e *Engine) GemmMixed(c, a, b []float32, g Gemm) {
 	const op = "GemmMixed"
@@ -33,12 +33,22 @@ type mixedJobs struct {
 // the kernels that copy and transpose serve them too.
 type mixedTerm struct {
 	words, aRow      int // along k, with padding; from row to row of a
+	groups           int // see mixedKernel
 	a, b             []float32
 	aScales, bScales []float32
-	aSums            []int32 // of the bytes of each row
+	aSums            []int32 // of the bytes of each row, whose product with int8Bias the sums still hold
 
 	lane   int      // GemmLanesMixed: whose gradient the term is,
 	tokens interval // and over which rows
+}
+
+// lead returns how many words ahead a kernel that sums groups prefetches B: a whole panel if that is small
+// beside L1, or else two groups.
+func (t *mixedTerm) lead() int {
+	if t.words <= 96 {
+		return t.words
+	}
+	return 2
 }
 
 // mixedProduct is a job that multiplies terms. Either it writes its only term to c as Gemm says, or it
@@ -54,6 +64,9 @@ type mixedProduct struct {
 
 // mixedCols is the greatest number of columns in a block. Their sums stay in L1.
 const mixedCols = 256
+
+// mixedRow is the distance of rows of that many words in scratch memory.
+const mixedRow = mixedCols + blockWidth
 
 // multiplyMixed computes a product in slabs of B and, for each of them, of A.
 func (e *Engine) multiplyMixed(c, a, b []float32, g *Gemm) {
@@ -88,8 +101,12 @@ func (e *Engine) placeTerms(m, n int) {
 	m, n = pieces(m+k.rows+8, 1, blockWidth), pieces(n, 1, 2*blockWidth) // kernels and transposes work on whole tiles
 	for i := range s.product.terms {
 		t := &s.product.terms[i]
+		room := 0
+		if t.groups = pieceCount(t.words, groupWords); k.offsets != nil {
+			t.words, room = pieces(t.words, 1, t.groups), pieces(t.groups, 1, blockWidth)
+		}
 		t.words = pieces(t.words, 1, k.depth)
-		t.aRow = pieces(t.words, 1, blockWidth) | blockWidth // rows fall into different sets of the cache
+		t.aRow = pieces(t.words+room, 1, blockWidth) | blockWidth // rows fall into different sets of the cache
 		sizeA, sizeB = sizeA+m*(t.aRow+2), sizeB+n*(t.words+1)
 	}
 	s.a, s.b = grow(s.a, sizeA), grow(s.b, sizeB)
@@ -122,8 +139,9 @@ func (p *mixedProduct) part(w *worker, part int) {
 	for i := rows.from; i < rows.to; i += k.rows {
 		for n := range p.terms {
 			t, c := &p.terms[n], p.c[i*p.Ldc+j:]
-			s.tile = mixedTile{a: pointer(t.a, i*t.aRow), aRow: uintptr(4 * t.aRow), b: pointer(t.b, j*t.words), words: t.words,
-				panels: pieceCount(cols, k.cols), c: start(s.sums), cRow: 4 * mixedCols, ahead: uintptr(start(c)), aheadRow: uintptr(4 * p.Ldc)}
+			s.tile = mixedTile{a: pointer(t.a, i*t.aRow), aRow: uintptr(4 * t.aRow), b: pointer(t.b, j*t.words), words: t.words, groups: t.groups,
+				panels: pieceCount(cols, k.cols), c: start(s.sums), cRow: 4 * mixedRow, ahead: uintptr(start(c)), aheadRow: uintptr(4 * p.Ldc)}
+			s.tile.aNext, s.tile.bLead = uintptr(s.tile.a)+uintptr(k.rows)*s.tile.aRow, uintptr(4*k.cols*t.lead())
 			k.multiply(&s.tile)
 			if own := (interval{i, min(i+k.rows, rows.to)}); p.grad.Int != nil {
 				p.addToLane(w, t, own, j, cols)
@@ -145,7 +163,7 @@ func (p *mixedProduct) sumsOf(w *worker, t *mixedTerm, sums []float32, i, j, col
 // write scales the sums of some rows and writes them to c.
 func (p *mixedProduct) write(w *worker, t *mixedTerm, rows interval, j, cols int) {
 	for i := rows.from; i < rows.to; i++ {
-		v, row := p.sumsOf(w, t, w.mixed.sums[(i-rows.from)*mixedCols:], i, j, cols), p.c[i*p.Ldc+j:][:cols]
+		v, row := p.sumsOf(w, t, w.mixed.sums[(i-rows.from)*mixedRow:], i, j, cols), p.c[i*p.Ldc+j:][:cols]
 		switch {
 		case p.Accumulate:
 		case p.Bias != nil:
@@ -166,21 +184,20 @@ func (p *mixedProduct) write(w *worker, t *mixedTerm, rows interval, j, cols int
 func (p *mixedProduct) addToLane(w *worker, t *mixedTerm, rows interval, j, cols int) {
 	w.v.part0, w.v.s2 = [sums]float32{}, bits(p.grad.Scale)
 	for i := rows.from; i < rows.to; i++ {
-		w.k.opQuantizeSums(p.sumsOf(w, t, w.mixed.sums[(i-rows.from)*mixedCols:], i, j, cols))
+		w.k.opQuantizeSums(p.sumsOf(w, t, w.mixed.sums[(i-rows.from)*mixedRow:], i, j, cols))
 	}
 	top := &w.tops[t.lane*laneWidth]
-	for _, v := range w.v.part0 {
-		*top = max(*top, math.Float32bits(v))
-	}
+	*top = max(*top, math.Float32bits(greatestOf(w.v.part0[:])))
 }
 
 // mixedScratch is the memory of a worker for mixed operations.
 type mixedScratch struct {
 	tile        mixedTile
-	sums, zeros []float32 // rows of mixedCols
+	sums, zeros []float32 // rows of mixedRow, and one row
 	signs       []float32 // bentSign of each step of k
 	floats      []float32 // rows that were transposed
-	row         []float32 // rotated
+	rotated     []float32 // a batch of rows
+	squares     []float32 // of groups
 	words       []float32 // before they are transposed or copied to their place
 }
 
@@ -189,13 +206,14 @@ func (w *worker) mixedScratch() *mixedScratch {
 	if s.zeros == nil {
 		s.zeros = grow(nil, mixedCols)
 	}
-	s.sums = grow(s.sums, w.k.int8.mixed.rows*mixedCols)
+	s.sums = grow(s.sums, w.k.int8.mixed.rows*mixedRow)
 	return s
 }
 
-// mixedScale returns the value of 1 in numbers whose greatest magnitude is top, and its inverse. The
-// value is NaN if top is not finite.
-func mixedScale(top float32) (unit, inverse float32) {
+// mixedScale returns the value of 1 in a line of A or B, and its inverse, from its greatest magnitude and the
+// greatest squares of a group. The value is NaN if the line is not finite.
+func mixedScale(top, squares float32, ofB bool) (unit, inverse float32) {
+	top = boundNorm(top, squares, [2]float32{mixedNormOfA, mixedNormOfB}[flag(ofB)])
 	if !(top <= math.MaxFloat32) {
 		return float32(math.NaN()), 0
 	}

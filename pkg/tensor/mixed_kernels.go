@@ -7,12 +7,43 @@ import "unsafe"
 // A word holds four steps of k as bytes. Those of A are signed, and the magnitudes of bytes 0 and 1,
 // and of bytes 2 and 3, add up to at most 128. Those of B have int8Bias added. So two products
 // fit an int16, which VPMADDUBSW needs on CPUs without VNNI.
+//
+// The same two bytes of every groups-th word are a group, which has at most 16 steps. Without the bias, its products
+// fit an int16 too: see mixedNormOfA.
 type mixedKernel struct {
 	// A call multiplies this many rows by panels of cols columns, a multiple of 8 up to 32. The number
 	// of words along k is a multiple of depth.
 	rows, cols, depth int
 	multiply          func(*mixedTile)
 	arrange           func(*mixedTile) // unless nil, it reorders the words of one panel of B for multiply
+	// Unless it is nil, multiply sums groups as int16, and the number of words is a multiple of that of groups.
+	// offsets writes one word for each group behind the words of as many rows of A as there are panels. It
+	// cancels int8Bias, so the sums have none.
+	offsets func(*mixedTile)
+}
+
+// The quantization scales a line until no group has a greater Euclidean norm than these. Rounding adds at most
+// 2 to a norm, so by Cauchy-Schwarz the sum of a group is at most 152 * 215 < 2^15. On normal data, both bounds are
+// about as tight as those of single elements and pairs.
+const (
+	mixedNormOfA = 150
+	mixedNormOfB = 213
+	groupWords   = 8
+)
+
+// boundNorm returns the magnitude that 127 stands for: top, or more if a group whose squares add up
+// to squares would then exceed the norm. It holds even if squares overflowed or underflowed.
+func boundNorm(top, squares, norm float32) float32 {
+	return max(top, min(sqrt32(squares+0x1p-126)*(127/norm), 3*top))
+}
+
+// finishRows must follow the writing of n rows of A, from row i on.
+func (w *worker) finishRows(t *mixedTerm, i, n int) {
+	if offsets := w.k.int8.mixed.offsets; offsets != nil {
+		w.mixed.tile = mixedTile{a: pointer(t.a, i*t.aRow), aRow: uintptr(4 * t.aRow), words: t.words, groups: t.groups, panels: n}
+		offsets(&w.mixed.tile)
+		clear(t.aSums[i:][:n])
+	}
 }
 
 // arrangePanel must follow the writing of the panel of B that begins with column j.
@@ -23,18 +54,21 @@ func (w *worker) arrangePanel(t *mixedTerm, j int) {
 	}
 }
 
-// mixedTile holds the arguments of mixedKernel.multiply, which overwrites C with the int32 sums.
+// mixedTile holds the arguments of mixedKernel.multiply, which overwrites C with the int32 sums, and may change the tile.
 // Distances are in bytes. Assembly finds the fields by their order; each has 8 bytes.
 type mixedTile struct {
 	a      unsafe.Pointer // (rows, words)
 	aRow   uintptr
 	b      unsafe.Pointer // (panels, words, cols)
 	words  int
+	groups int
 	panels int
 	c      unsafe.Pointer // (rows, panels * cols)
 	cRow   uintptr
 	// Where the caller will write what it makes of C, for prefetching. It need not exist.
 	ahead, aheadRow uintptr
+	// A kernel that sums groups also prefetches the rows of A from aNext on, and B that far ahead.
+	aNext, bLead uintptr
 }
 
 const portableMixedCols = 16

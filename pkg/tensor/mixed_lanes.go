@@ -122,43 +122,32 @@ func (q *mixedTokens) part(w *worker, part int) {
 		i := block * mixedCols
 		cols := min(mixedCols, q.m-i)
 		w.quantizeColumns(t, q.a[i:], q.m, q.factors[0][:], t.aScales[i:][:cols], t.aSums[i:][:cols], false)
-		w.turn(t.a[i*t.aRow:], t.aRow, s.words, mixedWordRow, t.words, cols)
+		w.turn(t.a[i*t.aRow:], t.aRow, s.words, mixedRow, t.words, cols)
+		w.finishRows(t, i, cols)
 		return
 	}
 	j := (block - blocksOfA) * mixedCols
 	cols := min(mixedCols, q.n-j)
 	w.quantizeColumns(t, q.b[j:], q.n, q.factors[1][:], t.bScales[j:][:cols], integers(s.sums[:cols]), true)
 	for at := 0; at < cols; at += k.cols {
-		w.copyRows(t.b[(j+at)*t.words:], k.cols, s.words[at:], mixedWordRow, k.cols, t.words)
+		w.copyRows(t.b[(j+at)*t.words:], k.cols, s.words[at:], mixedRow, k.cols, t.words)
 		w.arrangePanel(t, j+at)
 	}
 }
-
-// mixedWordRow is the distance of the rows of words that quantizeColumns writes.
-const mixedWordRow = mixedCols + blockWidth
 
 // quantizeColumns writes the words of some columns of src, whose rows lie step apart, to the scratch
 // memory. Four tokens that follow each other make a word. It sets the value of 1 in each column, and the
 // sum of its bytes.
 func (w *worker) quantizeColumns(t *mixedTerm, src []float32, step int, factors, units []float32, totals []int32, ofB bool) {
-	s, tops := &w.mixed, w.k.opTopsOfA
-	if ofB {
-		tops = w.k.opTopsOfB
-	}
-	s.words = grow(s.words, (t.words+1)*mixedWordRow)
-	v, inverses, poison := w.resetVec(len(units)), s.words[t.words*mixedWordRow:], float32(0)
-	clear(units)
-	for at := t.tokens.from; at < t.tokens.to; at += 4 {
-		v.p, poison = start(units), poison+v.setTokens(src, step, factors, interval{at, t.tokens.to})
-		tops(v)
-	}
-	for j, top := range units {
-		units[j], inverses[j] = mixedScale(top + poison)
-	}
+	s := &w.mixed
+	s.words = grow(s.words, (t.words+1)*mixedRow)
+	inverses := s.words[t.words*mixedRow:]
+	w.scaleColumns(t, src, step, factors, units, inverses, ofB)
+	v := w.resetVec(len(units))
 	clear(totals)
 	v.q, v.a, v.s4 = start(totals), start(inverses), signsOf(ofB)
 	for i := range t.words {
-		words := s.words[i*mixedWordRow:][:len(units)]
+		words := s.words[i*mixedRow:][:len(units)]
 		if at := t.tokens.from + 4*i; at < t.tokens.to {
 			v.p = start(words)
 			v.setTokens(src, step, factors, interval{at, t.tokens.to})
@@ -166,6 +155,30 @@ func (w *worker) quantizeColumns(t *mixedTerm, src []float32, step int, factors,
 		} else {
 			clear(words)
 		}
+	}
+}
+
+// scaleColumns sets the value of 1 in each column of quantizeColumns, and its inverse.
+func (w *worker) scaleColumns(t *mixedTerm, src []float32, step int, factors, units, inverses []float32, ofB bool) {
+	s, v, tops, poison := &w.mixed, w.resetVec(len(units)), w.k.opTopsOfA, float32(0)
+	if ofB {
+		tops = w.k.opTopsOfB
+	}
+	s.squares = grow(s.squares, 3*mixedRow)
+	greatest := s.squares[:len(units)]
+	clear(units)
+	clear(greatest)
+	v.p, v.a, v.q, v.r = start(units), start(greatest), start(s.squares[mixedRow:]), start(s.squares[2*mixedRow:])
+	for group := range t.groups {
+		v.s4 = 0
+		for at := t.tokens.from + 4*group; at < t.tokens.to; at += 4 * t.groups {
+			poison += v.setTokens(src, step, factors, interval{at, t.tokens.to})
+			tops(v)
+			v.s4 = math.MaxUint32
+		}
+	}
+	for j, top := range units {
+		units[j], inverses[j] = mixedScale(top+poison, greatest[j], ofB)
 	}
 }
 

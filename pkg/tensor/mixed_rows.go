@@ -14,7 +14,7 @@ type mixedRows struct {
 }
 
 func (e *Engine) quantizeRows(r mixedRows) {
-	r.term, r.parts = &e.mixed.product.terms[0], partsOf(4*r.n*r.k, e.k.eachPart, 4*e.threads)
+	r.term, r.parts = &e.mixed.product.terms[0], partsOf(4*r.n*r.k, e.k.eachPart, min(4*e.threads, r.n))
 	e.mixed.rows = r
 	e.pool.run(&e.mixed.rows, r.parts)
 	e.mixed.rows = mixedRows{}
@@ -30,10 +30,8 @@ func (r *mixedRows) part(w *worker, part int) {
 		return
 	}
 	own := interval{0, r.n}.piece(part, r.parts)
-	for i := own.from; i < own.to; i++ {
-		unit, sum := w.quantizeRow(t.a[i*t.aRow:], r.src[i*r.step:][:r.k], false)
-		t.aScales[i], t.aSums[i] = unit/Int8Block, sum // the two rotations have this gain
-	}
+	r.quantize(w, t.a[own.from*t.aRow:], r.src[own.from*r.step:], r.step, t.aScales[own.from:own.to], t.aSums[own.from:])
+	w.finishRows(t, own.from, own.len())
 }
 
 // panel quantizes n rows from j on, which are the columns of a panel of B.
@@ -49,52 +47,108 @@ func (r *mixedRows) panel(w *worker, j, n int) {
 		src = src[j*step:]
 	}
 	s.words = grow(s.words, cols*t.aRow)
-	for i := range n {
-		t.bScales[j+i], _ = w.quantizeRow(s.words[i*t.aRow:], src[i*step:][:r.k], true)
-	}
+	r.quantize(w, s.words, src, step, t.bScales[j:][:n], nil)
 	w.turn(t.b[j*t.words:], cols, s.words, t.aRow, n, t.words)
 	w.arrangePanel(t, j)
 }
 
-// quantizeRow rotates a row and writes its words to dst. Each quarter of the row gives one byte of
-// every word. It returns the value of 1, and the sum of the bytes.
-func (w *worker) quantizeRow(dst, src []float32, ofB bool) (unit float32, sum int32) {
-	row, quarter := w.rotateRow(src), int8Blocks(len(src))*Int8Block/4
+// Short rows are quantized in batches, stage by stage, because each stage of a row waits for the one before.
+// A batch has at most this many rows and, unless it is a single row, elements.
+const (
+	batchRows     = 16
+	batchElements = 2048
+)
+
+// quantize rotates rows that lie step apart, and writes their words to dst. For each row, it sets the value of 1
+// in units and, for A, the sum of the bytes in totals.
+func (r *mixedRows) quantize(w *worker, dst, src []float32, step int, units []float32, totals []int32) {
+	var tops, inverses [batchRows]float32
+	depth := int8Blocks(r.k) * Int8Block
+	for first, batch := 0, min(max(batchElements/depth, 1), batchRows); first < len(units); first += batch {
+		n := min(batch, len(units)-first)
+		rows := w.rotateRows(src[first*step:], step, n, r.k)
+		for i := range n {
+			tops[i] = w.rowTop(rows[i*depth:][:depth], r.ofB)
+		}
+		for i := range n {
+			units[first+i], inverses[i] = mixedScale(tops[i], w.rowSquares(rows[i*depth:][:depth]), r.ofB)
+		}
+		for i := range n {
+			v, sum := w.quarters(rows[i*depth:][:depth]), int32(0)
+			v.p, v.s0, v.s4 = start(dst[(first+i)*r.term.aRow:]), bits(inverses[i]), signsOf(r.ofB)
+			if w.k.opBytesOfRow(v); r.ofB {
+				continue
+			}
+			for _, part := range v.part0 {
+				sum += int32(part)
+			}
+			units[first+i], totals[first+i] = units[first+i]/Int8Block, sum // the two rotations have this gain
+		}
+	}
+}
+
+// quarters makes the quarters of a row the inputs of a kernel. Each gives one byte of every word.
+func (w *worker) quarters(row []float32) *vector {
+	quarter := len(row) / 4
 	v := w.resetVec(quarter)
 	v.x, v.y, v.z, v.u, v.part0 = start(row), start(row[quarter:]), start(row[2*quarter:]), start(row[3*quarter:]), [sums]float32{}
+	return v
+}
+
+// rowTop returns the greatest magnitude in a row of B, or the greatest sum of a pair in a row of A.
+func (w *worker) rowTop(row []float32, ofB bool) float32 {
+	v := w.quarters(row)
 	if ofB {
 		v.n = len(row)
 		w.k.opTopOfB(v)
 	} else {
 		w.k.opTopOfA(v)
 	}
-	top := uint32(0)
-	for _, part := range v.part0 {
-		top = max(top, math.Float32bits(part))
-	}
-	unit, inverse := mixedScale(math.Float32frombits(top))
-	v.n, v.p, v.s0, v.s4, v.part0 = quarter, start(dst), bits(inverse), signsOf(ofB), [sums]float32{}
-	w.k.opBytesOfRow(v)
-	for _, part := range v.part0 {
-		sum += int32(part)
-	}
-	return unit, sum
+	return greatestOf(v.part0[:])
 }
 
-// rotateRow returns src times the signs, padded with zeros to whole blocks, and rotated.
-func (w *worker) rotateRow(src []float32) []float32 {
-	s, blocks := &w.mixed, int8Blocks(len(src))
-	if len(s.signs) < len(src) {
-		s.signs, s.row = grow(nil, len(src)), grow(nil, blocks*Int8Block)
+// rowSquares returns the greatest sum of the squares of a group. Each half of the row is a matrix whose
+// columns are groups.
+func (w *worker) rowSquares(row []float32) float32 {
+	s, groups := &w.mixed, len(row)/4/groupWords
+	n := pieces(groups, 1, w.k.width) // whole vectors are faster; the row has slack
+	s.squares = grow(s.squares, 2*n)
+	clear(s.squares[:2*n])
+	for half := range 2 {
+		v, x := w.resetVec(n), start(row[half*len(row)/2:])
+		v.p, v.x, v.y, v.s0, v.s1 = start(s.squares[half*n:]), x, x, uint64(4*groups), 2*groupWords
+		w.k.columnProducts(v)
+	}
+	return max(greatestOf(s.squares[:groups]), greatestOf(s.squares[n:][:groups]))
+}
+
+// greatestOf returns the greatest of some magnitudes, or a NaN among them.
+func greatestOf(magnitudes []float32) float32 {
+	top := uint32(0)
+	for _, x := range magnitudes {
+		top = max(top, math.Float32bits(x))
+	}
+	return math.Float32frombits(top)
+}
+
+// rotateRows returns n rows of k elements times the signs, padded with zeros to whole blocks, and rotated.
+func (w *worker) rotateRows(src []float32, step, n, k int) []float32 {
+	s, depth := &w.mixed, int8Blocks(k)*Int8Block
+	if len(s.signs) < k {
+		s.signs = grow(nil, k)
 		for i := range s.signs {
 			s.signs[i] = bentSign(i)
 		}
 	}
-	row, v, r := s.row[:blocks*Int8Block], w.resetVec(len(src)), w.int8Scratch()
-	v.p, v.x, v.y = start(row), start(src), start(s.signs)
-	w.k.opMul(v)
-	clear(row[len(src):])
-	r.rows = int8Rows{dst: start(row), dstStep: 4 * Int8Block, src: start(row), srcStep: 4 * Int8Block, factors: start(r.ones[:]), n: blocks}
+	s.rotated = grow(s.rotated, n*depth)
+	v, r := w.resetVec(k), w.int8Scratch()
+	for i := range n {
+		row := s.rotated[i*depth:][:depth]
+		v.p, v.x, v.y = start(row), start(src[i*step:]), start(s.signs)
+		w.k.opMul(v)
+		clear(row[k:])
+	}
+	r.rows = int8Rows{dst: start(s.rotated), dstStep: 4 * Int8Block, src: start(s.rotated), srcStep: 4 * Int8Block, factors: start(r.ones[:]), n: n * depth / Int8Block}
 	w.k.int8.rotate(&r.rows)
-	return row
+	return s.rotated
 }

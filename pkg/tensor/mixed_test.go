@@ -16,7 +16,7 @@ import (
 
 // TestMixedBitsArePinned calls every kernel, and compares the bits with those of another machine.
 func TestMixedBitsArePinned(t *testing.T) {
-	const want = "bff49d4cec9416cfc9f2b0d89112a2f6d19d4589f1f0f578902fa6838b0e6d45"
+	const want = "ca407aa8cbcee16b556ba008807e5d902dea57c3b976f5748c495eb61219127e"
 	eachInt8Variant(t, func(t *testing.T, e *Engine) {
 		const out, in, rows = 270, 300, 77
 		draw := func(stream, size int) []float32 {
@@ -39,6 +39,11 @@ func TestMixedBitsArePinned(t *testing.T) {
 		e.GemmLanesMixed(grad, c, a, out, in, []int{0, 1, 10, rows})
 		put(grad.Int)
 		put(grad.Max)
+		frozen := quantized(e, w, out, in)
+		for _, g := range bothProducts(rows, out, in) {
+			e.GemmInt8Mixed(c, a, frozen, g)
+			put(c[:rows*g.N])
+		}
 		if got := hex.EncodeToString(h.Sum(nil)); got != want {
 			t.Errorf("%s, want %s; if other bits are meant, raise Edition in internal/base/buildinfo", got, want)
 		}
@@ -89,7 +94,8 @@ func TestMixedBalancesTokens(t *testing.T) {
 	}
 }
 
-// TestMixedSumsDoNotSaturate makes every byte of B 127 or -127, and every pair of A add up to 128, over the greatest depth.
+// TestMixedSumsDoNotSaturate makes all bytes of A 38 or -38 and all of B 53 or -53, which is the greatest
+// sum that a group can have, over the greatest depth.
 func TestMixedSumsDoNotSaturate(t *testing.T) {
 	eachInt8Variant(t, func(t *testing.T, e *Engine) {
 		for _, signs := range [][2]float32{{1, 1}, {1, -1}, {-1, 1}, {-1, -1}} {
@@ -98,15 +104,43 @@ func TestMixedSumsDoNotSaturate(t *testing.T) {
 				a[i], b[i] = signs[0], signs[1]
 			}
 			e.GemmMixed(c, a, b, Gemm{M: 1, N: 1, K: len(a), TransB: true})
-			if want := signs[0] * signs[1] * MaxMixedDepth / Int8Block * 128 / 127; abs32(c[0]/want-1) > 1e-6 {
+			if want := signs[0] * signs[1] * MaxMixedDepth / Int8Block * (38 / 37.5) * (53 / 53.25); abs32(c[0]/want-1) > 1e-6 {
 				t.Errorf("signs %v: %g, want %g", signs, c[0], want)
 			}
 		}
 	})
 }
 
+// TestMixedGroupsDoNotOverflow multiplies a matrix by itself, so that the sums on the diagonal are as large as the
+// norms allow. Rows have few elements or all, and squares that underflow, overflow or neither. The portable
+// kernels sum as int32.
+func TestMixedGroupsDoNotOverflow(t *testing.T) {
+	const n = 2 * Int8Block
+	plain := int8Engine(t, "portable", nil, 1)
+	for _, scale := range []float32{1e-28, 1e-22, 1, 1e25} {
+		b := normals(1, n*n)
+		for i := range b {
+			b[i] *= float32(flag(i%n%(1+i/n) == 0))
+		}
+		a, turned := slices.Clone(b), f32(n*n)
+		plain.Scale(a, scale)
+		plain.Transpose(turned, a, n, n)
+		frozen, g := quantized(plain, b, n, n), Gemm{M: n, N: n, K: n, TransB: true}
+		products := func(e *Engine) []float32 {
+			c := f32(4 * n * n)
+			e.GemmMixed(c, a, b, g)
+			e.GemmMixed(c[n*n:], b, a, g)
+			e.GemmInt8Mixed(c[2*n*n:], a, frozen, g)
+			e.GemmLanesMixed(&Grad{Float: c[3*n*n:]}, turned, b, n, n, []int{0, 30, n})
+			return c
+		}
+		want := products(plain)
+		eachInt8Variant(t, func(t *testing.T, e *Engine) { mustEqual(t, fmt.Sprint("scale ", scale), products(e), want) })
+	}
+}
+
 // TestInt8MixedKernelsAgree calls the kernel of every height. Row 0 is flat after the rotation, and so is the first
-// tile, so that their pairs of products are as large as they can be.
+// tile, so that their products are too large for the grouped kernel, which computes the other tiles.
 func TestInt8MixedKernelsAgree(t *testing.T) {
 	const most, rows, cols = 13, 130, 300
 	plain, a, src := int8Engine(t, "portable", nil, 1), normals(1, most*cols), normals(2, rows*cols)

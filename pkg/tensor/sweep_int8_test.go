@@ -255,6 +255,9 @@ func (d *int8Definition) multiply(a []float32, transposed, paired bool) []float3
 		for i := 0; paired && i < n; i += 2 {
 			top = greatestMagnitude(top, []float32{abs32(x[i]) + abs32(x[i+1])})
 		}
+		if paired {
+			top = greatestMagnitude(top, []float32{defineBound(top, defineSquares(&x), 134)})
+		}
 		roundTo127(x[:], top)
 		for j := range c {
 			dot, scale := d.dot(&x, k/n, j, transposed)
@@ -268,6 +271,17 @@ func (d *int8Definition) multiply(a []float32, transposed, paired bool) []float3
 		c[j] *= out[j]
 	}
 	return c
+}
+
+// defineSquares returns the sums of the squares of the four groups of a block.
+func defineSquares(x *[Int8Block]float32) (squares []float32) {
+	chain := func(i int) float32 {
+		return fma32(x[i+48], x[i+48], fma32(x[i+32], x[i+32], fma32(x[i+16], x[i+16], float32(x[i]*x[i]))))
+	}
+	for i := 0; i < 8; i += 2 {
+		squares = append(squares, (chain(i)+chain(i+8))+(chain(i+1)+chain(i+9)))
+	}
+	return squares
 }
 
 // dot returns the integer sum of a block of A for column j, which float32 holds exactly, and the

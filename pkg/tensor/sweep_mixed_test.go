@@ -1,6 +1,9 @@
 package tensor
 
-import "math"
+import (
+	"math"
+	"slices"
+)
 
 func mixedSweeps() []sweep {
 	return []sweep{
@@ -145,15 +148,16 @@ type mixedLine struct {
 	unit   float32
 }
 
-// defineLine quantizes x. In A, element i makes a pair with element i + apart.
-func defineLine(x []float32, apart int, ofA bool) mixedLine {
-	top, l := float32(0x1p-100), mixedLine{values: make([]int, len(x))}
+// defineLine quantizes x. In A, element i makes a pair with element i + apart. squares are those of the groups.
+func defineLine(x, squares []float32, apart int, ofA bool) mixedLine {
+	top, l := float32(0), mixedLine{values: make([]int, len(x))}
 	for i, v := range x {
 		if v = abs32(v); ofA && i/apart%2 == 0 && i+apart < len(x) {
 			v += abs32(x[i+apart])
 		}
 		top = greatestMagnitude(top, []float32{v})
 	}
+	top = greatestMagnitude(0x1p-100, []float32{defineBound(top, squares, map[bool]float32{true: 150, false: 213}[ofA])})
 	for i, v := range x {
 		if top == top {
 			l.values[i] = int(math.RoundToEven(float64(v) * float64(127/top)))
@@ -161,6 +165,11 @@ func defineLine(x []float32, apart int, ofA bool) mixedLine {
 	}
 	l.unit = top / 127
 	return l
+}
+
+// defineBound raises top until the norm of each group is at most norm/127 of it.
+func defineBound(top float32, squares []float32, norm float32) float32 {
+	return max(top, min(float32(math.Sqrt(float64(slices.Max(squares)+0x1p-126)))*(127/norm), 3*top))
 }
 
 // defineRotated quantizes k elements that lie step apart, for GemmMixed.
@@ -172,7 +181,12 @@ func defineRotated(src []float32, step, k int, ofA bool) mixedLine {
 	for i := 0; i < len(x); i += Int8Block {
 		hadamard((*[Int8Block]float32)(x[i:]))
 	}
-	l := defineLine(x, len(x)/4, ofA)
+	groups := len(x) / 32
+	squares := f32(2 * groups)
+	for i, v := range x {
+		squares[i/(len(x)/2)*groups+i%groups] += float32(v * v)
+	}
+	l := defineLine(x, squares, len(x)/4, ofA)
 	if ofA {
 		l.unit /= Int8Block
 	}
@@ -194,11 +208,13 @@ func defineBalanced(e *Engine, a, b []float32, m, n int) (lines [2][]mixedLine) 
 	}
 	for side, x := range [][]float32{a, b} {
 		for j, cols := 0, len(x)/rows; j < cols; j++ {
-			column := f32(rows)
+			column, groups := f32(rows), pieceCount(rows, 32)
+			squares := f32(2 * groups)
 			for r := range column {
 				column[r] = x[r*cols+j] * factors[side][r]
+				squares[r/2%len(squares)] = fma32(column[r], column[r], squares[r/2%len(squares)])
 			}
-			lines[side] = append(lines[side], defineLine(column, 1, side == 0))
+			lines[side] = append(lines[side], defineLine(column, squares, 1, side == 0))
 		}
 	}
 	return lines

@@ -14938,7 +14938,7 @@ done:
 	RET
 
 // func vecTopsOfA_avx2(p *vector)
-// Requires: AVX, AVX2, CMOV, MMX+, POPCNT
+// Requires: AVX, AVX2, CMOV, FMA3, MMX+, POPCNT
 TEXT ·vecTopsOfA_avx2(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
@@ -14952,151 +14952,227 @@ TEXT ·vecTopsOfA_avx2(SB), $0-8
 	MOVQ         32(AX), R8
 	VBROADCASTSS 112(AX), Y3
 	MOVQ         56(AX), R9
-	SUBQ         $0x10, CX
-	JLT          few
-
-abreast:
-	PREFETCHT0 2048(BX)(DX*1)
-	PREFETCHT0 2048(SI)(DX*1)
-	PREFETCHT0 2048(DI)(DX*1)
-	PREFETCHT0 2048(R8)(DX*1)
-	PREFETCHT0 2048(R9)(DX*1)
-	VMOVUPS    (BX)(DX*1), Y4
-	VMOVUPS    32(BX)(DX*1), Y5
-	VMULPS     Y0, Y4, Y4
-	VMULPS     Y0, Y5, Y5
-	VMOVUPS    (SI)(DX*1), Y6
-	VMOVUPS    32(SI)(DX*1), Y7
-	VMULPS     Y1, Y6, Y6
-	VMULPS     Y1, Y7, Y7
-	VMOVUPS    (DI)(DX*1), Y8
-	VMOVUPS    32(DI)(DX*1), Y9
-	VMULPS     Y2, Y8, Y8
-	VMULPS     Y2, Y9, Y9
-	VMOVUPS    (R8)(DX*1), Y10
-	VMOVUPS    32(R8)(DX*1), Y11
-	VMULPS     Y3, Y10, Y10
-	VMULPS     Y3, Y11, Y11
-	VPAND      constants_avx2<>+1984(SB), Y4, Y4
-	VPAND      constants_avx2<>+1984(SB), Y5, Y5
-	VPAND      constants_avx2<>+1984(SB), Y6, Y6
-	VPAND      constants_avx2<>+1984(SB), Y7, Y7
-	VADDPS     Y6, Y4, Y4
-	VADDPS     Y7, Y5, Y5
-	VPAND      constants_avx2<>+1984(SB), Y8, Y6
-	VPAND      constants_avx2<>+1984(SB), Y9, Y7
-	VPAND      constants_avx2<>+1984(SB), Y10, Y8
-	VPAND      constants_avx2<>+1984(SB), Y11, Y9
-	VADDPS     Y8, Y6, Y6
-	VADDPS     Y9, Y7, Y7
-	VMAXPS     Y6, Y4, Y4
-	VMAXPS     Y7, Y5, Y5
-	VMOVUPS    (R9)(DX*1), Y6
-	VMOVUPS    32(R9)(DX*1), Y7
-	VMAXPS     Y6, Y4, Y4
-	VMAXPS     Y7, Y5, Y5
-	VMOVUPS    Y4, (R9)(DX*1)
-	VMOVUPS    Y5, 32(R9)(DX*1)
-	ADDQ       $0x00000040, DX
-	SUBQ       $0x10, CX
-	JGE        abreast
-
-few:
-	ADDQ $0x10, CX
-	SUBQ $0x08, CX
-	JLT  rest
+	MOVQ         40(AX), R10
+	MOVQ         64(AX), R11
+	VBROADCASTSS 120(AX), Y4
+	MOVQ         72(AX), R12
+	SUBQ         $0x08, CX
+	JLT          rest
 
 loop:
-	PREFETCHT0 2048(BX)(DX*1)
-	PREFETCHT0 2048(SI)(DX*1)
-	PREFETCHT0 2048(DI)(DX*1)
-	PREFETCHT0 2048(R8)(DX*1)
-	PREFETCHT0 2048(R9)(DX*1)
-	VMOVUPS    (BX)(DX*1), Y4
-	VMULPS     Y0, Y4, Y4
-	VMOVUPS    (SI)(DX*1), Y5
-	VMULPS     Y1, Y5, Y5
-	VMOVUPS    (DI)(DX*1), Y6
-	VMULPS     Y2, Y6, Y6
-	VMOVUPS    (R8)(DX*1), Y7
-	VMULPS     Y3, Y7, Y7
-	VPAND      constants_avx2<>+1984(SB), Y4, Y4
-	VPAND      constants_avx2<>+1984(SB), Y5, Y5
-	VADDPS     Y5, Y4, Y4
-	VPAND      constants_avx2<>+1984(SB), Y6, Y5
-	VPAND      constants_avx2<>+1984(SB), Y7, Y6
-	VADDPS     Y6, Y5, Y5
-	VMAXPS     Y5, Y4, Y4
-	VMOVUPS    (R9)(DX*1), Y5
-	VMAXPS     Y5, Y4, Y4
-	VMOVUPS    Y4, (R9)(DX*1)
-	ADDQ       $0x00000020, DX
-	SUBQ       $0x08, CX
-	JGE        loop
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(SI)(DX*1)
+	PREFETCHT0  2048(DI)(DX*1)
+	PREFETCHT0  2048(R8)(DX*1)
+	PREFETCHT0  2048(R10)(DX*1)
+	PREFETCHT0  2048(R9)(DX*1)
+	PREFETCHT0  2048(R11)(DX*1)
+	PREFETCHT0  2048(R12)(DX*1)
+	VMOVUPS     (BX)(DX*1), Y5
+	VMULPS      Y0, Y5, Y5
+	VMOVUPS     (SI)(DX*1), Y6
+	VMULPS      Y1, Y6, Y6
+	VMOVUPS     (DI)(DX*1), Y7
+	VMULPS      Y2, Y7, Y7
+	VMOVUPS     (R8)(DX*1), Y8
+	VMULPS      Y3, Y8, Y8
+	VMOVUPS     Y5, Y9
+	VPAND       constants_avx2<>+1984(SB), Y9, Y9
+	VMOVUPS     Y6, Y10
+	VPAND       constants_avx2<>+1984(SB), Y10, Y10
+	VADDPS      Y10, Y9, Y9
+	VMOVUPS     Y7, Y10
+	VPAND       constants_avx2<>+1984(SB), Y10, Y10
+	VMOVUPS     Y8, Y11
+	VPAND       constants_avx2<>+1984(SB), Y11, Y11
+	VADDPS      Y11, Y10, Y10
+	VMAXPS      Y10, Y9, Y9
+	VMOVUPS     (R9)(DX*1), Y10
+	VMAXPS      Y10, Y9, Y9
+	VMOVUPS     (R10)(DX*1), Y10
+	VMOVUPS     (R11)(DX*1), Y11
+	VPAND       Y4, Y11, Y11
+	VFMADD231PS Y5, Y5, Y11
+	VFMADD231PS Y6, Y6, Y11
+	VMAXPS      Y10, Y11, Y5
+	VMOVUPS     (R12)(DX*1), Y6
+	VPAND       Y4, Y6, Y6
+	VFMADD231PS Y7, Y7, Y6
+	VFMADD231PS Y8, Y8, Y6
+	VMAXPS      Y5, Y6, Y5
+	VMOVUPS     Y9, (R9)(DX*1)
+	VMOVUPS     Y11, (R11)(DX*1)
+	VMOVUPS     Y6, (R12)(DX*1)
+	VMOVUPS     Y5, (R10)(DX*1)
+	ADDQ        $0x00000020, DX
+	SUBQ        $0x08, CX
+	JGE         loop
 
 rest:
-	ADDQ       $0x08, CX
-	JEQ        done
-	MOVQ       80(AX), AX
-	SUBQ       $0x00, CX
-	XORQ       R10, R10
-	CMPQ       CX, $0x00
-	CMOVQLT    R10, CX
-	MOVQ       $0x00000008, R10
-	CMPQ       CX, R10
-	CMOVQGT    R10, CX
-	MOVQ       (AX)(CX*8), CX
-	VMOVUPS    (CX), Y4
-	PREFETCHT0 2048(BX)(DX*1)
-	PREFETCHT0 2048(SI)(DX*1)
-	PREFETCHT0 2048(DI)(DX*1)
-	PREFETCHT0 2048(R8)(DX*1)
-	PREFETCHT0 2048(R9)(DX*1)
-	VMASKMOVPS (BX)(DX*1), Y4, Y5
-	VMULPS     Y0, Y5, Y0
-	VMASKMOVPS (SI)(DX*1), Y4, Y5
-	VMULPS     Y1, Y5, Y1
-	VMASKMOVPS (DI)(DX*1), Y4, Y5
-	VMULPS     Y2, Y5, Y2
-	VMASKMOVPS (R8)(DX*1), Y4, Y5
-	VMULPS     Y3, Y5, Y3
-	VPAND      constants_avx2<>+1984(SB), Y0, Y0
-	VPAND      constants_avx2<>+1984(SB), Y1, Y1
-	VADDPS     Y1, Y0, Y0
-	VPAND      constants_avx2<>+1984(SB), Y2, Y1
-	VPAND      constants_avx2<>+1984(SB), Y3, Y2
-	VADDPS     Y2, Y1, Y1
-	VMAXPS     Y1, Y0, Y0
-	VMASKMOVPS (R9)(DX*1), Y4, Y1
-	VMAXPS     Y1, Y0, Y0
-	VMOVMSKPS  Y4, AX
-	LEAQ       (R9)(DX*1), CX
-	VMOVAPS    Y0, Y0
-	POPCNTL    AX, AX
-	TESTL      $0x00000008, AX
-	JEQ        part316Four
-	VMOVUPS    Y0, (CX)
+	ADDQ        $0x08, CX
+	JEQ         done
+	MOVQ        80(AX), AX
+	SUBQ        $0x00, CX
+	XORQ        R13, R13
+	CMPQ        CX, $0x00
+	CMOVQLT     R13, CX
+	MOVQ        $0x00000008, R13
+	CMPQ        CX, R13
+	CMOVQGT     R13, CX
+	MOVQ        (AX)(CX*8), CX
+	VMOVUPS     (CX), Y5
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(SI)(DX*1)
+	PREFETCHT0  2048(DI)(DX*1)
+	PREFETCHT0  2048(R8)(DX*1)
+	PREFETCHT0  2048(R10)(DX*1)
+	PREFETCHT0  2048(R9)(DX*1)
+	PREFETCHT0  2048(R11)(DX*1)
+	PREFETCHT0  2048(R12)(DX*1)
+	VMASKMOVPS  (BX)(DX*1), Y5, Y6
+	VMULPS      Y0, Y6, Y0
+	VMASKMOVPS  (SI)(DX*1), Y5, Y6
+	VMULPS      Y1, Y6, Y1
+	VMASKMOVPS  (DI)(DX*1), Y5, Y6
+	VMULPS      Y2, Y6, Y2
+	VMASKMOVPS  (R8)(DX*1), Y5, Y6
+	VMULPS      Y3, Y6, Y3
+	VMOVUPS     Y0, Y6
+	VPAND       constants_avx2<>+1984(SB), Y6, Y6
+	VMOVUPS     Y1, Y7
+	VPAND       constants_avx2<>+1984(SB), Y7, Y7
+	VADDPS      Y7, Y6, Y6
+	VMOVUPS     Y2, Y7
+	VPAND       constants_avx2<>+1984(SB), Y7, Y7
+	VMOVUPS     Y3, Y8
+	VPAND       constants_avx2<>+1984(SB), Y8, Y8
+	VADDPS      Y8, Y7, Y7
+	VMAXPS      Y7, Y6, Y6
+	VMASKMOVPS  (R9)(DX*1), Y5, Y7
+	VMAXPS      Y7, Y6, Y6
+	VMASKMOVPS  (R10)(DX*1), Y5, Y7
+	VMASKMOVPS  (R11)(DX*1), Y5, Y8
+	VPAND       Y4, Y8, Y8
+	VFMADD231PS Y0, Y0, Y8
+	VFMADD231PS Y1, Y1, Y8
+	VMAXPS      Y7, Y8, Y0
+	VMASKMOVPS  (R12)(DX*1), Y5, Y1
+	VPAND       Y4, Y1, Y1
+	VFMADD231PS Y2, Y2, Y1
+	VFMADD231PS Y3, Y3, Y1
+	VMAXPS      Y0, Y1, Y0
+	VMOVMSKPS   Y5, AX
+	LEAQ        (R9)(DX*1), CX
+	VMOVAPS     Y6, Y2
+	POPCNTL     AX, AX
+	TESTL       $0x00000008, AX
+	JEQ         part316Four
+	VMOVUPS     Y2, (CX)
 
 part316Four:
 	TESTL      $0x00000004, AX
 	JEQ        part316Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
+	VMOVUPS    X2, (CX)
+	VPERM2F128 $0x11, Y2, Y2, Y2
 	ADDQ       $0x10, CX
 
 part316Two:
 	TESTL     $0x00000002, AX
 	JEQ       part316One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
+	VMOVLPS   X2, (CX)
+	VPERMILPS $0x0e, Y2, Y2
 	ADDQ      $0x08, CX
 
 part316One:
 	TESTL  $0x00000001, AX
 	JEQ    part316None
-	VMOVSS X0, (CX)
+	VMOVSS X2, (CX)
 
 part316None:
+	VMOVMSKPS Y5, AX
+	LEAQ      (R11)(DX*1), CX
+	VMOVAPS   Y8, Y2
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part317Four
+	VMOVUPS   Y2, (CX)
+
+part317Four:
+	TESTL      $0x00000004, AX
+	JEQ        part317Two
+	VMOVUPS    X2, (CX)
+	VPERM2F128 $0x11, Y2, Y2, Y2
+	ADDQ       $0x10, CX
+
+part317Two:
+	TESTL     $0x00000002, AX
+	JEQ       part317One
+	VMOVLPS   X2, (CX)
+	VPERMILPS $0x0e, Y2, Y2
+	ADDQ      $0x08, CX
+
+part317One:
+	TESTL  $0x00000001, AX
+	JEQ    part317None
+	VMOVSS X2, (CX)
+
+part317None:
+	VMOVMSKPS Y5, AX
+	LEAQ      (R12)(DX*1), CX
+	VMOVAPS   Y1, Y1
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part318Four
+	VMOVUPS   Y1, (CX)
+
+part318Four:
+	TESTL      $0x00000004, AX
+	JEQ        part318Two
+	VMOVUPS    X1, (CX)
+	VPERM2F128 $0x11, Y1, Y1, Y1
+	ADDQ       $0x10, CX
+
+part318Two:
+	TESTL     $0x00000002, AX
+	JEQ       part318One
+	VMOVLPS   X1, (CX)
+	VPERMILPS $0x0e, Y1, Y1
+	ADDQ      $0x08, CX
+
+part318One:
+	TESTL  $0x00000001, AX
+	JEQ    part318None
+	VMOVSS X1, (CX)
+
+part318None:
+	VMOVMSKPS Y5, AX
+	LEAQ      (R10)(DX*1), CX
+	VMOVAPS   Y0, Y0
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part319Four
+	VMOVUPS   Y0, (CX)
+
+part319Four:
+	TESTL      $0x00000004, AX
+	JEQ        part319Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part319Two:
+	TESTL     $0x00000002, AX
+	JEQ       part319One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part319One:
+	TESTL  $0x00000001, AX
+	JEQ    part319None
+	VMOVSS X0, (CX)
+
+part319None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -15104,7 +15180,7 @@ done:
 	RET
 
 // func vecTopsOfB_avx2(p *vector)
-// Requires: AVX, AVX2, CMOV, MMX+, POPCNT
+// Requires: AVX, AVX2, CMOV, FMA3, MMX+, POPCNT
 TEXT ·vecTopsOfB_avx2(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
@@ -15118,151 +15194,227 @@ TEXT ·vecTopsOfB_avx2(SB), $0-8
 	MOVQ         32(AX), R8
 	VBROADCASTSS 112(AX), Y3
 	MOVQ         56(AX), R9
-	SUBQ         $0x10, CX
-	JLT          few
-
-abreast:
-	PREFETCHT0 2048(BX)(DX*1)
-	PREFETCHT0 2048(SI)(DX*1)
-	PREFETCHT0 2048(DI)(DX*1)
-	PREFETCHT0 2048(R8)(DX*1)
-	PREFETCHT0 2048(R9)(DX*1)
-	VMOVUPS    (BX)(DX*1), Y4
-	VMOVUPS    32(BX)(DX*1), Y5
-	VMULPS     Y0, Y4, Y4
-	VMULPS     Y0, Y5, Y5
-	VMOVUPS    (SI)(DX*1), Y6
-	VMOVUPS    32(SI)(DX*1), Y7
-	VMULPS     Y1, Y6, Y6
-	VMULPS     Y1, Y7, Y7
-	VMOVUPS    (DI)(DX*1), Y8
-	VMOVUPS    32(DI)(DX*1), Y9
-	VMULPS     Y2, Y8, Y8
-	VMULPS     Y2, Y9, Y9
-	VMOVUPS    (R8)(DX*1), Y10
-	VMOVUPS    32(R8)(DX*1), Y11
-	VMULPS     Y3, Y10, Y10
-	VMULPS     Y3, Y11, Y11
-	VPAND      constants_avx2<>+1984(SB), Y4, Y4
-	VPAND      constants_avx2<>+1984(SB), Y5, Y5
-	VPAND      constants_avx2<>+1984(SB), Y6, Y6
-	VPAND      constants_avx2<>+1984(SB), Y7, Y7
-	VMAXPS     Y6, Y4, Y4
-	VMAXPS     Y7, Y5, Y5
-	VPAND      constants_avx2<>+1984(SB), Y8, Y6
-	VPAND      constants_avx2<>+1984(SB), Y9, Y7
-	VPAND      constants_avx2<>+1984(SB), Y10, Y8
-	VPAND      constants_avx2<>+1984(SB), Y11, Y9
-	VMAXPS     Y8, Y6, Y6
-	VMAXPS     Y9, Y7, Y7
-	VMAXPS     Y6, Y4, Y4
-	VMAXPS     Y7, Y5, Y5
-	VMOVUPS    (R9)(DX*1), Y6
-	VMOVUPS    32(R9)(DX*1), Y7
-	VMAXPS     Y6, Y4, Y4
-	VMAXPS     Y7, Y5, Y5
-	VMOVUPS    Y4, (R9)(DX*1)
-	VMOVUPS    Y5, 32(R9)(DX*1)
-	ADDQ       $0x00000040, DX
-	SUBQ       $0x10, CX
-	JGE        abreast
-
-few:
-	ADDQ $0x10, CX
-	SUBQ $0x08, CX
-	JLT  rest
+	MOVQ         40(AX), R10
+	MOVQ         64(AX), R11
+	VBROADCASTSS 120(AX), Y4
+	MOVQ         72(AX), R12
+	SUBQ         $0x08, CX
+	JLT          rest
 
 loop:
-	PREFETCHT0 2048(BX)(DX*1)
-	PREFETCHT0 2048(SI)(DX*1)
-	PREFETCHT0 2048(DI)(DX*1)
-	PREFETCHT0 2048(R8)(DX*1)
-	PREFETCHT0 2048(R9)(DX*1)
-	VMOVUPS    (BX)(DX*1), Y4
-	VMULPS     Y0, Y4, Y4
-	VMOVUPS    (SI)(DX*1), Y5
-	VMULPS     Y1, Y5, Y5
-	VMOVUPS    (DI)(DX*1), Y6
-	VMULPS     Y2, Y6, Y6
-	VMOVUPS    (R8)(DX*1), Y7
-	VMULPS     Y3, Y7, Y7
-	VPAND      constants_avx2<>+1984(SB), Y4, Y4
-	VPAND      constants_avx2<>+1984(SB), Y5, Y5
-	VMAXPS     Y5, Y4, Y4
-	VPAND      constants_avx2<>+1984(SB), Y6, Y5
-	VPAND      constants_avx2<>+1984(SB), Y7, Y6
-	VMAXPS     Y6, Y5, Y5
-	VMAXPS     Y5, Y4, Y4
-	VMOVUPS    (R9)(DX*1), Y5
-	VMAXPS     Y5, Y4, Y4
-	VMOVUPS    Y4, (R9)(DX*1)
-	ADDQ       $0x00000020, DX
-	SUBQ       $0x08, CX
-	JGE        loop
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(SI)(DX*1)
+	PREFETCHT0  2048(DI)(DX*1)
+	PREFETCHT0  2048(R8)(DX*1)
+	PREFETCHT0  2048(R10)(DX*1)
+	PREFETCHT0  2048(R9)(DX*1)
+	PREFETCHT0  2048(R11)(DX*1)
+	PREFETCHT0  2048(R12)(DX*1)
+	VMOVUPS     (BX)(DX*1), Y5
+	VMULPS      Y0, Y5, Y5
+	VMOVUPS     (SI)(DX*1), Y6
+	VMULPS      Y1, Y6, Y6
+	VMOVUPS     (DI)(DX*1), Y7
+	VMULPS      Y2, Y7, Y7
+	VMOVUPS     (R8)(DX*1), Y8
+	VMULPS      Y3, Y8, Y8
+	VMOVUPS     Y5, Y9
+	VPAND       constants_avx2<>+1984(SB), Y9, Y9
+	VMOVUPS     Y6, Y10
+	VPAND       constants_avx2<>+1984(SB), Y10, Y10
+	VMAXPS      Y10, Y9, Y9
+	VMOVUPS     Y7, Y10
+	VPAND       constants_avx2<>+1984(SB), Y10, Y10
+	VMOVUPS     Y8, Y11
+	VPAND       constants_avx2<>+1984(SB), Y11, Y11
+	VMAXPS      Y11, Y10, Y10
+	VMAXPS      Y10, Y9, Y9
+	VMOVUPS     (R9)(DX*1), Y10
+	VMAXPS      Y10, Y9, Y9
+	VMOVUPS     (R10)(DX*1), Y10
+	VMOVUPS     (R11)(DX*1), Y11
+	VPAND       Y4, Y11, Y11
+	VFMADD231PS Y5, Y5, Y11
+	VFMADD231PS Y6, Y6, Y11
+	VMAXPS      Y10, Y11, Y5
+	VMOVUPS     (R12)(DX*1), Y6
+	VPAND       Y4, Y6, Y6
+	VFMADD231PS Y7, Y7, Y6
+	VFMADD231PS Y8, Y8, Y6
+	VMAXPS      Y5, Y6, Y5
+	VMOVUPS     Y9, (R9)(DX*1)
+	VMOVUPS     Y11, (R11)(DX*1)
+	VMOVUPS     Y6, (R12)(DX*1)
+	VMOVUPS     Y5, (R10)(DX*1)
+	ADDQ        $0x00000020, DX
+	SUBQ        $0x08, CX
+	JGE         loop
 
 rest:
-	ADDQ       $0x08, CX
-	JEQ        done
-	MOVQ       80(AX), AX
-	SUBQ       $0x00, CX
-	XORQ       R10, R10
-	CMPQ       CX, $0x00
-	CMOVQLT    R10, CX
-	MOVQ       $0x00000008, R10
-	CMPQ       CX, R10
-	CMOVQGT    R10, CX
-	MOVQ       (AX)(CX*8), CX
-	VMOVUPS    (CX), Y4
-	PREFETCHT0 2048(BX)(DX*1)
-	PREFETCHT0 2048(SI)(DX*1)
-	PREFETCHT0 2048(DI)(DX*1)
-	PREFETCHT0 2048(R8)(DX*1)
-	PREFETCHT0 2048(R9)(DX*1)
-	VMASKMOVPS (BX)(DX*1), Y4, Y5
-	VMULPS     Y0, Y5, Y0
-	VMASKMOVPS (SI)(DX*1), Y4, Y5
-	VMULPS     Y1, Y5, Y1
-	VMASKMOVPS (DI)(DX*1), Y4, Y5
-	VMULPS     Y2, Y5, Y2
-	VMASKMOVPS (R8)(DX*1), Y4, Y5
-	VMULPS     Y3, Y5, Y3
-	VPAND      constants_avx2<>+1984(SB), Y0, Y0
-	VPAND      constants_avx2<>+1984(SB), Y1, Y1
-	VMAXPS     Y1, Y0, Y0
-	VPAND      constants_avx2<>+1984(SB), Y2, Y1
-	VPAND      constants_avx2<>+1984(SB), Y3, Y2
-	VMAXPS     Y2, Y1, Y1
-	VMAXPS     Y1, Y0, Y0
-	VMASKMOVPS (R9)(DX*1), Y4, Y1
-	VMAXPS     Y1, Y0, Y0
-	VMOVMSKPS  Y4, AX
-	LEAQ       (R9)(DX*1), CX
-	VMOVAPS    Y0, Y0
-	POPCNTL    AX, AX
-	TESTL      $0x00000008, AX
-	JEQ        part317Four
-	VMOVUPS    Y0, (CX)
+	ADDQ        $0x08, CX
+	JEQ         done
+	MOVQ        80(AX), AX
+	SUBQ        $0x00, CX
+	XORQ        R13, R13
+	CMPQ        CX, $0x00
+	CMOVQLT     R13, CX
+	MOVQ        $0x00000008, R13
+	CMPQ        CX, R13
+	CMOVQGT     R13, CX
+	MOVQ        (AX)(CX*8), CX
+	VMOVUPS     (CX), Y5
+	PREFETCHT0  2048(BX)(DX*1)
+	PREFETCHT0  2048(SI)(DX*1)
+	PREFETCHT0  2048(DI)(DX*1)
+	PREFETCHT0  2048(R8)(DX*1)
+	PREFETCHT0  2048(R10)(DX*1)
+	PREFETCHT0  2048(R9)(DX*1)
+	PREFETCHT0  2048(R11)(DX*1)
+	PREFETCHT0  2048(R12)(DX*1)
+	VMASKMOVPS  (BX)(DX*1), Y5, Y6
+	VMULPS      Y0, Y6, Y0
+	VMASKMOVPS  (SI)(DX*1), Y5, Y6
+	VMULPS      Y1, Y6, Y1
+	VMASKMOVPS  (DI)(DX*1), Y5, Y6
+	VMULPS      Y2, Y6, Y2
+	VMASKMOVPS  (R8)(DX*1), Y5, Y6
+	VMULPS      Y3, Y6, Y3
+	VMOVUPS     Y0, Y6
+	VPAND       constants_avx2<>+1984(SB), Y6, Y6
+	VMOVUPS     Y1, Y7
+	VPAND       constants_avx2<>+1984(SB), Y7, Y7
+	VMAXPS      Y7, Y6, Y6
+	VMOVUPS     Y2, Y7
+	VPAND       constants_avx2<>+1984(SB), Y7, Y7
+	VMOVUPS     Y3, Y8
+	VPAND       constants_avx2<>+1984(SB), Y8, Y8
+	VMAXPS      Y8, Y7, Y7
+	VMAXPS      Y7, Y6, Y6
+	VMASKMOVPS  (R9)(DX*1), Y5, Y7
+	VMAXPS      Y7, Y6, Y6
+	VMASKMOVPS  (R10)(DX*1), Y5, Y7
+	VMASKMOVPS  (R11)(DX*1), Y5, Y8
+	VPAND       Y4, Y8, Y8
+	VFMADD231PS Y0, Y0, Y8
+	VFMADD231PS Y1, Y1, Y8
+	VMAXPS      Y7, Y8, Y0
+	VMASKMOVPS  (R12)(DX*1), Y5, Y1
+	VPAND       Y4, Y1, Y1
+	VFMADD231PS Y2, Y2, Y1
+	VFMADD231PS Y3, Y3, Y1
+	VMAXPS      Y0, Y1, Y0
+	VMOVMSKPS   Y5, AX
+	LEAQ        (R9)(DX*1), CX
+	VMOVAPS     Y6, Y2
+	POPCNTL     AX, AX
+	TESTL       $0x00000008, AX
+	JEQ         part320Four
+	VMOVUPS     Y2, (CX)
 
-part317Four:
+part320Four:
 	TESTL      $0x00000004, AX
-	JEQ        part317Two
+	JEQ        part320Two
+	VMOVUPS    X2, (CX)
+	VPERM2F128 $0x11, Y2, Y2, Y2
+	ADDQ       $0x10, CX
+
+part320Two:
+	TESTL     $0x00000002, AX
+	JEQ       part320One
+	VMOVLPS   X2, (CX)
+	VPERMILPS $0x0e, Y2, Y2
+	ADDQ      $0x08, CX
+
+part320One:
+	TESTL  $0x00000001, AX
+	JEQ    part320None
+	VMOVSS X2, (CX)
+
+part320None:
+	VMOVMSKPS Y5, AX
+	LEAQ      (R11)(DX*1), CX
+	VMOVAPS   Y8, Y2
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part321Four
+	VMOVUPS   Y2, (CX)
+
+part321Four:
+	TESTL      $0x00000004, AX
+	JEQ        part321Two
+	VMOVUPS    X2, (CX)
+	VPERM2F128 $0x11, Y2, Y2, Y2
+	ADDQ       $0x10, CX
+
+part321Two:
+	TESTL     $0x00000002, AX
+	JEQ       part321One
+	VMOVLPS   X2, (CX)
+	VPERMILPS $0x0e, Y2, Y2
+	ADDQ      $0x08, CX
+
+part321One:
+	TESTL  $0x00000001, AX
+	JEQ    part321None
+	VMOVSS X2, (CX)
+
+part321None:
+	VMOVMSKPS Y5, AX
+	LEAQ      (R12)(DX*1), CX
+	VMOVAPS   Y1, Y1
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part322Four
+	VMOVUPS   Y1, (CX)
+
+part322Four:
+	TESTL      $0x00000004, AX
+	JEQ        part322Two
+	VMOVUPS    X1, (CX)
+	VPERM2F128 $0x11, Y1, Y1, Y1
+	ADDQ       $0x10, CX
+
+part322Two:
+	TESTL     $0x00000002, AX
+	JEQ       part322One
+	VMOVLPS   X1, (CX)
+	VPERMILPS $0x0e, Y1, Y1
+	ADDQ      $0x08, CX
+
+part322One:
+	TESTL  $0x00000001, AX
+	JEQ    part322None
+	VMOVSS X1, (CX)
+
+part322None:
+	VMOVMSKPS Y5, AX
+	LEAQ      (R10)(DX*1), CX
+	VMOVAPS   Y0, Y0
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part323Four
+	VMOVUPS   Y0, (CX)
+
+part323Four:
+	TESTL      $0x00000004, AX
+	JEQ        part323Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part317Two:
+part323Two:
 	TESTL     $0x00000002, AX
-	JEQ       part317One
+	JEQ       part323One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part317One:
+part323One:
 	TESTL  $0x00000001, AX
-	JEQ    part317None
+	JEQ    part323None
 	VMOVSS X0, (CX)
 
-part317None:
+part323None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -15450,29 +15602,29 @@ rest:
 	VMOVAPS     Y6, Y6
 	POPCNTL     R11, R11
 	TESTL       $0x00000008, R11
-	JEQ         part318Four
+	JEQ         part324Four
 	VMOVUPS     Y6, (R12)
 
-part318Four:
+part324Four:
 	TESTL      $0x00000004, R11
-	JEQ        part318Two
+	JEQ        part324Two
 	VMOVUPS    X6, (R12)
 	VPERM2F128 $0x11, Y6, Y6, Y6
 	ADDQ       $0x10, R12
 
-part318Two:
+part324Two:
 	TESTL     $0x00000002, R11
-	JEQ       part318One
+	JEQ       part324One
 	VMOVLPS   X6, (R12)
 	VPERMILPS $0x0e, Y6, Y6
 	ADDQ      $0x08, R12
 
-part318One:
+part324One:
 	TESTL  $0x00000001, R11
-	JEQ    part318None
+	JEQ    part324None
 	VMOVSS X6, (R12)
 
-part318None:
+part324None:
 	VMOVUPS     Y2, Y6
 	VADDPS      Y5, Y6, Y6
 	VBLENDVPS   Y4, Y6, Y2, Y2
@@ -15512,29 +15664,29 @@ part318None:
 	VMOVAPS     Y0, Y0
 	POPCNTL     CX, CX
 	TESTL       $0x00000008, CX
-	JEQ         part319Four
+	JEQ         part325Four
 	VMOVUPS     Y0, (BX)
 
-part319Four:
+part325Four:
 	TESTL      $0x00000004, CX
-	JEQ        part319Two
+	JEQ        part325Two
 	VMOVUPS    X0, (BX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, BX
 
-part319Two:
+part325Two:
 	TESTL     $0x00000002, CX
-	JEQ       part319One
+	JEQ       part325One
 	VMOVLPS   X0, (BX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, BX
 
-part319One:
+part325One:
 	TESTL  $0x00000001, CX
-	JEQ    part319None
+	JEQ    part325None
 	VMOVSS X0, (BX)
 
-part319None:
+part325None:
 	VMOVUPS   Y3, Y0
 	VADDPS    Y1, Y0, Y0
 	VBLENDVPS Y4, Y0, Y3, Y3
@@ -15660,57 +15812,57 @@ rest:
 	VMOVAPS     Y1, Y1
 	POPCNTL     AX, AX
 	TESTL       $0x00000008, AX
-	JEQ         part320Four
+	JEQ         part326Four
 	VMOVUPS     Y1, (CX)
 
-part320Four:
+part326Four:
 	TESTL      $0x00000004, AX
-	JEQ        part320Two
+	JEQ        part326Two
 	VMOVUPS    X1, (CX)
 	VPERM2F128 $0x11, Y1, Y1, Y1
 	ADDQ       $0x10, CX
 
-part320Two:
+part326Two:
 	TESTL     $0x00000002, AX
-	JEQ       part320One
+	JEQ       part326One
 	VMOVLPS   X1, (CX)
 	VPERMILPS $0x0e, Y1, Y1
 	ADDQ      $0x08, CX
 
-part320One:
+part326One:
 	TESTL  $0x00000001, AX
-	JEQ    part320None
+	JEQ    part326None
 	VMOVSS X1, (CX)
 
-part320None:
+part326None:
 	VMOVMSKPS Y5, AX
 	LEAQ      (R10)(DX*1), CX
 	VMOVAPS   Y0, Y0
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part321Four
+	JEQ       part327Four
 	VMOVUPS   Y0, (CX)
 
-part321Four:
+part327Four:
 	TESTL      $0x00000004, AX
-	JEQ        part321Two
+	JEQ        part327Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part321Two:
+part327Two:
 	TESTL     $0x00000002, AX
-	JEQ       part321One
+	JEQ       part327One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part321One:
+part327One:
 	TESTL  $0x00000001, AX
-	JEQ    part321None
+	JEQ    part327None
 	VMOVSS X0, (CX)
 
-part321None:
+part327None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -15778,29 +15930,29 @@ rest:
 	VMOVAPS     Y3, Y0
 	POPCNTL     AX, AX
 	TESTL       $0x00000008, AX
-	JEQ         part322Four
+	JEQ         part328Four
 	VMOVUPS     Y0, (CX)
 
-part322Four:
+part328Four:
 	TESTL      $0x00000004, AX
-	JEQ        part322Two
+	JEQ        part328Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part322Two:
+part328Two:
 	TESTL     $0x00000002, AX
-	JEQ       part322One
+	JEQ       part328One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part322One:
+part328One:
 	TESTL  $0x00000001, AX
-	JEQ    part322None
+	JEQ    part328None
 	VMOVSS X0, (CX)
 
-part322None:
+part328None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -15940,29 +16092,29 @@ rest:
 	VMOVAPS    Y6, Y6
 	POPCNTL    R10, R10
 	TESTL      $0x00000008, R10
-	JEQ        part323Four
+	JEQ        part329Four
 	VMOVUPS    Y6, (R11)
 
-part323Four:
+part329Four:
 	TESTL      $0x00000004, R10
-	JEQ        part323Two
+	JEQ        part329Two
 	VMOVUPS    X6, (R11)
 	VPERM2F128 $0x11, Y6, Y6, Y6
 	ADDQ       $0x10, R11
 
-part323Two:
+part329Two:
 	TESTL     $0x00000002, R10
-	JEQ       part323One
+	JEQ       part329One
 	VMOVLPS   X6, (R11)
 	VPERMILPS $0x0e, Y6, Y6
 	ADDQ      $0x08, R11
 
-part323One:
+part329One:
 	TESTL  $0x00000001, R10
-	JEQ    part323None
+	JEQ    part329None
 	VMOVSS X6, (R11)
 
-part323None:
+part329None:
 	VMOVUPS    Y3, Y6
 	VPMAXSD    Y7, Y6, Y6
 	VBLENDVPS  Y5, Y6, Y3, Y3
@@ -15993,29 +16145,29 @@ part323None:
 	VMOVAPS    Y0, Y0
 	POPCNTL    CX, CX
 	TESTL      $0x00000008, CX
-	JEQ        part324Four
+	JEQ        part330Four
 	VMOVUPS    Y0, (BX)
 
-part324Four:
+part330Four:
 	TESTL      $0x00000004, CX
-	JEQ        part324Two
+	JEQ        part330Two
 	VMOVUPS    X0, (BX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, BX
 
-part324Two:
+part330Two:
 	TESTL     $0x00000002, CX
-	JEQ       part324One
+	JEQ       part330One
 	VMOVLPS   X0, (BX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, BX
 
-part324One:
+part330One:
 	TESTL  $0x00000001, CX
-	JEQ    part324None
+	JEQ    part330None
 	VMOVSS X0, (BX)
 
-part324None:
+part330None:
 	VMOVUPS   Y4, Y0
 	VPMAXSD   Y1, Y0, Y0
 	VBLENDVPS Y5, Y0, Y4, Y4
@@ -16196,29 +16348,29 @@ restRow:
 	VMOVAPS    Y1, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part325Four
+	JEQ        part331Four
 	VMOVUPS    Y0, (CX)
 
-part325Four:
+part331Four:
 	TESTL      $0x00000004, AX
-	JEQ        part325Two
+	JEQ        part331Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part325Two:
+part331Two:
 	TESTL     $0x00000002, AX
-	JEQ       part325One
+	JEQ       part331One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part325One:
+part331One:
 	TESTL  $0x00000001, AX
-	JEQ    part325None
+	JEQ    part331None
 	VMOVSS X0, (CX)
 
-part325None:
+part331None:
 done:
 	VZEROUPPER
 	RET
@@ -16361,29 +16513,29 @@ restRow:
 	VMOVAPS    Y1, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part326Four
+	JEQ        part332Four
 	VMOVUPS    Y0, (CX)
 
-part326Four:
+part332Four:
 	TESTL      $0x00000004, AX
-	JEQ        part326Two
+	JEQ        part332Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part326Two:
+part332Two:
 	TESTL     $0x00000002, AX
-	JEQ       part326One
+	JEQ       part332One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part326One:
+part332One:
 	TESTL  $0x00000001, AX
-	JEQ    part326None
+	JEQ    part332None
 	VMOVSS X0, (CX)
 
-part326None:
+part332None:
 done:
 	VZEROUPPER
 	RET

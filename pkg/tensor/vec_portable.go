@@ -3093,7 +3093,7 @@ func vecTopOfB(v *vector) {
 	}
 }
 
-// vecTopsOfA is p = max(p, |s0*x| + |s1*y|, |s2*z| + |s3*u|).
+// vecTopsOfA is p = max(p, |s0*x| + |s1*y|, |s2*z| + |s3*u|); q and r sum the squares of each pair, a is their maximum.
 func vecTopsOfA(v *vector) {
 	x := unsafe.Slice((*float32)(v.x), v.n)
 	s0 := math.Float32frombits(uint32(v.s0))
@@ -3104,6 +3104,10 @@ func vecTopsOfA(v *vector) {
 	u := unsafe.Slice((*float32)(v.u), v.n)
 	s3 := math.Float32frombits(uint32(v.s3))
 	p := unsafe.Slice((*float32)(v.p), v.n)
+	a := unsafe.Slice((*float32)(v.a), v.n)
+	q := unsafe.Slice((*float32)(v.q), v.n)
+	w4 := uint32(v.s4)
+	r := unsafe.Slice((*float32)(v.r), v.n)
 	for i := range v.n {
 		v0 := x[i]
 		v2 := float32(v0 * s0)
@@ -3130,11 +3134,29 @@ func vecTopsOfA(v *vector) {
 		v27 := max32(v19, v26)
 		v28 := p[i]
 		v29 := max32(v27, v28)
+		v30 := a[i]
+		v31 := q[i]
+		v32 := math.Float32bits(v31)
+		v34 := v32 & w4
+		v35 := math.Float32frombits(v34)
+		v36 := fma32(v2, v2, v35)
+		v37 := fma32(v5, v5, v36)
+		v38 := max32(v37, v30)
+		v39 := r[i]
+		v40 := math.Float32bits(v39)
+		v41 := v40 & w4
+		v42 := math.Float32frombits(v41)
+		v43 := fma32(v8, v8, v42)
+		v44 := fma32(v11, v11, v43)
+		v45 := max32(v44, v38)
 		p[i] = v29
+		q[i] = v37
+		r[i] = v44
+		a[i] = v45
 	}
 }
 
-// vecTopsOfB is p = max(p, |s0*x|, |s1*y|, |s2*z|, |s3*u|).
+// vecTopsOfB is p = max(p, |s0*x|, |s1*y|, |s2*z|, |s3*u|); q and r sum the squares of each pair, a is their maximum.
 func vecTopsOfB(v *vector) {
 	x := unsafe.Slice((*float32)(v.x), v.n)
 	s0 := math.Float32frombits(uint32(v.s0))
@@ -3145,6 +3167,10 @@ func vecTopsOfB(v *vector) {
 	u := unsafe.Slice((*float32)(v.u), v.n)
 	s3 := math.Float32frombits(uint32(v.s3))
 	p := unsafe.Slice((*float32)(v.p), v.n)
+	a := unsafe.Slice((*float32)(v.a), v.n)
+	q := unsafe.Slice((*float32)(v.q), v.n)
+	w4 := uint32(v.s4)
+	r := unsafe.Slice((*float32)(v.r), v.n)
 	for i := range v.n {
 		v0 := x[i]
 		v2 := float32(v0 * s0)
@@ -3171,7 +3197,25 @@ func vecTopsOfB(v *vector) {
 		v27 := max32(v19, v26)
 		v28 := p[i]
 		v29 := max32(v27, v28)
+		v30 := a[i]
+		v31 := q[i]
+		v32 := math.Float32bits(v31)
+		v34 := v32 & w4
+		v35 := math.Float32frombits(v34)
+		v36 := fma32(v2, v2, v35)
+		v37 := fma32(v5, v5, v36)
+		v38 := max32(v37, v30)
+		v39 := r[i]
+		v40 := math.Float32bits(v39)
+		v41 := v40 & w4
+		v42 := math.Float32frombits(v41)
+		v43 := fma32(v8, v8, v42)
+		v44 := fma32(v11, v11, v43)
+		v45 := max32(v44, v38)
 		p[i] = v29
+		q[i] = v37
+		r[i] = v44
+		a[i] = v45
 	}
 }
 
@@ -3594,8 +3638,8 @@ type vectors struct {
 	opPop16           func(v *vector) // p = the low 16 bits of x with their sign, q = (x - p)>>16
 	opTopOfA          func(v *vector) // part 0 is the greatest |x| + |y| and |z| + |u|
 	opTopOfB          func(v *vector) // part 0 is the greatest |x|
-	opTopsOfA         func(v *vector) // p = max(p, |s0*x| + |s1*y|, |s2*z| + |s3*u|)
-	opTopsOfB         func(v *vector) // p = max(p, |s0*x|, |s1*y|, |s2*z|, |s3*u|)
+	opTopsOfA         func(v *vector) // p = max(p, |s0*x| + |s1*y|, |s2*z| + |s3*u|); q and r sum the squares of each pair, a is their maximum
+	opTopsOfB         func(v *vector) // p = max(p, |s0*x|, |s1*y|, |s2*z|, |s3*u|); q and r sum the squares of each pair, a is their maximum
 	opBytesOfRow      func(v *vector) // p = the bytes of round(s0*x) … round(s0*u), each plus 128, xor s4; part 0 is their sum
 	opBytesOfColumns  func(v *vector) // p = the bytes of round(s0*x*a) … round(s3*u*a), each plus 128, xor s4; q += their sum
 	opScaleSums       func(v *vector) // p = float32(x + s0)*y * s1 + z of integers x and s0

@@ -36,13 +36,24 @@ func int8Products(dir string) error {
 			g.quantize(rows, form)
 			text += g.multiplyKernels(tile, form)
 		}
-		text += g.mixedKernel(mixed["mixedTile"], formPaired) + g.mixedKernel(mixed["mixedTile"], formVNNI)
+		g.groupedKernels(rows, tile)
+		text += fmt.Sprintf(int8Forms, s.name) + g.mixedKernel(mixed["mixedTile"], formPaired) + g.mixedKernel(mixed["mixedTile"], formVNNI)
 		if err := write(g.Context, filepath.Join(dir, "int8_"+s.name+"_amd64"), text); err != nil {
 			return err
 		}
 	}
 	return writeNeon(filepath.Join(dir, "int8_neon_arm64"), neon.Int8(neon.Layout(rows), neon.Layout(tile), neon.Layout(mixed["mixedTile"])))
 }
+
+// int8Forms is Go that lists the kernels of an instruction set.
+const int8Forms = `
+func int8Forms_%[1]s() (plain, paired, plainVNNI, pairedVNNI int8Form) {
+return int8Form{wide: true, quantize: int8Quantize_%[1]s, multiply: int8Multiply_%[1]s()},
+int8Form{quantize: int8Quantize_%[1]spaired, multiply: int8Multiply_%[1]spaired(), grouped: int8Grouped_%[1]s, excess: int8Excess_%[1]s},
+int8Form{quantize: int8Quantize_%[1]svnni, multiply: int8Multiply_%[1]svnni()},
+int8Form{quantize: int8Quantize_%[1]spaired, multiply: int8Multiply_%[1]svnni()}
+}
+`
 
 // int8Writer writes the int8 kernels of one vector width.
 type int8Writer struct {
@@ -115,7 +126,7 @@ func (g *int8Writer) begin(name, kind string, f layout) func(field string) opera
 }
 
 // repeat jumps to a label until it has counted n down to 0.
-func (g *int8Writer) repeat(label string, n reg.GPVirtual) {
+func (g *int8Writer) repeat(label string, n operand.Op) {
 	g.DECQ(n)
 	g.JNE(operand.LabelRef(label))
 }

@@ -108,6 +108,9 @@ func (g *int8Writer) quantize(f layout, form int8Form) {
 	for i := 0; i < len(v); i += 4 {
 		g.storeValues(v[i:i+4], operand.Mem{Base: dst, Disp: i * g.isa.lanes}, form)
 	}
+	if form == formPaired {
+		g.groupOffsets(v, operand.Mem{Base: dst, Disp: form.values() + 8})
+	}
 	g.ADDQ(arg("srcStep"), src)
 	g.ADDQ(arg("dstStep"), dst)
 	g.ADDQ(arg("factorStep"), factors)
@@ -129,6 +132,9 @@ func (g *int8Writer) scale(v []reg.VecVirtual, least, to operand.Mem, form int8F
 		g.VPMAXUD(magnitude, tops, tops)
 	}
 	top := g.reduce(g.VPMAXUD, tops)
+	if form == formPaired {
+		g.boundNorm(v, top)
+	}
 	g.VSUBSS(top, top, t) // NaN if it is Inf
 	g.VADDSS(top, t, t)
 	g.VMOVSS(t, to)

@@ -17,11 +17,7 @@ func (g *int8Writer) multiplyKernels(f layout, form int8Form) string {
 	text := fmt.Sprintf("\n// int8Multiply%s lists the kernels by rows.\nfunc int8Multiply%[1]s() []func(*int8Tile) {\nreturn []func(*int8Tile){\n", g.suffix(form))
 	for rows := 1; rows <= most; rows++ {
 		name := fmt.Sprint("int8Multiply", rows, g.suffix(form))
-		t := &int8Tile{int8Writer: g, form: form, rows: rows, vecs: 2, tallest: rows == most}
-		if rows <= g.isa.rows/2 && (g.isa.wide() || rows < 3) {
-			t.vecs = 4
-		}
-		t.write(g.begin(name, "int8Tile", f))
+		g.newInt8Tile(form, rows, rows == most).write(g.begin(name, "int8Tile", f))
 		text += name + ",\n"
 	}
 	return text + "}\n}\n"
@@ -37,9 +33,18 @@ type int8Tile struct {
 	form       int8Form
 	rows, vecs int
 	tallest    bool // other kernels only ever get one panel
+	grouped    bool // the sums in registers are those of groups: see int8group.go
 }
 
-// int8Unroll is the number of groups of four steps in the body of the inner loop.
+func (g *int8Writer) newInt8Tile(form int8Form, rows int, tallest bool) *int8Tile {
+	t := &int8Tile{int8Writer: g, form: form, rows: rows, vecs: 2, tallest: tallest}
+	if rows <= g.isa.rows/2 && (g.isa.wide() || rows < 3) {
+		t.vecs = 4
+	}
+	return t
+}
+
+// int8Unroll is the number of words, of four steps each, in the body of the inner loop.
 const int8Unroll = 4
 
 // vec returns register i.
@@ -56,7 +61,7 @@ func (t *int8Tile) product(v int) reg.Physical { return t.weights(2*t.vecs - 1 -
 
 // record returns byte at of the record of row r.
 func (t *int8Tile) record(a reg.GPVirtual, r, at int) operand.Mem {
-	return operand.Mem{Base: a, Disp: r*(t.form.values()+8) + at}
+	return operand.Mem{Base: a, Disp: r*(t.form.values()+16) + at}
 }
 
 func (t *int8Tile) write(arg func(string) operand.Mem) {
@@ -67,7 +72,7 @@ func (t *int8Tile) write(arg func(string) operand.Mem) {
 	t.MOVQ(first, a)
 	t.ADDQ(line, ahead)
 	t.Label("block")
-	lines := t.tile(a, b, c, scales, ahead)
+	lines := t.tile(a, b, c, scales, ahead, arg("spare"))
 	t.ADDQ(arg("aBlock"), a)
 	t.ADDQ(operand.Imm(4), scales)
 	t.ADDQ(arg("aheadStep"), ahead)
@@ -83,35 +88,30 @@ func (t *int8Tile) write(arg func(string) operand.Mem) {
 
 // tile multiplies the tile at b, and moves b to the next one. It prefetches from ahead on, moves
 // that pointer too, and returns by how many cache lines: a whole tile if there is only one panel.
-func (t *int8Tile) tile(a, b, c, scales, ahead reg.GPVirtual) (lines int) {
+func (t *int8Tile) tile(a, b, c, scales, ahead reg.GPVirtual, spare operand.Mem) (lines int) {
 	width := t.vecs * t.isa.bytes()
 	rounds := 256 / width * 16 / int8Unroll
 	each, prefetch := 64/rounds, t.PREFETCHT0
 	if t.tallest {
 		each, prefetch = max(8/rounds, 1), t.PREFETCHT1
 	}
-	columns := t.count(256 / width)
-	t.Label("columns")
-	for r := range t.rows {
-		for v := range t.vecs {
-			t.VBROADCASTSS(t.record(a, r, t.form.values()+4), t.sum(r, v))
-		}
-	}
-	groups := t.count(16 / int8Unroll)
-	t.Label("groups")
-	for i := range int8Unroll {
+	fetch := func(i int) { // precedes word i of int8Unroll
 		for l := each * i / int8Unroll; l < each*(i+1)/int8Unroll; l++ {
 			prefetch(operand.Mem{Base: ahead, Disp: 64 * l})
 		}
-		t.group(a, b, i)
+		if i == int8Unroll-1 {
+			t.ADDQ(operand.U32(64*each), ahead)
+		}
 	}
-	t.ADDQ(operand.U32(64*each), ahead)
-	t.ADDQ(operand.Imm(4*int8Unroll), a)
-	t.ADDQ(operand.U32(256*int8Unroll), b)
-	t.repeat("groups", groups)
-	t.SUBQ(operand.Imm(64), a)
+	columns := t.count(256 / width)
+	t.Label("columns")
+	if t.grouped {
+		t.sumGroups(a, b, t.field(spare), fetch)
+	} else {
+		t.sumWords(a, b, fetch)
+	}
 	t.rescale(a, c, scales)
-	t.SUBQ(operand.U32(4096-width), b)
+	t.ADDQ(operand.U32(width), b)
 	t.ADDQ(operand.U32(width), c)
 	t.repeat("columns", columns)
 	t.ADDQ(operand.U32(4096-256), b)
@@ -119,9 +119,27 @@ func (t *int8Tile) tile(a, b, c, scales, ahead reg.GPVirtual) (lines int) {
 	return each * rounds
 }
 
-// group adds the products of four steps. For wide records it widens the even bytes of the weights,
+// sumWords sums the 16 words of a tile, for the columns of the registers.
+func (t *int8Tile) sumWords(a, b reg.GPVirtual, fetch func(i int)) {
+	for r := range t.rows {
+		t.startSums(r, t.record(a, r, t.form.values()+4))
+	}
+	rounds := t.count(16 / int8Unroll)
+	t.Label("words")
+	for i := range int8Unroll {
+		fetch(i)
+		t.addWord(a, b, i)
+	}
+	t.ADDQ(operand.Imm(4*int8Unroll), a)
+	t.ADDQ(operand.U32(256*int8Unroll), b)
+	t.repeat("words", rounds)
+	t.SUBQ(operand.Imm(64), a)
+	t.SUBQ(operand.U32(4096), b)
+}
+
+// addWord adds the products of four steps. For wide records it widens the even bytes of the weights,
 // then the odd ones.
-func (t *int8Tile) group(a, b reg.GPVirtual, i int) {
+func (t *int8Tile) addWord(a, b reg.GPVirtual, i int) {
 	for half := range t.form.values() / 64 {
 		for v := range t.vecs {
 			w := t.weights(v)
@@ -159,6 +177,10 @@ func (t *int8Tile) row(r int) {
 		multiply(t.word(), t.weights(v), t.product(v))
 	}
 	for v := range t.vecs {
+		if t.grouped {
+			t.VPADDW(t.product(v), t.sum(r, v), t.sum(r, v))
+			continue
+		}
 		if t.form == formPaired {
 			t.VPMADDWD(t.ones(), t.product(v), t.product(v))
 		}
@@ -176,7 +198,7 @@ func (t *int8Tile) ones() operand.Op {
 
 // loadOnes must precede the first row.
 func (t *int8Tile) loadOnes() {
-	if ones := t.ones(); t.form == formPaired && operand.IsRegister(ones) {
+	if ones := t.ones(); t.form == formPaired && !t.grouped && operand.IsRegister(ones) {
 		t.VMOVUPS(t.splat(0x00010001), ones)
 	}
 }

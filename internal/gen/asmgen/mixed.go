@@ -7,13 +7,15 @@ func mixed(def define) {
 		p.top(p.word(p.sticky(p.pairSums(p.steps(false)))))
 	})
 	def("vecTopOfB", "part 0 is the greatest |x|", func(p *prog) { p.top(p.word(p.abs(p.in(0)))) })
-	def("vecTopsOfA", "p = max(p, |s0*x| + |s1*y|, |s2*z| + |s3*u|)", func(p *prog) {
+	def("vecTopsOfA", "p = max(p, |s0*x| + |s1*y|, |s2*z| + |s3*u|); q and r sum the squares of each pair, a is their maximum", func(p *prog) {
 		first, second := p.pairSums(p.steps(true))
 		p.out(0, p.max(p.max(first, second), p.into(0)))
+		p.squares()
 	})
-	def("vecTopsOfB", "p = max(p, |s0*x|, |s1*y|, |s2*z|, |s3*u|)", func(p *prog) {
+	def("vecTopsOfB", "p = max(p, |s0*x|, |s1*y|, |s2*z|, |s3*u|); q and r sum the squares of each pair, a is their maximum", func(p *prog) {
 		v := p.steps(true)
 		p.out(0, p.max(p.max(p.max(p.abs(v[0]), p.abs(v[1])), p.max(p.abs(v[2]), p.abs(v[3]))), p.into(0)))
+		p.squares()
 	})
 	def("vecBytesOfRow", "p = the bytes of round(s0*x) … round(s0*u), each plus 128, xor s4; part 0 is their sum", func(p *prog) {
 		word, sum := p.bytes(p.steps(false), p.scalar(0))
@@ -43,6 +45,19 @@ func (p *prog) steps(scaled bool) (v [4]value) {
 		}
 	}
 	return v
+}
+
+// squares adds the squares of the first two scaled steps to q, and those of the others to r. Both
+// sums begin anew if the mask s4 is 0. a keeps the greatest.
+func (p *prog) squares() {
+	v, greatest := p.steps(true), p.in(4)
+	for half := range 2 {
+		sum := p.float(p.and(p.word(p.into(1+half)), p.scalarWord(4)))
+		sum = p.fma(v[2*half+1], v[2*half+1], p.fma(v[2*half], v[2*half], sum))
+		p.out(1+half, sum)
+		greatest = p.max(sum, greatest)
+	}
+	p.back(4, greatest)
 }
 
 func (p *prog) pairSums(v [4]value) (first, second value) {

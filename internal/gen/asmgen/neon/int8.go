@@ -6,7 +6,13 @@ import (
 )
 
 // int8Record is the size of a quantized block of A. Its scale follows its 64 values.
-const int8Record = 72
+const int8Record = 80
+
+// The constants of boundNorm in package tensor.
+const (
+	Int8NormOfA = 134
+	LostSquares = 0x1p-126
+)
 
 // Int8 writes the kernels of int8 and mixed products. int8_kernels.go of package tensor defines the former.
 func Int8(rows, tile, mixed Layout) *Asm {
@@ -125,6 +131,9 @@ func (a *Asm) int8Quantize(f Layout, name string, paired bool) {
 	a.combine("fmul", v, factors)
 	a.hadamard(v, signs)
 	top, t := a.greatestMagnitude(v, paired), a.V()
+	if paired {
+		a.boundNorm(v, top)
+	}
 	a.I("FSUBS %s, %[1]s, %s", top.F(), t.F()) // NaN if it is Inf
 	a.I("FADDS %s, %s", top.F(), t.F())
 	a.I("FMOVS %s, 64(%v)", t.F(), dst)
@@ -164,9 +173,39 @@ func (a *Asm) greatestMagnitude(v []Vec, paired bool) Vec {
 		a.Three("smax", tops[i%2], tops[i%2], t)
 	}
 	a.Three("smax", t, tops[0], tops[1])
-	a.word(0x4eb0a800|uint32(t)<<5|uint32(t), "smaxv s%d, v%[1]d.4s", int(t))
+	a.greatestWord(t)
 	a.Free(tops...)
 	return t
+}
+
+// greatestWord sets the first word of v to the greatest of all.
+func (a *Asm) greatestWord(v Vec) {
+	a.word(0x4eb0a800|uint32(v)<<5|uint32(v), "smaxv s%d, v%[1]d.4s", int(v))
+}
+
+// boundNorm does to top what boundNorm of package tensor does, with the groupSquares of the block v.
+func (a *Asm) boundNorm(v []Vec, top Vec) {
+	s := a.Vs(4)
+	for i, x := range v {
+		a.Three([]string{"fmul", "fmla"}[min(i/4, 1)], s[i%4], x, x)
+	}
+	a.Three("fadd", s[0], s[0], s[2])
+	a.Three("fadd", s[1], s[1], s[3])
+	a.Three("faddp", s[0], s[0], s[1])
+	a.greatestWord(s[0])
+	norm, limit := s[0], s[1]
+	with := func(op string, constant float32, x, to Vec) {
+		c := a.vector(math.Float32bits(constant), 0, 0, 0)
+		a.I(op+" %s, %s, %s", c.F(), x.F(), to.F())
+		a.Free(c)
+	}
+	with("FADDS", LostSquares, norm, norm)
+	a.I("FSQRTS %s, %[1]s", norm.F())
+	with("FMULS", 127.0/Int8NormOfA, norm, norm)
+	with("FMULS", 3, top, limit)
+	a.I("FMINS %s, %s", limit.F(), norm.F())
+	a.I("FMAXS %s, %s", norm.F(), top.F())
+	a.Free(s...)
 }
 
 // int8Transpose writes the kernel that transposes a tile: 16 by 16 squares of 4 by 4 bytes.

@@ -1,0 +1,126 @@
+package main
+
+import (
+	"math"
+
+	"github.com/mmcloughlin/avo/operand"
+	"github.com/mmcloughlin/avo/reg"
+
+	"github.com/lockstep-ml/lockstep/internal/gen/asmgen/neon"
+)
+
+// A group is 16 products whose sum fits an int16: one half of each of eight words. Without VNNI, summing
+// them as int16 saves seven of eight VPMADDWD. The sums may wrap, because they start from the offset that
+// cancels the bias of B.
+const (
+	groupWords  = 8
+	int8NormOfB = 240 // a tile with a greater norm in one of its groups has an excess
+)
+
+// boundNorm does to top what boundNorm of package tensor does, with the groupSquares of the block v.
+func (g *int8Writer) boundNorm(v []reg.VecVirtual, top reg.Register) {
+	chains, limit := make([]reg.VecVirtual, 16/g.isa.lanes), g.XMM()
+	for i, x := range v {
+		if i < len(chains) {
+			chains[i] = g.isa.vec(g.Context)
+			g.VMULPS(x, x, chains[i])
+		} else {
+			g.VFMADD231PS(x, x, chains[i%len(chains)])
+		}
+	}
+	if g.isa.wide() {
+		chains = append(chains, g.swap(chains[0], 8))
+	}
+	g.VADDPS(chains[1], chains[0], chains[0])
+	g.VADDPS(g.swap(chains[0], 1), chains[0], chains[0])
+	for _, d := range []int{2, 4} {
+		g.VPMAXUD(g.swap(chains[0], d), chains[0], chains[0])
+	}
+	norm := chains[0].AsX()
+	g.VADDSS(g.splat(math.Float32bits(neon.LostSquares)), norm, norm)
+	g.VSQRTSS(norm, norm, norm)
+	g.VMULSS(g.splat(math.Float32bits(127.0/neon.Int8NormOfA)), norm, norm)
+	g.VMULSS(g.splat(math.Float32bits(3)), top, limit)
+	g.VPMINUD(limit, norm, norm)
+	g.VPMAXUD(norm, top, top)
+}
+
+// biasOf sets v, which holds bytes, to 128 times the sums of their pairs, as int16.
+func (g *int8Writer) biasOf(v reg.VecVirtual) {
+	g.VPMADDUBSW(v, g.load(g.splat(0x80808080)), v)
+}
+
+// negated returns a new register with the negated int16 of v.
+func (g *int8Writer) negated(v reg.VecVirtual) reg.VecVirtual {
+	t := g.load(g.splat(0))
+	g.VPSUBW(v, t, t)
+	return t
+}
+
+// groupOffsets stores the offsets of the groups of a record. Every fourth register of v holds its values.
+func (g *int8Writer) groupOffsets(v []reg.VecVirtual, to operand.Mem) {
+	for i := 0; i < len(v); i += 4 {
+		if g.biasOf(v[i]); i > 0 {
+			g.VPADDW(v[i], v[0], v[0])
+		}
+	}
+	for d := g.isa.lanes / 2; d > 1; d /= 2 {
+		g.VPADDW(g.swap(v[0], d), v[0], v[0])
+	}
+	g.VMOVQ(g.negated(v[0]).AsX(), to)
+}
+
+// groupedKernels writes the kernels grouped and excess of the paired form.
+func (g *int8Writer) groupedKernels(rows, tile layout) {
+	t := g.newInt8Tile(formPaired, 6, true)
+	t.grouped = true
+	t.write(g.begin("int8Grouped_"+g.isa.name, "int8Tile", tile))
+
+	arg := g.begin("int8Excess_"+g.isa.name, "int8Rows", rows)
+	src, n, greatest := g.field(arg("src")), g.count(512/g.isa.bytes()), g.load(g.splat(0))
+	bias := g.load(g.splat(0x80808080))
+	g.Label("columns") // of word 0, then of word 1
+	sums := g.load(g.splat(0))
+	for i := range groupWords {
+		v := g.isa.vec(g.Context)
+		g.VPSUBB(operand.Mem{Base: src, Disp: 512 * i}, bias, v)
+		g.VPABSB(v, v)
+		g.VPMADDUBSW(v, v, v)
+		g.VPADDUSW(v, sums, sums)
+	}
+	g.VPMAXUW(sums, greatest, greatest)
+	g.ADDQ(operand.U32(g.isa.bytes()), src)
+	g.repeat("columns", n)
+	g.VPSUBUSW(g.splat(int8NormOfB*int8NormOfB*0x00010001), greatest, greatest)
+	g.VMOVSS(g.reduce(g.VPMAXUD, greatest), operand.Mem{Base: g.field(arg("dst"))})
+	g.end()
+}
+
+// startSums sets the sums of row r to the word at from.
+func (t *int8Tile) startSums(r int, from operand.Mem) {
+	for v := range t.vecs {
+		t.VBROADCASTSS(from, t.sum(r, v))
+	}
+}
+
+// sumGroups sums the even words of a tile and then the odd ones, for the columns of the registers.
+func (t *int8Tile) sumGroups(a, b, spare reg.GPVirtual, fetch func(i int)) {
+	for odd := range 2 {
+		for r := range t.rows {
+			t.startSums(r, t.record(a, r, t.form.values()+8+4*odd))
+		}
+		for i := range groupWords {
+			fetch(i % int8Unroll)
+			t.addWord(a, b, 2*i+odd)
+		}
+		t.VMOVUPS(t.splat(0x00010001), t.word())
+		for i := range t.rows * t.vecs {
+			at := operand.Mem{Base: spare, Disp: i * t.isa.bytes()}
+			if t.VPMADDWD(t.word(), t.vec(i), t.vec(i)); odd == 0 {
+				t.VMOVUPS(t.vec(i), at)
+			} else {
+				t.VPADDD(at, t.vec(i), t.vec(i))
+			}
+		}
+	}
+}
