@@ -1,6 +1,6 @@
 #!/bin/sh
 # Trains each job of this folder in float32 and in mixed precision, with three seeds, and prints a table of
-# the test losses. The results are the same on every machine. Needs jq, and huggingface.co for MiniLM.
+# the test losses. The results are the same on every machine. Needs jq, and huggingface.co for MiniLM and SmolLM2.
 #
 #	accuracy.sh LOCKSTEP DATA [FLAG…]     DATA has the folders that the jobs name; flags go to lockstep train
 set -eu
