@@ -91,9 +91,9 @@
 //	B         is rounded to integers, with 127 for its greatest magnitude; ties round to even
 //	A         likewise, with 127 for the greatest sum of the magnitudes of a pair. Pairs lie a quarter of the
 //	          padded k apart in GemmMixed, and are neighbors in GemmLanesMixed
-//	groups    eight pairs, spread evenly over k, are a group. A scale is raised until no group has a Euclidean
-//	          norm above 150 in A, or 213 in B. Pairs and groups cost half a bit. They let CPUs without VNNI
-//	          multiply by VPMADDUBSW, and sum a whole group as int16
+//	groups    up to eight pairs, spread evenly over k, are a group. A scale is raised until no group has a
+//	          Euclidean norm above 150 in A, or 213 in B. Pairs and groups cost half a bit. They let CPUs
+//	          without VNNI multiply by VPMADDUBSW, and sum a whole group as int16
 //	output    fma(sum * scale of B, scale of A, z), where z is C, the bias or +0; with both, the bias
 //	          is added afterwards. The runs of a lane form one such chain
 //

@@ -8,8 +8,8 @@ const MaxMixedDepth = 1 << 18
 // GemmMixed does what Gemm does, but quantizes a and b to int8 first: see the package comment. A must
 // not be transposed, and K lies between 1 and MaxMixedDepth. A row of c depends only on its row of a.
 //
-// The engine keeps at most 16 MiB of the quantized b. For each thread it keeps 600 KiB of the quantized
-// a, and 200 bytes for each step of K.
+// The engine keeps at most 16 MiB of the quantized b. For each thread it keeps 512 KiB of the quantized
+// a, which padding can triple for short rows, and 200 bytes for each step of K.
 func (e *Engine) GemmMixed(c, a, b []float32, g Gemm) {
 	const op = "GemmMixed"
 	g.complete()
@@ -72,7 +72,7 @@ const mixedRow = mixedCols + blockWidth
 func (e *Engine) multiplyMixed(c, a, b []float32, g *Gemm) {
 	g.complete()
 	k, p, depth := e.k.int8, &e.mixed.product, int8Blocks(g.K)*Int8Block
-	across, down := pieceCount(g.N, max(k.slabBytes/depth, k.minRows)), pieceCount(g.M, max(2*k.blockBytes*e.threads/depth, k.minRows))
+	across, down := pieceCount(g.N, max(k.slabBytes/depth, k.minRows)), pieceCount(g.M, max(2*k.blockBytes*len(e.pool.workers)/depth, k.minRows))
 	for j := 0; j < across && down > 0; j++ {
 		cols := interval{0, g.N}.piece(j, across)
 		*p = mixedProduct{Gemm: *g, terms: append(p.terms[:0], mixedTerm{words: depth / 4})}

@@ -6,7 +6,7 @@ import "math"
 const mixedRun = 1024
 
 // GemmLanesMixed does what GemmLanes does, but quantizes a and b to int8 first, lane by lane: see the
-// package comment. The engine keeps up to 3 KiB for each column of a and b. It also keeps the float32 gradient of
+// package comment. The engine keeps about 3 KiB for each column of a and b. It also keeps the float32 gradient of
 // a lane if that has more than 1,024 rows, or is rounded.
 func (e *Engine) GemmLanesMixed(dst *Grad, a, b []float32, m, n int, rows []int) {
 	const op = "GemmLanesMixed"

@@ -94,8 +94,8 @@ func TestMixedBalancesTokens(t *testing.T) {
 	}
 }
 
-// TestMixedSumsDoNotSaturate makes all bytes of A 38 or -38 and all of B 53 or -53, which is the greatest
-// sum that a group can have, over the greatest depth.
+// TestMixedSumsDoNotSaturate makes all bytes of A 38 or -38 and all of B 53 or -53, over the greatest depth. The sum of
+// each group is then near its bound.
 func TestMixedSumsDoNotSaturate(t *testing.T) {
 	eachInt8Variant(t, func(t *testing.T, e *Engine) {
 		for _, signs := range [][2]float32{{1, 1}, {1, -1}, {-1, 1}, {-1, -1}} {
@@ -107,6 +107,45 @@ func TestMixedSumsDoNotSaturate(t *testing.T) {
 			if want := signs[0] * signs[1] * MaxMixedDepth / Int8Block * (38 / 37.5) * (53 / 53.25); abs32(c[0]/want-1) > 1e-6 {
 				t.Errorf("signs %v: %g, want %g", signs, c[0], want)
 			}
+		}
+	})
+}
+
+// TestMixedPairsDoNotSaturate has a single pair of tokens, which adds up to 128 in A and is 127 or -127 in B.
+func TestMixedPairsDoNotSaturate(t *testing.T) {
+	eachInt8Variant(t, func(t *testing.T, e *Engine) {
+		for _, signs := range [][2]float32{{1, 1}, {1, -1}, {-1, 1}, {-1, -1}} {
+			c := f32(1)
+			e.GemmLanesMixed(&Grad{Float: c}, []float32{signs[0], signs[0]}, []float32{signs[1], signs[1]}, 1, 1, []int{0, 2})
+			if want := signs[0] * signs[1] * 2 * 128 / 127; abs32(c[0]/want-1) > 1e-6 {
+				t.Errorf("signs %v: %g, want %g", signs, c[0], want)
+			}
+		}
+	})
+}
+
+// TestInt8TilesNearTheBound gives one group of a tile norms from 224 to 268, and multiplies it by parallel groups.
+func TestInt8TilesNearTheBound(t *testing.T) {
+	const m, n = 12, Int8Block
+	plain, g := int8Engine(t, "portable", nil, 1), Gemm{M: m, N: n, K: n, TransB: true}
+	eachInt8Variant(t, func(t *testing.T, e *Engine) {
+		for i := range 4 * 12 {
+			group, magnitude, column := i%4, 56+i/4, 11*i%n
+			w, row := quantized(e, f32(n*n), n, n), [n]float32{}
+			w.scales[0], w.rowFactors = 1, w.colFactors
+			for j := range row {
+				if sign := 1 - 2*(j%3%2); j/2%4 == group {
+					row[j], w.tiles[256*(j/4)+4*column+j%4] = float32(sign), byte(sign*magnitude+int8Bias)
+				}
+			}
+			hadamard(&row)
+			a, got, want := f32(m*n), f32(m*n), f32(m*n)
+			for j := range a {
+				a[j] = row[j%n] * bentSign(j) * float32(1-2*(j/n%2))
+			}
+			e.GemmInt8Mixed(got, a, w, g)
+			plain.GemmInt8Mixed(want, a, w, g)
+			mustEqual(t, fmt.Sprint("bytes of ", magnitude), got, want)
 		}
 	})
 }
