@@ -34,27 +34,26 @@ func Precision(j *prepare.Job, workers int) string {
 // suggest returns the precision that a job should set and why, or nothing. The job has a number of workers on
 // this machine, where it takes some seconds in all.
 func (m Machine) suggest(j *prepare.Job, workers int, seconds float64) (name, advice string) {
-	name, then := m.lowerPrecision(j, workers)
-	if name == "" || !m.holds(then, 1) {
-		return "", ""
-	}
 	now := j.Cost()
-	if !m.holds(now, 1) {
-		return name, fmt.Sprintf("precision: %s makes the job fit this machine: it then needs about %.1f GB instead of %.1f GB",
-			name, then.Memory.Need(then.Lanes, m.Threads)/1e9, now.Memory.Need(now.Lanes, m.Threads)/1e9)
-	}
 	// What the counts leave out does not get faster: loading the weights, and what timed steps took besides.
 	counted := m.local(now, workers).Seconds
 	rest := max(seconds-counted, 0)
-	if speedup := (counted + rest) / (m.local(then, workers).Seconds + rest); speedup >= minSpeedup && seconds >= minSeconds {
-		return name, fmt.Sprintf("precision: %s makes the job about %.1f times as fast on this CPU, with slightly different results", name, speedup)
+	speedup := func(c cost.Job) float64 { return (counted + rest) / (m.local(c, workers).Seconds + rest) }
+	name, then := m.lowerPrecision(j, workers, func(c cost.Job) bool { return !m.holds(now, 1) || speedup(c) >= minSpeedup })
+	switch {
+	case name == "" || !m.holds(then, 1):
+	case !m.holds(now, 1):
+		return name, fmt.Sprintf("precision: %s makes the job fit this machine: it then needs about %.1f GB instead of %.1f GB",
+			name, then.Memory.Need(then.Lanes, m.Threads)/1e9, now.Memory.Need(now.Lanes, m.Threads)/1e9)
+	case speedup(then) >= minSpeedup && seconds >= minSeconds:
+		return name, fmt.Sprintf("precision: %s makes the job about %.1f times as fast on this CPU, with slightly different results", name, speedup(then))
 	}
 	return "", ""
 }
 
 // lowerPrecision returns the best lower precision for a job on this machine, and the job's cost with it. The name
-// is "" if none would change the job.
-func (m Machine) lowerPrecision(j *prepare.Job, workers int) (name string, c cost.Job) {
+// is "" if none would change the job. int8 is preferred only if it gains enough.
+func (m Machine) lowerPrecision(j *prepare.Job, workers int, enough func(cost.Job) bool) (name string, c cost.Job) {
 	with := func(plan *nn.Plan) cost.Job {
 		changed := *j
 		changed.Plan = plan
@@ -69,7 +68,7 @@ func (m Machine) lowerPrecision(j *prepare.Job, workers int) (name string, c cos
 	}
 	mixed := with(plan)
 	if mixed.Mixed+mixed.Int8Mixed == 0 || !m.holds(mixed, 1) ||
-		name != "" && m.local(c, workers).Seconds < minMixedSpeedup*m.local(mixed, workers).Seconds {
+		name != "" && enough(c) && m.local(c, workers).Seconds < minMixedSpeedup*m.local(mixed, workers).Seconds {
 		return name, c
 	}
 	return "mixed", mixed

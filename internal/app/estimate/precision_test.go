@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/lockstep-ml/lockstep/internal/base/cost"
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
 )
 
@@ -33,16 +34,18 @@ func advise(m Machine, j *prepare.Job, factor float64) string {
 	return advice
 }
 
+func anyGain(cost.Job) bool { return true }
+
 func TestWhichPrecisionsAreConsidered(t *testing.T) {
 	for model, want := range map[string]string{
 		"[flatten, {dense: 32}, dense]":                        "",
 		"[flatten, {dense: {units: 64, lr_factor: 0}}, dense]": "int8",
 	} {
-		if name, _ := cpu(2, 3, 3).lowerPrecision(digits(t, "model="+model), 1); name != want {
+		if name, _ := cpu(2, 3, 3).lowerPrecision(digits(t, "model="+model), 1, anyGain); name != want {
 			t.Errorf("%s: %q, want %q", model, name, want)
 		}
 	}
-	if name, _ := cpu(2, 3, 3).lowerPrecision(lora(t, 2, "precision=mixed"), 1); name != "" {
+	if name, _ := cpu(2, 3, 3).lowerPrecision(lora(t, 2, "precision=mixed"), 1, anyGain); name != "" {
 		t.Errorf("%s is considered for a job in mixed precision", name)
 	}
 }
@@ -58,6 +61,7 @@ func TestPrecisionOfLoRA(t *testing.T) {
 		"VNNI":                        {cpu(3.5, 3.6, 3), plain, "precision: int8 makes the job about"},
 		"AVX2, from int8":             {cpu(1.3, 2.2, 1), quantized, "precision: mixed makes the job about"},
 		"VNNI, from int8":             {cpu(3.5, 3.6, 3), quantized, ""},
+		"int8 gains too little":       {cpu(1.24, 1.35, 1), plain, "precision: mixed makes the job about"},
 		"a small gain":                {cpu(1.1, 1.2, 1), plain, ""},
 		"only trained weights gain":   {cpu(1, 1, 4), plain, ""},
 		"adapters as large as layers": {cpu(1.3, 2.2, 1), lora(t, 4096), ""},
@@ -100,7 +104,7 @@ func TestNarrowNetworksStayInFloat32(t *testing.T) {
 	const block = "{conv2d: {filters: 160, kernel: 1}}, batch_norm, relu, {conv2d: {filters: 160, groups: 10, padding: 1}}, batch_norm, relu"
 	j := digits(t, "model=[{conv2d: 160}, {repeat: {times: 6, layers: ["+block+"]}}, flatten, dense]", "epochs=500")
 	m := cpu(1.3, 2.2, 2)
-	if name, _ := m.lowerPrecision(j, 1); name != "mixed" {
+	if name, _ := m.lowerPrecision(j, 1, anyGain); name != "mixed" {
 		t.Fatalf("%q is considered", name)
 	}
 	if got := advise(m, j, 1); got != "" {
