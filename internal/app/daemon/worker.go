@@ -73,7 +73,8 @@ func (w *workerNode) run(cmd *cobra.Command) error {
 			ctx = session.WithLowPriority(ctx)
 		}
 		guest := w.conf.Children.Program == "" // without a program of its own, the worker does not own this process
-		if !guest {                            // a default stays 0, since data have another one than arithmetic
+		if !guest {
+			// 0 stays 0: the worker has one default for arithmetic, and another for decoding data.
 			w.conf.Threads = min(w.conf.Threads, machine.ServeNetwork(w.conf.Threads))
 		}
 		if yields && !guest {

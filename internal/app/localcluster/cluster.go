@@ -20,7 +20,6 @@
 package localcluster
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -224,9 +223,12 @@ func (c *Cluster) AddWorker(env ...string) (*Process, error) {
 // metered reports whether workers serve metrics.
 func (c *Cluster) metered() bool { return c.config.Port != 0 && c.config.Workers <= metricsPort }
 
-// workerThreads returns the number of threads of each worker.
+// workerThreads returns the number of threads of each worker, or 0 for the default of a worker that has the machine to itself.
 func (c Config) workerThreads() int {
-	return cmp.Or(c.Threads, max(1, machine.Threads()/max(1, c.Workers)))
+	if c.Threads > 0 || c.Workers <= 1 {
+		return c.Threads
+	}
+	return max(1, machine.Threads()/c.Workers)
 }
 
 func (c *Cluster) startWorker(name, address string, env []string, more ...string) error {
