@@ -32,14 +32,14 @@ type ChannelNorm struct {
 // Planes of one element are processed row by row, in one part. Channels-last images take a pixelJob.
 type normJob struct {
 	ChannelNorm
-	channel           func(j *normJob, w *worker, ch int)
-	factor            func(j *normJob, ch int) // sets the factors for perPlane
-	perPlane          func(j *normJob, w *worker, r, ch int)
-	rows              func(j *normJob, w *worker)
-	pixels            func(j *pixelJob, e *Engine)
-	y, dx, dy, dw, db []float32
-	spare             []float32 // 5*Count: factors of the channels, and rows
-	count, step       int
+	channel             func(j *normJob, w *worker, ch int)
+	factor              func(j *normJob, ch int) // sets the factors for perPlane
+	perPlane            func(j *normJob, w *worker, r, ch int)
+	rows                func(j *normJob, w *worker)
+	pixels              func(j *pixelJob, e *Engine)
+	y, dx, dy, dw, db   []float32
+	spare               []float32 // 5*Count: factors of the channels, and rows
+	count, cuts, rounds int       // channels or planes, and how they are divided
 }
 
 // ChannelNormForward sets y, n.Mean and n.Variance. It is ChannelMoments and
@@ -165,18 +165,19 @@ func (e *Engine) runNorm(pass normJob) {
 	j := &e.normJob
 	*j = pass
 	j.spare, j.count = e.spare, j.Count
-	parts := partsOf(j.size(), e.k.eachPart, e.threads)
 	switch {
 	case j.Plane == 1:
-		parts = 1
+		j.count = 1
 	case j.perPlane != nil:
 		j.count = j.Rows * j.Count
 		for ch := range j.Count {
 			j.factor(j, ch)
 		}
 	}
-	j.step = (j.count + parts - 1) / parts
-	e.pool.run(j, (j.count+j.step-1)/j.step)
+	most := partsOf(j.size(), e.k.eachPart, j.count)
+	j.cuts = min(most, e.threads)
+	j.rounds = e.roundsOf(most / j.cuts)
+	e.pool.run(j, j.rounds*j.cuts)
 	*j = normJob{}
 }
 
@@ -185,7 +186,8 @@ func (j *normJob) part(w *worker, i int) {
 		j.rows(j, w)
 		return
 	}
-	from, to := i*j.step, min((i+1)*j.step, j.count)
+	run := interval{0, j.count}.part(i, j.cuts, j.rounds)
+	from, to := run.from, run.to
 	if j.channel != nil {
 		for ch := from; ch < to; ch++ {
 			j.channel(j, w, ch)

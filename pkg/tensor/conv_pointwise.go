@@ -15,17 +15,24 @@ type pointwiseJob struct {
 	plane    int // pixels of y
 	// The number of pieces into which images, pixels and channels are cut.
 	imageCuts, pixelCuts, channelCuts int
+	rounds                            int // of each piece of the images
 }
+
+// joinedPanels is the least number of panels that the joined planes of a part should fill.
+const joinedPanels = 6
 
 func (e *Engine) runPointwise(call *convCall) {
 	j, c := &e.pointwise, &call.plan.c
-	*j = pointwiseJob{convCall: *call, m: c.OutC, k: c.InC, plane: c.OutH() * c.OutW()}
+	*j = pointwiseJob{convCall: *call, m: c.OutC, k: c.InC, plane: c.OutH() * c.OutW(), rounds: 1}
 	if j.kind == convInput {
 		j.m, j.k, j.w = j.k, j.m, e.transposeFilters(j.plan, j.w)
 	}
 	threads := partsOf(j.n*j.plane*j.m*j.k, e.k.workPart, e.threads)
 	j.cut(e.k, threads)
-	if parts := j.imageCuts * j.pixelCuts * j.channelCuts; threads > 1 {
+	if images := j.n / j.imageCuts; threads > 1 && j.imageCuts <= threads {
+		j.rounds = e.roundsOf(partsOf(images*j.plane, joinedPanels*e.k.panel(), images))
+	}
+	if parts := j.rounds * j.imageCuts * j.pixelCuts * j.channelCuts; threads > 1 {
 		e.pool.run(j, parts)
 	} else {
 		for i := range parts {
@@ -41,7 +48,7 @@ func (j *pointwiseJob) cut(k *kernels, threads int) {
 	j.imageCuts, j.pixelCuts, j.channelCuts = j.n, 1, 1
 	if k.whole(j.plane) > j.plane+j.plane/8 || j.strided() {
 		least := pieceCount(j.n, max(k.pointwiseColumns/j.plane, 1))
-		j.imageCuts = min(pieces(least, 1, partsOf(j.n*j.plane, 6*k.panel(), threads)), j.n)
+		j.imageCuts = min(pieces(least, 1, partsOf(j.n*j.plane, joinedPanels*k.panel(), threads)), j.n)
 	}
 	each := pieceCount(threads, j.imageCuts)
 	if j.imageCuts == j.n && !j.strided() && j.plane >= max(j.m, each*k.panel()) {
@@ -54,7 +61,7 @@ func (j *pointwiseJob) cut(k *kernels, threads int) {
 func (j *pointwiseJob) strided() bool { return j.plan.c.H*j.plan.c.W != j.plane }
 
 func (j *pointwiseJob) part(w *worker, i int) {
-	images := interval{0, j.n}.piece(i/j.channelCuts/j.pixelCuts, j.imageCuts)
+	images := interval{0, j.n}.part(i/j.channelCuts/j.pixelCuts, j.imageCuts, j.rounds)
 	pixels := interval{0, j.plane}.alignedPiece(i/j.channelCuts%j.pixelCuts, j.pixelCuts, w.k.panel())
 	rows := interval{0, j.m}.alignedPiece(i%j.channelCuts, j.channelCuts, w.k.rows)
 	p := &w.product

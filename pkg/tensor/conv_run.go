@@ -8,6 +8,7 @@ type convJob struct {
 	convCall // w is transposed for the input gradient
 	// The number of pieces into which images, groups and the channels of a group are cut.
 	imageCuts, groupCuts, channelCuts int
+	rounds                            int // of each piece of the images
 
 	filters []float32 // the weights as vectors across channels read them
 	packed  int       // how many of them a group has
@@ -17,19 +18,21 @@ type convJob struct {
 func (e *Engine) runConv(call *convCall) {
 	j, c := &e.conv, &call.plan.c
 	*j = convJob{convCall: *call, imageCuts: min(call.n, e.threads)}
-	each := partsOf(c.OutC*c.OutH()*c.OutW()*c.depth(), e.k.workPart, pieceCount(e.threads, j.n))
+	work, images := c.OutC*c.OutH()*c.OutW()*c.depth(), j.n/j.imageCuts
+	each := partsOf(work, e.k.workPart, pieceCount(e.threads, j.n))
+	j.rounds = e.roundsOf(partsOf(images*work, e.k.workPart, images))
 	j.groupCuts = min(each, c.Groups)
 	j.channelCuts = min(pieceCount(each, j.groupCuts), pieceCount(j.channels(), e.k.panel()))
 	if j.kind == convInput {
 		j.w = e.transposeFilters(j.plan, j.w)
 	}
 	e.packFilters(j)
-	e.pool.run(j, j.imageCuts*j.groupCuts*j.channelCuts)
+	e.pool.run(j, j.rounds*j.imageCuts*j.groupCuts*j.channelCuts)
 	*j = convJob{}
 }
 
 func (j *convJob) part(w *worker, i int) {
-	images := interval{0, j.n}.piece(i/j.channelCuts/j.groupCuts, j.imageCuts)
+	images := interval{0, j.n}.part(i/j.channelCuts/j.groupCuts, j.imageCuts, j.rounds)
 	groups := interval{0, j.plan.c.Groups}.piece(i/j.channelCuts%j.groupCuts, j.groupCuts)
 	channels := interval{0, j.channels()}.alignedPiece(i%j.channelCuts, j.channelCuts, w.k.panel())
 	for n := images.from; n < images.to; n++ {

@@ -27,6 +27,7 @@ type weightJob struct {
 	// The number of input and output channels of a part.
 	ins, outs int
 	blocks    int // of channels
+	rounds    int // of the output channels of a block
 	// Not nil: a part has one lane only, whose gradient it stores here, lane after lane.
 	lanes []float32
 }
@@ -40,7 +41,7 @@ func (e *Engine) convWeight(dst *Grad, x, dy []float32, c Conv, rows []int) {
 		c.H, c.W = 1, c.H*c.W // the same chains, without the ends of short lines
 	}
 	j, lanes := &e.weight, len(rows)-1
-	*j = weightJob{plan: e.convPlan(c), dst: dst, x: x, dy: dy, rows: rows}
+	*j = weightJob{plan: e.convPlan(c), dst: dst, x: x, dy: dy, rows: rows, rounds: 1}
 	for _, w := range e.pool.workers {
 		w.clearTops(lanes)
 	}
@@ -48,7 +49,10 @@ func (e *Engine) convWeight(dst *Grad, x, dy []float32, c Conv, rows []int) {
 		e.runByLanes(j, size)
 	} else {
 		j.cut(e.k, e.threads)
-		e.pool.run(j, j.blocks)
+		if j.plan.x.borderless && j.plan.narrow == nil && j.blocks <= 2*e.threads { // no round copies x again
+			j.rounds = e.roundsOf(partsOf((rows[lanes]-rows[0])*c.OutH()*c.OutW()*j.ins*j.outs, e.k.workPart, j.outs/e.k.panel()))
+		}
+		e.pool.run(j, j.rounds*j.blocks)
 	}
 	if dst.Int != nil {
 		e.mergeTops(dst.Max[:lanes])
@@ -176,6 +180,9 @@ func (j *weightJob) part(w *worker, i int) {
 func (j *weightJob) directPart(w *worker, i int) {
 	p := j.weightPart(w, i)
 	size := p.cols * p.taps
+	if size == 0 { // the last block may be too small for all rounds
+		return
+	}
 	w.sum = grow(w.sum, size)
 	if j.dst.Float != nil {
 		p.load(w.sum, j.dst.Float)

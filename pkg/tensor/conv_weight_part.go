@@ -18,9 +18,10 @@ func (j *weightJob) weightPart(w *worker, i int) *weightPart {
 	c, k := &j.plan.c, w.k
 	ic, oc := c.InC/c.Groups, c.OutC/c.Groups
 	inCuts, outCuts := pieceCount(ic, j.ins), pieceCount(oc, j.outs)
-	group, in, out := i/outCuts/inCuts, i/outCuts%inCuts*j.ins, i%outCuts*j.outs
+	group, in, out := i%j.blocks/outCuts/inCuts, i/outCuts%inCuts*j.ins, i%outCuts*j.outs
+	outs := interval{out, min(out+j.outs, oc)}.round(i/j.blocks, j.rounds, k.panel())
 	p := &w.weight
-	*p = weightPart{weightJob: j, w: w, in: group*ic + in, ins: min(j.ins, ic-in), out: group*oc + out, outs: min(j.outs, oc-out)}
+	*p = weightPart{weightJob: j, w: w, in: group*ic + in, ins: min(j.ins, ic-in), out: group*oc + outs.from, outs: outs.len()}
 	p.tap, p.taps = in*c.KH*c.KW, p.ins*c.KH*c.KW
 	p.cols = pieces(p.outs, 1, k.width)
 	p.span, p.panel = 1, k.panel()
