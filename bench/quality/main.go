@@ -1,3 +1,5 @@
+//go:build linux
+
 // Command quality measures how much sooner a cluster reaches the quality of the one-machine job, for jobs with
 // the field scale. README.md has the method. Run it in the root of the repository:
 //
