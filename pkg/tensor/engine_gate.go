@@ -1,9 +1,6 @@
 package tensor
 
-import (
-	"runtime"
-	"sync/atomic"
-)
+import "sync/atomic"
 
 // gate lets one goroutine through after another has opened it, once or several times. A goroutine
 // that finds it closed polls for a while before it sleeps, because waking up takes longer than most
@@ -19,9 +16,9 @@ const (
 	gateAsleep // closed, and someone sleeps before it
 )
 
-// patience is the number of times that a goroutine yields before it sleeps at a gate, and
+// patience is the number of times that a goroutine calls idle before it sleeps at a gate, and
 // looks the number of times that it checks the gate in between. Together they take about
-// 100 microseconds. Yielding more often is slower, because each time Go wakes a thread for an idle processor.
+// 100 microseconds.
 const (
 	patience = 20
 	looks    = 10000
@@ -35,7 +32,7 @@ func (g *gate) open() {
 	}
 }
 
-// pass waits until the gate is open, and closes it. While it polls, it lets other goroutines run, and calls idle.
+// pass waits until the gate is open, and closes it. While it polls, it calls idle.
 func (g *gate) pass(idle func()) {
 	for range patience {
 		for range looks {
@@ -44,7 +41,6 @@ func (g *gate) pass(idle func()) {
 				return
 			}
 		}
-		runtime.Gosched()
 		idle()
 	}
 	if g.state.CompareAndSwap(gateClosed, gateAsleep) {

@@ -1,6 +1,7 @@
 package tensor
 
 import (
+	"runtime"
 	"sync"
 	"sync/atomic"
 
@@ -62,6 +63,7 @@ type pool struct {
 	start   []gate    // of each helper
 	done    gate      // a helper has finished the last part
 	closed  atomic.Bool
+	crowded bool // the workers may occupy all of Go's processors
 	alive   sync.WaitGroup
 	serial  func(n int, part func(i int)) // see Engine.Serialize; usually nil
 
@@ -76,7 +78,7 @@ type pool struct {
 }
 
 func newPool(k *kernels, threads int) *pool {
-	p := &pool{start: make([]gate, threads-1), done: newGate()}
+	p := &pool{start: make([]gate, threads-1), done: newGate(), crowded: threads >= runtime.GOMAXPROCS(0)}
 	for range threads {
 		w := &worker{k: k}
 		p.workers = append(p.workers, w)
@@ -92,13 +94,21 @@ func newPool(k *kernels, threads int) *pool {
 // threads. On a busy machine it then waits for its turn without a part, and delays no job.
 func (p *pool) help(start *gate, w *worker) {
 	for {
-		start.pass(machine.Yield)
+		start.pass(func() { p.share(); machine.Yield() })
 		if p.closed.Load() {
 			return
 		}
 		if p.work(w) {
 			p.done.open()
 		}
+	}
+}
+
+// share lets other goroutines run, if they may have no processor. If one is idle, Gosched would wake a
+// thread for it, which takes a CPU from the workers.
+func (p *pool) share() {
+	if p.crowded {
+		runtime.Gosched()
 	}
 }
 
@@ -140,7 +150,7 @@ func (p *pool) run(j job, n int) {
 		p.start[i].open()
 	}
 	if !p.work(p.workers[0]) {
-		p.done.pass(func() {}) // another program would keep the CPU for longer than the last part takes
+		p.done.pass(p.share) // not Yield: another program would keep the CPU for longer than the last part takes
 	}
 	p.job = nil
 	if p.fault.Load() != nil {
