@@ -77,7 +77,7 @@
 // C NaN. One in the weights does so to its column of C with TransB, and to all of C without.
 //
 // GemmInt8Mixed differs in the scale of an input block, which bounds pairs and groups like in the A of a mixed
-// product. Elements 2i and 2i+1 are a pair, every fourth pair is in one group, and its norm is at most 134.
+// product. Elements 2i and 2i+1 are a pair, every fourth pair is in one group, and its norm is at most 136.
 // The error is about 1.3 %.
 //
 // # Mixed products
@@ -91,9 +91,9 @@
 //	B         is rounded to integers, with 127 for its greatest magnitude; ties round to even
 //	A         likewise, with 127 for the greatest sum of the magnitudes of a pair. Pairs lie a quarter of the
 //	          padded k apart in GemmMixed, and are neighbors in GemmLanesMixed
-//	groups    up to eight pairs, spread evenly over k, are a group. A scale is raised until no group has a
-//	          Euclidean norm above 150 in A, or 213 in B. Pairs and groups cost half a bit. They let CPUs
-//	          without VNNI multiply by VPMADDUBSW, and sum a whole group as int16
+//	groups    up to eight pairs, spread evenly over k, are a group. If one would have a Euclidean norm above 150
+//	          in A, or 213 in B, the greatest even number that avoids this takes the place of 127. Pairs and groups
+//	          cost half a bit. They let CPUs without VNNI multiply by VPMADDUBSW, and sum a whole group as int16
 //	output    fma(sum * scale of B, scale of A, z), where z is C, the bias or +0; with both, the bias
 //	          is added afterwards. The runs of a lane form one such chain
 //

@@ -4111,7 +4111,7 @@ block:
 	VPMAXUD      Y9, Y10, Y10
 	VADDSS       words00800000<>+0(SB), X10, X10
 	VSQRTSS      X10, X10, X10
-	VMULSS       words3f72a07a<>+0(SB), X10, X10
+	VMULSS       words3f6f0f0f<>+0(SB), X10, X10
 	VMULSS       words40400000<>+0(SB), X3, X9
 	VPMINUD      X9, X10, X10
 	VPMAXUD      X10, X3, X3
@@ -4196,15 +4196,15 @@ DATA words00800000<>+24(SB)/4, $0x00800000
 DATA words00800000<>+28(SB)/4, $0x00800000
 GLOBL words00800000<>(SB), RODATA|NOPTR, $32
 
-DATA words3f72a07a<>+0(SB)/4, $0x3f72a07a
-DATA words3f72a07a<>+4(SB)/4, $0x3f72a07a
-DATA words3f72a07a<>+8(SB)/4, $0x3f72a07a
-DATA words3f72a07a<>+12(SB)/4, $0x3f72a07a
-DATA words3f72a07a<>+16(SB)/4, $0x3f72a07a
-DATA words3f72a07a<>+20(SB)/4, $0x3f72a07a
-DATA words3f72a07a<>+24(SB)/4, $0x3f72a07a
-DATA words3f72a07a<>+28(SB)/4, $0x3f72a07a
-GLOBL words3f72a07a<>(SB), RODATA|NOPTR, $32
+DATA words3f6f0f0f<>+0(SB)/4, $0x3f6f0f0f
+DATA words3f6f0f0f<>+4(SB)/4, $0x3f6f0f0f
+DATA words3f6f0f0f<>+8(SB)/4, $0x3f6f0f0f
+DATA words3f6f0f0f<>+12(SB)/4, $0x3f6f0f0f
+DATA words3f6f0f0f<>+16(SB)/4, $0x3f6f0f0f
+DATA words3f6f0f0f<>+20(SB)/4, $0x3f6f0f0f
+DATA words3f6f0f0f<>+24(SB)/4, $0x3f6f0f0f
+DATA words3f6f0f0f<>+28(SB)/4, $0x3f6f0f0f
+GLOBL words3f6f0f0f<>(SB), RODATA|NOPTR, $32
 
 DATA words40400000<>+0(SB)/4, $0x40400000
 DATA words40400000<>+4(SB)/4, $0x40400000
@@ -6274,7 +6274,7 @@ columns:
 	ADDQ       $0x00000020, CX
 	DECQ       DX
 	JNE        columns
-	VPSUBUSW   wordse100e100<>+0(SB), Y0, Y0
+	VPSUBUSW   wordsdb69db69<>+0(SB), Y0, Y0
 	VPERM2F128 $0x01, Y0, Y0, Y1
 	VPMAXUD    Y1, Y0, Y0
 	VSHUFPS    $0x4e, Y0, Y0, Y1
@@ -6286,15 +6286,15 @@ columns:
 	VZEROUPPER
 	RET
 
-DATA wordse100e100<>+0(SB)/4, $0xe100e100
-DATA wordse100e100<>+4(SB)/4, $0xe100e100
-DATA wordse100e100<>+8(SB)/4, $0xe100e100
-DATA wordse100e100<>+12(SB)/4, $0xe100e100
-DATA wordse100e100<>+16(SB)/4, $0xe100e100
-DATA wordse100e100<>+20(SB)/4, $0xe100e100
-DATA wordse100e100<>+24(SB)/4, $0xe100e100
-DATA wordse100e100<>+28(SB)/4, $0xe100e100
-GLOBL wordse100e100<>(SB), RODATA|NOPTR, $32
+DATA wordsdb69db69<>+0(SB)/4, $0xdb69db69
+DATA wordsdb69db69<>+4(SB)/4, $0xdb69db69
+DATA wordsdb69db69<>+8(SB)/4, $0xdb69db69
+DATA wordsdb69db69<>+12(SB)/4, $0xdb69db69
+DATA wordsdb69db69<>+16(SB)/4, $0xdb69db69
+DATA wordsdb69db69<>+20(SB)/4, $0xdb69db69
+DATA wordsdb69db69<>+24(SB)/4, $0xdb69db69
+DATA wordsdb69db69<>+28(SB)/4, $0xdb69db69
+GLOBL wordsdb69db69<>(SB), RODATA|NOPTR, $32
 
 // func mixedOffsets_avx2paired(p *mixedTile)
 // Requires: AVX, AVX2

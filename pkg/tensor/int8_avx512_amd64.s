@@ -7978,7 +7978,7 @@ block:
 	VPMAXUD      Z5, Z6, Z6
 	VADDSS       words00800000<>+0(SB), X6, X6
 	VSQRTSS      X6, X6, X6
-	VMULSS       words3f72a07a<>+0(SB), X6, X6
+	VMULSS       words3f6f0f0f<>+0(SB), X6, X6
 	VMULSS       words40400000<>+0(SB), X1, X5
 	VPMINUD      X5, X6, X6
 	VPMAXUD      X6, X1, X1
@@ -8054,23 +8054,23 @@ DATA words00800000<>+56(SB)/4, $0x00800000
 DATA words00800000<>+60(SB)/4, $0x00800000
 GLOBL words00800000<>(SB), RODATA|NOPTR, $64
 
-DATA words3f72a07a<>+0(SB)/4, $0x3f72a07a
-DATA words3f72a07a<>+4(SB)/4, $0x3f72a07a
-DATA words3f72a07a<>+8(SB)/4, $0x3f72a07a
-DATA words3f72a07a<>+12(SB)/4, $0x3f72a07a
-DATA words3f72a07a<>+16(SB)/4, $0x3f72a07a
-DATA words3f72a07a<>+20(SB)/4, $0x3f72a07a
-DATA words3f72a07a<>+24(SB)/4, $0x3f72a07a
-DATA words3f72a07a<>+28(SB)/4, $0x3f72a07a
-DATA words3f72a07a<>+32(SB)/4, $0x3f72a07a
-DATA words3f72a07a<>+36(SB)/4, $0x3f72a07a
-DATA words3f72a07a<>+40(SB)/4, $0x3f72a07a
-DATA words3f72a07a<>+44(SB)/4, $0x3f72a07a
-DATA words3f72a07a<>+48(SB)/4, $0x3f72a07a
-DATA words3f72a07a<>+52(SB)/4, $0x3f72a07a
-DATA words3f72a07a<>+56(SB)/4, $0x3f72a07a
-DATA words3f72a07a<>+60(SB)/4, $0x3f72a07a
-GLOBL words3f72a07a<>(SB), RODATA|NOPTR, $64
+DATA words3f6f0f0f<>+0(SB)/4, $0x3f6f0f0f
+DATA words3f6f0f0f<>+4(SB)/4, $0x3f6f0f0f
+DATA words3f6f0f0f<>+8(SB)/4, $0x3f6f0f0f
+DATA words3f6f0f0f<>+12(SB)/4, $0x3f6f0f0f
+DATA words3f6f0f0f<>+16(SB)/4, $0x3f6f0f0f
+DATA words3f6f0f0f<>+20(SB)/4, $0x3f6f0f0f
+DATA words3f6f0f0f<>+24(SB)/4, $0x3f6f0f0f
+DATA words3f6f0f0f<>+28(SB)/4, $0x3f6f0f0f
+DATA words3f6f0f0f<>+32(SB)/4, $0x3f6f0f0f
+DATA words3f6f0f0f<>+36(SB)/4, $0x3f6f0f0f
+DATA words3f6f0f0f<>+40(SB)/4, $0x3f6f0f0f
+DATA words3f6f0f0f<>+44(SB)/4, $0x3f6f0f0f
+DATA words3f6f0f0f<>+48(SB)/4, $0x3f6f0f0f
+DATA words3f6f0f0f<>+52(SB)/4, $0x3f6f0f0f
+DATA words3f6f0f0f<>+56(SB)/4, $0x3f6f0f0f
+DATA words3f6f0f0f<>+60(SB)/4, $0x3f6f0f0f
+GLOBL words3f6f0f0f<>(SB), RODATA|NOPTR, $64
 
 DATA words40400000<>+0(SB)/4, $0x40400000
 DATA words40400000<>+4(SB)/4, $0x40400000
@@ -11358,7 +11358,7 @@ columns:
 	ADDQ       $0x00000040, CX
 	DECQ       DX
 	JNE        columns
-	VPSUBUSW   wordse100e100<>+0(SB), Z0, Z0
+	VPSUBUSW   wordsdb69db69<>+0(SB), Z0, Z0
 	VSHUFF32X4 $0x4e, Z0, Z0, Z1
 	VPMAXUD    Z1, Z0, Z0
 	VSHUFF32X4 $0xb1, Z0, Z0, Z1
@@ -11372,23 +11372,23 @@ columns:
 	VZEROUPPER
 	RET
 
-DATA wordse100e100<>+0(SB)/4, $0xe100e100
-DATA wordse100e100<>+4(SB)/4, $0xe100e100
-DATA wordse100e100<>+8(SB)/4, $0xe100e100
-DATA wordse100e100<>+12(SB)/4, $0xe100e100
-DATA wordse100e100<>+16(SB)/4, $0xe100e100
-DATA wordse100e100<>+20(SB)/4, $0xe100e100
-DATA wordse100e100<>+24(SB)/4, $0xe100e100
-DATA wordse100e100<>+28(SB)/4, $0xe100e100
-DATA wordse100e100<>+32(SB)/4, $0xe100e100
-DATA wordse100e100<>+36(SB)/4, $0xe100e100
-DATA wordse100e100<>+40(SB)/4, $0xe100e100
-DATA wordse100e100<>+44(SB)/4, $0xe100e100
-DATA wordse100e100<>+48(SB)/4, $0xe100e100
-DATA wordse100e100<>+52(SB)/4, $0xe100e100
-DATA wordse100e100<>+56(SB)/4, $0xe100e100
-DATA wordse100e100<>+60(SB)/4, $0xe100e100
-GLOBL wordse100e100<>(SB), RODATA|NOPTR, $64
+DATA wordsdb69db69<>+0(SB)/4, $0xdb69db69
+DATA wordsdb69db69<>+4(SB)/4, $0xdb69db69
+DATA wordsdb69db69<>+8(SB)/4, $0xdb69db69
+DATA wordsdb69db69<>+12(SB)/4, $0xdb69db69
+DATA wordsdb69db69<>+16(SB)/4, $0xdb69db69
+DATA wordsdb69db69<>+20(SB)/4, $0xdb69db69
+DATA wordsdb69db69<>+24(SB)/4, $0xdb69db69
+DATA wordsdb69db69<>+28(SB)/4, $0xdb69db69
+DATA wordsdb69db69<>+32(SB)/4, $0xdb69db69
+DATA wordsdb69db69<>+36(SB)/4, $0xdb69db69
+DATA wordsdb69db69<>+40(SB)/4, $0xdb69db69
+DATA wordsdb69db69<>+44(SB)/4, $0xdb69db69
+DATA wordsdb69db69<>+48(SB)/4, $0xdb69db69
+DATA wordsdb69db69<>+52(SB)/4, $0xdb69db69
+DATA wordsdb69db69<>+56(SB)/4, $0xdb69db69
+DATA wordsdb69db69<>+60(SB)/4, $0xdb69db69
+GLOBL wordsdb69db69<>(SB), RODATA|NOPTR, $64
 
 // func mixedOffsets_avx512paired(p *mixedTile)
 // Requires: AVX, AVX512BW, AVX512F

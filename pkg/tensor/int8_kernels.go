@@ -7,9 +7,10 @@ const (
 	int8Least = 0x1p-100
 	// int8Depth is the number of tiles that stay in L1 while rows of A pass by.
 	int8Depth = 4
-	// int8NormOfA bounds the groups of a paired record: see mixedNormOfA. Tiles have no such bound, but in
-	// nearly all of them it would be 240. The generator has both numbers too.
-	int8NormOfA = 134
+	// int8NormOfA bounds the groups of a paired record: see mixedNormOfA. It is a multiple of 4, so that
+	// a block of equal magnitudes, which an outlier becomes, is rounded without bias. Tiles have no such bound, but
+	// in nearly all of them it would be 237. The generator has both numbers too.
+	int8NormOfA = 136
 )
 
 // int8Kernels is one implementation of the inner loops of int8 products.
@@ -46,7 +47,7 @@ type int8Form struct {
 	// multiply[r-1] continues the sums of panels of r rows.
 	multiply []func(*int8Tile)
 	// Unless nil, grouped is a faster form of the last of multiply, which sums groups as int16. It needs
-	// tiles that have no excess: that kernel writes 0 to dst if no group of the tile at src has a norm above 240.
+	// tiles that have no excess: that kernel writes 0 to dst if no group of the tile at src has a norm above 237.
 	grouped func(*int8Tile)
 	excess  func(*int8Rows)
 }

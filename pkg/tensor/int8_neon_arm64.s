@@ -2746,7 +2746,7 @@ DATA constants_int8<>+32(SB)/8, $0x0000000042fe0000
 DATA constants_int8<>+40(SB)/8, $0x0000000000000000
 DATA constants_int8<>+48(SB)/8, $0x0000000000800000
 DATA constants_int8<>+56(SB)/8, $0x0000000000000000
-DATA constants_int8<>+64(SB)/8, $0x000000003f72a07a
+DATA constants_int8<>+64(SB)/8, $0x000000003f6f0f0f
 DATA constants_int8<>+72(SB)/8, $0x0000000000000000
 DATA constants_int8<>+80(SB)/8, $0x0000000040400000
 DATA constants_int8<>+88(SB)/8, $0x0000000000000000

@@ -213,12 +213,17 @@ func (w *worker) mixedScratch() *mixedScratch {
 // mixedScale returns the value of 1 in a line of A or B, and its inverse, from its greatest magnitude and the
 // greatest squares of a group. The value is NaN if the line is not finite.
 func mixedScale(top, squares float32, ofB bool) (unit, inverse float32) {
-	top = boundNorm(top, squares, [2]float32{mixedNormOfA, mixedNormOfB}[flag(ofB)])
-	if !(top <= math.MaxFloat32) {
+	top = max(top, int8Least)
+	bound, levels := boundNorm(top, squares, [2]float32{mixedNormOfA, mixedNormOfB}[flag(ofB)]), float32(127)
+	if !(bound <= math.MaxFloat32) {
 		return float32(math.NaN()), 0
 	}
-	top = max(top, int8Least)
-	return top / 127, 127 / top
+	// An outlier becomes a block of equal magnitudes, whose rounding errors would all have one sign. With
+	// an even number of levels it has none.
+	if bound > top {
+		levels = float32(int(127*(top/bound)) &^ 1)
+	}
+	return top / levels, levels / top
 }
 
 // signsOf returns what turns bytes that have 128 added into those of A or B.

@@ -16,7 +16,7 @@ import (
 
 // TestMixedBitsArePinned calls every kernel, and compares the bits with those of another machine.
 func TestMixedBitsArePinned(t *testing.T) {
-	const want = "ca407aa8cbcee16b556ba008807e5d902dea57c3b976f5748c495eb61219127e"
+	const want = "60b017b19bf7ed9b7d22c8c45b2b206d22f1f076e8dc98fde048b6c4a4e5535e"
 	eachInt8Variant(t, func(t *testing.T, e *Engine) {
 		const out, in, rows = 270, 300, 77
 		draw := func(stream, size int) []float32 {
@@ -94,7 +94,7 @@ func TestMixedBalancesTokens(t *testing.T) {
 	}
 }
 
-// TestMixedSumsDoNotSaturate makes all bytes of A 38 or -38 and all of B 53 or -53, over the greatest depth. The sum of
+// TestMixedSumsDoNotSaturate makes all bytes of A 37 or -37 and all of B 52 or -52, over the greatest depth. The sum of
 // each group is then near its bound.
 func TestMixedSumsDoNotSaturate(t *testing.T) {
 	eachInt8Variant(t, func(t *testing.T, e *Engine) {
@@ -104,11 +104,29 @@ func TestMixedSumsDoNotSaturate(t *testing.T) {
 				a[i], b[i] = signs[0], signs[1]
 			}
 			e.GemmMixed(c, a, b, Gemm{M: 1, N: 1, K: len(a), TransB: true})
-			if want := signs[0] * signs[1] * MaxMixedDepth / Int8Block * (38 / 37.5) * (53 / 53.25); abs32(c[0]/want-1) > 1e-6 {
+			if want := signs[0] * signs[1] * MaxMixedDepth / Int8Block; abs32(c[0]/want-1) > 1e-6 {
 				t.Errorf("signs %v: %g, want %g", signs, c[0], want)
 			}
 		}
 	})
+}
+
+// TestMixedOutliersHaveNoBias multiplies rows with a single element, such as the gradient of a confident softmax.
+// They are flat after the rotation, so any rounding would scale the whole result.
+func TestMixedOutliersHaveNoBias(t *testing.T) {
+	e := int8Engine(t, "", nil, 1)
+	for _, k := range []int{64, 128, 192, 256, 384, 576, 768, 3072} {
+		a, c, g := f32(k), f32(1), Gemm{M: 1, N: 1, K: k, TransB: true}
+		a[k/3] = 3
+		if e.GemmMixed(c, a, a, g); abs32(c[0]/9-1) > 1e-5 {
+			t.Errorf("K = %d: 3 * 3 = %g", k, c[0])
+		}
+		w, want := quantized(e, normals(1, k), 1, k), f32(1)
+		e.GemmInt8(want, a, w, g)
+		if e.GemmInt8Mixed(c, a, w, g); abs32(c[0]/want[0]-1) > 1e-5 {
+			t.Errorf("K = %d, frozen: %g, want %g", k, c[0], want[0])
+		}
+	}
 }
 
 // TestMixedPairsDoNotSaturate has a single pair of tokens, which adds up to 128 in A and is 127 or -127 in B.

@@ -256,7 +256,7 @@ func (d *int8Definition) multiply(a []float32, transposed, paired bool) []float3
 			top = greatestMagnitude(top, []float32{abs32(x[i]) + abs32(x[i+1])})
 		}
 		if paired {
-			top = greatestMagnitude(top, []float32{defineBound(top, defineSquares(&x), 134)})
+			top = greatestMagnitude(top, []float32{defineBound(top, defineSquares(&x), 136)})
 		}
 		roundTo127(x[:], top)
 		for j := range c {

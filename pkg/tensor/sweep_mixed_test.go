@@ -150,20 +150,23 @@ type mixedLine struct {
 
 // defineLine quantizes x. In A, element i makes a pair with element i + apart. squares are those of the groups.
 func defineLine(x, squares []float32, apart int, ofA bool) mixedLine {
-	top, l := float32(0), mixedLine{values: make([]int, len(x))}
+	top, l := float32(0x1p-100), mixedLine{values: make([]int, len(x))}
 	for i, v := range x {
 		if v = abs32(v); ofA && i/apart%2 == 0 && i+apart < len(x) {
 			v += abs32(x[i+apart])
 		}
 		top = greatestMagnitude(top, []float32{v})
 	}
-	top = greatestMagnitude(0x1p-100, []float32{defineBound(top, squares, map[bool]float32{true: 150, false: 213}[ofA])})
-	for i, v := range x {
-		if top == top {
-			l.values[i] = int(math.RoundToEven(float64(v) * float64(127/top)))
-		}
+	bound, levels := greatestMagnitude(0, []float32{defineBound(top, squares, map[bool]float32{true: 150, false: 213}[ofA])}), float32(127)
+	if bound != bound {
+		return mixedLine{l.values, nan32}
+	} else if bound > top {
+		levels = 2 * float32(math.Floor(float64(127*(top/bound))/2))
 	}
-	l.unit = top / 127
+	for i, v := range x {
+		l.values[i] = int(math.RoundToEven(float64(v) * float64(levels/top)))
+	}
+	l.unit = top / levels
 	return l
 }
 

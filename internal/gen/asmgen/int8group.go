@@ -14,7 +14,7 @@ import (
 // cancels the bias of B.
 const (
 	groupWords  = 8
-	int8NormOfB = 240 // a tile with a greater norm in one of its groups has an excess
+	int8NormOfB = 237 // a tile with a greater norm in one of its groups has an excess
 )
 
 // boundNorm does to top what boundNorm of package tensor does, with the groupSquares of the block v.

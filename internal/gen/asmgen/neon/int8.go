@@ -10,7 +10,7 @@ const int8Record = 80
 
 // The constants of boundNorm in package tensor.
 const (
-	Int8NormOfA = 134
+	Int8NormOfA = 136
 	LostSquares = 0x1p-126
 )
 
