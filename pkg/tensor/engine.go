@@ -87,8 +87,11 @@ func New(c Config) (*Engine, error) {
 	}
 	// Operations are cut for all threads, but goroutines that cannot run at once would only take turns.
 	running := machine.Running(c.Threads)
-	return &Engine{plans: map[Conv]*convPlan{}, k: k, threads: c.Threads, pool: newPool(k, running)}, nil
+	return &Engine{plans: map[Conv]*convPlan{}, k: k, threads: min(c.Threads, max(8*running, maxCuts)), pool: newPool(k, running)}, nil
 }
+
+// maxCuts bounds the threads that operations are cut for, or else eight times those that run.
+const maxCuts = 256
 
 // Close stops the goroutines of the engine and waits for them. The engine must not be used
 // afterwards.

@@ -122,6 +122,17 @@ func TestEveryPartRunsOnce(t *testing.T) {
 	}
 }
 
+func TestAbsurdThreadsAreBounded(t *testing.T) {
+	e, err := New(Config{Threads: 1e8})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer e.Close()
+	if e.Threads() > max(8*runtime.GOMAXPROCS(0), maxCuts) {
+		t.Errorf("operations are cut for %d threads", e.Threads())
+	}
+}
+
 func TestNoMoreGoroutinesThanCPUs(t *testing.T) {
 	threads := 8 * runtime.NumCPU()
 	e, err := New(Config{Threads: threads})
