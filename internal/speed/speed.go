@@ -12,7 +12,7 @@ import (
 )
 
 // size is N and K of the timed products.
-const size = 384
+const size = cost.ProbeWidth
 
 // Measure returns the worker that computes with eng, with those of its threads that run. It takes about 60 ms.
 // The speeds are 0 if the clock stands still, as under testing/synctest.

@@ -59,6 +59,28 @@ func TestMixedChoosesLayersByShape(t *testing.T) {
 	}
 }
 
+// Both plans get the same batch, but one expects lanes of 16 rows and the other of 32.
+func TestShortLanesHaveAFloat32Gradient(t *testing.T) {
+	var gradients [2][]float32
+	var products [2]float64
+	for i := range gradients {
+		spec, in := classSpec(8, layers(l("dense", "units", 128), l("dense", "units", 3))), classInput(3, 128)
+		spec.Mixed, spec.Exact, spec.GlobalBatch = true, false, 128<<i
+		plan := mustPlan(t, spec, in)
+		tr := newTrainer(t, plan, 8, 2)
+		if err := tr.Gradient(makeBatch(in, 0, 3, 2), nil); err != nil {
+			t.Fatal(err)
+		}
+		for _, b := range tr.Buckets() {
+			gradients[i] = append(gradients[i], b.Float...)
+		}
+		products[i] = plan.Cost(nil).Mixed
+	}
+	if slices.Equal(gradients[0], gradients[1]) || products[0] == 0 || products[1] != 2*products[0] {
+		t.Errorf("short lanes change nothing, or not the cost: %v", products)
+	}
+}
+
 func TestMixedGradientIsNearFloat32(t *testing.T) { eachMixedNetwork(t, int8GradientIsNearFloat32) }
 
 func TestMixedHasOneResult(t *testing.T) { eachMixedNetwork(t, int8HasOneResult) }

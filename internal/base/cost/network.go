@@ -40,3 +40,13 @@ const (
 	// update, every worker does that for all weights.
 	PerMixedWeight = 250
 )
+
+// ProbeWidth is the number of inputs and outputs of the layer that the speeds of a Worker are measured with.
+const ProbeWidth = 384
+
+// MixedTime returns the time of a multiply-add in a layer in mixed precision, over that in a layer of ProbeWidth.
+// Quantizing an input or scaling an output takes as long as about 75 of them.
+func MixedTime(in, out int) float64 {
+	const perFeature = 75.0
+	return (1 + perFeature/float64(in) + perFeature/float64(out)) / (1 + 2*perFeature/ProbeWidth)
+}

@@ -50,6 +50,7 @@ func (p *Pass) Enter(i int, unsaved layer.Saved) {
 	v.Tokens, v.Offsets = p.Batch.Inputs[first.Feature].I32, first.Offsets(p.Batch, e.Mem.Room.Offsets)
 	v.Training, v.Words, v.Stride = p.Train && n.Factor > 0, e.Mem.words, 0
 	v.Mixed = v.Training && n.Mixed && !e.Step.Calibrating // which serves predictions in float32
+	v.MixedLanes = v.Mixed && n.MixedLanes
 	v.MixedInt8 = p.Train && !e.Step.Calibrating && e.Plan.Precision().MixesInt8(n)
 	if v.Training && n.Words+layer.Pooled(&n.Fitted) > 0 {
 		nth := p.Nth

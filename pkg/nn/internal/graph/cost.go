@@ -35,7 +35,8 @@ func (p costModel) total() cost.Network {
 		case frozen:
 			c.Int8 += p.weightProducts(n, passes)
 		case n.Mixed:
-			c.Mixed += p.weightProducts(n, 2)
+			products, factor := p.mixedProducts(n)
+			c.Mixed, backward = c.Mixed+float64(factor*products), backward+float64((factor-1)*products)
 		}
 		if p.FeatureSize > 0 && i < len(p.Fixed) && p.Fixed[i] {
 			c.Cached += forward
@@ -124,6 +125,16 @@ func (p costModel) weightProducts(n *Node, products int) float64 {
 		macs = float64(macs * macs / (macs + float64(1.5*float64(adapter))))
 	}
 	return float64(cost.PerQuantizable * float64(products*p.Nets[n.Net].Runs()) * float64(n.Each) * macs * p.fill(n.In[0]))
+}
+
+// mixedProducts returns the weightProducts of a node in mixed precision, and their time over that of as many
+// products in the layer that speedups are measured with.
+func (p costModel) mixedProducts(n *Node) (products, factor float64) {
+	prm := &p.Params[n.ParamIndices[0]]
+	if products = p.weightProducts(n, 1); n.MixedLanes {
+		products = p.weightProducts(n, 2)
+	}
+	return products, cost.MixedTime(prm.Size()/prm.Shape[0], prm.Shape[0])
 }
 
 // addParameterCost adds what depends on the parameters: gradients, all-reduce and update.

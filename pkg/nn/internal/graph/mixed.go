@@ -12,6 +12,8 @@ import (
 const (
 	minMixedWidth = 128 // inputs and outputs of a layer
 	minMixedRows  = 128 // in a step of the whole job, with sequences at their greatest length
+	// In a lane. The gradient of the weights is scaled lane by lane, which takes as long as the products of so many rows.
+	minMixedLane = 32
 )
 
 // Precision says which weights of a plan are multiplied in int8 or in mixed precision, and which are packed.
@@ -29,6 +31,7 @@ func (p compiler) markMixed() {
 	for i := range p.Nodes {
 		n := &p.Nodes[i]
 		n.Mixed = slices.ContainsFunc(n.ParamIndices, func(j int) bool { return p.Precision().suitsMixed(n, j) })
+		n.MixedLanes = slices.ContainsFunc(n.ParamIndices, func(j int) bool { return p.Precision().stepRows(n, j) >= minMixedLane*float64(p.Spec.Lanes) })
 	}
 	seen := make([]bool, len(p.Nodes))
 	for _, net := range p.Nets {
@@ -45,13 +48,18 @@ func (p Precision) MixesInt8(n *Node) bool { return p.Spec.Mixed && p.Backward(n
 
 // suitsMixed reports whether parameter j is a trained matrix that node n multiplies by enough rows.
 func (p Precision) suitsMixed(n *Node, j int) bool {
-	prm, records := &p.Params[j], cmp.Or(p.Spec.GlobalBatch, 64*p.Spec.Lanes)
-	rows := layer.MixedRows(n.Params[slices.Index(n.ParamIndices, j)])
-	if prm.Factor == 0 || float64(records)*float64(n.Each)*float64(rows) < minMixedRows {
+	prm := &p.Params[j]
+	if prm.Factor == 0 || p.stepRows(n, j) < minMixedRows {
 		return false
 	}
 	out, in := prm.Shape[0], prm.Size()/prm.Shape[0]
 	return min(out, in) >= minMixedWidth && max(out, in) <= tensor.MaxMixedDepth
+}
+
+// stepRows returns the rows by which node n multiplies parameter j in a step, or 0 if mixed precision does not apply to it.
+func (p Precision) stepRows(n *Node, j int) float64 {
+	records := cmp.Or(p.Spec.GlobalBatch, 64*p.Spec.Lanes)
+	return float64(records) * float64(n.Each) * float64(layer.MixedRows(n.Params[slices.Index(n.ParamIndices, j)]))
 }
 
 // unmarkHead keeps the last layers with parameters before value v in float32: nothing averages their error out.

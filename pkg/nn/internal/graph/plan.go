@@ -129,6 +129,7 @@ type Node struct {
 	Each          int     // the most rows of its Pass per record
 	Masked        bool    // skips the positions that the mask of the target leaves out
 	Mixed         bool    // in training, its products with its weights are in mixed precision
+	MixedLanes    bool    // with Mixed, so is the gradient of a dense matrix
 	InLoss        bool    // an activation that only a loss reads, and which that contains
 }
 

@@ -113,9 +113,9 @@ func (p *Pass) gemm(c, a []float32, j int, g tensor.Gemm) {
 	}
 }
 
-// gemmLanes is Engine.GemmLanes for the gradient of parameter j, in the precision of gemm.
+// gemmLanes is Engine.GemmLanes for the gradient of parameter j, in the precision of gemm unless lanes are short.
 func (p *Pass) gemmLanes(j int, dy, x []float32, out, in int, rows []int) {
-	if p.v.Mixed {
+	if p.v.MixedLanes {
 		p.Engine().GemmLanesMixed(p.Grad(j), dy, x, out, in, rows)
 	} else {
 		p.Engine().GemmLanes(p.Grad(j), dy, x, out, in, rows)

@@ -18,6 +18,7 @@ type View struct {
 
 	Training, Draws, Back  bool
 	Mixed                  bool // the products with the weights are in mixed precision
+	MixedLanes             bool // so is the gradient of a dense matrix
 	MixedInt8              bool // so are those with int8 weights
 	MayPostpone, Postponed bool // see Postponer
 
