@@ -229,8 +229,9 @@ func TestEveryFeatureLearnsInInt8(t *testing.T) {
 
 // precision: mixed needs a wide trained layer with many rows. The rows are pooled, because the curvature of the
 // loss grows with the inputs of the head: from 512 of them on, sgd with a rate of 0.3 often diverges, in float32 too.
+// The rates suit layers of 8 inputs. With 128, the first steps of adagrad would saturate the tanh, so that layer has a lower one.
 func TestEveryFeatureLearnsInMixedPrecision(t *testing.T) {
-	learnInPrecision(t, "mixed", "{dense: 512}, {reshape: [4, 128]}, {dense: {units: 128, bias: false, init: orthogonal}}, tanh, sequence_pool, ")
+	learnInPrecision(t, "mixed", "{dense: 512}, {reshape: [4, 128]}, {dense: {units: 128, bias: false, init: orthogonal, lr_factor: 0.0625}}, tanh, sequence_pool, ")
 }
 
 // learnInPrecision trains jobs that have every value of every factor, with further layers before the last.
