@@ -144,8 +144,8 @@ func (w *worker) serve(ctx context.Context, listener net.Listener, audit *audit)
 	defer hangUp()
 	a := w.newAgent(others, orders, audit)
 	g, ctx := errgroup.WithContext(ctx)
-	g.Go(func() error { return server.Serve(listener) })
-	g.Go(func() error { return server.Serve(w.dialer.endpoint.Listener()) })
+	g.Go(func() error { return serveUntilStopped(server, listener) })
+	g.Go(func() error { return serveUntilStopped(server, w.dialer.endpoint.Listener()) })
 	g.Go(func() error { return s.Run(talking) })
 	g.Go(func() error { return serveMetrics(ctx) })
 	g.Go(func() error { return w.disk.Evict(ctx) })
@@ -166,6 +166,14 @@ func (w *worker) serve(ctx context.Context, listener net.Listener, audit *audit)
 		c.Ready(w.address)
 	}
 	return g.Wait()
+}
+
+// serveUntilStopped is server.Serve, except that a server that was stopped earlier is no error.
+func serveUntilStopped(server *grpc.Server, l net.Listener) error {
+	if err := server.Serve(l); !errors.Is(err, grpc.ErrServerStopped) {
+		return err
+	}
+	return nil
 }
 
 // newAgent returns the agent, which carries out orders.

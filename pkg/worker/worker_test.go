@@ -2,6 +2,7 @@ package worker
 
 import (
 	"context"
+	"errors"
 	"encoding/json"
 	"fmt"
 	"math"
@@ -218,6 +219,19 @@ func fetchModel(t *testing.T, address string, dirs []string) {
 	for job, code := range map[string]codes.Code{"other-1": codes.NotFound, "../x": codes.InvalidArgument, "": codes.InvalidArgument} {
 		if _, err := get(job); status.Code(err) != code {
 			t.Errorf("model of %q: %v, want %v", job, err, code)
+		}
+	}
+}
+
+// Its server may be stopped before it has begun to serve.
+func TestWorkerStopsCleanlyAtOnce(t *testing.T) {
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	conf := Config{ID: "w", Coordinators: []string{"127.0.0.1:0"}, Listen: "127.0.0.1:0", DataDir: t.TempDir(), Threads: 1}
+	conf.Faults.Speed = 1 // saves measuring it
+	for range 100 {
+		if err := Run(ctx, conf); err != nil && !errors.Is(err, context.Canceled) {
+			t.Fatal(err)
 		}
 	}
 }
