@@ -148,7 +148,7 @@ type mixedLine struct {
 	unit   float32
 }
 
-// defineLine quantizes x. In A, element i makes a pair with element i + apart. squares are those of the groups.
+// defineLine quantizes x. In A, element i makes a pair with element i + apart. squares holds the squared norm of each group.
 func defineLine(x, squares []float32, apart int, ofA bool) mixedLine {
 	top, l := float32(0x1p-100), mixedLine{values: make([]int, len(x))}
 	for i, v := range x {

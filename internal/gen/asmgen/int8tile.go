@@ -33,7 +33,7 @@ type int8Tile struct {
 	form       int8Form
 	rows, vecs int
 	tallest    bool // other kernels only ever get one panel
-	grouped    bool // the sums in registers are those of groups: see int8group.go
+	grouped    bool // the registers hold int16 sums of groups: see int8group.go
 }
 
 func (g *int8Writer) newInt8Tile(form int8Form, rows int, tallest bool) *int8Tile {

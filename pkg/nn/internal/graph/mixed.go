@@ -12,7 +12,7 @@ import (
 const (
 	minMixedWidth = 128 // inputs and outputs of a layer
 	minMixedRows  = 128 // in a step of the whole job, with sequences at their greatest length
-	// In a lane. The gradient of the weights is scaled lane by lane, which takes as long as the products of so many rows.
+	// Rows per lane. With fewer, rescaling the weight gradient of each lane costs more than int8 saves.
 	minMixedLane = 32
 )
 
