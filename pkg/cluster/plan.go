@@ -37,7 +37,7 @@ type Worker struct {
 	Memory  int64
 	Speed   float64
 	Threads int
-	// The speedups are those of tensor's GemmInt8, GemmInt8Mixed and GemmMixed over Speed; 0 if unknown.
+	// The speeds of tensor's GemmInt8, GemmInt8Mixed and GemmMixed, divided by Speed; 0 if unknown.
 	Int8Speedup, Int8MixedSpeedup, MixedSpeedup float64
 }
 
