@@ -26,30 +26,43 @@ func Measure(eng *tensor.Engine) cost.Worker {
 	}
 	frozen := tensor.NewInt8Matrix(size, size)
 	eng.QuantizeInt8(frozen, b, 0, size)
-	few := tensor.Gemm{M: threads * size / 4, N: size, K: size}
-	w := cost.Worker{Threads: threads, Speed: fastest(size/4, 30*time.Millisecond, func() { eng.Gemm(c, a, b, few) })}
-	if w.Speed > 0 {
-		rows := int(min(max(w.Speed*0.003/(2*size*size), 4), size))            // 3 ms in float32, so that slow kernels do not delay a worker
-		many := tensor.Gemm{M: threads * rows, N: size, K: size, TransB: true} // as in a forward pass
-		w.Int8Speedup = fastest(rows, 10*time.Millisecond, func() { eng.GemmInt8(c, a, frozen, many) }) / w.Speed
-		w.Int8MixedSpeedup = fastest(rows, 10*time.Millisecond, func() { eng.GemmInt8Mixed(c, a, frozen, many) }) / w.Speed
-		w.MixedSpeedup = fastest(rows, 10*time.Millisecond, func() { eng.GemmMixed(c, a, b, many) }) / w.Speed
+	few := product{size / 4, func() { eng.Gemm(c, a, b, tensor.Gemm{M: threads * size / 4, N: size, K: size}) }}
+	w := cost.Worker{Threads: threads, Speed: fastest(0, few)[0]}
+	if w.Speed == 0 {
+		return w
 	}
+	rows := int(min(max(w.Speed*0.003/(2*size*size), 4), size))            // 3 ms in float32, so that slow kernels do not delay a worker
+	many := tensor.Gemm{M: threads * rows, N: size, K: size, TransB: true} // as in a forward pass
+	speeds := fastest(60*time.Millisecond, few,
+		product{rows, func() { eng.GemmInt8(c, a, frozen, many) }},
+		product{rows, func() { eng.GemmInt8Mixed(c, a, frozen, many) }},
+		product{rows, func() { eng.GemmMixed(c, a, b, many) }})
+	w.Speed = max(w.Speed, speeds[0])
+	w.Int8Speedup, w.Int8MixedSpeedup, w.MixedSpeedup = speeds[1]/w.Speed, speeds[2]/w.Speed, speeds[3]/w.Speed
 	return w
 }
 
-// fastest returns the operations per second of a thread that multiplies some rows. The fastest of several
-// runs counts, so other programs disturb it little.
-func fastest(rows int, budget time.Duration, multiply func()) (speed float64) {
-	const minRuns, maxRuns = 3, 100
-	for run, start := 0, time.Now(); run < maxRuns && (run < minRuns || time.Since(start) < budget); run++ {
-		begin := time.Now()
-		multiply()
-		seconds := time.Since(begin).Seconds()
-		if seconds <= 0 {
-			break
+// product multiplies some rows on each thread.
+type product struct {
+	rows     int
+	multiply func()
+}
+
+// fastest returns the operations per second of a thread in each product. The fastest of several runs counts, so
+// other programs disturb it little. The products take turns, so a busy spell slows all of them or none.
+func fastest(budget time.Duration, products ...product) []float64 {
+	const minRounds, maxRounds = 3, 100
+	speeds := make([]float64, len(products))
+	for round, start := 0, time.Now(); round < maxRounds && (round < minRounds || time.Since(start) < budget); round++ {
+		for i, p := range products {
+			begin := time.Now()
+			p.multiply()
+			seconds := time.Since(begin).Seconds()
+			if seconds <= 0 {
+				return speeds
+			}
+			speeds[i] = max(speeds[i], float64(2*p.rows*size*size)/seconds)
 		}
-		speed = max(speed, float64(2*rows*size*size)/seconds)
 	}
-	return speed
+	return speeds
 }

@@ -14,14 +14,34 @@ import (
 func TestTheFastestRunCounts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		runs := 0
-		got := fastest(10, 30*time.Millisecond, func() {
+		got := fastest(30*time.Millisecond, product{10, func() {
 			runs++
 			time.Sleep(time.Duration(1+runs%3) * time.Millisecond)
-		})
+		}})[0]
 		if want := 2 * 10 * size * size / 1e-3; math.Abs(got/want-1) > 1e-9 {
 			t.Errorf("speed %g, want %g", got, want)
 		}
 	})
+}
+
+func TestABusySpellKeepsTheRatio(t *testing.T) {
+	for _, busy := range [][2]time.Duration{{0, 40}, {20, 100}, {10, 50}} {
+		synctest.Test(t, func(t *testing.T) {
+			start := time.Now()
+			takes := func(d time.Duration) product {
+				return product{10, func() {
+					if now := time.Since(start) / time.Millisecond; busy[0] <= now && now < busy[1] {
+						time.Sleep(d)
+					}
+					time.Sleep(d)
+				}}
+			}
+			got := fastest(60*time.Millisecond, takes(2*time.Millisecond), takes(time.Millisecond))
+			if ratio := got[1] / got[0]; math.Abs(ratio-2) > 1e-9 {
+				t.Errorf("busy from %d to %d ms: the ratio is %g, want 2", busy[0], busy[1], ratio)
+			}
+		})
+	}
 }
 
 func TestSpeedsAreUnknownIfTheClockStandsStill(t *testing.T) {
