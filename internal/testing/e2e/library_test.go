@@ -75,14 +75,27 @@ func TestLibraryTrainsThePretrainedExamples(t *testing.T) {
 
 // pretrainedStandIn is newStandIn for jobs that leave their network, and perhaps their format, to a pretrained model.
 func pretrainedStandIn(t *testing.T, spec *job.Spec) string {
-	if !strings.HasSuffix(spec.Data.Train.Path, ".jsonl") {
-		return newStandIn(t, spec)
-	}
 	dir := t.TempDir()
 	writeFineTuningData(t, dir)
+	var content string
+	switch lines := strings.HasSuffix(spec.Data.Train.Path, ".jsonl"); {
+	case spec.Data.Format == "tagged":
+		content = readFile(t, filepath.Join(dir, "train.conll"))
+	case lines && spec.Data.Format == "csv":
+		words := strings.Fields(readFile(t, filepath.Join(dir, "train.txt")))
+		for i := range 40 {
+			content += fmt.Sprintf(`{"query": %q, "pos": %q, "neg": %q}`+"\n", words[i], strings.Join(words[i:i+3], " "), words[i+3])
+		}
+	case lines:
+		content = readFile(t, filepath.Join(dir, "chat.jsonl"))
+	default:
+		return newStandIn(t, spec)
+	}
 	for _, name := range []string{spec.Data.Train.Path, spec.Data.Test.Path} {
-		noError(t, os.MkdirAll(filepath.Join(dir, filepath.Dir(name)), 0o700))
-		hubtest.Write(t, dir, name, readFile(t, filepath.Join(dir, "chat.jsonl")))
+		if name != "" {
+			noError(t, os.MkdirAll(filepath.Join(dir, filepath.Dir(name)), 0o700))
+			hubtest.Write(t, dir, name, content)
+		}
 	}
 	return dir
 }
