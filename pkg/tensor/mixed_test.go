@@ -143,17 +143,21 @@ func TestMixedPairsDoNotSaturate(t *testing.T) {
 }
 
 // TestInt8TilesNearTheBound gives one group of a tile norms from 224 to 268, and multiplies it by parallel groups.
+// Those are whole numbers after scaling, or are all rounded up, which adds to their norm.
 func TestInt8TilesNearTheBound(t *testing.T) {
 	const m, n = 12, Int8Block
 	plain, g := int8Engine(t, "portable", nil, 1), Gemm{M: m, N: n, K: n, TransB: true}
 	eachInt8Variant(t, func(t *testing.T, e *Engine) {
-		for i := range 4 * 12 {
-			group, magnitude, column := i%4, 56+i/4, 11*i%n
+		for i := range 4 * 12 * 2 {
+			group, magnitude, column, roundsUp := i%4, 56+i/4%12, 11*i%n, i >= 4*12
 			w, row := quantized(e, f32(n*n), n, n), [n]float32{}
 			w.scales[0], w.rowFactors = 1, w.colFactors
 			for j := range row {
 				if sign := 1 - 2*(j%3%2); j/2%4 == group {
 					row[j], w.tiles[256*(j/4)+4*column+j%4] = float32(sign), byte(sign*magnitude+int8Bias)
+					if roundsUp {
+						row[j] *= 33.55 + float32(flag(j/8*2+j%2 < 7))
+					}
 				}
 			}
 			hadamard(&row)

@@ -13,8 +13,9 @@ import (
 // them as int16 saves seven of eight VPMADDWD. The sums may wrap, because they start from the offset that
 // cancels the bias of B.
 const (
-	groupWords  = 8
-	int8NormOfB = 237 // a tile with a greater norm in one of its groups has an excess
+	groupWords = 8
+	// A tile with a greater norm in one of its groups has an excess. Rounding adds up to 2 to the norm of A.
+	int8NormOfB = math.MaxInt16 / (neon.Int8NormOfA + 2)
 )
 
 // boundNorm does to top what boundNorm of package tensor does, with the groupSquares of the block v.
