@@ -131,7 +131,7 @@ func (p costModel) weightProducts(n *Node, products int) float64 {
 // products in the layer that speedups are measured with.
 func (p costModel) mixedProducts(n *Node) (products, factor float64) {
 	prm := &p.Params[n.ParamIndices[0]]
-	if products = p.weightProducts(n, 1); n.MixedLanes {
+	if products = p.weightProducts(n, 1); n.MixedLanes || prm.filters {
 		products = p.weightProducts(n, 2)
 	}
 	return products, cost.MixedTime(prm.Size()/prm.Shape[0], prm.Shape[0])
