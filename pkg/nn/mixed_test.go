@@ -59,13 +59,13 @@ func TestMixedChoosesLayersByShape(t *testing.T) {
 	}
 }
 
-// Both plans get the same batch, but one expects lanes of 16 rows and the other of 32.
+// The plans get the same batch, but expect lanes of 16 and of 32 rows; the third is in float32.
 func TestShortLanesHaveAFloat32Gradient(t *testing.T) {
-	var gradients [2][]float32
-	var products [2]float64
+	var gradients [3][]float32
+	var products [3]float64
 	for i := range gradients {
 		spec, in := classSpec(8, layers(l("dense", "units", 128), l("dense", "units", 3))), classInput(3, 128)
-		spec.Mixed, spec.Exact, spec.GlobalBatch = true, false, 128<<i
+		spec.Mixed, spec.Exact, spec.GlobalBatch = i < 2, false, 128<<i
 		plan := mustPlan(t, spec, in)
 		tr := newTrainer(t, plan, 8, 2)
 		if err := tr.Gradient(makeBatch(in, 0, 3, 2), nil); err != nil {
@@ -76,8 +76,17 @@ func TestShortLanesHaveAFloat32Gradient(t *testing.T) {
 		}
 		products[i] = plan.Cost(nil).Mixed
 	}
-	if slices.Equal(gradients[0], gradients[1]) || products[0] == 0 || products[1] != 2*products[0] {
-		t.Errorf("short lanes change nothing, or not the cost: %v", products)
+	var squares [2]float64
+	for i := range squares {
+		for j, want := range gradients[2] {
+			squares[i] += math.Pow(float64(gradients[i][j]-want), 2)
+		}
+	}
+	if !(squares[0] < squares[1]) {
+		t.Errorf("the squared error is %g with short lanes, and %g with long ones", squares[0], squares[1])
+	}
+	if products[0] == 0 || products[1] != 2*products[0] {
+		t.Errorf("short and long lanes have %v mixed products", products[:2])
 	}
 }
 

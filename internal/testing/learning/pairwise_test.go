@@ -229,9 +229,8 @@ func TestEveryFeatureLearnsInInt8(t *testing.T) {
 
 // precision: mixed needs a wide trained layer with many rows. The rows are pooled, because the curvature of the
 // loss grows with the inputs of the head: from 512 of them on, sgd with a rate of 0.3 often diverges, in float32 too.
-// The rates suit layers of 8 inputs. With 128, the first steps of adagrad would saturate the tanh, so that layer has a lower one.
 func TestEveryFeatureLearnsInMixedPrecision(t *testing.T) {
-	learnInPrecision(t, "mixed", "{dense: 512}, {reshape: [4, 128]}, {dense: {units: 128, bias: false, init: orthogonal, lr_factor: 0.0625}}, tanh, sequence_pool, ")
+	learnInPrecision(t, "mixed", "{dense: 512}, {reshape: [4, 128]}, {dense: {units: 128, bias: false, init: orthogonal, lr_factor: 1}}, tanh, sequence_pool, ")
 }
 
 // learnInPrecision trains jobs that have every value of every factor, with further layers before the last.
@@ -248,6 +247,9 @@ func learnInPrecision(t *testing.T, precision, layers string) {
 		}
 		t.Run(fmt.Sprint(i, " ", c.value(model)), func(t *testing.T) {
 			text := strings.Replace(c.jobFile(), last, layers+last, 1)
+			if strings.HasPrefix(c.value(optimizer), "adagrad") { // its rate suits 8 inputs: with 128, the first steps saturate the tanh
+				text = strings.Replace(text, "orthogonal, lr_factor: 1}", "orthogonal, lr_factor: 0.0625}", 1)
+			}
 			t.Log(text)
 			job, err := prepareJob(t, root, text+"precision: "+precision+"\n")
 			check(t, err)

@@ -9,10 +9,10 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 )
 
-// muonJob has five matrices for Muon, one of which is wide enough for mixed precision.
+// muonJob has five matrices for Muon, one of which has enough width and rows for all products of mixed precision.
 func muonJob(steps int, settings ...string) longJob {
 	return longJob{lanes: 8, steps: steps, lane: 2 * time.Second, settings: append(settings, "optimizer={muon: {lr: 0.01}}"),
-		layers: "dense: 128, reshape: [16, 8], dense: 128, tanh, dense: 128, tanh, dense: 8, dense: 8, flatten, dense: 8,"}
+		layers: "dense: 256, reshape: [32, 8], dense: 128, tanh, dense: 128, tanh, dense: 8, dense: 8, flatten, dense: 8,"}
 }
 
 // Three workers lose one and grow to eight, and end with the hash of one worker.
