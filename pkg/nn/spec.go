@@ -58,9 +58,10 @@ type Spec struct {
 	// Int8 quantizes the frozen weights of dense, attention and conv2d layers, and the inputs of their products.
 	// Tensors keep the original weights. It is an error if the network has no such weights.
 	Int8 bool
-	// Mixed computes the products of wide trained layers in int8 while they train: the forward pass and both
-	// gradients. Weights, optimizer, evaluation and inference stay in float32. It implies Int8 for any frozen weights,
-	// with a faster and slightly coarser product where the gradient passes through them.
+	// Mixed computes the products of wide trained layers in int8 while they train: the forward pass, the gradient
+	// of the input and, unless lanes are short, that of the weights. Weights, optimizer, evaluation and inference stay in
+	// float32. It implies Int8 for any frozen weights, with a faster and slightly coarser product where the gradient
+	// passes through them.
 	Mixed bool
 }
 

@@ -90,7 +90,7 @@ func New(c Config) (*Engine, error) {
 	return &Engine{plans: map[Conv]*convPlan{}, k: k, threads: min(c.Threads, max(8*running, maxCuts)), pool: newPool(k, running)}, nil
 }
 
-// maxCuts bounds the threads that operations are cut for, or else eight times those that run.
+// Operations are cut for at most maxCuts threads, or for eight times the running ones if that is more.
 const maxCuts = 256
 
 // Close stops the goroutines of the engine and waits for them. The engine must not be used
@@ -109,7 +109,7 @@ func (e *Engine) Release() {
 // ISA returns the name of the instruction set in use.
 func (e *Engine) ISA() string { return e.k.name }
 
-// Threads returns the number of goroutines that one operation may use.
+// Threads returns the number of threads that operations are cut for. No more goroutines work on one.
 func (e *Engine) Threads() int { return e.threads }
 
 // Progress returns a function that counts the parts of operations that the engine has finished. Any
