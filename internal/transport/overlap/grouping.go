@@ -59,8 +59,11 @@ func groupsOf(size int, parts []part) Grouping {
 
 // canGroup reports whether parts can be summed at once.
 func canGroup(group []part) bool {
+	if slices.ContainsFunc(group, func(p part) bool { return len(p.words) == 0 }) {
+		return false
+	}
 	packed, parts := splitPacked(group)
-	if _, ok := adjacent(packed); !ok || slices.ContainsFunc(group, func(p part) bool { return len(p.words) == 0 }) {
+	if _, ok := adjacent(packed); !ok {
 		return false
 	}
 	words := 0
@@ -82,7 +85,7 @@ func splitPacked(group []part) (packed, rest []part) {
 	return group[:n], group[n:]
 }
 
-// adjacent returns the parts as one slice, if they follow each other in memory.
+// adjacent returns the parts as one slice, if they follow each other in memory. Only the first may be empty.
 func adjacent(parts []part) (all []int32, ok bool) {
 	if len(parts) == 0 {
 		return nil, true

@@ -100,6 +100,27 @@ func TestGroupings(t *testing.T) {
 	}
 }
 
+// Four buckets that follow each other in memory are of every kind in turn.
+func TestSparseBucketsAndFloatsStayAlone(t *testing.T) {
+	kinds := []nn.Bucket{{}, {Bits: 8}, {Bits: 4}, {Sparse: true}, {Sparse: true, Bits: 8}, {Float: make([]float32, 2)}}
+	const n = 4
+	for code := range 6 * 6 * 6 * 6 {
+		buckets, rest := flat(n, 64), code
+		for i, b := range buckets {
+			if buckets[i], rest = kinds[rest%len(kinds)], rest/len(kinds); buckets[i].Float == nil {
+				buckets[i].Int = b.Int
+			}
+		}
+		for _, g := range Groupings(&counter{buckets: buckets, stats: make([]int32, 1)}) {
+			for i, b := range buckets {
+				if alone := g[i] && (i == 0 || g[i-1]); !alone && (b.Sparse || b.Float != nil) {
+					t.Fatalf("sequence %d: bucket %d is grouped in %q", code, i, diagram(g))
+				}
+			}
+		}
+	}
+}
+
 // slowRing delays the sums of a real ring.
 type slowRing struct {
 	*allreduce.Ring
