@@ -27,7 +27,7 @@ func writeRecommender(t *testing.T, text string) string {
 // TestOneHashWithSparseGradients trains a recommender whose tables are large enough for sparse
 // gradients. A neighbor verifies every second step.
 func TestOneHashWithSparseGradients(t *testing.T) {
-	tier.From(t, tier.All)
+	tier.From(t, tier.CI)
 	t.Parallel()
 	file := writeRecommender(t, `name: recommender
 data: {format: csv, train: ratings.csv, target: rating, columns: {user: id, item: id}}
@@ -44,8 +44,13 @@ workers: {verify: 0.5}
 `)
 	c := newMixedCluster(t, withoutFiles(t))
 	const lazy = "optimizer={adamw: {lr: 0.01, clip_norm: 1, lazy: true}}"
-	for _, override := range []string{lazy, "gradients=int32", "gradients=int8"} {
-		t.Run(override, func(t *testing.T) { c.in(t).oneHash(file, override) })
+	for i, override := range []string{"gradients=int8", "gradients=int32", lazy} {
+		t.Run(override, func(t *testing.T) {
+			if i > 0 {
+				tier.From(t, tier.All)
+			}
+			c.in(t).oneHash(file, override)
+		})
 	}
 }
 
