@@ -160,12 +160,14 @@ func (l *lab) connect(u *user) {
 
 func (l *lab) everybody() []*user { return append([]*user{l.admin}, l.users...) }
 
-// switchOffAll stops every process, the workers first.
+// switchOffAll stops a worker, the coordinators, and the other workers. So a long job has saved its state, and still runs
+// as far as the coordinators know. Had it waited for the months in between, it would be overdue, and not be suspended.
 func (l *lab) switchOffAll() {
 	for _, u := range l.everybody() {
 		_ = u.Close() // after a failure it may be closed already
 	}
-	for _, id := range slices.Backward(slices.Sorted(maps.Keys(l.machines))) {
+	l.terminate(fault{who: fmt.Sprint("w", yearWorkers)})
+	for _, id := range slices.Sorted(maps.Keys(l.machines)) {
 		l.terminate(fault{who: id})
 	}
 	for _, p := range l.dead {
