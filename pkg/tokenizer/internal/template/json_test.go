@@ -19,6 +19,7 @@ func TestValuesAreWrittenAsInPython(t *testing.T) {
 		"{{ v.z[5] }} {{ v.z[5]|string }} {{ v.missing }}":                       "None None ",
 		"{% for k, _ in {'b': 1, 'C': 2, 'a': 3}|dictsort %}{{ k }}{% endfor %}": "abC",
 		"{{ ['a', 1, none]|map('upper')|list }}":                                 "['A', '1', 'NONE']",
+		"{{ 0 / 2 }} {{ 4 / 2 }}":                                                "0.0 2.0",
 		"{{ v.z[0] }}":                                                           "1.0",
 		`{{ v["it's"]|tojson(ensure_ascii=true) }}`:                              `"<\u00e9\u2028\u0001\n\"\ud83d\ude42"`,
 		"{{ {'b': [1], 'a': []}|tojson(indent=1) }}":                             "{\n \"b\": [\n  1\n ],\n \"a\": []\n}",

@@ -200,13 +200,15 @@ func FuzzRender(f *testing.F) {
 	}
 	// The date, the order of keywords, the names of functions, filters that follow Jinja rather than the library, and slices with steps or huge bounds.
 	mayDiffer := regexp.MustCompile(`(?s)strftime_now|dictsort|map.*upper|(dict|namespace)\W[^)]*=[^)]*=|range[^(]|:[^\]]*:|:.*(\d{6}|\*\*|\de)|(\d{6}|\*\*|\de).*:`)
+	// Nulls and floats are printed as in Python. The library writes nothing for a null, and 0 for 0.0.
+	printed := regexp.MustCompile(`None|\d\.\d|\de[-+]\d|\b(inf|nan)\b`)
 	f.Fuzz(func(t *testing.T, source string) {
 		var got string
 		var err error
 		if n := allocating(func() { got, err = guarded(source, 2, "a b") }); n > 4*maxAllocated {
 			t.Fatalf("allocated %d MiB", n>>20)
 		}
-		if err != nil || mayDiffer.MatchString(source) || strings.Contains(got, "None") { // the library writes nothing for it
+		if err != nil || mayDiffer.MatchString(source) || printed.MatchString(got) {
 			return
 		}
 		if want, err := unguarded(source, 2, "a b"); err == nil && got != want {
