@@ -76,6 +76,11 @@ func TestYear(t *testing.T) {
 			l.work(i, long)
 			if usages = append(usages, l.measure()); i%3 == 0 && i+1 < bursts() {
 				long = l.beginLongJobs()
+				// One worker leaves, so the job saves its state. The coordinators must not see the others go:
+				// a job that has waited for months is overdue, and would not be suspended.
+				for _, id := range []string{"w4", "c1", "c2", "c3"} {
+					l.terminate(fault{who: id})
+				}
 			} else {
 				long = nil
 			}
@@ -160,14 +165,12 @@ func (l *lab) connect(u *user) {
 
 func (l *lab) everybody() []*user { return append([]*user{l.admin}, l.users...) }
 
-// switchOffAll stops a worker, the coordinators, and the other workers. So a long job has saved its state, and still runs
-// as far as the coordinators know. Had it waited for the months in between, it would be overdue, and not be suspended.
+// switchOffAll stops every process, the workers first.
 func (l *lab) switchOffAll() {
 	for _, u := range l.everybody() {
 		_ = u.Close() // after a failure it may be closed already
 	}
-	l.terminate(fault{who: fmt.Sprint("w", yearWorkers)})
-	for _, id := range slices.Sorted(maps.Keys(l.machines)) {
+	for _, id := range slices.Backward(slices.Sorted(maps.Keys(l.machines))) {
 		l.terminate(fault{who: id})
 	}
 	for _, p := range l.dead {
