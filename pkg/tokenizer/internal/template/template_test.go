@@ -1,8 +1,10 @@
 package template
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"maps"
 	"regexp"
 	"runtime/metrics"
 	"strings"
@@ -36,6 +38,29 @@ func guarded(source string, n int, content string) (string, error) {
 			return "", err
 		}
 		return t.Render(chat(n, content), n)
+	})
+}
+
+// guardedInLibraryNotation renders within the budget, but lets the library write the values, which it does unlike Python.
+func guardedInLibraryNotation(source string, n int, content string) (string, error) {
+	return catch(func() (string, error) {
+		rewritten, callCost, err := rewrite(separateTags(source))
+		if err != nil {
+			return "", err
+		}
+		t, err := jinja.Compile(strings.ReplaceAll(rewritten, prefix+"tojson", "tojson"))
+		if err != nil {
+			return "", err
+		}
+		b := &budget{callCost: float64(callCost), left: baseBudget}
+		all := b.functions()
+		maps.Copy(all, chat(n, content))
+		all[prefix+"before"] = jinja.NewCallable("before", func(args []jinja.Value, named keywords) (jinja.Value, error) {
+			_, err := b.before(args, named)
+			return args[0], err
+		})
+		text, err := t.RenderValues(all)
+		return text, cmp.Or(b.err, err)
 	})
 }
 
@@ -198,17 +223,19 @@ func FuzzRender(f *testing.F) {
 			f.Add(source)
 		}
 	}
+	f.Add("{{ (4/2)|string|length }} {{ 'nan'|float }} {{ ['a\\n'] }} {{ none }} Llama 3.1")
 	// The date, the order of keywords, the names of functions, filters that follow Jinja rather than the library, and slices with steps or huge bounds.
 	mayDiffer := regexp.MustCompile(`(?s)strftime_now|dictsort|map.*upper|(dict|namespace)\W[^)]*=[^)]*=|range[^(]|:[^\]]*:|:.*(\d{6}|\*\*|\de)|(\d{6}|\*\*|\de).*:`)
-	// Nulls and floats are printed as in Python. The library writes nothing for a null, and 0 for 0.0.
-	printed := regexp.MustCompile(`None|\d\.\d|\de[-+]\d|\b(inf|nan)\b`)
 	f.Fuzz(func(t *testing.T, source string) {
-		var got string
 		var err error
-		if n := allocating(func() { got, err = guarded(source, 2, "a b") }); n > 4*maxAllocated {
+		if n := allocating(func() { _, err = guarded(source, 2, "a b") }); n > 4*maxAllocated {
 			t.Fatalf("allocated %d MiB", n>>20)
 		}
-		if err != nil || mayDiffer.MatchString(source) || printed.MatchString(got) {
+		if err != nil || mayDiffer.MatchString(source) {
+			return
+		}
+		got, err := guardedInLibraryNotation(source, 2, "a b")
+		if err != nil {
 			return
 		}
 		if want, err := unguarded(source, 2, "a b"); err == nil && got != want {
