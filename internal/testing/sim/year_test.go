@@ -76,8 +76,8 @@ func TestYear(t *testing.T) {
 			l.work(i, long)
 			if usages = append(usages, l.measure()); i%3 == 0 && i+1 < bursts() {
 				long = l.beginLongJobs()
-				// One worker leaves, so the job saves its state. The coordinators must not see the others go:
-				// a job that has waited for months is overdue, and would not be suspended.
+				// One worker leaves, so one of the two jobs saves its state. The coordinators must not see the others go:
+				// a job that has waited for months is overdue, and the next burst needs one that can be suspended.
 				for _, id := range []string{"w4", "c1", "c2", "c3"} {
 					l.terminate(fault{who: id})
 				}
