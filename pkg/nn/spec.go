@@ -59,9 +59,9 @@ type Spec struct {
 	// Tensors keep the original weights. It is an error if the network has no such weights.
 	Int8 bool
 	// Mixed computes the products of wide trained layers in int8 while they train: the forward pass, the gradient
-	// of the input and, unless lanes are short, that of the weights. Weights, optimizer, evaluation and inference stay in
-	// float32. It implies Int8 for any frozen weights, with a faster and slightly coarser product where the gradient
-	// passes through them.
+	// of the input and that of the weights, which dense and attention layers keep in float32 if lanes are short. Weights,
+	// optimizer, evaluation and inference stay in float32. It implies Int8 for any frozen weights, with a faster and
+	// slightly coarser product where the gradient passes through them.
 	Mixed bool
 }
 

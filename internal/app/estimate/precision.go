@@ -11,7 +11,7 @@ import (
 const (
 	// A precision is suggested for its speed if it makes a job of at least minSeconds minSpeedup times as fast.
 	minSpeedup, minSeconds = 1.25, 60
-	// int8 is more exact than mixed, which therefore has to be minMixedSpeedup times as fast if int8 gains enough.
+	// int8 is more exact. If it gains enough, mixed must be minMixedSpeedup times as fast to be preferred.
 	minMixedSpeedup = 1.1
 )
 
