@@ -11,6 +11,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/lockstep-ml/lockstep/internal/tracking/runs"
 	rules "github.com/lockstep-ml/lockstep/pkg/cluster"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -36,7 +37,7 @@ type usage struct {
 	state, archive   int64 // bytes of a snapshot, and of the archived jobs in it
 	store, other     int64 // bytes of the files in the blob store, and of all others, on the fullest coordinator
 	log              int64 // bytes of the largest Raft log, which other does not include
-	runs             int64 // the most on one coordinator
+	runs             int64 // the most on one coordinator; see checkRuns
 	heap             int64 // bytes, of all processes and the test
 	goroutines       int
 }
@@ -61,12 +62,37 @@ func (l *lab) measure() (u usage) {
 	for id := range l.peers {
 		data := filepath.Join(l.machines[id].disk, "data")
 		store, log := bytesBelow(filepath.Join(data, "sent", "files")), bytesBelow(filepath.Join(data, "raft.db"))
-		runs, err := os.ReadDir(filepath.Join(data, "runs"))
-		l.must(err)
-		u.store, u.log, u.other, u.runs = max(u.store, store), max(u.log, log), max(u.other, bytesBelow(data)-store-log), max(u.runs, int64(len(runs)))
+		u.store, u.log, u.other, u.runs = max(u.store, store), max(u.log, log), max(u.other, bytesBelow(data)-store-log), max(u.runs, l.checkRuns(id))
 	}
 	l.t.Logf("%s, after %d jobs: %+v", time.Now().Format(time.DateOnly), l.numbered, u)
 	return u
+}
+
+// checkRuns fails the test if a coordinator still has a run that was due for deletion after the previous burst.
+// It returns the number of its runs, without those of deleted jobs among the newest, which --keep-runs keeps.
+func (l *lab) checkRuns(coordinator string) int64 {
+	dir := filepath.Join(l.machines[coordinator].disk, "data", "runs")
+	entries, err := os.ReadDir(dir)
+	l.must(err)
+	all, err := runs.NewIndex(runs.Store{Dir: dir}).List()
+	l.must(err)
+	recent, _, err := l.admin.RecentJobs(l.t.Context())
+	l.must(err)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	n, due := len(entries), map[string]bool{}
+	for i, run := range all.Rows {
+		switch {
+		case l.dueRuns[coordinator][run.ID]:
+			l.t.Fatalf("%s still has the run of %s", coordinator, run.ID)
+		case i >= rules.MaxEnded:
+			due[run.ID] = !slices.ContainsFunc(recent, func(j *pb.Job) bool { return j.Id == run.ID })
+		case l.deleted[run.ID]:
+			n--
+		}
+	}
+	l.dueRuns[coordinator] = due
+	return int64(n)
 }
 
 func (l *lab) measureState(u *usage) {

@@ -44,6 +44,8 @@ type lab struct {
 	admin *user
 	users []*user
 
+	dueRuns map[string]map[string]bool // coordinator -> the runs that it should delete in the next burst
+
 	mu       sync.Mutex              // guards what follows
 	models   map[string]string       // job -> hash, of the succeeded jobs that no user has deleted
 	followed map[string]bool         // jobs whose end a user awaits
@@ -107,6 +109,7 @@ func newLab(t *testing.T, dir, calm string) *lab {
 		log = zaptest.NewLogger(t)
 	}
 	l := &lab{calm: calm, models: map[string]string{}, followed: map[string]bool{}, deleted: map[string]bool{}, counts: map[string]int{}, waits: map[int32]time.Duration{}}
+	l.dueRuns = map[string]map[string]bool{}
 	if err := secure.GenerateCA(authority, time.Now()); err != nil {
 		t.Fatal(err)
 	}
