@@ -31,7 +31,7 @@ func (c *Coordinator) receiveNamed(ctx context.Context, r *pb.SubmitRequest, hea
 	pinned.Overrides = append(pinned.Overrides, "data.name="+set.Ref)
 	if len(head.Weights) > 0 {
 		if err := joinWeights(ctx, c.files, head.Weights, r.DataRoot, pinned); err != nil {
-			return nil, err
+			return nil, filestore.Evicted(err)
 		}
 	}
 	op, err := c.receiveSent(ctx, pinned, head.Labels, set.Ref)

@@ -77,12 +77,12 @@ func (c *Coordinator) receiveSent(ctx context.Context, r *pb.SubmitRequest, requ
 	}
 	copied, notes, err := c.files.CopiedLabels(ctx, r.DataRoot, dataset)
 	if err != nil {
-		return nil, err
+		return nil, filestore.Evicted(err)
 	}
 	required = labels.Union(required, copied)
 	tree, err := c.files.Blobs.Open(r.DataRoot)
 	if err != nil {
-		return nil, err
+		return nil, filestore.Evicted(err)
 	}
 	op, err := c.check(ctx, &pb.SubmitRequest{JobYaml: r.JobYaml, FileName: r.FileName, Overrides: r.Overrides, DataRoot: tree.Root}, intake.Files{Tree: tree.Dir()},
 		labels.Union(required, c.fsm.clone().DataLabels(dataset)))

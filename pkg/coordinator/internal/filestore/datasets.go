@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -56,7 +57,9 @@ func (s *Store) AddData(ctx context.Context, r *pb.AddDataRequest) (*pb.AddDataR
 		return nil, err
 	}
 	has, err := s.Blobs.Contents(name, r.DataRoot)
-	if err != nil {
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, Evicted(err)
+	} else if err != nil {
 		return nil, status.Error(codes.InvalidArgument, err.Error())
 	}
 	old, err := s.state().DataVersion(name, 0)

@@ -3,6 +3,7 @@ package filestore
 import (
 	"context"
 	"errors"
+	"io/fs"
 	"slices"
 	"time"
 
@@ -42,6 +43,15 @@ func (s *Store) sender(ctx context.Context) blobstore.Sender {
 // errNotSent makes clients send the files, as if nobody had.
 var errNotSent = intake.Missing(errors.New("the upload has files that you have not sent; send them, or use a named dataset"))
 
+// Evicted turns the error of an upload that a full store has evicted since its arrival into one that makes clients
+// send the files again. It returns other errors as they are.
+func Evicted(err error) error {
+	if errors.Is(err, fs.ErrNotExist) {
+		return intake.Missing(errors.New("the cluster has dropped files of the upload to make room for others; send them again, or raise --sent-data"))
+	}
+	return err
+}
+
 // sendersTimeout is how long another coordinator may take to look up who has sent files.
 const sendersTimeout = 10 * time.Second
 
@@ -51,7 +61,7 @@ func (s *Store) FetchOwn(ctx context.Context, root string) error {
 	if err := s.Blobs.Fetch(ctx, root, sources, s.CopyTimeout); errors.Is(err, blobstore.ErrAbsent) {
 		return intake.Missing(err)
 	} else if err != nil {
-		return err
+		return Evicted(err)
 	}
 	who := s.sender(ctx)
 	if who.Name == "" || slices.Contains(who.Lists, root) {
@@ -59,7 +69,7 @@ func (s *Store) FetchOwn(ctx context.Context, root string) error {
 	}
 	files, err := s.Blobs.Files(root)
 	if err != nil {
-		return err
+		return Evicted(err)
 	}
 	unsent := blobstore.Parts(s.Blobs.NotSentBy(who.Name, files, who.Lists))
 	for i := 0; i < len(sources) && len(unsent) > 0; i++ {

@@ -1,6 +1,7 @@
 package filestore
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -14,8 +15,10 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/lockstep-ml/lockstep/internal/intake"
 	"github.com/lockstep-ml/lockstep/internal/storage/backupfile"
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
+	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -234,4 +237,19 @@ func TestCheckpointsLeaveRoomForOtherModels(t *testing.T) {
 			}
 		}
 	})
+}
+
+// The store has no room for both the list of an upload and its file, so the file evicts the list.
+func TestEvictedUploadIsAskedForAgain(t *testing.T) {
+	for _, user := range []User{{Role: secure.Admin}, {Name: "ana", Role: secure.Submit}} {
+		inGroup(t, func(t *testing.T, g *group) {
+			root := g.add("c1", 0, true).upload(strings.Repeat("a", 1000))
+			small := g.add("c2", 1010, true)
+			small.conf.User = func(context.Context) User { return user }
+			_, err := small.AddData(t.Context(), &pb.AddDataRequest{Name: "patients", DataRoot: root})
+			if _, missing := errors.AsType[*intake.MissingData](err); !missing || !strings.Contains(err.Error(), "to make room") {
+				t.Errorf("%v: %v; want a request to send the files again", user.Role, err)
+			}
+		})
+	}
 }
