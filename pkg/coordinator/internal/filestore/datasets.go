@@ -53,14 +53,9 @@ func (s *Store) AddData(ctx context.Context, r *pb.AddDataRequest) (*pb.AddDataR
 		}
 		return nil, ErrUnsent
 	}
-	if err := s.FetchOwn(ctx, r.DataRoot); err != nil {
+	has, err := s.fetchContents(ctx, name, r.DataRoot)
+	if err != nil {
 		return nil, err
-	}
-	has, err := s.Blobs.Contents(name, r.DataRoot)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, Evicted(err)
-	} else if err != nil {
-		return nil, status.Error(codes.InvalidArgument, err.Error())
 	}
 	old, err := s.state().DataVersion(name, 0)
 	added := err != nil || old.Root != r.DataRoot
@@ -85,6 +80,20 @@ func (s *Store) AddData(ctx context.Context, r *pb.AddDataRequest) (*pb.AddDataR
 		}
 	}
 	return nil, status.Errorf(codes.Aborted, "%s was removed just now", ref)
+}
+
+// fetchContents gets the caller's upload for a dataset, and returns what it has.
+func (s *Store) fetchContents(ctx context.Context, name, root string) (*blobstore.Contents, error) {
+	if err := s.FetchOwn(ctx, root); err != nil {
+		return nil, err
+	}
+	has, err := s.Blobs.Contents(name, root)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, Evicted(err)
+	} else if err != nil {
+		return nil, status.Error(codes.InvalidArgument, err.Error())
+	}
+	return has, nil
 }
 
 // DataVersions lists the versions of all named datasets.
