@@ -63,7 +63,7 @@ func loadTokenizer(ctx context.Context, model string) (*tokenizer.Tokenizer, err
 }
 
 func readManual() (string, error) {
-	pages, _ := filepath.Glob("docs/*.md")
+	pages, _ := filepath.Glob("docs/guides/*.md")
 	if len(pages) == 0 {
 		return "", errors.New("docs has no pages")
 	}

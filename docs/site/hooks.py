@@ -78,5 +78,5 @@ def on_files(files: Files, config: MkDocsConfig) -> None:
 
 def on_page_markdown(markdown: str, page: Page, config: MkDocsConfig, files: Files) -> None:
     config.extra["links"].page = page.file.src_uri
-    if page.file.src_uri == "docs/troubleshooting.md":  # people search for their error message
+    if page.file.src_uri == "docs/start/troubleshooting.md":  # people search for their error message
         page.meta["search"] = {"boost": 2}

@@ -32,25 +32,28 @@ validation: {omitted_files: warn, absolute_links: warn, unrecognized_links: warn
 not_in_nav: |
   /examples/*/data/
   /python/
+  /docs/*.md
+  /docs/job/
 
 nav:
   - Start:
       - README.md
-      - docs/quickstart.md
-      - docs/troubleshooting.md
+      - docs/start/quickstart.md
+      - docs/start/troubleshooting.md
       - CHANGELOG.md
-  - Training:
-      - Tables: [docs/tables.md, docs/forecasting.md, docs/recommendations.md, docs/anomalies.md]
-      - Fine-tuning: [docs/pretrained.md, docs/language-models.md, docs/embeddings.md, docs/token-classification.md, docs/precision.md]
-      - Your own networks: [docs/tasks.md]
-      - Improving a model: [docs/runs.md, docs/tune.md, docs/continuing.md]
-  - Using models: [docs/models.md, docs/serve.md, docs/export.md, docs/onnx.md]
-  - Clusters: [docs/operations.md, docs/cluster-jobs.md, docs/access.md, docs/scaling.md, docs/storage.md, docs/locks.md, docs/guarantees.md]
-  - APIs: [docs/python.md, docs/pytorch.md, docs/go.md, docs/api.md]
+  - Guides:
+      - Tables: [docs/guides/tables.md, docs/guides/forecasting.md, docs/guides/recommendations.md, docs/guides/anomalies.md]
+      - Fine-tuning: [docs/guides/pretrained.md, docs/guides/language-models.md, docs/guides/embeddings.md, docs/guides/token-classification.md, docs/guides/precision.md]
+      - Your own networks: [docs/guides/tasks.md]
+      - Improving a model: [docs/guides/runs.md, docs/guides/tune.md, docs/guides/continuing.md]
+      - Using models: [docs/guides/models.md, docs/guides/serve.md, docs/guides/export.md, docs/guides/onnx.md]
+      - Clusters: [docs/guides/operations.md, docs/guides/cluster-jobs.md, docs/guides/access.md, docs/guides/scaling.md, docs/guides/storage.md]
+      - Libraries: [docs/guides/python.md, docs/guides/pytorch.md, docs/guides/go.md]
+  - Concepts: [docs/concepts/*.md]
   - Reference:
-      - docs/commands.md
-      - Job files: [docs/job-spec.md, docs/job/*.md]
-      - Clusters and models: [docs/reference/*.md]
+      - docs/reference/commands.md
+      - Job files: [docs/reference/job-spec.md, docs/reference/job/*.md]
+      - Clusters and models: [docs/reference/api.md, docs/reference/certificates.md, docs/reference/metrics.md, docs/reference/searches.md, docs/reference/records.md, docs/reference/serve.md, docs/reference/export.md, docs/reference/onnx.md]
   - Examples: [examples/README.md, examples/*/README.md]
   - Benchmarks:
       - Results: [bench/results/*.md, bench/results/large-train/*.md]

@@ -329,7 +329,7 @@ func TestJoinAndRenewAfterLosingTheLeader(t *testing.T) {
 	})
 }
 
-// The steps of docs/access.md take those who have joined to a new authority.
+// The steps of docs/guides/access.md take those who have joined to a new authority.
 func TestRotateAuthority(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g, next := newJoinable(t, 1), t.TempDir()

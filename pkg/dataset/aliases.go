@@ -599,7 +599,7 @@ type Prompter = language.Prompter
 //		// "" is zero, with a warning.
 //		Gaps string
 //		// Smoothing appends statistical forecasts of the targets to each window: five blocks with a row per step,
-//		// which docs/forecasting.md lists.
+//		// which docs/guides/forecasting.md lists.
 //		Smoothing bool
 //		// contains filtered or unexported fields
 //	}

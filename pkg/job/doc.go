@@ -3,7 +3,7 @@
 //
 // # Terms
 //
-//	job file   a YAML file that describes a job; docs/job-spec.md lists its fields
+//	job file   a YAML file that describes a job; docs/reference/job-spec.md lists its fields
 //	override   "path=value", as given to --set; replaces a field of the file
 //	problem    an error in a job file, with its line and column
 //	catalogue  the layers, losses, formats, … that packages nn and dataset offer

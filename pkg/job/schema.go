@@ -8,7 +8,7 @@ import (
 )
 
 // Schema returns the fields of a job file in the order of the documentation. Decode
-// checks files against it, docs/job/fields.md shows it, and JSONSchema translates it. A new
+// checks files against it, docs/reference/job/fields.md shows it, and JSONSchema translates it. A new
 // field is a line here, and one where Decode fills the Spec.
 func Schema() []nn.Field {
 	return []nn.Field{

@@ -5,7 +5,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// Spec is the content of a valid job file. docs/job/fields.md explains the fields.
+// Spec is the content of a valid job file. docs/reference/job/fields.md explains the fields.
 type Spec struct {
 	// Name is a short word; job ids and file names begin with it.
 	Name string

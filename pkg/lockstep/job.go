@@ -14,7 +14,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// Job says what to train. docs/job-spec.md describes job files.
+// Job says what to train. docs/reference/job-spec.md describes job files.
 type Job struct {
 	// File is a job file, a folder with one subfolder of images per class, or a table. For a table,
 	// Target names the column to predict. The job for images or a table is chosen from the data.

@@ -93,7 +93,7 @@ func Open(modelFile string, o Options) (*model.Model, error) {
 
 // Main makes a program the lockstep tool with further layers and recipes: it runs the command in os.Args and
 // exits with its code. A kind with the name of a built-in one replaces it. All programs of a cluster
-// must have the same kinds; see docs/go.md.
+// must have the same kinds; see docs/guides/go.md.
 func Main(kinds nn.Kinds) { os.Exit(cli.Program{Kinds: kinds}.Main()) }
 
 func resultOf(r runner.Result) Result {

@@ -20,7 +20,7 @@ func (m *Model) WriteSafetensors(w io.Writer) error {
 	return safetensors.Write(w, tensors, metadata)
 }
 
-// WriteONNX writes the model for other programs; docs/onnx.md says what is in the file.
+// WriteONNX writes the model for other programs; docs/guides/onnx.md says what is in the file.
 func (m *Model) WriteONNX(w io.Writer) error {
 	if data := cmp.Or(m.pairs, m).parts.Data; data != nil && slices.ContainsFunc(data.Fit.Tokenizers, func(t shard.Tokenizer) bool { return t.Unpooled > 0 }) {
 		return fmt.Errorf("%s pools without its prompts (include_prompt: false), which a graph cannot tell from the text; export it as a Hugging Face folder", m.Name())

@@ -22,7 +22,7 @@ type HuggingFaceOptions struct {
 }
 
 // WriteHuggingFace writes a model that was made from a pretrained one as a folder for transformers,
-// timm or sentence-transformers; docs/export.md says what is in it. The folder must be empty or
+// timm or sentence-transformers; docs/guides/export.md says what is in it. The folder must be empty or
 // absent. A pretrained model among other layers is refused.
 func (m *Model) WriteHuggingFace(dir string, o HuggingFaceOptions) error {
 	tensors, err := m.originals()

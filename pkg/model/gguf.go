@@ -21,7 +21,7 @@ type GGUFOptions struct {
 }
 
 // GGUF is a language model as llama.cpp, Ollama and LM Studio read it: one file with the weights, into which
-// LoRA is merged, the tokenizer and the chat template. docs/export.md lists the families.
+// LoRA is merged, the tokenizer and the chat template. docs/guides/export.md lists the families.
 type GGUF struct {
 	// Notes say where those programs will differ from training, such as texts that get other tokens.
 	Notes []string

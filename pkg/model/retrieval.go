@@ -17,7 +17,7 @@ import (
 )
 
 // Retrieval says how well a model ranks documents for queries. The metrics are means over the queries, for
-// the first 10 documents; docs/embeddings.md defines them.
+// the first 10 documents; docs/guides/embeddings.md defines them.
 type Retrieval struct {
 	// Documents is the size of the corpus or, for the pairs of a reranker, their number.
 	Queries, Documents int64

@@ -15,7 +15,7 @@ import (
 )
 
 // heir fills in what a job leaves open from the model that it starts from, so that it starts as that
-// model ended. docs/continuing.md states the rules.
+// model ended. docs/guides/continuing.md states the rules.
 type heir struct {
 	draft.Draft
 	old *startmodel.Model

@@ -16,7 +16,7 @@ import (
 
 // The field scale. The job is resolved as for one machine; scale_search.go compares variants of it with larger
 // batches and less communication, scale_quality.go and scale_muon.go say what they need to learn as well, and
-// this file turns a variant into settings. docs/scaling.md states the rules.
+// this file turns a variant into settings. docs/guides/scaling.md states the rules.
 
 // openSettings returns those of job.AdjustableSettings that a job does not name, or lists in scale.adjust.
 func openSettings(spec *job.Spec) []string {

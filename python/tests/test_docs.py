@@ -1,4 +1,4 @@
-"""The examples of docs/python.md and docs/api.md work as written, except for the addresses."""
+"""The examples of docs/guides/python.md and docs/reference/api.md work as written, except for the addresses."""
 
 import hashlib
 import os
@@ -34,7 +34,7 @@ def same_files(*names: str) -> bool:
 
 def test_python_examples(plain_cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("LOCKSTEP_COORDINATORS", plain_cluster.addresses["c1"])
-    first, *others = blocks("python.md", "python", plain_cluster)
+    first, *others = blocks("guides/python.md", "python", plain_cluster)
     houses(300).to_csv("train.csv", index=False)
     names: dict[str, Any] = {}
     exec(first, names)  # noqa: S102
@@ -43,13 +43,13 @@ def test_python_examples(plain_cluster: Cluster, monkeypatch: pytest.MonkeyPatch
         exec(block, names)  # noqa: S102
     assert names["prices"]["value"].corr(names["houses"]["price"]) > 0.9  # now of the search
     assert len(names["search"].trials()) >= 4
-    (command,) = re.findall(r"`(lockstep train train.csv .*?)`", (DOCS / "python.md").read_text())
+    (command,) = re.findall(r"`(lockstep train train.csv .*?)`", (DOCS / "guides/python.md").read_text())
     shell(f"{command} --out local.safetensors")
     assert same_files("houses.safetensors", "local.safetensors")
 
 
 def test_grpcurl_walk_through(plain_cluster: Cluster) -> None:
-    output = shell("\n".join(block for block in blocks("api.md", "sh", plain_cluster) if "-cacert" not in block))
+    output = shell("\n".join(block for block in blocks("reference/api.md", "sh", plain_cluster) if "-cacert" not in block))
     assert "JOB_STATE_SUCCEEDED" in output
     shell("lockstep train job.yaml --out local.safetensors")
     assert same_files("model.safetensors", "local.safetensors")
@@ -58,5 +58,5 @@ def test_grpcurl_walk_through(plain_cluster: Cluster) -> None:
 def test_grpcurl_with_tls(cluster: Cluster) -> None:
     cluster.leader()
     Path("certs").symlink_to(cluster.folder / "certs")
-    (block,) = [block for block in blocks("api.md", "sh", cluster) if "-cacert" in block]
+    (block,) = [block for block in blocks("reference/api.md", "sh", cluster) if "-cacert" in block]
     assert '"leader": true' in shell(block)

@@ -44,7 +44,7 @@ func Restore(ctx context.Context, c *client.Client, out io.Writer, path string) 
 		saved, err = indexOf(state)
 	}
 	if err != nil {
-		return usererr.Usage(fmt.Errorf("%s is cut short, damaged or not a backup (%w): use another copy, or see docs/operations.md#backup", path, err))
+		return usererr.Usage(fmt.Errorf("%s is cut short, damaged or not a backup (%w): use another copy, or see docs/guides/operations.md#backup", path, err))
 	}
 	var absent map[string]bool
 	jobs, refused := c.Restore(ctx, state)

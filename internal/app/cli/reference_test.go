@@ -17,9 +17,9 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/config"
 )
 
-var writeReference = flag.Bool("write-reference", false, "write docs/commands.md")
+var writeReference = flag.Bool("write-reference", false, "write docs/reference/commands.md")
 
-const referenceFile = "../../../docs/commands.md"
+const referenceFile = "../../../docs/reference/commands.md"
 
 const referenceHead = `# Commands
 
@@ -42,7 +42,7 @@ func TestReferenceIsCurrent(t *testing.T) {
 		}
 	}
 	if got, err := os.ReadFile(referenceFile); err != nil || string(got) != want {
-		t.Errorf("docs/commands.md is not current (%v): run go generate ./internal/app/cli", err)
+		t.Errorf("docs/reference/commands.md is not current (%v): run go generate ./internal/app/cli", err)
 	}
 }
 
@@ -56,7 +56,7 @@ func TestReferenceIsTheSameOnEveryMachine(t *testing.T) {
 	}
 }
 
-// reference returns the text of docs/commands.md.
+// reference returns the text of docs/reference/commands.md.
 func reference() string {
 	root := Program{}.root()
 	var index, sections strings.Builder

@@ -28,7 +28,7 @@ coordinators are lost.
                so that one may fail
   worker       trains; run one on each machine
   job file     describes the network, its data and its training; see
-               docs/job-spec.md
+               docs/reference/job-spec.md
 
 New here? This starts a cluster on this machine and trains a network that reads
 handwritten digits, in less than a minute:

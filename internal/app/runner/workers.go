@@ -15,7 +15,7 @@ import (
 
 // Workers use the cores better than the threads of one worker do, but each must exchange the
 // gradients and update all parameters. That pays if a worker's share of a step has at least this
-// many floating-point operations (see docs/scaling.md).
+// many floating-point operations (see docs/guides/scaling.md).
 const (
 	minFlops             = 10e6
 	minFlopsPerParameter = 400

@@ -1,6 +1,6 @@
 // Package serve is the inference server of `lockstep serve`. It answers three APIs with one
 // model: /predict, the Open Inference Protocol below /v2, and OpenAI's API below /v1.
-// docs/serve.md describes them.
+// docs/guides/serve.md describes them.
 //
 // # The path of a request
 //

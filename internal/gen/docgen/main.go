@@ -1,4 +1,4 @@
-// Docgen writes the generated parts of the pages in docs/job: tables of all that a
+// Docgen writes the generated parts of the pages in docs/reference/job: tables of all that a
 // job file can say, taken from the tables that its reader is driven by. Text
 // outside the markers
 //
@@ -8,7 +8,7 @@
 // is kept. A test of this package fails when a page is not current.
 package main
 
-//go:generate go run . ../../../docs/job
+//go:generate go run . ../../../docs/reference/job
 
 import (
 	"bytes"
@@ -28,7 +28,7 @@ func main() {
 // run brings the pages in the directory that args name up to date.
 func run(args []string) error {
 	if len(args) != 1 {
-		return fmt.Errorf("usage: docgen docs/job")
+		return fmt.Errorf("usage: docgen docs/reference/job")
 	}
 	for name, blocks := range pages() {
 		path := filepath.Join(args[0], name)

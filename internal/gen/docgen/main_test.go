@@ -10,7 +10,7 @@ import (
 
 func TestPagesAreCurrent(t *testing.T) {
 	for name, blocks := range pages() {
-		text, err := os.ReadFile("../../../docs/job/" + name)
+		text, err := os.ReadFile("../../../docs/reference/job/" + name)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -19,7 +19,7 @@ func TestPagesAreCurrent(t *testing.T) {
 			t.Fatalf("%s: %v", name, err)
 		}
 		if diff := cmp.Diff(string(want), string(text)); diff != "" {
-			t.Errorf("docs/job/%s is not current; run go generate ./internal/gen/docgen (-want +got):\n%s", name, diff)
+			t.Errorf("docs/reference/job/%s is not current; run go generate ./internal/gen/docgen (-want +got):\n%s", name, diff)
 		}
 	}
 }

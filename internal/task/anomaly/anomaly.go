@@ -1,5 +1,5 @@
 // Package anomaly is the task of finding the unusual rows of a table. An autoencoder learns the usual ones, and package
-// detector scores rows with it. docs/anomalies.md describes the task.
+// detector scores rows with it. docs/guides/anomalies.md describes the task.
 package anomaly
 
 import (

@@ -11,7 +11,7 @@ import (
 )
 
 // Sizing holds the rules by which a kind of job gets its batch and lanes. They look at the job and its
-// data, never at the cluster, which must not change the result. docs/scaling.md states them.
+// data, never at the cluster, which must not change the result. docs/guides/scaling.md states them.
 type Sizing struct {
 	// Batch is that of a small job. It grows up to MaxBatch while the job keeps EnoughSteps steps.
 	Batch, MaxBatch, EnoughSteps int

@@ -16,7 +16,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// These shape the default forecaster; docs/forecasting.md states the rules.
+// These shape the default forecaster; docs/guides/forecasting.md states the rules.
 const (
 	heldOutPercent = 15       // of the median series, for each of test and validation
 	minHorizons    = 4        // in the validation rows of all series; with fewer, early stopping is too noisy

@@ -1,5 +1,5 @@
 // Package forecast is the task of predicting the future of time series: the default forecaster, its errors by
-// series, and answers with a row for each step. docs/forecasting.md states the rules.
+// series, and answers with a row for each step. docs/guides/forecasting.md states the rules.
 package forecast
 
 import (

@@ -8,7 +8,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// These shape the default recommender; docs/recommendations.md states the rules.
+// These shape the default recommender; docs/guides/recommendations.md states the rules.
 const (
 	itemDim = 128
 	// The stride grows by 1 for every likesPerStride liked items.

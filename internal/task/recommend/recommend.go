@@ -1,5 +1,5 @@
 // Package recommend is the task of ranking items for a user. The network scores all items from those that the user
-// has liked. docs/recommendations.md describes the task.
+// has liked. docs/guides/recommendations.md describes the task.
 package recommend
 
 import (

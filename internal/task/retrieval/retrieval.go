@@ -1,5 +1,5 @@
 // Package retrieval is the task of text embeddings, which are trained on pairs of matching texts. It also labels
-// the pairs of a reranker, whose job is then one of a table. docs/embeddings.md describes both.
+// the pairs of a reranker, whose job is then one of a table. docs/guides/embeddings.md describes both.
 package retrieval
 
 import (

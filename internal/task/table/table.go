@@ -1,5 +1,5 @@
 // Package table is the task of predicting the classes, labels or numbers of a table's rows: the types of its columns,
-// the default network, and the decision threshold of two classes. docs/tables.md states the rules.
+// the default network, and the decision threshold of two classes. docs/guides/tables.md states the rules.
 package table
 
 import (

@@ -1,11 +1,13 @@
 package arch
 
 import (
+	"fmt"
 	"go/ast"
 	"io/fs"
 	"os"
 	"path"
 	"regexp"
+	"strings"
 	"testing"
 )
 
@@ -24,7 +26,7 @@ func prose(t *testing.T, name string) string {
 // The guides for developers quote paths from the root of the repository.
 func TestQuotedPathsExist(t *testing.T) {
 	quoted := regexp.MustCompile("`((?:pkg|internal|cmd|bench|docs|proto|examples)/[a-z0-9_./-]+)`")
-	for _, name := range []string{"ARCHITECTURE.md", "CONTRIBUTING.md", "docs/go.md", "docs/guarantees.md"} {
+	for _, name := range []string{"ARCHITECTURE.md", "CONTRIBUTING.md", "docs/guides/go.md", "docs/concepts/guarantees.md"} {
 		for _, m := range quoted.FindAllStringSubmatch(prose(t, name), -1) {
 			if _, err := fs.Stat(repository(), path.Clean(m[1])); err != nil {
 				t.Errorf("%s: %v", name, err)
@@ -33,7 +35,7 @@ func TestQuotedPathsExist(t *testing.T) {
 	}
 }
 
-// The last column of the tables in docs/guarantees.md names tests, without the prefix Test.
+// The last column of the tables in docs/concepts/guarantees.md names tests, without the prefix Test.
 func TestGuaranteesNameTests(t *testing.T) {
 	exists := map[string]bool{}
 	for _, s := range sources(t) {
@@ -44,14 +46,72 @@ func TestGuaranteesNameTests(t *testing.T) {
 		}
 	}
 	quoted, found := regexp.MustCompile("`([A-Z][a-z]\\w*)[/`]"), 0
-	for _, row := range regexp.MustCompile(`(?m)\|([^|\n]*)\|$`).FindAllStringSubmatch(prose(t, "docs/guarantees.md"), -1) {
+	for _, row := range regexp.MustCompile(`(?m)\|([^|\n]*)\|$`).FindAllStringSubmatch(prose(t, "docs/concepts/guarantees.md"), -1) {
 		for _, m := range quoted.FindAllStringSubmatch(row[1], -1) {
 			if found++; !exists["Test"+m[1]] && !exists[m[1]] {
-				t.Errorf("docs/guarantees.md names the test %s, which does not exist", m[1])
+				t.Errorf("docs/concepts/guarantees.md names the test %s, which does not exist", m[1])
 			}
 		}
 	}
 	if found == 0 {
-		t.Error("docs/guarantees.md names no tests")
+		t.Error("docs/concepts/guarantees.md names no tests")
 	}
+}
+
+// Released programs, packages and service files name these pages, so they must stay. One that has
+// moved leaves a pointer, whose own links docs/site.sh checks.
+func TestReleasedLinksLeadSomewhere(t *testing.T) {
+	for _, link := range []string{
+		"docs/export.md",
+		"docs/job-spec.md",
+		"docs/job/fields.md",
+		"docs/onnx.md",
+		"docs/operations.md#backup",
+		"docs/operations.md#on-kubernetes",
+		"docs/operations.md#without-systemd",
+		"docs/python.md",
+		"docs/pytorch.md",
+		"docs/reference/metrics.md",
+		"docs/serve.md",
+		"docs/tasks.md#rating-prediction",
+		"docs/tasks.md#recommendation",
+	} {
+		if err := follow(link); err != nil {
+			t.Error(err)
+		}
+	}
+}
+
+// Messages and comments name pages of the manual from the root of the repository.
+func TestPagesNamedInGoExist(t *testing.T) {
+	page := regexp.MustCompile(`\bdocs/[a-z/-]+\.md(#[a-z-]+)?`)
+	err := fs.WalkDir(repository(), ".", func(name string, _ fs.DirEntry, err error) error {
+		if err != nil || path.Ext(name) != ".go" {
+			return err
+		}
+		text, err := fs.ReadFile(repository(), name)
+		for _, link := range page.FindAllString(string(text), -1) {
+			if err := follow(link); err != nil {
+				t.Errorf("%s: %v", name, err)
+			}
+		}
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// follow returns an error unless the page of a link exists, and has its anchor as a heading or an id.
+func follow(link string) error {
+	name, anchor, _ := strings.Cut(link, "#")
+	text, err := fs.ReadFile(repository(), name)
+	if err != nil || anchor == "" {
+		return err
+	}
+	page := strings.ReplaceAll(strings.ToLower(string(text)), " ", "-")
+	if !strings.Contains(page, "#-"+anchor+"\n") && !strings.Contains(page, `<a-id="`+anchor+`">`) {
+		return fmt.Errorf("%s has no anchor %q", name, anchor)
+	}
+	return nil
 }

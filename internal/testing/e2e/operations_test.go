@@ -16,17 +16,17 @@ import (
 // prompt matches the machine on which a command of the documentation is typed.
 var prompt = regexp.MustCompile(`^([a-z0-9.]+)\$ +(.*)$`)
 
-// typedIn returns the commands of a section of a page in docs as lines of a script: "on
+// typedIn returns the commands of a section of a page in docs/guides as lines of a script: "on
 // MACHINE COMMAND", where laptop is this shell.
 func typedIn(t *testing.T, page, heading string) string {
 	t.Helper()
-	text, err := os.ReadFile(filepath.Join("..", "..", "..", "docs", page))
+	text, err := os.ReadFile(filepath.Join("..", "..", "..", "docs", "guides", page))
 	if err != nil {
 		t.Fatal(err)
 	}
 	_, section, found := strings.Cut(string(text), "\n## "+heading+"\n")
 	if !found {
-		t.Fatalf("docs/%s has no section %q", page, heading)
+		t.Fatalf("docs/guides/%s has no section %q", page, heading)
 	}
 	section, _, _ = strings.Cut(section, "\n## ")
 	var script strings.Builder
@@ -50,7 +50,7 @@ func typedIn(t *testing.T, page, heading string) string {
 	return script.String()
 }
 
-// The commands of docs/operations.md work as they are written: on machines with these addresses,
+// The commands of docs/guides/operations.md work as they are written: on machines with these addresses,
 // in a network of their own, while a job runs. Only ssh and scp are stand-ins: ssh
 // restarts a machine's process, as installing the package does.
 func TestOperationsAsDocumented(t *testing.T) {

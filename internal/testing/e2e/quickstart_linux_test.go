@@ -12,13 +12,13 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 )
 
-// TestQuickstart runs the commands of docs/quickstart.md, and compares their output. Both machines are folders
+// TestQuickstart runs the commands of docs/start/quickstart.md, and compares their output. Both machines are folders
 // on this one. The table is generated, and a tiny random model stands in for SmolLM2. It needs curl.
 func TestQuickstart(t *testing.T) {
 	tier.From(t, tier.All)
 	w := &world{homes: newHomes(t, 2)}
 	quickstartStandIns(t, w.dir)
-	page := readFile(t, filepath.Join("..", "..", "..", "docs", "quickstart.md"))
+	page := readFile(t, filepath.Join("..", "..", "..", "docs", "start", "quickstart.md"))
 	for _, c := range transcript(strings.NewReplacer("10.0.0.1:7400", w.addresses[0], "127.0.0.1:8080", w.addresses[1]).Replace(page)) {
 		switch args := w.withTokens(c.args); args[0] + " " + args[1] {
 		case "lockstep up":

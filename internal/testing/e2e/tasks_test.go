@@ -15,17 +15,17 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/weights"
 )
 
-// TestRecipesOfTheDocument trains every job with layers in docs/tasks.md, tables.md and forecasting.md
+// TestRecipesOfTheDocument trains every job with layers in docs/guides/tasks.md, tables.md and forecasting.md
 // for three steps, on random data of the right form, in exact and in fast arithmetic.
 func TestRecipesOfTheDocument(t *testing.T) {
 	tier.From(t, tier.CI)
-	text, err := os.ReadFile("../../../docs/tasks.md")
+	text, err := os.ReadFile("../../../docs/guides/tasks.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	tables, err := os.ReadFile("../../../docs/tables.md")
+	tables, err := os.ReadFile("../../../docs/guides/tables.md")
 	noError(t, err)
-	forecasting, err := os.ReadFile("../../../docs/forecasting.md")
+	forecasting, err := os.ReadFile("../../../docs/guides/forecasting.md")
 	noError(t, err)
 	recipes := map[string]bool{}
 	blocks := regexp.MustCompile("(?s)```yaml\n(.*?)```").FindAllStringSubmatch(string(text)+string(tables)+string(forecasting), -1)
@@ -44,13 +44,13 @@ func TestRecipesOfTheDocument(t *testing.T) {
 	}
 	for _, e := range nn.Catalogue() {
 		if e.Class == "recipe" && e.Name != "supervised" && !recipes[e.Name] {
-			t.Errorf("recipe %s is not in docs/tasks.md", e.Name)
+			t.Errorf("recipe %s is not in docs/guides/tasks.md", e.Name)
 		}
 	}
 	// Every task of the table has a section with a job.
 	for _, link := range regexp.MustCompile(`\n\| \[.*?\]\(#(.*?)\)`).FindAllStringSubmatch(string(text), -1) {
 		if !sectionHasJob(string(text), link[1]) {
-			t.Errorf("docs/tasks.md links to #%s, but has no such section with a job", link[1])
+			t.Errorf("docs/guides/tasks.md links to #%s, but has no such section with a job", link[1])
 		}
 	}
 }

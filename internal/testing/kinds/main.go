@@ -1,6 +1,6 @@
 // Kinds is the lockstep tool with an additional layer, prelu, and an additional recipe, noisy,
 // which its job files can use like the built-in ones. It shows and tests how a program adds
-// Go code that operations cannot express, with public packages only: see docs/go.md.
+// Go code that operations cannot express, with public packages only: see docs/guides/go.md.
 package main
 
 import (

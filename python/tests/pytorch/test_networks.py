@@ -120,7 +120,7 @@ def test_eval_mode_is_kept_and_any_dataset_works() -> None:
 
 
 def test_examples_of_the_guide(capsys: pytest.CaptureFixture[str]) -> None:
-    guide = Path(__file__).parents[3].joinpath("docs/pytorch.md").read_text()
+    guide = Path(__file__).parents[3].joinpath("docs/guides/pytorch.md").read_text()
     torch.manual_seed(0)
     exec("".join(re.findall(r"```python\n(.*?)```", guide, re.DOTALL)), {})  # noqa: S102
     assert float(capsys.readouterr().out.split()[0]) > 0.85

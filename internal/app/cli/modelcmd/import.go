@@ -110,7 +110,7 @@ func (i *importing) read(path string) (*importer.Network, error) {
 	case err != nil && len(m.Tensors()) == 0:
 		return nil, usererr.Usage(fmt.Errorf("%s: %w", path, err))
 	case err != nil:
-		return nil, usererr.Usage(usererr.Hint(fmt.Errorf("%s: %w", path, err), "a job can start from the weights of the file without its network: see start in docs/job/fields.md"))
+		return nil, usererr.Usage(usererr.Hint(fmt.Errorf("%s: %w", path, err), "a job can start from the weights of the file without its network: see start in docs/reference/job/fields.md"))
 	}
 	return n, nil
 }

@@ -44,7 +44,7 @@ func exportNotes(d importer.Differences) string {
 	if notes == nil {
 		return ""
 	}
-	return strings.Join(notes, "\n") + "\n  to train a PyTorch module, use lockstep.torch.fit, or export it in training mode and unoptimized: see docs/onnx.md\n"
+	return strings.Join(notes, "\n") + "\n  to train a PyTorch module, use lockstep.torch.fit, or export it in training mode and unoptimized: see docs/guides/onnx.md\n"
 }
 
 // scalingNote says how a job rescales the data of a network by default, and how to turn that off.

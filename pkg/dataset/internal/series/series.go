@@ -56,7 +56,7 @@ type Series struct {
 	// "" is zero, with a warning.
 	Gaps string
 	// Smoothing appends statistical forecasts of the targets to each window: five blocks with a row per step,
-	// which docs/forecasting.md lists.
+	// which docs/guides/forecasting.md lists.
 	Smoothing bool
 
 	// legacy makes the windows of a fit without a shard.Forecast: see Spec.As.

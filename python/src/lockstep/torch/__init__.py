@@ -5,7 +5,7 @@
 
 torch.export captures the module and the loss (_capture). The graph runs on one traced record (_lower), where a table of
 operators (_operators) builds layers. Those become an ordinary job (_network, _job), of which one step is compared with
-PyTorch (_compare). docs/pytorch.md in the repository is the manual.
+PyTorch (_compare). docs/guides/pytorch.md in the repository is the manual.
 """
 
 try:
