@@ -124,7 +124,7 @@ func Resolve(ctx context.Context, spec *job.Spec, root string) (*Job, error) {
 	ctx, end := parsecache.With(ctx)
 	defer end()
 	if spec.Auto != nil {
-		progress.Report(ctx, "choosing a model for data.train", 0, 0)
+		progress.Report(ctx, "choosing a model for the training data", 0, 0)
 	}
 	spec, table, err := Complete(ctx, spec, root)
 	if err == nil {

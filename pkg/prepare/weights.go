@@ -2,11 +2,13 @@ package prepare
 
 import (
 	"context"
-	"maps"
+	"iter"
 	"slices"
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/base/progress"
+	"github.com/lockstep-ml/lockstep/internal/storage/hub"
+	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/weights"
@@ -21,11 +23,22 @@ func (j *Job) WithWeights() (*Job, error) {
 	return &loaded, nil
 }
 
-// announceWeights reports that the files which a job starts from are about to be read.
+// announceWeights reports that the files which a job starts from are about to be read. It names each
+// model or file once, without its revision or credentials.
 func announceWeights(ctx context.Context, spec *job.Spec) {
-	files := maps.Collect(spec.Start.Fields())
-	if maps.Insert(files, spec.Models()); len(files) > 0 {
-		progress.Report(ctx, "reading the files of "+strings.Join(slices.Sorted(maps.Keys(files)), " and "), 0, 0)
+	var names []string
+	for _, fields := range []iter.Seq2[string, string]{spec.Models(), spec.Start.Fields()} {
+		for _, name := range fields {
+			if ref, err := hub.ParseRef(name); err == nil {
+				name = hub.Scheme + ref.Repo
+			}
+			if name = pathscope.Redact(name); !slices.Contains(names, name) {
+				names = append(names, name)
+			}
+		}
+	}
+	if len(names) > 0 {
+		progress.Report(ctx, "reading "+strings.Join(names, " and "), 0, 0)
 	}
 }
 
