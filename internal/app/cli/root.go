@@ -19,8 +19,8 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
 )
 
-const about = `lockstep is a deterministic, data-parallel training cluster for neural networks.
-Results are reproducible: the same job file and data give a bit-identical model
+const about = `lockstep trains and fine-tunes neural networks on one CPU machine or on many.
+Training is deterministic: the same job file and data give a bit-identical model
 on one worker or on eight, even if workers are killed or join late and
 coordinators are lost.
 
@@ -35,8 +35,14 @@ handwritten digits, in less than a minute:
 
   lockstep demo
 
-Then train on your own table with ` + "`lockstep train table.csv --target COLUMN`" + `,
-or a job file with ` + "`lockstep train job.yaml --workers 2`" + `.
+Then train on a table, fine-tune a model from Hugging Face, or run a job file:
+
+  lockstep train table.csv --target COLUMN
+  lockstep train chats.jsonl --model hf://HuggingFaceTB/SmolLM2-135M-Instruct
+  lockstep train job.yaml --workers 2
+
+To train a PyTorch module, call lockstep.torch.fit in Python.
+
 Every flag can also be set by an environment variable (LOCKSTEP_DATA_ROOT for
 --data-root), or in the YAML file that --config names.`
 
