@@ -5,7 +5,7 @@
 //
 //	quality train   trains the plans whose quality is not known yet
 //	quality time    times what has no timing yet on the test bed, beside DistributedDataParallel; needs root
-//	quality report  writes the tables and the plot from those results
+//	quality report  writes the tables from those results
 package main
 
 import (
@@ -27,7 +27,7 @@ import (
 type options struct {
 	data, program, python string
 	kept, timings         string
-	page, plot            string
+	page                  string
 	size, jobs            string
 	seeds, threads        int
 
@@ -53,7 +53,6 @@ func (o *options) addFlags() {
 	flag.DurationVar(&o.timeout, "timeout", 8*time.Minute, "time: a cell fails after this long")
 	flag.BoolVar(&o.again, "again", false, "time: also measure the cells that have a timing")
 	flag.StringVar(&o.page, "page", "bench/results/scaling.md", "report: the file for the tables")
-	flag.StringVar(&o.plot, "plot", "docs/images/scaling.svg", "report: the file for the plot")
 	o.workers = []int{planned, 1, 16, 4, 2}
 	flag.Func("workers", "time: the numbers of workers, in this order (default 8,1,16,4,2)", func(list string) error {
 		o.workers = nil

@@ -5,7 +5,6 @@ package main
 import (
 	"bytes"
 	"encoding/json"
-	"encoding/xml"
 	"math"
 	"path/filepath"
 	"slices"
@@ -82,7 +81,7 @@ func TestTimingsAreKeptAndHashesCompared(t *testing.T) {
 	}
 }
 
-func TestTablesAndPlot(t *testing.T) {
+func TestTables(t *testing.T) {
 	measured := func(workers, batch int, step, total float64) row {
 		return row{timing: timing{cell: cell{Workers: workers}, Step: step, ThreadLoss: 1, Ring: 0.1, Bytes: 10e6, Start: 2, Delivery: 1},
 			plan: "plan", quality: "good", seeds: 1, batch: batch, total: total, estimated: prediction{step: 1.1 * step, total: 0.9 * total}}
@@ -100,13 +99,5 @@ func TestTablesAndPlot(t *testing.T) {
 		if !strings.Contains(page.String(), want+"\n") {
 			t.Errorf("no row %s in%s", want, &page)
 		}
-	}
-	var svg struct {
-		Lines []struct {
-			Points string `xml:"points,attr"`
-		} `xml:"polyline"`
-	}
-	if err := xml.Unmarshal(plot([]series{s}), &svg); err != nil || len(svg.Lines) != 2 || svg.Lines[0].Points != "66.2,283.8 215.0,218.8" {
-		t.Errorf("%+v, %v", svg, err)
 	}
 }

@@ -127,7 +127,7 @@ func (p plans) series(kept *timings, trained *results) (s series, err error) {
 	return s, err
 }
 
-// report writes the page and the plot with the results that there are. It then fails if some are missing.
+// report writes the page with the results that there are. It then fails if some are missing.
 func (o options) report(ctx context.Context) error {
 	s, err := o.chosenSize()
 	trained, resultsErr := readResults(o.kept)
@@ -157,7 +157,7 @@ func (o options) report(ctx context.Context) error {
 	writeMuon(&page, all)
 	fmt.Fprintf(&page, estimatesHeading+"%s", longHours, &estimates)
 	err = errors.Join(err, o.writeSeeds(ctx, &page, sizes()[0], trained))
-	return errors.Join(err, os.WriteFile(o.page, page.Bytes(), 0o644), os.WriteFile(o.plot, plot(all), 0o644))
+	return errors.Join(err, os.WriteFile(o.page, page.Bytes(), 0o644))
 }
 
 // distinct lists the values that a field has in the timings of both programs.

@@ -14,6 +14,7 @@ const qualityHeading = `
 
 Seconds from submitting to the stored model. The first row of a job is the one-machine job, and the others are its plans.
 The quality is the test result, and in brackets its difference from that of the first row. The estimate is that of the cost model.
+Where a plan switches to Muon, "times sooner" includes the gain of that optimizer; [with Muon on both sides](#muon) it is smaller.
 
 | job | machines | plan | quality | seeds | to the first step | delivery | **in all** | **times sooner** | estimate | estimate / measured |
 |---|---:|---|---|---:|---:|---:|---:|---:|---:|---:|
