@@ -177,7 +177,7 @@ bench-scaling: # time those plans on 1 to 16 emulated machines, beside DDP (root
 	go build -o dist/lockstep ./cmd/lockstep
 	go run ./bench/quality -data "$(DATA)" -python "$${PYTHON:-python3}" time
 
-quality-tables: # write the tables and the plot of both; DATA names a folder of datasets
+quality-tables: # write the tables of both; DATA names a folder of datasets
 	go run ./bench/quality -data "$(DATA)" report
 
 .PHONY: test-slurm
@@ -205,6 +205,7 @@ bench-large: # compare whole jobs of LENGTH=3m with PyTorch, for all or some NET
 	go build -o dist/lockstep ./cmd/lockstep
 	f=bench/results/large-train/$$(go run ./bench/large cpu) && $(if $(NETWORKS),,rm -f $$f.json &&) \
 		go run ./bench/large train $(MACHINE) -python "$${PYTHON:-python3}" -length $${LENGTH:-3m} -pairs $${PAIRS:-3} -results $$f.json -out $$f.md $(NETWORKS)
+	go run ./bench/large chart
 	$(if $(NETWORKS),,go run ./bench/large generate $(MACHINE) -python "$${PYTHON:-python3}" -out bench/results/large-generate.md)
 bench-large bench-threads bench-duration bench-int8-memory bench-int8-accuracy: MACHINE = -machine "$$(sed -n 's/^model name[^:]*: //p' /proc/cpuinfo | head -1)"
 

@@ -7,6 +7,7 @@
 //	go run ./bench/large time [NETWORK…]      lockstep alone, to compare builds
 //	go run ./bench/large threads [NETWORK…]   lockstep with more threads than free cores
 //	go run ./bench/large cpu                  the name of this CPU's files of results
+//	go run ./bench/large chart                the chart of the README, from the recorded results
 //	go run ./bench/large generate             text generation against transformers
 //	go run ./bench/large layers [NETWORK…]    the time of a step by kind of layer, beside its roofline
 //	go run ./bench/large profile NETWORK      a CPU profile of some steps
@@ -40,6 +41,11 @@ func main() {
 		table.Main("Threads on shared cores", compareThreads)
 	case "cpu":
 		fmt.Println(cpuName(cpuInfo("model name"), cpuInfo("flags")))
+	case "chart":
+		if err := writeChart(); err != nil {
+			fmt.Fprintln(os.Stderr, err)
+			os.Exit(1)
+		}
 	case "generate":
 		table.Main("Text generation against transformers", compareGeneration)
 	case "layers":
@@ -51,7 +57,7 @@ func main() {
 	case "int8-accuracy":
 		table.Main("Accuracy of int8", compareAccuracy)
 	default:
-		fmt.Fprintln(os.Stderr, "usage: go run ./bench/large train|time|threads|cpu|generate|layers|profile|int8-memory|int8-accuracy [FLAGS] [NETWORK…]")
+		fmt.Fprintln(os.Stderr, "usage: go run ./bench/large train|time|threads|cpu|chart|generate|layers|profile|int8-memory|int8-accuracy [FLAGS] [NETWORK…]")
 		os.Exit(2)
 	}
 }
