@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"reflect"
@@ -15,16 +16,19 @@ import (
 // block is one generated part of a page.
 type block struct{ name, text string }
 
-// row is one line of a table of fields.
-type row struct{ name, kind, fallback, summary string }
+// row describes one field.
+type row struct {
+	name, kind, fallback, summary string
+	main                          bool // the field is required, or may be given alone
+}
 
 // pages returns the generated blocks of each page, by file name.
 func pages() map[string][]block {
 	return map[string][]block{
-		"fields.md":    {{"fields", table(rows("", job.Schema()))}},
-		"data.md":      {{"files", table(rows("", splitFields()))}, {"formats", entries("format")}, {"mappings", table(mappingRows())}},
+		"fields.md":    {{"fields", list(rows("", job.Schema()))}},
+		"data.md":      {{"files", list(rows("", splitFields()))}, {"formats", entries("format")}, {"mappings", list(mappingRows())}},
 		"augment.md":   {{"augmentations", entries("augmentation")}},
-		"model.md":     {{"every layer", table(rows("", nn.LayerFields()))}, {"blocks", entries("block")}},
+		"model.md":     {{"every layer", list(rows("", nn.LayerFields()))}, {"blocks", entries("block")}},
 		"layers.md":    {{"layers", entries("layer")}, {"activations", entries("activation")}},
 		"loss.md":      {{"losses", entries("loss")}},
 		"optimizer.md": {{"optimizers", entries("optimizer")}},
@@ -37,25 +41,53 @@ func pages() map[string][]block {
 // entries describes one class of the catalogue.
 func entries(class string) string {
 	var b strings.Builder
+	seen := firstUses{}
 	for _, e := range (job.Reader{}).Catalogue() {
 		if e.Class != class {
-			continue
-		}
-		if len(e.Fields) == 0 {
-			fmt.Fprintf(&b, "- `%s` %s%s\n", e.Name, e.Summary, shapes(e))
-			continue
-		}
-		if class == nn.TypeFormat && e.Name == "table" { // has the fields of csv
-			fmt.Fprintf(&b, "\n**`format: %s`** %s\n", e.Name, e.Summary)
 			continue
 		}
 		name, fields := e.Name, e.Fields
 		if class == nn.TypeFormat {
 			name, fields = "format: "+name, withoutParts(fields)
+			if e.Name == "table" { // has the fields of csv
+				fields = nil
+			}
 		}
-		fmt.Fprintf(&b, "\n**`%s`** %s%s\n\n%s\n", name, e.Summary, shapes(e), table(rows("", fields)))
+		fmt.Fprintf(&b, "\n**`%s`** %s%s\n\n%s", name, e.Summary, shapes(e), list(seen.shorten(e.Name, rows("", fields))))
 	}
 	return strings.ReplaceAll(b.String(), "\n\n\n", "\n\n")
+}
+
+// firstUses maps a row to the first entry of a class that has it.
+type firstUses map[row]string
+
+// shorten replaces each run of rows that an earlier entry has by one row that names that entry. A field
+// that has only its summary in common keeps its type and default, and a main field its whole row.
+// The order stays, since summaries may refer to it.
+func (seen firstUses) shorten(entry string, rows []row) []row {
+	var out []row
+	for _, r := range rows {
+		first, firstSummary := seen.note(r, entry), seen.note(row{name: r.name, summary: r.summary}, entry)
+		switch {
+		case r.main || firstSummary == entry:
+		case first == entry:
+			r.summary = "as in `" + firstSummary + "`"
+		default:
+			r = row{name: r.name, summary: "as in `" + first + "`"}
+			if last := len(out) - 1; last >= 0 && out[last].kind == "" && out[last].summary == r.summary {
+				out[last].name += "`, `" + r.name
+				continue
+			}
+		}
+		out = append(out, r)
+	}
+	return out
+}
+
+// note records that an entry has a row, and returns the first entry that has it.
+func (seen firstUses) note(r row, entry string) string {
+	seen[r] = cmp.Or(seen[r], entry)
+	return seen[r]
 }
 
 // shapes ends the summary of a layer.
@@ -87,7 +119,7 @@ func mappingRows() []row {
 }
 
 // splitFields returns what formats can say about the files of a split, which has a
-// table of its own.
+// list of its own.
 func splitFields() []nn.Field {
 	var all []nn.Field
 	for _, format := range dataset.Catalogue() {
@@ -109,10 +141,10 @@ func rows(within string, fields []nn.Field) []row {
 	for _, f := range fields {
 		summary := f.Summary
 		if f.Short {
-			summary += " · may be given alone"
+			summary += " (may be given alone)"
 		}
 		name := within + f.Name
-		all = append(all, row{name, kindOf(f) + bounds(f), fallback(f.Default, f.Required), summary})
+		all = append(all, row{name, kindOf(f) + bounds(f), fallback(f.Default, f.Required), summary, f.Required || f.Short})
 		all = append(all, rows(name+".", f.Fields)...)
 	}
 	return all
@@ -185,30 +217,33 @@ func bounds(f nn.Field) string {
 	return b.String()
 }
 
-// fallback says what holds if a field is not given.
+// fallback says what holds if a field is not given, or returns "" if it has no default.
 func fallback(v any, required bool) string {
 	if required {
 		return "**required**"
 	}
 	if r := reflect.ValueOf(v); v == nil || (r.Kind() == reflect.Slice || r.Kind() == reflect.Map) && r.Len() == 0 {
-		return "none"
+		return ""
 	}
 	if s, ok := v.(string); ok {
-		return "`" + s + "`"
+		return "default `" + s + "`"
 	}
 	text, err := json.Marshal(v)
 	if err != nil {
-		return fmt.Sprint(v)
+		return fmt.Sprint("default ", v)
 	}
-	return "`" + string(text) + "`"
+	return "default `" + string(text) + "`"
 }
 
-func table(rows []row) string {
+// list writes fields as the PyTorch manual writes parameters: name (type; default): effect.
+func list(rows []row) string {
 	var b strings.Builder
-	b.WriteString("| field | type | default | effect |\n|---|---|---|---|\n")
 	for _, r := range rows {
-		cell := strings.NewReplacer("|", `\|`, "\n", " ").Replace
-		fmt.Fprintf(&b, "| `%s` | %s | %s | %s |\n", r.name, cell(r.kind), cell(r.fallback), cell(r.summary))
+		fmt.Fprintf(&b, "- `%s`", r.name)
+		if r.kind != "" {
+			fmt.Fprintf(&b, " (%s)", strings.TrimSuffix(r.kind+"; "+r.fallback, "; "))
+		}
+		fmt.Fprintf(&b, ": %s\n", strings.ReplaceAll(r.summary, "\n", " "))
 	}
 	return b.String()
 }

@@ -1,4 +1,4 @@
-// Docgen writes the generated parts of the pages in docs/reference/job: tables of all that a
+// Docgen writes the generated parts of the pages in docs/reference/job: lists of all that a
 // job file can say, taken from the tables that its reader is driven by. Text
 // outside the markers
 //

@@ -49,3 +49,31 @@ func TestFill(t *testing.T) {
 		})
 	}
 }
+
+func TestRepeatedFieldsAreDescribedOnce(t *testing.T) {
+	units := row{"units", "integer", "**required**", "outputs", true}
+	bias := row{"bias", "boolean", "default `true`", "adds a bias", false}
+	tie := row{"tie", "text", "", "weight tying", false}
+	noBias := row{"bias", "boolean", "default `false`", "adds a bias", false}
+	seen := firstUses{}
+	var got string
+	for _, e := range []struct {
+		name string
+		rows []row
+	}{{"a", []row{units, bias, tie}}, {"b", []row{bias, tie, units}}, {"c", []row{noBias}}} {
+		got += e.name + "\n" + list(seen.shorten(e.name, e.rows))
+	}
+	want := strings.ReplaceAll(`a
+- ~units~ (integer; **required**): outputs
+- ~bias~ (boolean; default ~true~): adds a bias
+- ~tie~ (text): weight tying
+b
+- ~bias~, ~tie~: as in ~a~
+- ~units~ (integer; **required**): outputs
+c
+- ~bias~ (boolean; default ~false~): as in ~a~
+`, "~", "`")
+	if diff := cmp.Diff(want, got); diff != "" {
+		t.Errorf("(-want +got):\n%s", diff)
+	}
+}
