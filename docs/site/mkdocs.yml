@@ -33,11 +33,13 @@ not_in_nav: |
   /examples/*/data/
   /python/
   /docs/*.md
+  !/docs/README.md
   /docs/job/
 
 nav:
   - Start:
       - README.md
+      - docs/README.md
       - docs/start/quickstart.md
       - docs/start/troubleshooting.md
       - CHANGELOG.md
@@ -47,13 +49,13 @@ nav:
       - Your own networks: [docs/guides/tasks.md]
       - Improving a model: [docs/guides/runs.md, docs/guides/tune.md, docs/guides/continuing.md]
       - Using models: [docs/guides/models.md, docs/guides/serve.md, docs/guides/export.md, docs/guides/onnx.md]
-      - Clusters: [docs/guides/operations.md, docs/guides/cluster-jobs.md, docs/guides/access.md, docs/guides/scaling.md, docs/guides/storage.md]
+      - Clusters: [docs/guides/operations.md, docs/guides/cluster-jobs.md, docs/guides/access.md, docs/guides/scaling.md, docs/guides/storage.md, docs/guides/upgrading.md]
       - Libraries: [docs/guides/python.md, docs/guides/pytorch.md, docs/guides/go.md]
   - Concepts: [docs/concepts/*.md]
   - Reference:
       - docs/reference/commands.md
       - Job files: [docs/reference/job-spec.md, docs/reference/job/*.md]
-      - Clusters and models: [docs/reference/api.md, docs/reference/certificates.md, docs/reference/metrics.md, docs/reference/searches.md, docs/reference/records.md, docs/reference/serve.md, docs/reference/export.md, docs/reference/onnx.md]
+      - Clusters and models: [docs/reference/python.md, docs/reference/api.md, docs/reference/certificates.md, docs/reference/backups.md, docs/reference/metrics.md, docs/reference/runs.md, docs/reference/searches.md, docs/reference/records.md, docs/reference/serve.md, docs/reference/export.md, docs/reference/onnx.md]
   - Examples: [examples/README.md, examples/*/README.md]
   - Benchmarks:
       - Results: [bench/results/*.md, bench/results/large-train/*.md]

@@ -28,7 +28,7 @@ func commonFlags(root *cobra.Command) []flagGroup {
 	for _, g := range []struct{ title, commands string }{
 		{"Connection", "delete nodes"},
 		{"Job file", "train predict data"},
-		{"Automatic job", "train cv submit init validate"},
+		{"Training", "train cv submit init validate"},
 		{"Model", "eval predict explain sample generate serve"},
 		{"Retrieval", "train eval"},
 		{"Node", "up join coordinator worker"},

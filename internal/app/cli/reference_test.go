@@ -77,13 +77,15 @@ func reference() string {
 
 // describe writes the sections of a command and its subcommands.
 func describe(out *strings.Builder, cmd *cobra.Command, common []flagGroup) {
-	fmt.Fprintf(out, "\n### %s\n\n```text\n%s\n```\n", cmd.CommandPath(), cmd.UseLine())
+	fmt.Fprintf(out, "\n### %s\n\n`%s`\n", cmd.CommandPath(), cmd.UseLine())
 	// Runs of indented lines are tables and examples, and keep their layout.
 	var paragraph []string
 	for line := range strings.SplitSeq(cmp.Or(cmd.Long, cmd.Short+".")+"\n", "\n") {
 		if len(paragraph) > 0 && (line == "" || indented(line) != indented(paragraph[0])) {
 			if text := strings.Join(paragraph, "\n"); indented(text) {
 				fmt.Fprintf(out, "\n```text\n%s\n```\n", text)
+			} else if cmd.Name() != "train" && strings.HasPrefix(text, "FILE may also be a table") {
+				out.WriteString("\nFILE may also be data, as for [`train`](#lockstep-train).\n")
 			} else {
 				fmt.Fprintf(out, "\n%s\n", markdown(text))
 			}

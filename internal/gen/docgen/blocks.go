@@ -19,7 +19,7 @@ type block struct{ name, text string }
 // row describes one field.
 type row struct {
 	name, kind, fallback, summary string
-	main                          bool // the field is required, or may be given alone
+	main                          bool // the field is required, or has a short form
 }
 
 // pages returns the generated blocks of each page, by file name.
@@ -106,7 +106,7 @@ func isSplit(f nn.Field) bool {
 // mappingRows lists the parts of the formats' other fields, each field once.
 func mappingRows() []row {
 	var all []row
-	seen := map[string]bool{}
+	seen := map[string]bool{"image": true} // has the fields of format images
 	for _, format := range dataset.Catalogue() {
 		for _, f := range format.Fields {
 			if !isSplit(f) && !seen[f.Name] && len(f.Fields) > 0 {
@@ -141,7 +141,7 @@ func rows(within string, fields []nn.Field) []row {
 	for _, f := range fields {
 		summary := f.Summary
 		if f.Short {
-			summary += " (may be given alone)"
+			summary += " (short form)"
 		}
 		name := within + f.Name
 		all = append(all, row{name, kindOf(f) + bounds(f), fallback(f.Default, f.Required), summary, f.Required || f.Short})

@@ -50,7 +50,7 @@ func (p pods) checkDisk(t *testing.T, volume string, caches, peak int) {
 }
 
 func TestPodsRequestTheirDisk(t *testing.T) {
-	const dataCache = 32 // GiB; see docs/guides/storage.md
+	const dataCache = 32 // GiB; see docs/concepts/storage.md
 	coordinators, workers := manifest(t, "coordinators.yaml", "StatefulSet"), manifest(t, "workers.yaml", "Deployment")
 	coordinators.checkDisk(t, "tmp", dataCache, dataCache+coordinators.gibibytes(t, "LOCKSTEP_SENT_DATA"))
 	caches := workers.gibibytes(t, "LOCKSTEP_CACHE_SIZE")

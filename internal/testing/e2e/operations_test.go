@@ -65,7 +65,7 @@ func TestOperationsAsDocumented(t *testing.T) {
 	}
 	script := strings.NewReplacer(
 		"@replace@", typedIn(t, "operations.md", "Replacing a coordinator"), "@backup@", typedIn(t, "operations.md", "Backup"),
-		"@certificates@", typedIn(t, "access.md", "Certificates by hand"), "@upgrade@", typedIn(t, "operations.md", "Upgrades"),
+		"@certificates@", typedIn(t, "access.md", "Certificates by hand"), "@upgrade@", typedIn(t, "upgrading.md", "A cluster"),
 	).Replace(operations)
 	file := filepath.Join(dir, "operations.sh")
 	if err := os.WriteFile(file, []byte(script), 0o600); err != nil {
