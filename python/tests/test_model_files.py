@@ -111,6 +111,16 @@ def test_pickles_of_release_0_5_load_unless_their_file_has_another_model() -> No
         pickle.loads(by_path)
 
 
+def test_pickles_of_release_0_6_load() -> None:
+    class Released:
+        def __reduce__(self) -> tuple[Any, ...]:
+            return _model._restore, ("gone.safetensors", FILE.read_bytes(), {"metrics": {}, "weights_sha256": "", "notes": "a"})
+
+    with pickle.loads(pickle.dumps(Released())) as model:
+        assert model.notes == "a"
+        assert "class" in model.predict(flats())
+
+
 def rename_classes(source: str, old: list[str], new: list[str]) -> None:
     """Write a model with other names of classes to FILE."""
     content = Path(source).read_bytes()

@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"encoding/json"
 	"errors"
 	"image"
 	"image/png"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/testing/compat"
 	"github.com/lockstep-ml/lockstep/internal/testing/tier"
+	"github.com/lockstep-ml/lockstep/internal/tracking/jobjson"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -27,6 +29,7 @@ func TestReleasedJSONStays(t *testing.T) {
 	p.withModels(t)
 	p.withRuns(t, runs)
 	p.onCluster(t)
+	p.withFaultyNodes(t)
 	compat.Check(t, p.names)
 }
 
@@ -136,6 +139,20 @@ func blackPicture(t *testing.T) string {
 		t.Fatal(err)
 	}
 	return out.String()
+}
+
+// withFaultyNodes adds the fields of `nodes` that a healthy cluster omits.
+func (p *printed) withFaultyNodes(t *testing.T) {
+	text, err := json.Marshal(jobjson.Nodes{
+		Coordinators:     []jobjson.Coordinator{{Trouble: "x", Backlog: &jobjson.Backlog{Problem: "x"}}},
+		Workers:          []jobjson.Worker{{Faulty: true, Unreachable: "x", Drained: true, Draining: true, Revoked: true, Incompatible: "x"}},
+		JobsWithoutModel: []string{"x"},
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	p.add("nodes", jsonValues(t, string(text)))
+	p.add("GET /api/nodes nodes", jsonValues(t, string(text)))
 }
 
 func (p *printed) onCluster(t *testing.T) {

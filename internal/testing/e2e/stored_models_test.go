@@ -67,10 +67,10 @@ func TestOldRulesSurviveContinuingAndExporting(t *testing.T) {
 	s.predictsLike(t, "continued.safetensors", "parquet-typed.parquet.json")
 }
 
-// The same job still gives the files of releases 0.4 and 0.5, in every byte but the edition that they name.
+// The same job still gives the files of releases 0.4 to 0.6, in every byte but the edition that they name.
 func TestJobsKeepTheWeightsOfTheLastRelease(t *testing.T) {
 	tier.From(t, tier.CI)
-	for commit, edition := range map[string]string{"3f1003a": "6", "609a4b5": "7"} {
+	for commit, edition := range map[string]string{"3f1003a": "6", "609a4b5": "7", "a4b5eab": "8"} {
 		s := unpackModels(t, commit)
 		s.repeat(t, strings.Fields("verify parquet.safetensors --data-only --set data.train=typed.parquet"))
 		s.repeat(t, strings.Fields("train parquet.yaml --workers 1 --out new.safetensors"))

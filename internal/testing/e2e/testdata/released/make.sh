@@ -34,6 +34,8 @@ export LOCKSTEP_RUNS=$work/runs LOCKSTEP_IMAGE_CACHE="" LOCKSTEP_CHECKPOINT_DIR=
 first() { [ "$commit" = c049d14 ]; }
 # The second has no automatic jobs, pretrained models or searches on a cluster.
 third() { ! first && [ "$commit" != d163333 ]; }
+# The first five have no Muon.
+sixth() { third && [[ ! $commit =~ 0ec33f1|3f1003a|609a4b5 ]]; }
 
 awk 'BEGIN { print "area,city,age,rent"; split("Bern Basel Chur", city)
 	for (i = 0; i < 120; i++) { a = 20 + i*37%100; c = 1 + i%3; age = i*13%60
@@ -116,6 +118,8 @@ fi
 "$lockstep" jobs succeeded-1 --json "${at[@]}" | jq 'del(.checkpoints)' >want/succeeded-1.json
 
 long=(data/ids.yaml --set name=interrupted --set epochs=600 --set checkpoint.every=100 --set 'optimizer={adam: {lr: 0.0001}}')
+# These checkpoints have the state of Muon for the hidden matrix, and that of Adam for the other tensors.
+! sixth || long+=(--set 'optimizer={muon: {lr: 0.0001}}' --set 'model=[{embedding: 4}, flatten, {dense: 8}, {dense: 8}, {dense: 1}]')
 LOCKSTEP_RUNS=none "$lockstep" train "${long[@]}" --workers 1 --threads 1 --out /dev/null --json 2>/dev/null | jq '{train_loss}' >want/interrupted-2.json
 # The worker runs for moments only, so that it cannot finish the job between two looks.
 kill -STOP $worker

@@ -14,7 +14,7 @@
 set -euo pipefail
 commit=$1 lockstep=$(realpath "$2") here=$(realpath "$(dirname "$0")")
 root=$(git -C "$here" rev-parse --show-toplevel) address=127.0.0.1:$((${PORT:-7400} + 1))
-case $commit in c049d14) release=1 ;; d163333) release=2 ;; 0ec33f1) release=3 ;; 3f1003a) release=4 ;; *) release=5 ;; esac
+case $commit in c049d14) release=1 ;; d163333) release=2 ;; 0ec33f1) release=3 ;; 3f1003a) release=4 ;; 609a4b5) release=5 ;; *) release=6 ;; esac
 
 work=$(mktemp -d)
 trap 'jobs -pr | xargs -r kill; rm -rf "$work"' EXIT
@@ -253,6 +253,12 @@ if ((release > 4)); then
 	wait
 fi
 
+# npy FILE SHAPE VALUE writes an array of bytes. VALUE is an awk expression of the element's index i.
+npy() {
+	printf "\\223NUMPY\\001\\000\\166\\000%-117s\\n$(awk "BEGIN { for (i = 0; i < ${2//,/*}; i++) printf \"\\\\%03o\", ($3) }")" \
+		"{'descr': '|u1', 'fortran_order': False, 'shape': ($2)}" >"$1"
+}
+
 if ((release > 5)); then
 	jq -nc 'range(40) | {embedding: [. % 7 / 4, . % 5 / 2], cost: (. % 7)}' >vectors.jsonl
 	train vectors 'data: {format: table, train: vectors.jsonl, target: cost}' 'model: auto' "${short[@]}"
@@ -260,6 +266,34 @@ if ((release > 5)); then
 	awk 'BEGIN { print "year,period,units"; for (i = 0; i < 78; i++) print 2019 + int(i/13) "," 1 + i%13 "," 100 + i%13*10 + i%4 }' >periods.csv
 	train periods 'data: {format: series, train: periods.csv, target: units, time: [year, period], horizon: 3}' 'model: auto' "${short[@]}"
 	use periods periods.csv
+
+	mkdir arrays pixels
+	npy arrays/ids.npy '24, 4' 'i*7%11'
+	npy arrays/x.npy '24, 4, 2' 'i*5%3'
+	npy arrays/y.npy '24, 4' 'i%9 ? i*7%11%3 : 100'
+	zip -qjX arrays.npz arrays/*
+	train arrays "data: {format: arrays, train: arrays.npz, $held, target: y, tokens: {ids: 11}, classes: 3, ignore: 100}" \
+		'model: [{embedding: {dim: 8, from: ids, name: e}}, {concat: {from: [e, x], axis: 1}}, {dense: 8}, tanh, {dense: 8}, {dense: 3}]' \
+		'loss: cross_entropy' 'optimizer: {muon: {lr: 0.02}}' 'schedule: {cosine: {hold: 0.5}}' "${short[@]}"
+	use arrays arrays.npz
+	served arrays /predict '[{"ids": [1, 2, 3, 4], "x": [[0, 1], [2, 0], [1, 2], [0, 1]]}]'
+	npy pixels/x.npy '24, 3, 2' 'i*5%7'
+	npy pixels/y.npy '24, 2, 2' 'i*3%5'
+	train operations "data: {format: arrays, train: pixels, $held, target: y}" 'model:' \
+		'- {dense: {units: 2, tensors: {weight: shared}}}' '- sin' '- {layer_norm: {affine: false}}' '- {dense: {units: 2, tensors: {weight: shared}, name: keys}}' \
+		'- {floor: {from: input}}' '- cos' '- {permute: [1, 0]}' '- {dense: 1}' '- {expand: [0, 2]}' '- {erf: {name: queries}}' \
+		'- {dot_product_attention: {from: [queries, keys, keys]}}' \
+		'loss: {composed: {name: total, like: raw, reduction: sum, layers: [{subtract: {from: [output, target]}}, abs, flatten, reduce]}}' 'optimizer: adam' "${short[@]}"
+	use operations pixels
+
+	jq -nc 'range(16) | {text: "^#b$\n?\("ab"[. % 2:])$\n!ba$\n"}' >formatted.jsonl
+	train formatted "data: {format: language, train: formatted.jsonl, $held}" 'model: {pretrained: gpt2}' "${short[@]}"
+	record formatted-job-eval.json eval formatted.safetensors --job formatted.yaml --json
+	record formatted.json generate formatted.safetensors --prompt ab --length 6 --seed 1 --json
+	cp -r gpt2 dated
+	jq '.chat_template |= "{{ date_string }}" + .' gpt2/tokenizer_config.json >dated/tokenizer_config.json
+	train dated "data: {train: chats.jsonl, $held, template_arguments: {date_string: bba}}" 'model: {pretrained: dated}' "${short[@]}"
+	record dated-eval.json eval dated.safetensors --records chats.jsonl --json
 fi
 
 rm -f "$here/$commit.zip"
