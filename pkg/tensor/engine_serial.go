@@ -5,11 +5,14 @@ package tensor
 // must call part once for each i below n. A benchmark can so time the parts, and estimate the
 // speed of more cores than it has. Results do not change.
 func (e *Engine) Serialize(run func(n int, part func(i int))) {
-	if e.threads > 1 {
-		e.pool.serial = run
+	e.pool.serial = run
+	for len(e.pool.workers) < e.threads {
+		e.pool.workers = append(e.pool.workers, &worker{k: e.k})
 	}
 }
 
 func (p *pool) runSerially(j job, n int) {
+	p.job = j
 	p.serial(n, func(i int) { j.part(p.workers[0], i) })
+	p.job = nil
 }

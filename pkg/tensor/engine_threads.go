@@ -132,7 +132,7 @@ func partsOf(size, least, most int) int {
 // run runs parts 0 to n-1 of j and returns when all are done. If a part panics, run panics
 // on the calling goroutine, after the parts that had begun have ended.
 func (p *pool) run(j job, n int) {
-	if p.serial != nil && n > 1 {
+	if p.serial != nil {
 		p.runSerially(j, n)
 		return
 	}

@@ -56,7 +56,7 @@ func timeSteps(ctx context.Context, j *prepare.Job, m Machine) (_ factors, err e
 	if len(t.lanes) == 0 {
 		return factors{}, errTooLarge
 	}
-	set, sampler, err := openSample(ctx, j)
+	set, sampler, err := OpenSample(ctx, j)
 	if err != nil {
 		return factors{}, err
 	}
@@ -103,8 +103,8 @@ func timedLanes(j *prepare.Job, m Machine) (lanes []int) {
 	return lanes
 }
 
-// openSample opens the training records, or the first ones if reading all would take long.
-func openSample(ctx context.Context, j *prepare.Job) (set *dataset.Set, sampler *shard.Dealer, err error) {
+// OpenSample opens the training records, or the first ones if reading all would take long.
+func OpenSample(ctx context.Context, j *prepare.Job) (set *dataset.Set, sampler *shard.Dealer, err error) {
 	ctx, cancel := context.WithTimeout(ctx, maxOpening)
 	defer cancel()
 	m, data, take := j.Train.Manifest, j.Spec.Data, max(sampleRecords, 2*int64(j.Spec.GlobalBatch))

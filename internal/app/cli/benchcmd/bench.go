@@ -19,10 +19,11 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/display"
 	"github.com/lockstep-ml/lockstep/internal/bench"
 	"github.com/lockstep-ml/lockstep/internal/bench/netem"
+	"github.com/lockstep-ml/lockstep/pkg/job"
 )
 
 // NewBench returns the command bench.
-func NewBench() *cobra.Command {
+func NewBench(r job.Reader) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "bench",
 		Short: "Measure this machine: kernels, all-reduce and training",
@@ -31,7 +32,7 @@ several runs. With --json, each record is an object on its own line.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
-	cmd.AddCommand(newBenchGemm(), newBenchTrain(), newBenchAllReduce(), newBenchScale(), newBenchRecovery(), newBenchCluster(), newBenchPredict(), newBenchRank(), newScaleRank())
+	cmd.AddCommand(newBenchGemm(), newBenchTrain(), newBenchCores(r), newBenchAllReduce(), newBenchScale(), newBenchRecovery(), newBenchCluster(), newBenchPredict(), newBenchRank(), newScaleRank())
 	return cmd
 }
 

@@ -118,6 +118,21 @@ func (u *updater) pass() {
 	u.opt.Eng.Parallel(u, n, updateWork*total)
 }
 
+// Traffic returns the bytes that the pass reads and writes: see tensor.Engine.Traffic. It counts a sparse
+// table as if the step had looked up none of its rows.
+func (u *updater) Traffic() (bytes int) {
+	for _, p := range u.pieces {
+		arrays := 1
+		if prm := &u.opt.Plan.Params[p.param]; !u.measuring && prm.Sparse() && !prm.Lazy {
+			arrays = 2
+		} else if !u.measuring {
+			arrays = 2 * (2 + len(u.opt.Plan.Rule(p.param).Slots()))
+		}
+		bytes += 4 * arrays * (p.to - p.from)
+	}
+	return bytes
+}
+
 // Run implements tensor.Tasks.
 func (u *updater) Run(eng *tensor.Engine, task int) {
 	t, o := &u.tasks[task], u.opt

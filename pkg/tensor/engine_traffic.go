@@ -1,0 +1,115 @@
+package tensor
+
+// Traffic estimates the bytes that the current operation moves, while the function of Serialize runs it
+// in n parts. unique is the size of its operands, and read the sum of what its parts touch, which is more if they
+// share an operand. Tasks count as nothing, unless they have a method Traffic() int.
+func (e *Engine) Traffic(n int) (unique, read int) {
+	switch j := e.pool.job.(type) {
+	case *product:
+		return j.split.traffic(n, j.k, 1+flag(j.load))
+	case *laneProduct:
+		return j.split.traffic(n, j.rows, 2)
+	case *mixedProduct:
+		k, c := 0, 4*j.M*j.N*(1+flag(j.Accumulate))
+		for i := range j.terms {
+			k += 4 * j.terms[i].words
+		}
+		return k*(j.M+j.N) + c, k*(j.M*n/j.down+j.N*j.down) + c
+	case *convJob:
+		x, y := j.plan.c.traffic(j.n)
+		return x + y + 4*len(j.w), x*j.channelCuts + y + 4*len(j.w)*j.imageCuts
+	case *weightJob:
+		c := &j.plan.c
+		x, y := c.traffic(j.rows[len(j.rows)-1] - j.rows[0])
+		w := 8 * c.OutC * c.depth()
+		if j.plan.depthwise != nil {
+			return x + y + w, x + y + w
+		}
+		return x + y + w, x*pieceCount(c.OutC/c.Groups, j.outs) + y*pieceCount(c.InC/c.Groups, j.ins) + w
+	}
+	unique = streamedBytes(e.pool.job)
+	return unique, unique
+}
+
+// traffic returns Traffic for a product of depth k whose parts pass over C that many times.
+func (s *split) traffic(parts, k, passes int) (unique, read int) {
+	c := passes * s.m * s.n
+	return 4 * (k*(s.m+s.n) + c), 4 * (k*(s.m*s.across+s.n*parts/s.across) + c)
+}
+
+// traffic returns the bytes of the input and the output for that many images.
+func (c *Conv) traffic(images int) (x, y int) {
+	return 4 * images * c.InC * c.H * c.W, 4 * images * c.OutC * c.OutH() * c.OutW()
+}
+
+// streamedBytes returns the size of the operands of a job whose parts share none.
+func streamedBytes(j job) int {
+	switch j := j.(type) {
+	case *eachJob:
+		return 4 * j.v.n * j.v.operands()
+	case *cellJob:
+		return 4 * j.v.n * j.rows * j.v.operands()
+	case *rowJob:
+		return 4 * j.rows * j.cols * atLeast(j.rows*j.cols, j.y, j.x, j.z, j.u, j.dst, j.dst2)
+	case *columnJob:
+		return 4 * j.n * (j.rows[len(j.rows)-1] - j.rows[0]) * (1 + flag(j.y != nil))
+	case *maskJob:
+		return 4 * len(j.dst)
+	case *addLane:
+		return 12 * len(j.g)
+	case *rounder:
+		return 16 * j.n
+	case *laneSumJob:
+		return 4 * len(j.lanes)
+	case *planeSumJob:
+		return 4 * j.size * j.planes.len()
+	case *normJob:
+		return 4 * j.size() * (1 + atLeast(1, j.y, j.dx, j.dy))
+	case *pixelJob:
+		return 4 * j.size() * (1 + atLeast(1, j.y, j.dx, j.dy))
+	case *poolJob:
+		return 4 * (len(j.x) + len(j.y) + len(j.argmax))
+	case *winogradJob:
+		return j.traffic()
+	case *mixedRows:
+		return 5 * j.n * j.k
+	case *mixedBalance:
+		return 4 * j.all.len() * (j.m + j.n)
+	case *mixedTokens:
+		return 5 * j.all.len() * (j.m + j.n)
+	case *int8Input:
+		return 5 * j.M * j.K
+	case *int8Product:
+		return j.K*(j.M+j.N) + 4*j.M*j.N
+	case *tasksJob:
+		if t, ok := j.tasks.(interface{ Traffic() int }); ok {
+			return t.Traffic()
+		}
+	}
+	return 0
+}
+
+// traffic counts the filters in the first phase. The second reads them transformed, and its rows of the images.
+func (j *winogradJob) traffic() int {
+	if !j.second {
+		return 4 * len(j.w)
+	}
+	x, y := j.plan.c.traffic(1)
+	return (x+y)*j.rows.len()/j.pass.high + 16*len(j.w)
+}
+
+// operands returns the number of arguments that are in memory.
+func (v *vector) operands() (n int) {
+	for _, p := range v.pointers() {
+		n += flag(*p != nil)
+	}
+	return n
+}
+
+// atLeast returns how many of the slices have at least n elements.
+func atLeast(n int, slices ...[]float32) (count int) {
+	for _, s := range slices {
+		count += flag(len(s) >= n)
+	}
+	return count
+}
