@@ -32,7 +32,7 @@ const (
 // startPixels returns the job for the operands of a pass.
 func (e *Engine) startPixels(pass normJob) *pixelJob {
 	j := &e.pixelJob
-	j.normJob, j.parts, j.cuts, j.run = pass, partsOf(pass.size(), e.k.eachPart, e.threads), 1, 1
+	j.normJob, j.parts, j.cuts, j.run = pass, threadsFor(pass.size(), e.k.eachPart, e.threads), 1, 1
 	for j.cuts < sums && j.cuts*j.Rows < j.parts {
 		j.cuts *= 2
 	}

@@ -175,7 +175,7 @@ func (e *Engine) runNorm(pass normJob) {
 		}
 	}
 	most := partsOf(j.size(), e.k.eachPart, j.count)
-	j.cuts = min(most, e.threads)
+	j.cuts = threadsFor(j.size(), e.k.eachPart, min(j.count, e.threads))
 	j.rounds = e.roundsOf(most / j.cuts)
 	e.pool.run(j, j.rounds*j.cuts)
 	*j = normJob{}

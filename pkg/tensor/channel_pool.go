@@ -96,7 +96,7 @@ func (e *Engine) pooled(p Pool, x, y []float32, argmax []int32, plane func(j *po
 	*j = newPoolJob(p, x, y, argmax)
 	j.plane = plane
 	planes := p.N * p.C
-	parts := partsOf(planes*p.H*p.W, e.k.eachPart, e.threads)
+	parts := threadsFor(planes*p.H*p.W, e.k.eachPart, e.threads)
 	j.step = max((planes+parts-1)/parts, 1)
 	e.pool.run(j, (planes+j.step-1)/j.step)
 	*j = poolJob{}

@@ -11,7 +11,7 @@ type windowJob struct {
 
 func (e *Engine) poolPixels(p Pool, x, y []float32, argmax []int32, pixel func(j *windowJob, w *worker, x []float32, at, row, col int), back bool) {
 	j := &e.windowJob
-	*j = windowJob{poolJob: newPoolJob(p, x, y, argmax), pixel: pixel, back: back, parts: partsOf(p.N*p.C*p.H*p.W, e.k.eachPart, e.threads)}
+	*j = windowJob{poolJob: newPoolJob(p, x, y, argmax), pixel: pixel, back: back, parts: threadsFor(p.N*p.C*p.H*p.W, e.k.eachPart, e.threads)}
 	e.pool.run(j, j.parts)
 	*j = windowJob{}
 }

@@ -200,14 +200,7 @@ func (e *Engine) ConvBackwardWeightLanes(dst *Grad, x, dy []float32, c Conv, row
 	if dst.none() || c.N == 0 {
 		return
 	}
-	if dst.Round == nil {
-		e.convWeight(dst, x, dy, c, rows)
-		return
-	}
-	for i := range len(rows) - 1 {
-		e.convWeight(e.apart(dst, sizeW, i), x, dy, c, rows[i:i+2])
-		e.addRounded(dst, sizeW, i)
-	}
+	e.convWeight(dst, x, dy, c, rows)
 }
 
 // ConvBiasLanes adds the gradient of the bias to dst: for each channel a chain of additions
@@ -239,7 +232,7 @@ func (e *Engine) sumPlanes(x []float32, c Channels) []float32 {
 	}
 	j := &e.planeSums
 	e.spare = grow(e.spare, c.Rows*c.Count)
-	*j = planeSumJob{sums: e.spare, x: x, size: c.Plane, planes: interval{0, c.Rows * c.Count}, parts: partsOf(c.size(), e.k.columnPart, e.threads)}
+	*j = planeSumJob{sums: e.spare, x: x, size: c.Plane, planes: interval{0, c.Rows * c.Count}, parts: threadsFor(c.size(), e.k.columnPart, e.threads)}
 	e.pool.run(j, j.parts)
 	*j = planeSumJob{}
 	return e.spare

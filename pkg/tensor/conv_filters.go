@@ -1,11 +1,12 @@
 package tensor
 
 // transposeJob stores filters in the order in which phases read them: for each group and phase
-// (input channel, output channel, taps descending). Its parts are runs of input channels.
+// (input channel, output channel, taps descending). A part has some input channels, and some output
+// channels if those are too few.
 type transposeJob struct {
-	plan     *convPlan
-	dst, src []float32
-	parts    int
+	plan            *convPlan
+	dst, src        []float32
+	inCuts, outCuts int
 }
 
 // transposeFilters returns the filters for the input gradient, in memory of the engine.
@@ -13,8 +14,10 @@ func (e *Engine) transposeFilters(p *convPlan, w []float32) []float32 {
 	size, j := p.c.OutC*p.c.depth(), &e.transposeJob
 	e.transposed = grow(e.transposed, size)
 	*j = transposeJob{plan: p, dst: e.transposed, src: w}
-	j.parts = partsOf(size, e.k.eachPart, min(e.threads, pieceCount(p.c.InC/p.c.Groups, blockWidth)))
-	e.pool.run(j, j.parts)
+	threads := threadsFor(size, e.k.eachPart, e.threads)
+	j.inCuts = min(threads, pieceCount(p.c.InC/p.c.Groups, blockWidth))
+	j.outCuts = min(threads/j.inCuts, pieceCount(p.c.OutC/p.c.Groups, blockWidth))
+	e.pool.run(j, j.inCuts*j.outCuts)
 	*j = transposeJob{}
 	return e.transposed
 }
@@ -22,24 +25,24 @@ func (e *Engine) transposeFilters(p *convPlan, w []float32) []float32 {
 func (j *transposeJob) part(w *worker, i int) {
 	c := &j.plan.c
 	ic, oc, taps := c.InC/c.Groups, c.OutC/c.Groups, c.KH*c.KW
-	all := interval{0, ic}.alignedPiece(i, j.parts, blockWidth)
+	all, outs := interval{0, ic}.alignedPiece(i/j.outCuts, j.inCuts, blockWidth), interval{0, oc}.alignedPiece(i%j.outCuts, j.outCuts, blockWidth)
 	for at := 0; at < c.OutC*c.depth(); at += oc * c.depth() {
 		rest := all
 		if taps == 1 && oc%8 == 0 && all.len() >= 8 {
 			rest.from += all.len() / 8 * 8
-			w.turn(j.dst[at+all.from*oc:], oc, j.src[at+all.from:], ic, oc, rest.from-all.from)
+			w.turn(j.dst[at+all.from*oc+outs.from:], oc, j.src[at+outs.from*ic+all.from:], ic, outs.len(), rest.from-all.from)
 		}
 		for ch := rest.from; ch < rest.to; ch += blockWidth {
-			j.move(j.dst[at:], j.src[at:], interval{ch, min(ch+blockWidth, rest.to)})
+			j.move(j.dst[at:], j.src[at:], interval{ch, min(ch+blockWidth, rest.to)}, outs)
 		}
 	}
 }
 
 // move stores the filters of a few input channels of a group, element by element.
-func (j *transposeJob) move(dst, src []float32, channels interval) {
+func (j *transposeJob) move(dst, src []float32, channels, outs interval) {
 	c := &j.plan.c
 	taps, depth := c.KH*c.KW, c.depth()
-	for o := range c.OutC / c.Groups {
+	for o := outs.from; o < outs.to; o++ {
 		for i := range j.plan.phases {
 			ph := &j.plan.phases[i]
 			for t, tap := range ph.kernel {
@@ -77,10 +80,10 @@ func (e *Engine) packFilters(j *convJob) {
 		return
 	}
 	if j.n >= e.k.bandImages {
-		sum := e.pool.workers[0].sum32(j.w[:c.OutC*c.depth()])
+		sum := e.pool.workers[0].sum32(e.sumPlanes(j.w, Channels{Rows: 1, Count: c.OutC, Plane: c.depth()})[:c.OutC])
 		j.banded = sum-sum == 0
 	}
-	e.packJob = packJob{j, partsOf(size, e.k.eachPart, min(e.threads, c.Groups*pieceCount(j.channels(), e.k.panel())))}
+	e.packJob = packJob{j, threadsFor(size, e.k.eachPart, min(e.threads, c.Groups*pieceCount(j.channels(), e.k.panel())))}
 	e.pool.run(&e.packJob, e.packJob.parts)
 }
 

@@ -135,7 +135,7 @@ func (e *Engine) multiplyPixels(dst, src []float32, pixels int) {
 func (e *Engine) placePatches(images []float32, pixels interval) {
 	j, size := &e.patches, pixels.len()*e.patches.c.depth()
 	e.spare = grow(e.spare, size)
-	j.images, j.pixels, j.matrix, j.parts = images, pixels, e.spare, partsOf(size, e.k.eachPart, e.threads)
+	j.images, j.pixels, j.matrix, j.parts = images, pixels, e.spare, threadsFor(size, e.k.eachPart, e.threads)
 }
 
 // gatherPatches returns a row for each of some pixels of y, with its patch of the channels-last x.

@@ -18,7 +18,7 @@ func (e *Engine) runPixelwise(call *convCall) {
 		e.multiply(&e.product)
 		return
 	}
-	e.thin = thinJob{e.product, partsOf(g.M*g.N*g.K, e.k.workPart, e.threads)}
+	e.thin = thinJob{e.product, threadsFor(g.M*g.N*g.K, e.k.workPart, e.threads)}
 	e.pool.run(&e.thin, e.thin.parts)
 	e.product, e.thin = product{}, thinJob{}
 }

@@ -6,9 +6,10 @@ package tensor
 
 // planarScratch holds the copies.
 type planarScratch struct {
-	x, y []float32
-	rows []int
-	grad Grad
+	x, y  []float32
+	rows  []int
+	grad  Grad
+	round Rounding // of grad
 }
 
 // chunkImages returns the number of images that are copied at once. Each chunk packs the filters
@@ -73,12 +74,10 @@ func (e *Engine) convWeightPlanar(dst *Grad, x, dy []float32, c, planar Conv, ro
 		if c.YLast != planar.YLast {
 			dys = e.toPlanes(&s.y, dys, &out, n)
 		}
-		if s.grad = *dst; dst.Int != nil {
-			s.grad.Max = dst.Max[lane:]
-		}
+		s.grad = dst.from(lane, &s.round)
 		e.convWeight(&s.grad, xs, dys, planar, s.rows)
 	}
-	s.grad = Grad{}
+	s.grad, s.round = Grad{}, Rounding{}
 }
 
 // toPlanes copies n channels-last images to a buffer, and returns it.
@@ -100,7 +99,7 @@ const relayoutTile = 64
 
 func (e *Engine) transposeImages(dst, src []float32, n, rows, cols int) {
 	j := &e.relayout
-	*j = relayoutJob{dst, src, n, rows, cols, partsOf(n*rows*cols, e.k.eachPart, e.threads)}
+	*j = relayoutJob{dst, src, n, rows, cols, threadsFor(n*rows*cols, e.k.eachPart, e.threads)}
 	e.pool.run(j, j.parts)
 	*j = relayoutJob{}
 }

@@ -27,7 +27,7 @@ func (e *Engine) runPointwise(call *convCall) {
 	if j.kind == convInput {
 		j.m, j.k, j.w = j.k, j.m, e.transposeFilters(j.plan, j.w)
 	}
-	threads := partsOf(j.n*j.plane*j.m*j.k, e.k.workPart, e.threads)
+	threads := threadsFor(j.n*j.plane*j.m*j.k, e.k.workPart, e.threads)
 	j.cut(e.k, threads)
 	if images := j.n / j.imageCuts; threads > 1 && j.imageCuts <= threads {
 		j.rounds = e.roundsOf(partsOf(images*j.plane, joinedPanels*e.k.panel(), images))

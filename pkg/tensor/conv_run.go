@@ -19,7 +19,7 @@ func (e *Engine) runConv(call *convCall) {
 	j, c := &e.conv, &call.plan.c
 	*j = convJob{convCall: *call, imageCuts: min(call.n, e.threads)}
 	work, images := c.OutC*c.OutH()*c.OutW()*c.depth(), j.n/j.imageCuts
-	each := partsOf(work, e.k.workPart, pieceCount(e.threads, j.n))
+	each := threadsFor(work, e.k.workPart, pieceCount(e.threads, j.n))
 	j.rounds = e.roundsOf(partsOf(images*work, e.k.workPart, images))
 	j.groupCuts = min(each, c.Groups)
 	j.channelCuts = min(pieceCount(each, j.groupCuts), pieceCount(j.channels(), e.k.panel()))

@@ -42,61 +42,34 @@ func (e *Engine) convWeight(dst *Grad, x, dy []float32, c Conv, rows []int) {
 	}
 	j, lanes := &e.weight, len(rows)-1
 	*j = weightJob{plan: e.convPlan(c), dst: dst, x: x, dy: dy, rows: rows, rounds: 1}
-	for _, w := range e.pool.workers {
-		w.clearTops(lanes)
-	}
-	if size := c.OutC * c.depth(); dst.Int != nil && lanes > 1 && lanes*size <= maxLaneSums && j.fewBlocks(e.threads) {
-		e.runByLanes(j, size)
-	} else {
+	switch size := c.OutC * c.depth(); {
+	case dst.Int != nil && lanes > 1 && lanes*size <= maxLaneSums && j.fewBlocks(e.threads):
+		e.runByLanes(j, 0, rows)
+	case dst.Round != nil:
+		for lane := range lanes {
+			e.runByLanes(j, lane, rows[lane:lane+2])
+		}
+	default:
 		j.cut(e.k, e.threads)
 		if j.plan.x.borderless && j.plan.narrow == nil && j.blocks <= 2*e.threads { // no round copies x again
 			j.rounds = e.roundsOf(partsOf((rows[lanes]-rows[0])*c.OutH()*c.OutW()*j.ins*j.outs, e.k.workPart, j.outs/e.k.panel()))
 		}
-		e.pool.run(j, j.rounds*j.blocks)
-	}
-	if dst.Int != nil {
-		e.mergeTops(dst.Max[:lanes])
+		e.runLanes(j, j.rounds*j.blocks, dst.maxima(lanes))
 	}
 	*j = weightJob{}
 }
 
-// maxLaneSums bounds the memory of runByLanes, in elements.
+// maxLaneSums bounds the memory of runByLanes for several lanes, in elements.
 const maxLaneSums = 1 << 23
 
-// runByLanes computes the gradient of each lane, which has size elements, in parts of its own,
-// and then quantizes them all.
-func (e *Engine) runByLanes(j *weightJob, size int) {
-	lanes, s := len(j.rows)-1, &e.laneSums
-	e.lane = grow(e.lane, lanes*size)
-	j.lanes = e.lane[:lanes*size]
-	*s = laneSumJob{lanes: j.lanes, size: size, parts: partsOf(lanes*size, 4*e.k.eachPart, e.threads)}
-	e.pool.run(s, s.parts)
+// runByLanes computes the gradient of each of some lanes, from first on, in parts of its own, and then
+// quantizes them all.
+func (e *Engine) runByLanes(j *weightJob, first int, rows []int) {
+	lanes := len(rows) - 1
+	j.rows, j.lanes = rows, e.zeros.take(lanes*j.plan.c.OutC*j.plan.c.depth())
 	j.cut(e.k, pieceCount(e.threads, lanes))
-	e.pool.run(j, lanes*j.blocks)
-	s.dst = j.dst
-	e.pool.run(s, s.parts)
-	*s = laneSumJob{}
-}
-
-// laneSumJob adds the gradients of lanes to dst or, without one, clears them. Its parts are runs
-// of elements.
-type laneSumJob struct {
-	dst         *Grad
-	lanes       []float32
-	size, parts int
-}
-
-func (s *laneSumJob) part(w *worker, i int) {
-	run := interval{0, s.size}.piece(i, s.parts)
-	for lane := range len(s.lanes) / s.size {
-		g := s.lanes[lane*s.size:][run.from:run.to]
-		if s.dst == nil {
-			clear(g)
-			continue
-		}
-		top := &w.tops[lane*laneWidth]
-		*top = w.quantize(s.dst.Int[run.from:run.to], g, s.dst.Scale, *top)
-	}
+	e.runLanes(j, lanes*j.blocks, nil)
+	e.sumLanes(j.dst, first, lanes, j.lanes)
 }
 
 // blockSide is the number of input channels, and of output channels, from which on a part

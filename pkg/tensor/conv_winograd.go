@@ -13,11 +13,12 @@ type winogradJob struct {
 	rows       interval // tile rows
 	// The number of pieces into which tile rows and channels are cut.
 	rowCuts, channelCuts int
+	unit                 int // the channels of the result that are multiplied at once: a panel, or a channel block
 }
 
 func (e *Engine) runWinograd(call *convCall) {
 	j, p := &e.winograd, &call.plan.winograd[call.kind]
-	j.convCall, j.pass = *call, p
+	j.convCall, j.pass, j.unit = *call, p, e.k.panel()
 	all := interval{0, j.n * p.high}
 	most := max(e.k.winogradShared/winogradPoints/p.in.channels, 1) // tiles, or filters
 	j.shareTiles = p.out.channels > min(all.len()*p.wide, most)
@@ -39,7 +40,10 @@ const minTiles = 24
 
 func (j *winogradJob) runSharedTiles(e *Engine) {
 	p, rows := j.pass, j.rows.len()
-	panels, images := pieceCount(p.out.channels, e.k.panel()), pieceCount(rows, p.high)
+	if j.unit = e.k.panel(); pieceCount(p.out.channels, j.unit)*partsOf(rows*p.wide, minTiles, rows) < e.threads {
+		j.unit = blockWidth
+	}
+	panels, images := pieceCount(p.out.channels, j.unit), pieceCount(rows, p.high)
 	j.shared.reshape(rows*p.wide, p.in.channels|blockWidth)
 	j.run(e, false, images, min(pieceCount(e.threads, images), p.in.channels/blockWidth))
 	j.run(e, true, partsOf(rows*p.wide, minTiles, min(pieceCount(e.threads, panels), rows)), panels)
@@ -53,6 +57,7 @@ func (j *winogradJob) runSharedFilters(e *Engine) {
 	j.shared.reshape(panels*p.in.channels, e.k.panel())
 	j.run(e, false, min(pieceCount(e.threads, panels), p.in.channels/blockWidth), panels)
 	channelCuts := min(pieceCount(e.threads, partsOf(rows*p.wide, minTiles, rows)), panels)
+	channelCuts = min(pieceCount(panels, panels/channelCuts), e.threads) // of about equally many panels
 	j.run(e, true, min(pieces(cuts, 1, e.threads/channelCuts), rows), channelCuts)
 }
 
@@ -65,7 +70,7 @@ func (j *winogradJob) run(e *Engine, second bool, rowCuts, channelCuts int) {
 func (j *winogradJob) part(w *worker, i int) {
 	p, panel := j.pass, w.k.panel()
 	row, channel := i/j.channelCuts, i%j.channelCuts
-	panels := interval{0, pieceCount(p.out.channels, panel)}.piece(channel, j.channelCuts)
+	panels := interval{0, pieceCount(p.out.channels, j.unit)}.piece(channel, j.channelCuts)
 	switch {
 	case j.second:
 		j.multiply(w, j.rows.piece(row, j.rowCuts), panels)
@@ -90,7 +95,7 @@ func (j *winogradJob) transformFilters(w *worker, m *pointMatrices, at, first in
 		src.channelStep, src.rowStep = 9, depth
 	}
 	w.blocks.filters = grow(w.blocks.filters, steps.len()*9*blockWidth)
-	for ch := first; ch < min(first+w.k.panel(), p.out.channels); ch += blockWidth {
+	for ch := first; ch < min(first+j.unit, p.out.channels); ch += blockWidth {
 		w.interleave(w.blocks.filters, 9*blockWidth, j.w[ch*src.channelStep+steps.from*src.rowStep:], src)
 		p.applyTransform(w, transformFilter, transform{n: steps.len(),
 			src: start(w.blocks.filters), srcNext: 9 * blockBytes, from: start(p.taps),
@@ -100,7 +105,7 @@ func (j *winogradJob) transformFilters(w *worker, m *pointMatrices, at, first in
 
 // multiply computes some tile rows of the result for some panels of channels.
 func (j *winogradJob) multiply(w *worker, rows, panels interval) {
-	p, panel, own, sums := j.pass, w.k.panel(), &w.blocks.a, &w.blocks.c
+	p, panel, own, sums := j.pass, j.unit, &w.blocks.a, &w.blocks.c
 	all, count := interval{0, p.in.channels}, rows.len()*p.wide
 	tiles, filters, at := own, &j.shared, 0
 	if j.shareTiles {

@@ -126,6 +126,7 @@
 //	gemm     matrix products: gemm_product.go plans one, gemm_split.go cuts it for threads,
 //	         gemm_multiply.go chooses the path for a part, and each path has a file;
 //	         gemm_bf16.go reads a B of bfloat16
+//	lanes    gradients of lanes: their maxima, rounding and sums
 //	int8     int8 products: int8.go has the weights, int8_gemm.go the product, and
 //	         int8_kernels.go defines the inner loops
 //	mixed    mixed products: mixed.go multiplies, mixed_rows.go and mixed_lanes.go quantize
@@ -134,7 +135,7 @@
 //	         conv_pixelwise.go and conv_planar.go take channels-last images;
 //	         conv_int8.go and conv_mixed.go multiply patches in int8
 //	channel  normalization and pooling of images, as planes or channels-last
-//	row      softmax, normalization and sums of matrix rows and columns
+//	row      softmax, normalization, copies and sums of matrix rows and columns
 //	vec      operations on each element by itself: arithmetic, activations, recurrent
 //	         cells, optimizers and random numbers
 //	sweep    tests of all operations with generated calls

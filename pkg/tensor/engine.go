@@ -27,12 +27,19 @@ type Engine struct {
 	// The state of the current operation, kept here so that no operation allocates.
 	product     product
 	laneProduct laneProduct
+	laneBlocks  laneBlocks
 	addLane     addLane
 	batchJob    batchJob
 	tasksJob    tasksJob
 	scratch     []float32 // see Scratch
 	lane        []float32 // the gradient of one lane
-	keys        []uint64  // ScatterAddLanes: the rows of one lane, by id
+	zeros       zeroBuffer
+	roundTable  []uint32 // see Rounding
+	topsJob     topsJob
+	gatherJob   gatherJob
+	scatterJob  scatterJob
+	copyJob     copyJob
+	panelJob    panelJob
 	spare       []float32
 	eachJob     eachJob
 	rowJob      rowJob
@@ -41,7 +48,6 @@ type Engine struct {
 	normJob     normJob
 	cellJob     cellJob
 	columnJob   columnJob
-	rounder     rounder
 	int8        int8Jobs
 	mixed       mixedJobs
 	windowJob   windowJob
@@ -95,13 +101,13 @@ const maxCuts = 256
 
 // Close stops the goroutines of the engine and waits for them. The engine must not be used
 // afterwards.
-func (e *Engine) Close() { e.pool.close() }
+func (e *Engine) Close() { e.pool.threads.Close() }
 
 // Release drops the scratch memory of the engine and its references to the operands of past operations,
 // so that the garbage collector can free them. The engine stays usable. No other method may run meanwhile.
 func (e *Engine) Release() {
 	for _, w := range e.pool.workers {
-		*w = worker{k: w.k}
+		*w = worker{k: w.k, thread: w.thread}
 	}
 	*e = Engine{plans: map[Conv]*convPlan{}, k: e.k, threads: e.threads, pool: e.pool}
 }
@@ -114,7 +120,7 @@ func (e *Engine) Threads() int { return e.threads }
 
 // Progress returns a function that counts the parts of operations that the engine has finished. Any
 // goroutine may call that function, to tell a long operation from one that hangs.
-func (e *Engine) Progress() func() uint64 { return e.pool.ended.Load }
+func (e *Engine) Progress() func() uint64 { return e.pool.threads.Ended }
 
 // Spin runs rounds of fused multiply-adds in registers, on one thread, and returns the
 // number of floating-point operations. Their rate is the peak of a core, to which

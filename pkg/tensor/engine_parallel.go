@@ -16,7 +16,7 @@ type tasksJob struct {
 // engine of one thread, so its intermediate results stay in the caches of one core. work is
 // the approximate number of multiply-adds of all tasks; small work is not worth waking a thread.
 func (e *Engine) Parallel(t Tasks, n, work int) {
-	parts := partsOf(work, e.k.workPart, n)
+	parts := max(partsOf(work, e.k.workPart, n), threadsFor(work, e.k.workPart, min(e.threads, n)))
 	if parts == 1 || e.threads == 1 {
 		for i := range n {
 			t.Run(e, i)

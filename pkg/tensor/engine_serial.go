@@ -10,9 +10,3 @@ func (e *Engine) Serialize(run func(n int, part func(i int))) {
 		e.pool.workers = append(e.pool.workers, &worker{k: e.k})
 	}
 }
-
-func (p *pool) runSerially(j job, n int) {
-	p.job = j
-	p.serial(n, func(i int) { j.part(p.workers[0], i) })
-	p.job = nil
-}

@@ -1,13 +1,6 @@
 package tensor
 
-import (
-	"runtime"
-	"sync"
-	"sync/atomic"
-
-	"github.com/lockstep-ml/lockstep/internal/base/machine"
-	"github.com/lockstep-ml/lockstep/internal/base/panics"
-)
+import "github.com/lockstep-ml/lockstep/internal/base/forkjoin"
 
 // job is work in independent parts. Parts never share an element of a result, and their
 // limits depend on shapes alone.
@@ -19,6 +12,7 @@ type job interface {
 // for panels, which grow as needed.
 type worker struct {
 	k        *kernels
+	thread   int
 	t        tile
 	narrow   narrow
 	narrowAt [6]int64 // where rows of B begin that are evenly apart, in bytes: see multiplyNarrow
@@ -50,74 +44,37 @@ type worker struct {
 	sum       []float32 // of one lane
 	columns   [8]int32
 	mask      [2][8]int32
-	tops      []uint32 // partial maxima of lanes, laneWidth each
+	tops      []uint32 // partial maxima of lanes, laneWidth each: see runLanes
+	fine      []int32  // zeros, for the gradient of a lane before it is rounded
+	keys      []uint64 // ScatterAddLanes: rows of one lane, by id
 }
 
-// pool runs the parts of one job at a time, on the calling goroutine and on helpers that
-// wait between jobs. The engine owns it.
-//
-// A job ends when its parts are done. It never waits for a helper that has claimed no part, so the caller
-// computes everything itself if the helpers get no CPU. A late helper finds no part, or one of the next job.
+// pool runs the parts of one job at a time, each with the worker of its thread. The engine owns it.
 type pool struct {
-	workers []*worker // workers[0] is the caller's
-	start   []gate    // of each helper
-	done    gate      // a helper has finished the last part
-	closed  atomic.Bool
-	crowded bool // the workers may occupy all of Go's processors
-	alive   sync.WaitGroup
+	threads *forkjoin.Pool
+	workers []*worker                     // workers[0] is the caller's
 	serial  func(n int, part func(i int)) // see Engine.Serialize; usually nil
-
-	// A helper reads these only while it holds a part, which keeps the job from ending.
-	job   job
-	parts int64
-	goal  uint64 // the value of ended at the end of the job
-
-	unclaimed atomic.Int64          // parts; 0 or less between jobs
-	ended     atomic.Uint64         // parts of all jobs; see Engine.Progress
-	fault     atomic.Pointer[error] // of a part that panicked
+	job     job                           // the current one
+	parts   int                           // of the latest job
 }
 
 func newPool(k *kernels, threads int) *pool {
-	p := &pool{start: make([]gate, threads-1), done: newGate(), crowded: threads >= runtime.GOMAXPROCS(0)}
-	for range threads {
-		w := &worker{k: k}
-		p.workers = append(p.workers, w)
+	p := &pool{}
+	for thread := range threads {
+		p.workers = append(p.workers, &worker{k: k, thread: thread})
 	}
-	for i := range p.start {
-		p.start[i] = newGate()
-		p.alive.Go(func() { p.help(&p.start[i], p.workers[1+i]) })
-	}
+	p.threads = forkjoin.New(threads, func(thread, i int) { p.job.part(p.workers[thread], i) })
 	return p
 }
 
-// help works on one job after the other until the pool is closed. Between jobs it offers its CPU to other
-// threads. On a busy machine it then waits for its turn without a part, and delays no job.
-func (p *pool) help(start *gate, w *worker) {
-	for {
-		start.pass(func() { p.share(); machine.Yield() })
-		if p.closed.Load() {
-			return
-		}
-		if p.work(w) {
-			p.done.open()
-		}
+// run runs parts 0 to n-1 of j and returns when all are done. It passes on the panic of a part.
+func (p *pool) run(j job, n int) {
+	if p.job, p.parts = j, n; p.serial != nil {
+		p.serial(n, func(i int) { j.part(p.workers[0], i) })
+	} else {
+		p.threads.Run(n)
 	}
-}
-
-// share lets other goroutines run, if they may have no processor. If one is idle, Gosched would wake a
-// thread for it, which takes a CPU from the workers.
-func (p *pool) share() {
-	if p.crowded {
-		runtime.Gosched()
-	}
-}
-
-func (p *pool) close() {
-	p.closed.Store(true)
-	for i := range p.start {
-		p.start[i].open()
-	}
-	p.alive.Wait()
+	p.job = nil
 }
 
 // partsOf returns the number of parts to cut work into: at most most, none smaller than
@@ -129,58 +86,11 @@ func partsOf(size, least, most int) int {
 	return max(min(size/least, most), 1)
 }
 
-// run runs parts 0 to n-1 of j and returns when all are done. If a part panics, run panics
-// on the calling goroutine, after the parts that had begun have ended.
-func (p *pool) run(j job, n int) {
-	if p.serial != nil {
-		p.runSerially(j, n)
-		return
+// threadsFor returns how many of some threads should share work, which is worth a fork-join from twice least on.
+// Once that is paid, a further thread costs little, so it may get a quarter of least.
+func threadsFor(size, least, threads int) int {
+	if size < 2*least {
+		return 1
 	}
-	helpers := min(n, len(p.workers)) - 1
-	if helpers <= 0 {
-		for i := range n {
-			j.part(p.workers[0], i)
-			p.ended.Add(1)
-		}
-		return
-	}
-	p.job, p.parts, p.goal = j, int64(n), p.ended.Load()+uint64(n)
-	p.unclaimed.Store(p.parts)
-	for i := range helpers {
-		p.start[i].open()
-	}
-	if !p.work(p.workers[0]) {
-		p.done.pass(p.share) // not Yield: another program would keep the CPU for longer than the last part takes
-	}
-	p.job = nil
-	if p.fault.Load() != nil {
-		panic(*p.fault.Swap(nil))
-	}
-}
-
-// work claims and runs parts until none is left. It reports whether it has ended the job.
-func (p *pool) work(w *worker) bool {
-	for {
-		left := p.unclaimed.Add(-1)
-		if left < 0 {
-			return false
-		}
-		goal := p.goal
-		if err := p.attempt(w, int(p.parts-1-left)); err != nil {
-			fault := err // err itself would be allocated each time
-			p.fault.CompareAndSwap(nil, &fault)
-		}
-		if p.ended.Add(1) == goal {
-			return true
-		}
-	}
-}
-
-// attempt runs part i, unless another has panicked. It returns a panic as an error.
-func (p *pool) attempt(w *worker, i int) (err error) {
-	defer panics.Catch(&err)
-	if p.fault.Load() == nil {
-		p.job.part(w, i)
-	}
-	return nil
+	return partsOf(size, max(least/4, 1), threads)
 }

@@ -4,11 +4,17 @@ package tensor
 // in n parts. unique is the size of its operands, and read the sum of what its parts touch, which is more if they
 // share an operand. Tasks count as nothing, unless they have a method Traffic() int.
 func (e *Engine) Traffic(n int) (unique, read int) {
-	switch j := e.pool.job.(type) {
+	current := e.pool.job
+	if t, ok := current.(*topsJob); ok {
+		current = t.job
+	}
+	switch j := current.(type) {
 	case *product:
 		return j.split.traffic(n, j.k, 1+flag(j.load))
 	case *laneProduct:
 		return j.split.traffic(n, j.rows, 2)
+	case *laneBlocks:
+		return j.split.traffic(j.blocks, j.rows, len(j.sizes))
 	case *mixedProduct:
 		k, c := 0, 4*j.M*j.N*(1+flag(j.Accumulate))
 		for i := range j.terms {
@@ -27,7 +33,7 @@ func (e *Engine) Traffic(n int) (unique, read int) {
 		}
 		return x + y + w, x*pieceCount(c.OutC/c.Groups, j.outs) + y*pieceCount(c.InC/c.Groups, j.ins) + w
 	}
-	unique = streamedBytes(e.pool.job)
+	unique = streamedBytes(current)
 	return unique, unique
 }
 
@@ -55,12 +61,20 @@ func streamedBytes(j job) int {
 		return 4 * j.n * (j.rows[len(j.rows)-1] - j.rows[0]) * (1 + flag(j.y != nil))
 	case *maskJob:
 		return 4 * len(j.dst)
+	case *transposeJob:
+		return 8 * j.plan.c.OutC * j.plan.c.depth()
 	case *addLane:
 		return 12 * len(j.g)
-	case *rounder:
-		return 16 * j.n
+	case *gatherJob:
+		return 8 * len(j.ids) * j.dim
+	case *scatterJob:
+		return 12 * (j.rows[len(j.rows)-1] - j.rows[0]) * j.dim
+	case *panelJob:
+		return 8 * j.view.n * j.view.k
+	case *copyJob:
+		return 8 * j.rows * j.n
 	case *laneSumJob:
-		return 4 * len(j.lanes)
+		return 8 * len(j.lanes)
 	case *planeSumJob:
 		return 4 * j.size * j.planes.len()
 	case *normJob:
@@ -71,8 +85,8 @@ func streamedBytes(j job) int {
 		return 4 * (len(j.x) + len(j.y) + len(j.argmax))
 	case *winogradJob:
 		return j.traffic()
-	case *mixedRows:
-		return 5 * j.n * j.k
+	case *mixedOperands:
+		return 5 * (j[0].n + j[1].n) * j[1].k
 	case *mixedBalance:
 		return 4 * j.all.len() * (j.m + j.n)
 	case *mixedTokens:

@@ -28,7 +28,7 @@ func (e *Engine) GemmBatch(c, a, b []float32, g Gemm, count, strideC, strideA, s
 	j := &e.batchJob
 	*j = batchJob{count: count, strideC: strideC, strideA: strideA, strideB: strideB}
 	j.set(c, a, b, &g)
-	j.parts = partsOf(count*g.M*g.N*g.K, e.k.workPart, min(e.threads, count))
+	j.parts = threadsFor(count*g.M*g.N*g.K, e.k.workPart, min(e.threads, count))
 	j.swap = j.betterSwapped(e.k)
 	if j.parts <= 1 || j.product.parts(e.k, e.threads) > 1 {
 		*j = batchJob{}

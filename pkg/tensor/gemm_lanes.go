@@ -28,6 +28,18 @@ type Grad struct {
 
 func (g *Grad) none() bool { return g.Float == nil && g.Int == nil }
 
+// from returns g for the local lanes from one on. Its Round is stored in room.
+func (g Grad) from(lane int, room *Rounding) Grad {
+	if g.Int != nil {
+		g.Max = g.Max[lane:]
+	}
+	if r := g.Round; r != nil {
+		*room, g.Round = *r, room
+		room.Streams, room.Deferred = r.Streams[min(lane, len(r.Streams)):], r.Deferred[min(lane, len(r.Deferred)):]
+	}
+	return g
+}
+
 // GemmLanes adds the product of the transposed A (R, m) and B (R, n) to dst
 // (m, n), for each lane i over its rows rows[i] to rows[i+1]. A chain runs over
 // the rows, ascending.
@@ -43,14 +55,7 @@ func (e *Engine) GemmLanes(dst *Grad, a, b []float32, m, n int, rows []int) {
 		e.Gemm(dst.Float, a[rows[0]*m:], b[rows[0]*n:], Gemm{M: m, N: n, K: last - rows[0], TransA: true, Accumulate: true})
 		return
 	}
-	if dst.Round == nil {
-		e.gemmLanes(dst, a, b, m, n, rows)
-		return
-	}
-	for i := range len(rows) - 1 {
-		e.gemmLanes(e.apart(dst, m*n, i), a, b, m, n, rows[i:i+2])
-		e.addRounded(dst, m*n, i)
-	}
+	e.gemmLanes(dst, a, b, m, n, rows)
 }
 
 // Reductions are computed lane by lane into a buffer of zeros, which is then added as the
@@ -78,7 +83,7 @@ func (e *Engine) laneBuffer(dst *Grad, n int, rows []int, i int) (g []float32, f
 		return dst.Float[:n], rows[0], rows[len(rows)-1]
 	}
 	e.lane = grow(e.lane, n)
-	clear(e.lane[:n])
+	e.Fill(e.lane[:n], 0)
 	return e.lane[:n], rows[i], rows[i+1]
 }
 
@@ -101,37 +106,27 @@ func (e *Engine) AddLane(dst *Grad, lane int, g []float32) {
 	if dst.none() {
 		return
 	}
-	if dst.Round != nil {
-		e.AddLane(e.apart(dst, len(g), lane), 0, g)
-		e.addRounded(dst, len(g), lane)
-		return
+	j := &e.addLane
+	*j = addLane{e.adder(dst), lane, g, threadsFor(len(g), e.k.eachPart, e.threads)}
+	if j.parts == 1 { // as often for a few numbers
+		dst.Max[lane] = math.Float32frombits(j.dst.add(e.pool.workers[0], lane, 0, 0, g, math.Float32bits(dst.Max[lane])))
+	} else {
+		e.runLanes(j, j.parts, dst.Max[lane:lane+1])
 	}
-	if parts := partsOf(len(g), e.k.eachPart, e.threads); parts > 1 {
-		e.addLane = addLane{dst.Int, g, dst.Scale, (len(g)/parts + sums) / sums * sums}
-		for _, w := range e.pool.workers {
-			w.clearTops(1)
-		}
-		e.pool.run(&e.addLane, blocksOf(len(g), e.addLane.step))
-		e.mergeTops(dst.Max[lane : lane+1])
-		e.addLane = addLane{}
-		return
-	}
-	top := math.Float32bits(dst.Max[lane])
-	top = e.pool.workers[0].quantize(dst.Int[:len(g)], g, dst.Scale, top)
-	dst.Max[lane] = math.Float32frombits(top)
+	*j = addLane{}
 }
 
-// addLane quantizes the gradient of a lane on several threads.
+// addLane quantizes the gradient of a lane. Its parts are runs of elements.
 type addLane struct {
-	dst   []int32
+	dst   laneAdder
+	lane  int
 	g     []float32
-	scale float32
-	step  int
+	parts int
 }
 
 func (j *addLane) part(w *worker, i int) {
-	from, to := i*j.step, min((i+1)*j.step, len(j.g))
-	w.tops[0] = w.quantize(j.dst[from:to], j.g[from:to], j.scale, w.tops[0])
+	run := interval{0, len(j.g)}.alignedPiece(i, j.parts, sums)
+	w.tops[0] = j.dst.add(w, j.lane, run.from, run.from, j.g[run.from:run.to], 0)
 }
 
 // quantize adds round(g*scale) to dst and returns the maximum of top and the bits of |g|.

@@ -9,11 +9,11 @@ import (
 // after the other, and turns its float32 sums into integers while they are in registers.
 type laneProduct struct {
 	a, b  []float32 // from the first row of the first lane on
-	c     []int32
+	dst   laneAdder
+	fine  []int32 // zeros, if lanes are rounded
 	m, n  int
 	rows  int   // of all lanes
 	sizes []int // rows of each lane
-	scale float32
 
 	split split
 }
@@ -40,22 +40,45 @@ func (p *laneProduct) part(w *worker, i int) {
 		} else {
 			p.lanesOf(w, g, i0, i1, j0, j1)
 		}
+		if p.fine != nil {
+			p.round(w, l, interval{i0, i1}, interval{j0, j1})
+		}
 		l = g.to
+	}
+}
+
+// round adds a block of the gradient of a lane to dst, while it is in the caches.
+func (p *laneProduct) round(w *worker, lane int, rows, cols interval) {
+	r, n, count := p.dst.rounder(lane), cols.len(), rows.len()
+	if n == p.n {
+		n, count = n*count, 1
+	}
+	for i := range count {
+		at := (rows.from+i)*p.n + cols.from
+		r.round(w, at, p.dst.Int[at:], p.fine[at:][:n])
 	}
 }
 
 // laneGroup is a run of lanes whose rows are processed together.
 type laneGroup struct {
-	from, to    int // lanes
-	first, rows int // rows of A and B
+	from, to    int     // lanes
+	first, rows int     // rows of A and B
+	c           []int32 // what their integers are added to
 }
 
 // group returns the run of lanes, from one on, whose rows are worked on together: enough that
 // C is not read and written all the time, and few enough that a block of A has many rows.
+// Lanes that are rounded stay apart.
 func (p *laneProduct) group(lane, depth int) laneGroup {
-	g := laneGroup{from: lane, to: lane + 1, rows: p.sizes[lane]}
+	g := laneGroup{from: lane, to: lane + 1, rows: p.sizes[lane], c: p.dst.Int}
 	for _, n := range p.sizes[:lane] {
 		g.first += n
+	}
+	if r := p.dst.Round; r != nil {
+		if g.c = p.fine; r.Deferred != nil {
+			g.c = r.Deferred[lane]
+		}
+		return g
 	}
 	for g.to < len(p.sizes) && g.rows+p.sizes[g.to] <= depth {
 		g.rows += p.sizes[g.to]
@@ -73,6 +96,7 @@ func (p *laneProduct) lanesOf(w *worker, g laneGroup, i0, i1, j0, j1 int) {
 	heights := w.k.blocksOfRows(i1-i0, w.k.laneA/g.rows)
 	view := &w.product
 	*view = p.view(g)
+	view.c = floats(g.c)
 	w.t.k = g.rows
 	w.t.laneSize, w.t.lanes, w.t.laneMax = unsafe.Pointer(&p.sizes[g.from]), g.to-g.from, unsafe.Pointer(&w.tops[g.from*laneWidth])
 	direct := i1-i0 <= 2*w.k.rows // not worth a copy of B
@@ -104,7 +128,7 @@ func (p *laneProduct) longLane(w *worker, g laneGroup, i0, i1, j0, j1 int) {
 			block.m, block.n, block.a, block.b, block.c, block.cRow = rows, cols, block.a[i:], block.b[j:], w.sum, step
 			w.computeAll(block, block.betterSwapped(w.k))
 			for r := range rows {
-				*top = w.quantize(p.c[(i+r)*p.n+j:][:cols], w.sum[r*step:][:cols], p.scale, *top)
+				*top = w.quantize(g.c[(i+r)*p.n+j:][:cols], w.sum[r*step:][:cols], p.dst.Scale, *top)
 			}
 		}
 	}
@@ -114,9 +138,8 @@ func (p *laneProduct) longLane(w *worker, g laneGroup, i0, i1, j0, j1 int) {
 func (w *worker) laneBlock(p *laneProduct, view *product, i, rows, j, cols int, direct bool) {
 	t := &w.t
 	src := w.packA(view, i, rows, 0)
-	view.c = unsafe.Slice((*float32)(unsafe.Pointer(&p.c[0])), len(p.c))
 	view.cRow, t.cRow = p.n, uintptr(4*p.n)
-	t.abs, t.scale = 1<<31-1, uint64(math.Float32bits(p.scale))
+	t.abs, t.scale = 1<<31-1, uint64(math.Float32bits(p.dst.Scale))
 	for at := 0; at < cols; at += w.k.panel() {
 		vecs := w.width(min(w.k.panel(), cols-at))
 		switch {
@@ -134,46 +157,25 @@ func (w *worker) laneBlock(p *laneProduct, view *product, i, rows, j, cols int, 
 	w.ahead(nil, 0, 0, 0)
 }
 
-// laneWidth is the number of partial maxima of a lane.
-const laneWidth = 16
-
-// clearTops resets the partial maxima of n lanes.
-func (w *worker) clearTops(n int) {
-	if cap(w.tops) < (n+1)*laneWidth {
-		w.tops = make([]uint32, (n+1)*laneWidth)
-	}
-	w.tops = w.tops[:(n+1)*laneWidth]
-	clear(w.tops)
-}
-
-// mergeTops raises the maxima of lanes to those of all workers.
-func (e *Engine) mergeTops(top []float32) {
-	for i := range top {
-		t := math.Float32bits(top[i])
-		for _, w := range e.pool.workers {
-			for _, v := range w.tops[i*laneWidth : (i+1)*laneWidth] {
-				t = max(t, v)
-			}
-		}
-		top[i] = math.Float32frombits(t)
-	}
-}
-
 // gemmLanes runs GemmLanes in exact arithmetic.
 func (e *Engine) gemmLanes(dst *Grad, a, b []float32, m, n int, rows []int) {
 	lanes := len(rows) - 1
 	p := &e.laneProduct
-	*p = laneProduct{a: a[rows[0]*m:], b: b[rows[0]*n:], c: dst.Int, m: m, n: n, rows: rows[lanes] - rows[0], scale: dst.Scale, sizes: p.sizes[:0]}
+	*p = laneProduct{a: a[rows[0]*m:], b: b[rows[0]*n:], dst: e.adder(dst), m: m, n: n, rows: rows[lanes] - rows[0], sizes: p.sizes[:0]}
 	if p.rows == 0 || m*n == 0 {
 		return
 	}
 	for i := range lanes {
 		p.sizes = append(p.sizes, rows[i+1]-rows[i])
 	}
-	for _, w := range e.pool.workers {
-		w.clearTops(lanes)
+	switch parts := p.parts(e.k, e.threads); {
+	case e.divideLanes(p, rows):
+	case dst.Round != nil && dst.Round.Deferred == nil:
+		p.fine = integers(e.zeros.take(m * n))
+		e.runLanes(p, parts, dst.Max[:lanes])
+		e.zeros.giveBack()
+	default:
+		e.runLanes(p, parts, dst.Max[:lanes])
 	}
-	e.pool.run(p, p.parts(e.k, e.threads))
-	e.mergeTops(dst.Max[:lanes])
 	*p = laneProduct{sizes: p.sizes}
 }

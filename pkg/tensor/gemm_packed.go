@@ -16,11 +16,34 @@ func (e *Engine) Pack(p *Packed, b []float32, g Gemm) {
 	g.M, g.Lda = 0, max(g.K, 1)
 	g.check("Pack", 0, 0, len(b))
 	*p = Packed{k: g.K, n: g.N, panel: e.k.panel(), b: grow(p.b, g.K*e.paddedColumns(g.N))}
-	view := &product{n: g.N, k: g.K, b: b, bRow: g.Ldb, bCol: 1}
+	j := &e.panelJob
+	*j = panelJob{product{n: g.N, k: g.K, b: b, bRow: g.Ldb, bCol: 1}, p.b, threadsFor(g.N*g.K, e.k.eachPart, min(e.threads, pieceCount(g.N, p.panel)))}
 	if g.TransB {
-		view.bRow, view.bCol = 1, g.Ldb
+		j.view.bRow, j.view.bCol = 1, g.Ldb
 	}
-	e.pool.workers[0].packPanels(view, p.b, 0, g.K, 0, g.N)
+	e.pool.run(j, j.parts)
+	*j = panelJob{}
+}
+
+// panelJob copies B into panels. Its parts are runs of them.
+type panelJob struct {
+	view  product
+	dst   []float32
+	parts int
+}
+
+func (j *panelJob) part(w *worker, i int) {
+	panel, k := w.k.panel(), j.view.k
+	cols := interval{0, j.view.n}.alignedPiece(i, j.parts, panel)
+	if i == j.parts-1 {
+		w.packPanels(&j.view, j.dst[cols.from*k:], 0, k, cols.from, cols.to)
+		return
+	}
+	for at := cols.from; at < cols.to; at += panel { // kernels write behind a panel, where another part may be
+		w.b = grow(w.b, k*panel)
+		w.packPanels(&j.view, w.b, 0, k, at, at+panel)
+		copy(j.dst[at*k:], w.b[:k*panel])
+	}
 }
 
 // Serves reports whether p, which may be nil, is packed in the form that the engine reads.

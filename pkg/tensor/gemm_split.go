@@ -26,12 +26,14 @@ func (p *product) parts(k *kernels, threads int) int {
 		height, unit = height+transposedRows, transposedColumns
 	}
 	p.split = split{m: p.m, n: p.n, rows: p.m, cols: p.n, across: 1}
-	parts, best := partsOf(height*p.n*p.k, k.workPart, threads), math.MaxInt
+	parts, best := threadsFor(height*p.n*p.k, k.workPart, threads), math.MaxInt
 	if parts == 1 {
 		return 1
 	}
-	for down := 1; down <= min(parts, blocksOf(p.m, k.rows)); down++ {
-		rows, cols := blocksOf(p.m, down), blocksOf(blocksOf(p.n, unit), parts/down)*unit
+	for down, most, panels := 1, min(parts, blocksOf(p.m, k.rows)), blocksOf(p.n, unit); down <= most; down++ {
+		across := parts / down
+		down = min(parts/across, most) // as many as fit beside these
+		rows, cols := blocksOf(p.m, down), blocksOf(panels, across)*unit
 		if cost := rows*cols + rows*readCost(p.aCol) + cols*readCost(p.bCol); cost < best {
 			best, p.split.rows, p.split.cols = cost, rows, cols
 		}

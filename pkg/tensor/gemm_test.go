@@ -22,7 +22,7 @@ func fullEngine(t testing.TB, isa string, threads int) *Engine {
 	if err != nil {
 		t.Fatal(err)
 	}
-	e.pool.close()
+	e.pool.threads.Close()
 	e.pool = newPool(e.k, e.threads)
 	t.Cleanup(e.Close)
 	return e

@@ -76,7 +76,7 @@ func (e *Engine) multiplyInt8(c, a []float32, b *Int8Matrix, form *int8Form, g *
 	e.int8.records = grow(e.int8.records, slab*rowBytes/4)
 	for i := 0; i < g.M; i += slab {
 		p.M, p.a, p.c, p.records = min(slab, g.M-i), a[i*g.Lda:], c[i*g.Ldc:], bytesOf(e.int8.records)
-		p.parts = partsOf(p.M*p.K, e.k.eachPart, min(e.threads, p.M))
+		p.parts = threadsFor(p.M*p.K, e.k.eachPart, min(e.threads, p.M))
 		e.pool.run((*int8Input)(p), p.parts)
 		p.split(e.k, e.threads)
 		e.pool.run(p, p.parts)

@@ -32,62 +32,62 @@ const (
 	roundTable = 1 << 16
 )
 
-// rounder adds the gradient of one lane, which is in fine, to dst. It leaves zeros in fine.
+// laneAdder adds the gradients of lanes to a Grad with integers, on any thread.
+type laneAdder struct {
+	*Grad
+	table []uint32 // of random numbers, if lanes are rounded
+}
+
+func (e *Engine) adder(dst *Grad) laneAdder {
+	if dst.Round != nil && dst.Round.Deferred == nil && e.roundTable == nil {
+		e.roundTable = make([]uint32, roundTable+roundRun)
+		copy(e.roundTable, e.pool.workers[0].words(len(e.roundTable), philox.New(0, philox.Round+1, 0, 0, 0), 0))
+	}
+	return laneAdder{dst, e.roundTable}
+}
+
+// add quantizes g, the gradient of a lane from element origin of the parameter on, and adds it to Int from element
+// at on. Random numbers depend on origin, so a sparse gradient equals a dense one. It returns the maximum of top and
+// the bits of |g|.
+func (a laneAdder) add(w *worker, lane, origin, at int, g []float32, top uint32) uint32 {
+	switch {
+	case a.Round == nil:
+		return w.quantize(a.Int[at:][:len(g)], g, a.Scale, top)
+	case a.Round.Deferred != nil:
+		return w.quantize(a.Round.Deferred[lane][at:][:len(g)], g, a.Scale, top)
+	case w.fine == nil:
+		w.fine = make([]int32, roundRun)
+	}
+	r := a.rounder(lane)
+	for i := 0; i < len(g); i += roundRun {
+		fine := w.fine[:min(roundRun, len(g)-i)]
+		top = w.quantize(fine, g[i:][:len(fine)], a.Scale, top)
+		r.round(w, origin+i, a.Int[at+i:], fine)
+	}
+	return top
+}
+
+// rounder rounds the gradient of one lane.
 type rounder struct {
-	table []uint32
-	fine  []int32
-	lane  Grad // what operations add the gradient of the lane to
-	dst   *Grad
-	index int // of the lane
-	n     int
-	step  int // elements of a part
+	laneAdder
+	lane   int
+	run    int // whose random numbers these are, or -1
+	random [4]uint32
 }
 
-// apart returns a Grad for local lane i alone, whose n elements are zero. addRounded adds them
-// to dst. With Rounding.Deferred they are the lane's buffer, and stay there.
-func (e *Engine) apart(dst *Grad, n, i int) *Grad {
-	r := &e.rounder
-	if lanes := dst.Round.Deferred; lanes != nil {
-		r.lane = Grad{Int: lanes[i][:n], Scale: dst.Scale, Max: dst.Max[i : i+1]}
-		return &r.lane
-	}
-	if r.table == nil {
-		r.table = make([]uint32, roundTable+roundRun)
-		copy(r.table, e.pool.workers[0].words(len(r.table), philox.New(0, philox.Round+1, 0, 0, 0), 0))
-	}
-	if len(r.fine) < n {
-		r.fine = make([]int32, n)
-	}
-	r.lane = Grad{Int: r.fine[:n], Scale: dst.Scale, Max: dst.Max[i : i+1]}
-	return &r.lane
-}
+func (a laneAdder) rounder(lane int) rounder { return rounder{laneAdder: a, lane: lane, run: -1} }
 
-func (e *Engine) addRounded(dst *Grad, n, i int) {
-	if dst.Round.Deferred != nil {
-		return
-	}
-	r := &e.rounder
-	r.dst, r.n, r.index = dst, n, i
-	parts := partsOf(n, e.k.eachPart, e.threads)
-	r.step = (n/parts + roundRun) / roundRun * roundRun
-	e.pool.run(r, (n+r.step-1)/r.step)
-	r.dst = nil
-}
-
-func (r *rounder) part(w *worker, i int) {
-	r.round(w, r.dst, r.index, i*r.step, r.dst.Int[i*r.step:], r.fine[i*r.step:min((i+1)*r.step, r.n)])
-}
-
-// round adds fine, the gradient of a lane from element at on, to sums, a part of dst.Int, and
-// clears it.
-func (r *rounder) round(w *worker, dst *Grad, lane, at int, sums, fine []int32) {
+// round adds fine, the gradient from element at on, to sums, a part of Int, and clears it.
+func (r *rounder) round(w *worker, at int, sums, fine []int32) {
 	for len(fine) > 0 {
-		random := dst.Round.Streams[lane].Block(dst.Round.Base + uint64(at/roundRun))
+		if r.run != at/roundRun {
+			r.run, r.random = at/roundRun, r.Round.Streams[r.lane].Block(r.Round.Base+uint64(at/roundRun))
+		}
 		n := min(roundRun-at%roundRun, len(fine))
 		v := w.resetVec(n)
 		v.p, v.x, v.q, v.y = start(sums), start(sums), start(fine), start(fine)
-		v.z, v.s0 = start(r.table[int(random[0]%roundTable)+at%roundRun:]), uint64(random[1])
-		limit := float32(dst.Round.Limit)
+		v.z, v.s0 = start(r.table[int(r.random[0]%roundTable)+at%roundRun:]), uint64(r.random[1])
+		limit := float32(r.Round.Limit)
 		v.s1, v.s2 = uint64(math.Float32bits(limit)), uint64(math.Float32bits(-limit))
 		w.k.opRound(v)
 		at, sums, fine = at+n, sums[n:], fine[n:]

@@ -24,7 +24,7 @@ func (e *Engine) GemmMixed(c, a, b []float32, g Gemm) {
 // mixedJobs is the state of the current mixed operation of an engine.
 type mixedJobs struct {
 	product mixedProduct
-	rows    mixedRows
+	rows    mixedOperands
 	tokens  mixedTokens
 	a, b    []float32 // the memory of the terms
 }
@@ -80,15 +80,15 @@ func (e *Engine) multiplyMixed(c, a, b []float32, g *Gemm) {
 			p.Bias = g.Bias[cols.from:]
 		}
 		e.placeTerms(pieceCount(g.M, down), p.N)
+		ofB := mixedRows{src: b[cols.from:], step: g.Ldb, n: p.N, k: g.K, ofB: true, transposed: !g.TransB}
 		if g.TransB {
-			e.quantizeRows(mixedRows{src: b[cols.from*g.Ldb:], step: g.Ldb, n: p.N, k: g.K, ofB: true})
-		} else {
-			e.quantizeRows(mixedRows{src: b[cols.from:], step: g.Ldb, n: p.N, k: g.K, ofB: true, transposed: true})
+			ofB.src = b[cols.from*g.Ldb:]
 		}
 		for i := range down {
 			rows := interval{0, g.M}.piece(i, down)
 			p.M, p.c = rows.len(), c[rows.from*g.Ldc+cols.from:]
-			e.quantizeRows(mixedRows{src: a[rows.from*g.Lda:], step: g.Lda, n: p.M, k: g.K})
+			e.quantizeRows(mixedOperands{ofB, {src: a[rows.from*g.Lda:], step: g.Lda, n: p.M, k: g.K}})
+			ofB.n = 0 // it stays for the next slab of A
 			e.multiplyTerms()
 		}
 	}
@@ -127,10 +127,10 @@ func (e *Engine) multiplyTerms() {
 	across := pieceCount(p.N, min(max(k.blockBytes/(4*words), 2*k.mixed.cols), mixedCols))
 	p.cols = pieces(pieceCount(p.N, across), 1, k.mixed.cols)
 	across, p.down = pieceCount(p.N, p.cols), 1
-	if threads := partsOf(p.M*p.N*words, e.k.workPart, e.threads); threads > 1 {
+	if threads := threadsFor(p.M*p.N*words, e.k.workPart, e.threads); threads > 1 {
 		p.down = min(pieceCount(8*threads, across), pieceCount(p.M, k.mixed.rows))
 	}
-	e.pool.run(p, across*p.down)
+	e.runLanes(p, across*p.down, p.grad.Max)
 }
 
 func (p *mixedProduct) part(w *worker, part int) {

@@ -57,11 +57,8 @@ func (e *Engine) addShortLanes(dst *Grad, a, b []float32, m, n int, rows []int, 
 			p.terms, room = append(p.terms, mixedTerm{lane: lane - first, tokens: tokens}), room-max(tokens.len(), leastRows)
 		}
 	}
-	for _, w := range e.pool.workers {
-		w.clearTops(lane - first)
-	}
+	p.grad.Max = dst.Max[first:lane]
 	e.multiplyTokens(a[rows[first]*m:], b[rows[first]*n:], m, n)
-	e.mergeTops(dst.Max[first:lane])
 	return lane
 }
 
@@ -88,7 +85,7 @@ func (e *Engine) multiplyTokens(a, b []float32, m, n int) {
 		}
 		e.placeTerms(m, n)
 		q.a, q.b, q.m, q.n, q.terms, q.all = a, b, m, n, p.terms, interval{0, p.terms[len(p.terms)-1].tokens.to}
-		q.balances = partsOf(q.all.len()*(m+n), e.k.eachPart, e.threads)
+		q.balances = threadsFor(q.all.len()*(m+n), e.k.eachPart, e.threads)
 		e.pool.run((*mixedBalance)(q), q.balances)
 		e.pool.run(q, len(p.terms)*(pieceCount(m, mixedCols)+pieceCount(n, mixedCols)))
 		p.Gemm = Gemm{M: m, N: n, Ldc: n, Accumulate: true}

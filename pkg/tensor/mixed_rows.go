@@ -2,7 +2,7 @@ package tensor
 
 import "math"
 
-// mixedRows is a job that rotates and quantizes n rows of k elements, for the only term of a
+// mixedRows rotates and quantizes n rows of k elements, for the only term of a
 // product. A part is a run of rows of A, or of panels of B.
 type mixedRows struct {
 	src        []float32
@@ -13,11 +13,33 @@ type mixedRows struct {
 	parts      int
 }
 
-func (e *Engine) quantizeRows(r mixedRows) {
-	r.term, r.parts = &e.mixed.product.terms[0], partsOf(4*r.n*r.k, e.k.eachPart, min(4*e.threads, r.n))
-	e.mixed.rows = r
-	e.pool.run(&e.mixed.rows, r.parts)
-	e.mixed.rows = mixedRows{}
+// mixedOperands is a job that quantizes B and A. The parts of B come first, since they are fewer and longer.
+type mixedOperands [2]mixedRows
+
+func (e *Engine) quantizeRows(operands mixedOperands) {
+	j, parts := &e.mixed.rows, 0
+	*j = operands
+	for i, unit := range [2]int{e.k.int8.mixed.cols, 1} {
+		r := &j[i]
+		r.term, r.parts = &e.mixed.product.terms[0], min(partsOf(4*r.n*r.k, e.k.eachPart, 4*e.threads), pieceCount(r.n, unit))
+		parts += r.parts
+	}
+	if 4*(j[0].n+j[1].n)*j[1].k >= 2*e.k.eachPart {
+		e.pool.run(j, parts)
+	} else {
+		for i := range parts {
+			j.part(e.pool.workers[0], i)
+		}
+	}
+	*j = mixedOperands{}
+}
+
+func (j *mixedOperands) part(w *worker, i int) {
+	if i < j[0].parts {
+		j[0].part(w, i)
+	} else {
+		j[1].part(w, i-j[0].parts)
+	}
 }
 
 func (r *mixedRows) part(w *worker, part int) {

@@ -2,11 +2,12 @@ package tensor
 
 // columnJob sums the columns of each lane. Its parts are runs of columns.
 type columnJob struct {
-	dst  *Grad
-	x, y []float32 // y is nil, or multiplied with x
-	n    int       // columns
-	rows []int
-	step int // columns of a part
+	dst   *Grad
+	adder laneAdder
+	x, y  []float32 // y is nil, or multiplied with x
+	n     int       // columns
+	rows  []int
+	step  int // columns of a part
 }
 
 // ColSumLanes adds the column sums of each lane's rows of x (R, n). A chain of
@@ -32,32 +33,11 @@ func (e *Engine) columns(op string, job columnJob) {
 	if dst.none() || n == 0 {
 		return
 	}
-	if dst.Round == nil {
-		e.sumColumns(job)
-		return
-	}
-	for i := range lanes {
-		one := job
-		one.dst, one.rows = e.apart(dst, n, i), rows[i:i+2]
-		e.sumColumns(one)
-		e.addRounded(dst, n, i)
-	}
-}
-
-func (e *Engine) sumColumns(job columnJob) {
-	n, rows, dst := job.n, job.rows, job.dst
-	lanes := len(rows) - 1
 	j := &e.columnJob
 	*j = job
-	parts := partsOf((rows[lanes]-rows[0])*n, e.k.columnPart, e.threads)
-	j.step = (n + parts*sums - 1) / (parts * sums) * sums
-	for _, w := range e.pool.workers {
-		w.clearTops(lanes)
-	}
-	e.pool.run(j, (n+j.step-1)/j.step)
-	if dst.Int != nil {
-		e.mergeTops(dst.Max[:lanes])
-	}
+	parts := threadsFor((last-rows[0])*n, e.k.columnPart, e.threads)
+	j.step, j.adder = pieces(n, parts, sums), e.adder(dst)
+	e.runLanes(j, pieceCount(n, j.step), dst.maxima(lanes))
 	*j = columnJob{}
 }
 
@@ -74,7 +54,7 @@ func (j *columnJob) part(w *worker, i int) {
 		clear(sum)
 		j.sum(w, sum, from, j.rows[lane], j.rows[lane+1])
 		top := &w.tops[lane*laneWidth]
-		*top = w.quantize(j.dst.Int[from:to], sum, j.dst.Scale, *top)
+		*top = j.adder.add(w, lane, from, from, sum, *top)
 	}
 }
 

@@ -1,25 +1,44 @@
 package tensor
 
-import (
-	"math"
-	"slices"
-)
+import "slices"
 
 // Gather sets row i of dst to row ids[i] of table (V, dim).
 func (e *Engine) Gather(dst, table []float32, ids []int32, dim int) {
 	n := volume("Gather", len(ids), dim)
 	need("Gather", "dst", len(dst), n)
 	apart("Gather", dst[:n], table)
-	for i, id := range ids {
-		copy(dst[i*dim:][:dim], table[int(id)*dim:][:dim])
-	}
+	e.gather(gatherJob{dst: dst, table: table, ids: ids, dim: dim})
 }
 
 // GatherBF16 does what Gather does with a table of bfloat16, which it widens.
 func (e *Engine) GatherBF16(dst []float32, table []uint16, ids []int32, dim int) {
 	need("GatherBF16", "dst", len(dst), volume("GatherBF16", len(ids), dim))
-	for i, id := range ids {
-		e.pool.workers[0].widen(dst[i*dim:][:dim], table[int(id)*dim:][:dim])
+	e.gather(gatherJob{dst: dst, bf16: table, ids: ids, dim: dim})
+}
+
+// gatherJob looks up rows in a table of float32 or of bfloat16. Its parts are runs of ids.
+type gatherJob struct {
+	dst, table []float32
+	bf16       []uint16
+	ids        []int32
+	dim, parts int
+}
+
+func (e *Engine) gather(j gatherJob) {
+	j.parts = threadsFor(len(j.ids)*j.dim, e.k.eachPart, min(e.threads, len(j.ids)))
+	e.gatherJob = j
+	e.pool.run(&e.gatherJob, j.parts)
+	e.gatherJob = gatherJob{}
+}
+
+func (j *gatherJob) part(w *worker, part int) {
+	run := interval{0, len(j.ids)}.piece(part, j.parts)
+	for i := run.from; i < run.to; i++ {
+		if dst, at := j.dst[i*j.dim:][:j.dim], int(j.ids[i])*j.dim; j.bf16 != nil {
+			w.widen(dst, j.bf16[at:][:j.dim])
+		} else {
+			copy(dst, j.table[at:][:j.dim])
+		}
 	}
 }
 
@@ -41,18 +60,13 @@ func (e *Engine) ScatterAddLanes(dst *Grad, dy []float32, ids []int32, dim, size
 			fail("ScatterAddLanes", "the table has no row %d", id)
 		}
 	}
-	switch {
-	case dst.Float != nil:
-		for r := rows[0]; r < last; r++ {
-			if row, ok := dst.row(ids[r]); ok {
-				e.pool.workers[0].add(dst.Float[row*dim:][:dim], dy[r*dim:][:dim])
-			}
-		}
-	case dst.Int != nil:
-		for lane := range len(rows) - 1 {
-			e.scatterLane(dst, lane, dy, e.sortByID(ids, rows[lane], rows[lane+1]), dim)
-		}
+	if dst.none() {
+		return
 	}
+	j := &e.scatterJob
+	*j = scatterJob{e.adder(dst), dy, ids, rows, dim, threadsFor((last-rows[0])*dim, e.k.eachPart, e.threads)}
+	e.runLanes(j, j.parts, dst.maxima(len(rows)-1))
+	*j = scatterJob{}
 }
 
 // row returns the index at which g holds row id of a table, and whether it holds that row.
@@ -63,45 +77,52 @@ func (g *Grad) row(id int32) (int, bool) {
 	return slices.BinarySearch(g.Rows, id)
 }
 
-// sortByID returns id<<32 | row for the rows from to to, ascending.
-func (e *Engine) sortByID(ids []int32, from, to int) []uint64 {
-	e.keys = e.keys[:0]
-	for r := from; r < to; r++ {
-		e.keys = append(e.keys, uint64(ids[r])<<32|uint64(r))
-	}
-	slices.Sort(e.keys)
-	return e.keys
+// scatterJob adds rows to those of a table. A part has the ids with some hash values.
+type scatterJob struct {
+	dst        laneAdder
+	dy         []float32
+	ids        []int32
+	rows       []int
+	dim, parts int
 }
 
-// scatterLane sums the rows of dy that share an id, and quantizes each sum. All other rows of
+func (j *scatterJob) part(w *worker, part int) {
+	for lane := range len(j.rows) - 1 {
+		w.keys = slices.Grow(w.keys[:0], j.rows[lane+1]-j.rows[lane])
+		for r := j.rows[lane]; r < j.rows[lane+1]; r++ {
+			const golden = 0x9e3779b9 // spreads neighbors, and multiples of any number
+			if id := uint32(j.ids[r]); int(uint64(id*golden)*uint64(j.parts)>>32) == part {
+				w.keys = append(w.keys, uint64(id)<<32|uint64(r))
+			}
+		}
+		if j.dst.Int != nil {
+			j.addLane(w, lane, w.keys)
+			continue
+		}
+		for _, key := range w.keys {
+			if row, ok := j.dst.row(int32(key >> 32)); ok {
+				w.add(j.dst.Float[row*j.dim:][:j.dim], j.term(key))
+			}
+		}
+	}
+}
+
+// term returns the row of dy for a key, which is id<<32 | row.
+func (j *scatterJob) term(key uint64) []float32 { return j.dy[int(uint32(key))*j.dim:][:j.dim] }
+
+// addLane sums the rows of dy that share an id, and quantizes each sum. All other rows of
 // the lane's gradient are zero, which changes neither the integers nor the maximum.
-func (e *Engine) scatterLane(dst *Grad, lane int, dy []float32, keys []uint64, dim int) {
-	w := e.pool.workers[0]
-	e.lane = grow(e.lane, dim)
-	for sum := e.lane[:dim]; len(keys) > 0; {
+func (j *scatterJob) addLane(w *worker, lane int, keys []uint64) {
+	slices.Sort(keys)
+	w.sum = grow(w.sum, j.dim)
+	for sum, top := w.sum[:j.dim], &w.tops[lane*laneWidth]; len(keys) > 0; {
 		clear(sum)
 		id := keys[0] >> 32
 		for ; len(keys) > 0 && keys[0]>>32 == id; keys = keys[1:] {
-			w.add(sum, dy[int(uint32(keys[0]))*dim:][:dim])
+			w.add(sum, j.term(keys[0]))
 		}
-		if row, ok := dst.row(int32(id)); ok {
-			e.addLaneAt(dst, lane, int(id)*dim, row*dim, sum)
+		if row, ok := j.dst.row(int32(id)); ok {
+			*top = j.dst.add(w, lane, int(id)*j.dim, row*j.dim, sum, *top)
 		}
-	}
-}
-
-// addLaneAt quantizes g, the gradient of a lane from element origin of the table on, and adds it to
-// dst.Int from element at on. Random numbers depend on origin, so a sparse gradient equals a dense one.
-func (e *Engine) addLaneAt(dst *Grad, lane, origin, at int, g []float32) {
-	w, q := e.pool.workers[0], dst.Int[at:][:len(g)]
-	rounds := dst.Round != nil && dst.Round.Deferred == nil
-	if rounds {
-		q = e.apart(dst, len(g), lane).Int
-	} else if dst.Round != nil {
-		q = dst.Round.Deferred[lane][at:][:len(g)]
-	}
-	dst.Max[lane] = math.Float32frombits(w.quantize(q, g, dst.Scale, math.Float32bits(dst.Max[lane])))
-	if rounds {
-		e.rounder.round(w, dst, lane, origin, dst.Int[at:], q)
 	}
 }

@@ -18,7 +18,7 @@ type rowJob struct {
 func (e *Engine) eachRow(j rowJob) {
 	e.rowJob = j
 	p := &e.rowJob
-	parts := partsOf(j.rows*j.cols, e.k.rowPart, e.threads)
+	parts := threadsFor(j.rows*j.cols, e.k.rowPart, e.threads)
 	p.step = max((j.rows+parts-1)/parts, 1)
 	e.pool.run(p, (j.rows+p.step-1)/p.step)
 	e.rowJob = rowJob{}

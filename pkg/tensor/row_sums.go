@@ -106,12 +106,3 @@ func (e *Engine) ArgMaxRows(dst []int32, x []float32, rows, cols int) {
 		dst[r] = int32(best)
 	}
 }
-
-// Transpose sets dst (cols, rows) to the transposed x (rows, cols).
-func (e *Engine) Transpose(dst, x []float32, rows, cols int) {
-	n := volume("Transpose", rows, cols)
-	need("Transpose", "dst", len(dst), n)
-	need("Transpose", "x", len(x), n)
-	apart("Transpose", dst[:n], x[:n])
-	e.pool.workers[0].turnC(&product{c: x, cRow: cols, to: dst, toRow: rows}, 0, rows, 0, cols)
-}

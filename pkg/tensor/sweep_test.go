@@ -81,7 +81,7 @@ func TestSweep(t *testing.T) {
 
 // sweeper holds what trials share.
 type sweeper struct {
-	engines [][2]*watched // of each instruction set, best first: with two threads and with three
+	engines [][2]*watched // of each instruction set, best first: with two goroutines and with three
 	called  calledKernels
 	data    *numbers
 	edges   *edges
@@ -119,6 +119,7 @@ func (s *sweeper) sweep(t *testing.T, sweep sweep, i int, seed uint64) {
 		for range 1 + 2*flag(n == 0) { // the best instruction set is quick
 			s.run(first, way{e[0], false, drawLimits(r)}, sweep.run, &want)
 		}
+		e[1].threads = [...]int{3, 3, 8, 24, 64}[(i+n)%5] // for which operations are cut
 		s.run(first, way{e[1], true, drawLimits(r)}, sweep.run, &want)
 	}
 }

@@ -16,7 +16,7 @@ type eachJob struct {
 // pairs nor the index.
 func (e *Engine) each(op func(*vector)) {
 	j := &e.eachJob
-	parts := partsOf(j.v.n, e.k.eachPart, e.threads)
+	parts := threadsFor(j.v.n, e.k.eachPart, e.threads)
 	j.op = op
 	j.step = (j.v.n/parts + 15) / 16 * 16
 	if parts == 1 {

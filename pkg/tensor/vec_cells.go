@@ -51,7 +51,7 @@ func (e *Engine) cells(op func(*vector), rows, n int, scalar float32, args [9]St
 			*fields[i], j.next[i] = start(s.X), uintptr(4*s.Step)
 		}
 	}
-	if parts := partsOf(rows*n, e.k.rowPart, min(e.threads, rows)); parts > 1 {
+	if parts := threadsFor(rows*n*max(j.v.operands()/2, 1), e.k.rowPart, min(e.threads, rows)); parts > 1 {
 		j.chunk = (rows + parts - 1) / parts
 	}
 	e.pool.run(j, (rows+j.chunk-1)/j.chunk)
@@ -81,18 +81,6 @@ func (j *cellJob) part(w *worker, i int) {
 func (e *Engine) AddStrided(dst, x Strided, rows, n int) {
 	checkRows("AddStrided", rows, n, dst, x)
 	e.cells(e.k.opAdd, rows, n, 0, [9]Strided{0: dst, 1: x, 6: dst})
-}
-
-// CopyStrided copies rows of n elements from x to dst.
-func (e *Engine) CopyStrided(dst, x Strided, rows, n int) {
-	checkRows("CopyStrided", rows, n, dst, x)
-	whole := n / 8 * 8 // the kernels write whole vectors
-	if rows > 0 && whole > 0 {
-		e.pool.workers[0].copyLines(dst.X, dst.Step, x.X, x.Step, whole, rows)
-	}
-	for r := 0; r < rows && whole < n; r++ {
-		copy(dst.X[r*dst.Step:][whole:n], x.X[r*x.Step+whole:])
-	}
 }
 
 // ScaleStrided multiplies rows of n elements by alpha.

@@ -7,7 +7,7 @@ import "github.com/lockstep-ml/lockstep/internal/base/philox"
 func (e *Engine) DropoutMask(dst []float32, keep float32, s philox.Stream, base uint64) {
 	j := &e.maskJob
 	*j = maskJob{dst: dst, keep: keep, stream: s, base: base}
-	j.step = blocksOf(len(dst), partsOf(len(dst), e.k.eachPart, e.threads))
+	j.step = blocksOf(len(dst), threadsFor(len(dst), e.k.rowPart, e.threads))
 	e.pool.run(j, blocksOf(len(dst), j.step))
 	*j = maskJob{}
 }

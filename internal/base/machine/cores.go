@@ -62,14 +62,20 @@ const (
 
 // speedsBelow returns the speed of each physical core that the process may use, from the files of Linux below
 // root. It returns nil if they do not tell.
-func speedsBelow(root string) (speeds []int64) {
-	_, allowed, _ := strings.Cut(read(root, "proc/self/status"), "Cpus_allowed_list:")
-	allowed, _, _ = strings.Cut(allowed, "\n")
-	usable, atoms, seen := cpuList(allowed), cpuList(read(root, "sys/devices/cpu_atom/cpus")), map[string]bool{}
-	for _, cpu := range cpuList(read(root, "sys/devices/system/cpu/online")) {
-		if !slices.Contains(usable, cpu) {
-			continue
-		}
+func speedsBelow(root string) []int64 { return speedsOf(root, usableCPUs(root)) }
+
+// usableCPUs returns the logical CPUs that are online and within the affinity of the process.
+func usableCPUs(root string) []int64 {
+	_, list, _ := strings.Cut(read(root, "proc/self/status"), "Cpus_allowed_list:")
+	list, _, _ = strings.Cut(list, "\n")
+	allowed := cpuList(list)
+	return slices.DeleteFunc(cpuList(read(root, "sys/devices/system/cpu/online")), func(cpu int64) bool { return !slices.Contains(allowed, cpu) })
+}
+
+// speedsOf returns the speed of each physical core that has one of some logical CPUs.
+func speedsOf(root string, cpus []int64) (speeds []int64) {
+	atoms, seen := cpuList(read(root, "sys/devices/cpu_atom/cpus")), map[string]bool{}
+	for _, cpu := range cpus {
 		dir := "sys/devices/system/cpu/cpu" + strconv.FormatInt(cpu, 10)
 		siblings := read(root, dir, "topology/thread_siblings_list")
 		switch {

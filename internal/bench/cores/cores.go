@@ -19,6 +19,7 @@ import (
 	"fmt"
 	"maps"
 	"math"
+	"runtime"
 	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/base/machine"
@@ -72,13 +73,15 @@ func Run(ctx context.Context, j *prepare.Job, counts []int, runs int) ([]Result,
 		return nil, err
 	}
 	defer s.Close()
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(0))
+	own := machine.ServeNetwork(0) // as in a worker
 	traces, measured, alone := map[int]*Trace{}, map[int]float64{}, math.Inf(1)
 	for _, n := range slices.Compact(slices.Sorted(slices.Values(append([]int{1}, counts...)))) {
 		if traces[n], err = s.Trace(ctx, n, runs); err != nil {
 			return nil, fmt.Errorf("trace a step for %d cores: %w", n, err)
 		}
 		alone = min(alone, traces[n].Work())
-		if n <= machine.Threads() && slices.Min(counts) <= machine.Threads() {
+		if max(n, slices.Min(counts)) <= own {
 			if measured[n], err = s.Measure(ctx, n, runs); err != nil {
 				return nil, fmt.Errorf("measure a step on %d cores: %w", n, err)
 			}

@@ -1,0 +1,64 @@
+package forkjoin
+
+import (
+	"math/bits"
+	"sync/atomic"
+	"time"
+)
+
+const (
+	// A poll reads a counter that many times, which takes about pollTime. Patience is counted in polls, since
+	// the clock stands still under testing/synctest.
+	looks    = 10000
+	pollTime = 5 * time.Microsecond
+	// A helper sleeps after helperPolls for each thread of the pool, and the caller after callerPolls. The caller's CPU
+	// may be what a helper with the last part is waiting for.
+	helperPolls, callerPolls = 40, 10
+	// A helper that has lost its CPU for longer than displaced sleeps after sharedPolls.
+	displaced, sharedPolls = 50 * time.Microsecond, 20
+)
+
+// counter is a number for which a few goroutines, its members, wait until it is positive.
+type counter struct {
+	atomic.Int64
+	asleep atomic.Uint32   // a bit for each member; who clears another's bit wakes it
+	wake   []chan struct{} // of each member
+}
+
+func (c *counter) makeRoom(members int) {
+	for range members {
+		c.wake = append(c.wake, make(chan struct{}, 1))
+	}
+}
+
+// set stores a positive number and wakes all members.
+func (c *counter) set(n int) {
+	if c.Store(int64(n)); c.asleep.Load() == 0 {
+		return
+	}
+	for asleep := c.asleep.Swap(0); asleep != 0; asleep &= asleep - 1 {
+		c.wake[bits.TrailingZeros32(asleep)] <- struct{}{}
+	}
+}
+
+// poll reports whether the number becomes positive within pollTime.
+func (c *counter) poll() bool {
+	for range looks {
+		if c.Load() > 0 {
+			return true
+		}
+	}
+	return false
+}
+
+// sleep blocks until the number has been positive, or quit is closed. It may return sooner.
+func (c *counter) sleep(member int, quit <-chan struct{}) {
+	bit := uint32(1) << member
+	if c.asleep.Or(bit); c.Load() > 0 && c.asleep.And(^bit)&bit != 0 {
+		return
+	}
+	select {
+	case <-c.wake[member]:
+	case <-quit:
+	}
+}
