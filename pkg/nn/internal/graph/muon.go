@@ -111,7 +111,12 @@ const packingRoom = 128
 // the room for the iterations or for packing a piece.
 func (p Directions) ScratchSize(j int) int {
 	prm := &p.Params[j]
-	return prm.Size() + max(prm.Matrix().ScratchSize(), p.Updates().PieceSize(j)+p.PieceWords(j)+packingRoom)
+	return prm.Size() + max(prm.Matrix().ScratchSize(), p.PackSize(j))
+}
+
+// PackSize returns the number of floats in which a piece of parameter j is packed.
+func (p Directions) PackSize(j int) int {
+	return p.Updates().PieceSize(j) + p.PieceWords(j) + packingRoom
 }
 
 // maxThreadScratch is the largest ScratchSize of a direction that a thread computes by itself: 8 MiB.

@@ -1,6 +1,10 @@
 package layer
 
-import "math"
+import (
+	"math"
+
+	"github.com/lockstep-ml/lockstep/pkg/tensor"
+)
 
 // This file has the passes of a batchNorm whose statistics cover the lanes of all ranks.
 //
@@ -68,19 +72,43 @@ func (l batchNorm) sumMoments(p *Pass) (fixedSums, bool) {
 	if !ok {
 		return sums, false
 	}
-	for i := range p.LaneCount() {
-		if from, to := p.Lane(i); from < to {
-			mean, variance := l.terms(p, i)
-			sums.count(to - from)
-			for c, v := range variance {
-				n, m := float64(to-from), float64(mean[c])
-				sums.add(c, float64(n*m))
-				sums.add(l.channels+c, float64(n*(float64(v)+float64(m*m))))
-			}
-		}
-	}
+	sums.count(p.Rows())
+	l.addTerms(p, sums, true)
 	p.v.Exchange(sums.words)
 	return sums, sums.valid()
+}
+
+// termsBatch adds the terms of the local lanes to sums, as tensor.Tasks. A task has termsChannels channels.
+type termsBatch struct {
+	batchNorm
+	p       *Pass
+	sums    fixedSums
+	moments bool // the terms are means and variances
+}
+
+// termsWork is the number of multiply-adds that take as long as adding the terms of a channel.
+const termsChannels, termsWork = 16, 1 << 11
+
+func (l batchNorm) addTerms(p *Pass, sums fixedSums, moments bool) {
+	b := &p.v.Room.terms
+	*b = termsBatch{l, p, sums, moments}
+	p.Engine().Parallel(b, (l.channels+termsChannels-1)/termsChannels, termsWork*l.channels*p.LaneCount())
+}
+
+// Run implements tensor.Tasks.
+func (b *termsBatch) Run(_ *tensor.Engine, task int) {
+	for i := range b.p.LaneCount() {
+		from, to := b.p.Lane(i)
+		first, second := b.terms(b.p, i)
+		for c := task * termsChannels; c < min((task+1)*termsChannels, b.channels) && from < to; c++ {
+			x, y := float64(first[c]), float64(second[c])
+			if n := float64(to - from); b.moments {
+				x, y = float64(n*x), float64(n*(y+float64(x*x)))
+			}
+			b.sums.add(c, x)
+			b.sums.add(b.channels+c, y)
+		}
+	}
 }
 
 // readMoments sets pooled to the means, the variances and the number of elements. It reports whether they are
@@ -139,13 +167,7 @@ func (l batchNorm) sumGradients(p *Pass, both []float32) bool {
 	if !ok {
 		return false
 	}
-	for i := range p.LaneCount() {
-		if from, to := p.Lane(i); from < to {
-			for j, x := range p.KeepLane(3, i) {
-				sums.add(j, float64(x))
-			}
-		}
-	}
+	l.addTerms(p, sums, false)
 	p.v.Exchange(sums.words)
 	largest := 0.0
 	for j := range both {

@@ -3,6 +3,7 @@ package layer
 import (
 	"github.com/lockstep-ml/lockstep/internal/base/shapes"
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/schema"
+	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
 // dropout sets elements to 0 with probability rate and divides the others by 1-rate, in
@@ -50,7 +51,7 @@ func spatialDropoutKind() LayerKind {
 
 func (d dropout) Forward(p *Pass) {
 	if !p.Training() {
-		copy(p.Y(), p.X(0))
+		p.Engine().Copy(p.Y(), p.X(0))
 		return
 	}
 	mask := p.Keep(0)
@@ -58,21 +59,41 @@ func (d dropout) Forward(p *Pass) {
 	p.Engine().Mul(p.Y(), p.X(0), mask)
 }
 
-// drawLanes fills the mask of a batch.
-func (d dropout) drawLanes(p *Pass, mask []float32) {
-	for i := range p.LaneCount() {
-		from, to := p.Lane(i)
-		d.draw(p, mask[from*d.size:to*d.size], i)
-	}
+// dropoutBatch draws the mask of a batch as tensor.Tasks. A task is a run of draws, one for each group of elements
+// that are dropped together.
+type dropoutBatch struct {
+	dropout
+	p            *Pass
+	mask         []float32
+	draws, tasks int
 }
 
-// draw fills the mask of local lane i, with one draw for each group of elements that are
-// dropped together.
-func (d dropout) draw(p *Pass, mask []float32, i int) {
-	n := len(mask) / d.each
-	p.Engine().DropoutMask(mask[:n], d.keep, p.Stream(i), 0)
-	for j := n - 1; d.each > 1 && j >= 0; j-- { // spread the draws, the last first
-		p.Engine().Fill(mask[j*d.each:][:d.each], mask[j])
+// dropoutWork is the number of multiply-adds that take as long as a draw.
+const dropoutWork = 64
+
+// drawLanes fills the mask of a batch.
+func (d dropout) drawLanes(p *Pass, mask []float32) {
+	_, rows := p.Lane(p.LaneCount() - 1)
+	b := &p.v.Room.dropout
+	*b = dropoutBatch{d, p, mask, rows * d.size / d.each, p.Engine().Threads()}
+	p.Engine().Parallel(b, b.tasks, dropoutWork*b.draws+8*rows*d.size)
+}
+
+// Run implements tensor.Tasks.
+func (b *dropoutBatch) Run(eng *tensor.Engine, task int) {
+	from, to, each := b.draws*task/b.tasks, b.draws*(task+1)/b.tasks, b.size/b.each
+	for lane := 0; from < to; lane++ {
+		first, end := b.p.Lane(lane)
+		n := min(end*each, to) - from
+		if n <= 0 {
+			continue
+		}
+		mask := b.mask[from*b.each:]
+		eng.DropoutMask(mask[:n], b.keep, b.p.Stream(lane), uint64(from-first*each))
+		for j := n - 1; b.each > 1 && j >= 0; j-- { // spread the draws, the last first
+			eng.Fill(mask[j*b.each:][:b.each], mask[j])
+		}
+		from += n
 	}
 }
 

@@ -3,6 +3,7 @@ package layer
 import (
 	"math"
 	"math/bits"
+	"sync/atomic"
 )
 
 // fixedSums adds up numbers over the lanes of all ranks, in fixed point. A number is split into signed
@@ -54,16 +55,16 @@ func (p *Pass) fixedSums(limit float64) (fixedSums, bool) {
 	return newFixedSums(p.v.Shared[:lanes*f.summed], f.summed, lanes, limit)
 }
 
-// count adds the records of a lane.
+// count adds the records of some lanes.
 func (s *fixedSums) count(records int) { s.words[0] += int32(records) }
 
 // records returns the sum of the counts.
 func (s *fixedSums) records() float64 { return float64(s.words[0]) }
 
-// add adds the term of a lane to sum i. Only its last digit is rounded.
+// add adds the term of a lane to sum i. Only its last digit is rounded. Threads may add to different sums.
 func (s *fixedSums) add(i int, x float64) {
 	if !(math.Abs(x) < s.limit) {
-		s.words[1] = 1
+		atomic.StoreInt32(&s.words[1], 1)
 		return
 	}
 	x /= 2 * s.limit

@@ -124,18 +124,22 @@ func (l recurrent) Forward(p *Pass) {
 		d := l.direction(p, k)
 		p.Engine().Gemm(d.a.x, p.X(0), d.weightIH, tensor.Gemm{M: p.positions(), N: n, K: l.in, TransB: true, Bias: d.biasIH})
 		p.Engine().Pack(p.Packed(), d.weightHH, tensor.Gemm{N: n, K: h, TransB: true})
-		for i := range d.longest {
-			d.forward(i)
-		}
+		d.run((*direction).forwardSteps, d.byRecords())
 		if l.last {
 			d.eachFinal(func(r, at int) { copy(p.Y()[(r*l.dirs+k)*h:], d.h.at(at, h)) })
 		}
 	}
 }
 
+func (d *direction) forwardSteps() {
+	for i := range d.longest {
+		d.forward(i)
+	}
+}
+
 // forward computes step i.
 func (d *direction) forward(i int) {
-	eng, n := d.p.Engine(), d.gates*d.hidden
+	eng, n := d.eng, d.gates*d.hidden
 	if i > 0 {
 		d.multiply(i, tensor.Gemm{N: n, K: d.hidden, Accumulate: !d.apart, Bias: d.biasHH}, func(r stepRun) (c, a tensor.Strided) {
 			return d.b.of(r, r.now), d.h.of(r, r.before)

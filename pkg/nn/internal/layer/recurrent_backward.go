@@ -6,25 +6,29 @@ func (l recurrent) Backward(p *Pass) {
 	h := l.hidden
 	for k := range l.dirs {
 		d := l.direction(p, k)
-		dh := d.vectors // where the gradients with respect to the outputs are added up
-		if l.last {
-			clear(dh.x)
-			d.eachFinal(func(r, at int) { copy(dh.at(at, h), p.DY()[(r*l.dirs+k)*h:]) })
+		if d.dh = d.vectors; l.last {
+			p.Engine().Fill(d.dh.x, 0)
+			d.eachFinal(func(r, at int) { copy(d.dh.at(at, h), p.DY()[(r*l.dirs+k)*h:]) })
 		} else {
-			dh = l.outputs(p.DY(), k)
+			d.dh = l.outputs(p.DY(), k)
 		}
 		clear(d.dstate)
 		p.Engine().Pack(p.Packed(), d.weightHH, tensor.Gemm{N: h, K: l.gates * h})
-		for i := d.longest - 1; i >= 0; i-- {
-			d.backward(i, dh)
-		}
+		d.run((*direction).backwardSteps, d.byRecords())
+		d.run((*direction).copyBefores, true)
 		d.backwardWeights(k)
 	}
 }
 
+func (d *direction) backwardSteps() {
+	for i := d.longest - 1; i >= 0; i-- {
+		d.backward(i)
+	}
+}
+
 // backward computes the gradients of step i, and adds what flows back from it to dh.
-func (d *direction) backward(i int, dh track) {
-	eng, n, h, states := d.p.Engine(), d.gates*d.hidden, d.hidden, d.states*d.hidden
+func (d *direction) backward(i int) {
+	eng, dh, n, h, states := d.eng, d.dh, d.gates*d.hidden, d.hidden, d.states*d.hidden
 	stops := i == 0 || d.truncate > 0 && i%d.truncate == 0
 	d.eachRun(i, func(r stepRun) {
 		s, dstate := d.step(r), d.dstate[r.first*states:][:r.rows*states]
@@ -43,12 +47,16 @@ func (d *direction) backward(i int, dh track) {
 	}
 }
 
+// copyBefores sets d.vectors to the output of the previous step.
+func (d *direction) copyBefores() {
+	for i := range d.longest {
+		d.eachRun(i, func(r stepRun) { copyRows(d.vectors.of(r, r.now), d.step(r).before, r.rows, d.hidden) })
+	}
+}
+
 // backwardWeights computes the gradients of direction k with respect to its parameters and to x.
 func (d *direction) backwardWeights(k int) {
 	p, n, befores := d.p, d.gates*d.hidden, d.vectors
-	for i := range d.longest {
-		d.eachRun(i, func(r stepRun) { copyRows(befores.of(r, r.now), d.step(r).before, r.rows, d.hidden) })
-	}
 	eng, lanes := p.Engine(), p.LanePositions()
 	eng.ColSumLanes(p.Grad(4*k+3), d.b.x, n, lanes)
 	eng.ColSumLanes(p.Grad(4*k+2), d.a.x, n, lanes)

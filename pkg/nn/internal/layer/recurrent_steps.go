@@ -23,12 +23,16 @@ func copyRows(dst, src tensor.Strided, rows, n int) {
 	}
 }
 
-// direction is one direction of a recurrent layer in a pass.
+// direction is one direction of a recurrent layer in a pass, for some of its records.
 type direction struct {
 	recurrent
 	recurrentScratch
 	p                  *Pass
+	eng                *tensor.Engine
+	from, to           int // the records
 	longest            int
+	even               bool  // all have that length
+	dh                 track // where Backward adds up the gradients with respect to the outputs
 	a, b, state, h     track // b is a, unless the cell keeps them apart
 	weightIH, weightHH []float32
 	biasIH, biasHH     []float32
@@ -54,10 +58,7 @@ func (l recurrent) direction(p *Pass, k int) direction {
 	if !l.last {
 		d.h = l.outputs(p.Y(), k)
 	}
-	for r := range rows {
-		_, length := p.span(r)
-		d.longest = max(d.longest, length)
-	}
+	d.choose(p.Engine(), 0, rows)
 	free := p.Scratch()
 	take := func(vectors int) (part []float32) {
 		part, free = free[:vectors*h], free[vectors*h:]
@@ -66,6 +67,17 @@ func (l recurrent) direction(p *Pass, k int) direction {
 	d.recurrentScratch = recurrentScratch{track{take(p.positions()), h}, take(rows * l.states), take(max(l.states, 1)), take(rows * (1 + l.gates))}
 	clear(d.zeros)
 	return d
+}
+
+// choose makes d compute records from to to, exclusive, with an engine.
+func (d *direction) choose(eng *tensor.Engine, from, to int) {
+	d.eng, d.from, d.to, d.longest = eng, from, to, 0
+	positions := 0
+	for r := from; r < to; r++ {
+		_, length := d.p.span(r)
+		d.longest, positions = max(d.longest, length), positions+length
+	}
+	d.even = positions == (to-from)*d.longest
 }
 
 // outputs returns direction k's part of the output, or of its gradient, at all positions.
@@ -108,11 +120,11 @@ func (d *direction) runAt(r, i int) stepRun {
 
 // eachRun calls f for the runs of the records that have a step i.
 func (d *direction) eachRun(i int, f func(stepRun)) {
-	run, rows := d.runAt(0, i), d.p.Rows()
-	if d.p.positions() == rows*d.longest { // all have the same length
-		run.rows = rows
+	run := d.runAt(d.from, i)
+	if d.even {
+		run.rows = d.to - d.from
 	}
-	for r := max(run.rows, 1); r < rows; r++ {
+	for r := d.from + max(run.rows, 1); r < d.to; r++ {
 		next := d.runAt(r, i)
 		if next.length == run.length {
 			run.rows += next.rows
@@ -140,10 +152,10 @@ func (d *direction) step(r stepRun) cellStep {
 }
 
 // multiply computes the product g with the packed weight_hh, for the runs of step i. Unless one run
-// is the whole batch, they are gathered into one product.
+// has all records, they are gathered into one product.
 func (d *direction) multiply(i int, g tensor.Gemm, operands func(stepRun) (c, a tensor.Strided)) {
-	eng, rows := d.p.Engine(), d.p.Rows()
-	allA, allC := tensor.Strided{X: d.gathered[:rows*g.K], Step: g.K}, tensor.Strided{X: d.gathered[rows*g.K:], Step: g.N}
+	eng, rows, room := d.eng, d.to-d.from, d.gathered[d.from*(g.K+g.N):]
+	allA, allC := tensor.Strided{X: room[:rows*g.K], Step: g.K}, tensor.Strided{X: room[rows*g.K:], Step: g.N}
 	d.eachRun(i, func(r stepRun) {
 		c, a := operands(r)
 		if r.rows == rows {

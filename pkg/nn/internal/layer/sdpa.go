@@ -16,7 +16,7 @@ import (
 //	q, y  (L, heads*W)      k, v  (S, kvHeads*W)      L positions of a record; S = L except in cross-attention
 //
 // Consecutive query heads share a key and value head (grouped-query attention). Each such group
-// of a record is a task for one thread, sdpaHead. It takes QueryBlock queries at a time, and the
+// of a record is a task for one thread, sdpaHead, or for several if there are few: see sdpa_split.go. It takes QueryBlock queries at a time, and the
 // backward pass recomputes the probabilities. Memory therefore grows with L, not with L². With a
 // window, neither does the work, and the KV cache does not grow at all.
 type SDPA struct {
@@ -184,6 +184,7 @@ type sdpaBatch struct {
 	table   *ropeTable // nil without RoPE
 	tables  ropeTables
 	each    int // key and value heads per task
+	split   sdpaSplit
 }
 
 // run computes t.y or, if t.dy is set, t.dx.
@@ -199,7 +200,21 @@ func (l SDPA) run(p *Pass, t sdpaTensors) {
 	if b.each = 1; l.masks == 1 && t.dx[l.maskInput()] != nil { // all heads add to one gradient, in their order
 		b.each = l.kvHeads
 	}
-	p.Engine().Parallel(b, p.Rows()*l.kvHeads/b.each, 2*scores*l.dim())
+	work := 2*scores*l.dim() + blockWork*p.Rows()*l.heads
+	if b.split.choose(b, longest) {
+		b.split.run(work)
+	} else {
+		p.Engine().Parallel(b, p.Rows()*l.kvHeads/b.each, work)
+	}
+}
+
+// blockWork is the number of multiply-adds that take as long as the small operations of a query head.
+const blockWork = 1 << 16
+
+// headAt returns key and value head i of the batch.
+func (b *sdpaBatch) headAt(eng *tensor.Engine, i int) sdpaHead {
+	row := i / b.kvHeads
+	return sdpaHead{sdpaBatch: b, eng: eng, row: row, head: i % b.kvHeads, first: b.start(row), n: b.start(row+1) - b.start(row)}
 }
 
 // start returns the first position of a record in the batch.
@@ -213,9 +228,7 @@ func (b *sdpaBatch) start(row int) int {
 // Run implements tensor.Tasks.
 func (b *sdpaBatch) Run(eng *tensor.Engine, task int) {
 	for i := task * b.each; i < (task+1)*b.each; i++ {
-		h := sdpaHead{sdpaBatch: b, eng: eng, row: i / b.kvHeads, head: i % b.kvHeads}
-		h.first = b.start(h.row)
-		if h.n = b.start(h.row+1) - h.first; h.n > 0 {
+		if h := b.headAt(eng, i); h.n > 0 {
 			h.run()
 		}
 	}

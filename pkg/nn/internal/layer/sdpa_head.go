@@ -106,12 +106,10 @@ func (h *sdpaHead) transpose(dst, x []float32) {
 	h.eng.Transpose(dst, x, h.ld, h.width)
 }
 
-// weights loads m queries of a head and computes their probabilities. It returns the keys that
-// they see, seen from h.base+key on, and with dropout the mask.
-func (h *sdpaHead) weights(head, from, m int) (key, seen int, probs, mask []float32) {
-	query := h.past + from
-	first := h.firstKey(query)
-	key, seen = first-h.base, min(h.endKey(query+m-1), h.past+h.keysFor(h.n))-first
+// weights loads the queries of a block and returns their probabilities, and with dropout the mask.
+func (h *sdpaHead) weights(b queryBlock) (probs, mask []float32) {
+	head, from, m, key, seen := b.head, b.from, b.m, b.key, b.seen
+	query, first := h.past+from, h.base+key
 	h.load(h.q, operandQ, head, from, m)
 	h.eng.Scale(h.q[:m*h.width], h.scale())
 	probs = h.probs[:m*seen]
@@ -127,12 +125,12 @@ func (h *sdpaHead) weights(head, from, m int) (key, seen int, probs, mask []floa
 	} else {
 		h.eng.RowSoftmaxPrefix(probs, probs, m, seen, h.endKey(query)-first)
 	}
-	if h.keep < 1 && h.p.Training() {
+	if h.drops() {
 		lane, before := h.draws()
 		mask = h.mask[:len(probs)]
 		h.eng.DropoutMask(mask, h.keep, h.p.Stream(lane), before+uint64((head*h.n+from)*h.keysFor(h.n)))
 	}
-	return key, seen, probs, mask
+	return probs, mask
 }
 
 // draws returns the lane of the record, and how many of its random numbers belong to earlier
@@ -163,41 +161,77 @@ func (h *sdpaHead) hide(scores []float32, first, query int) {
 	}
 }
 
-// forward computes m rows of the output of a query head.
-func (h *sdpaHead) forward(head, from, m int) {
-	key, seen, probs, mask := h.weights(head, from, m)
+// queryBlock is m queries of a head, from one on. They see some keys, from h.base+key on.
+type queryBlock struct{ head, from, m, key, seen int }
+
+// blocks returns the number of blocks of the query heads.
+func (h *sdpaHead) blocks() int { return (h.n + QueryBlock - 1) / QueryBlock * h.group() }
+
+// block returns block i. The gradients of keys and values add up in this order.
+func (h *sdpaHead) block(i int) queryBlock {
+	from := i / h.group() * QueryBlock
+	m, first := min(QueryBlock, h.n-from), h.firstKey(h.past+from)
+	return queryBlock{h.head*h.group() + i%h.group(), from, m, first - h.base, min(h.endKey(h.past+from+m-1), h.past+h.keysFor(h.n)) - first}
+}
+
+// forward computes the output of a block.
+func (h *sdpaHead) forward(b queryBlock) {
+	probs, mask := h.weights(b)
 	if mask != nil {
 		h.eng.Mul(probs, probs, mask)
 	}
-	h.eng.Gemm(h.y[(h.first+from)*h.dim()+head*h.width:], probs, h.v[key*h.width:], tensor.Gemm{M: m, N: h.width, K: seen, Ldc: h.dim()})
+	h.eng.Gemm(h.y[h.outputAt(b):], probs, h.v[b.key*h.width:], tensor.Gemm{M: b.m, N: h.width, K: b.seen, Ldc: h.dim()})
 }
 
-// backward computes for m queries of a head, with probabilities P and scores S,
+// outputAt returns where a block begins in y and dy.
+func (h *sdpaHead) outputAt(b queryBlock) int { return (h.first+b.from)*h.dim() + b.head*h.width }
+
+// backwardQueries computes for a block, with probabilities P and scores S,
 //
-//	dP = dY Vᵀ      dV += Pᵀ dY      dS = softmax'(dP)      dQ = dS K      dK += dSᵀ Q
-func (h *sdpaHead) backward(head, from, m int) {
-	key, seen, probs, mask := h.weights(head, from, m)
-	w, d, dp := h.width, h.dim(), h.dprobs[:len(probs)]
-	dy := h.dy[(h.first+from)*d+head*w:]
-	h.eng.Gemm(dp, dy, h.vT[key:], tensor.Gemm{M: m, N: seen, K: w, Lda: d, Ldb: h.ld})
-	dropped := probs
+//	dP = dY Vᵀ      dS = softmax'(dP)      dQ = dS K
+//
+// It leaves dS in h.dprobs, and P after dropout in *h.dropped().
+func (h *sdpaHead) backwardQueries(b queryBlock) {
+	probs, mask := h.weights(b)
+	w, dp := h.width, h.dprobs[:len(probs)]
+	h.eng.Gemm(dp, h.dy[h.outputAt(b):], h.vT[b.key:], tensor.Gemm{M: b.m, N: b.seen, K: w, Lda: h.dim(), Ldb: h.ld})
 	if mask != nil {
 		h.eng.Mul(dp, dp, mask)
 		h.eng.Mul(mask, mask, probs)
-		dropped = mask
 	}
-	h.eng.Gemm(h.dv[key*w:], dropped, dy, tensor.Gemm{M: seen, N: w, K: m, TransA: true, Accumulate: true, Ldb: d})
-	h.eng.RowSoftmaxBackward(dp, dp, probs, m, seen)
+	h.eng.RowSoftmaxBackward(dp, dp, probs, b.m, b.seen)
 	if h.biased && h.dx[biasInput] != nil {
-		h.addBiasGradient(dp, head, from, key, m)
+		h.addBiasGradient(dp, b.head, b.from, b.key, b.m)
 	}
 	if h.masks > 0 && h.dx[h.maskInput()] != nil {
-		h.addMaskGradient(dp, head, from, key, m)
+		h.addMaskGradient(dp, b.head, b.from, b.key, b.m)
 	}
-	h.eng.Gemm(h.dk[key*w:], dp, h.q, tensor.Gemm{M: seen, N: w, K: m, TransA: true, Accumulate: true})
-	h.eng.Gemm(h.dq, dp, h.k[key*w:], tensor.Gemm{M: m, N: w, K: seen})
-	h.eng.Scale(h.dq[:m*w], h.scale())
-	h.store(h.dq, operandQ, head, from, m)
+	h.eng.Gemm(h.dq, dp, h.k[b.key*w:], tensor.Gemm{M: b.m, N: w, K: b.seen})
+	h.eng.Scale(h.dq[:b.m*w], h.scale())
+	h.store(h.dq, operandQ, b.head, b.from, b.m)
+}
+
+// dropped returns the buffer in which backwardQueries leaves P.
+func (h *sdpaHead) dropped() *[]float32 {
+	if h.drops() {
+		return &h.mask
+	}
+	return &h.probs
+}
+
+func (h *sdpaHead) drops() bool { return h.keep < 1 && h.p.Training() }
+
+// backwardKeys follows backwardQueries. For those of the keys from to to, exclusive, that the block sees, it computes
+//
+//	dV += Pᵀ dY      dK += dSᵀ Q
+func (h *sdpaHead) backwardKeys(b queryBlock, from, to int) {
+	if from, to = max(from, b.key), min(to, b.key+b.seen); from >= to {
+		return
+	}
+	g := tensor.Gemm{M: to - from, N: h.width, K: b.m, TransA: true, Accumulate: true, Lda: b.seen}
+	h.eng.Gemm(h.dk[from*h.width:], h.dprobs[from-b.key:], h.q, g)
+	g.Ldb = h.dim()
+	h.eng.Gemm(h.dv[from*h.width:], (*h.dropped())[from-b.key:], h.dy[h.outputAt(b):], g)
 }
 
 // run computes the forward pass or, if there is a gradient, the backward pass.
@@ -215,13 +249,12 @@ func (h *sdpaHead) run() {
 	if h.masks > 0 && h.dx[h.maskInput()] != nil {
 		h.clearMaskGradient()
 	}
-	for from := 0; from < h.n; from += QueryBlock {
-		for head := h.head * h.group(); head < (h.head+1)*h.group(); head++ {
-			if m := min(QueryBlock, h.n-from); h.dy != nil {
-				h.backward(head, from, m)
-			} else {
-				h.forward(head, from, m)
-			}
+	for i := range h.blocks() {
+		if b := h.block(i); h.dy != nil {
+			h.backwardQueries(b)
+			h.backwardKeys(b, 0, h.keysFor(h.n))
+		} else {
+			h.forward(b)
 		}
 	}
 	if h.dy != nil {

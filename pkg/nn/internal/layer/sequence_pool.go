@@ -1,6 +1,9 @@
 package layer
 
-import "github.com/lockstep-ml/lockstep/pkg/nn/internal/schema"
+import (
+	"github.com/lockstep-ml/lockstep/pkg/nn/internal/schema"
+	"github.com/lockstep-ml/lockstep/pkg/tensor"
+)
 
 // sequencePool reduces the positions of each record to one vector:
 //
@@ -49,24 +52,51 @@ func (l sequencePool) pooled(p *Pass, x []float32, r int) ([]float32, int) {
 	return x, n
 }
 
-func (l sequencePool) Forward(p *Pass) {
-	clear(p.Y())
-	for r := range p.Rows() {
-		y := p.Y()[r*l.dim:][:l.dim]
-		switch x, n := l.pooled(p, p.X(0), r); {
-		case n == 0:
-		case l.kind == "max":
-			l.max(y, p.KeepInts(0)[r*l.dim:], x, n)
-		default:
-			l.mean(p, y, x, n)
-		}
+func (l sequencePool) Forward(p *Pass) { l.run(p, false) }
+
+func (l sequencePool) Backward(p *Pass) {
+	if p.DX(0) != nil {
+		l.run(p, true)
+	}
+}
+
+// poolBatch is a pass through sequencePool as tensor.Tasks, one for each record.
+type poolBatch struct {
+	sequencePool
+	p    *Pass
+	back bool
+}
+
+// poolWork is the number of multiply-adds that take as long as pooling an element.
+const poolWork = 32
+
+func (l sequencePool) run(p *Pass, back bool) {
+	b := &p.v.Room.pool
+	*b = poolBatch{l, p, back}
+	p.Engine().Parallel(b, p.Rows(), poolWork*p.positions()*l.dim)
+}
+
+// Run implements tensor.Tasks.
+func (b *poolBatch) Run(eng *tensor.Engine, r int) {
+	if b.back {
+		b.backward(b.p, r)
+		return
+	}
+	y := b.p.Y()[r*b.dim:][:b.dim]
+	clear(y)
+	switch x, n := b.pooled(b.p, b.p.X(0), r); {
+	case n == 0:
+	case b.kind == "max":
+		b.max(y, b.p.KeepInts(0)[r*b.dim:], x, n)
+	default:
+		b.mean(eng, y, x, n)
 	}
 }
 
 // mean sums n positions in ascending order.
-func (l sequencePool) mean(p *Pass, y, x []float32, n int) {
+func (l sequencePool) mean(eng *tensor.Engine, y, x []float32, n int) {
 	for i := range n {
-		p.Engine().Add(y, y, x[i*l.dim:][:l.dim])
+		eng.Add(y, y, x[i*l.dim:][:l.dim])
 	}
 	for j := range y {
 		y[j] /= float32(n)
@@ -84,26 +114,23 @@ func (l sequencePool) max(y []float32, argmax []int32, x []float32, n int) {
 	}
 }
 
-func (l sequencePool) Backward(p *Pass) {
-	if p.DX(0) == nil {
+// backward computes the gradient of record r.
+func (l sequencePool) backward(p *Pass, r int) {
+	start, length := p.span(r)
+	clear(p.DX(0)[start*l.dim:][:length*l.dim])
+	dy := p.DY()[r*l.dim:][:l.dim]
+	dx, n := l.pooled(p, p.DX(0), r)
+	if l.kind == "max" && n > 0 {
+		for j, i := range p.KeepInts(0)[r*l.dim:][:l.dim] {
+			dx[int(i)*l.dim+j] = dy[j]
+		}
 		return
 	}
-	clear(p.DX(0))
-	for r := range p.Rows() {
-		dy := p.DY()[r*l.dim:][:l.dim]
-		dx, n := l.pooled(p, p.DX(0), r)
-		if l.kind == "max" && n > 0 {
-			for j, i := range p.KeepInts(0)[r*l.dim:][:l.dim] {
-				dx[int(i)*l.dim+j] = dy[j]
-			}
-			continue
-		}
-		for j := 0; j < l.dim && n > 0; j++ {
-			dx[j] = dy[j] / float32(n)
-		}
-		for i := 1; i < n; i++ {
-			copy(dx[i*l.dim:], dx[:l.dim])
-		}
+	for j := 0; j < l.dim && n > 0; j++ {
+		dx[j] = dy[j] / float32(n)
+	}
+	for i := 1; i < n; i++ {
+		copy(dx[i*l.dim:], dx[:l.dim])
 	}
 }
 

@@ -78,6 +78,10 @@ type Room struct {
 	frame      autodiff.Frame
 	attention  sdpaBatch
 	delta      deltaBatch
+	recurrent  recurrentBatch
+	dropout    dropoutBatch
+	pool       poolBatch
+	terms      termsBatch
 	causalConv causalConvBatch
 	none       tensor.Grad // kernels skip it
 }

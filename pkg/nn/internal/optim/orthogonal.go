@@ -65,15 +65,17 @@ func (m Matrix) MultiplyAdds() (work float64) {
 // ScratchSize returns the number of floats that Orthogonalize needs.
 func (m Matrix) ScratchSize() int { return m.Size() + 9*m.side()*m.side()/2 }
 
-// Orthogonalize replaces x (Rows, Columns) by the result of the iterations.
-func (m Matrix) Orthogonalize(eng *tensor.Engine, x, scratch []float32) {
+// Orthogonalize replaces x (Rows, Columns) by the result of the iterations. It overwrites room.
+func (m Matrix) Orthogonalize(eng *tensor.Engine, x, scratch []float32, room *Symmetric) {
 	n := m.side()
 	take := func(size int) (part []float32) {
 		part, scratch = scratch[:size], scratch[size:]
 		return part
 	}
 	from, to := x, take(m.Size())
-	it := iteration{eng: eng, n: n, stripe: m.stripe(), r: take(n * n), z: take(n * n), q: take(n * n), spare: take(n * n), mirror: take(n * n / 2)}
+	it := iteration{eng: eng, n: n, r: take(n * n), z: take(n * n), q: take(n * n), spare: take(n * n), product: room}
+	room.divide(n, m.stripe(), eng.Threads(), take(n*n/2))
+	defer func() { *room = Symmetric{} }() // so that the scratch memory can be freed
 	eng.Scale(x, float32(1/max(math.Sqrt(eng.SumSquares(x)), minNorm)))
 	for _, iterations := range m.runs() {
 		switch g := (tensor.Gemm{M: m.Rows, N: m.Columns, K: n}); {
@@ -96,9 +98,9 @@ func (m Matrix) Orthogonalize(eng *tensor.Engine, x, scratch []float32) {
 // iteration holds the symmetric matrices (n, n) of Orthogonalize.
 type iteration struct {
 	eng            *tensor.Engine
-	n, stripe      int
+	n int
 	r, z, q, spare []float32
-	mirror         []float32 // a stripe left of the diagonal, and its transpose
+	product *Symmetric
 }
 
 // run makes some iterations on R, and returns Q.
@@ -125,21 +127,9 @@ func (it *iteration) run(iterations int) []float32 {
 	return it.q
 }
 
-// symmetric computes c (n, n), a product that is known to be symmetric. It sets g.M, g.N and g.Ldc.
+// symmetric computes c (n, n), a product that is known to be symmetric. g has its depth, and the layout of a and b.
 func (it *iteration) symmetric(c, a, b []float32, g tensor.Gemm) {
-	step := g.Lda
-	if g.TransA {
-		step = 1
-	}
-	for top := 0; top < it.n; top += it.stripe {
-		rows := min(it.stripe, it.n-top)
-		g.M, g.N, g.Ldc = rows, top+rows, it.n
-		if it.eng.Gemm(c[top*it.n:], a[top*step:], b, g); top == 0 {
-			continue
-		}
-		left, above := it.mirror[:rows*top], it.mirror[rows*top:]
-		it.eng.CopyStrided(tensor.Strided{X: left, Step: top}, tensor.Strided{X: c[top*it.n:], Step: it.n}, rows, top)
-		it.eng.Transpose(above, left, rows, top)
-		it.eng.CopyStrided(tensor.Strided{X: c[top:], Step: it.n}, tensor.Strided{X: above, Step: rows}, top, rows)
-	}
+	s := it.product
+	s.c, s.a, s.b, s.g = c, a, b, g
+	it.eng.Parallel(s, s.tiles, it.n*it.n/2*g.K)
 }

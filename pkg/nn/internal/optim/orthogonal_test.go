@@ -107,7 +107,7 @@ func TestOrthogonalizeFollowsFloat64(t *testing.T) {
 func orthogonalizeEverywhere(t *testing.T, m Matrix, x []float32, all bool) []float32 {
 	on := func(c tensor.Config) []float32 {
 		y := slices.Clone(x)
-		m.Orthogonalize(newEngine(t, c), y, slices.Repeat([]float32{float32(math.NaN())}, m.ScratchSize()))
+		m.Orthogonalize(newEngine(t, c), y, slices.Repeat([]float32{float32(math.NaN())}, m.ScratchSize()), new(Symmetric))
 		return y
 	}
 	first := on(tensor.Config{Threads: 1})
@@ -116,6 +116,9 @@ func orthogonalizeEverywhere(t *testing.T, m Matrix, x []float32, all bool) []fl
 			t.Errorf("%v: other bits with three threads of %s", m, isa)
 		}
 	}
+	if all && !slices.Equal(first, on(tensor.Config{Threads: 64})) {
+		t.Errorf("%v: other bits in tiles for 64 threads", m)
+	}
 	return first
 }
 
@@ -123,8 +126,9 @@ func BenchmarkOrthogonalize(b *testing.B) {
 	for _, m := range []Matrix{{16, 144}, {48, 48}, {192, 48}, {64, 576}, {128, 128}, {128, 512}, {768, 768}, {3072, 768}} {
 		b.Run(fmt.Sprint(m.Rows, "x", m.Columns), func(b *testing.B) {
 			eng, x, scratch := newEngine(b, tensor.Config{}), fill(m, spectra()["random"]), make([]float32, m.ScratchSize())
+			room := new(Symmetric)
 			for b.Loop() {
-				m.Orthogonalize(eng, x, scratch)
+				m.Orthogonalize(eng, x, scratch, room)
 			}
 			b.ReportMetric(2*m.MultiplyAdds()*float64(b.N)/float64(b.Elapsed()), "GFLOP/s")
 		})

@@ -36,10 +36,14 @@ type direction struct {
 	work   float64
 	packed []int32 // its part of Directions.packed
 
+	plan *graph.Plan
+
 	// These are here so that they are not allocated.
-	args optim.Update
-	sum  tensor.Grad
-	top  [1]float32
+	args          optim.Update
+	x, scratch    []float32 // while the direction is packed
+	pieces, tasks int
+	product optim.Symmetric
+	packers       []packer
 }
 
 const (
@@ -53,7 +57,7 @@ const (
 func newDirections(o *Optimizer, n int, mem *tensor.Arena) *Directions {
 	d, words := &Directions{opt: o, plan: o.Plan.Directions(), net: n}, 0
 	for _, j := range d.plan.Of(n) {
-		o.directionOf[j] = &direction{param: j, work: d.plan.Work(j)}
+		o.directionOf[j] = &direction{param: j, work: d.plan.Work(j), plan: o.Plan, packers: make([]packer, o.Eng.Threads())}
 		d.all, words = append(d.all, o.directionOf[j]), words+d.plan.Words(j)
 	}
 	if words == 0 {
@@ -148,22 +152,37 @@ func (d *Directions) orthogonalize(eng *tensor.Engine, one *direction) {
 	one.args = optim.Update{Engine: eng, G: x, Slots: o.slotsOf[j]}
 	net.Muon.Nesterov(&one.args)
 	for m, at := prm.Matrix(), 0; at < len(x); at += m.Size() {
-		m.Orthogonalize(eng, x[at:][:m.Size()], scratch)
+		m.Orthogonalize(eng, x[at:][:m.Size()], scratch, &one.product)
 	}
-	size, words := o.Plan.Updates().PieceSize(j), d.plan.PieceWords(j)
-	for i := 0; i*size < len(x); i++ {
-		one.pack(eng, one.packed[i*words:][:words], x[i*size:min((i+1)*size, len(x))], scratch, d.plan.Bits())
-	}
+	size := o.Plan.Updates().PieceSize(j)
+	one.x, one.scratch, one.pieces = x, scratch, (len(x)+size-1)/size
+	one.tasks = min(eng.Threads(), one.pieces, len(scratch)/d.plan.PackSize(j))
+	eng.Parallel(one, one.tasks, packWork*len(x))
+	one.x, one.scratch = nil, nil
 }
 
-// pack rounds the piece x to a width, and fills words with its encoding and zeros.
-func (one *direction) pack(eng *tensor.Engine, words []int32, x, scratch []float32, width int) {
-	one.sum = tensor.Grad{Int: as[int32](scratch[:len(x)]), Scale: 1 << directionShift, Max: one.top[:]}
-	eng.ClearInt(one.sum.Int)
-	eng.AddLane(&one.sum, 0, x)
-	bitpack.Round(one.sum.Int, width)
-	to := as[byte](words)
-	clear(to[copy(to, bitpack.Append(as[byte](scratch[len(x):])[:0], one.sum.Int)):])
+// packer holds the arguments of a task of direction.Run, so that they are not allocated.
+type packer struct {
+	sum tensor.Grad
+	top [1]float32
+}
+
+// packWork is the number of multiply-adds that take as long as packing an element.
+const packWork = 64
+
+// Run implements tensor.Tasks. It rounds some pieces of x, and fills their words with their encoding and zeros.
+func (one *direction) Run(eng *tensor.Engine, task int) {
+	plan, p := one.plan.Directions(), &one.packers[task]
+	size, words := one.plan.Updates().PieceSize(one.param), plan.PieceWords(one.param)
+	scratch := one.scratch[task*plan.PackSize(one.param):][:plan.PackSize(one.param)]
+	for i := one.pieces * task / one.tasks; i < one.pieces*(task+1)/one.tasks; i++ {
+		x, to := one.x[i*size:min((i+1)*size, len(one.x))], as[byte](one.packed[i*words:][:words])
+		p.sum = tensor.Grad{Int: as[int32](scratch[:len(x)]), Scale: 1 << directionShift, Max: p.top[:]}
+		eng.ClearInt(p.sum.Int)
+		eng.AddLane(&p.sum, 0, x)
+		bitpack.Round(p.sum.Int, plan.Bits())
+		clear(to[copy(to, bitpack.Append(as[byte](scratch[len(x):])[:0], p.sum.Int)):])
+	}
 }
 
 // unpack returns a piece of the direction, scaled for Muon.Update. It lies in scratch, which has room for two pieces.
