@@ -3,33 +3,28 @@ package runner
 import (
 	"cmp"
 	"context"
-	"math"
 	"os"
+	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/app/jobfile"
+	"github.com/lockstep-ml/lockstep/internal/base/cost"
 	"github.com/lockstep-ml/lockstep/internal/base/machine"
 	"github.com/lockstep-ml/lockstep/internal/base/panics"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
 )
 
-// Workers use the cores better than the threads of one worker do, but each must exchange the
-// gradients and update all parameters. That pays if a worker's share of a step has at least this
-// many floating-point operations (see docs/guides/scaling.md).
+// Workers use the cores better than the threads of one worker do if operations are small. But each must update all
+// parameters, and exchange the gradients on one thread. That pays if a worker's share of a step has at least
+// minFlops floating-point operations, and minFlopsPerParameter for each of its threads (see docs/concepts/scaling.md).
 const (
 	minFlops             = 10e6
 	minFlopsPerParameter = 400
 )
 
-// The threads of one worker divide a step of largeStepFlops per core about as well as workers do, up
-// to largeStepThreads of them, and they share one copy of the weights and the optimizer state.
-const (
-	largeStepFlops   = 5e9
-	largeStepThreads = 8
-)
-
-// threadScaling is the power by which the speed of a worker grows with its threads.
-const threadScaling = 0.8
+// The threads of one worker divide a step of largeStepFlops per core better than workers do, and they share one copy
+// of the weights and the optimizer state (see bench/results/cores.md).
+const largeStepFlops = 5e9
 
 // maxSizingBytes bounds the data that train reads once more to learn the size of the network.
 const maxSizingBytes = 64 << 20
@@ -43,19 +38,21 @@ func FastestWorkers(ctx context.Context, spec *job.Spec, root string, threads in
 	if !spec.Exact { // the model depends on the number of workers, so the machine must not choose it
 		return min(max(2, spec.Workers.Min), spec.Workers.Max)
 	}
-	pays := func(workers int) bool { return workers <= 2 }
 	if j == nil {
 		j, _ = prepareSmall(ctx, spec, root, maxSizingBytes) // the coordinator reports errors
 	}
-	if j != nil {
-		pays = func(workers int) bool { return workersPay(j, workers, machine.Memory()) }
-	}
 	cores := machine.Threads()
-	large := len(spec.Pretrained) > 0 || j != nil && float64(j.Plan.Flops())*float64(spec.GlobalBatch) >= largeStepFlops*float64(cores)
-	return divideCores(spec, cores, threads, func(workers int) bool {
-		return pays(workers) && (!large || threads > 0 || cores/workers >= largeStepThreads)
-	})
+	if threads == 0 && (len(spec.Pretrained) > 0 || j != nil && float64(j.Plan.Flops())*float64(spec.GlobalBatch) >= largeStepFlops*float64(cores)) {
+		return 1
+	}
+	if j == nil {
+		return divideCores(spec, smallStep(spec.Lanes), cores, threads, func(workers, _ int) bool { return workers <= 2 })
+	}
+	return divideCores(spec, j.Cost(), cores, threads, func(workers, threads int) bool { return workersPay(j, workers, threads, machine.Memory()) })
 }
+
+// smallStep stands for the cost of a job whose data were not read.
+func smallStep(lanes int) cost.Job { return cost.Job{Lanes: lanes, Forward: 1e9, Kernels: 200} }
 
 // prepareSmall fits the network to the data. It returns nil if the job's files exceed maxBytes.
 func prepareSmall(ctx context.Context, spec *job.Spec, root string, maxBytes int64) (_ *prepare.Job, err error) {
@@ -78,21 +75,21 @@ func prepareSmall(ctx context.Context, spec *job.Spec, root string, maxBytes int
 
 // workersPay reports whether every worker has enough to compute, and whether their networks
 // need at most half of the memory. memory is in bytes, or 0 if it is unknown.
-func workersPay(j *prepare.Job, workers int, memory int64) bool {
+func workersPay(j *prepare.Job, workers, threads int, memory int64) bool {
 	flops := float64(j.Plan.Flops()) * float64(j.Spec.GlobalBatch) / float64(workers)
 	bytes := float64(workers) * j.Memory(maxLanes(j.Spec, workers))
-	return flops >= max(minFlops, minFlopsPerParameter*float64(j.Plan.Parameters())) && (memory == 0 || bytes <= float64(memory/2))
+	return flops >= max(minFlops, minFlopsPerParameter*float64(threads)*float64(j.Plan.Parameters())) && (memory == 0 || bytes <= float64(memory/2))
 }
 
-// divideCores returns the number of workers with the shortest step, among those that the job
+// divideCores returns the number of workers that compute a step soonest by the cost model, among those that the job
 // can use and that pay. workers.min does not count, because it does not change the model.
-func divideCores(spec *job.Spec, cores, threads int, pays func(workers int) bool) int {
-	speed := func(workers int) float64 {
-		return math.Pow(float64(cmp.Or(threads, cores/workers)), threadScaling) / float64(maxLanes(spec, workers))
+func divideCores(spec *job.Spec, c cost.Job, cores, threads int, pays func(workers, threads int) bool) int {
+	seconds := func(workers int) float64 {
+		return c.Step(slices.Repeat([]cost.Worker{{Threads: cmp.Or(threads, cores/workers)}}, workers), cost.Link{}).Compute
 	}
 	best := 1
-	for n := best + 1; n <= min(spec.Workers.Max, cores/max(threads, 1), maxLocalWorkers) && pays(n); n++ {
-		if speed(n) > speed(best) {
+	for n := best + 1; n <= min(spec.Workers.Max, cores/max(threads, 1), maxLocalWorkers); n++ {
+		if pays(n, cmp.Or(threads, cores/n)) && seconds(n) < seconds(best)*(1-1e-6) {
 			best = n
 		}
 	}

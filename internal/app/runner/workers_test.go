@@ -24,7 +24,7 @@ func TestDivideCores(t *testing.T) {
 		"no worker without benefit":  {6, 1, 8, 1, 8, 8, 4},
 	} {
 		spec := &job.Spec{Lanes: c.lanes, Workers: job.Workers{Min: c.min, Max: c.max}}
-		if got := divideCores(spec, c.cores, c.threads, func(n int) bool { return n <= c.paying }); got != c.want {
+		if got := divideCores(spec, smallStep(c.lanes), c.cores, c.threads, func(n, _ int) bool { return n <= c.paying }); got != c.want {
 			t.Errorf("%s: %d workers, want %d", name, got, c.want)
 		}
 	}
@@ -58,7 +58,7 @@ func TestLargeStepsShareOneCopyOfTheWeights(t *testing.T) {
 	if j == nil {
 		t.Fatal(err)
 	}
-	for _, c := range []struct{ cores, threads, want int }{{4, 0, 1}, {16, 0, 2}, {2, 1, 2}} {
+	for _, c := range []struct{ cores, threads, want int }{{4, 0, 1}, {16, 0, 1}, {2, 1, 2}} {
 		setCores(t, c.cores)
 		if got := FastestWorkers(t.Context(), spec, dir, c.threads, j); got != c.want {
 			t.Errorf("%+v: %d workers", c, got)
@@ -94,8 +94,11 @@ func TestWorkersPay(t *testing.T) {
 		if j == nil {
 			t.Fatal(err)
 		}
-		if got := workersPay(j, 2, c.memory); got != c.want {
+		if got := workersPay(j, 2, 1, c.memory); got != c.want {
 			t.Errorf("%s: two workers pay: %v, want %v", name, got, c.want)
+		}
+		if workersPay(j, 2, 1<<10, c.memory) {
+			t.Errorf("%s: two workers pay although all their threads wait for the ring", name)
 		}
 	}
 }

@@ -37,7 +37,7 @@ func (s Step) Seconds() float64 { return s.Compute + s.Wait + s.Update }
 
 const (
 	// serialFraction of a worker's work is not divided among its threads, and it takes forkSeconds to start
-	// and join them: compare the column "threads" of bench/results/scaling.md. Quantized lanes are smaller operations.
+	// and join them: compare bench/results/cores.md. Quantized lanes are smaller operations. Plans depend on these.
 	serialFraction, quantizedSerialFraction = 0.02, 0.035
 	// jitter is the fraction by which the slowest of equal machines is late, for each doubling of their number.
 	jitter      = 0.03
