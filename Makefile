@@ -208,7 +208,11 @@ bench-large: # compare whole jobs of LENGTH=3m with PyTorch, for all or some NET
 		go run ./bench/large train $(MACHINE) -python "$${PYTHON:-python3}" -length $${LENGTH:-3m} -pairs $${PAIRS:-3} -results $$f.json -out $$f.md $(NETWORKS)
 	go run ./bench/large chart
 	$(if $(NETWORKS),,go run ./bench/large generate $(MACHINE) -python "$${PYTHON:-python3}" -out bench/results/large-generate.md)
-bench-large bench-threads bench-duration bench-int8-memory bench-int8-accuracy: MACHINE = -machine "$$(sed -n 's/^model name[^:]*: //p' /proc/cpuinfo | head -1)"
+bench-large bench-threads bench-cores bench-duration bench-int8-memory bench-int8-accuracy: MACHINE = -machine "$$(sed -n 's/^model name[^:]*: //p' /proc/cpuinfo | head -1)"
+
+.PHONY: bench-cores
+bench-cores: # simulate a step of seven networks on 8 to 64 cores, for the table of bench/results/cores.md (Linux)
+	go run ./bench/large cores $(MACHINE)
 
 .PHONY: bench-threads
 bench-threads: # time jobs with 16 threads on two cores, and with 1 and 2 threads beside a busy process (Linux)

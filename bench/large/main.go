@@ -6,6 +6,7 @@
 //	go run ./bench/large train [NETWORK…]     whole jobs against PyTorch: time, step rate and memory
 //	go run ./bench/large time [NETWORK…]      lockstep alone, to compare builds
 //	go run ./bench/large threads [NETWORK…]   lockstep with more threads than free cores
+//	go run ./bench/large cores [NETWORK…]     the simulated speed-up of a step on 8, 32 and 64 cores
 //	go run ./bench/large cpu                  the name of this CPU's files of results
 //	go run ./bench/large chart                the chart of the README, from the recorded results
 //	go run ./bench/large generate             text generation against transformers
@@ -39,6 +40,8 @@ func main() {
 		table.Main("Training speed of builds", compareBuilds)
 	case "threads":
 		table.Main("Threads on shared cores", compareThreads)
+	case "cores":
+		table.Main("One worker on many cores, simulated", simulateCores)
 	case "cpu":
 		fmt.Println(cpuName(cpuInfo("model name"), cpuInfo("flags")))
 	case "chart":
@@ -57,7 +60,7 @@ func main() {
 	case "int8-accuracy":
 		table.Main("Accuracy of int8", compareAccuracy)
 	default:
-		fmt.Fprintln(os.Stderr, "usage: go run ./bench/large train|time|threads|cpu|chart|generate|layers|profile|int8-memory|int8-accuracy [FLAGS] [NETWORK…]")
+		fmt.Fprintln(os.Stderr, "usage: go run ./bench/large train|time|threads|cores|cpu|chart|generate|layers|profile|int8-memory|int8-accuracy [FLAGS] [NETWORK…]")
 		os.Exit(2)
 	}
 }

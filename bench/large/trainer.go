@@ -33,7 +33,8 @@ type trainer struct {
 	loss                            float64 // of the last update
 }
 
-func newTrainer(ctx context.Context, n task, threads int, overrides ...string) (*trainer, error) {
+// prepare reads the job and its data.
+func (n task) prepare(ctx context.Context, overrides ...string) (*prepare.Job, error) {
 	text, err := os.ReadFile(n.path())
 	if err != nil {
 		return nil, err
@@ -42,7 +43,11 @@ func newTrainer(ctx context.Context, n task, threads int, overrides ...string) (
 	if err != nil {
 		return nil, err
 	}
-	j, err := prepare.New(ctx, spec, n.root)
+	return prepare.New(ctx, spec, n.root)
+}
+
+func newTrainer(ctx context.Context, n task, threads int, overrides ...string) (*trainer, error) {
+	j, err := n.prepare(ctx, overrides...)
 	if err != nil {
 		return nil, err
 	}

@@ -1,0 +1,76 @@
+//go:build linux
+
+package main
+
+import (
+	"context"
+	"flag"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/lockstep-ml/lockstep/internal/base/cost"
+	"github.com/lockstep-ml/lockstep/internal/bench/cores"
+)
+
+// simulateCores writes the results of `lockstep bench cores` for some networks.
+func simulateCores(flags *flag.FlagSet) func(context.Context, io.Writer) error {
+	runs := flags.Int("runs", 3, "number of steps for each number of cores")
+	var sets []string
+	flags.Func("set", "a change to the jobs, such as precision=mixed", func(s string) error { sets = append(sets, s); return nil })
+	return func(ctx context.Context, w io.Writer) error {
+		names := flags.Args()
+		if len(names) == 0 {
+			names = []string{"gpt256", "resnet18", "smollm2", "minilm", "lstm", "vit-tiny", "efficientnet"}
+		}
+		fmt.Fprint(w, "\n| network, batch | one core, s | 2 cores, measured | 2, simulated | **8** | 32 | **64** | 64 by the cost model | ",
+			"fork-joins at 64 | with under 48 parts | serial work, % | lost at 64, %: serial, imbalance, overhead, sync, memory |\n",
+			"|---|---:|---:|---:|---:|---:|---:|---:|---:|---:|---:|---|\n")
+		for _, name := range names {
+			chosen, err := []network{lstm()}, error(nil)
+			if name != "lstm" {
+				if chosen, err = choose([]string{name}); err != nil {
+					return err
+				}
+			}
+			for _, n := range chosen {
+				if err := n.simulate(ctx, w, max(*runs, 1), sets); err != nil {
+					return err
+				}
+			}
+		}
+		return nil
+	}
+}
+
+// lstm returns a network that has no peer in PyTorch.
+func lstm() network {
+	return network{name: "lstm", title: "LSTM 256", data: characterSource(128), batch: 16, step: 60 * time.Millisecond}
+}
+
+// simulate writes the row of a network.
+func (n network) simulate(ctx context.Context, w io.Writer, runs int, sets []string) error {
+	t, err := newTask(ctx, n, shortJob)
+	if err != nil {
+		return err
+	}
+	j, err := t.prepare(ctx, sets...)
+	if err != nil {
+		return err
+	}
+	r, err := cores.Run(ctx, j, []int{1, 2, 8, 32, 64}, runs)
+	if err != nil {
+		return err
+	}
+	priced := func(threads int) float64 {
+		return j.Cost().Step([]cost.Worker{{Threads: threads}}, cost.Link{}).Seconds()
+	}
+	all, lost := r[4], r[4].Lost
+	_, err = fmt.Fprintf(w, "| %s, %d | %s | %.2f | %.2f | **%.1f** | %.0f | **%.0f** | %.0f | %d | %d | %.2f | %.0f, %.0f, %.0f, %.0f, %.0f |\n",
+		strings.Join(slices.Concat([]string{n.title}, sets), ", "), n.batch, digits(r[0].SimulatedSeconds), r[1].MeasuredSpeedup, r[1].SimulatedSpeedup,
+		r[2].SimulatedSpeedup, r[3].SimulatedSpeedup, all.SimulatedSpeedup, priced(1)/priced(64), all.Forks, all.NarrowForks, 100*all.SerialWork,
+		100*lost.Serial, 100*lost.Imbalance, 100*lost.Overhead, 100*lost.Sync, 100*lost.Memory)
+	return err
+}
