@@ -49,8 +49,8 @@ type direction struct {
 const (
 	// directionShift scales a direction, whose elements are below 2, to integers.
 	directionShift = 28
-	// minSharedWork is the number of multiply-adds in a direction from which on threads can share its products.
-	minSharedWork = 1 << 24
+	// If threads share a direction, its fork-joins take as long as sharedWork multiply-adds, and sharedWorkEach more for each thread.
+	sharedWork, sharedWorkEach = 1 << 22, 1 << 19
 )
 
 // newDirections returns nil if network n has no matrices for Muon. It enters each direction in o.directionOf.
@@ -117,14 +117,11 @@ func (d *Directions) Parts() [][]int32 { return d.parts }
 // a parameter only if it is large, or would keep the others waiting.
 func (d *Directions) Compute(rank int) error {
 	eng, some, left := d.opt.Eng, d.own[rank], 0.0
-	for _, one := range some {
-		left += one.work
-	}
+	shared := sharedCount(some, eng.Threads())
 	d.tasks = d.tasks[:0]
-	for _, one := range some {
-		dominates := len(d.tasks) == 0 && one.work >= minSharedWork && one.work*float64(eng.Threads()) > left
-		if !dominates && !d.plan.Large(one.param) {
-			d.tasks = append(d.tasks, one)
+	for i, one := range some {
+		if i >= shared && !d.plan.Large(one.param) {
+			d.tasks, left = append(d.tasks, one), left+one.work
 			continue
 		}
 		if d.opt.Progress != nil {
@@ -133,10 +130,28 @@ func (d *Directions) Compute(rank int) error {
 			}
 		}
 		d.orthogonalize(eng, one)
-		left -= one.work
 	}
 	eng.Parallel(d, len(d.tasks), int(min(left, math.MaxInt32)))
 	return nil
+}
+
+// sharedCount returns how many of the first directions threads should share, so that all are done soonest.
+func sharedCount(some []*direction, threads int) (count int) {
+	left, n := 0.0, float64(threads)
+	for _, one := range some {
+		left += one.work
+	}
+	best, spent := math.Inf(1), 0.0
+	for i, one := range some {
+		if end := spent + max(one.work, left/n); end < best {
+			best, count = end, i
+		}
+		spent, left = spent+one.work/n+float64(sharedWork+sharedWorkEach*threads), left-one.work
+	}
+	if spent < best {
+		return len(some)
+	}
+	return count
 }
 
 // Run implements tensor.Tasks.
