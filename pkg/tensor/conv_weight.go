@@ -59,9 +59,6 @@ func (e *Engine) convWeight(dst *Grad, x, dy []float32, c Conv, rows []int) {
 	*j = weightJob{}
 }
 
-// maxLaneSums bounds the memory of runByLanes for several lanes, in elements.
-const maxLaneSums = 1 << 23
-
 // runByLanes computes the gradient of each of some lanes, from first on, in parts of its own, and then
 // quantizes them all.
 func (e *Engine) runByLanes(j *weightJob, first int, rows []int) {

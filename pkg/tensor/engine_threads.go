@@ -55,7 +55,6 @@ type pool struct {
 	workers []*worker                     // workers[0] is the caller's
 	serial  func(n int, part func(i int)) // see Engine.Serialize; usually nil
 	job     job                           // the current one
-	parts   int                           // of the latest job
 }
 
 func newPool(k *kernels, threads int) *pool {
@@ -69,7 +68,7 @@ func newPool(k *kernels, threads int) *pool {
 
 // run runs parts 0 to n-1 of j and returns when all are done. It passes on the panic of a part.
 func (p *pool) run(j job, n int) {
-	if p.job, p.parts = j, n; p.serial != nil {
+	if p.job = j; p.serial != nil {
 		p.serial(n, func(i int) { j.part(p.workers[0], i) })
 	} else {
 		p.threads.Run(n)

@@ -27,3 +27,25 @@ func TestNoMoreGoroutinesThanCPUs(t *testing.T) {
 		t.Errorf("%d threads on %d goroutines, with %d CPUs", e.Threads(), len(e.pool.workers), runtime.NumCPU())
 	}
 }
+
+// Threads divide the lanes of a gradient only if the floats of all lanes take little memory.
+func TestWideGradientsKeepNoLaneSums(t *testing.T) {
+	const lanes, m, n, each = 64, 512, 512, 512
+	e := fullEngine(t, "", 1)
+	e.threads = lanes
+	e.Serialize(func(int, func(int)) {}) // only the division matters
+	rows := make([]int, lanes+1)
+	for i := range rows {
+		rows[i] = i * each
+	}
+	x := make([]float32, lanes*each*m)
+	for _, c := range []struct {
+		n       int
+		divided bool
+	}{{n, false}, {16, true}} {
+		e.GemmLanes(&Grad{Int: make([]int32, m*c.n), Scale: 1, Max: make([]float32, lanes)}, x, x, m, c.n, rows)
+		if divided := e.zeros.data != nil; divided != c.divided {
+			t.Errorf("%d columns: the engine keeps %d floats", c.n, len(e.zeros.data))
+		}
+	}
+}

@@ -3,6 +3,9 @@ package tensor
 // If a gradient is too small for the threads, they also divide its lanes. Each lane then has floats of its own,
 // which a second job quantizes and adds up.
 
+// maxLaneSums bounds the floats of several lanes.
+const maxLaneSums = 1 << 23
+
 // zeroBuffer is memory that its users clear again while it is in their caches.
 type zeroBuffer struct {
 	data  []float32
@@ -60,7 +63,7 @@ type laneBlocks struct {
 // such as that of an adapter. It reports whether it did.
 func (e *Engine) divideLanes(p *laneProduct, rows []int) bool {
 	lanes, j := len(p.sizes), &e.laneBlocks
-	if lanes < 2 || lanes > e.threads || p.m*p.n*p.rows < 2*e.k.workPart {
+	if lanes < 2 || lanes > e.threads || lanes*p.m*p.n > maxLaneSums || p.m*p.n*p.rows < 2*e.k.workPart {
 		return false
 	}
 	one := p.view(laneGroup{rows: pieceCount(p.rows, lanes)})

@@ -135,14 +135,14 @@ func (s *sweeper) run(c trial, w way, operations func(c *trial), want **trial) u
 	w.e.k.limits = w.limits
 	clear(w.e.plans) // they follow from limits
 	w.e.trail.Store(0)
-	w.e.pool.parts = 0
+	parts := w.e.pool.threads.Ended()
 	operations(&c)
 	c.finish()
 	if *want == nil {
 		*want = &c
 	}
 	c.mustEqual(*want)
-	return w.e.trail.Load() + uint64(w.e.pool.parts)
+	return w.e.trail.Load() + w.e.pool.threads.Ended() - parts
 }
 
 // trial is one generated call. Its generator draws the same for every way.

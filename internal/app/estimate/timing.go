@@ -56,7 +56,9 @@ func timeSteps(ctx context.Context, j *prepare.Job, m Machine) (_ factors, err e
 	if len(t.lanes) == 0 {
 		return factors{}, errTooLarge
 	}
-	set, sampler, err := OpenSample(ctx, j)
+	opening, cancel := context.WithTimeout(ctx, maxOpening)
+	defer cancel()
+	set, sampler, err := OpenSample(opening, j)
 	if err != nil {
 		return factors{}, err
 	}
@@ -105,8 +107,6 @@ func timedLanes(j *prepare.Job, m Machine) (lanes []int) {
 
 // OpenSample opens the training records, or the first ones if reading all would take long.
 func OpenSample(ctx context.Context, j *prepare.Job) (set *dataset.Set, sampler *shard.Dealer, err error) {
-	ctx, cancel := context.WithTimeout(ctx, maxOpening)
-	defer cancel()
 	m, data, take := j.Train.Manifest, j.Spec.Data, max(sampleRecords, 2*int64(j.Spec.GlobalBatch))
 	cache := datacache.Dir(data.Decoding.Cache)
 	if !slices.ContainsFunc(m.Shards, func(s shard.Shard) bool { return !cache.HasShards([]string{s.SHA256}) }) {

@@ -89,7 +89,7 @@ func divideCores(spec *job.Spec, c cost.Job, cores, threads int, pays func(worke
 	}
 	best := 1
 	for n := best + 1; n <= min(spec.Workers.Max, cores/max(threads, 1), maxLocalWorkers); n++ {
-		if pays(n, cmp.Or(threads, cores/n)) && seconds(n) < seconds(best)*(1-1e-6) {
+		if pays(n, cmp.Or(threads, (cores+n-1)/n)) && seconds(n) < seconds(best)*(1-1e-6) {
 			best = n
 		}
 	}

@@ -14,8 +14,8 @@ const (
 	// A helper sleeps after helperPolls for each thread of the pool, and the caller after callerPolls. The caller's CPU
 	// may be what a helper with the last part is waiting for.
 	helperPolls, callerPolls = 40, 10
-	// A helper that has lost its CPU for longer than displaced sleeps after sharedPolls.
-	displaced, sharedPolls = 50 * time.Microsecond, 20
+	// If a poll takes longer than displaced, the helper has lost its CPU for a while. It then sleeps after sharedPolls.
+	displaced, sharedPolls = 100 * time.Microsecond, 20
 )
 
 // counter is a number for which a few goroutines, its members, wait until it is positive.

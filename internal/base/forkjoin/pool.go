@@ -42,11 +42,13 @@ type Pool struct {
 	quit    chan struct{}
 	alive   sync.WaitGroup
 
-	_    padding
-	jobs atomic.Uint64
-	_    padding
-	open atomic.Int64 // groups whose parts have not all ended
-	done counter      // 1 if a helper has ended the job
+	_     padding
+	alone atomic.Uint64 // ended parts of jobs that no helper saw
+	_     padding
+	jobs  atomic.Uint64
+	_     padding
+	open  atomic.Int64 // groups whose parts have not all ended
+	done  counter      // 1 if a helper has ended the job
 }
 
 // padding keeps fields in different cache lines, which processors fetch in pairs.
@@ -74,10 +76,11 @@ func New(threads int, part func(thread, i int)) *Pool {
 	}
 	for thread := 1; thread < threads; thread++ {
 		p.alive.Go(func() {
-			if nodes != nil {
-				nodes[thread].Bind()
+			if nodes == nil {
+				p.help(thread)
+			} else {
+				nodes[thread].Run(func() { p.help(thread) })
 			}
-			p.help(thread)
 		})
 	}
 	return p
@@ -109,7 +112,7 @@ func (p *Pool) Ended() (parts uint64) {
 	for i := range p.groups {
 		parts += p.groups[i].ended.Load()
 	}
-	return parts
+	return parts + p.alone.Load()
 }
 
 // Run runs parts 0 to n-1 and returns when all are done. If a part panics, Run panics on the calling goroutine,
@@ -118,7 +121,7 @@ func (p *Pool) Run(n int) {
 	if n <= 1 || p.threads == 1 {
 		for i := range n {
 			p.part(0, i)
-			p.groups[0].goal = p.groups[0].ended.Add(1)
+			p.alone.Add(1)
 		}
 		return
 	}
@@ -183,17 +186,20 @@ func (p *Pool) help(thread int) {
 // threads. On a busy machine it then waits for its turn without a part, and delays no job.
 func (p *Pool) await(thread int) {
 	parts, patience, jobs := &p.groups[thread/groupSize].unclaimed, helperPolls*p.threads, p.jobs.Load()
+	var last time.Time
 	for polls := 0; polls < patience; polls++ {
 		if parts.poll() || p.closed.Load() {
 			return
 		}
-		before := time.Now()
 		p.share(polls)
-		if machine.Yield(); time.Since(before) > displaced {
+		machine.Yield()
+		now := time.Now()
+		if !last.IsZero() && now.Sub(last) > displaced {
 			patience = sharedPolls
 		}
-		if now := p.jobs.Load(); now != jobs { // the step goes on, with jobs that are too small for this group
-			jobs, polls = now, 0
+		last = now
+		if n := p.jobs.Load(); n != jobs { // the step goes on, with jobs that are too small for this group
+			jobs, polls = n, 0
 		}
 	}
 	parts.sleep(thread%groupSize, p.quit)

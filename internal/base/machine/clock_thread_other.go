@@ -1,8 +1,8 @@
-//go:build !linux
+//go:build !linux && !darwin
 
 package machine
 
 import "time"
 
-// ThreadTime returns the time of day, because the CPU time of a thread is not available here.
-func ThreadTime() time.Duration { return time.Duration(time.Now().UnixNano()) }
+// ThreadTime returns 0, because this system has no fine clock for the CPU time of a thread.
+func ThreadTime() time.Duration { return 0 }

@@ -2,19 +2,28 @@ package machine
 
 import (
 	"runtime"
+	"sync"
 
 	"golang.org/x/sys/unix"
 )
 
-// Bind keeps the calling goroutine on the CPUs of the node until it ends. Linux then gives it the node's memory for
-// the pages that it touches first. If the system refuses, the goroutine runs anywhere, as before.
-func (n Node) Bind() {
+// Run calls f on the CPUs of the node, where Linux gives it the node's memory for the pages that it touches first.
+// If the system refuses, f runs anywhere. The calling goroutine must end afterwards, so that its thread does.
+func (n Node) Run(f func()) {
+	runtime.LockOSThread()
+	if unix.Gettid() == unix.Getpid() { // the main thread never ends, and its affinity counts as that of the process
+		defer runtime.UnlockOSThread()
+		var other sync.WaitGroup
+		other.Go(func() { n.Run(f) })
+		other.Wait()
+		return
+	}
 	var set unix.CPUSet
 	for _, cpu := range n {
 		set.Set(int(cpu))
 	}
-	runtime.LockOSThread() // never unlocked, so that the thread ends with the goroutine
 	if unix.SchedSetaffinity(0, &set) != nil {
 		runtime.UnlockOSThread()
 	}
+	f()
 }

@@ -2,5 +2,5 @@
 
 package machine
 
-// Bind does nothing: only Linux reports memory nodes.
-func (Node) Bind() {}
+// Run calls f anywhere: only Linux reports memory nodes.
+func (Node) Run(f func()) { f() }

@@ -74,7 +74,7 @@ func Run(ctx context.Context, j *prepare.Job, counts []int, runs int) ([]Result,
 	}
 	defer s.Close()
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(0))
-	own := machine.ServeNetwork(0) // as in a worker
+	own := min(machine.ServeNetwork(0), runtime.NumCPU()) // with spare processors, as in a worker
 	traces, measured, alone := map[int]*Trace{}, map[int]float64{}, math.Inf(1)
 	for _, n := range slices.Compact(slices.Sorted(slices.Values(append([]int{1}, counts...)))) {
 		if traces[n], err = s.Trace(ctx, n, runs); err != nil {

@@ -68,6 +68,9 @@ func TestRun(t *testing.T) {
 			t.Fatal(err)
 		}
 		results, err := Run(t.Context(), j, []int{1, MaxCores}, 1)
+		if machine.ThreadTime() == 0 && err != nil && strings.Contains(err.Error(), "Linux") {
+			return // refused, as it should be
+		}
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -3,12 +3,14 @@ package cores
 import (
 	"context"
 	"errors"
+	"fmt"
 	"runtime"
 	"runtime/debug"
 	"slices"
 	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/app/estimate"
+	"github.com/lockstep-ml/lockstep/internal/base/machine"
 	"github.com/lockstep-ml/lockstep/internal/trainloop"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
@@ -31,6 +33,13 @@ type Step struct {
 
 // Open reads the first step of a job for the first of a number of workers. The caller must close it.
 func Open(ctx context.Context, j *prepare.Job, workers int) (*Step, error) {
+	lanes := (j.Spec.Lanes + workers - 1) / workers
+	if machine.ThreadTime() == 0 {
+		return nil, errors.New("timing the parts of a step needs the CPU time of a thread; run this on Linux or macOS")
+	}
+	if need, has := j.Memory(lanes), float64(machine.Memory()); has > 0 && need > has {
+		return nil, fmt.Errorf("a step needs about %.1f GB, but this machine has %.1f GB; lower global_batch with --set", need/1e9, has/1e9)
+	}
 	loaded, err := j.WithWeights()
 	if err != nil {
 		return nil, err
@@ -40,7 +49,7 @@ func Open(ctx context.Context, j *prepare.Job, workers int) (*Step, error) {
 		return nil, err
 	}
 	s := &Step{job: loaded, set: set, workers: workers}
-	for lane := range (j.Spec.Lanes + workers - 1) / workers {
+	for lane := range lanes {
 		s.lanes = append(s.lanes, lane)
 	}
 	s.read = func(lanes []int) (*nn.Batch, error) { return set.BatchReader(sampler).Read(lanes, 0, 0) }

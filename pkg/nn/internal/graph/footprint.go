@@ -48,7 +48,6 @@ func (p Footprint) ThreadMemory() float64 {
 			l = outer.Inner()
 		}
 		_, _, _, all := l.Scratch(l.Steps, 0)
-		all += l.SharedScratch()
 		if l, ok := n.Layer.(layer.DeltaRule); ok {
 			all = l.Scratch(l.Steps, true)
 		}

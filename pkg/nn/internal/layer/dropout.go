@@ -79,6 +79,9 @@ func (d dropout) drawLanes(p *Pass, mask []float32) {
 	p.Engine().Parallel(b, b.tasks, dropoutWork*b.draws+8*rows*d.size)
 }
 
+// Traffic returns the bytes of the mask: see tensor.Engine.Traffic.
+func (b *dropoutBatch) Traffic() int { return 4 * b.draws * b.each }
+
 // Run implements tensor.Tasks.
 func (b *dropoutBatch) Run(eng *tensor.Engine, task int) {
 	from, to, each := b.draws*task/b.tasks, b.draws*(task+1)/b.tasks, b.size/b.each

@@ -47,6 +47,13 @@ func (d *direction) run(method func(*direction), byRecords bool) {
 	}
 	b.tasks = b.tasks[:n]
 	d.eng.Parallel(b, n, d.p.positions()*d.gates*d.hidden*d.hidden)
+	clear(b.tasks) // so that Engine.Release frees their engines
+}
+
+// Traffic returns the bytes of the pass, if weights stay in the caches: see tensor.Engine.Traffic.
+func (b *recurrentBatch) Traffic() int {
+	d := &b.all
+	return 4 * d.hidden * (d.p.positions()*(2*d.gates+d.states+1) + len(b.tasks)*d.gates*d.hidden)
 }
 
 // Run implements tensor.Tasks.

@@ -16,9 +16,10 @@ import (
 //	q, y  (L, heads*W)      k, v  (S, kvHeads*W)      L positions of a record; S = L except in cross-attention
 //
 // Consecutive query heads share a key and value head (grouped-query attention). Each such group
-// of a record is a task for one thread, sdpaHead, or for several if there are few: see sdpa_split.go. It takes QueryBlock queries at a time, and the
-// backward pass recomputes the probabilities. Memory therefore grows with L, not with L². With a
-// window, neither does the work, and the KV cache does not grow at all.
+// of a record is a task for one thread, sdpaHead, or for several if there are few: see sdpaSplit.
+// It takes QueryBlock queries at a time, and the backward pass recomputes the probabilities.
+// Memory therefore grows with L, not with L². With a window, neither does the work, and the
+// KV cache does not grow at all.
 type SDPA struct {
 	heads, kvHeads, width int
 	Steps                 int // the maximum length
@@ -232,4 +233,13 @@ func (b *sdpaBatch) Run(eng *tensor.Engine, task int) {
 			h.run()
 		}
 	}
+}
+
+// Traffic returns the bytes of the pass: see tensor.Engine.Traffic.
+func (b *sdpaBatch) Traffic() int {
+	n := len(b.y) + len(b.dy)
+	for i := range b.x {
+		n += len(b.x[i]) + len(b.dx[i])
+	}
+	return 4 * n
 }

@@ -10,6 +10,8 @@ import "github.com/lockstep-ml/lockstep/pkg/tensor"
 //
 //	queries   a task has one block. It computes dQ, and leaves P, dS and Q in shared memory
 //	keys      a task has some keys. It adds what these blocks give to their dK and dV
+//
+// The shared memory takes the place of as much scratch memory of the threads, which they then never touch.
 type sdpaSplit struct {
 	b       *sdpaBatch
 	longest int // of the records
@@ -27,12 +29,6 @@ const (
 	stageQueries
 	stageKeys
 )
-
-// SharedScratch returns how many elements of sdpaSplit.shared there are for each thread, at most.
-func (l SDPA) SharedScratch() int {
-	keys, block, scores, _ := l.Scratch(l.Steps, 0)
-	return keys + block + 2*scores
-}
 
 // choose reports whether a pass should be split, and prepares that.
 func (s *sdpaSplit) choose(b *sdpaBatch, longest int) bool {
@@ -59,7 +55,7 @@ func (s *sdpaSplit) run(work int) {
 		return
 	}
 	if size := heads * s.headSize(); len(s.shared) < size {
-		s.shared = new(tensor.Arena).Float32(min(size+size/4, eng.Threads()*s.b.SharedScratch()))
+		s.shared = new(tensor.Arena).Float32(size + size/4)
 	}
 	for ; s.first < s.blocks(); s.first += s.cuts {
 		s.last = s.first+s.cuts >= s.blocks()
@@ -126,4 +122,19 @@ func (s *sdpaSplit) addToKeys(h *sdpaHead, i, cut int) {
 			h.store(h.dv[from*w:], operandV, h.head, from, to-from)
 		}
 	}
+}
+
+// Traffic returns the bytes of the present stage: see tensor.Engine.Traffic.
+func (s *sdpaSplit) Traffic() int {
+	b := s.b
+	positions := b.start(b.p.Rows())
+	loaded := 4 * 2 * s.cuts * b.kvDim() * positions
+	if s.stage == stageForward {
+		return loaded + 4*2*b.dim()*positions
+	}
+	shared := 4 * b.p.Rows() * b.kvHeads * s.headSize()
+	if s.stage == stageKeys {
+		return shared
+	}
+	return loaded + shared
 }

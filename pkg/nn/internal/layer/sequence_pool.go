@@ -76,6 +76,9 @@ func (l sequencePool) run(p *Pass, back bool) {
 	p.Engine().Parallel(b, p.Rows(), poolWork*p.positions()*l.dim)
 }
 
+// Traffic returns the bytes of the sequences: see tensor.Engine.Traffic.
+func (b *poolBatch) Traffic() int { return 4 * b.p.positions() * b.dim }
+
 // Run implements tensor.Tasks.
 func (b *poolBatch) Run(eng *tensor.Engine, r int) {
 	if b.back {

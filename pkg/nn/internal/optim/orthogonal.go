@@ -98,9 +98,9 @@ func (m Matrix) Orthogonalize(eng *tensor.Engine, x, scratch []float32, room *Sy
 // iteration holds the symmetric matrices (n, n) of Orthogonalize.
 type iteration struct {
 	eng            *tensor.Engine
-	n int
+	n              int
 	r, z, q, spare []float32
-	product *Symmetric
+	product        *Symmetric
 }
 
 // run makes some iterations on R, and returns Q.

@@ -54,6 +54,11 @@ func (s *Symmetric) tile(i int) (t tile, tiles int) {
 	return t, tiles
 }
 
+// Traffic returns the bytes of the product: see tensor.Engine.Traffic. Half of what tiles read again is in a cache.
+func (s *Symmetric) Traffic() int {
+	return 4 * (s.n*s.n + max(s.tiles*(s.rows+s.cols)/2, 2*s.n)*s.g.K)
+}
+
 // Run implements tensor.Tasks.
 func (s *Symmetric) Run(eng *tensor.Engine, task int) {
 	t, _ := s.tile(task)

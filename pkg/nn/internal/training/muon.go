@@ -42,7 +42,7 @@ type direction struct {
 	args          optim.Update
 	x, scratch    []float32 // while the direction is packed
 	pieces, tasks int
-	product optim.Symmetric
+	product       optim.Symmetric
 	packers       []packer
 }
 
