@@ -2,16 +2,19 @@
 //
 //	LOCKSTEP_TIER  command        adds
 //	quick          go test ./...  the tests of every package, with samples of the large matrices; the default
-//	ci             .ci/run        the core of the end-to-end tests, the longer simulations, and the data of all releases
+//	ci             .ci/run        the core of the end-to-end tests, the longer tests and simulations, larger samples, and the data of all releases
 //	all            .ci/run all    all other tests, and the whole matrices
 //
 // No test has a switch of its own, so the last tier leaves none out. A test calls Skip itself only on a
 // platform where it has no meaning.
+//
+// .ci/run runs the quick tier, and then those tests again whose own function mentions [CI].
 package tier
 
 import (
 	"cmp"
 	"fmt"
+	"hash/crc32"
 	"maps"
 	"os"
 	"os/exec"
@@ -52,11 +55,14 @@ func From(t testing.TB, least Tier) {
 func Sampling() bool { return !reached(All) }
 
 // Pick returns sample, or whole in the last tier.
-func Pick[T any](sample, whole T) T {
-	if Sampling() {
-		return sample
+func Pick[T any](sample, whole T) T { return Below(All, sample, whole) }
+
+// Below returns sample in the tiers that are smaller than least, and whole in the others.
+func Below[T any](least Tier, sample, whole T) T {
+	if reached(least) {
+		return whole
 	}
-	return whole
+	return sample
 }
 
 // Every returns every nth case from the first on, or all cases in the last tier.
@@ -77,6 +83,36 @@ func EveryKey[T any](n int, cases map[string]T) map[string]T {
 	return sample
 }
 
+// Sample returns every nth case in the tiers that are smaller than least, and all cases in the others. The name
+// of the test selects the first case, so tests that share a matrix cover different parts of it.
+func Sample[T any](t testing.TB, least Tier, n int, cases []T) []T {
+	if reached(least) || len(cases) == 0 {
+		return cases
+	}
+	var sample []T
+	for i := int(crc32.ChecksumIEEE([]byte(t.Name())) % uint32(min(n, len(cases)))); i < len(cases); i += n {
+		sample = append(sample, cases[i])
+	}
+	return sample
+}
+
+// SampleKeys is [Sample] for named cases, in the order of their names.
+func SampleKeys[T any](t testing.TB, least Tier, n int, cases map[string]T) map[string]T {
+	sample := map[string]T{}
+	for _, name := range Sample(t, least, n, slices.Sorted(maps.Keys(cases))) {
+		sample[name] = cases[name]
+	}
+	return sample
+}
+
+// RelaxGC lets the heap grow fivefold between garbage collections, unless GOGC is set. TestMain calls it in
+// packages whose tests allocate much and keep little: the default setting collects every few megabytes there.
+func RelaxGC() {
+	if os.Getenv("GOGC") == "" {
+		debug.SetGCPercent(400)
+	}
+}
+
 // Race reports whether the race detector is on, which allocates and multiplies the memory of a process.
 func Race() bool {
 	info, ok := debug.ReadBuildInfo()
@@ -89,6 +125,14 @@ func Compute(t testing.TB) {
 	t.Helper()
 	if Race() {
 		From(t, All)
+	}
+}
+
+// Concurrent is [From] for a test of concurrent code, which the race detector runs in every tier.
+func Concurrent(t testing.TB, least Tier) {
+	t.Helper()
+	if !Race() {
+		From(t, least)
 	}
 }
 
