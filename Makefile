@@ -13,6 +13,9 @@ PACKAGES = sed -E 's|^|./|; s|/[^/]*$$||' | sort -u
 RACE = ./internal/base/timeline ./internal/app/home ./internal/app/resume ./internal/app/runlog ./internal/tracking/web \
 	./pkg/allreduce/... ./pkg/coordinator/... ./pkg/lockstep ./pkg/model ./pkg/tokenizer \
 	$(shell git grep --untracked -lE '^\s*go [a-z]|\.Go[^A-Za-z0-9]|AfterFunc' '*.go' ':!*_test.go' ':!*/testdata/*' ':!internal/gen' | $(PACKAGES))
+# the files and the names of the tests that mention tier.CI; all others do the same as in the quick tier
+CI_FILES = git grep --untracked -lF tier.CI '*_test.go' ':!internal/testing/arch'
+CI_TESTS = awk -F '[ (]' '/^func / { name = $$2 } /tier\.CI/ && name ~ /^Test/ { print name }' $$($(CI_FILES)) | sort -u | paste -sd '|' -
 TEST_ALL := LOCKSTEP_TIER=all go test
 
 .PHONY: help help-all build dist test test-hub test-billion race e2e simulate chaos browser generate record lint bench bench-bytes bench-gloo bench-forecast bench-recommend bench-tune bench-peers bench-slow bench-arm64 test-arm64 test-avx512 image up down clean
@@ -57,8 +60,8 @@ test-hub: # compare real models from the Hugging Face Hub with transformers and 
 race: ## test the concurrent packages under the race detector
 	CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 go test -race -gcflags=all=-dwarf=false -timeout 3h $(RACEFLAGS) $(RACE)
 
-e2e: ## run the core of the tests with real and simulated clusters, and open the data of all releases
-	LOCKSTEP_TIER=ci go test -count=1 -timeout 60m -parallel 4 $$(git grep --untracked -lF tier.CI '*_test.go' | $(PACKAGES))
+e2e: ## run what the tier ci adds to the quick one: real and simulated clusters, larger samples, the data of all releases
+	LOCKSTEP_TIER=ci go test -count=1 -timeout 60m -parallel 4 -run "^($$($(CI_TESTS)))\$$" $$($(CI_FILES) | $(PACKAGES))
 
 test-billion: # train LoRA on a Llama of a billion parameters within 6 GB, with a kill (Linux)
 	$(TEST_ALL) -count=1 -v -timeout 30m -run LoRAOnABillion ./internal/testing/e2e
@@ -249,7 +252,7 @@ bench-slow: # measure what one slow worker among four costs (root; Debian: jq)
 bench-arm64: # estimate the speed of the arm64 kernels with llvm-mca (Debian: llvm-22)
 	@bench/neon.sh
 
-TEST_ARM64 := LOCKSTEP_TIER=quick CGO_ENABLED=0 GOARCH=arm64 go test -count=1 -timeout 30m -exec qemu-aarch64
+TEST_ARM64 := LOCKSTEP_TIER=ci CGO_ENABLED=0 GOARCH=arm64 go test -count=1 -timeout 30m -exec qemu-aarch64
 
 test-arm64: # check in an emulator that arm64 computes the same bits (Debian: qemu-user)
 	@command -v qemu-aarch64 >/dev/null || { echo 'install it: apt-get install qemu-user'; exit 1; }

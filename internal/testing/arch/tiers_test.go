@@ -5,6 +5,7 @@ import (
 	"go/types"
 	"regexp"
 	"slices"
+	"strings"
 	"testing"
 )
 
@@ -27,6 +28,22 @@ func TestOnlyTiersSwitchTestsOff(t *testing.T) {
 				if mentions(statement, switches) || assigns && mentions(before, switches) {
 					t.Errorf("%s: use internal/testing/tier instead of this skip", s.set.Position(statement.Pos()))
 				}
+			}
+		}
+	}
+}
+
+// `make e2e` runs only the tests that mention tier.CI themselves, so it would miss a mention in a helper or a table.
+func TestOnlyTestsNameTheTierCI(t *testing.T) {
+	ci := regexp.MustCompile(`^tier\.CI$`)
+	for _, s := range sources(t) {
+		if !slices.Contains(s.imports(), module+"internal/testing/tier") {
+			continue
+		}
+		for _, decl := range s.file.Decls {
+			f, ok := decl.(*ast.FuncDecl)
+			if isTest := ok && f.Recv == nil && strings.HasPrefix(f.Name.Name, "Test"); !isTest && mentions(decl, ci) {
+				t.Errorf("%s: move tier.CI into the tests that use this", s.set.Position(decl.Pos()))
 			}
 		}
 	}
