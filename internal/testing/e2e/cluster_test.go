@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/base/machine"
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/client"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -22,11 +23,13 @@ const patience = 4 * time.Minute
 
 var bin string // directory of the programs under test
 
+// TestMain builds the programs. The quick tier saves linking two of them: see [daemonCommand].
 func TestMain(m *testing.M) {
-	os.Exit(run(m))
+	os.Exit(run(m, tier.Below(tier.CI, "lockstep", "...")))
 }
 
-func run(m *testing.M) int {
+// run builds the packages of cmd that match a pattern, and runs the tests.
+func run(m *testing.M, programs string) int {
 	dir, err := os.MkdirTemp("", "lockstep-e2e-")
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
@@ -40,8 +43,7 @@ func run(m *testing.M) int {
 			return 1
 		}
 	}
-	build := exec.Command("go", "build", "-ldflags=-s", "-o", dir+string(filepath.Separator),
-		"github.com/lockstep-ml/lockstep/cmd/lockstep", "github.com/lockstep-ml/lockstep/cmd/coordinator", "github.com/lockstep-ml/lockstep/cmd/worker")
+	build := exec.Command("go", "build", "-ldflags=-s", "-o", dir+string(filepath.Separator), "../../../cmd/"+programs)
 	build.Stderr = os.Stderr
 	if err := build.Run(); err != nil {
 		fmt.Fprintln(os.Stderr, "building the programs:", err)
@@ -55,6 +57,15 @@ func program(name string) string {
 		name += ".exe"
 	}
 	return filepath.Join(bin, name)
+}
+
+// daemonCommand returns the command that starts a worker or a coordinator: its own program if that was built,
+// or else the subcommand of lockstep.
+func daemonCommand(name string, args ...string) (string, []string) {
+	if _, err := os.Stat(program(name)); err != nil {
+		return program("lockstep"), append([]string{name}, args...)
+	}
+	return program(name), args
 }
 
 // cluster is a set of separately started processes, as on several machines.
@@ -116,13 +127,15 @@ func (c *cluster) startCoordinator(number int) {
 		peers[i] = fmt.Sprintf("c%d=%s", i+1, a)
 	}
 	id := fmt.Sprintf("c%d", number)
-	c.start(id, program("coordinator"), nil, "--id", id, "--listen", c.addresses[number-1],
+	name, args := daemonCommand("coordinator", "--id", id, "--listen", c.addresses[number-1],
 		"--peers", strings.Join(peers, ","), "--data-dir", filepath.Join(c.dir, id))
+	c.start(id, name, nil, args...)
 }
 
 // startWorker starts a worker with one thread that writes an audit.
 func (c *cluster) startWorker(id string, env ...string) {
-	c.start(id, program("worker"), env, c.workerArgs(id)...)
+	name, args := daemonCommand("worker", c.workerArgs(id)...)
+	c.start(id, name, env, args...)
 }
 
 func (c *cluster) workerArgs(id string) []string {

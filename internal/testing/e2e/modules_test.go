@@ -17,7 +17,7 @@ func savedModules() []string {
 
 // In ten steps every tensor of a module moves as in PyTorch, within 1 % of the way, and keeps its name.
 func TestSavedModulesFollowPyTorch(t *testing.T) {
-	for _, name := range savedModules() {
+	for _, name := range tier.Sample(t, tier.CI, 8, savedModules()) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			dir, out := filepath.Join("testdata", "modules", name), filepath.Join(t.TempDir(), "model.safetensors")
