@@ -5,9 +5,12 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 )
 
 func TestGemm(t *testing.T) {
+	tier.Concurrent(t, tier.CI)
 	ops := map[string]int{}
 	err := Gemm(context.Background(), GemmOptions{Threads: []int{1}, Runs: 1, RunTime: time.Nanosecond}, func(r any) {
 		g := r.(GemmResult)

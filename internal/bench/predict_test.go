@@ -5,9 +5,11 @@ import (
 	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/bench"
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 )
 
 func TestPredict(t *testing.T) {
+	tier.Concurrent(t, tier.CI)
 	for _, o := range []bench.PredictOptions{
 		{Workers: []int{1, 2, 64}},
 		{Workers: []int{1, 2}, Gradients: "int8", GlobalBatch: 32, Computing: time.Second},

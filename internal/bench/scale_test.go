@@ -30,6 +30,7 @@ func scale(t *testing.T, o bench.ScaleOptions) (got []bench.ScaleResult) {
 }
 
 func TestScale(t *testing.T) {
+	tier.Concurrent(t, tier.CI)
 	got := scale(t, bench.ScaleOptions{Workers: []int{1, 2}, Limit: true})
 	one, two := got[0], got[1]
 	if one.Workers != 1 || one.Efficiency != 1 || one.EfficiencyLimit != 0 || one.Waiting != 0 || one.RecordsPerSecond <= 0 {

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"flag"
 	"fmt"
 	"maps"
@@ -9,9 +10,11 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 )
 
-var labs = flag.Int("labs", 12, "the number of random clusters in TestEveryJobGetsItsTurn")
+var labs = flag.Int("labs", 0, "the number of random clusters in TestEveryJobGetsItsTurn; the default depends on the tier")
 
 const (
 	labStep  = time.Minute // the time of one step of any job
@@ -35,7 +38,7 @@ type lab struct {
 // Whatever users, priorities, labels, quotas and sizes a cluster has, and whichever workers fail or are drained, no
 // decision is refused, the first job of each queue gets turns, and no job is suspended again and again.
 func TestEveryJobGetsItsTurn(t *testing.T) {
-	for seed := range *labs {
+	for seed := range cmp.Or(*labs, tier.Below(tier.CI, 2, 12)) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			l := newLab(t, uint64(seed))
 			for step := range int(labHours * time.Hour / labStep) {

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/base/cost"
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 )
 
 // commandGenerator draws random commands for a state, both sensible and nonsensical.
@@ -239,7 +240,7 @@ func checkStep(t *testing.T, before, after *State, refusal error) {
 // For any state and view, the decisions of Plan are accepted and give no worker more lanes than fit. After they
 // have been applied Plan returns none.
 func TestPlanComesToRest(t *testing.T) {
-	for seed := range uint64(600) {
+	for seed := range tier.Below[uint64](tier.CI, 150, 600) {
 		d := &commandGenerator{Rand: rand.New(rand.NewPCG(seed, 2)), now: time.Unix(5000, 0).UTC()}
 		s := NewState()
 		for range 12 {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/base/cost"
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 )
 
 // crowd returns a cluster of many workers, with running jobs that share them, and as many ended
@@ -123,7 +124,7 @@ func BenchmarkSchedule(b *testing.B) {
 
 // In a crowd, every worker that may be used gets a job, and every user gets an equal part.
 func TestCrowdIsServed(t *testing.T) {
-	for _, c := range crowdScenarios {
+	for _, c := range tier.Sample(t, tier.CI, 3, crowdScenarios) {
 		s, v := c.prepare(t)
 		settle(t, s, v)
 		for _, u := range s.Users() {

@@ -88,7 +88,7 @@ func (h hardware) up(s *script, id string) {
 // Over a quarter of an hour, which includes its trials of more workers, a job is within 10 % of its best single machine.
 // If all machines together could be 1.5 times as fast as that one, it gains at least 10 %.
 func TestNeverSlowerThanOneMachine(t *testing.T) {
-	for seed := range tier.Pick(40, 1000) {
+	for seed := range tier.Below(tier.CI, 8, tier.Pick(40, 1000)) {
 		h, s := randomHardware(rand.New(rand.NewPCG(uint64(seed), 0))), newScript(t)
 		var all []cost.Worker
 		for _, id := range slices.Sorted(maps.Keys(h.machines)) {
@@ -105,7 +105,7 @@ func TestNeverSlowerThanOneMachine(t *testing.T) {
 // A job that starts on one machine, which the others join at once or one by one, finds the best within five minutes, and stays.
 // The bound is the product of the gains below which it neither goes alone nor moves.
 func TestNeverSlowerAfterLateJoins(t *testing.T) {
-	for seed := range tier.Pick(40, 1000) {
+	for seed := range tier.Below(tier.CI, 8, tier.Pick(40, 1000)) {
 		h, s := randomHardware(rand.New(rand.NewPCG(uint64(seed), 0))), newScript(t)
 		job := h.submit(s)
 		for _, id := range slices.Sorted(maps.Keys(h.machines)) {

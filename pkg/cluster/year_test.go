@@ -7,6 +7,8 @@ import (
 	"math/rand/v2"
 	"testing"
 	"time"
+
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 )
 
 var yearJobs = flag.Int("jobs", 2600, "number of jobs in TestYear; 20000 take a year")
@@ -34,6 +36,7 @@ type year struct {
 
 // TestYear checks the scheduler and the state alone, which is quick. TestYear in internal/testing/sim runs real processes.
 func TestYear(t *testing.T) {
+	tier.From(t, tier.CI)
 	y := &year{history: newHistory(t), random: rand.New(rand.NewPCG(1, 2)), workers: make([]Worker, 8), steps: map[string]int64{}, models: map[string]bool{}}
 	for i := 0; int(y.last) < *yearJobs+y.searches || len(y.open) > 0; i++ {
 		if i%rebootEvery == 0 {

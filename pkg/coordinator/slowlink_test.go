@@ -18,6 +18,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/progress"
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 	"github.com/lockstep-ml/lockstep/internal/testing/simnet"
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 	"github.com/lockstep-ml/lockstep/pkg/client"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
@@ -88,6 +89,7 @@ func (m *modem) model(size int) (c *client.Client, job string, content blobstore
 }
 
 func TestTransfersOnASlowLink(t *testing.T) {
+	tier.Concurrent(t, tier.CI)
 	synctest.Test(t, func(t *testing.T) {
 		const size = 6 << 20 // more than the window
 		m := newModem(t)
@@ -127,6 +129,7 @@ func TestDeadLinkEndsASlowUpload(t *testing.T) {
 
 // Workers get shards and checkpoints with Fetch, and leave the cluster if their work shows no progress for a minute.
 func TestWorkAdvancesOnASlowLink(t *testing.T) {
+	tier.Concurrent(t, tier.CI)
 	synctest.Test(t, func(t *testing.T) {
 		m := newModem(t)
 		_, _, content := m.model(6 << 20)

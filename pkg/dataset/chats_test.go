@@ -111,7 +111,7 @@ func asArray(t testing.TB, lines string) string {
 func TestChatsEqualTRL(t *testing.T) {
 	tier.Compute(t)
 	g := readChatGolden(t)
-	for template, golden := range tier.EveryKey(3, g.Templates) {
+	for template, golden := range tier.SampleKeys(t, tier.CI, 3, tier.EveryKey(3, g.Templates)) {
 		for name, records := range golden.Files {
 			lines := chatFile(t, name+".jsonl")
 			for ending, content := range map[string]string{".jsonl": lines, ".json": asArray(t, lines), ".parquet": chatFile(t, name+".parquet")} {

@@ -87,7 +87,7 @@ func TestAnswersFollowAPromptThatDiffers(t *testing.T) {
 			`{% else %} {{ m.content }}</s>{% endif %}{% endfor %}`
 	)
 	g := readChatGolden(t)
-	for _, c := range []struct {
+	for _, c := range tier.Sample(t, tier.CI, 3, []struct {
 		model, template, content string
 		arguments                map[string]any
 		want                     string // the end of the record
@@ -103,7 +103,7 @@ func TestAnswersFollowAPromptThatDiffers(t *testing.T) {
 		{"smollm2", "chatml", `{"prompt": "q", "completion": [{"role": "assistant", "content": [{"type": "reasoning", "value": "r"}, {"type": "tool_call", "value": "{\"name\": \"f\"}"}]}]}`,
 			nil, "⟦<think>\nr\n</think>\n\n<tool_call>\n" + `{"name": "f", "arguments": {}}` + "\n</tool_call><|im_end|>⟧"},
 		{"mistral", systemLast, `{"system": "s", "prompt": "q", "completion": "a"}`, nil, "[INST] s q[/INST]⟦ a</s>⟧"},
-	} {
+	}) {
 		d, o := g.data(t, c.model, "a.jsonl", c.content)
 		o.Template, o.TemplateArguments = c.template, c.arguments
 		got := d.texts(t)[0]

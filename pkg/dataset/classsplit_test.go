@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 )
 
 // A class keeps a record for training, whatever the seed. The first splitter changes
@@ -76,7 +78,7 @@ func TestValidation(t *testing.T) {
 	}
 	root := writeFiles(t, map[string][]byte{"t.csv": []byte(table.String() + "100,cedar\n101,cedar\n"), "other.csv": []byte("x,kind\n7,ash\n8,cedar\n")})
 	section := map[string]any{"format": "csv", "train": "t.csv", "target": "kind", "columns": map[string]any{"kind": "category"}, "normalise": "none"}
-	for seed := range 20 {
+	for seed := range tier.Below(tier.CI, 5, 20) {
 		test := map[string]any{"fraction": 0.2, "seed": seed}
 		plain, _, alone := build(t, with(section, map[string]any{"test": test}), root)
 		spec, err := Decode(with(section, map[string]any{"test": test, "validation": map[string]any{"fraction": 0.25, "seed": 1}}))

@@ -96,6 +96,7 @@ func TestImagesReportProgressUntilCanceled(t *testing.T) {
 
 // Images are sorted by class, so a window must cover them all, however large they are.
 func TestImagesAreShuffledTogether(t *testing.T) {
+	tier.From(t, tier.CI)
 	tier.Compute(t)
 	files := map[string][]byte{}
 	for i := range 260 {

@@ -16,6 +16,7 @@ import (
 	"github.com/google/go-cmp/cmp/cmpopts"
 
 	"github.com/lockstep-ml/lockstep/internal/base/progress"
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
@@ -126,7 +127,7 @@ func TestImageCacheMisses(t *testing.T) {
 	option := func(name string, value any) func(map[string]any, string, string) error {
 		return func(section map[string]any, _, _ string) error { section[name] = value; return nil }
 	}
-	for name, change := range map[string]func(section map[string]any, root, cache string) error{
+	for name, change := range tier.SampleKeys(t, tier.CI, 4, map[string]func(section map[string]any, root, cache string) error{
 		"size": option("size", 2), "grey": option("grey", true), "stretch": option("stretch", true), "background": option("background", "black"),
 		"interpolation": option("interpolation", "bicubic"), "crop_pct": option("crop_pct", 0.5), "decoder": option("decoder", 1),
 		"damaged pixels": damage(".shard", flip), "damaged entry": damage(".entry", flip),
@@ -138,7 +139,7 @@ func TestImageCacheMisses(t *testing.T) {
 		"other class": func(_ map[string]any, root, _ string) error {
 			return os.Rename(filepath.Join(root, "all/0/19.png"), filepath.Join(root, "all/1/19.png"))
 		},
-	} {
+	}) {
 		t.Run(name, func(t *testing.T) {
 			section, root, cache := numberedSection(".", 0.1), numberedImages(t), t.TempDir()
 			inspectCached(t, section, root, cache)

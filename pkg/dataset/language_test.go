@@ -9,6 +9,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
@@ -121,6 +122,7 @@ func TestRewrittenAnswersGetRecordsOfTheirOwn(t *testing.T) {
 }
 
 func TestLanguageTextIsReadInRuns(t *testing.T) {
+	tier.From(t, tier.CI)
 	text := strings.Repeat("ab  cde\n", 20_000)
 	records, _, _ := newLanguageData(t, "a.txt", text, 1000, "").records(t)
 	var predicted strings.Builder

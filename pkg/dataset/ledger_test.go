@@ -151,7 +151,7 @@ func TestEveryTaskReadsALedgerAlike(t *testing.T) {
 	tier.Compute(t)
 	t.Parallel()
 	days, amounts := daySpellings(), amountSpellings()
-	for seed := range tier.Pick(3, len(days)) {
+	for seed := range tier.Below(tier.CI, 1, tier.Pick(3, len(days))) {
 		random := rand.New(rand.NewPCG(1, uint64(seed)))
 		ledger := randomLedger(random)
 		plain := spelling{func(t time.Time) string { return t.Format(time.DateOnly) }, amounts[0], func(s string) string { return s }}

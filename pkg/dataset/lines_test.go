@@ -164,7 +164,7 @@ func tableWriters() map[string]func(drawnTable, *rand.Rand) writtenTable {
 func TestEveryLineIsARecordOrHasAReason(t *testing.T) {
 	t.Parallel()
 	for name, write := range tableWriters() {
-		for seed := range tier.Pick(12, 200) {
+		for seed := range tier.Below(tier.CI, 4, tier.Pick(12, 200)) {
 			random := rand.New(rand.NewPCG(2, uint64(seed)))
 			d := drawTable(random, 3)
 			w := write(d, random)
@@ -224,7 +224,7 @@ func newRecordsOf(t *testing.T, section object, name string, data []byte) (recor
 func TestEveryNewRecordIsInItsPlace(t *testing.T) {
 	t.Parallel()
 	for name, write := range tableWriters() {
-		for seed := range tier.Pick(18, 200) {
+		for seed := range tier.Below(tier.CI, 3, tier.Pick(18, 200)) {
 			random := rand.New(rand.NewPCG(3, uint64(seed)))
 			d, missing := drawTable(random, 1+seed%3), []string{"mean", "drop"}[seed%2]
 			w, section := write(d, random), object{"missing": missing, "rules": 1 + random.IntN(3)}

@@ -16,13 +16,17 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/lockstep-ml/lockstep/internal/base/panics"
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/datafile"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) {
+	tier.RelaxGC()
+	goleak.VerifyTestMain(m)
+}
 
 func dealer(tb testing.TB, m *shard.Manifest, lanes, batch int) *shard.Dealer {
 	tb.Helper()

@@ -82,6 +82,7 @@ func TestProfileDoesNotDependOnCores(t *testing.T) {
 // Rows of other splits are skipped without a look at their fields if they begin with a number, and
 // quantile columns are encoded a batch behind the rows.
 func TestSplitsOfManyBatches(t *testing.T) {
+	tier.From(t, tier.CI)
 	tier.Compute(t)
 	const header, rows = "id,x,z,y", 80_000
 	table := func(id string) string {

@@ -19,6 +19,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/offload"
 	"github.com/lockstep-ml/lockstep/internal/storage/datacache"
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
@@ -100,7 +101,7 @@ func planesOf(t *testing.T, s *Stream) (all []string) {
 
 func TestSecondJobParsesNothing(t *testing.T) {
 	copies := samples(t, 1000)
-	for name, s := range samples(t, 1000) {
+	for name, s := range tier.SampleKeys(t, tier.CI, 3, samples(t, 1000)) {
 		t.Run(name, func(t *testing.T) {
 			cached := Decoding{Cache: t.TempDir()}
 			want := s.inspect(t.Context(), t, Decoding{})

@@ -132,7 +132,7 @@ func TestNewDatesShowTheirOrder(t *testing.T) {
 func TestRandomColumnsKeepTheirUnit(t *testing.T) {
 	tier.Compute(t)
 	random := rand.New(rand.NewPCG(7, 8))
-	for seed := range 20 {
+	for seed := range tier.Below(tier.CI, 4, 20) {
 		kilos, fields := 0, make([]string, 40+random.IntN(1200))
 		for i := range fields {
 			if fields[i] = fmt.Sprintf("%d lb", 2000+random.IntN(100)); i > seed%4 && random.IntN(10) > 0 {

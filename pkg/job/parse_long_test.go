@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 )
 
 // Lists that both parsers read.
@@ -34,6 +36,7 @@ func longJob(list string) string {
 }
 
 func TestLongListsOfLayers(t *testing.T) {
+	tier.From(t, tier.CI)
 	const n = 20000
 	lines := strings.Repeat("\n  - {dense: {units: 4, bias: false}}", n)
 	for _, list := range []string{lines, " [" + strings.Repeat(`{"dense": {"units": 4, "bias": false}}, `, n-1) + `{"dense": {"units": 4, "bias": false}}]`} {

@@ -91,6 +91,7 @@ func TestAnomalies(t *testing.T) {
 
 // Of 1,000 invoices 12 break the formula of their amount. The tax rate, the currency and the day of the export never vary.
 func TestAnomaliesBreakAFormulaOrChangeAConstant(t *testing.T) {
+	tier.From(t, tier.CI)
 	tier.Compute(t)
 	r, text, rows := rand.New(rand.NewPCG(1, 2)), "hours,amount,km,parts,tax,currency,exported\n", []any{}
 	for i := range 1000 {
@@ -136,6 +137,7 @@ func TestAnomaliesBreakAFormulaOrChangeAConstant(t *testing.T) {
 
 // Each column in turn changes in 100 new invoices, of which the first has a wrong amount and the second a wrong year.
 func TestAChangeInAllRowsIsReportedOnce(t *testing.T) {
+	tier.From(t, tier.CI)
 	tier.Compute(t)
 	r, names := rand.New(rand.NewPCG(1, 2)), []string{"year", "day", "currency", "region", "km", "hours", "amount"}
 	invoices := func(n int, change func(row map[string]any)) (file string, rows []any) {
@@ -216,6 +218,7 @@ func TestAChangeInAllRowsIsReportedOnce(t *testing.T) {
 
 // The first of the new rows has a wrong year, and all have vectors in another unit.
 func TestNewYearIsNotUnusualBesideAMonth(t *testing.T) {
+	tier.From(t, tier.CI)
 	tier.Compute(t)
 	for _, years := range []int{1, 8} {
 		r, text, rows := rand.New(rand.NewPCG(1, 2)), "day,year,month,v\n", []any{}

@@ -70,6 +70,7 @@ func checkPromotions(t *testing.T, began int, tolerance float64, set ...string) 
 }
 
 func TestForecastLearnsRecentPromotions(t *testing.T) {
+	tier.From(t, tier.CI)
 	tier.Compute(t)
 	t.Parallel()
 	checkPromotions(t, 300, 4)
@@ -78,6 +79,7 @@ func TestForecastLearnsRecentPromotions(t *testing.T) {
 
 // Without smoothing, only the refit can learn the promotions.
 func TestRefitLearnsTheNewestRows(t *testing.T) {
+	tier.From(t, tier.CI)
 	tier.Compute(t)
 	t.Parallel()
 	r, m := checkPromotions(t, 300, 8, "data.smoothing=false", "data.scaling=global")
@@ -124,6 +126,7 @@ func forecastQuarters(t *testing.T, growsFrom int) (m *model.Model, covered, rel
 }
 
 func TestShortSeasonalSeriesBeatTheNaiveForecast(t *testing.T) {
+	tier.From(t, tier.CI)
 	tier.Compute(t)
 	t.Parallel()
 	for _, growsFrom := range []int{0, 48} { // always, and never
@@ -137,6 +140,7 @@ func TestShortSeasonalSeriesBeatTheNaiveForecast(t *testing.T) {
 // enough of the future. The check of those fails by enough for a warning, and the model is refitted. Its forecasts
 // lag behind so recent a trend, and are a little worse than the seasonal naive ones, as docs/guides/forecasting.md says.
 func TestShortSeasonalSeries(t *testing.T) {
+	tier.From(t, tier.CI)
 	tier.Compute(t)
 	t.Parallel()
 	m, covered, e := forecastQuarters(t, 28)
@@ -175,6 +179,7 @@ metrics: [accuracy]
 `
 
 func TestThresholdOfARareClass(t *testing.T) {
+	tier.Concurrent(t, tier.CI)
 	t.Parallel()
 	dir := loans(t)
 	r, file := train(t, lockstep.Job{Text: loansJob, DataRoot: dir}, lockstep.Options{Workers: 1})
@@ -203,6 +208,7 @@ func TestThresholdOfARareClass(t *testing.T) {
 
 // A refit of a table leaves the results as they were, and has one hash.
 func TestRefitOfATable(t *testing.T) {
+	tier.Concurrent(t, tier.CI)
 	t.Parallel()
 	dir := loans(t)
 	plain, _ := train(t, lockstep.Job{Text: loansJob, DataRoot: dir}, lockstep.Options{Workers: 1})

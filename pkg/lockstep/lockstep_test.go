@@ -18,6 +18,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/app/localcluster"
 	"github.com/lockstep-ml/lockstep/internal/app/runner"
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/client"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/lockstep"
@@ -41,6 +42,7 @@ var endless = []string{"epochs=100000"}
 
 // TestMain checks that no call leaves a goroutine or a temporary file behind.
 func TestMain(m *testing.M) {
+	tier.RelaxGC()
 	tmp, err := os.MkdirTemp("", "calls-")
 	if err != nil {
 		panic(err)

@@ -277,7 +277,7 @@ func readObject(t *testing.T, path ...string) (object map[string]any) {
 // maximum length and preprocessing: lockstep predicts the same with it as with the model file.
 func TestExportedFolders(t *testing.T) {
 	tier.Compute(t)
-	for i, c := range exportCases() {
+	for i, c := range tier.Sample(t, tier.CI, 6, exportCases()) {
 		t.Run(fmt.Sprint(c), func(t *testing.T) {
 			root := t.TempDir()
 			if *exportsDir != "" {

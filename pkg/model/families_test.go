@@ -57,7 +57,7 @@ func checkServedPrompt(t *testing.T, m *Model) {
 
 func TestFamiliesAsPublished(t *testing.T) {
 	tier.Compute(t)
-	for _, f := range randommodel.Families() {
+	for _, f := range tier.Sample(t, tier.CI, 6, randommodel.Families()) {
 		t.Run(f.Name, func(t *testing.T) {
 			record := `{"prompt": "Hi", "completion": "No"}`
 			if f.Chats() {

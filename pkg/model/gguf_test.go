@@ -166,12 +166,12 @@ func ggufTexts(c ggufCase) []string {
 }
 
 // The files equal those that llama.cpp and Ollama have run, and these gave the tokens and the probabilities of the model.
-// To record them again, run the test with -exports DIR, and then testdata/gguf.py DIR.
+// To record them again, run the test with LOCKSTEP_TIER=ci and -exports DIR, and then testdata/gguf.py DIR.
 func TestGGUF(t *testing.T) {
 	tier.Compute(t)
 	var recorded map[string]ggufResults
 	noError(t, json.Unmarshal(valueOf(os.ReadFile("testdata/gguf.json"))(t), &recorded))
-	for name, c := range ggufCases() {
+	for name, c := range tier.SampleKeys(t, tier.CI, 5, ggufCases()) {
 		t.Run(name, func(t *testing.T) {
 			m, got := tinyDecoder(t, c), recorded[name]
 			g := valueOf(m.GGUF(GGUFOptions{Type: c.matrices}))(t)
@@ -252,7 +252,7 @@ func TestExportOfAFolderSaysThatOllamaNeedsGGUF(t *testing.T) {
 
 func TestGGUFRefuses(t *testing.T) {
 	tier.Compute(t)
-	for want, c := range map[string]ggufCase{
+	for want, c := range tier.SampleKeys(t, tier.CI, 5, map[string]ggufCase{
 		"rope_scaling of":              {"qwen3_5_text", "qwen3.5", `"num_hidden_layers": 4, "rope_scaling": {"rope_type": "yarn", "factor": 2}`, ""},
 		"fixed interval":               {"qwen3_5_text", "qwen3.5", `"layer_types": ["full_attention", "linear_attention"]`, ""},
 		"layer of full attention":      {"qwen3_5_text", "qwen3.5", ``, ""},
@@ -273,7 +273,7 @@ func TestGGUFRefuses(t *testing.T) {
 		"query_pre_attn_scalar":        {"gemma3_text", "gemma", ``, ""},
 		"split texts otherwise":        {"llama", "splits", ``, ""},
 		"expected f16 or q8_0":         {"llama", "smollm", ``, "q4_0"},
-	} {
+	}) {
 		if _, err := tinyDecoder(t, c).GGUF(GGUFOptions{Type: c.matrices}); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v", want, err)
 		}

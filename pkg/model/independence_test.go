@@ -12,6 +12,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"golang.org/x/text/encoding/charmap"
 
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 )
@@ -111,7 +112,7 @@ func (s saved) model(t *testing.T, dir string, rows []tableRow, sayDecimal bool)
 func TestPredictionDependsOnTheRecordAlone(t *testing.T) {
 	dir := t.TempDir()
 	file := filepath.Join(dir, "new.csv")
-	for seed := range uint64(40) {
+	for seed := range tier.Below[uint64](tier.CI, 10, 40) {
 		r := rand.New(rand.NewPCG(seed, 28))
 		training, trained := randomRows(r, 30), randomSaved(r)
 		reference := saved{separator: ",", decimal: ".", header: true}.model(t, dir, training, false)

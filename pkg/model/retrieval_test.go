@@ -15,6 +15,7 @@ import (
 	"github.com/parquet-go/parquet-go"
 
 	"github.com/lockstep-ml/lockstep/internal/testing/hubtest"
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/model"
@@ -112,6 +113,7 @@ func embeddingsOf(t *testing.T, path string) map[string][]float64 {
 
 // The lists have 0 to 3 negatives, so some lanes have none for a tower.
 func TestPromptsAndListsOfNegativesFollowSentenceTransformers(t *testing.T) {
+	tier.From(t, tier.CI)
 	g, root := retrievalCase(t)
 	for includePrompt, want := range map[bool]goldenTraining{true: g.With, false: g.Without} {
 		dir, file := promptedModel(t, includePrompt), filepath.Join(root, "m.safetensors")

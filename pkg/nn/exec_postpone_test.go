@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/lockstep-ml/lockstep/internal/testing/alloctest"
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 )
 
 // randomResidual returns a network of convolutions and norms with random shortcuts. Some layers
@@ -36,8 +37,8 @@ func randomResidual(seed uint64) checkedNetwork {
 
 // A trainer that exchanges nothing postpones nothing, so it serves as the reference.
 func TestPostponingChangesNoBit(t *testing.T) {
-	postponed := 0
-	for seed := range uint64(200) {
+	seeds, postponed := tier.Below(tier.CI, 60, 200), 0
+	for seed := range uint64(seeds) {
 		n := randomResidual(seed)
 		plan := mustPlan(t, n.spec, n.in)
 		prompt, late := newTrainer(t, plan, 5, 2), newTrainer(t, plan, 5, 2)
@@ -59,7 +60,7 @@ func TestPostponingChangesNoBit(t *testing.T) {
 			t.Fatalf("seed %d: %s differs:\n%s", seed, name, n.describe())
 		}
 	}
-	if postponed < 100 {
+	if postponed < seeds/2 {
 		t.Errorf("work was postponed only %d times", postponed)
 	}
 }

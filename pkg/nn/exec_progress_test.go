@@ -5,6 +5,8 @@ import (
 	"maps"
 	"slices"
 	"testing"
+
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 )
 
 // A gradient that is interrupted before any layer leaves no trace, not even in the cache of features.
@@ -12,7 +14,7 @@ func TestInterruptedGradientLeavesNoTrace(t *testing.T) {
 	stop := errors.New("stop")
 	all := frozenJobs()
 	maps.Copy(all, networks())
-	for name, n := range all {
+	for name, n := range tier.SampleKeys(t, tier.CI, 4, all) {
 		t.Run(name, func(t *testing.T) {
 			n.spec.Custom.Layers = append(slices.Clip(n.spec.Custom.Layers), countedKind(new(int)))
 			plan := mustPlan(t, n.spec, n.in)

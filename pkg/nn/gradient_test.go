@@ -248,7 +248,7 @@ func TestGradients(t *testing.T) {
 				shares(b.Targets[0].F32[r:][:3])
 			}
 			for range max(1, len(tr.plan.g.Recipe.Alternation)) {
-				compareGradient(t, tr, b)
+				compareGradient(t, tr, b, tier.Below(tier.CI, 1, tier.Pick(5, 48)))
 				tr.opt.Updates[0]++
 			}
 		})
@@ -256,8 +256,8 @@ func TestGradients(t *testing.T) {
 }
 
 // compareGradient compares the loss, and the gradients of the networks that the next step
-// updates, with those of the twin.
-func compareGradient(t *testing.T, tr *Trainer, b *Batch) {
+// updates, with those of the twin, at up to so many elements of each parameter.
+func compareGradient(t *testing.T, tr *Trainer, b *Batch, elements int) {
 	const h = 1e-5
 	lossAt(t, tr, b)
 	twin := newTwin(tr, b)
@@ -276,7 +276,7 @@ func compareGradient(t *testing.T, tr *Trainer, b *Batch) {
 	for _, j := range tr.plan.g.Order {
 		p := tr.plan.g.Params[j]
 		net := tr.plan.g.Nodes[p.Node].Net
-		for i := 0; i < p.Size(); i += 1 + p.Size()/tier.Pick(5, 48) {
+		for i := 0; i < p.Size(); i += 1 + p.Size()/elements {
 			got := float64(tr.grad.Floats[p.Offset+i])
 			w := &twin.w[p.Offset+i]
 			at := func(x float64) float64 { *w = x; return twin.loss(net) }
@@ -296,7 +296,7 @@ func compareGradient(t *testing.T, tr *Trainer, b *Batch) {
 // Every network computes the same bits on one rank and on two.
 func TestEveryNetworkInLanes(t *testing.T) {
 	tier.Compute(t)
-	for name, n := range networks() {
+	for name, n := range tier.SampleKeys(t, tier.CI, 2, networks()) {
 		t.Run(name, func(t *testing.T) {
 			plan := mustPlan(t, n.spec, n.in)
 			whole := newTrainer(t, plan, 8, 2)

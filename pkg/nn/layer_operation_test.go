@@ -128,10 +128,10 @@ func TestRandomCompositions(t *testing.T) {
 	in := classInput(3, 2, 4)
 	sequences := Input{Features: []Feature{{Name: "x", Value: Value{Shape: []int{longest, 2, 4}, Variable: true}}},
 		Targets: []Target{{Name: "y", Kind: TargetClass, Classes: 3, Shape: []int{longest}, Along: "x"}}}
-	for seed := range tier.Pick[uint64](30, 60) {
+	for seed := range tier.Below(tier.CI, 10, tier.Pick[uint64](30, 60)) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			fixed, b := newTrainer(t, mustPlan(t, randomComposition(seed, 0), in), 7, 2), makeBatch(in, int(seed), 4, 3)
-			compareGradient(t, fixed, b)
+			compareGradient(t, fixed, b, tier.Pick(5, 48))
 			packed := newTrainer(t, mustPlan(t, randomComposition(seed, 1), sequences), 5, 2)
 			positions := &Batch{Lanes: b.Lanes, Rows: []int{0, 3, 5}, Inputs: []Column{{F32: b.Inputs[0].F32, Offsets: []int{0, 3, 3, 4, 6, 7}}}, Targets: []Column{{I32: b.Targets[0].I32}}}
 			if got, want := lossAt(t, packed, positions), lossAt(t, fixed, b); got != want || !slices.Equal(packed.grad.Floats, fixed.grad.Floats) {

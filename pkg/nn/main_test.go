@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
@@ -16,6 +17,7 @@ const maxThreads = 8
 
 // TestMain gives engines a goroutine for each thread, even on a machine with fewer CPUs.
 func TestMain(m *testing.M) {
+	tier.RelaxGC()
 	procs := max(runtime.GOMAXPROCS(0), maxThreads)
 	if err := os.Setenv("GOMAXPROCS", strconv.Itoa(procs)); err != nil {
 		panic(err)

@@ -85,7 +85,7 @@ func taggerBatch(step int, lanes ...int) *Batch {
 // The update of plain SGD is the gradient of the reported loss, by finite differences.
 func TestOutputsFollowTheGradientOfTheirWeightedLoss(t *testing.T) {
 	tier.Compute(t)
-	for name, spec := range taggerSpecs(3) {
+	for name, spec := range tier.SampleKeys(t, tier.CI, 4, taggerSpecs(3)) {
 		t.Run(name, func(t *testing.T) { followsGradient(t, spec) })
 	}
 }

@@ -100,6 +100,7 @@ func TestFrozenBF16TrainsAsFloat32(t *testing.T) {
 
 // Other frozen weights reach the trainer that loads them, and neither its plan nor another trainer.
 func TestSharedParametersAreNeverWritten(t *testing.T) {
+	tier.From(t, tier.CI)
 	tier.Compute(t)
 	half, wide := pretrainedPlans(t)
 	for _, plan := range []*Plan{half, wide} {

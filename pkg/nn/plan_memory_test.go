@@ -27,12 +27,12 @@ func withMemory(t *testing.T, plan *Plan, share bool, budget int) *Trainer {
 // poison fills the activations with NaN, which spreads if a layer reads what it has not written.
 func poison(e *Executor) { e.run.Eng.Fill(e.run.Mem.Shared, float32(math.NaN())) }
 
-func memoryTestNetworks(t *testing.T) map[string]checkedNetwork {
+func memoryTestNetworks(t *testing.T, seeds uint64) map[string]checkedNetwork {
 	all := networks()
 	for name, spec := range taggerSpecs(2) {
 		all["named "+name] = checkedNetwork{spec, taggerInput(4)}
 	}
-	for seed := range uint64(60) {
+	for seed := range seeds {
 		all[fmt.Sprint("residual ", seed)] = randomResidual(seed)
 		all[fmt.Sprint("random ", seed)], _ = randomNetwork(t, seed)
 	}
@@ -45,7 +45,7 @@ func memoryTestNetworks(t *testing.T) map[string]checkedNetwork {
 func TestMemoryPlanChangesNoBit(t *testing.T) {
 	tier.Compute(t)
 	recomputed := map[string]bool{}
-	for name, n := range memoryTestNetworks(t) {
+	for name, n := range memoryTestNetworks(t, tier.Below[uint64](tier.CI, 5, 60)) {
 		plan := mustPlan(t, n.spec, n.in)
 		trainers := []*Trainer{withMemory(t, plan, false, 0), withMemory(t, plan, true, 60), withMemory(t, plan, true, math.MaxInt)}
 		var b *Batch

@@ -17,7 +17,7 @@ func restartingSpec(s Spec) Spec { return localSpec(s, "optimizer_state", "resta
 // leaves out what restarts.
 func TestRestartingRoundsSurviveFailures(t *testing.T) {
 	tier.Compute(t)
-	for name, n := range networks() {
+	for name, n := range tier.SampleKeys(t, tier.CI, 4, networks()) {
 		if slices.ContainsFunc(mustPlan(t, n.spec, n.in).g.Nets, func(n graph.Network) bool { return n.Training.EMA > 0 }) {
 			continue // refused
 		}

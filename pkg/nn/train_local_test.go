@@ -72,7 +72,7 @@ func trainRound(t *testing.T, in Input, ranks []*Trainer, lanes [][]int, steps [
 // however many bits its sums have.
 func TestReplicasDoNotDependOnRanks(t *testing.T) {
 	tier.Compute(t)
-	for name, n := range networks() {
+	for name, n := range tier.SampleKeys(t, tier.CI, 4, networks()) {
 		if slices.ContainsFunc(mustPlan(t, n.spec, n.in).g.Nets, func(n graph.Network) bool { return n.Training.EMA > 0 }) {
 			continue // refused
 		}

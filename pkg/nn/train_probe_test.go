@@ -47,7 +47,7 @@ func repeatJobs() map[string]checkedNetwork {
 func TestStepsAreNotRepeated(t *testing.T) {
 	tier.Compute(t)
 	for name, n := range repeatJobs() {
-		for _, c := range []struct{ lanes, bits int }{{1, 32}, {4, 32}, {8, 32}, {8, 16}, {8, 8}} {
+		for _, c := range tier.Sample(t, tier.CI, 5, []struct{ lanes, bits int }{{1, 32}, {4, 32}, {8, 32}, {8, 16}, {8, 8}}) {
 			t.Run(fmt.Sprint(name, c), func(t *testing.T) {
 				n.spec.Lanes, n.spec.GradientBits = c.lanes, c.bits
 				tr, probed := newTrainer(t, mustPlan(t, n.spec, n.in), 32, c.lanes), 0

@@ -26,7 +26,7 @@ func TestRanksDoNotMatterToQuantizedSums(t *testing.T) {
 	all["vocabulary"] = words
 	words.spec = classSpec(5, layers(l("embedding", "dim", 6, "name", "e"), l("batch_norm"), l("dense", "units", 300, "tie", "e")))
 	all["tied vocabulary"] = words
-	for name, n := range all {
+	for name, n := range tier.SampleKeys(t, tier.CI, 5, all) {
 		n.spec.Lanes, n.spec.GradientBits = 5, 4<<(len(name)%3)
 		plan := mustPlan(t, n.spec, n.in)
 		whole := newTrainer(t, plan, 12, 5)

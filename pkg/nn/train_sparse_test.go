@@ -64,7 +64,7 @@ func trainOnRanks(t *testing.T, plan *Plan, batch func(step int) *Batch, rows in
 // and threads. Quantized gradients are bit-identical until their blocks are rounded.
 func TestSparseGradientsChangeNoBit(t *testing.T) {
 	tier.Compute(t)
-	for _, c := range []struct {
+	for _, c := range tier.Sample(t, tier.CI, 4, []struct {
 		dim, bits int
 		optimizer Node
 	}{
@@ -77,7 +77,7 @@ func TestSparseGradientsChangeNoBit(t *testing.T) {
 		{40, 8, makeNode("adam", "max_norm", 0.5)},
 		{12, 8, makeNode("sgd")},
 		{40, 4, makeNode("adam")},
-	} {
+	}) {
 		t.Run(fmt.Sprint(c.optimizer.Kind, c.bits), func(t *testing.T) {
 			spec, in, batch := pairsOfIDs(graph.MinSparse/c.dim+1, c.dim, c.optimizer)
 			spec.GradientBits = c.bits

@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 )
 
 // withStreets returns a data root whose table has 1,500 rows and some streets. target gets the street's
@@ -32,6 +34,7 @@ func withStreets(t *testing.T, streets int, target func(r *rand.Rand, street int
 }
 
 func TestRareValuesAreIgnoredUnlessTheyHelp(t *testing.T) {
+	tier.From(t, tier.CI)
 	for name, c := range map[string]struct {
 		target func(r *rand.Rand, street int, effect, x float64) any
 		used   bool

@@ -71,7 +71,7 @@ func inMode(model string, fields []string) (overrides []string) {
 // For every task, mode and change of mode, a job that continues with a learning rate near 0 has the
 // loss of its start model and gives its predictions, whether it names it in start.weights or in model.
 func TestContinuedJobStartsAsItsModelEnded(t *testing.T) {
-	for i, task := range tier.Every(3, continuedTasks) {
+	for i, task := range tier.Sample(t, tier.CI, 3, tier.Every(3, continuedTasks)) {
 		firstModes, nextModes := [][]string{nil}, [][]string{nil}
 		if task.base != "" {
 			firstModes = slices.DeleteFunc(slices.Clone(modes), func(m []string) bool {

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/lockstep-ml/lockstep/internal/testing/hubtest"
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
@@ -124,7 +125,7 @@ func TestSizeOfPretrainedJobs(t *testing.T) {
 // reach a number of steps.
 func TestDefaultsHaveNoCliffs(t *testing.T) {
 	root := sizedRoot(t)
-	for kind := range sizedJobs() {
+	for kind := range tier.SampleKeys(t, tier.CI, 3, sizedJobs()) {
 		resolve := resolver(t, root, kind, "")
 		var last *job.Spec
 		var lastUsed float64

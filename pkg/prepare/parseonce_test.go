@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/lockstep-ml/lockstep/internal/base/progress"
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 )
@@ -64,7 +65,7 @@ func onPass(ctx context.Context, f func(doing string, cached bool)) context.Cont
 
 // After the first pass the file is replaced by zeros, so a further read would fail the job or change its records.
 func TestAPreparationReadsATableOnce(t *testing.T) {
-	for name, c := range map[string]struct {
+	for name, c := range tier.SampleKeys(t, tier.CI, 4, map[string]struct {
 		path string
 		set  []string
 	}{
@@ -72,7 +73,7 @@ func TestAPreparationReadsATableOnce(t *testing.T) {
 		"windows-1252": {path: longTable(t, "t.csv", csvHeader, csvRow, "K\xf6ln")},
 		"json":         {path: longTable(t, "t.jsonl", "", `{"t":%d,"town":%q,"a":%v,"b":%d,"y":%v}`+"\n", "town")},
 		"series":       {longTable(t, "t.csv", csvHeader, csvRow, "town"), []string{"data.format=series", "data.time=t", "data.window=4"}},
-	} {
+	}) {
 		t.Run(name, func(t *testing.T) {
 			want := digestsOf(t.Context(), t, c.path, "", c.set...)
 			var passes []string

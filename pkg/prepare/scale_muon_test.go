@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/lockstep-ml/lockstep/internal/testing/hubtest"
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 )
 
@@ -25,6 +26,7 @@ func textRoot(t *testing.T) string {
 }
 
 func TestScaleChoosesMuonOnlyWhereAllowed(t *testing.T) {
+	tier.From(t, tier.CI)
 	root := textRoot(t)
 	for _, c := range []struct {
 		want, text string
@@ -71,6 +73,7 @@ func TestScaleCarriesSettingsOverToMuon(t *testing.T) {
 }
 
 func TestScaleAddsLocalStepsOnlyToMuon(t *testing.T) {
+	tier.From(t, tier.CI)
 	root := textRoot(t)
 	j := resolveScaled(t, root, decodeScaled(t, nextCharacter, distantSite, adjustMuon, tunedAdamW))
 	steps, _ := j.Length()

@@ -51,12 +51,12 @@ func resolveScaled(t *testing.T, root string, spec *job.Spec) *Job {
 
 func TestScalePlansEveryKindOfJob(t *testing.T) {
 	root := scaleRoot(t)
-	for kind, text := range map[string]string{
+	for kind, text := range tier.SampleKeys(t, tier.CI, 3, map[string]string{
 		"own layers": ownLayers + "epochs: 2000\n",
 		"mixed":      ownLayers + "epochs: 2000\nprecision: mixed\n",
 		"auto":       "data: {train: numbers.csv, target: y}\nepochs: 2000\n",
 		"pretrained": sizedJobs()["texts"] + "epochs: 2000\n",
-	} {
+	}) {
 		const cluster = "scale={machines: 8, cores: 1, network: 10Gbit, latency: 0s}"
 		j := resolveScaled(t, root, decodeScaled(t, text, cluster, "scale.adjust=[epochs]", "workers.max=64"))
 		s := j.Spec
@@ -117,6 +117,7 @@ func TestScaleSaysWhyItPlansForFewer(t *testing.T) {
 }
 
 func TestSuggestScale(t *testing.T) {
+	tier.From(t, tier.CI)
 	root, cluster := scaleRoot(t), &job.Scale{Machines: 8, Cores: 1, BitsPerSecond: 1e9}
 	suggest := func(cluster *job.Scale, set ...string) string {
 		spec := decodeScaled(t, tunedLayers, set...)
@@ -136,6 +137,7 @@ func TestSuggestScale(t *testing.T) {
 
 // What counts in epochs or steps keeps its fraction of the training.
 func TestScaleStretchesTheSchedule(t *testing.T) {
+	tier.From(t, tier.CI)
 	root := scaleRoot(t)
 	plan := func(set ...string) (s *job.Spec, steps, epochs float64) {
 		j := resolveScaled(t, root, decodeScaled(t, tunedLayers, append([]string{eight, "epochs=200"}, set...)...))
@@ -200,6 +202,7 @@ func TestScaleWarnsOfWorkersMax(t *testing.T) {
 
 // Lower betas and a held rate save epochs, unless the job rules them out or holds its rate already.
 func TestScaleTunesAdamForLargeBatches(t *testing.T) {
+	tier.From(t, tier.CI)
 	root := scaleRoot(t)
 	plan := func(set ...string) (tuning [3]float64, epochs float64) {
 		j := resolveScaled(t, root, decodeScaled(t, tunedLayers, append([]string{"epochs=20", "optimizer={adamw: {lr: 0.001}}"}, set...)...))

@@ -14,6 +14,7 @@ import (
 	"github.com/google/go-cmp/cmp/cmpopts"
 
 	"github.com/lockstep-ml/lockstep/internal/testing/alloctest"
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
@@ -169,7 +170,7 @@ func TestTrainingFollowsPyTorch(t *testing.T) {
 }
 
 func TestInstructionSetsAgreeAndStepsAllocateNothing(t *testing.T) {
-	for _, name := range []string{"bert", "mpnet", "modernbert", "gpt2", "qwen2", "qwen3", "gemma3", "gemma4-e", "phi4-mini", "qwen3.5"} {
+	for _, name := range tier.Sample(t, tier.CI, 5, []string{"bert", "mpnet", "modernbert", "gpt2", "qwen2", "qwen3", "gemma3", "gemma4-e", "phi4-mini", "qwen3.5"}) {
 		g := readGolden(t, name)
 		for _, mode := range []Mode{Full, LoRA} {
 			var first []nn.Tensor

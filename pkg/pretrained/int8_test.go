@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
@@ -51,7 +52,7 @@ func TestLoRAInInt8FollowsFloat32(t *testing.T) {
 func TestBatchesAnswerAsOneByOne(t *testing.T) {
 	engine := must(tensor.New(tensor.Config{Threads: 1}))
 	defer engine.Close()
-	for _, name := range []string{"qwen3", "gemma4-e", "phi4-mini", "qwen3.5"} {
+	for _, name := range tier.Sample(t, tier.CI, 4, []string{"qwen3", "gemma4-e", "phi4-mini", "qwen3.5"}) {
 		g, plan := widened(t, name)
 		var prompts []nn.Prompt
 		for i := range 8 {

@@ -51,7 +51,7 @@ func TestUnequalRecordsGiveOneHash(t *testing.T) {
 		plain   = classes + "model: [{embedding: 8}, {dropout: 0.2}, sequence_pool, {dense: 2}]\n"
 	)
 	root := unequalTexts(t)
-	for name, c := range map[string]struct {
+	for name, c := range tier.SampleKeys(t, tier.CI, 3, map[string]struct {
 		job         string
 		move, spare bool
 	}{
@@ -61,7 +61,7 @@ func TestUnequalRecordsGiveOneHash(t *testing.T) {
 		"local steps": {plain + "local_steps: 2\n", false, false},
 		"contrastive": {common + "columns: {a: text, b: text, c: ignore}, inputs: {anchor: a, positive: b}}\n" +
 			"loss: contrastive\nmodel: [{embedding: 8}, sequence_pool]\n", true, false},
-	} {
+	}) {
 		t.Run(name, func(t *testing.T) {
 			one, _, _ := realCluster(t, assignmentOf(t, c.job, root), []string{""})
 			for workers := tier.Pick(3, 2); workers <= 3; workers++ {

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/model"
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
 )
@@ -66,7 +67,7 @@ func checkScoredRecords(t *testing.T) {
 
 // Prompts of all lengths, more than are written at once, get the answers of one by one.
 func TestPredictAnswersAsGenerate(t *testing.T) {
-	for _, family := range []string{"gpt2", "qwen2", "gemma3"} {
+	for _, family := range tier.Sample(t, tier.CI, 3, []string{"gpt2", "qwen2", "gemma3"}) {
 		t.Run(family, func(t *testing.T) {
 			tinyLanguageModel(t, family)
 			var file strings.Builder

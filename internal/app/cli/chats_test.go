@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/lockstep-ml/lockstep/internal/testing/randommodel"
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 )
 
@@ -25,6 +26,7 @@ const askedInChatML = "<|im_start|>user\na<|im_end|>\n<|im_start|>assistant\n"
 func textRecord(s string) string { return fmt.Sprintf(`{"text": %q}`, s) }
 
 func TestFormattedChats(t *testing.T) {
+	tier.From(t, tier.CI)
 	const (
 		gemma3 = "<start_of_turn>user\na<end_of_turn>\n<start_of_turn>model\n"
 		gemma4 = "<|turn>user\na<turn|>\n<|turn>model\n"
@@ -72,6 +74,7 @@ func TestFormattedChats(t *testing.T) {
 }
 
 func TestFormattedChatsThatPromptsWillNotMatch(t *testing.T) {
+	tier.From(t, tier.CI)
 	const other, closed = "with other markup", "set enable_thinking: true"
 	for _, c := range []struct{ family, text, want string }{
 		{"qwen3", askedInChatML + "b", ""},

@@ -7,6 +7,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/app/training"
 	"github.com/lockstep-ml/lockstep/internal/base/child"
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 )
 
 // TestMain lets the test binary be the coordinator and the workers that train starts from it, and their children.
@@ -14,6 +15,7 @@ func TestMain(m *testing.M) {
 	if child.Is() || len(os.Args) > 1 && (os.Args[1] == "coordinator" || os.Args[1] == "worker") {
 		os.Exit(Program{}.Main())
 	}
+	tier.RelaxGC()
 	dir, err := os.MkdirTemp("", "lockstep-cli-")
 	if err != nil {
 		panic(err)

@@ -13,11 +13,13 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
 	"github.com/lockstep-ml/lockstep/internal/testing/hubtest"
 	"github.com/lockstep-ml/lockstep/internal/testing/oserr"
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 )
 
 // An example that comes with its data is complete: its job passes the check. The others need
 // only data.
 func TestExamplesAreWhole(t *testing.T) {
+	tier.From(t, tier.CI)
 	const encoder = "sentence-transformers/all-MiniLM-L6-v2"
 	hubtest.Serve(t, map[string]string{encoder: hubtest.Folder(t, "bert")})
 	t.Chdir(t.TempDir())

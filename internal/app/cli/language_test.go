@@ -14,6 +14,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/app/jobfile"
 	"github.com/lockstep-ml/lockstep/internal/app/outfile"
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/model"
 )
@@ -49,6 +50,7 @@ func conversation(prompt, answer string) string {
 
 // A model file answers in the template and with the system message of its training, and stops.
 func TestInstructionTuning(t *testing.T) {
+	tier.From(t, tier.CI)
 	tinyLanguageModel(t, "qwen2")
 	answers := map[string]string{"a": "yes", "b": "no way"}
 	write(t, "train.jsonl", conversation("a", answers["a"])+conversation("b", answers["b"]))
@@ -150,6 +152,7 @@ func TestLanguageJobMistakes(t *testing.T) {
 
 // With answers of 2 and 30 tokens on two workers, the mean of the workers' means is another number.
 func TestLossIsAMeanPerToken(t *testing.T) {
+	tier.From(t, tier.CI)
 	tinyLanguageModel(t, "llama")
 	short, long := conversation("a", "b"), conversation("c", strings.Repeat("d", 29))
 	var losses []float64

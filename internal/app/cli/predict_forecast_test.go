@@ -123,6 +123,7 @@ func TestOneStepOfUnsteadySeries(t *testing.T) {
 
 // The default forecaster takes a column that the rows of the future have as known in advance.
 func TestDefaultForecaster(t *testing.T) {
+	tier.From(t, tier.CI)
 	future := "2024-01-01,kiosk,1,\n2024-01-02,kiosk,0,\n2024-01-01,market,0,\n2024-01-02,market,1,\n"
 	job, path := forecaster(t, "target: sales, horizon: 2, smoothing: true", "epochs: 60\n", shopDays("kiosk", 364, 10, 0, 0.3)+shopDays("market", 364, 1e5, 0, 0.3)+future)
 	e := evaluateSeries(t, job, path, 2)

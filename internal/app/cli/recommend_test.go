@@ -13,6 +13,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/app/jobfile"
 	"github.com/lockstep-ml/lockstep/internal/app/outfile"
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 )
 
 // inFolderWithRecommender changes to a new folder with purchases.csv, its job.yaml and the model m.safetensors.
@@ -81,6 +82,7 @@ func recommendations(t *testing.T, args ...string) (all []recommended) {
 }
 
 func TestReordersAreRecommended(t *testing.T) {
+	tier.From(t, tier.CI)
 	t.Chdir(t.TempDir())
 	random, table := rand.New(rand.NewPCG(1, 2)), "customer,item\n"
 	var staples [][]int

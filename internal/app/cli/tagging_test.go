@@ -15,6 +15,7 @@ import (
 	"github.com/google/go-cmp/cmp/cmpopts"
 
 	"github.com/lockstep-ml/lockstep/internal/app/jobfile"
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/model"
 	"github.com/lockstep-ml/lockstep/pkg/pretrained"
@@ -96,6 +97,7 @@ func TestTokenClassifiersFollowTransformers(t *testing.T) {
 }
 
 func TestTaggedWordsAreRecognized(t *testing.T) {
+	tier.From(t, tier.CI)
 	tinyTagger(t, "bert")
 	write(t, "pos.conllu", "# text = a b\n1\ta\t_\tDET\t_\t_\t_\t_\t_\t_\n2\tb\t_\tNOUN\t_\t_\t_\t_\t_\t_\n")
 	write(t, "org.txt", "a O\nb B-ORG\n\nc O\n")

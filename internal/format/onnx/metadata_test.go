@@ -61,7 +61,7 @@ func TestDamagedMetadata(t *testing.T) {
 		}
 		module, _, _ := strings.Cut(name, "-")
 		_, outputs := stateDict(t, module)
-		for seed := range uint64(tier.Pick(15, 200)) {
+		for seed := range tier.Below(tier.CI, 2, tier.Pick[uint64](15, 200)) {
 			t.Run(fmt.Sprint(name, "/", seed), func(t *testing.T) {
 				m, err := onnx.Read(bytes.NewReader(file), onnx.Beside("testdata/none"))
 				if err != nil {

@@ -12,6 +12,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/format/onnx"
 	"github.com/lockstep-ml/lockstep/internal/format/onnx/importer"
 	"github.com/lockstep-ml/lockstep/internal/format/onnx/onnxtest"
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	pb "github.com/lockstep-ml/lockstep/proto/onnx"
 )
@@ -93,6 +94,7 @@ func TestRandomGraphsInOnnxruntime(t *testing.T) {
 
 // Most random graphs are imported, as networks that run.
 func TestRandomGraphsAreImported(t *testing.T) {
+	tier.From(t, tier.CI)
 	count := 0
 	for seed := range uint64(randomGraphs) {
 		g := randomGraph(seed)
@@ -146,7 +148,7 @@ func (g *generator) damage(ops []string) {
 // Invalid graphs are refused, or imported as networks that run. None causes a panic.
 func TestDamagedGraphs(t *testing.T) {
 	ops := append(documentedOperators(t), "Constant", "ConstantOfShape", "Range", "Expand", "Equal", "Sqrt", "Floor", "Normalizer")
-	for seed := range uint64(3 * randomGraphs) {
+	for seed := range tier.Below[uint64](tier.CI, randomGraphs/2, 3*randomGraphs) {
 		g := randomGraph(seed)
 		for range 1 + g.IntN(3) {
 			g.damage(ops)

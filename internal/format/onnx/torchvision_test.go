@@ -14,6 +14,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/format/onnx"
 	"github.com/lockstep-ml/lockstep/internal/format/onnx/importer"
 	"github.com/lockstep-ml/lockstep/internal/format/onnx/onnxtest"
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
@@ -25,7 +26,7 @@ import (
 // It also writes the networks as they are: LOCKSTEP_ONNX_PICTURES is a folder of those,
 // which are too large to be kept here. They are run on LOCKSTEP_ISA.
 func TestTorchvision(t *testing.T) {
-	compareNetworks(t, filepath.Join("testdata", "networks"), tensor.ISAs())
+	compareNetworks(t, filepath.Join("testdata", "networks"), tier.Below(tier.CI, []string{""}, tensor.ISAs()))
 	if dir := os.Getenv("LOCKSTEP_ONNX_PICTURES"); dir != "" {
 		compareNetworks(t, dir, []string{os.Getenv("LOCKSTEP_ISA")})
 	}

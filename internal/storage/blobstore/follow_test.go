@@ -221,7 +221,11 @@ var chainFaults = []struct {
 
 func TestChainClosesAroundAFault(t *testing.T) {
 	const workers = 4
-	for i, f := range chainFaults {
+	faults := chainFaults
+	if !tier.Race() {
+		faults = tier.Sample(t, tier.CI, 4, faults)
+	}
+	for i, f := range faults {
 		for who := 1; who < workers; who++ {
 			t.Run(fmt.Sprint(who, " ", f.name), func(t *testing.T) {
 				if who != 1+i%2 {

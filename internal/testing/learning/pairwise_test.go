@@ -187,7 +187,7 @@ func TestEveryPairOfFeaturesLearns(t *testing.T) {
 	for i := range factors[optimizer] { // how far a moving average is from the weights depends on the optimizer
 		jobs = append(jobs, choice{model: slices.Index(factors[model], "batch norm"), ema: 1, optimizer: i})
 	}
-	for i, c := range tier.Every(4, jobs) {
+	for i, c := range tier.Sample(t, tier.CI, 3, tier.Every(4, jobs)) {
 		t.Run(fmt.Sprint(i, " ", c.value(model)), func(t *testing.T) {
 			defer func() {
 				if t.Failed() {
@@ -208,6 +208,7 @@ func TestEveryPairOfFeaturesLearns(t *testing.T) {
 // Positions beyond the texts move only by their decay, so the unit of their table is tiny, and its integers are large.
 // Those must not coarsen the sums of the embedding before it.
 func TestRoundedSumsOfOneTensorSpareTheNext(t *testing.T) {
+	tier.From(t, tier.CI)
 	root := writeTasks(t)
 	for width, rates := range map[string][]string{"int8": {"0.05", "0.057"}, "int4": {"0.051", "0.056"}} {
 		for _, rate := range rates {
@@ -224,12 +225,14 @@ func TestRoundedSumsOfOneTensorSpareTheNext(t *testing.T) {
 
 // precision: int8 needs a wide frozen layer, which these jobs get.
 func TestEveryFeatureLearnsInInt8(t *testing.T) {
+	tier.From(t, tier.CI)
 	learnInPrecision(t, "int8", "{dense: 64}, {dense: {units: 64, bias: false, init: orthogonal, lr_factor: 0, name: quantized}}, tanh, ")
 }
 
 // precision: mixed needs a wide trained layer with many rows. The rows are pooled, because the curvature of the
 // loss grows with the inputs of the head: from 512 of them on, sgd with a rate of 0.3 often diverges, in float32 too.
 func TestEveryFeatureLearnsInMixedPrecision(t *testing.T) {
+	tier.From(t, tier.CI)
 	learnInPrecision(t, "mixed", "{dense: 512}, {reshape: [4, 128]}, {dense: {units: 128, bias: false, init: orthogonal, lr_factor: 1}}, tanh, sequence_pool, ")
 }
 

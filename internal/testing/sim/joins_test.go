@@ -15,6 +15,7 @@ func stormJob(state int, copying time.Duration) (longJob, site) {
 
 // A copy takes as long as for 135 million parameters at 1 Gbit/s.
 func TestJoinStorm(t *testing.T) {
+	tier.From(t, tier.CI)
 	t.Parallel()
 	joinStorm(t, 4e6, 12*time.Second)
 }

@@ -17,12 +17,11 @@ func muonJob(steps int, settings ...string) longJob {
 
 // Three workers lose one and grow to eight, and end with the hash of one worker.
 func TestMuonThroughFaults(t *testing.T) {
-	for i, settings := range [][]string{{"gradients=int8", "precision=mixed"}, {"workers.verify=1"}, {"local_steps=2"},
+	tier.From(t, tier.CI)
+	for _, settings := range [][]string{{"gradients=int8", "precision=mixed"}, {"workers.verify=1"}, {"local_steps=2"},
 		{"local_steps={steps: 2, optimizer_state: restart}", "gradients=int4"}} {
 		t.Run(fmt.Sprint(settings), func(t *testing.T) {
-			if t.Parallel(); i > 0 {
-				tier.From(t, tier.CI)
-			}
+			t.Parallel()
 			muonJob(30, settings...).run(t, site{workers: 3}, func(r *trial) {
 				r.within(2*time.Minute, "two steps of three members", func() bool { return len(r.members()) == 3 && r.step() >= 2 })
 				r.kill(fault{who: "w2"})
@@ -37,6 +36,7 @@ func TestMuonThroughFaults(t *testing.T) {
 
 // A worker dies at one time of a step after the other, until that has broken an all-gather of the updates.
 func TestKillWhileUpdatesAreGathered(t *testing.T) {
+	tier.From(t, tier.CI)
 	t.Parallel()
 	const latency, sweep = 100 * time.Millisecond, 1500 * time.Millisecond // each sweep over a step tries other times
 	j := muonJob(160, "workers.verify=0", "workers.min=3")

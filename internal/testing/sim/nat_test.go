@@ -57,7 +57,7 @@ func (c *cluster) relayed(coordinator string) float64 {
 // Each layout trains at once, in one generation, and the coordinator relays only where it must.
 func TestUnreachableWorkersTrain(t *testing.T) {
 	t.Parallel()
-	for name, c := range map[string]struct {
+	for name, c := range tier.SampleKeys(t, tier.CI, 2, map[string]struct {
 		site
 		unreachable []string
 		reason      string
@@ -68,7 +68,7 @@ func TestUnreachableWorkersTrain(t *testing.T) {
 		"the address of another worker": {site{workers: 3, nat: []string{"w2", "w3"}, equip: func(m *machine) { m.advertise = "10.0.2.1:7400" }},
 			[]string{"w2", "w3"}, "another worker, w1, answers there", true},
 		"loopback": {site{workers: 2, equip: func(m *machine) { m.advertise = "127.0.0.1:7500" }}, []string{"w1", "w2"}, "loopback", true},
-	} {
+	}) {
 		t.Run(name, func(t *testing.T) {
 			natJob(c.workers, 4, "workers.min="+strconv.Itoa(c.workers)).run(t, c.site, func(r *trial) {
 				if ids, reasons := r.unreachable(); !slices.Equal(ids, c.unreachable) || !strings.Contains(reasons, c.reason) {
@@ -103,7 +103,7 @@ func TestRingAvoidsTheRelay(t *testing.T) {
 // The leader reaches a worker that another one cannot reach.
 func TestWrongVerdicts(t *testing.T) {
 	t.Parallel()
-	for name, c := range map[string]struct {
+	for name, c := range tier.SampleKeys(t, tier.CI, 3, map[string]struct {
 		nat   []string
 		fault func(*cluster)
 	}{
@@ -113,7 +113,7 @@ func TestWrongVerdicts(t *testing.T) {
 			c.net.Firewall(c.machines["w1"].host(), true)
 			c.net.Firewall(c.machines["w2"].host(), true)
 		}},
-	} {
+	}) {
 		t.Run(name, func(t *testing.T) {
 			j, dir := natJob(2, 2, "workers.min=2"), folder(t)
 			observe(t, site{workers: 2, nat: c.nat}, j.request(t, dir), time.Second, func(r *trial) {

@@ -60,6 +60,7 @@ func (r start) firstStep(workers int) time.Duration {
 
 // Eight workers begin about as soon as one, and the coordinator sends the weights once.
 func TestFirstStepOnEightWorkers(t *testing.T) {
+	tier.From(t, tier.CI)
 	t.Parallel()
 	var took []time.Duration
 	var hashes []string

@@ -1,6 +1,6 @@
 """Records in gguf.json what llama.cpp and Ollama make of the files of TestGGUF.
 
-    go test ./pkg/model -run 'TestGGUF$' -exports DIR
+    LOCKSTEP_TIER=ci go test ./pkg/model -run 'TestGGUF$' -exports DIR
     python3 -B pkg/model/testdata/gguf.py DIR    needs llama-server and ollama in PATH
 
 Last run with llama.cpp b9222 and Ollama 0.24.0.

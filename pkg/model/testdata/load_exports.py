@@ -1,6 +1,6 @@
 """Loads lockstep's exports of the tiny models in Python's libraries, and compares their predictions.
 
-    go test ./pkg/model -run ExportedFolders -exports /tmp/exports
+    LOCKSTEP_TIER=ci go test ./pkg/model -run ExportedFolders -exports /tmp/exports
     python pkg/model/testdata/load_exports.py /tmp/exports
 
 It needs torch, transformers, peft, timm and sentence-transformers. Every folder is loaded by the
