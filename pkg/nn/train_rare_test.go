@@ -106,6 +106,7 @@ func TestQuantizedSumsAreUnbiased(t *testing.T) {
 // Each of the four lanes is off by less than a unit of the tensor. The rounding of a shared block can then
 // make most of the small row 0, but keeps its mean.
 func TestRareTokensAreUnbiased(t *testing.T) {
+	tier.From(t, tier.CI)
 	tier.Compute(t)
 	const draws = 400
 	for _, dim := range []int{16, 32, 64, 96} {
@@ -193,6 +194,7 @@ func (j zipfJob) rareLosses(t *testing.T, bits int) (all []float64, mean float64
 // Adam scales small gradients up, and their noise with them. Still, int8 costs rare tokens less than 1 % of
 // their loss, which is what bench/quality counts as the same quality.
 func TestRareTokensAreLearned(t *testing.T) {
+	tier.From(t, tier.CI)
 	tier.Compute(t)
 	jobs := []zipfJob{{320, 16, 300, 3}, {320, 32, 300, 3}}
 	if *rareTable {
