@@ -26,6 +26,8 @@ func wideNetworks() map[string]checkedNetwork {
 		"lstm":             text(20, l("lstm", "units", 256, "output", "last")),
 		"padded recurrent": text(40, l("gru", "units", 48, "bidirectional", true, "padding", 2, "truncate", 7), l("lstm", "units", 32, "padding", 2, "output", "last")),
 		"adapter":          text(100, l("dense", "units", 256, "lora_rank", 8, "lora_dropout", 0.1), mean),
+		"channels last": {classSpec(2, layers(l("conv2d", "filters", 64, "kernel", 1), l("batch_norm"), l("silu"), l("conv2d", "filters", 64, "groups", 64, "padding", 1),
+			l("batch_norm", "affine", false), l("relu"), l("global_avg_pool"), l("dense", "units", 3))), classInput(3, 16, 14, 14)},
 		"convolutions": {classSpec(2, layers(l("conv2d", "filters", 32, "padding", 1), l("batch_norm"), l("relu"), l("spatial_dropout", "rate", 0.1),
 			l("conv2d", "filters", 64, "padding", 1), l("conv2d", "filters", 128, "stride", 2, "padding", 1), l("batch_norm"), l("global_avg_pool"),
 			l("dense", "units", 3))), classInput(3, 3, 12, 12)},

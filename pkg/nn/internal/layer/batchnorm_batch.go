@@ -1,10 +1,6 @@
 package layer
 
-import (
-	"math"
-
-	"github.com/lockstep-ml/lockstep/pkg/tensor"
-)
+import "math"
 
 // This file has the passes of a batchNorm whose statistics cover the lanes of all ranks.
 //
@@ -43,14 +39,9 @@ func (l batchNorm) gather(p *Pass) sharedWords {
 }
 
 // forwardBatch normalizes by the statistics of the whole batch, which it keeps in place
-// of those of the first lane. It begins with the last lane, which is the one in the cache.
+// of those of the first lane.
 func (l batchNorm) forwardBatch(p *Pass) {
-	for i := p.LaneCount() - 1; i >= 0; i-- {
-		if from, to := p.Lane(i); from < to {
-			mean, variance := l.terms(p, i)
-			p.Engine().ChannelMoments(mean, variance, l.rows(p.X(0), from, to), l.shape(to-from))
-		}
-	}
+	l.laneTerms(p, false)
 	mean, variance, count := p.v.Pooled[:l.channels], p.v.Pooled[l.channels:], &p.v.Pooled[2*l.channels]
 	if sums, ok := l.sumMoments(p); !ok || !l.readMoments(&sums, p.v.Room.Lanes, p.v.Pooled) {
 		shared := l.gather(p)
@@ -78,39 +69,6 @@ func (l batchNorm) sumMoments(p *Pass) (fixedSums, bool) {
 	return sums, sums.valid()
 }
 
-// termsBatch adds the terms of the local lanes to sums, as tensor.Tasks. A task has termsChannels channels.
-type termsBatch struct {
-	batchNorm
-	p       *Pass
-	sums    fixedSums
-	moments bool // the terms are means and variances
-}
-
-// termsWork is the number of multiply-adds that take as long as adding the terms of a channel.
-const termsChannels, termsWork = 16, 1 << 11
-
-func (l batchNorm) addTerms(p *Pass, sums fixedSums, moments bool) {
-	b := &p.v.Room.terms
-	*b = termsBatch{l, p, sums, moments}
-	p.Engine().Parallel(b, (l.channels+termsChannels-1)/termsChannels, termsWork*l.channels*p.LaneCount())
-}
-
-// Run implements tensor.Tasks.
-func (b *termsBatch) Run(_ *tensor.Engine, task int) {
-	for i := range b.p.LaneCount() {
-		from, to := b.p.Lane(i)
-		first, second := b.terms(b.p, i)
-		for c := task * termsChannels; c < min((task+1)*termsChannels, b.channels) && from < to; c++ {
-			x, y := float64(first[c]), float64(second[c])
-			if n := float64(to - from); b.moments {
-				x, y = float64(n*x), float64(n*(y+float64(x*x)))
-			}
-			b.sums.add(c, x)
-			b.sums.add(b.channels+c, y)
-		}
-	}
-}
-
 // readMoments sets pooled to the means, the variances and the number of elements. It reports whether they are
 // precise enough: every variance plus epsilon, and the largest variance even without.
 func (l batchNorm) readMoments(sums *fixedSums, lanes int, pooled []float64) bool {
@@ -133,17 +91,13 @@ func (l batchNorm) readMoments(sums *fixedSums, lanes int, pooled []float64) boo
 // backwardBatch adds up the parameter gradients of all lanes, because the gradient with
 // respect to x depends on them.
 func (l batchNorm) backwardBatch(p *Pass) {
-	for i := p.LaneCount() - 1; i >= 0; i-- { // the last lane is in the cache
-		from, to := p.Lane(i)
-		if from == to {
-			continue
+	l.laneTerms(p, true)
+	for i := range p.LaneCount() {
+		if from, to := p.Lane(i); from < to {
+			dw, db := l.terms(p, i)
+			p.Engine().AddLane(p.normGrad(0), i, dw)
+			p.Engine().AddLane(p.normGrad(1), i, db)
 		}
-		n := l.norm(p, i, from, to)
-		n.Mean, n.Variance = p.KeepLane(0, 0), p.KeepLane(1, 0)
-		dw, db := l.terms(p, i)
-		p.Engine().ChannelNormSums(dw, db, l.rows(p.DY(), from, to), l.rows(p.Y(), from, to), n)
-		p.Engine().AddLane(p.normGrad(0), i, dw)
-		p.Engine().AddLane(p.normGrad(1), i, db)
 	}
 	if p.DX(0) == nil {
 		return

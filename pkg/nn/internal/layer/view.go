@@ -81,6 +81,7 @@ type Room struct {
 	recurrent  recurrentBatch
 	dropout    dropoutBatch
 	pool       poolBatch
+	laneTerms  laneTermsBatch
 	terms      termsBatch
 	causalConv causalConvBatch
 	none       tensor.Grad // kernels skip it
