@@ -214,7 +214,7 @@ bench-large: # compare whole jobs of LENGTH=3m with PyTorch, for all or some NET
 bench-large bench-threads bench-cores bench-duration bench-int8-memory bench-int8-accuracy: MACHINE = -machine "$$(sed -n 's/^model name[^:]*: //p' /proc/cpuinfo | head -1)"
 
 .PHONY: bench-cores
-bench-cores: # simulate a step of seven networks on 8 to 64 cores, for the table of bench/results/cores.md (Linux)
+bench-cores: # simulate a step of eight networks on 8 to 64 cores, for the table of bench/results/cores.md (Linux)
 	go run ./bench/large cores $(MACHINE)
 
 .PHONY: bench-threads

@@ -23,7 +23,7 @@ func simulateCores(flags *flag.FlagSet) func(context.Context, io.Writer) error {
 	return func(ctx context.Context, w io.Writer) error {
 		names := flags.Args()
 		if len(names) == 0 {
-			names = []string{"gpt256", "resnet18", "smollm2", "minilm", "lstm", "vit-tiny", "efficientnet"}
+			names = []string{"gpt256", "resnet18", "smollm2", "minilm", "lstm", "efficientnet", "vit-tiny", "regnet"}
 		}
 		fmt.Fprint(w, "\n| network, batch | one core, s | 2 cores, measured | 2, simulated | **8** | 32 | **64** | 64 by the cost model | ",
 			"fork-joins at 64 | with under 48 parts | serial work, % | lost at 64, %: serial, imbalance, overhead, sync, memory |\n",
@@ -60,7 +60,7 @@ func (n network) simulate(ctx context.Context, w io.Writer, runs int, sets []str
 	if err != nil {
 		return err
 	}
-	r, err := cores.Run(ctx, j, []int{1, 2, 8, 32, 64}, runs)
+	r, err := cores.Run(ctx, j, []int{1, 2, 8, 32, 64}, runs, func(int) {})
 	if err != nil {
 		return err
 	}

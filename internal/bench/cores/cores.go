@@ -67,7 +67,8 @@ type Place struct {
 }
 
 // Run returns a result for each count of cores, from that many runs of the first step of a job on one worker.
-func Run(ctx context.Context, j *prepare.Job, counts []int, runs int) ([]Result, error) {
+// It calls begin before it times a count.
+func Run(ctx context.Context, j *prepare.Job, counts []int, runs int, begin func(cores int)) ([]Result, error) {
 	s, err := Open(ctx, j, 1)
 	if err != nil {
 		return nil, err
@@ -77,10 +78,11 @@ func Run(ctx context.Context, j *prepare.Job, counts []int, runs int) ([]Result,
 	own := min(machine.ServeNetwork(0), runtime.NumCPU()) // with spare processors, as in a worker
 	traces, measured, alone := map[int]*Trace{}, map[int]float64{}, math.Inf(1)
 	for _, n := range slices.Compact(slices.Sorted(slices.Values(append([]int{1}, counts...)))) {
+		begin(n)
 		if traces[n], err = s.Trace(ctx, n, runs); err != nil {
 			return nil, fmt.Errorf("trace a step for %d cores: %w", n, err)
 		}
-		alone = min(alone, traces[n].Work())
+		alone = min(alone, traces[n].Work()) // of any division, so that a slow moment of the machine flatters no count
 		if max(n, slices.Min(counts)) <= own {
 			if measured[n], err = s.Measure(ctx, n, runs); err != nil {
 				return nil, fmt.Errorf("measure a step on %d cores: %w", n, err)
@@ -89,11 +91,10 @@ func Run(ctx context.Context, j *prepare.Job, counts []int, runs int) ([]Result,
 	}
 	results := make([]Result, len(counts))
 	for i, n := range counts {
-		base := alone // the least work of any division, so that a slow moment of the machine flatters no count
-		if n == 1 {
-			base = traces[1].Work()
+		if results[i] = traces[n].Simulate(alone); results[i].Forks == 0 { // it is the step of one core, timed again
+			results[i] = Result{Cores: n, SimulatedSpeedup: 1, SimulatedSeconds: alone, SerialWork: 1, Lost: Lost{Serial: 1 - 1/float64(n)}}
 		}
-		if results[i] = traces[n].Simulate(base); measured[n] > 0 {
+		if measured[n] > 0 {
 			results[i].MeasuredSeconds, results[i].MeasuredSpeedup = measured[n], measured[1]/measured[n]
 		}
 	}

@@ -67,7 +67,7 @@ func TestRun(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		results, err := Run(t.Context(), j, []int{1, MaxCores}, 1)
+		results, err := Run(t.Context(), j, []int{1, MaxCores}, 1, func(int) {})
 		if machine.ThreadTime() == 0 && err != nil && strings.Contains(err.Error(), "Linux") {
 			return // refused, as it should be
 		}
@@ -79,6 +79,9 @@ func TestRun(t *testing.T) {
 			t.Errorf("%s, one core: %+v", set, one)
 		}
 		named := slices.ContainsFunc(all.Places, func(p Place) bool { return strings.HasPrefix(p.Name, "layer.") })
+		if got := one.SimulatedSeconds / all.SimulatedSeconds; math.Abs(got/all.SimulatedSpeedup-1) > 1e-9 {
+			t.Errorf("%s: the times give a speed-up of %g, not %g", set, got, all.SimulatedSpeedup)
+		}
 		if all.Forks == 0 || !named || (all.MeasuredSpeedup > 0) != (machine.Threads() >= MaxCores) {
 			t.Errorf("%s, %d cores: %+v", set, MaxCores, all)
 		}

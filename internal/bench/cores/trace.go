@@ -107,7 +107,9 @@ func newRecorder(eng *tensor.Engine) *recorder {
 		before := machine.ThreadTime()
 		r.clock = min(r.clock, machine.ThreadTime()-before)
 	}
-	eng.Serialize(r.run)
+	if eng.Threads() > 1 { // one thread would have the operations inside of tasks timed too, which slows them down
+		eng.Serialize(r.run)
+	}
 	return r
 }
 

@@ -21,12 +21,13 @@ import (
 const coresHelp = `Print how much faster a step of a job gets on one worker with more cores, and
 where the rest of their time goes. FILE is a job file or data, as for train.
 
-Counts that this machine has are measured. All are simulated: one thread times
-every part of a real step, which is then replayed on a model of a server. Reading
-the data is left out. Each count takes runs+1 steps on one core, and as many on
-its own cores if it is measured. Use an idle machine.
+Counts that this machine has are measured; use an idle machine. All are simulated:
+one thread times every part of a real step, which is then replayed on a model of a
+server (bench/results/cores.md). Cores are physical ones, and reading the data is
+left out. With local_steps, a step is a whole round.
 
-The lost time is a fraction of the time of all cores:
+"step" is the simulated time, and "fork-joins" counts the operations that threads
+divide. The lost time is a fraction of the time of all cores:
 
   serial     waiting for code that is not divided
   imbalance  waiting for the last part of an operation
@@ -34,8 +35,14 @@ The lost time is a fraction of the time of all cores:
   sync       starting, waking and joining threads
   memory     waiting for operands
 
+A larger global_batch reduces the first four. A small network gains more from several
+workers, which train starts by itself.
+
 With --json, each count is an object on its own line, with cores,
-simulated_speedup and, if it was measured, measured_speedup.`
+simulated_speedup, measured_speedup if it was measured, and these details.`
+
+// busyFactor is the time of a step on one core, over its CPU time, from which on the machine counts as busy.
+const busyFactor = 1.5
 
 func newBenchCores(r job.Reader) *cobra.Command {
 	f := jobfile.File{Reader: r}
@@ -46,8 +53,9 @@ func newBenchCores(r job.Reader) *cobra.Command {
 		Use: "cores FILE", Short: "Measure and simulate a step of a job on more cores", Long: coresHelp, Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(counts) == 0 {
-				counts = slices.Compact(slices.Sorted(slices.Values([]int{1, 8, 64, min(machine.Threads(), cores.MaxCores)})))
+				counts = []int{1, 8, 64, min(machine.Threads(), cores.MaxCores)}
 			}
+			counts = slices.Compact(slices.Sorted(slices.Values(counts)))
 			if slices.Min(counts) < 1 || slices.Max(counts) > cores.MaxCores {
 				return cliflag.Usage(cmd, fmt.Errorf("--cores takes numbers from 1 to %d, such as 1,8,64", cores.MaxCores))
 			}
@@ -60,16 +68,21 @@ func newBenchCores(r job.Reader) *cobra.Command {
 			if end(); err != nil {
 				return f.WithoutPlaces(err)
 			}
-			results, err := cores.Run(cmd.Context(), c.Job, counts, runs)
+			results, err := cores.Run(cmd.Context(), c.Job, counts, runs, func(n int) {
+				fmt.Fprintf(cmd.ErrOrStderr(), "timing %d steps for --cores %d\n", runs, n)
+			})
 			if err != nil {
 				return err
+			}
+			if r := results[0]; r.Cores == 1 && r.MeasuredSeconds > busyFactor*r.SimulatedSeconds {
+				fmt.Fprintln(cmd.ErrOrStderr(), "warning: other programs slowed the steps down; repeat this on an idle machine")
 			}
 			return printCores(cmd.OutOrStdout(), results, asJSON)
 		},
 	}
 	cliflag.JobFile(&f, cmd.Flags())
 	cliflag.AutoJob(&f, cmd.Flags())
-	cmd.Flags().IntSliceVar(&counts, "cores", nil, "numbers of cores (default: 1, 8, 64 and those of this machine)")
+	cmd.Flags().IntSliceVar(&counts, "cores", nil, "numbers of cores, up to 256 (default: 1, 8, 64 and those of this machine)")
 	config.Rename(cmd.Flags().Lookup("cores"), "bench-cores")
 	addBenchRuns(cmd.Flags(), &runs, 3)
 	cmd.Flags().Lookup("runs").Usage = "number of steps for each count; a measurement is their median"
@@ -97,7 +110,7 @@ func printCores(out io.Writer, results []cores.Result, asJSON bool) (err error) 
 			1e3*r.SimulatedSeconds, 100*l.Serial, 100*l.Imbalance, 100*l.Overhead, 100*l.Sync, 100*l.Memory, r.Forks)
 	}
 	if r := slices.MaxFunc(results, func(a, b cores.Result) int { return a.Cores - b.Cores }); len(r.Places) > 0 {
-		fmt.Fprintf(&b, "\nOn %d simulated cores, %.2f %% of the work is serial. Cores wait longest here:\n", r.Cores, 100*r.SerialWork)
+		fmt.Fprintf(&b, "\nOn %d simulated cores, %.2f %% of the work is not divided. Cores wait longest in these functions:\n", r.Cores, 100*r.SerialWork)
 		for _, p := range r.Places[:min(len(r.Places), 5)] {
 			fmt.Fprintf(&b, "%5.1f %%  %s\n", 100*(p.Serial+p.Waiting), p.Name)
 		}

@@ -35,7 +35,7 @@ the prompt, which is printed first. Pretrained models use a KV cache, and stop a
 end token.
 
 A model of "format: text" reads the last tokens, up to data.length of its job; each new
-token costs a forward pass over them. It must not look ahead: attention and conv1d must be
+token costs up to a forward pass over them. It must not look ahead: attention and conv1d must be
 causal, and recurrent layers must not be bidirectional. Its prompt may contain only
 characters or words of the training text. Without a prompt, it begins as if after a line
 break, or after a full stop if the vocabulary has no line break.
