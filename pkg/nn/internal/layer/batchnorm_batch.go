@@ -92,7 +92,7 @@ func (l batchNorm) readMoments(sums *fixedSums, lanes int, pooled []float64) boo
 // respect to x depends on them.
 func (l batchNorm) backwardBatch(p *Pass) {
 	l.laneTerms(p, true)
-	for i := range p.LaneCount() {
+	for i := p.LaneCount() - 1; i >= 0; i-- { // in fast arithmetic this order decides the bits
 		if from, to := p.Lane(i); from < to {
 			dw, db := l.terms(p, i)
 			p.Engine().AddLane(p.normGrad(0), i, dw)

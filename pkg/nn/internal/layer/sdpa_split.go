@@ -11,7 +11,8 @@ import "github.com/lockstep-ml/lockstep/pkg/tensor"
 //	queries   a task has one block. It computes dQ, and leaves P, dS and Q in shared memory
 //	keys      a task has some keys. It adds what these blocks give to their dK and dV
 //
-// The shared memory takes the place of as much scratch memory of the threads, which they then never touch.
+// The shared memory is about as large as the scratch memory that the threads leave untouched in such a pass.
+// Plan.ThreadMemory does not count it, so that is up to half too low if other passes are not split.
 type sdpaSplit struct {
 	b       *sdpaBatch
 	longest int // of the records
