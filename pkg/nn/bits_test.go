@@ -27,7 +27,9 @@ func TestBitsAreThoseOfEveryProcessor(t *testing.T) {
 	tier.Compute(t)
 	const file = "testdata/bits.txt"
 	isas := tensor.ISAs()
-	isas = tier.Below(tier.CI, isas[len(isas)-1:], isas) // the fastest, or all
+	if !*rewrite {
+		isas = tier.Below(tier.CI, isas[len(isas)-1:], isas) // the fastest, or all
+	}
 	t.Log("instruction sets:", isas)
 	got := digests(t, isas[0])
 	for _, isa := range isas[1:] {

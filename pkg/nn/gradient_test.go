@@ -248,7 +248,7 @@ func TestGradients(t *testing.T) {
 				shares(b.Targets[0].F32[r:][:3])
 			}
 			for range max(1, len(tr.plan.g.Recipe.Alternation)) {
-				compareGradient(t, tr, b, tier.Below(tier.CI, 1, tier.Pick(5, 48)))
+				compareGradient(t, tr, b, tier.Below(tier.CI, 2, tier.Pick(5, 48)))
 				tr.opt.Updates[0]++
 			}
 		})

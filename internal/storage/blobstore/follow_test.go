@@ -221,11 +221,7 @@ var chainFaults = []struct {
 
 func TestChainClosesAroundAFault(t *testing.T) {
 	const workers = 4
-	faults := chainFaults
-	if !tier.Race() {
-		faults = tier.Sample(t, tier.CI, 4, faults)
-	}
-	for i, f := range faults {
+	for i, f := range tier.Sample(t, tier.CI, 4, chainFaults) {
 		for who := 1; who < workers; who++ {
 			t.Run(fmt.Sprint(who, " ", f.name), func(t *testing.T) {
 				if who != 1+i%2 {

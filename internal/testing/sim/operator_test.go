@@ -30,7 +30,10 @@ var operatorSeeds = flag.Uint64("operators", 0, "number of seeds for TestOperato
 
 // TestOperator takes a cluster through an operator's actions, in an order that a seed draws.
 func TestOperator(t *testing.T) {
-	first, last := *part, cmp.Or(*operatorSeeds, tier.Below(tier.CI, 0, tier.Pick[uint64](1, 20)))
+	if *operatorSeeds == 0 && *only == 0 {
+		tier.From(t, tier.CI)
+	}
+	first, last := *part, cmp.Or(*operatorSeeds, tier.Pick[uint64](1, 20))
 	if *only > 0 {
 		first, last = *only, *only
 	}
