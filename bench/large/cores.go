@@ -25,9 +25,9 @@ func simulateCores(flags *flag.FlagSet) func(context.Context, io.Writer) error {
 		if len(names) == 0 {
 			names = []string{"gpt256", "resnet18", "smollm2", "minilm", "lstm", "efficientnet", "vit-tiny", "regnet"}
 		}
-		fmt.Fprint(w, "\n| network, batch | one core, s | 2 cores, measured | 2, simulated | **8** | 32 | **64** | 64 by the cost model | ",
+		fmt.Fprint(w, "\n| network, batch | one core, s | 2 cores, measured | 2, simulated | **8** | **64** | 64 by the cost model | ",
 			"fork-joins at 64 | with under 48 parts | serial work, % | lost at 64, %: serial, imbalance, overhead, sync, memory |\n",
-			"|---|---:|---:|---:|---:|---:|---:|---:|---:|---:|---:|---|\n")
+			"|---|---:|---:|---:|---:|---:|---:|---:|---:|---:|---|\n")
 		for _, name := range names {
 			chosen, err := []network{lstm()}, error(nil)
 			if name != "lstm" {
@@ -60,17 +60,17 @@ func (n network) simulate(ctx context.Context, w io.Writer, runs int, sets []str
 	if err != nil {
 		return err
 	}
-	r, err := cores.Run(ctx, j, []int{1, 2, 8, 32, 64}, runs, func(int) {})
+	r, err := cores.Run(ctx, j, []int{1, 2, 8, 64}, runs, func(int) {})
 	if err != nil {
 		return err
 	}
 	priced := func(threads int) float64 {
 		return j.Cost().Step([]cost.Worker{{Threads: threads}}, cost.Link{}).Seconds()
 	}
-	all, lost := r[4], r[4].Lost
-	_, err = fmt.Fprintf(w, "| %s, %d | %s | %.2f | %.2f | **%.1f** | %.0f | **%.0f** | %.0f | %d | %d | %.2f | %.0f, %.0f, %.0f, %.0f, %.0f |\n",
+	all, lost := r[3], r[3].Lost
+	_, err = fmt.Fprintf(w, "| %s, %d | %s | %.2f | %.2f | **%.1f** | **%.0f** | %.0f | %d | %d | %.2f | %.0f, %.0f, %.0f, %.0f, %.0f |\n",
 		strings.Join(slices.Concat([]string{n.title}, sets), ", "), n.batch, digits(r[0].SimulatedSeconds), r[1].MeasuredSpeedup, r[1].SimulatedSpeedup,
-		r[2].SimulatedSpeedup, r[3].SimulatedSpeedup, all.SimulatedSpeedup, priced(1)/priced(64), all.Forks, all.NarrowForks, 100*all.SerialWork,
+		r[2].SimulatedSpeedup, all.SimulatedSpeedup, priced(1)/priced(64), all.Forks, all.NarrowForks, 100*all.SerialWork,
 		100*lost.Serial, 100*lost.Imbalance, 100*lost.Overhead, 100*lost.Sync, 100*lost.Memory)
 	return err
 }

@@ -6,7 +6,7 @@
 //	go run ./bench/large train [NETWORK…]     whole jobs against PyTorch: time, step rate and memory
 //	go run ./bench/large time [NETWORK…]      lockstep alone, to compare builds
 //	go run ./bench/large threads [NETWORK…]   lockstep with more threads than free cores
-//	go run ./bench/large cores [NETWORK…]     the simulated speed-up of a step on 8, 32 and 64 cores
+//	go run ./bench/large cores [NETWORK…]     the simulated speed-up of a step on 8 and 64 cores
 //	go run ./bench/large cpu                  the name of this CPU's files of results
 //	go run ./bench/large chart                the chart of the README, from the recorded results
 //	go run ./bench/large generate             text generation against transformers

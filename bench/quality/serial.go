@@ -20,12 +20,8 @@ func (s *sample) threadLoss(ctx context.Context, workers int) (loss, alone float
 		return 0, 0, err
 	}
 	defer step.Close()
-	one, err := step.Trace(ctx, 1, runs)
-	if err != nil {
-		return 0, 0, err
-	}
-	all, err := step.Trace(ctx, s.cores, runs)
-	if err != nil {
+	one, all := &cores.Timing{Trace: cores.Trace{Threads: 1}}, &cores.Timing{Trace: cores.Trace{Threads: s.cores}}
+	if err := step.Time(ctx, []*cores.Timing{one, all}, runs, func(int) {}); err != nil {
 		return 0, 0, err
 	}
 	alone = min(one.Work(), all.Work())

@@ -67,8 +67,8 @@ type Place struct {
 }
 
 // Run returns a result for each count of cores, from that many runs of the first step of a job on one worker.
-// It calls begin before it times a count.
-func Run(ctx context.Context, j *prepare.Job, counts []int, runs int, begin func(cores int)) ([]Result, error) {
+// It calls begin as Step.Time does.
+func Run(ctx context.Context, j *prepare.Job, counts []int, runs int, begin func(run int)) ([]Result, error) {
 	s, err := Open(ctx, j, 1)
 	if err != nil {
 		return nil, err
@@ -76,26 +76,29 @@ func Run(ctx context.Context, j *prepare.Job, counts []int, runs int, begin func
 	defer s.Close()
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(0))
 	own := min(machine.ServeNetwork(0), runtime.NumCPU()) // with spare processors, as in a worker
-	traces, measured, alone := map[int]*Trace{}, map[int]float64{}, math.Inf(1)
+	var all []*Timing
+	traced, measured := map[int]*Timing{}, map[int]*Timing{}
 	for _, n := range slices.Compact(slices.Sorted(slices.Values(append([]int{1}, counts...)))) {
-		begin(n)
-		if traces[n], err = s.Trace(ctx, n, runs); err != nil {
-			return nil, fmt.Errorf("trace a step for %d cores: %w", n, err)
+		traced[n] = &Timing{Trace: Trace{Threads: n}}
+		if all = append(all, traced[n]); max(n, slices.Min(counts)) <= own {
+			measured[n] = &Timing{Trace: Trace{Threads: n}, Real: true}
+			all = append(all, measured[n])
 		}
-		alone = min(alone, traces[n].Work()) // of any division, so that a slow moment of the machine flatters no count
-		if max(n, slices.Min(counts)) <= own {
-			if measured[n], err = s.Measure(ctx, n, runs); err != nil {
-				return nil, fmt.Errorf("measure a step on %d cores: %w", n, err)
-			}
-		}
+	}
+	if err := s.Time(ctx, all, runs, begin); err != nil {
+		return nil, fmt.Errorf("time a step: %w", err)
+	}
+	alone := math.Inf(1)
+	for _, t := range traced {
+		alone = min(alone, t.Work()) // of any division, so that a slow moment of the machine flatters no count
 	}
 	results := make([]Result, len(counts))
 	for i, n := range counts {
-		if results[i] = traces[n].Simulate(alone); results[i].Forks == 0 { // it is the step of one core, timed again
+		if results[i] = traced[n].Simulate(alone); results[i].Forks == 0 { // it is the step of one core, timed again
 			results[i] = Result{Cores: n, SimulatedSpeedup: 1, SimulatedSeconds: alone, SerialWork: 1, Lost: Lost{Serial: 1 - 1/float64(n)}}
 		}
-		if measured[n] > 0 {
-			results[i].MeasuredSeconds, results[i].MeasuredSpeedup = measured[n], measured[1]/measured[n]
+		if t := measured[n]; t != nil {
+			results[i].MeasuredSeconds, results[i].MeasuredSpeedup = t.Seconds(), measured[1].Seconds()/t.Seconds()
 		}
 	}
 	return results, nil

@@ -4,10 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"runtime"
-	"runtime/debug"
-	"slices"
-	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/app/estimate"
 	"github.com/lockstep-ml/lockstep/internal/base/machine"
@@ -62,66 +58,24 @@ func Open(ctx context.Context, j *prepare.Job, workers int) (*Step, error) {
 // Close releases the data.
 func (s *Step) Close() error { return s.set.Close() }
 
-// Trace divides the step for a number of threads, and times it that many times on one.
-func (s *Step) Trace(ctx context.Context, threads, runs int) (*Trace, error) {
-	runtime.LockOSThread()
-	defer runtime.UnlockOSThread()
-	eng, err := tensor.New(tensor.Config{Threads: threads})
-	if err != nil {
-		return nil, err
-	}
-	defer eng.Close()
-	r, t := newRecorder(eng), &Trace{Threads: threads}
-	return t, s.repeat(ctx, eng, runs, r.begin, func() { t.keepFaster(r.end()) })
-}
-
-// Measure returns the median of the seconds that the step takes on a number of threads.
-func (s *Step) Measure(ctx context.Context, threads, runs int) (float64, error) {
-	eng, err := tensor.New(tensor.Config{Threads: threads})
-	if err != nil {
-		return 0, err
-	}
-	defer eng.Close()
-	var began time.Time
-	var seconds []float64
-	err = s.repeat(ctx, eng, runs, func() { began = time.Now() }, func() { seconds = append(seconds, time.Since(began).Seconds()) })
-	if err != nil {
-		return 0, err
-	}
-	slices.Sort(seconds)
-	return (seconds[runs/2] + seconds[(runs-1)/2]) / 2, nil
-}
-
-// repeat takes the step once to map memory and find the exponents, and then that many times between begin and end.
-// It calls begin again if the step must be repeated.
-func (s *Step) repeat(ctx context.Context, eng *tensor.Engine, runs int, begin, end func()) error {
-	debug.FreeOSMemory() // of the previous trainer
+// newLoop returns the loop that takes the step with an engine.
+func (s *Step) newLoop(ctx context.Context, eng *tensor.Engine) (*trainloop.Loop, error) {
 	trainer, err := nn.NewTrainer(eng, s.job.Plan, s.job.Rows(len(s.lanes)), len(s.lanes))
 	if err != nil {
-		return err
+		return nil, err
 	}
 	trainer.Init()
 	if s.workers > 1 {
 		trainer.DivideUpdates(s.workers, firstRank(s.workers))
 	}
-	batch, local := s.Batch, s.job.Plan.LocalSteps()
-	if local > 0 { // lanes take their steps alone
+	batch := s.Batch
+	if s.job.Plan.LocalSteps() > 0 { // lanes take their steps alone
 		if batch, err = s.read(s.lanes[:1]); err != nil {
-			return err
+			return nil, err
 		}
 	}
-	loop := trainloop.Loop{Learner: trainloop.Of(trainer), Lanes: s.lanes, Repeating: func(bool) { begin() },
-		Read: func([]int, int) (*nn.Batch, error) { return batch, ctx.Err() }}
-	for run := range runs + 1 {
-		begin()
-		if _, err := loop.Update(max(local, 1)); err != nil {
-			return err
-		}
-		if run > 0 {
-			end()
-		}
-	}
-	return nil
+	return &trainloop.Loop{Learner: trainloop.Of(trainer), Lanes: s.lanes,
+		Read: func([]int, int) (*nn.Batch, error) { return batch, ctx.Err() }}, nil
 }
 
 // firstRank stands in for the all-gather of Muon's updates. The parts of the other ranks stay those of the first step.

@@ -101,13 +101,14 @@ type recorder struct {
 	clock time.Duration // what reading the clock takes
 }
 
-func newRecorder(eng *tensor.Engine) *recorder {
+// newRecorder returns a recorder that times the parts of operations, or only whole steps.
+func newRecorder(eng *tensor.Engine, parts bool) *recorder {
 	r := &recorder{eng: eng, clock: time.Hour}
 	for range 1000 {
 		before := machine.ThreadTime()
 		r.clock = min(r.clock, machine.ThreadTime()-before)
 	}
-	if eng.Threads() > 1 { // one thread would have the operations inside of tasks timed too, which slows them down
+	if parts && eng.Threads() > 1 { // one thread would have the operations inside of tasks timed too, which slows them down
 		eng.Serialize(r.run)
 	}
 	return r

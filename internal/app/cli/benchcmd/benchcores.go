@@ -68,8 +68,8 @@ func newBenchCores(r job.Reader) *cobra.Command {
 			if end(); err != nil {
 				return f.WithoutPlaces(err)
 			}
-			results, err := cores.Run(cmd.Context(), c.Job, counts, runs, func(n int) {
-				fmt.Fprintf(cmd.ErrOrStderr(), "timing %d steps for --cores %d\n", runs, n)
+			results, err := cores.Run(cmd.Context(), c.Job, counts, runs, func(run int) {
+				fmt.Fprintf(cmd.ErrOrStderr(), "timing: %d of %d rounds done\n", run, runs+1)
 			})
 			if err != nil {
 				return err
