@@ -21,7 +21,11 @@ const (
 func (l batchNorm) laneTerms(p *Pass, back bool) {
 	b, eng, lanes := &p.v.Room.laneTerms, p.Engine(), p.LaneCount()
 	*b = laneTermsBatch{l, p, l.norm(p, 0, 0, p.Rows()), back}
-	if rounds := (lanes + eng.Threads() - 1) / eng.Threads(); 4*lanes >= 3*rounds*eng.Threads() || l.last && lanes >= minWholeLanes {
+	whole := 4*lanes >= 3*((lanes+eng.Threads()-1)/eng.Threads())*eng.Threads()
+	if l.last { // an image for each thread is best, since it stays in the cache for the second pass
+		whole = p.Rows() < lanes*eng.Threads() && (whole || lanes >= minWholeLanes)
+	}
+	if whole {
 		eng.Parallel(b, lanes, normWork*b.Traffic()/4)
 		return
 	}
