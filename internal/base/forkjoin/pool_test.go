@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 
 	"github.com/lockstep-ml/lockstep/internal/base/panics"
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 )
 
 type faultyJob struct {
@@ -105,6 +106,9 @@ func TestJobWaitsForEveryPart(t *testing.T) {
 func TestEveryPartRunsOnce(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(4))
 	for threads, jobs := range map[int]int{6: 3000, 13: 500, 64: 300} {
+		if tier.Race() && tier.Sampling() { // a poll then takes a hundred times as long
+			jobs /= 12
+		}
 		var runs []int
 		byThread, total := make([]int, threads), 0
 		p := New(threads, func(thread, i int) {
