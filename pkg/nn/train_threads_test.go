@@ -68,7 +68,7 @@ func TestManyThreadsChangeNoBit(t *testing.T) {
 		func(s *Spec) { s.Mixed, s.GradientBits = true, 4 },
 		func(s *Spec) { s.Exact = false },
 	}
-	for name, n := range wideNetworks() {
+	for name, n := range tier.SampleKeys(t, tier.CI, 4, wideNetworks()) {
 		t.Run(name, func(t *testing.T) {
 			for _, set := range settings[:tier.Pick(2, len(settings))] {
 				n := n
