@@ -256,7 +256,7 @@ func TestGradients(t *testing.T) {
 }
 
 // compareGradient compares the loss, and the gradients of the networks that the next step
-// updates, with those of the twin, at up to so many elements of each parameter.
+// updates, with those of the twin, at a sample of the elements of each parameter.
 func compareGradient(t *testing.T, tr *Trainer, b *Batch, elements int) {
 	const h = 1e-5
 	lossAt(t, tr, b)
