@@ -36,6 +36,8 @@ type Start struct {
 	Try *Trial `json:"try,omitempty"`
 	// Turn begins a turn, with its Due and Overdue.
 	Turn *Turn `json:"turn,omitempty"`
+	// Crashes, unless it is nil, replaces Job.Crashes: a member of the last generation has died.
+	Crashes *Crashes `json:"crashes,omitempty"`
 }
 
 func (*Start) kind() string { return "start" }
@@ -95,6 +97,7 @@ func (o *Start) check(s *State, j *Job) error {
 
 // begin makes o the current generation of the job.
 func (j *Job) begin(c Command, o *Start) {
+	j.crashed(c, o.Crashes)
 	j.suspend(c, o)
 	j.try(o)
 	j.track(o)
@@ -184,6 +187,8 @@ type Hold struct {
 	// Generation must be the job's last.
 	Generation uint64 `json:"generation"`
 	Reason     string `json:"reason"`
+	// Crashes, unless it is nil, replaces Job.Crashes: a member of the last generation has died.
+	Crashes *Crashes `json:"crashes,omitempty"`
 }
 
 func (*Hold) kind() string { return "hold" }
@@ -196,6 +201,7 @@ func (o *Hold) apply(s *State, c Command) (string, error) {
 		if o.Generation != j.Generation {
 			return fmt.Errorf("%w: hold of generation %d, the job is at %d", ErrStale, o.Generation, j.Generation)
 		}
+		j.crashed(c, o.Crashes)
 		if j.Phase == Running && !c.version1 {
 			j.Turn.Stalled = c.At
 		}

@@ -275,7 +275,7 @@ func (o *Done) apply(s *State, c Command) (string, error) {
 type Fail struct {
 	Job        string `json:"job"`
 	Generation uint64 `json:"generation"`
-	Worker     string `json:"worker"`
+	Worker     string `json:"worker"` // empty if the leader itself ends the job
 	Error      string `json:"error"`
 	// WorkerOnly lets the job continue without the worker, until that restarts.
 	WorkerOnly bool `json:"worker_only,omitempty"`
@@ -300,9 +300,11 @@ func (o *Fail) apply(s *State, c Command) (string, error) {
 			if o.History != nil {
 				j.extend(*o.History)
 			}
-			j.Error = fmt.Sprintf("worker %s: %s", o.Worker, text)
+			if j.Error = text; o.Worker != "" {
+				j.Error = fmt.Sprintf("worker %s: %s", o.Worker, text)
+			}
 			j.end(c, Failed, "failed: "+j.Error)
-			j.log(c.At, o.Worker, "failed: %s", text)
+			j.log(c.At, cmp.Or(o.Worker, c.Node), "failed: %s", text)
 			return nil
 		}
 		m := j.Member(o.Worker)

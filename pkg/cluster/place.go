@@ -82,7 +82,7 @@ func (p *planner) hold(j *Job, fault, reason string) {
 	} else if rest, ok := strings.CutPrefix(j.Reason, reason); ok && (rest == "" || strings.HasPrefix(rest, " (")) && j.Phase != Running {
 		return // recorded already, with the fault that led to it
 	}
-	p.decisions = append(p.decisions, Decision{j.ID, reason, &Hold{Job: j.ID, Generation: j.Generation, Reason: reason}})
+	p.decisions = append(p.decisions, Decision{j.ID, reason, &Hold{Job: j.ID, Generation: j.Generation, Reason: reason, Crashes: p.crashes(j)}})
 }
 
 // start decides on the next generation, and returns it. Members that are left out become free.
@@ -97,7 +97,7 @@ func (p *planner) start(j *Job, chosen []Worker, suspend []string, reason string
 	for _, w := range chosen {
 		last = max(last, w.Joined[j.Key])
 	}
-	op := &Start{Job: j.ID, Generation: last + 1, Edition: p.edition, Reason: reason, Suspend: suspend, Restore: p.restores(j, chosen), Orderly: p.sound[j.ID], Turn: p.newTurn(j)}
+	op := &Start{Job: j.ID, Generation: last + 1, Edition: p.edition, Reason: reason, Suspend: suspend, Restore: p.restores(j, chosen), Orderly: p.sound[j.ID], Turn: p.newTurn(j), Crashes: p.crashes(j)}
 	if op.Restore {
 		op.Reason += "; fetches the copy of the checkpoint at " + j.Floor().Cursor.String()
 	}

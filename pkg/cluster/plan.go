@@ -53,6 +53,8 @@ type View struct {
 	Workers []Worker
 	// Draining lists the workers that stop, and may still hand over a state.
 	Draining []string
+	// Stopped maps workers to their last incarnation that announced its stop.
+	Stopped map[string]string
 	// Incompatible lists the workers that were refused for their edition.
 	Incompatible []string
 	// KeepFor is how long jobs are kept after they have ended; 0 keeps those that have succeeded for ever.
@@ -97,7 +99,7 @@ func (d Decision) String() string {
 //     if the others are faster without them, because they compute slowly or links are slow.
 //  5. The members of a job are in the order in which slow links carry least.
 //
-// An intact generation changes only after it has made progress (see rested).
+// An intact generation changes only after it has made progress (see rested). A job that kills its workers fails (see Crashes).
 //
 // Jobs and searches that have ended are archived or deleted (see retain), by the time that leaders counted (see Pass).
 //
@@ -126,6 +128,8 @@ func Plan(s *State, v View) []Decision {
 			return []Decision{{j.ID, "a worker has returned with a newer checkpoint", &Reclaim{Job: j.ID}}}
 		case j.Phase == Running && p.fault(j) == "":
 			p.intact, p.sound[j.ID] = append(p.intact, j), true
+		case p.killsWorkers(j):
+			return []Decision{p.failForCrashes(j)}
 		case p.share[j.ID] > 0 || p.active[j.ID]:
 			entitled = append(entitled, j)
 		default:
@@ -139,11 +143,7 @@ func Plan(s *State, v View) []Decision {
 	}
 	p.enforceQuotas(queue)
 	p.placeAll(entitled)
-	for _, j := range entitled {
-		if !p.active[j.ID] && p.share[j.ID] > 0 {
-			p.promised[j.Owner] += p.need(j)
-		}
-	}
+	p.promise(entitled)
 	p.growAll(true)
 	p.placeAll(others)
 	p.growAll(false)
@@ -161,6 +161,15 @@ func (p *planner) placeAll(jobs []*Job) {
 	for _, j := range jobs {
 		if !p.saving[j.ID] {
 			p.place(j)
+		}
+	}
+}
+
+// promise counts the workers that jobs with a share still wait for.
+func (p *planner) promise(jobs []*Job) {
+	for _, j := range jobs {
+		if !p.active[j.ID] && p.share[j.ID] > 0 {
+			p.promised[j.Owner] += p.need(j)
 		}
 	}
 }
@@ -200,10 +209,11 @@ type planner struct {
 	now         time.Time
 	slice       time.Duration // see View.TimeSlice
 	edition     uint32
-	draining    []string // see View
-	refused     string   // see incompatibleNote
-	faulty      []string // quarantined workers, which do not count as alive
-	clusterLink float64  // see highestLink
+	draining    []string          // see View
+	stopped     map[string]string // see View
+	refused     string            // see incompatibleNote
+	faulty      []string          // quarantined workers, which do not count as alive
+	clusterLink float64           // see highestLink
 
 	largest         []int             // the ranks of the workers, by memory
 	smallest, ample Worker            // can hold no more, and no fewer, lanes than any worker
@@ -233,7 +243,7 @@ type planner struct {
 
 func newPlanner(s *State, v View) *planner {
 	p := &planner{
-		state: s, jobs: s.Recent(), now: v.Now, slice: cmp.Or(v.TimeSlice, DefaultTimeSlice), edition: v.Edition, draining: v.Draining, refused: incompatibleNote(v.Incompatible),
+		state: s, jobs: s.Recent(), now: v.Now, slice: cmp.Or(v.TimeSlice, DefaultTimeSlice), edition: v.Edition, draining: v.Draining, stopped: v.Stopped, refused: incompatibleNote(v.Incompatible),
 		needs: map[string]int{}, requires: map[string]Cursor{}, sound: map[string]bool{}, promised: map[string]int{},
 		welcomed: map[string]int{}, standings: map[*Job]*standing{}, saving: map[string]bool{}, claimed: map[string]*Job{},
 		started: map[string]*Start{}, placed: map[string]bool{}, giving: map[string]int{}, leaving: map[string]time.Duration{},

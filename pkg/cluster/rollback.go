@@ -95,7 +95,7 @@ func (j *Job) rollBack(to Fallback) {
 	p.Rollbacks = append(slices.Clip(p.Rollbacks), int64(k.Cursor.Epoch)*j.StepsPerEpoch+k.Cursor.Step)
 	token, _, _ := strings.Cut(strings.TrimPrefix(j.Key[min(len(j.ID), len(j.Key)):], "."), "-")
 	j.Key = fmt.Sprintf("%s.%s-%d", j.ID, token, len(p.Rollbacks))
-	j.Turn.Saving = false
+	j.Turn.Saving, j.Crashes = false, nil
 	j.Generation++ // reports that are under way become stale
 	j.Members, j.Invited, j.Blames, j.Warnings, j.Attempts, j.Trial = nil, nil, nil, nil, 0, Trial{}
 }

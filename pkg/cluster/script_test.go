@@ -39,6 +39,7 @@ import (
 //	stored JOB EPOCH/STEP [SUFFIX OF THE KEY]    lost JOB EPOCH/STEP
 //	mismatch JOB W…  one worker was outvoted, or several are suspects
 //	draining [W…]    these workers stop        upgrade   the edition rises
+//	stopped W        its process has announced its stop
 //	show JOB         prints the job's phase and reason after planning
 //	unused JOB       prints why workers stay free      why  prints why jobs are slow
 //	drain W…         undrain W…
@@ -49,6 +50,7 @@ type script struct {
 	workers  map[string]Worker
 	settled  bool
 	draining []string
+	stopped  map[string]string
 	edition  uint32
 	keep     time.Duration
 	show     []string
@@ -142,7 +144,7 @@ func (s *script) plan() {
 }
 
 func (s *script) view() View {
-	v := View{Now: s.now, Settled: s.settled, KeepFor: s.keep, Draining: s.draining, Edition: s.edition}
+	v := View{Now: s.now, Settled: s.settled, KeepFor: s.keep, Draining: s.draining, Stopped: s.stopped, Edition: s.edition}
 	for _, w := range s.workers {
 		v.Workers = append(v.Workers, w)
 	}
@@ -241,6 +243,8 @@ func (s *script) do(f []string) {
 		op = &Mismatch{Job: f[1], Key: s.state.jobs[f[1]].Key, Suspects: f[2:], Outvoted: len(f) == 3, Error: "wrong bits"}
 	case "draining":
 		s.draining = f[1:]
+	case "stopped":
+		s.stopped = map[string]string{f[1]: s.workers[f[1]].Incarnation}
 	case "upgrade":
 		s.edition++
 	case "broken":

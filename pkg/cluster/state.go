@@ -131,6 +131,8 @@ type Job struct {
 	BrokenAt time.Time `json:"broken_at,omitzero"`
 	// Attempts counts the generations started since the job last made progress.
 	Attempts int `json:"attempts,omitempty"`
+	// Crashes is the last streak of deaths among its workers, or nil.
+	Crashes *Crashes `json:"crashes,omitempty"`
 	// Balanced counts the generations in a row that were started to rebalance the lanes.
 	Balanced int `json:"balanced,omitempty"`
 	// Suspended maps workers to the time until which they are kept out.
@@ -340,7 +342,7 @@ func (j *Job) append(e Event) {
 // end moves the job to p, one of the phases that have Ended.
 func (j *Job) end(c Command, p Phase, reason string) {
 	j.Phase, j.Reason, j.EndedAt = p, reason, c.At
-	j.HeldAt, j.Invited, j.Turn = time.Time{}, nil, Turn{Favoured: j.Turn.Favoured}
+	j.HeldAt, j.Invited, j.Crashes, j.Turn = time.Time{}, nil, nil, Turn{Favoured: j.Turn.Favoured}
 	j.dropWarnings(nil)
 	j.Blames, j.BrokenAt, j.Suspended, j.Suspensions, j.Trial = nil, time.Time{}, nil, nil, Trial{}
 }

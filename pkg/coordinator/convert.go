@@ -169,6 +169,9 @@ func warnings(j *cluster.Job) (all []string) {
 	for _, w := range j.Warnings {
 		all = append(all, "worker "+w.Worker+": "+w.Message)
 	}
+	if w := j.CrashWarning(); w != "" {
+		all = append(all, w)
+	}
 	if deliversStart(j) {
 		all = append(all, "no epoch was better than the start, so the model has the start parameters; try a lower learning rate. "+
 			"Clients of edition 5 or older show the results of the last epoch, which are not the model's")

@@ -38,7 +38,8 @@ type session struct {
 	ctx          context.Context // ends with the session
 	cancel       context.CancelCauseFunc
 	connected    bool
-	leaving      bool // the worker stops, and only reports what it finishes; set by the goroutine that receives
+	leaving      bool   // the worker stops, and only reports what it finishes; set by the goroutine that receives
+	stopped      string // the last incarnation of the worker that was leaving, also in an earlier session
 	opened       time.Time
 	heartbeat    time.Duration // the interval that the worker was told
 	minTTL       time.Duration // replaces a shorter Config.WorkerTTL
@@ -93,13 +94,7 @@ func (l *leader) enter(ctx context.Context, hello *pb.Hello) (*session, error) {
 		finishing: map[string]bool{}, handOvers: map[string]handOver{},
 	}
 	s.ctx, s.cancel = context.WithCancelCause(ctx)
-	for _, h := range hello.Held {
-		s.held[h.JobId], s.joined[h.JobId] = fromCursor(h.Cursor), h.Generation
-		s.assigned[h.JobId] = 0
-		if h.Generation == 0 {
-			s.saved[h.JobId] = fromCursor(h.Cursor)
-		}
-	}
+	s.noteHeld()
 	s.out <- &pb.ConnectResponse{Message: &pb.ConnectResponse_Welcome{Welcome: &pb.Welcome{
 		CoordinatorId: l.c.conf.ID, HeartbeatMs: s.heartbeat.Milliseconds(), WorkerTtlMs: l.c.conf.WorkerTTL.Milliseconds(),
 	}}}
@@ -112,6 +107,9 @@ func (l *leader) enter(ctx context.Context, hello *pb.Hello) (*session, error) {
 		}
 		old.leaveLocked(time.Now(), errSuperseded)
 	}
+	if old := l.sessions[hello.WorkerId]; old != nil {
+		s.stopped = old.stopped
+	}
 	s.reach = newReachability(ctx, hello, l.sessions[hello.WorkerId])
 	l.sessions[hello.WorkerId] = s
 	l.refused.drop(hello.WorkerId)
@@ -121,6 +119,17 @@ func (l *leader) enter(ctx context.Context, hello *pb.Hello) (*session, error) {
 		zap.String("isa", hello.Isa), zap.Int32("threads", hello.Threads), zap.Int("held", len(hello.Held)))
 	l.wake()
 	return s, nil
+}
+
+// noteHeld records the states that the worker of a new session has announced.
+func (s *session) noteHeld() {
+	for _, h := range s.hello.Held {
+		s.held[h.JobId], s.joined[h.JobId] = fromCursor(h.Cursor), h.Generation
+		s.assigned[h.JobId] = 0
+		if h.Generation == 0 {
+			s.saved[h.JobId] = fromCursor(h.Cursor)
+		}
+	}
 }
 
 // leave records that the session's stream has ended.

@@ -242,7 +242,7 @@ func (l *leader) proposeReport(worker, job string, op cluster.Op) error {
 // leaving records that the worker stops.
 func (l *leader) leaving(s *session) {
 	l.mu.Lock()
-	s.leaving = true
+	s.leaving, s.stopped = true, s.hello.Incarnation
 	l.mu.Unlock()
 	l.log.Info("worker stops", zap.String("worker", s.hello.WorkerId))
 	l.wake()
