@@ -197,7 +197,8 @@ bench-page: # measure how quickly the web UI shows 10,000 runs (Debian: chromium
 bench-cluster: # measure coordinators with WORKERS="250 500 1000 2000" simulated workers and TLS
 	go build -o dist/lockstep ./cmd/lockstep
 	for n in $(or $(WORKERS),250 500 1000 2000); do dist/lockstep bench cluster --workers $$n --jobs $$((n / 10)) --kills $(or $(KILLS),3) --json || exit 1; done > dist/cluster.json
-	go run ./bench/cluster < dist/cluster.json > bench/results/cluster.md
+	{ go run ./bench/cluster < dist/cluster.json && echo && sed -n '/^## Generated jobs/,$$p' bench/results/cluster.md; } > dist/cluster.md
+	mv dist/cluster.md bench/results/cluster.md
 
 bench-recovery: # measure the recovery time after kills, and the same with torchrun, if it is installed
 	go build -o dist/lockstep ./cmd/lockstep

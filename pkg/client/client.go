@@ -126,20 +126,25 @@ func (c *Client) Close() error {
 
 // Jobs returns all jobs, oldest first.
 func (c *Client) Jobs(ctx context.Context) (all []*pb.Job, err error) {
-	all, _, err = c.list(ctx, false)
+	all, _, err = c.list(ctx, false, false)
 	return all, err
 }
 
 // RecentJobs returns the jobs that are not archived, oldest first, and the number of the others.
 func (c *Client) RecentJobs(ctx context.Context) (recent []*pb.Job, archived int64, err error) {
-	return c.list(ctx, true)
+	return c.list(ctx, true, false)
 }
 
-func (c *Client) list(ctx context.Context, recent bool) (all []*pb.Job, archived int64, err error) {
+// JobSummaries is RecentJobs without the job files, which may be large. If all is set, it includes the archived jobs.
+func (c *Client) JobSummaries(ctx context.Context, all bool) (jobs []*pb.Job, archived int64, err error) {
+	return c.list(ctx, !all, true)
+}
+
+func (c *Client) list(ctx context.Context, recent, withoutSpec bool) (all []*pb.Job, archived int64, err error) {
 	err = c.call(ctx, func(ctx context.Context, jobs pb.JobsClient) error {
 		all = nil
 		for after := uint64(0); ; {
-			answer, err := jobs.List(ctx, &pb.ListRequest{Paged: true, After: after, Recent: recent})
+			answer, err := jobs.List(ctx, &pb.ListRequest{Paged: true, After: after, Recent: recent, WithoutSpec: withoutSpec})
 			all, archived = append(all, answer.GetJobs()...), answer.GetArchived()
 			if after = answer.GetNext(); err != nil || after == 0 {
 				return err

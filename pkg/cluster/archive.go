@@ -30,7 +30,7 @@ func (o *Archive) apply(s *State, _ Command) (string, error) {
 			return fmt.Errorf("%w: it is %s", ErrPhase, j.Phase)
 		}
 		j.Archived, j.Recommender = true, j.HoldsRecords()
-		j.TrainManifest, j.TestManifest, j.ValidationManifest, j.About = nil, nil, nil, nil
+		j.TrainManifest, j.TestManifest, j.ValidationManifest, j.About, j.Texts = nil, nil, nil, nil, Texts{Spec: j.Texts.Spec}
 		j.DataRoot, j.Shards, j.RequestID, j.MemoryAdvice, j.Cost = "", "", "", "", Job{}.Cost
 		j.Checkpoints, j.Abandoned, j.Excluded, j.ExcludedFor = nil, nil, nil, Blame{}
 		j.Timing, j.Calibration, j.Turn = Timing{}, Calibration{}, Turn{}

@@ -40,7 +40,7 @@ type Op interface {
 // newOp returns an empty operation of this kind, or nil if there is none.
 func newOp(kind string) Op {
 	for _, op := range []Op{
-		&Revoke{}, &Submit{}, &Start{}, &Hold{}, &Progress{}, &Saved{}, &Broken{},
+		&Revoke{}, &Submit{}, &MoveTexts{}, &Start{}, &Hold{}, &Progress{}, &Saved{}, &Broken{},
 		&Done{}, &Fail{}, &Cancel{}, &Resume{}, &Note{}, &Delete{}, &AddData{}, &RemoveData{}, &Restrict{}, &Verdict{}, &Pass{},
 		&Stored{}, &Lost{}, &Rewind{}, &Reclaim{}, &Mismatch{}, &StartSearch{}, &RecordTrial{}, &EndSearch{},
 		&Invite{}, &Calibrate{}, &Archive{}, &Preempt{}, &Vacate{}, &Drain{}, &PutToken{}, &UseToken{}, &PutIdentity{}, &SetID{},

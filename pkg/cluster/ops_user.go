@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"bytes"
 	"cmp"
 	"fmt"
 	"slices"
@@ -72,6 +71,10 @@ type Submit struct {
 	Verifies bool `json:"verifies,omitempty"`
 	// About describes the network and the data, as JSON.
 	About []byte `json:"about,omitempty"`
+	// Texts names those of Spec, About and the manifests that are in the blob stores instead.
+	Texts Texts `json:"texts,omitzero"`
+	// Recommender is as in Job.
+	Recommender bool `json:"recommender,omitempty"`
 	// Notes are lines for the job's log about what the checks found.
 	Notes []string `json:"notes,omitempty"`
 	// Search and Trial name the trial that the job trains, if any. If that has a job already,
@@ -129,7 +132,7 @@ func (o *Submit) queue(s *State, c Command) (string, error) {
 		Lanes: o.Lanes, MinWorkers: o.MinWorkers, MaxWorkers: o.MaxWorkers, PreferWorkers: o.PreferWorkers,
 		Epochs: o.Epochs, StepsPerEpoch: o.StepsPerEpoch, Records: o.Records, Parameters: o.Parameters, ModelBytes: o.ModelBytes, Base: o.Base,
 		Shards: o.Shards, Rules: o.Rules, Cost: o.Cost, Verifies: o.Verifies, MemoryAdvice: o.MemoryAdvice, OwnLabels: o.Labels, Labels: labels.Union(o.Labels, s.DataLabels(o.Data)),
-		Phase: Queued, Reason: "queued", SubmittedAt: c.At, Provenance: Provenance{VerifyAll: o.VerifyAll},
+		Texts: o.Texts, Recommender: o.Recommender, Phase: Queued, Reason: "queued", SubmittedAt: c.At, Provenance: Provenance{VerifyAll: o.VerifyAll},
 	}
 	j.Key = j.ID
 	if o.Token != "" {
@@ -147,8 +150,7 @@ func (o *Submit) queue(s *State, c Command) (string, error) {
 
 // repeat answers a request whose id has already queued j.
 func (o *Submit) repeat(j *Job) (string, error) {
-	if o.Owner == j.Owner && bytes.Equal(o.Spec, j.Spec) && bytes.Equal(o.TrainManifest, j.TrainManifest) &&
-		bytes.Equal(o.TestManifest, j.TestManifest) && bytes.Equal(o.ValidationManifest, j.ValidationManifest) {
+	if o.Owner == j.Owner && o.sameInput(j) {
 		return j.ID, nil
 	}
 	return "", fmt.Errorf("%w: request id %.100q already queued %s, whose job file, data or owner differ: use a new request id, or an empty one",

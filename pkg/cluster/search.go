@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
@@ -109,6 +108,8 @@ type StartSearch struct {
 	// Spec is the resolved job of the baseline, as canonical YAML.
 	Spec       []byte `json:"spec"`
 	MinWorkers int    `json:"min_workers"`
+	// Texts names those of Request and Spec that are in the blob stores instead.
+	Texts Texts `json:"texts,omitzero"`
 	// Data is the DataRef of the named dataset that the trials use, if any.
 	Data string `json:"data,omitempty"`
 	// Uploads lists the data roots that the coordinators must keep for the trials.
@@ -155,7 +156,7 @@ func (o *StartSearch) apply(s *State, c Command) (string, error) {
 
 // repeat answers a request whose id has already started h.
 func (o *StartSearch) repeat(h *Search) (string, error) {
-	if o.Owner == h.Owner && bytes.Equal(o.Request, h.Request) {
+	if o.Owner == h.Owner && o.request().Blob() == h.request().Blob() {
 		return h.ID, nil
 	}
 	return "", fmt.Errorf("%w: request id %.100q already started %s, whose job file, data or owner differ: use a new request id, or an empty one",

@@ -81,6 +81,8 @@ type Job struct {
 	Naive map[string]float64 `json:"naive,omitempty"`
 	// About describes the network and the data for users, as JSON; empty for jobs of earlier releases.
 	About []byte `json:"about,omitempty"`
+	// Texts names those of Spec, About and the manifests that are in the blob stores instead.
+	Texts Texts `json:"texts,omitzero"`
 
 	// Labels lists those that its workers must have, separated by commas: OwnLabels and those of its dataset.
 	Labels    string `json:"labels,omitempty"`
@@ -175,8 +177,8 @@ type Job struct {
 	EndedAt     time.Time `json:"ended_at,omitzero"`
 	// EndedAfter is the time that leaders had counted when it ended (see Pass).
 	EndedAfter time.Duration `json:"ended_after,omitempty"`
-	// Archived means that only its model, job file and final results are left (see Archive). Recommender then
-	// keeps the result of HoldsRecords.
+	// Archived means that only its model, job file and final results are left (see Archive). Recommender
+	// keeps the result of HoldsRecords if the state lacks the manifest.
 	Archived    bool `json:"archived,omitempty"`
 	Recommender bool `json:"recommender,omitempty"`
 }
@@ -316,27 +318,6 @@ func (s *State) change(id string, f func(*Job) error) (string, error) {
 	}
 	s.put(&j)
 	return id, nil
-}
-
-// log appends an event.
-func (j *Job) log(at time.Time, node, format string, args ...any) {
-	j.append(Event{At: at, Node: node, Message: fmt.Sprintf(format, args...)})
-}
-
-// append appends an event. Above MaxEvents it drops the oldest routine event, or
-// the oldest of all if none is routine, so that a long job keeps the history of
-// its faults. It copies the slice, because readers may hold the old one.
-func (j *Job) append(e Event) {
-	if len(e.Message) > maxMessage {
-		e.Message = strings.ToValidUTF8(e.Message[:maxMessage], "") + "…"
-	}
-	events := append(make([]Event, 0, len(j.Events)+1), j.Events...)
-	if len(events) >= MaxEvents {
-		drop := max(0, slices.IndexFunc(events, func(e Event) bool { return e.Routine }))
-		events = slices.Delete(events, drop, drop+1)
-	}
-	j.Logged++
-	j.Events = append(events, e)
 }
 
 // end moves the job to p, one of the phases that have Ended.

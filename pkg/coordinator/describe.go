@@ -32,7 +32,10 @@ func (s *jobs) Describe(ctx context.Context, r *pb.DescribeRequest) (*pb.Describ
 	if err != nil {
 		return nil, s.c.toStatus(err)
 	}
-	d := &pb.DescribeResponse{About: j.About}
+	d := &pb.DescribeResponse{}
+	if d.About, err = s.c.files.Text(ctx, j.About, j.Texts.About); err != nil {
+		d.Problem = err.Error()
+	}
 	if j.Phase != cluster.Succeeded {
 		return d, nil
 	}
@@ -40,7 +43,10 @@ func (s *jobs) Describe(ctx context.Context, r *pb.DescribeRequest) (*pb.Describ
 		d.Problem = "the job is archived: only its model, job file and final results are kept"
 		return d, nil
 	}
-	if d.Examination, err = l.examine(ctx, j); err != nil {
+	if j, err = s.c.files.LoadJob(ctx, j); err == nil {
+		d.Examination, err = l.examine(ctx, j)
+	}
+	if err != nil {
 		d.Problem = err.Error()
 	}
 	d.Examination = l.withPlaces(ctx, j, userOf(ctx).visible(j.Owner, d.Examination))

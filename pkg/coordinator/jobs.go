@@ -45,7 +45,7 @@ func (s *jobs) leader() (*leader, error) {
 	return l, nil
 }
 
-// job returns a job as users see it now.
+// job returns a job as users see it now, but without a job file that is in the file store.
 func (l *leader) job(id string) (*pb.Job, *cluster.Job, error) {
 	j, err := l.c.fsm.job(id)
 	if err != nil {
@@ -115,7 +115,7 @@ func (s *jobs) Submit(ctx context.Context, r *pb.SubmitRequest) (*pb.SubmitRespo
 	if op.Owner = userOf(ctx).name; op.Owner != "" {
 		op.Notes = append(slices.Clip(op.Notes), "submitted by "+op.Owner)
 	}
-	id, err := s.c.propose(op)
+	id, err := s.c.files.Propose(ctx, op)
 	if err != nil {
 		return nil, s.c.toStatus(err)
 	}
@@ -163,12 +163,14 @@ func (s *jobs) wake() {
 }
 
 // List returns all jobs, oldest first.
-func (s *jobs) List(_ context.Context, r *pb.ListRequest) (*pb.ListResponse, error) {
+func (s *jobs) List(ctx context.Context, r *pb.ListRequest) (*pb.ListResponse, error) {
 	l, err := s.leader()
 	if err != nil {
 		return nil, err
 	}
 	out, all, occupants := &pb.ListResponse{Archived: int64(len(s.c.fsm.archived()))}, s.c.fsm.allJobs(), l.occupants()
+	ctx, cancel := context.WithTimeout(ctx, textPatience) // for all jobs together
+	defer cancel()
 	var last uint64
 	size := 0
 	for _, j := range all {
@@ -180,6 +182,9 @@ func (s *jobs) List(_ context.Context, r *pb.ListRequest) (*pb.ListResponse, err
 			break
 		}
 		job := l.toJob(j, occupants)
+		if job.SpecYaml = nil; !r.WithoutSpec {
+			s.c.addSpec(ctx, job, j)
+		}
 		out.Jobs, last = append(out.Jobs, job), j.Number
 		size += proto.Size(job)
 	}
@@ -188,8 +193,8 @@ func (s *jobs) List(_ context.Context, r *pb.ListRequest) (*pb.ListResponse, err
 }
 
 // Get returns one job. Only here it also says why workers stay free, which takes a look at all of them.
-func (s *jobs) Get(_ context.Context, r *pb.GetRequest) (*pb.GetResponse, error) {
-	job, err := s.get(r.JobId)
+func (s *jobs) Get(ctx context.Context, r *pb.GetRequest) (*pb.GetResponse, error) {
+	job, err := s.get(ctx, r.JobId)
 	if l := s.c.leading.Load(); l != nil && job.GetState() == pb.JobState_JOB_STATE_RUNNING {
 		job.UnusedWorkers = cluster.Unused(s.c.fsm.clone(), l.view(time.Now()), r.JobId)
 		l.warnSlow(job)
@@ -197,18 +202,21 @@ func (s *jobs) Get(_ context.Context, r *pb.GetRequest) (*pb.GetResponse, error)
 	return &pb.GetResponse{Job: job}, err
 }
 
-func (s *jobs) get(id string) (*pb.Job, error) {
+func (s *jobs) get(ctx context.Context, id string) (*pb.Job, error) {
 	l, err := s.leader()
 	if err != nil {
 		return nil, err
 	}
-	job, _, err := l.job(id)
+	job, j, err := l.job(id)
+	if err == nil {
+		s.c.addSpec(ctx, job, j)
+	}
 	return job, err
 }
 
 // Cancel ends a job.
 func (s *jobs) Cancel(ctx context.Context, r *pb.CancelRequest) (*pb.CancelResponse, error) {
-	if _, err := s.get(r.JobId); err != nil { // the operation would also cancel a search
+	if _, err := s.get(ctx, r.JobId); err != nil { // the operation would also cancel a search
 		return nil, err
 	}
 	if err := s.checkOwner(ctx, r.JobId); err != nil {
@@ -219,7 +227,7 @@ func (s *jobs) Cancel(ctx context.Context, r *pb.CancelRequest) (*pb.CancelRespo
 	}
 	s.audit(ctx, r.JobId, "cancelled")
 	s.wake()
-	job, err := s.get(r.JobId)
+	job, err := s.get(ctx, r.JobId)
 	return &pb.CancelResponse{Job: job}, err
 }
 
@@ -252,7 +260,7 @@ func (s *jobs) Resume(ctx context.Context, r *pb.ResumeRequest) (*pb.ResumeRespo
 	}
 	s.audit(ctx, r.JobId, "resumed")
 	s.wake()
-	job, err := s.get(r.JobId)
+	job, err := s.get(ctx, r.JobId)
 	return &pb.ResumeResponse{Job: job}, err
 }
 

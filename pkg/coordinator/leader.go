@@ -39,6 +39,7 @@ type leader struct {
 	counted  time.Time
 	searches *hpsearch.Driver
 	places   lastPlaces
+	texts    assignedTexts
 	paced    atomic.Pointer[pacing]
 
 	mu       sync.Mutex // guards what follows
@@ -123,6 +124,7 @@ func newLeader(ctx context.Context, c *Coordinator) *leader {
 		background.Go(func() { l.searches.Run(l.ctx) })
 		l.loop()
 		background.Wait()
+		l.texts.loading.Wait()
 	}()
 	return l
 }

@@ -32,6 +32,7 @@ func (l *leader) sendOrders() {
 			places[i.Worker] = place{j, i.Incarnation, true}
 		}
 	}
+	l.texts.update(l.ctx, places, l.loadTexts)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.cleanLocked(deleted)
@@ -144,7 +145,10 @@ func (l *leader) orderLocked(s *session, want place, jobs map[string]*cluster.Jo
 	if want.invited && s.invited == j.Key || !want.invited && known && generation == j.Generation {
 		return
 	}
-	a := toAssignment(j)
+	a := l.texts.assignment(j)
+	if a == nil {
+		return
+	}
 	if s.assigned[j.Key] = j.Generation; want.invited {
 		s.invited, a.Invited, a.Restore, a.Newcomers = j.Key, true, false, l.newcomersLocked(j, s.hello.WorkerId)
 	} else {

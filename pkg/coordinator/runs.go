@@ -42,12 +42,14 @@ type records struct {
 	mu   sync.Mutex      // guards busy
 	busy map[string]bool // jobs that are being recorded
 
+	beginning, describing textSlots
+
 	following sync.WaitGroup // the goroutines that record them
 }
 
 func newRecords(c *Coordinator) *records {
 	store := runs.Store{Dir: filepath.Join(c.conf.DataDir, runsDir)}
-	return &records{c: c, store: store, index: runs.NewIndex(store), busy: map[string]bool{},
+	return &records{c: c, store: store, index: runs.NewIndex(store), busy: map[string]bool{}, beginning: make(textSlots, 2), describing: make(textSlots, 8),
 		trials: hpsearch.Labeler{State: c.fsm.forSearches(), Runs: store, Log: c.log}}
 }
 
@@ -118,20 +120,45 @@ func (r *records) follow(ctx context.Context, id string) {
 	}
 }
 
+// begin records what never changes of a job, and reports whether that includes its job file.
+func (r *records) begin(ctx context.Context, run *runs.Recorder) (hasSpec bool, err error) {
+	j, err := r.c.fsm.job(run.ID())
+	if err != nil {
+		return false, nil // it was deleted
+	}
+	defer r.beginning.take(j)()
+	r.trials.Join(run, j)
+	about, _ := r.c.files.Text(ctx, j.About, j.Texts.About) // describe tries again
+	spec, unread := r.c.files.Text(ctx, j.Spec, j.Texts.Spec)
+	if unread == nil {
+		err = run.SetJobFile(spec)
+	}
+	return unread == nil, errors.Join(err, run.Describe(&pb.DescribeResponse{About: about}))
+}
+
+// textSlots bounds the number of jobs whose stored texts are in memory: after a restore, all are recorded at once.
+type textSlots chan struct{}
+
+func (s textSlots) take(j *cluster.Job) (release func()) {
+	if j.Texts == (cluster.Texts{}) {
+		return func() {}
+	}
+	s <- struct{}{}
+	return func() { <-s }
+}
+
 // copy watches a job until it has ended, and passes all updates to its recorder.
 func (r *records) copy(ctx context.Context, run *runs.Recorder) error {
 	conn, err := r.c.conns.get(r.c.conf.Advertise)
 	if err != nil {
 		return err
 	}
-	if j, err := r.c.fsm.job(run.ID()); err == nil {
-		r.trials.Join(run, j)
-		if err := run.Describe(&pb.DescribeResponse{About: j.About}); err != nil {
-			return err
-		}
+	hasSpec, err := r.begin(ctx, run)
+	if err != nil {
+		return err
 	}
 	for {
-		stream, err := pb.NewJobsClient(conn).Watch(ctx, &pb.WatchRequest{JobId: run.ID(), AfterStep: run.LastStep()})
+		stream, err := pb.NewJobsClient(conn).Watch(ctx, &pb.WatchRequest{JobId: run.ID(), AfterStep: run.LastStep(), WithoutSpec: hasSpec})
 		var m *pb.WatchResponse
 		for err == nil {
 			if m, err = stream.Recv(); err == nil {
@@ -160,6 +187,9 @@ func (r *records) describe(ctx context.Context, run *runs.Recorder) error {
 	conn, err := r.c.conns.get(r.c.conf.Advertise)
 	if err != nil {
 		return err
+	}
+	if j, err := r.c.fsm.job(run.ID()); err == nil {
+		defer r.describing.take(j)()
 	}
 	d, err := pb.NewHistoryClient(conn).Describe(ctx, &pb.DescribeRequest{JobId: run.ID()})
 	if err != nil {

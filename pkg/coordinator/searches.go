@@ -50,7 +50,7 @@ func (s *searches) Submit(ctx context.Context, r *pb.SubmitSearchRequest) (*pb.S
 			return nil, err
 		}
 	}
-	answer.SearchId, err = s.c.propose(op)
+	answer.SearchId, err = s.c.files.Propose(ctx, op)
 	return answer, s.c.toStatus(err)
 }
 
@@ -75,12 +75,12 @@ func (s *searches) List(context.Context, *pb.ListSearchesRequest) (*pb.ListSearc
 }
 
 // Get returns one search.
-func (s *searches) Get(_ context.Context, r *pb.GetSearchRequest) (*pb.GetSearchResponse, error) {
-	m, err := s.get(r.SearchId)
+func (s *searches) Get(ctx context.Context, r *pb.GetSearchRequest) (*pb.GetSearchResponse, error) {
+	m, err := s.get(ctx, r.SearchId)
 	return &pb.GetSearchResponse{Search: m}, err
 }
 
-func (s *searches) get(id string) (*pb.Search, error) {
+func (s *searches) get(ctx context.Context, id string) (*pb.Search, error) {
 	l, err := s.jobs.leader()
 	if err != nil {
 		return nil, err
@@ -89,7 +89,7 @@ func (s *searches) get(id string) (*pb.Search, error) {
 	if err != nil {
 		return nil, s.c.toStatus(err)
 	}
-	return l.toSearch(h)
+	return l.toWholeSearch(ctx, h)
 }
 
 // Watch sends the search whenever it changes, until it has ended.
@@ -107,7 +107,7 @@ func (s *searches) Watch(r *pb.WatchSearchRequest, stream pb.Searches_WatchServe
 			return s.c.toStatus(err)
 		}
 		if h != sent || l.searches.Reason(h) != reason {
-			m, err := l.toSearch(h)
+			m, err := l.toWholeSearch(stream.Context(), h)
 			if err == nil {
 				err = stream.Send(&pb.WatchSearchResponse{Search: m})
 			}
@@ -124,7 +124,7 @@ func (s *searches) Watch(r *pb.WatchSearchRequest, stream pb.Searches_WatchServe
 
 // Cancel ends a search and the jobs of its trials.
 func (s *searches) Cancel(ctx context.Context, r *pb.CancelSearchRequest) (*pb.CancelSearchResponse, error) {
-	if _, err := s.get(r.SearchId); err != nil {
+	if _, err := s.get(ctx, r.SearchId); err != nil {
 		return nil, err
 	}
 	if err := s.jobs.checkOwner(ctx, r.SearchId); err != nil {
@@ -134,11 +134,23 @@ func (s *searches) Cancel(ctx context.Context, r *pb.CancelSearchRequest) (*pb.C
 		return nil, s.c.toStatus(err)
 	}
 	s.jobs.wake()
-	m, err := s.get(r.SearchId)
+	m, err := s.get(ctx, r.SearchId)
 	return &pb.CancelSearchResponse{Search: m}, err
 }
 
-// toSearch returns a search as users see it. Its error is a gRPC status.
+// toWholeSearch is toSearch with the request. If that cannot be read it is empty, so that the results still show.
+func (l *leader) toWholeSearch(ctx context.Context, h *cluster.Search) (*pb.Search, error) {
+	ctx, cancel := context.WithTimeout(ctx, textPatience)
+	defer cancel()
+	whole := *h
+	request, err := l.c.files.Text(ctx, h.Request, h.Texts.Request)
+	if whole.Request = request; err != nil && h.Error == "" {
+		whole.Error = err.Error()
+	}
+	return l.toSearch(&whole)
+}
+
+// toSearch returns a search as users see it, but without a request that is in the file store. Its error is a gRPC status.
 func (l *leader) toSearch(h *cluster.Search) (*pb.Search, error) {
 	m := &pb.Search{Id: h.ID, Name: h.Name, State: toState(h.Phase), Reason: l.searches.Reason(h), Owner: h.Owner,
 		SubmittedAt: toTime(h.SubmittedAt), EndedAt: toTime(h.EndedAt), Metric: h.Metric, Split: h.Split, Maximize: h.Maximize, Planned: int32(h.Planned)}
@@ -173,6 +185,10 @@ func newSearchDriver(l *leader) *hpsearch.Driver {
 // trialJobs implements hpsearch.Jobs.
 type trialJobs struct{ *leader }
 
+func (l trialJobs) Load(ctx context.Context, h *cluster.Search) (*cluster.Search, error) {
+	return l.c.files.LoadSearch(ctx, h)
+}
+
 func (l trialJobs) Fetch(ctx context.Context, h *cluster.Search, timeout time.Duration) error {
 	for _, root := range h.Uploads {
 		if err := l.c.files.Fetch(ctx, root, timeout); err != nil {
@@ -198,7 +214,8 @@ func (l trialJobs) Queue(ctx context.Context, op cluster.Submit) (job string, er
 		return "", err
 	}
 	defer release()
-	return l.propose(&op)
+	defer l.wake()
+	return l.c.files.Propose(ctx, &op)
 }
 
 func (l trialJobs) propose(op cluster.Op) (string, error) {

@@ -65,29 +65,37 @@ func (s *jobs) Watch(r *pb.WatchRequest, stream pb.Jobs_WatchServer) error {
 		for ; known < len(job.Rollbacks); known++ {
 			step = min(step, job.Rollbacks[known])
 		}
-		for chunk := range slices.Chunk(l.pointsAfter(state, step), maxMessagePoints) {
-			step = chunk[len(chunk)-1].GlobalStep
-			m := &pb.WatchResponse{Points: chunk}
-			if !proto.Equal(job, before) {
-				m.Job, before = job, job
-			}
-			if err := stream.Send(m); err != nil {
-				return err
-			}
+		if job.SpecYaml = before.GetSpecYaml(); job.SpecYaml == nil && !r.WithoutSpec {
+			s.c.addSpec(stream.Context(), job, state)
 		}
-		if !proto.Equal(job, before) {
-			before = job
-			if err := stream.Send(&pb.WatchResponse{Job: job}); err != nil {
-				return err
-			}
+		points := l.pointsAfter(state, step)
+		if err := sendUpdate(stream, before, job, points); err != nil || state.Phase.Ended() {
+			return err
 		}
-		if state.Phase.Ended() {
-			return nil
+		if before = job; len(points) > 0 {
+			step = points[len(points)-1].GlobalStep
 		}
 		if err := l.awaitChange(stream.Context(), changed); err != nil {
 			return err
 		}
 	}
+}
+
+// sendUpdate sends some points, and with the first of them the job if it has changed.
+func sendUpdate(stream pb.Jobs_WatchServer, before, job *pb.Job, points []*pb.StepPoint) error {
+	if proto.Equal(job, before) {
+		job = nil
+	}
+	for chunk := range slices.Chunk(points, maxMessagePoints) {
+		if err := stream.Send(&pb.WatchResponse{Job: job, Points: chunk}); err != nil {
+			return err
+		}
+		job = nil
+	}
+	if job == nil {
+		return nil
+	}
+	return stream.Send(&pb.WatchResponse{Job: job})
 }
 
 func (l *leader) pointsAfter(j *cluster.Job, step int64) []*pb.StepPoint {

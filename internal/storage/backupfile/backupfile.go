@@ -1,7 +1,7 @@
 // Package backupfile is the format of the coordinators' state in a backup.
 //
 // The file is a snapshot in gzip, whose checksum reveals damage. Empty gzip members may precede it. Their extra fields
-// together hold the attachment, which is gzipped JSON too, and which other readers of gzip skip.
+// together hold the attachment, which is gzipped JSON too, and the Texts. Other readers of gzip skip both.
 //
 // The backup commands of releases 0.3 to 0.5 parse the snapshot to find the models, and reject fields that they do not know.
 // For them a list of the jobs takes its place, and the snapshot is in the attachment.
@@ -13,7 +13,9 @@ import (
 	"compress/gzip"
 	"encoding/binary"
 	"encoding/json"
+	"errors"
 	"fmt"
+	"hash/crc32"
 	"io"
 	"slices"
 	"time"
@@ -26,6 +28,7 @@ const MaxBytes = 4 << 30
 
 const (
 	subfieldID    = "LS" // followed by the length of the data, in two bytes (RFC 1952)
+	textsID       = "LT" // likewise, for Texts
 	subfieldBytes = 60_000
 	// unwritableTime can be decoded but not encoded. A coordinator of an earlier release encodes what it restores,
 	// so it refuses the list of jobs instead of taking it for a state without settings or revocations.
@@ -37,6 +40,11 @@ type State struct {
 	Snapshot json.RawMessage `json:"snapshot,omitempty"`
 	// Lists has the lists of files of the named datasets, by which copies of private files are recognized.
 	Lists []*blobstore.List `json:"lists,omitempty"`
+	// Texts has the large job files and manifests, except some of the jobs and searches whose ids are in Incomplete.
+	Texts      Texts    `json:"-"`
+	Incomplete []string `json:"incomplete,omitempty"`
+	// TextsCRC is set by Pack, because gzip has no checksum for extra fields.
+	TextsCRC uint32 `json:"texts_crc,omitempty"`
 }
 
 // Index is what commands need to know of a snapshot of any release.
@@ -46,6 +54,8 @@ type Index struct {
 	Jobs    []Job
 	IDs     []string // of the cluster, and of those from which it was restored; none before release 0.6
 	Revoked []Revocation
+	// Incomplete is as in State.
+	Incomplete []string `json:"-"`
 }
 
 // Revocation is the part of a cluster.Revocation that identifies it.
@@ -55,7 +65,7 @@ type Revocation struct {
 }
 
 // Continues reports whether x may be a later state of the cluster of old: it has its id and its revocations, and
-// each of its jobs or the record of their deletion.
+// each of its jobs or the record of their deletion. It lacks no job file that old has.
 func (x Index) Continues(old Index) bool {
 	known, revoked := map[string]bool{}, map[string]time.Time{}
 	for _, key := range x.Deleted { // also the keys that rollbacks have replaced
@@ -68,6 +78,7 @@ func (x Index) Continues(old Index) bool {
 		revoked[r.Name] = r.At
 	}
 	return (len(old.IDs) == 0 || slices.Contains(x.IDs, old.IDs[0])) &&
+		!slices.ContainsFunc(x.Incomplete, func(id string) bool { return !slices.Contains(old.Incomplete, id) }) &&
 		!slices.ContainsFunc(old.Jobs, func(j Job) bool { return !known[cmp.Or(j.Key, j.ID)] }) &&
 		!slices.ContainsFunc(old.Revoked, func(r Revocation) bool { return r.At.After(revoked[r.Name]) })
 }
@@ -87,6 +98,7 @@ func (j Job) Base() []blobstore.File { return j.Parts[min(len(j.Parts), 1):] }
 
 // Index reads the snapshot.
 func (s State) Index() (index Index, err error) {
+	index.Incomplete = s.Incomplete
 	err = json.Unmarshal(s.Snapshot, &index)
 	return index, err
 }
@@ -99,16 +111,25 @@ func (s State) Pack(forStrictReader bool) (file []byte, err error) {
 	} else if content, err = s.jobList(); err != nil {
 		return nil, err
 	}
-	if s.Snapshot != nil || s.Lists != nil {
+	s.TextsCRC = crc32.ChecksumIEEE(s.Texts.packed)
+	if s.Snapshot != nil || s.Lists != nil || s.Incomplete != nil || s.TextsCRC != 0 {
 		attachment, err := json.Marshal(s)
 		if err != nil {
 			return nil, err
 		}
-		for part := range slices.Chunk(member(attachment, nil), subfieldBytes) {
-			file = append(file, member(nil, append(binary.LittleEndian.AppendUint16([]byte(subfieldID), uint16(len(part))), part...))...)
-		}
+		file = appendExtra(file, subfieldID, member(attachment, nil))
 	}
-	return append(file, member(content, nil)...), nil
+	last := member(content, nil)
+	file = slices.Grow(file, len(s.Texts.packed)+len(s.Texts.packed)/1000+len(last))
+	return append(appendExtra(file, textsID, s.Texts.packed), last...), nil
+}
+
+// appendExtra appends empty gzip members whose extra fields hold some data.
+func appendExtra(file []byte, id string, data []byte) []byte {
+	for part := range slices.Chunk(data, subfieldBytes) {
+		file = append(file, member(nil, append(binary.LittleEndian.AppendUint16([]byte(id), uint16(len(part))), part...))...)
+	}
+	return file
 }
 
 func (s State) jobList() ([]byte, error) {
@@ -134,11 +155,14 @@ func member(content, extra []byte) []byte {
 
 // Unpack reads a file of any release.
 func Unpack(file []byte) (s State, err error) {
-	content, attachment, err := members(file)
-	if err == nil && attachment != nil {
+	content, extra, err := members(file)
+	if attachment := extra[subfieldID]; err == nil && attachment != nil {
 		if attachment, _, err = members(attachment); err == nil {
 			err = json.Unmarshal(attachment, &s)
 		}
+	}
+	if s.Texts.packed = extra[textsID]; err == nil && crc32.ChecksumIEEE(s.Texts.packed) != s.TextsCRC {
+		err = errors.New("its job files are damaged")
 	}
 	if s.Snapshot == nil {
 		s.Snapshot = content
@@ -146,8 +170,9 @@ func Unpack(file []byte) (s State, err error) {
 	return s, err
 }
 
-// members returns the content of a gzip file, and the data in its extra fields.
-func members(file []byte) (content, extra []byte, err error) {
+// members returns the content of a gzip file, and the data in its extra fields by their ids.
+func members(file []byte) (content []byte, extra map[string][]byte, err error) {
+	extra = map[string][]byte{}
 	var text bytes.Buffer
 	for rest := bytes.NewReader(file); rest.Len() > 0 || text.Len() == 0; {
 		r, err := gzip.NewReader(rest)
@@ -161,8 +186,9 @@ func members(file []byte) (content, extra []byte, err error) {
 		if int64(text.Len()) > MaxBytes {
 			return nil, nil, fmt.Errorf("it is larger than %d bytes", int64(MaxBytes))
 		}
-		if data, ours := bytes.CutPrefix(r.Extra, []byte(subfieldID)); ours && len(data) > 2 {
-			extra = append(extra, data[2:]...)
+		if len(r.Extra) > 4 {
+			id := string(r.Extra[:2])
+			extra[id] = append(extra[id], r.Extra[4:]...)
 		}
 	}
 	return text.Bytes(), extra, nil

@@ -21,7 +21,7 @@ func TestStateSurvivesPacking(t *testing.T) {
 	for i := range 2500 { // more than one extra field holds
 		long.Files = append(long.Files, blobstore.Entry{File: blobstore.File{SHA256: fmt.Sprintf("%x", sha256.Sum256(fmt.Append(nil, i)))}})
 	}
-	for _, want := range []State{{Snapshot: []byte(snapshot)}, {[]byte(snapshot), []*blobstore.List{long}}} {
+	for _, want := range []State{{Snapshot: []byte(snapshot)}, {Snapshot: []byte(snapshot), Lists: []*blobstore.List{long}}} {
 		for _, strict := range []bool{false, true} {
 			file, packed := want.Pack(strict)
 			if got, err := Unpack(file); packed != nil || err != nil || !reflect.DeepEqual(got, want) {

@@ -162,6 +162,12 @@ func (rec *Recorder) Describe(d *pb.DescribeResponse) error {
 	return errors.Join(errs...)
 }
 
+// SetJobFile writes the job file now, so that updates need not carry it.
+func (rec *Recorder) SetJobFile(text []byte) error {
+	rec.texts[jobFile] = nil // so that an update without one changes nothing
+	return replace(filepath.Join(rec.dir, jobFile), text)
+}
+
 // Log takes in all events of the job so far. They are written with the next update.
 func (rec *Recorder) Log(events []*pb.Event) {
 	if rec.run.Events = nil; rec.earlier != nil {

@@ -310,7 +310,9 @@ type ListRequest struct {
 	// The value of next in the last answer; 0 starts with the oldest job.
 	After uint64 `protobuf:"varint,2,opt,name=after,proto3" json:"after,omitempty"`
 	// If true, archived jobs are left out.
-	Recent        bool `protobuf:"varint,3,opt,name=recent,proto3" json:"recent,omitempty"`
+	Recent bool `protobuf:"varint,3,opt,name=recent,proto3" json:"recent,omitempty"`
+	// If true, Job.spec_yaml is left out. A generated job file may have megabytes.
+	WithoutSpec   bool `protobuf:"varint,4,opt,name=without_spec,json=withoutSpec,proto3" json:"without_spec,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -362,6 +364,13 @@ func (x *ListRequest) GetAfter() uint64 {
 func (x *ListRequest) GetRecent() bool {
 	if x != nil {
 		return x.Recent
+	}
+	return false
+}
+
+func (x *ListRequest) GetWithoutSpec() bool {
+	if x != nil {
+		return x.WithoutSpec
 	}
 	return false
 }
@@ -778,7 +787,9 @@ type WatchRequest struct {
 	// Send only points whose global step is greater than this; 0 sends all that are kept.
 	AfterStep int64 `protobuf:"varint,2,opt,name=after_step,json=afterStep,proto3" json:"after_step,omitempty"`
 	// The number of Job.rollbacks that after_step takes into account.
-	Rollbacks     int32 `protobuf:"varint,3,opt,name=rollbacks,proto3" json:"rollbacks,omitempty"`
+	Rollbacks int32 `protobuf:"varint,3,opt,name=rollbacks,proto3" json:"rollbacks,omitempty"`
+	// If true, Job.spec_yaml is left out.
+	WithoutSpec   bool `protobuf:"varint,4,opt,name=without_spec,json=withoutSpec,proto3" json:"without_spec,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -832,6 +843,13 @@ func (x *WatchRequest) GetRollbacks() int32 {
 		return x.Rollbacks
 	}
 	return 0
+}
+
+func (x *WatchRequest) GetWithoutSpec() bool {
+	if x != nil {
+		return x.WithoutSpec
+	}
+	return false
 }
 
 type WatchResponse struct {
@@ -2025,11 +2043,12 @@ const file_lockstep_v1_jobs_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"=\n" +
 	"\x0eSubmitResponse\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x14\n" +
-	"\x05notes\x18\x02 \x03(\tR\x05notes\"Q\n" +
+	"\x05notes\x18\x02 \x03(\tR\x05notes\"t\n" +
 	"\vListRequest\x12\x14\n" +
 	"\x05paged\x18\x01 \x01(\bR\x05paged\x12\x14\n" +
 	"\x05after\x18\x02 \x01(\x04R\x05after\x12\x16\n" +
-	"\x06recent\x18\x03 \x01(\bR\x06recent\"d\n" +
+	"\x06recent\x18\x03 \x01(\bR\x06recent\x12!\n" +
+	"\fwithout_spec\x18\x04 \x01(\bR\vwithoutSpec\"d\n" +
 	"\fListResponse\x12$\n" +
 	"\x04jobs\x18\x01 \x03(\v2\x10.lockstep.v1.JobR\x04jobs\x12\x12\n" +
 	"\x04next\x18\x02 \x01(\x04R\x04next\x12\x1a\n" +
@@ -2049,12 +2068,13 @@ const file_lockstep_v1_jobs_proto_rawDesc = "" +
 	"\x03job\x18\x01 \x01(\v2\x10.lockstep.v1.JobR\x03job\"&\n" +
 	"\rDeleteRequest\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\"\x10\n" +
-	"\x0eDeleteResponse\"b\n" +
+	"\x0eDeleteResponse\"\x85\x01\n" +
 	"\fWatchRequest\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x1d\n" +
 	"\n" +
 	"after_step\x18\x02 \x01(\x03R\tafterStep\x12\x1c\n" +
-	"\trollbacks\x18\x03 \x01(\x05R\trollbacks\"c\n" +
+	"\trollbacks\x18\x03 \x01(\x05R\trollbacks\x12!\n" +
+	"\fwithout_spec\x18\x04 \x01(\bR\vwithoutSpec\"c\n" +
 	"\rWatchResponse\x12\"\n" +
 	"\x03job\x18\x01 \x01(\v2\x10.lockstep.v1.JobR\x03job\x12.\n" +
 	"\x06points\x18\x02 \x03(\v2\x16.lockstep.v1.StepPointR\x06points\"<\n" +

@@ -74,7 +74,7 @@ func awaitDrained(ctx context.Context, c *client.Client, ids []string, info io.W
 
 // tellDraining says what some workers still do, or returns the cause of a failed upload.
 func tellDraining(ctx context.Context, c *client.Client, busy []*pb.Worker, info io.Writer) error {
-	jobs, _, err := c.RecentJobs(ctx)
+	jobs, _, err := c.JobSummaries(ctx, false)
 	for _, w := range busy {
 		if w.GetJobId() != "" {
 			fmt.Fprintf(info, "waiting: %s leaves %s\n", w.GetId(), w.GetJobId())

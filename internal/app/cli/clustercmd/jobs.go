@@ -47,7 +47,7 @@ func NewJobs() *cobra.Command {
 					return showJob(out, j)
 				}
 				if all || asJSON {
-					jobs, err := c.Jobs(ctx)
+					jobs, _, err := c.JobSummaries(ctx, true)
 					if err != nil {
 						return err
 					}
@@ -64,7 +64,7 @@ func NewJobs() *cobra.Command {
 }
 
 func listRecent(ctx context.Context, c *client.Client, out, info io.Writer) error {
-	jobs, archived, err := c.RecentJobs(ctx)
+	jobs, archived, err := c.JobSummaries(ctx, false)
 	if err != nil {
 		return err
 	}

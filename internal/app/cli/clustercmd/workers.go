@@ -48,7 +48,7 @@ A worker that waits less than the others is a straggler.`,
 				if asJSON {
 					return display.JSONLine(cmd.OutOrStdout(), workers)
 				}
-				jobs, _, err := c.RecentJobs(ctx)
+				jobs, _, err := c.JobSummaries(ctx, false)
 				if err != nil {
 					return err
 				}

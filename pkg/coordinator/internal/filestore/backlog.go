@@ -63,7 +63,7 @@ func (c *copies) forget(unneeded func(key string) bool) {
 	maps.DeleteFunc(c.last, func(key string, _ error) bool { return unneeded(key) })
 }
 
-// wanted is a checkpoint, a file of a model, or a list with its files, that every coordinator should have.
+// wanted is a checkpoint, a file of a model, a text, or a list with its files, that every coordinator should have.
 type wanted struct {
 	key          string // as in copies
 	name         string // of the job or dataset that needs it
@@ -82,6 +82,10 @@ func (s *Store) wanted() (all []wanted) {
 			all = append(all, wanted{key: b.SHA256, name: j.ID, files: 1, bytes: b.Size, renewable: !model && j.Phase == cluster.Running,
 				precious: model && !j.ModelLost, request: &pb.ReplicateRequest{JobId: j.ID, File: blobstore.File(b).Part()}})
 		}
+	}
+	for _, t := range textsOf(s.allJobs(), s.searches()) {
+		all = append(all, wanted{key: t.SHA256, name: t.id, files: 1, bytes: t.Size,
+			request: &pb.ReplicateRequest{JobId: textLease + t.id, File: blobstore.File(t.Blob).Part()}})
 	}
 	for _, n := range slices.Backward(s.data.needs()) { // datasets first, whose sizes are known
 		all = append(all, wanted{key: n.root, name: cmp.Or(n.job, n.ref), files: max(n.files, 1), bytes: n.bytes, renewable: n.shards,

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"slices"
 
 	"go.uber.org/zap"
 
@@ -11,7 +12,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 )
 
-// Backup returns a state, with the lists of files of its datasets; see backupfile.State.Pack.
+// Backup returns a state, with its texts and the lists of files of its datasets; see backupfile.State.Pack.
 func (s *Store) Backup(ctx context.Context, state *cluster.State, forStrictReader bool) (_ []byte, err error) {
 	var saved backupfile.State
 	if saved.Snapshot, err = state.Snapshot(); err != nil {
@@ -24,10 +25,36 @@ func (s *Store) Backup(ctx context.Context, state *cluster.State, forStrictReade
 			}
 		}
 	}
+	if err := s.backUpTexts(ctx, state, &saved); err != nil {
+		return nil, err
+	}
 	return saved.Pack(forStrictReader)
 }
 
+// backUpTexts adds the texts that a state names, as far as they can be read.
+func (s *Store) backUpTexts(ctx context.Context, state *cluster.State, to *backupfile.State) error {
+	added := map[cluster.Blob]bool{}
+	for _, t := range textsOf(state.Jobs(), state.Searches()) {
+		if added[t.Blob] {
+			continue
+		}
+		switch text, err := s.Text(ctx, nil, t.Blob); {
+		case ctx.Err() != nil:
+			return ctx.Err()
+		case err != nil:
+			s.log.Warn("a backup lacks a file", zap.String("job", t.id), zap.Error(err))
+			to.Incomplete = append(to.Incomplete, t.id)
+		default:
+			added[t.Blob] = true
+			to.Texts.Add(text)
+		}
+	}
+	to.Incomplete = slices.Compact(to.Incomplete)
+	return nil
+}
+
 // Unpack returns the state of a backup, and stores its lists of files. They may be evicted until the state names them.
+// It makes the large texts durable, also those in the state of an earlier release. They are kept for leaseTime.
 func (s *Store) Unpack(ctx context.Context, file []byte) (*cluster.State, error) {
 	saved, err := backupfile.Unpack(file)
 	if err != nil {
@@ -41,5 +68,16 @@ func (s *Store) Unpack(ctx context.Context, file []byte) (*cluster.State, error)
 			s.log.Warn("cannot restore the list of files of a dataset", zap.String("root", list.Root), zap.Error(err))
 		}
 	}
-	return cluster.Restore(bytes.NewReader(saved.Snapshot))
+	state, err := cluster.Restore(bytes.NewReader(saved.Snapshot))
+	if err != nil {
+		return nil, err
+	}
+	if err := s.moveTexts(ctx, state, func(op cluster.Op) (string, error) { return state.Apply(cluster.Command{Op: op}) }); err != nil {
+		s.log.Warn("large job files stay in memory for now", zap.Error(err))
+	}
+	w := s.newTextWriter()
+	if err := saved.Texts.Each(func(text []byte) error { _, err := w.add(ctx, text); return err }); err != nil {
+		return nil, err
+	}
+	return state, w.flush(ctx)
 }

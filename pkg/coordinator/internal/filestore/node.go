@@ -30,6 +30,8 @@ func (n *node) state() *cluster.State      { return read(n, (*cluster.State).Clo
 func (n *node) recentJobs() []*cluster.Job { return read(n, (*cluster.State).Recent) }
 func (n *node) allJobs() []*cluster.Job    { return read(n, (*cluster.State).Jobs) }
 
+func (n *node) searches() []*cluster.Search { return read(n, (*cluster.State).Searches) }
+
 func (n *node) job(id string) (j *cluster.Job, err error) {
 	n.conf.Read(func(s *cluster.State) { j, err = s.Job(id) })
 	return j, err

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -30,14 +31,16 @@ const (
 	scrubEvery, scrubFirst = 24 * time.Hour, 10 * time.Minute
 )
 
-// outputs keeps the checkpoints and models of jobs in this node's blob store. It fetches those that
+// outputs keeps the checkpoints, models and texts of jobs in this node's blob store. It fetches those that
 // the replicated state names, and deletes the others. A file is pinned from before its commit
 // until no job and no lease refers to it.
 type outputs struct {
 	*node
 
-	mu     sync.Mutex // guards leases, and orders pins and deletions
+	mu     sync.Mutex // guards the leases, and orders pins and deletions
 	leases map[lease]leased
+	// textLeases end only with time: a job that refers to a text may be deleted while another with the same is committed.
+	textLeases map[string]leased
 }
 
 // lease protects a file until its job refers to it. The job is "" for files from before the start.
@@ -63,7 +66,7 @@ func (r backoffState) failed() backoffState {
 }
 
 func newOutputs(n *node) *outputs {
-	o := &outputs{node: n, leases: map[lease]leased{}}
+	o := &outputs{node: n, leases: map[lease]leased{}, textLeases: map[string]leased{}}
 	for _, hash := range o.Blobs.Pinned() {
 		o.leases[lease{hash: hash}] = leased{since: time.Now()}
 	}
@@ -82,6 +85,9 @@ func (o *outputs) fetch(ctx context.Context, job string, f blobstore.File, parts
 }
 
 func (o *outputs) pin(job string, f blobstore.File, parts []blobstore.File) (err error) {
+	if strings.HasPrefix(job, textLease) {
+		return o.pinTexts(job, parts)
+	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if j, err := o.job(job); err != nil || !refersTo(j, parts) {
@@ -93,6 +99,17 @@ func (o *outputs) pin(job string, f blobstore.File, parts []blobstore.File) (err
 	}
 	for _, part := range parts {
 		err = cmp.Or(err, o.Blobs.Pin(part))
+	}
+	return err
+}
+
+// pinTexts adds files to a lease, and renews it.
+func (o *outputs) pinTexts(name string, files []blobstore.File) (err error) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.textLeases[name] = leased{time.Now(), append(o.textLeases[name].parts, files...)}
+	for _, f := range files {
+		err = cmp.Or(err, o.Blobs.Pin(f))
 	}
 	return err
 }
@@ -138,44 +155,66 @@ func (o *outputs) keepRepaired(ctx context.Context, every time.Duration, jobs fu
 // repair fetches the files of some jobs that this node lacks. It takes and returns the backoffs of those that fail.
 func (o *outputs) repair(ctx context.Context, jobs []*cluster.Job, has func(blobstore.File) bool, before map[cluster.Blob]backoffState) map[cluster.Blob]backoffState {
 	retries := map[cluster.Blob]backoffState{}
-	for _, j := range slices.Backward(jobs) {
-		for _, b := range j.Blobs() {
-			last := before[b]
-			switch {
-			case has(blobstore.File(b)):
-			case !last.due():
-				retries[b] = last
-			default:
-				if err := o.copies.attempt(ctx, b.SHA256, func(ctx context.Context) error { return o.copy(ctx, j, b) }); err != nil {
-					if retries[b] = last.failed(); last.pause == 0 && ctx.Err() == nil {
-						o.log.Warn("cannot copy a checkpoint or model", zap.String("job", j.ID), zap.Error(err))
-					}
+	ensure := func(id string, b cluster.Blob, of *cluster.Job) {
+		last := before[b]
+		switch {
+		case has(blobstore.File(b)):
+		case !last.due():
+			retries[b] = last
+		default:
+			if err := o.copies.attempt(ctx, b.SHA256, func(ctx context.Context) error { return o.copy(ctx, of, b) }); err != nil {
+				if retries[b] = last.failed(); last.pause == 0 && ctx.Err() == nil {
+					o.log.Warn("cannot copy a checkpoint, model or job file", zap.String("job", id), zap.Error(err))
 				}
 			}
+		}
+	}
+	for _, t := range textsOf(jobs, o.searches()) {
+		ensure(t.id, t.Blob, nil)
+	}
+	for _, j := range slices.Backward(jobs) {
+		for _, b := range j.Blobs() {
+			ensure(j.ID, b, j)
 		}
 	}
 	return retries
 }
 
-// copy fetches a file that a job refers to. The leader records it if no coordinator has one.
+// copy fetches a file that a job refers to, or a text if j is nil. The leader records it if no coordinator has the job's file.
 func (o *outputs) copy(ctx context.Context, j *cluster.Job, b cluster.Blob) error {
 	if err := o.Blobs.Pin(blobstore.File(b)); err != nil {
 		return err
 	}
 	err := o.Blobs.FetchFile(ctx, blobstore.File(b), o.sources(nil))
-	if errors.Is(err, blobstore.ErrLost) && o.leads() && !j.LacksModel() {
+	if errors.Is(err, blobstore.ErrLost) && o.leads() && j != nil && !j.LacksModel() {
 		_, refused := o.conf.Propose(&cluster.Lost{Job: j.ID, Blob: b})
 		err = errors.Join(err, refused)
 	}
 	return err
 }
 
+// neededTextsLocked returns the hashes of the texts that a job, a search or a lease refers to.
+func (o *outputs) neededTextsLocked(jobs []*cluster.Job) map[string]bool {
+	needed := map[string]bool{}
+	for _, t := range textsOf(jobs, o.searches()) {
+		needed[t.SHA256] = true
+	}
+	maps.DeleteFunc(o.textLeases, func(_ string, l leased) bool { return time.Since(l.since) > leaseTime })
+	for _, l := range o.textLeases {
+		for _, f := range l.parts {
+			needed[f.SHA256] = true
+		}
+	}
+	return needed
+}
+
 // collect deletes the files that neither a job nor a lease refers to.
 func (o *outputs) collect() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	needed := map[string]bool{}
-	for _, j := range o.allJobs() {
+	jobs := o.allJobs()
+	needed := o.neededTextsLocked(jobs)
+	for _, j := range jobs {
 		for _, b := range j.Blobs() {
 			needed[b.SHA256] = true
 			delete(o.leases, lease{hash: b.SHA256})

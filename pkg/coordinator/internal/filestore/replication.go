@@ -126,16 +126,23 @@ func (s *Store) commitBlob(ctx context.Context, op *cluster.Stored) error {
 	if op.Parts != nil {
 		r.Parts = toParts(*op.Parts)
 	}
+	if err := s.replicateToVoters(ctx, r); err != nil {
+		return err
+	}
+	_, err := s.conf.Propose(op)
+	return err
+}
+
+// replicateToVoters is replicate for the voters, which may change meanwhile.
+func (s *Store) replicateToVoters(ctx context.Context, r *pb.ReplicateRequest) error {
 	for group := s.conf.Group.Voters(); ; group = s.conf.Group.Voters() {
 		if err := s.replicate(ctx, group, r); err != nil {
 			return err
 		}
 		if maps.Equal(group, s.conf.Group.Voters()) { // otherwise that was a quorum of a former group
-			break
+			return nil
 		}
 	}
-	_, err := s.conf.Propose(op)
-	return err
 }
 
 // ReplicateUpload returns once a quorum has the files with this data root, if it is an upload.

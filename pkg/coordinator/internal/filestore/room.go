@@ -34,7 +34,7 @@ func unstoredBytes(j *cluster.Job) int64 {
 	return max(cmp.Or(j.ModelBytes, modelBytes(j.Parameters, j.Cost))-j.StoredBytes(), 0)
 }
 
-// reserved returns the bytes that the model of a new job needs, and those of the jobs that have not ended. A base counts
+// reserved returns the bytes that the model and the texts of a new job need, and the models of the jobs that have not ended. A base counts
 // once, and not at all if the store keeps it already. A request that has its job already needs nothing.
 func (s *Store) reserved(op *cluster.Submit, exceptJob string) (own, promised int64) {
 	counted := map[string]bool{op.Base.ID: blobstore.IsID(op.DataRoot)} // by Base.ID
@@ -58,7 +58,7 @@ func (s *Store) reserved(op *cluster.Submit, exceptJob string) (own, promised in
 			promised += need(unstoredBytes(j), j.Base)
 		}
 	}
-	return need(cmp.Or(op.ModelBytes, modelBytes(op.Parameters, op.Cost)), op.Base), promised
+	return need(cmp.Or(op.ModelBytes, modelBytes(op.Parameters, op.Cost)), op.Base) + inlineBytes(large(op.TextFields())), promised
 }
 
 // EnsureRoom returns blobstore.ErrFull unless this node has room for the model of a job, besides its upload and

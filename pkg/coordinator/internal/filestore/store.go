@@ -1,11 +1,11 @@
-// Package filestore owns the files that a coordinator stores: uploads, named datasets, shards, checkpoints and models.
+// Package filestore owns the files that a coordinator stores: uploads, named datasets, shards, large job files, checkpoints and models.
 // It reserves room for them, commits, replicates, opens and collects them, and knows what a backup needs.
 //
 // # Invariants
 //
 //   - The replicated state names a file only after a quorum has verified and synced it (replication.go).
 //   - Every node copies all files that the state names, and again if its copy is damaged or deleted (outputs.go, uploads.go).
-//   - A checkpoint or model is pinned from before its commit until no job and no lease refers to it. A node deletes
+//   - A checkpoint, model or text (texts.go) is pinned from before its commit until no job and no lease refers to it. A node deletes
 //     none while it knows its state to be behind.
 //   - A coordinator that is added gets its vote only once it has the files, and one leaves only once the others have them
 //     (members.go). A member that returns with an empty disk votes once it has the log, and copies the files afterwards.
@@ -138,6 +138,7 @@ func (s *Store) Run(ctx context.Context) {
 			s.data.inspect()
 		}
 	})
+	loops.Go(func() { s.keepMovingTexts(ctx) })
 	s.outputs.run(ctx)
 	loops.Wait()
 }

@@ -31,6 +31,8 @@ const retryEvery = time.Second
 
 // Jobs makes jobs of trials.
 type Jobs interface {
+	// Load returns a search with those of its texts that are in the file store.
+	Load(ctx context.Context, h *cluster.Search) (*cluster.Search, error)
 	// Fetch copies the uploads of a search from the other coordinators, unless this one has them.
 	Fetch(ctx context.Context, h *cluster.Search, timeout time.Duration) error
 	// Check checks a job as if the owner of a search submitted it. It refuses one with codes.InvalidArgument.
@@ -91,6 +93,9 @@ func (d *Driver) driveSearch(leading, ctx context.Context, id string) {
 		if err != nil || h.Phase.Ended() {
 			return
 		}
+		if h = d.load(ctx, h); h == nil {
+			return
+		}
 		end := &cluster.EndSearch{Search: id}
 		if err = d.runStudy(leading, ctx, h); err != nil {
 			end.Error = err.Error()
@@ -103,6 +108,21 @@ func (d *Driver) driveSearch(leading, ctx context.Context, id string) {
 		}
 		if ctxtime.Sleep(ctx, retryEvery) != nil {
 			return
+		}
+	}
+}
+
+// load waits until the texts of a search can be read. It returns nil if ctx ends first.
+func (d *Driver) load(ctx context.Context, h *cluster.Search) *cluster.Search {
+	defer d.blocked.Delete(h.ID)
+	for {
+		whole, err := d.Jobs.Load(ctx, h)
+		if err == nil {
+			return whole
+		}
+		d.blocked.Store(h.ID, "the search waits: "+err.Error())
+		if d.Notify(); ctxtime.Sleep(ctx, retryEvery) != nil {
+			return nil
 		}
 	}
 }

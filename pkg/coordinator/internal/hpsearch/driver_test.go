@@ -79,6 +79,10 @@ func (c *fakeCluster) next() <-chan struct{} {
 	return c.changed
 }
 
+func (*fakeCluster) Load(_ context.Context, h *cluster.Search) (*cluster.Search, error) {
+	return h, nil
+}
+
 func (*fakeCluster) Fetch(context.Context, *cluster.Search, time.Duration) error { return nil }
 
 func (c *fakeCluster) Check(_ context.Context, _ *cluster.Search, r *pb.SubmitRequest) (*cluster.Submit, error) {

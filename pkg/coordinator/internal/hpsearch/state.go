@@ -95,6 +95,7 @@ func Describe(m *pb.Search, h *cluster.Search) error {
 	if err := cmp.Or(err, proto.Unmarshal(h.Request, m.Request)); err != nil {
 		return err
 	}
+	m.Request.Job = cmp.Or(m.Request.Job, &pb.SubmitRequest{}) // the request may be in the file store
 	m.Request.Job.Overrides = pathscope.RedactAll(m.Request.Job.Overrides)
 	for _, t := range report.All() {
 		if m.Trials = append(m.Trials, objectiveOf(h).Proto(t)); t.Done && t.Number >= 0 {

@@ -193,14 +193,16 @@ class Job(_message.Message):
     def __init__(self, id: _Optional[str] = ..., name: _Optional[str] = ..., state: _Optional[_Union[_types_pb2.JobState, str]] = ..., reason: _Optional[str] = ..., priority: _Optional[int] = ..., submitted_at: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., started_at: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., ended_at: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., spec_yaml: _Optional[bytes] = ..., cursor: _Optional[_Union[_types_pb2.Cursor, _Mapping]] = ..., epochs: _Optional[int] = ..., steps_per_epoch: _Optional[int] = ..., records: _Optional[int] = ..., parameters: _Optional[int] = ..., generation: _Optional[int] = ..., members: _Optional[_Iterable[_Union[_types_pb2.Member, _Mapping]]] = ..., history: _Optional[_Iterable[_Union[_types_pb2.EpochResult, _Mapping]]] = ..., checkpoints: _Optional[_Iterable[_Union[_types_pb2.Checkpoint, _Mapping]]] = ..., weights_sha256: _Optional[str] = ..., error: _Optional[str] = ..., records_per_second: _Optional[float] = ..., lanes: _Optional[int] = ..., workers_min: _Optional[int] = ..., workers_max: _Optional[int] = ..., naive: _Optional[_Mapping[str, float]] = ..., settings: _Optional[_Iterable[str]] = ..., owner: _Optional[str] = ..., warnings: _Optional[_Iterable[str]] = ..., rollbacks: _Optional[_Iterable[int]] = ..., step_fraction: _Optional[float] = ..., invited: _Optional[_Iterable[str]] = ..., unused_workers: _Optional[str] = ..., repeated_steps: _Optional[int] = ..., baseline: _Optional[_Mapping[str, float]] = ..., labels: _Optional[_Iterable[str]] = ..., archived: bool = ...) -> None: ...
 
 class ListRequest(_message.Message):
-    __slots__ = ["after", "paged", "recent"]
+    __slots__ = ["after", "paged", "recent", "without_spec"]
     AFTER_FIELD_NUMBER: _ClassVar[int]
     PAGED_FIELD_NUMBER: _ClassVar[int]
     RECENT_FIELD_NUMBER: _ClassVar[int]
+    WITHOUT_SPEC_FIELD_NUMBER: _ClassVar[int]
     after: int
     paged: bool
     recent: bool
-    def __init__(self, paged: bool = ..., after: _Optional[int] = ..., recent: bool = ...) -> None: ...
+    without_spec: bool
+    def __init__(self, paged: bool = ..., after: _Optional[int] = ..., recent: bool = ..., without_spec: bool = ...) -> None: ...
 
 class ListResponse(_message.Message):
     __slots__ = ["archived", "jobs", "next"]
@@ -306,14 +308,16 @@ class SubmitResponse(_message.Message):
     def __init__(self, job_id: _Optional[str] = ..., notes: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class WatchRequest(_message.Message):
-    __slots__ = ["after_step", "job_id", "rollbacks"]
+    __slots__ = ["after_step", "job_id", "rollbacks", "without_spec"]
     AFTER_STEP_FIELD_NUMBER: _ClassVar[int]
     JOB_ID_FIELD_NUMBER: _ClassVar[int]
     ROLLBACKS_FIELD_NUMBER: _ClassVar[int]
+    WITHOUT_SPEC_FIELD_NUMBER: _ClassVar[int]
     after_step: int
     job_id: str
     rollbacks: int
-    def __init__(self, job_id: _Optional[str] = ..., after_step: _Optional[int] = ..., rollbacks: _Optional[int] = ...) -> None: ...
+    without_spec: bool
+    def __init__(self, job_id: _Optional[str] = ..., after_step: _Optional[int] = ..., rollbacks: _Optional[int] = ..., without_spec: bool = ...) -> None: ...
 
 class WatchResponse(_message.Message):
     __slots__ = ["job", "points"]

@@ -1,0 +1,71 @@
+package filestore
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+
+	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
+	"github.com/lockstep-ml/lockstep/pkg/cluster"
+)
+
+// ErrTextLost means that every coordinator has answered, and none has a text: asking again will not help.
+var ErrTextLost = errors.New("no coordinator has an intact copy; `lockstep cluster restore` or submitting the same job again brings it back")
+
+// Text returns a field of a job or a search, given its value in the state and its entry in cluster.Texts. If this
+// node lacks the file, Text reads that of another, so it needs no room.
+func (s *Store) Text(ctx context.Context, inline []byte, stored cluster.Blob) ([]byte, error) {
+	if stored == (cluster.Blob{}) {
+		return inline, nil
+	}
+	var text []byte
+	fill := func(r io.Reader) error {
+		text = make([]byte, stored.Size)
+		_, err := io.ReadFull(r, text)
+		return err
+	}
+	file, err := s.Blobs.Read(blobstore.File(stored))
+	if err == nil {
+		defer file.Close()
+		if err = fill(file); err == nil {
+			return text, nil
+		}
+	}
+	problem := ErrTextLost
+	if !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, blobstore.ErrDiffers) {
+		problem = fmt.Errorf("check the disk of coordinator %s: %w", s.conf.ID, err)
+	}
+	for _, from := range s.sources(nil) {
+		if err = from.Read(ctx, blobstore.File(stored), fill); err == nil {
+			return text, nil
+		}
+		if !errors.Is(err, blobstore.ErrAbsent) && !errors.Is(err, blobstore.ErrDiffers) {
+			problem = fmt.Errorf("start the coordinator at %s, which may have it: %w", from.Address, err)
+		}
+	}
+	return nil, fmt.Errorf("cannot read the job file or manifest with sha256 %.12s: %w", stored.SHA256, problem)
+}
+
+// LoadJob returns a copy of a job with the texts that workers need: all but About.
+func (s *Store) LoadJob(ctx context.Context, j *cluster.Job) (*cluster.Job, error) {
+	whole := *j
+	whole.Texts.About = cluster.Blob{}
+	return &whole, s.load(ctx, whole.TextFields())
+}
+
+// LoadSearch returns a copy of a search with its texts.
+func (s *Store) LoadSearch(ctx context.Context, h *cluster.Search) (*cluster.Search, error) {
+	whole := *h
+	return &whole, s.load(ctx, whole.TextFields())
+}
+
+func (s *Store) load(ctx context.Context, fields []cluster.TextField) (err error) {
+	for _, f := range fields {
+		if *f.Inline, err = s.Text(ctx, *f.Inline, *f.Stored); err != nil {
+			return err
+		}
+	}
+	return nil
+}
