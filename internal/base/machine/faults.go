@@ -13,6 +13,8 @@ type Faults struct {
 	Disk func() time.Duration
 	// Full reports whether the disk has no room for uploads, checkpoints and models.
 	Full func() bool
+	// LogFull reports whether it has no room for the Raft log.
+	LogFull func() bool
 	// Space returns the free and the total bytes of the disk, in place of the real ones.
 	Space func() (free, total int64)
 	// Memory returns the bytes that a worker may use, or 0 for those of the real machine.
