@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/http"
 	"os"
+	"path/filepath"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -60,6 +61,7 @@ type Coordinator struct {
 	health  *health.Server
 	conns   *connPool
 	forward *forwarder
+	guard   *diskGuard
 	leading atomic.Pointer[leader] // nil while this node does not lead
 	leaders atomic.Int64           // see observe
 
@@ -88,7 +90,7 @@ type Coordinator struct {
 
 // Run runs a coordinator until ctx ends. A leader then hands its role to another
 // node, if there is one. Run returns an error if the configuration is wrong, or if
-// the storage or the listener fails.
+// the storage or the listener fails. It does not wait for a disk that hangs.
 func Run(ctx context.Context, conf Config) error {
 	c, err := open(conf)
 	if err != nil {
@@ -133,7 +135,9 @@ func open(conf Config) (_ *Coordinator, err error) {
 	if c.access, err = webAccess(conf); err != nil {
 		return nil, err
 	}
-	if c.raft, err = raftnode.Open(conf.raftNode(c.fsm)); err != nil {
+	node := conf.raftNode(c.fsm)
+	node.OtherDirs = []string{filepath.Join(conf.DataDir, "sent")} // the blob store may be a mount of its own
+	if c.raft, err = raftnode.Open(node); err != nil {
 		return nil, err
 	}
 	c.conf.ElectionTimeout = c.raft.ElectionTimeout()
@@ -203,7 +207,8 @@ func (c *Coordinator) connectToSelf(listener string) error {
 
 func (c *Coordinator) openServer() {
 	c.forward = &forwarder{id: c.conf.ID, address: c.conf.Advertise, dataDir: c.conf.DataDir, raft: c.raft, conns: c.conns,
-		leads: func() bool { return c.leading.Load() != nil }, stopping: c.stopping}
+		leads: c.answers, stopping: c.stopping}
+	c.guard = &diskGuard{c: c}
 	c.server = grpc.NewServer(
 		grpc.MaxRecvMsgSize(maxMessage),
 		// With windows of fixed size, gRPC sends no ping after each heartbeat of a worker.
@@ -214,8 +219,8 @@ func (c *Coordinator) openServer() {
 		grpc.KeepaliveParams(keepalive.ServerParameters{Time: keepaliveEvery, Timeout: max(slowlink.Time(window), c.conf.WorkerTTL)}),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: time.Second, PermitWithoutStream: true}),
 		grpc.Creds(newCallers()),
-		grpc.ChainUnaryInterceptor(gate{c.identity}.unary, c.forward.unary),
-		grpc.ChainStreamInterceptor(gate{c.identity}.stream, c.forward.stream),
+		grpc.ChainUnaryInterceptor(gate{c.identity}.unary, c.guard.unary, c.forward.unary),
+		grpc.ChainStreamInterceptor(gate{c.identity}.stream, c.guard.stream, c.forward.stream),
 	)
 	c.health = health.NewServer()
 	grpc_health_v1.RegisterHealthServer(c.server, c.health)
@@ -231,7 +236,7 @@ func (c *Coordinator) openServer() {
 	c.files.Register(c.server)
 	pb.RegisterTunnelsServer(c.server, c.tunnels)
 	c.identity.Register(c.server)
-	c.joiners = c.identity.JoinServer(c.forward.unary)
+	c.joiners = c.identity.JoinServer(c.guard.join)
 	reflection.Register(c.server)
 	c.webUI = newWebUI(c)
 }
@@ -268,7 +273,7 @@ func (c *Coordinator) run(ctx context.Context) error {
 		tracking.Wait()
 		return nil
 	})
-	for _, loop := range []func(context.Context){c.raft.AdaptElectionTimeout, c.records.run, c.files.Run} {
+	for _, loop := range []func(context.Context){c.raft.AdaptElectionTimeout, c.logHangs, c.records.run, c.files.Run} {
 		g.Go(func() error {
 			loop(ctx)
 			return nil
@@ -278,7 +283,7 @@ func (c *Coordinator) run(ctx context.Context) error {
 		<-ctx.Done()
 		return c.shutdown(resign, followed)
 	})
-	return g.Wait()
+	return c.raft.Disk().Run(ctx, g.Wait)
 }
 
 // shutdown transfers leadership, ends all calls and closes everything. Raft answers
@@ -299,6 +304,7 @@ func (c *Coordinator) shutdown(resign context.CancelFunc, followed <-chan struct
 	drained := time.AfterFunc(drainTimeout, c.server.Stop)
 	c.server.GracefulStop()
 	drained.Stop()
+	c.guard.handlers.Wait()
 	c.receivers.Wait()
 	c.tunnels.Wait()
 	select {

@@ -36,7 +36,7 @@ type forwarder struct {
 	id, address, dataDir string // of this node
 	raft                 *raftnode.Node
 	conns                *connPool
-	leads                func() bool // this node answers as the leader
+	leads                func(method string) bool // this node answers as the leader
 	stopping             context.Context
 }
 
@@ -47,11 +47,11 @@ func (f *forwarder) unavailable(message string) error {
 
 // route returns the connection to the leader, which must answer a call of Jobs, or nil
 // if this node leads. If there is no leader, it waits for one until the deadline.
-func (f *forwarder) route(ctx context.Context, deadline time.Time) (*grpc.ClientConn, error) {
+func (f *forwarder) route(ctx context.Context, method string, deadline time.Time) (*grpc.ClientConn, error) {
 	again := time.NewTicker(pollEvery)
 	defer again.Stop()
 	for {
-		if f.leads() {
+		if f.leads(method) {
 			return nil, nil
 		}
 		md, _ := metadata.FromIncomingContext(ctx)
@@ -76,8 +76,11 @@ func (f *forwarder) route(ctx context.Context, deadline time.Time) (*grpc.Client
 
 // leaderless explains why there is no leader, as far as this node knows.
 func (f *forwarder) leaderless() string {
+	if err := f.raft.Disk().Err(); err != nil {
+		return cannotWrite(f.id, err)
+	}
 	if err := f.raft.WriteError(); err != nil {
-		return fmt.Sprintf("coordinator %s cannot write its log: free space in %s, and it will continue: %v", f.id, f.dataDir, err)
+		return cannotWrite(f.id, fmt.Errorf("free space in %s, and it will continue: %w", f.dataDir, err))
 	}
 	return fmt.Sprintf("no leader for %s: a quorum of the %d coordinators must be running, reach each other and have disk space", leaderTimeout, len(f.raft.Voters()))
 }
@@ -132,7 +135,7 @@ func (f *forwarder) unary(ctx context.Context, req any, info *grpc.UnaryServerIn
 }
 
 func (f *forwarder) answer(ctx context.Context, req any, method string, handler grpc.UnaryHandler, deadline time.Time) (any, error) {
-	conn, err := f.route(ctx, deadline)
+	conn, err := f.route(ctx, method, deadline)
 	if err != nil {
 		return nil, err
 	}
@@ -179,7 +182,7 @@ func (f *forwarder) stream(srv any, stream grpc.ServerStream, info *grpc.StreamS
 	ctx, cancel := context.WithCancel(stream.Context())
 	defer cancel()
 	defer context.AfterFunc(f.stopping, cancel)()
-	conn, err := f.route(ctx, time.Now().Add(leaderTimeout))
+	conn, err := f.route(ctx, info.FullMethod, time.Now().Add(leaderTimeout))
 	if err != nil {
 		return err
 	}

@@ -28,13 +28,15 @@ const (
 // leader holds what a node has only while it leads: the workers' sessions, and the
 // live progress of jobs, which is not replicated.
 type leader struct {
-	c     *Coordinator
-	log   *zap.Logger
-	since time.Time
-	ctx   context.Context // ends with the leadership
-	end   context.CancelFunc
-	done  chan struct{} // closed when the loop has ended
-	kick  chan struct{} // wakes the loop; has room for one
+	c       *Coordinator
+	log     *zap.Logger
+	since   time.Time
+	ctx     context.Context // ends with the leadership
+	end     context.CancelFunc
+	kick    chan struct{}  // wakes the loop; has room for one
+	running sync.WaitGroup // its loops
+	// readOnly means that the log cannot be written. There are no loops and no sessions then.
+	readOnly bool
 	// counted is when the loop last counted the time that passes.
 	counted  time.Time
 	searches *hpsearch.Driver
@@ -51,36 +53,57 @@ type leader struct {
 	cleaned  string // the key of the last deleted job that cleanLocked has seen
 }
 
-// follow starts and stops the leader as Raft grants and revokes leadership, until ctx
-// ends.
+// follow starts and stops the leader as Raft grants and revokes leadership, and as the disk fails and recovers (diskguard.go),
+// until ctx ends.
 func (c *Coordinator) follow(ctx context.Context) {
-	var l *leader
-	stop := func() {
-		if l != nil {
-			c.leading.Store(nil)
-			l.end()
-			<-l.done
-			l = nil
-			c.log.Info("leadership ended")
-		}
-	}
-	defer stop()
-	for {
+	defer c.stopLeading()
+	check := time.NewTicker(diskCheckEvery)
+	defer check.Stop()
+	for elected := false; ; {
 		select {
 		case <-ctx.Done():
 			return
-		case leads := <-c.raft.LeaderCh():
-			stop()
-			if !leads {
-				continue
-			}
-			if !c.catchUp(ctx) {
-				continue
-			}
-			l = newLeader(ctx, c)
-			c.leading.Store(l)
-			c.log.Info("leadership began", zap.Int("jobs", len(c.fsm.jobs())))
+		case elected = <-c.raft.LeaderCh():
+			c.stopLeading()
+		case <-check.C:
 		}
+		switch {
+		case c.fenced():
+			c.stopLeading()
+		case c.leading.Load() != nil:
+		case elected && c.raft.State() == raft.Leader:
+			if c.catchUp(ctx) {
+				l := newLeader(ctx, c)
+				l.running.Go(func() { l.models().Adopt(l.ctx) })
+				l.running.Go(func() { l.searches.Run(l.ctx) })
+				l.running.Go(l.loop)
+				c.leading.Store(l)
+				c.log.Info("leadership began", zap.Int("jobs", len(c.fsm.jobs())))
+			}
+		case c.raft.Alone() && c.raft.WriteError() != nil:
+			c.leadReadOnly(ctx)
+		}
+	}
+}
+
+// leadReadOnly lets the only voter answer reads until it is elected.
+func (c *Coordinator) leadReadOnly(ctx context.Context) {
+	if err := c.raft.Replay(); err != nil {
+		c.log.Error("cannot read the log", zap.Error(err))
+		return
+	}
+	l := newLeader(ctx, c)
+	l.readOnly = true
+	c.leading.Store(l)
+	c.log.Warn("answering only reads until the log can be written", zap.Error(c.raft.WriteError()))
+}
+
+func (c *Coordinator) stopLeading() {
+	if l := c.leading.Swap(nil); l != nil {
+		l.end()
+		l.running.Wait()
+		l.texts.loading.Wait()
+		c.log.Info("leadership ended")
 	}
 }
 
@@ -103,11 +126,11 @@ func (c *Coordinator) catchUp(ctx context.Context) bool {
 	}
 }
 
-// newLeader returns a leader whose loop runs until ctx ends.
+// newLeader returns a leader that ends with ctx. Its loops do not run yet.
 func newLeader(ctx context.Context, c *Coordinator) *leader {
 	l := &leader{
 		c: c, log: c.log, since: time.Now(),
-		done: make(chan struct{}), kick: make(chan struct{}, 1), counted: time.Now(),
+		kick: make(chan struct{}, 1), counted: time.Now(),
 		sessions: map[string]*session{}, live: map[string]*live{}, places: lastPlaces{turn: make(chan struct{}, 1)},
 	}
 	l.settling = settling{began: l.since, progress: l.since}
@@ -117,15 +140,6 @@ func newLeader(ctx context.Context, c *Coordinator) *leader {
 	l.searches = newSearchDriver(l)
 	l.pace()
 	l.ctx, l.end = context.WithCancel(ctx)
-	go func() {
-		defer close(l.done)
-		var background sync.WaitGroup
-		background.Go(func() { l.models().Adopt(l.ctx) })
-		background.Go(func() { l.searches.Run(l.ctx) })
-		l.loop()
-		background.Wait()
-		l.texts.loading.Wait()
-	}()
 	return l
 }
 

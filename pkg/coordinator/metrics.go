@@ -42,7 +42,7 @@ func (c *Coordinator) metrics() []metrics.Family {
 		one("lockstep_raft_leader_changes_total", "Leaders that this coordinator has followed, or been.", func() float64 { return float64(c.leaders.Load()) }),
 		one("lockstep_raft_term", "Present term of Raft.", func() float64 { return float64(c.raft.CurrentTerm()) }),
 		one("lockstep_raft_applied_index", "Last log entry that this coordinator has applied.", func() float64 { return float64(c.raft.AppliedIndex()) }),
-		one("lockstep_raft_log_failed", "1 if the last write to the log failed, as on a full disk.", func() float64 { return metrics.Flag(c.raft.WriteError() != nil) }),
+		one("lockstep_raft_log_failed", "1 if the last write to the log failed, as on a full disk, or the disk hangs.", func() float64 { return metrics.Flag(c.raft.WriteError() != nil) }),
 		{Name: "lockstep_jobs", Help: "Jobs by state.", Labels: []string{"state"}, Read: c.jobStates},
 		{Name: "lockstep_workers", Help: "Workers by state: training, free, drained, faulty, or lost within the last hour. Only the leader knows.", Labels: []string{"state"}, Read: c.workerStates},
 		ofJob("lockstep_job_steps", "Steps that a running job has done.", func(j *cluster.Job, p *live) float64 { return float64(p.steps.Last().GetGlobalStep()) }),
@@ -54,17 +54,29 @@ func (c *Coordinator) metrics() []metrics.Family {
 		ofJob("lockstep_job_generation", "Number of the ring that trains a running job. It rises when workers join, leave or fail.", func(j *cluster.Job, p *live) float64 { return float64(j.Generation) }),
 		one("lockstep_relay_connections", "Connections between unreachable workers that this coordinator relays.", func() float64 { return float64(c.tunnels.relays.Load()) }),
 		one("lockstep_relay_bytes_total", "Bytes that this coordinator has relayed.", func() float64 { return float64(c.tunnels.relayed.Load()) }),
-		one("lockstep_sent_data_bytes", "Disk space taken by the blob store: uploads, checkpoints and models.", metrics.Seldom(c.files.Blobs.Used)),
-		one("lockstep_blob_store_available_bytes", "Bytes that still fit into the blob store and onto its disk, after eviction.", c.files.Room),
-		one("lockstep_blob_store_missing_files", "Files that this coordinator has yet to copy from the others.", func() float64 { return float64(c.files.Backlog().GetFiles()) }),
-		one("lockstep_disk_free_bytes", "Free space on the disk of the data directory.", func() float64 { return float64(c.conf.disk().FreeBytes) }),
-		one("lockstep_disk_size_bytes", "Size of the disk of the data directory.", func() float64 { return float64(c.conf.disk().TotalBytes) }),
+		c.diskMetric("lockstep_sent_data_bytes", "Disk space taken by the blob store: uploads, checkpoints and models.", metrics.Seldom(c.files.Blobs.Used)),
+		c.diskMetric("lockstep_blob_store_available_bytes", "Bytes that still fit into the blob store and onto its disk, after eviction.", c.files.Room),
+		c.diskMetric("lockstep_blob_store_missing_files", "Files that this coordinator has yet to copy from the others.", func() float64 { return float64(c.files.Backlog().GetFiles()) }),
+		c.diskMetric("lockstep_disk_free_bytes", "Free space on the disk of the data directory.", func() float64 { return float64(c.conf.disk().FreeBytes) }),
+		c.diskMetric("lockstep_disk_size_bytes", "Size of the disk of the data directory.", func() float64 { return float64(c.conf.disk().TotalBytes) }),
 		one("lockstep_jobs_without_model", "Succeeded jobs whose model the coordinators do not have.", func() float64 { return float64(len(c.jobsWithoutModel())) }),
 	}
 }
 
+// diskMetric returns a metric that is left out while the disk hangs, because reading it would block the scrape.
+func (c *Coordinator) diskMetric(name, help string, value func() float64) metrics.Family {
+	return metrics.Family{Name: name, Help: help, Read: func(add func(float64, ...string)) {
+		if c.raft.Disk().Err() == nil {
+			add(value())
+		}
+	}}
+}
+
 func (c *Coordinator) raftStates(add func(float64, ...string)) {
 	now := c.raft.State()
+	if c.fenced() { // Raft may be stuck as the leader
+		now = raft.Follower
+	}
 	for state, name := range map[raft.RaftState]string{raft.Leader: "leader", raft.Follower: "follower", raft.Candidate: "candidate"} {
 		add(metrics.Flag(state == now), name)
 	}

@@ -21,6 +21,7 @@ import (
 
 const (
 	pingTimeout = 500 * time.Millisecond
+	logTrouble  = "it cannot write its log: "
 )
 
 // Nodes lists the coordinators and workers.
@@ -51,8 +52,7 @@ func (c *Coordinator) coordinators(ctx context.Context) []*pb.Coordinator {
 		node := &pb.Coordinator{Id: id, Address: a, Leader: id == c.conf.ID, Alive: id == c.conf.ID}
 		out = append(out, node)
 		if node.Alive {
-			node.Version, node.CertificateEnds = buildinfo.Version(), toTime(c.conf.Security.Ends())
-			node.Disk, node.StoreAvailableBytes, node.Backlog = c.conf.disk(), int64(c.files.Room()), c.files.Backlog()
+			c.describeSelf(node)
 		} else {
 			wg.Go(func() { c.ask(ctx, node) })
 		}
@@ -66,6 +66,16 @@ func (c *Coordinator) coordinators(ctx context.Context) []*pb.Coordinator {
 	}
 	slices.SortFunc(out, func(a, b *pb.Coordinator) int { return cmp.Compare(a.Id, b.Id) })
 	return out
+}
+
+func (c *Coordinator) describeSelf(node *pb.Coordinator) {
+	node.Version, node.CertificateEnds = buildinfo.Version(), toTime(c.conf.Security.Ends())
+	if err := c.raft.WriteError(); err != nil && c.raft.Alone() {
+		node.Trouble = logTrouble + err.Error()
+	}
+	if c.raft.Disk().Err() == nil {
+		node.Disk, node.StoreAvailableBytes, node.Backlog = c.conf.disk(), int64(c.files.Room()), c.files.Backlog()
+	}
 }
 
 // ask finds out whether another coordinator answers and takes part in the decisions of the group:
@@ -89,7 +99,7 @@ func (c *Coordinator) ask(ctx context.Context, node *pb.Coordinator) {
 		case err == nil && state.LogVersion != buildinfo.LogVersion:
 			node.Trouble = fmt.Sprintf("it runs release %s, which cannot form a group with %s: upgrade all coordinators", state.Version, buildinfo.Version())
 		case err == nil && state.Failure != "":
-			node.Trouble = "it cannot write its log: " + state.Failure
+			node.Trouble = logTrouble + state.Failure
 		case err == nil && len(state.Members) > 0 && !slices.Contains(state.Members, c.conf.ID), c.identity.Foreign(state.GetClusterId()):
 			node.Trouble = "it belongs to another group: if it was recovered with --forget-others, stop the other coordinators; otherwise stop it, and add it again with a new --data-dir"
 		case err == nil && state.Applied < target:

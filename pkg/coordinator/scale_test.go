@@ -31,7 +31,7 @@ func crowdedLeader(b *testing.B) (_ *leader, stop func()) {
 	}
 	l := c.leading.Load()
 	l.end()
-	<-l.done
+	l.running.Wait()
 	model := cost.Job{Lanes: 32, Steps: 1e4, Forward: 1e13, Backward: 2e13, Bytes: 2e7, Memory: cost.NewMemory(32, func(lanes int) float64 { return float64(lanes) * 1e9 }, 1e6)}
 	ops := make([]cluster.Op, crowdSize)
 	for i := range ops {

@@ -27,6 +27,13 @@ func openBolt(path string, noSync bool) (database, error) {
 	if err != nil {
 		return nil, err
 	}
+	complete := false
+	if err := db.View(func(tx *bbolt.Tx) error {
+		complete = tx.Bucket(logBucket()) != nil && tx.Bucket(varBucket()) != nil
+		return nil
+	}); err == nil && complete {
+		return boltFile{db}, nil // without a write, because the disk may be full
+	}
 	err = db.Update(func(tx *bbolt.Tx) error {
 		_, err1 := tx.CreateBucketIfNotExists(logBucket())
 		_, err2 := tx.CreateBucketIfNotExists(varBucket())

@@ -15,14 +15,19 @@ import (
 // ErrConflict means that another change of the members came first: tell the user.
 var ErrConflict = errors.New("the coordinators have changed meanwhile")
 
+// beginChange orders the changes of the members and their addresses. A wait for a mutex would stop the fake time of tests.
+func (n *Node) beginChange() (end func()) {
+	n.changing <- struct{}{}
+	return func() { <-n.changing }
+}
+
 // Add makes a node a member without a vote, and reports whether it is new. The newcomer finds this node in the log,
 // where a group of one does not keep its address up to date, so Add does that first.
 func (n *Node) Add(ctx context.Context, id, address string, timeout time.Duration) (added bool, err error) {
 	if logged(n.Raft)[n.conf.ID] != n.conf.Advertise {
 		n.record(ctx, n.conf.ID, n.conf.Advertise)
 	}
-	n.changing.Lock()
-	defer n.changing.Unlock()
+	defer n.beginChange()()
 	switch other := n.Members()[id]; other {
 	case "":
 		return true, n.AddNonvoter(raft.ServerID(id), raft.ServerAddress(address), 0, timeout).Error()
@@ -35,8 +40,7 @@ func (n *Node) Add(ctx context.Context, id, address string, timeout time.Duratio
 
 // Promote gives the vote to a member of Add.
 func (n *Node) Promote(id, address string, timeout time.Duration) error {
-	n.changing.Lock()
-	defer n.changing.Unlock()
+	defer n.beginChange()()
 	if n.Members()[id] != address {
 		return fmt.Errorf("%w: %s at %s is no longer a member", ErrConflict, id, address)
 	}
@@ -45,8 +49,7 @@ func (n *Node) Promote(id, address string, timeout time.Duration) error {
 
 // Retract undoes Add, unless the member has got its vote since, or another one has its id.
 func (n *Node) Retract(id, address string, timeout time.Duration) error {
-	n.changing.Lock()
-	defer n.changing.Unlock()
+	defer n.beginChange()()
 	if n.Members()[id] != address || n.Voters()[id] != "" {
 		return nil
 	}
@@ -55,7 +58,6 @@ func (n *Node) Retract(id, address string, timeout time.Duration) error {
 
 // Remove ends the membership of a node.
 func (n *Node) Remove(id string, timeout time.Duration) error {
-	n.changing.Lock()
-	defer n.changing.Unlock()
+	defer n.beginChange()()
 	return n.RemoveServer(raft.ServerID(id), 0, timeout).Error()
 }

@@ -108,7 +108,7 @@ func openLocked(dir string, lock io.Closer, noSync bool, fill func(*logStore) er
 	} else if err != nil {
 		return nil, fmt.Errorf("open %s: %w", path, err)
 	}
-	return &logStore{db: db, lock: lock, lease: lease, quit: make(chan struct{})}, nil
+	return &logStore{dir: dir, db: db, lock: lock, lease: lease, quit: make(chan struct{})}, nil
 }
 
 // create makes the file of a new store. It fills the file under another name first, so that a full

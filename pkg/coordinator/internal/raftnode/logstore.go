@@ -7,6 +7,7 @@ import (
 	"io"
 	"math"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -21,6 +22,7 @@ import (
 //	bucket "log"   index (8 bytes, big-endian) -> entry, see encodeLog
 //	bucket "vars"  name -> value
 type logStore struct {
+	dir         string
 	db          database
 	lock        io.Closer             // of the directory
 	lease       *filelock.Lease       // the lock, if it is a lease
@@ -28,6 +30,7 @@ type logStore struct {
 	failed      atomic.Pointer[error] // the last write's error; nil if it succeeded
 	waits       atomic.Bool           // see SetUint64
 	latency     writeLatency
+	disk        machine.DiskWatch
 	faults      machine.Faults
 	compactable func() uint64 // the last entry that may be removed to save space; nil means any
 }
@@ -50,15 +53,20 @@ func (s *logStore) update(write func() error) (err error) {
 		return ErrStopping
 	default:
 	}
+	defer s.disk.Begin(s.dir)()
 	began := time.Now()
-	if s.lease != nil {
+	if s.faults.LogFull != nil && s.faults.LogFull() {
+		err = syscall.ENOSPC
+	} else if s.lease != nil {
 		err = s.lease.Refresh()
 	}
 	if err == nil {
 		err = write()
 	}
 	s.faults.Write()
-	s.latency.add(time.Since(began))
+	if s.disk.Err() == nil { // a hang says nothing about later writes
+		s.latency.add(time.Since(began))
+	}
 	if err != nil {
 		s.failed.Store(&err)
 	} else {
@@ -178,6 +186,11 @@ func (s *logStore) Get(name []byte) (value []byte, err error) {
 // returns nil without having written; that is safe, because no vote or log entry can be
 // written then either.
 func (s *logStore) SetUint64(name []byte, value uint64) error {
+	if !s.waits.Load() {
+		if old, err := s.GetUint64(name); err == nil && old == value {
+			return nil // Raft starts by writing the term that it has read, also on a full disk
+		}
+	}
 	for {
 		err := s.Set(name, key(value))
 		if err == nil || !s.waits.Load() {

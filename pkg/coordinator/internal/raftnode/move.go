@@ -71,8 +71,7 @@ func (n *Node) record(ctx context.Context, id, address string) {
 	if id != n.conf.ID && n.network.MembersAt(ctx, id, address)[id] != address {
 		return
 	}
-	n.changing.Lock()
-	defer n.changing.Unlock()
+	defer n.beginChange()()
 	if logged(n.Raft)[id] == "" {
 		return
 	}

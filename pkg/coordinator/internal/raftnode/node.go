@@ -10,6 +10,8 @@
 //	change.go                 adds and removes members
 //	addresses.go, move.go     where the members are, and how they change their addresses
 //	electiontimeout.go        adapts the election timeout to the disk's latency
+//	fence.go                  disconnects a node whose disk hangs
+//	alone.go                  lets the only voter answer reads while it cannot write
 //	recover.go                continues alone after the quorum is lost for good
 //	former.go                 stops the others if they return after that
 //
@@ -17,12 +19,12 @@
 package raftnode
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
 	"fmt"
 	"net"
-	"sync"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -38,6 +40,7 @@ const RPCTimeout = 2 * time.Second
 // Config holds the settings of a node. coordinator.Config explains those of the same name.
 type Config struct {
 	ID, Advertise, DataDir string
+	OtherDirs              []string // whose disks must not hang either
 	Peers                  Peers
 	Join                   bool
 	ElectionTimeout        time.Duration
@@ -70,10 +73,11 @@ type Node struct {
 
 	conf      Config
 	log       *zap.Logger
+	fsm       *replayFSM
 	store     *logStore
 	snapshots *snapshotStore
 	members   addressBook
-	changing  sync.Mutex // orders the changes of the members and their addresses
+	changing  chan struct{} // see beginChange
 	network   Network
 	streams   *streamLayer
 	transport transport
@@ -82,7 +86,7 @@ type Node struct {
 // Open opens and checks the storage in conf.DataDir. Without a log there, it bootstraps a new group
 // unless conf.Join is set. The caller must Close the node.
 func Open(conf Config) (n *Node, err error) {
-	n = &Node{conf: conf, log: conf.Log, members: addressBook{self: conf.ID, advertise: conf.Advertise, given: conf.Peers}}
+	n = &Node{conf: conf, log: conf.Log, changing: make(chan struct{}, 1), members: addressBook{self: conf.ID, advertise: conf.Advertise, given: conf.Peers}}
 	if n.snapshots, err = openSnapshots(conf.DataDir, n.log); err != nil {
 		return nil, err
 	}
@@ -93,6 +97,7 @@ func Open(conf Config) (n *Node, err error) {
 		return nil, errors.Join(fmt.Errorf("read %s: %w", conf.DataDir, err), n.store.close())
 	}
 	n.store.faults = conf.Faults
+	n.store.disk = machine.DiskWatch{Dirs: append([]string{conf.DataDir}, conf.OtherDirs...), Faults: conf.Faults, NoSync: conf.NoSync}
 	n.measureDisk()
 	return n, nil
 }
@@ -106,7 +111,7 @@ func (n *Node) Start(network Network) (err error) {
 	n.streams = &streamLayer{Listener: network.Listener, id: n.conf.ID, advertise: n.conf.Advertise, tls: network.TLS, revoked: network.Revoked, dialer: network.Dialer, cluster: network.Cluster,
 		superseded: make(chan string, 1)}
 	n.transport = newTransport(raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
-		Stream:  n.streams,
+		Stream:  fence{n.streams, n.Disk()},
 		MaxPool: 3, Timeout: RPCTimeout, Logger: raftLogger(n.log),
 		// Send one request at a time. With several in flight, a leader that learns of a newer
 		// term may wait for ever to send the next one, and raft.Shutdown waits for the leader.
@@ -114,8 +119,12 @@ func (n *Node) Start(network Network) (err error) {
 		ServerAddressProvider: &n.members,
 	}), n.store, len(n.conf.Peers))
 	n.store.compactable = n.snapshots.compactable
-	if n.Raft, err = raft.NewRaft(n.raftConfig(), n.conf.FSM, n.store, n.store, n.snapshots, n.transport); err != nil {
+	n.fsm = &replayFSM{FSM: n.conf.FSM}
+	if n.Raft, err = raft.NewRaft(n.raftConfig(), n.fsm, n.store, n.store, n.snapshots, n.transport); err != nil {
 		return fmt.Errorf("start Raft from %s: %w", n.conf.DataDir, err)
+	}
+	if n.Alone() {
+		n.fsm.allow(n.AppliedIndex(), n.LastIndex())
 	}
 	if err := n.openGroup(); err != nil {
 		return errors.Join(err, n.Shutdown().Error())
@@ -162,8 +171,11 @@ func (n *Node) Log() raft.LogStore { return n.store }
 // Variables returns a store for small values that last as long as the log.
 func (n *Node) Variables() raft.StableStore { return n.store }
 
-// WriteError returns the error of the last write to the log, or nil if it succeeded.
-func (n *Node) WriteError() error { return n.store.failure() }
+// Disk returns the watch of this node's disk. The caller must run it.
+func (n *Node) Disk() *machine.DiskWatch { return &n.store.disk }
+
+// WriteError returns an error if the disk hangs, or the last write to the log failed.
+func (n *Node) WriteError() error { return cmp.Or(n.Disk().Err(), n.store.failure()) }
 
 // SetWriteError makes WriteError return cause until the next write ends. It is for tests.
 func (n *Node) SetWriteError(cause error) { n.store.failed.Store(&cause) }
