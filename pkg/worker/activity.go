@@ -13,9 +13,10 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/transport/session"
 )
 
-// Work may take any time while it advances. What stands still is found in three ways:
+// Work may take any time while it advances. What stands still is found in four ways:
 //
 //	the worker's own work hangs     its watchdog stops the heartbeats, so that it counts as lost
+//	its disk hangs                  the same, also while the worker is free or waits
 //	a process or a link is gone     heartbeats and the keepalive of the ring
 //	no member of a job advances     the leader's stall timeout
 //
@@ -113,11 +114,12 @@ func (r awaitedRing) Gather(ctx context.Context, parts [][]int32) error {
 // watchdogChecks is the number of checks within the timeout of a watchdog.
 const watchdogChecks = 20
 
-// watchdog finds out that the worker's own work hangs. If the work continues after all, the timeout
+// watchdog finds out that the worker's own work or its disk hangs. If the work continues after all, the timeout
 // doubles for the rest of the job, so that a job with longer silences still finishes.
 type watchdog struct {
 	reporter *reporter
 	timeout  func() time.Duration
+	disk     func() error // see machine.DiskWatch.Err
 	outbox   *session.Outbox
 	log      *zap.Logger
 
@@ -131,7 +133,8 @@ func (w *watchdog) run(ctx context.Context) error {
 		work        = &w.reporter.work
 		job         string
 		seen        uint64
-		still       time.Duration
+		quiet       time.Duration // since the work last advanced
+		still       time.Duration // the same, but only while it is busy
 		falseAlarms int
 	)
 	for {
@@ -142,18 +145,28 @@ func (w *watchdog) run(ctx context.Context) error {
 		if now := w.reporter.attended(); now != job {
 			job, falseAlarms = now, 0
 		}
-		if count := work.count(); count != seen || work.busy.Load() <= 0 {
-			if seen, still = count, 0; w.hung.Swap(false) {
-				w.log.Info("the work advances again", zap.String("job", job))
-				falseAlarms = min(falseAlarms+1, 10)
-			}
-			continue
+		quiet, still = quiet+timeout/watchdogChecks, still+timeout/watchdogChecks
+		if count := work.count(); count != seen {
+			seen, quiet, still = count, 0, 0
+		} else if work.busy.Load() <= 0 {
+			still = 0
 		}
-		still += timeout / watchdogChecks
-		if still >= timeout<<falseAlarms+time.Duration(work.slack.Load()) && !w.hung.Swap(true) {
-			text := fmt.Sprintf("its work has not advanced for %s, so it leaves the cluster until it does; check the machine and its disks, or raise --step-timeout", still)
-			w.log.Error(text, zap.String("job", job))
-			w.outbox.Note(session.Note(job, text))
+		switch err := w.disk(); {
+		case err != nil && (quiet >= timeout<<falseAlarms || w.hung.Load()):
+			w.leave(job, fmt.Sprintf("it leaves the cluster until it can write again: %v", err))
+		case still >= timeout<<falseAlarms+time.Duration(work.slack.Load()):
+			w.leave(job, fmt.Sprintf("its work has not advanced for %s, so it leaves the cluster until it does; check the machine and its disks, or raise --step-timeout", still))
+		case w.hung.Swap(false):
+			w.log.Info("the work advances again", zap.String("job", job))
+			falseAlarms = min(falseAlarms+1, 10)
 		}
+	}
+}
+
+// leave stops the heartbeats. It logs last, because the log may be on a disk that hangs.
+func (w *watchdog) leave(job, why string) {
+	if !w.hung.Swap(true) {
+		w.outbox.Note(session.Note(job, why))
+		w.log.Error(why, zap.String("job", job))
 	}
 }

@@ -2,7 +2,9 @@ package worker
 
 import (
 	"context"
+	"errors"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -16,6 +18,13 @@ import (
 func TestWatchdog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := &watchdog{reporter: &reporter{}, timeout: func() time.Duration { return time.Minute }, outbox: session.NewOutbox(), log: zap.NewNop()}
+		var diskHangs atomic.Bool
+		w.disk = func() error {
+			if diskHangs.Load() {
+				return errors.New("the disk hangs")
+			}
+			return nil
+		}
 		work := &w.reporter.work
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
@@ -46,6 +55,24 @@ func TestWatchdog(t *testing.T) {
 		work.advance()
 		after(110*time.Second, false, "after a false alarm")
 		after(20*time.Second, true, "standing still twice as long")
+
+		work.pause()
+		after(5*time.Second, false, "released")
+		w.reporter.attend("next", 1)
+		diskHangs.Store(true)
+		for range 3 {
+			work.advance()
+			after(50*time.Second, false, "advancing without the disk")
+		}
+		after(20*time.Second, true, "idle with a hung disk")
+		work.advance()
+		after(5*time.Second, true, "while the disk still hangs")
+		diskHangs.Store(false)
+		after(5*time.Second, false, "after the disk has recovered")
+		work.resume()
+		work.allow(time.Hour)
+		diskHangs.Store(true)
+		after(2*time.Minute, true, "syncing to a hung disk")
 	})
 }
 

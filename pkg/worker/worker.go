@@ -51,6 +51,7 @@ type worker struct {
 	speed       cost.Worker
 	memory      budget
 	disk        *disk.Disk
+	diskWatch   machine.DiskWatch
 	dialer      *dialer
 	changed     heldout.ChangeLog
 	reporter    *reporter
@@ -62,8 +63,8 @@ type worker struct {
 
 // Run runs a worker until ctx ends or one of its parts fails, and returns the reason. It owns
 // three goroutines: the peer service, the session with the coordinator, and the agent, which
-// carries out the coordinator's orders.
-func Run(ctx context.Context, c Config) (err error) {
+// carries out the coordinator's orders. It does not wait for a disk that hangs.
+func Run(ctx context.Context, c Config) error {
 	c = c.withDefaults()
 	if err := c.Validate(); err != nil {
 		return err
@@ -71,6 +72,13 @@ func Run(ctx context.Context, c Config) (err error) {
 	w := &worker{config: c, reporter: &reporter{}, times: timeline.New(), outbox: session.NewOutbox(), dialer: &dialer{},
 		incarnation: newIncarnation(), memory: budget{limit: c.Faults.MemoryLimit()}}
 	w.dialer.known.Store(&c.Coordinators)
+	w.diskWatch = machine.DiskWatch{Dirs: []string{c.DataDir}, Timeout: c.StepTimeout, Faults: c.Faults}
+	return w.diskWatch.Run(ctx, func() error { return w.run(ctx) })
+}
+
+// run opens the parts of the worker, serves, and closes them.
+func (w *worker) run(ctx context.Context) (err error) {
+	c := w.config
 	if err := w.openDisk(); err != nil {
 		return err
 	}
@@ -133,7 +141,7 @@ func (w *worker) serve(ctx context.Context, listener net.Listener, audit *audit)
 	hub := allreduce.NewHub(allreduce.HubOptions{ConnectTimeout: c.ConnectTimeout, BeginTimeout: forever})
 	others := &peers{exports: newExports(), hub: hub, creds: clientCreds, endpoint: w.dialer.endpoint, disk: w.disk, timeout: w.patience}
 	w.reporter.work.counters = []func() uint64{w.engine.Progress(), hub.Segments}
-	watch := &watchdog{reporter: w.reporter, timeout: w.patience, outbox: w.outbox, log: c.Log}
+	watch := &watchdog{reporter: w.reporter, timeout: w.patience, disk: w.diskWatch.Err, outbox: w.outbox, log: c.Log}
 	server := newServer(hub, serverCreds)
 	w.register(server, others)
 

@@ -8,6 +8,7 @@
 //	sent/                    data that users sent with jobs, see internal/storage/blobstore
 //	copied/                  copies of checkpoints that are being fetched
 //	incoming                 the state of another worker, while it arrives
+//	probe                    overwritten regularly, see machine.DiskWatch
 //	lock                     locked by the process that uses the directory
 //
 // # Invariants
