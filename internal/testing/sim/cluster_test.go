@@ -85,6 +85,7 @@ type machine struct {
 	hung   atomic.Bool   // computing stands still, while the rest of the process runs
 	nan    atomic.Uint32 // if not 0, the bits of a result
 	full   atomic.Bool   // the disk has no room
+	frozen atomic.Bool   // writes to the disk hang
 	wrong  atomic.Int64  // if not 0, results are wrong by this much, and by more each time
 	ahead  atomic.Int64  // nanoseconds by which the clock is wrong
 	write  atomic.Int64  // nanoseconds that a write to disk takes
@@ -145,7 +146,13 @@ func (c *cluster) addWorkers(n int) {
 // host returns the address of the machine without the port.
 func (m *machine) host() string { return m.address[:len(m.address)-len(":7400")] }
 
-func (m *machine) writeTime() time.Duration { return time.Duration(m.write.Load()) }
+// writeTime waits while the disk hangs, and returns how much longer a write takes.
+func (m *machine) writeTime() time.Duration {
+	for m.frozen.Load() {
+		time.Sleep(250 * time.Millisecond)
+	}
+	return time.Duration(m.write.Load())
+}
 
 // start starts a process with what is on the machine's disk.
 func (c *cluster) start(m *machine) {

@@ -90,6 +90,10 @@ func (c *cluster) terminate(f fault) {
 	if m.now == nil {
 		return
 	}
+	if m.frozen.Load() { // Run would leave its files open, which only the end of a real process closes
+		c.kill(f)
+		return
+	}
 	limit := 100 * time.Second
 	if c.rate > 0 {
 		limit += 5 * time.Minute // to hand over the state

@@ -59,7 +59,7 @@ func (s *schedule) repeats() (steps int) {
 	return steps
 }
 
-// Faults begin within the first calm seconds, and last at most longest.
+// Faults begin within the first calm seconds, and last at most longest, except for a hung disk.
 const (
 	eventful = 12 * time.Second
 	longest  = 8 * time.Second
@@ -116,8 +116,22 @@ func newSchedule(seed uint64) *schedule {
 	if r.IntN(3) == 0 {
 		s.nat = slices.DeleteFunc(slices.Clone(machines[3:]), func(string) bool { return r.IntN(3) == 0 })
 	}
+	s.drawHungDisk(r, machines)
 	slices.SortStableFunc(s.faults, func(a, b fault) int { return int(a.at - b.at) })
 	return s
+}
+
+// drawHungDisk gives a quarter of the schedules a disk that hangs, in half of them for long.
+func (s *schedule) drawHungDisk(r *rand.Rand, machines []string) {
+	if r.IntN(4) != 0 {
+		return
+	}
+	able := machines[3:]
+	if s.replaced == "" && r.IntN(3) != 0 { // a quorum must be left
+		able = machines[:3]
+	}
+	s.faults = append(s.faults, fault{kind: hungDisk(), at: time.Duration(r.Int64N(int64(eventful))),
+		lasts: min(time.Duration(r.Int64N(int64(2*longHang))), longHang), who: able[r.IntN(len(able))]})
 }
 
 // play causes the faults, and returns when the last one is over.
