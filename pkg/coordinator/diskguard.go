@@ -84,7 +84,7 @@ func (g *diskGuard) join(ctx context.Context, req any, info *grpc.UnaryServerInf
 }
 
 func (g *diskGuard) stream(srv any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler) error {
-	if l := g.c.leading.Load(); l != nil && l.readOnly && info.FullMethod == pb.Sessions_Connect_FullMethodName {
+	if g.c.readOnly() && info.FullMethod == pb.Sessions_Connect_FullMethodName {
 		return g.c.notLeader(codes.FailedPrecondition, g.c.forward.leaderless())
 	}
 	_, err := g.call(info.FullMethod, func() (any, error) { return nil, handler(srv, stream) })

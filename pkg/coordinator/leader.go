@@ -64,15 +64,18 @@ func (c *Coordinator) follow(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case elected = <-c.raft.LeaderCh():
-			c.stopLeading()
+			if !c.readOnly() { // on a full disk, Raft may win elections and fail to write the first entry
+				c.stopLeading()
+			}
 		case <-check.C:
 		}
 		switch {
 		case c.fenced():
 			c.stopLeading()
-		case c.leading.Load() != nil:
+		case c.leading.Load() != nil && !c.readOnly():
 		case elected && c.raft.State() == raft.Leader:
 			if c.catchUp(ctx) {
+				c.stopLeading()
 				l := newLeader(ctx, c)
 				l.running.Go(func() { l.models().Adopt(l.ctx) })
 				l.running.Go(func() { l.searches.Run(l.ctx) })
@@ -80,13 +83,13 @@ func (c *Coordinator) follow(ctx context.Context) {
 				c.leading.Store(l)
 				c.log.Info("leadership began", zap.Int("jobs", len(c.fsm.jobs())))
 			}
-		case c.raft.Alone() && c.raft.WriteError() != nil:
+		case !c.readOnly() && c.raft.Alone() && c.raft.WriteError() != nil:
 			c.leadReadOnly(ctx)
 		}
 	}
 }
 
-// leadReadOnly lets the only voter answer reads until it is elected.
+// leadReadOnly lets the only voter answer reads until it can commit again.
 func (c *Coordinator) leadReadOnly(ctx context.Context) {
 	if err := c.raft.Replay(); err != nil {
 		c.log.Error("cannot read the log", zap.Error(err))
@@ -96,6 +99,11 @@ func (c *Coordinator) leadReadOnly(ctx context.Context) {
 	l.readOnly = true
 	c.leading.Store(l)
 	c.log.Warn("answering only reads until the log can be written", zap.Error(c.raft.WriteError()))
+}
+
+func (c *Coordinator) readOnly() bool {
+	l := c.leading.Load()
+	return l != nil && l.readOnly
 }
 
 func (c *Coordinator) stopLeading() {
