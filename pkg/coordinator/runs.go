@@ -42,14 +42,17 @@ type records struct {
 	mu   sync.Mutex      // guards busy
 	busy map[string]bool // jobs that are being recorded
 
-	beginning, describing textSlots
+	// After a restore all jobs need a run at once. catchingUp bounds the work for those that have ended, which would
+	// starve Raft, and the other two the stored texts in memory.
+	catchingUp, beginning, describing slots
 
 	following sync.WaitGroup // the goroutines that record them
 }
 
 func newRecords(c *Coordinator) *records {
 	store := runs.Store{Dir: filepath.Join(c.conf.DataDir, runsDir)}
-	return &records{c: c, store: store, index: runs.NewIndex(store), busy: map[string]bool{}, beginning: make(textSlots, 2), describing: make(textSlots, 8),
+	return &records{c: c, store: store, index: runs.NewIndex(store), busy: map[string]bool{},
+		catchingUp: make(slots, 4), beginning: make(slots, 2), describing: make(slots, 8),
 		trials: hpsearch.Labeler{State: c.fsm.forSearches(), Runs: store, Log: c.log}}
 }
 
@@ -110,9 +113,17 @@ func (r *records) follow(ctx context.Context, id string) {
 		defer r.mu.Unlock()
 		delete(r.busy, id)
 	}()
+	j, err := r.c.fsm.job(id)
+	release := sync.OnceFunc(r.catchingUp.takeIf(err == nil && j.Phase.Ended()))
+	defer release()
+	if ctx.Err() != nil {
+		return
+	}
 	run, err := r.store.Continue(id)
 	if err == nil {
-		err = errors.Join(r.copy(ctx, run), r.describe(ctx, run), run.Close(r.events(id), ""))
+		err = r.copy(ctx, run)
+		release()
+		err = errors.Join(err, r.describe(ctx, run), run.Close(r.events(id), ""))
 	}
 	if err != nil && ctx.Err() == nil {
 		r.c.log.Warn("could not keep the measurements of a job", zap.String("job", id), zap.Error(err))
@@ -126,7 +137,7 @@ func (r *records) begin(ctx context.Context, run *runs.Recorder) (hasSpec bool, 
 	if err != nil {
 		return false, nil // it was deleted
 	}
-	defer r.beginning.take(j)()
+	defer r.beginning.takeIf(j.Texts != cluster.Texts{})()
 	r.trials.Join(run, j)
 	about, _ := r.c.files.Text(ctx, j.About, j.Texts.About) // describe tries again
 	spec, unread := r.c.files.Text(ctx, j.Spec, j.Texts.Spec)
@@ -136,11 +147,11 @@ func (r *records) begin(ctx context.Context, run *runs.Recorder) (hasSpec bool, 
 	return unread == nil, errors.Join(err, run.Describe(&pb.DescribeResponse{About: about}))
 }
 
-// textSlots bounds the number of jobs whose stored texts are in memory: after a restore, all are recorded at once.
-type textSlots chan struct{}
+// slots is a semaphore.
+type slots chan struct{}
 
-func (s textSlots) take(j *cluster.Job) (release func()) {
-	if j.Texts == (cluster.Texts{}) {
+func (s slots) takeIf(needed bool) (release func()) {
+	if !needed {
 		return func() {}
 	}
 	s <- struct{}{}
@@ -189,7 +200,7 @@ func (r *records) describe(ctx context.Context, run *runs.Recorder) error {
 		return err
 	}
 	if j, err := r.c.fsm.job(run.ID()); err == nil {
-		defer r.describing.take(j)()
+		defer r.describing.takeIf(j.Texts != cluster.Texts{})()
 	}
 	d, err := pb.NewHistoryClient(conn).Describe(ctx, &pb.DescribeRequest{JobId: run.ID()})
 	if err != nil {

@@ -97,6 +97,7 @@ func (g *liveGroup) reportPeak(what string) {
 	_, unread := fmt.Sscan(rest, &kiB)
 	debug.FreeOSMemory()
 	g.must(errors.Join(err, unread, os.WriteFile("/proc/self/clear_refs", []byte("5"), 0)))
+	g.b.Logf("%s: %.0f MB", what, kiB*1024/1e6) // a failure hides the metrics
 	g.b.ReportMetric(kiB*1024/1e6, what+"-MB")
 }
 
@@ -116,11 +117,11 @@ func BenchmarkGeneratedJobs(b *testing.B) {
 	_, _, unlisted := g.user.JobSummaries(ctx, true)
 	snapshot, err := g.nodes[0].fsm.clone().Snapshot()
 	g.must(errors.Join(err, unlisted))
-	b.ReportMetric(float64(len(snapshot))/1e6, "snapshot-MB")
+	b.Logf("snapshot: %d bytes", len(snapshot))
 	g.reportPeak("jobs")
 	backup, _, err := g.user.Backup(ctx)
 	g.must(err)
-	b.ReportMetric(float64(len(backup))/1e6, "backup-file-MB")
+	b.Logf("backup file: %d bytes", len(backup))
 	g.stop()
 	g.reportPeak("backup")
 

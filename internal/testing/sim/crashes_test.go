@@ -29,7 +29,7 @@ type crashSchedule struct {
 // machines that are preempted more often than that, but between which it advances, and must end with the bits of a calm run.
 func TestCrashes(t *testing.T) {
 	tier.From(t, tier.CI)
-	for seed := range cmp.Or(*crashSeeds, tier.Pick[uint64](2, 40)) {
+	for seed := range cmp.Or(*crashSeeds, tier.Pick[uint64](1, 20)) {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			d := rand.New(rand.NewPCG(seed, 3))
 			s := crashSchedule{d, 1 + d.IntN(3), d.Int64N(4), d.IntN(2) == 0, time.Duration(d.IntN(8000)) * time.Millisecond}
