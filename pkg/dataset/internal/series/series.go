@@ -78,6 +78,8 @@ func Format() core.Format {
 		switch f := &fields[i]; f.Name {
 		case "target":
 			f.Type, f.Summary = nn.TypeTexts, "the column to forecast, or several columns of numbers; classes if its type is category"
+		case "columns":
+			f.Summary = "types of columns; unlisted ones are numbers, but those of `time` and `by` are inputs only if listed. category: one-hot; ignore: not read"
 		case "missing":
 			f.Values = []string{"error", "drop", "last", "mean", "zero"}
 			f.Summary = "how to handle a missing value or time step: fail, drop the windows that contain it, forward-fill, " +

@@ -169,20 +169,17 @@ func extendTableFields(fields []nn.Field) {
 				"quantile_tails: to a mix of that and their logarithmic distance from the median, which keeps outliers apart"
 		case "unknown":
 			f.Summary += ". In rows that are held out of the training file it is never an error"
-		case "normalise_target":
-			f.Summary = "scales a numeric target"
 		}
 	}
 }
 
 // Fields returns the fields of the formats that read tables with these types of
-// columns.
+// columns. Each format describes the field columns itself.
 func Fields(types ...string) []nn.Field {
 	normal := []string{"standard", "minmax", "none"}
 	return []nn.Field{
 		{Name: "target", Type: nn.TypeText, Required: true, Summary: "the column to predict; classes if its type is category, else a number"},
-		{Name: "columns", Type: nn.TypeMap, Values: types,
-			Summary: "types of columns; unlisted ones are numbers. category: one-hot encoded; id: one token, for an embedding; text: tokenized; ignore: not read"},
+		{Name: "columns", Type: nn.TypeMap, Values: types},
 		{Name: "header", Type: nn.TypeBoolean, Default: true, Summary: "the first line names the columns"},
 		{Name: "names", Type: nn.TypeTexts, Summary: "names of the columns if header is false; otherwise c1, c2, …"},
 		{Name: "separator", Type: nn.TypeText, Default: ",", Summary: "the character between fields; a comma, semicolon, tab or bar is detected from the header"},
@@ -198,7 +195,7 @@ func Fields(types ...string) []nn.Field {
 		{Name: "normalise", Type: nn.TypeText, Default: "standard", Values: normal,
 			Summary: "scales numeric columns to mean 0 and standard deviation 1, or to the range 0 to 1, as fitted on the training set"},
 		{Name: "positive", Type: nn.TypeText, Summary: "the positive class for binary_cross_entropy and roc_auc; by default the last in alphabetical order"},
-		{Name: "normalise_target", Type: nn.TypeText, Default: "standard", Values: normal, Summary: "the same for a numeric target"},
+		{Name: "normalise_target", Type: nn.TypeText, Default: "standard", Values: normal, Summary: "scales a numeric target"},
 		{Name: "totals", Type: nn.TypeText, Values: []string{tablefile.KeepTotals, tablefile.DropTotals},
 			Summary: "how to handle rows that are sums of other rows; by default they are dropped unless they look like records"},
 		core.RulesField(),
