@@ -2,6 +2,7 @@
 import { about } from './about.js';
 import { ask } from './data.js';
 import { ago, duration, ended, h, left, number, progress, took, withinStep, words } from './dom.js';
+import { Events } from './events.js';
 import { examination } from './examination.js';
 import { Panels } from './panels.js';
 import { measures, metricText, trialText } from './results.js';
@@ -16,6 +17,7 @@ export class RunPage {
     this.buttons = h('div');
     this.panels = new Panels();
     this.model = h('div');
+    this.events = new Events();
     this.facts = h('div');
     this.element = h('article', { className: 'page' }, h('header', { className: 'run' }, this.head, this.buttons), this.panels.element, h('div', { className: 'facts' }, this.model, this.facts));
   }
@@ -47,7 +49,7 @@ export class RunPage {
       this.panels.show([{ run: found, label: found.id }]);
       // What the user may have focused or selected is replaced only if it differs.
       replace(this.buttons, `${found.summary.state} ${this.runs.cluster} ${found.steps.length > 0}`, () => steering(found, this.runs));
-      replace(this.facts, `${found.run.events?.length} ${found.run.model} ${found.summary.workers}`, () => facts(found));
+      replace(this.facts, `${found.run.events?.length} ${found.run.events?.at(-1)?.at} ${found.run.model} ${found.summary.workers}`, () => facts(found, this.events));
       await this.describe(ended(found.summary) ? found.summary.updated_at : 'goes on');
     } catch (error) {
       if (!this.shown) this.head.replaceChildren(h('p', { className: 'empty' }, error.message));
@@ -114,15 +116,14 @@ function startLine({ job: { history }, result }) {
   return h('p', { className: 'dim start' }, `At the start: ${results.join(', ')}.${note}`);
 }
 
-function facts({ run, summary: s, file }) {
+function facts({ run, summary: s, file }, events) {
   const j = run.job;
   const rows = [['job file', run.file], ['settings', Object.entries(s.settings ?? {}).map((f) => f.join('=')).join('\n')], ['workers', s.workers?.join(' ')], ['model', run.model], ['owner', j.owner], ['weights sha256', j.weights_sha256 && h('code', {}, j.weights_sha256)],
     ['parameters', number(j.parameters)], ['records', number(j.records)], ['lanes', j.lanes],
     ['machine', `${run.machine.host}, ${run.machine.system}, ${run.machine.cores} cores`], ['version', run.machine.version]];
-  const events = run.events ?? [];
   return [
     h('section', {}, h('h2', {}, 'Run'), h('table', { className: 'pairs' }, ...rows.filter(([, v]) => v).map(([k, v]) => h('tr', {}, h('th', { scope: 'row' }, k), h('td', {}, v))))),
     h('section', {}, h('h2', {}, 'Job file'), h('pre', { tabIndex: 0 }, file)),
-    events.length ? h('section', {}, h('h2', {}, 'Events'), h('table', { className: 'pairs' }, ...events.map((e) => h('tr', {}, h('th', { scope: 'row' }, new Date(e.at).toLocaleTimeString()), h('td', {}, e.message))))) : null,
+    run.events?.length ? events.show(run.events) : null,
   ].filter(Boolean);
 }

@@ -17,10 +17,10 @@ export function columns(all) {
   return [
     { name: 'id', title: 'Run', value: (r) => r.id, wide: true },
     { name: 'state', title: 'State', value: (r) => r.state, text: (r) => state(r) },
+    ...(all.some((r) => r.owner) ? [{ name: 'owner', title: 'Owner', value: (r) => r.owner }] : []),
     ...(all.some((r) => r.trial) ? [{ name: 'trial', title: 'Trial', value: (r) => r.trial?.number, text: (r) => (r.trial ? trialText(r.trial) : '–') }] : []),
     ...measures(all).map((m) => ({ ...m, text: (r) => metricText(m.value(r)), number: true })),
     ...[...settings].sort().map((name) => ({ name: `set ${name}`, title: short(name), hint: name, value: (r) => plain(r.settings?.[name]), number: numeric(name) })),
-    ...(all.some((r) => r.owner) ? [{ name: 'owner', title: 'Owner', value: (r) => r.owner }] : []),
     { name: 'epoch', title: 'Epochs', value: (r) => r.epoch, text: (r) => `${r.epoch}/${r.epochs}`, number: true },
     { name: 'time', title: 'Time', value: took, text: (r) => duration(took(r)), number: true },
     { name: 'begun', title: 'Submitted', value: begun, text: (r) => ago(begun(r)), number: true },
@@ -42,7 +42,7 @@ function ownResult(rows, results) {
 const short = (path) => path.split('.').slice(-2).join('.');
 
 export function state(r) {
-  const text = ended(r) || r.state !== 'running' ? r.state : `${Math.floor(100 * progress(r))} %`;
+  const text = ended(r) || r.state !== 'running' ? r.state : `running ${Math.floor(100 * progress(r))} %`;
   return h('span', { className: `state ${r.state}`, title: r.reason ?? r.state }, text);
 }
 
@@ -115,6 +115,7 @@ export class Table {
   set(all) {
     this.all = all;
     this.columns = columns(all);
+    this.element.classList.toggle('owned', this.columns.some((c) => c.name === 'owner'));
     const tests = this.filter.value.toLowerCase().split(/\s+/).filter(Boolean).map((word) => condition(word, this.columns));
     this.rows = all.filter((r) => tests.every((test) => test(r)));
     const by = this.columns.find((c) => c.name === this.sort.name);
@@ -153,7 +154,7 @@ export class Table {
     if (this.view.clientWidth > 620) return this.columns;
     const results = this.columns.filter((c) => c.split);
     const result = results.find((c) => c.name === this.sort.name) ?? ownResult(this.rows, results);
-    return [...this.columns.filter((c) => c.name === 'id' || c.name === 'state'), ...(result ? [result] : [])];
+    return [...this.columns.filter((c) => ['id', 'state', 'owner'].includes(c.name)), ...(result ? [result] : [])];
   }
 
   // draw is called often; the rows are made once, just before the browser shows the next frame.
@@ -199,6 +200,7 @@ export class Table {
     box.dataset.run = r.id;
     return h('tr', { className: r.trial && (r.trial.best ? 'trial best' : 'trial') }, h('td', { className: 'check' }, box), ...shown.map((c) => {
       if (c.name === 'id') return h('td', { className: 'name' }, h('a', { href: `#/run/${encodeURIComponent(r.id)}`, title: r.id, tabIndex: -1 }, r.trial ? trialName(r.trial) : r.id));
+      if (c.name === 'owner') return h('td', { className: 'owner', title: r.owner }, r.owner ?? '–');
       const value = c.value(r);
       return h('td', { className: c.number || (!c.text && typeof value === 'number') ? 'number' : '' }, c.text ? c.text(r) : typeof value === 'number' ? number(value) : value ?? '–');
     }));
