@@ -12,7 +12,7 @@ from typing import Any
 from lockstep._connection import Connection, Deadline, Endpoint, StrPath
 from lockstep._errors import Error, JobCancelled, JobFailed
 from lockstep._predict import F, predict
-from lockstep._progress import bar, bytes_bar
+from lockstep._progress import bar, bytes_bar, set_status
 from lockstep._status import Event, Status, Update, status_of, step_row
 from lockstep._warnings import warn
 from lockstep.v1 import jobs_pb2
@@ -106,7 +106,7 @@ class Job:
                 if update.steps:
                     loss = f", loss {update.steps[-1]['loss']:.4g}"
                 doing = f"epoch {min(status.epoch + 1, status.epochs)}/{status.epochs}{loss}"
-                shown.set_postfix_str(doing if status.state == "running" else status.reason, refresh=False)
+                set_status(shown, doing if status.state == "running" else status.reason)
                 shown.total = status.step if status.state == "succeeded" else status.steps
                 shown.n = round(status.step + status.step_fraction, 2) if status.step_fraction else status.step
                 shown.update(0)

@@ -4,6 +4,8 @@ import sys
 import warnings
 from typing import Any
 
+from lockstep._text import escape
+
 
 def bar(progress: bool | None, description: str, **options: Any) -> Any:
     """Return a tqdm bar on standard error. If progress is None, it shows only in a terminal or a notebook."""
@@ -13,7 +15,12 @@ def bar(progress: bool | None, description: str, **options: Any) -> Any:
 
     if progress is None:
         progress = "ipykernel" in sys.modules or (sys.stderr is not None and sys.stderr.isatty())
-    return tqdm(desc=description, disable=not progress, dynamic_ncols=True, **options)
+    return tqdm(desc=escape(description), disable=not progress, dynamic_ncols=True, **options)
+
+
+def set_status(shown: Any, text: str, *, refresh: bool = False) -> None:
+    """Set the text at the end of a bar."""
+    shown.set_postfix_str(escape(text), refresh=refresh)
 
 
 def bytes_bar(progress: bool | None, description: str) -> Any:

@@ -9,7 +9,7 @@ from typing import Any
 from lockstep._connection import Connection, Deadline, Endpoint
 from lockstep._errors import FailedPrecondition, JobCancelled, JobFailed
 from lockstep._job import Job
-from lockstep._progress import bar
+from lockstep._progress import bar, set_status
 from lockstep._status import STATES, State
 from lockstep.v1 import jobs_pb2, searches_pb2
 
@@ -84,7 +84,7 @@ class Search:
         with bar(progress, self.id, unit="trial") as shown, closing(self.watch(timeout=timeout)) as updates:
             for status in updates:
                 shown.n, shown.total = status.done, status.done if status.state == "succeeded" else status.planned
-                shown.set_postfix_str(status.reason or (f"best {status.metric} {status.best[status.metric]:.4g}" if status.best else ""))
+                set_status(shown, status.reason or (f"best {status.metric} {status.best[status.metric]:.4g}" if status.best else ""), refresh=True)
         if status.state == "cancelled":
             raise JobCancelled(f"{self.id} was cancelled; best() gives its best complete trial")
         if status.state != "succeeded":

@@ -16,7 +16,7 @@ from lockstep._frames import DataFrame, collected, is_frame, write_csv
 from lockstep._images import image_names, with_absolute_paths
 from lockstep._model import Model, temporary_model
 from lockstep._program import Child, as_flags, failure, warnings_in
-from lockstep._progress import bar
+from lockstep._progress import bar, set_status
 from lockstep._spec import Encoder
 from lockstep._warnings import warn
 
@@ -159,11 +159,11 @@ def _follow(child: Child, progress: bool | None) -> tuple[dict[str, Any], list[s
             if state := message.get("progress"):
                 warnings |= dict.fromkeys(state.get("warnings", []))
                 shown.total, shown.n = state["steps"], round(state["step"], 2)
-                shown.set_postfix_str(state["doing"], refresh=False)
+                set_status(shown, state["doing"])
             elif message:
                 result = message
             elif shown.total is None and child.stderr:  # before the job starts, the program may read or download for long
-                shown.set_postfix_str(child.stderr[-1].strip()[:60], refresh=False)
+                set_status(shown, child.stderr[-1].strip()[:60])
             shown.update(0)
     return result, list(warnings)
 
