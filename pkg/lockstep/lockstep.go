@@ -21,6 +21,7 @@ import (
 	"os"
 
 	"github.com/lockstep-ml/lockstep/internal/app/cli"
+	"github.com/lockstep-ml/lockstep/internal/app/display"
 	"github.com/lockstep-ml/lockstep/internal/app/runlog"
 	"github.com/lockstep-ml/lockstep/internal/app/runner"
 	"github.com/lockstep-ml/lockstep/internal/app/training"
@@ -77,7 +78,7 @@ func Submit(ctx context.Context, j Job, o Options) (id string, err error) {
 		err = on.With(ctx, func(ctx context.Context, c *runner.Conn) error {
 			answer, err := c.Queue(ctx, spec, request)
 			for _, note := range answer.GetNotes() {
-				fmt.Fprintln(on.Log, note)
+				fmt.Fprintln(on.Log, display.OneLine(note))
 			}
 			id = answer.GetJobId()
 			return err

@@ -66,9 +66,11 @@ func (p Program) reader() job.Reader {
 	return job.Reader{Kinds: p.Kinds, Decoding: dataset.Decoding{Cache: dataCache()}}
 }
 
-// execute runs the command that args name.
+// execute runs the command that args name. Control characters in its output are escaped.
 func execute(ctx context.Context, root *cobra.Command, args []string) error {
 	root.SetArgs(args)
+	root.SetOut(display.Escaping(root.OutOrStdout()))
+	root.SetErr(display.Escaping(root.ErrOrStderr()))
 	err := root.ExecuteContext(display.WithArguments(ctx, args))
 	if err != nil {
 		if unknown := unknownCommand(root, args); unknown != nil {
@@ -85,10 +87,10 @@ func report(err error, interrupted bool) int {
 		if stopped, ok := errors.AsType[usererr.Interruption](err); ok {
 			text += "; " + stopped.Error()
 		}
-		fmt.Fprintln(os.Stderr, text)
+		fmt.Fprintln(display.Escaping(os.Stderr), text)
 		return exitInterrupted
 	}
-	fmt.Fprintln(os.Stderr, "lockstep:", join.Redact(err.Error()))
+	fmt.Fprintln(display.Escaping(os.Stderr), "lockstep:", join.Redact(err.Error()))
 	if usererr.IsUsage(err) {
 		return exitUsage
 	}

@@ -103,6 +103,7 @@ func flagLine(f *pflag.Flag) string {
 		name = "-" + f.Shorthand + ", " + name
 	}
 	if setting := config.Setting(f); setting != f.Name {
+		usage = strings.Replace(usage, "; in files "+setting, "", 1) // the help of some flags says so itself
 		usage += fmt.Sprintf(" (`%s` in the environment, `%s` in files)", config.Env(setting), setting)
 	}
 	switch {

@@ -133,7 +133,7 @@ func (v *CrossValidation) train(ctx context.Context, c *runner.Conn, f *Fold, ro
 	}
 	if f.Number == 1 { // the other folds would repeat them
 		for _, note := range answer.GetNotes() {
-			fmt.Fprintln(v.On.Log, display.SpellOut(ctx, note))
+			fmt.Fprintln(v.On.Log, display.OneLine(display.SpellOut(ctx, note)))
 		}
 	}
 	path, id := v.File.Path, answer.GetJobId()

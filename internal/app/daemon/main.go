@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/lockstep-ml/lockstep/internal/app/config"
+	"github.com/lockstep-ml/lockstep/internal/app/display"
 	"github.com/lockstep-ml/lockstep/internal/app/wrap"
 	"github.com/lockstep-ml/lockstep/internal/base/machine"
 	"github.com/lockstep-ml/lockstep/internal/transport/join"
@@ -22,11 +23,13 @@ func Main(cmd *cobra.Command) int {
 	machine.LimitThreads()
 	cmd.SilenceErrors, cmd.SilenceUsage = true, true
 	config.Bind(CompleteAddresses(cmd), os.LookupEnv)
+	cmd.SetOut(display.Escaping(os.Stdout))
+	cmd.SetErr(display.Escaping(os.Stderr))
 	wrap.Help(cmd)
 	ctx, stop := signal.NotifyContext(Begin(nn.Kinds{}), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	if err := cmd.ExecuteContext(ctx); err != nil {
-		fmt.Fprintf(os.Stderr, "%s: %s\n", cmd.Name(), strings.TrimPrefix(join.Redact(err.Error()), cmd.Name()+": "))
+		fmt.Fprintf(cmd.ErrOrStderr(), "%s: %s\n", cmd.Name(), strings.TrimPrefix(join.Redact(err.Error()), cmd.Name()+": "))
 		return 1
 	}
 	return 0

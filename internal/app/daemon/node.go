@@ -11,6 +11,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"sync"
 
@@ -18,9 +19,9 @@ import (
 	"github.com/spf13/pflag"
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
-	"golang.org/x/term"
 
 	"github.com/lockstep-ml/lockstep/internal/app/config"
+	"github.com/lockstep-ml/lockstep/internal/app/display"
 	"github.com/lockstep-ml/lockstep/internal/app/localcluster"
 	"github.com/lockstep-ml/lockstep/internal/base/machine"
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
@@ -47,7 +48,7 @@ func (c *common) addFlags(f *pflag.FlagSet) {
 }
 
 // logger creates the logger that the flags describe. The caller must sync it at the end.
-func (c *common) logger() (*zap.Logger, error) {
+func (c *common) logger(out io.Writer) (*zap.Logger, error) {
 	level, err := zapcore.ParseLevel(c.logLevel)
 	if err != nil {
 		return nil, fmt.Errorf("--log-level %q: expected debug, info, warn or error", c.logLevel)
@@ -56,22 +57,22 @@ func (c *common) logger() (*zap.Logger, error) {
 	conf.EncodeTime = zapcore.RFC3339NanoTimeEncoder
 	conf.EncodeDuration = zapcore.StringDurationEncoder
 	var encoder zapcore.Encoder
-	switch text := term.IsTerminal(int(os.Stderr.Fd())); {
+	switch text := display.IsTerminal(out); {
 	case c.logFormat == "text" || c.logFormat == "auto" && text:
 		conf.EncodeTime = zapcore.TimeEncoderOfLayout("2006-01-02 15:04:05.000")
-		encoder = zapcore.NewConsoleEncoder(conf)
+		encoder, out = zapcore.NewConsoleEncoder(conf), display.EscapingLines(out)
 	case c.logFormat == "json" || c.logFormat == "auto":
 		encoder = zapcore.NewJSONEncoder(conf)
 	default:
 		return nil, fmt.Errorf("--log-format %q: expected json, text or auto", c.logFormat)
 	}
-	return zap.New(zapcore.NewCore(encoder, zapcore.Lock(os.Stderr), level)), nil
+	return zap.New(zapcore.NewCore(encoder, zapcore.Lock(zapcore.AddSync(out)), level)), nil
 }
 
 // run runs a node with a logger until the command's context ends or, with
 // --until-eof, the standard input. Meanwhile it limits the heap, and announces the end of the node's certificate.
 func (c *common) run(cmd *cobra.Command, security *secure.Config, node func(context.Context, *zap.Logger) error) error {
-	log, err := c.logger()
+	log, err := c.logger(os.Stderr)
 	if err != nil {
 		return err
 	}

@@ -2,13 +2,32 @@ package daemon
 
 import (
 	"context"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/spf13/cobra"
+	"go.uber.org/zap"
 
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
+
+func TestLogEntriesStayText(t *testing.T) {
+	const text = "a\x1b\u009b\nb"
+	for format, want := range map[string]string{
+		"text": `a\x1b\u009b\nb` + "\t" + `{"job": "a\u001b\u009b\nb"}` + "\n",
+		"json": `"job":"a\u001b` + "\u009b" + `\nb"}` + "\n",
+	} {
+		var out strings.Builder
+		log, err := (&common{logLevel: "info", logFormat: format}).logger(&out)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if log.Info(text, zap.String("job", text)); !strings.HasSuffix(out.String(), want) {
+			t.Errorf("%s: got %q, want the end %q", format, &out, want)
+		}
+	}
+}
 
 // A node that stops when asked to returns no error.
 func TestStoppedNodes(t *testing.T) {

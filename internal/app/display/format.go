@@ -1,5 +1,9 @@
 // Package display formats numbers, tables and progress bars. On a terminal, output fits its width and
 // bars are redrawn in place. Any other writer gets plain lines, for logs and scripts.
+//
+// Text from jobs, data and clusters must not control the terminal. Commands therefore print through [Escaping],
+// and ask for [Raw] where the bytes matter. A writer cannot tell the line breaks in such text from ours:
+// [Table], [Lines] and [Redraw] escape them, and other code calls [OneLine].
 package display
 
 import (
@@ -80,6 +84,10 @@ func Ago(t *timestamppb.Timestamp, now time.Time) string {
 // Table writes rows in aligned columns; the first row is the heading. In a terminal the table is
 // fitted to its width. Elsewhere each row stays on one line, for grep and awk.
 func Table(out io.Writer, rows [][]string) error {
+	rows = slices.Clone(rows)
+	for i, row := range rows {
+		rows[i] = oneLineEach(row)
+	}
 	if width := TerminalWidth(out); width > 0 && len(rows) > 0 {
 		return Lines(out, wrap.Table(rows, width))
 	}
@@ -96,14 +104,14 @@ func Table(out io.Writer, rows [][]string) error {
 func Text(out io.Writer, text string) error {
 	var lines []string
 	for _, line := range strings.Split(text, "\n") {
-		lines = append(lines, WrapLine(line, TerminalWidth(out))...)
+		lines = append(lines, WrapLine(OneLine(line), TerminalWidth(out))...)
 	}
 	return Lines(out, lines)
 }
 
 // JSONLine writes v as JSON on one line.
 func JSONLine(out io.Writer, v any) error {
-	return json.NewEncoder(out).Encode(v)
+	return json.NewEncoder(Raw(out)).Encode(v)
 }
 
 // Dash returns s, or "-" if s is empty.

@@ -16,7 +16,7 @@ import (
 
 // IsTerminal reports whether out is a terminal.
 func IsTerminal(out io.Writer) bool {
-	f, ok := out.(*os.File)
+	f, ok := Raw(out).(*os.File)
 	return ok && term.IsTerminal(int(f.Fd()))
 }
 
@@ -26,7 +26,7 @@ func TerminalWidth(out io.Writer) int {
 	if w, ok := out.(untilDone); ok {
 		out = w.Writer
 	}
-	f, ok := out.(*os.File)
+	f, ok := Raw(out).(*os.File)
 	if !ok || !term.IsTerminal(int(f.Fd())) {
 		return 0
 	}
@@ -54,11 +54,22 @@ func WrapLine(line string, width int) (lines []string) {
 	return append(lines, line)
 }
 
-// Lines prints each line with a line break.
+// Lines prints each text as one line.
 func Lines(out io.Writer, lines []string) error {
-	_, err := io.WriteString(out, strings.Join(lines, "\n")+"\n")
+	_, err := io.WriteString(out, strings.Join(oneLineEach(lines), "\n")+"\n")
 	return err
 }
+
+// Redraw replaces the current line of a terminal that has width columns. A width of 0 is unlimited.
+func Redraw(out io.Writer, text string, width int) {
+	if text = OneLine(text); width > 0 {
+		text = Clip(text, width-1)
+	}
+	fmt.Fprint(Raw(out), "\r", text, "\x1b[K")
+}
+
+// Erase clears the current line of a terminal.
+func Erase(out io.Writer) { Redraw(out, "", 0) }
 
 // Clip shortens text to at most width columns.
 func Clip(text string, width int) string {
@@ -93,7 +104,7 @@ const Gap = "  " // between parts
 func During(out io.Writer, what string, do func()) {
 	if IsTerminal(out) {
 		fmt.Fprint(out, what, " …")
-		defer fmt.Fprint(out, "\r\x1b[K")
+		defer Erase(out)
 	}
 	do()
 }

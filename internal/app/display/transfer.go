@@ -75,16 +75,14 @@ func (t *transfer) show() {
 		}
 	}
 	if t.terminal {
-		width := TerminalWidth(t.out) - 1
-		if room := width - utf8.RuneCountInString(text) - len(Gap); room >= MinBarWidth && t.all > 0 {
+		width := TerminalWidth(t.out)
+		if room := width - 1 - utf8.RuneCountInString(text) - len(Gap); room >= MinBarWidth && t.all > 0 {
 			text = Bar(min(float64(t.done)/float64(t.all), 1), min(room, MaxBarWidth)) + Gap + text
-		} else if width > 0 {
-			text = Clip(text, width)
 		}
-		fmt.Fprint(t.out, "\r", text, "\x1b[K")
+		Redraw(t.out, text, width)
 		return
 	}
-	fmt.Fprintln(t.out, text)
+	fmt.Fprintln(t.out, OneLine(text))
 }
 
 // End shows the last state, if anything was sent.
@@ -97,7 +95,7 @@ func (t *transfer) End() {
 			fmt.Fprintln(t.out)
 		}
 	case t.terminal:
-		fmt.Fprint(t.out, "\r\x1b[K")
+		Erase(t.out)
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/lockstep-ml/lockstep/internal/app/display"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
 	"github.com/lockstep-ml/lockstep/internal/format/yamltext"
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
@@ -59,7 +60,7 @@ func (f *File) Decode() (*job.Spec, []byte, error) {
 }
 
 // Warnings returns where warnings and the progress of transfers go.
-func (f *File) Warnings() io.Writer { return cmp.Or[io.Writer](f.Log, os.Stderr) }
+func (f *File) Warnings() io.Writer { return cmp.Or(f.Log, display.Escaping(os.Stderr)) }
 
 // Settings returns what replaces fields of the job file.
 func (f *File) Settings() []string { return slices.Concat(f.Overrides, f.copies) }

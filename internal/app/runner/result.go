@@ -1,7 +1,9 @@
 package runner
 
 import (
+	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
@@ -119,7 +121,8 @@ func ClusterOutcome(j *pb.Job) error {
 	case err == nil:
 		return nil
 	case j.GetState() == pb.JobState_JOB_STATE_FAILED:
-		return usererr.Hint(err, "`lockstep logs "+j.GetId()+"` shows more")
+		indented := strings.ReplaceAll(err.Error(), "\n", "\n    ") // the job may be another user's
+		return usererr.Hint(errors.New(indented), "`lockstep logs "+j.GetId()+"` shows more")
 	}
 	return usererr.Hint(err, "`lockstep resume "+j.GetId()+"` continues it")
 }

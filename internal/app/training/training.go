@@ -171,7 +171,7 @@ func (t *Training) follow(interrupt, ctx context.Context, c *runner.Conn, spec *
 		return nil, err
 	}
 	for _, note := range answer.GetNotes() {
-		fmt.Fprintln(t.Notes, display.SpellOut(ctx, note))
+		fmt.Fprintln(t.Notes, display.OneLine(display.SpellOut(ctx, note)))
 	}
 	id := answer.GetJobId()
 	if err := t.Resume.began(ctx, c, t.File.Reader, id, k.ID(), t.On.Log); err != nil {

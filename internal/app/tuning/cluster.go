@@ -216,7 +216,7 @@ func (t *Tuning) follow(ctx context.Context, c *runner.Conn, id string) (*Result
 	shown := map[int]bool{}
 	err := c.WatchSearch(ctx, id, func(s *pb.Search) error {
 		if reason := s.GetReason(); reason != "" && reason != last.GetReason() && s.GetEndedAt() == nil {
-			fmt.Fprintln(t.On.Log, reason)
+			fmt.Fprintln(t.On.Log, display.OneLine(reason))
 		}
 		last = s
 		t.Objective, report = tune.FromProto(s)

@@ -12,6 +12,7 @@ import (
 	"os"
 	"slices"
 
+	"github.com/lockstep-ml/lockstep/internal/app/display"
 	"github.com/lockstep-ml/lockstep/internal/app/jobfile"
 	"github.com/lockstep-ml/lockstep/internal/app/outfile"
 	"github.com/lockstep-ml/lockstep/internal/app/runlog"
@@ -118,7 +119,7 @@ func (t *Tuning) warn(warnings []string) {
 		warnings = append(warnings, fmt.Sprintf("trials are ranked on the %s data, which makes the best result optimistic; add data.validation, such as {fraction: 0.2}", t.Objective.Split))
 	}
 	for _, warning := range warnings {
-		fmt.Fprintln(t.On.Log, "lockstep: warning:", warning)
+		fmt.Fprintln(t.On.Log, "lockstep: warning:", display.OneLine(warning))
 	}
 }
 

@@ -241,7 +241,7 @@ func newBenchRank() *cobra.Command {
 	return &cobra.Command{
 		Use: "allreduce-rank", Hidden: true, Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return bench.AllReduceRank(cmd.Context(), cmd.InOrStdin(), cmd.OutOrStdout())
+			return bench.AllReduceRank(cmd.Context(), cmd.InOrStdin(), display.Raw(cmd.OutOrStdout()))
 		},
 	}
 }
@@ -251,7 +251,7 @@ func newScaleRank() *cobra.Command {
 	return &cobra.Command{
 		Use: "scale-rank", Hidden: true, Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return bench.ScaleRank(cmd.Context(), cmd.InOrStdin(), cmd.OutOrStdout())
+			return bench.ScaleRank(cmd.Context(), cmd.InOrStdin(), display.Raw(cmd.OutOrStdout()))
 		},
 	}
 }

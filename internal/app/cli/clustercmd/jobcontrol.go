@@ -118,7 +118,7 @@ func showEvent(out io.Writer, e *pb.Event, asJSON bool) error {
 	if asJSON {
 		return display.JSONLine(out, jobjson.EventOf(e))
 	}
-	_, err := fmt.Fprintf(out, "%s  %-4s  %s\n", e.GetAt().AsTime().Local().Format(time.DateTime+".000"), e.GetNode(), e.GetMessage())
+	_, err := fmt.Fprintf(out, "%s  %-4s  %s\n", e.GetAt().AsTime().Local().Format(time.DateTime+".000"), display.OneLine(e.GetNode()), display.OneLine(e.GetMessage()))
 	return err
 }
 

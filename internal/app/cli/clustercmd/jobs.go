@@ -176,8 +176,8 @@ func showJob(out io.Writer, j *pb.Job) error {
 	if j.GetWeightsSha256() != "" {
 		rows = append(rows, []string{"weights", "sha256:" + j.GetWeightsSha256()})
 	}
-	if j.GetError() != "" {
-		rows = append(rows, []string{"error", j.GetError()})
+	for line := range strings.Lines(strings.ReplaceAll(j.GetError(), "\t", "  ")) {
+		rows = append(rows, []string{"error", strings.TrimSuffix(line, "\n")})
 	}
 	if err := display.Table(out, rows); err != nil {
 		return err

@@ -112,7 +112,7 @@ func printData(out io.Writer, seen *dataset.Summary) error {
 func printWarnings(out io.Writer, warnings []dataset.Warning) error {
 	lines := make([]string, len(warnings))
 	for i, w := range warnings {
-		lines[i] = "\nwarning: " + w.String()
+		lines[i] = "\nwarning: " + display.OneLine(w.String())
 	}
 	if len(lines) == 0 {
 		return nil
@@ -131,7 +131,7 @@ func printPart(out io.Writer, name string, p *dataset.Part) error {
 	}
 	fmt.Fprintf(out, "%s data: %s%s\n%s\n", name, p.File, how, countRecords(p.Records))
 	for _, s := range p.Skipped {
-		fmt.Fprintln(out, "left out:", s)
+		fmt.Fprintln(out, "left out:", display.OneLine(s.String()))
 	}
 	if p.Text != nil {
 		fmt.Fprintln(out, p.Text)

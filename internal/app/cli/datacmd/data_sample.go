@@ -4,9 +4,7 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"strconv"
 	"strings"
-	"unicode"
 
 	"github.com/lockstep-ml/lockstep/internal/app/display"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
@@ -37,7 +35,7 @@ func printSample(out io.Writer, pieces []dataset.Piece) error {
 			text.WriteString(visible(p.Text))
 		}
 	}
-	_, err := fmt.Fprintf(out, "first training record as the model sees it: %s, with a loss on the %s in ⟦ ⟧\n  | %s\n",
+	_, err := fmt.Fprintf(display.Raw(out), "first training record as the model sees it: %s, with a loss on the %s in ⟦ ⟧\n  | %s\n",
 		display.Plural(tokens, "token"), display.Thousands(int64(learned)), strings.ReplaceAll(text.String(), "\n", "\n  | "))
 	return err
 }
@@ -48,13 +46,5 @@ func visible(text string) string {
 	if all := []rune(text); len(all) > 3*keep {
 		text = fmt.Sprintf("%s[… %s …]%s", string(all[:keep]), display.Plural(len(all)-2*keep, "more character"), string(all[len(all)-keep:]))
 	}
-	var b strings.Builder
-	for _, r := range text {
-		if unicode.IsControl(r) && r != '\n' && r != '\t' {
-			b.WriteString(strings.Trim(strconv.QuoteRune(r), "'"))
-		} else {
-			b.WriteRune(r)
-		}
-	}
-	return b.String()
+	return display.Escape(text, "\n\t")
 }

@@ -108,10 +108,11 @@ func printProfile(out io.Writer, t *profile.Table) error {
 	if !t.Header {
 		head += ", no header"
 	}
+	lines := []string{t.File, head}
 	for _, s := range t.Skipped {
-		head += fmt.Sprint("\nleft out: ", s)
+		lines = append(lines, fmt.Sprint("left out: ", s))
 	}
-	lines := slices.Concat([]string{t.File, head, ""}, columnLines(t.Columns))
+	lines = slices.Concat(lines, []string{""}, columnLines(t.Columns))
 	var notes []string
 	for _, c := range t.Columns {
 		if c.Task != "" {
@@ -197,7 +198,7 @@ func rounded(v float64, digits int) string {
 
 // clipLine returns text as one line of at most width characters.
 func clipLine(text string, width int) string {
-	runes := []rune(strings.Join(strings.Fields(text), " "))
+	runes := []rune(display.OneLine(strings.Join(strings.Fields(text), " ")))
 	if len(runes) > width {
 		return string(runes[:max(width-1, 0)]) + "…"
 	}

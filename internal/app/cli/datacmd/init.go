@@ -69,7 +69,7 @@ func initJob(cmd *cobra.Command, f *jobfile.File, out string) error {
 	maps.Copy(comments, tasks.Of(spec).Comments)
 	text := spec.Commented(comments)
 	if out == "" {
-		_, err := cmd.OutOrStdout().Write(text)
+		_, err := display.Raw(cmd.OutOrStdout()).Write(text)
 		return err
 	}
 	if err := errors.Join(outfile.Check(out), PrintTypes(f, cmd.OutOrStdout())); err != nil {

@@ -5,6 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/lockstep-ml/lockstep/internal/app/display"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 )
 
@@ -24,7 +25,7 @@ the fields fit each other and the data.`,
 		Example: "  lockstep schema > lockstep.schema.json",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			out := json.NewEncoder(cmd.OutOrStdout())
+			out := json.NewEncoder(display.Raw(cmd.OutOrStdout()))
 			out.SetIndent("", "  ")
 			out.SetEscapeHTML(false)
 			return out.Encode(r.JSONSchema())

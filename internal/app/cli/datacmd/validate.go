@@ -78,7 +78,7 @@ func NewValidate(r job.Reader) *cobra.Command {
 			case asJSON:
 				return display.JSONLine(out, viewChecked(c))
 			case resolved:
-				_, err := out.Write(c.Spec.Canonical())
+				_, err := display.Raw(out).Write(c.Spec.Canonical())
 				return err
 			}
 			return errors.Join(PrintTypes(&f, out), printChecked(c, out, layers))
@@ -249,7 +249,7 @@ func printChecked(c *jobfile.Checked, out io.Writer, allLayers bool) error {
 		fmt.Fprint(out, "\n", strings.Join(c.Start.Lines(), "\n"), "\n")
 	}
 	if len(v.Classes) > 0 {
-		fmt.Fprintln(out, "\n"+classLine(v.Classes))
+		fmt.Fprintln(out, "\n"+display.OneLine(classLine(v.Classes)))
 	}
 	printExport(c, out)
 	if err := errors.Join(printResolved(out, c.Spec), printWarnings(out, c.Warnings)); err != nil {

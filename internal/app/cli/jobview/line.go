@@ -44,7 +44,7 @@ func fit(width int, parts []part) string {
 		texts := make([]string, len(parts))
 		least := -1
 		for i, p := range parts {
-			texts[i] = p.text
+			texts[i] = display.OneLine(p.text)
 			if p.weight > 0 && (least < 0 || p.weight >= parts[least].weight) {
 				least = i
 			}

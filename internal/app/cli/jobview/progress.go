@@ -141,24 +141,24 @@ func (p *progress) draw(j *pb.Job) {
 	}
 	text := p.status(j, now, max(width-1, 0))
 	if width == 0 {
-		fmt.Fprintln(p.out, text)
+		fmt.Fprintln(p.out, display.OneLine(text))
 		return
 	}
-	fmt.Fprint(p.out, "\r", display.Clip(text, width-1), "\x1b[K")
+	display.Redraw(p.out, text, width)
 	p.bar = true
 }
 
 // line prints a line that stays, in place of the bar if there is one.
 func (p *progress) line(text string) {
 	if p.bar {
-		fmt.Fprint(p.out, "\r\x1b[K")
+		display.Erase(p.out)
 		p.bar = false
 	}
 	p.drawn = time.Time{}
 	if p.width() == 0 {
 		p.drawn = p.now()
 	}
-	fmt.Fprintln(p.out, text)
+	fmt.Fprintln(p.out, display.OneLine(text))
 }
 
 // Close moves the cursor to a new line if the current one has a bar.

@@ -156,17 +156,17 @@ func (o *opened) printEvaluation(out io.Writer, e *model.Evaluation, series *run
 	}
 	fmt.Fprintf(out, "%s %s records\n", display.Thousands(e.Records), data)
 	for _, s := range e.Skipped {
-		fmt.Fprintln(out, "left out:", s)
+		fmt.Fprintln(out, "left out:", display.OneLine(s.String()))
 	}
 	fmt.Fprintf(out, "loss %s\n", display.Number(e.Loss))
 	for _, text := range display.MetricTexts("", e.Metrics) {
-		fmt.Fprintln(out, text)
+		fmt.Fprintln(out, display.OneLine(text))
 	}
 	if coverage := series.Coverage(); o.HeldOut().Intervals != nil && !math.IsNaN(coverage) {
 		fmt.Fprintln(out, "calibrated coverage", display.Number(coverage))
 	}
 	for _, text := range jobview.NaiveTexts(e.Naive, e.Metrics) {
-		fmt.Fprintln(out, text)
+		fmt.Fprintln(out, display.OneLine(text))
 	}
 	if err := errors.Join(series.Print(out), ranks.Print(out), printClasses(out, e.Confusion, o.Classes())); err != nil {
 		return err

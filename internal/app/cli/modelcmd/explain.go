@@ -8,12 +8,10 @@ import (
 	"image/png"
 	"io"
 	"math"
-	"os"
 	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
-	"golang.org/x/term"
 
 	"github.com/lockstep-ml/lockstep/internal/app/cli/cliflag"
 	"github.com/lockstep-ml/lockstep/internal/app/config"
@@ -163,7 +161,7 @@ func (e *explaining) records(ctx context.Context, out, warn io.Writer, m *opened
 		case x.Map == nil:
 			err = e.print(out, x, len(m.Data().Fit.Columns) > 1)
 		default:
-			_, err = fmt.Fprintf(out, "%s  %s\n", placeOf(x.Prediction), saidOf(x))
+			_, err = fmt.Fprintln(out, display.OneLine(placeOf(x.Prediction)+display.Gap+saidOf(x)))
 		}
 		if err != nil {
 			return err
@@ -233,10 +231,10 @@ func (e *explaining) print(out io.Writer, x model.Explanation, named bool) error
 	for _, f := range x.Effects {
 		largest = max(largest, math.Abs(f.Size))
 	}
-	fmt.Fprintf(out, "%s  %s\n", placeOf(x.Prediction), saidOf(x))
+	fmt.Fprintln(out, display.OneLine(placeOf(x.Prediction)+display.Gap+saidOf(x)))
 	sorted := slices.Clone(x.Effects)
-	if f, ok := out.(*os.File); ok && term.IsTerminal(int(f.Fd())) {
-		sorted = printTexts(out, sorted, largest, named)
+	if display.IsTerminal(out) {
+		sorted = printTexts(display.Raw(out), sorted, largest, named)
 	}
 	slices.SortStableFunc(sorted, func(a, b model.Effect) int { return cmp.Compare(math.Abs(b.Size), math.Abs(a.Size)) })
 	if e.top > 0 {
@@ -263,7 +261,7 @@ func printTexts(out io.Writer, effects []model.Effect, largest float64, named bo
 		case column == "":
 			others = append(others, effects[:n]...)
 		case named:
-			fmt.Fprintf(out, "  %s: %s\n", column, coloured(effects[:n], largest))
+			fmt.Fprintf(out, "  %s: %s\n", display.OneLine(column), coloured(effects[:n], largest))
 		default:
 			fmt.Fprintf(out, "  %s\n", coloured(effects[:n], largest))
 		}
@@ -310,7 +308,7 @@ func coloured(words []model.Effect, largest float64) string {
 		if w.Size < 0 {
 			red, green = strength, 0
 		}
-		fmt.Fprintf(&b, "\x1b[48;2;%d;%d;0m%s\x1b[0m ", red, green, marked(w.Name, w))
+		fmt.Fprintf(&b, "\x1b[48;2;%d;%d;0m%s\x1b[0m ", red, green, display.OneLine(marked(w.Name, w)))
 	}
 	return b.String()
 }

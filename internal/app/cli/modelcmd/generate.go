@@ -88,7 +88,7 @@ func NewGenerate(r job.Reader) *cobra.Command {
 					g.prompt = strings.TrimRight(g.prompt, "\r\n")
 				}
 			}
-			return g.run(cmd.Context(), cmd.OutOrStdout(), cmd.ErrOrStderr(), m)
+			return g.run(cmd.Context(), display.Raw(cmd.OutOrStdout()), cmd.ErrOrStderr(), m)
 		},
 	}
 	u.addJob(cmd)

@@ -230,6 +230,7 @@ func (p *predicting) print(ctx context.Context, out, warn io.Writer, m *opened) 
 		}
 		return c.report(warn, err)
 	}
+	out = display.Raw(out) // of the formats only text is escaped, line by line
 	w := p.predictionWriter(out, m)
 	if p.format == formatArray {
 		return p.writeArray(ctx, out, warn, m, w.layout.Array)
@@ -287,7 +288,7 @@ func (p *predicting) each(ctx context.Context, m *opened, f func(model.Predictio
 func warnOfRecords(warn io.Writer, warnings []dataset.Warning) {
 	for _, w := range warnings {
 		_, message := w.FieldPath()
-		fmt.Fprintln(warn, "lockstep: warning:", message)
+		fmt.Fprintln(warn, "lockstep: warning:", display.OneLine(message))
 	}
 }
 

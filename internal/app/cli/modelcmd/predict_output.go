@@ -111,7 +111,7 @@ func (w *predictionWriter) writeRow(row answer.Row) error {
 		_, err = fmt.Fprintf(w.out, "%s%s", before, text)
 		return err
 	}
-	_, err := fmt.Fprintln(w.out, strings.Join(w.layout.Text(row), display.Gap))
+	_, err := fmt.Fprintln(w.out, display.OneLine(strings.Join(w.layout.Text(row), display.Gap)))
 	return err
 }
 

@@ -8,15 +8,14 @@ import (
 	"net"
 	"net/http"
 	"net/url"
-	"os"
 	"strconv"
 	"sync"
 
 	"github.com/spf13/cobra"
-	"golang.org/x/term"
 
 	"github.com/lockstep-ml/lockstep/internal/app/cli/cliflag"
 	"github.com/lockstep-ml/lockstep/internal/app/connect"
+	"github.com/lockstep-ml/lockstep/internal/app/display"
 	"github.com/lockstep-ml/lockstep/internal/app/runlog"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
 	"github.com/lockstep-ml/lockstep/internal/tracking/web"
@@ -126,7 +125,7 @@ func ServeWhileTraining(f runlog.Folder, out io.Writer) func(context.Context) (s
 
 // ServeUntilInterrupt serves the web UI of these runs until Ctrl-C, if there is a person to look at it.
 func ServeUntilInterrupt(f runlog.Folder, ctx context.Context, out io.Writer) {
-	if file, ok := out.(*os.File); ok && term.IsTerminal(int(file.Fd())) {
+	if display.IsTerminal(out) {
 		serveRuns(f, ctx, out, "the web UI stays until Ctrl-C: %s\n")()
 	}
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/cli/cliflag"
 	"github.com/lockstep-ml/lockstep/internal/app/cli/runscmd"
 	"github.com/lockstep-ml/lockstep/internal/app/config"
+	"github.com/lockstep-ml/lockstep/internal/app/display"
 	"github.com/lockstep-ml/lockstep/internal/app/jobfile"
 	"github.com/lockstep-ml/lockstep/internal/app/localcluster"
 	"github.com/lockstep-ml/lockstep/internal/app/runner"
@@ -111,7 +112,7 @@ func (t *tuneCommand) execute(cmd *cobra.Command) error {
 		show = stderr
 	}
 	t.On.Remote, t.On.Log, t.On.Started = t.File.Path == "" || t.onCluster(flags), stderr, runscmd.ServeWhileTraining(t.Runs, stderr)
-	t.Finished = func(trial tune.Trial) { fmt.Fprintln(show, t.line(trial)) }
+	t.Finished = func(trial tune.Trial) { fmt.Fprintln(show, display.OneLine(t.line(trial))) }
 	switch {
 	case t.File.Path == "":
 		r, err := t.AttachTo(cmd.Context(), t.attach)

@@ -61,10 +61,11 @@ func (t *tuneCommand) printSummary(out io.Writer, r *tuning.Result) error {
 	if r.Best.Number == tune.BaselineNumber {
 		fmt.Fprintf(out, "best: the baseline  %s\nno trial beat the job file as it is\n", t.resultText(r.Best))
 	} else {
-		fmt.Fprintf(out, "best: %s  %s  (trial %d)\n%s\n", strings.Join(r.Best.Settings, " "), t.resultText(r.Best), r.Best.Number+1, t.line(r.Baseline))
+		fmt.Fprintf(out, "best: %s  %s  (trial %d)\n%s\n", display.OneLine(strings.Join(r.Best.Settings, " ")), t.resultText(r.Best), r.Best.Number+1, t.line(r.Baseline))
 	}
 	if len(r.Importance) > 1 {
-		rows := [][]string{{"\nHYPERPARAMETER", "IMPORTANCE", ""}}
+		fmt.Fprintln(out)
+		rows := [][]string{{"HYPERPARAMETER", "IMPORTANCE", ""}}
 		for _, i := range r.Importance {
 			rows = append(rows, []string{i.Field, strings.Repeat("█", int(math.Round(30*i.Share))), fmt.Sprintf("%.0f %%", 100*i.Share)})
 		}

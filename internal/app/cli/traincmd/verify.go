@@ -41,7 +41,7 @@ printed: verified, trained, weights_sha256, edition, files, differences.`,
 			}
 			defer file.Close() // read only: nothing can be lost
 			if show {
-				return provenance.Print(cmd.OutOrStdout(), p)
+				return provenance.Print(display.Raw(cmd.OutOrStdout()), p)
 			}
 			bar := jobview.NewProgress(r, cmd.ErrOrStderr())
 			v.On.Remote, v.On.ChooseWorkers = cmd.Flags().Changed("coordinators"), v.On.Local.Workers == 0
