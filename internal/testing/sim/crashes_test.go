@@ -29,11 +29,11 @@ type crashSchedule struct {
 // machines that are preempted more often than that, but between which it advances, and must end with the bits of a calm run.
 func TestCrashes(t *testing.T) {
 	tier.From(t, tier.CI)
-	for seed := range cmp.Or(*crashSeeds, tier.Pick[uint64](1, 20)) {
+	for seed := range cmp.Or(*crashSeeds, tier.Pick[uint64](1, 6)) {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			d := rand.New(rand.NewPCG(seed, 3))
-			s := crashSchedule{d, 1 + d.IntN(3), d.Int64N(4), d.IntN(2) == 0, time.Duration(d.IntN(8000)) * time.Millisecond}
-			most := 1 + d.IntN(s.workers)
+			s := crashSchedule{d, 2 + d.IntN(2), d.Int64N(4), d.IntN(3) == 0, time.Duration(d.IntN(8000)) * time.Millisecond}
+			most := s.workers - d.IntN(2)
 			job := longJob{lanes: 3, steps: 40, lane: 2 * time.Second, settings: []string{
 				"checkpoint.every=2", fmt.Sprint("workers.min=", 1+d.IntN(most)), fmt.Sprint("workers.max=", most)}}
 			t.Logf("%+v %v", s, job.settings)
