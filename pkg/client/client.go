@@ -15,6 +15,9 @@
 // nothing has worked for Config.Patience. Retrying is safe for every call: Submit
 // carries a request id, and the others may be repeated. Watch and Logs continue
 // where they broke off, and so does Download.
+//
+// For a client, an id keeps meaning the job or search that it has submitted or watched under it. If the cluster goes
+// back to a state without that one, calls fail with the code NotFound.
 package client
 
 import (
@@ -70,6 +73,7 @@ type Client struct {
 	addresses []string
 	conns     []*grpc.ClientConn // one for each address
 	patience  time.Duration
+	known     references
 
 	mu     sync.Mutex // guards what follows
 	use    int        // index of the connection to try first
@@ -157,7 +161,7 @@ func (c *Client) list(ctx context.Context, recent, withoutSpec bool) (all []*pb.
 // Job returns one job, or an Error with the code NotFound.
 func (c *Client) Job(ctx context.Context, id string) (job *pb.Job, err error) {
 	err = c.call(ctx, func(ctx context.Context, jobs pb.JobsClient) error {
-		answer, err := jobs.Get(ctx, &pb.GetRequest{JobId: id})
+		answer, err := jobs.Get(ctx, &pb.GetRequest{JobId: c.known.of(id)})
 		job = answer.GetJob()
 		return err
 	})
@@ -167,7 +171,7 @@ func (c *Client) Job(ctx context.Context, id string) (job *pb.Job, err error) {
 // Cancel ends a job and returns it.
 func (c *Client) Cancel(ctx context.Context, id string) (job *pb.Job, err error) {
 	err = c.call(ctx, func(ctx context.Context, jobs pb.JobsClient) error {
-		answer, err := jobs.Cancel(ctx, &pb.CancelRequest{JobId: id})
+		answer, err := jobs.Cancel(ctx, &pb.CancelRequest{JobId: c.known.of(id)})
 		job = answer.GetJob()
 		return err
 	})
@@ -177,7 +181,7 @@ func (c *Client) Cancel(ctx context.Context, id string) (job *pb.Job, err error)
 // Delete deletes a job that has ended, with its checkpoints and its model.
 func (c *Client) Delete(ctx context.Context, id string) error {
 	return c.history(ctx, func(ctx context.Context, history pb.HistoryClient) error {
-		_, err := history.Delete(ctx, &pb.DeleteRequest{JobId: id})
+		_, err := history.Delete(ctx, &pb.DeleteRequest{JobId: c.known.of(id)})
 		return err
 	})
 }
@@ -186,7 +190,7 @@ func (c *Client) Delete(ctx context.Context, id string) error {
 // a checkpoint that only absent workers have, Resume lets it continue without.
 func (c *Client) Resume(ctx context.Context, id string) (job *pb.Job, err error) {
 	err = c.call(ctx, func(ctx context.Context, jobs pb.JobsClient) error {
-		answer, err := jobs.Resume(ctx, &pb.ResumeRequest{JobId: id})
+		answer, err := jobs.Resume(ctx, &pb.ResumeRequest{JobId: c.known.of(id)})
 		job = answer.GetJob()
 		return err
 	})
@@ -206,7 +210,7 @@ func (c *Client) Nodes(ctx context.Context) (nodes *pb.NodesResponse, err error)
 // behaves on the test data. The first such call may take as long as a twentieth of the training.
 func (c *Client) Describe(ctx context.Context, id string) (d *pb.DescribeResponse, err error) {
 	err = c.history(ctx, func(ctx context.Context, history pb.HistoryClient) error {
-		d, err = history.Describe(ctx, &pb.DescribeRequest{JobId: id})
+		d, err = history.Describe(ctx, &pb.DescribeRequest{JobId: c.known.of(id)})
 		return err
 	})
 	return d, err
@@ -215,7 +219,7 @@ func (c *Client) Describe(ctx context.Context, id string) (d *pb.DescribeRespons
 // Trace returns what a worker did in the last steps of a job.
 func (c *Client) Trace(ctx context.Context, id, worker string) (t *pb.TraceResponse, err error) {
 	err = c.history(ctx, func(ctx context.Context, history pb.HistoryClient) error {
-		t, err = history.Trace(ctx, &pb.TraceRequest{JobId: id, WorkerId: worker})
+		t, err = history.Trace(ctx, &pb.TraceRequest{JobId: c.known.of(id), WorkerId: worker})
 		return err
 	})
 	return t, err

@@ -46,8 +46,17 @@ func (c *Client) Backup(ctx context.Context) (state []byte, jobs int64, err erro
 	return state, jobs, err
 }
 
-// Restore gives a cluster without jobs the state that Backup returned, and returns the number
-// of its jobs.
+// Report says what came back after the cluster went back in time, what was found since, and what is lost.
+func (c *Client) Report(ctx context.Context) (report *pb.ReportResponse, err error) {
+	err = c.retryConn(ctx, func(ctx context.Context, conn *grpc.ClientConn) (bool, error) {
+		report, err = pb.NewRecoveryClient(conn).Report(ctx, &pb.ReportRequest{})
+		return false, err
+	})
+	return report, err
+}
+
+// Restore adds what the cluster lacks of a state that Backup returned, and returns the number of jobs in
+// that state. A cluster that has jobs or datasets refuses the state of another.
 func (c *Client) Restore(ctx context.Context, state []byte) (jobs int64, err error) {
 	c.acceptOtherCluster(ctx)
 	err = c.manage(ctx, func(ctx context.Context, g pb.GroupClient) error {

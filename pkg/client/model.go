@@ -38,7 +38,8 @@ func (c *Client) DownloadBase(ctx context.Context, id, sum string, w io.Writer) 
 }
 
 func (c *Client) download(ctx context.Context, r *pb.DownloadRequest, w io.Writer) error {
-	h := sha256.New()
+	h, id := sha256.New(), r.JobId
+	r.JobId = c.known.of(id)
 	d := &download{request: r, to: io.MultiWriter(w, h)}
 	err := unmark(c.retry(ctx, d.attempt))
 	want := cmp.Or(r.BaseSha256, d.sha256)
@@ -46,7 +47,7 @@ func (c *Client) download(ctx context.Context, r *pb.DownloadRequest, w io.Write
 		want, err = c.modelHash(ctx, r.JobId)
 	}
 	if got := hex.EncodeToString(h.Sum(nil)); err == nil && got != want {
-		return fmt.Errorf("the model of %s arrived damaged, with sha256 %s instead of %s: download it again", r.JobId, got, want)
+		return fmt.Errorf("the model of %s arrived damaged, with sha256 %s instead of %s: download it again", id, got, want)
 	}
 	return err
 }

@@ -21,6 +21,7 @@ func (c *Client) SubmitSearch(ctx context.Context, r *pb.SubmitSearchRequest) (a
 		answer, err = s.Submit(ctx, r)
 		return err
 	})
+	c.known.put(answer.GetSearchId(), answer.GetReference())
 	return answer, err
 }
 
@@ -37,7 +38,7 @@ func (c *Client) Searches(ctx context.Context) (all []*pb.Search, err error) {
 // Search returns one search, or an Error with the code NotFound.
 func (c *Client) Search(ctx context.Context, id string) (search *pb.Search, err error) {
 	err = c.searches(ctx, func(ctx context.Context, s pb.SearchesClient) error {
-		answer, err := s.Get(ctx, &pb.GetSearchRequest{SearchId: id})
+		answer, err := s.Get(ctx, &pb.GetSearchRequest{SearchId: c.known.of(id)})
 		search = answer.GetSearch()
 		return err
 	})
@@ -47,7 +48,7 @@ func (c *Client) Search(ctx context.Context, id string) (search *pb.Search, err 
 // CancelSearch ends a search with the jobs of its trials, and returns it.
 func (c *Client) CancelSearch(ctx context.Context, id string) (search *pb.Search, err error) {
 	err = c.searches(ctx, func(ctx context.Context, s pb.SearchesClient) error {
-		answer, err := s.Cancel(ctx, &pb.CancelSearchRequest{SearchId: id})
+		answer, err := s.Cancel(ctx, &pb.CancelSearchRequest{SearchId: c.known.of(id)})
 		search = answer.GetSearch()
 		return err
 	})
@@ -60,11 +61,14 @@ func (c *Client) WatchSearch(ctx context.Context, id string, f func(*pb.Search) 
 	return unmark(c.retryConn(ctx, func(ctx context.Context, conn *grpc.ClientConn) (bool, error) {
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
-		stream, err := pb.NewSearchesClient(conn).Watch(ctx, &pb.WatchSearchRequest{SearchId: id})
+		stream, err := pb.NewSearchesClient(conn).Watch(ctx, &pb.WatchSearchRequest{SearchId: c.known.of(id)})
 		if err != nil {
 			return false, err
 		}
-		return each(stream, func(m *pb.WatchSearchResponse) error { return f(m.GetSearch()) })
+		return each(stream, func(m *pb.WatchSearchResponse) error {
+			c.known.put(id, m.GetSearch().GetReference())
+			return f(m.GetSearch())
+		})
 	}))
 }
 

@@ -50,14 +50,19 @@ func unmark(err error) error {
 func (c *Client) Watch(ctx context.Context, id string, f func(*pb.WatchResponse) error) error {
 	var step int64
 	var rollbacks int
+	reference := c.known.of(id)
 	return unmark(c.retry(ctx, func(ctx context.Context, jobs pb.JobsClient) (bool, error) {
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
-		stream, err := jobs.Watch(ctx, &pb.WatchRequest{JobId: id, AfterStep: step, Rollbacks: int32(rollbacks)})
+		stream, err := jobs.Watch(ctx, &pb.WatchRequest{JobId: reference, AfterStep: step, Rollbacks: int32(rollbacks)})
 		if err != nil {
 			return false, err
 		}
 		return each(stream, func(m *pb.WatchResponse) error {
+			if reference == id && m.GetJob().GetReference() != "" {
+				reference = m.Job.Reference
+				c.known.put(id, reference)
+			}
 			for all := m.GetJob().GetRollbacks(); rollbacks < len(all); rollbacks++ {
 				step = min(step, all[rollbacks])
 			}
@@ -77,7 +82,7 @@ func (c *Client) Logs(ctx context.Context, id string, follow bool, f func(*pb.Ev
 	return unmark(c.retry(ctx, func(ctx context.Context, jobs pb.JobsClient) (bool, error) {
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
-		stream, err := jobs.Logs(ctx, &pb.LogsRequest{JobId: id, Follow: follow})
+		stream, err := jobs.Logs(ctx, &pb.LogsRequest{JobId: c.known.of(id), Follow: follow})
 		if err != nil {
 			return false, err
 		}

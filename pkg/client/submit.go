@@ -48,6 +48,7 @@ func (c *Client) SubmitWithProgress(ctx context.Context, r *pb.SubmitRequest, sh
 		answer, err = jobs.Submit(ctx, r)
 		return err
 	})
+	c.known.put(answer.GetJobId(), answer.GetReference())
 	return answer, err
 }
 

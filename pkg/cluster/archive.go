@@ -29,20 +29,31 @@ func (o *Archive) apply(s *State, _ Command) (string, error) {
 		if j.Phase != Succeeded {
 			return fmt.Errorf("%w: it is %s", ErrPhase, j.Phase)
 		}
-		j.Archived, j.Recommender = true, j.HoldsRecords()
-		j.TrainManifest, j.TestManifest, j.ValidationManifest, j.About, j.Texts = nil, nil, nil, nil, Texts{Spec: j.Texts.Spec}
-		j.DataRoot, j.Shards, j.RequestID, j.MemoryAdvice, j.Cost = "", "", "", "", Job{}.Cost
-		j.Checkpoints, j.Abandoned, j.Excluded, j.ExcludedFor = nil, nil, nil, Blame{}
-		j.Timing, j.Calibration, j.Turn = Timing{}, Calibration{}, Turn{}
-		if !j.LacksModel() { // otherwise they may have it
-			j.Members = nil
-		}
-		if n := len(j.Events); n > archivedEvents+1 {
-			j.Events = slices.Concat(j.Events[:1], j.Events[n-archivedEvents:])
-		}
-		j.History = finalResults(j.History)
+		j.Archived = true
+		j.abridge()
 		return nil
 	})
+}
+
+// Abridged reports whether only the model, the job file and the final results of the job are left: it is
+// archived, or a worker has brought it back.
+func (j *Job) Abridged() bool {
+	return j.Archived || j.Phase == Succeeded && len(j.TrainManifest) == 0 && j.Texts.TrainManifest == Blob{}
+}
+
+func (j *Job) abridge() {
+	j.Recommender = j.HoldsRecords()
+	j.TrainManifest, j.TestManifest, j.ValidationManifest, j.About, j.Texts = nil, nil, nil, nil, Texts{Spec: j.Texts.Spec}
+	j.DataRoot, j.Shards, j.RequestID, j.MemoryAdvice, j.Cost = "", "", "", "", Job{}.Cost
+	j.Checkpoints, j.Abandoned, j.Excluded, j.ExcludedFor = nil, nil, nil, Blame{}
+	j.Timing, j.Calibration, j.Turn = Timing{}, Calibration{}, Turn{}
+	if !j.LacksModel() { // otherwise they may have it
+		j.Members = nil
+	}
+	if n := len(j.Events); n > archivedEvents+1 {
+		j.Events = slices.Concat(j.Events[:1], j.Events[n-archivedEvents:])
+	}
+	j.History = finalResults(j.History)
 }
 
 // finalResults returns the epochs that describe the model: the last, and the one whose parameters it has.

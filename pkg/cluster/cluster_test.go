@@ -192,12 +192,12 @@ func TestCursorBack(t *testing.T) {
 
 // Log entries must stay readable for ever: version 2 wrote this one too.
 func TestLogEntryForm(t *testing.T) {
-	const want = `{"v":3,"kind":"saved","at":"1970-01-01T00:16:40Z","node":"c1","op":{"job":"a-1","worker":"w1","cursor":{"epoch":1,"step":20},"sha256":"f00","bytes":7}}`
+	const want = `{"v":4,"kind":"saved","at":"1970-01-01T00:16:40Z","node":"c1","op":{"job":"a-1","worker":"w1","cursor":{"epoch":1,"step":20},"sha256":"f00","bytes":7}}`
 	got, err := Command{At: startOf(), Node: "c1", Op: &Saved{Job: "a-1", Worker: "w1", Cursor: Cursor{1, 20}, SHA256: "f00", Bytes: 7}}.Encode()
 	if err != nil || string(got) != want {
 		t.Errorf("got  %s, %v\nwant %s", got, err, want)
 	}
-	old, err := Decode([]byte(strings.Replace(want, `"v":3`, `"v":2`, 1)))
+	old, err := Decode([]byte(strings.Replace(want, `"v":4`, `"v":2`, 1)))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -205,7 +205,7 @@ func TestLogEntryForm(t *testing.T) {
 		t.Errorf("the entry of version 2 is read as %s, %v", got, err)
 	}
 	for _, bad := range []string{
-		"", "{}", "null", want + "x", strings.Replace(want, `"v":3`, `"v":4`, 1), strings.Replace(want, "saved", "sawed", 1),
+		"", "{}", "null", want + "x", strings.Replace(want, `"v":4`, `"v":5`, 1), strings.Replace(want, "saved", "sawed", 1),
 		strings.Replace(want, "bytes", "newer_field", 1), strings.Replace(want, "node", "nodule", 1), want[:40],
 	} {
 		if c, err := Decode([]byte(bad)); err == nil {

@@ -13,7 +13,7 @@ import (
 
 // entryVersion is the version of log entries that this program writes. An entry is the JSON object
 //
-//	{"v":3,"kind":"start","at":"2026-01-02T15:04:05.000Z","node":"c1","op":{…}}
+//	{"v":4,"kind":"start","at":"2026-01-02T15:04:05.000Z","node":"c1","op":{…}}
 //
 // in which kind names the operation and op is its struct. Entries are decoded
 // strictly: an unknown field means that a newer program wrote the log, and
@@ -43,7 +43,7 @@ func newOp(kind string) Op {
 		&Revoke{}, &Submit{}, &MoveTexts{}, &Start{}, &Hold{}, &Progress{}, &Saved{}, &Broken{},
 		&Done{}, &Fail{}, &Cancel{}, &Resume{}, &Note{}, &Delete{}, &AddData{}, &RemoveData{}, &Restrict{}, &Verdict{}, &Pass{},
 		&Stored{}, &Lost{}, &Rewind{}, &Reclaim{}, &Mismatch{}, &StartSearch{}, &RecordTrial{}, &EndSearch{},
-		&Invite{}, &Calibrate{}, &Archive{}, &Preempt{}, &Vacate{}, &Drain{}, &PutToken{}, &UseToken{}, &PutIdentity{}, &SetID{},
+		&Invite{}, &Calibrate{}, &Archive{}, &Preempt{}, &Vacate{}, &Drain{}, &PutToken{}, &UseToken{}, &PutIdentity{}, &SetID{}, &Reconcile{},
 	} {
 		if op.kind() == kind {
 			return op

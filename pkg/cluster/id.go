@@ -51,6 +51,17 @@ func (ids IDs) Own() string {
 // Admit reports whether those who have joined the cluster with this id are members of this one.
 func (ids IDs) Admit(id string) bool { return slices.Contains(ids, id) || slices.Contains(ids, anyID) }
 
+// Succeeds reports whether this cluster takes the place of another: it is that one, or was restored from it or from
+// the same cluster as it. A cluster that was restored from this one, such as a copy for tests, does not count.
+func (ids IDs) Succeeds(other IDs) bool {
+	return other.Own() == ids.Own() || !slices.Contains(other, ids.Own()) && ids.share(other)
+}
+
+// share reports whether two clusters have an id in common.
+func (ids IDs) share(other IDs) bool {
+	return slices.ContainsFunc(other, func(id string) bool { return id != anyID && id != unnamedID && slices.Contains(ids, id) })
+}
+
 // inherit returns the ids after the restore of a backup.
 func (ids IDs) inherit(backup IDs) IDs {
 	if len(ids) == 0 {

@@ -21,6 +21,9 @@ func (j *Job) reservations(f func(worker string)) {
 
 // put adds a job, or replaces the one with its id.
 func (s *State) put(j *Job) {
+	if j.Key != j.ID && idOf(j.Key) != j.ID {
+		s.renamed = union(s.renamed, map[string]string{j.Key: j.ID})
+	}
 	if j.Archived {
 		s.dropRecent(j)
 		s.rearchive(j, j)

@@ -39,11 +39,12 @@ type snapshot struct {
 	// Identities has the users and workers that have joined.
 	Identities []Identity `json:"identities,omitempty"`
 	IDs        IDs        `json:"ids,omitempty"`
+	Recovery   Recovery   `json:"recovery,omitzero"`
 }
 
 // Snapshot returns the state as bytes: equal states give equal bytes.
 func (s *State) Snapshot() ([]byte, error) {
-	b, err := json.Marshal(snapshot{snapshotVersion, s.last, s.mark, s.Jobs(), s.deleted, s.limits, s.allData(), s.faulty, s.passed, s.revoked, s.Searches(), s.drained, s.tokens, s.joined, s.identities, s.ids})
+	b, err := json.Marshal(snapshot{snapshotVersion, s.last, s.mark, s.Jobs(), s.deleted, s.limits, s.allData(), s.faulty, s.passed, s.revoked, s.Searches(), s.drained, s.tokens, s.joined, s.identities, s.ids, s.recovery})
 	if err != nil {
 		return nil, fmt.Errorf("snapshot: %w", err)
 	}
@@ -57,6 +58,7 @@ func (s *State) Clone() *State {
 	c.faulty, c.revoked, c.searches, c.reserved = s.faulty, s.revoked, maps.Clone(s.searches), maps.Clone(s.reserved)
 	c.tokens, c.joined, c.identities = s.tokens, s.joined, s.identities
 	c.archive, c.drained, c.ids = s.Archived(), s.drained, s.ids
+	c.recovery, c.renamed = s.recovery, s.renamed
 	return c
 }
 
@@ -82,7 +84,7 @@ func Restore(r io.Reader) (*State, error) {
 	s := NewState()
 	s.last, s.mark, s.deleted, s.limits, s.passed = snap.Last, snap.Mark, snap.Deleted, snap.Limits, snap.Passed
 	s.faulty, s.revoked, s.tokens, s.joined = snap.Faulty, snap.Revoked, snap.Tokens, snap.Joined
-	s.identities, s.drained, s.ids = snap.Identities, snap.Drained, snap.IDs
+	s.identities, s.drained, s.ids, s.recovery = snap.Identities, snap.Drained, snap.IDs, snap.Recovery
 	for _, j := range snap.Jobs {
 		j.Key = cmp.Or(j.Key, j.ID)
 		s.put(j)

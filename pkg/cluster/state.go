@@ -1,8 +1,10 @@
 package cluster
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -230,6 +232,10 @@ type State struct {
 
 	identities []Identity // the one changed longest ago first; never changed, only replaced
 	ids        IDs        // never changed, only replaced
+
+	recovery Recovery
+	// renamed maps the keys of the jobs that a Reconcile gave a new id to that id; put derives it, and only replaces it.
+	renamed map[string]string
 }
 
 // NewState returns the state before the first command.
@@ -262,7 +268,7 @@ func (s *State) ByKey(key string) (*Job, error) {
 	if s.find(key) == nil {
 		id = idOf(key)
 	}
-	if j := s.find(id); j != nil && j.Key == key {
+	if j := s.find(cmp.Or(s.renamed[key], id)); j != nil && j.Key == key {
 		return j, nil
 	}
 	return nil, fmt.Errorf("job %q: %w", key, ErrNotFound)
@@ -283,6 +289,10 @@ func (s *State) Deleted() []string { return s.deleted }
 func (s *State) forget(j *Job) {
 	if s.dropRecent(j); j.Archived {
 		s.rearchive(j)
+	}
+	if s.renamed[j.Key] != "" {
+		s.renamed = maps.Clone(s.renamed)
+		delete(s.renamed, j.Key)
 	}
 	s.discard(j.Key)
 }

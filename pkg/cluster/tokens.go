@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -91,63 +90,6 @@ func (o *UseToken) apply(s *State, _ Command) (string, error) {
 
 func indexOfToken(all []Token, id string) int {
 	return slices.IndexFunc(all, func(t Token) bool { return t.ID == id })
-}
-
-// ReturnedWorkers names the workers that the replaced state has let join with a token that s, the state of a
-// backup, has revoked.
-func (s *State) ReturnedWorkers(replaced *State) (names []string) {
-	for _, id := range replaced.identities {
-		if s.hasReturned(id, replaced) {
-			names = append(names, id.Name)
-		}
-	}
-	return names
-}
-
-func (s *State) hasReturned(id Identity, replaced *State) bool {
-	return s.tokenRevoked(id.Token) && !replaced.tokenRevoked(id.Token) && replaced.reserves(id.Name)
-}
-
-// KeepAccess adds to s, the state of a backup, the revocations, tokens and identities in the state that it
-// replaces. What either has revoked stays revoked. It also revokes the ReturnedWorkers. The cluster keeps
-// its id, and admits the members of the backup's cluster.
-func (s *State) KeepAccess(replaced *State) {
-	s.ids = replaced.ids.inherit(s.ids)
-	all, returned := slices.Concat(s.revoked, replaced.revoked), s.ReturnedWorkers(replaced)
-	for _, id := range replaced.identities {
-		if s.hasReturned(id, replaced) {
-			all = append(all, Revocation{Name: id.Name, At: id.Joined})
-		}
-	}
-	slices.SortStableFunc(all, func(a, b Revocation) int { return cmp.Or(cmp.Compare(a.Name, b.Name), b.At.Compare(a.At)) })
-	s.revoked = slices.CompactFunc(all, func(a, b Revocation) bool { return a.Name == b.Name }) // the latest of each name
-	s.tokens, s.joined = slices.Clone(s.tokens), slices.Clone(s.joined)
-	for _, t := range replaced.tokens {
-		if i := indexOfToken(s.tokens, t.ID); i < 0 {
-			s.tokens = append(s.tokens, t)
-		} else if t.Revoked {
-			s.tokens[i].Revoked = true
-		}
-	}
-	for _, w := range replaced.joined {
-		if !s.reserves(w.Name) {
-			s.joined = append(s.joined, w)
-		}
-	}
-	s.joined = slices.DeleteFunc(s.joined, func(w JoinedWorker) bool { return slices.Contains(returned, w.Name) })
-	s.identities = slices.Clone(s.identities)
-	for _, id := range replaced.identities {
-		if i := indexOfIdentity(s.identities, id); i < 0 {
-			s.identities = append(s.identities, id)
-		} else {
-			s.identities[i] = s.identities[i].merge(id)
-		}
-	}
-}
-
-func (s *State) tokenRevoked(id string) bool {
-	i := indexOfToken(s.tokens, id)
-	return i >= 0 && s.tokens[i].Revoked
 }
 
 // reserves reports whether a worker has joined under this name, and was not revoked since.

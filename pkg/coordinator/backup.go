@@ -1,12 +1,9 @@
 package coordinator
 
 import (
-	"bytes"
 	"io"
 	"slices"
 
-	"github.com/hashicorp/raft"
-	"go.uber.org/zap"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -39,48 +36,50 @@ func (a *admin) Backup(r *pb.BackupRequest, stream grpc.ServerStreamingServer[pb
 	return nil
 }
 
-// Restore replaces the state of this group, which must have no jobs. Raft sends it to the others.
+// Restore adds to the state what it lacks of a backup, and then asks the workers for the rest.
 func (a *admin) Restore(stream grpc.ClientStreamingServer[pb.RestoreRequest, pb.RestoreResponse]) error {
-	if _, err := a.jobs.leader(); err != nil {
+	l, err := a.jobs.leader()
+	if err != nil {
 		return err
 	}
-	var packed []byte
-	for {
-		m, err := stream.Recv()
-		if err == io.EOF {
-			break
-		}
-		if err != nil {
-			return err
-		}
-		if packed = append(packed, m.State...); len(packed) > backupfile.MaxBytes {
-			return status.Errorf(codes.InvalidArgument, "the backup is larger than %d bytes", int64(backupfile.MaxBytes))
-		}
+	packed, source, err := receiveBackup(stream)
+	if err != nil {
+		return err
 	}
-	state, err := a.c.files.Unpack(stream.Context(), packed)
+	saved, err := a.c.files.Unpack(stream.Context(), packed)
 	if err != nil {
 		return status.Errorf(codes.InvalidArgument, "the backup cannot be read: %v", err)
 	}
-	if n := len(a.c.fsm.allJobs()) + len(a.c.fsm.searches()); n > 0 {
-		return status.Errorf(codes.FailedPrecondition, "this cluster has %d jobs, which the backup would replace: remove them with `lockstep delete`, or restore it into a new cluster", n)
-	}
-	if n := len(a.c.fsm.clone().DataSets()); n > 0 {
-		return status.Errorf(codes.FailedPrecondition, "this cluster has %d named datasets, which the backup would replace: remove them with `lockstep data remove`, or restore it into a new cluster", n)
-	}
-	replaced := a.c.fsm.clone()
-	returned := state.ReturnedWorkers(replaced)
-	state.KeepAccess(replaced)
-	text, err := state.Snapshot()
+	state := a.c.fsm.clone()
+	ops, err := state.Merge(saved, source, source == backupSource && state.Empty(), a.c.conf.Faults.Now())
 	if err != nil {
 		return a.c.toStatus(err)
 	}
-	meta := &raft.SnapshotMeta{Version: raft.SnapshotVersionMax, Size: int64(len(text))}
-	if err := a.c.raft.Restore(meta, bytes.NewReader(text), joinTimeout); err != nil {
-		return status.Errorf(codes.Internal, "restore: %v", err)
+	a.c.restoring.Add(1)
+	defer a.c.restoring.Add(-1)
+	if err := a.c.reconcile(ops...); err != nil {
+		return err
 	}
-	if len(returned) > 0 {
-		a.c.log.Warn("revoked the workers that had joined before the restore, with a token that the backup has revoked; they need a new token", zap.Strings("workers", returned))
+	if err := l.askWorkers(); err != nil {
+		return err
 	}
-	a.jobs.wake()
-	return stream.SendAndClose(&pb.RestoreResponse{Jobs: int64(len(state.Jobs()))})
+	return stream.SendAndClose(&pb.RestoreResponse{Jobs: int64(len(saved.Jobs()))})
+}
+
+func receiveBackup(stream grpc.ClientStreamingServer[pb.RestoreRequest, pb.RestoreResponse]) (packed []byte, source string, _ error) {
+	for source = backupSource; ; {
+		m, err := stream.Recv()
+		if err == io.EOF {
+			return packed, source, nil
+		}
+		if err != nil {
+			return nil, "", err
+		}
+		if packed = append(packed, m.State...); len(packed) > backupfile.MaxBytes {
+			return nil, "", status.Errorf(codes.InvalidArgument, "the backup is larger than %d bytes", int64(backupfile.MaxBytes))
+		}
+		if m.FormerCoordinator != "" {
+			source = formerSource + truncate(m.FormerCoordinator)
+		}
+	}
 }

@@ -89,7 +89,7 @@ func TestBackupLosesOnlyDeletedModels(t *testing.T) {
 	})
 }
 
-// After a restore, a new job takes the number of one that only the newer backup has.
+// After a restore, only the newer backup has one of the jobs.
 func TestBackupAfterRestoringAnOlderOne(t *testing.T) {
 	older, nightly := filepath.Join(t.TempDir(), "backup"), filepath.Join(t.TempDir(), "backup")
 	synctest.Test(t, func(t *testing.T) {

@@ -132,7 +132,7 @@ func toState(p cluster.Phase) pb.JobState {
 // not yet in Raft.
 func toJob(j *cluster.Job, p *live) *pb.Job {
 	out := &pb.Job{
-		Id: j.ID, Name: j.Name, State: toState(j.Phase), Reason: j.Reason, Priority: int32(j.Priority), Owner: j.Owner,
+		Id: j.ID, Reference: cluster.Reference(j.ID, j.SubmittedAt), Name: j.Name, State: toState(j.Phase), Reason: j.Reason, Priority: int32(j.Priority), Owner: j.Owner,
 		SubmittedAt: toTime(j.SubmittedAt), StartedAt: toTime(j.StartedAt), EndedAt: toTime(j.EndedAt),
 		SpecYaml: j.Spec, Settings: j.Settings, Cursor: toCursor(j.Reached), Epochs: int32(j.Epochs), StepsPerEpoch: j.StepsPerEpoch,
 		Records: j.Records, Parameters: j.Parameters, Naive: j.Naive, Baseline: j.Baseline, Generation: j.Generation, Members: toMembers(j.Members),

@@ -13,7 +13,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/hashicorp/raft"
 	"go.uber.org/zap"
 	"golang.org/x/sync/errgroup"
 	"google.golang.org/grpc"
@@ -83,6 +82,7 @@ type Coordinator struct {
 	receivers sync.WaitGroup // the sessions' receiving goroutines
 	proposals atomic.Int64   // that Raft has not answered
 	closing   atomic.Bool    // no further proposals are accepted
+	restoring atomic.Int32   // restores under way, during which the state is incomplete and nothing is scheduled
 
 	// prepare checks a submitted job; outside tests it is receive in submit_files.go.
 	prepare func(context.Context, *pb.SubmitRequest) (*cluster.Submit, error)
@@ -93,10 +93,13 @@ type Coordinator struct {
 // the storage or the listener fails. It does not wait for a disk that hangs.
 func Run(ctx context.Context, conf Config) error {
 	c, err := open(conf)
-	if err != nil {
-		return fmt.Errorf("coordinator: %w", err)
+	if err == nil {
+		err = c.run(ctx)
 	}
-	if err := c.run(ctx); err != nil {
+	if left, ok := errors.AsType[*raftnode.LeftOut](err); ok {
+		err = retire(ctx, conf, left)
+	}
+	if err != nil {
 		return fmt.Errorf("coordinator: %w", err)
 	}
 	return nil
@@ -219,8 +222,8 @@ func (c *Coordinator) openServer() {
 		grpc.KeepaliveParams(keepalive.ServerParameters{Time: keepaliveEvery, Timeout: max(slowlink.Time(window), c.conf.WorkerTTL)}),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: time.Second, PermitWithoutStream: true}),
 		grpc.Creds(newCallers()),
-		grpc.ChainUnaryInterceptor(gate{c.identity}.unary, c.guard.unary, c.forward.unary),
-		grpc.ChainStreamInterceptor(gate{c.identity}.stream, c.guard.stream, c.forward.stream),
+		grpc.ChainUnaryInterceptor(gate{c.identity, c.raft}.unary, c.guard.unary, c.forward.unary, c.resolveUnary),
+		grpc.ChainStreamInterceptor(gate{c.identity, c.raft}.stream, c.guard.stream, c.forward.stream, c.resolveStream),
 	)
 	c.health = health.NewServer()
 	grpc_health_v1.RegisterHealthServer(c.server, c.health)
@@ -233,6 +236,7 @@ func (c *Coordinator) openServer() {
 	pb.RegisterSearchesServer(c.server, &searches{c: c, jobs: jobs})
 	pb.RegisterSessionsServer(c.server, &sessions{c: c})
 	pb.RegisterMaintenanceServer(c.server, &maintenance{jobs: jobs})
+	pb.RegisterRecoveryServer(c.server, &recovery{jobs: jobs})
 	c.files.Register(c.server)
 	pb.RegisterTunnelsServer(c.server, c.tunnels)
 	c.identity.Register(c.server)
@@ -318,58 +322,6 @@ func (c *Coordinator) shutdown(resign context.CancelFunc, followed <-chan struct
 	c.conns.close()
 	c.log.Info("coordinator stopped", zap.Error(err))
 	return err
-}
-
-// drainProposals refuses further proposals, and waits for the answers to those whose callers have
-// given up. Their goroutines would otherwise outlive Run.
-func (c *Coordinator) drainProposals() {
-	c.closing.Store(true)
-	for deadline := time.Now().Add(2 * c.conf.ElectionTimeout); c.proposals.Load() > 0 && time.Now().Before(deadline); {
-		time.Sleep(time.Millisecond)
-	}
-}
-
-func (c *Coordinator) endRaft() error {
-	defer c.end()
-	c.drainProposals()
-	return c.raft.Shutdown().Error()
-}
-
-// propose commits a command through Raft and returns the state machine's answer. It
-// waits until the command is committed or this node no longer leads, which the node
-// notices within ElectionTimeout.
-func (c *Coordinator) propose(op cluster.Op) (job string, err error) { return c.proposeAsync(op)() }
-
-// proposeAsync gives a command to Raft. The function that it returns waits for the answer, as propose
-// does. Commands are applied in the order in which one goroutine offers them.
-func (c *Coordinator) proposeAsync(op cluster.Op) (answer func() (job string, err error)) {
-	data, err := cluster.Command{At: c.conf.Faults.Now(), Node: c.conf.ID, Op: op}.Encode()
-	if err != nil {
-		return func() (string, error) { return "", err }
-	}
-	if c.proposals.Add(1); c.closing.Load() {
-		c.proposals.Add(-1)
-		return func() (string, error) { return "", fmt.Errorf("%w: %w", errNotLeading, raft.ErrRaftShutdown) }
-	}
-	future := c.raft.Apply(data, proposeTimeout)
-	result := make(chan error, 1)
-	go func() {
-		result <- future.Error() // waits forever if Raft is shut down before it looks at the command
-		c.proposals.Add(-1)
-	}()
-	return func() (string, error) {
-		var err error
-		select {
-		case err = <-result:
-		case <-c.ended.Done():
-			err = raft.ErrRaftShutdown
-		}
-		if err != nil {
-			return "", fmt.Errorf("%w: %w", errNotLeading, err)
-		}
-		answer := future.Response().(applied)
-		return answer.job, answer.err
-	}
 }
 
 // leaderAddress returns the address of the leader, or "" if this node knows of none.

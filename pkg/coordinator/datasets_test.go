@@ -336,9 +336,12 @@ func TestDataSetsAfterRestore(t *testing.T) {
 		if err := store.Fetch(t.Context(), p.ID, []blobstore.Source{{Address: leader, Conn: old.dial(leader)}}, patient); err != nil {
 			t.Fatal(err)
 		}
-		admin := pb.NewGroupClient(old.dial(leader))
-		saved, _ = backup(t, admin)
-		if _, err := restore(t, admin, saved...); status.Code(err) != codes.FailedPrecondition {
+		saved, _ = backup(t, pb.NewGroupClient(old.dial(leader)))
+	})
+	synctest.Test(t, func(t *testing.T) {
+		other := newGroup(t, 1)
+		other.add(other.leader(), "c1", p)
+		if _, err := restore(t, pb.NewGroupClient(other.dial("c1")), saved...); status.Code(err) != codes.FailedPrecondition {
 			t.Errorf("restoring over datasets: %v", err)
 		}
 	})

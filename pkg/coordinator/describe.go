@@ -39,8 +39,8 @@ func (s *jobs) Describe(ctx context.Context, r *pb.DescribeRequest) (*pb.Describ
 	if j.Phase != cluster.Succeeded {
 		return d, nil
 	}
-	if j.Archived {
-		d.Problem = "the job is archived: only its model, job file and final results are kept"
+	if j.Abridged() {
+		d.Problem = "the job is archived, or came back from a worker: only its model, job file and final results are kept"
 		return d, nil
 	}
 	if j, err = s.c.files.LoadJob(ctx, j); err == nil {

@@ -87,7 +87,7 @@ func (f *forwarder) leaderless() string {
 
 // forwards reports whether the leader must answer calls of this method.
 func forwards(method string) bool {
-	return method == pb.Storage_Commit_FullMethodName || method == pb.Storage_MakeRoom_FullMethodName ||
+	return method == pb.Storage_Commit_FullMethodName || method == pb.Storage_MakeRoom_FullMethodName || method == pb.Recovery_Report_FullMethodName ||
 		strings.HasPrefix(method, "/"+pb.Jobs_ServiceDesc.ServiceName+"/") ||
 		method == pb.Submissions_Progress_FullMethodName || method == pb.Admission_Join_FullMethodName || method == pb.Maintenance_Drain_FullMethodName ||
 		strings.HasPrefix(method, "/"+pb.Tokens_ServiceDesc.ServiceName+"/") ||

@@ -120,7 +120,7 @@ func (s *jobs) Submit(ctx context.Context, r *pb.SubmitRequest) (*pb.SubmitRespo
 		return nil, s.c.toStatus(err)
 	}
 	s.wake()
-	return &pb.SubmitResponse{JobId: id, Notes: notes}, nil
+	return &pb.SubmitResponse{JobId: id, Reference: s.c.fsm.reference(id), Notes: notes}, nil
 }
 
 // checkJob reads the data of a submitted job, for as long as that advances. Its error is a gRPC status.

@@ -40,6 +40,7 @@ type leader struct {
 	// counted is when the loop last counted the time that passes.
 	counted  time.Time
 	searches *hpsearch.Driver
+	memos    *memos
 	places   lastPlaces
 	texts    assignedTexts
 	paced    atomic.Pointer[pacing]
@@ -79,6 +80,7 @@ func (c *Coordinator) follow(ctx context.Context) {
 				l := newLeader(ctx, c)
 				l.running.Go(func() { l.models().Adopt(l.ctx) })
 				l.running.Go(func() { l.searches.Run(l.ctx) })
+				l.running.Go(l.renewMemo)
 				l.running.Go(l.loop)
 				c.leading.Store(l)
 				c.log.Info("leadership began", zap.Int("jobs", len(c.fsm.jobs())))
@@ -125,6 +127,9 @@ func (c *Coordinator) catchUp(ctx context.Context) bool {
 			err = c.identity.EnsureID()
 		}
 		if err == nil {
+			err = c.admitReturn()
+		}
+		if err == nil {
 			return true
 		}
 		c.log.Warn("elected, but could not catch up", zap.Error(err))
@@ -145,7 +150,7 @@ func newLeader(ctx context.Context, c *Coordinator) *leader {
 	if deleted := c.fsm.deleted(); len(deleted) > 0 {
 		l.cleaned = deleted[len(deleted)-1]
 	}
-	l.searches = newSearchDriver(l)
+	l.searches, l.memos = newSearchDriver(l), newMemos(c)
 	l.pace()
 	l.ctx, l.end = context.WithCancel(ctx)
 	return l

@@ -282,8 +282,16 @@ func TestBackupAndRestore(t *testing.T) {
 		if parts, n = backup(t, from); n != 2 || len(parts) < 2 {
 			t.Fatalf("backup of %d jobs in %d parts", n, len(parts))
 		}
-		if _, err := restore(t, from, parts...); status.Code(err) != codes.FailedPrecondition {
-			t.Errorf("restoring over jobs: %v", err)
+		if _, err := restore(t, from, parts...); err != nil || old.submit("c1", "c") != "c-3" {
+			t.Errorf("its own backup must change nothing: %v", err)
+		}
+	})
+	synctest.Test(t, func(t *testing.T) {
+		other := newGroup(t, 1)
+		other.submit(other.leader(), "other")
+		to, _ := other.admin("c1")
+		if _, err := restore(t, to, parts...); status.Code(err) != codes.FailedPrecondition {
+			t.Errorf("restoring over other jobs: %v", err)
 		}
 	})
 	if parts == nil {
@@ -308,7 +316,7 @@ func restoreOnNewGroup(t *testing.T, parts [][]byte) {
 	for id, n := range fresh.nodes {
 		fresh.eventually("the jobs on "+id, func() bool { return len(n.c.fsm.jobs()) == 2 })
 	}
-	if answer, err := jobs.Submit(t.Context(), &pb.SubmitRequest{JobYaml: []byte("c")}); err != nil || answer.JobId != "c-3" {
+	if answer, err := jobs.Submit(t.Context(), &pb.SubmitRequest{JobYaml: []byte("c")}); err != nil || !strings.HasPrefix(answer.JobId, "c-9466848") { // the Unix time of the test
 		t.Errorf("the next job is %q, %v", answer.GetJobId(), err)
 	}
 }

@@ -37,7 +37,7 @@ func (l *leader) sendOrders() {
 	defer l.mu.Unlock()
 	l.cleanLocked(deleted)
 	for id, s := range l.sessions {
-		if !s.connected || s.leaving {
+		if !s.connected || s.leaving || s.recalling || l.c.restoring.Load() > 0 {
 			continue
 		}
 		want := places[id]
@@ -205,6 +205,9 @@ func (s *session) releaseLocked(key string, j *cluster.Job) {
 		release.Generation, release.Reason = j.Generation, "the job is "+string(j.Phase)
 		if j.Phase == cluster.Running {
 			release.Reason, release.Orderly = "the job continues without this worker", j.Orderly
+		}
+		if s.wantsReceipt(j) {
+			release.Receipt = s.memos.receipt(j)
 		}
 	}
 	if release.Orderly && s.invited != key {

@@ -15,9 +15,8 @@ type Survivor struct {
 }
 
 // ForgetOthers makes the coordinator with the data in conf.DataDir the only member of its group, after
-// a quorum was lost for good. Neither it nor the others may run. What it has not yet heard of is lost, and
-// the others must not start again with their old data, because they might elect a leader of their own. They stop
-// as soon as they reach the survivor.
+// a quorum was lost for good. Neither it nor the others may run. If the others start again with their old data, they
+// may elect a leader of their own. As soon as they reach the survivor, they stop and hand over what only they have.
 func ForgetOthers(conf Config) (Survivor, error) {
 	if err := conf.Validate(); err != nil {
 		return Survivor{}, fmt.Errorf("coordinator: %w", err)

@@ -2,6 +2,7 @@ package coordinator
 
 import (
 	"fmt"
+	"io"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -92,7 +93,7 @@ func TestForgottenCoordinatorsStop(t *testing.T) {
 			for _, id := range []string{"c1", "c2"} {
 				select {
 				case err := <-g.nodes[id].done:
-					if delete(g.nodes, id); !strings.Contains(fmt.Sprint(err), "delete "+g.dirs[id]+", and start with --join "+old["c3"]) {
+					if delete(g.nodes, id); !strings.Contains(fmt.Sprint(err), "the coordinator at "+old["c3"]+" has continued without "+id) {
 						t.Errorf("%s ends with %v", id, err)
 					}
 				case <-time.After(patient):
@@ -119,13 +120,63 @@ func TestRemovedCoordinatorSaysSo(t *testing.T) {
 		}
 		g.eventually("word of the removal", func() bool { return g.nodes[gone].c.raft.NotMember() != "" })
 		g.stop(gone)
-		if why := g.refusal(gone); !strings.Contains(why, gone+" was removed") || !strings.Contains(why, "delete "+g.dirs[gone]) {
+		if why := g.refusal(gone); !strings.Contains(why, gone+" was removed") || !strings.Contains(why, "move "+g.dirs[gone]) {
 			t.Error(why)
 		}
 		member := g.leader()
 		g.stop(member)
-		if g.dirs[gone] = g.dirs[member]; !strings.Contains(g.refusal(gone), "--id") || strings.Contains(g.refusal(gone), "delete") {
+		if g.dirs[gone] = g.dirs[member]; !strings.Contains(g.refusal(gone), "--id") || strings.Contains(g.refusal(gone), "away") {
 			t.Errorf("with the data of a member: %s", g.refusal(gone))
+		}
+	})
+}
+
+func TestCoordinatorRemovedWhileDownStops(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := newGroup(t, 3)
+		g.settled()
+		gone := g.follower()
+		g.stop(gone)
+		admin, _ := g.admin(g.leader())
+		if _, err := admin.Remove(g.ctx(), &pb.RemoveRequest{Id: gone}); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(patient) // the leader gives up telling it
+		for _, when := range []string{"beside its group", "alone"} {
+			if why := g.refusal(gone); !strings.Contains(why, gone+" was removed") {
+				t.Errorf("%s it ends with %s", when, why)
+			}
+			for id := range g.nodes {
+				g.stop(id)
+			}
+		}
+	})
+}
+
+// Only the majority has a job, and no worker its model.
+func TestForgottenMajorityHandsOver(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := newGroup(t, 3)
+		g.settled()
+		g.stop("c3")
+		j := newLoRAJob(g)
+		j.succeed(g.leader())
+		g.stop("c1")
+		g.stop("c2")
+		if _, err := ForgetOthers(Config{ID: "c3", Listen: g.peers["c3"], DataDir: g.dirs["c3"], Security: g.through(secure.Config{}), noSync: true}); err != nil {
+			t.Fatal(err)
+		}
+		g.start("c3", nil)
+		if id := g.submit(g.leader(), "lora"); id == j.id {
+			t.Errorf("%s was given twice", id)
+		}
+		if why := g.refusal("c1"); !strings.Contains(why, "move "+g.dirs["c1"]+" away, and start with --join "+g.peers["c3"]) {
+			t.Error(why)
+		}
+		j.downloads("the model", j.model, func(w io.Writer) error { return g.backupClient().Download(g.ctx(), j.id, w) })
+		g.stop("c3")
+		if why := g.refusal("c1"); !strings.Contains(why, "Keep "+g.dirs["c1"]) || !strings.Contains(why, j.id) {
+			t.Errorf("while the survivor is down: %s", why)
 		}
 	})
 }

@@ -1,6 +1,7 @@
 package coordinator
 
 import (
+	"cmp"
 	"context"
 	"crypto/x509"
 	"net"
@@ -19,6 +20,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/identity"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/mux"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/raftnode"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -36,7 +38,7 @@ func requiredRole(method string) secure.Role {
 	case pb.Files_Missing_FullMethodName, pb.Files_Send_FullMethodName, pb.DataSets_Add_FullMethodName, pb.DataSets_Remove_FullMethodName,
 		pb.Submissions_Progress_FullMethodName:
 		return secure.Submit
-	case pb.Storage_Commit_FullMethodName: // restores the models of a backup
+	case pb.Recovery_Report_FullMethodName, pb.Storage_Commit_FullMethodName: // the second restores the models of a backup
 		return secure.Admin
 	case pb.Group_State_FullMethodName, pb.Identities_RecordIdentity_FullMethodName:
 		return secure.Machine
@@ -151,7 +153,24 @@ func (s *jobs) checkOwner(ctx context.Context, id string) error {
 }
 
 // gate checks each call and each request to the web UI.
-type gate struct{ identity *identity.Service }
+type gate struct {
+	identity *identity.Service
+	raft     *raftnode.Node
+}
+
+// serves returns an error for the certificate of a user or worker while this node cannot learn of revocations.
+func (g gate) serves(cert *x509.Certificate) error {
+	if cert == nil || secure.CertifiedRole(cert) == secure.Machine {
+		return nil
+	}
+	if why := g.raft.NotMember(); why != "" {
+		return status.Error(codes.Unavailable, why)
+	}
+	if err := g.raft.WriteError(); err != nil && !g.raft.Alone() {
+		return status.Errorf(codes.Unavailable, "this coordinator cannot write its log: call another, or repair its disk: %v", err)
+	}
+	return nil
+}
 
 // allow returns an error if the caller may not call the method.
 func (g gate) allow(ctx context.Context, method string) error {
@@ -160,6 +179,9 @@ func (g gate) allow(ctx context.Context, method string) error {
 		admit = g.identity.AdmitToRestore
 	}
 	if err := admit(ctx, who.cert); err != nil {
+		return err
+	}
+	if err := g.serves(who.cert); err != nil && !strings.HasPrefix(method, "/grpc.") { // health and reflection
 		return err
 	}
 	if need := requiredRole(method); who.Role < need && !(who.Role == secure.Worker && forWorkers(method)) {
@@ -193,7 +215,7 @@ type certificateKey struct{}
 func (g gate) page(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		cert, _ := r.Context().Value(certificateKey{}).(*x509.Certificate)
-		if err := g.identity.Admit(r.Context(), cert); err != nil {
+		if err := cmp.Or(g.serves(cert), g.identity.Admit(r.Context(), cert)); err != nil {
 			http.Error(w, status.Convert(err).Message(), http.StatusServiceUnavailable)
 			return
 		}

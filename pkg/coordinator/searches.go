@@ -51,6 +51,7 @@ func (s *searches) Submit(ctx context.Context, r *pb.SubmitSearchRequest) (*pb.S
 		}
 	}
 	answer.SearchId, err = s.c.files.Propose(ctx, op)
+	answer.Reference = s.c.fsm.reference(answer.SearchId)
 	return answer, s.c.toStatus(err)
 }
 
@@ -152,7 +153,7 @@ func (l *leader) toWholeSearch(ctx context.Context, h *cluster.Search) (*pb.Sear
 
 // toSearch returns a search as users see it, but without a request that is in the file store. Its error is a gRPC status.
 func (l *leader) toSearch(h *cluster.Search) (*pb.Search, error) {
-	m := &pb.Search{Id: h.ID, Name: h.Name, State: toState(h.Phase), Reason: l.searches.Reason(h), Owner: h.Owner,
+	m := &pb.Search{Id: h.ID, Reference: cluster.Reference(h.ID, h.SubmittedAt), Name: h.Name, State: toState(h.Phase), Reason: l.searches.Reason(h), Owner: h.Owner,
 		SubmittedAt: toTime(h.SubmittedAt), EndedAt: toTime(h.EndedAt), Metric: h.Metric, Split: h.Split, Maximize: h.Maximize, Planned: int32(h.Planned)}
 	return m, l.c.toStatus(hpsearch.Describe(m, h))
 }

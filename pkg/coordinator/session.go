@@ -31,7 +31,7 @@ var errSuperseded = errors.New("the worker opened another session")
 //	                       ^                                                 |
 //	                       +------------------- enter -----------------------+
 //
-// The leader's lock guards all but out and ctx.
+// The leader's lock guards all but out, ctx and memos.
 type session struct {
 	hello        *pb.Hello
 	out          chan *pb.ConnectResponse
@@ -72,6 +72,9 @@ type session struct {
 	// saving is the last order to save a suspended job, and vacated the last that the worker has answered.
 	saving  saveOrder
 	vacated generationOf
+
+	memos     *memos // nil unless the worker may carry them
+	recalling bool   // it has yet to answer a Recall
 }
 
 // enter opens a session for a worker, in place of any older one. It refuses workers of
@@ -93,6 +96,12 @@ func (l *leader) enter(ctx context.Context, hello *pb.Hello) (*session, error) {
 		held: map[string]cluster.Cursor{}, saved: map[string]cluster.Cursor{}, joined: map[string]uint64{}, assigned: map[string]uint64{},
 		finishing: map[string]bool{}, handOvers: map[string]handOver{},
 	}
+	if l.memos.trusts(callerOf(ctx)) {
+		if err := l.learnFromHello(hello); err != nil {
+			return nil, err
+		}
+		s.memos, s.seen = l.memos, time.Now()
+	}
 	s.ctx, s.cancel = context.WithCancelCause(ctx)
 	s.noteHeld()
 	s.out <- &pb.ConnectResponse{Message: &pb.ConnectResponse_Welcome{Welcome: &pb.Welcome{
@@ -112,6 +121,7 @@ func (l *leader) enter(ctx context.Context, hello *pb.Hello) (*session, error) {
 	}
 	s.reach = newReachability(ctx, hello, l.sessions[hello.WorkerId])
 	l.sessions[hello.WorkerId] = s
+	l.recallLocked(s)
 	l.refused.drop(hello.WorkerId)
 	l.arrivals.add(time.Now())
 	l.mu.Unlock()

@@ -93,6 +93,7 @@ func awaitHello(l *leader, hellos <-chan *pb.Hello, broke <-chan error) (*pb.Hel
 func (s *sessions) send(l *leader, session *session, stream pb.Sessions_ConnectServer, broke <-chan error) error {
 	beat := time.NewTimer(session.heartbeat)
 	defer beat.Stop()
+	var memo *pb.Memo // the last one sent
 	for {
 		select {
 		case m := <-session.out:
@@ -102,7 +103,11 @@ func (s *sessions) send(l *leader, session *session, stream pb.Sessions_ConnectS
 		case <-beat.C:
 			paced := l.paced.Load()
 			beat.Reset(paced.heartbeat)
-			if err := stream.Send(&pb.ConnectResponse{ReconnectSpreadMs: paced.spread.Milliseconds()}); err != nil {
+			m := &pb.ConnectResponse{ReconnectSpreadMs: paced.spread.Milliseconds()}
+			if now := l.memos.current.Load(); now != memo && session.memos != nil {
+				m.Memo, memo = now, now
+			}
+			if err := stream.Send(m); err != nil {
 				return err
 			}
 		case err := <-broke:
@@ -164,8 +169,7 @@ func (l *leader) handle(s *session, m *pb.ConnectRequest) error {
 	}
 	key := jobKey(m)
 	if key == "" {
-		l.handleStatus(s, m)
-		return nil
+		return l.handleStatus(s, m)
 	}
 	worker := s.hello.WorkerId
 	j, err := l.c.fsm.byKey(key)
@@ -203,9 +207,11 @@ func (l *leader) handle(s *session, m *pb.ConnectRequest) error {
 	return nil
 }
 
-// handleStatus processes a message that changes only the session.
-func (l *leader) handleStatus(s *session, m *pb.ConnectRequest) {
+// handleStatus processes a message that is not a report about one job.
+func (l *leader) handleStatus(s *session, m *pb.ConnectRequest) error {
 	switch {
+	case m.GetRecalled() != nil:
+		return l.recalled(s, m.GetRecalled())
 	case m.GetHeartbeat() != nil:
 		l.mu.Lock()
 		s.load = m.GetHeartbeat().Load
@@ -220,6 +226,7 @@ func (l *leader) handleStatus(s *session, m *pb.ConnectRequest) {
 		l.mu.Unlock()
 		l.wake()
 	}
+	return nil
 }
 
 // proposeReport proposes a worker's report, after the progress that came before it.

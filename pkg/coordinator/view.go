@@ -51,7 +51,7 @@ func (l *leader) view(now time.Time) cluster.View {
 			v.Incompatible = append(v.Incompatible, r.id)
 		}
 	}
-	v.Settled = l.settledLocked(now, jobs)
+	v.Settled = l.settledLocked(now, jobs) && l.c.restoring.Load() == 0
 	return v
 }
 
@@ -66,5 +66,5 @@ func (s *session) workerLocked() cluster.Worker {
 	}
 }
 
-// usableLocked reports whether the worker is connected, and its address was checked.
-func (s *session) usableLocked() bool { return s.connected && s.reach.verdict != nil }
+// usableLocked reports whether the worker is connected, its address was checked, and it has said which jobs it has finished.
+func (s *session) usableLocked() bool { return s.connected && s.reach.verdict != nil && !s.recalling }

@@ -26,7 +26,7 @@ func newWebUI(c *Coordinator) *http.Server {
 	server := web.Server(web.Handler(web.Config{Runs: c.records.store, Index: c.records.index, Hosts: secure.HostNames(c.conf.Advertise, c.conf.HTTPHosts...), Access: c.access, Metrics: c.scrape,
 		Cluster: webBackend{c}, Model: webBackend{c}.model, Users: c.users, Data: c.files.DataVersions, Visible: visibleOnPage,
 		DataRoot: webBackend{c}.dataRoot, Progress: webBackend{c}.progress}))
-	server.Handler = gate{c.identity}.page(server.Handler)
+	server.Handler = gate{c.identity, c.raft}.page(server.Handler)
 	server.ConnContext = func(ctx context.Context, conn net.Conn) context.Context {
 		switch {
 		case !c.conf.Security.Enabled():
@@ -124,7 +124,7 @@ func (a webBackend) Submit(ctx context.Context, r *pb.SubmitRequest) (*pb.Submit
 // dataRoot implements web.Config.DataRoot.
 func (a webBackend) dataRoot(job string) (string, error) {
 	j, err := a.c.fsm.job(job)
-	if err != nil || j.Archived {
+	if err != nil || j.Abridged() {
 		return "", fmt.Errorf("the cluster no longer knows where the data of job %s are: "+
 			"use a folder instead, or run `lockstep submit` on a machine that has the files", job)
 	}

@@ -157,6 +157,7 @@ func (w *worker) serve(ctx context.Context, listener net.Listener, audit *audit)
 	g.Go(func() error { return s.Run(talking) })
 	g.Go(func() error { return serveMetrics(ctx) })
 	g.Go(func() error { return w.disk.Evict(ctx) })
+	g.Go(func() error { return w.disk.Memos.Save(ctx) })
 	watching, stopWatching := context.WithCancel(talking)
 	g.Go(func() error { return watch.run(watching) })
 	g.Go(func() error {
@@ -214,7 +215,7 @@ func (w *worker) newSession(hub *allreduce.Hub, watch *watchdog, orders chan<- s
 			w.dialer.ttl.Store(int64(ttl))
 			hub.SetPatience(ttl)
 		},
-		Checked: w.checked, CallBack: w.dialer.endpoint.CallBack, Joined: c.Learn != nil,
+		Checked: w.checked, CallBack: w.dialer.endpoint.CallBack, Joined: c.Learn != nil, Remember: w.disk.Memos.Put, Recall: w.disk.Recall,
 		Hello: w.hello, Heartbeat: w.heartbeat(), Progress: w.reporter.take, Outbox: w.outbox, Orders: orders, Connected: &w.dialer.connected, Finish: finish, Revoke: w.revoke, Log: c.Log,
 	}
 }
@@ -244,7 +245,7 @@ func (w *worker) hello() *pb.Hello {
 		WorkerId: w.config.ID, Address: w.address, Incarnation: w.incarnation,
 		Isa: w.config.ISA, Threads: int32(w.config.Threads), Version: buildinfo.Version(), Edition: buildinfo.Edition, Held: held, MemoryBytes: w.memory.limit,
 		Speed: w.speed.Speed, Int8Speedup: w.speed.Int8Speedup, Int8MixedSpeedup: w.speed.Int8MixedSpeedup, MixedSpeedup: w.speed.MixedSpeedup,
-		Tunnels: true, Reachability: w.reachability.Load(), Labels: own, EncodingThreads: int32(w.dataThreads),
+		Tunnels: true, Reachability: w.reachability.Load(), Labels: own, Memos: w.disk.Memos.All(), EncodingThreads: int32(w.dataThreads),
 	}
 }
 

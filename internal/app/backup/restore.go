@@ -2,7 +2,6 @@ package backup
 
 import (
 	"archive/zip"
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -24,7 +23,7 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// Restore gives a cluster the jobs of a backup, unless it has them, and then the models.
+// Restore gives a cluster what it lacks of a backup, and then writes the Report.
 func Restore(ctx context.Context, c *client.Client, out io.Writer, path string) error {
 	var state []byte
 	var models []*zip.File
@@ -44,34 +43,27 @@ func Restore(ctx context.Context, c *client.Client, out io.Writer, path string) 
 		saved, err = indexOf(state)
 	}
 	if err != nil {
-		return usererr.Usage(fmt.Errorf("%s is cut short, damaged or not a backup (%w): use another copy, or see docs/guides/operations.md#backup", path, err))
+		return usererr.Usage(fmt.Errorf("%s is cut short, damaged or not a backup (%w): use another copy, or see docs/reference/backups.md#restoring", path, err))
 	}
-	var absent map[string]bool
-	jobs, refused := c.Restore(ctx, state)
-	switch {
-	case refused == nil:
-		fmt.Fprintf(out, "the cluster has %s of %s\n", display.Plural(int(jobs), "job"), path)
-		noteDatasets(ctx, c, out, "add their files again with `lockstep data add NAME PATH`")
-	case refusedWith(refused, codes.FailedPrecondition) && len(models) > 0:
-		var known bool
-		if absent, known, err = absentJobs(ctx, c, saved); !known {
-			return errors.Join(refused, err) // the models alone would leave the revocations and datasets out
-		}
-		fmt.Fprintln(out, "the cluster keeps the jobs that it has; restoring only models")
-	default:
-		return refused
+	ids, err := restoreState(ctx, c, state, saved, len(models) > 0)
+	if err != nil {
+		return err
 	}
-	if len(models) == 0 {
-		return nil
-	}
+	fmt.Fprintf(out, "the cluster has %s of %s\n", display.Plural(len(ids), "job"), path)
 	var skipped []string
 	models = slices.DeleteFunc(models, func(f *zip.File) bool {
-		if absent[jobOf(f)] {
+		if ids[jobOf(f)] == "" {
 			skipped = append(skipped, jobOf(f))
 		}
-		return absent[jobOf(f)]
+		return ids[jobOf(f)] == ""
 	})
-	return errors.Join(restoreModels(ctx, c, out, files, saved, models), leftOut(path, skipped))
+	if len(models) > 0 {
+		err = restoreModels(ctx, c, out, files, saved, ids, models)
+	}
+	if Report(ctx, c, out) != nil { // as with the coordinators of release 0.6
+		noteDatasets(ctx, c, out, "add their files again with `lockstep data add NAME PATH`")
+	}
+	return errors.Join(err, leftOut(path, skipped))
 }
 
 // jobOf returns the id of the job of a model in an archive.
@@ -79,21 +71,32 @@ func jobOf(model *zip.File) string {
 	return strings.TrimSuffix(strings.TrimPrefix(model.Name, modelsDir), outfile.ModelSuffix)
 }
 
-// absentJobs returns the ids of the jobs of a backup that the cluster lacks. Another job may have such an id.
-// known reports whether it has any of them.
-func absentJobs(ctx context.Context, c *client.Client, saved backupfile.Index) (absent map[string]bool, known bool, err error) {
-	state, _, err := c.Backup(ctx)
-	if err != nil {
-		return nil, false, err
+// restoreState returns the ids that the jobs of a backup then have in the cluster, by those in the backup.
+func restoreState(ctx context.Context, c *client.Client, state []byte, saved backupfile.Index, hasModels bool) (ids map[string]string, err error) {
+	_, refused := c.Restore(ctx, state)
+	if refused != nil && !(hasModels && refusedWith(refused, codes.FailedPrecondition)) {
+		return nil, refused
 	}
-	now, err := indexOf(state)
-	jobs, absent := byID(now), map[string]bool{}
+	var now backupfile.Index
+	if state, _, err = c.Backup(ctx); err == nil {
+		now, err = indexOf(state)
+	}
+	ids, byOrigin := map[string]string{}, map[string]string{}
+	for _, j := range now.Jobs {
+		byOrigin[j.Origin()] = j.ID
+	}
 	for _, j := range saved.Jobs {
-		own := jobs[j.ID]
-		same := cmp.Or(own.Key, own.ID) == cmp.Or(j.Key, j.ID)
-		known, absent[j.ID] = known || same, !same && own.WeightsSHA != j.WeightsSHA
+		if id := byOrigin[j.Origin()]; id != "" {
+			ids[j.ID] = id
+		}
 	}
-	return absent, known, err
+	// The coordinators of release 0.6 refuse even their own backup, but take its models.
+	if lacking := now.LacksRevocations(saved); refused != nil && len(lacking) > 0 {
+		return nil, errors.Join(fmt.Errorf("%w; the backup revokes %s, which this cluster does not", refused, strings.Join(lacking, ", ")), err)
+	} else if len(ids) == 0 {
+		err = errors.Join(refused, err)
+	}
+	return ids, err
 }
 
 func byID(index backupfile.Index) map[string]backupfile.Job {
@@ -109,11 +112,11 @@ func leftOut(path string, ids []string) error {
 	if len(ids) == 0 {
 		return nil
 	}
-	return usererr.Hint(fmt.Errorf("the cluster lacks %s of the backup (%s), and a restore adds no jobs to a cluster that has some", display.Plural(len(ids), "job"), suggest.Shortened(ids)),
+	return usererr.Hint(fmt.Errorf("the cluster lacks %s of the backup (%s), because a restore undoes no deletion in a cluster that has other jobs", display.Plural(len(ids), "job"), suggest.Shortened(ids)),
 		fmt.Sprintf("`unzip %s %s` gives a model; to get the jobs back too, restore into a new cluster", path, modelName(backupfile.Job{ID: ids[0]})))
 }
 
-// restoreModel sends a model of the archive, and what the cluster lacks of its base. j may be zero.
+// restoreModel sends a model of the archive, and what the cluster lacks of its base.
 func restoreModel(ctx context.Context, c *client.Client, files fs.FS, id string, j backupfile.Job, model *zip.File) error {
 	if len(j.Base()) == 0 || model.UncompressedSize64 != uint64(j.Parts[0].Size) {
 		return c.RestoreModel(ctx, id, model.Open)
@@ -131,12 +134,12 @@ func restoreModel(ctx context.Context, c *client.Client, files fs.FS, id string,
 	})
 }
 
-func restoreModels(ctx context.Context, c *client.Client, out io.Writer, files fs.FS, saved backupfile.Index, models []*zip.File) error {
+func restoreModels(ctx context.Context, c *client.Client, out io.Writer, files fs.FS, saved backupfile.Index, ids map[string]string, models []*zip.File) error {
 	jobs := byID(saved)
 	var errs []error
 	for _, f := range models {
 		id := jobOf(f)
-		if err := restoreModel(ctx, c, files, id, jobs[id], f); errors.Is(err, client.ErrUnreachable) || ctx.Err() != nil {
+		if err := restoreModel(ctx, c, files, ids[id], jobs[id], f); errors.Is(err, client.ErrUnreachable) || ctx.Err() != nil {
 			return err
 		} else if err != nil {
 			errs = append(errs, fmt.Errorf("the model of %s: %w", id, err))

@@ -27,7 +27,7 @@ const Edition = 8
 
 // LogVersion is the version of the entries in the Raft log. Raise it, at most once per release, when operations or
 // their effects change. A coordinator reads the entries of earlier versions, but forms a group only with its own.
-const LogVersion = 3
+const LogVersion = 4
 
 // version is set by the linker (see the Makefile).
 var version string

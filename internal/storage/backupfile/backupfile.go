@@ -17,7 +17,9 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io"
+	"path"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
@@ -67,20 +69,31 @@ type Revocation struct {
 // Continues reports whether x may be a later state of the cluster of old: it has its id and its revocations, and
 // each of its jobs or the record of their deletion. It lacks no job file that old has.
 func (x Index) Continues(old Index) bool {
-	known, revoked := map[string]bool{}, map[string]time.Time{}
+	known := map[string]bool{}
 	for _, key := range x.Deleted { // also the keys that rollbacks have replaced
 		known[key] = true
 	}
 	for _, j := range x.Jobs {
 		known[cmp.Or(j.Key, j.ID)] = true
 	}
+	return (len(old.IDs) == 0 || slices.Contains(x.IDs, old.IDs[0])) &&
+		!slices.ContainsFunc(old.Jobs, func(j Job) bool { return !known[cmp.Or(j.Key, j.ID)] }) &&
+		!slices.ContainsFunc(x.Incomplete, func(id string) bool { return !slices.Contains(old.Incomplete, id) }) &&
+		len(x.LacksRevocations(old)) == 0
+}
+
+// LacksRevocations returns the names that other has revoked, and x has not or only earlier.
+func (x Index) LacksRevocations(other Index) (names []string) {
+	revoked := map[string]time.Time{}
 	for _, r := range x.Revoked {
 		revoked[r.Name] = r.At
 	}
-	return (len(old.IDs) == 0 || slices.Contains(x.IDs, old.IDs[0])) &&
-		!slices.ContainsFunc(x.Incomplete, func(id string) bool { return !slices.Contains(old.Incomplete, id) }) &&
-		!slices.ContainsFunc(old.Jobs, func(j Job) bool { return !known[cmp.Or(j.Key, j.ID)] }) &&
-		!slices.ContainsFunc(old.Revoked, func(r Revocation) bool { return r.At.After(revoked[r.Name]) })
+	for _, r := range other.Revoked {
+		if r.At.After(revoked[r.Name]) {
+			names = append(names, r.Name)
+		}
+	}
+	return names
 }
 
 // Job is the part of a cluster.Job that describes its model.
@@ -88,9 +101,16 @@ type Job struct {
 	ID, Phase  string
 	Key        string // empty in release 0.1, where it is the id
 	Number     uint64
+	Submitted  string `json:"submitted_at"`
 	WeightsSHA string `json:"weights_sha256"`
 	Model      blobstore.File
 	Parts      []blobstore.File `json:"model_parts"`
+}
+
+// Origin identifies a job in all states, although a restore may change its id, and a rollback the end of its key.
+func (j Job) Origin() string {
+	key := cmp.Or(j.Key, j.ID)
+	return strings.TrimSuffix(key, path.Ext(key)) + " " + j.Submitted
 }
 
 // Base returns the files that the model shares with others.

@@ -37,7 +37,7 @@ func TestBackupWithModels(t *testing.T) {
 	}
 }
 
-// An administrator of a lost cluster restores it, after the same job was tried on the new one.
+// An administrator of a lost cluster may restore only once the new one knows the revocations. The same job was tried there before.
 func TestRestoreFromALaptop(t *testing.T) {
 	tier.From(t, tier.CI)
 	h := newHomes(t, 2)
@@ -57,6 +57,8 @@ func TestRestoreFromALaptop(t *testing.T) {
 	trial := train("next")
 	h.run("next", "lockstep delete", "cluster", "restore", file)
 	h.run("next", "", "delete", trial)
+	h.run("ada", "restore on the machine of the new coordinator", "cluster", "restore", file, "-c", h.addresses[1]+","+at)
+	h.run("next", "", "cluster", "restore", file)
 	h.run("anna", "needs the role admin", "cluster", "restore", file)
 	h.run("ada", "", "cluster", "restore", file, "-c", h.addresses[1]+","+at) // the first is down
 	h.run("anna", "", "download", job, "--out", filepath.Join(h.dir, "model.safetensors"))

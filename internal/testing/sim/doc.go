@@ -35,6 +35,10 @@
 //
 //	go test ./internal/testing/sim -run Operator -operators 100
 //
+// TestReturns takes such a cluster back in time: by a restore, a copy, a snapshot of the disk, and --forget-others beside a
+// working majority. Clients wait across each return. No id may name another job, no revocation and no model may be lost,
+// and no finished job may be trained again. It has the same flag.
+//
 // # A year
 //
 // TestYear runs three coordinators and four workers with TLS for 372 days: bursts of jobs and searches of four users, with

@@ -2,7 +2,6 @@ package sim
 
 import (
 	"context"
-	"os"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -56,7 +55,7 @@ func (c *cluster) kill(f fault) {
 	m.lives++
 	left := m.disk
 	m.disk = filepath.Join(filepath.Dir(left), m.id+"."+strconv.Itoa(m.lives))
-	if err := os.CopyFS(m.disk, os.DirFS(left)); err != nil {
+	if err := snapshotDisk(m.disk, left); err != nil {
 		c.t.Error(err)
 	}
 	m.now.killed.Store(true)

@@ -143,6 +143,9 @@ func (o *operator) shrink() {
 func (o *operator) removeServer(s *server) {
 	o.t.Log("remove", s.id)
 	o.must(o.admin.RemoveCoordinator(o.ctx(), s.id))
+	if time.Sleep(followerLag); o.enter(o.member, s) == nil {
+		o.t.Errorf("%s still serves users, although it learns of no revocations", s.id)
+	}
 	o.halt(s)
 	s.out = true
 	o.setGroup(without(o.group, s))

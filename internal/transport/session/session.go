@@ -81,6 +81,9 @@ type Session struct {
 	// Checked and CallBack, if not nil, are called with these messages of the leader. They must not block.
 	Checked  func(*pb.Reachability)
 	CallBack func(*pb.Callback)
+	// Remember and Recall, if not nil, are called with these.
+	Remember func(*pb.Memo)
+	Recall   func(*pb.Recall)
 	// Joined says that the worker has joined with a token, which changes the remedies in the log.
 	Joined bool
 	Log    *zap.Logger
@@ -175,11 +178,17 @@ func (s *Session) receive(ctx context.Context, stream pb.Sessions_ConnectClient,
 	}
 }
 
-// recv returns the next message, after it has passed on the revocations and coordinators that any message may carry.
+// recv returns the next message, after it has passed on revocations, coordinators, memos and recalls.
 func (s *Session) recv(stream pb.Sessions_ConnectClient) (*pb.ConnectResponse, error) {
 	m, err := stream.Recv()
 	if len(m.GetRevocations()) > 0 && s.Revoke != nil {
 		s.Revoke(m.Revocations)
+	}
+	if m.GetMemo() != nil && s.Remember != nil {
+		s.Remember(m.Memo)
+	}
+	if m.GetRecall() != nil && s.Recall != nil {
+		s.Recall(m.GetRecall())
 	}
 	if len(m.GetCoordinators()) > 0 && s.Learn != nil {
 		s.Coordinators = s.Learn(m.Coordinators) // Run does not read them during an attempt

@@ -385,9 +385,11 @@ func (x *BackupResponse) GetJobs() int64 {
 type RestoreRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The next part of what Backup sent.
-	State         []byte `protobuf:"bytes,1,opt,name=state,proto3" json:"state,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	State []byte `protobuf:"bytes,1,opt,name=state,proto3" json:"state,omitempty"`
+	// The id of the caller, if that is a coordinator that --forget-others has left out.
+	FormerCoordinator string `protobuf:"bytes,2,opt,name=former_coordinator,json=formerCoordinator,proto3" json:"former_coordinator,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *RestoreRequest) Reset() {
@@ -425,6 +427,13 @@ func (x *RestoreRequest) GetState() []byte {
 		return x.State
 	}
 	return nil
+}
+
+func (x *RestoreRequest) GetFormerCoordinator() string {
+	if x != nil {
+		return x.FormerCoordinator
+	}
+	return ""
 }
 
 type RestoreResponse struct {
@@ -911,9 +920,10 @@ const file_lockstep_v1_group_proto_rawDesc = "" +
 	"\x16ignores_unknown_fields\x18\x01 \x01(\bR\x14ignoresUnknownFields\":\n" +
 	"\x0eBackupResponse\x12\x14\n" +
 	"\x05state\x18\x01 \x01(\fR\x05state\x12\x12\n" +
-	"\x04jobs\x18\x02 \x01(\x03R\x04jobs\"&\n" +
+	"\x04jobs\x18\x02 \x01(\x03R\x04jobs\"U\n" +
 	"\x0eRestoreRequest\x12\x14\n" +
-	"\x05state\x18\x01 \x01(\fR\x05state\"%\n" +
+	"\x05state\x18\x01 \x01(\fR\x05state\x12-\n" +
+	"\x12former_coordinator\x18\x02 \x01(\tR\x11formerCoordinator\"%\n" +
 	"\x0fRestoreResponse\x12\x12\n" +
 	"\x04jobs\x18\x01 \x01(\x03R\x04jobs\"\xb5\x01\n" +
 	"\fLimitRequest\x12\x12\n" +

@@ -43,7 +43,8 @@ type GroupClient interface {
 	Remove(ctx context.Context, in *RemoveRequest, opts ...grpc.CallOption) (*RemoveResponse, error)
 	// Backup sends the state: all jobs with their results, but no data and no models.
 	Backup(ctx context.Context, in *BackupRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[BackupResponse], error)
-	// Restore replaces the state of a cluster that has no jobs yet.
+	// Restore adds what a backup has and the cluster has forgotten. It may be repeated. A cluster that
+	// has jobs or datasets refuses the backup of another.
 	Restore(ctx context.Context, opts ...grpc.CallOption) (grpc.ClientStreamingClient[RestoreRequest, RestoreResponse], error)
 	// Limit returns what the jobs of each user may take together. Administrators may change it.
 	Limit(ctx context.Context, in *LimitRequest, opts ...grpc.CallOption) (*LimitResponse, error)
@@ -145,7 +146,8 @@ type GroupServer interface {
 	Remove(context.Context, *RemoveRequest) (*RemoveResponse, error)
 	// Backup sends the state: all jobs with their results, but no data and no models.
 	Backup(*BackupRequest, grpc.ServerStreamingServer[BackupResponse]) error
-	// Restore replaces the state of a cluster that has no jobs yet.
+	// Restore adds what a backup has and the cluster has forgotten. It may be repeated. A cluster that
+	// has jobs or datasets refuses the backup of another.
 	Restore(grpc.ClientStreamingServer[RestoreRequest, RestoreResponse]) error
 	// Limit returns what the jobs of each user may take together. Administrators may change it.
 	Limit(context.Context, *LimitRequest) (*LimitResponse, error)

@@ -253,7 +253,9 @@ type SubmitResponse struct {
 	JobId string `protobuf:"bytes,1,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
 	// Notes for the user about the checked job, such as warnings about the data and which
 	// tensors start from a file.
-	Notes         []string `protobuf:"bytes,2,rep,name=notes,proto3" json:"notes,omitempty"`
+	Notes []string `protobuf:"bytes,2,rep,name=notes,proto3" json:"notes,omitempty"`
+	// See Job.reference.
+	Reference     string `protobuf:"bytes,3,opt,name=reference,proto3" json:"reference,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -300,6 +302,13 @@ func (x *SubmitResponse) GetNotes() []string {
 		return x.Notes
 	}
 	return nil
+}
+
+func (x *SubmitResponse) GetReference() string {
+	if x != nil {
+		return x.Reference
+	}
+	return ""
 }
 
 type ListRequest struct {
@@ -1405,7 +1414,10 @@ type Job struct {
 	// The labels that its workers must have: its own, and those of its named dataset.
 	Labels []string `protobuf:"bytes,35,rep,name=labels,proto3" json:"labels,omitempty"`
 	// True if it succeeded long ago, so that history has only the epochs that describe its model.
-	Archived      bool `protobuf:"varint,36,opt,name=archived,proto3" json:"archived,omitempty"`
+	Archived bool `protobuf:"varint,36,opt,name=archived,proto3" json:"archived,omitempty"`
+	// Requests may have this in place of the id. They then fail with NOT_FOUND, and never reach another
+	// job, if the cluster has gone back to a state from before this one.
+	Reference     string `protobuf:"bytes,37,opt,name=reference,proto3" json:"reference,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1690,6 +1702,13 @@ func (x *Job) GetArchived() bool {
 		return x.Archived
 	}
 	return false
+}
+
+func (x *Job) GetReference() string {
+	if x != nil {
+		return x.Reference
+	}
+	return ""
 }
 
 // Coordinator is one member of the Raft group.
@@ -2040,10 +2059,11 @@ const file_lockstep_v1_jobs_proto_rawDesc = "" +
 	"\x06upload\x18\b \x01(\v2\x13.lockstep.v1.UploadR\x06upload\x1a>\n" +
 	"\x10FileDigestsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"=\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"[\n" +
 	"\x0eSubmitResponse\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x14\n" +
-	"\x05notes\x18\x02 \x03(\tR\x05notes\"t\n" +
+	"\x05notes\x18\x02 \x03(\tR\x05notes\x12\x1c\n" +
+	"\treference\x18\x03 \x01(\tR\treference\"t\n" +
 	"\vListRequest\x12\x14\n" +
 	"\x05paged\x18\x01 \x01(\bR\x05paged\x12\x14\n" +
 	"\x05after\x18\x02 \x01(\x04R\x05after\x12\x16\n" +
@@ -2105,7 +2125,7 @@ const file_lockstep_v1_jobs_proto_rawDesc = "" +
 	"\x10DescribeResponse\x12\x14\n" +
 	"\x05about\x18\x01 \x01(\fR\x05about\x12 \n" +
 	"\vexamination\x18\x02 \x01(\fR\vexamination\x12\x18\n" +
-	"\aproblem\x18\x03 \x01(\tR\aproblem\"\x93\v\n" +
+	"\aproblem\x18\x03 \x01(\tR\aproblem\"\xb1\v\n" +
 	"\x03Job\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12+\n" +
@@ -2150,7 +2170,8 @@ const file_lockstep_v1_jobs_proto_rawDesc = "" +
 	"\x0erepeated_steps\x18! \x01(\x03R\rrepeatedSteps\x12:\n" +
 	"\bbaseline\x18\" \x03(\v2\x1e.lockstep.v1.Job.BaselineEntryR\bbaseline\x12\x16\n" +
 	"\x06labels\x18# \x03(\tR\x06labels\x12\x1a\n" +
-	"\barchived\x18$ \x01(\bR\barchived\x1a8\n" +
+	"\barchived\x18$ \x01(\bR\barchived\x12\x1c\n" +
+	"\treference\x18% \x01(\tR\treference\x1a8\n" +
 	"\n" +
 	"NaiveEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +

@@ -111,7 +111,9 @@ type SubmitSearchResponse struct {
 	// Empty if validate_only was set.
 	SearchId string `protobuf:"bytes,1,opt,name=search_id,json=searchId,proto3" json:"search_id,omitempty"`
 	// Warnings about fields that may make the trials incomparable.
-	Warnings      []string `protobuf:"bytes,2,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	Warnings []string `protobuf:"bytes,2,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	// See Job.reference.
+	Reference     string `protobuf:"bytes,3,opt,name=reference,proto3" json:"reference,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -158,6 +160,13 @@ func (x *SubmitSearchResponse) GetWarnings() []string {
 		return x.Warnings
 	}
 	return nil
+}
+
+func (x *SubmitSearchResponse) GetReference() string {
+	if x != nil {
+		return x.Reference
+	}
+	return ""
 }
 
 type ListSearchesRequest struct {
@@ -529,7 +538,9 @@ type Search struct {
 	// The trials that have begun, by number: the first is the baseline.
 	Trials []*SearchTrial `protobuf:"bytes,14,rep,name=trials,proto3" json:"trials,omitempty"`
 	// The best trial so far; absent if none has delivered a model.
-	Best          *SearchTrial `protobuf:"bytes,15,opt,name=best,proto3" json:"best,omitempty"`
+	Best *SearchTrial `protobuf:"bytes,15,opt,name=best,proto3" json:"best,omitempty"`
+	// See Job.reference.
+	Reference     string `protobuf:"bytes,16,opt,name=reference,proto3" json:"reference,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -667,6 +678,13 @@ func (x *Search) GetBest() *SearchTrial {
 		return x.Best
 	}
 	return nil
+}
+
+func (x *Search) GetReference() string {
+	if x != nil {
+		return x.Reference
+	}
+	return ""
 }
 
 // SearchTrial is one training of a search.
@@ -823,10 +841,11 @@ const file_lockstep_v1_searches_proto_rawDesc = "" +
 	"searchYaml\x12\x16\n" +
 	"\x06trials\x18\x03 \x01(\x05R\x06trials\x12\x16\n" +
 	"\x06method\x18\x04 \x01(\tR\x06method\x12\x1a\n" +
-	"\bparallel\x18\x05 \x01(\x05R\bparallel\"O\n" +
+	"\bparallel\x18\x05 \x01(\x05R\bparallel\"m\n" +
 	"\x14SubmitSearchResponse\x12\x1b\n" +
 	"\tsearch_id\x18\x01 \x01(\tR\bsearchId\x12\x1a\n" +
-	"\bwarnings\x18\x02 \x03(\tR\bwarnings\"\x15\n" +
+	"\bwarnings\x18\x02 \x03(\tR\bwarnings\x12\x1c\n" +
+	"\treference\x18\x03 \x01(\tR\treference\"\x15\n" +
 	"\x13ListSearchesRequest\"G\n" +
 	"\x14ListSearchesResponse\x12/\n" +
 	"\bsearches\x18\x01 \x03(\v2\x13.lockstep.v1.SearchR\bsearches\"/\n" +
@@ -841,7 +860,7 @@ const file_lockstep_v1_searches_proto_rawDesc = "" +
 	"\x13CancelSearchRequest\x12\x1b\n" +
 	"\tsearch_id\x18\x01 \x01(\tR\bsearchId\"C\n" +
 	"\x14CancelSearchResponse\x12+\n" +
-	"\x06search\x18\x01 \x01(\v2\x13.lockstep.v1.SearchR\x06search\"\x91\x04\n" +
+	"\x06search\x18\x01 \x01(\v2\x13.lockstep.v1.SearchR\x06search\"\xaf\x04\n" +
 	"\x06Search\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12+\n" +
@@ -858,7 +877,8 @@ const file_lockstep_v1_searches_proto_rawDesc = "" +
 	"\aplanned\x18\f \x01(\x05R\aplanned\x12\x12\n" +
 	"\x04done\x18\r \x01(\x05R\x04done\x120\n" +
 	"\x06trials\x18\x0e \x03(\v2\x18.lockstep.v1.SearchTrialR\x06trials\x12,\n" +
-	"\x04best\x18\x0f \x01(\v2\x18.lockstep.v1.SearchTrialR\x04best\"\xc3\x02\n" +
+	"\x04best\x18\x0f \x01(\v2\x18.lockstep.v1.SearchTrialR\x04best\x12\x1c\n" +
+	"\treference\x18\x10 \x01(\tR\treference\"\xc3\x02\n" +
 	"\vSearchTrial\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x05R\x06number\x12\x1a\n" +
 	"\bsettings\x18\x02 \x03(\tR\bsettings\x12\x16\n" +

@@ -98,6 +98,7 @@ type ConnectRequest struct {
 	//	*ConnectRequest_Mismatch
 	//	*ConnectRequest_Ready
 	//	*ConnectRequest_Vacated
+	//	*ConnectRequest_Recalled
 	Message       isConnectRequest_Message `protobuf_oneof:"message"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -266,6 +267,15 @@ func (x *ConnectRequest) GetVacated() *Vacated {
 	return nil
 }
 
+func (x *ConnectRequest) GetRecalled() *Recalled {
+	if x != nil {
+		if x, ok := x.Message.(*ConnectRequest_Recalled); ok {
+			return x.Recalled
+		}
+	}
+	return nil
+}
+
 type isConnectRequest_Message interface {
 	isConnectRequest_Message()
 }
@@ -326,6 +336,10 @@ type ConnectRequest_Vacated struct {
 	Vacated *Vacated `protobuf:"bytes,14,opt,name=vacated,proto3,oneof"`
 }
 
+type ConnectRequest_Recalled struct {
+	Recalled *Recalled `protobuf:"bytes,15,opt,name=recalled,proto3,oneof"`
+}
+
 func (*ConnectRequest_Hello) isConnectRequest_Message() {}
 
 func (*ConnectRequest_Heartbeat) isConnectRequest_Message() {}
@@ -353,6 +367,8 @@ func (*ConnectRequest_Mismatch) isConnectRequest_Message() {}
 func (*ConnectRequest_Ready) isConnectRequest_Message() {}
 
 func (*ConnectRequest_Vacated) isConnectRequest_Message() {}
+
+func (*ConnectRequest_Recalled) isConnectRequest_Message() {}
 
 // Leaving says that the worker stops. It gets no more orders, and its jobs go on without it. The session
 // stays open for its last reports.
@@ -525,8 +541,10 @@ type Hello struct {
 	Int8MixedSpeedup float64 `protobuf:"fixed64,17,opt,name=int8_mixed_speedup,json=int8MixedSpeedup,proto3" json:"int8_mixed_speedup,omitempty"`
 	// The threads that encode data for the leader; 0 means threads.
 	EncodingThreads int32 `protobuf:"varint,18,opt,name=encoding_threads,json=encodingThreads,proto3" json:"encoding_threads,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// The last memo of each cluster that it has worked for lately.
+	Memos         []*Memo `protobuf:"bytes,19,rep,name=memos,proto3" json:"memos,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Hello) Reset() {
@@ -678,20 +696,184 @@ func (x *Hello) GetEncodingThreads() int32 {
 	return 0
 }
 
+func (x *Hello) GetMemos() []*Memo {
+	if x != nil {
+		return x.Memos
+	}
+	return nil
+}
+
+// Memo is what a worker remembers for a cluster, in case that goes back in time.
+type Memo struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	ClusterId string                 `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
+	// Revocations and the ids of the latest jobs, which only coordinators can read and write.
+	Sealed        []byte `protobuf:"bytes,2,opt,name=sealed,proto3" json:"sealed,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Memo) Reset() {
+	*x = Memo{}
+	mi := &file_lockstep_v1_session_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Memo) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Memo) ProtoMessage() {}
+
+func (x *Memo) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_session_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Memo.ProtoReflect.Descriptor instead.
+func (*Memo) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *Memo) GetClusterId() string {
+	if x != nil {
+		return x.ClusterId
+	}
+	return ""
+}
+
+func (x *Memo) GetSealed() []byte {
+	if x != nil {
+		return x.Sealed
+	}
+	return nil
+}
+
+// Recall asks a worker about models whose jobs the cluster may have forgotten. The answer is Recalled.
+type Recall struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	JobIds []string               `protobuf:"bytes,1,rep,name=job_ids,json=jobIds,proto3" json:"job_ids,omitempty"`
+	// These may be the only copies: do not evict them until the coordinators confirm that they have them.
+	Keep          bool `protobuf:"varint,2,opt,name=keep,proto3" json:"keep,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Recall) Reset() {
+	*x = Recall{}
+	mi := &file_lockstep_v1_session_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Recall) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Recall) ProtoMessage() {}
+
+func (x *Recall) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_session_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Recall.ProtoReflect.Descriptor instead.
+func (*Recall) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *Recall) GetJobIds() []string {
+	if x != nil {
+		return x.JobIds
+	}
+	return nil
+}
+
+func (x *Recall) GetKeep() bool {
+	if x != nil {
+		return x.Keep
+	}
+	return false
+}
+
+// Recalled has the receipts of the jobs of a Recall, as far as the worker has them.
+type Recalled struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Receipts      [][]byte               `protobuf:"bytes,1,rep,name=receipts,proto3" json:"receipts,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Recalled) Reset() {
+	*x = Recalled{}
+	mi := &file_lockstep_v1_session_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Recalled) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Recalled) ProtoMessage() {}
+
+func (x *Recalled) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_session_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Recalled.ProtoReflect.Descriptor instead.
+func (*Recalled) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *Recalled) GetReceipts() [][]byte {
+	if x != nil {
+		return x.Receipts
+	}
+	return nil
+}
+
 // Held is a state from which a worker can continue a job.
 type Held struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	JobId  string                 `protobuf:"bytes,1,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
 	Cursor *Cursor                `protobuf:"bytes,2,opt,name=cursor,proto3" json:"cursor,omitempty"`
 	// The last generation that this worker was in, if the state is in memory.
-	Generation    uint64 `protobuf:"varint,3,opt,name=generation,proto3" json:"generation,omitempty"`
+	Generation uint64 `protobuf:"varint,3,opt,name=generation,proto3" json:"generation,omitempty"`
+	// Where the worker has the job's finished model; empty if it has none.
+	ModelPath string `protobuf:"bytes,4,opt,name=model_path,json=modelPath,proto3" json:"model_path,omitempty"`
+	// True if it has a receipt for that model; see Release.
+	Receipt       bool `protobuf:"varint,5,opt,name=receipt,proto3" json:"receipt,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Held) Reset() {
 	*x = Held{}
-	mi := &file_lockstep_v1_session_proto_msgTypes[6]
+	mi := &file_lockstep_v1_session_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -703,7 +885,7 @@ func (x *Held) String() string {
 func (*Held) ProtoMessage() {}
 
 func (x *Held) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_session_proto_msgTypes[6]
+	mi := &file_lockstep_v1_session_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -716,7 +898,7 @@ func (x *Held) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Held.ProtoReflect.Descriptor instead.
 func (*Held) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{6}
+	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Held) GetJobId() string {
@@ -740,6 +922,20 @@ func (x *Held) GetGeneration() uint64 {
 	return 0
 }
 
+func (x *Held) GetModelPath() string {
+	if x != nil {
+		return x.ModelPath
+	}
+	return ""
+}
+
+func (x *Held) GetReceipt() bool {
+	if x != nil {
+		return x.Receipt
+	}
+	return false
+}
+
 // Heartbeat keeps a session alive. Workers send it at the interval given in Welcome.
 type Heartbeat struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -752,7 +948,7 @@ type Heartbeat struct {
 
 func (x *Heartbeat) Reset() {
 	*x = Heartbeat{}
-	mi := &file_lockstep_v1_session_proto_msgTypes[7]
+	mi := &file_lockstep_v1_session_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -764,7 +960,7 @@ func (x *Heartbeat) String() string {
 func (*Heartbeat) ProtoMessage() {}
 
 func (x *Heartbeat) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_session_proto_msgTypes[7]
+	mi := &file_lockstep_v1_session_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -777,7 +973,7 @@ func (x *Heartbeat) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Heartbeat.ProtoReflect.Descriptor instead.
 func (*Heartbeat) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{7}
+	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Heartbeat) GetLoad() *Load {
@@ -818,7 +1014,7 @@ type Progress struct {
 
 func (x *Progress) Reset() {
 	*x = Progress{}
-	mi := &file_lockstep_v1_session_proto_msgTypes[8]
+	mi := &file_lockstep_v1_session_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -830,7 +1026,7 @@ func (x *Progress) String() string {
 func (*Progress) ProtoMessage() {}
 
 func (x *Progress) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_session_proto_msgTypes[8]
+	mi := &file_lockstep_v1_session_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -843,7 +1039,7 @@ func (x *Progress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Progress.ProtoReflect.Descriptor instead.
 func (*Progress) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{8}
+	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Progress) GetJobId() string {
@@ -910,7 +1106,7 @@ type CheckpointSaved struct {
 
 func (x *CheckpointSaved) Reset() {
 	*x = CheckpointSaved{}
-	mi := &file_lockstep_v1_session_proto_msgTypes[9]
+	mi := &file_lockstep_v1_session_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -922,7 +1118,7 @@ func (x *CheckpointSaved) String() string {
 func (*CheckpointSaved) ProtoMessage() {}
 
 func (x *CheckpointSaved) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_session_proto_msgTypes[9]
+	mi := &file_lockstep_v1_session_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -935,7 +1131,7 @@ func (x *CheckpointSaved) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointSaved.ProtoReflect.Descriptor instead.
 func (*CheckpointSaved) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{9}
+	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *CheckpointSaved) GetJobId() string {
@@ -990,7 +1186,7 @@ type RingBroken struct {
 
 func (x *RingBroken) Reset() {
 	*x = RingBroken{}
-	mi := &file_lockstep_v1_session_proto_msgTypes[10]
+	mi := &file_lockstep_v1_session_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1002,7 +1198,7 @@ func (x *RingBroken) String() string {
 func (*RingBroken) ProtoMessage() {}
 
 func (x *RingBroken) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_session_proto_msgTypes[10]
+	mi := &file_lockstep_v1_session_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1015,7 +1211,7 @@ func (x *RingBroken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RingBroken.ProtoReflect.Descriptor instead.
 func (*RingBroken) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{10}
+	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *RingBroken) GetJobId() string {
@@ -1069,7 +1265,7 @@ type JobDone struct {
 
 func (x *JobDone) Reset() {
 	*x = JobDone{}
-	mi := &file_lockstep_v1_session_proto_msgTypes[11]
+	mi := &file_lockstep_v1_session_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1081,7 +1277,7 @@ func (x *JobDone) String() string {
 func (*JobDone) ProtoMessage() {}
 
 func (x *JobDone) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_session_proto_msgTypes[11]
+	mi := &file_lockstep_v1_session_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1094,7 +1290,7 @@ func (x *JobDone) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobDone.ProtoReflect.Descriptor instead.
 func (*JobDone) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{11}
+	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *JobDone) GetJobId() string {
@@ -1150,7 +1346,7 @@ type JobFailed struct {
 
 func (x *JobFailed) Reset() {
 	*x = JobFailed{}
-	mi := &file_lockstep_v1_session_proto_msgTypes[12]
+	mi := &file_lockstep_v1_session_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1162,7 +1358,7 @@ func (x *JobFailed) String() string {
 func (*JobFailed) ProtoMessage() {}
 
 func (x *JobFailed) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_session_proto_msgTypes[12]
+	mi := &file_lockstep_v1_session_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1175,7 +1371,7 @@ func (x *JobFailed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobFailed.ProtoReflect.Descriptor instead.
 func (*JobFailed) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{12}
+	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *JobFailed) GetJobId() string {
@@ -1227,7 +1423,7 @@ type Pace struct {
 
 func (x *Pace) Reset() {
 	*x = Pace{}
-	mi := &file_lockstep_v1_session_proto_msgTypes[13]
+	mi := &file_lockstep_v1_session_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1239,7 +1435,7 @@ func (x *Pace) String() string {
 func (*Pace) ProtoMessage() {}
 
 func (x *Pace) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_session_proto_msgTypes[13]
+	mi := &file_lockstep_v1_session_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1252,7 +1448,7 @@ func (x *Pace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Pace.ProtoReflect.Descriptor instead.
 func (*Pace) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{13}
+	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Pace) GetJobId() string {
@@ -1290,7 +1486,7 @@ type Note struct {
 
 func (x *Note) Reset() {
 	*x = Note{}
-	mi := &file_lockstep_v1_session_proto_msgTypes[14]
+	mi := &file_lockstep_v1_session_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1302,7 +1498,7 @@ func (x *Note) String() string {
 func (*Note) ProtoMessage() {}
 
 func (x *Note) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_session_proto_msgTypes[14]
+	mi := &file_lockstep_v1_session_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1315,7 +1511,7 @@ func (x *Note) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Note.ProtoReflect.Descriptor instead.
 func (*Note) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{14}
+	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Note) GetJobId() string {
@@ -1354,7 +1550,7 @@ type Mismatch struct {
 
 func (x *Mismatch) Reset() {
 	*x = Mismatch{}
-	mi := &file_lockstep_v1_session_proto_msgTypes[15]
+	mi := &file_lockstep_v1_session_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1366,7 +1562,7 @@ func (x *Mismatch) String() string {
 func (*Mismatch) ProtoMessage() {}
 
 func (x *Mismatch) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_session_proto_msgTypes[15]
+	mi := &file_lockstep_v1_session_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1379,7 +1575,7 @@ func (x *Mismatch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Mismatch.ProtoReflect.Descriptor instead.
 func (*Mismatch) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{15}
+	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Mismatch) GetJobId() string {
@@ -1421,6 +1617,7 @@ type ConnectResponse struct {
 	//	*ConnectResponse_Release
 	//	*ConnectResponse_Reachability
 	//	*ConnectResponse_Callback
+	//	*ConnectResponse_Recall
 	Message isConnectResponse_Message `protobuf_oneof:"message"`
 	// All revocations, if they have changed since the last message of this session.
 	Revocations []*Revocation `protobuf:"bytes,4,rep,name=revocations,proto3" json:"revocations,omitempty"`
@@ -1429,13 +1626,15 @@ type ConnectResponse struct {
 	// Only in heartbeats: if this leader is lost, wait for a random part of this time before looking for the
 	// next one, in milliseconds. It grows with the number of workers.
 	ReconnectSpreadMs int64 `protobuf:"varint,10,opt,name=reconnect_spread_ms,json=reconnectSpreadMs,proto3" json:"reconnect_spread_ms,omitempty"`
-	unknownFields     protoimpl.UnknownFields
-	sizeCache         protoimpl.SizeCache
+	// Only in heartbeats: the memo, if it has changed since the last one of this session.
+	Memo          *Memo `protobuf:"bytes,11,opt,name=memo,proto3" json:"memo,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ConnectResponse) Reset() {
 	*x = ConnectResponse{}
-	mi := &file_lockstep_v1_session_proto_msgTypes[16]
+	mi := &file_lockstep_v1_session_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1447,7 +1646,7 @@ func (x *ConnectResponse) String() string {
 func (*ConnectResponse) ProtoMessage() {}
 
 func (x *ConnectResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_session_proto_msgTypes[16]
+	mi := &file_lockstep_v1_session_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1460,7 +1659,7 @@ func (x *ConnectResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectResponse.ProtoReflect.Descriptor instead.
 func (*ConnectResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{16}
+	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *ConnectResponse) GetMessage() isConnectResponse_Message {
@@ -1515,6 +1714,15 @@ func (x *ConnectResponse) GetCallback() *Callback {
 	return nil
 }
 
+func (x *ConnectResponse) GetRecall() *Recall {
+	if x != nil {
+		if x, ok := x.Message.(*ConnectResponse_Recall); ok {
+			return x.Recall
+		}
+	}
+	return nil
+}
+
 func (x *ConnectResponse) GetRevocations() []*Revocation {
 	if x != nil {
 		return x.Revocations
@@ -1534,6 +1742,13 @@ func (x *ConnectResponse) GetReconnectSpreadMs() int64 {
 		return x.ReconnectSpreadMs
 	}
 	return 0
+}
+
+func (x *ConnectResponse) GetMemo() *Memo {
+	if x != nil {
+		return x.Memo
+	}
+	return nil
 }
 
 type isConnectResponse_Message interface {
@@ -1560,6 +1775,10 @@ type ConnectResponse_Callback struct {
 	Callback *Callback `protobuf:"bytes,6,opt,name=callback,proto3,oneof"`
 }
 
+type ConnectResponse_Recall struct {
+	Recall *Recall `protobuf:"bytes,12,opt,name=recall,proto3,oneof"`
+}
+
 func (*ConnectResponse_Welcome) isConnectResponse_Message() {}
 
 func (*ConnectResponse_Assignment) isConnectResponse_Message() {}
@@ -1569,6 +1788,8 @@ func (*ConnectResponse_Release) isConnectResponse_Message() {}
 func (*ConnectResponse_Reachability) isConnectResponse_Message() {}
 
 func (*ConnectResponse_Callback) isConnectResponse_Message() {}
+
+func (*ConnectResponse_Recall) isConnectResponse_Message() {}
 
 // Welcome accepts the session.
 type Welcome struct {
@@ -1585,7 +1806,7 @@ type Welcome struct {
 
 func (x *Welcome) Reset() {
 	*x = Welcome{}
-	mi := &file_lockstep_v1_session_proto_msgTypes[17]
+	mi := &file_lockstep_v1_session_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1597,7 +1818,7 @@ func (x *Welcome) String() string {
 func (*Welcome) ProtoMessage() {}
 
 func (x *Welcome) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_session_proto_msgTypes[17]
+	mi := &file_lockstep_v1_session_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1610,7 +1831,7 @@ func (x *Welcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Welcome.ProtoReflect.Descriptor instead.
 func (*Welcome) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{17}
+	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Welcome) GetCoordinatorId() string {
@@ -1677,7 +1898,7 @@ type Assignment struct {
 
 func (x *Assignment) Reset() {
 	*x = Assignment{}
-	mi := &file_lockstep_v1_session_proto_msgTypes[18]
+	mi := &file_lockstep_v1_session_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1689,7 +1910,7 @@ func (x *Assignment) String() string {
 func (*Assignment) ProtoMessage() {}
 
 func (x *Assignment) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_session_proto_msgTypes[18]
+	mi := &file_lockstep_v1_session_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1702,7 +1923,7 @@ func (x *Assignment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Assignment.ProtoReflect.Descriptor instead.
 func (*Assignment) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{18}
+	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Assignment) GetJobId() string {
@@ -1832,14 +2053,16 @@ type Release struct {
 	Save bool `protobuf:"varint,6,opt,name=save,proto3" json:"save,omitempty"`
 	// This is not a release: the job waits, and the worker is to upload its newest checkpoint. If it has none, it
 	// answers with RingBroken.
-	HandOver      bool `protobuf:"varint,7,opt,name=hand_over,json=handOver,proto3" json:"hand_over,omitempty"`
+	HandOver bool `protobuf:"varint,7,opt,name=hand_over,json=handOver,proto3" json:"hand_over,omitempty"`
+	// The record of a job that has succeeded, sealed like a Memo, to keep beside its model.
+	Receipt       []byte `protobuf:"bytes,8,opt,name=receipt,proto3" json:"receipt,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Release) Reset() {
 	*x = Release{}
-	mi := &file_lockstep_v1_session_proto_msgTypes[19]
+	mi := &file_lockstep_v1_session_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1851,7 +2074,7 @@ func (x *Release) String() string {
 func (*Release) ProtoMessage() {}
 
 func (x *Release) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_session_proto_msgTypes[19]
+	mi := &file_lockstep_v1_session_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1864,7 +2087,7 @@ func (x *Release) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Release.ProtoReflect.Descriptor instead.
 func (*Release) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{19}
+	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Release) GetJobId() string {
@@ -1916,6 +2139,13 @@ func (x *Release) GetHandOver() bool {
 	return false
 }
 
+func (x *Release) GetReceipt() []byte {
+	if x != nil {
+		return x.Receipt
+	}
+	return nil
+}
+
 var File_lockstep_v1_session_proto protoreflect.FileDescriptor
 
 const file_lockstep_v1_session_proto_rawDesc = "" +
@@ -1923,7 +2153,7 @@ const file_lockstep_v1_session_proto_rawDesc = "" +
 	"\x19lockstep/v1/session.proto\x12\vlockstep.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1elockstep/v1/certificates.proto\x1a\x17lockstep/v1/links.proto\x1a\x19lockstep/v1/tunnels.proto\x1a\x17lockstep/v1/types.proto\"F\n" +
 	"\tNotLeader\x12%\n" +
 	"\x0eleader_address\x18\x01 \x01(\tR\rleaderAddress\x12\x12\n" +
-	"\x04none\x18\x02 \x01(\bR\x04none\"\xf0\x05\n" +
+	"\x04none\x18\x02 \x01(\bR\x04none\"\xa5\x06\n" +
 	"\x0eConnectRequest\x12*\n" +
 	"\x05hello\x18\x01 \x01(\v2\x12.lockstep.v1.HelloH\x00R\x05hello\x126\n" +
 	"\theartbeat\x18\x02 \x01(\v2\x16.lockstep.v1.HeartbeatH\x00R\theartbeat\x123\n" +
@@ -1941,7 +2171,8 @@ const file_lockstep_v1_session_proto_rawDesc = "" +
 	"\aleaving\x18\v \x01(\v2\x14.lockstep.v1.LeavingH\x00R\aleaving\x123\n" +
 	"\bmismatch\x18\f \x01(\v2\x15.lockstep.v1.MismatchH\x00R\bmismatch\x12*\n" +
 	"\x05ready\x18\r \x01(\v2\x12.lockstep.v1.ReadyH\x00R\x05ready\x120\n" +
-	"\avacated\x18\x0e \x01(\v2\x14.lockstep.v1.VacatedH\x00R\avacatedB\t\n" +
+	"\avacated\x18\x0e \x01(\v2\x14.lockstep.v1.VacatedH\x00R\avacated\x123\n" +
+	"\brecalled\x18\x0f \x01(\v2\x15.lockstep.v1.RecalledH\x00R\brecalledB\t\n" +
 	"\amessage\"\t\n" +
 	"\aLeaving\"\x1e\n" +
 	"\x05Ready\x12\x15\n" +
@@ -1950,7 +2181,7 @@ const file_lockstep_v1_session_proto_rawDesc = "" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x1e\n" +
 	"\n" +
 	"generation\x18\x02 \x01(\x04R\n" +
-	"generation\"\xb2\x04\n" +
+	"generation\"\xdb\x04\n" +
 	"\x05Hello\x12\x1b\n" +
 	"\tworker_id\x18\x01 \x01(\tR\bworkerId\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\tR\aaddress\x12 \n" +
@@ -1969,13 +2200,26 @@ const file_lockstep_v1_session_proto_rawDesc = "" +
 	"\fint8_speedup\x18\x0f \x01(\x01R\vint8Speedup\x12#\n" +
 	"\rmixed_speedup\x18\x10 \x01(\x01R\fmixedSpeedup\x12,\n" +
 	"\x12int8_mixed_speedup\x18\x11 \x01(\x01R\x10int8MixedSpeedup\x12)\n" +
-	"\x10encoding_threads\x18\x12 \x01(\x05R\x0fencodingThreads\"j\n" +
+	"\x10encoding_threads\x18\x12 \x01(\x05R\x0fencodingThreads\x12'\n" +
+	"\x05memos\x18\x13 \x03(\v2\x11.lockstep.v1.MemoR\x05memos\"=\n" +
+	"\x04Memo\x12\x1d\n" +
+	"\n" +
+	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x16\n" +
+	"\x06sealed\x18\x02 \x01(\fR\x06sealed\"5\n" +
+	"\x06Recall\x12\x17\n" +
+	"\ajob_ids\x18\x01 \x03(\tR\x06jobIds\x12\x12\n" +
+	"\x04keep\x18\x02 \x01(\bR\x04keep\"&\n" +
+	"\bRecalled\x12\x1a\n" +
+	"\breceipts\x18\x01 \x03(\fR\breceipts\"\xa3\x01\n" +
 	"\x04Held\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12+\n" +
 	"\x06cursor\x18\x02 \x01(\v2\x13.lockstep.v1.CursorR\x06cursor\x12\x1e\n" +
 	"\n" +
 	"generation\x18\x03 \x01(\x04R\n" +
-	"generation\"y\n" +
+	"generation\x12\x1d\n" +
+	"\n" +
+	"model_path\x18\x04 \x01(\tR\tmodelPath\x12\x18\n" +
+	"\areceipt\x18\x05 \x01(\bR\areceipt\"y\n" +
 	"\tHeartbeat\x12%\n" +
 	"\x04load\x18\x01 \x01(\v2\x11.lockstep.v1.LoadR\x04load\x12E\n" +
 	"\x10certificate_ends\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x0fcertificateEnds\"\xa5\x02\n" +
@@ -2035,7 +2279,7 @@ const file_lockstep_v1_session_proto_rawDesc = "" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12,\n" +
 	"\x12suspect_worker_ids\x18\x02 \x03(\tR\x10suspectWorkerIds\x12\x1a\n" +
 	"\boutvoted\x18\x03 \x01(\bR\boutvoted\x12\x14\n" +
-	"\x05error\x18\x04 \x01(\tR\x05error\"\xc0\x03\n" +
+	"\x05error\x18\x04 \x01(\tR\x05error\"\x96\x04\n" +
 	"\x0fConnectResponse\x120\n" +
 	"\awelcome\x18\x01 \x01(\v2\x14.lockstep.v1.WelcomeH\x00R\awelcome\x129\n" +
 	"\n" +
@@ -2043,11 +2287,13 @@ const file_lockstep_v1_session_proto_rawDesc = "" +
 	"assignment\x120\n" +
 	"\arelease\x18\x03 \x01(\v2\x14.lockstep.v1.ReleaseH\x00R\arelease\x12?\n" +
 	"\freachability\x18\x05 \x01(\v2\x19.lockstep.v1.ReachabilityH\x00R\freachability\x123\n" +
-	"\bcallback\x18\x06 \x01(\v2\x15.lockstep.v1.CallbackH\x00R\bcallback\x129\n" +
+	"\bcallback\x18\x06 \x01(\v2\x15.lockstep.v1.CallbackH\x00R\bcallback\x12-\n" +
+	"\x06recall\x18\f \x01(\v2\x13.lockstep.v1.RecallH\x00R\x06recall\x129\n" +
 	"\vrevocations\x18\x04 \x03(\v2\x17.lockstep.v1.RevocationR\vrevocations\x12\"\n" +
 	"\fcoordinators\x18\t \x03(\tR\fcoordinators\x12.\n" +
 	"\x13reconnect_spread_ms\x18\n" +
-	" \x01(\x03R\x11reconnectSpreadMsB\t\n" +
+	" \x01(\x03R\x11reconnectSpreadMs\x12%\n" +
+	"\x04memo\x18\v \x01(\v2\x11.lockstep.v1.MemoR\x04memoB\t\n" +
 	"\amessage\"w\n" +
 	"\aWelcome\x12%\n" +
 	"\x0ecoordinator_id\x18\x01 \x01(\tR\rcoordinatorId\x12!\n" +
@@ -2075,7 +2321,7 @@ const file_lockstep_v1_session_proto_rawDesc = "" +
 	"\x06shards\x18\r \x01(\tR\x06shards\x12\x14\n" +
 	"\x05rules\x18\x0e \x01(\x05R\x05rules\x12\"\n" +
 	"\rbase_in_place\x18\x0f \x01(\bR\vbaseInPlace\x121\n" +
-	"\tnewcomers\x18\x10 \x03(\v2\x13.lockstep.v1.MemberR\tnewcomers\"\xbd\x01\n" +
+	"\tnewcomers\x18\x10 \x03(\v2\x13.lockstep.v1.MemberR\tnewcomers\"\xd7\x01\n" +
 	"\aRelease\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x1e\n" +
 	"\n" +
@@ -2085,7 +2331,8 @@ const file_lockstep_v1_session_proto_rawDesc = "" +
 	"\adeleted\x18\x04 \x01(\bR\adeleted\x12\x18\n" +
 	"\aorderly\x18\x05 \x01(\bR\aorderly\x12\x12\n" +
 	"\x04save\x18\x06 \x01(\bR\x04save\x12\x1b\n" +
-	"\thand_over\x18\a \x01(\bR\bhandOver2T\n" +
+	"\thand_over\x18\a \x01(\bR\bhandOver\x12\x18\n" +
+	"\areceipt\x18\b \x01(\fR\areceipt2T\n" +
 	"\bSessions\x12H\n" +
 	"\aConnect\x12\x1b.lockstep.v1.ConnectRequest\x1a\x1c.lockstep.v1.ConnectResponse(\x010\x01B>Z<github.com/lockstep-ml/lockstep/proto/lockstep/v1;lockstepv1b\x06proto3"
 
@@ -2101,7 +2348,7 @@ func file_lockstep_v1_session_proto_rawDescGZIP() []byte {
 	return file_lockstep_v1_session_proto_rawDescData
 }
 
-var file_lockstep_v1_session_proto_msgTypes = make([]protoimpl.MessageInfo, 20)
+var file_lockstep_v1_session_proto_msgTypes = make([]protoimpl.MessageInfo, 23)
 var file_lockstep_v1_session_proto_goTypes = []any{
 	(*NotLeader)(nil),             // 0: lockstep.v1.NotLeader
 	(*ConnectRequest)(nil),        // 1: lockstep.v1.ConnectRequest
@@ -2109,75 +2356,82 @@ var file_lockstep_v1_session_proto_goTypes = []any{
 	(*Ready)(nil),                 // 3: lockstep.v1.Ready
 	(*Vacated)(nil),               // 4: lockstep.v1.Vacated
 	(*Hello)(nil),                 // 5: lockstep.v1.Hello
-	(*Held)(nil),                  // 6: lockstep.v1.Held
-	(*Heartbeat)(nil),             // 7: lockstep.v1.Heartbeat
-	(*Progress)(nil),              // 8: lockstep.v1.Progress
-	(*CheckpointSaved)(nil),       // 9: lockstep.v1.CheckpointSaved
-	(*RingBroken)(nil),            // 10: lockstep.v1.RingBroken
-	(*JobDone)(nil),               // 11: lockstep.v1.JobDone
-	(*JobFailed)(nil),             // 12: lockstep.v1.JobFailed
-	(*Pace)(nil),                  // 13: lockstep.v1.Pace
-	(*Note)(nil),                  // 14: lockstep.v1.Note
-	(*Mismatch)(nil),              // 15: lockstep.v1.Mismatch
-	(*ConnectResponse)(nil),       // 16: lockstep.v1.ConnectResponse
-	(*Welcome)(nil),               // 17: lockstep.v1.Welcome
-	(*Assignment)(nil),            // 18: lockstep.v1.Assignment
-	(*Release)(nil),               // 19: lockstep.v1.Release
-	(*Network)(nil),               // 20: lockstep.v1.Network
-	(*Reachability)(nil),          // 21: lockstep.v1.Reachability
-	(*Cursor)(nil),                // 22: lockstep.v1.Cursor
-	(*Load)(nil),                  // 23: lockstep.v1.Load
-	(*timestamppb.Timestamp)(nil), // 24: google.protobuf.Timestamp
-	(*StepPoint)(nil),             // 25: lockstep.v1.StepPoint
-	(*EpochResult)(nil),           // 26: lockstep.v1.EpochResult
-	(*Callback)(nil),              // 27: lockstep.v1.Callback
-	(*Revocation)(nil),            // 28: lockstep.v1.Revocation
-	(*Member)(nil),                // 29: lockstep.v1.Member
-	(*Checkpoint)(nil),            // 30: lockstep.v1.Checkpoint
+	(*Memo)(nil),                  // 6: lockstep.v1.Memo
+	(*Recall)(nil),                // 7: lockstep.v1.Recall
+	(*Recalled)(nil),              // 8: lockstep.v1.Recalled
+	(*Held)(nil),                  // 9: lockstep.v1.Held
+	(*Heartbeat)(nil),             // 10: lockstep.v1.Heartbeat
+	(*Progress)(nil),              // 11: lockstep.v1.Progress
+	(*CheckpointSaved)(nil),       // 12: lockstep.v1.CheckpointSaved
+	(*RingBroken)(nil),            // 13: lockstep.v1.RingBroken
+	(*JobDone)(nil),               // 14: lockstep.v1.JobDone
+	(*JobFailed)(nil),             // 15: lockstep.v1.JobFailed
+	(*Pace)(nil),                  // 16: lockstep.v1.Pace
+	(*Note)(nil),                  // 17: lockstep.v1.Note
+	(*Mismatch)(nil),              // 18: lockstep.v1.Mismatch
+	(*ConnectResponse)(nil),       // 19: lockstep.v1.ConnectResponse
+	(*Welcome)(nil),               // 20: lockstep.v1.Welcome
+	(*Assignment)(nil),            // 21: lockstep.v1.Assignment
+	(*Release)(nil),               // 22: lockstep.v1.Release
+	(*Network)(nil),               // 23: lockstep.v1.Network
+	(*Reachability)(nil),          // 24: lockstep.v1.Reachability
+	(*Cursor)(nil),                // 25: lockstep.v1.Cursor
+	(*Load)(nil),                  // 26: lockstep.v1.Load
+	(*timestamppb.Timestamp)(nil), // 27: google.protobuf.Timestamp
+	(*StepPoint)(nil),             // 28: lockstep.v1.StepPoint
+	(*EpochResult)(nil),           // 29: lockstep.v1.EpochResult
+	(*Callback)(nil),              // 30: lockstep.v1.Callback
+	(*Revocation)(nil),            // 31: lockstep.v1.Revocation
+	(*Member)(nil),                // 32: lockstep.v1.Member
+	(*Checkpoint)(nil),            // 33: lockstep.v1.Checkpoint
 }
 var file_lockstep_v1_session_proto_depIdxs = []int32{
 	5,  // 0: lockstep.v1.ConnectRequest.hello:type_name -> lockstep.v1.Hello
-	7,  // 1: lockstep.v1.ConnectRequest.heartbeat:type_name -> lockstep.v1.Heartbeat
-	8,  // 2: lockstep.v1.ConnectRequest.progress:type_name -> lockstep.v1.Progress
-	9,  // 3: lockstep.v1.ConnectRequest.checkpoint_saved:type_name -> lockstep.v1.CheckpointSaved
-	10, // 4: lockstep.v1.ConnectRequest.ring_broken:type_name -> lockstep.v1.RingBroken
-	11, // 5: lockstep.v1.ConnectRequest.job_done:type_name -> lockstep.v1.JobDone
-	12, // 6: lockstep.v1.ConnectRequest.job_failed:type_name -> lockstep.v1.JobFailed
-	14, // 7: lockstep.v1.ConnectRequest.note:type_name -> lockstep.v1.Note
-	13, // 8: lockstep.v1.ConnectRequest.pace:type_name -> lockstep.v1.Pace
-	20, // 9: lockstep.v1.ConnectRequest.network:type_name -> lockstep.v1.Network
+	10, // 1: lockstep.v1.ConnectRequest.heartbeat:type_name -> lockstep.v1.Heartbeat
+	11, // 2: lockstep.v1.ConnectRequest.progress:type_name -> lockstep.v1.Progress
+	12, // 3: lockstep.v1.ConnectRequest.checkpoint_saved:type_name -> lockstep.v1.CheckpointSaved
+	13, // 4: lockstep.v1.ConnectRequest.ring_broken:type_name -> lockstep.v1.RingBroken
+	14, // 5: lockstep.v1.ConnectRequest.job_done:type_name -> lockstep.v1.JobDone
+	15, // 6: lockstep.v1.ConnectRequest.job_failed:type_name -> lockstep.v1.JobFailed
+	17, // 7: lockstep.v1.ConnectRequest.note:type_name -> lockstep.v1.Note
+	16, // 8: lockstep.v1.ConnectRequest.pace:type_name -> lockstep.v1.Pace
+	23, // 9: lockstep.v1.ConnectRequest.network:type_name -> lockstep.v1.Network
 	2,  // 10: lockstep.v1.ConnectRequest.leaving:type_name -> lockstep.v1.Leaving
-	15, // 11: lockstep.v1.ConnectRequest.mismatch:type_name -> lockstep.v1.Mismatch
+	18, // 11: lockstep.v1.ConnectRequest.mismatch:type_name -> lockstep.v1.Mismatch
 	3,  // 12: lockstep.v1.ConnectRequest.ready:type_name -> lockstep.v1.Ready
 	4,  // 13: lockstep.v1.ConnectRequest.vacated:type_name -> lockstep.v1.Vacated
-	6,  // 14: lockstep.v1.Hello.held:type_name -> lockstep.v1.Held
-	21, // 15: lockstep.v1.Hello.reachability:type_name -> lockstep.v1.Reachability
-	22, // 16: lockstep.v1.Held.cursor:type_name -> lockstep.v1.Cursor
-	23, // 17: lockstep.v1.Heartbeat.load:type_name -> lockstep.v1.Load
-	24, // 18: lockstep.v1.Heartbeat.certificate_ends:type_name -> google.protobuf.Timestamp
-	22, // 19: lockstep.v1.Progress.cursor:type_name -> lockstep.v1.Cursor
-	25, // 20: lockstep.v1.Progress.points:type_name -> lockstep.v1.StepPoint
-	26, // 21: lockstep.v1.Progress.history:type_name -> lockstep.v1.EpochResult
-	22, // 22: lockstep.v1.CheckpointSaved.cursor:type_name -> lockstep.v1.Cursor
-	22, // 23: lockstep.v1.RingBroken.held:type_name -> lockstep.v1.Cursor
-	26, // 24: lockstep.v1.JobDone.history:type_name -> lockstep.v1.EpochResult
-	26, // 25: lockstep.v1.JobFailed.history:type_name -> lockstep.v1.EpochResult
-	17, // 26: lockstep.v1.ConnectResponse.welcome:type_name -> lockstep.v1.Welcome
-	18, // 27: lockstep.v1.ConnectResponse.assignment:type_name -> lockstep.v1.Assignment
-	19, // 28: lockstep.v1.ConnectResponse.release:type_name -> lockstep.v1.Release
-	21, // 29: lockstep.v1.ConnectResponse.reachability:type_name -> lockstep.v1.Reachability
-	27, // 30: lockstep.v1.ConnectResponse.callback:type_name -> lockstep.v1.Callback
-	28, // 31: lockstep.v1.ConnectResponse.revocations:type_name -> lockstep.v1.Revocation
-	29, // 32: lockstep.v1.Assignment.members:type_name -> lockstep.v1.Member
-	30, // 33: lockstep.v1.Assignment.checkpoint:type_name -> lockstep.v1.Checkpoint
-	29, // 34: lockstep.v1.Assignment.newcomers:type_name -> lockstep.v1.Member
-	1,  // 35: lockstep.v1.Sessions.Connect:input_type -> lockstep.v1.ConnectRequest
-	16, // 36: lockstep.v1.Sessions.Connect:output_type -> lockstep.v1.ConnectResponse
-	36, // [36:37] is the sub-list for method output_type
-	35, // [35:36] is the sub-list for method input_type
-	35, // [35:35] is the sub-list for extension type_name
-	35, // [35:35] is the sub-list for extension extendee
-	0,  // [0:35] is the sub-list for field type_name
+	8,  // 14: lockstep.v1.ConnectRequest.recalled:type_name -> lockstep.v1.Recalled
+	9,  // 15: lockstep.v1.Hello.held:type_name -> lockstep.v1.Held
+	24, // 16: lockstep.v1.Hello.reachability:type_name -> lockstep.v1.Reachability
+	6,  // 17: lockstep.v1.Hello.memos:type_name -> lockstep.v1.Memo
+	25, // 18: lockstep.v1.Held.cursor:type_name -> lockstep.v1.Cursor
+	26, // 19: lockstep.v1.Heartbeat.load:type_name -> lockstep.v1.Load
+	27, // 20: lockstep.v1.Heartbeat.certificate_ends:type_name -> google.protobuf.Timestamp
+	25, // 21: lockstep.v1.Progress.cursor:type_name -> lockstep.v1.Cursor
+	28, // 22: lockstep.v1.Progress.points:type_name -> lockstep.v1.StepPoint
+	29, // 23: lockstep.v1.Progress.history:type_name -> lockstep.v1.EpochResult
+	25, // 24: lockstep.v1.CheckpointSaved.cursor:type_name -> lockstep.v1.Cursor
+	25, // 25: lockstep.v1.RingBroken.held:type_name -> lockstep.v1.Cursor
+	29, // 26: lockstep.v1.JobDone.history:type_name -> lockstep.v1.EpochResult
+	29, // 27: lockstep.v1.JobFailed.history:type_name -> lockstep.v1.EpochResult
+	20, // 28: lockstep.v1.ConnectResponse.welcome:type_name -> lockstep.v1.Welcome
+	21, // 29: lockstep.v1.ConnectResponse.assignment:type_name -> lockstep.v1.Assignment
+	22, // 30: lockstep.v1.ConnectResponse.release:type_name -> lockstep.v1.Release
+	24, // 31: lockstep.v1.ConnectResponse.reachability:type_name -> lockstep.v1.Reachability
+	30, // 32: lockstep.v1.ConnectResponse.callback:type_name -> lockstep.v1.Callback
+	7,  // 33: lockstep.v1.ConnectResponse.recall:type_name -> lockstep.v1.Recall
+	31, // 34: lockstep.v1.ConnectResponse.revocations:type_name -> lockstep.v1.Revocation
+	6,  // 35: lockstep.v1.ConnectResponse.memo:type_name -> lockstep.v1.Memo
+	32, // 36: lockstep.v1.Assignment.members:type_name -> lockstep.v1.Member
+	33, // 37: lockstep.v1.Assignment.checkpoint:type_name -> lockstep.v1.Checkpoint
+	32, // 38: lockstep.v1.Assignment.newcomers:type_name -> lockstep.v1.Member
+	1,  // 39: lockstep.v1.Sessions.Connect:input_type -> lockstep.v1.ConnectRequest
+	19, // 40: lockstep.v1.Sessions.Connect:output_type -> lockstep.v1.ConnectResponse
+	40, // [40:41] is the sub-list for method output_type
+	39, // [39:40] is the sub-list for method input_type
+	39, // [39:39] is the sub-list for extension type_name
+	39, // [39:39] is the sub-list for extension extendee
+	0,  // [0:39] is the sub-list for field type_name
 }
 
 func init() { file_lockstep_v1_session_proto_init() }
@@ -2204,13 +2458,15 @@ func file_lockstep_v1_session_proto_init() {
 		(*ConnectRequest_Mismatch)(nil),
 		(*ConnectRequest_Ready)(nil),
 		(*ConnectRequest_Vacated)(nil),
+		(*ConnectRequest_Recalled)(nil),
 	}
-	file_lockstep_v1_session_proto_msgTypes[16].OneofWrappers = []any{
+	file_lockstep_v1_session_proto_msgTypes[19].OneofWrappers = []any{
 		(*ConnectResponse_Welcome)(nil),
 		(*ConnectResponse_Assignment)(nil),
 		(*ConnectResponse_Release)(nil),
 		(*ConnectResponse_Reachability)(nil),
 		(*ConnectResponse_Callback)(nil),
+		(*ConnectResponse_Recall)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
@@ -2218,7 +2474,7 @@ func file_lockstep_v1_session_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_lockstep_v1_session_proto_rawDesc), len(file_lockstep_v1_session_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   20,
+			NumMessages:   23,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

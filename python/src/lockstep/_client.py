@@ -101,7 +101,7 @@ class Client:
         for note in answer.notes:
             if note.startswith("warning: "):
                 warn(note.removeprefix("warning: "))
-        return Job(self._connection, answer.job_id, answer.notes)
+        return Job(self._connection, answer.job_id, answer.notes, reference=answer.reference)
 
     def validate(
         self,
@@ -154,7 +154,7 @@ class Client:
         answer = submission.send(self._connection, call)
         for warning in answer.warnings:
             warn(warning)
-        return Search(self._connection, answer.search_id)
+        return Search(self._connection, answer.search_id, reference=answer.reference)
 
     def search(self, search_id: str) -> Search:
         """Return the handle of a search, or raise NotFound."""

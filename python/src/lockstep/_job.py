@@ -21,9 +21,10 @@ from lockstep.v1 import jobs_pb2
 class Job:
     """A handle of a job, from Client.submit or Client.job. Every method asks the cluster."""
 
-    def __init__(self, connection: Connection, job_id: str, notes: Sequence[str] = ()) -> None:
+    def __init__(self, connection: Connection, job_id: str, notes: Sequence[str] = (), *, reference: str = "") -> None:
         self._connection = connection
         self.id = job_id
+        self._reference = reference or job_id  # never names another job, even if the cluster goes back in time
         self.notes = tuple(notes)
         """What the cluster said about the job and its data when Client.submit queued it."""
 
@@ -32,7 +33,9 @@ class Job:
 
     def status(self) -> Status:
         """Return the job as it is now."""
-        return status_of(self._connection.call("Jobs/Get", jobs_pb2.GetRequest(job_id=self.id), jobs_pb2.GetResponse).job)
+        job = self._connection.call("Jobs/Get", jobs_pb2.GetRequest(job_id=self._reference), jobs_pb2.GetResponse).job
+        self._reference = job.reference or job.id
+        return status_of(job)
 
     def metrics(self) -> dict[str, float]:
         """Return the results of the model, such as test_accuracy. See Status.metrics."""
@@ -46,24 +49,24 @@ class Job:
         """Return the job's events, oldest first: decisions with their reasons, faults and checkpoints."""
 
         def attempt(endpoint: Endpoint) -> Iterator[list[jobs_pb2.LogsResponse]]:
-            yield list(endpoint.receive("Jobs/Logs", jobs_pb2.LogsRequest(job_id=self.id), jobs_pb2.LogsResponse))
+            yield list(endpoint.receive("Jobs/Logs", jobs_pb2.LogsRequest(job_id=self._reference), jobs_pb2.LogsResponse))
 
         (messages,) = self._connection.retry(attempt, Deadline(self._connection.timeout))
         return [Event(e.at.ToDatetime(timezone.utc), e.node, e.message) for m in messages for e in m.events]
 
     def cancel(self) -> Status:
         """End the job. Its last checkpoint is kept."""
-        request = jobs_pb2.CancelRequest(job_id=self.id)
+        request = jobs_pb2.CancelRequest(job_id=self._reference)
         return status_of(self._connection.call("Jobs/Cancel", request, jobs_pb2.CancelResponse).job)
 
     def resume(self) -> Status:
         """Queue a cancelled or failed job again. It continues from its last checkpoint."""
-        request = jobs_pb2.ResumeRequest(job_id=self.id)
+        request = jobs_pb2.ResumeRequest(job_id=self._reference)
         return status_of(self._connection.call("Jobs/Resume", request, jobs_pb2.ResumeResponse).job)
 
     def delete(self) -> None:
         """Forget a job that has ended, with its checkpoints and its model."""
-        self._connection.call("History/Delete", jobs_pb2.DeleteRequest(job_id=self.id), jobs_pb2.DeleteResponse)
+        self._connection.call("History/Delete", jobs_pb2.DeleteRequest(job_id=self._reference), jobs_pb2.DeleteResponse)
 
     def predict(self, records: F, *, overrides: Mapping[str, Any] | None = None, **flags: Any) -> F:
         """Download the model of a succeeded job, and apply it to a DataFrame as lockstep.predict does."""
@@ -75,7 +78,7 @@ class Job:
 
         No step is reported twice unless a rollback voided it. Steps that only a lost leader knew are missing.
         """
-        request = jobs_pb2.WatchRequest(job_id=self.id)
+        request = jobs_pb2.WatchRequest(job_id=self._reference)
 
         def attempt(endpoint: Endpoint) -> Iterator[Update]:
             for message in endpoint.receive("Jobs/Watch", request, jobs_pb2.WatchResponse):
@@ -126,7 +129,7 @@ class Job:
         partial = path.with_name(f"{path.name}.{uuid.uuid4().hex[:8]}.part")
         try:
             got = self._receive(partial, deadline, progress)
-            request = jobs_pb2.GetRequest(job_id=self.id)
+            request = jobs_pb2.GetRequest(job_id=self._reference)
             want = self._connection.call("Jobs/Get", request, jobs_pb2.GetResponse, deadline).job.weights_sha256
             if got != want:
                 raise Error(f"the model of {self.id} arrived damaged, with sha256 {got} instead of {want}; download it again")
@@ -136,7 +139,7 @@ class Job:
 
     def _receive(self, path: Path, deadline: Deadline, progress: bool | None) -> str:
         """Write the model to a file, and return its hex digest."""
-        request, digest = jobs_pb2.DownloadRequest(job_id=self.id), hashlib.sha256()
+        request, digest = jobs_pb2.DownloadRequest(job_id=self._reference), hashlib.sha256()
         with path.open("xb") as file, bytes_bar(progress, "downloading") as shown:
 
             def attempt(endpoint: Endpoint) -> Iterator[bytes]:

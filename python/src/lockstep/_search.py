@@ -37,17 +37,20 @@ class SearchStatus:
 class Search:
     """A handle of a search, from Client.tune or Client.search. Every method asks the cluster."""
 
-    def __init__(self, connection: Connection, search_id: str) -> None:
+    def __init__(self, connection: Connection, search_id: str, *, reference: str = "") -> None:
         self._connection = connection
         self.id = search_id
+        self._reference = reference or search_id  # as in Job
 
     def __repr__(self) -> str:
         return f"Search({self.id!r})"
 
     def status(self) -> SearchStatus:
         """Return the search as it is now."""
-        request = searches_pb2.GetSearchRequest(search_id=self.id)
-        return search_status_of(self._connection.call("Searches/Get", request, searches_pb2.GetSearchResponse).search)
+        request = searches_pb2.GetSearchRequest(search_id=self._reference)
+        search = self._connection.call("Searches/Get", request, searches_pb2.GetSearchResponse).search
+        self._reference = search.reference or search.id
+        return search_status_of(search)
 
     def trials(self) -> list[dict[str, Any]]:
         """Return one row per trial, ready for pandas.DataFrame. See SearchStatus.trials."""
@@ -58,20 +61,22 @@ class Search:
         best = self.status().best
         if best is None:
             raise FailedPrecondition(f"no trial of {self.id} has delivered a model; wait() waits for the end of the search")
-        return Job(self._connection, best["job"])
+        job = Job(self._connection, best["job"])
+        job.status()  # learns its reference
+        return job
 
     def cancel(self) -> SearchStatus:
         """End the search and its running trials."""
-        request = searches_pb2.CancelSearchRequest(search_id=self.id)
+        request = searches_pb2.CancelSearchRequest(search_id=self._reference)
         return search_status_of(self._connection.call("Searches/Cancel", request, searches_pb2.CancelSearchResponse).search)
 
     def delete(self) -> None:
         """Forget a search that has ended, with the jobs and models of its trials."""
-        self._connection.call("History/Delete", jobs_pb2.DeleteRequest(job_id=self.id), jobs_pb2.DeleteResponse)
+        self._connection.call("History/Delete", jobs_pb2.DeleteRequest(job_id=self._reference), jobs_pb2.DeleteResponse)
 
     def watch(self, *, timeout: float | None = None) -> Generator[SearchStatus, None, None]:
         """Yield the status at once and after each change, until the search has ended."""
-        request = searches_pb2.WatchSearchRequest(search_id=self.id)
+        request = searches_pb2.WatchSearchRequest(search_id=self._reference)
 
         def attempt(endpoint: Endpoint) -> Iterator[SearchStatus]:
             for message in endpoint.receive("Searches/Watch", request, searches_pb2.WatchSearchResponse):

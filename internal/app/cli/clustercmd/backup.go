@@ -24,11 +24,19 @@ are not saved.`, 1,
 }
 
 func newRestore() *cobra.Command {
-	return managing("restore FILE", "Give a new cluster the jobs and models of a backup", `Give a cluster that has no jobs yet those of a backup. Workers that still have their
---data-dir continue jobs from their checkpoints and shards. Named datasets must be added
-again. A cluster that has the jobs already gets only the models, so an interrupted
-restore can be repeated.`, 1,
+	return managing("restore FILE", "Give a cluster the jobs, models and revocations of a backup", `Give a cluster what it lacks of a backup, and print the report. The cluster must be the
+one that was saved, or have no jobs yet. A restore removes nothing, so it can be repeated,
+also with several backups. Workers that still have their --data-dir continue jobs, and
+bring back later models and revocations. Named datasets must be added again.`, 1,
 		func(ctx context.Context, c *client.Client, out io.Writer, args []string) error {
 			return backup.Restore(ctx, c, out, args[0])
+		})
+}
+
+func newReport() *cobra.Command {
+	return managing("report", "Say what came back after a restore, and what is lost", `Say what came back after a restore, a start from a copy of the data, or --forget-others;
+what workers and former coordinators have added since; and what is lost.`, 0,
+		func(ctx context.Context, c *client.Client, out io.Writer, _ []string) error {
+			return backup.Report(ctx, c, out)
 		})
 }

@@ -52,6 +52,7 @@ long as a quorum of the others is alive and has all uploads, checkpoints and mod
 		newReady(),
 		newBackup(),
 		newRestore(),
+		newReport(),
 	)
 	return cmd
 }

@@ -21,8 +21,8 @@ import (
 const (
 	// idsKey names the variable with the ids. Without a leader, Raft does not apply the log that has them.
 	idsKey = "cluster"
-	// idLength is the number of base32 digits in an id.
-	idLength = 16
+	// idLength is the number of base32 digits in an id. Release 0.6 drew 16; see AdmitToRestore.
+	idLength = 20
 	// idTimeout is how long a call waits for a new node to learn the id.
 	idTimeout = 5 * time.Second
 )
@@ -69,16 +69,29 @@ func (s *Service) Admit(ctx context.Context, cert *x509.Certificate) error {
 		}
 	}
 	if !s.ids().Admit(secure.ClusterOf(cert)) {
-		return status.Errorf(codes.Unavailable, "%v: this is cluster %s, which %s has not joined; an administrator can restore a backup of the former cluster here; "+
+		return status.Errorf(codes.Unavailable, "%v: this is cluster %s, which %s has not joined; its own administrator can restore a backup of the former cluster; "+
 			"otherwise run `lockstep leave`, and join with a token", join.ErrOtherCluster, s.ClusterID(), cert.Subject.CommonName)
 	}
-	return s.AdmitToRestore(ctx, cert)
+	return s.checkRevoked(cert)
 }
 
-// AdmitToRestore is Admit for a restore, which an administrator of the lost cluster must be able to make.
-func (s *Service) AdmitToRestore(_ context.Context, cert *x509.Certificate) error {
+// AdmitToRestore is Admit for a restore. A new cluster cannot know whom the lost one has revoked, so it refuses the
+// administrators of that one. Those of clusters from release 0.6 or older may rely on restoring into an empty cluster.
+func (s *Service) AdmitToRestore(ctx context.Context, cert *x509.Certificate) error {
+	err := s.Admit(ctx, cert)
+	switch {
+	case !strings.HasPrefix(status.Convert(err).Message(), join.ErrOtherCluster.Error()):
+		return err
+	case len(secure.ClusterOf(cert)) < idLength && read(s, (*cluster.State).Empty):
+		return s.checkRevoked(cert)
+	}
+	return status.Errorf(codes.PermissionDenied, "%s has joined another cluster, which may have revoked that certificate: restore on the machine of the new coordinator, "+
+		"or with a certificate of `lockstep certs --role admin`", cert.Subject.CommonName)
+}
+
+func (s *Service) checkRevoked(cert *x509.Certificate) error {
 	// The restore that lets the cluster admit a certificate may also revoke it, before Run has closed its connection.
-	if cert != nil && slices.ContainsFunc(s.revocations(), func(r secure.Revocation) bool { return r.Covers(cert) }) {
+	if slices.ContainsFunc(s.revocations(), func(r secure.Revocation) bool { return r.Covers(cert) }) {
 		return status.Error(codes.Unavailable, secure.ErrRevoked.Error())
 	}
 	return nil
@@ -91,7 +104,7 @@ func (s *Service) Claimed(by string) {
 	if !s.conf.Security.Enabled() || len(s.conf.Group.Members()) > 1 || !s.conf.Leads() {
 		return
 	}
-	if state := s.state(); len(state.IDs()) == 1 && len(state.Jobs())+len(state.Searches())+len(state.DataSets()) == 0 {
+	if state := s.state(); len(state.IDs()) == 1 && state.Empty() {
 		select {
 		case s.claimed <- by:
 		default:

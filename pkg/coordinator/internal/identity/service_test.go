@@ -99,6 +99,20 @@ func TestWhoIsAdmitted(t *testing.T) {
 	}
 }
 
+func TestWhoMayRestore(t *testing.T) {
+	own, r := newService(t)
+	empty, _ := newService(t)
+	used, _ := newService(t, job())
+	released, old := newService(t, &cluster.SetID{ID: "sixteen2letters2"})
+	for cert, want := range map[*x509.Certificate][3]bool{enter(t, own, r): {true, false, false}, enter(t, released, old): {true, true, false}, {}: {true, true, true}} {
+		for i, s := range []*Service{own, empty, used} {
+			if err := s.AdmitToRestore(t.Context(), cert); (err == nil) != want[i] {
+				t.Errorf("a member of %q at cluster %d: %v", secure.ClusterOf(cert), i, err)
+			}
+		}
+	}
+}
+
 func TestIDHoldsWithoutALeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, r := newService(t)

@@ -25,7 +25,7 @@ type session struct {
 
 func (s *session) Send(m *pb.ConnectResponse) error {
 	if all := read(s.service, (*cluster.State).Revocations); !slices.Equal(all, s.revocations) {
-		s.revocations, m = all, &pb.ConnectResponse{Message: m.Message, Revocations: toRevocations(all)}
+		s.revocations, m = all, &pb.ConnectResponse{Message: m.Message, Memo: m.Memo, Revocations: toRevocations(all)}
 	}
 	if err := s.Sessions_ConnectServer.Send(m); err != nil || !s.joined {
 		return err

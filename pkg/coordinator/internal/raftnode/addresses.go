@@ -142,6 +142,13 @@ func (b *addressBook) removed(id, address string) bool {
 	return b.Removed[id+"="+address]
 }
 
+// everRemoved reports whether a member with this id was removed, at any address.
+func (b *addressBook) everRemoved(id string) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return slices.ContainsFunc(slices.Collect(maps.Keys(b.Removed)), func(peer string) bool { return strings.HasPrefix(peer, id+"=") })
+}
+
 // ServerAddr implements raft.ServerAddressProvider. It returns a target for streamLayer.Dial.
 func (b *addressBook) ServerAddr(id raft.ServerID) (raft.ServerAddress, error) {
 	if address, ok := b.all()[string(id)]; ok {

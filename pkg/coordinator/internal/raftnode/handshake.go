@@ -34,6 +34,7 @@ const (
 	raftCallee    = 'N'
 	raftCopy      = 'D'
 	raftForgotten = 'F'
+	raftRemoved   = 'O'
 
 	editionMark = " edition "
 	clusterMark = " cluster "
@@ -61,6 +62,8 @@ func refusal(answer byte) error {
 		return errors.New("a coordinator of that name still runs at another address: stop the one with the older copy of the data")
 	case raftForgotten:
 		return errForgotten
+	case raftRemoved:
+		return errRemoved
 	}
 	return errors.New("not among --peers or the members of the group: `lockstep nodes` lists them")
 }
@@ -107,6 +110,8 @@ func (n *Node) Admit(conn net.Conn) (peer string, err error) {
 	answer := n.check(g)
 	if (answer == raftStranger || answer == raftCopy) && n.forgot(g) {
 		answer = raftForgotten
+	} else if answer == raftStranger && n.removed(g) {
+		answer = raftRemoved
 	}
 	_, err = conn.Write([]byte{answer})
 	return string(name), errors.Join(refusal(answer), err)
@@ -183,7 +188,7 @@ type streamLayer struct {
 	tls           func() *tls.Config // for the next connection; nil means no TLS
 	dialer        secure.Dialer      // nil means TCP
 	revoked       *secure.RevocationList
-	superseded    chan string // gets the address of a node that answers raftForgotten; has room for one
+	dismissed     chan dismissal // has room for one
 }
 
 // Addr returns the advertised address, by which the other nodes know this one.
@@ -207,9 +212,9 @@ func (s *streamLayer) call(ctx context.Context, id, to string) (net.Conn, error)
 	if err = conn.SetDeadline(deadline); err == nil {
 		err = s.handshake(conn, id)
 	}
-	if errors.Is(err, errForgotten) {
+	if removed := errors.Is(err, errRemoved); removed || errors.Is(err, errForgotten) {
 		select {
-		case s.superseded <- to:
+		case s.dismissed <- dismissal{to, removed}:
 		default:
 		}
 	}

@@ -20,8 +20,13 @@ const trackEvery = 500 * time.Millisecond
 func (n *Node) TrackAddresses(ctx context.Context) {
 	for {
 		members, inLog := n.Members(), logged(n.Raft)
-		if len(members) > 1 {
+		if len(members) > 1 || len(n.members.saved) > 0 { // the last member must remember those that were removed
 			n.members.save(n.store)
+		}
+		if n.follows() {
+			_ = n.Returned(func(string) error { return nil }) // the next turn tries again
+		}
+		if len(members) > 1 {
 			for id, old := range inLog {
 				switch address := members[id]; {
 				case address == old || address == "":

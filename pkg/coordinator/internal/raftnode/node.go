@@ -13,7 +13,8 @@
 //	fence.go                  disconnects a node whose disk hangs
 //	alone.go                  lets the only voter answer reads while it cannot write
 //	recover.go                continues alone after the quorum is lost for good
-//	former.go                 stops the others if they return after that
+//	former.go                 stops the others if they return after that, and those that were removed
+//	returned.go               notices that the data have gone back in time
 //
 // A Node is opened, started, shut down and closed, in that order.
 package raftnode
@@ -96,6 +97,7 @@ func Open(conf Config) (n *Node, err error) {
 	if err := errors.Join(n.store.checkCommands(conf.CheckCommand), n.snapshots.repair(n.store)); err != nil {
 		return nil, errors.Join(fmt.Errorf("read %s: %w", conf.DataDir, err), n.store.close())
 	}
+	n.checkOrigin()
 	n.store.faults = conf.Faults
 	n.store.disk = machine.DiskWatch{Dirs: append([]string{conf.DataDir}, conf.OtherDirs...), Faults: conf.Faults, NoSync: conf.NoSync}
 	n.measureDisk()
@@ -104,12 +106,12 @@ func Open(conf Config) (n *Node, err error) {
 
 // Start starts Raft. If it succeeds, the caller must call Shutdown before Close.
 func (n *Node) Start(network Network) (err error) {
-	if err := n.checkSuperseded(); err != nil {
+	if err := n.checkDismissed(); err != nil {
 		return err
 	}
 	n.network = network
 	n.streams = &streamLayer{Listener: network.Listener, id: n.conf.ID, advertise: n.conf.Advertise, tls: network.TLS, revoked: network.Revoked, dialer: network.Dialer, cluster: network.Cluster,
-		superseded: make(chan string, 1)}
+		dismissed: make(chan dismissal, 1)}
 	n.transport = newTransport(raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 		Stream:  fence{n.streams, n.Disk()},
 		MaxPool: 3, Timeout: RPCTimeout, Logger: raftLogger(n.log),

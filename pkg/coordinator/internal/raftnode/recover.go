@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"slices"
@@ -56,12 +57,40 @@ func (n *Node) forgetOthers(dialer secure.Dialer) (lastEntry time.Time, err erro
 		}
 		lastEntry = l.AppendedAt
 	}
-	if err := errors.Join(n.store.Set([]byte(recoveredKey), []byte{1}), n.store.Set([]byte(newLogKey), nil), n.noteFormer(group.Servers)); err != nil {
+	if err := errors.Join(n.store.Set([]byte(recoveredKey), []byte{1}), n.store.Set([]byte(newLogKey), nil), n.noteFormer(group.Servers),
+		n.noteReturn(n.conf.ID+" alone, by --forget-others")); err != nil {
 		return lastEntry, err
 	}
 	only := raft.Configuration{Servers: []raft.Server{{ID: raft.ServerID(n.conf.ID), Address: raft.ServerAddress(n.conf.Advertise)}}}
 	err = raft.RecoverCluster(n.raftConfig(), n.conf.FSM, n.store, n.store, n.snapshots, unused, only)
 	return lastEntry, err
+}
+
+// Load applies the snapshot and the whole log of a stopped node to conf.FSM. Closing the result unlocks the data.
+func Load(conf Config) (io.Closer, error) {
+	n, err := Open(conf)
+	if err != nil {
+		return nil, err
+	}
+	if err := n.load(); err != nil {
+		return nil, errors.Join(err, n.Close())
+	}
+	return n, nil
+}
+
+func (n *Node) load() error {
+	_, unused := raft.NewInmemTransport("")
+	_, err := raft.GetConfiguration(n.raftConfig(), n.conf.FSM, n.store, n.store, n.snapshots, unused) // restores the snapshot
+	snapshots, unlisted := n.snapshots.List()
+	last, unknown := n.store.LastIndex()
+	if err := errors.Join(err, unlisted, unknown); err != nil {
+		return err
+	}
+	state := &replayFSM{FSM: n.conf.FSM, last: last}
+	if len(snapshots) > 0 {
+		state.applied = snapshots[0].Index
+	}
+	return state.replay(n.store)
 }
 
 // checkAlone returns an error unless id is in the group and no other member answers.

@@ -51,6 +51,7 @@ type Config struct {
 // Disk is an open data directory. Its methods may be called from any goroutine.
 type Disk struct {
 	*outputs
+	Memos        *Memos
 	lock         io.Closer
 	sent, shards *blobstore.Store
 	coordinators coordinators
@@ -96,6 +97,7 @@ func Open(c Config) (_ *Disk, err error) {
 		}
 	}()
 	d.removeLeftovers()
+	d.Memos = openMemos(d.path("memos"), c.Log)
 	if err := d.findJobs(); err != nil {
 		return nil, fmt.Errorf("--data-dir %s: %w", c.DataDir, err)
 	}

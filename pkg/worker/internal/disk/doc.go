@@ -3,6 +3,8 @@
 //
 //	checkpoints/JOB/…        see pkg/checkpoint
 //	models/JOB.safetensors   models of jobs that this worker finished; see also copySuffix
+//	models/JOB.receipt       the record of that job, and
+//	memos                    more that the cluster gets back if it goes back in time
 //	shards/                  the shards that this worker has fetched, see internal/storage/shardcache
 //	cache/                   datasets that it had to prepare itself, see internal/storage/datacache
 //	sent/                    data that users sent with jobs, see internal/storage/blobstore

@@ -23,6 +23,7 @@ import (
 //	a file                                                  its class in the budget
 //	model or newest checkpoint of a job in use              pinned
 //	model of an earlier release, with its last checkpoint   pinned until the coordinators confirm that they have it
+//	model that the cluster has forgotten                    likewise
 //	model and last checkpoint of a job that has not ended   pinned: the coordinators may have no room for them
 //	other newest checkpoint                                 unique until the coordinators confirm that they do not need it
 //	checkpoint of a job that has succeeded                  deleted
@@ -94,6 +95,7 @@ func (d *outputs) Train(job string) (done func()) {
 // Released records the phase of a job, which a release gives as its reason. Not knowing it only delays eviction.
 func (d *outputs) Released(r *pb.Release) {
 	defer d.TrimSoon()
+	d.keepReceipt(r)
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if j := d.jobs[r.JobId]; j != nil {
@@ -243,7 +245,8 @@ func (d *outputs) removeLocked(job string) {
 	d.forget(job)
 	model, err := d.modelPath(job) // refuses names that lead elsewhere
 	if err == nil {
-		err = errors.Join(os.RemoveAll(model), os.RemoveAll(model+copySuffix), os.RemoveAll(filepath.Join(d.checkpoints(), job)), os.RemoveAll(filepath.Join(d.path("copied"), job)))
+		err = errors.Join(os.RemoveAll(model), os.RemoveAll(model+copySuffix), os.RemoveAll(receiptOf(model)),
+			os.RemoveAll(filepath.Join(d.checkpoints(), job)), os.RemoveAll(filepath.Join(d.path("copied"), job)))
 	}
 	d.warnUndeleted(job, err)
 }
@@ -263,7 +266,8 @@ func (d *outputs) Held() []*pb.Held {
 	var held []*pb.Held
 	for job, j := range d.jobs {
 		if model, _, _ := d.model(job); j.newest.Path != "" || model != "" {
-			held = append(held, &pb.Held{JobId: job, Cursor: cursorOf(j.newest.Cursor)})
+			held = append(held, &pb.Held{JobId: job, Cursor: cursorOf(j.newest.Cursor),
+				ModelPath: strings.ToValidUTF8(model, "?"), Receipt: model != "" && !gone(receiptOf(model))})
 		}
 	}
 	return held

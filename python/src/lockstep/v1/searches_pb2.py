@@ -16,7 +16,7 @@ from lockstep.v1 import jobs_pb2 as lockstep_dot_v1_dot_jobs__pb2
 from lockstep.v1 import types_pb2 as lockstep_dot_v1_dot_types__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1alockstep/v1/searches.proto\x12\x0blockstep.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x16lockstep/v1/jobs.proto\x1a\x17lockstep/v1/types.proto\"\x85\x01\n\x13SubmitSearchRequest\x12\'\n\x03job\x18\x01 \x01(\x0b\x32\x1a.lockstep.v1.SubmitRequest\x12\x13\n\x0bsearch_yaml\x18\x02 \x01(\x0c\x12\x0e\n\x06trials\x18\x03 \x01(\x05\x12\x0e\n\x06method\x18\x04 \x01(\t\x12\x10\n\x08parallel\x18\x05 \x01(\x05\";\n\x14SubmitSearchResponse\x12\x11\n\tsearch_id\x18\x01 \x01(\t\x12\x10\n\x08warnings\x18\x02 \x03(\t\"\x15\n\x13ListSearchesRequest\"=\n\x14ListSearchesResponse\x12%\n\x08searches\x18\x01 \x03(\x0b\x32\x13.lockstep.v1.Search\"%\n\x10GetSearchRequest\x12\x11\n\tsearch_id\x18\x01 \x01(\t\"8\n\x11GetSearchResponse\x12#\n\x06search\x18\x01 \x01(\x0b\x32\x13.lockstep.v1.Search\"\'\n\x12WatchSearchRequest\x12\x11\n\tsearch_id\x18\x01 \x01(\t\":\n\x13WatchSearchResponse\x12#\n\x06search\x18\x01 \x01(\x0b\x32\x13.lockstep.v1.Search\"(\n\x13\x43\x61ncelSearchRequest\x12\x11\n\tsearch_id\x18\x01 \x01(\t\";\n\x14\x43\x61ncelSearchResponse\x12#\n\x06search\x18\x01 \x01(\x0b\x32\x13.lockstep.v1.Search\"\x9c\x03\n\x06Search\x12\n\n\x02id\x18\x01 \x01(\t\x12\x0c\n\x04name\x18\x02 \x01(\t\x12$\n\x05state\x18\x03 \x01(\x0e\x32\x15.lockstep.v1.JobState\x12\x0e\n\x06reason\x18\x04 \x01(\t\x12\r\n\x05owner\x18\x05 \x01(\t\x12\x30\n\x0csubmitted_at\x18\x06 \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x12,\n\x08\x65nded_at\x18\x07 \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x12\x31\n\x07request\x18\x08 \x01(\x0b\x32 .lockstep.v1.SubmitSearchRequest\x12\x0e\n\x06metric\x18\t \x01(\t\x12\r\n\x05split\x18\n \x01(\t\x12\x10\n\x08maximize\x18\x0b \x01(\x08\x12\x0f\n\x07planned\x18\x0c \x01(\x05\x12\x0c\n\x04\x64one\x18\r \x01(\x05\x12(\n\x06trials\x18\x0e \x03(\x0b\x32\x18.lockstep.v1.SearchTrial\x12&\n\x04\x62\x65st\x18\x0f \x01(\x0b\x32\x18.lockstep.v1.SearchTrial\"\xd9\x01\n\x0bSearchTrial\x12\x0e\n\x06number\x18\x01 \x01(\x05\x12\x10\n\x08settings\x18\x02 \x03(\t\x12\x0e\n\x06places\x18\x03 \x03(\x01\x12\x0e\n\x06job_id\x18\x04 \x01(\t\x12\x10\n\x08\x62\x61seline\x18\x05 \x01(\x08\x12\x0c\n\x04\x64one\x18\x06 \x01(\x08\x12\x0f\n\x07results\x18\x07 \x03(\x01\x12\x0e\n\x06result\x18\x08 \x01(\x01\x12\x0f\n\x07stopped\x18\t \x01(\x05\x12\r\n\x05\x65rror\x18\n \x01(\t\x12\x16\n\x0eweights_sha256\x18\x0b \x01(\t\x12\x0f\n\x07\x65\x64ition\x18\x0c \x01(\r2\x89\x03\n\x08Searches\x12M\n\x06Submit\x12 .lockstep.v1.SubmitSearchRequest\x1a!.lockstep.v1.SubmitSearchResponse\x12K\n\x04List\x12 .lockstep.v1.ListSearchesRequest\x1a!.lockstep.v1.ListSearchesResponse\x12\x44\n\x03Get\x12\x1d.lockstep.v1.GetSearchRequest\x1a\x1e.lockstep.v1.GetSearchResponse\x12L\n\x05Watch\x12\x1f.lockstep.v1.WatchSearchRequest\x1a .lockstep.v1.WatchSearchResponse0\x01\x12M\n\x06\x43\x61ncel\x12 .lockstep.v1.CancelSearchRequest\x1a!.lockstep.v1.CancelSearchResponseB>Z<github.com/lockstep-ml/lockstep/proto/lockstep/v1;lockstepv1b\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1alockstep/v1/searches.proto\x12\x0blockstep.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x16lockstep/v1/jobs.proto\x1a\x17lockstep/v1/types.proto\"\x85\x01\n\x13SubmitSearchRequest\x12\'\n\x03job\x18\x01 \x01(\x0b\x32\x1a.lockstep.v1.SubmitRequest\x12\x13\n\x0bsearch_yaml\x18\x02 \x01(\x0c\x12\x0e\n\x06trials\x18\x03 \x01(\x05\x12\x0e\n\x06method\x18\x04 \x01(\t\x12\x10\n\x08parallel\x18\x05 \x01(\x05\"N\n\x14SubmitSearchResponse\x12\x11\n\tsearch_id\x18\x01 \x01(\t\x12\x10\n\x08warnings\x18\x02 \x03(\t\x12\x11\n\treference\x18\x03 \x01(\t\"\x15\n\x13ListSearchesRequest\"=\n\x14ListSearchesResponse\x12%\n\x08searches\x18\x01 \x03(\x0b\x32\x13.lockstep.v1.Search\"%\n\x10GetSearchRequest\x12\x11\n\tsearch_id\x18\x01 \x01(\t\"8\n\x11GetSearchResponse\x12#\n\x06search\x18\x01 \x01(\x0b\x32\x13.lockstep.v1.Search\"\'\n\x12WatchSearchRequest\x12\x11\n\tsearch_id\x18\x01 \x01(\t\":\n\x13WatchSearchResponse\x12#\n\x06search\x18\x01 \x01(\x0b\x32\x13.lockstep.v1.Search\"(\n\x13\x43\x61ncelSearchRequest\x12\x11\n\tsearch_id\x18\x01 \x01(\t\";\n\x14\x43\x61ncelSearchResponse\x12#\n\x06search\x18\x01 \x01(\x0b\x32\x13.lockstep.v1.Search\"\xaf\x03\n\x06Search\x12\n\n\x02id\x18\x01 \x01(\t\x12\x0c\n\x04name\x18\x02 \x01(\t\x12$\n\x05state\x18\x03 \x01(\x0e\x32\x15.lockstep.v1.JobState\x12\x0e\n\x06reason\x18\x04 \x01(\t\x12\r\n\x05owner\x18\x05 \x01(\t\x12\x30\n\x0csubmitted_at\x18\x06 \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x12,\n\x08\x65nded_at\x18\x07 \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x12\x31\n\x07request\x18\x08 \x01(\x0b\x32 .lockstep.v1.SubmitSearchRequest\x12\x0e\n\x06metric\x18\t \x01(\t\x12\r\n\x05split\x18\n \x01(\t\x12\x10\n\x08maximize\x18\x0b \x01(\x08\x12\x0f\n\x07planned\x18\x0c \x01(\x05\x12\x0c\n\x04\x64one\x18\r \x01(\x05\x12(\n\x06trials\x18\x0e \x03(\x0b\x32\x18.lockstep.v1.SearchTrial\x12&\n\x04\x62\x65st\x18\x0f \x01(\x0b\x32\x18.lockstep.v1.SearchTrial\x12\x11\n\treference\x18\x10 \x01(\t\"\xd9\x01\n\x0bSearchTrial\x12\x0e\n\x06number\x18\x01 \x01(\x05\x12\x10\n\x08settings\x18\x02 \x03(\t\x12\x0e\n\x06places\x18\x03 \x03(\x01\x12\x0e\n\x06job_id\x18\x04 \x01(\t\x12\x10\n\x08\x62\x61seline\x18\x05 \x01(\x08\x12\x0c\n\x04\x64one\x18\x06 \x01(\x08\x12\x0f\n\x07results\x18\x07 \x03(\x01\x12\x0e\n\x06result\x18\x08 \x01(\x01\x12\x0f\n\x07stopped\x18\t \x01(\x05\x12\r\n\x05\x65rror\x18\n \x01(\t\x12\x16\n\x0eweights_sha256\x18\x0b \x01(\t\x12\x0f\n\x07\x65\x64ition\x18\x0c \x01(\r2\x89\x03\n\x08Searches\x12M\n\x06Submit\x12 .lockstep.v1.SubmitSearchRequest\x1a!.lockstep.v1.SubmitSearchResponse\x12K\n\x04List\x12 .lockstep.v1.ListSearchesRequest\x1a!.lockstep.v1.ListSearchesResponse\x12\x44\n\x03Get\x12\x1d.lockstep.v1.GetSearchRequest\x1a\x1e.lockstep.v1.GetSearchResponse\x12L\n\x05Watch\x12\x1f.lockstep.v1.WatchSearchRequest\x1a .lockstep.v1.WatchSearchResponse0\x01\x12M\n\x06\x43\x61ncel\x12 .lockstep.v1.CancelSearchRequest\x1a!.lockstep.v1.CancelSearchResponseB>Z<github.com/lockstep-ml/lockstep/proto/lockstep/v1;lockstepv1b\x06proto3')
 
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, globals())
 _builder.BuildTopDescriptorsAndMessages(DESCRIPTOR, 'lockstep.v1.searches_pb2', globals())
@@ -27,27 +27,27 @@ if _descriptor._USE_C_DESCRIPTORS == False:
   _SUBMITSEARCHREQUEST._serialized_start=126
   _SUBMITSEARCHREQUEST._serialized_end=259
   _SUBMITSEARCHRESPONSE._serialized_start=261
-  _SUBMITSEARCHRESPONSE._serialized_end=320
-  _LISTSEARCHESREQUEST._serialized_start=322
-  _LISTSEARCHESREQUEST._serialized_end=343
-  _LISTSEARCHESRESPONSE._serialized_start=345
-  _LISTSEARCHESRESPONSE._serialized_end=406
-  _GETSEARCHREQUEST._serialized_start=408
-  _GETSEARCHREQUEST._serialized_end=445
-  _GETSEARCHRESPONSE._serialized_start=447
-  _GETSEARCHRESPONSE._serialized_end=503
-  _WATCHSEARCHREQUEST._serialized_start=505
-  _WATCHSEARCHREQUEST._serialized_end=544
-  _WATCHSEARCHRESPONSE._serialized_start=546
-  _WATCHSEARCHRESPONSE._serialized_end=604
-  _CANCELSEARCHREQUEST._serialized_start=606
-  _CANCELSEARCHREQUEST._serialized_end=646
-  _CANCELSEARCHRESPONSE._serialized_start=648
-  _CANCELSEARCHRESPONSE._serialized_end=707
-  _SEARCH._serialized_start=710
-  _SEARCH._serialized_end=1122
-  _SEARCHTRIAL._serialized_start=1125
-  _SEARCHTRIAL._serialized_end=1342
-  _SEARCHES._serialized_start=1345
-  _SEARCHES._serialized_end=1738
+  _SUBMITSEARCHRESPONSE._serialized_end=339
+  _LISTSEARCHESREQUEST._serialized_start=341
+  _LISTSEARCHESREQUEST._serialized_end=362
+  _LISTSEARCHESRESPONSE._serialized_start=364
+  _LISTSEARCHESRESPONSE._serialized_end=425
+  _GETSEARCHREQUEST._serialized_start=427
+  _GETSEARCHREQUEST._serialized_end=464
+  _GETSEARCHRESPONSE._serialized_start=466
+  _GETSEARCHRESPONSE._serialized_end=522
+  _WATCHSEARCHREQUEST._serialized_start=524
+  _WATCHSEARCHREQUEST._serialized_end=563
+  _WATCHSEARCHRESPONSE._serialized_start=565
+  _WATCHSEARCHRESPONSE._serialized_end=623
+  _CANCELSEARCHREQUEST._serialized_start=625
+  _CANCELSEARCHREQUEST._serialized_end=665
+  _CANCELSEARCHRESPONSE._serialized_start=667
+  _CANCELSEARCHRESPONSE._serialized_end=726
+  _SEARCH._serialized_start=729
+  _SEARCH._serialized_end=1160
+  _SEARCHTRIAL._serialized_start=1163
+  _SEARCHTRIAL._serialized_end=1380
+  _SEARCHES._serialized_start=1383
+  _SEARCHES._serialized_end=1776
 # @@protoc_insertion_point(module_scope)

@@ -43,7 +43,7 @@ class ListSearchesResponse(_message.Message):
     def __init__(self, searches: _Optional[_Iterable[_Union[Search, _Mapping]]] = ...) -> None: ...
 
 class Search(_message.Message):
-    __slots__ = ["best", "done", "ended_at", "id", "maximize", "metric", "name", "owner", "planned", "reason", "request", "split", "state", "submitted_at", "trials"]
+    __slots__ = ["best", "done", "ended_at", "id", "maximize", "metric", "name", "owner", "planned", "reason", "reference", "request", "split", "state", "submitted_at", "trials"]
     BEST_FIELD_NUMBER: _ClassVar[int]
     DONE_FIELD_NUMBER: _ClassVar[int]
     ENDED_AT_FIELD_NUMBER: _ClassVar[int]
@@ -54,6 +54,7 @@ class Search(_message.Message):
     OWNER_FIELD_NUMBER: _ClassVar[int]
     PLANNED_FIELD_NUMBER: _ClassVar[int]
     REASON_FIELD_NUMBER: _ClassVar[int]
+    REFERENCE_FIELD_NUMBER: _ClassVar[int]
     REQUEST_FIELD_NUMBER: _ClassVar[int]
     SPLIT_FIELD_NUMBER: _ClassVar[int]
     STATE_FIELD_NUMBER: _ClassVar[int]
@@ -69,12 +70,13 @@ class Search(_message.Message):
     owner: str
     planned: int
     reason: str
+    reference: str
     request: SubmitSearchRequest
     split: str
     state: _types_pb2.JobState
     submitted_at: _timestamp_pb2.Timestamp
     trials: _containers.RepeatedCompositeFieldContainer[SearchTrial]
-    def __init__(self, id: _Optional[str] = ..., name: _Optional[str] = ..., state: _Optional[_Union[_types_pb2.JobState, str]] = ..., reason: _Optional[str] = ..., owner: _Optional[str] = ..., submitted_at: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., ended_at: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., request: _Optional[_Union[SubmitSearchRequest, _Mapping]] = ..., metric: _Optional[str] = ..., split: _Optional[str] = ..., maximize: bool = ..., planned: _Optional[int] = ..., done: _Optional[int] = ..., trials: _Optional[_Iterable[_Union[SearchTrial, _Mapping]]] = ..., best: _Optional[_Union[SearchTrial, _Mapping]] = ...) -> None: ...
+    def __init__(self, id: _Optional[str] = ..., name: _Optional[str] = ..., state: _Optional[_Union[_types_pb2.JobState, str]] = ..., reason: _Optional[str] = ..., owner: _Optional[str] = ..., submitted_at: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., ended_at: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., request: _Optional[_Union[SubmitSearchRequest, _Mapping]] = ..., metric: _Optional[str] = ..., split: _Optional[str] = ..., maximize: bool = ..., planned: _Optional[int] = ..., done: _Optional[int] = ..., trials: _Optional[_Iterable[_Union[SearchTrial, _Mapping]]] = ..., best: _Optional[_Union[SearchTrial, _Mapping]] = ..., reference: _Optional[str] = ...) -> None: ...
 
 class SearchTrial(_message.Message):
     __slots__ = ["baseline", "done", "edition", "error", "job_id", "number", "places", "result", "results", "settings", "stopped", "weights_sha256"]
@@ -119,12 +121,14 @@ class SubmitSearchRequest(_message.Message):
     def __init__(self, job: _Optional[_Union[_jobs_pb2.SubmitRequest, _Mapping]] = ..., search_yaml: _Optional[bytes] = ..., trials: _Optional[int] = ..., method: _Optional[str] = ..., parallel: _Optional[int] = ...) -> None: ...
 
 class SubmitSearchResponse(_message.Message):
-    __slots__ = ["search_id", "warnings"]
+    __slots__ = ["reference", "search_id", "warnings"]
+    REFERENCE_FIELD_NUMBER: _ClassVar[int]
     SEARCH_ID_FIELD_NUMBER: _ClassVar[int]
     WARNINGS_FIELD_NUMBER: _ClassVar[int]
+    reference: str
     search_id: str
     warnings: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, search_id: _Optional[str] = ..., warnings: _Optional[_Iterable[str]] = ...) -> None: ...
+    def __init__(self, search_id: _Optional[str] = ..., warnings: _Optional[_Iterable[str]] = ..., reference: _Optional[str] = ...) -> None: ...
 
 class WatchSearchRequest(_message.Message):
     __slots__ = ["search_id"]

@@ -1,0 +1,79 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"strings"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/lockstep-ml/lockstep/internal/app/display"
+	"github.com/lockstep-ml/lockstep/internal/base/suggest"
+	"github.com/lockstep-ml/lockstep/pkg/client"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+// Report writes what came back after the cluster went back in time, what was found since, and what is lost.
+func Report(ctx context.Context, c *client.Client, out io.Writer) error {
+	r, err := c.Report(ctx)
+	if err != nil {
+		return err
+	}
+	found, lost := findings(r.Found), losses(r)
+	for _, o := range r.Orphans {
+		found = append(found, fmt.Sprintf("worker %s has a model of an unknown job: copy %s from there", o.WorkerId, o.Path))
+	}
+	if len(r.CameBack)+len(found)+len(lost) == 0 {
+		_, err = fmt.Fprintln(out, "the cluster has no sign of having gone back in time, and has all its models")
+		return err
+	}
+	section := func(title string, lines []string) {
+		fmt.Fprintf(out, "%s:\n  %s\n", title, cmp.Or(strings.Join(lines, "\n  "), "nothing"))
+	}
+	section("came back", findings(r.CameBack))
+	section("found since", found)
+	section("lost, as far as is known", lost)
+	if len(r.AbsentWorkers) > 0 {
+		_, err = fmt.Fprintf(out, "absent workers may remember more (%s): run `lockstep cluster report` when they are back\n", suggest.Shortened(r.AbsentWorkers))
+	}
+	return err
+}
+
+func findings(all []*pb.Finding) (lines []string) {
+	for _, f := range all {
+		var parts []string
+		if ids := strings.Join(f.JobIds, ", "); int(f.Jobs) > len(f.JobIds) {
+			parts = append(parts, fmt.Sprintf("%d jobs (…, %s)", f.Jobs, ids))
+		} else if f.Jobs > 0 {
+			parts = append(parts, fmt.Sprintf("%s (%s)", display.Plural(int(f.Jobs), "job"), ids))
+		}
+		if len(f.Datasets) > 0 {
+			parts = append(parts, "datasets "+suggest.Shortened(f.Datasets))
+		}
+		if len(f.Revoked) > 0 {
+			parts = append(parts, "revoked "+strings.Join(f.Revoked, ", "))
+		}
+		lines = append(lines, strings.TrimSuffix(fmt.Sprintf("%s  from %s: %s", minute(f.At), f.Source, strings.Join(parts, "; ")), ": "))
+	}
+	return lines
+}
+
+func losses(r *pb.ReportResponse) (lines []string) {
+	for _, j := range r.Lost {
+		lines = append(lines, fmt.Sprintf("%s, submitted %s: submit it again", strings.TrimSuffix(j.Id+" of "+j.Owner, " of "), minute(j.SubmittedAt)))
+	}
+	if len(r.MissingModels) > 0 {
+		lines = append(lines, fmt.Sprintf("%s (%s): start the workers that trained them, or restore a backup with models",
+			display.Plural(len(r.MissingModels), "model"), suggest.Shortened(slices.Sorted(maps.Keys(r.MissingModels)))))
+	}
+	if len(r.MissingDatasets) > 0 {
+		lines = append(lines, fmt.Sprintf("datasets (%s): add their files again with `lockstep data add NAME PATH`", suggest.Shortened(r.MissingDatasets)))
+	}
+	return lines
+}
+
+func minute(t *timestamppb.Timestamp) string { return t.AsTime().Local().Format("2006-01-02 15:04") }

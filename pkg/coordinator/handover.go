@@ -1,0 +1,119 @@
+package coordinator
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/status"
+
+	"github.com/lockstep-ml/lockstep/internal/base/suggest"
+	"github.com/lockstep-ml/lockstep/internal/transport/secure"
+	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/filestore"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/raftnode"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+// A coordinator that --forget-others has left out may have decided more than the survivor. Once it has stopped
+// serving, it gives the survivor its state as a backup, and the models that are missing there. Each start repeats that.
+
+// mergeTimeout bounds the merge of a state of cluster.MaxJobs jobs.
+const mergeTimeout = time.Hour
+
+// former is such a coordinator, without Raft and without a listener.
+type former struct {
+	conf  Config
+	state *cluster.State
+	files *filestore.Store
+}
+
+// noGroup is the group of a former coordinator, as far as reading its files needs one.
+type noGroup struct{ filestore.Group }
+
+func (noGroup) LeaderAddress() string   { return "" }
+func (noGroup) Members() raftnode.Peers { return nil }
+
+// retire hands over to the survivor, and returns the error that tells the operator what to do.
+func retire(ctx context.Context, conf Config, left *raftnode.LeftOut) error {
+	conf = conf.withDefaults()
+	f, state := &former{conf: conf}, newFSM()
+	lock, err := raftnode.Load(conf.raftNode(state))
+	if err == nil {
+		defer lock.Close() // nothing was written
+		f.state = state.clone()
+		f.files, err = filestore.Open(filestore.Config{ID: conf.ID, Dir: conf.DataDir, Limit: conf.SentData, KeepPrepared: true, Log: conf.Log, Read: state.read, Group: noGroup{}})
+	}
+	if err != nil {
+		return fmt.Errorf("%w. Keep %s, which may have the only copies of models, but cannot be read: %w", left, conf.DataDir, err)
+	}
+	only, err := f.handOver(ctx, left.By)
+	if err != nil {
+		return fmt.Errorf("%w. Keep %s: it may have the only copies of revocations and models (%s), and handing them over has failed: %s. Start %s again to repeat that; "+
+			"if the survivor is gone, run --forget-others here", left, conf.DataDir, suggest.Shortened(only), status.Convert(err).Message(), conf.ID)
+	}
+	return fmt.Errorf("%w. It now has the jobs, models and revocations of %s, but no uploads or datasets: see `lockstep cluster report`; %s", left, conf.ID, left.Rejoin)
+}
+
+// handOver returns, with an error, the jobs whose models may be only here, the newest first.
+func (f *former) handOver(ctx context.Context, address string) (only []string, err error) {
+	models := map[string]*cluster.Job{}
+	for _, j := range slices.Backward(f.state.Jobs()) {
+		if f.files.HasModel(j) {
+			models[j.WeightsSHA], only = j, append(only, j.ID)
+		}
+	}
+	conn, err := f.dial(address)
+	if err != nil {
+		return only, err
+	}
+	defer conn.Close()
+	report, err := f.sendState(ctx, conn)
+	if err != nil {
+		return only, err
+	}
+	only = nil
+	for _, id := range slices.Sorted(maps.Keys(report.MissingModels)) {
+		if j := models[report.MissingModels[id]]; j != nil {
+			if failed := f.files.SendModel(ctx, conn, id, j); failed != nil {
+				only, err = append(only, j.ID), failed
+			}
+		}
+	}
+	return only, err
+}
+
+func (f *former) dial(address string) (*grpc.ClientConn, error) {
+	security, err := f.conf.identity().Certify()
+	options, unusable := secure.DialOptions(secure.ForTransfers(security))
+	if err := errors.Join(err, unusable); err != nil {
+		return nil, err
+	}
+	return grpc.NewClient(address, append(options, grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(maxMessage)))...)
+}
+
+func (f *former) sendState(ctx context.Context, conn *grpc.ClientConn) (*pb.ReportResponse, error) {
+	ctx, cancel := context.WithTimeout(ctx, mergeTimeout)
+	defer cancel()
+	packed, err := f.files.Backup(ctx, f.state, false)
+	if err != nil {
+		return nil, err
+	}
+	stream, err := pb.NewGroupClient(conn).Restore(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for part := range slices.Chunk(packed, backupPart) {
+		if stream.Send(&pb.RestoreRequest{State: part, FormerCoordinator: f.conf.ID}) != nil {
+			break // CloseAndRecv returns the reason
+		}
+	}
+	if _, err := stream.CloseAndRecv(); err != nil {
+		return nil, err
+	}
+	return pb.NewRecoveryClient(conn).Report(ctx, &pb.ReportRequest{})
+}

@@ -1,0 +1,51 @@
+package filestore
+
+import (
+	"context"
+	"io"
+	"slices"
+
+	"google.golang.org/grpc"
+
+	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
+	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+// HasModel reports whether a job has succeeded, and this node has the files of its model.
+func (s *Store) HasModel(j *cluster.Job) bool {
+	return j.Phase == cluster.Succeeded && !j.LacksModel() &&
+		!slices.ContainsFunc(j.ModelBlobs(), func(b cluster.Blob) bool { return !s.Blobs.HasFile(blobstore.File(b)) })
+}
+
+// Missing returns the hashes of the models that this node lacks, by their jobs, and the versions of datasets.
+func (s *Store) Missing(state *cluster.State) (models map[string]string, data []string) {
+	models = map[string]string{}
+	for _, j := range state.Jobs() {
+		if j.Phase == cluster.Succeeded && !s.HasModel(j) {
+			models[j.ID] = j.WeightsSHA
+		}
+	}
+	for _, d := range state.DataSets() {
+		for _, v := range d.Versions {
+			if !s.Blobs.Has(v.Root) {
+				data = append(data, cluster.DataRef(d.Name, v.Number))
+			}
+		}
+	}
+	return models, data
+}
+
+// SendModel makes the model of a job durable in another group, where the job has this id.
+func (s *Store) SendModel(ctx context.Context, to *grpc.ClientConn, id string, j *cluster.Job) error {
+	for _, b := range j.ModelBlobs() {
+		f := blobstore.File(b)
+		if _, err := blobstore.Output(f, func() (io.ReadCloser, error) { return s.Blobs.Read(f) }).Send(ctx, to, func(int64, int64) {}); err != nil {
+			return err
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, replicateTimeout)
+	defer cancel()
+	_, err := pb.NewStorageClient(to).Commit(ctx, &pb.CommitRequest{JobId: id, File: blobstore.File(j.Model).Part(), Parts: toParts(j.ModelParts)})
+	return err
+}

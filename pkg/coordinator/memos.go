@@ -1,0 +1,196 @@
+package coordinator
+
+import (
+	"bytes"
+	"crypto/cipher"
+	"encoding/json"
+	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
+	"github.com/lockstep-ml/lockstep/internal/transport/secure"
+	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+// Workers remember for the cluster; see cluster.Reconcile. They only carry what a leader has sealed with a key
+// of the authority, so a worker can neither read it, nor revoke a user, nor claim a job.
+//
+//	heartbeat   the memo, whenever it has changed       Hello      returns it
+//	Release     the receipt of a job that succeeded     Recalled   returns those that a Recall asks for
+
+// The memo is renewed at most every memoEvery, and less often the more workers must get it.
+const memoEvery, memoPerWorker = 100 * time.Millisecond, 10 * time.Millisecond
+
+// memos seals and opens what workers keep.
+type memos struct {
+	fsm     *fsm
+	key     cipher.AEAD
+	secret  bool // without an authority the key is public
+	current atomic.Pointer[pb.Memo]
+
+	mu   sync.Mutex // guards text, and orders the changes of current
+	text []byte     // the content of current, without its time
+}
+
+// sealedMemo is the content of a memo or a receipt.
+type sealedMemo struct {
+	IDs cluster.IDs        `json:"ids"`
+	Op  *cluster.Reconcile `json:"op"`
+}
+
+func newMemos(c *Coordinator) *memos {
+	key, secret := secure.SealingKey(c.conf.Authority)
+	return &memos{fsm: c.fsm, key: key, secret: secret}
+}
+
+// trusts reports whether a worker may carry memos. A public key will do for those that could call Revoke anyway.
+func (m *memos) trusts(worker caller) bool { return m.secret || worker.Role == secure.Machine }
+
+func (m *memos) seal(content sealedMemo) []byte {
+	text, _ := json.Marshal(content) // it is part of the replicated state
+	return m.key.Seal(nil, nil, text, nil)
+}
+
+// open returns nil for what is damaged, forged, or of another cluster.
+func (m *memos) open(sealed []byte, own cluster.IDs) *cluster.Reconcile {
+	var content sealedMemo
+	text, err := m.key.Open(nil, nil, sealed, nil)
+	if err != nil || json.Unmarshal(text, &content) != nil || !own.Succeeds(content.IDs) {
+		return nil
+	}
+	return content.Op
+}
+
+func (m *memos) receipt(j *cluster.Job) []byte {
+	var content sealedMemo
+	m.fsm.read(func(s *cluster.State) { content = sealedMemo{s.IDs(), s.Receipt(j)} })
+	return m.seal(content)
+}
+
+// wantsReceipt reports whether a job has succeeded, and the worker may have its model without a receipt.
+func (s *session) wantsReceipt(j *cluster.Job) bool {
+	return j.Phase == cluster.Succeeded && s.memos != nil && (j.EndedAt.After(s.opened) ||
+		slices.ContainsFunc(s.hello.Held, func(h *pb.Held) bool { return h.JobId == j.Key && h.ModelPath != "" && !h.Receipt }))
+}
+
+// renew seals the memo anew if it has changed.
+func (m *memos) renew(now time.Time) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	var content sealedMemo
+	m.fsm.read(func(s *cluster.State) { content = sealedMemo{s.IDs(), s.Memo()} })
+	if text, _ := json.Marshal(content); !bytes.Equal(text, m.text) { // as in seal
+		m.text, content.Op.At = text, now
+		m.current.Store(&pb.Memo{ClusterId: content.IDs.Own(), Sealed: m.seal(content)})
+	}
+}
+
+// renewMemo keeps the memo up to date until the leadership ends.
+func (l *leader) renewMemo() {
+	for l.ctx.Err() == nil {
+		changed := l.c.fsm.changed.next()
+		l.memos.renew(l.c.conf.Faults.Now())
+		l.mu.Lock()
+		pause := max(memoEvery, time.Duration(len(l.sessions))*memoPerWorker)
+		l.mu.Unlock()
+		_ = ctxtime.Sleep(l.ctx, pause) // the loop notices the end
+		select {
+		case <-changed:
+		case <-l.ctx.Done():
+		}
+	}
+}
+
+// learn commits what a worker has returned, as far as the cluster has forgotten it.
+func (l *leader) learn(worker string, sealed ...[]byte) error {
+	for _, one := range sealed {
+		var op *cluster.Reconcile
+		l.c.fsm.read(func(s *cluster.State) {
+			if opened := l.memos.open(one, s.IDs()); opened != nil && s.Lacks(opened, l.c.conf.Faults.Now()) {
+				op = opened
+			}
+		})
+		if op == nil {
+			continue
+		}
+		op.Source = workerSource + worker
+		if err := l.c.reconcile(op); err != nil {
+			return err
+		}
+		l.memos.renew(l.c.conf.Faults.Now()) // before it replaces the worker's
+	}
+	return nil
+}
+
+// learnFromHello is learn for the memos of a worker that is not in the scheduler's view yet.
+func (l *leader) learnFromHello(hello *pb.Hello) error {
+	for _, memo := range hello.Memos {
+		if err := l.learn(hello.WorkerId, memo.Sealed); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// recallLocked asks a worker about its models whose jobs have not succeeded here, or that the coordinators lack.
+// It gets no work until it has answered, because that may be work that it has done.
+func (l *leader) recallLocked(s *session) {
+	recall := &pb.Recall{}
+	l.c.fsm.read(func(state *cluster.State) {
+		recall.Keep = len(state.Recovery().Findings) > 0
+		for _, h := range s.hello.Held {
+			j, _ := state.ByKey(h.JobId) // nil if it is unknown
+			if isOrphan(state, h) || j != nil && h.Receipt && (j.Phase != cluster.Succeeded || j.LacksModel()) {
+				recall.JobIds = append(recall.JobIds, h.JobId)
+			}
+		}
+	})
+	if len(recall.JobIds) > 0 && s.memos != nil {
+		s.recalling = true
+		s.sendLocked(&pb.ConnectResponse{Message: &pb.ConnectResponse_Recall{Recall: recall}})
+	}
+}
+
+// isOrphan reports whether a worker holds the model of a job that the cluster neither has nor has deleted.
+func isOrphan(state *cluster.State, h *pb.Held) bool {
+	_, unknown := state.ByKey(h.JobId)
+	return h.ModelPath != "" && unknown != nil && !slices.Contains(state.Deleted(), h.JobId)
+}
+
+// recalled processes the answer to a Recall.
+func (l *leader) recalled(s *session, answer *pb.Recalled) error {
+	if s.memos == nil {
+		return nil
+	}
+	if err := l.learn(s.hello.WorkerId, answer.Receipts...); err != nil {
+		return err
+	}
+	l.mu.Lock()
+	s.recalling = false
+	l.mu.Unlock()
+	l.wake()
+	return nil
+}
+
+// askWorkers turns to the workers that were connected before a restore, whose memos were then of another cluster.
+func (l *leader) askWorkers() error {
+	l.mu.Lock()
+	all := slices.Collect(maps.Values(l.sessions))
+	l.mu.Unlock()
+	for _, s := range all {
+		if s.memos == nil {
+			continue
+		}
+		if err := l.learnFromHello(s.hello); err != nil {
+			return err
+		}
+		l.mu.Lock()
+		l.recallLocked(s)
+		l.mu.Unlock()
+	}
+	return nil
+}

@@ -1,0 +1,80 @@
+package coordinator
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"strings"
+
+	"go.uber.org/zap"
+
+	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+// The sources of a cluster.Reconcile. The last two are followed by a name.
+const (
+	backupSource = "a backup"
+	workerSource = "worker "
+	formerSource = "former coordinator "
+)
+
+// recovery implements the Recovery service. Its handler runs only on the leader.
+type recovery struct {
+	pb.UnimplementedRecoveryServer
+	jobs *jobs
+}
+
+// Report says what came back after the cluster went back in time, what was found since, and what is lost.
+func (r *recovery) Report(context.Context, *pb.ReportRequest) (*pb.ReportResponse, error) {
+	l, err := r.jobs.leader()
+	if err != nil {
+		return nil, err
+	}
+	state, out := l.c.fsm.clone(), &pb.ReportResponse{}
+	for _, f := range state.Recovery().Findings {
+		m := &pb.Finding{At: toTime(f.At), Source: f.Source, Jobs: int64(f.Jobs), JobIds: f.Named, Datasets: f.Data, Revoked: f.Revoked}
+		if strings.HasPrefix(f.Source, workerSource) || strings.HasPrefix(f.Source, formerSource) {
+			out.Found = append(out.Found, m)
+		} else {
+			out.CameBack = append(out.CameBack, m)
+		}
+	}
+	for _, t := range state.Recovery().Lost {
+		out.Lost = append(out.Lost, &pb.LostJob{Id: t.ID, Owner: t.Owner, SubmittedAt: toTime(t.SubmittedAt)})
+	}
+	out.MissingModels, out.MissingDatasets = l.c.files.Missing(state)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, w := range state.JoinedWorkers() {
+		if s := l.sessions[w.Name]; s == nil || s.recalling {
+			out.AbsentWorkers = append(out.AbsentWorkers, w.Name)
+		}
+	}
+	for _, id := range slices.Sorted(maps.Keys(l.sessions)) {
+		for _, h := range l.sessions[id].hello.Held {
+			if isOrphan(state, h) && !l.sessions[id].recalling {
+				out.Orphans = append(out.Orphans, &pb.OrphanedModel{WorkerId: id, Path: h.ModelPath})
+			}
+		}
+	}
+	return out, nil
+}
+
+// reconcile commits operations in order. Its error is a gRPC status.
+func (c *Coordinator) reconcile(ops ...*cluster.Reconcile) error {
+	for _, op := range ops {
+		if _, err := c.propose(op); err != nil {
+			return c.toStatus(err)
+		}
+	}
+	if len(ops) > 0 {
+		c.log.Warn("the cluster has gone back in time; `lockstep cluster report` says what came back and what is lost", zap.String("source", ops[0].Source))
+	}
+	return nil
+}
+
+// admitReturn commits that this node's data have gone back in time, if they have. A new leader calls it before it gives an id.
+func (c *Coordinator) admitReturn() error {
+	return c.raft.Returned(func(how string) error { return c.reconcile(&cluster.Reconcile{Source: how, WentBack: true}) })
+}
