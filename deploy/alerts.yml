@@ -21,7 +21,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: Coordinator {{ $labels.instance }} cannot write its log
-          description: Free space on the disk of its --data-dir; it then continues.
+          description: Free space on the disk of its --data-dir, or repair it if it hangs; it then continues.
       - alert: LockstepCoordinatorBehind
         expr: lockstep_raft_applied_index < on(job) group_left max by(job) (lockstep_raft_applied_index offset 5m) # a job of Prometheus per cluster
         for: 5m

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"maps"
 	"net"
 	"os"
 	"path/filepath"
@@ -41,7 +42,8 @@ func (r Revocation) Covers(c *x509.Certificate) bool {
 // RevocationList is a node's copy of the cluster's revocations. It is kept in a file, so that it
 // holds from the start of the process, before there is a leader. A nil list revokes nothing.
 type RevocationList struct {
-	path string
+	path   string
+	saving sync.Mutex // orders writes, for which handshakes must not wait
 
 	mu     sync.Mutex // guards what follows
 	byName map[string]Revocation
@@ -88,30 +90,34 @@ func OpenRevocations(c *Config, dataDir string) (*RevocationList, error) {
 // Add merges revocations into the list, and closes the connections that they cover. The latest
 // revocation of each name counts. After an error they are enforced, but not saved.
 func (l *RevocationList) Add(revocations []Revocation) error {
-	if l == nil {
+	if l == nil || !l.enforce(revocations) {
 		return nil
 	}
+	l.saving.Lock()
+	defer l.saving.Unlock()
+	l.mu.Lock()
+	all := maps.Clone(l.byName)
+	l.mu.Unlock()
+	return atomicfile.Write(l.path, func(w io.Writer) error { return json.NewEncoder(w).Encode(all) })
+}
+
+func (l *RevocationList) enforce(revocations []Revocation) (changed bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	changed := false
 	for _, r := range revocations {
 		if r.At.After(l.byName[r.Name].At) {
 			l.byName[r.Name], changed = r, true
 		}
 	}
 	if !changed {
-		return nil
+		return false
 	}
 	for c := range l.conns {
 		if l.coversLocked(c.cert) {
 			c.raw.Close()
 		}
 	}
-	return l.saveLocked()
-}
-
-func (l *RevocationList) saveLocked() error {
-	return atomicfile.Write(l.path, func(w io.Writer) error { return json.NewEncoder(w).Encode(l.byName) })
+	return true
 }
 
 func (l *RevocationList) coversLocked(c *x509.Certificate) bool {
