@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -145,6 +146,11 @@ func (u *sharedUp) complete(cmd *cobra.Command) error {
 // admin issues the identity of the user admin, and returns a session with it. An empty id stands for any cluster.
 func (u *sharedUp) admin(dir, authority, clusterID string, coordinators []string, aliases ...string) (*connect.Session, error) {
 	id, err := join.Issue(dir, authority, secure.Subject{Name: secure.Admin.String(), Role: secure.Admin, Cluster: clusterID}, coordinators, time.Now(), aliases...)
+	if errors.Is(err, syscall.ENOSPC) {
+		if former, _ := join.Load(dir); former != nil { // without one the first error says more
+			id, err = former, nil
+		}
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -1,6 +1,7 @@
 package clustercmd
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
@@ -60,7 +61,7 @@ func (u *sharedUp) memberFile() string { return filepath.Join(u.config.Dir, memb
 
 func (u *sharedUp) save(m member) error {
 	text, err := json.Marshal(m)
-	if err != nil {
+	if old, _ := os.ReadFile(u.memberFile()); err != nil || bytes.Equal(old, text) { // the disk may be full
 		return err
 	}
 	return atomicfile.Write(u.memberFile(), atomicfile.Bytes(text))
