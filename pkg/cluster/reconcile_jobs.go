@@ -14,6 +14,7 @@ func (m *merger) mergeJob(other *Job) {
 	switch {
 	case own != nil && own.Phase != Succeeded && j.Phase == Succeeded:
 		j = own.succeededAs(&j)
+		j.log(m.c.At, m.c.Node, "succeeded before the cluster went back in time, says %s: weights sha256 %s", m.op.Source, j.WeightsSHA)
 	case own != nil && own.Abridged() && !own.Archived && !j.Abridged(): // a worker's receipt came before the backup
 		j = j.succeededAs(own)
 		if j.ID != own.ID {
@@ -49,13 +50,9 @@ func (j *Job) succeededAs(done *Job) Job {
 	out.Cursor, out.Reached, out.Checkpoints, out.Abandoned, out.Error = done.Cursor, done.Reached, nil, nil, ""
 	out.WeightsSHA, out.Model, out.ModelParts, out.ModelLost = done.WeightsSHA, done.Model, done.ModelParts, done.ModelLost
 	out.StartedAt, out.EndedAfter, out.Edition, out.Warnings = done.StartedAt, done.EndedAfter, done.Edition, done.Warnings
-	if j.Phase == Succeeded {
-		return out
-	}
-	if len(done.History) > 0 { // a receipt has only the final epochs
+	if j.Phase != Succeeded && len(done.History) > 0 { // a receipt has only the final epochs
 		out.History = slices.Concat(j.History[:len(j.History)-len(Since(j.History, int(done.History[0].Epoch)))], done.History)
 	}
-	out.log(done.EndedAt, "", "succeeded before the cluster went back in time: weights sha256 %s", done.WeightsSHA)
 	return out
 }
 

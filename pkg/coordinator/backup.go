@@ -47,7 +47,9 @@ func (a *admin) Restore(stream grpc.ClientStreamingServer[pb.RestoreRequest, pb.
 		return err
 	}
 	saved, err := a.c.files.Unpack(stream.Context(), packed)
-	if err != nil {
+	if failure := a.c.toStatus(err); err != nil && status.Code(failure) != codes.Internal { // such as a full store
+		return failure
+	} else if err != nil {
 		return status.Errorf(codes.InvalidArgument, "the backup cannot be read: %v", err)
 	}
 	state := a.c.fsm.clone()
