@@ -1,9 +1,12 @@
 package cluster
 
 import (
+	"cmp"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/base/suggest"
 )
@@ -17,12 +20,19 @@ import (
 //	a newer checkpoint, or beyond all others of the streak   begins a new streak
 //	beyond that of the last crash                            does not count: the job catches up
 //	anything else                                            extends the streak
+//
+// A checkpoint that only workers have may be lost with their disks. It has survived once a generation starts from it.
 
 const (
 	// warnCrashes is the length of a streak from which the job has a warning.
 	warnCrashes = 3
 	// minCrashLimit is the length at which a job with one worker fails; see Crashes.limit.
 	minCrashLimit = 8
+	// A job kills its workers at its start or at one step. Crashes at scatteredPlaces places, each placeDistance of
+	// training from the others, look like preemptions, and scatteredCrashLimit applies instead of minCrashLimit.
+	scatteredPlaces     = 3
+	placeDistance       = 15 * time.Second
+	scatteredCrashLimit = 200
 )
 
 // Crashes is a streak of crashes between which a job has made no lasting progress.
@@ -33,17 +43,48 @@ type Crashes struct {
 	Ring int `json:"ring"`
 	// Overcome is the length of the longest earlier streak.
 	Overcome int `json:"overcome,omitempty"`
-	// At the last crash the job had come to Reached. Floor was its checkpoint, and Kept the state that survived.
+	// Survivors lists the members that outlived the first crash of the last wave. Followers counts the crashes of such members.
+	Survivors []Member `json:"survivors,omitempty"`
+	Followers int      `json:"followers,omitempty"`
+	// Places lists up to scatteredPlaces cursors of crashes, which are far apart.
+	Places []Cursor `json:"places,omitempty"`
+	// At the last crash the job had come to Reached, and Kept was the state that survived.
 	Reached Cursor `json:"reached"`
-	Floor   Cursor `json:"floor"`
 	Kept    Cursor `json:"kept"`
-	// Peak is the highest Kept of the streak.
-	Peak Cursor `json:"peak"`
+	// Floor and Peak are the checkpoint and the state that the job must exceed to end the streak.
+	Floor Cursor `json:"floor"`
+	Peak  Cursor `json:"peak"`
+	// Started is the job's checkpoint at the start of its last generation.
+	Started Cursor `json:"started"`
 }
 
 // limit returns the length at which the job fails. A wave of preemptions may take a whole ring within one step, a
 // member at a time. And where preemptions are frequent, long streaks occur by chance, but shorter ones come first.
-func (c *Crashes) limit() int { return minCrashLimit + c.Ring - 1 + 2*c.Overcome }
+func (c *Crashes) limit() int {
+	base := minCrashLimit
+	if len(c.Places) >= scatteredPlaces {
+		base = scatteredCrashLimit
+	}
+	return base + min(c.Followers, c.Ring-1) + 2*c.Overcome
+}
+
+// extend adds a crash of j to the streak.
+func (c *Crashes) extend(j *Job, victim Member, survivors []Member) {
+	c.Victims = append(c.Victims, victim)
+	if slices.ContainsFunc(c.Survivors, func(m Member) bool { return m.Worker == victim.Worker && m.Incarnation == victim.Incarnation }) {
+		c.Followers++
+	} else {
+		c.Survivors = survivors
+	}
+	near := func(at Cursor) bool {
+		return math.Abs(float64(j.stepsBetween(at, j.Reached)))*j.Timing.Step().Seconds() < placeDistance.Seconds()
+	}
+	if len(c.Places) < scatteredPlaces && !slices.ContainsFunc(c.Places, near) {
+		c.Places = append(slices.Clone(c.Places), j.Reached)
+	}
+}
+
+func maxCursor(cursors ...Cursor) Cursor { return slices.MaxFunc(cursors, Cursor.Compare) }
 
 func (c *Crashes) describe() string {
 	var workers []string
@@ -56,12 +97,14 @@ func (c *Crashes) describe() string {
 }
 
 // CrashWarning returns a warning if the job seems to kill its workers, or else "".
-func (j *Job) CrashWarning() string {
+func (j *Job) CrashWarning() string { return cmp.Or(j.streakWarning(), j.guestWarning()) }
+
+func (j *Job) streakWarning() string {
 	c := j.Crashes
 	if c == nil || len(c.Victims) < warnCrashes || j.floorCursor().Compare(c.Floor) > 0 || j.Reached.Compare(c.Reached) > 0 {
 		return ""
 	}
-	return fmt.Sprintf("%s; they may be out of memory. The job fails at %d deaths", c.describe(), c.limit())
+	return fmt.Sprintf("%s; they may be out of memory, or preempted between checkpoints. The job fails at %d deaths", c.describe(), c.limit())
 }
 
 // crashed records a streak, unless it is nil.
@@ -69,8 +112,16 @@ func (j *Job) crashed(c Command, streak *Crashes) {
 	if streak == nil {
 		return
 	}
-	if j.Crashes = streak; j.CrashWarning() != "" {
-		j.log(c.At, c.Node, "warning: %s", j.CrashWarning())
+	if j.Crashes = streak; j.streakWarning() != "" {
+		j.log(c.At, c.Node, "warning: %s", j.streakWarning())
+	}
+}
+
+// recordStartFloor records the checkpoint from which a generation starts.
+func (j *Job) recordStartFloor() {
+	if j.Crashes != nil {
+		j.Crashes = new(*j.Crashes)
+		j.Crashes.Started = j.floorCursor()
 	}
 }
 
@@ -88,9 +139,9 @@ func (p *planner) died(j *Job, m Member) bool {
 	return p.stopped[m.Worker] != m.Incarnation && !slices.Contains(p.draining, m.Worker) && !slices.Contains(p.faulty, m.Worker)
 }
 
-// surviving returns the most advanced state of j in a checkpoint or a member.
-func (p *planner) surviving(j *Job) Cursor {
-	kept := j.floorCursor()
+// surviving returns the most advanced state of j in a member, or floor if that is later.
+func (p *planner) surviving(j *Job, floor Cursor) Cursor {
+	kept := floor
 	for _, m := range j.Members {
 		if at := p.alive[m.Worker].Held[j.Key]; p.connected(m) && at.Compare(kept) > 0 {
 			kept = at
@@ -104,8 +155,15 @@ func (p *planner) crashes(j *Job) *Crashes {
 	if j.Phase != Running {
 		return nil
 	}
-	i := slices.IndexFunc(j.Members, func(m Member) bool { return p.died(j, m) })
-	if i < 0 {
+	var dead, survivors []Member
+	for _, m := range j.Members {
+		if process := (Member{Worker: m.Worker, Incarnation: m.Incarnation}); p.died(j, m) {
+			dead = append(dead, process)
+		} else {
+			survivors = append(survivors, process)
+		}
+	}
+	if len(dead) == 0 {
 		return nil
 	}
 	var c Crashes
@@ -115,26 +173,28 @@ func (p *planner) crashes(j *Job) *Crashes {
 	c.Victims = slices.DeleteFunc(slices.Clone(c.Victims), func(m Member) bool { // those that have returned were only cut off
 		return p.connected(m) || serves(j, Worker{ID: m.Worker, Incarnation: m.Incarnation})
 	})
-	floor, kept := j.floorCursor(), p.surviving(j)
-	if floor.Compare(c.Floor) > 0 || kept.Compare(c.Peak) > 0 {
-		c = Crashes{Overcome: max(c.Overcome, len(c.Victims)), Kept: kept, Peak: kept}
+	floor := maxCursor(j.durableCursor(), c.Started)
+	kept := p.surviving(j, floor)
+	if j.Crashes == nil || floor.Compare(c.Floor) > 0 || kept.Compare(c.Peak) > 0 {
+		kept = maxCursor(kept, j.floorCursor())
+		c = Crashes{Overcome: max(c.Overcome, len(c.Victims)), Floor: maxCursor(c.Floor, j.floorCursor()), Kept: kept, Peak: kept}
 	}
 	if kept.Compare(c.Kept) <= 0 {
-		c.Victims = append(c.Victims, Member{Worker: j.Members[i].Worker, Incarnation: j.Members[i].Incarnation})
+		c.extend(j, dead[0], survivors)
 	}
-	c.Ring, c.Reached, c.Floor, c.Kept = max(c.Ring, len(j.Members)), j.Reached, floor, kept
+	c.Ring, c.Reached, c.Kept = max(c.Ring, len(j.Members)), j.Reached, kept
 	return &c
 }
 
-// killsWorkers reports whether j has crashed too often.
+// killsWorkers reports whether j has crashed too often. A newer checkpoint saves the job, unless a Rewind gives it up.
 func (p *planner) killsWorkers(j *Job) bool {
-	c := p.crashes(j)
-	return c != nil && len(c.Victims) >= c.limit()
+	c := cmp.Or(p.crashes(j), j.Crashes)
+	return c != nil && len(c.Victims) >= c.limit() && maxCursor(j.floorCursor(), c.Started).Compare(c.Floor) <= 0
 }
 
 // failForCrashes fails a job for which killsWorkers holds.
 func (p *planner) failForCrashes(j *Job) Decision {
-	what := p.crashes(j).describe()
+	what := cmp.Or(p.crashes(j), j.Crashes).describe()
 	sentences := []string{what, "Most likely they ran out of memory: check their logs and `dmesg`, free memory or add larger workers, then run `lockstep resume " + j.ID + "`"}
 	if j.MemoryAdvice != "" {
 		sentences = append(sentences, "To need less, "+j.MemoryAdvice)

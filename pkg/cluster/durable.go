@@ -46,14 +46,18 @@ func (k Checkpoint) durable() bool { return k.Stored || k.Copied }
 // of the time that it would take to compute that again, within these bounds.
 const minRewindAfter, maxRewindAfter = 10 * time.Second, 10 * time.Minute
 
-func (j *Job) rewindAfter() time.Duration {
-	var durable Cursor
+// durableCursor returns the cursor of the newest checkpoint that outlives the workers.
+func (j *Job) durableCursor() (durable Cursor) {
 	for _, k := range j.Checkpoints {
 		if k.durable() {
 			durable = k.Cursor
 		}
 	}
-	seconds := float64(j.stepsBetween(durable, j.floorCursor())) * j.Timing.Step().Seconds() / 10
+	return durable
+}
+
+func (j *Job) rewindAfter() time.Duration {
+	seconds := float64(j.stepsBetween(j.durableCursor(), j.floorCursor())) * j.Timing.Step().Seconds() / 10
 	return max(time.Duration(min(seconds, maxRewindAfter.Seconds()))*time.Second, minRewindAfter)
 }
 

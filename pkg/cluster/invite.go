@@ -51,6 +51,8 @@ func (j *Job) Invitation(id string) *Invitation {
 type Invite struct {
 	Job     string       `json:"job"`
 	Workers []Invitation `json:"workers,omitempty"`
+	// Died lists the former invitations whose workers have died.
+	Died []Invitation `json:"died,omitempty"`
 }
 
 func (*Invite) kind() string { return "invite" }
@@ -75,6 +77,7 @@ func (o *Invite) apply(s *State, c Command) (string, error) {
 	}
 	s.unreserve(j.ID, workers)
 	return s.change(j.ID, func(j *Job) error {
+		j.guestsDied(c, o.Died)
 		if j.Invited = append([]Invitation(nil), o.Workers...); len(added) > 0 {
 			j.append(Event{At: c.At, Node: c.Node, Routine: true, Message: "invited to prepare the job: " + strings.Join(added, " ")})
 		}
@@ -256,6 +259,7 @@ func (p *planner) invite(j *Job) {
 	if !changed && len(left) == len(guests) {
 		return
 	}
+	op.Died = slices.DeleteFunc(left, func(i Invitation) bool { return !p.guestDied(j, i) })
 	reason := "nobody"
 	if len(guests) > 0 {
 		reason = names(guests)

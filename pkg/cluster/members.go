@@ -159,7 +159,7 @@ func (p *planner) usable(j *Job, w Worker) bool {
 	if other := p.claimed[w.ID]; other != nil && other != j && p.owner[w.ID] != j {
 		return false
 	}
-	return w.Connected && p.welcome(j, w) && !barred(j, w) && (p.lenient || !p.suspended(j, w))
+	return w.Connected && p.welcome(j, w) && !barred(j, w) && (p.lenient || !p.suspended(j, w) && !p.diesAsGuest(j, w))
 }
 
 // barred reports whether this process of a worker can never train j: it had an error, or has too little memory.

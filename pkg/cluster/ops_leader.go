@@ -98,6 +98,8 @@ func (o *Start) check(s *State, j *Job) error {
 // begin makes o the current generation of the job.
 func (j *Job) begin(c Command, o *Start) {
 	j.crashed(c, o.Crashes)
+	j.recordStartFloor()
+	j.forgetGuestDeaths(c.At, o.Members)
 	j.suspend(c, o)
 	j.try(o)
 	j.track(o)

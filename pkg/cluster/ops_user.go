@@ -234,7 +234,7 @@ func (o *Resume) apply(s *State, c Command) (string, error) {
 			j.EndedAt = time.Time{}
 			j.log(c.At, c.Node, "resumed")
 		}
-		j.Attempts, j.Suspended, j.Suspensions, j.Crashes = 0, nil, nil, nil
+		j.Attempts, j.Suspended, j.Suspensions, j.Crashes, j.GuestDeaths = 0, nil, nil, nil, nil
 		j.Excluded, j.ExcludedFor = nil, Blame{}
 		return nil
 	})

@@ -27,7 +27,7 @@ func (p *planner) place(j *Job) {
 		offer, out = p.offer(j, all, 0), nil // better with a suspect than not at all
 	}
 	chosen, reason := p.choose(j, offer)
-	if chosen == nil && len(out)+len(j.Suspended) > 0 { // better with those that must stay out than not at all
+	if chosen == nil && len(out)+len(j.Suspended)+len(j.GuestDeaths) > 0 { // better with those that must stay out than not at all
 		p.lenient = true
 		if all := p.candidates(j); len(all) > len(kept) || len(all) >= j.maxMembers() {
 			chosen, _ = p.choose(j, p.permitted(j, all))

@@ -137,6 +137,8 @@ type Job struct {
 	Attempts int `json:"attempts,omitempty"`
 	// Crashes is the last streak of deaths among its workers, or nil.
 	Crashes *Crashes `json:"crashes,omitempty"`
+	// GuestDeaths records the workers that have died lately while they were invited, and their backoff.
+	GuestDeaths map[string]Suspension `json:"guest_deaths,omitempty"`
 	// Balanced counts the generations in a row that were started to rebalance the lanes.
 	Balanced int `json:"balanced,omitempty"`
 	// Suspended maps workers to the time until which they are kept out.
@@ -333,7 +335,7 @@ func (s *State) change(id string, f func(*Job) error) (string, error) {
 // end moves the job to p, one of the phases that have Ended.
 func (j *Job) end(c Command, p Phase, reason string) {
 	j.Phase, j.Reason, j.EndedAt = p, reason, c.At
-	j.HeldAt, j.Invited, j.Crashes, j.Turn = time.Time{}, nil, nil, Turn{Favoured: j.Turn.Favoured}
+	j.HeldAt, j.Invited, j.Crashes, j.GuestDeaths, j.Turn = time.Time{}, nil, nil, nil, Turn{Favoured: j.Turn.Favoured}
 	j.dropWarnings(nil)
 	j.Blames, j.BrokenAt, j.Suspended, j.Suspensions, j.Trial = nil, time.Time{}, nil, nil, Trial{}
 }

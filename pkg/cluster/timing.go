@@ -116,6 +116,11 @@ func (p *planner) suspended(j *Job, w Worker) bool {
 	if s, known := j.Suspensions[w.ID]; !ok || known && s.Incarnation != w.Incarnation {
 		return false // it restarted
 	}
+	return p.lasts(j, until)
+}
+
+// lasts reports whether a suspension from j with this end is still in force.
+func (p *planner) lasts(j *Job, until time.Time) bool {
 	left := until.Sub(p.now) // if longer than any suspension, it was set by a leader whose clock was ahead
 	return left > 0 && left <= j.atLeast(maxSuspension, 2*maxSuspensionSteps)
 }
