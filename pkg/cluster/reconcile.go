@@ -74,6 +74,8 @@ func (o *Reconcile) apply(s *State, c Command) (string, error) {
 	m.mergeSettings()
 	if m.record(); o.Replace {
 		s.recovery.Unfinished, s.recovery.Horizon = o.More, from.Last
+	} else if len(from.IDs) > 0 {
+		s.recovery.Unfinished = false
 	}
 	return "", nil
 }

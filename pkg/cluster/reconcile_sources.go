@@ -20,7 +20,7 @@ const (
 
 // Empty reports whether the state has no job, search or dataset, or only a part of the backup that was to fill it.
 func (s *State) Empty() bool {
-	return s.recovery.Unfinished || len(s.recent)+len(s.archive)+len(s.searches)+len(s.DataSets()) == 0
+	return s.recovery.Unfinished && s.last == s.recovery.Skipped || len(s.recent)+len(s.archive)+len(s.searches)+len(s.DataSets()) == 0
 }
 
 // Merge returns the operations that add another state of this cluster, or of one that it replaces. They must be

@@ -1,6 +1,7 @@
 package coordinator
 
 import (
+	"cmp"
 	"io"
 	"slices"
 
@@ -9,6 +10,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/lockstep-ml/lockstep/internal/storage/backupfile"
+	"github.com/lockstep-ml/lockstep/pkg/cluster"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -46,14 +48,20 @@ func (a *admin) Restore(stream grpc.ClientStreamingServer[pb.RestoreRequest, pb.
 	if err != nil {
 		return err
 	}
-	saved, err := a.c.files.Unpack(stream.Context(), packed)
+	state := a.c.fsm.clone()
+	merge := func(saved *cluster.State) ([]*cluster.Reconcile, error) {
+		return state.Merge(saved, source, source == backupSource && state.Empty(), a.c.conf.Faults.Now())
+	}
+	saved, err := a.c.files.Unpack(stream.Context(), packed, func(saved *cluster.State) error {
+		ops, err := merge(saved)
+		return cmp.Or(err, a.c.reconcile(ops[:min(len(ops), 1)]...)) // revocations count even if the files do not fit
+	})
 	if failure := a.c.toStatus(err); err != nil && status.Code(failure) != codes.Internal { // such as a full store
 		return failure
 	} else if err != nil {
 		return status.Errorf(codes.InvalidArgument, "the backup cannot be read: %v", err)
 	}
-	state := a.c.fsm.clone()
-	ops, err := state.Merge(saved, source, source == backupSource && state.Empty(), a.c.conf.Faults.Now())
+	ops, err := merge(saved)
 	if err != nil {
 		return a.c.toStatus(err)
 	}

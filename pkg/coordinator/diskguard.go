@@ -53,13 +53,14 @@ func (c *Coordinator) answers(method string) bool {
 	return l != nil && (onlyReads(method) || !l.readOnly && c.raft.Disk().Err() == nil)
 }
 
-// onlyReads reports whether a call for the leader neither changes the state nor waits for a job to advance.
+// onlyReads reports whether a call for the leader leaves the state unchanged.
 func onlyReads(method string) bool {
 	switch method {
 	case pb.Jobs_List_FullMethodName, pb.Jobs_Get_FullMethodName, pb.Jobs_Logs_FullMethodName, pb.Jobs_Nodes_FullMethodName,
 		pb.Jobs_Download_FullMethodName, pb.History_Describe_FullMethodName, pb.Searches_List_FullMethodName, pb.Searches_Get_FullMethodName,
 		pb.DataSets_List_FullMethodName, pb.Group_Backup_FullMethodName, pb.Tokens_List_FullMethodName, pb.Submissions_Progress_FullMethodName,
-		pb.Certificates_ListRevocations_FullMethodName, pb.Identities_ListIdentities_FullMethodName, pb.Recovery_Report_FullMethodName:
+		pb.Certificates_ListRevocations_FullMethodName, pb.Identities_ListIdentities_FullMethodName, pb.Recovery_Report_FullMethodName,
+		pb.Jobs_Watch_FullMethodName, pb.Searches_Watch_FullMethodName:
 		return true
 	}
 	return false
@@ -91,10 +92,9 @@ func (g *diskGuard) stream(srv any, stream grpc.ServerStream, info *grpc.StreamS
 	return err
 }
 
-// call runs a handler, but returns as soon as this node is fenced, so that the caller tries another one. Health checks
-// and relays need no disk.
+// call runs a handler, but returns as soon as this node is fenced, so that the caller tries another one.
 func (g *diskGuard) call(method string, handle func() (any, error)) (any, error) {
-	if g.c.raft.Alone() || strings.HasPrefix(method, "/grpc.") || strings.HasPrefix(method, "/"+pb.Tunnels_ServiceDesc.ServiceName+"/") {
+	if g.c.raft.Alone() || stateless(method) {
 		return handle()
 	}
 	var reply any
@@ -115,6 +115,11 @@ func (g *diskGuard) call(method string, handle func() (any, error)) (any, error)
 		}
 	}
 	return nil, status.Error(codes.Unavailable, cannotWrite(g.c.conf.ID, hung))
+}
+
+// stateless reports whether a call needs neither the disk nor the replicated state: health checks, reflection and relays.
+func stateless(method string) bool {
+	return strings.HasPrefix(method, "/grpc.") || strings.HasPrefix(method, "/"+pb.Tunnels_ServiceDesc.ServiceName+"/")
 }
 
 func cannotWrite(id string, cause error) string {

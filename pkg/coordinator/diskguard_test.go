@@ -169,6 +169,9 @@ func testFullDiskOfSingleCoordinator(t *testing.T) {
 		if _, saved := backup(t, pb.NewGroupClient(g.dial("c1"))); err != nil || len(all) != want || int(saved) != want {
 			t.Errorf("%d jobs, and %d in the backup, want %d: %v", len(all), saved, want, err)
 		}
+		if err := j.client.Watch(g.ctx(), j.id, func(*pb.WatchResponse) error { return nil }); err != nil {
+			t.Errorf("watching a job that has ended: %v", err)
+		}
 		j.downloads("the model", j.model, func(w io.Writer) error { return j.client.Download(g.ctx(), j.id, w) })
 	}
 	full.Store(true)
@@ -191,4 +194,21 @@ func testFullDiskOfSingleCoordinator(t *testing.T) {
 	if after, _ := g.nodes["c1"].c.fsm.job(j.id); after.Logged != before.Logged || g.troubles() != "" {
 		t.Errorf("the job had %d events, and has %d; nodes says %q", before.Logged, after.Logged, g.troubles())
 	}
+}
+
+func TestIdleFollowerNoticesFreedSpace(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var full atomic.Value
+		g := newGroup(t, 3, func(c *Config) { c.Faults.LogFull = func() bool { return full.Load() == c.ID } })
+		g.settled()
+		id := g.follower()
+		g.stop(id)
+		full.Store(id)
+		g.start(id, nil)
+		if time.Sleep(5 * time.Second); g.nodes[id].c.raft.WriteError() == nil {
+			t.Error("no error on a full disk")
+		}
+		full.Store("")
+		g.eventually("end of the error", func() bool { return g.nodes[id].c.raft.WriteError() == nil })
+	})
 }

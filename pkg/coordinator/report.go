@@ -40,6 +40,9 @@ func (r *recovery) Report(context.Context, *pb.ReportRequest) (*pb.ReportRespons
 			out.CameBack = append(out.CameBack, m)
 		}
 	}
+	if n := len(out.CameBack); n > 0 && state.Recovery().Unfinished {
+		out.CameBack[n-1].Source += " (unfinished; repeat the restore if it has stopped)"
+	}
 	for _, t := range state.Recovery().Lost {
 		out.Lost = append(out.Lost, &pb.LostJob{Id: t.ID, Owner: t.Owner, SubmittedAt: toTime(t.SubmittedAt)})
 	}

@@ -181,7 +181,7 @@ func (g gate) allow(ctx context.Context, method string) error {
 	if err := admit(ctx, who.cert); err != nil {
 		return err
 	}
-	if err := g.serves(who.cert); err != nil && !strings.HasPrefix(method, "/grpc.") { // health and reflection
+	if err := g.serves(who.cert); err != nil && !stateless(method) {
 		return err
 	}
 	if need := requiredRole(method); who.Role < need && !(who.Role == secure.Worker && forWorkers(method)) {

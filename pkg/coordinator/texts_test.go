@@ -105,7 +105,7 @@ func TestLostJobFile(t *testing.T) {
 		w := g.connect(&pb.Hello{WorkerId: "w1"})
 		defer w.cancel()
 		g.eventually("failure", func() bool { return strings.Contains(g.get("c1", id).Error, "no coordinator has an intact copy") })
-		wantBackup(t, c, path, "", 2) // keeps the only copy
+		wantBackup(t, c, path, "lacks the job files of "+id, 2) // keeps the only copy
 		if _, err := c.Cancel(t.Context(), g.submitLarge("")); err != nil {
 			t.Fatal(err)
 		}

@@ -40,8 +40,10 @@ printed: verified, trained, weights_sha256, edition, files, differences.`,
 				return err
 			}
 			defer file.Close() // read only: nothing can be lost
-			if show {
-				return provenance.Print(display.Raw(cmd.OutOrStdout()), p)
+			if out := cmd.OutOrStdout(); show && display.IsTerminal(out) {
+				return provenance.Print(out, p)
+			} else if show {
+				return provenance.Print(display.Raw(out), p)
 			}
 			bar := jobview.NewProgress(r, cmd.ErrOrStderr())
 			v.On.Remote, v.On.ChooseWorkers = cmd.Flags().Changed("coordinators"), v.On.Local.Workers == 0

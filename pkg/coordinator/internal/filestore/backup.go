@@ -54,8 +54,8 @@ func (s *Store) backUpTexts(ctx context.Context, state *cluster.State, to *backu
 }
 
 // Unpack returns the state of a backup, and stores its lists of files. They may be evicted until the state names them.
-// It makes the large texts durable, also those in the state of an earlier release. They are kept for leaseTime.
-func (s *Store) Unpack(ctx context.Context, file []byte) (*cluster.State, error) {
+// If accept then agrees, it makes the large texts durable, also those in the state of an earlier release. They are kept for leaseTime.
+func (s *Store) Unpack(ctx context.Context, file []byte, accept func(*cluster.State) error) (*cluster.State, error) {
 	saved, err := backupfile.Unpack(file)
 	if err != nil {
 		return nil, err
@@ -69,6 +69,9 @@ func (s *Store) Unpack(ctx context.Context, file []byte) (*cluster.State, error)
 		}
 	}
 	state, err := cluster.Restore(bytes.NewReader(saved.Snapshot))
+	if err == nil {
+		err = accept(state)
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -184,7 +184,7 @@ func TestLabelsSurviveARestore(t *testing.T) {
 	for i, file := range files {
 		inGroup(t, func(t *testing.T, g *group) {
 			c1, next := g.add("c1", 0, true), g.add("c2", 0, true)
-			state, err := c1.Unpack(t.Context(), file)
+			state, err := c1.Unpack(t.Context(), file, func(*cluster.State) error { return nil })
 			g.must(err)
 			g.read(func(s *cluster.State) { *s = *state })
 			for content, private := range map[string]bool{"anna": true, "otto": i == 2, "public": false} {

@@ -77,7 +77,7 @@ func TestTextsOfAnEarlierRelease(t *testing.T) {
 		g.must(err)
 		backup, err := c1.Backup(t.Context(), c1.state(), true)
 		g.must(err)
-		restored, err := c1.Unpack(t.Context(), backup)
+		restored, err := c1.Unpack(t.Context(), backup, func(*cluster.State) error { return nil })
 		g.must(err)
 		c1.outputs.collect() // before the state names them
 		c1.wantStored(restored.Jobs()[0])

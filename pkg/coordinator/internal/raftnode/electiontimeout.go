@@ -44,7 +44,7 @@ func (n *Node) measureDisk() {
 	fastest := time.Hour
 	for range probeWrites {
 		began := time.Now()
-		_ = n.store.Set([]byte("probe"), nil)
+		_ = n.probe()
 		fastest = min(fastest, time.Since(began))
 	}
 	n.store.latency.average.Store(int64(fastest)) // one slow write says nothing about the disk
@@ -54,6 +54,8 @@ func (n *Node) measureDisk() {
 	}
 }
 
+func (n *Node) probe() error { return n.store.Set([]byte("probe"), nil) }
+
 // suitableTimeout returns the timeout that suits the disk, at least the configured one.
 func (n *Node) suitableTimeout() time.Duration {
 	return max(n.conf.ElectionTimeout, writesPerElection*n.store.latency.mean())
@@ -62,11 +64,15 @@ func (n *Node) suitableTimeout() time.Duration {
 // ElectionTimeout returns the timeout at the start: the configured one, or more if the disk is slow.
 func (n *Node) ElectionTimeout() time.Duration { return n.conf.ElectionTimeout }
 
-// AdaptElectionTimeout adapts the election timeout to the disk until ctx ends.
+// AdaptElectionTimeout adapts the election timeout to the disk until ctx ends. It repeats a probe that has
+// failed, because an idle follower writes nothing else that would clear the WriteError.
 func (n *Node) AdaptElectionTimeout(ctx context.Context) {
-	for {
+	for failure := n.store.failure(); ; {
 		select {
 		case <-time.After(adaptInterval):
+			if failure != nil && !n.Alone() {
+				failure = n.probe()
+			}
 			n.adaptToDisk()
 		case <-ctx.Done():
 			return
