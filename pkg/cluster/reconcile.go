@@ -67,7 +67,7 @@ func (o *Reconcile) apply(s *State, c Command) (string, error) {
 		m.mergeData(d)
 	}
 	for _, t := range o.Seen {
-		if m.twin(t) == nil && !m.wasRemoved(t) {
+		if h := s.searches[t.ID]; (h == nil || !h.trace().is(t)) && m.twin(t) == nil && !m.wasRemoved(t) {
 			m.lose(t)
 		}
 	}

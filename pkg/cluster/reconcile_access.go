@@ -14,7 +14,9 @@ func (m *merger) mergeAccess() {
 	from := &m.op.State
 	own := m.identities
 	m.mergeIdentities()
+	held := m.heldByRevoked()
 	for _, t := range from.Tokens {
+		t.Revoked = t.Revoked || indexOfToken(m.tokens, t.ID) < 0 && held(t)
 		m.mergeToken(t, own)
 	}
 	for _, r := range from.Revoked {
@@ -24,6 +26,20 @@ func (m *merger) mergeAccess() {
 		if !m.reserves(w.Name) && m.RevokedAt(w.Name).IsZero() {
 			m.joined = append(slices.Clip(m.joined), w)
 		}
+	}
+}
+
+// heldByRevoked returns a test for the tokens of those who were revoked here, without the source knowing it.
+func (m *merger) heldByRevoked() func(Token) bool {
+	source := &State{revoked: m.op.State.Revoked}
+	var tests []func(Token) bool
+	for _, r := range m.revoked {
+		if len(m.op.State.Tokens) > 0 && r.KeepSerial == "" && r.At.After(source.revocation(r.Name).At) {
+			tests = append(tests, m.HeldBy(r.Name))
+		}
+	}
+	return func(t Token) bool {
+		return slices.ContainsFunc(tests, func(held func(Token) bool) bool { return held(t) })
 	}
 }
 

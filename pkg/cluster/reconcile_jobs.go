@@ -58,9 +58,8 @@ func (j *Job) succeededAs(done *Job) Job {
 
 // mergeSearch is mergeJob for a search, whose jobs must have come before it.
 func (m *merger) mergeSearch(other *Search) {
-	h, own := *other, m.searches[other.ID]
-	t := JobTrace{ID: h.ID, Key: h.ID, Number: h.Number, Owner: h.Owner, SubmittedAt: h.SubmittedAt}
-	known := own != nil && own.SubmittedAt.Equal(h.SubmittedAt)
+	h, own, t := *other, m.searches[other.ID], other.trace()
+	known := own != nil && own.trace().is(t)
 	switch {
 	case known && own.Phase == Running && h.Phase == Succeeded:
 		_, _ = m.endSearch(m.c, h.ID, Succeeded, "") // it runs

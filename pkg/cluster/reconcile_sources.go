@@ -12,7 +12,7 @@ import (
 const (
 	// mergeBytes is the size from which on the jobs of a backup go into a further log entry.
 	mergeBytes = 512 << 10
-	// memoJobs is the number of the latest jobs that a Memo names.
+	// memoJobs is the number of the latest jobs, and of searches, that a Memo names.
 	memoJobs = 100
 	// maxReceiptSpec is the size of the largest job file in a Receipt. The model file has it too.
 	maxReceiptSpec = 32 << 10
@@ -82,7 +82,12 @@ func (s *State) Memo() *Reconcile {
 		}
 	}
 	for _, j := range tail(s.recent, memoJobs) {
-		o.Seen = append(o.Seen, j.trace())
+		if j.Search == "" {
+			o.Seen = append(o.Seen, j.trace())
+		}
+	}
+	for _, h := range tail(s.Searches(), memoJobs) {
+		o.Seen = append(o.Seen, h.trace())
 	}
 	return o
 }

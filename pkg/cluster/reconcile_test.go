@@ -202,3 +202,26 @@ func TestWhoseMemosCount(t *testing.T) {
 		}
 	}
 }
+
+func TestLaterBackupBringsNoTokenOfTheRevoked(t *testing.T) {
+	backup := clusterWithID(t, "a")
+	s := backup.Clone()
+	applyOn(t, backup, 1, &PutToken{Token: Token{ID: "late", Hash: "h", User: "late"}}, &PutToken{Token: Token{ID: "anna", Hash: "h", User: "anna"}})
+	applyOn(t, s, 2, &Revoke{Name: "late"})
+	if restoreOn(t, s, 3, backup); !s.tokens[0].Revoked || s.tokens[1].Revoked {
+		t.Error(s.tokens)
+	}
+}
+
+func TestLostSearchIsNamedUntilItReturns(t *testing.T) {
+	lost := clusterWithID(t, "a")
+	s := lost.Clone()
+	applyOn(t, lost, 1, &StartSearch{Name: "net", Planned: 1}, &RecordTrial{Search: "net-search-1"},
+		&Submit{Name: "net", Search: "net-search-1", Lanes: 1, MinWorkers: 1, MaxWorkers: 1})
+	if applyOn(t, s, 2, lost.Memo()); len(s.recovery.Lost) != 1 || s.recovery.Lost[0].ID != "net-search-1" {
+		t.Errorf("lost: %v", s.recovery.Lost)
+	}
+	if restoreOn(t, s, 3, lost); len(s.recovery.Lost) > 0 || s.Lacks(lost.Memo(), onDay(3)) {
+		t.Errorf("lost after the restore: %v", s.recovery.Lost)
+	}
+}

@@ -49,6 +49,8 @@ type JobTrace struct {
 
 func (j *Job) trace() JobTrace { return JobTrace{j.ID, j.Key, j.Number, j.Owner, j.SubmittedAt} }
 
+func (h *Search) trace() JobTrace { return JobTrace{h.ID, h.ID, h.Number, h.Owner, h.SubmittedAt} }
+
 func (t JobTrace) is(other JobTrace) bool {
 	return t.ID == other.ID && t.SubmittedAt.Equal(other.SubmittedAt)
 }

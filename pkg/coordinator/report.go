@@ -46,7 +46,13 @@ func (r *recovery) Report(context.Context, *pb.ReportRequest) (*pb.ReportRespons
 	for _, t := range state.Recovery().Lost {
 		out.Lost = append(out.Lost, &pb.LostJob{Id: t.ID, Owner: t.Owner, SubmittedAt: toTime(t.SubmittedAt)})
 	}
-	out.MissingModels, out.MissingDatasets = l.c.files.Missing(state)
+	l.c.files.ReportMissing(state, out)
+	l.reportWorkers(state, out)
+	return out, nil
+}
+
+// reportWorkers adds what the workers have, or may have.
+func (l *leader) reportWorkers(state *cluster.State, out *pb.ReportResponse) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, w := range state.JoinedWorkers() {
@@ -55,13 +61,15 @@ func (r *recovery) Report(context.Context, *pb.ReportRequest) (*pb.ReportRespons
 		}
 	}
 	for _, id := range slices.Sorted(maps.Keys(l.sessions)) {
+		if !l.sessions[id].hello.Remembers {
+			out.OldWorkers = append(out.OldWorkers, id)
+		}
 		for _, h := range l.sessions[id].hello.Held {
 			if isOrphan(state, h) && !l.sessions[id].recalling {
 				out.Orphans = append(out.Orphans, &pb.OrphanedModel{WorkerId: id, Path: h.ModelPath})
 			}
 		}
 	}
-	return out, nil
 }
 
 // reconcile commits operations in order. Its error is a gRPC status.

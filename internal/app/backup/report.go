@@ -23,11 +23,12 @@ func Report(ctx context.Context, c *client.Client, out io.Writer) error {
 	if err != nil {
 		return err
 	}
-	found, lost := findings(r.Found), losses(r)
+	wentBack := len(r.CameBack)+len(r.Found) > 0
+	found, lost := findings(slices.DeleteFunc(r.Found, func(f *pb.Finding) bool { return int(f.Jobs)+len(f.Datasets)+len(f.Revoked) == 0 })), losses(r)
 	for _, o := range r.Orphans {
 		found = append(found, fmt.Sprintf("worker %s has a model of an unknown job: copy %s from there", o.WorkerId, o.Path))
 	}
-	if len(r.CameBack)+len(found)+len(lost) == 0 {
+	if !wentBack && len(found)+len(lost) == 0 {
 		_, err = fmt.Fprintln(out, "the cluster has no sign of having gone back in time, and has all its models")
 		return err
 	}
@@ -37,6 +38,9 @@ func Report(ctx context.Context, c *client.Client, out io.Writer) error {
 	section("came back", findings(r.CameBack))
 	section("found since", found)
 	section("lost, as far as is known", lost)
+	if len(r.OldWorkers) > 0 {
+		fmt.Fprintf(out, "workers of release 0.6 (%s) may have more models: upgrade them\n", suggest.Shortened(r.OldWorkers))
+	}
 	if len(r.AbsentWorkers) > 0 {
 		_, err = fmt.Fprintf(out, "absent workers may remember more (%s): run `lockstep cluster report` when they are back\n", suggest.Shortened(r.AbsentWorkers))
 	}
@@ -67,8 +71,11 @@ func losses(r *pb.ReportResponse) (lines []string) {
 		lines = append(lines, fmt.Sprintf("%s, submitted %s: submit it again", strings.TrimSuffix(j.Id+" of "+j.Owner, " of "), minute(j.SubmittedAt)))
 	}
 	if len(r.MissingModels) > 0 {
-		lines = append(lines, fmt.Sprintf("%s (%s): start the workers that trained them, or restore a backup with models",
+		lines = append(lines, fmt.Sprintf("%s (%s), unless a worker is sending them now: start those that trained them, or restore a backup with models",
 			display.Plural(len(r.MissingModels), "model"), suggest.Shortened(slices.Sorted(maps.Keys(r.MissingModels)))))
+	}
+	if len(r.MissingUploads) > 0 {
+		lines = append(lines, fmt.Sprintf("the data of %s, unless a worker has them: submit a job with the same files, and resume what has failed", suggest.Shortened(r.MissingUploads)))
 	}
 	if len(r.MissingDatasets) > 0 {
 		lines = append(lines, fmt.Sprintf("datasets (%s): add their files again with `lockstep data add NAME PATH`", suggest.Shortened(r.MissingDatasets)))

@@ -95,7 +95,9 @@ func TestSearchSurvivesRestore(t *testing.T) {
 	dir := t.TempDir()
 	lockstep(t, "cluster", "backup", filepath.Join(dir, "backup"), "--models", from)
 	old.kill("c1")
-	lockstep(t, "cluster", "restore", filepath.Join(dir, "backup"), to)
+	if report := lockstep(t, "cluster", "restore", filepath.Join(dir, "backup"), to); !strings.Contains(report, "the data of "+id) {
+		t.Error(report)
+	}
 	lockstep(t, "cancel", strings.TrimSpace(lockstep(t, "submit", file, to, "--upload", "always", "--set", "workers.min=2")), to)
 	best, got := tuned(t, "--attach", id, to, "--out", filepath.Join(dir, "best.yaml"))
 	if diff := cmp.Diff(want, got); diff != "" {

@@ -70,14 +70,18 @@ type ReportResponse struct {
 	Lost []*LostJob `protobuf:"bytes,3,rep,name=lost,proto3" json:"lost,omitempty"`
 	// The hex SHA-256 of the models that the leader lacks, by the ids of their jobs.
 	MissingModels map[string]string `protobuf:"bytes,4,rep,name=missing_models,json=missingModels,proto3" json:"missing_models,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// The versions of datasets whose files the leader lacks.
+	// The datasets of which the leader lacks files.
 	MissingDatasets []string `protobuf:"bytes,5,rep,name=missing_datasets,json=missingDatasets,proto3" json:"missing_datasets,omitempty"`
 	// Models on workers whose jobs the cluster does not know.
 	Orphans []*OrphanedModel `protobuf:"bytes,6,rep,name=orphans,proto3" json:"orphans,omitempty"`
 	// Workers that have joined with a token, and have not reported to this leader. They may remember more.
 	AbsentWorkers []string `protobuf:"bytes,7,rep,name=absent_workers,json=absentWorkers,proto3" json:"absent_workers,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	// Workers of release 0.6, which do not say what they have.
+	OldWorkers []string `protobuf:"bytes,8,rep,name=old_workers,json=oldWorkers,proto3" json:"old_workers,omitempty"`
+	// Jobs and searches that have not ended, and whose uploaded data the leader lacks.
+	MissingUploads []string `protobuf:"bytes,9,rep,name=missing_uploads,json=missingUploads,proto3" json:"missing_uploads,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *ReportResponse) Reset() {
@@ -155,6 +159,20 @@ func (x *ReportResponse) GetOrphans() []*OrphanedModel {
 func (x *ReportResponse) GetAbsentWorkers() []string {
 	if x != nil {
 		return x.AbsentWorkers
+	}
+	return nil
+}
+
+func (x *ReportResponse) GetOldWorkers() []string {
+	if x != nil {
+		return x.OldWorkers
+	}
+	return nil
+}
+
+func (x *ReportResponse) GetMissingUploads() []string {
+	if x != nil {
+		return x.MissingUploads
 	}
 	return nil
 }
@@ -365,7 +383,7 @@ var File_lockstep_v1_recovery_proto protoreflect.FileDescriptor
 const file_lockstep_v1_recovery_proto_rawDesc = "" +
 	"\n" +
 	"\x1alockstep/v1/recovery.proto\x12\vlockstep.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\x0f\n" +
-	"\rReportRequest\"\xba\x03\n" +
+	"\rReportRequest\"\x84\x04\n" +
 	"\x0eReportResponse\x121\n" +
 	"\tcame_back\x18\x01 \x03(\v2\x14.lockstep.v1.FindingR\bcameBack\x12*\n" +
 	"\x05found\x18\x02 \x03(\v2\x14.lockstep.v1.FindingR\x05found\x12(\n" +
@@ -373,7 +391,10 @@ const file_lockstep_v1_recovery_proto_rawDesc = "" +
 	"\x0emissing_models\x18\x04 \x03(\v2..lockstep.v1.ReportResponse.MissingModelsEntryR\rmissingModels\x12)\n" +
 	"\x10missing_datasets\x18\x05 \x03(\tR\x0fmissingDatasets\x124\n" +
 	"\aorphans\x18\x06 \x03(\v2\x1a.lockstep.v1.OrphanedModelR\aorphans\x12%\n" +
-	"\x0eabsent_workers\x18\a \x03(\tR\rabsentWorkers\x1a@\n" +
+	"\x0eabsent_workers\x18\a \x03(\tR\rabsentWorkers\x12\x1f\n" +
+	"\vold_workers\x18\b \x03(\tR\n" +
+	"oldWorkers\x12'\n" +
+	"\x0fmissing_uploads\x18\t \x03(\tR\x0emissingUploads\x1a@\n" +
 	"\x12MissingModelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xb0\x01\n" +

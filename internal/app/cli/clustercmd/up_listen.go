@@ -218,6 +218,9 @@ func workersAlive(cluster *localcluster.Cluster, nodes *pb.NodesResponse) error 
 	for _, p := range cluster.Processes()[1:] {
 		name := cluster.NodeName(p.Name)
 		if !slices.ContainsFunc(nodes.Workers, func(w *pb.Worker) bool { return w.Alive && w.Id == name }) {
+			if all := nodes.Coordinators; len(all) == 1 && all[0].Trouble != "" {
+				return fmt.Errorf("%w; coordinator %s: %s", errStarting, all[0].Id, all[0].Trouble)
+			}
 			return errStarting
 		}
 	}

@@ -113,6 +113,8 @@ func (u *sharedUp) member(ctx context.Context) (m member, err error) {
 		m.ID = "c1"
 		if err = secure.GenerateCA(m.Authority, time.Now()); errors.Is(err, fs.ErrExist) {
 			err, m.Waiting = nil, !exists(u.config.Dir, m.ID)
+		} else if err == nil && u.authority != "" {
+			fmt.Fprintf(u.info, "lockstep: created a new authority in %s; the members of an earlier cluster will not trust it\n", m.Authority)
 		}
 	case m.ID == "":
 		err = u.findGroup(ctx, &m, u.joinAt())

@@ -18,22 +18,28 @@ func (s *Store) HasModel(j *cluster.Job) bool {
 		!slices.ContainsFunc(j.ModelBlobs(), func(b cluster.Blob) bool { return !s.Blobs.HasFile(blobstore.File(b)) })
 }
 
-// Missing returns the hashes of the models that this node lacks, by their jobs, and the versions of datasets.
-func (s *Store) Missing(state *cluster.State) (models map[string]string, data []string) {
-	models = map[string]string{}
+// ReportMissing adds to a report the files that a state needs, and this node lacks.
+func (s *Store) ReportMissing(state *cluster.State, r *pb.ReportResponse) {
+	lacks := func(root string) bool { return blobstore.IsID(root) && !s.Blobs.Has(root) }
+	r.MissingModels = map[string]string{}
 	for _, j := range state.Jobs() {
 		if j.Phase == cluster.Succeeded && !s.HasModel(j) {
-			models[j.ID] = j.WeightsSHA
+			r.MissingModels[j.ID] = j.WeightsSHA
+		}
+		if !j.Phase.Ended() && j.Search == "" && j.Data == "" && lacks(j.DataRoot) && (j.Shards == "" || lacks(j.Shards)) {
+			r.MissingUploads = append(r.MissingUploads, j.ID)
+		}
+	}
+	for _, h := range state.Searches() {
+		if !h.Phase.Ended() && h.Data == "" && slices.ContainsFunc(h.Uploads, lacks) {
+			r.MissingUploads = append(r.MissingUploads, h.ID)
 		}
 	}
 	for _, d := range state.DataSets() {
-		for _, v := range d.Versions {
-			if !s.Blobs.Has(v.Root) {
-				data = append(data, cluster.DataRef(d.Name, v.Number))
-			}
+		if slices.ContainsFunc(d.Versions, func(v cluster.DataVersion) bool { return lacks(v.Root) }) {
+			r.MissingDatasets = append(r.MissingDatasets, d.Name)
 		}
 	}
-	return models, data
 }
 
 // SendModel makes the model of a job durable in another group, where the job has this id.

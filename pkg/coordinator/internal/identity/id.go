@@ -69,7 +69,7 @@ func (s *Service) Admit(ctx context.Context, cert *x509.Certificate) error {
 		}
 	}
 	if !s.ids().Admit(secure.ClusterOf(cert)) {
-		return status.Errorf(codes.Unavailable, "%v: this is cluster %s, which %s has not joined; its own administrator can restore a backup of the former cluster; "+
+		return status.Errorf(codes.Unavailable, "%v: this is cluster %s, which %s has not joined; if it replaces a lost cluster, try again after the restore; "+
 			"otherwise run `lockstep leave`, and join with a token", join.ErrOtherCluster, s.ClusterID(), cert.Subject.CommonName)
 	}
 	return s.checkRevoked(cert)
