@@ -134,7 +134,7 @@ func (r *Row) Find(names []string) ([]int, error) {
 	at := make([]int, len(names))
 	for i, name := range names {
 		if at[i] = findColumn(r.Names, name); at[i] < 0 {
-			return nil, r.Source.Errorf("has no column %q to keep%s; its columns are %s", name, suggest.DidYouMean(name, r.Names), strings.Join(r.Names, ", "))
+			return nil, r.Source.Errorf("has no column %q to keep%s; its columns are %s", name, suggest.DidYouMean(name, r.Names), wording.ClipList(r.Names))
 		}
 	}
 	return at, nil
@@ -160,7 +160,7 @@ func (r *Row) FindFor(path string, names []string) ([]int, error) {
 	for i, name := range names {
 		if at[i] = slices.Index(r.Names, name); at[i] < 0 {
 			return nil, &datafile.Error{Path: path, Msg: fmt.Sprintf("%s has no column %q%s; its columns are %s",
-				r.Source.Name, name, suggest.DidYouMean(name, r.Names), strings.Join(r.Names, ", "))}
+				r.Source.Name, name, suggest.DidYouMean(name, r.Names), wording.ClipList(r.Names))}
 		}
 	}
 	return at, nil

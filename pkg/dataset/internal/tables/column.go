@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
@@ -12,6 +11,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/stats"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tablefile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/text"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
@@ -71,7 +71,7 @@ func NewRowEncoder(o *CSV, rows *tablefile.Rows, m *shard.Manifest) (*RowEncoder
 	index := rows.Index()
 	for _, col := range TrainedColumns(o, m) {
 		if _, found := index[col.Name]; !found {
-			return nil, rows.Source.Errorf("has no column %q, but the training set has; its columns are %s", col.Name, strings.Join(rows.Names, ", "))
+			return nil, rows.Source.Errorf("has no column %q, but the training set has; its columns are %s", col.Name, wording.ClipList(rows.Names))
 		}
 	}
 	c := &RowEncoder{ctx: context.Background(), Opts: o, Rows: rows, index: index, masked: len(m.Input.Targets) > 0, training: m.Split == shard.Train,

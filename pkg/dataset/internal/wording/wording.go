@@ -31,9 +31,9 @@ func Shape(dims []int) string {
 func ClipList(names []string) string {
 	const most = 30
 	if len(names) > most {
-		return fmt.Sprintf("%s and %d more", strings.Join(names[:most], ", "), len(names)-most)
+		return fmt.Sprintf("%s and %d more", ClipList(names[:most]), len(names)-most)
 	}
-	return strings.Join(names, ", ")
+	return strings.ReplaceAll(strings.Join(names, ", "), "\n", `\n`) // a name must not begin a line of the message
 }
 
 // Clip shortens a field for a message.
