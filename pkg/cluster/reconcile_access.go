@@ -31,10 +31,13 @@ func (m *merger) mergeAccess() {
 
 // heldByRevoked returns a test for the tokens of those who were revoked here, without the source knowing it.
 func (m *merger) heldByRevoked() func(Token) bool {
-	source := &State{revoked: m.op.State.Revoked}
+	known := map[string]time.Time{}
+	for _, r := range m.op.State.Revoked {
+		known[r.Name] = r.At
+	}
 	var tests []func(Token) bool
 	for _, r := range m.revoked {
-		if len(m.op.State.Tokens) > 0 && r.KeepSerial == "" && r.At.After(source.revocation(r.Name).At) {
+		if len(m.op.State.Tokens) > 0 && r.At.After(known[r.Name]) {
 			tests = append(tests, m.HeldBy(r.Name))
 		}
 	}

@@ -20,7 +20,8 @@ const (
 
 // Empty reports whether the state has no job, search or dataset, or only a part of the backup that was to fill it.
 func (s *State) Empty() bool {
-	return s.recovery.Unfinished && s.last == s.recovery.Skipped || len(s.recent)+len(s.archive)+len(s.searches)+len(s.DataSets()) == 0
+	used := len(s.recent) > 0 && s.recent[len(s.recent)-1].Number > s.recovery.Horizon
+	return s.recovery.Unfinished && !used || len(s.recent)+len(s.archive)+len(s.searches)+len(s.DataSets()) == 0
 }
 
 // Merge returns the operations that add another state of this cluster, or of one that it replaces. They must be
@@ -81,10 +82,8 @@ func (s *State) Memo() *Reconcile {
 			o.State.Tokens = append(o.State.Tokens, t)
 		}
 	}
-	for _, j := range tail(s.recent, memoJobs) {
-		if j.Search == "" {
-			o.Seen = append(o.Seen, j.trace())
-		}
+	for _, j := range tail(slices.DeleteFunc(s.Recent(), func(j *Job) bool { return j.Search != "" }), memoJobs) {
+		o.Seen = append(o.Seen, j.trace())
 	}
 	for _, h := range tail(s.Searches(), memoJobs) {
 		o.Seen = append(o.Seen, h.trace())

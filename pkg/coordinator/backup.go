@@ -48,6 +48,8 @@ func (a *admin) Restore(stream grpc.ClientStreamingServer[pb.RestoreRequest, pb.
 	if err != nil {
 		return err
 	}
+	a.c.restoring.Add(1)
+	defer a.c.restoring.Add(-1)
 	state := a.c.fsm.clone()
 	merge := func(saved *cluster.State) ([]*cluster.Reconcile, error) {
 		return state.Merge(saved, source, source == backupSource && state.Empty(), a.c.conf.Faults.Now())
@@ -65,9 +67,7 @@ func (a *admin) Restore(stream grpc.ClientStreamingServer[pb.RestoreRequest, pb.
 	if err != nil {
 		return a.c.toStatus(err)
 	}
-	a.c.restoring.Add(1)
-	defer a.c.restoring.Add(-1)
-	if err := a.c.reconcile(ops...); err != nil {
+	if err := a.c.reconcile(ops[min(len(ops), 1):]...); err != nil {
 		return err
 	}
 	if err := l.askWorkers(); err != nil {

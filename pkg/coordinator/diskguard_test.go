@@ -183,7 +183,9 @@ func testFullDiskOfSingleCoordinator(t *testing.T) {
 		g.stop("c1")
 		g.start("c1", nil)
 	}
-	reads(2)
+	if reads(2); !strings.Contains(strings.Join(g.get("c1", "b-2").Warnings, ""), "free space") {
+		t.Error("a job that waits does not name the disk")
+	}
 	if err := g.nodes["c1"].c.raft.Snapshot().Error(); err == nil {
 		t.Error("took a snapshot of a state that is ahead of Raft")
 	}

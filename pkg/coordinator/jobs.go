@@ -64,7 +64,9 @@ func (l *leader) toJob(j *cluster.Job, occupants func() string) *pb.Job {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	job := toJob(j, l.live[j.ID])
-	job.Reason = reason
+	if job.Reason = reason; l.readOnly && !j.Phase.Ended() {
+		job.Warnings = append(job.Warnings, l.c.forward.leaderless())
+	}
 	return job
 }
 

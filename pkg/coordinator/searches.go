@@ -155,6 +155,9 @@ func (l *leader) toWholeSearch(ctx context.Context, h *cluster.Search) (*pb.Sear
 func (l *leader) toSearch(h *cluster.Search) (*pb.Search, error) {
 	m := &pb.Search{Id: h.ID, Reference: cluster.Reference(h.ID, h.SubmittedAt), Name: h.Name, State: toState(h.Phase), Reason: l.searches.Reason(h), Owner: h.Owner,
 		SubmittedAt: toTime(h.SubmittedAt), EndedAt: toTime(h.EndedAt), Metric: h.Metric, Split: h.Split, Maximize: h.Maximize, Planned: int32(h.Planned)}
+	if l.readOnly && !h.Phase.Ended() {
+		m.Reason = l.c.forward.leaderless()
+	}
 	return m, l.c.toStatus(hpsearch.Describe(m, h))
 }
 

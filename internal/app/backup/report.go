@@ -78,7 +78,7 @@ func losses(r *pb.ReportResponse) (lines []string) {
 		lines = append(lines, fmt.Sprintf("the data of %s, unless a worker has them: submit a job with the same files, and resume what has failed", suggest.Shortened(r.MissingUploads)))
 	}
 	if len(r.MissingDatasets) > 0 {
-		lines = append(lines, fmt.Sprintf("datasets (%s): add their files again with `lockstep data add NAME PATH`", suggest.Shortened(r.MissingDatasets)))
+		lines = append(lines, fmt.Sprintf("datasets (%s): add their files again with `lockstep data add NAME PATH`, for each version that `lockstep data list` shows", suggest.Shortened(r.MissingDatasets)))
 	}
 	return lines
 }

@@ -79,7 +79,7 @@ func Save(ctx context.Context, c *client.Client, out io.Writer, path string, mod
 	_, err = fmt.Fprintf(out, "saved %s to %s\n", what, path)
 	noteDatasets(ctx, c, out, "keep their files")
 	if lacking := a.index.Incomplete; len(lacking) > 0 {
-		a.problems = append(a.problems, fmt.Errorf("the backup lacks the job files of %s, which no running coordinator has: start the others, restore an older backup, or delete these jobs", suggest.Shortened(lacking)))
+		a.problems = append(a.problems, fmt.Errorf("the backup lacks the job files of %s, which no running coordinator has: start the others, restore an older backup, or download their models and only then delete them", suggest.Shortened(lacking)))
 	}
 	return errors.Join(append(a.problems, err)...)
 }

@@ -26,7 +26,10 @@ func (s *Store) ReportMissing(state *cluster.State, r *pb.ReportResponse) {
 		if j.Phase == cluster.Succeeded && !s.HasModel(j) {
 			r.MissingModels[j.ID] = j.WeightsSHA
 		}
-		if !j.Phase.Ended() && j.Search == "" && j.Data == "" && lacks(j.DataRoot) && (j.Shards == "" || lacks(j.Shards)) {
+		failedSince := j.Phase == cluster.Failed && slices.ContainsFunc(state.Recovery().Findings, func(f cluster.Finding) bool {
+			return j.SubmittedAt.Before(f.At) && j.EndedAt.After(f.At)
+		})
+		if (!j.Phase.Ended() || failedSince) && j.Search == "" && j.Data == "" && lacks(j.DataRoot) && (j.Shards == "" || lacks(j.Shards)) {
 			r.MissingUploads = append(r.MissingUploads, j.ID)
 		}
 	}
