@@ -182,7 +182,7 @@ func labelledWorker(s *scenario) {
 	}
 	copied := s.submit() // uploads the same file
 	s.until(copied, "the reason", func(j *pb.Job) bool { return strings.Contains(j.GetReason(), "--label private") })
-	if bytes := s.cachedBytes("w1"); bytes > 100 {
+	if bytes := s.cachedBytes("w1") - bytesBelow(filepath.Join(s.machines["w1"].disk, "data", "memos")); bytes > 100 {
 		s.t.Errorf("w1 has %d bytes", bytes)
 	}
 }

@@ -97,7 +97,7 @@ func Open(c Config) (_ *Disk, err error) {
 		}
 	}()
 	d.removeLeftovers()
-	d.Memos = openMemos(d.path("memos"), c.Log)
+	d.Memos = openMemos(d.path("memos"), c.Log, d.TrimSoon)
 	if err := d.findJobs(); err != nil {
 		return nil, fmt.Errorf("--data-dir %s: %w", c.DataDir, err)
 	}

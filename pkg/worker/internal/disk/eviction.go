@@ -29,7 +29,7 @@ const (
 func (d *Disk) cached() []cachebudget.File {
 	since := d.inUseSince()
 	return slices.Concat(d.jobsCached(), d.shards.Cached(since, cachebudget.Active), d.sent.Cached(since, cachebudget.Pinned),
-		datacache.Dir(d.path("cache")).Cached(since), d.sharedCached(since))
+		datacache.Dir(d.path("cache")).Cached(since), d.sharedCached(since), []cachebudget.File{{Size: d.Memos.room.Load(), Class: cachebudget.Pinned}})
 }
 
 // sharedCached lists the data cache of the machine.

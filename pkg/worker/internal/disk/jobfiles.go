@@ -174,6 +174,9 @@ func (d *outputs) jobsCached() (files []cachebudget.File) {
 			}
 		}
 		if path, size, _ := d.model(job); path != "" {
+			if receipt, err := os.Stat(receiptOf(path)); err == nil {
+				size += receipt.Size()
+			}
 			add(path, size, class)
 		}
 	}
@@ -188,7 +191,7 @@ func (d *outputs) evictFile(job string, was jobFiles, path string) bool {
 	if j == nil || j.users > was.users || !j.used.Equal(was.used) || os.Remove(path) != nil {
 		return false
 	}
-	if path == j.newest.Path {
+	if d.warnUndeleted(job, os.RemoveAll(receiptOf(path))); path == j.newest.Path {
 		d.conf.Log.Info("evicted the newest checkpoint of a job", zap.String("job", job), zap.Stringer("at", j.newest.Cursor))
 		j.newest = checkpoint.Entry{}
 		d.forget(job)

@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"go.uber.org/zap"
 	"google.golang.org/protobuf/proto"
@@ -25,17 +26,21 @@ type Memos struct {
 	path    string
 	log     *zap.Logger
 	changed chan struct{} // wakes Save; has room for one
+	room    atomic.Int64  // the largest size of the file, which counts towards the budget
+	grown   func()        // is called when that rises
 
 	mu  sync.Mutex // guards all
 	all []*pb.Memo // never changed, only replaced
 }
 
-func openMemos(path string, log *zap.Logger) *Memos {
+func openMemos(path string, log *zap.Logger, grown func()) *Memos {
 	var saved pb.Hello
 	if text, err := os.ReadFile(path); err != nil || proto.Unmarshal(text, &saved) != nil {
 		saved.Reset()
 	}
-	return &Memos{path: path, log: log, changed: make(chan struct{}, 1), all: saved.Memos}
+	m := &Memos{path: path, log: log, changed: make(chan struct{}, 1), grown: grown, all: saved.Memos}
+	m.room.Store(int64(proto.Size(&saved)))
+	return m
 }
 
 // All returns the memos.
@@ -63,6 +68,10 @@ func (m *Memos) Save(ctx context.Context) error {
 		select {
 		case <-m.changed:
 			text, err := proto.Marshal(&pb.Hello{Memos: m.All()})
+			if size := int64(len(text)); size > m.room.Load() {
+				m.room.Store(size)
+				m.grown()
+			}
 			if err == nil {
 				err = atomicfile.Write(m.path, atomicfile.Bytes(text))
 			}
