@@ -50,6 +50,18 @@ func typedIn(t *testing.T, page, heading string) string {
 	return script.String()
 }
 
+// backupCommands returns the commands of the guide to backups. Those for the new coordinator call c9.
+func backupCommands(t *testing.T) (script string) {
+	text, err := os.ReadFile(filepath.Join("..", "..", "..", "docs", "guides", "backups.md"))
+	noError(t, err)
+	for line := range strings.SplitSeq(string(text), "\n") {
+		if m := prompt.FindStringSubmatch(line); m != nil && strings.HasPrefix(m[2], "lockstep cluster ") {
+			script += m[2] + map[string]string{"first": " -c 10.0.0.9:7400"}[m[1]] + "\n"
+		}
+	}
+	return script
+}
+
 // The commands of docs/guides/operations.md work as they are written: on machines with these addresses,
 // in a network of their own, while a job runs. Only ssh and scp are stand-ins: ssh
 // restarts a machine's process, as installing the package does.
@@ -64,7 +76,7 @@ func TestOperationsAsDocumented(t *testing.T) {
 		t.Fatal(err)
 	}
 	script := strings.NewReplacer(
-		"@replace@", typedIn(t, "operations.md", "Replacing a coordinator"), "@backup@", typedIn(t, "operations.md", "Backup"),
+		"@replace@", typedIn(t, "operations.md", "Replacing a coordinator"), "@backup@", backupCommands(t),
 		"@certificates@", typedIn(t, "access.md", "Certificates by hand"), "@upgrade@", typedIn(t, "upgrading.md", "A cluster"),
 	).Replace(operations)
 	file := filepath.Join(dir, "operations.sh")
@@ -81,7 +93,7 @@ func TestOperationsAsDocumented(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, want := range []string{"c2 is no longer a coordinator", "the cluster has 1 job of", "the job goes on"} {
+	for _, want := range []string{"c2 is no longer a coordinator", "the cluster has 1 job of", "from a backup: 1 job", "the job goes on"} {
 		if !strings.Contains(string(out), want) {
 			t.Errorf("the output lacks %q", want)
 		}
