@@ -217,6 +217,8 @@ func TestLogEntryForm(t *testing.T) {
 func FuzzDecode(f *testing.F) {
 	f.Add([]byte(`{"v":1,"kind":"start","at":"1970-01-01T00:16:40Z","node":"c1","op":{"job":"a-1","generation":2,"members":[{"worker":"w1","lanes":[0,1]}],"reason":""}}`))
 	f.Add([]byte(`{"v":1,"kind":"submit","at":"1970-01-01T00:16:40Z","node":"c1","op":{"name":"a","lanes":2}}`))
+	f.Add([]byte(`{"v":4,"kind":"reconcile","op":{"seen":[{"id":"c-3"}],"state":{"last":3,"jobs":[{"id":"b-1","number":1,"phase":"succeeded"}],` +
+		`"searches":[{"trials":[{"job":"a-1"}]}],"data":[{"versions":[{"number":1}]}],"revoked":[{"name":"n"}],"tokens":[{}],"deleted":["d"]}}}`))
 	f.Fuzz(func(t *testing.T, data []byte) {
 		c, err := Decode(data)
 		if err != nil {

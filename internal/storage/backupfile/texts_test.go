@@ -30,3 +30,21 @@ func TestTexts(t *testing.T) {
 		}
 	}
 }
+
+func FuzzUnpack(f *testing.F) {
+	s := State{Snapshot: []byte(`{"v":1,"jobs":[{"id":"a-1"}]}`)}
+	s.Texts.Add([]byte("name: a"))
+	for _, strict := range []bool{false, true} {
+		file, err := s.Pack(strict)
+		if err != nil {
+			f.Fatal(err)
+		}
+		f.Add(file)
+	}
+	f.Fuzz(func(_ *testing.T, file []byte) { // none of these may panic or hang
+		if read, err := Unpack(file); err == nil {
+			_, _ = read.Index()
+			_ = read.Texts.Each(func([]byte) error { return nil })
+		}
+	})
+}
