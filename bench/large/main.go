@@ -14,6 +14,7 @@
 //	go run ./bench/large profile NETWORK      a CPU profile of some steps
 //	go run ./bench/large int8-memory SIZE…    the peak memory and disk use of LoRA on 1.5b or 7b parameters in int8
 //	go run ./bench/large int8-accuracy        the test loss of LoRA in int8 against float32
+//	go run ./bench/large published [MODEL…]   losses and gradients of published models in mixed precision against float32
 //
 // A NETWORK may also be a group of networks.go. Each command lists its flags with -h. peer.py runs
 // the same jobs in PyTorch, and README.md describes the method.
@@ -59,8 +60,10 @@ func main() {
 		table.Main("Memory and disk use of LoRA on large models", measureMemory)
 	case "int8-accuracy":
 		table.Main("Accuracy of int8", compareAccuracy)
+	case "published":
+		table.Main("Published models in mixed precision", comparePublished)
 	default:
-		fmt.Fprintln(os.Stderr, "usage: go run ./bench/large train|time|threads|cores|cpu|chart|generate|layers|profile|int8-memory|int8-accuracy [FLAGS] [NETWORK…]")
+		fmt.Fprintln(os.Stderr, "usage: go run ./bench/large train|time|threads|cores|cpu|chart|generate|layers|profile|int8-memory|int8-accuracy|published [FLAGS] [NETWORK…]")
 		os.Exit(2)
 	}
 }

@@ -14,6 +14,6 @@ model:
 loss: cross_entropy
 optimizer: {adamw: {lr: 0.002, weight_decay: 0.1, clip_norm: 1}}
 schedule: {cosine: {warmup: 100}}
-steps: 2000
+steps: 10000
 global_batch: 4
 lanes: 2

@@ -1,0 +1,151 @@
+//go:build linux
+
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+
+	"github.com/lockstep-ml/lockstep/internal/trainloop"
+	"github.com/lockstep-ml/lockstep/pkg/dataset"
+	"github.com/lockstep-ml/lockstep/pkg/job"
+	"github.com/lockstep-ml/lockstep/pkg/nn"
+	"github.com/lockstep-ml/lockstep/pkg/prepare"
+	"github.com/lockstep-ml/lockstep/pkg/tensor"
+)
+
+// deviation compares a job in float32 and in a lower precision.
+type deviation struct {
+	losses [2]float64 // on the test records
+	// gradient is the norm of the difference over that of the float32 gradient, for the first batch and the
+	// weights that float32 has trained.
+	gradient float64
+}
+
+// String returns four cells of a table.
+func (d deviation) String() string {
+	return fmt.Sprintf("%.4f | %.4f | %+.2f %% | %.1f %%", d.losses[0], d.losses[1], 100*(d.losses[1]/d.losses[0]-1), 100*d.gradient)
+}
+
+// deviationOf trains a job of one lane in float32 and in a lower precision.
+func deviationOf(ctx context.Context, lower, text, dir string, sets ...string) (d deviation, err error) {
+	eng, err := tensor.New(tensor.Config{})
+	if err != nil {
+		return d, err
+	}
+	defer eng.Close()
+	var gradients [2][]float32
+	var reference []nn.Tensor
+	for i, precision := range []string{"float32", lower} {
+		r, err := newAccuracyRun(ctx, eng, text, dir, append([]string{"precision=" + precision}, sets...)...)
+		if err != nil {
+			return d, err
+		}
+		trained, err := r.train()
+		if err == nil {
+			d.losses[i], err = r.testLoss(trained)
+		}
+		if err == nil && i == 0 {
+			reference = trained.ParamTensors()
+		}
+		if err == nil {
+			gradients[i], err = r.gradient(reference)
+		}
+		if err = errors.Join(err, r.trainSet.Close(), r.testSet.Close()); err != nil {
+			return d, err
+		}
+	}
+	var difference, norm float64
+	for i, g := range gradients[0] {
+		apart := float64(gradients[1][i] - g)
+		difference, norm = difference+float64(apart*apart), norm+float64(float64(g)*float64(g))
+	}
+	d.gradient = math.Sqrt(difference / norm)
+	return d, nil
+}
+
+// accuracyRun is a job with its data.
+type accuracyRun struct {
+	*prepare.Job
+	eng               *tensor.Engine
+	trainSet, testSet *dataset.Set
+}
+
+func newAccuracyRun(ctx context.Context, eng *tensor.Engine, text, dir string, sets ...string) (*accuracyRun, error) {
+	spec, err := job.Decode("accuracy", []byte(text), sets)
+	if err != nil {
+		return nil, err
+	}
+	r := &accuracyRun{eng: eng}
+	if r.Job, err = prepare.New(ctx, spec, dir); err != nil {
+		return nil, err
+	}
+	if r.trainSet, err = dataset.Open(ctx, r.Spec.Data, dir, r.Train.Manifest, ""); err != nil {
+		return nil, err
+	}
+	if r.testSet, err = dataset.Open(ctx, r.Spec.Data, dir, r.Test.Manifest, ""); err != nil {
+		return nil, errors.Join(err, r.trainSet.Close())
+	}
+	return r, nil
+}
+
+func (r *accuracyRun) train() (*nn.Trainer, error) {
+	t, err := nn.NewTrainer(r.eng, r.Plan, r.Rows(1), 1)
+	if err != nil {
+		return nil, err
+	}
+	t.Init()
+	steps, _ := r.Length()
+	batches, perEpoch := r.trainSet.BatchReader(r.Train.Dealer), r.StepsPerEpoch()
+	loop := trainloop.Loop{Learner: trainloop.Of(t), Lanes: []int{0}}
+	for step := 0; step < steps && err == nil; step++ {
+		loop.Read = func(lanes []int, _ int) (*nn.Batch, error) { return batches.Read(lanes, step/perEpoch, step%perEpoch) }
+		_, err = loop.Update(1)
+	}
+	return t, err
+}
+
+func (r *accuracyRun) testLoss(t *nn.Trainer) (float64, error) {
+	t.ResetEval()
+	batches := r.testSet.BatchReader(r.Test.Dealer)
+	for step := range r.Test.Dealer.StepsPerEpoch() {
+		b, err := batches.Read([]int{0}, 0, step)
+		if err == nil {
+			err = t.Evaluate(b)
+		}
+		if err != nil {
+			return 0, err
+		}
+	}
+	t.EvalStats() // there is one rank, so they are the sum
+	loss, _, err := t.EvalResult()
+	return loss, err
+}
+
+// gradient returns the gradient of the first batch for some weights, as floats.
+func (r *accuracyRun) gradient(weights []nn.Tensor) (all []float32, err error) {
+	spec := r.Spec.Network(r.StepsPerEpoch())
+	spec.Exact = false
+	plan, err := nn.NewPlan(spec, r.Plan.Input())
+	if err == nil {
+		plan, err = plan.StartFrom(weights)
+	}
+	if err != nil {
+		return nil, err
+	}
+	t, err := nn.NewTrainer(r.eng, plan, r.Rows(1), 1)
+	if err != nil {
+		return nil, err
+	}
+	t.Init()
+	b, err := r.trainSet.BatchReader(r.Train.Dealer).Read([]int{0}, 0, 0)
+	if err == nil {
+		err = t.Gradient(b, nil)
+	}
+	for _, bucket := range t.Buckets() {
+		all = append(all, bucket.Float...)
+	}
+	return all, err
+}

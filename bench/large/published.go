@@ -1,0 +1,56 @@
+//go:build linux
+
+package main
+
+import (
+	"context"
+	"flag"
+	"fmt"
+	"io"
+	"path"
+	"runtime/debug"
+	"slices"
+)
+
+// The data and batches of the short fine-tunings. All other settings are the defaults.
+const (
+	publishedTexts = `data: {format: csv, train: text/banking77/test.csv, test: {fraction: 0.05}, target: category, columns: {text: text, category: category}}
+global_batch: 16
+steps: 30`
+	publishedTokens = `data: {format: language, train: text/tinyshakespeare/input.txt, test: {fraction: 0.004}, length: 64}
+global_batch: 2
+steps: 20`
+	publishedPhotos = `data: {format: images, train: images/clothing-96px/test, test: {fraction: 0.06}}
+global_batch: 2
+steps: 15`
+)
+
+// comparePublished fine-tunes published models, whose outlier features random weights lack, in both precisions.
+func comparePublished(flags *flag.FlagSet) func(context.Context, io.Writer) error {
+	data := flags.String("data", ".", "the folder with text/banking77, text/tinyshakespeare and images/clothing-96px")
+	seed := flags.Int("seed", 1, "of the jobs")
+	return func(ctx context.Context, w io.Writer) error {
+		fmt.Fprint(w, "\n| model | mode | test loss, float32 | test loss, mixed | difference | gradient's error |\n| --- | --- | ---: | ---: | ---: | ---: |\n")
+		for _, m := range []struct{ model, mode, settings string }{
+			{"openai-community/gpt2", "lora", publishedTokens},
+			{"openai-community/gpt2", "full", publishedTokens},
+			{"google-bert/bert-base-uncased", "full", publishedTexts},
+			{"FacebookAI/roberta-base", "full", publishedTexts},
+			{"answerdotai/ModernBERT-base", "full", publishedTexts},
+			{"google/vit-base-patch16-224", "full", publishedPhotos},
+			{"HuggingFaceTB/SmolLM2-360M-Instruct", "lora", publishedTokens},
+		} {
+			if flags.NArg() > 0 && !slices.Contains(flags.Args(), path.Base(m.model)) {
+				continue
+			}
+			text := fmt.Sprintf("name: published\nmodel: {pretrained: \"hf://%s\", mode: %s}\nlanes: 1\nseed: %d\n%s\n", m.model, m.mode, *seed, m.settings)
+			d, err := deviationOf(ctx, "mixed", text, *data)
+			if err != nil {
+				return fmt.Errorf("%s: %w", m.model, err)
+			}
+			fmt.Fprintf(w, "| %s | %s | %s |\n", path.Base(m.model), m.mode, d)
+			debug.FreeOSMemory()
+		}
+		return nil
+	}
+}
