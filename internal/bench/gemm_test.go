@@ -10,7 +10,7 @@ import (
 )
 
 func TestGemm(t *testing.T) {
-	tier.Concurrent(t, tier.CI)
+	tier.From(t, tier.CI)
 	ops := map[string]int{}
 	err := Gemm(context.Background(), GemmOptions{Threads: []int{1}, Runs: 1, RunTime: time.Nanosecond}, func(r any) {
 		g := r.(GemmResult)

@@ -9,7 +9,7 @@ import (
 )
 
 func TestPredict(t *testing.T) {
-	tier.Concurrent(t, tier.CI)
+	tier.From(t, tier.CI)
 	for _, o := range []bench.PredictOptions{
 		{Workers: []int{1, 2, 64}},
 		{Workers: []int{1, 2}, Gradients: "int8", GlobalBatch: 32, Computing: time.Second},

@@ -30,7 +30,7 @@ func scale(t *testing.T, o bench.ScaleOptions) (got []bench.ScaleResult) {
 }
 
 func TestScale(t *testing.T) {
-	tier.Concurrent(t, tier.CI)
+	tier.From(t, tier.CI)
 	got := scale(t, bench.ScaleOptions{Workers: []int{1, 2}, Limit: true})
 	one, two := got[0], got[1]
 	if one.Workers != 1 || one.Efficiency != 1 || one.EfficiencyLimit != 0 || one.Waiting != 0 || one.RecordsPerSecond <= 0 {
@@ -45,7 +45,7 @@ func TestScale(t *testing.T) {
 // need, so their bits are recorded, beside what the encoding allows. Half of the traffic is the rounded sum, with
 // the width and 1/4 bit of headers. The other half is the sum of a worker's eight lanes, with 1/8 bit of headers.
 func TestScaleSends(t *testing.T) {
-	tier.From(t, tier.CI)
+	tier.From(t, tier.All)
 	sent := func(o bench.ScaleOptions) float64 {
 		o.Workers, o.RunTime = []int{2}, time.Nanosecond // one step in a run, so the bytes do not depend on the clock
 		r := scale(t, o)[0]

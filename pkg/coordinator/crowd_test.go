@@ -143,7 +143,7 @@ func (c *crowd) undisturbed() (n int) {
 // Latency stands in for CPU time here: each handshake holds its slot for a round trip, so that the workers
 // queue for longer than WorkerTTL, and some are refused.
 func TestCrowdQueuesForANewLeader(t *testing.T) {
-	tier.Concurrent(t, tier.CI)
+	tier.From(t, tier.CI)
 	synctest.Test(t, func(t *testing.T) {
 		const workers, roundTrip = 240, 240 * time.Millisecond
 		c := newCrowd(t, workers, workers/4)
@@ -164,7 +164,7 @@ func TestCrowdQueuesForANewLeader(t *testing.T) {
 
 // A leader that has been there all along also waits for workers whose connections broke all at once.
 func TestCrowdQueuesAfterAnOutage(t *testing.T) {
-	tier.Concurrent(t, tier.CI)
+	tier.From(t, tier.CI)
 	synctest.Test(t, func(t *testing.T) {
 		const workers = 160
 		c := newCrowd(t, workers, workers/4)
@@ -192,7 +192,7 @@ func TestCrowdQueuesAfterAnOutage(t *testing.T) {
 // Workers try the old leader again before they spread out. The new one knows nothing of those that are idle, and
 // waits only for WorkerTTL until the first ones arrive.
 func TestCrowdSurvivesALeaderWithoutPower(t *testing.T) {
-	tier.Concurrent(t, tier.CI)
+	tier.From(t, tier.CI)
 	synctest.Test(t, func(t *testing.T) {
 		const workers, jobs = unspread + 20, 2
 		c := newCrowd(t, workers, jobs)

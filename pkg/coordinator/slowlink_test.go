@@ -89,7 +89,7 @@ func (m *modem) model(size int) (c *client.Client, job string, content blobstore
 }
 
 func TestTransfersOnASlowLink(t *testing.T) {
-	tier.Concurrent(t, tier.CI)
+	tier.From(t, tier.CI)
 	synctest.Test(t, func(t *testing.T) {
 		const size = 6 << 20 // more than the window
 		m := newModem(t)
@@ -129,7 +129,7 @@ func TestDeadLinkEndsASlowUpload(t *testing.T) {
 
 // Workers get shards and checkpoints with Fetch, and leave the cluster if their work shows no progress for a minute.
 func TestWorkAdvancesOnASlowLink(t *testing.T) {
-	tier.Concurrent(t, tier.CI)
+	tier.From(t, tier.CI)
 	synctest.Test(t, func(t *testing.T) {
 		m := newModem(t)
 		_, _, content := m.model(6 << 20)

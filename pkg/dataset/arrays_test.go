@@ -85,7 +85,7 @@ func TestArraysOfEveryType(t *testing.T) {
 
 // The blocks in which Fortran order is transposed end inside the array.
 func TestArraysInFortranOrderOfSeveralBlocks(t *testing.T) {
-	tier.Concurrent(t, tier.CI)
+	tier.From(t, tier.CI)
 	const records, width = 1030, 4100
 	values := make([]float64, records*width)
 	for i := range values {

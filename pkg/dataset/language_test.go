@@ -122,7 +122,7 @@ func TestRewrittenAnswersGetRecordsOfTheirOwn(t *testing.T) {
 }
 
 func TestLanguageTextIsReadInRuns(t *testing.T) {
-	tier.Concurrent(t, tier.CI)
+	tier.From(t, tier.CI)
 	text := strings.Repeat("ab  cde\n", 20_000)
 	records, _, _ := newLanguageData(t, "a.txt", text, 1000, "").records(t)
 	var predicted strings.Builder

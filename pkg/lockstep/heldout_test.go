@@ -179,7 +179,7 @@ metrics: [accuracy]
 `
 
 func TestThresholdOfARareClass(t *testing.T) {
-	tier.Concurrent(t, tier.CI)
+	tier.From(t, tier.CI)
 	t.Parallel()
 	dir := loans(t)
 	r, file := train(t, lockstep.Job{Text: loansJob, DataRoot: dir}, lockstep.Options{Workers: 1})
@@ -208,7 +208,7 @@ func TestThresholdOfARareClass(t *testing.T) {
 
 // A refit of a table leaves the results as they were, and has one hash.
 func TestRefitOfATable(t *testing.T) {
-	tier.Concurrent(t, tier.CI)
+	tier.From(t, tier.CI)
 	t.Parallel()
 	dir := loans(t)
 	plain, _ := train(t, lockstep.Job{Text: loansJob, DataRoot: dir}, lockstep.Options{Workers: 1})

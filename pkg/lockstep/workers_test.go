@@ -18,7 +18,7 @@ import (
 // A job that asks for more workers than the process has trains on those, with the model that it would have on all.
 // For a pretrained model, workers.min raises the default of lanes.
 func TestFewerWorkersThanTheJobAsksFor(t *testing.T) {
-	tier.Concurrent(t, tier.CI)
+	tier.From(t, tier.CI)
 	dir := table(t)
 	resnet, err := filepath.Abs("../pretrained/testdata/resnet")
 	if err != nil {

@@ -113,7 +113,7 @@ func embeddingsOf(t *testing.T, path string) map[string][]float64 {
 
 // The lists have 0 to 3 negatives, so some lanes have none for a tower.
 func TestPromptsAndListsOfNegativesFollowSentenceTransformers(t *testing.T) {
-	tier.Concurrent(t, tier.CI)
+	tier.From(t, tier.CI)
 	g, root := retrievalCase(t)
 	for includePrompt, want := range map[bool]goldenTraining{true: g.With, false: g.Without} {
 		dir, file := promptedModel(t, includePrompt), filepath.Join(root, "m.safetensors")

@@ -111,7 +111,7 @@ func TestStoppedEarly(t *testing.T) {
 
 // A refit changes the weights but no result, whether the job stops early or not, and whenever a worker is killed.
 func TestRefit(t *testing.T) {
-	tier.Concurrent(t, tier.CI)
+	tier.From(t, tier.CI)
 	for _, c := range tier.Every(3, []struct{ stopAfter, localSteps int }{{0, 0}, {1, 0}, {0, 2}}) {
 		plain := func(s *simulation) { s.net.stopAfter, s.net.localSteps = c.stopAfter, c.localSteps }
 		refit := func(s *simulation) { plain(s); s.net.refits = true }

@@ -110,7 +110,7 @@ func (d loraDesk) hasOnlyTheBase(c *cluster, nodes ...string) {
 }
 
 func TestJobsShareTheirBase(t *testing.T) {
-	tier.From(t, tier.CI)
+	tier.From(t, tier.All)
 	t.Parallel()
 	d, c := newLoRADesk(t), newCluster(t, 3, 1)
 	d.run("train job.yaml -o whole.safetensors")
@@ -161,7 +161,7 @@ func TestJobsShareTheirBase(t *testing.T) {
 }
 
 func TestModelWithoutItsBase(t *testing.T) {
-	tier.From(t, tier.CI)
+	tier.From(t, tier.All)
 	t.Parallel()
 	d := newLoRADesk(t)
 	d.fails("train job.yaml --without-base -o "+baseFile, "is the base of the model")

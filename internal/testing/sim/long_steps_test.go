@@ -116,7 +116,7 @@ func TestNetworkPauseWithinTTL(t *testing.T) {
 
 // A job of one long epoch saves by time: little work is at risk, and saving costs little.
 func TestCheckpointsByTime(t *testing.T) {
-	tier.From(t, tier.CI)
+	tier.From(t, tier.All)
 	t.Parallel()
 	const atRisk = 10 * time.Minute
 	j := longJob{lanes: 1, steps: 70, lane: 20 * time.Second}

@@ -13,7 +13,7 @@ import (
 // A job that is planned for eight machines has the hash of one worker on three and on eight, through a kill and a join,
 // also if all workers are behind NAT. Its gradients are quantized, its batch_norm covers the batch, and steps are verified.
 func TestOneHashOfAPlannedJob(t *testing.T) {
-	tier.From(t, tier.CI)
+	tier.From(t, tier.All)
 	t.Parallel()
 	for _, workers := range []int{3, 8} {
 		for name, unreachable := range map[string]int{"directly": 0, "behind NAT": workers} {

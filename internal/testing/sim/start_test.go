@@ -60,7 +60,7 @@ func (r start) firstStep(workers int) time.Duration {
 
 // Eight workers begin about as soon as one, and the coordinator sends the weights once.
 func TestFirstStepOnEightWorkers(t *testing.T) {
-	tier.From(t, tier.CI)
+	tier.From(t, tier.All)
 	t.Parallel()
 	var took []time.Duration
 	var hashes []string
@@ -95,7 +95,7 @@ func TestNewcomersPassWeightsOn(t *testing.T) {
 
 // Workers behind NAT get no weights through a relay, and those that accept connections pass them on.
 func TestWeightsBehindNAT(t *testing.T) {
-	tier.From(t, tier.CI)
+	tier.From(t, tier.All)
 	t.Parallel()
 	for nat, copies := range map[string]float64{"w2 w4": 2.2, "w1 w2 w3 w4": 4.3} {
 		t.Run(nat, func(t *testing.T) {
@@ -110,7 +110,7 @@ func TestWeightsBehindNAT(t *testing.T) {
 
 // A worker is switched off while it passes the weights on. The others keep what they have, and close the chain.
 func TestWorkerDiesWhileWeightsArrive(t *testing.T) {
-	tier.From(t, tier.CI)
+	tier.From(t, tier.All)
 	t.Parallel()
 	for rank := range 4 {
 		t.Run(fmt.Sprint("rank ", rank), func(t *testing.T) {

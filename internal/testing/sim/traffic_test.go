@@ -14,7 +14,7 @@ const shortRounds = "local_steps={steps: 4, optimizer_state: restart}"
 // Quantized sums and local steps give the hash of one worker on three and on eight, through a kill
 // and joins, behind NAT, and with verification.
 func TestOneHashWithFewerBytes(t *testing.T) {
-	tier.From(t, tier.CI)
+	tier.From(t, tier.All)
 	t.Parallel()
 	for name, settings := range map[string][]string{"steps": nil, "rounds": {shortRounds}} {
 		t.Run(name, func(t *testing.T) {

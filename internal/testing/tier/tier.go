@@ -59,14 +59,11 @@ func Pick[T any](sample, whole T) T { return Below(All, sample, whole) }
 
 // Below returns sample in the tiers that are smaller than least, and whole in the others.
 func Below[T any](least Tier, sample, whole T) T {
-	if unsampled(least) {
+	if reached(least) {
 		return whole
 	}
 	return sample
 }
-
-// unsampled reports whether a matrix that is whole from a tier on runs whole. The race detector gets what CI affords.
-func unsampled(least Tier) bool { return reached(least) || least == CI && Race() }
 
 // Every returns every nth case from the first on, or all cases in the last tier.
 func Every[T any](n int, cases []T) []T {
@@ -89,7 +86,7 @@ func EveryKey[T any](n int, cases map[string]T) map[string]T {
 // Sample returns every nth case in the tiers that are smaller than least, and all cases in the others. The name
 // of the test selects the first case, so tests that share a matrix cover different parts of it.
 func Sample[T any](t testing.TB, least Tier, n int, cases []T) []T {
-	if unsampled(least) || len(cases) == 0 {
+	if reached(least) || len(cases) == 0 {
 		return cases
 	}
 	var sample []T
@@ -128,14 +125,6 @@ func Compute(t testing.TB) {
 	t.Helper()
 	if Race() {
 		From(t, All)
-	}
-}
-
-// Concurrent is [From] for a test of concurrent code, which the race detector runs in every tier.
-func Concurrent(t testing.TB, least Tier) {
-	t.Helper()
-	if !Race() {
-		From(t, least)
 	}
 }
 
