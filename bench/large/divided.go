@@ -1,0 +1,87 @@
+//go:build linux
+
+package main
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"runtime"
+	"runtime/debug"
+	"slices"
+	"strconv"
+	"strings"
+
+	"golang.org/x/sys/unix"
+)
+
+// compareDivided times mixed precision against float32 on a worker that has a part of the batch. Every worker
+// quantizes all trained weights, so the gain shrinks with its part.
+func compareDivided(flags *flag.FlagSet) func(context.Context, io.Writer) error {
+	workers := flags.String("workers", "1,8", "numbers of workers, with commas")
+	batch := flags.Int("batch", 0, "global batch, if not that of the job")
+	pairs := flags.Int("pairs", 5, "of steps")
+	return func(ctx context.Context, w io.Writer) error {
+		chosen, err := choose(flags.Args(), "minilm", "distilbert", "smollm2")
+		if err != nil {
+			return err
+		}
+		fmt.Fprint(w, "\n| network | batch | workers | speed of a worker's step, mixed over float32 |\n| --- | ---: | ---: | ---: |\n")
+		for _, n := range chosen {
+			t, err := newTask(ctx, n.withBatch(*batch), shortJob)
+			if err == nil {
+				err = t.writeDivided(ctx, w, strings.Split(*workers, ","), max(*pairs, 1))
+			}
+			if err != nil {
+				return err
+			}
+			debug.FreeOSMemory()
+		}
+		return nil
+	}
+}
+
+// writeDivided writes a row for each number of workers.
+func (t task) writeDivided(ctx context.Context, w io.Writer, workers []string, pairs int) (err error) {
+	var both [2]*trainer
+	for i, precision := range []string{"float32", "mixed"} {
+		if both[i], err = newTrainer(ctx, t, 1, "precision="+precision, "steps=1000"); err != nil {
+			return err
+		}
+		defer func() { err = errors.Join(err, both[i].close()) }()
+	}
+	lanes := both[0].loop.Lanes
+	for _, text := range workers {
+		n, err := strconv.Atoi(text)
+		if err != nil || n < 1 || n > len(lanes) {
+			return fmt.Errorf("-workers has %q; expected a number from 1 to the %d lanes of %s", text, len(lanes), t.name)
+		}
+		ratios, err := stepRatios(both, lanes[:len(lanes)/n], pairs)
+		if err != nil {
+			return err
+		}
+		fmt.Fprintf(w, "| %s | %d | %d | %.2f (%.2f to %.2f) |\n", t.title, t.batch, n, ratios[pairs/2], ratios[0], ratios[pairs-1])
+	}
+	return nil
+}
+
+// stepRatios lets two trainers take turns on some lanes, and returns the CPU times of the first over those of the second, sorted.
+func stepRatios(both [2]*trainer, lanes []int, pairs int) (ratios []float64, err error) {
+	runtime.LockOSThread()
+	defer runtime.UnlockOSThread()
+	for range 1 + pairs { // the first maps memory
+		var seconds [2]float64
+		for i, t := range both {
+			t.loop.Lanes = lanes
+			start := cpuTime(unix.CLOCK_THREAD_CPUTIME_ID)
+			if err := t.train(1, call); err != nil {
+				return nil, err
+			}
+			seconds[i] = (cpuTime(unix.CLOCK_THREAD_CPUTIME_ID) - start).Seconds()
+		}
+		ratios = append(ratios, seconds[0]/seconds[1])
+	}
+	return slices.Sorted(slices.Values(ratios[1:])), nil
+}
