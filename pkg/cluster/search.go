@@ -119,6 +119,8 @@ type StartSearch struct {
 	Metric   string `json:"metric"`
 	Split    string `json:"split"`
 	Maximize bool   `json:"maximize,omitempty"`
+	// DefaultPrecision means that trials get the default precision of their jobs. Up to release 0.6 that was float32.
+	DefaultPrecision bool `json:"default_precision,omitempty"`
 }
 
 func (*StartSearch) kind() string { return "start_search" }

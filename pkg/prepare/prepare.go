@@ -77,9 +77,10 @@ type Job struct {
 	// Table has the inferred columns if New completed an automatic job for a table; otherwise nil.
 	Table *profile.Table
 
-	folders  *folderCheck   // nil from Fit
-	choice   *choice        // nil unless Resolve has planned the job for a cluster
-	isolated [3]shard.Split // see Isolated; an array, so that a Job stays comparable
+	folders    *folderCheck   // nil from Fit
+	choice     *choice        // nil unless Resolve has planned the job for a cluster
+	isolated   [3]shard.Split // see Isolated; an array, so that a Job stays comparable
+	choseMixed bool           // the precision is the default of Resolve
 }
 
 // Split is one part of a job's data.
@@ -160,6 +161,7 @@ func resolvePinned(ctx context.Context, spec *job.Spec, root string, start *star
 		return nil, spec.Explain(err)
 	}
 	progress.Report(ctx, "fitting the model to the data", 0, 0)
+	openPrecision := leavesPrecisionOpen(spec, start)
 	if spec, err = withDefaults(spec, data, (&heir{draft.Draft{Spec: spec}, start}).sameTask()); err != nil {
 		return nil, err
 	}
@@ -167,9 +169,13 @@ func resolvePinned(ctx context.Context, spec *job.Spec, root string, start *star
 	if err != nil {
 		return nil, explainClasses(spec, old, own, data.Train.ClassNames(), err)
 	}
+	if openPrecision {
+		j = j.withDefaultPrecision(data)
+	}
 	if j, err = j.planned(data); err != nil {
 		return nil, err
 	}
+	j.choseMixed = openPrecision && j.Spec.Net.Mixed
 	j.isolate(start)
 	seen.Warnings = slices.Concat(seen.Warnings, differences(spec, start), unreadColumns(spec, start, seen.Train), j.leaks(start))
 	j.Data = seen

@@ -82,7 +82,7 @@ func (j *Job) Notes() []string {
 	if j.Start != nil {
 		notes = append(notes, j.Start.Lines()...)
 	}
-	for _, note := range []string{j.ScaleNote(), j.MemoryNote()} {
+	for _, note := range []string{j.PrecisionNote(), j.ScaleNote(), j.MemoryNote()} {
 		if note != "" {
 			notes = append(notes, note)
 		}

@@ -34,6 +34,31 @@ func (n *Successor) resolve(ctx context.Context, spec *job.Spec) (*prepare.Job, 
 	return j, err
 }
 
+func inFloat32() job.Setting { return job.Setting{Path: "precision", Value: "float32"} }
+
+func (n *Successor) resolveInFloat32(ctx context.Context, spec *job.Spec) (*prepare.Job, error) {
+	spec, err := spec.With(inFloat32())
+	if err != nil {
+		return nil, err
+	}
+	return n.resolve(ctx, spec)
+}
+
+// after returns n as it would continue an earlier job, and the settings that make it so: a training that
+// began in float32 does not get the default precision of a new one.
+func (n *Successor) after(ctx context.Context, earlier *job.Spec) (next *prepare.Job, kept []job.Setting, err error) {
+	if n.resolved == nil {
+		if n.resolved, err = n.resolve(ctx, n.Spec); err != nil {
+			return nil, nil, err
+		}
+	}
+	if n.resolved.PrecisionNote() == "" || earlier.Net.Mixed || earlier.Net.Int8 {
+		return n.resolved, nil, nil
+	}
+	next, err = n.resolveInFloat32(ctx, n.Spec)
+	return next, []job.Setting{inFloat32()}, err
+}
+
 // earlier returns the resolved job of a training. Release 0.4 did not record that.
 func (n *Successor) earlier(ctx context.Context, t *Training) (*job.Spec, error) {
 	if len(t.Resolved) == 0 {
@@ -42,6 +67,11 @@ func (n *Successor) earlier(ctx context.Context, t *Training) (*job.Spec, error)
 			return nil, err
 		}
 		j, err := n.resolve(ctx, spec)
+		if err == nil && j.PrecisionNote() != "" { // nor did it choose a precision
+			if j, err = n.resolveInFloat32(ctx, spec); err == nil {
+				j.Spec, err = j.Spec.With(job.Setting{Path: "precision"})
+			}
+		}
 		if err != nil {
 			return nil, err
 		}
@@ -52,14 +82,12 @@ func (n *Successor) earlier(ctx context.Context, t *Training) (*job.Spec, error)
 
 // takeOver makes a claimed training that of n, or returns why its finished steps are not those of n.
 // It verifies the checkpoint, which takes long, only if the fields of the jobs leave a chance.
-func (n *Successor) takeOver(ctx context.Context, t *Training, collect func() error) (err error) {
-	if n.resolved == nil {
-		if n.resolved, err = n.resolve(ctx, n.Spec); err != nil {
-			return err
-		}
-	}
-	next := n.resolved
+func (n *Successor) takeOver(ctx context.Context, t *Training, collect func() error) error {
 	spec, err := n.earlier(ctx, t)
+	if err != nil {
+		return err
+	}
+	next, kept, err := n.after(ctx, spec)
 	if err != nil {
 		return err
 	}
@@ -82,7 +110,7 @@ func (n *Successor) takeOver(ctx context.Context, t *Training, collect func() er
 			t.Steps *= 2
 		}
 	}
-	t.Job.Spec, t.takenOver = n.Job.Spec, true
+	t.Job.Spec, t.takenOver, t.Kept = n.Job.Spec, true, kept
 	t.Runs(string(next.Spec.Canonical()))
 	return nil
 }
@@ -123,7 +151,8 @@ func (t *Training) EarlierJobs() (files []string, err error) {
 // of its source whose finished steps it leaves as they are. The caller must close it.
 func (s Store) Continue(ctx context.Context, n *Successor) (*Training, error) {
 	t, err := s.Find(ctx, n.Job)
-	if t != nil && (len(t.Resolved) > 1 || n.Spec.Workers.Min > 1) { // its checkpoint may be of another job, or of other workers
+	hasDefaults := len(n.Spec.Pretrained) > 0 || n.Spec.Scale != nil
+	if t != nil && (len(t.Resolved) > 1 || n.Spec.Workers.Min > 1 || hasDefaults) { // its checkpoint may be of another job, other workers or other defaults
 		_ = n.takeOver(ctx, t, func() error { return nil }) // otherwise the workers decide
 	}
 	if t != nil || err != nil {

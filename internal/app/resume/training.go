@@ -18,6 +18,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/storage/atomicfile"
 	"github.com/lockstep-ml/lockstep/internal/storage/filelock"
 	"github.com/lockstep-ml/lockstep/pkg/checkpoint"
+	"github.com/lockstep-ml/lockstep/pkg/job"
 )
 
 // The content of a training's folder.
@@ -50,6 +51,9 @@ type Record struct {
 // Training is the folder of one training.
 type Training struct {
 	Record
+	// Kept has the settings that the job needs to go on as it began.
+	Kept []job.Setting
+
 	dir  string
 	say  func(string)
 	lock io.Closer

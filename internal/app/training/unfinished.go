@@ -53,6 +53,9 @@ func (t *Training) WriteUnfinished(ctx context.Context, spec *job.Spec, root str
 		return nil, usererr.Usage(usererr.Hint(fmt.Errorf("%s has no interrupted training of this job", store.Dir), "the job file, --set, the data and the edition must be those of that training"))
 	}
 	defer func() { err = errors.Join(err, kept.Release()) }()
+	if spec, err = spec.With(kept.Kept...); err != nil {
+		return nil, err
+	}
 	reading, end := display.Reading(ctx, t.On.Log)
 	j, err := prepare.New(reading, spec, root)
 	end()

@@ -17,6 +17,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
 	"github.com/lockstep-ml/lockstep/internal/tracking/tune"
+	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -47,6 +48,9 @@ func (t *Tuning) runLocally(ctx context.Context) (*Result, error) {
 	t.warn(warnings)
 	fmt.Fprintf(t.On.Log, "training locally on %s; -c HOST:PORT runs the search on a cluster\n", display.Plural(t.On.Local.Workers, "worker"))
 	report, err := t.runStudy(ctx)
+	if errors.Is(err, tune.ErrOther) && t.job.Resolved.Net.Mixed && !spec.Has("precision") {
+		report, err = t.resumeInFloat32(ctx, spec, request.GetDataRoot(), err)
+	}
 	if errors.Is(err, tune.ErrOther) {
 		return nil, usererr.Usage(err)
 	}
@@ -90,6 +94,29 @@ func (t *Tuning) runStudy(ctx context.Context) (report *tune.Report, err error) 
 		report, err = s.Do(ctx)
 		return err
 	})
+	return report, err
+}
+
+// resumeInFloat32 is runStudy for a study of release 0.6 or older, which chose no precision. If the file
+// has no such study either, it returns other.
+func (t *Tuning) resumeInFloat32(ctx context.Context, spec *job.Spec, root string, other error) (*tune.Report, error) {
+	kept := job.Setting{Path: "precision", Value: "float32"}
+	spec, err := spec.With(kept)
+	if err == nil {
+		spec, err = jobfile.Resolve(ctx, spec, root, t.On.Log)
+	}
+	if err == nil {
+		t.job.Resolved, err = spec.With(job.Setting{Path: kept.Path})
+	}
+	if err != nil {
+		return nil, err
+	}
+	t.File.Overrides = append(slices.Clip(t.File.Overrides), kept.Override())
+	t.job.Overrides = t.File.Settings()
+	report, err := t.runStudy(ctx)
+	if errors.Is(err, tune.ErrOther) {
+		return nil, other
+	}
 	return report, err
 }
 

@@ -57,3 +57,36 @@ func TestUsingAModelOfMixedPrecision(t *testing.T) {
 		t.Errorf("continuing takes the loss from %v to %v", mixed, got)
 	}
 }
+
+// What was made in float32 without naming it, as up to release 0.6, does not get the default of a new training.
+func TestDefaultPrecisionIsForNewTrainings(t *testing.T) {
+	tier.From(t, tier.All)
+	t.Parallel()
+	dir := t.TempDir()
+	noError(t, randommodel.Llama{Vocabulary: 100, Width: 384, Inner: 1536, Layers: 2, Heads: 4, KVHeads: 4, Tied: true}.Write(filepath.Join(dir, "base")))
+	hubtest.Write(t, dir, "text.txt", randommodel.Text(256))
+	hubtest.Write(t, dir, "job.yaml", "name: wide\nmodel: {pretrained: ./base, mode: lora}\ndata: {format: language, train: text.txt, test: text.txt, length: 32}\nsteps: 2\n")
+	hubtest.Write(t, dir, "search.yaml", "search: {method: grid, fields: {seed: [5]}}\n")
+	lockstep := commandsIn(t, dir)
+	hubtest.Write(t, dir, "old.yaml", strings.Replace(lockstep("validate job.yaml --resolved"), "precision: mixed\n", "", 1))
+	loss := func(command string) float64 {
+		var r struct{ Loss, Result float64 }
+		noError(t, json.Unmarshal([]byte(lockstep(command+" --json")), &r))
+		return r.Loss + r.Result
+	}
+	if mixed, old := loss("train job.yaml"), loss("train old.yaml -o old.safetensors"); mixed == old {
+		t.Errorf("the new job and the stored one both have the loss %v", old)
+	}
+	lockstep("verify wide.safetensors --base base")
+	lockstep("verify old.safetensors --base base")
+	for _, same := range [][2]string{
+		{"eval --job old.yaml", "eval --job job.yaml"},
+		{"eval old.safetensors --job old.yaml", "eval old.safetensors --job job.yaml"},
+		{"eval wide.safetensors --job old.yaml --set precision=mixed", "eval wide.safetensors --job job.yaml"},
+		{"tune old.yaml --search search.yaml --study study.json", "tune job.yaml --search search.yaml --study study.json"},
+	} {
+		if want, got := loss(same[0]), loss(same[1]); got != want {
+			t.Errorf("%s gives %v, but %s gives %v", same[0], want, same[1], got)
+		}
+	}
+}

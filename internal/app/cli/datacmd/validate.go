@@ -255,7 +255,7 @@ func printChecked(c *jobfile.Checked, out io.Writer, allLayers bool) error {
 	if err := errors.Join(printResolved(out, c.Spec), printWarnings(out, c.Warnings)); err != nil {
 		return err
 	}
-	for _, note := range []string{c.Job.ScaleNote(), c.Job.MemoryNote()} {
+	for _, note := range []string{c.Job.PrecisionNote(), c.Job.ScaleNote(), c.Job.MemoryNote()} {
 		if note != "" {
 			fmt.Fprintln(out, "\n"+note)
 		}

@@ -234,6 +234,7 @@ func (u *modelUse) prepare(ctx context.Context, f *model.File, p *model.Parts) (
 	if f != nil {
 		spec = f.KeepRules(spec)
 	}
+	spec = withoutDefaultPrecision(spec)
 	if p.Data != nil { // with the image decoder, tokenizer and splitter that the model was trained with
 		spec.Data = spec.Data.As(p.Data.Fit)
 	} else if u.path != "" { // a model file without a fit is older than the second splitter

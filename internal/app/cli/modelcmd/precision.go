@@ -4,6 +4,7 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/model"
 )
 
@@ -38,4 +39,15 @@ func (u *modelUse) inheritPrecision(f *model.File) {
 	if given, _, err := u.job.Decode(); err == nil && !given.Has("precision") { // spec reports the error
 		u.job.Overrides = append(slices.Clip(u.job.Overrides), "precision="+name)
 	}
+}
+
+// withoutDefaultPrecision keeps a job that only applies weights from getting the precision of a new training.
+func withoutDefaultPrecision(spec *job.Spec) *job.Spec {
+	if spec.Has("precision") || len(spec.Pretrained) == 0 && spec.Scale == nil {
+		return spec
+	}
+	if named, err := spec.With(job.Setting{Path: "precision", Value: model.Float32}); err == nil {
+		return named
+	}
+	return spec
 }

@@ -37,6 +37,7 @@ type fakeCluster struct {
 	intake  *intake.Intake
 	search  string
 	invalid string      // the setting that Check refuses
+	added   string      // what Check adds to a job
 	full    atomic.Bool // Queue fails
 
 	mu      sync.Mutex // guards what follows
@@ -44,13 +45,16 @@ type fakeCluster struct {
 	changed chan struct{}
 }
 
-func newFakeCluster(t *testing.T) *fakeCluster {
+func newFakeCluster(t *testing.T, changes ...func(*cluster.StartSearch)) *fakeCluster {
 	c := &fakeCluster{t: t, intake: intake.New(nn.Kinds{}, child.Config{}, time.Minute, zap.NewNop()), state: cluster.NewState(), changed: make(chan struct{})}
 	r := &pb.SubmitSearchRequest{Job: &pb.SubmitRequest{JobYaml: []byte(jobFile)}, SearchYaml: []byte("search: {method: grid, fields: {seed: [5, 6]}}"), Parallel: 1}
 	baseline, _ := c.Check(t.Context(), nil, r.Job)
 	op, _, err := Start(t.Context(), c.intake, r, baseline)
 	if err == nil {
 		op.Owner = "sue"
+		for _, change := range changes {
+			change(op)
+		}
 		c.search, err = c.propose(op)
 	}
 	if err != nil {
@@ -89,7 +93,7 @@ func (c *fakeCluster) Check(_ context.Context, _ *cluster.Search, r *pb.SubmitRe
 	if slices.Contains(r.Overrides, c.invalid) {
 		return nil, status.Error(codes.InvalidArgument, "bad seed")
 	}
-	return &cluster.Submit{Name: "flats", Spec: r.JobYaml, Settings: r.Overrides, Epochs: 1, StepsPerEpoch: 1, Lanes: 2, MinWorkers: 1, MaxWorkers: 2}, nil
+	return &cluster.Submit{Name: "flats", Spec: []byte(string(r.JobYaml) + c.added), Settings: r.Overrides, Epochs: 1, StepsPerEpoch: 1, Lanes: 2, MinWorkers: 1, MaxWorkers: 2}, nil
 }
 
 func (c *fakeCluster) Queue(_ context.Context, op cluster.Submit) (string, error) {
@@ -172,4 +176,15 @@ func TestTrialWaitsForRoomAndFailsForItsSettings(t *testing.T) {
 		}
 		c.endTrial(2, "seed=6")
 	})
+}
+
+func TestSearchOfRelease06StaysInFloat32(t *testing.T) {
+	for released, want := range map[bool][]string{false: nil, true: {"precision=float32"}} {
+		synctest.Test(t, func(t *testing.T) {
+			c := newFakeCluster(t, func(op *cluster.StartSearch) { op.DefaultPrecision = op.DefaultPrecision && !released })
+			c.added = "precision: mixed\n"
+			c.lead()
+			c.endTrial(1, want...)
+		})
+	}
 }

@@ -1,6 +1,7 @@
 package hpsearch
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -223,10 +224,18 @@ func (s *trials) request(t tune.Trial) *pb.SubmitRequest {
 	return r
 }
 
+// namesPrecision reports whether a canonical job file has that field.
+func namesPrecision(spec []byte) bool { return bytes.Contains(spec, []byte("\nprecision: ")) }
+
 // check returns the command that queues the job of a trial.
 func (s *trials) check(ctx context.Context, t tune.Trial) (*cluster.Submit, error) {
 	h := s.search
 	op, err := s.Jobs.Check(ctx, h, s.request(t))
+	if err == nil && !h.DefaultPrecision && namesPrecision(op.Spec) && !namesPrecision(h.Spec) {
+		r := s.request(t)
+		r.Overrides = slices.Insert(r.Overrides, 0, "precision=float32") // the trial's own settings prevail
+		op, err = s.Jobs.Check(ctx, h, r)
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -1,0 +1,84 @@
+package prepare
+
+import (
+	"bytes"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/lockstep-ml/lockstep/internal/startmodel"
+	"github.com/lockstep-ml/lockstep/internal/testing/hubtest"
+	"github.com/lockstep-ml/lockstep/internal/testing/randommodel"
+	"github.com/lockstep-ml/lockstep/pkg/job"
+)
+
+const (
+	tunedLlama = "data: {format: language, train: text.txt, length: 256}\nmodel: {pretrained: ., mode: lora}\n"
+	ownGPT     = `data: {format: text, train: text.txt, length: 256}
+model: [{embedding: 384}, {attention: {heads: 4, causal: true}}, {dense: 1536}, {dense: 384}, dense]
+loss: cross_entropy
+optimizer: adamw
+epochs: 1
+global_batch: 8
+`
+)
+
+func llamaRoot(t *testing.T, width int) string {
+	root := t.TempDir()
+	if err := (randommodel.Llama{Vocabulary: 512, Width: width, Inner: 4 * width, Layers: 2, Heads: 4, KVHeads: 4, Tied: true}).Write(root); err != nil {
+		t.Fatal(err)
+	}
+	hubtest.Write(t, root, "text.txt", randommodel.Text(64*256))
+	return root
+}
+
+func TestDefaultPrecision(t *testing.T) {
+	wide, narrow := llamaRoot(t, 384), llamaRoot(t, 192)
+	for _, c := range []struct {
+		name, root, text, sets string
+		chosen                 bool
+	}{
+		{"LoRA", wide, tunedLlama, "", true},
+		{"LoRA on few tokens", wide, tunedLlama, "data.length=32", true},
+		{"full", wide, tunedLlama, "model.mode=full", true},
+		{"full on few tokens", wide, tunedLlama, "model.mode=full data.length=32", false},
+		{"narrow", narrow, tunedLlama, "", false},
+		{"named", wide, tunedLlama, "precision=float32", false},
+		{"named int8", wide, tunedLlama, "precision=int8", false},
+		{"own layers", wide, ownGPT, "", false},
+		{"planned", wide, ownGPT, "scale.machines=2", true},
+		{"planned before", wide, ownGPT, "scale.machines=2 scale.planned=2", false},
+		{"planned without attention", wide, ownGPT, "scale.machines=2 model[1]=relu", false},
+		{"mostly attention", wide, ownGPT, "scale.machines=1 data.length=4096 model[2]=relu model[3]=relu", false},
+	} {
+		j := resolveScaled(t, c.root, decodeScaled(t, c.text, strings.Fields(c.sets)...))
+		said := slices.ContainsFunc(j.Notes(), func(note string) bool { return strings.Contains(note, "--set precision=float32") })
+		if j.Spec.Net.Mixed != c.chosen || said != c.chosen {
+			t.Errorf("%s: mixed is %t, want %t; notes %q", c.name, j.Spec.Net.Mixed, c.chosen, j.Notes())
+		}
+		if !c.chosen {
+			continue
+		}
+		for _, sets := range [][]string{nil, {"precision=null"}} { // as this release stores it, and as 0.6 did
+			stored, err := job.Decode("stored.yaml", j.Spec.Canonical(), sets)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if again := resolveScaled(t, c.root, stored).Spec.Canonical(); !bytes.Equal(again, stored.Canonical()) {
+				t.Errorf("%s: the stored job\n%s\nbecomes\n%s", c.name, stored.Canonical(), again)
+			}
+		}
+	}
+}
+
+// The jobs of PyTorch modules start from weights that have no job.
+func TestContinuedJobsKeepFloat32(t *testing.T) {
+	spec := decodeScaled(t, ownGPT, "start.weights=old.safetensors", "scale={machines: 2, adjust: [lr]}")
+	for start, want := range map[*startmodel.Model]bool{
+		nil: false, {}: false, {Job: decodeScaled(t, ownGPT)}: false, {Job: decodeScaled(t, ownGPT, "precision=mixed")}: true,
+	} {
+		if leavesPrecisionOpen(spec, start) != want {
+			t.Errorf("after %+v the precision must be open: %t", start, want)
+		}
+	}
+}
