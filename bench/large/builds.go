@@ -32,7 +32,7 @@ func compareBuilds(flags *flag.FlagSet) func(context.Context, io.Writer) error {
 		fmt.Fprint(w, "| network | build | s | records/s | range | over the first build | MB |\n|---|---|---:|---:|---:|---:|---:|\n")
 		builds := strings.Split(*list, ",")
 		for _, n := range chosen {
-			t, err := newTask(ctx, n, *length)
+			t, err := newTask(ctx, n, n.plan(*length))
 			if err != nil {
 				return err
 			}
@@ -41,7 +41,7 @@ func compareBuilds(flags *flag.FlagSet) func(context.Context, io.Writer) error {
 			}
 			r := result{Runs: map[string][]run{}}
 			for _, build := range slices.Repeat(builds, *runs) {
-				measured, err := (&setup{lockstep: build, threads: *threads}).runLockstep(ctx, t)
+				measured, err := (&setup{lockstep: build, threads: *threads}).runLockstep(ctx, t, setFloat32)
 				if err != nil {
 					return err
 				}

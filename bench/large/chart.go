@@ -20,8 +20,6 @@ import (
 const (
 	resultsDir = "bench/results/large-train"
 	chartFile  = "docs/images/speed.svg"
-	// minChartSteps leaves at least two timed steps after the warm-up.
-	minChartSteps = 4
 )
 
 // The chart, in pixels.
@@ -34,8 +32,8 @@ const (
 
 // bar is a network on one CPU.
 type bar struct {
-	title  string
-	ratios []float64 // lockstep's step rate over PyTorch's, both in float32; one for each pair
+	title, precision string
+	ratios           []float64 // lockstep's step rate with nothing set over PyTorch's in float32; one for each pair
 }
 
 // cpuBars holds the bars of one file of results, fastest first.
@@ -78,12 +76,11 @@ func readBars(repository fs.FS) (all []cpuBars, err error) {
 	return all, nil
 }
 
-// bars selects the networks on which both programs did equal work for long enough. That leaves out
-// texts of different lengths, which PyTorch pads and lockstep does not.
+// bars selects the jobs that were long enough for a step ratio.
 func (all results) bars() (c cpuBars) {
 	for _, n := range networks() {
-		if r, ok := all[n.name]; ok && n.data.name != intentSource().name && r.Work.Steps >= minChartSteps {
-			c.cpu, c.bars = r.Conditions.CPU, append(c.bars, bar{n.title, r.ratios(ours, theirs, stepRate)})
+		if r, ok := all[n.name]; ok && !r.Work.short() {
+			c.cpu, c.bars = r.Conditions.CPU, append(c.bars, bar{n.title, r.precision(), r.ratios(r.byDefault(), theirs, stepRate)})
 		}
 	}
 	slices.SortStableFunc(c.bars, func(a, b bar) int { return cmp.Compare(bench.Median(b.ratios), bench.Median(a.ratios)) })
@@ -109,8 +106,8 @@ func chart(all []cpuBars) []byte {
 	fmt.Fprintf(&w, `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 %d %d" width="%[1]d" font-family="sans-serif" font-size="13" fill="#24292f">
 <rect width="100%%" height="100%%" rx="6" fill="#fff"/>
 `, chartWidth, bottom+chartFoot)
-	drawText(&w, 16, 26, `font-weight="bold" font-size="15"`, "Training steps per second, relative to eager PyTorch")
-	drawText(&w, 16, 46, `fill="#57606a"`, "Equal work, both in float32. Bars are medians, and lines span the runs. Longer is faster.")
+	drawText(&w, 16, 26, `font-weight="bold" font-size="15"`, "Training steps per second, relative to eager PyTorch in float32")
+	drawText(&w, 16, 46, `fill="#57606a"`, "Equal work, in lockstep's default precision. Bars are medians, and lines span the runs. Longer is faster.")
 	y := chartTop
 	for _, c := range all {
 		drawText(&w, 16, y+17, `font-weight="bold"`, c.cpu)
@@ -139,6 +136,7 @@ func (b bar) draw(w io.Writer, a axis, y int) {
 	fmt.Fprintf(w, `<rect x="%d" y="%d" width="%.1f" height="16" fill="#56b4e9"/>`, barsLeft, y+4, a.x(bench.Median(b.ratios))-barsLeft)
 	fmt.Fprintf(w, `<path d="M%.1f %dH%.1f" stroke="#24292f"/>`, a.x(slices.Min(b.ratios)), y+12, a.x(slices.Max(b.ratios)))
 	drawText(w, barsLeft-8, y+17, `text-anchor="end"`, b.title)
+	drawText(w, barsLeft+6, y+16, `font-size="11"`, b.precision)
 }
 
 func drawText(w io.Writer, x float64, y int, attributes, text string) {

@@ -6,6 +6,7 @@ import (
 	"bytes"
 	"io/fs"
 	"os"
+	"reflect"
 	"testing"
 )
 
@@ -20,12 +21,12 @@ func TestChartShowsTheRecordedResults(t *testing.T) {
 	}
 }
 
-func TestChartHasOnlyEqualWork(t *testing.T) {
-	measured := func(steps int, rate float64) result {
-		return result{Work: work{Steps: steps}, Runs: map[string][]run{ours: {{Rate: rate}}, theirs: {{Rate: 2}}}}
+func TestChartHasSteadyJobsInTheirDefaultPrecision(t *testing.T) {
+	measured := func(steps int, mixedByDefault bool) result {
+		return result{Work: work{Steps: steps}, MixedByDefault: mixedByDefault, Runs: map[string][]run{ours: {{Rate: 1}}, mixed: {{Rate: 3}}, theirs: {{Rate: 2}}}}
 	}
-	bars := results{"resnet18": measured(20, 1), "vit": measured(20, 3), "distilbert": measured(20, 4), "smollm2": measured(2, 4)}.bars().bars
-	if len(bars) != 2 || bars[0].ratios[0] != 1.5 || bars[1].title != "ResNet-18" {
-		t.Errorf("bars %v, want ViT at 1.5 and then ResNet-18", bars)
+	got := results{"resnet18": measured(13, false), "vit": measured(20, true), "smollm2": measured(12, true)}.bars().bars
+	if want := []bar{{"ViT-B/16, full", "mixed", []float64{1.5}}, {"ResNet-18", "float32", []float64{0.5}}}; !reflect.DeepEqual(got, want) {
+		t.Errorf("bars %v, want %v", got, want)
 	}
 }

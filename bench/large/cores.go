@@ -52,11 +52,11 @@ func lstm() network {
 
 // simulate writes the row of a network.
 func (n network) simulate(ctx context.Context, w io.Writer, runs int, sets []string) error {
-	t, err := newTask(ctx, n, shortJob)
+	t, err := newTask(ctx, n, n.plan(shortJob))
 	if err != nil {
 		return err
 	}
-	j, err := t.prepare(ctx, sets...)
+	j, err := t.prepare(ctx, append([]string{setFloat32}, sets...)...)
 	if err != nil {
 		return err
 	}

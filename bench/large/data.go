@@ -5,7 +5,6 @@ package main
 import (
 	"bytes"
 	"context"
-	"encoding/csv"
 	"errors"
 	"fmt"
 	"image"
@@ -20,13 +19,16 @@ import (
 )
 
 // source makes the data of some networks. Speed depends on the sizes of photos and ratings, not on
-// their content, so they are generated. The texts are real, because their lengths matter.
+// their content, so they are generated. The texts are real, and cut to one length.
 type source struct {
 	name string // of the directory, with the numbers of records
 	file string // as in the job file
 	// write writes train and test records to the two paths.
 	write func(ctx context.Context, trainPath, testPath string, train, test int) error
 }
+
+// isText reports whether networks read the data as tokens.
+func (s source) isText() bool { return s.file == "text.txt" || s.file == "intents.csv" }
 
 // workDir returns this user's directory for data and temporary files. Unlike /tmp, it is on a disk.
 func workDir() (string, error) {
@@ -128,39 +130,6 @@ func ratingSource() source {
 		}
 		return errors.Join(write(trainPath, train), write(testPath, test))
 	}}
-}
-
-// intentSource draws customers' questions from an example, repeating them if it has too few.
-func intentSource() source {
-	return source{"intents", "intents.csv", func(_ context.Context, trainPath, testPath string, train, test int) error {
-		rows, err := drawIntents("train.csv", trainPath, train, func([]string) bool { return false })
-		if err != nil {
-			return err
-		}
-		_, err = drawIntents("test.csv", testPath, test, func(row []string) bool { // classes that are not trained
-			return !slices.ContainsFunc(rows, func(trained []string) bool { return trained[1] == row[1] })
-		})
-		return err
-	}}
-}
-
-func drawIntents(name, path string, records int, omit func(row []string) bool) ([][]string, error) {
-	text, err := os.ReadFile("examples/intents-small/data/" + name)
-	if err != nil {
-		return nil, err
-	}
-	table, err := csv.NewReader(bytes.NewReader(text)).ReadAll()
-	if err != nil {
-		return nil, err
-	}
-	rows := slices.DeleteFunc(table[1:], omit)
-	rand.New(rand.NewPCG(1, 3)).Shuffle(len(rows), func(i, j int) { rows[i], rows[j] = rows[j], rows[i] })
-	rows = cycle(rows, records)
-	var file bytes.Buffer
-	if err := csv.NewWriter(&file).WriteAll(slices.Concat(table[:1], rows)); err != nil {
-		return nil, err
-	}
-	return rows, os.WriteFile(path, file.Bytes(), 0o644)
 }
 
 // cycle returns the first n elements of the endless repetition of s.

@@ -3,12 +3,18 @@
 package main
 
 import (
+	"bufio"
+	"bytes"
 	"context"
+	"encoding/csv"
 	"errors"
 	"fmt"
+	"maps"
+	"math/rand/v2"
 	"os"
 	"path"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/storage/hub"
@@ -28,10 +34,10 @@ func characterSource(length int) source {
 	}}
 }
 
-// tokenSource cuts windows of 128 tokens of a pretrained model from the manual. The last window is
-// a few tokens short, because a text that was cut may be tokenized differently at its ends.
+// tokenSource cuts whole windows of 128 tokens of a pretrained model from the manual.
 func tokenSource(model string) source {
-	return source{path.Base(model), "text.txt", func(ctx context.Context, trainPath, testPath string, train, test int) error {
+	const length = 128
+	return source{fmt.Sprint("tokens", length, "-", path.Base(model)), "text.txt", func(ctx context.Context, trainPath, testPath string, train, test int) error {
 		manual, err := readManual()
 		if err != nil {
 			return err
@@ -40,10 +46,70 @@ func tokenSource(model string) source {
 		if err != nil {
 			return err
 		}
-		const length, slack = 128, 32 // tokenizers may differ by some tokens
 		ids := cycle(t.Encode(manual, tokenizer.Options{}).IDs, (train+test)*length)
-		return errors.Join(writeText(trainPath, t.Decode(ids[:train*length-slack], false)), writeText(testPath, t.Decode(ids[train*length+slack:], false)))
+		write := func(path string, ids []int32) error { // both programs append an end token, the last target
+			return writeText(path, textOfLength(t, ids, len(ids)))
+		}
+		return errors.Join(write(trainPath, ids[:train*length]), write(testPath, ids[train*length:]))
 	}}
+}
+
+// intentSource makes texts of this many tokens, special ones included, from customers' questions
+// in an example. A text joins questions of one class.
+func intentSource(model string, length int) source {
+	return source{fmt.Sprint("intents", length, "-", path.Base(model)), "intents.csv", func(ctx context.Context, trainPath, testPath string, train, test int) error {
+		t, err := loadTokenizer(ctx, model)
+		if err != nil {
+			return err
+		}
+		random := rand.New(rand.NewPCG(1, 3))
+		write := func(name, path string, records int) error {
+			questions, err := readIntents(name)
+			if err != nil {
+				return err
+			}
+			table := [][]string{{"text", "category"}}
+			for _, class := range cycle(slices.Sorted(maps.Keys(questions)), records) { // so every test class is trained
+				var ids []int32
+				for q := questions[class]; len(ids) < length; {
+					ids = append(ids, t.Encode(q[random.IntN(len(q))], tokenizer.Options{NoSpecialTokens: true}).IDs...)
+				}
+				table = append(table, []string{textOfLength(t, ids, length), class})
+			}
+			return writeFile(path, func(w *bufio.Writer) error { return csv.NewWriter(w).WriteAll(table) })
+		}
+		return errors.Join(write("train.csv", trainPath, train), write("test.csv", testPath, test))
+	}}
+}
+
+// readIntents returns the questions of each class.
+func readIntents(name string) (map[string][]string, error) {
+	text, err := os.ReadFile("examples/intents-small/data/" + name)
+	if err != nil {
+		return nil, err
+	}
+	table, err := csv.NewReader(bytes.NewReader(text)).ReadAll()
+	if err != nil {
+		return nil, err
+	}
+	questions := map[string][]string{}
+	for _, row := range table[1:] {
+		questions[row[1]] = append(questions[row[1]], row[0])
+	}
+	return questions, nil
+}
+
+// textOfLength decodes the start of ids to a text of exactly length tokens, special ones included.
+// A text that was cut may be tokenized differently, so words of one token fill what is missing.
+func textOfLength(t *tokenizer.Tokenizer, ids []int32, length int) string {
+	for {
+		text := strings.TrimSpace(strings.ToValidUTF8(t.Decode(ids, false), ""))
+		excess := len(t.Encode(text, tokenizer.Options{}).IDs) - length
+		if excess <= 0 {
+			return text + strings.Repeat(" a", -excess)
+		}
+		ids = ids[:len(ids)-excess]
+	}
 }
 
 func loadTokenizer(ctx context.Context, model string) (*tokenizer.Tokenizer, error) {

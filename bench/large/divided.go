@@ -30,7 +30,7 @@ func compareDivided(flags *flag.FlagSet) func(context.Context, io.Writer) error 
 		}
 		fmt.Fprint(w, "\n| network | batch | workers | speed of a worker's step, mixed over float32 |\n| --- | ---: | ---: | ---: |\n")
 		for _, n := range chosen {
-			t, err := newTask(ctx, n.withBatch(*batch), shortJob)
+			t, err := newTask(ctx, n.withBatch(*batch), n.withBatch(*batch).plan(shortJob))
 			if err == nil {
 				err = t.writeDivided(ctx, w, strings.Split(*workers, ","), max(*pairs, 1))
 			}

@@ -12,6 +12,16 @@ import (
 // shortJob is the length of the jobs that time only steps.
 const shortJob = 20 * time.Second
 
+// A step ratio rests on at least minSteadySteps. A job of minSteps has them besides its warm-up and
+// its last step, which several workers verify.
+const (
+	minSteadySteps = 10
+	minSteps       = minSteadySteps + 3
+)
+
+// setFloat32 keeps lockstep from choosing another precision.
+const setFloat32 = "precision=float32"
+
 // work is what both programs must have done.
 type work struct {
 	Steps       int `json:"steps"`
@@ -25,8 +35,9 @@ type work struct {
 type task struct {
 	network
 	work
-	root  string // of the data
-	start start  // only in comparisons with PyTorch
+	root           string // of the data
+	mixedByDefault bool   // lockstep chooses precision: mixed for the job; set by validate
+	start          start  // only in comparisons with PyTorch
 }
 
 // plan returns a job that takes about this long on two cores, but has at least two steps. It has
@@ -39,9 +50,20 @@ func (n network) plan(length time.Duration) work {
 	return work{Steps: steps / epochs * epochs, Epochs: epochs, Records: records, TestRecords: max(2, records/5)}
 }
 
-// newTask plans a job and writes its data.
-func newTask(ctx context.Context, n network, length time.Duration) (t task, err error) {
-	t = task{network: n, work: n.plan(length)}
+// steadyPlan is like plan, but has at least minSteps. That shortest job spends little time on evaluation.
+func (n network) steadyPlan(length time.Duration) work {
+	if w := n.plan(length); !w.short() {
+		return w
+	}
+	return work{Steps: minSteps, Epochs: 1, Records: minSteps * n.batch, TestRecords: max(2, n.batch/4)}
+}
+
+// short reports whether the job has too few steps for a step ratio.
+func (w work) short() bool { return w.Steps < minSteps }
+
+// newTask writes the data of a planned job.
+func newTask(ctx context.Context, n network, planned work) (t task, err error) {
+	t = task{network: n, work: planned}
 	t.root, err = n.data.prepare(ctx, t.Records, t.TestRecords)
 	return t, err
 }

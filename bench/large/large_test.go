@@ -3,6 +3,7 @@
 package main
 
 import (
+	"fmt"
 	"math"
 	"os"
 	"path/filepath"
@@ -35,6 +36,16 @@ func TestPlansHaveWholeEpochs(t *testing.T) {
 		for _, length := range []time.Duration{0, 25 * time.Second, 3 * time.Minute, time.Hour} {
 			if w := n.plan(length); w.Steps*n.batch != w.Epochs*w.Records || w.warmUp() < 1 || w.warmUp() >= w.Steps {
 				t.Errorf("%s for %v: %+v with a warm-up of %d", n.name, length, w, w.warmUp())
+			}
+		}
+	}
+}
+
+func TestComparedJobsHaveTenSteadySteps(t *testing.T) {
+	for _, n := range networks() {
+		for length := time.Duration(0); length < 5*time.Minute; length += time.Second {
+			if w := n.steadyPlan(length); w.Steps*n.batch != w.Epochs*w.Records || w.Steps-w.warmUp()-1 < 10 {
+				t.Fatalf("%s for %v: %+v with a warm-up of %d", n.name, length, w, w.warmUp())
 			}
 		}
 	}
@@ -89,7 +100,7 @@ func TestResultsMerge(t *testing.T) {
 		if all, err = readResults(path, "this"); err != nil {
 			t.Fatal(err)
 		}
-		all[m.name] = result{Conditions: conditions{CPU: "this"}, Runs: map[string][]run{
+		all[m.name] = result{Conditions: conditions{CPU: "this"}, Work: work{Steps: minSteps}, Runs: map[string][]run{
 			ours:   {{Seconds: 10, Rate: 3, Memory: 1e6}},
 			theirs: {{Seconds: 10 * m.speedup, Rate: 2, Memory: 4e6}},
 		}}
@@ -99,7 +110,7 @@ func TestResultsMerge(t *testing.T) {
 	}
 	var tables strings.Builder
 	all.report(&tables)
-	if want := "| *geometric mean of 2: group main* | | | | **2.00** | | | **1.50** | | | **0.25** |"; !strings.Contains(tables.String(), want) {
+	if want := "| *geometric mean of 2: group main* | | | | | **2.00** | | | **1.50** | | | **0.25** |"; !strings.Contains(tables.String(), want) {
 		t.Errorf("no line %s in\n%s", want, &tables)
 	}
 	if _, err := readResults(path, "another"); err == nil {
@@ -115,17 +126,64 @@ func TestTablesNameTheFastestSettings(t *testing.T) {
 		{trial{"default": 2, "oneDNN": 3, bfloat16: 4}, "| float32, default BLAS | 1.0 | 1.0 |", "| float32, default BLAS | 2.00 | **3.00** (one pair) |"},
 		{trial{"default": 3, "oneDNN": 2, bfloat16: 1}, "| float32, oneDNN | 1.0 | 1.0 |", "| bfloat16 autocast | 4.00 | **1.50** (one pair) |"},
 	} {
-		rates := map[string]float64{"": 3, "precision=mixed": 6, "--setting=default": 2, "--setting=oneDNN": 2.5, "--setting=bfloat16": 4}
-		r := result{Trial: c.trial, Runs: map[string][]run{}}
-		for _, s := range (comparison{}).sides(network{}, c.trial) {
+		rates := map[string]float64{setFloat32: 3, "precision=mixed": 6, "--setting=default": 2, "--setting=oneDNN": 2.5, "--setting=bfloat16": 4}
+		r := result{Work: work{Steps: minSteps}, Trial: c.trial, Runs: map[string][]run{}}
+		for _, s := range (comparison{}).sides(task{}, c.trial) {
 			r.Runs[s.name] = []run{{Seconds: 1, Rate: rates[strings.Join(s.args, " ")], Memory: 1e6}}
 		}
 		var tables strings.Builder
 		results{"minilm": r}.report(&tables)
-		for _, want := range []string{"| MiniLM, full " + c.float32, "| MiniLM, full | 6.00 | **2.00** (one pair) | 1.00 " + c.mixed} {
+		for _, want := range []string{"16 tokens | float32 " + c.float32, "16 tokens | 6.00 " + c.mixed + " **1.00** (one pair) | **2.00** (one pair) | 1.00 |"} {
 			if !strings.Contains(tables.String(), want) {
 				t.Errorf("no %s in\n%s", want, &tables)
 			}
+		}
+	}
+}
+
+func TestDefaultPrecisionLeads(t *testing.T) {
+	for _, c := range []struct {
+		mixedByDefault, onlyDefault bool
+		args, precision, ratio      string
+	}{
+		{false, false, "[[precision=float32] [--setting=default] [precision=mixed]]", "float32", "1.50"},
+		{false, true, "[[precision=float32] [--setting=default]]", "float32", "1.50"},
+		{true, false, "[[] [--setting=default] [precision=float32]]", "mixed", "3.00"},
+		{true, true, "[[] [--setting=default]]", "mixed", "3.00"},
+	} {
+		r := result{Work: work{Steps: 5}, MixedByDefault: c.mixedByDefault, OnlyDefault: c.onlyDefault, Runs: map[string][]run{}}
+		var args [][]string
+		for _, s := range (comparison{onlyDefault: c.onlyDefault}).sides(task{mixedByDefault: c.mixedByDefault}, nil) {
+			args = append(args, s.args)
+			r.Runs[s.name] = []run{{Seconds: 1, Rate: map[string]float64{ours: 3, mixed: 6, theirs: 2}[s.name], Memory: 1e6}}
+		}
+		if fmt.Sprint(args) != c.args {
+			t.Errorf("%+v: the sides have %v", c, args)
+		}
+		var tables strings.Builder
+		results{"minilm": r, "smollm2": r}.report(&tables)
+		for text, want := range map[string]bool{
+			"(**only 5 steps**) | " + c.precision + " | float32, default BLAS (no trial) |": true,
+			"**" + c.ratio + "** (one pair) | 1 | 1 |":                                      true,
+			"not run":        c.onlyDefault,
+			"geometric mean": false,
+		} {
+			if strings.Contains(tables.String(), text) != want {
+				t.Errorf("%+v: the presence of %q should be %v in\n%s", c, text, want, &tables)
+			}
+		}
+	}
+}
+
+func TestEveryLibraryMustConfirmAVX2(t *testing.T) {
+	lines := []string{"ATen AVX2", "MKL_VERBOSE oneMKL (Intel(R) AVX2) enabled processors", "onednn_verbose,v1,info,cpu,isa:Intel AVX2"}
+	output := strings.Join(lines, "\n")
+	if err := checkAVX2(output); err != nil {
+		t.Error(err)
+	}
+	for _, line := range lines {
+		if wide := strings.Replace(line, "AVX2", "AVX-512", 1); checkAVX2(strings.Replace(output, line, wide, 1)) == nil {
+			t.Errorf("%s was accepted", wide)
 		}
 	}
 }

@@ -53,7 +53,8 @@ func timeLayers(flags *flag.FlagSet) func(context.Context, io.Writer) error {
 			return err
 		}
 		for _, n := range chosen {
-			job, err := newTask(ctx, n.withBatch(*batch), shortJob)
+			n = n.withBatch(*batch)
+			job, err := newTask(ctx, n, n.plan(shortJob))
 			if err != nil {
 				return err
 			}

@@ -32,7 +32,7 @@ const (
 
 func networks() []network {
 	const ms = time.Millisecond
-	photos, intents, ratings := photoSource(), intentSource(), ratingSource()
+	photos, ratings := photoSource(), ratingSource()
 	return []network{
 		{name: "resnet18", title: "ResNet-18", group: mainGroup, data: photos, batch: 16, step: 1100 * ms},
 		{name: "resnet50", title: "ResNet-50", group: mainGroup, data: photos, batch: 16, step: 3100 * ms},
@@ -40,7 +40,7 @@ func networks() []network {
 		{name: "convnext", title: "ConvNeXt-T", group: mainGroup, data: photos, batch: 16, step: 4200 * ms},
 		{name: "gpt128", title: "GPT 4 x 768, 128 tokens", group: mainGroup, data: characterSource(128), batch: 8, step: 1700 * ms},
 		{name: "gpt1024", title: "GPT 4 x 768, 1,024 tokens", group: mainGroup, data: characterSource(1024), batch: 8, step: 14600 * ms},
-		{name: "minilm", title: "MiniLM, full", group: mainGroup, data: intents, batch: 32, step: 320 * ms, dropout: true},
+		{name: "minilm", title: "MiniLM, full, 16 tokens", group: mainGroup, data: intentSource("sentence-transformers/all-MiniLM-L6-v2", 16), batch: 32, step: 320 * ms, dropout: true},
 		{name: "smollm2", title: "SmolLM2-135M, LoRA", group: mainGroup, data: tokenSource(languageModel), batch: 8, step: 5700 * ms},
 
 		{name: "resnet34", title: "ResNet-34", group: secondGroup, data: photos, batch: 16, step: 2000 * ms},
@@ -52,7 +52,7 @@ func networks() []network {
 
 		{name: "resnext50", title: "ResNeXt-50", group: similarGroup, data: photos, batch: 16, step: 4000 * ms},
 		{name: "vit", title: "ViT-B/16, full", group: similarGroup, data: photos, batch: 8, step: 8500 * ms},
-		{name: "distilbert", title: "DistilBERT, full", group: similarGroup, data: intents, batch: 32, step: 1600 * ms, dropout: true},
+		{name: "distilbert", title: "DistilBERT, full, 64 tokens", group: similarGroup, data: intentSource("distilbert/distilbert-base-uncased", 64), batch: 16, step: 2800 * ms, dropout: true},
 		{name: "distilgpt2", title: "distilgpt2, full", group: similarGroup, data: tokenSource("distilbert/distilgpt2"), batch: 8, step: 6200 * ms, dropout: true},
 
 		{name: "recommender", title: "recommender, AdamW", group: tablesGroup, data: ratings, batch: 1024, step: 20 * ms},

@@ -22,9 +22,10 @@ type peer struct {
 // allocator is tcmalloc, which PyTorch's tuning guide recommends: it does not return large tensors to the system after each step.
 const allocator = "libtcmalloc_minimal.so.4"
 
-// peerEnviron returns the environment for a command of Python.
+// peerEnviron returns the environment for a command of Python. It permits the bytecode cache,
+// without which every job would compile the libraries first.
 func peerEnviron(cmd *exec.Cmd) []string {
-	return append(cmd.Environ(), "TRANSFORMERS_VERBOSITY=error", "HF_HUB_DISABLE_PROGRESS_BARS=1", "LD_PRELOAD="+allocator)
+	return append(cmd.Environ(), "PYTHONDONTWRITEBYTECODE=", "TRANSFORMERS_VERBOSITY=error", "HF_HUB_DISABLE_PROGRESS_BARS=1", "LD_PRELOAD="+allocator)
 }
 
 func startPeer(cmd *exec.Cmd) (*peer, error) {

@@ -8,6 +8,7 @@ import argparse
 import json
 import math
 import time
+import zlib
 from pathlib import Path
 from typing import Any
 
@@ -44,11 +45,17 @@ def evaluate(task: Task, batch: int, autocast: torch.autocast) -> float:
     """Returns the mean loss of the test records."""
     task.model.eval()
     total = 0.0
-    for *inputs, target in task.data.test.batches(batch):
+    for x, target in task.data.test.batches(batch):
         with autocast:
-            total += task.loss(task.model(*inputs), target).item() * len(inputs[0])
+            total += task.loss(task.model(x), target).item() * len(x)
     task.model.train()
     return total / task.data.test.records
+
+
+def digest(texts: list[Tensor]) -> dict[str, int]:
+    """Returns the number and the checksum of the tokens, as start.go does."""
+    ids = b"".join(x.numpy().astype("<i4").tobytes() for x in texts)
+    return {"count": len(ids) // 4, "crc": zlib.crc32(ids)}
 
 
 def train(task: Task, args: argparse.Namespace) -> dict[str, Any]:
@@ -59,14 +66,15 @@ def train(task: Task, args: argparse.Namespace) -> dict[str, Any]:
     autocast = peer_settings.use(args.setting)
     seconds: list[float] = []
     losses: list[float] = []
+    texts: list[Tensor] = []
     first_loss = 0.0
     for order in peer_start.epochs(args.start, task.data.train.records):
         began = time.perf_counter()
-        for *inputs, target in task.data.train.batches(args.batch, order):
+        for x, target in task.data.train.batches(args.batch, order):
             if not seconds:
-                inputs[0] = peer_start.first_input(args.start, inputs[0])
+                x = peer_start.first_input(args.start, x)
             with autocast:
-                loss = task.loss(model(*inputs), target)
+                loss = task.loss(model(x), target)
             if not seconds:
                 first_loss = loss.item()
             loss.backward()
@@ -76,6 +84,8 @@ def train(task: Task, args: argparse.Namespace) -> dict[str, Any]:
             optimizer.zero_grad()
             if schedule:
                 schedule.step()
+            if task.data.train.is_text:
+                texts.append(x)
             seconds.append(time.perf_counter() - began)
             began += seconds[-1]
         losses.append(evaluate(task, args.batch, autocast))
@@ -86,7 +96,7 @@ def train(task: Task, args: argparse.Namespace) -> dict[str, Any]:
         "test_records": task.data.test.records,
         "trained": sum(p.numel() for p in trained),
     }
-    return {"work": work, "first_loss": first_loss, "loss": losses[-1], "step_seconds": seconds}
+    return {"work": work, "tokens": digest(texts), "first_loss": first_loss, "loss": losses[-1], "step_seconds": seconds}
 
 
 def save(model: nn.Module, path: Path) -> None:

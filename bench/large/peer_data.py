@@ -8,26 +8,19 @@ from dataclasses import dataclass
 from pathlib import Path
 
 import torch
-from torch import Tensor, nn
+from torch import Tensor
 
-Batch = tuple[Tensor, ...]  # inputs, and the target last
+Batch = tuple[Tensor, Tensor]  # the input and the target
 
 
 @dataclass
 class Split:
     records: int
     collate: Callable[[Tensor], Batch]  # makes a batch of the records with these indices
-    lengths: Tensor | None = None  # of texts, in tokens
+    is_text: bool = False
 
     def batches(self, size: int, order: Tensor | None = None) -> Iterator[Batch]:
-        """Yields the batches. Texts are grouped by length, so that they need little padding; the first batch of an order stays as it is."""
-        kept = 0 if order is None else size
-        order = torch.arange(self.records) if order is None else order
-        batches = list(order.split(size))
-        if self.lengths is not None and len(order) > kept:  # like group_by_length of transformers
-            grouped = torch.cat([group[self.lengths[group].argsort()] for group in order[kept:].split(50 * size)]).split(size)
-            batches[kept // size :] = [grouped[i] for i in torch.randperm(len(grouped), generator=SHUFFLE).tolist()]
-        return map(self.collate, batches)
+        return map(self.collate, (torch.arange(self.records) if order is None else order).split(size))
 
 
 @dataclass
@@ -35,9 +28,6 @@ class Data:
     train: Split
     test: Split
     sizes: list[int]  # what the model must know: the number of classes, tokens or ids
-
-
-SHUFFLE = torch.Generator().manual_seed(1)  # its own, so that dropout does not change the order
 
 
 def paths(root: Path, name: str) -> tuple[Path, Path]:
@@ -75,9 +65,10 @@ def photos(root: Path, stretch: bool = False) -> Data:
 
 
 def windows(tokens: list[int], length: int) -> Split:
-    """Cuts a text into windows. The loss ignores the padding of the last one."""
-    rows = torch.tensor(tokens + [-100] * (-(len(tokens) - 1) % length)).unfold(0, length + 1, length)
-    return Split(len(rows), lambda i: (rows[i, :-1].clamp(min=0), rows[i, 1:].flatten()))
+    """Cuts a text into windows, which it must fill."""
+    ids = torch.tensor(tokens)
+    inputs, targets = ids[:-1].view(-1, length), ids[1:].view(-1, length)
+    return Split(len(inputs), lambda i: (inputs[i], targets[i].flatten()), is_text=True)
 
 
 def characters(root: Path, length: int) -> Data:
@@ -106,14 +97,9 @@ def intents(root: Path, model: str) -> Data:
             return list(csv.DictReader(file))
 
     def split(rows: list[dict[str, str]]) -> Split:
-        ids = [torch.tensor(row) for row in tokenizer([row["text"] for row in rows])["input_ids"]]
+        ids = torch.tensor(tokenizer([row["text"] for row in rows])["input_ids"])  # all texts have one length
         labels = torch.tensor([classes[row["category"]] for row in rows])
-
-        def collate(indices: Tensor) -> Batch:
-            tokens = nn.utils.rnn.pad_sequence([ids[i] for i in indices.tolist()], batch_first=True, padding_value=-1)
-            return tokens.clamp(min=0), (tokens >= 0).long(), labels[indices]
-
-        return Split(len(rows), collate, torch.tensor([len(row) for row in ids]))
+        return Split(len(rows), lambda i: (ids[i], labels[i]), is_text=True)
 
     tokenizer = transformers.AutoTokenizer.from_pretrained(model)
     train, test = map(read, paths(root, "intents.csv"))

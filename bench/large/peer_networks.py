@@ -24,7 +24,7 @@ class Task:
     # for biases and norms, and a higher learning rate for the parameters named classifier.
     pretrained: bool = False
     head_rate: float = 1e-3
-    # Compiling repeated blocks one by one is much quicker where the shapes vary.
+    # Compiling repeated blocks one by one is much quicker.
     blocks: list[nn.Module] = field(default_factory=list)
 
 
@@ -94,8 +94,8 @@ class Logits(nn.Module):
         super().__init__()
         self.model, self.options = model, options
 
-    def forward(self, *inputs: Tensor) -> Tensor:
-        return self.model(*inputs, **self.options).logits.flatten(0, -2)
+    def forward(self, x: Tensor) -> Tensor:
+        return self.model(x, **self.options).logits.flatten(0, -2)
 
 
 def vit(root: Path) -> Task:
@@ -111,9 +111,8 @@ class MeanClassifier(nn.Module):
         super().__init__()
         self.encoder, self.classifier = encoder, nn.Linear(encoder.config.hidden_size, classes)
 
-    def forward(self, tokens: Tensor, mask: Tensor) -> Tensor:
-        hidden = self.encoder(tokens, attention_mask=mask).last_hidden_state
-        return self.classifier((hidden * mask[..., None]).sum(1) / mask.sum(1, keepdim=True))
+    def forward(self, tokens: Tensor) -> Tensor:
+        return self.classifier(self.encoder(tokens).last_hidden_state.mean(1))
 
 
 def minilm(root: Path) -> Task:
@@ -130,6 +129,7 @@ def distilbert(root: Path) -> Task:
     name = "distilbert/distilbert-base-uncased"
     data = peer_data.intents(root, name)
     model = transformers.AutoModelForSequenceClassification.from_pretrained(name, num_labels=data.sizes[0])
+    model.set_attn_implementation("eager")  # with dropout, it is slightly faster than sdpa on CPUs
     return Task(Logits(model), data, clip=True, pretrained=True, blocks=list(model.distilbert.transformer.layer))
 
 

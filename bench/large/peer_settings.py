@@ -35,20 +35,20 @@ def candidates() -> list[str]:
 def trial(task: Task, batch: int) -> dict[str, float]:
     """Returns the median seconds of a forward and backward pass in each setting.
 
-    The settings take turns on the same batches: one to warm up, and then at least three, for at least five seconds.
+    The settings take turns on the same batches: one to warm up, and then at least two, for at least five seconds.
     """
     seconds: dict[str, list[float]] = {setting: [] for setting in candidates()}
     if len(seconds) == 1:
         return {DEFAULT: 0.0}
     task.model.train()
-    for *inputs, target in itertools.chain.from_iterable(task.data.train.batches(batch) for _ in itertools.count()):
+    for x, target in itertools.chain.from_iterable(task.data.train.batches(batch) for _ in itertools.count()):
         for setting, times in seconds.items():
             began = time.perf_counter()
             with use(setting):
-                loss = task.loss(task.model(*inputs), target)
+                loss = task.loss(task.model(x), target)
             loss.backward()
             task.model.zero_grad()
             times.append(time.perf_counter() - began)
-        if len(seconds[DEFAULT]) > 3 and sum(seconds[DEFAULT][1:]) > 5:
+        if len(seconds[DEFAULT]) > 2 and sum(seconds[DEFAULT][1:]) > 5:
             break
     return {setting: statistics.median(times[1:]) for setting, times in seconds.items()}

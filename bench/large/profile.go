@@ -27,7 +27,8 @@ func profile(flags *flag.FlagSet) func(context.Context, io.Writer) error {
 		if err != nil || len(chosen) != 1 {
 			return errors.Join(err, errors.New("name one network"))
 		}
-		n, err := newTask(ctx, chosen[0].withBatch(*batch), shortJob)
+		batched := chosen[0].withBatch(*batch)
+		n, err := newTask(ctx, batched, batched.plan(shortJob))
 		if err != nil {
 			return err
 		}

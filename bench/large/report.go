@@ -21,6 +21,18 @@ type row struct {
 	result
 }
 
+// label returns the first cell of the row.
+func (r row) label() string {
+	if r.Work.short() {
+		return fmt.Sprintf("%s (**only %d steps**)", r.title, r.Work.Steps)
+	}
+	return r.title
+}
+
+func anyShort(rows []row) bool {
+	return slices.ContainsFunc(rows, func(r row) bool { return r.Work.short() })
+}
+
 // report writes the tables in Markdown.
 func (all results) report(w io.Writer) {
 	var rows []row
@@ -61,9 +73,10 @@ func (r result) ratios(a, b string, of func(run) float64) []float64 {
 	return bench.Ratios(r.values(a, of), r.values(b, of))
 }
 
-// headline returns the ratios of lockstep to PyTorch in float32: the speed of the whole job and of a step, and the memory.
+// headline returns the ratios of lockstep with nothing set to PyTorch in float32: the speed of the whole job and of a step, and the memory.
 func (r result) headline() [3]float64 {
-	return [3]float64{bench.Median(r.ratios(theirs, ours, seconds)), bench.Median(r.ratios(ours, theirs, stepRate)), bench.Median(r.ratios(ours, theirs, megabytes))}
+	side := r.byDefault()
+	return [3]float64{bench.Median(r.ratios(theirs, side, seconds)), bench.Median(r.ratios(side, theirs, stepRate)), bench.Median(r.ratios(side, theirs, megabytes))}
 }
 
 // withRange formats the median of the ratios of the pairs, and their range.
@@ -80,6 +93,9 @@ func (r result) settingOf(side string) string {
 		return side
 	}
 	inFloat32, _ := r.Trial.fastest()
+	if len(r.Trial) == 0 {
+		return inFloat32.String() + " (no trial)"
+	}
 	return inFloat32.String()
 }
 
@@ -96,20 +112,26 @@ func (r result) fastestPeer() string {
 
 func reportSpeed(w io.Writer, rows []row) {
 	fmt.Fprint(w, `
-The time from the command to the model on disk, of `+"`lockstep train`"+` and of an eager PyTorch script that does the same work, both in float32.
-PyTorch runs in the setting that was fastest in a trial. A speedup above 1 means that lockstep is faster; it includes the start-up of both programs.
+The time from the command to the model on disk, of `+"`lockstep train`"+` and of an eager PyTorch script that does the same work.
+lockstep runs in the precision that the job gets with nothing set.
+PyTorch runs in the float32 setting that was fastest in a trial. A speedup above 1 means that lockstep is faster; it includes the start-up of both programs.
 The step ratio compares the records per second of the same runs, after a warm-up and without evaluation.
 Ratios are medians over pairs of runs, with their range. [The method](../../large/README.md) has the details.
-
-| network | PyTorch's setting | lockstep, s | PyTorch, s | **speedup** | lockstep, records/s | PyTorch, records/s | **step ratio** | lockstep, MB | PyTorch, MB | **memory ratio** |
-|---|---|---:|---:|---:|---:|---:|---:|---:|---:|---:|
+`)
+	if anyShort(rows) {
+		fmt.Fprintf(w, "\n**Rows marked \"only N steps\" are rough**: a job needs %d steps to be sure of %d steady ones. They are in no mean, and not in the chart.\n", minSteps, minSteadySteps)
+	}
+	fmt.Fprint(w, `
+| network | lockstep's precision | PyTorch's setting | lockstep, s | PyTorch, s | **speedup** | lockstep, records/s | PyTorch, records/s | **step ratio** | lockstep, MB | PyTorch, MB | **memory ratio** |
+|---|---|---|---:|---:|---:|---:|---:|---:|---:|---:|---:|
 `)
 	first := 0
 	for i, r := range rows {
-		fmt.Fprintf(w, "| %s | %s | %.1f | %.1f | %s | %s | %s | %s | %.0f | %.0f | **%.2f** |\n", r.title, r.settingOf(theirs),
-			r.median(ours, seconds), r.median(theirs, seconds), withRange(r.ratios(theirs, ours, seconds)),
-			digits(r.median(ours, stepRate)), digits(r.median(theirs, stepRate)), withRange(r.ratios(ours, theirs, stepRate)),
-			r.median(ours, megabytes), r.median(theirs, megabytes), r.headline()[2])
+		side := r.byDefault()
+		fmt.Fprintf(w, "| %s | %s | %s | %.1f | %.1f | %s | %s | %s | %s | %.0f | %.0f | **%.2f** |\n", r.label(), r.precision(), r.settingOf(theirs),
+			r.median(side, seconds), r.median(theirs, seconds), withRange(r.ratios(theirs, side, seconds)),
+			digits(r.median(side, stepRate)), digits(r.median(theirs, stepRate)), withRange(r.ratios(side, theirs, stepRate)),
+			r.median(side, megabytes), r.median(theirs, megabytes), r.headline()[2])
 		if i+1 == len(rows) || rows[i+1].group != r.group {
 			reportMean(w, "group "+r.group, rows[first:i+1])
 			first = i + 1
@@ -122,7 +144,7 @@ Ratios are medians over pairs of runs, with their range. [The method](../../larg
 }
 
 func reportMean(w io.Writer, title string, rows []row) {
-	if len(rows) < 2 {
+	if len(rows) < 2 || anyShort(rows) { // a mean of the others could hide the worst case
 		return
 	}
 	var columns [3][]float64
@@ -131,7 +153,7 @@ func reportMean(w io.Writer, title string, rows []row) {
 			columns[i] = append(columns[i], ratio)
 		}
 	}
-	fmt.Fprintf(w, "| *geometric mean of %d: %s* | | | | **%.2f** | | | **%.2f** | | | **%.2f** |\n", len(rows), title,
+	fmt.Fprintf(w, "| *geometric mean of %d: %s* | | | | | **%.2f** | | | **%.2f** | | | **%.2f** |\n", len(rows), title,
 		stat.GeometricMean(columns[0], nil), stat.GeometricMean(columns[1], nil), stat.GeometricMean(columns[2], nil))
 }
 
@@ -140,21 +162,29 @@ func reportMixed(w io.Writer, rows []row) {
 	fmt.Fprint(w, `
 ## Mixed precision
 
-lockstep with `+"`precision: mixed`"+`, against its own float32 and against PyTorch in its fastest setting of any precision.
+lockstep with `+"`precision: mixed`"+`, against PyTorch in its fastest setting of any precision, and against its own float32.
 
-| network | records/s | **step ratio to float32** | memory over float32 | PyTorch's setting | PyTorch, records/s | **step ratio to PyTorch** | **speedup over PyTorch** | test loss, mixed / float32 |
-|---|---:|---:|---:|---|---:|---:|---:|---:|
+| network | records/s | PyTorch's setting | PyTorch, records/s | **step ratio to PyTorch** | **speedup over PyTorch** | **step ratio to float32** | memory over float32 | test loss, mixed / float32 | step ratio with both programs in float32 |
+|---|---:|---|---:|---:|---:|---:|---:|---:|---:|
 `)
 	for _, r := range rows {
+		missing := "failed"
+		if r.OnlyDefault {
+			missing = "not run"
+		}
 		if r.Runs[mixed] == nil {
-			fmt.Fprintf(w, "| %s | failed | | | | | | | |\n", r.title)
+			fmt.Fprintf(w, "| %s | %s | | | | | | | | |\n", r.label(), missing)
 			continue
 		}
 		peer := r.fastestPeer()
-		fmt.Fprintf(w, "| %s | %s | %s | %.2f | %s | %s | %s | %s | %.3f / %.3f |\n", r.title, digits(r.median(mixed, stepRate)),
-			withRange(r.ratios(mixed, ours, stepRate)), bench.Median(r.ratios(mixed, ours, megabytes)),
-			r.settingOf(peer), digits(r.median(peer, stepRate)), withRange(r.ratios(mixed, peer, stepRate)), withRange(r.ratios(peer, mixed, seconds)),
-			r.median(mixed, testLoss), r.median(ours, testLoss))
+		fmt.Fprintf(w, "| %s | %s | %s | %s | %s | %s ", r.label(), digits(r.median(mixed, stepRate)),
+			r.settingOf(peer), digits(r.median(peer, stepRate)), withRange(r.ratios(mixed, peer, stepRate)), withRange(r.ratios(peer, mixed, seconds)))
+		if r.Runs[ours] == nil {
+			fmt.Fprintf(w, "| %s | | | |\n", missing)
+			continue
+		}
+		fmt.Fprintf(w, "| %s | %.2f | %.3f / %.3f | %.2f |\n", withRange(r.ratios(mixed, ours, stepRate)), bench.Median(r.ratios(mixed, ours, megabytes)),
+			r.median(mixed, testLoss), r.median(ours, testLoss), bench.Median(r.ratios(ours, theirs, stepRate)))
 	}
 }
 
@@ -162,21 +192,30 @@ func reportWork(w io.Writer, rows []row) {
 	fmt.Fprint(w, `
 ## The work
 
-Both programs start from the same weights, and take the records in the same order. Their steps, epochs, records, parameters and the loss of
-the first step were checked to agree. Test losses that differ by more than 5 % are bold. The other load is the number of cores that other programs used, in the worst run.
+The steps, epochs, records and parameters were checked to be equal in both programs, and so were the training tokens where a row counts them.
+In rows with a first loss, which is in float32, both start from the same weights and take the records in the same order.
+Test losses that differ by more than 5 % are bold. The other load is the number of cores that other programs used, in the worst run.
 Cells with two numbers are lockstep / PyTorch.
 
-| network | batch | steps | epochs | training records | test records | trained parameters | first loss | test loss | model file, MB | steps that lockstep repeated | s until the process ends | other load |
-|---|---:|---:|---:|---:|---:|---:|---:|---:|---:|---:|---:|---:|
+| network | batch | steps | epochs | training tokens | training records | test records | trained parameters | first loss | test loss | model file, MB | steps that lockstep repeated | s until the process ends | other load |
+|---|---:|---:|---:|---:|---:|---:|---:|---:|---:|---:|---:|---:|---:|
 `)
 	for _, r := range rows {
-		a, b, repeats := r.Runs[ours][0], r.Runs[theirs][0], "–"
+		side := r.byDefault()
+		a, b := r.Runs[side][0], r.Runs[theirs][0]
+		tokens, firstLosses, repeats := "–", "–", "–"
+		if r.Tokens > 0 {
+			tokens = fmt.Sprint(r.Tokens)
+		}
+		if r.FirstLoss != 0 {
+			firstLosses = fmt.Sprintf("%.4f / %.4f", r.FirstLoss, b.FirstLoss)
+		}
 		if a.Repeats != nil {
 			repeats = fmt.Sprint(*a.Repeats)
 		}
-		fmt.Fprintf(w, "| %s | %d | %d | %d | %d | %d | %d | %.4f / %.4f | %s | %.0f / %.0f | %s | %.1f / %.1f | %.2f / %.2f |\n", r.title, r.Batch, r.Work.Steps, r.Work.Epochs,
-			r.Work.Records, r.Work.TestRecords, r.Work.Trained, r.FirstLoss, b.FirstLoss, testLosses(a.Loss, b.Loss), float64(a.Model)/1e6, float64(b.Model)/1e6, repeats,
-			r.median(ours, toExit), r.median(theirs, toExit), slices.Max(r.values(ours, otherLoad)), slices.Max(r.values(theirs, otherLoad)))
+		fmt.Fprintf(w, "| %s | %d | %d | %d | %s | %d | %d | %d | %s | %s | %.0f / %.0f | %s | %.1f / %.1f | %.2f / %.2f |\n", r.label(), r.Batch, r.Work.Steps, r.Work.Epochs,
+			tokens, r.Work.Records, r.Work.TestRecords, r.Work.Trained, firstLosses, testLosses(a.Loss, b.Loss), float64(a.Model)/1e6, float64(b.Model)/1e6, repeats,
+			r.median(side, toExit), r.median(theirs, toExit), slices.Max(r.values(side, otherLoad)), slices.Max(r.values(theirs, otherLoad)))
 	}
 }
 

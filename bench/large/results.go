@@ -13,12 +13,31 @@ import (
 type results map[string]result
 
 type result struct {
-	Conditions conditions       `json:"conditions"`
-	Work       work             `json:"work"`
-	Batch      int              `json:"batch"`
-	FirstLoss  float64          `json:"first_loss,omitempty"` // lockstep's, of the first training step
-	Trial      trial            `json:"trial"`
-	Runs       map[string][]run `json:"runs"` // by side; one for each pair
+	Conditions     conditions       `json:"conditions"`
+	Work           work             `json:"work"`
+	Batch          int              `json:"batch"`
+	Tokens         int              `json:"tokens,omitempty"` // of all training steps
+	MixedByDefault bool             `json:"mixed_by_default,omitempty"`
+	OnlyDefault    bool             `json:"only_default,omitempty"` // the other precision was not run
+	FirstLoss      float64          `json:"first_loss,omitempty"`   // lockstep's, of the first training step
+	Trial          trial            `json:"trial"`
+	Runs           map[string][]run `json:"runs"` // by side; one for each pair
+}
+
+// byDefault returns the side of lockstep that a user gets with nothing set.
+func (r result) byDefault() string {
+	if r.MixedByDefault {
+		return mixed
+	}
+	return ours
+}
+
+// precision returns the precision of the job with nothing set.
+func (r result) precision() string {
+	if r.MixedByDefault {
+		return "mixed"
+	}
+	return "float32"
 }
 
 type conditions struct {

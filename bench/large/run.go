@@ -62,17 +62,20 @@ type run struct {
 	stepSeconds []float64 // of PyTorch
 }
 
-// validate has lockstep check the job, and count its parameters. That also downloads a pretrained
-// model, and reads all files into the page cache for both programs.
+// validate has lockstep check the unchanged job, count its parameters and choose its precision. That also
+// downloads a pretrained model, and reads all files into the page cache for both programs.
 func (s *setup) validate(ctx context.Context, t *task) error {
 	cmd := exec.CommandContext(ctx, s.lockstep, append([]string{"validate", "--json"}, t.jobArgs()...)...)
 	cmd.Env = append(cmd.Environ(), "LOCKSTEP_DATA_CACHE=")
-	var planned work
+	var planned struct {
+		work
+		Mixed, Int8 int // parameters; with LoRA, precision: mixed has only the latter
+	}
 	if _, err := measure(cmd, &planned); err != nil {
 		return err
 	}
-	t.Trained = planned.Trained
-	return t.check("lockstep validate", planned)
+	t.Trained, t.mixedByDefault = planned.Trained, planned.Mixed+planned.Int8 > 0
+	return t.check("lockstep validate", planned.work)
 }
 
 func (t task) check(program string, done work) error {
@@ -116,6 +119,7 @@ func (s *setup) runLockstep(ctx context.Context, t task, sets ...string) (run, e
 // peerReport is the output of peer.py.
 type peerReport struct {
 	Work        work
+	Tokens      tokens
 	Loss        float64
 	FirstLoss   float64   `json:"first_loss"`
 	StepSeconds []float64 `json:"step_seconds"`
@@ -137,7 +141,7 @@ func (s *setup) runPeer(ctx context.Context, t task, flags ...string) (run, erro
 		return r, err
 	}
 	r.Loss, r.FirstLoss, r.stepSeconds = report.Loss, report.FirstLoss, report.StepSeconds
-	return r, errors.Join(t.check("PyTorch", report.Work), r.findModel(model, t.Trained))
+	return r, errors.Join(t.check("PyTorch", report.Work), t.checkTokens(report.Tokens), r.findModel(model, t.Trained))
 }
 
 // measure runs cmd for its time and memory, and decodes the JSON that it prints.

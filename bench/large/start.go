@@ -8,6 +8,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"math"
 	"os"
 	"path/filepath"
@@ -21,14 +22,21 @@ import (
 
 // start describes the initial state of a job, which PyTorch copies: see peer_start.py.
 type start struct {
-	dir  string  // has the initial weights, the order of the records, and the first images
-	loss float64 // of the first step
+	dir    string  // has the initial weights, the order of the records, and the first images
+	loss   float64 // of the first step, in float32
+	tokens tokens
+}
+
+// tokens identifies the input tokens of all training steps, in their order. It is zero unless the data is text.
+type tokens struct {
+	Count int
+	CRC   uint32 // CRC-32 of the ids as little-endian int32
 }
 
 // newStart writes the start of a job into dir, and takes the first step in this process.
 func newStart(ctx context.Context, t task, dir string) (s start, err error) {
 	defer debug.FreeOSMemory()
-	trainer, err := newTrainer(ctx, t, 0)
+	trainer, err := newTrainer(ctx, t, 0, setFloat32)
 	if err != nil {
 		return s, err
 	}
@@ -39,7 +47,11 @@ func newStart(ctx context.Context, t task, dir string) (s start, err error) {
 	if err == nil && t.data.name == photoSource().name {
 		err = writeFile(filepath.Join(dir, "pixels.float32"), trainer.writePixels)
 	}
-	return start{dir, trainer.loss}, err
+	s = start{dir: dir, loss: trainer.loss}
+	if err == nil && t.data.isText() {
+		s.tokens, err = trainer.readTokens(t.Steps)
+	}
+	return s, err
 }
 
 func writeFile(path string, write func(*bufio.Writer) error) error {
@@ -81,6 +93,30 @@ func (t *trainer) writeOrder(w *bufio.Writer, steps int) error {
 				}
 			}
 		}
+	}
+	return nil
+}
+
+// readTokens reads the batches of some steps.
+func (t *trainer) readTokens(steps int) (tokens, error) {
+	count, crc := 0, crc32.NewIEEE()
+	for step := range steps {
+		b, err := t.batches.Read(t.loop.Lanes, step/t.stepsPerEpoch, step%t.stepsPerEpoch)
+		if err == nil {
+			err = binary.Write(crc, binary.LittleEndian, b.Inputs[0].I32)
+		}
+		if err != nil {
+			return tokens{}, err
+		}
+		count += len(b.Inputs[0].I32)
+	}
+	return tokens{count, crc.Sum32()}, nil
+}
+
+// checkTokens returns an error unless PyTorch trained on the same tokens as lockstep.
+func (t task) checkTokens(peer tokens) error {
+	if peer != t.start.tokens {
+		return fmt.Errorf("%s has the tokens %+v in lockstep and %+v in PyTorch: they tokenize, cut or pad the texts differently", t.name, t.start.tokens, peer)
 	}
 	return nil
 }

@@ -14,9 +14,11 @@ import (
 // window is the steps that give the step rate, counted from 1.
 type window struct{ first, last int }
 
+func (w window) steps() int { return w.last - w.first + 1 }
+
 // rate returns the records per second, from the seconds of all steps of a job.
 func (w window) rate(batch int, seconds []float64) float64 {
-	return float64((w.last-w.first+1)*batch) / floats.Sum(seconds[w.first-1:w.last])
+	return float64(w.steps()*batch) / floats.Sum(seconds[w.first-1:w.last])
 }
 
 // span is an event of `lockstep train --trace`.
@@ -41,7 +43,7 @@ func (t task) rateIn(path string) (float64, window, error) {
 	if seconds <= 0 {
 		return 0, w, fmt.Errorf("the trace of %s lacks steps %d to %d, or the last evaluation", t.name, w.first, w.last)
 	}
-	return float64((w.last-w.first+1)*t.batch) / seconds, w, nil
+	return float64(w.steps()*t.batch) / seconds, w, nil
 }
 
 // steadySteps returns the time of the first worker for the steps of w: repeated steps and

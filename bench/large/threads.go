@@ -47,7 +47,7 @@ func compareThreads(flags *flag.FlagSet) func(context.Context, io.Writer) error 
 			"| network | build | threads | s | CPU s | records/s | **time of the job** | **time of a step** | other load |\n|---|---|---|---:|---:|---:|---:|---:|---:|\n")
 		builds := strings.Split(*list, ",")
 		for _, n := range chosen {
-			t, err := newTask(ctx, n, *length)
+			t, err := newTask(ctx, n, n.plan(*length))
 			if err == nil {
 				err = (&setup{lockstep: builds[0]}).validate(ctx, &t)
 			}
@@ -99,5 +99,5 @@ func (s sharing) run(ctx context.Context, build string, t task) (run, error) {
 		}
 		defer func() { _, _ = busy.Process.Kill(), busy.Wait() }()
 	}
-	return (&setup{lockstep: build, threads: s.threads}).runLockstep(ctx, t)
+	return (&setup{lockstep: build, threads: s.threads}).runLockstep(ctx, t, setFloat32)
 }

@@ -26,9 +26,9 @@ type side struct {
 	args []string // flags of peer.py, or changes to the job file
 }
 
-// The sides of every comparison. Further sides are PyTorch in other settings, and have their names.
+// The usual sides. Further sides are PyTorch in other settings, and have their names.
 const (
-	ours   = "lockstep"
+	ours   = "lockstep" // in float32
 	mixed  = "lockstep, mixed"
 	theirs = "PyTorch" // in its fastest float32 setting
 )
@@ -36,50 +36,62 @@ const (
 // comparison holds the flags of the command train.
 type comparison struct {
 	*setup
-	length  time.Duration
-	batch   int
-	compile bool
-	file    string
+	length                              time.Duration
+	batch                               int
+	compile, avx2, onlyDefault, noTrial bool
+	file                                string
 }
 
 // compareTraining compares whole jobs with PyTorch.
 func compareTraining(flags *flag.FlagSet) func(context.Context, io.Writer) error {
 	c := comparison{setup: newSetup(flags)}
 	flags.IntVar(&c.threads, "threads", 0, "number of threads of both programs; 0 means all cores")
-	flags.DurationVar(&c.length, "length", 3*time.Minute, "about the time of PyTorch for each job on two cores; a job has at least two steps")
+	flags.DurationVar(&c.length, "length", 3*time.Minute, "about the time of PyTorch for each job on two cores; a job has at least 13 steps")
 	flags.IntVar(&c.batch, "batch", 0, "global batch, if not that of the job; -batch 2 -length 0 tests the benchmark itself")
 	flags.BoolVar(&c.compile, "compile", false, "also run PyTorch's fastest setting with torch.compile")
+	flags.BoolVar(&c.avx2, "avx2", false, "restrict both programs to AVX2")
+	flags.BoolVar(&c.onlyDefault, "only-default", false, "run lockstep only in the precision that the job gets with nothing set")
+	flags.BoolVar(&c.noTrial, "no-trial", false, "choose PyTorch's setting by the trial in -results; without one, use its default")
 	flags.StringVar(&c.file, "results", "", "a JSON file of measurements: the chosen networks are replaced in it, and the tables show all")
-	return func(ctx context.Context, w io.Writer) error {
-		chosen, err := choose(flags.Args())
-		if err != nil {
-			return err
-		}
-		now := c.conditions(flags.Args())
-		all, err := readResults(c.file, now.CPU)
-		if err = errors.Join(err, c.begin(ctx, w)); err != nil {
-			return err
-		}
-		var failures []error // one network that fails should not waste the others' time
-		for _, n := range chosen {
-			r, err := c.compare(ctx, n.withBatch(c.batch))
-			if ctx.Err() != nil {
-				failures = append(failures, ctx.Err())
-				break
-			}
-			if err != nil {
-				fmt.Fprintln(os.Stderr, n.name, "failed:", err)
-				failures = append(failures, fmt.Errorf("%s failed; see above", n.name))
-			}
-			if len(r.Runs[ours]) == c.pairs && len(r.Runs[theirs]) == c.pairs {
-				r.Conditions = now
-				all[n.name] = r
-				failures = append(failures, all.write(c.file))
-			}
-		}
-		all.report(w)
-		return errors.Join(failures...)
+	return func(ctx context.Context, w io.Writer) error { return c.run(ctx, w, flags.Args()) }
+}
+
+// run compares the networks with these names, and writes the tables.
+func (c comparison) run(ctx context.Context, w io.Writer, names []string) error {
+	chosen, err := choose(names)
+	if err != nil {
+		return err
 	}
+	now := c.conditions(names)
+	all, err := readResults(c.file, now.CPU)
+	if err = errors.Join(err, c.begin(ctx, w)); err != nil {
+		return err
+	}
+	if c.avx2 {
+		if err := restrictToAVX2(ctx, c.python); err != nil {
+			return err
+		}
+		fmt.Fprintln(w, "**Both programs are restricted to AVX2.**")
+	}
+	var failures []error // one network that fails should not waste the others' time
+	for _, n := range chosen {
+		r, err := c.compare(ctx, n.withBatch(c.batch), all[n.name].Trial)
+		if ctx.Err() != nil {
+			failures = append(failures, ctx.Err())
+			break
+		}
+		if err != nil {
+			fmt.Fprintln(os.Stderr, n.name, "failed:", err)
+			failures = append(failures, fmt.Errorf("%s failed; see above", n.name))
+		}
+		if len(r.Runs[r.byDefault()]) == c.pairs && len(r.Runs[theirs]) == c.pairs {
+			r.Conditions = now
+			all[n.name] = r
+			failures = append(failures, all.write(c.file))
+		}
+	}
+	all.report(w)
+	return errors.Join(failures...)
 }
 
 func (c comparison) conditions(names []string) conditions {
@@ -93,22 +105,41 @@ func (c comparison) conditions(names []string) conditions {
 	if c.compile {
 		command += " -compile"
 	}
+	if c.onlyDefault {
+		command += " -only-default"
+	}
+	if c.noTrial {
+		command += " -no-trial"
+	}
+	cpu := fmt.Sprintf("%s, %d cores", cpuInfo("model name"), runtime.NumCPU())
+	if c.avx2 {
+		command, cpu = command+" -avx2", cpu+", restricted to AVX2"
+	}
 	return conditions{
-		CPU:     fmt.Sprintf("%s, %d cores", cpuInfo("model name"), runtime.NumCPU()),
+		CPU:     cpu,
 		Date:    time.Now().UTC().Format(time.DateOnly),
 		Commit:  table.Revision(),
 		Command: strings.Join(append([]string{command}, names...), " "),
 	}
 }
 
-// sides returns what runs the job of n.
-func (c comparison) sides(n network, t trial) []side {
-	inFloat32, overall := t.fastest()
-	sides := []side{{name: ours}, {theirs, true, []string{inFloat32.flag()}}, {mixed, false, []string{"precision=mixed"}}}
+// sides returns what runs a job. The first two are lockstep in its default precision, and PyTorch in float32.
+func (c comparison) sides(t task, trial trial) []side {
+	inFloat32, overall := trial.fastest()
+	byDefault, other := side{ours, false, []string{setFloat32}}, side{mixed, false, []string{"precision=mixed"}}
+	if t.mixedByDefault {
+		byDefault, other = side{name: mixed}, byDefault
+	}
+	sides := []side{byDefault, {theirs, true, []string{inFloat32.flag()}}}
+	if !c.onlyDefault {
+		sides = append(sides, other)
+	} else if !t.mixedByDefault {
+		return sides // the further sides are opponents of mixed precision
+	}
 	if overall != inFloat32 {
 		sides = append(sides, side{overall.String(), true, []string{overall.flag()}})
 	}
-	if c.compile && n.compiles() {
+	if c.compile && t.compiles() {
 		sides = append(sides, side{overall.String() + ", compiled", true, []string{overall.flag(), "--compile"}})
 	}
 	return sides
@@ -118,8 +149,8 @@ func (c comparison) sides(n network, t trial) []side {
 func (n network) compiles() bool { return n.name != "recommender-lazy" }
 
 // compare prepares the job of n for both programs, and runs it.
-func (c comparison) compare(ctx context.Context, n network) (r result, err error) {
-	t, err := newTask(ctx, n, c.length)
+func (c comparison) compare(ctx context.Context, n network, recorded trial) (r result, err error) {
+	t, err := newTask(ctx, n, n.steadyPlan(c.length))
 	if err != nil {
 		return r, err
 	}
@@ -134,18 +165,30 @@ func (c comparison) compare(ctx context.Context, n network) (r result, err error
 	if t.start, err = newStart(ctx, t, dir); err != nil {
 		return r, err
 	}
-	trial, err := c.runTrial(ctx, t, c.peerThreads())
+	trial, err := c.chooseTrial(ctx, t, recorded)
 	if err != nil {
 		return r, err
 	}
 	return c.alternate(ctx, t, trial)
 }
 
+// chooseTrial runs a trial of PyTorch's settings, unless the flags make it needless.
+func (c comparison) chooseTrial(ctx context.Context, t task, recorded trial) (trial, error) {
+	switch {
+	case c.avx2: // the other settings need AVX-512
+		return trial{"default": 0}, nil
+	case c.noTrial:
+		return recorded, nil
+	}
+	return c.runTrial(ctx, t, c.peerThreads())
+}
+
 // alternate runs the sides in turn, and in the opposite order in every other pair. If a side fails
-// that is not ours or theirs, the others continue.
+// that is not one of the first two, the others continue.
 func (c comparison) alternate(ctx context.Context, t task, trial trial) (r result, failed error) {
-	r = result{Work: t.work, Batch: t.batch, FirstLoss: t.start.loss, Trial: trial, Runs: map[string][]run{}}
-	sides := c.sides(t.network, trial)
+	r = result{Work: t.work, Batch: t.batch, Tokens: t.start.tokens.Count, FirstLoss: t.start.loss,
+		MixedByDefault: t.mixedByDefault, OnlyDefault: c.onlyDefault, Trial: trial, Runs: map[string][]run{}}
+	sides := c.sides(t, trial)
 	for pair := range c.pairs {
 		for _, s := range sides {
 			if len(r.Runs[s.name]) < pair { // it failed
@@ -156,7 +199,7 @@ func (c comparison) alternate(ctx context.Context, t task, trial trial) (r resul
 			case err == nil:
 				r.Runs[s.name] = append(r.Runs[s.name], measured)
 				fmt.Fprintf(os.Stderr, "%s, %d steps, %s: %.1f s, other load %.2f\n", t.name, t.Steps, s.name, measured.Seconds, measured.Others)
-			case s.name == ours || s.name == theirs:
+			case s.name == r.byDefault() || s.name == theirs:
 				return result{}, err
 			default:
 				failed = errors.Join(failed, err)
@@ -165,7 +208,7 @@ func (c comparison) alternate(ctx context.Context, t task, trial trial) (r resul
 		}
 		for _, runs := range r.Runs {
 			if peer := &runs[pair]; peer.stepSeconds != nil {
-				peer.Rate = r.Runs[ours][pair].timed.rate(t.batch, peer.stepSeconds)
+				peer.Rate = r.Runs[r.byDefault()][pair].timed.rate(t.batch, peer.stepSeconds)
 			}
 		}
 		slices.Reverse(sides)
@@ -175,7 +218,11 @@ func (c comparison) alternate(ctx context.Context, t task, trial trial) (r resul
 
 func (s *setup) runSide(ctx context.Context, t task, side side) (run, error) {
 	if !side.peer {
-		return s.runLockstep(ctx, t, side.args...)
+		r, err := s.runLockstep(ctx, t, side.args...)
+		if err == nil && r.timed.steps() < minSteadySteps {
+			err = fmt.Errorf("the trace of %s has %d steady steps, but a step ratio needs %d", t.name, r.timed.steps(), minSteadySteps)
+		}
+		return r, err
 	}
 	r, err := s.runPeer(ctx, t, side.args...)
 	if err == nil && side.name == theirs {
