@@ -58,6 +58,8 @@ type limits struct {
 	// GemmLanes: lanes are joined up to laneDepth rows, and blocks of A and B have at most
 	// laneA and laneB elements. A lane of more than longLane rows is computed in blocks of k.
 	laneDepth, laneA, laneB, longLane int
+	// A gradient of at most thinSide by at least thinWidth elements is computed in strips of thinDepth rows.
+	thinSide, thinWidth, thinDepth int
 
 	// Convolutions: chains longer than directDepth over an image of more than directImage
 	// elements go through panels, since neither the taps of a tile stay in L1 nor the
@@ -98,6 +100,7 @@ func usualLimits() limits {
 		shallowDepth: 128, shallowFew: 32, shallowRows: 4, shallowPanels: 4,
 		streamB: 1 << 16, narrowA: 6 << 10, streamN: 512, skimmedDepth: 16,
 		laneDepth: 512, laneA: 1 << 16, laneB: 1 << 20, longLane: 512,
+		thinSide: 32, thinWidth: 512, thinDepth: 16,
 		directDepth: 320, directImage: 1 << 17, bandImages: 4,
 		weightBlock: 512, weightSmall: 128,
 		pixelRun: 512, planarChunk: 1 << 19,

@@ -30,7 +30,7 @@ func drawLimit(r *rand.Rand, field int) int {
 		return 16 << r.IntN(8)
 	case "sharedN", "manyN":
 		return 32 * (1 + r.IntN(4))
-	case "widePanels", "shallowPanels", "bandImages":
+	case "widePanels", "shallowPanels", "bandImages", "thinDepth":
 		return 1 + r.IntN(6)
 	}
 	return size + r.IntN(size)
@@ -187,11 +187,16 @@ var atLimit = map[string]func(c *trial, at int){
 	"longLane": func(c *trial, at int) {
 		sweepGemmLanes(c, lanesProduct{c.upTo(20), c.upTo(40), []int{0, 3, 3 + at}})
 	},
+	"thinSide":  func(c *trial, at int) { sweepGemmLanes(c, lanesProduct{at, 512 + c.upTo(40), []int{0, 3, 70}}) },
+	"thinWidth": func(c *trial, at int) { sweepGemmLanes(c, lanesProduct{at, c.upTo(20), []int{0, 70, 73}}) },
+	"thinDepth": func(c *trial, at int) {
+		sweepGemmLanes(c, lanesProduct{c.upTo(3), 2048 + c.upTo(40), []int{0, 4 * at, 8*at + 1}})
+	},
 	"laneA": func(c *trial, at int) {
 		sweepGemmLanes(c, lanesProduct{at/512 + c.upTo(12), 9 + c.upTo(20), []int{0, 200, 512}})
 	},
 	"laneB": func(c *trial, at int) {
-		sweepGemmLanes(c, lanesProduct{25 + c.upTo(3), at/384 + c.upTo(32), []int{0, 200, 384}})
+		sweepGemmLanes(c, lanesProduct{33 + c.upTo(3), at/384 + c.upTo(32), []int{0, 200, 384}})
 	},
 
 	"directDepth": func(c *trial, at int) {

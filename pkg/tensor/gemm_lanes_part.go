@@ -35,9 +35,13 @@ func (p *laneProduct) part(w *worker, i int) {
 	i0, i1, j0, j1 := p.split.part(i)
 	for l := 0; l < len(p.sizes); {
 		g := p.group(l, w.k.laneDepth)
-		if g.to == l+1 && g.rows > w.k.longLane {
+		switch {
+		case p.thin(w.k, p.sizes[l]):
+			g.to, g.rows = l+1, p.sizes[l]
+			p.thinLane(w, g, interval{i0, i1}, interval{j0, j1})
+		case g.to == l+1 && g.rows > w.k.longLane:
 			p.longLane(w, g, i0, i1, j0, j1)
-		} else {
+		default:
 			p.lanesOf(w, g, i0, i1, j0, j1)
 		}
 		if p.fine != nil {
