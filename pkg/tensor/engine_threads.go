@@ -22,6 +22,7 @@ type worker struct {
 	laneJob  weightJob // the job, narrowed to one lane
 	laneGrad Grad      // its destination
 	v        vector
+	staged   [stagedRows]vector
 	rows     [8]*float32 // for transpose
 	a, b     []float32
 	serial   *Engine   // for the tasks of Parallel; nil before the first

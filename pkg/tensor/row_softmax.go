@@ -12,9 +12,12 @@ type rowJob struct {
 	add        bool // the result is added
 	causal     bool // row i of every square matrix has i+1 elements; others become 0
 	prefix     int  // if not 0, row i has prefix+i elements; others become 0
+
+	// Unless it is nil, stages replaces do. It gets a vector for each of some rows: see stagedRows.
+	stages func(j *rowJob, w *worker, first int, rows []vector)
 }
 
-// eachRow runs j.do for each row.
+// eachRow runs j for each row.
 func (e *Engine) eachRow(j rowJob) {
 	e.rowJob = j
 	p := &e.rowJob
@@ -25,10 +28,23 @@ func (e *Engine) eachRow(j rowJob) {
 }
 
 func (j *rowJob) part(w *worker, i int) {
-	for r := i * j.step; r < min((i+1)*j.step, j.rows); r++ {
-		j.do(j, w, r)
+	from, to := i*j.step, min((i+1)*j.step, j.rows)
+	if j.stages == nil {
+		for r := from; r < to; r++ {
+			j.do(j, w, r)
+		}
+		return
 	}
+	batch := min(max(batchElements/max(j.cols, 1), 1), stagedRows)
+	for r := from; r < to; r += batch {
+		j.stages(j, w, r, w.staged[:min(batch, to-r)])
+	}
+	clear(w.staged[:min(batch, to-from)])
 }
+
+// stagedRows is the most rows that are computed together, stage by stage. In a short row each kernel waits
+// for the reduction before it, while those of different rows overlap.
+const stagedRows = 8
 
 func (j *rowJob) row(s []float32, r int) []float32 { return s[r*j.cols:][:j.cols] }
 
@@ -47,7 +63,7 @@ func (e *Engine) RowSoftmax(y, x []float32, rows, cols int) {
 	n := volume("RowSoftmax", rows, cols)
 	need2("RowSoftmax", n, len(x), len(y))
 	inPlace("RowSoftmax", y[:n], x[:n])
-	e.eachRow(rowJob{do: softmaxRow, rows: rows, cols: cols, y: y, x: x})
+	e.eachRow(rowJob{stages: softmaxRows, rows: rows, cols: cols, y: y, x: x})
 }
 
 // RowSoftmaxPrefix applies RowSoftmax to the first prefix+i elements of row i, or to all if it has
@@ -57,7 +73,7 @@ func (e *Engine) RowSoftmaxPrefix(y, x []float32, rows, cols, prefix int) {
 	positive("RowSoftmaxPrefix", prefix)
 	need2("RowSoftmaxPrefix", n, len(x), len(y))
 	inPlace("RowSoftmaxPrefix", y[:n], x[:n])
-	e.eachRow(rowJob{do: softmaxRow, rows: rows, cols: cols, y: y, x: x, prefix: prefix})
+	e.eachRow(rowJob{stages: softmaxRows, rows: rows, cols: cols, y: y, x: x, prefix: prefix})
 }
 
 // RowSoftmaxCausal applies RowSoftmax to count matrices (n, n), of which row i has only its
@@ -66,13 +82,32 @@ func (e *Engine) RowSoftmaxCausal(y, x []float32, count, n int) {
 	all := volume("RowSoftmaxCausal", count, n, n)
 	need2("RowSoftmaxCausal", all, len(x), len(y))
 	inPlace("RowSoftmaxCausal", y[:all], x[:all])
-	e.eachRow(rowJob{do: softmaxRow, rows: count * n, cols: n, y: y, x: x, causal: true})
+	e.eachRow(rowJob{stages: softmaxRows, rows: count * n, cols: n, y: y, x: x, causal: true})
 }
 
-func softmaxRow(j *rowJob, w *worker, r int) {
-	y := j.visible(j.y, r)
-	_, sum := w.rowExp(y, j.row(j.x, r)[:len(y)])
-	w.scale(y, y, 1/sum)
+func softmaxRows(j *rowJob, w *worker, first int, rows []vector) {
+	lowest := lowestParts()
+	for i := range rows {
+		v, y := &rows[i], j.visible(j.y, first+i)
+		v.n, v.masks, v.p, v.x, v.part0 = len(y), w.k.masks, start(y), start(j.row(j.x, first+i)), lowest
+	}
+	runStage(w.k.opMax, rows)
+	for i := range rows {
+		v := &rows[i]
+		v.s0, v.part0 = bits(greatestPart(&v.part0)), [sums]float32{}
+	}
+	runStage(w.k.opExpSum, rows)
+	for i := range rows {
+		v := &rows[i]
+		v.x, v.s0 = v.p, bits(1/tree(&v.part0))
+	}
+	runStage(w.k.opScale, rows)
+}
+
+func runStage(op func(*vector), rows []vector) {
+	for i := range rows {
+		op(&rows[i])
+	}
 }
 
 // visible returns the part of row r of the result that counts, and sets the rest to 0.

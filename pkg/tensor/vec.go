@@ -2,6 +2,7 @@ package tensor
 
 import (
 	"math"
+	"slices"
 	"unsafe"
 )
 
@@ -77,14 +78,28 @@ func (w *worker) sum32(x []float32) float32 {
 // greatest returns the greatest element of x, -Inf if x is empty.
 func (w *worker) greatest(x []float32) float32 {
 	v := w.resetVec(len(x))
-	v.x = start(x)
-	for i := range v.part0 {
-		v.part0[i] = -inf32
-	}
+	v.x, v.part0 = start(x), lowestParts()
 	w.k.opMax(v)
-	p := &v.part0 // without NaN; max has no branches to mispredict
-	return max(max(max(p[0], p[1]), max(p[2], p[3]), max(p[4], p[5]), max(p[6], p[7])),
-		max(max(p[8], p[9]), max(p[10], p[11]), max(p[12], p[13]), max(p[14], p[15])))
+	return greatestPart(&v.part0)
+}
+
+// lowestParts returns the partial results from which opMax starts.
+func lowestParts() (p [sums]float32) {
+	for i := range p {
+		p[i] = -inf32
+	}
+	return p
+}
+
+// greatestPart returns the greatest partial result of opMax, none of which is NaN. It compares their bits,
+// because max is several times slower for floats.
+func greatestPart(parts *[sums]float32) float32 {
+	p := (*[sums]int32)(unsafe.Pointer(parts))
+	top := max(max(p[0], p[1], p[2], p[3]), max(p[4], p[5], p[6], p[7]), max(p[8], p[9], p[10], p[11]), max(p[12], p[13], p[14], p[15]))
+	if top < 0 { // negative floats have the opposite order
+		top = slices.Min(p[:])
+	}
+	return math.Float32frombits(uint32(top))
 }
 
 // copy sets y to x. Unlike the built-in, it prefetches what follows both.
