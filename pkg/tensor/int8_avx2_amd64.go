@@ -132,9 +132,9 @@ func int8Forms_avx2() (plain, paired, plainVNNI, pairedVNNI int8Form) {
 }
 
 func mixed_avx2paired() mixedKernel {
-	return mixedKernel{rows: 6, cols: 16, depth: 1, multiply: mixedMultiply_avx2paired, offsets: mixedOffsets_avx2paired}
+	return mixedKernel{rows: 6, cols: 16, depth: 1, multiply: mixedMultiply_avx2paired, offsets: mixedOffsets_avx2paired, arrange: arrangeGroups[[16]uint32]}
 }
 
 func mixed_avx2vnni() mixedKernel {
-	return mixedKernel{rows: 6, cols: 16, depth: 2, multiply: mixedMultiply_avx2vnni, offsets: nil}
+	return mixedKernel{rows: 6, cols: 16, depth: 2, multiply: mixedMultiply_avx2vnni}
 }

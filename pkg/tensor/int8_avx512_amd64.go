@@ -153,9 +153,9 @@ func int8Forms_avx512() (plain, paired, plainVNNI, pairedVNNI int8Form) {
 }
 
 func mixed_avx512paired() mixedKernel {
-	return mixedKernel{rows: 12, cols: 32, depth: 1, multiply: mixedMultiply_avx512paired, offsets: mixedOffsets_avx512paired}
+	return mixedKernel{rows: 6, cols: 32, depth: 1, multiply: mixedMultiply_avx512paired, offsets: mixedOffsets_avx512paired, arrange: arrangeGroups[[32]uint32]}
 }
 
 func mixed_avx512vnni() mixedKernel {
-	return mixedKernel{rows: 12, cols: 32, depth: 2, multiply: mixedMultiply_avx512vnni, offsets: nil}
+	return mixedKernel{rows: 12, cols: 32, depth: 2, multiply: mixedMultiply_avx512vnni}
 }

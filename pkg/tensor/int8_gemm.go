@@ -7,7 +7,7 @@ import "unsafe"
 // gradient of its input. A must not be transposed, and Ldb is 0 or the number of columns of b.
 // With Accumulate, C is added to the finished product. A row of c depends only on its row of a.
 //
-// The engine keeps the quantized a in at most 16 MiB, or 108 bytes for each step of K if that is
+// The engine keeps the quantized a in at most 16 MiB, or 111 bytes for each step of K if that is
 // more, and less than 128 KiB for each thread.
 func (e *Engine) GemmInt8(c, a []float32, b *Int8Matrix, g Gemm) {
 	e.gemmInt8("GemmInt8", c, a, b, &e.k.int8.plain, g)
@@ -53,6 +53,7 @@ type int8Product struct {
 	form *int8Form
 	// records has the quantized A: the first block of all rows, then the second, and so on.
 	records       []byte
+	blockStep     int       // in bytes
 	in, out       []float32 // the factors of b along K and N
 	depth, across int       // blocks along K and N
 	unitRows      int
@@ -71,9 +72,10 @@ func (e *Engine) multiplyInt8(c, a []float32, b *Int8Matrix, form *int8Form, g *
 		p.in, p.out = p.out, p.in
 	}
 	rowBytes := p.depth * form.record()
-	slabs := blocksOf(g.M, max(k.slabBytes/rowBytes, k.minRows))
+	slabs := blocksOf(g.M, max(k.slabBytes/rowBytes-1, k.minRows))
 	slab := blocksOf(g.M, slabs)
-	e.int8.records = grow(e.int8.records, slab*rowBytes/4)
+	p.blockStep = (slab | 1) * form.record() // with a spare row, blocks fall into different sets of the caches
+	e.int8.records = grow(e.int8.records, p.depth*p.blockStep/4)
 	for i := 0; i < g.M; i += slab {
 		p.M, p.a, p.c, p.records = min(slab, g.M-i), a[i*g.Lda:], c[i*g.Ldc:], bytesOf(e.int8.records)
 		p.parts = threadsFor(p.M*p.K, e.k.eachPart, min(e.threads, p.M))
@@ -103,14 +105,14 @@ func (p *int8Input) part(w *worker, part int) {
 	size, whole := k.record(), p.K/Int8Block
 	for i := p.M * part / p.parts; i < p.M*(part+1)/p.parts; i++ {
 		row := p.a[i*p.Lda:][:p.K]
-		s.rows = int8Rows{dst: pointer(p.records, i*size), dstStep: uintptr(p.M * size), src: start(row), srcStep: 4 * Int8Block,
+		s.rows = int8Rows{dst: pointer(p.records, i*size), dstStep: uintptr(p.blockStep), src: start(row), srcStep: 4 * Int8Block,
 			factors: start(p.in), factorStep: 4 * Int8Block, n: whole, least: bits(int8Least)}
 		if whole > 0 {
 			k.quantize(&s.rows)
 		}
 		if whole < p.depth {
 			clear(s.block[copy(s.block, row[whole*Int8Block:]):Int8Block])
-			s.rows.dst, s.rows.src = pointer(p.records, (whole*p.M+i)*size), start(s.block)
+			s.rows.dst, s.rows.src = pointer(p.records, whole*p.blockStep+i*size), start(s.block)
 			s.rows.factors, s.rows.n = pointer(p.in, whole*Int8Block), 1
 			k.quantize(&s.rows)
 		}
@@ -165,10 +167,10 @@ func (p *int8Product) selectTiles(w *worker, j, k, rows int) {
 func (p *int8Product) multiplyRows(w *worker, i, k, rows int) {
 	s, t, kernels := &w.int8, &w.int8.tile, p.form.multiply
 	size, grouped := p.form.record(), p.form.grouped != nil && rows >= 2*len(kernels) && s.narrowToAlike(p.form)
-	t.aBlock, t.spare = uintptr(p.M*size), start(s.other)
+	t.aBlock, t.spare = uintptr(p.blockStep), start(s.other)
 	for done := 0; done < rows; {
 		height := min(len(kernels), rows-done)
-		t.a, t.c, t.panels = pointer(p.records, (k*p.M+i+done)*size), pointer(s.sums, done*Int8Block), (rows-done)/height
+		t.a, t.c, t.panels = pointer(p.records, k*p.blockStep+(i+done)*size), pointer(s.sums, done*Int8Block), (rows-done)/height
 		if grouped && height == len(kernels) {
 			p.form.grouped(t)
 		} else {

@@ -1,6 +1,9 @@
 package tensor
 
-import "math"
+import (
+	"math"
+	"unsafe"
+)
 
 // MaxMixedDepth is the greatest K of GemmMixed. Longer sums might not fit an int32.
 const MaxMixedDepth = 1 << 18
@@ -40,15 +43,6 @@ type mixedTerm struct {
 
 	lane   int      // GemmLanesMixed: whose gradient the term is,
 	tokens interval // and over which rows
-}
-
-// lead returns how many words ahead a kernel that sums groups prefetches B: a whole panel if that is small
-// beside L1, or else two groups.
-func (t *mixedTerm) lead() int {
-	if t.words <= 96 {
-		return t.words
-	}
-	return 2
 }
 
 // mixedProduct is a job that multiplies terms. Either it writes its only term to c as Gemm says, or it
@@ -124,8 +118,9 @@ func (e *Engine) multiplyTerms() {
 	for i := range p.terms {
 		words += p.terms[i].words
 	}
-	across := pieceCount(p.N, min(max(k.blockBytes/(4*words), 2*k.mixed.cols), mixedCols))
-	p.cols = pieces(pieceCount(p.N, across), 1, k.mixed.cols)
+	pair := 2 * k.mixed.cols // a kernel may compute two panels at once
+	across := pieceCount(p.N, min(max(k.blockBytes/(4*words)/pair, 1)*pair, mixedCols))
+	p.cols = pieces(pieceCount(p.N, across), 1, pair)
 	across, p.down = pieceCount(p.N, p.cols), 1
 	if threads := threadsFor(p.M*p.N*words, e.k.workPart, e.threads); threads > 1 {
 		p.down = min(pieceCount(8*threads, across), pieceCount(p.M, k.mixed.rows))
@@ -141,7 +136,7 @@ func (p *mixedProduct) part(w *worker, part int) {
 			t, c := &p.terms[n], p.c[i*p.Ldc+j:]
 			s.tile = mixedTile{a: pointer(t.a, i*t.aRow), aRow: uintptr(4 * t.aRow), b: pointer(t.b, j*t.words), words: t.words, groups: t.groups,
 				panels: pieceCount(cols, k.cols), c: start(s.sums), cRow: 4 * mixedRow, ahead: uintptr(start(c)), aheadRow: uintptr(4 * p.Ldc)}
-			s.tile.aNext, s.tile.bLead = uintptr(s.tile.a)+uintptr(k.rows)*s.tile.aRow, uintptr(4*k.cols*t.lead())
+			s.tile.aNext = uintptr(s.tile.a) + uintptr(k.rows)*s.tile.aRow
 			k.multiply(&s.tile)
 			if own := (interval{i, min(i+k.rows, rows.to)}); p.grad.Int != nil {
 				p.addToLane(w, t, own, j, cols)
@@ -152,18 +147,18 @@ func (p *mixedProduct) part(w *worker, part int) {
 	}
 }
 
-// sumsOf returns the arguments of a kernel that turns the sums of row i into cols elements of c, from column j on.
-func (p *mixedProduct) sumsOf(w *worker, t *mixedTerm, sums []float32, i, j, cols int) *vector {
-	v := w.resetVec(cols)
-	v.x, v.y, v.p, v.z = start(sums), start(t.bScales[j:]), start(p.c[i*p.Ldc+j:]), start(p.c[i*p.Ldc+j:])
+// setSums sets the arguments of a kernel that turns the sums of row i of a term into the row c.
+func (v *vector) setSums(t *mixedTerm, i int, sums, c *float32) {
+	v.x, v.p, v.z = unsafe.Pointer(sums), unsafe.Pointer(c), unsafe.Pointer(c)
 	v.s0, v.s1 = uint64(uint32(-int8Bias*t.aSums[i])), bits(t.aScales[i])
-	return v
 }
 
 // write scales the sums of some rows and writes them to c.
 func (p *mixedProduct) write(w *worker, t *mixedTerm, rows interval, j, cols int) {
 	for i := rows.from; i < rows.to; i++ {
-		v, row := p.sumsOf(w, t, w.mixed.sums[(i-rows.from)*mixedRow:], i, j, cols), p.c[i*p.Ldc+j:][:cols]
+		v, row := w.resetVec(cols), p.c[i*p.Ldc+j:][:cols]
+		v.y, v.s8 = start(t.bScales[j:]), uint64(4*p.Ldc)
+		v.setSums(t, i, &w.mixed.sums[(i-rows.from)*mixedRow], &row[0])
 		switch {
 		case p.Accumulate:
 		case p.Bias != nil:
@@ -182,12 +177,14 @@ func (p *mixedProduct) write(w *worker, t *mixedTerm, rows interval, j, cols int
 
 // addToLane scales the sums of some rows and adds them to the integer gradient, which c holds.
 func (p *mixedProduct) addToLane(w *worker, t *mixedTerm, rows interval, j, cols int) {
-	w.v.part0, w.v.s2 = [sums]float32{}, bits(p.grad.Scale)
+	v := w.resetVec(cols)
+	v.y, v.s2, v.part0 = start(t.bScales[j:]), bits(p.grad.Scale), [sums]float32{}
 	for i := rows.from; i < rows.to; i++ {
-		w.k.opQuantizeSums(p.sumsOf(w, t, w.mixed.sums[(i-rows.from)*mixedRow:], i, j, cols))
+		v.setSums(t, i, &w.mixed.sums[(i-rows.from)*mixedRow], &p.c[i*p.Ldc+j])
+		w.k.opQuantizeSums(v)
 	}
 	top := &w.tops[t.lane*laneWidth]
-	*top = max(*top, math.Float32bits(greatestOf(w.v.part0[:])))
+	*top = max(*top, math.Float32bits(greatestOf(v.part0[:])))
 }
 
 // mixedScratch is the memory of a worker for mixed operations.
@@ -195,7 +192,7 @@ type mixedScratch struct {
 	tile        mixedTile
 	sums, zeros []float32 // rows of mixedRow, and one row
 	signs       []float32 // bentSign of each step of k
-	floats      []float32 // rows that were transposed
+	floats      []float32 // rows that were transposed; then a panel that is being arranged
 	rotated     []float32 // a batch of rows
 	squares     []float32 // of groups
 	words       []float32 // before they are transposed or copied to their place

@@ -15,7 +15,7 @@ type mixedKernel struct {
 	// of words along k is a multiple of depth.
 	rows, cols, depth int
 	multiply          func(*mixedTile)
-	arrange           func(*mixedTile) // unless nil, it reorders the words of one panel of B for multiply
+	arrange           func(*mixedTile) // unless nil, it reorders the words of one panel of B for multiply; c has room for a copy
 	// Unless it is nil, multiply sums groups as int16, and the number of words is a multiple of that of groups.
 	// offsets writes one word for each group behind the words of as many rows of A as there are panels. It
 	// cancels int8Bias, so the sums have none.
@@ -49,8 +49,10 @@ func (w *worker) finishRows(t *mixedTerm, i, n int) {
 // arrangePanel must follow the writing of the panel of B that begins with column j.
 func (w *worker) arrangePanel(t *mixedTerm, j int) {
 	if arrange := w.k.int8.mixed.arrange; arrange != nil {
-		w.mixed.tile = mixedTile{b: pointer(t.b, j*t.words), words: t.words}
-		arrange(&w.mixed.tile)
+		s := &w.mixed
+		s.floats = grow(s.floats, t.words*w.k.int8.mixed.cols)
+		s.tile = mixedTile{b: pointer(t.b, j*t.words), words: t.words, groups: t.groups, c: start(s.floats)}
+		arrange(&s.tile)
 	}
 }
 
@@ -67,8 +69,8 @@ type mixedTile struct {
 	cRow   uintptr
 	// Where the caller will write what it makes of C, for prefetching. It need not exist.
 	ahead, aheadRow uintptr
-	// A kernel that sums groups also prefetches the rows of A from aNext on, and B that far ahead.
-	aNext, bLead uintptr
+	// A kernel that sums groups also prefetches the rows of A from aNext on.
+	aNext uintptr
 }
 
 const portableMixedCols = 16

@@ -143,6 +143,7 @@ func (w *worker) quantizeColumns(t *mixedTerm, src []float32, step int, factors,
 	v := w.resetVec(len(units))
 	clear(totals)
 	v.q, v.a, v.s4 = start(totals), start(inverses), signsOf(ofB)
+	v.s8 = uint64(4 * 4 * step) // prefetches the next word
 	for i := range t.words {
 		words := s.words[i*mixedRow:][:len(units)]
 		if at := t.tokens.from + 4*i; at < t.tokens.to {
@@ -166,6 +167,7 @@ func (w *worker) scaleColumns(t *mixedTerm, src []float32, step int, factors, un
 	clear(units)
 	clear(greatest)
 	v.p, v.a, v.q, v.r = start(units), start(greatest), start(s.squares[mixedRow:]), start(s.squares[2*mixedRow:])
+	v.s8 = uint64(4 * 4 * t.groups * step) // prefetches the next word of the group
 	for group := range t.groups {
 		v.s4 = 0
 		for at := t.tokens.from + 4*group; at < t.tokens.to; at += 4 * t.groups {

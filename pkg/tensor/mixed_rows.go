@@ -98,6 +98,7 @@ func (r *mixedRows) quantize(w *worker, dst, src []float32, step int, units []fl
 		for i := range n {
 			v, sum := w.quarters(rows[i*depth:][:depth]), int32(0)
 			v.p, v.s0, v.s4 = start(dst[(first+i)*r.term.aRow:]), bits(inverses[i]), signsOf(r.ofB)
+			v.s8 = uint64(uintptr(start(src)) + uintptr(4*(first+n+i)*step) - uintptr(v.x)) // prefetches the next batch
 			if w.k.opBytesOfRow(v); r.ofB {
 				continue
 			}

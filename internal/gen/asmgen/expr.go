@@ -39,7 +39,12 @@ type prog struct {
 
 	outs    []output
 	reduces []reduce
+	ahead   []string // see prefetchOnly; nil for all operands
 }
+
+// prefetchOnly is for kernels whose next call does not take what lies behind the operands. On x86 they
+// prefetch only for these fields of vector, s8 bytes ahead.
+func (p *prog) prefetchOnly(fields ...string) { p.ahead = append([]string{}, fields...) }
 
 // output says where to store a value. A pair goes to 2i and 2i+1.
 type output struct {

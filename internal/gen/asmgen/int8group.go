@@ -97,24 +97,20 @@ func (g *int8Writer) groupedKernels(rows, tile layout) {
 	g.end()
 }
 
-// startSums sets the sums of row r to the word at from.
-func (t *int8Tile) startSums(r int, from operand.Mem) {
-	for v := range t.vecs {
-		t.VBROADCASTSS(from, t.sum(r, v))
-	}
-}
+// startGroup loads the offset of row r into its last sum, from which all of its sums start.
+func (t *int8Tile) startGroup(r int, offset operand.Mem) { t.VBROADCASTSS(offset, t.sum(r, t.vecs-1)) }
 
 // sumGroups sums the even words of a tile and then the odd ones, for the columns of the registers.
 func (t *int8Tile) sumGroups(a, b, spare reg.GPVirtual, fetch func(i int)) {
 	for odd := range 2 {
 		for r := range t.rows {
-			t.startSums(r, t.record(a, r, t.form.values()+8+4*odd))
+			t.startGroup(r, t.record(a, r, t.form.values()+8+4*odd))
 		}
 		for i := range groupWords {
 			fetch(i % int8Unroll)
 			t.addWord(a, b, 2*i+odd)
 		}
-		t.VMOVUPS(t.splat(0x00010001), t.word())
+		t.VBROADCASTSS(t.splat(0x00010001), t.word())
 		for i := range t.rows * t.vecs {
 			at := operand.Mem{Base: spare, Disp: i * t.isa.bytes()}
 			if t.VPMADDWD(t.word(), t.vec(i), t.vec(i)); odd == 0 {

@@ -96,6 +96,12 @@ func (g *int8Writer) quantize(f layout, form int8Form) {
 	arg := g.begin("int8Quantize"+g.suffix(form), "int8Rows", f)
 	dst, src, factors, n := g.field(arg("dst")), g.field(arg("src")), g.field(arg("factors")), g.field(arg("n"))
 	g.Label("block")
+	for at := 0; at < 256; at += 64 {
+		g.PREFETCHT0(operand.Mem{Base: src, Disp: prefetchDistance + at})
+	}
+	for at := 0; at < form.values()+16; at += 64 { // the record of the next row
+		g.PREFETCHT0(operand.Mem{Base: dst, Disp: 2*(form.values()+16) - at})
+	}
 	v := g.block(src)
 	g.combine(g.VMULPS, v, factors)
 	g.hadamard(v)

@@ -103,6 +103,11 @@ func (t *int8Tile) tile(a, b, c, scales, ahead reg.GPVirtual, spare operand.Mem)
 			t.ADDQ(operand.U32(64*each), ahead)
 		}
 	}
+	if t.tallest { // the records of the next panel
+		for at := 0; at < t.record(a, t.rows, 0).Disp; at += 64 {
+			t.PREFETCHT0(t.record(a, t.rows, at))
+		}
+	}
 	columns := t.count(256 / width)
 	t.Label("columns")
 	if t.grouped {
@@ -122,7 +127,9 @@ func (t *int8Tile) tile(a, b, c, scales, ahead reg.GPVirtual, spare operand.Mem)
 // sumWords sums the 16 words of a tile, for the columns of the registers.
 func (t *int8Tile) sumWords(a, b reg.GPVirtual, fetch func(i int)) {
 	for r := range t.rows {
-		t.startSums(r, t.record(a, r, t.form.values()+4))
+		for v := range t.vecs {
+			t.VBROADCASTSS(t.record(a, r, t.form.values()+4), t.sum(r, v))
+		}
 	}
 	rounds := t.count(16 / int8Unroll)
 	t.Label("words")
@@ -156,13 +163,14 @@ func (t *int8Tile) addWord(a, b reg.GPVirtual, i int) {
 		}
 		for r := range t.rows {
 			t.VBROADCASTSS(t.record(a, r, 64*half+4*i), t.word())
-			t.row(r)
+			t.row(r, t.grouped && i < 2)
 		}
 	}
 }
 
-// row adds the products of the weights and the broadcast word to the sums of row r.
-func (t *int8Tile) row(r int) {
+// row adds the products of the weights and the broadcast word to the sums of row r. The first word
+// of a group follows startGroup.
+func (t *int8Tile) row(r int, first bool) {
 	if t.form == formVNNI {
 		for v := range t.vecs {
 			t.dot(t.sum(r, v), t.weights(v), t.word())
@@ -178,7 +186,11 @@ func (t *int8Tile) row(r int) {
 	}
 	for v := range t.vecs {
 		if t.grouped {
-			t.VPADDW(t.product(v), t.sum(r, v), t.sum(r, v))
+			from := t.sum(r, v)
+			if first {
+				from = t.sum(r, t.vecs-1)
+			}
+			t.VPADDW(t.product(v), from, t.sum(r, v))
 			continue
 		}
 		if t.form == formPaired {

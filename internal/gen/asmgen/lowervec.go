@@ -257,6 +257,10 @@ const prefetchDistance = 2048
 // prefetchers stop at the end of each page, and do not run far ahead of a loop that computes much.
 // Passing the end of an operand is intended: the next call usually takes the row or plane behind it.
 func (l *lowerer) prefetch(bytes int) {
+	if l.p.ahead != nil {
+		l.prefetchChosen(bytes)
+		return
+	}
 	for _, name := range slices.Concat(inputs, outputs) {
 		p, used := l.ptr[name]
 		scale := 1
@@ -265,6 +269,21 @@ func (l *lowerer) prefetch(bytes int) {
 		}
 		for at := 0; used && at < scale*bytes; at += 64 {
 			l.PREFETCHT0(operand.Mem{Base: p, Index: l.i, Scale: uint8(scale), Disp: prefetchDistance + at})
+		}
+	}
+}
+
+// prefetchChosen is prefetch for the operands of prog.prefetchOnly.
+func (l *lowerer) prefetchChosen(bytes int) {
+	if len(l.p.ahead) == 0 {
+		return
+	}
+	ahead := l.GP64()
+	l.MOVQ(l.field("s8"), ahead)
+	l.ADDQ(l.i, ahead)
+	for _, name := range l.p.ahead {
+		for at := 0; at < bytes; at += 64 {
+			l.PREFETCHT0(operand.Mem{Base: l.ptr[name], Index: ahead, Scale: 1, Disp: at})
 		}
 	}
 }

@@ -4,33 +4,43 @@ package main
 // and u are the four steps of k that become the bytes of a word: see mixedKernel in package tensor.
 func mixed(def define) {
 	def("vecTopOfA", "part 0 is the greatest |x| + |y| and |z| + |u|", func(p *prog) {
+		p.prefetchOnly()
 		p.top(p.word(p.sticky(p.pairSums(p.steps(false)))))
 	})
-	def("vecTopOfB", "part 0 is the greatest |x|", func(p *prog) { p.top(p.word(p.abs(p.in(0)))) })
+	def("vecTopOfB", "part 0 is the greatest |x|", func(p *prog) {
+		p.prefetchOnly()
+		p.top(p.word(p.abs(p.in(0))))
+	})
 	def("vecTopsOfA", "p = max(p, |s0*x| + |s1*y|, |s2*z| + |s3*u|); q and r sum the squares of each pair, a is their maximum", func(p *prog) {
+		p.prefetchOnly("x", "y", "z", "u")
 		first, second := p.pairSums(p.steps(true))
 		p.out(0, p.max(p.max(first, second), p.into(0)))
 		p.squares()
 	})
 	def("vecTopsOfB", "p = max(p, |s0*x|, |s1*y|, |s2*z|, |s3*u|); q and r sum the squares of each pair, a is their maximum", func(p *prog) {
+		p.prefetchOnly("x", "y", "z", "u")
 		v := p.steps(true)
 		p.out(0, p.max(p.max(p.max(p.abs(v[0]), p.abs(v[1])), p.max(p.abs(v[2]), p.abs(v[3]))), p.into(0)))
 		p.squares()
 	})
 	def("vecBytesOfRow", "p = the bytes of round(s0*x) … round(s0*u), each plus 128, xor s4; part 0 is their sum", func(p *prog) {
+		p.prefetchOnly("x", "y", "z", "u")
 		word, sum := p.bytes(p.steps(false), p.scalar(0))
 		p.out(0, word)
 		p.sum(p.fromInt(sum))
 	})
 	def("vecBytesOfColumns", "p = the bytes of round(s0*x*a) … round(s3*u*a), each plus 128, xor s4; q += their sum", func(p *prog) {
+		p.prefetchOnly("x", "y", "z", "u")
 		word, sum := p.bytes(p.steps(true), p.in(4))
 		p.out(0, word)
 		p.out(1, p.iadd(p.inWord(outputBase+1), sum))
 	})
 	def("vecScaleSums", "p = float32(x + s0)*y * s1 + z of integers x and s0", func(p *prog) {
+		p.prefetchOnly("p")
 		p.out(0, p.fma(p.scaledSum(), p.scalar(1), p.in(2)))
 	})
 	def("vecQuantizeSums", "p = z + round(g*s2) in integers, where g = float32(x + s0)*y * s1; part 0 is the greatest |g|", func(p *prog) {
+		p.prefetchOnly()
 		g := p.mul(p.scaledSum(), p.scalar(1))
 		p.top(p.word(p.abs(g)))
 		p.out(0, p.iadd(p.inWord(2), p.toInt(p.mul(g, p.scalar(2)))))

@@ -7,30 +7,38 @@ import (
 	"github.com/mmcloughlin/avo/reg"
 )
 
-// mixedTile writes the kernel of mixed products, which keeps rows x 2 vectors of integer sums in
+// mixedTile writes the kernel of mixed products, which keeps the integer sums of one or two panels in
 // registers: with VNNI over the whole of k, and otherwise over a group. It has the registers of int8Tile.
 type mixedTile struct {
 	int8Tile
-	arg             func(string) operand.Mem
-	a               []reg.GPVirtual // each is the first of three rows
-	aRow, b, column reg.GPVirtual
+	arg       func(string) operand.Mem
+	b, column reg.GPVirtual
+	panel     reg.GPVirtual // its size in bytes, while two are computed at once
 }
+
+// panelVecs is the width of a panel of B in vectors.
+const panelVecs = 2
+
+// groupedRows is the number of rows of a kernel that sums groups, which has a pointer for each.
+const groupedRows = 6
 
 // mixedUnroll is the number of words in the body of the inner loop with VNNI.
 const mixedUnroll = 2
 
 // mixedKernel writes the kernel and returns Go that describes it.
 func (g *int8Writer) mixedKernel(f layout, form int8Form) string {
-	t := &mixedTile{int8Tile: int8Tile{int8Writer: g, form: form, rows: g.isa.rows, vecs: 2, grouped: form == formPaired}}
-	name, depth, offsets := "mixedMultiply"+g.suffix(form), mixedUnroll, "nil"
+	t := &mixedTile{int8Tile: int8Tile{int8Writer: g, form: form, rows: g.isa.rows, vecs: panelVecs, grouped: form == formPaired}}
+	name, depth, more := "mixedMultiply"+g.suffix(form), mixedUnroll, ""
 	if t.grouped {
-		depth, offsets = 1, "mixedOffsets"+g.suffix(form)
+		offsets := "mixedOffsets" + g.suffix(form)
 		g.mixedOffsets(g.begin(offsets, "mixedTile", f))
+		t.rows, depth = groupedRows, 1
+		more = fmt.Sprintf(", offsets: %s, arrange: arrangeGroups[[%d]uint32]", offsets, t.vecs*g.isa.lanes)
 	}
 	t.arg = g.begin(name, "mixedTile", f)
 	t.write()
-	return fmt.Sprintf("\nfunc mixed%s() mixedKernel {\nreturn mixedKernel{rows: %d, cols: %d, depth: %d, multiply: %s, offsets: %s}\n}\n",
-		g.suffix(form), t.rows, t.vecs*g.isa.lanes, depth, name, offsets)
+	return fmt.Sprintf("\nfunc mixed%s() mixedKernel {\nreturn mixedKernel{rows: %d, cols: %d, depth: %d, multiply: %s%s}\n}\n",
+		g.suffix(form), t.rows, t.vecs*g.isa.lanes, depth, name, more)
 }
 
 // mixedOffsets writes the kernel offsets of mixedKernel. It sums a vector of groups at once.
@@ -58,86 +66,129 @@ func (g *int8Writer) mixedOffsets(arg func(string) operand.Mem) {
 	g.end()
 }
 
-func (t *mixedTile) width() int { return t.vecs * t.isa.bytes() }
+// width returns the bytes of one word of a panel.
+func (t *mixedTile) width() int { return panelVecs * t.isa.bytes() }
 
 func (t *mixedTile) write() {
-	t.b, t.column, t.aRow = t.field(t.arg("b")), t.count(0), t.field(t.arg("aRow"))
-	t.Label("panel")
-	t.eachRow(t.arg("ahead"), t.arg("aheadRow"), t.column, func(_ int, row operand.Mem) {
-		for at := 0; at < t.width(); at += 64 {
-			t.PREFETCHT1(row.Offset(at))
-		}
-	})
-	if t.start(t.arg("a")); t.grouped {
-		t.sumGroups()
-	} else {
-		t.sumWords()
+	t.b, t.column = t.field(t.arg("b")), t.count(0)
+	if t.grouped && t.isa.wide() {
+		t.pairs()
 	}
-	t.ADDQ(operand.U32(t.width()), t.column)
+	t.Label("panel")
+	t.multiply()
 	t.repeat("panel", t.arg("panels"))
 	t.end()
 }
 
+// pairs computes two panels at once, which share the broadcasts of A. The kernel ends unless one is left.
+func (t *mixedTile) pairs() {
+	pair := *t
+	pair.vecs, pair.panel = 2*panelVecs, t.GP64()
+	t.IMUL3Q(operand.U32(t.width()), t.arg("words"), pair.panel)
+	t.Label("pair")
+	t.CMPQ(t.arg("panels"), operand.Imm(1))
+	t.JEQ(operand.LabelRef("panel"))
+	pair.multiply()
+	t.ADDQ(pair.panel, t.b)
+	t.SUBQ(operand.Imm(2), t.arg("panels"))
+	t.JNE(operand.LabelRef("pair"))
+	t.end()
+}
+
+// multiply computes the next vecs vectors of columns, and moves b by one panel.
+func (t *mixedTile) multiply() {
+	t.eachRow(t.arg("ahead"), t.arg("aheadRow"), t.column, func(_ int, row operand.Mem) {
+		for at := 0; at < t.vecs*t.isa.bytes(); at += 64 {
+			t.PREFETCHT1(row.Offset(at))
+		}
+	})
+	if t.grouped {
+		t.sumGroups()
+	} else {
+		t.sumWords()
+	}
+	t.ADDQ(operand.U32(t.vecs*t.isa.bytes()), t.column)
+}
+
 // sumWords computes a panel, word after word.
 func (t *mixedTile) sumWords() {
+	aRow, thirds := t.field(t.arg("aRow")), []reg.GPVirtual{t.field(t.arg("a"))}
+	for len(thirds) < t.rows/3 {
+		next := t.GP64()
+		t.LEAQ(operand.Mem{Base: thirds[len(thirds)-1], Index: aRow, Scale: 2}, next)
+		t.ADDQ(aRow, next)
+		thirds = append(thirds, next)
+	}
+	for i := range t.rows * t.vecs {
+		t.VXORPS(t.vec(i), t.vec(i), t.vec(i))
+	}
 	words := t.field(t.arg("words"))
 	t.Label("words")
 	for i := range mixedUnroll {
-		b := operand.Mem{Base: t.b, Disp: i * t.width()}
-		t.step(b, b.Offset(1024), 4*i)
+		t.step(i, false, func(r int) operand.Mem {
+			if r%3 == 0 {
+				return operand.Mem{Base: thirds[r/3], Disp: 4 * i}
+			}
+			return operand.Mem{Base: thirds[r/3], Index: aRow, Scale: uint8(r % 3), Disp: 4 * i}
+		})
 	}
-	t.move(t.ADDQ, operand.Imm(4*mixedUnroll), operand.U32(mixedUnroll*t.width()))
+	for _, row := range thirds {
+		t.ADDQ(operand.Imm(4*mixedUnroll), row)
+	}
+	t.ADDQ(operand.U32(mixedUnroll*t.width()), t.b)
 	t.SUBQ(operand.Imm(mixedUnroll), words)
 	t.JNE(operand.LabelRef("words"))
 	t.eachSum(func(sum reg.Physical, c operand.Mem) { t.VMOVUPS(sum, c) })
 }
 
-// sumGroups computes a panel, group after group. Each begins at its offsets, and goes down through its words.
+// sumGroups computes a panel, group after group. Each begins at its offsets, and goes down through its words,
+// which is the order of B. Scalar instructions take the place of products, so one index serves all rows
+// and both loops: between groups, it is minus the number of groups that are left.
 func (t *mixedTile) sumGroups() {
-	t.eachSum(func(sum reg.Physical, c operand.Mem) { t.VMOVUPS(sum, c) })
-	groups := t.field(t.arg("groups"))
-	t.Label("group")
+	group, words, summed := fmt.Sprint("group", t.vecs), fmt.Sprint("words", t.vecs), fmt.Sprint("summed", t.vecs)
+	t.VXORPS(t.word(), t.word(), t.word())
+	t.eachSum(func(_ reg.Physical, c operand.Mem) { t.VMOVUPS(t.word(), c) })
+	rows, groups, index := t.rowPointers(), t.field(t.arg("groups")), t.count(0)
+	word := func(r int) operand.Mem { return operand.Mem{Base: rows[r], Index: index, Scale: 4} }
+	step := func(first bool) {
+		t.step(0, first, word)
+		t.ADDQ(operand.U32(t.width()), t.b)
+		t.SUBQ(groups, index)
+	}
+	t.SUBQ(groups, index)
+	t.Label(group)
 	t.PREFETCHT1(operand.Mem{Base: t.field(t.arg("aNext"))})
 	t.ADDQ(operand.Imm(64), t.arg("aNext"))
-	aAll, bAll := t.distances("words")
-	t.move(t.ADDQ, aAll, bAll)
+	t.ADDQ(t.arg("words"), index)
+	t.ADDQ(groups, index)
 	for r := range t.rows {
-		t.startSums(r, t.wordOf(r, 0))
+		t.startGroup(r, word(r))
 	}
-	aStep, bStep := t.distances("groups")
-	words, lead := t.field(t.arg("words")), t.field(t.arg("bLead"))
-	t.Label("words")
-	t.move(t.SUBQ, aStep, bStep)
-	t.step(operand.Mem{Base: t.b}, operand.Mem{Base: t.b, Index: lead, Scale: 1}, 0)
-	t.SUBQ(t.arg("groups"), words)
-	t.JNE(operand.LabelRef("words"))
-	t.VMOVUPS(t.splat(0x00010001), t.word())
+	t.SUBQ(groups, index)
+	step(true)
+	t.JLT(operand.LabelRef(summed))
+	t.Label(words)
+	step(false)
+	t.JGE(operand.LabelRef(words))
+	t.Label(summed)
+	t.VBROADCASTSS(t.splat(0x00010001), t.word())
 	t.eachSum(func(sum reg.Physical, c operand.Mem) {
 		t.VPMADDWD(t.word(), sum, sum)
 		t.VPADDD(c, sum, sum)
 		t.VMOVUPS(sum, c)
 	})
-	t.move(t.ADDQ, operand.Imm(4), operand.U32(t.width()))
-	t.repeat("group", groups)
-	t.SUBQ(bStep, t.b)
-	_, bAll = t.distances("words")
-	t.ADDQ(bAll, t.b)
+	t.INCQ(index)
+	t.JNE(operand.LabelRef(group))
 }
 
-// distances returns the bytes that the number of words in a field takes in A and in B.
-func (t *mixedTile) distances(field string) (a, b reg.GPVirtual) {
-	a, b = t.GP64(), t.GP64()
-	t.IMUL3Q(operand.Imm(4), t.arg(field), a)
-	t.IMUL3Q(operand.U32(t.width()), t.arg(field), b)
-	return a, b
-}
-
-// move applies op to the pointers into A and B.
-func (t *mixedTile) move(op func(by, pointer operand.Op), a, b operand.Op) {
-	for _, pointer := range t.a {
-		op(a, pointer)
+// rowPointers returns a new register for each row of A.
+func (t *mixedTile) rowPointers() []reg.GPVirtual {
+	rows, step := []reg.GPVirtual{t.field(t.arg("a"))}, t.field(t.arg("aRow"))
+	for r := 1; r < t.rows; r++ {
+		rows = append(rows, t.GP64())
+		t.LEAQ(operand.Mem{Base: rows[r-1], Index: step, Scale: 1}, rows[r])
 	}
-	op(b, t.b)
+	return rows
 }
 
 // eachSum calls f with each register of sums, and its place in C.
@@ -159,38 +210,19 @@ func (t *mixedTile) eachRow(first, step operand.Mem, column reg.GPVirtual, f fun
 	}
 }
 
-// start points at the first word of the rows, and clears the sums.
-func (t *mixedTile) start(first operand.Mem) {
-	t.a = []reg.GPVirtual{t.field(first)}
-	for len(t.a) < t.rows/3 {
-		next := t.GP64()
-		t.LEAQ(operand.Mem{Base: t.a[len(t.a)-1], Index: t.aRow, Scale: 2}, next)
-		t.ADDQ(t.aRow, next)
-		t.a = append(t.a, next)
-	}
-	for i := range t.rows * t.vecs {
-		t.VXORPS(t.vec(i), t.vec(i), t.vec(i))
-	}
-}
-
-// wordOf returns the word at byte at of row r.
-func (t *mixedTile) wordOf(r, at int) operand.Mem {
-	word := operand.Mem{Base: t.a[r/3], Disp: at}
-	if r%3 > 0 {
-		word.Index, word.Scale = t.aRow, uint8(r%3)
-	}
-	return word
-}
-
-// step adds the products of the words of B at b and those at byte at of the rows. It prefetches B at ahead.
-func (t *mixedTile) step(b, ahead operand.Mem, at int) {
+// step adds the products of word i of B and a word of each row, which may be the first of a group.
+func (t *mixedTile) step(i int, first bool, word func(r int) operand.Mem) {
 	for v := range t.vecs {
-		if t.VMOVUPS(b.Offset(v*t.isa.bytes()), t.weights(v)); v*t.isa.bytes()%64 == 0 {
-			t.PREFETCHT0(ahead.Offset(v * t.isa.bytes()))
+		b := operand.Mem{Base: t.b, Disp: i*t.width() + v%panelVecs*t.isa.bytes()}
+		if v >= panelVecs {
+			b.Index, b.Scale = t.panel, 1
+		}
+		if t.VMOVUPS(b, t.weights(v)); b.Disp%64 == 0 {
+			t.PREFETCHT0(b.Offset(1024))
 		}
 	}
 	for r := range t.rows {
-		t.VBROADCASTSS(t.wordOf(r, at), t.word())
-		t.row(r)
+		t.VBROADCASTSS(word(r), t.word())
+		t.row(r, first)
 	}
 }

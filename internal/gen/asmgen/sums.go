@@ -25,6 +25,7 @@ func sums(c *build.Context, s isa, f layout) {
 			c.VMOVUPD(operand.Mem{Base: p, Disp: i * s.bytes()}, acc[i])
 		}
 		c.Label("run")
+		c.PREFETCHT0(operand.Mem{Base: x, Disp: prefetchDistance})
 		for i, a := range acc {
 			v := s.vec(c)
 			c.VCVTPS2PD(operand.Mem{Base: x, Disp: i * s.bytes() / 2}, v)
