@@ -54,7 +54,7 @@
 // # Int8 products
 //
 // GemmInt8 multiplies by frozen weights of one byte each. Its sums are integers, which are exact
-// in any order, so it is bit-identical with and without VNNI or SDOT. Both operands are first
+// in any order, so it is bit-identical with and without VNNI, AMX or SDOT. Both operands are first
 // rotated by H, the Hadamard matrix of 64 x 64, which spreads an outlier over its block:
 //
 //	weights   each row is divided by its RMS, and rows and columns get fixed signs. Each tile T

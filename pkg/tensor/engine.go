@@ -88,12 +88,17 @@ func New(c Config) (*Engine, error) {
 			return nil, fmt.Errorf("tensor: this machine cannot run the instruction set %q; it can run %s", c.ISA, strings.Join(ISAs(), ", "))
 		}
 	}
+	amxOf(k.name).install(k.int8)
+	return newEngine(k, c.Threads), nil
+}
+
+func newEngine(k *kernels, threads int) *Engine {
 	if k.limits == (limits{}) {
 		k.limits = usualLimits()
 	}
 	// Operations are cut for all threads, but goroutines that cannot run at once would only take turns.
-	running := machine.Running(c.Threads)
-	return &Engine{plans: map[Conv]*convPlan{}, k: k, threads: min(c.Threads, max(8*running, maxCuts)), pool: newPool(k, running)}, nil
+	running := machine.Running(threads)
+	return &Engine{plans: map[Conv]*convPlan{}, k: k, threads: min(threads, max(8*running, maxCuts)), pool: newPool(k, running)}
 }
 
 // Operations are cut for at most maxCuts threads, or for eight times the running ones if that is more.

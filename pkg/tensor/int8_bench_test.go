@@ -42,7 +42,7 @@ func benchmarkLayer(b *testing.B, out, in int) {
 		}
 		run("float32", func(i int) { e.Gemm(c, a, full[i*size:], g) })
 		run("bfloat16", func(i int) { e.GemmBF16(c, a, half[i*size:], g) })
-		for _, k := range int8Variants(e.ISA()) {
+		for _, k := range testedInt8(e.ISA()) {
 			e.k.int8 = k
 			run("int8-"+k.name, func(i int) { e.GemmInt8(c, a, small[i], g) })
 			run("mixed-"+k.name, func(i int) { e.GemmInt8Mixed(c, a, small[i], g) })
@@ -127,7 +127,7 @@ func benchmarkMixed(b *testing.B, isa string, out, in, rows int) {
 		}
 	}
 	run("float32", e.Gemm, e.GemmLanes)
-	for _, e.k.int8 = range int8Variants(isa) {
+	for _, e.k.int8 = range testedInt8(isa) {
 		run("mixed-"+e.k.int8.name, e.GemmMixed, e.GemmLanesMixed)
 	}
 }

@@ -65,7 +65,7 @@ func int8Engine(t testing.TB, isa string, k *int8Kernels, threads int) *Engine {
 // eachInt8Variant runs a test with all int8 kernels that this machine can run.
 func eachInt8Variant(t *testing.T, test func(t *testing.T, e *Engine)) {
 	for _, isa := range ISAs() {
-		for _, k := range int8Variants(isa) {
+		for _, k := range testedInt8(isa) {
 			t.Run(k.name, func(t *testing.T) { test(t, int8Engine(t, isa, k, 2)) })
 		}
 	}

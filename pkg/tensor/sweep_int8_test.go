@@ -13,7 +13,10 @@ func int8Sweeps() []sweep {
 
 // chooseInt8 chooses a variant of the kernels and their limits. They follow from the other limits, so each way has its own.
 func (c *trial) chooseInt8() {
-	variants, l := int8Variants(c.e.ISA()), c.e.k.limits
+	variants, l := testedInt8(c.e.ISA()), c.e.k.limits
+	if amxIsForced() {
+		variants = variants[len(variants)-1:]
+	}
 	c.e.k.int8 = variants[l.blockA%len(variants)]
 	c.e.k.int8.int8Limits = int8Limits{slabBytes: l.sharedN, minRows: 2 + l.fewRows%40, unitRows: l.blockRows, blockBytes: l.blockA}
 }

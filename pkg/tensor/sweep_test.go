@@ -24,7 +24,7 @@ func sweeps() []sweep {
 }
 
 // notSwept are the methods of Engine that compute nothing themselves.
-var notSwept = []string{"Close", "Release", "ISA", "Threads", "Progress", "Spin", "Parallel", "Scratch", "Serialize", "Traffic"}
+var notSwept = []string{"Close", "Release", "ISA", "AMX", "Threads", "Progress", "Spin", "Parallel", "Scratch", "Serialize", "Traffic"}
 
 // TestEveryOperationIsSwept compares the sweeps with the methods of Engine.
 func TestEveryOperationIsSwept(t *testing.T) {
@@ -93,6 +93,9 @@ func newSweeper(t *testing.T) *sweeper {
 	slices.Reverse(all)
 	if model := model512(); model != nil && all[0].name != "avx512" {
 		all = append(all, model)
+	}
+	if amxIsForced() { // the others would take most of the time of an emulator
+		all = all[:1]
 	}
 	for _, k := range all {
 		e := [2]*watched{s.called.watch(k, 2), s.called.watch(k, 3)}

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"fmt"
 
+	"go.uber.org/zap"
+
 	"github.com/lockstep-ml/lockstep/internal/base/machine"
 	"github.com/lockstep-ml/lockstep/internal/speed"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
@@ -16,6 +18,9 @@ func (w *worker) startEngine(cores, cpus int) (err error) {
 	c := &w.config
 	if w.engine, err = tensor.New(tensor.Config{ISA: c.ISA, Threads: cmp.Or(c.Threads, cores)}); err != nil {
 		return fmt.Errorf("tensor engine: %w", err)
+	}
+	if choice := w.engine.AMX(); choice != "" {
+		c.Log.Info("the CPU has AMX", zap.String("amx", choice))
 	}
 	w.dataThreads = cmp.Or(machine.Running(c.Threads), cpus)
 	w.memory.engine, c.ISA, c.Threads = w.engine, w.engine.ISA(), machine.Running(w.engine.Threads())

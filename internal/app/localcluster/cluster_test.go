@@ -269,8 +269,8 @@ func TestTakenPortIsNamed(t *testing.T) {
 }
 
 func TestEnvironmentOfProcesses(t *testing.T) {
-	got := inherited([]string{"HOME=/h", "LOCKSTEP_LISTEN=:1", "LOCKSTEP_ISA=portable", "LOCKSTEP_CONFIG=c", "LOCKSTEP_LOG_LEVEL=debug"})
-	if want := "HOME=/h LOCKSTEP_ISA=portable LOCKSTEP_LOG_LEVEL=debug"; strings.Join(got, " ") != want {
+	got := inherited([]string{"HOME=/h", "LOCKSTEP_LISTEN=:1", "LOCKSTEP_ISA=portable", "LOCKSTEP_AMX=off", "LOCKSTEP_CONFIG=c", "LOCKSTEP_LOG_LEVEL=debug"})
+	if want := "HOME=/h LOCKSTEP_ISA=portable LOCKSTEP_AMX=off LOCKSTEP_LOG_LEVEL=debug"; strings.Join(got, " ") != want {
 		t.Errorf("%q, want %q", got, want)
 	}
 }

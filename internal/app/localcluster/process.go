@@ -94,7 +94,7 @@ func (c *Cluster) Restart(name string) error {
 func inherited(env []string) []string {
 	return slices.DeleteFunc(env, func(v string) bool {
 		name, _, _ := strings.Cut(v, "=")
-		return strings.HasPrefix(name, "LOCKSTEP_") && name != "LOCKSTEP_ISA" && name != "LOCKSTEP_LOG_LEVEL" &&
+		return strings.HasPrefix(name, "LOCKSTEP_") && name != "LOCKSTEP_ISA" && name != "LOCKSTEP_AMX" && name != "LOCKSTEP_LOG_LEVEL" &&
 			name != delta.PathVariable && !strings.HasPrefix(name, "LOCKSTEP_PREPARE_")
 	})
 }

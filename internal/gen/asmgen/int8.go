@@ -42,6 +42,9 @@ func int8Products(dir string) error {
 			return err
 		}
 	}
+	if err := amxProducts(dir, tile, mixed["mixedTile"]); err != nil {
+		return err
+	}
 	return writeNeon(filepath.Join(dir, "int8_neon_arm64"), neon.Int8(neon.Layout(rows), neon.Layout(tile), neon.Layout(mixed["mixedTile"])))
 }
 

@@ -30,6 +30,7 @@
 //	narrow*.go     products of few columns and a B that is stored transposed
 //	int8*.go       int8 products, with their rotation and quantization
 //	mixed*.go      mixed products: their integer sums, and their quantization as expressions
+//	amx*.go        both with AMX
 //	ops.go         the list of element by element kernels, as expressions
 //	planes.go      those of batch normalization; pixels.go has them for channels-last images
 //	mathfn.go      exp, log, tanh, …, as expressions

@@ -1,0 +1,77 @@
+package tensor
+
+import (
+	"math"
+	"slices"
+	"time"
+
+	"github.com/lockstep-ml/lockstep/internal/base/philox"
+)
+
+// The layer that a probe computes. Its rows are whole panels with and without AMX.
+const (
+	amxProbeRows = 96
+	amxProbeIn   = 384
+	amxProbeOut  = 128
+)
+
+// amxProbe compares two sets of kernels in whole products on one thread, so padding and tile configuration count.
+type amxProbe struct {
+	e       *Engine
+	x, w    []float32 // (rows, in), (out, in)
+	frozen  *Int8Matrix
+	y, dw   []float32 // (rows, out), (out, in)
+	results []float32 // y and dw
+}
+
+func newAMXProbe(k *kernels) *amxProbe {
+	const sizeY, sizeW = amxProbeRows * amxProbeOut, amxProbeOut * amxProbeIn
+	p := &amxProbe{e: newEngine(k, 1), frozen: NewInt8Matrix(amxProbeOut, amxProbeIn), results: grow(nil, sizeY+sizeW)}
+	numbers := grow(nil, sizeW+amxProbeRows*amxProbeIn)
+	p.e.Normal(numbers, 0, 1, philox.New(1, philox.Noise, 0, 0, 0), 0)
+	p.w, p.x, p.y, p.dw = numbers[:sizeW], numbers[sizeW:], p.results[:sizeY], p.results[sizeY:][:sizeW]
+	p.e.QuantizeInt8(p.frozen, p.w, 0, amxProbeOut)
+	return p
+}
+
+func (p *amxProbe) int8(rows int) {
+	p.e.GemmInt8(p.y, p.x, p.frozen, Gemm{M: rows, N: amxProbeOut, K: amxProbeIn, TransB: true})
+}
+
+func (p *amxProbe) mixed(rows int) {
+	p.e.GemmMixed(p.y, p.x, p.w, Gemm{M: rows, N: amxProbeOut, K: amxProbeIn, TransB: true})
+	p.e.GemmLanesMixed(&Grad{Float: p.dw}, p.y, p.x, amxProbeOut, amxProbeIn, []int{0, rows})
+}
+
+// agree returns whether both sets of kernels give the same bits.
+func (p *amxProbe) agree(product amxProduct, both [2]*int8Kernels) bool {
+	want := make([]int32, len(p.results))
+	for _, rows := range product.rows {
+		for _, p.e.k.int8 = range both {
+			copy(want, integers(p.results))
+			clear(p.results)
+			product.compute(p, rows)
+		}
+		if !slices.Equal(integers(p.results), want) {
+			return false
+		}
+	}
+	return true
+}
+
+// speedup returns the speed of the second kernels over that of the first. They take turns, and the fastest run
+// of each counts: a run is far shorter than a time slice, so some are undisturbed even on a busy machine. A turn has
+// several runs, because an idle unit starts slowly.
+func (p *amxProbe) speedup(product amxProduct, both [2]*int8Kernels) float64 {
+	const turns, runs = 8, 4
+	best := [2]time.Duration{math.MaxInt64, math.MaxInt64}
+	for turn := range turns {
+		p.e.k.int8 = both[turn%2]
+		for range runs {
+			begin := time.Now()
+			product.compute(p, product.rows[0])
+			best[turn%2] = min(best[turn%2], max(time.Since(begin), 1))
+		}
+	}
+	return float64(best[0]) / float64(best[1])
+}
