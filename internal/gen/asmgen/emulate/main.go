@@ -3,11 +3,15 @@
 // Emulate is the first and only program of a machine in an emulator: it runs the
 // test programs /packages/NAME/tests, each with the arguments in the file beside
 // it, prints how they ended and turns the machine off. See run.sh.
+//
+// The tests get frequent signals, which must not disturb their registers. On a real machine,
+// emulate PROGRAM ARGUMENTS… does only that, for go test -exec.
 package main
 
 import (
 	"errors"
 	"fmt"
+	"log"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -17,6 +21,16 @@ import (
 )
 
 func main() {
+	if os.Getpid() == 1 {
+		boot()
+	} else if len(os.Args) < 2 {
+		log.Fatal("usage: emulate PROGRAM ARGUMENTS…")
+	} else if err := runWithSignals(exec.Command(os.Args[1], os.Args[2:]...)); err != nil {
+		log.Fatal(err)
+	}
+}
+
+func boot() {
 	if err := run(); err != nil {
 		fmt.Println("FAIL", err)
 	} else {
@@ -56,8 +70,8 @@ func test(dir string) error {
 		return err
 	}
 	cmd := exec.Command(dir+"/tests", strings.Fields(string(arguments))...)
-	cmd.Dir, cmd.Stdout, cmd.Stderr = dir, os.Stdout, os.Stdout
-	if err := cmd.Run(); err != nil {
+	cmd.Dir = dir
+	if err := runWithSignals(cmd); err != nil {
 		return fmt.Errorf("%s: %w", filepath.Base(dir), err)
 	}
 	return nil
