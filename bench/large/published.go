@@ -14,7 +14,8 @@ import (
 
 // The data and batches of the short fine-tunings. All other settings are the defaults.
 const (
-	publishedTexts = `data: {format: csv, train: text/banking77/test.csv, test: {fraction: 0.05}, target: category, columns: {text: text, category: category}}
+	publishedTexts = `data: {format: csv, train: text/ag-news/test.csv, test: {fraction: 0.02}, header: false, names: [topic, title, story],
+  target: topic, columns: {topic: category, title: text, story: ignore}}
 global_batch: 16
 steps: 30`
 	publishedTokens = `data: {format: language, train: text/tinyshakespeare/input.txt, test: {fraction: 0.004}, length: 64}
@@ -27,7 +28,7 @@ steps: 15`
 
 // comparePublished fine-tunes published models, whose outlier features random weights lack, in both precisions.
 func comparePublished(flags *flag.FlagSet) func(context.Context, io.Writer) error {
-	data := flags.String("data", ".", "the folder with text/banking77, text/tinyshakespeare and images/clothing-96px")
+	data := flags.String("data", ".", "the folder with text/ag-news, text/tinyshakespeare and images/clothing-96px")
 	seed := flags.Int("seed", 1, "of the jobs")
 	return func(ctx context.Context, w io.Writer) error {
 		fmt.Fprint(w, "\n| model | mode | test loss, float32 | test loss, mixed | difference | gradient's error |\n| --- | --- | ---: | ---: | ---: | ---: |\n")

@@ -71,7 +71,7 @@ func (c comparison) run(ctx context.Context, w io.Writer, names []string) error 
 		if err := restrictToAVX2(ctx, c.python); err != nil {
 			return err
 		}
-		fmt.Fprintln(w, "**Both programs are restricted to AVX2.**")
+		fmt.Fprintln(w, "**Both programs are restricted to AVX2**, with AVX-VNNI where the CPU has it.")
 	}
 	var failures []error // one network that fails should not waste the others' time
 	for _, n := range chosen {

@@ -78,7 +78,7 @@ func (t target) link(s size) cost.Link {
 	return cost.Link{BitsPerSecond: linkRate, Latency: job.DefaultLatency}
 }
 
-// plan resolves a task of a size.
+// plan resolves a task of a size, in the precision of the peer.
 func (t task) plan(ctx context.Context, data string, s size, to target, set ...string) (*prepare.Job, error) {
 	text, err := os.ReadFile(t.file)
 	if err != nil {
@@ -87,7 +87,7 @@ func (t task) plan(ctx context.Context, data string, s size, to target, set ...s
 	link, adjust := to.link(s), slices.DeleteFunc(job.AdjustableSettings(), func(name string) bool { return name == "optimizer" && !to.muon })
 	scale := fmt.Sprintf("scale={machines: %d, network: %s, latency: %s, cores: %d, adjust: [%s]}",
 		to.machines, bitrate.Rate(link.BitsPerSecond), link.Latency, s.cores, strings.Join(adjust, ", "))
-	spec, err := job.Decode(t.file, text, slices.Concat(strings.Fields(t.set), []string{scale}, set))
+	spec, err := job.Decode(t.file, text, slices.Concat(strings.Fields(t.set), []string{scale, "precision=float32"}, set))
 	if err != nil {
 		return nil, err
 	}
@@ -95,7 +95,11 @@ func (t task) plan(ctx context.Context, data string, s size, to target, set ...s
 	if err != nil {
 		return nil, err
 	}
-	return prepare.Outline(ctx, spec, root)
+	j, err := prepare.Outline(ctx, spec, root)
+	if err == nil { // a resolved job is in float32 without the field, and results are kept by the hash of that text
+		j.Spec, err = j.Spec.With(job.Setting{Path: "precision"})
+	}
+	return j, err
 }
 
 // settings describes how a job trains.

@@ -99,6 +99,9 @@ func (j *Job) Check(s *tune.Search) (warnings []string, err error) {
 	if err != nil {
 		return nil, fmt.Errorf("search.fields: %w", err)
 	}
+	if j.Resolved.Net.Mixed && !trial.Has("precision") && trial.Start.Weights == "" {
+		warnings = append(warnings, "each trial of a new search gets its default precision, which is mixed for the job as it is; --set precision=float32 turns that off")
+	}
 	if trial.Scale != nil && slices.Contains(trial.Scale.Adjust, "optimizer") &&
 		slices.ContainsFunc(settings, func(s string) bool { return strings.HasPrefix(s, "optimizer") }) {
 		return nil, errors.New("the search varies the optimizer, which the plan may replace; remove optimizer from scale.adjust, or search without scale")

@@ -4,9 +4,9 @@ import (
 	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/base/cost"
-	"github.com/lockstep-ml/lockstep/internal/startmodel"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/job"
+	"github.com/lockstep-ml/lockstep/pkg/pretrained"
 )
 
 // The default precision depends on the job alone, so it is mixed only where that gains on CPUs without int8
@@ -19,38 +19,55 @@ const (
 	leastSpeedup, minMixedGain = 1.5, 1.1
 )
 
-// leavesPrecisionOpen reports whether resolving chooses the precision of a pinned job. start may be nil.
-func leavesPrecisionOpen(spec *job.Spec, start *startmodel.Model) bool {
-	continuesMixed := start != nil && start.Job != nil && start.Job.Net.Mixed
-	if spec.Has("precision") || spec.Start.Weights != "" && !continuesMixed {
+// leavesPrecisionOpen reports whether resolving chooses the precision of a pinned job.
+func leavesPrecisionOpen(spec *job.Spec) bool {
+	switch {
+	case spec.Has("precision"), spec.Start.Weights != "": // it continues a model, or a PyTorch module
 		return false
-	}
-	if spec.Scale != nil && len(spec.Pretrained) == 0 {
+	case len(spec.Pretrained) == 0:
 		return spec.NeedsPlan() && len(spec.Scale.Adjust) > 0
 	}
-	resolved := spec.Has("groups") && spec.Has("optimizer") && spec.Has("global_batch") && spec.Has("lanes") // as a stored job is
-	return len(spec.Pretrained) > 0 && !resolved
+	stored := spec.Has("groups") && spec.Has("optimizer") && spec.Has("global_batch") && spec.Has("lanes")
+	return !stored
 }
 
-// withDefaultPrecision returns the job in mixed precision if that is its default, or else j.
-func (j *Job) withDefaultPrecision(data dataset.Manifests) *Job {
-	width, tokens := j.attention()
-	if width < minMixedWidth || j.Spec.Contrastive() { // the quality of embeddings is not measured
-		return j
+// plannedWithPrecision is planned, in mixed precision if that is the job's default.
+func (j *Job) plannedWithPrecision(data dataset.Manifests) (*Job, error) {
+	if mixed := j.inMixedPrecision(data); mixed != nil {
+		if plan, err := mixed.planned(data); err == nil && plan.repaysQuantizing() {
+			plan.choseMixed = true
+			return plan, nil
+		}
+	}
+	return j.planned(data)
+}
+
+// inMixedPrecision returns the job in mixed precision, or nil if its quality is unmeasured or one worker would gain too little.
+func (j *Job) inMixedPrecision(data dataset.Manifests) *Job {
+	width, _ := j.attention()
+	if models := j.Spec.Pretrained; width < minMixedWidth || j.Spec.Contrastive() || len(models) > 1 || len(models) == 1 && models[0].Mode == pretrained.Frozen {
+		return nil
 	}
 	spec, err := j.Spec.With(job.Setting{Path: "precision", Value: "mixed"})
 	if err != nil {
-		return j
+		return nil
 	}
 	mixed, err := fit(spec, j.Root, data)
-	if err != nil { // another setting rules it out
-		return j
-	}
-	tokens = tokens * float64(data.Train.Records) / float64(j.StepsPerEpoch()*min(mixedWorkers, spec.Lanes))
-	if mixed.Plan.MixedWeights() > 0 && tokens < minMixedTokens || j.slowestStep() < minMixedGain*mixed.slowestStep() {
-		return j
+	if err != nil || j.slowestStep() < minMixedGain*mixed.slowestStep() { // another setting may rule it out
+		return nil
 	}
 	return mixed
+}
+
+// repaysQuantizing reports whether each of the job's workers has enough tokens in a step.
+func (j *Job) repaysQuantizing() bool {
+	workers := mixedWorkers
+	if s := j.Spec.Scale; s != nil {
+		workers = max(workers, s.Planned)
+	}
+	_, tokens := j.attention()
+	records := float64(j.Train.Manifest.Records) / float64(j.StepsPerEpoch()*min(workers, j.Spec.Lanes))
+	return j.Plan.MixedWeights() == 0 || records*tokens >= minMixedTokens
 }
 
 // attention returns the width of the narrowest attention layer, or 0, and the mean number of tokens in a record.
@@ -76,5 +93,9 @@ func (j *Job) PrecisionNote() string {
 	if !j.choseMixed {
 		return ""
 	}
-	return "precision: mixed, which trains this network faster with int8 products; --set precision=float32 turns that off"
+	effect := "trains this network faster with int8 products"
+	if j.Plan.Int8Weights() > 0 {
+		effect = "is faster: the frozen weights are multiplied in int8, also in predictions"
+	}
+	return "precision: mixed, which " + effect + "; --set precision=float32 turns that off"
 }

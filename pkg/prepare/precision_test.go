@@ -6,7 +6,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/lockstep-ml/lockstep/internal/startmodel"
 	"github.com/lockstep-ml/lockstep/internal/testing/hubtest"
 	"github.com/lockstep-ml/lockstep/internal/testing/randommodel"
 	"github.com/lockstep-ml/lockstep/pkg/job"
@@ -14,6 +13,7 @@ import (
 
 const (
 	tunedLlama = "data: {format: language, train: text.txt, length: 256}\nmodel: {pretrained: ., mode: lora}\n"
+	classifier = "data: {format: csv, train: texts.csv, target: label, columns: {text: text, label: category}}\nmodel: {pretrained: ., mode: lora}\n"
 	ownGPT     = `data: {format: text, train: text.txt, length: 256}
 model: [{embedding: 384}, {attention: {heads: 4, causal: true}}, {dense: 1536}, {dense: 384}, dense]
 loss: cross_entropy
@@ -24,11 +24,12 @@ global_batch: 8
 )
 
 func llamaRoot(t *testing.T, width int) string {
-	root := t.TempDir()
+	root, text := t.TempDir(), randommodel.Text(64)
 	if err := (randommodel.Llama{Vocabulary: 512, Width: width, Inner: 4 * width, Layers: 2, Heads: 4, KVHeads: 4, Tied: true}).Write(root); err != nil {
 		t.Fatal(err)
 	}
 	hubtest.Write(t, root, "text.txt", randommodel.Text(64*256))
+	hubtest.Write(t, root, "texts.csv", "text,label\n"+strings.Repeat("\""+text+"\",a\n\""+text+"\",b\n", 32))
 	return root
 }
 
@@ -42,6 +43,8 @@ func TestDefaultPrecision(t *testing.T) {
 		{"LoRA on few tokens", wide, tunedLlama, "data.length=32", true},
 		{"full", wide, tunedLlama, "model.mode=full", true},
 		{"full on few tokens", wide, tunedLlama, "model.mode=full data.length=32", false},
+		{"classifier", wide, classifier, "", true},
+		{"frozen, as published models are", wide, classifier, "model.mode=frozen", false},
 		{"narrow", narrow, tunedLlama, "", false},
 		{"named", wide, tunedLlama, "precision=float32", false},
 		{"named int8", wide, tunedLlama, "precision=int8", false},
@@ -71,14 +74,11 @@ func TestDefaultPrecision(t *testing.T) {
 	}
 }
 
-// The jobs of PyTorch modules start from weights that have no job.
-func TestContinuedJobsKeepFloat32(t *testing.T) {
-	spec := decodeScaled(t, ownGPT, "start.weights=old.safetensors", "scale={machines: 2, adjust: [lr]}")
-	for start, want := range map[*startmodel.Model]bool{
-		nil: false, {}: false, {Job: decodeScaled(t, ownGPT)}: false, {Job: decodeScaled(t, ownGPT, "precision=mixed")}: true,
-	} {
-		if leavesPrecisionOpen(spec, start) != want {
-			t.Errorf("after %+v the precision must be open: %t", start, want)
+// The jobs of PyTorch modules have start weights too.
+func TestContinuedJobsKeepTheirPrecision(t *testing.T) {
+	for _, text := range []string{tunedLlama, ownGPT + "scale: {machines: 2, adjust: [lr]}\n"} {
+		if !leavesPrecisionOpen(decodeScaled(t, text)) || leavesPrecisionOpen(decodeScaled(t, text, "start.weights=old.safetensors")) {
+			t.Errorf("the precision must be open only without start weights:\n%s", text)
 		}
 	}
 }

@@ -161,7 +161,10 @@ func resolvePinned(ctx context.Context, spec *job.Spec, root string, start *star
 		return nil, spec.Explain(err)
 	}
 	progress.Report(ctx, "fitting the model to the data", 0, 0)
-	openPrecision := leavesPrecisionOpen(spec, start)
+	plan := (*Job).planned
+	if leavesPrecisionOpen(spec) {
+		plan = (*Job).plannedWithPrecision
+	}
 	if spec, err = withDefaults(spec, data, (&heir{draft.Draft{Spec: spec}, start}).sameTask()); err != nil {
 		return nil, err
 	}
@@ -169,13 +172,9 @@ func resolvePinned(ctx context.Context, spec *job.Spec, root string, start *star
 	if err != nil {
 		return nil, explainClasses(spec, old, own, data.Train.ClassNames(), err)
 	}
-	if openPrecision {
-		j = j.withDefaultPrecision(data)
-	}
-	if j, err = j.planned(data); err != nil {
+	if j, err = plan(j, data); err != nil {
 		return nil, err
 	}
-	j.choseMixed = openPrecision && j.Spec.Net.Mixed
 	j.isolate(start)
 	seen.Warnings = slices.Concat(seen.Warnings, differences(spec, start), unreadColumns(spec, start, seen.Train), j.leaks(start))
 	j.Data = seen

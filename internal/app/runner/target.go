@@ -136,7 +136,7 @@ type Conn struct {
 // Queue submits a job. It first uploads the files that a running cluster needs.
 func (c *Conn) Queue(ctx context.Context, spec *job.Spec, request *pb.SubmitRequest) (*pb.SubmitResponse, error) {
 	if c.Local != nil {
-		request, err := fitRequest(ctx, spec, request, c.on.Local.Workers)
+		request, err := fitRequest(ctx, spec, request, c.on.Local.Workers, c.on.Log)
 		if err != nil {
 			return nil, err
 		}

@@ -31,7 +31,7 @@ const (
 )
 
 // fitRequest returns a request whose job asks for no more than the workers of a temporary cluster, and has the same model.
-func fitRequest(ctx context.Context, spec *job.Spec, r *pb.SubmitRequest, workers int) (*pb.SubmitRequest, error) {
+func fitRequest(ctx context.Context, spec *job.Spec, r *pb.SubmitRequest, workers int, log io.Writer) (*pb.SubmitRequest, error) {
 	fitted := proto.CloneOf(r)
 	if spec.Workers.Labels != "" { // its workers are this machine, which has the data
 		fitted.Overrides = append(fitted.Overrides, "workers.labels=null")
@@ -43,6 +43,9 @@ func fitRequest(ctx context.Context, spec *job.Spec, r *pb.SubmitRequest, worker
 		j, err := prepare.Resolve(ctx, spec, r.GetDataRoot())
 		if err != nil {
 			return nil, usererr.Usage(err)
+		}
+		if note := j.PrecisionNote(); note != "" { // the coordinator gets it as named
+			fmt.Fprintln(log, note)
 		}
 		fitted.JobYaml, fitted.Overrides = j.Spec.Canonical(), []string{"workers.labels=null"}
 	}

@@ -21,7 +21,7 @@ func TestLoRAOnABillionParameters(t *testing.T) {
 	noError(t, randommodel.Llama{Vocabulary: 128256, Width: 2048, Inner: 8192, Layers: 16, Heads: 32, KVHeads: 8, Tied: true}.Write(dir)) // Llama-3.2-1B
 	hubtest.Write(t, dir, "text.txt", randommodel.Text(2*512))
 	hubtest.Write(t, dir, "job.yaml", "name: llama\ndata: {format: language, train: text.txt, length: 512}\nmodel: {pretrained: ., mode: lora}\n"+
-		"steps: 2\nglobal_batch: 1\nlanes: 1\ncheckpoint: {every: 1}\n")
+		"precision: float32\nsteps: 2\nglobal_batch: 1\nlanes: 1\ncheckpoint: {every: 1}\n")
 	var hashes []string
 	for _, kill := range []bool{false, true} {
 		t.Run(fmt.Sprint("kill=", kill), func(t *testing.T) { hashes = append(hashes, trainLlama(t, filepath.Join(dir, "job.yaml"), kill)) })

@@ -46,7 +46,7 @@ func TestFromChatsToLlamaCpp(t *testing.T) {
 	}
 	run("download chats-1 --out chats.safetensors")
 	run("export chats.safetensors --gguf chats.gguf")
-	answers := json.NewDecoder(strings.NewReader(run("predict chats.safetensors --records test.jsonl --json")))
+	answers := json.NewDecoder(strings.NewReader(run("predict chats.safetensors --records test.jsonl --precision float32 --json")))
 	server := startLlamaServer(t, dir, "llama-server -m chats.gguf --ctx-size 1024 --parallel 1")
 	for _, line := range tested {
 		var chat struct{ Messages []map[string]string }
