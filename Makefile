@@ -232,7 +232,7 @@ bench-int8-accuracy: # compare LoRA on SmolLM2 in int8 and float32, with three s
 	go run ./bench/large int8-accuracy $(MACHINE) -text "$(TEXT)" -out bench/results/int8-accuracy.md
 
 .PHONY: bench-mixed-accuracy
-bench-mixed-accuracy: # compare the test loss of four jobs in mixed precision and float32, with three seeds; DATA has the folders that bench/mixed names
+bench-mixed-accuracy: # compare the test loss of five jobs in mixed precision and float32, with three seeds; DATA has the folders that bench/mixed names
 	go build -o dist/lockstep ./cmd/lockstep
 	bench/mixed/accuracy.sh dist/lockstep "$(DATA)"
 

@@ -20,7 +20,7 @@ import (
 // compareDivided times mixed precision against float32 on a worker that has a part of the batch. Every worker
 // quantizes all trained weights, so the gain shrinks with its part.
 func compareDivided(flags *flag.FlagSet) func(context.Context, io.Writer) error {
-	workers := flags.String("workers", "1,8", "numbers of workers, with commas")
+	workers := flags.String("workers", "1,4", "numbers of workers, with commas")
 	batch := flags.Int("batch", 0, "global batch, if not that of the job")
 	pairs := flags.Int("pairs", 5, "of steps")
 	return func(ctx context.Context, w io.Writer) error {

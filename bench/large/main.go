@@ -15,7 +15,7 @@
 //	go run ./bench/large int8-memory SIZE…    the peak memory and disk use of LoRA on 1.5b or 7b parameters in int8
 //	go run ./bench/large int8-accuracy        the test loss of LoRA in int8 against float32
 //	go run ./bench/large published [MODEL…]   losses and gradients of published models in mixed precision against float32
-//	go run ./bench/large divided [NETWORK…]   the gain of mixed precision on one worker, and on one of eight
+//	go run ./bench/large divided [NETWORK…]   the gain of mixed precision on one worker, and on one of several
 //
 // A NETWORK may also be a group of networks.go. Each command lists its flags with -h. peer.py runs
 // the same jobs in PyTorch, and README.md describes the method.
