@@ -112,8 +112,8 @@ func TestTrainingKeepsItsPrecision(t *testing.T) {
 		for range 2 { // it is interrupted again
 			got, err := s.Continue(t.Context(), next)
 			must(t, err)
-			if old := release != "0.7"; !got.takenOver || slices.Contains(got.Kept, inFloat32()) != old || slices.Contains(got.Resolved, string(then.Canonical())) != old {
-				t.Errorf("a training of %s keeps %v, and accepts the checkpoints of %q", release, got.Kept, got.Resolved)
+			if old := release != "0.7"; !got.takenOver || (got.InFloat32 != nil) != old || len(got.Resolved) != 1 || slices.Contains(got.Resolved, string(then.Canonical())) != old {
+				t.Errorf("a training of %s keeps float32: %t, and accepts the checkpoints of %q", release, got.InFloat32 != nil, got.Resolved)
 			}
 			must(t, errors.Join(got.Save(), got.Release()))
 		}

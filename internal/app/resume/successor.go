@@ -34,29 +34,31 @@ func (n *Successor) resolve(ctx context.Context, spec *job.Spec) (*prepare.Job, 
 	return j, err
 }
 
-func inFloat32() job.Setting { return job.Setting{Path: "precision", Value: "float32"} }
-
+// resolveInFloat32 is resolve as up to release 0.6, which chose no precision. The hash of a model covers the
+// text of its job, so the result does not name one either.
 func (n *Successor) resolveInFloat32(ctx context.Context, spec *job.Spec) (*prepare.Job, error) {
-	spec, err := spec.With(inFloat32())
+	spec, err := spec.With(job.Setting{Path: "precision", Value: "float32"})
 	if err != nil {
 		return nil, err
 	}
-	return n.resolve(ctx, spec)
+	j, err := n.resolve(ctx, spec)
+	if err == nil {
+		j.Spec, err = j.Spec.With(job.Setting{Path: "precision"})
+	}
+	return j, err
 }
 
-// after returns n as it would continue an earlier job, and the settings that make it so: a training that
-// began in float32 does not get the default precision of a new one.
-func (n *Successor) after(ctx context.Context, earlier *job.Spec) (next *prepare.Job, kept []job.Setting, err error) {
+// after returns n as it would continue an earlier job: one that began in float32 does not get the default of a new one.
+func (n *Successor) after(ctx context.Context, earlier *job.Spec) (next *prepare.Job, err error) {
 	if n.resolved == nil {
 		if n.resolved, err = n.resolve(ctx, n.Spec); err != nil {
-			return nil, nil, err
+			return nil, err
 		}
 	}
-	if n.resolved.PrecisionNote() == "" || earlier.Net.Mixed || earlier.Net.Int8 {
-		return n.resolved, nil, nil
+	if n.resolved.PrecisionNote() == "" || earlier.Has("precision") {
+		return n.resolved, nil
 	}
-	next, err = n.resolveInFloat32(ctx, n.Spec)
-	return next, []job.Setting{inFloat32()}, err
+	return n.resolveInFloat32(ctx, n.Spec)
 }
 
 // earlier returns the resolved job of a training. Release 0.4 did not record that.
@@ -68,9 +70,7 @@ func (n *Successor) earlier(ctx context.Context, t *Training) (*job.Spec, error)
 		}
 		j, err := n.resolve(ctx, spec)
 		if err == nil && j.PrecisionNote() != "" { // nor did it choose a precision
-			if j, err = n.resolveInFloat32(ctx, spec); err == nil {
-				j.Spec, err = j.Spec.With(job.Setting{Path: "precision"})
-			}
+			j, err = n.resolveInFloat32(ctx, spec)
 		}
 		if err != nil {
 			return nil, err
@@ -87,7 +87,7 @@ func (n *Successor) takeOver(ctx context.Context, t *Training, collect func() er
 	if err != nil {
 		return err
 	}
-	next, kept, err := n.after(ctx, spec)
+	next, err := n.after(ctx, spec)
 	if err != nil {
 		return err
 	}
@@ -110,7 +110,10 @@ func (n *Successor) takeOver(ctx context.Context, t *Training, collect func() er
 			t.Steps *= 2
 		}
 	}
-	t.Job.Spec, t.takenOver, t.Kept = n.Job.Spec, true, kept
+	if next != n.resolved {
+		t.InFloat32 = next.Spec
+	}
+	t.Job.Spec, t.takenOver = n.Job.Spec, true
 	t.Runs(string(next.Spec.Canonical()))
 	return nil
 }

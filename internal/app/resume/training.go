@@ -51,8 +51,8 @@ type Record struct {
 // Training is the folder of one training.
 type Training struct {
 	Record
-	// Kept has the settings that the job needs to go on as it began.
-	Kept []job.Setting
+	// InFloat32 is the resolved job to go on with, if a new training would get another precision; otherwise nil.
+	InFloat32 *job.Spec
 
 	dir  string
 	say  func(string)

@@ -82,16 +82,14 @@ func (r *Resumption) open(ctx context.Context, file *jobfile.File, spec *job.Spe
 	return ctx.Err()
 }
 
-// openFor is open, and adds the settings that the training keeps to the job and its request.
+// openFor is open, and returns the job with which the training goes on. It puts that into the request.
 func (r *Resumption) openFor(ctx context.Context, file *jobfile.File, spec *job.Spec, request *pb.SubmitRequest, warn io.Writer) (*job.Spec, error) {
-	if err := r.open(ctx, file, spec, request.GetDataRoot(), warn); err != nil || r.kept == nil || r.kept.Kept == nil {
+	if err := r.open(ctx, file, spec, request.GetDataRoot(), warn); err != nil || r.kept == nil || r.kept.InFloat32 == nil {
 		return spec, err
 	}
-	for _, s := range r.kept.Kept {
-		request.Overrides = append(slices.Clip(request.Overrides), s.Override())
-		fmt.Fprintf(warn, "lockstep: it keeps %s: %v, with which it began\n", s.Path, s.Value)
-	}
-	return spec.With(r.kept.Kept...)
+	fmt.Fprintln(warn, "lockstep: it stays in float32, in which it began")
+	request.JobYaml, request.Overrides = r.kept.InFloat32.Canonical(), nil
+	return r.kept.InFloat32, nil
 }
 
 // find sets kept if there is a training to continue. With --fresh, it removes all those of the same job instead.

@@ -1,6 +1,7 @@
 package training
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -53,11 +54,8 @@ func (t *Training) WriteUnfinished(ctx context.Context, spec *job.Spec, root str
 		return nil, usererr.Usage(usererr.Hint(fmt.Errorf("%s has no interrupted training of this job", store.Dir), "the job file, --set, the data and the edition must be those of that training"))
 	}
 	defer func() { err = errors.Join(err, kept.Release()) }()
-	if spec, err = spec.With(kept.Kept...); err != nil {
-		return nil, err
-	}
 	reading, end := display.Reading(ctx, t.On.Log)
-	j, err := prepare.New(reading, spec, root)
+	j, err := prepare.New(reading, cmp.Or(kept.InFloat32, spec), root)
 	end()
 	if err != nil {
 		return nil, usererr.Usage(err)

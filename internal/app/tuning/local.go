@@ -117,6 +117,7 @@ func (t *Tuning) resumeInFloat32(ctx context.Context, spec *job.Spec, root strin
 	if errors.Is(err, tune.ErrOther) {
 		return nil, other
 	}
+	fmt.Fprintf(t.On.Log, "lockstep: the search of %s has stayed in float32, in which it began\n", t.StudyFile)
 	return report, err
 }
 
