@@ -35,6 +35,7 @@ func comparePublished(flags *flag.FlagSet) func(context.Context, io.Writer) erro
 		for _, m := range []struct{ model, mode, settings string }{
 			{"openai-community/gpt2", "lora", publishedTokens},
 			{"openai-community/gpt2", "full", publishedTokens},
+			{"distilbert/distilbert-base-uncased", "full", publishedTexts},
 			{"google-bert/bert-base-uncased", "full", publishedTexts},
 			{"FacebookAI/roberta-base", "full", publishedTexts},
 			{"answerdotai/ModernBERT-base", "full", publishedTexts},

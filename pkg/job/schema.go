@@ -34,7 +34,7 @@ func Schema() []nn.Field {
 		{Name: "gradients", Type: nn.TypeText, Default: "int32", Values: []string{"int32", "int16", "int8", "int4"},
 			Summary: "the sums of gradients that workers exchange: int16, int8 and int4 take about a half, a quarter and a seventh of the bytes; needs exact arithmetic"},
 		{Name: "precision", Type: nn.TypeText, Default: "float32", Values: []string{"float32", "int8", "mixed"},
-			Summary: "int8 quantizes the frozen weights of dense, attention and conv2d layers, and the inputs of their products, which saves memory and time; mixed also trains wide layers with int8 products and float32 weights; both are bit-identical on every CPU. Wide transformers that are pretrained or planned with scale get mixed by default"},
+			Summary: "int8 quantizes the frozen weights of dense, attention and conv2d layers, and the inputs of their products, which saves memory and time; mixed also trains wide layers with int8 products and float32 weights; both are bit-identical on every CPU. Some wide transformers that are pretrained or planned with scale get mixed by default"},
 		{Name: "data", Type: nn.TypeFormat, Required: true, Summary: "the training and test records"},
 		{Name: "augment", Type: nn.TypeAugmentations, Summary: "random changes to the training records, drawn anew each time a record is used"},
 		{Name: "model", Type: nn.TypeLayers, Required: true, Summary: "the layers in the order of computation, or `auto`, the default for tables and image folders"},

@@ -44,8 +44,7 @@ func (j *Job) plannedWithPrecision(data dataset.Manifests) (*Job, error) {
 
 // inMixedPrecision returns the job in mixed precision, or nil if its quality is unmeasured or one worker would gain too little.
 func (j *Job) inMixedPrecision(data dataset.Manifests) *Job {
-	width, _ := j.attention()
-	if models := j.Spec.Pretrained; width < minMixedWidth || j.Spec.Contrastive() || len(models) > 1 || len(models) == 1 && models[0].Mode == pretrained.Frozen {
+	if width, _ := j.attention(); width < minMixedWidth || !keepsQualityInMixed(j.Spec) {
 		return nil
 	}
 	spec, err := j.Spec.With(job.Setting{Path: "precision", Value: "mixed"})
@@ -57,6 +56,15 @@ func (j *Job) inMixedPrecision(data dataset.Manifests) *Job {
 		return nil
 	}
 	return mixed
+}
+
+// keepsQualityInMixed reports whether such jobs were measured to learn as well as in float32. That depends on the
+// outlier features of a family's published weights.
+func keepsQualityInMixed(spec *job.Spec) bool {
+	families := []string{"bert", "distilbert", "roberta", "gpt2", "llama", "vit"}
+	return !spec.Contrastive() && len(spec.Pretrained) <= 1 && !slices.ContainsFunc(spec.Pretrained, func(p job.Pretrained) bool {
+		return p.Mode == pretrained.Frozen || !slices.Contains(families, p.Network.Family)
+	})
 }
 
 // repaysQuantizing reports whether each of the job's workers has enough tokens in a step.

@@ -23,9 +23,9 @@ global_batch: 8
 `
 )
 
-func llamaRoot(t *testing.T, width int) string {
+func llamaRoot(t *testing.T, width int, qwen2 bool) string {
 	root, text := t.TempDir(), randommodel.Text(64)
-	if err := (randommodel.Llama{Vocabulary: 512, Width: width, Inner: 4 * width, Layers: 2, Heads: 4, KVHeads: 4, Tied: true}).Write(root); err != nil {
+	if err := (randommodel.Llama{Vocabulary: 512, Width: width, Inner: 4 * width, Layers: 2, Heads: 4, KVHeads: 4, Tied: true, Qwen2: qwen2}).Write(root); err != nil {
 		t.Fatal(err)
 	}
 	hubtest.Write(t, root, "text.txt", randommodel.Text(64*256))
@@ -34,7 +34,7 @@ func llamaRoot(t *testing.T, width int) string {
 }
 
 func TestDefaultPrecision(t *testing.T) {
-	wide, narrow := llamaRoot(t, 384), llamaRoot(t, 192)
+	wide, narrow := llamaRoot(t, 384, false), llamaRoot(t, 192, false)
 	for _, c := range []struct {
 		name, root, text, sets string
 		chosen                 bool
@@ -46,6 +46,7 @@ func TestDefaultPrecision(t *testing.T) {
 		{"classifier", wide, classifier, "", true},
 		{"frozen, as published models are", wide, classifier, "model.mode=frozen", false},
 		{"narrow", narrow, tunedLlama, "", false},
+		{"unmeasured family", llamaRoot(t, 384, true), tunedLlama, "", false},
 		{"named", wide, tunedLlama, "precision=float32", false},
 		{"named int8", wide, tunedLlama, "precision=int8", false},
 		{"own layers", wide, ownGPT, "", false},

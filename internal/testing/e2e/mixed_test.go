@@ -66,7 +66,7 @@ func TestDefaultPrecisionIsForNewTrainings(t *testing.T) {
 	noError(t, randommodel.Llama{Vocabulary: 100, Width: 384, Inner: 1536, Layers: 2, Heads: 4, KVHeads: 4, Tied: true}.Write(filepath.Join(dir, "base")))
 	hubtest.Write(t, dir, "text.txt", randommodel.Text(256))
 	hubtest.Write(t, dir, "job.yaml", "name: wide\nmodel: {pretrained: ./base, mode: lora}\ndata: {format: language, train: text.txt, test: text.txt, length: 32}\nsteps: 2\n")
-	hubtest.Write(t, dir, "search.yaml", "search: {method: grid, fields: {seed: [5]}}\n")
+	hubtest.Write(t, dir, "search.yaml", "search: {method: grid, fields: {seed: [5, 6]}}\n")
 	lockstep := commandsIn(t, dir)
 	hubtest.Write(t, dir, "old.yaml", strings.Replace(lockstep("validate job.yaml --resolved"), "precision: mixed\n", "", 1))
 	loss := func(command string) float64 {
