@@ -55,6 +55,9 @@ func (j *Job) inMixedPrecision(data dataset.Manifests) *Job {
 	if err != nil || j.slowestStep() < minMixedGain*mixed.slowestStep() { // another setting may rule it out
 		return nil
 	}
+	if lora := len(spec.Pretrained) > 0 && spec.Pretrained[0].Mode == pretrained.LoRA; !lora && mixed.Plan.Int8Weights() > 0 {
+		return nil // the job itself freezes layers
+	}
 	return mixed
 }
 

@@ -42,6 +42,7 @@ func TestDefaultPrecision(t *testing.T) {
 		{"LoRA", wide, tunedLlama, "", true},
 		{"LoRA on few tokens", wide, tunedLlama, "data.length=32", true},
 		{"full", wide, tunedLlama, "model.mode=full", true},
+		{"partly frozen", wide, tunedLlama + "groups: [{match: '.*mlp.*', lr_factor: 0}]\n", "model.mode=full", false},
 		{"full on few tokens", wide, tunedLlama, "model.mode=full data.length=32", false},
 		{"classifier", wide, classifier, "", true},
 		{"frozen, as published models are", wide, classifier, "model.mode=frozen", false},

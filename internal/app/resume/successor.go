@@ -55,7 +55,7 @@ func (n *Successor) after(ctx context.Context, earlier *job.Spec) (next *prepare
 			return nil, err
 		}
 	}
-	if n.resolved.PrecisionNote() == "" || earlier.Has("precision") {
+	if n.resolved.PrecisionNote() == "" || earlier.Net.Mixed || earlier.Net.Int8 {
 		return n.resolved, nil
 	}
 	return n.resolveInFloat32(ctx, n.Spec)
