@@ -40,14 +40,20 @@ func (s *Store) PutShards(ctx context.Context, names []string, path func(name st
 	if room := s.Room(); need > max(room/2, 0) {
 		return "", nil, fmt.Errorf("%w: the shards take %s, more than half of the %s that are left (flag --sent-data)", ErrFull, Bytes(need), Bytes(max(room, 0)))
 	}
-	defer s.Hold(files...)()
-	if err = s.adoptAll(ctx, files, path); err == nil {
-		id, err = s.putList(ctx, l)
-	}
+	text, id, err := l.encode()
 	if err != nil {
 		return "", nil, err
 	}
-	return shardScheme + strings.TrimPrefix(id, scheme), s.HoldList(id), nil
+	list, _ := listOf(id)                    // encode has made it
+	release = s.Hold(append(files, list)...) // a deleted job may have had the same list
+	if err = s.adoptAll(ctx, files, path); err == nil {
+		err = s.Put(ctx, list, bytes.NewReader(text))
+	}
+	if err != nil {
+		release()
+		return "", nil, err
+	}
+	return shardScheme + strings.TrimPrefix(id, scheme), release, nil
 }
 
 // adoptAll adds those of some files of this machine that are missing or damaged.
