@@ -35,7 +35,7 @@ func amxOf(isa string) amxChoice {
 	return amxOfProcess()
 }
 
-// amxUnit is what a CPU with AMX offers.
+// amxUnit holds the AMX kernels and their fallback.
 type amxUnit struct {
 	permit   func() error    // must succeed before a kernel runs
 	fallback func() *kernels // returns new kernels without AMX, whose records are not wide
