@@ -58,6 +58,10 @@ func sizes() []size {
 			{"encoder", "MiniLM", "banking77", "examples/intents/job.yaml", "epochs=3", false},
 			{"lora", "SmolLM2-135M, LoRA", "tinyshakespeare", "bench/quality/lora.yaml", "", false},
 		}},
+		{"long", 8, 16, 25 * time.Millisecond, []task{
+			{"gpt", "GPT, 4 blocks", "gcide", "bench/quality/long-gpt.yaml", "", true},
+			{"lora", "SmolLM2-135M, LoRA", "gcide", "bench/quality/long-lora.yaml", "", true},
+		}},
 	}
 }
 
@@ -78,7 +82,7 @@ func (t target) link(s size) cost.Link {
 	return cost.Link{BitsPerSecond: linkRate, Latency: job.DefaultLatency}
 }
 
-// plan resolves a task of a size, in the precision of the peer.
+// plan resolves a task of a size. Only long jobs have their default precision.
 func (t task) plan(ctx context.Context, data string, s size, to target, set ...string) (*prepare.Job, error) {
 	text, err := os.ReadFile(t.file)
 	if err != nil {
@@ -87,7 +91,11 @@ func (t task) plan(ctx context.Context, data string, s size, to target, set ...s
 	link, adjust := to.link(s), slices.DeleteFunc(job.AdjustableSettings(), func(name string) bool { return name == "optimizer" && !to.muon })
 	scale := fmt.Sprintf("scale={machines: %d, network: %s, latency: %s, cores: %d, adjust: [%s]}",
 		to.machines, bitrate.Rate(link.BitsPerSecond), link.Latency, s.cores, strings.Join(adjust, ", "))
-	spec, err := job.Decode(t.file, text, slices.Concat(strings.Fields(t.set), []string{scale, "precision=float32"}, set))
+	float32Only := s.name != "long"
+	if float32Only {
+		set = append(set, "precision=float32")
+	}
+	spec, err := job.Decode(t.file, text, slices.Concat(strings.Fields(t.set), []string{scale}, set))
 	if err != nil {
 		return nil, err
 	}
@@ -96,7 +104,7 @@ func (t task) plan(ctx context.Context, data string, s size, to target, set ...s
 		return nil, err
 	}
 	j, err := prepare.Outline(ctx, spec, root)
-	if err == nil { // a resolved job is in float32 without the field, and results are kept by the hash of that text
+	if err == nil && float32Only { // a resolved job is in float32 without the field, and results are kept by the hash of that text
 		j.Spec, err = j.Spec.With(job.Setting{Path: "precision"})
 	}
 	return j, err

@@ -93,7 +93,7 @@ func (o options) chosenSize() (size, error) {
 	if i := slices.IndexFunc(sizes(), func(s size) bool { return s.name == o.size }); i >= 0 {
 		return sizes()[i], nil
 	}
-	return size{}, fmt.Errorf("-size %s: expected small or full", o.size)
+	return size{}, fmt.Errorf("-size %s: expected small, full or long", o.size)
 }
 
 // train trains one seed of all plans before the next, so that it can be interrupted at any time.

@@ -30,9 +30,9 @@ type result struct {
 	Accuracy float64 `json:"accuracy,omitempty"`
 	F1       float64 `json:"entity_f1,omitempty"`
 	SHA256   string  `json:"weights_sha256"`
-	// Seconds is the elapsed time of the training, which shows the size of the job; the machine may have been busy.
-	Seconds int    `json:"seconds,omitempty"`
-	Commit  string `json:"commit"`
+	// CPUSeconds is the CPU time of the training since its last interruption.
+	CPUSeconds int    `json:"cpu_seconds,omitempty"`
+	Commit     string `json:"commit"`
 }
 
 // score returns the F1 of a tagger, the accuracy of a classifier, or 0.
@@ -84,8 +84,12 @@ func (r *results) train(ctx context.Context, program string, threads int, j *pre
 	if _, done := r.find(j, seed); done || err != nil {
 		return err
 	}
-	dir, err := os.MkdirTemp("", "lockstep-quality-")
+	cache, err := os.UserCacheDir()
 	if err != nil {
+		return err
+	}
+	dir := filepath.Join(cache, "lockstep-bench", "quality-"+key) // the same command continues an interrupted training
+	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return err
 	}
 	defer os.RemoveAll(dir)
@@ -94,9 +98,10 @@ func (r *results) train(ctx context.Context, program string, threads int, j *pre
 		return err
 	}
 	fmt.Fprintln(os.Stderr, time.Now().Format(time.TimeOnly), about)
-	start := time.Now()
-	out, err := output(exec.CommandContext(ctx, program, "train", file, "--data-root", j.Root, "--workers", "1", "--threads", fmt.Sprint(threads),
-		"--set", "workers.verify=0", "--runs", "none", "--json", "--out", filepath.Join(dir, "model.safetensors")))
+	cmd := exec.CommandContext(ctx, program, "train", file, "--data-root", j.Root, "--workers", "1", "--threads", fmt.Sprint(threads),
+		"--set", "workers.verify=0", "--runs", "none", "--json", "--out", filepath.Join(dir, "model.safetensors"))
+	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) } // so that it saves a checkpoint
+	out, err := output(cmd)
 	var trained struct {
 		result
 		Metrics result
@@ -108,7 +113,7 @@ func (r *results) train(ctx context.Context, program string, threads int, j *pre
 		return err
 	}
 	return r.add(result{Job: key, About: about, Loss: trained.Loss, Accuracy: trained.Metrics.Accuracy, F1: trained.Metrics.F1,
-		SHA256: trained.SHA256, Seconds: int(time.Since(start).Seconds()), Commit: table.Revision()})
+		SHA256: trained.SHA256, CPUSeconds: int((cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()).Seconds()), Commit: table.Revision()})
 }
 
 func (r *results) add(one result) error {
