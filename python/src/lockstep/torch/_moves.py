@@ -6,10 +6,10 @@ from typing import Any
 
 import torch
 from torch import Tensor
-from torch.utils._pytree import tree_map_only
 
 from lockstep.torch._elementwise import defined_if
 from lockstep.torch._graph import Layer, Shape, Traced, Unsupported, dense_strides, gathered, stored
+from lockstep.torch._private import tree_map_only
 
 Operator = Callable[..., Any]
 Indices = Sequence[Tensor | None]

@@ -5,13 +5,10 @@ from typing import Any
 
 import torch
 from torch import Tensor
-from torch._decomp import decomposition_table
-from torch._ops import OpOverload
-from torch.utils._python_dispatch import TorchDispatchMode
-from torch.utils._pytree import tree_leaves, tree_map, tree_map_only
 
 from lockstep.torch import _elementwise, _layers, _moves, _sequences
 from lockstep.torch._graph import MAX_INDEX, Shape, Traced, Unsupported
+from lockstep.torch._private import OpOverload, TorchDispatchMode, decomposition, tree_leaves, tree_map, tree_map_only
 
 Rule = Callable[..., Any]  # of the operator and its arguments
 
@@ -119,10 +116,8 @@ class Lowering(TorchDispatchMode):
         self._decomposing.append(operator)
         try:
             result = operator.decompose(*args, **options)
-            if result is NotImplemented and (
-                decomposition := decomposition_table.get(operator) or getattr(operator, "impl_aten", None)
-            ):
-                result = decomposition(*args, **options)
+            if result is NotImplemented and (definition := decomposition(operator)):
+                result = definition(*args, **options)
         finally:
             self._decomposing.pop()
         if result is NotImplemented:

@@ -1,0 +1,102 @@
+"""All private and experimental names of PyTorch that the package uses. A new version of PyTorch may change any of them."""
+
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from typing import Any
+
+import torch
+from torch import Tensor, nn
+from torch._C import DisableTorchFunction
+from torch._C import _disabled_torch_function_impl as disabled_torch_function
+from torch._C import _set_grad_enabled as set_grad_enabled
+from torch._decomp import decomposition_table
+from torch._ops import HigherOrderOperator, OpOverload
+from torch.fx.experimental.symbolic_shapes import GuardOnDataDependentSymNode, free_unbacked_symbols
+from torch.nn.modules import transformer
+from torch.nn.modules.batchnorm import _BatchNorm as BatchNorm
+from torch.nn.modules.instancenorm import _InstanceNorm as InstanceNorm
+from torch.utils._python_dispatch import TorchDispatchMode
+from torch.utils._pytree import tree_flatten, tree_leaves, tree_map, tree_map_only, tree_unflatten
+
+__all__ = [  # the names that are only passed on
+    "BatchNorm",
+    "DisableTorchFunction",
+    "GuardOnDataDependentSymNode",
+    "HigherOrderOperator",
+    "InstanceNorm",
+    "OpOverload",
+    "TorchDispatchMode",
+    "disabled_torch_function",
+    "free_unbacked_symbols",
+    "set_grad_enabled",
+    "tree_flatten",
+    "tree_leaves",
+    "tree_map",
+    "tree_map_only",
+    "tree_unflatten",
+]
+
+Symbolic = torch.SymInt | torch.SymFloat | torch.SymBool
+
+make_wrapper_subclass = Tensor._make_wrapper_subclass
+
+
+def at(value: Any, records: int) -> Any:
+    """Return a symbolic number for a batch of some records."""
+    if not isinstance(value, Symbolic):
+        return value
+    expression = value.node.expr
+    return value.node.pytype(expression.subs(dict.fromkeys(expression.free_symbols, records)))
+
+
+def is_variable(value: Any) -> bool:
+    """Report whether a number is symbolic, and no guard has fixed its value."""
+    return isinstance(value, Symbolic) and bool(value.node.expr.free_symbols)
+
+
+def example_sizes(value: Any) -> list[int]:
+    """Return the values that all symbols had when a symbolic number was captured."""
+    return [int(n) for n in value.node.shape_env.backed_var_to_val.values()]
+
+
+def declared_arguments(operator: Any) -> list[Any]:
+    """Return the arguments in the schema of an operator, each with name and default_value."""
+    return operator._schema.arguments if hasattr(operator, "_schema") else []
+
+
+def decomposition(operator: OpOverload) -> Callable[..., Any] | None:
+    """Return PyTorch's definition of an operator in terms of others, if there is one."""
+    return decomposition_table.get(operator) or getattr(operator, "impl_aten", None)
+
+
+def in_custom_function() -> bool:
+    """Report whether the forward method of an autograd.Function is running."""
+    return not torch._C._is_fwd_grad_enabled() and not torch.is_inference_mode_enabled()
+
+
+def has_hooks(x: Tensor | nn.Module | torch.optim.Optimizer) -> bool:
+    """Report whether a tensor or a module has hooks for gradients, or an optimizer has hooks for its step."""
+    if isinstance(x, Tensor):
+        return bool(x._backward_hooks or x._post_accumulate_grad_hooks)
+    if isinstance(x, nn.Module):
+        return bool(x._backward_hooks or x._backward_pre_hooks)
+    return bool(x._optimizer_step_pre_hooks or x._optimizer_step_post_hooks)
+
+
+def is_compiled(module: nn.Module) -> bool:
+    """Report whether a module is the wrapper that torch.compile returns."""
+    return hasattr(module, "_orig_mod")
+
+
+@contextmanager
+def without_mask_detection() -> Iterator[None]:
+    """Keep nn.Transformer from testing whether its mask is causal, a branch that torch.export cannot follow.
+
+    It then applies the mask itself, with the same result. The rule for attention recognizes a causal one.
+    """
+    detect = transformer._detect_is_causal_mask
+    transformer._detect_is_causal_mask = lambda mask, is_causal=None, size=None: is_causal is True
+    try:
+        yield
+    finally:
+        transformer._detect_is_causal_mask = detect
