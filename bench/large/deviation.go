@@ -99,7 +99,7 @@ func (r *accuracyRun) train() (*nn.Trainer, error) {
 	t.Init()
 	steps, _ := r.Length()
 	batches, perEpoch := r.trainSet.BatchReader(r.Train.Dealer), r.StepsPerEpoch()
-	loop := trainloop.Loop{Learner: trainloop.Of(t), Lanes: []int{0}}
+	loop := trainloop.Of(t, trainloop.Source{Lanes: []int{0}})
 	for step := 0; step < steps && err == nil; step++ {
 		loop.Read = func(lanes []int, _ int) (*nn.Batch, error) { return batches.Read(lanes, step/perEpoch, step%perEpoch) }
 		_, err = loop.Update(1)

@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/lockstep-ml/lockstep/internal/base/shapes"
+	"github.com/lockstep-ml/lockstep/internal/trainloop"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
@@ -95,13 +96,13 @@ func (t *trainer) timeStep(limit roofline) (map[string]effort, error) {
 		return nil
 	})
 	var batch *nn.Batch
-	t.loop.Sum = func(b *nn.Batch) error {
+	t.loop.Measure(func(l trainloop.Learner, b *nn.Batch) error {
 		defer enter("optimizer")
 		batch = b
 		clear(kinds) // of an attempt that is repeated
 		current = ""
-		return t.learner.Gradient(b, nil)
-	}
+		return l.Gradient(b, nil)
+	})
 	if err := t.train(1, call); err != nil || calls%len(order) != 0 {
 		return nil, cmp.Or(err, fmt.Errorf("%d reports of progress instead of %d for each group of lanes", calls, len(order)))
 	}

@@ -24,7 +24,7 @@ type trainer struct {
 	job     *prepare.Job
 	engine  *tensor.Engine
 	learner *nn.Trainer
-	loop    trainloop.Loop
+	loop    *trainloop.Loop
 	set     *dataset.Set
 	batches *dataset.BatchReader
 	cache   string
@@ -52,9 +52,6 @@ func newTrainer(ctx context.Context, n task, threads int, overrides ...string) (
 		return nil, err
 	}
 	t := &trainer{job: j, stepsPerEpoch: j.StepsPerEpoch(), localSteps: j.Plan.LocalSteps()}
-	for lane := range j.Spec.Lanes {
-		t.loop.Lanes = append(t.loop.Lanes, lane)
-	}
 	if t.engine, err = tensor.New(tensor.Config{Threads: threads, ISA: os.Getenv("LOCKSTEP_ISA")}); err != nil {
 		return nil, err
 	}
@@ -70,7 +67,10 @@ func newTrainer(ctx context.Context, n task, threads int, overrides ...string) (
 		return nil, errors.Join(err, t.close())
 	}
 	t.learner.Init()
-	t.loop.Learner = trainloop.Of(t.learner)
+	t.loop = trainloop.Of(t.learner, trainloop.Source{})
+	for lane := range j.Spec.Lanes {
+		t.loop.Lanes = append(t.loop.Lanes, lane)
+	}
 	return t, nil
 }
 

@@ -42,10 +42,10 @@ func newLoop(t *nn.Trainer, b *nn.Batch) *trainloop.Loop {
 		}
 		alone[lane] = &nn.Batch{Rows: []int{0, to - from}, Lanes: []int{lane}, Inputs: cut(b.Inputs[0]), Targets: cut(b.Targets[0])}
 	}
-	return &trainloop.Loop{Learner: trainloop.Of(t), Lanes: b.Lanes, Read: func(lanes []int, _ int) (*nn.Batch, error) {
+	return trainloop.Of(t, trainloop.Source{Lanes: b.Lanes, Read: func(lanes []int, _ int) (*nn.Batch, error) {
 		if len(lanes) < len(b.Lanes) {
 			return alone[lanes[0]], nil
 		}
 		return b, nil
-	}}
+	}})
 }

@@ -7,12 +7,14 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/base/machine"
 	"github.com/lockstep-ml/lockstep/internal/base/timeline"
 	"github.com/lockstep-ml/lockstep/internal/bench/netem"
 	"github.com/lockstep-ml/lockstep/internal/trainloop"
+	"github.com/lockstep-ml/lockstep/internal/trainloop/verify"
 	"github.com/lockstep-ml/lockstep/internal/transport/overlap"
 	"github.com/lockstep-ml/lockstep/pkg/allreduce"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
@@ -82,9 +84,9 @@ func (r *scaleRank) obey(ctx context.Context, conn *allreduce.Conn, lines *bufio
 	}
 	r.times = timeline.New()
 	if r.workers > 1 && r.gradients != noGradients {
-		pipeline := overlap.New(ctx, overlap.Timed(ring, r.times), r.loop.Learner, r.times, func(err error) error { return err })
+		pipeline := overlap.New(ctx, overlap.Timed(ring, r.times, new(atomic.Int32)), r.loop.Learner, r.times, func(err error) error { return err })
 		defer pipeline.Close()
-		for r.loop.Sum = pipeline.Gradient; !pipeline.Settled(); {
+		for r.loop.Join(pipeline, new(verify.Verifier), r.times); !pipeline.Settled(); {
 			if _, err := r.loop.Update(r.localSteps); err != nil {
 				return err
 			}

@@ -41,7 +41,7 @@ func (w *work) prepare(eng *tensor.Engine, n network, exact bool, lanes, workers
 		return err
 	}
 	w.loop = newLoop(t, w.batch)
-	w.loop.Sum, w.loop.Repeating = w.sum, func(bool) { w.begin() }
+	w.loop.Measure(w.sum)
 	return nil
 }
 
@@ -104,9 +104,11 @@ func grouped(operations []costmodel.Operation, g overlap.Grouping) []costmodel.O
 
 // step takes a step, or a round of local ones, and notes its operations.
 func (w *work) step() (s step, err error) {
-	w.begin()
-	if _, err := w.loop.Update(1); err != nil {
-		return s, err
+	for o := (nn.Outcome{Repeat: true}); o.Repeat; {
+		w.begin()
+		if o, err = w.loop.Attempt(1, false); err != nil {
+			return s, err
+		}
 	}
 	s.operations, s.update = w.operations, w.clock()-w.began
 	s.all = s.update
@@ -123,11 +125,10 @@ func (w *work) begin() {
 }
 
 // sum computes the gradient, and notes the all-reduces instead of running them.
-func (w *work) sum(b *nn.Batch) error {
+func (w *work) sum(l trainloop.Learner, b *nn.Batch) error {
 	if w.localSteps > 0 { // each lane has taken one step, which stands for all of the round
 		w.began -= (w.clock() - w.began) * time.Duration(w.localSteps-1)
 	}
-	l := w.loop.Learner
 	buckets := l.Buckets()
 	l.ShareWith(func(words []int32) error {
 		w.note(len(words), true)

@@ -140,7 +140,8 @@ func trainRank(ctx context.Context, n network, rank, workers int, link allreduce
 	for b.Lanes[0] = rank; err == nil && more(b.Step); b.Step++ {
 		// A pipeline that is kept would try other groupings of the buckets.
 		p := overlap.New(ctx, ring, trainer, timeline.New(), func(err error) error { return err })
-		if err = p.Gradient(b); err == nil {
+		trainer.ShareWith(p.Share)
+		if err = errors.Join(p.Begin(overlap.Plain), trainer.Gradient(b, p.Ready), p.Wait()); err == nil {
 			_, err = trainer.Commit()
 		}
 		p.Close()

@@ -2,7 +2,7 @@
 //
 // An update is one step of all local lanes. If a gradient does not fit its exponent, every rank repeats it:
 //
-//	batch -> gradient -> all-reduce -> commit
+//	batch -> gradient -> all-reduce -> settle -> all-gather of Muon's updates -> apply
 //
 // The first steps of a job take this path once more, for a probe of a few records that finds the exponents.
 //
@@ -12,108 +12,159 @@
 //	lane 0   step step … step |
 //	lane 1                    | step step … step | outer gradient -> all-reduce -> commit
 //
-// An update that fails leaves the parameters as they were. The loop allocates nothing.
+// [Loop.Attempt] has the whole sequence. An update that fails leaves the parameters as they were. The loop allocates nothing.
 package trainloop
 
 import (
+	"github.com/lockstep-ml/lockstep/internal/base/timeline"
 	"github.com/lockstep-ml/lockstep/internal/transport/overlap"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// Learner is the part of nn.Trainer that a Loop drives.
-type Learner interface {
-	overlap.Learner
-	Commit() (nn.Outcome, error)
-}
-
-// Replicas is the Learner of a job with local steps. *nn.Replicas implements it.
-type Replicas interface {
-	Learner
-	// Step trains the only lane of a batch by itself. Rewind discards the round.
-	Step(b *nn.Batch) error
-	Rewind()
-}
-
-// Of returns the replicas of a trainer with local steps, and otherwise the trainer.
-func Of(t *nn.Trainer) Learner {
-	if r := t.Replicas(); r != nil {
-		return r
-	}
-	return t
-}
-
-// Loop trains the lanes of one rank.
-type Loop struct {
-	Learner Learner
-	Lanes   []int
-	// Read returns the batch of some lanes for a step, which counts from the start of the update. A repeated
-	// step reads its batch again.
-	Read func(lanes []int, step int) (*nn.Batch, error)
-
-	// Sum computes the gradient and sums it over the ranks, as overlap.Pipeline.Gradient does. It is nil for
-	// a rank that trains alone.
-	Sum func(b *nn.Batch) error
-	// Attempt, unless nil, is called instead of Compute, which it calls in turn.
-	Attempt func(steps int) error
-	// Repeating, unless nil, is called before a step is computed again, after an overflow or a probe.
-	Repeating func(probe bool)
-
-	none nn.Batch // the outer gradient has no records
-}
-
-// Update takes one step, or with local steps a round of that many.
+// Update takes one step, or with local steps a round of that many, in as many attempts as that needs.
 func (l *Loop) Update(steps int) (nn.Outcome, error) {
-	if r, ok := l.Learner.(Replicas); ok {
-		defer r.Rewind()
-	}
-	attempt := l.Attempt
-	if attempt == nil {
-		attempt = l.Compute
-	}
 	for {
-		if err := attempt(steps); err != nil {
-			return nn.Outcome{}, err
-		}
-		outcome, err := l.Learner.Commit()
-		if err != nil || !outcome.Repeat {
+		if outcome, err := l.Attempt(steps, false); err != nil || !outcome.Repeat {
 			return outcome, err
 		}
-		if l.Repeating != nil {
-			l.Repeating(outcome.Probe)
-		}
 	}
 }
 
-// Compute does all of an update but its commit. The next call discards the result.
-func (l *Loop) Compute(steps int) error {
-	r, ok := l.Learner.(Replicas)
-	if !ok {
-		b, err := l.Read(l.Lanes, 0)
-		if err != nil {
-			return err
-		}
-		return l.sum(b)
+// Attempt computes an update, and commits it unless the outcome asks to repeat it. If it is verified, each rank also
+// does the work of its neighbor. The numbers are those of "The life of a step" in ARCHITECTURE.md.
+func (l *Loop) Attempt(steps int, verified bool) (o nn.Outcome, err error) {
+	defer l.discard()
+	lanesOf := func(offset int) error { return l.recompute(&l.Neighbors[offset-1], steps) }
+	if err := l.verifier.Begin(verified, lanesOf); err != nil {
+		return o, err
 	}
-	r.Rewind()
-	for i := range l.Lanes {
+	batch, err := l.records(&l.Source, steps) // 1: the records; with local steps, each lane trains on its own
+	if err != nil {
+		return o, err
+	}
+	if err := l.ring.Begin(l.kind(verified)); err != nil {
+		return o, err
+	}
+	if err := l.gradient(batch); err != nil { // 2 to 4: forward and backward, while final buckets go round the ring
+		return o, err
+	}
+	if err := l.ring.Wait(); err != nil { // 5: the last buckets, and the statistics
+		return o, err
+	}
+	if err := l.verifier.Compare(l.work, lanesOf); err != nil {
+		return o, err
+	}
+	if l.times.Enter(timeline.Update); l.replicas != nil {
+		return l.replicas.Commit() // an outer step neither overflows nor uses Muon
+	}
+	if o, err = l.trainer.Settle(); err != nil || o.Repeat { // 6: an overflow or a probe
+		return o, err
+	}
+	own, parts := l.ring.Division()
+	for _, d := range l.trainer.Directions(parts) { // 7: Muon
+		if err := l.orthogonalizeAndGather(d, own, verified); err != nil {
+			return o, err
+		}
+	}
+	return l.trainer.Apply() // 8: mean, clipping and optimizer
+}
+
+// records returns the batch of a step. With local steps it trains the round instead, whose outer gradient needs no records.
+func (l *Loop) records(from *Source, steps int) (*nn.Batch, error) {
+	if l.replicas == nil {
+		return from.Read(from.Lanes, 0)
+	}
+	l.replicas.Rewind()
+	for i := range from.Lanes {
 		for step := range steps {
-			b, err := l.Read(l.Lanes[i:i+1], step)
+			b, err := from.Read(from.Lanes[i:i+1], step)
 			if err != nil {
-				return err
+				return nil, err
 			}
-			if err := r.Step(b); err != nil {
-				return err
+			if err := l.replicas.Step(b); err != nil {
+				return nil, err
 			}
 		}
 	}
-	return l.sum(&l.none)
+	if !l.verifier.Recomputing() {
+		l.times.Enter(timeline.Update)
+	}
+	return &l.none, nil
 }
 
-func (l *Loop) sum(b *nn.Batch) error {
-	if l.Sum != nil {
-		return l.Sum(b)
+// Probing reports whether the next attempt is a probe: see nn.Trainer.Probing.
+func (l *Loop) Probing() bool { return l.replicas == nil && l.trainer.Probing() }
+
+// kind returns what the next attempt needs of the ring.
+func (l *Loop) kind(verified bool) overlap.Kind {
+	switch {
+	case l.Probing():
+		return overlap.Probe
+	case verified:
+		return overlap.Exact
 	}
-	return l.Learner.Gradient(b, nil)
+	return overlap.Plain
+}
+
+// gradient runs the forward and the backward pass, which calls bucketReady.
+func (l *Loop) gradient(b *nn.Batch) error {
+	ready := l.ready
+	if l.Probing() {
+		ready = nil
+	}
+	err := l.Learner.Gradient(b, ready)
+	l.verifier.Stats(l.Learner.Stats(), l.replicas != nil || l.trainer.Finite())
+	return err
+}
+
+// bucketReady sends a bucket of this rank's gradient round the ring.
+func (l *Loop) bucketReady(i int) {
+	if l.verifier.Bucket(&l.buckets[i]); !l.verifier.Recomputing() {
+		l.ring.Ready(i)
+	}
+}
+
+// recompute computes the gradient of another rank, for the verifier.
+func (l *Loop) recompute(from *Source, steps int) error {
+	b, err := l.records(from, steps)
+	if err != nil {
+		return err
+	}
+	return l.gradient(b)
+}
+
+// orthogonalizeAndGather computes this rank's part of Muon's update, and all-gathers the parts. Each reaches all
+// replicas, so they are verified as the lanes are.
+func (l *Loop) orthogonalizeAndGather(d nn.Directions, own int, verified bool) error {
+	parts := d.Parts()
+	if len(parts) == 1 {
+		return d.Compute(0)
+	}
+	partOf := func(offset int) error {
+		rank := (own + offset) % len(parts)
+		err := d.Compute(rank)
+		l.verifier.Hash(parts[rank])
+		return err
+	}
+	if err := l.verifier.Begin(verified, partOf); err != nil {
+		return err
+	}
+	began := l.times.Now()
+	if err := d.Compute(own); err != nil {
+		return err
+	}
+	if err := l.ring.Gather(parts, l.times.Now()-began); err != nil {
+		return err
+	}
+	l.verifier.Gathered(parts, own)
+	return l.verifier.Compare("the update", partOf)
+}
+
+// discard drops what an attempt has not committed.
+func (l *Loop) discard() {
+	if l.verifier.Close(); l.replicas != nil {
+		l.replicas.Rewind()
+	}
 }
 
 // Steps returns the number of steps in the update that begins at a step of an epoch. An epoch has as few

@@ -28,6 +28,8 @@ type Trainer struct {
 	frozen   frozenHash
 	replicas *Replicas // nil without local steps
 	length   int       // see SetLength
+	norm     float64   // of the settled gradient
+	division division
 
 	calibration *calibration // nil unless the moving average has running statistics
 }
@@ -60,7 +62,7 @@ func NewTrainer(eng *tensor.Engine, plan *Plan, maxRows, maxLanes int) (*Trainer
 func (t *Trainer) Resize(maxRows, maxLanes int) error {
 	state := t.state(false)
 	t.exec, t.grad, t.eval, t.calibration, t.replicas = nil, nil, nil, nil, nil
-	t.opt.Progress = nil
+	t.opt.Progress, t.opt.Pending = nil, nil
 	t.DivideUpdates(1, nil)
 	t.opt.Eng.Release()
 	machine.Reclaim(t.plan.Memory(maxRows, maxLanes))
@@ -117,6 +119,7 @@ func (t *Trainer) Gradient(b *Batch, ready func(bucket int)) error {
 	if t.Probing() {
 		b = t.probeBatch(b)
 	}
+	t.opt.Pending = nil
 	t.stats.Begin(b)
 	t.exec.run.Back.Postponed.N = nil // of a step that failed
 	if err := t.grad.Begin(b, t.exec.run.Back.Share); err != nil {
@@ -173,93 +176,6 @@ func (t *Trainer) WatchBackward(watch func(running bool)) { t.exec.run.Back.Watc
 // muon orthogonalizes a large matrix. Resize removes the function.
 func (t *Trainer) WatchProgress(watch func(done float64) error) {
 	t.exec.run.Back.Progress, t.opt.Progress = watch, watch
-}
-
-// Outcome is the result of a commit.
-type Outcome struct {
-	// Repeat means that only the exponents have changed: compute the gradient of the same batch
-	// again. Unless Probe is set, a gradient was too large for its exponent.
-	Repeat bool
-	// Probe means that only a few records were computed: see Trainer.Probing.
-	Probe bool
-	// LocalRepeats is the largest number of steps that a lane has repeated in a round of local steps.
-	LocalRepeats int
-	// Loss is the mean over the records of all lanes. Metrics are in the order of
-	// Plan.MetricNames and are valid until the next call. Both were measured before the
-	// update. An undefined metric is NaN.
-	Loss    float64
-	Metrics []float64
-	// LR is the learning rate of the model's update.
-	LR float64
-	// GradientNorm is the norm of the model's mean gradient before clipping. It is measured in
-	// every 8th step, and 0 in the others.
-	GradientNorm float64
-	// Records is the number of records in all lanes of the batch.
-	Records int
-}
-
-// Commit updates the parameters from Buckets and Stats, which must by now hold the sums
-// over all ranks. Given the same sums, every rank does exactly the same. If it returns an
-// error or asks to repeat the step, the parameters are unchanged. A trainer with local steps
-// returns an error: its Replicas train it.
-func (t *Trainer) Commit() (Outcome, error) {
-	if t.replicas != nil {
-		return Outcome{}, errors.New("nn: the job has local_steps, which Trainer.Commit would ignore; " +
-			"train it with lockstep.Train or through Trainer.Replicas, or remove local_steps")
-	}
-	return t.commit()
-}
-
-// commit is Commit, also for the step of one replica.
-func (t *Trainer) commit() (Outcome, error) {
-	if o, err := t.settle(); err != nil || o.Repeat {
-		return o, err
-	}
-	return t.update()
-}
-
-// settle completes the sums of a step and its statistics, unless the step must be repeated.
-func (t *Trainer) settle() (Outcome, error) {
-	if t.Probing() {
-		return t.commitProbe(), nil
-	}
-	p, s := t.plan, t.stats
-	late := s.Brief != nil && s.Brief.Read(s.Words, p.g.Spec.Lanes)
-	if err := s.CheckFinite(); err != nil {
-		return Outcome{Repeat: late}, err
-	}
-	if t.grad.Overflowed(s) || late {
-		return Outcome{Repeat: true}, nil
-	}
-	if t.grad.Quantizer != nil {
-		t.grad.Quantizer.Finish()
-	}
-	s.Combine(s.Words, p.g.Layout.Words)
-	return Outcome{}, nil
-}
-
-// update changes the state by a settled step.
-func (t *Trainer) update() (Outcome, error) {
-	p, s := t.plan, t.stats
-	factor := t.rateFactor(int(t.opt.Updates[0])) * t.monitor.Slowdown()
-	norm, err := t.opt.Step(t.grad, s, factor)
-	if err != nil {
-		return Outcome{}, err
-	}
-	t.layers.Run(0)
-	if t.calibration != nil {
-		t.calibration.commit(int(t.opt.Updates[0]))
-	}
-	t.grad.Follow(s, t.opt)
-	if s.Brief != nil {
-		s.Brief.Follow(p.g.Spec.Lanes, int(t.opt.Updates[0]))
-	}
-	s.TakeRanked(func(lane int) []int32 { return s.LaneWords(lane)[p.g.Layout.Ranked:] })
-	if t.replicas == nil { // otherwise Replicas.Commit adds the whole round
-		t.epoch.Add(&s.Accumulator)
-	}
-	loss, metrics := s.Results()
-	return Outcome{Loss: loss, Metrics: metrics, LR: p.g.Nets[0].Training.LR * factor, GradientNorm: norm, Records: int(s.Total[0])}, nil
 }
 
 // Replicas returns the replicas of the trainer, or nil if the job has no local steps.

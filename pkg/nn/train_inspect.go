@@ -32,7 +32,7 @@ func (t *Trainer) Inspect(b *Batch) (in Inspection, err error) {
 		if err := t.Gradient(b, nil); err != nil {
 			return in, err
 		}
-		if o, err = t.settle(); err != nil {
+		if o, err = t.completeSums(); err != nil {
 			return in, err
 		}
 	}

@@ -75,42 +75,6 @@ func (a *activity) watching(ctx context.Context) context.Context {
 	return progress.With(ctx, func(string, int64, int64) { a.advance() })
 }
 
-// awaitedRing is a ring whose sums count as waiting for others.
-type awaitedRing struct {
-	ring
-	activity *activity
-}
-
-func (r awaitedRing) SumInt32(ctx context.Context, v []int32) error {
-	r.activity.pause()
-	defer r.activity.resume()
-	return r.ring.SumInt32(ctx, v)
-}
-
-func (r awaitedRing) SumFloat32(ctx context.Context, v []float32) error {
-	r.activity.pause()
-	defer r.activity.resume()
-	return r.ring.SumFloat32(ctx, v)
-}
-
-func (r awaitedRing) SumPackedWith(ctx context.Context, v []int32, width int, exact []int32) error {
-	r.activity.pause()
-	defer r.activity.resume()
-	return r.ring.SumPackedWith(ctx, v, width, exact)
-}
-
-func (r awaitedRing) StartPacked(ctx context.Context, v []int32, width int) error {
-	r.activity.pause()
-	defer r.activity.resume()
-	return r.ring.StartPacked(ctx, v, width)
-}
-
-func (r awaitedRing) Gather(ctx context.Context, parts [][]int32) error {
-	r.activity.pause()
-	defer r.activity.resume()
-	return r.ring.Gather(ctx, parts)
-}
-
 // watchdogChecks is the number of checks within the timeout of a watchdog.
 const watchdogChecks = 20
 

@@ -34,9 +34,9 @@
 // # The life of a step
 //
 //	loader -> Gradient -> buckets go round the ring while the backward pass continues
-//	       -> statistics go round the ring -> Commit -> the position moves
+//	       -> statistics go round the ring -> Muon's updates are gathered -> Apply -> the position moves
 //
-// Package internal/trainloop has this sequence, with repeated steps and local steps; stepper.go connects it.
+// trainloop.Loop.Attempt is this sequence, with local steps and verification; stepper.go connects it.
 // If records differ in length, the ranks divide the lanes anew in every step: see balance.go.
 //
 // # Faults

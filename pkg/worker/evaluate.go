@@ -29,7 +29,7 @@ func (g *generation) evaluateStart(ctx context.Context) error {
 
 // shareOverRing lets the learner exchange numbers with the other ranks outside of training.
 func (g *generation) shareOverRing(ctx context.Context) {
-	g.verifier.tap.around(g.replica.learner).ShareWith(func(words []int32) error { return broken(g.members, g.ring.SumInt32(ctx, words)) })
+	g.replica.learner.ShareWith(g.verifier.Sharing(func(words []int32) error { return broken(g.members, g.ring.SumInt32(ctx, words)) }))
 }
 
 // endEpoch evaluates the model and moves on to the next epoch. The replica changes only
@@ -82,27 +82,25 @@ func (g *generation) evaluate(ctx context.Context, on *measured) (loss float64, 
 // If verification is due, compute is first called for the lanes of another rank.
 func (g *generation) sumOverLanes(ctx context.Context, compute func(lanes []int) (words []int32, finite bool, err error)) error {
 	defer g.times.Enter(g.times.Enter(timeline.Evaluation))
+	v := g.verifierIn(ctx)
+	defer v.Close()
 	var stats []int32
 	measure := func(offset int) error {
 		words, finite, err := compute(g.lanesAt(offset))
 		stats = words
-		g.verifier.tap.contribute(stats)
-		g.verifier.tap.canonicalize(finite)
+		v.Stats(stats, finite)
 		return err
 	}
-	own := func() error {
-		if err := measure(0); err != nil {
-			return err
-		}
-		if err := g.ring.SumInt32(ctx, stats); err != nil {
-			return broken(g.members, fmt.Errorf("evaluation after epoch %d: %w", g.replica.at.Epoch, err))
-		}
-		return nil
+	if err := v.Begin(g.verifier.evaluations.due(g.task.verify), measure); err != nil {
+		return err
 	}
-	if g.verifier.evaluations.due(g.task.verify) {
-		return g.verified(ctx, "the evaluation", own, measure)
+	if err := measure(0); err != nil {
+		return err
 	}
-	return own()
+	if err := g.ring.SumInt32(ctx, stats); err != nil {
+		return broken(g.members, fmt.Errorf("evaluation after epoch %d: %w", g.replica.at.Epoch, err))
+	}
+	return g.withSuspects(v.Compare("the evaluation", measure))
 }
 
 // eachBatch calls f with the batches of some lanes of a dataset.

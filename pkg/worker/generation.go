@@ -78,7 +78,7 @@ func (g *generation) run(hardStop, softStop context.Context) error {
 	}
 	defer leave()
 	defer func() { g.log.Info("generation ended", zap.Int64("bytes_sent", r.Sent())) }()
-	g.ring = overlap.Timed(awaitedRing{r, &g.reporter.work}, g.times)
+	g.ring = overlap.Timed(r, g.times, &g.reporter.work.busy)
 	g.times.Begin(g.task.job)
 	defer g.times.Enter(timeline.Idle)
 	defer g.reporter.end()

@@ -151,9 +151,9 @@ func (p *probingToy) Gradient(b *nn.Batch, ready func(bucket int)) error {
 	return nil
 }
 
-func (p *probingToy) Commit() (nn.Outcome, error) {
+func (p *probingToy) Settle() (nn.Outcome, error) {
 	if p.probed {
-		return p.toy.Commit()
+		return p.toy.Settle()
 	}
 	p.probed = true
 	return nn.Outcome{Repeat: true, Probe: true}, nil

@@ -19,24 +19,25 @@ import (
 type stepper struct {
 	*generation
 	ctx      context.Context
-	loop     trainloop.Loop
+	loop     *trainloop.Loop
 	rounds   bool              // the job has local steps
 	sources  []batches         // one for all lanes of this rank; in rounds one for each
 	pipeline *overlap.Pipeline // nil on a worker that trains alone
 
 	// Of the current update:
-	batch    *nn.Batch // kept for further attempts; nil in rounds
-	records  int
-	checking bool // another rank recomputes it
+	batch   *nn.Batch // kept for further attempts; nil in rounds
+	records int
 }
 
 func (g *generation) newStepper(ctx context.Context) (*stepper, error) {
 	s := &stepper{generation: g, ctx: ctx, rounds: g.task.localSteps > 0}
-	s.loop = trainloop.Loop{Learner: g.replica.learner, Lanes: g.lanes(), Read: s.read, Sum: s.sum, Attempt: s.attempt, Repeating: g.replica.overflow}
+	var lanes replicas
 	afterBackward := timeline.Forward
 	if s.rounds {
-		s.loop.Learner, afterBackward = g.task.replicas(g.replica.learner), timeline.Update // of one lane
+		lanes, afterBackward = g.task.replicas(g.replica.learner), timeline.Update // of one lane
 	}
+	s.loop = trainloop.New(g.replica.learner, lanes, trainloop.Source{Lanes: g.lanes(), Read: s.read})
+	s.loop.Neighbors = [2]trainloop.Source{s.neighbor(1), s.neighbor(2)}
 	if g.task.refit != nil {
 		g.task.refit.setLength(g.replica.learner, g.replica.refitSteps())
 	}
@@ -44,7 +45,6 @@ func (g *generation) newStepper(ctx context.Context) (*stepper, error) {
 		s.close()
 		return nil, local("training data: %w", err)
 	}
-	s.loop.Learner.ShareWith(nil)
 	g.replica.learner.WatchBackward(func(running bool) {
 		if running {
 			g.enter(timeline.Backward)
@@ -52,12 +52,10 @@ func (g *generation) newStepper(ctx context.Context) (*stepper, error) {
 			g.enter(afterBackward)
 		}
 	})
-	if tapped := g.verifier.tap.around(s.loop.Learner); len(g.members) > 1 {
-		s.pipeline = overlap.New(ctx, tappedRing{g.ring, tapped}, checkedLearner{tapped, s}, g.times, func(err error) error { return broken(g.members, err) })
-		if s.rounds {
-			s.pipeline.SumAtOnce()
-		}
+	if len(g.members) > 1 {
+		s.pipeline = overlap.New(ctx, g.ring, s.loop.Learner, g.times, func(err error) error { return broken(g.members, err) })
 	}
+	s.loop.Join(s.pipeline, g.verifierIn(ctx), g.times)
 	return s, nil
 }
 
@@ -81,9 +79,7 @@ func (s *stepper) open() error {
 }
 
 func (s *stepper) close() {
-	if s.pipeline != nil {
-		s.pipeline.Close()
-	}
+	s.pipeline.Close()
 	for _, source := range s.sources {
 		source.Close()
 	}
@@ -120,18 +116,40 @@ func (s *stepper) step() (err error) {
 
 // update runs the loop. A step that is not finite is verified before it ends the job, which may be innocent.
 func (s *stepper) update(steps int) (nn.Outcome, error) {
-	s.checking = s.verifies(steps)
-	outcome, err := s.loop.Update(steps)
-	if !errors.Is(err, nn.ErrNotFinite) || s.rounds || s.checking || s.task.verify == 0 {
+	verified := s.verifies(steps)
+	outcome, err := s.attempts(steps, verified)
+	if !errors.Is(err, nn.ErrNotFinite) || s.rounds || verified || s.task.verify == 0 {
 		return outcome, err
 	}
-	s.checking = true
-	if _, err = s.loop.Update(steps); err == nil {
+	if _, err = s.attempts(steps, true); err == nil {
 		s.replica.held = false // the first result may have left traces
 		err = fmt.Errorf("silent data corruption: the result at %s was finite only when it was repeated, so one of %s computes wrongly at times; "+
 			"resume the job from its checkpoint, or submit it with workers.verify=1 to find the machine", s.replica.at, names(s.members))
 	}
 	return outcome, err
+}
+
+// attempts repeats an update until it is committed. The position counts the attempts, because they change the exponents.
+func (s *stepper) attempts(steps int, verified bool) (nn.Outcome, error) {
+	passes := steps * len(s.sources)
+	if verified {
+		passes *= 2
+	}
+	for {
+		s.records = 0
+		s.reporter.beginStep(passes)
+		outcome, err := s.loop.Attempt(steps, verified)
+		if err != nil {
+			return outcome, s.withSuspects(err)
+		}
+		if len(s.members) > 1 {
+			s.reportThroughput()
+		}
+		if !outcome.Repeat {
+			return outcome, nil
+		}
+		s.replica.overflow(outcome.Probe)
+	}
 }
 
 // next returns the batch of a source, which must be that of a position.
@@ -161,7 +179,7 @@ func (s *stepper) ahead(step int) position {
 	return position{Epoch: s.replica.at.Epoch, Step: s.replica.at.Step + step}
 }
 
-// read is Loop.Read for the lanes of this rank.
+// read is Source.Read for the lanes of this rank.
 func (s *stepper) read(lanes []int, step int) (batch *nn.Batch, err error) {
 	if batch = s.batch; s.rounds {
 		if batch, err = s.next(s.sources[slices.Index(s.loop.Lanes, lanes[0])], s.ahead(step)); err != nil {
@@ -173,55 +191,14 @@ func (s *stepper) read(lanes []int, step int) (batch *nn.Batch, err error) {
 	}
 	s.times.Enter(timeline.Forward)
 	s.records += batch.Len()
-	if !overlap.Probing(s.loop.Learner) { // most ranks compute nothing in a probe, and would seem very fast
+	if !s.loop.Probing() { // most ranks compute nothing in a probe, and would seem very fast
 		s.worked += s.task.work(batch)
 	}
 	return batch, nil
 }
 
-// sum is Loop.Sum.
-func (s *stepper) sum(b *nn.Batch) error {
-	if s.rounds {
-		s.times.Enter(timeline.Update)
-	}
-	if s.pipeline == nil {
-		return s.unsummed(b)
-	}
-	err := s.pipeline.Gradient(b)
-	if err == nil {
-		s.reportThroughput()
-	}
-	return err
-}
-
-// unsummed computes a gradient without the all-reduce.
-func (s *stepper) unsummed(b *nn.Batch) error { return s.verifier.tap.Gradient(b, ignore) }
-
-func ignore(int) {}
-
-// attempt is Loop.Attempt: it computes the update once, with verification if that is due.
-func (s *stepper) attempt(steps int) error {
-	defer s.times.Enter(timeline.Update)
-	s.records = 0
-	passes, what := steps*len(s.sources), "the gradient"
-	if !s.checking {
-		s.reporter.beginStep(passes)
-		return s.loop.Compute(steps)
-	}
-	compute := func(l *trainloop.Loop) error {
-		err := l.Compute(steps)
-		s.verifier.tap.canonicalize(s.rounds || s.replica.learner.Finite())
-		return err
-	}
-	if s.rounds {
-		what = "the local steps"
-	}
-	s.reporter.beginStep(2 * passes)
-	return s.verified(s.ctx, what, func() error { return compute(&s.loop) }, func(offset int) error { return compute(s.loopAt(offset)) })
-}
-
-// loopAt returns the loop of the rank that is some places further in the ring, without the all-reduce.
-func (s *stepper) loopAt(offset int) *trainloop.Loop {
+// neighbor returns the records of the rank that is some places further in the ring.
+func (s *stepper) neighbor(offset int) trainloop.Source {
 	read := func(lanes []int, step int) (batch *nn.Batch, err error) {
 		switch {
 		case !s.rounds:
@@ -236,5 +213,5 @@ func (s *stepper) loopAt(offset int) *trainloop.Loop {
 		}
 		return batch, nil
 	}
-	return &trainloop.Loop{Learner: s.loop.Learner, Lanes: s.lanesAt(offset), Read: read, Sum: s.unsummed}
+	return trainloop.Source{Lanes: s.lanesAt(offset), Read: read}
 }

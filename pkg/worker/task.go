@@ -12,29 +12,15 @@ import (
 
 // learner is the part of nn.Trainer that a generation drives.
 type learner interface {
+	trainloop.Trainer
 	// Init sets the parameters from the job's seed.
 	Init()
-	// Gradient computes the gradients of the local lanes. It calls ready(i) when bucket i is
-	// final, in the order 0, 1, 2, … It does not change State.
-	Gradient(b *nn.Batch, ready func(bucket int)) error
-	// ShareWith sets the function that Gradient calls to sum words over the ranks; nil if
-	// there is only one.
-	ShareWith(sum func(words []int32) error)
-	// CatchUp does work that Gradient has postponed until such a sum is under way.
-	CatchUp()
 	// WatchBackward sets the function that Gradient calls when a backward pass begins and ends.
 	WatchBackward(watch func(running bool))
 	// WatchProgress sets the function that is called before each layer. Its error interrupts the computation.
 	WatchProgress(watch func(done float64) error)
-	// Buckets and Stats return the vectors to sum over the ranks before Commit.
-	Buckets() []nn.Bucket
-	Stats() []int32
-	// Finite and EvalFinite report whether the last Gradient and the evaluation are free of NaN.
-	Finite() bool
+	// EvalFinite reports whether the evaluation is free of NaN.
 	EvalFinite() bool
-	// Commit updates the parameters, or requires another Gradient for the same step
-	// (Outcome.Repeat).
-	Commit() (nn.Outcome, error)
 	// EpochResult returns the loss and metrics of all steps since ResetEpoch. Their statistics are
 	// part of Checkpoint.
 	EpochResult() nn.Outcome

@@ -118,10 +118,12 @@ func (t *toy) Buckets() []nn.Bucket {
 
 func (t *toy) Stats() []int32 { return t.stats }
 
-func (t *toy) Commit() (nn.Outcome, error) {
+func (*toy) Probing() bool { return false }
+
+func (*toy) Directions(int) []nn.Directions { return nil }
+
+func (t *toy) Settle() (nn.Outcome, error) {
 	t.hook("before commit")
-	defer t.hook("after commit")
-	rows, loss := total(t.stats, t.lanes, toyWords)
 	repeat := false
 	var top [toyBuckets]float64
 	for k := range toyBuckets {
@@ -135,8 +137,14 @@ func (t *toy) Commit() (nn.Outcome, error) {
 		}
 	}
 	if repeat {
-		return nn.Outcome{Repeat: true}, nil
+		t.hook("after commit")
 	}
+	return nn.Outcome{Repeat: repeat}, nil
+}
+
+func (t *toy) Apply() (nn.Outcome, error) {
+	defer t.hook("after commit")
+	rows, loss := total(t.stats, t.lanes, toyWords)
 	for j := range t.w {
 		k := j / toyWidth
 		mean := math.Ldexp(float64(t.ints[j]), int(t.exponents[k])-20) / float64(rows)

@@ -44,10 +44,13 @@ func (r *toyReplicas) Step(b *nn.Batch) error {
 		return nil
 	}
 	for repeat := true; repeat; {
-		if err := r.t.Gradient(b, ignore); err != nil {
+		if err := r.t.Gradient(b, func(int) {}); err != nil {
 			return err
 		}
-		o, err := r.t.Commit()
+		o, err := r.t.Settle()
+		if err == nil && !o.Repeat {
+			o, err = r.t.Apply()
+		}
 		if err != nil {
 			return err
 		}

@@ -41,14 +41,14 @@ func verifyStep(t *testing.T, size, faulty int, wrong func(pass int) bool) []str
 	for rank := range size {
 		process, _ := (&simWorker{}).newProcess()
 		g := &generation{rank: rank, members: members, ring: &simSeat{shared, rank, process}, replica: &replica{}, task: &task{}, times: timeline.New()}
-		tap, pass, gradient := &g.verifier.tap, 0, []int32{0}
-		tap.sum = func(words []int32) error {
+		v, pass, gradient := g.verifierIn(t.Context()), 0, []int32{0}
+		share := v.Sharing(func(words []int32) error {
 			err := g.ring.SumInt32(t.Context(), words)
 			if wrong(-2) {
 				words[0]++ // on all ranks alike
 			}
 			return err
-		}
+		})
 		compute := func(offset int) error {
 			lanes := g.lanesAt(offset)
 			words := []int32{int32(10 * lanes[0])}
@@ -56,19 +56,17 @@ func verifyStep(t *testing.T, size, faulty int, wrong func(pass int) bool) []str
 				words[0]++
 			}
 			pass++
-			err := tap.share(words)
+			err := share(words)
 			gradient[0] = words[0] + int32(lanes[0])
-			tap.contribute(gradient)
+			v.Stats(gradient, true)
 			return err
 		}
 		ranks.Go(func() {
-			verdicts[rank] = verdict(g.verified(t.Context(), "it", func() error {
-				err := errors.Join(compute(0), g.ring.SumInt32(t.Context(), gradient))
-				if wrong(-1) {
-					gradient[0] ^= math.MinInt32 // on all ranks alike
-				}
-				return err
-			}, compute))
+			err := errors.Join(v.Begin(true, compute), compute(0), g.ring.SumInt32(t.Context(), gradient))
+			if wrong(-1) {
+				gradient[0] ^= math.MinInt32 // on all ranks alike
+			}
+			verdicts[rank] = verdict(errors.Join(err, g.withSuspects(v.Compare("it", compute))))
 		})
 	}
 	ranks.Wait()

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/lockstep-ml/lockstep/internal/base/timeline"
+	"github.com/lockstep-ml/lockstep/internal/trainloop"
 	"github.com/lockstep-ml/lockstep/internal/transport/overlap"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
@@ -15,14 +16,16 @@ import (
 // dividedToy is a learner whose update has a part for each rank. It errs in the calls of Compute for which wrong is true.
 type dividedToy struct {
 	*toy
-	exchange func(nn.Directions) error
-	parts    [][]int32
-	calls    int
-	wrong    func(call int) bool
+	parts [][]int32
+	calls int
+	wrong func(call int) bool
 }
 
-func (d *dividedToy) DivideUpdates(ranks int, exchange func(nn.Directions) error) {
-	d.exchange, d.parts = exchange, slices.Collect(slices.Chunk(make([]int32, 2*ranks), 2))
+func (d *dividedToy) Settle() (nn.Outcome, error) { return nn.Outcome{}, nil }
+
+func (d *dividedToy) Directions(ranks int) []nn.Directions {
+	d.parts = slices.Collect(slices.Chunk(make([]int32, 2*ranks), 2))
+	return []nn.Directions{d}
 }
 
 func (d *dividedToy) Parts() [][]int32 { return d.parts }
@@ -48,11 +51,16 @@ func exchangeUpdates(t *testing.T, size, faulty int, checking bool, wrong func(c
 	for rank := range size {
 		process, _ := (&simWorker{}).newProcess()
 		g := &generation{rank: rank, members: members, ring: &simSeat{shared, rank, process}, replica: &replica{}, task: &task{}, times: timeline.New()}
-		l := &dividedToy{toy: newToy(size, nil), wrong: func(call int) bool { return rank == faulty && wrong(call) }}
-		s := &stepper{generation: g, ctx: t.Context(), checking: checking}
+		l := &dividedToy{toy: newToy(size, func(string) {}), wrong: func(call int) bool { return rank == faulty && wrong(call) }}
+		empty := trainloop.Source{Read: func([]int, int) (*nn.Batch, error) { return &nn.Batch{}, nil }}
+		loop := trainloop.New(l, nil, empty)
+		loop.Neighbors[0] = empty
 		ranks.Go(func() {
-			defer overlap.New(t.Context(), g.ring, checkedLearner{g.verifier.tap.around(l), s}, g.times, nil).Close()
-			verdicts[rank] = verdict(l.exchange(l))
+			pipeline := overlap.New(t.Context(), g.ring, l, g.times, nil)
+			defer pipeline.Close()
+			loop.Join(pipeline, g.verifierIn(t.Context()), g.times)
+			_, err := loop.Attempt(1, checking)
+			verdicts[rank] = verdict(g.withSuspects(err))
 		})
 	}
 	ranks.Wait()

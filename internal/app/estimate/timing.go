@@ -189,7 +189,7 @@ func (t *timer) step(step int) {
 func (t *timer) train(b *nn.Batch, cached float64) (pass, update float64) {
 	var laps []time.Duration // when the passes and the update of the last attempt began
 	lap := func() { laps = append(laps, machine.CPUTime()) }
-	loop := trainloop.Loop{Learner: trainloop.Of(t.trainer), Lanes: t.lanes}
+	loop := trainloop.Of(t.trainer, trainloop.Source{Lanes: t.lanes})
 	loop.Read = func(_ []int, step int) (*nn.Batch, error) {
 		if step == 0 {
 			t.trainer.KeepFeatures(int64(2*4*t.plan.Features()*b.Len()), int64(b.Len()), int64(b.Len()))
@@ -198,18 +198,18 @@ func (t *timer) train(b *nn.Batch, cached float64) (pass, update float64) {
 		lap()
 		return b, nil
 	}
-	loop.Sum = func(b *nn.Batch) (err error) {
+	loop.Measure(func(l trainloop.Learner, b *nn.Batch) (err error) {
 		if t.plan.LocalSteps() > 0 { // the outer gradient is part of the update
 			lap()
-			return loop.Learner.Gradient(b, nil)
+			return l.Gradient(b, nil)
 		}
 		if cached > 0 {
-			err = loop.Learner.Gradient(b, nil)
+			err = l.Gradient(b, nil)
 			lap()
 		}
 		defer lap()
-		return errors.Join(err, loop.Learner.Gradient(b, nil))
-	}
+		return errors.Join(err, l.Gradient(b, nil))
+	})
 	if _, t.err = loop.Update(2); t.err != nil {
 		return 0, 0
 	}

@@ -65,25 +65,31 @@ func (s *Step) newLoop(ctx context.Context, eng *tensor.Engine) (*trainloop.Loop
 		return nil, err
 	}
 	trainer.Init()
-	if s.workers > 1 {
-		trainer.DivideUpdates(s.workers, firstRank(s.workers))
-	}
 	batch := s.Batch
+	source := trainloop.Source{Lanes: s.lanes, Read: func([]int, int) (*nn.Batch, error) { return batch, ctx.Err() }}
 	if s.job.Plan.LocalSteps() > 0 { // lanes take their steps alone
-		if batch, err = s.read(s.lanes[:1]); err != nil {
-			return nil, err
-		}
+		batch, err = s.read(s.lanes[:1])
+		return trainloop.Of(trainer, source), err
 	}
-	return &trainloop.Loop{Learner: trainloop.Of(trainer), Lanes: s.lanes,
-		Read: func([]int, int) (*nn.Batch, error) { return batch, ctx.Err() }}, nil
+	return trainloop.New(&firstRank{Trainer: trainer, ranks: s.workers}, nil, source), nil
 }
 
 // firstRank stands in for the all-gather of Muon's updates. The parts of the other ranks stay those of the first step.
-func firstRank(ranks int) func(nn.Directions) error {
-	return func(d nn.Directions) (err error) {
-		for ; ranks > 1; ranks-- {
-			err = errors.Join(err, d.Compute(ranks-1))
+type firstRank struct {
+	*nn.Trainer
+	ranks  int
+	filled bool
+}
+
+// Directions implements trainloop.Trainer. It leaves nothing for the loop to compute.
+func (f *firstRank) Directions(int) []nn.Directions {
+	for _, d := range f.Trainer.Directions(f.ranks) {
+		for rank := range d.Parts() {
+			if rank == 0 || !f.filled {
+				_ = d.Compute(rank) // only WatchProgress could make it fail
+			}
 		}
-		return errors.Join(err, d.Compute(0))
 	}
+	f.filled = true
+	return nil
 }

@@ -79,13 +79,11 @@ type timer struct {
 
 // update takes a step. If that must be repeated, only the last attempt counts.
 func (t *timer) update(counts bool) error {
-	var began time.Time
-	t.loop.Repeating = func(bool) {
-		began = time.Now()
-		t.begin()
-	}
-	t.loop.Repeating(false)
-	switch _, err := t.loop.Update(t.steps); {
+	began := time.Now()
+	t.begin()
+	switch outcome, err := t.loop.Attempt(t.steps, false); {
+	case err == nil && outcome.Repeat:
+		return t.update(counts)
 	case err != nil || !counts:
 		return err
 	case t.Real:

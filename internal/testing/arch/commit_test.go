@@ -7,7 +7,7 @@ import (
 )
 
 // A second training loop is likely to forget repeated steps or local steps. Outside the engine, only
-// trainers have a method Commit without arguments.
+// trainers have a method Commit or Settle without arguments.
 func TestOnlyTheLoopCommits(t *testing.T) {
 	for _, s := range sources(t) {
 		if s.test || s.pkg == "internal/trainloop" || strings.HasPrefix(s.pkg, "pkg/nn") {
@@ -15,8 +15,8 @@ func TestOnlyTheLoopCommits(t *testing.T) {
 		}
 		ast.Inspect(s.file, func(n ast.Node) bool {
 			if call, ok := n.(*ast.CallExpr); ok && len(call.Args) == 0 {
-				if sel, ok := call.Fun.(*ast.SelectorExpr); ok && sel.Sel.Name == "Commit" {
-					t.Errorf("%s: train with internal/trainloop instead of calling Commit", s.set.Position(n.Pos()))
+				if sel, ok := call.Fun.(*ast.SelectorExpr); ok && (sel.Sel.Name == "Commit" || sel.Sel.Name == "Settle") {
+					t.Errorf("%s: train with internal/trainloop instead of calling Commit or Settle", s.set.Position(n.Pos()))
 				}
 			}
 			return true

@@ -59,7 +59,7 @@ func train(t *testing.T, j *prepare.Job) (r result) {
 	for _, p := range r.final {
 		r.initial = append(r.initial, nn.Tensor{Name: p.Name, F32: slices.Clone(p.F32)})
 	}
-	batches, loop := w.open(j.Train), trainloop.Loop{Learner: trainloop.Of(w.trainer), Lanes: w.lanes}
+	batches, loop := w.open(j.Train), trainloop.Of(w.trainer, trainloop.Source{Lanes: w.lanes})
 	for epoch := range j.Spec.Epochs {
 		for step, steps := 0, 0; step < j.StepsPerEpoch(); step += steps {
 			loop.Read = func(lanes []int, i int) (*nn.Batch, error) { return batches(lanes, epoch, step+i), nil }

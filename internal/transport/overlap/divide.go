@@ -7,13 +7,7 @@ import (
 	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/base/timeline"
-	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
-
-// Divider is a Learner whose ranks can each compute a part of the update. *nn.Trainer implements it.
-type Divider interface {
-	DivideUpdates(ranks int, exchange func(nn.Directions) error)
-}
 
 // divisionSteps is the number of all-gathers that are timed. The ring tries both of its algorithms in them.
 const divisionSteps = 6
@@ -21,8 +15,9 @@ const divisionSteps = 6
 // division finds out whether dividing the update pays. Small matrices take less time than the latency of a slow link,
 // and then every rank rather computes all of them, with the same result.
 type division struct {
-	steps int
-	over  bool
+	steps  int
+	over   bool
+	futile bool // every rank computes all parts
 	// times holds microseconds by rank, the shortest of all steps: for its part, and then for that and the
 	// all-gather. Those of other ranks are 0 until summed.
 	times []int32
@@ -47,29 +42,24 @@ func (d *division) pays() bool {
 	return int64(slices.Max(d.times[ranks:])) <= alone
 }
 
-// divide divides the learner's updates among the ranks, or with false makes this rank compute all.
-func (p *Pipeline) divide(divided bool) {
-	if d, ok := p.learner.(Divider); ok && divided {
-		d.DivideUpdates(p.ring.Size(), p.gather)
-	} else if ok {
-		d.DivideUpdates(1, nil)
+// Division returns the number of parts into which the ranks divide the update of this step, and the part of this rank.
+func (p *Pipeline) Division() (own, parts int) {
+	if p == nil || p.division.futile {
+		return 0, 1
 	}
+	return p.ring.Rank(), p.ring.Size()
 }
 
-// gather computes this rank's part of the update and gathers the others. It runs between two calls of Gradient,
-// when the pipeline's goroutine does not use the ring.
-func (p *Pipeline) gather(d nn.Directions) error {
+// Gather fills in the other ranks' parts of an update. took is the time in which this rank has computed its own. Gather
+// runs after Wait, when the pipeline's goroutine does not use the ring.
+func (p *Pipeline) Gather(parts [][]int32, took time.Duration) error {
 	began := p.times.Now()
-	if err := d.Compute(p.ring.Rank()); err != nil {
-		return err
-	}
-	computed := p.times.Now()
 	defer p.times.Enter(p.times.Enter(timeline.Waiting))
-	if err := p.ring.Gather(p.ctx, d.Parts()); err != nil {
+	if err := p.ring.Gather(p.ctx, parts); err != nil {
 		return p.failed(fmt.Errorf("gather the updates: %w", err))
 	}
 	if !p.division.over {
-		p.division.record(p.ring.Rank(), p.ring.Size(), computed-began, p.times.Now()-began)
+		p.division.record(p.ring.Rank(), p.ring.Size(), took, took+p.times.Now()-began)
 	}
 	return nil
 }
@@ -79,10 +69,9 @@ func (p *Pipeline) reviewDivision() error {
 	if p.division.over || p.division.steps < divisionSteps {
 		return nil
 	}
-	if err := p.share(p.division.times); err != nil {
+	if err := p.Share(p.division.times); err != nil {
 		return err
 	}
-	p.division.over = true
-	p.divide(p.division.pays())
+	p.division.over, p.division.futile = true, !p.division.pays()
 	return nil
 }

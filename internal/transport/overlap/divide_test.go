@@ -6,42 +6,25 @@ import (
 	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/base/timeline"
-	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// dividedLearner takes some time for its part of an update.
-type dividedLearner struct {
-	plainLearner
-	part     time.Duration
-	exchange func(nn.Directions) error
-}
+// idlePartner is a ring of two, in which the other rank has no work.
+type idlePartner struct{ ringLog }
 
-func (l *dividedLearner) DivideUpdates(_ int, exchange func(nn.Directions) error) {
-	l.exchange = exchange
-}
+func (*idlePartner) Size() int { return 2 }
 
-func (l *dividedLearner) Compute(int) error {
-	time.Sleep(l.part)
-	return nil
-}
-
-func (l *dividedLearner) Parts() [][]int32 { return nil }
-
-// A ring of one rank saves nothing by its all-gather of a second, so it stops dividing. Closing always does that.
+// A rank that has all the work saves nothing by an all-gather of a second, so it stops dividing.
 func TestDivisionEnds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l := &dividedLearner{part: time.Minute}
-		New(t.Context(), &ringLog{}, l, timeline.New(), nil).Close()
-		if l.exchange != nil {
-			t.Error("the learner still uses a closed pipeline")
-		}
-		p := New(t.Context(), &ringLog{}, l, timeline.New(), nil)
+		p := New(t.Context(), &idlePartner{}, &plainLearner{}, timeline.New(), nil)
 		defer p.Close()
 		for i := range divisionSteps + 2 {
-			if err := p.Gradient(step); err != nil || (l.exchange != nil) != (i < divisionSteps) || i > 0 && p.Settled() != (l.exchange == nil) {
-				t.Fatalf("step %d: divided %v, settled %v: %v", i, l.exchange != nil, p.Settled(), err)
+			err := step(p)
+			_, parts := p.Division()
+			if err != nil || (parts == 2) != (i < divisionSteps) || i > 0 && p.Settled() != (parts == 1) {
+				t.Fatalf("step %d: %d parts, settled %v: %v", i, parts, p.Settled(), err)
 			}
-			if l.exchange != nil && l.exchange(l) != nil {
+			if parts == 2 && p.Gather(nil, time.Minute) != nil {
 				t.Fatal("the all-gather failed")
 			}
 		}

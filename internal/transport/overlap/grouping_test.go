@@ -183,7 +183,7 @@ func settle(t *testing.T, r Ring, l *counter) string {
 	p := New(t.Context(), r, l, timeline.New(), func(err error) error { return err })
 	defer p.Close()
 	for i := range 20 {
-		if err := p.Gradient(step); err != nil {
+		if err := step(p); err != nil {
 			return err.Error()
 		}
 		var words []int32

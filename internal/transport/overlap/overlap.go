@@ -51,21 +51,13 @@ type Ring interface {
 	Size() int
 }
 
-// Learner is the part of nn.Trainer that a Pipeline drives.
+// Learner is the part of nn.Trainer that a Pipeline needs.
 type Learner interface {
-	Gradient(b *nn.Batch, ready func(bucket int)) error
-	ShareWith(sum func(words []int32) error)
 	CatchUp()
 	// Buckets and Stats return the same memory in every step. Gradient sets the length of a sparse
 	// bucket before the bucket is ready.
 	Buckets() []nn.Bucket
 	Stats() []int32
-}
-
-// Probing reports whether the next gradient of l is a probe, of which only the stats count: see nn.Trainer.Probing.
-func Probing(l Learner) bool {
-	p, ok := l.(interface{ Probing() bool })
-	return ok && p.Probing()
 }
 
 // Pipeline sums a learner's gradients while its backward pass continues:
@@ -75,7 +67,8 @@ func Probing(l Learner) bool {
 //
 // Its goroutine, or the caller if the ranks are near, runs the ring operations in the order of
 // the buckets, which is the same on all ranks. It handles one step at a time, and cannot be
-// used after an error.
+// used after an error. A step is Begin, Ready for each bucket, and Wait. A nil Pipeline is that of a rank that
+// trains alone: there these do nothing.
 type Pipeline struct {
 	ring    Ring
 	learner Learner
@@ -85,12 +78,12 @@ type Pipeline struct {
 	queue   chan int   // final buckets; len(buckets) stands for the stats, exchange for words
 	words   []int32    // the operand of the current exchange
 	summed  chan error // one result per step and per exchange; closed when the goroutine ends
-	post    func(int)  // sends to queue; created only once, because closures allocate
 	ended   chan struct{}
 	cancel  context.CancelFunc
 
 	trial       *trial
 	division    division
+	kind        Kind          // of the current step
 	waited      time.Duration // in the current step
 	parts       []part        // see Grouping
 	summedParts int           // of the current step
@@ -125,9 +118,6 @@ func New(ctx context.Context, r Ring, l Learner, times *timeline.Recorder, faile
 		near:     r.Near(),
 		ctx:      ctx,
 	}
-	p.post = func(bucket int) { p.queue <- bucket }
-	l.ShareWith(p.share)
-	p.divide(true)
 	if p.near {
 		close(p.ended)
 	} else {
@@ -136,26 +126,49 @@ func New(ctx context.Context, r Ring, l Learner, times *timeline.Recorder, faile
 	return p
 }
 
-// Gradient computes the gradient of b, and returns when it and the stats are summed over
-// all ranks. Of a probe it sums only the stats.
-func (p *Pipeline) Gradient(b *nn.Batch) error {
-	if Probing(p.learner) {
-		if err := p.learner.Gradient(b, nil); err != nil {
-			return err
-		}
-		return p.share(p.learner.Stats())
+// Kind says what a step needs of the ring.
+type Kind int
+
+// The kinds of steps.
+const (
+	Plain Kind = iota
+	// Exact leaves packed sums unrounded, so that their checksums add up. The learner rounds them, with the same result.
+	Exact
+	// Probe sums only the stats, and has no calls of Ready: see nn.Trainer.Probing.
+	Probe
+)
+
+// Begin begins a step.
+func (p *Pipeline) Begin(kind Kind) (err error) {
+	if p == nil {
+		return nil
 	}
-	if err := p.reviewDivision(); err != nil {
-		return err
+	if kind != Probe {
+		err = p.reviewDivision()
 	}
-	p.waited = 0
-	if err := p.learner.Gradient(b, p.post); err != nil {
-		return err
+	p.kind, p.waited = kind, 0
+	return err
+}
+
+// Ready hands a bucket that is final to the ring, and returns at once.
+func (p *Pipeline) Ready(bucket int) {
+	if p != nil {
+		p.queue <- bucket
+	}
+}
+
+// Wait hands the stats to the ring, and returns when they and the buckets are summed over all ranks.
+func (p *Pipeline) Wait() error {
+	switch {
+	case p == nil:
+		return nil
+	case p.kind == Probe:
+		return p.Share(p.learner.Stats())
 	}
 	if err := p.await(len(p.buckets)); err != nil || !p.trial.record(p.waited) {
 		return err
 	}
-	if err := p.share(p.trial.waits); err != nil {
+	if err := p.Share(p.trial.waits); err != nil {
 		return err
 	}
 	p.trial.decide()
@@ -167,7 +180,9 @@ func (p *Pipeline) Gradient(b *nn.Batch) error {
 func (p *Pipeline) SumAtOnce() { p.trial.current, p.trial.over = len(p.trial.groupings)-1, true }
 
 // Settled reports whether the ranks have chosen their grouping, and whether to divide updates. Steps before that may be slower.
-func (p *Pipeline) Settled() bool { return p.trial.over && (p.division.over || p.division.steps == 0) }
+func (p *Pipeline) Settled() bool {
+	return p == nil || p.trial.over && (p.division.over || p.division.steps == 0)
+}
 
 // await puts the last operation of a step or an exchange into the queue and waits for it.
 func (p *Pipeline) await(operation int) error {
@@ -189,9 +204,9 @@ func (p *Pipeline) await(operation int) error {
 	return err
 }
 
-// share sums words over all ranks in the middle of a step, after the groups that are
+// Share sums words over all ranks in the middle of a step, after the groups that are
 // already final.
-func (p *Pipeline) share(words []int32) error {
+func (p *Pipeline) Share(words []int32) error {
 	p.words = words
 	return p.await(exchange)
 }
@@ -249,6 +264,9 @@ func (p *Pipeline) sum(ctx context.Context, i int) (err error) {
 
 // sumInts sums a vector, which is packed unless bits is 0. Only a packed one can have exact words with it.
 func (p *Pipeline) sumInts(ctx context.Context, v []int32, bits int, exact []int32) error {
+	if bits != 0 && p.kind == Exact {
+		bits = 32
+	}
 	switch {
 	case bits == 0:
 		return p.ring.SumInt32(ctx, v)
@@ -287,7 +305,8 @@ func (p *Pipeline) sumGroup(ctx context.Context, group []part) error {
 
 // Close ends the pipeline's goroutine and waits for it.
 func (p *Pipeline) Close() {
-	p.cancel()
-	<-p.ended
-	p.divide(false)
+	if p != nil {
+		p.cancel()
+		<-p.ended
+	}
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -70,16 +71,27 @@ func (l *plainLearner) Gradient(_ *nn.Batch, ready func(int)) error {
 	return nil
 }
 
-var step = &nn.Batch{Rows: []int{0}}
+// step sums a gradient of the pipeline's learner.
+func step(p *Pipeline) error {
+	l := p.learner.(interface {
+		ShareWith(func([]int32) error)
+		Gradient(*nn.Batch, func(int)) error
+	})
+	l.ShareWith(p.Share)
+	if err := errors.Join(p.Begin(Plain), l.Gradient(nil, p.Ready)); err != nil {
+		return err
+	}
+	return p.Wait()
+}
 
 // The ring sums the first bucket while the learner computes the second, unless the ranks are near.
 func TestSumsInOrder(t *testing.T) {
 	for near, waits := range map[bool]time.Duration{false: 2 * time.Second, true: 3 * time.Second} {
 		synctest.Test(t, func(t *testing.T) {
 			r, times := &ringLog{near: near}, timeline.New()
-			p := New(t.Context(), Timed(r, times), &plainLearner{}, times, nil)
+			p := New(t.Context(), Timed(r, times, new(atomic.Int32)), &plainLearner{}, times, nil)
 			for range 2 {
-				if err := p.Gradient(step); err != nil {
+				if err := step(p); err != nil {
 					t.Fatal(err)
 				}
 			}
@@ -105,7 +117,7 @@ func TestPackedSumsInFlight(t *testing.T) {
 			l.buckets[0].Bits, l.buckets[1].Bits = 4, 4
 			p := New(t.Context(), r, l, timeline.New(), nil)
 			defer p.Close()
-			if err := p.Gradient(step); err != nil || !slices.Equal(r.sums, want) {
+			if err := step(p); err != nil || !slices.Equal(r.sums, want) {
 				t.Errorf("exchanges %v: sums %v, want %v: %v", exchanges, r.sums, want, err)
 			}
 		})
@@ -120,7 +132,7 @@ func TestSumAtOnce(t *testing.T) {
 		p := New(t.Context(), r, l, timeline.New(), nil)
 		defer p.Close()
 		p.SumAtOnce()
-		if err := p.Gradient(step); err != nil || !slices.Equal(r.sums, []string{"packed"}) || !p.Settled() {
+		if err := step(p); err != nil || !slices.Equal(r.sums, []string{"packed"}) || !p.Settled() {
 			t.Errorf("sums %v, want one packed sum: %v", r.sums, err)
 		}
 	})
@@ -146,7 +158,7 @@ func TestPostponedWorkHidesAnExchange(t *testing.T) {
 		times := timeline.New()
 		p := New(t.Context(), &ringLog{}, &exchanger{work: 750 * time.Millisecond}, times, nil)
 		defer p.Close()
-		if err := p.Gradient(step); err != nil {
+		if err := step(p); err != nil {
 			t.Fatal(err)
 		}
 		if all := times.Totals(); all.At != 5*time.Second || all.Time[timeline.Waiting] != 2250*time.Millisecond {
@@ -163,7 +175,7 @@ func TestCancelledWithAnUnreadResult(t *testing.T) {
 		defer cancel()
 		p := New(ctx, &ringLog{}, &exchanger{work: 3 * time.Second}, timeline.New(), nil)
 		defer p.Close()
-		if err := p.Gradient(step); !errors.Is(err, context.DeadlineExceeded) {
+		if err := step(p); !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("error %v, want %v", err, context.DeadlineExceeded)
 		}
 	})
@@ -179,7 +191,7 @@ func testFailures(t *testing.T) {
 	for at := 1; at <= 3; at++ {
 		r := &ringLog{fail: at, near: at == 2}
 		p := New(t.Context(), r, &plainLearner{}, timeline.New(), wrap)
-		err := p.Gradient(step)
+		err := step(p)
 		p.Close()
 		if !errors.Is(err, errWrapped) || !errors.Is(err, errGone) {
 			t.Errorf("failure of sum %d: %v, want %v with its cause", at, err, errWrapped)
@@ -191,7 +203,7 @@ func testFailures(t *testing.T) {
 	// If the learner fails, the pipeline is in the middle of a step and must still close.
 	l := &plainLearner{err: errors.New("not finite")}
 	p := New(t.Context(), &ringLog{}, l, timeline.New(), wrap)
-	if err := p.Gradient(step); !errors.Is(err, l.err) || errors.Is(err, errWrapped) {
+	if err := step(p); !errors.Is(err, l.err) || errors.Is(err, errWrapped) {
 		t.Errorf("error %v, want the learner's", err)
 	}
 	p.Close()
@@ -201,7 +213,7 @@ func testFailures(t *testing.T) {
 	errOver := errors.New("over")
 	cancel(errOver)
 	<-p.ended
-	if err := p.Gradient(step); !errors.Is(err, errOver) {
+	if err := step(p); !errors.Is(err, errOver) {
 		t.Errorf("error %v, want %v", err, errOver)
 	}
 }

@@ -24,10 +24,7 @@ type Directions struct {
 	packed []int32
 	own    [][]*direction // by rank, in the same order
 	parts  [][]int32      // of packed, by rank
-
-	// The current pass.
-	grad  *Gradient
-	tasks []*direction
+	tasks  []*direction   // of the current Compute
 }
 
 // direction is the update of one parameter.
@@ -68,14 +65,16 @@ func newDirections(o *Optimizer, n int, mem *tensor.Arena) *Directions {
 	return d
 }
 
-// Divide divides the directions among some ranks. Step then calls exchange to fill their parts. That is nil for one rank.
-func (o *Optimizer) Divide(ranks int, exchange func(*Directions) error) {
-	o.exchange = exchange
-	for _, d := range o.directions {
-		if d != nil {
-			d.divide(ranks)
-		}
+// Directions returns those of network n, divided among some ranks, or nil if the pending update has none.
+func (o *Optimizer) Directions(n, ranks int) *Directions {
+	d := o.directions[n]
+	if d == nil || o.Pending == nil || !o.Due(n) {
+		return nil
 	}
+	if len(d.parts) != ranks {
+		d.divide(ranks)
+	}
+	return d
 }
 
 // divide gives each parameter in turn to the rank that has the least work so far.
@@ -95,19 +94,6 @@ func (d *Directions) divide(ranks int) {
 		}
 		d.parts[rank] = d.packed[begin:end]
 	}
-}
-
-// findDirections fills the directions of network n, if it has any.
-func (o *Optimizer) findDirections(g *Gradient, n int) error {
-	d := o.directions[n]
-	if d == nil {
-		return nil
-	}
-	defer func() { d.grad = nil }() // Trainer.Resize frees it
-	if d.grad = g; o.exchange == nil {
-		return d.Compute(0)
-	}
-	return o.exchange(d)
 }
 
 // Parts implements nn.Directions.
@@ -162,7 +148,7 @@ func (d *Directions) orthogonalize(eng *tensor.Engine, one *direction) {
 	o, j := d.opt, one.param
 	prm, net, scratch := &o.Plan.Params[j], &o.Plan.Nets[d.net], eng.Scratch(d.plan.ScratchSize(j))
 	x, scratch := scratch[:prm.Size()], scratch[prm.Size():]
-	d.grad.Mean(eng, x, j, 0)
+	o.Pending.Mean(eng, x, j, 0)
 	regularize(eng, x, o.Params.Values[j], prm, net, o.clip[d.net])
 	one.args = optim.Update{Engine: eng, G: x, Slots: o.slotsOf[j]}
 	net.Muon.Nesterov(&one.args)

@@ -20,10 +20,11 @@ type Optimizer struct {
 	passes  *updater
 	clip    []float32 // per network: the factor of clip_norm in the current step
 
-	slotsOf     [][][]float32           // per parameter, its parts of Slots
-	directions  []*Directions           // per network; nil without Muon
-	directionOf []*direction            // per parameter; likewise
-	exchange    func(*Directions) error // see Divide
+	slotsOf     [][][]float32 // per parameter, its parts of Slots
+	directions  []*Directions // per network; nil without Muon
+	directionOf []*direction  // per parameter; likewise
+	// Pending is the gradient between Measure and Apply.
+	Pending *Gradient
 	// Progress, unless it is nil, is called with 1 before the direction of a large matrix. Its error ends the step.
 	Progress func(done float64) error
 }
@@ -117,9 +118,9 @@ func (o *Optimizer) updatesOf(n int) int {
 // long jobs keep only steps that a power of two divides, so it must be one.
 const NormEvery = 8
 
-// Step makes one update with a factor of the learning rate. It returns the norm of the model's
-// gradient, or 0 if that is not measured in this step. After an error nothing has changed.
-func (o *Optimizer) Step(g *Gradient, s *Stats, factor float64) (norm float64, err error) {
+// Measure begins an update: it finds the factors of the mean and of clipping, and changes no state. It returns the norm
+// of the model's gradient, or 0 if that is not measured in this step.
+func (o *Optimizer) Measure(g *Gradient, s *Stats) (norm float64, err error) {
 	report := (o.Updates[0]+1)%NormEvery == 0
 	for n := range o.Plan.Nets {
 		if !o.Due(n) {
@@ -133,10 +134,14 @@ func (o *Optimizer) Step(g *Gradient, s *Stats, factor float64) (norm float64, e
 		if report && n == 0 {
 			norm = measured
 		}
-		if err := o.findDirections(g, n); err != nil {
-			return 0, err
-		}
 	}
+	o.Pending = g
+	return norm, nil
+}
+
+// Apply makes the update with a factor of the learning rate. All parts of its Directions must be filled.
+func (o *Optimizer) Apply(factor float64) {
+	g := o.Pending
 	for n := range o.Plan.Nets {
 		if o.Due(n) {
 			o.passes.update(g, &o.Plan.Nets[n], o.updatesOf(n)+1, factor, o.clip[n])
@@ -144,7 +149,7 @@ func (o *Optimizer) Step(g *Gradient, s *Stats, factor float64) (norm float64, e
 	}
 	g.Zeroed = true // the other networks have no gradient
 	o.Updates[0]++
-	return norm, nil
+	o.Pending = nil
 }
 
 // measure sets the factor of clip_norm for network n. It returns the norm of the gradient before
