@@ -26,7 +26,7 @@ const smallRow = 1.0 / 1024
 // lane in floats, for as many records as a probe has. It needs no other rank and does not change the State.
 // Do not call it between Gradient and Commit.
 func (t *Trainer) Underflow(b *Batch) (string, error) {
-	if !t.plan.g.Spec.Exact {
+	if !t.plan.g.Spec.Exact || t.plan.g.HasBatchLoss() {
 		return "", nil
 	}
 	views, err := t.floatGradient(b)

@@ -96,8 +96,8 @@ func (e *Executor) Run(b *record.Batch, sums *graph.Accumulator, train bool) err
 		for to = from + 1; to < len(b.Lanes) && b.Rows[to+1]-b.Rows[from] <= e.Mem.maxRows; {
 			to++
 		}
-		if to < len(b.Lanes) && e.Plan.TowerInputs != nil {
-			return fmt.Errorf("nn: contrastive needs all %d rows at once, but the executor was made for %d", b.Len(), e.Mem.maxRows)
+		if to < len(b.Lanes) && e.Plan.Gathers() {
+			return fmt.Errorf("nn: %s needs all %d rows at once, but the executor was made for %d", e.Plan.WholeBatch(), b.Len(), e.Mem.maxRows)
 		}
 		if train {
 			if err := e.Back.turn(b, from, to); err != nil {

@@ -18,7 +18,7 @@ func (n *Network) Score(head int, y Targets, to int, layerLoss []float32) {
 		}
 		return
 	}
-	if p.over(&e.Plan.Values[h.Logits]); p.Rows() == 0 && e.Plan.TowerInputs == nil {
+	if p.over(&e.Plan.Values[h.Logits]); p.Rows() == 0 && !e.Plan.Gathers() {
 		return
 	}
 	if n.Compute(head, y); p.Rows() == 0 || n.S.Err != nil {
@@ -98,7 +98,7 @@ func (n *Network) applyLoss(head int, y Targets, x, dx []float32) {
 		Loss: mem.loss[:len(weights)], Weight: weights, Counts: mem.counts[:len(weights)], Work: mem.work}
 	copy(p.Counts, p.Weight)
 	p.Scratch = mem.scratch[:min(len(p.X), len(mem.scratch))]
-	if h.Objective.Compute(p); p.DX == nil || e.Plan.TowerInputs != nil {
+	if h.Objective.Compute(p); p.DX == nil || e.Plan.Gathers() {
 		return
 	}
 	objective.WeighGradient(p)

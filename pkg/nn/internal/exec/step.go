@@ -69,7 +69,7 @@ func (s *Step) run(sums *graph.Accumulator, train bool) error {
 		s.Nets[i].Forwards, s.Nets[i].Backwards = 0, 0
 	}
 	s.E.bind(s.Batch)
-	if s.Rows() > 0 || s.E.Plan.TowerInputs != nil || (train || s.Calibrating) && len(s.E.Back.shared) > 0 { // a rank without records still takes part in exchanges
+	if s.Rows() > 0 || s.E.Plan.Gathers() || (train || s.Calibrating) && len(s.E.Back.shared) > 0 { // a rank without records still takes part in exchanges
 		s.recipe()
 	}
 	return s.Err

@@ -110,7 +110,9 @@ func (p headFitter) fitLoss(h *Head) {
 	if site := p.lossSite(h, schema.CheckArgs(kind.Entry, n, p.errs), n.Path); len(*p.errs) == before {
 		h.Objective = kind.Fit(site)
 	}
-	p.checkIgnored(h)
+	if p.checkIgnored(h); p.HasBatchLoss() {
+		p.checkGlobalBatch("the loss reads the whole global batch, ")
+	}
 	if objective.Unconverted(h.Objective, n, h.Truth) {
 		p.Warnings.Addf(n.Path, "reads several outputs for a normalized target, and predictions give them as they are; "+
 			"to get the units of the data, say what they are, as in predicts: [estimate, log_scale], or set data.normalise_target: none")
@@ -192,7 +194,7 @@ func (p headFitter) fitMetrics() {
 // separateLosses lets the members of an ensemble that computes the logits of h have their own losses.
 func (p headFitter) separateLosses(h *Head) {
 	at := p.Values[h.Logits].Node
-	if at < 0 || p.TowerInputs != nil {
+	if at < 0 || p.TowerInputs != nil || h.Loss.Fields["batch"] != nil {
 		return
 	}
 	n := &p.Nodes[at]

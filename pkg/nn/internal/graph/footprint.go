@@ -16,7 +16,7 @@ func (p *Plan) Footprint() Footprint { return Footprint{p} }
 // Memory is that of nn.Plan.
 func (p Footprint) Memory(maxRows, maxLanes int) float64 {
 	values := p.stateValues() + float64(p.WorkSize()) + p.chunkValues(maxRows)
-	if l, ok := p.Heads[0].Objective.(objective.Contrastive); ok {
+	if l, ok := p.Heads[0].Objective.(objective.Gatherer); ok {
 		values += l.Values(p.Spec.Lanes)
 	}
 	perRow, perLane := p.batchValues()

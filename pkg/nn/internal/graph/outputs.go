@@ -46,6 +46,19 @@ func (p *Plan) HasRawLoss() bool {
 	return ok && p.Losses() == 1
 }
 
+// Gathers reports whether the loss reads the whole global batch.
+func (p *Plan) Gathers() bool {
+	_, ok := p.Heads[0].Objective.(objective.Gatherer)
+	return ok
+}
+
+// HasBatchLoss reports whether the loss is a composed function of the whole batch. That may be undefined for a few
+// records, so nothing is estimated from a probe.
+func (p *Plan) HasBatchLoss() bool {
+	_, ok := p.Heads[0].Objective.(objective.OfBatch)
+	return ok
+}
+
 // Losses returns the number of losses that are accumulated apart.
 func (p *Plan) Losses() int { return max(len(p.Nets), len(p.Heads)) }
 

@@ -185,6 +185,8 @@ func (p *Plan) WholeBatch() string {
 	switch {
 	case p.TowerInputs != nil:
 		return "the contrastive loss"
+	case p.HasBatchLoss():
+		return "a loss of the whole batch"
 	case p.SharedWords() > 0:
 		return "batch_norm over the batch"
 	}

@@ -41,7 +41,7 @@ func (p headFitter) findTowers() {
 	if n.Kind != kind.Name {
 		return
 	}
-	p.checkGlobalBatch()
+	p.checkGlobalBatch("contrastive takes its negatives from the whole global batch, ")
 	args, before := schema.CheckArgs(kind.Entry, n, p.errs), len(*p.errs)
 	if p.TowerInputs = []int{0}; len(p.Features) == 1 || before > 0 {
 		return
@@ -79,9 +79,8 @@ func alike(v record.Value, o record.Value) bool {
 	return slices.Equal(v.Shape, o.Shape) && v.Tokens == o.Tokens && v.Variable == o.Variable
 }
 
-// checkGlobalBatch refuses the settings with which no step sees its whole batch.
-func (p headFitter) checkGlobalBatch() {
-	const needs = "contrastive takes its negatives from the whole global batch, "
+// checkGlobalBatch refuses the settings with which no step sees its whole batch. needs begins the messages.
+func (p headFitter) checkGlobalBatch(needs string) {
 	switch path := p.Spec.Loss.Path; {
 	case !p.Recipe.Supervised:
 		p.errs.Addf(path, "contrastive needs the supervised recipe; remove the recipe")
@@ -89,7 +88,7 @@ func (p headFitter) checkGlobalBatch() {
 		p.errs.Addf(path, needs+"but with local_steps every lane trains by itself; remove local_steps")
 	case p.Spec.InTurns:
 		p.errs.Addf(path, needs+"but workers.records splits it; remove workers.records, and lower global_batch or add workers if memory is short")
-	case p.Spec.GlobalBatch == 1:
+	case p.Spec.GlobalBatch == 1 && p.Spec.Loss.Kind != objective.CustomLoss:
 		p.errs.Addf(path, needs+"but that has one record; raise global_batch")
 	}
 }

@@ -200,15 +200,41 @@ func fitMatMul(s *Site) Fitted {
 func constantValueKind() LayerKind {
 	return LayerKind{
 		Entry: schema.Entry{Name: "values", Class: schema.ClassLayer, Shapes: "(…) -> (n)", Summary: "a constant vector for each record or position of its input, whose elements it does not read",
-			Fields: []schema.Field{schema.Field{Name: "of", Type: schema.TypeNumbers, Summary: "the elements"}.Needed().Nameless()}},
+			Fields: []schema.Field{
+				schema.Field{Name: "of", Type: schema.TypeNumbers, Summary: "the elements"}.Needed().Nameless(),
+				schema.Field{Name: "runs", Type: schema.TypeIntegers, Summary: "for each element, the length of a run that it begins"}.AtLeast(1),
+				{Name: "step", Type: schema.TypeNumber, Summary: "the increment within runs"},
+			}},
 		Fit: func(s *Site) Fitted {
 			values := s.Floats("of")
 			if s.single("values"); len(values) == 0 {
 				s.Fail("of", "is empty; give at least one number")
 			}
+			if s.Has("runs") {
+				values = s.expandRuns(values)
+			}
 			return s.compose(s.operand().Const(values...).Reshape(len(values)))
 		},
 	}
+}
+
+// expandRuns decodes the run-length encoding of a constant. Masks and index tables are short in it.
+func (s *Site) expandRuns(starts []float64) (values []float64) {
+	runs, step := s.Ints("runs"), s.Float("step")
+	if len(runs) != len(starts) {
+		s.Fail("runs", "has %d lengths; expected one for each of the %d elements", len(runs), len(starts))
+		return starts
+	}
+	for i, n := range runs {
+		if n > maxIndices-len(values) {
+			s.Fail("runs", "add up to more than %d elements; use a smaller constant", maxIndices)
+			return starts
+		}
+		for k := range n {
+			values = append(values, starts[i]+float64(float64(k)*step))
+		}
+	}
+	return values
 }
 
 func parameterKind() LayerKind {

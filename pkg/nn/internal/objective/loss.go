@@ -58,6 +58,13 @@ type Worker interface {
 	Work() int
 }
 
+// Gatherer is a loss for which the ranks gather the global batch. Its Compute also runs on a rank without records,
+// and weights the gradient itself.
+type Gatherer interface {
+	// Values counts the numbers that it keeps.
+	Values(lanes int) float64
+}
+
 type lossKind struct {
 	schema.Entry
 	// Contains reports whether an activation is part of the loss. At the end of the
@@ -76,7 +83,8 @@ type LossSite struct {
 	// Target describes the target that the output is compared with.
 	Target record.Target
 
-	at LossPlace
+	at         LossPlace
+	targetName string // by which the layers of a composed loss read their second input
 }
 
 // LossPlace is what the plan tells a loss besides the exported fields of LossSite.
@@ -91,7 +99,7 @@ type LossPlace struct {
 
 // NewLossSite returns the site of a loss or a metric.
 func NewLossSite(a schema.Args, out []int, t record.Target, at LossPlace) *LossSite {
-	return &LossSite{Args: a, Out: out, Target: t, at: at}
+	return &LossSite{Args: a, Out: out, Target: t, at: at, targetName: "target"}
 }
 
 // Fail reports why the loss does not fit.

@@ -54,8 +54,8 @@ func fitCustomLoss(s *LossSite) Loss {
 		return nil
 	}
 	switch isRaw := s.Text("like") == raw; {
-	case !isRaw && s.Text(divisorField)+s.Text(reductionField) != "":
-		s.Fail("divisor and reduction are for a loss like raw; remove them")
+	case !isRaw && (s.Text(divisorField)+s.Text(reductionField) != "" || len(s.Mappings(batchField)) > 0):
+		s.Fail("batch, divisor and reduction are for a loss like raw; remove them")
 		return nil
 	case s.isWide():
 		return fitWide(s)
@@ -142,7 +142,7 @@ func (s *LossSite) applyLayers(layers []schema.Node, x, y []int) (last, divisor 
 	}
 	g := autodiff.NewGraph()
 	// A block that comes first calls its input "input".
-	names, values := []string{"output", "target", record.InputName}, []autodiff.Value{g.Input(x...), g.Input(y...)}
+	names, values := []string{"output", s.targetName, record.InputName}, []autodiff.Value{g.Input(x...), g.Input(y...)}
 	values, read := append(values, values[0]), make([]bool, len(names)+len(layers))
 	if s.Text("like") == raw {
 		divisor = values[0].Const(1)

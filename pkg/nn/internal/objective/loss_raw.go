@@ -35,6 +35,7 @@ func rawFields() []schema.Field {
 			"The loss of a batch is the sum of the last layer over the sum of this one; by default every record counts 1"},
 		{Name: reductionField, Type: schema.TypeText, Values: []string{"mean", "sum"},
 			Summary: "with `like: raw`: `sum` minimizes the sum over the global batch instead of the mean; the loss is still reported per record"},
+		batchSchema(),
 	}
 }
 
@@ -45,6 +46,8 @@ func fitRaw(s *LossSite) Loss {
 		s.Fail("%s needs numbers as target, but the dataset has %s; a loss like raw reads classes as numbers too", name, targetName(s.Target))
 	case s.Target.Incomplete:
 		s.Fail("some numbers of the target are missing, which a loss like raw cannot leave out; use like: mse")
+	case len(s.Mappings(batchField)) > 0:
+		return fitOfBatch(s)
 	case l.Sum && divides:
 		s.Fail("reduction: sum divides by nothing; remove it or divisor")
 	case (l.Sum || divides) && !s.at.Single:

@@ -29,6 +29,21 @@ func (f Field) class() (class string, many bool) {
 	return "", false
 }
 
+// namesEntries reports whether the field needs the catalogue. A node keeps such a field as nodes.
+func (f Field) namesEntries() bool {
+	class, _ := f.class()
+	return class != ""
+}
+
+// asGiven returns checked mappings in a form that can be checked again.
+func asGiven(mappings []Args) []any {
+	items := make([]any, len(mappings))
+	for i, m := range mappings {
+		items[i] = map[string]any(m)
+	}
+	return items
+}
+
 // takes reports whether the entry is allowed where class is expected.
 func takes(e Entry, class string) bool {
 	return e.Class == class || class == ClassLayer && (e.Class == ClassActivation || e.Class == classBlock)
@@ -120,8 +135,10 @@ func (c *checker) node(n Node, body any, fields []Field, entry Entry) Node {
 	n.Fields = map[string]any{}
 	for _, f := range fields {
 		value, ok := given[f.Name]
-		if class, _ := f.class(); class != "" {
+		if f.namesEntries() {
 			value = args[f.Name]
+		} else if f.Type == TypeMappings && slices.ContainsFunc(f.Fields, Field.namesEntries) {
+			value = asGiven(args.Mappings(f.Name))
 		}
 		if ok {
 			n.Fields[f.Name], _ = located(value, "")

@@ -63,7 +63,7 @@ func (g *Gradient) Reset() {
 func (g *Gradient) NeedsProbe(o *Optimizer) bool {
 	for _, j := range g.Plan.Order {
 		if n := g.net(j); g.Exponents[j] == LowestExponent && g.Plan.Spec.Exact && o.Due(n) && o.updatesOf(n) < probeUpdates {
-			return true
+			return !g.Plan.HasBatchLoss() // whose first step overflows, and is repeated
 		}
 	}
 	return false
