@@ -68,11 +68,9 @@ def test_forgotten_batch_first() -> None:
 @pytest.mark.parametrize(
     ("loss", "message"),
     [
-        (lambda out, y: F.mse_loss(out, y).sqrt(), "aten.mse_loss mixes the records.*sqrt follows"),
-        (lambda out, y: (out * y).sum() / (out + y).sum(), "aten.sum mixes the records.*div follows"),
-        (lambda out, y: F.mse_loss(out, y) + out.abs().sum(), "different counts"),
-        (lambda out, y: (out * y).sum() / y.sum().clamp(min=1), "only for counts"),
-        (lambda out, y: out.sum() / torch.sym_max(y.shape[0], 4), "not proportional"),
+        (lambda out, y: (out - y)[y > 0.5].mean(), "aten.index .*depend on the data"),
+        (lambda out, y: F.dropout(out - out.mean(0)).square().mean(), "aten.mean mixes the records"),
+        (lambda out, y: (out - y).flatten().topk(3)[0].mean(), "aten.topk .*no counterpart"),
         (nn.MSELoss(reduction="none"), "must return one number"),
     ],
 )
@@ -175,6 +173,14 @@ def test_branch_that_only_the_whole_batch_takes() -> None:
     data = TensorDataset(torch.randn(40, 3), torch.randn(40, 1))
     with pytest.raises(lockstep.InvalidJob, match="the loss differs"):
         save(nn.Linear(3, 1), data=data, batch_size=20, loss=lambda out, y: F.mse_loss(out, y) * (3 if y.shape[0] > 16 else 1))
+
+
+@pytest.mark.parametrize(
+    "loss", [lambda out, y: F.mse_loss(out.view(12, 1), y), lambda out, y: sum(out[i] * y[i] for i in range(len(y))).sum()]
+)
+def test_fixed_size_with_a_short_batch(loss: Callable[..., Tensor]) -> None:
+    with pytest.raises(lockstep.InvalidJob, match="(?s)last batch.*drop_last.*test_refusals.py:"):
+        save(nn.Linear(3, 1), data=TensorDataset(torch.randn(17, 3), torch.randn(17, 1)), batch_size=12, loss=loss)
 
 
 def test_numbers_that_a_job_rounds_get_a_warning() -> None:

@@ -33,6 +33,10 @@ class Arrays:
     first: list[Tensor]  # the first records
     targets: set[int]  # the values of an integer target
 
+    @property
+    def integers(self) -> dict[str, set[int]]:
+        return {"y": self.targets}
+
     def sample(self, count: int) -> list[Tensor]:
         """Return records from all parts of the data, which may be sorted."""
         picked = np.linspace(0, self.records - 1, min(count, self.records)).astype(int)

@@ -13,6 +13,7 @@ from typing import Any
 import torch
 from torch import Tensor
 
+from lockstep.torch._private import disabled_torch_function, make_wrapper_subclass
 from lockstep.torch._weights import Part, Weight, constant
 
 Shape = Sequence[int]
@@ -27,13 +28,13 @@ class Unsupported(Exception):
 
 
 class Layer:
-    """An entry of a job's model or loss. The kinds input, output and target are what those read."""
+    """An entry of a job's model or loss. The kinds input, output, target and records are what those read."""
 
     def __init__(
         self, kind: str, inputs: Sequence["Layer"], out: Shape, tensors: dict[str, Part] | None = None, /, **fields: Any
     ) -> None:
         self.kind, self.inputs, self.shape, self.tensors, self.fields = kind, inputs, tuple(out) or (1,), tensors or {}, fields
-        self.in_loss: bool = kind in ("output", "target") or any(layer.in_loss for layer in inputs)
+        self.in_loss: bool = kind in ("output", "target", "records") or any(layer.in_loss for layer in inputs)
         trained = any(part.weight.trained for part in self.tensors.values())
         self.differentiable: bool = kind not in _NO_GRADIENT and (trained or any(layer.differentiable for layer in inputs))
         self.copies: dict[object, Layer] = {}  # by view
@@ -58,12 +59,12 @@ class Traced(Tensor):
     def __new__(  # noqa: PYI034 - typing.Self needs Python 3.11
         cls, layer: Layer, shape: Shape, dtype: torch.dtype = torch.float32, strides: Shape | None = None, offset: int = 0
     ) -> "Traced":
-        self: Traced = Tensor._make_wrapper_subclass(cls, tuple(shape), dtype=dtype)
+        self: Traced = make_wrapper_subclass(cls, tuple(shape), dtype=dtype)
         self.layer, self.offset = layer.inputs[0] if layer.kind == "reshape" else layer, offset
         self.strides = dense_strides(shape) if strides is None else tuple(strides)
         return self
 
-    __torch_function__ = torch._C._disabled_torch_function_impl
+    __torch_function__ = disabled_torch_function
 
     @classmethod
     def __torch_dispatch__(cls, *_: Any, **__: Any) -> Any:

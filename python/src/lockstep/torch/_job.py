@@ -18,7 +18,8 @@ from torch.utils.data import Dataset
 from lockstep._errors import InvalidJob
 from lockstep._warnings import warn
 from lockstep.torch import _compare, _data, _inspection, _weights
-from lockstep.torch._capture import Loss, Step, capture, origin
+from lockstep.torch._batch import Sizes
+from lockstep.torch._capture import Loss, Step, capture, has_one_size, origin, sample_for
 from lockstep.torch._lower import lower
 from lockstep.torch._network import Network
 from lockstep.torch._optimizer import Optimizer
@@ -51,15 +52,20 @@ def write_job(folder: Path, training: Training) -> None:
     _inspection.check_tensors(tensors)
     optimizer = Optimizer(training.optimizer, tensors, training.scheduled)
     data = _write_splits(folder, training.splits)
-    sample = data.sample(max(2, min(training.batch_size, _SAMPLE)))
+    batch = min(training.batch_size, data.records)
+    sizes = [batch, data.records % batch or batch]
     with _in_training(training.module), torch.random.fork_rng(devices=[]):
         _inspection.check_modules(step)
+        with restored(tensors):
+            sample = sample_for(step, data.sample, max(2, min(batch, _SAMPLE)), sizes)
         weights = _weights_of(step, sample, tensors, optimizer)  # first, so that a mistake gets PyTorch's own error
-        program = capture(step, sample, max(2, min(training.batch_size, data.records)))
-        network = _network(program, step, weights, data)
+        program = capture(step, sample, max(2, batch), fixed=len(set(sizes)) == 1)
+        sample = data.sample(batch) if has_one_size(program) else sample
+        network = _network(program, step, weights, data, Sizes(sizes, [len(sample[0])]))
         _inspection.check_stateless(step, sample, tensors)
         with tempfile.TemporaryDirectory(prefix="lockstep-") as scratch, _compare.revealed(tensors):
             _data.write_batches(Path(scratch, "train"), iter([sample]), "data")
+            network.write_target(Path(scratch, "train"))
             _write(Path(scratch), _fields(training, network, optimizer, ["train"], len(sample[0]), random=False), network)
             got = _compare.gradients(Path(scratch, JOB_FILE))
             trained = [weight.name for weight in weights.values() if weight.trained]
@@ -68,6 +74,8 @@ def write_job(folder: Path, training: Training) -> None:
         name = network.shared_norms[0].rpartition(".")[0]
         warn(f"{name} is called several times; in the job's evaluations each call has its own running statistics")
     splits = [name for name, split in training.splits.items() if split is not None]
+    for split in splits:
+        network.write_target(folder / split)
     _write(folder, _fields(training, network, optimizer, splits, training.batch_size, random=True), network)
 
 
@@ -132,8 +140,8 @@ def _weights_of(step: Step, sample: Sequence[Tensor], tensors: Mapping[str, Tens
     }
 
 
-def _network(program: ExportedProgram, step: Step, weights: Mapping[int, Weight], data: _data.Arrays) -> Network:
-    while irregular := (network := Network(lower(program, step, weights, data))).irregular():
+def _network(program: ExportedProgram, step: Step, weights: Mapping[int, Weight], data: _data.Arrays, sizes: Sizes) -> Network:
+    while irregular := (network := Network(lower(program, step, weights, data, sizes))).irregular():
         for weight in weights.values():
             weight.whole, weight.calls = weight.whole or weight in irregular, 0
     if not network.inputs:

@@ -1,7 +1,7 @@
 """Turns the end of a captured graph, which reduces over the batch, into the loss of a job.
 
-A job's loss is a sum over records, divided by their number or by another such sum. So only linear operators can follow a
-reduction over the batch, and one division.
+The cheapest loss is a sum over records, divided by their number or by another such sum: workers exchange nothing for it. So only
+linear operators can follow a reduction here, and one division. _whole has all other losses.
 """
 
 from dataclasses import dataclass, field, replace
@@ -9,14 +9,13 @@ from typing import Any, cast
 
 from torch import Tensor
 from torch.fx import Node
-from torch.utils._pytree import tree_leaves
 
-from lockstep.torch._batch import MIXES, arguments, degree
+from lockstep.torch._batch import MEAN, SUM, arguments, degree, reduction
 from lockstep.torch._capture import refusal
 from lockstep.torch._graph import Layer, Traced, stored, traced
 from lockstep.torch._operators import name_of
+from lockstep.torch._private import tree_leaves
 
-_MEAN, _SUM = 1, 2  # the argument reduction
 _CLASSIFIERS = {"cross_entropy_loss", "nll_loss", "nll_loss_nd", "nll_loss2d"}
 _LINEAR = {
     "neg",
@@ -44,6 +43,10 @@ _BUILT_IN = {
 }
 
 
+class NotLinear(Exception):
+    """The loss is not a Total."""
+
+
 @dataclass
 class BuiltIn:
     """A loss of lockstep, with the layer that it reads and the fields that it needs in the job's data."""
@@ -58,7 +61,6 @@ class BuiltIn:
 class Total:
     """The value records**power * sum(term) / sum(divisor), with sums over the batch. No divisor counts as 1 per record."""
 
-    origin: Node  # the reduction
     term: Tensor
     power: int
     divisor: Tensor | None = None
@@ -69,18 +71,16 @@ def total(node: Node, args: tuple[Any, ...], options: dict[str, Any], targets: s
     """Apply an operator that reduces over the batch. targets are the values of an integer target."""
     name, named = name_of(node.target), arguments(node)
     named |= dict(zip(named, args, strict=False)) | options
-    reduction = {"mean": _MEAN, "sum": _SUM}.get(name, named.get("reduction"))
-    if reduction not in (_MEAN, _SUM) or name == "ctc_loss":
-        raise refusal(node, MIXES)
-    built_in = _built_in(name, named, targets) if reduction == _MEAN else None
+    mean = reduction(node) == MEAN
+    built_in = _built_in(name, named, targets) if mean else None
     if name in _CLASSIFIERS and not (y := traced(named["target"])).is_floating_point():
         ignored, weight, classes = named["ignore_index"], named["weight"], named["self"].shape[1]
         if y.layer.kind == "target" and y.is_whole() and (wrong := targets - {ignored, *range(classes)}):
             raise refusal(node, f"has the classes 0 to {classes - 1}, but the targets include {min(wrong)}")
-        if reduction == _MEAN and (weight is not None or y.layer.kind != "target" or ignored in targets):
+        if mean and (weight is not None or y.layer.kind != "target" or ignored in targets):
             counts = (y != ignored) * (1.0 if weight is None else weight[y.masked_fill(y == ignored, 0)])
-            return Total(node, node.target(**named | {"reduction": _SUM}), 0, counts.sum(), built_in)
-    return Total(node, node.target(*args, **options), int(reduction == _SUM), None, built_in)
+            return Total(node.target(**named | {"reduction": SUM}), 0, counts.sum(), built_in)
+    return Total(node.target(*args, **options), int(not mean), None, built_in)
 
 
 def _built_in(name: str, named: dict[str, Any], targets: set[int]) -> BuiltIn | None:
@@ -117,7 +117,7 @@ def _built_in(name: str, named: dict[str, Any], targets: set[int]) -> BuiltIn | 
 def combine(node: Node, args: tuple[Any, ...], options: dict[str, Any]) -> Total:
     """Apply an operator to totals and to values that are the same for all records."""
     name, a, b = name_of(node.target), args[0], cast(Any, args[1] if len(args) > 1 else None)
-    first = next(x for x in tree_leaves(args) if isinstance(x, Total))
+    first = next(x for x in tree_leaves((args, options)) if isinstance(x, Total))
     if name == "stack" and all(isinstance(x, Total) and _alike(x, first) for x in a):
         return replace(first, term=node.target([x.term for x in a], *args[1:]), built_in=None)
     if isinstance(a, Total) and not isinstance(b, Total):
@@ -127,11 +127,9 @@ def combine(node: Node, args: tuple[Any, ...], options: dict[str, Any]) -> Total
             )
         if _only_guards(node, a, b):
             return a
-        if name in ("clamp", "clamp_min") and b == 1:
-            raise refusal(node, "limits a sum over the batch, which is supported only for counts, such as (mask > 0).sum()")
     if name == "div" and isinstance(a, Total) and isinstance(b, Total) and a.divisor is b.divisor is None and not options:
         if b.term.numel() == 1 and not traced(b.term).layer.differentiable:
-            return Total(a.origin, a.term, a.power - b.power, b.term)
+            return Total(a.term, a.power - b.power, b.term)
     elif (name == "mul" and isinstance(a, Total) != isinstance(b, Total)) or (
         name == "div" and not isinstance(b, Total) and not options
     ):
@@ -140,18 +138,16 @@ def combine(node: Node, args: tuple[Any, ...], options: dict[str, Any]) -> Total
         return replace(
             first, term=first.term * factor if name == "mul" else first.term / factor, power=first.power + power, built_in=None
         )
-    elif name in ("add", "sub", "rsub"):
-        if all(
-            _alike(x, first) if isinstance(x, Total) else first.power == 0 or (isinstance(x, int | float) and x == 0)
-            for x in (a, b)
-        ):
-            terms = [x.term if isinstance(x, Total) else x if first.divisor is None else x * first.divisor for x in (a, b)]
-            return replace(first, term=node.target(*terms, *args[2:], **options), built_in=None)
-        raise refusal(
-            node,
-            "adds values that are divided by different counts, such as a sum and a mean; reduce them over the batch in the same way",
-        )
-    raise refusal(first.origin, f"{MIXES}, and here {name} follows it; apply {name} to each record first")
+    elif name in ("add", "sub", "rsub") and all(
+        _alike(x, first) if isinstance(x, Total) else _adds_to(first, x, source) for x, source in zip((a, b), node.args, strict=False)
+    ):
+        terms = [x.term if isinstance(x, Total) else x if first.divisor is None else x * first.divisor for x in (a, b)]
+        return replace(first, term=node.target(*terms, *args[2:], **options), built_in=None)
+    raise NotLinear
+
+
+def _adds_to(total: Total, value: object, argument: object) -> bool:
+    return _degree(argument) == 0 and (total.power == 0 or (isinstance(value, int | float) and value == 0))
 
 
 def _alike(a: Total, b: Total) -> bool:
@@ -163,7 +159,7 @@ def _degree(argument: object) -> int:
     if not isinstance(argument, Node):
         return 0
     if (k := degree(argument.meta["val"])) is None:
-        raise refusal(argument, "computes a factor of the loss that is not proportional to the size of the batch")
+        raise NotLinear
     return k
 
 

@@ -2,26 +2,27 @@
 
 import operator
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, replace
-from typing import Any
 
 import torch
-from torch import Tensor
 from torch.export import ExportedProgram
 from torch.export.graph_signature import OutputKind
-from torch.fx import Node, map_arg
-from torch.utils._pytree import tree_leaves, tree_map, tree_map_only
+from torch.fx import Node
 
 from lockstep._errors import InvalidJob
 from lockstep.torch import _loss
-from lockstep.torch._batch import MIXES, Records, Symbolic, at
-from lockstep.torch._capture import DEPENDS_ON_DATA, Step, origin, refusal
+from lockstep.torch._batch import Records, Sizes, is_size, sources
+from lockstep.torch._capture import FunctionStep, Step, origin, refusal
 from lockstep.torch._data import Arrays
-from lockstep.torch._graph import Layer, Traced, Unsupported, of_weight, stored, traced
-from lockstep.torch._loss import BuiltIn, Total
+from lockstep.torch._evaluate import Values, as_called, blaming, joined, operands, received, value_of
+from lockstep.torch._graph import Layer, Traced, of_weight, stored
+from lockstep.torch._loss import BuiltIn, NotLinear, Total
 from lockstep.torch._operators import Lowering, name_of
-from lockstep.torch._sequences import recurrent
+from lockstep.torch._private import tree_leaves, tree_map_only
+from lockstep.torch._split import check_mixing, model_nodes, needed
 from lockstep.torch._weights import Weight
+from lockstep.torch._whole import Tail, Whole
 
 
 @dataclass
@@ -34,35 +35,51 @@ class Composed:
     summed: bool
 
 
-def lower(program: ExportedProgram, step: Step, weights: Mapping[int, Weight], data: Arrays) -> BuiltIn | Composed:
-    """Return the loss, from which all layers can be reached. weights are found by the id of their tensor."""
+@dataclass
+class Lowered:
+    """A loss, from which all layers can be reached, and the arrays that make up its target."""
+
+    loss: BuiltIn | Composed | Whole
+    targets: list[str]
+
+
+def lower(program: ExportedProgram, step: Step, weights: Mapping[int, Weight], data: Arrays, sizes: Sizes | None = None) -> Lowered:
+    """weights are found by the id of their tensor."""
     _check_mutations(program)
     result = program.graph.output_node().args[0][-1]
     nodes = _ancestors(program, result)
     inputs = [node for node in program.graph.find_nodes(op="placeholder") if node.name in program.graph_signature.user_inputs]
-    end = max((i for i, node in enumerate(nodes) if origin(node).in_module), default=-1) + 1
+    values = _stored_values(program, step, weights)
+    records = Records(inputs, [node for node, x in values.items() if isinstance(x, Traced)], nodes)
+    check_mixing(nodes, records)
+    if result not in records.mixed:
+        raise InvalidJob("the loss must return one number that depends on the records, such as a mean over the batch")
     with torch.inference_mode(), Lowering():
-        run = _Run(Records(inputs), data.targets, _stored_values(program, step, weights) | _input_values(inputs, data))
-        run.evaluate(nodes[:end])
-        read = {source for node in nodes[end:] for source in node.all_input_nodes} | {result}
-        output = run.cut([node for node in run.values if node in read and node is not inputs[-1]])
-        run.evaluate(nodes[end:])
-        loss = run.values[result]
-        if not isinstance(loss, Total) or loss.term.numel() != 1:
-            raise InvalidJob("the loss must return one number, a mean or a sum over the batch")
-        if loss.power not in (0, 1) or (loss.power and loss.divisor is not None):
-            raise refusal(
-                loss.origin, "must give a mean or a sum over the batch, but the loss scales it by the size of the batch"
-            )
-        divisor = None if loss.divisor is None else stored(loss.divisor, [1])
-        return loss.built_in or Composed(output, stored(loss.term, [1]), divisor, loss.power == 1)
+        with suppress(NotLinear):
+            if all(cause.node in records.sums for cause in records.mixed.values()):
+                run = _Run(records, data, dict(values))
+                output = run.split(nodes, [result]) if isinstance(step, FunctionStep) else run.module_then_loss(nodes)
+                return Lowered(_linear(output, run.values[result]), run.targets)
+        for weight in weights.values():
+            weight.calls = 0
+        run, tail = _Run(records, data, values), Tail(result, records)
+        output = run.split(nodes, tail.leaves)
+        return Lowered(tail.lower(output, run.values, sizes or Sizes()), run.targets)
+
+
+def _linear(output: Layer, loss: Total) -> BuiltIn | Composed:
+    if loss.power not in (0, 1) or (loss.power and loss.divisor is not None):
+        raise NotLinear
+    divisor = None if loss.divisor is None else stored(loss.divisor, [1])
+    return loss.built_in or Composed(output, stored(loss.term, [1]), divisor, loss.power == 1)
 
 
 def _ancestors(program: ExportedProgram, result: Node) -> list[Node]:
-    needed = {result}
+    """Unlike needed, it includes the tensors of which only a size is read."""
+    found = {result}
     for node in reversed(program.graph.nodes):
-        needed.update(node.all_input_nodes if node in needed else ())
-    return [node for node in program.graph.nodes if node in needed and node.op == "call_function"]
+        found.update(node.all_input_nodes if node in found else ())
+    return [node for node in program.graph.nodes if node in found and node.op == "call_function"]
 
 
 def _check_mutations(program: ExportedProgram) -> None:
@@ -75,7 +92,7 @@ def _check_mutations(program: ExportedProgram) -> None:
                 )
 
 
-def _stored_values(program: ExportedProgram, step: Step, weights: Mapping[int, Weight]) -> dict[Node, Any]:
+def _stored_values(program: ExportedProgram, step: Step, weights: Mapping[int, Weight]) -> Values:
     """Return the values of the parameters, buffers and constants. Only those that are among the weights are traced."""
     tensors = (
         dict(program.constants)
@@ -87,85 +104,73 @@ def _stored_values(program: ExportedProgram, step: Step, weights: Mapping[int, W
     return {node: by_id.get(id(tensors[spec.target]), tensors[spec.target].detach()) for node, spec in specs if spec.target}
 
 
-def _input_values(inputs: Sequence[Node], data: Arrays) -> dict[Node, Any]:
-    values = {}
-    for node, name, example in zip(inputs, data.files, data.first, strict=True):
-        shape = list(example.shape[1:])
-        layer = Layer("target" if node is inputs[-1] else "input", [], shape, name=name, shape=shape)
-        values[node] = Traced(layer, [1, *shape], example.dtype)
-    return values
-
-
-@dataclass
 class _Run:
-    records: Records
-    targets: set[int]
-    values: dict[Node, Any]
+    """The values of nodes for one record: first as layers of the model, and then of the loss."""
 
-    def evaluate(self, nodes: Sequence[Node]) -> None:
+    def __init__(self, records: Records, data: Arrays, values: Values) -> None:
+        self._records, self._data, self.values = records, data, values
+        self._names = dict(zip(records.inputs, data.files, strict=True))
+        self.targets: list[str] = []
+        for (node, name), example in zip(self._names.items(), data.first, strict=True):
+            shape = list(example.shape[1:])
+            values[node] = Traced(Layer("input", [], shape, name=name, shape=shape), [1, *shape], example.dtype)
+
+    def module_then_loss(self, nodes: Sequence[Node]) -> Layer:
+        """Compute all nodes, with the module as the model and the last input as the target. Return the output."""
+        end, target = max((i for i, node in enumerate(nodes) if origin(node).in_module), default=-1) + 1, self._records.inputs[-1]
+        self._read_as_target([target])
+        self._evaluate(nodes[:end])
+        read = {source for node in nodes[end:] for source in node.all_input_nodes} | {nodes[-1]}
+        output = self._cut([node for node in self.values if node in read and node is not target])
+        self._evaluate(nodes[end:])
+        return output
+
+    def split(self, nodes: Sequence[Node], results: Sequence[Node]) -> Layer:
+        """Compute some of the nodes, with the model and the target that they need. Return the output."""
+        model, inputs = model_nodes(nodes, self._records), self._records.inputs
+        loss = needed(results, model)
+        outputs = [node for node in loss if node in model]
+        self._evaluate(needed(outputs))
+        # Predictions begin with what is trained, before a teacher's outputs, noise and parameters.
+        output = self._cut(sorted(outputs, key=lambda node: (node not in self._records, node not in self._records.weighted)))
+        smallest = min(inputs, key=lambda node: self.values[node].numel())  # a job needs a target
+        self._read_as_target([node for node in inputs if node in loss] or [smallest])
+        self._evaluate([node for node in loss if node not in model])
+        return output
+
+    def _read_as_target(self, inputs: Sequence[Node]) -> None:
+        self.targets, parts = [self._names[node] for node in inputs], [self.values[node] for node in inputs]
+        shape = list(parts[0].shape[1:]) if len(parts) == 1 else [sum(x.numel() for x in parts)]
+        target, offset = Layer("target", [], shape, shape=shape), 0
+        for node, x in zip(inputs, parts, strict=True):
+            self.values[node], offset = Traced(target, x.shape, x.dtype, offset=offset), offset + x.numel()
+
+    def _evaluate(self, nodes: Sequence[Node]) -> None:
         for node in nodes:
-            try:
-                self.values[node] = self._value(node)
-            except Unsupported as reason:
-                raise refusal(node, reason) from None
-            except InvalidJob:
-                raise
-            except (RuntimeError, TypeError, ValueError, IndexError, AssertionError, AttributeError) as error:
-                raise refusal(node, f"is not supported with these arguments ({str(error).strip()[:200]})") from error
+            if node.op != "placeholder":
+                with blaming(node):
+                    self.values[node] = self._total(node) if node in self._records.mixed else value_of(node, self.values, 1)
 
-    def _value(self, node: Node) -> Any:
-        if isinstance(node.target, torch._ops.HigherOrderOperator):
-            raise Unsupported(
-                DEPENDS_ON_DATA if name_of(node.target) in ("cond", "while_loop") else "has no counterpart in lockstep"
-            )
-        like = node.meta.get("val")
-        if any(isinstance(x, Total) for x in map(self.values.get, node.all_input_nodes)) and isinstance(like, Tensor):
-            if any(source in self.records for source in node.all_input_nodes):
-                raise refusal(next(x.origin for x in map(self.values.get, node.all_input_nodes) if isinstance(x, Total)), MIXES)
-            return _loss.combine(node, *map_arg((node.args, dict(node.kwargs)), self.values.get))
-        reduces = self.records.visit(node)
-        if isinstance(like, int | float | Symbolic):
-            return at(like, 1)
-        args, options = map_arg((node.args, dict(node.kwargs)), self.values.get)
-        if reduces:
-            return _loss.total(node, args, options, self.targets)
-        if name_of(node.target) == "lstm":
-            return recurrent("lstm", *args, cells=any(user.args[1] == 2 and user.users for user in node.users))
-        value = node.target(*args, **options)
-        if origin(node).detached:
-            value = tree_map_only(Traced, lambda x: x.detach() if x.layer.differentiable else x, value)
-        if value is None:
-            raise refusal(node.args[0], f"is supported only without its result {node.args[1]}")
-        # With one record, squeeze would also remove the axis of the batch.
-        return (
-            value.reshape([at(length, 1) for length in like.shape])
-            if isinstance(like, Tensor) and like.dim() != value.dim()
-            else value
-        )
+    def _total(self, node: Node) -> Total:
+        if node in self._records.sums:
+            classes = set().union(*(self._data.integers.get(name, ()) for name in self.targets))
+            total = _loss.total(node, *operands(node, self.values), classes)
+        elif any(x in self._records or (x in self._records.sized and not is_size(x)) for x in sources(node)):
+            raise NotLinear
+        else:
+            total = _loss.combine(node, *operands(node, self.values))
+        return replace(total, term=as_called(node, total.term))
 
-    def cut(self, nodes: Sequence[Node]) -> Layer:
+    def _cut(self, nodes: Sequence[Node]) -> Layer:
         """Join the values that the loss reads into the output of the model, and let the loss read them from there."""
         fields = {node: [v.term, v.divisor] if isinstance(v := self.values[node], Total) else v for node in nodes}
         parts = [x for x in tree_leaves(list(fields.values())) if isinstance(x, Traced)]
         if not any(x.layer.differentiable for x in parts):
             raise InvalidJob("the loss depends on no parameter that the optimizer trains")
-        output = (
-            stored(parts[0], _without_batch(parts[0].shape))
-            if len(parts) == 1
-            else stored(torch.cat([x.float().flatten() for x in parts]))
-        )
-        source = Layer("output", [], output.shape, source=output)
-        source.differentiable = True
-        pieces = iter(Traced(source, [source.size]).split([x.numel() for x in parts]))
-
-        def moved(x: Any) -> Any:
-            if not isinstance(x, Traced):
-                return x
-            piece = traced(next(pieces).view(x.shape)).retyped(x.dtype)
-            return piece if x.layer.differentiable else piece.detach()
-
+        output = stored(parts[0], _without_batch(parts[0].shape)) if len(parts) == 1 else joined(parts)
+        pieces = iter(received(output, parts))
         for node, value in fields.items():
-            old, new = self.values[node], tree_map(moved, value)
+            old, new = self.values[node], tree_map_only(Traced, lambda _: next(pieces), value)
             self.values[node] = replace(old, term=new[0], divisor=new[1]) if isinstance(old, Total) else new
         return output
 

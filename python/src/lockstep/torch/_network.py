@@ -1,31 +1,39 @@
 """Writes a graph of layers as the fields of a job file."""
 
+import json
 from collections import Counter, defaultdict
 from collections.abc import Sequence
 from dataclasses import replace
 from itertools import pairwise
 from math import prod
+from pathlib import Path
 from typing import Any
 
+import numpy as np
 import torch
 
-from lockstep.torch._graph import Layer
+from lockstep._errors import InvalidJob
+from lockstep.torch._graph import MAX_INDEX, Layer
 from lockstep.torch._loss import BuiltIn
-from lockstep.torch._lower import Composed
+from lockstep.torch._lower import Composed, Lowered
 from lockstep.torch._weights import CONSTANT, Part, Weight
+from lockstep.torch._whole import Whole
 
 Entry = dict[str, dict[str, Any]]
 
-_SOURCES = ("input", "output", "target")
+_SOURCES = ("input", "output", "target", "records")
+_JOINED = "target"  # the array of a loss that reads several
+_CHUNK = 1 << 24  # elements of it that are written at once
+_MAX_LOSS_BYTES = 120_000  # apart from its model, a job file has at most 128 KiB
 _MAX_LISTED = 16  # a constant with more numbers is stored with the weights
 
 
 class Network:
     """The layers on which a loss depends, in the order of computation."""
 
-    def __init__(self, loss: BuiltIn | Composed) -> None:
-        self._loss = loss
-        self._layers = _ordered([loss.output])
+    def __init__(self, lowered: Lowered) -> None:
+        self._loss, self._targets = lowered.loss, lowered.targets
+        self._layers = _ordered([lowered.loss.output])
         self.inputs = sorted((layer for layer in self._layers if layer.kind == "input"), key=lambda layer: layer.fields["name"])
         self._name_statistics()
         self.shared_norms = self._separate_statistics()
@@ -79,24 +87,49 @@ class Network:
         data: dict[str, Any] = {"inputs": [layer.fields["name"] for layer in self.inputs]} | (
             {"tokens": tokens} if tokens else {}
         )
+        data["target"] = self._targets[0] if len(self._targets) == 1 else _JOINED
         model = _Writer(data["inputs"][0], list(tokens), random).write(self._layers)
         if isinstance(loss := self._loss, BuiltIn):
             return {"data": data | loss.data, "model": model, "loss": loss.loss} | (
                 {"metrics": loss.metrics} if loss.metrics else {}
             )
-        writer = _Writer("output", [], random)
-        term = Layer("identity", [loss.term], [1])
-        divisor = loss.divisor and Layer("identity", [loss.divisor], [1], name="divisor")
-        composed = (
-            {"name": "torch", "like": "raw"}
-            | ({"divisor": "divisor"} if divisor else {})
-            | ({"reduction": "sum"} if loss.summed else {})
+        composed = _whole_fields(loss, random) if isinstance(loss, Whole) else _composed_fields(loss, random)
+        return {"data": data, "model": model, "loss": {"composed": {"name": "torch", "like": "raw"} | composed}}
+
+    def write_target(self, folder: Path) -> None:
+        """Join the arrays of a split that the loss reads, if they are several: a job has one target."""
+        if len(self._targets) == 1:
+            return
+        parts = [np.load(folder / f"{name}.npy", mmap_mode="r") for name in self._targets]
+        parts = [x.reshape(len(x), -1) for x in parts]
+        records, width = len(parts[0]), sum(x.shape[1] for x in parts)
+        with (folder / f"{_JOINED}.npy").open("wb") as file:
+            np.lib.format.write_array_header_1_0(file, {"descr": "<f4", "fortran_order": False, "shape": (records, width)})
+            for start in range(0, records, rows := max(1, _CHUNK // width)):
+                chunks = [x[start : start + rows] for x in parts]
+                if any(x.dtype.kind in "iu" and max(int(x.max()), -int(x.min())) > MAX_INDEX for x in chunks):
+                    raise InvalidJob(f"the loss reads integers above {MAX_INDEX}, which float32 cannot hold; number them from 0")
+                file.write(np.concatenate(chunks, 1, dtype="<f4").tobytes())
+
+
+def _composed_fields(loss: Composed, random: bool) -> dict[str, Any]:
+    term = Layer("identity", [loss.term], [1])
+    divisor = loss.divisor and Layer("identity", [loss.divisor], [1], name="divisor")
+    layers = _Writer("output", [], random).write(_ordered([divisor, term] if divisor else [term]))
+    return ({"divisor": "divisor"} if divisor else {}) | ({"reduction": "sum"} if loss.summed else {}) | {"layers": layers}
+
+
+def _whole_fields(loss: Whole, random: bool) -> dict[str, Any]:
+    def layers(last: Layer) -> list[Entry]:
+        return _Writer("output", [], random, runs=True).write(_ordered([Layer("identity", [last], last.shape)]))
+
+    fields = {"layers": layers(loss.features), "batch": [{"records": n, "layers": layers(last)} for n, last in loss.losses.items()]}
+    if (size := len(json.dumps(fields))) > _MAX_LOSS_BYTES:
+        raise InvalidJob(
+            f"the operations, masks and indices of the loss take {size} bytes, but a job has room for {_MAX_LOSS_BYTES}; "
+            "avoid loops over the records, use masked_fill in place of x[mask], or use smaller batches"
         )
-        return {
-            "data": data,
-            "model": model,
-            "loss": {"composed": composed | {"layers": writer.write(_ordered([divisor, term] if divisor else [term]))}},
-        }
+    return fields
 
 
 def _tile(weight: Weight, parts: set[Part]) -> bool:
@@ -131,10 +164,13 @@ def _is_listed(layer: Layer) -> bool:
 
 
 class _Writer:
-    """Writes one list of layers. anchor is what layers without inputs read; tokens are the inputs that hold ids."""
+    """Writes one list of layers. anchor is what layers without inputs read; tokens are the inputs that hold ids.
 
-    def __init__(self, anchor: str, tokens: Sequence[str], random: bool) -> None:
-        self._anchor, self._tokens, self._random = anchor, tokens, random
+    runs lets it shorten constants by run-length encoding.
+    """
+
+    def __init__(self, anchor: str, tokens: Sequence[str], random: bool, runs: bool = False) -> None:
+        self._anchor, self._tokens, self._random, self._runs = anchor, tokens, random, runs
         self._entries: list[Entry] = []
         self._counts: Counter[str] = Counter()
         self._names: dict[Layer, str] = {}
@@ -159,7 +195,8 @@ class _Writer:
     def _layer(self, layer: Layer) -> str:
         kind, fields, inputs = layer.kind, dict(layer.fields), [self._names[source] for source in layer.inputs] or [self._anchor]
         if _is_listed(layer) or (_is_constant(layer) and self._anchor == "output"):
-            name = self._add("values", inputs, {"of": layer.tensors["weight"].weight.value.flatten().tolist()})
+            values = layer.tensors["weight"].weight.value.flatten()
+            name = self._add("values", inputs, _in_runs(values) if self._runs else {"of": values.tolist()})
             return name if len(layer.shape) == 1 else self._add("reshape", [name], {"shape": list(layer.shape)})
         if kind == "embedding" and (source := _unshaped(layer.inputs[0])).kind == "input":  # ids allow a sparse gradient
             inputs = [source.fields["name"]]
@@ -169,6 +206,16 @@ class _Writer:
             fields.pop("dropout", None)
         tensors = {"tensors": {role: part.name for role, part in layer.tensors.items()}} if layer.tensors else {}
         return self._add(kind, inputs, fields | tensors)
+
+
+def _in_runs(values: torch.Tensor) -> dict[str, Any]:
+    """Return the shortest fields of the layer values. A mask or an index for N by N pairs of records has about N runs."""
+    rises = values.double().diff(prepend=torch.tensor([torch.nan]))
+    step = min((0, 1), key=lambda step: int((rises != step).sum()))
+    starts = (rises != step).nonzero().flatten()
+    if 2 * len(starts) >= len(values):
+        return {"of": values.tolist()}
+    return {"of": values[starts].tolist(), "runs": starts.diff(append=torch.tensor([len(values)])).tolist(), "step": step}
 
 
 def _pruned(entries: list[Entry]) -> list[Entry]:
