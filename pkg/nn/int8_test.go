@@ -75,6 +75,22 @@ func TestInt8ChoosesFrozenProducts(t *testing.T) {
 	}
 }
 
+func TestConstantsAreNotQuantized(t *testing.T) {
+	for _, mixed := range []bool{false, true} {
+		spec := classSpec(1, layers(l("dense", "units", 128),
+			l("dense", "units", 128, "lr_factor", 0.0, "tensors", tensorsOf("weight", "constant:sums")), l("dense", "units", 3)))
+		spec.Int8, spec.Mixed = !mixed, mixed
+		plan := mustPlan(t, spec, classInput(3, 64))
+		all, err := plan.AllInt8()
+		if err != nil {
+			t.Fatal(err)
+		}
+		if plan.Int8Weights() > 0 || !slices.Equal(all.Int8Tensors(), []string{"0.weight"}) {
+			t.Errorf("mixed %v: in int8 are %v, and for predictions %v", mixed, plan.Int8Tensors(), all.Int8Tensors())
+		}
+	}
+}
+
 func TestInt8ChoosesConvolutionsByShape(t *testing.T) {
 	spec, in := int8ConvNetwork(false)
 	plan, err := mustPlan(t, spec, in).WithInt8(true)

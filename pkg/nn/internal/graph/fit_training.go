@@ -193,6 +193,8 @@ func (p trainingFitter) checkInt8() {
 	case p.Spec.Mixed:
 		p.Warnings.Addf("precision", "mixed has no effect: it applies to dense, attention and conv2d layers with at least %d inputs and outputs "+
 			"and %d rows in a step, except for heads and convolutions that are grouped or 3 x 3 with stride 1", minMixedWidth, minMixedRows)
+	case slices.ContainsFunc(p.Params, func(prm Param) bool { return prm.Factor == 0 && prm.quantizable() }):
+		p.Warnings.Addf("precision", "int8 has no effect: tensors whose names begin with %q stay in float32", constantPrefix)
 	case p.Trained == p.Size:
 		p.errs.Addf("precision", "int8 is for frozen weights, and this job trains all; use precision: mixed, use mode: lora or mode: frozen for a pretrained model, "+
 			"freeze layers with lr_factor: 0, or remove precision. To apply a trained model in int8, use --precision int8")

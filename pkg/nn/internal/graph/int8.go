@@ -1,6 +1,8 @@
 package graph
 
 import (
+	"strings"
+
 	"github.com/lockstep-ml/lockstep/internal/base/shapes"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
@@ -8,6 +10,10 @@ import (
 // minInt8Table is the number of elements from which a table that is only looked up is quantized. That
 // saves memory but no time, so smaller ones stay exact.
 const minInt8Table = 1 << 26
+
+// constantPrefix begins the names of tensors that are never quantized. They stand for an operator, as the triangular
+// matrix of a cumulative sum does, whose results may be counts or indices.
+const constantPrefix = "constant:"
 
 // quantizable reports whether the parameter can be held in int8. A matrix that is narrower than a block
 // would be mostly padding, and is often a head, whose error nothing averages out.
@@ -20,7 +26,7 @@ func (p *Param) quantizable() bool {
 func (p compiler) markInt8(trained bool) {
 	for j := range p.Params {
 		prm := &p.Params[j]
-		prm.Int8 = p.Spec.Int8 && (trained || prm.Factor == 0) && prm.quantizable()
+		prm.Int8 = p.Spec.Int8 && (trained || prm.Factor == 0) && prm.quantizable() && !strings.HasPrefix(prm.FullName, constantPrefix)
 	}
 }
 
