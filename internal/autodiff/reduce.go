@@ -1,6 +1,7 @@
 package autodiff
 
 import (
+	"math"
 	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/base/shapes"
@@ -62,8 +63,28 @@ func (a Value) LogSumExp(axis int) Value {
 		}})
 }
 
-// LogSoftmax returns the logarithm of Softmax.
-func (a Value) LogSoftmax() Value { return a.Sub(a.LogSumExp(len(a.Shape) - 1)) }
+// largeLogSum is the size from which rounding a log-sum-exp changes the probabilities by 0.1 %.
+const largeLogSum = 1 << 14
+
+// LogSoftmax returns the logarithm of Softmax. Rows of large numbers, such as masked scores, are normalized twice.
+func (a Value) LogSoftmax() Value {
+	last := len(a.Shape) - 1
+	n, y := a.Shape[last], a.Sub(a.LogSumExp(last))
+	a.g.steps[y.Step].rule.forward = func(c *call) {
+		c.Sub(c.y, c.x[0], c.x[1])
+		for at := 0; at < len(c.y); at += n {
+			if size := max(c.x[1][at], -c.x[1][at]); size >= largeLogSum && size <= math.MaxFloat32 {
+				row := c.y[at:][:n]
+				c.RowLogSumExp(c.temp[:1], row, 1, n)
+				for i := range row {
+					row[i] -= c.temp[0]
+				}
+			}
+		}
+	}
+	a.g.steps[y.Step].rule.temp = 1
+	return y
+}
 
 // Softmax returns exp(a) / sum(exp(a)) along the last axis.
 func (a Value) Softmax() Value {
