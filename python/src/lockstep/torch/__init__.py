@@ -9,10 +9,13 @@ PyTorch (_compare). docs/guides/pytorch.md in the repository is the manual.
 """
 
 try:
-    import torch.export  # noqa: F401
+    import torch
 except ModuleNotFoundError as missing:
     raise ModuleNotFoundError("lockstep.torch needs PyTorch: pip install 'lockstep[torch]'", name=missing.name) from missing
 
-from lockstep.torch._fit import fit, load, save
+from lockstep.torch import _versions
+
+with _versions.checked(torch.__version__):
+    from lockstep.torch._fit import fit, load, save
 
 __all__ = ["fit", "load", "save"]
