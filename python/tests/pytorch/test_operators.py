@@ -257,6 +257,21 @@ def test_module(name: str) -> None:
     assert f'{{"{name.split()[0]}": ' in saved(Probe(*MODULES[name]()))
 
 
+def test_transformer_with_masks() -> None:
+    def translate(x: Tensor, m: nn.Transformer) -> Tensor:
+        band, padding = torch.ones(6, 6).triu(3).bool(), (x[:, 2, 0] > 0) & (torch.arange(6) > 2)
+        future = m.generate_square_subsequent_mask(4)
+        return m(x[:, 0], x[:, 1, :4], band, future, src_key_padding_mask=padding, memory_key_padding_mask=padding)
+
+    job = saved(Probe(translate, nn.Transformer(6, 2, 1, 1, 8, 0.0, batch_first=True)))
+    assert job.count('"causal": true') == 1
+
+
+def test_random_integers_must_fit_float32() -> None:
+    with pytest.raises(lockstep.InvalidJob, match="aten.randint needs bounds"):
+        saved(Probe(lambda x: x * (torch.randint(2**31, x.shape) % 3)))
+
+
 def test_batch_norm_without_running_statistics() -> None:
     with pytest.warns(UserWarning, match="in eval mode"):
         saved(Probe(call, nn.BatchNorm2d(4, track_running_stats=False)))

@@ -1,4 +1,4 @@
-"""Rules for elementwise operators, reductions and random numbers. Their callers correct the shape and the type of a result."""
+"""Rules for elementwise operators and reductions. Their callers correct the shape and the type of a result."""
 
 import math
 from collections.abc import Callable, Sequence
@@ -10,7 +10,7 @@ from typing import Any, TypeAlias
 import torch
 from torch import Tensor
 
-from lockstep.torch._graph import Layer, Shape, Traced, Unsupported, in_rows, inverse, stored, traced
+from lockstep.torch._graph import Layer, Traced, Unsupported, in_rows, inverse, stored, traced
 
 Operand: TypeAlias = Tensor | float
 Axes = int | Sequence[int] | None
@@ -23,7 +23,7 @@ def apply(kind: str, *operands: Operand, **fields: Any) -> Traced:
     shape = torch.broadcast_shapes(*(x.shape for x in operands if isinstance(x, Tensor)))
     if kind in ("add", "multiply") and not isinstance(operands[0], Traced):
         operands = operands[::-1]
-    if kind in _TAKE_VALUE and (value := _number(operands[1])) is not None:
+    if kind in _TAKE_VALUE and (value := as_number(operands[1])) is not None:
         operands, fields = operands[:1], {"value": value}
     xs = [without_repeats(traced(x).expand(shape)) for x in operands]
     full = torch.broadcast_shapes(*(x.shape for x in xs))
@@ -43,7 +43,7 @@ def apply(kind: str, *operands: Operand, **fields: Any) -> Traced:
     return Traced(Layer(kind, inputs, out, **fields), lengths).permute(inverse(order)).expand(shape)
 
 
-def _number(x: Operand) -> float | None:
+def as_number(x: Operand) -> float | None:
     """Return the value of a constant that has only one, if it is finite."""
     if isinstance(x, Traced) or (isinstance(x, Tensor) and not (x == x.flatten()[0]).all()):
         return None
@@ -61,7 +61,7 @@ def without_repeats(x: Traced) -> Traced:
 def _scaled(x: Operand, factor: Operand) -> Tensor:
     if not isinstance(x, Traced):
         return x * factor
-    return x if _number(factor) == 1 else apply("multiply", x, factor)
+    return x if as_number(factor) == 1 else apply("multiply", x, factor)
 
 
 def _not(x: Operand) -> Traced:
@@ -75,36 +75,6 @@ def _add(a: Operand, b: Operand, alpha: float = 1) -> Traced:
 
 def _truncate(x: Tensor) -> Traced:
     return apply("where", apply("greater", x, 0), apply("floor", x), -apply("floor", -x))
-
-
-def _divide(a: Operand, b: Operand, rounding_mode: str | None = None) -> Traced:
-    quotient = apply("divide", a, b)
-    return quotient if rounding_mode is None else apply("floor", quotient) if rounding_mode == "floor" else _truncate(quotient)
-
-
-def _round(x: Tensor, decimals: int = 0) -> Tensor:
-    """Round halves to the even number."""
-    x = x * 10.0**decimals
-    up = apply("floor", x + 0.5)
-    return (up - apply("equal", up - x, 0.5) * (up % 2)) / 10.0**decimals
-
-
-def _power(x: Operand, exponent: Operand) -> Traced:
-    if (value := _number(exponent)) is not None:
-        return apply("pow", x, exponent=value)
-    if not isinstance(x, Tensor):
-        return apply("exp", exponent * math.log(x))
-    return torch.where(x == 0, exponent == 0, apply("exp", exponent * torch.where(x == 0, 1.0, x).log()))
-
-
-def _clamp(x: Tensor, low: Operand | None = None, high: Operand | None = None) -> Tensor:
-    if not isinstance(low, Tensor) and not isinstance(high, Tensor):
-        largest = torch.finfo(torch.float32).max
-        low, high = max(-largest if low is None else low, -largest), min(largest if high is None else high, largest)
-        if low < high:
-            return apply("clip", x, min=low, max=high)
-    x = x if low is None else apply("maximum", x, low)
-    return x if high is None else apply("minimum", x, high)
 
 
 def _at_least(a: Operand, b: Operand) -> Traced:
@@ -143,17 +113,10 @@ def _logical(rule: Callable[..., Tensor]) -> Callable[..., Tensor]:
     return checked
 
 
-def _where_positive(f: Callable[[Tensor], Tensor], x: Tensor, otherwise: float) -> Tensor:
-    """Return f(x) where x is above 0. Elsewhere the gradient is 0, as in PyTorch, and not NaN."""
-    return torch.where(x > 0, f(torch.where(x > 0, x, 1.0)), otherwise)
-
-
-def _binary_cross_entropy(p: Tensor, y: Tensor, weight: Tensor | None = None, reduction: int = 1) -> Tensor:
-    fixed = p.detach()  # PyTorch limits the logarithms, and separately the denominator of the derivative
-    loss = (y - 1) * (1 - fixed).log().clamp(min=-100) - y * fixed.log().clamp(min=-100)
-    loss = loss + (p - fixed) * ((fixed - y.detach()) / (fixed * (1 - fixed)).clamp(min=1e-12))
-    loss = loss if weight is None else loss * weight
-    return [loss, loss.mean(), loss.sum()][reduction]
+def _root(f: Callable[[Tensor], Tensor], x: Tensor) -> Tensor:
+    """Return the root f(x). At 0 its gradient is 0, as for PyTorch's norms, and not NaN."""
+    zero = x == 0
+    return torch.where(zero, 0, f(torch.where(zero, 1.0, x)))
 
 
 def _axes(x: Tensor, dim: Axes) -> list[int]:
@@ -204,12 +167,21 @@ def _variance(x: Traced, dim: Axes = None, unbiased: bool = True, *_: Any, corre
     return reduce("sum", (x - reduce("mean", x, dim)) ** 2, dim) / count
 
 
+def _deviation(*args: Any, **options: Any) -> Tensor:
+    return _root(torch.sqrt, _variance(*args, **options))
+
+
+def _deviation_and_mean(x: Traced, dim: Axes = None, *args: Any, **options: Any) -> tuple[Tensor, Tensor]:
+    return _deviation(x, dim, *args, **options), reduce("mean", x, None if isinstance(dim, bool) else dim)
+
+
 def _norm(x: Traced, order: float = 2, dim: Axes = None, *_: Any, **__: Any) -> Tensor:
     if order == math.inf:
         return reduce("max", x.abs(), dim)
     if order <= 0:
         raise Unsupported("is supported only for orders above 0")
-    return _where_positive(lambda total: total ** (1 / order), reduce("sum", x * x if order == 2 else x.abs() ** order, dim), 0)
+    powers = x * x if order == 2 else x.abs() ** order if order >= 1 else _root(lambda size: size**order, x.abs())
+    return _root(lambda total: total ** (1 / order), reduce("sum", powers, dim))
 
 
 def _softmax(kind: str, x: Tensor, dim: int, *_: Any) -> Tensor:
@@ -218,35 +190,15 @@ def _softmax(kind: str, x: Tensor, dim: int, *_: Any) -> Tensor:
 
 
 def _cumsum(x: Traced, dim: int, **_: Any) -> Tensor:
-    return (x.retyped(torch.float32).movedim(dim, -1) @ torch.ones(x.shape[dim], x.shape[dim]).triu()).movedim(-1, dim)
-
-
-def _random(kind: str, x: Tensor, **fields: Any) -> Traced:
-    return Traced(Layer(kind, [source := stored(x)], source.shape, **fields), x.shape)
-
-
-def dropout(x: Tensor, rate: float, train: bool | None) -> Tensor:
-    if train is False or rate == 0:
-        return x
-    return x * 0 if rate == 1 else _random("dropout", x, rate=rate)
-
-
-def normal(shape: Shape) -> Tensor:
-    """Return standard normal numbers. In inference they are 0."""
-    return _random("gaussian_noise", torch.zeros(shape), deviation=1)
-
-
-def uniform(shape: Shape) -> Tensor:
-    """Return numbers between 0 and 1. In inference they are 1/2."""
-    return (normal(shape) * math.sqrt(0.5)).erf() * (0.5 - 2**-24) + 0.5
-
-
-def _bernoulli(x: Tensor, p: Operand | None = None, **_: Any) -> Tensor:
-    """In inference the result is p if that is a number, so that a mask that is divided by p has no effect."""
-    if isinstance(p, float):
-        kept = dropout(torch.ones(x.shape), 1 - p, True)  # 0 or 1/p, and 1 in inference
-        return torch.where(kept > 1, 1.0, kept * p)
-    return apply("greater", x if p is None else p, uniform(x.shape))
+    rows, triangle = x.retyped(torch.float32).movedim(dim, -1), torch.ones(x.shape[dim], x.shape[dim]).triu()
+    if not x.is_floating_point():
+        return (rows @ triangle).movedim(-1, dim)
+    # The product would multiply infinities by 0, and so spoil the sums before them. NaN counts as both infinities.
+    above, below = ~(rows < math.inf), ~(rows > -math.inf)
+    sums = torch.where(above | below, 0, rows) @ triangle
+    for found, infinity in ((above, math.inf), (below, -math.inf)):
+        sums = sums + apply("where", found.float() @ triangle, infinity, 0)
+    return sums.movedim(-1, dim)
 
 
 _SAME_NAME = ("exp", "log", "sqrt", "abs", "sin", "cos", "erf", "floor", "relu", "sigmoid", "tanh", "silu", "maximum", "minimum")
@@ -257,25 +209,14 @@ RULES: dict[str, Callable[..., Any]] = {
     "sub": lambda a, b, alpha=1: apply("subtract", a, _scaled(b, alpha)),
     "rsub": lambda a, b, alpha=1: apply("add", _scaled(a, -alpha), b),
     "mul": lambda a, b: _scaled(a, b) if isinstance(a, Traced) and not isinstance(b, Tensor) else apply("multiply", a, b),
-    "div": _divide,
-    "floor_divide": partial(_divide, rounding_mode="floor"),
-    "remainder": lambda a, b: a - b * _divide(a, b, "floor"),
-    "fmod": lambda a, b: a - b * _divide(a, b, "trunc"),
     "neg": lambda x: _scaled(x, -1),
     "reciprocal": partial(apply, "divide", 1),
     "rsqrt": lambda x: 1 / apply("sqrt", x),
-    "pow": _power,
-    "log1p": lambda x: apply("log", x + 1),
     "log2": lambda x: apply("log", x) / math.log(2),
     "log10": lambda x: apply("log", x) / math.log(10),
-    "expm1": lambda x: apply("exp", x) - 1,
     "ceil": lambda x: -apply("floor", -x),
     "trunc": _truncate,
-    "round": _round,
     "sign": lambda x: apply("greater", x, 0) - apply("greater", 0, x),
-    "clamp": _clamp,
-    "clamp_min": _clamp,
-    "clamp_max": lambda x, high: _clamp(x, None, high),
     "where": partial(apply, "where"),
     "masked_fill": lambda x, mask, value: apply("where", mask, value, x),
     "gt": partial(apply, "greater"),
@@ -295,12 +236,10 @@ RULES: dict[str, Callable[..., Any]] = {
     "leaky_relu": lambda x, slope=0.01: apply("leaky_relu", x, slope=slope) if slope >= 0 else NotImplemented,
     "elu": _elu,
     "celu": lambda x, alpha=1: _elu(x, alpha, 1, 1 / alpha),
-    "hardtanh": lambda x, low=-1, high=1: apply("clip", x, min=low, max=high),
     "hardsigmoid": partial(apply, "hard_sigmoid"),
     "hardswish": partial(apply, "hard_swish"),
     "softplus": _softplus,
     "log_sigmoid": lambda x: -apply("softplus", -x),
-    "binary_cross_entropy": _binary_cross_entropy,
     "sum": partial(reduce, "sum"),
     "mean": partial(reduce, "mean"),
     "amax": partial(reduce, "max"),
@@ -313,11 +252,10 @@ RULES: dict[str, Callable[..., Any]] = {
     "argmax": _argmax,
     "argmin": lambda x, *rest: _argmax(-x, *rest),
     "var": _variance,
-    "std": lambda *args, **options: _where_positive(torch.sqrt, _variance(*args, **options), 0),
+    "std": _deviation,
+    "std_mean": _deviation_and_mean,
     "linalg_vector_norm": _norm,
     "_softmax": partial(_softmax, "softmax"),
     "_log_softmax": partial(_softmax, "log_softmax"),
     "cumsum": _cumsum,
-    "dropout": dropout,
-    "bernoulli": _bernoulli,
 }

@@ -69,7 +69,7 @@ def _product(a: Tensor, b: Tensor) -> Tensor:
 
 
 def _addmm(bias: Tensor, a: Tensor, b: Tensor, beta: float = 1, alpha: float = 1) -> Tensor:
-    return linear(a, b.T, bias) if beta == alpha == 1 else _matmul(a, b) * alpha + bias * beta
+    return linear(a, b.T, bias) if beta == alpha == 1 else _matmul(a, b) * alpha + (bias * beta if beta else 0)
 
 
 def _embedding(table: Tensor, ids: Tensor, padding: int = -1, by_frequency: bool = False, sparse: bool = False) -> Tensor:

@@ -6,9 +6,17 @@ from typing import Any
 import torch
 from torch import Tensor
 
-from lockstep.torch import _elementwise, _layers, _moves, _sequences
-from lockstep.torch._graph import MAX_INDEX, Shape, Traced, Unsupported
-from lockstep.torch._private import OpOverload, TorchDispatchMode, decomposition, tree_leaves, tree_map, tree_map_only
+from lockstep.torch import _elementwise, _formulas, _layers, _moves, _random, _sequences
+from lockstep.torch._graph import MAX_INDEX, Traced, Unsupported
+from lockstep.torch._private import (
+    OpOverload,
+    TorchDispatchMode,
+    declared_arguments,
+    decomposition,
+    tree_leaves,
+    tree_map,
+    tree_map_only,
+)
 
 Rule = Callable[..., Any]  # of the operator and its arguments
 
@@ -24,7 +32,8 @@ _CREATORS = "zeros_like ones_like full_like empty_like new_zeros new_ones new_fu
 def _on_meta(operator: OpOverload, *args: Any, **options: Any) -> Any:
     """Return tensors with the shapes and types of an operator's results."""
     args = tree_map_only(Tensor, lambda x: torch.empty(x.shape, dtype=x.dtype, device="meta"), args)
-    return operator(*args, **(options | {"device": "meta"} if "device" in options else options))
+    places = any(argument.name == "device" for argument in declared_arguments(operator))
+    return operator(*args, **(options | {"device": torch.device("meta")} if places else options))
 
 
 def _conformed(rule: Callable[..., Any]) -> Rule:
@@ -54,26 +63,16 @@ def _plain(rule: Callable[..., Any]) -> Rule:
     return lambda _, *args, **options: rule(*args, **options)
 
 
-def _drawn(draw: Callable[[Shape], Tensor]) -> Rule:
-    """The first argument of such an operator is a shape, or a tensor that has it."""
-    return lambda _, like, *__, **___: draw(like.shape if isinstance(like, Tensor) else like)
-
-
 RULES: dict[str, Rule] = {
-    **{name: _conformed(rule) for name, rule in _elementwise.RULES.items()},
+    **{name: _conformed(rule) for module in (_elementwise, _formulas, _random) for name, rule in module.RULES.items()},
     **{name: _plain(rule) for module in (_moves, _layers, _sequences) for name, rule in module.RULES.items()},
     **dict.fromkeys(_VIEWS.split(), _moves.view),
     **dict.fromkeys(_MOVES.split(), _moves.move),
     **dict.fromkeys(_NEAREST.split(), _moves.upsample),
     **dict.fromkeys(_LINEAR.split(), _moves.interpolate),
     **dict.fromkeys(_CREATORS.split(), _moves.create),
-    **dict.fromkeys(("randn", "randn_like"), _drawn(_elementwise.normal)),
-    **dict.fromkeys(("rand", "rand_like"), _drawn(_elementwise.uniform)),
-    "normal_functional": _plain(lambda x, mean=0.0, deviation=1.0, **_: _elementwise.normal(x.shape) * deviation + mean),
-    "exponential": _plain(lambda x, rate=1.0, **_: _elementwise.uniform(x.shape).log() / -rate),
-    "uniform": _plain(lambda x, low=0.0, high=1.0, **_: _elementwise.uniform(x.shape) * (high - low) + low),
     "pad": lambda op, x, pads, mode="constant", *_: _moves.move(op, x, pads, mode) if mode != "constant" else NotImplemented,
-    "native_dropout": _plain(lambda *args: (_elementwise.dropout(*args), None)),
+    "native_dropout": _plain(lambda *args: (_random.dropout(*args), None)),
 }
 
 
@@ -98,7 +97,8 @@ class Lowering(TorchDispatchMode):
     ) -> Any:
         options = options or {}
         tensors = [x for x in tree_leaves((args, options)) if isinstance(x, Tensor)]
-        if not any(isinstance(x, Traced) for x in tensors) and (not is_random(operator) or any(x.is_meta for x in tensors)):
+        on_meta = any(x.is_meta for x in tensors) or str(options.get("device")) == "meta"
+        if not any(isinstance(x, Traced) for x in tensors) and (on_meta or not is_random(operator)):
             result = operator(*args, **options)
             return result.zero_() if "empty" in name_of(operator) else result
         with self:

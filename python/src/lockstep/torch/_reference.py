@@ -8,12 +8,12 @@ from typing import Any
 
 import torch
 from torch import Tensor
-from torch._ops import OpOverload
-from torch.utils._python_dispatch import TorchDispatchMode
 
 from lockstep._errors import InvalidJob
 from lockstep.torch._capture import Step
 from lockstep.torch._operators import is_random, name_of
+from lockstep.torch._private import OpOverload, TorchDispatchMode
+from lockstep.torch._random import integer_range
 
 
 @dataclass
@@ -35,6 +35,8 @@ class _WithoutRandomness(TorchDispatchMode):
             return result
         if name == "bernoulli":
             return result.copy_(p > 0.5) if isinstance(p, Tensor) else result.fill_(p)
+        if name in ("randint", "random") and (choices := integer_range(args)):
+            return result.fill_(choices[len(choices) // 2])
         if name == "exponential":
             return result.fill_(math.log(2) / (a or 1))
         if name in ("rand", "uniform"):

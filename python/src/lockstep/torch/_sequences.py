@@ -9,9 +9,10 @@ from typing import Any
 import torch
 from torch import Tensor
 
-from lockstep.torch._elementwise import dropout, without_repeats
+from lockstep.torch._elementwise import without_repeats
 from lockstep.torch._graph import Layer, Traced, Unsupported, of_weight, stored, traced
 from lockstep.torch._layers import parts_for
+from lockstep.torch._random import dropout
 from lockstep.torch._weights import CONSTANT, Weight
 
 _MAX_HEADS = 4096  # of the layer
