@@ -220,9 +220,22 @@ func (d *decoder) groups() []nn.Group {
 	for i, g := range d.Mappings("groups") {
 		path := fmt.Sprintf("groups[%d]", i)
 		groups = append(groups, nn.Group{Path: path, Match: d.patterns(path+".match", g.Texts("match")),
-			LRFactor: g.Float("lr_factor"), DecayFactor: g.Float("decay_factor")})
+			LRFactor: g.Float("lr_factor"), DecayFactor: g.Float("decay_factor"), Optimizer: groupSettings(g), Schedule: g.Node("schedule")})
 	}
 	return groups
+}
+
+// groupSettings returns the fields of the optimizer that a group replaces, or nil.
+func groupSettings(group nn.Args) (own map[string]float64) {
+	for _, f := range nn.GroupFields() {
+		if value, given := group[f.Name].(float64); given && f.Default == nil {
+			if own == nil {
+				own = map[string]float64{}
+			}
+			own[f.Name] = value
+		}
+	}
+	return own
 }
 
 // check reports fields that contradict each other. A field with an error of its own is 0

@@ -188,12 +188,26 @@ func metadataOf(spec *job.Spec, data *shard.Manifest, p *Provenance) (map[string
 // described are the fields of a job that say what its network computes and how well.
 var described = []string{"seed", "data", "model", "recipe", "loss", "metrics", "outputs", "global_batch", "lanes", "precision"}
 
+// withoutSettings returns the overrides that remove from groups what depends on the optimizer.
+func withoutSettings(groups []nn.Group) (set []string) {
+	for _, g := range groups {
+		for name := range g.Optimizer {
+			set = append(set, g.Path+"."+name+"=null")
+		}
+		if g.Schedule.Kind != "" {
+			set = append(set, g.Path+".schedule=null")
+		}
+	}
+	return set
+}
+
 // describe returns a job file with the described fields of a job. Others that a job file
 // must have get a value that decides nothing.
 func describe(spec *job.Spec, edition int) ([]byte, error) {
 	set := []string{"name=model", "epochs=1", "optimizer=sgd"}
 	for _, f := range job.Schema() {
 		if f.Name == "groups" && (spec.Net.Int8 || spec.Net.Mixed) { // they say which weights are frozen, and so quantized
+			set = append(set, withoutSettings(spec.Net.Groups)...)
 			continue
 		}
 		if !slices.Contains(described, f.Name) && !slices.Contains([]string{"name", "epochs", "optimizer"}, f.Name) {

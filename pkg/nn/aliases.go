@@ -367,6 +367,10 @@ type Field = schema.Field
 //		LRFactor float64
 //		// DecayFactor multiplies the optimizer's weight_decay and l1.
 //		DecayFactor float64
+//		// Optimizer replaces fields of the optimizer: beta1, beta2, rho, momentum or epsilon.
+//		Optimizer map[string]float64
+//		// Schedule replaces the schedule of the Spec, unless its Kind is empty.
+//		Schedule Node
 //		// Path is the group's place in the job, for errors: "groups[0]".
 //		Path string
 //	}

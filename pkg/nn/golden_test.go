@@ -32,6 +32,8 @@ type golden struct {
 	Groups                    []struct {
 		Match     string
 		LR, Decay float64
+		Optimizer map[string]float64
+		Schedule  *[2]any
 	}
 	Batch, Steps, Lanes int
 	Epoch               int // steps of an epoch, 0 is all
@@ -96,7 +98,11 @@ func (g *golden) plan(t *testing.T, exact bool) *Plan {
 		spec.Recipe = goldenNode(*g.Recipe)
 	}
 	for _, m := range g.Groups {
-		spec.Groups = append(spec.Groups, group(m.Match, m.LR, m.Decay))
+		own := group(m.Match, m.LR, m.Decay)
+		if own.Optimizer = m.Optimizer; m.Schedule != nil {
+			own.Schedule = goldenNode(*m.Schedule)
+		}
+		spec.Groups = append(spec.Groups, own)
 	}
 	if g.Epoch > 0 {
 		spec.Epochs, spec.StepsPerEpoch = g.Steps/g.Epoch, g.Epoch

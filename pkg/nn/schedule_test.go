@@ -2,6 +2,7 @@ package nn
 
 import (
 	"math"
+	"strings"
 	"testing"
 )
 
@@ -18,6 +19,10 @@ func TestSchedules(t *testing.T) {
 		{makeNode("cosine"), 40, map[int]float64{0: 1, 10: (1 + math.Sqrt2/2) / 2, 20: 0.5, 40: 0}},
 		{makeNode("cosine", "hold", 0.5, "warmup", 10), 50, map[int]float64{0: 0.1, 10: 1, 30: 1, 40: 0.5, 50: 0}},
 		{makeNode("cosine", "end", 0.1, "warmup", 10), 50, map[int]float64{0: 0.1, 10: 1, 30: 0.55, 50: 0.1}},
+		{makeNode("linear", "warmup", 10), 50, map[int]float64{0: 0.1, 10: 1, 20: 0.75, 50: 0}},
+		{makeNode("table", "factors", []any{1, 0.5}), 40, map[int]float64{0: 1, 19: 1, 20: 0.5, 99: 0.5}},
+		{makeNode("table", "factors", []any{0, 1}, "at", []any{0, 4}, "length", 20), 40, map[int]float64{1: 0, 2: 0.25, 9: 1, 10: 0, 14: 0.5}},
+		{makeNode("table", "factors", []any{0, 1}, "at", []any{0, 1 << 30}), 1 << 40, map[int]float64{1 << 39: 0.5}},
 	} {
 		spec := classSpec(1, layers(l("dense", "units", 2)))
 		spec.Schedule = c.node
@@ -51,6 +56,28 @@ func TestScheduleKnowsTheLastStep(t *testing.T) {
 		got, _, err := step([]*Trainer{tr}, []*Batch{makeBatch(in, s, 4, 4)})
 		if err != nil || math.Abs(got.LR-want) > 1e-15 {
 			t.Errorf("step %d: rate %v %v, want %v", s, got.LR, err, want)
+		}
+	}
+}
+
+func TestMistakesInTablesAndGroups(t *testing.T) {
+	table := func(field string, value any) Node { return makeNode("table", "factors", []any{1, 0.5}, field, value) }
+	for want, c := range map[string]Group{
+		"no factor above 0":       {Schedule: makeNode("table", "factors", 0)},
+		"each of the 2 factors":   {Schedule: table("at", []any{0, 1, 2})},
+		"has 1 in place 1":        {Schedule: table("at", []any{1, 2})},
+		"has 0 in place 2":        {Schedule: table("at", []any{0, 0})},
+		"the table has 2 parts":   {Schedule: table("length", 1)},
+		"a momentum above 0":      {Schedule: table("momentum", []any{0.9, 0.8})},
+		"of the whole job":        {Schedule: makeNode("plateau")},
+		"not a setting of sgd":    {Optimizer: map[string]float64{"beta1": 0.5}},
+		"optimizer with momentum": {Optimizer: map[string]float64{"momentum": 0.5}},
+	} {
+		spec, g := classSpec(1, layers(l("dense", "units", 2))), group(".*bias", 1, 1)
+		g.Schedule, g.Optimizer = c.Schedule, c.Optimizer
+		spec.Optimizer, spec.Groups = makeNode("sgd"), []Group{g}
+		if _, err := NewPlan(spec, classInput(2, 3)); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want an error with %q", err, want)
 		}
 	}
 }

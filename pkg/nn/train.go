@@ -27,7 +27,6 @@ type Trainer struct {
 	monitor  *training.Monitor
 	frozen   frozenHash
 	replicas *Replicas // nil without local steps
-	length   int       // see SetLength
 	norm     float64   // of the settled gradient
 	division division
 
@@ -100,11 +99,11 @@ func (t *Trainer) Plan() *Plan { return t.plan }
 
 // SetLength makes the learning rate schedule end after a number of steps; 0 means those of the plan.
 // The length is not part of the State.
-func (t *Trainer) SetLength(steps int) { t.length = steps }
+func (t *Trainer) SetLength(steps int) { t.opt.Length = cmp.Or(steps, t.plan.g.Spec.Total()) }
 
 // rateFactor returns the factor of the learning rate for an update, counted from 0.
 func (t *Trainer) rateFactor(update int) float64 {
-	return t.plan.g.Sched.Factor(update, cmp.Or(t.length, t.plan.g.Spec.Total()))
+	return t.plan.g.Sched.Factor(update, t.opt.Length)
 }
 
 // Gradient computes the gradient of the sum of the loss over the records of b, lane by

@@ -262,7 +262,7 @@ func TestRoundsBoundTheUpdates(t *testing.T) {
 	in := inputOf(Value{Shape: []int{columns}}, Target{Kind: TargetValue, Shape: []int{8}})
 	spec := classSpec(2, layers(l("dense", "units", 8)))
 	spec.Loss, spec.Metrics = makeNode("mse"), nil
-	for _, optimizer := range [][]any{{"adam"}, {"adam", "weight_decay", 1e-6}, {"adam", "beta2", 0.9}, {"adamw"}, {"lamb"}, {"lion"}, {"adagrad"},
+	for _, optimizer := range [][]any{{"adam"}, {"adam", "weight_decay", 1e-6}, {"adam", "beta2", 0.9}, {"adamw"}, {"lamb"}, {"lion"}, {"adagrad"}, {"adadelta"},
 		{"rmsprop"}, {"rmsprop", "centred", true}, {"rmsprop", "centred", true, "momentum", 0.5}, {"sgd", "momentum", 0.9}} {
 		for _, spec.GradientBits = range []int{32, 16, 8, 4} {
 			spec.Optimizer = makeNode(append(optimizer, "lr", lr)...)

@@ -169,7 +169,7 @@ func TestSparseGradientsWithLocalSteps(t *testing.T) {
 
 // A lazy step changes the rows that it looks up and no others, whatever the optimizer and its options.
 func TestLazyUpdatesTouchedRows(t *testing.T) {
-	for _, kind := range []string{"sgd", "adam", "adamw", "lion", "rmsprop", "adagrad"} {
+	for _, kind := range []string{"sgd", "adam", "adamw", "lion", "rmsprop", "adagrad", "adadelta"} {
 		spec, in, batch := pairsOfIDs(100, 8, makeNode(kind, "lazy", true, "weight_decay", 0.1, "l1", 0.01, "clip_norm", 1, "max_norm", 0.1))
 		plan := mustPlan(t, spec, in)
 		tr := trainOnRanks(t, plan, batch, 18, []int{0, 1, 2})

@@ -88,6 +88,8 @@ func sameSteps(old, next *prepare.Job, at checkpoint.Cursor, custom []nn.RecipeK
 		return errors.New("with less patience it may have stopped already")
 	case slices.Contains(changed, "schedule") && (old.Spec.Net.Schedule.Kind == "plateau" || next.Spec.Net.Schedule.Kind == "plateau"):
 		return errors.New("the schedule plateau follows the finished epochs")
+	case (steps != oldSteps || slices.Contains(changed, "schedule")) && (schedulesMore(old.Spec.Net) || schedulesMore(next.Spec.Net)):
+		return errors.New("the momentum or the schedule of a group may now differ in the finished steps")
 	}
 	for update := range done {
 		if old.Plan.RateFactor(update) != next.Plan.RateFactor(update) {
@@ -95,6 +97,11 @@ func sameSteps(old, next *prepare.Job, at checkpoint.Cursor, custom []nn.RecipeK
 		}
 	}
 	return nil
+}
+
+// schedulesMore reports whether schedules decide more than nn.Plan.RateFactor.
+func schedulesMore(s nn.Spec) bool {
+	return s.Schedule.Fields["momentum"] != nil || slices.ContainsFunc(s.Groups, func(g nn.Group) bool { return g.Schedule.Kind != "" })
 }
 
 // patience returns that of early stopping, or 0 if the job has none.

@@ -788,6 +788,26 @@ groups("sgd", torch.optim.SGD, momentum=0.9)
 groups("adam", torch.optim.Adam)
 groups("adamw", torch.optim.AdamW)
 groups("rmsprop", torch.optim.RMSprop, momentum=0.5)
+small("adadelta", ["adadelta", {}], torch.optim.Adadelta)
+small("adadelta_options", ["adadelta", {"lr": 0.5, "rho": 0.7, "epsilon": 1e-3, "weight_decay": 0.1}], lambda ps: torch.optim.Adadelta(ps, 0.5, 0.7, 1e-3, 0.1))
+small("linear", ["sgd", {"lr": 0.1}], sgd(momentum=0), ["linear", {"end": 0.2}], lambda o: torch.optim.lr_scheduler.LinearLR(o, 1, 0.2, 10))
+small("group_betas", ["adam", {"lr": 0.01}], lambda ps: torch.optim.Adam([{"params": ps[:2], "betas": (0.5, 0.8), "eps": 1e-3}, {"params": ps[2:]}], 0.01))
+CASES["group_betas"][0]["groups"] = [{"match": "0.*", "lr": 1, "decay": 1, "optimizer": {"beta1": 0.5, "beta2": 0.8, "epsilon": 1e-3}}]
+small("group_schedule", ["sgd", {"lr": 0.1, "momentum": 0.9}], lambda ps: torch.optim.SGD([{"params": ps[:2], "momentum": 0}, {"params": ps[2:]}], 0.1, 0.9),
+      ["table", {"factors": [0, 1]}], lambda o: torch.optim.lr_scheduler.LambdaLR(o, [lambda t: 1 - t / 10, lambda t: t // 5]))
+CASES["group_schedule"][0]["groups"] = [{"match": "0.*", "lr": 1, "decay": 1, "optimizer": {"momentum": 0}, "schedule": ["linear", {}]}]
+
+
+def cycled(kind: str, theirs: type, **fields: float) -> None:
+    """A table with the rates and the momentum of OneCycleLR."""
+    small("table_" + kind, [kind, {"lr": 0.02, **fields}], lambda ps: theirs(ps, 0.02, **fields),
+          ["table", {"at": [0, 2, 9], "factors": [0.04, 1, 4e-6], "momentum": [0.95, 0.5, 0.95]}],
+          lambda o: torch.optim.lr_scheduler.OneCycleLR(o, 0.02, 10, anneal_strategy="linear", base_momentum=0.5))
+
+
+cycled("sgd", torch.optim.SGD, momentum=0.9)
+cycled("adam", torch.optim.Adam)
+cycled("rmsprop", torch.optim.RMSprop, momentum=0.9)
 
 
 class Together:

@@ -18,7 +18,9 @@ func (p trainingFitter) fitTraining() {
 		p.Nets[i].fitOptimizer(p.errs)
 		p.warnOfAverage(&p.Nets[i])
 	}
-	p.fitSchedule()
+	if p.Sched = p.fitSchedule(p.Spec.Schedule); len(*p.errs) == 0 {
+		p.fitGroups()
+	}
 	p.fitEarlyStop()
 	p.fitLocalSteps()
 }
@@ -52,32 +54,35 @@ func (p trainingFitter) warnOfAverage(net *Network) {
 	}
 }
 
-func (p trainingFitter) fitSchedule() {
-	n := p.Spec.Schedule
+// fitSchedule returns a schedule with its warm-up, or nil after an error.
+func (p trainingFitter) fitSchedule(n schema.Node) schedule {
 	if n.Kind == "" {
 		n.Kind = "constant"
 	}
 	kind, ok := schema.Lookup(Schedules(), n, "schedule", p.errs)
 	if !ok {
-		return
+		return nil
 	}
 	before := len(*p.errs)
 	a := schema.CheckArgs(kind.Entry, n, p.errs)
+	if len(*p.errs) == before && kind.check != nil {
+		kind.check(a, n.Path, p.errs)
+	}
 	if len(*p.errs) > before {
-		return
+		return nil
 	}
 	sched := kind.fit(a, p.Spec.StepsPerEpoch)
 	if s, ok := sched.(plateau); ok {
 		p.Plateau, p.Slow = s, p.fitWatch(a, n.Path)
 	}
-	p.Sched = sched
 	w := a.Int("warmup")
 	if fraction := a.Float("max_warmup"); fraction < 1 {
 		w = min(w, int(fraction*float64(p.Spec.Total())))
 	}
 	if w > 0 {
-		p.Sched = warmup{n: w, then: p.Sched}
+		return warmup{n: w, then: sched}
 	}
+	return sched
 }
 
 // fitEarlyStop resolves Spec.EarlyStop.
@@ -122,7 +127,7 @@ func (p trainingFitter) applyGroups() {
 			if g := &p.Spec.Groups[j]; inGroup(g, prm.FullName) {
 				used[j] = true
 				prm.Factor *= g.LRFactor
-				prm.Decay = g.DecayFactor
+				prm.Decay, prm.group = g.DecayFactor, g
 				break
 			}
 		}

@@ -38,6 +38,9 @@ func (p *Plan) Rule(j int) optim.Rule {
 	if p.Params[j].Matrices > 0 {
 		return p.Network(j).Muon
 	}
+	if own := p.Params[j].rule; own != nil {
+		return own
+	}
 	return p.Network(j).Rule
 }
 

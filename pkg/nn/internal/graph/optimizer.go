@@ -146,7 +146,20 @@ func adagradKind() optimizerKind {
 	}
 }
 
+func adadeltaKind() optimizerKind {
+	return optimizerKind{
+		Entry: optimizerEntry("adadelta", "rmsprop, times the root mean square of recent updates", 1,
+			schema.Number("rho", 0.9, "decay of both running mean squares").AtLeast(0).Under(1),
+			schema.Number("epsilon", 1e-6, "added to both").Over(0),
+			schema.Number("weight_decay", 0, "L2: adds weight_decay*w to the gradient").AtLeast(0), lazyField()),
+		fit: func(a schema.Args) optim.Rule {
+			rho := a.Float("rho")
+			return optim.Adadelta{Rho: float32(rho), Rest: float32(1 - rho), Epsilon: float32(a.Float("epsilon")), Decay: float32(a.Float("weight_decay"))}
+		},
+	}
+}
+
 // Optimizers lists the optimizers.
 func Optimizers() []optimizerKind {
-	return []optimizerKind{sgdKind(), adamKind(), adamWKind(), muonKind(), lambKind(), lionKind(), rmspropKind(), adagradKind()}
+	return []optimizerKind{sgdKind(), adamKind(), adamWKind(), muonKind(), lambKind(), lionKind(), rmspropKind(), adagradKind(), adadeltaKind()}
 }

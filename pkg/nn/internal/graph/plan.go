@@ -6,6 +6,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/layer"
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/objective"
+	"github.com/lockstep-ml/lockstep/pkg/nn/internal/optim"
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/record"
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/schema"
 )
@@ -152,6 +153,10 @@ type Param struct {
 	Lazy    bool // a step updates only the rows that it looks up
 
 	Matrices int // the number of stacked matrices that Muon orthogonalizes; 0 if another rule updates it
+
+	group    *schema.Group // may be nil
+	rule     optim.Rule    // nil unless its group has settings of its own
+	schedule schedule      // likewise
 }
 
 // Tensor returns the parameter as a tensor with the first elements of data.

@@ -14,6 +14,8 @@ type schedule interface {
 type scheduleKind struct {
 	schema.Entry
 	fit func(a schema.Args, stepsPerEpoch int) schedule
+	// check, unless it is nil, reports fields that contradict each other.
+	check func(a schema.Args, path string, errs *schema.Errors)
 }
 
 // scheduleEntry returns an entry with the warm-up that all schedules have.
@@ -74,6 +76,19 @@ func exponentialKind() scheduleKind {
 	}
 }
 
+func linearKind() scheduleKind {
+	return scheduleKind{
+		Entry: scheduleEntry("linear", "the rate falls linearly until the last update",
+			schema.Number("end", 0, "factor at the end").AtLeast(0).AtMost(1)),
+		fit: func(a schema.Args, _ int) schedule {
+			end := a.Float("end")
+			return scheduleFunc(func(t, total int) float64 {
+				return 1 - float64((1-end)*min(float64(t)/float64(max(total, 1)), 1))
+			})
+		},
+	}
+}
+
 func cosineKind() scheduleKind {
 	return scheduleKind{
 		Entry: scheduleEntry("cosine", "the rate falls along half a cosine until the last update",
@@ -116,5 +131,5 @@ func between(a, b, x float64) float64 {
 
 // Schedules lists the learning rate schedules.
 func Schedules() []scheduleKind {
-	return []scheduleKind{constantKind(), stepKind(), exponentialKind(), cosineKind(), oneCycleKind(), plateauKind()}
+	return []scheduleKind{constantKind(), stepKind(), exponentialKind(), cosineKind(), linearKind(), oneCycleKind(), plateauKind(), tableKind()}
 }

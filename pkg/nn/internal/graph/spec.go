@@ -75,10 +75,11 @@ func inGroup(g *schema.Group, name string) bool {
 
 // GroupFields returns the fields of a group in a job file.
 func GroupFields() []schema.Field {
-	return []schema.Field{
+	return append([]schema.Field{
 		{Name: "match", Type: schema.TypeTexts, Required: true,
 			Summary: "regular expressions that match whole names of parameters as in a model file, such as stem.weight; a parameter belongs to the first group that matches"},
 		schema.Number("lr_factor", 1, "factor of the learning rate; 0 freezes the parameters, and a layer without trained parameters works as in inference").AtLeast(0),
 		schema.Number("decay_factor", 1, "factor of the optimizer's weight_decay and l1; often 0 for biases and normalization layers").AtLeast(0),
-	}
+		{Name: "schedule", Type: schema.TypeSchedule, Summary: "replaces the job's"},
+	}, groupSettings()...)
 }

@@ -1,6 +1,7 @@
 package optim
 
 import (
+	"cmp"
 	"math"
 
 	"github.com/lockstep-ml/lockstep/internal/base/detmath"
@@ -32,6 +33,7 @@ func (Adam) Moments() Moments { return Moments{First: 0, Second: 1} }
 
 // Update implements Rule.
 func (o Adam) Update(u *Update) {
+	o.Beta1 = cmp.Or(u.Momentum, o.Beta1)
 	step, root := float64(u.LR)/(1-detmath.Power(o.Beta1, u.T)), math.Sqrt(1-detmath.Power(o.Beta2, u.T))
 	if u.Lazy {
 		step, root = step*root, 1

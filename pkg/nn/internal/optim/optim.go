@@ -33,8 +33,22 @@ type Update struct {
 	Decay  float64 // factor of the weight decay
 	Lazy   bool    // W holds the rows of a table that this step looks up
 
+	Momentum  float64   // if above 0, it replaces the rule's own: see TakesMomentum
 	Direction []float32 // for Muon: the orthogonalized update, times Matrix.Gain
 }
 
 // decay returns the weight decay for this tensor.
 func (u *Update) decay(decay float32) float32 { return float32(float64(decay) * u.Decay) }
+
+// TakesMomentum reports whether a rule follows Update.Momentum. For Adam that is Beta1.
+func TakesMomentum(r Rule) bool {
+	switch r := r.(type) {
+	case Adam:
+		return true
+	case SGD:
+		return r.Momentum > 0
+	case RMSProp:
+		return r.Momentum > 0
+	}
+	return false
+}

@@ -1,6 +1,9 @@
 package optim
 
-import "math"
+import (
+	"cmp"
+	"math"
+)
 
 // RMSProp updates parameters as follows:
 //
@@ -48,6 +51,7 @@ func (o RMSProp) Moments() Moments {
 
 // Update implements Rule.
 func (o RMSProp) Update(u *Update) {
+	o.Momentum = cmp.Or(float32(u.Momentum), o.Momentum)
 	v, decay := u.Slots[0][:len(u.W)], u.decay(o.Decay)
 	lr := u.LR / (1 + float32(o.LRDecay*float32(u.T-1)))
 	for i, w := range u.W {

@@ -1,6 +1,10 @@
 package optim
 
-import "github.com/lockstep-ml/lockstep/pkg/tensor"
+import (
+	"cmp"
+
+	"github.com/lockstep-ml/lockstep/pkg/tensor"
+)
 
 // SGD is stochastic gradient descent with momentum:
 //
@@ -25,6 +29,7 @@ func (SGD) Moments() Moments { return Moments{First: -1, Second: -1} }
 
 // Update implements Rule.
 func (o SGD) Update(u *Update) {
+	o.Momentum = cmp.Or(float32(u.Momentum), o.Momentum)
 	var v []float32
 	if o.Momentum > 0 {
 		v = u.Slots[0]

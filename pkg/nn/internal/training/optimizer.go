@@ -17,6 +17,7 @@ type Optimizer struct {
 	EMA     *graph.Store  // exponential moving average of params; may be nil
 	Slots   [][][]float32 // per network, those of its rule, for all parameters that have them
 	Updates []int32       // one element: the number of updates so far
+	Length  int           // the updates after which schedules end; not part of the state
 	passes  *updater
 	clip    []float32 // per network: the factor of clip_norm in the current step
 
@@ -31,7 +32,7 @@ type Optimizer struct {
 
 // NewOptimizer allocates the state for the trained parameters of a store.
 func NewOptimizer(eng *tensor.Engine, params *graph.Store, mem *tensor.Arena) *Optimizer {
-	o := &Optimizer{Eng: eng, Plan: params.Plan, Params: params, Updates: make([]int32, 1), Slots: make([][][]float32, len(params.Plan.Nets))}
+	o := &Optimizer{Eng: eng, Plan: params.Plan, Params: params, Length: params.Plan.Spec.Total(), Updates: make([]int32, 1), Slots: make([][][]float32, len(params.Plan.Nets))}
 	o.slotsOf, o.directionOf = make([][][]float32, len(o.Plan.Params)), make([]*direction, len(o.Plan.Params))
 	for i, net := range o.Plan.Nets {
 		if net.Training.EMA > 0 && o.EMA == nil {
