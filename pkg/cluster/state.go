@@ -59,6 +59,8 @@ type Job struct {
 	Owner string `json:"owner,omitempty"`
 	// Search is the id of the search that the job is a trial of, if any.
 	Search string `json:"search,omitempty"`
+	// Supervised means that it waits for its client after each epoch. That client leaves when the job ends, so Resume clears it.
+	Supervised bool `json:"supervised,omitempty"`
 
 	// What was asked for; fixed at Submit.
 

@@ -230,6 +230,7 @@ func (c *Coordinator) openServer() {
 	jobs := &jobs{c: c, page: pageSize}
 	pb.RegisterJobsServer(c.server, jobs)
 	pb.RegisterHistoryServer(c.server, jobs)
+	pb.RegisterSupervisionServer(c.server, &supervision{jobs: jobs})
 	pb.RegisterSubmissionsServer(c.server, &c.submissions)
 	pb.RegisterGroupServer(c.server, &admin{c: c, jobs: jobs})
 	pb.RegisterDataSetsServer(c.server, &datasets{files: c.files, jobs: jobs})

@@ -99,7 +99,7 @@ func (s *jobs) Submit(ctx context.Context, r *pb.SubmitRequest) (*pb.SubmitRespo
 	if r.ValidateOnly {
 		return &pb.SubmitResponse{Notes: slices.Concat(op.Notes, advice)}, nil
 	}
-	op.RequestID, op.Settings = r.RequestId, pathscope.RedactAll(op.Settings)
+	op.RequestID, op.Supervised, op.Settings = r.RequestId, r.Supervised, pathscope.RedactAll(op.Settings)
 	if err := s.c.files.EnsureRoom(op); err != nil {
 		return nil, s.c.toStatus(err)
 	}

@@ -62,6 +62,7 @@ type agent struct {
 
 	// stopTimeout is how long a worker that stops may take to finish its step.
 	stopTimeout time.Duration
+	supervision *supervision
 
 	job *assigned // nil if the worker is free
 }
@@ -226,7 +227,7 @@ func (a *agent) work(hardStop, softStop context.Context, j *assigned, want *pb.A
 		j.task.begin(hardStop, want.Members)
 	}
 	g := &generation{
-		world: a.world, task: j.task, rank: rank, members: want.Members, assignment: want,
+		world: a.world, task: j.task, rank: rank, members: want.Members, assignment: want, supervision: a.supervision,
 		probe: a.probe, saver: j.saver, audit: a.audit, reporter: a.reporter, times: a.times, outbox: a.outbox, log: log,
 	}
 	if err := a.fitReplica(j, g.lanes(), g.widest(), log); err != nil {

@@ -34,7 +34,7 @@ func (g *generation) shareOverRing(ctx context.Context) {
 
 // endEpoch evaluates the model and moves on to the next epoch. The replica changes only
 // after the evaluation, so an interrupted endEpoch can be repeated with the same result.
-func (g *generation) endEpoch(ctx context.Context) error {
+func (g *generation) endEpoch(ctx, softStop context.Context) error {
 	r := g.replica
 	if r.refitSteps() > 0 {
 		r.endRefit(g.task.span)
@@ -53,6 +53,13 @@ func (g *generation) endEpoch(ctx context.Context) error {
 	}
 	if !g.epochBegan.IsZero() {
 		result.seconds = time.Since(g.epochBegan).Seconds()
+	}
+	if g.assignment.Supervised {
+		stop, err := g.awaitClient(ctx, softStop, result)
+		if err != nil {
+			return err
+		}
+		result.Halted = stop && result.Epoch+1 < g.task.span.Epochs
 	}
 	r.endEpoch(result, g.task.span)
 	g.reporter.extend(g.span())

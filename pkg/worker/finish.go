@@ -63,7 +63,7 @@ func (g *generation) finish(ctx, softStop context.Context) error {
 // saveModel writes the model to this worker's disk.
 func (g *generation) saveModel(c *conclusion) (finished, error) {
 	defer g.reporter.work.allow(blobstore.ReadTime(3 * g.task.modelBytes))() // writing, hashing and comparing with the base show no progress
-	return g.task.saveModel(g.replica.learner, c.HeldOut)
+	return g.task.saveModel(g.replica.learner, c.HeldOut, g.replica.haltedAt())
 }
 
 // deliver stores the model. It tries until the generation ends, with a warning on the job, because

@@ -59,6 +59,8 @@ type generation struct {
 	outbox   *session.Outbox
 	log      *zap.Logger
 
+	supervision *supervision
+
 	reportedAt time.Time // when this worker last reported its throughput
 	reported   effort    // what it had done then
 	worked     float64   // see effort.records

@@ -10,13 +10,13 @@ import (
 )
 
 // modelSaver returns task.saveModel for a job.
-func (w *worker) modelSaver(a *pb.Assignment, j *prepare.Job) (func(learner, *heldout.Result) (finished, error), error) {
+func (w *worker) modelSaver(a *pb.Assignment, j *prepare.Job) (func(learner, *heldout.Result, int) (finished, error), error) {
 	p, err := model.ProvenanceOf(j)
 	if err == nil { // an error must not wait for the end of the training
 		_, err = p.Metadata(j.Spec, j.Train.Manifest)
 	}
-	return func(l learner, learned *heldout.Result) (finished, error) {
-		p.HeldOut = learned
+	return func(l learner, learned *heldout.Result, haltedAt int) (finished, error) {
+		p.HeldOut, p.UnfinishedAt = learned, int64(haltedAt)
 		metadata, err := p.Metadata(j.Spec, j.Train.Manifest)
 		if err != nil {
 			return finished{}, err

@@ -87,6 +87,8 @@ type epochResult struct {
 	Start *epochResult `json:"start,omitempty"`
 	// RefitSteps is the length of the refit that follows the epoch, or 0.
 	RefitSteps int `json:"refit_steps,omitempty"`
+	// Halted means that the client of a supervised job has stopped it here, before its last epoch.
+	Halted bool `json:"halted,omitempty"`
 	// seconds is the wall time of the epoch on this worker. It is not part of the replicated
 	// state, and 0 if this worker did not run the whole epoch.
 	seconds float64
@@ -204,12 +206,16 @@ func (r *replica) overflow(probe bool) {
 // endEpoch moves the replica from the end of an epoch to the next epoch, or to the end of
 // the job if the result of the evaluation stops it. If the job has a refit, that is due instead of its end.
 func (r *replica) endEpoch(result epochResult, s span) {
-	next := r.at.Epoch + 1
+	next, stop := r.at.Epoch+1, ""
 	if result.Tested {
-		if stop := r.judge(&result); stop != "" && next < s.Epochs {
-			r.stopped = fmt.Sprintf("stopped after %d of %d epochs: %s", next, s.Epochs, stop)
-			next = s.Epochs
-		}
+		stop = r.judge(&result)
+	}
+	if result.Halted {
+		stop = "its callback asked for that"
+	}
+	if stop != "" && next < s.Epochs {
+		r.stopped = fmt.Sprintf("stopped after %d of %d epochs: %s", next, s.Epochs, stop)
+		next = s.Epochs
 	}
 	to := position{Epoch: next, Edition: r.at.lineage()}
 	if s.over(to) && s.RefitPass > 0 {

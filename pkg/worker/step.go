@@ -42,7 +42,7 @@ func (g *generation) advance(ctx, softStop context.Context, step func() error) (
 			err = step()
 			g.poller.steps++
 		} else {
-			err = g.endEpoch(ctx)
+			err = g.endEpoch(ctx, softStop)
 			g.poller.epochEnded = true
 		}
 		if err != nil {

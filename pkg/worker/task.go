@@ -138,8 +138,8 @@ type task struct {
 	study func(heldout.Sum) (*heldout.Result, error)
 	// refit is nil unless the job ends with one.
 	refit *refitData
-	// saveModel returns the model with the result of the study, and keeps a copy on the disk.
-	saveModel func(l learner, learned *heldout.Result) (finished, error)
+	// saveModel returns the model with the result of the study, and keeps a copy on the disk. See replica.haltedAt.
+	saveModel func(l learner, learned *heldout.Result, haltedAt int) (finished, error)
 	// close closes the data.
 	close func() error
 }

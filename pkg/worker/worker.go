@@ -151,6 +151,7 @@ func (w *worker) serve(ctx context.Context, listener net.Listener, audit *audit)
 	talking, hangUp := context.WithCancel(context.WithoutCancel(ctx))
 	defer hangUp()
 	a := w.newAgent(others, orders, audit)
+	pb.RegisterSupervisionServer(server, a.supervision)
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return serveUntilStopped(server, listener) })
 	g.Go(func() error { return serveUntilStopped(server, w.dialer.endpoint.Listener()) })
@@ -189,7 +190,7 @@ func serveUntilStopped(server *grpc.Server, l net.Listener) error {
 func (w *worker) newAgent(others *peers, orders <-chan session.Order, audit *audit) *agent {
 	c := w.config
 	return &agent{
-		stopTimeout: c.StopTimeout, use: w.disk.Train, released: w.disk.Released, upload: w.disk.HandOver, watch: w.disk.Watch,
+		stopTimeout: c.StopTimeout, supervision: newSupervision(), use: w.disk.Train, released: w.disk.Released, upload: w.disk.HandOver, watch: w.disk.Watch,
 		world: others, probe: others.probe, id: c.ID, orders: orders, prepare: w.prepareContinuing, newest: w.disk.Newest, save: w.disk.Save, remove: w.disk.Remove,
 		stores: w.disk.Stores, copies: w.disk.Copies, restore: w.disk.Restore, memory: &w.memory, outbox: w.outbox, reporter: w.reporter, times: w.times, audit: audit, log: c.Log,
 	}
@@ -245,7 +246,7 @@ func (w *worker) hello() *pb.Hello {
 		WorkerId: w.config.ID, Address: w.address, Incarnation: w.incarnation,
 		Isa: w.config.ISA, Threads: int32(w.config.Threads), Version: buildinfo.Version(), Edition: buildinfo.Edition, Held: held, MemoryBytes: w.memory.limit,
 		Speed: w.speed.Speed, Int8Speedup: w.speed.Int8Speedup, Int8MixedSpeedup: w.speed.Int8MixedSpeedup, MixedSpeedup: w.speed.MixedSpeedup,
-		Tunnels: true, Reachability: w.reachability.Load(), Labels: own, Memos: w.disk.Memos.All(), Remembers: true, EncodingThreads: int32(w.dataThreads),
+		Tunnels: true, Supervision: true, Reachability: w.reachability.Load(), Labels: own, Memos: w.disk.Memos.All(), Remembers: true, EncodingThreads: int32(w.dataThreads),
 	}
 }
 

@@ -44,6 +44,8 @@ type Training struct {
 	Observe runner.Observer // may be nil
 	// Ended, if not nil, is called when the job has ended and its cluster still runs.
 	Ended func(context.Context, *client.Client, *pb.Job)
+	// Supervisor may be nil.
+	Supervisor *Supervisor
 
 	began time.Time
 }
@@ -166,6 +168,7 @@ func (t *Training) record(name string) *runlog.Log {
 
 // follow submits the job and watches it until it ends. interrupt is the caller's context; ctx also ends if the cluster fails.
 func (t *Training) follow(interrupt, ctx context.Context, c *runner.Conn, spec *job.Spec, request *pb.SubmitRequest, k *runlog.Log) (j *pb.Job, err error) {
+	request.Supervised = t.Supervisor != nil
 	answer, err := c.Queue(ctx, spec, request)
 	if err != nil {
 		return nil, err
@@ -178,14 +181,16 @@ func (t *Training) follow(interrupt, ctx context.Context, c *runner.Conn, spec *
 		return nil, err
 	}
 	k.Describe(ctx, c.Client, id)
-	if t.Resume.kept == nil {
-		j, err = c.Await(ctx, id, t.Observe, k.Update)
-	} else {
+	j, err = t.Supervisor.beside(ctx, c, id, func(ctx context.Context) (j *pb.Job, err error) {
+		if t.Resume.kept == nil {
+			return c.Await(ctx, id, t.Observe, k.Update)
+		}
 		check := func(_ *pb.Job, points []*pb.StepPoint) { t.Resume.check(t.On.Log, points) }
 		t.Resume.drainOnInterrupt(interrupt, ctx, c, id, func(ctx context.Context) {
 			j, err = runner.Follow(ctx, c.Client, id, t.Observe, k.Update, check)
 		})
-	}
+		return j, err
+	})
 	if err == nil && t.Ended != nil && ctx.Err() == nil {
 		t.Ended(ctx, c.Client, j)
 	}

@@ -156,7 +156,9 @@ type SubmitRequest struct {
 	FileDigests map[string]string `protobuf:"bytes,7,rep,name=file_digests,json=fileDigests,proto3" json:"file_digests,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// If set, the job reads these files instead of the coordinators' own. An Upload without files
 	// asks which ones the job needs: if there are any, the request is refused with DataMissing.
-	Upload        *Upload `protobuf:"bytes,8,opt,name=upload,proto3" json:"upload,omitempty"`
+	Upload *Upload `protobuf:"bytes,8,opt,name=upload,proto3" json:"upload,omitempty"`
+	// If true, the job waits after each epoch for its owner: see the service Supervision.
+	Supervised    bool `protobuf:"varint,30,opt,name=supervised,proto3" json:"supervised,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -245,6 +247,13 @@ func (x *SubmitRequest) GetUpload() *Upload {
 		return x.Upload
 	}
 	return nil
+}
+
+func (x *SubmitRequest) GetSupervised() bool {
+	if x != nil {
+		return x.Supervised
+	}
+	return false
 }
 
 type SubmitResponse struct {
@@ -2046,7 +2055,7 @@ const file_lockstep_v1_jobs_proto_rawDesc = "" +
 	"\x1aSubmissionProgressResponse\x12\x14\n" +
 	"\x05doing\x18\x01 \x01(\tR\x05doing\x12\x12\n" +
 	"\x04done\x18\x02 \x01(\x03R\x04done\x12\x14\n" +
-	"\x05total\x18\x03 \x01(\x03R\x05total\"\x83\x03\n" +
+	"\x05total\x18\x03 \x01(\x03R\x05total\"\xa3\x03\n" +
 	"\rSubmitRequest\x12\x19\n" +
 	"\bjob_yaml\x18\x01 \x01(\fR\ajobYaml\x12\x1b\n" +
 	"\tfile_name\x18\x02 \x01(\tR\bfileName\x12\x1b\n" +
@@ -2056,7 +2065,10 @@ const file_lockstep_v1_jobs_proto_rawDesc = "" +
 	"\n" +
 	"request_id\x18\x06 \x01(\tR\trequestId\x12N\n" +
 	"\ffile_digests\x18\a \x03(\v2+.lockstep.v1.SubmitRequest.FileDigestsEntryR\vfileDigests\x12+\n" +
-	"\x06upload\x18\b \x01(\v2\x13.lockstep.v1.UploadR\x06upload\x1a>\n" +
+	"\x06upload\x18\b \x01(\v2\x13.lockstep.v1.UploadR\x06upload\x12\x1e\n" +
+	"\n" +
+	"supervised\x18\x1e \x01(\bR\n" +
+	"supervised\x1a>\n" +
 	"\x10FileDigestsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"[\n" +

@@ -544,7 +544,9 @@ type Hello struct {
 	// The last memo of each cluster that it has worked for lately.
 	Memos []*Memo `protobuf:"bytes,19,rep,name=memos,proto3" json:"memos,omitempty"`
 	// True if it keeps memos and receipts, and names its models in held.
-	Remembers     bool `protobuf:"varint,20,opt,name=remembers,proto3" json:"remembers,omitempty"`
+	Remembers bool `protobuf:"varint,20,opt,name=remembers,proto3" json:"remembers,omitempty"`
+	// True if it obeys Assignment.supervised.
+	Supervision   bool `protobuf:"varint,30,opt,name=supervision,proto3" json:"supervision,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -708,6 +710,13 @@ func (x *Hello) GetMemos() []*Memo {
 func (x *Hello) GetRemembers() bool {
 	if x != nil {
 		return x.Remembers
+	}
+	return false
+}
+
+func (x *Hello) GetSupervision() bool {
+	if x != nil {
+		return x.Supervision
 	}
 	return false
 }
@@ -1900,7 +1909,9 @@ type Assignment struct {
 	// The coordinators read the base of the model where the worker does, so it is not sent.
 	BaseInPlace bool `protobuf:"varint,15,opt,name=base_in_place,json=baseInPlace,proto3" json:"base_in_place,omitempty"`
 	// In an invitation: the invited workers up to the receiver, in the order in which they pass the job's files on.
-	Newcomers     []*Member `protobuf:"bytes,16,rep,name=newcomers,proto3" json:"newcomers,omitempty"`
+	Newcomers []*Member `protobuf:"bytes,16,rep,name=newcomers,proto3" json:"newcomers,omitempty"`
+	// The job waits after each epoch: see the service Supervision.
+	Supervised    bool `protobuf:"varint,30,opt,name=supervised,proto3" json:"supervised,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2047,6 +2058,13 @@ func (x *Assignment) GetNewcomers() []*Member {
 	return nil
 }
 
+func (x *Assignment) GetSupervised() bool {
+	if x != nil {
+		return x.Supervised
+	}
+	return false
+}
+
 // Release takes the worker out of a job that has ended, was cancelled or continues without
 // it. The worker stops training and drops the job's state from memory.
 type Release struct {
@@ -2190,7 +2208,7 @@ const file_lockstep_v1_session_proto_rawDesc = "" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x1e\n" +
 	"\n" +
 	"generation\x18\x02 \x01(\x04R\n" +
-	"generation\"\xf9\x04\n" +
+	"generation\"\x9b\x05\n" +
 	"\x05Hello\x12\x1b\n" +
 	"\tworker_id\x18\x01 \x01(\tR\bworkerId\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\tR\aaddress\x12 \n" +
@@ -2211,7 +2229,8 @@ const file_lockstep_v1_session_proto_rawDesc = "" +
 	"\x12int8_mixed_speedup\x18\x11 \x01(\x01R\x10int8MixedSpeedup\x12)\n" +
 	"\x10encoding_threads\x18\x12 \x01(\x05R\x0fencodingThreads\x12'\n" +
 	"\x05memos\x18\x13 \x03(\v2\x11.lockstep.v1.MemoR\x05memos\x12\x1c\n" +
-	"\tremembers\x18\x14 \x01(\bR\tremembers\"=\n" +
+	"\tremembers\x18\x14 \x01(\bR\tremembers\x12 \n" +
+	"\vsupervision\x18\x1e \x01(\bR\vsupervision\"=\n" +
 	"\x04Memo\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x16\n" +
@@ -2308,7 +2327,7 @@ const file_lockstep_v1_session_proto_rawDesc = "" +
 	"\aWelcome\x12%\n" +
 	"\x0ecoordinator_id\x18\x01 \x01(\tR\rcoordinatorId\x12!\n" +
 	"\fheartbeat_ms\x18\x02 \x01(\x03R\vheartbeatMs\x12\"\n" +
-	"\rworker_ttl_ms\x18\x03 \x01(\x03R\vworkerTtlMs\"\xb5\x04\n" +
+	"\rworker_ttl_ms\x18\x03 \x01(\x03R\vworkerTtlMs\"\xd5\x04\n" +
 	"\n" +
 	"Assignment\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x1e\n" +
@@ -2331,7 +2350,10 @@ const file_lockstep_v1_session_proto_rawDesc = "" +
 	"\x06shards\x18\r \x01(\tR\x06shards\x12\x14\n" +
 	"\x05rules\x18\x0e \x01(\x05R\x05rules\x12\"\n" +
 	"\rbase_in_place\x18\x0f \x01(\bR\vbaseInPlace\x121\n" +
-	"\tnewcomers\x18\x10 \x03(\v2\x13.lockstep.v1.MemberR\tnewcomers\"\xd7\x01\n" +
+	"\tnewcomers\x18\x10 \x03(\v2\x13.lockstep.v1.MemberR\tnewcomers\x12\x1e\n" +
+	"\n" +
+	"supervised\x18\x1e \x01(\bR\n" +
+	"supervised\"\xd7\x01\n" +
 	"\aRelease\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x1e\n" +
 	"\n" +

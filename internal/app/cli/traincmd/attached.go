@@ -1,32 +1,41 @@
 package traincmd
 
 import (
+	"bufio"
+	"context"
+	"io"
 	"os/signal"
 	"syscall"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/lockstep-ml/lockstep/internal/app/display"
 	"github.com/lockstep-ml/lockstep/internal/app/jobfile"
-	"github.com/lockstep-ml/lockstep/internal/app/localcluster"
 	"github.com/lockstep-ml/lockstep/internal/app/runlog"
 	"github.com/lockstep-ml/lockstep/internal/app/runner"
 	"github.com/lockstep-ml/lockstep/internal/app/training"
 	"github.com/lockstep-ml/lockstep/internal/intake"
+	"github.com/lockstep-ml/lockstep/internal/tracking/jobjson"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
 // attachment holds the hidden flags with which lockstep.train of the Python package runs train and submit.
 // Both then print lines of jobview.ProgressJSON and the result of train --json. They serve no web UI, and stop
 // the job when standard input ends, as it does if the parent process dies.
+//
+// With epochFile they print {"epoch": …} after each epoch, and the job waits for the line "continue" or "stop".
 type attachment struct {
 	attached    bool
 	categorical []string
+	epochFile   string
 }
 
 func (a *attachment) addFlags(f *pflag.FlagSet) {
 	f.BoolVar(&a.attached, "attached", false, "print the progress as JSON, and stop when standard input ends")
 	f.StringArrayVar(&a.categorical, "categorical", nil, "with --attached: a column that is categorical in its DataFrame")
-	f.Lookup("attached").Hidden, f.Lookup("categorical").Hidden = true, true
+	f.StringVar(&a.epochFile, "epoch-file", "", "with --attached: write the weights here after each epoch, and wait for a line")
+	f.Lookup("attached").Hidden, f.Lookup("categorical").Hidden, f.Lookup("epoch-file").Hidden = true, true, true
 }
 
 // submit trains on a running cluster, which keeps the run and the checkpoints.
@@ -37,8 +46,21 @@ func (a attachment) submit(cmd *cobra.Command, f jobfile.File, on runner.Target,
 
 func (t *trainCommand) executeAttached(cmd *cobra.Command) error {
 	signal.Ignore(syscall.SIGPIPE) // there is a checkpoint to save after the parent has died
-	ctx, cancel := localcluster.UntilEOF(cmd.Context(), cmd.InOrStdin())
+	ctx, cancel := context.WithCancel(cmd.Context())
 	defer cancel()
+	lines := make(chan string, 1)
+	go func() { // a read cannot be interrupted, so this may end only with the process
+		defer cancel()
+		for in := bufio.NewScanner(cmd.InOrStdin()); in.Scan(); {
+			select {
+			case lines <- in.Text():
+			default: // it answers nothing
+			}
+		}
+	}()
+	if t.parent.epochFile != "" {
+		t.Supervisor = &training.Supervisor{File: t.parent.epochFile, Decide: askParent(cmd.OutOrStdout(), lines)}
+	}
 	if spec, _, err := t.File.Decode(); err == nil { // execute reports the error
 		if types := intake.AsCategories(spec, t.parent.categorical); types != "" {
 			t.File.Overrides = append(t.File.Overrides, types)
@@ -46,4 +68,17 @@ func (t *trainCommand) executeAttached(cmd *cobra.Command) error {
 	}
 	t.asJSON = true
 	return t.File.WithoutPlaces(t.execute(ctx, cmd.OutOrStdout(), cmd.ErrOrStderr()))
+}
+
+// askParent returns Supervisor.Decide for the parent process.
+func askParent(out io.Writer, answers <-chan string) func(context.Context, *pb.EpochResult) (bool, error) {
+	return func(ctx context.Context, e *pb.EpochResult) (bool, error) {
+		_ = display.JSONLine(out, map[string]jobjson.Epoch{"epoch": jobjson.EpochOf(e)}) // if the reader is gone, standard input ends too
+		select {
+		case answer := <-answers:
+			return answer == "stop", nil
+		case <-ctx.Done():
+			return false, ctx.Err()
+		}
+	}
 }

@@ -275,7 +275,7 @@ class SubmissionProgressResponse(_message.Message):
     def __init__(self, doing: _Optional[str] = ..., done: _Optional[int] = ..., total: _Optional[int] = ...) -> None: ...
 
 class SubmitRequest(_message.Message):
-    __slots__ = ["data_root", "file_digests", "file_name", "job_yaml", "overrides", "request_id", "upload", "validate_only"]
+    __slots__ = ["data_root", "file_digests", "file_name", "job_yaml", "overrides", "request_id", "supervised", "upload", "validate_only"]
     class FileDigestsEntry(_message.Message):
         __slots__ = ["key", "value"]
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -289,6 +289,7 @@ class SubmitRequest(_message.Message):
     JOB_YAML_FIELD_NUMBER: _ClassVar[int]
     OVERRIDES_FIELD_NUMBER: _ClassVar[int]
     REQUEST_ID_FIELD_NUMBER: _ClassVar[int]
+    SUPERVISED_FIELD_NUMBER: _ClassVar[int]
     UPLOAD_FIELD_NUMBER: _ClassVar[int]
     VALIDATE_ONLY_FIELD_NUMBER: _ClassVar[int]
     data_root: str
@@ -297,9 +298,10 @@ class SubmitRequest(_message.Message):
     job_yaml: bytes
     overrides: _containers.RepeatedScalarFieldContainer[str]
     request_id: str
+    supervised: bool
     upload: _files_pb2.Upload
     validate_only: bool
-    def __init__(self, job_yaml: _Optional[bytes] = ..., file_name: _Optional[str] = ..., data_root: _Optional[str] = ..., overrides: _Optional[_Iterable[str]] = ..., validate_only: bool = ..., request_id: _Optional[str] = ..., file_digests: _Optional[_Mapping[str, str]] = ..., upload: _Optional[_Union[_files_pb2.Upload, _Mapping]] = ...) -> None: ...
+    def __init__(self, job_yaml: _Optional[bytes] = ..., file_name: _Optional[str] = ..., data_root: _Optional[str] = ..., overrides: _Optional[_Iterable[str]] = ..., validate_only: bool = ..., request_id: _Optional[str] = ..., file_digests: _Optional[_Mapping[str, str]] = ..., upload: _Optional[_Union[_files_pb2.Upload, _Mapping]] = ..., supervised: bool = ...) -> None: ...
 
 class SubmitResponse(_message.Message):
     __slots__ = ["job_id", "notes", "reference"]

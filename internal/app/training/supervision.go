@@ -1,0 +1,45 @@
+package training
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/lockstep-ml/lockstep/internal/app/runner"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+// Supervisor sees each epoch while the job waits; its fields are arguments of client.Client.Supervise.
+type Supervisor struct {
+	File   string
+	Decide func(context.Context, *pb.EpochResult) (stop bool, err error)
+}
+
+// beside supervises a job while await runs. A failure ends the context of await. s may be nil.
+func (s *Supervisor) beside(ctx context.Context, c *runner.Conn, id string, await func(context.Context) (*pb.Job, error)) (*pb.Job, error) {
+	if s == nil {
+		return await(ctx)
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	called, failure := false, make(chan error, 1)
+	go func() {
+		defer cancel()
+		defer close(failure)
+		err := c.Supervise(ctx, id, s.File, func(ctx context.Context, e *pb.EpochResult) (bool, error) {
+			called = true
+			return s.Decide(ctx, e)
+		})
+		if ctx.Err() == nil {
+			failure <- err
+		}
+	}()
+	j, err := await(ctx)
+	cancel()
+	if err := <-failure; err != nil {
+		return j, fmt.Errorf("the callback of job %s: %w", id, err)
+	}
+	if !called && c.Local == nil && j.GetState() == pb.JobState_JOB_STATE_SUCCEEDED {
+		return j, errors.New("the job has ended without waiting for its callback; upgrade all machines to lockstep 0.7 or newer")
+	}
+	return j, err
+}

@@ -1,0 +1,112 @@
+package coordinator
+
+import (
+	"context"
+	"errors"
+	"io"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
+	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+const (
+	// supervisionTimeout is how long rank 0 may take to answer a poll, or to send the next chunk of its weights.
+	supervisionTimeout = time.Minute
+	// supervisionRetry is how long a poll takes that reaches no worker.
+	supervisionRetry = 200 * time.Millisecond
+)
+
+// supervision implements the service Supervision. It keeps nothing, and passes calls on to rank 0.
+type supervision struct {
+	pb.UnimplementedSupervisionServer
+	jobs *jobs
+}
+
+// firstRank returns the key of a supervised job and the connection to its rank 0, or nil if there is none now.
+func (s *supervision) firstRank(ctx context.Context, id string) (key string, _ grpc.ClientConnInterface, _ error) {
+	l, err := s.jobs.leader()
+	if err == nil {
+		err = s.jobs.checkOwner(ctx, id)
+	}
+	if err != nil {
+		return "", nil, err
+	}
+	j, err := l.c.fsm.job(id)
+	switch {
+	case err != nil:
+		return "", nil, l.c.toStatus(err)
+	case !j.Supervised:
+		return "", nil, status.Errorf(codes.FailedPrecondition, "%s does not wait after its epochs: it was resumed, or not submitted as supervised", j.ID)
+	case j.Phase != cluster.Running || len(j.Members) == 0:
+		return "", nil, nil
+	}
+	if old := l.withoutSupervision(j); old != "" {
+		return "", nil, status.Errorf(codes.FailedPrecondition, "worker %s cannot wait after an epoch; install lockstep 0.7 or newer there", old)
+	}
+	if address := l.addressOf(j.Members[0].Worker); address != "" {
+		if conn, err := l.c.connTo(j.Members[0].Worker, address); err == nil {
+			return j.Key, conn, nil
+		}
+	}
+	return "", nil, nil
+}
+
+// withoutSupervision returns a member of an earlier release, or "".
+func (l *leader) withoutSupervision(j *cluster.Job) string {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, m := range j.Members {
+		if s := l.sessions[m.Worker]; s != nil && s.connected && !s.hello.Supervision {
+			return m.Worker
+		}
+	}
+	return ""
+}
+
+// Poll passes a decision on, and returns the epoch that waits for the next one.
+func (s *supervision) Poll(ctx context.Context, r *pb.PollEpochRequest) (*pb.PollEpochResponse, error) {
+	key, conn, err := s.firstRank(ctx, r.JobId)
+	if err != nil {
+		return nil, err
+	}
+	if conn != nil {
+		ctx, cancel := context.WithTimeout(ctx, supervisionTimeout)
+		defer cancel()
+		if answer, err := pb.NewSupervisionClient(conn).Poll(ctx, &pb.PollEpochRequest{JobId: key, Decided: r.Decided, Stop: r.Stop}); err == nil {
+			return answer, nil
+		}
+	}
+	return &pb.PollEpochResponse{}, ctxtime.Sleep(ctx, supervisionRetry)
+}
+
+// Weights relays the weights of the epoch that waits.
+func (s *supervision) Weights(r *pb.EpochWeightsRequest, to pb.Supervision_WeightsServer) error {
+	ctx, cancel := context.WithCancel(to.Context())
+	defer cancel()
+	key, conn, err := s.firstRank(ctx, r.JobId)
+	if err != nil {
+		return err
+	} else if conn == nil {
+		return status.Errorf(codes.Aborted, "%s has no workers now", r.JobId)
+	}
+	idle := time.AfterFunc(supervisionTimeout, cancel)
+	defer idle.Stop()
+	from, err := pb.NewPeerClient(conn).FetchState(ctx, &pb.FetchStateRequest{JobId: key, Cursor: &pb.Cursor{Epoch: r.Epoch}})
+	for err == nil {
+		var chunk *pb.StateChunk
+		if chunk, err = from.Recv(); errors.Is(err, io.EOF) {
+			return nil
+		} else if err == nil {
+			idle.Stop()
+			err = to.Send(&pb.StateChunk{Data: chunk.Data})
+			idle.Reset(supervisionTimeout)
+		}
+	}
+	return status.Errorf(codes.Aborted, "the weights after epoch %d: %s", r.Epoch+1, status.Convert(err).Message())
+}

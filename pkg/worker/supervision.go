@@ -1,0 +1,181 @@
+package worker
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/lockstep-ml/lockstep/internal/base/timeline"
+	"github.com/lockstep-ml/lockstep/internal/format/safetensors"
+	"github.com/lockstep-ml/lockstep/pkg/nn"
+	"github.com/lockstep-ml/lockstep/pkg/worker/internal/disk"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+// A supervised job waits after the evaluation of each epoch until its client lets it go on, or stops it:
+//
+//	client --Poll, Weights--> leader --> rank 0 --all-gather, every second--> the other ranks
+//
+// The replica has not ended the epoch by then, so a later generation simply arrives at the same point. Only the
+// client remembers its decisions, and repeats the last in every poll.
+
+// maxClientSilence is how long a job waits for a client that does not poll.
+const maxClientSilence = 10 * time.Minute
+
+// What a rank says while the job waits.
+const (
+	undecided   = iota
+	clientLives // undecided, but it has polled
+	goOn
+	halt
+	rankLeaves
+)
+
+// supervision connects the polls of a client with the generation that waits for it.
+type supervision struct {
+	pb.UnimplementedSupervisionServer
+
+	mu      sync.Mutex           // guards what follows
+	last    *pb.PollEpochRequest // may be nil
+	polled  bool                 // since the last call of decision
+	job     string
+	waiting *pb.EpochResult // of job; may be nil
+	changed chan struct{}   // closed and replaced by change
+}
+
+func newSupervision() *supervision { return &supervision{changed: make(chan struct{})} }
+
+func (s *supervision) change(do func()) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	do()
+	close(s.changed)
+	s.changed = make(chan struct{})
+}
+
+// await calls done with the lock after each change, until it returns true or pollInterval has passed.
+func (s *supervision) await(ctx context.Context, done func() bool) {
+	ctx, cancel := context.WithTimeout(ctx, pollInterval)
+	defer cancel()
+	for {
+		s.mu.Lock()
+		ok, changed := done(), s.changed
+		if s.mu.Unlock(); ok {
+			return
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// Poll implements the service Supervision for the leader.
+func (s *supervision) Poll(ctx context.Context, r *pb.PollEpochRequest) (*pb.PollEpochResponse, error) {
+	s.change(func() {
+		if s.polled = true; r.JobId != s.last.GetJobId() || r.Decided >= s.last.GetDecided() { // an older call may arrive late
+			s.last = r
+		}
+	})
+	answer := &pb.PollEpochResponse{}
+	s.await(ctx, func() bool {
+		if s.job == r.JobId && s.waiting.GetEpoch() >= r.Decided {
+			answer.Epoch = s.waiting
+		}
+		return answer.Epoch != nil
+	})
+	return answer, nil
+}
+
+// decision waits a moment for the decision on the epoch that waits.
+func (s *supervision) decision(ctx context.Context) (word uint64) {
+	s.await(ctx, func() bool {
+		switch number := s.waiting.Epoch + 1; {
+		case s.last.GetJobId() != s.job:
+		case s.last.Decided == number && s.last.Stop:
+			word = halt
+		case s.last.Decided >= number:
+			word = goOn
+		case s.polled:
+			word, s.polled = clientLives, false
+		}
+		return word > clientLives
+	})
+	return word
+}
+
+// awaitClient shows an epoch to the client of a supervised job, and returns whether that stops the job.
+func (g *generation) awaitClient(ctx, softStop context.Context, result epochResult) (stop bool, err error) {
+	defer g.times.Enter(g.times.Enter(timeline.Idle))
+	began := time.Now()
+	defer func() { g.poller.ended = g.poller.ended.Add(time.Since(began)) }() // this was no training
+	if g.rank == 0 {
+		defer g.showEpoch(result)()
+	}
+	for silence := time.Duration(0); silence < maxClientSilence; silence += pollInterval {
+		word, err := g.shareDecision(ctx, softStop)
+		if err != nil || word > clientLives {
+			return word == halt, err
+		}
+		if word == clientLives {
+			silence = 0
+		}
+	}
+	if err := g.checkpoint(ctx); err != nil {
+		return false, err
+	}
+	if err := g.synced(ctx); err != nil {
+		return false, err
+	}
+	return false, fmt.Errorf("after epoch %d, the program that submitted the job with a callback was silent for %s; `lockstep resume` continues the job without the callback",
+		result.Epoch+1, maxClientSilence)
+}
+
+// shareDecision tells all ranks what rank 0 hears within pollInterval. It returns an error if one of them leaves.
+func (g *generation) shareDecision(ctx, softStop context.Context) (word uint64, err error) {
+	if g.reporter.work.advance(); g.rank == 0 {
+		g.reporter.work.pause()
+		word = g.supervision.decision(softStop)
+		g.reporter.work.resume()
+	}
+	leaves := context.Cause(softStop)
+	if leaves != nil {
+		word = rankLeaves
+	}
+	all, err := g.allGather(ctx, word)
+	if err != nil {
+		return undecided, err
+	}
+	if rank := slices.Index(all[0], rankLeaves); rank >= 0 && leaves == nil {
+		leaves = &brokenError{err: fmt.Errorf("worker %s leaves at %s", g.members[rank].WorkerId, g.replica.at)}
+	}
+	return all[0][0], leaves
+}
+
+// showEpoch offers the results and the weights of an epoch. The leader fetches those as the state of generation 0, which no ring has.
+func (g *generation) showEpoch(result epochResult) (withdraw func()) {
+	l, s, inModel := g.replica.learner, g.supervision, map[string]bool{}
+	for _, t := range l.ParamTensors() {
+		inModel[t.Name] = true
+	}
+	trained := tensorsOf(slices.DeleteFunc(slices.Clone(l.Checkpoint()), func(t nn.Tensor) bool { return !inModel[t.Name] }))
+	unpublish := g.publish(&pb.FetchStateRequest{JobId: g.task.job, Cursor: &pb.Cursor{Epoch: int32(result.Epoch)}}, disk.BytesOf(trained),
+		func(to io.Writer) error { return safetensors.Write(to, trained, nil) })
+	s.change(func() { s.job, s.waiting = g.task.job, result.message(g.task.metrics) })
+	return func() {
+		s.change(func() { s.waiting = nil })
+		unpublish()
+	}
+}
+
+// haltedAt returns the step after which the client has stopped the job before its end, or 0.
+func (r *replica) haltedAt() int {
+	if n := len(r.history); n > 0 && r.history[n-1].Halted {
+		return r.history[n-1].GlobalStep
+	}
+	return 0
+}
