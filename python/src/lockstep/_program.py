@@ -20,7 +20,7 @@ USAGE = 2  # the exit code of the program for bad input
 
 _FILE = "lockstep.exe" if sys.platform == "win32" else "lockstep"
 _WARNING = re.compile(r"^(?:lockstep: note|(?:lockstep: )?warning): (.*(?:\n[ \t].*)*)", re.MULTILINE)  # with its indented lines
-_NEW_FLAG = re.compile(r"unknown flag: --(attached|repeat)\b")
+_NEW_FLAG = re.compile(r"unknown flag: --(attached|repeat|epoch-file)\b")
 _ABORT_TIMEOUT = 30  # seconds for a child to kill its workers and remove its files
 _WAKE_EVERY = 0.5  # seconds; on Windows, Ctrl-C does not interrupt a wait
 
@@ -71,8 +71,9 @@ def warnings_in(stderr: str) -> list[str]:
 
 def failure(code: int, message: str) -> Error:
     """Return the exception for an exit code."""
-    if _NEW_FLAG.search(message):
-        return Error(f"{find_program()} is older than this package, which needs lockstep 0.5 or newer; upgrade it")
+    if flag := _NEW_FLAG.search(message):
+        release = "0.7" if flag[1] == "epoch-file" else "0.5"
+        return Error(f"{find_program()} is older than this package, which needs lockstep {release} or newer; upgrade it")
     message = re.sub(r"--set (\w+)=VALUE", r'overrides={"\1": VALUE}', message)
     return (InvalidJob if code == USAGE else Error)(message.strip() or f"the program lockstep ended with code {code}")
 

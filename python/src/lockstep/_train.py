@@ -5,7 +5,7 @@ import os
 import re
 import sys
 import tempfile
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -25,6 +25,10 @@ _PATHS = {"test", "validation", "path", "model", "pretrained", "text_encoder", "
 
 # The last message of the program, with the lines that follow it.
 _LAST_MESSAGE = re.compile(r".*^lockstep: (.*)", re.MULTILINE | re.DOTALL)
+
+# Gets the number of an epoch, its last step, its metrics and the file of its weights, and returns whether to stop.
+Supervisor = Callable[[int, int, dict[str, float], Path], bool]
+_EPOCH_FILE = "epoch.safetensors"
 
 
 def train(
@@ -50,6 +54,20 @@ def train(
         progress: shows a progress bar; by default in a terminal or a notebook.
         flags: those of the command, such as time="day", horizon=14 or anomalies=True. test may be a DataFrame.
     """
+    return supervised(None, data, target, cluster, overrides, out, progress, flags)
+
+
+def supervised(
+    supervisor: Supervisor | None,
+    data: DataFrame | StrPath,
+    target: str | Sequence[str] | None,
+    cluster: Client | str | None,
+    overrides: Mapping[str, Any] | None,
+    out: StrPath | None,
+    progress: bool | None,
+    flags: Mapping[str, Any],
+) -> Model:
+    """Do what train does, and let the job wait for a supervisor after each epoch. Its exceptions act like Ctrl-C."""
     if not is_frame(data) and not isinstance(data, str | os.PathLike):
         raise TypeError(f"data: expected a DataFrame of pandas or polars, or a path, got {type(data).__name__}")
     for name, value in {"target": target, **flags}.items():
@@ -60,7 +78,8 @@ def train(
     def write(model: StrPath) -> None:
         with tempfile.TemporaryDirectory(prefix="lockstep-") as scratch:
             job = _job(data, overrides or {}, {"target": target, **flags}, Path(scratch))
-            result.update(_run([*_command(cluster), "--attached", f"--out={os.fspath(model)}", *job], scratch, progress))
+            own = as_flags({"attached": True, "out": os.fspath(model), "epoch_file": supervisor and Path(scratch, _EPOCH_FILE)})
+            result.update(_run([*_command(cluster), *own, *job], scratch, progress, supervisor))
 
     if out is None:
         model = temporary_model(write)
@@ -129,11 +148,11 @@ def _joined(value: Any) -> Any:
     return ",".join(map(str, value)) if isinstance(value, list | tuple) else value
 
 
-def _run(args: list[str], scratch: str, progress: bool | None) -> dict[str, Any]:
+def _run(args: list[str], scratch: str, progress: bool | None, supervisor: Supervisor | None) -> dict[str, Any]:
     """Run the program to its end, and return its result with the notes and all warnings."""
     child = Child(args)
     try:
-        result, warnings = _follow(child, progress)
+        result, warnings = _follow(child, progress, supervisor, Path(scratch, _EPOCH_FILE))
         code = child.wait()
     except KeyboardInterrupt:
         if args[0] == "train":
@@ -149,7 +168,7 @@ def _run(args: list[str], scratch: str, progress: bool | None) -> dict[str, Any]
     return result | {"notes": notes, "warnings": list(dict.fromkeys([*warnings_in(notes), *warnings, *result.get("warnings", [])]))}
 
 
-def _follow(child: Child, progress: bool | None) -> tuple[dict[str, Any], list[str]]:
+def _follow(child: Child, progress: bool | None, supervisor: Supervisor | None, weights: Path) -> tuple[dict[str, Any], list[str]]:
     """Show the progress, and return the result and the warnings of the job."""
     result: dict[str, Any] = {}
     warnings: dict[str, None] = {}  # an ordered set
@@ -160,6 +179,10 @@ def _follow(child: Child, progress: bool | None) -> tuple[dict[str, Any], list[s
                 warnings |= dict.fromkeys(state.get("warnings", []))
                 shown.total, shown.n = state["steps"], round(state["step"], 2)
                 set_status(shown, state["doing"])
+            elif supervisor and (epoch := message.get("epoch")):
+                shown.clear()  # the callback may print
+                stop = supervisor(epoch["epoch"] + 1, epoch["global_step"], _metrics(epoch), weights)
+                child.send("stop" if stop else "continue")
             elif message:
                 result = message
             elif shown.total is None and child.stderr:  # before the job starts, the program may read or download for long
@@ -169,8 +192,8 @@ def _follow(child: Child, progress: bool | None) -> tuple[dict[str, Any], list[s
 
 
 def _metrics(result: Mapping[str, Any]) -> dict[str, float]:
-    """Return the results of train --json by the names of Status.metrics."""
-    prefixes = {"train": "train_", "validation": "validation_"} | ({"test": ""} if result.get("split") == "test" else {})
+    """Return the results of train --json, or of an epoch, by the names of Status.metrics."""
+    prefixes = {"train": "train_", "validation": "validation_", "test": "" if result.get("split") == "test" else "test_"}
     return {
         f"{split}_{name}": float("nan" if value is None else value)
         for split, prefix in prefixes.items()

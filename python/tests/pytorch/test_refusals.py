@@ -139,10 +139,10 @@ def save(module: nn.Module, **arguments: Any) -> Path:
         (lambda m: torch.optim.SGD(m.parameters(), momentum=0.9, dampening=0.1), "dampening=0.1"),
         (lambda m: torch.optim.SGD([{"params": m.parameters(), "lr_scale": 2}]), "lr_scale=2"),
         (
-            lambda m: torch.optim.Adam([{"params": m.weight, "eps": 1e-3}, {"params": m.bias}]),
-            "may differ only in lr and weight_decay",
+            lambda m: torch.optim.RMSprop([{"params": m.weight, "centered": True}, {"params": m.bias}]),
+            "groups must agree",
         ),
-        (lambda m: torch.optim.Adadelta(m.parameters()), "Adadelta is not supported"),
+        (lambda m: torch.optim.Adamax(m.parameters()), "Adamax is not supported"),
         (lambda m: torch.optim.SGD(nn.Linear(3, 1).parameters()), "not a parameter of the module"),
         (lambda m: torch.optim.lr_scheduler.StepLR(torch.optim.SGD(m.parameters()), 1).optimizer, "LRScheduler"),
     ],
