@@ -70,6 +70,11 @@
 // [Ring.Gather] runs only the second half of the rounds, on parts that the ranks have computed (gather.go): size-1
 // round the ring, or log2(size) over the shortcuts. The ranks measure which is faster.
 //
+// # Distant ranks
+//
+// If a round takes 8 ms even without data, 4 to 16 ranks connect each with each at their first packed sum (mesh.go). In
+// place of halving, a packed sum then takes two rounds; an all-gather and a sum of up to 8 KiB take one.
+//
 // # Transport
 //
 // A [Link] carries segments to the right and from the left. [Hub] and [Conn]

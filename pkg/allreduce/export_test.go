@@ -27,3 +27,6 @@ func (r *Ring) PackByRing(n int) { r.selector.packedTrials[n] = &trial{over: tru
 
 // Broken is closed when the connection breaks.
 func (c *Conn) Broken() <-chan struct{} { return c.broken }
+
+// CloseLink ends the connections of a ring.
+func (r *Ring) CloseLink() error { return r.selector.conn.Close() }

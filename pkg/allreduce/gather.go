@@ -3,7 +3,6 @@ package allreduce
 import (
 	"context"
 	"fmt"
-	"math/bits"
 )
 
 // Gather is an all-gather: every rank has filled parts[rank], and gets the other parts. The parts may differ in length,
@@ -40,13 +39,13 @@ type gather struct {
 	parts             [][]int32
 	elements, longest int
 
-	links            []Link
+	by               *route
 	rounds           []fold
 	blocks, segments int // segments is the number of slices in a block
 }
 
 func (g *gather) run(ctx context.Context, by *route) (err error) {
-	g.links, g.rounds = by.links, by.folds[len(by.folds)/2:]
+	g.by, g.rounds = by, by.folds[len(by.folds)/2:]
 	widest := 0
 	for _, f := range g.rounds {
 		widest = max(widest, f.chunks)
@@ -54,13 +53,13 @@ func (g *gather) run(ctx context.Context, by *route) (err error) {
 	slices := max(ceilDiv(g.longest, max(g.opts.SegmentBytes/4/widest, 1)), 1)
 	g.blocks = ceilDiv(slices, g.opts.Window)
 	g.segments = ceilDiv(slices, g.blocks)
-	total := g.blocks * len(g.rounds) * g.segments
+	total, legs := g.blocks*len(g.rounds)*g.segments, g.rounds[0].legs(g.size)
 	for t := -g.segments; t < total && err == nil; t++ {
-		if t >= 0 {
-			err = g.recv(ctx, t)
+		for leg := 0; leg < legs && err == nil && t >= 0; leg++ {
+			err = g.recv(ctx, t, leg)
 		}
-		if err == nil && t+g.segments < total {
-			err = g.send(ctx, t+g.segments)
+		for leg := 0; leg < legs && err == nil && t+g.segments < total; leg++ {
+			err = g.send(ctx, t+g.segments, leg)
 		}
 	}
 	if g.broken = err; err == nil {
@@ -69,12 +68,12 @@ func (g *gather) run(ctx context.Context, by *route) (err error) {
 	return err
 }
 
-// message returns the header without Bytes, the link and the round of message t.
-func (g *gather) message(t int) (Header, Link, fold) {
+// message returns the header without Bytes, the link and the round of a leg of message t.
+func (g *gather) message(t, leg int) (Header, Link, fold) {
 	h := Header{Generation: g.opts.Generation, Operation: g.done, Elements: uint64(g.elements), Kind: Gathered,
 		Block: uint32(t / g.segments / len(g.rounds)), Round: uint32(t / g.segments % len(g.rounds)), Segment: uint32(t % g.segments)}
-	f := g.rounds[h.Round]
-	return h, g.links[bits.TrailingZeros(uint(f.distance))], f
+	link, f := g.by.leg(g.rounds[h.Round], leg)
+	return h, link, f
 }
 
 // slice returns what a message holds of a chunk. The part of a rank takes the place of the chunk that it sends first.
@@ -84,8 +83,8 @@ func (g *gather) slice(h Header, chunk int) []byte {
 	return bytesOf(p[lo:hi])
 }
 
-func (g *gather) send(ctx context.Context, t int) error {
-	h, link, f := g.message(t)
+func (g *gather) send(ctx context.Context, t, leg int) error {
+	h, link, f := g.message(t, leg)
 	g.packed = g.packed[:0]
 	for i := range f.chunks {
 		g.packed = append(g.packed, g.slice(h, f.send+i)...)
@@ -98,8 +97,8 @@ func (g *gather) send(ctx context.Context, t int) error {
 	return nil
 }
 
-func (g *gather) recv(ctx context.Context, t int) error {
-	h, link, f := g.message(t)
+func (g *gather) recv(ctx context.Context, t, leg int) error {
+	h, link, f := g.message(t, leg)
 	payload, err := g.payload(ctx, link, h)
 	want := 0
 	for i := range f.chunks {

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"math/bits"
 
 	"github.com/lockstep-ml/lockstep/internal/base/bitpack"
 )
@@ -117,11 +116,12 @@ func (w *wave) piece(size, segment, first, chunks, i int) [2][]int32 {
 	return w.slice((row*size+mod(first+i%chunks, size))*w.length, w.length)
 }
 
-// message returns the header, the link and the work of a round.
-func (w *wave) message(round, segment int) (Header, Link, fold) {
-	h, f := w.header, w.folds[round]
+// message returns the header, the link and the work of a leg of a round.
+func (w *wave) message(round, segment, leg int) (Header, Link, fold) {
+	link, f := w.leg(w.folds[round], leg)
+	h := w.header
 	h.Round, h.Segment = uint32(round), uint32(segment)
-	return h, w.links[bits.TrailingZeros(uint(f.distance))], f
+	return h, link, f
 }
 
 // startPacked is StartPacked over a route.
@@ -179,8 +179,11 @@ func (r *Ring) follow(ctx context.Context, next wave) (err error) {
 // advance receives a round of a wave, and sends each segment on as soon as it has arrived.
 func (r *Ring) advance(ctx context.Context, w *wave) error {
 	for segment := range w.segments {
-		if err := r.recvPacked(ctx, w, segment); err != nil {
-			return r.blame(r.rank-w.folds[w.round].distance, w.round, err)
+		for leg := range w.folds[w.round].legs(r.size) {
+			h, link, f := w.message(w.round, segment, leg)
+			if err := r.recvPacked(ctx, w, h, link, f); err != nil {
+				return r.blame(r.rank-f.distance, w.round, err)
+			}
 		}
 		if w.round+1 == len(w.folds) {
 			continue
@@ -195,7 +198,22 @@ func (r *Ring) advance(ctx context.Context, w *wave) error {
 
 // sendPacked sends a segment in a round.
 func (r *Ring) sendPacked(ctx context.Context, w *wave, round, segment int) error {
-	h, link, f := w.message(round, segment)
+	for leg := range w.folds[round].legs(r.size) {
+		h, link, f := w.message(round, segment, leg)
+		if leg == 0 || f.reduce { // all legs of an all-gather get the same bytes
+			r.pack(w, round, segment, f)
+		}
+		h.Bytes = uint32(len(r.packed))
+		if err := link.Send(ctx, r.opts.StepTimeout, h, r.packed); err != nil {
+			return r.blame(r.rank+f.distance, round, err)
+		}
+		r.sent += int64(h.Bytes)
+	}
+	return nil
+}
+
+// pack sets r.packed to the chunks of a segment that f sends.
+func (r *Ring) pack(w *wave, round, segment int, f fold) {
 	r.packed = r.packed[:0]
 	for i := range w.rows * f.chunks {
 		piece := w.piece(r.size, segment, f.send, f.chunks, i)
@@ -204,17 +222,10 @@ func (r *Ring) sendPacked(ctx context.Context, w *wave, round, segment int) erro
 		}
 		r.packed = bitpack.Append(bitpack.Append(r.packed, piece[0]), piece[1])
 	}
-	h.Bytes = uint32(len(r.packed))
-	if err := link.Send(ctx, r.opts.StepTimeout, h, r.packed); err != nil {
-		return r.blame(r.rank+f.distance, round, err)
-	}
-	r.sent += int64(h.Bytes)
-	return nil
 }
 
-// recvPacked receives a segment in the wave's round.
-func (r *Ring) recvPacked(ctx context.Context, w *wave, segment int) error {
-	want, link, f := w.message(w.round, segment)
+// recvPacked receives a message of a wave.
+func (r *Ring) recvPacked(ctx context.Context, w *wave, want Header, link Link, f fold) error {
 	rest, err := r.payload(ctx, link, want)
 	if err != nil {
 		return err
@@ -224,7 +235,7 @@ func (r *Ring) recvPacked(ctx context.Context, w *wave, segment int) error {
 		unpack = bitpack.Add
 	}
 	for i := range w.rows * f.chunks {
-		for _, part := range w.piece(r.size, segment, f.recv, f.chunks, i) {
+		for _, part := range w.piece(r.size, int(want.Segment), f.recv, f.chunks, i) {
 			if rest, err = unpack(part, rest); err != nil {
 				return fmt.Errorf("%w: %w", ErrFrame, err)
 			}

@@ -23,7 +23,10 @@ const gigabit = 125e6
 
 // ethernet is a switch that stores and forwards packets. With the rates of simnet, which has no buffers, two
 // connections to one machine would stall the links of their senders.
-type ethernet struct{ up, down map[string]chan packet } // by host
+type ethernet struct {
+	up, down map[string]chan packet // by host
+	rate     int                    // bytes per second
+}
 
 type packet struct {
 	data []byte
@@ -44,7 +47,7 @@ func (e *ethernet) plug(host string, stop chan struct{}) {
 			for {
 				select {
 				case p := <-queue:
-					time.Sleep(time.Duration(len(p.data)) * time.Second / gigabit)
+					time.Sleep(time.Duration(len(p.data)) * time.Second / time.Duration(e.rate))
 					deliver(p)
 				case <-stop:
 					return
@@ -74,14 +77,14 @@ func (c *switchedConn) Write(b []byte) (int, error) {
 }
 
 // cluster returns rings whose ranks each have a machine on an ethernet, under fake time.
-func cluster(t *testing.T, size int, latency time.Duration) []*allreduce.Ring {
+func cluster(t *testing.T, size, rate int, latency time.Duration) []*allreduce.Ring {
 	stop := make(chan struct{})
 	t.Cleanup(func() {
 		time.Sleep(patient) // fake time stops with the test, so let pending timeouts expire
 		close(stop)
 	})
 	network, peers := simnet.New(latency), make([]*peer, size)
-	e := &ethernet{map[string]chan packet{}, map[string]chan packet{}}
+	e := &ethernet{map[string]chan packet{}, map[string]chan packet{}, rate}
 	for i := range peers {
 		host := fmt.Sprint("machine", i)
 		e.plug(host, stop)
@@ -125,7 +128,7 @@ func TestPackedSumsFillTheLink(t *testing.T) {
 	for _, size := range []int{8, 16} {
 		t.Run(fmt.Sprint(size), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				rs := cluster(t, size, *latency)
+				rs := cluster(t, size, gigabit, *latency)
 				utilization(t, rs, 7, bucket, (*allreduce.Ring).StartPacked) // the ranks choose their algorithm
 				alone := utilization(t, rs, 3, bucket, (*allreduce.Ring).SumPacked)
 				got := utilization(t, rs, 12, bucket, (*allreduce.Ring).StartPacked)

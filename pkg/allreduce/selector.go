@@ -14,6 +14,7 @@ type selector struct {
 	conn                 *Conn // of the ring
 	short, long          alternative
 	shortcuts            *route         // nil unless all ranks are connected
+	meshAsked            bool           // the ranks have decided whether to make a mesh of the shortcuts
 	trials, packedTrials map[int]*trial // by the length of the vector
 	gatherTrials         map[int]*trial
 }
@@ -66,11 +67,17 @@ func (w *selector) sum(ctx context.Context, r *Ring, v []int32) error {
 	return choose(ctx, r, w.trials, len(v), func(algorithm int) error { return a.by(ctx, r, v, algorithm) })
 }
 
-// startPacked is Ring.StartPacked. Its alternative is halving, whatever the length. Sums that are timed travel alone.
+// startPacked is Ring.StartPacked. Its alternative is halving or the mesh, whatever the length. Sums that are timed travel alone.
 func (w *selector) startPacked(ctx context.Context, r *Ring, o operands) error {
 	if !w.short.asked {
 		w.short.asked = true
 		if r.broken = w.connectShortcuts(ctx, r); r.broken != nil {
+			return r.broken
+		}
+	}
+	if !w.meshAsked {
+		w.meshAsked = true
+		if r.broken = w.connectMesh(ctx, r); r.broken != nil {
 			return r.broken
 		}
 	}

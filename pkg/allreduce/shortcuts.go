@@ -7,7 +7,7 @@ import (
 
 // route holds the rounds of a sum, and the links that they take.
 type route struct {
-	links []Link // at the distances 1, 2, 4 …
+	links []Link // at the distances 1, 2, 4 …; in a mesh, at 1, 2, 3 …
 	folds []fold
 
 	remainder []int32 // see leap
