@@ -7,6 +7,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/base/cost"
 	"github.com/lockstep-ml/lockstep/internal/testing/tier"
+	"github.com/lockstep-ml/lockstep/internal/transport/overlap"
 )
 
 const shortRounds = "local_steps={steps: 4, optimizer_state: restart}"
@@ -40,17 +41,19 @@ func TestHeavyTimeOfPackedSums(t *testing.T) {
 	const workers, parameters, steps = 8, 250_000, 16 // on a slower link, heartbeats and headers would count
 	c := cost.Job{Lanes: workers, Forward: workers * cost.TypicalSpeed, Packed: parameters, Bytes: parameters * cost.Bits(4, workers) / 8}
 	link, machines := cost.Link{BitsPerSecond: 8 * c.Bytes, Latency: time.Millisecond}, slices.Repeat([]cost.Worker{{}}, workers)
+	// A worker begins with up to three probes of each of seven links, which time out after 3 s. For up to 63 s a step
+	// has about half of the link, and takes more than 5 s. Without local steps the ranks also try groupings of their buckets.
+	const probing = 3 * 7 * 3 / 5
+	tuning := overlap.TrialSteps(1 + (parameters-1)/cost.BucketSize(parameters))
 	for name, s := range map[string]struct {
-		setting string
-		local   int
-	}{"steps": {"seed=1", 0}, "rounds": {shortRounds, 4}} {
+		setting        string
+		local, ignored int
+	}{"steps": {"seed=1", 0, max(probing, tuning)}, "rounds": {shortRounds, 4, probing}} {
 		t.Run(name, func(t *testing.T) {
-			j := longJob{lanes: workers, steps: steps + 28, lane: time.Second, gradient: 4 * parameters, noise: true,
+			j := longJob{lanes: workers, steps: s.ignored + steps + 4, lane: time.Second, gradient: 4 * parameters, noise: true,
 				settings: []string{s.setting, "gradients=int4", "optimizer=sgd", "workers.min=8", "workers.verify=0", "checkpoint.every=100"}}
 			observe(t, site{workers: workers, rate: c.Bytes}, j.request(t, folder(t)), 100*time.Millisecond, func(r *trial) {
-				// A worker begins with up to three probes of each of seven links, which time out after 3 s. For up to 63 s a step
-				// has about half of the link, and takes more than 5 s. Until step 22 the ranks try groupings of the eight buckets.
-				r.reaches(24, 5*time.Minute)
+				r.reaches(int64(s.ignored), 5*time.Minute)
 				from, began := r.step(), time.Now()
 				var parts []float64 // seconds per step, of four steps each
 				for r.step() < from+steps {

@@ -165,6 +165,20 @@ func TestGroupingFollowsTheLinks(t *testing.T) {
 	}
 }
 
+func TestTrialSteps(t *testing.T) {
+	for buckets := 1; buckets < 20; buckets++ {
+		trial := newTrial(Groupings(&counter{buckets: flat(buckets, 2), stats: make([]int32, 1)}), 0, 1)
+		for !trial.over {
+			if trial.record(time.Second) {
+				trial.decide()
+			}
+		}
+		if trial.steps != TrialSteps(buckets) {
+			t.Errorf("%d buckets take %d steps, want %d", buckets, trial.steps, TrialSteps(buckets))
+		}
+	}
+}
+
 func TestTrialEndsWhenGroupsGetSlower(t *testing.T) {
 	waits := []time.Duration{100, 110, 80, 95, 120, 1} // in milliseconds; the last is never tried
 	trial := newTrial(make([]Grouping, len(waits)), 0, 1)

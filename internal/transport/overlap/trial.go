@@ -2,6 +2,7 @@ package overlap
 
 import (
 	"math"
+	"math/bits"
 	"slices"
 	"time"
 )
@@ -69,4 +70,10 @@ func (t *trial) decide() {
 	}
 	clear(t.waits)
 	t.waits[t.rank] = math.MaxInt32
+}
+
+// TrialSteps returns the number of steps within which the ranks choose the grouping of some buckets, if those are adjacent and alike.
+func TrialSteps(buckets int) int {
+	groupings := 2 + bits.Len(uint(buckets-1)) // every part by itself, and groups of 1, 2, 4 … buckets
+	return warmUp + groupings*trialSteps
 }
