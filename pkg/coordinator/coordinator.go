@@ -25,6 +25,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/intake"
 	"github.com/lockstep-ml/lockstep/internal/tracking/metrics"
 	"github.com/lockstep-ml/lockstep/internal/tracking/web"
+	"github.com/lockstep-ml/lockstep/internal/transport/congestion"
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/filestore"
@@ -183,6 +184,7 @@ func (c *Coordinator) startRaft() error {
 	if err := c.connectToSelf(listener.Addr().String()); err != nil {
 		return errors.Join(err, listener.Close())
 	}
+	listener = new(congestion.Tuner).Listener(listener) // for the rings that it relays
 	c.mux = mux.New(listener, secure.ForJoiners(serverTLS, c.conf.Security.CA), c.revoked, c.raft.Admit, c.log)
 	network := raftnode.Network{Listener: c.mux.Raft(), TLS: clientTLS, Dialer: c.conf.Security.Dialer, Revoked: c.revoked,
 		MembersAt: c.membersAt, Cluster: c.identity.ClusterID, Claimed: c.identity.Claimed}

@@ -39,6 +39,7 @@ var (
 type agent struct {
 	world
 	probe   probe // nil if the network is not measured
+	tcp     *slowStart
 	id      string
 	orders  <-chan session.Order
 	prepare func(ctx context.Context, a *pb.Assignment) (*task, error)
@@ -228,7 +229,7 @@ func (a *agent) work(hardStop, softStop context.Context, j *assigned, want *pb.A
 	}
 	g := &generation{
 		world: a.world, task: j.task, rank: rank, members: want.Members, assignment: want, supervision: a.supervision,
-		probe: a.probe, saver: j.saver, audit: a.audit, reporter: a.reporter, times: a.times, outbox: a.outbox, log: log,
+		probe: a.probe, tcp: a.tcp, saver: j.saver, audit: a.audit, reporter: a.reporter, times: a.times, outbox: a.outbox, log: log,
 	}
 	if err := a.fitReplica(j, g.lanes(), g.widest(), log); err != nil {
 		return err

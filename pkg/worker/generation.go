@@ -38,6 +38,7 @@ type world interface {
 type generation struct {
 	world
 	probe      probe // nil if the network is not measured
+	tcp        *slowStart
 	task       *task
 	replica    *replica
 	rank       int
@@ -73,7 +74,9 @@ type generation struct {
 func (g *generation) run(hardStop, softStop context.Context) error {
 	stopReading := g.readAhead(softStop)
 	g.reporter.work.pause()
+	connected := g.tcp.connecting(g.task.job)
 	r, leave, err := g.connect(softStop, g.assignment, g.rank)
+	connected()
 	stopReading()
 	if g.reporter.work.resume(); err != nil {
 		return broken(g.members, err)

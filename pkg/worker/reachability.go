@@ -1,6 +1,10 @@
 package worker
 
 import (
+	"context"
+	"net"
+	"slices"
+
 	"go.uber.org/zap"
 	"google.golang.org/grpc"
 
@@ -11,8 +15,15 @@ import (
 
 // newEndpoint returns what makes all connections to other workers, and accepts tunnels from them.
 func (w *worker) newEndpoint(toWorkers []grpc.DialOption) *tunnel.Endpoint {
+	direct, toLeader := w.tuner.Dialer(secure.Direct(w.config.Secure)), w.dialer.options
+	if !w.config.Secure.Proxy {
+		relayed := func(ctx context.Context, to string) (net.Conn, error) {
+			return secure.Opaque(direct).DialContext(ctx, "tcp", to)
+		}
+		toLeader = append(slices.Clip(toLeader), grpc.WithContextDialer(relayed))
+	}
 	return tunnel.NewEndpoint(tunnel.Config{
-		ID: w.config.ID, Incarnation: w.incarnation, Direct: secure.Direct(w.config.Secure), ToWorkers: toWorkers, ToLeader: w.dialer.options,
+		ID: w.config.ID, Incarnation: w.incarnation, Direct: direct, ToWorkers: toWorkers, ToLeader: toLeader,
 		Leader: func() string { return w.dialer.Coordinators()[0] }, Unreachable: func() bool { return w.reachability.Load().GetProblem() != "" },
 		Log: w.config.Log,
 	})

@@ -102,6 +102,7 @@ func (s *stepper) step() (err error) {
 		return err
 	}
 	s.times.Stepped(steps, s.records)
+	s.tcp.stepped(s.task.job, s.times)
 	done := r.at
 	r.commit()
 	r.repeats += outcome.LocalRepeats

@@ -24,6 +24,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/machine"
 	"github.com/lockstep-ml/lockstep/internal/base/timeline"
 	"github.com/lockstep-ml/lockstep/internal/heldout"
+	"github.com/lockstep-ml/lockstep/internal/transport/congestion"
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 	"github.com/lockstep-ml/lockstep/internal/transport/session"
 	"github.com/lockstep-ml/lockstep/pkg/allreduce"
@@ -53,6 +54,7 @@ type worker struct {
 	disk        *disk.Disk
 	diskWatch   machine.DiskWatch
 	dialer      *dialer
+	tuner       congestion.Tuner // of the connections that rings use
 	changed     heldout.ChangeLog
 	reporter    *reporter
 	times       *timeline.Recorder
@@ -105,7 +107,7 @@ func (w *worker) run(ctx context.Context) (err error) {
 	if w.address, err = c.advertised(listener.Addr()); err != nil {
 		return err
 	}
-	return w.serve(ctx, listener, audit)
+	return w.serve(ctx, w.tuner.Listener(listener), audit)
 }
 
 func (w *worker) openDisk() (err error) {
@@ -193,6 +195,7 @@ func (w *worker) newAgent(others *peers, orders <-chan session.Order, audit *aud
 		stopTimeout: c.StopTimeout, supervision: newSupervision(), use: w.disk.Train, released: w.disk.Released, upload: w.disk.HandOver, watch: w.disk.Watch,
 		world: others, probe: others.probe, id: c.ID, orders: orders, prepare: w.prepareContinuing, newest: w.disk.Newest, save: w.disk.Save, remove: w.disk.Remove,
 		stores: w.disk.Stores, copies: w.disk.Copies, restore: w.disk.Restore, memory: &w.memory, outbox: w.outbox, reporter: w.reporter, times: w.times, audit: audit, log: c.Log,
+		tcp: &slowStart{tuner: &w.tuner, warning: session.NewWarning("keeping TCP's window open", w.outbox)},
 	}
 }
 

@@ -16,7 +16,9 @@ func (j Job) exchanges(n int, link Link) float64 {
 	}
 	bytes := j.ExchangeBytes / float64(j.Exchanges)
 	each := link.allReduce(n, bytes)
-	if n >= minDoublingWorkers && bytes <= maxDoublingBytes {
+	if j.mesh(n, link) && bytes <= maxDoublingBytes { // as an all-gather of all vectors
+		each = j.transfer(n, link, float64(n)*bytes) / 2
+	} else if n >= minDoublingWorkers && bytes <= maxDoublingBytes {
 		each = min(each, link.doubling(n, bytes))
 	}
 	return float64(float64(j.Exchanges) * each)

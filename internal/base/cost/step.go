@@ -74,7 +74,7 @@ func (j Job) Step(workers []Worker, link Link) Step {
 	s.Compute = makespan(j.Lanes, perLane)
 	if n > 1 {
 		s.Compute = j.balanced(s.Compute, perLane)
-		s.Wait = j.wait(n, link, s.Compute*j.Backward/work)
+		s.Wait = j.wait(n, link, s.Compute)
 		if link.BitsPerSecond > 0 {
 			s.Wait += float64(s.Compute * jitter * float64(bits.Len(uint(n-1))))
 		}
@@ -91,7 +91,7 @@ func (j Job) divided(workers []Worker, link Link) float64 {
 	for _, w := range workers {
 		all, own = max(all, w.seconds(j.Divided, serialFraction, 1)), max(own, w.seconds(max(j.Divided/float64(len(workers)), j.Indivisible), serialFraction, 1))
 	}
-	return min(all, own+float64(link.allReduce(len(workers), j.GatherBytes)/2))
+	return min(all, own+float64(j.transfer(len(workers), link, j.GatherBytes)/2))
 }
 
 // Seconds returns the time of the whole job: its steps and its evaluations.
@@ -165,14 +165,16 @@ func makespan(lanes int, perLane []float64) float64 {
 	return high
 }
 
-// wait returns how long n workers wait for the all-reduces of a step whose backward pass takes some seconds.
-func (j Job) wait(n int, link Link, backward float64) float64 {
-	whole := j.allReduce(n, link)
+// wait returns how long n workers wait for the all-reduces of a step that computes for some seconds.
+func (j Job) wait(n int, link Link, compute float64) float64 {
+	backward := compute * j.Backward / (j.Forward + j.Backward)
+	pause := max(compute-backward, compute*float64(j.LocalSteps)) // of the links
+	whole := j.allReduce(n, link) + j.slowStart(n, link, pause)
 	if j.LocalSteps == 0 && link.BitsPerSecond > 0 { // on one machine, the cores that compute also run the ring
 		if j.Exchanges > 2 { // batch_norm waits for the buckets before it, and only postponed work fills that time
 			backward = min(float64(backward/2), float64(hiddenWithExchanges*whole))
 		}
-		whole = max(whole-float64(backward*(1-1/j.buckets())), link.allReduce(n, j.Bytes/j.buckets()))
+		whole = max(whole-float64(backward*(1-1/j.buckets())), j.transfer(n, link, j.Bytes/j.buckets()))
 	}
 	return whole + j.exchanges(n, link)
 }

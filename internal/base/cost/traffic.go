@@ -45,5 +45,5 @@ func (j Job) allReduce(n int, link Link) float64 {
 		seconds += 8 * j.Bytes / (goodput * link.BitsPerSecond)
 		messages = float64(j.buckets() * float64(2*bits.Len(uint(n-1))))
 	}
-	return 2*seconds*float64(n-1)/float64(n) + float64(messages*messageSeconds) + link.allReduce(n, 0)
+	return 2*seconds*float64(n-1)/float64(n) + float64(messages*messageSeconds) + j.transfer(n, link, 0)
 }

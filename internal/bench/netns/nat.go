@@ -23,7 +23,7 @@ func (n *Network) BehindNAT(ctx context.Context, router Host) (Host, error) {
 	for _, args := range [][]string{
 		{"-n", router.Namespace, "addr", "add", gateway + "/24", "dev", inside},
 		{"-n", router.Namespace, "link", "set", inside, "up"},
-		{"-n", h.Namespace, "route", "add", "default", "via", gateway},
+		{"-n", h.Namespace, "route", "add", "default", "via", gateway, "congctl", "cubic"},
 	} {
 		if err := ip(args...); err != nil {
 			return h, err

@@ -5,7 +5,8 @@
 //	                                      +-- br0 10.77.0.254  Switch
 //	Hosts[1]  eth0 10.77.0.2 ---- port1 --+
 //
-// Workers on different hosts use TCP and no shared memory. The bridge has a namespace of its
+// Workers on different hosts use TCP, with CUBIC as on stock Linux, and no shared memory.
+// The bridge has a namespace of its
 // own, so the machine's network does not change and cannot be reached from the hosts. The
 // package needs root and the ip command (Debian: iproute2).
 package netns
@@ -86,7 +87,14 @@ func (n *Network) add(h Host, device string, kind ...string) error {
 			return err
 		}
 	}
-	return nil
+	return h.useCubic(device, h.Address)
+}
+
+// useCubic gives the connections in the subnet of an address the congestion control of stock Linux. A namespace
+// inherits the machine's default, and may not be allowed another one, but a route can name any.
+func (h Host) useCubic(device, address string) error {
+	subnet := address[:strings.LastIndex(address, ".")] + ".0/24"
+	return ip("-n", h.Namespace, "route", "replace", subnet, "dev", device, "proto", "kernel", "src", address, "congctl", "cubic")
 }
 
 // Close deletes the namespaces. It does not end their processes, and may be called again.

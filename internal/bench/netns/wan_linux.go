@@ -131,7 +131,7 @@ func (h Host) newTUN(address string) (device *os.File, err error) {
 	})
 	if err == nil {
 		err = errors.Join(ip("-n", h.Namespace, "addr", "add", address+"/24", "dev", wanInterface),
-			ip("-n", h.Namespace, "link", "set", wanInterface, "mtu", strconv.Itoa(wanMTU), "up"))
+			ip("-n", h.Namespace, "link", "set", wanInterface, "mtu", strconv.Itoa(wanMTU), "up"), h.useCubic(wanInterface, address))
 	}
 	if err != nil {
 		_ = device.Close() // it may be nil

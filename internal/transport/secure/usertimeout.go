@@ -10,16 +10,18 @@ import (
 // as that of a forwarded port, although it advances. The pings alone find a dead server.
 func ForTransfers(c Config) Config {
 	if c.Dialer == nil && !c.Proxy {
-		c.Dialer = opaqueDialer{}
+		c.Dialer = Opaque(tcpDialer{})
 	}
 	return c
 }
 
-// opaqueDialer makes TCP connections that gRPC does not recognize as such.
-type opaqueDialer struct{}
+// Opaque returns d, with TCP connections that gRPC does not recognize as such: see ForTransfers.
+func Opaque(d Dialer) Dialer { return opaqueDialer{d} }
 
-func (opaqueDialer) DialContext(ctx context.Context, _, to string) (net.Conn, error) {
-	conn, err := dial(ctx, to)
+type opaqueDialer struct{ Dialer }
+
+func (d opaqueDialer) DialContext(ctx context.Context, network, to string) (net.Conn, error) {
+	conn, err := d.Dialer.DialContext(ctx, network, to)
 	if err != nil {
 		return nil, err
 	}
