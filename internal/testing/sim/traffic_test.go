@@ -13,14 +13,18 @@ import (
 const shortRounds = "local_steps={steps: 4, optimizer_state: restart}"
 
 // Quantized sums and local steps give the hash of one worker on three and on eight, through a kill
-// and joins, behind NAT, and with verification.
+// and joins, behind NAT, and with verification. Distant workers form a mesh.
 func TestOneHashWithFewerBytes(t *testing.T) {
 	tier.From(t, tier.All)
 	t.Parallel()
-	for name, settings := range map[string][]string{"steps": nil, "rounds": {shortRounds}} {
+	for name, settings := range map[string][]string{"steps": nil, "rounds": {shortRounds}, "distant": {shortRounds}} {
 		t.Run(name, func(t *testing.T) {
 			j := longJob{lanes: 8, steps: 40, lane: time.Second, gradient: 4 << 10, noise: true, settings: append(settings, "gradients=int4", "workers.verify=0.2")}
-			j.run(t, site{workers: 3, nat: []string{"w2", "w3"}}, func(r *trial) {
+			at := site{workers: 3, nat: []string{"w2", "w3"}}
+			if name == "distant" {
+				at.latency = 25 * time.Millisecond
+			}
+			j.run(t, at, func(r *trial) {
 				r.reaches(4, time.Minute)
 				r.wait(2 * time.Second)
 				r.loseDisk(fault{who: "w2"})
