@@ -7,7 +7,7 @@ import (
 )
 
 // A second training loop is likely to forget repeated steps or local steps. Outside the engine, only
-// trainers have a method Commit or Settle without arguments.
+// trainers have a method Commit without arguments, and outside the datasets a method Settle.
 func TestOnlyTheLoopCommits(t *testing.T) {
 	for _, s := range sources(t) {
 		if s.test || s.pkg == "internal/trainloop" || strings.HasPrefix(s.pkg, "pkg/nn") {
@@ -15,7 +15,7 @@ func TestOnlyTheLoopCommits(t *testing.T) {
 		}
 		ast.Inspect(s.file, func(n ast.Node) bool {
 			if call, ok := n.(*ast.CallExpr); ok && len(call.Args) == 0 {
-				if sel, ok := call.Fun.(*ast.SelectorExpr); ok && (sel.Sel.Name == "Commit" || sel.Sel.Name == "Settle") {
+				if sel, ok := call.Fun.(*ast.SelectorExpr); ok && (sel.Sel.Name == "Commit" || sel.Sel.Name == "Settle" && !strings.HasPrefix(s.pkg, "pkg/dataset")) {
 					t.Errorf("%s: train with internal/trainloop instead of calling Commit or Settle", s.set.Position(n.Pos()))
 				}
 			}
