@@ -249,15 +249,15 @@ func (l batchNorm) backwardApplied(p *Pass) {
 }
 
 // Commit moves the running statistics towards the mean and the unbiased variance of the
-// batch.
+// batch. A single element, as in a last batch of one record, has no variance and leaves them alone.
 func (l batchNorm) Commit(c *CommitPass) {
 	mean, variance, momentum := c.Buffer(0), c.Buffer(1), c.momentum(l.momentum)
 	for ch := range mean {
 		m, v, count := l.committed(c, ch)
-		if count == 0 {
+		if count < 2 {
 			return
 		}
-		v = float64(v * (count / max(count-1, 1)))
+		v = float64(v * (count / (count - 1)))
 		mean[ch] += float32(momentum * (m - float64(mean[ch])))
 		variance[ch] += float32(momentum * (v - float64(variance[ch])))
 	}
