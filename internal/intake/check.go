@@ -117,7 +117,7 @@ func submission(ctx context.Context, reader job.Reader, r *pb.SubmitRequest, ava
 	op := &cluster.Submit{
 		Name: spec.Name, Priority: spec.Priority, DataRoot: root, TrainManifest: texts[0], TestManifest: texts[1], ValidationManifest: texts[2],
 		Lanes: spec.Lanes, MinWorkers: spec.Workers.Min, MaxWorkers: spec.Workers.Max, PreferWorkers: spec.Workers.Prefer, Epochs: epochs, VerifyAll: spec.Workers.Verify == 1,
-		StepsPerEpoch: int64(j.StepsPerEpoch()), Records: j.Train.Manifest.Records, Parameters: int64(j.Plan.Parameters()),
+		StepsPerEpoch: int64(j.StepsPerEpoch()), Records: j.Train.Dealer.EpochRecords(), Parameters: int64(j.Plan.Parameters()),
 		Memory: j.MinMemory((spec.Lanes + spec.Workers.Max - 1) / spec.Workers.Max), MemoryAdvice: j.MemoryAdvice(),
 		Cost: j.Cost(), Verifies: spec.Workers.Verify > 0, Labels: spec.Workers.Labels, Rules: spec.Data.Rules(),
 		Settings: r.Overrides, Notes: notes, Naive: j.Naive(), Baseline: j.BaselineMetrics(), About: j.About().Encode(), Token: strings.ToLower(rand.Text()[:5]),

@@ -143,6 +143,9 @@ func (d *decoder) spec() *Spec {
 		Lanes:         d.Int("lanes"),
 		Scale:         d.scale(),
 		ShuffleInLane: d.Text("shuffle") == "lane",
+		InOrder:       d.Text("shuffle") == "none",
+		DropLast:      d.Bool("drop_last"),
+		Draws:         d.Int("draws"),
 		Exact:         d.Text("arithmetic") != "fast",
 		ScoreAnswers:  d.Int("score_answers"),
 		Calibrate:     d.Bool("calibrate"),
@@ -174,6 +177,7 @@ func (d *decoder) spec() *Spec {
 		s.Workers.Max = max(s.Lanes, s.Workers.Min)
 	}
 	d.check(s)
+	markFinite(s)
 	return s
 }
 
@@ -253,6 +257,9 @@ func (d *decoder) check(s *Spec) {
 	}
 	if s.GlobalBatch > 0 && s.Lanes > s.GlobalBatch {
 		d.fail("global_batch", "%d is less than the %d lanes; every lane needs a record in each step", s.GlobalBatch, s.Lanes)
+	}
+	if s.Draws > 1 && (s.Data.Test.Fraction+s.Data.Validation.Fraction > 0 || s.Data.Test.Folds+s.Data.Validation.Folds > 0) {
+		d.fail("draws", "records that are held out of one draw would be trained on in the others; give the test and validation data files of their own")
 	}
 	switch w := s.Workers; {
 	case w.Min > w.Max:

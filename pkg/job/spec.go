@@ -40,6 +40,12 @@ type Spec struct {
 	Scale *Scale
 	// ShuffleInLane is true for "shuffle: lane": a record stays in one lane for all epochs.
 	ShuffleInLane bool
+	// InOrder is true for "shuffle: none".
+	InOrder bool
+	// DropLast skips the last batch of an epoch if it is short.
+	DropLast bool
+	// Draws is the number of epochs that the training data hold, one after the other; 0 means 1.
+	Draws int
 	// Exact is true for "arithmetic: exact".
 	Exact bool
 	// Calibrate asks for the calibration of quantiles on the held-out records.

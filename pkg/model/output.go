@@ -55,7 +55,8 @@ func newHeads(p Parts) []head {
 		}
 		if !plan.OwnTarget() { // an autoencoder gives numbers as the network reads them
 			h.decoder, h.scaled = dataset.NewTargetDecoder(data, t.Name), t.Scaled
-			if t.Kind == nn.TargetClass && len(t.Shape) == 0 {
+			column := p.Job != nil && p.Job.Data.Format == "arrays" && t.Size() == 1 && len(o.Shape) == 1 && o.BaseLoss != "raw" && o.BaseLoss != "multinomial" // classes of shape (N, 1)
+			if t.Kind == nn.TargetClass && (len(t.Shape) == 0 || column) {
 				h.Classes = classNames(h.decoder, t.Classes)
 			}
 			for _, c := range data.Fit.Target {

@@ -17,6 +17,8 @@ func notGolden() map[string]string {
 		"spatial_dropout": "is random, like dropout",
 		"gaussian_noise":  "is random, and passes gradients as they are",
 		"contrastive":     "reads several inputs: TestContrastiveFollowsPyTorch has its own golden file",
+		"pack":            "reads several inputs: TestPackingEqualsMasking",
+		"unpack":          "like pack",
 		"muon":            "rounds its updates: TestMuonFollowsPyTorch has its own golden file",
 		"plateau":         "follows evaluations: TestPlateau",
 	}
@@ -74,6 +76,7 @@ func goldenKinds(t *testing.T) map[string]bool {
 // gradientKinds returns the kinds in the networks of TestGradients.
 func gradientKinds() map[string]bool {
 	kinds := map[string]bool{schema.ClassRecipe + " " + supervisedName: true, schema.ClassLoss + " contrastive": true} // TestContrastiveGradient
+	kinds[schema.ClassLayer+" pack"], kinds[schema.ClassLayer+" unpack"] = true, true                                  // TestPackingEqualsMasking
 	var walk func(nodes []Node)
 	walk = func(nodes []Node) {
 		for _, n := range nodes {

@@ -77,7 +77,7 @@ func (j *Job) repaysQuantizing() bool {
 		workers = max(workers, s.Planned)
 	}
 	_, tokens := j.attention()
-	records := float64(j.Train.Manifest.Records) / float64(j.StepsPerEpoch()*min(workers, j.Spec.Lanes))
+	records := float64(j.Train.Dealer.EpochRecords()) / float64(j.StepsPerEpoch()*min(workers, j.Spec.Lanes))
 	return j.Plan.MixedWeights() == 0 || records*tokens >= minMixedTokens
 }
 

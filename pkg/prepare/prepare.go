@@ -257,7 +257,7 @@ func refit(spec *job.Spec, root string, data dataset.Manifests, start func(*Job)
 // fit is Fit without reading any file.
 func fit(spec *job.Spec, root string, data dataset.Manifests) (*Job, error) {
 	j := &Job{Spec: spec, Root: root}
-	dealer, err := shard.NewDealer(data.Train, spec.Seed, spec.Lanes, spec.GlobalBatch)
+	dealer, err := trainingSampler(spec, data.Train)
 	if err != nil {
 		return nil, spec.Explain(err)
 	}

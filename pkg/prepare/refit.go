@@ -4,7 +4,6 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/task/draft"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
-	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
 // addRefit sets Refit if the job has one.
@@ -16,7 +15,7 @@ func (j *Job) addRefit() error {
 	if !draft.CanRefit(spec.Net) {
 		return spec.Explain(nn.Error{Path: "data.refit", Msg: "leaves no held-out records for the plateau schedule to follow; use another schedule, or remove refit"})
 	}
-	dealer, err := shard.NewDealer(all, spec.Seed, spec.Lanes, spec.GlobalBatch)
+	dealer, err := trainingSampler(spec, all)
 	j.Refit = &Split{all, dealer}
 	return spec.Explain(err)
 }

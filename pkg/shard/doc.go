@@ -31,6 +31,9 @@
 //	pieces    |   lane 0    |   lane 1   |   lane 2   |  lane 3 |
 //	windows   | w0 | w1 | w2| w0 | w1 |w2| …
 //
+// With KeepOrder, position p is record p. DropLast omits a short last step. With SetDraws, the N records
+// of an epoch are one of several consecutive parts of the manifest, its draw.
+//
 // # Cost
 //
 // A micro-batch of n records costs O(n log shards) once its window is known. A window of

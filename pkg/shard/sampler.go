@@ -13,14 +13,17 @@ import (
 // on the arguments of NewDealer or Sequential; the Dealer just caches the latest
 // permutations. It is safe for concurrent use.
 type Dealer struct {
-	shards  []Shard
-	records int64
-	window  int64
-	seed    uint64
-	lanes   int
-	batch   int
-	shuffle bool
-	sticky  bool // every epoch has the stream of the first
+	shards   []Shard
+	records  int64 // of one draw
+	draws    int
+	window   int64
+	seed     uint64
+	lanes    int
+	batch    int
+	shuffle  bool
+	sticky   bool // every epoch has the stream of the first
+	ordered  bool // position p is record p
+	dropLast bool
 
 	mu     sync.Mutex // guards the fields below
 	stream *stream    // the latest epoch
@@ -31,6 +34,7 @@ type Dealer struct {
 // stream is the order of the shards in one epoch.
 type stream struct {
 	epoch int
+	first int64   // the first record of the draw, which may begin and end within shards
 	order []int   // shard numbers
 	start []int64 // start[i] is the stream position of the first record of order[i]; the last entry is the end
 }
@@ -70,7 +74,7 @@ func Sequential(m *Manifest, lanes, globalBatch int) (*Dealer, error) {
 	if lanes < 1 || globalBatch < lanes {
 		return nil, fmt.Errorf("global batch %d with %d lanes: a step needs at least one record per lane", globalBatch, lanes)
 	}
-	d := &Dealer{shards: m.Shards, records: m.Records, window: m.Window, lanes: lanes, batch: globalBatch}
+	d := &Dealer{shards: m.Shards, records: m.Records, draws: 1, window: m.Window, lanes: lanes, batch: globalBatch}
 	d.perm = make([]laneWindow, lanes)
 	for i := range d.perm {
 		d.perm[i].number = -1
@@ -78,23 +82,19 @@ func Sequential(m *Manifest, lanes, globalBatch int) (*Dealer, error) {
 	return d, nil
 }
 
-// KeepLanes makes each record stay in the lane that it has in the first epoch; each epoch
-// shuffles the lane's windows and the records in them. Call it before the dealer is used.
-func (d *Dealer) KeepLanes() { d.sticky, d.orders = true, make([]laneOrder, d.lanes) }
-
 // Lanes returns the number of lanes.
 func (d *Dealer) Lanes() int { return d.lanes }
 
-// Records returns the number of records per epoch.
-func (d *Dealer) Records() int64 { return d.records }
+// Records returns the number of records in the manifest.
+func (d *Dealer) Records() int64 { return d.records * int64(d.draws) }
 
 // Endless reports whether there is more than one epoch. An evaluation has only one.
-func (d *Dealer) Endless() bool { return d.shuffle }
+func (d *Dealer) Endless() bool { return d.shuffle || d.ordered }
 
 // StepsPerEpoch returns the number of steps per epoch. The last may be short.
 func (d *Dealer) StepsPerEpoch() int {
 	b := int64(d.batch)
-	return int((d.records + b - 1) / b)
+	return int((d.EpochRecords() + b - 1) / b)
 }
 
 // StepRecords returns the number of records in a step over all lanes.
@@ -154,6 +154,9 @@ func (d *Dealer) piece(lane int) (lo, n int64) {
 func (d *Dealer) MicroBatch(dst []int64, epoch, step, lane int) []int64 {
 	dst = dst[:0]
 	lo, hi := d.uses(step, lane)
+	for ; d.ordered && lo < hi; lo++ {
+		dst = append(dst, d.drawStart(epoch)+lo*int64(d.lanes)+int64(lane))
+	}
 	if lo == hi {
 		return dst
 	}
@@ -216,6 +219,9 @@ func (d *Dealer) LaneShards(epoch, lane int) []int {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	s := d.streamLocked(epoch)
+	if d.ordered {
+		return slices.Clone(s.order)
+	}
 	first, last := s.find(lo), s.find(lo+n-1)
 	return append([]int(nil), s.order[first:last+1]...)
 }
@@ -230,6 +236,9 @@ func (d *Dealer) WindowShards(epoch, step, lane int) (shards []int, until int) {
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
+	if d.ordered {
+		return d.orderedShardsLocked(epoch, step)
+	}
 	start, n := d.piece(lane)
 	s := d.streamLocked(epoch)
 	for lo < hi {
@@ -248,22 +257,28 @@ func (d *Dealer) WindowShards(epoch, step, lane int) (shards []int, until int) {
 // streamLocked returns the stream of epoch.
 func (d *Dealer) streamLocked(epoch int) *stream {
 	if !d.shuffle || d.sticky {
-		epoch = 0
+		epoch %= d.draws
 	}
 	if d.stream != nil && d.stream.epoch == epoch {
 		return d.stream
 	}
-	s := &stream{epoch: epoch, order: make([]int, len(d.shards)), start: make([]int64, len(d.shards)+1)}
-	for i := range s.order {
-		s.order[i] = i
+	s := &stream{epoch: epoch, first: d.drawStart(epoch), order: make([]int, 0, len(d.shards)/d.draws+2)}
+	drawn := func(k int) int64 {
+		return min(d.shards[k].First+d.shards[k].Records, s.first+d.records) - max(d.shards[k].First, s.first)
 	}
+	for k := range d.shards {
+		if drawn(k) > 0 {
+			s.order = append(s.order, k)
+		}
+	}
+	s.start = make([]int64, len(s.order)+1)
 	if d.shuffle {
 		philox.New(d.seed, philox.Shards, epoch, 0, 0).Shuffle(len(s.order), func(i, j int) {
 			s.order[i], s.order[j] = s.order[j], s.order[i]
 		})
 	}
 	for i, k := range s.order {
-		s.start[i+1] = s.start[i] + d.shards[k].Records
+		s.start[i+1] = s.start[i] + drawn(k)
 	}
 	d.stream = s
 	return s
@@ -301,5 +316,5 @@ func (s *stream) find(p int64) int {
 // record returns the record at stream position p.
 func (s *stream) record(shards []Shard, p int64) int64 {
 	i := s.find(p)
-	return shards[s.order[i]].First + p - s.start[i]
+	return max(shards[s.order[i]].First, s.first) + p - s.start[i]
 }

@@ -97,3 +97,42 @@ func TestClassesOfRecordsAsAnArray(t *testing.T) {
 		t.Errorf("the probabilities are %q", body)
 	}
 }
+
+func floatArray(shape []int, values ...float64) string {
+	b, _ := binary.Append(npy.AppendHeader(nil, "<f8", shape), binary.LittleEndian, values) // numbers always encode
+	return string(b)
+}
+
+// The classes are a column, (N, 1). Only a mask may hold -inf.
+func TestColumnOfClassesAndInfiniteInputs(t *testing.T) {
+	const data, model = "data={format: arrays, train: train, target: y, classes: 3}", "model=[flatten, dense: 3]"
+	trainedOnArrays(t, floatArray([]int{2, 1}, -1, 1), integerArray([]int{2, 1}, 1, 2), data, model)
+	infinite := floatArray([]int{2, 1}, math.Inf(-1), 1)
+	write(t, "new.npy", infinite)
+	if got, want := predictedArray(t), integerArray([]int{2}, -1, 2); got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+	write(t, "train/ids.npy", infinite)
+	if _, err := typed(t, "validate", "job.yaml", "--resolved", "--set", data, "--set", "model=[exp, dense: 3]"); err != nil {
+		t.Errorf("a mask: %v", err)
+	}
+	if _, err := typed(t, "validate", "job.yaml", "--set", data, "--set", model); err == nil || !strings.Contains(err.Error(), `"ids" has -Inf`) {
+		t.Errorf("an ordinary input: %v", err)
+	}
+}
+
+// The class of a record is its length, which the network sees only through pack.
+func TestLengthsOfArrays(t *testing.T) {
+	set := []string{"data={format: arrays, train: train, inputs: [ids, y], target: y, classes: 3, lengths: {y: 2}}", "shuffle=none", "draws=2", "drop_last=true",
+		"model=[{pack: {from: [y, ids], name: p}}, {unpack: {from: [y, p]}}, flatten, dense: 3]"}
+	trainedOnArrays(t, integerArray([]int{6, 2, 1}, slices.Repeat([]int64{1}, 12)...), integerArray([]int{6}, 1, 2, 1, 2, 1, 2), set...)
+	if e := typedJSON[struct{ Metrics map[string]float64 }](t, "eval", "m.safetensors", "--records", "train", "--json"); e.Metrics["accuracy"] != 1 {
+		t.Errorf("the metrics are %v", e.Metrics)
+	}
+	for wrong, want := range map[string]string{"data.lengths.y=1": "allows the lengths 1 to 1", "data.lengths.ids=2": "one number for each record",
+		"draws=4": "4 draws of equal size", "global_batch=4": "leaves no step", "data.test={fraction: 0.5}": "held out of one draw"} {
+		if _, err := jobfile.Check(t.Context(), &jobfile.File{Path: "job.yaml", Overrides: append(set, wrong)}); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: %v", wrong, err)
+		}
+	}
+}

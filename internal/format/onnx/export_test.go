@@ -16,7 +16,7 @@ import (
 // program's arithmetic.
 func TestEveryKindIsExported(t *testing.T) {
 	used := map[string]bool{}
-	for _, n := range slices.Concat(networks(), exportOnlyNetworks()) {
+	for _, n := range slices.Concat(networks(), exportOnlyNetworks(), []network{{model: packedNetwork().model}}) {
 		for _, node := range n.model {
 			used[node.Kind] = true
 		}

@@ -227,3 +227,19 @@ func TestPortNamesMustDiffer(t *testing.T) {
 		t.Errorf("error %v", err)
 	}
 }
+
+func packedNetwork() namedNetwork {
+	return namedNetwork{name: "packed", features: []nn.Feature{{Name: "x", Value: nn.Value{Shape: []int{4, 4}}}, variable("length", 1, 4)}, model: []nn.Node{
+		l("reshape", "from", []string{"x"}, "shape", []any{1, 4, 4}, "name", "mask"), l("pack", "from", []string{"length", "x"}), l("dense", "units", 6, "name", "qkv"),
+		l("dot_product_attention", "from", []string{"qkv", "mask"}, "mask", true), l("exp", "name", "y"), l("unpack", "from", []string{"length", "y"}), l("flatten"), l("dense", "units", 2)}}
+}
+
+func TestPackingInOnnxruntime(t *testing.T) {
+	o, n := onnxtest.New(t), packedNetwork()
+	b, x := n.build(t), fill(rows*16, func(at int) float32 { return float32(at%7) / 7 })
+	ours := n.predict(t, b, &nn.Batch{Inputs: []nn.Column{{F32: x}, {I32: make([]int32, 7), Offsets: []int{0, 2, 6, 7}}}})
+	o.Add(t, n.name, b.write(t), onnxtest.Input{Name: "x", Dims: []int{rows, 4, 4}, F32: x}, onnxtest.Input{Name: "length", Dims: []int{rows, 1}, I64: []int32{2, 4, 1}})
+	if theirs := o.Run(t)[n.name]; !(onnxtest.Difference(ours, theirs) <= onnxtest.Tolerance) {
+		t.Errorf("ours %v, theirs %v", ours, theirs)
+	}
+}

@@ -22,7 +22,9 @@ func Task() task.Task {
 func columns(m task.Model) (all []shard.Column) {
 	for _, f := range m.Data().Input.Features {
 		c := shard.Column{Name: f.Name, Type: "number", Shape: f.Shape}
-		if f.Tokens > 0 {
+		if f.Variable { // a length
+			c.Shape = []int{1}
+		} else if f.Tokens > 0 {
 			c.Type = "id"
 		}
 		all = append(all, c)

@@ -80,6 +80,7 @@ func smallJobs() [][2]string {
 func TestEveryKindFromAJobFile(t *testing.T) {
 	tier.From(t, tier.CI)
 	named := map[string]bool{"gaussian_sample": true} // belongs to a recipe
+	named["pack"], named["unpack"] = true, true       // they need arrays: see TestLengthsOfArrays in package cli
 	for _, metric := range []string{"entity_f1", "entity_precision", "entity_recall"} {
 		named[metric] = true // they need a pretrained model: see TestOneHashWithPretrainedModels
 	}

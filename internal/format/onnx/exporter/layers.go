@@ -23,6 +23,8 @@ func operators() map[string]func(*layer) {
 		"global_avg_pool": func(l *layer) { l.globalPool("GlobalAveragePool", "mean") },
 		"global_max_pool": func(l *layer) { l.globalPool("GlobalMaxPool", "max") },
 		"sequence_pool":   (*layer).sequencePool,
+		"pack":            func(l *layer) { l.last("Identity", l.in[1:]) },
+		"unpack":          (*layer).unpack,
 		"upsample":        (*layer).upsample,
 		"flatten":         func(l *layer) { l.last("Flatten", l.in, onnx.AttrInt("axis", 1)) },
 		"reshape":         func(l *layer) { l.reshapePositions(l.in[0], l.out, l.shape) },

@@ -87,8 +87,9 @@ func declare(g *pb.GraphProto, plan *nn.Plan) error {
 // input is an input of the network.
 type input struct {
 	// ports are its values; for a variable length, then its mask; for a pair of texts, then the token types.
-	ports  []Port
-	length string // the name of its variable length, or ""
+	ports   []Port
+	length  string // the name of its variable length, or ""
+	longest int    // if the input is only a length for the layer pack: its maximum
 }
 
 // inputsOf returns the inputs in the order of the plan's values. A text has the names that the
@@ -107,6 +108,10 @@ func inputsOf(plan *nn.Plan) []input {
 			inputs[i].ports = []Port{newPort(name, v, "")}
 			continue
 		}
+		if slices.ContainsFunc(nodes, func(n nn.GraphNode) bool { return n.Kind == "pack" && n.In[0] == i }) {
+			inputs[i] = input{[]Port{{Name: name, Shape: []string{"N", "1"}, Integers: true}}, strconv.Itoa(v.Shape[0]), v.Shape[0]}
+			continue
+		}
 		prefix := ""
 		if variable > 1 {
 			prefix = name + "_"
@@ -121,7 +126,7 @@ func inputsOf(plan *nn.Plan) []input {
 		if pair {
 			ports = append(ports, perPosition("token_type_ids"))
 		}
-		inputs[i] = input{ports, length}
+		inputs[i] = input{ports: ports, length: length}
 	}
 	return inputs
 }
@@ -133,6 +138,9 @@ func (in input) write(g *graph) (string, *sequence) {
 		return x, nil
 	}
 	l := &layer{g: g, name: x}
+	if in.longest > 0 {
+		return l.sequenceOfLength(x, in.longest)
+	}
 	if len(in.ports) == 3 {
 		column := func(name, x string) string { return l.unsqueeze(name, x, 2) }
 		x = l.step("Concat", "pairs", []string{column("ids", x), column("types", in.ports[2].Name)}, onnx.AttrInt("axis", 2))

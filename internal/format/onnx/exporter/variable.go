@@ -2,6 +2,7 @@ package exporter
 
 import (
 	"math"
+	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/format/onnx"
 	pb "github.com/lockstep-ml/lockstep/proto/onnx"
@@ -35,6 +36,19 @@ func (s *sequence) lengths() string {
 		s.lengthsName = l.step("ReduceSum", "lengths", []string{s.mask, l.ints("axes", 1)}, onnx.AttrInt("keepdims", 1))
 	}
 	return s.lengthsName
+}
+
+// sequenceOfLength returns the tokens, which are all 0, and the sequence for the lengths n, (N, 1).
+func (l *layer) sequenceOfLength(n string, longest int) (string, *sequence) {
+	places := l.step("Range", "places", []string{l.scalar("none", 0), l.scalar("longest", longest), l.scalar("one", 1)})
+	mask := l.step("Cast", "mask", []string{l.step("Less", "is within", []string{places, n})}, onnx.AttrInt("to", int(pb.TensorProto_INT64)))
+	return l.step("Sub", "tokens", []string{mask, mask}), &sequence{writer: l, mask: mask, lengthsName: n}
+}
+
+// unpack sets the padding to 0.
+func (l *layer) unpack() {
+	flags := append([]int{l.shape[0]}, slices.Repeat([]int{1}, len(l.shape)-1)...)
+	l.last("Where", []string{l.isPadding(l.lengths(0), 0, flags), l.number("zero", 0), l.in[1]})
 }
 
 // resize gives the layer the sequence behind a convolution, which adds some positions to a record and

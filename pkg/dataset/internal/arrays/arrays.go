@@ -22,6 +22,11 @@ type Arrays struct {
 	Inputs []string
 	// Tokens has the size of the vocabulary for each input that holds token ids.
 	Tokens map[string]int
+	// Lengths has the maximum of each input that holds the length of a record's sequences. Layers see such
+	// an input as a sequence of that length, with a vocabulary of one token.
+	Lengths map[string]int
+	// Finite names the inputs in which -inf is an error; "input" also names the only one. A job derives it from its layers.
+	Finite []string
 	// Target names the array to predict; "" means that there is none.
 	Target string
 	// Classes is the number of classes of the target; 0 means that it holds numbers.
@@ -32,7 +37,7 @@ type Arrays struct {
 
 // Reader implements Options. It is for package dataset; programs do not call it.
 func (o *Arrays) Reader() core.Reader {
-	return core.Reader{Fit: o.fit, Planes: planes, Load: o.load, Each: o.each, Values: values,
+	return core.Reader{Fit: o.fit, Planes: planes, Load: o.load, Each: o.each, Values: o.values,
 		Hooks: core.Hooks{
 			Ignored:  func(string) func(string) bool { return isIgnored },
 			Splitter: func(string, int) int { return core.ExactSplitter }, // it has only one
@@ -50,6 +55,8 @@ func Format() core.Format {
 				nn.Field{Name: "target", Type: nn.TypeText, Summary: "the array to predict"},
 				nn.Field{Name: "tokens", Type: nn.TypeWeights, Min: core.Bound(0), Max: core.Bound(math.MaxInt32),
 					Summary: "the size of the vocabulary of each input that holds token ids: `{ids: 5000}`, or a list in the order of inputs, with 0 for numbers. Other inputs become float32"},
+				nn.Field{Name: "lengths", Type: nn.TypeWeights, Min: core.Bound(0), Max: core.Bound(maxExact),
+					Summary: "the maximum of each input that holds a length for the layer `pack`: `{length: 512}`"},
 				nn.Field{Name: "classes", Type: nn.TypeInteger, Min: core.Bound(2), Max: core.Bound(maxExact),
 					Summary: "the number of classes: the target holds them from 0, for each record, position or pixel. Without it, the target holds numbers"},
 				nn.Field{Name: "ignore", Type: nn.TypeInteger,
@@ -75,15 +82,16 @@ func decode(a nn.Args, bad core.Reporter) core.Options {
 	case o.Ignore != nil && o.Classes == 0:
 		bad("ignore", "needs classes, the number of classes")
 	}
-	o.Tokens = decodeTokens(a, bad)
+	o.Tokens, o.Lengths = decodeSizes(a, "tokens", bad), decodeSizes(a, "lengths", bad)
 	return o
 }
 
-func decodeTokens(a nn.Args, bad core.Reporter) (tokens map[string]int) {
-	sizes, inputs := a.Weights("tokens"), a.Texts("inputs")
-	if list := a.Floats("tokens"); len(list) > 0 {
+// decodeSizes reads a field that has an integer for some of the inputs.
+func decodeSizes(a nn.Args, field string, bad core.Reporter) (byName map[string]int) {
+	sizes, inputs := a.Weights(field), a.Texts("inputs")
+	if list := a.Floats(field); len(list) > 0 {
 		if len(list) != len(inputs) {
-			bad("tokens", "does not name its inputs; write it as {ids: %.0f}, or give a number for each name in inputs", list[0])
+			bad(field, "does not name its inputs; write it as {ids: %.0f}, or give a number for each name in inputs", list[0])
 			return nil
 		}
 		sizes = map[string]float64{}
@@ -93,14 +101,14 @@ func decodeTokens(a nn.Args, bad core.Reporter) (tokens map[string]int) {
 	}
 	for _, name := range core.SortedKeys(sizes) {
 		if sizes[name] != math.Trunc(sizes[name]) {
-			bad("tokens", "%s has %v tokens; expected an integer", name, sizes[name])
+			bad(field, "%s has %v %s; expected an integer", name, sizes[name], field)
 		}
-		if tokens == nil {
-			tokens = map[string]int{}
+		if byName == nil {
+			byName = map[string]int{}
 		}
-		tokens[name] = int(sizes[name])
+		byName[name] = int(sizes[name])
 	}
-	return tokens
+	return byName
 }
 
 func (o *Arrays) load(ctx context.Context, e *core.Env, s core.Split, m *shard.Manifest) (*core.Table, error) {

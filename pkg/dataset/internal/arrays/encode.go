@@ -15,22 +15,29 @@ import (
 type encoder struct {
 	shard.Plane
 	shape    []int
-	ids      int  // the number of tokens or classes; 0 for numbers
-	ignore   *int // as Arrays.Ignore
-	integers bool // the numbers were integers, and must stay exact
+	ids      int     // the number of tokens or classes; 0 for numbers
+	ignore   *int    // as Arrays.Ignore
+	integers bool    // the numbers were integers, and must stay exact
+	finite   bool    // -inf is an error too
+	longest  int     // of a length; otherwise 0
+	plane    *[]byte // of the record; a length cuts it
 
 	out, mask []byte // of the last record; mask is nil without ignore
 }
 
 // newEncoders returns the encoders of the inputs, then that of the target if m has its plane, and the memory of all planes.
-func newEncoders(m *shard.Manifest, ignore *int) (all []*encoder, planes [][]byte) {
+func (o *Arrays) newEncoders(m *shard.Manifest) (all []*encoder, planes [][]byte) {
+	planes = make([][]byte, len(m.Planes))
 	for i, p := range m.Planes {
-		planes = append(planes, make([]byte, p.Bytes()))
+		planes[i] = make([]byte, p.Bytes())
 		switch {
+		case p.Variable:
+			all = append(all, &encoder{Plane: shard.Plane{Name: p.Name, Count: 1}, shape: []int{1}, longest: p.Count, plane: &planes[i]})
 		case i < len(m.Input.Features):
-			all = append(all, &encoder{Plane: p, shape: m.Input.Features[i].Shape, ids: m.Input.Features[i].Tokens, out: planes[i]})
+			finite := slices.Contains(o.Finite, p.Name) || len(m.Input.Features) == 1 && slices.Contains(o.Finite, loneName)
+			all = append(all, &encoder{Plane: p, shape: m.Input.Features[i].Shape, ids: m.Input.Features[i].Tokens, finite: finite, out: planes[i]})
 		case p.Role == shard.RoleMask:
-			all[i-1].ignore, all[i-1].mask = ignore, planes[i]
+			all[i-1].ignore, all[i-1].mask = o.Ignore, planes[i]
 		default:
 			all = append(all, &encoder{Plane: p, shape: m.Input.Target.Shape, ids: m.Input.Target.Classes, out: planes[i]})
 		}
@@ -41,7 +48,9 @@ func newEncoders(m *shard.Manifest, ignore *int) (all []*encoder, planes [][]byt
 // encode stores a record. The error continues a sentence that names the array.
 func (e *encoder) encode(values []float64) error {
 	store := e.numbers
-	if e.Type != shard.F32 {
+	if e.longest > 0 {
+		store = e.length
+	} else if e.Type != shard.F32 {
 		store = e.wholeNumbers
 	}
 	i := store(values)
@@ -62,11 +71,20 @@ func (e *encoder) numbers(values []float64) int {
 		limit = maxExact
 	}
 	for i, v := range values {
-		if !(math.Abs(v) <= limit) && !(math.IsInf(v, -1) && e.Role == shard.RoleX) { // an additive mask has -inf
+		if !(math.Abs(v) <= limit) && !(math.IsInf(v, -1) && e.Role == shard.RoleX && !e.finite) { // an additive mask has -inf
 			return i
 		}
 		binary.LittleEndian.PutUint32(e.out[4*i:], math.Float32bits(float32(v)))
 	}
+	return -1
+}
+
+// length is numbers for a length, which is stored as that many tokens 0.
+func (e *encoder) length(values []float64) int {
+	if v := values[0]; v < 1 || v > float64(e.longest) || v != math.Trunc(v) {
+		return 0
+	}
+	*e.plane = (*e.plane)[:int(values[0])]
 	return -1
 }
 
@@ -113,6 +131,8 @@ func (e *encoder) place(i int) string {
 func (e *encoder) remedy(v float64) string {
 	whole := v == math.Trunc(v) && !math.IsInf(v, 0)
 	switch {
+	case e.longest > 0:
+		return fmt.Sprintf(", but data.lengths allows the lengths 1 to %d; correct it", e.longest)
 	case e.Role == shard.RoleTokens && !whole:
 		return ", which is not a token id; correct it, or remove the input from data.tokens if it holds numbers"
 	case e.Role == shard.RoleTokens && v < 0:

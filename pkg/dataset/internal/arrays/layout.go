@@ -32,7 +32,11 @@ func (o *Arrays) fit(ctx context.Context, e *core.Env, s core.Split, m *shard.Ma
 		return nil, err
 	}
 	for i, name := range names {
-		m.Input.Features = append(m.Input.Features, shard.Feature{Name: name, Shape: all[i].inputShape(), Tokens: o.Tokens[name]})
+		f := shard.Feature{Name: name, Shape: all[i].inputShape(), Tokens: o.Tokens[name]}
+		if longest := o.Lengths[name]; longest > 0 {
+			f.Shape, f.Tokens, f.Variable = []int{longest}, 1, true
+		}
+		m.Input.Features = append(m.Input.Features, f)
 	}
 	switch last := all[len(all)-1]; {
 	case o.Classes > 0:
@@ -60,9 +64,11 @@ func (o *Arrays) inputNames(a *archive) ([]string, error) {
 	if len(names) == 0 {
 		return nil, a.at.Errorf("has only the target %q; add an array of inputs", o.Target)
 	}
-	for _, name := range core.SortedKeys(o.Tokens) {
-		if !slices.Contains(names, name) {
-			return nil, &core.Error{Path: "data.tokens", Msg: fmt.Sprintf("%q is not an input; expected one of %s%s", name, wording.ClipList(names), suggest.DidYouMean(name, names))}
+	for i, sizes := range []map[string]int{o.Tokens, o.Lengths} {
+		for _, name := range core.SortedKeys(sizes) {
+			if !slices.Contains(names, name) {
+				return nil, &core.Error{Path: []string{"data.tokens", "data.lengths"}[i], Msg: fmt.Sprintf("%q is not an input; expected one of %s%s", name, wording.ClipList(names), suggest.DidYouMean(name, names))}
+			}
 		}
 	}
 	return names, nil
@@ -117,7 +123,13 @@ func (o *Arrays) match(a *archive, m *shard.Manifest, labelled bool) ([]*array, 
 		if i < len(inputs) {
 			got, want = x.inputShape(), m.Input.Features[i].Shape
 		}
-		if !slices.Equal(got, want) {
+		switch {
+		case i < len(inputs) && m.Input.Features[i].Variable:
+			if x.count != 1 {
+				return nil, x.file.Errorf("%v has the shape %s, but data.lengths needs one number for each record", x, x.shapeText())
+			}
+		case i == len(inputs) && o.Classes > 0 && x.count == 1 && shapes.Size(want) == 1: // (N) and (N, 1) are the same classes
+		case !slices.Equal(got, want):
 			return nil, x.file.Errorf("%v has the shape %s, but its training records have %s; reshape it, so that axis 0 counts records of that shape",
 				x, x.shapeText(), wording.Shape(want))
 		}
@@ -128,7 +140,7 @@ func (o *Arrays) match(a *archive, m *shard.Manifest, labelled bool) ([]*array, 
 // planes returns a plane for each input, and then the target and its mask. Inputs of numbers are float32; fit keeps bytes as they are.
 func planes(m *shard.Manifest, labelled bool) (all []shard.Plane, err error) {
 	for _, f := range m.Input.Features {
-		p := shard.Plane{Name: f.Name, Role: shard.RoleX, Type: shard.F32, Count: shapes.Size(f.Shape)}
+		p := shard.Plane{Name: f.Name, Role: shard.RoleX, Type: shard.F32, Count: shapes.Size(f.Shape), Variable: f.Variable}
 		if f.Tokens > 0 {
 			p.Role, p.Type = shard.RoleTokens, idType(f.Tokens)
 		}

@@ -28,7 +28,7 @@ func (o *Arrays) each(ctx context.Context, e *core.Env, s core.Split, m *shard.M
 	if s, err = s.Assigned(func(plan *partition.Plan, whole core.Split) error { return addRecords(ctx, e, plan, whole, all, m) }); err != nil {
 		return err
 	}
-	encoders, planes := newEncoders(m, o.Ignore)
+	encoders, planes := o.newEncoders(m)
 	for i, x := range all {
 		encoders[i].integers = !x.isFloat()
 	}
@@ -83,7 +83,8 @@ func scan(ctx context.Context, e *core.Env, s core.Split, all []*array, f func(r
 func addRecords(ctx context.Context, e *core.Env, plan *partition.Plan, s core.Split, all []*array, m *shard.Manifest) error {
 	first, end := s.Part.Range(all[0].records)
 	plan.Expect(end - first)
-	if t := m.Input.Target; t.Kind == shard.Class && len(t.Shape) == 0 {
+	column := all[len(all)-1].count == 1 && (plan.Test.Stratify || plan.Validation.Stratify) // of shape (N, 1)
+	if t := m.Input.Target; t.Kind == shard.Class && (len(t.Shape) == 0 || column) {
 		plan.Key = partition.ByClass
 		return scan(ctx, e, s, all[len(all)-1:], func(record int64, values [][]float64) error {
 			plan.Add(record, strconv.FormatFloat(values[0][0], 'g', -1, 64))

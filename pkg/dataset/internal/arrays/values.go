@@ -13,8 +13,8 @@ import (
 )
 
 // values returns the encoder of records that are Go values: a map with each input, or the only input.
-func values(m *shard.Manifest) (core.ValueEncoder, error) {
-	encoders, planes := newEncoders(m, nil)
+func (o *Arrays) values(m *shard.Manifest) (core.ValueEncoder, error) {
+	encoders, planes := o.newEncoders(m)
 	var flat []float64
 	encode := func(record any) (_ core.Record, err error) {
 		named, ok := record.(map[string]any)

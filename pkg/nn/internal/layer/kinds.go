@@ -22,7 +22,7 @@ func Kinds() []LayerKind {
 	return slices.Concat(
 		trained(Positionwise(denseKind()), conv2dKind(), skipsPadding(1, zeroed, conv1dKind()), convTransposeKind()),
 		[]LayerKind{maxPoolKind(), avgPoolKind(), skipsPadding(1, packed, globalAvgPoolKind()), skipsPadding(1, packed, globalMaxPoolKind())},
-		[]LayerKind{skipsPadding(0, packed, sequencePoolKind()), upsampleKind()},
+		[]LayerKind{skipsPadding(0, packed, sequencePoolKind()), packKind(), unpackKind(), upsampleKind()},
 		[]LayerKind{flattenKind(), reshapeKind(), transposeKind(), Positionwise(permuteKind()), Positionwise(expandKind())},
 		[]LayerKind{Positionwise(padKind()), Positionwise(sliceKind()), shuffleKind()},
 		[]LayerKind{Positionwise(dropoutKind()), spatialDropoutKind(), Positionwise(noiseKind()), sampleKind()},

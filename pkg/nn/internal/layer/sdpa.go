@@ -231,6 +231,8 @@ func (b *sdpaBatch) Run(eng *tensor.Engine, task int) {
 	for i := task * b.each; i < (task+1)*b.each; i++ {
 		if h := b.headAt(eng, i); h.n > 0 {
 			h.run()
+		} else if h.masks > 0 && h.dx[h.maskInput()] != nil {
+			h.clearMaskGradient()
 		}
 	}
 }

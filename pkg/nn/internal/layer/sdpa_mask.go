@@ -7,14 +7,15 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/shapes"
 )
 
-// The mask of attention is an input (B, 1 or heads, 1 or L, S) that is added to the scores.
+// The mask of attention is an input (B, 1 or heads, 1 or L, S) that is added to the scores. A sequence of
+// variable length uses its first rows and columns.
 
 // fitMask checks the last input, and takes its shape.
 func (l *SDPA) fitMask(s *Site) bool {
 	shape := s.In[l.maskInput()].Shape
 	switch {
-	case s.variable():
-		s.Fail("mask", "needs sequences of fixed length; those of variable length have no padding to hide")
+	case s.In[l.maskInput()].Variable:
+		s.Fail("mask", "needs sequences of fixed length as its source, and the shape for the longest queries and keys")
 	case len(shape) != 3 || shape[0] != 1 && shape[0] != l.heads || shape[1] != 1 && shape[1] != l.Steps || shape[2] != l.keys:
 		s.Fail("from", "the mask is %s; expected (1 or %d heads, 1 or %d queries, %d keys)", shapes.String(shape), l.heads, l.Steps, l.keys)
 	default:

@@ -93,7 +93,8 @@ func (s *LossSite) classes(kind string, width int) bool {
 		return false
 	}
 	want := append(slices.Clone(s.Target.Shape), width)
-	if !slices.Equal(s.Out, want) {
+	column := s.Target.Size() == 1 && slices.Equal(s.Out, []int{width}) // classes of shape (N, 1)
+	if !column && !slices.Equal(s.Out, want) {
 		s.FailModel("the network's output is %s, but %s with %d classes needs %s", shapes.String(s.Out), kind, s.Target.Classes, shapes.String(want))
 		return false
 	}

@@ -1,0 +1,53 @@
+package shard
+
+import "fmt"
+
+// This file has the options of a training set's sampler. Call them before the dealer is used.
+
+// KeepLanes makes each record stay in the lane that it has in the first epoch; each epoch
+// shuffles the lane's windows and the records in them.
+func (d *Dealer) KeepLanes() { d.sticky, d.orders = true, make([]laneOrder, d.lanes) }
+
+// KeepOrder turns shuffling off: step s has the records from s times the global batch on.
+func (d *Dealer) KeepOrder() { d.shuffle, d.ordered = false, true }
+
+// SetDraws divides the records into n consecutive draws of equal size. Epoch e uses only draw e mod n.
+func (d *Dealer) SetDraws(n int) error {
+	all := d.Records()
+	if n < 1 || all%int64(n) != 0 {
+		return fmt.Errorf("%d draws of equal size cannot have %d training records together; correct the number", n, all)
+	}
+	d.draws, d.records = n, all/int64(n)
+	return nil
+}
+
+// DropLast leaves out the last step of every epoch if its batch is short. Call it after SetDraws.
+func (d *Dealer) DropLast() error {
+	if d.records < int64(d.batch) {
+		return fmt.Errorf("leaves no step, because an epoch has %d records and a batch %d; lower global_batch, or remove drop_last", d.records, d.batch)
+	}
+	d.dropLast = true
+	return nil
+}
+
+// EpochRecords returns the number of records that an epoch uses.
+func (d *Dealer) EpochRecords() int64 {
+	if d.dropLast {
+		return d.records - d.records%int64(d.batch)
+	}
+	return d.records
+}
+
+// drawStart returns the first record of an epoch's draw.
+func (d *Dealer) drawStart(epoch int) int64 { return int64(epoch%d.draws) * d.records }
+
+// orderedShardsLocked is WindowShards with KeepOrder, where all lanes share the windows of the stream.
+func (d *Dealer) orderedShardsLocked(epoch, step int) (shards []int, until int) {
+	lo, hi := d.positions(step)
+	s, end := d.streamLocked(epoch), min((hi+d.window-1)/d.window*d.window, d.records)
+	shards = append(shards, s.order[s.find(lo-lo%d.window):s.find(end-1)+1]...)
+	if end == d.records {
+		return shards, d.StepsPerEpoch()
+	}
+	return shards, int(end / int64(d.batch))
+}
