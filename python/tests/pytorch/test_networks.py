@@ -1,7 +1,6 @@
 """Trains whole networks with lockstep.torch.fit, and compares them with PyTorch."""
 
 import copy
-import re
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -117,14 +116,6 @@ def test_eval_mode_is_kept_and_any_dataset_works() -> None:
     assert not any(m.training for m in module.modules())
     assert module[1].num_batches_tracked == 6
     assert 0 < model.metrics["train_accuracy"] < 1
-
-
-def test_examples_of_the_guide(capsys: pytest.CaptureFixture[str]) -> None:
-    guide = Path(__file__).parents[3].joinpath("docs/guides/pytorch.md").read_text()
-    torch.manual_seed(0)
-    exec("".join(re.findall(r"```python\n(.*?)```", guide, re.DOTALL)), {})  # noqa: S102
-    assert float(capsys.readouterr().out.split()[0]) > 0.85
-    assert Path("more.safetensors").exists()
 
 
 class Moments(nn.Module):

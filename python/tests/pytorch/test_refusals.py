@@ -156,7 +156,7 @@ def test_optimizers(create: Callable[[nn.Module], torch.optim.Optimizer], messag
 @pytest.mark.parametrize(
     ("data", "message"),
     [
-        (DataLoader(TensorDataset(torch.zeros(2, 3))), "give its dataset"),
+        (DataLoader(TensorDataset(torch.zeros(2, 3))), "needs an input and a target"),
         (TensorDataset(torch.zeros(2, 3)), "needs an input and a target"),
         ([], "has no records"),
         ([{"x": torch.zeros(3), "y": 1.0}] * 2, "tuple of tensors"),

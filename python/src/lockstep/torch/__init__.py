@@ -1,8 +1,8 @@
 """Trains a PyTorch module on this machine or on a cluster. Workers need no Python.
 
-    lockstep.torch.fit(module, TensorDataset(x, y), loss=nn.CrossEntropyLoss(),
-                       optimizer=torch.optim.AdamW(module.parameters(), 1e-3), epochs=5, batch_size=64)
+    lockstep.torch.fit(module, loader, loss=nn.CrossEntropyLoss(), optimizer=optimizer, epochs=5)
 
+The batches of the loader (_loader) are written as arrays (_reading), whose padding the job skips (_lengths, _packing).
 torch.export captures the module and the loss (_capture). The graph runs on one traced record (_lower), where a table of
 operators (_operators) builds layers. Those become an ordinary job (_network, _job), of which one step is compared with
 PyTorch (_compare). docs/guides/pytorch.md in the repository is the manual.
@@ -16,6 +16,7 @@ except ModuleNotFoundError as missing:
 from lockstep.torch import _versions
 
 with _versions.checked(torch.__version__):
+    from lockstep.torch._epochs import Epoch
     from lockstep.torch._fit import fit, load, save
 
-__all__ = ["fit", "load", "save"]
+__all__ = ["Epoch", "fit", "load", "save"]

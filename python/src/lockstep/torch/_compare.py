@@ -1,8 +1,9 @@
 """Compares one step of a job with PyTorch."""
 
 import math
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
+from functools import partial
 from pathlib import Path
 
 import torch
@@ -12,6 +13,9 @@ from lockstep._errors import InvalidJob
 from lockstep._program import Child, failure
 from lockstep._warnings import warn
 from lockstep.torch._capture import Step
+from lockstep.torch._collation import padded
+from lockstep.torch._layout import describe
+from lockstep.torch._reading import Splits
 from lockstep.torch._reference import Reference, reference, restored
 from lockstep.torch._weights import File
 
@@ -36,42 +40,88 @@ def revealed(tensors: Mapping[str, Tensor]) -> Iterator[None]:
         yield
 
 
-def gradients(job: Path) -> File:
-    """Return what the program computes for the first batch of a job."""
-    out = job.with_name("gradients.safetensors")
-    child = Child(["validate", f"--gradients={out}", str(job)])
+def validate(job: Path, *flags: str) -> str:
+    """Return the output of the command validate."""
+    child = Child(["validate", *flags, str(job)])
     try:
-        code = child.wait()
+        output, code = b"".join(child.output()), child.wait()
     finally:
         child.stop(kill=True)
     if code != 0:
         raise failure(code, "".join(child.stderr).replace(f"{job.parent}/", ""))
+    return output.decode()
+
+
+def gradients(job: Path, *flags: str) -> File:
+    """Return what the program computes for the first batch of a job."""
+    out = job.with_name("gradients.safetensors")
+    validate(job, f"--gradients={out}", *flags)
     return File(out)
+
+
+def check_padding(step: Step, data: Splits, count: int, tensors: Mapping[str, Tensor]) -> None:
+    """Refuse a step that gives other results in PyTorch if count records of a batch get the padding that they have in the job."""
+    for batch in {id(batch): batch for batch in data.narrowest}.values():
+        if not (short := [i for i, x in enumerate(batch) if x.shape[1:] != data.train.shapes[i]]):
+            continue
+        # The longest record matters most, because it had no padding at all.
+        filled = torch.stack([(batch[i] != data.padding[i]).flatten(1).sum(1) for i in short]).sum(0)
+        narrow = [x[filled.argsort(descending=True, stable=True)[:count]].cpu() for x in batch]
+        with revealed(tensors):
+            want = reference(step, narrow, tensors)
+            got = reference(step, list(map(padded, narrow, data.train.shapes, data.padding)), tensors)
+            trained = [name for name in want.tensors if tensors[name].requires_grad]
+            errors = _distances(got.loss, ((name, x) for name, x in got.tensors.items() if not x.equal(want.tensors[name])), want)
+            difference = math.isfinite(want.loss) and _unexplained(
+                errors, want, partial(_nudged, step, narrow, tensors, trained), trained
+            )
+        if difference:
+            places = list(data.layout.axes)
+            how = ", ".join(f"{describe(places[i])} to {list(data.train.shapes[i])} with {data.padding[i]}" for i in short)
+            raise InvalidJob(
+                f"data: the batches differ in length, so the job would pad the records of {how}, but then {difference}; "
+                "mask the padding in the module and the loss, or let the collate_fn pad all batches to one length"
+            )
 
 
 def compare(got: File, step: Step, batch: Sequence[Tensor], tensors: Mapping[str, Tensor], trained: Sequence[str]) -> str | None:
     """Describe a difference from PyTorch's loss, gradients or buffers that rounding does not explain, if there is one."""
     want = reference(step, batch, tensors)
-    sizes = {name: x.norm().item() for name, x in want.tensors.items() if x.is_floating_point()} | {_LOSS: abs(want.loss)}
+    sizes = _sizes(want)
     if not all(math.isfinite(sizes[name]) for name in (_LOSS, *trained)):
         raise InvalidJob(f"PyTorch's loss or gradients for {len(batch[0])} of the records are not finite; check data and module")
-    if not (largest := max(sizes[name] for name in trained)):
+    if not max(sizes[name] for name in trained):
         warn(f"the job could not be compared with PyTorch, because the gradient for a sample of {len(batch[0])} records is 0")
         return None
     errors = {name: sizes[name] for name in trained}  # for those that the file lacks
     errors |= _distances(float(got.metadata["loss"]), ((name, x) for name, x, _ in got.joined(tensors)), want)
+    if difference := _unexplained(errors, want, partial(_nudged, step, batch, tensors, trained), trained):
+        return difference
+    _warn_of_underflow(step, batch, tensors, want)
+    _compare_inference(float(got.metadata["inference_loss"]), step, batch)
+    return None
+
+
+def _sizes(want: Reference) -> dict[str, float]:
+    return {name: x.norm().item() for name, x in want.tensors.items() if x.is_floating_point()} | {_LOSS: abs(want.loss)}
+
+
+def _unexplained(
+    errors: Mapping[str, float], want: Reference, nudge: Callable[[int], Reference], trained: Sequence[str]
+) -> str | None:
+    """Describe one of the distances from want that is too large for rounding, if there is one."""
+    sizes = _sizes(want)
+    largest = max(sizes[name] for name in trained)
     allowed = {name: _TOLERANCE * sizes[name] + _FLOOR * largest for name in errors}
     # Rounding can flip a ReLU or a maximum, and deep networks amplify it. PyTorch's own sensitivity says by how much.
     for sign in (1, -1):
         if not all(errors[name] <= allowed[name] for name in errors):
-            nudged = _nudged(step, batch, tensors, trained, sign)
+            nudged = nudge(sign)
             moved = _distances(nudged.loss, nudged.tensors.items(), want)
             allowed = {name: max(bound, 3 * moved[name]) for name, bound in allowed.items()}
     if wrong := [name for name in errors if not errors[name] <= allowed[name]]:
         name = wrong[-1]  # the nearest to the loss
         return f"{'the gradient of ' if name in trained else ''}{name} differs by {errors[name] / max(sizes[name], 1e-30):.1%}"
-    _warn_of_underflow(step, batch, tensors, want)
-    _compare_inference(float(got.metadata["inference_loss"]), step, batch)
     return None
 
 
@@ -112,7 +162,7 @@ def _compare_inference(got: float, step: Step, batch: Sequence[Tensor]) -> None:
     try:
         with torch.enable_grad():  # without it, transformers take a path that drops the outputs for padding
             want = step.eval()(*(x.clone() for x in batch)).item()
-    except (RuntimeError, TypeError, ValueError, AttributeError, IndexError):  # in inference it returns other outputs
+    except (RuntimeError, TypeError, ValueError, AttributeError, IndexError, InvalidJob):  # in inference it returns other outputs
         want = math.nan
     finally:
         for module, training in modes.items():

@@ -1,36 +1,46 @@
 """The functions of the package."""
 
 import shutil
-import tempfile
 from collections.abc import Mapping
 from contextlib import nullcontext
 from pathlib import Path
 from typing import Any
 
 from torch import nn, optim
-from torch.utils.data import Dataset
 
 from lockstep._client import Client
 from lockstep._connection import StrPath
 from lockstep._errors import Error
 from lockstep._model import Model
-from lockstep._train import train
+from lockstep._train import supervised
 from lockstep._warnings import warn
 from lockstep.torch._capture import Loss
-from lockstep.torch._job import JOB_FILE, Training, write_job
+from lockstep.torch._epochs import Callback, Epochs
+from lockstep.torch._job import JOB_FILE, Job
+from lockstep.torch._loader import Data
+from lockstep.torch._randomness import snapshot
+from lockstep.torch._scratch import scratch
+from lockstep.torch._training import SchedulerStep, StepFunction, Training
 from lockstep.torch._weights import File, named_tensors
 
 
 def fit(
     module: nn.Module,
-    data: Dataset[Any],
+    data: Data,
     *,
-    loss: Loss,
     optimizer: optim.Optimizer,
-    epochs: int,
-    batch_size: int,
-    test: Dataset[Any] | None = None,
-    validation: Dataset[Any] | None = None,
+    loss: Loss | None = None,
+    step: StepFunction | None = None,
+    epochs: int | None = None,
+    steps: int | None = None,
+    batch_size: int | None = None,
+    draws: int | None = None,
+    scheduler: Any = None,
+    scheduler_step: SchedulerStep | None = None,
+    clip_norm: float | None = None,
+    test: Data | None = None,
+    validation: Data | None = None,
+    on_epoch: Callback | None = None,
     cluster: Client | str | None = None,
     overrides: Mapping[str, Any] | None = None,
     out: StrPath | None = None,
@@ -43,36 +53,56 @@ def fit(
     is unchanged, and on this machine the same call continues from the checkpoint.
 
     Args:
-        module: is called with the tensors of a record except the last.
-        data: the training records. The last tensor of a record is the target.
-        loss: a module or a function of the output and the target, which returns a mean or a sum over the batch.
-        optimizer: SGD, Adam, AdamW or RMSprop. Only its settings are read.
+        module: gets the trained weights. Without loss and step, it is called with a batch and returns its own loss.
+        data: a DataLoader or another iterable of batches; or with batch_size, a Dataset.
+        optimizer: one of torch.optim. Only its settings are read.
+        loss: a function of the module's output and the target, which is the last tensor of a batch.
+        step: in place of loss, a function from a batch to its loss.
         epochs: passes over the data.
-        batch_size: records per step, summed over all workers.
+        steps: ends the training after this many updates, if need be within an epoch.
+        batch_size: records per step, summed over all workers; by default those of a batch of data.
+        draws: if data are random, the number of epochs that are read ahead and then repeated; by default all, up to 8 GiB.
+        scheduler: an LRScheduler that reads no metrics.
+        scheduler_step: whether the loop stepped it after each "batch" or "epoch".
+        clip_norm: as max_norm of clip_grad_norm_.
         test: records on which the metrics are measured.
         validation: records that are evaluated after each epoch, for early stopping.
+        on_epoch: is called with an Epoch after each one, while the module has its weights.
         cluster, overrides, out, progress, flags: as in lockstep.train, such as machines=8 or workers=2.
     """
     splits = {"train": data, "validation": validation, "test": test}
-    scheduled = any(key.partition(".")[0] == "schedule" for key in overrides or {})
-    with tempfile.TemporaryDirectory(prefix="lockstep-") as folder:
-        write_job(Path(folder), Training(module, splits, loss, optimizer, epochs, batch_size, scheduled))
-        model = train(Path(folder, JOB_FILE), cluster=cluster, overrides=overrides, out=out, progress=progress, **flags)
-    _load(module, loss, model)
+    recipe = loss, step, optimizer, scheduler, scheduler_step, clip_norm, epochs, steps, batch_size, draws
+    training, restore = Training(module, splits, *recipe, overrides or {}, flags, progress), snapshot(*splits.values())
+    try:
+        with scratch() as folder:
+            (job := Job(Path(folder), training)).write()
+            with Epochs(on_epoch, training.module, job.step.loss, job.schedule) as lent:
+                model = supervised(lent.supervisor, Path(folder, JOB_FILE), None, cluster, overrides, out, progress, flags)
+    except BaseException:
+        restore()  # the same call then draws the same data, and finds its checkpoint
+        raise
+    _load(training.module, job.step.loss, model)
+    job.schedule.finish(model._steps)
     return model
 
 
 def save(
     folder: StrPath,
     module: nn.Module,
-    data: Dataset[Any],
+    data: Data,
     *,
-    loss: Loss,
     optimizer: optim.Optimizer,
-    epochs: int,
-    batch_size: int,
-    test: Dataset[Any] | None = None,
-    validation: Dataset[Any] | None = None,
+    loss: Loss | None = None,
+    step: StepFunction | None = None,
+    epochs: int | None = None,
+    steps: int | None = None,
+    batch_size: int | None = None,
+    draws: int | None = None,
+    scheduler: Any = None,
+    scheduler_step: SchedulerStep | None = None,
+    clip_norm: float | None = None,
+    test: Data | None = None,
+    validation: Data | None = None,
 ) -> Path:
     """Write the job that fit would train into a new folder, and return its job file for `lockstep train` or `lockstep submit`."""
     folder, splits = Path(folder), {"train": data, "validation": validation, "test": test}
@@ -80,7 +110,8 @@ def save(
         raise FileExistsError(f"{folder} exists and is not an empty folder; name another")
     folder.mkdir(parents=True, exist_ok=True)
     try:
-        write_job(folder, Training(module, splits, loss, optimizer, epochs, batch_size, scheduled=False))
+        recipe = loss, step, optimizer, scheduler, scheduler_step, clip_norm, epochs, steps, batch_size, draws
+        Job(folder, Training(module, splits, *recipe)).write()
     except BaseException:
         shutil.rmtree(folder)
         raise

@@ -1,6 +1,8 @@
 """Refuses what neither a captured graph nor the comparison of one batch would reliably show."""
 
+import inspect
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from itertools import pairwise
 
 import torch
@@ -8,7 +10,8 @@ from torch import Tensor, nn
 
 from lockstep._errors import InvalidJob
 from lockstep.torch._capture import HOOK, Step
-from lockstep.torch._data import random_state
+from lockstep.torch._private import BatchNorm, InstanceNorm, has_hooks, is_compiled
+from lockstep.torch._randomness import random_state
 from lockstep.torch._reference import forward, restored
 
 
@@ -19,7 +22,7 @@ def check_tensors(tensors: Mapping[str, Tensor]) -> None:
             raise InvalidJob(f"{name} has no shape yet; call the module once before")
         if tensor.device.type != "cpu" or (isinstance(tensor, nn.Parameter) and tensor.dtype != torch.float32):
             raise InvalidJob(f"{name} is {tensor.dtype} on {tensor.device}; call module.cpu().float() first")
-        if tensor._backward_hooks or tensor._post_accumulate_grad_hooks:
+        if has_hooks(tensor):
             raise InvalidJob(f"{name} has {HOOK}")
         if isinstance(tensor, nn.Parameter) and tensor.numel():
             extent = 1 + sum((length - 1) * stride for length, stride in zip(tensor.shape, tensor.stride(), strict=True))
@@ -34,13 +37,13 @@ def check_tensors(tensors: Mapping[str, Tensor]) -> None:
 
 def check_modules(step: Step) -> None:
     for path, m in step.named_modules():
-        if isinstance(m, nn.parallel.DistributedDataParallel | nn.DataParallel) or hasattr(m, "_orig_mod"):
+        if isinstance(m, nn.parallel.DistributedDataParallel | nn.DataParallel) or is_compiled(m):
             raise InvalidJob(f"{path} is a {type(m).__name__}; give the module that it wraps")
-        if m._backward_hooks or m._backward_pre_hooks:
+        if has_hooks(m):
             raise InvalidJob(f"{path} has {HOOK}")
-        if isinstance(m, nn.modules.instancenorm._InstanceNorm) and m.track_running_stats:
+        if isinstance(m, InstanceNorm) and m.track_running_stats:
             raise InvalidJob(f"{path} is an instance norm with running statistics; remove track_running_stats")
-        if isinstance(m, nn.modules.batchnorm._BatchNorm) and m.momentum is None and m.training and m.track_running_stats:
+        if isinstance(m, BatchNorm) and m.momentum is None and m.training and m.track_running_stats:
             raise InvalidJob(f"{path} has momentum=None, but jobs keep a moving average; give it a momentum, such as 0.1")
 
 
@@ -48,8 +51,13 @@ def check_stateless(step: Step, batch: Sequence[Tensor], tensors: Mapping[str, T
     """Refuse a module or a loss that changes in Python from call to call. Their first call may fill caches."""
 
     def numbers() -> dict[str, str]:
-        owners = [*step.named_modules(), ("loss", step.loss)]
+        function = getattr(step, "function", step.loss)
+        owners = [*step.named_modules(), ("loss" if function is step.loss else "step", getattr(function, "__self__", function))]
         found = [(f"{path}.{name}", x) for path, owner in owners for name, x in getattr(owner, "__dict__", {}).items()]
+        if inspect.isfunction(function) and function is not step.loss:
+            with suppress(ValueError):  # a variable has no value yet
+                outer = inspect.getclosurevars(function)
+                found += [*outer.nonlocals.items(), *outer.globals.items()]
         return {name: repr(x) for name, x in found if isinstance(x, int | float)}
 
     def loss() -> str:
@@ -64,5 +72,6 @@ def check_stateless(step: Step, batch: Sequence[Tensor], tensors: Mapping[str, T
     if first != second:
         raise InvalidJob(
             f"two calls with the same records and without dropout give the losses {first} and {second}, so the module or the loss "
-            "keeps state, or draws other random numbers than those of torch.rand, randn and bernoulli; workers can do neither"
+            "keeps state, or draws other random numbers than those of torch.rand, randn, randint and bernoulli; "
+            "workers can do neither"
         )

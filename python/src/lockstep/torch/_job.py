@@ -2,28 +2,33 @@
 
 import json
 import re
-import tempfile
-from collections.abc import Iterator, Mapping, Sequence
-from contextlib import contextmanager
-from dataclasses import dataclass
-from numbers import Integral
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Any
 
 import torch
-from torch import Tensor, nn
+from torch import nn
 from torch.export import ExportedProgram
-from torch.utils.data import Dataset
 
-from lockstep._errors import InvalidJob
+from lockstep._errors import Error, InvalidJob
 from lockstep._warnings import warn
-from lockstep.torch import _compare, _data, _inspection, _weights
+from lockstep.torch import _compare, _inspection, _overrides, _packing, _weights
 from lockstep.torch._batch import Sizes
-from lockstep.torch._capture import Loss, Step, capture, has_one_size, origin, sample_for
+from lockstep.torch._capture import FunctionStep, Step, capture, has_one_size, origin, sample_for
+from lockstep.torch._data import Arrays
+from lockstep.torch._lengths import Lengths
+from lockstep.torch._loss import BuiltIn
 from lockstep.torch._lower import lower
-from lockstep.torch._network import Network
+from lockstep.torch._modes import in_training
+from lockstep.torch._network import Network, ordered
 from lockstep.torch._optimizer import Optimizer
+from lockstep.torch._randomness import job_seed
+from lockstep.torch._reading import Splits
 from lockstep.torch._reference import reference, restored
+from lockstep.torch._schedule import Schedule, plain_optimizer
+from lockstep.torch._scratch import scratch
+from lockstep.torch._training import Training
 from lockstep.torch._weights import Weight
 
 JOB_FILE = "job.yaml"
@@ -32,60 +37,131 @@ _SAMPLE = 8  # records of the comparison
 _LANES = 8  # the default of a job
 
 
-@dataclass
-class Training:
-    """What the user asks for. splits has train, and may have validation and test."""
+class Job:
+    """Reads the data into a folder. write adds JOB_FILE and the weights. The module stays as it is."""
 
-    module: nn.Module
-    splits: Mapping[str, Dataset[Any] | None]
-    loss: Loss
-    optimizer: torch.optim.Optimizer
-    epochs: int
-    batch_size: int
-    scheduled: bool
+    def __init__(self, folder: Path, training: Training) -> None:
+        self._folder, self._training, optimizer = folder, training, plain_optimizer(training.optimizer)
+        self.step = (
+            FunctionStep(training.module, training.step, lambda tensors: self._data.layout.rebuild(tensors), optimizer)
+            if training.loss is None
+            else Step(training.module, training.loss)
+        )
+        self._tensors = _weights.named_tensors(self.step.module, self.step.loss)
+        _inspection.check_tensors(self._tensors)
+        self._data: Splits = Splits(folder, training)
+        self._lengths = Lengths(self._data.train) if self._data.batched or training.loss is None else None
+        per_epoch = self._data.steps_per_epoch()
+        self.schedule = Schedule(
+            training.optimizer,
+            training.scheduler,
+            training.scheduler_step,
+            steps=training.total_steps(per_epoch),
+            steps_per_epoch=per_epoch,
+            overrides=training.overrides,
+        )
+        scheduled = any(key.partition(".")[0] == "schedule" for key in training.overrides)
+        self._optimizer = Optimizer(optimizer, self._tensors, scheduled, schedule=self.schedule, clip_norm=training.clip_norm)
+
+    def write(self) -> None:
+        training, data = self._training, self._data
+        with in_training(training.module), torch.random.fork_rng(devices=[]):
+            _inspection.check_modules(self.step)
+            network = self._compared_network(self._capture())
+            length = {name: n for name, n in (("epochs", training.epochs), ("steps", training.steps)) if n}
+            seed = {"seed": job_seed(self._tensors[name] for name in self._trained)}
+            self._write(self._folder, data.arrays, network, seed | length | _batch(data.batch_size) | data.order, random=True)
+            if settings := _overrides.numerical(self._folder / JOB_FILE, training):
+                with self._sample_job(network, data.batch_size) as job:
+                    _overrides.compare(job, settings, self.step, self._sample, self._tensors, self._trained)
+        if network.shared_norms:
+            name = network.shared_norms[0].rpartition(".")[0]
+            warn(f"{name} is called several times; in the job's evaluations each call has its own running statistics")
+
+    def _sizes(self, records: int) -> list[int]:
+        """Return the sizes of the first and the last batch of some records."""
+        batch = min(self._data.batch_size, records)
+        return [batch, records % batch] if records % batch else [batch]
+
+    def _capture(self) -> ExportedProgram:
+        """Also choose the sample, and find the trained tensors."""
+        train, sizes = self._data.train, self._sizes(self._data.epoch_records())
+        with restored(self._tensors):
+            self._sample = sample_for(self.step, train.sample, max(2, min(sizes[0], _SAMPLE)), sizes)
+            reached = set(reference(self.step, self._sample, self._tensors).tensors)  # optimizers skip the others
+        self._trained = [name for name, x in self._tensors.items() if name in reached and x.numel() and self._optimizer.trains(x)]
+        program = capture(self.step, self._sample, max(2, sizes[0]), fixed=len(sizes) == 1)
+        if has_one_size(program):
+            self._sample = train.sample(sizes[0])
+        return program
+
+    def _compared_network(self, program: ExportedProgram) -> Network:
+        """Return a network that agrees with PyTorch: if possible, one that skips the padding."""
+        network = self._network(program, self._lengths.names if self._lengths else {})
+        _inspection.check_stateless(self.step, self._sample, self._tensors)
+        _compare.check_padding(self.step, self._data, len(self._sample[0]), self._tensors)
+        if network.lengths:
+            with suppress(Error):  # zeros in place of the padding can also make the loss NaN
+                if self._difference(network) is None:
+                    _report(None, program)
+                    return network
+            network = self._network(program, {})
+        _report(self._difference(network), program)
+        return network
+
+    def _network(self, program: ExportedProgram, lengths: Mapping[int, str]) -> Network:
+        held = [size for split in list(self._data.arrays.values())[1:] for size in self._sizes(split.records)]
+        sizes = Sizes(train=self._sizes(self._data.epoch_records()), other=[len(self._sample[0]), *held])
+        weights = {
+            id(x): Weight(name, x, name in self._trained)
+            for name, x in self._tensors.items()
+            if (isinstance(x, nn.Parameter) or name.endswith(("running_mean", "running_var"))) and x.numel()
+        }
+        while True:
+            loss = (lowered := lower(program, self.step, weights, self._data.train, sizes)).loss
+            if lengths:
+                ignores = isinstance(loss, BuiltIn) and "ignore" in loss.data
+                loss.output = _packing.pack(ordered([loss.output]), lengths, ignores=ignores)
+            if not (network := Network(lowered)).inputs:
+                raise InvalidJob("the output of the module does not depend on its inputs")
+            if not (irregular := network.irregular()):
+                return network
+            for weight in weights.values():
+                weight.whole, weight.calls = weight.whole or weight in irregular, 0
+
+    def _difference(self, network: Network) -> str | None:
+        with self._sample_job(network, len(self._sample[0])) as job:
+            return _compare.compare(_compare.gradients(job), self.step, self._sample, self._tensors, self._trained)
+
+    @contextmanager
+    def _sample_job(self, network: Network, batch: int) -> Iterator[Path]:
+        """Yield a job on the sample, without randomness. Meanwhile the module has its weights."""
+        with scratch() as folder, _compare.revealed(self._tensors):
+            sample = Arrays(Path(folder, "train"), list(self._data.train.files), "")
+            sample.append(self._sample)
+            sample.finish(sample.shapes)
+            self._write(Path(folder), {"train": sample}, network, {"epochs": 1} | _batch(batch), random=False)
+            yield Path(folder, JOB_FILE)
+
+    def _write(self, folder: Path, splits: Mapping[str, Arrays], network: Network, job: dict[str, Any], *, random: bool) -> None:
+        """Complete a job, and write it as JSON, which is YAML, with a line for each field and each layer."""
+        for split in splits.values():
+            network.write_target(split.folder)
+            if self._lengths:
+                self._lengths.write(split, network.lengths)
+        name = re.sub(r"[^a-z0-9]+", "-", type(self.step.module).__name__.lower()).strip("-")[:40] or "module"
+        fields = network.fields(random=random)
+        data = {"format": "arrays"} | {split: split for split in splits} | fields.pop("data")
+        job = {"name": name} | job | {"data": data, "start": {"weights": "start.safetensors"}}
+        _weights.write(folder / job["start"]["weights"], network.parts)
+        with (folder / JOB_FILE).open("w", encoding="utf-8") as file:
+            for key, value in (job | self._optimizer.fields(network.parameters) | fields).items():
+                lines = [f"\n  - {json.dumps(x)}" for x in value] if key in ("model", "groups") else [f" {json.dumps(value)}"]
+                file.write(f"{key}:{''.join(lines)}\n")
 
 
-def write_job(folder: Path, training: Training) -> None:
-    """Write JOB_FILE and the files that it names. The module stays as it is."""
-    _check_arguments(training)
-    step, tensors = Step(training.module, training.loss), _weights.named_tensors(training.module, training.loss)
-    _inspection.check_tensors(tensors)
-    optimizer = Optimizer(training.optimizer, tensors, training.scheduled)
-    data = _write_splits(folder, training.splits)
-    batch = min(training.batch_size, data.records)
-    sizes = [batch, data.records % batch or batch]
-    with _in_training(training.module), torch.random.fork_rng(devices=[]):
-        _inspection.check_modules(step)
-        with restored(tensors):
-            sample = sample_for(step, data.sample, max(2, min(batch, _SAMPLE)), sizes)
-        weights = _weights_of(step, sample, tensors, optimizer)  # first, so that a mistake gets PyTorch's own error
-        program = capture(step, sample, max(2, batch), fixed=len(set(sizes)) == 1)
-        sample = data.sample(batch) if has_one_size(program) else sample
-        network = _network(program, step, weights, data, Sizes(sizes, [len(sample[0])]))
-        _inspection.check_stateless(step, sample, tensors)
-        with tempfile.TemporaryDirectory(prefix="lockstep-") as scratch, _compare.revealed(tensors):
-            _data.write_batches(Path(scratch, "train"), iter([sample]), "data")
-            network.write_target(Path(scratch, "train"))
-            _write(Path(scratch), _fields(training, network, optimizer, ["train"], len(sample[0]), random=False), network)
-            got = _compare.gradients(Path(scratch, JOB_FILE))
-            trained = [weight.name for weight in weights.values() if weight.trained]
-            _report(_compare.compare(got, step, sample, tensors, trained), program)
-    if network.shared_norms:
-        name = network.shared_norms[0].rpartition(".")[0]
-        warn(f"{name} is called several times; in the job's evaluations each call has its own running statistics")
-    splits = [name for name, split in training.splits.items() if split is not None]
-    for split in splits:
-        network.write_target(folder / split)
-    _write(folder, _fields(training, network, optimizer, splits, training.batch_size, random=True), network)
-
-
-def _check_arguments(training: Training) -> None:
-    if not isinstance(training.module, nn.Module) or not callable(training.loss) or isinstance(training.loss, type):
-        raise TypeError("expected an nn.Module, and as loss an object such as nn.MSELoss() or a function of output and target")
-    for name in ("epochs", "batch_size"):
-        if not isinstance(value := getattr(training, name), int | Integral) or value < 1:
-            raise InvalidJob(f"{name}: expected an integer of at least 1, got {value!r}")
-        setattr(training, name, int(value))
+def _batch(size: int) -> dict[str, int]:
+    return {"global_batch": size} | ({"lanes": size} if size < _LANES else {})
 
 
 def _report(difference: str | None, program: ExportedProgram) -> None:
@@ -97,72 +173,3 @@ def _report(difference: str | None, program: ExportedProgram) -> None:
         raise InvalidJob(f"the job would not train as PyTorch does: for a sample of the records, {difference}; {cause}")
     if custom:
         warn(f"the gradients for a sample of the records agree, but others may not: {lost}")
-
-
-def _write_splits(folder: Path, splits: Mapping[str, Dataset[Any] | None]) -> _data.Arrays:
-    """Return the training data, with the targets of all splits."""
-    written = {
-        name: _data.write(folder / name, split, "data" if name == "train" else name)
-        for name, split in splits.items()
-        if split is not None
-    }
-    data = written["train"]
-    if data.records < 2:
-        raise InvalidJob("data: has only one record; at least two are needed")
-    for name, arrays in written.items():
-        if [x.shape[1:] for x in arrays.first] != [x.shape[1:] for x in data.first]:
-            raise InvalidJob(f"{name}: its records have other shapes than those of data")
-        data.targets |= arrays.targets
-    return data
-
-
-@contextmanager
-def _in_training(module: nn.Module) -> Iterator[None]:
-    """Switch a module in eval mode to training. One that is in training mode keeps the submodules that are not."""
-    modes = {m: m.training for m in module.modules()}
-    try:
-        if not module.training:
-            module.train()
-        yield
-    finally:
-        for m, training in modes.items():
-            m.training = training
-
-
-def _weights_of(step: Step, sample: Sequence[Tensor], tensors: Mapping[str, Tensor], optimizer: Optimizer) -> dict[int, Weight]:
-    """Return the parameters and running statistics, by the id of their tensor."""
-    with restored(tensors):
-        reached = set(reference(step, sample, tensors).tensors)  # optimizers skip the others, and do not decay them
-    return {
-        id(tensor): Weight(name, tensor, name in reached and optimizer.trains(tensor))
-        for name, tensor in tensors.items()
-        if (isinstance(tensor, nn.Parameter) or name.endswith(("running_mean", "running_var"))) and tensor.numel()
-    }
-
-
-def _network(program: ExportedProgram, step: Step, weights: Mapping[int, Weight], data: _data.Arrays, sizes: Sizes) -> Network:
-    while irregular := (network := Network(lower(program, step, weights, data, sizes))).irregular():
-        for weight in weights.values():
-            weight.whole, weight.calls = weight.whole or weight in irregular, 0
-    if not network.inputs:
-        raise InvalidJob("the output of the module does not depend on its inputs")
-    return network
-
-
-def _fields(
-    training: Training, network: Network, optimizer: Optimizer, splits: list[str], batch: int, *, random: bool
-) -> dict[str, Any]:
-    name = re.sub(r"[^a-z0-9]+", "-", type(training.module).__name__.lower()).strip("-")[:40] or "module"
-    job = {"name": name, "epochs": training.epochs, "global_batch": batch} | ({"lanes": batch} if batch < _LANES else {})
-    fields = network.fields(random=random)
-    data = {"format": "arrays"} | {split: split for split in splits} | {"target": "y"} | fields.pop("data")
-    return job | {"data": data, "start": {"weights": "start.safetensors"}} | optimizer.fields(network.parameters) | fields
-
-
-def _write(folder: Path, job: Mapping[str, Any], network: Network) -> None:
-    """Write the job as JSON, which is YAML, with a line for each field and each layer."""
-    _weights.write(folder / job["start"]["weights"], network.parts)
-    with (folder / JOB_FILE).open("w", encoding="utf-8") as file:
-        for key, value in job.items():
-            lines = [f"\n  - {json.dumps(item)}" for item in value] if key in ("model", "groups") else [f" {json.dumps(value)}"]
-            file.write(f"{key}:{''.join(lines)}\n")

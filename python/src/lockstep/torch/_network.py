@@ -33,8 +33,11 @@ class Network:
 
     def __init__(self, lowered: Lowered) -> None:
         self._loss, self._targets = lowered.loss, lowered.targets
-        self._layers = _ordered([lowered.loss.output])
-        self.inputs = sorted((layer for layer in self._layers if layer.kind == "input"), key=lambda layer: layer.fields["name"])
+        self._layers = ordered([lowered.loss.output])
+        inputs = sorted((layer for layer in self._layers if layer.kind == "input"), key=lambda layer: layer.fields["name"])
+        self.inputs = [layer for layer in inputs if "longest" not in layer.fields]
+        self.lengths = {layer.fields["name"]: layer.fields["longest"] for layer in inputs if layer not in self.inputs}
+        """The maximum of each input that _packing has added."""
         self._name_statistics()
         self.shared_norms = self._separate_statistics()
         """The buffers of batch norms that are called several times."""
@@ -87,6 +90,8 @@ class Network:
         data: dict[str, Any] = {"inputs": [layer.fields["name"] for layer in self.inputs]} | (
             {"tokens": tokens} if tokens else {}
         )
+        if self.lengths:
+            data |= {"inputs": [*data["inputs"], *self.lengths], "lengths": self.lengths}
         data["target"] = self._targets[0] if len(self._targets) == 1 else _JOINED
         model = _Writer(data["inputs"][0], list(tokens), random).write(self._layers)
         if isinstance(loss := self._loss, BuiltIn):
@@ -115,13 +120,13 @@ class Network:
 def _composed_fields(loss: Composed, random: bool) -> dict[str, Any]:
     term = Layer("identity", [loss.term], [1])
     divisor = loss.divisor and Layer("identity", [loss.divisor], [1], name="divisor")
-    layers = _Writer("output", [], random).write(_ordered([divisor, term] if divisor else [term]))
+    layers = _Writer("output", [], random).write(ordered([divisor, term] if divisor else [term]))
     return ({"divisor": "divisor"} if divisor else {}) | ({"reduction": "sum"} if loss.summed else {}) | {"layers": layers}
 
 
 def _whole_fields(loss: Whole, random: bool) -> dict[str, Any]:
     def layers(last: Layer) -> list[Entry]:
-        return _Writer("output", [], random, runs=True).write(_ordered([Layer("identity", [last], last.shape)]))
+        return _Writer("output", [], random, runs=True).write(ordered([Layer("identity", [last], last.shape)]))
 
     fields = {"layers": layers(loss.features), "batch": [{"records": n, "layers": layers(last)} for n, last in loss.losses.items()]}
     if (size := len(json.dumps(fields))) > _MAX_LOSS_BYTES:
@@ -140,7 +145,7 @@ def _tile(weight: Weight, parts: set[Part]) -> bool:
     return [0, *(end for _, end in bounds)] == [*(start for start, _ in bounds), len(weight.value)]
 
 
-def _ordered(results: Sequence[Layer]) -> list[Layer]:
+def ordered(results: Sequence[Layer]) -> list[Layer]:
     done: dict[Layer, None] = {}  # an ordered set
     pending = list(reversed(results))
     while pending:

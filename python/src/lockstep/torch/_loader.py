@@ -1,0 +1,191 @@
+"""Says how a job gets the batches of a DataLoader, another iterable or a Dataset.
+
+Records that are the same in every epoch are read once, and the job shuffles them if the sampler does. Any other loader
+is run for each epoch, which gives the draws of the job: that keeps random transforms, collators and samplers.
+"""
+
+from collections.abc import Callable, Iterable, Iterator, Sequence, Sized
+from contextlib import suppress
+from dataclasses import dataclass, field
+from itertools import islice
+from pathlib import Path
+from typing import Any, TypeAlias
+
+import numpy as np
+import torch
+from torch import Tensor
+from torch.utils import data as torch_data
+from torch.utils.data import DataLoader, Dataset, DistributedSampler, IterableDataset, TensorDataset, default_collate
+
+from lockstep._errors import InvalidJob
+from lockstep._warnings import warn
+from lockstep.torch._collation import Collation, examine, fetch
+from lockstep.torch._layout import fields, same
+from lockstep.torch._randomness import global_state
+
+Data: TypeAlias = Dataset[Any] | Iterable[Any]
+
+_FIRST = 8  # records of a Dataset that are read twice
+_CHUNK_BYTES = 1 << 26
+
+
+class Varies(Exception):
+    """Source.once has met a random number. The caller starts again with Source.draw."""
+
+
+@dataclass
+class Source:
+    """It has once, draw or both."""
+
+    once: Callable[[], Iterable[Any]] | None = None  # returns all records, in batches
+    draw: Callable[[int], Iterable[Any]] | None = None  # returns the batches of an epoch
+    shuffled: bool = False  # the job may put the records into other batches
+    drop_last: bool = False  # once returns records that an epoch leaves out
+    batch_size: int | None = None
+    batches: int | None = None  # of an epoch, if that is known
+    collation: Collation = field(default_factory=Collation)
+
+
+def has_batches(data: Data, *, in_lists: bool) -> bool:
+    """Tell batches from records. A list may hold either."""
+    if isinstance(data, list | tuple):
+        return in_lists
+    return isinstance(data, Iterable) and not hasattr(type(data), "__getitem__")
+
+
+def of_batches(data: Any, what: str) -> Source:
+    if isinstance(data, list | tuple):
+        return Source(once=lambda: data, batches=len(data))
+    loader = _unwrapped(data, what)
+    source = Source(draw=lambda epoch: _epoch(loader, epoch))
+    with suppress(TypeError):  # a stream has no length
+        source.batches = len(loader)
+    if type(loader).__iter__ is not DataLoader.__iter__:
+        return source
+    source.collation, batcher = examine(loader), loader.batch_sampler
+    if type(batcher) is not torch_data.BatchSampler or isinstance(loader.dataset, IterableDataset):
+        return source
+    indices, shuffled = _indices(batcher.sampler)
+    source.batch_size, source.shuffled = batcher.batch_size, shuffled and source.collation.separate
+    if indices and source.collation.repeats and shuffled == source.shuffled and not hasattr(loader.dataset, "set_epoch"):
+        source.drop_last = batcher.drop_last and shuffled
+        used = indices[: len(batcher) * batcher.batch_size] if not shuffled else indices
+        source.once = lambda: _once(loader, used, batcher.batch_size)
+    return source
+
+
+def _unwrapped(loader: Any, what: str) -> Any:
+    """Return the loader of the global batches."""
+    if type(loader).__module__.startswith("accelerate."):
+        shards = [loader.batch_sampler, loader.dataset, getattr(loader, "state", None)]
+        if any(getattr(shard, "num_processes", 1) > 1 for shard in shards) or getattr(loader, "skip_batches", 0) > 0:
+            raise InvalidJob(f"{what}: Accelerate gives it only some of the batches; run one process, and skip no batches")
+        loader = getattr(loader, "base_dataloader", loader)
+    batcher: Any = getattr(loader, "batch_sampler", None)
+    sampler: Any = getattr(batcher, "sampler", None)
+    if (replicas := max(getattr(x, "num_replicas", 1) for x in (batcher, sampler))) == 1:
+        return loader
+    if (type(loader), type(batcher), type(sampler)) != (DataLoader, torch_data.BatchSampler, DistributedSampler):
+        raise InvalidJob(f"{what}: its sampler has the records of one of {replicas} processes; create it with num_replicas=1")
+    whole = DistributedSampler[int](sampler.dataset, 1, 0, sampler.shuffle, sampler.seed)
+    whole.set_epoch(sampler.epoch)
+    size = replicas * batcher.batch_size
+    if what == "data":
+        warn(f"data has {replicas} replicas, so the loss covers a global batch of {size} records; call fit in only one process")
+    return DataLoader(
+        loader.dataset, size, sampler=whole, drop_last=batcher.drop_last, collate_fn=loader.collate_fn, **_workers(loader)
+    )
+
+
+def _workers(loader: DataLoader[Any]) -> dict[str, Any]:
+    return {name: getattr(loader, name) for name in ("num_workers", "worker_init_fn", "multiprocessing_context")}
+
+
+def _indices(sampler: Any) -> tuple[Sequence[int], bool]:
+    """Return the records that a sampler yields in every epoch, if they are known, and whether it shuffles them."""
+    kind = type(sampler)
+    if kind in (list, tuple, range):
+        return sampler, False
+    if kind is torch_data.SubsetRandomSampler:
+        return [int(i) for i in sampler.indices], True
+    if kind in (torch_data.SequentialSampler, DistributedSampler):
+        return range(len(sampler)), getattr(sampler, "shuffle", False)
+    is_random = kind is torch_data.RandomSampler or kind.__name__ == "SeedableRandomSampler"  # of Accelerate
+    if is_random and not sampler.replacement and len(sampler) == len(sampler.data_source):
+        return range(len(sampler)), True
+    return [], False
+
+
+def _epoch(loader: Any, epoch: int) -> Iterator[Any]:
+    """Call set_epoch as a training loop does, and undo that afterwards."""
+    batcher = getattr(loader, "batch_sampler", None)
+    parts = [loader, batcher, getattr(batcher or loader, "sampler", None), getattr(loader, "dataset", None)]
+    counting: list[tuple[Any, int]] = [(part, getattr(part, "epoch", 0)) for part in parts if hasattr(part, "set_epoch")]
+    try:
+        for part, first in counting:
+            part.set_epoch(first + epoch)
+        for batch in loader:  # noqa: UP028 - yield from would close the user's generator
+            yield batch
+    finally:
+        for part, first in counting:
+            part.set_epoch(first)
+
+
+@dataclass
+class _Watched(Dataset[Any]):
+    """Reads a batch, and reports whether that drew random numbers, which the main process cannot see of its workers."""
+
+    dataset: Any
+    collate: Callable[[Any], Any]
+
+    def __getitem__(self, indices: Sequence[int]) -> tuple[Any, bool]:
+        before = global_state()
+        return self.collate(fetch(self.dataset, indices)), global_state() != before
+
+
+def _once(loader: DataLoader[Any], indices: Sequence[int], size: int) -> Iterator[Any]:
+    batches = [indices[start : start + size] for start in range(0, len(indices), size)]
+    workers = {} if loader.worker_init_fn else _workers(loader)  # that function may expect its own dataset
+    watched = _Watched(loader.dataset, loader.collate_fn)
+    for batch, drew in DataLoader(watched, None, sampler=batches, collate_fn=tuple, generator=torch.Generator(), **workers):
+        if drew:
+            raise Varies
+        yield batch
+
+
+def of_records(dataset: Any, what: str) -> Source:
+    if isinstance(dataset, Tensor | np.ndarray | str | Path) or not isinstance(dataset, IterableDataset | Sized):
+        raise TypeError(f"{what}: expected a DataLoader, or a Dataset such as TensorDataset(x, y), got {type(dataset).__name__}")
+    return Source(once=lambda: _chunks(dataset, what), shuffled=True)
+
+
+def _chunks(dataset: Any, what: str) -> Iterator[Any]:
+    if type(dataset) is TensorDataset:
+        size = max(_FIRST, _CHUNK_BYTES * len(dataset) // max(sum(x.nbytes for x in dataset.tensors), 1))
+        yield from (dataset[start : start + size] for start in range(0, len(dataset), size))
+        return
+    stream, before, size, first = isinstance(dataset, IterableDataset), global_state(), _FIRST, list[Tensor]()
+    records = iter(dataset) if stream else (dataset[i] for i in range(len(dataset)))
+    while chunk := list(islice(records, size)):
+        yield (batch := _collated(chunk, what))
+        first = first or _tensors(batch)
+        size = max(1, min(1024, _CHUNK_BYTES * len(chunk) // max(sum(x.nbytes for x in _tensors(batch)), 1)))
+    again = first if stream or not first else _tensors(_collated([dataset[i] for i in range(len(first[0]))], what))
+    if before != global_state() or not all(map(same, first, again)):
+        warn(
+            f"{what} has random transforms, but a Dataset is read only once, so all epochs see the same records; "
+            'give a DataLoader, or replace them by the field augment of the job: overrides={"augment": […]}'
+        )
+
+
+def _tensors(batch: Any) -> list[Tensor]:
+    return [x for x in fields(batch).values() if isinstance(x, Tensor)]
+
+
+def _collated(records: list[Any], what: str) -> Any:
+    try:
+        return default_collate(records)
+    except (RuntimeError, TypeError) as error:
+        raise InvalidJob(
+            f"{what}: all records must be tensors or numbers of the same shapes; pad sequences, and resize images ({error})"
+        ) from None

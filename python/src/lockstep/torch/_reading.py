@@ -1,0 +1,191 @@
+"""Reads the training, validation and test data of a call into the folder of its job."""
+
+import math
+import shutil
+from collections.abc import Iterable
+from itertools import islice
+from pathlib import Path
+from typing import Any
+
+from torch import Tensor
+
+from lockstep._errors import InvalidJob
+from lockstep._progress import bar
+from lockstep._warnings import warn
+from lockstep.torch import _loader
+from lockstep.torch._data import Arrays
+from lockstep.torch._layout import Layout
+from lockstep.torch._loader import Source
+from lockstep.torch._randomness import snapshot
+from lockstep.torch._training import Training
+
+_DRAWN_BYTES = 8 << 30  # of all draws, by default. It does not depend on the free space, because the hash depends on it
+_IGNORED = -100  # the label that PyTorch's losses leave out
+
+
+class Splits:
+    """The written records, and how the job uses them."""
+
+    layout: Layout
+
+    def __init__(self, folder: Path, training: Training) -> None:
+        self._folder, self._training = folder, training
+        self.arrays: dict[str, Arrays] = {}  # by split
+        self.order: dict[str, Any] = {}  # the fields shuffle, drop_last and draws
+        self.narrowest: list[list[Tensor]] = []  # for each tensor, the training batch to which the job adds most padding
+        self.batched = _loader.has_batches(training.splits["train"], in_lists=training.batch_size is None)
+        source = self._source("train")
+        if not self.batched and training.batch_size is None:
+            raise TypeError("batch_size: a Dataset needs one; give it, or a DataLoader")
+        self.batch_size = training.setting("global_batch") or source.batch_size or 0  # 0 until the first batch is read
+        self._read_training(source)
+        self.train = self.arrays["train"]
+        if self.epoch_records() < 2:
+            raise InvalidJob(
+                f"data: has {'only one record' if self.epoch_records() else 'no whole batch'}; at least two records are needed"
+            )
+        for split in list(training.splits)[1:]:
+            held = self._source(split)
+            self._write(split, held, held.draw(0) if held.draw else held.once() if held.once else ())
+        places = zip(self.layout.axes, self.train.files, strict=True)
+        self.padding = [source.collation.padding.get(at, self._usual_padding(name)) for at, name in places]
+        self._finish()
+
+    def epoch_records(self) -> int:
+        """Return the number of records that an epoch trains on."""
+        records = self.arrays["train"].records // self.order.get("draws", 1)
+        drops = self._training.overrides.get("drop_last", self.order.get("drop_last"))
+        return records - records % self.batch_size if drops else records
+
+    def steps_per_epoch(self) -> int:
+        return max(1, math.ceil(self.epoch_records() / self.batch_size))
+
+    def _source(self, split: str) -> Source:
+        data = self._training.splits[split]
+        return (_loader.of_batches if _loader.has_batches(data, in_lists=self.batched) else _loader.of_records)(
+            data, _what(split)
+        )
+
+    def _read_training(self, source: Source) -> None:
+        restore, needed = snapshot(), self._needed_batches(source)
+        if source.once and not (source.draw and needed and needed < (source.batches or 0)):
+            try:
+                self._write("train", source, source.once())
+                self.order = ({} if source.shuffled else {"shuffle": "none"}) | ({"drop_last": True} if source.drop_last else {})
+                return
+            except _loader.Varies:
+                restore()
+                self.arrays, self.narrowest = {}, []
+        self._draw(source)
+
+    def _needed_batches(self, source: Source) -> int | None:
+        """Return how many batches of the source the steps of the job need at most, if they are limited."""
+        steps = self._training.setting("steps")
+        return steps and steps * max(1, math.ceil(self.batch_size / (source.batch_size or 1)))
+
+    def _draw(self, source: Source) -> None:
+        assert source.draw
+        needed = self._needed_batches(source)
+        source.batches = min(filter(None, [source.batches, needed]), default=None) if source.batches else None
+        records = self._write("train", source, islice(source.draw(0), needed))
+        per_epoch, size = self.steps_per_epoch(), self.arrays["train"].size()
+        epochs = math.ceil(self._training.total_steps(per_epoch) / per_epoch)
+        draws = min(epochs, self._training.draws or max(1, _DRAWN_BYTES // max(size, 1)))
+        if draws < epochs and not self._training.draws:
+            warn(
+                f"data may differ from epoch to epoch, but only {draws} of the {epochs} epochs are drawn, and then repeated; "
+                f"draws={epochs} writes all, {epochs * size / 1e9:.0f} GB. The field augment of a job needs no space"
+            )
+        self._check_space((draws - 1) * size)
+        for epoch in range(1, draws):
+            if (drawn := self._write("train", source, source.draw(epoch))) != records:
+                raise InvalidJob(
+                    f"data: epoch {epoch + 1} has {drawn} records, but the first has {records}; "
+                    "give a DataLoader whose epochs are equally long, or all batches as one epoch"
+                )
+        self.order = ({} if source.shuffled and draws < epochs else {"shuffle": "none"}) | ({"draws": draws} if draws > 1 else {})
+
+    def _write(self, split: str, source: Source, batches: Iterable[Any]) -> int:
+        """Append an epoch to a split, and return the number of its records."""
+        what, sizes = _what(split), list[int]()
+        with bar(self._training.progress, f"reading {what}", total=source.batches, unit="batch", delay=2, leave=False) as shown:
+            for batch in batches:
+                if new := split not in self.arrays:
+                    self._begin(split, source, batch)
+                tensors = self.layout.flatten(batch, what)
+                self.arrays[split].append(tensors, ragged=self.batched)
+                sizes.append(len(tensors[0]))
+                if new and source.batches:
+                    self._check_space(self.arrays[split].size() * (source.batches - 1))
+                if split == "train" and self.batched:
+                    self._note(source, tensors, sizes)
+                shown.update()
+        if split not in self.arrays:
+            raise InvalidJob(f"{what}: has no records")
+        return sum(sizes)
+
+    def _begin(self, split: str, source: Source, batch: Any) -> None:
+        if split == "train":
+            self.layout = Layout(batch, source.collation.axes or None)
+        names = self.layout.names()
+        if self._training.loss is not None:
+            if not self.layout.is_tuple():
+                raise InvalidJob(
+                    "data: with loss, a record must be a tuple of tensors or numbers: the inputs of the module, and last the target; "
+                    "for other batches give step, a function from a batch to its loss"
+                )
+            if len(names) < 2:
+                raise InvalidJob(
+                    "data: with loss, a record needs an input and a target; give step, a function from a batch to its loss"
+                )
+            names = ["x", "y"] if len(names) == 2 else [*names[:-1], "y"]
+        self.arrays[split] = Arrays(self._folder / split, names, _what(split))
+
+    def _note(self, source: Source, batch: list[Tensor], sizes: list[int]) -> None:
+        """Check the size of a training batch, the last of sizes, and keep the batch if it is narrow."""
+        size = source.batch_size = source.batch_size or sizes[0]
+        self.batch_size = self.batch_size or size
+        if not 0 < sizes[-1] <= size or sizes[-2:-1] not in ([], [size]):
+            raise InvalidJob(
+                f"data: has batches of {' and '.join(map(str, sorted({size, *sizes})))} records, but in a job only the last of an epoch "
+                "may be short; use a sampler with one batch size, and a collate_fn that gives one row for each record"
+            )
+        if not self.narrowest:
+            self.narrowest = [batch] * len(batch)
+        for i, x in enumerate(batch):
+            if sizes[-1] == size and x[0].numel() < self.narrowest[i][i][0].numel():
+                self.narrowest[i] = batch
+        if (
+            1 < sizes[-1] < size
+            and not source.drop_last
+            and any(x[0].numel() < self.narrowest[i][i][0].numel() for i, x in enumerate(batch))
+        ):
+            self.narrowest[len(batch) :] = [batch]
+
+    def _check_space(self, size: int) -> None:
+        if size > (free := shutil.disk_usage(self._folder).free):
+            raise InvalidJob(
+                f"the data need {size / 1e9:.1f} GB, but {self._folder.parent} has {free / 1e9:.1f} GB free; "
+                "limit them with steps or draws, or set TMPDIR to a larger disk"
+            )
+
+    def _usual_padding(self, name: str) -> float:
+        """Guess the padding of a tensor that the collate_fn was not seen to pad. The comparison refuses a wrong guess."""
+        values = self.train.integers.get(name)
+        return _IGNORED if values and (_IGNORED in values or name == "labels") else 0
+
+    def _finish(self) -> None:
+        """Pad all splits alike, and give the training data the integers of all."""
+        shapes = self.train.shapes
+        for split, arrays in self.arrays.items():
+            if list(map(len, arrays.shapes)) != list(map(len, shapes)) or (not self.batched and arrays.shapes != shapes):
+                raise InvalidJob(f"{split}: its records have other shapes than those of data")
+            shapes = [tuple(map(max, a, b)) for a, b in zip(shapes, arrays.shapes, strict=True)]
+        for arrays in self.arrays.values():
+            arrays.finish(shapes, self.padding)
+            for name, values in self.train.integers.items():
+                values |= arrays.integers.get(name, set())
+
+
+def _what(split: str) -> str:
+    return "data" if split == "train" else split
