@@ -1,0 +1,119 @@
+"""The callback after each epoch."""
+
+import copy
+from collections.abc import Callable
+from contextlib import closing
+from pathlib import Path
+from typing import Any
+
+import pytest
+import torch
+from cluster import Cluster, run
+from torch import nn
+from torch.utils.data import TensorDataset
+
+import lockstep
+import lockstep.torch
+from lockstep.torch import _weights
+from lockstep.torch._epochs import Epoch, Epochs
+from lockstep.torch._schedule import Schedule
+
+
+class Script:
+    def __init__(self) -> None:
+        torch.manual_seed(0)
+        self.module = nn.Sequential(nn.Linear(3, 8, bias=False), nn.BatchNorm1d(8), nn.ReLU(), nn.Dropout(0.2), nn.Linear(8, 1))
+        self.x, self.y = torch.randn(48, 3), torch.randn(48, 1)
+        groups = [{"params": self.module[:2].parameters(), "betas": (0.9, 0.9)}, {"params": self.module[2:].parameters()}]
+        self.optimizer = torch.optim.Adam(groups)
+        self.scheduler = torch.optim.lr_scheduler.OneCycleLR(self.optimizer, 0.05, 12, base_momentum=[0.7, 0.8])
+        self.seen: list[int] = []
+
+    def fit(self, **more: Any) -> lockstep.Model:
+        data, validation = TensorDataset(self.x + 1, self.y), TensorDataset(self.x, self.y)
+        more |= {"optimizer": self.optimizer, "scheduler": self.scheduler, "clip_norm": 1, "validation": validation}
+        return lockstep.torch.fit(self.module, data, loss=nn.MSELoss(), epochs=4, batch_size=16, **more)
+
+    def loss(self) -> float:
+        return float(nn.MSELoss()(self.module.eval()(self.x), self.y).item())
+
+    def validate(self, epoch: Epoch) -> None:
+        self.seen.append(epoch.number)
+        assert self.loss() == pytest.approx(epoch.metrics["validation_loss"], rel=1e-4)
+
+
+def test_one_hash_through_kills(tmp_path: Path) -> None:
+    want, script = Script().fit(workers=1).weights_sha256, Script()
+    with closing(Cluster(tmp_path, coordinators=3, tls=True)) as cluster, cluster.client() as client:
+        run("certs", "w2", "w3", cwd=tmp_path)
+        cluster.start("w2")
+        cluster.start("w3")
+
+        def validate(epoch: Epoch) -> None:
+            script.validate(epoch)
+            cluster.kill(victim := f"w{epoch.number}" if epoch.number < 4 else cluster.leader())
+            cluster.start(victim)
+
+        cluster.leader()
+        assert script.fit(cluster=client, on_epoch=validate, overrides={"workers.min": 3}).weights_sha256 == want
+        assert script.seen == [1, 2, 3, 4]
+        with pytest.raises(ZeroDivisionError):
+            Script().fit(cluster=client, on_epoch=lambda _: 1 / 0)
+        last = client.jobs()[-1]
+        assert last.state == "cancelled"
+        client.job(last.id).resume()
+        assert client.job(last.id).wait(timeout=120).weights_sha256 == want
+
+
+def test_interrupt_and_stop() -> None:
+    script, losses = Script(), []
+    first = copy.deepcopy(script.module.state_dict())
+
+    def validate(epoch: Epoch) -> None:
+        script.validate(epoch)
+        losses.append(script.loss())
+        if script.seen == [1, 2]:
+            raise KeyboardInterrupt
+        if epoch.number == 3:
+            epoch.stop()
+
+    with pytest.raises(KeyboardInterrupt):
+        script.fit(on_epoch=validate, workers=2)
+    torch.testing.assert_close(script.module.state_dict(), first, atol=0, rtol=0)
+    assert script.module.training and script.scheduler.last_epoch == 0
+    script.fit(on_epoch=validate, workers=1)
+    assert script.seen == [1, 2, 2, 3]
+    assert script.loss() == losses[-1] and script.scheduler.last_epoch == 9
+
+
+def call(change: Callable[[Script], object], step: int = 3) -> None:
+    script, file = Script(), Path("epoch.safetensors")
+    tensors = {name: t for name, t in script.module.state_dict().items() if t.is_floating_point()}
+    _weights.write(file, {name: _weights.Part(_weights.Weight(name, t), t.shape) for name, t in tensors.items()})
+    schedule = Schedule(script.optimizer, script.scheduler, steps=12, steps_per_epoch=3)
+    with Epochs(lambda _: change(script), script.module, None, schedule) as epochs:
+        assert epochs.supervisor
+        epochs.supervisor(1, step, {}, file)
+
+
+@pytest.mark.parametrize(
+    ("change", "message"),
+    [
+        (lambda s: s.module[0].weight.data.clamp_(0, 1), "changed 0.weight"),
+        (lambda s: s.module[4].requires_grad_(False), "changed 4.weight"),
+        (lambda s: s.module(s.x), r"module.eval\(\)"),
+        (lambda s: s.optimizer.param_groups[1].update(lr=1), "changed the optimizer"),
+    ],
+)
+def test_changes_are_errors(change: Callable[[Script], object], message: str) -> None:
+    with pytest.raises(lockstep.Error, match=message):
+        call(change)
+    with pytest.warns(Warning, match=message):
+        call(change, step=12)
+
+
+def test_warnings() -> None:
+    with pytest.warns(Warning, match="attribute module.3.p"):
+        call(lambda s: setattr(s.module[3], "p", 0.5))
+    with pytest.warns(Warning, match=r"epoch.stop\(\)"):
+        call(lambda _: True)
