@@ -128,7 +128,7 @@ func (b Base) Open(scope *pathscope.Scope, path string) (*os.File, error) {
 	if err != nil {
 		return nil, err
 	}
-	found, err := describe(f, b.Size)
+	found, err := describeIn(scope, path, f, b.Size)
 	if err == nil && found != b.File {
 		err = fmt.Errorf("%s: %w", path, errOther)
 	}
@@ -138,11 +138,15 @@ func (b Base) Open(scope *pathscope.Scope, path string) (*os.File, error) {
 	return f, nil
 }
 
-func describe(f io.ReaderAt, size int64) (blobstore.File, error) {
-	return blobstore.Describe(func(w io.Writer) error {
-		_, err := io.CopyBuffer(w, io.NewSectionReader(f, 0, size), make([]byte, 128<<10))
-		return err
-	})
+func describe(f io.ReaderAt, size int64) (blobstore.File, error) { return describeIn(nil, "", f, size) }
+
+// describeIn is describe for an open file of a scope, which may know its hash.
+func describeIn(scope *pathscope.Scope, path string, f io.ReaderAt, size int64) (found blobstore.File, err error) {
+	content, sum := scope.Hasher(path)
+	if found.Size, err = io.CopyBuffer(content, io.NewSectionReader(f, 0, size), make([]byte, 128<<10)); err == nil {
+		found.SHA256, err = sum()
+	}
+	return found, err
 }
 
 // Peek is Read for the file at a path.

@@ -63,7 +63,7 @@ func (from Sources) Split(model blobstore.File, tensors []safetensors.Tensor, me
 			continue
 		}
 		var found []shared
-		found, err = source{f}.find(&b, tensors, taken)
+		found, err = source{f}.find(from.Scope, &b, tensors, taken)
 		_ = f.Close() // read only: nothing can be lost
 		if err != nil || found == nil || slices.ContainsFunc(m.Base, func(other Base) bool { return other.File == b.File }) {
 			continue
@@ -120,7 +120,7 @@ func (p *Parts) setMetadata(metadata map[string]string, m manifest, want []byte)
 type source struct{ *os.File }
 
 // find returns the tensors that are in the file and not yet taken, and describes the file in b. It returns none if they are too few.
-func (s source) find(b *Base, tensors []safetensors.Tensor, taken map[int]bool) (found []shared, err error) {
+func (s source) find(scope *pathscope.Scope, b *Base, tensors []safetensors.Tensor, taken map[int]bool) (found []shared, err error) {
 	info, err := s.File.Stat()
 	if err != nil {
 		return nil, err
@@ -153,7 +153,7 @@ func (s source) find(b *Base, tensors []safetensors.Tensor, taken map[int]bool) 
 	if 4*size < info.Size() {
 		return nil, nil
 	}
-	b.File, err = describe(s.File, info.Size())
+	b.File, err = describeIn(scope, b.Path, s.File, info.Size())
 	if now, unknown := s.Stat(); err == nil && (unknown != nil || now.Size() != info.Size() || b.Size != info.Size()) {
 		err = safetensors.ErrChanged
 	}

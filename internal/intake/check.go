@@ -27,6 +27,8 @@ import (
 type Files struct {
 	// Tree is the directory of the files that were sent with the job.
 	Tree string
+	// Checksums spare hashing its large files again.
+	Checksums map[string]pathscope.Checksum
 	// Local allows the files of this machine below Roots, or all if there are none, except Private.
 	Local          bool
 	Roots, Private []string
@@ -35,7 +37,7 @@ type Files struct {
 func (f Files) scope() (*pathscope.Scope, error) {
 	switch {
 	case f.Tree != "":
-		return pathscope.Below(f.Tree), nil
+		return pathscope.Below(f.Tree).WithChecksums(f.Checksums), nil
 	case f.Local:
 		return pathscope.ForNode(f.Roots, f.Private...)
 	}

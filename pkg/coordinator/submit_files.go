@@ -84,8 +84,8 @@ func (c *Coordinator) receiveSent(ctx context.Context, r *pb.SubmitRequest, requ
 	if err != nil {
 		return nil, filestore.Evicted(err)
 	}
-	op, err := c.check(ctx, &pb.SubmitRequest{JobYaml: r.JobYaml, FileName: r.FileName, Overrides: r.Overrides, DataRoot: tree.Root}, intake.Files{Tree: tree.Dir()},
-		labels.Union(required, c.fsm.clone().DataLabels(dataset)))
+	op, err := c.check(ctx, &pb.SubmitRequest{JobYaml: r.JobYaml, FileName: r.FileName, Overrides: r.Overrides, DataRoot: tree.Root},
+		intake.Files{Tree: tree.Dir(), Checksums: tree.Checksums}, labels.Union(required, c.fsm.clone().DataLabels(dataset)))
 	if err == nil {
 		op.DataRoot, op.Labels, op.Notes = r.DataRoot, required, append(op.Notes, notes...)
 	} else if !errors.Is(err, child.ErrStart) {

@@ -42,12 +42,34 @@ func (f *Folder) Shapes(n *Network, want []nn.Tensor) ([]nn.Tensor, error) {
 type tensorReader func(r io.Reader, size int64) ([]safetensors.Tensor, map[string]string, error)
 
 func (f *Folder) weights(n *Network, want []nn.Tensor, read tensorReader) ([]nn.Tensor, string, error) {
-	hash := sha256.New()
+	names, err := f.WeightFiles()
+	if err != nil {
+		return nil, "", err
+	}
+	hash, sum := f.hasher(names)
 	tensors, err := f.load(n, want, read, hash)
 	if err != nil {
 		return nil, "", err
 	}
-	return tensors, hex.EncodeToString(hash.Sum(nil)), nil
+	digest, err := sum()
+	if err != nil {
+		return nil, "", err
+	}
+	return tensors, digest, nil
+}
+
+// hashingFS is a file system that may have a faster way to the SHA-256 of its files, as an upload does.
+type hashingFS interface {
+	Hasher(names ...string) (content io.Writer, sum func() (string, error))
+}
+
+// hasher returns a writer for the content of some files, and a function that returns its hex SHA-256.
+func (f *Folder) hasher(names []string) (content io.Writer, sum func() (string, error)) {
+	if files, ok := f.files.(hashingFS); ok {
+		return files.Hasher(names...)
+	}
+	h := sha256.New()
+	return h, func() (string, error) { return hex.EncodeToString(h.Sum(nil)), nil }
 }
 
 func (f *Folder) load(n *Network, want []nn.Tensor, read tensorReader, hash io.Writer) (tensors []nn.Tensor, err error) {

@@ -81,6 +81,19 @@ func (k *checksums) reading(f File) *checker {
 	return &checker{file: f, known: k, sha: sha256.New()}
 }
 
+// of returns the CRCs that are known of some files.
+func (k *checksums) of(files []File) map[File]uint32 {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	known := map[File]uint32{}
+	for _, f := range files {
+		if crc, ok := k.crcs[f]; ok {
+			known[f] = crc
+		}
+	}
+	return known
+}
+
 // forget makes the next read of a file compute its SHA-256.
 func (k *checksums) forget(f File) {
 	k.mu.Lock()

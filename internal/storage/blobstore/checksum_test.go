@@ -4,6 +4,7 @@ import (
 	"errors"
 	"io"
 	"os"
+	"strings"
 	"testing"
 
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
@@ -109,5 +110,33 @@ func TestAPartThatWasReplacedIsHashedAgain(t *testing.T) {
 	}
 	if err := s.write(ctx, f, 10, data[10:]); !errors.Is(err, ErrDiffers) || s.HasFile(f) {
 		t.Errorf("error %v, kept: %v", err, s.HasFile(f))
+	}
+}
+
+// The readers of a tree get the hash of a large file without computing it, but only for its true content.
+func TestTreeKnowsTheHashesOfLargeFiles(t *testing.T) {
+	large := strings.Repeat("x", chunkBytes+1)
+	p, s := pack(t, map[string]string{"large": large, "small": "y"}), newStore(t, 0)
+	if _, err := send(t, p, serve(t, s, true)); err != nil {
+		t.Fatal(err)
+	}
+	tree, err := s.Open(p.ID)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer tree.Close()
+	for _, c := range []struct {
+		names, read string
+		fails       bool
+	}{{"large", large, false}, {"small", "y", false}, {"large small", large + "y", false}, {"large", large[1:], true}, {"large", large[1:] + "y", true}} {
+		var paths []string
+		for name := range strings.FieldsSeq(c.names) {
+			paths = append(paths, tree.Scope.Path(tree.Root, name))
+		}
+		content, sum := tree.Scope.Hasher(paths...)
+		_, _ = io.WriteString(content, c.read)
+		if got, err := sum(); (err != nil) != c.fails || err == nil && got != fileWith([]byte(c.read)).SHA256 {
+			t.Errorf("%d bytes of %s: hash %q, error %v", len(c.read), c.names, got, err)
+		}
 	}
 }

@@ -14,6 +14,8 @@ type Tree struct {
 	// Root is the data root of the job, for Scope.
 	Root  string
 	Scope *pathscope.Scope
+	// Checksums are those that Scope has, for the scope of another process.
+	Checksums map[string]pathscope.Checksum
 
 	store *Store
 	id    string
@@ -44,7 +46,8 @@ func (t *Tree) link() (err error) {
 	if t.dir, err = os.MkdirTemp(t.store.path("trees", ""), "job-*"); err != nil {
 		return err
 	}
-	t.Root, t.Scope = l.Root, pathscope.Below(t.dir)
+	t.Root, t.Checksums = l.Root, t.checksums(l)
+	t.Scope = pathscope.Below(t.dir).WithChecksums(t.Checksums)
 	last := ""
 	for _, e := range l.Files {
 		path := filepath.Join(t.dir, filepath.FromSlash(e.Path))
@@ -64,6 +67,18 @@ func (t *Tree) link() (err error) {
 		}
 	}
 	return nil
+}
+
+// checksums returns what the store knows of the largest files of a list, each under its first path.
+func (t *Tree) checksums(l *List) map[string]pathscope.Checksum {
+	all, crcs := map[string]pathscope.Checksum{}, t.store.sums.of(largest(l.files()))
+	for _, e := range l.Files {
+		if crc, ok := crcs[e.File]; ok {
+			all[filepath.Join(t.dir, filepath.FromSlash(e.Path))] = pathscope.Checksum{SHA256: e.SHA256, Size: e.Size, CRC: crc}
+			delete(crcs, e.File)
+		}
+	}
+	return all
 }
 
 // Dir returns the directory of Scope.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -52,6 +53,15 @@ func (f Folder) Open(name string) (fs.File, error) {
 		return nil, errors.Join(&fs.PathError{Op: "open", Path: name, Err: cmp.Or(err, errors.New("not a regular file"))}, file.Close())
 	}
 	return file, nil
+}
+
+// Hasher implements [pathscope.Scope.Hasher] for files of the folder.
+func (f Folder) Hasher(names ...string) (content io.Writer, sum func() (string, error)) {
+	paths := make([]string, len(names))
+	for i, name := range names {
+		paths[i] = filepath.Join(f.Dir, name)
+	}
+	return f.scope.Hasher(paths...)
 }
 
 // FS returns the files of the snapshot. Opening one downloads it, unless it is cached.

@@ -29,6 +29,7 @@ type Scope struct {
 	dirs     []string // what may be read lies below these
 	top      string   // the folder that stands for the root directory; "" is that itself
 	private  *private // what may not be read even there; nil for nothing
+	known    map[string]Checksum
 }
 
 // Within returns a scope for the files below some directories. If there are none, it is nil
