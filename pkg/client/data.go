@@ -42,7 +42,11 @@ func (c *Client) SendFiles(ctx context.Context, root string, paths []string, mod
 	if err != nil {
 		return "", err
 	}
-	return p.ID, c.send(ctx, p, progress)
+	err = c.send(ctx, p, progress)
+	if refusal, ok := errors.AsType[*Error](err); ok && refusal.Code == codes.Aborted && len(blobstore.StatedHashes(ctx)) > 0 {
+		return c.SendFiles(blobstore.WithHashes(ctx, nil), root, paths, models, progress) // the leader then says which file differs from the job's
+	}
+	return p.ID, err
 }
 
 // MaySubmit returns an error if the cluster would refuse a job of this user, whatever its data are:

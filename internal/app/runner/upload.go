@@ -5,13 +5,17 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"path/filepath"
 
 	"github.com/lockstep-ml/lockstep/internal/app/display"
 	"github.com/lockstep-ml/lockstep/internal/app/jobfile"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
+	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
+	"github.com/lockstep-ml/lockstep/internal/storage/hub"
 	"github.com/lockstep-ml/lockstep/pkg/client"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
+	"github.com/lockstep-ml/lockstep/pkg/pretrained"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -110,12 +114,28 @@ func sendData(ctx context.Context, c *client.Client, spec *job.Spec, root string
 		return "", usererr.Usage(err)
 	}
 	t := display.NewTransfer(warn, "")
-	id, err := c.SendFiles(ctx, root, paths, models, t.Of(len(paths)+len(models)))
+	id, err := c.SendFiles(blobstore.WithHashes(ctx, statedHashes(spec, root)), root, paths, models, t.Of(len(paths)+len(models)))
 	t.End()
 	if err != nil {
 		return "", fmt.Errorf("send the data: %w", err)
 	}
 	return id, nil
+}
+
+// statedHashes returns the SHA-256 that a pinned job states for files, by path: those of models with a single file of weights.
+func statedHashes(spec *job.Spec, root string) map[string]string {
+	stated := map[string]string{}
+	for _, p := range spec.Pretrained {
+		files := hub.Locate(spec.Start.Scope, root, p.Model)
+		folder, err := pretrained.Open(files)
+		if err != nil || p.SHA256 == "" || p.Base != "" {
+			continue
+		}
+		if names, err := folder.WeightFiles(); err == nil && len(names) == 1 {
+			stated[filepath.Join(files.Dir, names[0])] = p.SHA256
+		}
+	}
+	return stated
 }
 
 // submitJob submits a job, and shows on out how far the cluster has read its data.

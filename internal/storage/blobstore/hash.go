@@ -1,6 +1,7 @@
 package blobstore
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -13,25 +14,43 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
+type statedKey struct{}
+
+// WithHashes returns a context in which Pack does not read some files, but takes their hex SHA-256 from a map by path.
+// The receiver verifies them as all others, so a wrong hash ends Send with the status Aborted.
+func WithHashes(ctx context.Context, stated map[string]string) context.Context {
+	return context.WithValue(ctx, statedKey{}, stated)
+}
+
+// StatedHashes returns the map of WithHashes, or nil.
+func StatedHashes(ctx context.Context) map[string]string {
+	stated, _ := ctx.Value(statedKey{}).(map[string]string)
+	return stated
+}
+
 // hashFiles returns the hash and length of some files. It reads as many at once as there are
 // cores.
 func hashFiles(ctx context.Context, paths []string, progress func(done, all int64)) ([]File, error) {
-	all := int64(0)
-	for _, path := range paths {
+	stated := StatedHashes(ctx)
+	files, all := make([]File, len(paths)), int64(0)
+	for i, path := range paths {
 		info, err := os.Stat(path)
 		if err = errors.Join(err, context.Cause(ctx)); err != nil {
 			return nil, err
 		}
-		all += info.Size()
+		if sum := stated[path]; isHash(sum) && info.Size() > chunkBytes {
+			files[i] = File{sum, info.Size()}
+		} else {
+			all += info.Size()
+		}
 	}
 	var mu sync.Mutex // guards done, and keeps the calls of progress in order
 	done := int64(0)
-	files := make([]File, len(paths))
 	g, reading := errgroup.WithContext(ctx)
 	g.SetLimit(runtime.GOMAXPROCS(0))
 	for i, path := range paths {
-		if reading.Err() != nil {
-			break
+		if reading.Err() != nil || files[i].SHA256 != "" {
+			continue
 		}
 		g.Go(func() (err error) {
 			files[i].SHA256, files[i].Size, err = hashFile(reading, path, func(n int) {
@@ -43,11 +62,7 @@ func hashFiles(ctx context.Context, paths []string, progress func(done, all int6
 			return err
 		})
 	}
-	err := g.Wait()
-	if err == nil {
-		err = context.Cause(ctx) // if it ended between two files
-	}
-	return files, err
+	return files, cmp.Or(g.Wait(), context.Cause(ctx)) // it may end between two files
 }
 
 // hashFile returns the SHA-256 and the length of a file. It calls read with the number of bytes
