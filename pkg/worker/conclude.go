@@ -43,7 +43,7 @@ func (g *generation) conclude(ctx context.Context) (*conclusion, error) {
 	})
 }
 
-// studyOf returns task.study for a job.
+// studyOf returns task.study for a job, or nil if it has nothing to conclude.
 func (w *worker) studyOf(id string, j *prepare.Job) func(heldout.Sum) (*heldout.Result, error) {
 	of := &heldout.Job{Spec: j.Spec, Plan: j.Plan, Train: j.Train.Manifest, Sampler: j.Train.Dealer, Calibrates: j.Calibrates(), Refits: j.Refit != nil}
 	of.Steps, _ = j.Length()
@@ -53,6 +53,9 @@ func (w *worker) studyOf(id string, j *prepare.Job) func(heldout.Sum) (*heldout.
 		}
 	}
 	study := tasks.Study(of)
+	if study == nil && !of.Refits {
+		return nil
+	}
 	return func(sum heldout.Sum) (*heldout.Result, error) {
 		r, err := of.Conclude(study, sum)
 		if err == nil && r != nil && r.Changed != nil {

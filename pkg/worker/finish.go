@@ -1,9 +1,11 @@
 package worker
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"hash/crc32"
+	"sync"
 	"time"
 
 	"go.uber.org/zap"
@@ -27,18 +29,18 @@ type finished struct {
 // finish saves the last checkpoint and the model, and checks that all ranks have the same. One rank
 // then makes the model durable, and reports that the job is done. The checkpoint is hashed and synced meanwhile.
 func (g *generation) finish(ctx, softStop context.Context) error {
-	if err := g.checkpoint(ctx); err != nil {
+	begin := g.checkpoint
+	if g.modelGoesFirst() {
+		begin = g.compareReplicas
+	}
+	if err := begin(ctx); err != nil {
 		return err
 	}
-	c, err := g.conclude(ctx)
+	c, model, err := g.agreedModel(ctx)
+	if err != nil || !g.speaks {
+		err = cmp.Or(err, g.savePostponed(ctx))
+	}
 	if err != nil {
-		return err
-	}
-	model, err := g.saveModel(c)
-	if err != nil {
-		return err
-	}
-	if err := g.compare(ctx, uint64(crc32.ChecksumIEEE([]byte(model.sha256)))); err != nil {
 		return err
 	}
 	if g.speaks {
@@ -60,6 +62,35 @@ func (g *generation) finish(ctx, softStop context.Context) error {
 	return nil
 }
 
+// modelGoesFirst reports whether the last checkpoint waits for the model's hash, because that is much sooner done. The
+// other ranks then save it while the speaker stores the model, after which nobody needs it. After an error all save it.
+func (g *generation) modelGoesFirst() bool {
+	predicts := g.task.jobEnd != nil || g.task.study != nil // which may take long
+	return len(g.members) > 1 && !predicts && g.replica.bytes > max(smallState, 3*g.task.modelBytes/2)
+}
+
+// savePostponed saves the last checkpoint if the model went first.
+func (g *generation) savePostponed(ctx context.Context) error {
+	if !g.modelGoesFirst() {
+		return nil
+	}
+	if err := g.synced(ctx); err != nil {
+		return err
+	}
+	return g.saver.start(ctx, g.task, g.replica)
+}
+
+// agreedModel concludes the job, saves its model, and checks that all ranks have the same.
+func (g *generation) agreedModel(ctx context.Context) (c *conclusion, model finished, err error) {
+	if c, err = g.conclude(ctx); err == nil {
+		model, err = g.saveModel(c)
+	}
+	if err == nil {
+		err = g.compare(ctx, uint64(crc32.ChecksumIEEE([]byte(model.sha256))))
+	}
+	return c, model, err
+}
+
 // saveModel writes the model to this worker's disk.
 func (g *generation) saveModel(c *conclusion) (finished, error) {
 	defer g.reporter.work.allow(blobstore.ReadTime(3 * g.task.modelBytes))() // writing, hashing and comparing with the base show no progress
@@ -72,6 +103,7 @@ func (g *generation) deliver(ctx, softStop context.Context, model finished) erro
 	defer g.reporter.work.allow(forever)() // an upload has its own deadlines
 	problem := session.NewWarning("storing the model", g.outbox)
 	first, told := time.Now(), time.Now()
+	save := sync.OnceValue(func() error { return g.savePostponed(ctx) })
 	for pause := time.Second; ; pause = min(2*pause, storeRetryMax) {
 		began := time.Now()
 		err := model.store(ctx)
@@ -87,6 +119,9 @@ func (g *generation) deliver(ctx, softStop context.Context, model finished) erro
 				told = time.Now()
 				problem.Tell(g.task.job, text)
 			}
+		}
+		if err := save(); err != nil {
+			return err
 		}
 		if ctxtime.Sleep(softStop, pause) != nil {
 			return context.Cause(softStop)

@@ -1,0 +1,71 @@
+package worker
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/lockstep-ml/lockstep/internal/heldout"
+	"github.com/lockstep-ml/lockstep/pkg/checkpoint"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+// Only the rank that stores the model at the first attempt goes without the last checkpoint, and only if another has it.
+func TestWhoSavesALargeLastCheckpoint(t *testing.T) {
+	full := errors.New("no room")
+	for name, c := range map[string]struct {
+		save, store error
+		predicts    bool
+		want        []bool // by rank
+	}{
+		"a ring":                     {want: []bool{false, true, true}},
+		"one worker":                 {want: []bool{true}},
+		"a test set follows":         {predicts: true, want: []bool{true, true}},
+		"the model cannot be made":   {save: full, want: []bool{true, true}},
+		"the model cannot be stored": {store: full, want: []bool{true, true}},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			got := lastCheckpoints(newSimulation(t, len(c.want)), func(job *task) {
+				if !c.predicts {
+					job.jobEnd = nil
+				}
+				job.saveModel = func(learner, *heldout.Result, int) (finished, error) {
+					return finished{"hash", func(context.Context) error { return c.store }}, c.save
+				}
+			})
+			if !slices.Equal(got, c.want) {
+				t.Errorf("%s: the ranks have saved it: %v, want %v", name, got, c.want)
+			}
+		})
+	}
+}
+
+// lastCheckpoints runs one generation whose state counts as large, and reports which workers have saved its end.
+func lastCheckpoints(s *simulation, change func(*task)) (saved []bool) {
+	for _, w := range s.workers {
+		p, ctx := w.newProcess()
+		a := p.agent()
+		a.prepare = func(ctx context.Context, want *pb.Assignment) (*task, error) {
+			job, err := p.prepare(ctx, want)
+			change(job)
+			return job, err
+		}
+		p.after = func(point string) {
+			if point == "connect" {
+				a.job.replica.bytes = 2 * smallState
+			}
+		}
+		p.run(ctx, a)
+	}
+	s.assign(s.workers)
+	time.Sleep(30 * time.Second)
+	for _, w := range s.workers {
+		w.now.Load().kill()
+		<-w.now.Load().stopped
+		saved = append(saved, w.disk[checkpoint.Cursor{Epoch: simEpochs}] != nil)
+	}
+	return saved
+}
