@@ -53,8 +53,12 @@ func (t *Trainer) initialHash() []int32 {
 func hashHalves(t Tensor, from, to int) []byte {
 	h := sha256.New()
 	var block [hashBlock]float32
-	var upper, lower [2 * hashBlock]byte
+	var upper, lower [2*hashBlock + 1]byte
 	for ; from < to; from += hashBlock {
+		if t.BF16 != nil {
+			h.Write(append(appendHalves(upper[:0], t.BF16[from:min(from+hashBlock, to)]), 0))
+			continue
+		}
 		n, set := graph.CopyTensor(t, block[:], from), uint16(0)
 		for i, v := range block[:n] {
 			bits := math.Float32bits(v)
@@ -68,6 +72,17 @@ func hashHalves(t Tensor, from, to int) []byte {
 		}
 	}
 	return h.Sum(nil)
+}
+
+// appendHalves appends numbers little-endian, four at a time.
+func appendHalves(to []byte, x []uint16) []byte {
+	for ; len(x) >= 4; x = x[4:] {
+		to = binary.LittleEndian.AppendUint64(to, uint64(x[0])|uint64(x[1])<<16|uint64(x[2])<<32|uint64(x[3])<<48)
+	}
+	for _, v := range x {
+		to = binary.LittleEndian.AppendUint16(to, v)
+	}
+	return to
 }
 
 // releasedHash is what checkpoints of earlier releases have in place of initialHash: one SHA-256 of all float32.

@@ -54,11 +54,11 @@ func TestFrozenParametersAreHashedOnce(t *testing.T) {
 }
 
 func TestHashOfFrozenParametersIgnoresTheirType(t *testing.T) {
-	half := Tensor{Shape: []int{3000}, BF16: make([]uint16, 3000)}
+	half := Tensor{Shape: []int{3003}, BF16: make([]uint16, 3003)}
 	for i := range half.BF16 {
 		half.BF16[i] = uint16(7 * i)
 	}
-	if !bytes.Equal(hashHalves(half, 0, 3000), hashHalves(half.Widen(), 0, 3000)) {
+	if !bytes.Equal(hashHalves(half, 0, 3003), hashHalves(half.Widen(), 0, 3003)) {
 		t.Error("bfloat16 and the same numbers as float32 have different hashes")
 	}
 }
