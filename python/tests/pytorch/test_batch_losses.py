@@ -11,7 +11,7 @@ import pytest
 import torch
 from torch import Tensor, nn
 from torch.nn import functional as F
-from torch.utils.data import TensorDataset
+from torch.utils.data import DataLoader, TensorDataset
 
 import lockstep.torch
 
@@ -155,6 +155,18 @@ def test_gradients(name: str) -> None:
 def test_penalty_on_parameters() -> None:
     parameters = list((module := plain()).parameters())
     lockstep.torch.save("job", **arguments(module, lambda out, y: out.square().sum() + sum(p.norm() for p in parameters), 13))
+
+
+def test_order_of_a_loader_is_not_lost_silently() -> None:
+    given = arguments(plain(), lambda out, _: (out[1:] - out[:-1]).square().mean(), BATCH)
+    with pytest.raises(lockstep.InvalidJob, match="order of the records"):
+        lockstep.torch.save("job", **given | {"data": DataLoader(given["data"], BATCH), "batch_size": None})
+
+
+def test_split_without_a_whole_batch() -> None:
+    given = arguments(Views(), nt_xent_by_diagonals, BATCH)
+    with pytest.raises(lockstep.InvalidJob, match="test: has 4 records.*batches of 10"):
+        lockstep.torch.save("job", **given, test=TensorDataset(*given["data"][:4]))
 
 
 def test_masks_of_a_large_batch_fit_the_job() -> None:

@@ -13,7 +13,7 @@ from lockstep.torch._batch import is_size
 from lockstep.torch._capture import origin, refusal
 from lockstep.torch._graph import Layer, Traced, Unsupported, stored, traced
 from lockstep.torch._operators import name_of
-from lockstep.torch._private import at, tree_map_only
+from lockstep.torch._private import at, free_unbacked_symbols, tree_map_only
 from lockstep.torch._sequences import recurrent
 
 Values = dict[Node, Any]
@@ -44,6 +44,10 @@ def value_of(node: Node, values: Values, records: int) -> Any:
     args, options = operands(node, values)
     if name_of(node.target) == "lstm":
         return recurrent("lstm", *args, cells=any(user.args[1] == 2 and user.users for user in node.users))
+    if name_of(node.target) in ("index", "index_select") and free_unbacked_symbols(like):
+        selected = node.target(*tree_map_only(Traced, lambda x: torch.zeros(x.shape, dtype=x.dtype), args))
+        if not selected.numel():  # as the negatives of a single record; no layer is empty
+            return selected
     value = as_called(node, node.target(*args, **options))
     if value is None:
         raise refusal(node.args[0], f"is supported only without its result {node.args[1]}")

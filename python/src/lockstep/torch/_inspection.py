@@ -1,6 +1,7 @@
 """Refuses what neither a captured graph nor the comparison of one batch would reliably show."""
 
 import inspect
+import math
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from itertools import pairwise
@@ -45,6 +46,19 @@ def check_modules(step: Step) -> None:
             raise InvalidJob(f"{path} is an instance norm with running statistics; remove track_running_stats")
         if isinstance(m, BatchNorm) and m.momentum is None and m.training and m.track_running_stats:
             raise InvalidJob(f"{path} has momentum=None, but jobs keep a moving average; give it a momentum, such as 0.1")
+
+
+def check_order(step: Step, batch: Sequence[Tensor], tensors: Mapping[str, Tensor]) -> None:
+    """Refuse a loss that depends on the order of the records in a batch, which workers gather lane by lane."""
+    rest, losses = range(2, len(batch[0])), []
+    for order in ([0, 1, *rest], [1, 0, *rest], [1, *rest, 0]):  # a swap and a rotation generate all orders
+        with restored(tensors):
+            losses.append(forward(step, [x[order] for x in batch]).item())
+    if not math.isclose(min(losses), max(losses), rel_tol=1e-4, abs_tol=1e-6):
+        raise InvalidJob(
+            "the loss depends on the order of the records within a batch, which a job does not keep; "
+            "put what belongs together, such as two views or neighbors in time, into one record"
+        )
 
 
 def check_stateless(step: Step, batch: Sequence[Tensor], tensors: Mapping[str, Tensor]) -> None:

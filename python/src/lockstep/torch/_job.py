@@ -99,6 +99,8 @@ class Job:
         """Return a network that agrees with PyTorch: if possible, one that skips the padding."""
         network = self._network(program, self._lengths.names if self._lengths else {})
         _inspection.check_stateless(self.step, self._sample, self._tensors)
+        if network.batch_sizes:
+            self._check_batches(network.batch_sizes)
         _compare.check_padding(self.step, self._data, len(self._sample[0]), self._tensors)
         if network.lengths:
             with suppress(Error):  # zeros in place of the padding can also make the loss NaN
@@ -108,6 +110,15 @@ class Job:
             network = self._network(program, {})
         _report(self._difference(network), program)
         return network
+
+    def _check_batches(self, sizes: list[int]) -> None:
+        """Refuse data whose batches do not suit a loss that was lowered for some sizes."""
+        if self._data.order.keys() & {"shuffle", "draws"}:  # otherwise any order is as likely as PyTorch's
+            with _compare.revealed(self._tensors):
+                _inspection.check_order(self.step, self._sample, self._tensors)
+        for name, split in list(self._data.arrays.items())[1:]:
+            if self._sizes(split.records)[0] not in sizes:
+                raise InvalidJob(f"{name}: has {split.records} records, but the loss needs batches of {sizes[0]}; give it that many")
 
     def _network(self, program: ExportedProgram, lengths: Mapping[int, str]) -> Network:
         held = [size for split in list(self._data.arrays.values())[1:] for size in self._sizes(split.records)]

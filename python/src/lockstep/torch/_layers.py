@@ -230,7 +230,8 @@ def _batch_norm(
     call = 0
     if statistics:
         call = statistics["running_mean"].weight.calls = statistics["running_mean"].weight.calls + 1
-    if not train and not (fused and call == 1):
+    names = [part.name for part in ((statistics or {}) | (fused or {})).values()]  # equal constants, as of a teacher, have one
+    if not train and not (fused and call == 1 and len(set(names)) == len(names)):
         center, spread = [part.weight.value for part in statistics.values()] if statistics else [mean, variance]
         assert center is not None and spread is not None
         scale = _affine((spread + epsilon).rsqrt(), weight, None)
