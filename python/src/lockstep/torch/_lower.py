@@ -49,7 +49,8 @@ def lower(program: ExportedProgram, step: Step, weights: Mapping[int, Weight], d
     result = program.graph.output_node().args[0][-1]
     nodes = _ancestors(program, result)
     inputs = [node for node in program.graph.find_nodes(op="placeholder") if node.name in program.graph_signature.user_inputs]
-    values = _stored_values(program, step, weights)
+    with torch.inference_mode():  # in which their views are made
+        values = _stored_values(program, step, weights)
     records = Records(inputs, [node for node, x in values.items() if isinstance(x, Traced)], nodes)
     check_mixing(nodes, records)
     if result not in records.mixed:
