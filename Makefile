@@ -173,13 +173,13 @@ bench-duration: # compare the training time that validate predicts with real job
 	go build -o dist/lockstep ./cmd/lockstep
 	go run ./bench/duration -lockstep dist/lockstep $(MACHINE) -out bench/results/duration.md
 
-bench-quality: # train the plans of the field scale that have no result yet, for SIZE=small or full; DATA names a folder of datasets
+bench-quality: # train the plans of the field scale that have no result yet, for the small jobs, or for SIZE=full or long; DATA names a folder of datasets
 	go build -o dist/lockstep ./cmd/lockstep
-	go run ./bench/quality -data "$(DATA)" -size $(or $(SIZE),small) train
+	go run ./bench/quality -data "$(DATA)" -size $(or $(SIZE),small -seeds 3) train
 
 bench-scaling: # time those plans on 1 to 16 emulated machines, beside DDP (root; Debian: iproute2, libtcmalloc-minimal4; PYTHON has torch, transformers and peft)
 	go build -o dist/lockstep ./cmd/lockstep
-	go run ./bench/quality -data "$(DATA)" -python "$${PYTHON:-python3}" time
+	go run ./bench/quality -data "$(DATA)" -size $(or $(SIZE),long) -python "$${PYTHON:-python3}" time
 
 quality-tables: # write the tables of both; DATA names a folder of datasets
 	go run ./bench/quality -data "$(DATA)" report

@@ -3,9 +3,6 @@
 package main
 
 import (
-	"context"
-	"fmt"
-	"io"
 	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/app/estimate"
@@ -50,50 +47,14 @@ func addEstimates(all []series) {
 	}
 	for _, s := range all {
 		speed := s.speed()
-		for _, rows := range [][]row{s.rows, s.muon} {
+		for _, rows := range [][]row{s.rows, s.slow} {
 			for i, r := range rows {
 				throttled := bench.Median(slowdowns[r.Workers]) / bench.Median(slowdowns[1])
-				if r.job.Plan.LocalSteps() > 0 {
+				if onSlowLinks(r.job) {
 					throttled = 1
 				}
 				rows[i].estimated = predict(r.job, r.Workers, s.cores, speed, throttled)
 			}
 		}
 	}
-}
-
-const estimatesHeading = `
-## Estimates for more machines and longer jobs
-
-**These are estimates of the cost model, not measurements, and the quality of these plans is extrapolated.** Its errors in the tables above apply to them too. The cores are as fast as above.
-The longer job has enough epochs to take about %d hours on one machine. Each number is the speedup of the plan over that machine. Plans may choose Muon.
-
-| job | length | one machine | 8 machines | 16 machines | 32 machines | 8 at 100 Mbit/s |
-|---|---|---:|---:|---:|---:|---:|
-`
-
-// longHours is the time of the longer jobs on one machine.
-const longHours = 4
-
-// extrapolate writes the estimates of a task as it is, and of a longer one.
-func (o options) extrapolate(ctx context.Context, w io.Writer, p plans, speed float64) error {
-	_, epochs := p.one.Length()
-	for _, factor := range []int{1, max(2, int(longHours*3600/p.one.Cost().Seconds([]cost.Worker{{Speed: speed, Threads: p.cores}}, cost.Link{})))} {
-		var one float64
-		line := fmt.Sprintf("| %s | %d epochs |", p.title, factor*epochs)
-		for i, to := range []target{{machines: 1}, {8, true, false}, {16, true, false}, {32, true, false}, {8, true, true}} {
-			j, err := p.plan(ctx, o.data, p.size, to, fmt.Sprint("epochs=", factor*epochs))
-			if err != nil {
-				return fmt.Errorf("%s on %d machines: %w", p.title, to.machines, err)
-			}
-			total := predict(j, j.Spec.Scale.Planned, p.cores, speed, 1).total
-			if i == 0 {
-				one, line = total, line+fmt.Sprintf(" %.0f min |", total/60)
-			} else {
-				line += fmt.Sprintf(" %.1f |", one/total)
-			}
-		}
-		fmt.Fprintln(w, line)
-	}
-	return nil
 }

@@ -32,6 +32,7 @@ type size struct {
 	lanes int // the least that the plan for 8 machines gets, so that more workers can run it
 	// slowLatency is the one-way delay of slow links.
 	slowLatency time.Duration
+	workers     []int // on which the plan is timed, in this order
 	tasks       []task
 }
 
@@ -40,7 +41,7 @@ const tunedAdam = "optimizer.adamw.beta1=0.8 optimizer.adamw.beta2=0.95 schedule
 
 func sizes() []size {
 	return []size{
-		{"small", 2, 0, time.Millisecond, []task{
+		{"small", 2, 0, time.Millisecond, nil, []task{
 			{"encoder", "BERT-Tiny", "banking77", "examples/intents/job.yaml", "model=hf://google/bert_uncased_L-2_H-128_A-2 epochs=3", false},
 			{"tagging", "BERT-Tiny, F1 of entities", "wnut17", "examples/entities/job.yaml", "model=hf://google/bert_uncased_L-2_H-128_A-2", true},
 			{"resnet", "ResNet, 6 layers", "fashion-mnist", "bench/quality/small-resnet.yaml", "", false},
@@ -51,16 +52,16 @@ func sizes() []size {
 			{"cnn", "CNN, 8 and 16 filters", "fashion-mnist", "examples/fashion-mnist/job.yaml",
 				"model[0].conv2d.filters=8 model[3].conv2d.filters=16 model[8].dense.units=32 optimizer.adam.lr=0.003 epochs=2 lanes=1 workers=null", true},
 		}},
-		{"full", 8, 16, 25 * time.Millisecond, []task{
+		{"full", 8, 16, 25 * time.Millisecond, []int{planned, 1, 16, 4, 2}, []task{
 			{"gpt", "GPT, 4 blocks", "tinyshakespeare", "examples/shakespeare-gpt/job.yaml", "epochs=5 optimizer=adamw optimizer.adamw.lr=0.003 " +
 				"optimizer.adamw.weight_decay=0.1 optimizer.adamw.clip_norm=1 schedule=cosine schedule.cosine.warmup=100 schedule.cosine.end=0.1 " + tunedAdam, false},
 			{"resnet", "ResNet, 7 layers", "fashion-mnist", "examples/fashion-resnet/job.yaml", "epochs=4", false},
 			{"encoder", "MiniLM", "banking77", "examples/intents/job.yaml", "epochs=3", false},
 			{"lora", "SmolLM2-135M, LoRA", "tinyshakespeare", "bench/quality/lora.yaml", "", false},
 		}},
-		{"long", 8, 16, 25 * time.Millisecond, []task{
-			{"gpt", "GPT, 4 blocks", "gcide", "bench/quality/long-gpt.yaml", "", true},
-			{"lora", "SmolLM2-135M, LoRA", "gcide", "bench/quality/long-lora.yaml", "", true},
+		{"long", 8, 16, 25 * time.Millisecond, []int{planned, 1, 16}, []task{
+			{"gpt", "long GPT", "gcide", "bench/quality/long-gpt.yaml", "", true},
+			{"lora", "long LoRA", "gcide", "bench/quality/long-lora.yaml", "", true},
 		}},
 	}
 }
@@ -123,16 +124,21 @@ func settings(j *prepare.Job) string {
 	if j.Spec.Net.Optimizer.Kind == "muon" {
 		s = "Muon, " + s
 	}
+	if j.Spec.Net.Mixed {
+		s += ", mixed"
+	}
 	return s
 }
 
 // cluster describes the machines that a plan uses, and their links if those are slow.
 func cluster(j *prepare.Job) string {
-	if s := j.Spec.Scale; s.BitsPerSecond < linkRate {
+	if s := j.Spec.Scale; onSlowLinks(j) {
 		return fmt.Sprintf("%d of %d at %s, %s", s.Planned, s.Machines, bitrate.Rate(s.BitsPerSecond), s.Latency)
 	}
 	return fmt.Sprint(j.Spec.Scale.Planned)
 }
+
+func onSlowLinks(j *prepare.Job) bool { return j.Spec.Scale.BitsPerSecond < linkRate }
 
 func epochsOf(j *prepare.Job) float64 {
 	steps, _ := j.Length()

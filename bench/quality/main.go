@@ -17,7 +17,6 @@ import (
 	"os"
 	"os/signal"
 	"slices"
-	"strconv"
 	"strings"
 	"syscall"
 	"time"
@@ -32,20 +31,20 @@ type options struct {
 	seeds, threads        int
 
 	programs string
-	workers  []int
+	workers  string
 	seconds  float64
 	timeout  time.Duration
 	again    bool
 }
 
 func (o *options) addFlags() {
-	flag.StringVar(&o.data, "data", "data", "folder with the folders banking77, fashion-mnist and tinyshakespeare")
+	flag.StringVar(&o.data, "data", "data", "folder with the folders of the datasets: see README.md")
 	flag.StringVar(&o.program, "lockstep", "dist/lockstep", "the program")
 	flag.StringVar(&o.kept, "results", "bench/results/quality.jsonl", "file in which the results of trainings are kept")
 	flag.StringVar(&o.timings, "timings", "bench/results/scaling.jsonl", "file in which the timings are kept")
-	flag.StringVar(&o.size, "size", "full", "full, or small for jobs of about one CPU minute; report takes only its times from this size")
+	flag.StringVar(&o.size, "size", "long", "train and time: small, full or long, for jobs of about 1, 10 or 60 CPU minutes")
 	flag.StringVar(&o.jobs, "jobs", "", "only these jobs, such as gpt,resnet")
-	flag.IntVar(&o.seeds, "seeds", maxSeeds, "train: the number of seeds")
+	flag.IntVar(&o.seeds, "seeds", 1, "train: the number of seeds; the report needs 3 of the small jobs")
 	flag.IntVar(&o.threads, "threads", 0, "train: threads of the worker (default: all cores)")
 	flag.StringVar(&o.python, "python", "python3", "time: a Python with torch, transformers and peft")
 	flag.StringVar(&o.programs, "programs", "", "time: only lockstep, or only ddp")
@@ -53,18 +52,7 @@ func (o *options) addFlags() {
 	flag.DurationVar(&o.timeout, "timeout", 8*time.Minute, "time: a cell fails after this long")
 	flag.BoolVar(&o.again, "again", false, "time: also measure the cells that have a timing")
 	flag.StringVar(&o.page, "page", "bench/results/scaling.md", "report: the file for the tables")
-	o.workers = []int{planned, 1, 16, 4, 2}
-	flag.Func("workers", "time: the numbers of workers, in this order (default 8,1,16,4,2)", func(list string) error {
-		o.workers = nil
-		for text := range strings.SplitSeq(list, ",") {
-			n, err := strconv.Atoi(text)
-			if err != nil || n < 1 {
-				return fmt.Errorf("%q is not a number of workers", text)
-			}
-			o.workers = append(o.workers, n)
-		}
-		return nil
-	})
+	flag.StringVar(&o.workers, "workers", "", "time: only these numbers of workers, such as 1,8")
 }
 
 func main() {

@@ -29,10 +29,15 @@ type plans struct {
 	task
 	size
 	one, eight *prepare.Job
-	// If that plan chooses Muon, muon is the plan for one machine, slow that for 8 on slow links, and own that
-	// for 8 with the job's optimizer. slow is nil unless it has local steps, and only small jobs have own.
-	muon, slow, own *prepare.Job
+	// If that plan switches to Muon, muon is the plan for one machine, and own that for 8 with the job's optimizer.
+	// Only small jobs have own.
+	muon, own *prepare.Job
+	// slow is the plan for 8 machines on slow links. Long jobs have one, and small jobs if it has local steps.
+	slow *prepare.Job
 }
+
+// baseline returns the best one-machine job with the optimizer of the plan.
+func (p plans) baseline() *prepare.Job { return cmp.Or(p.muon, p.one) }
 
 func (p plans) all() []*prepare.Job {
 	return slices.DeleteFunc([]*prepare.Job{p.one, p.own, p.muon, p.eight, p.slow}, func(j *prepare.Job) bool { return j == nil })
@@ -62,14 +67,19 @@ func (p *plans) resolve(ctx context.Context, data string) (err error) {
 	if p.one, p.eight = plan(target{machines: 1}), plan(target{machines: planned, muon: true}); err == nil && p.eight.Spec.Lanes < p.lanes {
 		p.eight, err = withLanes(ctx, p.eight, p.lanes)
 	}
-	if err != nil || p.eight.Spec.Net.Optimizer.Kind != "muon" {
+	if err != nil {
 		return err
 	}
-	if p.muon, p.slow = plan(target{machines: 1, muon: true}), plan(target{planned, true, true}); err == nil && p.slow.Plan.LocalSteps() == 0 {
-		p.slow = nil
+	if p.eight.Spec.Net.Mixed != p.one.Spec.Net.Mixed {
+		return errors.New("the plan and the one-machine job differ in precision")
 	}
-	if p.size.name == "small" {
-		p.own = plan(target{machines: planned})
+	if p.eight.Spec.Net.Optimizer.Kind != p.one.Spec.Net.Optimizer.Kind {
+		if p.muon = plan(target{machines: 1, muon: true}); p.size.name == "small" {
+			p.own = plan(target{machines: planned})
+		}
+	}
+	if slow := plan(target{planned, true, true}); err == nil && (p.size.name == "long" || p.size.name == "small" && slow.Plan.LocalSteps() > 0) {
+		p.slow = slow
 	}
 	return err
 }
@@ -112,7 +122,7 @@ func (o options) time(ctx context.Context) error {
 			}
 		}
 	}
-	for _, workers := range o.workers {
+	for _, workers := range s.workers {
 		for _, p := range all {
 			m.measure(ctx, p, p.eight, cell{Program: lockstep, Workers: workers})
 		}
@@ -140,7 +150,7 @@ func (m *matrix) hooksFor(p plans, ranks int) []string {
 func (m *matrix) measure(ctx context.Context, p plans, j *prepare.Job, c cell) {
 	c.Job = jobKey(j)
 	done := slices.Contains(m.measured, c) || !m.again && slices.ContainsFunc(m.kept.all, func(t timing) bool { return t.cell == c })
-	if done || ctx.Err() != nil || !selected(m.programs, c.Program) || !slices.Contains(m.workers, c.Workers) {
+	if done || ctx.Err() != nil || !selected(m.programs, c.Program) || !selected(m.workers, fmt.Sprint(c.Workers)) {
 		return
 	}
 	m.measured = append(m.measured, c)
@@ -196,7 +206,7 @@ func (m *matrix) fill(ctx context.Context, p plans, j *prepare.Job, t *timing) (
 		}
 	}
 	return onBed(ctx, t.Workers, func(ctx context.Context, b *bed) error {
-		if j.Plan.LocalSteps() > 0 {
+		if onSlowLinks(j) {
 			if err := b.useWAN(j.Spec.Scale); err != nil {
 				return err
 			}

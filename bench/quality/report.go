@@ -20,10 +20,10 @@ const heading = `# More machines: time to quality and throughput
 
 Run at commit %s, with the trainings in [quality.jsonl](quality.jsonl) and the timings in [scaling.jsonl](scaling.jsonl).
 
-The machines have %d cores and links of 1 Gbit/s. **They are emulated on one host, by time dilation**: real workers with TLS run a few steps, each on a
+The machines have 8 cores and links of 1 Gbit/s. **They are emulated on one host, by time dilation**: real workers with TLS run a few steps, each on a
 fraction of a core and on a link that is slower by the same factor. The quality is that of the whole job. See [the method and its limits](../quality/README.md).
+Every gain is over the best one-machine job with the same optimizer and precision. The long jobs take over an hour on one core, and the others about ten minutes.
 
-Timed at commit %s on %s.
 `
 
 // row is a plan on some workers, measured and estimated.
@@ -39,12 +39,13 @@ type row struct {
 	seeds     int
 }
 
-// series has the rows of a task: the one-machine job, and then the plans by their workers.
+// series has the rows of a task: its baseline, and then the plan by its workers.
 type series struct {
 	title string
 	cores int
 	rows  []row
-	muon  []row // the plans with Muon, first that for one machine
+	slow  []row // the plan for slow links, if there is one
+	own   []row // the one-machine job with its own optimizer, if the baseline has another
 }
 
 // rate returns the records per second of a row, with the serial code.
@@ -61,7 +62,7 @@ func (s series) speedup(r row) float64 {
 	return s.rate(r) / one
 }
 
-// sooner returns the time of the one-machine job over that of a row.
+// sooner returns the time of the baseline over that of a row.
 func (s series) sooner(r row) float64 { return s.rows[0].total / r.total }
 
 // missed ends the quality of a plan that is worse than the one-machine job.
@@ -79,7 +80,7 @@ func (r *results) quality(j, one *prepare.Job) (text string, seeds int) {
 	n, reached := float64(seeds), false
 	switch {
 	case seeds == 0:
-		return "–", 0
+		return "**not trained**", 0
 	case want.Accuracy > 0:
 		points := 100 * (got.Accuracy - want.Accuracy) / n
 		text, reached = fmt.Sprintf("%.2f %% (%+.2f)", 100*got.Accuracy/n, points), points >= -0.5
@@ -93,7 +94,7 @@ func (r *results) quality(j, one *prepare.Job) (text string, seeds int) {
 	return text, seeds
 }
 
-// series returns the rows that have a timing. The one-machine job must have one.
+// series returns the rows that have a timing. The baseline must have one.
 func (p plans) series(kept *timings, trained *results) (s series, err error) {
 	s = series{title: p.title, cores: p.cores}
 	add := func(rows *[]row, j *prepare.Job, workers int) {
@@ -102,60 +103,64 @@ func (p plans) series(kept *timings, trained *results) (s series, err error) {
 			err = errors.Join(err, fmt.Errorf("%s, %s: no timing on %d workers; run quality time", p.title, settings(j), workers))
 			return
 		}
-		if j.Plan.LocalSteps() > 0 { // its computing was timed without a real worker
+		if onSlowLinks(j) { // its computing was timed without a real worker
 			t.Step = t.Waiting + float64(t.Alone*max(s.rows[0].slowdown(), 1))
 		}
 		steps, _ := j.Length()
-		r := row{timing: t, plan: settings(j), batch: j.Spec.GlobalBatch, total: t.seconds(steps, j.Spec.Workers.Verify, p.cores), job: j}
+		whole, _ := trained.find(j, 1)
+		r := row{timing: t, plan: settings(j), batch: j.Spec.GlobalBatch, total: t.seconds(steps+whole.Repeated, j.Spec.Workers.Verify, p.cores), job: j}
 		r.peer, _ = kept.best(j, ddp, workers)
 		if r.quality, r.seeds = trained.quality(j, p.one); r.seeds == 0 {
 			err = errors.Join(err, fmt.Errorf("%s, %s: its quality is not known; run quality train", p.title, r.plan))
 		}
 		*rows, err = append(*rows, r), errors.Join(err, kept.checkHash(t))
 	}
-	if add(&s.rows, p.one, 1); len(s.rows) == 0 {
+	if add(&s.rows, p.baseline(), 1); len(s.rows) == 0 {
 		return s, err
 	}
-	for _, workers := range []int{1, 2, 4, 8, 16} {
+	for _, workers := range slices.Sorted(slices.Values(p.workers)) {
 		add(&s.rows, p.eight, workers)
 	}
-	for _, j := range []*prepare.Job{p.muon, p.eight, p.slow} {
-		if p.muon != nil && j != nil {
-			add(&s.muon, j, j.Spec.Scale.Planned)
-		}
+	if p.muon != nil {
+		add(&s.own, p.one, 1)
+	}
+	if p.slow != nil {
+		add(&s.slow, p.slow, p.slow.Spec.Scale.Planned)
 	}
 	return s, err
 }
 
 // report writes the page with the results that there are. It then fails if some are missing.
 func (o options) report(ctx context.Context) error {
-	s, err := o.chosenSize()
-	trained, resultsErr := readResults(o.kept)
-	kept, timingsErr := readTimings(o.timings)
-	if err = errors.Join(err, resultsErr, timingsErr); err != nil {
-		return err
-	}
-	tasks, err := o.plansOf(ctx, s)
-	if err != nil {
+	trained, err := readResults(o.kept)
+	kept, other := readTimings(o.timings)
+	if err = errors.Join(err, other); err != nil {
 		return err
 	}
 	var all []series
-	var estimates bytes.Buffer
-	for _, p := range tasks {
-		one, missing := p.series(kept, trained)
-		if err = errors.Join(err, missing); len(one.rows) > 0 {
-			all, err = append(all, one), errors.Join(err, o.extrapolate(ctx, &estimates, p, one.speed()))
-		}
-	}
-	if len(all) == 0 {
-		return errors.Join(err, errors.New("no job has a timing"))
-	}
-	addEstimates(all)
 	var page bytes.Buffer
-	fmt.Fprintf(&page, heading, table.Revision(), s.cores, distinct(all, func(t timing) string { return t.Commit }), distinct(all, func(t timing) string { return t.CPU }))
+	fmt.Fprintf(&page, heading, table.Revision())
+	for _, s := range slices.Backward(sizes()[1:]) {
+		tasks, failed := o.plansOf(ctx, s)
+		if failed != nil {
+			return failed
+		}
+		var timed []series
+		for _, p := range tasks {
+			one, missing := p.series(kept, trained)
+			if err = errors.Join(err, missing); len(one.rows) > 0 {
+				timed = append(timed, one)
+			}
+		}
+		if addEstimates(timed); len(timed) > 0 {
+			fmt.Fprintf(&page, "- The %s jobs were timed at commit %s on %s.\n", s.name,
+				distinct(timed, func(t timing) string { return t.Commit }), distinct(timed, func(t timing) string { return t.CPU }))
+		}
+		all = append(all, timed...)
+	}
 	writeTables(&page, all)
+	writeSlowLinks(&page, all)
 	writeMuon(&page, all)
-	fmt.Fprintf(&page, estimatesHeading+"%s", longHours, &estimates)
 	err = errors.Join(err, o.writeSeeds(ctx, &page, sizes()[0], trained))
 	return errors.Join(err, os.WriteFile(o.page, page.Bytes(), 0o644))
 }
@@ -164,7 +169,7 @@ func (o options) report(ctx context.Context) error {
 func distinct(all []series, field func(timing) string) string {
 	var values []string
 	for _, s := range all {
-		for _, r := range slices.Concat(s.rows, s.muon) {
+		for _, r := range slices.Concat(s.rows, s.slow, s.own) {
 			values = append(values, field(r.timing), field(r.peer))
 		}
 	}

@@ -32,7 +32,7 @@ type run struct {
 func (s *sample) timeLockstep(ctx context.Context, b *bed, program string, t *timing) error {
 	d, err := startDaemons(ctx, b, program)
 	if err == nil {
-		err = errors.Join(os.WriteFile(b.path("job.yaml"), s.short.Spec.Canonical(), 0o644), b.slowLinks(1))
+		err = errors.Join(os.WriteFile(b.path("job.yaml"), s.submitted.Canonical(), 0o644), b.slowLinks(1))
 	}
 	if err != nil {
 		return err
@@ -70,7 +70,7 @@ func (s *sample) timeLockstep(ctx context.Context, b *bed, program string, t *ti
 func (r *run) watch(ctx context.Context, d *daemons, job string, s *sample) error {
 	watching, ended := context.WithCancel(ctx)
 	polled := make(chan error)
-	go func() { polled <- r.poll(watching, d, len(s.work), s.cores) }()
+	go func() { polled <- r.poll(watching, d, s.submitted.Steps, s.cores) }()
 	out, err := output(d.client(ctx, "watch", job, "--json"))
 	r.succeeded = time.Now()
 	ended()
@@ -125,6 +125,9 @@ func (r *run) measure(tr trace, s *sample, oneCore float64, t *timing) error {
 	var steps, waiting, ring, sent []float64
 	for n := max(s.warmUp(), tr.oldest) + 1; n <= len(s.work); n++ {
 		step, unit := tr.steps[n], allCores*s.work[n-1]
+		if step.discarded > 0 {
+			continue
+		}
 		steps, waiting, ring = append(steps, step.all/unit), append(waiting, step.waiting/unit), append(ring, step.ring/allCores)
 		for _, w := range r.sent {
 			if w[n-1] > 0 && w[n] > 0 {
@@ -136,10 +139,9 @@ func (r *run) measure(tr trace, s *sample, oneCore float64, t *timing) error {
 		return fmt.Errorf("the trace has %d steady steps of %d workers, and the model the hash %q", len(steps), tr.workers, r.sha256)
 	}
 	t.Step, t.Waiting, t.Ring, t.Bytes, t.SHA256 = bench.Median(steps), bench.Median(waiting), bench.Median(ring), bench.Median(sent), r.sha256
-	for n := 1; n <= len(s.work); n++ {
-		if t.WarmUp += tr.steps[n].discarded / allCores; n <= s.warmUp() {
-			t.WarmUp += max(0, tr.steps[n].all/allCores-float64(t.Step*s.work[n-1]))
-		}
+	t.WarmUp = tr.steps[1].discarded / allCores // the probe; the whole training says how many steps are repeated
+	for n := 1; n <= s.warmUp(); n++ {
+		t.WarmUp += max(0, tr.steps[n].all/allCores-float64(t.Step*s.work[n-1]))
 	}
 	t.Evaluation = tr.lastEvaluation / allCores * s.evaluations(tr.firstEvaluation > 0)
 	t.Start = r.queued.Sub(r.submitted).Seconds() + max(0, r.computing.Sub(r.queued).Seconds()-tr.firstEvaluation)/oneCore

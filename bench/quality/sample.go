@@ -4,6 +4,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	"github.com/lockstep-ml/lockstep/internal/base/cost"
@@ -18,7 +19,9 @@ const minSteps, maxSteps = 5, 25
 // sample is a plan, cut to its first steps and a short evaluation.
 type sample struct {
 	full, short *prepare.Job
-	cores       int
+	// submitted is the job that the test bed trains: that of short, except on slow links.
+	submitted *job.Spec
+	cores     int
 	// work has the tokens of each step over those of a mean step, or 1 if records do not differ in length.
 	work []float64
 	// length is the mean number of tokens of such records.
@@ -30,9 +33,6 @@ func (s *sample) warmUp() int { return (len(s.work) + 1) / 2 }
 
 // sampleSteps returns the steps of a sample that takes about some CPU seconds. It does not depend on the machine.
 func sampleSteps(j *prepare.Job, seconds float64) int {
-	if j.Plan.LocalSteps() > 0 {
-		return sampleRounds * sampleRoundSteps
-	}
 	step := j.Cost().Step([]cost.Worker{{}}, cost.Link{}).Seconds()
 	return min(max(int(seconds/step), minSteps), maxSteps, j.StepsPerEpoch()-1)
 }
@@ -59,7 +59,10 @@ func newSample(ctx context.Context, j *prepare.Job, cores, steps int) (*sample, 
 	if s.short, err = prepare.Resolve(ctx, spec, j.Root); err != nil {
 		return nil, err
 	}
-	return s, s.countTokens(ctx, steps)
+	if s.submitted = s.short.Spec; onSlowLinks(j) {
+		s.submitted, err = inRounds(s.short)
+	}
+	return s, errors.Join(err, s.countTokens(ctx, steps))
 }
 
 // open returns the training records. The caller must close them.

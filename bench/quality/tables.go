@@ -12,9 +12,8 @@ import (
 const qualityHeading = `
 ## Time to quality
 
-Seconds from submitting to the stored model. The first row of a job is the one-machine job, and the others are its plans.
-The quality is the test result, and in brackets its difference from that of the first row. The estimate is that of the cost model.
-Where a plan switches to Muon, "times sooner" includes the gain of that optimizer; [with Muon on both sides](#muon) it is smaller.
+Seconds from submitting to the stored model. The first row of a job is its baseline, and the others are its plan for eight machines.
+The quality is the test result, and in brackets its difference from the job as it is written, which plans aim at. The estimate is that of the cost model.
 
 | job | machines | plan | quality | seeds | to the first step | delivery | **in all** | **times sooner** | estimate | estimate / measured |
 |---|---:|---|---|---:|---:|---:|---:|---:|---:|---:|
@@ -34,30 +33,50 @@ Ring CPU is the part of the step with serial code that is due to the ring's one 
 const peerHeading = `
 ## Against DistributedDataParallel
 
-Records per second in steady steps of the plans, both without the serial code. PyTorch %s with Gloo, and the hook that is fastest on eight machines.
+Records per second in steady steps of the plans, both without the serial code. PyTorch %s in float32 (lockstep has mixed precision for the long LoRA), with Gloo and the hook that is fastest on eight machines.
 
 | job | machines | lockstep | DDP | hook | **lockstep / DDP** |
 |---|---:|---:|---:|---|---:|
 `
 
+const slowHeading = `
+## Slow links
+
+The plans for 100 Mbit/s and a round trip of 50 ms, against the same baselines. The gain of a plan that is not trained holds only if it reaches the quality.
+
+| job | machines | plan | quality | step, ms | waiting | to the first step | in all | **times sooner** | estimate / measured |
+|---|---:|---|---|---:|---:|---:|---:|---:|---:|
+`
+
 const muonHeading = `
 ## Muon
 
-The plans that choose Muon, against the one-machine job with its own optimizer, and against the plan for one machine.
+Its gain on one machine, which the tables above leave out. The baseline has Muon.
 
-| job | machines | plan | quality | step, ms | waiting | in all | **times sooner** | than Muon on one | estimate / measured |
-|---|---|---|---|---:|---:|---:|---:|---:|---:|
+| job | as it is written | quality | in all | quality of the baseline | in all | **times sooner** |
+|---|---|---|---:|---|---:|---:|
 `
+
+func writeSlowLinks(w io.Writer, all []series) {
+	fmt.Fprint(w, slowHeading)
+	for _, s := range all {
+		for _, r := range s.slow {
+			writeRow(w, s.title, strconv.Itoa(r.Workers), r.plan, r.quality, digits(1e3*r.step(s.cores)), percent(r.Waiting/r.step(s.cores)),
+				digits(r.Start), digits(r.total), bold(ratio(s.sooner(r))), ratio(r.estimated.total/r.total))
+		}
+	}
+}
 
 func writeMuon(w io.Writer, all []series) {
 	fmt.Fprint(w, muonHeading)
 	for _, s := range all {
-		for _, r := range s.muon {
-			fmt.Fprintf(w, "| %s |\n", strings.Join([]string{s.title, cluster(r.job), r.plan, r.quality, digits(1e3 * r.step(s.cores)), percent(r.Waiting / r.Step),
-				digits(r.total), bold(ratio(s.sooner(r))), ratio(s.muon[0].total / r.total), ratio(r.estimated.total / r.total)}, " | "))
+		for _, r := range s.own {
+			writeRow(w, s.title, r.plan, r.quality, digits(r.total), s.rows[0].quality, digits(s.rows[0].total), bold(ratio(1/s.sooner(r))))
 		}
 	}
 }
+
+func writeRow(w io.Writer, cells ...string) { fmt.Fprintf(w, "| %s |\n", strings.Join(cells, " | ")) }
 
 // writeTables writes the measured tables.
 func writeTables(w io.Writer, all []series) {

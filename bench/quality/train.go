@@ -30,6 +30,7 @@ type result struct {
 	Accuracy float64 `json:"accuracy,omitempty"`
 	F1       float64 `json:"entity_f1,omitempty"`
 	SHA256   string  `json:"weights_sha256"`
+	Repeated int     `json:"repeated_steps,omitempty"`
 	// CPUSeconds is the CPU time of the training since its last interruption.
 	CPUSeconds int    `json:"cpu_seconds,omitempty"`
 	Commit     string `json:"commit"`
@@ -113,7 +114,7 @@ func (r *results) train(ctx context.Context, program string, threads int, j *pre
 		return err
 	}
 	return r.add(result{Job: key, About: about, Loss: trained.Loss, Accuracy: trained.Metrics.Accuracy, F1: trained.Metrics.F1,
-		SHA256: trained.SHA256, CPUSeconds: int((cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()).Seconds()), Commit: table.Revision()})
+		SHA256: trained.SHA256, Repeated: trained.Repeated, CPUSeconds: int((cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()).Seconds()), Commit: table.Revision()})
 }
 
 func (r *results) add(one result) error {
