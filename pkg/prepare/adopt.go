@@ -259,16 +259,22 @@ func (h *heir) adoptLength(from *job.Spec) {
 	h.Set("epochs", epochs)
 }
 
-// adoptBatch copies global_batch and lanes.
+// adoptBatch copies global_batch and lanes, and keeps batch_norm over each lane where workers.records made it so.
 func (h *heir) adoptBatch(from *job.Spec) {
 	batch := h.old.Job
 	if from != nil && from.Has("global_batch") {
 		batch = from
 	}
-	if h.copy(batch, "global_batch"); h.Has("global_batch") {
-		h.Set("lanes", min(batch.Lanes, h.GlobalBatch))
-	} else {
-		h.Set("lanes", batch.Lanes)
+	h.copy(batch, "global_batch")
+	records, lanes := batch.GlobalBatch, h.Lanes
+	if h.Has("global_batch") {
+		records = h.GlobalBatch
+	}
+	if !h.Has("lanes") {
+		lanes = min(batch.Lanes, records)
+	}
+	if h.Set("lanes", lanes); lanes > 0 && h.old.Training != nil && h.old.Training.Workers.Records > 0 {
+		h.Set("workers.records", (records+lanes-1)/lanes)
 	}
 }
 

@@ -89,3 +89,18 @@ func TestContinuedJobHasOnePlan(t *testing.T) {
 		t.Errorf("the plan may change %v", spec.Scale.Adjust)
 	}
 }
+
+func TestContinuedModelKeepsBatchNormOverEachLane(t *testing.T) {
+	root := t.TempDir()
+	writeRecords(t, root)
+	const text = "name: job\ndata: {format: images, train: images, test: {fraction: 0.25}, size: 8}\nmodel: [flatten, batch_norm, dense]\n" +
+		"loss: cross_entropy\noptimizer: sgd\nglobal_batch: 4\nlanes: 2\nepochs: 1\n"
+	_, first := submit(t, root, text, "workers.records=2")
+	trainTo(t, first, 1, "first.safetensors")
+	for set, want := range map[string]int{"seed=1": 2, "global_batch=6": 3, "lanes=1": 4, "workers.records=8": 8} {
+		_, j := submit(t, root, "name: job\ndata: {train: images}\nmodel: first.safetensors\n", set)
+		if got := j.Spec.Workers.Records; got != want || j.Plan.WholeBatch() != "" {
+			t.Errorf("%s: workers.records is %d, want %d; over the whole batch: %q", set, got, want, j.Plan.WholeBatch())
+		}
+	}
+}
