@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/lockstep-ml/lockstep/internal/base/cost"
 	"github.com/lockstep-ml/lockstep/internal/testing/hubtest"
 	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/job"
@@ -49,6 +50,22 @@ func resolveScaled(t *testing.T, root string, spec *job.Spec) *Job {
 	return j
 }
 
+// slowestOfEight returns the factor by which the cost model lengthens a step that only computes, because one machine is late.
+func slowestOfEight() float64 {
+	step := cost.Job{Lanes: 8, Forward: 1e15}.Step(make([]cost.Worker, 8), cost.Link{BitsPerSecond: 10e9})
+	return step.Seconds() / step.Compute
+}
+
+func TestScaleWarnsOfFullFineTuningWithALargerBatch(t *testing.T) {
+	root := scaleRoot(t)
+	for set, want := range map[string]bool{"seed=1": true, "global_batch=32": false} {
+		j := resolveScaled(t, root, decodeScaled(t, sizedJobs()["texts"]+"epochs: 2000\n", "scale={machines: 8, cores: 1, network: 10Gbit, latency: 0s}", set))
+		if notes := strings.Join(j.Notes(), "\n"); strings.Contains(notes, "may lose quality") != want {
+			t.Errorf("%s: %s", set, notes)
+		}
+	}
+}
+
 func TestScalePlansEveryKindOfJob(t *testing.T) {
 	root := scaleRoot(t)
 	for kind, text := range tier.SampleKeys(t, tier.CI, 3, map[string]string{
@@ -60,8 +77,8 @@ func TestScalePlansEveryKindOfJob(t *testing.T) {
 		const cluster = "scale={machines: 8, cores: 1, network: 10Gbit, latency: 0s}"
 		j := resolveScaled(t, root, decodeScaled(t, text, cluster, "scale.adjust=[epochs]", "workers.max=64"))
 		s := j.Spec
-		if s.Scale.Planned != 8 || s.Lanes%8 != 0 || s.Workers.Max != s.Lanes || s.Has("scale.adjust") || j.choice.speedup < 3/1.09 {
-			t.Errorf("%s: expected 8 machines that are at least 3 times as fast, less 9 %% for the slowest of them, got %.1f:\n%s", kind, j.choice.speedup, s.Canonical())
+		if s.Scale.Planned != 8 || s.Lanes%8 != 0 || s.Workers.Max != s.Lanes || s.Has("scale.adjust") || j.choice.speedup*slowestOfEight() < 3 {
+			t.Errorf("%s: expected 8 machines that are at least 3 times as fast if none is late, got %.2f:\n%s", kind, j.choice.speedup, s.Canonical())
 		}
 		if plan := j.Cost().Plan; plan.Machines != 8 || plan.BitsPerSecond != 10e9 || !strings.Contains(strings.Join(j.Notes(), "\n"), "scale: on 8 machines") {
 			t.Errorf("%s: plan %+v, notes %q", kind, plan, j.Notes())

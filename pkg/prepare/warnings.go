@@ -35,7 +35,7 @@ func (j *Job) Warnings() []dataset.Warning {
 	if j.folders != nil {
 		warnings = append(warnings, j.folders.warnings...)
 	}
-	warnings = append(warnings, slices.Concat(tasks.Of(j.Spec).Warnings(j.Spec, &j.Train.Manifest.Fit), j.calibrationWarnings(), j.answerWarnings(), j.loraWarnings(), j.scaleWarnings())...)
+	warnings = append(warnings, slices.Concat(tasks.Of(j.Spec).Warnings(j.Spec, &j.Train.Manifest.Fit), j.calibrationWarnings(), j.answerWarnings(), j.loraWarnings(), j.scaleWarnings(), j.qualityWarnings())...)
 	if msg := j.Start.Warning(); msg != "" {
 		warnings = append(warnings, dataset.Warning{Field: "start.weights", Message: msg})
 	}
