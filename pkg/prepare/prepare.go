@@ -172,7 +172,10 @@ func resolvePinned(ctx context.Context, spec *job.Spec, root string, start *star
 	if err != nil {
 		return nil, explainClasses(spec, old, own, data.Train.ClassNames(), err)
 	}
-	if j, err = plan(j, data); err != nil {
+	if j, err = j.withMuonDefaults(data); err == nil {
+		j, err = plan(j, data)
+	}
+	if err != nil {
 		return nil, err
 	}
 	j.isolate(start)

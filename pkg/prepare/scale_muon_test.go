@@ -94,3 +94,26 @@ func TestScaleAddsLocalStepsOnlyToMuon(t *testing.T) {
 		}
 	}
 }
+
+func TestMuonWithoutARateGetsTheSettingsOfPlans(t *testing.T) {
+	root := textRoot(t)
+	for set, want := range map[string][4]float64{
+		"seed=1":                       {0.02, 0.8, 0.95, 0.6},
+		"epochs=400":                   {0.02, 0.9, 0.95, 0.6},
+		"optimizer.muon.beta2=0.99":    {0.02, 0.8, 0.99, 0.6},
+		"schedule={cosine: {hold: 0}}": {0.02, 0.8, 0.95, 0},
+		"optimizer.muon.lr=0.01":       {0.01, 0.9, 0.999, 0},
+		"schedule=constant":            {0.004, 0.9, 0.999, 0},
+		"model=[{embedding: 512}, {dense: 2048}, dense]": {0.01, 0.8, 0.95, 0.6},
+	} {
+		s := resolveScaled(t, root, decodeScaled(t, nextCharacter, "optimizer=muon", set)).Spec
+		muon := s.Net.Optimizer
+		hold, _ := s.Net.Schedule.Fields["hold"].(float64)
+		if got := [...]float64{learningRate(muon), number("optimizer", muon, "momentum"), number("optimizer", muon, "beta2"), hold}; got != want {
+			t.Errorf("%s: lr, momentum, beta2 and hold are %v, want %v", set, got, want)
+		}
+		if again := resolveScaled(t, root, s).Spec.Canonical(); !bytes.Equal(again, s.Canonical()) {
+			t.Errorf("the resolved job changes when it is resolved again:\n%s\n%s", s.Canonical(), again)
+		}
+	}
+}

@@ -138,6 +138,11 @@ func SuitsMuon(s *job.Spec) bool {
 	return len(s.Pretrained) == 0 && s.Start.Weights == "" && (!s.Has("schedule") || kind == "cosine" || kind == "one_cycle")
 }
 
+// LacksMuonRate reports whether a job names Muon without a learning rate, so that resolving may choose its settings.
+func LacksMuonRate(s *job.Spec) bool {
+	return s.Net.Optimizer.Kind == "muon" && s.Net.Optimizer.Fields["lr"] == nil
+}
+
 // AutoTraining holds the defaults of an automatic job's training.
 type AutoTraining struct {
 	// Optimizer has the fields of AdamW, or of Muon.

@@ -1,0 +1,75 @@
+package prepare
+
+import (
+	"cmp"
+	"math"
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/internal/task/draft"
+	"github.com/lockstep-ml/lockstep/pkg/dataset"
+	"github.com/lockstep-ml/lockstep/pkg/job"
+	"github.com/lockstep-ml/lockstep/pkg/nn"
+)
+
+// Muon's settings for new jobs, with or without a plan. Resolving writes them into the job, so the defaults of
+// package nn stay those of stored jobs.
+const (
+	// A job of fewer than shortRun steps gets shortMomentum.
+	shortRun, shortMomentum = 5000, 0.8
+	// muonWidth is that of the widest networks on which maxMuonRate was measured. The spectral norm of an update
+	// grows with the root of the width, so the default rate of wider ones falls with it.
+	muonWidth = 128
+)
+
+// measuredWithMuon reports whether a job learns from images or predicts the next token, from scratch.
+func measuredWithMuon(s *job.Spec) bool {
+	return slices.Contains([]string{"images", "idx", "text", "language"}, s.Data.Format) && draft.SuitsMuon(s) &&
+		!s.Has("recipe") && !s.Has("local_steps")
+}
+
+// withMuonDefaults gives the settings of plans to a job that names Muon, but no learning rate. A named rate
+// was tuned with the other settings as they are.
+func (j *Job) withMuonDefaults(data dataset.Manifests) (*Job, error) {
+	if !draft.LacksMuonRate(j.Spec) || !measuredWithMuon(j.Spec) {
+		return j, nil
+	}
+	rate := draft.ScaleRate(maxMuonRate, math.Sqrt(min(muonWidth/float64(j.width()), 1)))
+	d := j.tunedMuon(draft.Overlay(j.Spec.Net.Optimizer.Fields, object{"lr": rate}))
+	if steps, _ := j.Length(); !j.Spec.Has("schedule") {
+		d.Replace("schedule.cosine.warmup", steps/20)
+	}
+	spec, err := d.Apply()
+	if err != nil {
+		return nil, err
+	}
+	return fit(spec, j.Root, data)
+}
+
+// tunedMuon returns the job with Muon of some fields. It adds short running means, and a rate that is held and then falls.
+func (j *Job) tunedMuon(fields object) *draft.Draft {
+	d, tuned := &draft.Draft{Spec: j.Spec}, object{"beta1": scaledBeta1, "beta2": scaledBeta2}
+	if steps, _ := j.Length(); steps < shortRun {
+		tuned["momentum"] = shortMomentum
+	}
+	d.Replace("optimizer", object{"muon": draft.Overlay(tuned, fields)})
+	if schedule := d.Net.Schedule; schedule.Kind != "one_cycle" {
+		replaceFields(d, "schedule", nn.Node{Kind: "cosine", Fields: schedule.Fields}, object{"hold": cmp.Or(schedule.Fields["hold"], any(scaledHold))})
+	}
+	return d
+}
+
+// width returns the highest rank that a matrix of the network can have, with flattened filters.
+func (j *Job) width() int {
+	widest := 1
+	for _, t := range j.Plan.Tensors() {
+		if len(t.Shape) < 2 {
+			continue
+		}
+		columns := 1
+		for _, n := range t.Shape[1:] {
+			columns *= n
+		}
+		widest = max(widest, min(t.Shape[0], columns))
+	}
+	return widest
+}
