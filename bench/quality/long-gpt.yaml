@@ -1,6 +1,6 @@
 # The GPT of examples/shakespeare-gpt, for one pass over a part of a dictionary.
 name: long-gpt
-data: {format: text, train: {path: input.txt, take: 22000000}, test: {fraction: 0.01}, length: 128}
+data: {format: text, train: {path: input.txt, take: 32000000}, test: {fraction: 0.01}, length: 128}
 model:
   - embedding: {dim: 128, deviation: 0.02}
   - positions
