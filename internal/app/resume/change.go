@@ -43,9 +43,6 @@ func changedFields(a, b *job.Spec) (changed []string) {
 		}
 	}
 	for _, field := range slices.Compact(slices.Sorted(slices.Values(fields))) {
-		if field == "precision" && a.Net.Int8 == b.Net.Int8 && a.Net.Mixed == b.Net.Mixed { // float32 need not be named
-			continue
-		}
 		if !slices.Contains(placement(), field) && a.Copy(field).Override() != b.Copy(field).Override() {
 			changed = append(changed, field)
 		}

@@ -1,7 +1,6 @@
 package resume
 
 import (
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -9,7 +8,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/lockstep-ml/lockstep/internal/testing/randommodel"
 	"github.com/lockstep-ml/lockstep/pkg/checkpoint"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 )
@@ -88,34 +86,6 @@ func TestChangedJobs(t *testing.T) {
 		}
 		if (got == nil) != (c.refusal != "") || !strings.Contains(said.String(), c.refusal) || got == nil && !k.has(jobFile) {
 			t.Errorf("%s, then %s at epoch %d step %d: said %q, want the refusal %q", c.both, c.change, c.epoch, c.step, said, c.refusal)
-		}
-	}
-}
-
-// Release 0.6 resolved this job without a precision, and 0.4 did not record the result.
-func TestTrainingKeepsItsPrecision(t *testing.T) {
-	root := t.TempDir()
-	must(t, randommodel.Llama{Vocabulary: 512, Width: 384, Inner: 1536, Layers: 2, Heads: 4, KVHeads: 4, Tied: true}.Write(root))
-	must(t, os.WriteFile(filepath.Join(root, "text.txt"), []byte(randommodel.Text(1024)), 0o644))
-	next := successor(t, root, "data={format: language, train: text.txt, length: 32}; model={pretrained: ., mode: lora}; loss=null")
-	now, err := next.resolve(t.Context(), next.Spec)
-	must(t, err)
-	then, err := now.Spec.With(job.Setting{Path: "precision"})
-	must(t, err)
-	for release, resolved := range map[string][]string{"0.4": nil, "0.6": {string(then.Canonical())}, "0.7": {string(now.Spec.Canonical())}} {
-		s, _ := newStore(t)
-		k, err := s.Create("toy", next.Job)
-		must(t, err)
-		k.Resolved = resolved
-		_, err = checkpoint.Save(filepath.Join(k.Workers(), "w1"), "toy-1.abc", &checkpoint.State{Cursor: checkpoint.Cursor{Step: 1}})
-		must(t, errors.Join(err, k.Save(), k.Close()))
-		for range 2 { // it is interrupted again
-			got, err := s.Continue(t.Context(), next)
-			must(t, err)
-			if old := release != "0.7"; !got.takenOver || (got.InFloat32 != nil) != old || len(got.Resolved) != 1 || slices.Contains(got.Resolved, string(then.Canonical())) != old {
-				t.Errorf("a training of %s keeps float32: %t, and accepts the checkpoints of %q", release, got.InFloat32 != nil, got.Resolved)
-			}
-			must(t, errors.Join(got.Save(), got.Release()))
 		}
 	}
 }

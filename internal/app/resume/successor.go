@@ -34,33 +34,6 @@ func (n *Successor) resolve(ctx context.Context, spec *job.Spec) (*prepare.Job, 
 	return j, err
 }
 
-// resolveInFloat32 is resolve as up to release 0.6, which chose no precision. The hash of a model covers the
-// text of its job, so the result does not name one either.
-func (n *Successor) resolveInFloat32(ctx context.Context, spec *job.Spec) (*prepare.Job, error) {
-	spec, err := spec.With(job.Setting{Path: "precision", Value: "float32"})
-	if err != nil {
-		return nil, err
-	}
-	j, err := n.resolve(ctx, spec)
-	if err == nil {
-		j.Spec, err = j.Spec.With(job.Setting{Path: "precision"})
-	}
-	return j, err
-}
-
-// after returns n as it would continue an earlier job: one that began in float32 does not get the default of a new one.
-func (n *Successor) after(ctx context.Context, earlier *job.Spec) (next *prepare.Job, err error) {
-	if n.resolved == nil {
-		if n.resolved, err = n.resolve(ctx, n.Spec); err != nil {
-			return nil, err
-		}
-	}
-	if n.resolved.PrecisionNote() == "" || earlier.Net.Mixed || earlier.Net.Int8 {
-		return n.resolved, nil
-	}
-	return n.resolveInFloat32(ctx, n.Spec)
-}
-
 // earlier returns the resolved job of a training. Release 0.4 did not record that.
 func (n *Successor) earlier(ctx context.Context, t *Training) (*job.Spec, error) {
 	if len(t.Resolved) == 0 {
@@ -69,9 +42,6 @@ func (n *Successor) earlier(ctx context.Context, t *Training) (*job.Spec, error)
 			return nil, err
 		}
 		j, err := n.resolve(ctx, spec)
-		if err == nil && j.PrecisionNote() != "" { // nor did it choose a precision
-			j, err = n.resolveInFloat32(ctx, spec)
-		}
 		if err != nil {
 			return nil, err
 		}
@@ -82,12 +52,14 @@ func (n *Successor) earlier(ctx context.Context, t *Training) (*job.Spec, error)
 
 // takeOver makes a claimed training that of n, or returns why its finished steps are not those of n.
 // It verifies the checkpoint, which takes long, only if the fields of the jobs leave a chance.
-func (n *Successor) takeOver(ctx context.Context, t *Training, collect func() error) error {
-	spec, err := n.earlier(ctx, t)
-	if err != nil {
-		return err
+func (n *Successor) takeOver(ctx context.Context, t *Training, collect func() error) (err error) {
+	if n.resolved == nil {
+		if n.resolved, err = n.resolve(ctx, n.Spec); err != nil {
+			return err
+		}
 	}
-	next, err := n.after(ctx, spec)
+	next := n.resolved
+	spec, err := n.earlier(ctx, t)
 	if err != nil {
 		return err
 	}
@@ -109,9 +81,6 @@ func (n *Successor) takeOver(ctx context.Context, t *Training, collect func() er
 		if t.Steps = int64(steps); next.Refit != nil {
 			t.Steps *= 2
 		}
-	}
-	if next != n.resolved {
-		t.InFloat32 = next.Spec
 	}
 	t.Job.Spec, t.takenOver = n.Job.Spec, true
 	t.Runs(string(next.Spec.Canonical()))
@@ -154,8 +123,7 @@ func (t *Training) EarlierJobs() (files []string, err error) {
 // of its source whose finished steps it leaves as they are. The caller must close it.
 func (s Store) Continue(ctx context.Context, n *Successor) (*Training, error) {
 	t, err := s.Find(ctx, n.Job)
-	hasDefaults := len(n.Spec.Pretrained) > 0 || n.Spec.Scale != nil
-	if t != nil && (len(t.Resolved) > 1 || n.Spec.Workers.Min > 1 || hasDefaults) { // its checkpoint may be of another job, other workers or other defaults
+	if t != nil && (len(t.Resolved) > 1 || n.Spec.Workers.Min > 1) { // its checkpoint may be of another job, or of other workers
 		_ = n.takeOver(ctx, t, func() error { return nil }) // otherwise the workers decide
 	}
 	if t != nil || err != nil {

@@ -18,7 +18,6 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/storage/atomicfile"
 	"github.com/lockstep-ml/lockstep/internal/storage/filelock"
 	"github.com/lockstep-ml/lockstep/pkg/checkpoint"
-	"github.com/lockstep-ml/lockstep/pkg/job"
 )
 
 // The content of a training's folder.
@@ -51,9 +50,6 @@ type Record struct {
 // Training is the folder of one training.
 type Training struct {
 	Record
-	// InFloat32 is the resolved job to go on with, if a new training would get another precision; otherwise nil.
-	InFloat32 *job.Spec
-
 	dir  string
 	say  func(string)
 	lock io.Closer

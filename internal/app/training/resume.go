@@ -82,16 +82,6 @@ func (r *Resumption) open(ctx context.Context, file *jobfile.File, spec *job.Spe
 	return ctx.Err()
 }
 
-// openFor is open, and returns the job with which the training goes on. It puts that into the request.
-func (r *Resumption) openFor(ctx context.Context, file *jobfile.File, spec *job.Spec, request *pb.SubmitRequest, warn io.Writer) (*job.Spec, error) {
-	if err := r.open(ctx, file, spec, request.GetDataRoot(), warn); err != nil || r.kept == nil || r.kept.InFloat32 == nil {
-		return spec, err
-	}
-	fmt.Fprintln(warn, "lockstep: it stays in float32, in which it began")
-	request.JobYaml, request.Overrides = r.kept.InFloat32.Canonical(), nil
-	return r.kept.InFloat32, nil
-}
-
 // find sets kept if there is a training to continue. With --fresh, it removes all those of the same job instead.
 func (r *Resumption) find(ctx context.Context, store resume.Store, next *resume.Successor) (err error) {
 	if r.Fresh {

@@ -80,7 +80,7 @@ func (t *Training) Run(ctx context.Context, spec *job.Spec, request *pb.SubmitRe
 	if err := t.checkOut(ctx, spec, root, resolved); err != nil {
 		return nil, err
 	}
-	if spec, err = t.Resume.openFor(ctx, &t.File, spec, request, t.On.Log); err != nil {
+	if err := t.Resume.open(ctx, &t.File, spec, root, t.On.Log); err != nil {
 		return nil, err
 	}
 	if !t.On.Local.InProcess {

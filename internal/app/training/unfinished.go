@@ -1,7 +1,6 @@
 package training
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -55,7 +54,7 @@ func (t *Training) WriteUnfinished(ctx context.Context, spec *job.Spec, root str
 	}
 	defer func() { err = errors.Join(err, kept.Release()) }()
 	reading, end := display.Reading(ctx, t.On.Log)
-	j, err := prepare.New(reading, cmp.Or(kept.InFloat32, spec), root)
+	j, err := prepare.New(reading, spec, root)
 	end()
 	if err != nil {
 		return nil, usererr.Usage(err)

@@ -23,7 +23,7 @@ const Number = "0.7"
 //
 // Coordinators admit only workers and coordinators of their own edition. If a ring mixed
 // editions, its replicas would differ, and a healthy machine would be blamed for it.
-const Edition = 8
+const Edition = 9
 
 // LogVersion is the version of the entries in the Raft log. Raise it, at most once per release, when operations or
 // their effects change. A coordinator reads the entries of earlier versions, but forms a group only with its own.
