@@ -24,7 +24,8 @@ const (
 // measuredWithMuon reports whether a job learns from images or predicts the next token, from scratch.
 func measuredWithMuon(s *job.Spec) bool {
 	return slices.Contains([]string{"images", "idx", "text", "language"}, s.Data.Format) && draft.SuitsMuon(s) &&
-		!s.Has("recipe") && !s.Has("local_steps")
+		!s.Has("recipe") && !s.Has("local_steps") &&
+		!slices.ContainsFunc(s.Net.Groups, func(g nn.Group) bool { return len(g.Optimizer) > 0 || g.Schedule.Kind != "" })
 }
 
 // withMuonDefaults gives the settings of plans to a job that names Muon, but no learning rate. A named rate

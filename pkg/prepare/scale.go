@@ -95,10 +95,18 @@ func (p *planner) setNorm(d *draft.Draft, lane int) bool {
 	return true
 }
 
+// stepsPerEpoch returns the steps of an epoch with another batch.
+func (p *planner) stepsPerEpoch(batch int) int {
+	records := int(p.base.Train.Manifest.Records) / max(p.base.Spec.Draws, 1)
+	if p.base.Spec.DropLast {
+		return max(records/batch, 1)
+	}
+	return (records + batch - 1) / batch
+}
+
 // setLength changes the length of the training by a factor, in records, and returns its steps.
 func (p *planner) setLength(d *draft.Draft, batch int, stretch float64) (steps int, ok bool) {
-	records := int(p.base.Train.Manifest.Records)
-	perEpoch := (records + batch - 1) / batch
+	perEpoch := p.stepsPerEpoch(batch)
 	if !p.open("epochs") || max(stretch, 1/stretch) <= freeStretch && !d.Has("steps") {
 		steps, _ = d.Length(perEpoch)
 		return steps, stretch <= freeStretch && (!d.Has("steps") || batch == p.base.Spec.GlobalBatch)

@@ -45,7 +45,7 @@ func (p *planner) stretch(growth float64) float64 {
 	case p.base.Spec.Net.Optimizer.Kind == "sgd":
 		critical = criticalSGD
 	}
-	if !p.open("lr") { // without a higher rate, fewer steps learn less
+	if !p.raisesRate() { // without a higher rate, fewer steps learn less
 		critical *= 4
 	}
 	return p.records * (1 + float64((growth-1)*min(critical/math.Sqrt(p.records*float64(steps)), 1)))

@@ -15,7 +15,7 @@ import (
 // average of the parameters keeps its fraction of the steps.
 func (p *planner) setOptimizer(d *draft.Draft, growth float64, steps int) {
 	optimizer, changed := d.Net.Optimizer, object{}
-	if p.open("lr") {
+	if p.raisesRate() {
 		changed["lr"] = draft.ScaleRate(learningRate(optimizer), draft.RateFactor(optimizer.Kind, min(growth, p.maxRateGrowth())))
 	}
 	if p.suitsLargeBatches() {
@@ -28,13 +28,20 @@ func (p *planner) setOptimizer(d *draft.Draft, growth float64, steps int) {
 	replaceFields(d, "optimizer", optimizer, changed)
 }
 
+// raisesRate reports whether the learning rate follows the batch. No rule is known for adadelta, and a group
+// with its own schedule would get no warm-up.
+func (p *planner) raisesRate() bool {
+	net := p.base.Spec.Net
+	return p.open("lr") && net.Optimizer.Kind != "adadelta" && !slices.ContainsFunc(net.Groups, func(g nn.Group) bool { return g.Schedule.Kind != "" })
+}
+
 // setSchedule fits the schedule to a new batch and number of steps: the rate falls at the same fractions of the
 // training. It returns false if a warm-up that the job names would take too many of the steps.
 func (p *planner) setSchedule(d *draft.Draft, growth float64, batch, steps int) bool {
 	schedule, changed, ok := d.Net.Schedule, object{}, true
 	schedule.Kind = cmp.Or(schedule.Kind, "constant")
 	old, _ := p.base.Length()
-	perEpoch := (int(p.base.Train.Manifest.Records) + batch - 1) / batch
+	perEpoch := p.stepsPerEpoch(batch)
 	if stretch := float64(steps) * float64(p.base.StepsPerEpoch()) / (float64(old) * float64(perEpoch)); stretch > freeStretch {
 		switch schedule.Kind {
 		case "step":
@@ -48,7 +55,8 @@ func (p *planner) setSchedule(d *draft.Draft, growth float64, batch, steps int) 
 	case growth == 1 && p.records == 1:
 	case !p.open("warmup"):
 		ok = min(warmup/float64(steps), number("schedule", schedule, "max_warmup")) <= max(draft.MaxWarmup, warmup/float64(old))
-	case schedule.Kind != "one_cycle": // which rises by itself
+	case schedule.Kind == "one_cycle", schedule.Kind == "table" && warmup == 0 && p.base.Plan.RateFactor(0) < 0.5: // it rises by itself
+	default:
 		fraction := max(warmup/float64(old), minScaledWarmup*math.Sqrt(growth))
 		changed["warmup"] = int(min(fraction, draft.MaxWarmup) * float64(steps))
 	}

@@ -251,3 +251,15 @@ func TestScaleTunesAdamForLargeBatches(t *testing.T) {
 		}
 	}
 }
+
+func TestScaleKeepsTheRecipeOfAScript(t *testing.T) {
+	j := resolveScaled(t, scaleRoot(t), decodeScaled(t, tunedLayers, "optimizer={adadelta: 1}", "schedule={table: {factors: [0.1, 1, 0]}}", "draws=2", "drop_last=true"))
+	p := newPlanner(j, job.Scale{Adjust: job.AdjustableSettings()})
+	planned, ok := p.fit(variant{machines: 8, lanes: 8, growth: 8})
+	if !ok {
+		t.Fatal("no variant")
+	}
+	if net := planned.Spec.Net; learningRate(net.Optimizer) != 1 || net.Schedule.Fields["warmup"] != nil || p.stepsPerEpoch(1024) != planned.StepsPerEpoch() {
+		t.Errorf("%d steps per epoch, planned as %d:\n%s", planned.StepsPerEpoch(), p.stepsPerEpoch(1024), planned.Spec.Canonical())
+	}
+}
