@@ -8,6 +8,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/display"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
 	"github.com/lockstep-ml/lockstep/internal/storage/hub"
+	"github.com/lockstep-ml/lockstep/internal/task/draft"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
 )
@@ -23,13 +24,13 @@ func Pin(ctx context.Context, spec *job.Spec, root string, warn io.Writer) (*job
 	return spec, err
 }
 
-// Resolve returns a job with all settings that "model: auto", its pretrained models or the field scale leave open.
+// Resolve returns a job with all settings that "model: auto", its pretrained models, Muon or the field scale leave open.
 func Resolve(ctx context.Context, spec *job.Spec, root string, warn io.Writer) (*job.Spec, error) {
 	spec, _, err := prepare.Complete(ctx, spec, root)
 	if err != nil {
 		return nil, usererr.Usage(err)
 	}
-	if spec, err = Pin(ctx, spec, root, warn); err != nil || len(spec.Pretrained) == 0 && spec.Scale == nil {
+	if spec, err = Pin(ctx, spec, root, warn); err != nil || len(spec.Pretrained) == 0 && spec.Scale == nil && !draft.LacksMuonRate(spec) {
 		return spec, err
 	}
 	j, err := prepare.Resolve(ctx, spec, root)

@@ -16,6 +16,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/runner"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
+	"github.com/lockstep-ml/lockstep/internal/task/draft"
 	"github.com/lockstep-ml/lockstep/internal/tracking/tune"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
@@ -48,8 +49,8 @@ func (t *Tuning) runLocally(ctx context.Context) (*Result, error) {
 	t.warn(warnings)
 	fmt.Fprintf(t.On.Log, "training locally on %s; -c HOST:PORT runs the search on a cluster\n", display.Plural(t.On.Local.Workers, "worker"))
 	report, err := t.runStudy(ctx)
-	if errors.Is(err, tune.ErrOther) && t.job.Resolved.Net.Mixed && !spec.Has("precision") {
-		report, err = t.resumeInFloat32(ctx, spec, request.GetDataRoot(), err)
+	if errors.Is(err, tune.ErrOther) {
+		report, err = t.resumeReleased(ctx, spec, request.GetDataRoot(), err)
 	}
 	if errors.Is(err, tune.ErrOther) {
 		return nil, usererr.Usage(err)
@@ -97,16 +98,25 @@ func (t *Tuning) runStudy(ctx context.Context) (report *tune.Report, err error) 
 	return report, err
 }
 
-// resumeInFloat32 is runStudy for a study of release 0.6 or older, which chose no precision. If the file
-// has no such study either, it returns other.
-func (t *Tuning) resumeInFloat32(ctx context.Context, spec *job.Spec, root string, other error) (*tune.Report, error) {
-	kept := job.Setting{Path: "precision", Value: "float32"}
+// resumeReleased is runStudy for a study of release 0.6 or older, which chose no precision and no settings of Muon.
+// If the file has no such study either, it returns other.
+func (t *Tuning) resumeReleased(ctx context.Context, spec *job.Spec, root string, other error) (*tune.Report, error) {
+	var kept job.Setting
+	switch {
+	case t.job.Resolved.Net.Mixed && !spec.Has("precision"):
+		kept = job.Setting{Path: "precision", Value: "float32"}
+	case draft.LacksMuonRate(spec):
+		kept = job.Setting{Path: "optimizer.muon.lr", Value: 0.004}
+	default:
+		return nil, other
+	}
+	given := spec.Copy(strings.TrimSuffix(kept.Path, ".muon.lr"))
 	spec, err := spec.With(kept)
 	if err == nil {
 		spec, err = jobfile.Resolve(ctx, spec, root, t.On.Log)
 	}
 	if err == nil {
-		t.job.Resolved, err = spec.With(job.Setting{Path: kept.Path})
+		t.job.Resolved, err = spec.With(given)
 	}
 	if err != nil {
 		return nil, err
@@ -117,7 +127,7 @@ func (t *Tuning) resumeInFloat32(ctx context.Context, spec *job.Spec, root strin
 	if errors.Is(err, tune.ErrOther) {
 		return nil, other
 	}
-	fmt.Fprintf(t.On.Log, "lockstep: the search of %s has stayed in float32, in which it began\n", t.StudyFile)
+	fmt.Fprintf(t.On.Log, "lockstep: the search of %s has kept %s, with which it began\n", t.StudyFile, kept.Override())
 	return report, err
 }
 

@@ -16,6 +16,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/base/child"
 	"github.com/lockstep-ml/lockstep/internal/intake"
+	"github.com/lockstep-ml/lockstep/internal/tracking/tune"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
@@ -186,5 +187,15 @@ func TestSearchOfRelease06StaysInFloat32(t *testing.T) {
 			c.lead()
 			c.endTrial(1, want...)
 		})
+	}
+}
+
+func TestSearchOfRelease06KeepsTheRateOfMuon(t *testing.T) {
+	for optimizer, want := range map[string]bool{"muon": true, "{muon: {adamw_lr_factor: 0.5}}": true, "{muon: {lr: 0.01}}": false, "{muon: 0.01}": false, "adam": false} {
+		s := &trials{baseline: &pb.SubmitRequest{}, search: &cluster.Search{}}
+		s.search.Spec = []byte("name: a\noptimizer: " + optimizer + "\nepochs: 1\n")
+		if got := s.request(tune.Trial{}).Overrides; slices.Contains(got, "optimizer.muon.lr=0.004") != want {
+			t.Errorf("%s: %q", optimizer, got)
+		}
 	}
 }

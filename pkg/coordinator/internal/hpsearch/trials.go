@@ -220,12 +220,22 @@ func (s *trials) awaitTurn(ctx context.Context, index int) (string, error) {
 // request returns the job of a trial.
 func (s *trials) request(t tune.Trial) *pb.SubmitRequest {
 	r := proto.CloneOf(s.baseline)
+	if !s.search.DefaultPrecision && lacksMuonRate(s.search.Spec) { // release 0.6 chose no settings of Muon either
+		r.Overrides = append(r.Overrides, "optimizer.muon.lr=0.004")
+	}
 	r.Overrides = append(r.Overrides, t.Settings...)
 	return r
 }
 
 // namesPrecision reports whether a canonical job file has that field.
 func namesPrecision(spec []byte) bool { return bytes.Contains(spec, []byte("\nprecision: ")) }
+
+// lacksMuonRate reports whether a canonical job file has Muon without a learning rate.
+func lacksMuonRate(spec []byte) bool {
+	_, rest, _ := bytes.Cut(spec, []byte("\noptimizer: "))
+	line, _, _ := bytes.Cut(rest, []byte("\n"))
+	return string(line) == "muon" || bytes.HasPrefix(line, []byte("{muon: {")) && !bytes.Contains(line, []byte("lr: "))
+}
 
 // check returns the command that queues the job of a trial.
 func (s *trials) check(ctx context.Context, t tune.Trial) (*cluster.Submit, error) {
