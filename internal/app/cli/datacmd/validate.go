@@ -132,7 +132,7 @@ type checkedView struct {
 	Inputs  []shard.Feature `json:"inputs,omitempty"`
 	Outputs []outputView    `json:"outputs,omitempty"`
 
-	// Resolved is the job with its defaults, as YAML, if it is automatic, or has a pretrained model or the field scale.
+	// Resolved is the job with its defaults, as YAML, if it is automatic, or has a pretrained model, Muon or the field scale.
 	Resolved string `json:"resolved,omitempty"`
 	// Table has the inferred columns of an automatic job.
 	Table *profile.Table `json:"table,omitempty"`
@@ -206,7 +206,7 @@ func viewChecked(c *jobfile.Checked) checkedView {
 		return m.Records
 	}
 	var resolved string
-	if len(c.Spec.Pretrained) > 0 || c.Automatic || c.Spec.Scale != nil {
+	if len(c.Spec.Pretrained) > 0 || c.Automatic || c.Spec.Scale != nil || c.Spec.Net.Optimizer.Kind == "muon" {
 		resolved = string(c.Spec.Canonical())
 	}
 	return checkedView{
