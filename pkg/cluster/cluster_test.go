@@ -129,8 +129,8 @@ func TestJobContinuesInAnotherEdition(t *testing.T) {
 		return all
 	}
 	start := func(edition uint32) {
-		p := newPlanner(s, View{Now: startOf(), Edition: edition})
-		p.start(s.jobs[id], []Worker{{ID: "w2"}}, nil, "w1 is lost")
+		p := newPlanner(s, View{Now: startOf(), Edition: edition, Workers: []Worker{{ID: "w2"}}})
+		p.start(s.jobs[id], p.ranked, nil, "w1 is lost")
 		must(t, s, p.decisions[0].Op)
 	}
 	const note = "edition 5 continues what edition 4 began"

@@ -79,7 +79,7 @@ func (p *planner) evict(j *Job) {
 	}
 	members, _ := p.membersAndGuests(j)
 	kept, _ := split(members, func(w Worker) bool { return p.welcome(j, w) })
-	if p.suffice(j, kept) && p.advanced(j, kept, members) {
+	if p.suffice(j, kept) && advanced(j, kept, members) {
 		p.shrink(j, kept, why)
 	} else {
 		p.suspend(j, "because "+why)

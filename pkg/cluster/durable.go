@@ -23,12 +23,6 @@ func copied(points []Checkpoint, i int) {
 
 func (k Checkpoint) hasCopy() bool { return k.Copied }
 
-// restores reports whether the workers have no state from which j may continue, except the copy.
-func (p *planner) restores(j *Job, chosen []Worker) bool {
-	floor := j.Floor()
-	return floor != nil && floor.durable() && !slices.ContainsFunc(chosen, func(w Worker) bool { return p.holds(j, w) })
-}
-
 // remaining says from where j continues without the checkpoints that only workers have.
 func (j *Job) remaining() string {
 	for _, k := range slices.Backward(j.Checkpoints) {
@@ -65,7 +59,7 @@ func (j *Job) rewindAfter() time.Duration {
 // of an older edition had no chance to store one, and may have trained for weeks: it waits.
 func (p *planner) rewinds(j *Job) bool {
 	floor := j.Floor()
-	if floor == nil || floor.durable() || j.HeldAt.IsZero() || p.since(j.HeldAt) < j.rewindAfter() || !p.mayRewind(j) {
+	if floor == nil || floor.durable() || j.HeldAt.IsZero() || since(p.now, j.HeldAt) < j.rewindAfter() || !p.mayRewind(j) {
 		return false
 	}
 	for id := range p.holding(j) {

@@ -55,7 +55,7 @@ func (p *planner) continues(j *Job, workers []Worker) bool {
 }
 
 // advanced reports whether some workers have a state of j that is as advanced as any that all have.
-func (p *planner) advanced(j *Job, some, all []Worker) bool {
+func advanced(j *Job, some, all []Worker) bool {
 	best := newest(j, all)
 	return slices.ContainsFunc(some, func(w Worker) bool { return w.Held[j.Key].Compare(best) >= 0 })
 }

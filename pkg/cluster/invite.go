@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/lockstep-ml/lockstep/internal/base/placement"
 )
 
 // How workers join a job without stopping it.
@@ -110,7 +112,7 @@ func serves(j *Job, w Worker) bool {
 // finishing reports whether w, which j is to get, may still compute a long step of another job.
 func (p *planner) finishing(j *Job, w Worker) bool {
 	if i := invitation(j, w); i != nil {
-		return !ready(j, w) && p.since(i.At) < i.Busy
+		return !ready(j, w) && since(p.now, i.At) < i.Busy
 	}
 	return p.leaving[w.ID] > 0
 }
@@ -121,7 +123,7 @@ func (p *planner) gathered(j *Job, workers []Worker) bool {
 	prepared, others := split(workers, func(w Worker) bool { return ready(j, w) })
 	return !slices.ContainsFunc(others, func(w Worker) bool { return !serves(j, w) }) || slices.ContainsFunc(prepared, func(w Worker) bool {
 		i := j.Invitation(w.ID)
-		return p.since(w.ReadyAt) >= min(max(w.ReadyAt.Sub(i.At), minGather), maxGather)
+		return since(p.now, w.ReadyAt) >= min(max(w.ReadyAt.Sub(i.At), minGather), maxGather)
 	})
 }
 
@@ -129,7 +131,7 @@ func (p *planner) gathered(j *Job, workers []Worker) bool {
 // others are invited. It returns nil if j must wait for them.
 func (p *planner) starters(j *Job, chosen []Worker) []Worker {
 	present, _ := split(chosen, func(w Worker) bool { return serves(j, w) || ready(j, w) })
-	if j.Phase == Running && p.suffice(j, present) && p.advanced(j, present, chosen) {
+	if j.Phase == Running && p.suffice(j, present) && advanced(j, present, chosen) {
 		return present
 	}
 	late, idle := split(chosen, func(w Worker) bool { return p.finishing(j, w) })
@@ -152,7 +154,7 @@ func (p *planner) join(j *Job) {
 		return
 	}
 	joining, _ := split(guests, func(w Worker) bool { return w.Connected && ready(j, w) })
-	if all := p.fit(j, members, joining, j.maxMembers()); len(all) > len(members) && p.worthJoining(j, all) {
+	if all := j.fit(members, joining, j.maxMembers()); len(all) > len(members) {
 		p.start(j, all, nil, names(all[len(members):])+" joined")
 	}
 }
@@ -164,23 +166,13 @@ func (p *planner) expectsMore(j *Job) bool {
 	if j.Cost.StateBytes < smallState || len(j.Members)+len(j.Invited) >= j.maxMembers() {
 		return false
 	}
-	rate, _ := p.link(j)
 	byTime := func(a, b Invitation) int { return a.At.Compare(b.At) }
 	first, last := slices.MinFunc(j.Invited, byTime), slices.MaxFunc(j.Invited, byTime)
-	return p.since(first.At) < maxGather && p.since(last.At).Seconds() < max(8*j.Cost.StateBytes/min(rate, assumedLink), minGather.Seconds())
-}
-
-// worthJoining reports whether the remaining steps of j can gain more on these workers than it takes to copy the
-// state to them. A pause of a second or less always is.
-func (p *planner) worthJoining(j *Job, workers []Worker) bool {
-	rate, _ := p.link(j)
-	pause := 8 * j.Cost.StateBytes / rate
-	left := j.stepsLeft() * j.Timing.Step().Seconds()
-	return pause <= 1 || j.Timing.Step() == 0 || together(workers) == len(workers) || left*(1-float64(len(j.Members))/float64(len(workers))) > pause
+	return since(p.now, first.At) < maxGather && since(p.now, last.At).Seconds() < max(p.priced(j).CopySeconds(), minGather.Seconds())
 }
 
 // grow invites workers to a running job: up to its share if fair is set, which other jobs may have to
-// give up, and otherwise all that are free and make it faster, its destination first. It withdraws invitations that it no longer needs.
+// give up, and otherwise all that are free and make it faster. It withdraws invitations that it no longer needs.
 func (p *planner) grow(j *Job, fair bool) {
 	have := len(p.owned[j.ID])
 	most := min(j.maxMembers(), p.allowed(j))
@@ -191,23 +183,19 @@ func (p *planner) grow(j *Job, fair bool) {
 		return
 	}
 	members, guests := p.membersAndGuests(j)
-	to := p.destination(j, members, guests)
-	from := slices.Concat(slices.DeleteFunc(guests, func(w Worker) bool { return w.Connected && !p.usable(j, w) }), p.free(j))
-	from = slices.Concat(members, to, slices.DeleteFunc(from, func(w Worker) bool { return to != nil && w.ID == to[0].ID }))
-	from = from[:min(len(from), max(p.allowed(j), len(members)))]
-	if fair {
-		from = append(from, p.preemptible(j, len(from))...)
+	others := slices.Concat(slices.DeleteFunc(guests, func(w Worker) bool { return w.Connected && !p.usable(j, w) }), p.free(j))
+	others = others[:min(len(others), max(p.allowed(j)-len(members), 0))]
+	o := placement.Offer{Members: p.describe(j, members), Most: most}
+	if len(others) > 0 {
+		o.Spare = p.contenders(j)
 	}
-	others := slices.DeleteFunc(from[len(members):], func(w Worker) bool { return p.straggles(j, members, w) })
-	chosen := p.fit(j, members, others, max(most, len(members)))
-	chosen = chosen[:p.useful(j, chosen, max(have, len(members)+len(to)))]
+	if fair {
+		others = append(others, p.preemptible(j, len(members)+len(others))...)
+	}
+	o.Others = p.describe(j, others)
+	chosen := p.lookup(p.priced(j).Grow(o))
 	p.take(j, chosen)
 	p.keep(j, chosen)
-}
-
-// straggles reports whether w is known to be so slow that the members are faster without it.
-func (p *planner) straggles(j *Job, members []Worker, w Worker) bool {
-	return w.Pace.Job == j.ID && !slices.ContainsFunc(p.withoutStragglers(j, append(slices.Clone(members), w)), func(q Worker) bool { return q.ID == w.ID })
 }
 
 // membersAndGuests returns the workers that j has reserved: its members, and the others, which are invited.

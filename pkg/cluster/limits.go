@@ -6,6 +6,8 @@ import (
 	"maps"
 	"math"
 	"slices"
+
+	"github.com/lockstep-ml/lockstep/internal/base/placement"
 )
 
 // What the jobs of one user may take together.
@@ -209,7 +211,7 @@ func (p *planner) permitted(j *Job, from []Worker) []Worker {
 	if i := slices.IndexFunc(from, func(w Worker) bool { return p.holds(j, w) }); i >= n && n > 0 {
 		from[n-1], from[i] = from[i], from[n-1]
 	}
-	if n == 0 || roomOf(j, from[:n]).holds(j) {
+	if n == 0 || placement.RoomOf(from[:n], j.capacity).Holds(j.limits()) {
 		return from[:n]
 	}
 	var holder []Worker
@@ -217,7 +219,7 @@ func (p *planner) permitted(j *Job, from []Worker) []Worker {
 		holder = []Worker{from[i]}
 	}
 	others, _ := split(from, func(w Worker) bool { return !contains(holder, w) })
-	if larger := p.fit(j, holder, others, n); larger != nil && len(larger) <= n {
+	if larger := j.fit(holder, others, n); larger != nil && len(larger) <= n {
 		return larger
 	}
 	return from[:n]

@@ -209,7 +209,7 @@ func (l *lab) checkWaits() {
 	for _, j := range p.jobs {
 		queue := fmt.Sprint(j.Owner, j.Priority)
 		usable, _ := split(p.ranked, func(w Worker) bool { return p.welcome(j, w) && !barred(j, w) })
-		if n := len(p.fit(j, nil, usable, 0)); j.Phase.Ended() || first[queue] || n == 0 || n > p.quota(j.Owner) {
+		if n := len(j.fit(nil, usable, 0)); j.Phase.Ended() || first[queue] || n == 0 || n > p.quota(j.Owner) {
 			delete(l.served, j.ID)
 			continue
 		}

@@ -6,6 +6,8 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	"github.com/lockstep-ml/lockstep/internal/base/placement"
 )
 
 // Which workers become members of a job's next generation.
@@ -24,7 +26,7 @@ func (p *planner) choose(j *Job, from []Worker) (chosen []Worker, reason string)
 	if need == never {
 		return nil, p.lacksMemory(j)
 	}
-	if len(from) < need && p.fit(j, nil, from, 0) == nil {
+	if len(from) < need && j.fit(nil, from, 0) == nil {
 		return nil, cmp.Or(p.limited(j), p.tooFew(j, len(from)))
 	}
 	// Workers that waiting jobs have reserved are taken only to reach the minimum.
@@ -39,17 +41,18 @@ func (p *planner) choose(j *Job, from []Worker) (chosen []Worker, reason string)
 	} else if !p.stateless(j) {
 		return nil, p.missing(j)
 	}
-	if chosen = p.fit(j, holder, from, n); chosen == nil && p.stateless(j) { // the holder may be too small
-		chosen = p.fit(j, nil, from, n)
+	if chosen = j.fit(holder, from, n); chosen == nil && p.stateless(j) { // the holder may be too small
+		chosen = j.fit(nil, from, n)
 	}
 	if chosen == nil {
 		return nil, p.tooFew(j, len(holder)+len(from))
 	}
-	members, _ := split(chosen, func(w Worker) bool { return serves(j, w) })
-	chosen = p.withoutStragglers(j, chosen[:p.useful(j, chosen, max(need, len(members)))])
-	if len(members) == 0 && p.mayBeAlone(j) && p.allowed(j) > 0 && (len(chosen) == 1 || together(chosen) < len(chosen)) {
-		chosen = p.orAlone(j, chosen, p.contenders(j, func(w Worker) bool { return p.suffice(j, []Worker{w}) }))
+	members, others := split(chosen, func(w Worker) bool { return serves(j, w) })
+	o := placement.Offer{Members: p.describe(j, members), Others: p.describe(j, others), Most: len(chosen)}
+	if len(members) == 0 && p.allowed(j) > 0 {
+		o.Spare = p.contenders(j)
 	}
+	chosen = p.lookup(p.priced(j).Choose(o))
 	return chosen, fmt.Sprintf("ready: %d free, %d needed", len(chosen), need)
 }
 
@@ -66,7 +69,13 @@ func (p *planner) tooFew(j *Job, free int) string {
 	if j.Labels != "" {
 		alive = p.suitable(j)
 	}
-	return fmt.Sprintf("%s: %s, %d free, %d alive", waitingForWorkers(j), needed, free, alive) + p.remedy(j) + p.excluded(j) + p.quarantineNote()
+	text := fmt.Sprintf("%s: %s, %d free, %d alive", waitingForWorkers(j), needed, free, alive)
+	if missing := j.MinWorkers - len(p.alive); missing > 0 {
+		text += fmt.Sprintf("; start %d more, or ask for fewer", missing)
+	} else if len(p.started) > 0 || slices.ContainsFunc(p.occupants, func(other *Job) bool { return other != j && (p.sound[other.ID] || len(p.owned[other.ID]) > 0) }) {
+		text += "; " + othersWork
+	}
+	return text + p.excluded(j) + p.quarantineNote()
 }
 
 // missing says what j waits for if none of the workers that it may get has its state.
@@ -96,17 +105,6 @@ func (p *planner) missing(j *Job) string {
 		remedy = "restore the disk of " + strings.Join(holders, " or ")
 	}
 	return fmt.Sprintf("waiting for a worker that has the checkpoint at %s: %s, or resume the job to continue %s", k.Cursor, remedy, j.remaining())
-}
-
-// remedy says why j, which has too few workers, must wait.
-func (p *planner) remedy(j *Job) string {
-	if missing := j.MinWorkers - len(p.alive); missing > 0 {
-		return fmt.Sprintf("; start %d more, or ask for fewer", missing)
-	}
-	if len(p.started) > 0 || slices.ContainsFunc(p.occupants, func(other *Job) bool { return other != j && (p.sound[other.ID] || len(p.owned[other.ID]) > 0) }) {
-		return "; " + othersWork
-	}
-	return ""
 }
 
 // candidates lists the workers available to j, most preferred first: its members, those that it has invited,
@@ -140,7 +138,7 @@ func (p *planner) free(j *Job) (out []Worker) {
 	}
 	slices.SortFunc(out, p.byRank)
 	enough := len(out) + j.maxMembers()
-	if least := capacity(j, p.smallest); least*j.MinWorkers < j.Lanes && least < capacity(j, p.ample) {
+	if least := j.capacity(p.smallest); least*j.MinWorkers < j.Lanes && least < j.capacity(p.ample) {
 		enough = never
 	}
 	for _, rank := range p.owned[""] {
@@ -164,7 +162,7 @@ func (p *planner) usable(j *Job, w Worker) bool {
 
 // barred reports whether this process of a worker can never train j: it had an error, or has too little memory.
 func barred(j *Job, w Worker) bool {
-	return j.Excluded[w.ID] == w.Incarnation && w.Incarnation != "" || capacity(j, w) == 0
+	return j.Excluded[w.ID] == w.Incarnation && w.Incarnation != "" || j.capacity(w) == 0
 }
 
 // borrowed reports whether another job, which waits, has reserved the worker.
@@ -255,7 +253,7 @@ func (p *planner) accused(j *Job) []string {
 	if len(out) > 0 || len(accused) == 0 {
 		return out
 	}
-	times := func(w string) int { return p.suspensions(j, w) }
+	times := func(w string) int { return j.strikes(p.now, w) }
 	worst := slices.MaxFunc(accused, func(a, b string) int { return cmp.Or(cmp.Compare(times(a), times(b)), cmp.Compare(a, b)) })
 	if j.Attempts >= soleAccuserAttempts || j.Attempts >= 1 && times(worst) > 0 {
 		return []string{worst}

@@ -6,7 +6,7 @@ import (
 	"math"
 	"slices"
 
-	"github.com/lockstep-ml/lockstep/pkg/shard"
+	"github.com/lockstep-ml/lockstep/internal/base/placement"
 )
 
 // How many lanes the memory of a worker can hold, and how many workers a job needs therefore.
@@ -14,65 +14,23 @@ import (
 // LacksMemory begins the reason of a job that the memory of all present workers together cannot hold.
 const LacksMemory = "waiting for memory: "
 
-// capacity returns the number of lanes of j that fit into the memory of w: all, if either is unknown.
-func capacity(j *Job, w Worker) int {
-	if w.Memory <= 0 || len(j.Cost.Memory.ByLanes) == 0 {
-		return j.Lanes
-	}
-	return j.Cost.Memory.MaxLanes(float64(w.Memory), w.Threads)
+// capacity returns the number of lanes of j that fit into the memory of w.
+func (j *Job) capacity(w Worker) int {
+	return placement.Capacity(j.Cost.Memory, j.Lanes, w.Memory, w.Threads)
 }
 
-// room adds up the capacities of workers.
-type room struct{ workers, sum, least int }
-
-func (r room) with(lanes int) room {
-	if r.workers == 0 {
-		return room{1, lanes, lanes}
-	}
-	return room{r.workers + 1, r.sum + lanes, min(r.least, lanes)}
+func (j *Job) limits() placement.Limits {
+	return placement.Limits{Lanes: j.Lanes, Min: j.MinWorkers, Max: j.maxMembers(), Verifies: j.Verifies}
 }
 
-// holds reports whether the workers are enough for j. Workers that verify also compute their neighbours'
-// lanes, so none may have more than the smallest can hold.
-func (r room) holds(j *Job) bool {
-	if j.Verifies {
-		r.sum = r.workers * r.least
-	}
-	return r.workers >= j.MinWorkers && r.least > 0 && r.sum >= j.Lanes
-}
-
-func roomOf(j *Job, workers []Worker) (r room) {
-	for _, w := range workers {
-		r = r.with(capacity(j, w))
-	}
-	return r
+// fit implements [placement.Fit] for j.
+func (j *Job) fit(base, others []Worker, n int) []Worker {
+	return placement.Fit(j.limits(), base, others, n, j.capacity)
 }
 
 // suffice reports whether j can run on the workers: they are enough, and one has its state.
 func (p *planner) suffice(j *Job, workers []Worker) bool {
-	return roomOf(j, workers).holds(j) && p.continues(j, workers)
-}
-
-// fit returns base and as many of the others as make n workers. If their memory does not hold j, it
-// prefers larger ones, and takes fewer or more than n. It returns nil if nothing helps.
-func (p *planner) fit(j *Job, base, others []Worker, n int) []Worker {
-	all := slices.Concat(base, others[:min(len(others), max(n-len(base), 0))])
-	if roomOf(j, all).holds(j) {
-		return all
-	}
-	all = slices.Concat(base, others)
-	slices.SortStableFunc(all[len(base):], func(a, b Worker) int { return cmp.Compare(capacity(j, b), capacity(j, a)) })
-	var r room
-	best := 0
-	for i, w := range all[:min(len(all), j.maxMembers())] {
-		if r = r.with(capacity(j, w)); i+1 >= len(base) && r.holds(j) && (i < n || best == 0) {
-			best = i + 1
-		}
-	}
-	if best == 0 {
-		return nil
-	}
-	return all[:best]
+	return placement.RoomOf(workers, j.capacity).Holds(j.limits()) && p.continues(j, workers)
 }
 
 // never stands for a number of workers that a job cannot get.
@@ -81,24 +39,24 @@ const never = math.MaxInt32
 // need returns the fewest workers with which j can run: workers.min, or more for its memory. It counts on those
 // that the job has if they are enough, otherwise on the largest. It is never if all together are too small.
 func (p *planner) need(j *Job) int {
-	if least := capacity(j, p.smallest); least*j.MinWorkers >= j.Lanes {
+	if least := j.capacity(p.smallest); least*j.MinWorkers >= j.Lanes {
 		return j.MinWorkers
 	}
 	if n, ok := p.needs[j.ID]; ok {
 		return n
 	}
-	n := len(p.fit(j, nil, p.workersOf(j), 0))
-	var r room
-	for i := 0; n == 0 && i < len(p.largest) && r.workers < j.maxMembers(); i++ {
+	n := len(j.fit(nil, p.workersOf(j), 0))
+	var r placement.Room
+	for i := 0; n == 0 && i < len(p.largest) && r.Workers < j.maxMembers(); i++ {
 		if w := p.ranked[p.largest[i]]; p.welcome(j, w) {
-			if r = r.with(capacity(j, w)); r.holds(j) {
-				n = r.workers
+			if r = r.With(j.capacity(w)); r.Holds(j.limits()) {
+				n = r.Workers
 			}
 		}
 	}
 	if n == 0 { // perhaps with those that have fewer threads
 		welcome, _ := split(p.ranked, func(w Worker) bool { return p.welcome(j, w) })
-		if n = cmp.Or(len(p.fit(j, nil, welcome, 0)), never); len(welcome) < j.MinWorkers {
+		if n = cmp.Or(len(j.fit(nil, welcome, 0)), never); len(welcome) < j.MinWorkers {
 			n = j.MinWorkers
 		}
 	}
@@ -122,7 +80,7 @@ func (p *planner) measureMemory() {
 func (p *planner) lacksMemory(j *Job) string {
 	w := p.ranked[p.largest[slices.IndexFunc(p.largest, func(rank int) bool { return p.welcome(j, p.ranked[rank]) })]]
 	workers, has := j.maxMembers(), gigabytes(float64(w.Memory))
-	if lanes := capacity(j, w); lanes > 0 && lanes*workers >= j.Lanes {
+	if lanes := j.capacity(w); lanes > 0 && lanes*workers >= j.Lanes {
 		if w.Memory == 0 {
 			has = "the size of " + w.ID
 		}
@@ -138,34 +96,3 @@ func (p *planner) lacksMemory(j *Job) string {
 }
 
 func gigabytes(bytes float64) string { return fmt.Sprintf("%.1f GB", bytes/1e9) }
-
-// assignLanes divides the lanes of j among workers that can hold it, by their throughputs. None gets more than fit.
-func assignLanes(j *Job, workers []Worker) [][]int {
-	lanes := shard.AssignLanes(j.Lanes, len(workers), throughputs(j, workers))
-	limits, counts, excess := make([]int, len(workers)), make([]int, len(workers)), 0
-	least := roomOf(j, workers).least
-	for i, w := range workers {
-		if limits[i] = capacity(j, w); j.Verifies {
-			limits[i] = least
-		}
-		counts[i] = min(len(lanes[i]), max(limits[i], 1))
-		excess += len(lanes[i]) - counts[i]
-	}
-	if excess == 0 {
-		return lanes
-	}
-	for ; excess > 0; excess-- { // to the worker whose part grows least, of those that have room
-		best := 0
-		for i := range workers {
-			if counts[best] >= limits[best] || counts[i] < limits[i] && (counts[i]+1)*len(lanes[best]) < (counts[best]+1)*len(lanes[i]) {
-				best = i
-			}
-		}
-		counts[best]++
-	}
-	all := slices.Concat(lanes...)
-	for i, n := range counts {
-		lanes[i], all = all[:n:n], all[n:]
-	}
-	return lanes
-}

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -22,6 +23,9 @@ func (s *script) measure(f []string) {
 	}
 	probes := map[string]time.Duration{}
 	for _, link := range f[3:] {
+		if link == "tuning" {
+			continue
+		}
 		ends, ms, _ := strings.Cut(link, "=")
 		a, b, _ := strings.Cut(ends, "-")
 		probes[a+b] = time.Duration(number(ms) * float64(time.Millisecond))
@@ -29,7 +33,7 @@ func (s *script) measure(f []string) {
 	}
 	for _, m := range j.Members {
 		w := s.workers[m.Worker]
-		w.Network = Network{Job: j.ID, Generation: j.Generation, Time: 15 * time.Second, Probes: map[string]time.Duration{}}
+		w.Network = Network{Job: j.ID, Generation: j.Generation, Time: 15 * time.Second, Tuning: slices.Contains(f, "tuning"), Probes: map[string]time.Duration{}}
 		w.Network.Steps = int(15 * number(f[1]))
 		w.Network.Waiting = time.Duration(15 * number(f[2]) * float64(time.Second))
 		for _, other := range j.Members {

@@ -94,10 +94,8 @@ func (d Decision) String() string {
 //  3. Users with jobs of the same priority share the workers equally, and jobs of higher priority get all that they
 //     can use (see shares). Running jobs give workers up for them, or are suspended (see makeRoom).
 //     Workers that are still free go to jobs without a share, or are invited to running jobs that they
-//     make faster (see useful and destination), and join when they are ready.
-//  4. The lanes of a running job move from slow workers to fast ones. Workers leave the job
-//     if the others are faster without them, because they compute slowly or links are slow.
-//  5. The members of a job are in the order in which slow links carry least.
+//     make faster (see grow), and join when they are ready.
+//  4. A running job gets other lanes, another order or fewer members if its measurements say that this pays (see review).
 //
 // An intact generation changes only after it has made progress (see rested). A job that kills its workers fails (see Crashes).
 //
@@ -112,7 +110,7 @@ func Plan(s *State, v View) []Decision {
 		return nil
 	}
 	p := newPlanner(s, v)
-	p.retain(v.KeepFor)
+	p.decisions = retain(s, p.jobs, v.KeepFor)
 	queue := p.order()
 	p.share = p.shares(queue)
 	var entitled, others []*Job
@@ -147,7 +145,12 @@ func Plan(s *State, v View) []Decision {
 	p.growAll(true)
 	p.placeAll(others)
 	p.growAll(false)
-	p.improve()
+	for _, j := range p.intact {
+		if !p.saving[j.ID] {
+			p.join(j)
+			p.review(j)
+		}
+	}
 	for _, j := range queue {
 		if !p.saving[j.ID] {
 			p.invite(j)
@@ -184,19 +187,6 @@ func (p *planner) growAll(fair bool) {
 		}
 		if p.grow(j, fair); fair {
 			p.makeRoomToGrow(j)
-		}
-	}
-}
-
-// improve decides on voluntary changes of the jobs whose generations are intact.
-func (p *planner) improve() {
-	for _, j := range p.intact {
-		if p.saving[j.ID] {
-			continue
-		}
-		if p.join(j); p.started[j.ID] == nil && !p.avoid(j) {
-			p.balance(j)
-			p.resize(j)
 		}
 	}
 }
@@ -256,7 +246,7 @@ func newPlanner(s *State, v View) *planner {
 			workers = append(workers, w)
 		}
 	}
-	p.pool, p.clusterLink = newPool(workers), p.highestLink(p.jobs)
+	p.pool, p.clusterLink = newPool(workers), highestLink(p.jobs, v.Now)
 	p.enroll(p.jobs)
 	p.measureMemory()
 	return p

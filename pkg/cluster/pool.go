@@ -7,11 +7,8 @@ import (
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/base/cost"
+	"github.com/lockstep-ml/lockstep/internal/base/placement"
 )
-
-// similarSpeed is the fraction of a worker's speed down to which others count as equally fast.
-// Measurements of equal machines differ by less.
-const similarSpeed = 0.8
 
 // pool tracks which job has reserved which worker, as a member or by an invitation, during one call of Plan.
 type pool struct {
@@ -68,7 +65,7 @@ func fastestFirst(workers []Worker) (sorted []Worker, machines int) {
 	}
 	slices.SortFunc(entries, func(a, b entry) int { return cmp.Compare(b.total, a.total) })
 	for i := 1; i < len(entries); i++ {
-		if before := entries[i-1].total; entries[i].total >= similarSpeed*before {
+		if before := entries[i-1].total; entries[i].total >= placement.SimilarSpeed*before {
 			entries[i].total = before
 		}
 	}
@@ -82,9 +79,15 @@ func fastestFirst(workers []Worker) (sorted []Worker, machines int) {
 	return sorted, len(hosts)
 }
 
-// machine is like host, but has one name for all loopback addresses.
+// machine names the machine of a worker by its address and its origin. All loopback addresses have one name.
 func machine(w Worker) string {
-	name := host(w)
+	name := w.Address
+	if i := strings.LastIndexByte(name, ':'); i >= 0 {
+		name = name[:i]
+	}
+	if w.Origin != "" {
+		return name + " behind " + w.Origin
+	}
 	if name == "[::1]" {
 		return "localhost"
 	}
@@ -168,6 +171,22 @@ func (p *pool) workersOf(j *Job) []Worker {
 	out := make([]Worker, len(p.owned[j.ID]))
 	for i, rank := range p.owned[j.ID] {
 		out[i] = p.ranked[rank]
+	}
+	return out
+}
+
+// ring returns the members of a job by rank. All must be alive.
+func (p *pool) ring(j *Job) (out []Worker) {
+	for _, m := range j.Members {
+		out = append(out, p.alive[m.Worker])
+	}
+	return out
+}
+
+// lookup returns the workers that package placement has chosen.
+func (p *pool) lookup(chosen []placement.Worker) (out []Worker) {
+	for _, w := range chosen {
+		out = append(out, p.alive[w.ID])
 	}
 	return out
 }

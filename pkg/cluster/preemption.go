@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+
+	"github.com/lockstep-ml/lockstep/internal/base/placement"
 )
 
 // Which jobs are suspended for others. A job is displaced if it has workers but no share. It runs on until a job
@@ -110,26 +112,24 @@ func (p *planner) makeRoomToGrow(j *Job) {
 	if len(p.owned[j.ID]) >= p.share[j.ID] {
 		return
 	}
-	workers := p.workersOf(j)
-	gain := func(from *Job) bool {
-		more := slices.DeleteFunc(p.usableOf(from, j), func(w Worker) bool { return p.straggles(j, workers, w) })
-		all := p.fit(j, workers, more, max(p.share[j.ID], len(workers)))
-		if len(all) <= len(workers) || p.useful(j, all, len(workers)) == len(workers) || !p.worthJoining(j, all) {
-			return false
-		}
-		for _, w := range all[len(workers):] {
-			p.claimed[w.ID] = j
-		}
-		workers = all
-		return true
-	}
+	o := placement.Offer{Members: p.describe(j, p.workersOf(j)), Most: p.share[j.ID]}
 	for _, other := range p.occupants {
 		if p.saving[other.ID] {
-			gain(other)
+			o.Others = append(o.Others, p.describe(j, p.usableOf(other, j))...)
 		}
 	}
 	for _, other := range slices.Backward(p.occupants) {
-		if p.share[other.ID] == 0 && p.ripe(other) && (other.Turn.Ended.IsZero() || !p.inTurn(other)) && gain(other) {
+		if p.share[other.ID] == 0 && p.ripe(other) && (other.Turn.Ended.IsZero() || !p.inTurn(other)) {
+			o.Others = append(o.Others, p.describe(j, p.usableOf(other, j))...)
+		}
+	}
+	if len(o.Others) == 0 {
+		return
+	}
+	o.Others = append(p.describe(j, p.free(j)), o.Others...) // these may pay only together with the others
+	for _, w := range p.priced(j).Grow(o)[len(o.Members):] {
+		p.claimed[w.ID] = j
+		if other := p.owner[w.ID]; other != nil && !p.saving[other.ID] {
 			p.suspend(other, p.inFavourOf(j, other))
 		}
 	}

@@ -15,16 +15,24 @@ import (
 // maxExpiries bounds the deletions in one Plan. When --keep-for is first set, all old jobs expire at once.
 const maxExpiries = 100
 
+// retention is the working state of retain.
+type retention struct {
+	state     *State
+	keep      time.Duration // see View.KeepFor
+	decisions []Decision
+}
+
 // retain decides which jobs and searches are archived or deleted.
-func (p *planner) retain(keep time.Duration) {
+func retain(s *State, recent []*Job, keep time.Duration) []Decision {
+	r := &retention{state: s, keep: keep}
 	var models, expendable []*Job
-	for _, j := range p.jobs {
-		listed := j.Search != "" && p.state.searches[j.Search] != nil // then it expires with its search
+	for _, j := range recent {
+		listed := j.Search != "" && r.state.searches[j.Search] != nil // then it expires with its search
 		switch {
-		case !j.Phase.Ended() || listed && p.state.searching(j):
-		case !listed && p.expired(j.EndedAfter, keep):
-			p.expire(&Delete{Job: j.ID}, j.EndedAfter, keep)
-		case j.Phase != Succeeded || listed && p.state.losing(j):
+		case !j.Phase.Ended() || listed && r.state.searching(j):
+		case !listed && r.expired(j.EndedAfter):
+			r.expire(&Delete{Job: j.ID}, j.EndedAfter)
+		case j.Phase != Succeeded || listed && r.state.losing(j):
 			expendable = append(expendable, j)
 		case !listed:
 			models = append(models, j)
@@ -33,27 +41,28 @@ func (p *planner) retain(keep time.Duration) {
 	if excess := len(models) - MaxEnded; excess > 0 {
 		slices.SortFunc(models, byEnd)
 		for _, j := range models[:excess] {
-			p.decisions = append(p.decisions, Decision{j.ID, fmt.Sprintf("%d jobs have succeeded since; its model stays", MaxEnded), &Archive{Job: j.ID}})
+			r.decisions = append(r.decisions, Decision{j.ID, fmt.Sprintf("%d jobs have succeeded since; its model stays", MaxEnded), &Archive{Job: j.ID}})
 		}
 	}
-	p.thin(expendable)
-	for i := 0; keep > 0 && i < len(p.state.archive); i++ {
-		if j := p.state.archive[i]; p.expired(j.EndedAfter, keep) {
-			p.expire(&Delete{Job: j.ID}, j.EndedAfter, keep)
+	r.thin(expendable)
+	for i := 0; keep > 0 && i < len(r.state.archive); i++ {
+		if j := r.state.archive[i]; r.expired(j.EndedAfter) {
+			r.expire(&Delete{Job: j.ID}, j.EndedAfter)
 		}
 	}
-	p.retainSearches(keep)
+	r.retainSearches()
+	return r.decisions
 }
 
 func byEnd(a, b *Job) int { return cmp.Or(a.EndedAt.Compare(b.EndedAt), byNumber(a, b)) }
 
 // thin deletes the expendable jobs beyond MaxEnded: of the user who has the most, losing trials first, in the order
 // in which they ended.
-func (p *planner) thin(jobs []*Job) {
+func (r *retention) thin(jobs []*Job) {
 	if len(jobs) <= MaxEnded {
 		return
 	}
-	slices.SortFunc(jobs, func(a, b *Job) int { return cmp.Or(falseFirst(!p.state.losing(a), !p.state.losing(b)), byEnd(a, b)) })
+	slices.SortFunc(jobs, func(a, b *Job) int { return cmp.Or(falseFirst(!r.state.losing(a), !r.state.losing(b)), byEnd(a, b)) })
 	later, seen := map[*Job]int{}, map[string]int{} // job -> the jobs of its owner that go after it
 	for _, j := range slices.Backward(jobs) {
 		later[j] = seen[j.Owner]
@@ -61,7 +70,7 @@ func (p *planner) thin(jobs []*Job) {
 	}
 	slices.SortStableFunc(jobs, func(a, b *Job) int { return cmp.Compare(later[b], later[a]) })
 	for _, j := range jobs[:len(jobs)-MaxEnded] {
-		p.decisions = append(p.decisions, Decision{j.ID, fmt.Sprintf("only %d failed and cancelled jobs and losing trials are kept", MaxEnded), &Delete{Job: j.ID}})
+		r.decisions = append(r.decisions, Decision{j.ID, fmt.Sprintf("only %d failed and cancelled jobs and losing trials are kept", MaxEnded), &Delete{Job: j.ID}})
 	}
 }
 
@@ -77,30 +86,30 @@ func falseFirst(a, b bool) int {
 }
 
 // retainSearches deletes the searches that ended long enough ago, or before MaxEndedSearches others.
-func (p *planner) retainSearches(keep time.Duration) {
+func (r *retention) retainSearches() {
 	var ended []*Search
-	for _, h := range p.state.Searches() {
-		if h.Phase.Ended() && !p.expire(&Delete{Job: h.ID, KeepBest: true}, h.EndedAfter, keep) {
+	for _, h := range r.state.Searches() {
+		if h.Phase.Ended() && !r.expire(&Delete{Job: h.ID, KeepBest: true}, h.EndedAfter) {
 			ended = append(ended, h)
 		}
 	}
 	slices.SortStableFunc(ended, func(a, b *Search) int { return a.EndedAt.Compare(b.EndedAt) })
 	for _, h := range ended[:max(len(ended)-MaxEndedSearches, 0)] {
-		p.decisions = append(p.decisions, Decision{h.ID, fmt.Sprintf("only %d searches that have ended are kept; its best job stays", MaxEndedSearches), &Delete{Job: h.ID, KeepBest: true}})
+		r.decisions = append(r.decisions, Decision{h.ID, fmt.Sprintf("only %d searches that have ended are kept; its best job stays", MaxEndedSearches), &Delete{Job: h.ID, KeepBest: true}})
 	}
 }
 
-func (p *planner) expired(endedAfter, keep time.Duration) bool {
-	return keep > 0 && p.state.passed-endedAfter >= keep
+func (r *retention) expired(endedAfter time.Duration) bool {
+	return r.keep > 0 && r.state.passed-endedAfter >= r.keep
 }
 
 // expire deletes a job or a search that has ended if it is old enough, and reports whether it is.
-func (p *planner) expire(op *Delete, endedAfter, keep time.Duration) bool {
-	if !p.expired(endedAfter, keep) {
+func (r *retention) expire(op *Delete, endedAfter time.Duration) bool {
+	if !r.expired(endedAfter) {
 		return false
 	}
-	if len(p.decisions) < maxExpiries {
-		p.decisions = append(p.decisions, Decision{op.Job, fmt.Sprintf("it ended more than %s ago (--keep-for)", keep), op})
+	if len(r.decisions) < maxExpiries {
+		r.decisions = append(r.decisions, Decision{op.Job, fmt.Sprintf("it ended more than %s ago (--keep-for)", r.keep), op})
 	}
 	return true
 }

@@ -169,3 +169,6 @@ func (p *planner) quarantineNote() string {
 	}
 	return fmt.Sprintf("; computed wrongly and excluded until restarted: %s", strings.Join(slices.Sorted(slices.Values(p.faulty)), ", "))
 }
+
+// toOutvote is the number of workers that can tell which of them computes wrongly.
+const toOutvote = 3

@@ -19,7 +19,7 @@ import (
 // block plans, applies the decisions and plans again until nothing is left to decide.
 //
 //	submit NAME [min=1] [max=8] [prefer=0] [lanes=8] [priority=0] [owner=USER] [verify=1] [labels=A,B] [COST]
-//	                 COST is work=GFLOP per step, bytes=MB or kb=KB per all-reduce, lane=MB of memory per lane
+//	                 COST is steps=300, work=GFLOP per step, bytes=MB or kb=KB per all-reduce, lane=MB of memory per lane
 //	limit [USER] [workers=N] [jobs=N] [priority=N] [remove]
 //	up W[@INCARNATION] [at=HOST] [memory=MB] [threads=N] [speed=GFLOPS] [labels=A,B] [JOB=EPOCH/STEP[@GENERATION] …]
 //	                 worker is alive and holds these states
@@ -28,7 +28,7 @@ import (
 //	holds W JOB EPOCH/STEP   the worker has this state
 //	down W…          worker is lost            away W…  its stream broke a moment ago
 //	pace W JOB N     worker computes N records per second in the job's current generation
-//	network JOB STEPS WAITING [W-W=MS …]   all members measured STEPS per second, a share of
+//	network JOB STEPS WAITING [W-W=MS …] [tuning]   all members measured STEPS per second, a share of
 //	                 WAITING, and the time of a probe between two workers in ms (others: 1)
 //	waits W WAITING  one member measured another share
 //	wait DURATION    time passes               unsettled | settled

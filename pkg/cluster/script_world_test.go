@@ -74,7 +74,7 @@ func scriptCost(f []string) (c cost.Job) {
 		return c
 	}
 	work, lane := float64(option(f, "work", 0))*1e9, float64(option(f, "lane", 0))*1e6
-	c = cost.Job{Lanes: option(f, "lanes", 8), Steps: 300, Forward: work / 3, Backward: work * 2 / 3, Bytes: float64(option(f, "bytes", 0)) * 1e6}
+	c = cost.Job{Lanes: option(f, "lanes", 8), Steps: option(f, "steps", 300), Forward: work / 3, Backward: work * 2 / 3, Bytes: float64(option(f, "bytes", 0)) * 1e6}
 	c.Bytes += float64(option(f, "kb", 0)) * 1e3
 	c.StateBytes = 3 * c.Bytes
 	if n := option(f, "planned", 0); n > 0 {

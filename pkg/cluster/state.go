@@ -141,7 +141,7 @@ type Job struct {
 	Crashes *Crashes `json:"crashes,omitempty"`
 	// GuestDeaths records the workers that have died lately while they were invited, and their backoff.
 	GuestDeaths map[string]Suspension `json:"guest_deaths,omitempty"`
-	// Balanced counts the generations in a row that were started to rebalance the lanes.
+	// Balanced counts the generations in a row that were started to rearrange the same members.
 	Balanced int `json:"balanced,omitempty"`
 	// Suspended maps workers to the time until which they are kept out.
 	Suspended map[string]time.Time `json:"suspended,omitempty"`

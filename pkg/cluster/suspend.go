@@ -80,7 +80,7 @@ func (p *planner) ripe(j *Job) bool {
 	case p.started[j.ID] != nil || p.saving[j.ID]:
 		return false
 	case j.Phase == Waiting:
-		return p.since(cmp.Or(j.Turn.Stalled, j.HeldAt)) >= maxIdle
+		return since(p.now, cmp.Or(j.Turn.Stalled, j.HeldAt)) >= maxIdle
 	}
 	return p.sound[j.ID] && p.rested(j, preemptAfter) || j.Attempts > soleAccuserAttempts
 }

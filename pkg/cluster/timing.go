@@ -15,7 +15,7 @@ const (
 	backoffMax = 10 * time.Second
 	// maxRest is the longest time for which a job trains undisturbed because its last change was slow.
 	maxRest = 30 * time.Minute
-	// suspension is how long a worker that its neighbours blame is kept out of a job, but at least
+	// suspension is how long a worker is kept out of a job that it slows, or whose members blame it, but at least
 	// suspensionSteps. It doubles with each time, up to maxSuspension or maxSuspensionSteps, until the
 	// worker was in for suspensionReset, and at least maxSuspensionSteps.
 	suspension         = 30 * time.Second
@@ -68,17 +68,12 @@ func (j *Job) stepsBetween(from, to Cursor) int64 {
 	return int64(to.Epoch-from.Epoch)*j.StepsPerEpoch + to.Step - from.Step
 }
 
-// stepsLeft returns the number of steps that the job has yet to make.
-func (j *Job) stepsLeft() float64 {
-	return float64(int64(j.Cost.Steps) - j.stepsBetween(Cursor{}, j.Reached))
-}
-
 // atLeast returns a time, or that of a number of the job's steps if that is longer.
 func (j *Job) atLeast(d time.Duration, steps int) time.Duration {
 	return max(d, (time.Duration(steps) * j.Timing.Step()).Round(time.Second))
 }
 
-// backoff returns how long a worker stays out: a time and a number of steps, both doubled n times.
+// backoff returns how long a worker stays out, or a ring stays as it is: a time and a number of steps, both doubled n times.
 func (j *Job) backoff(d time.Duration, steps, n int) time.Duration {
 	n = min(n, 16)
 	return j.atLeast(min(d<<n, maxSuspension), min(steps<<n, maxSuspensionSteps))
@@ -97,17 +92,20 @@ func (j *Job) remembers(s Suspension, now time.Time) bool {
 	return now.Before(s.Until.Add(j.atLeast(suspensionReset, maxSuspensionSteps)))
 }
 
-// suspensions returns how often a worker was suspended lately.
-func (p *planner) suspensions(j *Job, worker string) int {
-	if s := j.Suspensions[worker]; j.remembers(s, p.now) {
+// strikes returns how often a worker was suspended lately.
+func (j *Job) strikes(now time.Time, worker string) int {
+	if s := j.Suspensions[worker]; j.remembers(s, now) {
 		return s.Times
 	}
 	return 0
 }
 
-// pause returns how long a worker stays out if it is suspended now.
-func (p *planner) pause(j *Job, worker string) time.Duration {
-	return j.backoff(suspension, suspensionSteps, p.suspensions(j, worker))
+// pause returns how long some workers stay out if they are suspended now.
+func (j *Job) pause(now time.Time, workers []string) (d time.Duration) {
+	for _, w := range workers {
+		d = max(d, j.backoff(suspension, suspensionSteps, j.strikes(now, w)))
+	}
+	return d
 }
 
 // suspended reports whether a worker must stay out of j now.
@@ -127,23 +125,23 @@ func (p *planner) lasts(j *Job, until time.Time) bool {
 
 // since returns the time from t to now. The clocks of successive leaders may
 // differ: a t in the future counts as long ago, so that no wait becomes too long.
-func (p *planner) since(t time.Time) time.Duration {
-	if p.now.Before(t) {
+func since(now, t time.Time) time.Duration {
+	if now.Before(t) {
 		return longAgo
 	}
-	return p.now.Sub(t)
+	return now.Sub(t)
 }
 
 // due reports whether enough time has passed to try another generation.
 func (p *planner) due(j *Job) bool {
-	if len(j.Blames) > 0 && p.since(j.BrokenAt) < settleDelay {
+	if len(j.Blames) > 0 && since(p.now, j.BrokenAt) < settleDelay {
 		return false
 	}
 	if j.Attempts == 0 || j.GenerationAt.IsZero() {
 		return true
 	}
 	wait := min(backoffMin<<min(j.Attempts-1, 16), backoffMax)
-	return p.since(j.GenerationAt) >= wait
+	return since(p.now, j.GenerationAt) >= wait
 }
 
 // rested reports whether an intact generation may be changed voluntarily: it has an age, and has made progress.
@@ -152,5 +150,5 @@ func (p *planner) rested(j *Job, age time.Duration) bool {
 	if j.Orderly {
 		age = max(age, j.Timing.Startup+min(j.Timing.Startup, maxRest))
 	}
-	return j.Attempts == 0 && p.started[j.ID] == nil && p.since(j.GenerationAt) >= age
+	return j.Attempts == 0 && p.started[j.ID] == nil && since(p.now, j.GenerationAt) >= age
 }

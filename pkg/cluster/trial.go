@@ -6,7 +6,8 @@ import (
 	"time"
 )
 
-// Trial records how a job is tried without a worker whose network seems to slow it.
+// Trial records how a job is tried without a worker whose network seems to slow it. Plan begins no trials:
+// they occur in the logs of releases up to 0.6, which must replay to the same state.
 //
 //	Start with Try ----> trial ----> Verdict: the worker stays out, or returns
 //	                       |
@@ -84,7 +85,7 @@ func (o *Verdict) apply(s *State, c Command) (string, error) {
 
 // trialBackoff returns the pause after a trial in vain that followed n others.
 func (j *Job) trialBackoff(n int) time.Duration {
-	return j.atLeast(min(maxRebalanceAfter<<min(n, 16), maxTrialBackoff), 4*trialSteps<<min(n, 3))
+	return j.atLeast(min(10*time.Minute<<min(n, 16), 4*time.Hour), 24<<min(n, 3))
 }
 
 // times formats a factor with two digits.

@@ -71,9 +71,9 @@ func (p *planner) inTurn(j *Job) bool {
 	case t.Began.IsZero() || !j.Phase.Holds():
 		return false
 	case t.Trains.IsZero(): // starting may take any time, unless it fails
-		return p.since(t.Began) < p.slice || j.Phase == Running && j.Attempts <= soleAccuserAttempts
+		return since(p.now, t.Began) < p.slice || j.Phase == Running && j.Attempts <= soleAccuserAttempts
 	}
-	return p.since(t.Trains) < max(p.slice, min(startupFactor*min(t.Trains.Sub(t.Began), MaxPass), overdueSlices*p.slice))
+	return since(p.now, t.Trains) < max(p.slice, min(startupFactor*min(t.Trains.Sub(t.Began), MaxPass), overdueSlices*p.slice))
 }
 
 // order returns the jobs that have not ended in the order in which they are served, and sets their standings.
@@ -145,10 +145,10 @@ func (p *planner) waitingTimes() (open []*Job) {
 			s.due, s.overdue = j.Turn.Due, j.Turn.Overdue
 		case j.Phase == Running:
 			s.group = overtime
-		case p.since(j.Turn.Ended) < p.slice:
+		case since(p.now, j.Turn.Ended) < p.slice:
 			s.group = resting
 		default:
-			s.overdue = s.feasible && !waits[q] && p.since(s.due)/overdueSlices >= p.slice
+			s.overdue = s.feasible && !waits[q] && since(p.now, s.due)/overdueSlices >= p.slice
 		}
 		waits[q] = waits[q] || s.feasible
 		p.standings[j], open = s, append(open, j)
@@ -160,7 +160,7 @@ func (p *planner) waitingTimes() (open []*Job) {
 func (p *planner) rationOverdue(open []*Job) {
 	favoured := map[string]bool{}
 	for _, j := range p.jobs {
-		if at := p.past(j.Turn.Favoured); !at.IsZero() && p.since(at)/overdueSlices < p.slice {
+		if at := p.past(j.Turn.Favoured); !at.IsZero() && since(p.now, at)/overdueSlices < p.slice {
 			favoured[j.Owner] = true
 		}
 	}
@@ -204,7 +204,7 @@ func (p *planner) feasible(j *Job) bool {
 	}
 	may := func(w Worker) bool { return p.welcome(j, w) && !barred(j, w) }
 	if len(j.Excluded) > 0 {
-		if workers, _ := split(p.ranked, may); p.fit(j, nil, workers, 0) == nil {
+		if workers, _ := split(p.ranked, may); j.fit(nil, workers, 0) == nil {
 			return false
 		}
 	}

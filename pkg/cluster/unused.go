@@ -3,6 +3,8 @@ package cluster
 import (
 	"fmt"
 	"slices"
+
+	"github.com/lockstep-ml/lockstep/internal/base/placement"
 )
 
 // Unused says why the running job with this id does not use the workers that are free. It returns "" if none
@@ -32,23 +34,14 @@ func (p *planner) unused(j *Job) string {
 	case len(own) >= p.allowed(j):
 		return fmt.Sprintf("%s may have %s at once", j.Owner, count(*p.state.limitOf(j.Owner).Workers, "worker"))
 	}
-	free := p.free(j)
-	fast := slices.DeleteFunc(slices.Clone(free), func(w Worker) bool { return p.straggles(j, own, w) })
-	all := p.fit(j, own, fast, min(j.maxMembers(), p.allowed(j)))
-	small := func(rank int) bool { return capacity(j, p.ranked[rank]) == 0 }
-	switch {
-	case len(all) > len(own) && p.useful(j, all, len(own)) > len(own):
-		return ""
-	case len(all) > len(own) && p.staysAlone(j):
-		return "the job was measured to be slower on more workers, and tries them again later"
-	case len(all) > len(own):
-		return "communication would take the time that more workers save: " + p.compare(j, own, all)
-	case len(fast) > 0 || slices.ContainsFunc(p.owned[""], small):
-		return "too little memory for this job"
-	case len(free) == 0 && !slices.ContainsFunc(p.owned[""], func(rank int) bool { return p.welcome(j, p.ranked[rank]) }):
-		return "drained, or without the labels that the job requires"
+	switch free := p.free(j); {
 	case len(free) > 0:
-		return "the job is faster without such slow workers"
+		_, source := j.link(p.now, p.clusterLink)
+		return p.priced(j).Declines(placement.Offer{Members: p.describe(j, own), Others: p.describe(j, free), Most: min(j.maxMembers(), p.allowed(j))}, source)
+	case slices.ContainsFunc(p.owned[""], func(rank int) bool { return j.capacity(p.ranked[rank]) == 0 }):
+		return "too little memory for this job"
+	case !slices.ContainsFunc(p.owned[""], func(rank int) bool { return p.welcome(j, p.ranked[rank]) }):
+		return "drained, or without the labels that the job requires"
 	}
-	return "kept out of the job after errors or for a slow network; see the job's log"
+	return "kept out of the job after errors, or for slowing it; see the job's log"
 }

@@ -1,8 +1,10 @@
 package coordinator
 
 import (
+	"math"
 	"time"
 
+	"github.com/lockstep-ml/lockstep/internal/base/placement"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -13,21 +15,25 @@ func (l *leader) measured(s *session, job string, m *pb.ConnectRequest) bool {
 	defer l.mu.Unlock()
 	switch m := m.Message.(type) {
 	case *pb.ConnectRequest_Pace:
-		s.throughput, s.throughputAt = cluster.Pace{Job: job, Generation: m.Pace.GetGeneration(), Records: m.Pace.GetRecordsPerSecond()}, time.Now()
+		p := cluster.Pace{Job: job, Generation: m.Pace.GetGeneration()}
+		p.Records = s.paces.Add(placement.Series{Job: job, Generation: p.Generation}, m.Pace.GetRecordsPerSecond())[0]
+		s.throughput, s.throughputAt = p, time.Now()
 	case *pb.ConnectRequest_Network:
-		s.network, s.networkAt = toNetwork(job, m.Network), time.Now()
+		s.network, s.networkAt = toNetwork(job, m.Network, &s.steps), time.Now()
 	default:
 		return false
 	}
 	return true
 }
 
-// toNetwork translates a worker's report about the network.
-func toNetwork(job string, n *pb.Network) cluster.Network {
-	seconds := func(s float64) time.Duration { return time.Duration(s * float64(time.Second)) }
+// toNetwork translates a worker's report about the network, and averages its times per step with earlier ones.
+func toNetwork(job string, n *pb.Network, meter *placement.Meter) cluster.Network {
+	seconds := func(s float64) time.Duration { return time.Duration(math.Round(s * float64(time.Second))) }
+	steps := float64(max(n.Steps, 1))
+	mean := meter.Add(placement.Series{Job: job, Generation: n.Generation, Tuning: n.Tuning}, n.Seconds/steps, (n.Seconds-n.WaitingSeconds)/steps)
 	out := cluster.Network{
-		Job: job, Generation: n.Generation, Steps: int(n.Steps),
-		Time: seconds(n.Seconds), Waiting: seconds(n.WaitingSeconds), Probes: make(map[string]time.Duration, len(n.Probes)),
+		Job: job, Generation: n.Generation, Steps: int(n.Steps), Tuning: n.Tuning,
+		Time: seconds(steps * mean[0]), Waiting: seconds(steps * (mean[0] - mean[1])), Probes: make(map[string]time.Duration, len(n.Probes)),
 	}
 	for id, took := range n.Probes {
 		out.Probes[id] = seconds(took)

@@ -32,6 +32,19 @@ func testReportsAboutTheNetwork(t *testing.T) {
 		v := l.view(time.Now())
 		return len(v.Workers) == 1 && cmp.Equal(v.Workers[0].Network, want)
 	})
+	for _, c := range []struct {
+		seconds float64
+		tuning  bool
+		want    time.Duration
+	}{{12, false, 11 * time.Second}, {30, false, 30 * time.Second}, {28, true, 28 * time.Second}} {
+		w.send(&pb.ConnectRequest{Message: &pb.ConnectRequest_Network{Network: &pb.Network{
+			JobId: j.Key, Generation: 2, Steps: 7, Seconds: c.seconds, WaitingSeconds: 2.5, Tuning: c.tuning,
+		}}})
+		g.eventually("the mean of similar reports", func() bool {
+			n := l.view(time.Now()).Workers[0].Network
+			return n.Time == c.want && n.Tuning == c.tuning
+		})
+	}
 	if v := l.view(time.Now().Add(throughputTTL)); len(v.Workers) > 0 && v.Workers[0].Network.Steps > 0 {
 		t.Error("an old report counts")
 	}

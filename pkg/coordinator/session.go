@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
+	"github.com/lockstep-ml/lockstep/internal/base/placement"
 	transport "github.com/lockstep-ml/lockstep/internal/transport/session"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
@@ -46,9 +47,10 @@ type session struct {
 	seen         time.Time     // when its last message arrived
 	busy         bool          // that message is being committed, so later ones wait unread
 	left         time.Time
-	throughput   cluster.Pace // the last one reported
+	throughput   cluster.Pace
 	throughputAt time.Time
-	network      cluster.Network // the last one reported
+	network      cluster.Network
+	paces, steps placement.Meter // average the reports for throughput and network
 	networkAt    time.Time
 	// invited is the key of the job to which the last assignment only invited it, and ready that of the job whose
 	// invitation it answered at readyAt, by the leader's clock.

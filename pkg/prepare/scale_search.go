@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/base/cost"
-	"github.com/lockstep-ml/lockstep/internal/base/detmath"
+	"github.com/lockstep-ml/lockstep/internal/base/placement"
 	"github.com/lockstep-ml/lockstep/internal/task/draft"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/job"
@@ -15,8 +15,6 @@ const (
 	coreSpeed = 90e9
 	// mixedSpeedup is the speed that they assume for products in mixed precision, over that of float32.
 	mixedSpeedup = 2
-	// minScaling is the exponent by which the speed must grow with the machines: 7 % for twice as many.
-	minScaling = 0.1
 	// minGain is the factor by which a variant must beat a simpler one.
 	minGain = 1.03
 	// minLocalGain is that for local steps on as many machines, whose quality is less certain.
@@ -49,10 +47,7 @@ type choice struct {
 
 // beats reports whether c is better than a simpler choice, or than none.
 func (c choice) beats(simpler choice) bool {
-	score := func(c choice) float64 {
-		return c.seconds * detmath.Exp(float64(minScaling*detmath.Log(float64(c.machines))))
-	}
-	return simpler.job == nil || minGain*score(c) < score(simpler)
+	return simpler.job == nil || minGain*placement.Score(c.seconds, c.machines) < placement.Score(simpler.seconds, simpler.machines)
 }
 
 func newPlanner(base *Job, s job.Scale) *planner {
@@ -72,11 +67,10 @@ func (p *planner) open(setting string) bool { return slices.Contains(p.scale.Adj
 func (p *planner) seconds(c cost.Job, machines int) float64 {
 	link := cost.Link{BitsPerSecond: float64(p.scale.BitsPerSecond), Latency: p.scale.Latency}
 	each := cost.Worker{Speed: coreSpeed, Threads: p.scale.Cores, Int8MixedSpeedup: mixedSpeedup, MixedSpeedup: mixedSpeedup}
-	seconds := c.Seconds(slices.Repeat([]cost.Worker{each}, machines), link)
-	if p.scale.Machines > 1 { // even one of them fetches the records
-		seconds += c.Start(machines, link)
+	if p.scale.Machines <= 1 { // in a cluster, even one machine fetches the records
+		link = cost.Link{}
 	}
-	return seconds
+	return placement.Seconds(c, each, machines, link)
 }
 
 // search returns the best choice, and what the settings that the job names cost it.

@@ -49,6 +49,7 @@ type generation struct {
 	// finished is set when this rank has done its part of the whole job.
 	finished bool
 	verifier verifier
+	tuning   tuning
 	poller   *poller
 	balancer *balancer // nil if the lanes are the same in every step
 

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/base/timeline"
@@ -38,6 +39,28 @@ type network struct {
 	others []*pb.Member
 	took   map[string][]time.Duration // by worker, the last one last
 	past   []timeline.Totals          // at the ends of the last steps that were reported
+}
+
+// tuning notes when the steps of a generation have become steady. The first has probes and verification, and in
+// the next ones the ring tries groupings of buckets and, for selectorUpdates, algorithms.
+type tuning struct {
+	updates int
+	endedAt atomic.Int64 // the count of steps in the timeline; 0 until then
+}
+
+const selectorUpdates = 7
+
+// stepped follows every update. grouped means that the ranks have chosen their grouping.
+func (t *tuning) stepped(times *timeline.Recorder, ranks int, grouped bool) {
+	if t.updates++; t.endedAt.Load() == 0 && grouped && (ranks == 1 || t.updates >= selectorUpdates) {
+		t.endedAt.Store(times.LastStep().Steps)
+	}
+}
+
+// after reports whether the tuning went on after a point of the timeline.
+func (t *tuning) after(at timeline.Totals) bool {
+	ended := t.endedAt.Load()
+	return ended == 0 || at.Steps < ended
 }
 
 // watchNetwork starts to measure the network. The caller must call stop, which waits for the end.
@@ -154,7 +177,7 @@ func (n *network) report() {
 		return
 	}
 	m := &pb.Network{
-		JobId: n.task.job, Generation: n.assignment.Generation,
+		JobId: n.task.job, Generation: n.assignment.Generation, Tuning: n.tuning.after(from),
 		Steps: now.Steps - from.Steps, Seconds: all.Seconds(), WaitingSeconds: waiting.Seconds(), Probes: map[string]float64{},
 	}
 	for id, took := range n.took {

@@ -141,3 +141,17 @@ func without(all map[string]float64, id string) map[string]float64 {
 	delete(all, id)
 	return all
 }
+
+func TestTuningEndsWithTheLastTrial(t *testing.T) {
+	for _, c := range []struct{ ranks, grouped, want int }{{1, 0, 1}, {4, 0, selectorUpdates}, {4, 50, 50}} {
+		var tuned tuning
+		times := timeline.New()
+		for step := 1; step <= 60; step++ {
+			before := times.LastStep()
+			times.Stepped(1, 8)
+			if tuned.stepped(times, c.ranks, step >= c.grouped); tuned.after(before) != (step <= c.want) {
+				t.Fatalf("%+v: step %d counts as tuning: %v", c, step, tuned.after(before))
+			}
+		}
+	}
+}

@@ -103,6 +103,7 @@ func (s *stepper) step() (err error) {
 	}
 	s.times.Stepped(steps, s.records)
 	s.tcp.stepped(s.task.job, s.times)
+	s.tuning.stepped(s.times, len(s.members), s.pipeline.Settled())
 	done := r.at
 	r.commit()
 	r.repeats += outcome.LocalRepeats

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/base/cost"
+	"github.com/lockstep-ml/lockstep/internal/base/placement"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
 )
@@ -38,7 +39,7 @@ type Estimate struct {
 	Machines int `json:"machines"`
 	// LinkGbit is the rate of the links between them, in Gbit/s; 0 for one machine.
 	LinkGbit float64 `json:"link_gbit"`
-	// Workers is the number that train: on a cluster, one on each machine that makes the job faster.
+	// Workers is the number that train: on a cluster, one on each machine that the scheduler gives the job in the end.
 	// It is 0 if the job does not fit into the memory of the machines.
 	Workers int `json:"workers"`
 	// Seconds is the time from the start to the delivered model, without reading the data.
@@ -118,34 +119,27 @@ func ExtraSeconds(j *prepare.Job, c cost.Job, e Estimate) float64 {
 
 // local returns the estimate for workers that share the machine.
 func (m Machine) local(c cost.Job, workers int) Estimate {
-	if !m.holds(c, 1) {
+	if !m.holds(c) {
 		return Estimate{Machines: 1}
 	}
-	return estimate(c, 1, slices.Repeat([]cost.Worker{m.Worker(workers)}, workers), cost.Link{})
+	all := slices.Repeat([]cost.Worker{m.Worker(workers)}, workers)
+	return Estimate{Machines: 1, Workers: workers, Seconds: c.Seconds(all, cost.Link{}), StepSeconds: c.Step(all, cost.Link{}).Seconds()}
 }
 
-// cluster returns the estimate of steps and evaluations on a number of machines like m. It uses those
-// that make the job faster.
+// cluster returns the estimate of steps and evaluations on those of a number of machines like m that the scheduler gives the job.
 func (m Machine) cluster(spec *job.Spec, c cost.Job, machines int, link cost.Link) Estimate {
 	all := slices.Repeat([]cost.Worker{m.Worker(1)}, min(machines, spec.Workers.Max))
-	best := Estimate{Machines: machines, LinkGbit: link.BitsPerSecond / 1e9}
-	for n := min(max(spec.Workers.Min, spec.Workers.Prefer), len(all)); n <= len(all); n++ {
-		if e := estimate(c, machines, all[:n], link); m.holds(c, n) && (best.Workers == 0 || e.StepSeconds < best.StepSeconds) {
-			best = e
-		}
+	j := placement.Job{Cost: c, Prefer: spec.Workers.Prefer, Link: link,
+		Limits: placement.Limits{Lanes: c.Lanes, Min: min(spec.Workers.Min, len(all)), Max: min(len(all), c.Lanes), Verifies: spec.Workers.Verify > 0}}
+	e := Estimate{Machines: machines, LinkGbit: link.BitsPerSecond / 1e9}
+	if e.Workers, e.Seconds = j.Predict(all[0], placement.Capacity(c.Memory, c.Lanes, m.Memory, m.Threads), machines); e.Workers > 0 {
+		e.StepSeconds = c.Step(all[:e.Workers], link).Seconds()
+		e.Limit, e.Advice = limit(spec, c, machines, all, link)
 	}
-	if best.Workers > 0 {
-		best.Limit, best.Advice = limit(spec, c, machines, all, link)
-	}
-	return best
+	return e
 }
 
-// holds reports whether the job fits into the memory of a number of machines.
-func (m Machine) holds(c cost.Job, machines int) bool {
-	return m.Memory == 0 || c.Memory.Need((c.Lanes+machines-1)/machines, m.Threads) <= float64(m.Memory)
-}
-
-func estimate(c cost.Job, machines int, workers []cost.Worker, link cost.Link) Estimate {
-	return Estimate{Machines: machines, LinkGbit: link.BitsPerSecond / 1e9, Workers: len(workers),
-		Seconds: c.Seconds(workers, link) + c.Start(len(workers), link), StepSeconds: c.Step(workers, link).Seconds()}
+// holds reports whether the job fits into the memory of the machine.
+func (m Machine) holds(c cost.Job) bool {
+	return m.Memory == 0 || c.Memory.Need(c.Lanes, m.Threads) <= float64(m.Memory)
 }

@@ -1,15 +1,14 @@
 package runner
 
 import (
-	"cmp"
 	"context"
 	"os"
-	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/app/jobfile"
 	"github.com/lockstep-ml/lockstep/internal/base/cost"
 	"github.com/lockstep-ml/lockstep/internal/base/machine"
 	"github.com/lockstep-ml/lockstep/internal/base/panics"
+	"github.com/lockstep-ml/lockstep/internal/base/placement"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
 )
@@ -84,16 +83,7 @@ func workersPay(j *prepare.Job, workers, threads int, memory int64) bool {
 // divideCores returns the number of workers that compute a step soonest by the cost model, among those that the job
 // can use and that pay. workers.min does not count, because it does not change the model.
 func divideCores(spec *job.Spec, c cost.Job, cores, threads int, pays func(workers, threads int) bool) int {
-	seconds := func(workers int) float64 {
-		return c.Step(slices.Repeat([]cost.Worker{{Threads: cmp.Or(threads, cores/workers)}}, workers), cost.Link{}).Compute
-	}
-	best := 1
-	for n := best + 1; n <= min(spec.Workers.Max, cores/max(threads, 1), maxLocalWorkers); n++ {
-		if pays(n, cmp.Or(threads, (cores+n-1)/n)) && seconds(n) < seconds(best)*(1-1e-6) {
-			best = n
-		}
-	}
-	return best
+	return placement.DivideCores(c, cores, threads, min(spec.Workers.Max, maxLocalWorkers), pays)
 }
 
 // maxLanes returns the number of lanes of the busiest worker.

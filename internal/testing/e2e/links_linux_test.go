@@ -47,8 +47,7 @@ func TestLossyWorkerLeaves(t *testing.T) {
 	id := c.submit("steps=1000000", "workers.prefer=8")
 	c.log(id, "w1 w2 w3 w4")
 	c.lossy("w2", time.Hour)
-	c.log(id, "w2 leaves for a trial")
-	c.log(id, "w2 stays out for 30s: its network slows the job")
+	c.log(id, "the network of w2 slows the job")
 	out, err := c.lockstep("logs", id)
 	t.Logf("%s %v", out, err)
 }

@@ -115,7 +115,9 @@ type Network struct {
 	WaitingSeconds float64 `protobuf:"fixed64,5,opt,name=waiting_seconds,json=waitingSeconds,proto3" json:"waiting_seconds,omitempty"`
 	// How long it takes to connect with other members and to send them 256 KiB, in seconds, by
 	// worker id: the second shortest of the last five times. Workers on the same machine are missing.
-	Probes        map[string]float64 `protobuf:"bytes,6,rep,name=probes,proto3" json:"probes,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"fixed64,2,opt,name=value"`
+	Probes map[string]float64 `protobuf:"bytes,6,rep,name=probes,proto3" json:"probes,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"fixed64,2,opt,name=value"`
+	// Some of the steps were the first of the generation, in which the ring tries ways to all-reduce.
+	Tuning        bool `protobuf:"varint,7,opt,name=tuning,proto3" json:"tuning,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -192,6 +194,13 @@ func (x *Network) GetProbes() map[string]float64 {
 	return nil
 }
 
+func (x *Network) GetTuning() bool {
+	if x != nil {
+		return x.Tuning
+	}
+	return false
+}
+
 var File_lockstep_v1_links_proto protoreflect.FileDescriptor
 
 const file_lockstep_v1_links_proto_rawDesc = "" +
@@ -199,7 +208,7 @@ const file_lockstep_v1_links_proto_rawDesc = "" +
 	"\x17lockstep/v1/links.proto\x12\vlockstep.v1\"(\n" +
 	"\fProbeRequest\x12\x18\n" +
 	"\apayload\x18\x01 \x01(\fR\apayload\"\x0f\n" +
-	"\rProbeResponse\"\x8e\x02\n" +
+	"\rProbeResponse\"\xa6\x02\n" +
 	"\aNetwork\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x1e\n" +
 	"\n" +
@@ -208,7 +217,8 @@ const file_lockstep_v1_links_proto_rawDesc = "" +
 	"\x05steps\x18\x03 \x01(\x03R\x05steps\x12\x18\n" +
 	"\aseconds\x18\x04 \x01(\x01R\aseconds\x12'\n" +
 	"\x0fwaiting_seconds\x18\x05 \x01(\x01R\x0ewaitingSeconds\x128\n" +
-	"\x06probes\x18\x06 \x03(\v2 .lockstep.v1.Network.ProbesEntryR\x06probes\x1a9\n" +
+	"\x06probes\x18\x06 \x03(\v2 .lockstep.v1.Network.ProbesEntryR\x06probes\x12\x16\n" +
+	"\x06tuning\x18\a \x01(\bR\x06tuning\x1a9\n" +
 	"\vProbesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x01R\x05value:\x028\x012G\n" +

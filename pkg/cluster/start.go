@@ -23,7 +23,7 @@ func (p *planner) place(j *Job) {
 	all, out := p.candidates(j), p.suspects(j)
 	kept := slices.DeleteFunc(slices.Clone(all), func(w Worker) bool { return slices.Contains(out, w.ID) })
 	offer := p.offer(j, kept, len(out))
-	if len(out) > 0 && p.fit(j, nil, offer, 0) == nil {
+	if len(out) > 0 && j.fit(nil, offer, 0) == nil {
 		offer, out = p.offer(j, all, 0), nil // better with a suspect than not at all
 	}
 	chosen, reason := p.choose(j, offer)
@@ -60,7 +60,10 @@ func (p *planner) place(j *Job) {
 func (p *planner) launch(j *Job, chosen []Worker, suspend []string, fault, reason string) {
 	p.take(j, chosen)
 	if members := p.starters(j, chosen); members != nil {
-		p.start(j, members, suspend, cmp.Or(fault, reason))
+		if reason = cmp.Or(fault, reason); len(suspend) > 0 {
+			reason += fmt.Sprintf(", without %s for %s: its neighbours could not exchange data with it", strings.Join(suspend, ", "), j.pause(p.now, suspend))
+		}
+		p.start(j, members, suspend, reason)
 	} else {
 		late, _ := split(chosen, func(w Worker) bool { return p.finishing(j, w) })
 		p.hold(j, fault, "waiting for "+names(late)+" to finish a step of another job")
@@ -92,30 +95,29 @@ func (p *planner) start(j *Job, chosen []Worker, suspend []string, reason string
 		p.reserve(w, nil)
 	}
 	p.activate(j)
-	chosen = ringOrder(chosen)
 	last := j.Generation
 	for _, w := range chosen {
 		last = max(last, w.Joined[j.Key])
 	}
-	op := &Start{Job: j.ID, Generation: last + 1, Edition: p.edition, Reason: reason, Suspend: suspend, Restore: p.restores(j, chosen), Orderly: p.sound[j.ID], Turn: p.newTurn(j), Crashes: p.crashes(j)}
-	if op.Restore {
-		op.Reason += "; fetches the copy of the checkpoint at " + j.Floor().Cursor.String()
+	op := &Start{Job: j.ID, Generation: last + 1, Edition: p.edition, Reason: reason, Suspend: suspend, Orderly: p.sound[j.ID], Turn: p.newTurn(j), Crashes: p.crashes(j)}
+	if floor := j.Floor(); floor != nil && floor.durable() && !p.continues(j, chosen) {
+		op.Restore = true
+		op.Reason += "; fetches the copy of the checkpoint at " + floor.Cursor.String()
 	}
 	if len(suspend) > 0 {
-		pause := suspension
-		for _, w := range suspend {
-			pause = max(pause, p.pause(j, w))
-		}
-		op.SuspendUntil = p.now.Add(pause)
-		op.Reason += fmt.Sprintf(", without %s for %s: its neighbours could not exchange data with it", strings.Join(suspend, ", "), pause)
+		op.SuspendUntil = p.now.Add(j.pause(p.now, suspend))
 	}
 	for _, m := range j.Members {
 		if _, ok := p.alive[m.Worker]; !ok {
 			op.Lost = append(op.Lost, m.Worker)
 		}
 	}
-	for i, lanes := range assignLanes(j, chosen) {
-		w := chosen[i]
+	next := 0
+	for _, ranked := range p.priced(j).Arrange(p.describe(j, chosen)) {
+		w, lanes := p.alive[ranked.ID], make([]int, ranked.Lanes)
+		for i := range lanes {
+			lanes[i], next = next, next+1
+		}
 		p.reserve(w, j)
 		p.placed[w.ID] = true
 		op.Members = append(op.Members, Member{Worker: w.ID, Incarnation: w.Incarnation, Address: w.Address, Origin: w.Origin, Lanes: lanes})

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/base/cost"
+	"github.com/lockstep-ml/lockstep/internal/base/placement"
 	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 )
 
@@ -19,6 +20,9 @@ type hardware struct {
 	link     cost.Link
 	slowdown float64 // the computing time over its estimate
 	machines map[string]cost.Worker
+	// If noise is set, each machine's times vary by up to 20 % from one report to the next.
+	noise  *rand.Rand
+	meters map[string]*[2]placement.Meter
 }
 
 func randomHardware(r *rand.Rand) hardware {
@@ -31,6 +35,7 @@ func randomHardware(r *rand.Rand) hardware {
 		link:     cost.Link{BitsPerSecond: between(1e8, 25e9), Latency: time.Duration(between(20e3, 20e6))},
 		slowdown: between(0.5, 3),
 		machines: map[string]cost.Worker{},
+		meters:   map[string]*[2]placement.Meter{},
 	}
 	// In steps of about a millisecond or less, the slowdown decides whether many cores or fast ones are best.
 	// It is not known when the job starts.
@@ -57,20 +62,33 @@ func (h hardware) alone(id string, lanes int) cost.Step {
 	return j.Step([]cost.Worker{h.machine(id)}, cost.Link{})
 }
 
-// train lets the members of j train for five seconds or more, and report what they have measured.
+// vary returns the factor by which a time is off.
+func (h hardware) vary() float64 {
+	if h.noise == nil {
+		return 1
+	}
+	return 0.8 + 0.4*h.noise.Float64()
+}
+
+// train lets the members of j train for five seconds or more, and report what they have measured, averaged as by the leader.
 func (h hardware) train(s *script, j *Job) (steps int, took time.Duration) {
 	var ring []cost.Worker
+	var own []cost.Step
 	var step float64
-	for _, m := range j.Members {
-		ring, step = append(ring, h.machine(m.Worker)), max(step, h.alone(m.Worker, len(m.Lanes)).Seconds())
+	for i, m := range j.Members {
+		ring, own = append(ring, h.machine(m.Worker)), append(own, h.alone(m.Worker, len(m.Lanes)))
+		own[i].Compute *= h.vary()
+		step = max(step, own[i].Seconds())
 	}
-	step += h.job.Step(ring, h.link).Wait
+	step += h.job.Step(ring, h.link).Wait * h.vary()
 	steps = int(math.Ceil(5 / step))
 	all := func(each float64) time.Duration { return time.Duration(each * float64(steps) * float64(time.Second)) }
-	for _, m := range j.Members {
-		w, own := s.workers[m.Worker], h.alone(m.Worker, len(m.Lanes))
-		w.Pace = Pace{Job: j.ID, Generation: j.Generation, Records: float64(len(m.Lanes)) / own.Compute}
-		w.Network = Network{Job: j.ID, Generation: j.Generation, Steps: steps, Time: all(step), Waiting: all(step - own.Seconds())}
+	series := placement.Series{Job: j.ID, Generation: j.Generation}
+	for i, m := range j.Members {
+		w, meters := s.workers[m.Worker], h.meters[m.Worker]
+		w.Pace = Pace{Job: j.ID, Generation: j.Generation, Records: meters[0].Add(series, float64(len(m.Lanes))/own[i].Compute)[0]}
+		mean := meters[1].Add(series, step, own[i].Seconds())
+		w.Network = Network{Job: j.ID, Generation: j.Generation, Steps: steps, Time: all(mean[0]), Waiting: all(mean[0] - mean[1])}
 		s.workers[m.Worker] = w
 	}
 	s.do([]string{"wait", all(step).String()})
@@ -80,6 +98,7 @@ func (h hardware) train(s *script, j *Job) (steps int, took time.Duration) {
 // up starts a machine.
 func (h hardware) up(s *script, id string) {
 	s.up([]string{"up", id})
+	h.meters[id] = new([2]placement.Meter)
 	w := s.workers[id]
 	w.Speed, w.Threads = h.machines[id].Speed, h.machines[id].Threads
 	s.workers[id] = w
@@ -103,7 +122,7 @@ func TestNeverSlowerThanOneMachine(t *testing.T) {
 }
 
 // A job that starts on one machine, which the others join at once or one by one, finds the best within five minutes, and stays.
-// The bound is the product of the gains below which it neither goes alone nor moves.
+// The bound is the margin of a move, and 4 % for its trials of more workers.
 func TestNeverSlowerAfterLateJoins(t *testing.T) {
 	for seed := range tier.Below(tier.CI, 8, tier.Pick(40, 1000)) {
 		h, s := randomHardware(rand.New(rand.NewPCG(uint64(seed), 0))), newScript(t)
@@ -117,6 +136,49 @@ func TestNeverSlowerAfterLateJoins(t *testing.T) {
 		before := s.generation(job)
 		if ratio, changes := h.run(s, job, 15*time.Minute)/h.best(), s.generation(job)-before; ratio > 1.04*1.07 || changes > 12 {
 			t.Errorf("seed %d takes %.2f times as long as its best machine, in %d generations\n%+v\n%s", seed, ratio, changes, h, &s.out)
+		}
+	}
+}
+
+// A job whose times vary by 20 % changes at most once between its 20th minute and the hour after which it tries its links again.
+func TestNoisyJobSettles(t *testing.T) {
+	for seed := range tier.Below(tier.CI, 4, tier.Pick(10, 250)) {
+		r := rand.New(rand.NewPCG(uint64(seed), 0))
+		h, s := randomHardware(r), newScript(t)
+		h.noise, h.job.Lanes = r, h.job.Lanes<<(seed%2*2) // with many lanes, any noise suggests moving some
+		for id := range h.machines {
+			h.up(s, id)
+		}
+		job := h.submit(s)
+		h.run(s, job, 20*time.Minute)
+		before := s.generation(job)
+		if ratio, changes := h.run(s, job, 35*time.Minute)/h.best(), s.generation(job)-before; ratio > 1.1 || changes > 1 {
+			t.Errorf("seed %d takes %.2f times as long as its best machine, in %d generations\n%+v\n%s", seed, ratio, changes, h, &s.out)
+		}
+	}
+}
+
+// On idle, equal machines a job gets the workers that "lockstep validate" names, and ends within the margin of its time.
+func TestPredictionsAreKept(t *testing.T) {
+	for seed := range tier.Below(tier.CI, 12, tier.Pick(24, 250)) {
+		h, s := randomHardware(rand.New(rand.NewPCG(uint64(seed), 0))), newScript(t)
+		h.slowdown, h.link = 1, []cost.Link{{BitsPerSecond: 1e9, Latency: 200 * time.Microsecond}, {BitsPerSecond: 10e9, Latency: 50 * time.Microsecond}}[seed%2]
+		for id := range h.machines {
+			h.machines[id] = h.machines["w0"]
+			h.up(s, id)
+		}
+		h.job.Steps = int([]float64{60, 240, 1500}[seed%3]/h.best()) + 1
+		asked := placement.Job{Cost: h.job, Limits: placement.Limits{Lanes: h.job.Lanes, Min: 1, Max: h.job.Lanes}, Link: h.link}
+		workers, promised := asked.Predict(h.machines["w0"], h.job.Lanes, len(h.machines))
+		job, seconds := h.submit(s), 0.0
+		for left := h.job.Steps; left > 0; {
+			s.plan()
+			steps, took := h.train(s, s.state.jobs[job])
+			seconds, left = seconds+took.Seconds()*float64(min(steps, left))/float64(steps), left-steps
+			s.do([]string{"progress", job, fmt.Sprint("0/", h.job.Steps-max(left, 0))})
+		}
+		if got := len(s.state.jobs[job].Members); got < workers || seconds > placement.Margin*promised {
+			t.Errorf("seed %d takes %.0f s on %d workers, not %.0f s on %d\n%+v\n%s", seed, seconds, got, promised, workers, h, &s.out)
 		}
 	}
 }

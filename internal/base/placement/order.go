@@ -1,10 +1,9 @@
-package cluster
+package placement
 
 import (
 	"cmp"
 	"math/bits"
 	"slices"
-	"strings"
 	"time"
 )
 
@@ -22,14 +21,14 @@ const (
 // ringOrder returns the workers in the order of their ranks: by machine, then by id, with unreachable workers apart, unless
 // another order has clearly faster links. No worker's state or result depends on it.
 func ringOrder(workers []Worker) []Worker {
-	first := map[string]string{} // host -> its first worker
+	first := map[string]string{} // machine -> its first worker
 	for _, w := range workers {
-		if id, ok := first[host(w)]; !ok || w.ID < id {
-			first[host(w)] = w.ID
+		if id, ok := first[w.Machine]; !ok || w.ID < id {
+			first[w.Machine] = w.ID
 		}
 	}
 	plain := slices.SortedFunc(slices.Values(workers), func(a, b Worker) int {
-		return cmp.Or(cmp.Compare(first[host(a)], first[host(b)]), cmp.Compare(a.ID, b.ID))
+		return cmp.Or(cmp.Compare(first[a.Machine], first[b.Machine]), cmp.Compare(a.ID, b.ID))
 	})
 	if plain = separateUnreachable(plain); len(plain) > maxOrderedRing {
 		return plain
@@ -39,7 +38,7 @@ func ringOrder(workers []Worker) []Worker {
 		return plain
 	}
 	order := l.shortest()
-	if l.cost(order)*minRebalanceSpeedup > l.cost(l.ranks()) {
+	if l.cost(order)*Margin*Margin > l.cost(l.ranks()) {
 		return plain
 	}
 	out := make([]Worker, len(plain))
@@ -65,7 +64,7 @@ func relayed(ring []Worker) (n int) {
 // separateUnreachable spreads the unreachable workers evenly between the others, so that as few links as possible
 // need a relay. Both kinds keep their order.
 func separateUnreachable(workers []Worker) []Worker {
-	open, closed := split(workers, func(w Worker) bool { return w.Origin == "" })
+	open, closed := filter(workers, func(w Worker) bool { return w.Origin == "" }), filter(workers, func(w Worker) bool { return w.Origin != "" })
 	if len(open) == 0 || len(closed) < 2 {
 		return workers
 	}
@@ -76,19 +75,7 @@ func separateUnreachable(workers []Worker) []Worker {
 	return out
 }
 
-// host returns the machine of a worker, as its address and its origin name it.
-func host(w Worker) string {
-	name := w.Address
-	if i := strings.LastIndexByte(name, ':'); i >= 0 {
-		name = name[:i]
-	}
-	if w.Origin != "" {
-		return name + " behind " + w.Origin
-	}
-	return name
-}
-
-// links holds how long a probe takes between every two of some workers, in multiples of quickest.
+// links holds how long a probe takes between every two of some workers, in multiples of minProbeTime.
 type links [][]float64
 
 // linksOf returns what the workers have measured, or nil if they have measured nothing. A link that
@@ -99,11 +86,11 @@ func linksOf(workers []Worker) links {
 	for i, a := range workers {
 		l[i] = make([]float64, len(workers))
 		for k, b := range workers[:i] {
-			took := max(a.Network.Probes[b.ID], b.Network.Probes[a.ID])
+			took := max(a.Probes[b.ID], b.Probes[a.ID])
 			if took > 0 {
 				known = append(known, max(1, took.Seconds()/minProbeTime.Seconds()))
 				l[i][k], l[k][i] = known[len(known)-1], known[len(known)-1]
-			} else if host(a) == host(b) {
+			} else if a.Machine == b.Machine {
 				l[i][k], l[k][i] = 1, 1
 			}
 		}
@@ -158,7 +145,7 @@ func (l links) squares(order []int, distance int) (sum float64) {
 	return sum
 }
 
-// longest returns the longest probe in a ring, but at least quickest.
+// longest returns the longest probe in a ring, but at least minProbeTime.
 func (l links) longest(order []int) float64 {
 	most := 1.0
 	for i, a := range order {

@@ -1,4 +1,4 @@
-package cluster
+package placement
 
 import (
 	"fmt"
@@ -15,15 +15,15 @@ func TestUnreachableWorkersAreApart(t *testing.T) {
 		for mask := range 1 << n {
 			workers, unreachable := make([]Worker, n), 0
 			for i := range workers {
-				if workers[i] = (Worker{ID: fmt.Sprint("w", i), Address: fmt.Sprintf("10.0.0.%d:1", i)}); mask>>i&1 == 1 {
-					workers[i].Address, workers[i].Origin = "192.168.0.2:1", fmt.Sprint("192.0.2.", i)
+				if workers[i] = (Worker{ID: fmt.Sprint("w", i), Machine: fmt.Sprint("m", i)}); mask>>i&1 == 1 {
+					workers[i].Origin = fmt.Sprint("192.0.2.", i)
 					unreachable++
 				}
 			}
 			for i := range workers {
-				workers[i].Network.Probes = map[string]time.Duration{}
+				workers[i].Probes = map[string]time.Duration{}
 				for _, to := range workers[:i] {
-					workers[i].Network.Probes[to.ID] = time.Duration(1+r.IntN(50)) * minProbeTime
+					workers[i].Probes[to.ID] = time.Duration(1+r.IntN(50)) * minProbeTime
 				}
 			}
 			ring := ringOrder(workers)

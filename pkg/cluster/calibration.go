@@ -1,0 +1,104 @@
+package cluster
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/lockstep-ml/lockstep/internal/base/placement"
+)
+
+// What a job remembers of its measurements, so that they outlive its ring and the leader.
+
+const (
+	// A measured link rate counts for linkTTL, and for other jobs for clusterLinkTTL.
+	linkTTL, clusterLinkTTL = time.Hour, 24 * time.Hour
+	// minLinkBytes is the size of the smallest all-reduce that tells other jobs more about rate than about latency.
+	minLinkBytes = 1 << 20
+)
+
+// Calibration corrects the estimates of a job's cost by what its members have measured.
+type Calibration struct {
+	// Compute is the measured computing time divided by the estimated one; 0 if unknown.
+	Compute float64 `json:"compute,omitempty"`
+	// BitsPerSecond is the link rate that explains how long they waited at LinkAt; 0 if unknown.
+	BitsPerSecond float64   `json:"bits_per_second,omitempty"`
+	LinkAt        time.Time `json:"link_at,omitzero"`
+	// AloneAt and AloneFor occur in the logs of earlier releases, and have no effect.
+	AloneAt  time.Time     `json:"alone_at,omitzero"`
+	AloneFor time.Duration `json:"alone_for,omitempty"`
+	// At is the time of the last change.
+	At time.Time `json:"at,omitzero"`
+}
+
+// Calibrate replaces the Calibration of a job.
+type Calibrate struct {
+	Job         string      `json:"job"`
+	Calibration Calibration `json:"calibration"`
+}
+
+func (*Calibrate) kind() string { return "calibrate" }
+
+func (o *Calibrate) apply(s *State, _ Command) (string, error) {
+	return s.change(o.Job, func(j *Job) error {
+		j.Calibration = o.Calibration
+		return nil
+	})
+}
+
+// calibrate returns the decision to record a slowdown and a link rate, which is 0 if unknown. Unless they are the last
+// of their ring, it records only news, and at most once a minute.
+func (j *Job) calibrate(now time.Time, slowdown, rate float64, last bool) []Decision {
+	old := j.Calibration
+	c := Calibration{Compute: slowdown, BitsPerSecond: old.BitsPerSecond, LinkAt: old.LinkAt, At: now.UTC().Round(0)}
+	differs := func(a, b float64) bool { return max(a, b) > placement.Margin*min(a, b) }
+	news, reason := differs(slowdown, cmp.Or(old.Compute, 1)), fmt.Sprintf("it computes %.3g times as long as estimated", slowdown)
+	if rate > 0 {
+		c.BitsPerSecond, c.LinkAt = rate, c.At
+		news = news || differs(rate, old.BitsPerSecond) || since(now, old.LinkAt) >= linkTTL/2
+		reason += ", and its links reach " + placement.Rate(rate)
+	}
+	if !last && (!news || old.At.After(j.GenerationAt) && since(now, old.At) < time.Minute) {
+		return nil
+	}
+	return []Decision{{j.ID, reason, &Calibrate{j.ID, c}}}
+}
+
+// link returns the link rate on which j counts, and where that comes from. others is the result of highestLink. A measurement
+// counts long enough that another costs the job little: that takes as long as about ten copies of the state.
+func (j *Job) link(now time.Time, others float64) (bitsPerSecond float64, source string) {
+	switch c := j.Calibration; {
+	case c.BitsPerSecond > 0 && since(now, c.LinkAt).Seconds() < max(j.atLeast(linkTTL, 50).Seconds(), 500*8*j.Cost.StateBytes/c.BitsPerSecond):
+		return c.BitsPerSecond, "measured"
+	case !j.StartedAt.IsZero() && since(now, j.StartedAt) >= j.atLeast(placement.AssumeFor, placement.AssumeSteps):
+		return placement.FastRate, "assumed"
+	case j.Cost.Plan.BitsPerSecond > 0:
+		return j.Cost.Plan.BitsPerSecond, "planned"
+	case others > 0:
+		return others, "measured by other jobs"
+	}
+	return placement.AssumedRate, "assumed"
+}
+
+// highestLink returns the highest link rate that jobs have measured lately, or 0. All errors of such a
+// measurement make it too low.
+func highestLink(jobs []*Job, now time.Time) (rate float64) {
+	for _, j := range jobs {
+		if c := j.Calibration; c.BitsPerSecond > rate && j.Cost.Bytes >= minLinkBytes && since(now, c.LinkAt) < clusterLinkTTL {
+			rate = c.BitsPerSecond
+		}
+	}
+	return rate
+}
+
+// Resources returns the number of workers that have some labels, the median of their threads, and the link
+// rate that a new job would count on. The number is 0 unless they are on several machines.
+func Resources(s *State, v View, required string) (workers, threads int, bitsPerSecond float64) {
+	p := newPlanner(s, v)
+	all := slices.DeleteFunc(slices.Clone(p.ranked), func(w Worker) bool { return !s.Serves(w.ID, w.Labels, required) })
+	if !slices.ContainsFunc(all, func(w Worker) bool { return machine(w) != machine(all[0]) }) {
+		return 0, 0, 0
+	}
+	return len(all), max(all[len(all)/2].Threads, 1), cmp.Or(p.clusterLink, placement.AssumedRate)
+}
