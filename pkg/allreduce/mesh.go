@@ -75,20 +75,20 @@ func (w *selector) connectMesh(ctx context.Context, r *Ring) error {
 	return nil
 }
 
-// distant reports whether rounds take minMeshDelay on every rank. Of three sums, the first waits for the last rank,
-// the second is timed, and the third counts the ranks on which that was faster.
+// distant reports whether rounds take minMeshDelay. Of three sums, the first waits for the last rank, the second is timed,
+// and the third adds those times. Only their mean counts: the ranks leave a sum at different times, so one may not wait at all.
 func (w *selector) distant(ctx context.Context, r *Ring) (bool, error) {
-	faster := []int32{0}
+	least, microseconds := minMeshDelay*time.Duration(len(w.shortcuts.links)*r.size), []int32{0}
 	for i := range 3 {
 		began := time.Now()
-		if err := w.sum(ctx, r, faster); err != nil {
+		if err := w.sum(ctx, r, microseconds); err != nil {
 			return false, err
 		}
-		if i == 1 && time.Since(began) < minMeshDelay*time.Duration(len(w.shortcuts.links)) {
-			faster[0] = 1
+		if i == 1 {
+			microseconds[0] = int32(min(time.Since(began), least).Microseconds())
 		}
 	}
-	return faster[0] == 0, nil
+	return int64(microseconds[0]) >= least.Microseconds(), nil
 }
 
 // broadcast is SumInt32 in one round of a mesh: every rank sends its whole vector to all others.

@@ -73,6 +73,24 @@ func TestRoundsOfAMesh(t *testing.T) {
 	}
 }
 
+func TestMeshFormsAfterALateRank(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		rs := cluster(t, 8, gigabit, distantDelay)
+		if err := errors.Join(all(rs, func(r *allreduce.Ring) error {
+			if r.Rank() == 0 {
+				time.Sleep(4 * distantDelay)
+			}
+			return r.SumPacked(t.Context(), multiples(64, 1), 4)
+		})...); err != nil {
+			t.Fatal(err)
+		}
+		timeExchanges(t, rs, 7, 2, 640)
+		if got := timeExchanges(t, rs, 1, 1, 640) / distantDelay; got != 4 {
+			t.Errorf("the ranks wait for %d rounds, want 4", got)
+		}
+	})
+}
+
 // Buckets of four segments follow each other, so two waves fill the window of every link.
 func TestFullWindowsInAMesh(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) { timeExchanges(t, cluster(t, 4, gigabit, distantDelay), 1, 10, 1<<18) })

@@ -15,7 +15,7 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// maxRelays is the number of tunnels that one worker may request at once: a dozen for its ring, and the others for
+// maxRelays is the number of tunnels that one worker may request at once: about twenty for its ring, and the others for
 // files. Each buffers at most one window per direction.
 const maxRelays = 128
 
