@@ -59,6 +59,7 @@ func TestChangedJobs(t *testing.T) {
 		{"schedule=cosine", "epochs=9", 3, 2, "step 2 another learning rate"},
 		{"schedule={cosine: {warmup: 40}}", "epochs=9", 3, 2, ""},
 		{"schedule={constant: {warmup: 40, max_warmup: 0.5}}", "epochs=9", 3, 2, "step 1 another"},
+		{"groups=[{match: [.*bias], schedule: cosine}]", "epochs=9", 3, 2, "schedule of a group"},
 		{"schedule=plateau", "epochs=9", 3, 2, ""},
 		{"schedule=plateau", "schedule.plateau.gamma=0.5", 3, 2, "plateau"},
 		{"early_stop={restore_best: true}", "epochs=9; early_stop.patience=99", 3, 2, ""},
