@@ -122,13 +122,14 @@ func sendData(ctx context.Context, c *client.Client, spec *job.Spec, root string
 	return id, nil
 }
 
-// statedHashes returns the SHA-256 that a pinned job states for files, by path: those of models with a single file of weights.
+// statedHashes returns the SHA-256 that a pinned job states for files, by path: those of the hub's models with a single file
+// of weights. A user's own file may have changed since the job was pinned.
 func statedHashes(spec *job.Spec, root string) map[string]string {
 	stated := map[string]string{}
 	for _, p := range spec.Pretrained {
 		files := hub.Locate(spec.Start.Scope, root, p.Model)
 		folder, err := pretrained.Open(files)
-		if err != nil || p.SHA256 == "" || p.Base != "" {
+		if err != nil || p.SHA256 == "" || p.Base != "" || !hub.IsRef(p.Model) {
 			continue
 		}
 		if names, err := folder.WeightFiles(); err == nil && len(names) == 1 {
