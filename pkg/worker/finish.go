@@ -3,6 +3,7 @@ package worker
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"hash/crc32"
 	"sync"
@@ -37,7 +38,7 @@ func (g *generation) finish(ctx, softStop context.Context) error {
 		return err
 	}
 	c, model, err := g.agreedModel(ctx)
-	if err != nil || !g.speaks {
+	if _, suspect := errors.AsType[*mismatchError](err); !suspect && (err != nil || !g.speaks) {
 		err = cmp.Or(err, g.savePostponed(ctx))
 	}
 	if err != nil {
