@@ -86,6 +86,9 @@ func (p *planner) settings(v variant) (d *draft.Draft, ok bool) {
 func (p *planner) setNorm(d *draft.Draft, lane int) bool {
 	base := p.base.Spec
 	if !p.base.normalizesBatch() {
+		if limit := base.Workers.Records; base.Start.Weights != "" && draft.TrainsBatchNorm(base) && limit == (base.GlobalBatch+base.Lanes-1)/base.Lanes {
+			d.Replace("workers.records", lane) // a continued model has it for its batch_norm, not as a limit
+		}
 		return !draft.TrainsBatchNorm(base) || lane >= min(normRecords, base.GlobalBatch/base.Lanes)
 	}
 	named := slices.ContainsFunc(base.Net.Model, func(n nn.Node) bool { return n.Kind == "batch_norm" && n.Fields["over"] == "batch" })
