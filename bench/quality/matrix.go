@@ -70,9 +70,6 @@ func (p *plans) resolve(ctx context.Context, data string) (err error) {
 	if err != nil {
 		return err
 	}
-	if p.eight.Spec.Net.Mixed != p.one.Spec.Net.Mixed {
-		return errors.New("the plan and the one-machine job differ in precision")
-	}
 	if p.eight.Spec.Net.Optimizer.Kind != p.one.Spec.Net.Optimizer.Kind {
 		if p.muon = plan(target{machines: 1, muon: true}); p.size.name == "small" {
 			p.own = plan(target{machines: planned})
@@ -80,6 +77,9 @@ func (p *plans) resolve(ctx context.Context, data string) (err error) {
 	}
 	if slow := plan(target{planned, true, true}); err == nil && (p.size.name == "long" || p.size.name == "small" && slow.Plan.LocalSteps() > 0) {
 		p.slow = slow
+	}
+	if slices.ContainsFunc(p.all(), func(j *prepare.Job) bool { return j.Spec.Net.Mixed != p.one.Spec.Net.Mixed }) {
+		return errors.New("the plans differ in precision")
 	}
 	return err
 }

@@ -62,8 +62,16 @@ func (s series) speedup(r row) float64 {
 	return s.rate(r) / one
 }
 
-// sooner returns the time of the baseline over that of a row.
-func (s series) sooner(r row) float64 { return s.rows[0].total / r.total }
+// sooner returns the least time in which one machine reaches the quality, over that of a row.
+func (s series) sooner(r row) float64 {
+	one := s.rows[0].total
+	for _, other := range s.rows {
+		if other.Workers == 1 && !strings.HasSuffix(other.quality, missed) {
+			one = min(one, other.total)
+		}
+	}
+	return one / r.total
+}
 
 // missed ends the quality of a plan that is worse than the one-machine job.
 const missed = " **missed**"
@@ -110,7 +118,11 @@ func (p plans) series(kept *timings, trained *results) (s series, err error) {
 		whole, _ := trained.find(j, 1)
 		r := row{timing: t, plan: settings(j), batch: j.Spec.GlobalBatch, total: t.seconds(steps+whole.Repeated, j.Spec.Workers.Verify, p.cores), job: j}
 		r.peer, _ = kept.best(j, ddp, workers)
-		if r.quality, r.seeds = trained.quality(j, p.one); r.seeds == 0 {
+		reference := p.baseline()
+		if j == p.one {
+			reference = j
+		}
+		if r.quality, r.seeds = trained.quality(j, reference); r.seeds == 0 {
 			err = errors.Join(err, fmt.Errorf("%s, %s: its quality is not known; run quality train", p.title, r.plan))
 		}
 		*rows, err = append(*rows, r), errors.Join(err, kept.checkHash(t))

@@ -3,6 +3,7 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"runtime"
 	"slices"
@@ -24,6 +25,9 @@ const sampleRounds, sampleRoundSteps = 20, 2
 func inRounds(j *prepare.Job) (*job.Spec, error) {
 	set := []job.Setting{{Path: "steps", Value: sampleRounds * sampleRoundSteps}}
 	if j.Plan.LocalSteps() == 0 {
+		if j.Cost().GatherBytes > 0 {
+			return nil, errors.New("rounds would leave out the all-gather of Muon")
+		}
 		set = append(set, job.Setting{Path: "global_batch", Value: j.Spec.Lanes},
 			job.Setting{Path: "local_steps", Value: map[string]any{"steps": sampleRoundSteps, "optimizer_state": "restart"}})
 	}

@@ -13,7 +13,7 @@ const qualityHeading = `
 ## Time to quality
 
 Seconds from submitting to the stored model. The first row of a job is its baseline, and the others are its plan for eight machines.
-The quality is the test result, and in brackets its difference from the job as it is written, which plans aim at. The estimate is that of the cost model.
+The quality is the test result, and in brackets its difference from the baseline. A plan that switches to Muon aims only at the quality of [the job as it is written](#muon). The estimate is that of the cost model.
 
 | job | machines | plan | quality | seeds | to the first step | delivery | **in all** | **times sooner** | estimate | estimate / measured |
 |---|---:|---|---|---:|---:|---:|---:|---:|---:|---:|
@@ -42,7 +42,7 @@ Records per second in steady steps of the plans, both without the serial code. P
 const slowHeading = `
 ## Slow links
 
-The plans for 100 Mbit/s and a round trip of 50 ms, against the same baselines. The gain of a plan that is not trained holds only if it reaches the quality.
+The plans for 100 Mbit/s and a round trip of 50 ms, against the same baselines. The links default to CUBIC, but the workers run as root, so they may switch to BBR. The gain of a plan that is not trained holds only if it reaches the quality.
 
 | job | machines | plan | quality | step, ms | waiting | to the first step | in all | **times sooner** | estimate / measured |
 |---|---:|---|---|---:|---:|---:|---:|---:|---:|
