@@ -42,7 +42,12 @@ func (j *Job) Warnings() []dataset.Warning {
 	for _, w := range j.Plan.Warnings() {
 		warnings = append(warnings, dataset.Warning{Field: w.Path, Message: w.Msg})
 	}
-	_, layers := j.Plan.Graph()
+	return append(warnings, j.batchNormWarnings()...)
+}
+
+// batchNormWarnings warns of the first batch_norm that has too few records.
+func (j *Job) batchNormWarnings() []dataset.Warning {
+	values, layers := j.Plan.Graph()
 	for _, l := range layers {
 		if l.Kind != "batch_norm" || l.Args.Float("lr_factor") == 0 { // a frozen one uses its running statistics
 			continue
@@ -55,10 +60,14 @@ func (j *Job) Warnings() []dataset.Warning {
 		}
 		if records <= few {
 			w.Message = fmt.Sprintf("layer %s, a batch_norm, normalizes by the %s of a %s, too few to learn well; %s", l.Name, count(records), over, w.Message)
-			return append(warnings, w) // the others are alike
+			return []dataset.Warning{w}
+		}
+		if len(values[l.Out].Shape) == 1 && j.Train.Dealer.StepRecords(j.StepsPerEpoch()-1) == 1 {
+			return []dataset.Warning{{Field: "drop_last", Message: fmt.Sprintf("the last batch of an epoch has one record, which layer %s, a batch_norm, "+
+				"turns into a constant, so that step disturbs the weights; set drop_last: true", l.Name)}}
 		}
 	}
-	return warnings
+	return nil
 }
 
 // TableWarnings returns the warnings of the table of an automatic job, which has taken the remedy

@@ -21,6 +21,7 @@ func TestSmallBatchNorm(t *testing.T) {
 		{"[{dense: 4}, {batch_norm: {over: lane}}, {dense: 2}]", "8", "8", "by the one record of a lane"},
 		{"[{dense: 4}, batch_norm, {dense: 2}]", "4", "1", "global_batch: layer 1, a batch_norm, normalizes by the 4 records of a batch"},
 		{"[{dense: 4}, {batch_norm: {lr_factor: 0}}, {dense: 2}]", "4", "1", ""},
+		{"[{dense: 4}, batch_norm, {dense: 2}]", "13", "1", "drop_last: the last batch of an epoch has one record"},
 	} {
 		j, err := New(t.Context(), continuedJob(t, "x: number", c.model, "global_batch="+c.batch, "lanes="+c.lanes), root)
 		if err != nil {
