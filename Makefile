@@ -18,7 +18,7 @@ CI_FILES = git grep --untracked -lF tier.CI '*_test.go' ':!internal/testing/arch
 CI_TESTS = awk -F '[ (]' '/^func / { name = $$2 } /tier\.CI/ && name ~ /^Test/ { print name }' $$($(CI_FILES)) | sort -u | paste -sd '|' -
 TEST_ALL := LOCKSTEP_TIER=all go test
 
-.PHONY: help help-all build dist test test-hub test-billion race e2e simulate chaos browser generate record lint bench bench-bytes bench-gloo bench-forecast bench-recommend bench-tune bench-peers bench-slow bench-arm64 test-arm64 test-avx512 image up down clean
+.PHONY: help help-all build dist test test-hub test-billion race e2e simulate chaos browser generate record lint bench bench-gloo bench-forecast bench-recommend bench-tune bench-peers bench-slow bench-arm64 test-arm64 test-avx512 image up down clean
 
 help:
 	@awk -F ':[^#]*## ' '/^[a-z0-9-]+:[^#]*## / { printf "  make %-9s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -153,10 +153,6 @@ bench-recommend: # compare the default recommender with ALS; bench/recommend.py 
 bench-tune: # compare the methods of hyperparameter search; DATA has the folders wine-quality and california-housing
 	go build -o dist/lockstep ./cmd/lockstep
 	go run ./bench/tune --lockstep dist/lockstep --data "$(DATA)"
-
-bench-bytes: # compare what workers send with the settings for slow networks; DATA has the folders that bench/bytes names
-	go build -o dist/lockstep ./cmd/lockstep
-	go run ./bench/bytes --lockstep dist/lockstep --data "$(DATA)"
 
 .PHONY: bench-table-start
 bench-table-start: # compare the time to the first step on a table with LightGBM's first tree (Linux; PYTHON has pandas and lightgbm; 6 GB of free disk)
