@@ -4,11 +4,11 @@ import json
 import os
 import re
 import sys
-import tempfile
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
+from lockstep import _scratch
 from lockstep._client import Client
 from lockstep._connection import StrPath
 from lockstep._errors import Error, JobCancelled, JobFailed
@@ -76,7 +76,7 @@ def supervised(
     result: dict[str, Any] = {}
 
     def write(model: StrPath) -> None:
-        with tempfile.TemporaryDirectory(prefix="lockstep-") as scratch:
+        with _scratch.scratch() as scratch:
             job = _job(data, overrides or {}, {"target": target, **flags}, Path(scratch))
             own = as_flags({"attached": True, "out": os.fspath(model), "epoch_file": supervisor and Path(scratch, _EPOCH_FILE)})
             result.update(_run([*_command(cluster), *own, *job], scratch, progress, supervisor))

@@ -127,6 +127,7 @@ CASES: dict[str, tuple[Callable[[], nn.Module], Callable[..., Tensor], list[int]
     "nt_xent by labels": (Views, nt_xent_by_labels, EACH),
     "nt_xent by selection": (Views, lambda z, y: nt_xent_by_selection(z, len(y)), EACH),
     "supervised": (plain, supervised, EACH),
+    "unbound views": (plain, lambda z, y: supervised(torch.cat(z.view(-1, 2, 2).unbind(1)), y.repeat(2)), EACH),
     "redundancy": (Views, redundancy, EACH),
     "fixed selection": (Views, lambda z, _: nt_xent_by_selection(z, BATCH), [BATCH]),
     "fixed diagonals": (Views, nt_xent_by_diagonals, [BATCH]),
@@ -145,6 +146,7 @@ def loss_of(job: Path) -> dict[str, Any]:
 
 
 @pytest.mark.parametrize("name", CASES)
+@pytest.mark.filterwarnings("error:the job differs")
 def test_gradients(name: str) -> None:
     module, loss, sizes = CASES[name]
     job = lockstep.torch.save("job", **arguments(module(), loss, 2 * BATCH if "fixed" in name else BATCH + 3))
@@ -171,7 +173,18 @@ def test_split_without_a_whole_batch() -> None:
 
 def test_masks_of_a_large_batch_fit_the_job() -> None:
     given = arguments(Views(), lambda z, _: nt_xent_by_selection(z, 256), 256) | {"batch_size": 256}
-    assert lockstep.torch.save("job", **given).stat().st_size < 30_000
+    job = lockstep.torch.save("job", **given)
+    assert job.stat().st_size < 30_000
+    lockstep.torch.load(trained := Views(), lockstep.train(job, workers=1, threads=1))
+    nt_xent_by_selection(given["module"](given["data"].tensors[0]), 256).backward()
+    given["optimizer"].step()
+    torch.testing.assert_close(trained.state_dict(), given["module"].state_dict())
+
+
+def test_branch_in_the_last_batch() -> None:
+    given = arguments(plain(), lambda z, _: z.mean() + ((z @ z.T).mean() if z.shape[0] > 1 else 0), BATCH + 1)
+    with pytest.warns(UserWarning, match="last batch of each epoch"):
+        lockstep.torch.save("job", **given)
 
 
 @pytest.mark.parametrize(("name", "last"), [("dice", 2), ("clip", 2), ("nt_xent", 2), ("nt_xent by selection", 1)])

@@ -28,6 +28,7 @@ class Script:
         self.optimizer = torch.optim.Adam(groups)
         self.scheduler = torch.optim.lr_scheduler.OneCycleLR(self.optimizer, 0.05, 12, base_momentum=[0.7, 0.8])
         self.seen: list[int] = []
+        self.data = TensorDataset(self.x, self.y)
 
     def fit(self, **more: Any) -> lockstep.Model:
         data, validation = TensorDataset(self.x + 1, self.y), TensorDataset(self.x, self.y)
@@ -91,7 +92,7 @@ def call(change: Callable[[Script], object], step: int = 3) -> None:
     tensors = {name: t for name, t in script.module.state_dict().items() if t.is_floating_point()}
     _weights.write(file, {name: _weights.Part(_weights.Weight(name, t), t.shape) for name, t in tensors.items()})
     schedule = Schedule(script.optimizer, script.scheduler, steps=12, steps_per_epoch=3)
-    with Epochs(lambda _: change(script), script.module, None, schedule) as epochs:
+    with Epochs(lambda _: change(script), script.module, None, schedule, lambda: 1.0, script.data) as epochs:
         assert epochs.supervisor
         epochs.supervisor(1, step, {}, file)
 
@@ -117,3 +118,7 @@ def test_warnings() -> None:
         call(lambda s: setattr(s.module[3], "p", 0.5))
     with pytest.warns(Warning, match=r"epoch.stop\(\)"):
         call(lambda _: True)
+    with pytest.warns(Warning, match="attribute TensorDataset.tensors"):
+        call(lambda s: setattr(s.data, "tensors", (s.x, -s.y)))
+    with pytest.warns(Warning, match="in eval mode"):
+        call(lambda s: s.module[1].eval())

@@ -2,8 +2,9 @@
 
 import copy
 import random
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import closing
+from dataclasses import dataclass
 from functools import partial
 from itertools import count
 from pathlib import Path
@@ -18,10 +19,12 @@ from torch import Tensor, nn
 from torch.nn import functional as F
 from torch.nn.utils.rnn import pad_sequence
 from torch.utils import data as D
+from tqdm import tqdm
 
 import lockstep
 import lockstep.torch
-from lockstep.torch import _reading, _scratch
+from lockstep import _scratch
+from lockstep.torch import _data, _reading
 from lockstep.torch._training import Training
 
 X = torch.arange(66.0).view(22, 3).sin()
@@ -40,8 +43,8 @@ class Jittered(D.Dataset):
         return X[i % 22] + (torch.rand(3) if self.only in (None, i) else 0), i
 
 
-def read(data: Any, epochs: int | None = 3, steps: int | None = None, draws: int | None = None) -> _reading.Splits:
-    return _reading.Splits(Path(), Training(nn.Identity(), {"train": data}, *[None] * 6, epochs, steps, None, draws))
+def read(data: Any, epochs: int | None = 3, steps: int | None = None, draws: int | None = None, size: int | None = None) -> _reading.Splits:
+    return _reading.Splits(Path(), Training(nn.Identity(), {"train": data}, *[None] * 6, epochs, steps, size, draws))
 
 
 def centered(records: list[Any]) -> Any:
@@ -60,7 +63,8 @@ def centered(records: list[Any]) -> Any:
 )
 def test_fixed_records_are_read_once(options: dict[str, Any], order: dict[str, Any], records: Iterable[int]) -> None:
     got = read(D.DataLoader(PLAIN, 4, **options))
-    assert (got.batch_size, got.order, got.train["x2"].tolist()) == (4, order, list(records))
+    assert (got.batch_size, got.order, sorted(got.train["x2"])) == (4, order, sorted(records))
+    assert (got.train["x2"].tolist() == list(records)) == ("shuffle" in order)
 
 
 @pytest.mark.parametrize(
@@ -93,6 +97,54 @@ def test_draws_are_bounded(monkeypatch: pytest.MonkeyPatch) -> None:
     assert read((X[:4] + i for i in count()), None, 5).train.records == 20
 
 
+class Stream(D.IterableDataset):
+    position = 0
+
+    def set_epoch(self, epoch: int) -> None:
+        self.position = epoch
+
+    def __iter__(self) -> Iterator[Tensor]:
+        return iter(X + self.position)
+
+
+def test_streams(monkeypatch: pytest.MonkeyPatch) -> None:
+    loader = D.DataLoader(stream := Stream(), 4)
+    assert np.array_equal(read(tqdm(loader, disable=True), 2).train["x"], torch.cat([X, X + 1]))
+    stream.set_epoch(7)
+    assert np.array_equal(read(loader, 1).train["x"], X + 7)
+    assert read((X[:4] for _ in count()), None, 5, size=8).train.records == 40
+    monkeypatch.setattr(_reading, "_DRAWN_BYTES", 1000)
+    with pytest.raises(lockstep.InvalidJob, match="give steps if it is endless"):
+        read(X for _ in count())
+
+
+def test_collator_with_a_generator_of_its_own() -> None:
+    def mixup(records: list[Tensor]) -> Tensor:
+        x = torch.stack(records)
+        return (x + x.flip(0)) / 2 if own.random() < 0.2 else x
+
+    own = random.Random(0)
+    assert read(D.DataLoader(X, 4, shuffle=True, collate_fn=mixup)).order["draws"] == 3
+
+
+def test_records_that_are_batches() -> None:
+    got = read(D.DataLoader([{"x": x, "size": (2, 3)} for x in X.split(11)], collate_fn=lambda b: b[0]))
+    assert (got.batch_size, got.layout.rebuild([X])["size"]) == (11, (2, 3))
+
+
+def test_distinct_integers_are_bounded(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(_data, "_MAX_VALUES", 2)
+    assert read([torch.arange(-1, 99)]).train.integers == {"x": {-1, 0, 98}}
+
+
+@dataclass
+class Prefetcher:
+    loader: D.DataLoader
+
+    def __iter__(self) -> Iterator[Any]:
+        return iter(self.loader)
+
+
 def test_wrappers_for_several_processes() -> None:
     with pytest.warns(UserWarning, match="global batch of 8"):
         got = read(D.DataLoader(PLAIN, 4, sampler=D.DistributedSampler(PLAIN, 2, 1)))
@@ -108,7 +160,8 @@ def test_wrappers_for_several_processes() -> None:
     ("data", "message"),
     [
         (D.DataLoader(PLAIN, batch_sampler=[[0, 1, 2], [3], [4, 5, 6]]), "batches of 1 and 3 records"),
-        (D.DataLoader(PLAIN, 4, collate_fn=list), "batch"),
+        (D.DataLoader(PLAIN, 4, collate_fn=list), "batches of|a batch lacks"),
+        (Prefetcher(D.DataLoader(PLAIN, 4, sampler=D.DistributedSampler(PLAIN, 2, 1))), "one of 2 processes"),
         (iter([X, X]), "epoch 2 has 0 records"),
         (D.DataLoader(PLAIN, 4, sampler=D.RandomSampler(PLAIN, True, 10**15)), "limit them with steps"),
         (D.DataLoader(PLAIN, 40, shuffle=True, drop_last=True), "no whole batch"),

@@ -67,7 +67,10 @@ def test_record_of_one_tensor() -> None:
 
 def test_noise_as_the_target() -> None:
     module = nn.Linear(4, 4)
-    saved(module, TensorDataset(torch.rand(6, 4)), lambda batch: F.mse_loss(module(batch[0] + (e := torch.randn_like(batch[0]))), e))
+    step = lambda batch: F.mse_loss(module(batch[0] + (e := torch.randn_like(batch[0]))), e)
+    data, optimizer = TensorDataset(torch.rand(640, 4) / 100), torch.optim.SGD(module.parameters(), 1)
+    lockstep.torch.fit(module, data, step=step, optimizer=optimizer, epochs=1, batch_size=32, workers=1)
+    assert (module.weight - torch.eye(4)).norm() < 0.05  # only if the model and the loss see the same noise
 
 
 def test_hugging_face_model_predicts_without_labels() -> None:

@@ -197,7 +197,7 @@ class Records:
         """Return the run of a node, and raise Mixing for a reshape that puts several records into one."""
         name, x, run, after = name_of(node.target), read[0].meta["val"], self._runs[read[0]], batch_axes(y)[0]
         if not isinstance(x, Tensor):
-            return run if name_of(read[0].target) in _CUT_OR_JOIN or node.args[1] == 0 else 0
+            return run if name_of(read[0].target) in _CUT_OR_JOIN | {"unbind"} or node.args[1] == 0 else 0
         before, length = batch_axes(x)[0], at(y.shape[after], 1)
         if name not in _RESHAPES:
             if at(x.shape[before], 1) == length:

@@ -110,7 +110,13 @@ def outside(module: nn.Module, optimizer: torch.optim.Optimizer) -> nn.Parameter
     """Return the parameters of an optimizer that a module lacks, such as a learned temperature."""
     own = {id(parameter) for parameter in module.parameters()}
     listed = [x for group in getattr(optimizer, "param_groups", ()) for x in group["params"]]
-    return nn.ParameterList(x for x in listed if isinstance(x, nn.Parameter) and id(x) not in own)
+    others = [x for x in listed if isinstance(x, nn.Parameter) and id(x) not in own]
+    if shapes := [list(x.shape) for x in others if x.requires_grad and x.squeeze().dim() > 1]:  # their modules' modes are unknown
+        raise InvalidJob(
+            f"optimizer: it trains a parameter of shape {shapes[0]} that the module lacks; "
+            "give all that is trained as one module, such as nn.ModuleList([encoder, decoder])"
+        )
+    return nn.ParameterList(others)
 
 
 def _loss_in(result: Any) -> Tensor:
@@ -146,6 +152,8 @@ class _Annotating(TorchFunctionMode):
         line = _line(traceback.walk_stack(inspect.currentframe()))
         if function is Tensor.register_hook:
             raise InvalidJob(f"the forward pass registers {HOOK}{line}")
+        if getattr(function, "__name__", "").endswith("pack_padded_sequence"):
+            raise InvalidJob(f"pack_padded_sequence is not supported; pass the padded batch, and select the outputs by length{line}")
         if function is Tensor.__len__ and args[0].dim() and is_variable(args[0].shape[0]):
             for frame, _number in islice(_users_frames(traceback.walk_stack(inspect.currentframe())), 1):
                 self._remedies.replace_len(frame.f_globals)

@@ -15,6 +15,7 @@ from lockstep._warnings import warn
 from lockstep.torch._capture import Step
 from lockstep.torch._collation import padded
 from lockstep.torch._layout import describe
+from lockstep.torch._modes import in_modes, modes_of
 from lockstep.torch._reading import Splits
 from lockstep.torch._reference import Reference, reference, restored
 from lockstep.torch._weights import File
@@ -59,28 +60,32 @@ def gradients(job: Path, *flags: str) -> File:
     return File(out)
 
 
-def check_padding(step: Step, data: Splits, count: int, tensors: Mapping[str, Tensor]) -> None:
-    """Refuse a step that gives other results in PyTorch if count records of a batch get the padding that they have in the job."""
-    for batch in {id(batch): batch for batch in data.narrowest}.values():
+def check_padding(step: Step, data: Splits, count: int, tensors: Mapping[str, Tensor], level: float) -> None:
+    """Refuse a step that gives other results in PyTorch if count records of a batch get the padding that they have in the job.
+
+    level is the value of uniform random numbers.
+    """
+    for split, batch in {id(batch): (split, batch) for split, kept in data.narrowest.items() for batch in kept}.values():
         if not (short := [i for i, x in enumerate(batch) if x.shape[1:] != data.train.shapes[i]]):
             continue
         # The longest record matters most, because it had no padding at all.
         filled = torch.stack([(batch[i] != data.padding[i]).flatten(1).sum(1) for i in short]).sum(0)
-        narrow = [x[filled.argsort(descending=True, stable=True)[:count]].cpu() for x in batch]
+        picked = filled.argsort(descending=True, stable=True).repeat(1 if split == "train" else count)[:count]
+        narrow = [x[picked].cpu() for x in batch]
         with revealed(tensors):
-            want = reference(step, narrow, tensors)
-            got = reference(step, list(map(padded, narrow, data.train.shapes, data.padding)), tensors)
+            want = reference(step, narrow, tensors, level)
+            got = reference(step, list(map(padded, narrow, data.train.shapes, data.padding)), tensors, level)
             trained = [name for name in want.tensors if tensors[name].requires_grad]
             errors = _distances(got.loss, ((name, x) for name, x in got.tensors.items() if not x.equal(want.tensors[name])), want)
-            difference = math.isfinite(want.loss) and _unexplained(
-                errors, want, partial(_nudged, step, narrow, tensors, trained), trained
-            )
+            nudge = partial(_nudged, step, narrow, tensors, trained, level=level)
+            difference = math.isfinite(want.loss) and _unexplained(errors, want, nudge, trained)
         if difference:
-            places = list(data.layout.axes)
+            places, held = list(data.layout.axes), " and ".join(list(data.arrays)[1:])
             how = ", ".join(f"{describe(places[i])} to {list(data.train.shapes[i])} with {data.padding[i]}" for i in short)
             raise InvalidJob(
-                f"data: the batches differ in length, so the job would pad the records of {how}, but then {difference}; "
+                f"{data.arrays[split].what}: the batches differ in length, so the job would pad the records of {how}, but then {difference}; "
                 "mask the padding in the module and the loss, or let the collate_fn pad all batches to one length"
+                + (held and f". All splits get one shape; on_epoch can evaluate {held} data of another")
             )
 
 
@@ -89,7 +94,10 @@ def compare(got: File, step: Step, batch: Sequence[Tensor], tensors: Mapping[str
     want = reference(step, batch, tensors)
     sizes = _sizes(want)
     if not all(math.isfinite(sizes[name]) for name in (_LOSS, *trained)):
-        raise InvalidJob(f"PyTorch's loss or gradients for {len(batch[0])} of the records are not finite; check data and module")
+        raise InvalidJob(
+            f"PyTorch's loss or gradients for {len(batch[0])} of the records are not finite; check data and module. "
+            "A random mask may be empty in this comparison, so draw it in the collate_fn"
+        )
     if not max(sizes[name] for name in trained):
         warn(f"the job could not be compared with PyTorch, because the gradient for a sample of {len(batch[0])} records is 0")
         return None
@@ -143,12 +151,14 @@ def _warn_of_underflow(step: Step, batch: Sequence[Tensor], tensors: Mapping[str
             return
 
 
-def _nudged(step: Step, batch: Sequence[Tensor], tensors: Mapping[str, Tensor], trained: Sequence[str], sign: int) -> Reference:
+def _nudged(
+    step: Step, batch: Sequence[Tensor], tensors: Mapping[str, Tensor], trained: Sequence[str], sign: int, level: float = 0.5
+) -> Reference:
     generator = torch.Generator().manual_seed(0)
     with restored({name: tensors[name] for name in trained}):
         for name in trained:
             tensors[name].detach().mul_(1 + sign * _NUDGE * torch.randn(tensors[name].shape, generator=generator))
-        return reference(step, batch, tensors)
+        return reference(step, batch, tensors, level)
 
 
 def _distances(loss: float, tensors: Iterable[tuple[str, Tensor]], want: Reference) -> dict[str, float]:
@@ -158,15 +168,11 @@ def _distances(loss: float, tensors: Iterable[tuple[str, Tensor]], want: Referen
 
 
 def _compare_inference(got: float, step: Step, batch: Sequence[Tensor]) -> None:
-    modes = {module: module.training for module in step.modules()}
     try:
-        with torch.enable_grad():  # without it, transformers take a path that drops the outputs for padding
+        with in_modes(modes_of(step)), torch.enable_grad():  # without gradients, transformers take a path that drops the outputs for padding
             want = step.eval()(*(x.clone() for x in batch)).item()
     except (RuntimeError, TypeError, ValueError, AttributeError, IndexError, InvalidJob):  # in inference it returns other outputs
         want = math.nan
-    finally:
-        for module, training in modes.items():
-            module.training = training
     if not math.isclose(got, want, rel_tol=10 * _TOLERANCE, abs_tol=_FLOOR):
         warn(
             "in eval mode the module does more than turn off dropout and use running statistics; training is not affected, "

@@ -16,6 +16,7 @@ from lockstep.torch._collation import padded
 from lockstep.torch._graph import MAX_INDEX
 
 _FIRST = 8  # records
+_MAX_VALUES = 1 << 20  # distinct integers of a file; of more, only the smallest and the largest are remembered
 _HEADER_BYTES = 256  # of a .npy file, with room for any number of records
 
 
@@ -40,6 +41,11 @@ class Arrays:
         """Return the bytes of the finished files."""
         return self.records * sum(prod(shape) * _stored(x).itemsize for shape, x in zip(self.shapes, self.first, strict=True))
 
+    def growth(self, shapes: Sequence[tuple[int, ...]]) -> int:
+        """Return the bytes of the padded copies that finish writes."""
+        ragged = [i for i, shape in enumerate(shapes) if any(batch[i][1:] != shape for batch in self._batches)]
+        return self.records * sum(prod(shapes[i]) * _stored(self.first[i]).itemsize for i in ragged)
+
     def append(self, batch: Sequence[Tensor], *, ragged: bool = False) -> None:
         """Write a batch. With ragged, its axes may have other lengths than those of earlier batches."""
         if any(x.layout != torch.strided or x.is_complex() for x in batch):
@@ -57,7 +63,9 @@ class Arrays:
                 file.write(array.tobytes())
             if not x.is_floating_point():
                 values = np.bincount(array.ravel()).nonzero()[0] if x.dtype == torch.uint8 else np.unique(array)
-                self.integers.setdefault(name, set()).update(values.tolist())
+                (seen := self.integers.setdefault(name, set())).update(values.tolist())
+                if len(seen) > 2 * _MAX_VALUES:
+                    self.integers[name] = {*sorted(seen)[:_MAX_VALUES], max(seen)}
             self._inexact |= x.dtype == torch.float64 and bool(((x.abs() > MAX_INDEX) & (x != x.float())).any())
         self.records += len(batch[0])
         self._batches.append([x.shape for x in batch])

@@ -1,20 +1,24 @@
 """Calls the user's function after each epoch, with the weights of that epoch in the module."""
 
 import inspect
-import zlib
+import math
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-import torch
 from torch import Tensor, nn
 
 from lockstep._errors import Error
 from lockstep._train import Supervisor
 from lockstep._warnings import warn
+from lockstep.torch._layout import checksum
+from lockstep.torch._loader import parts_of
+from lockstep.torch._modes import in_modes, modes_of
 from lockstep.torch._schedule import Schedule, settings_of
 from lockstep.torch._weights import File, named_tensors
+
+_ROUNDING = 2e-6  # of a loss
 
 
 @dataclass
@@ -40,9 +44,15 @@ Callback = Callable[[Epoch], object]
 
 
 class Epochs:
-    """Lends the module to a callback, which may be None. After the with block, the module has its first weights again."""
+    """Lends the module to a callback, which may be None. After the with block, the module has its first weights again.
 
-    def __init__(self, callback: Callback | None, module: nn.Module, loss: object, schedule: Schedule) -> None:
+    probe returns the loss of some fixed records, which the callback must not change. data are the user's training data.
+    """
+
+    def __init__(
+        self, callback: Callback | None, module: nn.Module, loss: object, schedule: Schedule, probe: Callable[[], float], data: object
+    ) -> None:
+        self._probe, self._data = probe, data
         self._callback, self._module, self._loss, self._schedule = callback, module, loss, schedule
         self._tensors = named_tensors(module, loss)
         self._first: dict[str, Tensor] = {}  # of the tensors that were overwritten
@@ -64,20 +74,21 @@ class Epochs:
         assert self._callback is not None
         self._load(weights)
         epoch = Epoch(number, step, metrics, self._schedule.rates(step))
-        modes = {m: m.training for m in self._module.modules()}
-        recipe, attributes = self._recipe(), self._attributes()
-        try:
+        loss, modes, recipe, attributes = self._probe(), modes_of(self._module), self._recipe(), self._attributes()
+        with in_modes(modes):
             result = self._callback(epoch)
-        finally:
-            for m, training in modes.items():
-                m.training = training
-        now = self._recipe()
-        if changed := next((what for what in recipe | now if recipe.get(what) != now.get(what)), None):
+            if self._module.training and any(training and not m.training for m, training in modes.items()):
+                warn("on_epoch has left a part of the module in eval mode, but the job keeps the first modes")
+        now, present = self._recipe(), self._attributes()
+        changed = next((what for what in recipe | now if recipe.get(what) != now.get(what)), None)
+        if not changed and math.isfinite(loss) and abs(self._probe() - loss) > _ROUNDING * abs(loss):
+            changed = "a value that the loss reads", "call fit once for each stage"
+        if changed:
             message = f"on_epoch has changed {changed[0]} after epoch {number}, which the job does not follow; {changed[1]}"
             if not epoch._stopped and step != self._schedule.steps:
                 raise Error(message)
             warn(message)  # the training is complete
-        if name := next((name for name, value in self._attributes().items() if attributes.get(name, value) != value), None):
+        if name := next((name for name, value in present.items() if attributes.get(name, value) != value), None):
             warn(f"on_epoch has changed the attribute {name}, but the job goes on with its first value")
         if isinstance(result, bool) and not epoch._stopped:
             warn("on_epoch has returned True or False, which has no effect; epoch.stop() ends the job")
@@ -89,6 +100,8 @@ class Epochs:
         for name, value, _ in File(weights).joined(self._tensors):
             tensor = self._tensors[name].detach()
             if name not in self._first:
+                if isinstance(self._tensors[name], nn.Parameter) and tensor.equal(value):
+                    continue  # a frozen model needs no copy
                 self._first[name] = tensor.clone()
             tensor.copy_(value)
 
@@ -97,22 +110,35 @@ class Epochs:
         found: dict[tuple[str, str], object] = {}
         for name, tensor in named_tensors(self._module, self._loss).items():
             if isinstance(tensor, nn.Parameter):
-                found[name, "change a copy, or call fit once for each stage"] = (tensor.requires_grad, _checksum(tensor))
+                found[name, "change a copy, or call fit once for each stage"] = (tensor.requires_grad, checksum(tensor))
             elif name in self._first:
-                found[name, "call module.eval() before you evaluate"] = _checksum(tensor)
+                found[name, "call module.eval() before you evaluate"] = checksum(tensor)
         groups = [settings_of(group) for group in self._schedule.optimizer.param_groups]
-        remedy = "pass an LRScheduler as scheduler=, and do not step it yourself"
+        remedy = "pass an LRScheduler as scheduler=, such as a LambdaLR with your formula, and do not step it yourself"
         return found | {("the optimizer or its scheduler", remedy): (groups, getattr(self._schedule.scheduler, "last_epoch", None))}
 
     def _attributes(self) -> dict[str, object]:
-        """Return the numbers and buffers that the graph may have taken as constants. Some are only caches."""
+        """Return the numbers and buffers that the graph may have taken as constants, and the attributes of the data. Some are only caches."""
         owners: list[tuple[str, Any]] = [*self._module.named_modules(prefix="module")]
         owners += self._loss.named_modules(prefix="loss") if isinstance(self._loss, nn.Module) else [("loss", self._loss)]
         found: dict[str, object] = {}
         for prefix, owner in owners:
             found |= {f"{prefix}.{k}": repr(v) for k, v in getattr(owner, "__dict__", {}).items() if isinstance(v, int | float) and k != "training"}
+        for part in parts_of(self._data):
+            public = {k: v for k, v in getattr(part, "__dict__", {}).items() if k != "epoch" and not k.startswith("_")}
+            found |= {f"{type(part).__name__}.{k}": repr(v) if isinstance(v, int | float | str) else _Same(v) for k, v in public.items()}
         tensors = named_tensors(self._module, self._loss).items()
-        return found | {name: _checksum(t) for name, t in tensors if not isinstance(t, nn.Parameter) and name not in self._first}
+        return found | {name: checksum(t) for name, t in tensors if not isinstance(t, nn.Parameter) and name not in self._first}
+
+
+@dataclass(eq=False)
+class _Same:
+    """Compares by identity. It keeps the value alive, whose id could otherwise pass to its successor."""
+
+    value: object
+
+    def __eq__(self, other: object) -> bool:
+        return isinstance(other, _Same) and self.value is other.value
 
 
 def _check(callback: Callback) -> None:
@@ -125,8 +151,3 @@ def _check(callback: Callback) -> None:
         pass
     if inspect.iscoroutinefunction(callback) or inspect.isgeneratorfunction(callback):
         raise TypeError("on_epoch: expected a plain function, without async or yield")
-
-
-def _checksum(tensor: Tensor) -> int:
-    """The version counter of a tensor would miss a change through its attribute data."""
-    return zlib.crc32(tensor.detach().cpu().to_dense().contiguous().view(-1).view(torch.uint8).numpy().data) if tensor.numel() else 0

@@ -12,16 +12,17 @@ from lockstep._client import Client
 from lockstep._connection import StrPath
 from lockstep._errors import Error
 from lockstep._model import Model
+from lockstep._scratch import scratch
 from lockstep._train import supervised
 from lockstep._warnings import warn
 from lockstep.torch._capture import Loss
 from lockstep.torch._epochs import Callback, Epochs
 from lockstep.torch._job import JOB_FILE, Job
 from lockstep.torch._loader import Data
+from lockstep.torch._optimizer import mark_used
 from lockstep.torch._randomness import snapshot
-from lockstep.torch._scratch import scratch
 from lockstep.torch._training import SchedulerStep, StepFunction, Training
-from lockstep.torch._weights import File, named_tensors
+from lockstep.torch._weights import LOSS, File, named_tensors
 
 
 def fit(
@@ -50,7 +51,7 @@ def fit(
     """Train a module in place, and return the model with its metrics and its hash.
 
     What a job cannot compute as PyTorch does raises InvalidJob before anything is submitted. After an error or Ctrl-C the module
-    is unchanged, and on this machine the same call continues from the checkpoint.
+    is unchanged, and on this machine the same call continues from the checkpoint, if data gives the same batches again.
 
     Args:
         module: gets the trained weights. Without loss and step, it is called with a batch and returns its own loss.
@@ -76,13 +77,14 @@ def fit(
     try:
         with scratch() as folder:
             (job := Job(Path(folder), training)).write()
-            with Epochs(on_epoch, training.module, job.step.loss, job.schedule) as lent:
+            with Epochs(on_epoch, training.module, job.step.loss, job.schedule, job.sample_loss, data) as lent:
                 model = supervised(lent.supervisor, Path(folder, JOB_FILE), None, cluster, overrides, out, progress, flags)
     except BaseException:
         restore()  # the same call then draws the same data, and finds its checkpoint
         raise
     _load(training.module, job.step.loss, model)
     job.schedule.finish(model._steps)
+    mark_used(job.schedule.optimizer)
     return model
 
 
@@ -121,6 +123,7 @@ def save(
 def load(module: nn.Module, model: Model | StrPath, *, loss: Loss | None = None) -> None:
     """Copy the parameters and buffers of a trained job into its module, and into a loss that has parameters.
 
+    After step, loss is an nn.ParameterList of the optimizer's parameters that the module lacks.
     A tensor that does not fit the module raises an error before anything is changed.
     """
     if missing := _load(module, loss, model):
@@ -135,6 +138,8 @@ def _load(module: nn.Module, loss: Loss | None, model: Model | StrPath) -> list[
         file, tensors = File(Path(path)), named_tensors(module, loss)
         if not (found := file.parts(tensors)):
             raise Error(f"{path} has no tensors of this module")
+        if skipped := {name for name in file.entries if name.startswith(LOSS)}.difference(*found.values()):
+            warn(f"the model has {min(skipped)}, which is outside the module and is not loaded; give its owner as loss=")
         for name, value, calls in file.joined(tensors):
             counter = tensors.get(name.removesuffix("running_mean") + "num_batches_tracked")
             if counter is not None and isinstance(model, Model) and not value.equal(tensors[name]):

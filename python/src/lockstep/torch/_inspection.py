@@ -2,18 +2,23 @@
 
 import inspect
 import math
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
-from itertools import pairwise
+from functools import partial
+from itertools import islice, pairwise
+from typing import Any
 
 import torch
 from torch import Tensor, nn
 
 from lockstep._errors import InvalidJob
+from lockstep._warnings import warn
 from lockstep.torch._capture import HOOK, Step
 from lockstep.torch._private import BatchNorm, InstanceNorm, has_hooks, is_compiled
 from lockstep.torch._randomness import random_state
 from lockstep.torch._reference import forward, restored
+
+_DEPTH, _WIDTH = 4, 256  # bound the search for counters: references that it follows in a row, and from one object
 
 
 def check_tensors(tensors: Mapping[str, Tensor]) -> None:
@@ -61,24 +66,48 @@ def check_order(step: Step, batch: Sequence[Tensor], tensors: Mapping[str, Tenso
         )
 
 
+def _references(x: Any, name: str) -> dict[str, Any]:
+    """Return the variables of a function, the items of a container or the attributes of an object, by their names."""
+    if inspect.isfunction(x):
+        with suppress(ValueError):  # a variable has no value yet
+            outer = inspect.getclosurevars(x)
+            return {**outer.nonlocals, **outer.globals, **vars(x)}
+    if isinstance(x, partial):
+        return {name: x.func, "args": x.args, **x.keywords}
+    if inspect.ismethod(x):
+        return {name: x.__func__, "self": x.__self__}
+    if isinstance(x, dict | list | tuple):
+        return {f"{name}[{key!r}]": item for key, item in islice(x.items() if isinstance(x, dict) else enumerate(x), _WIDTH)}
+    opaque = inspect.ismodule(x) or inspect.isclass(x)
+    return {} if opaque else {f"{name}.{key}": item for key, item in getattr(x, "__dict__", {}).items()}
+
+
+def _reachable_numbers(function: object) -> Iterator[tuple[str, str]]:
+    """Yield the names and the values of the Python numbers that a function may read."""
+    level, seen = [("step", function)], set[int]()
+    for _ in range(_DEPTH):
+        new = {id(x): (name, x) for name, x in level if id(x) not in seen}
+        seen |= new.keys()
+        level = [entry for name, x in new.values() for entry in _references(x, name).items()]
+        yield from ((name, repr(x)) for name, x in level if isinstance(x, int | float))
+
+
 def check_stateless(step: Step, batch: Sequence[Tensor], tensors: Mapping[str, Tensor]) -> None:
     """Refuse a module or a loss that changes in Python from call to call. Their first call may fill caches."""
+    function = getattr(step, "function", step.loss)
 
     def numbers() -> dict[str, str]:
-        function = getattr(step, "function", step.loss)
         owners = [*step.named_modules(), ("loss" if function is step.loss else "step", getattr(function, "__self__", function))]
         found = [(f"{path}.{name}", x) for path, owner in owners for name, x in getattr(owner, "__dict__", {}).items()]
         if inspect.isfunction(function) and function is not step.loss:
-            with suppress(ValueError):  # a variable has no value yet
-                outer = inspect.getclosurevars(function)
-                found += [*outer.nonlocals.items(), *outer.globals.items()]
+            found += _references(function, "step").items()
         return {name: repr(x) for name, x in found if isinstance(x, int | float)}
 
     def loss() -> str:
         with restored(tensors):
             return repr(forward(step, batch).item())
 
-    first, before, state, second = loss(), numbers(), random_state(), loss()
+    first, before, further, state, second = loss(), numbers(), set(_reachable_numbers(function)), random_state(), loss()
     if changed := [name for name, value in numbers().items() if before.get(name) != value]:
         raise InvalidJob(f"each call changes {changed[0]}, but workers run no Python, so it would keep one value; remove that")
     if state != random_state():
@@ -89,3 +118,5 @@ def check_stateless(step: Step, batch: Sequence[Tensor], tensors: Mapping[str, T
             "keeps state, or draws other random numbers than those of torch.rand, randn, randint and bernoulli; "
             "workers can do neither"
         )
+    if moved := further.difference(_reachable_numbers(function)):  # these may serve only for logging
+        warn(f"each call changes {min(moved)[0]}, but workers run no Python, so in the job it keeps one value")

@@ -1,6 +1,7 @@
 """Writes a module, its data and its optimizer as a job, and checks that job against PyTorch."""
 
 import json
+import math
 import re
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager, suppress
@@ -12,6 +13,7 @@ from torch import nn
 from torch.export import ExportedProgram
 
 from lockstep._errors import Error, InvalidJob
+from lockstep._scratch import scratch
 from lockstep._warnings import warn
 from lockstep.torch import _compare, _inspection, _overrides, _packing, _weights
 from lockstep.torch._batch import Sizes
@@ -20,14 +22,14 @@ from lockstep.torch._data import Arrays
 from lockstep.torch._lengths import Lengths
 from lockstep.torch._loss import BuiltIn
 from lockstep.torch._lower import lower
-from lockstep.torch._modes import in_training
+from lockstep.torch._modes import in_modes, modes_of, switch_parts
 from lockstep.torch._network import Network, ordered
-from lockstep.torch._optimizer import Optimizer
+from lockstep.torch._operators import name_of
+from lockstep.torch._optimizer import Optimizer, check_optimizer
 from lockstep.torch._randomness import job_seed
 from lockstep.torch._reading import Splits
-from lockstep.torch._reference import reference, restored
+from lockstep.torch._reference import forward, reference, restored
 from lockstep.torch._schedule import Schedule, plain_optimizer
-from lockstep.torch._scratch import scratch
 from lockstep.torch._training import Training
 from lockstep.torch._weights import Weight
 
@@ -35,6 +37,7 @@ JOB_FILE = "job.yaml"
 
 _SAMPLE = 8  # records of the comparison
 _LANES = 8  # the default of a job
+_MASKING = {"rand", "rand_like", "uniform", "bernoulli", "randint", "randint_like"}  # operators that may draw a mask
 
 
 class Job:
@@ -49,6 +52,7 @@ class Job:
         )
         self._tensors = _weights.named_tensors(self.step.module, self.step.loss)
         _inspection.check_tensors(self._tensors)
+        check_optimizer(optimizer, self._tensors)
         self._data: Splits = Splits(folder, training)
         self._lengths = Lengths(self._data.train) if self._data.batched or training.loss is None else None
         per_epoch = self._data.steps_per_epoch()
@@ -57,26 +61,33 @@ class Job:
             training.scheduler,
             training.scheduler_step,
             steps=training.total_steps(per_epoch),
-            steps_per_epoch=per_epoch,
-            overrides=training.overrides,
+            steps_per_epoch=per_epoch + self._data.partial,  # a partial epoch does not end
+            overrides=training.changed(),
         )
-        scheduled = any(key.partition(".")[0] == "schedule" for key in training.overrides)
-        self._optimizer = Optimizer(optimizer, self._tensors, scheduled, schedule=self.schedule, clip_norm=training.clip_norm)
+        scheduled = any(key.partition(".")[0] == "schedule" for key in training.changed())
+        self._optimizer = Optimizer(self.schedule, self._tensors, scheduled, training.clip_norm)
 
     def write(self) -> None:
         training, data = self._training, self._data
-        with in_training(training.module), torch.random.fork_rng(devices=[]):
-            _inspection.check_modules(self.step)
+        with in_modes(modes_of(training.module)), torch.random.fork_rng(devices=[]):
             network = self._compared_network(self._capture())
+            self._compare_last_batch(network)
             length = {name: n for name, n in (("epochs", training.epochs), ("steps", training.steps)) if n}
             seed = {"seed": job_seed(self._tensors[name] for name in self._trained)}
             self._write(self._folder, data.arrays, network, seed | length | _batch(data.batch_size) | data.order, random=True)
             if settings := _overrides.numerical(self._folder / JOB_FILE, training):
-                with self._sample_job(network, data.batch_size) as job:
+                with self._sample_job(network, self._sample, data.batch_size) as job:
                     _overrides.compare(job, settings, self.step, self._sample, self._tensors, self._trained)
         if network.shared_norms:
             name = network.shared_norms[0].rpartition(".")[0]
             warn(f"{name} is called several times; in the job's evaluations each call has its own running statistics")
+
+    def sample_loss(self) -> float:
+        """Return what the user's code now gives for the sample, after write; NaN if it fails, as on another device."""
+        buffers = {name: x for name, x in self._tensors.items() if not isinstance(x, nn.Parameter)}
+        with suppress(Exception), in_modes(self._modes), restored(buffers):
+            return forward(self.step, self._sample).item()
+        return math.nan
 
     def _sizes(self, records: int) -> list[int]:
         """Return the sizes of the first and the last batch of some records."""
@@ -84,36 +95,54 @@ class Job:
         return [batch, records % batch] if records % batch else [batch]
 
     def _capture(self) -> ExportedProgram:
-        """Also choose the sample, and find the trained tensors."""
+        """Also choose the sample and the modes, and find the trained tensors."""
+        if not (was_training := self.step.module.training):
+            self.step.module.train()
+        _inspection.check_modules(self.step)
         train, sizes = self._data.train, self._sizes(self._data.epoch_records())
         with restored(self._tensors):
             self._sample = sample_for(self.step, train.sample, max(2, min(sizes[0], _SAMPLE)), sizes)
-            reached = set(reference(self.step, self._sample, self._tensors).tensors)  # optimizers skip the others
-        self._trained = [name for name, x in self._tensors.items() if name in reached and x.numel() and self._optimizer.trains(x)]
+            self._find_trained()
+            modes = modes_of(self.step)
+            if was_training:
+                switch_parts(self.step.module, {id(self._tensors[name]) for name in self._trained})
+            self._modes = modes_of(self.step)
+            if self._modes != modes:  # training may have further branches
+                self._find_trained()
         program = capture(self.step, self._sample, max(2, sizes[0]), fixed=len(sizes) == 1)
         if has_one_size(program):
             self._sample = train.sample(sizes[0])
         return program
 
+    def _find_trained(self) -> None:
+        reached = set(reference(self.step, self._sample, self._tensors).tensors)  # optimizers skip the others
+        self._trained = [name for name, x in self._tensors.items() if name in reached and x.numel() and self._optimizer.trains(x)]
+
     def _compared_network(self, program: ExportedProgram) -> Network:
         """Return a network that agrees with PyTorch: if possible, one that skips the padding."""
-        network = self._network(program, self._lengths.names if self._lengths else {})
+        masks = any(name_of(node.target) in _MASKING for node in program.graph.nodes if node.op == "call_function")
+        # An empty random mask would hide from the comparison what the loss reads of the padding.
+        network = self._network(program, self._lengths.names if self._lengths and not masks else {})
         _inspection.check_stateless(self.step, self._sample, self._tensors)
         if network.batch_sizes:
             self._check_batches(network.batch_sizes)
-        _compare.check_padding(self.step, self._data, len(self._sample[0]), self._tensors)
+        for level in (0.5, 0.001, 0.999) if masks else (0.5,):
+            _compare.check_padding(self.step, self._data, len(self._sample[0]), self._tensors, level)
         if network.lengths:
             with suppress(Error):  # zeros in place of the padding can also make the loss NaN
-                if self._difference(network) is None:
+                if self._difference(network, self._sample) is None:
                     _report(None, program)
                     return network
             network = self._network(program, {})
-        _report(self._difference(network), program)
+        _report(self._difference(network, self._sample), program)
         return network
 
     def _check_batches(self, sizes: list[int]) -> None:
         """Refuse data whose batches do not suit a loss that was lowered for some sizes."""
-        if self._data.order.keys() & {"shuffle", "draws"}:  # otherwise any order is as likely as PyTorch's
+        for name in ("validation", "test"):
+            if isinstance(self._training.changed().get(f"data.{name}"), float):
+                raise InvalidJob(f"overrides: data.{name} changes the last batch, whose size the loss needs; split the data, and give {name}=")
+        if not self._data.shuffled:
             with _compare.revealed(self._tensors):
                 _inspection.check_order(self.step, self._sample, self._tensors)
         for name, split in list(self._data.arrays.items())[1:]:
@@ -140,16 +169,26 @@ class Job:
             for weight in weights.values():
                 weight.whole, weight.calls = weight.whole or weight in irregular, 0
 
-    def _difference(self, network: Network) -> str | None:
-        with self._sample_job(network, len(self._sample[0])) as job:
-            return _compare.compare(_compare.gradients(job), self.step, self._sample, self._tensors, self._trained)
+    def _compare_last_batch(self, network: Network) -> None:
+        """Warn if a loss that was lowered by size treats a very short batch in another way than PyTorch, as after a branch."""
+        size = self._sizes(self._data.epoch_records())[-1]
+        if size in network.batch_sizes and size < len(self._sample[0]):
+            with suppress(ValueError, Error):  # PyTorch's batch norm or loss may need more records
+                want = reference(self.step, records := self._data.train.sample(size), self._tensors).tensors
+                trained = all(name in want for name in self._trained)
+                if not trained or (any(want[name].any() for name in self._trained) and self._difference(network, records)):
+                    warn(f"the job differs from PyTorch in the last batch of each epoch, whose size is {size}; use drop_last")
+
+    def _difference(self, network: Network, records: list[torch.Tensor]) -> str | None:
+        with self._sample_job(network, records, len(records[0])) as job:
+            return _compare.compare(_compare.gradients(job), self.step, records, self._tensors, self._trained)
 
     @contextmanager
-    def _sample_job(self, network: Network, batch: int) -> Iterator[Path]:
-        """Yield a job on the sample, without randomness. Meanwhile the module has its weights."""
+    def _sample_job(self, network: Network, records: list[torch.Tensor], batch: int) -> Iterator[Path]:
+        """Yield a job on some records, without randomness. Meanwhile the module has its weights."""
         with scratch() as folder, _compare.revealed(self._tensors):
             sample = Arrays(Path(folder, "train"), list(self._data.train.files), "")
-            sample.append(self._sample)
+            sample.append(records)
             sample.finish(sample.shapes)
             self._write(Path(folder), {"train": sample}, network, {"epochs": 1} | _batch(batch), random=False)
             yield Path(folder, JOB_FILE)

@@ -2,6 +2,7 @@
 
 import copy
 import re
+import zlib
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any, NoReturn
 
@@ -83,10 +84,18 @@ class _Absent:
 
 
 def same(a: Any, b: Any) -> bool:
-    """Report whether two values are equal tensors or scalars."""
+    """Report whether two values are equal tensors, scalars or sequences of them."""
+    if isinstance(a, list | tuple) and type(a) is type(b):
+        return len(a) == len(b) and all(map(same, a, b))
     if isinstance(a, Tensor) and isinstance(b, Tensor):
         return a.shape == b.shape and a.layout == torch.strided and bool(((a == b) | (a.isnan() & b.isnan())).all())
     return type(a) is type(b) and isinstance(a, int | float | str | None) and a == b
+
+
+def checksum(tensor: Tensor) -> int:
+    """The version counter of a tensor would miss a change through its attribute data."""
+    flat = torch.empty(tensor.numel(), dtype=tensor.dtype).copy_(tensor.detach().to_dense().flatten())
+    return zlib.crc32(flat.view(torch.uint8).numpy().data) if tensor.numel() else 0
 
 
 def batch_axes(collate: Callable[[list[Any]], Any], record: Any) -> dict[Place, int]:
@@ -134,7 +143,10 @@ class Layout:
         self._others = {at: x if same(x, found.get(at)) else _Absent(at) for at, x in self._others.items()}
         tensors = [found[at].movedim(axis, 0) if axis else found[at] for at, axis in self.axes.items()]
         if len({len(x) for x in tensors}) != 1:
-            raise InvalidJob(f"{what}: a batch needs tensors with a row for each record; let the collate_fn stack or pad them")
+            raise InvalidJob(
+                f"{what}: a batch needs tensors with a row for each record; let the collate_fn stack or pad them, "
+                "and convert NumPy arrays with torch.as_tensor"
+            )
         return tensors
 
     def rebuild(self, tensors: Sequence[Tensor]) -> Any:

@@ -20,12 +20,13 @@ from torch.utils.data import DataLoader, Dataset, DistributedSampler, IterableDa
 from lockstep._errors import InvalidJob
 from lockstep._warnings import warn
 from lockstep.torch._collation import Collation, examine, fetch
-from lockstep.torch._layout import fields, same
+from lockstep.torch._layout import checksum, fields, same
 from lockstep.torch._randomness import global_state
 
 Data: TypeAlias = Dataset[Any] | Iterable[Any]
 
 _FIRST = 8  # records of a Dataset that are read twice
+_AGAIN = 64  # batches of a DataLoader that are read twice, to notice a generator or a counter of its own
 _CHUNK_BYTES = 1 << 26
 
 
@@ -63,19 +64,34 @@ def of_batches(data: Any, what: str) -> Source:
     if type(loader).__iter__ is not DataLoader.__iter__:
         return source
     source.collation, batcher = examine(loader), loader.batch_sampler
-    if type(batcher) is not torch_data.BatchSampler or isinstance(loader.dataset, IterableDataset):
+    if type(batcher) is not torch_data.BatchSampler or isinstance(loader.dataset, IterableDataset) or source.collation.axes == {}:
         return source
     indices, shuffled = _indices(batcher.sampler)
     source.batch_size, source.shuffled = batcher.batch_size, shuffled and source.collation.separate
     if indices and source.collation.repeats and shuffled == source.shuffled and not hasattr(loader.dataset, "set_epoch"):
         source.drop_last = batcher.drop_last and shuffled
-        used = indices[: len(batcher) * batcher.batch_size] if not shuffled else indices
+        used = _permuted(indices) if shuffled else indices[: len(batcher) * batcher.batch_size]
         source.once = lambda: _once(loader, used, batcher.batch_size)
     return source
 
 
+def _permuted(indices: Sequence[int]) -> list[int]:
+    """A lane of a job draws from consecutive records, so sorted ones would not meet in a batch as they do in PyTorch."""
+    return [indices[i] for i in np.random.RandomState(0).permutation(len(indices))]
+
+
+def parts_of(loader: Any) -> list[Any]:
+    """Return a loader with the objects that decide its batches, also those of a DataLoader that it wraps."""
+    loaders = [loader, *(x for x in getattr(loader, "__dict__", {}).values() if isinstance(x, DataLoader))]
+    parts = [getattr(x, name, None) for x in loaders for name in ("batch_sampler", "sampler", "dataset", "collate_fn")]
+    inner = [getattr(x, name, None) for x in parts for name in ("sampler", "dataset")]
+    return list({id(x): x for x in (*loaders, *parts, *inner) if x is not None}.values())
+
+
 def _unwrapped(loader: Any, what: str) -> Any:
     """Return the loader of the global batches."""
+    if type(loader).__module__.startswith("tqdm."):
+        loader = loader.iterable
     if type(loader).__module__.startswith("accelerate."):
         shards = [loader.batch_sampler, loader.dataset, getattr(loader, "state", None)]
         if any(getattr(shard, "num_processes", 1) > 1 for shard in shards) or getattr(loader, "skip_batches", 0) > 0:
@@ -83,7 +99,7 @@ def _unwrapped(loader: Any, what: str) -> Any:
         loader = getattr(loader, "base_dataloader", loader)
     batcher: Any = getattr(loader, "batch_sampler", None)
     sampler: Any = getattr(batcher, "sampler", None)
-    if (replicas := max(getattr(x, "num_replicas", 1) for x in (batcher, sampler))) == 1:
+    if (replicas := max(getattr(x, "num_replicas", None) or 1 for x in parts_of(loader))) == 1:
         return loader
     if (type(loader), type(batcher), type(sampler)) != (DataLoader, torch_data.BatchSampler, DistributedSampler):
         raise InvalidJob(f"{what}: its sampler has the records of one of {replicas} processes; create it with num_replicas=1")
@@ -117,18 +133,18 @@ def _indices(sampler: Any) -> tuple[Sequence[int], bool]:
 
 
 def _epoch(loader: Any, epoch: int) -> Iterator[Any]:
-    """Call set_epoch as a training loop does, and undo that afterwards."""
-    batcher = getattr(loader, "batch_sampler", None)
-    parts = [loader, batcher, getattr(batcher or loader, "sampler", None), getattr(loader, "dataset", None)]
-    counting: list[tuple[Any, int]] = [(part, getattr(part, "epoch", 0)) for part in parts if hasattr(part, "set_epoch")]
+    """Call set_epoch as a training loop does. If the attribute epoch shows the user's value, count from that and restore it."""
+    counting = [(part, getattr(part, "epoch", None)) for part in parts_of(loader) if hasattr(part, "set_epoch")]
+    counting = [(part, first) for part, first in counting if epoch or isinstance(first, int)]
     try:
         for part, first in counting:
-            part.set_epoch(first + epoch)
+            part.set_epoch(first + epoch if isinstance(first, int) else epoch)
         for batch in loader:  # noqa: UP028 - yield from would close the user's generator
             yield batch
     finally:
         for part, first in counting:
-            part.set_epoch(first)
+            if isinstance(first, int):
+                part.set_epoch(first)
 
 
 @dataclass
@@ -146,11 +162,15 @@ class _Watched(Dataset[Any]):
 def _once(loader: DataLoader[Any], indices: Sequence[int], size: int) -> Iterator[Any]:
     batches = [indices[start : start + size] for start in range(0, len(indices), size)]
     workers = {} if loader.worker_init_fn else _workers(loader)  # that function may expect its own dataset
-    watched = _Watched(loader.dataset, loader.collate_fn)
-    for batch, drew in DataLoader(watched, None, sampler=batches, collate_fn=tuple, generator=torch.Generator(), **workers):
-        if drew:
+    watched, sums = _Watched(loader.dataset, loader.collate_fn), dict[int, list[int]]()
+    order = [*range(len(batches)), *(i % len(batches) for i in range(min(_AGAIN, 4 * len(batches))))]
+    read = DataLoader(watched, None, sampler=[batches[i] for i in order], collate_fn=tuple, generator=torch.Generator(), **workers)
+    for n, (batch, drew) in enumerate(read):
+        own = list(map(checksum, _tensors(batch))) if order[n] < _AGAIN else []
+        if drew or (own and sums.setdefault(order[n], own) != own):
             raise Varies
-        yield batch
+        if n < len(batches):
+            yield batch
 
 
 def of_records(dataset: Any, what: str) -> Source:

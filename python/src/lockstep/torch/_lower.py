@@ -43,7 +43,7 @@ class Lowered:
     targets: list[str]
 
 
-def lower(program: ExportedProgram, step: Step, weights: Mapping[int, Weight], data: Arrays, sizes: Sizes | None = None) -> Lowered:
+def lower(program: ExportedProgram, step: Step, weights: Mapping[int, Weight], data: Arrays, sizes: Sizes) -> Lowered:
     """weights are found by the id of their tensor."""
     _check_mutations(program)
     result = program.graph.output_node().args[0][-1]
@@ -65,7 +65,7 @@ def lower(program: ExportedProgram, step: Step, weights: Mapping[int, Weight], d
             weight.calls = 0
         run, tail = _Run(records, data, values), Tail(result, records)
         output = run.split(nodes, tail.leaves)
-        return Lowered(tail.lower(output, run.values, sizes or Sizes()), run.targets)
+        return Lowered(tail.lower(output, run.values, sizes), run.targets)
 
 
 def _linear(output: Layer, loss: Total) -> BuiltIn | Composed:
@@ -134,7 +134,8 @@ class _Run:
         self._evaluate(needed(outputs))
         # Predictions begin with what is trained, before a teacher's outputs, noise and parameters.
         output = self._cut(sorted(outputs, key=lambda node: (node not in self._records, node not in self._records.weighted)))
-        smallest = min(inputs, key=lambda node: self.values[node].numel())  # a job needs a target
+        # A job needs a target, and warns of a constant one.
+        smallest = min(inputs, key=lambda x: (len(self._data.integers.get(self._names[x], ())) == 1, self.values[x].numel()))
         self._read_as_target([node for node in inputs if node in loss] or [smallest])
         self._evaluate([node for node in loss if node not in model])
         return output

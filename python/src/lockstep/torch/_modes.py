@@ -1,6 +1,6 @@
 """Takes the place of the call module.train(), which goes away with a script's loop."""
 
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator, Mapping
 from contextlib import contextmanager
 
 from torch import nn
@@ -8,37 +8,41 @@ from torch import nn
 from lockstep._warnings import warn
 
 
-@contextmanager
-def in_training(module: nn.Module) -> Iterator[None]:
-    """Switch a module to training mode, and back afterwards.
+def modes_of(module: nn.Module) -> dict[nn.Module, bool]:
+    return {m: m.training for m in module.modules()}
 
-    In a module that has that mode already, a part in eval mode is either meant so, or a pretrained model as it was loaded.
-    One that has trained parameters and dropout is taken for the latter.
-    """
-    modes = {m: m.training for m in module.modules()}
+
+@contextmanager
+def in_modes(modes: Mapping[nn.Module, bool]) -> Iterator[None]:
+    """Set the attribute training of some modules, and afterwards undo that and any other change of it."""
+    before = {m: m.training for m in modes}
     try:
-        if module.training:
-            _switch_parts(module)
-        else:
-            module.train()
+        for m, training in modes.items():
+            m.training = training
         yield
     finally:
-        for m, training in modes.items():
+        for m, training in before.items():
             m.training = training
 
 
-def _switch_parts(module: nn.Module) -> None:
+def switch_parts(module: nn.Module, parameters: Collection[int]) -> None:
+    """Decide on the parts in eval mode of a module in training mode. parameters has the ids of those that are trained.
+
+    Such a part is either meant so, or a pretrained model as it was loaded. A trained one with dropout is taken for the latter.
+    """
     found: dict[str, str] = {}  # the first part with each outcome
     for name, part in _in_eval(module, "module"):
         idle = [m for m in part.modules() if not m.training]
         norms = [m for m in idle if getattr(m, "track_running_stats", False)]
-        trained, drops = any(p.requires_grad for p in part.parameters()), any(map(_drops, idle))
+        trained, drops = any(id(p) in parameters for p in part.parameters()), any(map(_drops, idle))
         if trained and drops:
             found.setdefault("trains with its dropout, unless you set the rates to 0", name)
             for m in set(idle) - set(norms):
                 m.training = True
         elif drops and len(idle) > 1:
             found.setdefault("is frozen, so it stays without dropout", name)
+        elif trained and not norms and len(idle) > 1:
+            found.setdefault("stays so, although it is trained", name)
         if trained and norms and len(idle) > 1:
             found.setdefault("keeps the statistics of its batch norms", name)
     for outcome, name in found.items():

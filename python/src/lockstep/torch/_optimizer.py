@@ -33,6 +33,7 @@ _PER_GROUP = {"beta1", "beta2", "rho", "momentum", "epsilon"}  # by their names 
 _READ_ELSEWHERE = {"params", "lr", "initial_lr", "weight_decay"}
 _WITHOUT_EFFECT = {"foreach", "fused", "capturable", "differentiable", "param_names", "name"}
 _MUST_BE_OFF = {"amsgrad", "maximize", "dampening"}
+_USED = "_lockstep_used"  # an attribute of an optimizer
 _PLAIN = {"lr_factor": 1.0, "decay_factor": 1.0}
 
 
@@ -48,16 +49,8 @@ class _Group:
 class Optimizer:
     """scheduled says that the job has a schedule of its own, which takes the place of an LRScheduler."""
 
-    def __init__(
-        self,
-        optimizer: optim.Optimizer,
-        tensors: Mapping[str, Tensor],
-        scheduled: bool,
-        schedule: Schedule | None = None,
-        clip_norm: float | None = None,
-    ) -> None:
-        schedule = schedule or Schedule(optimizer)
-        _check(optimizer := schedule.optimizer, tensors)
+    def __init__(self, schedule: Schedule, tensors: Mapping[str, Tensor], scheduled: bool, clip_norm: float | None) -> None:
+        optimizer = schedule.optimizer
         if schedule.scheduler is None and not scheduled and any("initial_lr" in group for group in optimizer.param_groups):
             raise InvalidJob("optimizer: it has an LRScheduler; pass that as scheduler=")
         groups = [_group(schedule, index) for index in range(len(optimizer.param_groups))]
@@ -102,7 +95,12 @@ class Optimizer:
         return fields | self._schedules.get(None, {}) | ({"groups": groups} if groups else {})
 
 
-def _check(optimizer: optim.Optimizer, tensors: Mapping[str, Tensor]) -> None:
+def mark_used(optimizer: optim.Optimizer) -> None:
+    """Remember that the optimizer would now have state, had PyTorch trained."""
+    setattr(optimizer, _USED, type(optimizer) is not optim.SGD or any(group["momentum"] for group in optimizer.param_groups))
+
+
+def check_optimizer(optimizer: optim.Optimizer, tensors: Mapping[str, Tensor]) -> None:
     if type(optimizer) not in _OPTIMIZERS:
         raise InvalidJob(
             f"optimizer: {type(optimizer).__name__} is not supported; use SGD, Adam, AdamW, RMSprop, Adagrad or Adadelta of torch.optim, "
@@ -117,6 +115,8 @@ def _check(optimizer: optim.Optimizer, tensors: Mapping[str, Tensor]) -> None:
         )
     if any(state.get("step", 1) for state in optimizer.state.values()):  # Adagrad has state before its first step
         warn("the optimizer has state from earlier steps, such as momentum, but the job starts without it")
+    elif getattr(optimizer, _USED, False):
+        warn("the job starts without the optimizer's state from the last fit, such as momentum; one fit with on_epoch keeps it")
 
 
 def _clipping(norm: object) -> dict[str, float]:

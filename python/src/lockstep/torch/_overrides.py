@@ -25,8 +25,7 @@ _NOTABLE, _WRONG = 0.2, 0.7
 
 def numerical(job: Path, training: Training) -> list[str]:
     """Return the settings, as --set takes them, with which the job computes a step in another way than its file says."""
-    given = [flag.removeprefix("--set=") for flag in as_flags({"set": training.flags.get("set")})]
-    settings = Encoder().overrides(training.overrides) + given
+    settings = Encoder().overrides(training.overrides) + training.set_flags()
     planning = list(as_flags({name: training.flags.get(name) for name in _PLANNING}))
     if planning or any(setting.startswith("scale") for setting in settings):  # the plan may choose mixed precision
         resolved = validate(job, "--resolved", *as_flags({"set": settings}), *planning)

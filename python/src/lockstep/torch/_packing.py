@@ -10,7 +10,7 @@ from collections.abc import Mapping, Sequence
 from lockstep.torch._graph import Layer, Shape
 
 _ELEMENTWISE = (
-    "add subtract multiply divide maximum minimum greater equal where exp expm1 log log1p sqrt abs sin cos erf floor pow clip "
+    "add subtract multiply divide maximum minimum greater equal where exp log sqrt abs sin cos erf floor pow clip "
     "stop_gradient relu leaky_relu elu gelu gelu_tanh silu sigmoid tanh softplus hard_sigmoid hard_swish dropout"
 )
 _ALONG_LAST_AXIS = ("dense", "layer_norm", "rms_norm", "softmax", "log_softmax", "gather")

@@ -3,7 +3,6 @@
 import math
 import shutil
 from collections.abc import Iterable
-from itertools import islice
 from pathlib import Path
 from typing import Any
 
@@ -20,6 +19,7 @@ from lockstep.torch._randomness import snapshot
 from lockstep.torch._training import Training
 
 _DRAWN_BYTES = 8 << 30  # of all draws, by default. It does not depend on the free space, because the hash depends on it
+_CHECK_EVERY = 256  # batches, after which the space is checked again
 _IGNORED = -100  # the label that PyTorch's losses leave out
 
 
@@ -32,14 +32,15 @@ class Splits:
         self._folder, self._training = folder, training
         self.arrays: dict[str, Arrays] = {}  # by split
         self.order: dict[str, Any] = {}  # the fields shuffle, drop_last and draws
-        self.narrowest: list[list[Tensor]] = []  # for each tensor, the training batch to which the job adds most padding
+        self.narrowest: dict[str, list[list[Tensor]]] = {}  # by split and tensor, the batch to which the job adds most padding
+        self.partial = False  # the steps end within the first epoch, whose rest is not read
         self.batched = _loader.has_batches(training.splits["train"], in_lists=training.batch_size is None)
         source = self._source("train")
         if not self.batched and training.batch_size is None:
             raise TypeError("batch_size: a Dataset needs one; give it, or a DataLoader")
         self.batch_size = training.setting("global_batch") or source.batch_size or 0  # 0 until the first batch is read
         self._read_training(source)
-        self.train = self.arrays["train"]
+        self.train, self.shuffled, padding = self.arrays["train"], source.shuffled, source.collation.padding
         if self.epoch_records() < 2:
             raise InvalidJob(
                 f"data: has {'only one record' if self.epoch_records() else 'no whole batch'}; at least two records are needed"
@@ -47,14 +48,15 @@ class Splits:
         for split in list(training.splits)[1:]:
             held = self._source(split)
             self._write(split, held, held.draw(0) if held.draw else held.once() if held.once else ())
+            padding = held.collation.padding | padding
         places = zip(self.layout.axes, self.train.files, strict=True)
-        self.padding = [source.collation.padding.get(at, self._usual_padding(name)) for at, name in places]
+        self.padding = [padding.get(at, self._usual_padding(name)) for at, name in places]
         self._finish()
 
     def epoch_records(self) -> int:
         """Return the number of records that an epoch trains on."""
         records = self.arrays["train"].records // self.order.get("draws", 1)
-        drops = self._training.overrides.get("drop_last", self.order.get("drop_last"))
+        drops = self._training.changed().get("drop_last", self.order.get("drop_last"))
         return records - records % self.batch_size if drops else records
 
     def steps_per_epoch(self) -> int:
@@ -68,14 +70,15 @@ class Splits:
 
     def _read_training(self, source: Source) -> None:
         restore, needed = snapshot(), self._needed_batches(source)
-        if source.once and not (source.draw and needed and needed < (source.batches or 0)):
+        self.partial = bool(source.draw and needed and needed < (source.batches or 0))
+        if source.once and not self.partial:
             try:
                 self._write("train", source, source.once())
                 self.order = ({} if source.shuffled else {"shuffle": "none"}) | ({"drop_last": True} if source.drop_last else {})
                 return
             except _loader.Varies:
                 restore()
-                self.arrays, self.narrowest = {}, []
+                self.arrays, self.narrowest = {}, {}
         self._draw(source)
 
     def _needed_batches(self, source: Source) -> int | None:
@@ -87,7 +90,7 @@ class Splits:
         assert source.draw
         needed = self._needed_batches(source)
         source.batches = min(filter(None, [source.batches, needed]), default=None) if source.batches else None
-        records = self._write("train", source, islice(source.draw(0), needed))
+        records = self._write("train", source, source.draw(0), self._training.setting("steps"))
         per_epoch, size = self.steps_per_epoch(), self.arrays["train"].size()
         epochs = math.ceil(self._training.total_steps(per_epoch) / per_epoch)
         draws = min(epochs, self._training.draws or max(1, _DRAWN_BYTES // max(size, 1)))
@@ -105,21 +108,25 @@ class Splits:
                 )
         self.order = ({} if source.shuffled and draws < epochs else {"shuffle": "none"}) | ({"draws": draws} if draws > 1 else {})
 
-    def _write(self, split: str, source: Source, batches: Iterable[Any]) -> int:
-        """Append an epoch to a split, and return the number of its records."""
+    def _write(self, split: str, source: Source, batches: Iterable[Any], steps: int | None = None) -> int:
+        """Append an epoch to a split, or what some steps need of it, and return the number of its records."""
         what, sizes = _what(split), list[int]()
         with bar(self._training.progress, f"reading {what}", total=source.batches, unit="batch", delay=2, leave=False) as shown:
             for batch in batches:
-                if new := split not in self.arrays:
+                if split not in self.arrays:
                     self._begin(split, source, batch)
                 tensors = self.layout.flatten(batch, what)
                 self.arrays[split].append(tensors, ragged=self.batched)
                 sizes.append(len(tensors[0]))
-                if new and source.batches:
-                    self._check_space(self.arrays[split].size() * (source.batches - 1))
+                if len(sizes) % _CHECK_EVERY == 1:
+                    self._check_rest(split, source, sizes)
                 if split == "train" and self.batched:
-                    self._note(source, tensors, sizes)
+                    self._check_size(source, sizes)
+                if self.batched and sizes[-1]:
+                    self._note(split, source, tensors, sizes[0])
                 shown.update()
+                if steps and self.arrays[split].records >= steps * self.batch_size:
+                    break
         if split not in self.arrays:
             raise InvalidJob(f"{what}: has no records")
         return sum(sizes)
@@ -141,26 +148,34 @@ class Splits:
             names = ["x", "y"] if len(names) == 2 else [*names[:-1], "y"]
         self.arrays[split] = Arrays(self._folder / split, names, _what(split))
 
-    def _note(self, source: Source, batch: list[Tensor], sizes: list[int]) -> None:
-        """Check the size of a training batch, the last of sizes, and keep the batch if it is narrow."""
+    def _check_size(self, source: Source, sizes: list[int]) -> None:
+        """Check the size of a training batch, the last of sizes."""
         size = source.batch_size = source.batch_size or sizes[0]
         self.batch_size = self.batch_size or size
         if not 0 < sizes[-1] <= size or sizes[-2:-1] not in ([], [size]):
             raise InvalidJob(
                 f"data: has batches of {' and '.join(map(str, sorted({size, *sizes})))} records, but in a job only the last of an epoch "
-                "may be short; use a sampler with one batch size, and a collate_fn that gives one row for each record"
+                "may be short; use drop_last=True or a sampler with one batch size, and a collate_fn that gives one row for each record"
             )
-        if not self.narrowest:
-            self.narrowest = [batch] * len(batch)
-        for i, x in enumerate(batch):
-            if sizes[-1] == size and x[0].numel() < self.narrowest[i][i][0].numel():
-                self.narrowest[i] = batch
-        if (
-            1 < sizes[-1] < size
-            and not source.drop_last
-            and any(x[0].numel() < self.narrowest[i][i][0].numel() for i, x in enumerate(batch))
-        ):
-            self.narrowest[len(batch) :] = [batch]
+
+    def _note(self, split: str, source: Source, batch: list[Tensor], size: int) -> None:
+        """Keep a batch if it is narrow. A short training batch is kept beside those of the full size."""
+        kept, records = self.narrowest.setdefault(split, [batch] * len(batch)), len(batch[0])
+        for i in [i for i, x in enumerate(batch) if x[0].numel() < kept[i][i][0].numel()]:
+            if records == size or split != "train":
+                kept[i] = batch
+            elif records > 1 and not source.drop_last:
+                kept[len(batch) :] = [batch]
+
+    def _check_rest(self, split: str, source: Source, sizes: list[int]) -> None:
+        """Refuse a source whose next batches do not fit on the disk, or that seems endless."""
+        size, records = self.arrays[split].size(), self.arrays[split].records
+        left = source.batches - len(sizes) if source.batches else min(len(sizes), _CHECK_EVERY if source.draw else 1)
+        self._check_space(size // max(records, 1) * sizes[-1] * left)
+        wanted = split == "train" and (self._training.setting("steps") or self._training.draws)
+        if source.draw and not source.batches and not wanted and size > _DRAWN_BYTES:
+            remedy = "give steps if it is endless, and otherwise draws" if split == "train" else "limit it with itertools.islice"
+            raise InvalidJob(f"{_what(split)}: has no length, and has not ended after {size / 1e9:.1f} GB; {remedy}")
 
     def _check_space(self, size: int) -> None:
         if size > (free := shutil.disk_usage(self._folder).free):
@@ -182,6 +197,7 @@ class Splits:
                 raise InvalidJob(f"{split}: its records have other shapes than those of data")
             shapes = [tuple(map(max, a, b)) for a, b in zip(shapes, arrays.shapes, strict=True)]
         for arrays in self.arrays.values():
+            self._check_space(arrays.growth(shapes))
             arrays.finish(shapes, self.padding)
             for name, values in self.train.integers.items():
                 values |= arrays.integers.get(name, set())

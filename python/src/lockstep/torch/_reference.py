@@ -23,7 +23,11 @@ class Reference:
 
 
 class _WithoutRandomness(TorchDispatchMode):
-    """Replaces random numbers by the values that the job's layers have in inference."""
+    """Replaces random numbers by the values that the job's layers have in inference. level is that of uniform numbers."""
+
+    def __init__(self, level: float) -> None:
+        super().__init__()
+        self._level = level
 
     def __torch_dispatch__(
         self, operator: OpOverload, _: object, args: tuple[Any, ...] = (), options: dict[str, Any] | None = None
@@ -34,13 +38,13 @@ class _WithoutRandomness(TorchDispatchMode):
         if not is_random(operator):
             return result
         if name == "bernoulli":
-            return result.copy_(p > 0.5) if isinstance(p, Tensor) else result.fill_(p)
+            return result.copy_(p > self._level) if isinstance(p, Tensor) else result.fill_(p)
         if name in ("randint", "random") and (choices := integer_range(args)):
-            return result.fill_(choices[len(choices) // 2])
+            return result.fill_(choices[int(len(choices) * self._level)])
         if name == "exponential":
             return result.fill_(math.log(2) / (a or 1))
         if name in ("rand", "uniform"):
-            return result.fill_(((a or 0) + (1 if b is None else b)) / 2)
+            return result.fill_((a or 0) * (1 - self._level) + (1 if b is None else b) * self._level)
         return result.fill_(a or 0) if name in ("randn", "normal") and not isinstance(a, Tensor) else result
 
 
@@ -56,9 +60,9 @@ def restored(tensors: Mapping[str, Tensor]) -> Iterator[None]:
             tensor.detach().copy_(saved[name])
 
 
-def forward(step: Step, batch: Sequence[Tensor]) -> Tensor:
+def forward(step: Step, batch: Sequence[Tensor], level: float = 0.5) -> Tensor:
     """Return the loss."""
-    with torch.enable_grad(), _WithoutRandomness():
+    with torch.enable_grad(), _WithoutRandomness(level):
         loss = step(*(x.clone() for x in batch))
     if not isinstance(loss, Tensor) or loss.numel() != 1:
         raise InvalidJob("the loss must return one number, a mean or a sum over the batch")
@@ -67,14 +71,14 @@ def forward(step: Step, batch: Sequence[Tensor]) -> Tensor:
     return loss
 
 
-def reference(step: Step, batch: Sequence[Tensor], tensors: Mapping[str, Tensor]) -> Reference:
+def reference(step: Step, batch: Sequence[Tensor], tensors: Mapping[str, Tensor], level: float = 0.5) -> Reference:
     """Run one step, and leave the module as it was."""
     parameters = {name: tensor for name, tensor in tensors.items() if tensor.requires_grad}
     buffers = {name: tensor for name, tensor in tensors.items() if not isinstance(tensor, torch.nn.Parameter)}
     with restored(buffers):
-        loss = forward(step, batch)
+        loss = forward(step, batch, level)
         after = {name: tensor.clone() for name, tensor in buffers.items()}
-        with _WithoutRandomness():  # a checkpointed block runs again
+        with _WithoutRandomness(level):  # a checkpointed block runs again
             gradients = torch.autograd.grad(loss, list(parameters.values()), allow_unused=True)
     found = {name: gradient.to_dense() for name, gradient in zip(parameters, gradients, strict=True) if gradient is not None}
     return Reference(loss.item(), found | after)

@@ -4,7 +4,7 @@ import copy
 import inspect
 import warnings
 from collections.abc import Iterator, Mapping
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from typing import Any
 
 import numpy as np
@@ -49,6 +49,11 @@ class Schedule:
         if _interval(self.scheduler, interval, steps, steps_per_epoch) == "epoch":
             self._every = steps_per_epoch
         self._values = _record(self.scheduler, self.optimizer, -(-steps // self._every))  # (calls, groups, 2)
+        if lengths := _lengths(self.scheduler) - {None, len(self._values)}:
+            warn(
+                f"scheduler: it is made for {lengths.pop()} steps, but the job steps it {len(self._values)} times; "
+                "if your loop accumulated gradients, give the records of one update as batch_size="
+            )
 
     def of_group(self, group: int) -> Curve:
         """Return the rate and the momentum of a group in equal parts of the job. It needs a scheduler."""
@@ -116,16 +121,20 @@ def _check(scheduler: Any, optimizer: optim.Optimizer, overrides: Mapping[str, A
             raise InvalidJob(f"overrides: with {key}, the steps would not get the rates of the scheduler; remove one of the two")
 
 
+def _lengths(scheduler: Any) -> set[int | None]:
+    """Return the numbers of steps for which a scheduler was made, as far as it says."""
+    if isinstance(scheduler, lr_scheduler.OneCycleLR):
+        return {scheduler.total_steps}
+    return {getattr(f, "keywords", {}).get("num_training_steps") for f in getattr(scheduler, "lr_lambdas", ())}  # of transformers
+
+
 def _interval(scheduler: Any, interval: str | None, steps: int, steps_per_epoch: int) -> str:
     """Return when the scheduler steps. Only a length in steps proves that: scripts use T_max, for example, in both ways."""
     if interval in ("batch", "epoch"):
         return interval
     if interval is not None:
         raise InvalidJob(f'scheduler_step: expected "batch" or "epoch", got {interval!r}')
-    lengths = {getattr(f, "keywords", {}).get("num_training_steps") for f in getattr(scheduler, "lr_lambdas", ())}  # of transformers
-    if isinstance(scheduler, lr_scheduler.OneCycleLR):
-        lengths = {scheduler.total_steps}
-    if steps_per_epoch == 1 or lengths == {steps}:
+    if steps_per_epoch == 1 or _lengths(scheduler) == {steps}:
         return "batch"
     raise InvalidJob(
         f'scheduler: {type(scheduler).__name__} does not say when your loop calls its step(); add scheduler_step="batch" or scheduler_step="epoch"'
@@ -142,6 +151,8 @@ def _without_optimizer_steps() -> Iterator[None]:
 def _copy(scheduler: Any, optimizer: optim.Optimizer) -> Any:
     """Return a scheduler with an optimizer of its own, which shares the parameters and their state."""
     memo: dict[int, Any] = {id(p): p for group in optimizer.param_groups for p in group["params"]}
+    methods = filter(inspect.ismethod, getattr(scheduler, "lr_lambdas", ()))
+    memo |= {id(f): f for f in methods if f.__self__ is not scheduler}  # their object may be a whole trainer
     memo[id(optimizer.state)] = optimizer.state
     memo[id(scheduler.optimizer)] = copy.deepcopy(optimizer, memo)
     try:
@@ -159,7 +170,9 @@ def _record(scheduler: Any, optimizer: optim.Optimizer, calls: int) -> Curve:
         return [[*map(group.get, others), *group.get("betas", ())[1:]] for group in groups]
 
     values, first = np.empty((calls, len(groups), 2)), copy.deepcopy(fixed())
-    with _without_optimizer_steps():
+    with _without_optimizer_steps(), ExitStack() as undo:
+        for group in optimizer.param_groups:  # the function of a LambdaLR may set the user's rates itself
+            undo.callback(group.update, lr=group["lr"])
         for call in range(calls):
             try:
                 if call:

@@ -1,6 +1,8 @@
 """The arguments of fit and save."""
 
+import json
 from collections.abc import Callable, Mapping
+from contextlib import suppress
 from dataclasses import dataclass, field
 from numbers import Integral
 from typing import Any, Literal
@@ -8,6 +10,7 @@ from typing import Any, Literal
 from torch import nn, optim
 
 from lockstep._errors import InvalidJob
+from lockstep._program import as_flags
 from lockstep.torch._capture import Loss
 
 StepFunction = Callable[[Any], Any]
@@ -52,11 +55,34 @@ class Training:
             raise TypeError("give epochs or steps, the length of the training")
         for name in ("epochs", "steps", "batch_size", "draws"):
             setattr(self, name, _count(name, getattr(self, name)))
+        self._check_recipe()
+
+    def _check_recipe(self) -> None:
+        """Refuse arguments with which a part of the recipe would get lost."""
+        accumulated = getattr(getattr(self.optimizer, "gradient_state", None), "num_steps", 1)
+        if accumulated > 1 and not self.setting("global_batch"):
+            raise InvalidJob(f"optimizer: Accelerate accumulates {accumulated} batches; add batch_size=, {accumulated} times the loader's")
+        for key, value in self.changed().items():
+            if self.clip_norm and key.split(".")[0] == "optimizer" and key.count(".") < 2 and "clip_norm" not in str(value):
+                raise InvalidJob(f"clip_norm: the override {key} would drop it; add the field clip_norm to that optimizer")
+
+    def set_flags(self) -> list[str]:
+        """Return the values of the flag set, as path=value."""
+        return [flag.removeprefix("--set=") for flag in as_flags({"set": self.flags.get("set")})]
+
+    def changed(self) -> dict[str, Any]:
+        """Return the overrides together with those of the flag set."""
+        found = dict(self.overrides)
+        for path, _, value in (flag.partition("=") for flag in self.set_flags()):
+            found[path] = value
+            with suppress(ValueError):
+                found[path] = json.loads(value)
+        return found
 
     def setting(self, name: str) -> int | None:
         """Return the job's field epochs, steps or global_batch, after the overrides."""
         own = {"epochs": self.epochs, "steps": self.steps, "global_batch": self.batch_size}[name]
-        return _count(name, self.overrides.get(name, own))
+        return _count(name, self.changed().get(name, own))
 
     def total_steps(self, per_epoch: int) -> int:
         return min(filter(None, [(self.setting("epochs") or 0) * per_epoch, self.setting("steps")]), default=per_epoch)
