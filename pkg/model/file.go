@@ -1,6 +1,7 @@
 package model
 
 import (
+	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -145,6 +146,8 @@ func Metadata(spec *job.Spec, data *shard.Manifest) (map[string]string, error) {
 // correctly or refuses it.
 func oldestReader(spec *job.Spec, fit *shard.Fit, learned *HeldOut) string {
 	switch {
+	case (spec.Net.Int8 || spec.Net.Mixed) && bytes.Contains(spec.Canonical(), []byte("constant:exact:")): // 0.6 quantizes these tensors
+		return "0.7"
 	case fit.Formatted, // 0.5 puts a formatted prompt into the template again
 		slices.ContainsFunc(fit.Columns, func(c shard.Column) bool { return c.Type == "vector" }),
 		learned != nil && learned.Anomalies != nil && learned.Anomalies.Sample.SumsErrors(), // 0.5 refuses the sample

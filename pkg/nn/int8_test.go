@@ -78,14 +78,15 @@ func TestInt8ChoosesFrozenProducts(t *testing.T) {
 func TestConstantsAreNotQuantized(t *testing.T) {
 	for _, mixed := range []bool{false, true} {
 		spec := classSpec(1, layers(l("dense", "units", 128),
-			l("dense", "units", 128, "lr_factor", 0.0, "tensors", tensorsOf("weight", "constant:sums")), l("dense", "units", 3)))
+			l("dense", "units", 128, "lr_factor", 0.0, "tensors", tensorsOf("weight", "constant:exact:sums")),
+			l("dense", "units", 128, "lr_factor", 0.0, "tensors", tensorsOf("weight", "constant:of06")), l("dense", "units", 3)))
 		spec.Int8, spec.Mixed = !mixed, mixed
 		plan := mustPlan(t, spec, classInput(3, 64))
 		all, err := plan.AllInt8()
 		if err != nil {
 			t.Fatal(err)
 		}
-		if plan.Int8Weights() > 0 || !slices.Equal(all.Int8Tensors(), []string{"0.weight"}) {
+		if !slices.Equal(plan.Int8Tensors(), []string{"constant:of06"}) || !slices.Equal(all.Int8Tensors(), []string{"0.weight", "constant:of06"}) {
 			t.Errorf("mixed %v: in int8 are %v, and for predictions %v", mixed, plan.Int8Tensors(), all.Int8Tensors())
 		}
 	}

@@ -12,8 +12,9 @@ import (
 const minInt8Table = 1 << 26
 
 // constantPrefix begins the names of tensors that are never quantized. They stand for an operator, as the triangular
-// matrix of a cumulative sum does, whose results may be counts or indices.
-const constantPrefix = "constant:"
+// matrix of a cumulative sum does, whose results may be counts or indices. Release 0.6 named them
+// "constant:…" and quantized them, so its models keep their predictions.
+const constantPrefix = "constant:exact:"
 
 // quantizable reports whether the parameter can be held in int8. A matrix that is narrower than a block
 // would be mostly padding, and is often a head, whose error nothing averages out.

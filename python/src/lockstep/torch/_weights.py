@@ -58,7 +58,7 @@ def constant(value: Tensor) -> Weight:
     """Return a weight that is named after its content."""
     value = value.float().contiguous()
     digest = hashlib.sha256(str(list(value.shape)).encode() + value.numpy().tobytes())
-    return Weight(CONSTANT + digest.hexdigest()[:16], value)
+    return Weight(f"{CONSTANT}exact:{digest.hexdigest()[:16]}", value)  # workers never quantize such a name
 
 
 def named_tensors(module: nn.Module, loss: object) -> dict[str, Tensor]:
