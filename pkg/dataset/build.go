@@ -243,7 +243,7 @@ func watch(p *Part, t *core.Table, m *shard.Manifest) {
 		p.Pictures = &PartPictures{Heights: [2]int{d[1], d[1]}, Widths: [2]int{d[2], d[2]}} // all are alike
 	}
 	class := slices.IndexFunc(m.Planes, func(p shard.Plane) bool { return p.Role == shard.RoleClass && p.Count == 1 && p.Name == "" })
-	if class >= 0 && len(m.Input.Target.Shape) == 0 && !m.Input.Target.Incomplete {
+	if class >= 0 && (len(m.Input.Target.Shape) == 0 || m.Format == arrays.Format().Name) && !m.Input.Target.Incomplete { // an array may have the shape (N, 1)
 		p.Classes = make([]Count, m.Input.Target.Classes)
 		for c := range p.Classes {
 			if p.Classes[c].Name = fmt.Sprint(c); c < len(m.Fit.Classes) {

@@ -70,8 +70,8 @@ func (m *Model) ExplainOutput(ctx context.Context, s *dataset.Stream, output, cl
 				var wrong error
 				if r.Err != nil {
 					wrong = &RecordError{r.Err}
-				} else if err := e.explain(ctx, &x, s, r, cells); err != nil {
-					return err
+				} else if wrong = e.explain(ctx, &x, s, r, cells); wrong != nil && !errors.As(wrong, new(*RecordError)) {
+					return wrong
 				}
 				if !yield(x, wrong) {
 					return errEnough
@@ -158,6 +158,9 @@ func (e *explainer) explain(ctx context.Context, x *Explanation, s *dataset.Stre
 	answers := []task.Pending{{Prediction: x.Prediction}}
 	if err := e.m.fill(ctx, &task.Batch{Data: b, Rows: 1, Limit: 1, Answers: answers}); err != nil {
 		return err
+	}
+	if refuseUndefined(&answers[0]); answers[0].Err != nil {
+		return answers[0].Err
 	}
 	h := e.head
 	x.Prediction, x.OutputName = answers[0].Prediction, h.Name

@@ -47,7 +47,8 @@ func (m *Model) Predict(records ...any) ([]Prediction, error) {
 }
 
 // PredictRecords applies the model to clones of new records, which may come from several streams,
-// so that a server can batch its requests. A record with an error gets only its place.
+// so that a server can batch its requests. A record with an error gets only its place. If the probabilities
+// of a record are NaN, PredictRecords sets its Err.
 func (m *Model) PredictRecords(records []*dataset.Record) ([]Prediction, error) {
 	values, err := m.borrowValues()
 	if err != nil {
@@ -55,7 +56,10 @@ func (m *Model) PredictRecords(records []*dataset.Record) ([]Prediction, error) 
 	}
 	defer m.values.Put(values)
 	out := make([]Prediction, 0, len(records))
-	err = m.each(context.Background(), values.Encoded(records), len(records), func(p Prediction, _ error) bool {
+	err = m.each(context.Background(), values.Encoded(records), len(records), func(p Prediction, err error) bool {
+		if bad, ok := errors.AsType[*RecordError](err); ok && records[len(out)].Err == nil {
+			records[len(out)].Err = bad.Err
+		}
 		out = append(out, p)
 		return true
 	})
@@ -129,7 +133,7 @@ func (m *Model) each(ctx context.Context, s *dataset.Stream, most int, f func(Pr
 			return err
 		}
 		for _, a := range waiting {
-			if !f(a.Prediction, a.Err) {
+			if refuseUndefined(&a); !f(a.Prediction, a.Err) {
 				return errEnough
 			}
 		}

@@ -17,11 +17,12 @@ import (
 )
 
 // arraysModel returns an untrained model whose input x has the shape (1, 1, 2, 2).
-func arraysModel(t *testing.T) string {
+func arraysModel(t *testing.T, overrides ...string) string {
 	dir := t.TempDir()
 	must(t, os.WriteFile(filepath.Join(dir, "x.npy"), append(npy.AppendHeader(nil, "|u1", []int{1, 1, 1, 2, 2}), 1, 2, 3, 4), 0o600))
+	must(t, os.WriteFile(filepath.Join(dir, "y.npy"), append(npy.AppendHeader(nil, "|u1", []int{1}), 1), 0o600))
 	spec, err := job.Decode("job.yaml", []byte("{name: m, data: {format: arrays, train: ., inputs: x, target: x}, "+
-		"model: [flatten, dense: 4, reshape: [1, 1, 2, 2]], loss: mse, optimizer: sgd, epochs: 1, global_batch: 1, lanes: 1}"), nil)
+		"model: [flatten, dense: 4, reshape: [1, 1, 2, 2]], loss: mse, optimizer: sgd, epochs: 1, global_batch: 1, lanes: 1}"), overrides)
 	must(t, err)
 	j, err := prepare.New(t.Context(), spec, dir)
 	must(t, err)
@@ -60,6 +61,17 @@ func TestArraysAsListsAndTensors(t *testing.T) {
 	} {
 		if w := send(s, c.path, c.body); w.Code != c.status || !strings.Contains(w.Body.String(), c.want) {
 			t.Errorf("%s: %d %s", c.body, w.Code, w.Body)
+		}
+	}
+}
+
+// The classes are those of a record, and of each position. The root of -1 is NaN.
+func TestUndefinedClassIsAnErrorOfItsRecord(t *testing.T) {
+	for target, layers := range map[string]string{"y": "dense: 5", "x": "dense: 20, reshape: [1, 1, 2, 2, 5]"} {
+		s := start(t, arraysModel(t, "data.target="+target, "data.classes=5", "loss=cross_entropy", "model=[flatten, sqrt, "+layers+"]"))
+		body := send(s, "/predict", `[[1, 2, 3, 4], [1, -1, 3, 4]]`).Body.String()
+		if !strings.Contains(body, "record 1: the probabilities of its classes are NaN") || strings.Contains(body, "record 0:") {
+			t.Errorf("%s: %s", target, body)
 		}
 	}
 }

@@ -167,6 +167,9 @@ func (in *instance) flush(ctx context.Context, batch []*dataset.Record, r *resul
 		return nil
 	}
 	predictions, err := in.batcher.predict(ctx, batch)
+	for i := range predictions { // predicting may find an error too
+		r.errors[len(r.predictions)+i] = batch[i].Err
+	}
 	r.predictions = append(r.predictions, predictions...)
 	return err
 }

@@ -1,0 +1,29 @@
+package model
+
+import (
+	"math"
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/internal/task"
+	"github.com/lockstep-ml/lockstep/pkg/dataset"
+)
+
+// refuseUndefined replaces a prediction whose probabilities are NaN by an error. It would otherwise name the first class.
+func refuseUndefined(a *task.Pending) {
+	if a.Err != nil || !hasUndefinedClass(&a.Prediction) {
+		return
+	}
+	a.Prediction = Prediction{Record: a.Record, Line: a.Line, File: a.File, Kept: a.Kept, Warnings: a.Warnings, Forecast: a.Forecast, User: a.User}
+	a.Err = &RecordError{&dataset.Error{File: a.File, Line: a.Line, Record: a.Record, HasRecord: a.Line == 0,
+		Msg: "the probabilities of its classes are NaN; replace its infinite or huge inputs. If all records fail, check the model's weights"}}
+}
+
+func hasUndefinedClass(p *Prediction) bool {
+	undefined := func(o OutputPrediction) bool {
+		return slices.ContainsFunc(o.Classes, func(c Class) bool { return math.IsNaN(c.Probability) }) ||
+			o.Labels != nil && slices.ContainsFunc(o.Values, math.IsNaN)
+	}
+	first, _ := p.Output("")
+	return undefined(first) || slices.ContainsFunc(p.Outputs, undefined) || slices.ContainsFunc(p.Probabilities, math.IsNaN) ||
+		slices.ContainsFunc(p.Words, func(w Span) bool { return math.IsNaN(w.Probability) })
+}
