@@ -22,7 +22,8 @@ const (
 )
 
 // Supervise calls decide once after each epoch of a job that was submitted as Supervised, while the job waits. The
-// file then has the trained parameters and the buffers, as safetensors. If decide says stop, the job succeeds with them.
+// file then has the trained parameters, or with ema their averages, and the buffers, as safetensors. If decide says
+// stop, that epoch is the last: early_stop may still restore a better one, and data.refit follows without calls.
 // Supervise returns only after an error or when ctx ends, so run it beside Watch.
 func (c *Client) Supervise(ctx context.Context, id, file string, decide func(context.Context, *pb.EpochResult) (stop bool, err error)) error {
 	last, aborts := &pb.PollEpochRequest{JobId: c.known.of(id)}, 0

@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"io"
+	"sync"
 	"time"
 
+	"go.uber.org/zap"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -22,10 +24,13 @@ const (
 	supervisionRetry = 200 * time.Millisecond
 )
 
-// supervision implements the service Supervision. It keeps nothing, and passes calls on to rank 0.
+// supervision implements the service Supervision. It passes calls on to rank 0.
 type supervision struct {
 	pb.UnimplementedSupervisionServer
 	jobs *jobs
+
+	mu     sync.Mutex // guards logged
+	logged time.Time
 }
 
 // firstRank returns the key of a supervised job and the connection to its rank 0, or nil if there is none now.
@@ -46,27 +51,26 @@ func (s *supervision) firstRank(ctx context.Context, id string) (key string, _ g
 	case j.Phase != cluster.Running || len(j.Members) == 0:
 		return "", nil, nil
 	}
-	if old := l.withoutSupervision(j); old != "" {
-		return "", nil, status.Errorf(codes.FailedPrecondition, "worker %s cannot wait after an epoch; install lockstep 0.7 or newer there", old)
+	address := l.addressOf(j.Members[0].Worker)
+	if address == "" {
+		return "", nil, nil
 	}
-	if address := l.addressOf(j.Members[0].Worker); address != "" {
-		if conn, err := l.c.connTo(j.Members[0].Worker, address); err == nil {
-			return j.Key, conn, nil
-		}
+	conn, err := l.c.connTo(j.Members[0].Worker, address)
+	if err != nil {
+		s.logFailure(id, err)
+		return "", nil, nil
 	}
-	return "", nil, nil
+	return j.Key, conn, nil
 }
 
-// withoutSupervision returns a member of an earlier release, or "".
-func (l *leader) withoutSupervision(j *cluster.Job) string {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	for _, m := range j.Members {
-		if s := l.sessions[m.Worker]; s != nil && s.connected && !s.hello.Supervision {
-			return m.Worker
-		}
+// logFailure logs why rank 0 cannot be reached, at most once in supervisionTimeout.
+func (s *supervision) logFailure(id string, err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if time.Since(s.logged) >= supervisionTimeout {
+		s.logged = time.Now()
+		s.jobs.c.log.Warn("cannot pass a callback's poll on to the job's first worker; if this lasts, check the route to its port", zap.String("job", id), zap.Error(err))
 	}
-	return ""
 }
 
 // Poll passes a decision on, and returns the epoch that waits for the next one.
@@ -75,12 +79,25 @@ func (s *supervision) Poll(ctx context.Context, r *pb.PollEpochRequest) (*pb.Pol
 	if err != nil {
 		return nil, err
 	}
-	if conn != nil {
-		ctx, cancel := context.WithTimeout(ctx, supervisionTimeout)
-		defer cancel()
-		if answer, err := pb.NewSupervisionClient(conn).Poll(ctx, &pb.PollEpochRequest{JobId: key, Decided: r.Decided, Stop: r.Stop}); err == nil {
-			return answer, nil
-		}
+	if conn == nil {
+		return &pb.PollEpochResponse{}, ctxtime.Sleep(ctx, supervisionRetry)
+	}
+	return s.pollWorker(ctx, conn, key, r)
+}
+
+// pollWorker passes a poll on to rank 0. The loss of that worker is not an error, because another will take its place.
+func (s *supervision) pollWorker(ctx context.Context, conn grpc.ClientConnInterface, key string, r *pb.PollEpochRequest) (*pb.PollEpochResponse, error) {
+	call, cancel := context.WithTimeout(ctx, supervisionTimeout)
+	defer cancel()
+	answer, err := pb.NewSupervisionClient(conn).Poll(call, &pb.PollEpochRequest{JobId: key, Decided: r.Decided, Stop: r.Stop})
+	switch status.Code(err) {
+	case codes.OK:
+		return answer, nil
+	case codes.Unimplemented, codes.PermissionDenied, codes.Unauthenticated:
+		return nil, status.Errorf(codes.FailedPrecondition, "the first worker of %s refuses the coordinator: %s; check its release and its credentials", r.JobId, status.Convert(err).Message())
+	}
+	if ctx.Err() == nil {
+		s.logFailure(r.JobId, err)
 	}
 	return &pb.PollEpochResponse{}, ctxtime.Sleep(ctx, supervisionRetry)
 }

@@ -131,8 +131,9 @@ func (g *generation) awaitClient(ctx, softStop context.Context, result epochResu
 	if err := g.synced(ctx); err != nil {
 		return false, err
 	}
-	return false, fmt.Errorf("after epoch %d, the program that submitted the job with a callback was silent for %s; `lockstep resume` continues the job without the callback",
-		result.Epoch+1, maxClientSilence)
+	return false, fmt.Errorf("after epoch %d, nothing was heard from the job's callback for %s: its program has ended or is cut off, "+
+		"or the leader cannot reach worker %s, as its log then says; `lockstep resume` continues the job without the callback",
+		result.Epoch+1, maxClientSilence, g.members[0].WorkerId)
 }
 
 // shareDecision tells all ranks what rank 0 hears within pollInterval. It returns an error if one of them leaves.
@@ -158,11 +159,8 @@ func (g *generation) shareDecision(ctx, softStop context.Context) (word uint64, 
 
 // showEpoch offers the results and the weights of an epoch. The leader fetches those as the state of generation 0, which no ring has.
 func (g *generation) showEpoch(result epochResult) (withdraw func()) {
-	l, s, inModel := g.replica.learner, g.supervision, map[string]bool{}
-	for _, t := range l.ParamTensors() {
-		inModel[t.Name] = true
-	}
-	trained := tensorsOf(slices.DeleteFunc(slices.Clone(l.Checkpoint()), func(t nn.Tensor) bool { return !inModel[t.Name] }))
+	l, s := g.replica.learner, g.supervision
+	trained := tensorsOf(evaluatedTensors(l.ParamTensors(), l.Checkpoint()))
 	unpublish := g.publish(&pb.FetchStateRequest{JobId: g.task.job, Cursor: &pb.Cursor{Epoch: int32(result.Epoch)}}, disk.BytesOf(trained),
 		func(to io.Writer) error { return safetensors.Write(to, trained, nil) })
 	s.change(func() { s.job, s.waiting = g.task.job, result.message(g.task.metrics) })
@@ -170,6 +168,28 @@ func (g *generation) showEpoch(result epochResult) (withdraw func()) {
 		s.change(func() { s.waiting = nil })
 		unpublish()
 	}
+}
+
+// evaluatedTensors returns the tensors of a checkpoint that belong to the model. Moving averages replace their
+// parameters, because the evaluation has measured them.
+func evaluatedTensors(model, checkpoint []nn.Tensor) (all []nn.Tensor) {
+	state := map[string]nn.Tensor{}
+	for _, t := range checkpoint {
+		state[t.Name] = t
+	}
+	for _, m := range model {
+		if t, ok := state[m.Name]; ok {
+			all = append(all, t)
+			delete(state, m.Name) // a layer may be named mean
+		}
+	}
+	for i, t := range all {
+		if average, ok := state["mean."+t.Name]; ok {
+			average.Name = t.Name
+			all[i] = average
+		}
+	}
+	return all
 }
 
 // haltedAt returns the step after which the client has stopped the job before its end, or 0.

@@ -2,11 +2,13 @@ package worker
 
 import (
 	"cmp"
+	"reflect"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/lockstep-ml/lockstep/pkg/nn"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -101,4 +103,12 @@ func TestSupervisedJobFailsWithoutItsClient(t *testing.T) {
 			s.t.Errorf("resumed: %v, want the model %s", s.done(), want)
 		}
 	})
+}
+
+func TestCallbackSeesTheMovingAverage(t *testing.T) {
+	of := func(name string, v float32) nn.Tensor { return nn.Tensor{Name: name, F32: []float32{v}} }
+	got := evaluatedTensors([]nn.Tensor{of("weight", 0), of("frozen", 0), of("buffer", 0)}, []nn.Tensor{of("weight", 1), of("buffer", 2), of("mean.weight", 3), of("exponents", 4)})
+	if want := []nn.Tensor{of("weight", 3), of("buffer", 2)}; !reflect.DeepEqual(got, want) {
+		t.Errorf("got %v, want %v", got, want)
+	}
 }

@@ -15,8 +15,8 @@ type Supervisor struct {
 	Decide func(context.Context, *pb.EpochResult) (stop bool, err error)
 }
 
-// beside supervises a job while await runs. A failure ends the context of await. s may be nil.
-func (s *Supervisor) beside(ctx context.Context, c *runner.Conn, id string, await func(context.Context) (*pb.Job, error)) (*pb.Job, error) {
+// beside supervises a job while await runs. A failure calls interrupt, and then ends the context of await. s may be nil.
+func (s *Supervisor) beside(ctx context.Context, c *runner.Conn, id string, interrupt func(), await func(context.Context) (*pb.Job, error)) (*pb.Job, error) {
 	if s == nil {
 		return await(ctx)
 	}
@@ -31,6 +31,7 @@ func (s *Supervisor) beside(ctx context.Context, c *runner.Conn, id string, awai
 		})
 		if ctx.Err() == nil {
 			failure <- err
+			interrupt()
 		}
 	}()
 	j, err := await(ctx)

@@ -544,9 +544,7 @@ type Hello struct {
 	// The last memo of each cluster that it has worked for lately.
 	Memos []*Memo `protobuf:"bytes,19,rep,name=memos,proto3" json:"memos,omitempty"`
 	// True if it keeps memos and receipts, and names its models in held.
-	Remembers bool `protobuf:"varint,20,opt,name=remembers,proto3" json:"remembers,omitempty"`
-	// True if it obeys Assignment.supervised.
-	Supervision   bool `protobuf:"varint,30,opt,name=supervision,proto3" json:"supervision,omitempty"`
+	Remembers     bool `protobuf:"varint,20,opt,name=remembers,proto3" json:"remembers,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -710,13 +708,6 @@ func (x *Hello) GetMemos() []*Memo {
 func (x *Hello) GetRemembers() bool {
 	if x != nil {
 		return x.Remembers
-	}
-	return false
-}
-
-func (x *Hello) GetSupervision() bool {
-	if x != nil {
-		return x.Supervision
 	}
 	return false
 }
@@ -2208,7 +2199,7 @@ const file_lockstep_v1_session_proto_rawDesc = "" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x1e\n" +
 	"\n" +
 	"generation\x18\x02 \x01(\x04R\n" +
-	"generation\"\x9b\x05\n" +
+	"generation\"\xf9\x04\n" +
 	"\x05Hello\x12\x1b\n" +
 	"\tworker_id\x18\x01 \x01(\tR\bworkerId\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\tR\aaddress\x12 \n" +
@@ -2229,8 +2220,7 @@ const file_lockstep_v1_session_proto_rawDesc = "" +
 	"\x12int8_mixed_speedup\x18\x11 \x01(\x01R\x10int8MixedSpeedup\x12)\n" +
 	"\x10encoding_threads\x18\x12 \x01(\x05R\x0fencodingThreads\x12'\n" +
 	"\x05memos\x18\x13 \x03(\v2\x11.lockstep.v1.MemoR\x05memos\x12\x1c\n" +
-	"\tremembers\x18\x14 \x01(\bR\tremembers\x12 \n" +
-	"\vsupervision\x18\x1e \x01(\bR\vsupervision\"=\n" +
+	"\tremembers\x18\x14 \x01(\bR\tremembers\"=\n" +
 	"\x04Memo\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x16\n" +
