@@ -141,6 +141,11 @@ func mixedNetwork() namedNetwork {
 
 func namedNetworks(t *testing.T) []namedNetwork {
 	list := []namedNetwork{mixedNetwork()}
+	for _, shape := range [][]int{{2, 9, 9}, {1, 1, 9}} {
+		list = append(list, namedNetwork{name: fmt.Sprint("mask of ", shape[1], " rows"), features: []nn.Feature{variable("text", 7, 9), {Name: "mask", Value: nn.Value{Shape: shape}}},
+			model: []nn.Node{l("embedding", "dim", 12, "from", []string{"text"}, "name", "qkv"),
+				l("dot_product_attention", "from", []string{"qkv", "mask"}, "heads", 2, "mask", true), l("sequence_pool"), l("dense", "units", 2)}})
+	}
 	add := func(name string, model ...nn.Node) {
 		list = append(list, namedNetwork{name: name, features: []nn.Feature{variable("text", 7, 9)},
 			model: slices.Concat([]nn.Node{l("embedding", "dim", 4)}, model, []nn.Node{l("dense", "units", 2)})})

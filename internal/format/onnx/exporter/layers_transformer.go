@@ -113,7 +113,13 @@ func (l *layer) attentionWeights(scores string, kvHeads int) string {
 	last := len(l.in) - 1
 	shape := l.inValues[last].Shape
 	groups := min(shape[0], kvHeads)
-	scores = l.step("Add", "masked", []string{scores, l.reshape(l.in[last], l.inner("mask"), []int{groups, shape[0] / groups, shape[1], shape[2]})})
+	mask := l.reshape(l.in[last], l.inner("mask"), []int{groups, shape[0] / groups, shape[1], shape[2]})
+	if l.sequence != nil {
+		if mask = l.atPositions("mask keys", mask, 0, 4, 2, 3, 1); shape[1] > 1 {
+			mask = l.atPositions("mask queries", mask, 0, 3, 2, 1, 4)
+		}
+	}
+	scores = l.step("Add", "masked", []string{scores, mask})
 	top := l.step("ReduceMax", "top", []string{scores}, onnx.AttrInts("axes", -1), onnx.AttrInt("keepdims", 1))
 	blind := l.step("Greater", "is blind", []string{l.number("lowest finite", -math.MaxFloat32), top})
 	return l.step("Where", "visible", []string{blind, l.number("zero", 0), l.step("Softmax", "weights", []string{scores}, onnx.AttrInt("axis", -1))})

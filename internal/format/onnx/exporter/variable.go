@@ -77,6 +77,15 @@ func (l *layer) positionNumbers() string {
 	return l.g.constant(onnx.Tensor{Name: l.inner("positions"), Shape: []int{1, len(numbers)}, I64: numbers})
 }
 
+// atPositions turns an axis of x that is as long as the longest sequence into the T padded positions.
+// The permutation swap exchanges that axis with axis 1.
+func (l *layer) atPositions(name, x string, swap ...int) string {
+	index := l.unsqueeze(name+" index", l.unlessPadding(name+" positions", l.positionNumbers()), 2)
+	x = l.step("Transpose", name+" first", []string{x}, onnx.AttrInts("perm", swap...))
+	x = l.step("GatherND", name+" picked", []string{x, index}, onnx.AttrInt("batch_dims", 1))
+	return l.step("Transpose", name, []string{x}, onnx.AttrInts("perm", swap...))
+}
+
 // reshapePositions is reshape for a shape that begins with the positions of the input.
 func (l *layer) reshapePositions(x, out string, record []int) string {
 	if l.sequence == nil {
