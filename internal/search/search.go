@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/task/draft"
 	"github.com/lockstep-ml/lockstep/internal/tracking/tune"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
@@ -64,7 +65,8 @@ func (j *Job) Objective(s *tune.Search) tune.Objective {
 func (j *Job) task() tune.Task {
 	data := &j.Resolved.Data
 	scored := cmp.Or(data.Validation, data.Test)
-	return tune.Task{Format: data.Format, Contrastive: j.Resolved.Contrastive(), HeldOut: scored.Path == "" && scored.Images == ""}
+	return tune.Task{Format: data.Format, Contrastive: j.Resolved.Contrastive(), BatchLoss: draft.BatchDefinesLoss(j.Resolved),
+		HeldOut: scored.Path == "" && scored.Images == ""}
 }
 
 // StartWarnings returns the warnings among the notes of a job that are about its start model, such as
@@ -106,5 +108,20 @@ func (j *Job) Check(s *tune.Search) (warnings []string, err error) {
 		slices.ContainsFunc(settings, func(s string) bool { return strings.HasPrefix(s, "optimizer") }) {
 		return nil, errors.New("the search varies the optimizer, which the plan may replace; remove optimizer from scale.adjust, or search without scale")
 	}
-	return warnings, nil
+	return append(warnings, j.muonWarnings(trial)...), nil
+}
+
+// muonWarnings warns of trials that name a rate, and so lack the settings that Muon gets without one.
+func (j *Job) muonWarnings(trial *job.Spec) []string {
+	baseline, err := j.Trial(nil)
+	if err != nil || !draft.LacksMuonRate(baseline) || trial.Net.Optimizer.Kind != "muon" || draft.LacksMuonRate(trial) {
+		return nil
+	}
+	lost := slices.DeleteFunc([]string{"optimizer.muon.momentum", "optimizer.muon.beta1", "optimizer.muon.beta2", "schedule.cosine.hold"},
+		func(field string) bool { return !j.Resolved.Has(field) || trial.Has(field) })
+	if len(lost) == 0 {
+		return nil
+	}
+	return []string{"without lr, muon gets tuned values of " + strings.Join(lost, ", ") + ", but trials that name a rate do not; " +
+		"copy optimizer and schedule from `lockstep validate --resolved` into the job file"}
 }

@@ -1,6 +1,7 @@
 package search
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
@@ -23,6 +24,30 @@ func TestSearchRefusesAnOptimizerThatThePlanMayReplace(t *testing.T) {
 		}
 		if _, err := j.Check(s); (err != nil) != c.refused || c.refused && !strings.Contains(err.Error(), "remove optimizer from scale.adjust") {
 			t.Errorf("%+v: %v", c, err)
+		}
+	}
+}
+
+func TestIncomparableTrials(t *testing.T) {
+	const text = "name: job\ndata: {format: csv, train: a.csv, target: y}\nmodel: [dense]\nloss: mse\noptimizer: muon\nepochs: 1\nglobal_batch: 8\n"
+	const tuned, rate, silent = "optimizer={muon: {lr: 0.01, beta1: 0.8}}", "optimizer.muon.lr", "[] <nil>"
+	for _, c := range []struct{ given, resolved, field, want string }{
+		{"seed=1", tuned, rate, "tuned values of optimizer.muon.beta1,"},
+		{"seed=1", tuned, "global_batch", silent},
+		{"seed=1", rate + "=0.01", rate, silent},
+		{tuned, tuned, rate, silent},
+		{"loss={composed: {name: total, like: raw, layers: [{subtract: {from: [output, target]}}], batch: [{records: 0, layers: [flatten, reduce]}]}}", tuned, "global_batch", "a loss of the whole batch"},
+	} {
+		j := Job{File: "job.yaml", Text: []byte(text), Overrides: []string{c.given}}
+		s, err := tune.Parse([]byte("search: {fields: {"+c.field+": [8, 16]}}"), 0, "")
+		if err == nil {
+			j.Resolved, err = j.Trial([]string{c.resolved})
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := fmt.Sprint(j.Check(s)); !strings.Contains(got, c.want) {
+			t.Errorf("%+v: %s", c, got)
 		}
 	}
 }

@@ -2,8 +2,10 @@ package nn
 
 import (
 	"errors"
+	"fmt"
 
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/graph"
+	"github.com/lockstep-ml/lockstep/pkg/nn/internal/objective"
 )
 
 // ErrNoRecords means that no record of an evaluation had a weight in the loss.
@@ -50,6 +52,9 @@ func (v *Evaluator) Stats() []int32 {
 func (v *Evaluator) Result() (loss float64, metrics []float64, err error) {
 	a, l := &v.sums, &v.exec.run.Plan.Layout
 	if a.Combine(v.out, 2*l.Totals); a.Empty() {
+		if loss, ok := v.exec.run.Plan.Heads[0].Objective.(objective.OfBatch); ok && loss.Sizes() != nil {
+			return 0, nil, fmt.Errorf("the loss is defined only for batches of %v records, and the evaluation has no such batch; give it at least global_batch records", loss.Sizes())
+		}
 		return 0, nil, ErrNoRecords
 	}
 	for i, slot := range l.Ranking {

@@ -95,6 +95,13 @@ func TestBatchThatTheLossCannotCompute(t *testing.T) {
 	if got, _, err := tr.EvalResult(); err != nil || got != want.Loss {
 		t.Errorf("evaluated %v, want the loss of the full batch, %v: %v", got, want.Loss, err)
 	}
+	if tr.ResetEval(); tr.Evaluate(short) != nil {
+		t.Fatal("cannot evaluate")
+	}
+	tr.EvalStats()
+	if _, _, err := tr.EvalResult(); err == nil || !strings.Contains(err.Error(), "batches of [7] records") {
+		t.Errorf("only a short batch: %v", err)
+	}
 	full.Weights = slices.Repeat([]float32{2}, 7)
 	for want, b := range map[string]*Batch{"defined only for [7]": short, "has the weight 2": full, "a lane has 4 rows": makeBatch(in, 0, 4, 2, 1)} {
 		if err := tr.Gradient(b, nil); err == nil || !strings.Contains(err.Error(), want) {

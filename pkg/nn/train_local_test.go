@@ -238,9 +238,11 @@ func TestReplicaThatDiverges(t *testing.T) {
 func TestWhatLocalStepsRefuse(t *testing.T) {
 	in := classInput(3, 4)
 	good := classSpec(2, layers(l("dense", "units", 3)))
-	averaged := good
+	averaged, adadelta := good, good
+	adadelta.Optimizer = makeNode("adadelta")
 	averaged.Optimizer = makeNode("sgd", "ema", 0.9)
 	for want, spec := range map[string]Spec{
+		"step sizes of adadelta":                                      restartingSpec(adadelta),
 		"sgd.ema: does not work with local_steps":                     localSpec(averaged),
 		"over: is batch, but with local_steps":                        localSpec(classSpec(2, layers(l("batch_norm", "over", "batch"), l("dense", "units", 3)))),
 		"outer_momentum: expected a number of at least 0 and below 1": localSpec(good, "outer_momentum", 1),

@@ -224,11 +224,14 @@ func (h *heir) adoptSplits(from *job.Spec) {
 // the batch and the length, which depend on the mode and the data.
 func (h *heir) adoptTraining(from *job.Spec) {
 	old := h.old.Job
-	if len(old.Pretrained) == 0 || old.Contrastive() || draft.TrainsBatchNorm(old) { // these depend on the batch
+	if len(old.Pretrained) == 0 || draft.BatchDefinesLoss(old) || draft.TrainsBatchNorm(old) { // these depend on the batch
 		h.adoptBatch(from)
 	}
 	if from != nil {
-		h.copy(from, "augment", "calibrate")
+		h.copy(from, "augment", "calibrate", "drop_last")
+		if from.InOrder && from.Draws <= 1 { // see keepDraws
+			h.copy(from, "shuffle")
+		}
 		if h.Sets("data.validation") || h.Sets("data.test") && !from.Has("data.validation") {
 			h.copy(from, "early_stop")
 		}
@@ -238,12 +241,37 @@ func (h *heir) adoptTraining(from *job.Spec) {
 	}
 	if from != nil {
 		h.adoptOptimizer(from)
-		if h.copy(from, "schedule", "groups"); !h.Has("epochs") && !h.Has("steps") {
+		if h.adoptSchedules(from); !h.Has("epochs") && !h.Has("steps") {
 			h.adoptLength(from)
 		}
 	}
 	if h.Set("optimizer", "adam"); !h.Sets("steps") { // the file has no provenance
 		h.Set("epochs", 10)
+	}
+}
+
+// adoptSchedules copies the schedule and the groups. Another optimizer does not get the settings in them that were for the old one.
+func (h *heir) adoptSchedules(from *job.Spec) {
+	h.copy(from, "schedule", "groups")
+	if !h.Has("optimizer") || h.Net.Optimizer.Kind == from.Net.Optimizer.Kind {
+		return
+	}
+	dropMomentum := func(schedule nn.Node) {
+		if schedule.Kind == "table" && schedule.Fields["momentum"] != nil {
+			h.Replace(schedule.Path+".momentum", nil)
+		}
+	}
+	if !h.Has("schedule") {
+		dropMomentum(from.Net.Schedule)
+	}
+	if h.Has("groups") {
+		return
+	}
+	for _, g := range from.Net.Groups {
+		dropMomentum(g.Schedule)
+		for name := range g.Optimizer {
+			h.Replace(g.Path+"."+name, nil)
+		}
 	}
 }
 
@@ -254,7 +282,11 @@ func (h *heir) adoptLength(from *job.Spec) {
 		h.copy(from, "epochs", "steps")
 		return
 	}
-	perEpoch := int((records-1)/int64(from.GlobalBatch) + 1)
+	drawn := drawRecords(from, records)
+	perEpoch := (drawn-1)/from.GlobalBatch + 1
+	if from.DropLast {
+		perEpoch = max(drawn/from.GlobalBatch, 1)
+	}
 	_, epochs := from.Length(perEpoch)
 	h.Set("epochs", epochs)
 }

@@ -20,8 +20,9 @@ import (
 // withDefaults returns a pinned job with the settings of training that it leaves open. trainedHead
 // says that its last layers come from its start model.
 func withDefaults(spec *job.Spec, data dataset.Manifests, trainedHead bool) (*job.Spec, error) {
+	records := drawRecords(spec, data.Train.Records)
 	if len(spec.Pretrained) == 0 {
-		return withLayerDefaults(spec, int(data.Train.Records))
+		return withLayerDefaults(spec, records)
 	}
 	d, first := &draft.Draft{Spec: spec}, spec.Pretrained[0]
 	if i := slices.IndexFunc(spec.Pretrained, func(p job.Pretrained) bool { return p.Mode != pretrained.Frozen }); i >= 0 {
@@ -35,7 +36,6 @@ func withDefaults(spec *job.Spec, data dataset.Manifests, trainedHead bool) (*jo
 			d.Set("metrics", o.Metrics)
 		}
 	}
-	records := int(data.Train.Records)
 	d.Set("optimizer", object{}) // for its place in the job
 	size := d.SetSize(t.Sizing, records, t.DefaultEpochs(records))
 	t.LR, t.HeadLR = draft.ScaleRate(t.LR, size.RateFactor), draft.ScaleRate(t.HeadLR, size.RateFactor)

@@ -165,6 +165,9 @@ func resolvePinned(ctx context.Context, spec *job.Spec, root string, start *star
 	if leavesPrecisionOpen(spec) {
 		plan = (*Job).plannedWithPrecision
 	}
+	if spec, err = keepDraws(spec, start, data.Train); err != nil {
+		return nil, err
+	}
 	if spec, err = withDefaults(spec, data, (&heir{draft.Draft{Spec: spec}, start}).sameTask()); err != nil {
 		return nil, err
 	}
@@ -285,6 +288,9 @@ func fit(spec *job.Spec, root string, data dataset.Manifests) (*Job, error) {
 	}
 	if j.Inference, err = spec.CheckInput(dataset.InputOf(data.Train), j.StepsPerEpoch()); err != nil {
 		return nil, err
+	}
+	if err := j.checkBatchLoss(); err != nil {
+		return nil, spec.Explain(err)
 	}
 	j.Plan = j.shortened(data)
 	return j, nil

@@ -1,6 +1,13 @@
 package prepare
 
 import (
+	"cmp"
+	"fmt"
+	"math"
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/internal/startmodel"
+	"github.com/lockstep-ml/lockstep/internal/task/draft"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
@@ -12,16 +19,72 @@ func trainingSampler(spec *job.Spec, m *shard.Manifest) (*shard.Dealer, error) {
 	if err != nil {
 		return nil, err
 	}
-	if spec.InOrder {
-		d.KeepOrder()
+	draws, field := max(spec.Draws, 1), "drop_last"
+	if m.Records%int64(draws) != 0 {
+		field = "draws"
 	}
-	if err := d.SetDraws(max(spec.Draws, 1)); err != nil {
-		return nil, nn.Error{Path: "draws", Msg: err.Error()}
-	}
-	if spec.DropLast {
-		if err := d.DropLast(); err != nil {
-			return nil, nn.Error{Path: "drop_last", Msg: err.Error()}
-		}
+	if err := d.SetEpochs(draws, spec.InOrder, spec.DropLast); err != nil {
+		return nil, nn.Error{Path: field, Msg: err.Error()}
 	}
 	return d, nil
+}
+
+// drawRecords returns how many of a job's training records belong to one epoch.
+func drawRecords(spec *job.Spec, all int64) int { return max(int(all)/max(spec.Draws, 1), 1) }
+
+// keepDraws gives a job the draws of its start model and their order, if it has the same training records.
+// Other records need not consist of draws.
+func keepDraws(spec *job.Spec, start *startmodel.Model, train *shard.Manifest) (*job.Spec, error) {
+	old := start.Training
+	if old == nil || old.Draws <= 1 || spec.Has("draws") || start.Splits[shard.Train].SHA256 != startmodel.Digest(train) {
+		return spec, nil
+	}
+	h := &heir{draft.Draft{Spec: spec}, start}
+	h.copy(old, "draws", "shuffle")
+	return h.Apply()
+}
+
+// checkBatchLoss refuses data that a loss of the whole batch cannot compute.
+func (j *Job) checkBatchLoss() error {
+	entries, _ := j.Spec.Value(draft.BatchLossField).(list)
+	if len(entries) == 0 {
+		return nil
+	}
+	if slices.ContainsFunc(j.Train.Manifest.Planes, func(p shard.Plane) bool { return p.Role == shard.RoleWeight }) {
+		return nn.Error{Path: "data.weight", Msg: "cannot be applied by a loss of the whole batch; make the weights part of the target"}
+	}
+	var sizes []int
+	for _, entry := range entries {
+		fields, _ := entry.(object)
+		records, _ := fields["records"].(int64)
+		if records == 0 { // any size
+			return nil
+		}
+		sizes = append(sizes, int(records))
+	}
+	return j.checkBatchSizes(sizes)
+}
+
+// checkBatchSizes requires one of the sizes of every batch that trains, and of the first of an evaluation.
+func (j *Job) checkBatchSizes(sizes []int) error {
+	check := func(s *Split, step int, field, what, remedy string) error {
+		if s == nil {
+			return nil
+		}
+		records := s.Dealer.StepRecords(min(step, s.Dealer.StepsPerEpoch()-1))
+		if slices.Contains(sizes, records) {
+			return nil
+		}
+		return nn.Error{Path: field, Msg: fmt.Sprintf("%s has %d records, but the loss is defined only for batches of %v; %s, or add that size to %s",
+			what, records, sizes, remedy, draft.BatchLossField)}
+	}
+	const drop, enlarge = "set drop_last: true", "give it at least global_batch records"
+	steps, _ := j.Length()
+	return cmp.Or(
+		check(j.Train, 0, "global_batch", "a training batch", "use such a global_batch with at least as many records"),
+		check(j.Train, steps-1, "global_batch", "the last batch of an epoch", drop),
+		check(j.Refit, 0, "data.refit", "a batch of the refit", "use such a global_batch"),
+		check(j.Refit, math.MaxInt, "data.refit", "the last batch of the refit", drop),
+		check(j.Validation, 0, "data.validation", "its first batch", enlarge),
+		check(j.Test, 0, "data.test", "its first batch", enlarge))
 }

@@ -147,13 +147,13 @@ func (p *planner) bestTraffic(v variant) (best choice) {
 }
 
 // bestGrowth doubles the batch of a variant for as long as that saves time. The two players of a GAN are tuned
-// to each other, and the batch defines a contrastive loss, so those keep theirs.
+// to each other, and the batch defines some losses, so those keep theirs.
 func (p *planner) bestGrowth(v variant) (best choice) {
 	most := maxGrowth
-	if !p.open("global_batch") || p.base.Spec.Net.Recipe.Kind == "gan" || p.base.Spec.Contrastive() {
+	if !p.open("global_batch") || p.base.Spec.Net.Recipe.Kind == "gan" || draft.BatchDefinesLoss(p.base.Spec) {
 		most = 1
 	}
-	for v.growth = 1; v.growth <= most && (v.growth == 1 || int64(v.growth*p.base.Spec.GlobalBatch) <= p.data.Train.Records/4); v.growth *= 2 {
+	for v.growth = 1; v.growth <= most && (v.growth == 1 || v.growth*p.base.Spec.GlobalBatch <= drawRecords(p.base.Spec, p.data.Train.Records)/4); v.growth *= 2 {
 		j, ok := p.fit(v)
 		if !ok {
 			continue

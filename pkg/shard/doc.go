@@ -31,7 +31,7 @@
 //	pieces    |   lane 0    |   lane 1   |   lane 2   |  lane 3 |
 //	windows   | w0 | w1 | w2| w0 | w1 |w2| …
 //
-// With KeepOrder, position p is record p. DropLast omits a short last step. With SetDraws, the N records
+// SetEpochs can make position p record p, and omit a short last step. With several draws, the N records
 // of an epoch are one of several consecutive parts of the manifest, its draw.
 //
 // # Cost

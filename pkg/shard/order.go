@@ -8,25 +8,20 @@ import "fmt"
 // shuffles the lane's windows and the records in them.
 func (d *Dealer) KeepLanes() { d.sticky, d.orders = true, make([]laneOrder, d.lanes) }
 
-// KeepOrder turns shuffling off: step s has the records from s times the global batch on.
-func (d *Dealer) KeepOrder() { d.shuffle, d.ordered = false, true }
-
-// SetDraws divides the records into n consecutive draws of equal size. Epoch e uses only draw e mod n.
-func (d *Dealer) SetDraws(n int) error {
+// SetEpochs divides the records into consecutive draws of equal size, of which epoch e uses only number e mod draws.
+// inOrder turns shuffling off: step s has the records from s times the global batch on. dropLast leaves out the
+// last step of every epoch if its batch is short.
+func (d *Dealer) SetEpochs(draws int, inOrder, dropLast bool) error {
 	all := d.Records()
-	if n < 1 || all%int64(n) != 0 {
-		return fmt.Errorf("%d draws of equal size cannot have %d training records together; correct the number", n, all)
+	if draws < 1 || all%int64(draws) != 0 {
+		return fmt.Errorf("%d draws of equal size cannot have %d training records together; correct the number", draws, all)
 	}
-	d.draws, d.records = n, all/int64(n)
-	return nil
-}
-
-// DropLast leaves out the last step of every epoch if its batch is short. Call it after SetDraws.
-func (d *Dealer) DropLast() error {
-	if d.records < int64(d.batch) {
-		return fmt.Errorf("leaves no step, because an epoch has %d records and a batch %d; lower global_batch, or remove drop_last", d.records, d.batch)
+	records := all / int64(draws)
+	if dropLast && records < int64(d.batch) {
+		return fmt.Errorf("dropping the last batch leaves no step, because an epoch has %d records and a batch %d; lower global_batch, or set drop_last: false", records, d.batch)
 	}
-	d.dropLast = true
+	d.draws, d.records, d.dropLast = draws, records, dropLast
+	d.shuffle, d.ordered = !inOrder, inOrder
 	return nil
 }
 
@@ -41,7 +36,7 @@ func (d *Dealer) EpochRecords() int64 {
 // drawStart returns the first record of an epoch's draw.
 func (d *Dealer) drawStart(epoch int) int64 { return int64(epoch%d.draws) * d.records }
 
-// orderedShardsLocked is WindowShards with KeepOrder, where all lanes share the windows of the stream.
+// orderedShardsLocked is WindowShards for records in order, where all lanes share the windows of the stream.
 func (d *Dealer) orderedShardsLocked(epoch, step int) (shards []int, until int) {
 	lo, hi := d.positions(step)
 	s, end := d.streamLocked(epoch), min((hi+d.window-1)/d.window*d.window, d.records)

@@ -31,8 +31,10 @@ func TestOrderDrawsAndDropLast(t *testing.T) {
 	for _, shuffle := range []string{"global", "lane", "none"} {
 		for _, want := range []int{47, 40} {
 			d := dealer(t, manifest(3*47, 5, 7), 3, 10)
-			map[string]func(){"global": func() {}, "lane": d.KeepLanes, "none": d.KeepOrder}[shuffle]()
-			if d.SetDraws(3) != nil || want == 40 && d.DropLast() != nil || !d.Endless() || d.EpochRecords() != int64(want) {
+			if shuffle == "lane" {
+				d.KeepLanes()
+			}
+			if d.SetEpochs(3, shuffle == "none", want == 40) != nil || !d.Endless() || d.EpochRecords() != int64(want) {
 				t.Fatalf("%s: an epoch has %d records, want %d", shuffle, d.EpochRecords(), want)
 			}
 			for epoch := range 5 {
@@ -44,7 +46,7 @@ func TestOrderDrawsAndDropLast(t *testing.T) {
 			}
 		}
 	}
-	if d := dealer(t, manifest(9, 5, 7), 3, 10); d.SetDraws(2) == nil || d.DropLast() == nil {
+	if d := dealer(t, manifest(9, 5, 7), 3, 10); d.SetEpochs(2, false, false) == nil || d.SetEpochs(1, false, true) == nil {
 		t.Error("9 records make 2 draws, or a whole batch of 10")
 	}
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/base/bitrate"
 	"github.com/lockstep-ml/lockstep/internal/base/cost"
+	"github.com/lockstep-ml/lockstep/internal/task/draft"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/pretrained"
 )
@@ -71,7 +72,7 @@ func overheadLimit(spec *job.Spec, c cost.Job, workers []cost.Worker, link cost.
 		return "mode", size + ", and every worker updates all parameters; mode: lora trains far fewer"
 	case s.Update >= s.Wait:
 		return "global_batch", "every worker repeats the update of all parameters; raise global_batch"
-	case spec.Net.Loss.Kind == "contrastive": // which cannot take local steps
+	case draft.BatchDefinesLoss(spec): // which cannot take local steps
 		return "global_batch", size + "; a larger global_batch needs fewer of them"
 	case c.LocalSteps > 0:
 		return "local_steps", size + "; raise local_steps"

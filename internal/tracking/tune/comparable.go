@@ -13,6 +13,8 @@ type Task struct {
 	Format string
 	// Contrastive means that a record is scored against the other records of its batch.
 	Contrastive bool
+	// BatchLoss means that the loss depends on the size of the batch.
+	BatchLoss bool
 	// HeldOut means that the records are taken from the training file.
 	HeldOut bool
 }
@@ -30,6 +32,8 @@ func (s *Search) Check(task Task) (warnings []string, err error) {
 		case task.Contrastive && names[0] == "global_batch":
 			return nil, fmt.Errorf("search.fields: %s is also the number of candidates among which the contrastive loss and its metrics find the match, "+
 				"so the smallest would always win; remove it, and take the largest batch that fits in memory", f.Path)
+		case task.BatchLoss && names[0] == "global_batch" && s.Metric == "loss":
+			return nil, fmt.Errorf("search.fields: %s changes a loss of the whole batch, so the losses of the trials are not comparable; remove it", f.Path)
 		case task.Format == "language" && names[0] == "data" && containsAny(names, "length"):
 			return nil, fmt.Errorf("search.fields: %s decides which tokens and records are scored, so the trials are not comparable; "+
 				"remove it, and take a length that holds the texts", f.Path)

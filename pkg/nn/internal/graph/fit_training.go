@@ -177,6 +177,9 @@ func (p trainingFitter) fitLocalSteps() {
 		if net.Training.EMA > 0 {
 			p.errs.Addf(net.Optimizer.Path+".ema", "does not work with local_steps, whose outer optimizer already averages the parameters; remove one of the two")
 		}
+		if p.Local.Restart && net.Optimizer.Kind == "adadelta" {
+			p.errs.Addf(n.Path+".optimizer_state", "restart would reset the step sizes of adadelta in every round; use average, or another optimizer")
+		}
 	}
 }
 

@@ -37,8 +37,8 @@ const (
 
 func batchSchema() schema.Field {
 	return schema.Field{Name: batchField, Type: schema.TypeMappings,
-		Summary: "with `like: raw`: a function of the whole global batch, such as Dice. `layers` then gives n numbers per record, which the workers gather. " +
-			"A batch whose size has no entry fails in training, and is left out of an evaluation's loss",
+		Summary: "with `like: raw`: a function of the whole global batch, such as Dice. `layers` then gives n numbers per record, gathered lane by lane, even with `shuffle: none`. " +
+			"Training needs an entry for each batch size. Evaluation batches mix distant records; those without an entry are left out of the loss",
 		Fields: []schema.Field{
 			schema.Integer("records", anySize, "the size of the batch; 0 is any other").AtLeast(0),
 			schema.Field{Name: "layers", Type: schema.TypeLayers, Summary: "operations that give the loss. They read `records`, the size, and `output`: " +
@@ -76,6 +76,14 @@ func fitOfBatch(s *LossSite) Loss {
 		}
 	}
 	return l
+}
+
+// Sizes returns the sizes of the batches for which the loss is defined, or nil if it is for all.
+func (l OfBatch) Sizes() []int {
+	if l.whole[anySize] != nil {
+		return nil
+	}
+	return slices.Sorted(maps.Keys(l.whole))
 }
 
 // Rows implements Loss.
@@ -134,7 +142,7 @@ func (l OfBatch) Compute(p *LossPass) {
 	case g.records > 0 && cmp.Or(l.whole[g.records], l.whole[anySize]) == nil:
 		if p.DX != nil {
 			*v.Err = fmt.Errorf("nn: a batch has %d records, but the loss is defined only for %v; restore global_batch and the data, or write the job anew",
-				g.records, slices.Sorted(maps.Keys(l.whole)))
+				g.records, l.Sizes())
 		}
 		clear(p.Loss)
 		clear(p.Weight)
