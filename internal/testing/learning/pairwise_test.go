@@ -42,6 +42,8 @@ const (
 	frozen
 	head
 	loss
+	schedule
+	sampler
 )
 
 var factors = [...][]string{
@@ -50,7 +52,7 @@ var factors = [...][]string{
 	optimizer: {"sgd: {lr: 0.3", "sgd: {lr: 0.05, momentum: 0.9, weight_decay: 0.0001", "sgd: {lr: 0.05, momentum: 0.9, nesterov: true",
 		"adam: {lr: 0.02", "adam: {lr: 0.02, beta1: 0.8, beta2: 0.95, weight_decay: 0.0001", "adamw: {lr: 0.02", "lamb: {lr: 0.03", "lion: {lr: 0.006, weight_decay: 0.1",
 		"rmsprop: {lr: 0.01", "rmsprop: {lr: 0.01, centred: true", "rmsprop: {lr: 0.004, momentum: 0.7", "adagrad: {lr: 0.2, initial: 0.001, lr_decay: 0.001",
-		"muon: {lr: 0.04, adamw_lr_factor: 0.5"},
+		"muon: {lr: 0.04, adamw_lr_factor: 0.5", "adadelta: {lr: 1, epsilon: 0.0001"},
 	option:    {"", ", clip_norm: 1", ", clip_value: 0.2", ", l1: 0.00001", ", max_norm: 3"},
 	ema:       {"", ", ema: 0.99"},
 	lazy:      {"", ", lazy: true"},
@@ -62,6 +64,8 @@ var factors = [...][]string{
 	head:    {"plain", "tied", "two outputs"},
 	loss: {"cross_entropy", "{composed: {name: focal, like: cross_entropy, layers: [{log_softmax: {name: all}}, {gather: {from: [all, target], name: right}}, " +
 		"exp, {subtract: {value: 1, name: miss}}, {multiply: {from: [miss, right]}}]}}"},
+	schedule: {"cosine: {warmup: 10}", "linear: {warmup: 10}", "table: {factors: [0.1, 1, 0.01], at: [0, 10, 149]}"},
+	sampler:  {"epochs: 10", "epochs: 10\nshuffle: none", "epochs: 22\ndraws: 2\ndrop_last: true"},
 }
 
 func modelNames() (names []string) {
@@ -85,6 +89,8 @@ func (c choice) refusal() string {
 		return "does not work with lazy"
 	case local && c[ema] > 0:
 		return "does not work with local_steps"
+	case strings.Contains(c.value(localSteps), "restart") && strings.HasPrefix(c.value(optimizer), "adadelta"):
+		return "step sizes of adadelta"
 	}
 	return ""
 }
@@ -112,8 +118,8 @@ func (c choice) jobFile() string {
 	if c[frozen] > 0 {
 		text += fmt.Sprintf("groups: [{match: '%s', lr_factor: 0}]\n", c.value(frozen))
 	}
-	return text + fmt.Sprintf("optimizer: {%s%s%s%s}}\ngradients: %s\n%s\nschedule: {cosine: {warmup: 10}}\nepochs: 10\nglobal_batch: 32\nlanes: 2\n",
-		c.value(optimizer), c.value(option), c.value(ema), c.value(lazy), c.value(gradients), c.value(localSteps))
+	return text + fmt.Sprintf("optimizer: {%s%s%s%s}}\ngradients: %s\n%s\nschedule: {%s}\n%s\nglobal_batch: 32\nlanes: 2\n",
+		c.value(optimizer), c.value(option), c.value(ema), c.value(lazy), c.value(gradients), c.value(localSteps), c.value(schedule), c.value(sampler))
 }
 
 // pair is two factors, each with a value.
