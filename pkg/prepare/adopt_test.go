@@ -110,7 +110,7 @@ func TestContinuedModelKeepsItsSampler(t *testing.T) {
 	hubtest.Write(t, root, "old.csv", "x,y\n"+strings.Repeat("1.5,2.5\n2.5,0.5\n", 10))
 	hubtest.Write(t, root, "new.csv", "x,y\n"+strings.Repeat("3.5,2.5\n2.5,0.5\n", 10))
 	const table = "schedule: {table: {factors: [1, 0.5], momentum: [0.8, 0.9]}}"
-	const text = "name: job\ndata: {format: csv, train: old.csv, target: y}\nmodel: [dense]\nloss: mse\noptimizer: adam\nglobal_batch: 8\nepochs: 2\n" +
+	const text = "name: job\ndata: {format: csv, train: old.csv, test: new.csv, target: y}\nmodel: [dense]\nloss: mse\noptimizer: adam\nglobal_batch: 8\nepochs: 2\n" +
 		"shuffle: none\ndrop_last: true\n" + table + "\ngroups: [{match: 0.bias, beta1: 0.5, " + table + "}]\n"
 	for _, c := range []struct{ first, next, want string }{
 		{"draws=1", "data.train=new.csv", "2 steps, in order true, map[beta1:0.5]"},
