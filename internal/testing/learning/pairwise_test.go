@@ -65,7 +65,9 @@ var factors = [...][]string{
 	loss: {"cross_entropy", "{composed: {name: focal, like: cross_entropy, layers: [{log_softmax: {name: all}}, {gather: {from: [all, target], name: right}}, " +
 		"exp, {subtract: {value: 1, name: miss}}, {multiply: {from: [miss, right]}}]}}"},
 	schedule: {"cosine: {warmup: 10}", "linear: {warmup: 10}", "table: {factors: [0.1, 1, 0.01], at: [0, 10, 149]}"},
-	sampler:  {"epochs: 10", "epochs: 10\nshuffle: none", "epochs: 22\ndraws: 2\ndrop_last: true"},
+	sampler: {"lanes: 2\nepochs: 10",
+		"lanes: 3\nepochs: 10\nshuffle: none", // the classes alternate, so each of two lanes would see only one
+		"lanes: 2\nepochs: 22\ndraws: 2\ndrop_last: true"},
 }
 
 func modelNames() (names []string) {
@@ -118,7 +120,7 @@ func (c choice) jobFile() string {
 	if c[frozen] > 0 {
 		text += fmt.Sprintf("groups: [{match: '%s', lr_factor: 0}]\n", c.value(frozen))
 	}
-	return text + fmt.Sprintf("optimizer: {%s%s%s%s}}\ngradients: %s\n%s\nschedule: {%s}\n%s\nglobal_batch: 32\nlanes: 2\n",
+	return text + fmt.Sprintf("optimizer: {%s%s%s%s}}\ngradients: %s\n%s\nschedule: {%s}\n%s\nglobal_batch: 32\n",
 		c.value(optimizer), c.value(option), c.value(ema), c.value(lazy), c.value(gradients), c.value(localSteps), c.value(schedule), c.value(sampler))
 }
 
