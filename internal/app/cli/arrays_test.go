@@ -112,8 +112,8 @@ func TestColumnOfClassesAndInfiniteInputs(t *testing.T) {
 	if got, want := predictedArray(t), integerArray([]int{2}, -1, 2); got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
-	if out, err := typed(t, "validate", "job.yaml", "--set", data, "--set", "model=[dense: 3]"); err != nil || !strings.Contains(out, "accuracy") {
-		t.Errorf("no baseline from the counts of the classes: %v\n%s", err, out)
+	if out, err := typed(t, "validate", "job.yaml", "--set", data, "--set", "model=[dense: 3]"); err != nil || !strings.Contains(out, `"0" has 0, "1" has 1`) {
+		t.Errorf("the classes are not counted: %v\n%s", err, out)
 	}
 }
 
