@@ -5,6 +5,7 @@ from functools import partial
 from types import SimpleNamespace
 from typing import Any
 
+import numpy as np
 import pytest
 import torch
 from torch import Tensor, nn
@@ -108,3 +109,20 @@ def test_packed_sequence() -> None:
 
     with pytest.raises(lockstep.InvalidJob, match="pack_padded_sequence is not supported"):
         save(module := nn.GRU(3, 1), data=[(X, torch.arange(1, 5))], step=step)
+
+
+def test_mixup_in_the_step() -> None:
+    module = nn.Linear(3, 1)
+    with pytest.raises(lockstep.InvalidJob, match="aten.flip mixes.*collate_fn"):
+        save(module, step=lambda x: module(x + x.flip(0)).mean())
+
+
+def test_steps_per_epoch() -> None:
+    call, seen = arguments(nn.Linear(3, 1), data=[X, X + 1, X + 2], steps_per_epoch=2), []
+    lockstep.torch.save("job", **call)
+    assert np.array_equal(np.load("job/train/x.npy"), torch.cat([X, X + 1, X + 2, X]))
+    call |= {"data": iter(X.clone, None), "epochs": None, "steps": 5}
+    with pytest.raises(lockstep.InvalidJob, match="needs 10 records"):
+        lockstep.torch.fit(**call, batch_size=5)
+    lockstep.torch.fit(**call, batch_size=8, on_epoch=lambda epoch: seen.append(epoch.step), workers=1)
+    assert seen == [2, 4, 5]

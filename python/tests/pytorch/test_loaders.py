@@ -44,7 +44,7 @@ class Jittered(D.Dataset):
 
 
 def read(data: Any, epochs: int | None = 3, steps: int | None = None, draws: int | None = None, size: int | None = None) -> _reading.Splits:
-    return _reading.Splits(Path(), Training(nn.Identity(), {"train": data}, *[None] * 6, epochs, steps, size, draws))
+    return _reading.Splits(Path(), Training(nn.Identity(), {"train": data}, *[None] * 6, epochs, steps, None, size, draws))
 
 
 def centered(records: list[Any]) -> Any:

@@ -34,6 +34,7 @@ def fit(
     step: StepFunction | None = None,
     epochs: int | None = None,
     steps: int | None = None,
+    steps_per_epoch: int | None = None,
     batch_size: int | None = None,
     draws: int | None = None,
     scheduler: Any = None,
@@ -61,6 +62,7 @@ def fit(
         step: in place of loss, a function from a batch to its loss.
         epochs: passes over the data.
         steps: ends the training after this many updates, if need be within an epoch.
+        steps_per_epoch: ends each epoch after this many updates, as for endless data. The next goes on with the next batch.
         batch_size: records per step, summed over all workers; by default those of a batch of data.
         draws: if data are random, the number of epochs that are read ahead and then repeated; by default all, up to 8 GiB.
         scheduler: an LRScheduler that reads no metrics.
@@ -72,7 +74,7 @@ def fit(
         cluster, overrides, out, progress, flags: as in lockstep.train, such as machines=8 or workers=2.
     """
     splits = {"train": data, "validation": validation, "test": test}
-    recipe = loss, step, optimizer, scheduler, scheduler_step, clip_norm, epochs, steps, batch_size, draws
+    recipe = loss, step, optimizer, scheduler, scheduler_step, clip_norm, epochs, steps, steps_per_epoch, batch_size, draws
     training, restore = Training(module, splits, *recipe, overrides or {}, flags, progress), snapshot(*splits.values())
     try:
         with scratch() as folder:
@@ -98,6 +100,7 @@ def save(
     step: StepFunction | None = None,
     epochs: int | None = None,
     steps: int | None = None,
+    steps_per_epoch: int | None = None,
     batch_size: int | None = None,
     draws: int | None = None,
     scheduler: Any = None,
@@ -112,7 +115,7 @@ def save(
         raise FileExistsError(f"{folder} exists and is not an empty folder; name another")
     folder.mkdir(parents=True, exist_ok=True)
     try:
-        recipe = loss, step, optimizer, scheduler, scheduler_step, clip_norm, epochs, steps, batch_size, draws
+        recipe = loss, step, optimizer, scheduler, scheduler_step, clip_norm, epochs, steps, steps_per_epoch, batch_size, draws
         Job(folder, Training(module, splits, *recipe)).write()
     except BaseException:
         shutil.rmtree(folder)

@@ -7,7 +7,7 @@ is run for each epoch, which gives the draws of the job: that keeps random trans
 from collections.abc import Callable, Iterable, Iterator, Sequence, Sized
 from contextlib import suppress
 from dataclasses import dataclass, field
-from itertools import islice
+from itertools import count, islice
 from pathlib import Path
 from typing import Any, TypeAlias
 
@@ -46,6 +46,10 @@ class Source:
     batches: int | None = None  # of an epoch, if that is known
     collation: Collation = field(default_factory=Collation)
 
+    def any_epoch(self, epoch: int) -> Iterable[Any]:
+        """Return the batches of an epoch by draw, or else by once."""
+        return self.draw(epoch) if self.draw else self.once() if self.once else ()
+
 
 def has_batches(data: Data, *, in_lists: bool) -> bool:
     """Tell batches from records. A list may hold either."""
@@ -73,6 +77,21 @@ def of_batches(data: Any, what: str) -> Source:
         used = _permuted(indices) if shuffled else indices[: len(batcher) * batcher.batch_size]
         source.once = lambda: _once(loader, used, batcher.batch_size)
     return source
+
+
+def continued(source: Source) -> Source:
+    """Return a source whose draws go on where the reader has left the one before, and begin a new pass when the data end."""
+
+    def passes() -> Iterator[Any]:
+        for epoch in count():
+            batch = None
+            for batch in source.any_epoch(epoch):
+                yield batch
+            if batch is None:
+                return
+
+    stream = passes()
+    return Source(draw=lambda _: stream, shuffled=source.shuffled, batch_size=source.batch_size, collation=source.collation)
 
 
 def _permuted(indices: Sequence[int]) -> list[int]:

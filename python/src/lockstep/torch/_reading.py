@@ -38,6 +38,10 @@ class Splits:
         source = self._source("train")
         if not self.batched and training.batch_size is None:
             raise TypeError("batch_size: a Dataset needs one; give it, or a DataLoader")
+        if training.steps_per_epoch:
+            if not self.batched:
+                raise TypeError("steps_per_epoch: needs batches; give a DataLoader in place of the Dataset")
+            source = _loader.continued(source)
         self.batch_size = training.setting("global_batch") or source.batch_size or 0  # 0 until the first batch is read
         self._read_training(source)
         self.train, self.shuffled, padding = self.arrays["train"], source.shuffled, source.collation.padding
@@ -47,7 +51,7 @@ class Splits:
             )
         for split in list(training.splits)[1:]:
             held = self._source(split)
-            self._write(split, held, held.draw(0) if held.draw else held.once() if held.once else ())
+            self._write(split, held, held.any_epoch(0))
             padding = held.collation.padding | padding
         places = zip(self.layout.axes, self.train.files, strict=True)
         self.padding = [padding.get(at, self._usual_padding(name)) for at, name in places]
@@ -88,9 +92,14 @@ class Splits:
 
     def _draw(self, source: Source) -> None:
         assert source.draw
-        needed = self._needed_batches(source)
+        needed, length = self._needed_batches(source), self._training.steps_per_epoch
         source.batches = min(filter(None, [source.batches, needed]), default=None) if source.batches else None
-        records = self._write("train", source, source.draw(0), self._training.setting("steps"))
+        records = self._write("train", source, source.draw(0), length or self._training.setting("steps"))
+        if length and records != length * self.batch_size:
+            raise InvalidJob(
+                f"steps_per_epoch: needs {length * self.batch_size} records, but the batches of data give {records}; "
+                "give enough batches of one size that divides batch_size"
+            )
         per_epoch, size = self.steps_per_epoch(), self.arrays["train"].size()
         epochs = math.ceil(self._training.total_steps(per_epoch) / per_epoch)
         draws = min(epochs, self._training.draws or max(1, _DRAWN_BYTES // max(size, 1)))
@@ -101,7 +110,7 @@ class Splits:
             )
         self._check_space((draws - 1) * size)
         for epoch in range(1, draws):
-            if (drawn := self._write("train", source, source.draw(epoch))) != records:
+            if (drawn := self._write("train", source, source.draw(epoch), length)) != records:
                 raise InvalidJob(
                     f"data: epoch {epoch + 1} has {drawn} records, but the first has {records}; "
                     "give a DataLoader whose epochs are equally long, or all batches as one epoch"
@@ -110,7 +119,7 @@ class Splits:
 
     def _write(self, split: str, source: Source, batches: Iterable[Any], steps: int | None = None) -> int:
         """Append an epoch to a split, or what some steps need of it, and return the number of its records."""
-        what, sizes = _what(split), list[int]()
+        what, sizes, records = _what(split), list[int](), 0
         with bar(self._training.progress, f"reading {what}", total=source.batches, unit="batch", delay=2, leave=False) as shown:
             for batch in batches:
                 if split not in self.arrays:
@@ -118,6 +127,7 @@ class Splits:
                 tensors = self.layout.flatten(batch, what)
                 self.arrays[split].append(tensors, ragged=self.batched)
                 sizes.append(len(tensors[0]))
+                records += sizes[-1]
                 if len(sizes) % _CHECK_EVERY == 1:
                     self._check_rest(split, source, sizes)
                 if split == "train" and self.batched:
@@ -125,11 +135,11 @@ class Splits:
                 if self.batched and sizes[-1]:
                     self._note(split, source, tensors, sizes[0])
                 shown.update()
-                if steps and self.arrays[split].records >= steps * self.batch_size:
+                if steps and records >= steps * self.batch_size:
                     break
         if split not in self.arrays:
             raise InvalidJob(f"{what}: has no records")
-        return sum(sizes)
+        return records
 
     def _begin(self, split: str, source: Source, batch: Any) -> None:
         if split == "train":
@@ -172,7 +182,7 @@ class Splits:
         size, records = self.arrays[split].size(), self.arrays[split].records
         left = source.batches - len(sizes) if source.batches else min(len(sizes), _CHECK_EVERY if source.draw else 1)
         self._check_space(size // max(records, 1) * sizes[-1] * left)
-        wanted = split == "train" and (self._training.setting("steps") or self._training.draws)
+        wanted = split == "train" and (self._training.setting("steps") or self._training.steps_per_epoch or self._training.draws)
         if source.draw and not source.batches and not wanted and size > _DRAWN_BYTES:
             remedy = "give steps if it is endless, and otherwise draws" if split == "train" else "limit it with itertools.islice"
             raise InvalidJob(f"{_what(split)}: has no length, and has not ended after {size / 1e9:.1f} GB; {remedy}")

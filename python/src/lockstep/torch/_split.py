@@ -12,7 +12,7 @@ from torch import Tensor
 from torch.fx import Node
 
 from lockstep.torch._batch import Records, draws, sources
-from lockstep.torch._capture import in_module, origin, submodules
+from lockstep.torch._capture import in_module, origin, refusal, submodules
 from lockstep.torch._fixed import batch_axes
 from lockstep.torch._operators import name_of
 from lockstep.torch._private import at
@@ -55,7 +55,8 @@ def check_mixing(nodes: Sequence[Node], records: Records) -> None:
             predicts = isinstance(value, Tensor) and (len(batch_axes(value)) == 1 or (origin(cause.node).pinned and value.dim()))
             weights = any(x in records.weighted and records.is_shared(x) and len(_shape(x)) > 1 for x in sources(node))
             if weights or _has_kernel(node) or (predicts and node in records.varying and _is_returned(node)):
-                raise cause.refusal()
+                of_data = cause.node not in records.weighted and not in_module(cause.node) and not origin(cause.node).pinned
+                raise refusal(cause.node, f"{cause}. Move mixup and the like to the collate_fn") if of_data else cause.refusal()
 
 
 def _shape(node: Node) -> list[int]:

@@ -31,6 +31,7 @@ class Training:
     clip_norm: float | None
     epochs: int | None
     steps: int | None
+    steps_per_epoch: int | None
     batch_size: int | None
     draws: int | None
     overrides: Mapping[str, Any] = field(default_factory=dict)
@@ -53,7 +54,7 @@ class Training:
             )
         if self.epochs is None and self.steps is None:
             raise TypeError("give epochs or steps, the length of the training")
-        for name in ("epochs", "steps", "batch_size", "draws"):
+        for name in ("epochs", "steps", "steps_per_epoch", "batch_size", "draws"):
             setattr(self, name, _count(name, getattr(self, name)))
         self._check_recipe()
 
