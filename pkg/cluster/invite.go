@@ -163,7 +163,7 @@ func (p *planner) join(j *Job) {
 // a copy of its state, so it trains on for about that long after the last invitation, and for at most maxGather
 // after the first.
 func (p *planner) expectsMore(j *Job) bool {
-	if j.Cost.StateBytes < smallState || len(j.Members)+len(j.Invited) >= j.maxMembers() {
+	if j.Cost.StateBytes < smallState || len(j.Members)+len(j.Invited) >= j.ceiling(p.now) {
 		return false
 	}
 	byTime := func(a, b Invitation) int { return a.At.Compare(b.At) }
@@ -175,9 +175,9 @@ func (p *planner) expectsMore(j *Job) bool {
 // give up, and otherwise all that are free and make it faster. It withdraws invitations that it no longer needs.
 func (p *planner) grow(j *Job, fair bool) {
 	have := len(p.owned[j.ID])
-	most := min(j.maxMembers(), p.allowed(j))
+	most := min(j.ceiling(p.now), p.allowed(j))
 	if fair {
-		most = min(j.maxMembers(), p.share[j.ID])
+		most = min(j.ceiling(p.now), p.share[j.ID])
 	}
 	if more := have < most && (fair || len(p.owned[""]) > 0); !more && (fair || len(j.Invited) == 0) {
 		return

@@ -11,8 +11,8 @@ import (
 
 // The scheduler decides which workers a job may have, and when. Package placement decides which of them it should have.
 
-// reviewAfter and reviewSteps are the minimum age of a generation before its measurements change it. They double
-// with every generation in a row that only rearranged the members.
+// reviewAfter and reviewSteps are the minimum age of a generation before its measurements change it. For a change
+// that only rearranges the members, they double with every such change in a row.
 const reviewAfter, reviewSteps = 10 * time.Second, 2
 
 // Pace is the speed at which a worker computes its lanes of a job, not counting the time
@@ -41,7 +41,7 @@ type Network struct {
 // priced describes j to package placement.
 func (p *planner) priced(j *Job) *placement.Job {
 	out := &placement.Job{Cost: j.Cost, Limits: j.limits(), Prefer: j.PreferWorkers, Link: placement.AssumedLink(j.Cost.Plan),
-		Slowdown: j.Calibration.Compute, Done: j.stepsBetween(Cursor{}, j.Reached), StepTime: j.Timing.Step()}
+		Slowdown: j.Calibration.Compute, Done: j.stepsBetween(Cursor{}, j.Reached), StepTime: j.Timing.Step(), Age: p.now.Sub(j.GenerationAt) - j.Timing.Startup}
 	out.Link.BitsPerSecond, _ = j.link(p.now, p.clusterLink)
 	if out.Prefer == 0 && j.Provenance.VerifyAll { // a job of release 0.5 or older
 		out.Prefer = toOutvote
@@ -69,7 +69,7 @@ func (p *planner) describe(j *Job, workers []Worker) []placement.Worker {
 		}
 		if n := w.Network; w.Connected && n.Job == j.ID && n.Generation == j.Generation {
 			steps := float64(max(n.Steps, 1))
-			d.Step, d.Wait, d.Settled = n.Time.Seconds()/steps, n.Waiting.Seconds()/steps, !n.Tuning && n.Steps > 0
+			d.Step, d.Wait, d.Tuning, d.Unfinished = n.Time.Seconds()/steps, n.Waiting.Seconds()/steps, n.Tuning, n.Steps == 0
 		}
 	}
 	return out
@@ -96,16 +96,17 @@ func (p *planner) contenders(j *Job) []placement.Worker {
 
 // most returns how many workers j can profit from, if it gets the fastest of all besides its own.
 func (p *planner) most(j *Job) int {
-	if p.machines <= 1 || j.Cost.Forward == 0 || len(j.Members) == j.maxMembers() && j.Phase == Running {
-		return min(j.maxMembers(), p.suitable(j))
+	most := max(j.ceiling(p.now), len(j.Members))
+	if p.machines <= 1 || j.Cost.Forward == 0 || len(j.Members) == most && j.Phase == Running {
+		return min(most, p.suitable(j))
 	}
 	members, others := p.membersAndGuests(j)
-	for i := 0; i < len(p.ranked) && len(members)+len(others) < j.maxMembers(); i++ {
+	for i := 0; i < len(p.ranked) && len(members)+len(others) < most; i++ {
 		if w := p.ranked[i]; p.owner[w.ID] != j && p.welcome(j, w) && j.capacity(w) > 0 {
 			others = append(others, w)
 		}
 	}
-	chosen := p.priced(j).Choose(placement.Offer{Members: p.describe(j, members), Others: p.describe(j, others), Most: j.maxMembers()})
+	chosen := p.priced(j).Choose(placement.Offer{Members: p.describe(j, members), Others: p.describe(j, others), Most: most})
 	return cmp.Or(len(chosen), len(members)+len(others))
 }
 
@@ -113,28 +114,33 @@ func (p *planner) most(j *Job) int {
 // leave stay out with backoff.
 func (p *planner) review(j *Job) {
 	members := p.ring(j)
-	if !p.rested(j, j.backoff(reviewAfter, reviewSteps, j.Balanced)) || slices.ContainsFunc(members, func(w Worker) bool { return !w.Connected }) {
+	if !p.rested(j, j.atLeast(reviewAfter, reviewSteps)) || slices.ContainsFunc(members, func(w Worker) bool { return !w.Connected }) {
 		return
 	}
 	var spare []placement.Worker
 	if len(members) > 1 && len(members) == min(j.maxMembers(), p.allowed(j)) {
 		spare = p.contenders(j)
 	}
-	ring, counted := p.describe(j, members), p.priced(j)
-	measured, exact := counted.Measure(ring)
+	ring := p.describe(j, members)
+	measured, exact := p.priced(j).Measure(ring)
 	change := measured.Review(ring, spare)
-	if p.machines > 1 && j.Cost.Forward > 0 && placement.Settled(ring) && (change == nil || !change.Links) {
+	rearranges := change != nil && len(change.Leave) == 0
+	if rearranges && !p.rested(j, j.backoff(reviewAfter, reviewSteps, j.Balanced)) {
+		return
+	}
+	if p.machines > 1 && j.Cost.Forward > 0 && measured.Settled(ring) && (change == nil || !change.Links) {
 		rate := measured.Link.BitsPerSecond
-		if !exact && rate <= counted.Link.BitsPerSecond {
+		if counted, source := j.link(p.now, p.clusterLink); !exact && (rate <= counted || source == measuredLink) {
 			rate = 0
 		}
-		p.decisions = append(p.decisions, j.calibrate(p.now, measured.Slowdown, rate, change != nil)...)
+		p.decisions = append(p.decisions, j.calibrate(p.now, measured.Slowdown, rate, change)...)
 	}
 	if change == nil {
 		return
 	}
 	kept := slices.DeleteFunc(members, func(w Worker) bool { return slices.Contains(change.Leave, w.ID) })
-	p.start(j, kept, change.Leave, change.Reason).Balance = len(change.Leave) == 0
+	recurs := since(p.now, j.GenerationAt) < j.atLeast(suspensionReset, 2*maxSuspensionSteps)
+	p.start(j, kept, change.Leave, change.Reason).Balance = rearranges && recurs
 }
 
 // Slow maps the ids of the running jobs that are far slower than their estimate to the machine or link that is the

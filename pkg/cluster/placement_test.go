@@ -14,6 +14,9 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 )
 
+// tuningSteps is how long a ring with 16 buckets tunes itself.
+const tuningSteps = 26
+
 // hardware determines how long the steps of a job take. The scheduler knows neither the link nor the slowdown.
 type hardware struct {
 	job      cost.Job
@@ -84,11 +87,12 @@ func (h hardware) train(s *script, j *Job) (steps int, took time.Duration) {
 	steps = int(math.Ceil(5 / step))
 	all := func(each float64) time.Duration { return time.Duration(each * float64(steps) * float64(time.Second)) }
 	series := placement.Series{Job: j.ID, Generation: j.Generation}
+	tuning := len(ring) > 1 && s.now.Sub(j.GenerationAt).Seconds() < tuningSteps*step
 	for i, m := range j.Members {
 		w, meters := s.workers[m.Worker], h.meters[m.Worker]
 		w.Pace = Pace{Job: j.ID, Generation: j.Generation, Records: meters[0].Add(series, float64(len(m.Lanes))/own[i].Compute)[0]}
 		mean := meters[1].Add(series, step, own[i].Seconds())
-		w.Network = Network{Job: j.ID, Generation: j.Generation, Steps: steps, Time: all(mean[0]), Waiting: all(mean[0] - mean[1])}
+		w.Network = Network{Job: j.ID, Generation: j.Generation, Steps: steps, Time: all(mean[0]), Waiting: all(mean[0] - mean[1]), Tuning: tuning}
 		s.workers[m.Worker] = w
 	}
 	s.do([]string{"wait", all(step).String()})

@@ -33,6 +33,8 @@ func (p *planner) unused(j *Job) string {
 		return fmt.Sprintf("workers.max is %d", j.MaxWorkers)
 	case len(own) >= p.allowed(j):
 		return fmt.Sprintf("%s may have %s at once", j.Owner, count(*p.state.limitOf(j.Owner).Workers, "worker"))
+	case len(own) >= j.ceiling(p.now):
+		return "the job was measured to be slower on more workers, and tries them again later"
 	}
 	switch free := p.free(j); {
 	case len(free) > 0:

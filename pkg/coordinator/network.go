@@ -29,6 +29,9 @@ func (l *leader) measured(s *session, job string, m *pb.ConnectRequest) bool {
 // toNetwork translates a worker's report about the network, and averages its times per step with earlier ones.
 func toNetwork(job string, n *pb.Network, meter *placement.Meter) cluster.Network {
 	seconds := func(s float64) time.Duration { return time.Duration(math.Round(s * float64(time.Second))) }
+	if n.Steps == 0 { // part of a step would lower the mean
+		meter = new(placement.Meter)
+	}
 	steps := float64(max(n.Steps, 1))
 	mean := meter.Add(placement.Series{Job: job, Generation: n.Generation, Tuning: n.Tuning}, n.Seconds/steps, (n.Seconds-n.WaitingSeconds)/steps)
 	out := cluster.Network{

@@ -49,3 +49,14 @@ func testReportsAboutTheNetwork(t *testing.T) {
 		t.Error("an old report counts")
 	}
 }
+
+func TestUnfinishedStepsAreNotAveraged(t *testing.T) {
+	var s session
+	toNetwork("a", &pb.Network{Steps: 1, Seconds: 620, WaitingSeconds: 420}, &s.steps)
+	for seconds := 405.0; seconds < 580; seconds += 5 {
+		toNetwork("a", &pb.Network{Seconds: seconds, WaitingSeconds: seconds - 200}, &s.steps)
+	}
+	if n := toNetwork("a", &pb.Network{Steps: 1, Seconds: 580, WaitingSeconds: 380}, &s.steps); n.Time != 10*time.Minute {
+		t.Errorf("steps of 620 s and 580 s have a mean of %s", n.Time)
+	}
+}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -14,19 +15,21 @@ const (
 	minSlowStep = 0.1
 )
 
-// reason says why a ring whose step takes now seconds changes to the next.
-func (j *Job) reason(ring, next []Worker, now, then float64) string {
-	left := without(ring, next)
-	if len(without(left, j.stragglers(ring))) > 0 {
-		return fmt.Sprintf("the job is faster without %s: %s", names(left), j.compare(now, len(ring), then, len(next)))
-	}
+// changeTo describes the change from a ring whose step takes now seconds to the next.
+func (j *Job) changeTo(ring, next []Worker, now, then float64) *Change {
 	took := func(w Worker) float64 { return float64(w.Lanes) / w.Pace }
 	byTime := func(a, b Worker) int { return cmp.Compare(took(a), took(b)) }
-	slow, fast := slices.MaxFunc(ring, byTime), slices.MinFunc(next, byTime)
-	if len(left) > 0 {
-		return fmt.Sprintf("the job is faster without %s, at %.3g records per second while %s processes %.3g", names(left), left[0].Pace, fast.ID, fast.Pace)
+	left, slow, fast := without(ring, next), slices.MaxFunc(ring, byTime), slices.MinFunc(next, byTime)
+	c := &Change{Leave: ids(left), Fewer: len(without(left, j.stragglers(ring))) > 0}
+	switch names := strings.Join(c.Leave, ", "); {
+	case c.Fewer:
+		c.Reason = fmt.Sprintf("the job is faster without %s: %s", names, j.compare(now, len(ring), then, len(next)))
+	case len(left) > 0:
+		c.Reason = fmt.Sprintf("the job is faster without %s, at %.3g records per second while %s processes %.3g", names, left[0].Pace, fast.ID, fast.Pace)
+	default:
+		c.Reason = fmt.Sprintf("lanes move to faster workers: %s took %.1f times as long as %s", slow.ID, took(slow)/took(fast), fast.ID)
 	}
-	return fmt.Sprintf("lanes move to faster workers: %s took %.1f times as long as %s", slow.ID, took(slow)/took(fast), fast.ID)
+	return c
 }
 
 func (j *Job) compare(now float64, workers int, then float64, others int) string {

@@ -21,7 +21,10 @@ const (
 	assumedLatency = 100 * time.Microsecond
 	// minWaiting is the fraction of a step for which a ring must wait before that says much about its links.
 	minWaiting = 0.15
-	// A Meter averages about maxReports, which take ten minutes. It starts anew at one that is off by more than maxNoise.
+	// Tuning can take 50 updates. A ring is not given that time if, after hopelessUpdates, it takes hopeless times as long
+	// as one of its members would.
+	hopeless, hopelessUpdates = 2, 5
+	// A Meter averages about maxReports, each of five seconds or a step. It starts anew at one that is off by more than maxNoise.
 	maxReports, maxNoise = 120, 1.5
 )
 
@@ -34,9 +37,17 @@ func timed(ring []Worker) bool {
 	return len(ring) > 0 && !slices.ContainsFunc(ring, func(w Worker) bool { return !(w.Step > 0 && w.Wait >= 0 && w.Wait <= w.Step) })
 }
 
-// Settled reports whether all members have timed steps since their ring finished tuning itself.
-func Settled(ring []Worker) bool {
-	return timed(ring) && !slices.ContainsFunc(ring, func(w Worker) bool { return !w.Settled })
+// Settled reports whether the steps that Measure has fitted may decide on the size of their ring: it has finished tuning
+// itself, or is hopeless.
+func (j *Job) Settled(ring []Worker) bool {
+	if j.measured == 0 || slices.ContainsFunc(ring, func(w Worker) bool { return w.Unfinished }) {
+		return false
+	}
+	if !slices.ContainsFunc(ring, func(w Worker) bool { return w.Tuning }) {
+		return true
+	}
+	alone := j.step(j.fastestFirst(j.paced(ring))[:1], nil).Seconds()
+	return j.measured > hopeless*alone && j.Age.Seconds() >= max(settleSeconds, hopelessUpdates*float64(max(j.Cost.LocalSteps, 1))*j.measured)
 }
 
 // byWaiting compares members by the fraction of a step for which they wait. All wait for the first.

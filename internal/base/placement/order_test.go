@@ -3,6 +3,7 @@ package placement
 import (
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"testing"
 	"time"
 )
@@ -27,7 +28,7 @@ func TestUnreachableWorkersAreApart(t *testing.T) {
 				}
 			}
 			ring := ringOrder(workers)
-			if want := max(0, 2*unreachable-n); relayed(ring) != want || names(ring) != names(workers) {
+			if want := max(0, 2*unreachable-n); relayed(ring) != want || !slices.Equal(ids(ring), ids(workers)) {
 				t.Fatalf("%d relayed links, want %d: %v", relayed(ring), want, ring)
 			}
 		}

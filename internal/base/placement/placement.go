@@ -23,7 +23,6 @@ package placement
 import (
 	"cmp"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/base/cost"
@@ -43,6 +42,8 @@ type Job struct {
 	// Done counts its finished steps, and StepTime is how long the last ones took; 0 if unknown.
 	Done     int64
 	StepTime time.Duration
+	// Age is how long its ring has trained.
+	Age time.Duration
 
 	// Measure sets these: the seconds of a step, and the measured waiting time over the estimated one.
 	measured, waitFactor float64
@@ -65,8 +66,8 @@ type Worker struct {
 	PaceLanes int
 	// Step is the seconds of a step in the present ring, and Wait the part in which it only waited.
 	Step, Wait float64
-	// Settled means that the ring had finished tuning itself before those steps.
-	Settled bool
+	// Tuning means that the ring still tuned itself in those steps, and Unfinished that the only step has not ended.
+	Tuning, Unfinished bool
 	// Probes maps other workers to the time of a transfer of probeBytes.
 	Probes map[string]time.Duration
 	// Strikes counts how often it had to leave the job lately.
@@ -183,5 +184,3 @@ func ids(workers []Worker) (out []string) {
 	slices.Sort(out)
 	return out
 }
-
-func names(workers []Worker) string { return strings.Join(ids(workers), ", ") }

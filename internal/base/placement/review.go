@@ -26,6 +26,8 @@ type Change struct {
 	Reason string
 	// Links means that it avoids slow links, so the link rate of the present ring says nothing about it.
 	Links bool
+	// Fewer means that the ring is too large, so other workers should not replace those that leave.
+	Fewer bool
 }
 
 // Review returns the change that pays for the members of a ring, given by rank, or nil. j should be the result of Measure.
@@ -47,9 +49,9 @@ func (j *Job) Review(ring, spare []Worker) *Change {
 		return !j.pays(now, then, 0) && (len(r) > 1 || !j.repays(now, then, 0)) // a ring has no margin over one of its members
 	}))
 	if best != nil {
-		return &Change{Leave: ids(without(ring, best)), Reason: j.reason(ring, best, now, then)}
+		return j.changeTo(ring, best, now, then)
 	}
-	if kept, last := sorted[:len(ring)-1], sorted[len(ring)-1]; len(spare) > 0 && Settled(ring) && j.runsOn(kept) {
+	if kept, last := sorted[:len(ring)-1], sorted[len(ring)-1]; len(spare) > 0 && j.Settled(ring) && j.runsOn(kept) {
 		if to, _ := j.destination(kept, spare, now); to != nil {
 			return &Change{Leave: []string{last.ID}, Reason: fmt.Sprintf("%s makes room for %s, which is faster alone", last.ID, to[0].ID)}
 		}
@@ -59,7 +61,7 @@ func (j *Job) Review(ring, spare []Worker) *Change {
 
 // alternatives lists the rings that the members could form instead. sorted has the fastest of them first.
 func (j *Job) alternatives(ring, sorted []Worker) (rings [][]Worker) {
-	if Settled(ring) {
+	if j.Settled(ring) {
 		rings = append(j.prefixes(sorted, 1), j.singles(ring, ring)...)
 		if near := filter(ring, func(w Worker) bool { return w.Machine == sorted[0].Machine }); len(near) >= j.preferred(ring) {
 			rings = append(rings, near)
@@ -84,9 +86,12 @@ func (j *Job) avoidSlowLinks(ring []Worker, now cost.Step) *Change {
 	if present == nil || slowLink*now.Wait < min(j.model().Bytes/probeBytes, 1)*present.longest(present.ranks())*minProbeTime.Seconds() {
 		return nil // steps wait for far less time than their bytes take in a probe: the links are not to blame
 	}
-	// seconds prices a ring whose links have a cost, which is a sum of squares.
+	// seconds prices a ring whose links have a cost, which is a sum of squares. A slow probe may show only latency, so
+	// no change saves the time that the bytes take on ordinary links.
+	ordinary := Job{Cost: j.Cost, Limits: j.Limits, Slowdown: j.Slowdown, Link: AssumedLink(j.Cost.Plan)}
+	least := ordinary.step(ring, nil).Wait
 	seconds := func(s cost.Step, squares float64) float64 {
-		return s.Compute + s.Update + float64(now.Wait*math.Sqrt(squares/present.cost(present.ranks())))
+		return s.Compute + s.Update + max(now.Wait*math.Sqrt(squares/present.cost(present.ranks())), least)
 	}
 	ring = ringOrder(ring)
 	l := linksOf(ring)
