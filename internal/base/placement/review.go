@@ -44,7 +44,7 @@ func (j *Job) Review(ring, spare []Worker) *Change {
 		return c
 	}
 	now, sorted := cmp.Or(j.measured, present.Seconds()), j.fastestFirst(ring)
-	best, then := j.cheapest(slices.DeleteFunc(j.alternatives(ring, sorted), func(r []Worker) bool {
+	best, then := j.cheapest(slices.DeleteFunc(j.alternatives(ring, sorted, present), func(r []Worker) bool {
 		then := j.price(r).Seconds()
 		return !j.pays(now, then, 0) && (len(r) > 1 || !j.repays(now, then, 0)) // a ring has no margin over one of its members
 	}))
@@ -60,7 +60,7 @@ func (j *Job) Review(ring, spare []Worker) *Change {
 }
 
 // alternatives lists the rings that the members could form instead. sorted has the fastest of them first.
-func (j *Job) alternatives(ring, sorted []Worker) (rings [][]Worker) {
+func (j *Job) alternatives(ring, sorted []Worker, now cost.Step) (rings [][]Worker) {
 	if j.Settled(ring) {
 		rings = append(j.prefixes(sorted, 1), j.singles(ring, ring)...)
 		if near := filter(ring, func(w Worker) bool { return w.Machine == sorted[0].Machine }); len(near) >= j.preferred(ring) {
@@ -71,7 +71,9 @@ func (j *Job) alternatives(ring, sorted []Worker) (rings [][]Worker) {
 	if slices.ContainsFunc(ring, func(w Worker) bool { return !hasPace(w) || w.PaceLanes == 0 }) {
 		return rings
 	}
-	if fast := without(ring, j.stragglers(ring)); !slices.Equal(j.divide(fast), lanesOf(ring)) {
+	// Paces get no credit for the wait that a smaller ring saves: those of a ring that hardly computes are noise.
+	fast := without(ring, j.stragglers(ring))
+	if !slices.Equal(j.divide(fast), lanesOf(ring)) && Margin*(j.price(fast).Compute+now.Wait+now.Update) < now.Seconds() {
 		rings = append(rings, fast)
 	}
 	return rings
