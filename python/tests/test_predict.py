@@ -2,6 +2,7 @@
 
 import json
 import random
+import tempfile
 from datetime import date, datetime, timedelta
 from pathlib import Path
 from zoneinfo import ZoneInfo
@@ -13,6 +14,7 @@ from cluster import run
 from polars.testing import assert_frame_equal
 
 import lockstep
+from lockstep import _scratch
 from lockstep._predictions import frame_of
 
 
@@ -145,3 +147,10 @@ def test_anomalies_have_types_in_empty_columns() -> None:
     assert got["column_3"].is_null().all()
     ranks = {name + rank: kind for rank in ("", "_2", "_3") for name, kind in (("column", str), ("fraction", float), ("expected", str))}
     assert got.schema.to_python() == {"row": int, "score": float, **ranks, "residual": float, "distance": float, "error": str}
+
+
+def test_records_avoid_a_folder_in_memory(model: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    (tmp_path / "home/.cache").mkdir(parents=True)
+    monkeypatch.setattr(tempfile, "tempdir", str(tmp_path / "missing"))
+    monkeypatch.setattr(_scratch, "in_memory", lambda folder, _: folder.name != ".cache")
+    assert len(lockstep.predict(model, parts(9))) == 9

@@ -1,7 +1,6 @@
 """A job on the cluster: watching, controlling and using it."""
 
 import hashlib
-import tempfile
 import uuid
 from collections.abc import Generator, Iterator, Mapping, Sequence
 from contextlib import closing
@@ -13,6 +12,7 @@ from lockstep._connection import Connection, Deadline, Endpoint, StrPath
 from lockstep._errors import Error, JobCancelled, JobFailed
 from lockstep._predict import F, predict
 from lockstep._progress import bar, bytes_bar, set_status
+from lockstep._scratch import scratch
 from lockstep._status import Event, Status, Update, status_of, step_row
 from lockstep._warnings import warn
 from lockstep.v1 import jobs_pb2
@@ -70,8 +70,8 @@ class Job:
 
     def predict(self, records: F, *, overrides: Mapping[str, Any] | None = None, **flags: Any) -> F:
         """Download the model of a succeeded job, and apply it to a DataFrame as lockstep.predict does."""
-        with tempfile.TemporaryDirectory(prefix="lockstep-") as scratch:
-            return predict(self.download(Path(scratch, "model.safetensors")), records, overrides=overrides, **flags)
+        with scratch() as folder:
+            return predict(self.download(Path(folder, "model.safetensors")), records, overrides=overrides, **flags)
 
     def watch(self, *, timeout: float | None = None) -> Generator[Update, None, None]:
         """Yield an update at once and after each change, until the job has ended.

@@ -2,7 +2,6 @@
 
 import os
 import subprocess
-import tempfile
 from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import Any, TypeVar
@@ -14,6 +13,7 @@ from lockstep._images import image_names, with_absolute_paths
 from lockstep._metadata import classes_of, column_types, forecasts, read_metadata
 from lockstep._predictions import frame_of
 from lockstep._program import as_flags, failure, find_program, warnings_in
+from lockstep._scratch import scratch
 from lockstep._spec import Encoder
 from lockstep._warnings import warn
 
@@ -59,12 +59,12 @@ def apply(run: Run, metadata: Mapping[str, str], records: F, overrides: Mapping[
         raise TypeError(f"records: expected a DataFrame of pandas or polars, got {type(records).__name__}")
     given = collected(records)
     images = [name for name in image_names(given) if column_types(metadata).get(name) == "image"]
-    with tempfile.TemporaryDirectory(prefix="lockstep-") as scratch:
-        file = Path(scratch, "records.csv")
-        write_csv(stored_durations(with_absolute_paths(given, images), metadata, overrides or {}), plain := Path(scratch, "frame.csv"))
+    with scratch() as folder:
+        file = Path(folder, "records.csv")
+        write_csv(stored_durations(with_absolute_paths(given, images), metadata, overrides or {}), plain := Path(folder, "frame.csv"))
         rows = _copy_rows(plain, file, numbered=not forecasts(metadata))
         code, output, said = run(file)
-        said = said.replace(scratch + os.sep, "")
+        said = said.replace(folder + os.sep, "")
         if code != 0:
             raise failure(code, said)
     for message in warnings_in(said):

@@ -1,7 +1,6 @@
 """Brings a job and its files to the cluster."""
 
 import os
-import tempfile
 import uuid
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
@@ -11,6 +10,7 @@ from typing import Any, TypeVar
 from lockstep._connection import Connection, Deadline, StrPath
 from lockstep._errors import DataMissing, Error, InvalidJob, UploadInterrupted
 from lockstep._files import Source, collect
+from lockstep._scratch import scratch
 from lockstep._spec import Encoder
 from lockstep._upload import Upload
 from lockstep.v1 import jobs_pb2
@@ -72,8 +72,8 @@ class Submission:
         request.validate_only = validate_only
         if unread := [name for name in (frames if paths else given) if name not in paths]:
             raise InvalidJob(f"the job would not read the given {', '.join(unread)}; remove data.name to upload data")
-        with tempfile.TemporaryDirectory(prefix="lockstep-") as scratch:
-            upload = Upload(*collect(paths, given, Path(request.upload.root), Path(scratch)), self.deadline)
+        with scratch() as folder:
+            upload = Upload(*collect(paths, given, Path(request.upload.root), Path(folder)), self.deadline)
             request.upload.files.extend(upload.entries)
             resends = _RESENDS if upload.entries else 0
             while True:
