@@ -7,6 +7,7 @@ from itertools import combinations
 from pathlib import Path
 from typing import Any
 
+import numpy as np
 import pytest
 import torch
 from torch import Tensor, nn
@@ -163,6 +164,14 @@ def test_order_of_a_loader_is_not_lost_silently() -> None:
     given = arguments(plain(), lambda out, _: (out[1:] - out[:-1]).square().mean(), BATCH)
     with pytest.raises(lockstep.InvalidJob, match="order of the records"):
         lockstep.torch.save("job", **given | {"data": DataLoader(given["data"], BATCH), "batch_size": None})
+
+
+@pytest.mark.parametrize("loss", [focal, dice])
+def test_dataset_is_permuted_for_a_loss_of_the_batch(loss: Callable[..., Tensor]) -> None:
+    lockstep.torch.save("job", **(given := arguments(plain(), loss, BATCH)))
+    want = [(x.tolist(), y.item()) for x, y in given["data"]]
+    got = list(zip(*(np.load(f"job/train/{name}.npy").tolist() for name in "xy"), strict=True))
+    assert sorted(got) == sorted(want) and (got == want) == (loss is focal)
 
 
 def test_split_without_a_whole_batch() -> None:

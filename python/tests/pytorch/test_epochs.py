@@ -92,7 +92,7 @@ def call(change: Callable[[Script], object], step: int = 3) -> None:
     tensors = {name: t for name, t in script.module.state_dict().items() if t.is_floating_point()}
     _weights.write(file, {name: _weights.Part(_weights.Weight(name, t), t.shape) for name, t in tensors.items()})
     schedule = Schedule(script.optimizer, script.scheduler, steps=12, steps_per_epoch=3)
-    with Epochs(lambda _: change(script), script.module, None, schedule, lambda: 1.0, script.data) as epochs:
+    with Epochs(lambda _: change(script), script.module, None, schedule, lambda: script.x.sum().item(), script.data) as epochs:
         assert epochs.supervisor
         epochs.supervisor(1, step, {}, file)
 
@@ -122,3 +122,10 @@ def test_warnings() -> None:
         call(lambda s: setattr(s.data, "tensors", (s.x, -s.y)))
     with pytest.warns(Warning, match="in eval mode"):
         call(lambda s: s.module[1].eval())
+    with pytest.warns(Warning, match="cannot be checked"):
+        call(lambda s: s.x.fill_(torch.nan))
+
+
+@pytest.mark.filterwarnings("error")
+def test_evaluating_all_parts_is_not_a_change() -> None:
+    call(lambda s: [part.eval() for part in s.module])

@@ -46,3 +46,5 @@ def test_hugging_face_script() -> None:
     before, after = (run(script, sign, names | {"model": copy.deepcopy(start)})["model"] for sign in "-+")
     first, want, got = (nn.utils.parameters_to_vector(m.parameters()) for m in (start, before, after))
     assert (got - want).norm() < 0.01 * (want - first).norm()
+    shuffled = nn.utils.parameters_to_vector(run(HUGGING_FACE, "+", names | {"model": copy.deepcopy(start)})["model"].parameters())
+    assert 0 < (shuffled - got).norm() < 0.7 * (got - first).norm()

@@ -10,9 +10,11 @@ import pytest
 import torch
 from torch import Tensor, nn
 from torch.optim import lr_scheduler as lr
-from torch.utils.data import DataLoader
+from torch.utils.data import ConcatDataset, DataLoader, Dataset, Subset
 
 import lockstep.torch
+from lockstep.torch._capture import Step
+from lockstep.torch._reference import seeded_loss
 from lockstep.torch._schedule import Schedule
 
 X = torch.arange(48.0).view(4, 4, 3).sin()
@@ -27,11 +29,58 @@ def save(module: nn.Module, **more: Any) -> str:
     return lockstep.torch.save("job", **arguments(module, **more)).read_text()
 
 
-def test_callback_changes_a_factor_of_the_loss() -> None:
+@pytest.mark.parametrize("term", [torch.ones_like, torch.randn_like])
+def test_callback_changes_a_factor_of_the_loss(term: Any) -> None:
+    torch.manual_seed(0)
     module, args = nn.Linear(3, 1), {"beta": 1.0}
-    call = arguments(module, step=lambda x: args["beta"] * module(x).mean(), on_epoch=lambda _: args.update(beta=0.9))
+    call = arguments(module, step=lambda x: module(x + args["beta"] * term(x)).mean(), on_epoch=lambda _: args.update(beta=0.9))
     with pytest.raises(lockstep.Error, match="a value that the loss reads after epoch 1"):
         lockstep.torch.fit(**call, workers=1)
+
+
+def test_probe_sees_a_mask_rate_and_leaves_generators_alone() -> None:
+    def loss(rate: float) -> float:
+        return seeded_loss(Step(nn.Dropout(), lambda out, y: (out * (torch.rand(y.shape, generator=own) < rate)).sum()), [X, X])
+
+    own = torch.Generator()
+    before = own.get_state(), torch.get_rng_state()
+    assert loss(0.1) == loss(0.1) != loss(0.4)
+    assert all(map(torch.equal, before, (own.get_state(), torch.get_rng_state())))
+
+
+@pytest.mark.parametrize("method", ["item", "detach"])
+def test_step_that_collects_its_losses(method: str) -> None:
+    def step(x: Tensor) -> Tensor:
+        losses.append(getattr(loss := module(x).mean(), method)())
+        return loss
+
+    losses: list[Any] = []
+    with pytest.warns(UserWarning, match="each call changes losses,"):
+        save(module := nn.Linear(3, 1), step=step)
+
+
+class Curriculum(Dataset):
+    """Also serves as a collator."""
+
+    level = 0
+
+    def set_epoch(self, epoch: int) -> None:
+        self.level = epoch
+
+    def __len__(self) -> int:
+        return len(X)
+
+    def __getitem__(self, i: int) -> Tensor:
+        return X[i] + self.level
+
+    def __call__(self, records: list[Tensor]) -> Tensor:
+        return torch.stack(records) + self.level
+
+
+@pytest.mark.parametrize("data", [DataLoader(Subset(ConcatDataset([Curriculum()]), range(4)), 4), DataLoader(X, 4, collate_fn=Curriculum())])
+def test_set_epoch_of_inner_objects(data: DataLoader) -> None:
+    save(nn.Linear(3, 1), data=data)
+    assert np.array_equal(np.load("job/train/x.npy"), torch.cat([X, X + 1]))
 
 
 def test_counter_behind_a_partial() -> None:
@@ -119,7 +168,9 @@ def test_mixup_in_the_step() -> None:
 
 def test_steps_per_epoch() -> None:
     call, seen = arguments(nn.Linear(3, 1), data=[X, X + 1, X + 2], steps_per_epoch=2), []
-    lockstep.torch.save("job", **call)
+    call |= {"scheduler": lr.StepLR(call["optimizer"], 1), "scheduler_step": "epoch"}
+    with pytest.warns(UserWarning, match="epochs counts periods of 2 steps.* 6 for"), pytest.warns(UserWarning, match="step // 3"):
+        lockstep.torch.save("job", **call)
     assert np.array_equal(np.load("job/train/x.npy"), torch.cat([X, X + 1, X + 2, X]))
     call |= {"data": iter(X.clone, None), "epochs": None, "steps": 5}
     with pytest.raises(lockstep.InvalidJob, match="needs 10 records"):

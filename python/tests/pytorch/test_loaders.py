@@ -8,13 +8,14 @@ from dataclasses import dataclass
 from functools import partial
 from itertools import count
 from pathlib import Path
+from threading import Thread
 from types import SimpleNamespace
 from typing import Any
 
 import numpy as np
 import pytest
 import torch
-from cluster import Cluster
+from cluster import TIMEOUT, Cluster
 from torch import Tensor, nn
 from torch.nn import functional as F
 from torch.nn.utils.rnn import pad_sequence
@@ -43,8 +44,10 @@ class Jittered(D.Dataset):
         return X[i % 22] + (torch.rand(3) if self.only in (None, i) else 0), i
 
 
-def read(data: Any, epochs: int | None = 3, steps: int | None = None, draws: int | None = None, size: int | None = None) -> _reading.Splits:
-    return _reading.Splits(Path(), Training(nn.Identity(), {"train": data}, *[None] * 6, epochs, steps, None, size, draws))
+def read(
+    data: Any, epochs: int | None = 3, steps: int | None = None, draws: int | None = None, size: int | None = None, period: int | None = None
+) -> _reading.Splits:
+    return _reading.Splits(Path(), Training(nn.Identity(), {"train": data}, *[None] * 6, epochs, steps, period, size, draws))
 
 
 def centered(records: list[Any]) -> Any:
@@ -94,6 +97,7 @@ def test_draws_are_bounded(monkeypatch: pytest.MonkeyPatch) -> None:
     with pytest.warns(UserWarning, match="only 2 of the 3 epochs.*draws=3"):
         assert read(loader).order == {"draws": 2}
     assert read(loader, draws=3).train.records == 66
+    assert read((X + i for i in count()), 9, period=1).order["draws"] == 9
     assert read((X[:4] + i for i in count()), None, 5).train.records == 20
 
 
@@ -112,6 +116,8 @@ def test_streams(monkeypatch: pytest.MonkeyPatch) -> None:
     assert np.array_equal(read(tqdm(loader, disable=True), 2).train["x"], torch.cat([X, X + 1]))
     stream.set_epoch(7)
     assert np.array_equal(read(loader, 1).train["x"], X + 7)
+    for length in ((2, None), (None, 12), (None, 12)):
+        assert np.array_equal(read(loader, *length).train["x"], torch.cat([X, X + 1]))
     assert read((X[:4] for _ in count()), None, 5, size=8).train.records == 40
     monkeypatch.setattr(_reading, "_DRAWN_BYTES", 1000)
     with pytest.raises(lockstep.InvalidJob, match="give steps if it is endless"):
@@ -251,24 +257,37 @@ def test_padding_that_counts_is_refused_or_computed() -> None:
     assert "pack" not in follows_the_loop(module, D.DataLoader(pad(TEXTS), 4), step)
 
 
-def test_one_hash_on_one_and_three_workers_with_a_kill(tmp_path: Path) -> None:
+@pytest.mark.filterwarnings("ignore:scheduler_step")
+def test_one_hash_on_one_and_three_workers_with_a_kill_within_an_epoch(tmp_path: Path) -> None:
     def fit(**options: Any) -> str:
         torch.manual_seed(0)
         optimizer = torch.optim.Adadelta((module := Encoder(0.1)).parameters())
         loader = D.DataLoader(TEXTS * 5, 8, shuffle=True, drop_last=True, collate_fn=masked)
         options |= {"scheduler": torch.optim.lr_scheduler.StepLR(optimizer, 1, 0.7), "scheduler_step": "epoch", "clip_norm": 1.0}
-        return lockstep.torch.fit(module, loader, optimizer=optimizer, epochs=4, **options).weights_sha256
+        return lockstep.torch.fit(module, loader, optimizer=optimizer, steps=3 * period, steps_per_epoch=period, **options).weights_sha256
 
-    def replace_worker(epoch: lockstep.torch.Epoch) -> None:
-        if epoch.number == 2:
-            cluster.kill("w2")
-            cluster.start("w4")
+    def replace_worker() -> None:
+        for update in client.job(client.jobs()[-1].id).watch(timeout=TIMEOUT):
+            if update.steps and 0 < update.steps[-1]["step"] % period < period / 2 and "w2" in cluster.processes:
+                cluster.kill("w2")
+                cluster.start("w4")
+
+    def watch(epoch: lockstep.torch.Epoch) -> None:
+        seen.append(epoch.step)
+        if epoch.number == 1:
+            killer.start()
 
     with closing(Cluster(tmp_path, coordinators=1, tls=False)) as cluster, cluster.client() as client:
         cluster.start("w2")
         cluster.start("w3")
         cluster.leader()
-        three = fit(cluster=client, overrides={"workers.min": 3}, on_epoch=replace_worker)
+        for period in (100, 400, 1600):  # a short epoch may end before the client sees it run
+            killer, seen = Thread(target=replace_worker), list[int]()
+            three = fit(cluster=client, overrides={"workers.min": 3}, on_epoch=watch)
+            killer.join()
+            assert seen == [period, 2 * period, 3 * period]
+            if "w2" not in cluster.processes:
+                break
         assert "w2" not in cluster.processes
     assert three == fit(workers=1)
 

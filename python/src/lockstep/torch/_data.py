@@ -17,6 +17,7 @@ from lockstep.torch._graph import MAX_INDEX
 
 _FIRST = 8  # records
 _MAX_VALUES = 1 << 20  # distinct integers of a file; of more, only the smallest and the largest are remembered
+_CHUNK_BYTES = 1 << 26
 _HEADER_BYTES = 256  # of a .npy file, with room for any number of records
 
 
@@ -94,6 +95,15 @@ class Arrays:
             warn(
                 f"{self.what} has float64 numbers above {MAX_INDEX}, which lose their last digits in float32; subtract an offset first"
             )
+
+    def reorder(self, order: Any) -> None:
+        """Rewrite the finished files with their records in another order."""
+        rows = max(1, _CHUNK_BYTES * self.records // max(self.size(), 1))
+        for name, path in self.files.items():
+            with path.open("rb") as old, path.with_suffix(".reordered").open("wb") as new:
+                new.write(old.read(_HEADER_BYTES))
+                new.writelines(self[name][order[start : start + rows]].tobytes() for start in range(0, self.records, rows))
+            path.with_suffix(".reordered").replace(path)
 
     def __getitem__(self, name: str) -> Any:
         return np.load(self.files[name], mmap_mode="r")

@@ -77,11 +77,13 @@ class Epochs:
         loss, modes, recipe, attributes = self._probe(), modes_of(self._module), self._recipe(), self._attributes()
         with in_modes(modes):
             result = self._callback(epoch)
-            if self._module.training and any(training and not m.training for m, training in modes.items()):
+            layers = [m for m in modes if not list(m.children())]  # a ModuleList keeps its mode when all its parts are switched
+            partly = self._module.training and any(m.training for m in layers)
+            if partly and any(training and not m.training for m, training in modes.items()):
                 warn("on_epoch has left a part of the module in eval mode, but the job keeps the first modes")
         now, present = self._recipe(), self._attributes()
         changed = next((what for what in recipe | now if recipe.get(what) != now.get(what)), None)
-        if not changed and math.isfinite(loss) and abs(self._probe() - loss) > _ROUNDING * abs(loss):
+        if not changed and math.isfinite(loss) and self._loss_differs(loss):
             changed = "a value that the loss reads", "call fit once for each stage"
         if changed:
             message = f"on_epoch has changed {changed[0]} after epoch {number}, which the job does not follow; {changed[1]}"
@@ -93,6 +95,11 @@ class Epochs:
         if isinstance(result, bool) and not epoch._stopped:
             warn("on_epoch has returned True or False, which has no effect; epoch.stop() ends the job")
         return epoch._stopped
+
+    def _loss_differs(self, before: float) -> bool:
+        if math.isnan(after := self._probe()):
+            warn("after on_epoch the loss fails or is NaN in PyTorch, so it cannot be checked for changes; the job keeps the first loss")
+        return abs(after - before) > _ROUNDING * abs(before)
 
     def _load(self, weights: Path) -> None:
         if not self._first:

@@ -63,8 +63,10 @@ def fit(
         epochs: passes over the data.
         steps: ends the training after this many updates, if need be within an epoch.
         steps_per_epoch: ends each epoch after this many updates, as for endless data. The next goes on with the next batch.
+            epochs and scheduler_step then count these epochs, not passes.
         batch_size: records per step, summed over all workers; by default those of a batch of data.
-        draws: if data are random, the number of epochs that are read ahead and then repeated; by default all, up to 8 GiB.
+        draws: if data are random, the number of epochs that are read ahead and then repeated; by default all,
+            up to 8 GiB unless steps_per_epoch is given.
         scheduler: an LRScheduler that reads no metrics.
         scheduler_step: whether the loop stepped it after each "batch" or "epoch".
         clip_norm: as max_norm of clip_grad_norm_.

@@ -2,6 +2,7 @@
 
 import inspect
 import math
+from collections import deque
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
@@ -83,13 +84,14 @@ def _references(x: Any, name: str) -> dict[str, Any]:
 
 
 def _reachable_numbers(function: object) -> Iterator[tuple[str, str]]:
-    """Yield the names and the values of the Python numbers that a function may read."""
+    """Yield the names and the values of the Python numbers that a function may read, and the lengths of its containers."""
     level, seen = [("step", function)], set[int]()
     for _ in range(_DEPTH):
         new = {id(x): (name, x) for name, x in level if id(x) not in seen}
         seen |= new.keys()
         level = [entry for name, x in new.values() for entry in _references(x, name).items()]
         yield from ((name, repr(x)) for name, x in level if isinstance(x, int | float))
+        yield from ((name, repr(len(x))) for name, x in level if isinstance(x, list | dict | set | deque))
 
 
 def check_stateless(step: Step, batch: Sequence[Tensor], tensors: Mapping[str, Tensor]) -> None:
@@ -118,5 +120,5 @@ def check_stateless(step: Step, batch: Sequence[Tensor], tensors: Mapping[str, T
             "keeps state, or draws other random numbers than those of torch.rand, randn, randint and bernoulli; "
             "workers can do neither"
         )
-    if moved := further.difference(_reachable_numbers(function)):  # these may serve only for logging
-        warn(f"each call changes {min(moved)[0]}, but workers run no Python, so in the job it keeps one value")
+    if moved := further.symmetric_difference(_reachable_numbers(function)):  # these may serve only for logging
+        warn(f"each call changes {min(moved)[0]}, but workers run no Python, so only the trial calls of fit do; in the job it keeps one value")

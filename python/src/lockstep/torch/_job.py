@@ -28,7 +28,7 @@ from lockstep.torch._operators import name_of
 from lockstep.torch._optimizer import Optimizer, check_optimizer
 from lockstep.torch._randomness import job_seed
 from lockstep.torch._reading import Splits
-from lockstep.torch._reference import forward, reference, restored
+from lockstep.torch._reference import reference, restored, seeded_loss
 from lockstep.torch._schedule import Schedule, plain_optimizer
 from lockstep.torch._training import Training
 from lockstep.torch._weights import Weight
@@ -72,6 +72,8 @@ class Job:
         with in_modes(modes_of(training.module)), torch.random.fork_rng(devices=[]):
             network = self._compared_network(self._capture())
             self._compare_last_batch(network)
+            if network.mixes_records:
+                data.permute()
             length = {name: n for name, n in (("epochs", training.epochs), ("steps", training.steps)) if n}
             seed = {"seed": job_seed(self._tensors[name] for name in self._trained)}
             self._write(self._folder, data.arrays, network, seed | length | _batch(data.batch_size) | data.order, random=True)
@@ -86,7 +88,7 @@ class Job:
         """Return what the user's code now gives for the sample, after write; NaN if it fails, as on another device."""
         buffers = {name: x for name, x in self._tensors.items() if not isinstance(x, nn.Parameter)}
         with suppress(Exception), in_modes(self._modes), restored(buffers):
-            return forward(self.step, self._sample).item()
+            return seeded_loss(self.step, self._sample)
         return math.nan
 
     def _sizes(self, records: int) -> list[int]:

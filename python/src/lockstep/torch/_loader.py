@@ -28,6 +28,7 @@ Data: TypeAlias = Dataset[Any] | Iterable[Any]
 _FIRST = 8  # records of a Dataset that are read twice
 _AGAIN = 64  # batches of a DataLoader that are read twice, to notice a generator or a counter of its own
 _CHUNK_BYTES = 1 << 26
+_NESTING = 8  # wrappers around a dataset or a sampler that are searched
 
 
 class Varies(Exception):
@@ -58,11 +59,12 @@ def has_batches(data: Data, *, in_lists: bool) -> bool:
     return isinstance(data, Iterable) and not hasattr(type(data), "__getitem__")
 
 
-def of_batches(data: Any, what: str) -> Source:
+def of_batches(data: Any, what: str, *, several: bool) -> Source:
+    """several says that more than one epoch is wanted."""
     if isinstance(data, list | tuple):
         return Source(once=lambda: data, batches=len(data))
     loader = _unwrapped(data, what)
-    source = Source(draw=lambda epoch: _epoch(loader, epoch))
+    source = Source(draw=lambda epoch: _epoch(loader, epoch, several))
     with suppress(TypeError):  # a stream has no length
         source.batches = len(loader)
     if type(loader).__iter__ is not DataLoader.__iter__:
@@ -72,9 +74,10 @@ def of_batches(data: Any, what: str) -> Source:
         return source
     indices, shuffled = _indices(batcher.sampler)
     source.batch_size, source.shuffled = batcher.batch_size, shuffled and source.collation.separate
-    if indices and source.collation.repeats and shuffled == source.shuffled and not hasattr(loader.dataset, "set_epoch"):
+    by_epoch = any(hasattr(part, "set_epoch") for part in (*parts_of(loader.dataset), *parts_of(loader.collate_fn)))
+    if indices and source.collation.repeats and shuffled == source.shuffled and not by_epoch:
         source.drop_last = batcher.drop_last and shuffled
-        used = _permuted(indices) if shuffled else indices[: len(batcher) * batcher.batch_size]
+        used = permuted(indices) if shuffled else indices[: len(batcher) * batcher.batch_size]
         source.once = lambda: _once(loader, used, batcher.batch_size)
     return source
 
@@ -94,17 +97,21 @@ def continued(source: Source) -> Source:
     return Source(draw=lambda _: stream, shuffled=source.shuffled, batch_size=source.batch_size, collation=source.collation)
 
 
-def _permuted(indices: Sequence[int]) -> list[int]:
+def permuted(indices: Sequence[int]) -> Any:
     """A lane of a job draws from consecutive records, so sorted ones would not meet in a batch as they do in PyTorch."""
-    return [indices[i] for i in np.random.RandomState(0).permutation(len(indices))]
+    order = np.arange(indices.start, indices.stop, indices.step) if isinstance(indices, range) else np.array(indices)
+    np.random.RandomState(0).shuffle(order)
+    return order
 
 
 def parts_of(loader: Any) -> list[Any]:
     """Return a loader with the objects that decide its batches, also those of a DataLoader that it wraps."""
-    loaders = [loader, *(x for x in getattr(loader, "__dict__", {}).values() if isinstance(x, DataLoader))]
-    parts = [getattr(x, name, None) for x in loaders for name in ("batch_sampler", "sampler", "dataset", "collate_fn")]
-    inner = [getattr(x, name, None) for x in parts for name in ("sampler", "dataset")]
-    return list({id(x): x for x in (*loaders, *parts, *inner) if x is not None}.values())
+    parts = [loader, *(x for x in getattr(loader, "__dict__", {}).values() if isinstance(x, DataLoader))]
+    for _ in range(_NESTING):
+        parts += [getattr(x, name, None) for x in parts for name in ("batch_sampler", "sampler", "dataset", "collate_fn")]
+        parts += [one for x in parts if isinstance(x, torch_data.ConcatDataset) for one in x.datasets]
+        parts = list({id(x): x for x in parts if x is not None}.values())
+    return parts
 
 
 def _unwrapped(loader: Any, what: str) -> Any:
@@ -151,19 +158,21 @@ def _indices(sampler: Any) -> tuple[Sequence[int], bool]:
     return [], False
 
 
-def _epoch(loader: Any, epoch: int) -> Iterator[Any]:
-    """Call set_epoch as a training loop does. If the attribute epoch shows the user's value, count from that and restore it."""
-    counting = [(part, getattr(part, "epoch", None)) for part in parts_of(loader) if hasattr(part, "set_epoch")]
-    counting = [(part, first) for part, first in counting if epoch or isinstance(first, int)]
+def _epoch(loader: Any, epoch: int, several: bool) -> Iterator[Any]:
+    """Call set_epoch as a training loop does. If the attribute epoch shows the user's value, count from that and restore it.
+
+    Other objects count from 0. A single draw leaves them alone, because the user's own loop may have set them.
+    """
+    shown = [(part, getattr(part, "epoch", None)) for part in parts_of(loader) if hasattr(part, "set_epoch")]
+    counting = [(part, n if isinstance(n, int) else 0) for part, n in shown if several or epoch or isinstance(n, int)]
     try:
         for part, first in counting:
-            part.set_epoch(first + epoch if isinstance(first, int) else epoch)
+            part.set_epoch(first + epoch)
         for batch in loader:  # noqa: UP028 - yield from would close the user's generator
             yield batch
     finally:
         for part, first in counting:
-            if isinstance(first, int):
-                part.set_epoch(first)
+            part.set_epoch(first)
 
 
 @dataclass
@@ -173,8 +182,8 @@ class _Watched(Dataset[Any]):
     dataset: Any
     collate: Callable[[Any], Any]
 
-    def __getitem__(self, indices: Sequence[int]) -> tuple[Any, bool]:
-        before = global_state()
+    def __getitem__(self, indices: Any) -> tuple[Any, bool]:
+        before, indices = global_state(), indices.tolist() if isinstance(indices, np.ndarray) else indices
         return self.collate(fetch(self.dataset, indices)), global_state() != before
 
 

@@ -38,12 +38,15 @@ class Splits:
         source = self._source("train")
         if not self.batched and training.batch_size is None:
             raise TypeError("batch_size: a Dataset needs one; give it, or a DataLoader")
+        batches = source.batches
         if training.steps_per_epoch:
             if not self.batched:
                 raise TypeError("steps_per_epoch: needs batches; give a DataLoader in place of the Dataset")
             source = _loader.continued(source)
         self.batch_size = training.setting("global_batch") or source.batch_size or 0  # 0 until the first batch is read
         self._read_training(source)
+        if training.steps_per_epoch and batches and source.batch_size:
+            self._check_epoch(math.ceil(batches * source.batch_size / self.batch_size))
         self.train, self.shuffled, padding = self.arrays["train"], source.shuffled, source.collation.padding
         if self.epoch_records() < 2:
             raise InvalidJob(
@@ -66,11 +69,28 @@ class Splits:
     def steps_per_epoch(self) -> int:
         return max(1, math.ceil(self.epoch_records() / self.batch_size))
 
+    def permute(self) -> None:
+        """Store the training records of a Dataset in a random order, as those of a shuffling DataLoader are."""
+        if not self.batched and self._training.changed().get("shuffle") != "none":
+            self._check_space(self.train.size())
+            self.train.reorder(_loader.permuted(range(self.train.records)))
+
+    def _check_epoch(self, per_pass: int) -> None:
+        """Warn if steps_per_epoch changes the meaning of another argument. per_pass are the steps of a pass over the data."""
+        if (length := self._training.steps_per_epoch) == per_pass:
+            return
+        meaning = f"counts periods of {length} steps (steps_per_epoch), not passes over the data, which take {per_pass}"
+        if epochs := self._training.setting("epochs"):
+            warn(f"epochs {meaning}; give steps in its place, {epochs * per_pass} for as many passes")
+        if self._training.scheduler_step == "epoch":
+            warn(f'scheduler_step="epoch" {meaning}; for passes, use "batch" with a LambdaLR of step // {per_pass}')
+
     def _source(self, split: str) -> Source:
         data = self._training.splits[split]
-        return (_loader.of_batches if _loader.has_batches(data, in_lists=self.batched) else _loader.of_records)(
-            data, _what(split)
-        )
+        if not _loader.has_batches(data, in_lists=self.batched):
+            return _loader.of_records(data, _what(split))
+        several = split == "train" and (self._training.setting("epochs") or 1) > 1 and self._training.draws != 1
+        return _loader.of_batches(data, _what(split), several=several)
 
     def _read_training(self, source: Source) -> None:
         restore, needed = snapshot(), self._needed_batches(source)
@@ -102,7 +122,8 @@ class Splits:
             )
         per_epoch, size = self.steps_per_epoch(), self.arrays["train"].size()
         epochs = math.ceil(self._training.total_steps(per_epoch) / per_epoch)
-        draws = min(epochs, self._training.draws or max(1, _DRAWN_BYTES // max(size, 1)))
+        default = epochs if length else max(1, _DRAWN_BYTES // max(size, 1))  # a continued source would lose its later records
+        draws = min(epochs, self._training.draws or default)
         if draws < epochs and not self._training.draws:
             warn(
                 f"data may differ from epoch to epoch, but only {draws} of the {epochs} epochs are drawn, and then repeated; "
