@@ -243,6 +243,10 @@ MODULES: dict[str, Callable[[], tuple[Any, ...]]] = {
         nn.RNN(6, 3, nonlinearity="relu", batch_first=True, bidirectional=True),
     ),
     "sigmoid for an initial state": lambda: (with_state, nn.LSTM(6, 3, batch_first=True), nn.LSTM(6, 3, batch_first=True)),
+    "lstm with its last states": lambda: (
+        lambda x, lstm: torch.cat([(h := lstm(x[:, 0])[1][0])[-2], h[-1]], 1),
+        nn.LSTM(6, 3, 2, batch_first=True, bidirectional=True),
+    ),
     "sigmoid in cells": lambda: (cells, nn.LSTMCell(6, 3), nn.GRUCell(6, 3)),
     "dot_product_attention": lambda: (lambda x, m: m(x[:, 0], x[:, 1, :4]), nn.Transformer(6, 2, 1, 1, 8, 0.0, batch_first=True)),
     "softmax for attention weights": lambda: (

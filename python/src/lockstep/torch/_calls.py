@@ -26,6 +26,9 @@ def exportable(function: Callable[..., Any], args: tuple[Any, ...], options: dic
     """Call a function, or an equivalent where torch.export cannot follow it."""
     if function == Tensor.data.__get__:
         return args[0].detach()
+    if function is torch.lstm:  # PyTorch 2.12 traces the last states as (layers, 1, records, units)
+        output, *states = function(*args, **options)
+        return output, *(x.flatten(0, -3) if x.dim() == 4 else x for x in states)
     classifies = function in (functional.cross_entropy, functional.nll_loss) and args[0].dim() == 2 and args[1].dim() == 1
     if classifies and free_unbacked_symbols(args[0]) and options["weight"] is None and not options.get("label_smoothing"):
         return _of_unknown_classes(args[0].log_softmax(1) if function is functional.cross_entropy else args[0], args[1], options)
