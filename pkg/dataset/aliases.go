@@ -25,6 +25,8 @@ import (
 //		// Lengths has the maximum of each input that holds the length of a record's sequences. Layers see such
 //		// an input as a sequence of that length, with a vocabulary of one token.
 //		Lengths map[string]int
+//		// Finite names the inputs in which -inf is an error; "input" also names the only one. A job derives it from its layers.
+//		Finite []string
 //		// Target names the array to predict; "" means that there is none.
 //		Target string
 //		// Classes is the number of classes of the target; 0 means that it holds numbers.

@@ -177,6 +177,7 @@ func (d *decoder) spec() *Spec {
 		s.Workers.Max = max(s.Lanes, s.Workers.Min)
 	}
 	d.check(s)
+	markFinite(s)
 	return s
 }
 

@@ -103,17 +103,26 @@ func floatArray(shape []int, values ...float64) string {
 	return string(b)
 }
 
-// The classes are a column, (N, 1). An input may hold -inf, as masks do, but its class must be defined.
+// The classes are a column, (N, 1). Only a mask may hold -inf.
 func TestColumnOfClassesAndInfiniteInputs(t *testing.T) {
 	const data = "data={format: arrays, train: train, target: y, classes: 3}"
-	trainedOnArrays(t, floatArray([]int{2, 1}, -1, 1), integerArray([]int{2, 1}, 1, 2), data, "model=[gelu, dense: 8, relu, dense: 3]")
 	infinite := floatArray([]int{2, 1}, math.Inf(-1), 1)
-	write(t, "new.npy", infinite)
-	if got, want := predictedArray(t), integerArray([]int{2}, -1, 2); got != want {
-		t.Errorf("got %q, want %q", got, want)
+	for _, model := range []string{"model=[gelu, dense: 8, relu, dense: 3]", "model=[dense: 8, tanh, dense: 3]"} { // NaN, and saturation
+		trainedOnArrays(t, floatArray([]int{2, 1}, -1, 1), integerArray([]int{2, 1}, 1, 2), data, model)
+		write(t, "new.npy", infinite)
+		if got, want := predictedArray(t), integerArray([]int{2}, -1, 2); got != want {
+			t.Errorf("%s: got %q, want %q", model, got, want)
+		}
 	}
 	if out, err := typed(t, "validate", "job.yaml", "--set", data, "--set", "model=[dense: 3]"); err != nil || !strings.Contains(out, `"0" has 0, "1" has 1`) {
 		t.Errorf("the classes are not counted: %v\n%s", err, out)
+	}
+	write(t, "train/ids.npy", infinite)
+	if _, err := typed(t, "validate", "job.yaml", "--resolved", "--set", data, "--set", "model=[exp, dense: 3]"); err != nil {
+		t.Errorf("a mask: %v", err)
+	}
+	if _, err := typed(t, "validate", "job.yaml", "--set", data, "--set", "model=[flatten, dense: 3]"); err == nil || !strings.Contains(err.Error(), `"ids" has -Inf`) {
+		t.Errorf("an ordinary input: %v", err)
 	}
 }
 

@@ -18,6 +18,7 @@ type encoder struct {
 	ids      int     // the number of tokens or classes; 0 for numbers
 	ignore   *int    // as Arrays.Ignore
 	integers bool    // the numbers were integers, and must stay exact
+	finite   bool    // -inf is an error too
 	longest  int     // of a length; otherwise 0
 	plane    *[]byte // of the record; a length cuts it
 
@@ -33,7 +34,8 @@ func (o *Arrays) newEncoders(m *shard.Manifest) (all []*encoder, planes [][]byte
 		case p.Variable:
 			all = append(all, &encoder{Plane: shard.Plane{Name: p.Name, Count: 1}, shape: []int{1}, longest: p.Count, plane: &planes[i]})
 		case i < len(m.Input.Features):
-			all = append(all, &encoder{Plane: p, shape: m.Input.Features[i].Shape, ids: m.Input.Features[i].Tokens, out: planes[i]})
+			finite := slices.Contains(o.Finite, p.Name) || len(m.Input.Features) == 1 && slices.Contains(o.Finite, loneName)
+			all = append(all, &encoder{Plane: p, shape: m.Input.Features[i].Shape, ids: m.Input.Features[i].Tokens, finite: finite, out: planes[i]})
 		case p.Role == shard.RoleMask:
 			all[i-1].ignore, all[i-1].mask = o.Ignore, planes[i]
 		default:
@@ -69,7 +71,7 @@ func (e *encoder) numbers(values []float64) int {
 		limit = maxExact
 	}
 	for i, v := range values {
-		if !(math.Abs(v) <= limit) && !(math.IsInf(v, -1) && e.Role == shard.RoleX) { // an additive mask has -inf
+		if !(math.Abs(v) <= limit) && !(math.IsInf(v, -1) && e.Role == shard.RoleX && !e.finite) { // an additive mask has -inf
 			return i
 		}
 		binary.LittleEndian.PutUint32(e.out[4*i:], math.Float32bits(float32(v)))
