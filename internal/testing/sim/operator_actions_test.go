@@ -67,6 +67,9 @@ func (o *operator) revoke() {
 // followerLag is the time in which followers apply what the leader has committed.
 const followerLag = 300 * time.Millisecond
 
+// dismissalLag is the time in which a coordinator that has missed its removal misses its leader, and asks the others.
+const dismissalLag = 5 * time.Second
+
 func (o *operator) backupFile() string { return filepath.Join(o.dir, "jobs.backup") }
 
 // backUp always writes the same file, as cron would. If it fails for a lost model, the file must keep what it had.
@@ -144,7 +147,9 @@ func (o *operator) removeServer(s *server) {
 	o.t.Log("remove", s.id)
 	o.must(o.admin.RemoveCoordinator(o.ctx(), s.id))
 	if time.Sleep(followerLag); o.enter(o.member, s) == nil {
-		o.t.Errorf("%s still serves users, although it learns of no revocations", s.id)
+		if time.Sleep(dismissalLag); o.enter(o.member, s) == nil { // Raft tells it only if its replication is not in a backoff
+			o.t.Errorf("%s still serves users, although it learns of no revocations", s.id)
+		}
 	}
 	o.halt(s)
 	s.out = true

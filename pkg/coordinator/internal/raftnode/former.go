@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
+	"time"
 
 	"github.com/hashicorp/raft"
 )
@@ -90,11 +92,41 @@ func (n *Node) removed(g greeting) bool {
 // WatchGroup returns an error as soon as this node learns that its group has continued without it, or else nil when ctx
 // ends. The node must then stop, and does not start again.
 func (n *Node) WatchGroup(ctx context.Context) error {
-	select {
-	case d := <-n.streams.dismissed:
-		return errors.Join(n.dismissed(d), n.store.Set(d.key(), []byte(d.by)))
-	case <-ctx.Done():
-		return nil
+	for {
+		select {
+		case d := <-n.streams.dismissed:
+			return errors.Join(n.dismissed(d), n.store.Set(d.key(), []byte(d.by)))
+		case <-ctx.Done():
+			return nil
+		case <-time.After(greetEvery):
+			if n.LeaderAddress() == "" && n.NotMember() == "" {
+				n.greetAll(ctx)
+			}
+		}
+	}
+}
+
+// greetEvery is the interval in which a member without a leader asks whether it still belongs to the group.
+const greetEvery = time.Second
+
+// greetAll opens a new connection to each other member. Only a handshake dismisses a node, and Raft asks for
+// votes over the connections that it has.
+func (n *Node) greetAll(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, RPCTimeout)
+	defer cancel()
+	var calls sync.WaitGroup
+	for id, address := range n.Members() {
+		if id != n.conf.ID {
+			calls.Go(func() { n.greet(ctx, id, address) })
+		}
+	}
+	calls.Wait()
+}
+
+// greet makes only the handshake of a connection. Raft logs the failures of its own calls.
+func (n *Node) greet(ctx context.Context, id, address string) {
+	if conn, err := n.streams.call(ctx, id, address); err == nil {
+		conn.Close()
 	}
 }
 

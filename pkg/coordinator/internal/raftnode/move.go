@@ -49,11 +49,7 @@ func (n *Node) announce(ctx context.Context, members Peers) {
 	defer cancel()
 	var calls sync.WaitGroup
 	defer calls.Wait()
-	call := func(id, address string) {
-		if conn, err := n.streams.call(ctx, id+movedMark, address); err == nil { // Raft logs the failures of its own calls
-			conn.Close()
-		}
-	}
+	call := func(id, address string) { n.greet(ctx, id+movedMark, address) }
 	for id, address := range members {
 		if id == n.conf.ID {
 			continue
