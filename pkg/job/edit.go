@@ -60,6 +60,9 @@ func (s *Spec) Keys(path string) (keys []string) {
 
 // node returns the value at a path, or nil.
 func (s *Spec) node(path string) *node {
+	if s.source == nil { // it was not decoded
+		return nil
+	}
 	n := s.source.root
 	for n != nil && path != "" {
 		n, path = n.step(path)
