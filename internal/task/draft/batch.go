@@ -9,5 +9,5 @@ const BatchLossField = "loss.composed.batch"
 // is then another loss, and lanes cannot take local steps.
 func BatchDefinesLoss(s *job.Spec) bool {
 	entries, _ := s.Value(BatchLossField).([]any)
-	return len(entries) > 0 || s.Contrastive()
+	return len(entries) > 0 || s.Net.Loss.Kind == "contrastive" || s.Contrastive()
 }
