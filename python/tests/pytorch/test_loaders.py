@@ -98,6 +98,11 @@ def test_draws_are_bounded(monkeypatch: pytest.MonkeyPatch) -> None:
         assert read(loader).order == {"draws": 2}
     assert read(loader, draws=3).train.records == 66
     assert read((X + i for i in count()), 9, period=1).order["draws"] == 9
+    finite = D.DataLoader(X, 2)
+    with pytest.warns(UserWarning, match="of the 500 epochs are drawn"):
+        assert len(finite) <= read(finite, None, 500, period=1).order["draws"] < 500
+    with pytest.warns(UserWarning, match="first 4 records"):
+        read(finite, None, 500, period=1, draws=2)
     assert read((X[:4] + i for i in count()), None, 5).train.records == 20
 
 

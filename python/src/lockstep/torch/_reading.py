@@ -1,6 +1,7 @@
 """Reads the training, validation and test data of a call into the folder of its job."""
 
 import math
+import re
 import shutil
 from collections.abc import Iterable
 from pathlib import Path
@@ -38,15 +39,15 @@ class Splits:
         source = self._source("train")
         if not self.batched and training.batch_size is None:
             raise TypeError("batch_size: a Dataset needs one; give it, or a DataLoader")
-        batches = source.batches
+        self._pass_records = (source.batches or 0) * (source.batch_size or 0)  # of one pass over the data; 0 if unknown
         if training.steps_per_epoch:
             if not self.batched:
                 raise TypeError("steps_per_epoch: needs batches; give a DataLoader in place of the Dataset")
             source = _loader.continued(source)
         self.batch_size = training.setting("global_batch") or source.batch_size or 0  # 0 until the first batch is read
         self._read_training(source)
-        if training.steps_per_epoch and batches and source.batch_size:
-            self._check_epoch(math.ceil(batches * source.batch_size / self.batch_size))
+        if training.steps_per_epoch and self._pass_records:
+            self._check_epoch(math.ceil(self._pass_records / self.batch_size))
         self.train, self.shuffled, padding = self.arrays["train"], source.shuffled, source.collation.padding
         if self.epoch_records() < 2:
             raise InvalidJob(
@@ -71,7 +72,9 @@ class Splits:
 
     def permute(self) -> None:
         """Store the training records of a Dataset in a random order, as those of a shuffling DataLoader are."""
-        if not self.batched and self._training.changed().get("shuffle") != "none":
+        changed = self._training.changed()
+        by_position = any(key.startswith("data") and re.search(r"\b(skip|take)\b", f"{key} {changed[key]}") for key in changed)
+        if not self.batched and changed.get("shuffle") != "none" and not by_position:
             self._check_space(self.train.size())
             self.train.reorder(_loader.permuted(range(self.train.records)))
 
@@ -122,9 +125,12 @@ class Splits:
             )
         per_epoch, size = self.steps_per_epoch(), self.arrays["train"].size()
         epochs = math.ceil(self._training.total_steps(per_epoch) / per_epoch)
-        default = epochs if length else max(1, _DRAWN_BYTES // max(size, 1))  # a continued source would lose its later records
-        draws = min(epochs, self._training.draws or default)
-        if draws < epochs and not self._training.draws:
+        # A continued source needs the draws of one pass, or it would lose its later records.
+        least = min(epochs, math.ceil(self._pass_records / records) or epochs) if length else 1
+        draws = min(epochs, self._training.draws or max(least, _DRAWN_BYTES // max(size, 1)))
+        if draws < least:
+            warn(f"draws={draws} repeats the first {draws * records} records, and leaves out the others; draws={least} reads them")
+        elif draws < epochs and not self._training.draws:
             warn(
                 f"data may differ from epoch to epoch, but only {draws} of the {epochs} epochs are drawn, and then repeated; "
                 f"draws={epochs} writes all, {epochs * size / 1e9:.0f} GB. The field augment of a job needs no space"
