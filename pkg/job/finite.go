@@ -31,7 +31,7 @@ func markFinite(s *Spec) {
 		case "dense", "conv1d", "conv2d", "conv_transpose2d", "attention", "rnn", "lstm", "gru", "batch_norm", "layer_norm", "rms_norm", "group_norm", "l2_norm":
 			arrays.Finite = union(arrays.Finite, inputs)
 		case "flatten", "reshape", "transpose", "permute", "expand", "pad", "concat", "identity", "add", "subtract", "multiply", "scale", "positions",
-			"pack", "unpack", "leaky_relu", "dropout", "spatial_dropout", "gaussian_noise", "upsample", "avg_pool", "global_avg_pool":
+			"leaky_relu", "dropout", "spatial_dropout", "gaussian_noise", "upsample", "avg_pool", "global_avg_pool":
 			last = inputs
 		case "divide":
 			if len(n.From) < 2 {
