@@ -146,10 +146,11 @@ func (o *operator) shrink() {
 func (o *operator) removeServer(s *server) {
 	o.t.Log("remove", s.id)
 	o.must(o.admin.RemoveCoordinator(o.ctx(), s.id))
-	if time.Sleep(followerLag); o.enter(o.member, s) == nil {
-		if time.Sleep(dismissalLag); o.enter(o.member, s) == nil { // Raft tells it only if its replication is not in a backoff
-			o.t.Errorf("%s still serves users, although it learns of no revocations", s.id)
-		}
+	if time.Sleep(followerLag); s.boots > 1 && o.enter(o.member, s) == nil {
+		time.Sleep(dismissalLag) // after a restart, Raft's replication to it may be in a backoff
+	}
+	if o.enter(o.member, s) == nil {
+		o.t.Errorf("%s still serves users, although it learns of no revocations", s.id)
 	}
 	o.halt(s)
 	s.out = true

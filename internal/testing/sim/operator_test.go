@@ -101,6 +101,7 @@ type server struct {
 	hostName string
 	peers    map[string]string // as at its first start
 	joins    bool
+	boots    int
 }
 
 // operate starts a cluster, and checks it after each action of a plan.
@@ -176,6 +177,7 @@ func (o *operator) config(s *server) coordinator.Config {
 }
 
 func (o *operator) boot(s *server) {
+	s.boots++
 	conf := o.config(s)
 	ctx, stop := context.WithCancel(context.Background())
 	p := &process{port: o.net.Port(s.host()), stop: stop, done: make(chan error, 1)}
