@@ -167,6 +167,8 @@ func (o options) report(ctx context.Context) error {
 		if addEstimates(timed); len(timed) > 0 {
 			fmt.Fprintf(&page, "- The %s jobs were timed at commit %s on %s.\n", s.name,
 				distinct(timed, func(t timing) string { return t.Commit }), distinct(timed, func(t timing) string { return t.CPU }))
+		} else {
+			fmt.Fprintf(&page, "- The %s jobs have no timing yet.\n", s.name)
 		}
 		all = append(all, timed...)
 	}
