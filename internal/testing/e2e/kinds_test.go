@@ -68,6 +68,9 @@ func smallJobs() [][2]string {
 		case "activation":
 			jobs = append(jobs, [2]string{onValues, "model=[{dense: 4}, " + e.Name + ", {dense: 1}]"})
 		case "optimizer", "schedule":
+			if e.Name == "table" { // it has no default
+				e.Name = "{table: {factors: [1, 0.5]}}"
+			}
 			jobs = append(jobs, [2]string{onTwo, e.Class + "=" + e.Name})
 		}
 	}

@@ -85,11 +85,11 @@ func (p headFitter) checkGlobalBatch(needs string) {
 	case !p.Recipe.Supervised:
 		p.errs.Addf(path, "contrastive needs the supervised recipe; remove the recipe")
 	case p.Spec.LocalSteps != nil:
-		p.errs.Addf(path, needs+"but with local_steps every lane trains by itself; remove local_steps")
+		p.errs.Addf(path, "%sbut with local_steps every lane trains by itself; remove local_steps", needs)
 	case p.Spec.InTurns:
-		p.errs.Addf(path, needs+"but workers.records splits it; remove workers.records, and lower global_batch or add workers if memory is short")
+		p.errs.Addf(path, "%sbut workers.records splits it; remove workers.records, and lower global_batch or add workers if memory is short", needs)
 	case p.Spec.GlobalBatch == 1 && p.Spec.Loss.Kind != objective.CustomLoss:
-		p.errs.Addf(path, needs+"but that has one record; raise global_batch")
+		p.errs.Addf(path, "%sbut that has one record; raise global_batch", needs)
 	}
 }
 
