@@ -13,8 +13,9 @@ SOURCE = Path(__file__).parents[1] / "src"
 def names() -> list[str]:
     found = set()
     for package in ("lockstep", "lockstep.torch"):
-        for node in parse(package + ".__init__"):
-            if isinstance(node, ast.ImportFrom):
+        top = parse(package + ".__init__")
+        for node in top + [inner for outer in top if isinstance(outer, ast.With) for inner in outer.body]:
+            if isinstance(node, ast.ImportFrom) and node.module != package:
                 exported = {alias.name for alias in node.names if not alias.asname}
                 found.update(line for line in members(package, parse(node.module)) if line.split()[1] in exported)
             else:
