@@ -78,7 +78,7 @@ func Of(t *nn.Trainer, from Source) *Loop {
 	return New(t, nil, from)
 }
 
-// Join makes the loop that of a member of a ring. The pipeline is that of l.Learner, or nil in a ring of one.
+// Join connects the loop to a ring. The pipeline must belong to l.Learner, or be nil in a ring of one.
 func (l *Loop) Join(ring *overlap.Pipeline, v *verify.Verifier, times *timeline.Recorder) {
 	if l.ring, l.verifier, l.times = ring, v, times; ring == nil {
 		l.Learner.ShareWith(nil)

@@ -16,7 +16,7 @@ import (
 const (
 	// A job of fewer than shortRun steps gets shortMomentum.
 	shortRun, shortMomentum = 5000, 0.8
-	// muonWidth is that of the widest networks on which maxMuonRate was measured. The spectral norm of an update
+	// muonWidth is the largest network width at which maxMuonRate was measured. The spectral norm of an update
 	// grows with the root of the width, so the default rate of wider ones falls with it.
 	muonWidth = 128
 )

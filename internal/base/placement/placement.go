@@ -28,7 +28,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/cost"
 )
 
-// Job is what placement knows of a job.
+// Job holds the cost, limits and measurements of a job.
 type Job struct {
 	// Cost is unknown if it has no operations. Then the job takes all workers.
 	Cost cost.Job
@@ -49,7 +49,7 @@ type Job struct {
 	measured, waitFactor float64
 }
 
-// Worker is what placement knows of a worker. Measurements are zero if unknown.
+// Worker describes a candidate for a ring. Measurements are zero if unknown.
 type Worker struct {
 	cost.Worker
 	ID, Machine string

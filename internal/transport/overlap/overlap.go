@@ -67,7 +67,7 @@ type Learner interface {
 //
 // Its goroutine, or the caller if the ranks are near, runs the ring operations in the order of
 // the buckets, which is the same on all ranks. It handles one step at a time, and cannot be
-// used after an error. A step is Begin, Ready for each bucket, and Wait. A nil Pipeline is that of a rank that
+// used after an error. A step is Begin, Ready for each bucket, and Wait. A nil Pipeline stands for a rank that
 // trains alone: there these do nothing.
 type Pipeline struct {
 	ring    Ring
