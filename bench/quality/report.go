@@ -22,7 +22,7 @@ Run at commit %s, with the trainings in [quality.jsonl](quality.jsonl) and the t
 
 The machines have 8 cores and links of 1 Gbit/s. **They are emulated on one host, by time dilation**: real workers with TLS run a few steps, each on a
 fraction of a core and on a link that is slower by the same factor. The quality is that of the whole job. See [the method and its limits](../quality/README.md).
-Every gain is over the best one-machine job with the same optimizer and precision. The long jobs take over an hour on one core, and the others about ten minutes.
+Every gain is over the best one-machine job with the same optimizer and precision. The long jobs are sized for an hour on one core, and the others take about ten minutes.
 
 `
 
