@@ -98,10 +98,10 @@ func TestGGUFKeepsTheTemplateAfterTexts(t *testing.T) {
 
 // Release 0.5 refuses a job with the newest data.rules.
 func TestAModelOfFormattedChatsNamesItsReader(t *testing.T) {
-	for prompt, reader := range map[string]string{`<start_of_turn>user\na<end_of_turn>\n<start_of_turn>model\n`: "0.6", "a": ""} {
+	for prompt, reader := range map[string]string{`<start_of_turn>user\na<end_of_turn>\n<start_of_turn>model\n`: "0.7", "a": ""} {
 		m, _ := startOf(t, family("gemma3"), `{"prompt": "`+prompt+`", "completion": "b"}`, "")
-		metadata := valueOf((&Provenance{Edition: 8}).Metadata(m.Job(), m.Data()))(t)
-		if got := metadata[startmodel.MetaReader]; got != reader || strings.Contains(metadata[metaJob], "rules: 4") != (reader != "") {
+		metadata := valueOf((&Provenance{Edition: 9}).Metadata(m.Job(), m.Data()))(t)
+		if got := metadata[startmodel.MetaReader]; got != reader || strings.Contains(metadata[metaJob], "rules: 5") != (reader != "") {
 			t.Errorf("%s: the reader is %q, want %q; the job is\n%s", prompt, got, reader, metadata[metaJob])
 		}
 	}

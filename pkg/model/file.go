@@ -2,13 +2,13 @@ package model
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"slices"
 
-	"github.com/lockstep-ml/lockstep/internal/base/rules"
 	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/internal/startmodel"
 	"github.com/lockstep-ml/lockstep/internal/storage/hub"
@@ -145,6 +145,8 @@ func Metadata(spec *job.Spec, data *shard.Manifest) (map[string]string, error) {
 // oldestReader returns the value of startmodel.MetaReader for a model, or "" if every release either reads it
 // correctly or refuses it.
 func oldestReader(spec *job.Spec, fit *shard.Fit, learned *HeldOut) string {
+	// A file that names its reader also states its rules, which earlier releases refuse.
+	ofRules := map[int]string{4: "0.6", 5: "0.7"}[spec.Data.Rules()]
 	switch {
 	case (spec.Net.Int8 || spec.Net.Mixed) && bytes.Contains(spec.Canonical(), []byte("constant:exact:")): // 0.6 quantizes these tensors
 		return "0.7"
@@ -152,13 +154,10 @@ func oldestReader(spec *job.Spec, fit *shard.Fit, learned *HeldOut) string {
 		slices.ContainsFunc(fit.Columns, func(c shard.Column) bool { return c.Type == "vector" }),
 		learned != nil && learned.Anomalies != nil && learned.Anomalies.Sample.SumsErrors(), // 0.5 refuses the sample
 		fit.Time != nil && cell.EqualParts(fit.Time.Part) > 0:                               // 0.5 takes them for weeks or months
-		return "0.6"
+		return cmp.Or(ofRules, "0.6")
 	case learned != nil && learned.Anomalies != nil && learned.Anomalies.Sample != nil, // 0.4 scores without the sample
 		fit.Time != nil && fit.Time.Part != "": // 0.4 takes quarters and weeks for months
-		if rules.Version(spec.Data.Rules()).ChecksGuesses() { // the file states rules that 0.5 refuses
-			return "0.6"
-		}
-		return "0.5"
+		return cmp.Or(ofRules, "0.5")
 	}
 	return ""
 }

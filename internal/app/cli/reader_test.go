@@ -56,9 +56,11 @@ func TestNewModelsNameTheirReader(t *testing.T) {
 	const series = "format: series, window: 4, columns: {v: ignore}, "
 	for data, reader := range map[string]string{
 		series + "time: [year, quarter], rules: 3":                            "0.5",
-		series + "time: [year, quarter]":                                      "0.6", // 0.5 refuses the rules that it states
+		series + "time: [year, quarter]":                                      "0.7",
+		series + "time: [year, quarter], rules: 4":                            "0.6", // 0.5 refuses the rules that it states
 		series + "time: [year, period], per_year: 5, missing: last, rules: 3": "0.6",
-		"format: table, columns: {v: vector}":                                 "0.6",
+		"format: table, columns: {v: vector}":                                 "0.7",
+		"format: table, columns: {v: vector}, rules: 4":                       "0.6",
 		"format: table, columns: {v: list}":                                   "",
 	} {
 		write(t, "job.yaml", "name: q\ndata: {train: t.csv, target: y, "+data+"}\n"+

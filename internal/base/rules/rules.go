@@ -5,7 +5,8 @@
 //	1        up to 0.3
 //	2        0.4
 //	3        0.5
-//	4        from 0.6 on
+//	4        0.6
+//	5        from 0.7 on
 //
 // A job has the newest version unless data.rules names another. The job in a model file names its version,
 // unless the edition in its provenance implies it: all releases of an edition write the same file.
@@ -24,7 +25,7 @@ const (
 	// First is the oldest version.
 	First Version = 1
 	// Newest is the version of new jobs.
-	Newest Version = 4
+	Newest Version = 5
 	// Unstated is the version of a model file that names none, and has no edition.
 	Unstated Version = 2
 )
@@ -32,14 +33,16 @@ const (
 // Stored returns the version of a model file. stated is data.rules of its job, and edition that of its
 // provenance; each is 0 if the file lacks it.
 func Stored(stated Version, edition int) Version {
-	const lastOfFirst, lastOfSecond, lastOfThird = 5, 6, 7
+	const lastOfFirst, lastOfSecond, lastOfThird, lastOfFourth = 5, 6, 7, 8
 	switch {
 	case stated != 0:
 		return stated
 	case 0 < edition && edition <= lastOfFirst:
 		return First
-	case edition > lastOfThird:
+	case edition > lastOfFourth:
 		return Newest
+	case edition > lastOfThird:
+		return 4
 	case edition > lastOfSecond:
 		return 3
 	}
@@ -99,3 +102,10 @@ func (v Version) ChecksGuesses() bool { return v.since(4) }
 // held-out conversation gets the system message and the template arguments of training. Otherwise the first gets a
 // second end token or template, and the second has only its own.
 func (v Version) ChatsAsInGeneration() bool { return v.since(4) }
+
+// MembersAreColumns reports whether the members of a JSON object in a record are columns, such as customer.age.
+// Otherwise the object is one column of JSON text.
+func (v Version) MembersAreColumns() bool { return v.since(5) }
+
+// NullsOfSQL reports whether \N, the NULL in exports of MySQL and PostgreSQL, is missing by default. Otherwise it is a word.
+func (v Version) NullsOfSQL() bool { return v.since(5) }

@@ -24,3 +24,6 @@ func MissingNumber(field string) bool {
 func IsZeroDash(field string) bool {
 	return strings.HasPrefix(field, " - ") && strings.TrimSpace(field) == "-"
 }
+
+// NullOfSQL is NULL in the exports of MySQL and PostgreSQL.
+const NullOfSQL = `\N`
