@@ -109,3 +109,7 @@ func (v Version) MembersAreColumns() bool { return v.since(5) }
 
 // NullsOfSQL reports whether \N, the NULL in exports of MySQL and PostgreSQL, is missing by default. Otherwise it is a word.
 func (v Version) NullsOfSQL() bool { return v.since(5) }
+
+// ReviewsColumns reports whether inference finds lists of numbers such as 4,27, images in a subfolder, and short texts whose
+// words predict the target. Otherwise the first are decimals, and the others identifiers or categories.
+func (v Version) ReviewsColumns() bool { return v.since(5) }
