@@ -173,7 +173,7 @@ func TestBadLanguageLines(t *testing.T) {
 		`{"text": "a"`:                     "not valid JSON",
 		`["a"]`:                            "not a JSON object",
 		`{"question": "a", "answer": "b"}`: "answer, question",
-		`{"text": 1}`:                      `"text" is not a string`,
+		`{"text": [1]}`:                    `"text" is not a string`,
 		`{"prompt": "a"}`:                  `"completion" is missing`,
 		`{"prompt": "a", "completion": "b", "label": false}`:                "marks a bad answer",
 		`{"prompt": "a", "completion": "b", "label": 0}`:                    `"label": 0, which marks a bad answer`,

@@ -56,7 +56,7 @@ func (k Keys) Parse(record []byte) (e Example, err error) {
 	case has("completion"):
 		err = e.readCompletion(object, k.PromptsOnly)
 	case has("text"):
-		if e.Text, err = object.text("text"); err == nil && !object.lacks("tools") {
+		if e.Text, err = object.content("text"); err == nil && !object.lacks("tools") {
 			err = errors.New(`has "tools" beside "text"; tools belong to a conversation`)
 		}
 		e.noteUnread("", object)
@@ -145,18 +145,17 @@ func asFunctions(tools []value) value {
 // readAlpaca reads an instruction, its input and the output, as LLaMA-Factory does: a line break is
 // between the first two, and "history" has earlier pairs. Dolly calls the last two context and response.
 func (e *Example) readAlpaca(object fields, optional bool) error {
-	var history [][]string
-	if pairs := unquoted(object.take("history")); len(pairs) > 0 && json.Unmarshal(pairs, &history) != nil ||
-		slices.ContainsFunc(history, func(pair []string) bool { return len(pair) != 2 }) {
+	history, ok := historyOf(object.take("history"))
+	if !ok {
 		return errors.New(`"history" must be a list like [["question", "answer"]]`)
 	}
 	outputKey := object.first("output", "response")
 	if e.Unanswered = !object.has(outputKey); e.Unanswered && !optional && object[outputKey] == nil {
 		return errors.New(`has "instruction", but no "output"; add the answer to learn`)
 	}
-	instruction, err1 := object.text("instruction")
-	input, err2 := object.text(object.first("input", "context"))
-	output, err3 := object.text(outputKey)
+	instruction, err1 := object.content("instruction")
+	input, err2 := object.content(object.first("input", "context"))
+	output, err3 := object.content(outputKey)
 	if instruction != "" && input != "" {
 		instruction += "\n"
 	}
@@ -167,6 +166,27 @@ func (e *Example) readAlpaca(object fields, optional bool) error {
 		e.Messages = e.Messages[:len(e.Messages)-1]
 	}
 	return cmp.Or(err1, err2, err3)
+}
+
+// historyOf returns the pairs of a list, which may be in a string, or absent.
+func historyOf(v value) (history [][]string, ok bool) {
+	var pairs [][]value
+	if v = unquoted(v); len(v) > 0 && json.Unmarshal(v, &pairs) != nil {
+		return nil, false
+	}
+	for _, pair := range pairs {
+		if len(pair) != 2 {
+			return nil, false
+		}
+		texts := make([]string, 2)
+		for i, v := range pair {
+			if texts[i], ok = contentOf(v); !ok && string(v) != "null" {
+				return nil, false
+			}
+		}
+		history = append(history, texts)
+	}
+	return history, true
 }
 
 // readRating refuses an answer that is rated as bad, as in data for KTO.

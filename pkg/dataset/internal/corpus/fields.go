@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
+	"strings"
 
 	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
 )
@@ -47,6 +48,23 @@ func (f fields) text(key string) (string, error) {
 		return "", fmt.Errorf("%q is not a string", key)
 	}
 	return text, nil
+}
+
+// content is text for a prompt or an answer, which may also be a number or a boolean.
+func (f fields) content(key string) (string, error) {
+	if text, ok := contentOf(f[key]); ok {
+		delete(f, key)
+		return text, nil
+	}
+	return f.text(key)
+}
+
+// contentOf returns a string, or a number or a boolean as it is written.
+func contentOf(v value) (text string, ok bool) {
+	if len(v) > 0 && strings.IndexByte("-0123456789tf", v[0]) >= 0 {
+		return string(v), true
+	}
+	return textOf(v)
 }
 
 // scalar returns a value to compare with numbers and booleans.

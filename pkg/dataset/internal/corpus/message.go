@@ -13,7 +13,7 @@ import (
 // addMessages reads a list of messages or, if a role is given, a string.
 func (e *Example) addMessages(object fields, key, role string) error {
 	given := object.take(key)
-	if text, ok := textOf(given); ok && role != "" {
+	if text, ok := contentOf(given); ok && role != "" {
 		e.Messages = append(e.Messages, tokenizer.Message{Role: role, Content: text})
 		return nil
 	}
@@ -114,7 +114,7 @@ func callsOf(v value) tokenizer.JSON {
 // have LLaMA-Factory's parts for reasoning and calls. The result of a tool may be any JSON.
 func readContent(content value, m *tokenizer.Message) error {
 	var ok bool
-	if m.Content, ok = textOf(content); ok {
+	if m.Content, ok = contentOf(content); ok {
 		return nil
 	}
 	parts, ok := listOf(content)
@@ -130,7 +130,11 @@ func readContent(content value, m *tokenizer.Message) error {
 		part := objectOf(item)
 		kind, _ := textOf(part["type"])
 		given := part[part.first("text", "value")]
-		switch text, ok := textOf(given); {
+		text, ok := textOf(given)
+		if !ok && m.Role != "tool" {
+			text, ok = contentOf(given)
+		}
+		switch {
 		case strings.Contains(kind, "image"), strings.Contains(kind, "audio"), strings.Contains(kind, "video"):
 			return fmt.Errorf("has a part of type %q; %s", wording.Clip(kind), textOnly)
 		case ok && (kind == "text" || kind == "input_text" || kind == "output_text"):
