@@ -78,3 +78,18 @@ def test_index() -> None:
     assert rows(frame.set_axis(pd.to_datetime(["2024-01-31"]))) == [["index", "y"], ["2024-01-31", "1"]]
     with pytest.raises(lockstep.InvalidJob, match="name of its own"):
         rows(pd.concat([frame, frame], axis=1))
+
+
+@pytest.mark.parametrize("library", [pd, pl])
+def test_members_of_objects_are_columns(library: object) -> None:
+    ages, cities = [None if i % 7 == 0 else 20.5 + i for i in range(40)], [None if i % 7 == 0 else "ab"[i % 2] for i in range(40)]
+    others = {"note": ['x, "y"\nz', "w"] * 20, "y": [i * i % 31 + 0.5 for i in range(40)]}
+    nested = library.DataFrame({"c": [age and {"age": age, "home": {"city": city}} for age, city in zip(ages, cities, strict=True)], **others})
+    flat = library.DataFrame({"c.age": ages, "c.home.city": cities, **others})
+    lockstep.train(nested, target="y", out="m.safetensors", workers=1, overrides={"epochs": 1})
+    with lockstep.Model("m.safetensors") as model:
+        want = model.predict(flat)["value"].to_list()
+        assert len(set(want)) > 30
+        got = model.predict(nested, keep=["c.age"])
+        assert (got["value"].to_list(), got["c.age"].to_list()) == (want, ages)
+        assert model.predict(nested.head(1))["value"].to_list() == want[:1]

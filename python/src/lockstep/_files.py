@@ -7,7 +7,7 @@ from pathlib import Path
 
 from lockstep._connection import StrPath
 from lockstep._errors import InvalidJob
-from lockstep._frames import DataFrame, is_frame, write_csv
+from lockstep._frames import DataFrame, is_frame, write_table
 
 Source = StrPath | DataFrame
 
@@ -31,7 +31,7 @@ def collect(
             files.update(_below(name, Path(source)))
         elif is_frame(source):
             files[name] = scratch / f"{n}.csv"
-            categories[name] = write_csv(source, files[name])
+            categories[name] = write_table(source, files[name])
         else:
             raise TypeError(f"files[{name!r}]: expected a path, or a DataFrame of pandas or polars, got {type(source).__name__}")
     replaced = {os.path.normpath(name) for name in (*given, *files)}

@@ -1,8 +1,10 @@
-"""Writes DataFrames of pandas and polars as CSV, without importing either."""
+"""Writes DataFrames of pandas and polars as CSV or JSON Lines, without importing either."""
 
 import datetime
 import json
+import re
 import sys
+from collections.abc import Iterator
 from pathlib import Path
 from typing import Any, Protocol
 
@@ -10,6 +12,8 @@ from lockstep._errors import InvalidJob
 
 # A categorical column of more texts than this is left to the cluster, which may give it an embedding.
 _MAX_TEXT_CATEGORIES = 100
+
+_FIELD = re.compile(r'(?:((?:"[^"]*")+)|([^,\n]*))([,\n])')  # of CSV: quoted or plain, and what ends it
 
 
 class DataFrame(Protocol):
@@ -34,6 +38,47 @@ def is_frame(value: object) -> bool:
 def collected(frame: Any) -> Any:
     """Return frame, or the rows of a LazyFrame."""
     return frame if is_pandas(frame) else frame.lazy().collect()
+
+
+def holds_objects(column: Any) -> bool:
+    """Report whether a column has dicts or structs."""
+    if _is(column, "polars", "Series"):
+        return bool(column.dtype == sys.modules["polars"].Struct)
+    return column.dtype.kind == "O" and any(isinstance(value, dict) for value in column)
+
+
+def write_table(frame: Any, path: Path) -> list[str]:
+    """Like write_csv, but a frame with objects becomes JSON Lines, whose reader makes columns of the members as the job asks.
+
+    The program recognizes that format whatever the file is called.
+    """
+    categories = write_csv(frame := collected(frame), path)
+    if objects := {str(name) for name in frame.columns if holds_objects(frame[name])}:
+        rows = _csv_rows(path.read_bytes().decode())
+        names = next(rows)
+        with path.open("w", encoding="utf-8") as file:
+            for row in rows:
+                record = {name: _object(cell) if name in objects else cell for name, cell in zip(names, row, strict=True)}
+                print(json.dumps(record, ensure_ascii=False), file=file)
+    return categories
+
+
+def _csv_rows(text: str) -> Iterator[list[str]]:
+    """Yield the rows that write_csv wrote. The module csv limits the length of a cell, for the whole process."""
+    row = []
+    for field in _FIELD.finditer(text):
+        row.append(field[1][1:-1].replace('""', '"') if field[1] else field[2])
+        if field[3] == "\n":
+            yield row
+            row = []
+
+
+def _object(cell: str) -> object:
+    """Return the object that a cell holds, without the numbers that JSON lacks, or else the cell."""
+    try:
+        return json.loads(cell, parse_constant=lambda word: None if word == "NaN" else word) if cell.startswith("{") else cell
+    except ValueError:
+        return cell
 
 
 def write_csv(frame: Any, path: Path) -> list[str]:

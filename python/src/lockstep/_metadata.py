@@ -11,6 +11,7 @@ from lockstep._connection import StrPath
 _MAX_HEADER = 100_000_000  # bytes, as safetensors defines
 _NAME = r'("(?:[^"\\]|\\.)*"|[^,}]+)'
 _OUTPUT = re.compile(rf"\{{from: {_NAME}, target: {_NAME}")  # in the canonical form of a job
+_KEYS = re.compile(r", (?:time|by|item|rating|words): (\[[^]]*]|[^,}]+)")
 
 
 def read_metadata(model: StrPath) -> dict[str, str]:
@@ -52,6 +53,17 @@ def column_types(metadata: Mapping[str, str]) -> dict[str, str]:
     """Return the type of each column that a model reads or predicts."""
     fit = _decoded(metadata, "lockstep.fit")
     return {column["name"]: column["type"] for column in fit.get("columns", []) + fit.get("target", [])}
+
+
+def input_columns(metadata: Mapping[str, str]) -> list[str]:
+    """Return the columns that a model reads."""
+    return [column["name"] for column in _decoded(metadata, "lockstep.fit").get("columns", [])]
+
+
+def key_columns(metadata: Mapping[str, str]) -> list[str]:
+    """Return the other columns that new records may need, such as the time and the names of series."""
+    lists = _KEYS.findall(metadata.get("lockstep.job", ""))
+    return [name.strip(' "') for names in lists for name in names.strip("[]").split(",")]
 
 
 def classes_of(metadata: Mapping[str, str]) -> dict[str, list[str]]:

@@ -10,6 +10,7 @@ from lockstep._connection import StrPath
 from lockstep._durations import stored_durations
 from lockstep._frames import DataFrame, collected, is_frame, write_csv
 from lockstep._images import image_names, with_absolute_paths
+from lockstep._members import with_members
 from lockstep._metadata import classes_of, column_types, forecasts, read_metadata
 from lockstep._predictions import frame_of
 from lockstep._program import as_flags, failure, find_program, warnings_in
@@ -57,7 +58,7 @@ def apply(run: Run, metadata: Mapping[str, str], records: F, overrides: Mapping[
     """Write records to a file, call run with it, pass on the warnings, and return the predictions."""
     if not is_frame(records):
         raise TypeError(f"records: expected a DataFrame of pandas or polars, got {type(records).__name__}")
-    given = collected(records)
+    given = with_members(collected(records), metadata, keep)
     images = [name for name in image_names(given) if column_types(metadata).get(name) == "image"]
     with scratch() as folder:
         file = Path(folder, "records.csv")

@@ -12,7 +12,7 @@ from lockstep import _scratch
 from lockstep._client import Client
 from lockstep._connection import StrPath
 from lockstep._errors import Error, JobCancelled, JobFailed
-from lockstep._frames import DataFrame, collected, is_frame, write_csv
+from lockstep._frames import DataFrame, collected, is_frame, write_table
 from lockstep._images import image_names, with_absolute_paths
 from lockstep._model import Model, temporary_model
 from lockstep._program import Child, as_flags, failure, warnings_in
@@ -110,7 +110,7 @@ def _job(data: Any, overrides: Mapping[str, Any], flags: Mapping[str, Any], scra
         # The job names its files relative to scratch, so it is the same job in the next call, which finds its checkpoint.
         overrides, flags = _absolute(overrides), {**_absolute(flags), "data_root": scratch}
         images = _image_columns(data := collected(data), overrides, flags)
-        categorical, data = write_csv(with_absolute_paths(data, images), scratch / "train.csv"), "train.csv"
+        categorical, data = write_table(with_absolute_paths(data, images), scratch / "train.csv"), "train.csv"
     settings = encoder.overrides(overrides)
     if is_frame(flags.get("test")):
         encoder.frames["test.csv"], flags = flags["test"], {**flags, "test": "test.csv"}
@@ -118,7 +118,7 @@ def _job(data: Any, overrides: Mapping[str, Any], flags: Mapping[str, Any], scra
         raise TypeError("the test and validation data can be DataFrames only if data is one")
     for name, frame in encoder.frames.items():
         frame = collected(frame)
-        write_csv(with_absolute_paths(frame, set(images) & set(frame.columns)), scratch / name)
+        write_table(with_absolute_paths(frame, set(images) & set(frame.columns)), scratch / name)
     flags = {name: _joined(value) for name, value in flags.items()}
     return [*as_flags({"set": settings, "categorical": categorical}), *as_flags(flags), "--", os.fspath(data)]
 
