@@ -12,7 +12,9 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/base/rules"
 	"github.com/lockstep-ml/lockstep/internal/format/imagefile"
+	"github.com/lockstep-ml/lockstep/internal/format/textfile"
 	"github.com/lockstep-ml/lockstep/internal/task"
 	"github.com/lockstep-ml/lockstep/internal/task/answer"
 	"github.com/lockstep-ml/lockstep/internal/task/tasks"
@@ -94,19 +96,23 @@ func predictOptions(u *url.URL) (keep []string, top int, err error) {
 }
 
 // checkKept refuses to keep a column that no record has. The reader of tables does so itself.
-func (s *signature) checkKept(in input) error {
-	for _, name := range in.keep {
+func (in *instance) checkKept(given input) error {
+	for _, name := range given.keep {
 		has := func(record any) bool {
-			if text, ok := record.(json.RawMessage); ok {
+			text, ok := record.(json.RawMessage)
+			if ok {
 				record = nil
 				_ = decodeJSON(text, &record) // it is valid
 			}
 			row, _ := record.(map[string]any)
 			_, inRow := row[name]
+			if !inRow && rules.Version(in.Job().Data.Rules()).MembersAreColumns() {
+				_, inRow = textfile.Flatten(row, text)[name]
+			}
 			_, isText := record.(string)
-			return inRow || isText && s.column(name) != nil
+			return inRow || isText && in.column(name) != nil
 		}
-		if len(in.values) > 0 && !slices.ContainsFunc(in.values, has) {
+		if len(given.values) > 0 && !slices.ContainsFunc(given.values, has) {
 			return badField("keep", "no record has the column %.100q", name)
 		}
 	}

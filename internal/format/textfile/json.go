@@ -37,7 +37,10 @@ type JSONRows struct {
 	records []json.RawMessage // otherwise, those not yet read
 	names   []string          // of the columns; nil if records are lists
 	columns map[string]int    // their places
+	parents map[string]bool   // the paths of the objects that hold columns; nil without Select
+	schema  Key
 	fields  []string
+	path    [maxPath]byte // a buffer
 }
 
 // IsJSON reports whether a text that begins with head is JSON, and not a table that begins
@@ -56,13 +59,14 @@ func IsJSON(head []byte) bool {
 
 // NewJSONRows reads a document. If it is an object with several lists of records, the one called name is
 // taken. open returns the text from its beginning. JSON Lines are read once for the names of their
-// columns, and again row by row; other documents are measured, and then held in memory.
-func NewJSONRows(open func() (io.Reader, error), name string) (*JSONRows, error) {
+// columns, and again row by row; other documents are measured, and then held in memory. An object that
+// has all of the columns, if any are given, is one record whatever lists it has.
+func NewJSONRows(open func() (io.Reader, error), name string, columns ...string) (*JSONRows, error) {
 	r, err := open()
 	if err != nil {
 		return nil, err
 	}
-	s, all := &JSONRows{columns: map[string]int{}}, &io.LimitedReader{R: r, N: math.MaxInt64}
+	s, all := new(JSONRows), &io.LimitedReader{R: r, N: math.MaxInt64}
 	isLines, err := s.learnLines(newJSONLines(all))
 	if err == nil && !isLines {
 		_, err = io.Copy(io.Discard, io.LimitReader(all, MaxJSON+1))
@@ -79,9 +83,12 @@ func NewJSONRows(open func() (io.Reader, error), name string) (*JSONRows, error)
 	}
 	if isLines {
 		s.lines = newJSONLines(r)
-		return s, nil
+	} else {
+		err = s.readDocument(r, size, name, columns)
 	}
-	return s, s.readDocument(r, size, name)
+	s.schema.findMaps()
+	s.setNames(Paths(s.Keys()))
+	return s, err
 }
 
 // jsonLines gives the lines of a text that are not blank.
@@ -115,7 +122,7 @@ func (s *JSONRows) learnLines(lines *jsonLines) (bool, error) {
 		case err == io.EOF && n > 1:
 			return true, nil
 		case err == io.EOF, n == 0 && (errors.Is(err, bufio.ErrTooLong) || err == nil && !json.Valid(record)):
-			s.names, s.columns = nil, map[string]int{}
+			s.schema = Key{}
 			return false, nil
 		case errors.Is(err, bufio.ErrTooLong):
 			return false, fmt.Errorf("line %d is longer than %d MiB; write one record per line", lines.line+1, maxJSONLine>>20)
@@ -124,12 +131,12 @@ func (s *JSONRows) learnLines(lines *jsonLines) (bool, error) {
 		case !utf8.Valid(record):
 			return false, fmt.Errorf("%w: line %d is not UTF-8", ErrJSON, lines.line)
 		}
-		s.learnNames(record)
+		s.schema.learnRecord(record)
 	}
 }
 
 // readDocument reads the records of a document of size bytes.
-func (s *JSONRows) readDocument(r io.Reader, size int64, name string) error {
+func (s *JSONRows) readDocument(r io.Reader, size int64, name string, columns []string) error {
 	text := make([]byte, size)
 	_, err := io.ReadFull(r, text)
 	if err != nil {
@@ -141,15 +148,15 @@ func (s *JSONRows) readDocument(r io.Reader, size int64, name string) error {
 			return fmt.Errorf("%w: line %d is not UTF-8", ErrJSON, line)
 		}
 	}
-	s.records, err = listIn(text, name)
+	s.records, err = listIn(text, name, columns)
 	for _, record := range s.records {
-		s.learnNames(bytes.TrimSpace(record))
+		s.schema.learnRecord(bytes.TrimSpace(record))
 	}
 	return err
 }
 
 // listIn returns the list of records in a document.
-func listIn(text []byte, name string) ([]json.RawMessage, error) {
+func listIn(text []byte, name string, columns []string) ([]json.RawMessage, error) {
 	var list []json.RawMessage
 	if err := json.Unmarshal(text, &list); err == nil {
 		if len(list) > 0 && !isRecord(list[0]) { // one record, of values
@@ -174,7 +181,7 @@ func listIn(text []byte, name string) ([]json.RawMessage, error) {
 	}
 	slices.Sort(names)
 	switch {
-	case len(names) == 0: // one record
+	case len(names) == 0, hasColumns(members, columns): // one record
 		return []json.RawMessage{text}, nil
 	case lists[name] != nil:
 		return lists[name], nil
@@ -191,22 +198,29 @@ func isRecord(value json.RawMessage) bool {
 	return len(value) > 0 && (value[0] == '{' || value[0] == '[')
 }
 
-// learnNames adds the names of a record that are new, if it is a valid object. Next reports a bad one.
-func (s *JSONRows) learnNames(record []byte) {
-	if !bytes.HasPrefix(record, []byte("{")) {
-		return
+// hasColumns reports whether there are columns, and an object has a key for each.
+func hasColumns(object map[string]json.RawMessage, columns []string) bool {
+	for _, path := range columns {
+		found := object[path] != nil
+		for parent := range Parents(path) {
+			found = found || isObject(object[parent]) || isBlank(object[parent])
+		}
+		if !found {
+			return false
+		}
 	}
-	valid := false // few records have a new name
-	for name := range members(record) {
-		if _, known := s.columns[string(name)]; known {
-			continue
-		}
-		if valid = valid || json.Valid(record); !valid {
-			return
-		}
-		s.columns[string(name)], s.names = len(s.names), append(s.names, string(name))
+	return len(columns) > 0
+}
+
+func (s *JSONRows) setNames(names []string) {
+	s.names, s.columns = names, make(map[string]int, len(names))
+	for at, name := range names {
+		s.columns[name] = at
 	}
 }
+
+// Keys returns the keys of the records, nil if they are lists.
+func (s *JSONRows) Keys() []*Key { return s.schema.Members }
 
 // Names returns the names of the columns, nil if records are lists.
 func (s *JSONRows) Names() []string { return s.names }
@@ -240,7 +254,7 @@ func (s *JSONRows) Next() ([]string, error) {
 		}
 		return s.fields, nil
 	}
-	object := bytes.HasPrefix(record, []byte("{")) && (s.lines == nil || json.Valid(record))
+	object := isObject(record) && (s.lines == nil || json.Valid(record))
 	if !object && string(record) != "null" {
 		return nil, &RowError{s.Line(), s.wrongKind(record)}
 	}
@@ -248,11 +262,7 @@ func (s *JSONRows) Next() ([]string, error) {
 		s.fields = append(s.fields, s.Null)
 	}
 	if object {
-		for name, value := range members(record) {
-			if at, known := s.columns[string(name)]; known { // unless the file has changed
-				s.fields[at] = s.text(value)
-			}
-		}
+		s.setFields(record, s.path[:0])
 	}
 	return s.fields, nil
 }

@@ -1,6 +1,7 @@
 package textfile
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -92,10 +93,18 @@ func TestIsJSON(t *testing.T) {
 func FuzzJSONRows(f *testing.F) {
 	f.Add(`{"a": 1}` + "\n" + `{"b": [null]}`)
 	f.Add(`{"x": [[1, 2]], "y": {"z": []}}`)
+	f.Add(`{"a": {"b": [{"c": "\u00e9"}], "d": {}}, "a.b": 1}`)
 	f.Fuzz(func(t *testing.T, text string) {
 		s, err := NewJSONRows(opener(text), "x")
 		if err != nil {
 			return
+		}
+		if keys := s.Keys(); len(keys) > 0 {
+			s.Select(append(Paths(keys), Paths(keys[0].Members)...))
+		}
+		var record map[string]any
+		if json.Unmarshal([]byte(text), &record) == nil && len(Flatten(record, []byte(text))) < len(record) {
+			t.Fatal("Flatten loses a key")
 		}
 		for range len(text) + 1 {
 			fields, err := s.Next()

@@ -18,7 +18,7 @@ func (o *Interactions) trainedHistories(ctx context.Context, e *core.Env, s core
 	}
 	training := s.Earlier[0]
 	training.Fitted = true
-	t, err := o.read(ctx, e, training, m.Fit.Interactions)
+	t, err := o.read(ctx, e, training, &m.Fit)
 	if err != nil {
 		return nil, err
 	}

@@ -33,18 +33,29 @@ func roles() [4]string { return [4]string{"user", "item", "time", "rating"} }
 func (o *Interactions) columns() [4]string { return [4]string{o.User, o.Item, o.Time, o.Rating} }
 
 // readOptions returns the options for the files of a fit, which is nil before the training file has been read.
-func (o *Interactions) readOptions(fit *shard.Interactions, unlabelled bool) *tablefile.Options {
+func (o *Interactions) readOptions(fit *shard.Fit, unlabelled bool) *tablefile.Options {
 	version := rules.Newest
-	if fit != nil && !fit.Extensible { // of release 0.4; the format has no data.rules
+	if fit != nil && !fit.Interactions.Extensible { // of release 0.4; the format has no data.rules
 		version = rules.Unstated
 	}
 	return &tablefile.Options{Rules: version, Header: true, Quotes: true, Sniff: true, Separator: ',', Encoding: o.Encoding, Sheet: o.Sheet, Decimal: cmp.Or(o.Decimal, "."), Unlabeled: unlabelled,
-		MissingWords: cell.DefaultMissing(), UsualMissing: true, Numeric: func(name string) bool { return name == o.Rating && name != "" }}
+		MissingWords: missingWords(fit), UsualMissing: true, Numeric: func(name string) bool { return name == o.Rating && name != "" }}
+}
+
+// missingWords includes the null of SQL, unless a fit of release 0.6 or older has it as a user or an item.
+func missingWords(fit *shard.Fit) []string {
+	if fit != nil {
+		user, _ := index(fit.Interactions.Histories).find(cell.NullOfSQL, len(fit.Classes)) // encoding reports damage
+		if user != nil || slices.Contains(fit.Classes, cell.NullOfSQL) {
+			return cell.DefaultMissing()
+		}
+	}
+	return append(cell.DefaultMissing(), cell.NullOfSQL)
 }
 
 // open opens the rows of a split's file, and finds its columns, of which it must have the first n. Those that
 // it lacks are at -1.
-func (o *Interactions) open(ctx context.Context, e *core.Env, s core.Split, fit *shard.Interactions, n int) (*tablefile.Rows, []int, error) {
+func (o *Interactions) open(ctx context.Context, e *core.Env, s core.Split, fit *shard.Fit, n int) (*tablefile.Rows, []int, error) {
 	columns := o.columns()
 	var wanted []shard.Column
 	for _, name := range columns[:n] {
@@ -53,7 +64,9 @@ func (o *Interactions) open(ctx context.Context, e *core.Env, s core.Split, fit 
 		}
 	}
 	file := tablefile.File{Field: s.Path, Name: s.Files.Path, Doing: "reading", Training: s.Fitted, Skips: s.Files.Skip > 0, Part: partition.Part{Skip: s.Files.Skip, Take: s.Files.Take}}
-	rows, err := tablefile.Open(ctx, e.Dir, file, o.readOptions(fit, s.Unlabelled), wanted)
+	options := o.readOptions(fit, s.Unlabelled)
+	options.Named = slices.Concat(columns[:], s.Keep)
+	rows, err := tablefile.Open(ctx, e.Dir, file, options, wanted)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -117,7 +130,7 @@ type reader struct {
 }
 
 // read returns the histories in the file of a split. Without a fit or data.min_rating, its ratings tell which are liked.
-func (o *Interactions) read(ctx context.Context, e *core.Env, s core.Split, fit *shard.Interactions) (*log, error) {
+func (o *Interactions) read(ctx context.Context, e *core.Env, s core.Split, fit *shard.Fit) (*log, error) {
 	rows, at, err := o.open(ctx, e, s, fit, ratingColumn+1)
 	if err != nil {
 		return nil, err
@@ -140,7 +153,7 @@ func (o *Interactions) read(ctx context.Context, e *core.Env, s core.Split, fit 
 	}
 	l := &log{users: r.users.names, items: r.items.names}
 	if fit != nil {
-		l.minRating = fit.MinRating
+		l.minRating = fit.Interactions.MinRating
 	} else if o.MinRating != nil {
 		l.minRating = *o.MinRating
 	} else if r.low <= r.high {

@@ -157,7 +157,7 @@ func (o *Interactions) load(ctx context.Context, e *core.Env, s core.Split, m *s
 	if s.Unlabelled {
 		return core.TableOf(ctx, o, e, s, m, nil)
 	}
-	l, err := o.read(ctx, e, s, m.Fit.Interactions)
+	l, err := o.read(ctx, e, s, &m.Fit)
 	if err != nil {
 		return nil, err
 	}

@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/base/suggest"
+	"github.com/lockstep-ml/lockstep/internal/format/textfile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tablefile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tables"
@@ -26,7 +27,7 @@ func (o *Interactions) each(ctx context.Context, e *core.Env, s core.Split, m *s
 	if len(s.Keep) > 0 {
 		return &core.Error{Path: s.Path, File: s.Files.Path, Msg: "a record is a user with many rows, so it has no column to keep; give a table of users as new records"}
 	}
-	l, err := o.read(ctx, e, s, m.Fit.Interactions)
+	l, err := o.read(ctx, e, s, &m.Fit)
 	if err != nil {
 		return err
 	}
@@ -51,7 +52,7 @@ func (o *Interactions) each(ctx context.Context, e *core.Env, s core.Split, m *s
 // eachUser calls f with a record for each row of a table of users. If the table has items too, each user
 // gets one record, in the place of their first row.
 func (o *Interactions) eachUser(ctx context.Context, e *core.Env, s core.Split, m *shard.Manifest, f func(*core.Record) error) error {
-	rows, at, err := o.open(ctx, e, s, m.Fit.Interactions, userColumn+1)
+	rows, at, err := o.open(ctx, e, s, &m.Fit, userColumn+1)
 	if err != nil {
 		return err
 	}
@@ -109,7 +110,7 @@ func (o *Interactions) eachUser(ctx context.Context, e *core.Env, s core.Split, 
 
 // values encodes each value as one record, with the items that any value of the stream gives its user.
 func (o *Interactions) values(m *shard.Manifest) (core.ValueEncoder, error) {
-	x, options := o.newExtender(m), o.readOptions(m.Fit.Interactions, true)
+	x, options := o.newExtender(m), o.readOptions(&m.Fit, true)
 	var columns []shard.Column
 	for _, name := range o.columns() {
 		columns = append(columns, shard.Column{Name: name})
@@ -186,8 +187,8 @@ func fieldOf(value any) (string, error) {
 	switch v := value.(type) {
 	case float64:
 		return strconv.FormatFloat(v, 'f', -1, 64), nil
-	case []any, []string, []byte, map[string]any:
-		return "", fmt.Errorf("is a %T; expected a text or a number", v)
+	case []any, []string, []byte, map[string]any, textfile.Nested:
+		return "", fmt.Errorf("is %s; expected a text or a number", tables.KindOf(v))
 	}
 	return tables.FieldOf(&tables.CSV{}, value)
 }

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/base/rules"
+	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/corpus"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/datafile"
@@ -75,7 +77,7 @@ func (o *Language) plainWarnings(s core.Split) []core.Warning {
 // tableRecords calls f with the rows of CSV or Excel files, as JSON objects.
 func (o *Language) tableRecords(ctx context.Context, e *core.Env, s core.Split, f func(*datafile.File, []byte, place) error) error {
 	options := &tablefile.Options{Header: true, Quotes: true, Sniff: true, Separator: ',', Encoding: o.Encoding, Unlabeled: s.Unlabelled,
-		MissingWords: []string{""}, Numeric: func(string) bool { return false }}
+		WholeObjects: true, MissingWords: []string{""}, Numeric: func(string) bool { return false }}
 	wanted := []shard.Column{{Name: cmp.Or(o.Prompt, "prompt")}} // they help to find the header
 	if !s.Unlabelled {
 		wanted = append(wanted, shard.Column{Name: cmp.Or(o.Answer, "completion")})
@@ -89,7 +91,7 @@ func (o *Language) tableRecords(ctx context.Context, e *core.Env, s core.Split, 
 		var record []byte
 		err := rows.Next()
 		if err == nil {
-			record, err = rowObject(&rows.Row)
+			record, err = rowObject(&rows.Row, rules.Version(o.Rules))
 		}
 		at := place{file: rows.Source.Name, line: rows.Line, table: rows}
 		switch bad := tablefile.RowError(err); {
@@ -106,8 +108,8 @@ func (o *Language) tableRecords(ctx context.Context, e *core.Env, s core.Split, 
 	}
 }
 
-// rowObject returns a row as a JSON object of strings. Empty cells are null.
-func rowObject(row *tablefile.Row) ([]byte, error) {
+// rowObject returns a row as a JSON object of strings. Empty cells and the nulls of SQL are null.
+func rowObject(row *tablefile.Row, v rules.Version) ([]byte, error) {
 	object := map[string]any{}
 	for at, name := range row.Names {
 		text := row.Text(at)
@@ -116,7 +118,7 @@ func rowObject(row *tablefile.Row) ([]byte, error) {
 		}
 		switch word := strings.ToLower(row.Field(at)); {
 		case name == "":
-		case word == "":
+		case word == "", row.Field(at) == cell.NullOfSQL && v.NullsOfSQL():
 			object[name] = nil
 		case name == "label" && slices.Contains([]string{"true", "false", "0", "1"}, word): // it rates the answer
 			object[name] = json.RawMessage(word)

@@ -106,7 +106,7 @@ func (f *file) widthRemedy(fields []string) string {
 func (f *file) endsInRemark(fields []string) bool {
 	width := len(f.names)
 	last, extra := strings.TrimSpace(fields[width-1]), strings.TrimSpace(fields[width])
-	if isNumber(extra) || cell.MissingNumber(extra) || f.lastValues[extra] {
+	if isNumber(extra) || f.Options.noNumber(extra) || f.lastValues[extra] {
 		return false
 	}
 	return last != "" && f.lastValues[last] || f.Options.Numeric(f.names[width-1]) && isNumber(last)
@@ -213,7 +213,7 @@ func (f *file) maySum(row *readRow, label int) bool {
 		numbers, present := 0, 0
 		for _, fields := range f.earlier {
 			field := strings.TrimSpace(fields[at])
-			if !cell.MissingNumber(field) {
+			if !f.Options.noNumber(field) {
 				present++
 			}
 			if isNumber(field) && !cell.MissingNumber(field) {
@@ -225,7 +225,7 @@ func (f *file) maySum(row *readRow, label int) bool {
 		point, comma := cell.Meanings(field)
 		near := func(v, sum float64) bool { return sum != 0 && math.Abs(v-sum) <= math.Abs(sum)/100 }
 		switch {
-		case cell.MissingNumber(field) && present == len(f.earlier), numbers == len(f.earlier) && !isNumber(field):
+		case f.Options.noNumber(field) && present == len(f.earlier), numbers == len(f.earlier) && !isNumber(field):
 			return true
 		case at != label && (near(point, sums[0]) || near(comma, sums[1])):
 			return true

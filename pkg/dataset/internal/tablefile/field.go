@@ -201,7 +201,7 @@ func (r *Row) NoRecord() string {
 	}
 	words := 0
 	for at := range r.fields {
-		if !r.Columns[at].isNumber || !r.Columns[at].some || cell.MissingNumber(r.Field(at)) {
+		if !r.Columns[at].isNumber || !r.Columns[at].some || r.Options.noNumber(r.Field(at)) {
 			continue
 		}
 		if _, err := new(cell.Numbers).Read(r.Field(at)); !errors.Is(err, cell.ErrNotNumber) {

@@ -12,6 +12,7 @@ type file struct {
 	stream
 	Options *Options
 	fitted  bool // it is the training file
+	later   bool // it is not the first file of its table
 	skips   bool // the job skips its first rows, which may be how it passes over a header
 	notes   *[]Note
 
@@ -47,24 +48,36 @@ func (f *file) encodingSettings() []any {
 
 // isKnownWestern reports whether an earlier pass has recognized Windows-1252, which takes reading the whole file.
 func (f *file) isKnownWestern() bool {
-	if f.cache == nil || f.Options.Encoding != "" {
-		return false
-	}
-	entry := f.cache.Open(f.ctx, f.cache.Key(textfile.Windows1252), new(any))
-	if entry != nil {
-		entry.Close()
-	}
-	return entry != nil
+	return f.Options.Encoding == "" && f.readFact(new(any), textfile.Windows1252)
 }
 
 // keepEncoding notes what isKnownWestern asks for.
 func (f *file) keepEncoding() {
-	if f.cache == nil || f.Options.Encoding != "" || f.text.Encoding() != textfile.Windows1252 || f.isKnownWestern() {
+	if f.Options.Encoding == "" && f.text.Encoding() == textfile.Windows1252 && !f.isKnownWestern() {
+		f.keepFact(nil, textfile.Windows1252)
+	}
+}
+
+// keepFact stores a fact about the file in the cache, if there is one.
+func (f *file) keepFact(fact, key any) {
+	if f.cache == nil {
 		return
 	}
-	if entry := f.cache.Create(f.cache.Key(textfile.Windows1252)); entry != nil {
-		entry.Commit(f.ctx, nil)
+	if entry := f.cache.Create(f.cache.Key(key)); entry != nil {
+		entry.Commit(f.ctx, fact)
 	}
+}
+
+// readFact decodes a fact that was kept, and reports whether there is one.
+func (f *file) readFact(fact, key any) bool {
+	if f.cache == nil {
+		return false
+	}
+	entry := f.cache.Open(f.ctx, f.cache.Key(key), fact)
+	if entry != nil {
+		entry.Close()
+	}
+	return entry != nil
 }
 
 // Note is a warning about something in a file that was skipped or assumed.

@@ -184,7 +184,7 @@ func (f *files) open(into *file, part datafile.TableFile, notes *[]Note) error {
 		return err
 	}
 	err = into.Close()
-	*into = file{stream: stream{Source: src, ctx: f.ctx, doing: f.Doing}, Options: f.options, fitted: f.Training, skips: f.Skips, notes: notes}
+	*into = file{stream: stream{Source: src, ctx: f.ctx, doing: f.Doing}, Options: f.options, fitted: f.Training, later: f.next > 0, skips: f.Skips, notes: notes}
 	if into.cache = parsecache.Of(f.ctx, f.dir.Parsed, src.OS); into.cache != nil {
 		src.Prefix = into.cache.Head
 	}

@@ -24,25 +24,10 @@ func namedJSON(name string) bool {
 // beginJSON reads a JSON document as a table. Objects name the columns; lists are rows as a
 // text file has them.
 func (f *file) beginJSON(wanted []shard.Column) error {
-	list, null := strings.TrimPrefix(f.Source.Field, "data."), ""
-	if len(f.Options.MissingWords) > 0 {
-		null = f.Options.MissingWords[0]
-	}
-	settings := []any{"json", f.encodingSettings(), list, null}
-	if f.cursor = f.openCached(settings); f.cursor != nil {
-		f.Reader, f.json, f.settings = new(textfile.JSONRows), &f.cursor.facts, settings
-	} else {
-		rows, err := textfile.NewJSONRows(func() (_ io.Reader, err error) {
-			f.text, err = f.openText()
-			return f.text, err
-		}, list)
-		if errors.As(err, new(*datafile.Error)) {
-			return err
-		} else if err != nil {
-			return f.fileError(err)
-		}
-		rows.Null, f.Reader, f.json = null, rows, &facts{Names: rows.Names(), Lines: rows.Lines()}
-		f.useCache(settings...)
+	if err := f.openJSON(wanted); errors.As(err, new(*datafile.Error)) {
+		return err
+	} else if err != nil {
+		return f.fileError(err)
 	}
 	f.whole = true
 	if f.names = slices.Clone(f.json.Names); f.names == nil {
@@ -51,6 +36,50 @@ func (f *file) beginJSON(wanted []shard.Column) error {
 		}
 	}
 	f.makeTypedColumns(wanted)
+	return nil
+}
+
+// openJSON finds the columns of a document, and its rows. The cache has its keys apart from its rows,
+// because the columns also depend on the job.
+func (f *file) openJSON(wanted []shard.Column) error {
+	o, list, null := f.Options, strings.TrimPrefix(f.Source.Field, "data."), ""
+	if len(o.MissingWords) > 0 {
+		null = o.MissingWords[0]
+	}
+	members := o.Rules.MembersAreColumns() && !o.WholeObjects
+	var single []string // the columns by which a document is one new record
+	if members && o.Unlabeled {
+		single = columnNames(wanted)
+	}
+	document := []any{"json", f.encodingSettings(), list, single}
+	choose := func(keys []*textfile.Key) (names []string, settings []any) {
+		if names = textfile.Paths(keys); members {
+			names = f.jsonColumns(keys, wanted)
+		}
+		return names, []any{document, null, members, names}
+	}
+	var keys []*textfile.Key
+	if f.readFact(&keys, document) {
+		_, settings := choose(keys)
+		if f.cursor = f.openCached(settings); f.cursor != nil {
+			f.Reader, f.json, f.settings = new(textfile.JSONRows), &f.cursor.facts, settings
+			return nil
+		}
+	}
+	rows, err := textfile.NewJSONRows(func() (_ io.Reader, err error) {
+		f.text, err = f.openText()
+		return f.text, err
+	}, list, single...)
+	if err != nil {
+		return err
+	}
+	f.keepFact(rows.Keys(), document)
+	names, settings := choose(rows.Keys())
+	if members {
+		rows.Select(names)
+	}
+	rows.Null, f.Reader, f.json = null, rows, &facts{Names: names, Lines: rows.Lines()}
+	f.useCache(settings...)
 	return nil
 }
 

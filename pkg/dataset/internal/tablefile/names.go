@@ -62,12 +62,17 @@ func (x *nameIndex) match(wanted []string, isTarget func(string) bool) []int {
 	return places
 }
 
-// rename spells the wanted columns as the job does, and returns their places, or -1.
-func (f *file) rename(wanted []shard.Column) []int {
-	names := make([]string, len(wanted))
-	for i, c := range wanted {
+func columnNames(columns []shard.Column) []string {
+	names := make([]string, len(columns))
+	for i, c := range columns {
 		names[i] = c.Name
 	}
+	return names
+}
+
+// rename spells the wanted columns as the job does, and returns their places, or -1.
+func (f *file) rename(wanted []shard.Column) []int {
+	names := columnNames(wanted)
 	places := indexNames(f.names).match(names, f.Options.isTarget)
 	for i, at := range places {
 		if at >= 0 {

@@ -283,7 +283,7 @@ func (r *Row) explain(at int, field string, err error) string {
 		return "is a date; set columns." + name + ": date (or ignore)"
 	case separator >= 0:
 		return "is not a number; set separator: " + strconv.Quote(field[separator:separator+1]) + " if that is between the fields"
-	case cell.MissingNumber(field):
+	case r.Options.noNumber(field):
 		return "is not a number; if it means that there is none add it to missing_words"
 	case withUnit.MatchString(field):
 		return "is a number with " + strconv.Quote(withUnit.FindStringSubmatch(field)[1]) + " behind it; write the number alone"

@@ -16,6 +16,7 @@ import (
 	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/base/rules"
+	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/partition"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
@@ -48,6 +49,8 @@ type Options struct {
 	// Trained and TrainedSeparator describe the training table; they are empty while it is fitted.
 	Trained          []shard.Column
 	TrainedSeparator string
+	// Named are the columns that the job or the command names, besides the wanted ones. They need not be there.
+	Named []string
 	// Unnest makes several rows of one with lists, unless it is the zero value.
 	Unnest Unnest
 
@@ -56,6 +59,7 @@ type Options struct {
 	Unlabeled    bool // the rows are new records, whose targets need not be there
 	Series       bool // rows are the points of a time series
 	Timed        bool // they have times, so an empty row is not a gap
+	WholeObjects bool // the members of JSON objects are never columns
 	HasSettings  bool // the job has the fields totals and quotes
 }
 
@@ -68,6 +72,11 @@ func (o *Options) advice(text string) string {
 		return ""
 	}
 	return text
+}
+
+// noNumber reports whether a field is a usual marker in place of a number, for guesses about the layout.
+func (o *Options) noNumber(field string) bool {
+	return cell.MissingNumber(field) || field == cell.NullOfSQL && o.Rules.NullsOfSQL()
 }
 
 func (o *Options) isTarget(name string) bool { return slices.Contains(o.Targets, name) }

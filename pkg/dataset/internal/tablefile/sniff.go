@@ -102,7 +102,7 @@ func isRecord(first []string, below [][]string) bool {
 // namesNumbers reports whether a row has a word above a column of numbers.
 func namesNumbers(first []string, below [][]string) bool {
 	for at, field := range first {
-		if isNumber(field) || cell.MissingNumber(field) {
+		if isNumber(field) || cell.MissingNumber(field) || field == cell.NullOfSQL {
 			continue
 		}
 		numbers := 0

@@ -11,6 +11,20 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tablefile"
 )
 
+// completeMissingWords sets the default words. SQL's null goes with them, also where a job has added
+// others; it is not among them because the text of stored jobs lists them. A second call changes nothing.
+func (o *CSV) completeMissingWords() {
+	usual := cell.DefaultMissing()
+	if o.MissingWords == nil {
+		o.MissingWords = usual
+	}
+	o.usualMissing = o.usualMissing || slices.Equal(o.MissingWords, usual)
+	lacks := func(word string) bool { return !slices.Contains(o.MissingWords, word) }
+	if o.rules().NullsOfSQL() && lacks(cell.NullOfSQL) && !slices.ContainsFunc(usual, lacks) {
+		o.MissingWords = append(slices.Clip(o.MissingWords), cell.NullOfSQL)
+	}
+}
+
 // isMissing reports whether field at of the row has no value. An empty list is a value, except among vectors.
 func isMissing(rows *tablefile.Rows, at int, kind string) bool {
 	if kind == core.ColNumber && rows.HasNumber(at) {

@@ -28,7 +28,12 @@ func (s csvSource) rows(ctx context.Context, doing string, wanted []shard.Column
 		return s.Derived.Open(ctx, doing, s.Part), nil
 	}
 	file := tablefile.File{Field: s.Path, Name: s.Files.Path, Doing: doing, Part: s.Part, Training: s.Fitted, Skips: s.Files.Skip > 0}
-	return tablefile.Open(ctx, s.env.Dir, file, ReadOptions(s.opts), wanted)
+	o := ReadOptions(s.opts)
+	o.Named = slices.Clone(s.Keep)
+	for _, c := range NamedColumns(s.opts) {
+		o.Named = append(o.Named, c.Name)
+	}
+	return tablefile.Open(ctx, s.env.Dir, file, o, wanted)
 }
 
 // OpenRows opens the rows of a split; doing is for progress reports.

@@ -18,6 +18,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/base/suggest"
 	"github.com/lockstep-ml/lockstep/internal/format/cell"
+	"github.com/lockstep-ml/lockstep/internal/format/textfile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tablefile"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
@@ -69,7 +70,26 @@ func (c *RowEncoder) value(record any) error {
 		return err
 	}
 	_, err := c.EncodeRow()
+	for i := range c.Inputs {
+		if _, given := c.given[c.Inputs[i].Name]; !given {
+			if _, object := parentOf(c.given, c.Inputs[i].Name); object {
+				c.warnRow(&c.Inputs[i], "its object lacks this member, so it counts as missing")
+			}
+		}
+	}
 	return err
+}
+
+// parentOf reports whether a flattened row has an object that could have a member, or a blank value in its place.
+func parentOf(row map[string]any, member string) (blank, object bool) {
+	for path := range textfile.Parents(member) {
+		if v, given := row[path]; given {
+			list, isList := v.([]any)
+			nested, isNested := v.(textfile.Nested)
+			return v == nil || v == "" || isList && len(list) == 0, isNested && nested.IsObject()
+		}
+	}
+	return false, false
 }
 
 // SetFields makes a map from column to value the current row.
@@ -81,13 +101,17 @@ func (c *RowEncoder) SetFields(record any) error {
 	c.fields, row = c.fields[:0], c.Rows.Renamed(row, c.Rows.Names)
 	for _, name := range c.Rows.Names {
 		v, given := row[name]
+		if !given && c.Opts.rules().MembersAreColumns() {
+			blank, object := parentOf(row, name)
+			given = blank || object
+		}
 		if !given {
 			has := slices.Sorted(maps.Keys(row))
 			return fmt.Errorf("has no column %q%s; give null (nil in Go) for a missing value", name, suggest.DidYouMean(name, has))
 		}
 		field, err := FieldOf(c.Opts, v)
 		if kind := ColumnType(c.Opts, name); err == nil && !fitsType(v, kind) {
-			err = fmt.Errorf("is a %T, but the column is of type %s", v, kind)
+			err = fmt.Errorf("is %s, but the column is of type %s", KindOf(v), kind)
 		}
 		if err != nil {
 			return fmt.Errorf("column %q %w", name, err)
@@ -114,12 +138,25 @@ func (c *RowEncoder) warnAmbiguous(col *csvColumn, text string, v float64) {
 	c.warnRow(col, "%q may be %v or %v, and is read as %v; give a number instead of a text", text, point, comma, v)
 }
 
+// KindOf names the type of a value for a message.
+func KindOf(v any) string {
+	if _, ok := v.(textfile.Nested); ok {
+		return "an object or a list of objects"
+	}
+	return fmt.Sprintf("a %T", v)
+}
+
 // fitsType reports whether a column of a type takes a value; all take numbers, texts and bools.
 func fitsType(v any, kind string) bool {
-	switch v.(type) {
+	holdsJSON := kind == core.ColText || kind == core.ColCategory || kind == core.ColID || kind == core.ColList
+	switch v := v.(type) {
+	case textfile.Nested:
+		return holdsJSON
+	case []any:
+		return kind == core.ColList || kind == core.ColVector || holdsJSON && len(v) == 0
 	case []string:
 		return kind == core.ColList
-	case []any, []float32, []float64:
+	case []float32, []float64:
 		return kind == core.ColList || kind == core.ColVector
 	case []byte, image.Image:
 		return kind == core.ColImage
@@ -137,6 +174,8 @@ func FieldOf(o *CSV, v any) (string, error) {
 		return "", nil
 	case string:
 		return v, nil
+	case textfile.Nested:
+		return v.String(), nil
 	case json.Number:
 		return v.String(), nil
 	case float64:

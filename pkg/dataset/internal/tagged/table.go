@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tablefile"
@@ -38,7 +39,7 @@ func (o *Tagged) wordColumns(orText bool) []string {
 // openTable opens all rows of a split's files.
 func (o *Tagged) openTable(ctx context.Context, e *core.Env, s core.Split) (*tablefile.Rows, error) {
 	options := &tablefile.Options{Header: true, Quotes: true, Sniff: true, Separator: ',', Encoding: o.Encoding, Unlabeled: s.Unlabelled,
-		MissingWords: []string{""}, Numeric: func(string) bool { return false }}
+		Named: s.Keep, MissingWords: []string{""}, Numeric: func(string) bool { return false }}
 	wanted := []shard.Column{{Name: o.wordColumns(false)[0]}} // it helps to find the header
 	return tablefile.Open(ctx, e.Dir, tablefile.File{Field: s.Path, Name: s.Files.Path, Training: s.Fitted}, options, wanted)
 }
@@ -107,6 +108,9 @@ func (o *Tagged) tableColumns(rows *tablefile.Rows, labelled bool) (words []int,
 // taggedSentence returns the words and the tags of a row. They are lists, or separated by spaces.
 func taggedSentence(rows *tablefile.Rows, words, tags int) (s sentence, err error) {
 	items := func(at int) ([]string, error) {
+		if rows.Field(at) == cell.NullOfSQL {
+			return []string{}, nil
+		}
 		list, err := parseList(rows.Field(at))
 		if err != nil && !strings.HasPrefix(rows.Field(tags), "[") {
 			list, err = append([]string{}, strings.Fields(rows.Field(at))...), nil

@@ -1,0 +1,123 @@
+package tablefile
+
+import (
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/internal/format/textfile"
+	"github.com/lockstep-ml/lockstep/pkg/shard"
+)
+
+// memberChoice chooses the columns of JSON records. The members of an object are columns, as those of a
+// Parquet struct are. An object is one column of JSON text if the job names it, if it is a map, or if other
+// records have a plain value in its place. A member that the job names is always a column, and then an
+// object that it does not name is not, for the member may be the target. So a job that names
+// all of the chosen columns gets the same ones.
+type memberChoice struct {
+	keys    []*textfile.Key // at any depth
+	index   *nameIndex      // of their paths
+	named   map[string]bool
+	parents map[string]bool // of named members
+	chosen  map[string]bool
+	columns []string
+	note    func(path, message string)
+}
+
+// jsonColumns returns the paths of the columns of a file whose records have these keys.
+func (f *file) jsonColumns(keys []*textfile.Key, wanted []shard.Column) []string {
+	c := newMemberChoice(keys, func(path, message string) {
+		if f.fitted {
+			f.note("object "+path, 0, "column %q %s", path, message)
+		}
+	})
+	inMaps := c.name(slices.Concat(f.Options.Named, columnNames(f.Options.Trained), columnNames(wanted)))
+	var absent []string
+	for _, name := range columnNames(wanted) {
+		// In the first training file an absent member is a typo, and without its target a file is not labelled.
+		if parent := c.parentOfAbsent(name); parent != nil && !parent.Map && (f.later || !f.fitted && !f.Options.isTarget(name)) {
+			if absent = append(absent, name); len(parent.Members) > 0 {
+				f.note("absent "+name, 0, "no record has the member %q, so it counts as missing", name)
+			}
+		}
+	}
+	c.choose(keys, false)
+	for _, path := range slices.Concat(inMaps, absent) {
+		c.add(path)
+	}
+	return c.columns
+}
+
+func newMemberChoice(top []*textfile.Key, note func(path, message string)) *memberChoice {
+	c := &memberChoice{keys: slices.Clone(top), named: map[string]bool{}, parents: map[string]bool{}, chosen: map[string]bool{}, note: note}
+	var paths []string
+	for i := 0; i < len(c.keys); i++ {
+		paths, c.keys = append(paths, c.keys[i].Path), append(c.keys, c.keys[i].Members...)
+	}
+	c.index = indexNames(paths)
+	return c
+}
+
+// name takes the names that the job uses, and returns those that lie in maps, sorted.
+func (c *memberChoice) name(names []string) (inMaps []string) {
+	for _, name := range names {
+		if at := c.index.find(name); at >= 0 {
+			name = c.keys[at].Path
+		} else if parent := c.parentOfAbsent(name); parent != nil && parent.Map {
+			inMaps = append(inMaps, name)
+		}
+		c.named[name] = true
+		for parent := range textfile.Parents(name) {
+			c.parents[parent] = true
+		}
+	}
+	slices.Sort(inMaps)
+	return inMaps
+}
+
+// parentOfAbsent returns the key whose objects could have a member that is not among the keys, or nil.
+func (c *memberChoice) parentOfAbsent(path string) *textfile.Key {
+	if c.index.find(path) >= 0 {
+		return nil
+	}
+	for parent := range textfile.Parents(path) {
+		if at := c.index.find(parent); at >= 0 {
+			if k := c.keys[at]; k.Map || len(k.Members) > 0 || !k.Plain {
+				return k
+			}
+			break
+		}
+	}
+	return nil
+}
+
+// choose adds the columns of some keys.
+func (c *memberChoice) choose(keys []*textfile.Key, onlyNamed bool) {
+	const remedy = ", so its objects are read as text; to read members instead, give them types in data.columns, as OBJECT.KEY"
+	for _, k := range keys {
+		isColumn := true
+		switch {
+		case c.named[k.Path]:
+		case onlyNamed:
+			isColumn = false
+		case !k.Map && len(k.Members) == 0:
+		case c.parents[k.Path], !k.Map && !k.Plain:
+			isColumn = false
+		case k.Map:
+			c.note(k.Path, "has many keys that few records share"+remedy)
+		default:
+			c.note(k.Path, "has both objects and other values"+remedy)
+		}
+		if isColumn && !c.add(k.Path) {
+			c.note(k.Path, "is both a key with a dot and the member of an object; of a record that has both, only the key is read, so rename one if they differ")
+		}
+		c.choose(k.Members, onlyNamed || isColumn)
+	}
+}
+
+// add adds a column, and reports whether it is new.
+func (c *memberChoice) add(path string) bool {
+	if c.chosen[path] {
+		return false
+	}
+	c.chosen[path], c.columns = true, append(c.columns, path)
+	return true
+}
