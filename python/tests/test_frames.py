@@ -81,6 +81,7 @@ def test_index() -> None:
 
 
 @pytest.mark.parametrize("library", [pd, pl])
+@pytest.mark.filterwarnings("ignore:data")
 def test_members_of_objects_are_columns(library: object) -> None:
     ages, cities = [None if i % 7 == 0 else 20.5 + i for i in range(40)], [None if i % 7 == 0 else "ab"[i % 2] for i in range(40)]
     others = {"note": ['x, "y"\nz', "w"] * 20, "y": [i * i % 31 + 0.5 for i in range(40)]}

@@ -91,7 +91,7 @@ func (c *memberChoice) parentOfAbsent(path string) *textfile.Key {
 
 // choose adds the columns of some keys.
 func (c *memberChoice) choose(keys []*textfile.Key, onlyNamed bool) {
-	const remedy = ", so its objects are read as text; to read members instead, give them types in data.columns, as OBJECT.KEY"
+	const remedy = ", so its members are not columns; to read some, give them types in data.columns, as OBJECT.KEY"
 	for _, k := range keys {
 		isColumn := true
 		switch {
