@@ -17,6 +17,9 @@ type Auto struct {
 	// OneLine means that the job comes from the one-line command or init, and not from a job file. It then also gets
 	// the defaults that would change the meaning of a job file, such as data.refit and data.smoothing.
 	OneLine bool
+	// Finetune is "", or the one of the two encoders that is fine-tuned, as by the flag --model. The job then gets the
+	// defaults of that pretrained model.
+	Finetune string
 }
 
 func autoFields() []nn.Field {

@@ -63,6 +63,18 @@ func Pin(ctx context.Context, spec *job.Spec, root string, downloads Downloads) 
 	return p.Apply()
 }
 
+// ModelKind returns the kind of a job's first pretrained model. It downloads only the configuration.
+func ModelKind(ctx context.Context, spec *job.Spec, root string, downloads Downloads) (pretrained.Kind, error) {
+	if len(spec.Pretrained) == 0 {
+		return 0, errors.New("the job has no pretrained model")
+	}
+	s, err := newPinner(spec, root, downloads).open(ctx, spec.Pretrained[0].Model, spec.Pretrained[0].Base)
+	if err != nil {
+		return 0, err
+	}
+	return pretrained.KindOf(s.Config)
+}
+
 // fieldError is an error about a field of the job.
 type fieldError struct {
 	path string

@@ -48,7 +48,7 @@ func textData(p *Pinner, e *Entry) error {
 	if !ok {
 		msg := fmt.Sprintf("is %s, but %s reads the text columns of a table; use format csv", p.Data.Format, e.Model)
 		if p.Data.Format == "language" && e.Network.Kind != pretrained.LanguageModel {
-			msg += ", or --text-encoder with --target. It cannot write answers: that needs a language model, such as hf://HuggingFaceTB/SmolLM2-135M-Instruct"
+			msg += " with a target. It cannot write answers: that needs a language model, such as hf://HuggingFaceTB/SmolLM2-135M-Instruct"
 		}
 		return nn.Error{Path: "data.format", Msg: msg}
 	}

@@ -41,13 +41,14 @@ func complete(ctx context.Context, j *draft.AutoJob) error {
 	if err != nil {
 		return err
 	}
+	a.findTexts()
 	a.chooseTypes(targets)
 	return a.ignoreNoise(ctx, func() error { return a.setTable(targets) })
 }
 
 // setTable sets the splits, the columns, the model and the training for the types of the table.
 func (a *auto) setTable(targets []profile.Column) error {
-	inputs := a.inputs()
+	inputs := a.paired(a.inputs())
 	if len(inputs) == 0 {
 		return nn.Error{Path: "data.columns", Msg: "no column is left to learn from: all are targets, constant or identifiers; give one a type, as in data.columns.NAME: category" + a.imageRemedy}
 	}
@@ -57,13 +58,17 @@ func (a *auto) setTable(targets []profile.Column) error {
 	records := a.SetSplits(int(a.Table.Rows-targets[0].Missing), len(targets) == 1 && targets[0].Type == profile.Category)
 	a.setColumns(inputs)
 	net := &tableNet{auto: a, records: records, taken: slices.Collect(maps.Keys(inputs))}
+	if a.Auto.Finetune != "" {
+		a.Replace("model", net.finetuned(inputs, targets))
+		return nil
+	}
 	if model := net.classifier(inputs, targets); model != nil { // it has defaults of its own
 		a.Replace("model", model)
 		return nil
 	}
 	net.addInputs(inputs)
 	net.addBody()
-	net.addHeads(targets)
+	net.addHeads("ensemble_head", targets)
 	a.Replace("model", net.layers)
 	a.SetTraining(net.training(), records)
 	return nil
@@ -73,6 +78,9 @@ func (a *auto) setTable(targets []profile.Column) error {
 func (a *auto) checkEncoders() error {
 	for _, e := range [][2]string{{profile.Text, a.Auto.TextEncoder}, {profile.Image, a.Auto.ImageEncoder}} {
 		if kind := e[0]; e[1] != "" && !slices.ContainsFunc(a.Table.Columns, func(c profile.Column) bool { return c.Type == kind }) {
+			if e[1] == a.Auto.Finetune {
+				return a.nothingToFinetune(kind)
+			}
 			return nn.Error{Path: "model.auto." + kind + "_encoder", Msg: fmt.Sprintf("the table has no %s column; set data.columns.NAME to %[1]s, or remove the encoder", kind) + a.imageRemedy}
 		}
 	}

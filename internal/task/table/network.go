@@ -52,6 +52,9 @@ func (n *tableNet) addInputs(inputs map[string][]string) {
 		if model := n.encoder(inputs[input]); model != "" {
 			name := n.name(input + "_vector")
 			fields := object{"model": model, "mode": "frozen", "normalize": false, "from": input, "name": name}
+			if model == n.Auto.Finetune {
+				delete(fields, "mode")
+			}
 			if first, ok := tied[model]; ok {
 				fields["tie"] = first
 			} else {
@@ -135,11 +138,16 @@ func (n *tableNet) addBody() {
 	n.macs += members * width * (n.features + (depth-1)*width)
 }
 
-// addHeads adds the last layer for each target, with its loss and metrics.
-func (n *tableNet) addHeads(targets []profile.Column) {
-	if !n.Has("outputs") && (len(targets) == 1 || n.Has("loss")) {
+// hasOneHead reports whether one layer with one loss predicts all targets.
+func (n *tableNet) hasOneHead(targets []profile.Column) bool {
+	return !n.Has("outputs") && (len(targets) == 1 || n.Has("loss"))
+}
+
+// addHeads adds a last layer of some kind for each target, with its loss and metrics.
+func (n *tableNet) addHeads(kind string, targets []profile.Column) {
+	if n.hasOneHead(targets) {
 		loss, metrics := autoObjective(targets[0].Task, nn.BaseLoss(n.Net.Loss))
-		n.layers = append(n.layers, "ensemble_head")
+		n.layers = append(n.layers, kind)
 		if n.Set("loss", loss); len(metrics) > 0 {
 			n.Set("metrics", metrics)
 		}
@@ -148,7 +156,7 @@ func (n *tableNet) addHeads(targets []profile.Column) {
 	hidden, outputs := n.name("hidden"), list{}
 	n.add("identity", object{"name": hidden})
 	for _, o := range n.Net.Outputs {
-		n.add("ensemble_head", object{"from": hidden, "name": o.From})
+		n.add(kind, object{"from": hidden, "name": o.From})
 	}
 	if n.Has("outputs") {
 		return
@@ -156,7 +164,7 @@ func (n *tableNet) addHeads(targets []profile.Column) {
 	for _, t := range targets {
 		loss, metrics := autoObjective(t.Task, "")
 		name := n.name(t.Name)
-		n.add("ensemble_head", object{"from": hidden, "name": name})
+		n.add(kind, object{"from": hidden, "name": name})
 		outputs = append(outputs, object{"from": name, "target": t.Name, "loss": loss, "metrics": metrics})
 	}
 	n.Set("outputs", outputs)

@@ -80,7 +80,7 @@ func refuseTagsAsLabels(ctx context.Context, spec *job.Spec, root string) error 
 func complete(_ context.Context, a *draft.AutoJob) error {
 	if a.Auto.TextEncoder == "" || a.Auto.ImageEncoder != "" {
 		return nn.Error{Path: "model", Msg: "the data have a tag for each word, and token classification needs a pretrained text encoder alone; " +
-			"name one, as in --text-encoder hf://google-bert/bert-base-cased, or in a job file as model"}
+			"name one, as in --model hf://google-bert/bert-base-cased, or in a job file as model"}
 	}
 	a.Set("data.test", object{"fraction": draft.TestFraction})
 	a.Replace("model", []any{object{"pretrained": object{"model": a.Auto.TextEncoder}}})

@@ -1,0 +1,107 @@
+package table
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"unicode"
+
+	"github.com/lockstep-ml/lockstep/pkg/dataset"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/profile"
+	"github.com/lockstep-ml/lockstep/pkg/nn"
+)
+
+const (
+	// sentenceWords is the mean number of words from which recurring values, such as the queries of pairs, are texts.
+	sentenceWords = 4
+	// fusionWidth is the width of the layer that combines a fine-tuned encoder with other inputs.
+	fusionWidth = 256
+)
+
+// finetunesTexts reports whether the job fine-tunes its text encoder, and leaves the inputs open.
+func (a *auto) finetunesTexts() bool {
+	return a.Auto.Finetune != "" && a.Auto.Finetune == a.Auto.TextEncoder && !a.Has("data.inputs")
+}
+
+// findTexts gives a fine-tuned text encoder the columns of words that inference took for categories or identifiers:
+// those of sentences, or the only column that there is to learn from.
+func (a *auto) findTexts() {
+	if !a.finetunesTexts() {
+		return
+	}
+	given := a.Data.Options.(*dataset.CSV)
+	var candidates []*profile.Column
+	others := 0
+	for i := range a.Table.Columns {
+		switch c := &a.Table.Columns[i]; {
+		case c.Task != "":
+		case (c.Type == profile.Category || c.Type == profile.Ignore) && c.Name != "" && given.Columns[c.Name] == "" &&
+			c.Distinct > 1 && meanWords(c) >= 0.5:
+			candidates = append(candidates, c)
+		case c.Type != profile.Ignore:
+			others++
+		}
+	}
+	for _, c := range candidates {
+		if words := meanWords(c); words >= sentenceWords || len(candidates)+others == 1 {
+			if c.Type == profile.Ignore { // its warnings say so
+				a.Table.Warnings = slices.DeleteFunc(a.Table.Warnings, func(w profile.Warning) bool { return w.Column == c.Name })
+			}
+			c.Type, c.Reason, c.Words, c.HighCardinality = profile.Text, "words, for the encoder", words, false
+		}
+	}
+}
+
+// meanWords returns the mean number of words in the examples of a column. Codes with digits are not words.
+func meanWords(c *profile.Column) float64 {
+	words := 0
+	for _, e := range c.Examples {
+		for word := range strings.FieldsSeq(e.Value) {
+			if strings.ContainsFunc(word, unicode.IsLetter) && !strings.ContainsFunc(word, unicode.IsDigit) {
+				words++
+			}
+		}
+	}
+	return float64(words) / float64(max(len(c.Examples), 1))
+}
+
+// paired joins the inputs of exactly two text columns, so that a fine-tuned encoder attends from one to the other.
+func (a *auto) paired(inputs map[string][]string) map[string][]string {
+	if !a.finetunesTexts() {
+		return inputs
+	}
+	texts := slices.DeleteFunc(slices.Sorted(maps.Keys(inputs)), func(name string) bool { return a.Table.Column(inputs[name][0]).Type != profile.Text })
+	if len(texts) == 2 {
+		inputs[texts[0]] = append(inputs[texts[0]], inputs[texts[1]]...)
+		delete(inputs, texts[1])
+	}
+	return inputs
+}
+
+// nothingToFinetune is the error of a table without a column of the type that the fine-tuned model reads.
+func (a *auto) nothingToFinetune(kind string) error {
+	other := map[string]string{profile.Text: "images, such as hf://timm/resnet18.a1_in1k", profile.Image: "texts, such as hf://sentence-transformers/all-MiniLM-L6-v2"}[kind]
+	remedy := "remove --model to train the default model of a table"
+	if slices.ContainsFunc(a.Table.Columns, func(c profile.Column) bool { return c.Type == profile.Text || c.Type == profile.Image }) {
+		remedy = "name a model for " + other
+	}
+	return nn.Error{Path: "model", Msg: fmt.Sprintf("%s reads %ss, but the table has no %[2]s column; %s, or set data.columns.NAME to %[2]s", a.Auto.Finetune, kind, remedy)}
+}
+
+// finetuned returns the model of a job that fine-tunes its encoder. With one input and one target, that is the encoder
+// with its usual head, which transformers can load. The settings of training are those of any pretrained model.
+func (n *tableNet) finetuned(inputs map[string][]string, targets []profile.Column) list {
+	if len(inputs) == 1 && n.hasOneHead(targets) {
+		if _, metrics := autoObjective(targets[0].Task, nn.BaseLoss(n.Net.Loss)); len(metrics) > 0 {
+			n.Set("metrics", metrics)
+		}
+		n.add("pretrained", object{"model": n.Auto.Finetune, "from": slices.Collect(maps.Keys(inputs))[0]})
+		return n.layers
+	}
+	if n.addInputs(inputs); len(inputs) > 1 {
+		n.layers = append(n.layers, object{"dense": fusionWidth}, "relu")
+	}
+	n.addHeads("dense", targets)
+	return n.layers
+}
