@@ -6,10 +6,13 @@ import "strings"
 // flag becomes the field that takes its place, or names its command if there is none.
 func withoutFlags(message string) string {
 	return strings.NewReplacer(
-		"--target, --test, --model and the other flags for tables are", "Job.Target is",
+		"--target, --test, --model and the other flags for tables are", "Job.Pretrained or Job.Target is",
 		"use --set, as in --set ", "use Job.Set, as in ",
 		"each model with --set", "each model with Job.Set",
 		"--anomalies finds unusual rows, --user with --item recommends, and --model fine-tunes a language model", "Job.Anomalies finds unusual rows",
+		"--model:", "Job.Pretrained:",
+		"--model ", "Job.Pretrained ",
+		"--set model.mode=full", "model.mode=full in Job.Set",
 		"--target ", "Job.Target ",
 		"--workers ", "Options.Workers ",
 		"--folds ", "folds ",

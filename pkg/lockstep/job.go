@@ -21,6 +21,8 @@ type Job struct {
 	File, Target string
 	// Anomalies trains a model that finds unusual rows of a table, without a Target.
 	Anomalies bool
+	// Pretrained is the model to fine-tune on the texts, images or chats of File, as with --model: hf://owner/name, or a folder.
+	Pretrained string
 	// Text is the content of a job file, such as job.Spec.Canonical returns. If it is set, File is not read.
 	Text string
 	// Model and Loss, if they are set, replace those fields of the job. Model needs a job file or Text.
@@ -38,7 +40,7 @@ type Job struct {
 
 // file returns the job as the commands hold it.
 func (j Job) file(on runner.Target) jobfile.File {
-	f := jobfile.File{Reader: on.Reader, Log: on.Log, Path: j.File, DataRoot: j.DataRoot, Auto: &jobfile.Auto{Target: j.Target, Anomalies: j.Anomalies}}
+	f := jobfile.File{Reader: on.Reader, Log: on.Log, Path: j.File, DataRoot: j.DataRoot, Auto: &jobfile.Auto{Target: j.Target, Anomalies: j.Anomalies, Model: j.Pretrained}}
 	if j.Text != "" || j.File == "" {
 		f.Path, f.Content = cmp.Or(j.File, "Job.Text"), []byte(j.Text)
 	}

@@ -15,7 +15,7 @@ func TestDataNamesTheTaskThatTrainFindsForTags(t *testing.T) {
 		}
 	}
 	write(t, "pos.conllu", "# text = a\n1\ta\ta\tDET\t_\t_\t_\t_\t_\t_\n")
-	if _, err := typed(t, "data", "pos.conllu"); err == nil || !strings.Contains(err.Error(), "lockstep validate pos.conllu --text-encoder") {
+	if _, err := typed(t, "data", "pos.conllu"); err == nil || !strings.Contains(err.Error(), "lockstep data pos.conllu --model") {
 		t.Errorf("a CoNLL file: %v", err)
 	}
 }

@@ -115,7 +115,7 @@ func TestTaggedWordsAreRecognized(t *testing.T) {
 			t.Errorf("%s: %s, want %s", data, got, want)
 		}
 	}
-	for _, args := range []string{"train.jsonl --target ner_tags --text-encoder base", "train.jsonl --target ner_tags --set model=base", "org.txt --target tags --text-encoder base --test org.txt", "pos.conllu --text-encoder base --test pos.conllu"} {
+	for _, args := range []string{"train.jsonl --target ner_tags --text-encoder base", "train.jsonl --target ner_tags --set model=base", "train.jsonl --target ner_tags --model base", "org.txt --target tags --text-encoder base --test org.txt", "pos.conllu --text-encoder base --test pos.conllu"} {
 		if out, err := typed(t, strings.Fields("validate "+args)...); err != nil || !strings.Contains(out, "tagged") {
 			t.Errorf("validate %s: %v\n%s", args, err, out)
 		}

@@ -3,7 +3,6 @@ package jobfile
 import (
 	"errors"
 	"fmt"
-	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
 )
@@ -17,8 +16,8 @@ func (f *File) anomalyJob() ([]byte, error) {
 	case a.Target != "":
 		return nil, usererr.Usage(usererr.Hint(errors.New("--anomalies trains without a target"),
 			"remove --target; --set data.columns."+a.Target+"=ignore leaves that column out"))
-	case !slices.Equal(a.job(""), allowed.job("")):
+	case !a.hasOnly(allowed):
 		return nil, usererr.Usage(errors.New("--anomalies scores single rows; remove the flags for forecasts, quantiles, recommendations and encoders"))
 	}
-	return a.job(f.Path), nil
+	return a.job(f.source()), nil
 }

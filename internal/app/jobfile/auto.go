@@ -14,11 +14,11 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/app/display"
 	"github.com/lockstep-ml/lockstep/internal/app/outfile"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
 	"github.com/lockstep-ml/lockstep/pkg/client"
-	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
 )
@@ -33,7 +33,7 @@ type Auto struct {
 	Horizon                   int
 	TextEncoder, ImageEncoder string
 	Anomalies                 bool
-	Model, Prompt, Answer     string // a language model, and the columns of its data
+	Model, Prompt, Answer     string // the model to fine-tune, and the columns that a language model reads
 }
 
 var (
@@ -48,15 +48,9 @@ func (f *File) IsData() bool {
 		return false
 	}
 	if _, err := os.Stat(f.Path); err != nil { // a pattern, a URL, or below --data-root
-		return f.Auto.Target+f.Auto.User+f.Auto.Model != "" || f.Auto.Anomalies || f.DataRoot != "" && filepath.Ext(f.Path) == ".csv"
+		return f.Auto.Target+f.Auto.User+f.Auto.Model != "" || f.Auto.Anomalies || f.DataRoot != "" && filepath.Ext(f.Path) == ".csv" || f.DataRoot != "" && f.isFolder()
 	}
-	return f.isImages() || IsTable(f.Path) || f.Auto.Model != "" && filepath.Ext(f.Path) != ".json" // a text may have lines like those of a job
-}
-
-// isImages reports whether FILE is a folder or an archive.
-func (f *File) isImages() bool {
-	info, err := os.Stat(f.Path)
-	return err == nil && info.IsDir() || archiveName.MatchString(f.Path)
+	return f.isFolder() || IsTable(f.Path) || f.Auto.Model != "" && filepath.Ext(f.Path) != ".json" // a text may have lines like those of a job
 }
 
 // Text returns the job file, or the automatic job that the flags describe.
@@ -71,22 +65,25 @@ func (f *File) Text() ([]byte, error) {
 		}
 		return text, err
 	}
-	if f.Auto.isLanguage() {
+	if f.Auto.namesModel() && !f.hasLabels() {
 		return f.languageJob()
+	}
+	if err := f.Auto.checkModelFlags(); err != nil {
+		return nil, err
 	}
 	if f.Auto.Anomalies {
 		return f.anomalyJob()
 	}
-	namesModel := func(set string) bool {
+	namesModelFile := func(set string) bool {
 		return strings.HasPrefix(set, "model=") && strings.HasSuffix(set, outfile.ModelSuffix)
 	}
 	if err := f.Auto.checkRecommender(); err != nil {
 		return nil, err
 	}
-	if f.Auto.Target+f.Auto.User == "" && !f.isImages() && !dataset.IsCoNLL(f.Path) && !slices.ContainsFunc(f.Overrides, namesModel) {
-		return nil, usererr.Hint(fmt.Errorf("%s is not a job file, so --target must name the column to predict", f.Path), "`lockstep data "+f.Path+"` lists the columns; without a target, --anomalies finds unusual rows, --user with --item recommends, and --model fine-tunes a language model")
+	if f.Auto.User == "" && !f.hasLabels() && !slices.ContainsFunc(f.Overrides, namesModelFile) {
+		return nil, usererr.Hint(fmt.Errorf("%s is not a job file, so --target must name the column to predict", f.Path), "`lockstep data "+display.ShellWord(f.localPath())+"` lists the columns; without a target, --anomalies finds unusual rows, --user with --item recommends, and --model fine-tunes a language model")
 	}
-	return f.Auto.job(f.Path), nil
+	return f.Auto.job(f.source()), nil
 }
 
 // checkRecommender refuses flags that do not go with those for recommendations.
@@ -102,8 +99,14 @@ func (a *Auto) checkRecommender() error {
 	return nil
 }
 
-// job returns the automatic job for the data at path.
-func (a *Auto) job(path string) []byte {
+// hasOnly reports whether all flags for automatic jobs are those of allowed. It disregards those of namesModel.
+func (a *Auto) hasOnly(allowed Auto) bool {
+	allowed.Model = a.Model
+	return a.Test == allowed.Test && a.TextEncoder == allowed.TextEncoder && a.ImageEncoder == allowed.ImageEncoder && slices.Equal(a.job(source{}), allowed.job(source{}))
+}
+
+// job returns the automatic job for some data.
+func (a *Auto) job(data source) []byte {
 	var text []byte
 	field := func(key string, value any, given bool) { text = appendField(text, key, value, given) }
 	columns := func(key, names string) {
@@ -113,18 +116,10 @@ func (a *Auto) job(path string) []byte {
 			field(key, names, names != "")
 		}
 	}
-	field("name", nameOfData(path), true)
+	field("name", data.name, true)
 	text = append(text, "data:\n"...)
 	field("  format", "table", a.Anomalies)
-	field("  train", path, true)
-	field("  test", a.Test, a.Test != "")
-	if split := SplitBy(a.Group, a.SplitTime); a.Test == "" {
-		split["fraction"] = 0.2
-		field("  test", split, len(split) > 1)
-	} else {
-		split["fraction"] = 0.1
-		field("  validation", split, len(split) > 1)
-	}
+	text = a.appendSplits(text, data)
 	columns("  target", a.Target)
 	field("  user", a.User, a.User != "")
 	field("  item", a.Item, a.Item != "")
@@ -142,10 +137,25 @@ func (a *Auto) job(path string) []byte {
 			encoders[key] = model
 		}
 	}
-	field("model", map[string]any{"auto": encoders}, true)
+	field("model", map[string]any{"auto": encoders}, !a.continuesModel())
+	field("model", a.Model, a.continuesModel())
 	field("recipe", "denoising_autoencoder", a.Anomalies)
 	field("loss", map[string]any{"quantile": map[string]any{"quantiles": slices.Sorted(slices.Values(a.Quantiles))}}, len(a.Quantiles) > 0)
 	return text
+}
+
+// appendSplits appends the fields that name the splits. A split by group or time is the first that the data lack.
+func (a *Auto) appendSplits(text []byte, data source) []byte {
+	switch split := SplitBy(a.Group, a.SplitTime); {
+	case len(split) == 0:
+	case data.test == nil:
+		split["fraction"], data.test = 0.2, split
+	default:
+		split["fraction"], data.validation = 0.1, split
+	}
+	text = appendField(text, "  train", data.train, true)
+	text = appendField(text, "  test", data.test, data.test != nil)
+	return appendField(text, "  validation", data.validation, data.validation != nil)
 }
 
 // combine returns data.combine for a list such as "mean" or "max,price=last". A word alone is for the targets.
@@ -184,7 +194,7 @@ func nameOfData(path string) string {
 // warnUnused tells the user of flags that a job file ignores. That is not an error, as the
 // environment may set them for another command.
 func (f *File) warnUnused() {
-	if f.Auto != nil && !f.IsData() && (f.Auto.isLanguage() || !slices.Equal(f.Auto.job(""), new(Auto).job(""))) {
+	if f.Auto != nil && !f.IsData() && (f.Auto.namesModel() || !f.Auto.hasOnly(Auto{})) {
 		fmt.Fprintln(f.Warnings(), "lockstep: warning: --target, --test, --model and the other flags for tables are ignored for a job file; use --set, as in --set data.target=NAME")
 	}
 }
@@ -195,10 +205,19 @@ func (f *File) complete(ctx context.Context, spec *job.Spec, root string) (_ *jo
 		return spec, nil
 	}
 	if _, err := spec.Data.FilesBelow(ctx, root); f.Permit != nil && (spec.Data.Name != "" || errors.Is(err, fs.ErrNotExist)) {
+		if f.finetunes() {
+			return nil, usererr.Usage(usererr.Hint(fmt.Errorf("--model derives the job from the data, but not all of it is on this machine: %w", err),
+				"for data that only the cluster has, submit a job file; `lockstep init` writes one from a copy"))
+		}
 		return spec, nil
 	}
 	spec.Auto.OneLine = f.IsData()
-	if spec, f.Table, err = prepare.Complete(ctx, spec, root); err != nil {
+	if f.finetunes() {
+		spec, err = f.completeWithModel(ctx, spec, root)
+	} else {
+		spec, f.Table, err = prepare.Complete(ctx, spec, root)
+	}
+	if err != nil {
 		return nil, usererr.Usage(err)
 	}
 	f.Completed = true

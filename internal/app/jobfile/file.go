@@ -44,6 +44,9 @@ type File struct {
 	Table     *profile.Table
 	// SearchDropped says that the file has a search section, and the request of Read has not.
 	SearchDropped bool
+
+	folder contents
+	notice func(string) // shows each notice of the hub once
 }
 
 // Decode checks the job file without its data.
@@ -63,12 +66,21 @@ func (f *File) Decode() (*job.Spec, []byte, error) {
 func (f *File) Warnings() io.Writer { return cmp.Or(f.Log, display.Escaping(os.Stderr)) }
 
 // Settings returns what replaces fields of the job file.
-func (f *File) Settings() []string { return slices.Concat(f.Overrides, f.copies) }
+func (f *File) Settings() []string {
+	settings := slices.Concat(f.Overrides, f.copies)
+	if f.finetunes() { // completeWithModel applies these
+		return slices.DeleteFunc(settings, setsModelField)
+	}
+	return settings
+}
 
 // Load checks the job file, completes it if it is automatic, and returns it with its text and its
 // data root. Remote files that it names are copied to this machine first.
 func (f *File) Load(ctx context.Context) (spec *job.Spec, text []byte, root string, err error) {
 	f.warnUnused()
+	if err := f.findSplits(ctx); err != nil {
+		return nil, nil, "", err
+	}
 	if spec, text, err = f.Decode(); err != nil {
 		return nil, nil, "", err
 	}
@@ -90,6 +102,9 @@ func (f *File) Load(ctx context.Context) (spec *job.Spec, text []byte, root stri
 	if err == nil {
 		spec, err = f.complete(ctx, spec, root)
 	}
+	if err == nil {
+		f.reportSplits()
+	}
 	return spec, text, root, err
 }
 
@@ -99,8 +114,8 @@ func (f *File) Read(ctx context.Context) (*job.Spec, *pb.SubmitRequest, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	if spec, err = Pin(ctx, spec, root, f.Warnings()); err != nil {
-		return nil, nil, err
+	if spec, err = f.pin(ctx, spec, root); err != nil {
+		return nil, nil, f.explainEncoder(err)
 	}
 	request := f.Redacted(text)
 	if got, err := f.Reader.Decode(f.Path, request.JobYaml, request.Overrides); err != nil || !bytes.Equal(got.Canonical(), spec.Canonical()) {

@@ -4,47 +4,58 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"slices"
+	"path/filepath"
+	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
+	"github.com/lockstep-ml/lockstep/internal/format/splitname"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 )
 
 // scoredAnswers is score_answers of the job of --model: as many as eval scores.
 const scoredAnswers = 100
 
-func (a *Auto) isLanguage() bool { return a.Model+a.Prompt+a.Answer != "" }
+// namesModel reports whether there is --model, or a flag that needs it.
+func (a *Auto) namesModel() bool { return a.Model+a.Prompt+a.Answer != "" }
 
-// languageJob returns the job of --model. Its settings of training are the defaults of a pretrained language model.
+// languageJob returns the job of --model for data without labels. Its settings of training are the defaults of a pretrained language model.
 func (f *File) languageJob() ([]byte, error) {
 	a := f.Auto
 	switch allowed := (Auto{Test: a.Test}); {
 	case a.Model == "":
 		return nil, errors.New("--prompt-column and --answer-column need a language model; name it with --model hf://owner/name")
-	case f.isImages():
-		return nil, usererr.Hint(fmt.Errorf("--model fine-tunes a language model, but %s is a folder or an archive", f.Path),
-			"name several files with a pattern, such as 'chats/*.jsonl'; a model for images goes in --image-encoder")
-	case a.Target != "" || dataset.IsCoNLL(f.Path):
-		return nil, usererr.Hint(errors.New("--model fine-tunes a language model, which writes answers instead of predicting a target"),
-			"--answer-column names the column of answers; to predict classes, numbers or tags, name the model with --text-encoder")
-	case !slices.Equal(a.job(""), allowed.job("")):
-		return nil, errors.New("--model fine-tunes a language model; remove the flags for forecasts, quantiles, recommendations, anomalies, splits and encoders")
+	case f.isFolder() && filepath.Ext(f.folder.Splits[splitname.Train]) == "":
+		return nil, usererr.Hint(fmt.Errorf("without --target, --model fine-tunes a language model, but %s is a folder without files such as train.jsonl and test.jsonl", f.Path),
+			"name several files with a pattern, such as 'chats/*.jsonl', or the column to predict with --target")
+	case !a.hasOnly(allowed):
+		return nil, errors.New("without --target, --model fine-tunes a language model; remove the flags for forecasts, quantiles, recommendations, anomalies, splits and encoders")
 	}
 	text := []byte(nil)
 	field := func(key string, value any, given bool) { text = appendField(text, key, value, given) }
-	field("name", nameOfData(f.Path), true)
-	text = append(text, "data:\n  format: language\n"...)
-	field("  train", f.Path, true)
-	field("  test", a.Test, a.Test != "")
-	field("  test", map[string]any{"fraction": 0.1}, a.Test == "")
+	data, train := f.source(), f.trainPath()
+	test, _ := data.test.(string)
+	if test == "" {
+		data.test = map[string]any{"fraction": 0.1}
+	}
+	field("name", data.name, true)
+	text = a.appendSplits(append(text, "data:\n  format: language\n"...), data)
 	field("  prompt", a.Prompt, a.Prompt != "")
 	field("  answer", a.Answer, a.Answer != "")
 	hasRecords := (&dataset.Language{Table: true}).HasExamples
 	needsTable := func(name string) bool { return hasRecords(name) && !dataset.HasExamples(name) }
-	field("  table", true, needsTable(f.Path) || needsTable(a.Test))
+	field("  table", true, needsTable(train) || needsTable(test))
 	field("model", a.Model, true)
-	field("score_answers", scoredAnswers, hasRecords(f.Path))
+	field("score_answers", scoredAnswers, hasRecords(train))
 	return text, nil
+}
+
+// explainEncoder replaces the error of pinning an encoder in the job of a language model, which names a format that the user has not chosen.
+func (f *File) explainEncoder(err error) error {
+	if !f.IsData() || f.Auto.Model == "" || f.Auto.continuesModel() || !strings.Contains(err.Error(), "data.format: is language, but") {
+		return err
+	}
+	return usererr.Usage(usererr.Hint(fmt.Errorf("%s is an encoder, so --target must name the column to predict", f.Auto.Model),
+		"it cannot write answers: that needs a language model, such as hf://HuggingFaceTB/SmolLM2-135M-Instruct"))
 }
 
 // appendField appends a line of a job file if it is given.

@@ -15,7 +15,21 @@ import (
 
 // Pin downloads the pretrained models of a job, and pins them.
 func Pin(ctx context.Context, spec *job.Spec, root string, warn io.Writer) (*job.Spec, error) {
-	d, end := display.Downloads(warn)
+	return (&File{Log: warn}).pin(ctx, spec, root)
+}
+
+// downloads shows the progress of downloads until end is called. It leaves out the notices of earlier downloads.
+func (f *File) downloads() (d prepare.Downloads, end func()) {
+	d, end = display.Downloads(f.Warnings())
+	if f.notice == nil {
+		f.notice = d.Notice
+	}
+	d.Notice = f.notice
+	return d, end
+}
+
+func (f *File) pin(ctx context.Context, spec *job.Spec, root string) (*job.Spec, error) {
+	d, end := f.downloads()
 	defer end()
 	spec, err := prepare.Pin(ctx, spec, root, d)
 	if err != nil && ctx.Err() == nil {

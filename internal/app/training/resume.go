@@ -7,11 +7,11 @@ import (
 	"io"
 	"path/filepath"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/app/connect"
+	"github.com/lockstep-ml/lockstep/internal/app/display"
 	"github.com/lockstep-ml/lockstep/internal/app/jobfile"
 	"github.com/lockstep-ml/lockstep/internal/app/localcluster"
 	"github.com/lockstep-ml/lockstep/internal/app/resume"
@@ -106,21 +106,13 @@ func (r *Resumption) find(ctx context.Context, store resume.Store, next *resume.
 
 // ways returns the commands that keep the work of a training, whose job is in a file, although next does not continue it.
 func (r *Resumption) ways(jobFile string, next *resume.Successor) string {
-	command := "lockstep train " + shellWord(jobFile) + " --data-root " + shellWord(next.Root)
+	command := "lockstep train " + display.ShellWord(jobFile) + " --data-root " + display.ShellWord(next.Root)
 	if r.Dir != "" {
-		command += " --checkpoint-dir " + shellWord(r.Dir)
+		command += " --checkpoint-dir " + display.ShellWord(r.Dir)
 	}
 	weights, _ := filepath.Abs(next.Spec.Name + "-unfinished.safetensors") // identify has found the working directory
 	return fmt.Sprintf("finish it as it was with `%s`,\n  or add `--unfinished --out %s` to that, and start the changed job from its weights with `--set %s`",
-		command, shellWord(filepath.Base(weights)), shellWord("start.weights="+weights))
-}
-
-// shellWord quotes an argument if a shell would split or expand it.
-func shellWord(s string) string {
-	if !strings.ContainsAny(s, " \t\"'`$&;|<>()*?[]#!") {
-		return s
-	}
-	return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
+		command, display.ShellWord(filepath.Base(weights)), display.ShellWord("start.weights="+weights))
 }
 
 // configure returns a cluster whose workers continue the training, and save into its folder.

@@ -74,7 +74,7 @@ def failure(code: int, message: str) -> Error:
     if flag := _NEW_FLAG.search(message):
         release = "0.7" if flag[1] == "epoch-file" else "0.5"
         return Error(f"{find_program()} is older than this package, which needs lockstep {release} or newer; upgrade it")
-    message = re.sub(r"--set (\w+)=VALUE", r'overrides={"\1": VALUE}', message)
+    message = re.sub(r"--set ([\w.]+)=VALUE", r'overrides={"\1": VALUE}', message)
     return (InvalidJob if code == USAGE else Error)(message.strip() or f"the program lockstep ended with code {code}")
 
 

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -20,6 +21,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/runner"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
 	"github.com/lockstep-ml/lockstep/pkg/job"
+	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
 // JSON adds --json.
@@ -38,9 +40,9 @@ func JobFile(f *jobfile.File, flags *pflag.FlagSet) {
 const AutoHelp = `
 
 FILE may also be a table with --target, --anomalies, or --user and --item, or a
-folder with one subfolder of images per class. Column types, splits, the model and
-its training are then chosen from the data. With --model, FILE holds chats, prompts
-with their answers, or text, on which that language model is fine-tuned.
+folder with one subfolder of images per class, or with splits such as train and test.
+Column types, splits, the model and its training are then chosen from the data.
+--model fine-tunes an encoder on them, or a language model on chats or text.
 ` + "`lockstep init`" + ` writes that job as a file.`
 
 // scale adds the flags that abbreviate --set for the parts of the field scale.
@@ -72,7 +74,7 @@ func AutoJob(f *jobfile.File, flags *pflag.FlagSet) {
 	f.Auto = a
 	flags.StringVar(&a.Target, "target", "", "the column of a table to predict, or several with commas")
 	flags.BoolVar(&a.Anomalies, "anomalies", false, "train a model that finds unusual rows of a table, without a target")
-	flags.StringVar(&a.Test, "test", "", "the test data (default: a fifth of FILE)")
+	flags.StringVar(&a.Test, "test", "", "the test data (default: a fifth of FILE; for a language model a tenth)")
 	flags.StringVar(&a.Group, "split-group", "", "keep the rows with the same value in this column in one split")
 	flags.StringVar(&a.SplitTime, "split-time", "", "hold out the latest rows by this column of dates or numbers")
 	flags.Float64SliceVar(&a.Quantiles, "quantiles", nil, "predict these quantiles of the target, such as 0.1,0.5,0.9")
@@ -87,14 +89,14 @@ func AutoJob(f *jobfile.File, flags *pflag.FlagSet) {
 	flags.StringVar(&a.User, "user", "", "recommend: the column that identifies the user")
 	flags.StringVar(&a.Item, "item", "", "recommend: the column that identifies the item")
 	flags.StringVar(&a.Rating, "rating", "", "recommend: the column of ratings, of which low ones do not count as liked")
-	flags.StringVar(&a.TextEncoder, "text-encoder", "", "pretrained model for text columns, hf://owner/name or a folder (default: none)")
-	flags.StringVar(&a.ImageEncoder, "image-encoder", "", "pretrained model for images, hf://owner/name or a folder (default: none)")
-	languageModel(a, flags)
+	flags.StringVar(&a.TextEncoder, "text-encoder", "", "frozen model for text columns, hf://owner/name or a folder (default: none)")
+	flags.StringVar(&a.ImageEncoder, "image-encoder", "", "frozen model for images, hf://owner/name or a folder (default: none)")
+	pretrainedModel(a, flags)
 }
 
-// languageModel adds the flags that fine-tune a language model.
-func languageModel(a *jobfile.Auto, flags *pflag.FlagSet) {
-	flags.Func("model", "fine-tune this language model on the chats or texts of FILE, of which a tenth is the default for --test: hf://owner/name, a folder or a model file", func(model string) error {
+// pretrainedModel adds the flags that fine-tune a pretrained model.
+func pretrainedModel(a *jobfile.Auto, flags *pflag.FlagSet) {
+	flags.Func("model", "fine-tune this text encoder, image model or language model: hf://owner/name, a folder or a model file", func(model string) error {
 		if _, err := os.Stat(model); err != nil && !strings.ContainsAny(model, `./\`) {
 			return errors.New("expected hf://owner/name, a folder or a model file")
 		}
@@ -140,11 +142,26 @@ func LocalCluster(f *pflag.FlagSet, c *localcluster.Config, coordinators, worker
 // unknown flag is a field of the job.
 func Usage(cmd *cobra.Command, err error) error {
 	if name, ok := strings.CutPrefix(err.Error(), "unknown flag: --"); ok && cmd.Flags().Lookup("set") != nil {
+		oneLine := pflag.NewFlagSet("", pflag.ContinueOnError)
+		if AutoJob(new(jobfile.File), oneLine); cmd.Name() == "tune" && oneLine.Lookup(name) != nil {
+			return usererr.Usage(usererr.Hint(err, "tune needs a job file, which `lockstep init` writes from the data and flags of train"))
+		}
 		for _, field := range job.Schema() {
 			if field.Name == strings.ReplaceAll(name, "-", "_") {
-				return usererr.Usage(usererr.Hint(err, fmt.Sprintf("%s is a field of the job: --set %[1]s=VALUE", field.Name)))
+				return usererr.Usage(usererr.Hint(err, fmt.Sprintf("%s is a field of the job: --set %s=VALUE", field.Name, settable(field))))
 			}
 		}
 	}
 	return usererr.Usage(usererr.Hint(err, "`"+cmd.CommandPath()+" --help` explains the command"))
+}
+
+// settable returns the path at which a field of the job takes a plain value: for a section, that of its first field.
+func settable(field nn.Field) string {
+	if field.Name == "data" { // its fields depend on the format
+		return "data.train"
+	}
+	if field.Type != nn.TypeMapping || len(field.Fields) == 0 || slices.ContainsFunc(field.Fields, func(f nn.Field) bool { return f.Short }) {
+		return field.Name
+	}
+	return field.Name + "." + settable(field.Fields[0])
 }

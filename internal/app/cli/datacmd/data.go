@@ -25,7 +25,7 @@ of columns that give the target away. --set changes how the table is read, as in
 --set data.encoding=windows-1250. With --json, it prints one object with file, rows,
 columns and warnings.
 
-For a job file, it reads the data as training does, and shows what is in it: how the files
+For a job file, images, or further flags of train, it shows what training reads: how the files
 were read, which rows were left out and why, the columns, classes and texts, and what
 looks wrong. The network need not fit the data yet. For a pretrained language model it also
 shows the first record as the model sees it, with the tokens that have a loss marked.
@@ -41,7 +41,6 @@ The subcommands manage datasets that a cluster keeps under a name, for all jobs.
 func NewData(r job.Reader) *cobra.Command {
 	f := jobfile.File{Reader: r}
 	var asJSON bool
-	var target string
 	cmd := &cobra.Command{
 		Use:     "data FILE",
 		Short:   "Describe a table or the data of a job file, or manage the named datasets of a cluster",
@@ -49,39 +48,44 @@ func NewData(r job.Reader) *cobra.Command {
 		Example: "  lockstep data customers.csv --target churn\n  lockstep data job.yaml\n  lockstep data job.yaml --set data.missing=drop --json",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			f.Path = args[0]
-			out := cmd.OutOrStdout()
-			if jobfile.IsTable(f.Path) {
-				return describeTable(cmd, &f, strings.FieldsFunc(target, func(r rune) bool { return r == ',' }), asJSON)
+			f.Path, f.Log = args[0], cmd.ErrOrStderr()
+			err := f.WithoutPlaces(describe(cmd, &f, asJSON))
+			if err != nil && asJSON && cmd.Context().Err() == nil {
+				return errors.Join(err, display.JSONLine(cmd.OutOrStdout(), problemsView{problemsOf(f.Path, err)}))
 			}
-			if target != "" { // not an error, as the environment may set it for another command
-				fmt.Fprintln(cmd.ErrOrStderr(), "lockstep: warning: --target is ignored for a job file; use --set data.target=NAME")
-			}
-			spec, request, err := f.Read(cmd.Context())
-			var seen *dataset.Summary
-			if err == nil {
-				ctx, end := display.ReadingOnTerminal(cmd.Context(), cmd.ErrOrStderr())
-				if _, seen, err = dataset.Inspect(ctx, spec.Data, request.GetDataRoot()); err != nil {
-					err = usererr.Usage(spec.Explain(err))
-				}
-				end()
-			}
-			switch {
-			case err != nil && asJSON && cmd.Context().Err() == nil:
-				return errors.Join(err, display.JSONLine(out, problemsView{problemsOf(f.Path, err)}))
-			case err != nil:
-				return err
-			case asJSON:
-				return display.JSONLine(out, summaryView{seen, seen.Train.Sample()})
-			}
-			return printData(out, seen)
+			return err
 		},
 	}
 	cliflag.JobFile(&f, cmd.Flags())
-	cmd.Flags().StringVar(&target, "target", "", "the column of a table to predict, or several with commas")
+	cliflag.AutoJob(&f, cmd.Flags())
 	cliflag.JSON(cmd, &asJSON)
 	cmd.AddCommand(newDataAdd(), newDataList(), newDataRemove())
 	return cmd
+}
+
+// describe prints the profile of a table, or the data of a job.
+func describe(cmd *cobra.Command, f *jobfile.File, asJSON bool) error {
+	switch table, err := f.PlainTable(cmd.Context()); {
+	case err != nil:
+		return err
+	case table != nil:
+		return describeTable(cmd, f, *table, asJSON)
+	}
+	spec, request, err := f.Read(cmd.Context())
+	if err != nil {
+		return err
+	}
+	ctx, end := display.ReadingOnTerminal(cmd.Context(), cmd.ErrOrStderr())
+	_, seen, err := dataset.Inspect(ctx, spec.Data, request.GetDataRoot())
+	end()
+	switch out := cmd.OutOrStdout(); {
+	case err != nil:
+		return usererr.Usage(spec.Explain(err))
+	case asJSON:
+		return display.JSONLine(out, summaryView{seen, seen.Train.Sample(), f.Table})
+	default:
+		return errors.Join(PrintTypes(f, out), printData(out, seen))
+	}
 }
 
 func printData(out io.Writer, seen *dataset.Summary) error {

@@ -8,12 +8,15 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/app/display"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/profile"
 )
 
 // summaryView is the JSON of a job's data.
 type summaryView struct {
 	*dataset.Summary
 	Sample []dataset.Piece `json:"sample,omitempty"`
+	// Table has the inferred columns of an automatic job.
+	Table *profile.Table `json:"table,omitempty"`
 }
 
 // printSample shows a record with its special tokens. Tokens with a loss are in brackets, and green on a terminal.

@@ -9,7 +9,6 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"github.com/goccy/go-yaml"
 	"github.com/spf13/cobra"
 
 	"github.com/lockstep-ml/lockstep/internal/app/display"
@@ -32,16 +31,14 @@ const (
 )
 
 // describeTable prints the profile of the table at f.path.
-func describeTable(cmd *cobra.Command, f *jobfile.File, targets []string, asJSON bool) error {
+func describeTable(cmd *cobra.Command, f *jobfile.File, spec dataset.Spec, asJSON bool) error {
 	out := cmd.OutOrStdout()
 	ctx, end := display.ReadingOnTerminal(cmd.Context(), cmd.ErrOrStderr())
-	t, err := profileTable(ctx, f, targets)
+	t, err := profileTable(ctx, f, spec)
 	end()
 	switch {
 	case err != nil && cmd.Context().Err() != nil:
 		return err
-	case err != nil && asJSON:
-		return errors.Join(usererr.Usage(err), display.JSONLine(out, problemsView{problemsOf(f.Path, err)}))
 	case err != nil:
 		return usererr.Usage(err)
 	case asJSON:
@@ -51,13 +48,9 @@ func describeTable(cmd *cobra.Command, f *jobfile.File, targets []string, asJSON
 }
 
 // profileTable describes the table at f.Path, with the tasks that train finds for its targets.
-func profileTable(ctx context.Context, f *jobfile.File, targets []string) (*profile.Table, error) {
-	if dataset.IsCoNLL(f.Path) && len(f.Overrides) == 0 {
-		return nil, fmt.Errorf("%s is a CoNLL file, not a table; name it in the data of a job file, or check it with `lockstep validate %[1]s --text-encoder MODEL`", f.Path)
-	}
-	spec, err := tableSpec(f.Path, targets, f.Overrides)
-	if err != nil {
-		return nil, err
+func profileTable(ctx context.Context, f *jobfile.File, spec dataset.Spec) (*profile.Table, error) {
+	if dataset.IsCoNLL(spec.Train.Path) && len(f.Overrides) == 0 {
+		return nil, fmt.Errorf("%s is a CoNLL file, not a table; describe it with a text encoder: `lockstep data %s --model MODEL`", spec.Train.Path, display.ShellWord(f.Path))
 	}
 	t, err := dataset.Profile(ctx, spec, f.DataRoot)
 	if err != nil {
@@ -71,32 +64,6 @@ func profileTable(ctx context.Context, f *jobfile.File, targets []string) (*prof
 		}
 	}
 	return t, nil
-}
-
-// tableSpec returns the data section for a table, with the settings of --set.
-func tableSpec(path string, targets, settings []string) (dataset.Spec, error) {
-	section := map[string]any{"format": "csv", "train": map[string]any{"path": path}, "hf_features": true} // as train reads it
-	var names []any
-	for _, name := range targets {
-		names = append(names, name)
-		section["target"] = names
-	}
-	for _, setting := range settings {
-		field, text, assigns := strings.Cut(setting, "=")
-		field, ofData := strings.CutPrefix(field, "data.")
-		var value any
-		if !assigns || !ofData || yaml.Unmarshal([]byte(text), &value) != nil {
-			return dataset.Spec{}, fmt.Errorf("--set %s: expected data.FIELD=VALUE, with a value in YAML", setting)
-		}
-		if field, key, nested := strings.Cut(field, "."); !nested {
-			section[field] = value
-		} else if mapping, ok := section[field].(map[string]any); ok {
-			mapping[key] = value
-		} else {
-			section[field] = map[string]any{key: value}
-		}
-	}
-	return dataset.Decode(section)
 }
 
 // printProfile describes a table within profileWidth columns.

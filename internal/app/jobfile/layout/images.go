@@ -1,0 +1,81 @@
+package layout
+
+import (
+	"fmt"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/lockstep-ml/lockstep/internal/format/splitname"
+)
+
+// HasClasses reports whether there are images in several subfolders.
+func (f *Folder) HasClasses() bool { return len(f.unwrapped(nil).classes()) > 1 }
+
+// classes returns the subfolders with images.
+func (f *Folder) classes() []string { return f.names(func(sub *Folder) bool { return sub.hasImages }) }
+
+// unwrapped descends through folders that only wrap another one, as in seg_train/seg_train/CLASS. It stops above
+// any of the known classes.
+func (f *Folder) unwrapped(known []string) *Folder {
+	for {
+		names := f.classes()
+		if len(names) != 1 || slices.Contains(known, names[0]) || len(f.folders[names[0]].classes()) == 0 {
+			return f
+		}
+		f = f.folders[names[0]]
+	}
+}
+
+// Images returns the splits of a folder of images. A subfolder is the training split if it is named so, holds classes,
+// and lies beside another split or alone: a train is also a vehicle.
+func (f *Folder) Images() (Layout, error) {
+	top := f.unwrapped(nil)
+	groups := bySplit(top.classes(), path.Base)
+	trains := slices.DeleteFunc(slices.Clone(groups[splitname.Train]), func(name string) bool { return len(top.folders[name].unwrapped(nil).classes()) < 2 })
+	switch several := countSplits(groups) > 1; {
+	case several && len(trains) == 1:
+		return top.imageSplits(trains[0]), nil
+	case several && len(trains) > 1:
+		return Layout{}, severalTrains(trains)
+	case several && len(groups[""]) == 0:
+		return Layout{}, fmt.Errorf("has the splits %s, but no training split with a subfolder for each class; "+
+			"sort the images into train/CLASS, or train on a table of their names and labels, with --target", strings.Join(top.classes(), ", "))
+	}
+	var l Layout
+	if len(trains) > 0 {
+		l.Doubtful = top.folders[trains[0]].path
+	}
+	if top != f {
+		l.Splits = map[string]string{splitname.Train: top.path}
+	}
+	return l, nil
+}
+
+// imageSplits assigns the subfolders beside that of the training split.
+func (f *Folder) imageSplits(trainName string) Layout {
+	train := f.folders[trainName].unwrapped(nil)
+	l, classes := Layout{Splits: map[string]string{splitname.Train: train.path}}, train.classes()
+	for _, name := range shortestFirst(f.classes()) {
+		split, inner := splitname.Of(name), f.folders[name].unwrapped(classes)
+		switch {
+		case name == trainName:
+		case split == "" || l.Splits[split] != "":
+			l.Unused = append(l.Unused, f.folders[name].path)
+		case !slices.ContainsFunc(classes, func(class string) bool { return inner.folders[class] != nil }):
+			l.Unlabeled = append(l.Unlabeled, f.folders[name].path)
+		default:
+			l.Splits[split] = inner.path
+		}
+	}
+	return l
+}
+
+// shortestFirst sorts names so that test comes before old_test.
+func shortestFirst(names []string) []string {
+	return slices.SortedStableFunc(slices.Values(names), func(a, b string) int { return len(a) - len(b) })
+}
+
+func severalTrains(names []string) error {
+	return fmt.Errorf("has several training splits: %s; name one of them instead of the folder, and the test data with --test", strings.Join(names, ", "))
+}

@@ -1,0 +1,146 @@
+package layout
+
+import (
+	"archive/tar"
+	"bufio"
+	"compress/gzip"
+	"context"
+	"io"
+	"io/fs"
+	"maps"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/lockstep-ml/lockstep/internal/format/imagefile"
+)
+
+// Folder is the outline of a folder or a tar archive. It has only the subfolders with images or tables.
+type Folder struct {
+	path    string // from the top, with slashes
+	folders map[string]*Folder
+	tables  []string // the names of its own
+	// hasImages and hasTables also cover the subfolders.
+	hasImages, hasTables bool
+}
+
+// Read outlines a folder or a tar archive.
+func Read(ctx context.Context, name string) (*Folder, error) {
+	info, err := os.Stat(name)
+	if err != nil {
+		return nil, err
+	}
+	top := &Folder{}
+	if info.IsDir() {
+		return top, top.addFolder(ctx, name, "")
+	}
+	return top, top.addArchive(ctx, name)
+}
+
+// addFolder adds the files below a subfolder of root. It follows links to folders only at the top, so it cannot loop.
+func (f *Folder) addFolder(ctx context.Context, root, folder string) error {
+	entries, err := os.ReadDir(filepath.Join(root, folder))
+	if err != nil {
+		return err
+	}
+	sniffed := false
+	for _, e := range entries {
+		name, isDir := path.Join(folder, e.Name()), e.IsDir()
+		if e.Type() == fs.ModeSymlink && folder == "" {
+			info, err := os.Stat(filepath.Join(root, name))
+			isDir = err == nil && info.IsDir()
+		}
+		switch {
+		case isHidden(e.Name()):
+		case isDir:
+			err = f.addFolder(ctx, root, name)
+		case imagefile.IsName(name) || isTable(e.Name()):
+			f.add(name, imagefile.IsName(name))
+		case !sniffed && e.Type().IsRegular(): // one file stands for all whose names say nothing
+			sniffed = true
+			f.add(name, beginsAsImage(filepath.Join(root, name)))
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return ctx.Err()
+}
+
+func beginsAsImage(name string) bool {
+	file, err := os.Open(name)
+	if err != nil {
+		return false
+	}
+	defer file.Close()
+	head, err := io.ReadAll(io.LimitReader(file, imagefile.HeadBytes))
+	return err == nil && imagefile.KindOf(head) != ""
+}
+
+// addArchive adds the images of an archive. Tables cannot be read from one.
+func (f *Folder) addArchive(ctx context.Context, name string) error {
+	file, err := os.Open(name)
+	if err != nil {
+		return err
+	}
+	defer file.Close()
+	archive := tar.NewReader(file) // it seeks past the contents
+	if unzipped, err := gzip.NewReader(bufio.NewReaderSize(file, 1<<16)); err == nil {
+		archive = tar.NewReader(unzipped)
+	} else if _, err := file.Seek(0, io.SeekStart); err != nil {
+		return err
+	}
+	for ctx.Err() == nil {
+		switch h, err := archive.Next(); {
+		case err == io.EOF:
+			return nil
+		case err != nil:
+			return err
+		case h.Typeflag != tar.TypeDir && imagefile.IsName(h.Name):
+			f.add(path.Clean(h.Name), true)
+		}
+	}
+	return ctx.Err()
+}
+
+// maxDepth bounds the outline of an archive, whose paths may have any length.
+const maxDepth = 32
+
+// add notes a file, if it is an image or a table.
+func (f *Folder) add(name string, image bool) {
+	parts := strings.SplitN(name, "/", maxDepth)
+	table := !image && isTable(path.Base(name))
+	if !image && !table || slices.ContainsFunc(parts, isHidden) {
+		return
+	}
+	for i, part := range parts {
+		f.hasImages, f.hasTables = f.hasImages || image, f.hasTables || table
+		if i < len(parts)-1 {
+			f = f.subfolder(part)
+		} else if table {
+			f.tables = append(f.tables, part)
+		}
+	}
+}
+
+func (f *Folder) subfolder(name string) *Folder {
+	if f.folders == nil {
+		f.folders = map[string]*Folder{}
+	}
+	if f.folders[name] == nil {
+		f.folders[name] = &Folder{path: path.Join(f.path, name)}
+	}
+	return f.folders[name]
+}
+
+// names returns the subfolders that have something, in order.
+func (f *Folder) names(has func(*Folder) bool) []string {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(f.folders)), func(name string) bool { return !has(f.folders[name]) })
+}
+
+// isHidden matches what programs keep for themselves, such as .git and __MACOSX.
+func isHidden(name string) bool {
+	return name == "" || strings.ContainsAny(name[:1], ".~") || slices.Contains([]string{"__MACOSX", "@eaDir", "#recycle", "$RECYCLE.BIN"}, name)
+}

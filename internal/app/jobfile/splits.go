@@ -1,0 +1,196 @@
+package jobfile
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/lockstep-ml/lockstep/internal/app/display"
+	"github.com/lockstep-ml/lockstep/internal/app/jobfile/layout"
+	"github.com/lockstep-ml/lockstep/internal/app/usererr"
+	"github.com/lockstep-ml/lockstep/internal/base/suggest"
+	"github.com/lockstep-ml/lockstep/internal/format/splitname"
+	"github.com/lockstep-ml/lockstep/internal/task/draft"
+	"github.com/lockstep-ml/lockstep/pkg/dataset"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/profile"
+)
+
+// contents is what FILE holds, if it is a folder or an archive.
+type contents struct {
+	layout.Layout
+	known  bool
+	images bool // it has images in several subfolders
+	tables bool // it is read as tables
+}
+
+// source is the name of an automatic job and its splits, as values of a job file. A split may be nil.
+type source struct {
+	name                    string
+	train, test, validation any
+}
+
+// source returns the data of the one-line command.
+func (f *File) source() source {
+	field := func(split string) any {
+		switch name := f.folder.Splits[split]; {
+		case name == "":
+			return nil
+		case archiveName.MatchString(f.Path):
+			return map[string]string{"path": f.Path, "under": name}
+		default:
+			return f.within(name)
+		}
+	}
+	s := source{nameOfData(f.Path), field(splitname.Train), field(splitname.Test), field(splitname.Validation)}
+	if s.train == nil {
+		s.train = f.Path
+	}
+	if f.Auto.Test != "" {
+		s.test = f.Auto.Test
+	}
+	return s
+}
+
+// within returns the path of something in the folder FILE.
+func (f *File) within(name string) string { return path.Join(filepath.ToSlash(f.Path), name) }
+
+// trainPath returns FILE, or its training split.
+func (f *File) trainPath() string {
+	name, _ := f.source().train.(string)
+	return cmp.Or(name, f.Path)
+}
+
+// localPath returns where FILE is on this machine, if it is data.
+func (f *File) localPath() string {
+	if filepath.IsAbs(f.Path) {
+		return f.Path
+	}
+	return filepath.Join(f.DataRoot, f.Path)
+}
+
+// isFolder reports whether FILE is a folder or an archive.
+func (f *File) isFolder() bool {
+	return archiveName.MatchString(f.Path) || slices.ContainsFunc([]string{f.Path, f.localPath()}, func(name string) bool {
+		info, err := os.Stat(name)
+		return err == nil && info.IsDir()
+	})
+}
+
+// isImages reports whether FILE is a folder or an archive, and not known to hold tables.
+func (f *File) isImages() bool { return f.isFolder() && !f.folder.tables }
+
+// sets reports whether an override has one of these paths.
+func (f *File) sets(paths ...string) bool {
+	return slices.ContainsFunc(f.Overrides, func(set string) bool {
+		field, _, _ := strings.Cut(set, "=")
+		return slices.Contains(paths, strings.TrimSpace(field))
+	})
+}
+
+// findSplits looks into FILE if it is a folder or an archive, unless overrides say how to read it.
+func (f *File) findSplits(ctx context.Context) error {
+	if f.folder.known || !f.IsData() || !f.isFolder() || f.sets("data", "data.name", "data.format", "data.train", "data.train.path", "data.train.under") {
+		return nil
+	}
+	f.folder.known = true
+	top, err := layout.Read(ctx, f.localPath())
+	if err != nil { // the reader of the data reports it
+		return ctx.Err()
+	}
+	a := f.Auto
+	f.folder.images = top.HasClasses()
+	f.folder.tables = top.HasTables() && (a.Target+a.User != "" || f.sets("data.target") || !f.folder.images)
+	switch {
+	case !f.folder.tables && a.Target+a.User == "":
+		f.folder.Layout, err = top.Images()
+	case a.Time+a.User == "" && a.Horizon == 0: // forecasts and recommenders hold out the newest rows
+		f.folder.Layout, err = top.Tables()
+	}
+	if err != nil {
+		return usererr.Usage(fmt.Errorf("%s %w", f.Path, err))
+	}
+	f.dropReplacedSplits()
+	f.dropUnlabeledTables(ctx)
+	return ctx.Err()
+}
+
+// dropReplacedSplits leaves out the splits of the folder for which the command line has others.
+func (f *File) dropReplacedSplits() {
+	c, a := &f.folder, f.Auto
+	drop := func(split string, byFlag bool) {
+		if field := "data." + split; c.Splits[split] != "" && (byFlag || f.sets(field, field+".path", field+".fraction", field+".folds")) {
+			c.Unused = append(c.Unused, c.Splits[split])
+			delete(c.Splits, split)
+		}
+	}
+	drop(splitname.Test, a.Test != "")
+	drop(splitname.Validation, a.Group+a.SplitTime != "" && f.source().test != nil)
+}
+
+// dropUnlabeledTables leaves out the held-out tables that lack a target, as those of competitions do.
+// Errors are left to the reader of the data.
+func (f *File) dropUnlabeledTables(ctx context.Context) {
+	c := &f.folder
+	if !c.tables || len(c.Splits) == 0 {
+		return
+	}
+	spec, _, err := f.Decode()
+	if err != nil || !spec.Has("data.target") {
+		return
+	}
+	given, ok := spec.Data.Options.(*dataset.CSV)
+	for _, split := range []string{splitname.Validation, splitname.Test} {
+		if !ok || c.Splits[split] == "" {
+			continue
+		}
+		options := *given
+		options.Target, options.Targets, options.Columns, options.Inputs, options.HFFeatures = "", nil, nil, nil, true
+		data := dataset.Spec{Format: spec.Data.Format, Scope: spec.Data.Scope, Options: &options, Train: dataset.Files{Path: f.within(c.Splits[split])}}
+		if t, err := dataset.Profile(ctx, data, f.DataRoot); err == nil && !hasValues(t, draft.Texts(spec.Value("data.target"))) {
+			c.Unlabeled = append(c.Unlabeled, c.Splits[split])
+			delete(c.Splits, split)
+		}
+	}
+}
+
+// hasValues reports whether a table has a value in any of some columns.
+func hasValues(t *profile.Table, columns []string) bool {
+	return slices.ContainsFunc(t.Columns, func(c profile.Column) bool {
+		return c.Missing < t.Rows && slices.ContainsFunc(columns, func(name string) bool { return strings.EqualFold(name, c.Name) })
+	})
+}
+
+// reportSplits tells the user which parts of a folder are used for what, and which are not.
+func (f *File) reportSplits() {
+	c := f.folder
+	say := func(format string, args ...any) {
+		fmt.Fprintln(f.Warnings(), "lockstep:", display.OneLine(fmt.Sprintf(format, args...)))
+	}
+	var used []string
+	for _, s := range [][2]string{{splitname.Train, "training"}, {splitname.Validation, "validation"}, {splitname.Test, "the test"}} {
+		if name := c.Splits[s[0]]; name != "" {
+			used = append(used, name+" for "+s[1])
+		}
+	}
+	if len(used) > 0 {
+		say("%s: using %s", f.Path, strings.Join(used, ", "))
+	}
+	lack := "no subfolder of a training class"
+	if c.tables {
+		lack = "no values of the target"
+	}
+	for _, name := range c.Unlabeled {
+		say("warning: %s is left out, because it has %s; `lockstep predict` can label it afterwards", f.within(name), lack)
+	}
+	if len(c.Unused) > 0 {
+		say("warning: %s: left out %s; only its splits are read", f.Path, suggest.Shortened(c.Unused))
+	}
+	if c.Doubtful != "" {
+		say("warning: %s counts as one class; if its subfolders are the classes, add --set %s", f.within(c.Doubtful), display.ShellWord("data.train.under="+c.Doubtful))
+	}
+}

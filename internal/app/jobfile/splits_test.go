@@ -1,0 +1,111 @@
+package jobfile
+
+import (
+	"archive/tar"
+	"bytes"
+	"compress/gzip"
+	"errors"
+	"fmt"
+	"os"
+	"path"
+	"strings"
+	"testing"
+	"testing/fstest"
+
+	"github.com/lockstep-ml/lockstep/pkg/dataset"
+)
+
+// folderOf returns files by their names. A name that ends with a slash has two classes of images, and a table
+// with a question mark has no labels.
+func folderOf(names string) fstest.MapFS {
+	files := fstest.MapFS{}
+	for name := range strings.FieldsSeq(names) {
+		name, unlabeled := strings.CutSuffix(name, "?")
+		text := map[string]string{".csv": "x,y\n1,a\n2,b\n", ".jsonl": `{"x": 1, "y": "a"}` + "\n", "": "\x89PNG\r\n\x1a\n"}[path.Ext(name)]
+		if unlabeled {
+			text = map[string]string{".csv": "x\n1\n2\n", ".jsonl": `{"x": 1, "y": null}` + "\n"}[path.Ext(name)]
+		}
+		if file := (&fstest.MapFile{Data: []byte(text)}); strings.HasSuffix(name, "/") {
+			files[name+"cat/1.png"], files[name+"dog/1.png"] = file, file
+		} else {
+			files[name] = file
+		}
+	}
+	return files
+}
+
+// splitsOf returns the training, validation and test data of the one-line command with its messages, or its error.
+func splitsOf(t *testing.T, f *File) string {
+	var log strings.Builder
+	f.Log = &log
+	if err := f.findSplits(t.Context()); err != nil {
+		return err.Error()
+	}
+	spec, _, err := f.Decode()
+	if err != nil {
+		return err.Error()
+	}
+	f.reportSplits()
+	name := func(of dataset.Files) string { return path.Join(of.Path, of.Under) }
+	return fmt.Sprintf("[%s|%s|%s]\n%s", name(spec.Data.Train), name(spec.Data.Validation), name(spec.Data.Test), &log)
+}
+
+func TestFoldersOfSplits(t *testing.T) {
+	y := Auto{Target: "y"}
+	for _, c := range []struct {
+		files, set    string
+		flags         Auto
+		want, warning string
+	}{
+		{files: "train/ valid/ test/ README.txt .cache/", want: "[d/train|d/valid|d/test]"},
+		{files: "Training/ Testing/", want: "[d/Training||d/Testing]"},
+		{files: "top/train/ top/dev/ __MACOSX/", want: "[d/top/train|d/top/dev|]"},
+		{files: "train/", want: "[d/train||]"},
+		{files: "train/a/1 train/b/1 test/a/1 classes.txt", want: "[d/train||d/test]"},
+		{files: "train/ val/ test/1.png", want: "[d/train|d/val|]", warning: "d/test is left out"},
+		{files: "train/ test/unknown/1.png", want: "[d/train||]", warning: "d/test is left out"},
+		{files: "seg_train/seg_train/ seg_test/seg_test/ seg_pred/1.png", want: "[d/seg_train/seg_train||d/seg_test/seg_test]", warning: "left out seg_pred"},
+		{files: "train/1.png car/1.png bus/1.png", want: "[d||]"},
+		{files: "train/1.png car/1.png test/1.png", want: "[d||]"},
+		{files: "train/ car/ bus/", want: "[d||]", warning: "d/train counts as one class"},
+		{files: "train/train/1.png train/car/1.png test/train/1.png", want: "[d/train||d/test]"},
+		{files: "train/1.png test/1.png", want: "sort the images into train/CLASS"},
+		{files: "train/ test/", flags: Auto{Test: "other"}, want: "[d/train||other]", warning: "left out test"},
+		{files: "train/ test/", set: "data.test.fraction=0.5", want: "[d/train||]", warning: "left out test"},
+		{files: "train/ test/", set: "data.train.under=train", want: "[d/train||]"},
+		{files: "train.csv valid.csv test.csv", flags: y, want: "[d/train.csv|d/valid.csv|d/test.csv]"},
+		{files: "train.csv valid.csv test.csv", want: "--target must name"},
+		{files: "train.csv test.csv? sample_submission.csv train/1.png test/1.png", flags: y, want: "[d/train.csv||]", warning: "d/test.csv is left out"},
+		{files: "train.jsonl dev.jsonl test.jsonl?", flags: y, want: "[d/train.jsonl|d/dev.jsonl|]", warning: "d/test.jsonl is left out"},
+		{files: "train.jsonl valid.jsonl test.jsonl", flags: Auto{Model: "./lm"}, want: "[d/train.jsonl|d/valid.jsonl|d/test.jsonl]"},
+		{files: "data/train-0-of-2.csv data/train-1-of-2.csv data/test-0-of-1.csv", flags: y, want: "[d/data/train-[0-9]*.csv||d/data/test-0-of-1.csv]"},
+		{files: "train/a.csv test/a.csv", flags: y, want: "[d/train||d/test]"},
+		{files: "train.csv bus.csv", flags: y, want: "[d||]"},
+		{files: "X_train.csv y_train.csv X_test.csv", flags: y, want: "several training splits"},
+	} {
+		root := t.TempDir()
+		if err := os.CopyFS(root+"/d", folderOf(c.files)); err != nil {
+			t.Fatal(err)
+		}
+		got := splitsOf(t, &File{Path: "d", DataRoot: root, Auto: &c.flags, Overrides: strings.Fields(c.set)})
+		if !strings.Contains(got, c.want) || !strings.Contains(got, c.warning) || c.warning == "" && strings.Contains(got, "warning") {
+			t.Errorf("%s %s: got %s\nwant %s %s", c.files, c.set, got, c.want, c.warning)
+		}
+	}
+}
+
+func TestArchivesOfSplits(t *testing.T) {
+	t.Chdir(t.TempDir())
+	var plain, packed bytes.Buffer
+	archive, zip := tar.NewWriter(&plain), gzip.NewWriter(&packed)
+	err := errors.Join(archive.AddFS(folderOf("top/train/ top/test/")), archive.Close())
+	_, zipErr := zip.Write(plain.Bytes())
+	if err := errors.Join(err, zipErr, zip.Close(), os.WriteFile("d.tar", plain.Bytes(), 0o600), os.WriteFile("d.tgz", packed.Bytes(), 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	for _, name := range []string{"d.tar", "d.tgz"} {
+		if got, want := splitsOf(t, &File{Path: name, Auto: &Auto{}}), fmt.Sprintf("[%s/top/train||%[1]s/top/test]", name); !strings.HasPrefix(got, want) {
+			t.Errorf("got %s, want %s", got, want)
+		}
+	}
+}

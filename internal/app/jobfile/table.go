@@ -1,0 +1,38 @@
+package jobfile
+
+import (
+	"context"
+	"strings"
+
+	"github.com/lockstep-ml/lockstep/internal/app/usererr"
+	"github.com/lockstep-ml/lockstep/pkg/dataset"
+)
+
+// PlainTable returns the data section for FILE if that is a table, and the command line says no more than how to read
+// it and which columns are targets. Otherwise it returns nil, and Read gives the job.
+func (f *File) PlainTable(ctx context.Context) (*dataset.Spec, error) {
+	if err := f.findSplits(ctx); err != nil {
+		return nil, err
+	}
+	a := f.Auto
+	images := f.isImages() && (f.folder.images || f.sets("data.train.under"))
+	if !IsTable(f.Path) && (!f.IsData() || !IsTable(f.localPath())) || images || a.namesModel() || !a.hasOnly(Auto{Target: a.Target}) || f.sets("model") {
+		return nil, nil
+	}
+	data := map[string]any{"format": "table", "train": f.trainPath(), "hf_features": true} // as train reads it
+	model := "auto"
+	if a.Target != "" {
+		data["target"] = strings.FieldsFunc(a.Target, func(r rune) bool { return r == ',' })
+	} else if !f.sets("data.target") {
+		model = "./unused" // only the job of a pretrained model may lack a target
+	}
+	spec, err := f.Reader.Decode(f.Path, appendField(appendField([]byte("name: table\n"), "data", data, true), "model", model, true), f.Overrides)
+	switch {
+	case err == nil:
+		f.reportSplits()
+		return &spec.Data, nil
+	case f.hasLabels(): // the overrides may be those of another format
+		return nil, nil
+	}
+	return nil, usererr.Usage(err)
+}
