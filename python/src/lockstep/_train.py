@@ -52,7 +52,7 @@ def train(
         overrides: replaces fields of the job, as --set does: {"epochs": 5, "data.validation": frame}.
         out: the model file to write. By default it is temporary, and Model.save keeps it.
         progress: shows a progress bar; by default in a terminal or a notebook.
-        flags: those of the command, such as model="hf://owner/name", time="day", horizon=14 or anomalies=True. test may be a DataFrame.
+        flags: those of the command, such as model="hf://owner/name", horizon=14 or anomalies=True. test may be a DataFrame.
     """
     return supervised(None, data, target, cluster, overrides, out, progress, flags)
 
