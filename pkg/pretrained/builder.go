@@ -97,10 +97,16 @@ func (b *builder) embedding(name string) string {
 	return b.tokenTable
 }
 
-// positions adds a table with a number of rows, of which the first offset are not used.
+// positions adds a table with a number of rows, whose first position is row offset. In a family with an offset, the
+// row before it belongs to the padding token, and its number is that token's id.
 func (b *builder) positions(name string, rows, offset int) string {
 	b.MaxLength = rows - offset
-	return b.weighted("positions", name, fields{"size": rows, "offset": offset})
+	f := fields{"size": rows, "offset": offset}
+	if !b.flag(SkipsPaddingKey, false) || offset == 0 {
+		return b.weighted("positions", name, f)
+	}
+	f["skip_token"] = offset - 1
+	return b.weighted("positions", name, f, b.last, b.input)
 }
 
 // rate returns a dropout rate of the configuration, or 0 where dropout is off.

@@ -32,6 +32,8 @@ type family struct {
 	kind   Kind
 	// convolutional means that the hidden states are a feature map (channels, height, width).
 	convolutional bool
+	// skipsPadding means that Open sets SkipsPaddingKey.
+	skipsPadding bool
 	// prefix begins the names of the backbone's tensors in a file that also has a head.
 	prefix string
 	// backbone appends the layers up to the hidden states, and sets the sizes of the Network.

@@ -64,6 +64,9 @@ func Open(files fs.FS) (*Folder, error) {
 	}
 	f.Config, f.LeftOut = textModel(f.Config)
 	family, err := findFamily(f.Config)
+	if err == nil && family.skipsPadding {
+		f.Config[SkipsPaddingKey] = true
+	}
 	if err == nil && family.kind == ImageModel && !family.timm {
 		_, err = f.readJSON(processorConfig, new(Config)) // for ConfigFiles
 	}

@@ -153,6 +153,19 @@ func TestOutputsAreThoseOfTransformers(t *testing.T) {
 	}
 }
 
+// The configuration in a model of release 0.6 lacks the key. Only the last two records have a <pad>.
+func TestStoredConfigurationsCountAPaddingToken(t *testing.T) {
+	for _, name := range []string{"roberta", "xlm-roberta", "mpnet"} {
+		g := readGolden(t, name)
+		now := must(g.trainer(t, "", Options{Mode: Frozen}).Predict(g.batch(), 4))
+		delete(g.folder.Config, SkipsPaddingKey)
+		then := must(g.trainer(t, "", Options{Mode: Frozen}).Predict(g.batch(), 4))
+		if !slices.Equal(now[:6], then[:6]) || slices.Equal(now[6:], then[6:]) {
+			t.Errorf("%s: %v, and without the key %v", name, now, then)
+		}
+	}
+}
+
 // The lanes have different numbers of answer tokens, so a mean per lane would give other losses.
 func TestTrainingFollowsPyTorch(t *testing.T) {
 	for _, name := range textModels() {

@@ -146,6 +146,11 @@ func namedNetworks(t *testing.T) []namedNetwork {
 			model: []nn.Node{l("embedding", "dim", 12, "from", []string{"text"}, "name", "qkv"),
 				l("dot_product_attention", "from", []string{"qkv", "mask"}, "heads", 2, "mask", true), l("sequence_pool"), l("dense", "units", 2)}})
 	}
+	for _, shape := range [][]int{{9}, {9, 2}} {
+		list = append(list, namedNetwork{name: fmt.Sprint("skipped token in ", len(shape), " axes"), features: []nn.Feature{variable("text", 3, shape...)},
+			model: []nn.Node{l("embedding", "dim", 4, "column", 0, "name", "x"), l("positions", "offset", 2, "skip_token", 1, "deviation", 1, "from", []string{"x", "text"}),
+				l("tanh"), l("sequence_pool"), l("dense", "units", 2)}})
+	}
 	add := func(name string, model ...nn.Node) {
 		list = append(list, namedNetwork{name: name, features: []nn.Feature{variable("text", 7, 9)},
 			model: slices.Concat([]nn.Node{l("embedding", "dim", 4)}, model, []nn.Node{l("dense", "units", 2)})})

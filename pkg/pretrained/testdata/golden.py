@@ -83,9 +83,13 @@ def make_batch(family: str) -> dict[str, torch.Tensor]:
     """Returns a padded batch. Half of a decoder's tokens are a prompt, which has no loss."""
     ids = torch.randint(2, VOCABULARY, (len(LENGTHS), max(LENGTHS)))
     position, length = torch.arange(max(LENGTHS))[None], torch.tensor(LENGTHS)[:, None]
+    if family in ("roberta", "xlm-roberta", "mpnet"):  # their positions do not count a <pad> within a text
+        ids[2, [0, 30, 31]] = ids[3, [4, 8]] = 1
     batch = {"input_ids": ids.masked_fill(position >= length, 1), "attention_mask": (position < length).long()}
     if family == "bert":
         batch["token_type_ids"] = (position >= length // 2).long()
+    if family == "xlm-roberta":  # as for a pair of texts
+        batch["token_type_ids"] = torch.zeros_like(ids)
     if family in DECODERS:
         batch["labels"] = ids.masked_fill((position >= length) | (position < length // 2), -100)
     else:
@@ -100,6 +104,9 @@ def numbers(t: torch.Tensor) -> list[float]:
 def train(model: Any, batch: dict[str, torch.Tensor], mode: str) -> dict[str, Any]:
     """Returns the losses, and the initial adapters under lockstep's names."""
     start = {}
+    for module in model.modules():
+        if isinstance(module, torch.nn.Embedding):  # lockstep also trains the vectors of a <pad> within a text
+            module.padding_idx = None
     if mode == "lora":
         linear = (torch.nn.Linear, tf.pytorch_utils.Conv1D)
         targets = [n for n, m in model.named_modules() if isinstance(m, linear) and not any(h in n for h in (*HEADS, "lm_head", "vision", "visual"))]

@@ -38,6 +38,10 @@ func (l *layer) tokenTypes() {
 
 // positions writes only the rows of the table that the input can reach.
 func (l *layer) positions() {
+	if l.Has("skip_token") {
+		l.skippingPositions()
+		return
+	}
 	steps, dim, offset := l.shape[0], l.shape[1], l.Int("offset")
 	table := ""
 	if l.Text("kind") == "sinusoidal" {
@@ -52,6 +56,20 @@ func (l *layer) positions() {
 		table = l.step("Gather", "rows", []string{table, rows}, onnx.AttrInt("axis", 0))
 	}
 	l.last("Add", []string{l.in[0], table})
+}
+
+// skippingPositions numbers the counted tokens from 1 on. The others get row 0 of a table that begins before the offset.
+func (l *layer) skippingPositions() {
+	rows, dim, ids := l.shape[0]+1, l.shape[1], l.in[1]
+	table := l.numbers("table", []int{rows, dim}, l.tensor("weight").F32[(l.Int("offset")-1)*dim:][:rows*dim])
+	zero := l.scalar("none", 0)
+	for axis := len(l.inValues[1].Shape); axis > 1; axis-- {
+		ids = l.step("Gather", fmt.Sprint("ids ", axis), []string{ids, zero}, onnx.AttrInt("axis", axis))
+	}
+	skipped := l.step("Equal", "is skipped", []string{ids, l.scalar("skipped", l.Int("skip_token"))})
+	counted := l.step("Where", "counted", []string{skipped, zero, l.sequence.mask})
+	row := l.step("Mul", "row", []string{l.step("CumSum", "count", []string{counted, l.scalar("one", 1)}), counted})
+	l.last("Add", []string{l.in[0], l.step("Gather", "rows", []string{table, row}, onnx.AttrInt("axis", 0))})
 }
 
 // classToken pads both the input and the token with zeros to the output's length, and adds them.

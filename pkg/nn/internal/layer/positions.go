@@ -25,12 +25,20 @@ func positionsKind() LayerKind {
 				deviationField(usualDeviation),
 				schema.Integer("size", 0, "number of vectors; by default just enough for the longest input").AtLeast(0).AtMost(1 << 24),
 				schema.Integer("offset", 0, "the vector of the first position").AtLeast(0).AtMost(1 << 24),
+				schema.Field{Name: "skip_token", Type: schema.TypeInteger, Summary: "an id that is not counted and gets the vector before offset: from: [x, tokens]"}.AtLeast(0).AtMost(1 << 26),
 			}},
 		Fit: fitPositions,
 	}
 }
 
 func fitPositions(s *Site) Fitted {
+	if s.Has("skip_token") {
+		return fitSkippingPositions(s)
+	}
+	return fitCountedPositions(s)
+}
+
+func fitCountedPositions(s *Site) Fitted {
 	in, ok := s.sequence("positions")
 	if !ok {
 		return Fitted{}

@@ -1,0 +1,65 @@
+package layer
+
+import "github.com/lockstep-ml/lockstep/internal/base/shapes"
+
+// skippingPositions is positions that does not count one token, as RoBERTa treats a <pad> within a text:
+//
+//	tokens   a  b  <pad>  c
+//	rows     2  3    1    4      with offset 2
+//
+// Both inputs are sequences of one feature, so Pass.Tokens has the second one.
+type skippingPositions struct {
+	positions
+	token   int32
+	columns int // of the tokens; the first has the ids
+}
+
+func fitSkippingPositions(s *Site) Fitted {
+	switch {
+	case len(s.In) != 2 || s.In[1].Tokens == 0 || !s.In[0].Variable || !s.In[1].Variable:
+		s.Fail("from", "skip_token needs a sequence of variable length and its tokens: from: [x, tokens]")
+		return Fitted{}
+	case s.Int("offset") == 0 || s.Text("kind") != "learned":
+		s.Fail("skip_token", "gets the learned vector before the offset; set kind to learned, and offset to at least 1")
+		return Fitted{}
+	}
+	first := *s
+	first.In = s.In[:1]
+	f := fitCountedPositions(&first)
+	if l, ok := f.Layer.(positions); ok {
+		f.Layer = skippingPositions{l, int32(s.Int("skip_token")), shapes.Size(s.In[1].Shape[1:])}
+	}
+	return f
+}
+
+// rows returns the row of the table for each position.
+func (l skippingPositions) rows(p *Pass) []int32 {
+	rows, tokens := p.KeepInts(0)[:0], p.Tokens()
+	for r := range p.Rows() {
+		start, n := p.span(r)
+		next := int32(l.offset)
+		for i := start; i < start+n; i++ {
+			if tokens[i*l.columns] == l.token {
+				rows = append(rows, int32(l.offset-1))
+			} else {
+				rows, next = append(rows, next), next+1
+			}
+		}
+	}
+	return rows
+}
+
+func (l skippingPositions) Forward(p *Pass) {
+	x, y, table := p.X(0), p.Y(), p.Param(0)
+	for i, row := range l.rows(p) {
+		p.Engine().Add(y[i*l.dim:][:l.dim], x[i*l.dim:][:l.dim], table[int(row)*l.dim:][:l.dim])
+	}
+}
+
+func (l skippingPositions) Backward(p *Pass) {
+	p.Engine().ScatterAddLanes(p.Grad(0), p.DY(), l.rows(p), l.dim, l.size*l.dim, p.LanePositions())
+	p.addDY(0)
+}
+
+func (skippingPositions) Continues() bool       { return false } // a cache does not count the skipped tokens
+func (skippingPositions) Passes(input int) bool { return input == 0 }
