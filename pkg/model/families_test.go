@@ -122,6 +122,21 @@ func TestAFileKeepsTheTemplateArguments(t *testing.T) {
 	checkServedPrompt(t, stored)
 }
 
+// TestFamiliesInLlamaCpp in internal/testing/e2e gives such arguments to llama-server.
+func TestGGUFWritesTemplateArgumentsAsJinja(t *testing.T) {
+	m, _ := startOf(t, family("qwen3"), `{"messages": [{"role": "user", "content": "Hi"}, {"role": "assistant", "content": "No"}], "chat_template_kwargs": {`+
+		`"a": "Caf\u00e9 \ud83d\ude00 \/\"'\\u\r\n\t\u001b", "b": {"z": [null, true, {}], "\u00e9": {"y": []}}, "c": [-1, 1e3, 2.5E-7, 1.0], `+
+		`"d": ["x\u0000y", 18446744073709551616], "no-name": 1, "none": 1}}`, "")
+	want := `{% set a = 'Café 😀 /"\'\\u\r\n` + "\t\x1b" + `' %}{% set b = {'z': [none, true, { }], 'é': {'y': [] } } %}` +
+		`{% set c = [-1, 1000.0, 0.00000025, 1.0] %}{% set d = ['xy', '18446744073709551616'] %}{{ '' }}`
+	if got := ggufText(t, m, "tokenizer.chat_template"); !strings.HasPrefix(got, want) {
+		t.Errorf("the template begins with\n%.250q, want\n%q", got, want)
+	}
+	if notes := strings.Join(valueOf(m.GGUF(GGUFOptions{}))(t).Notes, "\n"); !strings.Contains(notes, "NUL") || !strings.Contains(notes, "out of range") {
+		t.Errorf("notes: %s", notes)
+	}
+}
+
 // Mistral's tokenizer puts a space only before the very first text, and llama.cpp behind each special token or never.
 func TestGGUFAddsNoSpaceToTheChatsOfMistral(t *testing.T) {
 	m, _ := startOf(t, family("mistral"), `{"prompt": "Hi", "completion": "No"}`, "")

@@ -23,6 +23,7 @@ type servedCase struct {
 	data   string // further fields of the job's data
 	// formatted trains on texts in the template, and reasons on answers with reasoning.
 	formatted, reasons bool
+	arguments          string // chat_template_kwargs of the records
 }
 
 func servedCases() map[string]servedCase {
@@ -41,8 +42,14 @@ func servedCases() map[string]servedCase {
 		cases[name+" formatted"] = servedCase{family: cases[name].family, formatted: true}
 	}
 	cases["gpt2 with chatml"] = servedCase{family: cases["gpt2"].family, data: ", template: chatml"}
+	cases["smollm2 with arguments"] = servedCase{family: cases["smollm2"].family, data: fmt.Sprintf(", template: %q", argumentsTemplate),
+		arguments: `{"a": "Caf\u00e9\ud83d\ude00\/\"'\\\r\n\t\b\f\u001b\u2028%}{{", "b": {"z": [null, true], "\u00e9": {"y": {}}}, "c": [-1, -25e-2], "d": null, ` +
+			`"e": [1e300, 1e-320, 18446744073709551616, "\u0000"], "no-name": 1}`}
 	return cases
 }
+
+const argumentsTemplate = "{% if a is defined %}{{ a }}{{ b | tojson }}{{ c[0] }}{{ c[1] }}{% if d is none %}N{% endif %}{% endif %}" +
+	"{% for m in messages %}<|im_start|>{{ m.role }}\n{{ m.content }}<|im_end|>\n{% endfor %}{% if add_generation_prompt %}<|im_start|>assistant\n{% endif %}"
 
 // A tiny model of each family learns two answers. The command that export prints then gives the model the tokens of
 // training, and its chat endpoint gives the answers.
@@ -103,6 +110,8 @@ func (c servedCase) write(t *testing.T, dir string, answers [][2]string) {
 				turn, end = "<|turn>", "<turn|>\n"
 			}
 			fmt.Fprintf(&data, `{"text": %q}`+"\n", turn+"user\n"+pair[0]+end+turn+"model\n"+pair[1]+end)
+		case c.arguments != "":
+			fmt.Fprintf(&data, `{"chat_template_kwargs": %s, "messages": [{"role": "user", "content": %q}, {"role": "assistant", "content": %q}]}`+"\n", c.arguments, pair[0], pair[1])
 		case c.family.Chats():
 			fmt.Fprintf(&data, `{"system": "Be brief.", "messages": [{"role": "user", "content": %q}, {"role": "assistant", "content": %q, "reasoning_content": %q}]}`+"\n", pair[0], pair[1], thought)
 		default:

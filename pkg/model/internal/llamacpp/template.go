@@ -1,6 +1,7 @@
 package llamacpp
 
 import (
+	"bytes"
 	"cmp"
 	"encoding/json"
 	"fmt"
@@ -29,23 +30,28 @@ func (f *File) addTemplate() error {
 		return fmt.Errorf("the arguments of the chat template: %w", err)
 	}
 	for _, name := range slices.Sorted(maps.Keys(arguments)) {
-		fmt.Fprintf(&b, "{%% set %s = %s %%}", name, arguments[name])
+		if !isVariable(name) {
+			continue
+		}
+		d := json.NewDecoder(bytes.NewReader(arguments[name]))
+		d.UseNumber()
+		value, err := f.literal(d)
+		if err != nil {
+			return fmt.Errorf("the argument %s of the chat template: %w", name, err)
+		}
+		fmt.Fprintf(&b, "{%% set %s = %s %%}", name, value)
 	}
 	for _, name := range f.overridden(arguments) {
 		fmt.Fprintf(&b, "{%% set %s = undefined_as_in_training %%}", name)
 	}
 	if m.System != "" {
-		fmt.Fprintf(&b, "{%% if messages and messages[0]['role'] != 'system' %%}{%% set messages = [{'role': 'system', 'content': %s}] + messages %%}{%% endif %%}", quote(m.System))
+		fmt.Fprintf(&b, "{%% if messages and messages[0]['role'] != 'system' %%}{%% set messages = [{'role': 'system', 'content': %s}] + messages %%}{%% endif %%}", f.quote(m.System))
 	}
 	if b.Len() > 0 {
 		b.WriteString("{{ '' }}") // a line break behind a statement would be dropped
 	}
 	f.metadata[key] = b.String() + f.withFixedDate(m.Template.Source())
 	return nil
-}
-
-func quote(text string) string {
-	return "'" + strings.NewReplacer(`\`, `\\`, `'`, `\'`, "\n", `\n`, "\r", `\r`).Replace(text) + "'"
 }
 
 // prompt returns the text of a short prompt, or "" if the template fails.
@@ -77,7 +83,7 @@ func (f *File) withFixedDate(source string) string {
 		if err != nil {
 			return call
 		}
-		return quote(prompt(date, map[string]json.RawMessage{}))
+		return f.quote(prompt(date, map[string]json.RawMessage{}))
 	})
 	if strings.Contains(source, "strftime_now(") {
 		f.note("llama.cpp gives the chat template today's date, but training had 26 July 2024")
