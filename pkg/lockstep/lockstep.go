@@ -43,13 +43,14 @@ type Result struct {
 	RepeatedSteps int64
 }
 
-// Train trains a job and writes its model to modelFile, which is replaced atomically.
+// Train trains a job and writes its model to modelFile, which is replaced atomically. It refuses a modelFile that
+// is an input of the job, except the model that the job continues.
 func Train(ctx context.Context, j Job, modelFile string, o Options) (*Result, error) {
 	if modelFile == "" {
 		return nil, errors.New("lockstep: Train needs the name of a file for the model")
 	}
 	return callJob(ctx, j, o, func(j Job, on runner.Target, observe runner.Observer) (*Result, error) {
-		t := training.Training{File: j.file(on), On: on, Out: modelFile, Runs: runlog.None, Notes: on.Log, Observe: observe,
+		t := training.Training{File: j.file(on), On: on, Out: modelFile, OutName: "modelFile", Runs: runlog.None, Notes: on.Log, Observe: observe,
 			Resume: training.Resumption{Dir: training.NoCheckpoints}}
 		spec, request, err := t.Read(ctx)
 		if err != nil {

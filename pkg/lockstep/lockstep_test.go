@@ -330,3 +330,11 @@ func TestVerify(t *testing.T) {
 		t.Errorf("with a changed record: %v", err)
 	}
 }
+
+func TestTrainKeepsItsData(t *testing.T) {
+	dir := table(t)
+	_, err := lockstep.Train(t.Context(), lockstep.Job{Text: sides, DataRoot: dir}, filepath.Join(dir, "t.csv"), lockstep.Options{})
+	if err == nil || !strings.Contains(err.Error(), "is an input") || strings.Contains(err.Error(), "--out") {
+		t.Errorf("error %v", err)
+	}
+}

@@ -102,8 +102,8 @@ func TestMistakesWithGGUF(t *testing.T) {
 	write(t, "tuned.gguf", "GGUF\x03\x00\x00\x00 and more")
 	write(t, "qa.csv", "prompt,completion\na,yes\n")
 	for line, want := range map[string]string{
-		"export tuned.safetensors --gguf ./tuned.safetensors": "the export would replace",
-		"export tuned.safetensors --onnx tuned.safetensors":   "the export would replace",
+		"export tuned.safetensors --gguf ./tuned.safetensors": "the output would replace",
+		"export tuned.safetensors --onnx tuned.safetensors":   "the output would replace",
 		"generate tuned.gguf --prompt a":                      "does not read",
 		"validate qa.csv --model tuned.gguf":                  "does not read",
 	} {

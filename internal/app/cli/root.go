@@ -14,6 +14,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/cli/traincmd"
 	"github.com/lockstep-ml/lockstep/internal/app/config"
 	"github.com/lockstep-ml/lockstep/internal/app/daemon"
+	"github.com/lockstep-ml/lockstep/internal/app/outfile"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
 	"github.com/lockstep-ml/lockstep/internal/app/wrap"
 	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
@@ -99,6 +100,7 @@ func (p Program) root() *cobra.Command {
 		if err := bound(cmd, args); err != nil {
 			return usererr.Usage(err)
 		}
+		cmd.SetContext(outfile.WithFlags(cmd.Context(), cmd.Flags()))
 		return nil
 	}
 	return root

@@ -50,6 +50,9 @@ The files are in ~/.lockstep, or in LOCKSTEP_HOME. Certificates renew themselves
 			if len(args) > 0 {
 				w.conf.Coordinators, cmd.Flags().Lookup("coordinators").Changed = strings.Split(args[0], ","), true
 			}
+			if err := w.guardAudit(cmd); err != nil {
+				return err
+			}
 			err := w.join(cmd, as)
 			if errors.Is(err, join.ErrUnreachable) && !errors.Is(err, join.ErrOtherCluster) {
 				return usererr.Hint(err, "is that the address of `lockstep up --listen`, usually with port 7400? Does it run, and does its firewall let this machine in?")

@@ -11,6 +11,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/lockstep-ml/lockstep/internal/app/daemon/priority"
+	"github.com/lockstep-ml/lockstep/internal/app/outfile"
 	"github.com/lockstep-ml/lockstep/internal/base/machine"
 	"github.com/lockstep-ml/lockstep/internal/transport/join"
 	"github.com/lockstep-ml/lockstep/internal/transport/session"
@@ -39,6 +40,9 @@ and renews it. It then finds its own address, unless --listen names one.`,
 			"    --data-dir /var/lib/lockstep --tls-ca ca.pem --tls-cert w1.pem --tls-key w1-key.pem",
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			if err := w.guardAudit(cmd); err != nil {
+				return err
+			}
 			w.conf.Private = tokenFiles(cmd.Flags())
 			return w.run(cmd)
 		},
@@ -58,6 +62,11 @@ type workerNode struct {
 	patience time.Duration
 	interval time.Duration  // replaces renewEvery in tests
 	identity *join.Identity // nil unless the worker has joined with a token
+}
+
+// guardAudit refuses to append the audit to an input.
+func (w *workerNode) guardAudit(cmd *cobra.Command) error {
+	return outfile.Guard(outfile.WithFlags(cmd.Context(), cmd.Flags()), outfile.Named("--audit", w.conf.Audit))
 }
 
 // run runs the worker, after it has joined its cluster if need be.

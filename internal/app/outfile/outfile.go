@@ -1,5 +1,6 @@
 // Package outfile writes the files that a user has asked for: models, predictions and job files. A file
 // is replaced atomically, and its path can be checked before a long computation. Models may also go to S3.
+// Guard refuses an output that is one of the command's inputs.
 package outfile
 
 import (

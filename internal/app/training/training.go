@@ -34,6 +34,9 @@ type Training struct {
 	File jobfile.File
 	On   runner.Target
 	Out  string // model file; "" means the job's name with .safetensors
+	// OutName is what messages call Out; "" means --out. Others are further files that the caller writes.
+	OutName string
+	Others  []outfile.Output
 	// WithoutBase leaves the frozen weights out of the model file, and out of the run's copy.
 	WithoutBase bool
 	Runs        runlog.Folder
@@ -59,7 +62,16 @@ type Result struct {
 // Read loads the job, and returns it with the request that submits it.
 func (t *Training) Read(ctx context.Context) (*job.Spec, *pb.SubmitRequest, error) {
 	t.began, t.File.Reader.Decoding.Threads = time.Now(), t.On.Local.DecoderThreads()
+	if err := t.guard(ctx, t.Out, nil, ""); err != nil {
+		return nil, nil, err
+	}
 	return t.On.ReadToTrain(ctx, &t.File)
+}
+
+// guard refuses a model file, or another output, that is an input. spec is nil before the job is read.
+func (t *Training) guard(ctx context.Context, model string, spec *job.Spec, root string) error {
+	outputs, tls := []outfile.Output{{Flag: cmp.Or(t.OutName, "--out"), Path: model, Successor: true}}, t.On.Session.Security
+	return outfile.Guard(ctx, append(outputs, t.Others...), outfile.Job(t.File.Path, spec, root), outfile.Files("a certificate or its key", tls.CA, tls.Cert, tls.Key))
 }
 
 // Run trains the job that Read has returned, and writes its model. If the job fails, or is interrupted and
@@ -68,6 +80,9 @@ func (t *Training) Run(ctx context.Context, spec *job.Spec, request *pb.SubmitRe
 	root := request.GetDataRoot()
 	if t.Out == "" {
 		t.Out = outfile.DefaultModel(spec.Name, spec, root, t.On.Log)
+	}
+	if err := t.guard(ctx, t.Out, spec, root); err != nil {
+		return nil, err
 	}
 	resolved, err := t.On.Size(ctx, &t.File, spec, root)
 	if err != nil {

@@ -1,6 +1,7 @@
 package training
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -36,7 +37,7 @@ func (t *Training) WriteUnfinished(ctx context.Context, spec *job.Spec, root str
 	if out == "" {
 		out = outfile.DefaultModel(spec.Name+"-unfinished", spec, root, t.On.Log)
 	}
-	if err := outfile.CheckModel(ctx, out); err != nil {
+	if err := cmp.Or(t.guard(ctx, out, spec, root), outfile.CheckModel(ctx, out)); err != nil {
 		return nil, err
 	}
 	store, next, err := t.Resume.identify(ctx, &t.File, spec, root, t.On.Log)

@@ -185,7 +185,7 @@ func (t *Tuning) AttachTo(ctx context.Context, id string) (r *Result, err error)
 	err = t.On.With(ctx, func(ctx context.Context, c *runner.Conn) error {
 		s, err := c.Search(ctx, id)
 		if err == nil {
-			err = t.adopt(s)
+			err = t.adopt(ctx, s)
 		}
 		if err == nil {
 			r, err = t.follow(ctx, c, s.GetId())
@@ -196,7 +196,7 @@ func (t *Tuning) AttachTo(ctx context.Context, id string) (r *Result, err error)
 }
 
 // adopt takes the job file and the settings from a search on the cluster.
-func (t *Tuning) adopt(s *pb.Search) (err error) {
+func (t *Tuning) adopt(ctx context.Context, s *pb.Search) (err error) {
 	r := s.GetRequest()
 	t.job = search.Job{File: r.GetJob().GetFileName(), Text: r.GetJob().GetJobYaml()}
 	t.File.Overrides, t.Out = r.GetJob().GetOverrides(), cmp.Or(t.Out, s.GetId()+".best.yaml")
@@ -206,7 +206,7 @@ func (t *Tuning) adopt(s *pb.Search) (err error) {
 	if t.Plan, err = tune.Parse(t.section, int(r.GetTrials()), r.GetMethod()); err != nil {
 		return err
 	}
-	return outfile.Check(t.Out)
+	return t.checkOutputs(ctx, outfile.Job(t.job.File, nil, ""))
 }
 
 // follow reports each trial that is done until the search has ended, and then concludes it.

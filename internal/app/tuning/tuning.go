@@ -96,10 +96,8 @@ func (t *Tuning) prepare(ctx context.Context) (spec *job.Spec, request *pb.Submi
 		t.File.Overrides, request.Overrides = append(t.File.Overrides, steps), append(request.Overrides, steps)
 		t.section, t.StudyFile, t.Out = []byte(rateSearch(cmp.Or(spec.Net.Optimizer.Kind, t.job.Resolved.Net.Optimizer.Kind))), "", ""
 	}
-	if t.Out != "" {
-		if err := outfile.Check(t.Out); err != nil {
-			return nil, nil, err
-		}
+	if err := t.checkOutputs(ctx, outfile.Job(t.File.Path, t.job.Resolved, request.GetDataRoot())); err != nil {
+		return nil, nil, err
 	}
 	t.job.Overrides, t.section = t.File.Settings(), yamltext.Clean(t.section)
 	t.Plan, err = tune.Parse(t.section, t.Trials, t.Method)
@@ -111,6 +109,15 @@ func (t *Tuning) prepare(ctx context.Context) (spec *job.Spec, request *pb.Submi
 	}
 	t.Objective = t.job.Objective(t.Plan)
 	return spec, request, nil
+}
+
+// checkOutputs says early that the best job file cannot be written, or that it or the study is an input.
+func (t *Tuning) checkOutputs(ctx context.Context, inputs ...outfile.Input) error {
+	outputs := []outfile.Output{{Flag: "--out", Path: t.Out}, {Flag: "--study", Path: t.StudyFile}}
+	if err := outfile.Guard(ctx, outputs, inputs...); err != nil || t.Out == "" {
+		return err
+	}
+	return outfile.Check(t.Out)
 }
 
 // warn prints the warnings about the fields of the search, and about its split.

@@ -164,8 +164,9 @@ func TestModelWithoutItsBase(t *testing.T) {
 	tier.From(t, tier.All)
 	t.Parallel()
 	d := newLoRADesk(t)
-	d.fails("train job.yaml --without-base -o "+baseFile, "is the base of the model")
+	d.fails("train job.yaml --without-base -o "+baseFile, "is an input (the pretrained model")
 	d.run("train job.yaml -o start.safetensors")
+	d.fails("train more.yaml --without-base -o start.safetensors", "is the base of the model")
 	d.run("train more.yaml")
 	want, more := d.sum("start.safetensors"), d.sum("more.safetensors")
 	const generate = "generate start.safetensors --prompt w5 --length 4 --temperature 0"
@@ -179,6 +180,7 @@ func TestModelWithoutItsBase(t *testing.T) {
 	if got := d.run(generate); got != answer || d.size("start.safetensors") > d.baseSize/10 {
 		t.Errorf("a file of %d bytes answers %q, want %q", d.size("start.safetensors"), got, answer)
 	}
+	d.fails("export start.safetensors --onnx "+baseFile, "is an input (the base of the model")
 	if out := d.run("verify start.safetensors --data-only --json --base base"); !strings.Contains(out, want) {
 		t.Errorf("verify does not name the self-contained model %s: %s", want, out)
 	}

@@ -40,6 +40,7 @@ class Client:
     ) -> None:
         addresses, files = resolve(coordinators, (tls_ca, tls_cert, tls_key))
         self._connection = Connection(addresses, credentials(*files), timeout, patience, remedy(addresses, files))
+        self._connection.certificates = files
         self._flags = dict(zip(("coordinators", "tls_ca", "tls_cert", "tls_key"), (addresses, *files), strict=True))  # for the program
 
     def __repr__(self) -> str:

@@ -104,6 +104,7 @@ class Connection:
             raise ValueError(f"expected the addresses of coordinators as host:port, got {addresses!r}")
         self.addresses = tuple(addresses)
         self.timeout = timeout
+        self.certificates: Sequence[StrPath | None] = ()  # the files that tls was read from
         self._tls, self._patience, self._remedy = tls, patience, remedy
         self._channels = [grpc.secure_channel(a, tls, _OPTIONS) if tls else grpc.insecure_channel(a, _OPTIONS) for a in addresses]
         self._current = 0

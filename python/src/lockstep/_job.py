@@ -10,6 +10,7 @@ from typing import Any
 
 from lockstep._connection import Connection, Deadline, Endpoint, StrPath
 from lockstep._errors import Error, JobCancelled, JobFailed
+from lockstep._outfile import check_output
 from lockstep._predict import F, predict
 from lockstep._progress import bar, bytes_bar, set_status
 from lockstep._scratch import scratch
@@ -124,8 +125,7 @@ class Job:
     def download(self, path: StrPath, *, timeout: float | None = None, progress: bool | None = None) -> Path:
         """Write the model of a succeeded job to a file. It is replaced only after the SHA-256 was verified."""
         path, deadline = Path(path), Deadline(timeout)
-        if path.is_dir():
-            raise IsADirectoryError(f"{path} is a directory; name a file, such as {path / 'model.safetensors'}")
+        check_output(path, certificates=self._connection.certificates)
         partial = path.with_name(f"{path.name}.{uuid.uuid4().hex[:8]}.part")
         try:
             got = self._receive(partial, deadline, progress)

@@ -44,6 +44,11 @@ def whole_sha256(metadata: Mapping[str, str]) -> str:
     return str(_decoded(metadata, "lockstep.base").get("model", {}).get("sha256", ""))
 
 
+def base_files(metadata: Mapping[str, str]) -> list[tuple[int, str]]:
+    """Return the size and the hash of each file that a model without its base needs."""
+    return [(file["size"], file["sha256"]) for file in _decoded(metadata, "lockstep.base").get("base", [])]
+
+
 def forecasts(metadata: Mapping[str, str]) -> bool:
     """Report whether a model reads the rows of a table as the history of series."""
     return bool(re.search(r"^data: \{format: series\b", metadata.get("lockstep.job", ""), re.MULTILINE))

@@ -14,6 +14,8 @@ from typing import Any
 
 from lockstep._connection import StrPath
 from lockstep._errors import Error
+from lockstep._metadata import base_files
+from lockstep._outfile import check_output
 from lockstep._predict import F, apply, command, kept_columns
 from lockstep._program import USAGE, Child
 from lockstep._snapshot import Snapshot
@@ -110,8 +112,7 @@ class Model:
     def save(self, path: StrPath) -> Path:
         """Write the model to a file, which lockstep.Model and the commands read. It is replaced only once it is complete."""
         path = Path(path)
-        if path.is_dir():
-            raise IsADirectoryError(f"{path} is a directory; name a file, such as {path / 'model.safetensors'}")
+        check_output(path, base=base_files(self._snapshot.metadata) if self._snapshot else ())
         if not self._snapshot:
             raise Error(f"{self._path} is not a model file, so there is nothing to save")
         partial = path.with_name(f"{path.name}.{uuid.uuid4().hex[:8]}.part")

@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/lockstep-ml/lockstep/internal/app/backup"
+	"github.com/lockstep-ml/lockstep/internal/app/outfile"
 	"github.com/lockstep-ml/lockstep/pkg/client"
 )
 
@@ -19,6 +20,9 @@ are not saved.`, 1,
 		func(ctx context.Context, c *client.Client, out io.Writer, args []string) error {
 			return backup.Save(ctx, c, out, args[0], models)
 		})
+	cmd.PreRunE = func(cmd *cobra.Command, args []string) error {
+		return outfile.Guard(cmd.Context(), outfile.Named("the argument FILE", args[0]))
+	}
 	cmd.Flags().BoolVar(&models, "models", false, "include the models")
 	return cmd
 }

@@ -138,6 +138,9 @@ func NewDownload() *cobra.Command {
 			if path == "" {
 				path = args[0] + ".safetensors"
 			}
+			if err := outfile.Guard(cmd.Context(), outfile.Named("--out", path)); err != nil {
+				return err
+			}
 			return s.Follow(cmd.Context(), func(ctx context.Context, c *client.Client) error {
 				if err := outfile.Download(ctx, outfile.From(c, withoutBase), args[0], path); err != nil {
 					return err

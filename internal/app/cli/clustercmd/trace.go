@@ -36,6 +36,9 @@ about the last thousand steps, also of a job that has ended, until they train an
 			if out == "" {
 				out = args[0] + ".trace.json"
 			}
+			if err := outfile.Guard(cmd.Context(), outfile.Named("--out", out)); err != nil {
+				return err
+			}
 			if err := outfile.Check(out); err != nil {
 				return err
 			}

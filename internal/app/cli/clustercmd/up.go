@@ -17,6 +17,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/connect"
 	"github.com/lockstep-ml/lockstep/internal/app/daemon/service"
 	"github.com/lockstep-ml/lockstep/internal/app/localcluster"
+	"github.com/lockstep-ml/lockstep/internal/app/outfile"
 	"github.com/lockstep-ml/lockstep/internal/app/runner"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
 	"github.com/lockstep-ml/lockstep/internal/storage/filelock"
@@ -52,6 +53,9 @@ func NewUp(r job.Reader) *cobra.Command {
 			"  lockstep up --listen 10.0.0.2:7400 --join 10.0.0.1:7400 --authority authority",
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
+			if err := outfile.Guard(cmd.Context(), outfile.Named("--audit", cmd.Flag("audit").Value.String())); err != nil {
+				return err
+			}
 			switch u.info = cmd.ErrOrStderr(); {
 			case service.Wanted(cmd):
 				return u.install(cmd)

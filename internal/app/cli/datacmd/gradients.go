@@ -18,7 +18,10 @@ import (
 
 // writeGradients computes one step on the first training records of a job, and writes its nn.Inspection to a
 // safetensors file.
-func writeGradients(ctx context.Context, j *prepare.Job, path string) error {
+func writeGradients(ctx context.Context, jobFile string, j *prepare.Job, path string) error {
+	if err := outfile.Guard(ctx, outfile.Named("--gradients", path), outfile.Job(jobFile, j.Spec, j.Root)); err != nil {
+		return err
+	}
 	if err := outfile.Check(path); err != nil {
 		return err
 	}

@@ -56,6 +56,9 @@ folder with one subfolder of images per class, the data of a language model with
 // initJob writes the completed job to the file out, or prints it.
 func initJob(cmd *cobra.Command, f *jobfile.File, out string) error {
 	spec, _, root, err := f.Load(cmd.Context())
+	if err == nil {
+		err = outfile.Guard(cmd.Context(), outfile.Named("--out", out), outfile.Job(f.Path, spec, root))
+	}
 	if err != nil {
 		return err
 	}

@@ -64,7 +64,7 @@ func NewValidate(r job.Reader) *cobra.Command {
 			ctx, end := display.ReadingOnTerminal(cmd.Context(), cmd.ErrOrStderr())
 			c, err := jobfile.Check(ctx, &f)
 			if err == nil && gradients != "" {
-				err = writeGradients(ctx, c.Job, gradients)
+				err = writeGradients(ctx, f.Path, c.Job, gradients)
 			} else if err == nil && (asJSON || !resolved) {
 				c.Duration, err = estimate.Duration(ctx, c.Job, runner.FastestWorkers(ctx, c.Spec, c.Root, 0, c.Job))
 			}

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
-	"os"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -59,9 +58,7 @@ func NewExport(r job.Reader) *cobra.Command {
 				return usererr.Usage(errors.New("--adapter, --base and --records are for --hf DIR, which is missing"))
 			}
 			u.path, u.labeled = strings.Join(args, ""), u.records != ""
-			if sameFile(u.path, toGGUF) || sameFile(u.path, toONNX) {
-				return usererr.Usage(fmt.Errorf("%s is the model, which the export would replace; name another file", u.path))
-			}
+			u.outputs = []outfile.Output{{Flag: "--gguf", Path: toGGUF}, {Flag: "--onnx", Path: toONNX}, {Flag: "--safetensors", Path: toSafetensors, Successor: true}}
 			if toGGUF != "" {
 				if err := exportGGUF(cmd, u, toGGUF, ggufType); err != nil || toONNX+toSafetensors+toFolder == "" {
 					return err
@@ -82,12 +79,6 @@ func NewExport(r job.Reader) *cobra.Command {
 	cmd.Flags().StringVar(&options.Base, "base", "", "with --hf: the name of the base model, if it was a local folder")
 	cmd.Flags().StringVar(&u.records, "records", "", "with --hf: labeled records whose metrics go into the model card")
 	return cmd
-}
-
-func sameFile(a, b string) bool {
-	first, _ := os.Stat(a) // a missing file is nil, which is the same as none
-	second, _ := os.Stat(b)
-	return os.SameFile(first, second)
 }
 
 // exportLoaded writes the formats that need the model in memory.

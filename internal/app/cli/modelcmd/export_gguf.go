@@ -17,6 +17,9 @@ import (
 
 // exportGGUF writes a GGUF file and its Modelfile.
 func exportGGUF(cmd *cobra.Command, u modelUse, path, matrices string) error {
+	if err := u.guard(cmd.Context()); err != nil {
+		return err
+	}
 	parts, err := u.streamedParts()
 	if err != nil {
 		return err

@@ -62,7 +62,9 @@ If the network accepts images or texts of any size, give the size of a record wi
 			if i.input, err = parseShape(input); err != nil {
 				return err
 			}
-			if err := i.check(); err != nil {
+			text, weights := i.files()
+			outputs := []outfile.Output{{Flag: "--out", Path: text}, {Flag: "--out", Path: weights}}
+			if err := cmp.Or(i.check(), outfile.Guard(cmd.Context(), outputs, outfile.Model(args[0]))); err != nil {
 				return err
 			}
 			return i.run(cmd.OutOrStdout(), args[0])
@@ -115,6 +117,11 @@ func (i *importing) read(path string) (*importer.Network, error) {
 	return n, nil
 }
 
+// files returns the paths of the two outputs.
+func (i *importing) files() (text, weights string) {
+	return filepath.FromSlash(i.to) + ".yaml", filepath.FromSlash(i.to) + ".safetensors"
+}
+
 // run writes NAME.yaml and NAME.safetensors.
 func (i *importing) run(out io.Writer, path string) error {
 	n, err := i.read(path)
@@ -134,7 +141,7 @@ func (i *importing) run(out io.Writer, path string) error {
 		scaling = "note: " + scalingNote(n.Input) + "\n"
 		comment = "# Note: " + scalingNote(n.Input) + ".\n"
 	}
-	text, weights := filepath.FromSlash(i.to)+".yaml", filepath.FromSlash(i.to)+".safetensors"
+	text, weights := i.files()
 	if err := outfile.Replace(text, func(w io.Writer) error {
 		_, err := fmt.Fprintf(w, "# The network of %s. Each record is %s%s.\n# The job still needs data, loss, optimizer, epochs and global_batch.\n%sname: %s\n%sstart: {weights: %s}\n",
 			filepath.Base(path), display.Shape(n.Input.Shape), tokensOf(n.Input.Tokens), comment, jobName(i.to), job.Model(n.Model), filepath.Base(weights))

@@ -17,6 +17,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/cli/cliflag"
 	"github.com/lockstep-ml/lockstep/internal/app/config"
 	"github.com/lockstep-ml/lockstep/internal/app/jobfile"
+	"github.com/lockstep-ml/lockstep/internal/app/outfile"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
 	"github.com/lockstep-ml/lockstep/internal/format/safetensors"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
@@ -35,6 +36,7 @@ type modelUse struct {
 	records       string           // a file of new records instead of a split, or ""; - means input
 	input         io.Reader        // standard input
 	stderr        func() io.Writer // for warnings
+	outputs       []outfile.Output // the files that the command writes
 	threads       int
 	precision     string // as in model.Options
 	prompt        string // as in model.Options
@@ -117,11 +119,11 @@ type opened struct {
 	checked *jobfile.Checked // the job with its data; nil if the data was not read
 }
 
-// open opens the model, which the caller must close. It reads the data of the job only if the
+// load loads the model for open. It reads the data of the job only if the
 // command needs records of the job, or if the model file does not say how the training data
 // was encoded. It returns an error if the data is encoded differently from the training data:
 // with other classes, columns or statistics the predictions would be wrong.
-func (u *modelUse) open(ctx context.Context) (*opened, error) {
+func (u *modelUse) load(ctx context.Context) (*opened, error) {
 	if u.job.Overrides = append(u.job.Overrides, u.columnOverrides()...); u.isPublished() {
 		return u.openPublished(ctx)
 	}

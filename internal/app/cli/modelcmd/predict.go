@@ -124,7 +124,7 @@ func NewPredict(r job.Reader) *cobra.Command {
 			if u.maxTokens < 1 {
 				return usererr.Usage(fmt.Errorf("--length %d: expected a number of tokens, at least 1", u.maxTokens))
 			}
-			u.input = cmd.InOrStdin()
+			u.input, u.outputs = cmd.InOrStdin(), outfile.Named("--out", p.out)
 			m, err := u.open(cmd.Context())
 			if err != nil {
 				return err

@@ -1,6 +1,7 @@
 package modelcmd
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -68,7 +69,7 @@ func (p *predicting) reply(ctx context.Context, r predictRequest, m *opened) pre
 	}
 	m.use.records, p.top, p.keep = r.Records, r.Top, r.Keep
 	var stdout, stderr strings.Builder
-	err := p.check()
+	err := cmp.Or(p.check(), m.guard(ctx))
 	if err == nil {
 		err = m.use.explainColumns(p.run(ctx, &stdout, &stderr, m), m.Embeds())
 	}

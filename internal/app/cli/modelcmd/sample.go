@@ -44,7 +44,7 @@ every machine and for any number of images.`,
 			if err := s.check(); err != nil {
 				return err
 			}
-			u.path = args[0]
+			u.path, u.outputs = args[0], outfile.Named("--out", s.out)
 			m, err := u.open(cmd.Context())
 			if err != nil {
 				return err

@@ -48,7 +48,14 @@ func NewSubmit(r job.Reader) *cobra.Command {
 			if parent.attached {
 				return parent.submit(cmd, f, on, model)
 			}
+			outputs := []outfile.Output{{Flag: "--out", Path: model, Successor: true}}
+			if err := outfile.Guard(cmd.Context(), outputs, outfile.Job(f.Path, nil, "")); err != nil {
+				return err
+			}
 			spec, request, err := on.ReadToTrain(cmd.Context(), &f)
+			if err == nil {
+				err = outfile.Guard(cmd.Context(), outputs, outfile.Job(f.Path, spec, request.GetDataRoot()))
+			}
 			if err == nil {
 				err = datacmd.PrintTypes(&f, cmd.ErrOrStderr())
 			}

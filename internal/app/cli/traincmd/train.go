@@ -76,6 +76,7 @@ are printed too, and are in retrieval: on the test data, or on --corpus.` + clif
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			t.File.Path, t.On.ChooseWorkers = args[0], !cmd.Flags().Changed("workers")
+			t.Others = []outfile.Output{{Flag: "--trace", Path: t.trace}, {Flag: "--epoch-file", Path: t.parent.epochFile}}
 			if t.parent.attached {
 				return t.executeAttached(cmd)
 			}

@@ -1,0 +1,75 @@
+package outfile
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/lockstep-ml/lockstep/pkg/job"
+)
+
+// inFolder changes to a new folder with these files.
+func inFolder(t *testing.T, files map[string]string) {
+	t.Chdir(t.TempDir())
+	for name, text := range files {
+		if err := errors.Join(os.MkdirAll(filepath.Dir(name), 0o755), os.WriteFile(name, []byte(text), 0o600)); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+func TestGuardKnowsWhichFilesAJobReads(t *testing.T) {
+	const table = "photo,y\nphotos/cat/a.png,1\n"
+	files := map[string]string{"t.csv": table, "parts/a.csv": table, "parts/b.csv": table, "photos/cat/bare": "\x89PNG\r\n\x1a\n", "base/config.json": `{"model_type": "bert"}`}
+	for name := range strings.FieldsSeq("job.yaml m.safetensors words.txt parts/m.safetensors photos/cat/a.png photos/cat/b.png photos/m.safetensors photos/out.csv " +
+		"base/model.safetensors base/vocab.txt base/m.safetensors base/out.json") {
+		files[name] = "x"
+	}
+	inFolder(t, files)
+	for _, c := range []struct{ job, refused, allowed string }{
+		{"data: {train: parts, test: t.csv, target: y}", "job.yaml t.csv parts/b.csv", "parts/new.csv parts/m.safetensors " + os.DevNull},
+		{"data: {train: parts/a*, target: y}", "parts/a.csv", "parts/b.csv"},
+		{"data: {name: shared, train: t.csv, target: y}", "job.yaml", "t.csv"},
+		{"data: {train: photos}", "photos/cat/a.png photos/cat/bare", "photos/m.safetensors photos/out.csv"},
+		{"data: {train: t.csv, target: y, columns: {photo: image}, inputs: {x: [photo]}, image: {size: 8}}", "photos/cat/a.png", "photos/cat/b.png"},
+		{"data: {train: t.csv, target: y}\nmodel: base", "base/config.json base/model.safetensors base/vocab.txt", "base/m.safetensors base/out.json"},
+		{"data: {train: t.csv, target: y}\nmodel: {auto: {text_encoder: base}}", "base/model.safetensors", ""},
+		{"data: {train: t.csv, target: y}\nmodel: m.safetensors", "", "m.safetensors"},
+		{"data: {train: t.csv, target: y}\nstart: {weights: m.safetensors, vocabulary: words.txt}", "words.txt", "m.safetensors"},
+	} {
+		spec, err := job.Decode("job.yaml", []byte("name: a\n"+c.job), nil)
+		if err != nil {
+			t.Errorf("%s: %v", c.job, err)
+			continue
+		}
+		for refused, paths := range map[bool]string{true: c.refused, false: c.allowed} {
+			for path := range strings.FieldsSeq(paths) {
+				if err := Guard(t.Context(), []Output{{Path: path, Successor: true}}, Job("job.yaml", spec, ".")); (err != nil) != refused {
+					t.Errorf("%s\noutput %s: %v", c.job, path, err)
+				}
+			}
+		}
+	}
+}
+
+func TestGuardFollowsLinks(t *testing.T) {
+	inFolder(t, map[string]string{"d/t.csv": "x"})
+	if err := errors.Join(os.Symlink("d/t.csv", "soft"), os.Link("d/t.csv", "hard"), os.Symlink("d", "linked")); err != nil {
+		t.Skip(err)
+	}
+	names := []string{"d/t.csv", "soft", "hard", "linked/t.csv"}
+	for _, in := range names {
+		for _, out := range names {
+			if Guard(t.Context(), Named("--out", out), Files("data", in)) == nil {
+				t.Errorf("%s may replace %s", out, in)
+			}
+		}
+	}
+	for pair, refused := range map[[2]string]bool{{"soft", "hard"}: true, {"d/a/new", "linked/a/new"}: true, {"d/new", "new"}: false, {os.DevNull, os.DevNull}: false} {
+		if err := Guard(t.Context(), []Output{{Path: pair[0]}, {Path: pair[1]}}); (err != nil) != refused {
+			t.Errorf("the outputs %v: %v", pair, err)
+		}
+	}
+}
