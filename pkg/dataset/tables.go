@@ -66,6 +66,24 @@ func Profile(ctx context.Context, spec Spec, root string) (*profile.Table, error
 	return cmp.Or(known, t), core.Public(err)
 }
 
+// ReviewIdentifiers tests whether the columns that look like identifiers in t, the result of Profile, predict a target
+// beyond the other inputs. Such a column becomes a text in t, or gets a warning there. The test holds a sample of about
+// 5,000 training rows in memory, and learns from no held-out targets. Errors are *Error or Errors.
+func ReviewIdentifiers(ctx context.Context, spec Spec, root string, t *profile.Table) error {
+	o, ok := spec.Options.(*CSV)
+	if !ok {
+		return &Error{Path: "data.format", Msg: fmt.Sprintf("is %s; expected csv", spec.Format)}
+	}
+	if err := spec.Local(); err != nil {
+		return err
+	}
+	spec.Options = tables.Typed(*o, t) // the split depends on the type of the target
+	train, _, _ := spec.splits()
+	ctx, end := parsecache.With(ctx)
+	defer end()
+	return core.Public(tables.Review(ctx, *o, spec.env(root), train, t))
+}
+
 // HFFeatures returns the columns of a training table that are class labels or images of a Hugging Face
 // dataset, with the types that CSV.HFFeatures gives them. It reads no rows. Other data has none.
 func HFFeatures(ctx context.Context, spec Spec, root string) (map[string]string, error) {

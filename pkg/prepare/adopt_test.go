@@ -32,6 +32,25 @@ func TestModelFileAddsColumnTypes(t *testing.T) {
 	}
 }
 
+// An automatic job continues with the types of its start model, whatever would be inferred now.
+func TestStartModelKeepsReviewedTypes(t *testing.T) {
+	root, table := t.TempDir(), "note,ticks,kind\n"
+	for i := range 24 {
+		ticks := map[bool]string{true: "1,3,25", false: fmt.Sprint(1+i%6, ",", 2+i%6+i/12)}[i == 9]
+		table += fmt.Sprintf("shop %d,%q,%c\n", 5000+i*i, ticks, 'a'+i*i%5%2)
+	}
+	hubtest.Write(t, root, "t.csv", table)
+	const text = "name: job\ndata: {train: t.csv, target: kind}\nmodel: auto\n"
+	for _, settings := range [][]string{{"data.rules=4"}, {"data.columns={note: text, ticks: number}"}} {
+		_, first := submit(t, root, text, settings...)
+		trainTo(t, first, 1, "first.safetensors")
+		_, next := submit(t, root, text, fromFirst)
+		if diff := cmp.Diff(first.Train.Manifest.Fit.Columns, next.Train.Manifest.Fit.Columns); diff != "" {
+			t.Errorf("%v: %s", settings, diff)
+		}
+	}
+}
+
 // A low learning rate also holds for a head that has been trained, but not for a new one.
 func TestTrainedHeadFollowsTheLearningRate(t *testing.T) {
 	const text = "name: job\ndata: {format: csv, train: texts.csv, test: {fraction: 0.25}, target: score, columns: {text: text}}\nmodel: base\nepochs: 1\n"

@@ -100,29 +100,47 @@ const (
 	minValidated       = 100
 )
 
-// SetSplits holds out test and validation records at random, and returns about how many of the
-// records remain for training.
-func (a *AutoJob) SetSplits(records int, classes bool) int {
-	holdOut := func(path string, given dataset.Files, fraction float64, split object) {
-		if a.Has(path) {
-			if fraction = given.Fraction; given.Folds > 0 {
-				fraction = 1 / float64(given.Folds)
-			}
-		} else {
-			fraction = min(fraction, math.Ceil(1000*MaxHeldOut/float64(records))/1000)
-			split["fraction"] = fraction
-			a.Set(path, split)
+// WithSplits returns the data with random test and validation splits where it has none, and about how many of
+// the records remain for training.
+func WithSplits(data dataset.Spec, records int, classes bool) (dataset.Spec, int) {
+	holdOut := func(split *dataset.Files, fraction float64, stratify bool) {
+		if split.IsZero() {
+			split.Fraction, split.Stratify = min(fraction, math.Ceil(1000*MaxHeldOut/float64(records))/1000), stratify
+		}
+		if fraction = split.Fraction; split.Folds > 0 {
+			fraction = 1 / float64(split.Folds)
 		}
 		records -= int(float64(records) * fraction)
 	}
-	test := object{}
-	if classes && a.Data.Validation.Group+a.Data.Validation.Time == "" {
+	holdOut(&data.Test, TestFraction, classes && data.Validation.Group+data.Validation.Time == "")
+	if records >= minValidated || !data.Validation.IsZero() {
+		holdOut(&data.Validation, validationFraction, false)
+	}
+	return data, max(records, 1)
+}
+
+// SetSplits sets the splits that WithSplits adds, and returns about how many of the records remain for training.
+func (a *AutoJob) SetSplits(records int, classes bool) int {
+	data, records := WithSplits(a.Data, records, classes)
+	test := object{"fraction": data.Test.Fraction}
+	if data.Test.Stratify {
 		test["stratify"] = true
 	}
-	if holdOut("data.test", a.Data.Test, TestFraction, test); records >= minValidated || a.Has("data.validation") {
-		holdOut("data.validation", a.Data.Validation, validationFraction, object{})
+	if a.Set("data.test", test); !data.Validation.IsZero() {
+		a.Set("data.validation", object{"fraction": data.Validation.Fraction})
 	}
-	return max(records, 1)
+	return records
+}
+
+// Review is dataset.ReviewIdentifiers with the splits that an automatic job adds to the data.
+func Review(ctx context.Context, data dataset.Spec, root string, t *profile.Table) error {
+	o, ok := data.Options.(*dataset.CSV)
+	if !ok || o.Target == "" {
+		return nil
+	}
+	target := t.Column(o.Target)
+	data, _ = WithSplits(data, int(t.Rows-target.Missing), len(o.Targets) < 2 && target.Type == profile.Category)
+	return dataset.ReviewIdentifiers(ctx, data, root, t)
 }
 
 // MaxWarmup shortens the warm-up if somebody lowers the epochs of a completed job.

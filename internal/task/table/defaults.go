@@ -33,7 +33,11 @@ func complete(ctx context.Context, j *draft.AutoJob) error {
 		return err
 	}
 	targets, err := a.Profile(ctx)
-	if err == nil && a.setMarkers(targets) {
+	if err != nil {
+		return err
+	}
+	start := a.startJob()
+	if retyped := start != nil && a.keepTypes(start); a.setMarkers(targets) || retyped {
 		if _, err = a.Apply(); err == nil {
 			targets, err = a.Profile(ctx)
 		}
@@ -43,6 +47,11 @@ func complete(ctx context.Context, j *draft.AutoJob) error {
 	}
 	a.findTexts()
 	a.chooseTypes(targets)
+	if start == nil {
+		if err := draft.Review(ctx, a.Data, a.Root, a.Table); err != nil {
+			return err
+		}
+	}
 	return a.ignoreNoise(ctx, func() error { return a.setTable(targets) })
 }
 
@@ -50,7 +59,7 @@ func complete(ctx context.Context, j *draft.AutoJob) error {
 func (a *auto) setTable(targets []profile.Column) error {
 	inputs := a.paired(a.inputs())
 	if len(inputs) == 0 {
-		return nn.Error{Path: "data.columns", Msg: "no column is left to learn from: all are targets, constant or identifiers; give one a type, as in data.columns.NAME: category" + a.imageRemedy}
+		return nn.Error{Path: "data.columns", Msg: "no column is left to learn from: all are targets, constant or identifiers; give one a type, as in data.columns.NAME: category" + a.imageRemedy + a.whyIgnored()}
 	}
 	if err := a.checkEncoders(); err != nil {
 		return err

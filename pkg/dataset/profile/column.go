@@ -46,7 +46,8 @@ type column struct {
 	vectors   cell.Vectors
 	notVector string // names the first field that is not a vector like those before it
 
-	doubt string // see choose
+	top   []topField // of the first rows
+	doubt string     // see choose
 }
 
 // value is a distinct value of a column.
@@ -97,6 +98,7 @@ func (s *strays) few(valid int64) bool {
 // summarize adds the batch, which begins at a row, to the statistics. It writes only to its own column.
 func (c *column) summarize(row int64) {
 	runtime.KeepAlive(c.distinct.Load())
+	c.keepTop()
 	for i, d := range c.batch.fields {
 		if isPacked(d) && !c.triesDates() { // the usual case, without the cost of an entry
 			v := d.Value()

@@ -31,6 +31,9 @@ func (c *column) choose(distinct int64) (kind, reason, doubt string) {
 	if c.config.Series && guess != Number { // its times are tested where they are ordered, and it reads no vectors
 		return kind, reason, ""
 	}
+	if kind == Number && c.quantities == 0 && verdict.Doubt == "" {
+		return kind, reason, c.numberLists().doubt(c.name)
+	}
 	return kind, reason, verdict.Warning("columns." + c.name + ": " + other)
 }
 

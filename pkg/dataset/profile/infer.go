@@ -130,6 +130,8 @@ func (c *column) infer(distinct int64, except string) (kind, reason string) {
 		return Date, "dates"
 	case except != Number && c.isQuantities(distinct) && (!c.target || distinct > MaxOneHot || c.isUnique(distinct)):
 		return Number, "numbers in " + cell.UnitName(c.units().Unit())
+	case c.notNumbers.few(c.numbers.Present) && c.numberLists().proven():
+		return List, "lists of numbers"
 	case c.quantities == 0 && c.notNumbers.few(c.numbers.Present) && (c.notNumbers.count == 0 && !c.hasWholeDays() || distinct > fewValues):
 		return c.inferNumbers(distinct)
 	case except != Vector && c.vectors.Length > 0 && c.numbers.Present == 0:

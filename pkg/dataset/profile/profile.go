@@ -10,6 +10,7 @@
 //	ignore    no name, no values, or one value
 //	image     names of image files that exist
 //	date      dates, also as 20240131; serial dates and Unix times if the name of the column says so
+//	list      integers between commas, if values such as 1,3,25 show that 4,27 is not a decimal
 //	number    numbers, with at most 5 % other values, or a third if these are a few markers; but row
 //	          numbers are ignored, and those with leading zeros or the name of an id are codes, as below;
 //	          times of day, durations and numbers with one unit, if there are more than 10 different ones
@@ -21,6 +22,7 @@
 //
 // Some of these are guesses: that Br01 is money, 45322 or 24-Jan a date, or [3, 7] a vector. One step tests them against the
 // whole column, and goes on to the next rule if they are implausible. What stays ambiguous gets a warning.
+// dataset.ReviewIdentifiers then tests the ignored columns against the target.
 package profile
 
 import "github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"

@@ -20,6 +20,10 @@ type Config struct {
 	Names, Targets []string
 	// Types gives columns a type instead of the inferred one.
 	Types map[string]string
+	// Coerce names the columns in which the job takes invalid numbers as missing.
+	Coerce []string
+	// Skip is the number of records that the job leaves out before the first row.
+	Skip int64
 	// MissingWords mean that there is no value; MissingNumber reports those that do only among numbers or dates.
 	MissingWords  []string
 	MissingNumber func(field string) bool
@@ -131,12 +135,15 @@ func (p *Profiler) Table() *Table {
 	}
 	p.keepAnInput(t)
 	p.settleDates(t)
+	headerRows := p.warnHeaderRows(t)
 	for at, c := range t.Columns {
 		if p.columns[at].target {
-			t.warnTarget(c)
+			if t.warnTarget(c); c.Type == Category {
+				p.columns[at].warnSpellings(t, c)
+			}
 			p.sample.findLeaks(t, at, p.config.Targets)
 		}
-		if kind := c.Type; c.Invalid > 0 {
+		if kind := c.Type; c.Invalid > p.columns[at].wordsAbove(headerRows) {
 			if c.Unit != "" {
 				kind += " in " + cell.UnitName(c.Unit)
 			}

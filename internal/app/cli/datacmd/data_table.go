@@ -16,6 +16,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
 	"github.com/lockstep-ml/lockstep/internal/app/wrap"
 	"github.com/lockstep-ml/lockstep/internal/format/cell"
+	"github.com/lockstep-ml/lockstep/internal/task/draft"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/profile"
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
@@ -62,8 +63,9 @@ func profileTable(ctx context.Context, f *jobfile.File, spec dataset.Spec) (*pro
 				t.Columns[i].Task = wordTags
 			}
 		}
+		return t, nil
 	}
-	return t, nil
+	return t, draft.Review(ctx, spec, f.DataRoot, t)
 }
 
 // printProfile describes a table within profileWidth columns.

@@ -73,8 +73,10 @@ func InlineImage(file []byte) string {
 
 // imageReader reads the files that a table names, relative to its folder.
 type imageReader struct {
-	dir    datafile.Dir
-	folder string
+	dir        datafile.Dir
+	folder     string
+	table      string              // its name, without extensions
+	subfolders map[string][]string // for a column whose files are not in folder, those that may have them
 }
 
 // newImageReader returns nil for a table that was piped or sent: its sender may not read this machine's files.
@@ -89,20 +91,28 @@ func newImageReader(e *core.Env, s core.Split) *imageReader {
 	return &imageReader{dir: e.Dir, folder: pathscope.ToSlash(folder)}
 }
 
-func (r *imageReader) resolve(name string) string {
+// resolve returns the path of the file that a column names.
+func (r *imageReader) resolve(column, name string) string {
+	if folders := r.subfolders[column]; len(folders) == 1 {
+		return r.resolveIn(folders[0], name)
+	}
+	return r.resolveIn(".", name)
+}
+
+func (r *imageReader) resolveIn(subfolder, name string) string {
 	if !pathscope.IsAbs(name) {
-		name = path.Join(r.folder, pathscope.ToSlash(name))
+		name = path.Join(r.folder, subfolder, pathscope.ToSlash(name))
 	}
 	return r.dir.Resolve(name)
 }
 
-func (r *imageReader) exists(name string) bool {
-	info, err := r.dir.Scope.Stat(r.resolve(name))
+func (r *imageReader) isFile(full string) bool {
+	info, err := r.dir.Scope.Stat(full)
 	return err == nil && info.Mode().IsRegular()
 }
 
 // read returns the file that a field names or holds.
-func (r *imageReader) read(field string) ([]byte, error) {
+func (r *imageReader) read(column, field string) ([]byte, error) {
 	if _, data, ok := strings.Cut(field, ";base64,"); ok && strings.HasPrefix(field, DataURL) {
 		file, err := base64.StdEncoding.DecodeString(data)
 		if err != nil {
@@ -113,9 +123,9 @@ func (r *imageReader) read(field string) ([]byte, error) {
 	if r == nil {
 		return nil, errors.New("is a path, which only a table in a file can have; give the image as a data URL, data:image/png;base64,…")
 	}
-	full := r.resolve(field)
+	full := r.resolve(column, field)
 	if info, err := r.dir.Scope.Stat(full); errors.Is(err, fs.ErrNotExist) || err == nil && !info.Mode().IsRegular() {
-		return nil, errors.New("is not a file; paths are relative to the folder of the table")
+		return nil, errors.New(r.notFound(column))
 	}
 	return images.File{Entry: datafile.Entry{Open: func() (io.ReadCloser, error) { return r.dir.Scope.Open(full) }}}.Read()
 }
@@ -126,9 +136,11 @@ func (c *RowEncoder) encodeImage(col *csvColumn, field string, missing bool) err
 		clear(col.slot)
 		return nil
 	}
-	col.Present++
+	if col.Present++; col.Present == 1 {
+		c.warnOfFolder(col)
+	}
 	where := c.Rows.Source.LineErrorf(c.Rows.Line, "column %q: %q ", col.Name, wording.Clip(field))
-	file, err := c.images.read(field)
+	file, err := c.images.read(col.Name, field)
 	if err != nil {
 		return where.Append("%v", err)
 	}
@@ -147,25 +159,25 @@ func (c *RowEncoder) encodeImage(col *csvColumn, field string, missing bool) err
 func ImageFiles(ctx context.Context, options *CSV, e *core.Env, from core.Split) ([]string, error) {
 	s := csvSource{WithDefaults(options), e, from}
 	o := s.opts
-	columns := slices.DeleteFunc(inputColumns(o), func(name string) bool { return ColumnType(o, name) != core.ColImage })
+	columns := imageColumns(o)
 	if len(columns) == 0 {
 		return nil, nil
 	}
 	s.Part = partition.Part{Skip: s.Files.Skip, Take: s.Files.Take}
+	images, files := s.locateImages(ctx, columns, NamedColumns(o)), map[string]bool{}
 	rows, err := s.rows(ctx, "reading", NamedColumns(o))
 	if err != nil {
 		return nil, err
 	}
 	defer rows.Close()
 	fields, err := rows.FindFor("data.columns", columns)
-	images, files := newImageReader(s.env, s.Split), map[string]bool{}
 	for err == nil {
 		if err = rows.Next(); err != nil {
 			break
 		}
-		for _, at := range fields {
-			if name := rows.Field(at); !strings.HasPrefix(name, DataURL) && images.exists(name) {
-				files[strings.Clone(images.resolve(name))] = true
+		for i, at := range fields {
+			if name := rows.Field(at); !strings.HasPrefix(name, DataURL) && images.isFile(images.resolve(columns[i], name)) {
+				files[strings.Clone(images.resolve(columns[i], name))] = true
 			}
 		}
 	}

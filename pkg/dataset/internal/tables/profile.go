@@ -22,7 +22,12 @@ import (
 // looked for files that the table names.
 func Profile(ctx context.Context, given CSV, series bool, e *core.Env, from core.Split) (_ *profile.Table, namesFiles bool, err error) {
 	given = Sniffing(given)
-	return csvSource{WithDefaults(&given), e, from}.profile(ctx, series)
+	s := csvSource{WithDefaults(&given), e, from}
+	t, namesFiles, err := s.profile(ctx, series)
+	if err == nil && namesFiles && !series {
+		err = s.findImages(ctx, t)
+	}
+	return t, namesFiles, err
 }
 
 func (s csvSource) profile(ctx context.Context, series bool) (_ *profile.Table, namesFiles bool, err error) {
@@ -37,12 +42,12 @@ func (s csvSource) profile(ctx context.Context, series bool) (_ *profile.Table, 
 	types := featureTypes(rows)
 	maps.Copy(types, o.Columns)
 	p := profile.New(profile.Config{Names: rows.Names, Targets: TargetNames(o), Types: types, Dates: o.Dates, Rules: int(o.rules()), Parse: numbers.parse, Packed: rows.TakeDecimal,
-		MissingWords: o.MissingWords, KeepSorted: series || len(o.Inputs) > 0, Series: series,
+		MissingWords: o.MissingWords, Coerce: o.Coerce, Skip: s.Part.Skip, KeepSorted: series || len(o.Inputs) > 0, Series: series,
 		Units:         func(at int) *cell.Units { return &rows.Columns[at].Units },
 		MissingNumber: func(field string) bool { return o.usualMissing && cell.MissingNumber(field) },
 		Exists: func(path string) bool {
 			namesFiles = true
-			return images != nil && images.exists(path)
+			return images != nil && images.isFile(images.resolveIn(".", path))
 		}})
 	field := func(at int) string { return profiledField(rows, at) }
 	for err := rows.Next(); err != io.EOF; err = rows.Next() {
@@ -163,6 +168,9 @@ func (d *diagnosis) add(c profile.Column) {
 	case untyped && c.Type != core.ColNumber && word >= 0:
 		d.mistyped = true
 		d.problem("%q has no type, but %q is not a number", c.Name, wording.Clip(c.Examples[word].Value))
+	case untyped && c.Type == core.ColList:
+		d.mistyped = true
+		d.problem("%q has no type, but holds lists", c.Name)
 	case c.Invalid > 0 && !slices.Contains(o.Coerce, c.Name):
 		d.coerce = append(d.coerce, name)
 		d.problem("%q: %s not a %s, such as %q", c.Name, wording.Are(int(c.Invalid), "value", "values"), typeName(c.Type, c.Unit), c.InvalidExample)
@@ -175,7 +183,7 @@ func (d *diagnosis) add(c profile.Column) {
 	if c.HighCardinality && c.Task == "" && o.MaxCategories == 0 && (untyped || c.Distinct > maxCategories) {
 		d.many = true
 	}
-	if c.Task != "" && word < 0 { // numbers, which the job may mean as such
+	if c.Task != "" && c.Type != core.ColList && word < 0 { // numbers, which the job may mean as such
 		if c.Task == profile.Binary && !slices.ContainsFunc(c.Examples, func(v profile.Count) bool { return cell.Canonical(v.Value) == "1" }) {
 			return
 		}

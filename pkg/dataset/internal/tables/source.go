@@ -119,6 +119,7 @@ func (o *CSV) each(ctx context.Context, e *core.Env, from core.Split, m *shard.M
 		o.nameAll(m)
 	}
 	s.Part.Thresholds, s.Part.Validation.Thresholds = m.Borders, m.HeldBorders
+	images := s.locateImages(ctx, imageColumns(o), TrainedColumns(o, m))
 	rows, err := s.rows(ctx, "encoding", TrainedColumns(o, m))
 	if err != nil {
 		return err
@@ -128,7 +129,7 @@ func (o *CSV) each(ctx context.Context, e *core.Env, from core.Split, m *shard.M
 	if err != nil {
 		return err
 	}
-	c.ctx, c.Seen, c.images = ctx, s.Seen, newImageReader(e, from)
+	c.ctx, c.Seen, c.images = ctx, s.Seen, images
 	c.changes, c.holdout = s.changesInFile(ctx, m), s.Holdout
 	kept, err := rows.Find(s.Keep)
 	if err != nil {

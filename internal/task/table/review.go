@@ -1,0 +1,50 @@
+package table
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/lockstep-ml/lockstep/internal/startmodel"
+	"github.com/lockstep-ml/lockstep/internal/task/draft"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/profile"
+	"github.com/lockstep-ml/lockstep/pkg/job"
+)
+
+// startJob returns the job of the start model if that reads a table, or nil.
+func (a *auto) startJob() *job.Spec {
+	old, _ := startmodel.Read(a.Spec, a.Root) // loading the weights reports an error
+	if old == nil || old.Job == nil || old.Job.Data.Format != a.Data.Format {
+		return nil
+	}
+	return old.Job
+}
+
+// keepTypes sets the types that the job of a start model gives to the columns whose inference depends on the release or on a
+// test: lists of numbers, images and short texts. It reports whether any differs from the inferred one.
+func (a *auto) keepTypes(old *job.Spec) bool {
+	given, _ := a.Value("data.columns").(object)
+	before, _ := old.Value("data.columns").(object)
+	types := object{}
+	for _, c := range a.Table.Columns {
+		switch kind, _ := before[c.Name].(string); {
+		case given[c.Name] != nil || kind == "" || kind == c.Type:
+		case kind == profile.Number && c.Type == profile.List, c.Type == profile.Image && len(a.Start.Skip)+len(a.Start.Rename) == 0 && a.Auto.ImageEncoder == "",
+			kind == profile.Text && c.Task == "" && slices.Contains([]string{profile.Ignore, profile.Category}, c.Type):
+			types[c.Name] = kind
+		}
+	}
+	if len(types) > 0 {
+		a.Replace("data.columns", draft.Overlay(given, types))
+	}
+	return len(types) > 0
+}
+
+// whyIgnored returns the warnings about ignored columns, as further lines of an error.
+func (a *auto) whyIgnored() (lines string) {
+	for _, w := range a.Table.Warnings {
+		if c := a.Table.Column(w.Column); c != nil && c.Type == profile.Ignore {
+			lines += "\n  " + strings.TrimPrefix(w.Column+": "+w.Message, ": ")
+		}
+	}
+	return lines
+}

@@ -1,0 +1,185 @@
+package tables
+
+import (
+	"context"
+	"fmt"
+	"io/fs"
+	"path"
+	"slices"
+	"strings"
+	"unicode"
+
+	"github.com/lockstep-ml/lockstep/internal/format/imagefile"
+	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tablefile"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/profile"
+	"github.com/lockstep-ml/lockstep/pkg/shard"
+)
+
+// This file finds the subfolder with the images of a column. The first names of each table decide, so train.csv and
+// test.csv may use the same names for different files. An upload has only the files that were found, and leads to the same choice.
+
+const (
+	probedNames   = 10
+	probedRows    = 10_000
+	maxSubfolders = 1000
+	pathRemedy    = "write the paths relative to the folder of the table"
+)
+
+// imageColumns returns the inputs of type image.
+func imageColumns(o *CSV) []string {
+	return slices.DeleteFunc(inputColumns(o), func(name string) bool { return ColumnType(o, name) != core.ColImage })
+}
+
+// locateImages returns a reader that knows the subfolders of some columns, or nil as newImageReader does.
+// wanted is as for rows. Errors in the table are left to the pass that follows.
+func (s csvSource) locateImages(ctx context.Context, columns []string, wanted []shard.Column) *imageReader {
+	r := newImageReader(s.env, s.Split)
+	if r == nil {
+		return nil
+	}
+	table, _, _ := strings.Cut(path.Base(pathscope.ToSlash(s.Files.Path)), ".")
+	s.Split, r.subfolders, r.table = s.Whole(), map[string][]string{}, table
+	for _, column := range columns {
+		if names := s.firstNames(ctx, column, wanted); len(names) > 0 && r.count(".", names) == 0 {
+			r.subfolders[column] = r.choose(column, names)
+		}
+	}
+	return r
+}
+
+// firstNames returns the first different paths of a column, or none if it holds the images themselves.
+func (s csvSource) firstNames(ctx context.Context, column string, wanted []shard.Column) (names []string) {
+	rows, err := s.rows(ctx, "reading", wanted)
+	if err != nil {
+		return nil
+	}
+	defer rows.Close()
+	at, found := rows.Index()[column]
+	for i := 0; found && rows.Columns[at].Feature == "" && i < probedRows && len(names) < probedNames; i++ {
+		if err := rows.Next(); tablefile.RowError(err) != nil {
+			continue
+		} else if err != nil || strings.HasPrefix(rows.Field(at), DataURL) {
+			break
+		}
+		if name := rows.Field(at); !rows.Missing(at, name) && !strings.Contains(name, "://") && !slices.Contains(names, name) {
+			names = append(names, strings.Clone(name))
+		}
+	}
+	return names
+}
+
+// count returns how many of the names are files in a subfolder.
+func (r *imageReader) count(subfolder string, names []string) (n int) {
+	for _, name := range names {
+		if r.isFile(r.resolveIn(subfolder, name)) {
+			n++
+		}
+	}
+	return n
+}
+
+// choose returns the subfolders that suit the names of a column best. One that is named like the table comes first,
+// even if it lacks some files. Others must have nearly all.
+func (r *imageReader) choose(column string, names []string) (best []string) {
+	var top []int
+	for _, folder := range r.listSubfolders() {
+		n, own := r.count(folder, names), sharedWords(folder, r.table)
+		if n == 0 || 5*n < 4*len(names) && sharedWords(path.Base(folder), r.table) == 0 {
+			continue
+		}
+		switch score := []int{own, sharedWords(folder, column), sharedWords(folder, "image img")}; slices.Compare(score, top) {
+		case 1:
+			best, top = []string{folder}, score
+		case 0:
+			best = append(best, folder)
+		}
+	}
+	return best
+}
+
+// sharedWords counts the words of a name that the path of a folder has too, in the singular or the plural.
+func sharedWords(folder, name string) (n int) {
+	split := func(s string) []string {
+		return strings.FieldsFunc(strings.ToLower(s), func(r rune) bool { return !unicode.IsLetter(r) && !unicode.IsDigit(r) })
+	}
+	for _, word := range split(name) {
+		if slices.ContainsFunc(split(folder), func(w string) bool { return strings.TrimSuffix(w, "s") == strings.TrimSuffix(word, "s") }) {
+			n++
+		}
+	}
+	return n
+}
+
+// listSubfolders returns the folders up to two levels below that of the table.
+func (r *imageReader) listSubfolders() (all []string) {
+	files, done, err := r.dir.Scope.Folder(r.resolveIn(".", "."))
+	if err != nil {
+		return nil
+	}
+	defer func() { _ = done() }() // opened for reading only
+	list := func(parent string) {
+		entries, _ := fs.ReadDir(files, parent) // what cannot be read has no images for us
+		for _, e := range entries {
+			mayBeFolder := e.IsDir() || e.Type() == fs.ModeSymlink && !imagefile.IsName(e.Name())
+			if mayBeFolder && !strings.HasPrefix(e.Name(), ".") && len(all) < maxSubfolders {
+				all = append(all, path.Join(parent, e.Name()))
+			}
+		}
+	}
+	list(".")
+	for _, folder := range slices.Clone(all) {
+		if info, err := fs.Stat(files, folder); err == nil && info.IsDir() && len(all) < maxSubfolders {
+			list(folder)
+		}
+	}
+	return all
+}
+
+// notFound says why a name in a column leads to no file, and what to do.
+func (r *imageReader) notFound(column string) string {
+	switch folders := r.subfolders[column]; len(folders) {
+	case 0:
+		return "is not a file; paths are relative to the folder of the table, or all to one of its subfolders"
+	case 1:
+		return fmt.Sprintf("is not a file in %s, which has the first images of the column; add it, or %s", folders[0], pathRemedy)
+	default:
+		return fmt.Sprintf("may be in several folders (%s); name the table like the right one, or %s", wording.ClipList(folders), pathRemedy)
+	}
+}
+
+// warnOfFolder warns if a table of other records gets the images of the training set, whose names may just be the same.
+func (c *RowEncoder) warnOfFolder(col *csvColumn) {
+	if c.images == nil || c.Rows.IsTrainingFile() {
+		return
+	}
+	if f := c.images.subfolders[col.Name]; len(f) == 1 && sharedWords(f[0], "train training") > 0 && sharedWords(f[0], c.images.table) == 0 {
+		c.warnRow(col, "its images are read from the folder %s; if those are others with the same names, %s", f[0], pathRemedy)
+	}
+}
+
+// findImages gives the type image to the inferred columns that name images in a subfolder, and warns of those whose files are missing.
+func (s csvSource) findImages(ctx context.Context, t *profile.Table) error {
+	found := map[string]string{}
+	for _, c := range t.Columns {
+		names := slices.DeleteFunc(slices.Clone(c.Examples), func(e profile.Count) bool { return !imagefile.IsName(e.Value) })
+		if c.Type == core.ColImage || c.Name == "" || len(names) < 2 || 10*len(names) < 9*len(c.Examples) || s.opts.Columns[c.Name] != "" ||
+			IsTarget(s.opts, c.Name) || len(s.opts.Inputs) > 0 && len(s.opts.Inputs[InputOfColumn(s.opts, c.Name)]) != 1 || !s.opts.rules().ReviewsColumns() {
+			continue
+		}
+		switch r := s.locateImages(ctx, []string{c.Name}, NamedColumns(s.opts)); {
+		case r == nil:
+		case len(r.subfolders[c.Name]) == 1 && s.opts.Missing == "drop" && c.Missing > 0: // the split must stay
+			t.Warnings = append(t.Warnings, profile.Warning{Column: c.Name,
+				Message: fmt.Sprintf("is not read as images, as the rows without one would be dropped; set columns.%s: image to read it", c.Name)})
+		case len(r.subfolders[c.Name]) == 1:
+			found[c.Name] = core.ColImage
+		case c.Type != core.ColCategory || c.HighCardinality:
+			t.Warnings = append(t.Warnings, profile.Warning{Column: c.Name,
+				Message: fmt.Sprintf("is not read as images: %q %s", wording.Clip(names[0].Value), r.notFound(c.Name))})
+		}
+	}
+	return s.retype(ctx, t, found, "names of image files in a subfolder")
+}

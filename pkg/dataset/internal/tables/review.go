@@ -1,0 +1,289 @@
+package tables
+
+import (
+	"cmp"
+	"context"
+	"io"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/stats"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tablefile"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/profile"
+)
+
+// This file tests whether the columns that look like identifiers predict a target.
+
+// The test samples about reviewRows rows, or reviewCells fields of a wide table. The first previewRows rows show
+// whether a column is worth the passes over the file that this takes.
+const (
+	reviewRows      = 5000
+	reviewCells     = 1 << 19
+	previewRows     = 1000
+	reviewResponses = 64 // of all targets
+)
+
+// Typed returns the options by which an automatic job reads a table with this profile.
+func Typed(o CSV, t *profile.Table) *CSV {
+	o.Columns, o.Coerce = map[string]string{}, slices.Clone(o.Coerce)
+	for _, c := range t.Columns {
+		if c.Name != "" {
+			o.Columns[c.Name] = c.Type
+		}
+		if c.Invalid > 0 {
+			o.Coerce = append(o.Coerce, c.Name)
+		}
+	}
+	if o.Missing != "drop" {
+		o.Missing = "median"
+	}
+	if t.Separator != "" {
+		o.Separator = []rune(t.Separator)[0]
+	}
+	o.Header, o.Decimal, o.Dates = t.Header, cmp.Or(o.Decimal, t.Decimal), cmp.Or(o.Dates, t.Dates)
+	return &o
+}
+
+// Review tests the columns of t whose values hardly repeat, and gives those that predict a target the type text or a warning.
+func Review(ctx context.Context, given CSV, e *core.Env, train core.Split, t *profile.Table) error {
+	s := csvSource{WithDefaults(Typed(given, t)), e, train}
+	candidates, err := s.preview(ctx, t, candidatesOf(&given, t))
+	if err != nil || len(candidates) == 0 {
+		return err
+	}
+	targets, err := s.sampleResiduals(ctx, t, candidates)
+	if err != nil {
+		return err
+	}
+	texts := map[string]string{}
+	var warnings []profile.Warning
+	for _, c := range candidates {
+		usable := s.opts.rules().ReviewsColumns() && (given.Missing != "drop" || c.Missing == 0) // the split must stay
+		used, message := c.judge(targets, usable)
+		if used {
+			texts[c.Name] = core.ColText
+		}
+		if message != "" {
+			warnings = append(warnings, profile.Warning{Column: c.Name, Message: message})
+		}
+	}
+	err = csvSource{WithDefaults(new(Sniffing(given))), e, train}.retype(ctx, t, texts, "words that predict the target")
+	t.Warnings = append(t.Warnings, warnings...)
+	return err
+}
+
+// candidatesOf returns the inferred columns that are ignored although they vary, and the categories in
+// which most values occur once. A column that has a warning is not lost in silence.
+func candidatesOf(given *CSV, t *profile.Table) (all []*candidate) {
+	if len(given.Inputs) > 0 || !slices.ContainsFunc(t.Columns, func(c profile.Column) bool { return c.Task != "" }) {
+		return nil
+	}
+	for at, c := range t.Columns {
+		rare := (c.Type == core.ColCategory || c.Type == core.ColID) && 2*c.Distinct > t.Rows-c.Missing
+		switch {
+		case c.Type != core.ColIgnore && !rare, c.Distinct < 2:
+		case given.Columns[c.Name] != "" || IsTarget(given, c.Name) || given.isMask(c.Name):
+		case c.Name == "" || !slices.ContainsFunc(t.Warnings, func(w profile.Warning) bool { return w.Column == c.Name }):
+			all = append(all, &candidate{Column: c, at: at, rows: t.Rows})
+		}
+	}
+	return all
+}
+
+// preview returns the candidates whose first values have something to learn from. It reads no targets.
+func (s csvSource) preview(ctx context.Context, t *profile.Table, candidates []*candidate) ([]*candidate, error) {
+	if len(candidates) == 0 {
+		return nil, nil
+	}
+	left := min(previewRows, reviewCells/len(candidates))
+	err := csvSource{s.opts, s.env, s.Whole()}.scan(ctx, t, func(rows *tablefile.Rows) bool {
+		for _, c := range candidates {
+			c.add(rows)
+		}
+		left--
+		return left > 0
+	})
+	return slices.DeleteFunc(candidates, func(c *candidate) bool {
+		defer func() { c.values = nil }()
+		return !c.mayPredict()
+	}), err
+}
+
+// scan calls f for the rows of the split, until it returns false.
+func (s csvSource) scan(ctx context.Context, t *profile.Table, f func(*tablefile.Rows) bool) error {
+	rows, err := s.namedRows(ctx, "screening")
+	if err != nil {
+		return err
+	}
+	defer rows.Close()
+	if len(rows.Names) != len(t.Columns) {
+		return errChanged(t)
+	}
+	for err = rows.Next(); err == nil && f(rows); {
+		err = rows.Next()
+	}
+	if err == io.EOF {
+		return nil
+	}
+	return err
+}
+
+// sampleResiduals gives the candidates their values in a sample of the training rows. For each target it returns
+// what an additive model of the inputs leaves of its responses there: (target, response, row).
+func (s csvSource) sampleResiduals(ctx context.Context, t *profile.Table, candidates []*candidate) (_ [][][]float64, err error) {
+	if s, err = s.assign(ctx); err != nil {
+		return nil, err
+	}
+	inputs, targets := sampledColumns(t, s.opts.Weight)
+	wanted := uint64(min(reviewRows, max(reviewCells/len(t.Columns), 200)))
+	err = s.scan(ctx, t, func(rows *tablefile.Rows) bool {
+		if stats.FingerprintWord(uint64(rows.Number))%uint64(t.Rows) >= wanted ||
+			!slices.ContainsFunc(targets, func(y *sampledTarget) bool { return !isMissing(rows, y.at, y.kind) }) {
+			return true
+		}
+		for _, c := range inputs {
+			c.add(rows, s.opts.Dates)
+		}
+		for _, y := range targets {
+			y.add(rows)
+		}
+		for _, c := range candidates {
+			c.add(rows)
+		}
+		return true
+	})
+	return residualsOf(targets, inputs), err
+}
+
+// sampledColumns returns the inputs of an additive model, and the targets.
+func sampledColumns(t *profile.Table, weight string) (inputs []*heldColumn, targets []*sampledTarget) {
+	for at, c := range t.Columns {
+		switch held := (heldColumn{at: at, name: c.Name, kind: c.Type}); {
+		case c.Task != "":
+			targets = append(targets, &sampledTarget{heldColumn: held, rowsOf: map[uint64][]int32{}})
+		case c.Name == weight:
+		case c.Type == core.ColNumber || c.Type == core.ColDate:
+			inputs = append(inputs, &held)
+		case (c.Type == core.ColCategory || c.Type == core.ColID) && 2*c.Distinct <= t.Rows-c.Missing:
+			held.index = map[string]int32{}
+			inputs = append(inputs, &held)
+		}
+	}
+	return inputs, targets
+}
+
+// residualsOf returns the residuals of the targets that the inputs do not determine.
+func residualsOf(targets []*sampledTarget, inputs []*heldColumn) (all [][][]float64) {
+	var factors []stats.Factor
+	for _, c := range inputs {
+		if c.index != nil {
+			factors = append(factors, c.groups)
+		} else if len(inputs) > 1 || !followsRows(c.numbers) { // row numbers stay an input for want of others
+			factors = append(factors, stats.Bins(c.numbers))
+		}
+	}
+	for _, target := range targets[:min(len(targets), reviewResponses)] {
+		var residuals [][]float64
+		var before, after float64
+		for _, y := range target.responses(min(max(reviewResponses/len(targets), 1), screenedClasses)) {
+			r := stats.Residuals(y, factors)
+			for i := range y {
+				before, after = before+float64(y[i]*y[i]), after+float64(r[i]*r[i])
+			}
+			residuals = append(residuals, r)
+		}
+		if after > minWarned*before {
+			all = append(all, residuals)
+		}
+	}
+	return all
+}
+
+// sampledTarget holds a target of the sampled rows.
+type sampledTarget struct {
+	heldColumn
+	missing []bool
+	rowsOf  map[uint64][]int32 // by the fingerprint of a class or label
+}
+
+func (t *sampledTarget) add(rows *tablefile.Rows) {
+	row, labels := int32(len(t.missing)), []string{rows.Field(t.at)}
+	switch t.missing = append(t.missing, isMissing(rows, t.at, t.kind)); {
+	case t.kind == core.ColNumber:
+		t.heldColumn.add(rows, "")
+		return
+	case t.missing[row]:
+		return
+	case t.kind == core.ColList:
+		labels = encoder.Tags(labels[0], "")
+	}
+	for _, label := range labels[:min(len(labels), reviewResponses)] {
+		print := stats.Fingerprint(strings.ToLower(label))
+		t.rowsOf[print] = append(t.rowsOf[print], row)
+	}
+}
+
+// responses returns the ranks of numbers, or 0 and 1 for each of the n most frequent classes or labels. They
+// are centered, and 0 where the target is missing.
+func (t *sampledTarget) responses(n int) (all [][]float64) {
+	if t.kind == core.ColNumber {
+		all = append(all, stats.Ranks(t.numbers))
+	}
+	labels := slices.SortedFunc(maps.Keys(t.rowsOf), func(a, b uint64) int { return cmp.Or(len(t.rowsOf[b])-len(t.rowsOf[a]), cmp.Compare(a, b)) })
+	for _, label := range labels[:min(len(labels), n)] {
+		y := make([]float64, len(t.missing))
+		for _, row := range t.rowsOf[label] {
+			y[row] = 1
+		}
+		all = append(all, y)
+	}
+	for _, y := range all {
+		var sum, present float64
+		for i, v := range y {
+			if !t.missing[i] {
+				sum, present = sum+v, present+1
+			}
+		}
+		for i := range y {
+			if y[i] -= sum / present; t.missing[i] {
+				y[i] = 0
+			}
+		}
+	}
+	return all
+}
+
+func errChanged(t *profile.Table) error {
+	return &core.Error{Path: "data.train", File: t.File, Msg: "has other columns than when it was profiled; try again once it no longer changes"}
+}
+
+// retype gives columns of a profile other types. Row numbers that were the only input are then ignored.
+func (s csvSource) retype(ctx context.Context, t *profile.Table, types map[string]string, reason string) error {
+	if len(types) == 0 {
+		return nil
+	}
+	o := *s.opts
+	o.Columns = maps.Clone(types)
+	maps.Copy(o.Columns, s.opts.Columns)
+	again, _, err := csvSource{&o, s.env, s.Split}.profile(ctx, false)
+	if err != nil {
+		return err
+	}
+	if len(again.Columns) != len(t.Columns) {
+		return errChanged(t)
+	}
+	for at, c := range again.Columns {
+		if types[c.Name] != "" {
+			c.Reason = reason
+		} else if c.Type != core.ColIgnore || t.Columns[at].Type != core.ColNumber || c.Name == o.Weight {
+			continue
+		}
+		t.Columns[at] = c
+		t.Warnings = slices.DeleteFunc(t.Warnings, func(w profile.Warning) bool { return w.Column == c.Name })
+		t.Warnings = append(t.Warnings, slices.DeleteFunc(slices.Clone(again.Warnings), func(w profile.Warning) bool { return w.Column != c.Name })...)
+	}
+	return nil
+}

@@ -1,0 +1,97 @@
+package dataset
+
+import (
+	"fmt"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"testing/fstest"
+)
+
+func TestListsOfNumbersOrDecimals(t *testing.T) {
+	pairs := oneOf("1", "2", "3", "4", "10", "1,2", "1,3", "2,4", "3,4")
+	rooms := oneOf("1", "1,5", "2", "2,5", "3", "3,5", "4", "4,5", "5", "5,5", "6")
+	once := func(value string, f func(int) string) func(int) string {
+		return func(i int) string { return []string{value, f(i)}[min((i+1)%150, 1)] }
+	}
+	for name, c := range map[string]struct {
+		field func(int) string
+		want  string // the type, and whether a warning suggests a list
+	}{
+		"a triple":      {once("1,3,25", pairs), "list false"},
+		"a space":       {once("1, 3", pairs), "list false"},
+		"a final zero":  {once("4,10", pairs), "list false"},
+		"pairs":         {pairs, "number true"},
+		"leading zero":  {once("4,05", pairs), "number false"},
+		"a repetition":  {once("3,3", pairs), "number false"},
+		"halves":        {rooms, "number false"},
+		"a typo":        {once("1,2,5", rooms), "number false"},
+		"grades":        {oneOf("1", "1,3", "1,7", "2", "2,3", "2,7", "3"), "number false"},
+		"wind":          {oneOf("11,5", "8", "9,7", "10,3", "7,4", "14,9", "5,7", "3,4", "4", "12,3", "13,8"), "number false"},
+		"prices":        {func(i int) string { return fmt.Sprintf("%d,%02d", noise(1, i)%100, noise(4, i)%100) }, "number false"},
+		"tenths":        {func(i int) string { return fmt.Sprintf("%d,%d", noise(1, i)%10, noise(4, i)%10) }, "number false"},
+		"thousands":     {oneOf("812", "1,250", "3,527", "12,400", "1,234,567"), "number false"},
+		"Indian groups": {oneOf("812", "1,250", "1,23,456", "12,34,567", "2,45,678"), "number false"},
+	} {
+		table := profileOf(t, rowsOf("x,y", 200, func(i int) string { return fmt.Sprintf("%d,%q", noise(2, i), c.field(i)) }), "y")
+		if got := fmt.Sprint(table.Columns[1].Type, " ", strings.Contains(fmt.Sprint(table.Warnings), "columns.y: list")); got != c.want {
+			t.Errorf("%s: %s, want %s; %v", name, got, c.want, table.Warnings)
+		}
+	}
+}
+
+func TestClassesThatDifferByCase(t *testing.T) {
+	table := profileOf(t, rowsOf("x,y", 60, func(i int) string { return fmt.Sprint(noise(2, i), ",", []string{"Yes", "yes", "No", "no."}[i%4]) }), "y")
+	if got := fmt.Sprint(table.Warnings); !strings.Contains(got, `"Yes" and "yes"; write those alike in the file if there should be 2`) {
+		t.Errorf("the warnings are %s", got)
+	}
+}
+
+func TestImagesInASubfolder(t *testing.T) {
+	_, photo := greyImage(0)
+	table := []byte(rowsOf("photo,y", 12, func(i int) string { return fmt.Sprintf("%d.png,%d", i, i%2) }))
+	for folders, want := range map[string]string{ // the folders that are read, or the warning
+		". train":                  ".",
+		"train test":               "test train",
+		"jpeg/train jpeg/test all": "jpeg/test jpeg/train",
+		"scans":                    "scans",
+		"masks photos":             "photos",
+		"small large":              "may be in several folders",
+		"a/b/c":                    "is not a file",
+	} {
+		files := fstest.MapFS{"train.csv": {Data: table}, "test.csv": {Data: table}}
+		for folder := range strings.FieldsSeq(folders) {
+			for i := range 12 {
+				files[path.Join(folder, fmt.Sprint(i, ".png"))] = &fstest.MapFile{Data: photo}
+			}
+		}
+		root, section := t.TempDir(), object{"format": "csv", "train": "train.csv", "test": "test.csv", "target": "y"}
+		if err := os.CopyFS(root, files); err != nil {
+			t.Fatal(err)
+		}
+		p, err := Profile(t.Context(), decodeSpec(t, section), root)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if p.Columns[0].Type != "image" {
+			if !strings.Contains(fmt.Sprint(p.Warnings), `is not read as images: "0.png" `+want) {
+				t.Errorf("%s: %v, want %s", folders, p.Warnings, want)
+			}
+			continue
+		}
+		spec, _, _ := build(t, with(with(section, p.Options()), object{"inputs": object{"photo": "photo"}, "image": object{"size": 1}}), root)
+		uploaded, err := spec.FilesBelow(t.Context(), root)
+		var read []string
+		for _, file := range uploaded {
+			if filepath.Ext(file) == ".png" {
+				read = append(read, within(root, filepath.Dir(file)))
+			}
+		}
+		if got := strings.Join(slices.Compact(read), " "); got != want || err != nil {
+			t.Errorf("%s: reads %s, want %s; %v", folders, got, want, err)
+		}
+	}
+}
