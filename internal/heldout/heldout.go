@@ -1,5 +1,5 @@
 // Package heldout computes what a job learns from its held-out records once training has ended: the
-// calibration of its intervals, and whatever the Study of its task adds. The model file stores the Result.
+// calibration of its intervals or its probabilities, and whatever the Study of its task adds. The model file stores the Result.
 //
 // Each rank adds the predictions of its lanes to an Accumulator, a vector of integers, and one all-reduce sums
 // those. A word is either a count, or belongs to one record and so to one rank. The sum is therefore exact,
@@ -8,6 +8,7 @@
 // # Cost
 //
 // One more forward pass over the held-out records. A calibration has 400 counts for each group of steps.
+// A Temperature may take two passes over 1,024 training records, a copy of the start weights, and 2e9 scalar multiply-adds.
 package heldout
 
 import (
@@ -61,6 +62,8 @@ type Accumulator struct {
 	Steps int
 	// Words is the vector to sum over the ranks.
 	Words []int32
+	// Begin, unless it is nil, is called before the first batch of a rank.
+	Begin func(Models) error
 	// Add adds a batch of one lane.
 	Add func(*nn.Batch, Predict) error
 	// Finish, unless it is nil, is called after the last batch of a rank, and may add more.

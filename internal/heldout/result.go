@@ -8,6 +8,8 @@ type Result struct {
 	Refitted bool `json:"refitted,omitempty"`
 	// Intervals is nil unless the job calibrates its quantiles.
 	Intervals *Intervals `json:"intervals,omitempty"`
+	// Temperature is nil unless the job calibrates the probabilities of classes.
+	Temperature *Temperature `json:"temperature,omitempty"`
 	// Threshold is nil unless the job has a table with two classes, and both among its validation records.
 	Threshold *Threshold `json:"threshold,omitempty"`
 	// Series has the errors before a refit, on the test or else the validation records, by series and target column.

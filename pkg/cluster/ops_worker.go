@@ -87,12 +87,15 @@ func Continue(history, more []EpochResult) []EpochResult {
 }
 
 // addTestResults adds the test results, which a job with validation data measures
-// only at its end. Those of the start come with the last epoch.
+// only at its end, and the results of a calibrated model. Those of the start come with the last epoch.
 func (j *Job) addTestResults(history []EpochResult) {
 	own := slices.Clone(j.History)
 	for _, e := range history {
 		i, found := slices.BinarySearchFunc(own, e.Epoch, func(r EpochResult, epoch int32) int { return cmp.Compare(r.Epoch, epoch) })
-		if found && own[i].TestLoss == nil {
+		if found && e.Uncalibrated != nil {
+			own[i].ValidationLoss, own[i].ValidationMetrics, own[i].Uncalibrated = e.ValidationLoss, e.ValidationMetrics, e.Uncalibrated
+		}
+		if found && (own[i].TestLoss == nil || e.Uncalibrated != nil) {
 			own[i].TestLoss, own[i].TestMetrics = e.TestLoss, e.TestMetrics
 		}
 		if found && e.Start != nil {

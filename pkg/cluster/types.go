@@ -139,6 +139,8 @@ type EpochResult struct {
 	// Kept is set if the job restores its best parameters, and those after this
 	// epoch were the best so far.
 	Kept bool `json:"kept,omitempty"`
+	// Uncalibrated is the result after the epoch, if those of the calibrated model have replaced it.
+	Uncalibrated *EpochResult `json:"uncalibrated,omitempty"`
 	// Start is the evaluation of the job's start weights. The first epoch has it, and the last
 	// of a job that has succeeded.
 	Start *EpochResult `json:"start,omitempty"`

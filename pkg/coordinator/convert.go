@@ -36,6 +36,9 @@ func fromHistory(in []*pb.EpochResult) []cluster.EpochResult {
 		if start := r.GetStart(); start != nil && start.Start == nil {
 			e.Start = &fromHistory([]*pb.EpochResult{start})[0]
 		}
+		if u := r.GetUncalibrated(); u != nil && u.Start == nil && u.Uncalibrated == nil {
+			e.Uncalibrated = &fromHistory([]*pb.EpochResult{u})[0]
+		}
 		out = append(out, e)
 	}
 	return out
@@ -50,6 +53,9 @@ func toHistory(in []cluster.EpochResult) []*pb.EpochResult {
 			ValidationLoss: (*float64)(r.ValidationLoss), ValidationMetrics: convert[float64](r.ValidationMetrics),
 			Seconds: float64(r.Seconds), GlobalStep: r.GlobalStep, Kept: r.Kept, Seen: r.Seen, RepeatedSteps: r.RepeatedSteps, RefitSteps: r.RefitSteps,
 		})
+		if r.Uncalibrated != nil {
+			out[len(out)-1].Uncalibrated = toHistory([]cluster.EpochResult{*r.Uncalibrated})[0]
+		}
 		if r.Start != nil {
 			out[len(out)-1].Start = toHistory([]cluster.EpochResult{*r.Start})[0]
 		}

@@ -55,7 +55,7 @@ func Schema() []nn.Field {
 		{Name: "early_stop", Type: nn.TypeMapping, Fields: nn.EarlyStopFields(),
 			Summary: "early stopping: ends the job when its evaluations stop improving"},
 		{Name: "calibrate", Type: nn.TypeBoolean, Default: false,
-			Summary: "conformal calibration of the `quantile` loss: widens or narrows the intervals until they cover the held-out records as their levels say"},
+			Summary: "after training, fits the confidence of a classifier by temperature scaling, or the width of `quantile` intervals by conformal calibration"},
 		{Name: "score_answers", Type: nn.TypeInteger, Min: bound(0), Max: bound(1e5),
 			Summary: "for a language model: after training, the start model and the tuned one answer a random sample of this many of the test or else the validation records, " +
 				"and the answers are scored; the model file keeps the scores, but none of the answers"},

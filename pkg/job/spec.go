@@ -48,7 +48,7 @@ type Spec struct {
 	Draws int
 	// Exact is true for "arithmetic: exact".
 	Exact bool
-	// Calibrate asks for the calibration of quantiles on the held-out records.
+	// Calibrate asks for the calibration of quantiles, or of the probabilities of classes.
 	Calibrate bool
 	// ScoreAnswers is the number of held-out records that a language model answers after training.
 	ScoreAnswers int

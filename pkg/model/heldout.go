@@ -11,7 +11,7 @@ import (
 )
 
 // HeldOut holds what training has learned from its held-out records: Intervals, the calibration of
-// quantiles, which all predictions have; Threshold, which Options.Threshold applies; and whether the
+// quantiles, and Temperature, that of classes, which all predictions have; Threshold, which Options.Threshold applies; and whether the
 // weights were Refitted on those records afterwards.
 type HeldOut = heldout.Result
 

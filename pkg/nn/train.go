@@ -31,6 +31,7 @@ type Trainer struct {
 	division division
 
 	calibration *calibration // nil unless the moving average has running statistics
+	scaled      *graph.Store // the model during AtTemperature; otherwise nil
 }
 
 // NewTrainer allocates a trainer for batches of at most maxLanes lanes. It computes at

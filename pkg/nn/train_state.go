@@ -43,6 +43,9 @@ func (t *Trainer) loaded() {
 
 // model returns the store of ParamTensors.
 func (t *Trainer) model() *graph.Store {
+	if t.scaled != nil {
+		return t.scaled
+	}
 	if best := t.monitor.Restored(); best != nil {
 		return best
 	}

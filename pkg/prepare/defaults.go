@@ -24,7 +24,7 @@ func withDefaults(spec *job.Spec, data dataset.Manifests, trainedHead bool) (*jo
 	if len(spec.Pretrained) == 0 {
 		return withLayerDefaults(spec, records)
 	}
-	d, first := &draft.Draft{Spec: spec}, spec.Pretrained[0]
+	d, first, resolved := &draft.Draft{Spec: spec}, spec.Pretrained[0], isResolved(spec)
 	if i := slices.IndexFunc(spec.Pretrained, func(p job.Pretrained) bool { return p.Mode != pretrained.Frozen }); i >= 0 {
 		first = spec.Pretrained[i]
 	}
@@ -56,7 +56,9 @@ func withDefaults(spec *job.Spec, data dataset.Manifests, trainedHead bool) (*jo
 		return nil, spec.Explain(nn.Error{Path: first.Path + ".mode", Msg: "is frozen, so nothing would be trained; use lora or full"})
 	}
 	d.Set("groups", groups(spec, j.Plan, headFactor))
-	setFeatureCache(d, j)
+	if setFeatureCache(d, j); !resolved {
+		setCalibration(d, j)
+	}
 	return d.Apply()
 }
 

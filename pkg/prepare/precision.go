@@ -27,8 +27,12 @@ func leavesPrecisionOpen(spec *job.Spec) bool {
 	case len(spec.Pretrained) == 0:
 		return spec.NeedsPlan() && len(spec.Scale.Adjust) > 0
 	}
-	stored := spec.Has("groups") && spec.Has("optimizer") && spec.Has("global_batch") && spec.Has("lanes")
-	return !stored
+	return !isResolved(spec)
+}
+
+// isResolved reports whether a job with pretrained models has its defaults already, perhaps those of an earlier release.
+func isResolved(spec *job.Spec) bool {
+	return spec.Has("groups") && spec.Has("optimizer") && spec.Has("global_batch") && spec.Has("lanes")
 }
 
 // plannedWithPrecision is planned, in mixed precision if that is the job's default.

@@ -2,7 +2,6 @@ package prepare
 
 import (
 	"github.com/lockstep-ml/lockstep/internal/task/draft"
-	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
@@ -27,19 +26,4 @@ func (j *Job) RefitSteps(steps int) int {
 		return 0
 	}
 	return max(steps, j.Refit.Dealer.StepsPerEpoch())
-}
-
-// Calibrates reports whether the job calibrates its intervals: it asks for that, has one output with
-// several quantiles, and holds records out.
-func (j *Job) Calibrates() bool {
-	outputs := j.Plan.Outputs()
-	return j.Spec.Calibrate && len(outputs) == 1 && len(outputs[0].Quantiles) > 1 && (j.Test != nil || j.Validation != nil)
-}
-
-// calibrationWarnings warns of a field calibrate that has no effect.
-func (j *Job) calibrationWarnings() []dataset.Warning {
-	if !j.Spec.Calibrate || j.Calibrates() {
-		return nil
-	}
-	return []dataset.Warning{{Field: "calibrate", Message: "has no effect: it needs one output with several quantiles, and test or validation data; add those, or remove calibrate"}}
 }

@@ -12,6 +12,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
+	"github.com/lockstep-ml/lockstep/internal/heldout"
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 	"github.com/lockstep-ml/lockstep/internal/transport/session"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
@@ -66,7 +67,7 @@ func (g *generation) finish(ctx, softStop context.Context) error {
 // modelGoesFirst reports whether the last checkpoint waits for the model's hash, because that is much sooner done. The
 // other ranks then save it while the speaker stores the model, after which nobody needs it. After an error all save it.
 func (g *generation) modelGoesFirst() bool {
-	predicts := g.task.jobEnd != nil || g.task.study != nil // which may take long
+	predicts := g.task.jobEnd != nil || g.task.study != nil || g.task.temperature != nil // which may take long
 	return len(g.members) > 1 && !predicts && g.replica.bytes > max(smallState, 3*g.task.modelBytes/2)
 }
 
@@ -93,9 +94,13 @@ func (g *generation) agreedModel(ctx context.Context) (c *conclusion, model fini
 }
 
 // saveModel writes the model to this worker's disk.
-func (g *generation) saveModel(c *conclusion) (finished, error) {
+func (g *generation) saveModel(c *conclusion) (model finished, err error) {
 	defer g.reporter.work.allow(blobstore.ReadTime(3 * g.task.modelBytes))() // writing, hashing and comparing with the base show no progress
-	return g.task.saveModel(g.replica.learner, c.HeldOut, g.replica.haltedAt())
+	err = g.onModel(cmp.Or(c.HeldOut, &heldout.Result{}).Temperature, func() (err error) {
+		model, err = g.task.saveModel(g.replica.learner, c.HeldOut, g.replica.haltedAt())
+		return err
+	})
+	return model, err
 }
 
 // deliver stores the model. It tries until the generation ends, with a warning on the job, because

@@ -39,6 +39,8 @@ type learner interface {
 	Evaluated(loss float64, metrics []float64) nn.Verdict
 	// OnModel calls do. During the call, evaluations measure the finished model.
 	OnModel(do func() error) error
+	// AtTemperature is OnModel for the model with its logits divided, which ParamTensors then returns.
+	AtTemperature(temperature float64, do func() error) error
 
 	// Checkpoint returns views of the training state, with a hash for the frozen parameters.
 	// SetState copies a state, or returns an error and changes nothing. ParamTensors returns the
@@ -136,6 +138,8 @@ type task struct {
 	sample func(ctx context.Context, lanes []int) (batches, error)
 	// study, unless it is nil, returns what the job learns from its held-out records.
 	study func(heldout.Sum) (*heldout.Result, error)
+	// temperature is nil unless the job calibrates a classifier.
+	temperature func(heldout.Sum) (*heldout.Temperature, error)
 	// refit is nil unless the job ends with one.
 	refit *refitData
 	// saveModel returns the model with the result of the study, and keeps a copy on the disk. See replica.haltedAt.

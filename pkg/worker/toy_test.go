@@ -218,6 +218,8 @@ func (t *toy) Evaluated(loss float64, metrics []float64) (v nn.Verdict) {
 
 func (t *toy) Predict(*nn.Batch, int) ([]float32, error) { return nil, nil }
 
+func (t *toy) AtTemperature(_ float64, do func() error) error { return do() }
+
 func (t *toy) OnModel(do func() error) error { return do() }
 
 func (t *toy) Checkpoint() []nn.Tensor {

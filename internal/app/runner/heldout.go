@@ -47,6 +47,9 @@ func HeldOutLines(j *pb.Job, learned *heldout.Result) (lines []string) {
 	case calibrates(spec):
 		lines = []string{"coverage is that of the network's quantiles; predict applies their calibration"}
 	}
+	if learned != nil && learned.Temperature != nil {
+		lines = slices.Insert(lines, 0, temperatureLine(learned.Temperature))
+	}
 	series := tasks.Of(spec).Reads == task.Series
 	ownRows := func(f dataset.Files) bool { return !f.IsZero() && f.Path == "" }
 	if RefitSteps(j) > 0 {
@@ -64,6 +67,16 @@ func calibrates(spec *job.Spec) bool {
 		net.Loss = spec.Net.Outputs[0].Loss
 	}
 	return spec.Calibrate && len(net.Quantiles()) > 1 && !(spec.Data.Test.IsZero() && spec.Data.Validation.IsZero())
+}
+
+func temperatureLine(t *heldout.Temperature) string {
+	from := fmt.Sprintf("%d training and %d validation", t.Training, t.Validation)
+	if t.Training == 0 {
+		from = fmt.Sprintf("%d validation", t.Validation)
+	} else if t.Validation == 0 {
+		from = fmt.Sprintf("%d training", t.Training)
+	}
+	return fmt.Sprintf("calibration: temperature %v, estimated from %s records; calibrate: false turns it off", t.Value, from)
 }
 
 func intervalLines(c *heldout.Intervals) []string {

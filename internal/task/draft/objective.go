@@ -42,3 +42,8 @@ func (g Goal) Objective() Objective {
 func IsNumericLoss(loss nn.Node) bool {
 	return slices.Contains([]string{"mse", "mae", "huber", "quantile"}, nn.BaseLoss(loss))
 }
+
+// MinimizesLogLoss reports whether a classifier has the default loss. Another one asks for other probabilities than calibrated ones.
+func (d *Draft) MinimizesLogLoss() bool {
+	return !d.Has("outputs") && (!d.Has("loss") || d.Net.Loss.Kind == Classes.Objective().Loss && len(d.Net.Loss.Fields) == 0)
+}

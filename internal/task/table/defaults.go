@@ -65,6 +65,7 @@ func (a *auto) setTable(targets []profile.Column) error {
 		return err
 	}
 	records := a.SetSplits(int(a.Table.Rows-targets[0].Missing), len(targets) == 1 && targets[0].Type == profile.Category)
+	a.setCalibration(targets)
 	a.setColumns(inputs)
 	net := &tableNet{auto: a, records: records, taken: slices.Collect(maps.Keys(inputs))}
 	if a.Auto.Finetune != "" {
@@ -94,6 +95,14 @@ func (a *auto) checkEncoders() error {
 		}
 	}
 	return nil
+}
+
+// setCalibration calibrates a classifier that tends to be overconfident: one with an encoder, or without early stopping.
+func (a *auto) setCalibration(targets []profile.Column) {
+	classifies := len(targets) == 1 && targets[0].Type == profile.Category && a.MinimizesLogLoss()
+	if classifies && (a.Auto.TextEncoder+a.Auto.ImageEncoder != "" || !a.Sets("data.validation")) {
+		a.Set("calibrate", true)
+	}
 }
 
 // setMarkers makes values such as "?" among class numbers missing, and reports whether there are any.

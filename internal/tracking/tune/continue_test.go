@@ -120,3 +120,12 @@ func TestFollowLongJob(t *testing.T) {
 		t.Errorf("%d results that begin with %v, and %d with %v", len(often), often[:8], len(once), once[:8])
 	}
 }
+
+// Whether a search sees an epoch before or after the job has calibrated its model depends on timing.
+func TestEpochsCountUncalibrated(t *testing.T) {
+	j := &pb.Job{Epochs: 1, History: []*pb.EpochResult{{ValidationLoss: new(1.0), Uncalibrated: &pb.EpochResult{ValidationLoss: new(2.0)}}}}
+	o, epoch := Objective{Metric: "loss", Split: "validation"}, 0.0
+	if o.Follow(func(v float64) { epoch = v })(j); epoch != 2 || o.Outcome(j).Result != 1 {
+		t.Errorf("the epoch has the result %v, and the trial %v", epoch, o.Outcome(j).Result)
+	}
+}

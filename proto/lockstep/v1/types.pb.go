@@ -351,7 +351,10 @@ type EpochResult struct {
 	// Set in the last epoch of a job with data.refit: the number of steps in which the model is then
 	// trained anew, on all records. The cursor stays in this epoch, and its step counts on. The
 	// results of all epochs, those on the test records too, are of the first training.
-	RefitSteps    int64 `protobuf:"varint,14,opt,name=refit_steps,json=refitSteps,proto3" json:"refit_steps,omitempty"`
+	RefitSteps int64 `protobuf:"varint,14,opt,name=refit_steps,json=refitSteps,proto3" json:"refit_steps,omitempty"`
+	// Set once a job has calibrated a classifier, in the epoch whose parameters became the model. The test
+	// and validation results above are then those of the calibrated model; these were measured after the epoch.
+	Uncalibrated  *EpochResult `protobuf:"bytes,15,opt,name=uncalibrated,proto3" json:"uncalibrated,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -482,6 +485,13 @@ func (x *EpochResult) GetRefitSteps() int64 {
 		return x.RefitSteps
 	}
 	return 0
+}
+
+func (x *EpochResult) GetUncalibrated() *EpochResult {
+	if x != nil {
+		return x.Uncalibrated
+	}
+	return nil
 }
 
 // Checkpoint is a saved state of a job.
@@ -1056,7 +1066,7 @@ const file_lockstep_v1_types_proto_rawDesc = "" +
 	"\rgradient_norm\x18\a \x01(\x01R\fgradientNorm\x1a:\n" +
 	"\fMetricsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x01R\x05value:\x028\x01\"\xd5\x06\n" +
+	"\x05value\x18\x02 \x01(\x01R\x05value:\x028\x01\"\x93\a\n" +
 	"\vEpochResult\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\x05R\x05epoch\x12\x1d\n" +
 	"\n" +
@@ -1075,7 +1085,8 @@ const file_lockstep_v1_types_proto_rawDesc = "" +
 	"\x04seen\x18\f \x01(\bR\x04seen\x12%\n" +
 	"\x0erepeated_steps\x18\r \x01(\x03R\rrepeatedSteps\x12\x1f\n" +
 	"\vrefit_steps\x18\x0e \x01(\x03R\n" +
-	"refitSteps\x1a?\n" +
+	"refitSteps\x12<\n" +
+	"\funcalibrated\x18\x0f \x01(\v2\x18.lockstep.v1.EpochResultR\funcalibrated\x1a?\n" +
 	"\x11TrainMetricsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x01R\x05value:\x028\x01\x1a>\n" +
@@ -1185,17 +1196,18 @@ var file_lockstep_v1_types_proto_depIdxs = []int32{
 	15, // 3: lockstep.v1.EpochResult.test_metrics:type_name -> lockstep.v1.EpochResult.TestMetricsEntry
 	16, // 4: lockstep.v1.EpochResult.validation_metrics:type_name -> lockstep.v1.EpochResult.ValidationMetricsEntry
 	4,  // 5: lockstep.v1.EpochResult.start:type_name -> lockstep.v1.EpochResult
-	1,  // 6: lockstep.v1.Checkpoint.cursor:type_name -> lockstep.v1.Cursor
-	17, // 7: lockstep.v1.Load.step_seconds:type_name -> lockstep.v1.Load.StepSecondsEntry
-	7,  // 8: lockstep.v1.Load.disk:type_name -> lockstep.v1.Disk
-	18, // 9: lockstep.v1.TraceResponse.clock_start:type_name -> google.protobuf.Timestamp
-	11, // 10: lockstep.v1.TraceResponse.spans:type_name -> lockstep.v1.Span
-	18, // 11: lockstep.v1.Event.at:type_name -> google.protobuf.Timestamp
-	12, // [12:12] is the sub-list for method output_type
-	12, // [12:12] is the sub-list for method input_type
-	12, // [12:12] is the sub-list for extension type_name
-	12, // [12:12] is the sub-list for extension extendee
-	0,  // [0:12] is the sub-list for field type_name
+	4,  // 6: lockstep.v1.EpochResult.uncalibrated:type_name -> lockstep.v1.EpochResult
+	1,  // 7: lockstep.v1.Checkpoint.cursor:type_name -> lockstep.v1.Cursor
+	17, // 8: lockstep.v1.Load.step_seconds:type_name -> lockstep.v1.Load.StepSecondsEntry
+	7,  // 9: lockstep.v1.Load.disk:type_name -> lockstep.v1.Disk
+	18, // 10: lockstep.v1.TraceResponse.clock_start:type_name -> google.protobuf.Timestamp
+	11, // 11: lockstep.v1.TraceResponse.spans:type_name -> lockstep.v1.Span
+	18, // 12: lockstep.v1.Event.at:type_name -> google.protobuf.Timestamp
+	13, // [13:13] is the sub-list for method output_type
+	13, // [13:13] is the sub-list for method input_type
+	13, // [13:13] is the sub-list for extension type_name
+	13, // [13:13] is the sub-list for extension extendee
+	0,  // [0:13] is the sub-list for field type_name
 }
 
 func init() { file_lockstep_v1_types_proto_init() }

@@ -119,7 +119,7 @@ func jobComments(table *profile.Table) map[string]string {
 		"data.missing_indicator": "and flags what was filled in",
 		"data.unknown":           "an unseen category does not stop a prediction",
 		"data.refit":             "after the test, train anew on all rows",
-		"calibrate":              "fit the width of the intervals to the held-out rows",
+		"calibrate":              "after training, correct the probabilities or intervals",
 		"data.normalise":         "the scaling of numbers",
 		"model":                  "`lockstep layers` explains each layer. The last takes its size from the target.",
 		"schedule":               "warmup is in steps, and at most the fraction max_warmup of the job",

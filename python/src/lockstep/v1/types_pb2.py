@@ -14,7 +14,7 @@ _sym_db = _symbol_database.Default()
 from google.protobuf import timestamp_pb2 as google_dot_protobuf_dot_timestamp__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x17lockstep/v1/types.proto\x12\x0blockstep.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"%\n\x06\x43ursor\x12\r\n\x05\x65poch\x18\x01 \x01(\x05\x12\x0c\n\x04step\x18\x02 \x01(\x03\"K\n\x06Member\x12\x11\n\tworker_id\x18\x01 \x01(\t\x12\x0f\n\x07\x61\x64\x64ress\x18\x02 \x01(\t\x12\r\n\x05lanes\x18\x03 \x03(\x05\x12\x0e\n\x06origin\x18\x04 \x01(\t\"\x83\x02\n\tStepPoint\x12\x13\n\x0bglobal_step\x18\x01 \x01(\x03\x12#\n\x06\x63ursor\x18\x02 \x01(\x0b\x32\x13.lockstep.v1.Cursor\x12\x0c\n\x04loss\x18\x03 \x01(\x01\x12\x34\n\x07metrics\x18\x04 \x03(\x0b\x32#.lockstep.v1.StepPoint.MetricsEntry\x12\x1a\n\x12records_per_second\x18\x05 \x01(\x01\x12\x15\n\rlearning_rate\x18\x06 \x01(\x01\x12\x15\n\rgradient_norm\x18\x07 \x01(\x01\x1a.\n\x0cMetricsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\x01:\x02\x38\x01\"\x94\x05\n\x0b\x45pochResult\x12\r\n\x05\x65poch\x18\x01 \x01(\x05\x12\x12\n\ntrain_loss\x18\x02 \x01(\x01\x12\x41\n\rtrain_metrics\x18\x03 \x03(\x0b\x32*.lockstep.v1.EpochResult.TrainMetricsEntry\x12\x16\n\ttest_loss\x18\x04 \x01(\x01H\x00\x88\x01\x01\x12?\n\x0ctest_metrics\x18\x05 \x03(\x0b\x32).lockstep.v1.EpochResult.TestMetricsEntry\x12\x0f\n\x07seconds\x18\x06 \x01(\x01\x12\x13\n\x0bglobal_step\x18\x07 \x01(\x03\x12\x0c\n\x04kept\x18\x08 \x01(\x08\x12\x1c\n\x0fvalidation_loss\x18\t \x01(\x01H\x01\x88\x01\x01\x12K\n\x12validation_metrics\x18\n \x03(\x0b\x32/.lockstep.v1.EpochResult.ValidationMetricsEntry\x12\'\n\x05start\x18\x0b \x01(\x0b\x32\x18.lockstep.v1.EpochResult\x12\x0c\n\x04seen\x18\x0c \x01(\x08\x12\x16\n\x0erepeated_steps\x18\r \x01(\x03\x12\x13\n\x0brefit_steps\x18\x0e \x01(\x03\x1a\x33\n\x11TrainMetricsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\x01:\x02\x38\x01\x1a\x32\n\x10TestMetricsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\x01:\x02\x38\x01\x1a\x38\n\x16ValidationMetricsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\x01:\x02\x38\x01\x42\x0c\n\n_test_lossB\x12\n\x10_validation_loss\"\x84\x01\n\nCheckpoint\x12#\n\x06\x63ursor\x18\x01 \x01(\x0b\x32\x13.lockstep.v1.Cursor\x12\x0e\n\x06sha256\x18\x02 \x01(\t\x12\r\n\x05\x62ytes\x18\x03 \x01(\x03\x12\x12\n\nworker_ids\x18\x04 \x03(\t\x12\x0e\n\x06\x63opied\x18\x05 \x01(\x08\x12\x0e\n\x06stored\x18\x06 \x01(\x08\"\xe6\x01\n\x04Load\x12\x1a\n\x12records_per_second\x18\x01 \x01(\x01\x12\x14\n\x0cmemory_bytes\x18\x02 \x01(\x03\x12\x38\n\x0cstep_seconds\x18\x03 \x03(\x0b\x32\".lockstep.v1.Load.StepSecondsEntry\x12\x1d\n\x15ring_bytes_per_second\x18\x04 \x01(\x01\x12\x1f\n\x04\x64isk\x18\x05 \x01(\x0b\x32\x11.lockstep.v1.Disk\x1a\x32\n\x10StepSecondsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\x01:\x02\x38\x01\"/\n\x04\x44isk\x12\x12\n\nfree_bytes\x18\x01 \x01(\x03\x12\x13\n\x0btotal_bytes\x18\x02 \x01(\x03\"Y\n\x07\x42\x61\x63klog\x12\r\n\x05\x66iles\x18\x01 \x01(\x03\x12\r\n\x05\x62ytes\x18\x02 \x01(\x03\x12\r\n\x05names\x18\x03 \x03(\t\x12\x0f\n\x07problem\x18\x04 \x01(\t\x12\x10\n\x08progress\x18\x05 \x01(\x03\"1\n\x0cTraceRequest\x12\x0e\n\x06job_id\x18\x01 \x01(\t\x12\x11\n\tworker_id\x18\x02 \x01(\t\"b\n\rTraceResponse\x12/\n\x0b\x63lock_start\x18\x01 \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x12 \n\x05spans\x18\x02 \x03(\x0b\x32\x11.lockstep.v1.Span\"G\n\x04Span\x12\r\n\x05phase\x18\x01 \x01(\t\x12\x0c\n\x04step\x18\x02 \x01(\x03\x12\x13\n\x0b\x62\x65gin_nanos\x18\x03 \x01(\x03\x12\r\n\x05nanos\x18\x04 \x01(\x03\"N\n\x05\x45vent\x12&\n\x02\x61t\x18\x01 \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x12\x0c\n\x04node\x18\x02 \x01(\t\x12\x0f\n\x07message\x18\x03 \x01(\t*\xb1\x01\n\x08JobState\x12\x19\n\x15JOB_STATE_UNSPECIFIED\x10\x00\x12\x14\n\x10JOB_STATE_QUEUED\x10\x01\x12\x15\n\x11JOB_STATE_RUNNING\x10\x02\x12\x15\n\x11JOB_STATE_WAITING\x10\x03\x12\x17\n\x13JOB_STATE_SUCCEEDED\x10\x04\x12\x14\n\x10JOB_STATE_FAILED\x10\x05\x12\x17\n\x13JOB_STATE_CANCELLED\x10\x06\x42>Z<github.com/lockstep-ml/lockstep/proto/lockstep/v1;lockstepv1b\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x17lockstep/v1/types.proto\x12\x0blockstep.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"%\n\x06\x43ursor\x12\r\n\x05\x65poch\x18\x01 \x01(\x05\x12\x0c\n\x04step\x18\x02 \x01(\x03\"K\n\x06Member\x12\x11\n\tworker_id\x18\x01 \x01(\t\x12\x0f\n\x07\x61\x64\x64ress\x18\x02 \x01(\t\x12\r\n\x05lanes\x18\x03 \x03(\x05\x12\x0e\n\x06origin\x18\x04 \x01(\t\"\x83\x02\n\tStepPoint\x12\x13\n\x0bglobal_step\x18\x01 \x01(\x03\x12#\n\x06\x63ursor\x18\x02 \x01(\x0b\x32\x13.lockstep.v1.Cursor\x12\x0c\n\x04loss\x18\x03 \x01(\x01\x12\x34\n\x07metrics\x18\x04 \x03(\x0b\x32#.lockstep.v1.StepPoint.MetricsEntry\x12\x1a\n\x12records_per_second\x18\x05 \x01(\x01\x12\x15\n\rlearning_rate\x18\x06 \x01(\x01\x12\x15\n\rgradient_norm\x18\x07 \x01(\x01\x1a.\n\x0cMetricsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\x01:\x02\x38\x01\"\xc4\x05\n\x0b\x45pochResult\x12\r\n\x05\x65poch\x18\x01 \x01(\x05\x12\x12\n\ntrain_loss\x18\x02 \x01(\x01\x12\x41\n\rtrain_metrics\x18\x03 \x03(\x0b\x32*.lockstep.v1.EpochResult.TrainMetricsEntry\x12\x16\n\ttest_loss\x18\x04 \x01(\x01H\x00\x88\x01\x01\x12?\n\x0ctest_metrics\x18\x05 \x03(\x0b\x32).lockstep.v1.EpochResult.TestMetricsEntry\x12\x0f\n\x07seconds\x18\x06 \x01(\x01\x12\x13\n\x0bglobal_step\x18\x07 \x01(\x03\x12\x0c\n\x04kept\x18\x08 \x01(\x08\x12\x1c\n\x0fvalidation_loss\x18\t \x01(\x01H\x01\x88\x01\x01\x12K\n\x12validation_metrics\x18\n \x03(\x0b\x32/.lockstep.v1.EpochResult.ValidationMetricsEntry\x12\'\n\x05start\x18\x0b \x01(\x0b\x32\x18.lockstep.v1.EpochResult\x12\x0c\n\x04seen\x18\x0c \x01(\x08\x12\x16\n\x0erepeated_steps\x18\r \x01(\x03\x12\x13\n\x0brefit_steps\x18\x0e \x01(\x03\x12.\n\x0cuncalibrated\x18\x0f \x01(\x0b\x32\x18.lockstep.v1.EpochResult\x1a\x33\n\x11TrainMetricsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\x01:\x02\x38\x01\x1a\x32\n\x10TestMetricsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\x01:\x02\x38\x01\x1a\x38\n\x16ValidationMetricsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\x01:\x02\x38\x01\x42\x0c\n\n_test_lossB\x12\n\x10_validation_loss\"\x84\x01\n\nCheckpoint\x12#\n\x06\x63ursor\x18\x01 \x01(\x0b\x32\x13.lockstep.v1.Cursor\x12\x0e\n\x06sha256\x18\x02 \x01(\t\x12\r\n\x05\x62ytes\x18\x03 \x01(\x03\x12\x12\n\nworker_ids\x18\x04 \x03(\t\x12\x0e\n\x06\x63opied\x18\x05 \x01(\x08\x12\x0e\n\x06stored\x18\x06 \x01(\x08\"\xe6\x01\n\x04Load\x12\x1a\n\x12records_per_second\x18\x01 \x01(\x01\x12\x14\n\x0cmemory_bytes\x18\x02 \x01(\x03\x12\x38\n\x0cstep_seconds\x18\x03 \x03(\x0b\x32\".lockstep.v1.Load.StepSecondsEntry\x12\x1d\n\x15ring_bytes_per_second\x18\x04 \x01(\x01\x12\x1f\n\x04\x64isk\x18\x05 \x01(\x0b\x32\x11.lockstep.v1.Disk\x1a\x32\n\x10StepSecondsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\x01:\x02\x38\x01\"/\n\x04\x44isk\x12\x12\n\nfree_bytes\x18\x01 \x01(\x03\x12\x13\n\x0btotal_bytes\x18\x02 \x01(\x03\"Y\n\x07\x42\x61\x63klog\x12\r\n\x05\x66iles\x18\x01 \x01(\x03\x12\r\n\x05\x62ytes\x18\x02 \x01(\x03\x12\r\n\x05names\x18\x03 \x03(\t\x12\x0f\n\x07problem\x18\x04 \x01(\t\x12\x10\n\x08progress\x18\x05 \x01(\x03\"1\n\x0cTraceRequest\x12\x0e\n\x06job_id\x18\x01 \x01(\t\x12\x11\n\tworker_id\x18\x02 \x01(\t\"b\n\rTraceResponse\x12/\n\x0b\x63lock_start\x18\x01 \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x12 \n\x05spans\x18\x02 \x03(\x0b\x32\x11.lockstep.v1.Span\"G\n\x04Span\x12\r\n\x05phase\x18\x01 \x01(\t\x12\x0c\n\x04step\x18\x02 \x01(\x03\x12\x13\n\x0b\x62\x65gin_nanos\x18\x03 \x01(\x03\x12\r\n\x05nanos\x18\x04 \x01(\x03\"N\n\x05\x45vent\x12&\n\x02\x61t\x18\x01 \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x12\x0c\n\x04node\x18\x02 \x01(\t\x12\x0f\n\x07message\x18\x03 \x01(\t*\xb1\x01\n\x08JobState\x12\x19\n\x15JOB_STATE_UNSPECIFIED\x10\x00\x12\x14\n\x10JOB_STATE_QUEUED\x10\x01\x12\x15\n\x11JOB_STATE_RUNNING\x10\x02\x12\x15\n\x11JOB_STATE_WAITING\x10\x03\x12\x17\n\x13JOB_STATE_SUCCEEDED\x10\x04\x12\x14\n\x10JOB_STATE_FAILED\x10\x05\x12\x17\n\x13JOB_STATE_CANCELLED\x10\x06\x42>Z<github.com/lockstep-ml/lockstep/proto/lockstep/v1;lockstepv1b\x06proto3')
 
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, globals())
 _builder.BuildTopDescriptorsAndMessages(DESCRIPTOR, 'lockstep.v1.types_pb2', globals())
@@ -32,8 +32,8 @@ if _descriptor._USE_C_DESCRIPTORS == False:
   _EPOCHRESULT_VALIDATIONMETRICSENTRY._serialized_options = b'8\001'
   _LOAD_STEPSECONDSENTRY._options = None
   _LOAD_STEPSECONDSENTRY._serialized_options = b'8\001'
-  _JOBSTATE._serialized_start=1927
-  _JOBSTATE._serialized_end=2104
+  _JOBSTATE._serialized_start=1975
+  _JOBSTATE._serialized_end=2152
   _CURSOR._serialized_start=73
   _CURSOR._serialized_end=110
   _MEMBER._serialized_start=112
@@ -43,29 +43,29 @@ if _descriptor._USE_C_DESCRIPTORS == False:
   _STEPPOINT_METRICSENTRY._serialized_start=403
   _STEPPOINT_METRICSENTRY._serialized_end=449
   _EPOCHRESULT._serialized_start=452
-  _EPOCHRESULT._serialized_end=1112
-  _EPOCHRESULT_TRAINMETRICSENTRY._serialized_start=917
-  _EPOCHRESULT_TRAINMETRICSENTRY._serialized_end=968
-  _EPOCHRESULT_TESTMETRICSENTRY._serialized_start=970
-  _EPOCHRESULT_TESTMETRICSENTRY._serialized_end=1020
-  _EPOCHRESULT_VALIDATIONMETRICSENTRY._serialized_start=1022
-  _EPOCHRESULT_VALIDATIONMETRICSENTRY._serialized_end=1078
-  _CHECKPOINT._serialized_start=1115
-  _CHECKPOINT._serialized_end=1247
-  _LOAD._serialized_start=1250
-  _LOAD._serialized_end=1480
-  _LOAD_STEPSECONDSENTRY._serialized_start=1430
-  _LOAD_STEPSECONDSENTRY._serialized_end=1480
-  _DISK._serialized_start=1482
-  _DISK._serialized_end=1529
-  _BACKLOG._serialized_start=1531
-  _BACKLOG._serialized_end=1620
-  _TRACEREQUEST._serialized_start=1622
-  _TRACEREQUEST._serialized_end=1671
-  _TRACERESPONSE._serialized_start=1673
-  _TRACERESPONSE._serialized_end=1771
-  _SPAN._serialized_start=1773
-  _SPAN._serialized_end=1844
-  _EVENT._serialized_start=1846
-  _EVENT._serialized_end=1924
+  _EPOCHRESULT._serialized_end=1160
+  _EPOCHRESULT_TRAINMETRICSENTRY._serialized_start=965
+  _EPOCHRESULT_TRAINMETRICSENTRY._serialized_end=1016
+  _EPOCHRESULT_TESTMETRICSENTRY._serialized_start=1018
+  _EPOCHRESULT_TESTMETRICSENTRY._serialized_end=1068
+  _EPOCHRESULT_VALIDATIONMETRICSENTRY._serialized_start=1070
+  _EPOCHRESULT_VALIDATIONMETRICSENTRY._serialized_end=1126
+  _CHECKPOINT._serialized_start=1163
+  _CHECKPOINT._serialized_end=1295
+  _LOAD._serialized_start=1298
+  _LOAD._serialized_end=1528
+  _LOAD_STEPSECONDSENTRY._serialized_start=1478
+  _LOAD_STEPSECONDSENTRY._serialized_end=1528
+  _DISK._serialized_start=1530
+  _DISK._serialized_end=1577
+  _BACKLOG._serialized_start=1579
+  _BACKLOG._serialized_end=1668
+  _TRACEREQUEST._serialized_start=1670
+  _TRACEREQUEST._serialized_end=1719
+  _TRACERESPONSE._serialized_start=1721
+  _TRACERESPONSE._serialized_end=1819
+  _SPAN._serialized_start=1821
+  _SPAN._serialized_end=1892
+  _EVENT._serialized_start=1894
+  _EVENT._serialized_end=1972
 # @@protoc_insertion_point(module_scope)

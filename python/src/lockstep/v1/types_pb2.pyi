@@ -61,7 +61,7 @@ class Disk(_message.Message):
     def __init__(self, free_bytes: _Optional[int] = ..., total_bytes: _Optional[int] = ...) -> None: ...
 
 class EpochResult(_message.Message):
-    __slots__ = ["epoch", "global_step", "kept", "refit_steps", "repeated_steps", "seconds", "seen", "start", "test_loss", "test_metrics", "train_loss", "train_metrics", "validation_loss", "validation_metrics"]
+    __slots__ = ["epoch", "global_step", "kept", "refit_steps", "repeated_steps", "seconds", "seen", "start", "test_loss", "test_metrics", "train_loss", "train_metrics", "uncalibrated", "validation_loss", "validation_metrics"]
     class TestMetricsEntry(_message.Message):
         __slots__ = ["key", "value"]
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -95,6 +95,7 @@ class EpochResult(_message.Message):
     TEST_METRICS_FIELD_NUMBER: _ClassVar[int]
     TRAIN_LOSS_FIELD_NUMBER: _ClassVar[int]
     TRAIN_METRICS_FIELD_NUMBER: _ClassVar[int]
+    UNCALIBRATED_FIELD_NUMBER: _ClassVar[int]
     VALIDATION_LOSS_FIELD_NUMBER: _ClassVar[int]
     VALIDATION_METRICS_FIELD_NUMBER: _ClassVar[int]
     epoch: int
@@ -109,9 +110,10 @@ class EpochResult(_message.Message):
     test_metrics: _containers.ScalarMap[str, float]
     train_loss: float
     train_metrics: _containers.ScalarMap[str, float]
+    uncalibrated: EpochResult
     validation_loss: float
     validation_metrics: _containers.ScalarMap[str, float]
-    def __init__(self, epoch: _Optional[int] = ..., train_loss: _Optional[float] = ..., train_metrics: _Optional[_Mapping[str, float]] = ..., test_loss: _Optional[float] = ..., test_metrics: _Optional[_Mapping[str, float]] = ..., seconds: _Optional[float] = ..., global_step: _Optional[int] = ..., kept: bool = ..., validation_loss: _Optional[float] = ..., validation_metrics: _Optional[_Mapping[str, float]] = ..., start: _Optional[_Union[EpochResult, _Mapping]] = ..., seen: bool = ..., repeated_steps: _Optional[int] = ..., refit_steps: _Optional[int] = ...) -> None: ...
+    def __init__(self, epoch: _Optional[int] = ..., train_loss: _Optional[float] = ..., train_metrics: _Optional[_Mapping[str, float]] = ..., test_loss: _Optional[float] = ..., test_metrics: _Optional[_Mapping[str, float]] = ..., seconds: _Optional[float] = ..., global_step: _Optional[int] = ..., kept: bool = ..., validation_loss: _Optional[float] = ..., validation_metrics: _Optional[_Mapping[str, float]] = ..., start: _Optional[_Union[EpochResult, _Mapping]] = ..., seen: bool = ..., repeated_steps: _Optional[int] = ..., refit_steps: _Optional[int] = ..., uncalibrated: _Optional[_Union[EpochResult, _Mapping]] = ...) -> None: ...
 
 class Event(_message.Message):
     __slots__ = ["at", "message", "node"]

@@ -1,0 +1,162 @@
+package heldout
+
+import (
+	"math"
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/internal/base/detmath"
+	"github.com/lockstep-ml/lockstep/internal/base/shapes"
+	"github.com/lockstep-ml/lockstep/pkg/nn"
+	"github.com/lockstep-ml/lockstep/pkg/shard"
+)
+
+// Temperature records the calibration of a classifier by temperature scaling (Guo et al., 2017). The parameters of the
+// model's last layer are already divided by Value, so no reader applies it.
+type Temperature struct {
+	Value float64 `json:"value"`
+	// Validation and Training count the records of these splits that have decided it.
+	Validation int `json:"validation_records"`
+	Training   int `json:"training_records"`
+}
+
+const (
+	// maxTemperature and its inverse bound a temperature.
+	maxTemperature = 64
+	// priorPrecision is 1/variance of the normal prior of log(temperature). It weighs as much as about 20 records.
+	priorPrecision = 8
+	// maxLogitWords bounds the all-reduce of validation records; a larger split is sampled.
+	maxLogitWords = 1 << 20
+)
+
+// CanScale reports whether the job is a classifier for which Temperature has enough to go by.
+func (j *Job) CanScale() bool {
+	o := j.Plan.Outputs()[0]
+	classifies := o.Loss == "cross_entropy" && o.Target.Kind == nn.TargetClass && len(o.Target.Shape) == 0 && o.Target.Along == "" &&
+		o.Target.Classes > 1 && shapes.Size(o.Shape) == o.Target.Classes && len(j.Plan.Input().AllTargets()) == 1
+	return classifies && j.Spec.Net.Loss.Fields["ignore"] == nil && j.Plan.LinearHead() > 0 && (j.validation() != nil || j.probes())
+}
+
+// validation returns the validation records, or nil.
+func (j *Job) validation() *shard.Manifest {
+	if len(j.HeldOut) == 0 || j.HeldOut[0].Split != shard.Validation {
+		return nil
+	}
+	return j.HeldOut[0]
+}
+
+// Temperature returns the most probable temperature given the validation records, for a job that CanScale. The prior
+// is centered on the estimate of the probe, or else on 1. It never reads the test records.
+func (j *Job) Temperature(sum Sum) (*Temperature, error) {
+	var training, validation []example
+	var err error
+	if j.probes() {
+		training, err = j.trainingExamples(sum)
+	}
+	if m := j.validation(); m != nil && err == nil {
+		validation, err = j.validationExamples(m, sum)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return &Temperature{Round(fitTemperature(validation, probeTemperature(training)), 100), len(validation), len(training)}, nil
+}
+
+func (j *Job) validationExamples(m *shard.Manifest, sum Sum) ([]example, error) {
+	e := examples{classes: j.Plan.Outputs()[0].Target.Classes}
+	stride := m.Records*int64(e.size())/maxLogitWords + 1
+	e.words = make([]int32, int(m.Records/stride+1)*e.size())
+	err := sum(j.Output().Accumulator(m, e.words, func(b *nn.Batch, row int, logits []float32) {
+		if record := b.Records[row]; record%stride == 0 {
+			e.put(int(record/stride), b, row, logits, nil)
+		}
+	}))
+	return e.all(), err
+}
+
+// fitTemperature minimizes the sum of the log losses plus priorPrecision/2 * log(temperature/prior)².
+func fitTemperature(all []example, prior float64) float64 {
+	return bisect(1.0/maxTemperature, func(t float64) bool {
+		slope := float64(priorPrecision * detmath.Log(t/prior)) // with respect to log(t)
+		for _, e := range all {
+			_, meanLogit := e.at(t)
+			slope += e.weight * (e.logits[e.class] - meanLogit) / t
+		}
+		return slope >= 0
+	})
+}
+
+// bisect returns the temperature from low to maxTemperature at which reached becomes true.
+func bisect(low float64, reached func(temperature float64) bool) float64 {
+	high := float64(maxTemperature)
+	for range 16 {
+		if middle := math.Sqrt(low * high); reached(middle) {
+			high = middle
+		} else {
+			low = middle
+		}
+	}
+	return low
+}
+
+// example is a record with the logits of the trained model. The weights of a split's examples have a mean of 1.
+type example struct {
+	class            int
+	weight           float64
+	logits, features []float64
+}
+
+// at returns the probability of the example's class at a temperature, and the expected logit.
+func (e example) at(temperature float64) (probability, meanLogit float64) {
+	largest, total := slices.Max(e.logits), 0.0
+	for class, logit := range e.logits {
+		p := detmath.Exp(max((logit-largest)/temperature, -700))
+		if total, meanLogit = total+p, meanLogit+float64(p*logit); class == e.class {
+			probability = p
+		}
+	}
+	return probability / total, meanLogit / total
+}
+
+// examples holds the words of an accumulator. Each example has its class plus 1, its weight, its logits and its features.
+type examples struct {
+	classes, features int
+	words             []int32
+}
+
+func (e examples) size() int { return 2 + e.classes + e.features }
+
+// put makes a row of a batch example i, unless it has no weight or a number that is not finite.
+func (e examples) put(i int, b *nn.Batch, row int, logits, features []float32) {
+	numbers := slices.Concat([]float32{1}, logits, features)
+	for _, weights := range [][]float32{b.Weights, b.Target(0).Mask} {
+		if weights != nil {
+			numbers[0] *= weights[row]
+		}
+	}
+	if numbers[0] <= 0 || slices.ContainsFunc(numbers, func(x float32) bool { return math.IsNaN(float64(x)) || math.IsInf(float64(x), 0) }) {
+		return
+	}
+	words := e.words[i*e.size():]
+	words[0] = b.Target(0).I32[row] + 1
+	for k, x := range numbers {
+		words[1+k] = Word(x)
+	}
+}
+
+func (e examples) all() (all []example) {
+	var total float64
+	for words := range slices.Chunk(e.words, e.size()) {
+		if words[0] <= 0 || int(words[0]) > e.classes {
+			continue
+		}
+		numbers := make([]float64, len(words)-1)
+		for k := range numbers {
+			numbers[k] = float64(Float(words[1+k]))
+		}
+		all, total = append(all, example{int(words[0]) - 1, numbers[0], numbers[1:][:e.classes], numbers[1+e.classes:]}), total+numbers[0]
+	}
+	for i := range all {
+		all[i].weight *= float64(len(all)) / total
+	}
+	return all
+}

@@ -1,0 +1,68 @@
+package lockstep_test
+
+import (
+	"fmt"
+	"math"
+	"math/rand/v2"
+	"path/filepath"
+	"testing"
+
+	"github.com/lockstep-ml/lockstep/pkg/dataset"
+	"github.com/lockstep-ml/lockstep/pkg/lockstep"
+	"github.com/lockstep-ml/lockstep/pkg/model"
+)
+
+// overconfidentJob returns a job that memorizes 40 noisy rows, and its test file.
+func overconfidentJob(t *testing.T) (job, test string) {
+	dir, random := t.TempDir(), rand.New(rand.NewPCG(1, 1))
+	for _, name := range []string{"train.csv", "validation.csv", "test.csv"} {
+		rows := "a,b,c,d,y\n"
+		for i := range 40 {
+			rows += fmt.Sprintf("%.2f,%.2f,%.2f,%.2f,c%d\n", float64(i%2)+random.NormFloat64(), random.NormFloat64(), random.NormFloat64(), random.NormFloat64(), i%2)
+		}
+		write(t, filepath.Join(dir, name), rows)
+	}
+	write(t, filepath.Join(dir, "job.yaml"), `name: noisy
+data: {format: csv, train: train.csv, test: test.csv, target: y, columns: {y: category}}
+model: [{dense: 64}, relu, dense]
+loss: cross_entropy
+metrics: [accuracy]
+optimizer: {adam: 0.05}
+global_batch: 12
+lanes: 3
+epochs: 12
+checkpoint: {every: 1000}
+calibrate: true
+`)
+	return filepath.Join(dir, "job.yaml"), filepath.Join(dir, "test.csv")
+}
+
+func TestCalibratedClassifier(t *testing.T) {
+	t.Parallel()
+	job, test := overconfidentJob(t)
+	for _, split := range []string{"data.validation=null", "data.validation=validation.csv"} {
+		run := func(workers int, set ...string) (*lockstep.Result, *model.Model) {
+			r, file := train(t, lockstep.Job{File: job, Set: append(set, split)}, lockstep.Options{Workers: workers})
+			return r, open(t, file, model.Options{})
+		}
+		plain, _ := run(1, "calibrate=false")
+		r, m := run(1)
+		if r.Loss > 0.8*plain.Loss || r.Metrics["accuracy"] != plain.Metrics["accuracy"] {
+			t.Errorf("%s: loss %v and %v; uncalibrated %v and %v", split, r.Loss, r.Metrics, plain.Loss, plain.Metrics)
+		}
+		if e, err := m.EvaluateFiles(t.Context(), dataset.Files{Path: test}); err != nil || e.Loss != r.Loss {
+			t.Errorf("%s: training reports a loss of %v, and the model has %+v, %v", split, r.Loss, e, err)
+		}
+		_, other := run(2, "data.test=train.csv")
+		var loss float64
+		others := predictFile(t, other, test)
+		for i, p := range predictFile(t, m, test) {
+			if loss -= math.Log(p.Classes[i%2].Probability) / 40; p.Probability != others[i].Probability {
+				t.Fatalf("%s: the probabilities depend on the workers or on the test records", split)
+			}
+		}
+		if c := m.HeldOut().Temperature; math.Abs(loss-r.Loss) > 1e-5 || c.Training != 40 {
+			t.Errorf("%s: the predictions have a loss of %v, not %v, with %+v", split, loss, r.Loss, c)
+		}
+	}
+}

@@ -1,0 +1,70 @@
+package nn
+
+import (
+	"errors"
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/pkg/nn/internal/layer"
+)
+
+// linearHead returns the node of LinearHead, or -1.
+func (p *Plan) linearHead() int {
+	g := p.g
+	last := len(g.Nodes) - 1
+	if len(g.Nets) != 1 || len(g.Heads) != 1 || last < 0 || g.Nodes[last].OutValue != g.OutputValue(0) {
+		return -1
+	}
+	n := &g.Nodes[last]
+	if d, dense := n.Layer.(layer.Dense); n.Kind != "ensemble_head" && (!dense || !d.Linear() || d.Softcap != 0) {
+		return -1
+	}
+	for _, j := range n.ParamIndices {
+		tied := false
+		for i := range last {
+			tied = tied || slices.Contains(g.Nodes[i].ParamIndices, j)
+		}
+		if tied || g.Params[j].Factor == 0 {
+			return -1
+		}
+	}
+	return last
+}
+
+// LinearHead returns the number of values per record that the last layer reads, if that layer is linear, computes the
+// only output, and is trained with parameters of its own. Otherwise it returns 0.
+func (p *Plan) LinearHead() int {
+	i := p.linearHead()
+	if i < 0 {
+		return 0
+	}
+	return p.g.Values[p.g.Nodes[i].In[0]].Size
+}
+
+// HeadInput returns what the linear head has read in the last Predict, (rows, Plan.LinearHead), or nil if there is no such head.
+func (e *Executor) HeadInput() []float32 {
+	i := e.of.linearHead()
+	if i < 0 {
+		return nil
+	}
+	return e.run.Activation(e.of.g.Nodes[i].In[0], &e.run.Part.Batch)
+}
+
+// AtTemperature is OnModel for a model whose outputs are divided by a temperature. During the call, ParamTensors
+// returns that model: its linear head has divided parameters. The State does not change.
+func (t *Trainer) AtTemperature(temperature float64, do func() error) error {
+	i := t.plan.linearHead()
+	if i < 0 || !(temperature > 0) {
+		return errors.New("nn: temperature scaling needs a positive temperature, and a trained dense layer at the end of the model")
+	}
+	store, before := *t.model(), t.scaled
+	store.Values = slices.Clone(store.Values)
+	for _, j := range t.plan.g.Nodes[i].ParamIndices {
+		store.Values[j] = slices.Clone(store.Values[j])
+		for k := range store.Values[j] {
+			store.Values[j][k] /= float32(temperature)
+		}
+	}
+	t.scaled = &store
+	defer func() { t.scaled = before }()
+	return t.OnModel(do)
+}

@@ -1,0 +1,41 @@
+package prepare
+
+import (
+	"github.com/lockstep-ml/lockstep/internal/heldout"
+	"github.com/lockstep-ml/lockstep/internal/task/draft"
+	"github.com/lockstep-ml/lockstep/pkg/dataset"
+	"github.com/lockstep-ml/lockstep/pkg/pretrained"
+)
+
+// Calibrates reports whether the job calibrates its intervals: it asks for that, has one output with
+// several quantiles, and holds records out.
+func (j *Job) Calibrates() bool {
+	outputs := j.Plan.Outputs()
+	return j.Spec.Calibrate && len(outputs) == 1 && len(outputs[0].Quantiles) > 1 && (j.Test != nil || j.Validation != nil)
+}
+
+// canScale reports whether the field calibrate would give the job's classifier a temperature.
+func (j *Job) canScale() bool {
+	of := &heldout.Job{Spec: j.Spec, Plan: j.Plan, Train: j.Train.Manifest}
+	if j.Validation != nil {
+		of.HeldOut = append(of.HeldOut, j.Validation.Manifest)
+	}
+	return of.CanScale()
+}
+
+// setCalibration calibrates a classifier that is a pretrained model with a new head.
+func setCalibration(d *draft.Draft, j *Job) {
+	p := d.Pretrained[0]
+	if p.Path == "model[0].pretrained" && p.Last && p.Output == pretrained.Head && d.MinimizesLogLoss() && j.canScale() {
+		d.Set("calibrate", true)
+	}
+}
+
+// calibrationWarnings warns of a field calibrate that has no effect.
+func (j *Job) calibrationWarnings() []dataset.Warning {
+	if !j.Spec.Calibrate || j.Calibrates() || j.canScale() {
+		return nil
+	}
+	return []dataset.Warning{{Field: "calibrate", Message: "has no effect: it needs data.validation, and one output with several quantiles, " +
+		"or with cross_entropy on a trained dense layer; add those, or set calibrate: false"}}
+}

@@ -1,0 +1,41 @@
+package prepare_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/lockstep-ml/lockstep/internal/testing/hubtest"
+)
+
+func TestWhichClassifiersAreCalibrated(t *testing.T) {
+	root := textsAndModel(t)
+	hubtest.Write(t, root, "many.csv", hubtest.Texts(2100))
+	for set, want := range map[string]bool{
+		"seed=1":          true,
+		"model.mode=lora": true,
+		"calibrate=false": false,
+		"loss={cross_entropy: {label_smoothing: 0.1}}":        false,
+		"model=[{pretrained: bert}, dense]":                   false,
+		"data.target=score;data.columns={text: text}":         false,
+		"data.train=many.csv":                                 false,
+		"data.train=many.csv;data.validation={fraction: 0.1}": true,
+		"groups=[];optimizer=adamw;global_batch=8;lanes=2":    false, // as an earlier release has resolved it
+		"model=auto":                     true,
+		"model=auto;data.train=many.csv": false,
+		"model={auto: {text_encoder: bert}};data.train=many.csv": true,
+	} {
+		j, err := prepareFineTuning(t, root, fineTuning, strings.Split(set, ";")...)
+		if err != nil {
+			t.Fatalf("%s: %v", set, err)
+		}
+		if warnings := fmt.Sprint(j.Warnings()); j.Spec.Calibrate != want || strings.Contains(warnings, "calibrate") {
+			t.Errorf("%s: calibrate is %t, with the warnings %s", set, j.Spec.Calibrate, warnings)
+		}
+	}
+	for _, set := range []string{"data.train=many.csv", "model=[{pretrained: bert}, dense, tanh]"} {
+		if j, err := prepareFineTuning(t, root, fineTuning, "calibrate=true", set); err != nil || !strings.Contains(fmt.Sprint(j.Warnings()), "has no effect") {
+			t.Errorf("%s: no warning, or %v", set, err)
+		}
+	}
+}
