@@ -17,6 +17,8 @@ type Search struct {
 	// Epochs and EarlyStop are as in tune.Study.
 	Epochs    int
 	EarlyStop bool
+	// Rules is the version by which this build reads the data of the resolved job, or 0 if their format has none.
+	Rules int
 }
 
 // Search reads the search section of r.Search, and checks it against r.Job.
@@ -48,6 +50,7 @@ func readSearch(_ context.Context, reader job.Reader, r Request) (s Search, err 
 	s.Warnings = append(s.Warnings, j.StartWarnings(r.Notes)...)
 	study := j.Study(s.Plan, 0)
 	s.Objective, s.Epochs, s.EarlyStop = j.Objective(s.Plan), study.Epochs, study.EarlyStop
+	s.Rules = j.Resolved.Data.Rules()
 	return s, err
 }
 

@@ -16,9 +16,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/runner"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
-	"github.com/lockstep-ml/lockstep/internal/task/draft"
 	"github.com/lockstep-ml/lockstep/internal/tracking/tune"
-	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -48,10 +46,7 @@ func (t *Tuning) runLocally(ctx context.Context) (*Result, error) {
 	}
 	t.warn(warnings)
 	fmt.Fprintf(t.On.Log, "training locally on %s; -c HOST:PORT runs the search on a cluster\n", display.Plural(t.On.Local.Workers, "worker"))
-	report, err := t.runStudy(ctx)
-	if errors.Is(err, tune.ErrOther) {
-		report, err = t.resumeReleased(ctx, spec, request.GetDataRoot(), err)
-	}
+	report, err := t.runAsBegun(ctx, spec)
 	if errors.Is(err, tune.ErrOther) {
 		return nil, usererr.Usage(err)
 	}
@@ -95,39 +90,6 @@ func (t *Tuning) runStudy(ctx context.Context) (report *tune.Report, err error) 
 		report, err = s.Do(ctx)
 		return err
 	})
-	return report, err
-}
-
-// resumeReleased is runStudy for a study of release 0.6 or older, which chose no precision and no settings of Muon.
-// If the file has no such study either, it returns other.
-func (t *Tuning) resumeReleased(ctx context.Context, spec *job.Spec, root string, other error) (*tune.Report, error) {
-	var kept job.Setting
-	switch {
-	case t.job.Resolved.Net.Mixed && !spec.Has("precision"):
-		kept = job.Setting{Path: "precision", Value: "float32"}
-	case draft.LacksMuonRate(spec):
-		kept = job.Setting{Path: "optimizer.muon.lr", Value: 0.004}
-	default:
-		return nil, other
-	}
-	given := spec.Copy(strings.TrimSuffix(kept.Path, ".muon.lr"))
-	spec, err := spec.With(kept)
-	if err == nil {
-		spec, err = jobfile.Resolve(ctx, spec, root, t.On.Log)
-	}
-	if err == nil {
-		t.job.Resolved, err = spec.With(given)
-	}
-	if err != nil {
-		return nil, err
-	}
-	t.File.Overrides = append(slices.Clip(t.File.Overrides), kept.Override())
-	t.job.Overrides = t.File.Settings()
-	report, err := t.runStudy(ctx)
-	if errors.Is(err, tune.ErrOther) {
-		return nil, other
-	}
-	fmt.Fprintf(t.On.Log, "lockstep: the search of %s has kept %s, with which it began\n", t.StudyFile, kept.Override())
 	return report, err
 }
 

@@ -1,6 +1,8 @@
 package tuning
 
 import (
+	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"strings"
@@ -9,6 +11,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/jobfile"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
 	"github.com/lockstep-ml/lockstep/internal/testing/oserr"
+	"github.com/lockstep-ml/lockstep/internal/tracking/tune"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -82,5 +85,37 @@ func TestSearchPinsModels(t *testing.T) {
 		if string(request.JobYaml) != data+want || len(request.Overrides) != 1 || request.Overrides[0] != "model="+want {
 			t.Errorf("%s: the cluster gets %v", model, request)
 		}
+	}
+}
+
+func TestStudyOfRelease06KeepsItsColumns(t *testing.T) {
+	t.Chdir(t.TempDir())
+	rows := ""
+	for i := range 40 {
+		rows += fmt.Sprintf(`{"c": {"a": %d}, "y": "k%d"}`+"\n", i%3, i%2)
+	}
+	for name, text := range map[string]string{"t.jsonl": rows, "study": `{"trials": [{"done": true, "edition": 8}]}`,
+		"job.yaml": "{name: t, data: {train: t.jsonl, target: y}, model: auto, search: {fields: {seed: [1, 2]}}}"} {
+		if err := os.WriteFile(name, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if !tune.Predates("study", 9) || tune.Predates("study", 8) || tune.Predates("absent", 9) {
+		t.Error("only a study of edition 8 predates edition 9")
+	}
+	s := Tuning{File: jobfile.File{Path: "job.yaml"}}
+	s.On.Log = io.Discard
+	spec, _, err := s.prepare(t.Context())
+	if err == nil {
+		_, err = s.keepReleased(t.Context(), spec)
+	}
+	if err == nil {
+		spec, err = s.job.Trial(nil)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	if r := s.job.Resolved; spec.Data.Rules() != 4 || !r.Has("data.columns.c") || r.Has("data.rules") || r.Has("calibrate") {
+		t.Errorf("trials have the rules %d, and the study is of\n%s", spec.Data.Rules(), r.Canonical())
 	}
 }

@@ -68,7 +68,7 @@ func TestDefaultPrecisionIsForNewTrainings(t *testing.T) {
 	hubtest.Write(t, dir, "job.yaml", "name: wide\nmodel: {pretrained: ./base, mode: lora}\ndata: {format: language, train: text.txt, test: text.txt, length: 32}\nsteps: 2\n")
 	hubtest.Write(t, dir, "search.yaml", "search: {method: grid, fields: {seed: [5, 6]}}\n")
 	lockstep := commandsIn(t, dir)
-	hubtest.Write(t, dir, "old.yaml", strings.Replace(lockstep("validate job.yaml --resolved"), "precision: mixed\n", "", 1))
+	hubtest.Write(t, dir, "old.yaml", strings.NewReplacer("precision: mixed\n", "", "calibrate: true\n", "").Replace(lockstep("validate job.yaml --resolved")))
 	loss := func(command string) float64 {
 		var r struct{ Loss, Result float64 }
 		noError(t, json.Unmarshal([]byte(lockstep(command+" --json")), &r))

@@ -175,3 +175,11 @@ func (s *Study) saveLocked() error {
 	}
 	return atomicfile.Write(s.File, atomicfile.Bytes(append(text, '\n')))
 }
+
+// Predates reports whether a study file has a result from before an edition. Study.Do reports a file that cannot be read.
+func Predates(file string, edition uint32) bool {
+	var f studyFile
+	text, err := os.ReadFile(file)
+	return err == nil && json.Unmarshal(text, &f) == nil &&
+		slices.ContainsFunc(f.Trials, func(t Trial) bool { return t.Done && t.Error == "" && t.Edition < edition })
+}

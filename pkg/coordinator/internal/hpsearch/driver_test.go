@@ -179,11 +179,11 @@ func TestTrialWaitsForRoomAndFailsForItsSettings(t *testing.T) {
 	})
 }
 
-func TestSearchOfRelease06StaysInFloat32(t *testing.T) {
-	for released, want := range map[bool][]string{false: nil, true: {"precision=float32"}} {
+func TestSearchOfRelease06KeepsItsDefaults(t *testing.T) {
+	for released, want := range map[bool][]string{false: nil, true: {"precision=float32", "calibrate=false", "data.rules=4"}} {
 		synctest.Test(t, func(t *testing.T) {
 			c := newFakeCluster(t, func(op *cluster.StartSearch) { op.DefaultPrecision = op.DefaultPrecision && !released })
-			c.added = "precision: mixed\n"
+			c.added = "precision: mixed\ncalibrate: true\n"
 			c.lead()
 			c.endTrial(1, want...)
 		})

@@ -44,6 +44,9 @@ func (d *Driver) runStudy(leading, ctx context.Context, h *cluster.Search) (err 
 	if err != nil {
 		return err
 	}
+	if !h.DefaultPrecision && read.Rules > 4 { // it is of release 0.6 or older
+		s.baseline.Overrides = append(s.baseline.Overrides, "data.rules=4")
+	}
 	if s.report, err = reportOf(h); err != nil {
 		return err
 	}
@@ -227,8 +230,20 @@ func (s *trials) request(t tune.Trial) *pb.SubmitRequest {
 	return r
 }
 
-// namesPrecision reports whether a canonical job file has that field.
-func namesPrecision(spec []byte) bool { return bytes.Contains(spec, []byte("\nprecision: ")) }
+// releasedDefaults returns the overrides that undo the defaults which a trial has got, and which release 0.6 did not give
+// to the baseline. Both are canonical job files.
+func releasedDefaults(baseline, trial []byte) (overrides []string) {
+	gained := func(line string) bool {
+		return bytes.Contains(trial, []byte(line)) && !bytes.Contains(baseline, []byte(line))
+	}
+	if gained("\nprecision: ") {
+		overrides = append(overrides, "precision=float32")
+	}
+	if gained("\ncalibrate: ") {
+		overrides = append(overrides, "calibrate=false")
+	}
+	return overrides
+}
 
 // lacksMuonRate reports whether a canonical job file has Muon without a learning rate.
 func lacksMuonRate(spec []byte) bool {
@@ -241,10 +256,12 @@ func lacksMuonRate(spec []byte) bool {
 func (s *trials) check(ctx context.Context, t tune.Trial) (*cluster.Submit, error) {
 	h := s.search
 	op, err := s.Jobs.Check(ctx, h, s.request(t))
-	if err == nil && !h.DefaultPrecision && namesPrecision(op.Spec) && !namesPrecision(h.Spec) {
-		r := s.request(t)
-		r.Overrides = slices.Insert(r.Overrides, 0, "precision=float32") // the trial's own settings prevail
-		op, err = s.Jobs.Check(ctx, h, r)
+	if err == nil && !h.DefaultPrecision {
+		if kept := releasedDefaults(h.Spec, op.Spec); kept != nil {
+			r := s.request(t)
+			r.Overrides = append(kept, r.Overrides...) // the trial's own settings prevail
+			op, err = s.Jobs.Check(ctx, h, r)
+		}
 	}
 	if err != nil {
 		return nil, err
