@@ -19,3 +19,12 @@ func TestDataNamesTheTaskThatTrainFindsForTags(t *testing.T) {
 		t.Errorf("a CoNLL file: %v", err)
 	}
 }
+
+func TestSettingsForTrainLeaveTheProfileOfATable(t *testing.T) {
+	t.Chdir(t.TempDir())
+	write(t, "t.csv", "x,y\n1,a\n2,b\n")
+	write(t, "config.yaml", "text-encoder: ./bert\ntest: absent.csv\n")
+	if got, want := typedLine(t, "data t.csv --config config.yaml"), typedLine(t, "data t.csv"); got != want {
+		t.Errorf("got\n%s\nwant\n%s", got, want)
+	}
+}

@@ -12,7 +12,6 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/app/display"
 	"github.com/lockstep-ml/lockstep/internal/app/jobfile/layout"
-	"github.com/lockstep-ml/lockstep/internal/app/usererr"
 	"github.com/lockstep-ml/lockstep/internal/base/suggest"
 	"github.com/lockstep-ml/lockstep/internal/format/splitname"
 	"github.com/lockstep-ml/lockstep/internal/task/draft"
@@ -66,11 +65,25 @@ func (f *File) trainPath() string {
 }
 
 // localPath returns where FILE is on this machine, if it is data.
-func (f *File) localPath() string {
-	if filepath.IsAbs(f.Path) {
-		return f.Path
+func (f *File) localPath() string { return f.local(f.Path) }
+
+func (f *File) local(name string) string {
+	if filepath.IsAbs(name) {
+		return name
 	}
-	return filepath.Join(f.DataRoot, f.Path)
+	return filepath.Join(f.DataRoot, name)
+}
+
+// sameFile reports whether two paths or patterns name the same first file.
+func sameFile(a, b string) bool {
+	stat := func(name string) os.FileInfo {
+		if matches, _ := filepath.Glob(name); len(matches) > 0 { // it need not be a pattern
+			name = matches[0]
+		}
+		info, _ := os.Stat(name) // nil is no file
+		return info
+	}
+	return os.SameFile(stat(a), stat(b))
 }
 
 // isFolder reports whether FILE is a folder or an archive.
@@ -107,12 +120,12 @@ func (f *File) findSplits(ctx context.Context) error {
 	f.folder.tables = top.HasTables() && (a.Target+a.User != "" || f.sets("data.target") || !f.folder.images)
 	switch {
 	case !f.folder.tables && a.Target+a.User == "":
-		f.folder.Layout, err = top.Images()
-	case a.Time+a.User == "" && a.Horizon == 0: // forecasts and recommenders hold out the newest rows
-		f.folder.Layout, err = top.Tables()
+		f.folder.Layout = top.Images()
+	case a.Time+a.User == "" && a.Horizon == 0 && !f.sets("data.time", "data.horizon"): // forecasts and recommenders hold out the newest rows
+		f.folder.Layout = top.Tables()
 	}
-	if err != nil {
-		return usererr.Usage(fmt.Errorf("%s %w", f.Path, err))
+	if why := f.folder.Ambiguous; why != "" { // before the data are read, because it may explain their error
+		fmt.Fprintln(f.Warnings(), "lockstep: warning:", display.OneLine(f.Path+" is read as a whole, because it "+why))
 	}
 	f.dropReplacedSplits()
 	f.dropUnlabeledTables(ctx)
@@ -130,6 +143,9 @@ func (f *File) dropReplacedSplits() {
 	}
 	drop(splitname.Test, a.Test != "")
 	drop(splitname.Validation, a.Group+a.SplitTime != "" && f.source().test != nil)
+	if a.Test != "" && sameFile(f.local(a.Test), f.local(f.within(c.Splits[splitname.Validation]))) { // the test must not choose the model
+		delete(c.Splits, splitname.Validation)
+	}
 }
 
 // dropUnlabeledTables leaves out the held-out tables that lack a target, as those of competitions do.

@@ -7,8 +7,10 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/lockstep-ml/lockstep/internal/app/cli/cliflag"
+	"github.com/lockstep-ml/lockstep/internal/app/config"
 	"github.com/lockstep-ml/lockstep/internal/app/display"
 	"github.com/lockstep-ml/lockstep/internal/app/jobfile"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
@@ -49,6 +51,9 @@ func NewData(r job.Reader) *cobra.Command {
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			f.Path, f.Log = args[0], cmd.ErrOrStderr()
+			if !typedTrainingFlag(cmd) { // settings of the environment for train do not change the profile of a table
+				*f.Auto = jobfile.Auto{Target: f.Auto.Target}
+			}
 			err := f.WithoutPlaces(describe(cmd, &f, asJSON))
 			if err != nil && asJSON && cmd.Context().Err() == nil {
 				return errors.Join(err, display.JSONLine(cmd.OutOrStdout(), problemsView{problemsOf(f.Path, err)}))
@@ -61,6 +66,14 @@ func NewData(r job.Reader) *cobra.Command {
 	cliflag.JSON(cmd, &asJSON)
 	cmd.AddCommand(newDataAdd(), newDataList(), newDataRemove())
 	return cmd
+}
+
+// typedTrainingFlag reports whether the command line has a flag of the one-line command, other than --target.
+func typedTrainingFlag(cmd *cobra.Command) (typed bool) {
+	training := pflag.NewFlagSet("", pflag.ContinueOnError)
+	cliflag.AutoJob(new(jobfile.File), training)
+	training.VisitAll(func(f *pflag.Flag) { typed = typed || f.Name != "target" && config.OnCommandLine(cmd.Flags(), f.Name) })
+	return typed
 }
 
 // describe prints the profile of a table, or the data of a job.

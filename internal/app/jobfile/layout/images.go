@@ -29,18 +29,18 @@ func (f *Folder) unwrapped(known []string) *Folder {
 
 // Images returns the splits of a folder of images. A subfolder is the training split if it is named so, holds classes,
 // and lies beside another split or alone: a train is also a vehicle.
-func (f *Folder) Images() (Layout, error) {
+func (f *Folder) Images() Layout {
 	top := f.unwrapped(nil)
 	groups := bySplit(top.classes(), path.Base)
 	trains := slices.DeleteFunc(slices.Clone(groups[splitname.Train]), func(name string) bool { return len(top.folders[name].unwrapped(nil).classes()) < 2 })
 	switch several := countSplits(groups) > 1; {
 	case several && len(trains) == 1:
-		return top.imageSplits(trains[0]), nil
+		return top.imageSplits(trains[0])
 	case several && len(trains) > 1:
-		return Layout{}, severalTrains(trains)
+		return severalTrains(trains)
 	case several && len(groups[""]) == 0:
-		return Layout{}, fmt.Errorf("has the splits %s, but no training split with a subfolder for each class; "+
-			"sort the images into train/CLASS, or train on a table of their names and labels, with --target", strings.Join(top.classes(), ", "))
+		return Layout{Ambiguous: fmt.Sprintf("has the splits %s, but no training split with a subfolder for each class; "+
+			"sort the images into train/CLASS, or train on a table of their names and labels, with --target", strings.Join(top.classes(), ", "))}
 	}
 	var l Layout
 	if len(trains) > 0 {
@@ -49,7 +49,7 @@ func (f *Folder) Images() (Layout, error) {
 	if top != f {
 		l.Splits = map[string]string{splitname.Train: top.path}
 	}
-	return l, nil
+	return l
 }
 
 // imageSplits assigns the subfolders beside that of the training split.
@@ -76,6 +76,6 @@ func shortestFirst(names []string) []string {
 	return slices.SortedStableFunc(slices.Values(names), func(a, b string) int { return len(a) - len(b) })
 }
 
-func severalTrains(names []string) error {
-	return fmt.Errorf("has several training splits: %s; name one of them instead of the folder, and the test data with --test", strings.Join(names, ", "))
+func severalTrains(names []string) Layout {
+	return Layout{Ambiguous: fmt.Sprintf("has several training splits: %s; name one of them instead of the folder, and the test data with --test", strings.Join(names, ", "))}
 }

@@ -13,6 +13,8 @@ type Layout struct {
 	Unlabeled, Unused []string
 	// Doubtful is a folder that counts as a class but may be the training split, or "".
 	Doubtful string
+	// Ambiguous says why a folder that seems to have splits is read as a whole, and what to do; or it is "".
+	Ambiguous string
 }
 
 // bySplit groups names by the split that their stems stand for. Other names are under "".

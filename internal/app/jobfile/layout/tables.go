@@ -32,7 +32,7 @@ const anyShard = "[0-9]*"
 func (f *Folder) HasTables() bool { return f.hasTables }
 
 // Tables returns the splits of a folder of tables. Each is a file, numbered shards or a subfolder.
-func (f *Folder) Tables() (Layout, error) {
+func (f *Folder) Tables() Layout {
 	names := f.tableNames()
 	if len(names) == 1 && f.folders[names[0]] != nil { // such as the folder data of a Hugging Face dataset
 		return f.folders[names[0]].Tables()
@@ -40,9 +40,9 @@ func (f *Folder) Tables() (Layout, error) {
 	groups := bySplit(names, tableStem)
 	switch trains := groups[splitname.Train]; {
 	case len(trains) == 0 || countSplits(groups) < 2:
-		return Layout{}, nil
+		return Layout{}
 	case len(trains) > 1:
-		return Layout{}, severalTrains(trains)
+		return severalTrains(trains)
 	}
 	l := Layout{Splits: map[string]string{}}
 	for _, name := range shortestFirst(names) {
@@ -52,7 +52,7 @@ func (f *Folder) Tables() (Layout, error) {
 			l.Splits[split] = path.Join(f.path, name)
 		}
 	}
-	return l, nil
+	return l
 }
 
 // tableNames returns the files and subfolders with tables, and one pattern for files that differ only in their number.
