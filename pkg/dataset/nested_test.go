@@ -191,3 +191,38 @@ func TestModelsOfEdition8KeepTheirReading(t *testing.T) {
 		t.Errorf("%v, %s", got, warnings)
 	}
 }
+
+func TestSpellingsOfObjectsGiveEqualTensors(t *testing.T) {
+	write := func(value string) string {
+		return writeTree(t, map[string]string{"t.csv": rowsOf("", 20, func(i int) string {
+			return fmt.Sprintf(`{"c": %s, "y": %d}`, strings.ReplaceAll(value, "#", fmt.Sprint(i%4)), i*i%7)
+		})})
+	}
+	for one, other := range map[string]string{
+		`[{"a": #, "b": "x"}]`: `[{"b":"x","d":null,"a":#.0}]`,
+		`{"b#": 1, "a": 2}`:    `[{"key": "b#", "value": 1}, {"key": "a", "value": 2}]`, // as Parquet gives a map
+	} {
+		for _, kind := range []string{"text", "category", "list"} {
+			compareTask(t, tableSection(object{"columns": object{"c": kind}}), write(one), write(other))
+		}
+	}
+}
+
+// A DataFrame with dicts comes as JSON Lines, whose other cells are strings.
+func TestDecimalCommasInJSONStrings(t *testing.T) {
+	const records = `{"a": "1,250", "b": "1,250", "c": {"d": "1.000,5"}, "y": 1.250}` + "\n" + `{"a": "2,5", "b": "3", "c": {"d": "2"}, "y": 2}`
+	job := object{"normalise": "none"}
+	_, m, _ := encodedTable(t, records, job)
+	for text, want := range map[string]string{
+		records:                                "[[1.25 1250 1000.5] [2.5 3 2]]",
+		`{"a": "1,250", "b": 1, "c.d": 1.250}`: "[[1.25 1 1.25]]",
+	} {
+		s, err := StreamInput(decodeSpec(t, tableSection(job)), strings.NewReader(text), "new", m)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got, _ := streamedInputs(t, s); fmt.Sprint(got) != want {
+			t.Errorf("%s: %v, want %s", text, got, want)
+		}
+	}
+}

@@ -84,10 +84,10 @@ def test_index() -> None:
 @pytest.mark.filterwarnings("ignore:data")
 def test_members_of_objects_are_columns(library: object) -> None:
     ages, cities = [None if i % 7 == 0 else 20.5 + i for i in range(40)], [None if i % 7 == 0 else "ab"[i % 2] for i in range(40)]
-    others = {"note": ['x, "y"\nz', "w"] * 20, "y": [i * i % 31 + 0.5 for i in range(40)]}
+    others = {"note": ['x, "y"\nz', "w"] * 20, "rate": [f"{i * 7 % 31},5" for i in range(40)], "y": [i * i % 31 + 0.5 for i in range(40)]}
     nested = library.DataFrame({"c": [age and {"age": age, "home": {"city": city}} for age, city in zip(ages, cities, strict=True)], **others})
     flat = library.DataFrame({"c.age": ages, "c.home.city": cities, **others})
-    lockstep.train(nested, target="y", out="m.safetensors", workers=1, overrides={"epochs": 1})
+    lockstep.train(nested, target="y", out="m.safetensors", workers=1, overrides={"epochs": 1, "data.columns.rate": "number"})
     with lockstep.Model("m.safetensors") as model:
         want = model.predict(flat)["value"].to_list()
         assert len(set(want)) > 30

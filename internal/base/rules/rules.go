@@ -104,10 +104,10 @@ func (v Version) ChecksGuesses() bool { return v.since(4) }
 func (v Version) ChatsAsInGeneration() bool { return v.since(4) }
 
 // MembersAreColumns reports whether the members of a JSON object in a record are columns, such as customer.age.
-// Otherwise the object is one column of JSON text.
+// Otherwise the object is one column of JSON text. With it, JSON cells get one spelling, and JSON strings may have decimal commas.
 func (v Version) MembersAreColumns() bool { return v.since(5) }
 
-// NullsOfSQL reports whether \N, the NULL in exports of MySQL and PostgreSQL, is missing by default. Otherwise it is a word.
+// NullsOfSQL reports whether \N, the NULL in exports of MySQL and PostgreSQL, is missing among numbers and in chats. Otherwise it is a word.
 func (v Version) NullsOfSQL() bool { return v.since(5) }
 
 // ReviewsColumns reports whether inference finds lists of numbers such as 4,27, images in a subfolder, and short texts whose

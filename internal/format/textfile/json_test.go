@@ -95,6 +95,9 @@ func FuzzJSONRows(f *testing.F) {
 	f.Add(`{"x": [[1, 2]], "y": {"z": []}}`)
 	f.Add(`{"a": {"b": [{"c": "\u00e9"}], "d": {}}, "a.b": 1}`)
 	f.Fuzz(func(t *testing.T, text string) {
+		if got := Canonical(text); got != text && !json.Valid([]byte(got)) {
+			t.Fatalf("Canonical gives %q", got)
+		}
 		s, err := NewJSONRows(opener(text), "x")
 		if err != nil {
 			return

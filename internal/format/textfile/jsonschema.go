@@ -1,6 +1,11 @@
 package textfile
 
-import "encoding/json"
+import (
+	"bytes"
+	"encoding/json"
+
+	"github.com/lockstep-ml/lockstep/internal/format/cell"
+)
 
 const (
 	// maxPath bounds the bytes of the path of an object whose members are read, and so the depth of nesting.
@@ -22,6 +27,9 @@ type Key struct {
 	Plain bool `json:",omitempty"`
 	// Map means that the keys of its objects are data, such as ids. It has no Members then.
 	Map bool `json:",omitempty"`
+	// Point means that some value is a JSON number, or may have a decimal point. Comma means that some string is a
+	// number only with a decimal comma.
+	Point, Comma bool `json:",omitempty"`
 
 	byName          map[string]*Key
 	objects, values int64 // the objects that are not empty, and all their members
@@ -52,7 +60,7 @@ func (k *Key) learn(object []byte, top, valid bool) bool {
 		} else if m == nil {
 			m = k.add(string(name), top)
 		}
-		switch {
+		switch m.seeDecimalSign(value); {
 		case m.Map:
 		case isObject(value) && len(m.Path) <= maxPath:
 			if !m.learn(value, false, valid) {
@@ -68,6 +76,25 @@ func (k *Key) learn(object []byte, top, valid bool) bool {
 	}
 	k.objects, k.values = k.objects+min(values, 1), k.values+values
 	return true
+}
+
+// seeDecimalSign sets Point and Comma.
+func (k *Key) seeDecimalSign(value []byte) {
+	const maxNumber = 40 // bytes
+	if k.Point || len(value) == 0 || len(value) > maxNumber {
+		return
+	}
+	switch at := bytes.LastIndexAny(value, ".,"); {
+	case value[0] == '-' || value[0]-'0' <= 9:
+		k.Point = true
+	case at < 0 || at+1 == len(value) || value[at+1]-'0' > 9:
+	case value[at] == '.':
+		k.Point = true
+	case !k.Comma && value[0] == '"':
+		var n cell.Numbers
+		_, err := n.Read(string(bytes.Trim(value, `" `)))
+		k.Comma = err == nil && n.Comma
+	}
 }
 
 func (k *Key) add(name string, top bool) *Key {

@@ -91,7 +91,7 @@ func (o *Language) tableRecords(ctx context.Context, e *core.Env, s core.Split, 
 		var record []byte
 		err := rows.Next()
 		if err == nil {
-			record, err = rowObject(&rows.Row, rules.Version(o.Rules))
+			record, err = o.rowObject(&rows.Row)
 		}
 		at := place{file: rows.Source.Name, line: rows.Line, table: rows}
 		switch bad := tablefile.RowError(err); {
@@ -108,8 +108,13 @@ func (o *Language) tableRecords(ctx context.Context, e *core.Env, s core.Split, 
 	}
 }
 
+// takesNullOfSQL reports whether \N is null in a column. It stays a text where a null would stop the job.
+func (o *Language) takesNullOfSQL(column string) bool {
+	return rules.Version(o.Rules).NullsOfSQL() && !slices.Contains([]string{o.Prompt, "prompt", "instruction", "text"}, column)
+}
+
 // rowObject returns a row as a JSON object of strings. Empty cells and the nulls of SQL are null.
-func rowObject(row *tablefile.Row, v rules.Version) ([]byte, error) {
+func (o *Language) rowObject(row *tablefile.Row) ([]byte, error) {
 	object := map[string]any{}
 	for at, name := range row.Names {
 		text := row.Text(at)
@@ -118,7 +123,7 @@ func rowObject(row *tablefile.Row, v rules.Version) ([]byte, error) {
 		}
 		switch word := strings.ToLower(row.Field(at)); {
 		case name == "":
-		case word == "", row.Field(at) == cell.NullOfSQL && v.NullsOfSQL():
+		case word == "", row.Field(at) == cell.NullOfSQL && o.takesNullOfSQL(name):
 			object[name] = nil
 		case name == "label" && slices.Contains([]string{"true", "false", "0", "1"}, word): // it rates the answer
 			object[name] = json.RawMessage(word)

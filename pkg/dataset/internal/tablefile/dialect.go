@@ -157,7 +157,7 @@ func (f *file) badRows(rows *textfile.Rows, names []string) (bad, all int) {
 
 // plausible reports whether a field can be a value of a column.
 func (o *Options) plausible(name, field string) bool {
-	if cell.MissingNumber(field) || slices.Contains(o.MissingWords, field) {
+	if o.noNumber(field) || slices.Contains(o.MissingWords, field) {
 		return true
 	}
 	if o.Numeric(name) {

@@ -49,7 +49,7 @@ func (f *file) findRemarks(rows fieldReader, wanted []shard.Column) {
 			if at >= len(fields) {
 				break
 			}
-			if field := strings.TrimSpace(fields[at]); !cell.MissingNumber(field) && !slices.Contains(f.Options.MissingWords, field) {
+			if field := strings.TrimSpace(fields[at]); !f.Options.noNumber(field) && !slices.Contains(f.Options.MissingWords, field) {
 				number := isNumber(field)
 				numbers[at], words[at] = numbers[at] || number, words[at] || !number
 			}

@@ -35,7 +35,7 @@ func (r *Row) Missing(at int, field string) bool {
 	if field == "" && r.typed || slices.Contains(r.Options.MissingWords, field) || r.Options.Invalid != nil && r.Options.Invalid(r.Names[at], field) && !(c.isNumber && r.inUnit(at, field)) {
 		return true
 	}
-	return c.isNumber && r.Options.UsualMissing && field != "" && (field[0] < '0' || field[0] > '9') && cell.MissingNumber(field)
+	return c.isNumber && r.Options.UsualMissing && field != "" && (field[0] < '0' || field[0] > '9') && r.Options.noNumber(field)
 }
 
 // HasNumber reports whether column at of the row is certainly a number, without making its text.

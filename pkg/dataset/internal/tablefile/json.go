@@ -24,7 +24,8 @@ func namedJSON(name string) bool {
 // beginJSON reads a JSON document as a table. Objects name the columns; lists are rows as a
 // text file has them.
 func (f *file) beginJSON(wanted []shard.Column) error {
-	if err := f.openJSON(wanted); errors.As(err, new(*datafile.Error)) {
+	keys, err := f.openJSON(wanted)
+	if errors.As(err, new(*datafile.Error)) {
 		return err
 	} else if err != nil {
 		return f.fileError(err)
@@ -35,13 +36,27 @@ func (f *file) beginJSON(wanted []shard.Column) error {
 			return err
 		}
 	}
-	f.makeTypedColumns(wanted)
+	if f.makeTypedColumns(wanted); f.Options.Rules.MembersAreColumns() {
+		f.findDecimalCommas(keys, indexNames(f.json.Names), firstByName(wanted))
+	}
 	return nil
+}
+
+// findDecimalCommas reads a column of strings without decimal points as CSV would: with a decimal comma if they,
+// the job or the training set have one.
+func (f *file) findDecimalCommas(keys []*textfile.Key, index *nameIndex, wanted map[string]*shard.Column) {
+	for _, k := range keys {
+		if at := index.find(k.Path); at >= 0 && !k.Point {
+			trained := wanted[f.names[at]]
+			f.columns[at].Comma = k.Comma || f.Options.Decimal == "," || trained != nil && trained.Decimal == ","
+		}
+		f.findDecimalCommas(k.Members, index, wanted)
+	}
 }
 
 // openJSON finds the columns of a document, and its rows. The cache has its keys apart from its rows,
 // because the columns also depend on the job.
-func (f *file) openJSON(wanted []shard.Column) error {
+func (f *file) openJSON(wanted []shard.Column) (keys []*textfile.Key, _ error) {
 	o, list, null := f.Options, strings.TrimPrefix(f.Source.Field, "data."), ""
 	if len(o.MissingWords) > 0 {
 		null = o.MissingWords[0]
@@ -58,12 +73,11 @@ func (f *file) openJSON(wanted []shard.Column) error {
 		}
 		return names, []any{document, null, members, names}
 	}
-	var keys []*textfile.Key
 	if f.readFact(&keys, document) {
 		_, settings := choose(keys)
 		if f.cursor = f.openCached(settings); f.cursor != nil {
 			f.Reader, f.json, f.settings = new(textfile.JSONRows), &f.cursor.facts, settings
-			return nil
+			return keys, nil
 		}
 	}
 	rows, err := textfile.NewJSONRows(func() (_ io.Reader, err error) {
@@ -71,7 +85,7 @@ func (f *file) openJSON(wanted []shard.Column) error {
 		return f.text, err
 	}, list, single...)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	f.keepFact(rows.Keys(), document)
 	names, settings := choose(rows.Keys())
@@ -80,7 +94,7 @@ func (f *file) openJSON(wanted []shard.Column) error {
 	}
 	rows.Null, f.Reader, f.json = null, rows, &facts{Names: names, Lines: rows.Lines()}
 	f.useCache(settings...)
-	return nil
+	return rows.Keys(), nil
 }
 
 // InMemory returns rows without a file, whose caller sets the fields of these columns.

@@ -74,10 +74,12 @@ func (o *Options) advice(text string) string {
 	return text
 }
 
-// noNumber reports whether a field is a usual marker in place of a number, for guesses about the layout.
-func (o *Options) noNumber(field string) bool {
-	return cell.MissingNumber(field) || field == cell.NullOfSQL && o.Rules.NullsOfSQL()
+// NoNumber reports whether a field is a usual marker in place of a number. In a column of words it may be a word.
+func NoNumber(field string, v rules.Version) bool {
+	return cell.MissingNumber(field) || field == cell.NullOfSQL && v.NullsOfSQL()
 }
+
+func (o *Options) noNumber(field string) bool { return NoNumber(field, o.Rules) }
 
 func (o *Options) isTarget(name string) bool { return slices.Contains(o.Targets, name) }
 

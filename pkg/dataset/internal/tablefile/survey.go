@@ -48,7 +48,7 @@ func (r *Row) findUnit(at int, field string) {
 			if r.Columns[i].unitKnown || units[i].Done() || i != at && !r.Columns[i].isNumber {
 				continue
 			}
-			if field := row.Field(i); !cell.MissingNumber(field) && !slices.Contains(r.Options.MissingWords, field) {
+			if field := row.Field(i); !r.Options.noNumber(field) && !slices.Contains(r.Options.MissingWords, field) {
 				units[i].See(field)
 			}
 		}

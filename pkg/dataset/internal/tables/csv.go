@@ -189,7 +189,7 @@ func Fields(types ...string) []nn.Field {
 		{Name: "decimal", Type: nn.TypeText, Values: []string{".", ","}, Summary: "the decimal separator, for ambiguous numbers such as 3.527 beside 812"},
 		{Name: "missing", Type: nn.TypeText, Default: "error", Values: []string{"error", "drop", "mean", "zero"},
 			Summary: "how to handle missing values: fail, drop the row, or impute the training mean or 0"},
-		{Name: "missing_words", Type: nn.TypeTexts, Default: cell.DefaultMissing(), Summary: "the markers of a missing value; these five imply `\\N`. By default, numeric columns also accept N/A, NULL, None, ? and -"},
+		{Name: "missing_words", Type: nn.TypeTexts, Default: cell.DefaultMissing(), Summary: "the markers of a missing value; by default, numeric columns also accept N/A, NULL, `\\N`, None, ? and -"},
 		{Name: "unknown", Type: nn.TypeText, Default: "error", Values: []string{"error", "zero"},
 			Summary: "how to handle a category or id that the training set lacks: fail, or encode it as all zeros or token 0"},
 		{Name: "normalise", Type: nn.TypeText, Default: "standard", Values: normal,
@@ -283,7 +283,10 @@ func WithDefaults(o *CSV) *CSV {
 	if c.Separator == 0 {
 		c.Separator = ','
 	}
-	c.completeMissingWords()
+	if c.MissingWords == nil {
+		c.MissingWords = cell.DefaultMissing()
+	}
+	c.usualMissing = slices.Equal(c.MissingWords, cell.DefaultMissing())
 	c.Text = core.TokensWithDefaults(c.Text, "word", 64)
 	c.indexInputs()
 	return &c

@@ -157,7 +157,7 @@ func (c *RowEncoder) EncodeInput(col *csvColumn) error {
 	if col.item > 0 {
 		return c.encodeNegative(col)
 	}
-	field := c.Rows.Field(col.At)
+	field := canonicalField(c.Rows, col.At)
 	missing := isMissing(c.Rows, col.At, col.Type)
 	if missing {
 		col.Missing++

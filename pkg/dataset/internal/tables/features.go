@@ -59,7 +59,7 @@ func featureTypes(rows *tablefile.Rows) map[string]string {
 // profiledField is Rows.Field for a Profiler, which keeps many values: a fingerprint stands for an image.
 // A class that is named like a missing value is quoted.
 func profiledField(rows *tablefile.Rows, at int) string {
-	switch field, feature := rows.Field(at), rows.Columns[at].Feature; {
+	switch field, feature := canonicalField(rows, at), rows.Columns[at].Feature; {
 	case field == "" || feature == "":
 		return field
 	case feature == core.ColImage:

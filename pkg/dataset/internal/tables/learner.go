@@ -95,7 +95,7 @@ func (l *learner) see(rows *tablefile.Rows) (err error) {
 			return nil
 		}
 	}
-	v := encoder.Value{Text: rows.Field(l.at)}
+	v := encoder.Value{Text: canonicalField(rows, l.at)}
 	if l.masked {
 		if weight, err := targetWeight(rows, l.at, l.kind, l.mask); weight == 0 {
 			return err

@@ -11,18 +11,9 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tablefile"
 )
 
-// completeMissingWords sets the default words. SQL's null goes with them, also where a job has added
-// others; it is not among them because the text of stored jobs lists them. A second call changes nothing.
-func (o *CSV) completeMissingWords() {
-	usual := cell.DefaultMissing()
-	if o.MissingWords == nil {
-		o.MissingWords = usual
-	}
-	o.usualMissing = o.usualMissing || slices.Equal(o.MissingWords, usual)
-	lacks := func(word string) bool { return !slices.Contains(o.MissingWords, word) }
-	if o.rules().NullsOfSQL() && lacks(cell.NullOfSQL) && !slices.ContainsFunc(usual, lacks) {
-		o.MissingWords = append(slices.Clip(o.MissingWords), cell.NullOfSQL)
-	}
+// noNumber reports whether a field is missing among numbers, dates or vectors, although it is not one of the job's words.
+func (o *CSV) noNumber(field string) bool {
+	return o.usualMissing && tablefile.NoNumber(field, o.rules())
 }
 
 // isMissing reports whether field at of the row has no value. An empty list is a value, except among vectors.
@@ -31,7 +22,7 @@ func isMissing(rows *tablefile.Rows, at int, kind string) bool {
 		return false
 	}
 	field := rows.Field(at)
-	if (kind == core.ColDate || kind == core.ColVector) && rows.Options.UsualMissing && cell.MissingNumber(field) || kind == core.ColVector && cell.IsEmptyList(field) {
+	if (kind == core.ColDate || kind == core.ColVector) && rows.Options.UsualMissing && tablefile.NoNumber(field, rows.Options.Rules) || kind == core.ColVector && cell.IsEmptyList(field) {
 		return true
 	}
 	return rows.Missing(at, field) && (field != "" || kind != core.ColList)
@@ -115,6 +106,6 @@ func checkMissing(o *CSV, rows *tablefile.Rows, name, field string) error {
 
 // MeansMissing reports whether a field of a column of a type is a word for a missing value.
 func MeansMissing(o *CSV, typ, field string) bool {
-	return slices.Contains(o.MissingWords, field) || (typ == core.ColNumber || typ == core.ColDate || typ == core.ColVector) && o.usualMissing && cell.MissingNumber(field) ||
+	return slices.Contains(o.MissingWords, field) || (typ == core.ColNumber || typ == core.ColDate || typ == core.ColVector) && o.noNumber(field) ||
 		typ == core.ColVector && cell.IsEmptyList(field)
 }

@@ -44,7 +44,7 @@ func (s csvSource) profile(ctx context.Context, series bool) (_ *profile.Table, 
 	p := profile.New(profile.Config{Names: rows.Names, Targets: TargetNames(o), Types: types, Dates: o.Dates, Rules: int(o.rules()), Parse: numbers.parse, Packed: rows.TakeDecimal,
 		MissingWords: o.MissingWords, Coerce: o.Coerce, Skip: s.Part.Skip, KeepSorted: series || len(o.Inputs) > 0, Series: series,
 		Units:         func(at int) *cell.Units { return &rows.Columns[at].Units },
-		MissingNumber: func(field string) bool { return o.usualMissing && cell.MissingNumber(field) },
+		MissingNumber: o.noNumber,
 		Exists: func(path string) bool {
 			namesFiles = true
 			return images != nil && images.isFile(images.resolveIn(".", path))
@@ -162,7 +162,7 @@ func (d *diagnosis) add(c profile.Column) {
 	}
 	word := slices.IndexFunc(c.Examples, func(v profile.Count) bool {
 		_, err := new(cell.Numbers).Read(v.Value)
-		return errors.Is(err, cell.ErrNotNumber) && !cell.MissingNumber(v.Value)
+		return errors.Is(err, cell.ErrNotNumber) && !tablefile.NoNumber(v.Value, o.rules())
 	})
 	switch {
 	case untyped && c.Type != core.ColNumber && word >= 0:

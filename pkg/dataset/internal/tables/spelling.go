@@ -3,10 +3,13 @@ package tables
 import (
 	"cmp"
 	"errors"
+	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/format/cell"
+	"github.com/lockstep-ml/lockstep/internal/format/textfile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/datafile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tablefile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
 )
 
@@ -109,4 +112,15 @@ func typeName(kind, unit string) string {
 		return kind + " in " + cell.UnitName(unit)
 	}
 	return kind
+}
+
+// canonicalField returns field at of the row, with one spelling for the JSON objects of an input.
+func canonicalField(rows *tablefile.Rows, at int) string {
+	field := rows.Field(at)
+	if rows.Options.Rules.MembersAreColumns() {
+		if text := textfile.Canonical(field); text != field && !slices.Contains(rows.Options.Targets, rows.Names[at]) {
+			return text
+		}
+	}
+	return field
 }

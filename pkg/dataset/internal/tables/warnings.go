@@ -99,7 +99,7 @@ var cellError = regexp.MustCompile(`^#[¡¿]?[\p{Lu}0-9/]+[!?]$`)
 func (w *warner) warnWords(col *csvColumn) {
 	folded := map[string]string{}
 	for _, word := range col.Categories {
-		if cell.MissingNumber(word) && !slices.Contains(cell.DefaultMissing(), word) { // the job has removed those on purpose
+		if word == cell.NullOfSQL || cell.MissingNumber(word) && !slices.Contains(cell.DefaultMissing(), word) { // the job has removed those on purpose
 			w.warn("missing_words", "column %q: %q is a %s of its own; add it to missing_words if it means that there is no value", col.Name, word, col.Type)
 		}
 		if cellError.MatchString(word) || strings.ContainsFunc(word, unicode.IsControl) {

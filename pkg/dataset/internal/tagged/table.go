@@ -108,7 +108,7 @@ func (o *Tagged) tableColumns(rows *tablefile.Rows, labelled bool) (words []int,
 // taggedSentence returns the words and the tags of a row. They are lists, or separated by spaces.
 func taggedSentence(rows *tablefile.Rows, words, tags int) (s sentence, err error) {
 	items := func(at int) ([]string, error) {
-		if rows.Field(at) == cell.NullOfSQL {
+		if rows.Field(words) == cell.NullOfSQL && rows.Field(tags) == cell.NullOfSQL {
 			return []string{}, nil
 		}
 		list, err := parseList(rows.Field(at))
