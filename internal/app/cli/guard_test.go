@@ -35,7 +35,8 @@ func destructiveLines() []string {
 		"demo --config c.yaml --out c.yaml",
 		"submit job.yaml --out job.yaml",
 		"cv job.yaml --out prices.csv",
-		"tune job.yaml --out job.yaml",
+		"tune search.yaml --out search.yaml",
+		"tune job.yaml --study job.yaml",
 		"tune job.yaml --search c.yaml --out c.yaml",
 		"tune job.yaml --study prices.csv",
 		"init prices.csv --target price --force --out prices.csv",
@@ -71,6 +72,7 @@ func TestNoOutputReplacesAnInput(t *testing.T) {
 	for _, name := range []string{"c.yaml", "key.pem", "a.png", "corpus.jsonl"} {
 		write(t, name, "{}\n")
 	}
+	write(t, "search.yaml", pricesJob+"search: {fields: {seed: [1, 2]}}\n")
 	write(t, "new.csv", pricesCSV(2))
 	_, exported := typed(t, "export", "m.safetensors", "--onnx", "m.onnx", "--safetensors", "m.safetensors") // a model may be written anew
 	stdin, err := os.Open("new.csv")
@@ -96,6 +98,17 @@ func TestNoOutputReplacesAnInput(t *testing.T) {
 		if after, _ := os.ReadFile(output); !slices.Equal(before, after) {
 			t.Fatalf("%s changes its input", line)
 		}
+	}
+}
+
+func TestJobFileMayBeRewrittenInPlace(t *testing.T) {
+	t.Chdir(t.TempDir())
+	write(t, "prices.csv", pricesCSV(1))
+	write(t, "job.yaml", "name: a\ndata: {train: prices.csv, target: price}\nmodel: auto\n")
+	typedLine(t, "init job.yaml --force --out job.yaml")
+	write(t, "s.yaml", "{}\n") // stops the search after the guard
+	if _, err := typed(t, strings.Fields("tune job.yaml --coordinators= --search s.yaml --out job.yaml")...); err == nil || !strings.Contains(err.Error(), "s.yaml has no search") {
+		t.Error(err)
 	}
 }
 

@@ -28,7 +28,7 @@ This page has the text of ~lockstep COMMAND --help~ for every command, and at it
 3. the YAML file that ~--config~ or ~LOCKSTEP_CONFIG~ names: ~data-root: DIR~
 
 The exit code is 0 after success, %d after a failure, %d if the command line, a job file or a config file is wrong, and %d after Ctrl-C.
-An output that is one of the command's inputs is refused, but a model may replace the model file that it continues.
+No output may replace an input, except a continued model, and a job file that init completes, or that tune rewrites with --search.
 Control characters are printed as escapes, except in generated text and in formats for programs, such as JSON and CSV.
 `
 

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
+	"github.com/lockstep-ml/lockstep/internal/storage/remote"
 )
 
 // Output is a file that a command is about to write.
@@ -44,7 +45,9 @@ func (e existing) isAny(paths ...string) bool {
 func Guard(ctx context.Context, outputs []Output, inputs ...Input) error {
 	ofFlags, _ := ctx.Value(flagsKey{}).(Input)
 	for i, o := range outputs {
-		info, absent := os.Stat(o.Path)
+		local := o
+		local.Path = localCopy(o.Path)
+		info, absent := os.Stat(local.Path)
 		if o.Path == "" || absent == nil && !info.Mode().IsRegular() {
 			continue
 		}
@@ -56,11 +59,19 @@ func Guard(ctx context.Context, outputs []Output, inputs ...Input) error {
 		if absent != nil {
 			continue
 		}
-		if role := anyOf(anyOf(inputs...), ofFlags)(ctx, existing{o, info}); role != "" {
+		if role := anyOf(anyOf(inputs...), ofFlags)(ctx, existing{local, info}); role != "" {
 			return usererr.Usage(fmt.Errorf("%s is an input (%s), which the output would replace; name another file with %s", o.Path, role, o.Flag))
 		}
 	}
 	return ctx.Err() // a list of inputs may be incomplete
+}
+
+// localCopy returns the path by which a loaded job names an object in S3. Other paths stay as they are.
+func localCopy(path string) string {
+	if dir, err := remote.DefaultDir(); err == nil && remote.Is(path) {
+		path, _ = (&remote.Copies{Dir: dir}).Place(path) // no job can read an invalid address
+	}
+	return path
 }
 
 // anyOf combines inputs, which may be nil.

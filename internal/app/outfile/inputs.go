@@ -76,6 +76,10 @@ func data(s dataset.Spec, root, role string) Input {
 			files := []string{s.Scope.Path(root, name)}
 			if out.mayLieBelow(files[0], s.Format) {
 				below, _ := s.FilesOf(ctx, root, field, name)
+				if s.Format == "images" && role == "" { // new records need no class
+					under := map[string]string{"data.train": s.Train.Under, "data.test": s.Test.Under, "data.validation": s.Validation.Under}[field]
+					below = inClasses(below, filepath.Join(files[0], under))
+				}
 				files = append(files, below...)
 			}
 			if out.isAny(files...) {
@@ -84,6 +88,14 @@ func data(s dataset.Spec, root, role string) Input {
 		}
 		return ""
 	}
+}
+
+// inClasses returns the files in the subfolders of dir. A job reads no other images, such as a plot beside its classes.
+func inClasses(files []string, dir string) []string {
+	return slices.DeleteFunc(files, func(file string) bool {
+		name, err := filepath.Rel(dir, file)
+		return err == nil && (!filepath.IsLocal(name) || filepath.Dir(name) == ".")
+	})
 }
 
 // mayLieBelow reports whether the data at path must be listed to tell whether the file is among them.

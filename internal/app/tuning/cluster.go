@@ -14,7 +14,6 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/connect"
 	"github.com/lockstep-ml/lockstep/internal/app/display"
 	"github.com/lockstep-ml/lockstep/internal/app/jobfile"
-	"github.com/lockstep-ml/lockstep/internal/app/outfile"
 	"github.com/lockstep-ml/lockstep/internal/app/runner"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
 	"github.com/lockstep-ml/lockstep/internal/search"
@@ -206,7 +205,7 @@ func (t *Tuning) adopt(ctx context.Context, s *pb.Search) (err error) {
 	if t.Plan, err = tune.Parse(t.section, int(r.GetTrials()), r.GetMethod()); err != nil {
 		return err
 	}
-	return t.checkOutputs(ctx, outfile.Job(t.job.File, nil, ""))
+	return t.checkOutputs(ctx)
 }
 
 // follow reports each trial that is done until the search has ended, and then concludes it.

@@ -96,7 +96,7 @@ func (t *Tuning) prepare(ctx context.Context) (spec *job.Spec, request *pb.Submi
 		t.File.Overrides, request.Overrides = append(t.File.Overrides, steps), append(request.Overrides, steps)
 		t.section, t.StudyFile, t.Out = []byte(rateSearch(cmp.Or(spec.Net.Optimizer.Kind, t.job.Resolved.Net.Optimizer.Kind))), "", ""
 	}
-	if err := t.checkOutputs(ctx, outfile.Job(t.File.Path, t.job.Resolved, request.GetDataRoot())); err != nil {
+	if err := t.checkOutputs(ctx, outfile.Job("", t.job.Resolved, request.GetDataRoot())); err != nil {
 		return nil, nil, err
 	}
 	t.job.Overrides, t.section = t.File.Settings(), yamltext.Clean(t.section)
@@ -112,9 +112,14 @@ func (t *Tuning) prepare(ctx context.Context) (spec *job.Spec, request *pb.Submi
 }
 
 // checkOutputs says early that the best job file cannot be written, or that it or the study is an input.
+// The best job may replace a job file that has no search section to lose.
 func (t *Tuning) checkOutputs(ctx context.Context, inputs ...outfile.Input) error {
 	outputs := []outfile.Output{{Flag: "--out", Path: t.Out}, {Flag: "--study", Path: t.StudyFile}}
-	if err := outfile.Guard(ctx, outputs, inputs...); err != nil || t.Out == "" {
+	others := outputs
+	if !tune.HasSearch(t.job.Text) {
+		others = outputs[1:]
+	}
+	if err := cmp.Or(outfile.Guard(ctx, outputs, inputs...), outfile.Guard(ctx, others, outfile.Job(t.job.File, nil, ""))); err != nil || t.Out == "" {
 		return err
 	}
 	return outfile.Check(t.Out)
