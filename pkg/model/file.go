@@ -10,6 +10,7 @@ import (
 	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/format/cell"
+	"github.com/lockstep-ml/lockstep/internal/format/hfconfig"
 	"github.com/lockstep-ml/lockstep/internal/startmodel"
 	"github.com/lockstep-ml/lockstep/internal/storage/hub"
 	"github.com/lockstep-ml/lockstep/pkg/checkpoint"
@@ -17,7 +18,6 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/model/internal/huggingface"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
-	"github.com/lockstep-ml/lockstep/pkg/pretrained"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
@@ -151,7 +151,7 @@ func oldestReader(spec *job.Spec, fit *shard.Fit, learned *HeldOut) string {
 	switch {
 	case (spec.Net.Int8 || spec.Net.Mixed) && bytes.Contains(spec.Canonical(), []byte("constant:exact:")): // 0.6 quantizes these tensors
 		return "0.7"
-	case slices.ContainsFunc(spec.Pretrained, func(p job.Pretrained) bool { return p.Config[pretrained.SkipsPaddingKey] == true }): // 0.6 counts a <pad>
+	case slices.ContainsFunc(spec.Pretrained, func(p job.Pretrained) bool { return p.Config[hfconfig.SkipsPadding] == true }): // 0.6 counts a <pad>
 		return "0.7"
 	case fit.Formatted, // 0.5 puts a formatted prompt into the template again
 		slices.ContainsFunc(fit.Columns, func(c shard.Column) bool { return c.Type == "vector" }),

@@ -14,10 +14,6 @@ func bertFamily() family {
 		}}
 }
 
-// SkipsPaddingKey is true in a Config whose positions do not count a padding token within a text, as in
-// transformers. Open sets it for RoBERTa, XLM-R and MPNet. Jobs and models of releases up to 0.6 lack it, and count every token.
-const SkipsPaddingKey = "positions_skip_padding"
-
 // robertaFamily is BERT with positions that begin behind the padding token, and another head.
 func robertaFamily(name, class string) family {
 	return family{name: name, class: class, pooler: true, kind: TextEncoder, prefix: "roberta.", skipsPadding: true,

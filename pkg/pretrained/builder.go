@@ -5,6 +5,7 @@ import (
 	"maps"
 	"strconv"
 
+	"github.com/lockstep-ml/lockstep/internal/format/hfconfig"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
@@ -102,7 +103,7 @@ func (b *builder) embedding(name string) string {
 func (b *builder) positions(name string, rows, offset int) string {
 	b.MaxLength = rows - offset
 	f := fields{"size": rows, "offset": offset}
-	if !b.flag(SkipsPaddingKey, false) || offset == 0 {
+	if !b.flag(hfconfig.SkipsPadding, false) || offset == 0 {
 		return b.weighted("positions", name, f)
 	}
 	f["skip_token"] = offset - 1

@@ -32,7 +32,7 @@ type family struct {
 	kind   Kind
 	// convolutional means that the hidden states are a feature map (channels, height, width).
 	convolutional bool
-	// skipsPadding means that Open sets SkipsPaddingKey.
+	// skipsPadding means that Open sets hfconfig.SkipsPadding.
 	skipsPadding bool
 	// prefix begins the names of the backbone's tensors in a file that also has a head.
 	prefix string

@@ -9,6 +9,8 @@ import (
 	"maps"
 	"path"
 	"slices"
+
+	"github.com/lockstep-ml/lockstep/internal/format/hfconfig"
 )
 
 // Folder describes the files of a model.
@@ -65,7 +67,7 @@ func Open(files fs.FS) (*Folder, error) {
 	f.Config, f.LeftOut = textModel(f.Config)
 	family, err := findFamily(f.Config)
 	if err == nil && family.skipsPadding {
-		f.Config[SkipsPaddingKey] = true
+		f.Config[hfconfig.SkipsPadding] = true
 	}
 	if err == nil && family.kind == ImageModel && !family.timm {
 		_, err = f.readJSON(processorConfig, new(Config)) // for ConfigFiles

@@ -13,6 +13,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
 
+	"github.com/lockstep-ml/lockstep/internal/format/hfconfig"
 	"github.com/lockstep-ml/lockstep/internal/testing/alloctest"
 	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
@@ -158,7 +159,7 @@ func TestStoredConfigurationsCountAPaddingToken(t *testing.T) {
 	for _, name := range []string{"roberta", "xlm-roberta", "mpnet"} {
 		g := readGolden(t, name)
 		now := must(g.trainer(t, "", Options{Mode: Frozen}).Predict(g.batch(), 4))
-		delete(g.folder.Config, SkipsPaddingKey)
+		delete(g.folder.Config, hfconfig.SkipsPadding)
 		then := must(g.trainer(t, "", Options{Mode: Frozen}).Predict(g.batch(), 4))
 		if !slices.Equal(now[:6], then[:6]) || slices.Equal(now[6:], then[6:]) {
 			t.Errorf("%s: %v, and without the key %v", name, now, then)

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/format/hfconfig"
 	"github.com/lockstep-ml/lockstep/pkg/pretrained"
 )
 
@@ -17,7 +18,7 @@ const identityClass = "torch.nn.modules.linear.Identity"
 func (e *export) addConfig() error {
 	c := withFloats("", object(e.entry.Config)).(object)
 	for _, key := range []string{"_name_or_path", "auto_map", "num_labels", "_num_labels", "id2label", "label2id", "problem_type", "label_names", "label_descriptions",
-		"sbert_ce_default_activation_function", "sentence_transformers", pretrained.SentenceConfig, pretrained.MultimodalKey, pretrained.SkipsPaddingKey} {
+		"sbert_ce_default_activation_function", "sentence_transformers", pretrained.SentenceConfig, pretrained.MultimodalKey, hfconfig.SkipsPadding} {
 		delete(c, key)
 	}
 	e.config = c
