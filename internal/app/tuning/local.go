@@ -15,6 +15,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/jobfile"
 	"github.com/lockstep-ml/lockstep/internal/app/runner"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
+	"github.com/lockstep-ml/lockstep/internal/format/hfconfig"
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
 	"github.com/lockstep-ml/lockstep/internal/tracking/tune"
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
@@ -76,6 +77,7 @@ func (t *Tuning) report(trial tune.Trial) {
 // runStudy starts the cluster and runs the trials that the study file lacks.
 func (t *Tuning) runStudy(ctx context.Context) (report *tune.Report, err error) {
 	s := t.job.Study(t.Plan, t.Parallel)
+	s.Job = hfconfig.Strip(s.Job) // so that a study of release 0.6 continues
 	s.ID = t.job.Resolved.Name + time.Now().Format("-20060102-150405-") + strings.ToLower(rand.Text()[:3])
 	s.File, s.Digests, s.Workers = t.StudyFile, t.digests, func() int { return t.On.Local.Workers }
 	s.Finished = func(trial tune.Trial) {
