@@ -95,3 +95,30 @@ func TestImagesInASubfolder(t *testing.T) {
 		}
 	}
 }
+
+func TestAFewListsLeaveNumbersAlone(t *testing.T) {
+	table := profileOf(t, rowsOf("x,age", 1000, func(i int) string {
+		if i%300 == 299 {
+			return fmt.Sprintf(`%d,"25, %d"`, noise(2, i), i/10)
+		}
+		return fmt.Sprint(noise(2, i), ",", 18+noise(1, i)%60)
+	}), "age")
+	if c := table.Columns[1]; c.Type != "number" || c.Invalid != 3 {
+		t.Errorf("the type is %s, with %d invalid values", c.Type, c.Invalid)
+	}
+}
+
+func TestImagesInAFolderForEachClassGetAWarning(t *testing.T) {
+	files, root := fstest.MapFS{}, t.TempDir()
+	files["t.csv"] = &fstest.MapFile{Data: []byte(rowsOf("photo,y", 24, func(i int) string {
+		files[fmt.Sprintf("class%d/%d.png", i/12, i)] = &fstest.MapFile{}
+		return fmt.Sprintf("%d.png,%d", i, i/12)
+	}))}
+	if err := os.CopyFS(root, files); err != nil {
+		t.Fatal(err)
+	}
+	p, err := Profile(t.Context(), decodeSpec(t, object{"format": "csv", "train": "t.csv", "target": "y"}), root)
+	if err != nil || p.Columns[0].Type != "ignore" || !strings.Contains(fmt.Sprint(p.Warnings), `"12.png" is not a file in class0`) {
+		t.Errorf("%v, %v", p, err)
+	}
+}

@@ -53,6 +53,18 @@ func TestStartModelKeepsReviewedTypes(t *testing.T) {
 	}
 }
 
+// The new rows need not show again that a column has lists.
+func TestStartModelKeepsListsOfNumbers(t *testing.T) {
+	root := t.TempDir()
+	hubtest.Write(t, root, "t.csv", "ticks,kind\n"+strings.Repeat("1,a\n2,b\n\"1,2\",a\n3,b\n", 6))
+	const text = "name: job\ndata: {train: t.csv, target: kind}\nmodel: auto\n"
+	_, first := submit(t, root, text, "data.columns.ticks=list")
+	trainTo(t, first, 1, "first.safetensors")
+	if _, next := submit(t, root, text, fromFirst); next.Spec.Value("data.columns.ticks") != "list" {
+		t.Errorf("the job is\n%s", next.Spec.Canonical())
+	}
+}
+
 // A low learning rate also holds for a head that has been trained, but not for a new one.
 func TestTrainedHeadFollowsTheLearningRate(t *testing.T) {
 	const text = "name: job\ndata: {format: csv, train: texts.csv, test: {fraction: 0.25}, target: score, columns: {text: text}}\nmodel: base\nepochs: 1\n"

@@ -122,3 +122,16 @@ func TestExtraHeaderRowsReachTheWarningsOfAJob(t *testing.T) {
 		}
 	}
 }
+
+func TestShortTextsAreTestedOnTheFewLabeledRows(t *testing.T) {
+	table := completedTable(t, withStatement(t, "x,note,churn", false, func(i, kind int) string {
+		var b strings.Builder
+		for j := range 200 {
+			fmt.Fprintf(&b, "%d,%s %d,\n", j%7, shopOf(j%4), 1_000_000+200*i+j)
+		}
+		return fmt.Sprintf("%s%d,%s,%s", &b, i%7, description(i, kind), []string{fmt.Sprint("c", kind), "", ""}[i%3])
+	}))
+	if got := table.Columns[1].Type; got != "text" {
+		t.Errorf("the column is %s", got)
+	}
+}

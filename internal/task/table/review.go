@@ -28,7 +28,8 @@ func (a *auto) keepTypes(old *job.Spec) bool {
 	for _, c := range a.Table.Columns {
 		switch kind, _ := before[c.Name].(string); {
 		case given[c.Name] != nil || kind == "" || kind == c.Type:
-		case kind == profile.Number && c.Type == profile.List, c.Type == profile.Image && len(a.Start.Skip)+len(a.Start.Rename) == 0 && a.Auto.ImageEncoder == "",
+		case kind == profile.Number && c.Type == profile.List, kind == profile.List && c.Type == profile.Number,
+			c.Type == profile.Image && len(a.Start.Skip)+len(a.Start.Rename) == 0 && a.Auto.ImageEncoder == "",
 			kind == profile.Text && c.Task == "" && slices.Contains([]string{profile.Ignore, profile.Category}, c.Type):
 			types[c.Name] = kind
 		}

@@ -22,6 +22,7 @@ const minAscending, minUnordered = 10, 40
 
 // numberLists is the evidence on whether values such as 4,27 are decimals or lists of integers. Its counts are of rows.
 type numberLists struct {
+	singles    int64 // 4
 	pairs      int64 // can be either: 4,27
 	quarters   int64 // of those, 4,5 or 4,25 or 4,75
 	onlyLists  int64 // 1,3,25 or 4, 27 or 4;27
@@ -60,6 +61,7 @@ func (l *numberLists) see(text string, rows int64) {
 	}
 	switch l.first[items[0]] = true; {
 	case len(items) == 1:
+		l.singles += rows
 	case strings.ContainsAny(text, " ;|") || len(items) > 2 && !thousandsShape.MatchString(text):
 		l.onlyLists, l.listValues = l.onlyLists+rows, l.listValues+1
 	case items[0] == items[1]:
@@ -101,7 +103,8 @@ func (l *numberLists) proven() bool {
 	if l.plausible() {
 		return l.onlyLists > 0 || l.short && l.padded
 	}
-	return l.listValues >= 3 && 10*l.onlyNumber <= l.onlyLists && 10*l.onlyLists >= l.pairs && len(l.first) <= MaxOneHot
+	rare := 100*(l.onlyLists+l.pairs) < l.singles // those get the warning about invalid numbers
+	return !rare && l.listValues >= 3 && 10*l.onlyNumber <= l.onlyLists && 10*l.onlyLists >= l.pairs && len(l.first) <= MaxOneHot
 }
 
 // doubt returns the warning about a column that is read as numbers, or "".

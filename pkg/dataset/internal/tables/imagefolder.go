@@ -163,7 +163,7 @@ func (c *RowEncoder) warnOfFolder(col *csvColumn) {
 // findImages gives the type image to the inferred columns that name images in a subfolder, and warns of those whose files are missing.
 func (s csvSource) findImages(ctx context.Context, t *profile.Table) error {
 	found := map[string]string{}
-	for _, c := range t.Columns {
+	for at, c := range t.Columns {
 		names := slices.DeleteFunc(slices.Clone(c.Examples), func(e profile.Count) bool { return !imagefile.IsName(e.Value) })
 		if c.Type == core.ColImage || c.Name == "" || len(names) < 2 || 10*len(names) < 9*len(c.Examples) || s.opts.Columns[c.Name] != "" ||
 			IsTarget(s.opts, c.Name) || len(s.opts.Inputs) > 0 && len(s.opts.Inputs[InputOfColumn(s.opts, c.Name)]) != 1 || !s.opts.rules().ReviewsColumns() {
@@ -175,11 +175,34 @@ func (s csvSource) findImages(ctx context.Context, t *profile.Table) error {
 			t.Warnings = append(t.Warnings, profile.Warning{Column: c.Name,
 				Message: fmt.Sprintf("is not read as images, as the rows without one would be dropped; set columns.%s: image to read it", c.Name)})
 		case len(r.subfolders[c.Name]) == 1:
-			found[c.Name] = core.ColImage
+			if name, err := s.firstAbsent(ctx, t, at, r); err != nil {
+				return err
+			} else if name != "" {
+				t.Warnings = append(t.Warnings, r.notRead(c.Name, name))
+			} else {
+				found[c.Name] = core.ColImage
+			}
 		case c.Type != core.ColCategory || c.HighCardinality:
-			t.Warnings = append(t.Warnings, profile.Warning{Column: c.Name,
-				Message: fmt.Sprintf("is not read as images: %q %s", wording.Clip(names[0].Value), r.notFound(c.Name))})
+			t.Warnings = append(t.Warnings, r.notRead(c.Name, names[0].Value))
 		}
 	}
 	return s.retype(ctx, t, found, "names of image files in a subfolder")
+}
+
+// notRead returns the warning about a column in which a name leads to no file.
+func (r *imageReader) notRead(column, name string) profile.Warning {
+	return profile.Warning{Column: column, Message: fmt.Sprintf("is not read as images: %q %s", wording.Clip(name), r.notFound(column))}
+}
+
+// firstAbsent returns the first name in a column that leads to no file, or "". The first names do not
+// show that, as a sorted table may have a folder for each class.
+func (s csvSource) firstAbsent(ctx context.Context, t *profile.Table, at int, r *imageReader) (absent string, err error) {
+	s.Split = s.Whole()
+	err = s.scan(ctx, t, func(rows *tablefile.Rows) bool {
+		if name := rows.Field(at); !rows.Missing(at, name) && !strings.HasPrefix(name, DataURL) && !r.isFile(r.resolve(t.Columns[at].Name, name)) {
+			absent = strings.Clone(name)
+		}
+		return absent == ""
+	})
+	return absent, err
 }

@@ -138,9 +138,10 @@ func (s csvSource) sampleResiduals(ctx context.Context, t *profile.Table, candid
 		return nil, err
 	}
 	inputs, targets := sampledColumns(t, s.opts.Weight)
+	labeled := uint64(labeledRows(t))
 	wanted := uint64(min(reviewRows, max(reviewCells/len(t.Columns), 200)))
 	err = s.scan(ctx, t, func(rows *tablefile.Rows) bool {
-		if stats.FingerprintWord(uint64(rows.Number))%uint64(t.Rows) >= wanted ||
+		if stats.FingerprintWord(uint64(rows.Number))%labeled >= wanted ||
 			!slices.ContainsFunc(targets, func(y *sampledTarget) bool { return !isMissing(rows, y.at, y.kind) }) {
 			return true
 		}
@@ -156,6 +157,18 @@ func (s csvSource) sampleResiduals(ctx context.Context, t *profile.Table, candid
 		return true
 	})
 	return residualsOf(targets, inputs), err
+}
+
+// labeledRows returns an upper bound of the number of rows that have a target. It is at least 1.
+func labeledRows(t *profile.Table) (n int64) {
+	for _, c := range t.Columns {
+		if c.Task == profile.Multilabel { // an empty list is a target
+			return t.Rows
+		} else if c.Task != "" {
+			n += t.Rows - c.Missing
+		}
+	}
+	return max(min(n, t.Rows), 1)
 }
 
 // sampledColumns returns the inputs of an additive model, and the targets.
