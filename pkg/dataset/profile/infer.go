@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/base/rules"
 	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/internal/format/imagefile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
@@ -128,7 +129,7 @@ func (c *column) infer(distinct int64, except string) (kind, reason string) {
 		return Image, "paths of image files"
 	case except != Date && c.isDate():
 		return Date, "dates"
-	case except != Number && c.isQuantities(distinct) && (!c.target || distinct > MaxOneHot || c.isUnique(distinct)):
+	case except != Number && c.isQuantities(distinct) && !c.isNumberedFiles() && (!c.target || distinct > MaxOneHot || c.isUnique(distinct)):
 		return Number, "numbers in " + cell.UnitName(c.units().Unit())
 	case c.notNumbers.few(c.numbers.Present) && c.numberLists().proven():
 		return List, "lists of numbers"
@@ -144,6 +145,11 @@ func (c *column) infer(distinct int64, except string) (kind, reason string) {
 		return Ignore, "identifier: unique values"
 	}
 	return Category, wording.Plural(int(distinct), "value")
+}
+
+// isNumberedFiles reports whether the unit of the numbers is the extension of images, as in 12.png.
+func (c *column) isNumberedFiles() bool {
+	return rules.Version(c.config.Rules).ReviewsColumns() && !c.config.Series && imagefile.IsName("1."+c.units().Unit())
 }
 
 // hasWholeDays reports whether a value is like "30 days", which is a duration or the name of a category.
