@@ -35,6 +35,10 @@ type Job struct {
 	HeldOut []*shard.Manifest
 	// Calibrates and Refits say that the job calibrates its intervals, and that it ends with a refit.
 	Calibrates, Refits bool
+	// StartError is the Temperature.ProbeError of the classifier that the job continues, or 0.
+	// SeenValidation says that this model may have been trained on the validation records.
+	StartError     float64
+	SeenValidation bool
 }
 
 // Study fills in its part of a result.

@@ -13,6 +13,7 @@ import (
 // A small job cannot spare validation records, and its network memorizes the training records. The probe estimates how
 // often such a network errs on new ones. It is a kernel ridge classifier on what the last layer read before training.
 // These features know no labels, so its leave-one-out error is a fair estimate, and that has a closed form.
+// The features of a continued classifier do know labels, so its own estimate is a lower bound.
 
 const (
 	// With more training records than these, a network is too much better than the probe. The first is for text encoders.
@@ -22,6 +23,8 @@ const (
 	// The probe reads about probeSample records of at most maxProbeFeatures numbers. Its time is cubic in the former.
 	probeSample, maxProbeFeatures = 1024, 8192
 	ridge                         = 0.1
+	// maxProbedFrozen bounds the frozen weights, of which the probe loads a second copy.
+	maxProbedFrozen = 600e6
 	// trainingDoubt is the probability that a calibrated network gives to the wrong classes of its training records, as
 	// a fraction of the probe's error. It is empirical: see bench/results/calibration.md.
 	trainingDoubt = 0.6
@@ -29,6 +32,9 @@ const (
 
 // probes reports whether the job needs the probe, and suits it.
 func (j *Job) probes() bool {
+	if j.Plan.Parameters()-j.Plan.Trained() > maxProbedFrozen || j.Plan.Outputs()[0].Target.Mixed { // mixup leaves no record with one class
+		return false
+	}
 	limit := int64(maxProbedRecords)
 	for _, p := range j.Spec.Pretrained {
 		switch p.Network.Kind {
@@ -41,6 +47,9 @@ func (j *Job) probes() bool {
 	v := j.validation()
 	return j.Train.Records <= limit && j.Plan.LinearHead() <= maxProbeFeatures && (v == nil || v.Records < enoughValidation)
 }
+
+// RunsStart reports whether the job's calibration runs a copy of the start weights beside the trained ones.
+func (j *Job) RunsStart() bool { return j.Spec.Calibrate && j.probes() && j.CanScale() }
 
 // trainingExamples returns a sample of the training records, with their features before training.
 func (j *Job) trainingExamples(sum Sum) ([]example, error) {
@@ -70,14 +79,17 @@ func (j *Job) trainingExamples(sum Sum) ([]example, error) {
 	return all[:min(len(all), probeSample)], err
 }
 
+// probeError returns the probe's error rate, at least floor and at most that of a guess. Half an error is added, so
+// that none does not mean certainty.
+func probeError(all []example, floor float64) float64 {
+	rate := (float64(leaveOneOutErrors(all)) + 0.5) / float64(len(all))
+	return min(max(rate, floor), 1-1/float64(len(all[0].logits)))
+}
+
 // probeTemperature returns the lowest temperature, at least 1, at which the training examples give their wrong classes
-// trainingDoubt times the probe's error. Half an error is added, so that none does not mean certainty.
-func probeTemperature(all []example) float64 {
-	if len(all) == 0 {
-		return 1
-	}
-	chance := float64(len(all)) * (1 - 1/float64(len(all[0].logits)))
-	wanted := trainingDoubt * min(float64(leaveOneOutErrors(all))+0.5, chance)
+// trainingDoubt times an error rate.
+func probeTemperature(all []example, rate float64) float64 {
+	wanted := trainingDoubt * rate * float64(len(all))
 	return bisect(1, func(t float64) bool {
 		var doubt float64
 		for _, e := range all {

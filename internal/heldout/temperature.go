@@ -17,6 +17,8 @@ type Temperature struct {
 	// Validation and Training count the records of these splits that have decided it.
 	Validation int `json:"validation_records"`
 	Training   int `json:"training_records"`
+	// ProbeError is the error rate on new records that was estimated from the training records.
+	ProbeError float64 `json:"probe_error,omitempty"`
 }
 
 const (
@@ -33,7 +35,11 @@ func (j *Job) CanScale() bool {
 	o := j.Plan.Outputs()[0]
 	classifies := o.Loss == "cross_entropy" && o.Target.Kind == nn.TargetClass && len(o.Target.Shape) == 0 && o.Target.Along == "" &&
 		o.Target.Classes > 1 && shapes.Size(o.Shape) == o.Target.Classes && len(j.Plan.Input().AllTargets()) == 1
-	return classifies && j.Spec.Net.Loss.Fields["ignore"] == nil && j.Plan.LinearHead() > 0 && (j.validation() != nil || j.probes())
+	loss := j.Spec.Net.Loss
+	if outputs := j.Spec.Net.Outputs; len(outputs) > 0 {
+		loss = outputs[0].Loss
+	}
+	return classifies && loss.Fields["ignore"] == nil && j.Plan.LinearHead() > 0 && (j.validation() != nil || j.probes())
 }
 
 // validation returns the validation records, or nil.
@@ -58,7 +64,21 @@ func (j *Job) Temperature(sum Sum) (*Temperature, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Temperature{Round(fitTemperature(validation, probeTemperature(training)), 100), len(validation), len(training)}, nil
+	return j.temperatureOf(training, validation), nil
+}
+
+// temperatureOf allows for a start model that has memorized the examples, which then understate the error.
+func (j *Job) temperatureOf(training, validation []example) *Temperature {
+	prior, rate := 1.0, 0.0
+	if len(training) > 0 {
+		rate = probeError(training, j.StartError)
+		prior = probeTemperature(training, rate)
+	}
+	value := fitTemperature(validation, prior)
+	if j.SeenValidation {
+		value = max(value, prior)
+	}
+	return &Temperature{Round(value, 100), len(validation), len(training), Round(rate, 10000)}
 }
 
 func (j *Job) validationExamples(m *shard.Manifest, sum Sum) ([]example, error) {

@@ -4,9 +4,12 @@ import (
 	"math"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"testing"
 
+	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
+	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
 func TestTemperatureOfValidationRecords(t *testing.T) {
@@ -41,13 +44,13 @@ func TestProbeTellsEasyFromHard(t *testing.T) {
 			e.features[0] += c.distance * float64(e.class)
 			e.logits[e.class], all[i] = 20, e
 		}
-		if p, _ := all[0].at(probeTemperature(all)); !(p >= c.low && p <= c.high) {
+		if p, _ := all[0].at(probeTemperature(all, probeError(all, 0))); !(p >= c.low && p <= c.high) {
 			t.Errorf("%+v: the confidence is %v", c, p)
 		}
 		for _, e := range all {
 			e.logits[e.class] = 0.1
 		}
-		if got := probeTemperature(all); got != 1 {
+		if got := probeTemperature(all, probeError(all, 0)); got != 1 {
 			t.Errorf("%+v: a network in doubt gets the temperature %v", c, got)
 		}
 	}
@@ -61,5 +64,35 @@ func TestUnusableExamplesAreLeftOut(t *testing.T) {
 	}
 	if all := e.all(); len(all) != 1 || all[0].class != 1 || all[0].weight != 1 {
 		t.Errorf("the examples are %+v", all)
+	}
+}
+
+func TestSeenValidationRecordsAddNoConfidence(t *testing.T) {
+	memorized := slices.Repeat([]example{{weight: 1, logits: []float64{1, 0}}}, 100)
+	for _, seen := range []bool{false, true} {
+		if got := (&Job{SeenValidation: seen}).temperatureOf(nil, memorized).Value; (got == 1) != seen {
+			t.Errorf("seen %t: the temperature is %v", seen, got)
+		}
+	}
+}
+
+func TestWhichJobsAreProbed(t *testing.T) {
+	const text = "name: a\ndata: {format: images, train: a, size: 160}\nmodel: [flatten, {dense: {units: 4, name: body}}, {dense: {name: head}}]\n" +
+		"loss: cross_entropy\noptimizer: sgd\nglobal_batch: 8\nlanes: 1\nepochs: 1\ncalibrate: true\n"
+	for set, want := range map[string]bool{
+		"augment=[flip]":  true,
+		"augment=[mixup]": false,
+		"loss=null;outputs=[{from: head, loss: {cross_entropy: {ignore: 0}}}]": false,
+		"model[1].dense.units=8000": true,
+		"model[1].dense.units=8000;groups=[{match: ['body.*'], lr_factor: 0}]": false,
+	} {
+		spec, err := job.Decode("job.yaml", []byte(text), strings.Split(set, ";"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		plan, err := spec.CheckInput(nn.Input{Shape: []int{3, 160, 160}, Targets: []nn.Target{{Kind: nn.TargetClass, Classes: 3}}}, 1)
+		if err != nil || (&Job{Spec: spec, Plan: plan, Train: &shard.Manifest{Records: 8}}).RunsStart() != want {
+			t.Errorf("%s: want %t; %v", set, want, err)
+		}
 	}
 }

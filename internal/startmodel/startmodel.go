@@ -45,6 +45,8 @@ type Model struct {
 	// Training is the whole job, and Splits identifies its records.
 	Training *job.Spec
 	Splits   map[shard.Split]Split
+	// ProbeError is heldout.Temperature.ProbeError, or 0.
+	ProbeError float64
 }
 
 // Split is the part of model.DataDigest that tells which records a model was trained on.
@@ -98,12 +100,17 @@ func Parse(spec *job.Spec, metadata map[string]string) *Model {
 		}
 	}
 	var provenance struct {
-		Job  string                `json:"job"`
-		Data map[shard.Split]Split `json:"data"`
+		Job     string                `json:"job"`
+		Data    map[shard.Split]Split `json:"data"`
+		HeldOut struct {
+			Temperature struct {
+				ProbeError float64 `json:"probe_error"`
+			} `json:"temperature"`
+		} `json:"held_out"`
 	}
 	if json.Unmarshal([]byte(metadata[MetaProvenance]), &provenance) == nil {
 		if m.Training, _ = reader.Decode(spec.Start.Weights, []byte(provenance.Job), nil); m.Training != nil { // a job can continue without
-			m.Splits = provenance.Data
+			m.Splits, m.ProbeError = provenance.Data, provenance.HeldOut.Temperature.ProbeError
 		}
 	}
 	return m

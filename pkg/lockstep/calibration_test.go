@@ -66,3 +66,21 @@ func TestCalibratedClassifier(t *testing.T) {
 		}
 	}
 }
+
+// The start model has memorized the training records, so the probe finds too few errors in its features.
+func TestContinuedClassifierStaysCalibrated(t *testing.T) {
+	t.Parallel()
+	job, _ := overconfidentJob(t)
+	one := lockstep.Options{Workers: 1}
+	_, start := train(t, lockstep.Job{File: job, Set: []string{"model=[{dense: 64}, relu, {dense: 64}, relu, dense]", "optimizer={adam: 0.02}", "epochs=20"}}, one)
+	write(t, job, fmt.Sprintf("name: more\ndata: {train: train.csv}\nmodel: %q\nepochs: 2\n", start))
+	_, next := train(t, lockstep.Job{File: job}, one)
+	before, after := open(t, start, model.Options{}).HeldOut().Temperature, open(t, next, model.Options{}).HeldOut().Temperature
+	if before.ProbeError < 0.2 || after == nil || after.ProbeError != before.ProbeError {
+		t.Errorf("the calibration was %+v, and is %+v", before, after)
+	}
+	_, next = train(t, lockstep.Job{File: job, Set: []string{"loss={cross_entropy: {label_smoothing: 0.1}}"}}, one)
+	if c := open(t, next, model.Options{}).HeldOut().Temperature; c != nil {
+		t.Errorf("another loss inherits the calibration %+v", c)
+	}
+}

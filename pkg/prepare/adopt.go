@@ -228,7 +228,11 @@ func (h *heir) adoptTraining(from *job.Spec) {
 		h.adoptBatch(from)
 	}
 	if from != nil {
-		h.copy(from, "augment", "calibrate", "drop_last")
+		h.copy(from, "augment")
+		if h.MinimizesLogLoss() || nn.BaseLoss(from.Net.Loss) != "cross_entropy" { // a temperature would undo label smoothing
+			h.copy(from, "calibrate")
+		}
+		h.copy(from, "drop_last")
 		if from.InOrder && from.Draws <= 1 { // see keepDraws
 			h.copy(from, "shuffle")
 		}

@@ -14,26 +14,26 @@ func (j *Job) Calibrates() bool {
 	return j.Spec.Calibrate && len(outputs) == 1 && len(outputs[0].Quantiles) > 1 && (j.Test != nil || j.Validation != nil)
 }
 
-// canScale reports whether the field calibrate would give the job's classifier a temperature.
-func (j *Job) canScale() bool {
+// scaling returns what decides whether and how the job's classifier gets a temperature.
+func (j *Job) scaling() *heldout.Job {
 	of := &heldout.Job{Spec: j.Spec, Plan: j.Plan, Train: j.Train.Manifest}
 	if j.Validation != nil {
 		of.HeldOut = append(of.HeldOut, j.Validation.Manifest)
 	}
-	return of.CanScale()
+	return of
 }
 
 // setCalibration calibrates a classifier that is a pretrained model with a new head.
 func setCalibration(d *draft.Draft, j *Job) {
 	p := d.Pretrained[0]
-	if p.Path == "model[0].pretrained" && p.Last && p.Output == pretrained.Head && d.MinimizesLogLoss() && j.canScale() {
+	if p.Path == "model[0].pretrained" && p.Last && p.Output == pretrained.Head && d.MinimizesLogLoss() && j.scaling().CanScale() {
 		d.Set("calibrate", true)
 	}
 }
 
 // calibrationWarnings warns of a field calibrate that has no effect.
 func (j *Job) calibrationWarnings() []dataset.Warning {
-	if !j.Spec.Calibrate || j.Calibrates() || j.canScale() {
+	if !j.Spec.Calibrate || j.Calibrates() || j.scaling().CanScale() {
 		return nil
 	}
 	return []dataset.Warning{{Field: "calibrate", Message: "has no effect: it needs data.validation, and one output with several quantiles, " +

@@ -39,3 +39,15 @@ func TestWhichClassifiersAreCalibrated(t *testing.T) {
 		}
 	}
 }
+
+func TestCalibrationCountsItsCopyOfTheWeights(t *testing.T) {
+	j, err := prepareFineTuning(t, textsAndModel(t), fineTuning, "model.mode=frozen")
+	if err != nil {
+		t.Fatal(err)
+	}
+	with, advice := j.Memory(1), j.MemoryAdvice()
+	j.Spec.Calibrate = false
+	if more := with - j.Memory(1); more < float64(4*(j.Plan.Parameters()-j.Plan.Trained())) || !strings.Contains(advice, "calibrate: false") {
+		t.Errorf("calibration adds %v bytes, and the advice is %q", more, advice)
+	}
+}

@@ -80,7 +80,9 @@ func (j *Job) Memory(lanes int) float64 { return j.MemoryFor(j.Rows(lanes), lane
 func (j *Job) MemoryFor(rows, lanes int) float64 {
 	trainer := j.Plan.Memory(rows, lanes)
 	bytes := processBytes + trainer + min(float64(scratchFraction*trainer), maxScratch)
-	if len(j.Spec.Pretrained) > 0 || j.Start != nil { // the initial values of what is trained, until training begins
+	if j.scaling().RunsStart() {
+		bytes += float64(4*j.Plan.Parameters()) + j.Plan.PredictMemory(j.laneRows())
+	} else if len(j.Spec.Pretrained) > 0 || j.Start != nil { // the initial values of what is trained, until training begins
 		bytes += float64(4 * j.Plan.Trained())
 	}
 	return bytes
@@ -97,6 +99,9 @@ func (j *Job) MinMemory(lanes int) float64 { return j.MemoryFor(j.RowsWithin(lan
 
 // MemoryAdvice says how the job can need less memory on a worker.
 func (j *Job) MemoryAdvice() string {
+	if j.scaling().RunsStart() && j.Plan.Parameters() > 2*j.Plan.Trained() {
+		return "set calibrate: false, which saves a copy of the frozen weights, or use a smaller model"
+	}
 	if quantized, err := j.Plan.WithInt8(true); err == nil && quantized.Memory(j.laneRows(), 1) < 0.75*j.Plan.Memory(j.laneRows(), 1) {
 		return "set precision: int8, or use a smaller model"
 	}

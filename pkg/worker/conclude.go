@@ -3,8 +3,11 @@ package worker
 import (
 	"cmp"
 	"context"
+	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/heldout"
+	"github.com/lockstep-ml/lockstep/internal/startmodel"
+	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 	"github.com/lockstep-ml/lockstep/internal/task/tasks"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
@@ -67,6 +70,7 @@ func exactResult(loss float64, metrics []float64, err error) (exactFloat, []exac
 // fitTemperature returns the temperature of the finished model, or nil if the job has none.
 func (g *generation) fitTemperature(sum heldout.Sum) (t *heldout.Temperature, err error) {
 	if g.task.temperature != nil {
+		defer g.reporter.work.allow(time.Minute + blobstore.ReadTime(2*g.task.modelBytes))() // the probe and its weights show no progress
 		err = g.replica.learner.OnModel(func() (err error) {
 			t, err = g.task.temperature(sum)
 			return err
@@ -97,10 +101,22 @@ func studied(j *prepare.Job) *heldout.Job {
 
 // temperatureOf returns task.temperature for a job.
 func temperatureOf(j *prepare.Job) func(heldout.Sum) (*heldout.Temperature, error) {
-	if of := studied(j); j.Spec.Calibrate && of.CanScale() {
-		return of.Temperature
+	if !j.Spec.Calibrate || !studied(j).CanScale() {
+		return nil
 	}
-	return nil
+	return func(sum heldout.Sum) (*heldout.Temperature, error) {
+		of := studied(j)
+		if of.SeenValidation = j.Spec.Start.Weights != "" && !j.FairStart; of.RunsStart() {
+			start, err := startmodel.Read(j.Spec, j.Root)
+			if err != nil {
+				return nil, local("start weights: %w", err)
+			}
+			if _, head := start.Keeps(&j.Spec.Start); head {
+				of.StartError = start.ProbeError
+			}
+		}
+		return of.Temperature(sum)
+	}
 }
 
 // studyOf returns task.study for a job, or nil if it has nothing to conclude.

@@ -5,7 +5,10 @@ import (
 	"encoding/json"
 	"os"
 	"runtime"
+	"slices"
 	"time"
+
+	"google.golang.org/protobuf/proto"
 
 	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
 	"github.com/lockstep-ml/lockstep/internal/tracking/jobjson"
@@ -78,13 +81,22 @@ func Epochs(history []*pb.EpochResult) int {
 	return int(history[len(history)-1].GetEpoch()) + 1
 }
 
-// Since returns the part of a history after the first n epochs.
+// Since returns the part of a history after the first n epochs, with the results before any calibration. A caller
+// that follows a job thus sees the same, whether or not the job has ended meanwhile.
 func Since(history []*pb.EpochResult, n int) []*pb.EpochResult {
 	i := len(history)
 	for i > 0 && int(history[i-1].GetEpoch()) >= n {
 		i--
 	}
-	return history[i:]
+	later := slices.Clone(history[i:])
+	for k, e := range later {
+		if u := e.GetUncalibrated(); u != nil {
+			e = proto.CloneOf(e)
+			e.TestLoss, e.TestMetrics, e.ValidationLoss, e.ValidationMetrics = u.TestLoss, u.TestMetrics, u.ValidationLoss, u.ValidationMetrics
+			e.Uncalibrated, later[k] = nil, e
+		}
+	}
+	return later
 }
 
 // take fills in what the cluster says of the job.

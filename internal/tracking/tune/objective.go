@@ -1,7 +1,6 @@
 package tune
 
 import (
-	"cmp"
 	"math"
 
 	"github.com/lockstep-ml/lockstep/internal/base/downsample"
@@ -50,7 +49,7 @@ func (o Objective) Follow(epoch func(float64)) func(*pb.Job) {
 		for _, e := range runs.Since(j.GetHistory(), reported) {
 			for ; reported <= int(e.GetEpoch()); reported++ {
 				if reported == int(e.GetEpoch()) && (reported+1)%stride == 0 {
-					last = float64(o.of(cmp.Or(e.GetUncalibrated(), e))) // the same before and after the job has ended
+					last = float64(o.of(e))
 				}
 				epoch(last)
 			}
