@@ -4,3 +4,4 @@ model: [pretrained: {model: "hf://distilbert/distilbert-base-uncased", mode: ful
 optimizer: {adamw: {lr: 0.0001, clip_norm: 1}}
 steps: 10
 global_batch: 16
+calibrate: false # as the peer

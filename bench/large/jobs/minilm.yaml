@@ -4,3 +4,4 @@ model: [pretrained: {model: "hf://sentence-transformers/all-MiniLM-L6-v2", mode:
 optimizer: {adamw: {lr: 0.0001, clip_norm: 1}}
 steps: 10
 global_batch: 32
+calibrate: false # as the peer
