@@ -54,8 +54,12 @@ func tablesIn(ctx context.Context, at Folder, folder fs.FS, pattern string) (nam
 	if _, err := fs.Stat(folder, "_delta_log"); err == nil && pattern == "" {
 		return nil, &Error{Path: at.Field, File: at.Name, Msg: "is a Delta table, whose folder also holds deleted rows; export it as Parquet"}
 	}
+	skipped := "" // such as the _classes.csv of Roboflow
 	ignored := func(name string) bool {
 		matches, below := pathscope.Match(cmp.Or(pattern, "*"), name)
+		if strings.HasPrefix(path.Base(name), "_") && path.Ext(name) == ".csv" && !strings.HasPrefix(skipped, "train") {
+			skipped = name
+		}
 		return name != "." && (isHidden(path.Base(name)) || !matches && !below)
 	}
 	err = WalkFolder(ctx, at, folder, ignored, func(file Entry) error {
@@ -71,6 +75,8 @@ func tablesIn(ctx context.Context, at Folder, folder fs.FS, pattern string) (nam
 		e := &Error{Path: at.Field, File: at.Name, Msg: "is a folder without tables; name a file, or a folder that has some", Err: fs.ErrNotExist}
 		if pattern != "" {
 			e.Msg = "no file matches; paths are relative to the data root, which is the job file's directory unless given"
+		} else if skipped != "" {
+			e.Msg = "is a folder without tables, as names that begin with _ are skipped; name a file, such as " + path.Join(at.Name, skipped)
 		}
 		return nil, e
 	}
@@ -88,7 +94,7 @@ func isHidden(name string) bool {
 func isOther(name string) bool {
 	name = strings.ToLower(name)
 	extension := path.Ext(name)
-	return slices.Contains([]string{"readme", "license"}, strings.TrimSuffix(name, extension)) ||
+	return slices.Contains([]string{"readme", "license"}, strings.TrimSuffix(name, extension)) || strings.HasPrefix(name, "readme.") && extension == ".txt" ||
 		slices.Contains(strings.Fields(".md .pdf .docx .html .yaml .yml .py .ipynb .sh .log .crc .md5 .sha256 .safetensors .onnx .jpg .jpeg .png .gif .bmp .webp .tif .tiff"), extension)
 }
 
