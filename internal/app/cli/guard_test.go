@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/fstest"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -35,6 +36,14 @@ func destructiveLines() []string {
 		"demo --config c.yaml --out c.yaml",
 		"submit job.yaml --out job.yaml",
 		"cv job.yaml --out prices.csv",
+		"cv splits --target price --out splits/test.csv",
+		"cv splits --target price --out splits/valid.csv",
+		"cv job.yaml --set data.test=new.csv --out new.csv",
+		"train splits --target price --out splits/stores.csv",
+		"train splits --target price --test new.csv --out splits/test.csv",
+		"init splits --target price --force --out splits/test.csv",
+		"tune search.yaml --out new.csv",
+		"tune search.yaml --study m.safetensors",
 		"tune search.yaml --out search.yaml",
 		"tune job.yaml --study job.yaml",
 		"tune job.yaml --search c.yaml --out c.yaml",
@@ -72,11 +81,13 @@ func TestNoOutputReplacesAnInput(t *testing.T) {
 	for _, name := range []string{"c.yaml", "key.pem", "a.png", "corpus.jsonl"} {
 		write(t, name, "{}\n")
 	}
-	write(t, "search.yaml", pricesJob+"search: {fields: {seed: [1, 2]}}\n")
+	write(t, "search.yaml", pricesJob+"search: {fields: {data.train: [prices.csv, new.csv], start.weights: [m.onnx, m.safetensors]}}\n")
+	labeled, unlabeled := &fstest.MapFile{Data: []byte(pricesCSV(1))}, &fstest.MapFile{Data: []byte("a,b\n1,2\n")}
+	split := os.CopyFS("splits", fstest.MapFS{"train.csv": labeled, "valid.csv": labeled, "test.csv": unlabeled, "stores.csv": unlabeled})
 	write(t, "new.csv", pricesCSV(2))
 	_, exported := typed(t, "export", "m.safetensors", "--onnx", "m.onnx", "--safetensors", "m.safetensors") // a model may be written anew
 	stdin, err := os.Open("new.csv")
-	if err := errors.Join(copied, exported, err); err != nil {
+	if err := errors.Join(copied, split, exported, err); err != nil {
 		t.Fatal(err)
 	}
 	defer stdin.Close()

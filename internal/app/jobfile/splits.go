@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"os"
 	"path"
 	"path/filepath"
@@ -12,19 +13,22 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/app/display"
 	"github.com/lockstep-ml/lockstep/internal/app/jobfile/layout"
+	"github.com/lockstep-ml/lockstep/internal/app/outfile"
 	"github.com/lockstep-ml/lockstep/internal/base/suggest"
 	"github.com/lockstep-ml/lockstep/internal/format/splitname"
 	"github.com/lockstep-ml/lockstep/internal/task/draft"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/profile"
+	"github.com/lockstep-ml/lockstep/pkg/job"
 )
 
 // contents is what FILE holds, if it is a folder or an archive.
 type contents struct {
 	layout.Layout
 	known  bool
-	images bool // it has images in several subfolders
-	tables bool // it is read as tables
+	images bool     // it has images in several subfolders
+	tables bool     // it is read as tables
+	parts  []string // all of its data, whether the job reads them or not
 }
 
 // source is the name of an automatic job and its splits, as values of a job file. A split may be nil.
@@ -127,9 +131,27 @@ func (f *File) findSplits(ctx context.Context) error {
 	if why := f.folder.Ambiguous; why != "" { // before the data are read, because it may explain their error
 		fmt.Fprintln(f.Warnings(), "lockstep: warning:", display.OneLine(f.Path+" is read as a whole, because it "+why))
 	}
+	f.noteParts()
 	f.dropReplacedSplits()
 	f.dropUnlabeledTables(ctx)
 	return ctx.Err()
+}
+
+// noteParts lists the data of the folder. A JSON file that is not a split may be the study or trace of an earlier command.
+func (f *File) noteParts() {
+	c := &f.folder
+	others := slices.DeleteFunc(slices.Clone(c.Unused), func(name string) bool { return path.Ext(name) == ".json" })
+	for _, name := range slices.Concat(slices.Sorted(maps.Values(c.Splits)), c.Unlabeled, others) {
+		c.parts = append(c.parts, f.within(name))
+	}
+}
+
+// Folder returns the data in FILE if that is a folder of splits, including those that its job leaves out. spec may be nil.
+func (f *File) Folder(spec *job.Spec, root string) outfile.Input {
+	if spec == nil {
+		return nil
+	}
+	return outfile.Data("the folder's data", spec.Data, root, f.folder.parts...)
 }
 
 // dropReplacedSplits leaves out the splits of the folder for which the command line has others.

@@ -63,7 +63,16 @@ func Job(path string, spec *job.Spec, root string) Input {
 
 // Records are new records in the format of a job's data: a file, a folder or a pattern, with the images that a table names.
 func Records(format dataset.Spec, path string) Input {
-	return data(dataset.Spec{Format: format.Format, Options: format.Options, Train: dataset.Files{Path: path}}, "", "--records")
+	return Data("--records", format, "", path)
+}
+
+// Data are files, folders or patterns in the format of a job's data, which the job does not name.
+func Data(role string, format dataset.Spec, root string, paths ...string) Input {
+	var all []Input
+	for _, path := range paths {
+		all = append(all, data(dataset.Spec{Format: format.Format, Options: format.Options, Train: dataset.Files{Path: path}}, root, role))
+	}
+	return anyOf(all...)
 }
 
 // data is the files that a dataset is read from. Their role is their field, unless one is given.

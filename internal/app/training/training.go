@@ -71,7 +71,8 @@ func (t *Training) Read(ctx context.Context) (*job.Spec, *pb.SubmitRequest, erro
 // guard refuses a model file, or another output, that is an input. spec is nil before the job is read.
 func (t *Training) guard(ctx context.Context, model string, spec *job.Spec, root string) error {
 	outputs, tls := []outfile.Output{{Flag: cmp.Or(t.OutName, "--out"), Path: model, Successor: true}}, t.On.Session.Security
-	return outfile.Guard(ctx, append(outputs, t.Others...), outfile.Job(t.File.Path, spec, root), outfile.Files("a certificate or its key", tls.CA, tls.Cert, tls.Key))
+	return outfile.Guard(ctx, append(outputs, t.Others...), outfile.Job(t.File.Path, spec, root), t.File.Folder(spec, root),
+		outfile.Files("a certificate or its key", tls.CA, tls.Cert, tls.Key))
 }
 
 // Run trains the job that Read has returned, and writes its model. If the job fails, or is interrupted and

@@ -96,11 +96,11 @@ func (t *Tuning) prepare(ctx context.Context) (spec *job.Spec, request *pb.Submi
 		t.File.Overrides, request.Overrides = append(t.File.Overrides, steps), append(request.Overrides, steps)
 		t.section, t.StudyFile, t.Out = []byte(rateSearch(cmp.Or(spec.Net.Optimizer.Kind, t.job.Resolved.Net.Optimizer.Kind))), "", ""
 	}
-	if err := t.checkOutputs(ctx, outfile.Job("", t.job.Resolved, request.GetDataRoot())); err != nil {
-		return nil, nil, err
-	}
 	t.job.Overrides, t.section = t.File.Settings(), yamltext.Clean(t.section)
 	t.Plan, err = tune.Parse(t.section, t.Trials, t.Method)
+	if err := t.checkOutputs(ctx, t.inputs(request.GetDataRoot())...); err != nil {
+		return nil, nil, err
+	}
 	if errors.Is(err, tune.ErrNoSearch) {
 		err = usererr.Hint(fmt.Errorf("%s has no search section", cmp.Or(t.Search, t.File.Path)), "`lockstep tune --help` shows one")
 	}
@@ -109,6 +109,15 @@ func (t *Tuning) prepare(ctx context.Context) (spec *job.Spec, request *pb.Submi
 	}
 	t.Objective = t.job.Objective(t.Plan)
 	return spec, request, nil
+}
+
+// inputs returns the files that the job or a choice of the search names.
+func (t *Tuning) inputs(root string) []outfile.Input {
+	all := []outfile.Input{outfile.Job("", t.job.Resolved, root), t.File.Folder(t.job.Resolved, root)}
+	for _, spec := range t.choices() {
+		all = append(all, outfile.Job("", spec, root))
+	}
+	return all
 }
 
 // checkOutputs says early that the best job file cannot be written, or that it or the study is an input.
@@ -136,15 +145,24 @@ func (t *Tuning) warn(warnings []string) {
 }
 
 // otherFiles returns the jobs of those choices of the search that read other files than the job.
-func (t *Tuning) otherFiles() (specs []*job.Spec) {
+func (t *Tuning) otherFiles() []*job.Spec {
 	base, err := t.job.Trial(nil)
 	if err != nil {
 		return nil
 	}
+	return slices.DeleteFunc(t.choices(), func(spec *job.Spec) bool {
+		return spec.Start.Weights == base.Start.Weights && maps.Equal(maps.Collect(spec.Data.Fields()), maps.Collect(base.Data.Fields()))
+	})
+}
+
+// choices returns a job for each valid value that the search lists.
+func (t *Tuning) choices() (specs []*job.Spec) {
+	if t.Plan == nil {
+		return nil
+	}
 	for _, f := range t.Plan.Fields {
 		for _, choice := range f.Choices() {
-			spec, err := t.job.Trial([]string{choice})
-			if err == nil && (spec.Start.Weights != base.Start.Weights || !maps.Equal(maps.Collect(spec.Data.Fields()), maps.Collect(base.Data.Fields()))) {
+			if spec, err := t.job.Trial([]string{choice}); err == nil {
 				specs = append(specs, spec)
 			}
 		}

@@ -57,7 +57,7 @@ folder with one subfolder of images per class, the data of a language model with
 func initJob(cmd *cobra.Command, f *jobfile.File, out string) error {
 	spec, _, root, err := f.Load(cmd.Context())
 	if err == nil {
-		err = outfile.Guard(cmd.Context(), outfile.Named("--out", out), outfile.Job("", spec, root)) // --force may complete a job file in place
+		err = outfile.Guard(cmd.Context(), outfile.Named("--out", out), outfile.Job("", spec, root), f.Folder(spec, root)) // --force may complete a job file in place
 	}
 	if err != nil {
 		return err

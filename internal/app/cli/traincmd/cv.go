@@ -83,7 +83,7 @@ func (v *cvCommand) execute(ctx context.Context, stdout, stderr io.Writer) error
 	v.On.Remote, v.On.Log, v.On.Started = len(v.On.Session.Coordinators) > 0, stderr, runscmd.ServeWhileTraining(v.Runs, stderr)
 	spec, root, err := v.Read(ctx)
 	if err == nil {
-		err = outfile.Guard(ctx, outfile.Named("--out", v.predict.File()), outfile.Job(v.File.Path, spec, root))
+		err = outfile.Guard(ctx, outfile.Named("--out", v.predict.File()), outfile.Job(v.File.Path, spec, root), v.File.Folder(spec, root))
 	}
 	if err != nil {
 		return err

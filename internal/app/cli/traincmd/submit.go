@@ -54,7 +54,7 @@ func NewSubmit(r job.Reader) *cobra.Command {
 			}
 			spec, request, err := on.ReadToTrain(cmd.Context(), &f)
 			if err == nil {
-				err = outfile.Guard(cmd.Context(), outputs, outfile.Job(f.Path, spec, request.GetDataRoot()))
+				err = outfile.Guard(cmd.Context(), outputs, outfile.Job(f.Path, spec, request.GetDataRoot()), f.Folder(spec, request.GetDataRoot()))
 			}
 			if err == nil {
 				err = datacmd.PrintTypes(&f, cmd.ErrOrStderr())
