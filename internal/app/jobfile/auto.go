@@ -37,9 +37,10 @@ type Auto struct {
 }
 
 var (
-	archiveName = regexp.MustCompile(`(?i)\.(tar|tar\.gz|tgz)$`)
-	yamlName    = regexp.MustCompile(`(?i)\.ya?ml$`)
-	notInName   = regexp.MustCompile(`[^a-z0-9_-]+`)
+	archiveName  = regexp.MustCompile(`(?i)\.(tar|tar\.gz|tgz)$`)
+	otherArchive = regexp.MustCompile(`(?i)\.(zip|7z|rar|tar\.(bz2|xz))$`)
+	yamlName     = regexp.MustCompile(`(?i)\.ya?ml$`)
+	notInName    = regexp.MustCompile(`[^a-z0-9_-]+`)
 )
 
 // IsData reports whether FILE is data and not a job file.
@@ -65,6 +66,9 @@ func (f *File) Text() ([]byte, error) {
 		}
 		return text, err
 	}
+	if err := cmp.Or(f.checkArchive(), f.checkModelFile()); err != nil {
+		return nil, err
+	}
 	if f.Auto.namesModel() && !f.hasLabels() {
 		return f.languageJob()
 	}
@@ -84,6 +88,14 @@ func (f *File) Text() ([]byte, error) {
 		return nil, usererr.Hint(fmt.Errorf("%s is not a job file, so --target must name the column to predict", f.Path), "`lockstep data "+display.ShellWord(f.localPath())+"` lists the columns; without a target, --anomalies finds unusual rows, --user with --item recommends, and --model fine-tunes a language model")
 	}
 	return f.Auto.job(f.source()), nil
+}
+
+// checkArchive refuses an archive that cannot be read, before the user is asked for a target. With one, the reader goes by the content.
+func (f *File) checkArchive() error {
+	if otherArchive.MatchString(f.Path) && !f.hasLabels() {
+		return fmt.Errorf("%s: only .tar, .tar.gz and .tgz archives of images can be read; unpack it, and name the folder", f.Path)
+	}
+	return nil
 }
 
 // checkRecommender refuses flags that do not go with those for recommendations.

@@ -57,7 +57,7 @@ func (f *File) Decode() (*job.Spec, []byte, error) {
 	}
 	spec, err := f.Reader.Decode(f.Path, text, f.Settings())
 	if err != nil {
-		return nil, nil, usererr.Usage(err)
+		return nil, nil, usererr.Usage(explainDataFields(err))
 	}
 	return spec, text, nil
 }

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -28,6 +30,22 @@ func (f *File) hasLabels() bool {
 
 // continuesModel reports whether --model names a model file, which brings its own network.
 func (a *Auto) continuesModel() bool { return strings.HasSuffix(a.Model, outfile.ModelSuffix) }
+
+// checkModelFile refuses a model file with another extension, which would count as the folder of a pretrained model.
+func (f *File) checkModelFile() error {
+	name := f.Auto.Model
+	for _, set := range f.Overrides {
+		if value, ok := strings.CutPrefix(set, "model="); ok {
+			name = value
+		}
+	}
+	info, err := os.Stat(f.local(name))
+	if err != nil || !info.Mode().IsRegular() || name == "auto" || slices.Contains([]string{outfile.ModelSuffix, ".gguf"}, filepath.Ext(name)) { // GGUF has its own error
+		return nil
+	}
+	return usererr.Hint(fmt.Errorf("the model %s is neither a folder nor a %s file", name, outfile.ModelSuffix),
+		"if lockstep trained it, rename it to end in "+outfile.ModelSuffix+"; `lockstep import` converts an ONNX file")
+}
 
 // finetunes reports whether --model names the encoder of an automatic job.
 func (f *File) finetunes() bool {

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"testing/fstest"
 
+	"github.com/lockstep-ml/lockstep/internal/app/outfile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 )
 
@@ -108,6 +109,54 @@ func TestArchivesOfSplits(t *testing.T) {
 	for _, name := range []string{"d.tar", "d.tgz"} {
 		if got, want := splitsOf(t, &File{Path: name, Auto: &Auto{}}), fmt.Sprintf("[%s/top/train||%[1]s/top/test]", name); !strings.HasPrefix(got, want) {
 			t.Errorf("got %s, want %s", got, want)
+		}
+	}
+}
+
+func TestDataThatAreLeftOutAreGuarded(t *testing.T) {
+	for _, c := range []struct{ target, read, leftOut, others string }{
+		{"", "train/", "test/1.png extra/1.png", "plot.png test/out.csv"},
+		{"y", "train.csv", "test-1.csv? test-2.csv? more/a.csv", "d.study.json more/m.safetensors"},
+	} {
+		root := t.TempDir()
+		f := File{Path: "d", DataRoot: root, Auto: &Auto{Target: c.target}}
+		found := errors.Join(os.CopyFS(root+"/d", folderOf(c.read+" "+c.leftOut+" "+c.others)), f.findSplits(t.Context()))
+		spec, _, err := f.Decode()
+		if err := errors.Join(found, err); err != nil {
+			t.Fatal(err)
+		}
+		for refused, names := range map[bool]string{true: c.leftOut, false: c.others} {
+			for name := range folderOf(names) {
+				if err := outfile.Guard(t.Context(), outfile.Named("--out", root+"/d/"+name), f.Folder(spec, root)); (err != nil) != refused {
+					t.Errorf("%s: %v", name, err)
+				}
+			}
+		}
+	}
+}
+
+func TestUnreadableArgumentsGetARemedy(t *testing.T) {
+	t.Chdir(t.TempDir())
+	files := folderOf("d.zip t.csv m.st d/train/_classes.csv d/valid/_classes.csv")
+	files["d/README.dataset.txt"] = &fstest.MapFile{Data: []byte("# Eggs\n")}
+	if err := os.CopyFS(".", files); err != nil {
+		t.Fatal(err)
+	}
+	for _, c := range []struct {
+		path, set string
+		flags     Auto
+		want      string
+	}{
+		{"d.zip", "", Auto{}, "unpack it"},
+		{"d.zip", "", Auto{Model: "./resnet"}, "unpack it"},
+		{"t.csv", "model=m.st", Auto{}, "nor a .safetensors file"},
+		{"t.csv", "", Auto{Model: "m.st", Target: "y"}, "nor a .safetensors file"},
+		{"t.csv", "columns.x=text", Auto{Target: "y"}, "data.columns.x=text"},
+		{"d", "", Auto{Target: "y"}, "such as d/train/_classes.csv"},
+	} {
+		f := File{Path: c.path, Overrides: strings.Fields(c.set), Auto: &c.flags}
+		if _, _, _, err := f.Load(t.Context()); err == nil || !strings.Contains(err.Error(), c.want) {
+			t.Errorf("%s %s: got %v, want %s", c.path, c.set, err, c.want)
 		}
 	}
 }

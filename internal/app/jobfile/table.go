@@ -34,5 +34,5 @@ func (f *File) PlainTable(ctx context.Context) (*dataset.Spec, error) {
 	case f.hasLabels(): // the overrides may be those of another format
 		return nil, nil
 	}
-	return nil, usererr.Usage(err)
+	return nil, usererr.Usage(explainDataFields(err))
 }
