@@ -51,3 +51,21 @@ func TestCalibrationCountsItsCopyOfTheWeights(t *testing.T) {
 		t.Errorf("calibration adds %v bytes, and the advice is %q", more, advice)
 	}
 }
+
+func TestFewValidationTextsChooseNoEpoch(t *testing.T) {
+	root := textsAndModel(t)
+	hubtest.Write(t, root, "few.csv", hubtest.Texts(200))
+	hubtest.Write(t, root, "many.csv", hubtest.Texts(800))
+	for set, want := range map[string]bool{
+		"seed=1": false, "calibrate=true": false,
+		"calibrate=false": true, "data.train=many.csv": true, "early_stop.patience=5": true, "data.validation={fraction: 0.3}": true, "model=auto": true,
+	} {
+		j, err := prepareFineTuning(t, root, fineTuning, "model={auto: {text_encoder: bert}}", "data.train=few.csv", set)
+		if err != nil {
+			t.Fatalf("%s: %v", set, err)
+		}
+		if got := j.Spec.Has("early_stop"); got != want || j.Validation == nil {
+			t.Errorf("%s: early stopping is %t, with the validation set %v", set, got, j.Spec.Data.Validation)
+		}
+	}
+}

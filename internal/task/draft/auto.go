@@ -168,6 +168,8 @@ type AutoTraining struct {
 	Muon      bool
 	// Average makes the model a moving average of the parameters.
 	Average bool
+	// LastEpoch leaves out early stopping.
+	LastEpoch bool
 	Sizing
 	// Steps is the target number of steps. It is rounded down to whole epochs, from MinEpochs to MaxEpochs.
 	Steps, MinEpochs, MaxEpochs int
@@ -197,7 +199,7 @@ func (a *AutoJob) SetTraining(t AutoTraining, records int) {
 		a.Replace("optimizer", object{kind: t.Optimizer})
 	}
 	a.Set("schedule", object{"cosine": schedule})
-	if a.Sets("data.validation") {
+	if a.Sets("data.validation") && !t.LastEpoch {
 		a.Set("early_stop", object{"patience": max(epochs/3, 3)})
 	}
 	a.Set("checkpoint", object{"every": max(stepsPerEpoch, 500)}) // epochs may last milliseconds

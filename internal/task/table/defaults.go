@@ -65,9 +65,9 @@ func (a *auto) setTable(targets []profile.Column) error {
 		return err
 	}
 	records := a.SetSplits(int(a.Table.Rows-targets[0].Missing), len(targets) == 1 && targets[0].Type == profile.Category)
-	a.setCalibration(targets)
+	calibrated := a.setCalibration(targets)
 	a.setColumns(inputs)
-	net := &tableNet{auto: a, records: records, taken: slices.Collect(maps.Keys(inputs))}
+	net := &tableNet{auto: a, records: records, calibrated: calibrated, taken: slices.Collect(maps.Keys(inputs))}
 	if a.Auto.Finetune != "" {
 		a.Replace("model", net.finetuned(inputs, targets))
 		return nil
@@ -98,11 +98,14 @@ func (a *auto) checkEncoders() error {
 }
 
 // setCalibration calibrates a classifier that tends to be overconfident: one with an encoder, or without early stopping.
-func (a *auto) setCalibration(targets []profile.Column) {
+// It reports whether the job is such a classifier, and leaves that on.
+func (a *auto) setCalibration(targets []profile.Column) bool {
 	classifies := len(targets) == 1 && targets[0].Type == profile.Category && a.MinimizesLogLoss()
 	if classifies && (a.Auto.TextEncoder+a.Auto.ImageEncoder != "" || !a.Sets("data.validation")) {
 		a.Set("calibrate", true)
+		return a.Calibrate || !a.Has("calibrate")
 	}
+	return false
 }
 
 // setMarkers makes values such as "?" among class numbers missing, and reports whether there are any.

@@ -15,7 +15,8 @@ import (
 // MLPs reads them all, as in TabM. bench/tabular.py measures the result.
 type tableNet struct {
 	*auto
-	records int // for training
+	records    int // for training
+	calibrated bool
 
 	layers list
 	taken  []string // the names of inputs and layers
@@ -27,6 +28,9 @@ const (
 	// smallTable is the number of training records below which the network is wider, to fit
 	// single records, and regularized more.
 	smallTable = 8000
+	// Below fewTexts training records, the default validation set has fewer than 50, which may favor an untrained
+	// network. Calibration then replaces early stopping: see bench/results/calibration.md.
+	fewTexts = 440
 	// wideTable is the number of features from which the ensemble has half the members.
 	wideTable = 512
 	// A table gets at most maxTableSteps steps, and maxTableMACs multiply-adds in forward passes, unless its
@@ -188,6 +192,7 @@ func (n *tableNet) training() draft.AutoTraining {
 	if slices.ContainsFunc(n.Table.Columns, func(c profile.Column) bool { return c.Type == profile.Image }) {
 		t.MaxBatch = 512 // batch_norm needs memory for the whole batch
 	}
+	t.LastEpoch = n.calibrated && n.Auto.TextEncoder != "" && n.records < fewTexts && !n.Has("data.validation")
 	t.Steps = min(maxTableSteps, maxTableMACs/(n.macs*t.Batch))
 	return t
 }
