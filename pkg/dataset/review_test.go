@@ -122,3 +122,50 @@ func TestImagesInAFolderForEachClassGetAWarning(t *testing.T) {
 		t.Errorf("%v, %v", p, err)
 	}
 }
+
+func TestWarningsOfStructuresAndHeaders(t *testing.T) {
+	quoted := func(format string) string {
+		return rowsOf("a,b", 40, func(i int) string { return fmt.Sprintf(`%d,"`+format+`"`, i%7, i) })
+	}
+	answers := func(i int) string { return fmt.Sprintf("%d,%d,%c", 20+i*i, i%3, 'a'+i) }
+	comments := func(i int) string { return fmt.Sprintf("this is comment %d,%d,e%c", i, i%3, 'a'+i) }
+	for name, c := range map[string]struct{ table, want string }{
+		"compact vectors":  {quoted("[%d.25,-63.5]"), ""},
+		"lists of objects": {quoted(`[{""type"": ""exam"", ""score"": %d}]`), "has lists of objects"},
+		"a short survey":   {rowsOf("age,rating,name\nHow old?,How content?,Who?\nQID1,QID2,QID3", 5, answers), "data.train.skip: 2"},
+		"a short table":    {rowsOf("age,rating,name", 5, answers), ""},
+		"no header":        {rowsOf(comments(20), 20, comments), "data.header: false"},
+		"a numeric name":   {rowsOf("age,1,name", 5, answers), ""},
+	} {
+		root := writeFiles(t, map[string][]byte{"t.csv": []byte(c.table)})
+		p, err := Profile(t.Context(), decodeSpec(t, object{"format": "csv", "train": "t.csv"}), root)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if !strings.Contains(fmt.Sprint(p.Warnings), c.want) || len(p.Warnings) != min(len(c.want), 1) {
+			t.Errorf("%s: %v, want %q", name, p.Warnings, c.want)
+		}
+	}
+}
+
+func TestARepeatedNumberIsNotAListOfLabels(t *testing.T) {
+	table := profileOf(t, rowsOf("x,position", 200, func(i int) string {
+		if i%25 == 24 {
+			return fmt.Sprintf("%d,%d;%[2]d", noise(2, i), i%12)
+		}
+		return fmt.Sprint(noise(2, i), ",", i%12)
+	}), "position")
+	if c := table.Columns[1]; c.Type != "number" || c.Invalid != 8 {
+		t.Errorf("the type is %s, with %d invalid values", c.Type, c.Invalid)
+	}
+}
+
+func TestANumberedTargetSuggestsThatThereIsNoHeader(t *testing.T) {
+	root := writeFiles(t, map[string][]byte{"t.csv": []byte("red,apple\ngreen,pear\n")})
+	for target, want := range map[string]bool{"c2": true, "c3": false} {
+		_, err := Profile(t.Context(), decodeSpec(t, object{"format": "csv", "train": "t.csv", "target": target}), root)
+		if err == nil || strings.Contains(err.Error(), "data.header: false") != want {
+			t.Errorf("%s: %v", target, err)
+		}
+	}
+}

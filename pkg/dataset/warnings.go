@@ -70,7 +70,11 @@ func warnText(s *Summary, length int, pretrained []shard.Tokenizer) {
 		}
 		all.Texts, all.Cut, all.Longest = all.Texts+t.Texts, all.Cut+t.Cut, max(all.Longest, t.Longest)
 		if float64(t.Unknown) > manyUnknown*float64(t.Tokens) {
-			addWarning(s, "vocabulary", p.File, "%d of %d tokens are not in the vocabulary; raise vocabulary, or train on texts like these", t.Unknown, t.Tokens)
+			remedy := "train on texts like these"
+			if train := s.Train.Text; train != nil && train.Unknown > 0 { // otherwise it has all training tokens already
+				remedy = "raise vocabulary, or " + remedy
+			}
+			addWarning(s, "vocabulary", p.File, "%d of %d tokens are not in the vocabulary; unless they are unique numbers or codes, %s", t.Unknown, t.Tokens, remedy)
 		}
 	}
 	if s.Format == language.Format().Name { // it has its own warnings

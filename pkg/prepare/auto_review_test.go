@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/fstest"
 
 	"github.com/lockstep-ml/lockstep/pkg/dataset/profile"
 	"github.com/lockstep-ml/lockstep/pkg/job"
@@ -133,5 +134,64 @@ func TestShortTextsAreTestedOnTheFewLabeledRows(t *testing.T) {
 	}))
 	if got := table.Columns[1].Type; got != "text" {
 		t.Errorf("the column is %s", got)
+	}
+}
+
+func TestShortTextsOfASmallTableGetAWarning(t *testing.T) {
+	root := withStatement(t, "x,note,name,churn", false, func(i, kind int) string {
+		return fmt.Sprintf("%d,%s,Dr %c%c,c%d", i%2, description(i, i%4), 'k'+i/26, 'a'+i%26, kind)
+	})
+	w := completedTable(t, root, "data.train.take=40").Warnings
+	if len(w) != 1 || w[0].Column != "note" || !strings.Contains(w[0].Message, "too few to test") {
+		t.Errorf("the warnings are %v", w)
+	}
+}
+
+func TestImageNamesWithoutAnExtensionGetAWarning(t *testing.T) {
+	for _, c := range []struct{ id, file, want string }{
+		{"scan_%d", "scans/scan_%[1]d.jpg", `"scans/scan_0.jpg"`},
+		{"scan_%d", "all/c%[2]d/scan_%[1]d.png", `"all/c0/scan_0.png"`},
+		{"scan_%d.png", "c%[2]d/scan_%[1]d.png", "is not read as images"},
+		{"%d", "images/%[1]d.png", `"images/0.png"`},
+		{"%d", "plots/%[1]d.png", ""},
+	} {
+		root := withStatement(t, "x,id,churn", false, func(i, kind int) string { return fmt.Sprintf("%d,"+c.id+",c%d", i%7, i, kind) })
+		files := fstest.MapFS{}
+		for i := range 10 {
+			files[fmt.Sprintf(c.file, i, i%2)] = &fstest.MapFile{}
+		}
+		if err := os.CopyFS(root, files); err != nil {
+			t.Fatal(err)
+		}
+		if w := completedTable(t, root).Warnings; !strings.Contains(fmt.Sprint(w), c.want) || len(w) != min(len(c.want), 1) {
+			t.Errorf("%s: %v, want %s", c.file, w, c.want)
+		}
+	}
+}
+
+func TestWarningsOfAJobNeitherRepeatNorMislead(t *testing.T) {
+	root := withStatement(t, "note,churn", false, func(i, kind int) string {
+		return description(i, kind) + "," + []string{"Yes", "yes", "No", "no"}[kind]
+	})
+	for _, size := range []int{10, 1000} {
+		j, err := autoJob(t, root, fmt.Sprint("data.vocabulary=", size))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := fmt.Sprint(j.Warnings()); strings.Count(got, " alike ") != 1 || strings.Contains(got, "raise vocabulary") != (size == 10) {
+			t.Errorf("with %d tokens: %s", size, got)
+		}
+	}
+}
+
+func TestAForecastWarnsOfTheColumnsThatItIgnores(t *testing.T) {
+	table := "day,sales,note,event,receipt\n" + daily(240, func(i int) string {
+		return fmt.Sprintf("%v,%s,event_%d,r_%d", noise(i), description(i, i%4), i%110, scattered(i))
+	})
+	if w := forecastOf(t, table).Table.Warnings; len(w) != 2 || w[0].Column != "note" || !strings.Contains(w[1].Message, "the type category") {
+		t.Errorf("the warnings are %v", w)
+	}
+	if w := forecastOf(t, table, "data.columns={note: ignore, event: category}").Table.Warnings; len(w) > 0 {
+		t.Errorf("after the remedies: %v", w)
 	}
 }

@@ -30,7 +30,7 @@ func (j *Job) Warnings() []dataset.Warning {
 		}
 	}
 	if j.Data != nil {
-		warnings = append(warnings, j.Data.Warnings...)
+		warnings = append(warnings, withoutSpellings(j.Data.Warnings, warnings)...)
 	}
 	if j.folders != nil {
 		warnings = append(warnings, j.folders.warnings...)
@@ -43,6 +43,15 @@ func (j *Job) Warnings() []dataset.Warning {
 		warnings = append(warnings, dataset.Warning{Field: w.Path, Message: w.Msg})
 	}
 	return append(warnings, j.batchNormWarnings()...)
+}
+
+// withoutSpellings returns the warnings of the data, except those on pairs of classes that a warning of the table sums up.
+func withoutSpellings(data, table []dataset.Warning) []dataset.Warning {
+	return slices.DeleteFunc(slices.Clone(data), func(d dataset.Warning) bool {
+		return strings.Contains(d.Message, "are two categories") && slices.ContainsFunc(table, func(w dataset.Warning) bool {
+			return w.Field == d.Field && strings.Contains(w.Message, "classes differ only by")
+		})
+	})
 }
 
 // batchNormWarnings warns of the first batch_norm that has too few records.

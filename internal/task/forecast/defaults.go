@@ -143,8 +143,11 @@ func (f *forecaster) setColumns() {
 			c.Type, c.Reason = profile.Ignore, "names the series"
 		case c.Task != "" && c.Type == profile.Category && allNumbers(c.Examples):
 			c.Type, c.Task, c.Reason = profile.Number, profile.Regression, "numbers"
-		case c.Task != "" || c.Type == profile.Number || c.Type == profile.Ignore:
+		case c.Task != "" || c.Type == profile.Number:
+		case c.Type == profile.Ignore:
+			f.warnIgnored(*c)
 		case c.Type != profile.Category || c.HighCardinality && !slices.Contains(o.Known, c.Name):
+			f.warnIgnored(*c)
 			c.Type, c.Reason = profile.Ignore, "a forecast reads numbers and small categories"
 		}
 		if c.Type == profile.Ignore {

@@ -74,6 +74,9 @@ func (c *column) checkAmounts(distinct int64, checks bool) cell.Verdict {
 // decimalsShape matches the beginning of a list of numbers, some of which have decimals.
 var decimalsShape = regexp.MustCompile(`^\[[-+\d\s,\[\]]*\d\.\d*[1-9][-+\deE.\s,\[\]]*$`)
 
+// objectsShape matches the beginning of a list of objects, as JSON or Python writes it.
+var objectsShape = regexp.MustCompile(`^\[\s*\{\s*["']`)
+
 // seeVector tries the field of a row as a vector.
 func (c *column) seeVector(field string, row int64) {
 	length := c.vectors.Length
@@ -105,6 +108,8 @@ func (c *column) warnGuess(t *Table, out Column) bool {
 		t.warn(c.name, "%s", c.doubt)
 	case out.Type != Vector && c.vectors.Length < 0 && !c.config.Series && c.fraction(decimalsShape.MatchString) >= 0.5:
 		t.warn(c.name, "is not read as vectors, as %s; write all like [0.5, 1.25] and with one length, or set columns.%s: ignore", c.notVector, c.name)
+	case (out.Type == Text || out.Type == Ignore) && out.Distinct > 1 && !c.target && c.fraction(objectsShape.MatchString) >= 0.5:
+		t.warn(c.name, "has lists of objects, whose members are not read as numbers or categories; give those that matter columns of their own, or set data.columns.%s: text to read them as words", c.name)
 	case c.mayBeAmounts(out):
 		t.warn(c.name, "values such as %q are read as codes; write them without letters if they are amounts, or else set columns.%s: %s", c.notNumbers.examples[0], c.name, out.Type)
 	default:

@@ -26,7 +26,7 @@ type numberLists struct {
 	pairs      int64 // can be either: 4,27
 	quarters   int64 // of those, 4,5 or 4,25 or 4,75
 	onlyLists  int64 // 1,3,25 or 4, 27 or 4;27
-	onlyNumber int64 // 4,05 or 3,3 or -4 or 4.5
+	onlyNumber int64 // 4,05 or 3,3 or 3;3 or -4 or 4.5
 
 	pairValues, listValues int
 	example                string       // a pair
@@ -62,10 +62,10 @@ func (l *numberLists) see(text string, rows int64) {
 	switch l.first[items[0]] = true; {
 	case len(items) == 1:
 		l.singles += rows
+	case slices.Min(items) == slices.Max(items): // no set of labels
+		l.onlyNumber += rows
 	case strings.ContainsAny(text, " ;|") || len(items) > 2 && !thousandsShape.MatchString(text):
 		l.onlyLists, l.listValues = l.onlyLists+rows, l.listValues+1
-	case items[0] == items[1]:
-		l.onlyNumber += rows
 	default:
 		if l.pairs, l.pairValues, l.later[items[1]] = l.pairs+rows, l.pairValues+1, true; l.example == "" {
 			l.example = text

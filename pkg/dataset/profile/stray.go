@@ -55,6 +55,8 @@ func (c *column) fitsTop(row int) (fits, tells bool) {
 		return true, true
 	case c.numbers.Present >= minRows && c.notNumbers.count <= maxHeaderRows+c.numbers.Present/100:
 		return false, true
+	case c.present+c.missing < minRows+maxHeaderRows: // too few rows for frequent categories
+		return false, c.notNumbers.count <= maxHeaderRows && c.numbers.Present > max(c.notNumbers.count, 2)
 	}
 	single, own := 0, false
 	for _, v := range c.values {
@@ -87,7 +89,7 @@ func (p *Profiler) headerColumn(row int) (shown *column) {
 // warnHeaderRows warns of first rows that continue the header, as in the exports of surveys, and returns their number.
 func (p *Profiler) warnHeaderRows(t *Table) (rows int64) {
 	var shown *column
-	for ; t.Rows > minRows; rows++ {
+	for ; t.Rows > maxHeaderRows; rows++ {
 		c := p.headerColumn(int(rows))
 		if c == nil {
 			break

@@ -24,7 +24,7 @@ func (c *column) warnUnread(t *Table, out Column) {
 	if c.warnUnits(t, out); out.Type == Number {
 		c.warnDash(t)
 	}
-	if len(t.Warnings) > before || c.config.Types[c.name] != "" || c.name == "" || out.Type == Number || out.Type == Date {
+	if len(t.Warnings) > before || c.config.Types[c.name] != "" || c.name == "" || out.Type == Number || out.Type == Date || out.Type == Vector {
 		return
 	}
 	many := out.Distinct > fewValues && out.Type != List && !idName.MatchString(c.name)

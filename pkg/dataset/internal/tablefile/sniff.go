@@ -39,8 +39,28 @@ func (f *file) sniff(candidates []textfile.Format, head []byte) (best textfile.F
 	}
 	if above == 0 && len(table) > 1 && isRecord(table[0], table[1:]) {
 		f.setHeader(false)
+	} else if above == 0 && len(table) > 1 && f.Options.Header {
+		f.doubtHeader(table[0], table[1:])
 	}
 	return best, above
+}
+
+// doubtHeader notes a header that may be a record: a number in it recurs in its column, and no word stands above numbers.
+func (f *file) doubtHeader(first []string, below [][]string) {
+	for at, field := range first {
+		if isNumber(field) && inColumn(below, at, field) {
+			if !namesNumbers(first, below) {
+				f.note("header", 0, "the first row is read as the names of the columns, but %q is also a value below it; "+
+					"if that row is a record, set data.header: false, which names the columns c1, c2, …", wording.Clip(field))
+			}
+			return
+		}
+	}
+}
+
+// inColumn reports whether some row has a field in a column.
+func inColumn(rows [][]string, at int, field string) bool {
+	return slices.ContainsFunc(rows, func(row []string) bool { return at < len(row) && row[at] == field })
 }
 
 // shorterHeader returns the place of the header, given the first row of the usual width. If that is a record which
@@ -91,7 +111,7 @@ func usualWidth(rows [][]string) (width, count int) {
 func isRecord(first []string, below [][]string) bool {
 	alike := 0
 	for at, field := range first {
-		recurs := field != "" && slices.ContainsFunc(below, func(row []string) bool { return at < len(row) && row[at] == field })
+		recurs := field != "" && inColumn(below, at, field)
 		if year := len(field) == 4 && "1800" <= field && field <= "2200"; recurs || isNumber(field) && !year {
 			alike++
 		}

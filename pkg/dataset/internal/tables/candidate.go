@@ -20,6 +20,8 @@ const (
 	// A column gets a warning, or is used, if it explains these fractions of the variance that the inputs leave. A
 	// weaker one would do more harm than good, as a network memorizes the rows by its unique words.
 	minWarned, minUsed = 0.03, 0.15
+	// minTestedRows is the number of rows below which the test may miss even words that determine the target.
+	minTestedRows = 100
 	// maxReviewedBytes is the length at which values are cut.
 	maxReviewedBytes = 128
 )
@@ -239,7 +241,7 @@ func (c *candidate) judge(targets [][][]float64, usable bool) (used bool, warnin
 	var readings []reading
 	if c.isWorded() {
 		words := reading{c.tokenize(wordsOf), "words such as %q predict", "set columns." + c.Name + ": text"}
-		if fraction, finding := words.explains(targets); fraction >= minUsed && usable && c.Name != "" && !keyName.MatchString(c.Name) && !c.isNumbered() {
+		if fraction, finding := words.explains(targets); fraction >= minUsed && usable && c.mayBeText() {
 			return true, fmt.Sprintf("is read as text, as %s the target; set columns.%s: ignore unless it is known before the target", finding, c.Name)
 		}
 		readings = append(readings, words)
@@ -256,5 +258,29 @@ func (c *candidate) judge(targets [][][]float64, usable bool) (used bool, warnin
 			return false, fmt.Sprintf("is ignored as an identifier, but %s the target; %s if they are known before the target", finding, r.remedy)
 		}
 	}
+	if len(targets) > 0 && len(c.values) < minTestedRows && c.mayBeText() && c.sharesWords() {
+		return false, fmt.Sprintf("is ignored as an identifier, and %d training rows are too few to test whether its words predict the target; "+
+			"set data.columns.%s: text if they do, or else ignore", len(c.values), c.Name)
+	}
 	return false, ""
+}
+
+// mayBeText reports whether the values are phrases, and neither they nor the name suggest a key.
+func (c *candidate) mayBeText() bool {
+	return c.Name != "" && !keyName.MatchString(c.Name) && c.isWorded() && !c.isNumbered()
+}
+
+// sharesWords reports whether most values have a word that some other values have too, but not all.
+func (c *candidate) sharesWords() bool {
+	t := c.tokenize(wordsOf)
+	counts, worded := map[string]int{}, 0
+	for _, row := range t.rows {
+		worded += min(len(row), 1)
+		for _, token := range row {
+			counts[t.names[token]]++
+		}
+	}
+	return c.mostly(0.5, func(v string) bool {
+		return slices.ContainsFunc(wordsOf(v), func(word string) bool { return 1 < counts[word] && counts[word] < worded })
+	})
 }

@@ -88,7 +88,8 @@ func newImageReader(e *core.Env, s core.Split) *imageReader {
 	if info, err := e.Scope.Stat(e.Resolve(folder)); pattern == "" && (err != nil || !info.IsDir()) {
 		folder = path.Dir(pathscope.ToSlash(folder))
 	}
-	return &imageReader{dir: e.Dir, folder: pathscope.ToSlash(folder)}
+	table, _, _ := strings.Cut(path.Base(pathscope.ToSlash(s.Files.Path)), ".")
+	return &imageReader{dir: e.Dir, folder: pathscope.ToSlash(folder), table: table}
 }
 
 // resolve returns the path of the file that a column names.

@@ -10,7 +10,6 @@ import (
 	"unicode"
 
 	"github.com/lockstep-ml/lockstep/internal/format/imagefile"
-	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tablefile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
@@ -40,8 +39,7 @@ func (s csvSource) locateImages(ctx context.Context, columns []string, wanted []
 	if r == nil {
 		return nil
 	}
-	table, _, _ := strings.Cut(path.Base(pathscope.ToSlash(s.Files.Path)), ".")
-	s.Split, r.subfolders, r.table = s.Whole(), map[string][]string{}, table
+	s.Split, r.subfolders = s.Whole(), map[string][]string{}
 	for _, column := range columns {
 		if names := s.firstNames(ctx, column, wanted); len(names) > 0 && r.count(".", names) == 0 {
 			r.subfolders[column] = r.choose(column, names)

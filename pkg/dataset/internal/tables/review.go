@@ -50,6 +50,7 @@ func Typed(o CSV, t *profile.Table) *CSV {
 // Review tests the columns of t whose values hardly repeat, and gives those that predict a target the type text or a warning.
 func Review(ctx context.Context, given CSV, e *core.Env, train core.Split, t *profile.Table) error {
 	s := csvSource{WithDefaults(Typed(given, t)), e, train}
+	s.warnOfImageIDs(t, candidatesOf(&given, t))
 	candidates, err := s.preview(ctx, t, candidatesOf(&given, t))
 	if err != nil || len(candidates) == 0 {
 		return err

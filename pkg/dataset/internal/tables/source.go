@@ -65,7 +65,7 @@ func (s csvSource) checkNames(rows *tablefile.Rows) error {
 		}
 		e := &core.Error{Path: path, Msg: fmt.Sprintf("%s has no column %q%s", s.Files.Path, name, suggest.DidYouMean(name, rows.Names))}
 		if len(errs) == 0 {
-			e.Msg += "; its columns are " + wording.ClipList(rows.Names)
+			e.Msg += "; its columns are " + wording.ClipList(rows.Names) + headerRemedy(rows, name)
 		}
 		errs = append(errs, e)
 	}
@@ -150,4 +150,14 @@ func (o *CSV) each(ctx context.Context, e *core.Env, from core.Split, m *shard.M
 		c.queue.emit = c.quantiles.add
 	}
 	return c.emitAll(kept)
+}
+
+// headerRemedy returns the advice for an unknown name that a column would have without the header, or "".
+func headerRemedy(rows *tablefile.Rows, name string) string {
+	for at := range rows.Names {
+		if rows.Options.Header && rows.Separator() != "" && name == fmt.Sprint("c", at+1) {
+			return "; if those are a record, set data.header: false"
+		}
+	}
+	return ""
 }
