@@ -90,7 +90,8 @@ func TestWhichJobsAreProbed(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		plan, err := spec.CheckInput(nn.Input{Shape: []int{3, 160, 160}, Targets: []nn.Target{{Kind: nn.TargetClass, Classes: 3}}}, 1)
+		image := []nn.Feature{{Name: "input", Value: nn.Value{Shape: []int{3, 160, 160}}}}
+		plan, err := spec.CheckInput(nn.Input{Features: image, Targets: []nn.Target{{Kind: nn.TargetClass, Classes: 3}}}, 1)
 		if err != nil || (&Job{Spec: spec, Plan: plan, Train: &shard.Manifest{Records: 8}}).RunsStart() != want {
 			t.Errorf("%s: want %t; %v", set, want, err)
 		}

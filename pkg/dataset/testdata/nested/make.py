@@ -12,7 +12,7 @@ import pyarrow.parquet as pq
 
 def record(r: random.Random, row: int) -> dict[str, Any]:
     home = r.choice([None, {}, *({"city": city, "geo": {"at": {"lat": r.randrange(900) / 8}}} for city in ("Köln", "Oslo", "Rome"))])
-    customer = {"age": r.randint(18, 80), "vip": r.random() < 0.5, "home": home, "tags": r.sample("abcd", r.randrange(3))}
+    customer: dict[str, Any] = {"age": r.randint(18, 80), "vip": r.random() < 0.5, "home": home, "tags": r.sample("abcd", r.randrange(3))}
     if row > 9:
         customer["since.day"] = f"2024-03-{r.randint(10, 28)}"
     return {
