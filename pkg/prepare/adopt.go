@@ -101,6 +101,10 @@ func adoptStart(ctx context.Context, a *draft.AutoJob, spec *job.Spec) (*job.Spe
 		!slices.Equal(draft.Texts(spec.Value("data.target")), draft.Texts(old.Job.Value("data.target"))) {
 		return completed, nil
 	}
+	completed, err := h.calibrationForLoss(completed)
+	if err != nil {
+		return nil, err
+	}
 	h.copy(completed, "checkpoint", "calibrate", "data.refit")
 	for _, key := range []string{"header", "separator", "decimal", "dates", "coerce"} { // the new file may be written otherwise
 		h.Settings = append(h.Settings, completed.Copy("data."+key))

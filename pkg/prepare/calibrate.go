@@ -4,6 +4,8 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/heldout"
 	"github.com/lockstep-ml/lockstep/internal/task/draft"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
+	"github.com/lockstep-ml/lockstep/pkg/job"
+	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/pretrained"
 )
 
@@ -38,4 +40,14 @@ func (j *Job) calibrationWarnings() []dataset.Warning {
 	}
 	return []dataset.Warning{{Field: "calibrate", Message: "has no effect: it needs data.validation, and one output with several quantiles, " +
 		"or with cross_entropy on a trained dense layer; add those, or set calibrate: false"}}
+}
+
+// calibrationForLoss returns a completed automatic job without its default calibration, if the job inherits a loss
+// such as label smoothing from its start model.
+func (h *heir) calibrationForLoss(completed *job.Spec) (*job.Spec, error) {
+	old := draft.Draft{Spec: h.old.Job}
+	if h.Has("loss") || old.MinimizesLogLoss() || nn.BaseLoss(completed.Net.Loss) != "cross_entropy" {
+		return completed, nil
+	}
+	return completed.With(h.Copy("calibrate"))
 }

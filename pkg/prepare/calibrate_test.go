@@ -69,3 +69,16 @@ func TestFewValidationTextsChooseNoEpoch(t *testing.T) {
 		}
 	}
 }
+
+func TestInheritedLabelSmoothingIsNotCalibrated(t *testing.T) {
+	const text = "name: job\ndata: {train: t.csv, target: kind}\nmodel: auto\n"
+	for set, want := range map[string]bool{"seed=1": true, "loss={cross_entropy: {label_smoothing: 0.1}}": false} {
+		root := t.TempDir()
+		hubtest.Write(t, root, "t.csv", "size,kind\n"+strings.Repeat("1,a\n2,b\n4,a\n3,b\n", 6))
+		_, first := submit(t, root, text, set)
+		trainTo(t, first, 1, "first.safetensors")
+		if _, next := submit(t, root, text, fromFirst); next.Spec.Calibrate != want {
+			t.Errorf("after %s, the job is\n%s", set, next.Spec.Canonical())
+		}
+	}
+}

@@ -104,8 +104,8 @@ func pretrainedModel(a *jobfile.Auto, flags *pflag.FlagSet) {
 		return nil
 	})
 	config.Rename(flags.Lookup("model"), "language-model") // for bench it names networks
-	flags.StringVar(&a.Prompt, "prompt-column", "", "with --model: the column or key of the prompts (default: prompt)")
-	flags.StringVar(&a.Answer, "answer-column", "", "with --model: the column or key of the answers (default: completion)")
+	flags.StringVar(&a.Prompt, "prompt-column", "", "for a language model: the column or key of the prompts (default: prompt)")
+	flags.StringVar(&a.Answer, "answer-column", "", "for a language model: the column or key of the answers (default: completion)")
 }
 
 // Session adds the flags that say how to reach a running cluster.

@@ -110,7 +110,7 @@ func jobComments(table *profile.Table) map[string]string {
 		"name":                   "Written by `lockstep init`. `lockstep validate FILE` checks this job, `lockstep train FILE` trains it.",
 		"data":                   "Paths are relative to this file.",
 		"data.test":              "measured once, at the end",
-		"data.validation":        "measured after every epoch, for early stopping",
+		"data.validation":        "measured after every epoch, for early stopping or calibration",
 		"data.columns":           "number, category, date, list, id, text, image or ignore",
 		"data.inputs":            "what the model reads; to leave a column out, remove it here",
 		"data.period":            "targets are summed and other numbers averaged, unless combine says otherwise",
