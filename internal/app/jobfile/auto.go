@@ -111,7 +111,7 @@ func (a *Auto) checkRecommender() error {
 	return nil
 }
 
-// hasOnly reports whether all flags for automatic jobs are those of allowed. It disregards those of namesModel.
+// hasOnly reports whether the flags for automatic jobs equal allowed. It ignores the flags that namesModel checks.
 func (a *Auto) hasOnly(allowed Auto) bool {
 	allowed.Model = a.Model
 	return a.Test == allowed.Test && a.TextEncoder == allowed.TextEncoder && a.ImageEncoder == allowed.ImageEncoder && slices.Equal(a.job(source{}), allowed.job(source{}))

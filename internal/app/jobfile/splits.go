@@ -22,7 +22,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/job"
 )
 
-// contents is what FILE holds, if it is a folder or an archive.
+// contents describes the data in FILE, if that is a folder or an archive.
 type contents struct {
 	layout.Layout
 	known  bool

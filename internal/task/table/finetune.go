@@ -90,7 +90,7 @@ func (a *auto) nothingToFinetune(kind string) error {
 }
 
 // finetuned returns the model of a job that fine-tunes its encoder. With one input and one target, that is the encoder
-// with its usual head, which transformers can load. The settings of training are those of any pretrained model.
+// with its usual head, which transformers can load. Training uses the defaults for pretrained models.
 func (n *tableNet) finetuned(inputs map[string][]string, targets []profile.Column) list {
 	if len(inputs) == 1 && n.hasOneHead(targets) {
 		if _, metrics := autoObjective(targets[0].Task, nn.BaseLoss(n.Net.Loss)); len(metrics) > 0 {

@@ -114,7 +114,7 @@ type tokens struct {
 }
 
 // tokenize splits the values. It passes over repeated ones, unless the column is lost for want of a name: the
-// question is what a new value tells.
+// test must measure how well unseen values predict the target.
 func (c *candidate) tokenize(split func(string) []string) tokens {
 	t, index, seen := tokens{rows: make([][]int32, len(c.values))}, map[string]int32{}, map[string]bool{}
 	for row, v := range c.values {
