@@ -36,6 +36,7 @@ func BenchmarkBuild(b *testing.B) {
 		{"words", words.String(), map[string]any{"format": "csv", "target": "y", "columns": category("a", "b", "c", "y")}},
 		{"messages", messages.String(), map[string]any{"format": "csv", "target": "kind", "columns": map[string]any{"text": "text", "kind": "category"}}},
 		{"text", prose, map[string]any{"format": "text"}},
+		{"text without spaces", strings.Repeat("GATTACA", rows), map[string]any{"format": "text"}},
 		{"text by word", prose, map[string]any{"format": "text", "tokens": "word"}},
 	} {
 		b.Run(c.name, func(b *testing.B) {

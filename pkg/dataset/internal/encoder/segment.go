@@ -45,8 +45,10 @@ func (t Splitter) Each(s string, f func(token string) bool) {
 // first returns the length of the first token of s.
 func (t Splitter) first(s string) int {
 	if t.Version != FirstSplitter {
-		if n := word(s); n > 0 && !t.Chars {
-			return n
+		if !t.Chars {
+			if n := word(s); n > 0 {
+				return n
+			}
 		}
 		return character(s)
 	}

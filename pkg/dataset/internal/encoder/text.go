@@ -53,13 +53,19 @@ type Vocabulary struct {
 	Splitter
 	words []string
 	ids   map[string]int32
+	// byteIDs has the ids of tokens of one byte, for which hashing would take most of the time.
+	byteIDs [256]int32
 }
 
 // NewVocabulary returns the tokenizer in which words[i] has id i.
 func NewVocabulary(s Splitter, words []string) *Vocabulary {
-	v := &Vocabulary{s, words, make(map[string]int32, len(words))}
+	v := &Vocabulary{Splitter: s, words: words, ids: make(map[string]int32, len(words))}
 	for i, w := range words {
-		if i > UnknownToken {
+		switch {
+		case i <= UnknownToken:
+		case len(w) == 1:
+			v.byteIDs[w[0]] = int32(i)
+		default:
 			v.ids[w] = int32(i)
 		}
 	}
@@ -68,10 +74,10 @@ func NewVocabulary(s Splitter, words []string) *Vocabulary {
 
 // ID returns the id of a token, or UnknownToken.
 func (v *Vocabulary) ID(token string) int32 {
-	if id, ok := v.ids[token]; ok {
-		return id
+	if len(token) == 1 {
+		return max(v.byteIDs[token[0]], UnknownToken)
 	}
-	return UnknownToken
+	return max(v.ids[token], UnknownToken)
 }
 
 // Encode implements Tokenizer.
@@ -108,19 +114,18 @@ const MaxDistinctTokens = 4_000_000
 type TextFitter struct {
 	Splitter
 	Size  int
-	count map[string]int64
+	count map[string]*int64
+	// byteCount has the entries of count for tokens of one byte, which spares hashing them.
+	byteCount [256]*int64
 }
 
 // Add implements Fitter.
 func (f *TextFitter) Add(v Value) error {
 	if f.count == nil {
-		f.count = map[string]int64{}
+		f.count = map[string]*int64{}
 	}
 	f.Each(v.Text, func(token string) bool {
-		if _, known := f.count[token]; !known {
-			token = strings.Clone(token)
-		}
-		f.count[token]++
+		*f.counter(token)++
 		return len(f.count) <= MaxDistinctTokens
 	})
 	if len(f.count) > MaxDistinctTokens {
@@ -129,10 +134,25 @@ func (f *TextFitter) Add(v Value) error {
 	return nil
 }
 
+// counter returns the count of a token, and adds a token that is new.
+func (f *TextFitter) counter(token string) *int64 {
+	if len(token) == 1 && f.byteCount[token[0]] != nil {
+		return f.byteCount[token[0]]
+	}
+	n := f.count[token]
+	if n == nil {
+		n = new(int64)
+		if f.count[strings.Clone(token)] = n; len(token) == 1 {
+			f.byteCount[token[0]] = n
+		}
+	}
+	return n
+}
+
 // Fit implements Fitter. Tokens are ordered by frequency, then alphabetically.
 func (f *TextFitter) Fit(_ *shard.Column, fit *shard.Fit) {
 	words := slices.Sorted(maps.Keys(f.count))
-	slices.SortStableFunc(words, func(a, b string) int { return cmp.Compare(f.count[b], f.count[a]) })
+	slices.SortStableFunc(words, func(a, b string) int { return cmp.Compare(*f.count[b], *f.count[a]) })
 	fit.Vocabulary = append([]string{"<pad>", "<unknown>"}, words[:min(len(words), f.Size-2)]...)
 	fit.Tokenizer = f.Version
 }
