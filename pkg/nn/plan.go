@@ -1,17 +1,20 @@
 package nn
 
 import (
+	"sync"
+
 	"github.com/lockstep-ml/lockstep/internal/base/cost"
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/graph"
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/schema"
 )
 
-// Plan is a network with known shapes, fitted to its data. It is plain data that never
-// changes, so several trainers may share it.
+// Plan is a network with known shapes, fitted to its data. It never changes, so several trainers may share it.
 type Plan struct {
 	g   *graph.Plan
 	job Spec
 	run Recipe
+	// batchValues caches Footprint.BatchValues, which takes milliseconds. Planning asks for many sizes.
+	batchValues func() (perRow, perLane float64)
 }
 
 // NewPlan fits a network to the records of a dataset. It reports all mistakes at once as
@@ -36,7 +39,7 @@ func (p *Plan) with(g *graph.Plan, err error) (*Plan, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Plan{g, p.job, p.run}, nil
+	return &Plan{g, p.job, p.run, sync.OnceValues(g.Footprint().BatchValues)}, nil
 }
 
 // Memory returns how many bytes a trainer for maxRows records in maxLanes lanes allocates, to
@@ -44,7 +47,8 @@ func (p *Plan) with(g *graph.Plan, err error) (*Plan, error) {
 // allocates no tensor itself, so it also answers for networks that no machine can hold. The number is
 // a float64 because it may exceed any integer.
 func (p *Plan) Memory(maxRows, maxLanes int) float64 {
-	return p.g.Footprint().Memory(maxRows, maxLanes)
+	perRow, perLane := p.batchValues()
+	return 4 * (p.g.Footprint().FixedValues(maxRows) + float64(float64(maxRows)*perRow) + float64(float64(maxLanes)*perLane))
 }
 
 // PredictMemory is Memory for an executor on one thread, with its batch and without the parameters.

@@ -13,14 +13,13 @@ type Footprint struct{ *Plan }
 // Footprint returns the memory model of the plan.
 func (p *Plan) Footprint() Footprint { return Footprint{p} }
 
-// Memory is that of nn.Plan.
-func (p Footprint) Memory(maxRows, maxLanes int) float64 {
+// FixedValues counts the numbers that a trainer for maxRows records allocates besides BatchValues.
+func (p Footprint) FixedValues(maxRows int) float64 {
 	values := p.stateValues() + float64(p.WorkSize()) + p.chunkValues(maxRows)
 	if l, ok := p.Heads[0].Objective.(objective.Gatherer); ok {
 		values += l.Values(p.Spec.Lanes)
 	}
-	perRow, perLane := p.batchValues()
-	return 4 * (values + float64(float64(maxRows)*perRow) + float64(float64(maxLanes)*perLane))
+	return values
 }
 
 // PredictMemory is that of nn.Plan.
@@ -119,8 +118,8 @@ func (p Footprint) directionValues() (packed, shared, perThread int) {
 	return packed, shared, perThread
 }
 
-// batchValues counts the numbers per record and per lane of a batch.
-func (p Footprint) batchValues() (perRow, perLane float64) {
+// BatchValues counts the numbers per record and per lane of a batch.
+func (p Footprint) BatchValues() (perRow, perLane float64) {
 	_, perRow, _ = p.mixedScratch()
 	perRow += float64(p.PlanMemory(true, 0).Size) + total64(p.Recipe.Keep)
 	for _, n := range p.Nodes {
