@@ -174,13 +174,28 @@ func (m *matrix) measure(ctx context.Context, p plans, j *prepare.Job, c cell) {
 const baselineRuns = 3
 
 // median measures the cell of t, and returns the run with the median step.
-func (m *matrix) median(ctx context.Context, p plans, j *prepare.Job, t timing) (timing, error) {
+func (m *matrix) median(ctx context.Context, p plans, j *prepare.Job, t timing) (_ timing, err error) {
+	if t.Workers > j.Spec.Lanes {
+		return t, fmt.Errorf("the plan has only %d lanes", j.Spec.Lanes)
+	}
+	s := m.samples[t.Job]
+	if s == nil {
+		if s, err = newSample(ctx, j, p.cores, t.Steps); err != nil {
+			return t, err
+		}
+		m.samples[t.Job] = s
+	}
+	if t.Program == lockstep {
+		if t.ThreadLoss, t.Alone, err = s.threadLoss(ctx, t.Workers); err != nil {
+			return t, err
+		}
+	}
 	runs := []timing{t}
 	if j == p.one || j == p.muon {
 		runs = slices.Repeat(runs, baselineRuns)
 	}
 	for i := range runs {
-		if err := m.fill(ctx, p, j, &runs[i]); err != nil {
+		if err := m.fill(ctx, s, &runs[i]); err != nil {
 			return t, err
 		}
 	}
@@ -188,23 +203,9 @@ func (m *matrix) median(ctx context.Context, p plans, j *prepare.Job, t timing) 
 	return runs[len(runs)/2], nil
 }
 
-// fill measures the cell of t.
-func (m *matrix) fill(ctx context.Context, p plans, j *prepare.Job, t *timing) (err error) {
-	if t.Workers > j.Spec.Lanes {
-		return fmt.Errorf("the plan has only %d lanes", j.Spec.Lanes)
-	}
-	s := m.samples[t.Job]
-	if s == nil {
-		if s, err = newSample(ctx, j, p.cores, t.Steps); err != nil {
-			return err
-		}
-		m.samples[t.Job] = s
-	}
-	if t.Program == lockstep {
-		if t.ThreadLoss, t.Alone, err = s.threadLoss(ctx, t.Workers); err != nil {
-			return err
-		}
-	}
+// fill measures the cell of t on the test bed.
+func (m *matrix) fill(ctx context.Context, s *sample, t *timing) error {
+	j := s.full
 	return onBed(ctx, t.Workers, func(ctx context.Context, b *bed) error {
 		if onSlowLinks(j) {
 			if err := b.useWAN(j.Spec.Scale); err != nil {

@@ -3,7 +3,6 @@
 package main
 
 import (
-	"errors"
 	"fmt"
 	"runtime"
 	"slices"
@@ -16,7 +15,7 @@ import (
 
 // A dilated delay of seconds would break timeouts. But with local steps, computing and the all-reduce do not overlap, so
 // they are timed apart: the all-reduce on links with their real rate and delay, and computing as in serial.go. A plan without
-// local steps is timed in the same way, as if nothing overlapped.
+// local steps is timed in the same way, as if nothing overlapped, and each of its workers orthogonalizes all matrices of Muon.
 
 // The sample has short rounds, because their all-reduce does not depend on their length.
 const sampleRounds, sampleRoundSteps = 20, 2
@@ -25,9 +24,6 @@ const sampleRounds, sampleRoundSteps = 20, 2
 func inRounds(j *prepare.Job) (*job.Spec, error) {
 	set := []job.Setting{{Path: "steps", Value: sampleRounds * sampleRoundSteps}}
 	if j.Plan.LocalSteps() == 0 {
-		if j.Cost().GatherBytes > 0 {
-			return nil, errors.New("rounds would leave out the all-gather of Muon")
-		}
 		set = append(set, job.Setting{Path: "global_batch", Value: j.Spec.Lanes},
 			job.Setting{Path: "local_steps", Value: map[string]any{"steps": sampleRoundSteps, "optimizer_state": "restart"}})
 	}

@@ -20,6 +20,9 @@ func (s *sample) threadLoss(ctx context.Context, workers int) (loss, alone float
 		return 0, 0, err
 	}
 	defer step.Close()
+	if onSlowLinks(s.full) { // an all-gather would take longer than it saves
+		step.MuonRanks = 1
+	}
 	one, all := &cores.Timing{Trace: cores.Trace{Threads: 1}}, &cores.Timing{Trace: cores.Trace{Threads: s.cores}}
 	if err := step.Time(ctx, []*cores.Timing{one, all}, runs, func(int) {}); err != nil {
 		return 0, 0, err

@@ -19,12 +19,13 @@ import (
 type Step struct {
 	// Batch has the records of the worker's lanes.
 	Batch *nn.Batch
+	// MuonRanks is the number of workers that divide Muon's matrices among them. Open sets it to all.
+	MuonRanks int
 
-	job     *prepare.Job
-	set     *dataset.Set
-	lanes   []int
-	workers int
-	read    func(lanes []int) (*nn.Batch, error)
+	job   *prepare.Job
+	set   *dataset.Set
+	lanes []int
+	read  func(lanes []int) (*nn.Batch, error)
 }
 
 // Open reads the first step of a job for the first of a number of workers. The caller must close it.
@@ -44,7 +45,7 @@ func Open(ctx context.Context, j *prepare.Job, workers int) (*Step, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &Step{job: loaded, set: set, workers: workers}
+	s := &Step{job: loaded, set: set, MuonRanks: workers}
 	for lane := range lanes {
 		s.lanes = append(s.lanes, lane)
 	}
@@ -71,7 +72,7 @@ func (s *Step) newLoop(ctx context.Context, eng *tensor.Engine) (*trainloop.Loop
 		batch, err = s.read(s.lanes[:1])
 		return trainloop.Of(trainer, source), err
 	}
-	return trainloop.New(&firstRank{Trainer: trainer, ranks: s.workers}, nil, source), nil
+	return trainloop.New(&firstRank{Trainer: trainer, ranks: s.MuonRanks}, nil, source), nil
 }
 
 // firstRank stands in for the all-gather of Muon's updates. The parts of the other ranks stay those of the first step.
