@@ -4,6 +4,7 @@ package main
 
 import (
 	"context"
+	"fmt"
 
 	"github.com/lockstep-ml/lockstep/internal/bench/cores"
 )
@@ -20,6 +21,9 @@ func (s *sample) threadLoss(ctx context.Context, workers int) (loss, alone float
 		return 0, 0, err
 	}
 	defer step.Close()
+	if n := step.Batch.Len(); n < s.short.Spec.GlobalBatch/workers && s.short.Plan.LocalSteps() == 0 {
+		return 0, 0, fmt.Errorf("the simulated step of one of %d workers has only %d records", workers, n)
+	}
 	if onSlowLinks(s.full) { // an all-gather would take longer than it saves
 		step.MuonRanks = 1
 	}

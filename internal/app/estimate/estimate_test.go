@@ -99,6 +99,39 @@ func TestStepsAreTimed(t *testing.T) {
 	}
 }
 
+// In a running text, take counts characters.
+func TestSampleOfALargeTextHasAWholeBatch(t *testing.T) {
+	dir := t.TempDir()
+	if err := os.WriteFile(dir+"/input.txt", []byte(strings.Repeat("a few words\n", 100_000)), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	for _, data := range []string{"length: 128, stride: 100", "length: 3000, stride: 128"} {
+		spec, err := job.Decode("job.yaml", []byte("{data: {format: text, train: input.txt, "+data+"}, model: [{embedding: 4}, dense], "+
+			"name: text, loss: cross_entropy, optimizer: sgd, epochs: 1, global_batch: 64, lanes: 1}"), nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		j, err := prepare.Outline(t.Context(), spec, dir)
+		if err != nil {
+			t.Fatal(err)
+		}
+		set, sampler, err := OpenSample(t.Context(), j)
+		if err != nil {
+			t.Fatal(err)
+		}
+		b, err := set.BatchReader(sampler).Read([]int{0}, 0, 0)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if sample, all := set.Manifest().Records, j.Train.Manifest.Records; b.Len() != 64 || 4*sample > all {
+			t.Errorf("%s: the batch has %d records, and the sample %d of %d", data, b.Len(), sample, all)
+		}
+		if err := set.Close(); err != nil {
+			t.Error(err)
+		}
+	}
+}
+
 // No tensor of a network of two billion parameters is allocated.
 func TestLargeNetworksAreCounted(t *testing.T) {
 	j := digits(t, "model=[flatten, {dense: 45000}, {dense: 45000}, dense]")

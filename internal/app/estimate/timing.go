@@ -30,6 +30,7 @@ const (
 	// Data of up to maxWholeBytes are opened whole. Of larger ones, the first records are read.
 	maxWholeBytes = 4 << 20
 	sampleRecords = 2048
+	takeGrowth    = 32
 	maxOpening    = 10 * time.Second
 )
 
@@ -112,7 +113,7 @@ func OpenSample(ctx context.Context, j *prepare.Job) (set *dataset.Set, sampler 
 	if !slices.ContainsFunc(m.Shards, func(s shard.Shard) bool { return !cache.HasShards([]string{s.SHA256}) }) {
 		set, err = dataset.OpenShards(m, cache)
 	} else if m.Records*m.RecordBytes() > maxWholeBytes && m.Records > 4*take {
-		set, err = dataset.OpenLabelled(ctx, data, firstRecords(data.Train, j.Root, take), m)
+		set, err = openFirst(ctx, j, take)
 	} else {
 		set, err = dataset.Open(ctx, data, j.Root, m, "")
 	}
@@ -126,6 +127,21 @@ func OpenSample(ctx context.Context, j *prepare.Job) (set *dataset.Set, sampler 
 		return nil, nil, errors.Join(err, set.Close())
 	}
 	return set, sampler, nil
+}
+
+// openFirst opens the first training records, at least a batch. It raises take if that gives fewer records, as
+// when it counts the characters of a running text.
+func openFirst(ctx context.Context, j *prepare.Job, take int64) (*dataset.Set, error) {
+	m, data := j.Train.Manifest, j.Spec.Data
+	for ; ; take *= takeGrowth {
+		set, err := dataset.OpenLabelled(ctx, data, firstRecords(data.Train, j.Root, take), m)
+		if err == nil && set.Manifest().Records >= int64(j.Spec.GlobalBatch) || take > m.Records*m.RecordBytes() || ctx.Err() != nil {
+			return set, err
+		}
+		if err == nil { // the error may be that there is no whole record
+			_ = set.Close() // read only: nothing can be lost
+		}
+	}
 }
 
 // firstRecords returns the first records of some files, with paths that do not depend on the root.
