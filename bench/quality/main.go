@@ -50,7 +50,7 @@ func (o *options) addFlags() {
 	flag.StringVar(&o.programs, "programs", "", "time: only lockstep, or only ddp")
 	flag.Float64Var(&o.seconds, "seconds", 14, "time: about the CPU seconds of the steps of a cell")
 	flag.DurationVar(&o.timeout, "timeout", 20*time.Minute, "time: a cell fails after this long")
-	flag.BoolVar(&o.again, "again", false, "time: also measure the cells that have a timing")
+	flag.BoolVar(&o.again, "again", false, "time: also measure the cells that have a timing; the runs of one commit give medians")
 	flag.StringVar(&o.page, "page", "bench/results/scaling.md", "report: the file for the tables")
 	flag.StringVar(&o.workers, "workers", "", "time: only these numbers of workers, such as 1,8")
 }

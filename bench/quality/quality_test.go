@@ -72,7 +72,7 @@ func TestTimingsAreKeptAndHashesCompared(t *testing.T) {
 		sha256  string
 		differs bool
 	}{{"a", 1, "x", false}, {"b", 1, "y", false}, {"a", 8, "y", true}, {"a", 8, "x", false}} {
-		if err := kept.add(timing{cell: cell{Job: c.job, Program: lockstep, Workers: c.workers}, SHA256: c.sha256}); (err != nil) != c.differs {
+		if err := kept.add(timing{cell: cell{Job: c.job, Program: lockstep, Workers: c.workers}, SHA256: c.sha256, Commit: c.sha256}); (err != nil) != c.differs {
 			t.Errorf("%+v: %v", c, err)
 		}
 	}
@@ -81,9 +81,19 @@ func TestTimingsAreKeptAndHashesCompared(t *testing.T) {
 	}
 }
 
+func TestRunsOfTheLastCommitGiveMedians(t *testing.T) {
+	var kept timings
+	for _, run := range []timing{{Commit: "old", Step: 9, Start: 9}, {Step: 1, Start: 6}, {Step: 2, Start: 4}, {Step: 3, Start: 5}, {cell: cell{Workers: 8}, Step: 7}} {
+		kept.put(run)
+	}
+	if got := kept.median(kept.all[0]); got.Step != 2 || got.Start != 5 || got.runs != 3 {
+		t.Errorf("%+v", got)
+	}
+}
+
 func TestTables(t *testing.T) {
 	measured := func(workers, batch int, step, total float64) row {
-		return row{timing: timing{cell: cell{Workers: workers}, Step: step, ThreadLoss: 1, Ring: 0.1, Bytes: 10e6, Start: 2, Delivery: 1},
+		return row{timing: timing{cell: cell{Workers: workers}, Step: step, ThreadLoss: 1, Ring: 0.1, Bytes: 10e6, Start: 2, Delivery: 1, runs: 3},
 			plan: "plan", quality: "good", seeds: 1, batch: batch, total: total, estimated: prediction{step: 1.1 * step, total: 0.9 * total}}
 	}
 	s := series{title: "Q&A", cores: 8, rows: []row{measured(1, 32, 0.1, 100), measured(1, 256, 0.64, 130), measured(8, 256, 0.1, 20)}}
@@ -93,7 +103,7 @@ func TestTables(t *testing.T) {
 	for _, want := range []string{
 		"| Q&A | 1 | plan | good | 1 | 2 | 1 | **100** | **1.00** | 90 | 0.90 |",
 		"|  | 8 | plan | good | 1 | 2 | 1 | **20** | **5.00** | 18 | 0.90 |",
-		"|  | 8 | 100 | 1.00 | 100 | 2560 | **6.40** | 0 % | 10 | 80 % | 0 % | 110 | 1.10 |", // over the plan on one worker, which is faster
+		"|  | 8 | 3 | 100 | 1.00 | 100 | 2560 | **6.40** | 0 % | 10 | 80 % | 0 % | 110 | 1.10 |", // over the plan on one worker, which is faster
 		"| Q&A | 8 | 2560 | 1020 | fp16 | **2.50** |",
 	} {
 		if !strings.Contains(page.String(), want+"\n") {

@@ -26,8 +26,8 @@ A steady step in milliseconds, as the test bed shows it and with the serial code
 The speedup is over the faster of the rows with one machine. Link is the fraction of 1 Gbit/s that a worker sends while its ring is busy; it is an upper bound, because a message may still travel between two sums.
 Ring CPU is the part of the step with serial code that is due to the ring's one thread, for packing, TLS and TCP.
 
-| job | machines | test bed | threads | with serial code | records/s | **speedup** | waiting | MB sent | link | ring CPU | estimate | estimate / measured |
-|---|---:|---:|---:|---:|---:|---:|---:|---:|---:|---:|---:|---:|
+| job | machines | runs | test bed | threads | with serial code | records/s | **speedup** | waiting | MB sent | link | ring CPU | estimate | estimate / measured |
+|---|---:|---:|---:|---:|---:|---:|---:|---:|---:|---:|---:|---:|---:|
 `
 
 const peerHeading = `
@@ -109,7 +109,7 @@ func (s series) stepCells(r row) []string {
 	if r.Workers > 1 {
 		ring = []string{percent(r.Waiting / r.Step), digits(r.Bytes / 1e6), percent(r.utilization()), percent((step - r.compute() - r.Waiting) / step)}
 	}
-	return []string{digits(1e3 * r.Step), ratio(r.ThreadLoss), digits(1e3 * step), digits(s.rate(r)), bold(ratio(s.speedup(r))), ring[0], ring[1], ring[2], ring[3],
+	return []string{strconv.Itoa(r.runs), digits(1e3 * r.Step), ratio(r.ThreadLoss), digits(1e3 * step), digits(s.rate(r)), bold(ratio(s.speedup(r))), ring[0], ring[1], ring[2], ring[3],
 		digits(1e3 * r.estimated.step), ratio(r.estimated.step / step)}
 }
 

@@ -10,6 +10,7 @@ import (
 	"os"
 	"slices"
 
+	"github.com/lockstep-ml/lockstep/internal/bench"
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
 )
 
@@ -54,6 +55,13 @@ type timing struct {
 	Version string  `json:"version,omitempty"` // of PyTorch
 	CPU     string  `json:"cpu"`
 	Commit  string  `json:"commit"`
+
+	runs int // of which it has the medians
+}
+
+// measurements returns the fields that differ between runs.
+func (t *timing) measurements() []*float64 {
+	return []*float64{&t.Step, &t.Waiting, &t.Ring, &t.Bytes, &t.Start, &t.WarmUp, &t.Evaluation, &t.Delivery, &t.ThreadLoss, &t.Alone, &t.RingCPU}
 }
 
 // compute returns the time for which a worker computes in a step, with the serial code.
@@ -85,7 +93,7 @@ func (t timing) seconds(steps int, verify float64, cores int) float64 {
 // utilization returns the fraction of the link that a worker fills while its ring is busy.
 func (t timing) utilization() float64 { return 8 * t.Bytes / t.Ring / linkRate }
 
-// timings are those in a file of JSON lines. Of several for one cell, the last counts.
+// timings are those in a file of JSON lines. Of several for one cell, those count that have the commit, CPU and steps of the last.
 type timings struct {
 	file string
 	all  []timing
@@ -108,7 +116,24 @@ func readTimings(file string) (*timings, error) {
 }
 
 func (k *timings) put(t timing) {
-	k.all = append(slices.DeleteFunc(k.all, func(old timing) bool { return old.cell == t.cell }), t)
+	outdated := func(old timing) bool {
+		return old.cell == t.cell && (old.Commit != t.Commit || old.CPU != t.CPU || old.Steps != t.Steps)
+	}
+	k.all = append(slices.DeleteFunc(k.all, outdated), t)
+}
+
+// median returns t with the median of each measurement over the runs of its cell.
+func (k *timings) median(t timing) timing {
+	runs := slices.DeleteFunc(slices.Clone(k.all), func(other timing) bool { return other.cell != t.cell })
+	for i, field := range t.measurements() {
+		var values []float64
+		for _, run := range runs {
+			values = append(values, *run.measurements()[i])
+		}
+		*field = bench.Median(values)
+	}
+	t.runs = len(runs)
+	return t
 }
 
 // add keeps a timing. It reports an error, afterwards, if another number of workers has trained another model.
@@ -130,11 +155,14 @@ func (k *timings) checkHash(t timing) error {
 	return nil
 }
 
-// best returns the timing of a plan on some workers, with the fastest hook.
+// best returns the median timing of a plan on some workers, with the fastest hook.
 func (k *timings) best(j *prepare.Job, program string, workers int) (best timing, found bool) {
 	job := jobKey(j)
 	for _, t := range k.all {
-		if t.Job == job && t.Program == program && t.Workers == workers && (!found || t.Step < best.Step) {
+		if t.Job != job || t.Program != program || t.Workers != workers {
+			continue
+		}
+		if t = k.median(t); !found || t.Step < best.Step {
 			best, found = t, true
 		}
 	}
