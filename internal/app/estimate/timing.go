@@ -129,17 +129,20 @@ func OpenSample(ctx context.Context, j *prepare.Job) (set *dataset.Set, sampler 
 	return set, sampler, nil
 }
 
-// openFirst opens the first training records, at least a batch. It raises take if that gives fewer records, as
-// when it counts the characters of a running text.
+// openFirst opens the first training records, at least a batch. In a running text take counts characters, so it
+// grows while it gives fewer records, or an error, which may be that there is no whole one.
 func openFirst(ctx context.Context, j *prepare.Job, take int64) (*dataset.Set, error) {
 	m, data := j.Train.Manifest, j.Spec.Data
 	for ; ; take *= takeGrowth {
 		set, err := dataset.OpenLabelled(ctx, data, firstRecords(data.Train, j.Root, take), m)
-		if err == nil && set.Manifest().Records >= int64(j.Spec.GlobalBatch) || take > m.Records*m.RecordBytes() || ctx.Err() != nil {
+		if err == nil && set.Manifest().Records >= int64(j.Spec.GlobalBatch) || take > m.Records*m.RecordBytes() {
 			return set, err
 		}
-		if err == nil { // the error may be that there is no whole record
+		if err == nil {
 			_ = set.Close() // read only: nothing can be lost
+		}
+		if ctx.Err() != nil {
+			return nil, context.Cause(ctx)
 		}
 	}
 }

@@ -166,8 +166,11 @@ func Scan(ctx context.Context, e *core.Env, s core.Split, encoding string, t cor
 	if err != nil {
 		return err
 	}
-	n := int64(0)
-	if err = datafile.Characters(r, 1<<62, func(_ []byte, begun int64) error { n += begun; return nil }); err != nil {
+	n, needed := int64(0), int64(1<<62)
+	if p := s.Part; p.Take > 0 && p.Take < needed-p.Skip { // the range does not depend on later characters
+		needed = p.Skip + p.Take
+	}
+	if err = datafile.Characters(r, needed, func(_ []byte, begun int64) error { n += begun; return nil }); err != nil {
 		return src.Unreadable(err)
 	}
 	lo, hi := s.Part.Range(n)
