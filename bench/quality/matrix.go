@@ -97,6 +97,7 @@ func withLanes(ctx context.Context, j *prepare.Job, lanes int) (*prepare.Job, er
 type matrix struct {
 	options
 	kept     *timings
+	commit   string
 	samples  map[string]*sample // by job
 	measured []cell
 	errs     []error
@@ -113,7 +114,7 @@ func (o options) time(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	m := &matrix{options: o, kept: kept, samples: map[string]*sample{}}
+	m := &matrix{options: o, kept: kept, commit: table.Revision(), samples: map[string]*sample{}}
 	for _, p := range all {
 		m.measure(ctx, p, p.one, cell{Program: lockstep, Workers: 1})
 		for _, j := range []*prepare.Job{p.muon, p.slow} {
@@ -154,7 +155,7 @@ func (m *matrix) measure(ctx context.Context, p plans, j *prepare.Job, c cell) {
 		return
 	}
 	m.measured = append(m.measured, c)
-	t := timing{cell: c, About: p.title + ", " + settings(j), Steps: sampleSteps(j, m.seconds), CPU: cpuName(), Commit: table.Revision()}
+	t := timing{cell: c, About: p.title + ", " + settings(j), Steps: sampleSteps(j, m.seconds), CPU: cpuName(), Commit: m.commit}
 	name, began := fmt.Sprintf("%s: %s on %d", t.About, strings.TrimSpace(c.Program+" "+c.Hook), c.Workers), time.Now()
 	ctx, cancel := context.WithTimeout(ctx, m.timeout)
 	defer cancel()
