@@ -237,3 +237,20 @@ func TestTextAsSaved(t *testing.T) {
 		t.Errorf("read by the first rules: %q", got)
 	}
 }
+
+func TestPartOfATextEqualsAFileWithThatPart(t *testing.T) {
+	text := []rune(strings.Repeat("déjà vu, 東京\n", 10))
+	for _, take := range []int{61, len(text) - 5, 1000} {
+		root := writeFiles(t, map[string][]byte{"all": []byte(string(text)), "part": []byte(string(text[5:min(5+take, len(text))]))})
+		read := func(train any) (tokens []string) {
+			spec, first, last := build(t, map[string]any{"format": "text", "length": 1, "train": train, "test": map[string]any{"fraction": 0.4}}, root)
+			for _, m := range []*shard.Manifest{first, last} {
+				tokens = append(tokens, spelled(m, all(t, open(t, spec, root, m, "")).Targets[0].I32))
+			}
+			return tokens
+		}
+		if diff := cmp.Diff(read("part"), read(map[string]any{"path": "all", "skip": 5, "take": take})); diff != "" {
+			t.Errorf("take %d (-want +got):\n%s", take, diff)
+		}
+	}
+}
