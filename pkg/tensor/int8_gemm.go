@@ -45,7 +45,8 @@ type int8Jobs struct {
 }
 
 // int8Product is a job that multiplies quantized rows of A. It cuts C into units of some rows by
-// Int8Block columns. A part is a run of units.
+// Int8Block columns, and those into panels of the kernel's height. A part is a run of panels: down a unit,
+// then down the unit to its right. So parts are equal to within a panel, and few of them read the same tiles.
 type int8Product struct {
 	Gemm
 	a, c []float32
@@ -57,7 +58,7 @@ type int8Product struct {
 	in, out       []float32 // the factors of b along K and N
 	depth, across int       // blocks along K and N
 	unitRows      int
-	units, parts  int
+	parts         int
 }
 
 // int8Input is the job that quantizes A for a product. A part is a run of rows.
@@ -86,18 +87,30 @@ func (e *Engine) multiplyInt8(c, a []float32, b *Int8Matrix, form *int8Form, g *
 	*p = int8Product{}
 }
 
-// split chooses the units and parts. Units are made lower if threads would get unequal work.
+// split chooses the units and parts.
 func (p *int8Product) split(k *kernels, threads int) {
 	const streamRows = 4 // reading b takes as long as multiplying this many rows
-	parts := partsOf((p.M+streamRows)*p.N*p.K, k.workPart, threads)
-	down := blocksOf(p.M, k.int8.unitRows)
-	for down*p.across%parts != 0 && down*p.across < 8*parts && p.M/(down+1) >= k.int8.minRows/2 {
-		down++
-	}
 	panel := len(p.form.multiply)
-	p.unitRows = blocksOf(blocksOf(p.M, down), panel) * panel
-	p.units = blocksOf(p.M, p.unitRows) * p.across
-	p.parts = min(parts, p.units)
+	p.unitRows = blocksOf(blocksOf(p.M, blocksOf(p.M, k.int8.unitRows)), panel) * panel
+	down := max(p.M/max(k.int8.minRows/2, panel), 1)
+	p.parts = partsOf((p.M+streamRows)*p.N*p.K, k.workPart, min(threads, down*p.across))
+}
+
+// panelsOf returns the panels of a part.
+func (p *int8Product) panelsOf(part int) interval {
+	panels := blocksOf(p.M, len(p.form.multiply)) * p.across
+	return interval{0, panels}.piece(part, p.parts)
+}
+
+// firstUnit returns the first row, the block of columns and the number of rows that a run of panels has in its first unit.
+func (p *int8Product) firstUnit(run interval) (i, j, rows int) {
+	panel := len(p.form.multiply)
+	band := p.unitRows / panel * p.across // panels of the units that are side by side
+	top, at := run.from/band*p.unitRows, run.from%band
+	end := min(top+p.unitRows, p.M)
+	down := blocksOf(end-top, panel)
+	i = top + at%down*panel
+	return i, at / down, min(end-i, run.len()*panel)
 }
 
 func (p *int8Input) part(w *worker, part int) {
@@ -122,9 +135,9 @@ func (p *int8Input) part(w *worker, part int) {
 func (p *int8Product) part(w *worker, part int) {
 	s := w.int8Scratch()
 	s.sums = grow(s.sums, p.unitRows*Int8Block)
-	for u := p.units * part / p.parts; u < p.units*(part+1)/p.parts; u++ {
-		i, j := u/p.across*p.unitRows, u%p.across
-		rows := min(p.unitRows, p.M-i)
+	for run := p.panelsOf(part); run.len() > 0; {
+		i, j, rows := p.firstUnit(run)
+		run.from += blocksOf(rows, len(p.form.multiply))
 		clear(s.sums[:rows*Int8Block])
 		for k := 0; k < p.depth; k += s.tile.blocks {
 			p.selectTiles(w, j, k, rows)
