@@ -46,7 +46,8 @@ func (p Precision) Int8Weights() (n int) {
 	return n
 }
 
-// quantizePiece is the number of elements that are widened and quantized at once.
+// quantizePiece bounds the elements that are widened and quantized at once. Each thread gets at most one block of
+// their rows, so that a piece stays in the caches.
 const quantizePiece = 1 << 20
 
 // quantize returns a matrix in int8, or filters as rows with their channels last. Only a tensor with a Stream can fail.
@@ -54,7 +55,7 @@ func quantize(eng *tensor.Engine, t Tensor) (*tensor.Int8Matrix, error) {
 	rows, cols, taps := t.Shape[0], shapes.Size(t.Shape[1:]), shapes.Size(t.Shape[2:])
 	filter := make([]float32, cols)
 	m, done := tensor.NewInt8Matrix(rows, cols), 0
-	each := min(max(quantizePiece/cols/tensor.Int8Block, 1)*tensor.Int8Block, rows)
+	each := min(max(quantizePiece/cols/tensor.Int8Block, 1)*tensor.Int8Block, eng.Threads()*tensor.Int8Block, rows)
 	return m, pieces(t, each*cols, func(piece []float32) {
 		for at := 0; at < len(piece) && taps > 1; at += cols {
 			copy(filter, piece[at:])

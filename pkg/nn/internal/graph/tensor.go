@@ -90,8 +90,9 @@ func CopyTensor(t Tensor, dst []float32, from int) int {
 		return copy(dst, t.F32[from:])
 	}
 	n := min(len(dst), len(t.BF16)-from)
-	for i := range dst[:n] {
-		dst[i] = math.Float32frombits(uint32(t.BF16[from+i]) << 16)
+	dst = dst[:n]
+	for i, half := range t.BF16[from:][:n] {
+		dst[i] = math.Float32frombits(uint32(half) << 16)
 	}
 	return n
 }
