@@ -4,8 +4,10 @@ import (
 	"bufio"
 	"bytes"
 	"context"
+	"encoding/binary"
 	"errors"
 	"io"
+	"math/bits"
 	"path"
 	"strings"
 	"unicode/utf8"
@@ -106,17 +108,7 @@ func Characters(r *bufio.Reader, n int64, f func(b []byte, begun int64) error) e
 			return err
 		}
 		b, _ := r.Peek(r.Buffered()) // they are there
-		size, begun := len(b), int64(0)
-		for i, c := range b {
-			if !utf8.RuneStart(c) {
-				continue
-			}
-			if begun == n {
-				size = i
-				break
-			}
-			begun++
-		}
+		size, begun := firstCharacters(b, n)
 		if err := f(b[:size], begun); err != nil {
 			return err
 		}
@@ -125,6 +117,23 @@ func Characters(r *bufio.Reader, n int64, f func(b []byte, begun int64) error) e
 			return err
 		}
 	}
+}
+
+// firstCharacters returns the bytes of b that precede its character n, counted from 0, and how many characters begin in them.
+func firstCharacters(b []byte, n int64) (size int, begun int64) {
+	for ; size+8 <= len(b) && begun+8 <= n; size += 8 {
+		word := binary.LittleEndian.Uint64(b[size:])
+		begun += int64(8 - bits.OnesCount64(word&^(word<<1)&0x8080808080808080)) // continuation bytes are 10xxxxxx
+	}
+	for ; size < len(b); size++ {
+		if utf8.RuneStart(b[size]) {
+			if begun == n {
+				break
+			}
+			begun++
+		}
+	}
+	return size, begun
 }
 
 // Runs calls f with the next n characters of r, run after run.

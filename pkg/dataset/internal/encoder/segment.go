@@ -34,7 +34,10 @@ func (t Splitter) Each(s string, f func(token string) bool) {
 		s = normalize(s)
 	}
 	for s != "" {
-		n := t.first(s)
+		n := 1
+		if !t.Chars || !beginsWithASCII(s) { // the call would take longer than the rest
+			n = t.first(s)
+		}
 		if tok := s[:n]; (t.Chars || strings.TrimSpace(tok) != "") && !f(tok) {
 			return
 		}
@@ -137,10 +140,13 @@ func extends(r rune) bool {
 	return r >= 0x0300 && (unicode.IsMark(r) || r == noJoiner || r == joiner || firstTone <= r && r <= lastTone)
 }
 
+// beginsWithASCII reports whether the first two bytes of s are ASCII, so that the first is a whole character.
+func beginsWithASCII(s string) bool { return len(s) > 1 && s[0]|s[1] < utf8.RuneSelf }
+
 // character returns the length of the first character of s as a reader sees it: with its
 // accents, or an emoji with all that varies it.
 func character(s string) int {
-	if len(s) > 1 && s[0] < utf8.RuneSelf && s[1] < utf8.RuneSelf {
+	if beginsWithASCII(s) {
 		return 1
 	}
 	first, i := utf8.DecodeRuneInString(s)

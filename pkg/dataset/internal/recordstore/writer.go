@@ -64,6 +64,9 @@ func (s *Writer) Write(b []byte) (int, error) {
 		if s.buf == nil && s.Expect <= s.store.Limit {
 			s.buf = make([]byte, 0, s.Expect)
 		}
+		if need := int64(len(s.buf) + len(b)); need > int64(cap(s.buf)) { // append adds only a quarter, and would copy each byte four times
+			s.buf = append(make([]byte, 0, need+min(need, s.store.Limit)), s.buf...)
+		}
 		s.buf = append(s.buf, b...)
 		return len(b), nil
 	}
