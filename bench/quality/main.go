@@ -48,7 +48,7 @@ func (o *options) addFlags() {
 	flag.IntVar(&o.threads, "threads", 0, "train: threads of the worker (default: all cores)")
 	flag.StringVar(&o.python, "python", "python3", "time: a Python with torch, transformers and peft")
 	flag.StringVar(&o.programs, "programs", "", "time: only lockstep, or only ddp")
-	flag.Float64Var(&o.seconds, "seconds", 14, "time: about the CPU seconds of the steps of a cell")
+	flag.Float64Var(&o.seconds, "seconds", 50, "time: about the CPU seconds of the steps of a cell")
 	flag.DurationVar(&o.timeout, "timeout", 20*time.Minute, "time: a cell fails after this long")
 	flag.BoolVar(&o.again, "again", false, "time: also measure the cells that have a timing; the runs of one commit give medians")
 	flag.StringVar(&o.page, "page", "bench/results/scaling.md", "report: the file for the tables")

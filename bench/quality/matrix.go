@@ -159,7 +159,7 @@ func (m *matrix) measure(ctx context.Context, p plans, j *prepare.Job, c cell) {
 	name, began := fmt.Sprintf("%s: %s on %d", t.About, strings.TrimSpace(c.Program+" "+c.Hook), c.Workers), time.Now()
 	ctx, cancel := context.WithTimeout(ctx, m.timeout)
 	defer cancel()
-	t, err := m.median(ctx, p, j, t)
+	t, err := m.run(ctx, p, j, t)
 	if err == nil {
 		log.Printf("%s: %.4g records/s; took %.0f s", name, float64(j.Spec.GlobalBatch)/t.Step, time.Since(began).Seconds())
 		err = m.kept.add(t)
@@ -171,11 +171,8 @@ func (m *matrix) measure(ctx context.Context, p plans, j *prepare.Job, c cell) {
 	}
 }
 
-// baselineRuns is the number of runs of the one-machine jobs, on which all ratios depend.
-const baselineRuns = 3
-
-// median measures the cell of t, and returns the run with the median step.
-func (m *matrix) median(ctx context.Context, p plans, j *prepare.Job, t timing) (_ timing, err error) {
+// run measures the cell of t once.
+func (m *matrix) run(ctx context.Context, p plans, j *prepare.Job, t timing) (_ timing, err error) {
 	if t.Workers > j.Spec.Lanes {
 		return t, fmt.Errorf("the plan has only %d lanes", j.Spec.Lanes)
 	}
@@ -191,17 +188,8 @@ func (m *matrix) median(ctx context.Context, p plans, j *prepare.Job, t timing) 
 			return t, err
 		}
 	}
-	runs := []timing{t}
-	if j == p.one || j == p.muon {
-		runs = slices.Repeat(runs, baselineRuns)
-	}
-	for i := range runs {
-		if err := m.fill(ctx, s, &runs[i]); err != nil {
-			return t, err
-		}
-	}
-	slices.SortFunc(runs, func(a, b timing) int { return cmp.Compare(a.Step, b.Step) })
-	return runs[len(runs)/2], nil
+	err = m.fill(ctx, s, &t)
+	return t, err
 }
 
 // fill measures the cell of t on the test bed.

@@ -22,7 +22,7 @@ The quality is the test result, and in brackets its difference from the baseline
 const stepHeading = `
 ## Steps
 
-A steady step in milliseconds, as the test bed shows it and with the serial code, which dilation hides. Times are medians of the runs; a run of a baseline is itself the median of three. Threads is the factor by which that lengthens computing.
+A steady step in milliseconds, as the test bed shows it and with the serial code, which dilation hides. Threads is the factor by which that lengthens computing. Times are medians of the runs.
 The speedup is over the faster of the rows with one machine. Link is the fraction of 1 Gbit/s that a worker sends while its ring is busy; it is an upper bound, because a message may still travel between two sums.
 Ring CPU is the part of the step with serial code that is due to the ring's one thread, for packing, TLS and TCP.
 
