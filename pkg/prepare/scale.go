@@ -174,8 +174,24 @@ func (j *Job) ScaleNote() string {
 	if c.base.normalizesBatch() && !j.normalizesBatch() {
 		chosen = append(chosen, "batch_norm over each lane")
 	}
-	return fmt.Sprintf("scale: on %s (scale.cores: %d, %s), an estimated %.1f times as fast as the one-machine job, with %s",
-		machines(c.machines), s.Scale.Cores, bitrate.Rate(s.Scale.BitsPerSecond), c.speedup, strings.Join(chosen, ", "))
+	return fmt.Sprintf("scale: on %s (scale.cores: %d, %s), an estimated %.1f times as fast as the one-machine job%s, with %s",
+		machines(c.machines), s.Scale.Cores, bitrate.Rate(s.Scale.BitsPerSecond), c.speedup, c.muonNote(), strings.Join(chosen, ", "))
+}
+
+// muonNote names the part of the speed-up that needs no cluster, if there is one.
+func (c *choice) muonNote() string {
+	if c.muonSpeedup < minGain || c.machines == 1 {
+		return ""
+	}
+	return fmt.Sprintf(" (%.1f by Muon alone)", c.muonSpeedup)
+}
+
+// caveat follows the speed-up of a choice that is only suggested.
+func (c *choice) caveat() string {
+	if c.qualityRisk() != "" {
+		return ", at a risk to the quality"
+	}
+	return c.muonNote()
 }
 
 // changedFields returns those of some fields that a plan has changed, each with its new value.
@@ -201,8 +217,9 @@ func (j *Job) scaleWarnings() []dataset.Warning {
 	case c.adjusted != nil && s.Machines == 1:
 		return nil
 	case c.adjusted != nil:
-		why = fmt.Sprintf("the settings that the job names limit it; with adjust: [%s] in scale, %s would be an estimated %.1f times as fast as one: repeat the command with `--machines %d --adjust`",
-			strings.Join(job.AdjustableSettings(), ", "), machines(c.adjusted.machines), c.adjusted.speedup, s.Machines)
+		why = fmt.Sprintf("the settings that the job names limit it; with adjust: [%s] in scale, %s would be an estimated %.1f times as fast as the one-machine job%s: "+
+			"repeat the command with `--machines %d --adjust`",
+			strings.Join(job.AdjustableSettings(), ", "), machines(c.adjusted.machines), c.adjusted.speedup, c.adjusted.caveat(), s.Machines)
 	case c.machines < s.Machines:
 		steps, _ := c.base.Length()
 		why = fmt.Sprintf("for more, the links (%s, latency %s) are too slow or the data are too few: the one-machine job has %d steps of %s, and a larger batch would need more epochs than it saves time",

@@ -72,6 +72,16 @@ func TestScaleCarriesSettingsOverToMuon(t *testing.T) {
 	}
 }
 
+func TestScaleNamesTheGainOfMuonApart(t *testing.T) {
+	root := textRoot(t)
+	for scale, want := range map[string]bool{oneMachine: false, "scale={machines: 4, cores: 1, network: 10Gbit}": true} {
+		note := resolveScaled(t, root, decodeScaled(t, nextCharacter, scale, adjustMuon, tunedAdamW)).ScaleNote()
+		if !strings.Contains(note, "optimizer muon") || strings.Contains(note, "by Muon alone") != want {
+			t.Error(note)
+		}
+	}
+}
+
 func TestScaleAddsLocalStepsOnlyToMuon(t *testing.T) {
 	tier.From(t, tier.CI)
 	root := textRoot(t)

@@ -77,13 +77,27 @@ func (p *planner) fineTunes() bool {
 	return slices.ContainsFunc(p.base.Spec.Pretrained, func(m job.Pretrained) bool { return m.Mode != pretrained.Frozen })
 }
 
-// qualityWarnings says what a plan risks, if plans of its kind have missed the quality.
+// qualityRisk says what the batch of a choice risks, if plans of its kind have missed the quality or were never compared; otherwise "".
+func (c *choice) qualityRisk() string {
+	from, to := c.base.Spec.GlobalBatch, c.job.Spec.GlobalBatch
+	has := func(mode pretrained.Mode) bool {
+		return slices.ContainsFunc(c.job.Spec.Pretrained, func(m job.Pretrained) bool { return m.Mode == mode })
+	}
+	switch raises := fmt.Sprintf("it raises global_batch from %d to %d", from, to); {
+	case has(pretrained.Full) && to > from:
+		return raises + ", which in full fine-tuning has cost up to 3 points of accuracy or F1, and raised the loss by 40 %"
+	case has(pretrained.LoRA) && to > 2*from:
+		return raises + ", and LoRA is known to keep its quality only up to twice the batch"
+	}
+	return ""
+}
+
+// qualityWarnings says what a plan risks.
 func (j *Job) qualityWarnings() []dataset.Warning {
 	c := j.choice
-	full := slices.ContainsFunc(j.Spec.Pretrained, func(m job.Pretrained) bool { return m.Mode == pretrained.Full })
-	if c == nil || !full || j.Spec.GlobalBatch <= c.base.Spec.GlobalBatch {
+	if c == nil || c.qualityRisk() == "" {
 		return nil
 	}
-	return []dataset.Warning{{Field: "scale", Message: fmt.Sprintf("may lose quality: it raises global_batch from %d to %d, which in full fine-tuning has cost up to "+
-		"3 points of accuracy or F1, and raised the loss by 40 %%; to keep the batch, set global_batch: %[1]d and leave it out of scale.adjust", c.base.Spec.GlobalBatch, j.Spec.GlobalBatch)}}
+	return []dataset.Warning{{Field: "scale", Message: fmt.Sprintf("may lose quality: %s; to keep the batch, set global_batch: %d and leave it out of scale.adjust",
+		c.qualityRisk(), c.base.Spec.GlobalBatch)}}
 }

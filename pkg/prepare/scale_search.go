@@ -40,6 +40,8 @@ type choice struct {
 	variant
 	job, base        *Job
 	seconds, speedup float64
+	// muonSpeedup is the speed-up on one machine, if the choice switches to Muon.
+	muonSpeedup float64
 	// adjusted is a much faster choice that changes the named settings too; nil if there is none.
 	adjusted *choice
 	named    []string
@@ -92,7 +94,9 @@ func (p *planner) best() choice {
 	if muon, ok := p.withMuon(); ok {
 		alone := muon.bestGrowth(variant{machines: 1, lanes: p.base.Spec.Lanes})
 		if c := muon.bestMachines(alone); c.job != nil && c.beats(best) {
-			best = c
+			if best = c; alone.job != nil {
+				best.muonSpeedup = one.seconds / alone.seconds
+			}
 		}
 	}
 	best.base, best.speedup = p.base, one.seconds/best.seconds

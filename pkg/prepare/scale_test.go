@@ -56,12 +56,20 @@ func slowestOfEight() float64 {
 	return step.Seconds() / step.Compute
 }
 
-func TestScaleWarnsOfFullFineTuningWithALargerBatch(t *testing.T) {
+func TestScaleWarnsOfFineTuningWithALargerBatch(t *testing.T) {
 	root := scaleRoot(t)
-	for set, want := range map[string]bool{"seed=1": true, "global_batch=32": false} {
-		j := resolveScaled(t, root, decodeScaled(t, sizedJobs()["texts"]+"epochs: 2000\n", "scale={machines: 8, cores: 1, network: 10Gbit, latency: 0s}", set))
-		if notes := strings.Join(j.Notes(), "\n"); strings.Contains(notes, "may lose quality") != want {
-			t.Errorf("%s: %s", set, notes)
+	for set, want := range map[string]string{
+		"seed=1":          "may lose quality",
+		"global_batch=32": "at a risk to the quality", // of the advice to adjust the batch
+		"model.mode=lora global_batch=32 scale.adjust=[global_batch,epochs]":  "may lose quality",
+		"model.mode=lora global_batch=256 scale.adjust=[global_batch,epochs]": "", // the data allow only twice that
+	} {
+		sets := append([]string{"scale={machines: 8, cores: 1, network: 10Gbit, latency: 0s}"}, strings.Fields(set)...)
+		notes := strings.Join(resolveScaled(t, root, decodeScaled(t, sizedJobs()["texts"]+"epochs: 2000\n", sets...)).Notes(), "\n")
+		for _, risk := range []string{"may lose quality", "at a risk to the quality"} {
+			if strings.Contains(notes, risk) != (risk == want) {
+				t.Errorf("%s: want %q in: %s", set, want, notes)
+			}
 		}
 	}
 }
