@@ -89,6 +89,11 @@ func TestRunsOfTheLastCommitGiveMedians(t *testing.T) {
 	if got := kept.median(kept.all[0]); got.Step != 2 || got.Start != 5 || got.runs != 3 {
 		t.Errorf("%+v", got)
 	}
+	edited := timing{Commit: "new with uncommitted changes"}
+	kept.put(edited)
+	if kept.put(edited); kept.median(edited).runs != 1 {
+		t.Error("runs of code that may differ give a median")
+	}
 }
 
 func TestTables(t *testing.T) {

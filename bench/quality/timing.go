@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"os"
 	"slices"
+	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/bench"
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
@@ -116,8 +117,9 @@ func readTimings(file string) (*timings, error) {
 }
 
 func (k *timings) put(t timing) {
+	unknownCode := t.Commit == "unknown" || strings.HasSuffix(t.Commit, "uncommitted changes")
 	outdated := func(old timing) bool {
-		return old.cell == t.cell && (old.Commit != t.Commit || old.CPU != t.CPU || old.Steps != t.Steps)
+		return old.cell == t.cell && (unknownCode || old.Commit != t.Commit || old.CPU != t.CPU || old.Steps != t.Steps)
 	}
 	k.all = append(slices.DeleteFunc(k.all, outdated), t)
 }
