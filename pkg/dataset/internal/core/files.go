@@ -99,7 +99,7 @@ func splitFields(keys ...string) []nn.Field {
 		{Name: "under", Type: nn.TypeText, Summary: "the folder within path that holds a folder for each class; by default path itself"},
 		{Name: "images", Type: nn.TypeText, Summary: "the file of images"},
 		{Name: "labels", Type: nn.TypeText, Summary: "the file of labels; none for records without a target"},
-		{Name: "skip", Type: nn.TypeInteger, Default: 0, Min: Bound(0), Max: Bound(1e12), Summary: "leaves out this many records at the beginning"},
+		{Name: "skip", Type: nn.TypeInteger, Default: 0, Min: Bound(0), Max: Bound(1e12), Summary: "leaves out this many records at the beginning; skip and take count characters in a running text"},
 		{Name: "take", Type: nn.TypeInteger, Default: 0, Min: Bound(0), Max: Bound(1e12), Summary: "uses at most this many records after those skipped; 0 uses all"},
 		{Name: "fraction", Type: nn.TypeNumber, Above: Bound(0), Below: Bound(1),
 			Summary: "holds out this fraction of the training records, instead of reading other files"},

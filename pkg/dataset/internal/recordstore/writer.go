@@ -2,6 +2,7 @@ package recordstore
 
 import (
 	"bufio"
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -102,6 +103,9 @@ func (s *Writer) failed(err error) error {
 func (s *Writer) Finish() (Column, error) {
 	p := Column{Name: s.name, Stride: s.stride, Mem: s.buf}
 	if s.f == nil {
+		if cap(s.buf) > len(s.buf)+len(s.buf)/4 { // Limit does not count spare room
+			p.Mem = bytes.Clone(s.buf)
+		}
 		return p, nil
 	}
 	if err := s.w.Flush(); err != nil {
