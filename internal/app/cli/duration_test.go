@@ -2,6 +2,7 @@ package cli
 
 import (
 	"encoding/json"
+	"strings"
 	"testing"
 
 	"github.com/lockstep-ml/lockstep/internal/app/estimate"
@@ -20,5 +21,20 @@ func TestValidatePredictsTheDuration(t *testing.T) {
 		if e.Seconds < 948*e.StepSeconds || e.StepSeconds <= 0 || e.Machines == 32 && e.Limit == "" { // it has 8 lanes
 			t.Errorf("%+v", e)
 		}
+	}
+}
+
+func TestValidatePredictsThePlannedCluster(t *testing.T) {
+	const file = "../../../examples/digits/job.yaml"
+	out, err := typed(t, "validate", "--json", file, "--machines", "4", "--network", "100Mbit")
+	var got struct{ Duration estimate.Report }
+	if err == nil {
+		err = json.Unmarshal([]byte(out), &got)
+	}
+	if all := got.Duration.Estimates; err != nil || len(all) != 6 || all[5].Machines != 4 || all[5].LinkGbit != 0.1 || all[5].Seconds <= 0 {
+		t.Errorf("%v\n%s", err, out)
+	}
+	if _, err := typed(t, "validate", file, "--machines", "4", "--network", "100"); err == nil || !strings.Contains(err.Error(), "add a unit") {
+		t.Errorf("a rate without a unit: %v", err)
 	}
 }

@@ -27,7 +27,7 @@ type Report struct {
 	Timed bool `json:"timed"`
 	// AtMost means that early stopping may end the job sooner.
 	AtMost bool `json:"at_most"`
-	// Estimates begins with this machine.
+	// Estimates begins with this machine, and includes the machines and links of the field scale.
 	Estimates []Estimate `json:"estimates"`
 	// Int8 or Mixed says why the job should set that precision, if it should.
 	Int8  string `json:"int8,omitempty"`
@@ -69,6 +69,16 @@ func Duration(ctx context.Context, j *prepare.Job, workers int) (*Report, error)
 	for _, machines := range []int{8, 32} {
 		for _, link := range Links() {
 			r.Estimates = append(r.Estimates, m.cluster(j.Spec, c, machines, link))
+		}
+	}
+	if s := j.Spec.Scale; s != nil && s.Machines > 1 {
+		link := cost.Link{BitsPerSecond: float64(s.BitsPerSecond), Latency: s.Latency}
+		planned := m.cluster(j.Spec, c, s.Machines, link)
+		// It replaces a row that differs at most in its latency, which would look the same.
+		if i := slices.IndexFunc(r.Estimates, func(e Estimate) bool { return e.Machines == s.Machines && e.LinkGbit == planned.LinkGbit }); i >= 0 {
+			r.Estimates[i] = planned
+		} else {
+			r.Estimates = append(r.Estimates, planned)
 		}
 	}
 	for i := range r.Estimates {

@@ -72,7 +72,7 @@ func (t *Target) Size(ctx context.Context, f *jobfile.File, spec *job.Spec, root
 	}
 	ctx, end := display.Reading(ctx, t.Log)
 	defer end()
-	if len(spec.Pretrained) > 0 || f.Completed || spec.Scale != nil { // here, mistakes have their lines in the job file
+	if resolvesFirst(f, spec) { // here, mistakes have their lines in the job file
 		if resolved, err = prepare.Resolve(ctx, spec, root); err != nil {
 			return nil, usererr.Usage(err)
 		}
@@ -88,6 +88,19 @@ func (t *Target) Size(ctx context.Context, f *jobfile.File, spec *job.Spec, root
 		}
 	}
 	return resolved, err
+}
+
+// resolvesFirst reports whether Size reads the data of a job, however large they are.
+func resolvesFirst(f *jobfile.File, spec *job.Spec) bool {
+	return len(spec.Pretrained) > 0 || f.Completed || spec.Scale != nil
+}
+
+// PredictWorkers returns the number of workers that Size chooses by default for j, the job of f.
+func PredictWorkers(ctx context.Context, f *jobfile.File, j *prepare.Job) int {
+	if resolvesFirst(f, j.Spec) || filesWithin(ctx, j.Spec, j.Root, maxSizingBytes) {
+		return FastestWorkers(ctx, j.Spec, j.Root, 0, j)
+	}
+	return FastestWorkers(ctx, j.Spec, j.Root, 0, nil)
 }
 
 // CountWorkers chooses the number of workers of a temporary cluster, unless the user has, and their

@@ -53,23 +53,26 @@ func FastestWorkers(ctx context.Context, spec *job.Spec, root string, threads in
 // smallStep stands for the cost of a job whose data were not read.
 func smallStep(lanes int) cost.Job { return cost.Job{Lanes: lanes, Forward: 1e9, Kernels: 200} }
 
-// prepareSmall fits the network to the data. It returns nil if the job's files exceed maxBytes.
+// prepareSmall fits the network to the data. It returns nil if the job's files are missing or exceed maxBytes.
 func prepareSmall(ctx context.Context, spec *job.Spec, root string, maxBytes int64) (_ *prepare.Job, err error) {
 	defer panics.Catch(&err)
-	files, err := jobfile.LocalFiles(ctx, spec, root)
-	if err != nil {
-		return nil, err
-	}
-	for _, file := range files {
-		info, err := os.Stat(file)
-		if err != nil {
-			return nil, err
-		}
-		if maxBytes -= info.Size(); maxBytes < 0 {
-			return nil, nil
-		}
+	if !filesWithin(ctx, spec, root, maxBytes) {
+		return nil, nil
 	}
 	return prepare.Outline(ctx, spec, root)
+}
+
+// filesWithin reports whether the files of a job exist, and have at most maxBytes together.
+func filesWithin(ctx context.Context, spec *job.Spec, root string, maxBytes int64) bool {
+	files, err := jobfile.LocalFiles(ctx, spec, root)
+	for _, file := range files {
+		info, err := os.Stat(file)
+		if err != nil || info.Size() > maxBytes {
+			return false
+		}
+		maxBytes -= info.Size()
+	}
+	return err == nil
 }
 
 // workersPay reports whether every worker has enough to compute, and whether their networks

@@ -1,11 +1,15 @@
 package runner
 
 import (
+	"bytes"
+	"io"
 	"os"
+	"path/filepath"
 	"runtime"
 	"strconv"
 	"testing"
 
+	"github.com/lockstep-ml/lockstep/internal/app/jobfile"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 )
 
@@ -62,6 +66,34 @@ func TestLargeStepsShareOneCopyOfTheWeights(t *testing.T) {
 		setCores(t, c.cores)
 		if got := FastestWorkers(t.Context(), spec, dir, c.threads, j); got != c.want {
 			t.Errorf("%+v: %d workers", c, got)
+		}
+	}
+}
+
+func TestPredictedWorkersAreThoseOfTrain(t *testing.T) {
+	setCores(t, 8)
+	root := t.TempDir()
+	file := filepath.Join(root, "a.txt")
+	if err := os.WriteFile(file, bytes.Repeat([]byte("some words\n"), 20000), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	spec, err := job.Decode("job.yaml", []byte("name: a\ndata: {format: text, train: a.txt}\nmodel: [{embedding: 64}, {gru: 64}, dense]\n"+
+		"loss: cross_entropy\noptimizer: adam\nepochs: 1\nglobal_batch: 64\nlanes: 8\n"), nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	j, err := prepareSmall(t.Context(), spec, root, maxSizingBytes)
+	if j == nil {
+		t.Fatal(err)
+	}
+	for _, want := range []int{8, 2} {
+		run, f := Target{ChooseWorkers: true, Log: io.Discard}, &jobfile.File{}
+		_, err := run.Size(t.Context(), f, spec, root)
+		if got := PredictWorkers(t.Context(), f, j); err != nil || got != want || run.Local.Workers != want {
+			t.Errorf("%d workers are predicted and %d train, want %d: %v", got, run.Local.Workers, want, err)
+		}
+		if err := os.Truncate(file, maxSizingBytes+1); err != nil {
+			t.Fatal(err)
 		}
 	}
 }

@@ -52,7 +52,12 @@ func scale(flags *pflag.FlagSet) {
 		return errors.Join(all.Set("scale."+field+"="+value), all.Set("scale.planned=null")) // a resolved job is planned again
 	}
 	add := func(name, field, usage string) {
-		flags.Func(name, usage, func(value string) error { return set(field, value) })
+		flags.Func(name, usage, func(value string) error {
+			if _, err := strconv.ParseFloat(value, 64); err == nil && field != "machines" {
+				return errors.New("add a unit, as in --network 100Mbit or --network-latency 50ms")
+			}
+			return set(field, value)
+		})
 	}
 	adjustable := strings.Join(job.AdjustableSettings(), ", ")
 	flags.BoolFunc("adjust", "with --machines: let the plan change these settings even if the job names them: "+adjustable, func(value string) error {

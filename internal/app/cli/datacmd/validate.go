@@ -35,8 +35,9 @@ memory that a worker needs. A job with scale is printed with the settings that
 were chosen for its machines.
 
 The duration of training is estimated for this machine, and for 8 and 32 like it
-with links of 1 and 10 Gbit/s, with the setting that limits the speedup. For that,
-a few steps are timed, which takes up to some seconds.
+with links of 1 and 10 Gbit/s, and for the machines and links of a plan, with the
+setting that limits the speedup. For that, a few steps are timed, which takes up
+to some seconds.
 
 With --gradients, nothing is timed. One step is computed in this process instead, on
 the first global_batch training records, without shuffling or augmentation. The
@@ -66,7 +67,7 @@ func NewValidate(r job.Reader) *cobra.Command {
 			if err == nil && gradients != "" {
 				err = writeGradients(ctx, f.Path, c.Job, gradients)
 			} else if err == nil && (asJSON || !resolved) {
-				c.Duration, err = estimate.Duration(ctx, c.Job, runner.FastestWorkers(ctx, c.Spec, c.Root, 0, c.Job))
+				c.Duration, err = estimate.Duration(ctx, c.Job, runner.PredictWorkers(ctx, &f, c.Job))
 			}
 			end()
 			err = f.WithoutPlaces(err)
