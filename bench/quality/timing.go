@@ -95,6 +95,7 @@ func (t timing) seconds(steps int, verify float64, cores int) float64 {
 func (t timing) utilization() float64 { return 8 * t.Bytes / t.Ring / linkRate }
 
 // timings are those in a file of JSON lines. Of several for one cell, those count that have the commit, CPU and steps of the last.
+// Of uncommitted code, only the last counts.
 type timings struct {
 	file string
 	all  []timing

@@ -262,6 +262,10 @@ func (j *Job) SuggestScale(given *job.Spec, cluster *job.Scale) []string {
 	if now < muchSooner*c.seconds {
 		return nil
 	}
-	return []string{fmt.Sprintf("this cluster would finish an estimated %.1f times sooner with --set 'scale={machines: %d, network: %s, cores: %d%s}', which changes the result",
-		now/c.seconds, c.machines, bitrate.Rate(s.BitsPerSecond), s.Cores, adjust)}
+	effect := "changes the result"
+	if c.qualityRisk() != "" {
+		effect += " and may lose quality"
+	}
+	return []string{fmt.Sprintf("this cluster would finish an estimated %.1f times sooner with --set 'scale={machines: %d, network: %s, cores: %d%s}', which %s",
+		now/c.seconds, c.machines, bitrate.Rate(s.BitsPerSecond), s.Cores, adjust, effect)}
 }

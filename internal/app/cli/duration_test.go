@@ -26,12 +26,12 @@ func TestValidatePredictsTheDuration(t *testing.T) {
 
 func TestValidatePredictsThePlannedCluster(t *testing.T) {
 	const file = "../../../examples/digits/job.yaml"
-	out, err := typed(t, "validate", "--json", file, "--machines", "4", "--network", "100Mbit")
+	out, err := typed(t, "validate", "--json", file, "--machines", "4", "--network", "100Mbit", "--network-latency", "25ms")
 	var got struct{ Duration estimate.Report }
 	if err == nil {
 		err = json.Unmarshal([]byte(out), &got)
 	}
-	if all := got.Duration.Estimates; err != nil || len(all) != 6 || all[5].Machines != 4 || all[5].LinkGbit != 0.1 || all[5].Seconds <= 0 {
+	if all := got.Duration.Estimates; err != nil || len(all) != 6 || all[5].Machines != 4 || all[5].LinkGbit != 0.1 || all[5].Latency != "25ms" || all[5].Seconds <= 0 {
 		t.Errorf("%v\n%s", err, out)
 	}
 	if _, err := typed(t, "validate", file, "--machines", "4", "--network", "100"); err == nil || !strings.Contains(err.Error(), "add a unit") {

@@ -39,6 +39,8 @@ type Estimate struct {
 	Machines int `json:"machines"`
 	// LinkGbit is the rate of the links between them, in Gbit/s; 0 for one machine.
 	LinkGbit float64 `json:"link_gbit"`
+	// Latency is their one-way delay, such as 25ms, in the estimate that the field scale adds.
+	Latency string `json:"latency,omitempty"`
 	// Workers is the number that train: on a cluster, one on each machine that the scheduler gives the job in the end.
 	// It is 0 if the job does not fit into the memory of the machines.
 	Workers int `json:"workers"`
@@ -66,18 +68,17 @@ func Duration(ctx context.Context, j *prepare.Job, workers int) (*Report, error)
 	c, timed := m.Cost(ctx, j)
 	r := &Report{Timed: timed, AtMost: j.Spec.Net.EarlyStop != nil}
 	r.Estimates = []Estimate{m.local(c, workers)}
-	for _, machines := range []int{8, 32} {
+	sizes := []int{8, 32}
+	for _, machines := range sizes {
 		for _, link := range Links() {
 			r.Estimates = append(r.Estimates, m.cluster(j.Spec, c, machines, link))
 		}
 	}
 	if s := j.Spec.Scale; s != nil && s.Machines > 1 {
 		link := cost.Link{BitsPerSecond: float64(s.BitsPerSecond), Latency: s.Latency}
-		planned := m.cluster(j.Spec, c, s.Machines, link)
-		// It replaces a row that differs at most in its latency, which would look the same.
-		if i := slices.IndexFunc(r.Estimates, func(e Estimate) bool { return e.Machines == s.Machines && e.LinkGbit == planned.LinkGbit }); i >= 0 {
-			r.Estimates[i] = planned
-		} else {
+		if !slices.Contains(sizes, s.Machines) || !slices.Contains(Links(), link) {
+			planned := m.cluster(j.Spec, c, s.Machines, link)
+			planned.Latency = s.Latency.String()
 			r.Estimates = append(r.Estimates, planned)
 		}
 	}

@@ -28,6 +28,9 @@ func printDuration(out io.Writer, r *estimate.Report) error {
 		if e.Machines > 1 {
 			row[0], row[1] = fmt.Sprint(e.Machines, " like it"), fmt.Sprint(e.LinkGbit, " Gbit/s")
 		}
+		if e.Latency != "" {
+			row[1] += ", " + e.Latency
+		}
 		if e.Workers == 0 {
 			row[2], row[3] = "-", "too little memory"
 		}
