@@ -1,6 +1,7 @@
 package recordstore
 
 import (
+	"bytes"
 	"testing"
 
 	"github.com/lockstep-ml/lockstep/pkg/shard"
@@ -28,6 +29,25 @@ func TestFillUsesTheExpectedSize(t *testing.T) {
 		}
 		if err := table.Close(); err != nil {
 			t.Error(err)
+		}
+	}
+}
+
+func TestColumnOfUnknownSizeStaysWithinTheLimit(t *testing.T) {
+	const limit = 1000
+	for _, size := range []int{1, 300, 520, limit} {
+		w := (&Store{Spill: t.TempDir(), Limit: limit}).NewWriter("t", 0, shard.Plane{Type: shard.U8, Count: 1})
+		want := make([]byte, size)
+		for i := range want {
+			want[i] = byte(i)
+			if _, err := w.Write(want[i : i+1]); err != nil || cap(w.buf) > limit {
+				t.Fatalf("byte %d: %d bytes of memory, %v", i, cap(w.buf), err)
+			}
+		}
+		const smallestAllocation = 8
+		c, err := w.Finish()
+		if err != nil || !bytes.Equal(c.Mem, want) || cap(c.Mem) > max(size+size/4, smallestAllocation) {
+			t.Errorf("%d bytes: got %d in %d bytes of memory, %v", size, len(c.Mem), cap(c.Mem), err)
 		}
 	}
 }
