@@ -160,8 +160,10 @@ func (j *Job) ScaleNote() string {
 		return ""
 	}
 	steps, _ := j.Length()
+	epochs := float64(steps) / float64(j.StepsPerEpoch())
+	digits := max(3, len(fmt.Sprintf("%.0f", epochs))) // fewer would print an exponent
 	chosen := []string{fmt.Sprint("global_batch ", s.GlobalBatch), fmt.Sprint("lanes ", s.Lanes), fmt.Sprint("lr ", learningRate(s.Net.Optimizer)),
-		fmt.Sprintf("%d steps (%.3g epochs)", steps, float64(steps)/float64(j.StepsPerEpoch())), fmt.Sprint("warmup ", int(number("schedule", s.Net.Schedule, "warmup"))),
+		fmt.Sprintf("%d steps (%.*g epochs)", steps, digits, epochs), fmt.Sprint("warmup ", int(number("schedule", s.Net.Schedule, "warmup"))),
 		fmt.Sprintf("gradients int%d", cmp.Or(s.Net.GradientBits, 32))}
 	if kind := s.Net.Optimizer.Kind; kind != c.base.Spec.Net.Optimizer.Kind {
 		chosen = slices.Insert(chosen, 0, "optimizer "+kind)

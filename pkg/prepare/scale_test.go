@@ -74,6 +74,27 @@ func TestScaleWarnsOfFineTuningWithALargerBatch(t *testing.T) {
 	}
 }
 
+func TestSuggestedScaleNamesItsRisk(t *testing.T) {
+	tier.From(t, tier.CI)
+	root := scaleRoot(t)
+	// With short texts the tiny encoder would gain nothing from more machines.
+	hubtest.Write(t, root, "texts.csv", strings.ReplaceAll(hubtest.Texts(4000), " ", strings.Repeat(" the ", 20)))
+	for text, risky := range map[string]bool{tunedLayers: false, sizedJobs()["texts"] + "epochs: 2000\nglobal_batch: 32\n": true} {
+		spec := decodeScaled(t, text)
+		notes := resolveScaled(t, root, spec).SuggestScale(spec, &job.Scale{Machines: 8, Cores: 1, BitsPerSecond: 10e9})
+		if len(notes) != 1 || strings.Contains(notes[0], "may lose quality") != risky {
+			t.Errorf("want a risk: %t; got %q for\n%s", risky, notes, text)
+		}
+	}
+}
+
+func TestScaleNoteWritesOutManyEpochs(t *testing.T) {
+	note := resolveScaled(t, scaleRoot(t), decodeScaled(t, tunedLayers, eight, adjustAll)).ScaleNote()
+	if !regexp.MustCompile(`\(\d{4} epochs\)`).MatchString(note) {
+		t.Error(note)
+	}
+}
+
 func TestScalePlansEveryKindOfJob(t *testing.T) {
 	root := scaleRoot(t)
 	for kind, text := range tier.SampleKeys(t, tier.CI, 3, map[string]string{
