@@ -86,7 +86,7 @@ func linksOf(workers []Worker) links {
 	for i, a := range workers {
 		l[i] = make([]float64, len(workers))
 		for k, b := range workers[:i] {
-			took := max(a.Probes[b.ID], b.Probes[a.ID])
+			took := max(probeTime(a, b), probeTime(b, a))
 			if took > 0 {
 				known = append(known, max(1, took.Seconds()/minProbeTime.Seconds()))
 				l[i][k], l[k][i] = known[len(known)-1], known[len(known)-1]
@@ -107,6 +107,16 @@ func linksOf(workers []Worker) links {
 		}
 	}
 	return l
+}
+
+// probeTime returns the time of a probe, or 0 if it is unknown. A probe into a NAT includes the wait for the call
+// back, which a ring has only once. So it counts only if it stands out from the probe in the other direction.
+func probeTime(from, to Worker) time.Duration {
+	took, back := from.Probes[to.ID], to.Probes[from.ID]
+	if from.Origin == "" && to.Origin != "" && (back == 0 || took < slowLink*back) {
+		return 0
+	}
+	return took
 }
 
 // ranks returns the order in which the workers were given.

@@ -34,3 +34,35 @@ func TestUnreachableWorkersAreApart(t *testing.T) {
 		}
 	}
 }
+
+// The times are those of equal links with a round trip of 50 ms. Workers probe the next ones in the ring first.
+func TestCallingBackIsNoSlowLink(t *testing.T) {
+	const n, direct, calledBack, relay = 8, 170 * time.Millisecond, 400 * time.Millisecond, 550 * time.Millisecond
+	workers := make([]Worker, n)
+	for i := range workers {
+		if workers[i] = (Worker{ID: fmt.Sprint("w", i), Machine: fmt.Sprint("m", i), Probes: map[string]time.Duration{}}); i%2 == 1 {
+			workers[i].Origin = fmt.Sprint("192.0.2.", i)
+		}
+	}
+	reordered := func() bool {
+		return !slices.EqualFunc(ringOrder(workers), workers, func(a, b Worker) bool { return a.ID == b.ID })
+	}
+	for distance := 1; distance < n; distance++ {
+		for i, from := range workers {
+			switch to := workers[(i+distance)%n]; {
+			case to.Origin == "":
+				from.Probes[to.ID] = direct
+			case from.Origin == "":
+				from.Probes[to.ID] = calledBack
+			default:
+				from.Probes[to.ID] = relay
+			}
+			if reordered() {
+				t.Errorf("the order changes after %d probes of %s", distance, from.ID)
+			}
+		}
+	}
+	if workers[0].Probes["w1"] = 3 * time.Second; !reordered() {
+		t.Error("the ring keeps a link that is slow only into the NAT")
+	}
+}
