@@ -34,6 +34,12 @@ func TestValidatePredictsThePlannedCluster(t *testing.T) {
 	if all := got.Duration.Estimates; err != nil || len(all) != 6 || all[5].Machines != 4 || all[5].LinkGbit != 0.1 || all[5].Latency != "25ms" || all[5].Seconds <= 0 {
 		t.Errorf("%v\n%s", err, out)
 	}
+	for latency, rows := range map[string]int{"25ms": 1, "200µs": 0} { // the table always has the latter
+		out, err := typed(t, "validate", file, "--machines", "8", "--network-latency", latency)
+		if err != nil || strings.Count(out, "1 Gbit/s, "+latency) != rows {
+			t.Errorf("want %d rows with %s: %v\n%s", rows, latency, err, out)
+		}
+	}
 	if _, err := typed(t, "validate", file, "--machines", "4", "--network", "100"); err == nil || !strings.Contains(err.Error(), "add a unit") {
 		t.Errorf("a rate without a unit: %v", err)
 	}
