@@ -52,7 +52,7 @@ func main() {
 
 const heading = `
 The estimate of ` + "`lockstep validate`" + ` for this machine, against the wall time of one run of ` + "`lockstep train`" + ` with its default
-workers and threads. That includes reading the data, which the estimate leaves out. The jobs are in [bench/duration](../duration/main.go).
+workers and threads. That includes reading the data and calibrating MiniLM, which the estimate leaves out. The jobs are in [bench/duration](../duration/main.go).
 
 | job | steps | workers | method | validate takes, s | predicted, s | real, s | **predicted / real** |
 |---|---:|---:|---|---:|---:|---:|---:|

@@ -222,6 +222,7 @@ A coordinator and eight workers run in network namespaces, in real time, over th
 (MTU 9000), drops those that would queue for more than 100 ms, and drops connections to the workers behind NAT; it rewrites no address. The model
 still pauses instead of computing, so this checks the network side of the simulation, not the assumed speed of the machines.
 The load average is that of the whole machine, at the end of each run. Both sides gave the same hash.
+In so few steps the ranks have not yet grouped their buckets, so each bucket pays the latency of a whole all-reduce.
 
 | workers behind NAT | links | gradient | simulated | real | difference | load average |
 |---|---:|---:|---:|---:|---:|---:|
