@@ -12,11 +12,38 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 )
 
-// lastPlaces is the last result of withPlaces, for which every coordinator asks.
+// keptPlaces is the number of results in lastPlaces. The folds or trials of a command can end within moments.
+const keptPlaces = 16
+
+// lastPlaces holds the last results of withPlaces, for which the command and every coordinator ask.
 type lastPlaces struct {
-	turn          chan struct{} // is full while the fields below are read or made
+	turn    chan struct{} // is full while results are read or made
+	results []placed
+}
+
+type placed struct {
 	job           string
 	before, after []byte
+}
+
+// of returns what locate makes of a job's examination.
+func (p *lastPlaces) of(ctx context.Context, job string, examination []byte, locate func() ([]byte, error)) ([]byte, error) {
+	select {
+	case p.turn <- struct{}{}:
+		defer func() { <-p.turn }()
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+	for _, r := range p.results {
+		if r.job == job && bytes.Equal(r.before, examination) {
+			return r.after, nil
+		}
+	}
+	located, err := locate()
+	if err == nil {
+		p.results = append(p.results[max(0, len(p.results)+1-keptPlaces):], placed{job, examination, located})
+	}
+	return located, err
 }
 
 // withPlaces adds to an examination that a worker made from shards where its worst predictions are in the
@@ -28,22 +55,12 @@ func (l *leader) withPlaces(ctx context.Context, j *cluster.Job, examination []b
 	}
 	ctx, cancel := context.WithTimeout(ctx, loadTimeout)
 	defer cancel()
-	last := &l.places
-	select {
-	case last.turn <- struct{}{}:
-		defer func() { <-last.turn }()
-	case <-ctx.Done():
+	located, err := l.places.of(ctx, j.Key, examination, func() ([]byte, error) { return l.c.locate(ctx, j, examination) })
+	if err != nil {
+		l.log.Warn("cannot find the worst predictions in the data files", zap.String("job", j.ID), zap.Error(err))
 		return examination
 	}
-	if last.job != j.Key || !bytes.Equal(last.before, examination) {
-		located, err := l.c.locate(ctx, j, examination)
-		if err != nil {
-			l.log.Warn("cannot find the worst predictions in the data files", zap.String("job", j.ID), zap.Error(err))
-			return examination
-		}
-		last.job, last.before, last.after = j.Key, examination, located
-	}
-	return last.after
+	return located
 }
 
 func (c *Coordinator) locate(ctx context.Context, j *cluster.Job, examination []byte) ([]byte, error) {

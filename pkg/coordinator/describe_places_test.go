@@ -1,0 +1,26 @@
+package coordinator
+
+import (
+	"fmt"
+	"testing"
+)
+
+func TestPlacesOfRecentJobsAreFoundOnce(t *testing.T) {
+	places := lastPlaces{turn: make(chan struct{}, 1)}
+	ask := func(job int, examination string, wantSearch bool) {
+		t.Helper()
+		want, searched := fmt.Sprint(job, examination), false
+		got, err := places.of(t.Context(), fmt.Sprint(job), []byte(examination), func() ([]byte, error) {
+			searched = true
+			return []byte(want), nil
+		})
+		if err != nil || string(got) != want || searched != wantSearch {
+			t.Errorf("%s: got %q, %v; searched: %t", want, got, err, searched)
+		}
+	}
+	for i := range 2 * keptPlaces {
+		ask(i%keptPlaces, "a", i < keptPlaces)
+	}
+	ask(1, "b", true)
+	ask(0, "a", true) // the oldest has made room
+}
