@@ -2,6 +2,7 @@ package placement
 
 import (
 	"cmp"
+	"maps"
 	"math/bits"
 	"slices"
 	"time"
@@ -33,7 +34,7 @@ func ringOrder(workers []Worker) []Worker {
 	if plain = separateUnreachable(plain); len(plain) > maxOrderedRing {
 		return plain
 	}
-	l := linksOf(plain)
+	l := linksOf(withoutCallBacks(plain))
 	if l == nil {
 		return plain
 	}
@@ -75,6 +76,33 @@ func separateUnreachable(workers []Worker) []Worker {
 	return out
 }
 
+// withoutCallBacks returns the workers without their probes into a NAT, unless those stand out from the direct ones.
+// Such a probe includes the wait for the call back, which a ring has only once.
+func withoutCallBacks(workers []Worker) []Worker {
+	var direct []time.Duration
+	for _, from := range workers {
+		for _, to := range workers {
+			if took := from.Probes[to.ID]; took > 0 && to.Origin == "" {
+				direct = append(direct, took)
+			}
+		}
+	}
+	if len(direct) == 0 {
+		return workers
+	}
+	slices.Sort(direct)
+	workers = slices.Clone(workers)
+	for i, from := range workers {
+		workers[i].Probes = maps.Clone(from.Probes)
+		for _, to := range workers {
+			if from.Origin == "" && to.Origin != "" && from.Probes[to.ID] < slowLink*direct[len(direct)/2] {
+				delete(workers[i].Probes, to.ID)
+			}
+		}
+	}
+	return workers
+}
+
 // links holds how long a probe takes between every two of some workers, in multiples of minProbeTime.
 type links [][]float64
 
@@ -86,7 +114,7 @@ func linksOf(workers []Worker) links {
 	for i, a := range workers {
 		l[i] = make([]float64, len(workers))
 		for k, b := range workers[:i] {
-			took := max(probeTime(a, b), probeTime(b, a))
+			took := max(a.Probes[b.ID], b.Probes[a.ID])
 			if took > 0 {
 				known = append(known, max(1, took.Seconds()/minProbeTime.Seconds()))
 				l[i][k], l[k][i] = known[len(known)-1], known[len(known)-1]
@@ -107,16 +135,6 @@ func linksOf(workers []Worker) links {
 		}
 	}
 	return l
-}
-
-// probeTime returns the time of a probe, or 0 if it is unknown. A probe into a NAT includes the wait for the call
-// back, which a ring has only once. So it counts only if it stands out from the probe in the other direction.
-func probeTime(from, to Worker) time.Duration {
-	took, back := from.Probes[to.ID], to.Probes[from.ID]
-	if from.Origin == "" && to.Origin != "" && (back == 0 || took < slowLink*back) {
-		return 0
-	}
-	return took
 }
 
 // ranks returns the order in which the workers were given.

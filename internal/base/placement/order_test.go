@@ -6,6 +6,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/lockstep-ml/lockstep/internal/base/cost"
 )
 
 // Every arrangement of up to eight workers has as few links between unreachable ones as is possible, whatever
@@ -36,7 +38,7 @@ func TestUnreachableWorkersAreApart(t *testing.T) {
 }
 
 // The times are those of equal links with a round trip of 50 ms. Workers probe the next ones in the ring first.
-func TestCallingBackIsNoSlowLink(t *testing.T) {
+func TestOrderIgnoresTheWaitForCallBacks(t *testing.T) {
 	const n, direct, calledBack, relay = 8, 170 * time.Millisecond, 400 * time.Millisecond, 550 * time.Millisecond
 	workers := make([]Worker, n)
 	for i := range workers {
@@ -62,7 +64,25 @@ func TestCallingBackIsNoSlowLink(t *testing.T) {
 			}
 		}
 	}
+	delete(workers[1].Probes, "w0") // in a large ring no worker probes the one before it
 	if workers[0].Probes["w1"] = 3 * time.Second; !reordered() {
 		t.Error("the ring keeps a link that is slow only into the NAT")
+	}
+}
+
+func TestWorkerBehindNATWithBadLinksLeaves(t *testing.T) {
+	const n, timeout = 8, 3 * time.Second
+	ring := make([]Worker, n)
+	for i := range ring {
+		probes := map[string]time.Duration{"w0": timeout}
+		for k := 1; k < n; k++ {
+			probes[fmt.Sprint("w", k)] = 170 * time.Millisecond
+		}
+		ring[i] = Worker{ID: fmt.Sprint("w", i), Machine: fmt.Sprint("m", i), Capacity: n, Lanes: 1, Step: 20, Wait: 18, Tuning: true, Probes: probes}
+	}
+	ring[0].Origin, ring[0].Probes = "192.0.2.1", map[string]time.Duration{"w1": timeout} // then it rests for minutes
+	j, _ := (&Job{Limits: Limits{Lanes: n, Min: 1, Max: n}, Link: AssumedLink(cost.Plan{})}).Measure(ring)
+	if c := j.Review(ring, nil); c == nil || !slices.Equal(c.Leave, []string{"w0"}) {
+		t.Errorf("%+v", c)
 	}
 }
