@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"slices"
 
 	"go.uber.org/zap"
 
@@ -12,8 +13,9 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 )
 
-// keptPlaces is the number of results in lastPlaces. The folds or trials of a command can end within moments.
-const keptPlaces = 16
+// lastPlaces keeps keptPlaces results, because the folds or trials of a command can end within moments. Only
+// the last one may have more than keptPlacesBytes.
+const keptPlaces, keptPlacesBytes = 16, 2 << 20
 
 // lastPlaces holds the last results of withPlaces, for which the command and every coordinator ask.
 type lastPlaces struct {
@@ -41,7 +43,8 @@ func (p *lastPlaces) of(ctx context.Context, job string, examination []byte, loc
 	}
 	located, err := locate()
 	if err == nil {
-		p.results = append(p.results[max(0, len(p.results)+1-keptPlaces):], placed{job, examination, located})
+		small := slices.DeleteFunc(p.results, func(r placed) bool { return len(r.before)+len(r.after) > keptPlacesBytes })
+		p.results = append(slices.Delete(small, 0, max(0, len(small)+1-keptPlaces)), placed{job, examination, located})
 	}
 	return located, err
 }

@@ -2,6 +2,7 @@ package coordinator
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 )
 
@@ -15,7 +16,7 @@ func TestPlacesOfRecentJobsAreFoundOnce(t *testing.T) {
 			return []byte(want), nil
 		})
 		if err != nil || string(got) != want || searched != wantSearch {
-			t.Errorf("%s: got %q, %v; searched: %t", want, got, err, searched)
+			t.Errorf("%.9s: got %.9q, %v; searched: %t", want, got, err, searched)
 		}
 	}
 	for i := range 2 * keptPlaces {
@@ -23,4 +24,9 @@ func TestPlacesOfRecentJobsAreFoundOnce(t *testing.T) {
 	}
 	ask(1, "b", true)
 	ask(0, "a", true) // the oldest has made room
+	large := strings.Repeat("c", keptPlacesBytes)
+	ask(0, large, true)
+	ask(0, large, false)
+	ask(0, "d", true)
+	ask(0, large, true)
 }
