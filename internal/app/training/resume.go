@@ -185,8 +185,8 @@ func (r *Resumption) close(delivered bool, warn io.Writer) (advice string) {
 		r.kept.Step(), r.kept.Steps, r.kept.Dir())
 }
 
-// drainOnInterrupt calls follow. If interrupt ends meanwhile, the workers finish their step and save it, and then
-// the job is cancelled, so that follow sees every step.
+// drainOnInterrupt calls follow. If interrupt ends or the callback fails meanwhile, the workers finish their step and save it, and then
+// the job is cancelled, so that follow sees every step. running must derive from interrupt, so that it does not notice Ctrl-C first.
 func (r *Resumption) drainOnInterrupt(interrupt, running context.Context, c *runner.Conn, id string, follow func(context.Context)) {
 	following, stop := context.WithCancel(context.WithoutCancel(running))
 	defer stop()
@@ -201,7 +201,7 @@ func (r *Resumption) drainOnInterrupt(interrupt, running context.Context, c *run
 			return
 		case <-running.Done():
 		}
-		if interrupt.Err() == nil { // the cluster has failed
+		if interrupt.Err() == nil && !errors.Is(context.Cause(running), errCallback) { // the cluster has failed
 			return
 		}
 		patient, end := r.Draining(following)

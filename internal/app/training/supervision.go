@@ -15,15 +15,16 @@ type Supervisor struct {
 	Decide func(context.Context, *pb.EpochResult) (stop bool, err error)
 }
 
-// beside supervises a job while await runs. A failure calls interrupt, and then ends the context of await. s may be nil.
-func (s *Supervisor) beside(ctx context.Context, c *runner.Conn, id string, interrupt func(), await func(context.Context) (*pb.Job, error)) (*pb.Job, error) {
+var errCallback = errors.New("the callback has failed")
+
+// beside supervises a job while await runs. A failure ends the context of await with the cause errCallback. s may be nil.
+func (s *Supervisor) beside(ctx context.Context, c *runner.Conn, id string, await func(context.Context) (*pb.Job, error)) (*pb.Job, error) {
 	if s == nil {
 		return await(ctx)
 	}
-	ctx, cancel := context.WithCancel(ctx)
+	ctx, cancel := context.WithCancelCause(ctx)
 	called, failure := false, make(chan error, 1)
 	go func() {
-		defer cancel()
 		defer close(failure)
 		err := c.Supervise(ctx, id, s.File, func(ctx context.Context, e *pb.EpochResult) (bool, error) {
 			called = true
@@ -31,11 +32,11 @@ func (s *Supervisor) beside(ctx context.Context, c *runner.Conn, id string, inte
 		})
 		if ctx.Err() == nil {
 			failure <- err
-			interrupt()
+			cancel(errCallback)
 		}
 	}()
 	j, err := await(ctx)
-	cancel()
+	cancel(nil)
 	if err := <-failure; err != nil {
 		return j, fmt.Errorf("the callback of job %s: %w", id, err)
 	}

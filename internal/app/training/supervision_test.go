@@ -2,6 +2,7 @@ package training
 
 import (
 	"context"
+	"errors"
 	"net"
 	"testing"
 
@@ -13,7 +14,7 @@ import (
 )
 
 // The server has no services, so supervising fails.
-func TestFailedSupervisionInterruptsFirst(t *testing.T) {
+func TestFailedSupervisionNamesItsCause(t *testing.T) {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -26,10 +27,8 @@ func TestFailedSupervisionInterruptsFirst(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer c.Close()
-	interrupt, drain := context.WithCancel(t.Context())
-	defer drain()
-	_, err = new(Supervisor).beside(t.Context(), &runner.Conn{Client: c}, "job", drain, func(ctx context.Context) (*pb.Job, error) {
-		if <-ctx.Done(); interrupt.Err() == nil {
+	_, err = new(Supervisor).beside(t.Context(), &runner.Conn{Client: c}, "job", func(ctx context.Context) (*pb.Job, error) {
+		if <-ctx.Done(); !errors.Is(context.Cause(ctx), errCallback) {
 			t.Error("the workers would not be drained")
 		}
 		return nil, nil

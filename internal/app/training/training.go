@@ -197,9 +197,7 @@ func (t *Training) follow(interrupt, ctx context.Context, c *runner.Conn, spec *
 		return nil, err
 	}
 	k.Describe(ctx, c.Client, id)
-	interrupt, drain := context.WithCancel(interrupt) // the workers also save their state if the callback fails
-	defer drain()
-	j, err = t.Supervisor.beside(ctx, c, id, drain, func(ctx context.Context) (j *pb.Job, err error) {
+	j, err = t.Supervisor.beside(ctx, c, id, func(ctx context.Context) (j *pb.Job, err error) {
 		if t.Resume.kept == nil {
 			return c.Await(ctx, id, t.Observe, k.Update)
 		}
