@@ -39,15 +39,15 @@ class Splits:
         source = self._source("train")
         if not self.batched and training.batch_size is None:
             raise TypeError("batch_size: a Dataset needs one; give it, or a DataLoader")
-        self._pass_records = (source.batches or 0) * (source.batch_size or 0)  # of one pass over the data; 0 if unknown
+        self._pass_batches = source.batches or 0  # of one pass over the data; 0 if unknown
         if training.steps_per_epoch:
             if not self.batched:
                 raise TypeError("steps_per_epoch: needs batches; give a DataLoader in place of the Dataset")
             source = _loader.continued(source)
         self.batch_size = training.setting("global_batch") or source.batch_size or 0  # 0 until the first batch is read
         self._read_training(source)
-        if training.steps_per_epoch and self._pass_records:
-            self._check_epoch(math.ceil(self._pass_records / self.batch_size))
+        if training.steps_per_epoch and (records := self._pass_records(source)):
+            self._check_epoch(math.ceil(records / self.batch_size))
         self.train, self.shuffled, padding = self.arrays["train"], source.shuffled, source.collation.padding
         if self.epoch_records() < 2:
             raise InvalidJob(
@@ -77,6 +77,10 @@ class Splits:
         if not self.batched and changed.get("shuffle") != "none" and not by_position:
             self._check_space(self.train.size())
             self.train.reorder(_loader.permuted(range(self.train.records)))
+
+    def _pass_records(self, source: Source) -> int:
+        """Return the records of one pass over the data, or 0 if unknown. A list has a batch size only once it is read."""
+        return self._pass_batches * (source.batch_size or 0)
 
     def _check_epoch(self, per_pass: int) -> None:
         """Warn if steps_per_epoch changes the meaning of another argument. per_pass are the steps of a pass over the data."""
@@ -126,7 +130,7 @@ class Splits:
         per_epoch, size = self.steps_per_epoch(), self.arrays["train"].size()
         epochs = math.ceil(self._training.total_steps(per_epoch) / per_epoch)
         # A continued source needs the draws of one pass, or it would lose its later records.
-        least = min(epochs, math.ceil(self._pass_records / records) or epochs) if length else 1
+        least = min(epochs, math.ceil(self._pass_records(source) / records) or epochs) if length else 1
         draws = min(epochs, self._training.draws or max(least, _DRAWN_BYTES // max(size, 1)))
         if draws < least:
             warn(f"draws={draws} repeats the first {draws * records} records, and leaves out the others; draws={least} reads them")
