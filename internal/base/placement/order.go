@@ -76,7 +76,7 @@ func separateUnreachable(workers []Worker) []Worker {
 	return out
 }
 
-// withoutCallBacks returns the workers without their probes into a NAT, unless those stand out from the direct ones.
+// withoutCallBacks returns the workers with their probes into a NAT cut to the median direct one, unless they stand out.
 // Such a probe includes the wait for the call back, which a ring has only once.
 func withoutCallBacks(workers []Worker) []Worker {
 	var direct []time.Duration
@@ -91,12 +91,13 @@ func withoutCallBacks(workers []Worker) []Worker {
 		return workers
 	}
 	slices.Sort(direct)
+	typical := direct[len(direct)/2]
 	workers = slices.Clone(workers)
 	for i, from := range workers {
 		workers[i].Probes = maps.Clone(from.Probes)
 		for _, to := range workers {
-			if from.Origin == "" && to.Origin != "" && from.Probes[to.ID] < slowLink*direct[len(direct)/2] {
-				delete(workers[i].Probes, to.ID)
+			if took := from.Probes[to.ID]; from.Origin == "" && to.Origin != "" && typical < took && took < min(slowLink*typical, probeTimeout) {
+				workers[i].Probes[to.ID] = typical
 			}
 		}
 	}

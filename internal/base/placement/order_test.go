@@ -68,6 +68,14 @@ func TestOrderIgnoresTheWaitForCallBacks(t *testing.T) {
 	if workers[0].Probes["w1"] = 3 * time.Second; !reordered() {
 		t.Error("the ring keeps a link that is slow only into the NAT")
 	}
+	for _, w := range workers {
+		for to, took := range w.Probes {
+			w.Probes[to] = min(5*took, probeTimeout)
+		}
+	}
+	if !reordered() {
+		t.Error("among slow links, the ring keeps one whose probes time out")
+	}
 }
 
 func TestWorkerBehindNATWithBadLinksLeaves(t *testing.T) {

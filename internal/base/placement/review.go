@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	// probeBytes is the size of a probe, as package worker sends it.
-	probeBytes = 256 << 10
+	// The size and the longest time of a probe, as package worker sends it.
+	probeBytes, probeTimeout = 256 << 10, 3 * time.Second
 	// slowLink is how many times longer than the others a link's probes must take to stand out.
 	slowLink = 4
 	// maxProbedRing is the size of the largest ring that looks for slow links: the time grows with the square.
