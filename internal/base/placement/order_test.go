@@ -37,7 +37,7 @@ func TestUnreachableWorkersAreApart(t *testing.T) {
 	}
 }
 
-// The times are those of equal links with a round trip of 50 ms. Workers probe the next ones in the ring first.
+// All links are equal, with a round trip of 50 ms. Workers probe the next ones in the ring first.
 func TestOrderIgnoresTheWaitForCallBacks(t *testing.T) {
 	const n, direct, calledBack, relay = 8, 170 * time.Millisecond, 400 * time.Millisecond, 550 * time.Millisecond
 	workers := make([]Worker, n)
