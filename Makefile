@@ -10,7 +10,7 @@ CHROMIUM ?= chromium
 # turns names of files into their packages
 PACKAGES = sed -E 's|^|./|; s|/[^/]*$$||' | sort -u
 # the packages that start goroutines, and some that their callers use concurrently
-RACE = ./internal/base/timeline ./internal/app/home ./internal/app/resume ./internal/app/runlog ./internal/tracking/web \
+RACE = ./internal/perf/timeline ./internal/app/home ./internal/app/resume ./internal/app/runlog ./internal/tracking/web \
 	./pkg/allreduce/... ./pkg/coordinator/... ./pkg/lockstep ./pkg/model ./pkg/tokenizer \
 	$(shell git grep --untracked -lE '^\s*go [a-z]|\.Go[^A-Za-z0-9]|AfterFunc' '*.go' ':!*_test.go' ':!*/testdata/*' ':!internal/gen' | $(PACKAGES))
 # the files and the names of the tests that mention tier.CI; all others do the same as in the quick tier
@@ -253,7 +253,7 @@ TEST_ARM64 := LOCKSTEP_TIER=ci CGO_ENABLED=0 GOARCH=arm64 go test -count=1 -time
 
 test-arm64: # check in an emulator that arm64 computes the same bits (Debian: qemu-user)
 	@command -v qemu-aarch64 >/dev/null || { echo 'install it: apt-get install qemu-user'; exit 1; }
-	$(TEST_ARM64) ./pkg/tensor ./internal/base/bitpack
+	$(TEST_ARM64) ./pkg/tensor ./internal/numerics/bitpack
 	$(TEST_ARM64) ./pkg/nn -run BitsAre
 	$(TEST_ARM64) ./pkg/dataset -run 'Bits|Elementary|Pictures'
 	$(TEST_ARM64) ./internal/format/imagefile

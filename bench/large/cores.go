@@ -11,8 +11,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/lockstep-ml/lockstep/internal/base/cost"
 	"github.com/lockstep-ml/lockstep/internal/bench/cores"
+	"github.com/lockstep-ml/lockstep/internal/perf/cost"
 )
 
 // simulateCores writes the results of `lockstep bench cores` for some networks.

@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/app/estimate"
-	"github.com/lockstep-ml/lockstep/internal/base/cost"
 	"github.com/lockstep-ml/lockstep/internal/bench"
+	"github.com/lockstep-ml/lockstep/internal/perf/cost"
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
 )
 

@@ -3,7 +3,7 @@ package autodiff
 import (
 	"math"
 
-	"github.com/lockstep-ml/lockstep/internal/base/detmath"
+	"github.com/lockstep-ml/lockstep/internal/numerics/detmath"
 )
 
 // The functions of this file are rare in networks, and have no kernels.

@@ -3,7 +3,7 @@ package autodiff
 import (
 	"slices"
 
-	"github.com/lockstep-ml/lockstep/internal/base/shapes"
+	"github.com/lockstep-ml/lockstep/internal/numerics/shapes"
 )
 
 // GatherShapes returns the shape of a.Gather(index), and that to which it repeats a. ok is false if a has

@@ -3,7 +3,7 @@ package autodiff
 import (
 	"slices"
 
-	"github.com/lockstep-ml/lockstep/internal/base/shapes"
+	"github.com/lockstep-ml/lockstep/internal/numerics/shapes"
 )
 
 // AnyLayout reports whether the program can run with Frame.Last, on channels-last images. It must

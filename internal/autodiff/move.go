@@ -3,7 +3,7 @@ package autodiff
 import (
 	"slices"
 
-	"github.com/lockstep-ml/lockstep/internal/base/shapes"
+	"github.com/lockstep-ml/lockstep/internal/numerics/shapes"
 )
 
 // The operations of this file move elements. Each reads a strided view of its input, or adds its

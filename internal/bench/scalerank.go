@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/base/machine"
-	"github.com/lockstep-ml/lockstep/internal/base/timeline"
 	"github.com/lockstep-ml/lockstep/internal/bench/netem"
+	"github.com/lockstep-ml/lockstep/internal/perf/timeline"
 	"github.com/lockstep-ml/lockstep/internal/trainloop"
 	"github.com/lockstep-ml/lockstep/internal/trainloop/verify"
 	"github.com/lockstep-ml/lockstep/internal/transport/overlap"

@@ -12,8 +12,8 @@ import (
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/delta"
-	"github.com/lockstep-ml/lockstep/internal/manifests"
-	"github.com/lockstep-ml/lockstep/internal/offload"
+	"github.com/lockstep-ml/lockstep/internal/input/manifests"
+	"github.com/lockstep-ml/lockstep/internal/input/offload"
 	"github.com/lockstep-ml/lockstep/internal/storage/hub"
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"

@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/lockstep-ml/lockstep/internal/base/bitpack"
+	"github.com/lockstep-ml/lockstep/internal/numerics/bitpack"
 	"github.com/lockstep-ml/lockstep/pkg/allreduce"
 )
 

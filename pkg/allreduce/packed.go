@@ -5,7 +5,7 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/lockstep-ml/lockstep/internal/base/bitpack"
+	"github.com/lockstep-ml/lockstep/internal/numerics/bitpack"
 )
 
 // SumPacked is SumInt32 for small integers, such as quantized gradients. Every block of 64 partial sums

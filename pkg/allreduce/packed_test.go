@@ -8,7 +8,7 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"github.com/lockstep-ml/lockstep/internal/base/bitpack"
+	"github.com/lockstep-ml/lockstep/internal/numerics/bitpack"
 	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/allreduce"
 	"github.com/lockstep-ml/lockstep/pkg/allreduce/linktest"

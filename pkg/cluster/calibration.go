@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/lockstep-ml/lockstep/internal/base/placement"
+	"github.com/lockstep-ml/lockstep/internal/perf/placement"
 )
 
 // What a job remembers of its measurements, so that they outlive its ring and the leader.

@@ -34,7 +34,7 @@
 //   - After the state has gone back in time, ids stay unique, and revocations and successes only add up (reconcile.go).
 //   - Only a user or View.KeepFor deletes the model of a job that has succeeded, unless that is a trial that lost its search.
 //
-// Which of the workers that a job may have make it fastest is decided by internal/base/placement.
+// Which of the workers that a job may have make it fastest is decided by internal/perf/placement.
 //
 // # Purity
 //

@@ -6,7 +6,7 @@ import (
 	"math"
 	"slices"
 
-	"github.com/lockstep-ml/lockstep/internal/base/placement"
+	"github.com/lockstep-ml/lockstep/internal/perf/placement"
 )
 
 // How many lanes the memory of a worker can hold, and how many workers a job needs therefore.

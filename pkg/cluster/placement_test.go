@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lockstep-ml/lockstep/internal/base/cost"
-	"github.com/lockstep-ml/lockstep/internal/base/placement"
+	"github.com/lockstep-ml/lockstep/internal/perf/cost"
+	"github.com/lockstep-ml/lockstep/internal/perf/placement"
 	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 )
 

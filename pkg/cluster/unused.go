@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/lockstep-ml/lockstep/internal/base/placement"
+	"github.com/lockstep-ml/lockstep/internal/perf/placement"
 )
 
 // Unused says why the running job with this id does not use the workers that are free. It returns "" if none

@@ -4,7 +4,7 @@ import (
 	"math"
 	"time"
 
-	"github.com/lockstep-ml/lockstep/internal/base/placement"
+	"github.com/lockstep-ml/lockstep/internal/perf/placement"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )

@@ -36,7 +36,7 @@
 // Build prepares a dataset: it reads and checks everything, fits, and makes the manifests. It runs
 // where a job is submitted. Inspect is Build that also returns a Summary of what it read, with
 // warnings. Images are decoded and texts tokenized on all cores, and on other machines if the
-// context has a pool (internal/offload); the result does not depend on either.
+// context has a pool (internal/input/offload); the result does not depend on either.
 //
 // OpenShards makes a Set of a manifest and a source of its shards, without the data files. Open
 // takes the shards from a cache directory, or else reads the files again with the manifest's fit.
@@ -55,7 +55,7 @@
 //
 // A Set with Augment varies its records while a Loader makes batches of them, ahead
 // of their use: the table, its checksums and the fit are those of the records as
-// they are. What is random in it is drawn by internal/base/philox for (seed, number of
+// they are. What is random in it is drawn by internal/numerics/philox for (seed, number of
 // the augmentation, epoch, step, lane, row of the lane), with arithmetic that is
 // the same on every machine. So a lane's records do not depend on who loads it.
 //

@@ -8,7 +8,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/lockstep-ml/lockstep/internal/base/ranking"
+	"github.com/lockstep-ml/lockstep/internal/domain/ranking"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 

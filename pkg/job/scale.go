@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/lockstep-ml/lockstep/internal/base/bitrate"
+	"github.com/lockstep-ml/lockstep/internal/perf/bitrate"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 

@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/base/rules"
-	"github.com/lockstep-ml/lockstep/internal/base/shapes"
-	"github.com/lockstep-ml/lockstep/internal/heldout"
+	"github.com/lockstep-ml/lockstep/internal/numerics/shapes"
+	"github.com/lockstep-ml/lockstep/internal/task/heldout"
 	"github.com/lockstep-ml/lockstep/internal/task/tasks"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/nn"

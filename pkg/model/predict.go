@@ -6,7 +6,7 @@ import (
 	"io"
 	"iter"
 
-	"github.com/lockstep-ml/lockstep/internal/base/drift"
+	"github.com/lockstep-ml/lockstep/internal/domain/drift"
 	"github.com/lockstep-ml/lockstep/internal/task"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 )

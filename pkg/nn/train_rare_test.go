@@ -8,7 +8,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/lockstep-ml/lockstep/internal/base/bitpack"
+	"github.com/lockstep-ml/lockstep/internal/numerics/bitpack"
 	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 )
 

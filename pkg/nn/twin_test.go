@@ -3,7 +3,7 @@ package nn
 import (
 	"math"
 
-	"github.com/lockstep-ml/lockstep/internal/base/ranking"
+	"github.com/lockstep-ml/lockstep/internal/domain/ranking"
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/graph"
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/layer"
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/objective"

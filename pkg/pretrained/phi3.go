@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"math"
 
-	"github.com/lockstep-ml/lockstep/internal/base/detmath"
+	"github.com/lockstep-ml/lockstep/internal/numerics/detmath"
 )
 
 // phi3Family is Phi-3 and Phi-4, with Phi-4-mini: Llama with fused projections, which may rotate only part of a head.

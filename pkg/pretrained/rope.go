@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"math"
 
-	"github.com/lockstep-ml/lockstep/internal/base/detmath"
+	"github.com/lockstep-ml/lockstep/internal/numerics/detmath"
 )
 
 // ropeSection returns the settings of rotary embeddings that hold for all layers. Configurations have

@@ -6,7 +6,7 @@ import (
 	"sort"
 	"sync"
 
-	"github.com/lockstep-ml/lockstep/internal/base/philox"
+	"github.com/lockstep-ml/lockstep/internal/numerics/philox"
 )
 
 // Dealer answers which records lane v uses in step s of epoch e. The answers depend only

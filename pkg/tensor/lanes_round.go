@@ -3,7 +3,7 @@ package tensor
 import (
 	"math"
 
-	"github.com/lockstep-ml/lockstep/internal/base/philox"
+	"github.com/lockstep-ml/lockstep/internal/numerics/philox"
 )
 
 // Rounding quantizes the gradient of each lane with stochastic rounding, which is unbiased:

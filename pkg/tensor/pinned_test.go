@@ -7,7 +7,7 @@ import (
 	"math"
 	"testing"
 
-	"github.com/lockstep-ml/lockstep/internal/base/philox"
+	"github.com/lockstep-ml/lockstep/internal/numerics/philox"
 )
 
 // TestBitsArePinned compares the bits of many operations with those of another

@@ -3,7 +3,7 @@ package tensor
 import (
 	"math"
 
-	"github.com/lockstep-ml/lockstep/internal/base/philox"
+	"github.com/lockstep-ml/lockstep/internal/numerics/philox"
 )
 
 // rounding draws how the gradients of lanes are rounded: not at all, or to few bits.

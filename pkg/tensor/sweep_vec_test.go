@@ -3,7 +3,7 @@ package tensor
 import (
 	"math"
 
-	"github.com/lockstep-ml/lockstep/internal/base/philox"
+	"github.com/lockstep-ml/lockstep/internal/numerics/philox"
 )
 
 func elementSweeps() []sweep {

@@ -1,6 +1,6 @@
 package tensor
 
-import "github.com/lockstep-ml/lockstep/internal/base/philox"
+import "github.com/lockstep-ml/lockstep/internal/numerics/philox"
 
 // DropoutMask sets dst[i] to 1/keep if word base+i of the stream, read as a number in [0,
 // 1) of 24 bits, is below keep, and otherwise to 0.

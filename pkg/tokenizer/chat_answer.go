@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/lockstep-ml/lockstep/internal/base/reasoning"
+	"github.com/lockstep-ml/lockstep/internal/domain/reasoning"
 )
 
 func (c *Chat) thinking() reasoning.Marks { return reasoning.MarksIn(c.source) }

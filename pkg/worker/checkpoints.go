@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/base/panics"
-	"github.com/lockstep-ml/lockstep/internal/base/timeline"
+	"github.com/lockstep-ml/lockstep/internal/perf/timeline"
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 	"github.com/lockstep-ml/lockstep/pkg/checkpoint"
 	"github.com/lockstep-ml/lockstep/pkg/worker/internal/disk"

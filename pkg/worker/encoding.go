@@ -10,7 +10,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/lockstep-ml/lockstep/internal/offload"
+	"github.com/lockstep-ml/lockstep/internal/input/offload"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 

@@ -7,7 +7,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/lockstep-ml/lockstep/internal/base/machine"
-	"github.com/lockstep-ml/lockstep/internal/speed"
+	"github.com/lockstep-ml/lockstep/internal/perf/speed"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 

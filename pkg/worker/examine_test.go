@@ -6,8 +6,8 @@ import (
 	"testing"
 
 	"github.com/lockstep-ml/lockstep/internal/delta"
-	"github.com/lockstep-ml/lockstep/internal/heldout"
-	"github.com/lockstep-ml/lockstep/internal/startmodel"
+	"github.com/lockstep-ml/lockstep/internal/input/startmodel"
+	"github.com/lockstep-ml/lockstep/internal/task/heldout"
 	"github.com/lockstep-ml/lockstep/pkg/model"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )

@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/base/machine"
-	"github.com/lockstep-ml/lockstep/internal/base/timeline"
+	"github.com/lockstep-ml/lockstep/internal/perf/timeline"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 

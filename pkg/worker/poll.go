@@ -6,7 +6,7 @@ import (
 	"math"
 	"time"
 
-	"github.com/lockstep-ml/lockstep/internal/base/timeline"
+	"github.com/lockstep-ml/lockstep/internal/perf/timeline"
 )
 
 // Whatever depends on clocks or on orders must happen between the same two steps on all ranks. So about

@@ -10,7 +10,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/base/machine"
 	"github.com/lockstep-ml/lockstep/internal/base/rules"
-	"github.com/lockstep-ml/lockstep/internal/manifests"
+	"github.com/lockstep-ml/lockstep/internal/input/manifests"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/nn"

@@ -3,7 +3,7 @@ package worker
 import (
 	"time"
 
-	"github.com/lockstep-ml/lockstep/internal/base/timeline"
+	"github.com/lockstep-ml/lockstep/internal/perf/timeline"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 

@@ -5,8 +5,8 @@ import (
 	"os"
 
 	"github.com/lockstep-ml/lockstep/internal/base/child"
+	"github.com/lockstep-ml/lockstep/internal/input/offload"
 	"github.com/lockstep-ml/lockstep/internal/intake"
-	"github.com/lockstep-ml/lockstep/internal/offload"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 

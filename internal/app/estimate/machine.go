@@ -6,9 +6,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/lockstep-ml/lockstep/internal/base/cost"
 	"github.com/lockstep-ml/lockstep/internal/base/machine"
-	"github.com/lockstep-ml/lockstep/internal/speed"
+	"github.com/lockstep-ml/lockstep/internal/perf/cost"
+	"github.com/lockstep-ml/lockstep/internal/perf/speed"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 

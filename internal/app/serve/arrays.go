@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/lockstep-ml/lockstep/internal/base/shapes"
+	"github.com/lockstep-ml/lockstep/internal/numerics/shapes"
 )
 
 // arrayValues returns the number of JSON values that the nested lists of a record have at most.

@@ -14,7 +14,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/lockstep-ml/lockstep/internal/base/bitrate"
+	"github.com/lockstep-ml/lockstep/internal/perf/bitrate"
 )
 
 // Link says how slow a connection is. The zero Link changes nothing.

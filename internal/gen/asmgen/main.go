@@ -6,7 +6,7 @@
 //
 //	cd internal/gen/asmgen && go run . -out ../../../pkg/tensor
 //
-// With -bitpack it writes the kernels of internal/base/bitpack instead (bitpack.go).
+// With -bitpack it writes the kernels of internal/numerics/bitpack instead (bitpack.go).
 //
 // # How
 //

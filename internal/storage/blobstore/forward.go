@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/lockstep-ml/lockstep/internal/base/slowlink"
+	"github.com/lockstep-ml/lockstep/internal/perf/slowlink"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 

@@ -18,7 +18,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
 	"github.com/lockstep-ml/lockstep/internal/base/progress"
-	"github.com/lockstep-ml/lockstep/internal/base/slowlink"
+	"github.com/lockstep-ml/lockstep/internal/perf/slowlink"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 

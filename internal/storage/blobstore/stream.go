@@ -8,7 +8,7 @@ import (
 	"io"
 	"sync"
 
-	"github.com/lockstep-ml/lockstep/internal/base/slowlink"
+	"github.com/lockstep-ml/lockstep/internal/perf/slowlink"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 

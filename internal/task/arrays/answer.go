@@ -6,8 +6,8 @@ import (
 	"strconv"
 
 	"github.com/lockstep-ml/lockstep/internal/base/number"
-	"github.com/lockstep-ml/lockstep/internal/base/shapes"
 	"github.com/lockstep-ml/lockstep/internal/format/parquetfile"
+	"github.com/lockstep-ml/lockstep/internal/numerics/shapes"
 	"github.com/lockstep-ml/lockstep/internal/task"
 	"github.com/lockstep-ml/lockstep/internal/task/answer"
 )

@@ -3,7 +3,7 @@ package language
 import (
 	"fmt"
 
-	"github.com/lockstep-ml/lockstep/internal/heldout"
+	"github.com/lockstep-ml/lockstep/internal/task/heldout"
 )
 
 // report shows the scores of generated answers.

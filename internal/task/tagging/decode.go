@@ -5,7 +5,7 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/lockstep-ml/lockstep/internal/base/entity"
+	"github.com/lockstep-ml/lockstep/internal/domain/entity"
 	"github.com/lockstep-ml/lockstep/internal/task"
 	"github.com/lockstep-ml/lockstep/internal/task/answer"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"

@@ -6,7 +6,6 @@ import (
 	"cmp"
 	"context"
 
-	"github.com/lockstep-ml/lockstep/internal/heldout"
 	"github.com/lockstep-ml/lockstep/internal/task"
 	"github.com/lockstep-ml/lockstep/internal/task/anomaly"
 	"github.com/lockstep-ml/lockstep/internal/task/answer"
@@ -14,6 +13,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/task/draft"
 	"github.com/lockstep-ml/lockstep/internal/task/finetune"
 	"github.com/lockstep-ml/lockstep/internal/task/forecast"
+	"github.com/lockstep-ml/lockstep/internal/task/heldout"
 	"github.com/lockstep-ml/lockstep/internal/task/images"
 	"github.com/lockstep-ml/lockstep/internal/task/language"
 	"github.com/lockstep-ml/lockstep/internal/task/recommend"

@@ -144,7 +144,7 @@ func TestWorkerAndCoordinatorAreStrangers(t *testing.T) {
 
 // TestOnlyTheTableKnowsTheTasks allows one exception: pkg/model/tasks.go has the released names that forward to them.
 func TestOnlyTheTableKnowsTheTasks(t *testing.T) {
-	shared := []string{"internal/task/tasks", "internal/task/answer", "internal/task/draft", "internal/task/finetune", "internal/task/anomaly/detector"}
+	shared := []string{"internal/task/tasks", "internal/task/answer", "internal/task/draft", "internal/task/finetune", "internal/task/heldout", "internal/task/anomaly/detector"}
 	for _, s := range sources(t) {
 		for _, inner := range s.inner() {
 			if strings.HasPrefix(inner, "internal/task/") && !slices.Contains(shared, inner) && !within(s.pkg, []string{"internal/task"}) && s.name != "pkg/model/tasks.go" {

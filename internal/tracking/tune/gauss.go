@@ -3,8 +3,8 @@ package tune
 import (
 	"math"
 
-	"github.com/lockstep-ml/lockstep/internal/base/detmath"
-	"github.com/lockstep-ml/lockstep/internal/base/philox"
+	"github.com/lockstep-ml/lockstep/internal/numerics/detmath"
+	"github.com/lockstep-ml/lockstep/internal/numerics/philox"
 )
 
 // process is a Gaussian process with a Matérn kernel (ν = 5/2) and a length scale for each field.

@@ -3,7 +3,7 @@ package tune
 import (
 	"slices"
 
-	"github.com/lockstep-ml/lockstep/internal/base/philox"
+	"github.com/lockstep-ml/lockstep/internal/numerics/philox"
 )
 
 // Importance is the fraction of the variance of the results that a field explains alone.

@@ -20,7 +20,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/lockstep-ml/lockstep/internal/base/timeline"
+	"github.com/lockstep-ml/lockstep/internal/perf/timeline"
 )
 
 // Verifier verifies the work of one rank. Its fields are needed only for work that is due.

@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/lockstep-ml/lockstep/internal/base/cost"
+	"github.com/lockstep-ml/lockstep/internal/perf/cost"
 )
 
 // keepWindow gives a distant TCP connection BBR, if it would restart slowly otherwise. It returns the round trip if the

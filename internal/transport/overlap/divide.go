@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/lockstep-ml/lockstep/internal/base/timeline"
+	"github.com/lockstep-ml/lockstep/internal/perf/timeline"
 )
 
 // divisionSteps is the number of all-gathers that are timed. The ring tries both of its algorithms in them.

@@ -30,7 +30,7 @@ import (
 	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/base/panics"
-	"github.com/lockstep-ml/lockstep/internal/base/timeline"
+	"github.com/lockstep-ml/lockstep/internal/perf/timeline"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 

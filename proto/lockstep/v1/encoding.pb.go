@@ -23,7 +23,7 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// EncodeRequest is a task of internal/offload.
+// EncodeRequest is a task of internal/input/offload.
 type EncodeRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Positive, and unique within the call.

@@ -1,8 +1,8 @@
 package exporter
 
 import (
-	"github.com/lockstep-ml/lockstep/internal/base/buckets"
 	"github.com/lockstep-ml/lockstep/internal/format/onnx"
+	"github.com/lockstep-ml/lockstep/internal/numerics/buckets"
 	pb "github.com/lockstep-ml/lockstep/proto/onnx"
 )
 

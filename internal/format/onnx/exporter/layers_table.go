@@ -1,8 +1,8 @@
 package exporter
 
 import (
-	"github.com/lockstep-ml/lockstep/internal/base/shapes"
 	"github.com/lockstep-ml/lockstep/internal/format/onnx"
+	"github.com/lockstep-ml/lockstep/internal/numerics/shapes"
 )
 
 // piecewise writes how full each bin is, and multiplies that by the weights of each number.

@@ -3,8 +3,8 @@ package importer
 import (
 	"slices"
 
-	"github.com/lockstep-ml/lockstep/internal/base/shapes"
 	"github.com/lockstep-ml/lockstep/internal/format/onnx"
+	"github.com/lockstep-ml/lockstep/internal/numerics/shapes"
 )
 
 // A dynamic batch axis has the length symbolicBatch while shapes are folded. That number must

@@ -3,8 +3,8 @@ package importer
 import (
 	"slices"
 
-	"github.com/lockstep-ml/lockstep/internal/base/shapes"
 	"github.com/lockstep-ml/lockstep/internal/format/onnx"
+	"github.com/lockstep-ml/lockstep/internal/numerics/shapes"
 )
 
 // shapeOf returns the output of Shape for an input of that shape.

@@ -5,7 +5,7 @@ import (
 
 	pb "github.com/lockstep-ml/lockstep/proto/onnx"
 
-	"github.com/lockstep-ml/lockstep/internal/base/shapes"
+	"github.com/lockstep-ml/lockstep/internal/numerics/shapes"
 )
 
 // fact is what is known of a value, given that the input holds token ids.

@@ -5,9 +5,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/lockstep-ml/lockstep/internal/base/shapes"
 	"github.com/lockstep-ml/lockstep/internal/format/onnx"
 	"github.com/lockstep-ml/lockstep/internal/format/onnx/importer/statedict"
+	"github.com/lockstep-ml/lockstep/internal/numerics/shapes"
 )
 
 // constantInput returns which of the two inputs is a constant, or -1.

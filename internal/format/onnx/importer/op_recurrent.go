@@ -4,9 +4,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/lockstep-ml/lockstep/internal/base/shapes"
 	"github.com/lockstep-ml/lockstep/internal/format/onnx"
 	"github.com/lockstep-ml/lockstep/internal/format/onnx/exporter"
+	"github.com/lockstep-ml/lockstep/internal/numerics/shapes"
 )
 
 // recurrent reads an LSTM, GRU or RNN of any program:

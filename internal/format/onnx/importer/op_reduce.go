@@ -3,7 +3,7 @@ package importer
 import (
 	"slices"
 
-	"github.com/lockstep-ml/lockstep/internal/base/shapes"
+	"github.com/lockstep-ml/lockstep/internal/numerics/shapes"
 )
 
 // globalPool adds a pool over all axes but the channels. The file still sees the pooled axes,

@@ -5,8 +5,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/lockstep-ml/lockstep/internal/base/shapes"
 	"github.com/lockstep-ml/lockstep/internal/format/onnx"
+	"github.com/lockstep-ml/lockstep/internal/numerics/shapes"
 )
 
 // An operator that only changes the shape of a record adds no layer at first: the next one sees

@@ -9,7 +9,7 @@
 //	int8.go    rotation and quantization for int8 products; int8tile.go and mixedtile.go the products
 //	pack.go    copies into panels
 //	sums.go    sums in float64 and of columns; philox.go random words
-//	bitpack.go the kernels of internal/base/bitpack
+//	bitpack.go the kernels of internal/numerics/bitpack
 //
 // A register holds four float32. Package tensor is told that vectors have eight, as those of
 // AVX2, and every vector of a kernel is a pair of registers here: panels, tiles and copies are

@@ -4,7 +4,7 @@ import (
 	"math"
 	"slices"
 
-	"github.com/lockstep-ml/lockstep/internal/base/ranking"
+	"github.com/lockstep-ml/lockstep/internal/domain/ranking"
 )
 
 const (

@@ -3,7 +3,7 @@ package augment
 import "math"
 
 // These functions have the same bits on every machine, unlike those of package math.
-// They differ from those of internal/base/detmath in their last bits, on which the pixels of
+// They differ from those of internal/numerics/detmath in their last bits, on which the pixels of
 // augmented images depend, so replacing them needs a new edition. Their errors are below
 // 1e-14 of the result, or of 1 for sines.
 

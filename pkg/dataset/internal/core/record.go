@@ -3,7 +3,7 @@ package core
 import (
 	"slices"
 
-	"github.com/lockstep-ml/lockstep/internal/base/drift"
+	"github.com/lockstep-ml/lockstep/internal/domain/drift"
 )
 
 // Record is one record on its way from a file into a batch, with its place in the file.

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/lockstep-ml/lockstep/internal/offload"
+	"github.com/lockstep-ml/lockstep/internal/input/offload"
 	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
 )
 

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"unicode"
 
-	"github.com/lockstep-ml/lockstep/internal/base/reasoning"
+	"github.com/lockstep-ml/lockstep/internal/domain/reasoning"
 	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
 )
 

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"math"
 
-	"github.com/lockstep-ml/lockstep/internal/base/detmath"
+	"github.com/lockstep-ml/lockstep/internal/numerics/detmath"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/format/imagefile"
-	"github.com/lockstep-ml/lockstep/internal/offload"
+	"github.com/lockstep-ml/lockstep/internal/input/offload"
 	"github.com/lockstep-ml/lockstep/internal/storage/datacache"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/recordstore"
 	"github.com/lockstep-ml/lockstep/pkg/shard"

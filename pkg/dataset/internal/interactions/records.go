@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/base/progress"
-	"github.com/lockstep-ml/lockstep/internal/base/ranking"
+	"github.com/lockstep-ml/lockstep/internal/domain/ranking"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/text"
 	"github.com/lockstep-ml/lockstep/pkg/shard"

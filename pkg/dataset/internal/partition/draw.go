@@ -5,7 +5,7 @@ import (
 	"slices"
 	"sort"
 
-	"github.com/lockstep-ml/lockstep/internal/base/philox"
+	"github.com/lockstep-ml/lockstep/internal/numerics/philox"
 )
 
 // draw chooses the records of one Holdout.

@@ -3,7 +3,7 @@ package partition
 import (
 	"slices"
 
-	"github.com/lockstep-ml/lockstep/internal/base/philox"
+	"github.com/lockstep-ml/lockstep/internal/numerics/philox"
 )
 
 // ChooseGroups returns those of the sorted group values that belong to the part; ok is false if

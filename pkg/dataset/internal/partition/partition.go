@@ -7,7 +7,7 @@
 // and models of the first splitter need.
 package partition
 
-import "github.com/lockstep-ml/lockstep/internal/base/philox"
+import "github.com/lockstep-ml/lockstep/internal/numerics/philox"
 
 // splitPurpose draws which records a fraction sets aside. Its value is part of
 // every result.

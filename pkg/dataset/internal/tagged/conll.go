@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/lockstep-ml/lockstep/internal/base/entity"
+	"github.com/lockstep-ml/lockstep/internal/domain/entity"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/datafile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
 )

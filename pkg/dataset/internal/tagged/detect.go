@@ -5,7 +5,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/lockstep-ml/lockstep/internal/base/entity"
+	"github.com/lockstep-ml/lockstep/internal/domain/entity"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 )
 

@@ -3,7 +3,7 @@ package graph
 import (
 	"slices"
 
-	"github.com/lockstep-ml/lockstep/internal/base/cost"
+	"github.com/lockstep-ml/lockstep/internal/perf/cost"
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/layer"
 )
 

@@ -4,8 +4,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/lockstep-ml/lockstep/internal/base/detmath"
 	"github.com/lockstep-ml/lockstep/internal/base/suggest"
+	"github.com/lockstep-ml/lockstep/internal/numerics/detmath"
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/objective"
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/optim"
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/schema"

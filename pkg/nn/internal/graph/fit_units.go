@@ -3,7 +3,7 @@ package graph
 import (
 	"slices"
 
-	"github.com/lockstep-ml/lockstep/internal/base/shapes"
+	"github.com/lockstep-ml/lockstep/internal/numerics/shapes"
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/layer"
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/objective"
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/record"

@@ -3,7 +3,7 @@ package graph
 import (
 	"strings"
 
-	"github.com/lockstep-ml/lockstep/internal/base/shapes"
+	"github.com/lockstep-ml/lockstep/internal/numerics/shapes"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 

@@ -1,7 +1,7 @@
 package graph
 
 import (
-	"github.com/lockstep-ml/lockstep/internal/base/detmath"
+	"github.com/lockstep-ml/lockstep/internal/numerics/detmath"
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/schema"
 )
 

@@ -5,7 +5,7 @@ import (
 	"math"
 	"slices"
 
-	"github.com/lockstep-ml/lockstep/internal/base/shapes"
+	"github.com/lockstep-ml/lockstep/internal/numerics/shapes"
 )
 
 // Tensor is a named view of parameters or of other training state. Exactly one of its

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"math"
 
-	"github.com/lockstep-ml/lockstep/internal/base/philox"
+	"github.com/lockstep-ml/lockstep/internal/numerics/philox"
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/schema"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )

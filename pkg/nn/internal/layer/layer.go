@@ -3,7 +3,7 @@ package layer
 import (
 	"fmt"
 
-	"github.com/lockstep-ml/lockstep/internal/base/shapes"
+	"github.com/lockstep-ml/lockstep/internal/numerics/shapes"
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/record"
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/schema"
 )

@@ -1,7 +1,7 @@
 package layer
 
 import (
-	"github.com/lockstep-ml/lockstep/internal/base/philox"
+	"github.com/lockstep-ml/lockstep/internal/numerics/philox"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 

@@ -1,6 +1,6 @@
 package layer
 
-import "github.com/lockstep-ml/lockstep/internal/base/shapes"
+import "github.com/lockstep-ml/lockstep/internal/numerics/shapes"
 
 // skippingPositions is positions that does not count one token, as RoBERTa treats a <pad> within a text:
 //

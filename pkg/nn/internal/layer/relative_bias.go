@@ -1,7 +1,7 @@
 package layer
 
 import (
-	"github.com/lockstep-ml/lockstep/internal/base/buckets"
+	"github.com/lockstep-ml/lockstep/internal/numerics/buckets"
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/schema"
 )
 

@@ -4,7 +4,7 @@ import (
 	"math"
 	"slices"
 
-	"github.com/lockstep-ml/lockstep/internal/base/entity"
+	"github.com/lockstep-ml/lockstep/internal/domain/entity"
 )
 
 // Entities is the precision, recall or F1 of the entities in sequences of tags, micro-averaged as

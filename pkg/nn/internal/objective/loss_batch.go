@@ -8,7 +8,7 @@ import (
 	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/autodiff"
-	"github.com/lockstep-ml/lockstep/internal/base/shapes"
+	"github.com/lockstep-ml/lockstep/internal/numerics/shapes"
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/layer"
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/schema"
 )

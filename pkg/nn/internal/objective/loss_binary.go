@@ -2,7 +2,7 @@ package objective
 
 import (
 	"github.com/lockstep-ml/lockstep/internal/autodiff"
-	"github.com/lockstep-ml/lockstep/internal/base/shapes"
+	"github.com/lockstep-ml/lockstep/internal/numerics/shapes"
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/layer"
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/record"
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/schema"

@@ -4,8 +4,8 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/lockstep-ml/lockstep/internal/base/shapes"
 	"github.com/lockstep-ml/lockstep/internal/base/suggest"
+	"github.com/lockstep-ml/lockstep/internal/numerics/shapes"
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/layer"
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/record"
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/schema"

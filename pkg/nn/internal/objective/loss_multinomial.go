@@ -3,8 +3,8 @@ package objective
 import (
 	"slices"
 
-	"github.com/lockstep-ml/lockstep/internal/base/ranking"
-	"github.com/lockstep-ml/lockstep/internal/base/shapes"
+	"github.com/lockstep-ml/lockstep/internal/domain/ranking"
+	"github.com/lockstep-ml/lockstep/internal/numerics/shapes"
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/layer"
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/metric"
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/record"

@@ -1,7 +1,7 @@
 package objective
 
 import (
-	"github.com/lockstep-ml/lockstep/internal/base/entity"
+	"github.com/lockstep-ml/lockstep/internal/domain/entity"
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/metric"
 )
 

@@ -3,7 +3,7 @@ package optim
 import (
 	"math"
 
-	"github.com/lockstep-ml/lockstep/internal/base/detmath"
+	"github.com/lockstep-ml/lockstep/internal/numerics/detmath"
 )
 
 // LAMB scales the update that Adam computes for a tensor to the norm of the tensor:

@@ -15,8 +15,8 @@ import (
 	"math"
 	"math/bits"
 
-	"github.com/lockstep-ml/lockstep/internal/base/bitpack"
-	"github.com/lockstep-ml/lockstep/internal/base/detmath"
+	"github.com/lockstep-ml/lockstep/internal/numerics/bitpack"
+	"github.com/lockstep-ml/lockstep/internal/numerics/detmath"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 

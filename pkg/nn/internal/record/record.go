@@ -1,6 +1,6 @@
 package record
 
-import "github.com/lockstep-ml/lockstep/internal/base/shapes"
+import "github.com/lockstep-ml/lockstep/internal/numerics/shapes"
 
 // Input describes the records of a dataset as a network reads them: their named features and
 // targets. Read them with AllFeatures and AllTargets, which also translate the deprecated fields.

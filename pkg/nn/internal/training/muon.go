@@ -5,7 +5,7 @@ import (
 	"slices"
 	"unsafe"
 
-	"github.com/lockstep-ml/lockstep/internal/base/bitpack"
+	"github.com/lockstep-ml/lockstep/internal/numerics/bitpack"
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/graph"
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/optim"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"

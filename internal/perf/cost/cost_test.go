@@ -10,7 +10,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/lockstep-ml/lockstep/internal/base/balance"
+	"github.com/lockstep-ml/lockstep/internal/perf/balance"
 )
 
 func alike(n int) []Worker { return slices.Repeat([]Worker{{Speed: 1e9}}, n) }

@@ -5,8 +5,8 @@ import (
 	"math"
 	"slices"
 
-	"github.com/lockstep-ml/lockstep/internal/base/cost"
-	"github.com/lockstep-ml/lockstep/internal/base/detmath"
+	"github.com/lockstep-ml/lockstep/internal/numerics/detmath"
+	"github.com/lockstep-ml/lockstep/internal/perf/cost"
 )
 
 const (

@@ -5,7 +5,7 @@ package ranking
 import (
 	"slices"
 
-	"github.com/lockstep-ml/lockstep/internal/base/detmath"
+	"github.com/lockstep-ml/lockstep/internal/numerics/detmath"
 )
 
 // Cutoff is the length of the lists that metrics measure.

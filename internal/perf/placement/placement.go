@@ -25,7 +25,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/lockstep-ml/lockstep/internal/base/cost"
+	"github.com/lockstep-ml/lockstep/internal/perf/cost"
 )
 
 // Job holds the cost, limits and measurements of a job.

@@ -1,6 +1,6 @@
 package bitpack
 
-//go:generate go run -C ../../gen/asmgen . -bitpack ../../base/bitpack
+//go:generate go run -C ../../gen/asmgen . -bitpack ../../numerics/bitpack
 
 import (
 	"math/bits"

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/lockstep-ml/lockstep/internal/base/cost"
+	"github.com/lockstep-ml/lockstep/internal/perf/cost"
 )
 
 // Seconds returns the time of a whole job on n equal workers. It is bit-identical on all machines.

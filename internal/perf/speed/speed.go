@@ -6,8 +6,8 @@ package speed
 import (
 	"time"
 
-	"github.com/lockstep-ml/lockstep/internal/base/cost"
 	"github.com/lockstep-ml/lockstep/internal/base/machine"
+	"github.com/lockstep-ml/lockstep/internal/perf/cost"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 

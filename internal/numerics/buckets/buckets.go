@@ -3,7 +3,7 @@
 // logarithmically up to a maximum distance, and the last also holds all that lie beyond.
 package buckets
 
-import "github.com/lockstep-ml/lockstep/internal/base/detmath"
+import "github.com/lockstep-ml/lockstep/internal/numerics/detmath"
 
 // ByDistance returns (steps, 2): for each distance, the bucket of a key that far before its query, and
 // that of one that far behind. It needs at least 4 buckets, and maxDistance above a quarter of them.
