@@ -4,6 +4,6 @@
 //	imports  which package may import which, and where gRPC and Raft appear
 //	purity   packages that read no clock, start no goroutine and do no I/O
 //	docs     every package and every exported name is documented
-//	size     files and functions stay short enough to be read at once
+//	size     files stay short enough to be read at once
 //	fused    sums round alike on arm64 and amd64
 package arch
