@@ -9,7 +9,7 @@ import (
 )
 
 // Number is the release that this source is, or will be. deploy/version.sh reads it.
-const Number = "0.7"
+const Number = "0.8"
 
 // Edition is the numerics version: from the same job and data, builds of the
 // same edition train the same model, bit for bit. It covers everything else that a model
